@@ -1,4 +1,4 @@
-"""Gives an installed portal the versions that were tested: what requirements.lock names, and nothing newer."""
+"""Hatch build hook that pins the package's dependencies to the tested versions in requirements.lock."""
 
 import re
 from pathlib import Path
@@ -6,12 +6,12 @@ from typing import Any
 
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-PINNED = re.compile(r"^([\w.\[\],-]+==[^\s;]+(?: ; [^\\]+?)?) \\$", re.MULTILINE)
+PINNED_REQUIREMENT_RE = re.compile(r"^([\w.\[\],-]+==[^\s;]+(?: ; [^\\]+?)?) \\$", re.MULTILINE)
 
 
-class LockedDependencies(MetadataHookInterface):
-    """Is called for every way to install: from a wheel, from a folder, and from a Git address."""
+class LockedDependenciesHook(MetadataHookInterface):
+    """Metadata hook that applies to every installation method: wheel, directory or Git URL."""
 
     def update(self, metadata: dict[str, Any]) -> None:
-        """Fill in `dependencies`."""
-        metadata["dependencies"] = PINNED.findall((Path(self.root) / "requirements.lock").read_text())
+        """Set `dependencies` from requirements.lock."""
+        metadata["dependencies"] = PINNED_REQUIREMENT_RE.findall((Path(self.root) / "requirements.lock").read_text())

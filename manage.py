@@ -1,22 +1,22 @@
 #!/usr/bin/env python
-"""The management command line."""
+"""Entry point for Django management commands."""
 
 import os
 import sys
 
-from rollback_portal.distribution import VERSION, called
+from rollback_portal.distribution import VERSION, format_command
 
 
 def main() -> None:
-    """Run one management command; its help calls it as people do, who seldom start this file themselves."""
-    if sys.argv[1:] == ["--version"]:  # Django would tell its own
+    """Run a management command. Help output shows the launcher's name, as users rarely run this file directly."""
+    if sys.argv[1:] == ["--version"]:  # Django would print its own version
         print(f"Rollback Portal {VERSION}")
         return
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
     from rollback_portal.management.utility import PortalUtility
 
-    by_people = called("portal") if "PORTAL_CALLED_FROM" in os.environ else sys.argv[0]
-    PortalUtility([by_people, *sys.argv[1:]]).execute()
+    program_name = format_command("portal") if "PORTAL_CALLED_FROM" in os.environ else sys.argv[0]
+    PortalUtility([program_name, *sys.argv[1:]]).execute()
 
 
 if __name__ == "__main__":

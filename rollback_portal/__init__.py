@@ -1,1 +1,1 @@
-"""Wiring only: settings, addresses, the API's root, the web door, Celery, and the instance that runs it all."""
+"""Project wiring only: settings, URLs, the API root, the ASGI application, Celery and the launcher."""

@@ -1,4 +1,4 @@
-"""The root of the API for programs: one way in, one shape of errors, and every app's router."""
+"""The REST API root: authentication, uniform error responses and every app's router."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ from apps.accounts.on_call.working_days_api import router as holidays
 from apps.accounts.people.api import router as accounts
 from apps.accounts.requests import Request
 from apps.accounts.roles.api import router as roles
-from apps.approvals.api.acknowledgements import router as debts
+from apps.approvals.api.acknowledgements import router as acknowledgements
+from apps.approvals.api.approval_requests import router as approvals
 from apps.approvals.api.break_glass import router as break_glass
-from apps.approvals.api.questions import router as approvals
 from apps.approvals.api.rules import router as rules
 from apps.checklists.api import router as checklists
 from apps.communications.api.chat import router as chats
@@ -41,8 +41,8 @@ from apps.incidents.api.corrections import router as corrections
 from apps.incidents.api.incidents import router as incidents
 from apps.incidents.api.notes import router as notes
 from apps.incidents.api.terms import router as terms
-from apps.metrics.api import router as figures
-from apps.metrics.segregation_of_duties.api import router as duties
+from apps.metrics.api import router as metrics
+from apps.metrics.segregation_of_duties.api import router as segregation_of_duties
 from apps.playbooks.api.documents import router as documents
 from apps.playbooks.api.matrix import router as matrix
 from apps.playbooks.api.playbooks import router as playbooks
@@ -53,34 +53,36 @@ from apps.rollbacks.api.dry_run import router as trials
 from apps.rollbacks.api.rollbacks import router as rollbacks
 from apps.rollbacks.api.steps import router as steps
 from apps.timeline.api import router as timeline
-from apps.timeline.exceptions import Missing, Refused, Unacceptable
-from rollback_portal.api_description import describe
+from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from rollback_portal.distribution import VERSION
-from rollback_portal.request_body import megabytes_of
+from rollback_portal.openapi import add_shared_definitions
+from rollback_portal.request_body import get_limit_megabytes
 
 
 class StrictParser(Parser):
-    """Reads JSON the way `programs.read_json` allows it."""
+    """Parses request bodies with the strict JSON reader of `rest_api` and rejects encoded bodies."""
 
     def parse_body(self, request: HttpRequest) -> Any:
         if request.headers.get("Content-Encoding", "identity").lower() != "identity":
-            raise rest_api.Encoded("Send the body as it is, without Content-Encoding. Nothing was changed.")
-        return rest_api.read_json(request.body)
+            raise rest_api.UnsupportedEncodingError(
+                "Send the body as it is, without Content-Encoding. Nothing was changed."
+            )
+        return rest_api.parse_json(request.body)
 
 
 class PortalAPI(NinjaAPI):
-    """Django-ninja with our description of errors and repeats."""
+    """NinjaAPI whose OpenAPI document also describes error responses and idempotency keys."""
 
     _document: Any = None
 
     def get_openapi_operation_id(self, operation: Any) -> str:
-        """Return the view's own name; a test sees to it that there are no two alike."""
+        """Return the view's name. A test ensures that these are unique."""
         return str(operation.view_func.__name__)
 
     def get_openapi_schema(self, *args: Any, **kwargs: Any) -> Any:
-        """Return the OpenAPI document, completed by what every operation shares; a process makes it once."""
+        """Return the OpenAPI document with the shared definitions added. Built once per process."""
         if self._document is None:
-            self._document = describe(super().get_openapi_schema(*args, **kwargs), self)
+            self._document = add_shared_definitions(super().get_openapi_schema(*args, **kwargs), self)
         return self._document
 
 
@@ -89,26 +91,26 @@ api = PortalAPI(
     version=VERSION,
     urls_namespace="api",
     docs_url=None,
-    auth=rest_api.Bearer(),
+    auth=rest_api.BearerAuth(),
     parser=StrictParser(),
 )
 
 
-def name_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
-    """Tell the request which query parameters its operation declares; the bearer refuses every other."""
+def declare_query_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
+    """Attach the operation's declared query parameters to the request; authentication rejects any others."""
     operation: Any = run.__self__  # type: ignore[attr-defined]
-    queries = [model for model in operation.models if model.__ninja_param_source__ == "query"]
-    declared = frozenset(name for model in queries for name in getattr(model, "__ninja_flatten_map__", {}))
+    query_models = [model for model in operation.models if model.__ninja_param_source__ == "query"]
+    declared = frozenset(name for model in query_models for name in getattr(model, "__ninja_flatten_map__", {}))
 
     @functools.wraps(run)
-    def named(request: Request, *args: Any, **kwargs: Any) -> HttpResponse:
+    def wrapper(request: Request, *args: Any, **kwargs: Any) -> HttpResponse:
         request.declared_parameters = declared
         return run(request, *args, **kwargs)
 
-    return named
+    return wrapper
 
 
-api.default_router.add_decorator(name_parameters, mode="view")
+api.default_router.add_decorator(declare_query_parameters, mode="view")
 for router in (
     accounts,
     access,
@@ -120,7 +122,7 @@ for router in (
     deployments,
     approvals,
     break_glass,
-    debts,
+    acknowledgements,
     rules,
     documents,
     playbooks,
@@ -142,8 +144,8 @@ for router in (
     subscribers,
     status_page,
     maintenance,
-    figures,
-    duties,
+    metrics,
+    segregation_of_duties,
     postmortems,
     drills,
     timeline,
@@ -151,69 +153,71 @@ for router in (
     api.add_router("", router)
 
 
-@api.exception_handler(Refused)
-def refused(request: HttpRequest, refusal: Refused) -> HttpResponse:
-    """Tell a refusal of our own, and keep it where a person lacked a right."""
-    middleware.keep(request, refusal)
-    return rest_api.problem_of(refusal)
+@api.exception_handler(ApplicationError)
+def handle_application_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
+    """Return a problem response for an application error, and audit it if a permission was missing."""
+    middleware.record_denial(request, error)
+    return rest_api.error_to_problem(error)
 
 
 @api.exception_handler(ValidationError)
-def invalid(request: HttpRequest, problem: ValidationError) -> HttpResponse:
-    """Name the fields that cannot be used; an unreadable id in the path is an id that is not here."""
-    if any(error["loc"][0] == "path" for error in problem.errors):
-        return rest_api.problem_of(Missing("There is no such thing here."))
-    faults = [{"field": _field(error["loc"]), "message": error["msg"]} for error in problem.errors]
-    first = faults[0]
-    detail = f"{first['field']}: {first['message']}" if first["field"] else str(first["message"])
-    return rest_api.problem(422, "invalid", detail, field=first["field"], errors=faults)
+def handle_validation_error(request: HttpRequest, exc: ValidationError) -> HttpResponse:
+    """Return 422 with the invalid fields. A malformed id in the path is a 404."""
+    if any(error["loc"][0] == "path" for error in exc.errors):
+        return rest_api.error_to_problem(NotFoundError("There is no such thing here."))
+    field_errors = [{"field": _format_field_path(error["loc"]), "message": error["msg"]} for error in exc.errors]
+    first_error = field_errors[0]
+    detail = (
+        f"{first_error['field']}: {first_error['message']}" if first_error["field"] else str(first_error["message"])
+    )
+    return rest_api.problem_response(422, "invalid", detail, field=first_error["field"], errors=field_errors)
 
 
-def _field(place: tuple[Any, ...]) -> str:
+def _format_field_path(location: tuple[Any, ...]) -> str:
     """Return the dotted name: ("body", "<argument>", "settings", "token") → "settings.token"."""
-    parts = place[2:] if place[0] in {"body", "query"} and len(place) > 2 else place[1:]
+    parts = location[2:] if location[0] in {"body", "query"} and len(location) > 2 else location[1:]
     return ".".join(str(part) for part in parts)
 
 
 @api.exception_handler(HttpError)
-def unreadable(request: HttpRequest, error: HttpError) -> HttpResponse:
-    """Tell what the strict parser found; ninja wraps it."""
-    if isinstance(error.__cause__, Refused):
-        return rest_api.problem_of(error.__cause__)
-    return rest_api.problem(error.status_code, "invalid", error.message)
+def handle_http_error(request: HttpRequest, error: HttpError) -> HttpResponse:
+    """Return a problem response, unwrapping parser errors that django-ninja wrapped in HttpError."""
+    if isinstance(error.__cause__, ApplicationError):
+        return rest_api.error_to_problem(error.__cause__)
+    return rest_api.problem_response(error.status_code, "invalid", error.message)
 
 
 @api.exception_handler(RequestDataTooBig)
-def too_large(request: HttpRequest, error: Exception) -> HttpResponse:
-    """Refuse a body above DATA_UPLOAD_MAX_MEMORY_SIZE, and files above LARGEST_UPLOAD."""
-    told = f"The body is larger than {megabytes_of(error)} MB. Nothing was changed."
-    return rest_api.problem_of(rest_api.TooLarge(told))
+def handle_body_too_large(request: HttpRequest, error: Exception) -> HttpResponse:
+    """Reject a body above DATA_UPLOAD_MAX_MEMORY_SIZE or files above the upload limit."""
+    message = f"The body is larger than {get_limit_megabytes(error)} MB. Nothing was changed."
+    return rest_api.error_to_problem(rest_api.BodyTooLargeError(message))
 
 
 @api.exception_handler(DatabaseError)
-def raced(request: HttpRequest, error: Exception) -> HttpResponse:
-    """Tell a lost race; every other error of the database is ours, and ends as a 500."""
-    if refusal := middleware.lost_race(error):
-        return rest_api.problem_of(refusal)
+def handle_database_error(request: HttpRequest, error: Exception) -> HttpResponse:
+    """Report a lost race as a conflict. Any other database error is re-raised and becomes a 500."""
+    if conflict := middleware.translate_write_conflict(error):
+        return rest_api.error_to_problem(conflict)
     raise error
 
 
 @api.exception_handler(DataError)
-def unstorable(request: HttpRequest, error: Exception) -> HttpResponse:
-    """The last net: a number or text that passed every form and that Postgres still cannot hold."""
-    return rest_api.problem_of(
-        Unacceptable("A value is too long, too large, or cannot be stored. Nothing was changed.")
+def handle_data_error(request: HttpRequest, error: Exception) -> HttpResponse:
+    """Last resort for a number or string that passed validation but that Postgres cannot store."""
+    return rest_api.error_to_problem(
+        InvalidInputError("A value is too long, too large, or cannot be stored. Nothing was changed.")
     )
 
 
 @api.exception_handler(Http404)
-def not_here(request: HttpRequest, error: Exception) -> HttpResponse:
-    """Tell Django's own kind of missing the same way."""
-    return rest_api.problem_of(Missing("There is no such thing here."))
+def handle_not_found(request: HttpRequest, error: Exception) -> HttpResponse:
+    """Return Django's Http404 as a problem response."""
+    return rest_api.error_to_problem(NotFoundError("There is no such thing here."))
 
 
-def open_addresses() -> tuple[Any, str, str]:
-    """Return the API's addresses, let through by the pages' sign-in wall: here tokens are asked for."""
+def get_api_urls() -> tuple[Any, str, str]:
+    """Return the API's URL patterns, exempt from the login middleware because the API uses bearer tokens."""
     patterns, app_name, namespace = api.urls
     for pattern in patterns:
         view: Any = pattern.callback

@@ -1,4 +1,4 @@
-"""Registers the wiring: its commands, and Celery, so that hints leave through our own broker settings."""
+"""App config of the project package: provides its commands and loads Celery with our broker settings."""
 
 import gc
 
@@ -6,13 +6,13 @@ from django.apps import AppConfig
 
 
 class PortalConfig(AppConfig):
-    """The portal itself."""
+    """App config of the project package."""
 
     name = "rollback_portal"
 
     def ready(self) -> None:
-        """Load Celery once the settings stand, and say from whom files are taken and what workers do besides."""
-        from apps.accounts.upload_auth import is_known
+        """Load Celery, then register the upload authorisation check and the periodic tasks."""
+        from apps.accounts.upload_auth import is_authenticated
         from apps.periodic_tasks import register_periodic_task
         from apps.providers.views.webhooks import get_request_limit
         from rollback_portal import (
@@ -20,12 +20,12 @@ class PortalConfig(AppConfig):
             clock_jumps,
             retention,
         )
-        from rollback_portal.request_body import may_send_files, register_limit
+        from rollback_portal.request_body import register_limit, register_upload_authoriser
 
-        may_send_files(is_known)
+        register_upload_authoriser(is_authenticated)
         register_limit(get_request_limit)
-        retention.days_kept()  # a wrong KEEP_DAYS is told now, and not by a worker in the night
-        register_periodic_task("apply retention", retention.throw_away, interval_seconds=3600)
-        register_periodic_task("detect clock jumps", clock_jumps.Clock().look, interval_seconds=3)
-        gc.freeze()  # what is loaded now stays to the end, and is never looked through again
+        retention.get_retention_days()  # fail on an invalid KEEP_DAYS now, not later in a worker
+        register_periodic_task("apply retention", retention.delete_expired, interval_seconds=3600)
+        register_periodic_task("detect clock jumps", clock_jumps.ClockMonitor().check, interval_seconds=3)
+        gc.freeze()  # exclude startup objects from garbage collection
         gc.enable()

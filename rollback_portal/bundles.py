@@ -1,6 +1,6 @@
-"""The style sheets and scripts of every page, in order. Each kind is sent as one file; there is no build step.
+"""The stylesheets and scripts of every page, concatenated in order into one file each, with no build step.
 
-A browser asks for six files at a time, so fifty small ones would cost a phone nine round trips before its first page.
+A browser fetches six files at a time, so fifty small files would cost a phone nine round trips before the first page.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from pathlib import Path
 
 from django.conf import settings
 
-SHEETS = (
+STYLESHEETS = (
     *("layers", "tokens", "base", "shell", "card", "button", "form", "state", "approval", "steps", "chart"),
     *("timeline", "table", "difference", "dialog", "rollback", "document", "editor"),
 )
-VENDOR = ("htmx.min", "hx-sse.min")
+VENDOR_SCRIPTS = ("htmx.min", "hx-sse.min")
 SCRIPTS = (
     *("words", "ticking", "relative-time", "count-down", "elapsed-time", "wall-clock", "time-bar", "local-times"),
     *("your-time", "own-time-zone", "live-stream", "live-indicator", "page-state", "announce", "keep-open", "log-tail"),
@@ -24,35 +24,35 @@ SCRIPTS = (
     *("fold-on-phone", "passkeys", "step-order", "print-button", "sent-once", "keep-typing", "code-margin", "pick-one"),
     "search-address",
 )
-# A script that fails is reported and leaves the others alone, as it would in a file of its own.
-BY_ITSELF = "try {{\n{}\n}} catch (error) {{ setTimeout(() => {{ throw error; }}); }}\n"
+# A script that throws is reported without stopping the others, as if it were a separate file.
+ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ setTimeout(() => {{ throw error; }}); }}\n"
 
 
 @dataclass(frozen=True)
 class Bundle:
-    """Static files that are sent as one. `name` stands in their folder, so what they name beside them is found."""
+    """Static files served as one. `name` is in the same directory as the parts, so relative URLs resolve."""
 
     name: str
     content_type: str
     parts: Sequence[str]
-    each: str = "{}\n"
+    part_template: str = "{}\n"
 
     @property
     def paths(self) -> list[Path]:
-        """Return where its parts are written."""
+        """The source paths of the parts."""
         return [settings.BASE_DIR / "static" / part for part in self.parts]
 
     @cached_property
     def text(self) -> str:
-        """Return the parts, one after the other."""
-        return "".join(self.each.format(path.read_text(encoding="utf-8")) for path in self.paths)
+        """The concatenated parts."""
+        return "".join(self.part_template.format(path.read_text(encoding="utf-8")) for path in self.paths)
 
 
-ALL_SHEETS = Bundle("css/all.css", "text/css; charset=utf-8", [f"css/{name}.css" for name in SHEETS])
-ALL_SCRIPTS = Bundle(
+CSS_BUNDLE = Bundle("css/all.css", "text/css; charset=utf-8", [f"css/{name}.css" for name in STYLESHEETS])
+JS_BUNDLE = Bundle(
     "js/all.js",
     "text/javascript; charset=utf-8",
-    [*(f"vendor/{name}.js" for name in VENDOR), *(f"js/{name}.js" for name in SCRIPTS)],
-    BY_ITSELF,
+    [*(f"vendor/{name}.js" for name in VENDOR_SCRIPTS), *(f"js/{name}.js" for name in SCRIPTS)],
+    ISOLATED_SCRIPT_TEMPLATE,
 )
-BUNDLES = {settings.STATIC_URL + bundle.name: bundle for bundle in (ALL_SHEETS, ALL_SCRIPTS)}  # by plain address
+BUNDLES = {settings.STATIC_URL + bundle.name: bundle for bundle in (CSS_BUNDLE, JS_BUNDLE)}  # by unhashed URL

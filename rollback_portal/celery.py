@@ -1,4 +1,4 @@
-"""Celery, which only wakes things up: Postgres holds what is to be done, and every worker also polls it."""
+"""The Celery app. Tasks are only wake-up hints: the work is stored in Postgres, which every worker polls."""
 
 import logging
 import os
@@ -8,7 +8,7 @@ from typing import Any
 import django
 from celery import Celery, signals
 
-from rollback_portal import lost_threads
+from rollback_portal import thread_watchdog
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 
@@ -17,49 +17,49 @@ app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()
 
 logger = logging.getLogger(__name__)
-no_more_lines = threading.Event()
+stop_listeners = threading.Event()
 
 
 @signals.setup_logging.connect
-def leave_the_log_alone(**_: Any) -> None:
-    """Keep Celery from setting up a log of its own: the settings have said what is written, and how much."""
+def disable_celery_logging_setup(**_: Any) -> None:
+    """Stop Celery from configuring logging; the Django settings do that."""
 
 
 @signals.celeryd_init.connect
-def say_everything_in_the_log(instance: Any, **_: Any) -> None:
-    """Leave out Celery's banner and turn its warnings into lines of the log, which a program may have to read."""
+def route_output_to_log(instance: Any, **_: Any) -> None:
+    """Suppress Celery's banner and send its warnings to the log, which may be machine-read."""
     instance.quiet = True
     logging.captureWarnings(True)
 
 
 @signals.beat_init.connect
-def say_that_nobody_needs_beat(**_: Any) -> None:
-    """Tell whoever still starts Celery beat, as the Compose file once did, that it sends nothing any more."""
+def warn_beat_is_unused(**_: Any) -> None:
+    """Warn that Celery beat, which older Compose files started, no longer schedules anything."""
     logger.warning("Beat has nothing to do: the workers keep the time themselves. Take this process away.")
 
 
 @signals.worker_init.connect
 def start_polling(**_: Any) -> None:
-    """Poll Postgres from the first moment, whether the broker can be reached or not, and hold lines to providers."""
-    lost_threads.watch()
+    """Start polling Postgres, whether or not the broker is reachable, and start the provider listeners."""
+    thread_watchdog.install()
     django.setup()
-    from apps.providers.connections.listeners import keep_lines
-    from apps.rollbacks.engine.worker import Poll
+    from apps.providers.connections.listeners import run_listeners
+    from apps.rollbacks.engine.worker import Poller
     from rollback_portal.warm_up import warm_up
 
     warm_up()
-    Poll().start()
-    threading.Thread(target=keep_lines, args=(no_more_lines,), daemon=True, name="lines").start()
+    Poller().start()
+    threading.Thread(target=run_listeners, args=(stop_listeners,), daemon=True, name="lines").start()
 
 
 @signals.worker_shutting_down.connect
 @signals.worker_shutdown.connect
 def stop_polling(**_: Any) -> None:
-    """Take no new work, give away what is under way, and let the lines go.
+    """Stop taking work, hand over runs in progress and stop the provider listeners.
 
-    A cold shutdown that finds a task at work skips the first signal: Celery cannot cancel what runs in a thread.
+    A cold shutdown during a task skips the first signal, because Celery cannot cancel a task in a thread.
     """
-    no_more_lines.set()
+    stop_listeners.set()
     from apps.rollbacks.engine import worker
 
     worker.stop_all()

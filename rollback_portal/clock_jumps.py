@@ -1,6 +1,6 @@
-"""Notices that the clock of Postgres was set back, and lets go on what would wait until it has caught up again.
+"""Detects that the Postgres clock jumped backwards and reschedules work that would otherwise stall.
 
-A machine that starts with a wrong clock and then learns the time does that, by hours. The record keeps its times.
+A machine that boots with a wrong clock and then synchronises can jump by hours. Audit log timestamps are not changed.
 """
 
 from __future__ import annotations
@@ -19,40 +19,40 @@ from apps.timeline.clock import database_now
 
 logger = logging.getLogger(__name__)
 
-NOTICED = timedelta(seconds=10)  # less than this is made up for by waiting
+JUMP_THRESHOLD = timedelta(seconds=10)  # smaller jumps are simply waited out
 
 
-class Clock:
-    """Remembers how late it was already; workers that have ended tell it by their last sign of life."""
+class ClockMonitor:
+    """Tracks the latest time observed, including the last heartbeats of workers that have stopped."""
 
     def __init__(self) -> None:
-        self.latest: datetime | None = None
+        self.last_seen_at: datetime | None = None
 
-    def look(self) -> None:
-        """Catch up if the clock has gone back since. Safe to repeat, and beside another."""
-        beaten = Worker.objects.aggregate(at=Max("beat_at"))["at"]
+    def check(self) -> None:
+        """Reschedule work if the clock has jumped backwards. Idempotent and safe to run concurrently."""
+        last_heartbeat_at = Worker.objects.aggregate(at=Max("beat_at"))["at"]
         now = database_now()
-        latest = max(filter(None, (now, beaten, self.latest)))
-        if latest - now > NOTICED:
-            catch_up(now)
+        latest = max(filter(None, (now, last_heartbeat_at, self.last_seen_at)))
+        if latest - now > JUMP_THRESHOLD:
+            reschedule_after_jump(now)
             logger.warning(
                 "The clock of Postgres was set back by %s. Rollbacks, probes and messages go on now. What was recorded "
                 "meanwhile keeps its wrong time, and its order. Let NTP keep the clock.",
                 timedelta(seconds=round((latest - now).total_seconds())),
             )
-        self.latest = now
+        self.last_seen_at = now
 
 
-def catch_up(now: datetime) -> None:
-    """Make due what waits for its next look, and forget measurements whose age nobody knows any more."""
-    later = now + NOTICED
-    Rollback.objects.active().filter(wake_at__gt=later).update(wake_at=now)
-    Notice.objects.filter(state="waiting", created_at__gt=later).update(next_attempt_at=now)
-    LivingNotice.objects.filter(look_at__gt=later).update(look_at=now)
-    Environment.objects.filter(look_at__gt=later).update(look_at=None)
-    Environment.objects.filter(targets_at__gt=later).update(targets_at=None)
-    Watch.objects.filter(look_at__gt=later).update(look_at=now)
-    ProbeRound.objects.filter(at__gt=later).delete()
-    Probe.objects.filter(next_at__gt=later).update(next_at=now)
-    RowCount.objects.filter(counted_at__gt=later).delete()
-    Worker.objects.filter(beat_at__gt=later).delete()  # last: until then the next worker would notice it as well
+def reschedule_after_jump(now: datetime) -> None:
+    """Make future-dated polls due now and delete measurements whose age is no longer known."""
+    cutoff = now + JUMP_THRESHOLD
+    Rollback.objects.active().filter(wake_at__gt=cutoff).update(wake_at=now)
+    Notice.objects.filter(state="waiting", created_at__gt=cutoff).update(next_attempt_at=now)
+    LivingNotice.objects.filter(look_at__gt=cutoff).update(look_at=now)
+    Environment.objects.filter(look_at__gt=cutoff).update(look_at=None)
+    Environment.objects.filter(targets_at__gt=cutoff).update(targets_at=None)
+    Watch.objects.filter(look_at__gt=cutoff).update(look_at=now)
+    ProbeRound.objects.filter(at__gt=cutoff).delete()
+    Probe.objects.filter(next_at__gt=cutoff).update(next_at=now)
+    RowCount.objects.filter(counted_at__gt=cutoff).delete()
+    Worker.objects.filter(beat_at__gt=cutoff).delete()  # last, so other workers still detect the jump until here

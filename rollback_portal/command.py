@@ -1,4 +1,4 @@
-"""The one command of an installed portal, `rollback-portal`: start it, look after it, or act on one elsewhere."""
+"""The `rollback-portal` entry point: start or administer a local portal, or act on a remote one."""
 
 import contextlib
 import os
@@ -6,7 +6,7 @@ import sys
 
 from rollback_portal.distribution import VERSION
 
-ABOUT = """Rollback Portal {version}
+USAGE = """Rollback Portal {version}
 
 Run it here:
   demo        Try it: four organisations, simulated providers, a bad release to roll back.
@@ -21,21 +21,21 @@ Act on a portal elsewhere, with its address in PORTAL_URL and your token in PORT
 
 
 def main() -> None:
-    """Do what the command line says, loading no more than that needs."""
-    word, arguments = (sys.argv[1:2] or ["--help"])[0], sys.argv[2:]
-    # Relative paths are meant from here, whatever folder the product's own processes work in.
-    with contextlib.suppress(FileNotFoundError):  # somebody has deleted the folder that we are in
+    """Dispatch the subcommand, importing only what it needs."""
+    subcommand, arguments = (sys.argv[1:2] or ["--help"])[0], sys.argv[2:]
+    # Relative paths resolve against the caller's directory, whatever working directory the child processes use.
+    with contextlib.suppress(FileNotFoundError):  # the working directory was deleted
         os.environ["PORTAL_CALLED_FROM"] = os.getcwd()
-    if word in {"--help", "-h"}:
+    if subcommand in {"--help", "-h"}:
         from rollback_portal.client.command_line import COMMANDS
 
-        elsewhere = "\n".join(f"  {name:<11} {command.about}" for name, command in COMMANDS.items())
-        print(ABOUT.format(version=VERSION, elsewhere=elsewhere))
-    elif word in {"demo", "up"}:
+        remote_commands = "\n".join(f"  {name:<11} {command.description}" for name, command in COMMANDS.items())
+        print(USAGE.format(version=VERSION, elsewhere=remote_commands))
+    elif subcommand in {"demo", "up"}:
         from rollback_portal.instance.commands import launch, options
 
-        launch.run(options.parse(word, arguments))
+        launch.run(options.parse(subcommand, arguments))
     else:
         from rollback_portal.instance.commands import portal
 
-        sys.exit(portal.main([word, *arguments]))
+        sys.exit(portal.main([subcommand, *arguments]))

@@ -1,4 +1,4 @@
-"""What every page shows around its content: where one is, who one is, and what waits for one."""
+"""Context for the page shell: navigation, the current person and their pending items."""
 
 from __future__ import annotations
 
@@ -13,55 +13,67 @@ from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.approvals.requests import acknowledgements, lifecycle
 from rollback_portal.distribution import VERSION
-from rollback_portal.menu import menu_of, pages_beside
+from rollback_portal.menu import build_menu, build_section_tabs
 
 
-def frame(request: Request) -> dict[str, Any]:
-    """Return the shell's context. Where nobody is signed in there is no navigation, and no query.
+def page_shell(request: Request) -> dict[str, Any]:
+    """Return the shell's context. Anonymous requests get no navigation and run no query.
 
-    What waits is looked up where it is shown: a fragment has no shell.
+    Pending items are loaded lazily, because fragments do not render the shell.
     """
     person = getattr(request, "person", None)
-    always = {"demo": settings.MODE == "demo", "now": timezone.now(), "shell": _shell(), "version": VERSION}
+    base_context = {
+        "demo": settings.MODE == "demo",
+        "now": timezone.now(),
+        "shell": _get_shell_urls(),
+        "version": VERSION,
+    }
     if person is None:
-        return always
-    menu = menu_of(person, request.path)
-    waiting = SimpleLazyObject(lambda: [*_waiting(person), *map(_invitation, request.invitations)])
+        return base_context
+    menu = build_menu(person, request.path)
+    pending_items = SimpleLazyObject(
+        lambda: [*_list_pending_items(person), *map(_serialize_invitation, request.invitations)]
+    )
     return {
-        **always,
+        **base_context,
         "person": person,
         "organisation": request.organisation,
-        "organisations": [_choice(each, request.organisation) for each in request.organisations],
+        "organisations": [
+            _serialize_organisation_choice(organisation, request.organisation) for organisation in request.organisations
+        ],
         "nav": menu,
-        "nav_on_phones": SimpleLazyObject(lambda: _approvals_first(menu) if waiting else menu),
-        "pages_beside": pages_beside(person, request.path),
-        "waiting": waiting,
+        "nav_on_phones": SimpleLazyObject(lambda: _sort_approvals_first(menu) if pending_items else menu),
+        "pages_beside": build_section_tabs(person, request.path),
+        "waiting": pending_items,
     }
 
 
-def _waiting(person: Person) -> list[dict[str, Any]]:
-    return [*map(_question, lifecycle.waiting_for(person)), *map(_debt, acknowledgements.owed_to(person))]
+def _list_pending_items(person: Person) -> list[dict[str, Any]]:
+    return [
+        *map(_serialize_approval_request, lifecycle.list_awaiting_vote(person)),
+        *map(_serialize_acknowledgement, acknowledgements.get_pending_for_person(person)),
+    ]
 
 
-def _approvals_first(menu: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    return sorted(menu, key=lambda room: room["title"] != "Approvals")
+def _sort_approvals_first(menu: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    return sorted(menu, key=lambda section: section["title"] != "Approvals")
 
 
-def _question(question: Any) -> dict[str, Any]:
-    until = {"due_at": question.clock_until, "expires_at": question.expires_at}
-    return {"title": question.title, "url": question.url, **until}
+def _serialize_approval_request(question: Any) -> dict[str, Any]:
+    deadlines = {"due_at": question.current_deadline, "expires_at": question.expires_at}
+    return {"title": question.title, "url": question.url, **deadlines}
 
 
-def _debt(debt: Any) -> dict[str, Any]:
+def _serialize_acknowledgement(acknowledgement: Any) -> dict[str, Any]:
     url = f"{reverse('approvals:questions')}#debts"
-    return {"title": f"Acknowledge: {debt.question.title}", "url": url, "due_at": None}
+    return {"title": f"Acknowledge: {acknowledgement.question.title}", "url": url, "due_at": None}
 
 
-def _invitation(asked: Person) -> dict[str, Any]:
-    return {"title": f"{asked.organisation.name} invites you", "url": reverse("accounts:invitations"), "due_at": None}
+def _serialize_invitation(invitee: Person) -> dict[str, Any]:
+    return {"title": f"{invitee.organisation.name} invites you", "url": reverse("accounts:invitations"), "due_at": None}
 
 
-def _shell() -> dict[str, str]:
+def _get_shell_urls() -> dict[str, str]:
     return {
         "home_url": "/",
         "profile_url": reverse("accounts:profile"),
@@ -71,5 +83,5 @@ def _shell() -> dict[str, str]:
     }
 
 
-def _choice(organisation: Any, current: Any) -> dict[str, Any]:
+def _serialize_organisation_choice(organisation: Any, current: Any) -> dict[str, Any]:
     return {"name": organisation.name, "id": organisation.pk, "current": organisation == current}

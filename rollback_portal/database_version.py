@@ -7,7 +7,7 @@ from contextlib import closing
 from django.core.management.base import CommandError
 from django.db import connections
 
-from rollback_portal.direct_database import open_line
+from rollback_portal.pooler_check import open_raw_connection
 
 MIN_POSTGRES_VERSION = 16
 
@@ -17,7 +17,7 @@ def major_version(alias: str = "default") -> int:
 
     Uses a connection of its own, because Django raises an error on connecting to a server older than 14.
     """
-    with connections[alias].wrap_database_errors, closing(open_line(alias)) as direct_connection:
+    with connections[alias].wrap_database_errors, closing(open_raw_connection(alias)) as direct_connection:
         return direct_connection.info.server_version // 10000
 
 

@@ -1,7 +1,7 @@
-"""Ask a public source of advisories which of the installed packages have known flaws, and say what it could not tell.
+"""Checks the installed packages against a public advisory database and reports what could not be checked.
 
-The source is asked the way https://google.github.io/osv.dev/post-v1-querybatch/ describes. Nothing is ever called
-clean because nobody answered.
+Uses the API described at https://google.github.io/osv.dev/post-v1-querybatch/. A failed lookup is never reported as
+clean.
 """
 
 from __future__ import annotations
@@ -19,131 +19,147 @@ from rollback_portal.doctor import ERROR, OK, Finding
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
-NOT_AUDITED = "unknown"  # beside the levels of doctoring: neither good nor bad, and never taken for good
-CLEAN, FLAWED, INCOMPLETE = 0, 1, 3  # what the command ends with; 2 is a wrong command line
-AT_ONCE = 200  # packages in one question
+NOT_AUDITED = "unknown"  # an extra `doctor` level; never treated as OK
+EXIT_CLEAN, EXIT_VULNERABLE, EXIT_INCOMPLETE = 0, 1, 3  # 2 is a usage error
+BATCH_SIZE = 200  # packages per request
 LIMITS = http_client.Limits(total_seconds=30)
 
 
 @dataclass(frozen=True)
 class Package:
-    """What is installed. `why_not` says why no public source can know it; empty where one can."""
+    """An installed package. `skip_reason` explains why it cannot be audited, and is empty if it can."""
 
     name: str
     version: str
-    why_not: str = ""
+    skip_reason: str = ""
 
 
 @dataclass(frozen=True)
-class Audit:
-    """What was found out, and what the command ends with."""
+class AuditReport:
+    """The findings and the command's exit code."""
 
     findings: tuple[Finding, ...]
-    ends_with: int
+    exit_code: int
 
 
-def audit(packages: Sequence[Package] | None = None) -> Audit:
-    """Return what the source of advisories says about `packages`, or about everything installed here."""
-    packages = installed() if packages is None else packages
-    found: list[Finding] = []
+def audit_packages(packages: Sequence[Package] | None = None) -> AuditReport:
+    """Look up advisories for `packages`, or for all installed packages by default."""
+    packages = list_installed_packages() if packages is None else packages
+    findings: list[Finding] = []
     for package in packages:
-        if package.why_not:
-            found.append(Finding(NOT_AUDITED, f"{package.name} {package.version} was not audited: {package.why_not}"))
-    asked = [package for package in packages if not package.why_not]
-    for start in range(0, len(asked), AT_ONCE):
-        found += _about(asked[start : start + AT_ONCE])
-    levels = {finding.level for finding in found}
-    if not levels and asked:
-        found.append(Finding(OK, f"{len(asked)} packages audited at {_source()}: no known flaw."))
+        if package.skip_reason:
+            findings.append(
+                Finding(NOT_AUDITED, f"{package.name} {package.version} was not audited: {package.skip_reason}")
+            )
+    auditable = [package for package in packages if not package.skip_reason]
+    for start in range(0, len(auditable), BATCH_SIZE):
+        findings += _audit_batch(auditable[start : start + BATCH_SIZE])
+    levels = {finding.level for finding in findings}
+    if not levels and auditable:
+        findings.append(Finding(OK, f"{len(auditable)} packages audited at {_get_advisory_host()}: no known flaw."))
     elif not levels:
-        found.append(Finding(NOT_AUDITED, "Nothing is installed that could be audited."))
-    ends = FLAWED if ERROR in levels else INCOMPLETE if NOT_AUDITED in levels or not asked else CLEAN
-    return Audit(tuple(found), ends)
+        findings.append(Finding(NOT_AUDITED, "Nothing is installed that could be audited."))
+    exit_code = (
+        EXIT_VULNERABLE
+        if ERROR in levels
+        else EXIT_INCOMPLETE
+        if NOT_AUDITED in levels or not auditable
+        else EXIT_CLEAN
+    )
+    return AuditReport(tuple(findings), exit_code)
 
 
-def installed() -> list[Package]:
-    """Return every package that Python could import here, each once, by name."""
-    found = {package.name.lower(): package for each in distributions() if (package := _package(each))}
-    return [found[name] for name in sorted(found)]
+def list_installed_packages() -> list[Package]:
+    """Return every importable package once, sorted by name."""
+    by_name = {
+        package.name.lower(): package for distribution in distributions() if (package := _build_package(distribution))
+    }
+    return [by_name[name] for name in sorted(by_name)]
 
 
-def _package(each: Distribution) -> Package | None:
-    name, version = each.metadata["Name"] or "", each.version or ""
+def _build_package(distribution: Distribution) -> Package | None:
+    name, version = distribution.metadata["Name"] or "", distribution.version or ""
     if not name:
         return None
     if name == "rollback-portal":
-        return None  # this is it
+        return None  # our own package
     if not version:
         return Package(name, "?", "it does not say its version.")
-    if each.read_text("direct_url.json"):
+    if distribution.read_text("direct_url.json"):
         return Package(name, version, "it was not installed from the public index, so no advisory speaks of it.")
     return Package(name, version)
 
 
-def _about(packages: Sequence[Package]) -> Iterator[Finding]:
-    """Yield what is known about these packages; where the source fails, that none of them was audited."""
+def _audit_batch(packages: Sequence[Package]) -> Iterator[Finding]:
+    """Yield the findings for these packages, or one NOT_AUDITED finding if the lookup fails."""
     try:
-        known = _advisories(packages)
-    except ProviderError as away:
+        ids_per_package = _query_advisory_ids(packages)
+    except ProviderError as error:
         names = ", ".join(package.name for package in packages)
-        yield Finding(NOT_AUDITED, f"{len(packages)} packages were not audited: {away} Nothing is known about {names}.")
+        yield Finding(
+            NOT_AUDITED, f"{len(packages)} packages were not audited: {error} Nothing is known about {names}."
+        )
         return
-    for package, numbers in zip(packages, known, strict=True):
-        for number in numbers:
-            if told := _sentence(package, number):
-                yield Finding(ERROR, told)
+    for package, advisory_ids in zip(packages, ids_per_package, strict=True):
+        for advisory_id in advisory_ids:
+            if description := _describe_advisory(package, advisory_id):
+                yield Finding(ERROR, description)
 
 
-def _advisories(packages: Sequence[Package]) -> list[list[str]]:
-    """Return the numbers of the advisories of each package, in their order. Raises ProviderError."""
-    asked = {"queries": [{"package": {"name": p.name, "ecosystem": "PyPI"}, "version": p.version} for p in packages]}
-    body = json.dumps(asked).encode()
-    answer = _exchange("POST", "/v1/querybatch", body)
-    results = answer.get("results") if isinstance(answer, dict) else None
+def _query_advisory_ids(packages: Sequence[Package]) -> list[list[str]]:
+    """Return the advisory ids of each package, in the order of `packages`. Raises ProviderError."""
+    payload = {
+        "queries": [
+            {"package": {"name": package.name, "ecosystem": "PyPI"}, "version": package.version} for package in packages
+        ]
+    }
+    body = json.dumps(payload).encode()
+    response_body = _request_json("POST", "/v1/querybatch", body)
+    results = response_body.get("results") if isinstance(response_body, dict) else None
     if not isinstance(results, list) or len(results) != len(packages):
-        raise http_client.UnreadableAnswer(f"{_source()} did not answer for every package.")
-    return [_numbers(result) for result in results]
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} did not answer for every package.")
+    return [_parse_advisory_ids(result) for result in results]
 
 
-def _numbers(result: Any) -> list[str]:
+def _parse_advisory_ids(result: Any) -> list[str]:
     if not isinstance(result, dict) or result.get("next_page_token"):
-        raise http_client.UnreadableAnswer(f"{_source()} did not say everything it knows.")
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} did not say everything it knows.")
     try:
-        return [str(each["id"]) for each in result.get("vulns") or []]
+        return [str(advisory["id"]) for advisory in result.get("vulns") or []]
     except (TypeError, KeyError):
-        raise http_client.UnreadableAnswer(f"{_source()} named an advisory without a number.") from None
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} named an advisory without a number.") from None
 
 
-def _sentence(package: Package, number: str) -> str:
-    """Return what an advisory says, or an empty text for one that was withdrawn. Without its words, its number."""
+def _describe_advisory(package: Package, advisory_id: str) -> str:
+    """Describe an advisory; empty if it was withdrawn. If its details cannot be fetched, only its id is given."""
     try:
-        told = _exchange("GET", f"/v1/vulns/{quote(number, safe='')}")
+        advisory = _request_json("GET", f"/v1/vulns/{quote(advisory_id, safe='')}")
     except ProviderError:
-        told = {}
-    told = told if isinstance(told, dict) else {}
-    if told.get("withdrawn"):
+        advisory = {}
+    advisory = advisory if isinstance(advisory, dict) else {}
+    if advisory.get("withdrawn"):
         return ""
-    summary = str(told.get("summary") or "its words could not be read").splitlines()[0][:200]
-    fixed = sorted(set(_fixes(told, package.name)))
-    advice = f" Fixed in {', '.join(fixed)}." if fixed else ""
-    return f"{package.name} {package.version} has a known flaw, {number}: {summary}.{advice}"
+    summary = str(advisory.get("summary") or "its words could not be read").splitlines()[0][:200]
+    fixed_versions = sorted(set(_iter_fixed_versions(advisory, package.name)))
+    advice = f" Fixed in {', '.join(fixed_versions)}." if fixed_versions else ""
+    return f"{package.name} {package.version} has a known flaw, {advisory_id}: {summary}.{advice}"
 
 
-def _fixes(told: dict[str, Any], name: str) -> Iterator[str]:
-    for affected in told.get("affected") or []:
-        if str(affected.get("package", {}).get("name", "")).lower() == name.lower():
-            for span in affected.get("ranges") or []:
-                yield from (str(event["fixed"]) for event in span.get("events") or [] if "fixed" in event)
+def _iter_fixed_versions(advisory: dict[str, Any], package_name: str) -> Iterator[str]:
+    for affected in advisory.get("affected") or []:
+        if str(affected.get("package", {}).get("name", "")).lower() == package_name.lower():
+            for version_range in affected.get("ranges") or []:
+                yield from (str(event["fixed"]) for event in version_range.get("events") or [] if "fixed" in event)
 
 
-def _exchange(method: str, path: str, body: bytes = b"") -> Any:
+def _request_json(method: str, path: str, body: bytes = b"") -> Any:
     headers = {"Content-Type": "application/json"} if body else {}
-    request = http_client.Request(_source(), method, f"{settings.ADVISORIES_URL}{path}", headers, body)
-    answer = http_client.send(request, LIMITS)
-    if not answer.ok:
-        raise http_client.UnreadableAnswer(f"{_source()} answered {answer.status}.")
-    return answer.json()
+    request = http_client.Request(_get_advisory_host(), method, f"{settings.ADVISORIES_URL}{path}", headers, body)
+    response = http_client.send(request, LIMITS)
+    if not response.ok:
+        raise http_client.InvalidResponseError(f"{_get_advisory_host()} answered {response.status}.")
+    return response.json()
 
 
-def _source() -> str:
+def _get_advisory_host() -> str:
     return settings.ADVISORIES_URL.split("://", 1)[-1].partition("/")[0]

@@ -1,4 +1,4 @@
-"""How much room is left where this machine keeps its data. The disk of a Postgres elsewhere is not known here."""
+"""Free disk space for this machine's data. The disk of an external Postgres is not checked."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import shutil
 from django.conf import settings
 
 
-def free_bytes() -> int | None:
-    """Return the room in the data directory, or at the embedded databases where less is left; None without either."""
+def get_free_bytes() -> int | None:
+    """Return the lower free space of the data and embedded database directories; None if neither exists."""
     folders = (settings.DATA_DIR, settings.DATA_DIR / "databases")
     return min((shutil.disk_usage(folder).free for folder in folders if folder.exists()), default=None)

@@ -1,4 +1,4 @@
-"""Which version this is, where its files lie, and how its commands are called: in a checkout, or installed."""
+"""The version, file locations and command names, for both a checkout and an installed package."""
 
 import os
 from pathlib import Path
@@ -6,22 +6,22 @@ from pathlib import Path
 VERSION = "0.2.0"
 
 PACKAGE = Path(__file__).resolve().parent
-HOME = PACKAGE / "home"  # made when a wheel is built: it holds what a checkout has beside this package
-INSTALLED = HOME.is_dir()
-ROOT = HOME if INSTALLED else PACKAGE.parent
+BUNDLED_ROOT = PACKAGE / "home"  # created by the wheel build: a checkout's other top-level files
+INSTALLED = BUNDLED_ROOT.is_dir()
+ROOT = BUNDLED_ROOT if INSTALLED else PACKAGE.parent
 
 
-def called(command: str) -> str:
-    """Return how people call `demo`, `up`, or `portal` with what follows it."""
+def format_command(command: str) -> str:
+    """Return the command line that a user types for `demo`, `up` or `portal` with its arguments."""
     if (ROOT / "bin" / command.split()[0]).exists():
         return f"bin/{command}"
     return " ".join(["rollback-portal", *command.split()[command.startswith("portal") :]])
 
 
-def usual_data() -> tuple[Path, Path]:
-    """Return where an installation and a demonstration are kept when nobody gave them a place."""
+def get_default_data_dirs() -> tuple[Path, Path]:
+    """Return the default data directories of an installation and of a demo."""
     if not INSTALLED:
         return ROOT / ".data", ROOT / ".data-demo"
-    given = Path(os.environ.get("XDG_DATA_HOME", ""))  # a relative one does not count, says its specification
-    home = (given if given.is_absolute() else Path.home() / ".local" / "share") / "rollback-portal"
-    return home / "data", home / "demo"
+    xdg_data_home = Path(os.environ.get("XDG_DATA_HOME", ""))  # the XDG spec ignores relative paths
+    base_dir = (xdg_data_home if xdg_data_home.is_absolute() else Path.home() / ".local" / "share") / "rollback-portal"
+    return base_dir / "data", base_dir / "demo"

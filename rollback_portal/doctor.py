@@ -1,4 +1,4 @@
-"""Look whether an installation is sound, and say in sentences what is not."""
+"""Health checks of an installation, reported as human-readable findings."""
 
 from __future__ import annotations
 
@@ -12,45 +12,45 @@ from django.db import DatabaseError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.utils import timezone
 
-from apps.accounts.people.invitations import mail_is_set_up
-from apps.checks.pace import paces
+from apps.accounts.people.invitations import is_email_configured
+from apps.checks.probe_interval import measure_intervals
 from apps.demo import people
 from apps.providers import registry
 from apps.providers.connections import credentials, key_rotation
 from apps.rollbacks.engine import known_keys, shared_settings
-from apps.rollbacks.engine.worker import alive, workers_alive
+from apps.rollbacks.engine.worker import count_live_workers, get_live_workers
 from apps.timeline.anchors import webhooks, writer
 from apps.timeline.audit import daily_check
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import is_connection_error, log_database_error
 from rollback_portal import disk
 from rollback_portal.database_version import major_version, version_error
-from rollback_portal.direct_database import why_pooled
-from rollback_portal.distribution import called
-from rollback_portal.health import broker
+from rollback_portal.distribution import format_command
+from rollback_portal.health import get_broker_status
+from rollback_portal.pooler_check import detect_pooler
 
 logger = logging.getLogger(__name__)
 
 OK, WARNING, ERROR = "ok", "warning", "error"
-MUST_BE_ON = ("fsync", "synchronous_commit", "full_page_writes")
-ANCHORED_WITHIN_SECONDS = 120
-CLOCKS_APART_SECONDS = 5
-FULL_BYTES, FILLING_BYTES = 32_000_000, 1_000_000_000  # Postgres writes its log in files of 16 MB
-NAMED = 10  # of the secrets that cannot be opened
+DURABILITY_SETTINGS = ("fsync", "synchronous_commit", "full_page_writes")
+MAX_ANCHOR_LAG_SECONDS = 120
+MAX_CLOCK_SKEW_SECONDS = 5
+DISK_ERROR_BYTES, DISK_WARNING_BYTES = 32_000_000, 1_000_000_000  # WAL segments are 16 MB
+MAX_LISTED_SECRETS = 10  # of those that cannot be decrypted
 
 
 @dataclass(frozen=True)
 class Finding:
-    """One thing looked at."""
+    """The result of one check."""
 
     level: str
     text: str
 
 
-def examine() -> Iterator[Finding]:
-    """Yield what is found, the database first."""
-    if pooled := why_pooled():
-        yield Finding(ERROR, f"DATABASE_URL: {pooled}")
+def run_checks() -> Iterator[Finding]:
+    """Yield the findings of all checks, database checks first."""
+    if pooler_problem := detect_pooler():
+        yield Finding(ERROR, f"DATABASE_URL: {pooler_problem}")
     try:
         yield from _database_checks()
     except DatabaseError as error:
@@ -59,75 +59,77 @@ def examine() -> Iterator[Finding]:
         else:
             log_database_error(logger, error, "Checking the database")
             yield Finding(ERROR, f"A query failed, so the remaining database checks were skipped: {error}")
-    yield from _disk()
-    yield from _webhooks()
-    yield from _broker()
+    yield from _check_disk_space()
+    yield from _check_anchor_webhooks()
+    yield from _check_broker()
     yield from _check_plugins()
-    yield from _settings()
+    yield from _check_settings()
 
 
 def _database_checks() -> Iterator[Finding]:
     if message := version_error(major_version()):
         yield Finding(ERROR, message)
         return
-    yield from _database()
-    yield from _roles()
-    yield from _migrations()
-    yield worker()
-    yield from _probe()
-    yield from _machines()
-    yield from _demo()
-    yield from _record()
-    yield from _keys()
+    yield from _check_database()
+    yield from _check_database_role()
+    yield from _check_migrations()
+    yield check_workers()
+    yield from _check_probe_rate()
+    yield from _check_worker_settings()
+    yield from _check_demo_accounts()
+    yield from _check_audit_log()
+    yield from _check_encryption_keys()
 
 
-def worker() -> Finding:
-    """Say whether a worker is alive."""
-    if number := workers_alive():
-        return Finding(OK, f"{number} worker{'s' if number > 1 else ''} alive.")
+def check_workers() -> Finding:
+    """Report whether any worker is alive."""
+    if worker_count := count_live_workers():
+        return Finding(OK, f"{worker_count} worker{'s' if worker_count > 1 else ''} alive.")
     return Finding(ERROR, "No worker has beaten for 15 seconds: approved rollbacks wait. Start a worker.")
 
 
-def _probe() -> Iterator[Finding]:
-    """Whether addresses are asked from outside as often as is set."""
-    found = list(paces().values())
-    slow = [pace for pace in found if not pace.is_kept]
-    if slow:
-        worst = max(slow, key=lambda pace: pace.measured / pace.wanted)
+def _check_probe_rate() -> Iterator[Finding]:
+    """Check that the external probe runs at its configured interval."""
+    rates = list(measure_intervals().values())
+    slow_rates = [rate for rate in rates if not rate.is_on_schedule]
+    if slow_rates:
+        worst = max(slow_rates, key=lambda rate: rate.actual_seconds / rate.configured_seconds)
         yield Finding(
             WARNING,
-            f"The outside probe asks {len(slow)} of {len(found)} environments too seldom: one every "
-            f"{worst.measured:.0f} s instead of every {worst.wanted:.0f} s. Start another worker, or probe less often.",
+            f"The outside probe asks {len(slow_rates)} of {len(rates)} environments too seldom: one every "
+            f"{worst.actual_seconds:.0f} s instead of every {worst.configured_seconds:.0f} s. "
+            "Start another worker, or probe less often.",
         )
-    elif found:
+    elif rates:
         yield Finding(OK, "The outside probe keeps its pace.")
 
 
-def _database() -> Iterator[Finding]:
+def _check_database() -> Iterator[Finding]:
     with connection.cursor() as cursor:
         cursor.execute("SHOW server_version")
         yield Finding(OK, f"Postgres {cursor.fetchone()[0]}.")
-        apart = abs((timezone.now() - database_now()).total_seconds())
-        if apart > CLOCKS_APART_SECONDS:
+        skew_seconds = abs((timezone.now() - database_now()).total_seconds())
+        if skew_seconds > MAX_CLOCK_SKEW_SECONDS:
             yield Finding(
                 WARNING,
-                f"The clock of this machine and that of Postgres are {apart:.0f} seconds apart: codes of authenticator "
+                f"The clock of this machine and that of Postgres are {skew_seconds:.0f} seconds apart: "
+                "codes of authenticator "
                 "apps may be refused, and times look wrong. Let NTP set both.",
             )
-        for name in MUST_BE_ON:
+        for name in DURABILITY_SETTINGS:
             cursor.execute("SELECT current_setting(%s)", [name])
             if cursor.fetchone()[0] == "off":
                 yield Finding(ERROR, f"{name} is off: a crash of Postgres can lose what was acknowledged. Turn it on.")
 
 
-def _roles() -> Iterator[Finding]:
+def _check_database_role() -> Iterator[Finding]:
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT pg_get_userbyid(relowner) = current_user, current_setting('is_superuser') = 'on' "
             "FROM pg_class WHERE oid = 'timeline_event'::regclass"
         )
-        owns, superuser = cursor.fetchone()
-    if owns or superuser:
+        is_owner, is_superuser = cursor.fetchone()
+    if is_owner or is_superuser:
         yield Finding(
             WARNING,
             "The application signs in to Postgres as the owner of its tables, so the record is append-only by custom "
@@ -137,24 +139,24 @@ def _roles() -> Iterator[Finding]:
         yield Finding(OK, "The application's role owns nothing and cannot change the record.")
 
 
-def _migrations() -> Iterator[Finding]:
+def _check_migrations() -> Iterator[Finding]:
     executor = MigrationExecutor(connection)
-    missing = executor.migration_plan(executor.loader.graph.leaf_nodes())
-    if missing:
-        yield Finding(ERROR, f"{len(missing)} migrations have not run. Run `{called('portal prepare')}`.")
+    unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
+    if unapplied:
+        yield Finding(ERROR, f"{len(unapplied)} migrations have not run. Run `{format_command('portal prepare')}`.")
     else:
         yield Finding(OK, "Every migration has run.")
 
 
-def _machines() -> Iterator[Finding]:
-    for machine, names in shared_settings.differing(list(alive())).items():
+def _check_worker_settings() -> Iterator[Finding]:
+    for machine, names in shared_settings.find_mismatches(list(get_live_workers())).items():
         yield Finding(
             WARNING,
             f"The worker on {machine} has another {', '.join(names)} than this machine. Give all of them the same.",
         )
 
 
-def _demo() -> Iterator[Finding]:
+def _check_demo_accounts() -> Iterator[Finding]:
     if not people.is_demo():
         return
     if settings.MODE == "demo":
@@ -163,110 +165,117 @@ def _demo() -> Iterator[Finding]:
         yield Finding(
             ERROR,
             "People of a demonstration can sign in here, with a password that every visitor was shown. "
-            f"Run `{called('portal retire-demo')}`.",
+            f"Run `{format_command('portal retire-demo')}`.",
         )
 
 
-def _record() -> Iterator[Finding]:
-    """The record as it was anchored outside, and as it was when it was verified last."""
+def _check_audit_log() -> Iterator[Finding]:
+    """Check the audit log against its anchors and report the latest daily verification."""
     try:
-        yield from _anchors()
-    except OSError as trouble:
+        yield from _check_anchors()
+    except OSError as error:
         yield Finding(
             WARNING,
-            f"The anchors in {settings.ANCHOR_FILE} cannot be read ({trouble.strerror}). Rollbacks go on. Until this "
+            f"The anchors in {settings.ANCHOR_FILE} cannot be read ({error.strerror}). Rollbacks go on. Until this "
             "is repaired, the record is not anchored, and a database restored from a backup may not be recognised.",
         )
-    verdict = daily_check.newest()
-    if verdict and verdict.faults:
-        yield from (Finding(ERROR, f"Verified {verdict.at}: {sentence}") for sentence in verdict.faults)
-    elif verdict:
-        yield Finding(OK, f"The record was whole at {verdict.at}: {verdict.records} entries verified.")
+    report = daily_check.load_latest_report()
+    if report and report.faults:
+        yield from (Finding(ERROR, f"Verified {report.at}: {fault}") for fault in report.faults)
+    elif report:
+        yield Finding(OK, f"The record was whole at {report.at}: {report.records} entries verified.")
 
 
-def _anchors() -> Iterator[Finding]:
-    newest = writer.newest_anchors()
-    broken = [anchor for anchor in newest.values() if not writer.lies_on_chain(anchor)]
-    for anchor in broken:
+def _check_anchors() -> Iterator[Finding]:
+    latest_anchors = writer.read_latest_anchors()
+    mismatched = [anchor for anchor in latest_anchors.values() if not writer.matches_chain(anchor)]
+    for anchor in mismatched:
         yield Finding(
             ERROR,
             f"The record of {anchor.slug} does not hold number {anchor.seq} as it was anchored at {anchor.at}: it was "
-            f"rewritten, or restored from an older copy. Run {called('portal audit verify')}.",
+            f"rewritten, or restored from an older copy. Run {format_command('portal audit verify')}.",
         )
-    since = writer.waiting_since()
-    if since and (database_now() - since).total_seconds() > ANCHORED_WITHIN_SECONDS:
+    unanchored_since = writer.find_oldest_unanchored_at()
+    if unanchored_since and (database_now() - unanchored_since).total_seconds() > MAX_ANCHOR_LAG_SECONDS:
         yield Finding(
             WARNING,
-            f"What was recorded since {since:%Y-%m-%d %H:%M} UTC is not anchored in {settings.ANCHOR_FILE}. "
+            f"What was recorded since {unanchored_since:%Y-%m-%d %H:%M} UTC is not anchored in {settings.ANCHOR_FILE}. "
             "A worker writes it; its log says what stands in the way.",
         )
-    elif newest and not broken:
+    elif latest_anchors and not mismatched:
         yield Finding(OK, f"The record is anchored in {settings.ANCHOR_FILE}.")
 
 
-def _disk() -> Iterator[Finding]:
-    """A full disk still lets everything be read, so nothing else here would tell of it."""
-    if (free := disk.free_bytes()) is None:
+def _check_disk_space() -> Iterator[Finding]:
+    """Check free space explicitly: reads still work on a full disk, so no other check would notice."""
+    if (free_space := disk.get_free_bytes()) is None:
         return
-    left = f"{free // 1_000_000:,} MB are free in {settings.DATA_DIR}"
-    if free < FULL_BYTES:
-        yield Finding(ERROR, f"Only {left}: what is kept there cannot be written any more. Make room.")
-    elif free < FILLING_BYTES:
-        yield Finding(WARNING, f"Only {left}. Make room before it is full.")
+    summary = f"{free_space // 1_000_000:,} MB are free in {settings.DATA_DIR}"
+    if free_space < DISK_ERROR_BYTES:
+        yield Finding(ERROR, f"Only {summary}: what is kept there cannot be written any more. Make room.")
+    elif free_space < DISK_WARNING_BYTES:
+        yield Finding(WARNING, f"Only {summary}. Make room before it is full.")
     else:
-        yield Finding(OK, f"{left}.")
+        yield Finding(OK, f"{summary}.")
 
 
-def _webhooks() -> Iterator[Finding]:
+def _check_anchor_webhooks() -> Iterator[Finding]:
     for url in settings.ANCHOR_WEBHOOKS:
-        standing = webhooks.standing_of(url)
-        if standing.trouble:
-            yield Finding(WARNING, f"Anchors wait since {standing.since}: {standing.trouble} It is tried again.")
-        elif standing.taken_at:
-            yield Finding(OK, f"{standing.host} took the newest anchors at {standing.taken_at}.")
+        state = webhooks.load_state(url)
+        if state.trouble:
+            yield Finding(WARNING, f"Anchors wait since {state.since}: {state.trouble} It is tried again.")
+        elif state.taken_at:
+            yield Finding(OK, f"{state.host} took the newest anchors at {state.taken_at}.")
 
 
-def _keys() -> Iterator[Finding]:
-    """Whether this machine has the keys of the others, and opens what is stored; nothing of it is printed."""
+def _check_encryption_keys() -> Iterator[Finding]:
+    """Check that this machine has the shared keys and can decrypt all stored secrets. Prints no secret."""
     try:
-        known_keys.demand()
-    except known_keys.OtherKeys as other:
-        yield Finding(ERROR, str(other))
+        known_keys.require_matching_keys()
+    except known_keys.KeyMismatchError as mismatch_error:
+        yield Finding(ERROR, str(mismatch_error))
     try:
-        credentials.seal("", "doctor")  # asks for a key also where nothing is stored yet
-        found = key_rotation.standing()
-    except credentials.KeysMissing as missing:
-        yield Finding(ERROR, str(missing))
+        credentials.encrypt("", "doctor")  # requires a key even if nothing is stored yet
+        key_usage = key_rotation.get_key_usage()
+    except credentials.EncryptionKeysError as missing_error:
+        yield Finding(ERROR, str(missing_error))
         return
-    opened = found.newest + found.older
-    if found.lost:
-        names = ", ".join(found.lost[:NAMED]) + (" and others" if len(found.lost) > NAMED else "")
+    decryptable_count = key_usage.current_count + key_usage.outdated_count
+    if key_usage.lost:
+        names = ", ".join(key_usage.lost[:MAX_LISTED_SECRETS]) + (
+            " and others" if len(key_usage.lost) > MAX_LISTED_SECRETS else ""
+        )
         yield Finding(
             ERROR,
-            f"{len(found.lost)} of {opened + len(found.lost)} stored secrets cannot be opened with ENCRYPTION_KEYS: "
+            f"{len(key_usage.lost)} of {decryptable_count + len(key_usage.lost)} stored secrets cannot be opened "
+            "with ENCRYPTION_KEYS: "
             f"{names}. Put their key back, or enter them again.",
         )
     else:
-        yield Finding(OK, f"Everything that is stored sealed can be opened ({opened}).")
-    if found.older:
+        yield Finding(OK, f"Everything that is stored sealed can be opened ({decryptable_count}).")
+    if key_usage.outdated_count:
         yield Finding(
             WARNING,
-            f"{found.older} stored secrets still need an older key of ENCRYPTION_KEYS. "
-            f"Run `{called('portal reseal')}`, then take the old key away.",
+            f"{key_usage.outdated_count} stored secrets still need an older key of ENCRYPTION_KEYS. "
+            f"Run `{format_command('portal reseal')}`, then take the old key away.",
         )
-    elif len(settings.ENCRYPTION_KEYS) > 1 and not found.lost:
+    elif len(settings.ENCRYPTION_KEYS) > 1 and not key_usage.lost:
         yield Finding(OK, "Nothing needs the older keys of ENCRYPTION_KEYS: they can be taken away.")
 
 
-def _broker() -> Iterator[Finding]:
-    if broker() == "down":
+def _check_broker() -> Iterator[Finding]:
+    if get_broker_status() == "down":
         yield Finding(WARNING, "The broker is away. Rollbacks still run: every worker polls Postgres.")
         return
     client = redis.Redis.from_url(settings.REDIS_URL, socket_timeout=2)
-    about = client.info("server")
+    server_info = client.info("server")
     policy = client.info("memory").get("maxmemory_policy", "noeviction")
     yield Finding(
-        OK, f"{about.get('server_name', 'redis').capitalize()} {about.get('valkey_version', about['redis_version'])}."
+        OK,
+        (
+            f"{server_info.get('server_name', 'redis').capitalize()} "
+            f"{server_info.get('valkey_version', server_info['redis_version'])}."
+        ),
     )
     if policy != "noeviction":
         yield Finding(WARNING, f"The broker evicts ({policy}). Set maxmemory-policy to noeviction.")
@@ -279,8 +288,8 @@ def _check_plugins() -> Iterator[Finding]:
         )
 
 
-def _settings() -> Iterator[Finding]:
-    if not mail_is_set_up():
+def _check_settings() -> Iterator[Finding]:
+    if not is_email_configured():
         yield Finding(
             WARNING, "Mail does not leave this machine: people are told in chats and on devices only. Set EMAIL_URL."
         )

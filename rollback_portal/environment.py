@@ -1,4 +1,4 @@
-"""Reads the environment, with sentences for what is missing. Everything an installation can set is named here."""
+"""Parses and validates the environment variables that configure an installation."""
 
 from __future__ import annotations
 
@@ -11,56 +11,56 @@ from urllib.parse import parse_qs, unquote, urlsplit
 import dj_database_url
 from django.core.exceptions import ImproperlyConfigured
 
-from apps.timeline.isolation.row_security import take_down
-from rollback_portal.distribution import called
+from apps.timeline.isolation.row_security import reset_pooled_connection
+from rollback_portal.distribution import format_command
 
 
-def text(name: str, default: str = "") -> str:
-    """Return a variable, or `default` where it is not set or empty, as Compose passes on what `.env` leaves out."""
+def get_str(name: str, default: str = "") -> str:
+    """Return a variable, or `default` if it is unset or empty. Compose passes omitted variables as empty."""
     return os.environ.get(name, "").strip() or default
 
 
-def flag(name: str, default: bool = False) -> bool:
+def get_bool(name: str, default: bool = False) -> bool:
     """Return True for 1, true, yes or on."""
-    return text(name, "1" if default else "").lower() in {"1", "true", "yes", "on"}
+    return get_str(name, "1" if default else "").lower() in {"1", "true", "yes", "on"}
 
 
-def one_of(name: str, usual: str, *others: str) -> str:
-    """Return a variable that takes one of a few words. Raises ImproperlyConfigured for any other."""
-    given = text(name, usual).lower()
-    if given not in {usual, *others}:
-        raise ImproperlyConfigured(f"{name} is {given}. It can be {' or '.join((usual, *others))}.")
-    return given
+def get_choice(name: str, default: str, *alternatives: str) -> str:
+    """Return a variable restricted to the given choices. Raises ImproperlyConfigured for any other value."""
+    choice = get_str(name, default).lower()
+    if choice not in {default, *alternatives}:
+        raise ImproperlyConfigured(f"{name} is {choice}. It can be {' or '.join((default, *alternatives))}.")
+    return choice
 
 
-def refuse_guessable_key(key: str, *, unless: bool) -> None:
-    """Refuse to serve with a SECRET_KEY that can be guessed: it signs sessions and links. `unless`: a demo, or DEBUG.
+def require_strong_secret_key(key: str, *, allow_weak: bool) -> None:
+    """Raise ImproperlyConfigured if SECRET_KEY, which signs sessions and links, is guessable.
 
-    Raises ImproperlyConfigured.
+    `allow_weak` skips the check for a demo or with DEBUG.
     """
-    if not unless and (len(key) < 32 or len(set(key)) < 8 or key.startswith("django-insecure")):
+    if not allow_weak and (len(key) < 32 or len(set(key)) < 8 or key.startswith("django-insecure")):
         raise ImproperlyConfigured(
             "SECRET_KEY can be guessed: it is too short, or an example. Nothing was started. Give at least 32 "
-            f"random characters: {called('up')} makes them by itself, and bin/secrets for Docker Compose."
+            f"random characters: {format_command('up')} makes them by itself, and bin/secrets for Docker Compose."
         )
 
 
-def words(name: str, default: str = "") -> list[str]:
-    """Return a comma separated list without empty entries."""
-    return [word.strip() for word in text(name, default).split(",") if word.strip()]
+def get_list(name: str, default: str = "") -> list[str]:
+    """Return a comma-separated variable as a list without empty entries."""
+    return [entry.strip() for entry in get_str(name, default).split(",") if entry.strip()]
 
 
-def required(name: str, meaning: str) -> str:
-    """Return a variable that the product cannot start without. Raises ImproperlyConfigured with a sentence."""
-    if value := text(name):
+def get_required(name: str, hint: str) -> str:
+    """Return a mandatory variable. Raises ImproperlyConfigured, including `hint`, if it is unset."""
+    if value := get_str(name):
         return value
-    raise ImproperlyConfigured(f"{name} is not set. {meaning}")
+    raise ImproperlyConfigured(f"{name} is not set. {hint}")
 
 
-def celery_broker(redis_url: str) -> str:
-    """Translate a redis-py address to the one Celery understands: unix sockets are spelled differently.
+def build_celery_broker_url(redis_url: str) -> str:
+    """Convert a redis-py URL to a Celery broker URL, which has a different syntax for Unix sockets.
 
-    Of `rediss://` it would check no certificate unless it is told to.
+    Also requires certificate verification for `rediss://`, which Celery skips by default.
     """
     parts = urlsplit(redis_url)
     if parts.scheme == "rediss" and "ssl_cert_reqs" not in parse_qs(parts.query):
@@ -72,8 +72,8 @@ def celery_broker(redis_url: str) -> str:
 
 
 @dataclass(frozen=True)
-class Mail:
-    """Where mail leaves: by a mail server, another service of the mail library, or into files while there is none."""
+class EmailConfig:
+    """Outgoing email settings: SMTP, an Anymail service, or files if neither is configured."""
 
     backend: str = "django.core.mail.backends.filebased.EmailBackend"
     host: str = ""
@@ -82,26 +82,26 @@ class Mail:
     password: str = ""
     starttls: bool = False
     tls: bool = False
-    service: Mapping[str, str] = field(default_factory=dict, repr=False)  # settings of Anymail
+    anymail_settings: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
-MAIL_SERVICES = frozenset(
+ANYMAIL_SCHEMES = frozenset(
     {"brevo", "mailersend", "mailgun", "mailjet", "mailtrap", "mandrill", "postal", "postmark"}
     | {"resend", "scaleway", "sendgrid", "sparkpost", "unisender-go"}
 )
 
 
-def mail(url: str) -> Mail:
-    """Read `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`; an empty text means files.
+def parse_email_url(url: str) -> EmailConfig:
+    """Parse `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`. An empty URL writes emails to files.
 
-    `?starttls=no` is for a relay on the own machine. `postmark://?server_token=…` is a service that Anymail knows, with
-    the settings that it wants. Raises ImproperlyConfigured for anything else.
+    `?starttls=no` is for a local relay. `postmark://?server_token=…` selects an Anymail service with its settings.
+    Raises ImproperlyConfigured for anything else.
     """
     if not url:
-        return Mail()
+        return EmailConfig()
     parts = urlsplit(url)
-    if parts.scheme in MAIL_SERVICES:
-        return _mail_service(parts.scheme.replace("-", "_"), parse_qs(parts.query))
+    if parts.scheme in ANYMAIL_SCHEMES:
+        return _build_anymail_config(parts.scheme.replace("-", "_"), parse_qs(parts.query))
     try:
         port, tls = parts.port, {"smtp": False, "smtps": True}[parts.scheme]
     except (KeyError, ValueError):
@@ -111,7 +111,7 @@ def mail(url: str) -> Mail:
             "EMAIL_URL must look like smtp://user:password@mail.example.com:587, smtps://… or postmark://?server_token=…"
         )
     starttls = not tls and parse_qs(parts.query).get("starttls", ["yes"])[0] != "no"
-    return Mail(
+    return EmailConfig(
         "django.core.mail.backends.smtp.EmailBackend",
         parts.hostname,
         port or (465 if tls else 587),
@@ -122,22 +122,22 @@ def mail(url: str) -> Mail:
     )
 
 
-def _mail_service(name: str, given: Mapping[str, list[str]]) -> Mail:
-    if not given:
+def _build_anymail_config(service: str, query: Mapping[str, list[str]]) -> EmailConfig:
+    if not query:
         raise ImproperlyConfigured(
-            f"EMAIL_URL names {name}, but not how to sign in there. Add what Anymail calls its settings, in small "
+            f"EMAIL_URL names {service}, but not how to sign in there. Add what Anymail calls its settings, in small "
             "letters: postmark://?server_token=… or mailgun://?api_key=…&sender_domain=…"
         )
-    options = {f"{name}_{option}".upper(): values[-1] for option, values in given.items()}
-    return Mail(f"anymail.backends.{name}.EmailBackend", service=options)
+    options = {f"{service}_{option}".upper(): values[-1] for option, values in query.items()}
+    return EmailConfig(f"anymail.backends.{service}.EmailBackend", anymail_settings=options)
 
 
-NEVER_ASK_AGAIN = frozenset({"https://accounts.google.com"})  # prompt=login ends there on an error page
+ISSUERS_WITHOUT_REAUTH = frozenset({"https://accounts.google.com"})  # prompt=login fails there
 
 
 @dataclass(frozen=True)
-class SingleSignOn:
-    """The OpenID Connect service that people may sign in with. Its secret is never printed."""
+class SingleSignOnConfig:
+    """The OpenID Connect provider for single sign-on. The client secret is excluded from the repr."""
 
     issuer: str
     client_id: str
@@ -145,15 +145,15 @@ class SingleSignOn:
     name: str
     scopes: tuple[str, ...]
     groups_claim: str
-    trusts_addresses: bool = False
+    trusts_emails: bool = False
 
     @property
-    def asks_again(self) -> bool:
-        """Return whether the service can be made to ask somebody again who they are."""
-        return self.issuer not in NEVER_ASK_AGAIN
+    def supports_reauthentication(self) -> bool:
+        """Whether the provider can be forced to reauthenticate a user."""
+        return self.issuer not in ISSUERS_WITHOUT_REAUTH
 
 
-def single_sign_on(
+def build_sso_config(
     issuer: str,
     *,
     client_id: str,
@@ -161,50 +161,50 @@ def single_sign_on(
     name: str,
     scopes: list[str],
     groups_claim: str,
-    trusts_addresses: bool = False,
-) -> SingleSignOn | None:
-    """Return the sign-in service, or None without an issuer. Raises ImproperlyConfigured for half of one.
+    trusts_emails: bool = False,
+) -> SingleSignOnConfig | None:
+    """Return the SSO configuration, or None without an issuer. Raises ImproperlyConfigured if incomplete.
 
-    The issuer must be https; plain http is accepted for this machine alone.
+    The issuer must use https; plain http is accepted only for localhost.
     """
     if not issuer:
         return None
     parts = urlsplit(issuer)
-    near = parts.scheme == "http" and parts.hostname in {"localhost", "127.0.0.1", "::1"}
-    if not parts.hostname or not (parts.scheme == "https" or near) or parts.query or parts.fragment:
+    is_local_http = parts.scheme == "http" and parts.hostname in {"localhost", "127.0.0.1", "::1"}
+    if not parts.hostname or not (parts.scheme == "https" or is_local_http) or parts.query or parts.fragment:
         raise ImproperlyConfigured("OIDC_ISSUER must look like https://sign-in.example.com, without ? and #.")
     if not client_id or not client_secret:
         raise ImproperlyConfigured("OIDC_ISSUER is set: set OIDC_CLIENT_ID and OIDC_CLIENT_SECRET as well.")
-    return SingleSignOn(issuer, client_id, client_secret, name, tuple(scopes), groups_claim, trusts_addresses)
+    return SingleSignOnConfig(issuer, client_id, client_secret, name, tuple(scopes), groups_claim, trusts_emails)
 
 
-def database(url: str) -> dict[str, Any]:
-    """Return Django's description of a Postgres address, with the time limits that the engine relies on.
+def build_database_config(url: str) -> dict[str, Any]:
+    """Return the DATABASES entry for a Postgres URL, with the timeouts that the engine relies on.
 
     statement_timeout and lock_timeout are in milliseconds (see the engine's notes on database settings).
     """
-    found: dict[str, Any] = {**dj_database_url.parse(url)}
-    found["CONN_HEALTH_CHECKS"] = True
-    found["CONN_MAX_AGE"] = 0
-    options: dict[str, Any] = {**found.get("OPTIONS", {})}
-    for name in ("host", "port"):  # of a socket they stand in the query, and `dbshell` looks for them here
-        found[name.upper()] = options.pop(name, found[name.upper()])
-    # A worker advances a dozen runs at once, each with a thread that renews its lease, beside its chores.
-    # The pool waits twice as long after each failure, until `reconnect_timeout` is over. With the usual five minutes
-    # Postgres would be back for as long as it was away before anybody asked it again.
-    times = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 60}
-    options.setdefault("pool", {"min_size": 0, "max_size": 24, **times, "reset": take_down})
+    config: dict[str, Any] = {**dj_database_url.parse(url)}
+    config["CONN_HEALTH_CHECKS"] = True
+    config["CONN_MAX_AGE"] = 0
+    options: dict[str, Any] = {**config.get("OPTIONS", {})}
+    for name in ("host", "port"):  # socket URLs have them in the query; `dbshell` reads them here
+        config[name.upper()] = options.pop(name, config[name.upper()])
+    # A worker advances a dozen runs concurrently, each with a lease renewal thread, plus its periodic tasks. The pool
+    # reconnects with exponential backoff until `reconnect_timeout`. With the default of five minutes, recovery could
+    # take as long again as the outage itself.
+    pool_timeouts = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 60}
+    options.setdefault("pool", {"min_size": 0, "max_size": 24, **pool_timeouts, "reset": reset_pooled_connection})
     options.setdefault("connect_timeout", 5)
-    # Rows are mostly read with the rows that they refer to. To weigh every order of eight joins takes Postgres twenty
-    # milliseconds, ten times as long as to read them; of four it takes one.
+    # Most queries join related rows. Planning every order of eight joins takes Postgres 20 ms, ten times as long as
+    # running the query; four joins take 1 ms.
     options.setdefault(
         "options",
         "-c statement_timeout=10000 -c lock_timeout=3000 -c idle_in_transaction_session_timeout=15000 -c timezone=UTC"
         " -c join_collapse_limit=4 -c from_collapse_limit=4",
     )
     options.setdefault("tcp_user_timeout", 10000)
-    # The same few hundred statements come again and again: Postgres plans each once for a connection.
+    # The same few hundred statements recur, so prepare them: Postgres then plans each once per connection.
     options.setdefault("server_side_binding", True)
     options.setdefault("prepare_threshold", 2)
-    found["OPTIONS"] = options
-    return found
+    config["OPTIONS"] = options
+    return config

@@ -1,4 +1,4 @@
-"""What people and programs see when an address, a form or the portal itself is wrong."""
+"""Error handlers for pages and the API: bad requests, unknown URLs, CSRF failures and server errors."""
 
 from __future__ import annotations
 
@@ -13,84 +13,95 @@ from django.template.loader import render_to_string
 from psycopg.errors import DiskFull
 
 from apps.accounts import middleware
-from apps.accounts.rest_api import TooOften, problem
+from apps.accounts.rest_api import RateLimitError, problem_response
 from apps.timeline.database_errors import is_connection_error
-from apps.timeline.exceptions import Forbidden, Unacceptable
-from rollback_portal.request_body import megabytes_of
+from apps.timeline.exceptions import ForbiddenError, InvalidInputError
+from rollback_portal.request_body import get_limit_megabytes
 
-log = logging.getLogger("apps.errors")
-# The answer to a COMMIT may have been lost, or a later one of the same request refused: nothing is claimed about it.
-LOOK = "Look whether the last change was kept before you repeat it."
-WITHOUT_DATABASE = {
-    "away": f"The database does not answer at this moment. {LOOK}",
-    "full": f"The disk of the database is full. Whoever runs the portal has to make room there. {LOOK}",
+logger = logging.getLogger("apps.errors")
+# The COMMIT's result may have been lost, or a later COMMIT of the request may have failed: the outcome is unknown.
+UNKNOWN_OUTCOME_MESSAGE = "Look whether the last change was kept before you repeat it."
+DATABASE_ERROR_MESSAGES = {
+    "away": f"The database does not answer at this moment. {UNKNOWN_OUTCOME_MESSAGE}",
+    "full": (
+        f"The disk of the database is full. Whoever runs the portal has to make room there. {UNKNOWN_OUTCOME_MESSAGE}"
+    ),
 }
 
 
 def bad_request(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
-    """Return the answer to a request that Django itself could not read."""
+    """Return 400 for a request that Django could not parse, or 413 if it was too large."""
     too_large = isinstance(exception, RequestDataTooBig)
-    larger = f"What you sent is larger than {megabytes_of(exception)} MB."
-    told = larger if too_large else "The request could not be read."
-    refusal = Unacceptable(told)
-    refusal.status = 413 if too_large else 400
-    return middleware.show(request, refusal)
+    size_message = f"What you sent is larger than {get_limit_megabytes(exception)} MB."
+    message = size_message if too_large else "The request could not be read."
+    error = InvalidInputError(message)
+    error.status = 413 if too_large else 400
+    return middleware.render_error(request, error)
 
 
 def forbidden(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
-    """Return the answer to a deed without the right."""
-    return middleware.show(request, Forbidden(str(exception or "") or "You may not do this."))
+    """Return 403 for an action without the required permission."""
+    return middleware.render_error(request, ForbiddenError(str(exception or "") or "You may not do this."))
 
 
 def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
-    """Return the answer to a form that did not come from our own page."""
-    told = "This form has grown old, or it did not come from this portal. Load the page again."
-    return middleware.show(request, Forbidden(told, code="csrf"))
+    """Return 403 for a form that failed the CSRF check."""
+    message = "This form has grown old, or it did not come from this portal. Load the page again."
+    return middleware.render_error(request, ForbiddenError(message, code="csrf"))
 
 
 def not_found(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
-    """Return the one answer for whatever is not here."""
+    """Return the same 404 response for everything that is missing."""
     return middleware.not_found(request)
 
 
-def too_often(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
-    """Return the answer to too many tries."""
-    answer = middleware.show(request, TooOften("There were too many tries in a short time.", retry_after=60))
-    answer["Retry-After"] = "60"
-    return answer
+def too_many_requests(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
+    """Return 429 with a Retry-After header."""
+    response = middleware.render_error(
+        request, RateLimitError("There were too many tries in a short time.", retry_after=60)
+    )
+    response["Retry-After"] = "60"
+    return response
 
 
-def broken(request: HttpRequest) -> HttpResponse:
-    """Return an answer with nothing but a number that the log has too. Asks neither database nor session."""
+def server_error(request: HttpRequest) -> HttpResponse:
+    """Return 500 with only an error id, which is also logged, or 503 if the database is unavailable.
+
+    Uses neither the database nor the session.
+    """
     error = sys.exc_info()[1]
     if isinstance(error, OperationalError | InterfaceError):
         is_outage = is_connection_error(error)
         summary = "the database is away" if is_outage else "database error"
         traceback = None if is_outage else error
-        log.error(
+        logger.error(
             "%s: %s %s", summary, request.method, ascii(request.path), exc_info=traceback, extra={"request": request}
         )
-        return _without_database(request, "full" if isinstance(error.__cause__, DiskFull) else "away")
-    number = uuid4().hex[:12]
-    log.error("error %s: %s %s", number, request.method, ascii(request.path), extra={"request": request})
+        return _database_unavailable(request, "full" if isinstance(error.__cause__, DiskFull) else "away")
+    error_id = uuid4().hex[:12]
+    logger.error("error %s: %s %s", error_id, request.method, ascii(request.path), extra={"request": request})
     if request.path.startswith("/api/"):
-        told = "The portal made a mistake. Ask its operator to look for this number in the log."
-        return problem(500, "broken", told, error=number)
-    return HttpResponse(_page(500, f"Its number in the log is {number}."), status=500)
+        message = "The portal made a mistake. Ask its operator to look for this number in the log."
+        return problem_response(500, "broken", message, error=error_id)
+    return HttpResponse(_render_error_page(500, f"Its number in the log is {error_id}."), status=500)
 
 
-def _without_database(request: HttpRequest, state: str) -> HttpResponse:
-    told = WITHOUT_DATABASE[state]
-    api = request.path.startswith("/api/")
-    answer = problem(503, f"database_{state}", told) if api else HttpResponse(_page(503, told), status=503)
-    answer["Retry-After"] = "2"
-    return answer
+def _database_unavailable(request: HttpRequest, state: str) -> HttpResponse:
+    message = DATABASE_ERROR_MESSAGES[state]
+    is_api = request.path.startswith("/api/")
+    response = (
+        problem_response(503, f"database_{state}", message)
+        if is_api
+        else HttpResponse(_render_error_page(503, message), status=503)
+    )
+    response["Retry-After"] = "2"
+    return response
 
 
-def _page(status: int, reason: str) -> str:
-    """Return the page of a mistake; where even templates are broken, one plain sentence."""
+def _render_error_page(status: int, reason: str) -> str:
+    """Render an error page, falling back to minimal HTML if template rendering fails too."""
     try:
         return render_to_string(f"errors/{status}.html", {"reason": reason})
     except Exception:
-        log.exception("the page of a mistake could not be made")
+        logger.exception("the page of a mistake could not be made")
         return f"<!doctype html><title>Rollback Portal</title><p>The portal made a mistake. {reason}</p>"

@@ -1,4 +1,4 @@
-"""Whether the portal can do its work; that its process lives is said by `handling`."""
+"""The readiness probe. The liveness probe is served by the ASGI handler."""
 
 from __future__ import annotations
 
@@ -13,80 +13,80 @@ from django.db.migrations.executor import MigrationExecutor
 from django.http import HttpRequest, JsonResponse
 
 from apps.rollbacks.engine import known_keys
-from apps.rollbacks.engine.worker import workers_alive
+from apps.rollbacks.engine.worker import count_live_workers
 from apps.timeline.database_errors import log_database_error
 from rollback_portal.database_version import version_error
 from rollback_portal.distribution import VERSION
-from rollback_portal.lifespan import is_ending
+from rollback_portal.lifespan import is_shutting_down
 
 logger = logging.getLogger(__name__)
 
-_migrated: list[bool] = []
-_known: list[bool] = []
-_broker: dict[str, float | str] = {"asked": 0.0, "is": "down"}
-BROKER_SECONDS = 5.0
-BROKER_PATIENCE_SECONDS = 0.5  # a broker that hangs must not hold up the answer
+_migrations_confirmed: list[bool] = []
+_keys_confirmed: list[bool] = []
+_broker_status_cache: dict[str, float | str] = {"asked": 0.0, "is": "down"}
+BROKER_CACHE_SECONDS = 5.0
+BROKER_TIMEOUT_SECONDS = 0.5  # a hung broker must not delay the response
 
 
 @login_not_required
-def ready(request: HttpRequest) -> JsonResponse:
-    """200 when database, migrations and a worker are there, and this process is to go on.
+def readiness(request: HttpRequest) -> JsonResponse:
+    """Return 200 if the database, migrations, keys and a worker are ready and the process is not stopping.
 
-    The broker is told, and is never a reason for 503. `?for=pages` asks for no worker: without one, people must still
-    be able to look and to decide.
+    The broker's status is reported but never causes a 503. `?for=pages` does not require a worker, because people must
+    still be able to view and approve without one.
     """
-    found: dict[str, str | int] = {"database": "down", "migrations": "unknown", "keys": "unknown", "workers": 0}
+    checks: dict[str, str | int] = {"database": "down", "migrations": "unknown", "keys": "unknown", "workers": 0}
     try:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
         if version_error(connection.connection.info.server_version // 10000):
-            found["database"] = "unsupported"
+            checks["database"] = "unsupported"
         else:
-            found["database"] = "up"
-            found["migrations"] = "done" if _is_migrated() else "missing"
-        if found["migrations"] == "done":
-            found["keys"] = "known" if _has_known_keys() else "other"
-            found["workers"] = workers_alive()
+            checks["database"] = "up"
+            checks["migrations"] = "done" if _is_migrated() else "missing"
+        if checks["migrations"] == "done":
+            checks["keys"] = "known" if _has_known_keys() else "other"
+            checks["workers"] = count_live_workers()
     except DatabaseError as error:
         log_database_error(logger, error, "The readiness check")
-    found["broker"] = broker()
-    has_enough = bool(found["workers"]) or request.GET.get("for") == "pages"
-    ok = found["keys"] == "known" and has_enough and not is_ending()
-    about = {"ready": ok, "version": VERSION, "ending": is_ending()}
-    return JsonResponse({**about, **found}, status=200 if ok else 503)
+    checks["broker"] = get_broker_status()
+    workers_ok = bool(checks["workers"]) or request.GET.get("for") == "pages"
+    is_ready = checks["keys"] == "known" and workers_ok and not is_shutting_down()
+    summary = {"ready": is_ready, "version": VERSION, "ending": is_shutting_down()}
+    return JsonResponse({**summary, **checks}, status=200 if is_ready else 503)
 
 
 def _is_migrated() -> bool:
-    """Say whether every migration has run; once true, it stays true for this process's code."""
-    if not _migrated:
+    """Return True if all migrations are applied. A positive result is cached for the life of the process."""
+    if not _migrations_confirmed:
         executor = MigrationExecutor(connection)
         if executor.migration_plan(executor.loader.graph.leaf_nodes()):
             return False
-        _migrated.append(True)
+        _migrations_confirmed.append(True)
     return True
 
 
 def _has_known_keys() -> bool:
-    """Say whether our keys are those that the database is used with; once true, it stays true for this process."""
-    if not _known:
+    """Return True if our keys match those registered in the database. A positive result is cached."""
+    if not _keys_confirmed:
         try:
-            known_keys.demand(cookies=True)
-        except known_keys.OtherKeys as other:
-            logger.error(other)
+            known_keys.require_matching_keys(check_instance=True)
+        except known_keys.KeyMismatchError as error:
+            logger.error(error)
             return False
-        _known.append(True)
+        _keys_confirmed.append(True)
     return True
 
 
-def broker() -> str:
-    """Return up or down; asked at most every few seconds, with a short limit."""
-    if time.monotonic() - float(_broker["asked"]) > BROKER_SECONDS:
+def get_broker_status() -> str:
+    """Return "up" or "down". The ping has a short timeout and is cached for a few seconds."""
+    if time.monotonic() - float(_broker_status_cache["asked"]) > BROKER_CACHE_SECONDS:
         try:
-            limits = {"socket_connect_timeout": BROKER_PATIENCE_SECONDS, "socket_timeout": BROKER_PATIENCE_SECONDS}
-            with redis.Redis.from_url(settings.REDIS_URL, **limits) as client:
+            timeouts = {"socket_connect_timeout": BROKER_TIMEOUT_SECONDS, "socket_timeout": BROKER_TIMEOUT_SECONDS}
+            with redis.Redis.from_url(settings.REDIS_URL, **timeouts) as client:
                 client.ping()
-            _broker["is"] = "up"
+            _broker_status_cache["is"] = "up"
         except redis.RedisError:
-            _broker["is"] = "down"
-        _broker["asked"] = time.monotonic()
-    return str(_broker["is"])
+            _broker_status_cache["is"] = "down"
+        _broker_status_cache["asked"] = time.monotonic()
+    return str(_broker_status_cache["is"])

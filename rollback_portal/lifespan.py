@@ -1,8 +1,8 @@
-"""The life of a web process: it begins only with the keys of the others, and before it ends it says so.
+"""ASGI lifespan of a web process: the key check at startup and graceful shutdown.
 
-A balancer needs a moment to learn that a process is about to end. For the seconds of UVICORN_TIMEOUT_LAME_DUCK
-`/readyz` answers 503, and everything else is answered as before. Then the server closes, and open streams end, so that
-their pages go on at another process.
+A load balancer needs time to notice that a process is stopping. For UVICORN_TIMEOUT_LAME_DUCK seconds `/readyz` returns
+503 while all other requests are served normally. Then the server closes and open streams end, so their pages reconnect
+to another process.
 """
 
 from __future__ import annotations
@@ -21,41 +21,41 @@ from django.db import DatabaseError, connections
 
 from apps.rollbacks.engine import known_keys
 from apps.timeline.database_errors import log_database_error
-from apps.timeline.live.hub import end_streams
+from apps.timeline.live.hub import close_all_streams
 
 logger = logging.getLogger(__name__)
 
-PATIENCE_SECONDS = 3.0  # with a Postgres that hangs; whoever asks whether the process lives wants an answer
-_ending = threading.Event()
+KEY_CHECK_TIMEOUT_SECONDS = 3.0  # a hung Postgres must not block the liveness probe
+_shutting_down = threading.Event()
 
 
-def is_ending() -> bool:
-    """Say whether this process was told to end."""
-    return _ending.is_set()
+def is_shutting_down() -> bool:
+    """Return True once this process has received SIGTERM or SIGINT."""
+    return _shutting_down.is_set()
 
 
-async def live(receive: Any, send: Any) -> None:
-    """Speak the lifespan protocol of ASGI: refuse to begin with other keys, and hear of the end."""
+async def handle_lifespan(receive: Any, send: Any) -> None:
+    """Handle the ASGI lifespan protocol: fail startup on mismatched keys and install the signal handlers."""
     loop = asyncio.get_running_loop()
-    await receive()  # that the server begins
-    refusal = loop.run_in_executor(None, _why_not)
-    await asyncio.wait([refusal], timeout=PATIENCE_SECONDS)
-    if refusal.done() and (sentence := refusal.result()):
-        await send({"type": "lifespan.startup.failed", "message": sentence})
+    await receive()  # lifespan.startup
+    key_check = loop.run_in_executor(None, _get_startup_error)
+    await asyncio.wait([key_check], timeout=KEY_CHECK_TIMEOUT_SECONDS)
+    if key_check.done() and (error_message := key_check.result()):
+        await send({"type": "lifespan.startup.failed", "message": error_message})
         return
     if threading.current_thread() is threading.main_thread():
-        _hear_of_the_end(loop)
+        _install_signal_handlers(loop)
     await send({"type": "lifespan.startup.complete"})
-    await receive()  # that it has ended
+    await receive()  # lifespan.shutdown
     await send({"type": "lifespan.shutdown.complete"})
 
 
-def _why_not() -> str:
-    """Return why this process must not begin. While Postgres is away it may, and `/readyz` compares the keys later."""
+def _get_startup_error() -> str:
+    """Return why this process must not start, if anything. If Postgres is down, `/readyz` checks keys later."""
     try:
-        known_keys.make_known(cookies=True)
-    except known_keys.OtherKeys as other:
-        return f"{other} Nothing was started."
+        known_keys.register_keys(check_instance=True)
+    except known_keys.KeyMismatchError as keys_error:
+        return f"{keys_error} Nothing was started."
     except DatabaseError as error:
         log_database_error(logger, error, "Comparing keys at startup")
     finally:
@@ -63,17 +63,19 @@ def _why_not() -> str:
     return ""
 
 
-def _hear_of_the_end(loop: asyncio.AbstractEventLoop) -> None:
-    """Hear the signals that the server has put its own handlers on, which are called as before."""
-    for number in (signal.SIGTERM, signal.SIGINT):
-        servers = signal.getsignal(number)
-        if callable(servers):
-            signal.signal(number, partial(_end, loop, servers))
+def _install_signal_handlers(loop: asyncio.AbstractEventLoop) -> None:
+    """Wrap the server's SIGTERM and SIGINT handlers, which are still called."""
+    for signum in (signal.SIGTERM, signal.SIGINT):
+        server_handler = signal.getsignal(signum)
+        if callable(server_handler):
+            signal.signal(signum, partial(_handle_shutdown_signal, loop, server_handler))
 
 
-def _end(loop: asyncio.AbstractEventLoop, servers: Callable[..., Any], number: int, frame: FrameType | None) -> None:
-    if not _ending.is_set():
-        _ending.set()
-        seconds = float(os.environ.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)
-        loop.call_soon_threadsafe(loop.call_later, seconds, end_streams)
-    servers(number, frame)
+def _handle_shutdown_signal(
+    loop: asyncio.AbstractEventLoop, server_handler: Callable[..., Any], number: int, frame: FrameType | None
+) -> None:
+    if not _shutting_down.is_set():
+        _shutting_down.set()
+        lame_duck_seconds = float(os.environ.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)
+        loop.call_soon_threadsafe(loop.call_later, lame_duck_seconds, close_all_streams)
+    server_handler(number, frame)

@@ -1,18 +1,16 @@
-"""Keeps the secrets of links out of the log: an address like that of the set-up link is a proof by itself."""
+"""Masks secrets in logged URLs: a URL such as the setup link is itself a credential."""
 
 import logging
 import re
 
-LONGER_THAN_AN_ID = re.compile(r"[^/\s]{37,}")  # every secret in an address is a signature or a key; a UUID has 36
+URL_SECRET_RE = re.compile(r"[^/\s]{37,}")  # signatures and keys are longer than a UUID (36)
 
 
-class LinkFilter(logging.Filter):
-    """Masks them in whatever is said of a request; it is recognised by its `request`, as Django gives it."""
+class UrlSecretFilter(logging.Filter):
+    """Masks URL secrets in request log records, identified by the `request` attribute that Django sets."""
 
     def filter(self, record: logging.LogRecord) -> bool:
-        """Let every record pass, without secrets."""
+        """Mask the record's arguments in place. Never drops a record."""
         if hasattr(record, "request") and isinstance(record.args, tuple):
-            record.args = tuple(
-                LONGER_THAN_AN_ID.sub("…", each) if isinstance(each, str) else each for each in record.args
-            )
+            record.args = tuple(URL_SECRET_RE.sub("…", arg) if isinstance(arg, str) else arg for arg in record.args)
         return True

@@ -1,4 +1,4 @@
-"""The main menu: seven rooms, each with the pages that lie in it."""
+"""The main navigation: seven sections and their pages."""
 
 from __future__ import annotations
 
@@ -6,88 +6,88 @@ from typing import Any, NamedTuple
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may_somewhere, rights_of
+from apps.accounts.permissions import get_permissions, may_in_any_scope
 
 
-class Page(NamedTuple):
-    """One entry. `right` is what it takes to open it, where seeing the inside is not enough."""
+class MenuItem(NamedTuple):
+    """A menu entry and the permission required to open it."""
 
     title: str
     url: str
-    right: str = SEE_INTERNAL
+    permission: str = SEE_INTERNAL
 
 
-ROOMS: dict[str, tuple[Page, ...]] = {
-    "Overview": (Page("Overview", "/"),),
+SECTIONS: dict[str, tuple[MenuItem, ...]] = {
+    "Overview": (MenuItem("Overview", "/"),),
     "Incidents": (
-        Page("All incidents", "/incidents/"),
-        Page("On call", "/people/on-call/"),
-        Page("Alert rules", "/signals/#alert-rules"),
-        Page("Post-mortems", "/postmortems/"),
-        Page("Metrics", "/figures/"),
+        MenuItem("All incidents", "/incidents/"),
+        MenuItem("On call", "/people/on-call/"),
+        MenuItem("Alert rules", "/signals/#alert-rules"),
+        MenuItem("Post-mortems", "/postmortems/"),
+        MenuItem("Metrics", "/figures/"),
     ),
     "Approvals": (
-        Page("Requests", "/approvals/"),
-        Page("Break-glass", "/approvals/break-glass/"),
-        Page("Approval rules", "/rules/"),
+        MenuItem("Requests", "/approvals/"),
+        MenuItem("Break-glass", "/approvals/break-glass/"),
+        MenuItem("Approval rules", "/rules/"),
     ),
     "Rollbacks": (
-        Page("All rollbacks", "/rollbacks/"),
-        Page("Rollback log", "/rollbacks/log/"),
-        Page("Automatic rollbacks", "/signals/"),
-        Page("Freezes", "/freezes/"),
+        MenuItem("All rollbacks", "/rollbacks/"),
+        MenuItem("Rollback log", "/rollbacks/log/"),
+        MenuItem("Automatic rollbacks", "/signals/"),
+        MenuItem("Freezes", "/freezes/"),
     ),
-    "Services": (Page("Services", "/services/"),),
+    "Services": (MenuItem("Services", "/services/"),),
     "Playbooks": (
-        Page("All playbooks", "/playbooks/"),
-        Page("Decision matrix", "/matrix/"),
-        Page("Drills", "/drills/"),
+        MenuItem("All playbooks", "/playbooks/"),
+        MenuItem("Decision matrix", "/matrix/"),
+        MenuItem("Drills", "/drills/"),
     ),
     "Settings": (
-        Page("People and roles", "/people/"),
-        Page("First steps", "/start/", ADMINISTER),
-        Page("Connections", "/connections/"),
-        Page("Status page", "/status-page/", ADMINISTER),
-        Page("Notifications", "/routes/", ADMINISTER),
-        Page("Severities and clients", "/incidents/terms/"),
-        Page("API tokens", "/people/tokens/", ADMINISTER),
-        Page("Audit log", "/audit/"),
+        MenuItem("People and roles", "/people/"),
+        MenuItem("First steps", "/start/", ADMINISTER),
+        MenuItem("Connections", "/connections/"),
+        MenuItem("Status page", "/status-page/", ADMINISTER),
+        MenuItem("Notifications", "/routes/", ADMINISTER),
+        MenuItem("Severities and clients", "/incidents/terms/"),
+        MenuItem("API tokens", "/people/tokens/", ADMINISTER),
+        MenuItem("Audit log", "/audit/"),
     ),
 }
 
 
-def menu_of(person: Person, path: str) -> list[dict[str, Any]]:
-    """Return the rooms that a person may enter; who only follows the status has one. `key` opens it after "g"."""
-    if not may_somewhere(person, SEE_INTERNAL):
+def build_menu(person: Person, path: str) -> list[dict[str, Any]]:
+    """Return the sections a person may open; status-only users get one. `key` is the shortcut after "g"."""
+    if not may_in_any_scope(person, SEE_INTERNAL):
         return [{"title": "Status", "url": "/", "current": path == "/"}]
-    here = _room_of(path)
+    current_section = _find_section(path)
     menu: list[dict[str, Any]] = []
-    for title, pages in ROOMS.items():
-        taken = {room["key"] for room in menu}
-        key = next(letter for letter in title.lower() if letter not in taken)
-        menu.append({"title": title, "url": pages[0].url, "current": title == here, "key": key})
+    for title, pages in SECTIONS.items():
+        used_keys = {section["key"] for section in menu}
+        key = next(letter for letter in title.lower() if letter not in used_keys)
+        menu.append({"title": title, "url": pages[0].url, "current": title == current_section, "key": key})
     return menu
 
 
-def pages_beside(person: Person, path: str) -> list[dict[str, Any]]:
-    """Return the pages of the room where `path` is one of them; a page about a single thing has none beside it."""
-    pages = ROOMS.get(_room_of(path), ())
-    if len(pages) < 2 or path not in {page.url for page in pages} or not may_somewhere(person, SEE_INTERNAL):
+def build_section_tabs(person: Person, path: str) -> list[dict[str, Any]]:
+    """Return the tabs of the section if `path` is one of its pages. Detail pages have no tabs."""
+    pages = SECTIONS.get(_find_section(path), ())
+    if len(pages) < 2 or path not in {page.url for page in pages} or not may_in_any_scope(person, SEE_INTERNAL):
         return []
-    rights = rights_of(person)
+    permissions = get_permissions(person)
     return [
         {"title": page.title, "url": page.url, "current": page.url == path}
         for page in pages
-        if page.right == SEE_INTERNAL or page.right in rights
+        if page.permission == SEE_INTERNAL or page.permission in permissions
     ]
 
 
-def _room_of(path: str) -> str:
-    """Return the room whose page begins the path, the longest beginning first."""
-    fitting = [
+def _find_section(path: str) -> str:
+    """Return the title of the section whose page URL is the longest prefix of `path`."""
+    matches = [
         (len(page.url), title)
-        for title, pages in ROOMS.items()
+        for title, pages in SECTIONS.items()
         for page in pages
         if path == page.url or (page.url != "/" and path.startswith(page.url))
     ]
-    return max(fitting, default=(0, ""))[1]
+    return max(matches, default=(0, ""))[1]

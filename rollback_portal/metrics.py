@@ -1,7 +1,7 @@
-"""What Prometheus reads at `/metrics`: whether rollbacks, approvals, messages and probes get on, read from Postgres.
+"""Prometheus metrics at `/metrics`: the backlog of rollbacks, approvals, notifications and probes.
 
-The numbers are of every organisation together, so they are for whoever runs the portal: with METRICS_TOKEN alone.
-`pipelines/alerts.yml` has rules for them.
+Values are read from Postgres and cover all organisations, so they are for the operator only and require METRICS_TOKEN.
+`pipelines/alerts.yml` contains matching alert rules.
 """
 
 from __future__ import annotations
@@ -25,100 +25,127 @@ from prometheus_client.registry import Collector
 
 from apps.approvals.models import Question
 from apps.checks.models import Probe
-from apps.checks.pace import paces
+from apps.checks.probe_interval import measure_intervals
 from apps.communications.models import Notice
-from apps.rollbacks.engine.worker import workers_alive
+from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.states import ACTIVE, RollbackState
+from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.timeline.anchors import writer
 from apps.timeline.audit import daily_check
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
 from rollback_portal import disk
 from rollback_portal.distribution import VERSION
-from rollback_portal.health import broker
+from rollback_portal.health import get_broker_status
 
 logger = logging.getLogger(__name__)
 
 
 @login_not_required
 def metrics(request: HttpRequest) -> HttpResponse:
-    """Answer Prometheus in the format that it asks for. Without a METRICS_TOKEN there is no such page."""
-    given = request.headers.get("Authorization", "").removeprefix("Bearer ").strip()
-    if not settings.METRICS_TOKEN or not constant_time_compare(given, settings.METRICS_TOKEN):
+    """Serve the metrics in the requested format. Return 404 if METRICS_TOKEN is unset or does not match."""
+    token = request.headers.get("Authorization", "").removeprefix("Bearer ").strip()
+    if not settings.METRICS_TOKEN or not constant_time_compare(token, settings.METRICS_TOKEN):
         raise Http404
     encode, content_type = choose_encoder(request.headers.get("Accept", ""))
     registry = CollectorRegistry()
-    registry.register(Portal())
+    registry.register(PortalCollector())
     return HttpResponse(encode(registry), content_type=content_type)
 
 
-class Portal(Collector):
-    """Reads everything anew each time. While Postgres is away it says that, and only what it knows without it."""
+class PortalCollector(Collector):
+    """Reads all metrics on every scrape. If Postgres is down, reports that and omits the database metrics."""
 
     def collect(self) -> Iterator[Metric]:
-        """Yield each metric; about ten queries, each over rows that are still open."""
-        yield _labelled("portal_info", "The version that runs.", ["version"], {VERSION: 1})
-        if (free := disk.free_bytes()) is not None:
-            yield GaugeMetricFamily("portal_disk_free_bytes", "Room left in the data directory of this machine.", free)
+        """Yield the metrics. Runs about ten queries, each over open rows only."""
+        yield _build_labelled_gauge("portal_info", "The version that runs.", ["version"], {VERSION: 1})
+        if (free_space := disk.get_free_bytes()) is not None:
+            yield GaugeMetricFamily(
+                "portal_disk_free_bytes", "Room left in the data directory of this machine.", free_space
+            )
         try:
-            found = list(_read())
+            database_metrics = list(_collect_database_metrics())
         except DatabaseError as error:
             log_database_error(logger, error, "Collecting metrics")
             yield GaugeMetricFamily("portal_database_up", "Whether Postgres answers.", 0)
             return
         yield GaugeMetricFamily("portal_database_up", "Whether Postgres answers.", 1)
-        yield from found
+        yield from database_metrics
 
     def describe(self) -> Iterator[Metric]:
-        """Say nothing beforehand, so that registering it asks nothing."""
+        """Describe nothing, so that registering the collector runs no queries."""
         return iter(())
 
 
-def _read() -> Iterator[Metric]:
+def _collect_database_metrics() -> Iterator[Metric]:
     now = database_now()
-    yield GaugeMetricFamily("portal_workers", "Workers that are alive.", workers_alive())
-    yield GaugeMetricFamily("portal_broker_up", "Whether the broker answers.", int(broker() == "up"))
-    runs = Rollback.objects.filter(state__in=[*ACTIVE, RollbackState.AWAITING_APPROVAL])
-    since = Coalesce("approved_at", "proposed_at")  # what people took to agree is no wait of an approved one
-    yield from _waiting("portal_rollbacks", "Rollbacks that have not ended", runs, "state", since, now)
-    asked = Question.objects.filter(state="open")
-    yield from _waiting("portal_approval_requests", "Approval requests that are open", asked, "kind", "asked_at", now)
+    yield GaugeMetricFamily("portal_workers", "Workers that are alive.", count_live_workers())
+    yield GaugeMetricFamily("portal_broker_up", "Whether the broker answers.", int(get_broker_status() == "up"))
+    runs = Rollback.objects.filter(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
+    waiting_since = Coalesce("approved_at", "proposed_at")  # exclude the time spent awaiting approval
+    yield from _collect_backlog_gauges(
+        "portal_rollbacks", "Rollbacks that have not ended", runs, "state", waiting_since, now
+    )
+    open_requests = Question.objects.filter(state="open")
+    yield from _collect_backlog_gauges(
+        "portal_approval_requests", "Approval requests that are open", open_requests, "kind", "asked_at", now
+    )
     notices = Notice.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
-    yield from _waiting("portal_messages", "Messages that should have left", notices, "state", "next_attempt_at", now)
-    probe = Probe.objects.filter(next_at__lt=now).aggregate(at=Min("next_at"))["at"]
-    yield _seconds("portal_probe_late_seconds", "How late the outside probe is that waits longest.", probe, now)
-    slow = [pace.measured / pace.wanted for pace in paces().values() if not pace.is_kept]
-    yield GaugeMetricFamily("portal_probe_slow_environments", "Environments that are asked too seldom.", len(slow))
-    worst = "How many times as long as is set passes between two rounds of the slowest of them; 1 while there is none."
-    yield GaugeMetricFamily("portal_probe_slowdown", worst, max(slow, default=1.0))
-    with suppress(OSError):  # `doctor` says so; what is not known is left out
-        late = writer.waiting_since()
-        yield _seconds("portal_record_unanchored_seconds", "Age of the oldest entry without an anchor.", late, now)
+    yield from _collect_backlog_gauges(
+        "portal_messages", "Messages that should have left", notices, "state", "next_attempt_at", now
+    )
+    oldest_probe_due_at = Probe.objects.filter(next_at__lt=now).aggregate(at=Min("next_at"))["at"]
+    yield _build_age_gauge(
+        "portal_probe_late_seconds", "How late the outside probe is that waits longest.", oldest_probe_due_at, now
+    )
+    slowdowns = [
+        rate.actual_seconds / rate.configured_seconds
+        for rate in measure_intervals().values()
+        if not rate.is_on_schedule
+    ]
+    yield GaugeMetricFamily("portal_probe_slow_environments", "Environments that are asked too seldom.", len(slowdowns))
+    slowdown_help = (
+        "How many times as long as is set passes between two rounds of the slowest of them; 1 while there is none."
+    )
+    yield GaugeMetricFamily("portal_probe_slowdown", slowdown_help, max(slowdowns, default=1.0))
+    with suppress(OSError):  # `doctor` reports it; omit the unknown metric
+        unanchored_since = writer.find_oldest_unanchored_at()
+        yield _build_age_gauge(
+            "portal_record_unanchored_seconds", "Age of the oldest entry without an anchor.", unanchored_since, now
+        )
     if settings.LAST_BACKUP_FILE.exists():
-        made = datetime.fromisoformat(settings.LAST_BACKUP_FILE.read_text().strip())
-        yield _seconds("portal_backup_age_seconds", "Age of the newest backup that `backup` made.", made, now)
-    if verdict := daily_check.newest():
-        whole = int(not verdict.faults)
-        yield GaugeMetricFamily("portal_record_whole", "Whether the record was whole when last verified.", whole)
+        backed_up_at = datetime.fromisoformat(settings.LAST_BACKUP_FILE.read_text().strip())
+        yield _build_age_gauge(
+            "portal_backup_age_seconds", "Age of the newest backup that `backup` made.", backed_up_at, now
+        )
+    if report := daily_check.load_latest_report():
+        is_intact = int(not report.faults)
+        yield GaugeMetricFamily("portal_record_whole", "Whether the record was whole when last verified.", is_intact)
 
 
-def _waiting(
-    name: str, about: str, rows: QuerySet, label: str, since: str | Coalesce, now: datetime  # type: ignore[type-arg]
-) -> Iterator[Metric]:  # fmt: skip
-    """Yield how many rows there are by `label`, and how old the oldest of each is."""
-    found = list(rows.order_by().values_list(label).annotate(count=Count("pk"), oldest=Min(since)))
-    yield _labelled(name, f"{about}.", [label], {value: count for value, count, _ in found})
-    ages = {value: max(0.0, (now - oldest).total_seconds()) for value, _, oldest in found}
-    yield _labelled(f"{name}_oldest_seconds", f"{about}: age of the oldest.", [label], ages)
+def _collect_backlog_gauges(
+    name: str,
+    help_text: str,
+    rows: QuerySet,
+    label: str,
+    since: str | Coalesce,
+    now: datetime,  # type: ignore[type-arg]
+) -> Iterator[Metric]:
+    """Yield the row count and the age of the oldest row, both grouped by `label`."""
+    groups = list(rows.order_by().values_list(label).annotate(count=Count("pk"), oldest=Min(since)))
+    yield _build_labelled_gauge(
+        name, f"{help_text}.", [label], {label_value: count for label_value, count, _ in groups}
+    )
+    ages = {label_value: max(0.0, (now - oldest).total_seconds()) for label_value, _, oldest in groups}
+    yield _build_labelled_gauge(f"{name}_oldest_seconds", f"{help_text}: age of the oldest.", [label], ages)
 
 
-def _labelled(name: str, about: str, labels: list[str], values: dict[str, float]) -> Metric:
-    metric = GaugeMetricFamily(name, about, labels=labels)
-    for value, number in values.items():
-        metric.add_metric([value], number)
+def _build_labelled_gauge(name: str, help_text: str, labels: list[str], values: dict[str, float]) -> Metric:
+    metric = GaugeMetricFamily(name, help_text, labels=labels)
+    for label_value, sample in values.items():
+        metric.add_metric([label_value], sample)
     return metric
 
 
-def _seconds(name: str, about: str, since: datetime | None, now: datetime) -> Metric:
-    return GaugeMetricFamily(name, about, max(0.0, (now - since).total_seconds()) if since else 0.0)
+def _build_age_gauge(name: str, help_text: str, since: datetime | None, now: datetime) -> Metric:
+    return GaugeMetricFamily(name, help_text, max(0.0, (now - since).total_seconds()) if since else 0.0)

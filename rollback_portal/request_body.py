@@ -17,15 +17,15 @@ from django.core.handlers.asgi import ASGIRequest
 from django.db import connections
 from django.http import HttpRequest
 
-TOO_LARGE = "portal.too_large"  # in the scope of a request whose body was not kept whole
+TOO_LARGE_SCOPE_KEY = "portal.too_large"  # set in the ASGI scope of a truncated request
 Message = dict[str, Any]
-_known_by: list[Callable[[HttpRequest], bool]] = []
+_upload_authorisers: list[Callable[[HttpRequest], bool]] = []
 _limit_resolvers: list[Callable[[HttpRequest], int | None]] = []
 
 
-def may_send_files(knows: Callable[[HttpRequest], bool]) -> None:
-    """Take files from whomever `knows` knows. Called once, when the models are there."""
-    _known_by.append(knows)
+def register_upload_authoriser(authoriser: Callable[[HttpRequest], bool]) -> None:
+    """Accept file uploads from requests that `authoriser` approves. Called once, after the models have loaded."""
+    _upload_authorisers.append(authoriser)
 
 
 def register_limit(resolver: Callable[[HttpRequest], int | None]) -> None:
@@ -33,68 +33,70 @@ def register_limit(resolver: Callable[[HttpRequest], int | None]) -> None:
     _limit_resolvers.append(resolver)
 
 
-class TooLarge(RequestDataTooBig):
-    """More came than may; `megabytes` is how many may."""
+class BodyTooLargeError(RequestDataTooBig):
+    """The body exceeds the limit, which is given in `megabytes`."""
 
     def __init__(self, limit: int) -> None:
         super().__init__(f"The body is larger than {limit} bytes.")
         self.megabytes = limit // 1_048_576
 
 
-def megabytes_of(refusal: object) -> int:
-    """Return how many megabytes may be sent, by the refusal; Django's own are about bodies without files."""
-    return refusal.megabytes if isinstance(refusal, TooLarge) else settings.DATA_UPLOAD_MAX_MEMORY_SIZE // 1_048_576
+def get_limit_megabytes(error: object) -> int:
+    """Return the limit that `error` refers to, in megabytes. Django's own errors are for bodies without files."""
+    return (
+        error.megabytes if isinstance(error, BodyTooLargeError) else settings.DATA_UPLOAD_MAX_MEMORY_SIZE // 1_048_576
+    )
 
 
-class Request(ASGIRequest):
-    """A request that refuses to be read where its body was not kept whole."""
+class SizeLimitedRequest(ASGIRequest):
+    """A request that raises BodyTooLargeError when its truncated body is read."""
 
     @property
     def body(self) -> bytes:
-        """Return the body. Raises TooLarge."""
-        self._demand_whole()
+        """The request body. Raises BodyTooLargeError if it was truncated."""
+        self._require_complete_body()
         return super().body
 
     def _load_post_and_files(self) -> None:
-        self._demand_whole()
+        self._require_complete_body()
         super()._load_post_and_files()  # type: ignore[misc]
 
-    def _demand_whole(self) -> None:
-        if TOO_LARGE in self.scope:
-            raise TooLarge(self.scope[TOO_LARGE])
+    def _require_complete_body(self) -> None:
+        if TOO_LARGE_SCOPE_KEY in self.scope:
+            raise BodyTooLargeError(self.scope[TOO_LARGE_SCOPE_KEY])
 
 
-class Body:
-    """What arrives of one request. One byte more than allowed is kept, by which everybody sees that it is too much."""
+class LimitedReceiver:
+    """An ASGI `receive` wrapper that truncates the body one byte past the limit, so size checks still fail."""
 
     def __init__(self, scope: Message, receive: Callable[[], Awaitable[Message]]) -> None:
         self.scope, self.receive = scope, receive
-        self.limit, self.arrived, self.asked = settings.DATA_UPLOAD_MAX_MEMORY_SIZE, 0, False
+        self.limit, self.received_bytes, self.upload_checked = settings.DATA_UPLOAD_MAX_MEMORY_SIZE, 0, False
 
     async def __call__(self) -> Message:
-        """Return the next piece, cut where it is too much."""
+        """Return the next message, with its body truncated once the limit is exceeded."""
         message = await self.receive()
-        piece = message.get("body", b"") if message["type"] == "http.request" else b""
-        before, self.arrived = self.arrived, self.arrived + len(piece)
-        if self.arrived <= self.limit:
+        chunk = message.get("body", b"") if message["type"] == "http.request" else b""
+        previous_bytes, self.received_bytes = self.received_bytes, self.received_bytes + len(chunk)
+        if self.received_bytes <= self.limit:
             return message
-        if not self.asked:
-            self.asked = True
+        if not self.upload_checked:
+            self.upload_checked = True
             self.limit = await sync_to_async(_resolve_limit, thread_sensitive=False)(self.scope) or self.limit
-        if self.arrived <= self.limit:
+        if self.received_bytes <= self.limit:
             return message
-        self.scope[TOO_LARGE] = self.limit
-        return {**message, "body": piece[: max(0, self.limit + 1 - before)]}
+        self.scope[TOO_LARGE_SCOPE_KEY] = self.limit
+        return {**message, "body": chunk[: max(0, self.limit + 1 - previous_bytes)]}
 
 
-def _has_files(scope: Message) -> bool:
+def _is_multipart(scope: Message) -> bool:
     return any(name == b"content-type" and value.startswith(b"multipart/form-data") for name, value in scope["headers"])
 
 
 def _resolve_limit(scope: Message) -> int | None:
     request = ASGIRequest(scope, BytesIO())
     try:
-        if _has_files(scope) and any(knows(request) for knows in _known_by):
+        if _is_multipart(scope) and any(knows(request) for knows in _upload_authorisers):
             return int(settings.LARGEST_UPLOAD)
         return next(filter(None, (resolver(request) for resolver in _limit_resolvers)), None)
     finally:

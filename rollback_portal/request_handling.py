@@ -1,11 +1,11 @@
-"""How a request is answered: one visit to one of a few threads, so that a thousand open streams keep no thread at all.
+"""An ASGI handler that runs each request in one call to a small thread pool. Open streams hold no thread.
 
-Django's own handler goes back and forth between the event loop and a thread that belongs to the request, about two
-dozen times, and keeps that thread for as long as a stream is open. Nothing here needs that: middleware and views are
-plain functions, and only the frames of streams are awaited.
+Django's handler switches between the event loop and a per-request thread about two dozen times, and keeps that thread
+while a stream is open. That is unnecessary here: middleware and views are synchronous, and only stream frames are
+awaited.
 
-That the process lives is said by the event loop itself. While every thread waits for the database, say for the row
-that fifty voters want, nobody may take the process for dead.
+The event loop serves the liveness probe itself, so that the process is not considered dead while every thread waits for
+the database, for example when fifty voters contend for one row.
 """
 
 from __future__ import annotations
@@ -21,45 +21,45 @@ from django.db import connections
 from django.http import HttpRequest, JsonResponse
 from django.http.response import HttpResponseBase
 
-from rollback_portal.request_body import Body, Request
+from rollback_portal.request_body import LimitedReceiver, SizeLimitedRequest
 
-AT_ONCE = 16  # requests; each needs one database connection at most, and a few may wait for a provider
-LIFE, READINESS = "/healthz", "/readyz"
-ANY_HOST = [(b"host", b"localhost")]  # balancers ask by address, and nothing of the answer depends on the name
+MAX_CONCURRENT_REQUESTS = 16  # each uses at most one database connection; a few may wait for a provider
+LIVENESS_PATH, READINESS_PATH = "/healthz", "/readyz"
+LOCALHOST_HEADERS = [(b"host", b"localhost")]  # load balancers probe by IP; the host is irrelevant
 
 
-class Handler(ASGIHandler):
-    """Answers requests in AT_ONCE threads."""
+class ThreadPoolHandler(ASGIHandler):
+    """Handles requests in a pool of MAX_CONCURRENT_REQUESTS threads."""
 
-    request_class = Request
+    request_class = SizeLimitedRequest
     _middleware_chain: Any
 
     def load_middleware(self, is_async: bool = False) -> None:
-        """Build the chain of plain functions, and one step from the event loop into it."""
+        """Build a synchronous middleware chain behind a single `sync_to_async` call."""
         super().load_middleware(is_async=False)
-        threads = ThreadPoolExecutor(AT_ONCE, thread_name_prefix="request")
-        answer = partial(_answer, self._middleware_chain)
-        self._middleware_chain = sync_to_async(answer, thread_sensitive=False, executor=threads)
+        executor = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="request")
+        get_response = partial(_get_response, self._middleware_chain)
+        self._middleware_chain = sync_to_async(get_response, thread_sensitive=False, executor=executor)
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        """Take one request, without a thread of its own."""
+        """Handle one ASGI connection without a dedicated thread."""
         if scope["type"] == "lifespan":
-            from rollback_portal import lifespan  # it reads models, which only stand once Django does
+            from rollback_portal import lifespan  # imports models, so Django must be set up first
 
-            await lifespan.live(receive, send)
+            await lifespan.handle_lifespan(receive, send)
         elif scope["type"] != "http":
             raise ValueError(f"Only HTTP is spoken here, not {scope['type']}.")
-        elif scope["path"] == LIFE:
+        elif scope["path"] == LIVENESS_PATH:
             await self.send_response(JsonResponse({"status": "alive"}), send)
         else:
-            if scope["path"] == READINESS:
-                scope = {**scope, "headers": ANY_HOST}
-            body: Any = Body(scope, receive)  # whose messages are plain dictionaries
-            await self.handle(scope, body, send)
+            if scope["path"] == READINESS_PATH:
+                scope = {**scope, "headers": LOCALHOST_HEADERS}
+            limited_receive: Any = LimitedReceiver(scope, receive)  # its messages are plain dicts
+            await self.handle(scope, limited_receive, send)
 
 
-def _answer(chain: Callable[[HttpRequest], HttpResponseBase], request: HttpRequest) -> HttpResponseBase:
-    """Answer in this thread, and give its database connection back before the answer is sent."""
+def _get_response(chain: Callable[[HttpRequest], HttpResponseBase], request: HttpRequest) -> HttpResponseBase:
+    """Run the middleware chain, then release this thread's database connection before the response is sent."""
     try:
         return chain(request)
     finally:

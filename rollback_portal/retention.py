@@ -1,6 +1,6 @@
-"""Throws away what has served its time. The record stays, and with it plans, votes, attempts and what people wrote.
+"""Deletes expired data. The audit log is kept, as are plans, votes, attempts and user-written content.
 
-`KEEP_DAYS` changes how long: `log-lines=90,request-answers=2`.
+`KEEP_DAYS` overrides the retention periods: `log-lines=90,request-answers=2`.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from apps.providers.models import Delivery, Receipt
 from apps.rollbacks.models import LogLine, RowCount
 from apps.timeline.clock import database_now
 
-AT_ONCE = 5_000  # rows of one statement, so that nobody waits for it
-FOR_EVER = 36_500  # days; no calendar goes back as far as some people write for “never”
-# There are millions of them, and their index begins with the environment.
-OLD_ROUNDS = """
+DELETE_BATCH_SIZE = 5_000  # small enough not to block other queries
+MAX_RETENTION_DAYS = 36_500  # larger values, meant as "never", would overflow the date range
+# The table has millions of rows and its index starts with the environment, so delete per environment.
+DELETE_PROBE_ROUNDS_SQL = """
     DELETE FROM checks_proberound WHERE id IN (
         SELECT old.id FROM deployments_environment AS place CROSS JOIN LATERAL (
             SELECT id FROM checks_proberound WHERE environment_id = place.id AND at < %(before)s LIMIT %(most)s) AS old
@@ -33,96 +33,102 @@ OLD_ROUNDS = """
 
 
 @dataclass(frozen=True)
-class Passing:
-    """Something that is thrown away after some days. `throw` takes at most `AT_ONCE` rows and says how many it took.
+class RetentionRule:
+    """How long one kind of data is kept. `delete_batch` deletes up to DELETE_BATCH_SIZE rows and counts them.
 
-    With fewer than the `least` days the portal would lose what it works with.
+    Below `min_days` the portal would lose data that it still needs.
     """
 
-    days: int
-    throw: Callable[[datetime], int]
-    least: int = 0
+    default_days: int
+    delete_batch: Callable[[datetime], int]
+    min_days: int = 0
 
 
-def throw_away() -> int:
-    """Throw away everything whose time is up. Returns how many rows that were. Safe to repeat, and beside another."""
-    kept, gone = days_kept(), 0
-    now = database_now()  # a machine whose clock has jumped must not throw away what all others keep
-    for name, passing in PASSING.items():
-        before = now - timedelta(days=kept[name])
-        while taken := passing.throw(before):
-            gone += taken
-    return gone
+def delete_expired() -> int:
+    """Delete all expired rows and return their number. Idempotent and safe to run concurrently."""
+    retention_days, total_deleted = get_retention_days(), 0
+    now = database_now()  # a machine with a wrong clock must not delete too early
+    for name, rule in RETENTION_RULES.items():
+        cutoff = now - timedelta(days=retention_days[name])
+        while deleted_count := rule.delete_batch(cutoff):
+            total_deleted += deleted_count
+    return total_deleted
 
 
-def days_kept() -> Mapping[str, int]:
-    """Return for how many days each is kept, as this installation has it. Raises ImproperlyConfigured."""
-    given: dict[str, int] = {}
-    for said in settings.KEEP_DAYS:
-        name, _, days = said.partition("=")
-        if name.strip() not in PASSING or not days.strip().isdecimal():
-            known = ", ".join(PASSING)
-            raise ImproperlyConfigured(f"KEEP_DAYS: “{said}” is not understood. Write name=days; names are {known}.")
-        if int(days) < (least := PASSING[name.strip()].least):
-            raise ImproperlyConfigured(f"KEEP_DAYS: “{said}” is too short. The least is {least}.")
-        given[name.strip()] = min(int(days), FOR_EVER)
-    return {name: given.get(name, passing.days) for name, passing in PASSING.items()}
+def get_retention_days() -> Mapping[str, int]:
+    """Return the retention period of each rule, with KEEP_DAYS applied. Raises ImproperlyConfigured."""
+    overrides: dict[str, int] = {}
+    for entry in settings.KEEP_DAYS:
+        name, _, days = entry.partition("=")
+        if name.strip() not in RETENTION_RULES or not days.strip().isdecimal():
+            valid_names = ", ".join(RETENTION_RULES)
+            raise ImproperlyConfigured(
+                f"KEEP_DAYS: “{entry}” is not understood. Write name=days; names are {valid_names}."
+            )
+        if int(days) < (min_days := RETENTION_RULES[name.strip()].min_days):
+            raise ImproperlyConfigured(f"KEEP_DAYS: “{entry}” is too short. The least is {min_days}.")
+        overrides[name.strip()] = min(int(days), MAX_RETENTION_DAYS)
+    return {name: overrides.get(name, rule.default_days) for name, rule in RETENTION_RULES.items()}
 
 
-def _sessions(before: datetime) -> int:
-    ended = _delete(Session.objects.filter(expire_date__lt=before))
-    alive = Session.objects.values("session_key")
-    return ended + _delete(UserSession.objects.filter(created_at__lt=before).exclude(session_key__in=alive))
+def _delete_sessions(before: datetime) -> int:
+    deleted_count = _delete_batch(Session.objects.filter(expire_date__lt=before))
+    live_keys = Session.objects.values("session_key")
+    return deleted_count + _delete_batch(
+        UserSession.objects.filter(created_at__lt=before).exclude(session_key__in=live_keys)
+    )
 
 
-def _tries(before: datetime) -> int:
-    """Tries of passwords, codes and tokens are counted in Django's cache table, which forgets only what is read."""
+def _delete_attempt_counters(before: datetime) -> int:
+    """Delete expired password, code and token attempt counters. Django's database cache expires only on read."""
     with connection.cursor() as cursor:
         cursor.execute(
             "DELETE FROM django_cache WHERE cache_key IN "
             "(SELECT cache_key FROM django_cache WHERE expires < %s LIMIT %s)",
-            [before, AT_ONCE],
+            [before, DELETE_BATCH_SIZE],
         )
         return int(cursor.rowcount)
 
 
-def _delivered_bytes(before: datetime) -> int:
-    return _delete(Receipt.objects.filter(kept_at__lt=before))
+def _delete_webhook_bodies(before: datetime) -> int:
+    return _delete_batch(Receipt.objects.filter(kept_at__lt=before))
 
 
-def _deliveries(before: datetime) -> int:
-    return _delete(Delivery.objects.filter(taken_at__lt=before))
+def _delete_deliveries(before: datetime) -> int:
+    return _delete_batch(Delivery.objects.filter(taken_at__lt=before))
 
 
-def _probe_rounds(before: datetime) -> int:
+def _delete_probe_rounds(before: datetime) -> int:
     with connection.cursor() as cursor:
-        cursor.execute(OLD_ROUNDS, {"before": before, "most": AT_ONCE})
+        cursor.execute(DELETE_PROBE_ROUNDS_SQL, {"before": before, "most": DELETE_BATCH_SIZE})
         return int(cursor.rowcount)
 
 
-def _row_counts(before: datetime) -> int:
-    return _delete(RowCount.objects.filter(counted_at__lt=before))
+def _delete_row_counts(before: datetime) -> int:
+    return _delete_batch(RowCount.objects.filter(counted_at__lt=before))
 
 
-def _log_lines(before: datetime) -> int:
-    return _delete(LogLine.objects.filter(rollback__finished_at__lt=before))
+def _delete_log_lines(before: datetime) -> int:
+    return _delete_batch(LogLine.objects.filter(rollback__finished_at__lt=before))
 
 
-def _answers(before: datetime) -> int:
-    return _delete(IdempotentAnswer.objects.filter(created_at__lt=before))
+def _delete_idempotent_responses(before: datetime) -> int:
+    return _delete_batch(IdempotentAnswer.objects.filter(created_at__lt=before))
 
 
-def _delete(rows: QuerySet) -> int:  # type: ignore[type-arg]
-    return rows.model._base_manager.filter(pk__in=list(rows.values_list("pk", flat=True)[:AT_ONCE])).delete()[0]
+def _delete_batch(rows: QuerySet) -> int:  # type: ignore[type-arg]
+    return rows.model._base_manager.filter(pk__in=list(rows.values_list("pk", flat=True)[:DELETE_BATCH_SIZE])).delete()[
+        0
+    ]
 
 
-PASSING: Mapping[str, Passing] = {
-    "sessions": Passing(0, _sessions),  # after their end
-    "counted-tries": Passing(0, _tries),  # after their end
-    "request-answers": Passing(7, _answers),  # what a repeated Idempotency-Key gets
-    "delivered-bytes": Passing(30, _delivered_bytes),  # bodies of webhooks
-    "deliveries": Passing(400, _deliveries, least=7),  # that a webhook was taken; its sender may repeat it for days
-    "probe-rounds": Passing(8, _probe_rounds, least=1),  # “before the release” is a median of at most a week
-    "row-counts": Passing(30, _row_counts, least=1),  # what a database held before a release
-    "log-lines": Passing(400, _log_lines),  # what a rollback sent and got, after its end
+RETENTION_RULES: Mapping[str, RetentionRule] = {
+    "sessions": RetentionRule(0, _delete_sessions),  # after expiry
+    "counted-tries": RetentionRule(0, _delete_attempt_counters),  # after expiry
+    "request-answers": RetentionRule(7, _delete_idempotent_responses),  # replayed for an Idempotency-Key
+    "delivered-bytes": RetentionRule(30, _delete_webhook_bodies),  # webhook bodies
+    "deliveries": RetentionRule(400, _delete_deliveries, min_days=7),  # senders may retry for days
+    "probe-rounds": RetentionRule(8, _delete_probe_rounds, min_days=1),  # baselines span up to a week
+    "row-counts": RetentionRule(30, _delete_row_counts, min_days=1),  # counts from before a release
+    "log-lines": RetentionRule(400, _delete_log_lines),  # after the rollback ends
 }

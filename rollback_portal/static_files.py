@@ -1,7 +1,7 @@
-"""Scripts, styles, fonts and icons: a page asks for them by the version of all of them, so browsers keep them for ever.
+"""Serves static files under a content-based version prefix, so browsers can cache them indefinitely.
 
-`/static/VERSION/css/base.css` is `/static/css/base.css`. The version is a folder, so that what a style sheet names
-relative to itself has it too, and no file has to be written anew when the portal is built or started.
+`/static/VERSION/css/base.css` serves `/static/css/base.css`. The version is a path segment, so relative URLs in
+stylesheets inherit it and no file needs rewriting at build or start time.
 """
 
 from __future__ import annotations
@@ -23,63 +23,65 @@ from whitenoise.storage import CompressedStaticFilesStorage
 
 from rollback_portal.bundles import BUNDLES
 
-VERSIONED = re.compile(rf"^{re.escape(settings.STATIC_URL)}([0-9a-f]{{12}})/")
-# Other people's pages and installed apps remember these, so their addresses never change.
-KEPT = ("embed/", "manifest.webmanifest")
-BEGAN = time.time()
+VERSIONED_URL_RE = re.compile(rf"^{re.escape(settings.STATIC_URL)}([0-9a-f]{{12}})/")
+# Third-party pages and installed apps store these URLs, so they must never change.
+UNVERSIONED_PREFIXES = ("embed/", "manifest.webmanifest")
+PROCESS_STARTED_AT = time.time()
 
 
 @cache
-def version() -> str:
-    """Return what changes whenever a file does, and is the same in every process of one release."""
-    digest = hashlib.sha256("".join(bundle.text for bundle in BUNDLES.values()).encode())  # their order counts
-    found = {name: storage for finder in finders.get_finders() for name, storage in finder.list(None)}
-    for name, storage in sorted(found.items()):
+def get_version() -> str:
+    """Return a hash of all static files, which is the same in every process of a release."""
+    digest = hashlib.sha256("".join(bundle.text for bundle in BUNDLES.values()).encode())  # their order matters
+    storage_by_name = {name: storage for finder in finders.get_finders() for name, storage in finder.list(None)}
+    for name, storage in sorted(storage_by_name.items()):
         with storage.open(name) as file:
             digest.update(f"{name}\0{hashlib.sha256(file.read()).hexdigest()}\0".encode())
     return digest.hexdigest()[:12]
 
 
-def split(path: str) -> tuple[str, str]:
-    """Return the version that an address has, or an empty text, and the address without it."""
-    asked = VERSIONED.match(path)
-    return (asked[1], settings.STATIC_URL + path[asked.end() :]) if asked else ("", path)
+def split_version(path: str) -> tuple[str, str]:
+    """Return a path's version, or an empty string, and the path without the version."""
+    match = VERSIONED_URL_RE.match(path)
+    return (match[1], settings.STATIC_URL + path[match.end() :]) if match else ("", path)
 
 
-class Storage(CompressedStaticFilesStorage):
-    """Knows the address of a file; `{% static %}` asks it."""
+class VersionedStorage(CompressedStaticFilesStorage):
+    """Adds the version to the URLs that `{% static %}` generates."""
 
     def url(self, name: str | None) -> str:
-        """Return the address with the version. While somebody works on the files (DEBUG) they have none."""
-        plain: str = super().url(name)
-        if settings.DEBUG or (name or "").startswith(KEPT):
-            return plain
-        return plain.replace(settings.STATIC_URL, f"{settings.STATIC_URL}{version()}/", 1)
+        """Return the versioned URL, or the plain one with DEBUG and for UNVERSIONED_PREFIXES."""
+        plain_url: str = super().url(name)
+        if settings.DEBUG or (name or "").startswith(UNVERSIONED_PREFIXES):
+            return plain_url
+        return plain_url.replace(settings.STATIC_URL, f"{settings.STATIC_URL}{get_version()}/", 1)
 
 
-class Middleware(WhiteNoiseMiddleware):
-    """Answers with the files, under their plain addresses as well."""
+class StaticFilesMiddleware(WhiteNoiseMiddleware):
+    """Serves static files and bundles at both their versioned and their plain URLs."""
 
     def __call__(self, request: HttpRequest) -> HttpResponseBase:
-        """Answer with a file, or hand the request on.
+        """Serve a static file, or pass the request on.
 
-        During an upgrade pages of one version ask processes of the other, and a checkout may change under the process
-        that runs. They get the file that is there, and no browser keeps it as one of the version that was asked for.
+        During an upgrade, pages of one version reach processes of another, and a checkout can change under a running
+        process. Such requests get the current file with `no-store`, so it is never cached under the wrong version.
         """
-        asked, path = split(request.path_info)
-        answer: HttpResponseBase
+        requested_version, path = split_version(request.path_info)
+        response: HttpResponseBase
         if (bundle := BUNDLES.get(path)) and request.method in {"GET", "HEAD"}:
-            answer = HttpResponse(bundle.text, bundle.content_type)
-            answer["Cache-Control"] = self._kept(asked, bundle.paths)
+            response = HttpResponse(bundle.text, bundle.content_type)
+            response["Cache-Control"] = self._get_cache_control(requested_version, bundle.paths)
         elif file := self.find_file(path) if self.autorefresh else self.files.get(path):
-            answer = self.serve(file, request)
-            if asked:
-                answer["Cache-Control"] = self._kept(asked, [file.alternatives[0][1]])
+            response = self.serve(file, request)
+            if requested_version:
+                response["Cache-Control"] = self._get_cache_control(requested_version, [file.alternatives[0][1]])
         else:
-            answer = self.get_response(request)
-        return answer
+            response = self.get_response(request)
+        return response
 
-    def _kept(self, asked: str, places: Iterable[str | Path]) -> str:
-        """Say for how long a browser may keep these files as those of the version that it asked for."""
-        is_it = asked == version() and all(os.stat(place).st_mtime <= BEGAN for place in places)
-        return f"max-age={self.FOREVER}, public, immutable" if is_it else "no-store"
+    def _get_cache_control(self, requested_version: str, paths: Iterable[str | Path]) -> str:
+        """Return `immutable` if these files belong to the requested version, otherwise `no-store`."""
+        is_current = requested_version == get_version() and all(
+            os.stat(path).st_mtime <= PROCESS_STARTED_AT for path in paths
+        )
+        return f"max-age={self.FOREVER}, public, immutable" if is_current else "no-store"

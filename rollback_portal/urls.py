@@ -1,24 +1,24 @@
-"""Every address of the portal."""
+"""The root URLconf."""
 
 from django.conf import settings
 from django.urls import include, path
 
-from rollback_portal import client_file, health
-from rollback_portal.api import open_addresses
+from rollback_portal import client_zipapp, health
+from rollback_portal.api import get_api_urls
 from rollback_portal.gallery import gallery
 from rollback_portal.metrics import metrics
 
 handler400 = "rollback_portal.errors.bad_request"
 handler403 = "rollback_portal.errors.forbidden"
 handler404 = "rollback_portal.errors.not_found"
-handler429 = "rollback_portal.errors.too_often"
-handler500 = "rollback_portal.errors.broken"
+handler429 = "rollback_portal.errors.too_many_requests"
+handler500 = "rollback_portal.errors.server_error"
 
 urlpatterns = [
-    path("readyz", health.ready, name="readyz"),
+    path("readyz", health.readiness, name="readyz"),
     path("metrics", metrics, name="metrics"),
-    path("rollback-portal.pyz", client_file.download, name="client_file"),
-    path("api/v1/", open_addresses()),
+    path("rollback-portal.pyz", client_zipapp.download, name="client_file"),
+    path("api/v1/", get_api_urls()),
     path("accounts/", include("apps.accounts.sign_in.urls")),
     path("", include("apps.accounts.urls")),
     path("", include("apps.providers.urls")),

@@ -8,16 +8,16 @@ import holidays
 from django.template import engines
 from django.urls import get_resolver
 
-from apps.accounts.time_zones import known_zones
+from apps.accounts.time_zones import get_zone_names
 from apps.playbooks.definition import catalogue
-from apps.playbooks.shipped import shipped
+from apps.playbooks.shipped import load_built_in
 
 
 def warm_up() -> None:
     """Load the URLconf, template libraries, time zones, holidays, providers and shipped playbooks. No queries."""
     get_resolver().reverse_dict  # noqa: B018  (the property imports every view and compiles the patterns)
     engines.all()
-    known_zones()
+    get_zone_names()
     holidays.list_supported_countries(include_aliases=False)  # imports one module per country
-    catalogue.installed()
-    shipped()
+    catalogue.get_installed_catalogue()
+    load_built_in()

@@ -1,4 +1,4 @@
-"""The one real browser of the tests: the Chromium that `bin/test` has found or installed."""
+"""The shared browser of the tests: the Chromium that `bin/test` found or installed."""
 
 from __future__ import annotations
 
@@ -18,38 +18,38 @@ from tests.quick import QUICK_ENV
 
 
 @contextmanager
-def chromium() -> Iterator[Browser]:
-    """Lend the browser for the block; what was opened in it is closed afterwards, and the browser stays.
+def shared_browser() -> Iterator[Browser]:
+    """Yield the shared browser, and close the contexts that the block opened.
 
-    To start it takes longer than most of its tests. Playwright leaves an event loop running in this thread, which
-    Django and asyncio would stumble over: it is out of sight where no browser is lent.
+    The browser is reused because starting it takes longer than most tests. Playwright leaves an event loop running in
+    this thread, which breaks Django and asyncio, so the loop is hidden outside the block.
     """
     if os.environ.get(QUICK_ENV):
         pytest.skip("--quick starts no browser; mark this test as `story` to deselect it")
-    before = events._get_running_loop()
-    browser, loop = _started()
+    previous_loop = events._get_running_loop()
+    browser, loop = _launch_browser()
     events._set_running_loop(loop)
-    opened = set(browser.contexts)
+    existing_contexts = set(browser.contexts)
     try:
         yield browser
     finally:
-        for context in set(browser.contexts) - opened:
+        for context in set(browser.contexts) - existing_contexts:
             context.close()
-        events._set_running_loop(before)
+        events._set_running_loop(previous_loop)
 
 
 @cache
-def _started() -> tuple[Browser, Any]:
-    path = os.environ.get("CHROMIUM") or shutil.which("chromium")  # without one, Playwright knows its own
+def _launch_browser() -> tuple[Browser, Any]:
+    path = os.environ.get("CHROMIUM") or shutil.which("chromium")  # if None, Playwright uses its bundled browser
     playwright = sync_playwright().start()
     loop = events._get_running_loop()
-    arguments = ["--font-render-hinting=none"]  # letters are as wide as on a screen
+    arguments = ["--font-render-hinting=none"]  # same text widths as on a screen
     if os.geteuid() == 0:
-        arguments.append("--no-sandbox")  # root has none
+        arguments.append("--no-sandbox")  # not available to root
     browser = playwright.chromium.launch(executable_path=path, args=arguments)
 
     @atexit.register
-    def end() -> None:
+    def close_browser() -> None:
         events._set_running_loop(loop)
         browser.close()
         playwright.stop()

@@ -1,4 +1,4 @@
-"""What every test can use: the database with its promises, the simulated outside, and quick engine clocks."""
+"""Shared fixtures and hooks: the test database, the provider simulators and fast engine timings."""
 
 from __future__ import annotations
 
@@ -19,122 +19,123 @@ from django.db import connection, connections
 from django.test import TransactionTestCase, client
 from django.test.client import store_rendered_templates
 
-from tests import emptying, prepared_statements, template
+from tests import db_cleanup, prepared_statements, template
 
-NUMBERS = itertools.count(1)
+ANCHOR_DIR_COUNTER = itertools.count(1)
 pytest_plugins = ["tests.simulators", "tests.scheduling", "tests.quick"]
 
 
-def stay_on_this_machine(event: str, arguments: tuple[Any, ...]) -> None:
-    """Let no test connect to another machine, not even where the product's own guard would fail.
+def block_remote_connections(event: str, arguments: tuple[Any, ...]) -> None:
+    """Audit hook that blocks TCP connections to other machines, even if the product's own guard fails.
 
-    Datagrams are left alone: to connect them sends nothing, and tells which address this machine has.
+    Datagram sockets are allowed: connecting one sends nothing and is used to find this machine's address.
     """
     if event != "socket.connect" or arguments[0].type != socket.SOCK_STREAM or not isinstance(arguments[1], tuple):
         return
-    if not is_here(str(arguments[1][0])):
+    if not is_local_host(str(arguments[1][0])):
         raise ConnectionRefusedError(f"Tests speak to this machine only, not to {arguments[1][0]}.")
 
 
-def is_here(host: str) -> bool:
-    """Say whether what listens at this address is on this machine."""
+def is_local_host(host: str) -> bool:
+    """Return True for localhost and for loopback or unspecified addresses."""
     with contextlib.suppress(ValueError):
         address = ipaddress.ip_address(host)
         return address.is_loopback or address.is_unspecified
     return host == "localhost"
 
 
-def keep_contexts_of_pages(store: dict[str, Any], *sent: Any, template: Any, context: Any, **more: Any) -> None:
-    """Keep for `answer.context` what each page was rendered with, and no copy for every part that it includes."""
+def store_top_level_context(store: dict[str, Any], *args: Any, template: Any, context: Any, **kwargs: Any) -> None:
+    """Store only top-level template contexts for `response.context`, without a copy for every include."""
     if template is context.template:
-        store_rendered_templates(store, *sent, template=template, context=context, **more)
+        store_rendered_templates(store, *args, template=template, context=context, **kwargs)
 
 
 def pytest_configure() -> None:
-    """Hash passwords quickly: production's hasher is slow on purpose, and hundreds of people are made here.
+    """Speed up password hashing and database cleanup, and relax timeouts for busy machines.
 
-    Clean up quickly as well, and give made-up values and open transactions the time that a busy machine needs.
+    The production hasher is deliberately slow, and tests create hundreds of users. The relaxed timeouts are
+    Hypothesis's health check and the idle transaction timeout.
     """
-    settings.WHITENOISE_AUTOREFRESH = True  # else each of the many clients reads every static file first
+    settings.WHITENOISE_AUTOREFRESH = True  # or each test client scans all static files first
     options = settings.DATABASES["default"]["OPTIONS"]
-    options["options"] += f" -c idle_in_transaction_session_timeout=0 {prepared_statements.PLANNED_ONCE}"
-    sys.addaudithook(stay_on_this_machine)
+    options["options"] += f" -c idle_in_transaction_session_timeout=0 {prepared_statements.GENERIC_PLAN_OPTION}"
+    sys.addaudithook(block_remote_connections)
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
-    TransactionTestCase._fixture_teardown = emptying.empty
+    TransactionTestCase._fixture_teardown = db_cleanup.delete_all_rows
     hypothesis.settings.register_profile("busy", suppress_health_check=[hypothesis.HealthCheck.too_slow])
     hypothesis.settings.load_profile("busy")
-    client.store_rendered_templates = keep_contexts_of_pages
-    prepared_statements.keep()
+    client.store_rendered_templates = store_top_level_context
+    prepared_statements.patch_psycopg()
 
 
 def pytest_collection() -> None:
-    """Look for no garbage while ten thousand tests are made."""
+    """Disable garbage collection while ten thousand tests are collected."""
     gc.disable()
 
 
 def pytest_collection_finish() -> None:
-    """Look for garbage among what tests leave only: the thousand modules and ten thousand tests stay to the end."""
+    """Enable garbage collection again, excluding the modules and tests, which live until the end."""
     gc.freeze()
-    gc.set_threshold(20_000)  # a page leaves little, and looking every 700 objects took 3 % of its time
+    gc.set_threshold(20_000)  # the default of 700 cost 3 % of a page's time
     gc.enable()
 
 
 @pytest.fixture(scope="session")
 def django_db_setup(django_test_environment: None, django_db_blocker: Any) -> Iterator[None]:
-    """Give this process a database of its own, a copy of the kept one. The server ends with the run, and it as well."""
+    """Give this process a private copy of the template database. It is discarded with the server."""
     with django_db_blocker.unblock():
-        template.copy(f"test_portal_{os.environ.get('PYTEST_XDIST_WORKER', 'alone')}")
+        template.clone(f"test_portal_{os.environ.get('PYTEST_XDIST_WORKER', 'alone')}")
     yield
     with django_db_blocker.unblock():
-        for one in connections.all():
-            template.leave(one)
+        for db_connection in connections.all():
+            template.disconnect(db_connection)
 
 
 @pytest.fixture(autouse=True)
-def numbered_at_once(request: pytest.FixtureRequest) -> None:
-    """Number events when they are written, in tests whose transaction never commits.
+def immediate_event_sequencing(request: pytest.FixtureRequest) -> None:
+    """Assign event sequence numbers on insert in tests whose transaction never commits.
 
-    Their numbers would all be missing, and what is read in the order of its numbers would come in any order.
+    Otherwise all events would lack a number, and queries ordered by it would return them in any order.
     """
     if "db" in request.fixturenames or request.node.get_closest_marker("django_db"):
         request.getfixturevalue("db")
-    prepared_statements.across_rollbacks = connection.in_atomic_block
+    prepared_statements.keep_across_rollbacks = connection.in_atomic_block
     if connection.in_atomic_block:
         with connection.cursor() as cursor:
             cursor.execute("SET CONSTRAINTS event_is_chained IMMEDIATE")
 
 
 @pytest.fixture
-def outside(simulators: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """The simulators, with their addresses open to connections and checks."""
+def provider_simulators(simulators: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
+    """The provider simulators, with OUTBOUND_ALLOW set so that connections and checks may reach them."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     return simulators
 
 
 @pytest.fixture
-def nobody() -> Iterator[str]:
-    """An address at which nobody answers, for it is held without listening."""
-    with socket.socket() as held:
-        held.bind(("127.0.0.1", 0))
-        yield f"http://127.0.0.1:{held.getsockname()[1]}"
+def unreachable_url() -> Iterator[str]:
+    """A URL that refuses connections: its port is bound but not listening."""
+    with socket.socket() as bound_socket:
+        bound_socket.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{bound_socket.getsockname()[1]}"
 
 
 @pytest.fixture
-def quick_engine(settings: Any) -> None:
-    """Engine clocks scaled down, so that a takeover takes seconds."""
+def fast_engine(settings: Any) -> None:
+    """Scale down the engine's timings so that a lease takeover takes seconds."""
     settings.ENGINE_LEASE_SECONDS = 3.0
     settings.ENGINE_HEARTBEAT_SECONDS = 0.5
     settings.ENGINE_POLL_SECONDS = 0.2
 
 
 @pytest.fixture(autouse=True)
-def own_anchors(tmp_path_factory: pytest.TempPathFactory, settings: Any) -> None:
-    """Anchors outlive a test's database, so every test has a file and a key of its own.
+def isolated_anchors(tmp_path_factory: pytest.TempPathFactory, settings: Any) -> None:
+    """Give every test a separate anchor file and key, because anchors outlive a test's database.
 
-    The folder is only named here: making one for each of the many tests that write no anchor takes longer than they do.
+    The directory is not created here: for the many tests that write no anchor, that would take longer than the test.
     """
-    number, base = next(NUMBERS), tmp_path_factory.getbasetemp()
-    own = base / f"anchors-{number}"
-    settings.ANCHOR_FOLDER = own
-    settings.ANCHOR_FILE = own / "record.jsonl"
-    settings.ANCHOR_KEY_FILE = base / f"keys-{number}" / "anchor-key"
+    number, base_dir = next(ANCHOR_DIR_COUNTER), tmp_path_factory.getbasetemp()
+    anchor_dir = base_dir / f"anchors-{number}"
+    settings.ANCHOR_FOLDER = anchor_dir
+    settings.ANCHOR_FILE = anchor_dir / "record.jsonl"
+    settings.ANCHOR_KEY_FILE = base_dir / f"keys-{number}" / "anchor-key"

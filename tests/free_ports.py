@@ -1,26 +1,26 @@
-"""Ports for servers of tests. What the system gives to outgoing connections lies above, and so do the simulators."""
+"""Ports for test servers, below the ranges of the simulators and of ephemeral ports."""
 
 from __future__ import annotations
 
 import random
 import socket
 
-# Apart, since a port that is only bound some seconds after it was chosen looks free until then.
-BOUND_LATER, BOUND_AT_ONCE = range(10_000, 15_000), range(15_000, 20_000)
+# Separate ranges, because a port that is bound seconds after being chosen looks free until then.
+DELAYED_BIND_PORTS, IMMEDIATE_BIND_PORTS = range(10_000, 15_000), range(15_000, 20_000)
 
 
-def a_free_port(among: range = BOUND_LATER) -> int:
-    """Return a port that nobody has."""
-    for port in random.sample(among, 100):
-        if _can_be_had(port):
+def find_free_port(port_range: range = DELAYED_BIND_PORTS) -> int:
+    """Return a random unused port."""
+    for port in random.sample(port_range, 100):
+        if _can_bind(port):
             return port
-    raise RuntimeError(f"No port among {among} is free.")
+    raise RuntimeError(f"No port among {port_range} is free.")
 
 
-def _can_be_had(port: int) -> bool:
-    with socket.socket() as line:
+def _can_bind(port: int) -> bool:
+    with socket.socket() as probe:
         try:
-            line.bind(("127.0.0.1", port))
+            probe.bind(("127.0.0.1", port))
         except OSError:
             return False
     return True

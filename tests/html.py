@@ -1,9 +1,9 @@
-"""Pages as tests read them: however a template is indented."""
+"""Normalises HTML so that assertions do not depend on template indentation."""
 
 import re
 from typing import Any
 
 
-def html_of(answer: Any) -> str:
-    """Return the HTML of an answer on one line, with no space between two tags."""
-    return re.sub(r">\s+<", "><", " ".join(answer.content.decode().split()))
+def compact_html(response: Any) -> str:
+    """Return a response's HTML on one line, without whitespace between tags."""
+    return re.sub(r">\s+<", "><", " ".join(response.content.decode().split()))

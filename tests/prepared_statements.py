@@ -1,17 +1,17 @@
-"""Lets Postgres read and plan each statement once for a process: that was most of what it did for the tests.
+"""Keeps prepared statements for the life of a test process; parsing and planning was most of Postgres's work.
 
-psycopg forgets what it has prepared at every ROLLBACK, and most tests end with one. Tests that really commit meet
-psycopg as it is: the engine's pipelines rely on its forgetting.
+psycopg discards its prepared statements on every ROLLBACK, which ends most tests. Tests that commit use unmodified
+psycopg, because the engine's pipelines rely on that behaviour.
 """
 
 from psycopg._preparing import PrepareManager
 
-PLANNED_ONCE = "-c plan_cache_mode=force_generic_plan"  # among a few rows, one plan is as good as another
-across_rollbacks = False  # conftest.py says it for each test
+GENERIC_PLAN_OPTION = "-c plan_cache_mode=force_generic_plan"  # with few rows, any plan will do
+keep_across_rollbacks = False  # set per test in conftest.py
 
 
-def keep() -> None:
-    """Have room for all statements of the product, and forget none while `across_rollbacks` holds."""
-    forget = PrepareManager.clear
+def patch_psycopg() -> None:
+    """Make room for all of the product's statements, and retain them while `keep_across_rollbacks` is set."""
+    original_clear = PrepareManager.clear
     PrepareManager.prepared_max = 2000
-    PrepareManager.clear = lambda self: not across_rollbacks and forget(self)
+    PrepareManager.clear = lambda self: not keep_across_rollbacks and original_clear(self)

@@ -30,7 +30,7 @@ SYSTEM_PATHS = (
     "tests/instance",
     "tests/visual",
     "tests/providers/cluster",
-    "tests/providers/test_prometheus_itself.py",
+    "tests/providers/test_prometheus_server.py",
     "tests/released",
     "tests/rollbacks/test_external_postgres.py",
     "tests/rollbacks/test_library.py",

@@ -1,6 +1,6 @@
-"""Races: threads with a database connection of their own each, started together, and what each of them was answered.
+"""Concurrency test helpers: threads with separate database connections that race and report their outcomes.
 
-A deadlock, a lock that did not come and a statement that took too long are never an answer: they fail the test.
+A deadlock, lock timeout or statement timeout is never a valid outcome and fails the test.
 """
 
 from __future__ import annotations
@@ -16,137 +16,143 @@ from typing import Any
 from django.db import DatabaseError, connection, connections, transaction
 from django.db.backends.postgresql.base import DatabaseWrapper
 
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
-NO_ANSWER = {"40P01": "a deadlock", "55P03": "a lock that did not come", "57014": "a statement that took too long"}
-# Far beyond what a race takes on a busy machine; Postgres itself finds a deadlock after a second.
-LIMITS = "-c lock_timeout=30000 -c statement_timeout=40000 -c timezone=UTC"
-PATIENCE = 15.0  # seconds after which somebody who was awaited will not come any more
+FATAL_SQLSTATES = {
+    "40P01": "a deadlock",
+    "55P03": "a lock that did not come",
+    "57014": "a statement that took too long",
+}
+# Far longer than a race takes on a busy machine. Postgres detects a deadlock after one second.
+CONNECTION_OPTIONS = "-c lock_timeout=30000 -c statement_timeout=40000 -c timezone=UTC"
+WAIT_TIMEOUT_SECONDS = 15.0  # for another thread
 
-Deed = Callable[[], Any]
+RaceAction = Callable[[], Any]
 
 
 @dataclass(frozen=True)
-class Answer:
-    """What a deed returned, or the code it was refused with: an error code of the database, or a refusal's own."""
+class RaceOutcome:
+    """An action's return value, or its error code: a SQLSTATE or the code of an ApplicationError."""
 
     value: Any = None
-    refused: str = ""
+    error_code: str = ""
 
     def __bool__(self) -> bool:
-        return not self.refused
+        return not self.error_code
 
 
-class Racers:
-    """Up to `size` threads that keep their connections from race to race: opening one costs more than most races."""
+class RacePool:
+    """Up to `size` threads that keep their connections between races; connecting costs more than most races."""
 
     def __init__(self, size: int) -> None:
-        described = deepcopy(connection.settings_dict)
-        described["OPTIONS"] = {**described["OPTIONS"], "options": LIMITS}
-        described["OPTIONS"].pop("pool", None)  # the pool has eight; fifty racers need fifty
-        self.opened: list[DatabaseWrapper] = []
+        db_settings = deepcopy(connection.settings_dict)
+        db_settings["OPTIONS"] = {**db_settings["OPTIONS"], "options": CONNECTION_OPTIONS}
+        db_settings["OPTIONS"].pop("pool", None)  # fifty threads need fifty connections; the pool is smaller
+        self.db_connections: list[DatabaseWrapper] = []
 
         def connect() -> None:
-            connections["default"] = mine = DatabaseWrapper(described, "default")
-            mine.inc_thread_sharing()
-            self.opened.append(mine)
+            connections["default"] = thread_connection = DatabaseWrapper(db_settings, "default")
+            thread_connection.inc_thread_sharing()
+            self.db_connections.append(thread_connection)
 
-        self.threads = ThreadPoolExecutor(size, thread_name_prefix="racer", initializer=connect)
+        self.executor = ThreadPoolExecutor(size, thread_name_prefix="racer", initializer=connect)
 
-    def together(self, *deeds: Deed) -> list[Answer]:
-        """Start the deeds at the same moment and return their answers in their order."""
-        start = Barrier(len(deeds))
+    def run_simultaneously(self, *actions: RaceAction) -> list[RaceOutcome]:
+        """Start the actions at the same time and return their outcomes in order."""
+        barrier = Barrier(len(actions))
 
-        def run(deed: Deed) -> Answer:
+        def run(action: RaceAction) -> RaceOutcome:
             connection.ensure_connection()
-            start.wait(PATIENCE)
-            return _answer(deed)
+            barrier.wait(WAIT_TIMEOUT_SECONDS)
+            return _capture_outcome(action)
 
-        return list(self.threads.map(run, deeds))
+        return list(self.executor.map(run, actions))
 
-    def overlapping(self, first: Deed, second: Deed, then: Deed | None = None) -> list[Answer]:
-        """Start `second` when `first` has done its deed, and let `first` commit when `second` waits for it or is done.
+    def run_overlapping(
+        self, leader: RaceAction, follower: RaceAction, before_commit: RaceAction | None = None
+    ) -> list[RaceOutcome]:
+        """Run `follower` while the transaction of `leader` is open; commit once `follower` blocks on it or finishes.
 
-        The order in which two transactions are least likely to meet by chance, and most likely to do harm. `then` is
-        what the first still does before it commits; its value is the answer.
+        This interleaving is the least likely to occur by chance and the most likely to do harm. `before_commit` runs
+        last in the leader's transaction, and its return value becomes the leader's outcome.
         """
-        begun, ended = Event(), Event()
+        leader_ran, follower_done = Event(), Event()
 
-        def hold() -> Answer:
-            def deed() -> Any:
+        def run_leader() -> RaceOutcome:
+            def action() -> Any:
                 with transaction.atomic():
                     try:
-                        value = first()
+                        value = leader()
                     finally:
-                        begun.set()
-                    _until_somebody_waits_for_me(ended)
-                    return then() if then else value
+                        leader_ran.set()
+                    _wait_until_blocking_another(follower_done)
+                    return before_commit() if before_commit else value
 
-            return _answer(deed)
+            return _capture_outcome(action)
 
-        def follow() -> Answer:
+        def run_follower() -> RaceOutcome:
             connection.ensure_connection()
-            assert begun.wait(PATIENCE)
+            assert leader_ran.wait(WAIT_TIMEOUT_SECONDS)
             try:
-                return _answer(second)
+                return _capture_outcome(follower)
             finally:
-                ended.set()
+                follower_done.set()
 
-        held, followed = self.threads.submit(hold), self.threads.submit(follow)
-        return [held.result(), followed.result()]
+        leader_future, follower_future = self.executor.submit(run_leader), self.executor.submit(run_follower)
+        return [leader_future.result(), follower_future.result()]
 
-    def meet(self, how: int, first: Deed, second: Deed) -> list[Answer]:
-        """Let two deeds meet in one of three ways, and return their answers in this order: whoever counts rounds
-        gives the number of the round."""
-        if how % 3 == 0:
-            return self.together(first, second)
-        if how % 3 == 1:
-            return self.overlapping(first, second)
-        return self.overlapping(second, first)[::-1]
+    def run_interleaved(self, round_number: int, action_a: RaceAction, action_b: RaceAction) -> list[RaceOutcome]:
+        """Race two actions in one of three interleavings, chosen by `round_number`. Outcomes are in argument order."""
+        if round_number % 3 == 0:
+            return self.run_simultaneously(action_a, action_b)
+        if round_number % 3 == 1:
+            return self.run_overlapping(action_a, action_b)
+        return self.run_overlapping(action_b, action_a)[::-1]
 
     def close(self) -> None:
-        """Send the racers home."""
-        self.threads.shutdown()
-        for each in self.opened:
-            each.close()
+        """Stop the threads and close their connections."""
+        self.executor.shutdown()
+        for db_connection in self.db_connections:
+            db_connection.close()
 
 
 @contextmanager
-def racers(size: int) -> Iterator[Racers]:
-    """Racers for as long as the block lasts."""
-    made = Racers(size)
+def race_pool(size: int) -> Iterator[RacePool]:
+    """Yield a RacePool and close it afterwards."""
+    pool = RacePool(size)
     try:
-        yield made
+        yield pool
     finally:
-        made.close()
+        pool.close()
 
 
-def refusals(answers: Sequence[Answer]) -> set[str]:
-    """Return the codes that the refused were given."""
-    return {answer.refused for answer in answers if answer.refused}
+def collect_error_codes(outcomes: Sequence[RaceOutcome]) -> set[str]:
+    return {outcome.error_code for outcome in outcomes if outcome.error_code}
 
 
-def _answer(deed: Deed) -> Answer:
+def _capture_outcome(action: RaceAction) -> RaceOutcome:
     try:
-        return Answer(deed())
-    except Refused as refusal:
-        return Answer(refused=refusal.code)
+        return RaceOutcome(action())
+    except ApplicationError as application_error:
+        return RaceOutcome(error_code=application_error.code)
     except DatabaseError as error:
         code = getattr(error.__cause__, "sqlstate", None)
-        if code is None or code in NO_ANSWER:
-            raise AssertionError(f"{NO_ANSWER.get(code, 'no code')}: {error}") from error
-        return Answer(refused=code)
+        if code is None or code in FATAL_SQLSTATES:
+            raise AssertionError(f"{FATAL_SQLSTATES.get(code, 'no code')}: {error}") from error
+        return RaceOutcome(error_code=code)
 
 
-def _until_somebody_waits_for_me(ended: Event) -> None:
-    """Return as soon as another connection waits for a lock of this one, or `ended` is set."""
+def _wait_until_blocking_another(follower_done: Event) -> None:
+    """Return once another connection waits for a lock held by this one, or `follower_done` is set."""
     assert connection.connection is not None
-    me = connection.connection.info.backend_pid
-    for _ in range(int(PATIENCE / 0.002)):
-        if ended.wait(0.002):
+    backend_pid = connection.connection.info.backend_pid
+    for _ in range(int(WAIT_TIMEOUT_SECONDS / 0.002)):
+        if follower_done.wait(0.002):
             return
         with connection.cursor() as cursor:
-            cursor.execute("SELECT true FROM pg_locks WHERE NOT granted AND %s = ANY (pg_blocking_pids(pid))", [me])
+            cursor.execute(
+                "SELECT true FROM pg_locks WHERE NOT granted AND %s = ANY (pg_blocking_pids(pid))", [backend_pid]
+            )
             if cursor.fetchone():
                 return
     raise AssertionError("The other neither ended nor waited.")

@@ -1,4 +1,4 @@
-"""Which tests stay together where they run in several processes, and which begin: those that take longest."""
+"""xdist scheduling: keeps groups with expensive setup in one process and starts the slowest first."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from xdist.scheduler import LoadScopeScheduling
 
-# Folders and files that share what is slow to start, the longest first: begun last, one of them would run on alone.
-TOGETHER = (
+# Paths that share slow setup, slowest first. A slow group that started last would be left running alone.
+GROUPED_PATHS = (
     "tests/stories/",
     "tests/acceptance/",
     "tests/security/test_matrix.py",
@@ -17,27 +17,29 @@ TOGETHER = (
     "tests/visual/",
     "tests/faults/test_tier0.py",
     "tests/released/",
-    "tests/instance/test_record_rights.py",
+    "tests/instance/test_audit_log_privileges.py",
     "tests/rollbacks/test_library.py",
     "tests/conventions/",
 )
 
 
-class ByFolder(LoadScopeScheduling):
-    """Gives each of these to one process, and every other file to whoever is free."""
+class GroupedScheduling(LoadScopeScheduling):
+    """Assigns each of GROUPED_PATHS to one process, and every other file to the next free one."""
 
     def _split_scope(self, nodeid: str) -> str:
-        return next((place for place in TOGETHER if nodeid.startswith(place)), nodeid.partition("::")[0])
+        return next((prefix for prefix in GROUPED_PATHS if nodeid.startswith(prefix)), nodeid.partition("::")[0])
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Put the longest first."""
-    order = {place: number for number, place in enumerate(TOGETHER)}
-    items.sort(key=lambda item: next((order[each] for each in TOGETHER if item.nodeid.startswith(each)), len(order)))
+    """Sort the slowest groups first."""
+    order = {prefix: index for index, prefix in enumerate(GROUPED_PATHS)}
+    items.sort(
+        key=lambda item: next((order[prefix] for prefix in GROUPED_PATHS if item.nodeid.startswith(prefix)), len(order))
+    )
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: Any, log: Any) -> ByFolder:
-    """Use this instead of what --dist says, in the order of the tests."""
+def pytest_xdist_make_scheduler(config: Any, log: Any) -> GroupedScheduling:
+    """Use GroupedScheduling regardless of --dist, preserving the order of the tests."""
     config.option.loadscopereorder = False
-    return ByFolder(config, log)
+    return GroupedScheduling(config, log)

@@ -1,9 +1,8 @@
-"""The `simulators` fixture: every provider on this machine, fresh for each test.
+"""The `simulators` fixture: local simulators of every provider, reset for each test.
 
-One process is started for each pytest worker and reset before each test. `simulators.address("vercel")` is a
-base address for a connection, `simulators.describe()["vercel"]` has settings and credentials for it; `fault`,
-`settings`, `advance`, `do`, `journal` and `effects` steer and read the outside world (see
-`apps.providers.simulation.running`).
+One process runs per pytest worker. The fixture provides each simulator's base URL, settings and credentials for a
+connection, and methods to inject faults, change settings, advance time and inspect the journal and effects (see
+`apps.providers.simulation.process`).
 """
 
 import json
@@ -20,32 +19,31 @@ from apps.providers.simulation import Simulators, run
 
 @pytest.fixture(scope="session")
 def simulators_process() -> Iterator[Simulators]:
-    """The process behind `simulators`; take it directly only where a reset would spoil other tests' state."""
+    """The process behind `simulators`. Use it directly only if a reset would break other tests' state."""
     with run() as running:
         yield running
 
 
 @pytest.fixture
 def simulators(simulators_process: Simulators) -> Simulators:
-    """The simulators as at their first start: first states, empty journal, no faults."""
+    """The simulators in their initial state, with an empty journal and no faults."""
     simulators_process.reset()
     return simulators_process
 
 
 @dataclass(frozen=True)
-class Answer:
-    """What came back, as it came."""
+class RawResponse:
+    """An unprocessed HTTP response."""
 
     status: int
     headers: dict[str, str]
     body: bytes
 
     def json(self) -> Any:
-        """The body as JSON."""
         return json.loads(self.body)
 
 
-def ask(
+def send_request(
     url: str,
     method: str = "GET",
     *,
@@ -53,21 +51,23 @@ def ask(
     data: Any = None,
     body: bytes | None = None,
     timeout: float = 10,
-) -> Answer:
-    """One plain request without retries, redirects or niceties; `data` is sent as JSON. Times in seconds.
+) -> RawResponse:
+    """Send one HTTP request without retries or redirects. `data` is sent as JSON; `timeout` is in seconds.
 
-    For whoever asks again and again: `httpx.get` reads all certificates first, which takes longer than the answer.
+    Use it for polling: `httpx.get` loads all CA certificates first, which takes longer than the request.
     """
     parts = urlsplit(url)
     connection = HTTPConnection(parts.hostname or "127.0.0.1", parts.port, timeout=timeout)
-    sent = dict(headers or {})
+    request_headers = dict(headers or {})
     if data is not None:
         body = json.dumps(data).encode()
-        sent.setdefault("Content-Type", "application/json")
+        request_headers.setdefault("Content-Type", "application/json")
     try:
-        connection.request(method, f"{parts.path or '/'}{'?' + parts.query if parts.query else ''}", body, sent)
-        answer = connection.getresponse()
-        content = answer.read()
-        return Answer(answer.status, {name.lower(): value for name, value in answer.getheaders()}, content)
+        connection.request(
+            method, f"{parts.path or '/'}{'?' + parts.query if parts.query else ''}", body, request_headers
+        )
+        response = connection.getresponse()
+        content = response.read()
+        return RawResponse(response.status, {name.lower(): value for name, value in response.getheaders()}, content)
     finally:
         connection.close()

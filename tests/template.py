@@ -1,6 +1,6 @@
-"""One database is migrated, and kept for as long as no migration changes; each process of a run copies it in a moment.
+"""A migrated template database, reused until a migration changes. Each test process makes a quick copy.
 
-`python -m tests.template` makes it on the server that DATABASE_URL names, as bin/test does for the servers it keeps.
+`python -m tests.template` creates it on the server in DATABASE_URL, as bin/test does for its cached clusters.
 """
 
 from __future__ import annotations
@@ -12,36 +12,36 @@ import django
 from django.conf import settings
 from django.db import connections
 
-TEMPLATE, DRAFT = "test_portal_template", "test_portal_draft"
-ONE_AT_A_TIME = 7_316  # the number of the lock under which it is made
+TEMPLATE_DATABASE, STAGING_DATABASE = "test_portal_template", "test_portal_draft"
+ADVISORY_LOCK_ID = 7_316  # held while the template is created
 
 
-def make() -> None:
-    """Make the template unless it is there. Half of it never is: it gets its name when it is done."""
-    connection: Any = connections["default"]  # Postgres's own: it has a pool
+def ensure_template() -> None:
+    """Create the template unless it exists. It is renamed into place when complete, so it is never partial."""
+    connection: Any = connections["default"]  # the Postgres backend, which has a pool
     with connection._nodb_cursor() as cursor:
-        cursor.execute("SELECT pg_advisory_lock(%s)", [ONE_AT_A_TIME])
-        cursor.execute("SELECT 1 FROM pg_database WHERE datname = %s", [TEMPLATE])
+        cursor.execute("SELECT pg_advisory_lock(%s)", [ADVISORY_LOCK_ID])
+        cursor.execute("SELECT 1 FROM pg_database WHERE datname = %s", [TEMPLATE_DATABASE])
         if cursor.fetchone():
             return
-        about = connection.settings_dict
-        name, tested = about["NAME"], about["TEST"]["NAME"]
-        about["TEST"]["NAME"] = DRAFT
+        db_settings = connection.settings_dict
+        original_name, original_test_name = db_settings["NAME"], db_settings["TEST"]["NAME"]
+        db_settings["TEST"]["NAME"] = STAGING_DATABASE
         try:
             connection.creation.create_test_db(verbosity=0, autoclobber=True, serialize=False)
-            _fit_for_tests(connection)
+            _configure_for_tests(connection)
         finally:
-            leave(connection)
-            _use(connection, name)
-            about["TEST"]["NAME"] = tested
-        cursor.execute(f"ALTER DATABASE {DRAFT} RENAME TO {TEMPLATE}")
+            disconnect(connection)
+            _switch_database(connection, original_name)
+            db_settings["TEST"]["NAME"] = original_test_name
+        cursor.execute(f"ALTER DATABASE {STAGING_DATABASE} RENAME TO {TEMPLATE_DATABASE}")
 
 
-def _fit_for_tests(connection: Any) -> None:
-    """Make the database like an installation's, and let tests be cleaned up after.
+def _configure_for_tests(connection: Any) -> None:
+    """Allow test cleanup, and enforce row-level security as in a real installation.
 
-    Tests that really commit are cleaned up by TRUNCATE, which the record refuses: allowed in test databases only. They
-    run as the owner of the tables, whom the second wall does not bind unless it is forced.
+    Tests that commit are cleaned up with TRUNCATE, which the audit log otherwise forbids. Tests run as the table owner,
+    to whom row-level security applies only if forced.
     """
     with connection.cursor() as cursor:
         cursor.execute("ALTER TABLE timeline_event DISABLE TRIGGER event_is_never_emptied")
@@ -50,24 +50,24 @@ def _fit_for_tests(connection: Any) -> None:
             cursor.execute(f'ALTER TABLE "{table}" FORCE ROW LEVEL SECURITY')
 
 
-def copy(name: str) -> None:
-    """Make the database `name` from the template, and let every connection lead to it."""
-    make()
+def clone(name: str) -> None:
+    """Create the database `name` from the template and point all connections at it."""
+    ensure_template()
     connection: Any = connections["default"]
     with connection._nodb_cursor() as cursor:
         cursor.execute(f"DROP DATABASE IF EXISTS {name} WITH (FORCE)")
-        cursor.execute(f"CREATE DATABASE {name} TEMPLATE {TEMPLATE}")
-    for each in connections.all():
-        leave(each)
-        _use(each, name)
+        cursor.execute(f"CREATE DATABASE {name} TEMPLATE {TEMPLATE_DATABASE}")
+    for db_connection in connections.all():
+        disconnect(db_connection)
+        _switch_database(db_connection, name)
 
 
-def _use(connection: Any, name: str) -> None:
+def _switch_database(connection: Any, name: str) -> None:
     settings.DATABASES[connection.alias]["NAME"] = connection.settings_dict["NAME"] = name
 
 
-def leave(connection: Any) -> None:
-    """Close the connection and its pool: only what nobody uses can be copied, and open ones hold up a process's end."""
+def disconnect(connection: Any) -> None:
+    """Close a connection and its pool. Open connections prevent cloning and delay process exit."""
     connection.close()
     with suppress(AttributeError):
         connection.close_pool()
@@ -75,4 +75,4 @@ def leave(connection: Any) -> None:
 
 if __name__ == "__main__":
     django.setup()
-    make()
+    ensure_template()

@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,36 +10,42 @@ class AccountsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
+        """Register callbacks. Imports are local because models cannot be imported earlier."""
         from apps.accounts import lifecycle, mfa_policy, sessions
-        from apps.accounts.dual_control import when_agreed
+        from apps.accounts.dual_control import register_change_handler
         from apps.accounts.people import duplicate_accounts, invitations
-        from apps.accounts.people.people_picker import people, people_and_invited
+        from apps.accounts.people.people_picker import active_or_invited_picker, active_people_picker
         from apps.accounts.permission_codes import SEE_INTERNAL
-        from apps.accounts.permissions import may_somewhere
-        from apps.accounts.pickers.registry import offer_picker
+        from apps.accounts.permissions import may_in_any_scope
+        from apps.accounts.pickers.registry import register_picker
         from apps.accounts.roles import changes, directory_groups
         from apps.accounts.sign_in import audit
         from apps.periodic_tasks import register_periodic_task
         from apps.timeline.live import stream
 
-        # Live pages: every open stream asks every two seconds whether what it was opened with is still valid.
-        stream.ADMISSIONS[sessions.SESSION] = sessions.living_sessions
-        stream.ADMISSIONS[sessions.TOKEN] = sessions.living_tokens
+        # Live pages: every open stream revalidates its session or token every two seconds.
+        stream.CREDENTIAL_VALIDATORS[sessions.SESSION_CREDENTIAL] = sessions.filter_valid_sessions
+        stream.CREDENTIAL_VALIDATORS[sessions.TOKEN_CREDENTIAL] = sessions.filter_valid_tokens
 
-        # Pickers: what forms let people choose from.
-        offer_picker("people", people, to=lambda person: may_somewhere(person, SEE_INTERNAL))
-        offer_picker("people-and-invited", people_and_invited, to=lambda person: may_somewhere(person, SEE_INTERNAL))
+        # Pickers: searchable choices for form fields.
+        register_picker(
+            "people", active_people_picker, permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL)
+        )
+        register_picker(
+            "people-and-invited",
+            active_or_invited_picker,
+            permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
+        )
 
-        # Controls: what is done once somebody else has agreed to it.
-        when_agreed(mfa_policy.RELEASE, mfa_policy.release_agreed)
-        when_agreed("role.give", lifecycle.give_agreed)
-        when_agreed("person.reactivate", lifecycle.reactivate_agreed)
-        when_agreed("person.apart", duplicate_accounts.apart_agreed)
-        when_agreed("role.change", changes.change_agreed)
-        when_agreed("role.grant", changes.grant_agreed)
-        when_agreed("role.substitutes", changes.substitutes_agreed)
-        when_agreed("group.map", directory_groups.map_agreed)
+        # Dual control: handlers that apply a change after a second person has approved it.
+        register_change_handler(mfa_policy.DISABLE_ACTION, mfa_policy.apply_approved_disable)
+        register_change_handler("role.give", lifecycle.apply_approved_roles)
+        register_change_handler("person.reactivate", lifecycle.apply_approved_reactivation)
+        register_change_handler("person.apart", duplicate_accounts.apply_approved_distinction)
+        register_change_handler("role.change", changes.apply_approved_change)
+        register_change_handler("role.grant", changes.apply_approved_grant)
+        register_change_handler("role.substitutes", changes.apply_approved_substitutes)
+        register_change_handler("group.map", directory_groups.apply_approved_mapping)
 
-        register_periodic_task("audit failed sign-ins", audit.tell_failures, interval_seconds=2)
+        register_periodic_task("audit failed sign-ins", audit.record_queued_failures, interval_seconds=2)
         register_periodic_task("send bulk invitations", invitations.send_due, interval_seconds=5)

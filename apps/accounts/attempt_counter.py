@@ -1,6 +1,6 @@
-"""Counts tries in Postgres, in the table of the cache, each with one statement: none is lost when many come at once.
+"""Atomic attempt counters, stored in the Postgres cache table with a single upsert each.
 
-Django's cache reads a number and writes it back, and what others counted in between is forgotten.
+Django's cache increments by reading and writing back, which loses concurrent updates.
 """
 
 from __future__ import annotations
@@ -11,36 +11,36 @@ from django.conf import settings
 from django.db import connection
 from django.utils import timezone
 
-TABLE = settings.CACHES["default"]["LOCATION"]
-COUNT = f"""
-INSERT INTO {TABLE} AS kept (cache_key, value, expires) VALUES (%(key)s, '1', %(ends)s)
+CACHE_TABLE = settings.CACHES["default"]["LOCATION"]
+INCREMENT_SQL = f"""
+INSERT INTO {CACHE_TABLE} AS kept (cache_key, value, expires) VALUES (%(key)s, '1', %(ends)s)
 ON CONFLICT (cache_key) DO UPDATE SET expires = EXCLUDED.expires,
     value = CASE WHEN kept.expires <= %(now)s THEN '1' ELSE (kept.value::bigint + 1)::text END
 RETURNING value::bigint
-"""  # nosec B608 # only the name of a table of ours is put in
-COUNTED = f"SELECT value::bigint FROM {TABLE} WHERE cache_key = %s AND expires > %s"  # nosec B608 # as above, a table of ours
+"""  # nosec B608 # only our own table name is interpolated
+GET_COUNT_SQL = f"SELECT value::bigint FROM {CACHE_TABLE} WHERE cache_key = %s AND expires > %s"  # nosec B608 # our own table name
 
 
-def count(key: str, window: timedelta) -> int:
-    """Count one try; return how many there were without a pause as long as `window`."""
+def increment(key: str, window: timedelta) -> int:
+    """Count an attempt and return the total. The counter resets after `window` without attempts."""
     now = timezone.now()
     with connection.cursor() as cursor:
-        cursor.execute(COUNT, {"key": _name(key), "now": now, "ends": now + window})
+        cursor.execute(INCREMENT_SQL, {"key": _build_cache_key(key), "now": now, "ends": now + window})
         return int(cursor.fetchone()[0])
 
 
-def counted(key: str) -> int:
-    """Return how many tries there were, without counting one."""
+def get_count(key: str) -> int:
+    """Return the current count without incrementing it."""
     with connection.cursor() as cursor:
-        cursor.execute(COUNTED, [_name(key), timezone.now()])
-        found = cursor.fetchone()
-    return int(found[0]) if found else 0
+        cursor.execute(GET_COUNT_SQL, [_build_cache_key(key), timezone.now()])
+        row = cursor.fetchone()
+    return int(row[0]) if row else 0
 
 
-def is_first(key: str, window: timedelta) -> bool:
-    """Say whether nobody has tried this within the window, and count it then. One of many workers is the first."""
-    return not counted(key) and count(key, window) == 1
+def claim_first(key: str, window: timedelta) -> bool:
+    """Count and return True if this is the first attempt within `window`. Only one concurrent caller wins."""
+    return not get_count(key) and increment(key, window) == 1
 
 
-def _name(key: str) -> str:
+def _build_cache_key(key: str) -> str:
     return f"tries:{key}"[:255]

@@ -1,7 +1,7 @@
-"""Changes that loosen who must agree wait until one more person has agreed; the approvals app asks that person.
+"""Dual control: a change that weakens approval controls is deferred until a second person approves it.
 
-A deed that may loosen something says so by `agreement_needed` and does nothing while it waits. Once somebody has
-agreed, `DEEDS` does it again, by the person who wanted it.
+Such an action calls `request_second_approval` and changes nothing while the request is pending. The approvals app
+handles the request. After approval, the handler in `CHANGE_HANDLERS` applies the change as the original requester.
 """
 
 from __future__ import annotations
@@ -15,79 +15,84 @@ from django.db.models import Model
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES, FREEZE, PROPOSE
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Forbidden
+from apps.timeline.exceptions import ForbiddenError
 
-# Whoever has one of these takes part in a change of production, or decides who does.
-GUARDED = frozenset({PROPOSE, APPROVE, APPROVE_RESTORES, APPROVE_DESTRUCTION, FREEZE, ADMINISTER})
+# Permissions that let a person take part in a production change, or decide who can.
+SENSITIVE_PERMISSIONS = frozenset({PROPOSE, APPROVE, APPROVE_RESTORES, APPROVE_DESTRUCTION, FREEZE, ADMINISTER})
 
 
 @dataclass(frozen=True)
-class Loosening:
-    """A deed that loosens a control of `subject`: its name in `DEEDS`, with what it is done (as JSON), and in words.
+class SensitiveChange:
+    """A change that weakens a control on `subject`.
 
-    `opens` are the rights that somebody gains by it, or whose guard becomes weaker; `detail` is what one has to read
-    before agreeing, if the title does not say it all. `involved` are those who do not agree to it alone: id → why.
+    - `action`: the key in `CHANGE_HANDLERS`; `arguments` is the handler's JSON input.
+    - `affected_permissions`: permissions that the change grants or whose protection it weakens.
+    - `detail`: what the approver must read in addition to `title`, if anything.
+    - `involved_people`: people whose approval alone is not enough, as a mapping of ID to reason.
     """
 
-    deed: str
+    action: str
     subject: Model
     title: str
     arguments: Mapping[str, Any]
-    opens: frozenset[str]
+    affected_permissions: frozenset[str]
     detail: str = ""
-    involved: Mapping[str, str] = field(default_factory=dict)
+    involved_people: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
-class Waiting:
-    """One more person was asked about a deed, and it is not done yet."""
+class PendingChange:
+    """A change that is waiting for a second person's approval."""
 
     title: str
     url: str
-    who: str
+    approvers: str
 
     @property
-    def sentence(self) -> str:
-        """What to tell whoever wanted it."""
-        return f"Not changed yet: {self.title}. One more person has to approve: {self.who}."
+    def message(self) -> str:
+        """The message shown to the requester."""
+        return f"Not changed yet: {self.title}. One more person has to approve: {self.approvers}."
 
 
-Ask = Callable[[Loosening, Person], "Waiting | None"]
-Find = Callable[[Sequence[Model]], list[Waiting]]
-DEEDS: dict[str, Callable[[Any, Mapping[str, Any]], Any]] = {}  # called with the person who wanted it
-_asked_by: list[tuple[Ask, Find]] = []
+RequestApprovalCallback = Callable[[SensitiveChange, Person], "PendingChange | None"]
+FindPendingCallback = Callable[[Sequence[Model]], list[PendingChange]]
+CHANGE_HANDLERS: dict[str, Callable[[Any, Mapping[str, Any]], Any]] = {}  # called with the requester
+_approval_backends: list[tuple[RequestApprovalCallback, FindPendingCallback]] = []
 
 
-def agreement_comes_from(ask: Ask, find: Find) -> None:
-    """Register who asks one more person, and who knows what waits. Called once, from an app's ready()."""
-    _asked_by[:] = [(ask, find)]
+def register_approval_backend(request_approval: RequestApprovalCallback, find_pending: FindPendingCallback) -> None:
+    """Register the callbacks that request approval and list pending changes. Call once, from `ready()`."""
+    _approval_backends[:] = [(request_approval, find_pending)]
 
 
-def when_agreed(deed: str, do: Callable[[Any, Mapping[str, Any]], Any]) -> None:
-    """Register how a deed is done once somebody else has agreed to it. Called from an app's ready()."""
-    DEEDS[deed] = do
+def register_change_handler(action: str, handler: Callable[[Any, Mapping[str, Any]], Any]) -> None:
+    """Register the handler that applies `action` after approval. Call from an app's `ready()`."""
+    CHANGE_HANDLERS[action] = handler
 
 
-def agreement_needed(loosening: Loosening, *, by: Any) -> Waiting | None:
-    """Ask one more person, where there is one; None says that the deed may be done now.
+def request_second_approval(change: SensitiveChange, *, by: Any) -> PendingChange | None:
+    """Request a second person's approval if one is available. Return None if the change may be applied now.
 
-    What the product does itself (commands, the demo, a sign-in service's groups) asks nobody. Raises Forbidden for a
-    service, behind which nobody stands who could be the first of two.
+    Changes by SYSTEM (management commands, the demo, SSO group sync) need no approval. Raises ForbiddenError for a
+    service account, because the requester must be a person.
     """
-    if by is SYSTEM or not loosening.opens & GUARDED:
+    if by is SYSTEM or not change.affected_permissions & SENSITIVE_PERMISSIONS:
         return None
     if not isinstance(by, Person):
-        raise Forbidden(
-            f"{loosening.title}: only a person can ask for that, and one more has to approve. Nothing was done."
+        raise ForbiddenError(
+            f"{change.title}: only a person can ask for that, and one more has to approve. Nothing was done."
         )
-    return next((ask(loosening, by) for ask, _ in _asked_by), None)
+    return next((request_approval(change, by) for request_approval, _ in _approval_backends), None)
 
 
-def waiting_about(*subjects: Model) -> list[Waiting]:
-    """Return what was asked about these things and is not done yet."""
-    return [waiting for _, find in _asked_by for waiting in find(subjects)]
+def list_pending_changes(*subjects: Model) -> list[PendingChange]:
+    """Return the changes to `subjects` that are waiting for approval."""
+    return [change for _, find_pending in _approval_backends for change in find_pending(subjects)]
 
 
-def waits_as_json(*subjects: Model) -> list[dict[str, str]]:
-    """Return what waits about these things, as programs read it."""
-    return [{"title": one.title, "who": one.who, "html_url": one.url} for one in waiting_about(*subjects)]
+def pending_changes_as_json(*subjects: Model) -> list[dict[str, str]]:
+    """Serialize the pending changes to `subjects` for the API."""
+    return [
+        {"title": change.title, "who": change.approvers, "html_url": change.url}
+        for change in list_pending_changes(*subjects)
+    ]

@@ -1,6 +1,7 @@
-"""Every form says in which organisation it was opened, and is taken there, whatever another tab has chosen since.
+"""Binds each form to the organisation it was opened in, even if another tab has since switched organisation.
 
-The tag `{% csrf_token %}`, which every form has, writes the field; the middleware asks `opened_in` before any view.
+The `{% csrf_token %}` tag, which every form has, renders the hidden field. The middleware calls `resolve_person` before
+any view.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 
 from apps.accounts.models import Person
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
-FIELD = "form_organisation"
-HEADER = "X-Organisation"  # what a live page says when it asks for news
-SIGNING_IN = "/accounts/"
-OF_THE_ACCOUNT = {  # they mean the same in every organisation
+FIELD_NAME = "form_organisation"
+HEADER_NAME = "X-Organisation"  # sent by live pages when they fetch updates
+AUTH_PATH_PREFIX = "/accounts/"
+ACCOUNT_LEVEL_VIEWS = {  # independent of the organisation
     "accounts:switch",
     "accounts:new_passkey_options",
     "accounts:create_acceptance",
@@ -24,35 +25,38 @@ OF_THE_ACCOUNT = {  # they mean the same in every organisation
 }
 
 
-def field(request: HttpRequest | None) -> str:
-    """Return the hidden field that names the organisation of the page; nothing where nobody is in one."""
+def render_hidden_field(request: HttpRequest | None) -> str:
+    """Return the hidden input with the page's organisation ID, or "" if the request has no organisation."""
     organisation = getattr(request, "organisation", None)
     if organisation is None:
         return ""
-    return format_html('<input type="hidden" name="{}" value="{}">', FIELD, organisation.pk)
+    return format_html('<input type="hidden" name="{}" value="{}">', FIELD_NAME, organisation.pk)
 
 
-def opened_in(request: Any, view: Any, people: list[Person]) -> Person:
-    """Return as whom the form was opened: one of `people`, who are the same human in their organisations.
+def resolve_person(request: Any, view: Any, people: list[Person]) -> Person:
+    """Return the entry of `people` (the user's memberships) for the organisation the form was opened in.
 
-    Raises Refused where that cannot be told, or where they are not there any more. A form without the field, as
-    programs send it, is taken from whoever has one organisation only.
+    Raises ApplicationError if the organisation cannot be determined or the user no longer belongs to it. A form without
+    the field, as scripts send it, is accepted only from a user with a single organisation.
     """
-    if request.path.startswith(SIGNING_IN) or request.resolver_match.view_name in OF_THE_ACCOUNT:
+    if request.path.startswith(AUTH_PATH_PREFIX) or request.resolver_match.view_name in ACCOUNT_LEVEL_VIEWS:
         return request.person
-    if getattr(view, "csrf_exempt", False):  # no page of ours has sent it
+    if getattr(view, "csrf_exempt", False):  # not submitted from one of our pages
         return request.person
-    named = request.POST.get(FIELD, "")
-    if not named and len(people) == 1:
+    organisation_id = request.POST.get(FIELD_NAME, "")
+    if not organisation_id and len(people) == 1:
         return request.person
     for person in people:
-        if str(person.organisation_id) == named:
+        if str(person.organisation_id) == organisation_id:
             return person
-    here = request.organisation.name
-    if named:
-        told = (
-            f"This form was opened in an organisation that you are not in. Nothing was changed. You are in {here} now."
+    current_name = request.organisation.name
+    if organisation_id:
+        message = (
+            "This form was opened in an organisation that you are not in. Nothing was changed. "
+            f"You are in {current_name} now."
         )
     else:
-        told = "This form does not say which of your organisations it is for. Nothing was changed. Load its page again."
-    raise Refused(told, code="other_organisation")
+        message = (
+            "This form does not say which of your organisations it is for. Nothing was changed. Load its page again."
+        )
+    raise ApplicationError(message, code="other_organisation")

@@ -1,4 +1,4 @@
-"""Shows the refusal of a function in the form it came from, beside the field it names."""
+"""Helpers for form submissions: application errors as field errors, and double-submit protection."""
 
 from __future__ import annotations
 
@@ -11,37 +11,37 @@ from django.forms import BaseForm, Form
 
 from apps.accounts.models import Person
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 
 @contextmanager
-def refuse_into(form: Form) -> Iterator[None]:
-    """Turn Unacceptable into an error of the form; every other refusal goes on to its own page."""
+def capture_form_errors(form: Form) -> Iterator[None]:
+    """Add an InvalidInputError to the form's errors. Other application errors propagate to their error page."""
     try:
         yield
-    except Unacceptable as refusal:
-        blame(form, refusal)
+    except InvalidInputError as error:
+        add_form_error(form, error)
 
 
-def blame(form: BaseForm, refusal: Refused) -> None:
-    """Show a refusal beside the field that it names, with the words that stand there and not those of programs."""
-    name = str(refusal.extra.get("field", ""))
-    field = name.replace(".", "_")
-    if field not in form.fields:
-        form.add_error(None, refusal.message)
+def add_form_error(form: BaseForm, error: ApplicationError) -> None:
+    """Attach an error to the form field it names, replacing the API field name with the field's label."""
+    api_field = str(error.extra.get("field", ""))
+    field_name = api_field.replace(".", "_")
+    if field_name not in form.fields:
+        form.add_error(None, error.message)
         return
-    told = refusal.message.removeprefix(f"{name}: ").replace(f"“{name}”", f"“{form[field].label}”")
-    form.add_error(field, f"{told[:1].upper()}{told[1:]}")
+    message = error.message.removeprefix(f"{api_field}: ").replace(f"“{api_field}”", f"“{form[field_name].label}”")
+    form.add_error(field_name, f"{message[:1].upper()}{message[1:]}")
 
 
-TWICE = timedelta(seconds=5)  # whoever means it twice has read the page of the first by then
+DOUBLE_SUBMIT_WINDOW = timedelta(seconds=5)  # an intentional repeat takes longer than this
 
 
-def hold(person: Person) -> datetime:
-    """Let one press of a person be answered at a time, until the transaction ends; it is the first lock that is taken.
+def lock_submissions(person: Person) -> datetime:
+    """Serialize a person's submissions with a transaction-level advisory lock. Take it before any other lock.
 
-    Returns since when what they have made is taken for the same press.
+    Return the start of the window in which an object they created counts as the same submission.
     """
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"pressed:{person.pk}"])
-    return database_now() - TWICE
+    return database_now() - DOUBLE_SUBMIT_WINDOW

@@ -1,4 +1,4 @@
-"""Keeps django-guardian in step with roles: each is a group, with permissions on its organisation and its places."""
+"""Syncs roles to django-guardian: each role is a group with permissions on its organisation and scopes."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from django.db import connection
 from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding
-from apps.accounts.permission_codes import ADMINISTER, SCOPED
-from apps.accounts.permissions import ORGANISATION, forget_rights, rights_of
-from apps.accounts.scopes import ENVIRONMENT, SERVICE
+from apps.accounts.permission_codes import ADMINISTER, SCOPED_PERMISSIONS
+from apps.accounts.permissions import ORGANISATION_LABEL, clear_permission_cache, get_permissions
+from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL
 from apps.accounts.standard_roles import STANDARD_ROLES
-from apps.timeline.exceptions import Forbidden
+from apps.timeline.exceptions import ForbiddenError
 
-Wanted = tuple[str, str, str]  # "app.model", the id of the thing, the right
+ObjectPermission = tuple[str, str, str]  # "app.model", object ID, permission codename
 
-# A new organisation needs a hundred and fifty of them, which as objects took longer than all else that it is made of.
-# A right without a permission is refused by the table.
-PERMIT = """
+# A new organisation needs about 150 rows; creating them through the ORM took longer than the rest of its setup. A
+# codename without a Permission row is rejected by the table.
+INSERT_PERMISSIONS_SQL = """
     INSERT INTO guardian_groupobjectpermission (group_id, content_type_id, object_pk, permission_id)
     SELECT wanted.group_id, kind.id, wanted.thing, permission.id
       FROM json_to_recordset(%s::json) AS wanted (group_id integer, kind text, thing text, codename text)
@@ -31,96 +31,112 @@ PERMIT = """
 """
 
 
-def make_standard_roles(organisation: Organisation) -> list[Role]:
-    """Give a new organisation its roles, each with a group and the group's permissions."""
+def create_standard_roles(organisation: Organisation) -> list[Role]:
+    """Create the standard roles for a new organisation, each with its group and permissions."""
     groups = Group.objects.bulk_create([Group(name=f"{organisation.slug}: {role.slug}") for role in STANDARD_ROLES])
     roles = Role.objects.bulk_create(
         Role(
             organisation=organisation,
-            slug=standard.slug,
-            name=standard.name,
-            duties=standard.duties,
-            rights=sorted(standard.rights),
+            slug=standard_role.slug,
+            name=standard_role.name,
+            duties=standard_role.duties,
+            rights=sorted(standard_role.permissions),
             group=group,
         )
-        for standard, group in zip(STANDARD_ROLES, groups, strict=True)
+        for standard_role, group in zip(STANDARD_ROLES, groups, strict=True)
     )
-    _permit([(role.group_id, what) for role in roles for what in sorted(_wanted(role))])  # their groups are new
+    _insert_permissions(
+        [(role.group_id, permission) for role in roles for permission in sorted(_get_organisation_permissions(role))]
+    )  # the groups are new
     return roles
 
 
-def make_group(role: Role) -> Group:
-    """Return a new group for a role that an organisation adds by itself; its id keeps the name its own."""
+def create_group(role: Role) -> Group:
+    """Create the group for a custom role. The role ID makes the group name unique."""
     return Group.objects.create(name=f"{role.slug[:60]}: {role.pk}")
 
 
-def keep_in_step(roles: Iterable[Role]) -> None:
-    """Make the permissions of the roles' groups what `Role.rights` and their `Grant` rows say: no more, no less."""
-    by_group = {role.group_id: role for role in roles if role.group_id is not None}
-    wanted: dict[Any, set[Wanted]] = {group: _wanted(role) for group, role in by_group.items()}
-    for grant in Grant.objects.filter(role__in=by_group.values()).select_related("role"):
-        kind, key = (SERVICE, grant.service_id) if grant.service_id else (ENVIRONMENT, grant.environment_id)
-        wanted[grant.role.group_id] |= {(kind, str(key), right) for right in SCOPED.intersection(grant.rights)}
-    extra, had = [], set()
-    for row in GroupObjectPermission.objects.filter(group__in=wanted).select_related("permission__content_type"):
-        what = _spelt(row)
-        had.add((row.group_id, what))
-        if what not in wanted[row.group_id]:
-            extra.append(row.pk)
-    GroupObjectPermission.objects.filter(pk__in=extra).delete()
-    missing = [(group, what) for group, each in wanted.items() for what in sorted(each) if (group, what) not in had]
-    _permit(missing)
+def sync_permissions(roles: Iterable[Role]) -> None:
+    """Add and delete group permissions so that they match `Role.rights` and the roles' `Grant` rows exactly."""
+    roles_by_group = {role.group_id: role for role in roles if role.group_id is not None}
+    desired: dict[Any, set[ObjectPermission]] = {
+        group_id: _get_organisation_permissions(role) for group_id, role in roles_by_group.items()
+    }
+    for grant in Grant.objects.filter(role__in=roles_by_group.values()).select_related("role"):
+        model_label, object_id = (
+            (SERVICE_LABEL, grant.service_id) if grant.service_id else (ENVIRONMENT_LABEL, grant.environment_id)
+        )
+        desired[grant.role.group_id] |= {
+            (model_label, str(object_id), codename) for codename in SCOPED_PERMISSIONS.intersection(grant.rights)
+        }
+    stale_ids, existing = [], set()
+    for row in GroupObjectPermission.objects.filter(group__in=desired).select_related("permission__content_type"):
+        permission = _to_object_permission(row)
+        existing.add((row.group_id, permission))
+        if permission not in desired[row.group_id]:
+            stale_ids.append(row.pk)
+    GroupObjectPermission.objects.filter(pk__in=stale_ids).delete()
+    missing = [
+        (group_id, permission)
+        for group_id, permissions in desired.items()
+        for permission in sorted(permissions)
+        if (group_id, permission) not in existing
+    ]
+    _insert_permissions(missing)
 
 
-def grant(person: Person, role: Role) -> None:
-    """Put the person's account into the role's group."""
+def add_to_role_group(person: Person, role: Role) -> None:
+    """Add an active person's user to the role's group and clear the person's permission cache."""
     if person.user is not None and person.active and role.group is not None:
         person.user.groups.add(role.group)
-    forget_rights(person)
+    clear_permission_cache(person)
 
 
-def withdraw(person: Person, role: Role) -> None:
-    """Take the person's account out of the role's group."""
+def remove_from_role_group(person: Person, role: Role) -> None:
+    """Remove the person's user from the role's group and clear the person's permission cache."""
     if person.user is not None and role.group is not None:
         person.user.groups.remove(role.group)
-    forget_rights(person)
+    clear_permission_cache(person)
 
 
-def _wanted(role: Role) -> set[Wanted]:
-    return {(ORGANISATION, str(role.organisation_id), right) for right in role.rights}
+def _get_organisation_permissions(role: Role) -> set[ObjectPermission]:
+    return {(ORGANISATION_LABEL, str(role.organisation_id), codename) for codename in role.rights}
 
 
-def _spelt(row: Any) -> Wanted:
-    kind = row.permission.content_type
-    return f"{kind.app_label}.{kind.model}", row.object_pk, row.permission.codename
+def _to_object_permission(row: Any) -> ObjectPermission:
+    content_type = row.permission.content_type
+    return f"{content_type.app_label}.{content_type.model}", row.object_pk, row.permission.codename
 
 
-def _permit(missing: list[tuple[Any, Wanted]]) -> None:
-    if not missing:
+def _insert_permissions(group_permissions: list[tuple[Any, ObjectPermission]]) -> None:
+    if not group_permissions:
         return
     rows = [
-        {"group_id": group, "kind": kind, "thing": thing, "codename": right} for group, (kind, thing, right) in missing
+        {"group_id": group_id, "kind": model_label, "thing": object_id, "codename": codename}
+        for group_id, (model_label, object_id, codename) in group_permissions
     ]
     with connection.cursor() as cursor:
-        cursor.execute(PERMIT, [json.dumps(rows)])
+        cursor.execute(INSERT_PERMISSIONS_SQL, [json.dumps(rows)])
 
 
-def gained_by(role: Role) -> set[str]:
-    """Return every right that holding `role` gives, anywhere."""
+def get_role_permissions(role: Role) -> set[str]:
+    """Return every permission that `role` gives, in any scope."""
     return set(role.rights).union(*(grant.rights for grant in role.grants.all()))
 
 
-def refuse_raising_oneself(by: Any, role: Role, gained: Iterable[str], *, named: bool = False) -> None:
-    """Refuse when `by` would gain rights by what they do to `role`, which they hold or (`named`) put themselves into.
+def reject_self_escalation(
+    by: Any, role: Role, gained_permissions: Iterable[str], *, self_assigning: bool = False
+) -> None:
+    """Raise ForbiddenError if `by` would gain permissions through a role they hold or are assigning to themselves.
 
-    Where nobody else administers there is nobody to ask, so it is let through; the record tells it either way.
+    The change is allowed if there is no other administrator to ask. It appears in the audit log either way.
     """
-    if not isinstance(by, Person) or not set(gained) - rights_of(by):
+    if not isinstance(by, Person) or not set(gained_permissions) - get_permissions(by):
         return
-    if not named and not RoleHolding.objects.filter(role=role, person=by).exists():
+    if not self_assigning and not RoleHolding.objects.filter(role=role, person=by).exists():
         return
-    others = Person.objects.filter(
+    other_admins = Person.objects.filter(
         organisation_id=by.organisation_id, active=True, roles__rights__contains=[ADMINISTER]
     ).exclude(pk=by.pk)
-    if names := sorted(set(others.values_list("name", flat=True)[:20])):
-        raise Forbidden(f"Nobody raises their own rights. Ask another administrator: {', '.join(names)}.")
+    if names := sorted(set(other_admins.values_list("name", flat=True)[:20])):
+        raise ForbiddenError(f"Nobody raises their own rights. Ask another administrator: {', '.join(names)}.")

@@ -1,4 +1,4 @@
-"""What is done with organisations, people and their roles, in the order of their life."""
+"""State changes of organisations, people and role assignments, in lifecycle order."""
 
 from __future__ import annotations
 
@@ -12,49 +12,49 @@ from django.db.models import Model
 from django.utils import timezone
 
 from apps.accounts import grants, sessions
-from apps.accounts.dual_control import GUARDED, Loosening, agreement_needed
+from apps.accounts.dual_control import SENSITIVE_PERMISSIONS, SensitiveChange, request_second_approval
 from apps.accounts.events import (
     CONTACT_CHANGED,
-    INVITATION_TAKEN_BACK,
+    INVITATION_REVOKED,
     ORGANISATION_CREATED,
     PERSON_ADDED,
     PERSON_DEACTIVATED,
     PERSON_REACTIVATED,
     PERSON_RENAMED,
-    ROLE_GIVEN,
-    ROLE_TAKEN,
+    ROLE_ASSIGNED,
+    ROLE_REVOKED,
 )
-from apps.accounts.grants import gained_by, refuse_raising_oneself
+from apps.accounts.grants import get_role_permissions, reject_self_escalation
 from apps.accounts.models import Membership, Organisation, Person, Role, RoleHolding, User
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.phones import phone_of
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.phones import parse_phone
 from apps.accounts.permission_codes import ADMINISTER
-from apps.accounts.permissions import forget_rights, may
-from apps.accounts.time_zones import known_zones
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.accounts.permissions import clear_permission_cache, may
+from apps.accounts.time_zones import get_zone_names
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.models import Event
 
-UNDONE_WITHIN = timedelta(days=7)
+DEACTIVATION_UNDO_WINDOW = timedelta(days=7)
 
 
 @transaction.atomic
 def create_organisation(slug: str, *, name: str, by: Any, time_zone: str = "UTC") -> Organisation:
-    """Return a new organisation with the standard roles.
+    """Create an organisation with the standard roles.
 
-    Raises Unacceptable for a slug that is taken or unreadable. Asks no permission: only the command line
-    and the set-up link come here, and nobody has a role yet.
+    Raises InvalidInputError for a duplicate or invalid slug. Checks no permission: only the command line and the setup
+    link call this, and no roles exist yet.
     """
     organisation = Organisation(slug=slug.lower(), name=name.strip(), time_zone=time_zone)
-    _check(organisation)
-    _check_zone(time_zone)
+    _validate_fields(organisation)
+    _validate_time_zone(time_zone)
     try:
         with transaction.atomic():
             organisation.save()
-    except IntegrityError as taken:
-        raise Unacceptable(f"slug: there is already an organisation {slug}.", field="slug") from taken
-    grants.make_standard_roles(organisation)
-    record(ORGANISATION_CREATED, organisation, by=by, name=organisation.name)
+    except IntegrityError as error:
+        raise InvalidInputError(f"slug: there is already an organisation {slug}.", field="slug") from error
+    grants.create_standard_roles(organisation)
+    record_event(ORGANISATION_CREATED, organisation, by=by, name=organisation.name)
     return organisation
 
 
@@ -68,268 +68,283 @@ def add_person(
     roles: Iterable[str] = (),
     password: str | None = None,
 ) -> Person:
-    """Return a new person with these roles (slugs). Their account is made, or found by its address.
+    """Add a person with the given role slugs, creating the user or reusing the one with this email.
 
-    A role that takes part in changing production counts once somebody else has agreed to it (`controls`).
-    Whom a person adds is invited, and counts once they accept (`membership`); the command line asks nobody.
-    `password` is used only for a new account: nobody can set the password of one that exists. Raises
-    Unacceptable for an address that is unreadable or already here, and for a role that is not here.
+    Roles with sensitive permissions take effect only after a second person's approval (see `dual_control`). A person
+    added by another person is invited and becomes active on acceptance (see `membership`); the command line skips both
+    steps.
+
+    `password` applies only to a new user and never overwrites an existing one. Raises InvalidInputError for an invalid
+    or duplicate email, or an unknown role.
     """
-    may(by, ADMINISTER, organisation).or_refuse()
-    address = email.strip().lower()
-    shown = name.strip() or address.partition("@")[0]  # never the account's own name: it may be another team's
-    person = Person(organisation=organisation, email=address, name=shown)
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    normalised_email = email.strip().lower()
+    display_name = (
+        name.strip() or normalised_email.partition("@")[0]
+    )  # never User.name, which another team may have set
+    person = Person(organisation=organisation, email=normalised_email, name=display_name)
     if by is not SYSTEM:
         person.membership, person.active = Membership.INVITED, False
-    _check(person)
-    if Person.objects.filter(organisation=organisation, email=address).exists():
-        raise Unacceptable(f"email: {address} is already here.", field="email")
-    held = [_role(organisation, slug) for slug in dict.fromkeys(roles)]
-    person.user = _account(address, name.strip(), password)
+    _validate_fields(person)
+    if Person.objects.filter(organisation=organisation, email=normalised_email).exists():
+        raise InvalidInputError(f"email: {normalised_email} is already here.", field="email")
+    requested_roles = [_get_role(organisation, slug) for slug in dict.fromkeys(roles)]
+    person.user = _get_or_create_user(normalised_email, name.strip(), password)
     try:
         with transaction.atomic():
             person.save()
-    except IntegrityError as taken:
-        raise Unacceptable(f"email: {address} is already here.", field="email") from taken
-    record(PERSON_ADDED, person, by=by, name=person.name, email=address)
-    guarded = [role for role in held if gained_by(role) & GUARDED]
-    waits = guarded and _waits(person, guarded, by)
-    for role in held:
-        if not (waits and role in guarded):
-            _give(person, role, by)
+    except IntegrityError as error:
+        raise InvalidInputError(f"email: {normalised_email} is already here.", field="email") from error
+    record_event(PERSON_ADDED, person, by=by, name=person.name, email=normalised_email)
+    sensitive_roles = [role for role in requested_roles if get_role_permissions(role) & SENSITIVE_PERMISSIONS]
+    approval_pending = sensitive_roles and _request_role_approval(person, sensitive_roles, by)
+    for role in requested_roles:
+        if not (approval_pending and role in sensitive_roles):
+            _create_assignment(person, role, by)
     return person
 
 
 @transaction.atomic
 def change_details(person: Person, *, name: str, time_zone: str, by: Any) -> Person:
-    """Change one's own name and the time zone one reads in ("" means the organisation's)."""
+    """Change the actor's own name and display time zone ("" means the organisation's)."""
     if by.pk != person.pk:
-        raise Forbidden("People change their own details.")
-    person = lock(person)
-    before, person.name = person.name, name.strip()
-    _check_zone(time_zone or "UTC")
-    _check(person)
+        raise ForbiddenError("People change their own details.")
+    person = lock_person(person)
+    old_name, person.name = person.name, name.strip()
+    _validate_time_zone(time_zone or "UTC")
+    _validate_fields(person)
     person.save(update_fields=["name"])
     User.objects.filter(people=person).update(time_zone=time_zone)
-    if person.name != before:
-        record(PERSON_RENAMED, person, by=by, before=before, name=person.name)
+    if person.name != old_name:
+        record_event(PERSON_RENAMED, person, by=by, before=old_name, name=person.name)
     return person
 
 
 @transaction.atomic
-def give_role(person: Person, role: Role, *, by: Any, source: str = "") -> Person:
-    """Let `person` hold `role`, given by a person or (`source`) by a sign-in service. Giving it twice changes nothing,
-    but what a person gives stays when the service takes its own back.
+def assign_role(person: Person, role: Role, *, by: Any, source: str = "") -> Person:
+    """Assign `role` to `person`, manually or through the SSO provider named in `source`.
 
-    Where somebody else has to agree first, nothing is changed yet (`controls.waiting_about` tells).
+    Idempotent, except that a manual assignment takes over an SSO one and so survives the provider revoking it. If a
+    second approval is needed, nothing changes yet; see `dual_control.list_pending_changes`.
     """
-    person = lock(person)
-    may(by, ADMINISTER, person).or_refuse()
+    person = lock_person(person)
+    may(by, ADMINISTER, person).raise_if_denied()
     if person.organisation_id != role.organisation_id:
-        raise Unacceptable("role: there is no such thing here.", code="unknown_reference", field="role")
-    held = RoleHolding.objects.filter(person=person, role=role)
-    if person.pk == by.pk and not held.exists():
-        refuse_raising_oneself(by, role, gained_by(role), named=True)
-    if not held.exists():
-        if not _waits(person, [role], by):
-            _give(person, role, by, source)
-    elif not source and held.exclude(source="").update(source=""):
-        record(ROLE_GIVEN, person, by=by, name=person.name, role=role.name)
+        raise InvalidInputError("role: there is no such thing here.", code="unknown_reference", field="role")
+    assignment = RoleHolding.objects.filter(person=person, role=role)
+    if person.pk == by.pk and not assignment.exists():
+        reject_self_escalation(by, role, get_role_permissions(role), self_assigning=True)
+    if not assignment.exists():
+        if not _request_role_approval(person, [role], by):
+            _create_assignment(person, role, by, source)
+    elif not source and assignment.exclude(source="").update(source=""):
+        record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
     return person
 
 
 @transaction.atomic
-def take_role(person: Person, role: Role, *, by: Any, source: str | None = None) -> Person:
-    """Take `role` from `person`; it counts from their next request. The last administrator keeps theirs.
+def revoke_role(person: Person, role: Role, *, by: Any, source: str | None = None) -> Person:
+    """Revoke `role` from `person`, effective from their next request. Fails for the last administrator.
 
-    With `source` it is taken only where that sign-in service gave it.
+    With `source`, the role is revoked only if that SSO provider assigned it.
     """
-    person = lock(person)
-    may(by, ADMINISTER, person).or_refuse()
-    held = RoleHolding.objects.filter(person=person, role=role)
-    if source is not None and not held.filter(source=source).exists():
+    person = lock_person(person)
+    may(by, ADMINISTER, person).raise_if_denied()
+    assignment = RoleHolding.objects.filter(person=person, role=role)
+    if source is not None and not assignment.filter(source=source).exists():
         return person
     if ADMINISTER in role.rights:
-        _refuse_without_administrator(person, role)
-    gone, _ = held.delete()
-    if gone:
-        grants.withdraw(person, role)
-        record(ROLE_TAKEN, person, by=by, name=person.name, role=role.name)
+        _require_other_administrator(person, role)
+    deleted_count, _ = assignment.delete()
+    if deleted_count:
+        grants.remove_from_role_group(person, role)
+        record_event(ROLE_REVOKED, person, by=by, name=person.name, role=role.name)
     return person
 
 
 @transaction.atomic
 def change_contact(person: Person, *, phone: str, by: Any) -> Person:
-    """Keep the number under which a person is called; their own deed, or an administrator's. "" means none."""
+    """Set a person's phone number ("" removes it). Allowed for the person and for administrators."""
     if by.pk != person.pk:
-        may(by, ADMINISTER, person).or_refuse()
-    person = lock(person)
-    before, person.phone = person.phone, _phone(phone)
-    if person.phone != before:
+        may(by, ADMINISTER, person).raise_if_denied()
+    person = lock_person(person)
+    old_phone, person.phone = person.phone, _clean_phone(phone)
+    if person.phone != old_phone:
         person.save(update_fields=["phone"])
-        record(CONTACT_CHANGED, person, by=by, name=person.name)  # the number itself is nobody else's to read
+        record_event(CONTACT_CHANGED, person, by=by, name=person.name)  # the number is private, so omit it
     return person
 
 
 @transaction.atomic
 def deactivate_person(person: Person, *, by: Any) -> Person:
-    """End a person's access at once: their next request is signed out, their tokens are revoked.
+    """Deactivate a person immediately: their next request is signed out and their tokens are revoked.
 
-    Who has not answered yet is no longer invited.
+    For a person who has not accepted yet, revoke the invitation instead.
     """
-    person = lock(person)
-    may(by, ADMINISTER, person).or_refuse()
-    if person.invited:
+    person = lock_person(person)
+    may(by, ADMINISTER, person).raise_if_denied()
+    if person.is_invited:
         person.membership = Membership.CLOSED
         person.save(update_fields=["membership"])
-        record(INVITATION_TAKEN_BACK, person, by=by, name=person.name)
+        record_event(INVITATION_REVOKED, person, by=by, name=person.name)
         return person
     if not person.active:
-        raise Refused(f"{person.name} is already deactivated.", state="deactivated")
-    end_access(person)
-    record(PERSON_DEACTIVATED, person, by=by, name=person.name)
+        raise ApplicationError(f"{person.name} is already deactivated.", state="deactivated")
+    revoke_access(person)
+    record_event(PERSON_DEACTIVATED, person, by=by, name=person.name)
     return person
 
 
-def end_access(person: Person) -> None:
-    """End everything that a locked person could still do here. Refuses for the last administrator; tells nobody."""
-    _refuse_without_administrator(person, None)
+def revoke_access(person: Person) -> None:
+    """Revoke all access of a person whose row is locked. Fails for the last administrator; records no event."""
+    _require_other_administrator(person, None)
     person.active = False
     person.save(update_fields=["active"])
     person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
     for role in person.roles.all():
-        grants.withdraw(person, role)
-    sessions.end_access(person.user)
+        grants.remove_from_role_group(person, role)
+    sessions.revoke_if_inactive(person.user)
 
 
 @transaction.atomic
 def reactivate_person(person: Person, *, by: Any) -> Person:
-    """Let a deactivated person in again, with the roles they held. Their old tokens stay revoked.
+    """Reactivate a person with their previous roles. Their old tokens stay revoked.
 
-    Who never accepted is invited again.
+    A person who never accepted is invited again.
     """
-    person = lock(person)
-    may(by, ADMINISTER, person).or_refuse()
+    person = lock_person(person)
+    may(by, ADMINISTER, person).raise_if_denied()
     if person.active:
-        raise Refused(f"{person.name} is not deactivated.", state="active")
+        raise ApplicationError(f"{person.name} is not deactivated.", state="active")
     if person.erased_at:
-        raise Refused(
+        raise ApplicationError(
             "Who was erased never comes back. Nothing was changed. Invite them as a new person.", state="erased"
         )
     if person.membership != Membership.ACCEPTED:
-        return _invite_again(person, by)
-    opens = (
-        frozenset().union(*(gained_by(role) for role in person.roles.all())) if _left_long_ago(person) else frozenset()
+        return _reinvite(person, by)
+    restored_permissions = (
+        frozenset().union(*(get_role_permissions(role) for role in person.roles.all()))
+        if _is_past_undo_window(person)
+        else frozenset()
     )
-    again = Loosening("person.reactivate", person, f"Let {person.name} in again", {"person": str(person.pk)}, opens)
-    return person if agreement_needed(again, by=by) else _let_in(person, by)
+    change = SensitiveChange(
+        "person.reactivate", person, f"Let {person.name} in again", {"person": str(person.pk)}, restored_permissions
+    )
+    return person if request_second_approval(change, by=by) else _activate(person, by)
 
 
-def _left_long_ago(person: Person) -> bool:
-    """Say whether letting them in is news to those who decide here, and not the undoing of a mistake."""
+def _is_past_undo_window(person: Person) -> bool:
+    """Return True if the deactivation is too old for reactivation to count as undoing a mistake."""
     events = Event.objects.filter(organisation_id=person.organisation_id, kind=PERSON_DEACTIVATED.name)
-    lately = events.filter(subject_id=str(person.pk), occurred_at__gt=timezone.now() - UNDONE_WITHIN)
-    return not lately.exists()
+    recent_events = events.filter(subject_id=str(person.pk), occurred_at__gt=timezone.now() - DEACTIVATION_UNDO_WINDOW)
+    return not recent_events.exists()
 
 
-def _let_in(person: Person, by: Any) -> Person:
+def _activate(person: Person, by: Any) -> Person:
     person.active = True
     person.save(update_fields=["active"])
     for role in person.roles.all():
-        grants.grant(person, role)
-    record(PERSON_REACTIVATED, person, by=by, name=person.name)
+        grants.add_to_role_group(person, role)
+    record_event(PERSON_REACTIVATED, person, by=by, name=person.name)
     return person
 
 
-def lock(person: Person) -> Person:
-    """Lock the organisation first: whoever changes who administers it waits for the other.
+def lock_person(person: Person) -> Person:
+    """Lock the organisation, then the person, to serialize changes to who administers the organisation.
 
-    Rows that only refer to them (a vote, at its commit) do not wait: they may hold the person already.
+    FOR NO KEY UPDATE does not block foreign key checks (such as a vote's, at commit), whose transaction may already
+    hold the person's lock.
     """
     Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
-    rows = Person.objects.select_for_update(of=["self"], no_key=True).select_related("user", "organisation")
-    return rows.get(pk=person.pk)
+    queryset = Person.objects.select_for_update(of=["self"], no_key=True).select_related("user", "organisation")
+    return queryset.get(pk=person.pk)
 
 
-def _waits(person: Person, roles: Sequence[Role], by: Any) -> bool:
-    """Ask one more person where the roles take part in changing production; say whether it waits for them."""
-    said = {"person": str(person.pk), "roles": [str(role.pk) for role in roles]}
-    opens = frozenset().union(*(gained_by(role) for role in roles))
+def _request_role_approval(person: Person, roles: Sequence[Role], by: Any) -> bool:
+    """Request a second approval if the roles are sensitive. Return True if the assignment must wait for it."""
+    arguments = {"person": str(person.pk), "roles": [str(role.pk) for role in roles]}
+    permissions = frozenset().union(*(get_role_permissions(role) for role in roles))
     title = f"Give {person.name} the role {' and '.join(role.name for role in roles)}"
-    return agreement_needed(Loosening("role.give", person, title, said, opens), by=by) is not None
+    return (
+        request_second_approval(SensitiveChange("role.give", person, title, arguments, permissions), by=by) is not None
+    )
 
 
-def give_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Give the roles to which somebody else has agreed; those that the person has meanwhile stay."""
-    person = lock(Person.objects.get(pk=said["person"], organisation_id=by.organisation_id))
-    may(by, ADMINISTER, person).or_refuse()
-    for role in Role.objects.filter(pk__in=said["roles"], organisation_id=by.organisation_id).order_by("slug"):
+def apply_approved_roles(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Assign the approved roles, skipping any that the person already holds."""
+    person = lock_person(Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id))
+    may(by, ADMINISTER, person).raise_if_denied()
+    for role in Role.objects.filter(pk__in=arguments["roles"], organisation_id=by.organisation_id).order_by("slug"):
         if not RoleHolding.objects.filter(person=person, role=role).exists():
-            _give(person, role, by)
+            _create_assignment(person, role, by)
 
 
-def reactivate_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Let in again whom somebody else has agreed to."""
-    person = lock(Person.objects.get(pk=said["person"], organisation_id=by.organisation_id))
-    may(by, ADMINISTER, person).or_refuse()
+def apply_approved_reactivation(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Reactivate a person after a second person has approved it."""
+    person = lock_person(Person.objects.get(pk=arguments["person"], organisation_id=by.organisation_id))
+    may(by, ADMINISTER, person).raise_if_denied()
     if not person.active:
-        _let_in(person, by)
+        _activate(person, by)
 
 
-def _invite_again(person: Person, by: Any) -> Person:
-    if person.invited:
-        raise Refused(f"{person.name} is invited and has not answered yet. Nothing was changed.", state="invited")
+def _reinvite(person: Person, by: Any) -> Person:
+    if person.is_invited:
+        raise ApplicationError(
+            f"{person.name} is invited and has not answered yet. Nothing was changed.", state="invited"
+        )
     person.membership = Membership.INVITED
     person.save(update_fields=["membership"])
-    record(PERSON_ADDED, person, by=by, name=person.name, email=person.email)
+    record_event(PERSON_ADDED, person, by=by, name=person.name, email=person.email)
     return person
 
 
-def _give(person: Person, role: Role, by: Any, source: str = "") -> None:
+def _create_assignment(person: Person, role: Role, by: Any, source: str = "") -> None:
     RoleHolding.objects.create(organisation_id=person.organisation_id, person=person, role=role, source=source)
-    grants.grant(person, role)
-    forget_rights(person)
-    record(ROLE_GIVEN, person, by=by, name=person.name, role=role.name)
+    grants.add_to_role_group(person, role)
+    clear_permission_cache(person)
+    record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
 
 
-def _role(organisation: Organisation, slug: str) -> Role:
+def _get_role(organisation: Organisation, slug: str) -> Role:
     role = Role.objects.filter(organisation=organisation, slug=slug).first()
     if role is None:
-        raise Unacceptable("roles: there is no such thing here.", code="unknown_reference", field="roles")
+        raise InvalidInputError("roles: there is no such thing here.", code="unknown_reference", field="roles")
     return role
 
 
-def _account(address: str, name: str, password: str | None) -> User:
-    existing = User.objects.filter(email=address).first()
-    return existing or User.objects.create_user(address, password, name=name)
+def _get_or_create_user(email: str, name: str, password: str | None) -> User:
+    existing_user = User.objects.filter(email=email).first()
+    return existing_user or User.objects.create_user(email, password, name=name)
 
 
-def _phone(typed: str) -> str:
+def _clean_phone(raw_phone: str) -> str:
     try:
-        return phone_of(typed)
-    except Unreadable as problem:
-        raise Unacceptable(str(problem), field="phone") from None
+        return parse_phone(raw_phone)
+    except ParseError as error:
+        raise InvalidInputError(str(error), field="phone") from None
 
 
-def _refuse_without_administrator(person: Person, role: Role | None) -> None:
-    """Refuse when nobody would be left to let people in. `role` None: the person leaves altogether."""
-    holdings = RoleHolding.objects.filter(
+def _require_other_administrator(person: Person, role: Role | None) -> None:
+    """Raise ApplicationError if no administrator would remain. `role=None` means that the person loses all roles."""
+    admin_assignments = RoleHolding.objects.filter(
         organisation_id=person.organisation_id, role__rights__contains=[ADMINISTER], person__active=True
     )
-    mine = holdings.filter(person=person) if role is None else holdings.filter(person=person, role=role)
-    if mine.exists() and not holdings.exclude(pk__in=mine.values("pk")).exists():
-        raise Refused(f"{person.name} is the last administrator here. Give somebody else that role first.")
+    removed_assignments = (
+        admin_assignments.filter(person=person) if role is None else admin_assignments.filter(person=person, role=role)
+    )
+    if removed_assignments.exists() and not admin_assignments.exclude(pk__in=removed_assignments.values("pk")).exists():
+        raise ApplicationError(f"{person.name} is the last administrator here. Give somebody else that role first.")
 
 
-def _check_zone(name: str) -> None:
-    if name not in known_zones():
-        raise Unacceptable(f"time_zone: there is no time zone {name!r}.", field="time_zone")
+def _validate_time_zone(name: str) -> None:
+    if name not in get_zone_names():
+        raise InvalidInputError(f"time_zone: there is no time zone {name!r}.", field="time_zone")
 
 
-def _check(row: Model) -> None:
-    """Raise Unacceptable, naming the field, for a value that the row cannot hold."""
+def _validate_fields(instance: Model) -> None:
+    """Run model field validation and raise InvalidInputError for the first invalid field."""
     try:
-        row.clean_fields(exclude={"organisation", "user", "group"})
-    except ValidationError as problem:
-        field, told = next(iter(problem.message_dict.items()))
-        raise Unacceptable(f"{field}: {told[0]}", field=field) from problem
+        instance.clean_fields(exclude={"organisation", "user", "group"})
+    except ValidationError as error:
+        field, error_messages = next(iter(error.message_dict.items()))
+        raise InvalidInputError(f"{field}: {error_messages[0]}", field=field) from error

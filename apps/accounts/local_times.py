@@ -1,6 +1,6 @@
-"""Times as people type them, by the clock on the wall. In two nights of a year a clock shows some twice, or never.
+"""Local time input across daylight saving changes, when a time can be ambiguous or nonexistent.
 
-Whoever works in such a night types one all the same. It is taken as what was meant, and they are told how.
+Such a time is accepted and resolved to the most plausible instant, and the user is shown how it was interpreted.
 """
 
 from __future__ import annotations
@@ -13,72 +13,86 @@ from django.contrib import messages
 from django.http import HttpRequest
 from django.utils import timezone as zones
 
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.datetimes import moment_of
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.datetimes import parse_timestamp
 
-SHOWN = "%Y-%m-%dT%H:%M"
-TYPED = timezone(timedelta(0), "typed")  # marks what came without a zone
+INPUT_FORMAT = "%Y-%m-%dT%H:%M"
+NAIVE_MARKER_ZONE = timezone(timedelta(0), "typed")  # marks input without a zone
 
 
-def instant(typed: datetime, zone: tzinfo, now: datetime, *, ahead: bool = False) -> tuple[datetime, str]:
-    """Return which moment a time on the wall means, and what to say where there was a choice.
+def resolve_local_time(
+    naive_time: datetime, zone: tzinfo, now: datetime, *, prefer_future: bool = False
+) -> tuple[datetime, str]:
+    """Return the UTC instant of a local time, and a note if the time was ambiguous or nonexistent.
 
-    One that comes twice is the latest that is not in the future; with `ahead` the first that is not over. One that
-    never comes is as much later as the clocks are put forward.
+    An ambiguous time resolves to the latest occurrence that is not in the future or, with `prefer_future`, to the first
+    that is not in the past. A nonexistent time is shifted forward by the length of the DST gap.
     """
-    first, second = (typed.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1))
-    local = first.astimezone(zone)
-    if local.replace(tzinfo=None, fold=0) != typed:
-        return first, f"{typed:%H:%M} did not exist: the clocks were put forward. Taken as {local:%H:%M %Z}."
-    if first == second:
-        return first, ""
-    later = first < now if ahead else second <= now
-    found = second if later else first
-    which = "second" if later else "first"
-    return found, f"{typed:%H:%M} comes twice that night. The {which} was taken: {found.astimezone(zone):%H:%M %Z}."
+    first_occurrence, second_occurrence = (
+        naive_time.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1)
+    )
+    local_time = first_occurrence.astimezone(zone)
+    if local_time.replace(tzinfo=None, fold=0) != naive_time:
+        return (
+            first_occurrence,
+            f"{naive_time:%H:%M} did not exist: the clocks were put forward. Taken as {local_time:%H:%M %Z}.",
+        )
+    if first_occurrence == second_occurrence:
+        return first_occurrence, ""
+    use_second = first_occurrence < now if prefer_future else second_occurrence <= now
+    resolved = second_occurrence if use_second else first_occurrence
+    ordinal = "second" if use_second else "first"
+    return (
+        resolved,
+        f"{naive_time:%H:%M} comes twice that night. The {ordinal} was taken: {resolved.astimezone(zone):%H:%M %Z}.",
+    )
 
 
-class ClockField(forms.DateTimeField):
-    """A time in the reader's zone. `ahead`: one that is still to come. `said` is how it was taken if that matters."""
+class LocalDateTimeField(forms.DateTimeField):
+    """A date and time in the user's time zone.
 
-    widget = forms.DateTimeInput({"type": "datetime-local"}, format=SHOWN)
+    Set `ahead` for a time that is still to come. `dst_note` explains how an ambiguous or nonexistent time was
+    interpreted.
+    """
+
+    widget = forms.DateTimeInput({"type": "datetime-local"}, format=INPUT_FORMAT)
 
     def __init__(self, *, ahead: bool = False, **kwargs: Any) -> None:
-        self.ahead, self.said = ahead, ""
+        self.ahead, self.dst_note = ahead, ""
         super().__init__(**kwargs)
 
     def to_python(self, value: Any) -> datetime | None:
-        """Return the moment that is meant."""
-        self.said = ""
-        with zones.override(TYPED):
-            found = super().to_python(value) if not isinstance(value, str) else self._typed(value)
-        if found and found.tzinfo is TYPED:
-            typed, zone = found.replace(tzinfo=None), zones.get_current_timezone()
+        """Return an aware datetime, and set `dst_note` if a DST change affected the input."""
+        self.dst_note = ""
+        with zones.override(NAIVE_MARKER_ZONE):
+            parsed = super().to_python(value) if not isinstance(value, str) else self._parse_text(value)
+        if parsed and parsed.tzinfo is NAIVE_MARKER_ZONE:
+            naive_time, zone = parsed.replace(tzinfo=None), zones.get_current_timezone()
             try:
-                found, self.said = instant(typed, zone, zones.now(), ahead=self.ahead)
+                parsed, self.dst_note = resolve_local_time(naive_time, zone, zones.now(), prefer_future=self.ahead)
             except OverflowError:
                 raise forms.ValidationError(self.error_messages["invalid"], code="invalid") from None
-        return found
+        return parsed
 
-    def _typed(self, text: str) -> datetime | None:
-        """Read what a browser sends, or what somebody wrote where it has no clock to pick from."""
+    def _parse_text(self, text: str) -> datetime | None:
+        """Parse a `datetime-local` value, or free text from a browser without a date picker."""
         if not text.strip():
             return None
         try:
-            found = moment_of(text)
-        except Unreadable as problem:
-            raise forms.ValidationError(str(problem), code="invalid") from None
-        return found if found.tzinfo else found.replace(tzinfo=TYPED)
+            parsed = parse_timestamp(text)
+        except ParseError as error:
+            raise forms.ValidationError(str(error), code="invalid") from None
+        return parsed if parsed.tzinfo else parsed.replace(tzinfo=NAIVE_MARKER_ZONE)
 
     def has_changed(self, initial: Any, data: Any) -> bool:
-        """Say whether somebody typed another time than was shown: seconds and the zone are not shown."""
+        """Compare the input with the displayed value, which omits seconds and the time zone."""
         if isinstance(initial, datetime):
             return bool(self.widget.format_value(self.prepare_value(initial)) != data)
         return super().has_changed(initial, data)
 
 
-def tell_how_taken(request: HttpRequest, form: forms.Form) -> None:
-    """Tell whoever sent a form how a time was taken that could mean two moments, or none."""
+def show_dst_notes(request: HttpRequest, form: forms.Form) -> None:
+    """Add an info message for each time in the form that was ambiguous or nonexistent."""
     for field in form.fields.values():
-        if isinstance(field, ClockField) and field.said:
-            messages.info(request, field.said)
+        if isinstance(field, LocalDateTimeField) and field.dst_note:
+            messages.info(request, field.dst_note)

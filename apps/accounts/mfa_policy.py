@@ -1,4 +1,4 @@
-"""A second factor that an organisation demands of whoever administers or approves, and who still owes one."""
+"""Organisation policy that requires MFA for everyone who can administer or approve."""
 
 from __future__ import annotations
 
@@ -9,65 +9,67 @@ from allauth.mfa.models import Authenticator
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.dual_control import Loosening, agreement_needed
-from apps.accounts.events import SECOND_FACTOR_DEMANDED, SECOND_FACTOR_RELEASED
+from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.events import MFA_REQUIREMENT_DISABLED, MFA_REQUIREMENT_ENABLED
 from apps.accounts.models import Organisation, Person, User
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions import may, places_with, rights_of
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import YES, Answer, Refused, no
+from apps.accounts.permissions import get_permissions, get_scopes_with_permission, may
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 
-RELEASE = "factor.release"
-DECIDING = frozenset({ADMINISTER, APPROVE, APPROVE_RESTORES, APPROVE_DESTRUCTION})
+DISABLE_ACTION = "factor.release"
+PRIVILEGED_PERMISSIONS = frozenset({ADMINISTER, APPROVE, APPROVE_RESTORES, APPROVE_DESTRUCTION})
 
 
-def has_factor(user: User | None) -> bool:
+def has_mfa(user: User | None) -> bool:
     """Return whether the account has an authenticator app or a passkey."""
-    kinds = (Authenticator.Type.TOTP, Authenticator.Type.WEBAUTHN)
-    return user is not None and Authenticator.objects.filter(user=user, type__in=kinds).exists()
+    factor_types = (Authenticator.Type.TOTP, Authenticator.Type.WEBAUTHN)
+    return user is not None and Authenticator.objects.filter(user=user, type__in=factor_types).exists()
 
 
-def may_go_on(person: Person) -> Answer:
-    """Answer whether a person has what their organisation demands for signing in. Costs nothing where it does not."""
-    if person.organisation.second_factor_since is None or not decides(person) or has_factor(person.user):
-        return YES
-    return no(
+def may_proceed(person: Person) -> PermissionResult:
+    """Check that the person meets the organisation's MFA policy. Runs no query if MFA is not required."""
+    if person.organisation.second_factor_since is None or not is_privileged(person) or has_mfa(person.user):
+        return ALLOWED
+    return deny(
         f"{person.organisation.name} requires a second factor of everybody who administers or approves, and you have "
         "none. Nothing was done. Sign in on a page and set up a passkey or an authenticator app."
     )
 
 
-def decides(person: Person) -> bool:
-    """Return whether a person administers or approves, everywhere or in some place."""
-    return bool(DECIDING & rights_of(person)) or any(any(places_with(person, right)) for right in DECIDING)
+def is_privileged(person: Person) -> bool:
+    """Return whether a person can administer or approve, organisation-wide or in any scope."""
+    return bool(PRIVILEGED_PERMISSIONS & get_permissions(person)) or any(
+        any(get_scopes_with_permission(person, permission)) for permission in PRIVILEGED_PERMISSIONS
+    )
 
 
 @transaction.atomic
-def demand(organisation: Organisation, wanted: bool, *, by: Any) -> Organisation:
-    """Demand a second factor from now on, or no longer, once somebody else has agreed to that.
+def set_required(organisation: Organisation, required: bool, *, by: Any) -> Organisation:
+    """Enable or disable the MFA requirement. Disabling it needs a second person's approval.
 
-    Whoever demands it must have one, so that somebody is in.
+    The person who enables it must already have MFA, so that at least one administrator keeps access.
     """
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
-    may(by, ADMINISTER, organisation).or_refuse()
-    if wanted == (organisation.second_factor_since is not None):
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    if required == (organisation.second_factor_since is not None):
         return organisation
-    if wanted and not has_factor(by.user):
-        raise Refused("Set up a second factor for yourself first, on your profile. Nothing was changed.")
-    weaker = Loosening(RELEASE, organisation, "Demand no second factor any more", {}, frozenset({APPROVE}))
-    if not wanted and agreement_needed(weaker, by=by):
+    if required and not has_mfa(by.user):
+        raise ApplicationError("Set up a second factor for yourself first, on your profile. Nothing was changed.")
+    change = SensitiveChange(DISABLE_ACTION, organisation, "Demand no second factor any more", {}, frozenset({APPROVE}))
+    if not required and request_second_approval(change, by=by):
         return organisation
-    return _set(organisation, wanted, by)
+    return _save_requirement(organisation, required, by)
 
 
-def release_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Demand it no longer, as somebody else has agreed."""
-    may(by, ADMINISTER, by.organisation).or_refuse()
-    _set(Organisation.objects.select_for_update(no_key=True).get(pk=by.organisation_id), False, by)
+def apply_approved_disable(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Disable the MFA requirement after a second person has approved it."""
+    may(by, ADMINISTER, by.organisation).raise_if_denied()
+    _save_requirement(Organisation.objects.select_for_update(no_key=True).get(pk=by.organisation_id), False, by)
 
 
-def _set(organisation: Organisation, wanted: bool, by: Any) -> Organisation:
-    organisation.second_factor_since = timezone.now() if wanted else None
+def _save_requirement(organisation: Organisation, required: bool, by: Any) -> Organisation:
+    organisation.second_factor_since = timezone.now() if required else None
     organisation.save(update_fields=["second_factor_since"])
-    record(SECOND_FACTOR_DEMANDED if wanted else SECOND_FACTOR_RELEASED, organisation, by=by)
+    record_event(MFA_REQUIREMENT_ENABLED if required else MFA_REQUIREMENT_DISABLED, organisation, by=by)
     return organisation

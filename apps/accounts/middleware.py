@@ -1,4 +1,4 @@
-"""Who asks, in which organisation and time zone; and what a refusal looks like."""
+"""Middleware that resolves the person, organisation and time zone of a request, and renders application errors."""
 
 from __future__ import annotations
 
@@ -22,179 +22,189 @@ from django.utils.deprecation import MiddlewareMixin
 from psycopg.errors import DeadlockDetected, LockNotAvailable, UniqueViolation
 
 from apps.accounts import form_origin, reauthentication, sessions
-from apps.accounts.events import DEED_REFUSED
+from apps.accounts.events import ACTION_DENIED
 from apps.accounts.models import Membership, Person, User
-from apps.accounts.requests import Request, account_of
-from apps.accounts.rest_api import problem, problem_of
-from apps.accounts.time_zones import known_zones
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Forbidden, Missing, Refused
+from apps.accounts.requests import Request, get_user
+from apps.accounts.rest_api import error_to_problem, problem_response
+from apps.accounts.time_zones import get_zone_names
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, NotFoundError
 from apps.timeline.isolation import row_security
 from apps.timeline.live import stream
 
-CHOSEN_ORGANISATION = "organisation"  # the session's key
+ORGANISATION_SESSION_KEY = "organisation"
 
 
-API = "/api/"
+API_PATH_PREFIX = "/api/"
 
 
 class PersonMiddleware(MiddlewareMixin):
-    """Set `request.person`, `.organisation` and `.organisations`; sign out whoever was deactivated."""
+    """Set `request.person`, `.organisation` and `.organisations`, and sign out deactivated users."""
 
     def process_request(self, request: Request) -> HttpResponseBase | None:
-        """Find the person behind the session. Programs bring a token instead, which the API reads itself."""
-        asked: Any = request
-        asked.person, asked.organisation, asked.organisations = None, None, []
-        asked.people, asked.invitations, asked.left_behind = [], [], False
+        """Resolve the session's person. API requests are skipped: the API authenticates tokens itself."""
+        untyped_request: Any = request
+        untyped_request.person, untyped_request.organisation, untyped_request.organisations = None, None, []
+        untyped_request.people, untyped_request.invitations, untyped_request.left_behind = [], [], False
         timezone.activate(timezone.get_default_timezone())
         if "\x00" in request.path:
             return not_found(request)
-        if request.path.startswith(API) or not request.user.is_authenticated:
+        if request.path.startswith(API_PATH_PREFIX) or not request.user.is_authenticated:
             return None
-        everywhere = _people_of(request.user)
-        people = [person for person in everywhere if person.active]
-        request.invitations = [person for person in everywhere if person.invited]
+        memberships = _list_memberships(request.user)
+        people = [person for person in memberships if person.active]
+        request.invitations = [person for person in memberships if person.is_invited]
         if not people:
-            return _ask_or_sign_out(request)
-        request.people, request.organisations = people, [each.organisation for each in people]
-        _be(request, _chosen(request, people))
+            return _redirect_to_invitations_or_sign_out(request)
+        request.people, request.organisations = people, [person.organisation for person in people]
+        _activate_person(request, _select_person(request, people))
         return None
 
     def process_view(self, request: Request, view: Any, args: Any, kwargs: Any) -> HttpResponseBase | None:
-        """Take a form in the organisation in which it was opened, and go on there; refuse it where that cannot be."""
+        """Switch to the organisation that a submitted form was opened in, or reject the form if that is impossible."""
         if request.person is None:
             return None
         if request.left_behind:
             messages.warning(request, f"You are no longer where you were. This is {request.organisation.name}.")
         if request.method in SAFE_METHODS:
-            return _read_where_the_page_is(request)
+            return _activate_header_organisation(request)
         try:
-            person = form_origin.opened_in(request, view, request.people)
-        except Refused as refusal:
-            return show(request, refusal)
+            person = form_origin.resolve_person(request, view, request.people)
+        except ApplicationError as error:
+            return render_error(request, error)
         if person.pk != request.person.pk:
-            _be(request, person)
-            go_on_in(request, person.organisation_id)
+            _activate_person(request, person)
+            remember_organisation(request, person.organisation_id)
             messages.info(request, f"You are in {person.organisation.name} again, where this form was opened.")
         return None
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
-        """Nothing that a signed-in person sees may stay in a cache, and no stream outlives what opened it."""
-        row_security.lower()
-        _admit(request, response)
+        """Clear the tenant, disable caching for signed-in users and bind live streams to their session or token."""
+        row_security.clear_tenant()
+        _bind_stream_to_credential(request, response)
         if getattr(request, "person", None) is not None:
             patch_cache_control(response, no_store=True)
         if response.status_code == 302 and request.headers.get("HX-Request") == "true":
-            return _as_whole_page(request, response)
+            return _to_full_page_redirect(request, response)
         return response
 
 
-class RefusalMiddleware(MiddlewareMixin):
-    """Turn a refusal into a page, a fragment or a problem, with its status and its reason."""
+class ApplicationErrorMiddleware(MiddlewareMixin):
+    """Render an application error as a page, an htmx fragment or an API problem response."""
 
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:
-        """Answer `Refused` and its kinds; leave every other exception to Django."""
-        if isinstance(exception, reauthentication.ReauthenticationRequired):
-            return reauthentication.ask(request, exception)
-        if isinstance(exception, Refused):
-            return show(request, exception)
-        if isinstance(exception, DatabaseError) and (refusal := lost_race(exception)):
-            return show(request, refusal)
+        """Handle ApplicationError and database write conflicts; leave other exceptions to Django."""
+        if isinstance(exception, reauthentication.ReauthenticationRequiredError):
+            return reauthentication.redirect_to_reauthentication(request, exception)
+        if isinstance(exception, ApplicationError):
+            return render_error(request, exception)
+        if isinstance(exception, DatabaseError) and (conflict := translate_write_conflict(exception)):
+            return render_error(request, conflict)
         return None
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
-        """Give a "wrong method" the shape of every other refusal."""
-        if response.status_code == 405 and request.path.startswith(API):
-            told = problem(405, "method_not_allowed", f"{request.method} is not possible here.")
+        """Render 405 responses in the same format as other errors."""
+        if response.status_code == 405 and request.path.startswith(API_PATH_PREFIX):
+            error_response = problem_response(405, "method_not_allowed", f"{request.method} is not possible here.")
         elif response.status_code == 405 and request.method == "GET":
-            told = not_pressed(request)
+            error_response = render_method_not_allowed(request)
         else:
             return response
-        told["Allow"] = response["Allow"]
-        return told
+        error_response["Allow"] = response["Allow"]
+        return error_response
 
 
-def _admit(request: HttpRequest, response: HttpResponseBase) -> None:
+def _bind_stream_to_credential(request: HttpRequest, response: HttpResponseBase) -> None:
     token = getattr(request, "token", None)
     if token is not None:
-        stream.admit(response, sessions.TOKEN, str(token.pk))
+        stream.bind_credential(response, sessions.TOKEN_CREDENTIAL, str(token.pk))
     elif getattr(request, "person", None) is not None:
-        stream.admit(response, sessions.SESSION, str(request.session.session_key))
+        stream.bind_credential(response, sessions.SESSION_CREDENTIAL, str(request.session.session_key))
 
 
-def zone_of(person: Person) -> ZoneInfo:
-    """Return the zone a person reads times in: their own, else the organisation's, else UTC."""
+def get_person_time_zone(person: Person) -> ZoneInfo:
+    """Return the person's display time zone, falling back to the organisation's and then to UTC."""
     for name in (person.user.time_zone if person.user else "", person.organisation.time_zone):
-        if name in known_zones():
+        if name in get_zone_names():
             return ZoneInfo(name)
     return ZoneInfo("UTC")
 
 
-def _people_of(user: User) -> list[Person]:
-    counts = Q(active=True) | Q(membership=Membership.INVITED)
+def _list_memberships(user: User) -> list[Person]:
+    active_or_invited = Q(active=True) | Q(membership=Membership.INVITED)
     people = list(
-        Person.objects.filter(counts, user=user).select_related("organisation").order_by("organisation__name")
+        Person.objects.filter(active_or_invited, user=user)
+        .select_related("organisation")
+        .order_by("organisation__name")
     )
     for person in people:
         person.user = user
     return people
 
 
-def _read_where_the_page_is(request: Request) -> HttpResponseBase | None:
-    """Answer a live page as the organisation in which it was opened, and move nobody there."""
-    named = request.headers.get(form_origin.HEADER, str(request.organisation.pk))
-    if named == str(request.organisation.pk):
+def _activate_header_organisation(request: Request) -> HttpResponseBase | None:
+    """Serve a live page's request in the organisation it was opened in, without changing the session."""
+    organisation_id = request.headers.get(form_origin.HEADER_NAME, str(request.organisation.pk))
+    if organisation_id == str(request.organisation.pk):
         return None
     for person in request.people:
-        if str(person.organisation_id) == named:
-            _be(request, person)
+        if str(person.organisation_id) == organisation_id:
+            _activate_person(request, person)
             return None
     return not_found(request)
 
 
-def go_on_in(request: Request, organisation_id: UUID) -> None:
-    """Work in this organisation from now on, here and after the next sign-in."""
-    request.session[CHOSEN_ORGANISATION] = str(organisation_id)
-    User.objects.filter(pk=account_of(request).pk).update(last_organisation=organisation_id)
+def remember_organisation(request: Request, organisation_id: UUID) -> None:
+    """Select this organisation for the current session and for the user's next sign-in."""
+    request.session[ORGANISATION_SESSION_KEY] = str(organisation_id)
+    User.objects.filter(pk=get_user(request).pk).update(last_organisation=organisation_id)
 
 
-def _be(request: Request, person: Person) -> None:
-    """Let the request see and change what this person does, and nothing of another organisation."""
+def _activate_person(request: Request, person: Person) -> None:
+    """Run the request as this person, in their time zone and under their organisation's row-level security."""
     request.person, request.organisation = person, person.organisation
-    timezone.activate(zone_of(person))
-    row_security.raise_for(person.organisation_id)
+    timezone.activate(get_person_time_zone(person))
+    row_security.set_tenant(person.organisation_id)
 
 
-def _chosen(request: Request, people: list[Person]) -> Person:
-    """Return who the session has chosen to be; else who was last chosen, else who has been here the longest.
+def _select_person(request: Request, people: list[Person]) -> Person:
+    """Return the membership selected in the session, else the last one used, else the oldest.
 
-    The session keeps it: nothing that is chosen or joined elsewhere moves it.
+    The choice is stored in the session, so switching or joining an organisation in another session does not change it.
     """
-    kept = request.session.get(CHOSEN_ORGANISATION)
-    last = account_of(request).last_organisation_id
-    by_organisation = {str(each.organisation_id): each for each in people}
-    oldest = min(people, key=lambda each: each.created_at)
-    request.left_behind = kept is not None and kept not in by_organisation
-    person = by_organisation.get(str(kept)) or by_organisation.get(str(last)) or oldest
-    if str(person.organisation_id) != kept and (kept or len(people) > 1):
-        request.session[CHOSEN_ORGANISATION] = str(person.organisation_id)
+    session_organisation_id = request.session.get(ORGANISATION_SESSION_KEY)
+    last_organisation_id = get_user(request).last_organisation_id
+    people_by_organisation = {str(membership.organisation_id): membership for membership in people}
+    oldest = min(people, key=lambda membership: membership.created_at)
+    request.left_behind = session_organisation_id is not None and session_organisation_id not in people_by_organisation
+    person = (
+        people_by_organisation.get(str(session_organisation_id))
+        or people_by_organisation.get(str(last_organisation_id))
+        or oldest
+    )
+    if str(person.organisation_id) != session_organisation_id and (session_organisation_id or len(people) > 1):
+        request.session[ORGANISATION_SESSION_KEY] = str(person.organisation_id)
     return person
 
 
-def _as_whole_page(request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
-    """Lead htmx to the sign-in page as a whole: it would put that page into the middle of this one."""
+def _to_full_page_redirect(request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
+    """Turn a redirect to the sign-in page into an HX-Redirect, so that htmx does not swap it into the page."""
     if not response["Location"].startswith(str(settings.LOGIN_URL)):
         return response
-    here = urlsplit(request.headers.get("HX-Current-URL", "/")).path or "/"
-    return HttpResponse(status=204, headers={"HX-Redirect": f"{settings.LOGIN_URL}?{urlencode({'next': here})}"})
+    current_path = urlsplit(request.headers.get("HX-Current-URL", "/")).path or "/"
+    return HttpResponse(
+        status=204, headers={"HX-Redirect": f"{settings.LOGIN_URL}?{urlencode({'next': current_path})}"}
+    )
 
 
-def _ask_or_sign_out(request: Request) -> HttpResponseBase | None:
-    """Lead whoever is nowhere yet to their invitations, and show them nothing else."""
-    page = reverse("accounts:invitations")
+def _redirect_to_invitations_or_sign_out(request: Request) -> HttpResponseBase | None:
+    """Restrict a user without an active membership to their invitations, or sign them out if there are none."""
+    invitations_url = reverse("accounts:invitations")
     if not request.invitations:
         return _sign_out(request)
-    return None if request.path.startswith((page, form_origin.SIGNING_IN)) else redirect(page)
+    return (
+        None if request.path.startswith((invitations_url, form_origin.AUTH_PATH_PREFIX)) else redirect(invitations_url)
+    )
 
 
 def _sign_out(request: HttpRequest) -> HttpResponseBase:
@@ -202,59 +212,61 @@ def _sign_out(request: HttpRequest) -> HttpResponseBase:
     return redirect("account_inactive")
 
 
-PAGES = {403, 404, 409, 429}  # every other refusal is shown on the page of 400
+ERROR_PAGE_STATUSES = {403, 404, 409, 429}  # other statuses use the 400 template
 
 
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS"}
 
 
-def show(request: HttpRequest, refusal: Refused) -> HttpResponse:
-    """Return the refusal with its status; htmx gets a banner that leaves the form as it is."""
-    keep(request, refusal)
+def render_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
+    """Return the error response and audit denials. htmx gets a banner, so the form stays intact."""
+    record_denial(request, error)
     if request.path.startswith("/api/"):
-        return problem_of(refusal)
+        return error_to_problem(error)
     if request.headers.get("HX-Request") == "true":
-        answer = render(request, "accounts/_refusal.html", {"refusal": refusal}, status=refusal.status)
-        answer["HX-Retarget"], answer["HX-Reswap"] = ".messages", "beforeend"
-        return answer
-    page = refusal.status if refusal.status in PAGES else 400
-    context = {**refusal.extra, "reason": refusal.message, "next_url": _page_of_form(request)}
-    return render(request, f"errors/{page}.html", context, status=refusal.status)
+        response = render(request, "accounts/_refusal.html", {"refusal": error}, status=error.status)
+        response["HX-Retarget"], response["HX-Reswap"] = ".messages", "beforeend"
+        return response
+    template_status = error.status if error.status in ERROR_PAGE_STATUSES else 400
+    context = {**error.extra, "reason": error.message, "next_url": _get_form_page_url(request)}
+    return render(request, f"errors/{template_status}.html", context, status=error.status)
 
 
-def lost_race(error: Exception) -> Refused | None:
-    """Return the refusal for a write that somebody else was quicker with, or None for any other error."""
+def translate_write_conflict(error: Exception) -> ApplicationError | None:
+    """Return the ApplicationError for a database error caused by a concurrent write, or None for other errors."""
     if isinstance(error.__cause__, UniqueViolation):
-        return Refused("Another change came first. Yours was not saved. Reload and try again.")
+        return ApplicationError("Another change came first. Yours was not saved. Reload and try again.")
     cause = error.__cause__
-    if isinstance(cause, psycopg.Error) and (cause.sqlstate or "").startswith("RG"):  # our own rules, kept by Postgres
-        return Refused(f"{cause.diag.message_primary} Nothing was changed here; read it again.")
+    if isinstance(cause, psycopg.Error) and (cause.sqlstate or "").startswith("RG"):  # our own database rules
+        return ApplicationError(f"{cause.diag.message_primary} Nothing was changed here; read it again.")
     if isinstance(error.__cause__, LockNotAvailable | DeadlockDetected):
-        return Refused("Somebody else is changing this right now. Nothing was changed here; try again.", code="busy")
+        return ApplicationError(
+            "Somebody else is changing this right now. Nothing was changed here; try again.", code="busy"
+        )
     return None
 
 
 def not_found(request: HttpRequest) -> HttpResponse:
-    """Return the one answer for whatever is foreign, unknown or gone."""
-    return show(request, Missing("There is no such thing here."))
+    """Return the same 404 for objects that are unknown, deleted or in another organisation."""
+    return render_error(request, NotFoundError("There is no such thing here."))
 
 
-def not_pressed(request: HttpRequest) -> HttpResponse:
-    """Return the page for whoever only opens the address of a deed, as one does who had to sign in in between."""
+def render_method_not_allowed(request: HttpRequest) -> HttpResponse:
+    """Return the 405 page for a GET of an action URL, which typically follows a redirect through sign-in."""
     return render(request, "errors/405.html", status=405)
 
 
-def keep(request: HttpRequest, refusal: Refused) -> None:
-    """Record that a known person was refused a deed: attempts are part of the record too."""
+def record_denial(request: HttpRequest, error: ApplicationError) -> None:
+    """Record in the audit log that an authenticated person was denied a write action."""
     person = getattr(request, "person", None)
-    if person is None or request.method in SAFE_METHODS or not isinstance(refusal, Forbidden):
+    if person is None or request.method in SAFE_METHODS or not isinstance(error, ForbiddenError):
         return
     with transaction.atomic():
-        record(DEED_REFUSED, person, by=person, reason=refusal.message, path=request.path)
+        record_event(ACTION_DENIED, person, by=person, reason=error.message, path=request.path)
 
 
-def _page_of_form(request: HttpRequest) -> str:
-    """Return the page of ours whose form was refused; empty when something was only read."""
-    came_from = request.headers.get("Referer", "")
-    sent = request.method not in SAFE_METHODS and came_from.startswith(f"{settings.BASE_URL}/")
-    return came_from if sent else ""
+def _get_form_page_url(request: HttpRequest) -> str:
+    """Return the URL of our page that submitted the form, or "" for a read-only request or a foreign referer."""
+    referer = request.headers.get("Referer", "")
+    is_own_form = request.method not in SAFE_METHODS and referer.startswith(f"{settings.BASE_URL}/")
+    return referer if is_own_form else ""

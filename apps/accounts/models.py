@@ -1,4 +1,4 @@
-"""Who is here: organisations, people, the roles they hold, and the tokens that act for them."""
+"""Organisations, people, roles, on-call rotations and API tokens."""
 
 from django.contrib.auth.base_user import AbstractBaseUser, BaseUserManager
 from django.contrib.auth.models import Group, PermissionsMixin
@@ -6,23 +6,23 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models.functions import Lower
 
-from apps.accounts.permission_codes import DEEDS
+from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.timeline.ids import new_id
-from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
 class UserManager(BaseUserManager["User"]):
-    """Creates accounts by their address."""
+    """Manager for users identified by email."""
 
     def create_user(self, email: str, password: str | None = None, **fields: object) -> "User":
-        """Return a new account; `email` is compared without regard to case."""
+        """Create a user. `email` is lowercased, so lookups are case-insensitive."""
         user = self.model(email=email.strip().lower(), **fields)
         user.set_password(password)
         user.save(using=self._db)
         return user
 
     def create_superuser(self, email: str, password: str | None = None, **fields: object) -> "User":
-        """Return a new account that may open the admin pages."""
+        """Create a user with access to the Django admin."""
         return self.create_user(email, password, is_staff=True, is_superuser=True, **fields)
 
     def get_by_natural_key(self, username: str | None) -> "User":
@@ -30,7 +30,7 @@ class UserManager(BaseUserManager["User"]):
 
 
 class User(AbstractBaseUser, PermissionsMixin):
-    """One way to sign in. A person may be in several organisations with it."""
+    """A sign-in account. One user can belong to several organisations."""
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     email = models.EmailField(unique=True)
@@ -54,7 +54,7 @@ class User(AbstractBaseUser, PermissionsMixin):
 
 
 class Organisation(models.Model):
-    """A team with walls around it."""
+    """A tenant, isolated from all other organisations."""
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     slug = models.SlugField(max_length=60, unique=True)
@@ -62,18 +62,18 @@ class Organisation(models.Model):
     time_zone = models.CharField(max_length=64, default="UTC")
     break_glass_allowed = models.BooleanField(default=False)
     holidays_of = models.CharField(max_length=50, blank=True, default="", db_default="")  # AU, or AU-VIC
-    second_factor_since = models.DateTimeField(null=True, blank=True)  # demanded of who administers or approves
+    second_factor_since = models.DateTimeField(null=True, blank=True)  # when MFA became required
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
-        permissions = list(DEEDS.items())
+        permissions = list(PERMISSION_LABELS.items())
 
     def __str__(self) -> str:
         return self.name
 
 
 class Holiday(OrganisationRow):
-    """A day on which nobody works here, or one on which people do although it is free elsewhere."""
+    """A non-working day or, if `worked` is set, a working day that would otherwise be free."""
 
     day = models.DateField()
     name = models.CharField(max_length=120, blank=True)
@@ -85,15 +85,15 @@ class Holiday(OrganisationRow):
 
 
 class Membership(models.TextChoices):
-    """Whether somebody wants to be in an organisation. Only who accepted counts there."""
+    """Invitation status of a person. Only accepted members count in an organisation."""
 
     INVITED = "invited", "invited"
     ACCEPTED = "accepted", "accepted"
-    CLOSED = "closed", "closed"  # declined, or taken back before an answer came
+    CLOSED = "closed", "closed"  # declined, or revoked before acceptance
 
 
 class Person(OrganisationRow):
-    """A human in an organisation: votes, duties and deeds are theirs, whatever account they sign in with."""
+    """A member of an organisation. Votes, duties and actions belong to the person, not to the sign-in account."""
 
     user = models.ForeignKey(User, null=True, on_delete=models.SET_NULL, related_name="people")
     name = models.CharField(max_length=200)
@@ -103,10 +103,10 @@ class Person(OrganisationRow):
     membership = models.CharField(
         max_length=10, choices=Membership, default=Membership.ACCEPTED, db_default=Membership.ACCEPTED.value
     )
-    apart_from = ArrayField(  # ids of those who look like the same person, and are known to be somebody else
+    apart_from = ArrayField(  # IDs of apparent duplicates that are confirmed to be other people
         models.UUIDField(), blank=True, default=list, db_default=models.Value([], ArrayField(models.UUIDField()))
     )
-    # How they want to be told what is theirs: what they switched off, and when their phone makes no sound.
+    # Notification preferences: disabled channels and quiet hours.
     ways_off = ArrayField(
         models.CharField(max_length=8),
         blank=True,
@@ -115,9 +115,9 @@ class Person(OrganisationRow):
     )
     quiet_from = models.TimeField(null=True, blank=True)
     quiet_until = models.TimeField(null=True, blank=True)
-    invitation_due_at = models.DateTimeField(null=True, blank=True)  # when the workers mail it; null: not by them
+    invitation_due_at = models.DateTimeField(null=True, blank=True)  # when a worker emails it; null: not queued
     created_at = models.DateTimeField(auto_now_add=True)
-    erased_at = models.DateTimeField(null=True, blank=True)  # since then name and address are made up
+    erased_at = models.DateTimeField(null=True, blank=True)  # when name and email were anonymised
     roles: models.ManyToManyField = models.ManyToManyField("Role", through="RoleHolding", related_name="people")
 
     class Meta:
@@ -151,18 +151,18 @@ class Person(OrganisationRow):
         return self.name or self.email
 
     @property
-    def invited(self) -> bool:
-        """Whether the person has been asked to join and has not answered: nothing of theirs counts yet."""
+    def is_invited(self) -> bool:
+        """Whether the person's invitation is still pending. Their roles and votes do not count yet."""
         return self.membership == Membership.INVITED
 
     @property
     def has_password(self) -> bool:
-        """Whether the person can sign in with a password already."""
+        """Whether the person can sign in with a password."""
         return self.user is not None and self.user.has_usable_password()
 
 
 class Role(OrganisationRow):
-    """What people do here. Its rights are granted to `group`, on the organisation, by django-guardian."""
+    """A named set of permissions, granted to `group` on the organisation through django-guardian."""
 
     slug = models.SlugField(max_length=60)
     name = models.CharField(max_length=120)
@@ -178,10 +178,10 @@ class Role(OrganisationRow):
 
 
 class RoleHolding(OrganisationRow):
-    """A person holds a role. `source` is empty where a person gave it, else names the sign-in service that did."""
+    """A role assignment. `source` names the SSO provider that assigned it, and is empty for a manual one."""
 
-    role = WithinOrganisation(Role, related_name="holdings", on_delete=models.CASCADE)
-    person = WithinOrganisation(Person, related_name="holdings", on_delete=models.CASCADE)
+    role = TenantForeignKey(Role, related_name="holdings", on_delete=models.CASCADE)
+    person = TenantForeignKey(Person, related_name="holdings", on_delete=models.CASCADE)
     source = models.CharField(max_length=60, blank=True)
 
     class Meta:
@@ -189,10 +189,10 @@ class RoleHolding(OrganisationRow):
 
 
 class Substitute(OrganisationRow):
-    """A person named beforehand, who takes the role's seat when its holders have let its time run out."""
+    """A designated backup who fills the role's approver slot when its holders do not respond in time."""
 
-    role = WithinOrganisation(Role, related_name="substitutes", on_delete=models.CASCADE)
-    person = WithinOrganisation(Person, related_name="substitutes_for", on_delete=models.CASCADE)
+    role = TenantForeignKey(Role, related_name="substitutes", on_delete=models.CASCADE)
+    person = TenantForeignKey(Person, related_name="substitutes_for", on_delete=models.CASCADE)
     position = models.PositiveSmallIntegerField(default=1)
 
     class Meta:
@@ -201,7 +201,7 @@ class Substitute(OrganisationRow):
 
 
 class Duty(models.TextChoices):
-    """What somebody can be on call as."""
+    """An on-call position."""
 
     PRIMARY = "primary", "first"
     SECONDARY = "secondary", "second"
@@ -209,15 +209,16 @@ class Duty(models.TextChoices):
 
 
 class Rotation(OrganisationRow):
-    """People who are on call in turn. Hand-overs are at a time on the wall of `time_zone`, whatever clocks do.
+    """An on-call rotation. Handovers happen at a fixed local time in `time_zone`, regardless of DST.
 
-    Who is on call takes the calls that rules address to `role`; without one they only stand on the pages.
+    The person on call receives the notifications that rules address to `role`. Without a role, the rotation is only
+    displayed.
     """
 
     duty = models.CharField(max_length=12, choices=Duty)
-    role = WithinOrganisation(Role, null=True, related_name="rotations")
+    role = TenantForeignKey(Role, null=True, related_name="rotations")
     days = models.PositiveSmallIntegerField(default=7)
-    first_day = models.DateField()  # on which the turn of the first person begins
+    first_day = models.DateField()  # start of the first person's shift
     hands_over_at = models.TimeField()
     time_zone = models.CharField(max_length=64)
 
@@ -229,10 +230,10 @@ class Rotation(OrganisationRow):
 
 
 class Turn(OrganisationRow):
-    """Whose turn comes when, counted from 0."""
+    """A person's position in a rotation, counted from 0."""
 
-    rotation = WithinOrganisation(Rotation, related_name="turns", on_delete=models.CASCADE)
-    person = WithinOrganisation(Person, related_name="+", on_delete=models.CASCADE)
+    rotation = TenantForeignKey(Rotation, related_name="turns", on_delete=models.CASCADE)
+    person = TenantForeignKey(Person, related_name="+", on_delete=models.CASCADE)
     position = models.PositiveSmallIntegerField()
 
     class Meta:
@@ -241,10 +242,10 @@ class Turn(OrganisationRow):
 
 
 class Cover(OrganisationRow):
-    """Somebody is on call for a while in place of whoever's turn it is. The newest counts."""
+    """An on-call override that temporarily replaces the scheduled person. The latest override wins."""
 
-    rotation = WithinOrganisation(Rotation, related_name="covers", on_delete=models.CASCADE)
-    person = WithinOrganisation(Person, related_name="+", on_delete=models.CASCADE)
+    rotation = TenantForeignKey(Rotation, related_name="covers", on_delete=models.CASCADE)
+    person = TenantForeignKey(Person, related_name="+", on_delete=models.CASCADE)
     starts_at = models.DateTimeField()
     ends_at = models.DateTimeField()
     reason = models.CharField(max_length=200, blank=True)
@@ -258,11 +259,11 @@ class Cover(OrganisationRow):
 
 
 class Grant(OrganisationRow):
-    """Rights of a role in one service or one environment only. Kept in step with django-guardian by `granting`."""
+    """A role's permissions in a single service or environment. Synced to django-guardian by `grants`."""
 
-    role = WithinOrganisation(Role, related_name="grants", on_delete=models.CASCADE)
-    service = WithinOrganisation("deployments.Service", null=True, related_name="+", on_delete=models.CASCADE)
-    environment = WithinOrganisation("deployments.Environment", null=True, related_name="+", on_delete=models.CASCADE)
+    role = TenantForeignKey(Role, related_name="grants", on_delete=models.CASCADE)
+    service = TenantForeignKey("deployments.Service", null=True, related_name="+", on_delete=models.CASCADE)
+    environment = TenantForeignKey("deployments.Environment", null=True, related_name="+", on_delete=models.CASCADE)
     rights = ArrayField(models.CharField(max_length=40), default=list)
 
     class Meta:
@@ -276,11 +277,11 @@ class Grant(OrganisationRow):
 
 
 class GroupMapping(OrganisationRow):
-    """Whoever a single sign-on service calls a member of `group` holds `role` here, as long as it says so."""
+    """Assigns `role` to the members of an SSO group for as long as the provider reports the membership."""
 
     provider = models.SlugField(max_length=60)
     group = models.CharField(max_length=200)
-    role = WithinOrganisation(Role, related_name="group_mappings", on_delete=models.CASCADE)
+    role = TenantForeignKey(Role, related_name="group_mappings", on_delete=models.CASCADE)
 
     class Meta:
         constraints = [
@@ -289,9 +290,9 @@ class GroupMapping(OrganisationRow):
 
 
 class Token(OrganisationRow):
-    """Lets a program act: for its person, or as a service that never votes. Only its hash is kept."""
+    """An API token that acts as its person, or as a service account that cannot vote. Only a hash is stored."""
 
-    person = WithinOrganisation(Person, null=True, related_name="tokens", on_delete=models.CASCADE)
+    person = TenantForeignKey(Person, null=True, related_name="tokens", on_delete=models.CASCADE)
     name = models.CharField(max_length=120)
     prefix = models.CharField(max_length=16, unique=True)
     secret_hash = models.CharField(max_length=64)
@@ -307,16 +308,16 @@ class Token(OrganisationRow):
         return self.name
 
     @property
-    def approves_for_ever(self) -> bool:
-        """Whether it may approve and has no end, as tokens of earlier versions may."""
+    def approves_without_expiry(self) -> bool:
+        """Whether the token has the `approve` scope and never expires, which earlier versions allowed."""
         return "approve" in self.scopes and self.expires_at is None and self.revoked_at is None
 
 
 class AccessReview(OrganisationRow):
-    """Somebody has looked at who has which access, and confirmed it for a quarter. `people` is what they saw."""
+    """A quarterly confirmation of who has which access. `people` is a snapshot of the reviewed list."""
 
     quarter = models.CharField(max_length=7)  # 2026-Q4
-    person = WithinOrganisation(Person, related_name="+")
+    person = TenantForeignKey(Person, related_name="+")
     confirmed_at = models.DateTimeField(auto_now_add=True)
     people = models.JSONField(default=list)
 
@@ -325,9 +326,9 @@ class AccessReview(OrganisationRow):
 
 
 class IdempotentAnswer(OrganisationRow):
-    """The first answer given to an Idempotency-Key, so that a repeat gets the same one."""
+    """The stored response for an Idempotency-Key, replayed when the request is repeated."""
 
-    token = WithinOrganisation(Token, related_name="+", on_delete=models.CASCADE)
+    token = TenantForeignKey(Token, related_name="+", on_delete=models.CASCADE)
     key = models.CharField(max_length=200)
     request_digest = models.CharField(max_length=64)
     status = models.PositiveSmallIntegerField(null=True)
@@ -339,9 +340,9 @@ class IdempotentAnswer(OrganisationRow):
 
 
 class FailedSignIn(models.Model):
-    """A try to come in that failed, under the address that was typed, until the record has told of it.
+    """A failed sign-in attempt, stored under the submitted email until it is written to the audit log.
 
-    It is kept for known and unknown addresses alike, so that the page takes as long for both.
+    It is stored for known and unknown emails alike, so response time does not reveal whether an account exists.
     """
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
@@ -355,7 +356,7 @@ class FailedSignIn(models.Model):
 
 
 class SetUpLink(models.Model):
-    """The one-time door for the first administrator of an empty installation."""
+    """A single-use link for creating the first administrator of an empty installation."""
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     secret_hash = models.CharField(max_length=64, unique=True)

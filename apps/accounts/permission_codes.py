@@ -1,4 +1,4 @@
-"""What a role can allow: each right is a permission on the organisation, with the deed in words."""
+"""Permission codes that a role can grant, each a permission on the organisation, with their labels."""
 
 SEE = "see"
 SEE_INTERNAL = "see_internal"
@@ -8,16 +8,16 @@ APPROVE = "approve"
 APPROVE_RESTORES = "approve_restores"
 APPROVE_DESTRUCTION = "approve_destruction"
 OPERATE = "operate"
-ASK_DATABASES = "ask_databases"
+QUERY_DATABASES = "ask_databases"
 FREEZE = "freeze"
 COMMUNICATE = "communicate"
-TICK = "tick"
+CHECK_OFF_ITEMS = "tick"
 EDIT_PLAYBOOKS = "edit_playbooks"
 PUBLISH_PLAYBOOKS = "publish_playbooks"
 REGISTER_DEPLOYMENTS = "register_deployments"
 ADMINISTER = "administer"
 
-DEEDS: dict[str, str] = {
+PERMISSION_LABELS: dict[str, str] = {
     SEE: "see services, incidents and rollbacks",
     SEE_INTERNAL: "read internal notes",
     DECLARE: "declare and resolve incidents",
@@ -26,20 +26,20 @@ DEEDS: dict[str, str] = {
     APPROVE_RESTORES: "approve a restore in production",
     APPROVE_DESTRUCTION: "approve a forced reset or a flush in production",
     OPERATE: "pause, resume or cancel a rollback, or decide about its steps",
-    ASK_DATABASES: "query databases and other connections by hand",
+    QUERY_DATABASES: "query databases and other connections by hand",
     FREEZE: "freeze or unfreeze",
     COMMUNICATE: "send updates",
-    TICK: "tick checklist items",
+    CHECK_OFF_ITEMS: "tick checklist items",
     EDIT_PLAYBOOKS: "edit playbooks",
     PUBLISH_PLAYBOOKS: "publish playbooks",
     REGISTER_DEPLOYMENTS: "register deployments",
     ADMINISTER: "manage people, services and connections",
 }
 
-EVERY: frozenset[str] = frozenset(DEEDS)
+ALL_PERMISSIONS: frozenset[str] = frozenset(PERMISSION_LABELS)
 
-# What can be granted for one service or one environment only, instead of the whole organisation.
-SCOPED: frozenset[str] = frozenset(
+# Permissions that can be granted for a single service or environment instead of the whole organisation.
+SCOPED_PERMISSIONS: frozenset[str] = frozenset(
     {
         SEE, SEE_INTERNAL, DECLARE, PROPOSE, APPROVE, APPROVE_RESTORES, APPROVE_DESTRUCTION, OPERATE, FREEZE,
         REGISTER_DEPLOYMENTS,

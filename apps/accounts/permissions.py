@@ -1,4 +1,4 @@
-"""Answers, with a reason, whether somebody may do something in their organisation. Reads only."""
+"""Read-only permission checks that return a reason for each denial."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from typing import Any, NamedTuple
 from django.db import connection
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.permission_codes import DEEDS, EVERY, SCOPED, SEE_INTERNAL
-from apps.accounts.scopes import ENVIRONMENT, SERVICE, Place, place_of
+from apps.accounts.permission_codes import ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS, SEE_INTERNAL
+from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, Scope, get_scope
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import YES, Answer, no
+from apps.timeline.exceptions import ALLOWED, PermissionResult, deny
 
-ORGANISATION = "accounts.organisation"
-Granted = dict[tuple[str, str], frozenset[str]]  # ("app.model", its id): rights
-# Every request asks these. They are written out: Django would take longer to write them than Postgres to answer.
-GRANTED = """
+ORGANISATION_LABEL = "accounts.organisation"
+PermissionsByObject = dict[tuple[str, str], frozenset[str]]  # ("app.model", object ID): permissions
+# Raw SQL because these run on every request, and the ORM takes longer to build them than Postgres to run them.
+GRANTED_PERMISSIONS_SQL = """
     SELECT kind.app_label || '.' || kind.model, given.object_pk, array_agg(permission.codename)
       FROM accounts_roleholding AS holding
       JOIN accounts_role AS role ON role.id = holding.role_id
@@ -27,7 +27,7 @@ GRANTED = """
      WHERE holding.person_id = %s AND account.id = %s AND account.is_active
   GROUP BY 1, 2
 """
-ROLES = """
+ROLE_PERMISSIONS_SQL = """
     SELECT role.slug, role.name, role.rights,
            ARRAY(SELECT unnest(given.rights) || ' ' || coalesce(given.environment_id, given.service_id)
                    FROM accounts_grant AS given WHERE given.role_id = role.id),
@@ -38,124 +38,145 @@ ROLES = """
 """
 
 
-class RoleRights(NamedTuple):
-    """What a role may everywhere, what in places (“right id-of-the-place”), and the first by name who holds it."""
+class RolePermissions(NamedTuple):
+    """A role's organisation-wide and scoped permissions, and the alphabetically first name among its holders.
+
+    Each scoped permission has the form "<permission> <scope ID>".
+    """
 
     slug: str
     name: str
-    rights: list[str]
-    in_places: list[str]
-    holder: str | None
+    permissions: list[str]
+    scoped_permissions: list[str]
+    first_holder: str | None
 
 
-def may(person: Any, right: str, thing: Any = None) -> Answer:
-    """Return whether `person` (a Person, a Service or SYSTEM) has `right`, and if `thing` is theirs to touch.
+def may(person: Any, permission: str, target: Any = None) -> PermissionResult:
+    """Check whether `person` (a Person, a service account or SYSTEM) has `permission`, optionally on `target`.
 
-    A right counts where it was given: in the whole organisation, in the service of `thing`, or in its
-    environment. Costs one query for each person object, however many things are asked about; the first refusal
-    costs one more, because it names somebody who could. Raises KeyError for a right that does not exist.
+    A permission applies where it was granted: organisation-wide, or in the service or environment of `target`. Costs
+    one query per person instance, however many targets are checked. The first denial costs one more, to name a person
+    who has the permission. Raises KeyError for an unknown permission.
     """
-    deed = DEEDS[right]
+    action_label = PERMISSION_LABELS[permission]
     if person is SYSTEM:
-        return YES
+        return ALLOWED
     if person is None:
-        return no("Sign in first.")
+        return deny("Sign in first.")
     if not person.active:
-        return no(f"{person.name} has been deactivated and can no longer {deed}.")
-    if thing is not None and _organisation_of(thing) != person.organisation_id:
-        return no("It belongs to another organisation.")
-    if right in rights_of(person) or (thing is not None and right in rights_in(person, place_of(thing))):
-        return YES
-    return no(_refusal(person, right, deed, place_of(thing) if right in SCOPED else Place()))
+        return deny(f"{person.name} has been deactivated and can no longer {action_label}.")
+    if target is not None and _get_organisation_id(target) != person.organisation_id:
+        return deny("It belongs to another organisation.")
+    if permission in get_permissions(person) or (
+        target is not None and permission in get_scoped_permissions(person, get_scope(target))
+    ):
+        return ALLOWED
+    return deny(
+        _build_denial_reason(
+            person, permission, action_label, get_scope(target) if permission in SCOPED_PERMISSIONS else Scope()
+        )
+    )
 
 
-def may_somewhere(person: Any, right: str) -> Answer:
-    """Return whether `person` has `right` in any place: enough to enter a list that shows only what they may see."""
-    answer = may(person, right)
-    held = _granted(person) if isinstance(person, Person) and person.active else {}
-    return YES if any(right in rights for rights in held.values()) else answer
+def may_in_any_scope(person: Any, permission: str) -> PermissionResult:
+    """Check whether `person` has `permission` in any scope, which is enough to open a list filtered by visibility."""
+    organisation_wide = may(person, permission)
+    granted = _get_granted_permissions(person) if isinstance(person, Person) and person.active else {}
+    return ALLOWED if any(permission in permissions for permissions in granted.values()) else organisation_wide
 
 
-def rights_of(person: Any) -> frozenset[str]:
-    """Return every right of a Person or Service that counts in the whole organisation."""
+def get_permissions(person: Any) -> frozenset[str]:
+    """Return the organisation-wide permissions of a Person or service account."""
     if not isinstance(person, Person):
         return frozenset(person.rights)
-    return _granted(person).get((ORGANISATION, str(person.organisation_id)), frozenset())
+    return _get_granted_permissions(person).get((ORGANISATION_LABEL, str(person.organisation_id)), frozenset())
 
 
-def rights_in(person: Any, place: Place) -> frozenset[str]:
-    """Return the rights that were given to a Person in this service or environment only."""
-    if not isinstance(person, Person) or not place:
+def get_scoped_permissions(person: Any, scope: Scope) -> frozenset[str]:
+    """Return the permissions granted to a Person specifically for this service or environment."""
+    if not isinstance(person, Person) or not scope:
         return frozenset()
-    granted = _granted(person)
-    in_service = granted.get((SERVICE, str(place.service)), frozenset())
-    return (in_service | granted.get((ENVIRONMENT, str(place.environment)), frozenset())) & SCOPED
+    granted = _get_granted_permissions(person)
+    service_permissions = granted.get((SERVICE_LABEL, str(scope.service)), frozenset())
+    return (
+        service_permissions | granted.get((ENVIRONMENT_LABEL, str(scope.environment)), frozenset())
+    ) & SCOPED_PERMISSIONS
 
 
-def places_with(person: Person, right: str) -> tuple[frozenset[str], frozenset[str]]:
-    """Return the ids of the services, and of the environments, in which a person was given `right`."""
-    held = [place for place, rights in _granted(person).items() if right in rights]
-    services, environments = (frozenset(key for kind, key in held if kind == each) for each in (SERVICE, ENVIRONMENT))
-    return services, environments
+def get_scopes_with_permission(person: Person, permission: str) -> tuple[frozenset[str], frozenset[str]]:
+    """Return the IDs of the services and of the environments in which the person was granted `permission`."""
+    scope_keys = [
+        scope_key for scope_key, permissions in _get_granted_permissions(person).items() if permission in permissions
+    ]
+    service_ids, environment_ids = (
+        frozenset(object_id for model_label, object_id in scope_keys if model_label == scope_label)
+        for scope_label in (SERVICE_LABEL, ENVIRONMENT_LABEL)
+    )
+    return service_ids, environment_ids
 
 
-def roles_that_may(organisation_id: Any, right: str, thing: Any = None) -> list[RoleRights]:
-    """Return the roles that have `right`, in the whole organisation or where `thing` is, by name. One query."""
-    return [role for role in _roles_of(organisation_id) if _role_may(role, right, place_of(thing))]
+def list_roles_with_permission(organisation_id: Any, permission: str, target: Any = None) -> list[RolePermissions]:
+    """Return the roles with `permission` organisation-wide or in the scope of `target`, by name. One query."""
+    return [role for role in _load_roles(organisation_id) if _role_has_permission(role, permission, get_scope(target))]
 
 
-def forget_rights(person: Person) -> None:
-    """Ask the database again next time: the person's roles have just changed."""
-    for kept in ("_rights", "_sight", "_roles"):
-        person.__dict__.pop(kept, None)
+def clear_permission_cache(person: Person) -> None:
+    """Drop the permissions cached on the person. Call after their roles change."""
+    for cache_attribute in ("_rights", "_sight", "_roles"):
+        person.__dict__.pop(cache_attribute, None)
 
 
-def _granted(person: Person) -> Granted:
-    """Return everything the person's roles were given, read once; it lives as long as the person's request."""
+def _get_granted_permissions(person: Person) -> PermissionsByObject:
+    """Return all permissions of the person's roles, cached on the instance for the duration of the request."""
     if "_rights" not in person.__dict__:
-        person.__dict__["_rights"] = _read(person) if person.user_id is not None and person.active else {}
+        person.__dict__["_rights"] = _load_permissions(person) if person.user_id is not None and person.active else {}
     return person.__dict__["_rights"]
 
 
-def _read(person: Person) -> Granted:
-    """Only what is given to the groups of roles that the person holds counts, and nobody is above that."""
+def _load_permissions(person: Person) -> PermissionsByObject:
+    """Load the permissions of the person's role groups. Nothing else counts, not even superuser status."""
     with connection.cursor() as cursor:
-        cursor.execute(GRANTED, [person.pk, person.user_id])
-        return {(kind, key): EVERY.intersection(rights) for kind, key, rights in cursor.fetchall()}
+        cursor.execute(GRANTED_PERMISSIONS_SQL, [person.pk, person.user_id])
+        return {
+            (model_label, object_id): ALL_PERMISSIONS.intersection(permissions)
+            for model_label, object_id, permissions in cursor.fetchall()
+        }
 
 
-def _organisation_of(thing: Any) -> Any:
-    return thing.pk if isinstance(thing, Organisation) else thing.organisation_id
+def _get_organisation_id(target: Any) -> Any:
+    return target.pk if isinstance(target, Organisation) else target.organisation_id
 
 
-def _refusal(person: Any, right: str, deed: str, place: Place) -> str:
-    """Say what somebody may not do, and whom to ask; who sees nothing of the inside learns no names."""
-    inside = _granted(person).values() if isinstance(person, Person) else [frozenset(person.rights)]
-    if not any(SEE_INTERNAL in rights for rights in inside):
-        return f"You do not have permission to {deed}. Ask an administrator."
-    roles = person.__dict__.get("_roles") or _roles_of(person.organisation_id)
+def _build_denial_reason(person: Any, permission: str, action_label: str, scope: Scope) -> str:
+    """Describe the missing permission and whom to ask. Names are hidden from people without SEE_INTERNAL."""
+    permission_sets = (
+        _get_granted_permissions(person).values() if isinstance(person, Person) else [frozenset(person.rights)]
+    )
+    if not any(SEE_INTERNAL in permissions for permissions in permission_sets):
+        return f"You do not have permission to {action_label}. Ask an administrator."
+    roles = person.__dict__.get("_roles") or _load_roles(person.organisation_id)
     if isinstance(person, Person):
         person.__dict__["_roles"] = roles
-    return f"You do not have permission to {deed}. {_who_could(roles, right, place)}"
+    return f"You do not have permission to {action_label}. {_suggest_contact(roles, permission, scope)}"
 
 
-def _who_could(roles: list[RoleRights], right: str, place: Place) -> str:
-    """Name somebody who may do it, in the role with the fewest other rights: they are the nearest to the work."""
-    could = [role for role in roles if role.holder and _role_may(role, right, place)]
-    if not could:
+def _suggest_contact(roles: list[RolePermissions], permission: str, scope: Scope) -> str:
+    """Name a holder of the eligible role with the fewest permissions, as that role is closest to the work."""
+    eligible_roles = [role for role in roles if role.first_holder and _role_has_permission(role, permission, scope)]
+    if not eligible_roles:
         return "Nobody here has it yet. An administrator can give it to somebody."
-    role = min(could, key=lambda one: (len(one.rights), one.holder))
-    return f"Ask {role.holder} ({role.name})."
+    role = min(eligible_roles, key=lambda candidate: (len(candidate.permissions), candidate.first_holder))
+    return f"Ask {role.first_holder} ({role.name})."
 
 
-def _roles_of(organisation_id: Any) -> list[RoleRights]:
+def _load_roles(organisation_id: Any) -> list[RolePermissions]:
     with connection.cursor() as cursor:
-        cursor.execute(ROLES, [organisation_id])
-        return list(map(RoleRights._make, cursor.fetchall()))
+        cursor.execute(ROLE_PERMISSIONS_SQL, [organisation_id])
+        return list(map(RolePermissions._make, cursor.fetchall()))
 
 
-def _role_may(role: RoleRights, right: str, place: Place) -> bool:
-    if right in role.rights:
+def _role_has_permission(role: RolePermissions, permission: str, scope: Scope) -> bool:
+    if permission in role.permissions:
         return True
-    here = {f"{right} {key}" for key in (place.service, place.environment) if key}
-    return right in SCOPED and not here.isdisjoint(role.in_places)
+    scoped_entries = {f"{permission} {scope_id}" for scope_id in (scope.service, scope.environment) if scope_id}
+    return permission in SCOPED_PERMISSIONS and not scoped_entries.isdisjoint(role.scoped_permissions)

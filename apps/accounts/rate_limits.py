@@ -1,6 +1,6 @@
-"""Limits wrong sign-ins: ten in a quarter of an hour for one account from one address.
+"""Rate limit for failed sign-ins: ten in 15 minutes per account and IP address.
 
-The counters are allauth's, in the cache that settings put into a table of Postgres: losing Valkey resets nothing.
+The counters are allauth's and live in the Postgres-backed cache, so losing Valkey does not reset them.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from allauth.account.adapter import get_adapter
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 
-TOO_MANY = "too_many_login_attempts"
-WAIT_SECONDS = 900  # the window of ACCOUNT_RATE_LIMITS["login_failed"]
+RATE_LIMIT_ERROR_CODE = "too_many_login_attempts"
+RETRY_AFTER_SECONDS = 900  # the window of ACCOUNT_RATE_LIMITS["login_failed"]
 
 
-def address_of(request: HttpRequest) -> str:
-    """Return where a request comes from, through as many proxies as are trusted.
+def get_client_ip(request: HttpRequest) -> str:
+    """Return the client IP address, taking trusted proxies into account.
 
-    By a Unix socket nobody tells; such requests count together.
+    Requests over a Unix socket have none. They return "" and share one counter.
     """
     try:
         return str(get_adapter().get_client_ip(request))
@@ -26,10 +26,10 @@ def address_of(request: HttpRequest) -> str:
         return ""
 
 
-def told(answer: HttpResponse, form: Any) -> HttpResponse:
-    """Make the answer a 429 when `form` (or None) says that there were too many tries."""
-    listed = form.errors.as_data().values() if form is not None else ()
-    if any(error.code == TOO_MANY for errors in listed for error in errors):
-        answer.status_code = 429
-        answer["Retry-After"] = str(WAIT_SECONDS)
-    return answer
+def apply_rate_limit_status(response: HttpResponse, form: Any) -> HttpResponse:
+    """Set status 429 and Retry-After on the response if `form` (which may be None) has a rate limit error."""
+    error_lists = form.errors.as_data().values() if form is not None else ()
+    if any(error.code == RATE_LIMIT_ERROR_CODE for errors in error_lists for error in errors):
+        response.status_code = 429
+        response["Retry-After"] = str(RETRY_AFTER_SECONDS)
+    return response

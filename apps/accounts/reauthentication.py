@@ -1,7 +1,7 @@
-"""Asks again who is there before a vote: a sign-in older than five minutes is not enough.
+"""Step-up authentication: sensitive actions such as voting need a sign-in from the last five minutes.
 
-A view calls `require_fresh(request)` first. Where it is too old, nothing is done: the person is sent to type
-the password again, and what they had filled in waits in their session, so that the page is as they left it.
+A view calls `require_recent_sign_in(request)` first. If the sign-in is too old, the action is not performed and the
+user is redirected to reauthenticate. The submitted form is saved in the session and restored afterwards.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 
 from apps.accounts import sessions
-from apps.timeline.exceptions import Forbidden
+from apps.timeline.exceptions import ForbiddenError
 
-PENDING = "pending_form"  # the session's keys
-ASKED_BY_SERVICE = "asked_by_service"
-NAMED_BY_SERVICE = "named_by_service"
-NEVER_KEPT = {
+PENDING_FORM_KEY = "pending_form"  # session keys
+SSO_AUTH_TIME_KEY = "asked_by_service"
+SSO_IDENTIFIED_KEY = "named_by_service"
+UNSAVED_FIELDS = {
     "csrfmiddlewaretoken",
     "form_organisation",
     "password",
@@ -41,137 +41,148 @@ NEVER_KEPT = {
 }
 
 
-class ReauthenticationRequired(Forbidden):
-    """The last sign-in is too old for this deed; nothing was done."""
+class ReauthenticationRequiredError(ForbiddenError):
+    """The last sign-in is too old for this action, which was not performed."""
 
     code = "reauthentication_required"
 
-    def __init__(self, back: str, *, keep: bool = True) -> None:
+    def __init__(self, next_url: str, *, keep: bool = True) -> None:
         super().__init__("Your sign-in is older than 5 minutes. Nothing was done; sign in again and go on.")
-        self.back, self.keep = back, keep
+        self.next_url, self.save_form = next_url, keep
 
 
-def is_fresh(request: HttpRequest) -> bool:
-    """Return whether the person proved who they are within ACCOUNT_REAUTHENTICATION_TIMEOUT seconds.
+def has_recent_sign_in(request: HttpRequest) -> bool:
+    """Return whether the user authenticated within the last ACCOUNT_REAUTHENTICATION_TIMEOUT seconds.
 
-    A program's token with the scope `approve` counts as proof.
+    An API token counts as recent authentication if it has the `approve` scope.
     """
     token = getattr(request, "token", None)
     if token is not None:
         return "approve" in token.scopes
-    return time.time() - _newest_proof(request) < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
+    return time.time() - _get_last_auth_time(request) < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
 
 
-def require_fresh(request: HttpRequest, *, back: str = "", keep: bool = True) -> None:
-    """Raise ReauthenticationRequired unless `is_fresh`. `back`: the page to return to, else the last one.
+def require_recent_sign_in(request: HttpRequest, *, next_url: str = "", save_form: bool = True) -> None:
+    """Raise ReauthenticationRequiredError unless the user authenticated recently.
 
-    `keep=False` for forms that hold secrets: they are not written into the session and have to be typed again.
+    `next_url` is the page to return to and defaults to the referer. Pass `save_form=False` for forms with secrets: they
+    are not saved in the session and must be filled in again.
     """
-    if not is_fresh(request):
-        raise ReauthenticationRequired(back or _came_from(request), keep=keep)
+    if not has_recent_sign_in(request):
+        raise ReauthenticationRequiredError(next_url or _get_safe_referer_path(request), keep=save_form)
 
 
-def ask(request: HttpRequest, needed: ReauthenticationRequired) -> HttpResponse:
-    """Keep the form and send the person to type the password; they come back to the same page."""
-    if request.method == "POST" and not needed.keep:
+def redirect_to_reauthentication(request: HttpRequest, error: ReauthenticationRequiredError) -> HttpResponse:
+    """Save the submitted form and redirect to the reauthentication page, which returns to the same page."""
+    if request.method == "POST" and not error.save_form:
         messages.info(request, "What you had typed was not kept, because it holds secrets. Type it once more.")
     elif request.method == "POST":
-        kept = request.POST.copy()
-        for name in NEVER_KEPT:
-            kept.pop(name, None)
-        request.session[PENDING] = {"path": request.path, "form": kept.urlencode()}
-    address = f"{reverse('account_reauthenticate')}?{urlencode({'next': needed.back})}"
+        form_data = request.POST.copy()
+        for name in UNSAVED_FIELDS:
+            form_data.pop(name, None)
+        request.session[PENDING_FORM_KEY] = {"path": request.path, "form": form_data.urlencode()}
+    url = f"{reverse('account_reauthenticate')}?{urlencode({'next': error.next_url})}"
     if request.headers.get("HX-Request") == "true":
-        return HttpResponse(status=204, headers={"HX-Redirect": address})
-    return redirect(address)
+        return HttpResponse(status=204, headers={"HX-Redirect": url})
+    return redirect(url)
 
 
 @dataclass(frozen=True)
-class Ways:
-    """How a person can prove again who they are: names of form fields, and the sign-in service where it can ask.
+class ReauthenticationMethods:
+    """A user's options for reauthenticating: form field names, and the SSO provider if it can prompt again.
 
-    `silent` is a service that lets them in but never asks again; then they need something of their own first.
+    `silent_sso_provider` is a provider that signs the user in but never prompts again. Such a user must first set up a
+    local credential.
     """
 
-    forms: tuple[str, ...]
-    service: Any
-    silent: Any = None
+    form_fields: tuple[str, ...]
+    sso_provider: Any
+    silent_sso_provider: Any = None
 
     def __bool__(self) -> bool:
-        return bool(self.forms or self.service or self.silent)
+        return bool(self.form_fields or self.sso_provider or self.silent_sso_provider)
 
 
-def ways_of(user: Any) -> Ways:
-    """Return how this account can prove who is there."""
-    kinds = set(Authenticator.objects.filter(user=user).values_list("type", flat=True))
-    has = {
+def get_methods(user: Any) -> ReauthenticationMethods:
+    """Return the reauthentication methods available to the user."""
+    factor_types = set(Authenticator.objects.filter(user=user).values_list("type", flat=True))
+    availability = {
         "password": user.has_usable_password(),
-        "code": bool(kinds - {Authenticator.Type.WEBAUTHN}),
-        "credential": Authenticator.Type.WEBAUTHN in kinds,
+        "code": bool(factor_types - {Authenticator.Type.WEBAUTHN}),
+        "credential": Authenticator.Type.WEBAUTHN in factor_types,
     }
-    forms, service = tuple(name for name, there in has.items() if there), settings.SINGLE_SIGN_ON
-    if service is None or not SocialAccount.objects.filter(user=user).exists():
-        return Ways(forms, None)
-    return Ways(forms, service) if service.asks_again else Ways(forms, None, None if forms else service)
+    form_fields, sso_provider = (
+        tuple(name for name, available in availability.items() if available),
+        settings.SINGLE_SIGN_ON,
+    )
+    if sso_provider is None or not SocialAccount.objects.filter(user=user).exists():
+        return ReauthenticationMethods(form_fields, None)
+    return (
+        ReauthenticationMethods(form_fields, sso_provider)
+        if sso_provider.supports_reauthentication
+        else ReauthenticationMethods(form_fields, None, None if form_fields else sso_provider)
+    )
 
 
-def may_begin(request: HttpRequest) -> bool:
-    """Return whether somebody may set up their first passkey or app without a proof of who they are.
+def may_enrol_first_factor(request: HttpRequest) -> bool:
+    """Return whether the user may set up a first passkey or authenticator app without reauthenticating.
 
-    Whoever has only a sign-in service that never asks again could prove nothing, ever. So it is open to an account that
-    has neither password nor factor, for as long as a proof would count, after the service has named the person.
+    A user whose only method is an SSO provider that never prompts again could never reauthenticate. Enrolment is
+    therefore open to an account with no password and no factor, for the reauthentication timeout after the provider
+    identified the user.
     """
-    named = request.session.get(NAMED_BY_SERVICE) or {}
-    if named.get("user") != str(request.user.pk) or not request.user.is_authenticated:
+    identification = request.session.get(SSO_IDENTIFIED_KEY) or {}
+    if identification.get("user") != str(request.user.pk) or not request.user.is_authenticated:
         return False
-    recent = time.time() - named["at"] < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
-    return recent and not ways_of(request.user).forms
+    is_recent = time.time() - identification["at"] < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
+    return is_recent and not get_methods(request.user).form_fields
 
 
-def prove(request: HttpRequest, form: Any) -> None:
-    """Count a valid form of one of the `ways_of` as proof; the session gets a new name, as after every sign-in."""
+def complete_reauthentication(request: HttpRequest, form: Any) -> None:
+    """Accept a valid form for one of the user's methods, and rotate the session key as after any sign-in."""
     if isinstance(form, ReauthenticateForm):
         reauthenticate_by_password(request)
     else:
         form.save()
-    sessions.rename(request)
+    sessions.rotate_key(request)
 
 
-def remember_service(request: HttpRequest, asked_at: float) -> None:
-    """Keep when the sign-in service last asked this person who they are, in seconds since 1970."""
-    request.session[ASKED_BY_SERVICE] = {"user": str(request.user.pk), "at": asked_at}
-    sessions.rename(request)
+def store_sso_auth_time(request: HttpRequest, auth_time: float) -> None:
+    """Store when the SSO provider last authenticated the user (Unix time), and rotate the session key."""
+    request.session[SSO_AUTH_TIME_KEY] = {"user": str(request.user.pk), "at": auth_time}
+    sessions.rotate_key(request)
 
 
-def remember_named(request: HttpRequest) -> None:
-    """Keep that the sign-in service has just named this person, though it did not say when it asked them."""
-    request.session[NAMED_BY_SERVICE] = {"user": str(request.user.pk), "at": time.time()}
+def store_sso_identification(request: HttpRequest) -> None:
+    """Store that the SSO provider has just identified the user without reporting an authentication time."""
+    request.session[SSO_IDENTIFIED_KEY] = {"user": str(request.user.pk), "at": time.time()}
 
 
-def take_pending(request: HttpRequest, path: str) -> QueryDict | None:
-    """Return, once, the form that was on its way to `path` when the password was asked for; else None."""
-    kept = request.session.get(PENDING)
-    if not kept or kept["path"] != path:
+def pop_pending_form(request: HttpRequest, path: str) -> QueryDict | None:
+    """Remove and return the form data saved for `path` before reauthentication, or None."""
+    pending_form = request.session.get(PENDING_FORM_KEY)
+    if not pending_form or pending_form["path"] != path:
         return None
-    del request.session[PENDING]
-    return QueryDict(kept["form"])
+    del request.session[PENDING_FORM_KEY]
+    return QueryDict(pending_form["form"])
 
 
-def _newest_proof(request: HttpRequest) -> float:
-    """Return when the person last proved who they are. Coming from a service proves only what it says of itself: it
-    may have let them through by a sign-in of this morning.
+def _get_last_auth_time(request: HttpRequest) -> float:
+    """Return when the user last authenticated.
+
+    For SSO, only the time reported by the provider counts, because it may have reused a session from hours earlier.
     """
     records = get_authentication_records(request, request.user)
-    times = [record.get("at", 0) for record in records if record.get("method") != "socialaccount"]
-    asked = request.session.get(ASKED_BY_SERVICE) or {}
-    if asked.get("user") == str(request.user.pk):
-        times.append(asked["at"])
-    return max(times, default=0)
+    auth_times = [auth_record.get("at", 0) for auth_record in records if auth_record.get("method") != "socialaccount"]
+    sso_auth = request.session.get(SSO_AUTH_TIME_KEY) or {}
+    if sso_auth.get("user") == str(request.user.pk):
+        auth_times.append(sso_auth["at"])
+    return max(auth_times, default=0)
 
 
-def _came_from(request: HttpRequest) -> str:
+def _get_safe_referer_path(request: HttpRequest) -> str:
     referer = request.headers.get("Referer", "")
     if url_has_allowed_host_and_scheme(referer, {request.get_host()}):
-        parts = urlsplit(referer)
-        return f"{parts.path}?{parts.query}" if parts.query else parts.path
+        url_parts = urlsplit(referer)
+        return f"{url_parts.path}?{url_parts.query}" if url_parts.query else url_parts.path
     return "/"

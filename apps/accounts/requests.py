@@ -1,4 +1,4 @@
-"""The type of a request in our views: Django's, with the person and the organisation that the middleware has set."""
+"""The request type for views: Django's HttpRequest plus the attributes that the middleware sets."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ if TYPE_CHECKING:
 
 
 class Request(HttpRequest):
-    """A request behind the sign-in wall. `person` is None only for service tokens, which `person_of` refuses."""
+    """An authenticated request. `person` is None only for service tokens, which `require_person` rejects."""
 
     person: Person
     organisation: Organisation
     organisations: list[Organisation]
-    people: list[Person]  # who the account is, in each of them
-    invitations: list[Person]  # who it is asked to be elsewhere
-    left_behind: bool  # the organisation that the session had chosen has ended their access
+    people: list[Person]  # the user's membership in each organisation
+    invitations: list[Person]  # the user's pending invitations
+    left_behind: bool  # the user lost access to the session's organisation
     token: Token
     actor: Any
     htmx: HtmxDetails
     declared_parameters: frozenset[str]
 
 
-def account_of(request: Request) -> User:
-    """Return the account behind the sign-in wall, where nobody is anonymous."""
+def get_user(request: Request) -> User:
+    """Return `request.user` typed as User, for views that require sign-in."""
     return cast("User", request.user)

@@ -1,4 +1,4 @@
-"""The service and environment that something belongs to: rights can be given for one of them alone."""
+"""Permission scopes: the service and environment that an object belongs to."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from uuid import UUID
 
 from django.db.models import Model
 
-SERVICE, ENVIRONMENT = "deployments.service", "deployments.environment"
-WHOLE = (
+SERVICE_LABEL, ENVIRONMENT_LABEL = "deployments.service", "deployments.environment"
+PARENT_FIELDS = (
     "incident",
     "rollback",
     "checklist",
@@ -18,12 +18,12 @@ WHOLE = (
     "attempt",
     "question",
     "note",
-)  # what a thing may be part of
+)  # relations that lead to a parent object
 
 
 @dataclass(frozen=True)
-class Place:
-    """A service, and one of its environments or none. Nothing at all means the organisation."""
+class Scope:
+    """A service and optionally one of its environments. An empty scope means the whole organisation."""
 
     service: UUID | None = None
     environment: UUID | None = None
@@ -32,28 +32,28 @@ class Place:
         return self.service is not None or self.environment is not None
 
 
-ANYWHERE = Place()
+ORGANISATION_SCOPE = Scope()
 
 
-def place_of(thing: Any) -> Place:
-    """Return where `thing` is: a service, an environment, or whatever names one or belongs to what does.
+def get_scope(instance: Any) -> Scope:
+    """Return the scope of a service, an environment, or an object that refers to one directly or through a parent.
 
-    Costs a query only where a thing names just its environment or what it is part of, and that is not loaded.
+    Runs a query only if the object refers to just an environment or a parent, and that relation is not loaded.
     """
-    label = kind_of(thing)
-    if label == SERVICE:
-        return Place(service=thing.pk)
-    if label == ENVIRONMENT:
-        return Place(thing.service_id, thing.pk)
-    service, environment = getattr(thing, "service_id", None), getattr(thing, "environment_id", None)
-    if service is None and environment is not None:
-        return place_of(thing.environment)
-    if service is not None:
-        return Place(service, environment)
-    parts = (part for name in WHOLE if (part := getattr(thing, name, None)) is not None)
-    return next((place for part in parts if (place := place_of(part))), ANYWHERE)
+    label = get_model_label(instance)
+    if label == SERVICE_LABEL:
+        return Scope(service=instance.pk)
+    if label == ENVIRONMENT_LABEL:
+        return Scope(instance.service_id, instance.pk)
+    service_id, environment_id = getattr(instance, "service_id", None), getattr(instance, "environment_id", None)
+    if service_id is None and environment_id is not None:
+        return get_scope(instance.environment)
+    if service_id is not None:
+        return Scope(service_id, environment_id)
+    parents = (parent for name in PARENT_FIELDS if (parent := getattr(instance, name, None)) is not None)
+    return next((scope for parent in parents if (scope := get_scope(parent))), ORGANISATION_SCOPE)
 
 
-def kind_of(thing: Any) -> str:
-    """Return what a row is, as "app.model" in small letters; an empty text for anything else."""
-    return thing._meta.label_lower if isinstance(thing, Model) else ""
+def get_model_label(instance: Any) -> str:
+    """Return the lowercase "app.model" label of a model instance, or "" for anything else."""
+    return instance._meta.label_lower if isinstance(instance, Model) else ""

@@ -1,4 +1,4 @@
-"""Lists where an account is signed in, and ends its sessions."""
+"""Listing, expiry and revocation of a user's sessions."""
 
 from __future__ import annotations
 
@@ -20,151 +20,158 @@ from django.utils import timezone
 
 from apps.accounts.events import SESSIONS_ENDED
 from apps.accounts.models import Person, Token, User
-from apps.timeline.audit_log import record
-from apps.timeline.event_kinds import Kind
-from apps.timeline.isolation.row_security import lowered
+from apps.timeline.audit_log import record_event
+from apps.timeline.event_kinds import EventKind
+from apps.timeline.isolation.row_security import unrestricted
 
-BEGUN = "begun_at"  # the session's key: when somebody signed in, in seconds since 1970
+STARTED_AT_KEY = "begun_at"  # session key: sign-in time as a Unix timestamp
 
-# What stands in the words of a browser, the telling ones first: most of them name others as well.
+# User-Agent markers, most specific first, because most browsers also name others.
 BROWSERS = (("Edg/", "Edge"), ("Firefox/", "Firefox"), ("Chrome/", "Chrome"), ("Safari/", "Safari"))
 
 
-SYSTEMS = (
+OPERATING_SYSTEMS = (
     *(("iPhone", "iPhone"), ("iPad", "iPad"), ("Android", "Android"), ("Windows", "Windows")),
     *(("Mac OS", "macOS"), ("Linux", "Linux")),
 )
 
 
 @dataclass(frozen=True)
-class Place:
-    """Somewhere an account is signed in: the browser, where it came from, since when."""
+class SessionInfo:
+    """A session with its browser, IP address and start time."""
 
     key: str
     browser: str
-    address: str
-    since: datetime
+    ip_address: str
+    started_at: datetime
 
 
-def of(user: Any) -> list[Place]:
-    """Return where this account is signed in, newest first. Reads only."""
-    rows = UserSession.objects.filter(user=user).order_by("-created_at")
-    alive = Session.objects.filter(session_key__in=rows.values("session_key"), expire_date__gt=timezone.now())
-    keys = set(alive.values_list("session_key", flat=True))
-    places = [Place(row.session_key, browser_of(row.user_agent), str(row.ip), row.created_at) for row in rows]
-    return [place for place in places if place.key in keys]
+def list_active(user: Any) -> list[SessionInfo]:
+    """Return the user's active sessions, latest first."""
+    user_sessions = UserSession.objects.filter(user=user).order_by("-created_at")
+    unexpired = Session.objects.filter(
+        session_key__in=user_sessions.values("session_key"), expire_date__gt=timezone.now()
+    )
+    active_keys = set(unexpired.values_list("session_key", flat=True))
+    session_infos = [
+        SessionInfo(row.session_key, describe_user_agent(row.user_agent), str(row.ip), row.created_at)
+        for row in user_sessions
+    ]
+    return [session_info for session_info in session_infos if session_info.key in active_keys]
 
 
-def browser_of(user_agent: str) -> str:
-    """Return "Firefox on Linux" for what a browser says of itself; its own words, cut short, for an unknown one."""
-    browser = next((name for sign, name in BROWSERS if sign in user_agent), "")
-    system = next((name for sign, name in SYSTEMS if sign in user_agent), "")
+def describe_user_agent(user_agent: str) -> str:
+    """Return a label such as "Firefox on Linux", or the truncated User-Agent for an unknown browser."""
+    browser = next((name for marker, name in BROWSERS if marker in user_agent), "")
+    system = next((name for marker, name in OPERATING_SYSTEMS if marker in user_agent), "")
     if not browser:
         return user_agent[:60] or "An unknown browser"
     return f"{browser} on {system}" if system else browser
 
 
-def keep_to_limits(request: HttpRequest) -> None:
-    """Set when this session ends: SESSION_COOKIE_AGE after the sign-in, or SESSION_IDLE_SECONDS after the last page.
+def update_expiry(request: HttpRequest) -> None:
+    """Expire the session SESSION_COOKIE_AGE after sign-in or SESSION_IDLE_SECONDS after the last activity.
 
-    Only what a person does by hand counts, not what an open page reads by itself. It is written anew only when the end
-    has moved by a twentieth of the time, so that reading a page seldom writes.
+    Only user-initiated requests count as activity, not background updates. To keep writes rare, the expiry is saved
+    only when it moves by at least 5% of the idle timeout.
     """
     now, session = timezone.now(), request.session
-    begun = session.get(BEGUN) or _first_proof(request) or now.timestamp()
-    latest = datetime.fromtimestamp(begun, UTC) + timedelta(seconds=settings.SESSION_COOKIE_AGE)
-    idle = timedelta(seconds=settings.SESSION_IDLE_SECONDS)
-    ends = min(latest, now + idle)
-    is_set = isinstance(session.get("_session_expiry"), str)
-    if is_set and (not _is_by_hand(request) or abs(session.get_expiry_date() - ends) < idle / 20):
+    started_at = session.get(STARTED_AT_KEY) or _get_first_auth_time(request) or now.timestamp()
+    absolute_expiry = datetime.fromtimestamp(started_at, UTC) + timedelta(seconds=settings.SESSION_COOKIE_AGE)
+    idle_timeout = timedelta(seconds=settings.SESSION_IDLE_SECONDS)
+    expires_at = min(absolute_expiry, now + idle_timeout)
+    has_expiry = isinstance(session.get("_session_expiry"), str)
+    if has_expiry and (
+        not _is_user_initiated(request) or abs(session.get_expiry_date() - expires_at) < idle_timeout / 20
+    ):
         return
-    session[BEGUN] = begun
-    session.set_expiry(ends)
+    session[STARTED_AT_KEY] = started_at
+    session.set_expiry(expires_at)
 
 
-def _first_proof(request: HttpRequest) -> float | None:
-    return min((proof["at"] for proof in get_authentication_records(request, request.user)), default=None)
+def _get_first_auth_time(request: HttpRequest) -> float | None:
+    return min((auth_record["at"] for auth_record in get_authentication_records(request, request.user)), default=None)
 
 
-def _is_by_hand(request: HttpRequest) -> bool:
-    """Return whether somebody opened a page or sent a form; a page that keeps itself up to date is nobody's deed."""
+def _is_user_initiated(request: HttpRequest) -> bool:
+    """Return True for a page navigation or form submission, and False for a background update."""
     if request.method == "POST":
         return True
     return request.headers.get("Sec-Fetch-Mode", "navigate") == "navigate" and "HX-Request" not in request.headers
 
 
-def end(user: Any, *, but: str | None = None, only: Collection[str] | None = None) -> int:
-    """End the sessions of an account: all, all but one, or `only` some, by their keys; returns how many there were."""
-    rows = UserSession.objects.filter(user=user).exclude(session_key=but or "")
-    if only is not None:
-        rows = rows.filter(session_key__in=only)
-    keys = list(rows.values_list("session_key", flat=True))
+def revoke(user: Any, *, except_key: str | None = None, only_keys: Collection[str] | None = None) -> int:
+    """Delete the user's sessions (all, all but `except_key`, or just `only_keys`) and return the count."""
+    user_sessions = UserSession.objects.filter(user=user).exclude(session_key=except_key or "")
+    if only_keys is not None:
+        user_sessions = user_sessions.filter(session_key__in=only_keys)
+    keys = list(user_sessions.values_list("session_key", flat=True))
     Session.objects.filter(session_key__in=keys).delete()
-    rows.delete()
+    user_sessions.delete()
     return len(keys)
 
 
 @transaction.atomic
-def end_others(request: HttpRequest) -> int:
-    """Sign the person out everywhere but here; returns in how many places."""
-    ended = end(request.user, but=request.session.session_key)
-    tell(SESSIONS_ENDED, cast(User, request.user), count=ended)
-    return ended
+def revoke_others(request: HttpRequest) -> int:
+    """Revoke all of the user's sessions except the current one, and return the count."""
+    revoked_count = revoke(request.user, except_key=request.session.session_key)
+    record_account_event(SESSIONS_ENDED, cast(User, request.user), count=revoked_count)
+    return revoked_count
 
 
-def end_access(user: User | None) -> None:
-    """End what a deactivated person's account could still open, unless it belongs to somebody active elsewhere: its
-    sessions, and the tie to the sign-in service.
-    """
-    if user is not None and not people_of(user):
-        end(user)
+def revoke_if_inactive(user: User | None) -> None:
+    """Delete a deactivated user's sessions and SSO link, unless the user is active in another organisation."""
+    if user is not None and not list_active_people(user):
+        revoke(user)
         SocialAccount.objects.filter(user=user).delete()
 
 
-def rename(request: HttpRequest) -> None:
-    """Give the session another key, so that one that was seen or set before is worth nothing now."""
-    before = request.session.session_key
+def rotate_key(request: HttpRequest) -> None:
+    """Rotate the session key to invalidate a leaked or fixated one."""
+    old_key = request.session.session_key
     request.session.cycle_key()
-    UserSession.objects.filter(session_key=before).update(session_key=request.session.session_key)
+    UserSession.objects.filter(session_key=old_key).update(session_key=request.session.session_key)
 
 
-def people_of(user: User) -> list[Person]:
-    """Return the active people that sign in with this account, in every organisation, each with its organisation.
+def list_active_people(user: User) -> list[Person]:
+    """Return the user's active Person rows across all organisations, each with its organisation loaded.
 
-    Always in the same order: who records something for each of them waits for the records one after the other.
+    The order is fixed so that callers who record an event for each take the audit log locks in the same order.
     """
-    with lowered():
-        rows = Person.objects.filter(user=user, active=True).select_related("organisation", "user")
-        return list(rows.order_by("organisation_id"))
+    with unrestricted():
+        people = Person.objects.filter(user=user, active=True).select_related("organisation", "user")
+        return list(people.order_by("organisation_id"))
 
 
-def tell(what: Kind, user: User, **details: Any) -> int:
-    """Record what a person did with their account, in each organisation that it opens; returns how many there are."""
-    with lowered():
-        people = people_of(user)
+def record_account_event(event_kind: EventKind, user: User, **details: Any) -> int:
+    """Record an account event in each organisation where the user is active, and return their number."""
+    with unrestricted():
+        people = list_active_people(user)
         for person in people:
-            record(what, person, by=person, **details)
+            record_event(event_kind, person, by=person, **details)
     return len(people)
 
 
-SESSION, TOKEN = "session", "token"  # what a live stream was opened with
+SESSION_CREDENTIAL, TOKEN_CREDENTIAL = "session", "token"  # credential types of a live stream
 
 
-def living_sessions(keys: set[str]) -> set[str]:
-    """Return the keys of sessions that still are somebody's: not signed out, not ended, not expired."""
-    rows = Session.objects.filter(session_key__in=keys, expire_date__gt=timezone.now())
-    return set(rows.values_list("session_key", flat=True))
+def filter_valid_sessions(keys: set[str]) -> set[str]:
+    """Return the session keys that are not signed out, revoked or expired."""
+    valid_sessions = Session.objects.filter(session_key__in=keys, expire_date__gt=timezone.now())
+    return set(valid_sessions.values_list("session_key", flat=True))
 
 
 def is_signed_in(key: str) -> bool:
-    """Return whether this is the key of a session in which somebody is signed in."""
-    return bool(key) and UserSession.objects.filter(session_key=key).exists() and bool(living_sessions({key}))
+    """Return whether `key` belongs to an authenticated session."""
+    return bool(key) and UserSession.objects.filter(session_key=key).exists() and bool(filter_valid_sessions({key}))
 
 
-def living_tokens(keys: set[str]) -> set[str]:
-    """Return the ids of tokens that still act: not revoked, not expired, their person still here."""
-    lasting = Q(expires_at=None) | Q(expires_at__gt=timezone.now())
-    account = Q(person__user=None) | Q(person__user__is_active=True)
-    here = Q(person=None) | (Q(person__active=True) & account)
-    rows = Token.objects.filter(lasting, here, pk__in=[UUID(key) for key in keys], revoked_at=None)
-    return {str(key) for key in rows.values_list("pk", flat=True)}
+def filter_valid_tokens(token_ids: set[str]) -> set[str]:
+    """Return the IDs of tokens that are not revoked or expired and whose owner is still active."""
+    unexpired = Q(expires_at=None) | Q(expires_at__gt=timezone.now())
+    user_active = Q(person__user=None) | Q(person__user__is_active=True)
+    owner_active = Q(person=None) | (Q(person__active=True) & user_active)
+    valid_tokens = Token.objects.filter(
+        unexpired, owner_active, pk__in=[UUID(token_id) for token_id in token_ids], revoked_at=None
+    )
+    return {str(token_id) for token_id in valid_tokens.values_list("pk", flat=True)}

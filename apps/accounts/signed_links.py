@@ -1,4 +1,4 @@
-"""Links that work without an account: an id with a signature, so that nobody can guess one and a row can revoke it."""
+"""Links that work without an account. Each carries a signed row ID, so it is unguessable and revocable."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from uuid import UUID
 from django.core.signing import BadSignature, Signer
 
 
-def word_of(key: UUID, salt: str) -> str:
-    """Return the part of an address that names and proves a row. `salt` says what it opens."""
-    return Signer(salt=salt, sep=".").sign(urlsafe_b64encode(key.bytes).rstrip(b"=").decode())
+def sign_id(object_id: UUID, salt: str) -> str:
+    """Return the signed URL token for a row ID. `salt` identifies the kind of link."""
+    return Signer(salt=salt, sep=".").sign(urlsafe_b64encode(object_id.bytes).rstrip(b"=").decode())
 
 
-def key_in(word: str, salt: str) -> UUID | None:
-    """Return the id that an address proves, or None where it was made up, changed or made for something else."""
+def unsign_id(token: str, salt: str) -> UUID | None:
+    """Return the ID in a signed token, or None if the token is forged, altered or signed with another salt."""
     try:
-        return UUID(bytes=urlsafe_b64decode(Signer(salt=salt, sep=".").unsign(word) + "=="))
+        return UUID(bytes=urlsafe_b64decode(Signer(salt=salt, sep=".").unsign(token) + "=="))
     except (BadSignature, ValueError):
         return None

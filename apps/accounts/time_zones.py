@@ -1,4 +1,4 @@
-"""The names of all time zones, read from disk once for each process."""
+"""Time zone names, read from disk once per process."""
 
 from __future__ import annotations
 
@@ -13,14 +13,16 @@ if TYPE_CHECKING:
 
 
 @cache
-def known_zones() -> frozenset[str]:
-    """Return the names of all time zones that this machine knows."""
+def get_zone_names() -> frozenset[str]:
+    """Return the names of all time zones available on this host."""
     return frozenset(available_timezones())
 
 
-def zone_of(organisation: Organisation) -> ZoneInfo:
-    """Return the time zone in which an organisation's days begin; UTC where this machine does not know it."""
-    return ZoneInfo(organisation.time_zone if organisation.time_zone in known_zones() else "UTC")
+def get_organisation_time_zone(organisation: Organisation) -> ZoneInfo:
+    """Return the organisation's time zone, or UTC if it is not available on this host."""
+    return ZoneInfo(organisation.time_zone if organisation.time_zone in get_zone_names() else "UTC")
 
 
-ZONES = sorted(zone for zone in available_timezones() if "/" in zone and not zone.startswith(("Etc/", "posix")))
+SELECTABLE_ZONES = sorted(
+    zone for zone in available_timezones() if "/" in zone and not zone.startswith(("Etc/", "posix"))
+)

@@ -1,4 +1,4 @@
-"""Says whether a request comes from somebody known, before it was read: only they may send files."""
+"""Authenticates a request before its body is read, so that only authenticated clients can upload files."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ from django.conf import settings
 from django.http import HttpRequest
 
 from apps.accounts import sessions
-from apps.accounts.rest_api import TooOften, tokens
+from apps.accounts.rest_api import RateLimitError, tokens
 
 
-def is_known(request: HttpRequest) -> bool:
-    """Return whether a person who is signed in sends this, or a program with a valid token."""
+def is_authenticated(request: HttpRequest) -> bool:
+    """Return whether the request has a signed-in session or a valid API token."""
     token = request.headers.get("Authorization", "").removeprefix("Bearer ")
     try:
         if token:
-            return tokens.find(token, request) is not None
+            return tokens.authenticate(token, request) is not None
         return sessions.is_signed_in(request.COOKIES.get(settings.SESSION_COOKIE_NAME, ""))
-    except TooOften:
+    except RateLimitError:
         return False

@@ -1,18 +1,18 @@
-"""Addresses of people, of one's own profile, and of the first set-up."""
+"""URL routes for people, the user's profile and initial setup."""
 
 from django.urls import path
 
 from apps.accounts.access import views as access_views
 from apps.accounts.access_review import views as review_views
-from apps.accounts.bulk_import.views import bring_list
+from apps.accounts.bulk_import.views import import_page
 from apps.accounts.on_call import views as on_call_views
 from apps.accounts.on_call import working_days_views
-from apps.accounts.on_call.holiday_list import HOLIDAYS
+from apps.accounts.on_call.holiday_import import HOLIDAY_IMPORTER
 from apps.accounts.people import invitation_views, profile_views, views
-from apps.accounts.people.people_list import PEOPLE
+from apps.accounts.people.people_import import PEOPLE_IMPORTER
 from apps.accounts.pickers.views import search
 from apps.accounts.roles import views as role_views
-from apps.accounts.sign_in import first_administrator_views, second_factor_views
+from apps.accounts.sign_in import first_administrator_views, mfa_views
 
 app_name = "accounts"
 urlpatterns = [
@@ -20,63 +20,63 @@ urlpatterns = [
     path("people/", views.list_people, name="people"),
     path("people/new/", views.new_person, name="new_person"),
     path("people/additions/", views.create_person, name="create_person"),
-    path("people/list/", bring_list, {"kind": PEOPLE}, name="bring_people"),
+    path("people/list/", import_page, {"kind": PEOPLE_IMPORTER}, name="bring_people"),
     path("people/access/", review_views.show_review, name="access_review"),
-    path("people/access/confirmations/", review_views.create_confirmation, name="create_access_confirmation"),
-    path("people/access/second-factor/", review_views.create_demand, name="create_factor_demand"),
-    path("people/groups/", access_views.groups, name="groups"),
-    path("people/groups/<uuid:mapping_id>/removal/", access_views.remove_group, name="remove_group"),
-    path("people/on-call/", on_call_views.on_call, name="on_call"),
-    path("people/on-call/covers/<uuid:cover_id>/end/", on_call_views.end_cover, name="end_cover"),
+    path("people/access/confirmations/", review_views.confirm_review, name="create_access_confirmation"),
+    path("people/access/second-factor/", review_views.set_mfa_requirement, name="create_factor_demand"),
+    path("people/groups/", access_views.group_mappings, name="groups"),
+    path("people/groups/<uuid:mapping_id>/removal/", access_views.remove_group_mapping, name="remove_group"),
+    path("people/on-call/", on_call_views.on_call_schedule, name="on_call"),
+    path("people/on-call/covers/<uuid:cover_id>/end/", on_call_views.end_override, name="end_cover"),
     path("people/on-call/<slug:duty>/", on_call_views.set_rotation, name="set_rotation"),
-    path("people/on-call/<slug:duty>/covers/", on_call_views.create_cover, name="create_cover"),
-    path("people/holidays/", working_days_views.holidays, name="holidays"),
-    path("people/holidays/list/", bring_list, {"kind": HOLIDAYS}, name="bring_holidays"),
-    path("people/holidays/calendar/", working_days_views.set_calendar, name="set_calendar"),
+    path("people/on-call/<slug:duty>/covers/", on_call_views.create_override, name="create_cover"),
+    path("people/holidays/", working_days_views.holiday_list, name="holidays"),
+    path("people/holidays/list/", import_page, {"kind": HOLIDAY_IMPORTER}, name="bring_holidays"),
+    path("people/holidays/calendar/", working_days_views.update_calendar, name="set_calendar"),
     path("people/tokens/", access_views.service_tokens, name="service_tokens"),
     path(
         "people/tokens/<uuid:token_id>/revocation/",
         access_views.revoke_service_token,
         name="revoke_service_token",
     ),
-    path("people/<uuid:person_id>/factors/removal/", access_views.forget_factors, name="forget_factors"),
+    path("people/<uuid:person_id>/factors/removal/", access_views.reset_mfa, name="forget_factors"),
     path("people/roles/new/", role_views.new_role, name="new_role"),
     path("people/roles/additions/", role_views.create_role, name="create_role"),
     path("people/roles/<slug:slug>/", role_views.show_role, name="role"),
-    path("people/roles/<slug:slug>/changes/", role_views.create_role_change, name="create_role_change"),
-    path("people/roles/<slug:slug>/grants/", role_views.create_grant, name="create_grant"),
-    path("people/roles/<slug:slug>/substitutes/", role_views.create_substitutes, name="create_substitutes"),
-    path("people/<uuid:person_id>/contact/", views.create_contact, name="create_contact"),
+    path("people/roles/<slug:slug>/changes/", role_views.update_role, name="create_role_change"),
+    path("people/roles/<slug:slug>/grants/", role_views.update_grant, name="create_grant"),
+    path("people/roles/<slug:slug>/substitutes/", role_views.update_substitutes, name="create_substitutes"),
+    path("people/<uuid:person_id>/contact/", views.update_contact, name="create_contact"),
     path("people/<uuid:person_id>/", views.show_person, name="person"),
-    path("people/<uuid:person_id>/roles/", views.create_holding, name="create_holding"),
+    path("people/<uuid:person_id>/roles/", views.assign_role, name="create_holding"),
     path(
         "people/<uuid:person_id>/roles/<slug:slug>/withdrawal/",
-        views.create_withdrawal,
+        views.revoke_role,
         name="create_withdrawal",
     ),
-    path("people/<uuid:person_id>/distinctions/", views.create_distinction, name="create_distinction"),
-    path("people/<uuid:person_id>/deactivation/", views.create_deactivation, name="create_deactivation"),
-    path("people/<uuid:person_id>/reactivation/", views.create_reactivation, name="create_reactivation"),
-    path("people/<uuid:person_id>/erasure/", views.create_erasure, name="create_erasure"),
-    path("people/<uuid:person_id>/invitation/", views.create_invitation, name="create_invitation"),
+    path("people/<uuid:person_id>/distinctions/", views.mark_distinct, name="create_distinction"),
+    path("people/<uuid:person_id>/deactivation/", views.deactivate_person, name="create_deactivation"),
+    path("people/<uuid:person_id>/reactivation/", views.reactivate_person, name="create_reactivation"),
+    path("people/<uuid:person_id>/erasure/", views.erase_person, name="create_erasure"),
+    path("people/<uuid:person_id>/invitation/", views.resend_invitation, name="create_invitation"),
     path("pickers/<slug:name>/", search, name="picker"),
     path("invitations/", invitation_views.list_invitations, name="invitations"),
-    path("invitations/<uuid:person_id>/acceptance/", invitation_views.create_acceptance, name="create_acceptance"),
-    path("invitations/<uuid:person_id>/refusal/", invitation_views.create_refusal, name="create_refusal"),
+    path("invitations/<uuid:person_id>/acceptance/", invitation_views.accept_invitation, name="create_acceptance"),
+    path("invitations/<uuid:person_id>/refusal/", invitation_views.decline_invitation, name="create_refusal"),
     path("profile/", profile_views.show_profile, name="profile"),
-    path("profile/details/", profile_views.create_details, name="create_details"),
+    path("profile/details/", profile_views.update_details, name="create_details"),
     path("profile/tokens/", profile_views.create_token, name="create_token"),
     path(
         "profile/tokens/<uuid:token_id>/revocation/",
-        profile_views.create_revocation,
+        profile_views.revoke_token,
         name="create_revocation",
     ),
-    path("profile/second-factor/", second_factor_views.owed, name="owed_factor"),
-    path("profile/app/", second_factor_views.create_app, name="create_app"),
-    path("profile/passkeys/", second_factor_views.create_passkey, name="create_passkey"),
-    path("profile/passkeys/options/", second_factor_views.new_passkey_options, name="new_passkey_options"),
-    path("profile/factors/<int:factor_id>/removal/", second_factor_views.create_removal, name="create_removal"),
-    path("profile/recovery-codes/", second_factor_views.create_codes, name="create_codes"),
-    path("profile/sessions/end/", profile_views.end_sessions, name="end_sessions"),
+    path("profile/second-factor/", mfa_views.mfa_required, name="owed_factor"),
+    path("profile/app/", mfa_views.add_authenticator_app, name="create_app"),
+    path("profile/passkeys/", mfa_views.add_passkey, name="create_passkey"),
+    path("profile/passkeys/options/", mfa_views.new_passkey_options, name="new_passkey_options"),
+    path("profile/factors/<int:factor_id>/removal/", mfa_views.remove_factor, name="create_removal"),
+    path("profile/recovery-codes/", mfa_views.regenerate_recovery_codes, name="create_codes"),
+    path("profile/sessions/end/", profile_views.revoke_other_sessions, name="end_sessions"),
     path("profile/organisation/", profile_views.switch_organisation, name="switch"),
 ]

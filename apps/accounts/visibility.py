@@ -1,7 +1,7 @@
-"""Decides which rows somebody sees: those of their organisation, in the services that they may see.
+"""Row visibility: an actor sees the rows of their organisation in the services they have access to.
 
-`rest_api.find`, `refer` and `page` ask it for programs and pages, and every queryset's `visible_to` for the rest.
-What is left out looks exactly like what does not exist.
+The lookup and pagination helpers of `rest_api` apply it for the API and for pages, and each queryset's `visible_to`
+applies it elsewhere. A hidden row is indistinguishable from a missing one.
 """
 
 from __future__ import annotations
@@ -14,127 +14,154 @@ from django.db.models import Model, Q, QuerySet
 
 from apps.accounts.models import Grant, Person
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
-from apps.accounts.permissions import places_with, rights_of
-from apps.accounts.scopes import ENVIRONMENT, SERVICE, WHOLE, Place, place_of
+from apps.accounts.permissions import get_permissions, get_scopes_with_permission
+from apps.accounts.scopes import ENVIRONMENT_LABEL, PARENT_FIELDS, SERVICE_LABEL, Scope, get_scope
 from apps.timeline.audit_log import SYSTEM
 
-Rows = TypeVar("Rows", bound=QuerySet[Any])
-Ids = frozenset[UUID]
-NOWHERE: Ids = frozenset()
+QuerySetT = TypeVar("QuerySetT", bound=QuerySet[Any])
+IdSet = frozenset[UUID]
+NO_IDS: IdSet = frozenset()
 
 
 @dataclass(frozen=True)
-class Sight:
-    """What one person sees: everything, or some services, and some environments of the services `around` them."""
+class Visibility:
+    """What an actor can see: everything, or specific services and environments.
 
-    everything: bool = False
-    services: Ids = NOWHERE
-    environments: Ids = NOWHERE
-    around: Ids = NOWHERE
+    `parent_services` holds the services of the visible environments.
+    """
+
+    unrestricted: bool = False
+    services: IdSet = NO_IDS
+    environments: IdSet = NO_IDS
+    parent_services: IdSet = NO_IDS
 
     @property
     def key(self) -> str:
-        """A text that two people share who see the same, so that one rendering serves both; `sight_from` reads it."""
-        parts = (self.services, self.environments, self.around)
-        return "" if self.everything else ";".join(",".join(sorted(str(one) for one in each)) for each in parts)
+        """A key shared by actors with equal visibility, so they can share a rendering. See `parse_visibility_key`."""
+        id_sets = (self.services, self.environments, self.parent_services)
+        return (
+            ""
+            if self.unrestricted
+            else ";".join(",".join(sorted(str(object_id) for object_id in id_set)) for id_set in id_sets)
+        )
 
-    def holds(self, place: Place) -> bool:
-        """Return whether a place is seen; what is in no place is."""
-        if self.everything or not place:
+    def includes(self, scope: Scope) -> bool:
+        """Return whether the scope is visible. The empty scope always is."""
+        if self.unrestricted or not scope:
             return True
-        if place.environment is None:
-            return place.service in self.services | self.around
-        return place.service in self.services or place.environment in self.environments
+        if scope.environment is None:
+            return scope.service in self.services | self.parent_services
+        return scope.service in self.services or scope.environment in self.environments
 
 
-EVERYTHING = Sight(everything=True)
+FULL_VISIBILITY = Visibility(unrestricted=True)
 
 
-def sight_of(person: Any, right: str = SEE) -> Sight:
-    """Return what a Person, a Service or SYSTEM sees, or where they have `right`. At most one query beside `may`'s."""
-    if person is SYSTEM or right in rights_of(person):
-        return EVERYTHING
+def get_visibility(person: Any, permission: str = SEE) -> Visibility:
+    """Return the scopes in which a Person, a service account or SYSTEM has `permission`.
+
+    Costs at most one query in addition to that of `may`.
+    """
+    if person is SYSTEM or permission in get_permissions(person):
+        return FULL_VISIBILITY
     if not isinstance(person, Person):
-        return Sight()
-    kept = person.__dict__.setdefault("_sight", {})
-    if right not in kept:
-        services, environments = (frozenset(UUID(key) for key in keys) for keys in places_with(person, right))
-        kept[right] = Sight(False, services, environments, _around(environments))
-    return kept[right]
+        return Visibility()
+    cache = person.__dict__.setdefault("_sight", {})
+    if permission not in cache:
+        services, environments = (
+            frozenset(UUID(scope_id) for scope_id in scope_ids)
+            for scope_ids in get_scopes_with_permission(person, permission)
+        )
+        cache[permission] = Visibility(False, services, environments, _get_parent_services(environments))
+    return cache[permission]
 
 
-def inside_of(person: Any) -> Sight:
-    """Return what a person sees from the inside: what they see, where they may read internal notes as well."""
-    sight, inside = sight_of(person), sight_of(person, SEE_INTERNAL)
-    if sight.everything or inside.everything:
-        return inside if sight.everything else sight
-    environments = sight.environments & inside.environments
-    return Sight(False, sight.services & inside.services, environments, _around(environments))
+def get_internal_visibility(person: Any) -> Visibility:
+    """Return the scopes in which the person has both SEE and SEE_INTERNAL."""
+    visibility, internal = get_visibility(person), get_visibility(person, SEE_INTERNAL)
+    if visibility.unrestricted or internal.unrestricted:
+        return internal if visibility.unrestricted else visibility
+    environments = visibility.environments & internal.environments
+    return Visibility(False, visibility.services & internal.services, environments, _get_parent_services(environments))
 
 
-def sight_from(key: str) -> Sight:
-    """Return the sight that was written as `Sight.key`."""
+def parse_visibility_key(key: str) -> Visibility:
+    """Rebuild a Visibility from its `key`."""
     if not key:
-        return EVERYTHING
-    return Sight(False, *(frozenset(UUID(one) for one in each.split(",") if one) for each in key.split(";")))
+        return FULL_VISIBILITY
+    return Visibility(
+        False,
+        *(frozenset(UUID(object_id) for object_id in id_list.split(",") if object_id) for id_list in key.split(";")),
+    )
 
 
-def seen_by(rows: Rows, person: Any) -> Rows:
-    """Return the rows of the person's organisation that they see."""
-    return within(rows.filter(organisation_id=person.organisation_id), sight_of(person))
+def filter_visible_to(queryset: QuerySetT, person: Any) -> QuerySetT:
+    """Restrict the queryset to the rows of the person's organisation that they can see."""
+    return filter_by_visibility(queryset.filter(organisation_id=person.organisation_id), get_visibility(person))
 
 
-def within(rows: Rows, sight: Sight) -> Rows:
-    """Leave out what is in a service beyond `sight`; rows that are in no service stay."""
-    return rows if sight.everything else rows.filter(_condition(rows.model, sight))
+def filter_by_visibility(queryset: QuerySetT, visibility: Visibility) -> QuerySetT:
+    """Exclude rows in services outside `visibility`. Rows that belong to no service are kept."""
+    return queryset if visibility.unrestricted else queryset.filter(_build_filter(queryset.model, visibility))
 
 
-def sees(person: Any, thing: Any) -> bool:
-    """Return whether `person` sees `thing`, a row of their organisation that may be in a service."""
-    return sight_of(person).holds(place_of(thing))
+def can_see(person: Any, instance: Any) -> bool:
+    """Return whether the scope of `instance`, a row of the person's organisation, is visible to them."""
+    return get_visibility(person).includes(get_scope(instance))
 
 
-def _around(environments: Ids) -> Ids:
-    """Return the services of these environments: their names are seen, their other environments are not."""
+def _get_parent_services(environments: IdSet) -> IdSet:
+    """Return the services of these environments. Their names are visible, but their other environments are not."""
     if not environments:
-        return NOWHERE
-    rows = Grant.objects.filter(environment__in=environments)
-    return frozenset(rows.values_list("environment__service_id", flat=True))
+        return NO_IDS
+    grants = Grant.objects.filter(environment__in=environments)
+    return frozenset(grants.values_list("environment__service_id", flat=True))
 
 
-def _condition(model: type[Model], sight: Sight, path: str = "") -> Q:
-    """Return what must hold of a row of `model`, reached by `path`, for it to be within sight."""
-    names = {field.name for field in model._meta.local_fields}
-    if model._meta.label_lower == SERVICE:
-        return Q(**{f"{path}pk__in": sight.services | sight.around})
-    if model._meta.label_lower == ENVIRONMENT:
-        return Q(**{f"{path}service__in": sight.services}) | Q(**{f"{path}pk__in": sight.environments})
-    own: list[str] = [name for name in ("service", "environment") if name in names]
-    seen, nowhere = _in_place(own, sight, path), Q(**{f"{path}{name}__isnull": True for name in own})
-    of_the_whole = _of_the_whole(model, [name for name in WHOLE if name in names], sight, path)
-    return seen | (nowhere & of_the_whole) if own else of_the_whole
+def _build_filter(model: type[Model], visibility: Visibility, prefix: str = "") -> Q:
+    """Return the filter for visible rows of `model`, reached through the lookup `prefix`."""
+    field_names = {field.name for field in model._meta.local_fields}
+    if model._meta.label_lower == SERVICE_LABEL:
+        return Q(**{f"{prefix}pk__in": visibility.services | visibility.parent_services})
+    if model._meta.label_lower == ENVIRONMENT_LABEL:
+        return Q(**{f"{prefix}service__in": visibility.services}) | Q(**{f"{prefix}pk__in": visibility.environments})
+    scope_fields: list[str] = [name for name in ("service", "environment") if name in field_names]
+    in_scope, unscoped = (
+        _build_scope_filter(scope_fields, visibility, prefix),
+        Q(**{f"{prefix}{name}__isnull": True for name in scope_fields}),
+    )
+    parent_visible = _build_parent_filter(
+        model, [name for name in PARENT_FIELDS if name in field_names], visibility, prefix
+    )
+    return in_scope | (unscoped & parent_visible) if scope_fields else parent_visible
 
 
-def _of_the_whole(model: type[Model], parts: list[str], sight: Sight, path: str) -> Q:
-    """Return what must hold of what a row is part of: of the first that is there, and of nothing where none is."""
-    if not parts:
+def _build_parent_filter(model: type[Model], parent_fields: list[str], visibility: Visibility, prefix: str) -> Q:
+    """Return the filter that requires a row's first non-null parent to be visible. A row without one passes."""
+    if not parent_fields:
         return Q()
-    first, rest = f"{path}{parts[0]}", parts[1:]
-    field: Any = model._meta.get_field(parts[0])
-    there = _condition(field.remote_field.model, sight, f"{first}__")
+    lookup, remaining_fields = f"{prefix}{parent_fields[0]}", parent_fields[1:]
+    field: Any = model._meta.get_field(parent_fields[0])
+    parent_visible = _build_filter(field.remote_field.model, visibility, f"{lookup}__")
     if not field.null:
-        return there
-    here, absent = Q(**{f"{first}__isnull": False}), Q(**{f"{first}__isnull": True})
-    return (here & there) | (absent & _of_the_whole(model, rest, sight, path))
+        return parent_visible
+    has_parent, no_parent = Q(**{f"{lookup}__isnull": False}), Q(**{f"{lookup}__isnull": True})
+    return (has_parent & parent_visible) | (
+        no_parent & _build_parent_filter(model, remaining_fields, visibility, prefix)
+    )
 
 
-def _in_place(own: list[str], sight: Sight, path: str) -> Q:
-    if own == ["environment"]:
-        within_service = Q(**{f"{path}environment__service__in": sight.services})
-        return within_service | Q(**{f"{path}environment__in": sight.environments})
-    if own == ["service"]:
-        return Q(**{f"{path}service__in": sight.services | sight.around})
-    if not own:
+def _build_scope_filter(scope_fields: list[str], visibility: Visibility, prefix: str) -> Q:
+    if scope_fields == ["environment"]:
+        within_service = Q(**{f"{prefix}environment__service__in": visibility.services})
+        return within_service | Q(**{f"{prefix}environment__in": visibility.environments})
+    if scope_fields == ["service"]:
+        return Q(**{f"{prefix}service__in": visibility.services | visibility.parent_services})
+    if not scope_fields:
         return Q()
-    whole = Q(**{f"{path}service__in": sight.services}) | Q(**{f"{path}environment__in": sight.environments})
-    return whole | Q(**{f"{path}environment__isnull": True, f"{path}service__in": sight.around})
+    directly_visible = Q(**{f"{prefix}service__in": visibility.services}) | Q(
+        **{f"{prefix}environment__in": visibility.environments}
+    )
+    return directly_visible | Q(
+        **{f"{prefix}environment__isnull": True, f"{prefix}service__in": visibility.parent_services}
+    )

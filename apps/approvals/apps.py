@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,38 +10,44 @@ class ApprovalsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.accounts.dual_control import agreement_comes_from, when_agreed
+        """Register callbacks. Imports are local because models cannot be imported earlier."""
+        from apps.accounts.dual_control import register_approval_backend, register_change_handler
         from apps.accounts.permission_codes import SEE_INTERNAL
-        from apps.accounts.permissions import may_somewhere
-        from apps.accounts.pickers.registry import offer_picker
-        from apps.accounts.roles.unfilled import offer_needs
+        from apps.accounts.permissions import may_in_any_scope
+        from apps.accounts.pickers.registry import register_picker
+        from apps.accounts.roles.staffing import register_role_requirements
         from apps.approvals import control_changes, rule_lifecycle
         from apps.approvals.break_glass import lifecycle as break_glass
         from apps.approvals.requests import expiry, lapsed_votes
-        from apps.approvals.requests.lifecycle import when_decided
-        from apps.approvals.rules import deciders, needed_roles, standard_rules
+        from apps.approvals.requests.lifecycle import register_decision_handlers
+        from apps.approvals.rules import approvers, needed_roles, standard_rules
         from apps.periodic_tasks import register_periodic_task
         from apps.timeline.audit_log import event_recorded
 
-        # Events: after the commit of each one. A new organisation gets the rules that everybody starts with; whoever
-        # leaves frees their seats.
-        event_recorded.connect(standard_rules.listen, dispatch_uid="approvals.standard_rules")
+        # Event handlers, run after commit: a new organisation gets the default rules, and a person who leaves frees
+        # their approver slots.
+        event_recorded.connect(standard_rules.on_event_recorded, dispatch_uid="approvals.standard_rules")
 
-        event_recorded.connect(lapsed_votes.listen, dispatch_uid="approvals.lapsed_votes")
+        event_recorded.connect(lapsed_votes.on_event_recorded, dispatch_uid="approvals.lapsed_votes")
 
-        # Pickers: what forms let people choose from.
-        offer_picker("deciders", deciders.picker, to=lambda person: may_somewhere(person, SEE_INTERNAL))
+        # Pickers: searchable choices for form fields.
+        register_picker(
+            "deciders",
+            approvers.participant_picker,
+            permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
+        )
 
-        # Pages: the list of roles that are needed and that nobody can fill.
-        offer_needs(needed_roles.needs)
+        # Pages: the list of required roles that cannot be filled.
+        register_role_requirements(needed_roles.iter_requirements)
 
-        # Controls: who asks one more person about what loosens them, and what follows when that person agrees.
-        agreement_comes_from(control_changes.ask_another, control_changes.waiting_about)
-        when_decided(control_changes.KIND, granted=control_changes.grant, facts=control_changes.facts)
-        when_agreed("rule.make", rule_lifecycle.make_agreed)
-        when_agreed("rule.change", rule_lifecycle.change_agreed)
-        when_agreed("rule.retire", rule_lifecycle.retire_agreed)
-        when_agreed("break_glass.allow", break_glass.allow_agreed)
+        # Dual control: how a second approval is requested, and the handlers that run once it is granted.
+        register_approval_backend(control_changes.request_second_approval, control_changes.list_pending_changes)
+        register_decision_handlers(
+            control_changes.REQUEST_KIND, granted=control_changes.apply_approved_change, facts=control_changes.get_facts
+        )
+        register_change_handler("rule.make", rule_lifecycle.apply_approved_creation)
+        register_change_handler("rule.change", rule_lifecycle.apply_approved_change)
+        register_change_handler("rule.retire", rule_lifecycle.apply_approved_retirement)
+        register_change_handler("break_glass.allow", break_glass.apply_approved_enable)
 
-        register_periodic_task("expire approval requests", expiry.close_overdue, interval_seconds=5)
+        register_periodic_task("expire approval requests", expiry.process_deadlines, interval_seconds=5)

@@ -14,199 +14,268 @@ from django.db import OperationalError, transaction
 from django.db.models import Model, QuerySet
 from django.db.models.functions import Now
 
-from apps.accounts.dual_control import DEEDS, Loosening, Waiting
-from apps.accounts.events import PERSON_DEACTIVATED, ROLE_CHANGED, ROLE_TAKEN
+from apps.accounts.dual_control import CHANGE_HANDLERS, PendingChange, SensitiveChange
+from apps.accounts.events import PERSON_DEACTIVATED, ROLE_CHANGED, ROLE_REVOKED
 from apps.accounts.models import Grant, Person, Role, RoleHolding
-from apps.accounts.people.duplicate_accounts import COMMAND, alike_around
+from apps.accounts.people.duplicate_accounts import COMMAND_HINT_MESSAGE, get_cached_duplicates
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions import roles_that_may
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals import events
 from apps.approvals.models import ControlChange, Question
-from apps.approvals.outdated_questions import hold_rules
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.handlers import Fact
-from apps.approvals.rules.deciders import deciders
-from apps.approvals.rules.evaluation import Own, rule_for
-from apps.approvals.rules.seats import listed
-from apps.timeline.audit_log import record
+from apps.approvals.rules.approvers import get_approvers
+from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
+from apps.approvals.rules.slots import join_names
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Forbidden, Refused
+from apps.timeline.exceptions import ApplicationError, ForbiddenError
 from apps.timeline.models import Event
 
-KIND = "control.change"
-STRONGEST = (APPROVE_RESTORES, APPROVE_DESTRUCTION, APPROVE)
-ONE_MORE = "What loosens a control needs one more person"
+REQUEST_KIND = "control.change"
+PERMISSIONS_STRONGEST_FIRST = (APPROVE_RESTORES, APPROVE_DESTRUCTION, APPROVE)
+POLICY_NAME = "What loosens a control needs one more person"
 EXPIRES_MINUTES = 7 * 24 * 60
-AFTER_LOSING_OTHERS = timedelta(days=7)
-SHOWN_FOR = timedelta(days=14)
-NAMED = 4
+APPROVER_REMOVAL_COOLDOWN = timedelta(days=7)
+RECENT_CHANGE_WINDOW = timedelta(days=14)
+MAX_LISTED = 4
 
 
-def ask_another(loosening: Loosening, by: Person) -> Waiting | None:
-    """Ask one more of those who could approve the strongest thing that it opens; None where there is nobody else.
+def request_second_approval(change: SensitiveChange, by: Person) -> PendingChange | None:
+    """Request approval from another holder of the strongest affected permission. Return None if there is none.
 
-    Asking for the same again answers with what waits already.
+    Idempotent: an identical open request is reused.
     """
-    right, others = _who_else_could(by, loosening.opens)
-    place = None if others else _place_of_others(by)
-    if place:
-        right, others = APPROVE, _others_in(place, by)
-    if not others:
-        _refuse_having_removed_others(by)
+    permission, approvers = _find_other_approvers(by, change.affected_permissions)
+    scoped_grant = None if approvers else _find_scoped_approver_grant(by)
+    if scoped_grant:
+        permission, approvers = APPROVE, _list_other_grant_holders(scoped_grant, by)
+    if not approvers:
+        _enforce_removal_cooldown(by)
         return None
-    others = _counted(others, by, loosening)
-    content = {"deed": loosening.deed, "arguments": dict(loosening.arguments)}
-    waiting = _open_about(loosening.subject).filter(content_hash=lifecycle.digest(content), requester=by).first()
-    if waiting is None:
-        hold_rules(by.organisation_id)
-        roles = [place.role.slug] if place else _roles_with(by.organisation_id, right)
-        own = Own(ONE_MORE, {"any_of": roles, "needed": 1}, None, EXPIRES_MINUTES, floor=True)
-        ruling = rule_for(by.organisation_id, kind=KIND, otherwise=own, right=right)
-        where: dict[str, Any] = {"service": place.service, "environment": place.environment} if place else {}
-        waiting = lifecycle.ask(
-            organisation=by.organisation, kind=KIND, title=loosening.title[:300], subject=loosening.subject,
-            requester=by, content=content, rule_reason=loosening.detail[:300], causes=loosening.involved,
-            **{**ruling.asked(), "right": right}, **where,
-        )  # fmt: skip
-        keep(waiting, loosening.deed, content["arguments"])
-    return _as_waiting(waiting, others)
+    approvers = _filter_independent(approvers, by, change)
+    content = {"deed": change.action, "arguments": dict(change.arguments)}
+    approval_request = (
+        _get_open_requests(change.subject).filter(content_hash=lifecycle.hash_content(content), requester=by).first()
+    )
+    if approval_request is None:
+        lock_rules_shared(by.organisation_id)
+        roles = [scoped_grant.role.slug] if scoped_grant else _list_role_slugs_with(by.organisation_id, permission)
+        fallback_policy = SubjectPolicy(POLICY_NAME, {"any_of": roles, "needed": 1}, None, EXPIRES_MINUTES, floor=True)
+        policy_decision = evaluate_policy(
+            by.organisation_id, kind=REQUEST_KIND, otherwise=fallback_policy, right=permission
+        )
+        scope_fields: dict[str, Any] = (
+            {"service": scoped_grant.service, "environment": scoped_grant.environment} if scoped_grant else {}
+        )
+        approval_request = lifecycle.request_approval(
+            organisation=by.organisation,
+            kind=REQUEST_KIND,
+            title=change.title[:300],
+            subject=change.subject,
+            requester=by,
+            content=content,
+            rule_reason=change.detail[:300],
+            causes=change.involved_people,
+            **{**policy_decision.as_request_kwargs(), "right": permission},
+            **scope_fields,
+        )
+        store_change(approval_request, change.action, content["arguments"])
+    return _to_pending_change(approval_request, approvers)
 
 
-def waiting_about(subjects: Sequence[Model]) -> list[Waiting]:
-    """Return what was asked about these things, all of one organisation, and nobody has answered yet."""
-    return [_as_waiting(question, _voters(question)) for question in _open_about(*subjects)]
+def list_pending_changes(subjects: Sequence[Model]) -> list[PendingChange]:
+    """Return the pending changes to `subjects`, which must all belong to one organisation."""
+    return [
+        _to_pending_change(approval_request, _list_voters(approval_request))
+        for approval_request in _get_open_requests(*subjects)
+    ]
 
 
-def grant(question: Question, by: Any) -> None:
-    """Do what somebody else has just agreed to, by whoever wanted it, and tell everybody who holds the right."""
+def apply_approved_change(question: Question, by: Any) -> None:
+    """Apply the approved change as its requester, and notify everyone who has the permission."""
     change = ControlChange.objects.get(question=question)
     try:
         with transaction.atomic():
-            DEEDS[change.deed](question.requester, change.arguments)
-    except OperationalError as busy:  # two of these wait for each other's questions
-        raise Refused("Somebody else is changing who must approve just now. Nothing was changed; try again.") from busy
-    tell_everybody(question, by)
+            CHANGE_HANDLERS[change.deed](question.requester, change.arguments)
+    except OperationalError as error:  # two changes blocked on each other's requests
+        raise ApplicationError(
+            "Somebody else is changing who must approve just now. Nothing was changed; try again."
+        ) from error
+    notify_approvers(question, by)
 
 
-def keep(question: Question, deed: str, arguments: Any) -> None:
-    """Keep that a question is about loosening a control, and what is done once somebody agrees."""
+def store_change(approval_request: Question, action: str, arguments: Any) -> None:
+    """Mark the request as a control change and store the action to run on approval."""
     ControlChange.objects.create(
-        organisation_id=question.organisation_id, question=question, deed=deed, arguments=arguments
+        organisation_id=approval_request.organisation_id, question=approval_request, deed=action, arguments=arguments
     )
 
 
-def tell_everybody(question: Question, by: Any) -> None:
-    """Tell everybody who holds the right that a control was loosened, if the question is about one."""
-    if not ControlChange.objects.filter(question=question).exists():
+def notify_approvers(approval_request: Question, by: Any) -> None:
+    """Notify everyone with the permission that a control was weakened. Does nothing for other requests."""
+    if not ControlChange.objects.filter(question=approval_request).exists():
         return
-    told = set(_voters(question)) - {by}
-    record(
-        events.CONTROL_CHANGED, question, by=by, title=question.title, name=question.requester.name, url=question.url,
-        people=sorted(str(person.pk) for person in told),
-    )  # fmt: skip
+    recipients = set(_list_voters(approval_request)) - {by}
+    record_event(
+        events.CONTROL_CHANGED,
+        approval_request,
+        by=by,
+        title=approval_request.title,
+        name=approval_request.requester.name,
+        url=approval_request.url,
+        people=sorted(str(person.pk) for person in recipients),
+    )
 
 
 @transaction.atomic
-def take_back(question: Question, *, by: Person) -> None:
-    """Want it no longer. Raises Forbidden for anybody but whoever wanted it."""
-    if question.kind != KIND or question.requester_id != by.pk:
-        raise Forbidden("Only the person who requested this can withdraw it.")
-    lifecycle.void(question, by=by, reason="not wanted any more")
+def withdraw(approval_request: Question, *, by: Person) -> None:
+    """Withdraw a pending change. Raises ForbiddenError for anyone but the requester."""
+    if approval_request.kind != REQUEST_KIND or approval_request.requester_id != by.pk:
+        raise ForbiddenError("Only the person who requested this can withdraw it.")
+    lifecycle.void(approval_request, by=by, reason="not wanted any more")
 
 
-def facts(question: Question) -> list[Fact]:
-    """Return what whoever is asked should know."""
-    says = [Fact("What it says", question.rule_reason)] if question.rule_reason else []
-    return [*says, Fact("What it does", "It loosens who must approve a change of production.")]
+def get_facts(question: Question) -> list[Fact]:
+    """Return the facts shown to the approver."""
+    detail_facts = [Fact("What it says", question.rule_reason)] if question.rule_reason else []
+    return [*detail_facts, Fact("What it does", "It loosens who must approve a change of production.")]
 
 
-def changed_lately(organisation_id: Any) -> list[str]:
-    """Return which controls were loosened in the last two weeks, and by whom, for those who read a plan."""
-    rows = Question.objects.filter(
-        organisation_id=organisation_id, control_change__isnull=False, state="granted",
-        decided_at__gt=Now() - SHOWN_FOR,
-    )  # fmt: skip
-    found = rows.select_related("requester").prefetch_related("votes__person").order_by("-decided_at")[:NAMED]
-    return [f"{question.title}: {question.requester.name}, approved by {_agreed(question)}" for question in found]
+def describe_recent_changes(organisation_id: Any) -> list[str]:
+    """Describe the controls weakened in the last two weeks, and by whom, for display with a plan."""
+    granted_requests = Question.objects.filter(
+        organisation_id=organisation_id,
+        control_change__isnull=False,
+        state="granted",
+        decided_at__gt=Now() - RECENT_CHANGE_WINDOW,
+    )
+    latest_requests = (
+        granted_requests.select_related("requester")
+        .prefetch_related("votes__person")
+        .order_by("-decided_at")[:MAX_LISTED]
+    )
+    return [
+        (
+            f"{approval_request.title}: {approval_request.requester.name}, "
+            f"approved by {_format_approver_names(approval_request)}"
+        )
+        for approval_request in latest_requests
+    ]
 
 
-def _agreed(question: Question) -> str:
-    return listed([vote.person.name for vote in question.votes.all()], "and")
+def _format_approver_names(approval_request: Question) -> str:
+    return join_names([vote.person.name for vote in approval_request.votes.all()], "and")
 
 
-def _who_else_could(by: Person, opens: Iterable[str]) -> tuple[str, list[Person]]:
-    """Return the strongest right that is opened and that somebody else has, and who has it."""
-    strongest = next((right for right in STRONGEST if right in opens), APPROVE)
-    for right in STRONGEST[STRONGEST.index(strongest) :]:
-        if others := [
-            one for one in deciders(by.organisation_id, _roles_with(by.organisation_id, right)) if one.pk != by.pk
+def _find_other_approvers(by: Person, affected_permissions: Iterable[str]) -> tuple[str, list[Person]]:
+    """Return the strongest applicable permission that another person holds, and its holders."""
+    strongest = next(
+        (permission for permission in PERMISSIONS_STRONGEST_FIRST if permission in affected_permissions), APPROVE
+    )
+    for permission in PERMISSIONS_STRONGEST_FIRST[PERMISSIONS_STRONGEST_FIRST.index(strongest) :]:
+        if approvers := [
+            person
+            for person in get_approvers(by.organisation_id, _list_role_slugs_with(by.organisation_id, permission))
+            if person.pk != by.pk
         ]:
-            return right, others
+            return permission, approvers
     return APPROVE, []
 
 
-def _counted(others: Sequence[Person], by: Person, loosening: Loosening) -> list[Person]:
-    """Leave out who is not a second person for this. Raises Refused where nobody is left."""
-    alike = alike_around(by)
-    found = [one for one in others if (one.pk, by.pk) not in alike and str(one.pk) not in loosening.involved]
-    if not found:
-        names = listed([f"{one.name} ({one.email})" for one in others], "and")
-        raise Refused(
-            f"Somebody else has to approve: {loosening.title}. Only {names} could, who may be you or whom it is about. "
-            f"Nothing was changed. {COMMAND}",
+def _filter_independent(approvers: Sequence[Person], by: Person, change: SensitiveChange) -> list[Person]:
+    """Exclude suspected duplicates of the requester and involved people. Raises ApplicationError if none remain."""
+    duplicates = get_cached_duplicates(by)
+    independent_approvers = [
+        person
+        for person in approvers
+        if (person.pk, by.pk) not in duplicates and str(person.pk) not in change.involved_people
+    ]
+    if not independent_approvers:
+        names = join_names([f"{person.name} ({person.email})" for person in approvers], "and")
+        raise ApplicationError(
+            f"Somebody else has to approve: {change.title}. Only {names} could, who may be you or whom it is about. "
+            f"Nothing was changed. {COMMAND_HINT_MESSAGE}",
             code="nobody_else",
         )
-    return found
+    return independent_approvers
 
 
-def _place_of_others(by: Person) -> Grant | None:
-    """Return a place in which somebody else may approve, where nobody else may in the whole organisation."""
-    rows = Grant.objects.filter(organisation_id=by.organisation_id, rights__contains=[APPROVE])
-    rows = rows.select_related("role", "service", "environment").order_by("pk")
-    return next((grant for grant in rows if _others_in(grant, by)), None)
+def _find_scoped_approver_grant(by: Person) -> Grant | None:
+    """Return a grant through which another person can approve, for when no one else can organisation-wide."""
+    grants = Grant.objects.filter(organisation_id=by.organisation_id, rights__contains=[APPROVE])
+    grants = grants.select_related("role", "service", "environment").order_by("pk")
+    return next((grant for grant in grants if _list_other_grant_holders(grant, by)), None)
 
 
-def _others_in(place: Grant, by: Person) -> list[Person]:
-    return [one for one in deciders(by.organisation_id, [place.role.slug]) if one.pk != by.pk]
+def _list_other_grant_holders(grant: Grant, by: Person) -> list[Person]:
+    return [person for person in get_approvers(by.organisation_id, [grant.role.slug]) if person.pk != by.pk]
 
 
-def _roles_with(organisation_id: Any, right: str) -> list[str]:
-    """Return the slugs of the roles that have a right in the whole organisation."""
-    return sorted(role.slug for role in roles_that_may(organisation_id, right) if right in role.rights)
+def _list_role_slugs_with(organisation_id: Any, permission: str) -> list[str]:
+    """Return the slugs of the roles that have the permission organisation-wide."""
+    return sorted(
+        role.slug for role in list_roles_with_permission(organisation_id, permission) if permission in role.permissions
+    )
 
 
-def _voters(question: Question) -> list[Person]:
-    wanted = {role for seat in question.seats.all() for role in seat.roles}
-    return [one for one in deciders(question.organisation_id, wanted) if one.pk != question.requester_id]
+def _list_voters(approval_request: Question) -> list[Person]:
+    role_slugs = {role for slot in approval_request.seats.all() for role in slot.roles}
+    return [
+        person
+        for person in get_approvers(approval_request.organisation_id, role_slugs)
+        if person.pk != approval_request.requester_id
+    ]
 
 
-def _open_about(*subjects: Model) -> QuerySet[Question]:
-    organisations = {getattr(subject, "organisation_id", None) or subject.pk for subject in subjects}
-    rows = Question.objects.filter(organisation_id__in=organisations, kind=KIND, state="open")
-    about = rows.filter(subject_id__in=[str(subject.pk) for subject in subjects], expires_at__gt=database_now())
-    return about.prefetch_related("seats").order_by("asked_at")
+def _get_open_requests(*subjects: Model) -> QuerySet[Question]:
+    organisation_ids = {getattr(subject, "organisation_id", None) or subject.pk for subject in subjects}
+    open_requests = Question.objects.filter(organisation_id__in=organisation_ids, kind=REQUEST_KIND, state="open")
+    matching_requests = open_requests.filter(
+        subject_id__in=[str(subject.pk) for subject in subjects], expires_at__gt=database_now()
+    )
+    return matching_requests.prefetch_related("seats").order_by("asked_at")
 
 
-def _as_waiting(question: Question, others: Iterable[Person]) -> Waiting:
-    names = [person.name for person in others]
-    more = [f"{len(names) - NAMED} more"] if len(names) > NAMED else []
-    return Waiting(question.title, settings.BASE_URL + question.url, listed([*names[:NAMED], *more], "or"))
+def _to_pending_change(approval_request: Question, approvers: Iterable[Person]) -> PendingChange:
+    names = [person.name for person in approvers]
+    overflow = [f"{len(names) - MAX_LISTED} more"] if len(names) > MAX_LISTED else []
+    return PendingChange(
+        approval_request.title,
+        settings.BASE_URL + approval_request.url,
+        join_names([*names[:MAX_LISTED], *overflow], "or"),
+    )
 
 
-def _refuse_having_removed_others(by: Person) -> None:
-    """Raise Refused where somebody else could decide until lately: whoever removes the others does not decide alone."""
-    since = database_now() - AFTER_LOSING_OTHERS
-    rows = Event.objects.filter(organisation_id=by.organisation_id, occurred_at__gt=since).exclude(actor_id=None)
-    deciding = {role.pk for role in Role.objects.filter(organisation_id=by.organisation_id) if APPROVE in role.rights}
-    gone = RoleHolding.objects.filter(role__in=deciding, person__active=False).values_list("person_id", flat=True)
-    names = dict(Role.objects.filter(pk__in=deciding).values_list("name", "pk"))
-    for event in rows.filter(kind__in=[PERSON_DEACTIVATED.name, ROLE_TAKEN.name, ROLE_CHANGED.name]).order_by("-pk"):
-        left = event.kind == PERSON_DEACTIVATED.name and event.subject_id in {str(key) for key in gone}
-        taken = event.kind == ROLE_TAKEN.name and event.details.get("role") in names and event.subject_id != str(by.pk)
-        if left or taken or APPROVE in event.details.get("lost", []):
-            until = (event.occurred_at + AFTER_LOSING_OTHERS).strftime("%d %B")
-            raise Refused(
+def _enforce_removal_cooldown(by: Person) -> None:
+    """Raise ApplicationError if another approver was removed recently, so removing approvers cannot bypass them."""
+    cutoff = database_now() - APPROVER_REMOVAL_COOLDOWN
+    recent_events = Event.objects.filter(organisation_id=by.organisation_id, occurred_at__gt=cutoff).exclude(
+        actor_id=None
+    )
+    approver_role_ids = {
+        role.pk for role in Role.objects.filter(organisation_id=by.organisation_id) if APPROVE in role.rights
+    }
+    deactivated_ids = RoleHolding.objects.filter(role__in=approver_role_ids, person__active=False).values_list(
+        "person_id", flat=True
+    )
+    approver_roles_by_name = dict(Role.objects.filter(pk__in=approver_role_ids).values_list("name", "pk"))
+    for event in recent_events.filter(
+        kind__in=[PERSON_DEACTIVATED.name, ROLE_REVOKED.name, ROLE_CHANGED.name]
+    ).order_by("-pk"):
+        approver_deactivated = event.kind == PERSON_DEACTIVATED.name and event.subject_id in {
+            str(person_id) for person_id in deactivated_ids
+        }
+        approver_role_revoked = (
+            event.kind == ROLE_REVOKED.name
+            and event.details.get("role") in approver_roles_by_name
+            and event.subject_id != str(by.pk)
+        )
+        if approver_deactivated or approver_role_revoked or APPROVE in event.details.get("lost", []):
+            cooldown_end = (event.occurred_at + APPROVER_REMOVAL_COOLDOWN).strftime("%d %B")
+            raise ApplicationError(
                 f"Somebody else could approve this until lately ({event.text}) Nothing was changed. "
-                f"Let somebody else decide again, or wait: from {until} on you may do it alone.",
+                f"Let somebody else decide again, or wait: from {cooldown_end} on you may do it alone.",
                 code="others_removed",
             )

@@ -1,4 +1,4 @@
-"""The tables of questions and votes: what is asked, who must approve it, who voted, and until when."""
+"""Models for approval requests, approver slots, votes, rules, escalation and break-glass."""
 
 from datetime import datetime
 
@@ -7,13 +7,14 @@ from django.db import models
 from django.db.models import F, Q
 from django.utils import timezone
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
 class Question(OrganisationRow):
-    """Content to agree on, by its hash. It knows nothing of what it is about; that thing points at its question.
+    """An approval request for content identified by its hash. The subject refers to the request, not the reverse.
 
-    `involved` are the people who brought about what a signal asks: they agree only beside somebody who did not.
+    `involved` lists the people who caused what a signal asks about. Their approval counts only together with that of an
+    uninvolved person.
     """
 
     kind = models.CharField(max_length=40)
@@ -21,26 +22,26 @@ class Question(OrganisationRow):
     url = models.CharField(max_length=300)
     subject_kind = models.CharField(max_length=40)
     subject_id = models.CharField(max_length=64)
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="+")
-    service = WithinOrganisation("deployments.Service", null=True, related_name="+")
-    environment = WithinOrganisation("deployments.Environment", null=True, related_name="+")
-    right = models.CharField(max_length=40, default="approve")  # what a voter must be allowed, where the question is
-    break_glass = WithinOrganisation(
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="+")
+    service = TenantForeignKey("deployments.Service", null=True, related_name="+")
+    environment = TenantForeignKey("deployments.Environment", null=True, related_name="+")
+    right = models.CharField(max_length=40, default="approve")  # permission needed to vote, in the request's scope
+    break_glass = TenantForeignKey(
         "approvals.BreakGlass", null=True, related_name="questions"
-    )  # under which it began
-    beforehand = WithinOrganisation(
+    )  # the break-glass session it started under
+    beforehand = TenantForeignKey(
         "self", null=True, related_name="counted_for"
-    )  # the standing question whose votes count for this one
-    requester = WithinOrganisation("accounts.Person", related_name="questions_asked")
+    )  # the pre-approval whose votes count for this request
+    requester = TenantForeignKey("accounts.Person", related_name="questions_asked")
     involved = ArrayField(models.UUIDField(), default=list, db_default=models.Value([], ArrayField(models.UUIDField())))
-    causes = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))  # who is involved: by what
+    causes = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))  # person ID: how involved
     content_hash = models.CharField(max_length=64)
     rule = models.JSONField(default=dict)
     rule_reason = models.CharField(max_length=300, blank=True)
     losses = models.JSONField(default=list)
     confirm = models.CharField(max_length=100, blank=True)
     state = models.CharField(max_length=12, default="open")
-    asked_at = models.DateTimeField()  # by the database's clock, as `expires_at`
+    asked_at = models.DateTimeField()  # database clock, like `expires_at`
     due_at = models.DateTimeField(null=True)
     expires_at = models.DateTimeField()
     overdue_recorded_at = models.DateTimeField(null=True)
@@ -66,29 +67,28 @@ class Question(OrganisationRow):
         return self.title
 
     @property
-    def answered(self) -> "Question":
-        """The question whose votes count: its own, or one that people answered beforehand."""
+    def vote_source(self) -> "Question":
+        """The request whose votes count: its pre-approval if it has one, otherwise itself."""
         return self.beforehand or self
 
     @property
-    def late(self) -> bool:
-        """Whether the answer was due already; until the question ends it counts all the same."""
+    def is_overdue(self) -> bool:
+        """Whether the due time has passed. Votes still count until the request expires."""
         return self.due_at is not None and self.due_at <= timezone.now()
 
     @property
-    def clock_until(self) -> datetime:
-        """Where the clock ends that runs now: when the answer is due, and once that has passed the question's end."""
-        return self.expires_at if self.due_at is None or self.late else self.due_at
+    def current_deadline(self) -> datetime:
+        """The end of the running countdown: the due time, or the expiry once overdue."""
+        return self.expires_at if self.due_at is None or self.is_overdue else self.due_at
 
 
 class Seat(OrganisationRow):
-    """One vote that is needed, and the roles whose holders may cast it. Empty `roles`: anybody with the right.
+    """An approver slot: one required vote and the roles that may cast it. Empty `roles` allows any permitted voter.
 
-    `substitutes` are the people named for these roles when the question was asked; they may sit from
-    `substitutes_from` on.
+    `substitutes` is a snapshot of the roles' substitutes at request time. They may vote from `substitutes_from`.
     """
 
-    question = WithinOrganisation(Question, related_name="seats", on_delete=models.CASCADE)
+    question = TenantForeignKey(Question, related_name="seats", on_delete=models.CASCADE)
     position = models.PositiveSmallIntegerField()
     roles = ArrayField(models.CharField(max_length=60))
     substitutes = ArrayField(models.UUIDField(), default=list)
@@ -99,23 +99,23 @@ class Seat(OrganisationRow):
         ordering = ["position"]
 
 
-class StandingVotes(models.Manager["Vote"]):
-    """Votes that nobody has withdrawn: what every count and every page means by a vote."""
+class ActiveVoteManager(models.Manager["Vote"]):
+    """The default manager. It excludes withdrawn votes, which no count or page should include."""
 
     def get_queryset(self) -> models.QuerySet["Vote"]:
-        """Leave out what was withdrawn."""
         return super().get_queryset().filter(withdrawn_at=None)
 
 
 class Vote(OrganisationRow):
-    """One person's answer, in one seat, to one content.
+    """One person's decision in one approver slot, bound to a content hash.
 
-    The requester's id is pulled in so that Postgres can refuse it; `cast_at` is the database's time, whoever writes.
+    `requester_id` is denormalised so that a check constraint can reject self-approval. `cast_at` always comes from the
+    database clock.
     """
 
-    question = WithinOrganisation(Question, related_name="votes", on_delete=models.CASCADE)
-    seat = WithinOrganisation(Seat, related_name="votes", on_delete=models.CASCADE)
-    person = WithinOrganisation("accounts.Person", related_name="votes")
+    question = TenantForeignKey(Question, related_name="votes", on_delete=models.CASCADE)
+    seat = TenantForeignKey(Seat, related_name="votes", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="votes")
     requester_id = models.UUIDField()
     content_hash = models.CharField(max_length=64)
     decision = models.CharField(max_length=8)
@@ -126,9 +126,9 @@ class Vote(OrganisationRow):
     expires_at = models.DateTimeField()
     consumed_at = models.DateTimeField(null=True)
     withdrawn_at = models.DateTimeField(null=True)
-    withdrawn_because = models.CharField(max_length=300, blank=True, default="", db_default="")  # empty: by its person
+    withdrawn_because = models.CharField(max_length=300, blank=True, default="", db_default="")  # empty: by the voter
 
-    objects = StandingVotes()
+    objects = ActiveVoteManager()
     ever = models.Manager["Vote"]()
 
     class Meta:
@@ -146,10 +146,11 @@ class Vote(OrganisationRow):
 
 
 class Rule(OrganisationRow):
-    """Who must agree to what, as the organisation's own data. An empty condition matches everything.
+    """An organisation's approval rule: who must approve what. An empty condition matches everything.
 
-    `demand` is {"all_of": [role], "any_of": [role], "needed": n}; an empty one needs nobody. `ladder` is
-    [{"minutes": 5, "roles": [role]}]; `told_after` are the roles that must acknowledge it when nobody had to approve.
+    `demand` is {"all_of": [role], "any_of": [role], "needed": n}; if empty, no approval is needed. `ladder` is the
+    escalation policy, [{"minutes": 5, "roles": [role]}]. `told_after` lists the roles that must acknowledge an action
+    that needed no approval.
     """
 
     name = models.CharField(max_length=200)
@@ -158,8 +159,8 @@ class Rule(OrganisationRow):
     severities = ArrayField(models.CharField(max_length=4), default=list)
     procedures = ArrayField(models.CharField(max_length=80), default=list)
     environment_kinds = ArrayField(models.CharField(max_length=40), default=list)
-    service = WithinOrganisation("deployments.Service", null=True, related_name="+", on_delete=models.CASCADE)
-    environment = WithinOrganisation("deployments.Environment", null=True, related_name="+", on_delete=models.CASCADE)
+    service = TenantForeignKey("deployments.Service", null=True, related_name="+", on_delete=models.CASCADE)
+    environment = TenantForeignKey("deployments.Environment", null=True, related_name="+", on_delete=models.CASCADE)
     impacts = ArrayField(models.CharField(max_length=40), default=list)
     demand = models.JSONField(default=dict)
     due_minutes = models.PositiveSmallIntegerField(null=True)
@@ -183,17 +184,17 @@ class Rule(OrganisationRow):
 
 
 class ControlChange(OrganisationRow):
-    """Something that loosens who must agree: done by its requester once its question is granted (`controls`)."""
+    """A change that weakens an approval control. It is applied as its requester once the request is granted."""
 
-    question = OneWithinOrganisation(Question, related_name="control_change", on_delete=models.CASCADE)
+    question = TenantOneToOneField(Question, related_name="control_change", on_delete=models.CASCADE)
     deed = models.CharField(max_length=40)
     arguments = models.JSONField()
 
 
 class Rung(OrganisationRow):
-    """One rung of the ladder: whom to call when a question is still open after some minutes."""
+    """An escalation level: the roles to notify if the request is still open at `at`."""
 
-    question = WithinOrganisation(Question, related_name="rungs", on_delete=models.CASCADE)
+    question = TenantForeignKey(Question, related_name="rungs", on_delete=models.CASCADE)
     position = models.PositiveSmallIntegerField()
     roles = ArrayField(models.CharField(max_length=60))
     at = models.DateTimeField()
@@ -206,11 +207,11 @@ class Rung(OrganisationRow):
 
 
 class Debt(OrganisationRow):
-    """Somebody who must still be told what was done without asking them, until they acknowledge it."""
+    """A pending acknowledgement: a person must acknowledge an action that was taken without their approval."""
 
-    question = WithinOrganisation(Question, related_name="debts", on_delete=models.CASCADE)
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="+")
-    person = WithinOrganisation("accounts.Person", related_name="debts")
+    question = TenantForeignKey(Question, related_name="debts", on_delete=models.CASCADE)
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="+")
+    person = TenantForeignKey("accounts.Person", related_name="debts")
     role = models.CharField(max_length=60, blank=True)
     because = models.CharField(max_length=300)
     owed_at = models.DateTimeField(auto_now_add=True)
@@ -225,16 +226,16 @@ class Debt(OrganisationRow):
 
 
 class BreakGlass(OrganisationRow):
-    """One person acts alone in one environment for 30 minutes; it is reviewed before the next time."""
+    """A 30-minute session in which one person acts alone in one environment. It must be reviewed before the next."""
 
-    person = WithinOrganisation("accounts.Person", related_name="+")
-    environment = WithinOrganisation("deployments.Environment", related_name="+")
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="+")
+    person = TenantForeignKey("accounts.Person", related_name="+")
+    environment = TenantForeignKey("deployments.Environment", related_name="+")
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="+")
     reason = models.TextField()
     opened_at = models.DateTimeField()
     ends_at = models.DateTimeField()
     reviewed_at = models.DateTimeField(null=True)
-    reviewed_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    reviewed_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     review = models.TextField(blank=True)
 
     class Meta:

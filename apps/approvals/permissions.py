@@ -1,6 +1,6 @@
-"""Says who may vote on a question, and why not.
+"""Determines who may vote on an approval request, with the reason for a denial.
 
-Pages, API and chat all ask `may_vote`; Postgres counts by the same rule.
+Pages, the API and chat all use `may_vote`. Postgres counts votes by the same rule.
 """
 
 from __future__ import annotations
@@ -12,51 +12,53 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts.models import Person, Role
-from apps.accounts.permission_codes import DEEDS
+from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals.models import Question, Seat
-from apps.approvals.rules.seats import listed
-from apps.approvals.voters.involvement import why_not_alone
-from apps.approvals.voters.unfilled_seats import least_needed
-from apps.approvals.voters.voters import Seated, Voter, free_seats, voter
+from apps.approvals.rules.slots import join_names
+from apps.approvals.voters.involvement import get_last_slot_denial_reason
+from apps.approvals.voters.slot_matching import choose_slot
+from apps.approvals.voters.voters import SlotAssignment, Voter, list_open_slots, load_voter
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import YES, Answer, no
+from apps.timeline.exceptions import ALLOWED, PermissionResult, deny
 
 
-def may_vote(person: Person | None, question: Question, *, now: datetime) -> Answer:
-    """Answer whether `person` could sit in a free seat of `question` at `now` (the database's clock)."""
-    return seat_or_why(person, question, now=now)[0]
+def may_vote(person: Person | None, approval_request: Question, *, now: datetime) -> PermissionResult:
+    """Check whether `person` could fill an open approver slot at `now` (database time)."""
+    return resolve_voter_slot(person, approval_request, now=now)[0]
 
 
-def seat_or_why(person: Person | None, question: Question, *, now: datetime) -> tuple[Answer, Seated | None]:
-    """Return the answer of `may_vote`, and with a yes the free seat and the role that `person` would take it in."""
-    because = _why_not(person, question, now)
-    if because or person is None:
-        return no(because), None
-    who = voter(person)
-    if seated := least_needed(who, question, seats_of(who, question, now)):
-        return YES, seated
-    return no(_why_no_seat(who, question)), None
+def resolve_voter_slot(
+    person: Person | None, approval_request: Question, *, now: datetime
+) -> tuple[PermissionResult, SlotAssignment | None]:
+    """Return the result of `may_vote` and, if allowed, the slot and role that `person` would vote in."""
+    denial_reason = _get_denial_reason(person, approval_request, now)
+    if denial_reason or person is None:
+        return deny(denial_reason), None
+    candidate = load_voter(person)
+    if assignment := choose_slot(candidate, approval_request, list_eligible_slots(candidate, approval_request, now)):
+        return ALLOWED, assignment
+    return deny(_explain_no_slot(candidate, approval_request)), None
 
 
-def _why_not(person: Person | None, question: Question, now: datetime) -> str:
+def _get_denial_reason(person: Person | None, approval_request: Question, now: datetime) -> str:
     if person is None:
         return "A service token never votes. Ask a person."
-    if person.organisation_id != question.organisation_id or not person.active:
+    if person.organisation_id != approval_request.organisation_id or not person.active:
         return "You are not one of the people who may vote on this."
-    if question.state == "open" and not question.seats.all():
+    if approval_request.state == "open" and not approval_request.seats.all():
         return "Nobody has to approve this. Open its page to start it."
-    if question.requester_id == person.pk:
+    if approval_request.requester_id == person.pk:
         return "You cannot approve your own request."
-    if question.state != "open":
-        return f"This request is closed: {WORDS[question.state]}."
-    if now >= question.expires_at:
+    if approval_request.state != "open":
+        return f"This request is closed: {STATE_LABELS[approval_request.state]}."
+    if now >= approval_request.expires_at:
         return "This request has expired. Submit it again."
-    if any(vote.person_id == person.pk for vote in question.votes.all()):
-        return f"You approved this. Still needed: {needed_roles(question)}."
+    if any(vote.person_id == person.pk for vote in approval_request.votes.all()):
+        return f"You approved this. Still needed: {format_needed_roles(approval_request)}."
     return ""
 
 
-WORDS = {
+STATE_LABELS = {
     "granted": "approved",
     "rejected": "rejected",
     "expired": "expired",
@@ -64,55 +66,75 @@ WORDS = {
 }
 
 
-def _why_no_seat(who: Voter, question: Question) -> str:
-    """Say what is missing: somebody who is not involved, the time of a substitute, the right of a role, or the role."""
-    if because := why_not_alone(who.person, question):
-        return because
-    free, names = free_seats(question), role_names(question.organisation_id)
-    named = [seat for seat in free if who.is_named(seat) and seat.substitutes_from]
-    if named and not who.roles_in(question):
-        return f"You are a substitute for {_in_words(named, names)}, but may not {DEEDS[question.right]} here."
-    if named:
-        since = min(seat.substitutes_from for seat in named if seat.substitutes_from)
-        time = f"{timezone.localtime(since):%H:%M:%S %Z}"
-        return f"You may vote for {_in_words(named, names)} from {time}, if nobody has voted by then."
-    wanted = {role for seat in free for role in seat.roles}
-    if held := sorted(wanted & who.held):
-        return f"{listed([names.get(role, role) for role in held], 'and')} may not {DEEDS[question.right]} here."
-    if any(not seat.roles for seat in free):
-        return f"You may not {DEEDS[question.right]} here."
-    return f"This needs {_in_words(free, names)}, and you hold none of these roles."
+def _explain_no_slot(candidate: Voter, approval_request: Question) -> str:
+    """Explain why no slot fits: conflict of interest, a substitute's waiting time, a missing permission or role."""
+    if denial_reason := get_last_slot_denial_reason(candidate.person, approval_request):
+        return denial_reason
+    open_slots, names = list_open_slots(approval_request), get_role_names(approval_request.organisation_id)
+    substitute_slots = [slot for slot in open_slots if candidate.is_substitute_for(slot) and slot.substitutes_from]
+    if substitute_slots and not candidate.get_permitted_roles(approval_request):
+        return (
+            f"You are a substitute for {_format_slot_roles(substitute_slots, names)}, "
+            f"but may not {PERMISSION_LABELS[approval_request.right]} here."
+        )
+    if substitute_slots:
+        earliest_time = min(slot.substitutes_from for slot in substitute_slots if slot.substitutes_from)
+        time_text = f"{timezone.localtime(earliest_time):%H:%M:%S %Z}"
+        return (
+            f"You may vote for {_format_slot_roles(substitute_slots, names)} from {time_text}, "
+            "if nobody has voted by then."
+        )
+    needed_slugs = {role for slot in open_slots for role in slot.roles}
+    if held_slugs := sorted(needed_slugs & candidate.role_slugs):
+        return (
+            f"{join_names([names.get(role, role) for role in held_slugs], 'and')} may not "
+            f"{PERMISSION_LABELS[approval_request.right]} here."
+        )
+    if any(not slot.roles for slot in open_slots):
+        return f"You may not {PERMISSION_LABELS[approval_request.right]} here."
+    return f"This needs {_format_slot_roles(open_slots, names)}, and you hold none of these roles."
 
 
-def seat_for(person: Person, question: Question, role: str = "", *, now: datetime | None = None) -> Seated | None:
-    """Return the free seat that `person` can take now and the role they take it in, or None.
+def find_slot(
+    person: Person, approval_request: Question, role: str = "", *, now: datetime | None = None
+) -> SlotAssignment | None:
+    """Return the open slot that `person` can fill now and the role they would vote in, or None.
 
-    `role` asks for a seat in that role; a person with several roles otherwise gets the one that others need least.
+    `role` restricts the search to that role. Otherwise a person with several roles gets the slot that others need
+    least.
     """
-    who = voter(person)
-    return least_needed(who, question, seats_of(who, question, now or database_now(), role))
+    candidate = load_voter(person)
+    return choose_slot(
+        candidate, approval_request, list_eligible_slots(candidate, approval_request, now or database_now(), role)
+    )
 
 
-def seats_of(who: Voter, question: Question, now: datetime, role: str = "") -> list[Seated]:
-    """Return every free seat that somebody could take: those of their own roles before those where they stand in."""
-    if why_not_alone(who.person, question):
+def list_eligible_slots(
+    candidate: Voter, approval_request: Question, now: datetime, role: str = ""
+) -> list[SlotAssignment]:
+    """Return the open slots that the voter could fill: their own roles first, then those where they substitute."""
+    if get_last_slot_denial_reason(candidate.person, approval_request):
         return []
-    could = [seated for seat in free_seats(question) if (seated := who.could_take(question, seat, now, role))]
-    return sorted(could, key=lambda seated: seated.standing_in)
+    assignments = [
+        assignment
+        for slot in list_open_slots(approval_request)
+        if (assignment := candidate.match_slot(approval_request, slot, now, role))
+    ]
+    return sorted(assignments, key=lambda assignment: assignment.is_substitute)
 
 
-def needed_roles(question: Question) -> str:
-    """Say which roles still have a free seat, by their names."""
-    return _in_words(free_seats(question), role_names(question.organisation_id))
+def format_needed_roles(approval_request: Question) -> str:
+    """Return the names of the roles that still have an open slot."""
+    return _format_slot_roles(list_open_slots(approval_request), get_role_names(approval_request.organisation_id))
 
 
-def _in_words(seats: Sequence[Seat], names: dict[str, str]) -> str:
-    if not seats:
+def _format_slot_roles(slots: Sequence[Seat], names: dict[str, str]) -> str:
+    if not slots:
         return "nobody any more"
-    slugs = dict.fromkeys(role for seat in seats for role in seat.roles)
-    return listed([names.get(slug, slug) for slug in slugs], "or") or "anybody with the right"
+    slugs = dict.fromkeys(role for slot in slots for role in slot.roles)
+    return join_names([names.get(slug, slug) for slug in slugs], "or") or "anybody with the right"
 
 
-def role_names(organisation_id: Any) -> dict[str, str]:
-    """Return slug → name of an organisation's roles."""
+def get_role_names(organisation_id: Any) -> dict[str, str]:
+    """Map the organisation's role slugs to their names."""
     return dict(Role.objects.filter(organisation_id=organisation_id).values_list("slug", "name"))

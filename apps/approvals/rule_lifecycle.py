@@ -1,8 +1,8 @@
-"""What administrators do with approval rules: make, change, retire. Each change is recorded.
+"""Creates, changes and retires approval rules. Every change is recorded in the audit log.
 
-What asks fewer or other people than before waits for one more person, and nothing changes until then
-(`controls.waiting_about` tells). Open questions that the changed rules would ask of others are withdrawn
-(`outdated_questions.py`).
+A change that requires fewer or different approvers is deferred until a second person approves it (see
+`dual_control.list_pending_changes`). Open requests whose approvers would change are voided (see
+`outdated_requests.py`).
 """
 
 from __future__ import annotations
@@ -13,158 +13,177 @@ from uuid import UUID
 
 from django.db import IntegrityError, transaction
 
-from apps.accounts.dual_control import Loosening, agreement_needed
+from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation, Role
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.models import Rule
-from apps.approvals.outdated_questions import hold_for_change, take_back_outdated
-from apps.approvals.rules.loosening import loosened
-from apps.approvals.rules.validation import read
-from apps.approvals.rules.wording import says
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests
+from apps.approvals.rules.descriptions import describe_rule
+from apps.approvals.rules.validation import clean_rule
+from apps.approvals.rules.weakening import find_weakened_situation
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 
 @transaction.atomic
-def make_rule(organisation: Organisation, *, by: Any, said: Mapping[str, Any]) -> Rule | None:
-    """Return a new rule, or None where somebody else has to agree first. `said` is what `rules.validation.read` reads.
+def create_rule(organisation: Organisation, *, by: Any, rule_input: Mapping[str, Any]) -> Rule | None:
+    """Create a rule, or return None if a second approval is needed first.
 
-    Raises Forbidden or Unacceptable.
+    See `rules.validation.clean_rule` for `rule_input`. Raises ForbiddenError or InvalidInputError.
     """
-    may(by, ADMINISTER, organisation).or_refuse()
-    rule = Rule(organisation=organisation, **read(organisation.pk, said, _names(organisation)))
-    if _waits(organisation, by, "rule.make", rule, rule, f"Make the rule “{rule.name}”"):
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    rule = Rule(organisation=organisation, **clean_rule(organisation.pk, rule_input, _get_role_names(organisation)))
+    if _request_approval_if_weaker(organisation, by, "rule.make", rule, rule, f"Make the rule “{rule.name}”"):
         return None
-    return _make(rule, by)
+    return _apply_creation(rule, by)
 
 
 @transaction.atomic
-def change_rule(rule: Rule, *, by: Any, said: Mapping[str, Any]) -> Rule:
-    """Let the rule say something else from now on. What it said before stays in the record."""
+def change_rule(rule: Rule, *, by: Any, rule_input: Mapping[str, Any]) -> Rule:
+    """Replace the rule's definition. The previous one remains in the audit log."""
     organisation = rule.organisation
-    may(by, ADMINISTER, organisation).or_refuse()
-    fields = read(organisation.pk, said, _names(organisation))
-    rule, changed = _fresh(rule), _fresh(rule)
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    fields = clean_rule(organisation.pk, rule_input, _get_role_names(organisation))
+    rule, updated_rule = _reload_active_rule(rule), _reload_active_rule(rule)
     for name, value in fields.items():
-        setattr(changed, name, value)
-    if _waits(organisation, by, "rule.change", rule, changed, f"Change the rule “{rule.name}”"):
+        setattr(updated_rule, name, value)
+    if _request_approval_if_weaker(
+        organisation, by, "rule.change", rule, updated_rule, f"Change the rule “{rule.name}”"
+    ):
         return rule
-    return _change(rule, changed, by)
+    return _apply_change(rule, updated_rule, by)
 
 
 @transaction.atomic
 def retire_rule(rule: Rule, *, by: Any) -> Rule:
-    """End a rule: it decides nothing any more, and stays to be read."""
-    may(by, ADMINISTER, rule.organisation).or_refuse()
-    rule = _fresh(rule)
-    if _waits(rule.organisation, by, "rule.retire", rule, None, f"Retire the rule “{rule.name}”"):
+    """Deactivate a rule. It no longer applies but can still be read."""
+    may(by, ADMINISTER, rule.organisation).raise_if_denied()
+    rule = _reload_active_rule(rule)
+    if _request_approval_if_weaker(rule.organisation, by, "rule.retire", rule, None, f"Retire the rule “{rule.name}”"):
         return rule
-    return _retire(rule, by)
+    return _apply_retirement(rule, by)
 
 
-def make_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Make the rule to which somebody else has agreed."""
-    may(by, ADMINISTER, by.organisation).or_refuse()
-    _make(Rule(organisation=by.organisation, **_fields(said)), by)
+def apply_approved_creation(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Create the rule after a second person has approved it."""
+    may(by, ADMINISTER, by.organisation).raise_if_denied()
+    _apply_creation(Rule(organisation=by.organisation, **_extract_rule_fields(arguments)), by)
 
 
-def change_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Change the rule as somebody else has agreed."""
-    rule = _found(by, said)
-    changed = _fresh(rule)
-    for name, value in _fields(said).items():
-        setattr(changed, name, value)
-    _change(rule, changed, by)
+def apply_approved_change(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Change the rule after a second person has approved it."""
+    rule = _get_rule_from_arguments(by, arguments)
+    updated_rule = _reload_active_rule(rule)
+    for name, value in _extract_rule_fields(arguments).items():
+        setattr(updated_rule, name, value)
+    _apply_change(rule, updated_rule, by)
 
 
-def retire_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Retire the rule as somebody else has agreed."""
-    _retire(_found(by, said), by)
+def apply_approved_retirement(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Retire the rule after a second person has approved it."""
+    _apply_retirement(_get_rule_from_arguments(by, arguments), by)
 
 
-def _waits(organisation: Organisation, by: Any, deed: str, old: Rule, new: Rule | None, title: str) -> bool:
-    """Ask one more person where fewer or other people would be asked afterwards; say whether it waits for them."""
-    before = list(Rule.objects.filter(organisation=organisation, active=True).select_related("environment"))
-    after = [rule for rule in before if rule.pk != old.pk] + ([new] if new else [])
-    where = loosened(before, after, list(Role.objects.filter(organisation=organisation)))
-    if where is None:
+def _request_approval_if_weaker(
+    organisation: Organisation, by: Any, action: str, old_rule: Rule, new_rule: Rule | None, title: str
+) -> bool:
+    """Request a second approval if the change needs fewer or different approvers. Return True if it must wait."""
+    rules_before = list(Rule.objects.filter(organisation=organisation, active=True).select_related("environment"))
+    rules_after = [rule for rule in rules_before if rule.pk != old_rule.pk] + ([new_rule] if new_rule else [])
+    weakened_situation = find_weakened_situation(
+        rules_before, rules_after, list(Role.objects.filter(organisation=organisation))
+    )
+    if weakened_situation is None:
         return False
-    said = {
-        "rule": "" if old is new else str(old.pk),
-        "fields": {name: _plain(getattr(new, name)) for name in FIELDS} if new else {},
+    arguments = {
+        "rule": "" if old_rule is new_rule else str(old_rule.pk),
+        "fields": {name: _to_json_value(getattr(new_rule, name)) for name in EDITABLE_FIELDS} if new_rule else {},
     }
-    names = _names(organisation)
-    detail = says(new or old, names)
-    opens = frozenset({where.right_of_its_own or APPROVE})
-    subject = organisation if old is new else old
-    return agreement_needed(Loosening(deed, subject, title, said, opens, detail), by=by) is not None
+    names_by_role = _get_role_names(organisation)
+    detail = describe_rule(new_rule or old_rule, names_by_role)
+    affected_permissions = frozenset({weakened_situation.elevated_permission or APPROVE})
+    subject = organisation if old_rule is new_rule else old_rule
+    return (
+        request_second_approval(SensitiveChange(action, subject, title, arguments, affected_permissions, detail), by=by)
+        is not None
+    )
 
 
-def _make(rule: Rule, by: Any) -> Rule:
-    names, locked = _names(rule.organisation), hold_for_change(rule.organisation)
-    _save(rule)
-    record(events.RULE_MADE, rule, by=by, name=rule.name, says=says(rule, names))
-    take_back_outdated(rule.organisation, by=by, name=rule.name, locked=locked)
+def _apply_creation(rule: Rule, by: Any) -> Rule:
+    names_by_role, locked_ids = _get_role_names(rule.organisation), lock_rules_exclusive(rule.organisation)
+    _save_rule(rule)
+    record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=describe_rule(rule, names_by_role))
+    void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
     return rule
 
 
-def _change(rule: Rule, changed: Rule, by: Any) -> Rule:
-    names, locked = _names(rule.organisation), hold_for_change(rule.organisation)
-    _fresh(rule)
-    _save(changed)
-    record(events.RULE_CHANGED, changed, by=by, name=changed.name, before=says(rule, names), says=says(changed, names))
-    take_back_outdated(rule.organisation, by=by, name=changed.name, locked=locked)
-    return changed
+def _apply_change(rule: Rule, updated_rule: Rule, by: Any) -> Rule:
+    names_by_role, locked_ids = _get_role_names(rule.organisation), lock_rules_exclusive(rule.organisation)
+    _reload_active_rule(rule)
+    _save_rule(updated_rule)
+    record_event(
+        events.RULE_CHANGED,
+        updated_rule,
+        by=by,
+        name=updated_rule.name,
+        before=describe_rule(rule, names_by_role),
+        says=describe_rule(updated_rule, names_by_role),
+    )
+    void_outdated_requests(rule.organisation, by=by, rule_name=updated_rule.name, locked_ids=locked_ids)
+    return updated_rule
 
 
-def _retire(rule: Rule, by: Any) -> Rule:
-    locked = hold_for_change(rule.organisation)
-    rule = _fresh(rule)
+def _apply_retirement(rule: Rule, by: Any) -> Rule:
+    locked_ids = lock_rules_exclusive(rule.organisation)
+    rule = _reload_active_rule(rule)
     rule.active = False
     rule.save(update_fields=["active"])
-    record(events.RULE_RETIRED, rule, by=by, name=rule.name, says=says(rule, _names(rule.organisation)))
-    take_back_outdated(rule.organisation, by=by, name=rule.name, locked=locked)
+    record_event(
+        events.RULE_RETIRED, rule, by=by, name=rule.name, says=describe_rule(rule, _get_role_names(rule.organisation))
+    )
+    void_outdated_requests(rule.organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
     return rule
 
 
-FIELDS = tuple(
-    field.attname for field in Rule._meta.concrete_fields
+EDITABLE_FIELDS = tuple(
+    field.attname
+    for field in Rule._meta.concrete_fields
     if field.name not in {"id", "organisation", "active", "created_at"}
-)  # fmt: skip
+)
 
 
-def _plain(value: Any) -> Any:
+def _to_json_value(value: Any) -> Any:
     return str(value) if isinstance(value, UUID) else value
 
 
-def _fields(said: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in said["fields"].items() if name in FIELDS}
+def _extract_rule_fields(arguments: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in arguments["fields"].items() if name in EDITABLE_FIELDS}
 
 
-def _found(by: Any, said: Mapping[str, Any]) -> Rule:
-    may(by, ADMINISTER, by.organisation).or_refuse()
-    rule = Rule.objects.filter(pk=said["rule"], organisation_id=by.organisation_id).first()
+def _get_rule_from_arguments(by: Any, arguments: Mapping[str, Any]) -> Rule:
+    may(by, ADMINISTER, by.organisation).raise_if_denied()
+    rule = Rule.objects.filter(pk=arguments["rule"], organisation_id=by.organisation_id).first()
     if rule is None:
-        raise Refused("The rule is gone. Nothing was changed.")
-    return _fresh(rule)
+        raise ApplicationError("The rule is gone. Nothing was changed.")
+    return _reload_active_rule(rule)
 
 
-def _names(organisation: Organisation) -> dict[str, str]:
+def _get_role_names(organisation: Organisation) -> dict[str, str]:
     return dict(Role.objects.filter(organisation=organisation).values_list("slug", "name"))
 
 
-def _fresh(rule: Rule) -> Rule:
-    found = Rule.objects.select_related("service", "environment__service").get(pk=rule.pk)
-    if not found.active:
-        raise Refused(f"The rule “{found.name}” is retired. Make a new one.", state="retired")
-    return found
+def _reload_active_rule(rule: Rule) -> Rule:
+    current_rule = Rule.objects.select_related("service", "environment__service").get(pk=rule.pk)
+    if not current_rule.active:
+        raise ApplicationError(f"The rule “{current_rule.name}” is retired. Make a new one.", state="retired")
+    return current_rule
 
 
-def _save(rule: Rule) -> None:
+def _save_rule(rule: Rule) -> None:
     try:
         with transaction.atomic():
             rule.save()
-    except IntegrityError as taken:
-        raise Unacceptable(f"name: there is already a rule “{rule.name}”.", field="name") from taken
+    except IntegrityError as error:
+        raise InvalidInputError(f"name: there is already a rule “{rule.name}”.", field="name") from error

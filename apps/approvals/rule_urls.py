@@ -1,4 +1,4 @@
-"""Addresses of rules and of the authority preview."""
+"""URL routes for approval rules and the approver preview."""
 
 from django.urls import path
 
@@ -9,9 +9,9 @@ urlpatterns = [
     path("rules/", rules.list_rules, name="rules"),
     path("rules/new/", rules.new_rule, name="new"),
     path("rules/additions/", rules.create_rule, name="create"),
-    path("rules/working-alone/", rules.create_working_alone, name="work_alone"),
-    path("rules/<uuid:pk>/", rules.show_rule, name="rule"),
-    path("rules/<uuid:pk>/changes/", rules.create_change, name="change"),
-    path("rules/<uuid:pk>/retirement/", rules.create_retirement, name="retire"),
-    path("authority/", rules.authority, name="authority"),
+    path("rules/working-alone/", rules.enable_solo_mode, name="work_alone"),
+    path("rules/<uuid:pk>/", rules.edit_rule, name="rule"),
+    path("rules/<uuid:pk>/changes/", rules.update_rule, name="change"),
+    path("rules/<uuid:pk>/retirement/", rules.retire_rule, name="retire"),
+    path("authority/", rules.eligible_approvers, name="authority"),
 ]

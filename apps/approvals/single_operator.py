@@ -1,55 +1,54 @@
-"""A team of one says once whether it works without a second person. The record tells it, and it ends by itself.
+"""Single-operator mode: a team of one can opt out of second-person approval. The choice is audited.
 
-It is a rule of the organisation like any other, and holds only as long as nobody else takes part.
+It is stored as an ordinary rule, and stops applying as soon as another person takes part in production changes.
 """
 
 from __future__ import annotations
 
 from django.db import transaction
 
-from apps.accounts.dual_control import Loosening, agreement_needed
+from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.models import Rule
-from apps.approvals.outdated_questions import hold_for_change, take_back_outdated
-from apps.approvals.rules.deciders import takes_part
-from apps.approvals.rules.wording import says
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import YES, Answer, Refused, no
+from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests
+from apps.approvals.rules.approvers import get_participants
+from apps.approvals.rules.descriptions import describe_rule
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 
-NAME = "We work without a second person"
-BECAUSE = "Nobody else here takes part in changing production. It ends as soon as somebody does."
-KINDS = ["rollback.start", "rollback.step", "rollback.skip", "rollback.adopt", "rollback.retry", "hotfix.gate"]
+RULE_NAME = "We work without a second person"
+RULE_REASON = "Nobody else here takes part in changing production. It ends as soon as somebody does."
+REQUEST_KINDS = ["rollback.start", "rollback.step", "rollback.skip", "rollback.adopt", "rollback.retry", "hotfix.gate"]
 
 
-def may_work_alone(person: Person) -> Answer:
-    """Answer whether there is anything to decide: the person looks after this organisation, nobody else takes part in
-    changing production, and it was not settled before."""
-    if not (answer := may(person, ADMINISTER)):
-        return answer
-    if takes_part(person.organisation_id).exclude(pk=person.pk).exists():
-        return no("Somebody else here takes part in changing production.")
+def may_work_alone(person: Person) -> PermissionResult:
+    """Check that the person is an administrator and the only participant, and that the mode is not already enabled."""
+    if not (permission := may(person, ADMINISTER)):
+        return permission
+    if get_participants(person.organisation_id).exclude(pk=person.pk).exists():
+        return deny("Somebody else here takes part in changing production.")
     if Rule.objects.filter(organisation_id=person.organisation_id, active=True, demand__alone=True).exists():
-        return no("This is settled already: see the rules.")
-    return YES
+        return deny("This is settled already: see the rules.")
+    return ALLOWED
 
 
 @transaction.atomic
-def work_alone(organisation: Organisation, *, by: Person) -> Rule:
-    """Let whoever is alone here change production without a second person, with all that is lost accepted by name.
+def enable(organisation: Organisation, *, by: Person) -> Rule:
+    """Let the sole operator change production without a second person. They must still accept each loss explicitly.
 
-    Raises Refused where somebody else takes part, or could agree until lately.
+    Raises ApplicationError if another person takes part, or another approver was removed recently.
     """
-    answer = may_work_alone(by)
-    if not answer:
-        raise Refused(f"{answer.because} Nothing was changed.", code="not_alone")
-    agreement_needed(Loosening("rule.make", organisation, NAME, {}, frozenset({APPROVE})), by=by)
-    locked = hold_for_change(organisation)
+    permission = may_work_alone(by)
+    if not permission:
+        raise ApplicationError(f"{permission.reason} Nothing was changed.", code="not_alone")
+    request_second_approval(SensitiveChange("rule.make", organisation, RULE_NAME, {}, frozenset({APPROVE})), by=by)
+    locked_ids = lock_rules_exclusive(organisation)
     rule = Rule.objects.create(
-        organisation=organisation, name=NAME, because=BECAUSE, kinds=KINDS, demand={"alone": True}
+        organisation=organisation, name=RULE_NAME, because=RULE_REASON, kinds=REQUEST_KINDS, demand={"alone": True}
     )
-    record(events.RULE_MADE, rule, by=by, name=rule.name, says=says(rule, {}))
-    take_back_outdated(organisation, by=by, name=rule.name, locked=locked)
+    record_event(events.RULE_CREATED, rule, by=by, name=rule.name, says=describe_rule(rule, {}))
+    void_outdated_requests(organisation, by=by, rule_name=rule.name, locked_ids=locked_ids)
     return rule

@@ -1,4 +1,4 @@
-"""Lets people who were named beforehand vote for a role once its own time to answer is up."""
+"""Lets designated substitutes vote for a role once the approval request is overdue."""
 
 from __future__ import annotations
 
@@ -9,61 +9,68 @@ from uuid import UUID
 
 from apps.accounts.models import Substitute
 from apps.approvals.models import Question, Seat
-from apps.approvals.permissions import role_names
-from apps.approvals.rules.seats import listed
-from apps.approvals.voters.voters import free_seats, rightful_roles
+from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.slots import join_names
+from apps.approvals.voters.voters import get_roles_with_permission, list_open_slots
 
 
-def named_for(question: Question, seats: Sequence[Sequence[str]]) -> list[list[UUID]]:
-    """Return, for each seat's roles, the active people named as substitutes, in their order. One query.
+def list_substitute_ids(approval_request: Question, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
+    """Return the ordered IDs of the active substitutes for each slot's roles. One query.
 
-    Whoever asks can never stand in, and neither can somebody without the right that the question needs.
+    The requester and anyone without the permission that the request needs are excluded.
     """
-    wanted = {role for roles in seats for role in roles}
-    if not wanted:
-        return [[] for _ in seats]
-    rows = Substitute.objects.filter(
-        organisation_id=question.organisation_id, role__slug__in=wanted, person__active=True,
-        person__roles__in=rightful_roles(question),
-    ).exclude(person=question.requester_id)  # fmt: skip
-    named: dict[str, list[UUID]] = defaultdict(list)
-    for slug, person in rows.order_by("position", "pk").values_list("role__slug", "person_id"):
-        named[slug].append(person)
-    return [list(dict.fromkeys(person for role in roles for person in named[role])) for roles in seats]
+    role_slugs = {role for roles in slot_roles for role in roles}
+    if not role_slugs:
+        return [[] for _ in slot_roles]
+    substitutes = Substitute.objects.filter(
+        organisation_id=approval_request.organisation_id,
+        role__slug__in=role_slugs,
+        person__active=True,
+        person__roles__in=get_roles_with_permission(approval_request),
+    ).exclude(person=approval_request.requester_id)
+    ids_by_role: dict[str, list[UUID]] = defaultdict(list)
+    for slug, person_id in substitutes.order_by("position", "pk").values_list("role__slug", "person_id"):
+        ids_by_role[slug].append(person_id)
+    return [list(dict.fromkeys(person_id for role in roles for person_id in ids_by_role[role])) for roles in slot_roles]
 
 
-def standing_by(question: Question, seats: Sequence[Seat]) -> dict[Any, list[str]]:
-    """Return seat id → names of those who may answer for it once its time is up: named then, and still named.
+def get_names_by_slot(approval_request: Question, slots: Sequence[Seat]) -> dict[Any, list[str]]:
+    """Map slot IDs to the names of those who were substitutes at request time and still are.
 
-    One query, and none where nobody was named. Whoever has answered already sits elsewhere.
+    People who have already voted are excluded. One query, or none if there are no substitutes.
     """
-    wanted = {person for seat in seats for person in seat.substitutes}
-    if not wanted:
+    substitute_ids = {person_id for slot in slots for person_id in slot.substitutes}
+    if not substitute_ids:
         return {}
-    answered = {vote.person_id for vote in question.votes.all()}
-    rows = Substitute.objects.filter(
-        organisation_id=question.organisation_id, person__in=wanted - answered, person__active=True
+    voter_ids = {vote.person_id for vote in approval_request.votes.all()}
+    substitutes = Substitute.objects.filter(
+        organisation_id=approval_request.organisation_id, person__in=substitute_ids - voter_ids, person__active=True
     ).select_related("person", "role")
-    named: dict[str, dict[UUID, str]] = defaultdict(dict)
-    for row in rows:
-        named[row.role.slug][row.person_id] = row.person.name
-    return {seat.pk: names for seat in seats if (names := _names(seat, named))}
+    substitutes_by_role: dict[str, dict[UUID, str]] = defaultdict(dict)
+    for substitute in substitutes:
+        substitutes_by_role[substitute.role.slug][substitute.person_id] = substitute.person.name
+    return {slot.pk: names for slot in slots if (names := _list_slot_substitutes(slot, substitutes_by_role))}
 
 
-def _names(seat: Seat, named: dict[str, dict[UUID, str]]) -> list[str]:
-    known = {person: name for role in seat.roles for person, name in named[role].items()}
-    return [known[person] for person in seat.substitutes if person in known]
+def _list_slot_substitutes(slot: Seat, substitutes_by_role: dict[str, dict[UUID, str]]) -> list[str]:
+    names_by_id = {person_id: name for role in slot.roles for person_id, name in substitutes_by_role[role].items()}
+    return [names_by_id[person_id] for person_id in slot.substitutes if person_id in names_by_id]
 
 
-def now_standing_in(question: Question) -> tuple[list[UUID], str]:
-    """Return who may sit now that the time is up, and the sentence that says so: "Ada may vote for Founder now"."""
-    free = free_seats(question)
-    standing = standing_by(question, free)
-    names = role_names(question.organisation_id) if standing else {}
-    words = [
-        f"{listed(standing[seat.pk], 'or')} may vote for {listed([names.get(x, x) for x in seat.roles], 'or')}"
-        for seat in free
-        if seat.pk in standing
+def describe_available(approval_request: Question) -> tuple[list[UUID], str]:
+    """Return the IDs of the substitutes who may vote now, and a sentence such as "Ada may vote for Founder now"."""
+    open_slots = list_open_slots(approval_request)
+    names_by_slot = get_names_by_slot(approval_request, open_slots)
+    names_by_role = get_role_names(approval_request.organisation_id) if names_by_slot else {}
+    clauses = [
+        (
+            f"{join_names(names_by_slot[slot.pk], 'or')} may vote for "
+            f"{join_names([names_by_role.get(role, role) for role in slot.roles], 'or')}"
+        )
+        for slot in open_slots
+        if slot.pk in names_by_slot
     ]
-    people = dict.fromkeys(person for seat in free if seat.pk in standing for person in seat.substitutes)
-    return list(people), f"{listed(words, 'and')} now" if words else ""
+    person_ids = dict.fromkeys(
+        person_id for slot in open_slots if slot.pk in names_by_slot for person_id in slot.substitutes
+    )
+    return list(person_ids), f"{join_names(clauses, 'and')} now" if clauses else ""

@@ -1,4 +1,4 @@
-"""Checklists for programs: read those of an incident, tick an item."""
+"""REST API for checklists: list an incident's checklists and check off items."""
 
 from __future__ import annotations
 
@@ -14,55 +14,55 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item, Tick
-from apps.checklists.states import BECOMES
+from apps.checklists.states import STATE_BY_RESULT
 from apps.incidents.models import Incident
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 
 router = Router(tags=["checklists"])
 
 
 class NewTick(rest_api.Body):
-    """What somebody found."""
+    """The result for a checklist item, with an optional note and evidence."""
 
-    result: Annotated[str, rest_api.OneOf(BECOMES)]
+    result: Annotated[str, rest_api.OneOf(STATE_BY_RESULT)]
     note: str = ""
     evidence: str = ""
 
 
 @router.get("/incidents/{id}/checklists", response=dict, summary="What people tick, with who, when and evidence")
 def list_checklists(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """In the order in which they were opened."""
-    incident = rest_api.find(Incident, request, pk=id)
-    may(request.actor, SEE_INTERNAL, incident).or_refuse()
-    rows = Checklist.objects.filter(incident=incident).prefetch_related("items__ticks__person")
-    return rest_api.page(request, rows, order="id", render=_checklist)
+    """Returns the incident's checklists in creation order."""
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
+    checklists = Checklist.objects.filter(incident=incident).prefetch_related("items__ticks__person")
+    return rest_api.paginate(request, checklists, order="id", render=_serialize_checklist)
 
 
 @router.post("/checklist-items/{id}/ticks", response={201: dict}, summary="Tick an item")
 @rest_api.idempotent
 def create_tick(request: Request, id: str, body: NewTick) -> Status:
-    """Every tick is kept; the newest one counts."""
+    """The full history is retained; the latest entry determines the item's state."""
     rest_api.require_scope(request, rest_api.WRITE)
-    item = rest_api.find(Item, request, pk=id)
-    ticked = lifecycle.tick(item, by=rest_api.person_of(request), **body.model_dump())
-    item = Item.objects.prefetch_related("ticks__person").get(pk=ticked.item_id)
-    return Status(201, {**_tick(ticked), "item": _item(item)})
+    item = rest_api.get_or_404(Item, request, pk=id)
+    completion = lifecycle.set_item_result(item, by=rest_api.require_person(request), **body.model_dump())
+    item = Item.objects.prefetch_related("ticks__person").get(pk=completion.item_id)
+    return Status(201, {**_serialize_completion(completion), "item": _serialize_item(item)})
 
 
-def _checklist(checklist: Checklist) -> dict[str, Any]:
-    page = reverse("incidents:incident", args=[checklist.incident_id])
+def _serialize_checklist(checklist: Checklist) -> dict[str, Any]:
+    incident_path = reverse("incidents:incident", args=[checklist.incident_id])
     return {
         "id": str(checklist.pk),
         "title": checklist.title,
         "incident": str(checklist.incident_id),
         "rollback": str(checklist.rollback_id) if checklist.rollback_id else None,
-        "items": [_item(item) for item in checklist.items.all()],
-        "html_url": f"{settings.BASE_URL}{page}#checklist-{checklist.pk}",
+        "items": [_serialize_item(item) for item in checklist.items.all()],
+        "html_url": f"{settings.BASE_URL}{incident_path}#checklist-{checklist.pk}",
     }
 
 
-def _item(item: Item) -> dict[str, Any]:
-    newest = item.newest
+def _serialize_item(item: Item) -> dict[str, Any]:
+    latest_completion = item.latest_completion
     return {
         "id": str(item.pk),
         "position": item.position,
@@ -70,19 +70,19 @@ def _item(item: Item) -> dict[str, Any]:
         "hint": item.hint,
         "role": item.role or None,
         "owner": {"id": str(item.owner.pk), "name": item.owner.name} if item.owner else None,
-        "due_at": moment(item.due_at),
+        "due_at": format_timestamp(item.due_at),
         "state": item.state,
-        "ticked": _tick(newest) if newest else None,
+        "ticked": _serialize_completion(latest_completion) if latest_completion else None,
         "html_url": settings.BASE_URL + reverse("checklists:item", args=[item.pk]),
     }
 
 
-def _tick(tick: Tick) -> dict[str, Any]:
+def _serialize_completion(completion: Tick) -> dict[str, Any]:
     return {
-        "id": str(tick.pk),
-        "result": tick.result,
-        "note": tick.note,
-        "evidence": tick.evidence,
-        "person": {"id": str(tick.person_id), "name": tick.person.name},
-        "at": moment(tick.at),
+        "id": str(completion.pk),
+        "result": completion.result,
+        "note": completion.note,
+        "evidence": completion.evidence,
+        "person": {"id": str(completion.person_id), "name": completion.person.name},
+        "at": format_timestamp(completion.at),
     }

@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,11 +10,11 @@ class ChecklistsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
         from apps.checklists import commitments
-        from apps.incidents.commitments import offer_pledges
-        from apps.incidents.next_step import offer_promises
+        from apps.incidents.commitments import register_follow_up_source
+        from apps.incidents.next_step import register_due_item_provider
 
-        # Pages: what is due in the organisation, and what was promised about an incident.
-        offer_promises(commitments.open_items)
-        offer_pledges(commitments.pledges)
+        # Supply the organisation's due items and each incident's commitments to the incident pages.
+        register_due_item_provider(commitments.list_open_items)
+        register_follow_up_source(commitments.iter_commitments)

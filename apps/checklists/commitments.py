@@ -1,57 +1,72 @@
-"""Items with a due time are promises that somebody has to keep."""
+"""Exposes checklist items with a due time as follow-ups and incident commitments."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from uuid import UUID
 
-from apps.accounts.scopes import place_of
-from apps.checklists.events import CLOSED_OUTSIDE
+from apps.accounts.scopes import get_scope
+from apps.checklists.events import ITEM_CLOSED_EXTERNALLY
 from apps.checklists.models import Item
-from apps.incidents.commitments import Pledge
+from apps.incidents.commitments import FollowUp
 from apps.incidents.models import Incident
-from apps.incidents.next_step import Promise
+from apps.incidents.next_step import DueItem
 from apps.timeline.models import Event
 
-SHOWN = 10
+MAX_OPEN_ITEMS = 10
 
 
-def open_items(organisation_id: UUID) -> list[Promise]:
-    """Return the open items that are due, the earliest first."""
-    rows = Item.objects.filter(organisation_id=organisation_id, state="open", due_at__isnull=False)
+def list_open_items(organisation_id: UUID) -> list[DueItem]:
+    """Return the open items that have a due time, earliest first."""
+    items = Item.objects.filter(organisation_id=organisation_id, state="open", due_at__isnull=False)
     return [
-        Promise(item.text, item.due_at, _for_whom(item), _address(item), place_of(item.checklist.incident))
-        for item in rows.select_related("checklist__incident", "owner").order_by("due_at")[:SHOWN]
+        DueItem(
+            item.text,
+            item.due_at,
+            _format_assignee_and_incident(item),
+            _get_item_url(item),
+            get_scope(item.checklist.incident),
+        )
+        for item in items.select_related("checklist__incident", "owner").order_by("due_at")[:MAX_OPEN_ITEMS]
         if item.due_at
     ]
 
 
-def pledges(incident: Incident) -> Iterable[Pledge]:
-    """Yield the items of an incident's lists that have a due time, with the tick that kept each."""
-    rows = Item.objects.filter(checklist__incident=incident, due_at__isnull=False)
-    items = list(rows.select_related("checklist__incident", "owner").prefetch_related("ticks__person"))
-    told = _told_outside([item for item in items if item.closed_outside])
+def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
+    """Yield an incident's checklist items that have a due time, with completion time and evidence."""
+    queryset = Item.objects.filter(checklist__incident=incident, due_at__isnull=False)
+    items = list(queryset.select_related("checklist__incident", "owner").prefetch_related("ticks__person"))
+    closure_events = _get_external_closure_events([item for item in items if item.is_closed_externally])
     for item in items:
-        kept_at, proof = None, ""
-        if event := told.get(str(item.pk)):
-            kept_at, proof = event.occurred_at, event.details.get("url") or event.text
-        elif (tick := item.newest) and item.state != "open":
-            kept_at, proof = tick.at, tick.evidence or tick.note or f"Ticked by {tick.person.name}"
-        yield Pledge(item.text, item.whose, item.due_at, kept_at, proof, _address(item))
+        completed_at, evidence = None, ""
+        if event := closure_events.get(str(item.pk)):
+            completed_at, evidence = event.occurred_at, event.details.get("url") or event.text
+        elif (completion := item.latest_completion) and item.state != "open":
+            completed_at, evidence = (
+                completion.at,
+                completion.evidence or completion.note or f"Ticked by {completion.person.name}",
+            )
+        yield FollowUp(item.text, item.assignee_label, item.due_at, completed_at, evidence, _get_item_url(item))
 
 
-def _told_outside(items: list[Item]) -> dict[str, Event]:
-    """Return what closed each of these items, by the item's id: the newest word of a tracker. Without any no query."""
+def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:
+    """Map each item id to the latest issue tracker event that closed it. No query if `items` is empty."""
     if not items:
         return {}
-    subjects = {"subject_kind": "item", "subject_id__in": [str(item.pk) for item in items]}
-    rows = Event.objects.filter(organisation_id=items[0].organisation_id, kind=CLOSED_OUTSIDE.name, **subjects)
-    return {event.subject_id: event for event in rows.order_by("occurred_at")}
+    subject_filter = {"subject_kind": "item", "subject_id__in": [str(item.pk) for item in items]}
+    closure_events = Event.objects.filter(
+        organisation_id=items[0].organisation_id, kind=ITEM_CLOSED_EXTERNALLY.name, **subject_filter
+    )
+    return {event.subject_id: event for event in closure_events.order_by("occurred_at")}
 
 
-def _address(item: Item) -> str:
+def _get_item_url(item: Item) -> str:
     return f"{item.checklist.incident.get_absolute_url()}#item-{item.pk}"
 
 
-def _for_whom(item: Item) -> str:
-    return f"{item.whose} · {item.checklist.incident.reference}" if item.whose else item.checklist.incident.reference
+def _format_assignee_and_incident(item: Item) -> str:
+    return (
+        f"{item.assignee_label} · {item.checklist.incident.reference}"
+        if item.assignee_label
+        else item.checklist.incident.reference
+    )

@@ -1,10 +1,14 @@
-"""What can be said of checklists: who ticked what."""
+"""Audit event kinds for checklists."""
 
-from apps.timeline.event_kinds import kind
+from apps.timeline.event_kinds import register_event_kind
 
-OPENED = kind("checklist.opened", "A checklist is open: {title} ({count})")
-ADDED = kind("checklist.item_added", "{actor} added to “{title}”: {text}")
-DONE = kind("checklist.item_done", "{actor} ticked: {text}{note}")
-NOT_APPLICABLE = kind("checklist.item_ruled_out", "{actor} ruled out as not applicable: {text}{note}")
-CLOSED_OUTSIDE = kind("checklist.item_closed_outside", "{source} says “{status}”, which closes: {text}")
-UNDONE = kind("checklist.item_undone", "{actor} took back the tick: {text}{note}")
+CHECKLIST_OPENED = register_event_kind("checklist.opened", "A checklist is open: {title} ({count})")
+ITEM_ADDED = register_event_kind("checklist.item_added", "{actor} added to “{title}”: {text}")
+ITEM_DONE = register_event_kind("checklist.item_done", "{actor} ticked: {text}{note}")
+ITEM_NOT_APPLICABLE = register_event_kind(
+    "checklist.item_ruled_out", "{actor} ruled out as not applicable: {text}{note}"
+)
+ITEM_CLOSED_EXTERNALLY = register_event_kind(
+    "checklist.item_closed_outside", "{source} says “{status}”, which closes: {text}"
+)
+ITEM_REOPENED = register_event_kind("checklist.item_undone", "{actor} took back the tick: {text}{note}")

@@ -1,4 +1,7 @@
-"""What happens to a checklist: it is opened, and people tick its items. Every tick is kept; the newest one counts."""
+"""Checklist lifecycle: create checklists, add items and check them off.
+
+Completions are append-only; the latest one determines the item's state.
+"""
 
 from __future__ import annotations
 
@@ -12,29 +15,34 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.checklists import events
 from apps.checklists.models import Checklist, Item, Tick
-from apps.checklists.permissions import may_tick
-from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, move
+from apps.checklists.permissions import may_check_off
+from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.incidents.models import Incident
-from apps.incidents.plain_text import plain
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.exceptions import Unacceptable
+from apps.incidents.plain_text import clean_text
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.exceptions import InvalidInputError
 
-ITEM_LIMIT = 500  # characters of what is to be done
-TEXT_LIMIT = 4000  # characters of a note, and of evidence
-SAID = {DONE: events.DONE, NOT_APPLICABLE: events.NOT_APPLICABLE, UNDONE: events.UNDONE}
+MAX_ITEM_LENGTH = 500  # characters of item text
+MAX_NOTE_LENGTH = 4000  # characters, for notes and evidence
+EVENT_KIND_BY_RESULT = {
+    DONE: events.ITEM_DONE,
+    NOT_APPLICABLE: events.ITEM_NOT_APPLICABLE,
+    UNDONE: events.ITEM_REOPENED,
+}
 
 
 @transaction.atomic
-def open_for(
+def create_checklist(
     incident: Incident, rollback_id: UUID | None, title: str, items: Sequence[Mapping[str, Any]], *, by: Any
 ) -> Checklist:
-    """Open a list for an incident, usually when its rollback ends. Items are `{text, role?, due_at?, hint?}`.
+    """Create a checklist for an incident, usually when its rollback ends.
 
-    Opening the same title for the same rollback again returns the first one: a repeated wake-up opens no second.
+    Each item is `{text, role?, due_at?, hint?}`. Idempotent: if the rollback already has a checklist with this title,
+    that one is returned, so a retried task creates no duplicate.
     """
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
-    if again := Checklist.objects.filter(incident=incident, rollback_id=rollback_id, title=title).first():
-        return again
+    if existing := Checklist.objects.filter(incident=incident, rollback_id=rollback_id, title=title).first():
+        return existing
     checklist = Checklist.objects.create(
         organisation_id=incident.organisation_id,
         incident=incident,
@@ -54,56 +62,71 @@ def open_for(
         )
         for position, item in enumerate(items, start=1)
     )
-    count = f"{len(items)} item" + ("" if len(items) == 1 else "s")
-    record(events.OPENED, checklist, by=by, incident=incident, title=title, count=count)
+    count_text = f"{len(items)} item" + ("" if len(items) == 1 else "s")
+    record_event(events.CHECKLIST_OPENED, checklist, by=by, incident=incident, title=title, count=count_text)
     return checklist
 
 
 @transaction.atomic
-def add(
-    incident: Incident, title: str, *, by: Person, text: str, owner: Person | None = None,
+def add_item(
+    incident: Incident,
+    title: str,
+    *,
+    by: Person,
+    text: str,
+    owner: Person | None = None,
     due_at: datetime | None = None,
-) -> Item:  # fmt: skip
-    """Add an item to the incident's list of that title, which is opened with its first one. Raises Unacceptable.
+) -> Item:
+    """Add an item to the incident's checklist with this title, creating the checklist if needed.
 
-    The caller has asked whether `by` may.
+    Raises InvalidInputError. The caller must check the permissions of `by`.
     """
-    text = plain(text, "text", limit=ITEM_LIMIT)
+    text = clean_text(text, "text", limit=MAX_ITEM_LENGTH)
     if owner is not None and not owner.active:
-        raise Unacceptable(f"{owner.name} has left. Nothing was added. Choose somebody who is here.", field="owner")
+        raise InvalidInputError(
+            f"{owner.name} has left. Nothing was added. Choose somebody who is here.", field="owner"
+        )
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
-    found = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
-    checklist = found or Checklist.objects.create(
-        organisation_id=incident.organisation_id, incident=incident, title=title,
+    existing = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
+    checklist = existing or Checklist.objects.create(
+        organisation_id=incident.organisation_id,
+        incident=incident,
+        title=title,
         position=incident.checklists.count() + 1,
-    )  # fmt: skip
+    )
     item = Item.objects.create(
-        organisation_id=incident.organisation_id, checklist=checklist, position=checklist.items.count() + 1, text=text,
-        owner=owner, due_at=due_at,
-    )  # fmt: skip
-    record(events.ADDED, item, by=by, incident=incident, title=title, text=text, owner=owner.name if owner else "")
+        organisation_id=incident.organisation_id,
+        checklist=checklist,
+        position=checklist.items.count() + 1,
+        text=text,
+        owner=owner,
+        due_at=due_at,
+    )
+    record_event(
+        events.ITEM_ADDED, item, by=by, incident=incident, title=title, text=text, owner=owner.name if owner else ""
+    )
     return item
 
 
 @transaction.atomic
-def tick(item: Item, *, by: Person, result: str, note: str = "", evidence: str = "") -> Tick:
-    """Say that an item is done, does not apply, or is open again after all. Raises Forbidden or Unacceptable.
+def set_item_result(item: Item, *, by: Person, result: str, note: str = "", evidence: str = "") -> Tick:
+    """Mark an item as done, not applicable or reopened. Raises ForbiddenError or InvalidInputError.
 
-    A press without words on an item that is so already changes nothing: a double press is one tick, and of two people
-    at once the first one has ticked it.
+    Repeating the current result without a note or evidence is a no-op. A double click therefore records one completion,
+    and of two concurrent users the first is recorded.
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
-    may_tick(by, item).or_refuse()
-    note = plain(note, "note", limit=TEXT_LIMIT, required=False)
-    evidence = plain(evidence, "evidence", limit=TEXT_LIMIT, required=False)
-    newest = item.ticks.first()
-    if newest and not item.closed_outside and _same(newest, by, result, note, evidence):
-        return newest
-    if newest is None and result == UNDONE and not item.closed_outside:
-        raise Unacceptable("Nobody has ticked this item yet, so there is nothing to reopen.", field="result")
-    move(item, result)
+    may_check_off(by, item).raise_if_denied()
+    note = clean_text(note, "note", limit=MAX_NOTE_LENGTH, required=False)
+    evidence = clean_text(evidence, "evidence", limit=MAX_NOTE_LENGTH, required=False)
+    latest = item.ticks.first()
+    if latest and not item.is_closed_externally and _is_duplicate(latest, by, result, note, evidence):
+        return latest
+    if latest is None and result == UNDONE and not item.is_closed_externally:
+        raise InvalidInputError("Nobody has ticked this item yet, so there is nothing to reopen.", field="result")
+    apply_result(item, result)
     item.save(update_fields=["state"])
-    ticked = Tick.objects.create(
+    completion = Tick.objects.create(
         organisation_id=item.organisation_id,
         item=item,
         person=by,
@@ -111,8 +134,8 @@ def tick(item: Item, *, by: Person, result: str, note: str = "", evidence: str =
         note=note,
         evidence=evidence,
     )
-    record(
-        SAID[result],
+    record_event(
+        EVENT_KIND_BY_RESULT[result],
         item,
         by=by,
         incident=item.checklist.incident_id,
@@ -121,29 +144,42 @@ def tick(item: Item, *, by: Person, result: str, note: str = "", evidence: str =
         evidence=evidence,
         checklist=item.checklist.title,
     )
-    return ticked
+    return completion
 
 
 @transaction.atomic
-def close_as_told(item: Item, *, result: str, at: datetime | None, source: str, status: str, url: str) -> bool:
-    """Close an item because its issue was closed in a tracker; returns whether that was news.
+def close_from_tracker(item: Item, *, result: str, at: datetime | None, source: str, status: str, url: str) -> bool:
+    """Close an item because its issue was closed in an issue tracker. Return True if the item changed.
 
-    It is nobody's tick. What a person has said of the item since then stays, also where it is not known since when.
+    No completion is created. A result that a person set after `closed_at` takes precedence, as does any such result if
+    `closed_at` is unknown.
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
-    newest = item.ticks.first()
-    if item.state != OPEN or (newest and (at is None or newest.at >= at)):
+    latest = item.ticks.first()
+    if item.state != OPEN or (latest and (at is None or latest.at >= at)):
         return False
-    move(item, result)
+    apply_result(item, result)
     item.save(update_fields=["state"])
-    record(
-        events.CLOSED_OUTSIDE, item, by=SYSTEM, incident=item.checklist.incident_id, text=item.text, source=source,
-        status=status, url=url, closed_at=at.isoformat() if at else "", checklist=item.checklist.title,
-    )  # fmt: skip
+    record_event(
+        events.ITEM_CLOSED_EXTERNALLY,
+        item,
+        by=SYSTEM,
+        incident=item.checklist.incident_id,
+        text=item.text,
+        source=source,
+        status=status,
+        url=url,
+        closed_at=at.isoformat() if at else "",
+        checklist=item.checklist.title,
+    )
     return True
 
 
-def _same(tick: Tick, by: Person, result: str, note: str, evidence: str) -> bool:
-    if tick.result != result:
+def _is_duplicate(completion: Tick, by: Person, result: str, note: str, evidence: str) -> bool:
+    if completion.result != result:
         return False
-    return not (note or evidence) or (tick.person_id, tick.note, tick.evidence) == (by.pk, note, evidence)
+    return not (note or evidence) or (completion.person_id, completion.note, completion.evidence) == (
+        by.pk,
+        note,
+        evidence,
+    )

@@ -1,4 +1,4 @@
-"""What people tick: items with who, when, not applicable, evidence and due times. Every tick is kept."""
+"""Checklists, their items, and the append-only history of item completions."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from django.db import models
 from django.db.models import Q
 
 from apps.accounts.models import Role
-from apps.checklists.states import BECOMES, OPEN
-from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
+from apps.checklists.states import OPEN, STATE_BY_RESULT
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
 class Checklist(OrganisationRow):
-    """A list opened for an incident, usually when its rollback ends."""
+    """A checklist for an incident, usually created when its rollback ends."""
 
-    incident = WithinOrganisation("incidents.Incident", related_name="checklists")
+    incident = TenantForeignKey("incidents.Incident", related_name="checklists")
     rollback_id = models.UUIDField(null=True)
     title = models.CharField(max_length=200)
     position = models.PositiveSmallIntegerField(default=0)
@@ -24,15 +24,15 @@ class Checklist(OrganisationRow):
 
     @property
     def closed(self) -> int:
-        """How many items are done or do not apply; costs nothing where the items were prefetched."""
+        """Number of items that are done or not applicable. No query if the items are prefetched."""
         return sum(item.state != "open" for item in self.items.all())
 
 
-class WithTheirOwners(models.Manager["Item"]):
-    """Items with whose job each is, in the same query: wherever one is shown, that is."""
+class ItemManager(models.Manager["Item"]):
+    """Loads each item's assignee in the same query, since it is displayed wherever the item is."""
 
     def get_queryset(self) -> models.QuerySet[Item]:
-        """Join the owner, and the role's name as the organisation writes it."""
+        """Join the owner and annotate the organisation's display name for the role."""
         role = Role.objects.filter(organisation=models.OuterRef("organisation"), slug=models.OuterRef("role"))
         return (
             super().get_queryset().select_related("owner").annotate(role_name=models.Subquery(role.values("name")[:1]))
@@ -40,18 +40,18 @@ class WithTheirOwners(models.Manager["Item"]):
 
 
 class Item(OrganisationRow):
-    """One line to tick. `state` is the result of the newest tick."""
+    """A checklist item. `state` reflects the latest completion."""
 
-    checklist = WithinOrganisation(Checklist, related_name="items", on_delete=models.CASCADE)
+    checklist = TenantForeignKey(Checklist, related_name="items", on_delete=models.CASCADE)
     position = models.PositiveSmallIntegerField()
     text = models.CharField(max_length=500)
     hint = models.CharField(max_length=500, blank=True)
     role = models.CharField(max_length=60, blank=True)
-    owner = WithinOrganisation("accounts.Person", null=True, related_name="+", db_index=False)  # whose job it is
+    owner = TenantForeignKey("accounts.Person", null=True, related_name="+", db_index=False)  # the assignee
     due_at = models.DateTimeField(null=True)
     state = models.CharField(max_length=16, default="open")
 
-    objects = WithTheirOwners()
+    objects = ItemManager()
 
     class Meta:
         ordering = ["position"]
@@ -62,26 +62,28 @@ class Item(OrganisationRow):
         ]
 
     @property
-    def whose(self) -> str:
-        """Whose job it is: a person's name, a role, or nobody's yet."""
+    def assignee_label(self) -> str:
+        """The owner's name, else the role's name, or an empty string if unassigned."""
         return self.owner.name if self.owner else getattr(self, "role_name", None) or self.role.replace("-", " ")
 
     @property
-    def newest(self) -> Tick | None:
-        """The tick that counts; costs nothing where the ticks were prefetched."""
+    def latest_completion(self) -> Tick | None:
+        """The completion that determines the state. No query if `ticks` is prefetched."""
         return next(iter(self.ticks.all()), None)
 
     @property
-    def closed_outside(self) -> bool:
-        """Whether it is closed because its issue was, and nobody has ticked it since."""
-        return self.state != OPEN and (self.newest is None or BECOMES[self.newest.result] != self.state)
+    def is_closed_externally(self) -> bool:
+        """Whether an issue tracker closed the item and no person has set a result since."""
+        return self.state != OPEN and (
+            self.latest_completion is None or STATE_BY_RESULT[self.latest_completion.result] != self.state
+        )
 
 
 class Tick(OrganisationRow):
-    """Somebody ticked, unticked or ruled out an item. Never changed."""
+    """Immutable record of a person completing an item, reopening it or marking it not applicable."""
 
-    item = WithinOrganisation(Item, related_name="ticks", on_delete=models.CASCADE)
-    person = WithinOrganisation("accounts.Person", related_name="+")
+    item = TenantForeignKey(Item, related_name="ticks", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="+")
     result = models.CharField(max_length=16)
     note = models.TextField(blank=True)
     evidence = models.TextField(blank=True)

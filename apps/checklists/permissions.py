@@ -1,15 +1,15 @@
-"""Who may tick, with the reason when not."""
+"""Permission checks for checklists."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.accounts.permission_codes import TICK
+from apps.accounts.permission_codes import CHECK_OFF_ITEMS
 from apps.accounts.permissions import may
 from apps.checklists.models import Item
-from apps.timeline.exceptions import Answer
+from apps.timeline.exceptions import PermissionResult
 
 
-def may_tick(by: Any, item: Item) -> Answer:
-    """Answer whether `by` may tick the item; roles named on items say whose job it is, not who may help."""
-    return may(by, TICK, item)
+def may_check_off(by: Any, item: Item) -> PermissionResult:
+    """Check whether `by` may check off the item. An item's role assigns it but does not restrict access."""
+    return may(by, CHECK_OFF_ITEMS, item)

@@ -1,20 +1,20 @@
-"""What a tick makes of an item."""
+"""Checklist item states and transitions."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
 if TYPE_CHECKING:
     from apps.checklists.models import Item
 
 OPEN, DONE, NOT_APPLICABLE, UNDONE = "open", "done", "not_applicable", "undone"
-BECOMES = {DONE: DONE, NOT_APPLICABLE: NOT_APPLICABLE, UNDONE: OPEN}  # result of a tick → state of the item
+STATE_BY_RESULT = {DONE: DONE, NOT_APPLICABLE: NOT_APPLICABLE, UNDONE: OPEN}  # completion result → item state
 
 
-def move(item: Item, result: str) -> None:
-    """Give the item the state that this result means; the caller saves it. Raises Unacceptable for an unknown one."""
-    if result not in BECOMES:
-        raise Unacceptable("The result is done, not_applicable or undone.", field="result")
-    item.state = BECOMES[result]
+def apply_result(item: Item, result: str) -> None:
+    """Set the item's state from `result` without saving. Raises InvalidInputError for an unknown result."""
+    if result not in STATE_BY_RESULT:
+        raise InvalidInputError("The result is done, not_applicable or undone.", field="result")
+    item.state = STATE_BY_RESULT[result]

@@ -1,4 +1,4 @@
-"""Addresses of checklists."""
+"""URL patterns for checklists."""
 
 from django.urls import path
 
@@ -6,7 +6,7 @@ from apps.checklists import views
 
 app_name = "checklists"
 urlpatterns = [
-    path("checklist-items/ticks/", views.create_tick, name="create_tick"),
-    path("checklist-items/<uuid:pk>/", views.item, name="item"),
-    path("checklist-items/<uuid:pk>/ticks/", views.create_tick_with_note, name="create_tick_with_note"),
+    path("checklist-items/ticks/", views.check_off_item, name="create_tick"),
+    path("checklist-items/<uuid:pk>/", views.item_detail, name="item"),
+    path("checklist-items/<uuid:pk>/ticks/", views.check_off_item_with_note, name="create_tick_with_note"),
 ]

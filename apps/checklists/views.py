@@ -1,4 +1,4 @@
-"""Pages of checklists: a tick by one press, and an item with its note, its evidence and all its ticks."""
+"""Checklist views: one-click check-off, and the item page with notes, evidence and history."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.visibility import seen_by
+from apps.accounts.visibility import filter_visible_to
 from apps.checklists import lifecycle
 from apps.checklists.models import Item
-from apps.checklists.permissions import may_tick
+from apps.checklists.permissions import may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
-from apps.incidents.page.situation import strip
-from apps.timeline.exceptions import Missing
+from apps.incidents.page.situation import build_header_context
+from apps.timeline.exceptions import NotFoundError
 
-RESULTS = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Still open after all"))
+RESULT_CHOICES = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Still open after all"))
 
 
-class TickForm(forms.Form):
-    """What was found, and the proof of it."""
+class ItemResultForm(forms.Form):
+    """The result for an item, with an optional note and evidence."""
 
-    result = forms.ChoiceField(label="Result", choices=RESULTS, widget=forms.RadioSelect, initial=DONE)
+    result = forms.ChoiceField(label="Result", choices=RESULT_CHOICES, widget=forms.RadioSelect, initial=DONE)
     note = forms.CharField(label="Note", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 2}))
     evidence = forms.CharField(
         label="Evidence",
@@ -39,57 +39,61 @@ class TickForm(forms.Form):
 
 
 @require_GET
-def item(request: Request, pk: UUID) -> HttpResponse:
-    """One item with everything that was said of it."""
-    found = _item(request, pk)
-    return render(request, "checklists/item.html", _context(request, found, TickForm(initial={"result": found.state})))
+def item_detail(request: Request, pk: UUID) -> HttpResponse:
+    """Show an item with its completion history."""
+    item = _get_item_or_404(request, pk)
+    return render(
+        request,
+        "checklists/item.html",
+        _build_item_context(request, item, ItemResultForm(initial={"result": item.state})),
+    )
 
 
 @require_POST
-def create_tick(request: Request) -> HttpResponse:
-    """Tick by one press: the button says which item and what result. The stream shows it to everybody."""
-    key, _, result = request.POST.get("tick", "").partition(":")
-    found = _item(request, key)
-    lifecycle.tick(found, by=request.person, result=result)
+def check_off_item(request: Request) -> HttpResponse:
+    """Set a result in one click. The button value is `<item id>:<result>`; the live stream updates all pages."""
+    item_id, _, result = request.POST.get("tick", "").partition(":")
+    item = _get_item_or_404(request, item_id)
+    lifecycle.set_item_result(item, by=request.person, result=result)
     if request.headers.get("HX-Request"):
         return HttpResponse(status=204)
-    return _back(found)
+    return _redirect_to_incident(item)
 
 
 @require_POST
-def create_tick_with_note(request: Request, pk: UUID) -> HttpResponse:
-    """Tick with a note and evidence."""
-    found = _item(request, pk)
-    form = TickForm(request.POST)
+def check_off_item_with_note(request: Request, pk: UUID) -> HttpResponse:
+    """Set an item's result with a note and evidence."""
+    item = _get_item_or_404(request, pk)
+    form = ItemResultForm(request.POST)
     if not form.is_valid():
-        return render(request, "checklists/item.html", _context(request, found, form), status=422)
-    lifecycle.tick(found, by=request.person, **form.cleaned_data)
-    return _back(found)
+        return render(request, "checklists/item.html", _build_item_context(request, item, form), status=422)
+    lifecycle.set_item_result(item, by=request.person, **form.cleaned_data)
+    return _redirect_to_incident(item)
 
 
-def _item(request: Request, key: Any) -> Item:
+def _get_item_or_404(request: Request, item_id: Any) -> Item:
     try:
-        pk = UUID(str(key))
+        pk = UUID(str(item_id))
     except ValueError:
-        raise Missing("There is no such item here.")
-    rows = Item.objects.select_related("checklist__incident__service").prefetch_related("ticks__person")
-    found = seen_by(rows.filter(pk=pk), request.person).first()
-    if found is None:
-        raise Missing("There is no such item here.")
-    may(request.person, SEE_INTERNAL, found).or_refuse()
-    return found
+        raise NotFoundError("There is no such item here.")
+    items = Item.objects.select_related("checklist__incident__service").prefetch_related("ticks__person")
+    item = filter_visible_to(items.filter(pk=pk), request.person).first()
+    if item is None:
+        raise NotFoundError("There is no such item here.")
+    may(request.person, SEE_INTERNAL, item).raise_if_denied()
+    return item
 
 
-def _context(request: Request, found: Item, form: TickForm) -> dict[str, Any]:
-    incident = found.checklist.incident
+def _build_item_context(request: Request, item: Item, form: ItemResultForm) -> dict[str, Any]:
+    incident = item.checklist.incident
     return {
-        "item": found,
+        "item": item,
         "incident": incident,
         "form": form,
-        "may_tick": may_tick(request.person, found),
-        "strip": strip(incident),
+        "may_tick": may_check_off(request.person, item),
+        "strip": build_header_context(incident),
     }
 
 
-def _back(found: Item) -> HttpResponse:
-    return redirect(f"{found.checklist.incident.get_absolute_url()}#item-{found.pk}")
+def _redirect_to_incident(item: Item) -> HttpResponse:
+    return redirect(f"{item.checklist.incident.get_absolute_url()}#item-{item.pk}")

@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,16 +10,16 @@ class ChecksConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.checks import pace, probe, readings
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
+        from apps.checks import probe, probe_interval, readings
         from apps.deployments.views import service_page
-        from apps.incidents.health import measure_by
-        from apps.incidents.page.chart import Measuring, measure_with
+        from apps.incidents.health import register_measurement_source
+        from apps.incidents.page.chart import ChartSource, register_chart_source
         from apps.periodic_tasks import register_periodic_task
 
-        # Pages: the chart of an incident and its figures, how each environment does, and how often it is asked.
-        measure_with(Measuring(readings.error_series, readings.readings))
-        measure_by(readings.measurements)
-        service_page.offer_measuring(pace.sentences)
+        # Supply pages with the incident chart and its metrics, environment health, and probe intervals.
+        register_chart_source(ChartSource(readings.get_error_rate_series, readings.get_chart_metrics))
+        register_measurement_source(readings.iter_measurements)
+        service_page.register_probe_note_provider(probe_interval.describe_intervals)
 
-        register_periodic_task("run external probes", probe.probe_due, interval_seconds=2)
+        register_periodic_task("run external probes", probe.run_due_probes, interval_seconds=2)

@@ -1,8 +1,10 @@
-"""What the outside probe can say: when errors rise above the limit, and when they are gone."""
+"""Audit event kinds for the external probe: the error rate crossed its threshold."""
 
-from apps.timeline.event_kinds import kind
+from apps.timeline.event_kinds import register_event_kind
 
-ERRORS_ROSE = kind("environment.errors_risen", "Errors of {environment} are above {limit}: {percent} of requests fail")
-ERRORS_FELL = kind(
+ERROR_RATE_EXCEEDED = register_event_kind(
+    "environment.errors_risen", "Errors of {environment} are above {limit}: {percent} of requests fail"
+)
+ERROR_RATE_RECOVERED = register_event_kind(
     "environment.errors_fallen", "Errors of {environment} are below {limit} again: {percent} of requests fail"
 )

@@ -1,7 +1,7 @@
-"""Ask a public address a question and say whether the answer holds. Sends no credentials, follows no redirect.
+"""HTTP checks against public URLs. Sends no credentials and follows no redirects.
 
-Addresses are typed by people, so the rules of reference rows 38 to 42 apply: only https on its own port unless the
-operator opened the address, at most 64 KB are read within 5 seconds, and no more than a few words are shown.
+URLs are user input, so the SSRF rules of reference rows 38 to 42 apply: only HTTPS on the default port unless the
+operator has allowed the URL, at most 64 KB read within 5 seconds, and only a short excerpt displayed.
 """
 
 from __future__ import annotations
@@ -17,23 +17,24 @@ from apps.deployments.models import Environment
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
-CHECK_SECONDS = 5.0
-CHECK_BYTES = 64 * 1024
-SHOWN = 200  # characters of an answer that may be shown
-AT_ONCE = 64  # requests to the outside at the same time, over all environments
-MOST_REQUESTS = 30  # of one round
-ENOUGH = 20  # requests that a share of failures is told by
-METHODS = frozenset({"GET", "HEAD", "POST"})
-LIMITS = http_client.Limits(CHECK_SECONDS, CHECK_BYTES, cut=True, public_ports=frozenset({443}))
+TIMEOUT_SECONDS = 5.0
+MAX_RESPONSE_BYTES = 64 * 1024
+MAX_EXCERPT_LENGTH = 200  # displayed characters of a response
+MAX_CONCURRENT_REQUESTS = 64  # across all environments
+MAX_REQUESTS_PER_ROUND = 30
+MIN_SAMPLE_SIZE = 20  # requests needed for an error rate
+ALLOWED_METHODS = frozenset({"GET", "HEAD", "POST"})
+REQUEST_LIMITS = http_client.Limits(TIMEOUT_SECONDS, MAX_RESPONSE_BYTES, truncate=True, public_ports=frozenset({443}))
 
 Reading = tuple[str, str]
 
 
 @dataclass(frozen=True)
-class Result:
-    """What came of a check. `readings` are lines for people: (mark, text), a mark is done, failed or unknown.
+class CheckResult:
+    """The result of an HTTP check.
 
-    `unreadable` says that no whole answer came, so nothing is known about the service.
+    `readings` are (mark, text) lines for display, where mark is done, failed or unknown. `unreadable` means that no
+    complete response arrived, so the service's state is unknown.
     """
 
     ok: bool
@@ -42,181 +43,191 @@ class Result:
     status: int | None = None
     milliseconds: int | None = None
     unreadable: bool = False
-    failing_percent: float | None = None  # of a round of requests, where one was made
+    failing_percent: float | None = None  # error rate, if a round was run
 
 
 @dataclass(frozen=True)
-class Asked:
-    """One request as a visitor makes it, and its end: an answer, or the sentence that says why there is none."""
+class ProbeResult:
+    """The outcome of one unauthenticated request: a response, or an error message."""
 
     url: str
-    answer: http_client.Answer | None
-    problem: str = ""
-    was_looked_up: bool = True  # False: its name is not known from here, which says nothing about the service
+    response: http_client.Response | None
+    error: str = ""
+    dns_resolved: bool = True  # False: DNS failed here, so the service's state is unknown
 
     @property
     def failed(self) -> bool:
-        """Say whether a visitor would have seen an error: no answer, or a status of 400 and above."""
-        return self.answer is None or self.answer.status >= 400
+        """Whether a visitor would have seen an error: no response, or a status of 400 or above."""
+        return self.response is None or self.response.status >= 400
 
     @property
-    def words(self) -> str:
-        """What came of it: "/share answered 500"."""
+    def summary(self) -> str:
+        """A short description, such as "/share answered 500"."""
         path = "/" + self.url.split("://", 1)[-1].partition("/")[2]
-        return f"{path} answered {self.answer.status}" if self.answer else self.problem
+        return f"{path} answered {self.response.status}" if self.response else self.error
 
 
-def run_check(environment: Environment, check: Mapping[str, Any]) -> Result:
-    """Ask once what a playbook's check asks: `{path | url, method, status, contains, header, json}`. Never raises.
+def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult:
+    """Run a playbook check once: `{path | url, method, status, contains, header, json}`. Never raises.
 
-    A `path` is joined to the environment's public address. Without `status` every 2xx counts. `{failing_percent}`
-    asks, alone or once the rest holds, whether no more of the requests that the outside probe makes fail now.
+    `path` is joined to the environment's public URL. Without `status`, any 2xx passes. `failing_percent` sets a maximum
+    error rate for a fresh round of probe requests; it is checked alone, or after the other conditions pass.
     """
-    url = address(environment, check)
+    url = build_url(environment, check)
     if not url:
-        return Result(
+        return CheckResult(
             False,
             f"{environment} has no public address, so it cannot be checked. Enter one.",
             unreadable=True,
         )
-    limit = check.get("failing_percent")
-    if limit is not None and not (check.get("path") or check.get("url")):
-        return _share_that_fails(environment, float(limit))
-    answered = _ask_once(url, check)
-    if limit is None or not answered.ok:
-        return answered
-    share = _share_that_fails(environment, float(limit))
-    message = f"{answered.message} {share.message}"
-    readings = answered.readings + share.readings
-    return replace(answered, ok=share.ok, message=message, readings=readings, failing_percent=share.failing_percent)
+    threshold = check.get("failing_percent")
+    if threshold is not None and not (check.get("path") or check.get("url")):
+        return _check_error_rate(environment, float(threshold))
+    response_check = _check_response(url, check)
+    if threshold is None or not response_check.ok:
+        return response_check
+    rate_check = _check_error_rate(environment, float(threshold))
+    message = f"{response_check.message} {rate_check.message}"
+    readings = response_check.readings + rate_check.readings
+    return replace(
+        response_check, ok=rate_check.ok, message=message, readings=readings, failing_percent=rate_check.failing_percent
+    )
 
 
-def _ask_once(url: str, check: Mapping[str, Any]) -> Result:
+def _check_response(url: str, check: Mapping[str, Any]) -> CheckResult:
     method = str(check.get("method") or "GET").upper()
-    if method not in METHODS:
-        return Result(False, f"A check cannot use the method {method}.", unreadable=True)
+    if method not in ALLOWED_METHODS:
+        return CheckResult(False, f"A check cannot use the method {method}.", unreadable=True)
     try:
-        answer = ask(url, method)
+        response = fetch(url, method)
     except ProviderError as error:
-        return Result(False, str(error), (("unknown", str(error)),), unreadable=True)
-    readings = tuple(_judge(answer, check))
+        return CheckResult(False, str(error), (("unknown", str(error)),), unreadable=True)
+    readings = tuple(_evaluate_conditions(response, check))
     ok = all(mark == "done" for mark, _ in readings)
-    milliseconds = round(answer.seconds * 1000)
-    return Result(ok, _sentence(url, answer, readings), readings, answer.status, milliseconds)
+    milliseconds = round(response.seconds * 1000)
+    return CheckResult(ok, _format_summary(url, response, readings), readings, response.status, milliseconds)
 
 
-def address(environment: Environment, check: Mapping[str, Any]) -> str:
-    """Return the whole address that a check asks, or an empty text when the environment has no public address."""
+def build_url(environment: Environment, check: Mapping[str, Any]) -> str:
+    """Return the check's absolute URL, or an empty string if the environment has no public URL."""
     if url := str(check.get("url") or ""):
         return url
-    base = environment.public_url
-    return urljoin(base.rstrip("/") + "/", str(check.get("path") or "/").lstrip("/")) if base else ""
+    base_url = environment.public_url
+    return urljoin(base_url.rstrip("/") + "/", str(check.get("path") or "/").lstrip("/")) if base_url else ""
 
 
-def addresses(environment: Environment, least: int = 1) -> list[str]:
-    """Return what a round asks for: each path of `environment.probe` so many `times`, else the path of the version.
+def list_probe_urls(environment: Environment, min_count: int = 1) -> list[str]:
+    """Return the URLs for a probe round: each path in `environment.probe`, repeated `times` times.
 
-    They are repeated until there are at least so many.
+    Falls back to the version endpoint's path. Paths are repeated until there are at least `min_count` URLs.
     """
-    rule = environment.probe or {}
-    given, times = rule.get("paths"), rule.get("times")
-    paths = [path for path in given if isinstance(path, str)] if isinstance(given, list) else []
+    probe_config = environment.probe or {}
+    configured_paths, repeat_count = probe_config.get("paths"), probe_config.get("times")
+    paths = [path for path in configured_paths if isinstance(path, str)] if isinstance(configured_paths, list) else []
     paths = paths or [str((environment.serving or {}).get("path") or "/")]
-    times = max(times if isinstance(times, int) and times > 0 else 1, -(-least // len(paths)))
-    return [address(environment, {"path": path}) for path in (paths * times)[:MOST_REQUESTS]]
+    repeat_count = max(
+        repeat_count if isinstance(repeat_count, int) and repeat_count > 0 else 1, -(-min_count // len(paths))
+    )
+    return [build_url(environment, {"path": path}) for path in (paths * repeat_count)[:MAX_REQUESTS_PER_ROUND]]
 
 
-def ask_all(urls: Sequence[str]) -> list[Asked]:
-    """Ask many addresses at once, as visitors do."""
-    with ThreadPoolExecutor(min(AT_ONCE, len(urls) or 1), thread_name_prefix="probe") as threads:
-        return list(threads.map(visit, urls))
+def probe_urls(urls: Sequence[str]) -> list[ProbeResult]:
+    """Request the URLs concurrently."""
+    with ThreadPoolExecutor(min(MAX_CONCURRENT_REQUESTS, len(urls) or 1), thread_name_prefix="probe") as executor:
+        return list(executor.map(probe_url, urls))
 
 
-def visit(url: str) -> Asked:
-    """Ask an address as a visitor does, over a connection of its own. Never raises."""
+def probe_url(url: str) -> ProbeResult:
+    """Request a URL as a visitor would, over a new connection. Never raises."""
     try:
-        return Asked(url, ask(url))
-    except http_client.NameUnknown as error:
-        return Asked(url, None, str(error), was_looked_up=False)
+        return ProbeResult(url, fetch(url))
+    except http_client.NameResolutionError as error:
+        return ProbeResult(url, None, str(error), dns_resolved=False)
     except ProviderError as error:
-        return Asked(url, None, str(error))
+        return ProbeResult(url, None, str(error))
 
 
-def _share_that_fails(environment: Environment, limit: float) -> Result:
-    """Make a round of requests now, so that nothing from before the change is in the number."""
-    asked = ask_all(addresses(environment, ENOUGH))
-    if not any(one.was_looked_up for one in asked):
-        return Result(False, asked[0].problem, (("unknown", asked[0].problem),), unreadable=True)
-    failed = [one for one in asked if one.failed]
-    percent = 100.0 * len(failed) / len(asked)
-    text = f"{len(failed)} of {len(asked)} requests failed, {percent:.3g} % (limit {limit:g} %)."
-    text += f" {failed[0].words}." if failed else ""
-    mark = "done" if percent <= limit else "failed"
-    return Result(percent <= limit, text, ((mark, text),), failing_percent=percent)
+def _check_error_rate(environment: Environment, threshold: float) -> CheckResult:
+    """Measure the error rate with a fresh round of requests, so that no data predates the change."""
+    results = probe_urls(list_probe_urls(environment, MIN_SAMPLE_SIZE))
+    if not any(result.dns_resolved for result in results):
+        return CheckResult(False, results[0].error, (("unknown", results[0].error),), unreadable=True)
+    failures = [result for result in results if result.failed]
+    error_rate = 100.0 * len(failures) / len(results)
+    text = f"{len(failures)} of {len(results)} requests failed, {error_rate:.3g} % (limit {threshold:g} %)."
+    text += f" {failures[0].summary}." if failures else ""
+    mark = "done" if error_rate <= threshold else "failed"
+    return CheckResult(error_rate <= threshold, text, ((mark, text),), failing_percent=error_rate)
 
 
-def ask(url: str, method: str = "GET", limits: http_client.Limits = LIMITS) -> http_client.Answer:
-    """Exchange one request without credentials. Raises ProviderError with a sentence."""
-    shown = urlsplit(url)
+def fetch(url: str, method: str = "GET", limits: http_client.Limits = REQUEST_LIMITS) -> http_client.Response:
+    """Send one request without credentials. Raises ProviderError with a user-facing message."""
+    url_parts = urlsplit(url)
     request = http_client.Request(
-        shown.netloc or url[:100], method, url, {"Accept": "*/*", "Cache-Control": "no-cache"}
+        url_parts.netloc or url[:100], method, url, {"Accept": "*/*", "Cache-Control": "no-cache"}
     )
     return http_client.send(request, limits)
 
 
-def found(value: Any, wanted: Any) -> bool:
-    """Say whether `value` contains what is `wanted`: an object each of whose members is there, anything else equal."""
-    if isinstance(wanted, Mapping):
-        return isinstance(value, Mapping) and all(k in value and found(value[k], v) for k, v in wanted.items())
-    return isinstance(value, bool) == isinstance(wanted, bool) and bool(value == wanted)
-
-
-def _judge(answer: http_client.Answer, check: Mapping[str, Any]) -> list[Reading]:
-    readings = [_status(answer, check.get("status"))]
-    if text := str(check.get("contains") or ""):
-        there = text in answer.body.decode("utf-8", "replace")
-        readings.append(_reading(there, f"says “{text}”", f"does not say “{text}”"))
-    for name, wanted in _headers(check.get("header")).items():
-        seen = answer.headers.get(name.lower())
-        right = seen is not None and (not wanted or seen == wanted)
-        readings.append(
-            _reading(right, f"{name}: {seen}", f"{name} is {_quoted(seen)}, wanted {_quoted(wanted or 'any')}")
+def json_contains(actual: Any, expected: Any) -> bool:
+    """Return True if `actual` contains `expected`: objects match as recursive subsets, other values by equality."""
+    if isinstance(expected, Mapping):
+        return isinstance(actual, Mapping) and all(
+            key in actual and json_contains(actual[key], member) for key, member in expected.items()
         )
-    if (wanted_json := check.get("json")) is not None:
-        readings.append(_json(answer, wanted_json))
+    return isinstance(actual, bool) == isinstance(expected, bool) and bool(actual == expected)
+
+
+def _evaluate_conditions(response: http_client.Response, check: Mapping[str, Any]) -> list[Reading]:
+    readings = [_check_status(response, check.get("status"))]
+    if expected_text := str(check.get("contains") or ""):
+        is_present = expected_text in response.body.decode("utf-8", "replace")
+        readings.append(_build_reading(is_present, f"says “{expected_text}”", f"does not say “{expected_text}”"))
+    for name, expected in _parse_expected_headers(check.get("header")).items():
+        actual = response.headers.get(name.lower())
+        is_match = actual is not None and (not expected or actual == expected)
+        readings.append(
+            _build_reading(
+                is_match, f"{name}: {actual}", f"{name} is {_quote(actual)}, wanted {_quote(expected or 'any')}"
+            )
+        )
+    if (expected_json := check.get("json")) is not None:
+        readings.append(_check_json(response, expected_json))
     return readings
 
 
-def _status(answer: http_client.Answer, wanted: Any) -> Reading:
-    right = answer.status == int(wanted) if wanted else answer.ok
-    return _reading(right, f"answered {answer.status}", f"answered {answer.status}, wanted {wanted or '2xx'}")
+def _check_status(response: http_client.Response, expected: Any) -> Reading:
+    is_match = response.status == int(expected) if expected else response.ok
+    return _build_reading(
+        is_match, f"answered {response.status}", f"answered {response.status}, wanted {expected or '2xx'}"
+    )
 
 
-def _json(answer: http_client.Answer, wanted: Any) -> Reading:
+def _check_json(response: http_client.Response, expected: Any) -> Reading:
     try:
-        value = json.loads(answer.body)
+        payload = json.loads(response.body)
     except (ValueError, RecursionError):
         return "failed", "did not answer with JSON"
-    words = json.dumps(wanted, ensure_ascii=False)[:SHOWN]
-    return _reading(found(value, wanted), f"has {words}", f"does not have {words}")
+    expected_text = json.dumps(expected, ensure_ascii=False)[:MAX_EXCERPT_LENGTH]
+    return _build_reading(json_contains(payload, expected), f"has {expected_text}", f"does not have {expected_text}")
 
 
-def _headers(wanted: Any) -> dict[str, str]:
-    if isinstance(wanted, str) and wanted:
-        name, _, value = wanted.partition(":")
+def _parse_expected_headers(spec: Any) -> dict[str, str]:
+    if isinstance(spec, str) and spec:
+        name, _, value = spec.partition(":")
         return {name.strip(): value.strip()}
-    return {str(name): str(value) for name, value in wanted.items()} if isinstance(wanted, Mapping) else {}
+    return {str(name): str(value) for name, value in spec.items()} if isinstance(spec, Mapping) else {}
 
 
-def _reading(right: bool, yes: str, no: str) -> Reading:
-    return ("done", yes) if right else ("failed", no)
+def _build_reading(passed: bool, pass_text: str, fail_text: str) -> Reading:
+    return ("done", pass_text) if passed else ("failed", fail_text)
 
 
-def _quoted(text: Any) -> str:
-    return "absent" if text is None else f"“{str(text)[:SHOWN]}”"
+def _quote(text: Any) -> str:
+    return "absent" if text is None else f"“{str(text)[:MAX_EXCERPT_LENGTH]}”"
 
 
-def _sentence(url: str, answer: http_client.Answer, readings: tuple[Reading, ...]) -> str:
-    wrong = [text for mark, text in readings if mark == "failed"]
-    place = urlsplit(url).path or "/"
-    return f"{place} {'; '.join(wrong or [readings[0][1]])} in {answer.seconds * 1000:.0f} ms."
+def _format_summary(url: str, response: http_client.Response, readings: tuple[Reading, ...]) -> str:
+    failures = [text for mark, text in readings if mark == "failed"]
+    path = urlsplit(url).path or "/"
+    return f"{path} {'; '.join(failures or [readings[0][1]])} in {response.seconds * 1000:.0f} ms."

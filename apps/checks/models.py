@@ -1,14 +1,14 @@
-"""Proof: what the outside probe measured, round by round."""
+"""Schedule and results of the external probe."""
 
 from django.db import models
 
-from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
 class ProbeRound(OrganisationRow):
-    """One round of requests to the public address: how many were made and failed, how slow, which version answered."""
+    """One round of requests to the public URL: request and failure counts, max latency and served version."""
 
-    environment = WithinOrganisation("deployments.Environment", related_name="probe_rounds", on_delete=models.CASCADE)
+    environment = TenantForeignKey("deployments.Environment", related_name="probe_rounds", on_delete=models.CASCADE)
     at = models.DateTimeField()
     requests = models.PositiveIntegerField()
     failures = models.PositiveIntegerField()
@@ -21,14 +21,14 @@ class ProbeRound(OrganisationRow):
 
     @property
     def failure_percent(self) -> float:
-        """Failed requests of this round, 0 to 100."""
+        """The error rate of this round, 0 to 100."""
         return 100.0 * self.failures / self.requests if self.requests else 0.0
 
 
 class Probe(OrganisationRow):
-    """The outside probe of one environment: when it asks next, and whether it last saw errors above the limit."""
+    """An environment's probe state: when it runs next, and whether the error rate was last above the threshold."""
 
-    environment = WithinOrganisation("deployments.Environment", related_name="probes", on_delete=models.CASCADE)
+    environment = TenantForeignKey("deployments.Environment", related_name="probes", on_delete=models.CASCADE)
     next_at = models.DateTimeField()
     failing = models.BooleanField(default=False)
 

@@ -1,7 +1,7 @@
-"""The outside probe: ask the public addresses from time to time and keep what came back, round by round.
+"""The external probe: periodically requests each environment's public URL and stores the results per round.
 
-Claim (a short transaction) → ask (no transaction) → store (a short transaction). A claim moves the environment's next
-time forward, so that many workers make one round and share the work. Nobody waits for a slow address but its own round.
+Claim (short transaction) → request (no transaction) → store (short transaction). Claiming advances the environment's
+next due time, so workers share the load without duplicating rounds. A slow URL delays only its own round.
 """
 
 from __future__ import annotations
@@ -17,175 +17,195 @@ from django.db import connection, transaction
 from apps.checks import events, http, readings, served_version
 from apps.checks.models import Probe, ProbeRound
 from apps.deployments.models import Environment
-from apps.deployments.production.live_sync import believe_addresses
+from apps.deployments.production.live_sync import apply_url_reports
 from apps.incidents.models import Incident
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 
-EVERY_SECONDS, LEAST_SECONDS = 10.0, 2.0
-# How often an environment is to be asked: SQL about the row `e`, for whatever somebody has written there.
-WANTED = f"""least(3600, greatest({LEAST_SECONDS}, CASE WHEN jsonb_typeof(e.probe->'every_seconds') = 'number'
-             THEN (e.probe->>'every_seconds')::float ELSE {EVERY_SECONDS} END))"""
-TOGETHER_SECONDS = 0.5  # what ends within this time is written down together
-MOST = 2 * http.AT_ONCE  # environments under way in one process; the others are left to other workers
-STEADY = timedelta(seconds=60)  # errors count as risen or fallen when they are so over this long
+DEFAULT_INTERVAL_SECONDS, MIN_INTERVAL_SECONDS = 10.0, 2.0
+# SQL expression for the probe interval of environment row `e`. Tolerates any value in the JSON field.
+INTERVAL_SQL = f"""least(3600, greatest({MIN_INTERVAL_SECONDS},
+    CASE WHEN jsonb_typeof(e.probe->'every_seconds') = 'number'
+             THEN (e.probe->>'every_seconds')::float ELSE {DEFAULT_INTERVAL_SECONDS} END))"""
+BATCH_WINDOW_SECONDS = 0.5  # rounds ending in this window are stored together
+MAX_ROUNDS_IN_FLIGHT = 2 * http.MAX_CONCURRENT_REQUESTS  # per process; the rest are left to other workers
+ERROR_RATE_WINDOW = timedelta(seconds=60)  # threshold crossings are evaluated over this window
 
 
 @dataclass(frozen=True, eq=False)
-class Round:
-    """One round that is under way. `version` is the request that tells the version, where the environment says how.
+class PendingRound:
+    """A probe round in flight.
 
-    It is one of those of a visitor where they ask the same address.
+    `version_future` is the request to the version endpoint, if the environment has one. It reuses one of
+    `probe_futures` if the URL is the same.
     """
 
     environment: Environment
-    at: datetime
-    visits: Sequence[Future[http.Asked]]
-    version: Future[http.Asked] | None
+    started_at: datetime
+    probe_futures: Sequence[Future[http.ProbeResult]]
+    version_future: Future[http.ProbeResult] | None
 
     @property
-    def asked(self) -> list[Future[http.Asked]]:
-        """Every request."""
-        return [*self.visits, self.version] if self.version else list(self.visits)
+    def futures(self) -> list[Future[http.ProbeResult]]:
+        """All requests of the round, including the version request."""
+        return [*self.probe_futures, self.version_future] if self.version_future else list(self.probe_futures)
 
     @property
-    def is_over(self) -> bool:
-        """Whether every address has answered or given up."""
-        return all(one.done() for one in self.asked)
+    def is_done(self) -> bool:
+        """Whether every request has completed or failed."""
+        return all(future.done() for future in self.futures)
 
 
-def probe_due() -> int:
-    """Make a round for every environment whose time has come; return how many rounds were stored.
+def run_due_probes() -> int:
+    """Run a round for every environment that is due, and return the number of rounds stored.
 
-    Call it every other second from each worker, in a thread of its own: it returns when nothing is due any more.
+    Each worker should call this every two seconds in a dedicated thread; it returns once nothing is due.
     """
-    under_way: list[Round] = []
-    stored = 0
-    with ThreadPoolExecutor(http.AT_ONCE, thread_name_prefix="probe") as threads:
+    in_flight: list[PendingRound] = []
+    stored_count = 0
+    with ThreadPoolExecutor(http.MAX_CONCURRENT_REQUESTS, thread_name_prefix="probe") as executor:
         while True:
-            if len(under_way) < MOST:
+            if len(in_flight) < MAX_ROUNDS_IN_FLIGHT:
                 now = database_now()
-                under_way += [_begin(place, threads, now) for place in claim(now, MOST - len(under_way))]
-            if not under_way:
-                return stored
-            wait([one for each in under_way for one in each.asked], TOGETHER_SECONDS)
-            over = [each for each in under_way if each.is_over]
-            under_way = [each for each in under_way if each not in over]
-            stored += len(_store(over))
+                in_flight += [
+                    _start_round(environment, executor, now)
+                    for environment in claim_due_environments(now, MAX_ROUNDS_IN_FLIGHT - len(in_flight))
+                ]
+            if not in_flight:
+                return stored_count
+            wait([future for pending in in_flight for future in pending.futures], BATCH_WINDOW_SECONDS)
+            finished = [pending for pending in in_flight if pending.is_done]
+            in_flight = [pending for pending in in_flight if pending not in finished]
+            stored_count += len(_store_rounds(finished))
 
 
-def probe(environment: Environment) -> ProbeRound | None:
-    """Make one round now and return it; None when the environment has no public address."""
+def probe_environment(environment: Environment) -> ProbeRound | None:
+    """Run and store one round immediately. Return None if the environment has no public URL."""
     if not environment.public_url:
         return None
-    with ThreadPoolExecutor(http.AT_ONCE, thread_name_prefix="probe") as threads:
-        begun = _begin(environment, threads, database_now())
-    return _store([begun])[0]
+    with ThreadPoolExecutor(http.MAX_CONCURRENT_REQUESTS, thread_name_prefix="probe") as executor:
+        pending = _start_round(environment, executor, database_now())
+    return _store_rounds([pending])[0]
 
 
-def claim(now: datetime, most: int) -> list[Environment]:
-    """Take environments that are due, the longest waiting first, so that no other process makes the same round.
+def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
+    """Claim due environments, most overdue first, with SKIP LOCKED so that no other process probes them.
 
-    The next time follows from the last one, not from now: who comes a second late does not fall behind each time.
+    The next due time is based on the previous one rather than on `now`, so small delays do not accumulate.
     """
-    _register_new(now)
+    _create_missing_probes(now)
     with connection.cursor() as cursor:
         cursor.execute(
             f"""WITH due AS (
-                  SELECT p.id, make_interval(secs => {WANTED}) AS wanted
+                  SELECT p.id, make_interval(secs => {INTERVAL_SQL}) AS wanted
                   FROM checks_probe p JOIN deployments_environment e ON e.id = p.environment_id
                   WHERE p.next_at <= %(now)s AND e.public_url <> ''
                   ORDER BY p.next_at LIMIT %(most)s FOR NO KEY UPDATE OF p SKIP LOCKED)
                 UPDATE checks_probe SET next_at = greatest(next_at + due.wanted, %(now)s + due.wanted / 2)
                 FROM due WHERE due.id = checks_probe.id RETURNING environment_id""",  # nosec B608 # only our own numbers are put in
-            {"now": now, "most": most},
+            {"now": now, "most": limit},
         )
-        taken = [row[0] for row in cursor.fetchall()]
-    rows = Environment.objects.filter(pk__in=taken).select_related("service", "live")
-    return list(rows.prefetch_related("connections__connection")) if taken else []
+        claimed_ids = [row[0] for row in cursor.fetchall()]
+    environments = Environment.objects.filter(pk__in=claimed_ids).select_related("service", "live")
+    return list(environments.prefetch_related("connections__connection")) if claimed_ids else []
 
 
-def _register_new(now: datetime) -> None:
-    new = Environment.objects.filter(probes=None).exclude(public_url="")
+def _create_missing_probes(now: datetime) -> None:
+    unprobed = Environment.objects.filter(probes=None).exclude(public_url="")
     Probe.objects.bulk_create(
-        [Probe(organisation_id=place.organisation_id, environment=place, next_at=now) for place in new],
+        [
+            Probe(organisation_id=environment.organisation_id, environment=environment, next_at=now)
+            for environment in unprobed
+        ],
         ignore_conflicts=True,
     )
 
 
-def _begin(environment: Environment, threads: Executor, now: datetime) -> Round:
-    visited = http.addresses(environment)
-    visits = [threads.submit(http.visit, url) for url in visited]
-    version = None
+def _start_round(environment: Environment, executor: Executor, now: datetime) -> PendingRound:
+    urls = http.list_probe_urls(environment)
+    probe_futures = [executor.submit(http.probe_url, url) for url in urls]
+    version_future = None
     if environment.serving:
-        url = http.address(environment, environment.serving)
-        version = visits[visited.index(url)] if url in visited else threads.submit(http.visit, url)
-    return Round(environment, now, visits, version)
+        url = http.build_url(environment, environment.serving)
+        version_future = probe_futures[urls.index(url)] if url in urls else executor.submit(http.probe_url, url)
+    return PendingRound(environment, now, probe_futures, version_future)
 
 
-def _store(rounds: Sequence[Round]) -> list[ProbeRound]:
-    """Keep what came back, all of it with one statement, and tell where it changes something."""
-    made = ProbeRound.objects.bulk_create([_as_row(each) for each in rounds])
-    places = {each.environment.pk: each.environment for each in rounds}
-    believe_addresses([(places[row.environment_id], row.version, row.at) for row in made if row.version])
-    _tell_of_changes(places)
-    return made
+def _store_rounds(rounds: Sequence[PendingRound]) -> list[ProbeRound]:
+    """Bulk-insert the rounds, then report the served versions and record any threshold crossings."""
+    stored_rounds = ProbeRound.objects.bulk_create([_build_probe_round(pending) for pending in rounds])
+    environments_by_id = {pending.environment.pk: pending.environment for pending in rounds}
+    apply_url_reports(
+        [
+            (environments_by_id[probe_round.environment_id], probe_round.version, probe_round.at)
+            for probe_round in stored_rounds
+            if probe_round.version
+        ]
+    )
+    _record_threshold_crossings(environments_by_id)
+    return stored_rounds
 
 
-def _as_row(ended: Round) -> ProbeRound:
-    asked = [one.result() for one in ended.visits]
-    answers = [one for one in asked if one.was_looked_up]
-    failed = [one for one in answers if one.failed]
-    told = ended.version.result().answer if ended.version else None
-    version = served_version.read(told, ended.environment.serving).version if told else None
+def _build_probe_round(finished: PendingRound) -> ProbeRound:
+    results = [future.result() for future in finished.probe_futures]
+    resolved = [result for result in results if result.dns_resolved]
+    failures = [result for result in resolved if result.failed]
+    version_response = finished.version_future.result().response if finished.version_future else None
+    version = (
+        served_version.parse_version(version_response, finished.environment.serving).version
+        if version_response
+        else None
+    )
     return ProbeRound(
-        organisation_id=ended.environment.organisation_id,
-        environment=ended.environment,
-        at=ended.at,
-        requests=len(answers),
-        failures=len(failed),
-        slowest_ms=max((round(one.answer.seconds * 1000) for one in answers if one.answer), default=None),
+        organisation_id=finished.environment.organisation_id,
+        environment=finished.environment,
+        at=finished.started_at,
+        requests=len(resolved),
+        failures=len(failures),
+        slowest_ms=max((round(result.response.seconds * 1000) for result in resolved if result.response), default=None),
         version=version or "",
-        detail=failed[0].words[:300] if failed else "" if answers else asked[0].words[:300],
+        detail=failures[0].summary[:300] if failures else "" if resolved else results[0].summary[:300],
     )
 
 
-def _tell_of_changes(places: Mapping[Any, Environment]) -> None:
-    """Look with two queries at what all of them measured lately, and at those alone that seem to have changed."""
+def _record_threshold_crossings(environments_by_id: Mapping[Any, Environment]) -> None:
+    """Screen all environments in two queries, then recheck under a lock only those that appear to have changed."""
     now = database_now()
-    measured = readings.lately(places, now - STEADY)
-    for pk, was_failing in Probe.objects.filter(environment__in=list(places)).values_list("environment", "failing"):
-        if pk in measured and _fails(places[pk], *measured[pk], was_failing) != was_failing:
-            _tell_of_a_change(places[pk], now)
+    error_rates = readings.get_error_rates_since(environments_by_id, now - ERROR_RATE_WINDOW)
+    for pk, was_failing in Probe.objects.filter(environment__in=list(environments_by_id)).values_list(
+        "environment", "failing"
+    ):
+        if pk in error_rates and _is_failing(environments_by_id[pk], *error_rates[pk], was_failing) != was_failing:
+            _record_threshold_crossing(environments_by_id[pk], now)
 
 
-def _fails(environment: Environment, percent: float, bad_rounds: int, was_failing: bool) -> bool:
-    return percent > environment.error_limit_percent and bad_rounds >= (1 if was_failing else 2)
+def _is_failing(environment: Environment, error_rate: float, failed_rounds: int, was_failing: bool) -> bool:
+    return error_rate > environment.error_limit_percent and failed_rounds >= (1 if was_failing else 2)
 
 
 @transaction.atomic
-def _tell_of_a_change(environment: Environment, now: datetime) -> None:
-    """Record that errors rose above the limit or fell below it, once, when they have been so for a while."""
-    clock = Probe.objects.select_for_update(no_key=True).filter(environment=environment).first()
-    measured = readings.lately([environment.pk], now - STEADY).get(environment.pk)
-    if clock is None or measured is None:
+def _record_threshold_crossing(environment: Environment, now: datetime) -> None:
+    """Record one event when the error rate over ERROR_RATE_WINDOW has crossed the threshold in either direction."""
+    probe = Probe.objects.select_for_update(no_key=True).filter(environment=environment).first()
+    recent_errors = readings.get_error_rates_since([environment.pk], now - ERROR_RATE_WINDOW).get(environment.pk)
+    if probe is None or recent_errors is None:
         return
-    failing = _fails(environment, *measured, clock.failing)
-    if failing == clock.failing:
+    failing = _is_failing(environment, *recent_errors, probe.failing)
+    if failing == probe.failing:
         return
-    clock.failing = failing
-    clock.save(update_fields=["failing"])
-    record(
-        events.ERRORS_ROSE if failing else events.ERRORS_FELL,
+    probe.failing = failing
+    probe.save(update_fields=["failing"])
+    record_event(
+        events.ERROR_RATE_EXCEEDED if failing else events.ERROR_RATE_RECOVERED,
         environment,
         by=SYSTEM,
-        incident=_incident_of(environment),
+        incident=_get_active_incident_id(environment),
         environment=str(environment),
         limit=f"{environment.error_limit_percent:g} %",
-        percent=f"{measured[0]:.1f} %",
+        percent=f"{recent_errors[0]:.1f} %",
     )
 
 
-def _incident_of(environment: Environment) -> Any:
-    found = Incident.objects.active().filter(environment=environment).order_by("-started_at")
-    return found.values_list("pk", flat=True).first()
+def _get_active_incident_id(environment: Environment) -> Any:
+    incidents = Incident.objects.active().filter(environment=environment).order_by("-started_at")
+    return incidents.values_list("pk", flat=True).first()

@@ -1,4 +1,4 @@
-"""Numbers out of the outside probe: the series of the chart and the few figures beside it. Reads only."""
+"""Read-only metrics from the external probe: the chart's time series and its summary values."""
 
 from __future__ import annotations
 
@@ -17,116 +17,130 @@ from apps.deployments.models import Environment
 from apps.incidents.health import Measurement
 from apps.incidents.page.chart import Point, Readings
 
-POINTS = 240  # at most so many points in a chart
-ROUND = timedelta(seconds=10)  # the usual probe
-NOW = timedelta(seconds=60)  # "now" is the newest round, and where that is small others of the last minute
-LOOKED_AT = 6  # rounds of the last minute, by the usual probe
-LAST = timedelta(seconds=9)  # the newest round alone
-ENOUGH = 20  # requests that tell a share of failures; fewer are said as "1 of 6"
-SILENCE = timedelta(seconds=60)  # without a round for so long the line of the chart breaks off
-FRESH = timedelta(seconds=90)  # an older newest round is not "now" any more, unless the probe asks more seldom
-BEFORE = timedelta(hours=1)  # "before the release" is the hour before it went live
+MAX_CHART_POINTS = 240
+DEFAULT_PROBE_INTERVAL = timedelta(seconds=10)
+CURRENT_WINDOW = timedelta(seconds=60)  # a small latest round is topped up from this window
+RECENT_ROUND_COUNT = 6  # one minute at the default interval
+LATEST_ROUND_WINDOW = timedelta(seconds=9)  # covers only the latest round
+MIN_SAMPLE_SIZE = 20  # smaller samples are shown as "1 of 6"
+MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
+STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
+BASELINE_WINDOW = timedelta(hours=1)  # the period before the release went live
 
 
-def error_series(environment: Environment, since: datetime, until: datetime | None = None) -> list[Point]:
-    """Return (moment, failed percent) from `since` on, oldest first, thinned to what a chart can show.
+def get_error_rate_series(environment: Environment, since: datetime, until: datetime | None = None) -> list[Point]:
+    """Return (timestamp, error rate) points from `since`, oldest first, downsampled for the chart.
 
-    Where nothing was measured for a while, a point without a value keeps the line from pretending.
+    Gaps in the data get a point with no value, so that the line is not drawn across them.
     """
     until = until or timezone.now()
-    bucket = max(ROUND.total_seconds(), (until - since).total_seconds() / POINTS)
+    bucket_seconds = max(DEFAULT_PROBE_INTERVAL.total_seconds(), (until - since).total_seconds() / MAX_CHART_POINTS)
     with connection.cursor() as cursor:
         cursor.execute(
             """SELECT max(at), 100.0 * sum(failures) / nullif(sum(requests), 0) FROM checks_proberound
                WHERE environment_id = %s AND at >= %s AND at <= %s
                GROUP BY date_bin(make_interval(secs => %s), at, %s) ORDER BY 1""",
-            [environment.pk, since, until, bucket, since],
+            [environment.pk, since, until, bucket_seconds, since],
         )
-        found = [(at, float(percent)) for at, percent in cursor.fetchall() if percent is not None]
-    return list(_with_gaps(found, max(SILENCE, timedelta(seconds=4 * bucket))))
+        points = [(timestamp, float(percent)) for timestamp, percent in cursor.fetchall() if percent is not None]
+    return list(_insert_gap_markers(points, max(MAX_CHART_GAP, timedelta(seconds=4 * bucket_seconds))))
 
 
-def lately(environments: Iterable[Any], since: datetime) -> dict[Any, tuple[float, int]]:
-    """Return by environment which share of the requests since then failed (0 to 100) and in how many rounds.
+def get_error_rates_since(environments: Iterable[Any], since: datetime) -> dict[Any, tuple[float, int]]:
+    """Map environment ids to (error rate from 0 to 100, number of rounds with failures) since `since`.
 
-    Where none was made, it is missing.
+    Environments without requests are omitted.
     """
     rounds = ProbeRound.objects.filter(environment__in=list(environments), at__gte=since).values("environment")
     totals = rounds.annotate(
         failed=Sum("failures"), made=Sum("requests"), bad=Count("pk", filter=Q(failures__gt=0))
     ).order_by()
-    return {one["environment"]: (100.0 * one["failed"] / one["made"], one["bad"]) for one in totals if one["made"]}
+    return {row["environment"]: (100.0 * row["failed"] / row["made"], row["bad"]) for row in totals if row["made"]}
 
 
-class Share(NamedTuple):
-    """How many requests were made of late and how many failed; `at` is the newest round."""
+class ErrorSample(NamedTuple):
+    """Recent request and failure counts. `measured_at` is the time of the latest round."""
 
-    made: int
-    failed: int
-    at: datetime
+    request_count: int
+    failure_count: int
+    measured_at: datetime
 
     @property
     def percent(self) -> float:
-        """Failed requests, 0 to 100."""
-        return 100.0 * self.failed / self.made
+        """The error rate, 0 to 100."""
+        return 100.0 * self.failure_count / self.request_count
 
 
-def measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
-    """Hold the newest rounds of each environment against its limit. One query."""
+def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
+    """Yield each environment's current error rate together with its threshold. One query."""
     with connection.cursor() as cursor:
         cursor.execute(
             """SELECT e.id, r.at, r.requests, r.failures FROM deployments_environment e CROSS JOIN LATERAL
                  (SELECT at, requests, failures FROM checks_proberound
                   WHERE environment_id = e.id ORDER BY at DESC LIMIT %s) r
                WHERE e.id = ANY(%s) ORDER BY r.at DESC""",
-            [LOOKED_AT, [one.pk for one in environments]],
+            [RECENT_ROUND_COUNT, [environment.pk for environment in environments]],
         )
-        found = defaultdict(list)
-        for pk, *one in cursor.fetchall():
-            found[pk].append(Share(one[1], one[2], one[0]))
+        samples_by_environment = defaultdict(list)
+        for pk, *columns in cursor.fetchall():
+            samples_by_environment[pk].append(ErrorSample(columns[1], columns[2], columns[0]))
     for environment in environments:
-        if share := _newest(found[environment.pk], environment.live_since):
-            limit = environment.error_limit_percent
-            text = f"{in_words(share)} (limit {limit:g} %)"
-            yield environment.pk, Measurement(share.percent, limit, text, share.at, _is_old(environment, share.at, now))
+        if sample := _sum_latest_rounds(samples_by_environment[environment.pk], environment.live_since):
+            threshold = environment.error_limit_percent
+            text = f"{format_error_rate(sample)} (limit {threshold:g} %)"
+            yield (
+                environment.pk,
+                Measurement(
+                    sample.percent, threshold, text, sample.measured_at, _is_stale(environment, sample.measured_at, now)
+                ),
+            )
 
 
-def in_words(share: Share) -> str:
-    """Say a share of failed requests; where few were made, by their numbers."""
-    if share.made < ENOUGH:
-        return f"{share.failed} of {share.made} requests failed"
-    return f"{share.percent:.3g} % of requests fail"
+def format_error_rate(sample: ErrorSample) -> str:
+    """Format the error rate as a percentage, or as counts if the sample is small."""
+    if sample.request_count < MIN_SAMPLE_SIZE:
+        return f"{sample.failure_count} of {sample.request_count} requests failed"
+    return f"{sample.percent:.3g} % of requests fail"
 
 
-def _newest(rounds: Sequence[Share], live_since: datetime | None) -> Share | None:
-    """Add up the newest rounds until they tell a share; none of them is much older than the newest.
+def _sum_latest_rounds(rounds: Sequence[ErrorSample], live_since: datetime | None) -> ErrorSample | None:
+    """Sum the latest rounds within CURRENT_WINDOW until the sample reaches MIN_SAMPLE_SIZE.
 
-    What another release answered tells nothing of the one that is live, as soon as that was asked itself.
+    Rounds from earlier releases are ignored once the live release has been probed.
     """
-    rounds = [one for one in rounds if live_since and one.at >= live_since] or rounds
-    made = failed = 0
-    for one in rounds:
-        if made >= ENOUGH or rounds[0].at - one.at >= NOW:
+    rounds = [sample for sample in rounds if live_since and sample.measured_at >= live_since] or rounds
+    request_count = failure_count = 0
+    for sample in rounds:
+        if request_count >= MIN_SAMPLE_SIZE or rounds[0].measured_at - sample.measured_at >= CURRENT_WINDOW:
             break
-        made, failed = made + one.made, failed + one.failed
-    return Share(made, failed, rounds[0].at) if made else None
+        request_count, failure_count = request_count + sample.request_count, failure_count + sample.failure_count
+    return ErrorSample(request_count, failure_count, rounds[0].measured_at) if request_count else None
 
 
-def _is_old(environment: Environment, at: datetime, now: datetime) -> bool:
-    """Say whether a round cannot tell how it is now: the next ones should have come since, or its clock was ahead."""
-    every = (environment.probe or {}).get("every_seconds")
-    seldom = timedelta(seconds=2.5 * min(every, 3600)) if isinstance(every, int | float) else FRESH
-    return now - at > max(FRESH, seldom) or at > max(now, timezone.now()) + FRESH
+def _is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
+    """Return True if newer rounds are overdue, or if the timestamp is in the future because of clock skew."""
+    interval_seconds = (environment.probe or {}).get("every_seconds")
+    max_age = (
+        timedelta(seconds=2.5 * min(interval_seconds, 3600))
+        if isinstance(interval_seconds, int | float)
+        else STALE_AFTER
+    )
+    return now - measured_at > max(STALE_AFTER, max_age) or measured_at > max(now, timezone.now()) + STALE_AFTER
 
 
-def readings(environment: Environment, before: datetime | None = None, now: datetime | None = None) -> Readings:
-    """Return the figures beside the chart. `before` is when the suspect release went live. Two queries."""
+def get_chart_metrics(
+    environment: Environment, before: datetime | None = None, now: datetime | None = None
+) -> Readings:
+    """Return the summary metrics for the chart. `before` is when the suspect release went live. Two queries."""
     now = now or timezone.now()
-    rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:LOOKED_AT])
+    rounds = list(ProbeRound.objects.filter(environment=environment).order_by("-at")[:RECENT_ROUND_COUNT])
     if not rounds:
         return Readings(None, None, None, None, "", None, stale=True)
-    newest = rounds[0]
-    share = _newest([Share(one.requests, one.failures, one.at) for one in rounds], environment.live_since)
+    latest_round = rounds[0]
+    sample = _sum_latest_rounds(
+        [ErrorSample(probe_round.requests, probe_round.failures, probe_round.at) for probe_round in rounds],
+        environment.live_since,
+    )
     with connection.cursor() as cursor:
         cursor.execute(
             """SELECT max(slowest_ms) FILTER (WHERE at > %(recent)s),
@@ -137,28 +151,28 @@ def readings(environment: Environment, before: datetime | None = None, now: date
                  AND (at > %(recent)s OR (at >= %(from)s AND at < %(before)s))""",
             {
                 "environment": environment.pk,
-                "recent": newest.at - LAST,
-                "before": before or newest.at - LAST,
-                "from": (before or newest.at - LAST) - BEFORE,
+                "recent": latest_round.at - LATEST_ROUND_WINDOW,
+                "before": before or latest_round.at - LATEST_ROUND_WINDOW,
+                "from": (before or latest_round.at - LATEST_ROUND_WINDOW) - BASELINE_WINDOW,
             },
         )
-        slowest, before_percent, before_slowest = cursor.fetchone()
+        max_latency, baseline_error_rate, baseline_latency = cursor.fetchone()
     return Readings(
-        share.percent if share else None,
-        before_percent,
-        slowest,
-        None if before_slowest is None else round(before_slowest),
-        newest.version,
-        newest.at,
-        stale=_is_old(environment, newest.at, now),
-        detail=newest.detail,
+        sample.percent if sample else None,
+        baseline_error_rate,
+        max_latency,
+        None if baseline_latency is None else round(baseline_latency),
+        latest_round.version,
+        latest_round.at,
+        stale=_is_stale(environment, latest_round.at, now),
+        detail=latest_round.detail,
     )
 
 
-def _with_gaps(points: list[tuple[datetime, float]], longest: timedelta) -> Iterator[Point]:
-    before: datetime | None = None
-    for at, percent in points:
-        if before and at - before > longest:
-            yield before + longest, None
-        yield at, percent
-        before = at
+def _insert_gap_markers(points: list[tuple[datetime, float]], max_gap: timedelta) -> Iterator[Point]:
+    previous_at: datetime | None = None
+    for timestamp, percent in points:
+        if previous_at and timestamp - previous_at > max_gap:
+            yield previous_at + max_gap, None
+        yield timestamp, percent
+        previous_at = timestamp

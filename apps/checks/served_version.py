@@ -1,4 +1,4 @@
-"""Ask the public address which version answers. The proof that a change has reached customers."""
+"""Reads which version the public URL serves, to verify that a change has reached customers."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from typing import Any
 
 from apps.checks import http
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.versions import is_same
+from apps.deployments.versions import is_same_version
 from rollback_portal.sdk.contract import ProviderError
-from rollback_portal.sdk.http_client import Answer
+from rollback_portal.sdk.http_client import Response
 
 SATISFIED, NOT_YET, UNREADABLE = "satisfied", "not_yet", "unreadable"
 
 
 @dataclass(frozen=True)
-class Serving:
-    """Which version answers, or None when that could not be read; `text` says it in words."""
+class VersionReading:
+    """The served version, or None if it could not be read. `text` describes the result."""
 
     version: str | None
     text: str
@@ -25,65 +25,71 @@ class Serving:
 
 
 @dataclass(frozen=True)
-class Served:
-    """Whether one deployment is what answers: `proof` is satisfied, not_yet or unreadable."""
+class ServingCheck:
+    """Whether a given deployment is being served. `proof` is satisfied, not_yet or unreadable."""
 
     proof: str
     text: str
     version: str | None = None
 
 
-def serving(environment: Environment) -> Serving:
-    """Ask once which version answers, as `environment.serving` says: `{path, header | json}`. Never raises."""
-    rule = environment.serving or {}
-    url = http.address(environment, rule)
-    if not url or not (rule.get("header") or rule.get("json")):
-        return Serving(None, f"{environment} does not say how its version can be read.")
+def fetch_version(environment: Environment) -> VersionReading:
+    """Fetch the served version as configured in `environment.serving`: `{path, header | json}`. Never raises."""
+    endpoint = environment.serving or {}
+    url = http.build_url(environment, endpoint)
+    if not url or not (endpoint.get("header") or endpoint.get("json")):
+        return VersionReading(None, f"{environment} does not say how its version can be read.")
     try:
-        answer = http.ask(url)
+        response = http.fetch(url)
     except ProviderError as error:
-        return Serving(None, str(error))
-    return read(answer, rule)
+        return VersionReading(None, str(error))
+    return parse_version(response, endpoint)
 
 
-def read(answer: Answer, rule: dict[str, Any]) -> Serving:
-    """Take the version out of an answer, by the header or the JSON member (dotted for deeper ones) of `rule`."""
-    version = _header(answer, rule) if rule.get("header") else _member(answer, str(rule.get("json") or ""))
+def parse_version(response: Response, endpoint: dict[str, Any]) -> VersionReading:
+    """Extract the version from the response header or dotted JSON path configured in `endpoint`."""
+    version = (
+        _read_header(response, endpoint)
+        if endpoint.get("header")
+        else _read_json_path(response, str(endpoint.get("json") or ""))
+    )
     if version:
-        return Serving(version[:100], f"answers {version[:100]}", answer.status)
-    where = f"the header {rule['header']}" if rule.get("header") else f"“{rule.get('json')}”"
-    return Serving(None, f"answered {answer.status} without {where}, so the version cannot be read", answer.status)
+        return VersionReading(version[:100], f"answers {version[:100]}", response.status)
+    source_label = f"the header {endpoint['header']}" if endpoint.get("header") else f"“{endpoint.get('json')}”"
+    return VersionReading(
+        None, f"answered {response.status} without {source_label}, so the version cannot be read", response.status
+    )
 
 
-def serves(environment: Environment, deployment: Deployment) -> Served:
-    """Ask once whether `deployment` is what answers; its reference, its version and its commit all count."""
-    seen = serving(environment)
-    if seen.version is None:
-        return Served(UNREADABLE, seen.text)
-    if matches(seen.version, deployment):
-        return Served(SATISFIED, f"answers {seen.version}", seen.version)
-    return Served(NOT_YET, f"still answers {seen.version}", seen.version)
+def check_serving(environment: Environment, deployment: Deployment) -> ServingCheck:
+    """Check once whether `deployment` is being served, matching on its reference, version or commit."""
+    reading = fetch_version(environment)
+    if reading.version is None:
+        return ServingCheck(UNREADABLE, reading.text)
+    if matches_deployment(reading.version, deployment):
+        return ServingCheck(SATISFIED, f"answers {reading.version}", reading.version)
+    return ServingCheck(NOT_YET, f"still answers {reading.version}", reading.version)
 
 
-def matches(seen: str, deployment: Deployment) -> bool:
-    """Say whether a version that was seen is this deployment. Short commits count from 7 characters on."""
-    if seen in {deployment.reference, deployment.version, deployment.commit} - {""}:
+def matches_deployment(version: str, deployment: Deployment) -> bool:
+    """Return True if `version` identifies this deployment. Abbreviated commits need at least 7 characters."""
+    if version in {deployment.reference, deployment.version, deployment.commit} - {""}:
         return True
-    if is_same(seen, deployment.version):
+    if is_same_version(version, deployment.version):
         return True
-    short, long = sorted((seen.lower(), deployment.commit.lower()), key=len)
-    return len(short) >= 7 and long.startswith(short)
+    shorter, longer = sorted((version.lower(), deployment.commit.lower()), key=len)
+    return len(shorter) >= 7 and longer.startswith(shorter)
 
 
-def _header(answer: Answer, rule: dict[str, Any]) -> str:
-    return answer.headers.get(str(rule["header"]).lower(), "").strip()
+def _read_header(response: Response, endpoint: dict[str, Any]) -> str:
+    return response.headers.get(str(endpoint["header"]).lower(), "").strip()
 
 
-def _member(answer: Answer, path: str) -> str:
+def _read_json_path(response: Response, path: str) -> str:
     try:
-        value: Any = json.loads(answer.body)
+        node: Any = json.loads(response.body)
     except (ValueError, RecursionError):
         return ""
-    for name in path.split("."):
-        value = value.get(name) if isinstance(value, dict) else None
-    return str(value).strip() if isinstance(value, str | int) and not isinstance(value, bool) else ""
+    for key in path.split("."):
+        node = node.get(key) if isinstance(node, dict) else None
+    return str(node).strip() if isinstance(node, str | int) and not isinstance(node, bool) else ""

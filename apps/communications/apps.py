@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,27 +10,34 @@ class CommunicationsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        self._after_questions()
-        self._after_events()
-        self._periodically()
-        self._on_pages()
-        self._when_somebody_is_erased()
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
+        self._register_approval_hooks()
+        self._register_signal_receivers()
+        self._register_periodic_tasks()
+        self._register_page_hooks()
+        self._register_erasure_hooks()
 
-    def _after_questions(self) -> None:
-        """Questions: when the last vote decides one of them, and how people hear of them."""
-        from apps.approvals.requests.lifecycle import when_decided
-        from apps.approvals.requests.reminders import offer_ways
+    def _register_approval_hooks(self) -> None:
+        """Register the handlers for decided approval requests and the channels for reminders."""
+        from apps.approvals.requests.lifecycle import register_decision_handlers
+        from apps.approvals.requests.reminders import register_channel_provider
         from apps.communications.maintenance import approval as maintenance_approval
         from apps.communications.notifications import dispatcher, reachability
         from apps.communications.updates import approval
 
-        when_decided(approval.KIND, granted=approval.grant, facts=approval.facts)
-        when_decided(maintenance_approval.KIND, granted=maintenance_approval.grant, facts=maintenance_approval.facts)
-        offer_ways(dispatcher.ways_to_ask_again, reachability.unreached)
+        register_decision_handlers(approval.KIND, granted=approval.publish_approved, facts=approval.list_facts)
+        register_decision_handlers(
+            maintenance_approval.KIND,
+            granted=maintenance_approval.publish_approved,
+            facts=maintenance_approval.list_facts,
+        )
+        register_channel_provider(dispatcher.describe_reminder_channels, reachability.find_unreachable_approvers)
 
-    def _after_events(self) -> None:
-        """Events once they are committed; webhooks once for each delivery, in the transaction that takes it."""
+    def _register_signal_receivers(self) -> None:
+        """Connect signal receivers.
+
+        Event receivers run after commit. Webhook receivers run once per delivery, in the transaction that accepts it.
+        """
         from apps.communications.chat import buttons, role_mentions
         from apps.communications.notifications import dispatcher, phone_reports
         from apps.communications.subscribers import mailing
@@ -38,53 +45,71 @@ class CommunicationsConfig(AppConfig):
         from apps.rollbacks.planning import approved_plan
         from apps.timeline.audit_log import event_recorded
 
-        approved_plan.offer_calls(role_mentions.called_by_step)  # whom “@role” calls in the messages of runs
-        event_recorded.connect(dispatcher.listen, dispatch_uid="communications.telling")
-        hook_received.connect(buttons.hear, dispatch_uid="communications.pressing")
-        hook_received.connect(mailing.hear, dispatch_uid="communications.mailing")
-        hook_received.connect(phone_reports.hear, dispatch_uid="communications.calling")
+        approved_plan.register_mention_resolver(role_mentions.resolve_step_mentions)  # resolves “@role” in run messages
+        event_recorded.connect(dispatcher.handle_event, dispatch_uid="communications.telling")
+        hook_received.connect(buttons.handle_webhook, dispatch_uid="communications.pressing")
+        hook_received.connect(mailing.handle_webhook, dispatch_uid="communications.mailing")
+        hook_received.connect(phone_reports.handle_webhook, dispatch_uid="communications.calling")
 
-    def _periodically(self) -> None:
-        """Periodic work: every worker, each so many seconds."""
+    def _register_periodic_tasks(self) -> None:
+        """Register the periodic tasks that every worker runs, with their intervals in seconds."""
         from apps.communications.chat import live_messages
-        from apps.communications.notifications import alarms, delivery, follow_up_alerts, run_news, stopped_runs
-        from apps.communications.subscribers import maintenance_news, subscriptions
+        from apps.communications.notifications import (
+            alert_paging,
+            delivery,
+            follow_up_alerts,
+            run_notifications,
+            stopped_runs,
+        )
+        from apps.communications.subscribers import maintenance_notifications, subscriptions
         from apps.periodic_tasks import register_periodic_task
 
         register_periodic_task("deliver notifications", delivery.deliver_due, interval_seconds=2)
-        register_periodic_task("update live chat messages", live_messages.keep_true, interval_seconds=2)
-        register_periodic_task("page on-call responders", alarms.page_on_call, interval_seconds=3)
-        register_periodic_task("announce run progress", run_news.tell, interval_seconds=2)
-        register_periodic_task("notify about stopped runs", stopped_runs.call_people, interval_seconds=2)
-        register_periodic_task("warn of failed follow-up checks", follow_up_alerts.warn, interval_seconds=5)
-        register_periodic_task("announce maintenance", maintenance_news.tell_of_maintenance, interval_seconds=5)
-        register_periodic_task("delete unconfirmed subscribers", subscriptions.tidy, interval_seconds=600)
+        register_periodic_task("update live chat messages", live_messages.refresh_due, interval_seconds=2)
+        register_periodic_task("page on-call responders", alert_paging.page_on_call, interval_seconds=3)
+        register_periodic_task("announce run progress", run_notifications.announce_runs, interval_seconds=2)
+        register_periodic_task("notify about stopped runs", stopped_runs.notify_operators, interval_seconds=2)
+        register_periodic_task("warn of failed follow-up checks", follow_up_alerts.queue_warnings, interval_seconds=5)
+        register_periodic_task(
+            "announce maintenance", maintenance_notifications.notify_of_maintenance, interval_seconds=5
+        )
+        register_periodic_task("delete unconfirmed subscribers", subscriptions.delete_expired, interval_seconds=600)
 
-    def _on_pages(self) -> None:
-        """Pages: live ones, the profile, what is due in the organisation, and what was promised about an incident."""
-        from apps.accounts.people.pages import add_to_profile
+    def _register_page_hooks(self) -> None:
+        """Register live streams, profile sections, due follow-ups and incident commitments."""
+        from apps.accounts.people.pages import register_profile_section
         from apps.communications.chat import accounts
         from apps.communications.notifications import reachability
         from apps.communications.status_page import live, shared_links
-        from apps.communications.updates import playbook_words, posting
-        from apps.incidents.commitments import offer_pledges
-        from apps.incidents.next_step import offer_promises, offer_reminder
+        from apps.communications.updates import playbook_messages, posting
+        from apps.incidents.commitments import register_follow_up_source
+        from apps.incidents.next_step import register_due_item_provider, register_reminder_provider
         from apps.timeline.live import stream
 
-        stream.register(live.NEWEST_FIRST, concerns=live.concerns, render=live.newest_first, moves=live.goes_on)
-        stream.register(live.OLDEST_FIRST, concerns=live.concerns, render=live.oldest_first, moves=live.goes_on)
-        stream.ADMISSIONS[live.LINK] = shared_links.living_keys
+        stream.register(
+            live.NEWEST_FIRST,
+            concerns=live.is_affected_by,
+            render=live.render_newest_first,
+            needs_refresh=live.is_ongoing,
+        )
+        stream.register(
+            live.OLDEST_FIRST,
+            concerns=live.is_affected_by,
+            render=live.render_oldest_first,
+            needs_refresh=live.is_ongoing,
+        )
+        stream.CREDENTIAL_VALIDATORS[live.LINK_ADMISSION] = shared_links.filter_active_ids
 
-        add_to_profile("communications/_reached.html", reachability.of_person)
-        add_to_profile("communications/_chat_accounts.html", accounts.on_profile)
-        offer_promises(posting.next_updates)
-        offer_reminder(posting.nobody_told)
-        offer_pledges(posting.pledges)
-        offer_pledges(playbook_words.pledges)
+        register_profile_section("communications/_reached.html", reachability.get_person_context)
+        register_profile_section("communications/_chat_accounts.html", accounts.get_profile_context)
+        register_due_item_provider(posting.list_due_updates)
+        register_reminder_provider(posting.get_stakeholder_reminder)
+        register_follow_up_source(posting.iter_commitments)
+        register_follow_up_source(playbook_messages.iter_commitments)
 
-    def _when_somebody_is_erased(self) -> None:
-        """People: what goes with somebody who is erased."""
-        from apps.accounts.people.erasure import forget_with_person
+    def _register_erasure_hooks(self) -> None:
+        """Register the data to delete when a person is erased."""
+        from apps.accounts.people.erasure import register_erasure_cleanup
         from apps.communications.notifications import erasure
 
-        forget_with_person(erasure.forget)
+        register_erasure_cleanup(erasure.erase_contact_data)

@@ -1,26 +1,26 @@
-"""What chats and paging add to telling people: accounts that answer, messages that change, counterparts there."""
+"""Models for chat and paging integrations: linked accounts, self-updating messages and external incidents."""
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 from django.utils import timezone
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
 class ChatAccount(OrganisationRow):
-    """Somebody's account in a chat, confirmed from both sides: what is pressed with it counts as theirs.
+    """A person's chat account, confirmed on both sides. Its button presses are attributed to that person.
 
-    `signer` is the fingerprint of the secret by which that chat is believed: another secret, another chat. The `ticket`
-    that made it works once.
+    `signer` is the fingerprint of the chat's signing secret: a different secret counts as a different chat. `ticket`
+    identifies the single-use link token that created the row.
     """
 
-    person = WithinOrganisation("accounts.Person", related_name="chat_accounts", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="chat_accounts", on_delete=models.CASCADE)
     signer = models.CharField(max_length=64)
     team = models.CharField(max_length=80)
     account = models.CharField(max_length=80)
-    name = models.CharField(max_length=200)  # as the chat shows it
-    place = models.CharField(max_length=120)  # what the connection was called when it was linked
+    name = models.CharField(max_length=200)  # chat display name
+    place = models.CharField(max_length=120)  # connection name at the time of linking
     ticket = models.CharField(max_length=64)
     linked_at = models.DateTimeField(auto_now_add=True)
     expires_at = models.DateTimeField()
@@ -42,47 +42,52 @@ class ChatAccount(OrganisationRow):
 
     @property
     def over(self) -> bool:
-        """Whether it no longer answers for anybody."""
+        """Whether the account has been unlinked or has expired."""
         return self.ended_at is not None or self.expires_at <= timezone.now()
 
 
-class Shows(models.TextChoices):
-    """What a living message shows."""
+class LiveMessageKind(models.TextChoices):
+    """What a self-updating message displays."""
 
     QUESTION = "question", "how a question stands"
     INCIDENT = "incident", "how an incident stands"
 
 
 class LivingNotice(OrganisationRow):
-    """Keeps a delivered message true: what it `shows`, the fingerprint of what it `said` last, when to look again."""
+    """Tracks a delivered message that is edited to stay current.
 
-    notice = OneWithinOrganisation("communications.Notice", related_name="living", on_delete=models.CASCADE)
+    `shows` is its kind, `said` the fingerprint of its last content, and `look_at` the time of the next check.
+    """
+
+    notice = TenantOneToOneField("communications.Notice", related_name="living", on_delete=models.CASCADE)
     shows = models.CharField(max_length=12)
     said = models.CharField(max_length=64, blank=True)
-    look_at = models.DateTimeField(null=True)  # null: nothing changes any more, or it can no longer be changed
+    look_at = models.DateTimeField(null=True)  # null: content is final, or can no longer be edited
     failures = models.PositiveSmallIntegerField(default=0)
 
     class Meta:
         constraints = [
-            models.CheckConstraint(condition=Q(shows__in=sorted(Shows.values)), name="a_living_notice_shows_a_thing")
+            models.CheckConstraint(
+                condition=Q(shows__in=sorted(LiveMessageKind.values)), name="a_living_notice_shows_a_thing"
+            )
         ]
         indexes = [models.Index(fields=["look_at"], name="living_notices_due", condition=Q(look_at__isnull=False))]
 
 
 class Loudness(OrganisationRow):
-    """At which severities the head of an incident's thread calls a whole channel. Without it, at none."""
+    """The severities at which an incident thread's first message mentions the whole channel. Default: none."""
 
-    everybody = ArrayField(models.CharField(max_length=4), default=list)  # in the channel, present or not
-    present = ArrayField(models.CharField(max_length=4), default=list)  # who is there just now
+    everybody = ArrayField(models.CharField(max_length=4), default=list)  # all members (@channel)
+    present = ArrayField(models.CharField(max_length=4), default=list)  # active members (@here)
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["organisation"], name="one_loudness_per_organisation")]
 
 
 class ChatGroup(OrganisationRow):
-    """The group of a chat that is called where a message says `@role`, such as Slack's own @engineering-leads."""
+    """The chat user group that `@role` mentions in a message, such as Slack's @engineering-leads."""
 
-    connection = WithinOrganisation("providers.Connection", related_name="+", on_delete=models.CASCADE)
+    connection = TenantForeignKey("providers.Connection", related_name="+", on_delete=models.CASCADE)
     role = models.CharField(max_length=60)
     group = models.CharField(max_length=80)
 
@@ -92,12 +97,12 @@ class ChatGroup(OrganisationRow):
 
 
 class Counterpart(OrganisationRow):
-    """The incident at another system that goes with one of ours, by the name that it has there."""
+    """Links an incident to the corresponding incident in an external system, by its reference there."""
 
-    incident = WithinOrganisation("incidents.Incident", related_name="counterparts")
-    connection = WithinOrganisation("providers.Connection", related_name="+")
+    incident = TenantForeignKey("incidents.Incident", related_name="counterparts")
+    connection = TenantForeignKey("providers.Connection", related_name="+")
     reference = models.CharField(max_length=64)
-    named_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    named_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     named_at = models.DateTimeField(auto_now=True)
 
     class Meta:

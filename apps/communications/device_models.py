@@ -1,18 +1,18 @@
-"""The browsers and phones that show people what is theirs."""
+"""Browsers and phones registered for Web Push notifications."""
 
 from django.db import models
 from django.db.models import Q
 
-from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
 class Device(OrganisationRow):
-    """A browser that shows notifications to one person. `endpoint` is where its maker's push service takes them.
+    """A person's Web Push subscription. `endpoint` is the URL at the browser vendor's push service.
 
-    `public_key` and `secret` are the browser's own, as it gave them: only it can read what is encrypted with them.
+    `public_key` and `secret` are supplied by the browser; only it can decrypt payloads encrypted with them.
     """
 
-    person = WithinOrganisation("accounts.Person", related_name="devices", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="devices", on_delete=models.CASCADE)
     name = models.CharField(max_length=120)
     endpoint = models.CharField(max_length=1000)
     public_key = models.CharField(max_length=100)

@@ -1,25 +1,25 @@
-"""Planned work that people outside are told of beforehand."""
+"""Models for planned maintenance announced on the status page."""
 
 from datetime import datetime
 
 from django.db import models
 from django.db.models import F, Q
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
 class Maintenance(OrganisationRow):
-    """Planned work as the status page announces it. Every earlier wording is in the record.
+    """Planned maintenance as announced on the status page. Earlier revisions are in the audit log.
 
-    `revision` counts the wordings, `told_revision` the newest one that subscribers were told.
+    `revision` counts the revisions; `told_revision` is the latest one that subscribers were notified of.
     """
 
     title = models.CharField(max_length=200)
     text = models.TextField(blank=True)
     starts_at = models.DateTimeField()
     ends_at = models.DateTimeField()
-    window = WithinOrganisation("deployments.ReleaseWindow", null=True, related_name="+")  # that it was made from
-    author = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    window = TenantForeignKey("deployments.ReleaseWindow", null=True, related_name="+")  # source window
+    author = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     changed_at = models.DateTimeField(auto_now=True)
     cancelled_at = models.DateTimeField(null=True)
@@ -37,17 +37,17 @@ class Maintenance(OrganisationRow):
         return self.title
 
     def stage(self, now: datetime) -> str:
-        """Return how it stands: cancelled, ahead, under_way or over."""
+        """Return the state at `now`: cancelled, ahead, under_way or over."""
         if self.cancelled_at:
             return "cancelled"
         return "ahead" if now < self.starts_at else "under_way" if now < self.ends_at else "over"
 
 
 class MaintenancePart(OrganisationRow):
-    """A part of the status page that planned work touches."""
+    """A status page component affected by planned maintenance."""
 
-    maintenance = WithinOrganisation(Maintenance, on_delete=models.CASCADE, related_name="parts")
-    component = WithinOrganisation("communications.Component", on_delete=models.CASCADE, related_name="+")
+    maintenance = TenantForeignKey(Maintenance, on_delete=models.CASCADE, related_name="parts")
+    component = TenantForeignKey("communications.Component", on_delete=models.CASCADE, related_name="+")
 
     class Meta:
         constraints = [
@@ -56,10 +56,10 @@ class MaintenancePart(OrganisationRow):
 
 
 class WaitingMaintenance(OrganisationRow):
-    """An announcement, or another wording of one, that waits until others agree. Never changes."""
+    """A new or revised maintenance announcement that is pending approval. Immutable."""
 
-    question = OneWithinOrganisation("approvals.Question", related_name="+")
-    maintenance = WithinOrganisation(Maintenance, null=True, related_name="+")  # whose wording it replaces
-    author = WithinOrganisation("accounts.Person", related_name="+")
+    question = TenantOneToOneField("approvals.Question", related_name="+")
+    maintenance = TenantForeignKey(Maintenance, null=True, related_name="+")  # the one being revised
+    author = TenantForeignKey("accounts.Person", related_name="+")
     given = models.JSONField()
     created_at = models.DateTimeField(auto_now_add=True)

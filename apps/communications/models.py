@@ -1,4 +1,4 @@
-"""Telling people: what was said to whom, and what still has to reach a channel."""
+"""Models for status updates, the status page, subscriptions and the notification outbox."""
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
@@ -6,12 +6,12 @@ from django.db.models import Q
 from django.db.models.functions import Now
 from django.utils import timezone
 
-from apps.communications.chat_models import ChatAccount, ChatGroup, Counterpart, LivingNotice, Loudness, Shows
+from apps.communications.chat_models import ChatAccount, ChatGroup, Counterpart, LiveMessageKind, LivingNotice, Loudness
 from apps.communications.device_models import Device
 from apps.communications.maintenance_models import Maintenance, MaintenancePart, WaitingMaintenance
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 __all__ = [
     "ChatAccount",
@@ -20,38 +20,38 @@ __all__ = [
     "Counterpart",
     "Device",
     "Link",
+    "LiveMessageKind",
     "LivingNotice",
     "Loudness",
     "Maintenance",
     "MaintenancePart",
-    "Moment",
     "Notice",
+    "PersonalChannel",
     "PublicSilence",
     "Route",
-    "Shows",
+    "RouteTiming",
     "StatusPage",
     "Update",
     "WaitingMaintenance",
     "WaitingUpdate",
-    "Way",
 ]
 
 
 class Update(OrganisationRow):
-    """A sentence to an audience about an incident, and when they will hear more."""
+    """A status update on an incident for one audience, with the time by which the next one is due."""
 
-    incident = WithinOrganisation("incidents.Incident", related_name="updates")
+    incident = TenantForeignKey("incidents.Incident", related_name="updates")
     audience = models.CharField(max_length=12)
     phase = models.CharField(max_length=16)
     text = models.TextField()
-    author = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    author = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     next_update_at = models.DateTimeField(null=True)
-    question = OneWithinOrganisation("approvals.Question", null=True, related_name="+")  # what others agreed on first
-    routed_at = models.DateTimeField(null=True)  # when it went into the outbox for every route that hears it
-    mailed_at = models.DateTimeField(null=True)  # and when for every subscriber
-    corrected_at = models.DateTimeField(null=True)  # the words as they were first stand in the record
-    channel = models.CharField(max_length=120, blank=True, db_default="")  # of the team's chat, for words to the team
+    question = TenantOneToOneField("approvals.Question", null=True, related_name="+")  # prior approval, if any
+    routed_at = models.DateTimeField(null=True)  # when it was queued for all matching routes
+    mailed_at = models.DateTimeField(null=True)  # when queued for subscribers
+    corrected_at = models.DateTimeField(null=True)  # the original text is in the audit log
+    channel = models.CharField(max_length=120, blank=True, db_default="")  # chat channel, for internal updates
 
     class Meta:
         ordering = ["-created_at"]
@@ -66,22 +66,22 @@ class Update(OrganisationRow):
         ]
 
     @property
-    def phase_words(self) -> str:
-        """The phase as people read it."""
+    def phase_label(self) -> str:
+        """The display name of the phase."""
         return str(IncidentState(self.phase).label)
 
 
 class WaitingUpdate(OrganisationRow):
-    """Words to the outside that wait until others agree to exactly them. Never changes; told, it becomes an Update."""
+    """An external update whose exact text is pending approval. Immutable; once posted it becomes an Update."""
 
-    incident = WithinOrganisation("incidents.Incident", related_name="+")
-    question = OneWithinOrganisation("approvals.Question", related_name="+")
-    author = WithinOrganisation("accounts.Person", related_name="+")
+    incident = TenantForeignKey("incidents.Incident", related_name="+")
+    question = TenantOneToOneField("approvals.Question", related_name="+")
+    author = TenantForeignKey("accounts.Person", related_name="+")
     audience = models.CharField(max_length=12)
     phase = models.CharField(max_length=16)
     text = models.TextField()
     next_update_minutes = models.PositiveIntegerField(null=True)
-    corrects = WithinOrganisation(Update, null=True, related_name="+")  # the words that these take the place of
+    corrects = TenantForeignKey(Update, null=True, related_name="+")  # the update that this one corrects
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:
@@ -94,31 +94,34 @@ class WaitingUpdate(OrganisationRow):
 
     @property
     def content(self) -> bytes:
-        """What is agreed on, as Postgres writes it too: where, for whom, how the incident stands, what is promised."""
+        """The bytes being approved: incident, audience, phase, next update interval and text.
+
+        PostgreSQL builds the same string.
+        """
         minutes = "" if self.next_update_minutes is None else str(self.next_update_minutes)
         return "\n".join((str(self.incident_id), self.audience, self.phase, minutes, self.text)).encode()
 
     @property
-    def phase_words(self) -> str:
-        """The phase as people read it."""
+    def phase_label(self) -> str:
+        """The display name of the phase."""
         return str(IncidentState(self.phase).label)
 
 
 class PublicSilence(OrganisationRow):
-    """Somebody decided that an incident is not for the public, so nobody is asked to tell them."""
+    """A decision not to publish an incident, which stops the reminders to post a public update."""
 
-    incident = OneWithinOrganisation("incidents.Incident", related_name="public_silence")
-    person = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    incident = TenantOneToOneField("incidents.Incident", related_name="public_silence")
+    person = TenantForeignKey("accounts.Person", null=True, related_name="+")
     reason = models.CharField(max_length=300)
     created_at = models.DateTimeField(auto_now_add=True)
 
 
 class Link(OrganisationRow):
-    """An address of an incident's status timeline that needs no account. Its signature is made, never stored."""
+    """A share link to an incident's status timeline that needs no account. Its signature is never stored."""
 
-    incident = WithinOrganisation("incidents.Incident", related_name="links")
+    incident = TenantForeignKey("incidents.Incident", related_name="links")
     audience = models.CharField(max_length=12)
-    author = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    author = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     expires_at = models.DateTimeField(null=True)
     revoked_at = models.DateTimeField(null=True)
@@ -133,18 +136,18 @@ class Link(OrganisationRow):
 
     @property
     def over(self) -> str:
-        """Why it leads nowhere any more, in a word, or nothing."""
+        """ "revoked" or "expired", or an empty string while the link is valid."""
         if self.revoked_at:
             return "revoked"
         return "expired" if self.expires_at and self.expires_at <= timezone.now() else ""
 
 
 class StatusPage(OrganisationRow):
-    """The page that everybody may read about an organisation. Closed until somebody opens it."""
+    """An organisation's public status page. Closed by default."""
 
     open = models.BooleanField(default=False)
     words = models.TextField(blank=True)
-    mail = WithinOrganisation("providers.Connection", null=True, related_name="+")  # by which subscribers hear
+    mail = TenantForeignKey("providers.Connection", null=True, related_name="+")  # sends subscriber emails
     changed_at = models.DateTimeField(auto_now=True)
 
     class Meta:
@@ -152,9 +155,9 @@ class StatusPage(OrganisationRow):
 
 
 class Component(OrganisationRow):
-    """A part of the product under the name that everybody knows it by; behind it stands an environment."""
+    """A status page component: the public name of an environment."""
 
-    environment = OneWithinOrganisation("deployments.Environment", related_name="+")
+    environment = TenantOneToOneField("deployments.Environment", related_name="+")
     name = models.CharField(max_length=120)
     position = models.PositiveSmallIntegerField(default=1)
 
@@ -162,8 +165,8 @@ class Component(OrganisationRow):
         ordering = ["position", "name"]
 
 
-class Moment(models.TextChoices):
-    """When those behind a route hear of an incident."""
+class RouteTiming(models.TextChoices):
+    """When a route's recipients are notified of an incident."""
 
     AT_ONCE = "at_once", "at once"
     ASSESSED = "assessed", "once the cause is known"
@@ -171,16 +174,16 @@ class Moment(models.TextChoices):
 
 
 class Route(OrganisationRow):
-    """A group of people and the way to them: agencies by mail, a partner's channel, a public status page."""
+    """A recipient group and its connection, such as agencies by email, a partner's channel or a status page."""
 
     name = models.CharField(max_length=120)
     audience = models.CharField(max_length=12)
-    connection = WithinOrganisation("providers.Connection", related_name="+")
-    recipients = ArrayField(models.CharField(max_length=254), default=list)  # of mails
-    moment = models.CharField(max_length=12, choices=Moment, default=Moment.AT_ONCE)
-    only_visible = models.BooleanField(default=False)  # only of incidents that customers see
-    service = WithinOrganisation("deployments.Service", null=True, related_name="+")
-    client = WithinOrganisation("incidents.Client", null=True, related_name="+")  # hears only what touches them
+    connection = TenantForeignKey("providers.Connection", related_name="+")
+    recipients = ArrayField(models.CharField(max_length=254), default=list)  # for email
+    moment = models.CharField(max_length=12, choices=RouteTiming, default=RouteTiming.AT_ONCE)
+    only_visible = models.BooleanField(default=False)  # customer-visible incidents only
+    service = TenantForeignKey("deployments.Service", null=True, related_name="+")
+    client = TenantForeignKey("incidents.Client", null=True, related_name="+")  # only incidents affecting it
     retired_at = models.DateTimeField(null=True)
 
     class Meta:
@@ -198,8 +201,8 @@ class Route(OrganisationRow):
         return self.name
 
 
-class Way(models.TextChoices):
-    """How one person is told something, and what they can switch off."""
+class PersonalChannel(models.TextChoices):
+    """A channel for notifying an individual, which they can disable."""
 
     MAIL = "mail", "mail"
     PHONE = "phone", "notification"
@@ -208,45 +211,47 @@ class Way(models.TextChoices):
     CALL = "call", "call"
 
 
-BY_TELEPHONE = (Way.TEXT, Way.CALL)  # only for what may end somebody's sleep
+TELEPHONY_CHANNELS = (PersonalChannel.TEXT, PersonalChannel.CALL)  # only for alerts that may wake a person
 
 
 class Notice(OrganisationRow):
-    """A message waiting for a channel: at least once, with a marker so that a repeat is recognised.
+    """An outbox message. Delivery is at least once, with a marker for detecting duplicates.
 
-    What is for one `person` goes by a connection, or without one by the portal's own mail or to a `device` of theirs.
+    A message to one `person` is sent through a connection or, without one, by the portal's email backend or to their
+    `device`.
     """
 
-    connection = WithinOrganisation("providers.Connection", null=True, related_name="+")
-    person = WithinOrganisation("accounts.Person", null=True, related_name="+")
-    way = models.CharField(max_length=8, choices=Way, blank=True, db_default="")
-    device = WithinOrganisation(Device, null=True, related_name="+")
-    rings = models.BooleanField(default=False, db_default=False)  # also in quiet hours
-    leads_to = models.CharField(max_length=300, blank=True, db_default="")  # what its person reads there
+    connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
+    person = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    way = models.CharField(max_length=8, choices=PersonalChannel, blank=True, db_default="")
+    device = TenantForeignKey(Device, null=True, related_name="+")
+    rings = models.BooleanField(default=False, db_default=False)  # ignores quiet hours
+    leads_to = models.CharField(max_length=300, blank=True, db_default="")  # link target
     shown_at = models.DateTimeField(null=True)  # on the device
-    opened_at = models.DateTimeField(null=True)  # by its person, from the message
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="notices")
-    question = WithinOrganisation("approvals.Question", null=True, related_name="notices")
-    route = WithinOrganisation(Route, null=True, related_name="notices")
-    update = WithinOrganisation(Update, null=True, related_name="notices")
-    recipients = ArrayField(models.CharField(max_length=254), default=list)  # in a chat: who alone sees it
-    # To so many subscribers, whose addresses are forgotten once it is settled; beside each, where that one leaves.
+    opened_at = models.DateTimeField(null=True)  # when the recipient clicked it
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="notices")
+    question = TenantForeignKey("approvals.Question", null=True, related_name="notices")
+    route = TenantForeignKey(Route, null=True, related_name="notices")
+    update = TenantForeignKey(Update, null=True, related_name="notices")
+    recipients = ArrayField(models.CharField(max_length=254), default=list)  # in chat: sole viewers
+    # Number of subscriber recipients, whose email addresses are deleted once delivery is final. `leaving` holds each
+    # one's unsubscribe URL.
     subscribers = models.PositiveSmallIntegerField(default=0)
     leaving = ArrayField(models.CharField(max_length=300), default=list)
     subject = models.CharField(max_length=200, blank=True)
     reason = models.CharField(max_length=120)
     channel = models.CharField(max_length=120, blank=True)
     text = models.TextField()
-    mentions = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # whom a chat calls
+    mentions = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # chat mentions
     state = models.CharField(max_length=12, default="waiting")
     attempts = models.PositiveSmallIntegerField(default=0)
-    unsent = models.BooleanField(default=False, db_default=False)  # every try so far has certainly left nothing there
+    unsent = models.BooleanField(default=False, db_default=False)  # no attempt so far can have been delivered
     next_attempt_at = models.DateTimeField(null=True)
     last_error = models.CharField(max_length=500, blank=True)
     created_at = models.DateTimeField(auto_now_add=True)
     delivered_at = models.DateTimeField(null=True)
     external_reference = models.CharField(max_length=200, blank=True)
-    external_url = models.URLField(max_length=500, blank=True, db_default="")  # where the provider shows it
+    external_url = models.URLField(max_length=500, blank=True, db_default="")  # permalink at the provider
 
     class Meta:
         constraints = [
@@ -263,8 +268,8 @@ class Notice(OrganisationRow):
             ),
             models.CheckConstraint(
                 condition=Q(connection__isnull=False)
-                | Q(person__isnull=False, way=Way.MAIL, device=None)
-                | Q(person__isnull=False, way=Way.PHONE, device__isnull=False),
+                | Q(person__isnull=False, way=PersonalChannel.MAIL, device=None)
+                | Q(person__isnull=False, way=PersonalChannel.PHONE, device__isnull=False),
                 name="a_notice_has_a_way",
             ),
         ]
@@ -276,20 +281,20 @@ class Notice(OrganisationRow):
         ]
 
     @property
-    def through(self) -> Connection:
-        """The connection that carries it. Only what is for one person may go without one."""
+    def required_connection(self) -> Connection:
+        """The connection, asserted to be set. Only personal notices can lack one."""
         assert self.connection is not None
         return self.connection
 
 
 class Subscription(OrganisationRow):
-    """A mail address that hears what everybody is told, or what is told about one incident. Its owner agreed first."""
+    """A double opt-in email subscription to all public updates, or to one incident's updates."""
 
     address = models.CharField(max_length=254)
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="subscriptions")  # only about this one
-    # What is told to stakeholders hears only who came by a link for them, or has an account.
-    link = WithinOrganisation(Link, null=True, related_name="+")
-    person = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="subscriptions")  # single incident
+    # Stakeholder updates go only to subscribers who used a stakeholder link or have an account.
+    link = TenantForeignKey(Link, null=True, related_name="+")
+    person = TenantForeignKey("accounts.Person", null=True, related_name="+")
     asked_at = models.DateTimeField()
     confirmed_at = models.DateTimeField(null=True)
     paused_at = models.DateTimeField(null=True)
@@ -311,25 +316,25 @@ class Subscription(OrganisationRow):
 
     @property
     def state(self) -> str:
-        """How it stands, in a word: waiting for its owner, heard, or paused."""
+        """The state: `waiting` (unconfirmed), `heard` (active) or `paused`."""
         return "waiting" if self.confirmed_at is None else "paused" if self.paused_at else "heard"
 
 
 class ChosenPart(OrganisationRow):
-    """A part of the status page that a subscriber wants to hear about. Who chose none hears about all."""
+    """A component that a subscriber has selected. A subscriber with no selection follows all components."""
 
-    subscription = WithinOrganisation(Subscription, on_delete=models.CASCADE, related_name="parts")
-    component = WithinOrganisation(Component, on_delete=models.CASCADE, related_name="+")
+    subscription = TenantForeignKey(Subscription, on_delete=models.CASCADE, related_name="parts")
+    component = TenantForeignKey(Component, on_delete=models.CASCADE, related_name="+")
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["subscription", "component"], name="a_part_is_chosen_once")]
 
 
 class Heard(OrganisationRow):
-    """A subscriber was mailed about an incident, and so is told when it is over."""
+    """Records that a subscriber was emailed about an incident, so that they also get its resolution."""
 
-    subscription = WithinOrganisation(Subscription, on_delete=models.CASCADE, related_name="+")
-    incident = WithinOrganisation("incidents.Incident", related_name="+")
+    subscription = TenantForeignKey(Subscription, on_delete=models.CASCADE, related_name="+")
+    incident = TenantForeignKey("incidents.Incident", related_name="+")
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["subscription", "incident"], name="heard_of_it_once")]

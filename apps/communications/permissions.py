@@ -1,4 +1,4 @@
-"""Who may tell others, with the reason when not."""
+"""Permission checks for communications."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from typing import Any
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may
 from apps.incidents.models import Incident
-from apps.timeline.exceptions import Answer
+from apps.timeline.exceptions import PermissionResult
 
 
-def may_tell(by: Any, incident: Incident) -> Answer:
-    """Answer whether `by` may post an update."""
+def may_post_update(by: Any, incident: Incident) -> PermissionResult:
+    """Check whether `by` may post a status update on the incident."""
     return may(by, COMMUNICATE, incident)

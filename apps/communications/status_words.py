@@ -1,7 +1,7 @@
-"""Every word that the status pages say: of one incident, of the organisation, and in the mails about them.
+"""All user-facing text of the incident status page, the organisation's status page and subscriber emails.
 
-A template takes them with `{% status_words as say %}` and `{{ say.LATE }}`. The names of the phases are the labels of
-`IncidentState`, because the team reads the same ones.
+Templates use `{% status_words as say %}` and `{{ say.LATE }}`. Phase names are the labels of `IncidentState`, because
+the team sees the same ones.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from apps.incidents.states import IncidentState
 
 S = IncidentState
 
-# How an incident stands, by its phase.
+# Public description of each incident phase.
 PHASES = {
     S.INVESTIGATING: "We are looking into it.",
     S.IDENTIFIED: "We know the cause and are fixing it.",
@@ -21,7 +21,7 @@ PHASES = {
 
 ENDED_WHILE_FAILING = "We have ended our work on this. Some requests may still fail."
 
-# How a part of the service does, and how all of them do together: the worst counts.
+# Labels for the status of one component, and for the overall status, which is that of the worst component.
 PARTS = {
     "working": "Working",
     "recovering": "Recovering",
@@ -41,7 +41,7 @@ ALL_PARTS = {
 }
 ALL_THE_TIME = "working all the time"
 
-# The page of one incident.
+# Incident status page.
 WHERE_IT_STANDS = "Status"
 PROMISED = "Next update by"
 LATE = "The next update is overdue. It was due"
@@ -60,7 +60,7 @@ NOTHING_WAS_TOLD = "No updates were posted"
 IT_IS_OVER = "This was resolved before anything was posted here."
 FIRST_WORDS_FOLLOW = "The first update will appear here."
 
-# The page of the organisation, and the notice that its own applications show.
+# Organisation status page, and the banner that the organisation's applications embed.
 AS_OF = "As of"
 PROBLEM_WITH = "A problem with {part}"
 DOES_NOT_WORK = "What does not work:"
@@ -80,7 +80,7 @@ STAYS = "Past incidents stay here."
 FEED, CALENDAR = "Feed", "Calendar"
 WORKING_ON = "We are working on it: {title}."
 
-# Below the pages.
+# Page footer.
 FOR_PEOPLE_OF = "This page is for people of"
 FOR_WHOEVER_HAS_IT = "Everybody with this link can read this page"
 UPDATES_ITSELF = "This page updates automatically."
@@ -91,7 +91,7 @@ PRINT = "Print"
 TO_INCIDENT = "Incident"
 TO_EVERYTHING = "Status page"
 
-# Mails to subscribers.
+# Subscriber emails.
 ABOUT_ONE = "about “{title}”"
 ABOUT_ALL = "when something does not work"
 MAIL_QUESTION = "Confirm status emails from {name}"
@@ -113,7 +113,7 @@ Change or stop them:
 MAIL_PROMISED = "Next update by {time}."
 MAIL_PAGE = "Status page:\n{page}"
 
-# Links that lead nowhere.
+# Invalid links.
 LINK_BROKEN = "This link is not complete, or was changed on its way. Copy it again from the {source} that brought it."
 LINK_OVER = "This link {ended}. Ask the person who gave it to you for a new one."
 EXPIRED, WITHDRAWN = "has expired", "was withdrawn"

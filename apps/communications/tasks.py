@@ -1,4 +1,4 @@
-"""What Celery wakes: only the beat of an earlier version still sends it, beside workers that do it anyway."""
+"""Legacy Celery task. Only an earlier version's beat still schedules it; workers do this work anyway."""
 
 from celery import shared_task
 
@@ -7,5 +7,5 @@ from apps.communications.notifications import delivery
 
 @shared_task
 def deliver_due() -> None:
-    """Send the messages that are due."""
+    """Deliver the notices that are due."""
     delivery.deliver_due()

@@ -1,4 +1,4 @@
-"""Registers the app."""
+"""App configuration."""
 
 from django.apps import AppConfig
 

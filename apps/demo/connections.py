@@ -1,4 +1,4 @@
-"""Connect the demo's teams with the simulators of the systems that their own plans name."""
+"""Connects the demo teams to the simulators of the providers that their playbooks use."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 
 from apps.accounts.models import Organisation
 from apps.demo import practice_environment
-from apps.demo.world import Team
+from apps.demo.teams import Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
 from apps.providers import registry
@@ -16,57 +16,63 @@ from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
 
 
-def connect(organisation: Organisation, slug: str, about: Mapping[str, Any]) -> Connection:
-    """Return a new connection to the organisation's account at one simulator, `about` being what they describe."""
-    account = about[slug]["organisations"][organisation.slug]
-    line = {
+def connect(organisation: Organisation, slug: str, simulator_info: Mapping[str, Any]) -> Connection:
+    """Create a connection to the organisation's account on one simulator, as described in `simulator_info`."""
+    account = simulator_info[slug]["organisations"][organisation.slug]
+    socket_credentials = {
         name: account["objects"][name] for name in ("app_token",) if name in account["objects"]
-    }  # they call us back
+    }  # needed for callbacks
     return connections.connect(
         organisation,
         by=SYSTEM,
-        name=f"{registry.provider(slug).name} of {organisation.name}",
+        name=f"{registry.get_provider(slug).name} of {organisation.name}",
         provider=slug,
-        base_url=about[slug]["base_url"],
+        base_url=simulator_info[slug]["base_url"],
         settings=account["settings"],
-        credentials={**account["credentials"], **line},
+        credentials={**account["credentials"], **socket_credentials},
     )
 
 
-def connect_besides(team: Team, organisation: Organisation, about: Mapping[str, Any]) -> None:
-    """Connect what the team has and no environment uses by a role."""
-    had = set(Connection.objects.filter(organisation=organisation).values_list("provider", flat=True))
-    for slug in team.besides:
-        if slug not in had:
-            connect(organisation, slug, about)
+def connect_extra_providers(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> None:
+    """Connect the team's providers that fill no environment role."""
+    connected_providers = set(Connection.objects.filter(organisation=organisation).values_list("provider", flat=True))
+    for slug in team.extra_providers:
+        if slug not in connected_providers:
+            connect(organisation, slug, simulator_info)
 
 
-def ask_what_we_may(team: Team) -> None:
-    """Check what nobody has checked yet, as whoever connects something does next. Outside of any transaction."""
+def check_new_connections(team: Team) -> None:
+    """Check the team's unchecked connections, as a user would after adding them. Call outside a transaction."""
     for connection in Connection.objects.filter(organisation__slug=team.slug, checked_at=None):
         connections.check(connection, by=SYSTEM)
 
 
-def bring_up_to_date(team: Team, organisation: Organisation, about: Mapping[str, Any]) -> None:
-    """Follow the simulators to their new addresses, and connect what an older demo did not have."""
+def update_connections(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> None:
+    """Point connections at the simulators' current URLs, and add those that an older demo lacked."""
     staging_only = set(practice_environment.staging_only_connections(organisation))
-    for connection in Connection.objects.filter(organisation=organisation, provider__in=list(about)):
-        old, new = connection.base_url, about[connection.provider]["base_url"]
+    for connection in Connection.objects.filter(organisation=organisation, provider__in=list(simulator_info)):
+        old_url, replacement = connection.base_url, simulator_info[connection.provider]["base_url"]
         if connection in staging_only:
-            new = practice_environment.base_url(connection.provider, about)
-        if old != new:
-            connection.settings = {name: new if value == old else value for name, value in connection.settings.items()}
-            connection.base_url = new
+            replacement = practice_environment.base_url(connection.provider, simulator_info)
+        if old_url != replacement:
+            connection.settings = {
+                name: replacement if value == old_url else value for name, value in connection.settings.items()
+            }
+            connection.base_url = replacement
             connection.save(update_fields=["base_url", "settings"])
     for environment in Environment.objects.filter(organisation=organisation, kind="production"):
-        had = set(environment.connections.values_list("role", flat=True))
-        new = {role: _one(organisation, slug, about) for role, slug in team.connections.items() if role not in had}
-        if new:
-            lifecycle.change_environment(environment, by=SYSTEM, connections=new)
-    connect_besides(team, organisation, about)
+        filled_roles = set(environment.connections.values_list("role", flat=True))
+        replacement = {
+            role: _get_or_create_connection(organisation, slug, simulator_info)
+            for role, slug in team.connections.items()
+            if role not in filled_roles
+        }
+        if replacement:
+            lifecycle.change_environment(environment, by=SYSTEM, connections=replacement)
+    connect_extra_providers(team, organisation, simulator_info)
 
 
-def _one(organisation: Organisation, slug: str, about: Mapping[str, Any]) -> Connection:
-    """Return what the organisation has there already, or a new connection: somebody may have added an environment."""
-    had = Connection.objects.filter(organisation=organisation, provider=slug).order_by("created_at").first()
-    return had or connect(organisation, slug, about)
+def _get_or_create_connection(organisation: Organisation, slug: str, simulator_info: Mapping[str, Any]) -> Connection:
+    """Return the organisation's connection to this provider, or create it. A user may have added an environment."""
+    existing = Connection.objects.filter(organisation=organisation, provider=slug).order_by("created_at").first()
+    return existing or connect(organisation, slug, simulator_info)

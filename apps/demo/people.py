@@ -1,4 +1,4 @@
-"""Whom the demo has made: people with one password that every visitor was shown."""
+"""Detects and retires the demo accounts, which share a password that is shown to every visitor."""
 
 from __future__ import annotations
 
@@ -9,58 +9,58 @@ from django.utils import timezone
 from apps.accounts import grants, sessions
 from apps.accounts.events import PERSON_DEACTIVATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
-from apps.demo.world import TEAMS
-from apps.timeline.audit_log import SYSTEM, record
+from apps.demo.teams import TEAMS
+from apps.timeline.audit_log import SYSTEM, record_event
 
 
 def is_demo(database: str = "default") -> bool:
-    """Return whether people whom a demo has made can sign in, also before the tables are of this version.
+    """Return True if any demo account can sign in. Works before this version's migrations have been applied.
 
-    Address and name have to be the demo's: somebody may have tried the command line with one of its addresses.
+    Both email and name must match, because a user may have tried the CLI with one of the demo's addresses.
     """
-    theirs = Q()
+    demo_filter = Q()
     for team in TEAMS:
         for role, name in team.people.items():
-            theirs |= Q(email=f"{role}@{team.slug}.example", name=name)
-    people = Person.objects.using(database).filter(theirs, active=True, user__is_active=True)
+            demo_filter |= Q(email=f"{role}@{team.slug}.example", name=name)
+    people = Person.objects.using(database).filter(demo_filter, active=True, user__is_active=True)
     return _has_tables(database) and people.exists()
 
 
 def is_installation(database: str = "default") -> bool:
-    """Return whether people have set up organisations here, and no demo has."""
+    """Return True if the database has organisations and is not a demo."""
     return _has_tables(database) and Organisation.objects.using(database).exists() and not is_demo(database)
 
 
 @transaction.atomic
-def retire() -> tuple[int, int]:
-    """Let nothing that the demo has shown or made open anything. Returns how many people and tokens ended.
+def retire_demo_accounts() -> tuple[int, int]:
+    """Deactivate the demo accounts and revoke the demo's tokens. Return the number of people and of tokens.
 
-    The last administrator goes as well, whom `deactivate_person` would keep: the command line can name another.
+    Unlike `deactivate_person`, this also deactivates the last administrator; the CLI can create another.
     """
-    people = list(_accounts_shown().select_related("organisation", "user"))
-    made = Q(organisation__slug__in=[team.slug for team in TEAMS]) | Q(person__in=people)
-    tokens = list(Token.objects.filter(made, revoked_at=None).select_related("person"))
+    people = list(_get_demo_people().select_related("organisation", "user"))
+    demo_token_filter = Q(organisation__slug__in=[team.slug for team in TEAMS]) | Q(person__in=people)
+    tokens = list(Token.objects.filter(demo_token_filter, revoked_at=None).select_related("person"))
     for token in tokens:
         token.revoked_at = timezone.now()
         token.save(update_fields=["revoked_at"])
         owner = token.person.name if token.person else "a service"
-        record(TOKEN_REVOKED, token, by=SYSTEM, name=token.name, owner=owner)
+        record_event(TOKEN_REVOKED, token, by=SYSTEM, name=token.name, owner=owner)
     for person in people:
         person.active = False
         person.save(update_fields=["active"])
         for role in person.roles.all():
-            grants.withdraw(person, role)
-        sessions.end_access(person.user)
-        record(PERSON_DEACTIVATED, person, by=SYSTEM, name=person.name)
+            grants.remove_from_role_group(person, role)
+        sessions.revoke_if_inactive(person.user)
+        record_event(PERSON_DEACTIVATED, person, by=SYSTEM, name=person.name)
     return len(people), len(tokens)
 
 
-def _accounts_shown() -> QuerySet[Person]:
-    """Return as whom the demo's accounts can act, in every organisation. Their domains are nobody's (RFC 2606)."""
-    theirs = Q()
+def _get_demo_people() -> QuerySet[Person]:
+    """Return the active people of demo users in all organisations. Their domains are reserved (RFC 2606)."""
+    demo_filter = Q()
     for team in TEAMS:
-        theirs |= Q(user__email__endswith=f"@{team.slug}.example")
-    return Person.objects.filter(theirs, active=True)
+        demo_filter |= Q(user__email__endswith=f"@{team.slug}.example")
+    return Person.objects.filter(demo_filter, active=True)
 
 
 def _has_tables(database: str) -> bool:

@@ -1,4 +1,4 @@
-"""A place to practise: Pulse, who drill every month, have a staging environment with accounts of its own."""
+"""Creates a staging environment with separate provider accounts for Pulse, the demo team that drills monthly."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation
-from apps.demo.world import Team
+from apps.demo.teams import Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers import registry
@@ -19,48 +19,63 @@ from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
 
 STAGING = "staging"
-PRACTISING = {"pulse": ("v1.2.2", "v1.2.3")}  # whose releases are there, the newest last
-OWN = {"hosting": "vercel", "flags": "http"}  # connection role → provider; a drill touches nothing of production
+STAGING_VERSIONS = {"pulse": ("v1.2.2", "v1.2.3")}  # by team slug, oldest first
+DEDICATED_PROVIDERS = {"hosting": "vercel", "flags": "http"}  # role → provider; drills must not touch production
 
 
-def join(outside: Simulators, team: Team) -> dict[str, Any]:
-    """Let the team's staging join the simulated providers; return what they say of it, or nothing for other teams."""
-    if team.slug not in PRACTISING:
+def create_simulator_accounts(simulators: Simulators, team: Team) -> dict[str, Any]:
+    """Create the team's staging accounts on the simulators and return their details, or {} if it has no staging."""
+    if team.slug not in STAGING_VERSIONS:
         return {}
-    order = {"organisation": f"{team.slug}{STAGING}", "versions": list(PRACTISING[team.slug])}
-    return {slug: outside.do(slug, "join", **order) for slug in (*OWN.values(), "site")}
+    params = {"organisation": f"{team.slug}{STAGING}", "versions": list(STAGING_VERSIONS[team.slug])}
+    return {slug: simulators.run_action(slug, "join", **params) for slug in (*DEDICATED_PROVIDERS.values(), "site")}
 
 
-def make_staging(
-    organisation: Organisation, production: Environment, joined: Mapping[str, Any], about: Mapping[str, Any]
+def create_staging(
+    organisation: Organisation,
+    production: Environment,
+    staging_accounts: Mapping[str, Any],
+    simulator_info: Mapping[str, Any],
 ) -> Environment:
-    """Make the environment beside production, with its own releases; the team's chat is told of drills as well."""
-    own = {role: _connect(organisation, slug, joined[slug], about) for role, slug in OWN.items()}
-    chat = {use.role: use.connection for use in production.connections.filter(role="chat").select_related("connection")}
+    """Create the staging environment and its releases. It shares production's chat, so drills are announced there."""
+    dedicated_connections = {
+        role: _connect(organisation, slug, staging_accounts[slug], simulator_info)
+        for role, slug in DEDICATED_PROVIDERS.items()
+    }
+    chat_connections = {
+        link.role: link.connection for link in production.connections.filter(role="chat").select_related("connection")
+    }
     environment = lifecycle.create_environment(
         production.service,
         by=SYSTEM,
         name=STAGING,
         kind=STAGING,
-        public_url=f"{about['site']['base_url']}/{organisation.slug}{STAGING}",
+        public_url=f"{simulator_info['site']['base_url']}/{organisation.slug}{STAGING}",
         serving=production.serving,
-        connections={**own, **chat},
+        connections={**dedicated_connections, **chat_connections},
     )
-    for one in joined["vercel"]["objects"]["deployments"]:
+    for release in staging_accounts["vercel"]["objects"]["deployments"]:
         lifecycle.register_deployment(
-            environment, by=SYSTEM, reference=one["id"], version=one["version"], commit=one["commit"],
-            author=one["author"], summary=one["message"], good=True, preview_reviewed=True,
-            deployed_at=datetime.fromtimestamp(one["promoted_at"] / 1000, UTC),
-        )  # fmt: skip
+            environment,
+            by=SYSTEM,
+            reference=release["id"],
+            version=release["version"],
+            commit=release["commit"],
+            author=release["author"],
+            summary=release["message"],
+            good=True,
+            preview_reviewed=True,
+            deployed_at=datetime.fromtimestamp(release["promoted_at"] / 1000, UTC),
+        )
     return environment
 
 
-def base_url(slug: str, about: Mapping[str, Any]) -> str:
+def base_url(slug: str, simulator_info: Mapping[str, Any]) -> str:
     """Return the base URL of staging's connection to a simulator.
 
     An `http` connection can change anything under its base URL, so staging's must not overlap production's.
     """
-    url: str = about[slug]["base_url"]
+    url: str = simulator_info[slug]["base_url"]
     return f"{url}.{STAGING}" if slug == "http" else url
 
 
@@ -72,8 +87,15 @@ def staging_only_connections(organisation: Organisation) -> QuerySet[Connection]
     )
 
 
-def _connect(organisation: Organisation, slug: str, said: Mapping[str, Any], about: Mapping[str, Any]) -> Connection:
+def _connect(
+    organisation: Organisation, slug: str, account: Mapping[str, Any], simulator_info: Mapping[str, Any]
+) -> Connection:
     return connections.connect(
-        organisation, by=SYSTEM, name=f"{registry.provider(slug).name} for practice", provider=slug,
-        base_url=base_url(slug, about), settings=said["settings"], credentials=said["credentials"],
-    )  # fmt: skip
+        organisation,
+        by=SYSTEM,
+        name=f"{registry.get_provider(slug).name} for practice",
+        provider=slug,
+        base_url=base_url(slug, simulator_info),
+        settings=account["settings"],
+        credentials=account["credentials"],
+    )

@@ -1,6 +1,6 @@
-"""Make the demo's world out of what the simulators say: organisations, people, services, releases, an open incident.
+"""Seeds the demo from the simulators' data: organisations, people, services, releases and an open incident.
 
-Safe to repeat: what is there stays as it is, only the simulators' addresses are brought up to date.
+Idempotent: existing data is left unchanged, except that the simulator URLs are updated.
 """
 
 from __future__ import annotations
@@ -21,178 +21,199 @@ from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, User
 from apps.accounts.permission_codes import APPROVE_RESTORES
 from apps.accounts.roles import changes
-from apps.approvals.rules.standard_rules import give_rules
+from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.checks.models import ProbeRound
 from apps.communications.status_page import public_page
-from apps.demo import connections, practice_environment, team_descriptions
-from apps.demo.team_rules import BREAK_GLASS, INSTEAD_OF_A_CTO, SUBSTITUTES, TEAM_RULES
-from apps.demo.terms import TERMS
-from apps.demo.world import PHONES, TEAMS, Team
+from apps.demo import connections, practice_environment, team_profiles
+from apps.demo.profile_data import TEAM_PROFILES
+from apps.demo.team_rules import BREAK_GLASS_TEAMS, CTO_FALLBACK_ROLES, SUBSTITUTES, TEAM_RULES
+from apps.demo.teams import PHONE_PREFIXES, TEAMS, Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Part
 from apps.detection import alert_rules, watches
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
-from apps.playbooks.shipped import publish_shipped
+from apps.playbooks.shipped import publish_applicable
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
 
 PASSWORD_FILE, SIGN_INS_FILE = "demo-password", "demo-sign-ins.txt"
-HISTORY = timedelta(minutes=25)
-ROUND_SECONDS = 10
-REQUESTS = 12  # of one round of the outside probe
-WORDS = ("amber", "birch", "cedar", "delta", "ember", "fjord", "grove", "heron", "inlet", "juniper", "kelp", "larch")
+PROBE_HISTORY = timedelta(minutes=25)
+PROBE_INTERVAL_SECONDS = 10
+REQUESTS_PER_ROUND = 12
+PASSWORD_WORDS = (
+    "amber",
+    "birch",
+    "cedar",
+    "delta",
+    "ember",
+    "fjord",
+    "grove",
+    "heron",
+    "inlet",
+    "juniper",
+    "kelp",
+    "larch",
+)
 
 
 def seed() -> None:
-    """Make or complete the demo's world. Needs the simulators to answer at PORTAL_SIMULATORS_URL."""
+    """Create or complete the demo data. The simulators must be running at PORTAL_SIMULATORS_URL."""
     port = urlsplit(settings.SIMULATORS_URL).port or 80
-    outside = Simulators(port)
-    about = outside.describe()
-    password = kept_password(settings.DATA_DIR)
-    sealed = make_password(password)  # hashing is slow on purpose, so it is done once for everybody
+    simulators = Simulators(port)
+    simulator_info = simulators.describe()
+    password = get_or_create_password(settings.DATA_DIR)
+    password_hash = make_password(password)  # hashing is slow by design, so do it once for all users
     for team in TEAMS:
         if organisation := Organisation.objects.filter(slug=team.slug).first():
-            _bring_up_to_date(team, organisation, about)
+            _update_team(team, organisation, simulator_info)
         else:
-            _make(team, about, sealed, practice_environment.join(outside, team))
-        connections.ask_what_we_may(team)
+            _seed_team(
+                team, simulator_info, password_hash, practice_environment.create_simulator_accounts(simulators, team)
+            )
+        connections.check_new_connections(team)
     _write_sign_ins(settings.DATA_DIR, password)
 
 
-def kept_password(folder: Path) -> str:
-    """Return the demo's password: made once, kept in the data directory, readable by its owner alone."""
-    path = folder / PASSWORD_FILE
+def get_or_create_password(data_dir: Path) -> str:
+    """Return the demo password, generating it on first use and storing it in `data_dir` with mode 0600."""
+    path = data_dir / PASSWORD_FILE
     if not path.exists():
         path.touch(mode=0o600)
-        path.write_text("-".join(secrets.choice(WORDS) for _ in range(3)) + f"-{secrets.randbelow(90) + 10}\n")
+        path.write_text("-".join(secrets.choice(PASSWORD_WORDS) for _ in range(3)) + f"-{secrets.randbelow(90) + 10}\n")
     return path.read_text().strip()
 
 
 @transaction.atomic
-def _make(team: Team, about: Mapping[str, Any], sealed: str, joined: Mapping[str, Any]) -> None:
+def _seed_team(
+    team: Team, simulator_info: Mapping[str, Any], password_hash: str, staging_accounts: Mapping[str, Any]
+) -> None:
     organisation = accounts.create_organisation(team.slug, name=team.name, by=SYSTEM, time_zone=team.time_zone)
     people = {
         role: accounts.add_person(organisation, email=f"{role}@{team.slug}.example", name=name, roles=[role], by=SYSTEM)
         for role, name in team.people.items()
     }
-    _give_phones(team, people.values())
-    User.objects.filter(people__organisation=organisation).update(password=sealed)
-    _let_somebody_approve_restores(people)
+    _assign_phone_numbers(team, people.values())
+    User.objects.filter(people__organisation=organisation).update(password=password_hash)
+    _grant_restore_approval(people)
     for role, substitute in SUBSTITUTES.get(team.slug, {}).items():
-        changes.name_substitutes(people[role].roles.get(), [people[substitute]], by=SYSTEM)
-    environment = _place(team, organisation, about)
-    team_descriptions.say(organisation, environment, people)
-    if joined:
-        practice_environment.make_staging(organisation, environment, joined, about)
-    publish_shipped(organisation)
-    _rule(organisation)
-    if team.slug in BREAK_GLASS:
+        changes.set_substitutes(people[role].roles.get(), [people[substitute]], by=SYSTEM)
+    environment = _create_production(team, organisation, simulator_info)
+    team_profiles.apply_profile(organisation, environment, people)
+    if staging_accounts:
+        practice_environment.create_staging(organisation, environment, staging_accounts, simulator_info)
+    publish_applicable(organisation)
+    _create_approval_rules(organisation)
+    if team.slug in BREAK_GLASS_TEAMS:
         organisation.break_glass_allowed = True
         organisation.save(update_fields=["break_glass_allowed"])
     if team.slug == "motion-mavericks":
-        _open_to_everybody(environment, people["admin"])
-        _trouble(environment, people)
+        _open_status_page(environment, people["admin"])
+        _declare_incident(environment, people)
     if team.slug == "pulse":
-        _let_signals_act(environment, people)
+        _enable_signals(environment, people)
 
 
-def _give_phones(team: Team, people: Iterable[Person]) -> None:
-    """Give everybody a number to be called at."""
-    for number, person in enumerate(people, start=10):
-        person.phone = f"{PHONES[team.time_zone]}{number}"
+def _assign_phone_numbers(team: Team, people: Iterable[Person]) -> None:
+    for suffix, person in enumerate(people, start=10):
+        person.phone = f"{PHONE_PREFIXES[team.time_zone]}{suffix}"
         person.save(update_fields=["phone"])
 
 
-def _let_somebody_approve_restores(people: Mapping[str, Person]) -> None:
-    """Give that right, which is the CTO's, to whom the team has in a CTO's place."""
-    if role := next((one for one in INSTEAD_OF_A_CTO if one in people and "cto" not in people), ""):
-        given = people[role].roles.get()
-        rights = [*given.rights, APPROVE_RESTORES]
-        changes.change_role(given, name=given.name, duties=given.duties, rights=rights, by=SYSTEM)
+def _grant_restore_approval(people: Mapping[str, Person]) -> None:
+    """If the team has no CTO, grant the permission to approve restores to the equivalent role."""
+    if role_slug := next((slug for slug in CTO_FALLBACK_ROLES if slug in people and "cto" not in people), ""):
+        role = people[role_slug].roles.get()
+        permissions = [*role.rights, APPROVE_RESTORES]
+        changes.change_role(role, name=role.name, duties=role.duties, rights=permissions, by=SYSTEM)
 
 
-def _place(team: Team, organisation: Organisation, about: Mapping[str, Any]) -> Environment:
-    place = team.place
+def _create_production(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> Environment:
+    service_spec = team.service
     service = lifecycle.create_service(
         organisation,
         by=SYSTEM,
-        slug=place.slug,
-        name=place.name,
-        rto_minutes=place.rto_minutes,
-        audience=place.audience,
+        slug=service_spec.slug,
+        name=service_spec.name,
+        rto_minutes=service_spec.rto_minutes,
+        audience=service_spec.audience,
     )
-    site = about["site"]["organisations"][team.slug]["objects"]
+    site = simulator_info["site"]["organisations"][team.slug]["objects"]
     environment = lifecycle.create_environment(
         service,
         by=SYSTEM,
         name="production",
-        public_url=about["site"]["base_url"] + site["path"],
+        public_url=simulator_info["site"]["base_url"] + site["path"],
         serving={"path": site["serving"]["path"], "header": "x-version"},
-        connections={role: connections.connect(organisation, slug, about) for role, slug in team.connections.items()},
+        connections={
+            role: connections.connect(organisation, slug, simulator_info) for role, slug in team.connections.items()
+        },
     )
-    connections.connect_besides(team, organisation, about)
+    connections.connect_extra_providers(team, organisation, simulator_info)
     environment.probe = {
-        "paths": list(place.probe),
-        "times": REQUESTS // len(place.probe),
-        "every_seconds": ROUND_SECONDS,
+        "paths": list(service_spec.probe_paths),
+        "times": REQUESTS_PER_ROUND // len(service_spec.probe_paths),
+        "every_seconds": PROBE_INTERVAL_SECONDS,
     }
     environment.save(update_fields=["probe"])
-    register_releases(team, environment, about["vercel"]["organisations"][team.slug]["objects"]["deployments"])
+    register_releases(team, environment, simulator_info["vercel"]["organisations"][team.slug]["objects"]["deployments"])
     return Environment.objects.select_related("service", "live").get(pk=environment.pk)
 
 
-def _rule(organisation: Organisation) -> None:
-    """Write who must agree to what, as the team's own plans say; they come first, since a name is given once."""
-    give_rules(organisation, TEAM_RULES[organisation.slug])
-    give_rules(organisation)
+def _create_approval_rules(organisation: Organisation) -> None:
+    """Create the team's approval rules, then the defaults. Names are unique, so the team's rules take precedence."""
+    create_missing_rules(organisation, TEAM_RULES[organisation.slug])
+    create_missing_rules(organisation)
 
 
-def register_releases(team: Team, environment: Environment, hosted: list[dict[str, Any]]) -> None:
-    """Register what has been in production, oldest first; the newest carries what it changed."""
-    released = sorted((one for one in hosted if one["promoted_at"]), key=lambda one: one["promoted_at"])
-    for one in released:
-        newest = one is released[-1]
-        changed: dict[str, Any] = (
+def register_releases(team: Team, environment: Environment, hosted_deployments: list[dict[str, Any]]) -> None:
+    """Register past production releases, oldest first. Only the latest has details of what it changed."""
+    released = sorted(
+        (release for release in hosted_deployments if release["promoted_at"]),
+        key=lambda release: release["promoted_at"],
+    )
+    for release in released:
+        is_latest = release is released[-1]
+        change_details: dict[str, Any] = (
             {
-                "flags": team.place.flags,
-                "losses": team.place.losses,
-                "migrations": team.place.migrations,
-                "env_changes": team.place.env_changes,
+                "flags": team.service.flags,
+                "losses": team.service.losses,
+                "migrations": team.service.migrations,
+                "env_changes": team.service.env_changes,
             }
-            if newest
+            if is_latest
             else {}
         )
         lifecycle.register_deployment(
             environment,
             by=SYSTEM,
-            reference=one["id"],
-            version=one["version"],
-            commit=one["commit"],
-            author=one["author"],
-            summary=one["message"],
-            deployed_at=datetime.fromtimestamp(one["promoted_at"] / 1000, UTC),
-            good=not one["broken"] or None,
+            reference=release["id"],
+            version=release["version"],
+            commit=release["commit"],
+            author=release["author"],
+            summary=release["message"],
+            deployed_at=datetime.fromtimestamp(release["promoted_at"] / 1000, UTC),
+            good=not release["broken"] or None,
             preview_reviewed=True,
-            **changed,
+            **change_details,
         )
 
 
-def _open_to_everybody(environment: Environment, by: Person) -> None:
-    """Open the status page, and let people subscribe to it."""
+def _open_status_page(environment: Environment, by: Person) -> None:
+    """Open the public status page and enable subscriptions."""
     organisation, name = environment.organisation, environment.service.name
-    mail = Connection.objects.get(organisation=organisation, provider="resend")
-    public_page.edit(organisation, by=by, open=True, words="", names={environment.pk: name}, mail=mail)
+    email_connection = Connection.objects.get(organisation=organisation, provider="resend")
+    public_page.configure(organisation, by=by, open=True, words="", names={environment.pk: name}, mail=email_connection)
 
 
-def _trouble(environment: Environment, people: Mapping[str, Person]) -> Incident:
-    """Declare the incident that the bad release caused, with what the outside has seen until now."""
+def _declare_incident(environment: Environment, people: Mapping[str, Person]) -> Incident:
+    """Declare the incident caused by the bad release, and backfill its probe history."""
     assert environment.live is not None
     now = timezone.now()
-    started = min(environment.live.deployed_at + timedelta(minutes=3, seconds=40), now)
-    _history(environment, started, now)
+    started_at = min(environment.live.deployed_at + timedelta(minutes=3, seconds=40), now)
+    _backfill_probe_history(environment, started_at, now)
     return incidents.declare(
         environment.organisation,
         by=people["incident-commander"],
@@ -201,68 +222,77 @@ def _trouble(environment: Environment, people: Mapping[str, Person]) -> Incident
         service=environment.service,
         environment=environment,
         summary="Everything else in the portal works.",
-        started_at=started,
+        started_at=started_at,
         externally_visible=True,
         affected_users_percent=65,
-        parts=list(Part.objects.filter(service=environment.service, name__in=TERMS["motion-mavericks"].affected)),
+        parts=list(
+            Part.objects.filter(
+                service=environment.service, name__in=TEAM_PROFILES["motion-mavericks"].affected_components
+            )
+        ),
     )
 
 
-def _let_signals_act(environment: Environment, people: Mapping[str, Person]) -> None:
-    """Watch the triggers of the team's quickest way back, and let a critical alert be an incident."""
+def _enable_signals(environment: Environment, people: Mapping[str, Person]) -> None:
+    """Watch the triggers of the team's fastest rollback playbook, and open incidents from critical alerts."""
     playbook = Playbook.objects.get(organisation=environment.organisation, slug="pulse-instant-rollback")
-    watches.begin(playbook, environment, by=people["technical-lead"], severity="P1")
-    errors = environment.connections.get(role="errors").connection
-    alert_rules.make_rule(
-        environment.organisation, by=people["admin"], environment=environment, connection=errors, severity="P0",
-        labels={"severity": "critical"}, externally_visible=True,
-    )  # fmt: skip
+    watches.start(playbook, environment, by=people["technical-lead"], severity="P1")
+    error_tracker = environment.connections.get(role="errors").connection
+    alert_rules.create_rule(
+        environment.organisation,
+        by=people["admin"],
+        environment=environment,
+        connection=error_tracker,
+        severity="P0",
+        labels={"severity": "critical"},
+        externally_visible=True,
+    )
 
 
-def _history(environment: Environment, started: datetime, now: datetime) -> None:
-    """Write the probe's rounds from before the demo began, as the site's own rules would have answered them."""
-    rounds, at = [], now - HISTORY
-    while at < now:
-        failing = 0 if at < started else min(4, int((at - started).total_seconds() // 40) + 1)
+def _backfill_probe_history(environment: Environment, started_at: datetime, now: datetime) -> None:
+    """Create the probe rounds from before the demo started, matching how the simulated site would have responded."""
+    rounds, timestamp = [], now - PROBE_HISTORY
+    while timestamp < now:
+        failure_count = 0 if timestamp < started_at else min(4, int((timestamp - started_at).total_seconds() // 40) + 1)
         rounds.append(
             ProbeRound(
                 organisation_id=environment.organisation_id,
                 environment=environment,
-                at=at,
-                requests=REQUESTS,
-                failures=failing,
-                slowest_ms=180 if not failing else 410,
-                version=_version_at(environment, at),
+                at=timestamp,
+                requests=REQUESTS_PER_ROUND,
+                failures=failure_count,
+                slowest_ms=180 if not failure_count else 410,
+                version=_get_version_at(environment, timestamp),
             )
         )
-        at += timedelta(seconds=ROUND_SECONDS)
+        timestamp += timedelta(seconds=PROBE_INTERVAL_SECONDS)
     ProbeRound.objects.bulk_create(rounds)
 
 
-def _version_at(environment: Environment, at: datetime) -> str:
-    released = environment.deployments.filter(deployed_at__lte=at).order_by("-deployed_at")
-    return released.values_list("version", flat=True).first() or ""
+def _get_version_at(environment: Environment, timestamp: datetime) -> str:
+    earlier_deployments = environment.deployments.filter(deployed_at__lte=timestamp).order_by("-deployed_at")
+    return earlier_deployments.values_list("version", flat=True).first() or ""
 
 
-def _bring_up_to_date(team: Team, organisation: Organisation, about: Mapping[str, Any]) -> None:
-    connections.bring_up_to_date(team, organisation, about)
-    _rule(organisation)
-    if not organisation.holidays_of:  # a demo from before teams said anything of themselves
-        team_descriptions.say_late(organisation)
-    path = about["site"]["organisations"][organisation.slug]["objects"]["path"]
-    base = about["site"]["base_url"]
-    Environment.objects.filter(organisation=organisation, kind="production").update(public_url=base + path)
-    if organisation.slug in practice_environment.PRACTISING:
-        practice = Environment.objects.filter(organisation=organisation, name=practice_environment.STAGING)
-        practice.update(public_url=f"{base}/{organisation.slug}{practice_environment.STAGING}")
+def _update_team(team: Team, organisation: Organisation, simulator_info: Mapping[str, Any]) -> None:
+    connections.update_connections(team, organisation, simulator_info)
+    _create_approval_rules(organisation)
+    if not organisation.holidays_of:  # an older demo without team profiles
+        team_profiles.backfill_profile(organisation)
+    path = simulator_info["site"]["organisations"][organisation.slug]["objects"]["path"]
+    base_url = simulator_info["site"]["base_url"]
+    Environment.objects.filter(organisation=organisation, kind="production").update(public_url=base_url + path)
+    if organisation.slug in practice_environment.STAGING_VERSIONS:
+        staging = Environment.objects.filter(organisation=organisation, name=practice_environment.STAGING)
+        staging.update(public_url=f"{base_url}/{organisation.slug}{practice_environment.STAGING}")
 
 
-def _write_sign_ins(folder: Path, password: str) -> None:
-    """Keep what bin/demo prints and the sign-in page shows: addresses and the one password."""
+def _write_sign_ins(data_dir: Path, password: str) -> None:
+    """Write the email addresses and shared password that bin/demo and the sign-in page display."""
     lines = [f"Password for everybody: {password}", ""]
     for team in TEAMS:
         lines.append(team.name)
         lines += [f"  {role}@{team.slug}.example".ljust(52) + name for role, name in team.people.items()]
-    path = folder / SIGN_INS_FILE
+    path = data_dir / SIGN_INS_FILE
     path.touch(mode=0o600)
     path.write_text("\n".join(lines) + "\n")

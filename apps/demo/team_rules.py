@@ -1,6 +1,6 @@
-"""The rules of the demo's teams, as their own procedures demand them.
+"""Approval rules of the demo teams, based on their written procedures.
 
-What a team's playbook says of its own start stands in the playbook.
+Approval requirements that are specific to one playbook are defined in that playbook.
 """
 
 from __future__ import annotations
@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from apps.approvals.rules.standard_rules import PERSONAL_DATA, RESTORES
+from apps.approvals.rules.standard_rules import PERSONAL_DATA_RULE, RESTORE_RULE
 
 Rules = Sequence[Mapping[str, Any]]
-INSTEAD_OF_A_CTO = ("founder", "human-owner")  # who agrees to restores in a team without a CTO, the first that it has
+CTO_FALLBACK_ROLES = ("founder", "human-owner")  # without a CTO, the first match approves restores
 
-MOTION_MAVERICKS: Rules = (
-    {**RESTORES, "all_of": ["founder"]},
+MOTION_MAVERICKS_RULES: Rules = (
+    {**RESTORE_RULE, "all_of": ["founder"]},
     {
         "name": "The Incident Commander authorises",
         "because": "Nothing is executed before it is authorised; where the commander asks, their substitute does it.",
@@ -39,10 +39,10 @@ MOTION_MAVERICKS: Rules = (
         "due_minutes": 15,
     },
 )
-PARTPULSE: Rules = (
-    {**RESTORES, "all_of": ["human-owner"]},
-    {**PERSONAL_DATA, "all_of": ["human-owner"]},
-    {  # an approval covers one try
+PARTPULSE_RULES: Rules = (
+    {**RESTORE_RULE, "all_of": ["human-owner"]},
+    {**PERSONAL_DATA_RULE, "all_of": ["human-owner"]},
+    {  # one approval per attempt
         "name": "Before the next try",
         "because": "The original defect is still open: the fix is authorised afresh.",
         "kinds": ["deployment.redeploy", "rollback.retry"],
@@ -50,9 +50,9 @@ PARTPULSE: Rules = (
         "due_minutes": 30,
     },
 )
-DERRIMUT: Rules = (
-    {**PERSONAL_DATA, "all_of": ["cto"]},
-    {  # these are told afterwards
+DERRIMUT_RULES: Rules = (
+    {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
+    {  # notified afterwards
         "name": "P0 starts at once",
         "because": "Waiting costs more than going back.",
         "kinds": ["rollback.start"],
@@ -69,9 +69,9 @@ DERRIMUT: Rules = (
         "due_minutes": 5,
     },
 )
-PULSE: Rules = (
-    {**PERSONAL_DATA, "all_of": ["cto"]},
-    {  # who is called while nobody decides; the start itself asks whom the playbook names
+PULSE_RULES: Rules = (
+    {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
+    {  # escalation only; the playbook defines who approves the start
         "name": "Pulse escalates",
         "because": "On call first, then up the ladder.",
         "kinds": ["rollback.start"],
@@ -88,10 +88,10 @@ PULSE: Rules = (
 )
 
 TEAM_RULES: Mapping[str, Rules] = {
-    "motion-mavericks": MOTION_MAVERICKS,
-    "partpulse": PARTPULSE,
-    "derrimut": DERRIMUT,
-    "pulse": PULSE,
+    "motion-mavericks": MOTION_MAVERICKS_RULES,
+    "partpulse": PARTPULSE_RULES,
+    "derrimut": DERRIMUT_RULES,
+    "pulse": PULSE_RULES,
 }
 SUBSTITUTES: Mapping[str, Mapping[str, str]] = {"motion-mavericks": {"incident-commander": "technical-lead"}}
-BREAK_GLASS = frozenset({"partpulse"})  # any team member in an emergency, and everybody is told at once
+BREAK_GLASS_TEAMS = frozenset({"partpulse"})  # any member may act in an emergency; all are notified

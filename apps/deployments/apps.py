@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,43 +10,58 @@ class DeploymentsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.accounts.dual_control import when_agreed
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
+        from apps.accounts.dual_control import register_change_handler
         from apps.accounts.permission_codes import SEE
-        from apps.accounts.permissions import may_somewhere
-        from apps.accounts.pickers.registry import offer_picker
-        from apps.approvals.requests.lifecycle import when_decided
+        from apps.accounts.permissions import may_in_any_scope
+        from apps.accounts.pickers.registry import register_picker
+        from apps.approvals.requests.lifecycle import register_decision_handlers
         from apps.deployments import lifecycle, permissions, pickers
-        from apps.deployments.freezes import held_runs, lifting, shared_accounts
-        from apps.deployments.production import account_history, host_watch, shared_connections
+        from apps.deployments.freezes import blocked_runs, lifting, shared_accounts
+        from apps.deployments.production import account_history, host_polling, shared_connections
         from apps.deployments.releases import redeployment
         from apps.deployments.targets import probe as target_probe
         from apps.periodic_tasks import register_periodic_task
-        from apps.providers.connections.changes import offer_around, offer_remarks
+        from apps.providers.connections.changes import register_change_hook, register_remark_source
         from apps.providers.connections.webhooks import hook_received
 
-        # Questions: when the last vote decides one of them. Lifting counts the votes itself, once it holds the
+        # Handlers for decided approval requests. Lifting a freeze consumes the votes itself, after it has locked the
         # organisation.
-        when_decided(lifting.LIFT, granted=lifting.when_lifting_is_granted, facts=held_runs.facts, consumes=False)
-        when_decided(redeployment.KIND, granted=redeployment.grant, facts=redeployment.facts)
+        register_decision_handlers(
+            lifting.LIFT_KIND, granted=lifting.on_lift_approved, facts=blocked_runs.list_facts, consumes_votes=False
+        )
+        register_decision_handlers(
+            redeployment.APPROVAL_KIND, granted=redeployment.on_granted, facts=redeployment.list_facts
+        )
 
-        # Connections: what production has reached is remembered, freezes follow, and their pages say where they lead.
-        offer_around(shared_accounts.around_a_change)
-        offer_remarks(shared_connections.remarks)
+        # Connection changes: track the accounts that production has used, extend freezes to them, and show this on
+        # connection pages.
+        register_change_hook(shared_accounts.track_connection_change)
+        register_remark_source(shared_connections.get_warnings)
 
-        # Pickers: what forms let people choose from.
-        offer_picker("services", pickers.services, to=lambda person: may_somewhere(person, SEE))
-        offer_picker("environments", pickers.environments, to=lambda person: may_somewhere(person, SEE))
-        offer_picker("places", pickers.places, to=lambda person: may_somewhere(person, SEE))
-        offer_picker("places-to-freeze", pickers.places_to_freeze, to=permissions.may_freeze_somewhere)
-        offer_picker("releases", pickers.releases, to=permissions.may_see_releases)
+        # Pickers for form fields.
+        register_picker(
+            "services", pickers.build_service_picker, permission_check=lambda person: may_in_any_scope(person, SEE)
+        )
+        register_picker(
+            "environments",
+            pickers.build_environment_picker,
+            permission_check=lambda person: may_in_any_scope(person, SEE),
+        )
+        register_picker(
+            "places", pickers.build_scope_picker, permission_check=lambda person: may_in_any_scope(person, SEE)
+        )
+        register_picker(
+            "places-to-freeze", pickers.build_freeze_scope_picker, permission_check=permissions.may_freeze_somewhere
+        )
+        register_picker("releases", pickers.build_release_picker, permission_check=permissions.may_see_releases)
 
-        # Webhooks: a host that reports something is asked at once what is live.
-        hook_received.connect(host_watch.hear, dispatch_uid="deployments.host_watch")
+        # A webhook from a hosting provider triggers an immediate poll for the live release.
+        hook_received.connect(host_polling.handle_webhook, dispatch_uid="deployments.host_watch")
 
-        # Controls: what is production no longer, once somebody else has agreed.
-        when_agreed(account_history.RELEASE, account_history.release_agreed)
-        when_agreed(lifecycle.OTHER_KIND, lifecycle.change_kind_agreed)
+        # Changes that remove production status are applied once a second person approves.
+        register_change_handler(account_history.RELEASE_CHANGE_KIND, account_history.apply_approved_release)
+        register_change_handler(lifecycle.KIND_CHANGE_CONTROL, lifecycle.apply_approved_kind_change)
 
-        register_periodic_task("poll hosting providers", host_watch.look_due, interval_seconds=2)
-        register_periodic_task("probe rollback targets", target_probe.probe_due, interval_seconds=15)
+        register_periodic_task("poll hosting providers", host_polling.poll_due, interval_seconds=2)
+        register_periodic_task("probe rollback targets", target_probe.probe_due_environments, interval_seconds=15)

@@ -1,4 +1,4 @@
-"""What a connection does for an environment: the roles that playbooks speak of."""
+"""The roles that a connection can fill for an environment, as referenced by playbooks."""
 
 ROLES = {
     "hosting": "Hosting",
@@ -20,7 +20,7 @@ ROLES = {
     "payments": "Payments",
     "identity": "Users and sign-in",
 }
-ONLY_READ = frozenset({"data"})  # nothing is ever changed through these
-ONLY_TELL = frozenset(
+READ_ONLY_ROLES = frozenset({"data"})
+NOTIFICATION_ROLES = frozenset(
     {"chat", "paging", "mail", "phone", "status", "tracker"}
-)  # nor is anything that runs, through these
+)  # these never change a running system

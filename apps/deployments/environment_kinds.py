@@ -1,25 +1,27 @@
-"""What an environment is for. Forms, programs, rules and queries read one list; a kind beyond it is production."""
+"""Environment kinds, shared by forms, the API, rules and queries. An unknown kind counts as production."""
 
 from __future__ import annotations
 
 from django.db.models import Q
 
-from apps.approvals.rules.matching import OTHERS
+from apps.approvals.rules.matching import NON_PRODUCTION_KINDS
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-_ELSEWHERE = rf"^\s*({'|'.join(sorted(OTHERS))})\s*$"
-
-
-def kind_of(text: str) -> str:
-    """Return the kind that a text names, however its letters are written. Raises Unacceptable with the list."""
-    word = text.strip().lower()
-    if word not in ENVIRONMENT_KINDS:
-        known = f"{', '.join(ENVIRONMENT_KINDS[:-1])} or {ENVIRONMENT_KINDS[-1]}"
-        raise Unacceptable(f"There is no kind of environment called “{text[:40]}”. Give {known}.", field="kind")
-    return word
+_NON_PRODUCTION_PATTERN = rf"^\s*({'|'.join(sorted(NON_PRODUCTION_KINDS))})\s*$"
 
 
-def elsewhere(path: str = "") -> Q:
-    """Return what holds of rows that are not in production; `path` leads to the environment: "environment__"."""
-    return Q(**{f"{path}kind__iregex": _ELSEWHERE})
+def parse_kind(text: str) -> str:
+    """Parse an environment kind, ignoring case. Raises InvalidInputError listing the valid kinds."""
+    kind = text.strip().lower()
+    if kind not in ENVIRONMENT_KINDS:
+        valid_kinds = f"{', '.join(ENVIRONMENT_KINDS[:-1])} or {ENVIRONMENT_KINDS[-1]}"
+        raise InvalidInputError(
+            f"There is no kind of environment called “{text[:40]}”. Give {valid_kinds}.", field="kind"
+        )
+    return kind
+
+
+def non_production_filter(prefix: str = "") -> Q:
+    """Return a filter for non-production rows. `prefix` is the lookup path, such as "environment__"."""
+    return Q(**{f"{prefix}kind__iregex": _NON_PRODUCTION_PATTERN})

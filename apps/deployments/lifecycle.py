@@ -1,4 +1,4 @@
-"""The life of what runs: services, environments, deployments, which of them is live, and what is frozen."""
+"""Lifecycle of services, environments and deployments, including the live release and freezes."""
 
 from __future__ import annotations
 
@@ -8,40 +8,39 @@ from typing import Any
 
 from django.db import IntegrityError, transaction
 
-from apps.accounts.dual_control import Loosening, agreement_needed
+from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
 from apps.approvals.models import Question
-from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.rules.matching import is_production
 from apps.deployments import events, permissions, validation
-from apps.deployments.environment_kinds import kind_of
-from apps.deployments.freezes.kill_switch import begin_under_freezes, hold
+from apps.deployments.environment_kinds import parse_kind
+from apps.deployments.freezes.kill_switch import create_switch, lock_organisation
 from apps.deployments.freezes.lifecycle import freeze
-from apps.deployments.freezes.lifting import ask_to_lift, lift
-from apps.deployments.freezes.shared_accounts import hold_what_is_shared
+from apps.deployments.freezes.lifting import lift, request_lift
+from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
-from apps.deployments.plans import known_plan
-from apps.deployments.production.account_history import remember
+from apps.deployments.playbook_lookup import validate_playbook_slug
+from apps.deployments.production.account_history import record_production_accounts
 from apps.deployments.production.live_release import (
-    REGISTRATION,
-    goes_live,
-    locked,
-    names_of,
-    put_live,
-    went_live,
-    why_not_live,
+    SOURCE_REGISTRATION,
+    format_not_live_reason,
+    get_event_details,
+    lock_environment,
+    record_went_live,
+    set_live,
+    should_assume_live,
 )
-from apps.deployments.production.live_sync import host_tells
+from apps.deployments.production.live_sync import has_fresh_host_report
 from apps.deployments.service_description import change_service
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError
 
-OTHER_KIND = "environment.kind"
+KIND_CHANGE_CONTROL = "environment.kind"
 
 __all__ = [
-    "ask_to_lift",
     "change_environment",
     "change_service",
     "create_environment",
@@ -50,8 +49,9 @@ __all__ = [
     "lift",
     "mark_good",
     "mark_unfit",
+    "record_went_live",
     "register_deployment",
-    "went_live",
+    "request_lift",
 ]
 
 
@@ -66,18 +66,21 @@ def create_service(
     rto_minutes: int = 60,
     audience: str = "",
 ) -> Service:
-    """Add something customers use, with its minutes to recover. Raises Forbidden, Unacceptable or Refused."""
-    permissions.may_describe(by).or_refuse()
+    """Create a service with its recovery time objective.
+
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if the slug is in use.
+    """
+    permissions.may_manage_services(by).raise_if_denied()
     service = Service(
         organisation=organisation,
-        slug=validation.slug(slug, "slug"),
-        name=validation.name(name, "name", limit=120),
-        description=validation.text(description, "description", limit=2000, required=False),
-        rto_minutes=validation.minutes_to_recover(rto_minutes),
-        audience=validation.text(audience, "audience", limit=200, required=False),
+        slug=validation.clean_slug(slug, "slug"),
+        name=validation.clean_name(name, "name", limit=120),
+        description=validation.clean_text(description, "description", limit=2000, required=False),
+        rto_minutes=validation.clean_rto_minutes(rto_minutes),
+        audience=validation.clean_text(audience, "audience", limit=200, required=False),
     )
-    _insert(service, f"There is already a service called “{service.slug}”.")
-    record(events.SERVICE_CREATED, service, by=by, service=service.name)
+    _insert_unique(service, f"There is already a service called “{service.slug}”.")
+    record_event(events.SERVICE_CREATED, service, by=by, service=service.name)
     return service
 
 
@@ -92,31 +95,34 @@ def create_environment(
     serving: Mapping[str, Any] | None = None,
     connections: Mapping[str, Connection] | None = None,
 ) -> Environment:
-    """Add a place where the service runs; `connections` maps roles to connections.
+    """Create an environment for a service. `connections` maps roles to connections.
 
-    Wider freezes hold from the start, and those of whatever it reaches. Raises Forbidden, Unacceptable or Refused.
+    Freezes of a wider scope apply immediately, as do freezes on the provider accounts that it shares. Raises
+    ForbiddenError, InvalidInputError, or ApplicationError if the name is in use.
     """
-    permissions.may_describe(by).or_refuse()
+    permissions.may_manage_services(by).raise_if_denied()
     environment = Environment(
         organisation_id=service.organisation_id,
         service=service,
-        name=validation.slug(name, "name"),
-        kind=kind_of(kind),
-        public_url=validation.public_url(public_url),
-        serving=validation.serving(serving),
+        name=validation.clean_slug(name, "name"),
+        kind=parse_kind(kind),
+        public_url=validation.clean_public_url(public_url),
+        serving=validation.clean_version_endpoint(serving),
     )
-    roles = [(validation.role_of(role, one), one) for role, one in (connections or {}).items()]
-    _insert(environment, f"{service.name} already has an environment called “{environment.name}”.")
+    role_connections = [
+        (validation.validate_role(role, connection), connection) for role, connection in (connections or {}).items()
+    ]
+    _insert_unique(environment, f"{service.name} already has an environment called “{environment.name}”.")
     EnvironmentConnection.objects.bulk_create(
         EnvironmentConnection(
             organisation_id=service.organisation_id, environment=environment, role=role, connection=connection
         )
-        for role, connection in roles
+        for role, connection in role_connections
     )
-    begin_under_freezes(environment)
-    remember(environment)
-    hold_what_is_shared(environment.organisation_id)
-    record(events.ENVIRONMENT_CREATED, environment, by=by, environment=environment.name, service=service.name)
+    create_switch(environment)
+    record_production_accounts(environment)
+    sync_blocked_connections(environment.organisation_id)
+    record_event(events.ENVIRONMENT_CREATED, environment, by=by, environment=environment.name, service=service.name)
     return environment
 
 
@@ -130,39 +136,45 @@ def change_environment(
     serving: Mapping[str, Any] | None = None,
     connections: Mapping[str, Connection | None] | None = None,
 ) -> Environment:
-    """Change what is given and leave the rest; a role that maps to None loses its connection.
+    """Update the given settings and leave the rest. Mapping a role to None removes its connection.
 
-    One more person has to agree where it becomes something else than production (`controls.waiting_about` tells). A
-    plan that was approved keeps the connections it named. Raises Forbidden or Unacceptable.
+    Changing the kind away from production needs a second person's approval; `controls` reports whether it is pending.
+    Approved plans keep the connections that they named. Raises ForbiddenError or InvalidInputError.
     """
-    asked = _asked_in(environment) if kind is not None else []  # first: those who vote lock questions first
-    hold(environment.organisation_id)  # before the environment: a freeze under way holds what is connected now
-    environment = locked(environment)
-    permissions.may_describe(by).or_refuse()
-    changes, before = [], environment.kind
-    word = environment.kind if kind is None else kind_of(kind)
-    if word != environment.kind and (is_production(word) or not agreement_needed(_becoming(environment, word), by=by)):
-        changes.append(_become(environment, word, asked, by))
-    if public_url is not None and (url := validation.public_url(public_url)) != environment.public_url:
+    open_requests = (
+        _lock_open_requests(environment) if kind is not None else []
+    )  # lock order: voters lock requests first
+    lock_organisation(
+        environment.organisation_id
+    )  # before the environment: a concurrent freeze covers current connections
+    environment = lock_environment(environment)
+    permissions.may_manage_services(by).raise_if_denied()
+    changes, old_kind = [], environment.kind
+    new_kind = environment.kind if kind is None else parse_kind(kind)
+    if new_kind != environment.kind and (
+        is_production(new_kind) or not request_second_approval(_build_kind_change(environment, new_kind), by=by)
+    ):
+        changes.append(_set_kind_and_void_requests(environment, new_kind, open_requests, by))
+    if public_url is not None and (url := validation.clean_public_url(public_url)) != environment.public_url:
         environment.public_url = url
         changes.append(f"public address {url or 'none'}")
-    if serving is not None and (place := validation.serving(serving)) != environment.serving:
-        environment.serving = place
+    if serving is not None and (version_endpoint := validation.clean_version_endpoint(serving)) != environment.serving:
+        environment.serving = version_endpoint
         changes.append("where it tells its version")
-    remember(environment)
-    became = environment.kind == word and word != before
-    if connected := _set_roles(environment, connections or {}):
-        changes += connected
+    record_production_accounts(environment)
+    kind_changed = environment.kind == new_kind and new_kind != old_kind
+    if role_changes := _set_roles(environment, connections or {}):
+        changes += role_changes
         if environment.desired_id and "hosting" in (connections or {}):  # the former host reported that rollout
             environment.desired, environment.stuck_reason, environment.host_says = None, "", {}
             environment.save(update_fields=["desired", "stuck_reason", "host_says"])
-    if connected or became:
-        remember(environment)
-        hold_what_is_shared(environment.organisation_id)
+    if role_changes or kind_changed:
+        record_production_accounts(environment)
+        sync_blocked_connections(environment.organisation_id)
     if changes:
         environment.save(update_fields=["kind", "public_url", "serving"])
-        names: dict[str, Any] = {"environment": environment.name, "service": environment.service.name}
-        record(events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), **names)
+        event_details: dict[str, Any] = {"environment": environment.name, "service": environment.service.name}
+        record_event(events.ENVIRONMENT_CHANGED, environment, by=by, changes=", ".join(changes), **event_details)
     return environment
 
 
@@ -185,143 +197,149 @@ def register_deployment(
     losses: Sequence[str] = (),
     playbook: str = "",
 ) -> Deployment:
-    """Keep what was released and what it changed.
+    """Register a release and what it changed.
 
-    Whether it is live the host tells, else the public address: ask the host afterwards (`host_watch.look`). Where
-    neither can, it counts as live unless a rollback holds production or something newer is live. A release that was
-    replaced may be registered again when it goes live again. Raises Forbidden, Unacceptable, or Refused when it is
-    registered already.
+    The hosting provider, or else the public URL, determines whether it is live, so poll the provider afterwards. If
+    neither can, the release counts as live unless a rollback has pinned production or a newer release is live. A
+    replaced release may be registered again when it goes live again.
+
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if it is already registered.
     """
-    environment = locked(environment)
-    permissions.may_register(by, environment).or_refuse()
-    since = validation.moment(deployed_at, "deployed_at")
-    given = {
-        "version": validation.name(version, "version", limit=100),
-        "commit": validation.text(commit, "commit", limit=64, required=False),
-        "author": validation.text(author, "author", limit=200, required=False),
-        "summary": validation.text(summary, "summary", limit=300, required=False),
-        "deployed_at": since,
+    environment = lock_environment(environment)
+    permissions.may_register(by, environment).raise_if_denied()
+    deploy_time = validation.clean_timestamp(deployed_at, "deployed_at")
+    fields = {
+        "version": validation.clean_name(version, "version", limit=100),
+        "commit": validation.clean_text(commit, "commit", limit=64, required=False),
+        "author": validation.clean_text(author, "author", limit=200, required=False),
+        "summary": validation.clean_text(summary, "summary", limit=300, required=False),
+        "deployed_at": deploy_time,
         "good": good,
         "preview_reviewed": preview_reviewed,
-        "flags": validation.words(flags, "flags"),
-        "migrations": validation.migrations(migrations),
-        "env_changes": validation.env_changes(env_changes),
-        "losses": [validation.text(loss, "losses", limit=300) for loss in losses],
-        "playbook": known_plan(environment, playbook),
+        "flags": validation.clean_string_list(flags, "flags"),
+        "migrations": validation.clean_migrations(migrations),
+        "env_changes": validation.clean_env_changes(env_changes),
+        "losses": [validation.clean_text(loss, "losses", limit=300) for loss in losses],
+        "playbook": validate_playbook_slug(environment, playbook),
     }
-    deployment = _registered(environment, validation.name(reference, "reference", limit=200), given)
-    host = host_tells(environment)
-    live = environment.live_id == deployment.pk
-    if not live and not host and goes_live(environment, since):
-        put_live(environment, deployment, since=since, by=REGISTRATION)
-        live = True
-    told = ", where it is live" if live else "" if host else why_not_live(environment)
-    record(
-        events.REGISTERED,
+    deployment = _upsert_deployment(environment, validation.clean_name(reference, "reference", limit=200), fields)
+    host_reports_live = has_fresh_host_report(environment)
+    is_live = environment.live_id == deployment.pk
+    if not is_live and not host_reports_live and should_assume_live(environment, deploy_time):
+        set_live(environment, deployment, since=deploy_time, source=SOURCE_REGISTRATION)
+        is_live = True
+    live_note = ", where it is live" if is_live else "" if host_reports_live else format_not_live_reason(environment)
+    record_event(
+        events.DEPLOYMENT_REGISTERED,
         deployment,
         by=by,
-        live=told,
-        **names_of(deployment),
+        live=live_note,
+        **get_event_details(deployment),
         reference=deployment.reference,
     )
     return deployment
 
 
-def _registered(environment: Environment, reference: str, given: Mapping[str, Any]) -> Deployment:
-    """Return the row of a release: a new one, that which was found at the host, or that which goes live again."""
-    known = environment.deployments.filter(reference=reference).first()
-    if known is None:
+def _upsert_deployment(environment: Environment, reference: str, fields: Mapping[str, Any]) -> Deployment:
+    """Create the deployment, complete one discovered at the hosting provider, or reuse one that is redeployed."""
+    existing = environment.deployments.filter(reference=reference).first()
+    if existing is None:
         deployment = Deployment(
-            organisation_id=environment.organisation_id, service_id=environment.service_id, environment=environment,
-            reference=reference, **given,
-        )  # fmt: skip
+            organisation_id=environment.organisation_id,
+            service_id=environment.service_id,
+            environment=environment,
+            reference=reference,
+            **fields,
+        )
         deployment.save(force_insert=True)
         return deployment
-    again = environment.live_id != known.pk and given["deployed_at"] > known.deployed_at
-    if not known.found and not again:
-        raise Refused(
+    is_redeployment = environment.live_id != existing.pk and fields["deployed_at"] > existing.deployed_at
+    if not existing.found and not is_redeployment:
+        raise ApplicationError(
             f"The deployment {reference} is registered in {environment} already. Nothing was changed.",
             code="already_there",
         )
-    for name, value in given.items() if known.found else ():
-        setattr(known, name, value)
-    known.found, known.environment = False, environment
-    known.save()
-    return known
+    for name, value in fields.items() if existing.found else ():
+        setattr(existing, name, value)
+    existing.found, existing.environment = False, environment
+    existing.save()
+    return existing
 
 
 def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
-    """Say that it worked, so that one may go back to it. Raises Forbidden or Unacceptable."""
-    return _judge(deployment, good=True, by=by, reason=reason)
+    """Mark a deployment as a valid rollback target. Raises ForbiddenError or InvalidInputError."""
+    return _set_good(deployment, good=True, by=by, reason=reason)
 
 
 def mark_unfit(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
-    """Say that nobody should go back to it. Raises Forbidden or Unacceptable."""
-    return _judge(deployment, good=False, by=by, reason=reason)
+    """Mark a deployment as unfit to roll back to. Raises ForbiddenError or InvalidInputError."""
+    return _set_good(deployment, good=False, by=by, reason=reason)
 
 
 @transaction.atomic
-def _judge(deployment: Deployment, *, good: bool, by: Person, reason: str) -> Deployment:
+def _set_good(deployment: Deployment, *, good: bool, by: Person, reason: str) -> Deployment:
     deployment = Deployment.objects.select_for_update(of=("self",)).select_related("service").get(pk=deployment.pk)
-    permissions.may_register(by, deployment).or_refuse()
-    reason = validation.text(reason, "reason", limit=500)
+    permissions.may_register(by, deployment).raise_if_denied()
+    reason = validation.clean_text(reason, "reason", limit=500)
     deployment.good = good
     deployment.taken_back_by = "" if good else deployment.taken_back_by
     deployment.save(update_fields=["good", "taken_back_by"])
-    what = events.MARKED_GOOD if good else events.MARKED_UNFIT
-    record(what, deployment, by=by, version=deployment.version, service=deployment.service.name, reason=reason)
+    event_kind = events.MARKED_GOOD if good else events.MARKED_UNFIT
+    record_event(
+        event_kind, deployment, by=by, version=deployment.version, service=deployment.service.name, reason=reason
+    )
     return deployment
 
 
-def change_kind_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Make an environment what somebody else has agreed to."""
-    environment = Environment.objects.get(pk=said["environment"], organisation_id=by.organisation_id)
-    asked = _asked_in(environment)
-    hold(environment.organisation_id)
-    environment = locked(environment)
-    permissions.may_describe(by).or_refuse()
-    remember(environment)
-    changes = _become(environment, kind_of(said["kind"]), asked, by)
+def apply_approved_kind_change(by: Any, payload: Mapping[str, Any]) -> None:
+    """Change an environment's kind after a second person has approved it."""
+    environment = Environment.objects.get(pk=payload["environment"], organisation_id=by.organisation_id)
+    open_requests = _lock_open_requests(environment)
+    lock_organisation(environment.organisation_id)
+    environment = lock_environment(environment)
+    permissions.may_manage_services(by).raise_if_denied()
+    record_production_accounts(environment)
+    changes = _set_kind_and_void_requests(environment, parse_kind(payload["kind"]), open_requests, by)
     environment.save(update_fields=["kind"])
-    hold_what_is_shared(environment.organisation_id)
-    names: dict[str, Any] = {"environment": environment.name, "service": environment.service.name}
-    record(events.ENVIRONMENT_CHANGED, environment, by=by, changes=changes, **names)
+    sync_blocked_connections(environment.organisation_id)
+    event_details: dict[str, Any] = {"environment": environment.name, "service": environment.service.name}
+    record_event(events.ENVIRONMENT_CHANGED, environment, by=by, changes=changes, **event_details)
 
 
-def _becoming(environment: Environment, kind: str) -> Loosening:
-    """Return what it is to call an environment something else than production: others may have to agree there."""
-    said = {"environment": str(environment.pk), "kind": kind}
+def _build_kind_change(environment: Environment, kind: str) -> SensitiveChange:
+    """Describe a change to a non-production kind, which may need approval because it weakens the rules."""
+    payload = {"environment": str(environment.pk), "kind": kind}
     title = f"Make {environment} {kind} instead of {environment.kind}"
-    return Loosening(OTHER_KIND, environment, title, said, frozenset({APPROVE, APPROVE_RESTORES}))
+    return SensitiveChange(KIND_CHANGE_CONTROL, environment, title, payload, frozenset({APPROVE, APPROVE_RESTORES}))
 
 
-def _become(environment: Environment, kind: str, asked: Sequence[Question], by: Any) -> str:
-    changed = f"kind {kind} instead of {environment.kind}"
+def _set_kind_and_void_requests(environment: Environment, kind: str, open_requests: Sequence[Question], by: Any) -> str:
+    description = f"kind {kind} instead of {environment.kind}"
     environment.kind = kind
-    for question in asked:
-        questions.void(question, by=by, reason=f"{environment} is {kind} now; submit it again")
-    return changed
+    for approval_request in open_requests:
+        approval_requests.void(approval_request, by=by, reason=f"{environment} is {kind} now; submit it again")
+    return description
 
 
-def _asked_in(environment: Environment) -> list[Question]:
-    """Lock what is being asked there by the rules: of another kind, others may have to agree."""
-    asked = Question.objects.filter(environment_id=environment.pk, state="open", rule__has_key="decided_by")
-    return list(asked.select_for_update(of=("self",)).order_by("pk"))
+def _lock_open_requests(environment: Environment) -> list[Question]:
+    """Lock the environment's open rule-based approval requests, whose approvers may depend on its kind."""
+    open_requests = Question.objects.filter(environment_id=environment.pk, state="open", rule__has_key="decided_by")
+    return list(open_requests.select_for_update(of=("self",)).order_by("pk"))
 
 
 def _set_roles(environment: Environment, connections: Mapping[str, Connection | None]) -> list[str]:
-    """Fill, replace and empty roles; returns what changed, in words."""
-    before = {one.role: one for one in environment.connections.select_related("connection")}
+    """Add, replace or remove role connections. Return a description of each change."""
+    links_by_role = {link.role: link for link in environment.connections.select_related("connection")}
     changes = []
     for role, connection in connections.items():
-        known = before.get(role)
+        existing = links_by_role.get(role)
         if connection is None:
-            if known:
-                known.delete()
+            if existing:
+                existing.delete()
                 changes.append(f"no {role} connection")
             continue
-        validation.role_of(role, connection)
-        if known is None or known.connection_id != connection.pk:
+        validation.validate_role(role, connection)
+        if existing is None or existing.connection_id != connection.pk:
             EnvironmentConnection.objects.update_or_create(
                 environment=environment,
                 role=role,
@@ -331,9 +349,9 @@ def _set_roles(environment: Environment, connections: Mapping[str, Connection | 
     return changes
 
 
-def _insert(row: Any, taken: str) -> None:
+def _insert_unique(instance: Any, conflict_message: str) -> None:
     try:
         with transaction.atomic():
-            row.save(force_insert=True)
+            instance.save(force_insert=True)
     except IntegrityError:
-        raise Refused(f"{taken} Nothing was changed.", code="already_there") from None
+        raise ApplicationError(f"{conflict_message} Nothing was changed.", code="already_there") from None

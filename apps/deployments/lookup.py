@@ -1,4 +1,4 @@
-"""Find what programs and pages name: services by slug, environments by name; either by id."""
+"""Resolves references in requests: services by slug or id, environments by name or id."""
 
 from __future__ import annotations
 
@@ -9,36 +9,36 @@ from django.db.models import Q
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.deployments.models import Environment, Service
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
 
-def service_named(request: Request, text: str) -> Service:
-    """Return the service that a body names in `service`. Raises Unacceptable (unknown_reference)."""
-    return rest_api.refer(Service.objects.filter(_either("slug", text)), request, "service")
+def resolve_service(request: Request, reference: str) -> Service:
+    """Return the service in a request's `service` field. Raises InvalidInputError (unknown_reference)."""
+    return rest_api.resolve_reference(Service.objects.filter(_match_id_or_field("slug", reference)), request, "service")
 
 
-def environment_named(request: Request, service: Service, text: str) -> Environment:
-    """Return the environment of `service` that a body names. Raises Unacceptable (unknown_reference)."""
-    rows = Environment.objects.filter(_either("name", text), service=service)
-    return rest_api.refer(rows.select_related("service", "live"), request, "environment")
+def resolve_environment(request: Request, service: Service, reference: str) -> Environment:
+    """Return the referenced environment of `service`. Raises InvalidInputError (unknown_reference)."""
+    environments = Environment.objects.filter(_match_id_or_field("name", reference), service=service)
+    return rest_api.resolve_reference(environments.select_related("service", "live"), request, "environment")
 
 
-def place_named(
+def resolve_scope(
     request: Request, service: str | None, environment: str | None
 ) -> tuple[Service | None, Environment | None]:
-    """Return what a body names where each may be left out. Raises Unacceptable (unknown_reference)."""
+    """Resolve an optional service and environment. Raises InvalidInputError (unknown_reference)."""
     if not service:
         if environment:
-            raise Unacceptable("Name the service of the environment too.", field="service")
+            raise InvalidInputError("Name the service of the environment too.", field="service")
         return None, None
-    found = service_named(request, service)
-    return found, environment_named(request, found, environment) if environment else None
+    resolved_service = resolve_service(request, service)
+    return resolved_service, resolve_environment(request, resolved_service, environment) if environment else None
 
 
-def _either(field: str, text: str) -> Q:
-    if not text.isprintable():
+def _match_id_or_field(field: str, reference: str) -> Q:
+    if not reference.isprintable():
         return Q(pk=None)
     try:
-        return Q(pk=UUID(text))
+        return Q(pk=UUID(reference))
     except ValueError:
-        return Q(**{field: text})
+        return Q(**{field: reference})

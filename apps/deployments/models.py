@@ -1,4 +1,4 @@
-"""What runs where: services, environments, what was deployed, what is known good, and what is frozen."""
+"""Models for services, environments, deployments, pins, reservations, release windows and freezes."""
 
 from __future__ import annotations
 
@@ -9,32 +9,32 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
 
-from apps.accounts.permission_codes import DEEDS, SCOPED
-from apps.accounts.visibility import seen_by
+from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
+from apps.accounts.visibility import filter_visible_to
 from apps.approvals.rules.matching import is_production
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 if TYPE_CHECKING:
     from apps.accounts.models import Person
 
 
 class VisibleQuerySet(models.QuerySet[Any]):
-    """The reading vocabulary that services, environments, deployments and freezes share."""
+    """Visibility filtering shared by services, environments, deployments and freezes."""
 
     def visible_to(self, person: Person) -> Self:
-        """Rows of the person's organisation that they may see."""
-        return seen_by(self, person)
+        """Filter to the rows of the person's organisation that they may see."""
+        return filter_visible_to(self, person)
 
 
 class FreezeQuerySet(VisibleQuerySet):
-    """The reading vocabulary of freezes."""
+    """Query helpers for freezes."""
 
     def active(self) -> Self:
-        """Freezes that nobody has lifted."""
+        """Filter to freezes that have not been lifted."""
         return self.filter(lifted_at=None)
 
     def covering(self, environment: Environment) -> Self:
-        """Freezes whose scope holds the environment. A freeze of all has a row in each organisation."""
+        """Filter to freezes whose scope includes the environment. A global freeze has a row per organisation."""
         return self.filter(
             Q(scope="environment", environment_id=environment.pk)
             | Q(scope="service", service_id=environment.service_id)
@@ -44,7 +44,7 @@ class FreezeQuerySet(VisibleQuerySet):
 
 
 class Service(OrganisationRow):
-    """Something customers use, with its hour to recover."""
+    """A customer-facing service with its recovery time objective (RTO)."""
 
     slug = models.SlugField(max_length=60)
     name = models.CharField(max_length=120)
@@ -57,16 +57,16 @@ class Service(OrganisationRow):
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["organisation", "slug"], name="one_service_per_slug")]
-        permissions = [(right, DEEDS[right]) for right in sorted(SCOPED)]
+        permissions = [(right, PERMISSION_LABELS[right]) for right in sorted(SCOPED_PERMISSIONS)]
 
     def __str__(self) -> str:
         return self.name
 
 
 class Part(OrganisationRow):
-    """A part of a service under the name people know it by: share links. Named no more, it stays for old incidents."""
+    """A named component of a service, such as "Share links". Retired components remain for past incidents."""
 
-    service = WithinOrganisation(Service, related_name="parts")
+    service = TenantForeignKey(Service, related_name="parts")
     name = models.CharField(max_length=120)
     position = models.PositiveSmallIntegerField(default=1)
     retired = models.BooleanField(default=False)
@@ -80,11 +80,11 @@ class Part(OrganisationRow):
 
 
 class Dependency(OrganisationRow):
-    """What a service cannot do without: a service from here, or a foreign one that tells elsewhere how it does."""
+    """A service's dependency: another service in the portal (`own`), or an external one with a status URL."""
 
-    service = WithinOrganisation(Service, related_name="dependencies", on_delete=models.CASCADE)
+    service = TenantForeignKey(Service, related_name="dependencies", on_delete=models.CASCADE)
     purpose = models.CharField(max_length=60, blank=True)
-    own = WithinOrganisation(Service, null=True, related_name="dependents", on_delete=models.CASCADE)
+    own = TenantForeignKey(Service, null=True, related_name="dependents", on_delete=models.CASCADE)
     name = models.CharField(max_length=120, blank=True)
     status_url = models.URLField(max_length=500, blank=True)
     position = models.PositiveSmallIntegerField(default=1)
@@ -112,30 +112,30 @@ class Environment(OrganisationRow):
     until that rollout completes or is undone; `stuck_reason` is set while it is stuck.
     """
 
-    service = WithinOrganisation(Service, related_name="environments")
+    service = TenantForeignKey(Service, related_name="environments")
     name = models.SlugField(max_length=60)
     kind = models.CharField(max_length=40, default="production")
     public_url = models.URLField(max_length=500, blank=True)
     serving = models.JSONField(default=dict, blank=True)
     probe = models.JSONField(default=dict, blank=True)
     error_limit_percent = models.FloatField(default=1.0)
-    live = WithinOrganisation("Deployment", null=True, related_name="+")
+    live = TenantForeignKey("Deployment", null=True, related_name="+")
     live_since = models.DateTimeField(null=True)
     live_by = models.CharField(max_length=20, blank=True, default="", db_default="")
     live_seen_at = models.DateTimeField(null=True)
-    desired = WithinOrganisation("Deployment", null=True, related_name="+")
+    desired = TenantForeignKey("Deployment", null=True, related_name="+")
     stuck_reason = models.CharField(max_length=500, blank=True, default="", db_default="")
     host_says = models.JSONField(default=dict, blank=True)
     address_says = models.JSONField(default=dict, blank=True, db_default=models.Value({}, models.JSONField()))
-    look_at = models.DateTimeField(null=True)  # when the host is asked next what is live; null: as soon as possible
-    targets_at = models.DateTimeField(null=True)  # when it is asked next what it could still serve; null as above
+    look_at = models.DateTimeField(null=True)  # next poll for the live release; null: as soon as possible
+    targets_at = models.DateTimeField(null=True)  # next poll for rollback targets; null as above
     created_at = models.DateTimeField(auto_now_add=True)
 
     objects = VisibleQuerySet.as_manager()
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["service", "name"], name="one_environment_per_name")]
-        permissions = [(right, DEEDS[right]) for right in sorted(SCOPED)]
+        permissions = [(right, PERMISSION_LABELS[right]) for right in sorted(SCOPED_PERMISSIONS)]
 
     def __str__(self) -> str:
         return f"{self.service.name} {self.name}"
@@ -147,7 +147,7 @@ class Environment(OrganisationRow):
 
     @property
     def is_production(self) -> bool:
-        """Whether it is guarded as production: also where its kind is one that an earlier version took."""
+        """Whether it is protected as production. Unknown kinds accepted by an earlier version count as production."""
         return is_production(self.kind)
 
     @property
@@ -175,16 +175,16 @@ class Environment(OrganisationRow):
 
     @cached_property
     def connected_roles(self) -> frozenset[str]:
-        """What is connected here (hosting, flags …), read once."""
+        """The roles that have a connection (hosting, flags …), cached."""
         return frozenset(self.connections.values_list("role", flat=True))
 
 
 class EnvironmentConnection(OrganisationRow):
-    """Which connection fills a role (hosting, flags, cache …) for an environment."""
+    """Assigns a connection to a role (hosting, flags, cache …) in an environment."""
 
-    environment = WithinOrganisation(Environment, related_name="connections", on_delete=models.CASCADE)
+    environment = TenantForeignKey(Environment, related_name="connections", on_delete=models.CASCADE)
     role = models.CharField(max_length=20)
-    connection = WithinOrganisation("providers.Connection", related_name="uses")
+    connection = TenantForeignKey("providers.Connection", related_name="uses")
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["environment", "role"], name="one_connection_per_role")]
@@ -192,17 +192,17 @@ class EnvironmentConnection(OrganisationRow):
 
 
 class ProductionPlace(OrganisationRow):
-    """What production has reached once, through a connection: it stays production until two people release it.
+    """Provider accounts that production has used. They count as production until two people release them.
 
-    `accounts` is what the connection acted on then, as `Account.as_json` writes it.
+    `accounts` is what the connection acted on at the time, in the format of `Account.as_json`.
     """
 
-    environment = WithinOrganisation(Environment, related_name="+", on_delete=models.CASCADE)
-    connection = WithinOrganisation("providers.Connection", related_name="+")
+    environment = TenantForeignKey(Environment, related_name="+", on_delete=models.CASCADE)
+    connection = TenantForeignKey("providers.Connection", related_name="+")
     accounts = models.JSONField()
     since = models.DateTimeField(auto_now_add=True)
     released_at = models.DateTimeField(null=True)
-    released_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    released_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
 
     class Meta:
         constraints = [
@@ -211,14 +211,15 @@ class ProductionPlace(OrganisationRow):
 
 
 class Deployment(OrganisationRow):
-    """One release in one environment and everything it changed.
+    """A release in one environment, with everything that it changed.
 
-    `variables` is what it was built with, as the host tells it: {"at", "key", "seen": [{"name", "fingerprint",
-    "changed_at"}]}, or a "problem" in place of "seen"; null while the host was not asked. Never a value.
+    `variables` lists its build-time environment variables as reported by the hosting provider: {"at", "key", "seen":
+    [{"name", "fingerprint", "changed_at"}]}, or "problem" instead of "seen". It is null until the provider is queried.
+    Variable values are never stored.
     """
 
-    service = WithinOrganisation(Service, related_name="deployments")
-    environment = WithinOrganisation(Environment, related_name="deployments")
+    service = TenantForeignKey(Service, related_name="deployments")
+    environment = TenantForeignKey(Environment, related_name="deployments")
     reference = models.CharField(max_length=200)
     version = models.CharField(max_length=100)
     commit = models.CharField(max_length=64, blank=True)
@@ -237,9 +238,9 @@ class Deployment(OrganisationRow):
     usable = models.BooleanField(null=True)
     usable_reason = models.CharField(max_length=300, blank=True)
     taken_back_by = models.CharField(max_length=100, blank=True, default="", db_default="")  # RB-7 because of INC-12
-    served_at = models.DateTimeField(null=True)  # when it first served this environment; null while nobody saw it do so
-    went_live_at = models.DateTimeField(null=True)  # when it last did, where that was later
-    found = models.BooleanField(default=False, db_default=False)  # seen at the host or the address, not registered yet
+    served_at = models.DateTimeField(null=True)  # first time live here; null if never observed live
+    went_live_at = models.DateTimeField(null=True)  # latest time that it went live
+    found = models.BooleanField(default=False, db_default=False)  # discovered by polling; not yet registered
     created_at = models.DateTimeField(auto_now_add=True)
 
     objects = VisibleQuerySet.as_manager()
@@ -258,13 +259,13 @@ class Deployment(OrganisationRow):
 
 
 class Pin(OrganisationRow):
-    """After a rollback the gate lets no other version out until others agree, or somebody rolls forward.
+    """After a rollback, blocks other versions at the deploy gate until a redeployment is approved or rolled forward.
 
-    `holds` says whether the host holds new releases back as well: they are built but do not go live. Null: not known.
+    `holds` is whether the hosting provider also holds new releases back (built but not promoted); null if unknown.
     """
 
-    environment = WithinOrganisation(Environment, related_name="pins")
-    deployment = WithinOrganisation(Deployment, related_name="+")
+    environment = TenantForeignKey(Environment, related_name="pins")
+    deployment = TenantForeignKey(Deployment, related_name="+")
     rollback_id = models.UUIDField(null=True)
     holds = models.BooleanField(null=True)
     since = models.DateTimeField()
@@ -277,10 +278,10 @@ class Pin(OrganisationRow):
 
 
 class Occupancy(OrganisationRow):
-    """Somebody has an environment to themselves for a while: for a client's look, a hotfix, a drill."""
+    """A temporary exclusive reservation of an environment, e.g. for a client review, a hotfix or a drill."""
 
-    environment = WithinOrganisation(Environment, related_name="occupancies", on_delete=models.CASCADE)
-    person = WithinOrganisation("accounts.Person", related_name="+")
+    environment = TenantForeignKey(Environment, related_name="occupancies", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="+")
     reason = models.CharField(max_length=200)
     since = models.DateTimeField(auto_now_add=True)
     until = models.DateTimeField()
@@ -295,13 +296,13 @@ class Occupancy(OrganisationRow):
 
 
 class ReleaseWindow(OrganisationRow):
-    """A time in which releases go out. What was deployed there in it belongs to it, with its flags and migrations."""
+    """A scheduled period for releases. Deployments made during it belong to it, with their flags and migrations."""
 
-    environment = WithinOrganisation(Environment, related_name="windows")
+    environment = TenantForeignKey(Environment, related_name="windows")
     name = models.CharField(max_length=120)
     starts_at = models.DateTimeField()
     ends_at = models.DateTimeField()
-    created_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     cancelled_at = models.DateTimeField(null=True)
 
     class Meta:
@@ -315,34 +316,33 @@ class ReleaseWindow(OrganisationRow):
 
 
 class FreezeSwitch(OrganisationRow):
-    """One row per environment, always there for an intent to act to lock it. Written only with freezes.
+    """An environment's kill switch. The row always exists, so that each intent to act can lock it.
 
-    `held` are its connections that act on what is frozen elsewhere: nothing is sent through them.
+    Only freeze operations write it. `held` lists the connections that act on accounts frozen through another
+    environment; nothing is sent through them.
     """
 
-    environment = OneWithinOrganisation(Environment, on_delete=models.CASCADE, related_name="freeze_switch")
+    environment = TenantOneToOneField(Environment, on_delete=models.CASCADE, related_name="freeze_switch")
     frozen = models.BooleanField(default=False)
     generation = models.BigIntegerField(default=0)
-    held = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # ids of connections
+    held = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # connection ids
 
 
 class Freeze(OrganisationRow):
-    """Somebody stopped rollbacks (the kill switch) or deployments (the release freeze), and why."""
+    """A stop on rollbacks (the kill switch) or on deployments (a release freeze), with its reason."""
 
     stops = models.CharField(max_length=12)
     scope = models.CharField(max_length=12)
-    service = WithinOrganisation(Service, null=True, related_name="freezes")
-    environment = WithinOrganisation(Environment, null=True, related_name="freezes")
+    service = TenantForeignKey(Service, null=True, related_name="freezes")
+    environment = TenantForeignKey(Environment, null=True, related_name="freezes")
     reason = models.TextField()
-    created_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     lifted_at = models.DateTimeField(null=True)
-    lifted_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
-    question = WithinOrganisation("approvals.Question", null=True, related_name="+")
-    together = models.UUIDField(null=True)  # the rows of one freeze of all organisations share it
-    also_holds: frozenset[str] = (
-        frozenset()
-    )  # connections that it holds outside of its scope, once `with_reach` has read
+    lifted_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    question = TenantForeignKey("approvals.Question", null=True, related_name="+")
+    together = models.UUIDField(null=True)  # shared by all rows of a global freeze
+    also_holds: frozenset[str] = frozenset()  # blocked outside its scope; set by `attach_shared_connections`
 
     objects = FreezeQuerySet.as_manager()
 
@@ -361,7 +361,7 @@ class Freeze(OrganisationRow):
         return f"No {self.stops}: {self.reason}"
 
     def covers(self, environment: Environment) -> bool:
-        """Say whether the scope holds the environment; the same rule as `FreezeQuerySet.covering`."""
+        """Return True if the scope includes the environment. Mirrors `FreezeQuerySet.covering`."""
         if self.organisation_id != environment.organisation_id:
             return False
         if self.scope == "environment":

@@ -1,4 +1,4 @@
-"""What is in production: what runs, since when, and whether the way back is open. Reads only."""
+"""Read-only production overview: the live release, since when, and whether a rollback target is available."""
 
 from __future__ import annotations
 
@@ -9,81 +9,89 @@ from typing import Any
 from django.db.models import OuterRef, Prefetch, QuerySet, Subquery
 from django.db.models.functions import Coalesce
 
-from apps.accounts.visibility import EVERYTHING, Sight, within
-from apps.deployments.environment_kinds import elsewhere
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, Pin, Service
-from apps.deployments.production.live_status import Statement, state
-from apps.deployments.targets.candidates import state_of
+from apps.deployments.production.live_status import LiveStatus, get_live_status
+from apps.deployments.targets.candidates import get_target_state
 
 
 @dataclass(frozen=True)
-class InProduction:
-    """One line of the overview. `way_back` is the newest deployment before the live one marked as good."""
+class ProductionSummary:
+    """A row of the overview. `rollback_target` is the latest good deployment before the live one."""
 
     environment: Environment
     live: Deployment | None
     since: datetime | None
     pin: Pin | None
-    way_back: Deployment | None
-    host: str
-    said: Statement
+    rollback_target: Deployment | None
+    host_name: str
+    live_status: LiveStatus
 
     @property
     def service(self) -> Service:
-        """The service of the line."""
         return self.environment.service
 
     @property
     def state(self) -> str:
-        """The state of the way back, for a target mark."""
-        return state_of(self.way_back.usable, self.way_back.checked_at) if self.way_back else "unknown"
+        """The availability of the rollback target, for its status indicator."""
+        return (
+            get_target_state(self.rollback_target.usable, self.rollback_target.checked_at)
+            if self.rollback_target
+            else "unknown"
+        )
 
 
-def production_of(organisation: Any, sight: Sight = EVERYTHING) -> QuerySet[Environment]:
-    """Return the environments of the kind production that are in sight, by their service; what is long is left out."""
-    there = Environment.objects.filter(organisation=organisation).exclude(elsewhere())
-    rows = within(there, sight).select_related("service").order_by("service__name", "name", "pk")
-    return rows.defer("host_says", "address_says", "serving", "service__description")
+def get_production_environments(organisation: Any, visibility: Visibility = FULL_VISIBILITY) -> QuerySet[Environment]:
+    """Return the visible production environments, sorted by service, with large fields deferred."""
+    production = Environment.objects.filter(organisation=organisation).exclude(non_production_filter())
+    environments = (
+        filter_by_visibility(production, visibility).select_related("service").order_by("service__name", "name", "pk")
+    )
+    return environments.defer("host_says", "address_says", "serving", "service__description")
 
 
-def in_production(environments: QuerySet[Environment]) -> list[InProduction]:
-    """Return a line for each of some environments, in their order. Four queries, however many there are."""
-    query = (
+def summarize_environments(environments: QuerySet[Environment]) -> list[ProductionSummary]:
+    """Return a summary for each environment, in order. Always four queries."""
+    queryset = (
         environments.defer(None)
         .select_related("service", "live", "desired")
-        .annotate(way_back_id=_way_back())
+        .annotate(way_back_id=_build_rollback_target_subquery())
         .prefetch_related(
             "connections__connection",
             Prefetch("pins", Pin.objects.filter(lifted_at=None).select_related("deployment"), "open_pins"),
         )
     )
-    rows = list(query)
-    ways = Deployment.objects.in_bulk({row.way_back_id for row in rows if row.way_back_id})
-    return [_line(row, ways.get(row.way_back_id)) for row in rows]
+    loaded = list(queryset)
+    targets_by_id = Deployment.objects.in_bulk(
+        {environment.way_back_id for environment in loaded if environment.way_back_id}
+    )
+    return [_build_summary(environment, targets_by_id.get(environment.way_back_id)) for environment in loaded]
 
 
-def _way_back() -> Coalesce:
-    """Marked as good, not taken back, and older than what runs; one that the host lost only when there is no other.
+def _build_rollback_target_subquery() -> Coalesce:
+    """Select the latest good deployment that is older than the live one and was not rolled back.
 
-    Both are looked up in the order of the index, which ends at the first that fits, however many releases there were.
+    One that the hosting provider can no longer serve is chosen only as a last resort. Both subqueries follow the index
+    order and stop at the first match, regardless of the number of releases.
     """
-    older = Deployment.objects.filter(
+    candidates = Deployment.objects.filter(
         environment=OuterRef("pk"), good=True, taken_back_by="", deployed_at__lt=OuterRef("live__deployed_at")
     )
-    newest = older.exclude(pk=OuterRef("live_id")).order_by("-deployed_at").values("pk")
-    return Coalesce(Subquery(newest.exclude(usable=False)[:1]), Subquery(newest[:1]))
+    newest_first = candidates.exclude(pk=OuterRef("live_id")).order_by("-deployed_at").values("pk")
+    return Coalesce(Subquery(newest_first.exclude(usable=False)[:1]), Subquery(newest_first[:1]))
 
 
-def _line(row: Any, way_back: Deployment | None) -> InProduction:
-    hosting = [one.connection for one in row.connections.all() if one.role == "hosting"]
-    if row.stuck_upgrade and row.live.good and not row.live.taken_back_by:
-        way_back = row.live
-    return InProduction(
-        environment=row,
-        live=row.live,
-        since=row.live_since,
-        pin=row.open_pins[0] if row.open_pins else None,
-        way_back=way_back,
-        host=hosting[0].name if hosting else "",
-        said=state(row),
+def _build_summary(environment: Any, rollback_target: Deployment | None) -> ProductionSummary:
+    hosting_connections = [link.connection for link in environment.connections.all() if link.role == "hosting"]
+    if environment.stuck_upgrade and environment.live.good and not environment.live.taken_back_by:
+        rollback_target = environment.live
+    return ProductionSummary(
+        environment=environment,
+        live=environment.live,
+        since=environment.live_since,
+        pin=environment.open_pins[0] if environment.open_pins else None,
+        rollback_target=rollback_target,
+        host_name=hosting_connections[0].name if hosting_connections else "",
+        live_status=get_live_status(environment),
     )

@@ -1,72 +1,75 @@
-"""Who may describe what runs, register deployments and freeze, answered with a reason."""
+"""Permission checks for managing services, registering deployments and freezing."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from apps.accounts.permission_codes import ADMINISTER, FREEZE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
-from apps.accounts.visibility import EVERYTHING, Sight, inside_of, sight_of
-from apps.timeline.exceptions import YES, Answer, no
+from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, get_internal_visibility, get_visibility
+from apps.timeline.exceptions import ALLOWED, PermissionResult, deny
 
 
-def may_describe(person: Any) -> Answer:
-    """Services and environments are the administrators' to describe."""
+def may_manage_services(person: Any) -> PermissionResult:
+    """Only administrators may manage services and environments."""
     return may(person, ADMINISTER)
 
 
-def may_register(person: Any, thing: Any = None) -> Answer:
-    """Deploy pipelines and whoever answers for releases."""
-    return may(person, REGISTER_DEPLOYMENTS, thing)
+def may_register(person: Any, target: Any = None) -> PermissionResult:
+    """Check the permission to register deployments, held by deploy pipelines and release owners."""
+    return may(person, REGISTER_DEPLOYMENTS, target)
 
 
-def may_see_releases(person: Any, thing: Any = None) -> Answer:
-    """Everybody inside, and whoever registers them; to others no release is named, by page or by program."""
-    if thing is None:
-        return YES if may_somewhere(person, REGISTER_DEPLOYMENTS) else may_somewhere(person, SEE_INTERNAL)
-    return YES if may(person, REGISTER_DEPLOYMENTS, thing) else may(person, SEE_INTERNAL, thing)
+def may_see_releases(person: Any, target: Any = None) -> PermissionResult:
+    """Releases are visible with internal visibility or permission to register them, in both the UI and the API."""
+    if target is None:
+        return ALLOWED if may_in_any_scope(person, REGISTER_DEPLOYMENTS) else may_in_any_scope(person, SEE_INTERNAL)
+    return ALLOWED if may(person, REGISTER_DEPLOYMENTS, target) else may(person, SEE_INTERNAL, target)
 
 
-def releases_seen_by(person: Any) -> Sight:
-    """Return where `may_see_releases` says yes, for lists."""
-    inside, registers = inside_of(person), sight_of(person, REGISTER_DEPLOYMENTS)
-    if inside.everything or registers.everything:
-        return EVERYTHING
-    return Sight(
+def get_release_visibility(person: Any) -> Visibility:
+    """Return the scopes in which `may_see_releases` passes, for filtering lists."""
+    internal, registrable = get_internal_visibility(person), get_visibility(person, REGISTER_DEPLOYMENTS)
+    if internal.unrestricted or registrable.unrestricted:
+        return FULL_VISIBILITY
+    return Visibility(
         False,
-        inside.services | registers.services,
-        inside.environments | registers.environments,
-        inside.around | registers.around,
+        internal.services | registrable.services,
+        internal.environments | registrable.environments,
+        internal.parent_services | registrable.parent_services,
     )
 
 
-def may_freeze(person: Any, scope: str, thing: Any = None) -> Answer:
-    """Whoever holds the right where it is frozen; every organisation at once only an operator of the installation."""
-    if scope == "all" and not operates_the_installation(person):
-        return no(
+def may_freeze(person: Any, scope: str, target: Any = None) -> PermissionResult:
+    """Check the freeze permission on the target. A global freeze also requires an installation operator."""
+    if scope == "all" and not is_installation_operator(person):
+        return deny(
             "Only an operator of this installation can freeze every organisation. "
             "Freeze your organisation, or use the command line of the installation."
         )
-    return may(person, FREEZE, thing)
+    return may(person, FREEZE, target)
 
 
-def may_freeze_somewhere(person: Any) -> Answer:
-    """Enough to be shown the form; where it holds is asked again."""
-    return may_somewhere(person, FREEZE)
+def may_freeze_somewhere(person: Any) -> PermissionResult:
+    """Check whether to show the freeze form. The chosen scope is checked again on submission."""
+    return may_in_any_scope(person, FREEZE)
 
 
-def may_ask_to_lift(person: Any, freeze: Any = None) -> Answer:
-    """Asking to lift needs the same right as freezing; lifting needs a second person besides."""
-    held = may_somewhere(person, FREEZE) if freeze is None else may(person, FREEZE, freeze)
-    return YES if held else may(person, ADMINISTER)
+def may_request_lift(person: Any, freeze: Any = None) -> PermissionResult:
+    """Requesting a lift needs the freeze or administer permission. The lift itself also needs a second person."""
+    permission = may_in_any_scope(person, FREEZE) if freeze is None else may(person, FREEZE, freeze)
+    return ALLOWED if permission else may(person, ADMINISTER)
 
 
-def operates_the_installation(person: Any) -> bool:
-    """Say whether a person answers for every organisation here; at the command line everybody does."""
+def is_installation_operator(person: Any) -> bool:
+    """Return True if the person is a superuser, who is responsible for all organisations.
+
+    On the command line, every user counts as an operator.
+    """
     user = getattr(person, "user", None)
     return bool(user and user.is_active and user.is_superuser)
 
 
-def may_see_freezes(person: Any) -> Answer:
-    """Everybody inside; the reasons are internal notes."""
-    return YES if may_somewhere(person, SEE_INTERNAL) else may_somewhere(person, FREEZE)
+def may_see_freezes(person: Any) -> PermissionResult:
+    """Freezes require internal visibility or the freeze permission, because their reasons are internal."""
+    return ALLOWED if may_in_any_scope(person, SEE_INTERNAL) else may_in_any_scope(person, FREEZE)

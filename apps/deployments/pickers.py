@@ -1,4 +1,4 @@
-"""Finds services, environments and releases by what people call them; the ones in use are offered first."""
+"""Searchable pickers for services, environments and releases. Recently used entries are offered first."""
 
 from __future__ import annotations
 
@@ -10,111 +10,116 @@ from django.db.models import Case, F, Max, Q, QuerySet, Value, When
 from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE
-from apps.accounts.pickers.picker import SHOWN, Choice, Rows, Several
-from apps.accounts.pickers.spelling import legible
-from apps.accounts.visibility import sight_of, within
+from apps.accounts.pickers.normalisation import sanitise_input
+from apps.accounts.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
+from apps.accounts.visibility import filter_by_visibility, get_visibility
 from apps.deployments.models import Deployment, Environment, Service
-from apps.deployments.permissions import may_freeze, releases_seen_by
-from apps.deployments.versions import MARK, spellings
+from apps.deployments.permissions import get_release_visibility, may_freeze
+from apps.deployments.versions import V_PREFIX_RE, list_spellings
 
 PRODUCTION_FIRST = Case(When(kind="production", then=Value(0)), default=Value(1))
 
 
-class Environments(Rows):
-    """Environments by service, production first."""
+class EnvironmentPicker(QuerySetPicker):
+    """Environments sorted by service, production first."""
 
-    one = "environment"
-    names = (("service__name", "name"), ("service__slug", "name"))
+    noun = "environment"
+    name_fields = (("service__name", "name"), ("service__slug", "name"))
 
-    def likely_first(self) -> QuerySet[Environment]:
-        """Return where something was released last before the others."""
-        newest = F("live__deployed_at").desc(nulls_last=True)
-        return self.rows.order_by(PRODUCTION_FIRST, newest, "service__name", "name")
-
-
-class Services(Rows):
-    """Services by name."""
-
-    one = "service"
-    key = "slug"
-    names: Sequence[Sequence[Any]] = (("name",), ("slug",))
-
-    def likely_first(self) -> QuerySet[Service]:
-        """Return what was released last before the others."""
-        rows = self.rows.alias(released=Max("environments__live__deployed_at"))
-        return rows.order_by(F("released").desc(nulls_last=True), "name")
+    def order_by_likelihood(self) -> QuerySet[Environment]:
+        """Order by production first, then by the most recent release."""
+        latest_release_first = F("live__deployed_at").desc(nulls_last=True)
+        return self.rows.order_by(PRODUCTION_FIRST, latest_release_first, "service__name", "name")
 
 
-class WholeServices(Services):
-    """Services as places: each with all of its environments."""
+class ServicePicker(QuerySetPicker):
+    """Services sorted by name."""
 
-    key = "pk"
-    names = (("name",), ("slug",), (Value("all of"), "name"))
+    noun = "service"
+    value_field = "slug"
+    name_fields: Sequence[Sequence[Any]] = (("name",), ("slug",))
 
-    def text_of(self, row: Service) -> str:
-        """Return what tells the service from one of its environments."""
+    def order_by_likelihood(self) -> QuerySet[Service]:
+        """Order by the most recent release."""
+        annotated = self.rows.alias(released=Max("environments__live__deployed_at"))
+        return annotated.order_by(F("released").desc(nulls_last=True), "name")
+
+
+class ServiceScopePicker(ServicePicker):
+    """Services as scopes that include all their environments."""
+
+    value_field = "pk"
+    name_fields = (("name",), ("slug",), (Value("all of"), "name"))
+
+    def get_text(self, row: Service) -> str:
+        """Return a label that distinguishes the whole service from one of its environments."""
         return f"All of {row.name}"
 
 
-class Releases(Rows):
-    """The deployments of one environment, newest first. A version is found with and without its “v”."""
+class ReleasePicker(QuerySetPicker):
+    """An environment's deployments, newest first. Versions match with or without a leading “v”."""
 
-    one = "release"
+    noun = "release"
 
-    def found(self, typed: str) -> list[Choice]:
-        """Return those whose version, commit, author or words hold all that was typed. One query."""
-        rows = self.rows
-        for word in legible(typed).split():
-            version = word[1:] if MARK.match(word) else word
-            told = Q(author__icontains=word) | Q(summary__icontains=word) | Q(reference__iexact=word)
-            rows = rows.filter(Q(version__icontains=version) | Q(commit__istartswith=word) | told)
-        return self._read(rows[: SHOWN + 1])
+    def search(self, query: str) -> list[Choice]:
+        """Return the deployments whose version, commit, author, summary or reference matches every term. One query."""
+        matches = self.rows
+        for term in sanitise_input(query).split():
+            version = term[1:] if V_PREFIX_RE.match(term) else term
+            text_match = Q(author__icontains=term) | Q(summary__icontains=term) | Q(reference__iexact=term)
+            matches = matches.filter(Q(version__icontains=version) | Q(commit__istartswith=term) | text_match)
+        return self._load_choices(matches[: MAX_SUGGESTIONS + 1])
 
-    def called(self, typed: str) -> list[Choice]:
-        """Return every deployment of a version, or the one with that commit or id. One query."""
-        said = legible(typed)
-        same = Q(commit__iexact=said) | Q(reference=said)
-        for version in spellings(said):
-            same |= Q(version__iexact=version)
-        return self._read(self.rows.filter(same)[: SHOWN + 1]) if said else []
+    def find_by_name(self, query: str) -> list[Choice]:
+        """Return the deployments with exactly this version, commit or reference. One query."""
+        search_text = sanitise_input(query)
+        exact_match = Q(commit__iexact=search_text) | Q(reference=search_text)
+        for version in list_spellings(search_text):
+            exact_match |= Q(version__iexact=version)
+        return self._load_choices(self.rows.filter(exact_match)[: MAX_SUGGESTIONS + 1]) if search_text else []
 
-    def note_of(self, row: Deployment) -> str:
-        """Return when it went out, and by whom: a version can go out more than once."""
-        at = timezone.localtime(row.deployed_at)
-        return " · ".join(filter(None, (f"{at:%-d %b %Y, %H:%M}", row.author)))
-
-
-def environments(person: Any, of: str) -> Environments:
-    """Return the environments that a person sees, or those where they have the right that `of` names."""
-    seen = within(Environment.objects.visible_to(person), sight_of(person, of or SEE))
-    return Environments(seen.select_related("service").order_by("service__name", PRODUCTION_FIRST, "name"))
+    def get_note(self, row: Deployment) -> str:
+        """Return the deployment's time and author, since a version can be deployed more than once."""
+        deployed_at = timezone.localtime(row.deployed_at)
+        return " · ".join(filter(None, (f"{deployed_at:%-d %b %Y, %H:%M}", row.author)))
 
 
-def services(person: Any, of: str) -> Services:
-    """Return the services that a person sees."""
-    return Services(Service.objects.visible_to(person).order_by("name", "slug"))
+def build_environment_picker(person: Any, of: str) -> EnvironmentPicker:
+    """Offer the environments that the person can see or, if `of` names a permission, those where they have it."""
+    visible = filter_by_visibility(Environment.objects.visible_to(person), get_visibility(person, of or SEE))
+    return EnvironmentPicker(visible.select_related("service").order_by("service__name", PRODUCTION_FIRST, "name"))
 
 
-def places(person: Any, of: str) -> Several:
-    """Return services and environments, for something that holds in either."""
-    return Several({"service": WholeServices(services(person, "").rows), "environment": environments(person, "")})
+def build_service_picker(person: Any, of: str) -> ServicePicker:
+    """Offer the services that the person can see."""
+    return ServicePicker(Service.objects.visible_to(person).order_by("name", "slug"))
 
 
-def places_to_freeze(person: Any, of: str) -> Several:
-    """Return what can be frozen: everything, one service, or one environment."""
-    every = Choice("all", "Every organisation of this installation", thing="all")
-    return Several(
-        places(person, "").kinds,
-        first=[Choice("organisation", "Everything here", thing="organisation")],
-        last=[every] if may_freeze(person, "all") else [],
+def build_scope_picker(person: Any, of: str) -> CompositePicker:
+    """Offer both services and environments, for settings that can apply to either."""
+    return CompositePicker(
+        {
+            "service": ServiceScopePicker(build_service_picker(person, "").rows),
+            "environment": build_environment_picker(person, ""),
+        }
     )
 
 
-def releases(person: Any, of: str) -> Releases:
-    """Return the deployments of the environment whose id is `of`."""
-    rows = Deployment.objects.visible_to(person).order_by("-deployed_at")
+def build_freeze_scope_picker(person: Any, of: str) -> CompositePicker:
+    """Offer the freeze scopes: the organisation, a service, an environment and, for operators, all organisations."""
+    global_choice = Choice("all", "Every organisation of this installation", instance="all")
+    return CompositePicker(
+        build_scope_picker(person, "").pickers,
+        first=[Choice("organisation", "Everything here", instance="organisation")],
+        last=[global_choice] if may_freeze(person, "all") else [],
+    )
+
+
+def build_release_picker(person: Any, of: str) -> ReleasePicker:
+    """Offer the deployments of the environment whose id is `of`."""
+    visible = Deployment.objects.visible_to(person).order_by("-deployed_at")
     try:
-        here = rows.filter(environment_id=UUID(of))
+        deployments = visible.filter(environment_id=UUID(of))
     except ValueError:
-        here = rows.none()
-    return Releases(within(here, releases_seen_by(person)))
+        deployments = visible.none()
+    return ReleasePicker(filter_by_visibility(deployments, get_release_visibility(person)))

@@ -1,4 +1,4 @@
-"""Who uses an environment at the moment: it is taken for a while, given back, or asked for."""
+"""Environment reservations: reserve an environment temporarily, release it, or request it from its holder."""
 
 from __future__ import annotations
 
@@ -14,100 +14,127 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.rest_api.problems import TooOften
+from apps.accounts.rest_api.problems import RateLimitError
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Environment, Occupancy
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import YES, Answer, Refused, Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.timeline.models import Event
 
-LONGEST = timedelta(days=30)
-AGAIN_AFTER = timedelta(minutes=5)
+MAX_DURATION = timedelta(days=30)
+REQUEST_COOLDOWN = timedelta(minutes=5)
 
 
-def user_of(environment: Environment, now: datetime | None = None) -> Occupancy | None:
-    """Return who uses an environment now, or None. Whoever is past their time does not any more."""
-    return users_of([environment], now).get(environment.pk)
+def get_active_reservation(environment: Environment, now: datetime | None = None) -> Occupancy | None:
+    """Return the environment's current reservation, or None. Expired reservations are ignored."""
+    return get_active_reservations([environment], now).get(environment.pk)
 
 
-def users_of(environments: Iterable[Environment], now: datetime | None = None) -> dict[Any, Occupancy]:
-    """Return who uses each of these environments, by its id. One query."""
-    rows = Occupancy.objects.filter(environment__in=environments, released_at=None, until__gt=now or timezone.now())
-    return {one.environment_id: one for one in rows.select_related("person", "environment__service")}
+def get_active_reservations(environments: Iterable[Environment], now: datetime | None = None) -> dict[Any, Occupancy]:
+    """Map environment ids to their current reservations. One query."""
+    active = Occupancy.objects.filter(environment__in=environments, released_at=None, until__gt=now or timezone.now())
+    return {
+        reservation.environment_id: reservation
+        for reservation in active.select_related("person", "environment__service")
+    }
 
 
-def may_give_back(by: Any, taken: Occupancy) -> Answer:
-    """Answer whether `by` may end it: whoever took it, or an administrator."""
-    return YES if taken.person_id == by.pk else may(by, ADMINISTER, taken)
+def may_release(by: Any, reservation: Occupancy) -> PermissionResult:
+    """Check whether `by` may release the reservation: its holder or an administrator."""
+    return ALLOWED if reservation.person_id == by.pk else may(by, ADMINISTER, reservation)
 
 
 @transaction.atomic
-def take(environment: Environment, *, by: Person, reason: str, until: datetime) -> Occupancy:
-    """Use an environment until then. Taking it again changes reason and time.
+def reserve(environment: Environment, *, by: Person, reason: str, until: datetime) -> Occupancy:
+    """Reserve a non-production environment. Reserving it again updates the reason and the end time.
 
-    Raises Forbidden, Unacceptable, or Refused with the name of who has it.
+    Raises ForbiddenError, InvalidInputError, or ApplicationError naming the current holder.
     """
     Environment.objects.select_for_update(no_key=True).get(pk=environment.pk)
-    permissions.may_register(by, environment).or_refuse()
+    permissions.may_register(by, environment).raise_if_denied()
     if environment.is_production:
-        raise Unacceptable("Production belongs to your customers: nobody can have it alone.", field="environment")
+        raise InvalidInputError("Production belongs to your customers: nobody can have it alone.", field="environment")
     now = timezone.now()
-    if not now < until <= now + LONGEST:
-        raise Unacceptable("Say until when: from now on, at most 30 days ahead.", field="until")
-    reason = validation.text(reason, "reason", limit=200)
-    open_ones = Occupancy.objects.filter(environment=environment, released_at=None)
-    open_ones.filter(until__lte=now).update(released_at=F("until"))
-    held = open_ones.select_related("person").first()
-    if held and held.person_id != by.pk:
-        raise Refused(
-            f"{environment} is in use by {held.person.name} until {_clock(environment, held.until)}: {held.reason} "
+    if not now < until <= now + MAX_DURATION:
+        raise InvalidInputError("Say until when: from now on, at most 30 days ahead.", field="until")
+    reason = validation.clean_text(reason, "reason", limit=200)
+    unreleased = Occupancy.objects.filter(environment=environment, released_at=None)
+    unreleased.filter(until__lte=now).update(released_at=F("until"))
+    reservation = unreleased.select_related("person").first()
+    if reservation and reservation.person_id != by.pk:
+        raise ApplicationError(
+            f"{environment} is in use by {reservation.person.name} until "
+            f"{_format_local_time(environment, reservation.until)}: {reservation.reason} "
             "Nothing was changed. Ask them for it.",
             code="in_use",
         )
-    held = held or Occupancy(organisation_id=environment.organisation_id, environment=environment, person=by)
-    held.reason, held.until = reason, until
-    held.save()
-    record(events.TAKEN, held, by=by, until=_clock(environment, until), reason=reason, **_names(environment))
-    return held
+    reservation = reservation or Occupancy(
+        organisation_id=environment.organisation_id, environment=environment, person=by
+    )
+    reservation.reason, reservation.until = reason, until
+    reservation.save()
+    record_event(
+        events.ENVIRONMENT_RESERVED,
+        reservation,
+        by=by,
+        until=_format_local_time(environment, until),
+        reason=reason,
+        **_get_event_details(environment),
+    )
+    return reservation
 
 
 @transaction.atomic
-def give_back(taken: Occupancy, *, by: Any) -> Occupancy:
-    """Let others use the environment. Twice changes nothing. Raises Forbidden."""
-    taken = Occupancy.objects.select_for_update(of=("self",)).select_related("environment__service").get(pk=taken.pk)
-    may_give_back(by, taken).or_refuse()
-    if taken.released_at is None:
-        taken.released_at = timezone.now()
-        taken.save(update_fields=["released_at"])
-        record(events.GIVEN_BACK, taken, by=by, **_names(taken.environment))
-    return taken
+def release(reservation: Occupancy, *, by: Any) -> Occupancy:
+    """Release a reservation. Idempotent. Raises ForbiddenError."""
+    reservation = (
+        Occupancy.objects.select_for_update(of=("self",)).select_related("environment__service").get(pk=reservation.pk)
+    )
+    may_release(by, reservation).raise_if_denied()
+    if reservation.released_at is None:
+        reservation.released_at = timezone.now()
+        reservation.save(update_fields=["released_at"])
+        record_event(events.RESERVATION_RELEASED, reservation, by=by, **_get_event_details(reservation.environment))
+    return reservation
 
 
 @transaction.atomic
-def ask_for(environment: Environment, *, by: Person, reason: str) -> Occupancy:
-    """Ask whoever uses an environment for it: they hear of it by chat and mail.
+def request_from_holder(environment: Environment, *, by: Person, reason: str) -> Occupancy:
+    """Ask the current holder to release the environment. They are notified by chat and email.
 
-    Raises Forbidden, Unacceptable, Refused where nobody has it, or TooOften.
+    Raises ForbiddenError, InvalidInputError, ApplicationError if it is not reserved, or a rate limit error.
     """
-    may(by, SEE_INTERNAL, environment).or_refuse()
-    taken = user_of(environment)
-    if taken is None:
-        raise Refused(f"{environment} is free. Nobody was asked.", code="free")
-    reason = validation.text(reason, "reason", limit=300)
-    lately = Event.objects.filter(organisation_id=environment.organisation_id, kind=events.WANTED.name, actor_id=by.pk)
-    if lately.filter(subject_id=str(taken.pk), occurred_at__gt=timezone.now() - AGAIN_AFTER).exists():
-        raise TooOften(f"{taken.person.name} was asked a moment ago.", retry_after=int(AGAIN_AFTER.total_seconds()))
-    record(
-        events.WANTED, taken, by=by, name=taken.person.name, person=str(taken.person_id), reason=reason,
-        url=f"/services/{environment.service.slug}/#{environment.name}", **_names(environment),
-    )  # fmt: skip
-    return taken
+    may(by, SEE_INTERNAL, environment).raise_if_denied()
+    reservation = get_active_reservation(environment)
+    if reservation is None:
+        raise ApplicationError(f"{environment} is free. Nobody was asked.", code="free")
+    reason = validation.clean_text(reason, "reason", limit=300)
+    earlier_requests = Event.objects.filter(
+        organisation_id=environment.organisation_id, kind=events.RESERVATION_REQUESTED.name, actor_id=by.pk
+    )
+    if earlier_requests.filter(
+        subject_id=str(reservation.pk), occurred_at__gt=timezone.now() - REQUEST_COOLDOWN
+    ).exists():
+        raise RateLimitError(
+            f"{reservation.person.name} was asked a moment ago.", retry_after=int(REQUEST_COOLDOWN.total_seconds())
+        )
+    record_event(
+        events.RESERVATION_REQUESTED,
+        reservation,
+        by=by,
+        name=reservation.person.name,
+        person=str(reservation.person_id),
+        reason=reason,
+        url=f"/services/{environment.service.slug}/#{environment.name}",
+        **_get_event_details(environment),
+    )
+    return reservation
 
 
-def _names(environment: Environment) -> dict[str, Any]:
+def _get_event_details(environment: Environment) -> dict[str, Any]:
     return {"environment": environment.name, "service": environment.service.name}
 
 
-def _clock(environment: Environment, moment: datetime) -> str:
-    """Write a time as the organisation reads it."""
-    return f"{moment.astimezone(ZoneInfo(environment.organisation.time_zone)):%-d %b, %H:%M %Z}"
+def _format_local_time(environment: Environment, timestamp: datetime) -> str:
+    """Format a timestamp in the organisation's time zone."""
+    return f"{timestamp.astimezone(ZoneInfo(environment.organisation.time_zone)):%-d %b, %H:%M %Z}"

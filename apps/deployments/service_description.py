@@ -1,4 +1,4 @@
-"""What an organisation says of a service: whom it serves, the parts people know, and what it cannot do without."""
+"""A service's description: its audience, components and dependencies."""
 
 from __future__ import annotations
 
@@ -9,52 +9,54 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.accounts.visibility import sees
+from apps.accounts.visibility import can_see
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Dependency, Part, Service
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 
-MOST = 50  # parts of one service, and things it depends on
-_ADDRESS = re.compile(r"https?://[^\s<>\"]+\Z")
+MAX_ITEMS = 50  # per service, for components and dependencies
+_URL_RE = re.compile(r"https?://[^\s<>\"]+\Z")
 
 
 @dataclass(frozen=True)
-class Needed:
-    """One thing a service depends on: a service from here (`own`), or the name of a foreign one."""
+class DependencySpec:
+    """A dependency to store: a service in the portal (`service`), or the name of an external one."""
 
     purpose: str = ""
     name: str = ""
-    own: Service | None = None
+    service: Service | None = None
     status_url: str = ""
 
     def __str__(self) -> str:
-        """Write it as `read_line` reads it."""
-        what = self.own.name if self.own else self.name
-        return " ".join(filter(None, (f"{self.purpose}:" if self.purpose else "", what, self.status_url)))
+        """Format the dependency in the syntax that `parse_dependency` accepts."""
+        target_name = self.service.name if self.service else self.name
+        return " ".join(filter(None, (f"{self.purpose}:" if self.purpose else "", target_name, self.status_url)))
 
 
-def read_line(line: str, services: Mapping[str, Service]) -> Needed:
-    """Return what “Database: Supabase https://status.supabase.com” says.
+def parse_dependency(line: str, services: Mapping[str, Service]) -> DependencySpec:
+    """Parse a line such as “Database: Supabase https://status.supabase.com”.
 
-    A name that `services` knows (by slug or name, in small letters) is that service from here.
+    A name found in `services` (keyed by lower-case slug or name) refers to that service in the portal.
     """
-    words = line.split()
-    status_url = words.pop() if words and _ADDRESS.match(words[-1]) else ""
-    purpose, colon, name = " ".join(words).rpartition(": ")
-    own = services.get(name.strip().casefold())
-    return Needed(purpose.strip() if colon else "", "" if own else name.strip(), own, status_url)
+    tokens = line.split()
+    status_url = tokens.pop() if tokens and _URL_RE.match(tokens[-1]) else ""
+    purpose, colon, name = " ".join(tokens).rpartition(": ")
+    internal_service = services.get(name.strip().casefold())
+    return DependencySpec(
+        purpose.strip() if colon else "", "" if internal_service else name.strip(), internal_service, status_url
+    )
 
 
-def parts_of(service: Service) -> list[Part]:
-    """Return the parts that are named now, in their order."""
+def list_components(service: Service) -> list[Part]:
+    """Return the service's active components in display order."""
     return list(service.parts.filter(retired=False))
 
 
-def dependencies_of(service: Service, person: Any) -> list[Dependency]:
-    """Return what a service depends on, without the services from here that `person` does not see."""
-    rows = service.dependencies.select_related("own")
-    return [one for one in rows if one.own is None or sees(person, one.own)]
+def list_dependencies(service: Service, person: Any) -> list[Dependency]:
+    """Return the service's dependencies, omitting portal services that `person` cannot see."""
+    dependencies = service.dependencies.select_related("own")
+    return [dependency for dependency in dependencies if dependency.own is None or can_see(person, dependency.own)]
 
 
 @transaction.atomic
@@ -67,35 +69,37 @@ def change_service(
     rto_minutes: int | None = None,
     audience: str | None = None,
     parts: Sequence[str] | None = None,
-    dependencies: Iterable[Needed] | None = None,
+    dependencies: Iterable[DependencySpec] | None = None,
 ) -> Service:
-    """Change what is given and leave the rest; `parts` and `dependencies` are whole lists, in their order.
+    """Update the given fields and leave the rest. `parts` and `dependencies` replace the whole ordered lists.
 
-    Raises Forbidden or Unacceptable.
+    Raises ForbiddenError or InvalidInputError.
     """
     service = Service.objects.select_for_update(no_key=True).get(pk=service.pk)
-    permissions.may_describe(by).or_refuse()
-    given: dict[str, Any] = {
-        "name": None if name is None else validation.name(name, "name", limit=120),
-        "description": _text(description, "description", 2000),
-        "rto_minutes": None if rto_minutes is None else validation.minutes_to_recover(rto_minutes),
-        "audience": _text(audience, "audience", 200),
+    permissions.may_manage_services(by).raise_if_denied()
+    new_values: dict[str, Any] = {
+        "name": None if name is None else validation.clean_name(name, "name", limit=120),
+        "description": _clean_optional_text(description, "description", 2000),
+        "rto_minutes": None if rto_minutes is None else validation.clean_rto_minutes(rto_minutes),
+        "audience": _clean_optional_text(audience, "audience", 200),
     }
-    changed = [field for field, value in given.items() if value is not None and value != getattr(service, field)]
-    for field in changed:
-        setattr(service, field, given[field])
-    service.save(update_fields=changed)
-    words = [WORDS[field] for field in changed]
-    if parts is not None and _name_parts(service, validation.words(parts, "parts")):
-        words.append(f"its parts: {', '.join(str(part) for part in parts_of(service)) or 'none'}")
+    changed_fields = [
+        field for field, value in new_values.items() if value is not None and value != getattr(service, field)
+    ]
+    for field in changed_fields:
+        setattr(service, field, new_values[field])
+    service.save(update_fields=changed_fields)
+    changes = [FIELD_LABELS[field] for field in changed_fields]
+    if parts is not None and _set_components(service, validation.clean_string_list(parts, "parts")):
+        changes.append(f"its parts: {', '.join(str(part) for part in list_components(service)) or 'none'}")
     if dependencies is not None and _set_dependencies(service, list(dependencies), by):
-        words.append("what it depends on")
-    if words:
-        record(events.SERVICE_CHANGED, service, by=by, service=service.name, changes="; ".join(words))
+        changes.append("what it depends on")
+    if changes:
+        record_event(events.SERVICE_CHANGED, service, by=by, service=service.name, changes="; ".join(changes))
     return service
 
 
-WORDS = {
+FIELD_LABELS = {
     "name": "its name",
     "description": "its description",
     "rto_minutes": "its time to recover",
@@ -103,53 +107,59 @@ WORDS = {
 }
 
 
-def _text(value: str | None, field: str, limit: int) -> str | None:
-    return None if value is None else validation.text(value, field, limit=limit, required=False)
+def _clean_optional_text(value: str | None, field: str, limit: int) -> str | None:
+    return None if value is None else validation.clean_text(value, field, limit=limit, required=False)
 
 
-def _name_parts(service: Service, names: Sequence[str]) -> bool:
-    """Keep the parts that are named again, so that incidents go on pointing at them, and retire the others."""
-    if len(names) > MOST:
-        raise Unacceptable(f"A service has at most {MOST} parts here.", field="parts")
-    if [str(part) for part in parts_of(service)] == list(names):
+def _set_components(service: Service, names: Sequence[str]) -> bool:
+    """Set the components and return True if they changed.
+
+    Rows are reused by name, so incidents keep referring to them; omitted ones are retired.
+    """
+    if len(names) > MAX_ITEMS:
+        raise InvalidInputError(f"A service has at most {MAX_ITEMS} parts here.", field="parts")
+    if [str(part) for part in list_components(service)] == list(names):
         return False
     service.parts.exclude(name__in=names).update(retired=True)
     for position, name in enumerate(names, start=1):
         Part.objects.update_or_create(
-            service=service, name=name,
+            service=service,
+            name=name,
             defaults={"organisation_id": service.organisation_id, "position": position, "retired": False},
-        )  # fmt: skip
+        )
     return True
 
 
-def _set_dependencies(service: Service, needed: Sequence[Needed], by: Any) -> bool:
-    """Replace what `by` sees of the list; a service that they do not see stays on it."""
-    if len(needed) > MOST:
-        raise Unacceptable(f"A service depends on at most {MOST} things here.", field="dependencies")
-    before = dependencies_of(service, by)
-    rows = [_dependency(service, each, position) for position, each in enumerate(needed, start=1)]
-    if [_said(one) for one in before] == [_said(one) for one in rows]:
+def _set_dependencies(service: Service, specs: Sequence[DependencySpec], by: Any) -> bool:
+    """Replace the dependencies that `by` can see, keeping the hidden ones. Return True if they changed."""
+    if len(specs) > MAX_ITEMS:
+        raise InvalidInputError(f"A service depends on at most {MAX_ITEMS} things here.", field="dependencies")
+    current = list_dependencies(service, by)
+    replacements = [_build_dependency(service, spec, position) for position, spec in enumerate(specs, start=1)]
+    if [_get_comparison_key(dependency) for dependency in current] == [
+        _get_comparison_key(dependency) for dependency in replacements
+    ]:
         return False
-    Dependency.objects.filter(pk__in=[one.pk for one in before]).delete()
-    Dependency.objects.bulk_create(rows)
+    Dependency.objects.filter(pk__in=[dependency.pk for dependency in current]).delete()
+    Dependency.objects.bulk_create(replacements)
     return True
 
 
-def _said(one: Dependency) -> tuple[Any, ...]:
-    return one.purpose, one.own_id, one.name, one.status_url
+def _get_comparison_key(dependency: Dependency) -> tuple[Any, ...]:
+    return dependency.purpose, dependency.own_id, dependency.name, dependency.status_url
 
 
-def _dependency(service: Service, needed: Needed, position: int) -> Dependency:
-    if needed.own and needed.own.pk == service.pk:
-        raise Unacceptable(f"{service.name} cannot depend on itself.", field="dependencies")
-    if needed.status_url and not _ADDRESS.match(needed.status_url):
-        raise Unacceptable("Where it tells how it does is an address with http or https.", field="dependencies")
+def _build_dependency(service: Service, spec: DependencySpec, position: int) -> Dependency:
+    if spec.service and spec.service.pk == service.pk:
+        raise InvalidInputError(f"{service.name} cannot depend on itself.", field="dependencies")
+    if spec.status_url and not _URL_RE.match(spec.status_url):
+        raise InvalidInputError("Where it tells how it does is an address with http or https.", field="dependencies")
     return Dependency(
         organisation_id=service.organisation_id,
         service=service,
-        purpose=validation.text(needed.purpose, "dependencies", limit=60, required=False),
-        own=needed.own,
-        name="" if needed.own else validation.name(needed.name, "dependencies", limit=120),
-        status_url=validation.text(needed.status_url, "dependencies", limit=500, required=False),
+        purpose=validation.clean_text(spec.purpose, "dependencies", limit=60, required=False),
+        own=spec.service,
+        name="" if spec.service else validation.clean_name(spec.name, "dependencies", limit=120),
+        status_url=validation.clean_text(spec.status_url, "dependencies", limit=500, required=False),
         position=position,
     )

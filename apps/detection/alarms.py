@@ -1,4 +1,4 @@
-"""Raise the alarm: the incident that a signal is about is declared, or the one that is open there is found."""
+"""Raises the alarm for a signal: declares an incident, or reuses the environment's open one."""
 
 from __future__ import annotations
 
@@ -11,53 +11,73 @@ from apps.detection import events
 from apps.detection.models import Alarm, UserReport
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 
-LATELY = timedelta(hours=1)  # what users reported before belongs to the incident as well
-OLDEST = timedelta(days=1)  # a signal that says it began earlier than that counts from now
+USER_REPORT_LOOKBACK = timedelta(hours=1)  # user reports this recent are linked to the incident
+MAX_BACKDATING = timedelta(days=1)  # an earlier start time is replaced with the current time
 
 
-def hold(environment: Environment) -> None:
-    """Let only one signal about an environment be taken at a time, until the transaction ends."""
+def lock_environment(environment: Environment) -> None:
+    """Take a transaction-level advisory lock that serializes signals for an environment."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"alarm:{environment.pk}"])
 
 
 @transaction.atomic
 def raise_alarm(
-    environment: Environment, *, title: str, told: str, severity: str, began_at: datetime | None = None,
+    environment: Environment,
+    *,
+    title: str,
+    description: str,
+    severity: str,
+    began_at: datetime | None = None,
     externally_visible: bool = False,
-) -> Incident:  # fmt: skip
-    """Return the incident of a signal: the newest one open in the environment, else one that is declared now.
+) -> Incident:
+    """Return the environment's latest open incident, or declare a new one.
 
-    An incident that counts as less than the signal says is raised to that, and so is the alarm.
+    If the signal is more severe than the incident, the severity of both the incident and the alarm is raised.
     """
-    hold(environment)
+    lock_environment(environment)
     now = database_now()
     incident = Incident.objects.active().filter(environment=environment).order_by("-declared_at").first()
     if incident is None:
         incident = lifecycle.declare(
-            environment.organisation, by=SYSTEM, title=title, severity=severity, service=environment.service,
-            environment=environment, summary=told, externally_visible=externally_visible, detected=True,
-            started_at=began_at if began_at and now - OLDEST < began_at < now else now,
-        )  # fmt: skip
-        before = UserReport.objects.filter(environment=environment, incident=None, reported_at__gt=now - LATELY)
-        before.update(incident=incident)
-    elif severity < incident.severity:  # P0 is the worst
-        incident = lifecycle.change_severity(incident, by=SYSTEM, severity=severity, reason=told)
-    _keep(incident, told, severity)
+            environment.organisation,
+            by=SYSTEM,
+            title=title,
+            severity=severity,
+            service=environment.service,
+            environment=environment,
+            summary=description,
+            externally_visible=externally_visible,
+            detected=True,
+            started_at=began_at if began_at and now - MAX_BACKDATING < began_at < now else now,
+        )
+        earlier_reports = UserReport.objects.filter(
+            environment=environment, incident=None, reported_at__gt=now - USER_REPORT_LOOKBACK
+        )
+        earlier_reports.update(incident=incident)
+    elif severity < incident.severity:  # P0 is most severe
+        incident = lifecycle.change_severity(incident, by=SYSTEM, severity=severity, reason=description)
+    _upsert_alarm(incident, description, severity)
     return incident
 
 
-def _keep(incident: Incident, told: str, severity: str) -> None:
-    """Write the alarm down once for each incident; who is on call is paged again only when it is worse than said."""
-    alarm, new = Alarm.objects.get_or_create(
-        organisation_id=incident.organisation_id, incident=incident, defaults={"told": told[:500], "severity": severity}
+def _upsert_alarm(incident: Incident, description: str, severity: str) -> None:
+    """Store one alarm per incident. On-call is paged again only if the severity increases."""
+    alarm, created = Alarm.objects.get_or_create(
+        organisation_id=incident.organisation_id,
+        incident=incident,
+        defaults={"told": description[:500], "severity": severity},
     )
-    if new:
-        record(events.RAISED, alarm, by=SYSTEM, incident=incident, told=told)
+    if created:
+        record_event(events.ALARM_RAISED, alarm, by=SYSTEM, incident=incident, told=description)
     elif severity < alarm.severity:
-        alarm.severity, alarm.told, alarm.raised_at = severity, told[:500], database_now()  # only new ones are paged
+        alarm.severity, alarm.told, alarm.raised_at = (
+            severity,
+            description[:500],
+            database_now(),
+        )  # only recent ones page
         alarm.save(update_fields=["severity", "told", "raised_at"])
-        record(events.RAISED, alarm, by=SYSTEM, incident=incident, told=told)
+        record_event(events.ALARM_RAISED, alarm, by=SYSTEM, incident=incident, told=description)

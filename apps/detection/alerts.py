@@ -1,7 +1,7 @@
-"""Hear the alerts in what providers send: one that a rule is about declares an incident, once from its beginning to its
-end.
+"""Handles alerts from provider webhooks. An alert that matches a rule declares one incident per firing.
 
-Alerts are judged by when they happened. Providers promise no order, so an end can be heard before its beginning.
+Alerts are ordered by their own timestamps. Providers do not guarantee delivery order, so a resolution can arrive before
+the firing.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.detection import events
-from apps.detection.alarms import hold, raise_alarm
-from apps.detection.alert_rules import fitting
+from apps.detection.alarms import lock_environment, raise_alarm
+from apps.detection.alert_rules import find_best_match
 from apps.detection.models import Alert, AlertRule
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers import registry
 from apps.providers.models import Connection
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.event_kinds import Kind
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.event_kinds import EventKind
 from rollback_portal.sdk import alerts
 
 INSERT_BATCH_SIZE = 2000
@@ -37,26 +37,26 @@ WHERE alert.id = changed.id
 """
 
 
-def hear(sender: Any, *, connection: Connection, told: Mapping[str, Any], **_: Any) -> None:
+def handle_webhook(sender: Any, *, connection: Connection, told: Mapping[str, Any], **_: Any) -> None:
     """Apply the alerts of a signed delivery, in the transaction that takes it.
 
     A delivery can hold thousands of alerts. They are read and written in bulk, and each incident gets one timeline
     entry for those that began, one for those that ended, and one for each reason why some were late.
     """
-    hook = registry.provider(connection.provider).hook
+    hook = registry.get_provider(connection.provider).hook
     incoming = {alert.key: alert for alert in hook.alerts(told)} if hook else {}
-    rules = list(_rules(connection).select_related("environment__service")) if incoming else []
+    rules = list(_get_active_rules(connection).select_related("environment__service")) if incoming else []
     if not rules:
         return
     firing = [
         (alert, rule)
         for alert in incoming.values()
-        if alert.fires and (rule := fitting(rules, connection.pk, alert.labels))
+        if alert.fires and (rule := find_best_match(rules, connection.pk, alert.labels))
     ]
-    _hold(connection)
+    _lock_connection(connection)
     # A fixed lock order keeps deliveries of different connections from deadlocking.
     for environment in sorted({rule.environment for _, rule in firing}, key=lambda environment: environment.pk):
-        hold(environment)
+        lock_environment(environment)
     batch = _Batch(connection, incoming.keys())
     for alert, rule in firing:
         batch.add_firing(alert, rule)
@@ -85,7 +85,7 @@ class _Batch:
         row = self.stored.get(alert.key)
         if row and row.ended_at is None and row.incident and row.incident.state != IncidentState.RESOLVED:
             self._advance(row, "began_at", alert.at)
-        elif row and (reason := _why_late(row, alert.at)):
+        elif row and (reason := _get_late_reason(row, alert.at)):
             self.late[row.incident, reason].append(alert)
         else:
             if row and row.ended_at is None:  # its incident was resolved, and it has fired again since
@@ -112,7 +112,7 @@ class _Batch:
         for (_, reason), late in self.late.items():
             self._record(events.ALERT_LATE, self.stored[late[0].key], late[0].title, len(late), because=reason)
         for rows in self.ended.values():
-            self._record(events.ALERT_ENDED, rows[0], rows[0].title, len(rows))
+            self._record(events.ALERT_RESOLVED, rows[0], rows[0].title, len(rows))
 
     def _raise_alarm(self, environment: Environment, started: list[tuple[alerts.Alert, AlertRule]]) -> None:
         """Raise one alarm for all new alerts of an environment. The most severe, then the oldest, describes it."""
@@ -122,20 +122,20 @@ class _Batch:
         incident = raise_alarm(
             environment,
             title=worst_alert.title,
-            told=f"{self.connection.name}: {worst_alert.title}",
+            description=f"{self.connection.name}: {worst_alert.title}",
             severity=worst_rule.severity,
             began_at=worst_alert.began_at,
             externally_visible=worst_rule.externally_visible,
         )
         rows = [self._build_row(alert, rule=rule, incident=incident, began_at=alert.at) for alert, rule in started]
         self.new_rows += rows
-        self._record(events.ALERT_BEGAN, rows[0], worst_alert.title, len(rows), url=worst_alert.url)
+        self._record(events.ALERT_FIRED, rows[0], worst_alert.title, len(rows), url=worst_alert.url)
 
-    def _record(self, kind: Kind, row: Alert, title: str, count: int, **details: Any) -> None:
+    def _record(self, kind: EventKind, row: Alert, title: str, count: int, **details: Any) -> None:
         if count > 1:
             title = f"{title} (and {count - 1:,} more)"
         source = self.connection.name
-        record(kind, row, by=SYSTEM, incident=row.incident, source=source, title=title, count=count, **details)
+        record_event(kind, row, by=SYSTEM, incident=row.incident, source=source, title=title, count=count, **details)
 
     def _build_row(self, alert: alerts.Alert, **fields: Any) -> Alert:
         return Alert(
@@ -162,25 +162,25 @@ class _Batch:
                 cursor.execute(UPDATE_TIMESTAMPS, columns)
 
 
-def _why_late(known: Alert, at: datetime | None) -> str:
-    """Say why a beginning is no news, by what is known of the same alert; empty where it is.
+def _get_late_reason(existing: Alert, fired_at: datetime | None) -> str:
+    """Return why a firing is stale, given the stored state of the same alert, or "" if it is new.
 
-    A source that tells no time never begins the same alert twice.
+    A source without timestamps can never fire the same alert twice.
     """
-    if known.ended_at:
-        return "it was over already" if at is None or at <= known.ended_at else ""
-    resolved = known.incident and known.incident.resolved_at
-    if resolved and at and at <= resolved:
+    if existing.ended_at:
+        return "it was over already" if fired_at is None or fired_at <= existing.ended_at else ""
+    resolved_at = existing.incident and existing.incident.resolved_at
+    if resolved_at and fired_at and fired_at <= resolved_at:
         return "it began before the incident was resolved"
     return ""
 
 
-def _rules(connection: Connection) -> QuerySet[AlertRule]:
-    rows = AlertRule.objects.filter(organisation_id=connection.organisation_id, retired_at=None)
-    return rows.filter(Q(connection=None) | Q(connection=connection))
+def _get_active_rules(connection: Connection) -> QuerySet[AlertRule]:
+    rules = AlertRule.objects.filter(organisation_id=connection.organisation_id, retired_at=None)
+    return rules.filter(Q(connection=None) | Q(connection=connection))
 
 
-def _hold(connection: Connection) -> None:
-    """Hear one delivery of a connection at a time: beginning and end may come in the same moment."""
+def _lock_connection(connection: Connection) -> None:
+    """Serialize a connection's deliveries with an advisory lock: firing and resolution can arrive together."""
     with database.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"alerts:{connection.pk}"])

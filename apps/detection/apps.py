@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,26 +10,26 @@ class DetectionConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.approvals.requests.lifecycle import when_decided
-        from apps.detection import alerts, measuring_rounds, pre_approvals, thresholds
-        from apps.incidents.health import measure_by
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
+        from apps.approvals.requests.lifecycle import register_decision_handlers
+        from apps.detection import alerts, pre_approvals, thresholds, watch_polling
+        from apps.incidents.health import register_measurement_source
         from apps.periodic_tasks import register_periodic_task
         from apps.providers.connections.webhooks import hook_received
 
-        # Questions: when the last vote decides one of them, or its time is up.
-        when_decided(
-            pre_approvals.KIND,
-            granted=pre_approvals.when_granted,
-            rejected=pre_approvals.when_rejected,
-            expired=pre_approvals.when_expired,
-            facts=pre_approvals.facts,
+        # Approval requests: called when the last vote decides a request, or when it expires.
+        register_decision_handlers(
+            pre_approvals.APPROVAL_KIND,
+            granted=pre_approvals.on_granted,
+            rejected=pre_approvals.on_rejected,
+            expired=pre_approvals.on_expired,
+            facts=pre_approvals.list_facts,
         )
 
-        # Webhooks: once for each signed delivery, in the transaction that takes it.
-        hook_received.connect(alerts.hear)
+        # Webhooks: called once per signed delivery, in the delivery's transaction.
+        hook_received.connect(alerts.handle_webhook)
 
-        # Pages: how each environment does.
-        measure_by(thresholds.measurements)
+        # Pages: the health of each environment.
+        register_measurement_source(thresholds.iter_measurements)
 
-        register_periodic_task("evaluate triggers", measuring_rounds.look_due, interval_seconds=10)
+        register_periodic_task("evaluate triggers", watch_polling.poll_due_watches, interval_seconds=10)

@@ -1,4 +1,7 @@
-"""Who brought about what a signal proposes: they agree to it only beside somebody who did not (`Question.involved`)."""
+"""Finds who could have caused an automatic proposal (`Question.involved`).
+
+Their approval counts only together with that of a person who was not involved.
+"""
 
 from __future__ import annotations
 
@@ -10,72 +13,88 @@ from django.db.models import Q
 
 from apps.accounts.models import Token
 from apps.approvals.models import Vote
-from apps.deployments import events as of_places
+from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment
-from apps.detection.measurement import reports_counted
+from apps.detection.measurement import get_counted_reports
 from apps.detection.models import Watch
-from apps.detection.trigger import GAP, Seen
+from apps.detection.trigger import MAX_READING_GAP, TriggerState
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.models import Revision
-from apps.providers import events as of_connections
+from apps.providers import events as connection_events
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event
 
-LATELY = timedelta(days=1)  # whoever has changed what is measured since then may have caused what it shows
-CHANGES = (of_places.ENVIRONMENT_CREATED, of_places.ENVIRONMENT_CHANGED)
-CONNECTED = (of_connections.CREATED, of_connections.CREDENTIALS_REPLACED)
+CHANGE_LOOKBACK = timedelta(days=1)  # a change to what is measured within this period may have caused the reading
+ENVIRONMENT_EVENT_KINDS = (deployment_events.ENVIRONMENT_CREATED, deployment_events.ENVIRONMENT_CHANGED)
+CONNECTION_EVENT_KINDS = (connection_events.CREATED, connection_events.CREDENTIALS_REPLACED)
 
 
-def causes_of(watch: Watch, trigger: Trigger, seen: Seen) -> dict[str, str]:
-    """Return who caused that a trigger is met: person id → by what, as in “You reported it”."""
-    begun = (seen.since or seen.at) - GAP  # it was looked at a moment before it was written down
-    reported = reports_counted(watch.environment, trigger, begun).values_list("taken_by", flat=True)
-    found = _first({"reported it": reported, "changed what is measured": _changers(watch.environment, trigger)})
-    return {**who_set_up(watch), **found}
+def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
+    """Return the people who could have caused a trigger to be met: person id → action, such as “reported it”."""
+    breach_start = (
+        trigger_state.since or trigger_state.at
+    ) - MAX_READING_GAP  # the reading is taken shortly before it is stored
+    reporter_ids = get_counted_reports(watch.environment, trigger, breach_start).values_list("taken_by", flat=True)
+    involved = _first_action_by_person(
+        {"reported it": reporter_ids, "changed what is measured": _list_recent_editors(watch.environment, trigger)}
+    )
+    return {**find_watch_authors(watch), **involved}
 
 
-def who_set_up(watch: Watch) -> dict[str, str]:
-    """Return who alone decided what is watched, and what is done then."""
+def find_watch_authors(watch: Watch) -> dict[str, str]:
+    """Return the people who decided on their own what is watched and which rollback follows."""
     revision = watch.playbook.published
-    return _first(
+    return _first_action_by_person(
         {
-            "published its playbook alone": _alone(revision) if revision else [],
+            "published its playbook alone": _list_sole_publisher(revision) if revision else [],
             "turned on its automatic proposal": [watch.person_id],
         }
     )
 
 
-def maker_of(token: Token) -> UUID | None:
-    """Return who answers for what a program sends: its person, or whoever made the token of a service."""
-    made = Event.objects.filter(organisation_id=token.organisation_id, subject_kind="token", subject_id=str(token.pk))
-    return token.person_id or made.filter(kind="token.created").values_list("actor_id", flat=True).first()
+def get_token_owner_id(token: Token) -> UUID | None:
+    """Return the id of the person accountable for a token: its owner, or the creator of a service token."""
+    token_events = Event.objects.filter(
+        organisation_id=token.organisation_id, subject_kind="token", subject_id=str(token.pk)
+    )
+    return token.person_id or token_events.filter(kind="token.created").values_list("actor_id", flat=True).first()
 
 
-def _first(found: dict[str, Iterable[UUID | None]]) -> dict[str, str]:
-    causes: dict[str, str] = {}
-    for deed, people in found.items():
-        for person in people:
-            if person:
-                causes.setdefault(str(person), deed)
-    return causes
+def _first_action_by_person(people_by_action: dict[str, Iterable[UUID | None]]) -> dict[str, str]:
+    actions: dict[str, str] = {}
+    for action, person_ids in people_by_action.items():
+        for person_id in person_ids:
+            if person_id:
+                actions.setdefault(str(person_id), action)
+    return actions
 
 
-def _changers(environment: Environment, trigger: Trigger) -> Iterable[UUID | None]:
-    """Return who has changed the place or the connection that a trigger measures; users' reports come from neither."""
+def _list_recent_editors(environment: Environment, trigger: Trigger) -> Iterable[UUID | None]:
+    """Return who recently changed the environment or connection that a trigger measures.
+
+    Triggers on user reports depend on neither.
+    """
     if trigger.signal in {"critical_reports", "user_reports"}:
         return []
-    about = Q(subject_kind="environment", subject_id=str(environment.pk), kind__in=[one.name for one in CHANGES])
+    subject_filter = Q(
+        subject_kind="environment",
+        subject_id=str(environment.pk),
+        kind__in=[event_kind.name for event_kind in ENVIRONMENT_EVENT_KINDS],
+    )
     if source := environment.connections.filter(role=trigger.use.partition(".")[0]).first():
-        kinds = [one.name for one in CONNECTED]
-        about |= Q(subject_kind="connection", subject_id=str(source.connection_id), kind__in=kinds)
-    lately = Event.objects.filter(about, organisation_id=environment.organisation_id)
-    return lately.filter(recorded_at__gt=database_now() - LATELY).values_list("actor", flat=True)
+        kinds = [event_kind.name for event_kind in CONNECTION_EVENT_KINDS]
+        subject_filter |= Q(subject_kind="connection", subject_id=str(source.connection_id), kind__in=kinds)
+    change_events = Event.objects.filter(subject_filter, organisation_id=environment.organisation_id)
+    return change_events.filter(recorded_at__gt=database_now() - CHANGE_LOOKBACK).values_list("actor", flat=True)
 
 
-def _alone(revision: Revision) -> Iterable[UUID | None]:
-    """Return who published a revision to which nobody else has agreed."""
-    agreed = Vote.objects.filter(
-        organisation_id=revision.organisation_id, question__subject_kind="revision", decision="approve",
-        question__subject_id=str(revision.pk), question__state="granted",
-    )  # fmt: skip
-    return [] if agreed.exists() else [revision.published_by_id]
+def _list_sole_publisher(revision: Revision) -> Iterable[UUID | None]:
+    """Return the publisher's id, in a list, if no one else approved the revision."""
+    approvals = Vote.objects.filter(
+        organisation_id=revision.organisation_id,
+        question__subject_kind="revision",
+        decision="approve",
+        question__subject_id=str(revision.pk),
+        question__state="granted",
+    )
+    return [] if approvals.exists() else [revision.published_by_id]

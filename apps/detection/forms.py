@@ -1,4 +1,4 @@
-"""What people fill in about signals: what to watch, what an alert means, how long something may begin by itself."""
+"""Forms for watches, alert rules, user reports and pre-approvals."""
 
 from __future__ import annotations
 
@@ -7,93 +7,97 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import picker
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker
 from apps.detection import alert_rules, user_reports, watches
 from apps.detection.models import AlertRule, UserReport, Watch
 from apps.incidents.models import Severity
 from apps.playbooks.editor.form_fields import ListField
 from apps.providers import registry
 from apps.providers.models import Connection
-from apps.providers.views.forms import attempt
+from apps.providers.views.forms import call_with_form_errors
 
-SEVERITIES = [(one, f"{one}") for one in Severity.values]
-DAYS = [(7, "for a week"), (1, "for a day"), (31, "for a month")]
-EVERY = [(60, "once an hour"), (240, "once in four hours"), (1440, "once a day")]
+SEVERITY_CHOICES = [(severity, f"{severity}") for severity in Severity.values]
+DURATION_CHOICES = [(7, "for a week"), (1, "for a day"), (31, "for a month")]
+INTERVAL_CHOICES = [(60, "once an hour"), (240, "once in four hours"), (1440, "once a day")]
 
 
-class _Placed(forms.Form):
-    """A form about one of the environments that somebody sees."""
+class _EnvironmentScopedForm(forms.Form):
+    """Base form that selects one of the environments visible to the user."""
 
-    environment = PickOne(label="Where")
-    severity = forms.ChoiceField(label="The incident counts as", choices=SEVERITIES, initial=Severity.P1)
+    environment = PickerField(label="Where")
+    severity = forms.ChoiceField(label="The incident counts as", choices=SEVERITY_CHOICES, initial=Severity.P1)
 
     def __init__(self, data: Any = None, *, person: Person) -> None:
         super().__init__(data, auto_id=f"{type(self).__name__.lower()}_%s")
-        let_choose(self, environment=picker("environments", person))
+        bind_pickers(self, environment=get_picker("environments", person))
 
 
-class WatchForm(_Placed):
-    """Whose triggers to watch, and where."""
+class WatchForm(_EnvironmentScopedForm):
+    """The playbook whose triggers to watch, and the environment to watch them in."""
 
-    playbook = PickOne(label="Playbook")
+    playbook = PickerField(label="Playbook")
     field_order = ("playbook", "environment", "severity")
 
     def __init__(self, data: Any = None, *, person: Person) -> None:
         super().__init__(data, person=person)
-        let_choose(self, playbook=picker("playbooks", person, "rollback"))
+        bind_pickers(self, playbook=get_picker("playbooks", person, "rollback"))
 
-    def begin(self, person: Person) -> Watch | None:
-        """Watch it, or return None with the errors in the form."""
-        return attempt(self, lambda: watches.begin(by=person, **self.cleaned_data))
+    def create(self, person: Person) -> Watch | None:
+        """Start the watch, or add the errors to the form and return None."""
+        return call_with_form_errors(self, lambda: watches.start(by=person, **self.cleaned_data))
 
 
-class AlertRuleForm(_Placed):
-    """Which alerts declare an incident, and where."""
+class AlertRuleForm(_EnvironmentScopedForm):
+    """Which alerts declare an incident, and in which environment."""
 
     connection = forms.ModelChoiceField(
         label="Alerts from", queryset=Connection.objects.none(), required=False, empty_label="any source"
     )
     labels = ListField(
-        label="With these labels", required=False, widget=forms.Textarea(attrs={"rows": 2}),
+        label="With these labels",
+        required=False,
+        widget=forms.Textarea(attrs={"rows": 2}),
         help_text="One a line, like severity = critical.",
-    )  # fmt: skip
+    )
     externally_visible = forms.BooleanField(label="Customers see it", required=False)
     field_order = ("connection", "labels", "environment", "severity", "externally_visible")
 
     def __init__(self, data: Any = None, *, person: Person) -> None:
         super().__init__(data, person=person)
-        telling = [one.slug for one in registry.providers() if one.hook]
+        webhook_providers = [provider.slug for provider in registry.list_providers() if provider.hook]
         field = self.fields["connection"]
         assert isinstance(field, forms.ModelChoiceField)
-        rows = Connection.objects.kept(person.organisation_id).filter(provider__in=telling)
-        field.queryset = rows.order_by("name")
+        connections = Connection.objects.active_in(person.organisation_id).filter(provider__in=webhook_providers)
+        field.queryset = connections.order_by("name")
 
     def clean_labels(self) -> dict[str, str]:
-        """Return name → value."""
-        given = self.cleaned_data["labels"]
-        pairs = [line.partition("=") for line in ([given] if isinstance(given, str) else given) if line]
+        """Parse `name = value` lines into a dict."""
+        lines = self.cleaned_data["labels"]
+        pairs = [line.partition("=") for line in ([lines] if isinstance(lines, str) else lines) if line]
         return {name.strip(): value.strip() for name, _, value in pairs}
 
-    def make(self, person: Person) -> AlertRule | None:
-        """Make the rule, or return None with the errors in the form."""
-        return attempt(self, lambda: alert_rules.make_rule(person.organisation, by=person, **self.cleaned_data))
+    def create(self, person: Person) -> AlertRule | None:
+        """Create the rule, or add the errors to the form and return None."""
+        return call_with_form_errors(
+            self, lambda: alert_rules.create_rule(person.organisation, by=person, **self.cleaned_data)
+        )
 
 
-class ReportForm(_Placed):
-    """What a user says does not work."""
+class UserReportForm(_EnvironmentScopedForm):
+    """A problem reported by a user."""
 
-    severity = None  # type: ignore[assignment]  # one report declares nothing
+    severity = None  # type: ignore[assignment]  # a report declares no incident
     text = forms.CharField(label="What they say", required=False, max_length=500)
     critical = forms.BooleanField(label="They cannot do their work", required=False)
 
-    def take(self, person: Person) -> UserReport | None:
-        """Count it, or return None with the errors in the form."""
-        return attempt(self, lambda: user_reports.take(by=person, **self.cleaned_data))
+    def create(self, person: Person) -> UserReport | None:
+        """Store the report, or add the errors to the form and return None."""
+        return call_with_form_errors(self, lambda: user_reports.create_report(by=person, **self.cleaned_data))
 
 
-class AgreementForm(forms.Form):
-    """For how long a rollback may begin by itself, and how often."""
+class PreApprovalForm(forms.Form):
+    """How long a rollback may start automatically, and how often."""
 
-    days = forms.TypedChoiceField(label="Start automatically for", choices=DAYS, coerce=int)
-    every_minutes = forms.TypedChoiceField(label="At most", choices=EVERY, coerce=int)
+    days = forms.TypedChoiceField(label="Start automatically for", choices=DURATION_CHOICES, coerce=int)
+    every_minutes = forms.TypedChoiceField(label="At most", choices=INTERVAL_CHOICES, coerce=int)

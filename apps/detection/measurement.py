@@ -1,4 +1,4 @@
-"""Read the number that a trigger is about: from a provider, the outside probe, or what users have reported."""
+"""Reads a trigger's metric from a provider, the external probe or user reports."""
 
 from __future__ import annotations
 
@@ -13,149 +13,168 @@ from django.utils import timezone
 from apps.checks.models import ProbeRound
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import UserReport
-from apps.detection.trigger import Look
+from apps.detection.trigger import MetricReading
 from apps.playbooks.definition.guidance import Trigger
-from apps.playbooks.definition.vocabulary import TOLD_BY
+from apps.playbooks.definition.vocabulary import CHECK_BY_SIGNAL
 from apps.providers import registry
 from apps.providers.connections import credentials
-from apps.providers.connections.credentials import KeysMissing, SealBroken
-from rollback_portal.sdk.contract import Access, Call, Provider
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Provider
 
-USUAL_MINUTES = 24 * 60  # what is usual is the same number over the last day
-SHORTEST_MINUTES = 1.0
-UNTOLD_MINUTES = 5.0  # the window of a trigger that names no time
-REPORTED_MINUTES = 60.0  # the same, where it counts what users report
+BASELINE_WINDOW_MINUTES = 24 * 60  # the same metric over the last day
+MIN_WINDOW_MINUTES = 1.0
+DEFAULT_WINDOW_MINUTES = 5.0  # for triggers that specify no window
+DEFAULT_REPORT_WINDOW_MINUTES = 60.0  # the same, for user reports
 
 
-def look(environment: Environment, trigger: Trigger) -> Look:
-    """Look once at the number of a trigger. Asks the outside: call it in no transaction. Never raises for a source."""
-    if use := _source(environment, trigger):
-        return _ask(environment, trigger, use)
-    if trigger.signal in COUNTED and trigger.above is not None:
-        return COUNTED[trigger.signal](environment, trigger)
-    return Look(f"Nothing that is connected here measures “{trigger.signal.replace('_', ' ')}”.")
+def read_metric(environment: Environment, trigger: Trigger) -> MetricReading:
+    """Take one reading of a trigger's metric. Source failures are returned in the reading, never raised.
+
+    Calls providers, so call it outside a transaction.
+    """
+    if source := _resolve_source(environment, trigger):
+        return _read_from_provider(environment, trigger, source)
+    if trigger.signal in BUILTIN_METRICS and trigger.above is not None:
+        return BUILTIN_METRICS[trigger.signal](environment, trigger)
+    return MetricReading(f"Nothing that is connected here measures “{trigger.signal.replace('_', ' ')}”.")
 
 
 def is_readable(environment: Environment, trigger: Trigger) -> bool:
-    """Say whether the number can be read here: its source is connected, or it is counted by the portal itself."""
-    if use := _source(environment, trigger):
-        return _connected(environment, use.partition(".")[0]) is not None
-    return trigger.signal in COUNTED and trigger.above is not None
+    """Return True if the metric's source is connected in this environment, or the portal measures it."""
+    if source := _resolve_source(environment, trigger):
+        return _find_binding(environment, source.partition(".")[0]) is not None
+    return trigger.signal in BUILTIN_METRICS and trigger.above is not None
 
 
-def _source(environment: Environment, trigger: Trigger) -> str:
-    """Return `<connection role>.<check>` that tells the number: as the trigger says, or whatever is connected here."""
-    name = TOLD_BY.get(trigger.signal)
-    if trigger.use or name is None:
+def _resolve_source(environment: Environment, trigger: Trigger) -> str:
+    """Return the metric's `<connection role>.<check>`: from the trigger, else from a suitable connection."""
+    check_name = CHECK_BY_SIGNAL.get(trigger.signal)
+    if trigger.use or check_name is None:
         return trigger.use
-    for one in environment.connections.select_related("connection").order_by("role"):
-        if any(check.name == name for check in registry.provider(one.connection.provider).checks):
-            return f"{one.role}.{name}"
+    for binding in environment.connections.select_related("connection").order_by("role"):
+        if any(check.name == check_name for check in registry.get_provider(binding.connection.provider).checks):
+            return f"{binding.role}.{check_name}"
     return ""
 
 
-def _ask(environment: Environment, trigger: Trigger, use_of: str) -> Look:
-    role, _, name = use_of.partition(".")
-    use = _connected(environment, role)
-    if use is None:
-        return Look(f"There is no {role} connection to read it from.")
-    provider = registry.provider(use.connection.provider)
+def _read_from_provider(environment: Environment, trigger: Trigger, source: str) -> MetricReading:
+    role, _, check_name = source.partition(".")
+    binding = _find_binding(environment, role)
+    if binding is None:
+        return MetricReading(f"There is no {role} connection to read it from.")
+    provider = registry.get_provider(binding.connection.provider)
     try:
-        declared, access = provider.declared_check(name), credentials.access(use.connection)
+        check, access = provider.declared_check(check_name), credentials.load_config(binding.connection)
     except KeyError:
-        return Look(f"{provider.name} does not tell this number.")
-    except (SealBroken, KeysMissing) as broken:
-        return Look(str(broken))
-    if not declared.measures:
-        return _whether_it_fails(provider, access, Call(name, trigger.parameters))
+        return MetricReading(f"{provider.name} does not tell this number.")
+    except (DecryptionError, EncryptionKeysError) as error:
+        return MetricReading(str(error))
+    if not check.is_metric:
+        return _read_boolean_check(provider, access, ActionCall(check_name, trigger.parameters))
     if trigger.above is None and trigger.above_usual_percent is None:
-        return Look("This trigger says no limit, so it starts nothing.")
-    minutes = _window(trigger, declared.resolution_seconds / 60)
-    value, text = _number(provider, access, name, minutes, trigger)
-    limit = trigger.above
+        return MetricReading("This trigger says no limit, so it starts nothing.")
+    minutes = _get_window_minutes(trigger, check.resolution_seconds / 60)
+    value, text = _fetch_value(provider, access, check_name, minutes, trigger)
+    threshold = trigger.above
     if trigger.above is None and value is not None:
-        usual, why = _number(provider, access, name, USUAL_MINUTES, trigger)
-        if usual is None:
-            return Look(f"What is usual cannot be read: {why}")
-        limit = usual * (1 + (trigger.above_usual_percent or 0) / 100)
-    if value is None or limit is None:
-        return Look(text)
-    text = f"{declared.title}: {value:.4g} {declared.unit} over {minutes:g} min; too high above {limit:.4g}."
-    return Look(text, value, limit, timedelta(minutes=minutes))
+        baseline, baseline_error = _fetch_value(provider, access, check_name, BASELINE_WINDOW_MINUTES, trigger)
+        if baseline is None:
+            return MetricReading(f"What is usual cannot be read: {baseline_error}")
+        threshold = baseline * (1 + (trigger.above_usual_percent or 0) / 100)
+    if value is None or threshold is None:
+        return MetricReading(text)
+    text = f"{check.title}: {value:.4g} {check.unit} over {minutes:g} min; too high above {threshold:.4g}."
+    return MetricReading(text, value, threshold, timedelta(minutes=minutes))
 
 
-def _window(trigger: Trigger, finest: float) -> float:
-    """Return over how many minutes to look: what must last is looked at finely, but a source needs time to count."""
-    lasting = min(trigger.for_minutes or UNTOLD_MINUTES, max(SHORTEST_MINUTES, 2 * finest))
-    return max(1, ceil(finest), trigger.within_minutes or (lasting if trigger.for_minutes else UNTOLD_MINUTES))
+def _get_window_minutes(trigger: Trigger, resolution_minutes: float) -> float:
+    """Return the measurement window: short for sustained triggers, but long enough for the source's resolution."""
+    sustained_window = min(
+        trigger.for_minutes or DEFAULT_WINDOW_MINUTES, max(MIN_WINDOW_MINUTES, 2 * resolution_minutes)
+    )
+    return max(
+        1,
+        ceil(resolution_minutes),
+        trigger.within_minutes or (sustained_window if trigger.for_minutes else DEFAULT_WINDOW_MINUTES),
+    )
 
 
-def _number(
-    provider: Provider, access: Access, name: str, minutes: float, trigger: Trigger
+def _fetch_value(
+    provider: Provider, access: ConnectionConfig, check_name: str, minutes: float, trigger: Trigger
 ) -> tuple[float | None, str]:
-    told = provider.examine(access, Call(name, {**trigger.parameters, "window_minutes": minutes, "above": 0}))
-    return told.value, told.message
+    check_result = provider.examine(
+        access, ActionCall(check_name, {**trigger.parameters, "window_minutes": minutes, "above": 0})
+    )
+    return check_result.value, check_result.message
 
 
-def _whether_it_fails(provider: Provider, access: Access, call: Call) -> Look:
-    """Ask a check that answers yes or no. What cannot be asked has not failed: we may be the ones who are cut off."""
-    told = provider.examine(access, call)
-    return Look(told.message) if told.holds is None else Look(told.message, float(not told.holds), 0)
+def _read_boolean_check(provider: Provider, access: ConnectionConfig, call: ActionCall) -> MetricReading:
+    """Run a pass/fail check. An unreachable check is not a failure: the portal itself may be cut off."""
+    check_result = provider.examine(access, call)
+    return (
+        MetricReading(check_result.message)
+        if check_result.holds is None
+        else MetricReading(check_result.message, float(not check_result.holds), 0)
+    )
 
 
-def _connected(environment: Environment, role: str) -> EnvironmentConnection | None:
+def _find_binding(environment: Environment, role: str) -> EnvironmentConnection | None:
     return environment.connections.filter(role=role).select_related("connection").first()
 
 
-def _rounds(environment: Environment, minutes: float) -> dict[str, Any]:
-    rows = ProbeRound.objects.filter(environment=environment, at__gte=timezone.now() - timedelta(minutes=minutes))
-    return rows.aggregate(
+def _aggregate_probe_rounds(environment: Environment, minutes: float) -> dict[str, Any]:
+    rounds = ProbeRound.objects.filter(environment=environment, at__gte=timezone.now() - timedelta(minutes=minutes))
+    return rounds.aggregate(
         asked=Sum("requests"), broken=Sum("failures"), rounds=Count("pk"), bad=Count("pk", filter=Q(failures__gt=0))
     )
 
 
-def _health_checks(environment: Environment, trigger: Trigger) -> Look:
-    minutes = trigger.within_minutes or UNTOLD_MINUTES
-    seen = _rounds(environment, minutes)
-    if not seen["rounds"]:
-        return Look("The outside probe has not looked lately.")
-    text = f"{seen['bad']} of {seen['rounds']} looks from outside failed within {minutes:g} min"
-    return _counted(trigger, seen["bad"], text, minutes)
+def _read_health_check_failures(environment: Environment, trigger: Trigger) -> MetricReading:
+    minutes = trigger.within_minutes or DEFAULT_WINDOW_MINUTES
+    totals = _aggregate_probe_rounds(environment, minutes)
+    if not totals["rounds"]:
+        return MetricReading("The outside probe has not looked lately.")
+    text = f"{totals['bad']} of {totals['rounds']} looks from outside failed within {minutes:g} min"
+    return _build_reading(trigger, totals["bad"], text, minutes)
 
 
-def _failed_requests(environment: Environment, trigger: Trigger) -> Look:
-    minutes = trigger.within_minutes or (SHORTEST_MINUTES if trigger.for_minutes else UNTOLD_MINUTES)
-    seen = _rounds(environment, minutes)
-    if not seen["asked"]:
-        return Look("The outside probe has not looked lately.")
-    percent = 100.0 * seen["broken"] / seen["asked"]
-    return _counted(trigger, percent, f"{percent:.3g} % of requests from outside fail over {minutes:g} min", minutes)
+def _read_error_rate(environment: Environment, trigger: Trigger) -> MetricReading:
+    minutes = trigger.within_minutes or (MIN_WINDOW_MINUTES if trigger.for_minutes else DEFAULT_WINDOW_MINUTES)
+    totals = _aggregate_probe_rounds(environment, minutes)
+    if not totals["asked"]:
+        return MetricReading("The outside probe has not looked lately.")
+    percent = 100.0 * totals["broken"] / totals["asked"]
+    return _build_reading(
+        trigger, percent, f"{percent:.3g} % of requests from outside fail over {minutes:g} min", minutes
+    )
 
 
-def reports_counted(environment: Environment, trigger: Trigger, at: datetime) -> QuerySet[UserReport]:
-    """Return the users' reports that a trigger counts at a time; none where it is about something else."""
-    minutes = trigger.within_minutes or REPORTED_MINUTES
-    rows = UserReport.objects.filter(environment=environment, reported_at__gte=at - timedelta(minutes=minutes))
-    kinds = {"critical_reports": rows.filter(critical=True), "user_reports": rows}
-    return kinds.get(trigger.signal, rows.none())
+def get_counted_reports(environment: Environment, trigger: Trigger, counted_at: datetime) -> QuerySet[UserReport]:
+    """Return the user reports that a trigger counts at a given time. Empty for other kinds of trigger."""
+    minutes = trigger.within_minutes or DEFAULT_REPORT_WINDOW_MINUTES
+    reports = UserReport.objects.filter(
+        environment=environment, reported_at__gte=counted_at - timedelta(minutes=minutes)
+    )
+    reports_by_signal = {"critical_reports": reports.filter(critical=True), "user_reports": reports}
+    return reports_by_signal.get(trigger.signal, reports.none())
 
 
-def _reports(environment: Environment, trigger: Trigger) -> Look:
-    minutes = trigger.within_minutes or REPORTED_MINUTES
-    made = reports_counted(environment, trigger, timezone.now()).count()
-    words = "critical reports" if trigger.signal == "critical_reports" else "reports"
-    return _counted(trigger, made, f"{made} {words} of users within {minutes:g} min", minutes)
+def _read_report_count(environment: Environment, trigger: Trigger) -> MetricReading:
+    minutes = trigger.within_minutes or DEFAULT_REPORT_WINDOW_MINUTES
+    report_count = get_counted_reports(environment, trigger, timezone.now()).count()
+    label = "critical reports" if trigger.signal == "critical_reports" else "reports"
+    return _build_reading(trigger, report_count, f"{report_count} {label} of users within {minutes:g} min", minutes)
 
 
-def _counted(trigger: Trigger, value: float, text: str, minutes: float) -> Look:
+def _build_reading(trigger: Trigger, value: float, text: str, minutes: float) -> MetricReading:
     assert trigger.above is not None
-    return Look(f"{text}; too many above {trigger.above:g}.", value, trigger.above, timedelta(minutes=minutes))
+    return MetricReading(f"{text}; too many above {trigger.above:g}.", value, trigger.above, timedelta(minutes=minutes))
 
 
-# What the portal measures by itself, by the signal's name.
-COUNTED: dict[str, Callable[[Environment, Trigger], Look]] = {
-    "health_check_failures": _health_checks,
-    "error_rate_percent": _failed_requests,
-    "critical_reports": _reports,
-    "user_reports": _reports,
+# Metrics that the portal measures itself, by signal name.
+BUILTIN_METRICS: dict[str, Callable[[Environment, Trigger], MetricReading]] = {
+    "health_check_failures": _read_health_check_failures,
+    "error_rate_percent": _read_error_rate,
+    "critical_reports": _read_report_count,
+    "user_reports": _read_report_count,
 }

@@ -1,27 +1,25 @@
-"""What tells of trouble: alerts and what they mean here, reports of users, watched triggers, and what was agreed
-beforehand.
-"""
+"""Models for alerts, alert rules, alarms, user reports, watches and pre-approvals."""
 
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
 class AlertRule(OrganisationRow):
-    """What an alert means here: from where, with which labels, and the incident that it then is.
+    """Maps alerts, by source and labels, to an incident severity in an environment.
 
-    Without a connection it counts for alerts of any; every one of `labels` must be there. An alert that no rule is
-    about declares nothing.
+    Without a connection it matches alerts from any source. All `labels` must be present. An alert that matches no rule
+    declares no incident.
     """
 
-    connection = WithinOrganisation("providers.Connection", null=True, related_name="+")
+    connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
     labels = models.JSONField(default=dict)
-    environment = WithinOrganisation("deployments.Environment", related_name="+")
+    environment = TenantForeignKey("deployments.Environment", related_name="+")
     severity = models.CharField(max_length=2)
     externally_visible = models.BooleanField(default=False)
-    created_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     retired_at = models.DateTimeField(null=True)
 
@@ -30,19 +28,19 @@ class AlertRule(OrganisationRow):
 
 
 class Alert(OrganisationRow):
-    """An alert of which a rule says what it means, from when it was first told until its end.
+    """A provider alert, from its first delivery until it is resolved.
 
-    `began_at` and `ended_at` are the source's own times. One whose end was heard first has no incident, and never will:
-    its beginning comes late.
+    `began_at` and `ended_at` are the source's timestamps. If the resolution arrives first, the alert never gets an
+    incident, because its firing is stale.
     """
 
-    connection = WithinOrganisation("providers.Connection", related_name="+")
+    connection = TenantForeignKey("providers.Connection", related_name="+")
     key = models.CharField(max_length=200)
     title = models.CharField(max_length=200)
     labels = models.JSONField(default=dict)
     url = models.CharField(max_length=500, blank=True)
-    rule = WithinOrganisation(AlertRule, null=True, related_name="alerts")
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="alerts")
+    rule = TenantForeignKey(AlertRule, null=True, related_name="alerts")
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="alerts")
     told_at = models.DateTimeField(auto_now_add=True)
     began_at = models.DateTimeField(null=True)
     ended_at = models.DateTimeField(null=True)
@@ -64,17 +62,18 @@ class Alert(OrganisationRow):
 
 
 class Alarm(OrganisationRow):
-    """A signal said that something is wrong: it declared the incident, or proposed a rollback for it.
+    """Records that a signal declared an incident, or proposed a rollback for it.
 
-    Afterwards somebody judges whether it was `right`; None while nobody has. `urgent` is how bad it said it was.
+    `right` is the later verdict on whether the problem was real, or None until it is reviewed. `severity` is the
+    severity that the signal reported.
     """
 
-    incident = OneWithinOrganisation("incidents.Incident", related_name="alarm")
+    incident = TenantOneToOneField("incidents.Incident", related_name="alarm")
     told = models.CharField(max_length=500)
     severity = models.CharField(max_length=2)
     raised_at = models.DateTimeField(db_default=Now(), editable=False)
     right = models.BooleanField(null=True)
-    judged_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    judged_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     judged_at = models.DateTimeField(null=True)
 
     class Meta:
@@ -82,16 +81,16 @@ class Alarm(OrganisationRow):
 
 
 class UserReport(OrganisationRow):
-    """A user has said that something does not work. `critical`: they cannot do their work.
+    """A problem reported by a user. `critical` means that it blocks their work.
 
-    `taken_by` took it in, or answers for the program that sent it.
+    `taken_by` entered the report, or is accountable for the API client that sent it.
     """
 
-    environment = WithinOrganisation("deployments.Environment", related_name="+")
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="user_reports")
+    environment = TenantForeignKey("deployments.Environment", related_name="+")
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="user_reports")
     text = models.CharField(max_length=500, blank=True)
     critical = models.BooleanField(default=False)
-    taken_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    taken_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     reported_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:
@@ -99,23 +98,23 @@ class UserReport(OrganisationRow):
 
 
 class Watch(OrganisationRow):
-    """The triggers of a playbook are measured in an environment; one that is met proposes its rollback.
+    """Evaluates a playbook's triggers in an environment, and proposes its rollback when one is met.
 
-    It proposes in the name of `person`, who may propose there and cannot approve it then. `seen` is what each trigger
-    showed last, by its key (`deciding.Seen`). `problem` is why it could not propose.
+    Proposals are made on behalf of `person`, who needs permission to propose there and cannot approve them. `seen`
+    holds each trigger's last state by key. `problem` is why the last proposal failed.
     """
 
-    playbook = WithinOrganisation("playbooks.Playbook", related_name="+")
-    environment = WithinOrganisation("deployments.Environment", related_name="+")
+    playbook = TenantForeignKey("playbooks.Playbook", related_name="+")
+    environment = TenantForeignKey("deployments.Environment", related_name="+")
     severity = models.CharField(max_length=2)
-    person = WithinOrganisation("accounts.Person", related_name="+")
+    person = TenantForeignKey("accounts.Person", related_name="+")
     began_at = models.DateTimeField(auto_now_add=True)
     ended_at = models.DateTimeField(null=True)
     look_at = models.DateTimeField()
     looked_at = models.DateTimeField(null=True)
     seen = models.JSONField(default=dict)
     problem = models.CharField(max_length=500, blank=True)
-    modes = models.JSONField(default=dict, db_default={})  # key of a trigger: off, suggest; the others are automatic
+    modes = models.JSONField(default=dict, db_default={})  # trigger key → off or suggest; the default is auto
 
     class Meta:
         ordering = ["began_at"]
@@ -130,15 +129,15 @@ class Watch(OrganisationRow):
 
 
 class StandingAgreement(OrganisationRow):
-    """People have agreed beforehand that exactly this revision may begin by itself here, until a time.
+    """A time-limited pre-approval for exactly this revision to start automatically in the watch's environment.
 
-    It counts once its question is granted, until it is `ended_at`; Postgres counts its votes at every start
-    (`agreed_beforehand`).
+    It is in force from when its approval request is granted until `ended_at`. Postgres recounts its votes at every
+    start (`agreed_beforehand`).
     """
 
-    watch = WithinOrganisation(Watch, related_name="agreements")
-    revision = WithinOrganisation("playbooks.Revision", related_name="+")
-    question = OneWithinOrganisation("approvals.Question", related_name="+")
+    watch = TenantForeignKey(Watch, related_name="agreements")
+    revision = TenantForeignKey("playbooks.Revision", related_name="+")
+    question = TenantOneToOneField("approvals.Question", related_name="+")
     every_minutes = models.PositiveIntegerField()
     until = models.DateTimeField()
     ended_at = models.DateTimeField(null=True)
@@ -153,12 +152,12 @@ class StandingAgreement(OrganisationRow):
 
 
 class Proposal(OrganisationRow):
-    """A rollback that a watch has proposed, for which release, and by which agreement it began, if it did by itself."""
+    """A rollback that a watch proposed for a release, with its pre-approval if it started automatically."""
 
-    watch = WithinOrganisation(Watch, related_name="proposals")
-    release = WithinOrganisation("deployments.Deployment", related_name="+")
-    rollback = OneWithinOrganisation("rollbacks.Rollback", related_name="by_signal")
-    agreement = WithinOrganisation(StandingAgreement, null=True, related_name="starts")
+    watch = TenantForeignKey(Watch, related_name="proposals")
+    release = TenantForeignKey("deployments.Deployment", related_name="+")
+    rollback = TenantOneToOneField("rollbacks.Rollback", related_name="by_signal")
+    agreement = TenantForeignKey(StandingAgreement, null=True, related_name="starts")
     told = models.CharField(max_length=500)
     proposed_at = models.DateTimeField(db_default=Now(), editable=False)
 

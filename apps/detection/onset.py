@@ -1,4 +1,4 @@
-"""When did it begin? Before its trigger was met: counted from then, nothing would ever take time to notice."""
+"""Estimates when a problem began. Using the time its trigger was met would make time to detect always zero."""
 
 from __future__ import annotations
 
@@ -7,26 +7,31 @@ from datetime import datetime, timedelta
 
 from apps.checks.models import ProbeRound
 from apps.deployments.models import Environment
-from apps.detection.measurement import reports_counted
-from apps.detection.trigger import GAP
+from apps.detection.measurement import get_counted_reports
+from apps.detection.trigger import MAX_READING_GAP
 from apps.playbooks.definition.guidance import Trigger
 
-LONGEST = timedelta(hours=1)  # further back it was another trouble
+MAX_LOOKBACK = timedelta(hours=1)  # older failures are a separate problem
 
 
-def began(environment: Environment, trigger: Trigger, since: datetime) -> datetime:
-    """Return when the trouble began that was too high `since`: by the outside probe, and by what users reported."""
-    rounds = ProbeRound.objects.filter(environment=environment, failures__gt=0, at__gt=since - LONGEST, at__lte=since)
-    reported = (
-        reports_counted(environment, trigger, since).order_by("reported_at").values_list("reported_at", flat=True)
+def estimate_onset(environment: Environment, trigger: Trigger, since: datetime) -> datetime:
+    """Estimate from probe failures and user reports when a problem began that breached its threshold at `since`."""
+    failed_rounds = ProbeRound.objects.filter(
+        environment=environment, failures__gt=0, at__gt=since - MAX_LOOKBACK, at__lte=since
     )
-    return min(first_of_spell(rounds.order_by("-at").values_list("at", flat=True), since), reported.first() or since)
+    report_times = (
+        get_counted_reports(environment, trigger, since).order_by("reported_at").values_list("reported_at", flat=True)
+    )
+    return min(
+        find_streak_start(failed_rounds.order_by("-at").values_list("at", flat=True), since),
+        report_times.first() or since,
+    )
 
 
-def first_of_spell(failures: Iterable[datetime], since: datetime) -> datetime:
-    """Return the first of the failures, newest first, that lead up to `since` without a longer break. Pure."""
-    for at in failures:
-        if since - at > GAP:
+def find_streak_start(failure_times: Iterable[datetime], since: datetime) -> datetime:
+    """Return the start of the unbroken failure streak leading up to `since`. Pass the latest failure first."""
+    for failed_at in failure_times:
+        if since - failed_at > MAX_READING_GAP:
             break
-        since = at
+        since = failed_at
     return since

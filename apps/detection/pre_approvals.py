@@ -1,7 +1,8 @@
-"""Standing agreements: people decide beforehand that exactly one revision may begin by itself, in one environment.
+"""Pre-approvals: advance approval for exactly one revision to start automatically in one environment.
 
-Those are asked whom the rules demand for a start there. It ends by itself, and whoever may agree, propose or stop
-something there ends it at once. Postgres holds every start against it (`agreed_beforehand`).
+The approvers are those that the rules require for a start there. A pre-approval expires, and anyone who may approve,
+propose or freeze in the environment can end it immediately. Postgres checks every start against it
+(`agreed_beforehand`).
 """
 
 from __future__ import annotations
@@ -17,201 +18,236 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, FREEZE, PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals.models import Question
-from apps.approvals.outdated_questions import hold_rules
-from apps.approvals.requests import lifecycle as questions
+from apps.approvals.outdated_requests import lock_rules_shared
+from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.requests.pre_approvals import grant_as_agreed
-from apps.approvals.rules.evaluation import Ruling, somebody_must
-from apps.approvals.rules.matching import Place, Situation
+from apps.approvals.requests.pre_approvals import grant_from_pre_approval
+from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action
+from apps.approvals.rules.matching import EnvironmentScope, Situation
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import Proposal, StandingAgreement, Watch
-from apps.detection.trigger import is_measured
-from apps.playbooks.definition.approval_rule import impacts_of, own_rule
-from apps.playbooks.definition.catalogue import installed
+from apps.detection.trigger import is_measurable
+from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
+from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.library import definition_of
-from apps.playbooks.views.as_rows import trigger_words
+from apps.playbooks.library import get_definition
+from apps.playbooks.views.presenters import describe_trigger
 from apps.rollbacks.models import Rollback
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-KIND = "rollback.standing"
-MOST_DAYS = 31
-LEAST_MINUTES, MOST_MINUTES = 10, 7 * 24 * 60
-ASKED_FOR = timedelta(days=1)  # nobody is woken for it
-NOT_COVERED = "RG017"
+APPROVAL_KIND = "rollback.standing"
+MAX_DAYS = 31
+MIN_INTERVAL_MINUTES, MAX_INTERVAL_MINUTES = 10, 7 * 24 * 60
+REQUEST_TTL = timedelta(days=1)  # not urgent; no one is paged
+NOT_COVERED_SQLSTATE = "RG017"
 
 
 @transaction.atomic
-def ask(watch: Watch, *, by: Person, days: int, every_minutes: int) -> StandingAgreement:
-    """Ask those who must agree to a start whether this revision may begin by itself, for so many days.
+def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int) -> StandingAgreement:
+    """Request approval for the published revision to start automatically during the next `days` days.
 
-    It would begin in the name of `by`, at most once in `every_minutes`. Raises Forbidden, Unacceptable, or Refused
-    where nobody can agree to it beforehand or it is agreed on already.
+    Runs start on behalf of `by`, at most once per `every_minutes`. Raises `ForbiddenError`, `InvalidInputError`, or
+    `ApplicationError` if the playbook is not eligible or a pre-approval already exists.
     """
-    may(by, PROPOSE, watch.environment).or_refuse()
-    watch = Watch.objects.select_for_update(of=("self",)).select_related(
-        "environment__service", "playbook__published", "organisation"
-    ).get(pk=watch.pk)  # fmt: skip
-    hold_rules(watch.organisation_id)
-    if not 1 <= days <= MOST_DAYS:
-        raise Unacceptable(f"It lasts from 1 to {MOST_DAYS} days.", field="days")
-    if not LEAST_MINUTES <= every_minutes <= MOST_MINUTES:
-        raise Unacceptable(f"Give {LEAST_MINUTES} to {MOST_MINUTES} minutes.", field="every_minutes")
+    may(by, PROPOSE, watch.environment).raise_if_denied()
+    watch = (
+        Watch.objects.select_for_update(of=("self",))
+        .select_related("environment__service", "playbook__published", "organisation")
+        .get(pk=watch.pk)
+    )
+    lock_rules_shared(watch.organisation_id)
+    if not 1 <= days <= MAX_DAYS:
+        raise InvalidInputError(f"It lasts from 1 to {MAX_DAYS} days.", field="days")
+    if not MIN_INTERVAL_MINUTES <= every_minutes <= MAX_INTERVAL_MINUTES:
+        raise InvalidInputError(
+            f"Give {MIN_INTERVAL_MINUTES} to {MAX_INTERVAL_MINUTES} minutes.", field="every_minutes"
+        )
     revision = watch.playbook.published
     if watch.ended_at or revision is None:
-        raise Refused("Its triggers are no longer watched. Nothing was asked.")
-    if because := why_never(definition_of(revision)):
-        raise Refused(f"{because} Nothing was asked.", code="never_by_itself")
-    if known := of(watch):
-        _refuse_second(known)
+        raise ApplicationError("Its triggers are no longer watched. Nothing was asked.")
+    if reason := get_ineligible_reason(get_definition(revision)):
+        raise ApplicationError(f"{reason} Nothing was asked.", code="never_by_itself")
+    if existing := find_current(watch):
+        _close_stale_or_raise(existing)
     until = database_now() + timedelta(days=days)
-    question = questions.ask(
-        organisation=watch.organisation, kind=KIND, requester=by, subject=watch, environment=watch.environment,
+    approval_request = approval_requests.request_approval(
+        organisation=watch.organisation,
+        kind=APPROVAL_KIND,
+        requester=by,
+        subject=watch,
+        environment=watch.environment,
         title=f"Start “{watch.playbook.name}” automatically in {watch.environment}"[:300],
         url=f"{reverse('detection:signals')}#watch-{watch.pk}",
         content={
-            "kind": KIND, "watch": str(watch.pk), "revision": str(revision.pk), "content": revision.content_hash,
-            "environment": str(watch.environment_id), "until": until.isoformat(), "every_minutes": every_minutes,
+            "kind": APPROVAL_KIND,
+            "watch": str(watch.pk),
+            "revision": str(revision.pk),
+            "content": revision.content_hash,
+            "environment": str(watch.environment_id),
+            "until": until.isoformat(),
+            "every_minutes": every_minutes,
         },
-        causes=conflict_of_interest.who_set_up(watch),
-        **_asked(ruling_of(watch)),
-    )  # fmt: skip
+        causes=conflict_of_interest.find_watch_authors(watch),
+        **_build_request_options(evaluate_policy(watch)),
+    )
     return StandingAgreement.objects.create(
-        organisation_id=watch.organisation_id, watch=watch, revision=revision, question=question,
-        every_minutes=every_minutes, until=until,
-    )  # fmt: skip
+        organisation_id=watch.organisation_id,
+        watch=watch,
+        revision=revision,
+        question=approval_request,
+        every_minutes=every_minutes,
+        until=until,
+    )
 
 
-def ruling_of(watch: Watch) -> Ruling:
-    """Return who must agree to a start of the published revision there; somebody, whatever the rules say."""
+def evaluate_policy(watch: Watch) -> PolicyDecision:
+    """Return who must approve a start of the published revision. At least one approver is always required."""
     revision = watch.playbook.published
     assert revision is not None
-    definition = definition_of(revision)
-    situation = Situation("rollback.start", watch.severity, definition.slug, (Place.of(watch.environment),))
-    return somebody_must(watch.environment, situation, own_rule(definition, revision.number, watch.severity))
+    definition = get_definition(revision)
+    situation = Situation("rollback.start", watch.severity, definition.slug, (EnvironmentScope.of(watch.environment),))
+    return evaluate_automatic_action(
+        watch.environment, situation, build_playbook_rule(definition, revision.number, watch.severity)
+    )
 
 
-def why_never(definition: Definition) -> str:
-    """Say why a playbook can never begin by itself; empty where people may agree to it."""
-    if impacts_of(definition, installed()):
+def get_ineligible_reason(definition: Definition) -> str:
+    """Return why a playbook can never start automatically, or "" if it can be pre-approved."""
+    if get_playbook_impacts(definition, get_installed_catalogue()):
         return f"{definition.name} may destroy or lose something, so people decide about it each time."
     return ""
 
 
-def of(watch: Watch) -> StandingAgreement | None:
-    """Return the standing agreement that is asked about or in force, if there is one."""
-    return of_each([watch]).get(watch.pk)
+def find_current(watch: Watch) -> StandingAgreement | None:
+    """Return the watch's pending or active pre-approval, if any."""
+    return find_current_by_watch([watch]).get(watch.pk)
 
 
-def of_each(watches: Sequence[Watch]) -> dict[Any, StandingAgreement]:
-    """Return the same for several, by the key of the watch, with the votes that made them. Two queries."""
-    rows = StandingAgreement.objects.filter(watch__in=watches, ended_at=None)
-    rows = rows.select_related("question__requester", "revision").prefetch_related("question__votes__person")
-    return {one.watch_id: one for one in rows}
+def find_current_by_watch(watches: Sequence[Watch]) -> dict[Any, StandingAgreement]:
+    """Return pending or active pre-approvals by watch id, with their votes prefetched. Two queries."""
+    current = StandingAgreement.objects.filter(watch__in=watches, ended_at=None)
+    current = current.select_related("question__requester", "revision").prefetch_related("question__votes__person")
+    return {pre_approval.watch_id: pre_approval for pre_approval in current}
 
 
-def in_force(watch: Watch) -> StandingAgreement | None:
-    """Return the agreement by which the published revision may begin now."""
-    found = of(watch)
-    covers = found and found.revision_id == watch.playbook.published_id and found.until > database_now()
-    return found if found and covers and found.question.state == "granted" else None
+def find_in_force(watch: Watch) -> StandingAgreement | None:
+    """Return the pre-approval under which the published revision may start now, if any."""
+    pre_approval = find_current(watch)
+    is_valid = (
+        pre_approval and pre_approval.revision_id == watch.playbook.published_id and pre_approval.until > database_now()
+    )
+    return pre_approval if pre_approval and is_valid and pre_approval.question.state == "granted" else None
 
 
 @transaction.atomic
-def end(agreement: StandingAgreement, *, by: Any, because: str) -> StandingAgreement:
-    """End it at once; a run that has begun goes on. Doing it twice changes nothing. Raises Forbidden."""
-    place = agreement.watch.environment
-    if not any(may(by, right, place) for right in (APPROVE, FREEZE)):
-        may(by, PROPOSE, place).or_refuse()
-    questions.void(agreement.question, by=by, reason=because)
-    agreement = StandingAgreement.objects.select_for_update(no_key=True).get(pk=agreement.pk)
-    if agreement.ended_at is None:
-        _close(agreement, by, because)
-    return agreement
+def end(pre_approval: StandingAgreement, *, by: Any, reason: str) -> StandingAgreement:
+    """End a pre-approval immediately. A started run continues. Idempotent. Raises `ForbiddenError`."""
+    environment = pre_approval.watch.environment
+    if not any(may(by, permission, environment) for permission in (APPROVE, FREEZE)):
+        may(by, PROPOSE, environment).raise_if_denied()
+    approval_requests.void(pre_approval.question, by=by, reason=reason)
+    pre_approval = StandingAgreement.objects.select_for_update(no_key=True).get(pk=pre_approval.pk)
+    if pre_approval.ended_at is None:
+        _close(pre_approval, by, reason)
+    return pre_approval
 
 
-def begin(proposal: Proposal) -> None:
-    """Let a proposed rollback begin, as people agreed beforehand. Raises Refused where that does not cover it."""
-    rollback, agreement = proposal.rollback, proposal.agreement
-    assert agreement is not None
+def start_rollback(proposal: Proposal) -> None:
+    """Start a proposed rollback under its pre-approval. Raises `ApplicationError` if it is not covered."""
+    rollback, pre_approval = proposal.rollback, proposal.agreement
+    assert pre_approval is not None
     if Rollback.objects.filter(incident=rollback.incident_id, approved_at__isnull=False).exists():
-        raise Refused("A rollback of this incident has run already.")
+        raise ApplicationError("A rollback of this incident has run already.")
     try:
         with transaction.atomic():
-            grant_as_agreed(rollback.question, agreement.question)
-    except DatabaseError as refused:
-        cause: Any = refused.__cause__
-        if getattr(cause, "sqlstate", "") != NOT_COVERED:
+            grant_from_pre_approval(rollback.question, pre_approval.question)
+    except DatabaseError as error:
+        cause: Any = error.__cause__
+        if getattr(cause, "sqlstate", "") != NOT_COVERED_SQLSTATE:
             raise
-        raise Refused(cause.diag.message_primary) from refused
+        raise ApplicationError(cause.diag.message_primary) from error
 
 
-def when_granted(question: Question, by: Any) -> None:
-    """Say that it is in force from now on."""
-    agreement = _asked_by(question)
-    watch = agreement.watch
-    record(
-        events.ARMED, agreement, by=by, playbook=watch.playbook.name, environment=str(watch.environment),
-        until=f"{agreement.until:%-d %B, %H:%M} UTC",
-    )  # fmt: skip
+def on_granted(question: Question, by: Any) -> None:
+    """Write the audit event for a pre-approval that has come into force."""
+    pre_approval = _get_for_request(question)
+    watch = pre_approval.watch
+    record_event(
+        events.PRE_APPROVAL_GRANTED,
+        pre_approval,
+        by=by,
+        playbook=watch.playbook.name,
+        environment=str(watch.environment),
+        until=f"{pre_approval.until:%-d %B, %H:%M} UTC",
+    )
 
 
-def when_rejected(question: Question, by: Any) -> None:
-    """End what somebody did not agree to."""
-    _close(_asked_by(question), by, "somebody rejected it")
+def on_rejected(question: Question, by: Any) -> None:
+    """End a pre-approval whose request was rejected."""
+    _close(_get_for_request(question), by, "somebody rejected it")
 
 
-def when_expired(question: Question) -> None:
-    """End what nobody answered."""
-    _close(_asked_by(question), SYSTEM, "the request expired")
+def on_expired(question: Question) -> None:
+    """End a pre-approval whose request expired."""
+    _close(_get_for_request(question), SYSTEM, "the request expired")
 
 
-def facts(question: Question) -> Sequence[Fact]:
-    """Return what those who are asked should know."""
-    agreement = _asked_by(question)
-    definition = definition_of(agreement.revision)
-    triggers = "; ".join(trigger_words(one) for one in definition.triggers if is_measured(one))
+def list_facts(question: Question) -> Sequence[Fact]:
+    """Return the facts shown to approvers."""
+    pre_approval = _get_for_request(question)
+    definition = get_definition(pre_approval.revision)
+    triggers = "; ".join(describe_trigger(trigger) for trigger in definition.triggers if is_measurable(trigger))
     return [
         Fact("It begins when", triggers),
-        Fact("Exactly", f"revision {agreement.revision.number}, as it is published now"),
-        Fact("How often", f"once for a release, and at most once in {agreement.every_minutes} minutes"),
-        Fact("Until", f"{agreement.until:%-d %B %Y, %H:%M} UTC, or until somebody ends it"),
+        Fact("Exactly", f"revision {pre_approval.revision.number}, as it is published now"),
+        Fact("How often", f"once for a release, and at most once in {pre_approval.every_minutes} minutes"),
+        Fact("Until", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, or until somebody ends it"),
         Fact(
             "Never", "while rollbacks are frozen, or where something would be lost or destroyed; then people are asked"
         ),
     ]
 
 
-def _refuse_second(known: StandingAgreement) -> None:
-    """Make room where the one there is has run out or is about an older revision; refuse where it still counts."""
-    if known.question.state == "open":
-        raise Refused("People are being asked about this already.", code="already_asked")
-    covers = known.until > database_now() and known.revision_id == known.watch.playbook.published_id
-    if covers and known.question.state == "granted":
-        raise Refused(
+def _close_stale_or_raise(existing: StandingAgreement) -> None:
+    """Close a pre-approval that has expired or covers an older revision. Raise if it is pending or in force."""
+    if existing.question.state == "open":
+        raise ApplicationError("People are being asked about this already.", code="already_asked")
+    is_valid = existing.until > database_now() and existing.revision_id == existing.watch.playbook.published_id
+    if is_valid and existing.question.state == "granted":
+        raise ApplicationError(
             "It may start automatically already. Stop that first, to ask for something else.", code="in_force"
         )
-    _close(known, SYSTEM, "it was asked for anew")
+    _close(existing, SYSTEM, "it was asked for anew")
 
 
-def _close(agreement: StandingAgreement, by: Any, because: str) -> None:
-    watch = agreement.watch
-    agreement.ended_at = database_now()
-    agreement.save(update_fields=["ended_at"])
-    record(
-        events.ENDED, agreement, by=by, playbook=watch.playbook.name, environment=str(watch.environment),
-        because=because,
-    )  # fmt: skip
+def _close(pre_approval: StandingAgreement, by: Any, reason: str) -> None:
+    watch = pre_approval.watch
+    pre_approval.ended_at = database_now()
+    pre_approval.save(update_fields=["ended_at"])
+    record_event(
+        events.PRE_APPROVAL_ENDED,
+        pre_approval,
+        by=by,
+        playbook=watch.playbook.name,
+        environment=str(watch.environment),
+        because=reason,
+    )
 
 
-def _asked_by(question: Question) -> StandingAgreement:
-    rows = StandingAgreement.objects.select_related("watch__environment__service", "watch__playbook", "revision")
-    return rows.get(question=question)
+def _get_for_request(approval_request: Question) -> StandingAgreement:
+    queryset = StandingAgreement.objects.select_related("watch__environment__service", "watch__playbook", "revision")
+    return queryset.get(question=approval_request)
 
 
-def _asked(ruling: Ruling) -> dict[str, Any]:
-    """Return what is asked by the rule; without its clocks, for nobody is called about it at night."""
-    minutes = ASKED_FOR.total_seconds() / 60
-    return {**ruling.asked(), "due_minutes": None, "expires_minutes": minutes, "ladder": (), "told_after": ()}
+def _build_request_options(policy_decision: PolicyDecision) -> dict[str, Any]:
+    """Return the policy's request options without deadline or escalation, so that no one is paged at night."""
+    ttl_minutes = REQUEST_TTL.total_seconds() / 60
+    return {
+        **policy_decision.as_request_kwargs(),
+        "due_minutes": None,
+        "expires_minutes": ttl_minutes,
+        "ladder": (),
+        "told_after": (),
+    }

@@ -1,4 +1,4 @@
-"""What the page of signals shows: what is watched and what it measured last, what is agreed, what alerts mean."""
+"""View models for the signals page: watches with their last readings, pre-approvals and alert rules."""
 
 from __future__ import annotations
 
@@ -12,104 +12,104 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.visibility import seen_by
-from apps.approvals.requests.pre_approvals import names_of
+from apps.accounts.visibility import filter_visible_to
+from apps.approvals.requests.pre_approvals import format_approver_names
 from apps.detection import pre_approvals
 from apps.detection.models import Alarm, AlertRule, StandingAgreement, Watch
-from apps.detection.trigger import AUTO, MODES, Seen, key_of
-from apps.detection.watches import triggers_of
+from apps.detection.trigger import AUTO, MODE_LABELS, TriggerState, get_trigger_key
+from apps.detection.watches import list_triggers
 from apps.playbooks.definition.guidance import Trigger
-from apps.playbooks.library import definition_of
-from apps.playbooks.views.as_rows import trigger_words
+from apps.playbooks.library import get_definition
+from apps.playbooks.views.presenters import describe_trigger
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Answer
+from apps.timeline.exceptions import PermissionResult
 
-ALARMS_SHOWN = 10
+MAX_RECENT_ALARMS = 10
 
 
 @dataclass(frozen=True)
-class Measured:
-    """One trigger of a watch, and how it stands. `state` is a mark of `signal`."""
+class TriggerSummary:
+    """One trigger of a watch with its current status. `state` is a value of the `signal` indicator."""
 
     trigger: Trigger
-    seen: Seen | None
+    last_reading: TriggerState | None
     mode: str = AUTO
 
     @property
     def key(self) -> str:
-        """Return what the trigger is known by."""
-        return key_of(self.trigger)
+        """The trigger's identifier."""
+        return get_trigger_key(self.trigger)
 
     @property
-    def mode_words(self) -> str:
-        """Return what follows when it is met."""
-        return MODES[self.mode]
+    def mode_label(self) -> str:
+        """The label of the action taken when the trigger is met."""
+        return MODE_LABELS[self.mode]
 
     @property
-    def words(self) -> str:
-        """Return the whole trigger as a sentence."""
-        return trigger_words(self.trigger)
+    def description(self) -> str:
+        """The trigger as a sentence."""
+        return describe_trigger(self.trigger)
 
     @property
     def state(self) -> str:
-        """Return how it stands in one word."""
-        if self.seen is None or self.seen.value is None:
+        """One of unknown, met, high or calm."""
+        if self.last_reading is None or self.last_reading.value is None:
             return "unknown"
-        return "met" if self.seen.met else "high" if self.seen.since else "calm"
+        return "met" if self.last_reading.met else "high" if self.last_reading.since else "calm"
 
 
 @dataclass(frozen=True)
-class Watched:
-    """A watch as people read it: its triggers, and whether it may begin by itself, by whom and until when."""
+class WatchSummary:
+    """A watch for display: its triggers, and whether it may start automatically, approved by whom and until when."""
 
     watch: Watch
-    triggers: Sequence[Measured]
-    agreement: StandingAgreement | None
-    state: str  # armed, asked, over, or "" where nobody asked
-    who: str
-    never: str
-    may: Answer
+    triggers: Sequence[TriggerSummary]
+    pre_approval: StandingAgreement | None
+    state: str  # armed, asked, over, or "" if not requested
+    approver_names: str
+    ineligible_reason: str
+    permission: PermissionResult
 
     @property
     def pk(self) -> Any:
-        """Return the key of the watch, by which lists go on."""
+        """The watch's primary key, used for pagination."""
         return self.watch.pk
 
     @property
     def until(self) -> datetime | None:
-        """Return when it ends by itself."""
-        return self.agreement.until if self.agreement else None
+        """When the pre-approval expires."""
+        return self.pre_approval.until if self.pre_approval else None
 
 
-def watches_of(person: Person) -> QuerySet[Watch]:
-    """Return everything that is watched where somebody sees it, by playbook; `all_watched` reads what it shows."""
-    about = ("playbook__published", "environment__service", "environment__organisation", "person")
-    rows = seen_by(Watch.objects.filter(ended_at=None).select_related(*about), person)
-    return rows.order_by("playbook__name", "environment__service__name", "pk")
+def get_visible_watches(person: Person) -> QuerySet[Watch]:
+    """Return the active watches visible to a person, ordered by playbook. Pass them to `summarise_watches`."""
+    related = ("playbook__published", "environment__service", "environment__organisation", "person")
+    watches = filter_visible_to(Watch.objects.filter(ended_at=None).select_related(*related), person)
+    return watches.order_by("playbook__name", "environment__service__name", "pk")
 
 
-def all_watched(watches: Iterable[Watch], person: Person) -> list[Watched]:
-    """Return some watches as `person` reads them. Three queries, however many there are."""
-    found = list(watches)
-    agreements, now = pre_approvals.of_each(found), database_now()
-    return [_watched(watch, agreements.get(watch.pk), person, now) for watch in found]
+def summarise_watches(watches: Iterable[Watch], person: Person) -> list[WatchSummary]:
+    """Build the summaries of watches for `person`. Three queries, regardless of their number."""
+    watch_list = list(watches)
+    pre_approval_by_watch, now = pre_approvals.find_current_by_watch(watch_list), database_now()
+    return [_build_summary(watch, pre_approval_by_watch.get(watch.pk), person, now) for watch in watch_list]
 
 
-def rules_of(person: Person) -> QuerySet[AlertRule]:
-    """Return what alerts mean."""
-    rows = seen_by(AlertRule.objects.filter(retired_at=None), person)
-    return rows.select_related("connection", "environment__service")
+def get_visible_rules(person: Person) -> QuerySet[AlertRule]:
+    """Return the active alert rules visible to a person."""
+    rules = filter_visible_to(AlertRule.objects.filter(retired_at=None), person)
+    return rules.select_related("connection", "environment__service")
 
 
-def alarms_of(person: Person) -> list[Alarm]:
-    """Return the newest alarms, with what was said of them."""
-    rows = seen_by(Alarm.objects.select_related("incident__service", "judged_by"), person)
-    return list(rows.order_by("-raised_at")[:ALARMS_SHOWN])
+def list_recent_alarms(person: Person) -> list[Alarm]:
+    """Return the latest alarms with their verdicts."""
+    alarms = filter_visible_to(Alarm.objects.select_related("incident__service", "judged_by"), person)
+    return list(alarms.order_by("-raised_at")[:MAX_RECENT_ALARMS])
 
 
-def as_json(shown: Watched) -> dict[str, Any]:
-    """Return a watch for programs."""
-    watch = shown.watch
+def as_json(summary: WatchSummary) -> dict[str, Any]:
+    """Serialize a watch for the API."""
+    watch = summary.watch
     return {
         "id": str(watch.pk),
         "playbook": watch.playbook.slug,
@@ -121,59 +121,62 @@ def as_json(shown: Watched) -> dict[str, Any]:
         "problem": watch.problem,
         "triggers": [
             {
-                "key": one.key, "mode": one.mode, "text": one.words, "state": one.state,
-                "value": one.seen.value if one.seen else None,
-                "found": one.seen.text if one.seen else "", "since": one.seen.since if one.seen else None,
+                "key": trigger.key,
+                "mode": trigger.mode,
+                "text": trigger.description,
+                "state": trigger.state,
+                "value": trigger.last_reading.value if trigger.last_reading else None,
+                "found": trigger.last_reading.text if trigger.last_reading else "",
+                "since": trigger.last_reading.since if trigger.last_reading else None,
             }
-            for one in shown.triggers
+            for trigger in summary.triggers
         ],
-        "agreement": _agreement(shown),
-    }  # fmt: skip
-
-
-def _agreement(shown: Watched) -> dict[str, Any] | None:
-    agreement = shown.agreement
-    if agreement is None:
-        return None
-    return {
-        "state": shown.state,
-        "question": str(agreement.question_id),
-        "revision": agreement.revision.number,
-        "agreed_by": shown.who,
-        "every_minutes": agreement.every_minutes,
-        "until": agreement.until,
+        "agreement": _serialize_pre_approval(summary),
     }
 
 
-def measured(watch: Watch) -> list[Measured]:
-    """Return each trigger of a watch and how it stands."""
-    found = [(one, key_of(one)) for one in triggers_of(watch)]
-    seen = {key: Seen.of(row) for key, row in watch.seen.items()}
-    return [Measured(one, seen.get(key), watch.modes.get(key, AUTO)) for one, key in found]
+def _serialize_pre_approval(summary: WatchSummary) -> dict[str, Any] | None:
+    pre_approval = summary.pre_approval
+    if pre_approval is None:
+        return None
+    return {
+        "state": summary.state,
+        "question": str(pre_approval.question_id),
+        "revision": pre_approval.revision.number,
+        "agreed_by": summary.approver_names,
+        "every_minutes": pre_approval.every_minutes,
+        "until": pre_approval.until,
+    }
 
 
-def watched(watch: Watch, person: Person) -> Watched:
-    """Return one watch as `person` reads it."""
-    return all_watched([watch], person)[0]
+def summarise_triggers(watch: Watch) -> list[TriggerSummary]:
+    """Return each trigger of a watch with its current status."""
+    keyed_triggers = [(trigger, get_trigger_key(trigger)) for trigger in list_triggers(watch)]
+    states = {key: TriggerState.of(row) for key, row in watch.seen.items()}
+    return [TriggerSummary(trigger, states.get(key), watch.modes.get(key, AUTO)) for trigger, key in keyed_triggers]
 
 
-def _watched(watch: Watch, agreement: StandingAgreement | None, person: Person, now: datetime) -> Watched:
+def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
+    return summarise_watches([watch], person)[0]
+
+
+def _build_summary(watch: Watch, pre_approval: StandingAgreement | None, person: Person, now: datetime) -> WatchSummary:
     published = watch.playbook.published
-    return Watched(
+    return WatchSummary(
         watch=watch,
-        triggers=measured(watch),
-        agreement=agreement,
-        state=_state(watch, agreement, now),
-        who=names_of(agreement.question) if agreement else "",
-        never=pre_approvals.why_never(definition_of(published)) if published else "",
-        may=may(person, PROPOSE, watch.environment),
+        triggers=summarise_triggers(watch),
+        pre_approval=pre_approval,
+        state=_get_pre_approval_state(watch, pre_approval, now),
+        approver_names=format_approver_names(pre_approval.question) if pre_approval else "",
+        ineligible_reason=pre_approvals.get_ineligible_reason(get_definition(published)) if published else "",
+        permission=may(person, PROPOSE, watch.environment),
     )
 
 
-def _state(watch: Watch, agreement: StandingAgreement | None, now: datetime) -> str:
-    if agreement is None or agreement.question.state == "void":
+def _get_pre_approval_state(watch: Watch, pre_approval: StandingAgreement | None, now: datetime) -> str:
+    if pre_approval is None or pre_approval.question.state == "void":
         return ""
-    if agreement.question.state == "open":
+    if pre_approval.question.state == "open":
         return "asked"
-    covers = agreement.revision_id == watch.playbook.published_id and agreement.until > now
-    return "armed" if covers else "over"
+    is_valid = pre_approval.revision_id == watch.playbook.published_id and pre_approval.until > now
+    return "armed" if is_valid else "over"

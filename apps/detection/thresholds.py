@@ -1,6 +1,7 @@
-"""The limits of watched triggers, with the newest number that was read for each. Reads only what is stored.
+"""Health measurements from the thresholds and last stored readings of watched triggers.
 
-What users have reported tells of the last hour and not of now, so it is left out, as are mere warnings.
+Triggers on user reports are excluded because they describe the last hour, not the present. Warning-level triggers are
+excluded too.
 """
 
 from __future__ import annotations
@@ -10,36 +11,39 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from apps.deployments.models import Environment
-from apps.detection.measurement import UNTOLD_MINUTES
-from apps.detection.measuring_rounds import triggers_of
+from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.models import Watch
-from apps.detection.trigger import GAP, Seen, key_of
+from apps.detection.trigger import MAX_READING_GAP, TriggerState, get_trigger_key
+from apps.detection.watch_polling import list_triggers
 from apps.incidents.health import Measurement
 from apps.playbooks.definition.guidance import Trigger
-from apps.playbooks.definition.vocabulary import Level
+from apps.playbooks.definition.vocabulary import TriggerLevel
 from apps.timeline.clock import is_recent
 
 
-def measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
-    """Hold what was read last against each limit. A number that reaches back before the live release tells nothing."""
+def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
+    """Yield each trigger's last reading with its threshold.
+
+    A reading whose window reaches back before the live release is skipped.
+    """
     watches = Watch.objects.filter(environment__in=environments, ended_at=None, looked_at__isnull=False)
     for watch in watches.select_related("playbook__published", "environment"):
-        for trigger in triggers_of(watch):
-            row = watch.seen.get(key_of(trigger))
-            if row is None or trigger.above is None or not _tells_of_now(trigger):
+        for trigger in list_triggers(watch):
+            stored_state = watch.seen.get(get_trigger_key(trigger))
+            if stored_state is None or trigger.above is None or not _reflects_current_health(trigger):
                 continue
-            seen, live_since = Seen.of(row), watch.environment.live_since
-            if seen.value is None or (live_since and seen.at - _window(trigger) < live_since):
+            trigger_state, live_since = TriggerState.of(stored_state), watch.environment.live_since
+            if trigger_state.value is None or (live_since and trigger_state.at - _get_max_window(trigger) < live_since):
                 continue
-            text = seen.text.rstrip(".")
-            stale = not is_recent(seen.at, now, GAP)
-            yield watch.environment_id, Measurement(seen.value, trigger.above, text, seen.at, stale)
+            text = trigger_state.text.rstrip(".")
+            stale = not is_recent(trigger_state.at, now, MAX_READING_GAP)
+            yield watch.environment_id, Measurement(trigger_state.value, trigger.above, text, trigger_state.at, stale)
 
 
-def _tells_of_now(trigger: Trigger) -> bool:
-    return trigger.level is not Level.WARNING and not trigger.signal.endswith("_reports")
+def _reflects_current_health(trigger: Trigger) -> bool:
+    return trigger.level is not TriggerLevel.WARNING and not trigger.signal.endswith("_reports")
 
 
-def _window(trigger: Trigger) -> timedelta:
-    """Return the longest time that the number of a trigger may be of."""
-    return timedelta(minutes=trigger.within_minutes or UNTOLD_MINUTES)
+def _get_max_window(trigger: Trigger) -> timedelta:
+    """Return the longest period that a reading of this trigger can cover."""
+    return timedelta(minutes=trigger.within_minutes or DEFAULT_WINDOW_MINUTES)

@@ -1,4 +1,4 @@
-"""When is a trigger met? Decided from one look after the other; a gap in between proves nothing. Pure."""
+"""Decides from consecutive readings whether a trigger is met. A gap in the readings resets it. No I/O."""
 
 from __future__ import annotations
 
@@ -12,24 +12,24 @@ from typing import Any
 from apps.playbooks.definition.guidance import Trigger
 
 OFF, SUGGEST, AUTO = "off", "suggest", "auto"
-# What follows when a trigger is met: nothing, people are asked, or it begins where people agreed beforehand.
-MODES = {AUTO: "Automatic, where agreed beforehand", SUGGEST: "Ask people", OFF: "Off"}
-GAP = timedelta(minutes=2)  # without a look for so long it is no longer known to have stayed so
+# What happens when a trigger is met: nothing, an approval request, or an automatic start if pre-approved.
+MODE_LABELS = {AUTO: "Automatic, where agreed beforehand", SUGGEST: "Ask people", OFF: "Off"}
+MAX_READING_GAP = timedelta(minutes=2)  # after a longer gap, a breach no longer counts as continuous
 
 
 @dataclass(frozen=True)
-class Look:
-    """What one look found: the number over `window`, and the number above which it is too high. None: unreadable."""
+class MetricReading:
+    """One reading: the metric's value over `window`, and its threshold. The value is None if unreadable."""
 
     text: str
     value: float | None = None
-    limit: float | None = None
+    threshold: float | None = None
     window: timedelta = timedelta()
 
 
 @dataclass(frozen=True)
-class Seen:
-    """How a trigger stands: what was found last, since when it is too high without a break, and whether it is met."""
+class TriggerState:
+    """A trigger's last reading, the start of its continuous breach (`since`), and whether it is met."""
 
     text: str
     at: datetime
@@ -39,42 +39,52 @@ class Seen:
     met: bool = False
 
     @classmethod
-    def of(cls, row: Mapping[str, Any]) -> Seen:
-        """Read it from the watch's row."""
-        times = {name: datetime.fromisoformat(row[name]) if row[name] else None for name in ("at", "since", "high_at")}
-        return cls(**{**row, **times})
+    def of(cls, stored: Mapping[str, Any]) -> TriggerState:
+        """Deserialize an entry of `Watch.seen`."""
+        timestamps = {
+            name: datetime.fromisoformat(stored[name]) if stored[name] else None for name in ("at", "since", "high_at")
+        }
+        return cls(**{**stored, **timestamps})
 
-    def as_row(self) -> dict[str, Any]:
-        """Return it as the watch's row keeps it."""
+    def as_json(self) -> dict[str, Any]:
+        """Serialize the state for `Watch.seen`."""
         return {
             name: value.isoformat() if isinstance(value, datetime) else value for name, value in asdict(self).items()
         }
 
 
-def judge(trigger: Trigger, look: Look, before: Seen | None, now: datetime) -> Seen:
-    """Return how the trigger stands after a look.
+def evaluate_trigger(
+    trigger: Trigger, reading: MetricReading, previous: TriggerState | None, now: datetime
+) -> TriggerState:
+    """Return the trigger's state after a new reading.
 
-    It is met when the number is too high now, and has been at every look for `for_minutes`; the window that the first
-    of these looks covered counts. What cannot be read meets nothing, and breaks it off when it lasts.
+    It is met when the value exceeds the threshold now and has done so at every reading for `for_minutes`, counting the
+    window of the first such reading. An unreadable value never meets the trigger, and resets the breach if it persists.
     """
-    lately = before if before and before.high_at and now - before.high_at <= GAP else None
-    if look.value is None or look.limit is None:
-        return Seen(look.text, now, None, lately.since if lately else None, lately.high_at if lately else None)
-    if look.value <= look.limit:
-        return Seen(look.text, now, look.value)
-    since = lately.since if lately and lately.since else now
-    lasts = now - since + look.window >= timedelta(minutes=trigger.for_minutes or 0)
-    return Seen(look.text, now, look.value, since, now, met=lasts)
+    recent_breach = previous if previous and previous.high_at and now - previous.high_at <= MAX_READING_GAP else None
+    if reading.value is None or reading.threshold is None:
+        return TriggerState(
+            reading.text,
+            now,
+            None,
+            recent_breach.since if recent_breach else None,
+            recent_breach.high_at if recent_breach else None,
+        )
+    if reading.value <= reading.threshold:
+        return TriggerState(reading.text, now, reading.value)
+    since = recent_breach.since if recent_breach and recent_breach.since else now
+    is_sustained = now - since + reading.window >= timedelta(minutes=trigger.for_minutes or 0)
+    return TriggerState(reading.text, now, reading.value, since, now, met=is_sustained)
 
 
-def key_of(trigger: Trigger) -> str:
-    """Return what a trigger is known by while its playbook changes around it."""
-    said = {name: value for name, value in asdict(trigger).items() if name != "parameters" or value}
-    text = json.dumps({**said, "text": ""}, sort_keys=True, default=str)
-    return hashlib.sha256(text.encode()).hexdigest()[:16]
+def get_trigger_key(trigger: Trigger) -> str:
+    """Return a hash that identifies a trigger across edits to the rest of its playbook."""
+    attributes = {name: value for name, value in asdict(trigger).items() if name != "parameters" or value}
+    canonical = json.dumps({**attributes, "text": ""}, sort_keys=True, default=str)
+    return hashlib.sha256(canonical.encode()).hexdigest()[:16]
 
 
-def is_measured(trigger: Trigger) -> bool:
-    """Say whether a trigger can be looked at, by a number or by what fails, and is not only a sentence for people."""
-    limited = trigger.above is not None or trigger.above_usual_percent is not None
-    return bool(trigger.signal) if limited else bool(trigger.use)
+def is_measurable(trigger: Trigger) -> bool:
+    """Return True if a trigger has a metric or a pass/fail check, rather than only descriptive text."""
+    has_threshold = trigger.above is not None or trigger.above_usual_percent is not None
+    return bool(trigger.signal) if has_threshold else bool(trigger.use)

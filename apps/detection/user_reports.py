@@ -1,4 +1,4 @@
-"""Users say that something does not work: each is counted, and so many within an hour can be a signal."""
+"""Problem reports from users. The number of reports within an hour can be a trigger."""
 
 from __future__ import annotations
 
@@ -13,31 +13,44 @@ from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.models import UserReport
 from apps.incidents.models import Incident
-from apps.incidents.plain_text import plain
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.incidents.plain_text import clean_text
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 
 
 @transaction.atomic
-def take(
-    environment: Environment, *, by: Any, text: str = "", critical: bool = False, incident: Incident | None = None,
+def create_report(
+    environment: Environment,
+    *,
+    by: Any,
+    text: str = "",
+    critical: bool = False,
+    incident: Incident | None = None,
     answers: UUID | None = None,
-) -> UserReport:  # fmt: skip
-    """Count what one user says of an environment; `by` took it in. It belongs to the incident that is open there.
+) -> UserReport:
+    """Store one user's report, entered by `by`, and link it to the environment's open incident.
 
-    `critical`: the user cannot do their work. `answers` is the person behind a program. Raises Forbidden or
-    Unacceptable.
+    `critical` means that the user cannot work. `token_owner_id` is the person accountable for an API client. Raises
+    `ForbiddenError` or `InvalidInputError`.
     """
-    may(by, DECLARE, environment).or_refuse()
+    may(by, DECLARE, environment).raise_if_denied()
     if incident and incident.environment_id != environment.pk:
-        raise Unacceptable("That incident is about another environment.", field="incident")
+        raise InvalidInputError("That incident is about another environment.", field="incident")
     incident = incident or Incident.objects.active().filter(environment=environment).order_by("-declared_at").first()
     report = UserReport.objects.create(
-        organisation_id=environment.organisation_id, environment=environment, incident=incident,
-        text=plain(text, "text", limit=500, required=False), critical=critical, taken_by_id=by.pk or answers,
-    )  # fmt: skip
-    record(
-        events.REPORTED, report, by=by, incident=incident, critical=", and cannot work" if critical else "",
+        organisation_id=environment.organisation_id,
+        environment=environment,
+        incident=incident,
+        text=clean_text(text, "text", limit=500, required=False),
+        critical=critical,
+        taken_by_id=by.pk or answers,
+    )
+    record_event(
+        events.USER_REPORTED,
+        report,
+        by=by,
+        incident=incident,
+        critical=", and cannot work" if critical else "",
         text=f": {report.text}" if report.text else "",
-    )  # fmt: skip
+    )
     return report

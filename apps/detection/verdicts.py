@@ -1,4 +1,4 @@
-"""Was the alarm right? Somebody says so afterwards, with one press, and figures can be made of it."""
+"""Alarm verdicts: a one-click review of whether an alarm was real, used for the false alarm rate."""
 
 from __future__ import annotations
 
@@ -14,47 +14,47 @@ from apps.detection import events
 from apps.detection.models import Alarm
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Missing
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import NotFoundError
 
-WORDS = {True: "right, something was wrong", False: "a false alarm, nothing was wrong"}
+VERDICT_LABELS = {True: "right, something was wrong", False: "a false alarm, nothing was wrong"}
 
 
 @dataclass(frozen=True)
-class Verdicts:
-    """How many alarms of a time were right and how many false, and how many nobody has judged."""
+class VerdictCounts:
+    """The numbers of real, false and unreviewed alarms in a period."""
 
-    right: int
-    false: int
-    unjudged: int
+    real_alarms: int
+    false_alarms: int
+    unreviewed: int
 
     @property
     def false_percent(self) -> float | None:
-        """Which share of the judged ones was false, 0 to 100; None where nobody judged any."""
-        judged = self.right + self.false
-        return 100.0 * self.false / judged if judged else None
+        """The percentage of reviewed alarms that were false, or None if none were reviewed."""
+        reviewed = self.real_alarms + self.false_alarms
+        return 100.0 * self.false_alarms / reviewed if reviewed else None
 
 
 @transaction.atomic
-def judge(incident: Incident, *, by: Any, right: bool) -> Alarm:
-    """Say whether the alarm about an incident was right. The last word counts; repeating it changes nothing."""
-    may_lead(by, incident).or_refuse()
+def set_verdict(incident: Incident, *, by: Any, is_real: bool) -> Alarm:
+    """Record whether an incident's alarm was real, replacing any earlier verdict. Idempotent."""
+    may_lead(by, incident).raise_if_denied()
     alarm = Alarm.objects.select_for_update().filter(incident=incident).first()
     if alarm is None:
-        raise Missing("No signal raised an alarm about this incident.")
-    if alarm.right is not right:
-        alarm.right, alarm.judged_by_id, alarm.judged_at = right, by.pk, timezone.now()
+        raise NotFoundError("No signal raised an alarm about this incident.")
+    if alarm.right is not is_real:
+        alarm.right, alarm.judged_by_id, alarm.judged_at = is_real, by.pk, timezone.now()
         alarm.save(update_fields=["right", "judged_by", "judged_at"])
-        record(events.JUDGED, alarm, by=by, incident=incident, verdict=WORDS[right])
+        record_event(events.ALARM_REVIEWED, alarm, by=by, incident=incident, verdict=VERDICT_LABELS[is_real])
     return alarm
 
 
-def verdicts(organisation_id: Any, since: datetime, until: datetime) -> Verdicts:
-    """Return what became of the alarms that were raised in a time. One query."""
-    rows = Alarm.objects.filter(organisation_id=organisation_id, raised_at__gte=since, raised_at__lt=until)
-    found = rows.aggregate(
+def count_verdicts(organisation_id: Any, since: datetime, until: datetime) -> VerdictCounts:
+    """Count the verdicts of the alarms raised in a period. One query."""
+    alarms = Alarm.objects.filter(organisation_id=organisation_id, raised_at__gte=since, raised_at__lt=until)
+    counts = alarms.aggregate(
         judged_right=Count("pk", filter=Q(right=True)),
         judged_false=Count("pk", filter=Q(right=False)),
         unjudged=Count("pk", filter=Q(right=None)),
     )
-    return Verdicts(found["judged_right"], found["judged_false"], found["unjudged"])
+    return VerdictCounts(counts["judged_right"], counts["judged_false"], counts["unjudged"])

@@ -1,4 +1,4 @@
-"""Pages of signals: find, call, show."""
+"""Views for the signals page and its actions."""
 
 from __future__ import annotations
 
@@ -13,165 +13,173 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import ADMINISTER, DECLARE, PROPOSE, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find, search
+from apps.accounts.rest_api import get_or_404, search_queryset
 from apps.detection import alert_rules, pre_approvals, signals_page, user_reports, verdicts, watches
-from apps.detection.forms import AgreementForm, AlertRuleForm, ReportForm, WatchForm
+from apps.detection.forms import AlertRuleForm, PreApprovalForm, UserReportForm, WatchForm
 from apps.detection.models import AlertRule, Watch
-from apps.detection.trigger import MODES
-from apps.incidents.views.lookup import inside_incident
+from apps.detection.trigger import MODE_LABELS
+from apps.incidents.views.lookup import get_internal_incident
 from apps.rollbacks.models import Rollback
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
-WATCH = ("playbook__name", "environment__service__name", "environment__name", "person__name")
-RULE = ("connection__name", "labels", "severity", "environment__service__name", "environment__name")
+WATCH_SEARCH_FIELDS = ("playbook__name", "environment__service__name", "environment__name", "person__name")
+RULE_SEARCH_FIELDS = ("connection__name", "labels", "severity", "environment__service__name", "environment__name")
 
 
 @require_GET
-def signals(request: Request) -> HttpResponse:
-    """Show what is watched, what it measured last, what may begin by itself, and what alerts mean."""
-    return _page(request)
+def signal_list(request: Request) -> HttpResponse:
+    """Show the watches with their last readings and pre-approvals, and the alert rules."""
+    return _render_signals_page(request)
 
 
 @require_POST
 def create_watch(request: Request) -> HttpResponse:
-    """Watch the triggers of a playbook somewhere."""
-    may_somewhere(request.person, PROPOSE).or_refuse()
+    """Start watching a playbook's triggers in an environment."""
+    may_in_any_scope(request.person, PROPOSE).raise_if_denied()
     form = WatchForm(request.POST, person=request.person)
-    if form.is_valid() and form.begin(request.person):
+    if form.is_valid() and form.create(request.person):
         messages.success(request, "From now on its rollback is proposed as soon as a trigger is met.")
         return redirect("detection:signals")
-    return _page(request, watch_form=form)
+    return _render_signals_page(request, watch_form=form)
 
 
 @require_POST
-def create_ending(request: Request, pk: UUID) -> HttpResponse:
-    """Propose nothing more by itself."""
-    watches.end(_watch(request, pk), by=request.person)
+def end_watch(request: Request, pk: UUID) -> HttpResponse:
+    """Turn off automatic proposals for a watch."""
+    watches.end(_get_watch_or_404(request, pk), by=request.person)
     messages.success(request, "Automatic proposals are off there.")
     return redirect("detection:signals")
 
 
 @require_POST
-def create_agreement(request: Request, pk: UUID) -> HttpResponse:
-    """Ask those who must agree whether it may begin by itself."""
-    watch = _watch(request, pk)
-    require_fresh(request, back=reverse("detection:signals"))
-    form = AgreementForm(request.POST)
+def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
+    """Request approval for automatic starts."""
+    watch = _get_watch_or_404(request, pk)
+    require_recent_sign_in(request, next_url=reverse("detection:signals"))
+    form = PreApprovalForm(request.POST)
     if not form.is_valid():
-        raise Unacceptable("Choose for how long, and how often. Nothing was asked.", field="days")
-    pre_approvals.ask(watch, by=request.person, **form.cleaned_data)
+        raise InvalidInputError("Choose for how long, and how often. Nothing was asked.", field="days")
+    pre_approvals.request_approval(watch, by=request.person, **form.cleaned_data)
     messages.success(request, "Approval requested. Until it is given, each rollback needs its own approval.")
     return redirect("detection:signals")
 
 
 @require_POST
-def create_revocation(request: Request, pk: UUID) -> HttpResponse:
-    """End what was agreed beforehand. It only ever stops something, so no password is asked."""
-    if (agreement := pre_approvals.of(_watch(request, pk))) is None:
-        raise Missing("There is no automatic start to stop.")
-    pre_approvals.end(agreement, by=request.person, because="somebody ended it")
+def revoke_pre_approval(request: Request, pk: UUID) -> HttpResponse:
+    """End a pre-approval. No re-authentication is needed, because this can only stop something."""
+    if (pre_approval := pre_approvals.find_current(_get_watch_or_404(request, pk))) is None:
+        raise NotFoundError("There is no automatic start to stop.")
+    pre_approvals.end(pre_approval, by=request.person, reason="somebody ended it")
     messages.success(request, "Automatic start is off. Each rollback needs approval.")
     return redirect("detection:signals")
 
 
 @require_POST
-def create_mode(request: Request, pk: UUID) -> HttpResponse:
-    """Say what follows when one trigger is met."""
+def update_trigger_mode(request: Request, pk: UUID) -> HttpResponse:
+    """Set the action taken when one trigger is met."""
     key, mode = (request.POST.get(name, "") for name in ("trigger", "mode"))
-    watches.set_mode(_watch(request, pk), by=request.person, key=key, mode=mode)
-    messages.success(request, f"When it is met: {MODES[mode].lower()}.")
+    watches.set_mode(_get_watch_or_404(request, pk), by=request.person, key=key, mode=mode)
+    messages.success(request, f"When it is met: {MODE_LABELS[mode].lower()}.")
     return redirect("detection:signals")
 
 
 @require_GET
-def measured_now(request: Request, pk: UUID) -> HttpResponse:
-    """What the triggers show now that proposed a rollback: its question keeps what they showed then."""
-    rollback = find(Rollback.objects.select_related("environment"), request, pk=pk)
-    may(request.person, SEE_INTERNAL, rollback.environment).or_refuse()
+def current_readings(request: Request, pk: UUID) -> HttpResponse:
+    """Show the current readings of the triggers behind a rollback. Its approval request keeps the original ones."""
+    rollback = get_or_404(Rollback.objects.select_related("environment"), request, pk=pk)
+    may(request.person, SEE_INTERNAL, rollback.environment).raise_if_denied()
     watch = Watch.objects.select_related("playbook__published").filter(proposals__rollback=rollback).first()
-    triggers = signals_page.measured(watch) if watch else []
+    triggers = signals_page.summarise_triggers(watch) if watch else []
     return render(request, "detection/_measured_now.html", {"triggers": triggers})
 
 
 @require_POST
 def create_rule(request: Request) -> HttpResponse:
-    """Decide what an alert means."""
-    may(request.person, ADMINISTER).or_refuse()
+    """Create an alert rule."""
+    may(request.person, ADMINISTER).raise_if_denied()
     form = AlertRuleForm(request.POST, person=request.person)
-    if form.is_valid() and form.make(request.person):
+    if form.is_valid() and form.create(request.person):
         messages.success(request, "From the next alert on, it is an incident.")
         return redirect("detection:signals")
-    return _page(request, rule_form=form)
+    return _render_signals_page(request, rule_form=form)
 
 
 @require_POST
-def create_retirement(request: Request, pk: UUID) -> HttpResponse:
-    """Let an alert mean nothing any more."""
-    alert_rules.retire_rule(find(AlertRule, request, pk=pk), by=request.person)
+def retire_alert_rule(request: Request, pk: UUID) -> HttpResponse:
+    alert_rules.retire_rule(get_or_404(AlertRule, request, pk=pk), by=request.person)
     messages.success(request, "These alerts declare nothing any more.")
     return redirect("detection:signals")
 
 
 @require_POST
 def create_user_report(request: Request) -> HttpResponse:
-    """Count one user who reports something, where no incident may be open yet."""
-    may_somewhere(request.person, DECLARE).or_refuse()
-    form = ReportForm(request.POST, person=request.person)
-    if form.is_valid() and form.take(request.person):
+    """Store a user report for an environment, which may not have an open incident yet."""
+    may_in_any_scope(request.person, DECLARE).raise_if_denied()
+    form = UserReportForm(request.POST, person=request.person)
+    if form.is_valid() and form.create(request.person):
         messages.success(request, "The report is counted.")
         return redirect("detection:signals")
-    return _page(request, report_form=form)
+    return _render_signals_page(request, report_form=form)
 
 
 @require_POST
-def create_report(request: Request, pk: UUID) -> HttpResponse:
-    """Count one user who reports an incident."""
-    found = inside_incident(request, pk)
+def create_incident_report(request: Request, pk: UUID) -> HttpResponse:
+    """Store a user report for an incident."""
+    incident = get_internal_incident(request, pk)
     text, critical = request.POST.get("text", ""), request.POST.get("critical") == "on"
-    user_reports.take(found.environment, by=request.person, incident=found, text=text, critical=critical)
+    user_reports.create_report(incident.environment, by=request.person, incident=incident, text=text, critical=critical)
     messages.success(request, "The report is counted.")
-    return redirect(found)
+    return redirect(incident)
 
 
 @require_POST
 def create_verdict(request: Request, pk: UUID) -> HttpResponse:
-    """Say whether the alarm was right."""
-    found, right = inside_incident(request, pk), request.POST.get("right")
-    if right not in {"yes", "no"}:
-        raise Unacceptable("Say whether the alarm was right: yes or no. Nothing was changed.", field="right")
-    verdicts.judge(found, by=request.person, right=right == "yes")
+    """Record whether the incident's alarm was real."""
+    incident, verdict = get_internal_incident(request, pk), request.POST.get("right")
+    if verdict not in {"yes", "no"}:
+        raise InvalidInputError("Say whether the alarm was right: yes or no. Nothing was changed.", field="right")
+    verdicts.set_verdict(incident, by=request.person, is_real=verdict == "yes")
     messages.success(request, "Thank you: the alarm is judged.")
-    return redirect(found)
+    return redirect(incident)
 
 
-def _page(request: Request, **bound: forms.Form) -> HttpResponse:
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
+def _render_signals_page(request: Request, **bound_forms: forms.Form) -> HttpResponse:
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     person = request.person
-    watched = search(
-        request, signals_page.watches_of(person), by=WATCH, one="watched playbook", many="watched playbooks"
+    watch_page = search_queryset(
+        request,
+        signals_page.get_visible_watches(person),
+        search_fields=WATCH_SEARCH_FIELDS,
+        singular="watched playbook",
+        plural="watched playbooks",
     )
-    rules = search(
-        request, signals_page.rules_of(person), by=RULE, one="alert rule", many="alert rules", page="rules_page"
+    rule_page = search_queryset(
+        request,
+        signals_page.get_visible_rules(person),
+        search_fields=RULE_SEARCH_FIELDS,
+        singular="alert rule",
+        plural="alert rules",
+        page_param="rules_page",
     )
     context: dict[str, Any] = {
-        "watches": watched.showing(signals_page.all_watched(watched, request.person)),
-        "rules": rules.showing([(rule, alert_rules.says(rule)) for rule in rules]),
-        "alarms": signals_page.alarms_of(request.person),
+        "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
+        "rules": rule_page.with_rows([(rule, alert_rules.describe_rule(rule)) for rule in rule_page]),
+        "alarms": signals_page.list_recent_alarms(request.person),
         "watch_form": WatchForm(person=request.person),
         "rule_form": AlertRuleForm(person=request.person),
-        "report_form": ReportForm(person=request.person),
-        "agreement_form": AgreementForm(auto_id=False),
-        "modes": MODES,
-        "may_report": may_somewhere(request.person, DECLARE),
-        "may_watch": may_somewhere(request.person, PROPOSE),
+        "report_form": UserReportForm(person=request.person),
+        "agreement_form": PreApprovalForm(auto_id=False),
+        "modes": MODE_LABELS,
+        "may_report": may_in_any_scope(request.person, DECLARE),
+        "may_watch": may_in_any_scope(request.person, PROPOSE),
         "may_administer": may(request.person, ADMINISTER),
-        **bound,
+        **bound_forms,
     }
-    return render(request, "detection/signals.html", context, status=422 if bound else 200)
+    return render(request, "detection/signals.html", context, status=422 if bound_forms else 200)
 
 
-def _watch(request: Request, pk: UUID) -> Watch:
-    return find(Watch.objects.select_related("environment__service", "playbook__published"), request, pk=pk)
+def _get_watch_or_404(request: Request, pk: UUID) -> Watch:
+    return get_or_404(Watch.objects.select_related("environment__service", "playbook__published"), request, pk=pk)

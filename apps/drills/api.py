@@ -1,4 +1,4 @@
-"""Drills for programs: the calendar, and the same verbs."""
+"""Drills API: the schedule, lifecycle actions and calendar feeds."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from apps.accounts.requests import Request
 from apps.deployments.models import Environment
 from apps.drills import calendar_feed, lifecycle
 from apps.drills.models import Calendar, Drill, Outcome
-from apps.drills.step_times import TimedRun, runs_of
-from apps.drills.upcoming import Coming, coming
+from apps.drills.step_times import RunTiming, list_run_timings
+from apps.drills.upcoming import UpcomingDrill, list_upcoming
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 
 router = Router(tags=["drills"])
 
 
 class NewDrill(rest_api.Body):
-    """When a playbook is practised, and who leads."""
+    """The playbook to practise, the date and the leader."""
 
     playbook: str = Field(description="The slug of a published playbook")
     day: date
@@ -32,157 +32,167 @@ class NewDrill(rest_api.Body):
 
 
 class NewPractice(rest_api.Body):
-    """What is practised now, and where."""
+    """The playbook to practise now, and the environment to use."""
 
     playbook: str = Field(description="The slug of a published playbook")
     environment: str = Field(description="The id of an environment that is not production")
 
 
 class NewOutcome(rest_api.Body):
-    """What came of a drill."""
+    """The outcome of a drill and the lessons learned."""
 
     outcome: Annotated[str, rest_api.OneOf(Outcome)]
     lessons: str
 
 
 class Reason(rest_api.Body):
-    """Why it is called off."""
+    """Why the drill is cancelled."""
 
     reason: str
 
 
 class NewCalendar(rest_api.Body):
-    """Where the address is used."""
+    """A name for the feed URL, such as where it is used."""
 
     name: str
 
 
 @router.get("/drills", response=dict, summary="Every drill that was planned or held, newest first")
 def list_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Their steps are timed at `GET /drills/{id}`."""
-    may_read(request.actor).or_refuse()
-    rows = Drill.objects.filter(organisation=request.organisation).select_related("playbook", "leader", "environment")
-    return rest_api.page(request, rows, order="-day", render=as_json)
+    """Step timings are available from `GET /drills/{id}`."""
+    may_read(request.actor).raise_if_denied()
+    drills = Drill.objects.filter(organisation=request.organisation).select_related("playbook", "leader", "environment")
+    return rest_api.paginate(request, drills, order="-day", render=as_json)
 
 
 @router.get("/drills/coming", response=dict, summary="What is practised next, of every playbook")
 def list_coming_drills(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """The earliest first; `drill` is null where the day only follows from the playbook."""
-    may_read(request.actor).or_refuse()
-    return rest_api.page_of_list(request, coming(request.organisation), render=_coming)
+    """Earliest first. `drill` is null if the date is only derived from the playbook's drill interval."""
+    may_read(request.actor).raise_if_denied()
+    return rest_api.paginate_list(request, list_upcoming(request.organisation), render=_serialize_upcoming)
 
 
 @router.post("/drills", response={201: dict}, summary="Plan a drill, or move it")
 @rest_api.idempotent
 def create_drill(request: Request, body: NewDrill) -> Status:
-    """A playbook has one open drill at most; planning it again moves that one."""
+    """A playbook has at most one open drill. Planning it again reschedules that drill."""
     rest_api.require_scope(request, rest_api.WRITE)
-    playbook = rest_api.refer(Playbook, request, "playbook", slug=body.playbook)
-    leader = rest_api.refer(Person, request, "leader", pk=body.leader) if body.leader else None
-    made = lifecycle.plan(playbook, by=rest_api.person_of(request), day=body.day, leader=leader)
-    return Status(201, as_json(_rows().get(pk=made.pk)))
+    playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
+    leader = rest_api.resolve_reference(Person, request, "leader", pk=body.leader) if body.leader else None
+    drill = lifecycle.plan(playbook, by=rest_api.require_person(request), day=body.day, leader=leader)
+    return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
 @router.post("/drills/practice", response={201: dict}, summary="Begin to practise a playbook")
 @rest_api.idempotent
 def start_drill(request: Request, body: NewPractice) -> Status:
-    """`incident` is what to propose the playbook for, as in earnest."""
+    """Propose the playbook for the returned `incident`, as in a real incident."""
     rest_api.require_scope(request, rest_api.WRITE)
-    playbook = rest_api.refer(Playbook, request, "playbook", slug=body.playbook)
-    environment = rest_api.refer(
+    playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
+    environment = rest_api.resolve_reference(
         Environment.objects.select_related("service"), request, "environment", pk=body.environment
     )
-    made = lifecycle.start(playbook, by=rest_api.person_of(request), environment=environment)
-    return Status(201, as_json(_rows().get(pk=made.pk)))
+    drill = lifecycle.start(playbook, by=rest_api.require_person(request), environment=environment)
+    return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
 @router.get("/drills/{id}", response=dict, summary="One drill, with the time of every step")
 def get_drill(request: Request, id: str) -> dict[str, Any]:
-    """`expected_seconds` beside `took_seconds`, which is null while a step is not over."""
-    may_read(request.actor).or_refuse()
-    found = rest_api.find(_rows(), request, pk=id)
-    return {**as_json(found), "runs": [_run(run) for run in runs_of(found.incident)]}
+    """Each step has `expected_seconds` and `took_seconds`; the latter is null until the step has finished."""
+    may_read(request.actor).raise_if_denied()
+    drill = rest_api.get_or_404(_get_queryset(), request, pk=id)
+    return {**as_json(drill), "runs": [_serialize_run(run) for run in list_run_timings(drill.incident)]}
 
 
 @router.post("/drills/{id}/outcome", response={201: dict}, summary="Close a drill with what was learned")
 @rest_api.idempotent
 def create_drill_outcome(request: Request, id: str, body: NewOutcome) -> Status:
-    """409 while a run of it is under way."""
+    """Returns 409 while one of the drill's runs is in progress."""
     rest_api.require_scope(request, rest_api.WRITE)
-    found = rest_api.find(_rows(), request, pk=id)
-    lifecycle.close(found, by=rest_api.person_of(request), **body.model_dump())
-    return Status(201, as_json(_rows().get(pk=found.pk)))
+    drill = rest_api.get_or_404(_get_queryset(), request, pk=id)
+    lifecycle.close(drill, by=rest_api.require_person(request), **body.model_dump())
+    return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
 @router.post("/drills/{id}/cancellation", response={201: dict}, summary="Call a drill off")
 @rest_api.idempotent
 def create_drill_cancellation(request: Request, id: str, body: Reason) -> Status:
-    """Its playbook's own rhythm says when the next one is."""
+    """The next drill follows from the playbook's drill interval."""
     rest_api.require_scope(request, rest_api.WRITE)
-    found = rest_api.find(_rows(), request, pk=id)
-    lifecycle.call_off(found, by=rest_api.person_of(request), reason=body.reason)
-    return Status(201, as_json(_rows().get(pk=found.pk)))
+    drill = rest_api.get_or_404(_get_queryset(), request, pk=id)
+    lifecycle.cancel(drill, by=rest_api.require_person(request), reason=body.reason)
+    return Status(201, as_json(_get_queryset().get(pk=drill.pk)))
 
 
 @router.post("/drill-calendars", response={201: dict}, summary="Make an address for a calendar program")
 @rest_api.idempotent
 def create_drill_calendar(request: Request, body: NewCalendar) -> Status:
-    """`url` needs no account; it ends when it is revoked, or with its person."""
+    """`url` needs no authentication. It stops working when it is revoked or its owner loses access."""
     rest_api.require_scope(request, rest_api.WRITE)
-    made = calendar_feed.share(by=rest_api.person_of(request), name=body.name)
+    calendar = calendar_feed.create(by=rest_api.require_person(request), name=body.name)
     return Status(
-        201, {"id": str(made.pk), "url": calendar_feed.address_of(made), "created_at": moment(made.created_at)}
+        201,
+        {
+            "id": str(calendar.pk),
+            "url": calendar_feed.build_url(calendar),
+            "created_at": format_timestamp(calendar.created_at),
+        },
     )
 
 
 @router.delete("/drill-calendars/{id}", response={204: None}, summary="Revoke an address of the calendar")
 def delete_drill_calendar(request: Request, id: str) -> Status:
-    """Your own, or as an administrator anybody's. A second call changes nothing."""
+    """Revokes your own feed URL; administrators can revoke any. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
-    calendar_feed.revoke(rest_api.find(Calendar, request, pk=id), by=rest_api.person_of(request))
+    calendar_feed.revoke(rest_api.get_or_404(Calendar, request, pk=id), by=rest_api.require_person(request))
     return Status(204, None)
 
 
 def as_json(drill: Drill) -> dict[str, Any]:
-    """Return a drill for programs."""
+    """Serialize a drill for the API."""
     return {
         "id": str(drill.pk),
         "playbook": drill.playbook.slug,
         "day": drill.day.isoformat(),
         "state": drill.state,
-        "leader": _person(drill.leader),
+        "leader": _serialize_person(drill.leader),
         "environment": str(drill.environment_id) if drill.environment_id else None,
         "incident": str(drill.incident_id) if drill.incident_id else None,
-        "started_at": moment(drill.started_at),
-        "ended_at": moment(drill.ended_at),
+        "started_at": format_timestamp(drill.started_at),
+        "ended_at": format_timestamp(drill.ended_at),
         "outcome": drill.outcome or None,
         "lessons": drill.lessons,
         "html_url": settings.BASE_URL + drill.get_absolute_url(),
     }
 
 
-def _rows() -> Any:
+def _get_queryset() -> Any:
     return Drill.objects.select_related("playbook", "leader", "incident", "environment__service")
 
 
-def _coming(one: Coming) -> dict[str, Any]:
-    drill = str(one.drill.pk) if one.drill else None
-    return {"playbook": one.playbook.slug, "day": one.day.isoformat(), "leader": _person(one.leader), "drill": drill}
+def _serialize_upcoming(upcoming: UpcomingDrill) -> dict[str, Any]:
+    drill_id = str(upcoming.drill.pk) if upcoming.drill else None
+    return {
+        "playbook": upcoming.playbook.slug,
+        "day": upcoming.day.isoformat(),
+        "leader": _serialize_person(upcoming.leader),
+        "drill": drill_id,
+    }
 
 
-def _person(person: Person | None) -> dict[str, str] | None:
+def _serialize_person(person: Person | None) -> dict[str, str] | None:
     return {"id": str(person.pk), "name": person.name} if person else None
 
 
-def _run(timed: TimedRun) -> dict[str, Any]:
+def _serialize_run(run_timing: RunTiming) -> dict[str, Any]:
     steps = [
         {
-            "position": one.step.position,
-            "name": one.step.name,
-            "state": one.step.state,
-            "expected_seconds": one.expected.total_seconds(),
-            "took_seconds": one.took.total_seconds() if one.took is not None else None,
+            "position": timing.step.position,
+            "name": timing.step.name,
+            "state": timing.step.state,
+            "expected_seconds": timing.expected.total_seconds(),
+            "took_seconds": timing.actual.total_seconds() if timing.actual is not None else None,
         }
-        for one in timed.steps
+        for timing in run_timing.steps
     ]
-    return {"rollback": str(timed.run.pk), "state": timed.run.state, "steps": steps}
+    return {"rollback": str(run_timing.run.pk), "state": run_timing.run.state, "steps": steps}

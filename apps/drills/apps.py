@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,18 +10,22 @@ class DrillsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
         from apps.accounts.permission_codes import DECLARE
-        from apps.accounts.permissions import may_somewhere
-        from apps.accounts.pickers.registry import offer_picker
+        from apps.accounts.permissions import may_in_any_scope
+        from apps.accounts.pickers.registry import register_picker
         from apps.drills import pickers, reminders
-        from apps.incidents.next_step import offer_promises
+        from apps.incidents.next_step import register_due_item_provider
         from apps.periodic_tasks import register_periodic_task
 
-        register_periodic_task("send drill reminders", reminders.remind, interval_seconds=900)
+        register_periodic_task("send drill reminders", reminders.send_reminders, interval_seconds=900)
 
-        # Pages: what is due in the organisation.
-        offer_promises(reminders.promises)
+        # Pages: the organisation's due follow-ups.
+        register_due_item_provider(reminders.list_follow_ups)
 
-        # Pickers: what forms let people choose from.
-        offer_picker("practice-places", pickers.practice_places, to=lambda person: may_somewhere(person, DECLARE))
+        # Pickers: choices for form fields.
+        register_picker(
+            "practice-places",
+            pickers.get_drill_environments,
+            permission_check=lambda person: may_in_any_scope(person, DECLARE),
+        )

@@ -1,4 +1,4 @@
-"""The calendar of drills for calendar programs (RFC 5545), at an address that can be revoked."""
+"""iCalendar (RFC 5545) feed of upcoming drills, served at a revocable signed URL."""
 
 from __future__ import annotations
 
@@ -16,79 +16,81 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.drills import events
 from apps.drills.models import Calendar
-from apps.drills.upcoming import Coming
-from apps.incidents.plain_text import plain
+from apps.drills.upcoming import UpcomingDrill
+from apps.incidents.plain_text import clean_text
 from apps.playbooks.permissions import may_read
 from apps.timeline import icalendar
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Missing, Refused
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, NotFoundError
 
 SALT = "drills.calendar"
-MOST = 10  # addresses of one person
-LONGEST_NAME = 120
-GONE = "This calendar is not here any more. Make a new address on the page of drills."
+MAX_FEEDS_PER_PERSON = 10
+MAX_NAME_LENGTH = 120
+NOT_FOUND_MESSAGE = "This calendar is not here any more. Make a new address on the page of drills."
 
 
 @transaction.atomic
-def share(*, by: Person, name: str) -> Calendar:
-    """Make an address for one's own calendar program; `name` says where it is used.
+def create(*, by: Person, name: str) -> Calendar:
+    """Create a personal feed URL. `name` describes where it is used.
 
-    Raises Forbidden, Unacceptable, or Refused where one has too many.
+    Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` if the person has too many feeds.
     """
-    may_read(by).or_refuse()
-    name = plain(name, "name", limit=LONGEST_NAME)
+    may_read(by).raise_if_denied()
+    name = clean_text(name, "name", limit=MAX_NAME_LENGTH)
     Person.objects.select_for_update(no_key=True).get(pk=by.pk)
-    if Calendar.objects.filter(author=by, revoked_at=None).count() >= MOST:
-        raise Refused(f"You have {MOST} addresses already. Nothing was made. Revoke one that is not used.")
-    made = Calendar.objects.create(organisation_id=by.organisation_id, author=by, name=name)
-    record(events.CALENDAR_SHARED, made, by=by)
-    return made
+    if Calendar.objects.filter(author=by, revoked_at=None).count() >= MAX_FEEDS_PER_PERSON:
+        raise ApplicationError(
+            f"You have {MAX_FEEDS_PER_PERSON} addresses already. Nothing was made. Revoke one that is not used."
+        )
+    calendar = Calendar.objects.create(organisation_id=by.organisation_id, author=by, name=name)
+    record_event(events.CALENDAR_SHARED, calendar, by=by)
+    return calendar
 
 
 @transaction.atomic
 def revoke(calendar: Calendar, *, by: Person) -> Calendar:
-    """Make an address lead nowhere: one's own, or as an administrator anybody's. Twice changes nothing."""
+    """Revoke a feed URL. Only its author or an administrator may do so. Idempotent."""
     calendar = Calendar.objects.select_for_update(of=("self",)).get(pk=calendar.pk)
     if calendar.author_id != by.pk:
-        may(by, ADMINISTER).or_refuse()
+        may(by, ADMINISTER).raise_if_denied()
     if calendar.revoked_at is None:
         calendar.revoked_at = timezone.now()
         calendar.save(update_fields=["revoked_at"])
-        record(events.CALENDAR_REVOKED, calendar, by=by)
+        record_event(events.CALENDAR_REVOKED, calendar, by=by)
     return calendar
 
 
-def address_of(calendar: Calendar) -> str:
-    """Return the whole address that a calendar program takes."""
-    return settings.BASE_URL + reverse("drills:feed", args=[signed_links.word_of(calendar.pk, SALT)])
+def build_url(calendar: Calendar) -> str:
+    """Return the absolute URL that a calendar client subscribes to."""
+    return settings.BASE_URL + reverse("drills:feed", args=[signed_links.sign_id(calendar.pk, SALT)])
 
 
-def followed(word: str) -> Calendar:
-    """Return the calendar that an address names, as long as its author may read it themselves. Raises Missing."""
-    key = signed_links.key_in(word, SALT)
-    rows = Calendar.objects.select_related("organisation", "author__user")
-    found = rows.filter(pk=key, revoked_at=None).first() if key else None
-    if found is None or not may_read(found.author):
-        raise Missing(GONE, says=GONE)
-    return found
+def get_by_token(token: str) -> Calendar:
+    """Return the calendar for a signed token, if its author still has read access. Raises `NotFoundError`."""
+    calendar_id = signed_links.unsign_id(token, SALT)
+    calendars = Calendar.objects.select_related("organisation", "author__user")
+    calendar = calendars.filter(pk=calendar_id, revoked_at=None).first() if calendar_id else None
+    if calendar is None or not may_read(calendar.author):
+        raise NotFoundError(NOT_FOUND_MESSAGE, says=NOT_FOUND_MESSAGE)
+    return calendar
 
 
-def as_ics(name: str, drills: Iterable[Coming], now: datetime) -> str:
-    """Return the calendar's text: every drill of the coming year as a whole day."""
-    days = (line for one in drills for line in _events(one, icalendar.moment(now)))
-    return icalendar.calendar("Drills", [f"X-WR-CALNAME:{icalendar.text(name)}", *days])
+def render_ics(name: str, drills: Iterable[UpcomingDrill], now: datetime) -> str:
+    """Render the next year's drills as all-day iCalendar events."""
+    event_lines = (line for upcoming in drills for line in _iter_event_lines(upcoming, icalendar.format_utc(now)))
+    return icalendar.build_calendar("Drills", [f"X-WR-CALNAME:{icalendar.escape_text(name)}", *event_lines])
 
 
-def _events(one: Coming, stamp: str) -> Iterator[str]:
-    address = settings.BASE_URL + reverse("drills:drills")
-    who = f"Led by {one.leader.name}. " if one.leader else "Nobody leads it yet. "
-    for place, day in enumerate(one.days()):
+def _iter_event_lines(upcoming: UpcomingDrill, timestamp: str) -> Iterator[str]:
+    url = settings.BASE_URL + reverse("drills:drills")
+    leader_note = f"Led by {upcoming.leader.name}. " if upcoming.leader else "Nobody leads it yet. "
+    for index, day in enumerate(upcoming.iter_dates()):
         yield "BEGIN:VEVENT"
-        yield f"UID:{one.playbook.pk}-{day:%Y%m%d}@rollback-portal"
-        yield f"DTSTAMP:{stamp}"
+        yield f"UID:{upcoming.playbook.pk}-{day:%Y%m%d}@rollback-portal"
+        yield f"DTSTAMP:{timestamp}"
         yield f"DTSTART;VALUE=DATE:{day:%Y%m%d}"
         yield f"DTEND;VALUE=DATE:{day + timedelta(days=1):%Y%m%d}"
-        yield f"SUMMARY:{icalendar.text(f'Drill: {one.playbook.name}')}"
-        yield f"DESCRIPTION:{icalendar.text('' if place else who)}{icalendar.text(address)}"
-        yield f"URL:{address}"
+        yield f"SUMMARY:{icalendar.escape_text(f'Drill: {upcoming.playbook.name}')}"
+        yield f"DESCRIPTION:{icalendar.escape_text('' if index else leader_note)}{icalendar.escape_text(url)}"
+        yield f"URL:{url}"
         yield "END:VEVENT"

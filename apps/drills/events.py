@@ -1,11 +1,11 @@
-"""What can be said of drills: planned, begun, what came of them; and who follows their calendar."""
+"""Audit event kinds for drills and their calendar feeds."""
 
-from apps.timeline.event_kinds import kind
+from apps.timeline.event_kinds import register_event_kind
 
-PLANNED = kind("drill.planned", "{actor} planned to practise “{playbook}” on {day}{leader}")
-MOVED = kind("drill.moved", "{actor} moved the drill of “{playbook}” to {day}{leader}")
-STARTED = kind("drill.started", "{actor} began to practise “{playbook}” in {environment}")
-HELD = kind("drill.held", "{actor} closed the drill of “{playbook}”: {outcome}. {lessons}")
-CALLED_OFF = kind("drill.cancelled", "{actor} called the drill of “{playbook}” off: {reason}")
-CALENDAR_SHARED = kind("drill_calendar.shared", "{actor} made an address of the calendar of drills")
-CALENDAR_REVOKED = kind("drill_calendar.revoked", "{actor} revoked an address of the calendar of drills")
+PLANNED = register_event_kind("drill.planned", "{actor} planned to practise “{playbook}” on {day}{leader}")
+RESCHEDULED = register_event_kind("drill.moved", "{actor} moved the drill of “{playbook}” to {day}{leader}")
+STARTED = register_event_kind("drill.started", "{actor} began to practise “{playbook}” in {environment}")
+COMPLETED = register_event_kind("drill.held", "{actor} closed the drill of “{playbook}”: {outcome}. {lessons}")
+CANCELLED = register_event_kind("drill.cancelled", "{actor} called the drill of “{playbook}” off: {reason}")
+CALENDAR_SHARED = register_event_kind("drill_calendar.shared", "{actor} made an address of the calendar of drills")
+CALENDAR_REVOKED = register_event_kind("drill_calendar.revoked", "{actor} revoked an address of the calendar of drills")

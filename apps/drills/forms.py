@@ -1,4 +1,4 @@
-"""What people say of a drill: when, who leads, where, and what came of it."""
+"""Forms for planning, starting and closing a drill."""
 
 from __future__ import annotations
 
@@ -7,54 +7,59 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import addressed, picker
-from apps.approvals.rules.seats import listed
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker, with_search_url
+from apps.approvals.rules.slots import join_names
 from apps.deployments.connection_roles import ROLES
-from apps.drills.lifecycle import LONGEST
+from apps.drills.lifecycle import MAX_TEXT_LENGTH
 from apps.drills.models import Outcome
-from apps.drills.pickers import outside_production, practice_places, roles_of
+from apps.drills.pickers import get_drill_environments, get_non_production_environments, get_required_roles
 from apps.playbooks.models import Playbook
 
-MOST_LACKING = 10
+MAX_INELIGIBLE_ENVIRONMENTS = 10
 
 
 class PlanForm(forms.Form):
-    """When it is held, and who leads."""
+    """The date and the leader of a drill."""
 
     day = forms.DateField(label="On", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    leader = PickOne(label="Who leads", required=False, empty="Nobody yet")
+    leader = PickerField(label="Who leads", required=False, empty="Nobody yet")
 
     def __init__(self, *args: Any, person: Person, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        let_choose(self, leader=picker("people", person))
+        bind_pickers(self, leader=get_picker("people", person))
 
 
 class StartForm(forms.Form):
-    """Where it is practised: anywhere but in production, where what the playbook uses is connected.
+    """Selects a non-production environment that has every connection the playbook uses.
 
-    `lacking` are the first of the other places, each with what is not connected there.
+    `ineligible_environments` lists the first few other environments, each with its missing connections.
     """
 
-    environment = PickOne(label="Where")
+    environment = PickerField(label="Where")
 
     def __init__(self, *args: Any, person: Person, playbook: Playbook, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        places, needed = practice_places(person, playbook.slug), roles_of(playbook)
-        let_choose(self, environment=addressed("practice-places", playbook.slug, places))
-        lacking = outside_production(person).exclude(pk__in=places.rows.order_by().values("pk"))
-        missing = [
-            (one, needed - {use.role for use in one.connections.all()})
-            for one in lacking.prefetch_related("connections")[:MOST_LACKING]
+        eligible, required_roles = get_drill_environments(person, playbook.slug), get_required_roles(playbook)
+        bind_pickers(self, environment=with_search_url("practice-places", playbook.slug, eligible))
+        ineligible = get_non_production_environments(person).exclude(pk__in=eligible.rows.order_by().values("pk"))
+        missing_roles = [
+            (environment, required_roles - {binding.role for binding in environment.connections.all()})
+            for environment in ineligible.prefetch_related("connections")[:MAX_INELIGIBLE_ENVIRONMENTS]
         ]
-        self.lacking = [(one, listed([ROLES[role] for role in sorted(roles)], "and")) for one, roles in missing]
+        self.ineligible_environments = [
+            (environment, join_names([ROLES[role] for role in sorted(roles)], "and"))
+            for environment, roles in missing_roles
+        ]
 
 
 class OutcomeForm(forms.Form):
-    """What came of it, and what was learned."""
+    """The outcome of a drill and the lessons learned."""
 
     outcome = forms.ChoiceField(label="What came of it", choices=Outcome.choices, widget=forms.RadioSelect)
     lessons = forms.CharField(
-        label="Lessons", max_length=LONGEST, widget=forms.Textarea(attrs={"rows": 5}),
+        label="Lessons",
+        max_length=MAX_TEXT_LENGTH,
+        widget=forms.Textarea(attrs={"rows": 5}),
         help_text="What was missing or wrong in the playbook? Change it right away.",
-    )  # fmt: skip
+    )

@@ -1,4 +1,4 @@
-"""The life of a drill: planned, begun as an incident outside production, closed with its lessons, or called off."""
+"""Drill lifecycle: plan, start as a non-production incident, then close with lessons learned or cancel."""
 
 from __future__ import annotations
 
@@ -11,131 +11,144 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.approvals.rules.matching import is_production
 from apps.deployments.models import Environment
-from apps.deployments.production.reach import reached_by
+from apps.deployments.production.account_usage import get_roles_reaching_production
 from apps.drills import events
 from apps.drills.models import Drill, Outcome
-from apps.drills.states import OPEN, DrillState, move
+from apps.drills.states import OPEN_STATES, DrillState, transition
 from apps.incidents import lifecycle
 from apps.incidents.models import Severity
 from apps.incidents.permissions import may_declare
-from apps.incidents.plain_text import plain
+from apps.incidents.plain_text import clean_text
 from apps.playbooks import upkeep
 from apps.playbooks.definition.playbook import ActionStep
-from apps.playbooks.library import definition_of
+from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-LONGEST = 4000  # characters of what was learned
-LATEST = date(2100, 1, 1)
+MAX_TEXT_LENGTH = 4000  # for lessons and reasons
+MAX_DATE = date(2100, 1, 1)
 
 
 @transaction.atomic
 def plan(playbook: Playbook, *, by: Person, day: date, leader: Person | None = None) -> Drill:
-    """Say on which day a playbook is practised and who leads; said again it moves. Raises Refused or Unacceptable."""
-    may_declare(by).or_refuse()
-    playbook = _lock(playbook)
+    """Schedule a playbook's drill, or reschedule its planned one.
+
+    Raises `ApplicationError` or `InvalidInputError`.
+    """
+    may_declare(by).raise_if_denied()
+    playbook = _lock_playbook(playbook)
     if playbook.published_id is None or playbook.retired_at:
-        raise Refused(f"“{playbook.name}” is not published, so nobody can practise it. Nothing was planned.")
-    if not timezone.localdate() <= day <= LATEST:
-        raise Unacceptable("Choose today or a day that is still to come.", field="day")
+        raise ApplicationError(f"“{playbook.name}” is not published, so nobody can practise it. Nothing was planned.")
+    if not timezone.localdate() <= day <= MAX_DATE:
+        raise InvalidInputError("Choose today or a day that is still to come.", field="day")
     if leader is not None and not leader.active:
-        raise Unacceptable(f"{leader.name} has left. Choose somebody who is here.", field="leader")
-    drill = Drill.objects.filter(playbook=playbook, state__in=sorted(OPEN)).first()
+        raise InvalidInputError(f"{leader.name} has left. Choose somebody who is here.", field="leader")
+    drill = Drill.objects.filter(playbook=playbook, state__in=sorted(OPEN_STATES)).first()
     if drill and drill.state != DrillState.PLANNED:
-        raise Refused("This drill is under way. Nothing was changed. Close it first.", state=drill.state)
-    said = events.MOVED if drill else events.PLANNED
+        raise ApplicationError("This drill is under way. Nothing was changed. Close it first.", state=drill.state)
+    event_kind = events.RESCHEDULED if drill else events.PLANNED
     drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook)
     drill.day, drill.leader = day, leader
     drill.save()
-    who = f", led by {leader.name}" if leader else ""
-    record(said, drill, by=by, playbook=playbook.name, day=f"{day:%d %B %Y}", leader=who)
+    leader_note = f", led by {leader.name}" if leader else ""
+    record_event(event_kind, drill, by=by, playbook=playbook.name, day=f"{day:%d %B %Y}", leader=leader_note)
     return drill
 
 
 @transaction.atomic
 def start(playbook: Playbook, *, by: Person, environment: Environment) -> Drill:
-    """Begin to practise: an incident is declared outside production, and everything after is as in earnest.
+    """Start a drill by declaring an incident outside production. From there it proceeds like a real incident.
 
-    Raises Forbidden, or Refused for production, for a place that shares with it what the playbook changes, and for a
-    drill that is under way already.
+    Raises `ForbiddenError`, or `ApplicationError` if the environment is production, shares an account with production
+    that the playbook changes, or the drill is already in progress.
     """
-    may_declare(by, environment).or_refuse()
+    may_declare(by, environment).raise_if_denied()
     if is_production(environment.kind):
-        raise Refused(f"{environment} is in production. Nothing was begun. Choose another environment.")
-    playbook = _lock(playbook)
-    _refuse_to_reach_production(playbook, environment)
-    drill = Drill.objects.filter(playbook=playbook, state__in=sorted(OPEN)).first()
+        raise ApplicationError(f"{environment} is in production. Nothing was begun. Choose another environment.")
+    playbook = _lock_playbook(playbook)
+    _require_isolated_from_production(playbook, environment)
+    drill = Drill.objects.filter(playbook=playbook, state__in=sorted(OPEN_STATES)).first()
     drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook, day=timezone.localdate())
-    move(drill, DrillState.UNDER_WAY)
+    transition(drill, DrillState.UNDER_WAY)
     drill.incident = lifecycle.declare(
-        by.organisation, by=by, title=f"Drill: {playbook.name}"[:200], severity=Severity.P3,
-        service=environment.service, environment=environment, summary="This is practice. Nobody outside is affected.",
-    )  # fmt: skip
+        by.organisation,
+        by=by,
+        title=f"Drill: {playbook.name}"[:200],
+        severity=Severity.P3,
+        service=environment.service,
+        environment=environment,
+        summary="This is practice. Nobody outside is affected.",
+    )
     drill.environment, drill.started_at, drill.leader = environment, timezone.now(), drill.leader or by
     drill.save()
-    record(events.STARTED, drill, by=by, incident=drill.incident, playbook=playbook.name, environment=str(environment))
+    record_event(
+        events.STARTED, drill, by=by, incident=drill.incident, playbook=playbook.name, environment=str(environment)
+    )
     return drill
 
 
 @transaction.atomic
 def close(drill: Drill, *, by: Person, outcome: str, lessons: str) -> Drill:
-    """Write down what came of it and what was learned. The practised incident is resolved with it.
+    """Record the outcome and the lessons learned, and resolve the drill's incident.
 
-    What was talked through without a run counts too. Raises Refused while a run of it is under way.
+    A tabletop exercise without a run also counts. Raises `ApplicationError` while one of its runs is in progress.
     """
-    drill = _locked(drill)
-    may_declare(by, drill.environment).or_refuse()
+    drill = _lock_drill(drill)
+    may_declare(by, drill.environment).raise_if_denied()
     if outcome not in Outcome.values:
-        raise Unacceptable(f"The outcome is one of {', '.join(Outcome.values)}.", field="outcome")
-    lessons = plain(lessons, "lessons", limit=LONGEST)
-    move(drill, DrillState.HELD)
+        raise InvalidInputError(f"The outcome is one of {', '.join(Outcome.values)}.", field="outcome")
+    lessons = clean_text(lessons, "lessons", limit=MAX_TEXT_LENGTH)
+    transition(drill, DrillState.HELD)
     if drill.incident and drill.incident.resolved_at is None:
         lifecycle.resolve(drill.incident, by=by, anyway=True)
     drill.outcome, drill.lessons, drill.ended_at = outcome, lessons, timezone.now()
     drill.save()
-    upkeep.used(drill.playbook_id, at=drill.ended_at, in_production=False)
-    said = Outcome(outcome).label.lower()
-    _tell(events.HELD, drill, by, outcome=said, lessons=lessons)
+    upkeep.record_use(drill.playbook_id, ended_at=drill.ended_at, in_production=False)
+    outcome_label = Outcome(outcome).label.lower()
+    _record_drill_event(events.COMPLETED, drill, by, outcome=outcome_label, lessons=lessons)
     return drill
 
 
 @transaction.atomic
-def call_off(drill: Drill, *, by: Person, reason: str) -> Drill:
-    """Do without it, and say why. Its playbook's own rhythm says when the next one is."""
-    drill = _locked(drill)
-    may_declare(by, drill.environment).or_refuse()
-    reason = plain(reason, "reason", limit=LONGEST)
-    move(drill, DrillState.CALLED_OFF)
+def cancel(drill: Drill, *, by: Person, reason: str) -> Drill:
+    """Cancel a drill and resolve its incident. The next drill follows from the playbook's drill interval."""
+    drill = _lock_drill(drill)
+    may_declare(by, drill.environment).raise_if_denied()
+    reason = clean_text(reason, "reason", limit=MAX_TEXT_LENGTH)
+    transition(drill, DrillState.CALLED_OFF)
     if drill.incident and drill.incident.resolved_at is None:
         lifecycle.resolve(drill.incident, by=by, anyway=True)
     drill.ended_at = timezone.now()
     drill.save()
-    _tell(events.CALLED_OFF, drill, by, reason=reason)
+    _record_drill_event(events.CANCELLED, drill, by, reason=reason)
     return drill
 
 
-def _refuse_to_reach_production(playbook: Playbook, environment: Environment) -> None:
-    """An account is the same by whatever connection it is used: what production has as well is not for practice."""
-    steps = definition_of(playbook.published).steps if playbook.published else ()
-    used = {step.role for step in steps if isinstance(step, ActionStep)}
-    shared = next((found for role, found in reached_by(environment).items() if role in used), None)
-    if shared:
-        how = "used once" if shared.once else "uses"
-        raise Refused(
-            f"{environment} acts on what {shared.environment} {how} by “{shared.connection.name}”: a drill here would "
+def _require_isolated_from_production(playbook: Playbook, environment: Environment) -> None:
+    """Raise if a step would act on an account that production uses, through whichever connection."""
+    steps = get_definition(playbook.published).steps if playbook.published else ()
+    action_roles = {step.role for step in steps if isinstance(step, ActionStep)}
+    production_use = next(
+        (use for role, use in get_roles_reaching_production(environment).items() if role in action_roles), None
+    )
+    if production_use:
+        verb = "used once" if production_use.is_past else "uses"
+        raise ApplicationError(
+            f"{environment} acts on what {production_use.environment} {verb} by "
+            f"“{production_use.connection.name}”: a drill here would "
             "change production. Nothing was begun. Connect an account or project of its own first."
         )
 
 
-def _tell(what: Any, drill: Drill, by: Person, **said: Any) -> None:
-    record(what, drill, by=by, incident=drill.incident_id, playbook=drill.playbook.name, **said)
+def _record_drill_event(event_kind: Any, drill: Drill, by: Person, **details: Any) -> None:
+    record_event(event_kind, drill, by=by, incident=drill.incident_id, playbook=drill.playbook.name, **details)
 
 
-def _lock(playbook: Playbook) -> Playbook:
+def _lock_playbook(playbook: Playbook) -> Playbook:
     return Playbook.objects.select_for_update(no_key=True).get(pk=playbook.pk)
 
 
-def _locked(drill: Drill) -> Drill:
-    rows = Drill.objects.select_for_update(of=("self",))
-    return rows.select_related("playbook", "incident", "environment__service").get(pk=drill.pk)
+def _lock_drill(drill: Drill) -> Drill:
+    queryset = Drill.objects.select_for_update(of=("self",))
+    return queryset.select_related("playbook", "incident", "environment__service").get(pk=drill.pk)

@@ -1,4 +1,4 @@
-"""Drills: who practises which playbook when, and what came of it."""
+"""Models for drills and their calendar feeds."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from django.db import models
 from django.db.models import Q
 from django.urls import reverse
 
-from apps.drills.states import OPEN, DrillState
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.drills.states import OPEN_STATES, DrillState
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
 class Outcome(models.TextChoices):
-    """What came of a drill."""
+    """The outcome of a drill."""
 
     WORKED = "worked", "It worked as written"
     TROUBLE = "trouble", "It worked, with trouble"
@@ -19,14 +19,14 @@ class Outcome(models.TextChoices):
 
 
 class Drill(OrganisationRow):
-    """One time that a playbook is practised. `incident` is the practised one, with its runs and their times."""
+    """One practice session of a playbook. `incident` is the practice incident, with its runs and timings."""
 
-    playbook = WithinOrganisation("playbooks.Playbook", related_name="drills")
+    playbook = TenantForeignKey("playbooks.Playbook", related_name="drills")
     day = models.DateField()
-    leader = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    leader = TenantForeignKey("accounts.Person", null=True, related_name="+")
     state = models.CharField(max_length=12, choices=DrillState, default=DrillState.PLANNED)
-    environment = WithinOrganisation("deployments.Environment", null=True, related_name="+")
-    incident = OneWithinOrganisation("incidents.Incident", null=True, related_name="drill")
+    environment = TenantForeignKey("deployments.Environment", null=True, related_name="+")
+    incident = TenantOneToOneField("incidents.Incident", null=True, related_name="drill")
     started_at = models.DateTimeField(null=True)
     ended_at = models.DateTimeField(null=True)
     outcome = models.CharField(max_length=12, choices=Outcome, blank=True)
@@ -35,26 +35,27 @@ class Drill(OrganisationRow):
     class Meta:
         constraints = [
             models.UniqueConstraint(
-                fields=["organisation", "playbook"], condition=Q(state__in=sorted(OPEN)),
+                fields=["organisation", "playbook"],
+                condition=Q(state__in=sorted(OPEN_STATES)),
                 name="one_open_drill_per_playbook",
             ),
             models.CheckConstraint(condition=Q(state__in=sorted(DrillState.values)), name="a_drill_has_a_known_state"),
             models.CheckConstraint(
                 condition=~Q(state=DrillState.HELD) | ~Q(outcome=""), name="a_drill_that_was_held_says_what_came_of_it"
             ),
-        ]  # fmt: skip
+        ]
         ordering = ["-day"]
 
     def get_absolute_url(self) -> str:
-        """The address of its page."""
+        """Return the URL of the drill's page."""
         return reverse("drills:drill", args=[self.pk])
 
 
 class Calendar(OrganisationRow):
-    """An address at which a calendar program reads the coming drills. It ends with the person who made it."""
+    """A feed URL from which a calendar client reads upcoming drills. It works while its author has access."""
 
-    author = WithinOrganisation("accounts.Person", related_name="+")
-    name = models.CharField(max_length=120)  # where it is used, so that one knows which to revoke
+    author = TenantForeignKey("accounts.Person", related_name="+")
+    name = models.CharField(max_length=120)  # where it is used, to identify it when revoking
     created_at = models.DateTimeField(auto_now_add=True)
     revoked_at = models.DateTimeField(null=True)
 

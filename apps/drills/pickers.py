@@ -1,4 +1,4 @@
-"""Finds where a playbook can be practised."""
+"""Picker for the environments in which a playbook can be practised."""
 
 from __future__ import annotations
 
@@ -7,29 +7,29 @@ from typing import Any
 from django.db.models import QuerySet
 
 from apps.accounts.permission_codes import DECLARE
-from apps.deployments.environment_kinds import elsewhere
+from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
-from apps.deployments.pickers import Environments, environments
-from apps.playbooks.library import definition_of
+from apps.deployments.pickers import EnvironmentPicker, build_environment_picker
+from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 
 
-def roles_of(playbook: Playbook) -> frozenset[str]:
+def get_required_roles(playbook: Playbook) -> frozenset[str]:
     """Return the connection roles that a playbook uses."""
-    return definition_of(playbook.published).roles_used if playbook.published else frozenset()
+    return get_definition(playbook.published).required_roles if playbook.published else frozenset()
 
 
-def outside_production(person: Any) -> QuerySet[Environment]:
-    """Return where somebody may declare an incident without touching production, by service."""
-    return environments(person, DECLARE).rows.filter(elsewhere())
+def get_non_production_environments(person: Any) -> QuerySet[Environment]:
+    """Return the non-production environments in which a person may declare an incident, ordered by service."""
+    return build_environment_picker(person, DECLARE).rows.filter(non_production_filter())
 
 
-def practice_places(person: Any, of: str) -> Environments:
-    """Return where everything is connected that the playbook `of` uses."""
-    playbook = Playbook.objects.filter(organisation_id=person.organisation_id, slug=of).select_related("published")
-    if (found := playbook.first()) is None:
-        return Environments(Environment.objects.none())
-    places = outside_production(person)
-    for role in sorted(roles_of(found)):
-        places = places.filter(connections__role=role)
-    return Environments(places)
+def get_drill_environments(person: Any, of: str) -> EnvironmentPicker:
+    """Return the environments that have every connection used by the playbook with the slug `of`."""
+    matches = Playbook.objects.filter(organisation_id=person.organisation_id, slug=of).select_related("published")
+    if (playbook := matches.first()) is None:
+        return EnvironmentPicker(Environment.objects.none())
+    candidates = get_non_production_environments(person)
+    for role in sorted(get_required_roles(playbook)):
+        candidates = candidates.filter(connections__role=role)
+    return EnvironmentPicker(candidates)

@@ -1,4 +1,4 @@
-"""Tell the chat, and by mail who leads, that a drill is near or was missed: each once, through the outbox."""
+"""Reminders of upcoming and missed drills, sent once each through the outbox to chat and the leader's email."""
 
 from __future__ import annotations
 
@@ -11,56 +11,85 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.accounts.time_zones import zone_of
-from apps.communications.notifications.scoped_channels import connection_of
-from apps.communications.outbox.outbox import put
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.communications.notifications.scoped_channels import find_connection
+from apps.communications.outbox.outbox import enqueue
 from apps.drills.models import Drill
-from apps.drills.upcoming import Coming, coming
-from apps.incidents.next_step import Promise
+from apps.drills.upcoming import UpcomingDrill, list_upcoming
+from apps.incidents.next_step import DueItem
 
-SOON = timedelta(days=7)
-TOLD_LATE = timedelta(days=30)  # whoever has not practised for longer knows it; the page goes on saying so
-
-
-def remind() -> int:
-    """Remind every organisation of its drills. Returns how many messages are new; safe to do twice."""
-    return sum(_remind(organisation) for organisation in Organisation.objects.all())
+REMINDER_LEAD_TIME = timedelta(days=7)
+MAX_OVERDUE_AGE = timedelta(days=30)  # drills overdue for longer are only flagged on the page
 
 
-def promises(organisation_id: UUID) -> list[Promise]:
-    """Return the planned drills of the next days that somebody leads: the others are nobody's promise."""
-    until = timezone.localdate() + SOON
-    rows = Drill.objects.filter(organisation_id=organisation_id, state="planned", leader__isnull=False, day__lte=until)
+def send_reminders() -> int:
+    """Queue drill reminders for every organisation, and return the number of new messages. Idempotent."""
+    return sum(_remind_organisation(organisation) for organisation in Organisation.objects.all())
+
+
+def list_follow_ups(organisation_id: UUID) -> list[DueItem]:
+    """Return the drills planned for the next few days as follow-ups. Drills without a leader are omitted."""
+    until = timezone.localdate() + REMINDER_LEAD_TIME
+    drills = Drill.objects.filter(
+        organisation_id=organisation_id, state="planned", leader__isnull=False, day__lte=until
+    )
     return [
-        Promise(f"Drill: {one.playbook.name}", _begins(one.day, one.organisation), one.leader.name, _address())
-        for one in rows.select_related("playbook", "leader", "organisation")
-        if one.leader
+        DueItem(
+            f"Drill: {drill.playbook.name}",
+            _get_start_time(drill.day, drill.organisation),
+            drill.leader.name,
+            _get_list_url(),
+        )
+        for drill in drills.select_related("playbook", "leader", "organisation")
+        if drill.leader
     ]
 
 
-def _remind(organisation: Organisation) -> int:
-    today = timezone.localdate(timezone=zone_of(organisation))
-    due = [one for one in coming(organisation) if today - TOLD_LATE <= one.day <= today + SOON]
-    waiting = [one for one in due if one.drill is None or one.drill.state == "planned"]
-    return sum(_tell(organisation, one, today) for one in waiting)
+def _remind_organisation(organisation: Organisation) -> int:
+    today = timezone.localdate(timezone=get_organisation_time_zone(organisation))
+    due = [
+        upcoming
+        for upcoming in list_upcoming(organisation)
+        if today - MAX_OVERDUE_AGE <= upcoming.day <= today + REMINDER_LEAD_TIME
+    ]
+    not_started = [upcoming for upcoming in due if upcoming.drill is None or upcoming.drill.state == "planned"]
+    return sum(_queue_reminder(organisation, upcoming, today) for upcoming in not_started)
 
 
-def _tell(organisation: Organisation, one: Coming, today: date) -> int:
-    late = one.day < today
-    when = f"was to be practised on {one.day:%d %B}, and was not" if late else f"is practised on {one.day:%A, %d %B}"
-    who = f"{one.leader.name} leads." if one.leader else "Nobody leads it yet."
-    text = f"“{one.playbook.name}” {when}. {who}\n{settings.BASE_URL}{_address()}"
-    about: dict[str, Any] = {"reason": f"drill-{'late' if late else 'soon'}:{one.playbook.pk}:{one.day}"}
-    chat = connection_of("chat", None, organisation.pk)
-    made = put(chat, text, **about) if chat else 0
-    mail = connection_of("mail", None, organisation.pk) if one.leader and one.leader.email else None
-    to = [one.leader.email] if one.leader else []
-    return made + (put(mail, text, subject=f"Drill: {one.playbook.name}"[:200], recipients=to, **about) if mail else 0)
+def _queue_reminder(organisation: Organisation, upcoming: UpcomingDrill, today: date) -> int:
+    is_overdue = upcoming.day < today
+    timing_text = (
+        f"was to be practised on {upcoming.day:%d %B}, and was not"
+        if is_overdue
+        else f"is practised on {upcoming.day:%A, %d %B}"
+    )
+    leader_note = f"{upcoming.leader.name} leads." if upcoming.leader else "Nobody leads it yet."
+    text = f"“{upcoming.playbook.name}” {timing_text}. {leader_note}\n{settings.BASE_URL}{_get_list_url()}"
+    outbox_options: dict[str, Any] = {
+        "reason": f"drill-{'late' if is_overdue else 'soon'}:{upcoming.playbook.pk}:{upcoming.day}"
+    }
+    chat_connection = find_connection("chat", None, organisation.pk)
+    queued_count = enqueue(chat_connection, text, **outbox_options) if chat_connection else 0
+    email_connection = (
+        find_connection("mail", None, organisation.pk) if upcoming.leader and upcoming.leader.email else None
+    )
+    recipients = [upcoming.leader.email] if upcoming.leader else []
+    return queued_count + (
+        enqueue(
+            email_connection,
+            text,
+            subject=f"Drill: {upcoming.playbook.name}"[:200],
+            recipients=recipients,
+            **outbox_options,
+        )
+        if email_connection
+        else 0
+    )
 
 
-def _begins(day: date, organisation: Organisation) -> datetime:
-    return datetime.combine(day, time(9), zone_of(organisation))
+def _get_start_time(day: date, organisation: Organisation) -> datetime:
+    return datetime.combine(day, time(9), get_organisation_time_zone(organisation))
 
 
-def _address() -> str:
+def _get_list_url() -> str:
     return reverse("drills:drills")

@@ -1,4 +1,4 @@
-"""The states of a drill and the only moves between them."""
+"""The drill state machine."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from django.db.models import TextChoices
 
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 if TYPE_CHECKING:
     from apps.drills.models import Drill
 
 
 class DrillState(TextChoices):
-    """Where a drill is."""
+    """The lifecycle state of a drill."""
 
     PLANNED = "planned", "Planned"
     UNDER_WAY = "under_way", "Under way"
@@ -23,18 +23,20 @@ class DrillState(TextChoices):
 
 S = DrillState
 
-MOVES: dict[str, frozenset[str]] = {
+TRANSITIONS: dict[str, frozenset[str]] = {
     S.PLANNED: frozenset({S.UNDER_WAY, S.HELD, S.CALLED_OFF}),
     S.UNDER_WAY: frozenset({S.HELD, S.CALLED_OFF}),
     S.HELD: frozenset(),
     S.CALLED_OFF: frozenset(),
 }
-OPEN = frozenset(state for state, moves in MOVES.items() if moves)
+OPEN_STATES = frozenset(state for state, next_states in TRANSITIONS.items() if next_states)
 
 
-def move(drill: Drill, to: str) -> None:
-    """Give the drill its new state; the caller saves it. Raises Refused with a sentence."""
-    if to not in MOVES[drill.state]:
-        here = S(drill.state)
-        raise Refused(f"This drill is {here.label.lower()} already. Nothing was changed.", state=here.value)
-    drill.state = to
+def transition(drill: Drill, new_state: str) -> None:
+    """Set the drill's state; the caller saves it. Raises `ApplicationError` for an invalid transition."""
+    if new_state not in TRANSITIONS[drill.state]:
+        current = S(drill.state)
+        raise ApplicationError(
+            f"This drill is {current.label.lower()} already. Nothing was changed.", state=current.value
+        )
+    drill.state = new_state

@@ -1,4 +1,4 @@
-"""How long every step of a drill took, beside how long it usually takes. Reads only."""
+"""Compares the actual duration of each step of a drill with its typical duration. Read-only."""
 
 from __future__ import annotations
 
@@ -8,57 +8,61 @@ from datetime import datetime, timedelta
 from apps.incidents.models import Incident
 from apps.rollbacks.models import Rollback, Step
 
-SLOW = 1.5  # times the usual
+SLOW_FACTOR = 1.5  # times the typical duration
 
 
 @dataclass(frozen=True)
-class Timed:
-    """One step: expected and taken. `took` is None while it is not over."""
+class StepTiming:
+    """The expected and actual duration of a step. `actual` is None until it has finished."""
 
     step: Step
     expected: timedelta
-    took: timedelta | None
+    actual: timedelta | None
 
     @property
-    def slow(self) -> bool:
-        """Whether it took clearly longer than usual."""
-        return self.took is not None and self.took > max(self.expected * SLOW, self.expected + timedelta(seconds=5))
+    def is_slow(self) -> bool:
+        """True if the step took significantly longer than expected."""
+        return self.actual is not None and self.actual > max(
+            self.expected * SLOW_FACTOR, self.expected + timedelta(seconds=5)
+        )
 
 
 @dataclass(frozen=True)
-class TimedRun:
-    """One run of a drill with its steps."""
+class RunTiming:
+    """One run of a drill with its step timings."""
 
     run: Rollback
-    steps: list[Timed]
+    steps: list[StepTiming]
 
     @property
     def expected(self) -> timedelta:
-        """How long all its steps take usually."""
-        return sum((one.expected for one in self.steps), timedelta())
+        """The total expected duration of its steps."""
+        return sum((timing.expected for timing in self.steps), timedelta())
 
     @property
-    def agreed_after(self) -> timedelta | None:
-        """How long people took to agree."""
-        return _between(self.run.proposed_at, self.run.approved_at)
+    def time_to_approval(self) -> timedelta | None:
+        """The time from proposal to approval."""
+        return _get_elapsed(self.run.proposed_at, self.run.approved_at)
 
     @property
-    def took(self) -> timedelta | None:
-        """How long the run took from the moment it was agreed to."""
-        return _between(self.run.approved_at, self.run.finished_at)
+    def actual(self) -> timedelta | None:
+        """The time from approval to the end of the run."""
+        return _get_elapsed(self.run.approved_at, self.run.finished_at)
 
 
-def runs_of(incident: Incident | None) -> list[TimedRun]:
-    """Return every run of a practised incident, oldest first. Two queries."""
+def list_run_timings(incident: Incident | None) -> list[RunTiming]:
+    """Return the timings of every run of a drill's incident, oldest first. Two queries."""
     if incident is None:
         return []
-    rows = incident.rollbacks.select_related("target", "revision__playbook").prefetch_related("steps")
-    return [TimedRun(run, [_timed(step) for step in run.steps.all()]) for run in rows.order_by("proposed_at")]
+    runs = incident.rollbacks.select_related("target", "revision__playbook").prefetch_related("steps")
+    return [
+        RunTiming(run, [_build_step_timing(step) for step in run.steps.all()]) for run in runs.order_by("proposed_at")
+    ]
 
 
-def _timed(step: Step) -> Timed:
-    return Timed(step, timedelta(seconds=step.usual_seconds), _between(step.started_at, step.finished_at))
+def _build_step_timing(step: Step) -> StepTiming:
+    return StepTiming(step, timedelta(seconds=step.usual_seconds), _get_elapsed(step.started_at, step.finished_at))
 
 
-def _between(since: datetime | None, until: datetime | None) -> timedelta | None:
+def _get_elapsed(since: datetime | None, until: datetime | None) -> timedelta | None:
     return until - since if since and until else None

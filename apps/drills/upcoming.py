@@ -1,4 +1,4 @@
-"""The calendar: what is practised next, of every playbook that says how often. Reads only."""
+"""The drill schedule: the next drill of each playbook. Read-only."""
 
 from __future__ import annotations
 
@@ -9,54 +9,54 @@ from typing import Any
 
 from apps.accounts.models import Organisation, Person
 from apps.drills.models import Drill
-from apps.drills.states import OPEN
-from apps.playbooks.definition.drill_dates import following, next_drill
-from apps.playbooks.library import Published, published_in
+from apps.drills.states import OPEN_STATES
+from apps.playbooks.definition.drill_dates import add_drill_interval, get_next_drill_date
+from apps.playbooks.library import PublishedPlaybook, list_published
 
-AHEAD = timedelta(days=366)
+SCHEDULE_HORIZON = timedelta(days=366)
 
 
 @dataclass(frozen=True)
-class Coming:
-    """The next drill of a playbook: planned by somebody, or what its own rhythm says."""
+class UpcomingDrill:
+    """A playbook's next drill, either planned explicitly or derived from its drill interval."""
 
-    playbook: Published
+    playbook: PublishedPlaybook
     day: date
     drill: Drill | None = None
 
     @property
     def pk(self) -> Any:
-        """A name of its own, by which a program reads on from here."""
+        """The playbook's id, used as the pagination cursor."""
         return self.playbook.pk
 
     @property
     def leader(self) -> Person | None:
-        """Who leads it, if anybody said so."""
+        """The assigned leader, if any."""
         return self.drill.leader if self.drill else None
 
-    def late(self, today: date) -> bool:
-        """Say whether its day is over."""
+    def is_overdue(self, today: date) -> bool:
+        """Return True if its date has passed and it has not started."""
         return self.day < today and (self.drill is None or self.drill.state == "planned")
 
-    def days(self) -> Iterable[date]:
-        """Yield its day and, where it has a rhythm, those that follow within a year."""
-        day, every = self.day, self.playbook.definition.drill_every_days
-        while day <= self.day + AHEAD:
+    def iter_dates(self) -> Iterable[date]:
+        """Yield its date and, if the playbook has a drill interval, the recurrences within a year."""
+        day, interval_days = self.day, self.playbook.definition.drill_every_days
+        while day <= self.day + SCHEDULE_HORIZON:
             yield day
-            if not every:
+            if not interval_days:
                 return
-            day = following(day, every)
+            day = add_drill_interval(day, interval_days)
 
 
-def coming(organisation: Organisation) -> list[Coming]:
-    """Return the next drill of every playbook that has one, the earliest first. Two queries."""
-    rows = Drill.objects.filter(organisation=organisation, state__in=sorted(OPEN)).select_related(
+def list_upcoming(organisation: Organisation) -> list[UpcomingDrill]:
+    """Return the next drill of every playbook that has one, earliest first. Two queries."""
+    open_drills = Drill.objects.filter(organisation=organisation, state__in=sorted(OPEN_STATES)).select_related(
         "leader", "environment"
     )
-    planned = {drill.playbook_id: drill for drill in rows}
-    found = []
-    for playbook in published_in(organisation.pk):
-        drill = planned.get(playbook.pk)
-        if day := drill.day if drill else next_drill(playbook.drilled_or_published_at, playbook.definition):
-            found.append(Coming(playbook, day, drill))
-    return sorted(found, key=lambda one: (one.day, one.playbook.name))
+    drill_by_playbook = {drill.playbook_id: drill for drill in open_drills}
+    upcoming_drills = []
+    for playbook in list_published(organisation.pk):
+        drill = drill_by_playbook.get(playbook.pk)
+        if day := drill.day if drill else get_next_drill_date(playbook.drilled_or_published_at, playbook.definition):
+            upcoming_drills.append(UpcomingDrill(playbook, day, drill))
+    return sorted(upcoming_drills, key=lambda upcoming: (upcoming.day, upcoming.playbook.name))

@@ -1,4 +1,4 @@
-"""Addresses of drills."""
+"""URLs for drills."""
 
 from django.urls import path
 
@@ -6,13 +6,13 @@ from apps.drills import views
 
 app_name = "drills"
 urlpatterns = [
-    path("", views.drills, name="drills"),
+    path("", views.drill_list, name="drills"),
     path("calendars/", views.create_calendar, name="create_calendar"),
-    path("calendars/<uuid:pk>/revocation/", views.create_revocation, name="create_revocation"),
-    path("calendars/<str:word>.ics", views.feed, name="feed"),
-    path("of/<slug:slug>/", views.plan, name="plan"),
-    path("of/<slug:slug>/start/", views.create_start, name="create_start"),
-    path("<uuid:pk>/", views.drill, name="drill"),
-    path("<uuid:pk>/outcome/", views.create_outcome, name="create_outcome"),
-    path("<uuid:pk>/cancellation/", views.create_cancellation, name="create_cancellation"),
+    path("calendars/<uuid:pk>/revocation/", views.revoke_calendar, name="create_revocation"),
+    path("calendars/<str:word>.ics", views.ics_feed, name="feed"),
+    path("of/<slug:slug>/", views.plan_drill, name="plan"),
+    path("of/<slug:slug>/start/", views.start_drill, name="create_start"),
+    path("<uuid:pk>/", views.drill_detail, name="drill"),
+    path("<uuid:pk>/outcome/", views.close_drill, name="create_outcome"),
+    path("<uuid:pk>/cancellation/", views.cancel_drill, name="create_cancellation"),
 ]

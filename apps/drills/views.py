@@ -1,4 +1,4 @@
-"""Pages of drills: the calendar, one drill with its times, and the feed for calendar programs."""
+"""Views for the drill schedule, a drill's timings and the iCalendar feed."""
 
 from __future__ import annotations
 
@@ -14,148 +14,156 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find, search_among
-from apps.accounts.time_zones import zone_of
-from apps.accounts.visibility import seen_by
+from apps.accounts.rest_api import get_or_404, search_list
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.visibility import filter_visible_to
 from apps.drills import calendar_feed, lifecycle
 from apps.drills.forms import OutcomeForm, PlanForm, StartForm
 from apps.drills.models import Calendar, Drill
-from apps.drills.states import OPEN
-from apps.drills.step_times import runs_of
-from apps.drills.upcoming import coming
+from apps.drills.states import OPEN_STATES
+from apps.drills.step_times import list_run_timings
+from apps.drills.upcoming import list_upcoming
 from apps.incidents.permissions import may_declare
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-SHOWN = 20
+MAX_PAST_DRILLS = 20
 
 
 @require_GET
-def drills(request: Request) -> HttpResponse:
-    """What is practised next, and what came of the last ones."""
-    may_read(request.person).or_refuse()
-    today = timezone.localdate(timezone=zone_of(request.organisation))
-    next_ones = search_among(
-        request, coming(request.organisation), says=lambda one: f"{one.playbook.name} {one.leader or ''}",
-        one="drill", many="drills",
-    )  # fmt: skip
-    held = seen_by(Drill.objects.exclude(state__in=sorted(OPEN)), request.person)
-    own = Calendar.objects.filter(author=request.person, revoked_at=None)
+def drill_list(request: Request) -> HttpResponse:
+    """List the upcoming drills and the outcomes of recent ones."""
+    may_read(request.person).raise_if_denied()
+    today = timezone.localdate(timezone=get_organisation_time_zone(request.organisation))
+    upcoming_page = search_list(
+        request,
+        list_upcoming(request.organisation),
+        get_text=lambda upcoming: f"{upcoming.playbook.name} {upcoming.leader or ''}",
+        singular="drill",
+        plural="drills",
+    )
+    past_drills = filter_visible_to(Drill.objects.exclude(state__in=sorted(OPEN_STATES)), request.person)
+    calendars = Calendar.objects.filter(author=request.person, revoked_at=None)
     context = {
-        "coming": next_ones.showing([(one, one.late(today)) for one in next_ones]),
-        "held": held.select_related("playbook", "leader")[:SHOWN],
-        "calendars": [(one, calendar_feed.address_of(one)) for one in own],
+        "coming": upcoming_page.with_rows([(upcoming, upcoming.is_overdue(today)) for upcoming in upcoming_page]),
+        "held": past_drills.select_related("playbook", "leader")[:MAX_PAST_DRILLS],
+        "calendars": [(calendar, calendar_feed.build_url(calendar)) for calendar in calendars],
         "may_plan": may_declare(request.person),
     }
     return render(request, "drills/drills.html", context)
 
 
 @require_http_methods(["GET", "POST"])
-def plan(request: Request, slug: str) -> HttpResponse:
-    """When a playbook is practised next, who leads; and beginning right away."""
-    may_declare(request.person).or_refuse()
-    playbook = find(Playbook.objects.select_related("published"), request, slug=slug)
-    form = _plan_form(request, playbook, request.POST or None)
+def plan_drill(request: Request, slug: str) -> HttpResponse:
+    """Schedule a playbook's next drill. The page also has the form for starting it now."""
+    may_declare(request.person).raise_if_denied()
+    playbook = get_or_404(Playbook.objects.select_related("published"), request, slug=slug)
+    form = _build_plan_form(request, playbook, request.POST or None)
     if form.is_valid():
         try:
             lifecycle.plan(playbook, by=request.person, **form.cleaned_data)
-        except Unacceptable as refusal:
-            form.add_error(str(refusal.extra.get("field", "")) or None, refusal.message)
+        except InvalidInputError as error:
+            form.add_error(str(error.extra.get("field", "")) or None, error.message)
         else:
             messages.success(request, "The drill is planned. The person who leads it gets a reminder a week before.")
             return redirect("drills:drills")
-    return _plan(request, playbook, form, StartForm(person=request.person, playbook=playbook))
+    return _render_plan_page(request, playbook, form, StartForm(person=request.person, playbook=playbook))
 
 
 @require_POST
-def create_start(request: Request, slug: str) -> HttpResponse:
-    """Begin, and go on as in earnest: with the proposal of the playbook."""
-    may_declare(request.person).or_refuse()
-    playbook = find(Playbook.objects.select_related("published"), request, slug=slug)
+def start_drill(request: Request, slug: str) -> HttpResponse:
+    """Start the drill and redirect to the proposal form, as in a real incident."""
+    may_declare(request.person).raise_if_denied()
+    playbook = get_or_404(Playbook.objects.select_related("published"), request, slug=slug)
     form = StartForm(request.POST, person=request.person, playbook=playbook)
     if not form.is_valid():
-        return _plan(request, playbook, _plan_form(request, playbook), form)
+        return _render_plan_page(request, playbook, _build_plan_form(request, playbook), form)
     drill = lifecycle.start(playbook, by=request.person, **form.cleaned_data)
     messages.success(request, "The drill has begun. From here on everything is as in earnest, and every step is timed.")
     return redirect(f"{reverse('rollbacks:new')}?incident={drill.incident_id}&playbook={slug}&kind={playbook.kind}")
 
 
-def _plan_form(request: Request, playbook: Playbook, given: Any = None) -> PlanForm:
-    now = next((one for one in coming(request.organisation) if one.pk == playbook.pk), None)
-    initial = {"day": now.day, "leader": now.leader} if now else None
-    return PlanForm(given, initial=initial, person=request.person)
+def _build_plan_form(request: Request, playbook: Playbook, form_data: Any = None) -> PlanForm:
+    next_drill = next(
+        (upcoming for upcoming in list_upcoming(request.organisation) if upcoming.pk == playbook.pk), None
+    )
+    initial = {"day": next_drill.day, "leader": next_drill.leader} if next_drill else None
+    return PlanForm(form_data, initial=initial, person=request.person)
 
 
-def _plan(request: Request, playbook: Playbook, form: PlanForm, start_form: StartForm) -> HttpResponse:
-    """Show both ways to begin, with what is not clear in either."""
+def _render_plan_page(request: Request, playbook: Playbook, form: PlanForm, start_form: StartForm) -> HttpResponse:
+    """Render the scheduling form and the start form, with any errors."""
     context = {"playbook": playbook, "form": form, "start_form": start_form}
     return render(request, "drills/plan.html", context, status=422 if form.errors or start_form.errors else 200)
 
 
 @require_GET
-def drill(request: Request, pk: UUID) -> HttpResponse:
-    """One drill: expected beside taken, step by step, and what was learned."""
-    return render(request, "drills/drill.html", _shown(request, _drill(request, pk), OutcomeForm()))
+def drill_detail(request: Request, pk: UUID) -> HttpResponse:
+    """Show a drill with its expected and actual step durations and the lessons learned."""
+    return render(
+        request, "drills/drill.html", _build_detail_context(request, _get_drill_or_404(request, pk), OutcomeForm())
+    )
 
 
 @require_POST
-def create_outcome(request: Request, pk: UUID) -> HttpResponse:
-    """Close it with what was learned."""
-    found = _drill(request, pk)
+def close_drill(request: Request, pk: UUID) -> HttpResponse:
+    """Close a drill with its outcome and lessons learned."""
+    drill = _get_drill_or_404(request, pk)
     form = OutcomeForm(request.POST)
     if not form.is_valid():
-        return render(request, "drills/drill.html", _shown(request, found, form), status=422)
-    lifecycle.close(found, by=request.person, **form.cleaned_data)
+        return render(request, "drills/drill.html", _build_detail_context(request, drill, form), status=422)
+    lifecycle.close(drill, by=request.person, **form.cleaned_data)
     messages.success(request, "The drill is closed. It counts as practice of its playbook.")
     return redirect("drills:drill", pk)
 
 
 @require_POST
-def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
-    """Call it off."""
-    lifecycle.call_off(_drill(request, pk), by=request.person, reason=request.POST.get("reason", ""))
+def cancel_drill(request: Request, pk: UUID) -> HttpResponse:
+    lifecycle.cancel(_get_drill_or_404(request, pk), by=request.person, reason=request.POST.get("reason", ""))
     messages.success(request, "The drill is called off.")
     return redirect("drills:drills")
 
 
 @require_POST
 def create_calendar(request: Request) -> HttpResponse:
-    """Make an address for one's calendar program."""
-    calendar_feed.share(by=request.person, name=request.POST.get("name", ""))
+    """Create a personal calendar feed URL."""
+    calendar_feed.create(by=request.person, name=request.POST.get("name", ""))
     messages.success(request, "Give the address to your calendar program. Everybody with it can read the calendar.")
     return redirect(f"{reverse('drills:drills')}#calendar")
 
 
 @require_POST
-def create_revocation(request: Request, pk: UUID) -> HttpResponse:
-    """Make an address lead nowhere."""
-    calendar_feed.revoke(find(Calendar, request, pk=pk), by=request.person)
+def revoke_calendar(request: Request, pk: UUID) -> HttpResponse:
+    """Revoke a calendar feed URL."""
+    calendar_feed.revoke(get_or_404(Calendar, request, pk=pk), by=request.person)
     messages.success(request, "That address leads nowhere any more.")
     return redirect(f"{reverse('drills:drills')}#calendar")
 
 
 @login_not_required
 @require_GET
-def feed(request: HttpRequest, word: str) -> HttpResponse:
-    """The calendar for a program that holds the address. No account, no cookie, no search engine."""
-    found = calendar_feed.followed(word)
-    text = calendar_feed.as_ics(f"Drills of {found.organisation.name}", coming(found.organisation), timezone.now())
+def ics_feed(request: HttpRequest, word: str) -> HttpResponse:
+    """Serve the feed to anyone with the signed URL. Needs no account or cookie, and is marked noindex."""
+    calendar = calendar_feed.get_by_token(word)
+    ics = calendar_feed.render_ics(
+        f"Drills of {calendar.organisation.name}", list_upcoming(calendar.organisation), timezone.now()
+    )
     headers = {"Cache-Control": "private, max-age=900", "X-Robots-Tag": "noindex, nofollow"}
-    return HttpResponse(text, content_type="text/calendar; charset=utf-8", headers=headers)
+    return HttpResponse(ics, content_type="text/calendar; charset=utf-8", headers=headers)
 
 
-def _drill(request: Request, pk: UUID) -> Drill:
-    may_read(request.person).or_refuse()
-    rows = Drill.objects.select_related("playbook", "leader", "incident", "environment__service")
-    return find(rows, request, pk=pk)
+def _get_drill_or_404(request: Request, pk: UUID) -> Drill:
+    may_read(request.person).raise_if_denied()
+    drills = Drill.objects.select_related("playbook", "leader", "incident", "environment__service")
+    return get_or_404(drills, request, pk=pk)
 
 
-def _shown(request: Request, found: Drill, form: OutcomeForm) -> dict[str, Any]:
+def _build_detail_context(request: Request, drill: Drill, form: OutcomeForm) -> dict[str, Any]:
     return {
-        "drill": found,
-        "runs": runs_of(found.incident),
+        "drill": drill,
+        "runs": list_run_timings(drill.incident),
         "form": form,
-        "may_close": may_declare(request.person, found.environment),
-        "open": found.state in OPEN,
+        "may_close": may_declare(request.person, drill.environment),
+        "open": drill.state in OPEN_STATES,
     }

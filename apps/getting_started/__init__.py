@@ -1,1 +1,1 @@
-"""The first day of a team: from a host's token to a rollback that is possible, without typing what the host knows."""
+"""Onboarding: from a hosting provider's token to a first possible rollback, with details read from the provider."""

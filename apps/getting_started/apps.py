@@ -1,17 +1,17 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
 
 class GettingStartedConfig(AppConfig):
-    """The app of the first day."""
+    """The onboarding app."""
 
     name = "apps.getting_started"
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """Pages: what the overview says while nothing can be rolled back yet."""
-        from apps.getting_started.stages import obstacle, what_is_missing
-        from apps.incidents.page.home import offer_missing
+        """Register the setup hints that the overview shows until a rollback is possible."""
+        from apps.getting_started.stages import get_rollback_blocker, get_setup_hint
+        from apps.incidents.page.home import register_setup_providers
 
-        offer_missing(what_is_missing, obstacle)
+        register_setup_providers(get_setup_hint, get_rollback_blocker)

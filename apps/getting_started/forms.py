@@ -1,4 +1,4 @@
-"""The forms of the first day: a token and what it reaches, and who may approve."""
+"""Onboarding forms: a token with the resource to connect, and an approver."""
 
 from __future__ import annotations
 
@@ -8,20 +8,25 @@ from typing import Any, cast
 from django import forms
 
 from apps.accounts.models import Organisation, Role
-from apps.approvals.rules.deciders import deciding_roles
-from apps.getting_started.discovery import Choice, credentials_of, discovering, places
-from apps.providers.registry import provider
-from apps.providers.views.forms import HiddenLines, attempt
-from rollback_portal.sdk.capabilities.discovery import Place
+from apps.approvals.rules.approvers import list_approver_roles
+from apps.getting_started.discovery import (
+    ResourceChoice,
+    build_credentials,
+    discover_resources,
+    list_discovery_providers,
+)
+from apps.providers.registry import get_provider
+from apps.providers.views.forms import SecretTextarea, call_with_form_errors
+from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.contract import Provider
 
-USUAL_APPROVER = "incident-commander"
+DEFAULT_APPROVER_ROLE = "incident-commander"
 
 
-class PlaceForm(forms.Form):
-    """A token, and one of the places that it reaches. The token is never written back into the page."""
+class ConnectResourceForm(forms.Form):
+    """A token and one of the resources it can access. The token is never rendered back into the page."""
 
-    use_required_attribute = False  # which fields are needed hangs on the provider
+    use_required_attribute = False  # the required fields depend on the provider
 
     provider = forms.ChoiceField(label="Where it runs")
     token = forms.CharField(
@@ -33,55 +38,65 @@ class PlaceForm(forms.Form):
     certificate = forms.CharField(
         required=False,
         max_length=10_000,
-        widget=HiddenLines({"rows": "4", "autocomplete": "off", "spellcheck": "false"}),
+        widget=SecretTextarea({"rows": "4", "autocomplete": "off", "spellcheck": "false"}),
         help_text="Only where the server signs its own, as a cluster does.",
     )
-    place = forms.CharField(required=False, max_length=2000)  # its choices come once the token was asked
+    place = forms.CharField(required=False, max_length=2000)  # choices are known only after discovery
 
     def __init__(self, role: str, data: Any = None) -> None:
         super().__init__(data, auto_id=f"{role}_%s")
-        self.role, self.found = role, cast(Sequence[Place], ())
-        choice = cast(forms.ChoiceField, self.fields["provider"])
-        known = [(one.slug, one.name) for one in discovering(role)]
-        # Nothing is chosen beforehand, so that no token is shown to another service than its own.
-        choice.choices = known if len(known) == 1 else [("", "Choose"), *known]
+        self.role, self.resources = role, cast(Sequence[DiscoveredResource], ())
+        provider_field = cast(forms.ChoiceField, self.fields["provider"])
+        provider_choices = [(candidate.slug, candidate.name) for candidate in list_discovery_providers(role)]
+        # No provider is preselected, so that a token is never sent to the wrong service.
+        provider_field.choices = provider_choices if len(provider_choices) == 1 else [("", "Choose"), *provider_choices]
         if role != "hosting":
-            choice.label = "At"
+            provider_field.label = "At"
         if role == "chat":
             self.fields["token"].label = "Access token, or the address of a workflow in Teams"
-        chosen = next((one for one in discovering(role) if one.slug == (data or {}).get("provider")), None)
-        # Within its own cluster the portal needs none.
-        self.fields["token"].required = chosen is None or any(one.required for one in chosen.credentials)
+        selected = next(
+            (
+                candidate
+                for candidate in list_discovery_providers(role)
+                if candidate.slug == (data or {}).get("provider")
+            ),
+            None,
+        )
+        # The portal needs no token inside its own cluster.
+        self.fields["token"].required = selected is None or any(
+            credential.required for credential in selected.credentials
+        )
 
     @property
-    def chosen_provider(self) -> Provider:
-        """Return the provider that was chosen."""
-        return provider(self.cleaned_data["provider"])
+    def selected_provider(self) -> Provider:
+        return get_provider(self.cleaned_data["provider"])
 
-    def find(self) -> Sequence[Place]:
-        """Ask what the token reaches; nothing where that is refused, with the errors in the form."""
+    def discover(self) -> Sequence[DiscoveredResource]:
+        """Return the resources that the token can access. On failure, add the errors to the form and return none."""
         base_url = self.cleaned_data["base_url"]
-        found = attempt(self, lambda: places(self.chosen_provider, self._credentials(), base_url))
-        self.found = found or ()
-        return self.found
+        resources = call_with_form_errors(
+            self, lambda: discover_resources(self.selected_provider, self._get_credentials(), base_url)
+        )
+        self.resources = resources or ()
+        return self.resources
 
-    def choose(self) -> Choice | None:
-        """Return the chosen place, as the provider tells it now; None with the errors in the form."""
-        wanted = self.cleaned_data["place"]
-        place = next((place for place in self.find() if place.key == wanted), None)
-        if place is None:
+    def get_choice(self) -> ResourceChoice | None:
+        """Rerun discovery and return the selected resource, or add the errors to the form and return None."""
+        selected_key = self.cleaned_data["place"]
+        resource = next((resource for resource in self.discover() if resource.key == selected_key), None)
+        if resource is None:
             if not self.errors:
                 self.add_error(None, "Choose one of those that were found.")
             return None
-        return Choice(self.chosen_provider, self._credentials(), self.cleaned_data["base_url"], place)
+        return ResourceChoice(self.selected_provider, self._get_credentials(), self.cleaned_data["base_url"], resource)
 
-    def _credentials(self) -> dict[str, str]:
-        given = self.cleaned_data
-        return credentials_of(self.chosen_provider, given["token"], given["certificate"])
+    def _get_credentials(self) -> dict[str, str]:
+        values = self.cleaned_data
+        return build_credentials(self.selected_provider, values["token"], values["certificate"])
 
 
 class ApproverForm(forms.Form):
-    """Somebody who may approve rollbacks."""
+    """Invites a person who may approve rollbacks."""
 
     email = forms.EmailField(label="Email", help_text="They get an invitation by mail.")
     name = forms.CharField(label="Name", max_length=200, required=False)
@@ -89,8 +104,8 @@ class ApproverForm(forms.Form):
 
     def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        roles = Role.objects.filter(organisation=organisation, slug__in=deciding_roles(organisation.pk))
+        roles = Role.objects.filter(organisation=organisation, slug__in=list_approver_roles(organisation.pk))
         choices = [(role.slug, role.name) for role in roles.order_by("name")]
         cast(forms.ChoiceField, self.fields["role"]).choices = choices
-        if any(slug == USUAL_APPROVER for slug, _ in choices):
-            self.fields["role"].initial = USUAL_APPROVER
+        if any(slug == DEFAULT_APPROVER_ROLE for slug, _ in choices):
+            self.fields["role"].initial = DEFAULT_APPROVER_ROLE

@@ -1,4 +1,4 @@
-"""How far an organisation is on its way to a possible rollback. Read from what is there, so nothing has to be kept."""
+"""An organisation's onboarding progress towards its first possible rollback. Derived from data; nothing is stored."""
 
 from __future__ import annotations
 
@@ -14,83 +14,98 @@ from apps.accounts.models import Membership, Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.approvals.models import Rule
-from apps.approvals.rules.deciders import deciders, deciding_roles, takes_part
-from apps.deployments.environment_kinds import elsewhere
+from apps.approvals.rules.approvers import get_approvers, get_participants, list_approver_roles
+from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.incidents.page.home import Missing
-from apps.playbooks.library import Published, offered, published_for
+from apps.incidents.page.home import SetupHint
+from apps.playbooks.library import PublishedPlaybook, get_available, list_applicable
 
-SHOWN = 10  # productions; a large company has hundreds, and a page of its own for them
-LACKING = ("error", "warning")  # the levels of a connection's findings that somebody has to see to
+MAX_LISTED_ENVIRONMENTS = 10  # large organisations have hundreds, listed on a separate page
+ACTIONABLE_LEVELS = ("error", "warning")  # levels of connection findings that need attention
 
 
-class Progress:
-    """What somebody's organisation has: production in their sight, a rollback target, who can approve, a playbook.
+class OnboardingProgress:
+    """The onboarding checklist for a person: visible production, a rollback target, an approver and a playbook.
 
-    Each is read once.
+    Each property is computed once.
     """
 
     def __init__(self, person: Person) -> None:
-        self._person, self._team = person, person.organisation_id
+        self._person, self._organisation_id = person, person.organisation_id
 
     @cached_property
-    def everywhere(self) -> QuerySet[Environment]:
-        """Every production that has a host, by its service."""
-        rows = Environment.objects.visible_to(self._person).exclude(elsewhere()).filter(connections__role="hosting")
-        return rows.order_by("service__name", "name", "pk")
+    def hosted_environments(self) -> QuerySet[Environment]:
+        """All visible production environments with a hosting connection, ordered by service."""
+        environments = (
+            Environment.objects.visible_to(self._person)
+            .exclude(non_production_filter())
+            .filter(connections__role="hosting")
+        )
+        return environments.order_by("service__name", "name", "pk")
 
     @cached_property
-    def production(self) -> list[Environment]:
-        """The first of them, and before all others those whose host's connection lacks something."""
-        lacks = Q()
-        for level in LACKING:
-            lacks |= Q(connection__findings__contains=[{"level": level}])
-        hosts = EnvironmentConnection.objects.filter(lacks, environment=OuterRef("pk"), role="hosting")
-        first = self.everywhere.order_by(Exists(hosts).desc(), *self.everywhere.query.order_by)
-        return list(first.prefetch_related("service", "live")[:SHOWN])
+    def listed_environments(self) -> list[Environment]:
+        """The first few hosted environments, starting with those whose hosting connection has findings."""
+        has_findings = Q()
+        for level in ACTIONABLE_LEVELS:
+            has_findings |= Q(connection__findings__contains=[{"level": level}])
+        faulty_hosts = EnvironmentConnection.objects.filter(has_findings, environment=OuterRef("pk"), role="hosting")
+        problems_first = self.hosted_environments.order_by(
+            Exists(faulty_hosts).desc(), *self.hosted_environments.query.order_by
+        )
+        return list(problems_first.prefetch_related("service", "live")[:MAX_LISTED_ENVIRONMENTS])
 
     @cached_property
     def has_target(self) -> bool:
-        """Whether one could go back to anything there."""
-        good = Deployment.objects.filter(environment__in=self.everywhere, good=True, taken_back_by="")
-        return good.filter(~Q(pk=F("environment__live_id")) | Q(environment__live=None)).exists()
+        """True if any hosted environment has a rollback target."""
+        good_deployments = Deployment.objects.filter(
+            environment__in=self.hosted_environments, good=True, taken_back_by=""
+        )
+        return good_deployments.filter(~Q(pk=F("environment__live_id")) | Q(environment__live=None)).exists()
 
     @cached_property
     def approvers(self) -> list[Person]:
-        """Who can approve."""
-        return list(deciders(self._team))
+        """The people who can approve."""
+        return list(get_approvers(self._organisation_id))
 
     @cached_property
-    def invited(self) -> list[Person]:
-        """Who could approve once they have accepted."""
-        rows = Person.objects.filter(organisation_id=self._team, membership=Membership.INVITED)
-        return list(rows.filter(roles__slug__in=deciding_roles(self._team)).distinct().order_by("name"))
+    def invited_approvers(self) -> list[Person]:
+        """The people who will be able to approve once they accept their invitation."""
+        invitees = Person.objects.filter(organisation_id=self._organisation_id, membership=Membership.INVITED)
+        return list(
+            invitees.filter(roles__slug__in=list_approver_roles(self._organisation_id)).distinct().order_by("name")
+        )
 
     @cached_property
-    def works_alone(self) -> bool:
-        """Whether the organisation has said that it works without a second person."""
-        return _works_alone(self._team).exists()
+    def is_single_operator(self) -> bool:
+        """True if the organisation has opted to work without a second approver."""
+        return _single_operator_rules(self._organisation_id).exists()
 
     @cached_property
     def has_approver(self) -> bool:
-        """Whether a rollback that one person asks for can be approved by another, or needs nobody."""
-        return _has_approver(self._team)
+        """True if one person's rollback can be approved by another, or needs no approval."""
+        return _has_approver(self._organisation_id)
 
     @cached_property
     def has_playbook(self) -> bool:
-        """Whether a published playbook fits."""
+        """True if a published playbook applies to a hosted environment."""
         return self.first_with_playbook is not None
 
     @cached_property
-    def first_with_playbook(self) -> tuple[Environment, Published] | None:
-        """A production with the first published playbook that fits it. Most often it is the first of them."""
-        places = chain(self.everywhere[:1], self.everywhere[1:])
-        return next(((place, playbook) for place in places for playbook in published_for(place)), None)
+    def first_with_playbook(self) -> tuple[Environment, PublishedPlaybook] | None:
+        """The first hosted environment with an applicable published playbook, and that playbook.
+
+        The first environment is queried separately because it usually matches.
+        """
+        candidates = chain(self.hosted_environments[:1], self.hosted_environments[1:])
+        return next(
+            ((environment, playbook) for environment in candidates for playbook in list_applicable(environment)), None
+        )
 
     @cached_property
     def stage(self) -> str:
-        """Return what comes next: production, releases, people, playbook, or ready."""
-        if not self.production:
+        """The next stage: production, releases, people, playbook or ready."""
+        if not self.listed_environments:
             return "production"
         if not self.has_target:
             return "releases"
@@ -99,8 +114,8 @@ class Progress:
         return "ready" if self.has_playbook else "playbook"
 
 
-NOBODY, NO_PLAYBOOK = "Nobody can approve", "No playbook fits"  # in place of “Available” beside a target
-TEXTS = {
+NO_APPROVER_LABEL, NO_PLAYBOOK_LABEL = "Nobody can approve", "No playbook fits"  # replace a target's “Available”
+STAGE_MESSAGES = {
     "production": ("No production is connected yet.", "Connect the host that serves it"),
     "releases": ("No earlier release is known to be good.", "Say which releases worked"),
     "people": ("Nobody could approve a rollback.", "Invite who may approve"),
@@ -108,55 +123,63 @@ TEXTS = {
 }
 
 
-def what_is_missing(person: Person) -> Missing | None:
-    """Return what the overview says while nothing can be rolled back, with the way there for whoever may go it."""
+def get_setup_hint(person: Person) -> SetupHint | None:
+    """Return the overview's hint while no rollback is possible. Administrators also get a link to the setup page."""
     if _looks_ready(person.organisation_id):
         return None
-    there = Progress(person)
-    if there.stage == "ready":
+    progress = OnboardingProgress(person)
+    if progress.stage == "ready":
         return None
-    fact, deed = TEXTS[there.stage]
-    if there.stage == "people" and there.invited:
-        fact = f"Nobody could approve a rollback until {there.invited[0].name} accepts the invitation."
+    problem, action_label = STAGE_MESSAGES[progress.stage]
+    if progress.stage == "people" and progress.invited_approvers:
+        problem = f"Nobody could approve a rollback until {progress.invited_approvers[0].name} accepts the invitation."
     if not may(person, ADMINISTER):
-        return Missing(fact, "Nothing can be rolled back until then. An administrator of the portal can change that.")
-    return Missing(fact, "Nothing can be rolled back until then.", reverse("getting_started:start"), deed)
+        return SetupHint(
+            problem, "Nothing can be rolled back until then. An administrator of the portal can change that."
+        )
+    return SetupHint(problem, "Nothing can be rolled back until then.", reverse("getting_started:start"), action_label)
 
 
-def obstacle(organisation_id: Any, environments: Sequence[Environment]) -> str:
-    """Return in a few words why nobody can go back to a target that is there; an empty text costs one query."""
-    rows = Organisation.objects.annotate(ready=_everything(organisation_id), approvable=_approvable(organisation_id))
-    there = rows.values("ready", "approvable").get(pk=organisation_id)
-    if there["ready"]:
+def get_rollback_blocker(organisation_id: Any, environments: Sequence[Environment]) -> str:
+    """Return a short label for why an existing target cannot be used, or "". One query if everything is set up."""
+    organisations = Organisation.objects.annotate(
+        ready=_ready_condition(organisation_id), approvable=_approvable_condition(organisation_id)
+    )
+    status = organisations.values("ready", "approvable").get(pk=organisation_id)
+    if status["ready"]:
         return ""
-    if not there["approvable"]:
-        return NOBODY
-    return "" if any(published_for(environment) for environment in environments) else NO_PLAYBOOK
+    if not status["approvable"]:
+        return NO_APPROVER_LABEL
+    return "" if any(list_applicable(environment) for environment in environments) else NO_PLAYBOOK_LABEL
 
 
-def _works_alone(organisation_id: Any) -> QuerySet[Rule]:
+def _single_operator_rules(organisation_id: Any) -> QuerySet[Rule]:
     return Rule.objects.filter(organisation_id=organisation_id, active=True, demand__alone=True)
 
 
-def _approvable(organisation_id: Any) -> Q:
-    """Return the condition that a rollback which one person asks for can be approved by another, or needs nobody."""
-    a_second = takes_part(organisation_id)[1:2]
-    return Q(Exists(_works_alone(organisation_id))) | Q(Exists(deciders(organisation_id)) & Exists(a_second))
+def _approvable_condition(organisation_id: Any) -> Q:
+    """Return the condition that one person's rollback can be approved by another, or needs no approval."""
+    second_member = get_participants(organisation_id)[1:2]
+    return Q(Exists(_single_operator_rules(organisation_id))) | Q(
+        Exists(get_approvers(organisation_id)) & Exists(second_member)
+    )
 
 
 def _has_approver(organisation_id: Any) -> bool:
-    return Organisation.objects.filter(pk=organisation_id).filter(_approvable(organisation_id)).exists()
+    return Organisation.objects.filter(pk=organisation_id).filter(_approvable_condition(organisation_id)).exists()
 
 
-def _everything(organisation_id: Any) -> Q:
-    """Return the condition that nothing needs a closer look: each thing is there, of whatever service."""
+def _ready_condition(organisation_id: Any) -> Q:
+    """Return a cheap readiness condition: every prerequisite exists, though not necessarily for the same service."""
     production = Environment.objects.filter(organisation_id=organisation_id, connections__role="hosting")
-    good = Deployment.objects.filter(organisation_id=organisation_id, good=True, taken_back_by="")
-    playbooks = offered(organisation_id)
-    rest = Q(Exists(production.exclude(elsewhere())) & Exists(good) & Exists(playbooks))
-    return rest & _approvable(organisation_id)
+    good_deployments = Deployment.objects.filter(organisation_id=organisation_id, good=True, taken_back_by="")
+    playbooks = get_available(organisation_id)
+    has_prerequisites = Q(
+        Exists(production.exclude(non_production_filter())) & Exists(good_deployments) & Exists(playbooks)
+    )
+    return has_prerequisites & _approvable_condition(organisation_id)
 
 
 def _looks_ready(organisation_id: Any) -> bool:
-    """Say whether nothing needs a closer look. One query."""
-    return Organisation.objects.filter(pk=organisation_id).filter(_everything(organisation_id)).exists()
+    """Return True if the cheap readiness condition holds. One query."""
+    return Organisation.objects.filter(pk=organisation_id).filter(_ready_condition(organisation_id)).exists()

@@ -1,4 +1,4 @@
-"""The page of the first day: each deed leads back to it, and it shows what comes next."""
+"""Onboarding views. Every action redirects back to the start page, which shows the next stage."""
 
 from __future__ import annotations
 
@@ -15,144 +15,159 @@ from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle as people
-from apps.accounts.form_posts import refuse_into
-from apps.accounts.people.invitations import invite_and_tell
+from apps.accounts.form_posts import capture_form_errors
+from apps.accounts.people.invitations import send_and_report
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import refer
+from apps.accounts.rest_api import resolve_reference
 from apps.approvals.single_operator import may_work_alone
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.deployments.targets import hosted_releases
-from apps.getting_started import connecting, rehearsal
-from apps.getting_started.forms import ApproverForm, PlaceForm
-from apps.getting_started.stages import LACKING, Progress
-from apps.providers.views.forms import attempt
-from apps.timeline.exceptions import Unacceptable
+from apps.getting_started import first_dry_run, provisioning
+from apps.getting_started.forms import ApproverForm, ConnectResourceForm
+from apps.getting_started.stages import ACTIONABLE_LEVELS, OnboardingProgress
+from apps.providers.views.forms import call_with_form_errors
+from apps.timeline.exceptions import InvalidInputError
 
-BESIDE = {"flags": "Feature flags", "chat": "Chat"}  # what helps beside the host, by connection role
+OPTIONAL_ROLES = {"flags": "Feature flags", "chat": "Chat"}  # non-hosting connection role → label
 
 
 @require_GET
 def start(request: Request) -> HttpResponse:
-    """Show how far the team is, and the form of the next stage."""
-    may(request.person, ADMINISTER).or_refuse()
-    return _page(request)
+    """Show the onboarding progress and the form for the next stage."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    return _render_start_page(request)
 
 
 @require_POST
 @sensitive_post_parameters("token")
-def find_places(request: Request) -> HttpResponse:
-    """Show what a token reaches. Nothing is stored."""
-    may(request.person, ADMINISTER).or_refuse()
-    role = _role_of(request)
-    form = PlaceForm(role, request.POST)
+def discover_resources(request: Request) -> HttpResponse:
+    """List the resources that a token can access. Nothing is stored."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    role = _parse_role(request)
+    form = ConnectResourceForm(role, request.POST)
     if form.is_valid():
-        form.find()
+        form.discover()
     if request.headers.get("HX-Request") == "true":
         return render(request, "getting_started/_places.html", {"form": form, "role": role})
-    if form.found:
+    if form.resources:
         messages.info(request, "Enter the token once more when you have chosen: it is kept nowhere until then.")
-    return _page(request, **{_form_of(role): form})
+    return _render_start_page(request, **{_get_form_key(role): form})
 
 
 @require_POST
 @sensitive_post_parameters("token")
 def create_connection(request: Request) -> HttpResponse:
-    """Connect what was chosen: the project that is production, or what helps beside its host."""
-    may(request.person, ADMINISTER).or_refuse()
-    require_fresh(request, back=reverse("getting_started:start"), keep=False)
-    role = _role_of(request)
-    form = PlaceForm(role, request.POST)
-    if form.is_valid() and (chosen := form.choose()):
-        connect = connecting.connect_production if role == "hosting" else partial(connecting.connect_beside, role=role)
-        if attempt(form, lambda: connect(request.organisation, chosen, by=request.person)):
+    """Connect the selected resource, either as production hosting or for an optional role."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    require_recent_sign_in(request, next_url=reverse("getting_started:start"), save_form=False)
+    role = _parse_role(request)
+    form = ConnectResourceForm(role, request.POST)
+    if form.is_valid() and (choice := form.get_choice()):
+        connect = (
+            provisioning.connect_production if role == "hosting" else partial(provisioning.connect_for_role, role=role)
+        )
+        if call_with_form_errors(form, lambda: connect(request.organisation, choice, by=request.person)):
             return redirect("getting_started:start")
-    return _page(request, **{_form_of(role): form})
+    return _render_start_page(request, **{_get_form_key(role): form})
 
 
 @require_POST
 def create_targets(request: Request) -> HttpResponse:
-    """Mark releases of the host as good, so that one can go back to them."""
-    rows = Environment.objects.select_related("service", "live")
-    environment = refer(rows, request, "environment", pk=request.POST.get("environment", ""))
-    chosen = request.POST.getlist("releases")
-    if not chosen:
-        raise Unacceptable("Choose at least one release that worked. Nothing was changed.", field="releases")
-    hosted_releases.take_over(environment, chosen, by=request.person)
+    """Import releases from the hosting provider as known-good rollback targets."""
+    environments = Environment.objects.select_related("service", "live")
+    environment = resolve_reference(environments, request, "environment", pk=request.POST.get("environment", ""))
+    references = request.POST.getlist("releases")
+    if not references:
+        raise InvalidInputError("Choose at least one release that worked. Nothing was changed.", field="releases")
+    hosted_releases.import_releases(environment, references, by=request.person)
     return redirect("getting_started:start")
 
 
 @require_POST
 def create_approver(request: Request) -> HttpResponse:
-    """Invite somebody who may approve."""
-    require_fresh(request, back=reverse("getting_started:start"))
+    """Invite an approver."""
+    require_recent_sign_in(request, next_url=reverse("getting_started:start"))
     form = ApproverForm(request.organisation, request.POST)
     if form.is_valid():
-        given = form.cleaned_data
-        with refuse_into(form):
+        values = form.cleaned_data
+        with capture_form_errors(form):
             person = people.add_person(
-                request.organisation, by=request.person, email=given["email"], name=given["name"], roles=[given["role"]]
+                request.organisation,
+                by=request.person,
+                email=values["email"],
+                name=values["name"],
+                roles=[values["role"]],
             )
-            invite_and_tell(request, person)
+            send_and_report(request, person)
             return redirect("getting_started:start")
-    return _page(request, approver_form=form)
+    return _render_start_page(request, approver_form=form)
 
 
 @require_GET
 def dry_run(request: Request) -> HttpResponse:
-    """Show what a rollback would do now. Providers are read, nothing is sent."""
-    may(request.person, ADMINISTER).or_refuse()
-    trial = rehearsal.rehearse(request.person)
+    """Show what a rollback would do now. Reads from providers but changes nothing."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    trial = first_dry_run.plan_first_rollback(request.person)
     if trial is None:
         messages.info(request, "Nothing can be rolled back yet, so there is nothing to try.")
         return redirect("getting_started:start")
     return render(request, "getting_started/dry_run.html", {"trial": trial})
 
 
-def _page(request: Request, **forms: Any) -> HttpResponse:
-    failed = any(form.errors for form in forms.values())
-    there = Progress(request.person)
-    place = there.everywhere.first()
+def _render_start_page(request: Request, **forms: Any) -> HttpResponse:
+    has_errors = any(form.errors for form in forms.values())
+    progress = OnboardingProgress(request.person)
+    environment = progress.hosted_environments.first()
     context = {
-        "progress": there,
-        "production": _with_what_they_lack(there.production),
-        "place": place,
-        "offer": hosted_releases.offered(place) if place and there.stage == "releases" else None,
-        "host_form": PlaceForm("hosting"),
+        "progress": progress,
+        "production": _with_hosting_findings(progress.listed_environments),
+        "place": environment,
+        "offer": hosted_releases.list_importable(environment) if environment and progress.stage == "releases" else None,
+        "host_form": ConnectResourceForm("hosting"),
         "approver_form": ApproverForm(request.organisation),
         "may_work_alone": may_work_alone(request.person),
         "beside": [
-            (role, title, forms.pop(_form_of(role), None) or PlaceForm(role), _filled(place, role))
-            for role, title in BESIDE.items()
+            (
+                role,
+                title,
+                forms.pop(_get_form_key(role), None) or ConnectResourceForm(role),
+                _get_connection_name(environment, role),
+            )
+            for role, title in OPTIONAL_ROLES.items()
         ],
         **forms,
     }
-    return render(request, "getting_started/start.html", context, status=422 if failed else 200)
+    return render(request, "getting_started/start.html", context, status=422 if has_errors else 200)
 
 
-def _with_what_they_lack(production: Sequence[Environment]) -> list[tuple[Environment, list[dict[str, Any]]]]:
-    """Pair each with what the last check of its host's connection found wrong, in the provider's words."""
-    lacking: dict[Any, list[dict[str, Any]]] = defaultdict(list)
-    uses = EnvironmentConnection.objects.filter(environment__in=production, role="hosting")
-    for use in uses.prefetch_related("connection"):
-        lacking[use.environment_id] += [one for one in use.connection.findings if one["level"] in LACKING]
-    return [(one, lacking[one.pk]) for one in production]
+def _with_hosting_findings(environments: Sequence[Environment]) -> list[tuple[Environment, list[dict[str, Any]]]]:
+    """Pair each environment with the errors and warnings from the last check of its hosting connection."""
+    findings: dict[Any, list[dict[str, Any]]] = defaultdict(list)
+    bindings = EnvironmentConnection.objects.filter(environment__in=environments, role="hosting")
+    for binding in bindings.prefetch_related("connection"):
+        findings[binding.environment_id] += [
+            finding for finding in binding.connection.findings if finding["level"] in ACTIONABLE_LEVELS
+        ]
+    return [(environment, findings[environment.pk]) for environment in environments]
 
 
-def _filled(place: Environment | None, role: str) -> str:
-    """Return what fills the role in production already."""
-    use = place.connections.filter(role=role).select_related("connection").first() if place else None
-    return use.connection.name if use else ""
+def _get_connection_name(environment: Environment | None, role: str) -> str:
+    """Return the name of the connection that already fills the role, or ""."""
+    binding = environment.connections.filter(role=role).select_related("connection").first() if environment else None
+    return binding.connection.name if binding else ""
 
 
-def _role_of(request: Request) -> str:
+def _parse_role(request: Request) -> str:
     role = request.POST.get("role", "hosting")
-    if role != "hosting" and role not in BESIDE:
-        raise Unacceptable("Only a host, feature flags and chat are connected here. Nothing was saved.", field="role")
+    if role != "hosting" and role not in OPTIONAL_ROLES:
+        raise InvalidInputError(
+            "Only a host, feature flags and chat are connected here. Nothing was saved.", field="role"
+        )
     return role
 
 
-def _form_of(role: str) -> str:
+def _get_form_key(role: str) -> str:
     return "host_form" if role == "hosting" else f"{role}_form"

@@ -1,4 +1,4 @@
-"""What an incident touches: parts of its service, which everybody outside may read, and clients, who are not named."""
+"""What an incident affects: components of its service, which are public, and clients, which are internal."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from apps.deployments.models import Part
 from apps.incidents import events
 from apps.incidents.models import Affected, Client, Incident
 from apps.incidents.permissions import may_lead
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 
 
-class Touched(NamedTuple):
-    """The names of what an incident touches. Clients are never named outside."""
+class AffectedNames(NamedTuple):
+    """The names of the affected components and clients. Client names are never published."""
 
-    parts: list[str]
+    components: list[str]
     clients: list[str]
 
 
@@ -26,42 +26,42 @@ class Touched(NamedTuple):
 def mark_affected(
     incident: Incident, *, by: Any, parts: Sequence[Part] | None = None, clients: Sequence[Client] | None = None
 ) -> Incident:
-    """Say which parts and which clients an incident touches: whole lists; one that is None stays as it is.
+    """Replace the lists of affected components and clients. A list that is None is left unchanged.
 
-    It can still be said when the incident is over. Raises Forbidden or Unacceptable.
+    Also allowed after the incident is resolved. Raises `ForbiddenError` or `InvalidInputError`.
     """
     incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
-    may_lead(by, incident).or_refuse()
-    if any(part.service_id != incident.service_id for part in parts or ()):
-        raise Unacceptable("That part belongs to another service.", field="parts", code="unknown_reference")
-    if parts is not None and _mark(incident, "part", parts):
-        names = ", ".join(part.name for part in parts) or "no part in particular"
-        record(events.PARTS_MARKED, incident, by=by, incident=incident, parts=names)
-    if clients is not None and _mark(incident, "client", clients):
+    may_lead(by, incident).raise_if_denied()
+    if any(component.service_id != incident.service_id for component in parts or ()):
+        raise InvalidInputError("That part belongs to another service.", field="parts", code="unknown_reference")
+    if parts is not None and _replace_marks(incident, "part", parts):
+        names = ", ".join(component.name for component in parts) or "no part in particular"
+        record_event(events.COMPONENTS_MARKED, incident, by=by, incident=incident, parts=names)
+    if clients is not None and _replace_marks(incident, "client", clients):
         names = ", ".join(client.name for client in clients) or "none in particular"
-        record(events.CLIENTS_MARKED, incident, by=by, incident=incident, clients=names)
+        record_event(events.CLIENTS_MARKED, incident, by=by, incident=incident, clients=names)
     return incident
 
 
-def touched(incident: Incident) -> Touched:
-    """Return the names of what an incident touches: parts in the service's order, then clients. One query, or none."""
+def get_affected_names(incident: Incident) -> AffectedNames:
+    """Return the affected components in the service's order, and the clients. One query unless prefetched."""
     marks = incident.affected.all()
-    parts = sorted((mark.part.position, mark.part.name) for mark in marks if mark.part)
-    return Touched([name for _, name in parts], sorted(mark.client.name for mark in marks if mark.client))
+    components = sorted((mark.part.position, mark.part.name) for mark in marks if mark.part)
+    return AffectedNames([name for _, name in components], sorted(mark.client.name for mark in marks if mark.client))
 
 
-def in_words(incident: Incident) -> str:
-    """Say what is affected for a message to anybody: the marked parts, or else the whole service."""
-    return ", ".join(touched(incident).parts) or incident.service.name
+def describe_affected(incident: Incident) -> str:
+    """Return a public description of what is affected: the marked components, or else the service."""
+    return ", ".join(get_affected_names(incident).components) or incident.service.name
 
 
-def _mark(incident: Incident, what: str, things: Sequence[Part] | Sequence[Client]) -> bool:
-    """Mark these and no others; returns whether that changed anything."""
-    rows = incident.affected.exclude(**{what: None})
-    before, now = set(rows.values_list(f"{what}_id", flat=True)), {thing.pk for thing in things}
-    rows.exclude(**{f"{what}__in": now}).delete()
+def _replace_marks(incident: Incident, field_name: str, targets: Sequence[Part] | Sequence[Client]) -> bool:
+    """Replace the marks of one type, and return True if anything changed."""
+    marks = incident.affected.exclude(**{field_name: None})
+    old_ids, new_ids = set(marks.values_list(f"{field_name}_id", flat=True)), {target.pk for target in targets}
+    marks.exclude(**{f"{field_name}__in": new_ids}).delete()
     Affected.objects.bulk_create(
-        Affected(organisation_id=incident.organisation_id, incident=incident, **{f"{what}_id": key})
-        for key in now - before
+        Affected(organisation_id=incident.organisation_id, incident=incident, **{f"{field_name}_id": target_id})
+        for target_id in new_ids - old_ids
     )
-    return before != now
+    return old_ids != new_ids

@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,29 +10,39 @@ class IncidentsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
         from apps.incidents import commitments, permissions, streams
         from apps.incidents.page import live
         from apps.timeline import entries
         from apps.timeline.live import stream
 
-        # Live pages: whenever an event concerns one that somebody watches.
+        # Live pages: re-rendered when an event concerns a page that is open.
         stream.register(
-            "now", concerns=live.concerns_now, render=live.now, moves=lambda key: True, changed=live.changed_now
+            "now",
+            concerns=live.affects_overview,
+            render=live.render_overview,
+            needs_refresh=lambda key: True,
+            render_changes=live.render_overview_changes,
         )
-        stream.register("incident", concerns=live.concerns_incident, render=live.newest_first)
-        stream.register("incident-oldest-first", concerns=live.concerns_incident, render=live.oldest_first)
+        stream.register("incident", concerns=live.affects_incident, render=live.render_incident_newest_first)
+        stream.register(
+            "incident-oldest-first", concerns=live.affects_incident, render=live.render_incident_oldest_first
+        )
 
-        # Streams of the REST API: once for each event that concerns the incident.
-        inside, outside = streams.ITEM_TOPICS[streams.INSIDE], streams.ITEM_TOPICS[streams.OUTSIDE]
-        told, public = streams.PUBLIC_ITEMS
-        stream.register(inside, concerns=streams.is_of, each=streams.as_item)
-        stream.register(outside, concerns=streams.is_told_of, each=streams.as_item)
-        stream.register(told, concerns=streams.is_told_of, each=streams.as_public_item)
-        stream.register(public, concerns=streams.is_public_of, each=streams.as_public_item)
+        # REST API streams: one item per event of the incident.
+        internal_topic, stakeholder_topic = streams.ITEM_TOPICS[streams.INTERNAL], streams.ITEM_TOPICS[streams.EXTERNAL]
+        shared_topic, public_topic = streams.ANONYMOUS_ITEM_TOPICS
+        stream.register(internal_topic, concerns=streams.is_incident_event, serialize_event=streams.serialize_event)
+        stream.register(
+            stakeholder_topic, concerns=streams.is_stakeholder_event, serialize_event=streams.serialize_event
+        )
+        stream.register(
+            shared_topic, concerns=streams.is_stakeholder_event, serialize_event=streams.serialize_public_event
+        )
+        stream.register(public_topic, concerns=streams.is_public_event, serialize_event=streams.serialize_public_event)
 
-        # The record: whenever somebody reads it.
-        entries.readable_if(permissions.may_read_the_record)
+        # Audit log: the permission check for readers.
+        entries.register_read_check(permissions.may_read_audit_log)
 
-        # Pages: what was promised about an incident.
-        commitments.offer_pledges(commitments.duties_to_tell)
+        # Pages: an incident's follow-ups.
+        commitments.register_follow_up_source(commitments.iter_acknowledgements)

@@ -1,6 +1,7 @@
-"""What was promised about an incident, to whom, until when, and what proves that it was kept.
+"""An incident's follow-ups: what is due, who owns it, by when, and the evidence of completion.
 
-A promise is no row of its own: whoever makes some (updates, checklists, duties to tell) registers how to read them.
+Follow-ups are not stored here. Each source (updates, checklists, acknowledgements) registers a function that lists its
+own.
 """
 
 from __future__ import annotations
@@ -17,49 +18,57 @@ from apps.incidents.models import Incident
 
 
 @dataclass(frozen=True)
-class Pledge:
-    """One promise. Open while `kept_at` is None; `proof` says what kept it, `url` leads to where it is kept."""
+class FollowUp:
+    """One follow-up, open while `completed_at` is None. `url` leads to where it can be completed."""
 
-    what: str
+    title: str
     owner: str
     due_at: datetime | None
-    kept_at: datetime | None = None
-    proof: str = ""
+    completed_at: datetime | None = None
+    evidence: str = ""
     url: str = ""
 
     @property
     def pk(self) -> str:
-        """A name of its own, by which a program reads on from here."""
-        return f"{crc32(f'{self.what}{self.due_at}'.encode()):x}"
+        """A synthetic id, used as the pagination cursor."""
+        return f"{crc32(f'{self.title}{self.due_at}'.encode()):x}"
 
-    def late(self, now: datetime) -> bool:
-        """Say whether it was not kept in time."""
-        return self.due_at is not None and (self.kept_at or now) > self.due_at
-
-
-_asked: list[Callable[[Incident], Iterable[Pledge]]] = []
+    def is_late(self, now: datetime) -> bool:
+        """Return True if it is overdue or was completed after its deadline."""
+        return self.due_at is not None and (self.completed_at or now) > self.due_at
 
 
-def offer_pledges(ask: Callable[[Incident], Iterable[Pledge]]) -> None:
-    """Register who knows promises about an incident; called once, from an app's ready()."""
-    _asked.append(ask)
+_follow_up_sources: list[Callable[[Incident], Iterable[FollowUp]]] = []
 
 
-def ledger(incident: Incident) -> list[Pledge]:
-    """Return every promise about an incident: the open ones first, by their time."""
-    found = [pledge for ask in _asked for pledge in ask(incident)]
-    found.sort(key=lambda one: (one.kept_at is not None, (one.due_at or one.kept_at or incident.declared_at)))
-    return found
+def register_follow_up_source(source: Callable[[Incident], Iterable[FollowUp]]) -> None:
+    """Register a function that lists an incident's follow-ups. Call it once, from `AppConfig.ready()`."""
+    _follow_up_sources.append(source)
 
 
-def open_pledges(incident: Incident) -> list[Pledge]:
-    """Return what is still to be kept."""
-    return [pledge for pledge in ledger(incident) if pledge.kept_at is None]
+def list_follow_ups(incident: Incident) -> list[FollowUp]:
+    """Return all follow-ups of an incident, open ones first, then by due time."""
+    follow_ups = [follow_up for source in _follow_up_sources for follow_up in source(incident)]
+    follow_ups.sort(
+        key=lambda follow_up: (
+            follow_up.completed_at is not None,
+            (follow_up.due_at or follow_up.completed_at or incident.declared_at),
+        )
+    )
+    return follow_ups
 
 
-def duties_to_tell(incident: Incident) -> Iterable[Pledge]:
-    """Yield who had to be told of a deed that nobody agreed to, and when they read it."""
-    for debt in Debt.objects.filter(incident=incident, person__active=True).select_related("person", "question"):
-        name, read_at = debt.person.name, debt.acknowledged_at
-        what, proof = f"{name} must read: {debt.question.title}", f"{name} says so" if read_at else ""
-        yield Pledge(what, name, debt.due_at, read_at, proof, f"{reverse('approvals:questions')}#debts")
+def list_open_follow_ups(incident: Incident) -> list[FollowUp]:
+    return [follow_up for follow_up in list_follow_ups(incident) if follow_up.completed_at is None]
+
+
+def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
+    """Yield a follow-up for each person who has to acknowledge an action that was taken without approval."""
+    for acknowledgement in Debt.objects.filter(incident=incident, person__active=True).select_related(
+        "person", "question"
+    ):
+        name, read_at = acknowledgement.person.name, acknowledgement.acknowledged_at
+        title, evidence = f"{name} must read: {acknowledgement.question.title}", f"{name} says so" if read_at else ""
+        yield FollowUp(
+            title, name, acknowledgement.due_at, read_at, evidence, f"{reverse('approvals:questions')}#debts"
+        )

@@ -1,4 +1,4 @@
-"""Put right what was said of an incident when it was declared. What it said before stays in the record."""
+"""Corrects the details given when an incident was declared. The audit log keeps the previous values."""
 
 from __future__ import annotations
 
@@ -8,21 +8,21 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.incidents import events, facts
+from apps.incidents import events, incident_fields
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Event
 
-CHECKED: Mapping[str, Callable[[Any], Any]] = {
-    "title": facts.title,
-    "summary": facts.summary,
-    "started_at": facts.beginning,
-    "affected_users_percent": facts.share_of_users,
+FIELD_CLEANERS: Mapping[str, Callable[[Any], Any]] = {
+    "title": incident_fields.clean_title,
+    "summary": incident_fields.clean_summary,
+    "started_at": incident_fields.clean_started_at,
+    "affected_users_percent": incident_fields.clean_affected_percent,
     "externally_visible": bool,
 }
-CALLED = {
+FIELD_LABELS = {
     "summary": "what is known",
     "started_at": "when it began",
     "affected_users_percent": "how many users are affected",
@@ -31,32 +31,39 @@ CALLED = {
 
 
 @transaction.atomic
-def correct(incident: Incident, *, by: Any, **said: Any) -> Incident:
-    """Say it in other words or numbers, also when it is over; whatever is not named stays. `said` are keys of CHECKED.
+def correct(incident: Incident, *, by: Any, **fields: Any) -> Incident:
+    """Update the given fields (keys of `FIELD_CLEANERS`), even after the incident is resolved.
 
-    The same again changes nothing, and nobody is mailed for a slip. Raises Forbidden or Unacceptable.
+    Idempotent, and sends no email. Raises `ForbiddenError` or `InvalidInputError`.
     """
     incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
-    may_lead(by, incident).or_refuse()
-    now = {name: CHECKED[name](value) for name, value in said.items()}
-    before = {name: getattr(incident, name) for name, value in now.items() if getattr(incident, name) != value}
-    if not before:
+    may_lead(by, incident).raise_if_denied()
+    new_values = {name: FIELD_CLEANERS[name](value) for name, value in fields.items()}
+    old_values = {
+        name: getattr(incident, name) for name, value in new_values.items() if getattr(incident, name) != value
+    }
+    if not old_values:
         return incident
-    for name in before:
-        setattr(incident, name, now[name])
-    if "started_at" in before and incident.started_at > incident.declared_at:
-        raise Unacceptable("It began before it was declared. Nothing was changed.", field="started_at")
-    incident.save(update_fields=list(before))
-    if before.pop("title", None):
-        declared = Event.objects.of_incident(incident.pk).filter(kind=events.DECLARED.name).first()
-        record(events.TITLE_CORRECTED, incident, by=by, incident=incident, revises=declared, title=incident.title)
-    if before:
-        changes = [f"{CALLED[name]}: {_in_words(now[name])} (before: {_in_words(old)})" for name, old in before.items()]
-        record(events.FACTS_CORRECTED, incident, by=by, incident=incident, changes="; ".join(changes))
+    for name in old_values:
+        setattr(incident, name, new_values[name])
+    if "started_at" in old_values and incident.started_at > incident.declared_at:
+        raise InvalidInputError("It began before it was declared. Nothing was changed.", field="started_at")
+    incident.save(update_fields=list(old_values))
+    if old_values.pop("title", None):
+        declared_event = Event.objects.for_incident(incident.pk).filter(kind=events.DECLARED.name).first()
+        record_event(
+            events.TITLE_CORRECTED, incident, by=by, incident=incident, revises=declared_event, title=incident.title
+        )
+    if old_values:
+        changes = [
+            f"{FIELD_LABELS[name]}: {_format_value(new_values[name])} (before: {_format_value(old_value)})"
+            for name, old_value in old_values.items()
+        ]
+        record_event(events.FACTS_CORRECTED, incident, by=by, incident=incident, changes="; ".join(changes))
     return incident
 
 
-def _in_words(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, datetime):
         return f"{value.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
     if isinstance(value, bool):

@@ -1,6 +1,6 @@
-"""How an environment does: the limits that its organisation has set, with the newest number held against each.
+"""Environment health: the latest measurement for each of the organisation's thresholds.
 
-Who measures is not known here: every source registers itself. What nobody has measured lately is not known, never well.
+Measurement sources register themselves. Without a recent measurement, health is unknown, never healthy.
 """
 
 from __future__ import annotations
@@ -19,83 +19,82 @@ from apps.deployments.models import Environment
 
 @dataclass(frozen=True)
 class Measurement:
-    """One limit and the newest number held against it; `text` says both: "25 % of requests fail (limit 1 %)"."""
+    """The latest value for one threshold. `text` states both: "25 % of requests fail (limit 1 %)"."""
 
     value: float
-    limit: float
+    threshold: float
     text: str
     at: datetime
-    stale: bool = False  # too old to say how it is now
+    stale: bool = False  # too old to reflect the current state
 
     @property
-    def holds(self) -> bool:
-        """Whether the limit holds."""
-        return self.value <= self.limit
+    def is_within_threshold(self) -> bool:
+        return self.value <= self.threshold
 
 
 @dataclass(frozen=True)
 class Health:
-    """How one environment does, as far as it was measured. `state` is in_order, broken or unmeasured."""
+    """The measured health of one environment. `state` is in_order, broken or unmeasured."""
 
-    measured: tuple[Measurement, ...] = ()
+    measurements: tuple[Measurement, ...] = ()
 
     @property
     def fresh(self) -> list[Measurement]:
-        """What still tells how it is now."""
-        return [one for one in self.measured if not one.stale]
+        """The measurements that are not stale."""
+        return [measurement for measurement in self.measurements if not measurement.stale]
 
     @property
-    def broken(self) -> list[Measurement]:
-        """The limits that do not hold now."""
-        return [one for one in self.fresh if not one.holds]
+    def breaches(self) -> list[Measurement]:
+        """The fresh measurements that exceed their threshold."""
+        return [measurement for measurement in self.fresh if not measurement.is_within_threshold]
 
     @property
     def state(self) -> str:
-        """Whether every measured limit holds."""
-        return "broken" if self.broken else "in_order" if self.fresh else "unmeasured"
+        """ "broken" if any threshold is breached, "in_order" if none is, "unmeasured" without fresh measurements."""
+        return "broken" if self.breaches else "in_order" if self.fresh else "unmeasured"
 
     @property
-    def told(self) -> Measurement | None:
-        """The measurement to name: a broken limit first, then a fresh number, then an old one; None: never measured."""
-        return next(iter([*self.broken, *self.fresh, *self.measured]), None)
+    def primary_measurement(self) -> Measurement | None:
+        """The measurement to highlight: a breach, else a fresh one, else a stale one. None if never measured."""
+        return next(iter([*self.breaches, *self.fresh, *self.measurements]), None)
 
     @property
     def text(self) -> str:
-        """Every broken limit with its number, or the number that was measured; empty where nothing is known of now."""
-        return "; ".join(one.text for one in self.broken or self.fresh[:1])
+        """All breaches, or else the first fresh measurement, as text. Empty without fresh measurements."""
+        return "; ".join(measurement.text for measurement in self.breaches or self.fresh[:1])
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
-        told = self.told
-        numbers = {"value": told.value, "limit": told.limit, "at": told.at.isoformat()} if told else {}
+        """Serialize the health for the API."""
+        primary = self.primary_measurement
+        numbers = {"value": primary.value, "limit": primary.threshold, "at": primary.at.isoformat()} if primary else {}
         return {"state": self.state, "text": self.text, **numbers}
 
 
-Source = Callable[[Collection[Environment], datetime], Iterable[tuple[UUID, Measurement]]]
+MeasurementSource = Callable[[Collection[Environment], datetime], Iterable[tuple[UUID, Measurement]]]
 
-_sources: list[Source] = []
+_sources: list[MeasurementSource] = []
 
 
-def measure_by(source: Source) -> None:
-    """Register who measures; called from an app's ready(). A source reads only what is stored, and asks nobody."""
+def register_measurement_source(source: MeasurementSource) -> None:
+    """Register a source from `AppConfig.ready()`. A source must only read stored data and call no provider."""
     _sources.append(source)
 
 
-def health_of(environments: Collection[Environment], now: datetime | None = None) -> dict[UUID, Health]:
-    """Return how each of these environments does. One query for each source, however many there are."""
-    found: dict[UUID, list[Measurement]] = defaultdict(list)
+def get_health_by_environment(environments: Collection[Environment], now: datetime | None = None) -> dict[UUID, Health]:
+    """Return the health of each environment by id. One query per source, regardless of their number."""
+    measurements: dict[UUID, list[Measurement]] = defaultdict(list)
     for source in _sources if environments else ():
-        for pk, measurement in source(environments, now or timezone.now()):
-            found[pk].append(measurement)
-    return {one.pk: Health(tuple(found[one.pk])) for one in environments}
+        for environment_id, measurement in source(environments, now or timezone.now()):
+            measurements[environment_id].append(measurement)
+    return {environment.pk: Health(tuple(measurements[environment.pk])) for environment in environments}
 
 
-def health(environment: Environment, now: datetime | None = None) -> Health:
-    """Return how one environment does."""
-    return health_of([environment], now)[environment.pk]
+def get_health(environment: Environment, now: datetime | None = None) -> Health:
+    """Return the health of one environment."""
+    return get_health_by_environment([environment], now)[environment.pk]
 
 
-def broken_limits(environment: Environment, now: datetime | None = None) -> str:
-    """Return the limits that are broken now, with their numbers; empty where none is, or nothing is measured."""
-    found = health(environment, now)
-    return found.text if found.broken else ""
+def describe_breaches(environment: Environment, now: datetime | None = None) -> str:
+    """Return the currently breached thresholds with their values, or "" if there are none or nothing is measured."""
+    current_health = get_health(environment, now)
+    return current_health.text if current_health.breaches else ""

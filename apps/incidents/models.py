@@ -1,17 +1,17 @@
-"""What is wrong: how bad, where, since when, and who leads."""
+"""Models for incidents, severities, affected components and clients, notes and attachments."""
 
 from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 from django.urls import reverse
 
-from apps.accounts.visibility import seen_by
-from apps.approvals.rules.vocabulary import impacts_of_incident
-from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
+from apps.accounts.visibility import filter_visible_to
+from apps.approvals.rules.vocabulary import get_incident_impacts
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
 class Severity(models.TextChoices):
-    """How bad. P0 is an outage for everybody, P3 a flaw that can wait."""
+    """Incident severity, from P0 (a total outage) to P3 (a flaw that can wait)."""
 
     P0 = "P0"
     P1 = "P1"
@@ -20,7 +20,7 @@ class Severity(models.TextChoices):
 
 
 class SeverityMeaning(OrganisationRow):
-    """What a severity means here, in the organisation's own words, and how soon somebody has to answer."""
+    """An organisation's own name, definition and response time for a severity."""
 
     severity = models.CharField(max_length=2, choices=Severity)
     name = models.CharField(max_length=40, blank=True)
@@ -35,7 +35,7 @@ class SeverityMeaning(OrganisationRow):
 
 
 class Client(OrganisationRow):
-    """Somebody who is served and would be told by name: an agency, a tenant. Named no more, they stay for the past."""
+    """A customer that is notified by name, such as an agency or a tenant. Retired clients stay on past incidents."""
 
     name = models.CharField(max_length=120)
     retired = models.BooleanField(default=False)
@@ -49,7 +49,7 @@ class Client(OrganisationRow):
 
 
 class IncidentQuerySet(models.QuerySet["Incident"]):
-    """The reading vocabulary of incidents."""
+    """Common incident queries."""
 
     def active(self) -> "IncidentQuerySet":
         """Incidents that are not resolved."""
@@ -57,63 +57,69 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
 
     def visible_to(self, person: object) -> "IncidentQuerySet":
         """Incidents of the person's organisation that they may see."""
-        return seen_by(self, person)
+        return filter_visible_to(self, person)
 
-    def told(self) -> "IncidentQuerySet":
-        """Incidents with everything that one line about them says, in two queries."""
+    def with_related(self) -> "IncidentQuerySet":
+        """Load the related objects needed to display an incident, in two queries."""
         return self.select_related(
             "service", "environment__service", "environment__live", "declared_by", "commander", "suspect"
         ).prefetch_related("affected")
 
-    def listed(self) -> "IncidentQuerySet":
-        """The same for a list, which names the things around each incident and tells nothing more of them."""
-        own = [field.name for field in self.model._meta.concrete_fields]
-        around = ("service", "environment", "declared_by", "commander", "suspect")
-        named = ("service__slug", "service__name", "environment__name", "environment__kind", "declared_by__name")
-        rows = self.select_related(*around).prefetch_related("affected")
-        return rows.only(*own, *named, "commander__name", "suspect__reference", "suspect__version")
+    def for_list(self) -> "IncidentQuerySet":
+        """Like `with_related`, but load only the identifying fields of the related objects."""
+        own_fields = [field.name for field in self.model._meta.concrete_fields]
+        relations = ("service", "environment", "declared_by", "commander", "suspect")
+        related_fields = (
+            "service__slug",
+            "service__name",
+            "environment__name",
+            "environment__kind",
+            "declared_by__name",
+        )
+        incidents = self.select_related(*relations).prefetch_related("affected")
+        return incidents.only(*own_fields, *related_fields, "commander__name", "suspect__reference", "suspect__version")
 
     def matching(
         self,
         state: str | None = None,
         severity: str | None = None,
         service: str | None = None,
-        words: str | None = None,
+        query: str | None = None,
         *,
-        inside: bool = True,
+        internal: bool = True,
     ) -> "IncidentQuerySet":
-        """Incidents that fit every filter given; `state` may be `active`. Summaries are searched only `inside`."""
-        rows = self.active() if state == "active" else self.filter(state=state) if state else self
-        rows = rows.filter(severity=severity) if severity else rows
-        rows = rows.filter(service__slug=service) if service else rows
-        for word in (words or "").split()[:8]:
-            here = Q(title__icontains=word) | Q(service__name__icontains=word)
-            rows = rows.filter(here | Q(summary__icontains=word) if inside else here)
-        return rows
+        """Apply the given filters. `state` may be `active`. Summaries are searched only if `internal`."""
+        incidents = self.active() if state == "active" else self.filter(state=state) if state else self
+        incidents = incidents.filter(severity=severity) if severity else incidents
+        incidents = incidents.filter(service__slug=service) if service else incidents
+        for term in (query or "").split()[:8]:
+            public_match = Q(title__icontains=term) | Q(service__name__icontains=term)
+            incidents = incidents.filter(public_match | Q(summary__icontains=term) if internal else public_match)
+        return incidents
 
 
 class Incident(OrganisationRow):
-    """Something customers feel. `number` is counted per organisation and shown as INC-7."""
+    """A problem that affects customers. `number` is sequential per organisation and displayed as INC-7."""
 
     number = models.PositiveIntegerField()
     title = models.CharField(max_length=200)
     severity = models.CharField(max_length=2, choices=Severity)
-    service = WithinOrganisation("deployments.Service", related_name="incidents")
-    environment = WithinOrganisation("deployments.Environment", related_name="incidents")
+    service = TenantForeignKey("deployments.Service", related_name="incidents")
+    environment = TenantForeignKey("deployments.Environment", related_name="incidents")
     summary = models.TextField(blank=True)
     state = models.CharField(max_length=16, default="investigating")
     started_at = models.DateTimeField()
-    declared_at = models.DateTimeField(db_default=Now(), editable=False)  # rules compare it with the database's clock
+    declared_at = models.DateTimeField(db_default=Now(), editable=False)  # rules compare it with database time
     resolved_at = models.DateTimeField(null=True)
-    closed_at = models.DateTimeField(null=True)  # when everything that was promised was kept, or let go with a reason
-    declared_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
-    commander = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    closed_at = models.DateTimeField(null=True)  # when all follow-ups were done, or waived with a reason
+    declared_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
+    commander = TenantForeignKey("accounts.Person", null=True, related_name="+")
     externally_visible = models.BooleanField(default=False)
     affected_users_percent = models.FloatField(null=True)
-    privacy_at_risk = models.BooleanField(default=False, db_default=False)  # or compliance: others must agree as well
-    suspect = WithinOrganisation("deployments.Deployment", null=True, related_name="+")
+    privacy_at_risk = models.BooleanField(default=False, db_default=False)  # or compliance; needs more approvers
+    suspect = TenantForeignKey("deployments.Deployment", null=True, related_name="+")
     next_update_at = models.DateTimeField(null=True)
-    detected = models.BooleanField(default=False, db_default=False)  # a signal declared it, and no person
+    detected = models.BooleanField(default=False, db_default=False)  # declared by a signal, not a person
 
     objects = IncidentQuerySet.as_manager()
 
@@ -145,8 +151,8 @@ class Incident(OrganisationRow):
 
     @property
     def impacts(self) -> frozenset[str]:
-        """What rules about who must agree can look at, by what was said of it."""
-        return impacts_of_incident(
+        """The impacts that approval rules can match on, derived from the incident's fields."""
+        return get_incident_impacts(
             externally_visible=self.externally_visible,
             affected_users_percent=self.affected_users_percent,
             privacy_at_risk=self.privacy_at_risk,
@@ -154,33 +160,32 @@ class Incident(OrganisationRow):
 
     @property
     def reference(self) -> str:
-        """The name people say aloud: INC-7."""
+        """The display id, such as INC-7."""
         return f"INC-{self.number}"
 
     @property
     def status_url(self) -> str:
-        """The address of its status page."""
+        """The URL of its status page."""
         return reverse("communications:status", args=[self.pk])
 
     def get_absolute_url(self) -> str:
-        """The address of its page."""
+        """Return the URL of the incident's page."""
         return reverse("incidents:incident", args=[self.pk])
 
 
 class AffectedManager(models.Manager["Affected"]):
-    """Marks with what they are for."""
+    """Loads each mark together with its component or client."""
 
     def get_queryset(self) -> models.QuerySet["Affected"]:
-        """Read the part or the client with each mark."""
         return super().get_queryset().select_related("part", "client")
 
 
 class Affected(OrganisationRow):
-    """A part of the service, or a client, that an incident touches, as somebody marked it."""
+    """Marks a service component or a client as affected by an incident."""
 
-    incident = WithinOrganisation(Incident, related_name="affected", on_delete=models.CASCADE)
-    part = WithinOrganisation("deployments.Part", null=True, related_name="+")
-    client = WithinOrganisation(Client, null=True, related_name="+")
+    incident = TenantForeignKey(Incident, related_name="affected", on_delete=models.CASCADE)
+    part = TenantForeignKey("deployments.Part", null=True, related_name="+")
+    client = TenantForeignKey(Client, null=True, related_name="+")
 
     objects = AffectedManager()
 
@@ -193,14 +198,14 @@ class Affected(OrganisationRow):
 
 
 class Note(OrganisationRow):
-    """What somebody wrote down, as it reads now; every wording it had is in the record.
+    """The current text of a note. Earlier versions are in the audit log.
 
-    `occurred_at` is when it happened, which may be long before it was written: then it is `recalled`, and the timeline
-    shows it in its place.
+    `occurred_at` may be long before the note was written. The note is then `recalled` (backdated), and the timeline
+    shows it at that time.
     """
 
-    incident = WithinOrganisation(Incident, related_name="notes")
-    author = WithinOrganisation("accounts.Person", related_name="+")
+    incident = TenantForeignKey(Incident, related_name="notes")
+    author = TenantForeignKey("accounts.Person", related_name="+")
     text = models.TextField()
     occurred_at = models.DateTimeField()
     created_at = models.DateTimeField(auto_now_add=True)
@@ -215,9 +220,9 @@ class Note(OrganisationRow):
 
 
 class Attachment(OrganisationRow):
-    """A file that belongs to a note: evidence. Never changes, and is only ever downloaded."""
+    """A file attached to a note as evidence. Immutable, and only served as a download."""
 
-    note = WithinOrganisation(Note, related_name="attachments")
+    note = TenantForeignKey(Note, related_name="attachments")
     name = models.CharField(max_length=150)
     media_type = models.CharField(max_length=100)
     size = models.PositiveIntegerField()

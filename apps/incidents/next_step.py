@@ -1,6 +1,6 @@
-"""What follows for people: the one next thing to do, and what was promised and is due.
+"""An incident's recommended next step, reminders and due follow-ups.
 
-Apps above know more than incidents do, so they register here: the first answer about the next step wins.
+Higher-level apps register providers here. The first provider that returns a next step wins.
 """
 
 from __future__ import annotations
@@ -17,42 +17,43 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.scopes import ANYWHERE, Place
-from apps.accounts.visibility import EVERYTHING, Sight
+from apps.accounts.scopes import ORGANISATION_SCOPE, Scope
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility
 from apps.deployments.models import Deployment
-from apps.deployments.targets.candidates import why_none
-from apps.incidents.health import Health, health
+from apps.deployments.targets.candidates import explain_no_target
+from apps.incidents.health import Health, get_health
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 
 
 @dataclass(frozen=True)
 class NextStep:
-    """The one next thing to do. `state` and `of` are its mark, `url` with `action` its only button.
+    """The recommended next action. `state` and `of` select its indicator; `url` and `action` define its button.
 
-    Without a button `because` says who or what it waits for. `until` is the end of a clock, `clock` its words.
+    Without a button, `waiting_reason` explains who or what it is waiting for. `until` is a deadline, captioned by
+    `deadline_label`.
     """
 
-    word: str
+    title: str
     text: str
     state: str = "open"
     of: str = "incident"
     url: str = ""
     action: str = ""
     icon: str = ""
-    because: str = ""
+    waiting_reason: str = ""
     until: datetime | None = None
-    clock: str = "left, until"
+    deadline_label: str = "left, until"
 
     @property
     def digest(self) -> str:
-        """A short text that changes when the step does: each reader's own step is read again only then."""
+        """A checksum of the step. Each viewer's personalised step is refetched only when it changes."""
         return f"{crc32(repr(self).encode()):x}"
 
 
 @dataclass(frozen=True)
-class Outlook:
-    """What the newest rollback promises: when healthy, by when it should be, what to mark on the rail, a sentence."""
+class RecoveryForecast:
+    """The latest rollback's forecast: expected and target recovery times, markers for the time bar, and a summary."""
 
     healthy_at: datetime | None = None
     target_at: datetime | None = None
@@ -62,7 +63,7 @@ class Outlook:
 
 @dataclass(frozen=True)
 class Reminder:
-    """Something that is easily forgotten while a service is down: a sentence, and the button that does it."""
+    """Something that is easily forgotten during an outage: a sentence and a button for it."""
 
     text: str
     url: str
@@ -70,138 +71,166 @@ class Reminder:
 
 
 @dataclass(frozen=True)
-class Promise:
-    """Something due. `at` is when, `place` where it is about: only those who see that read it."""
+class DueItem:
+    """A follow-up with a due time. Only people who can see `scope` are shown it."""
 
     title: str
-    at: datetime
+    due_at: datetime
     text: str = ""
     url: str = ""
-    place: Place = ANYWHERE
+    scope: Scope = ORGANISATION_SCOPE
 
 
-Asked = Callable[[Incident, Person | None], NextStep | None]
+NextStepProvider = Callable[[Incident, Person | None], NextStep | None]
 
-_next_steps: list[Asked] = []
-_outlooks: list[Callable[[Incident], Outlook | None]] = []
-_open_ends: list[Callable[[Incident], str]] = []
-_reminders: list[Callable[[Incident], Reminder | None]] = []
-_promises: list[Callable[[UUID], list[Promise]]] = []
-_judges: list[Callable[[UUID, Mapping[str, Any]], dict[str, Any]]] = []
-
-
-def offer_next_step(ask: Asked) -> None:
-    """Register who knows a next step: `ask(incident, person)`; person is None for what everybody inside reads."""
-    _next_steps.append(ask)
+_next_step_providers: list[NextStepProvider] = []
+_forecast_providers: list[Callable[[Incident], RecoveryForecast | None]] = []
+_resolution_blockers: list[Callable[[Incident], str]] = []
+_reminder_providers: list[Callable[[Incident], Reminder | None]] = []
+_due_item_providers: list[Callable[[UUID], list[DueItem]]] = []
+_triage_providers: list[Callable[[UUID, Mapping[str, Any]], dict[str, Any]]] = []
 
 
-def offer_outlook(ask: Callable[[Incident], Outlook | None]) -> None:
-    """Register who knows when an incident will be over."""
-    _outlooks.append(ask)
+def register_next_step_provider(provider: NextStepProvider) -> None:
+    """Register `provider(incident, person)`. `person` is None for the step shared by all internal viewers."""
+    _next_step_providers.append(provider)
 
 
-def offer_reminder(ask: Callable[[Incident], Reminder | None]) -> None:
-    """Register who knows what is easily forgotten about an incident."""
-    _reminders.append(ask)
+def register_forecast_provider(provider: Callable[[Incident], RecoveryForecast | None]) -> None:
+    """Register a provider that estimates when an incident will recover."""
+    _forecast_providers.append(provider)
 
 
-def offer_promises(ask: Callable[[UUID], list[Promise]]) -> None:
-    """Register who keeps promises: `ask(organisation_id)` returns what is due."""
-    _promises.append(ask)
+def register_reminder_provider(provider: Callable[[Incident], Reminder | None]) -> None:
+    """Register a provider of reminders for an active incident."""
+    _reminder_providers.append(provider)
 
 
-def offer_judgement(ask: Callable[[UUID, Mapping[str, Any]], dict[str, Any]]) -> None:
-    """Register who helps to say how bad a trouble is while it is declared: `ask(organisation_id, given)`.
+def register_due_item_provider(provider: Callable[[UUID], list[DueItem]]) -> None:
+    """Register `provider(organisation_id)`, which returns the follow-ups that are due."""
+    _due_item_providers.append(provider)
 
-    It returns the variables of `rollbacks/_judged.html`.
+
+def register_triage_provider(provider: Callable[[UUID, Mapping[str, Any]], dict[str, Any]]) -> None:
+    """Register `provider(organisation_id, form_data)`, which helps to assess severity on the declaration form.
+
+    It returns the context for `rollbacks/_judged.html`.
     """
-    _judges.append(ask)
+    _triage_providers.append(provider)
 
 
-def keep_open(ask: Callable[[Incident], str]) -> None:
-    """Register who knows why an incident cannot be resolved yet: `ask(incident)` returns a sentence, or nothing."""
-    _open_ends.append(ask)
+def register_resolution_blocker(blocker: Callable[[Incident], str]) -> None:
+    """Register `blocker(incident)`, which returns why the incident cannot be resolved yet, or ""."""
+    _resolution_blockers.append(blocker)
 
 
-def why_open(incident: Incident) -> str:
-    """Return why the incident cannot be resolved yet; empty where nobody objects."""
-    return next((because for ask in _open_ends if (because := ask(incident))), "")
+def get_resolution_block_reason(incident: Incident) -> str:
+    """Return why the incident cannot be resolved yet, or "" if nothing blocks it."""
+    return next((reason for blocker in _resolution_blockers if (reason := blocker(incident))), "")
 
 
-def next_step(incident: Incident, person: Person | None, way_back: Deployment | None) -> NextStep:
-    """Return the one next thing to do, for a person or for everybody who sees the inside (None)."""
-    for ask in _next_steps:
-        if step := ask(incident, person):
+def get_next_step(incident: Incident, person: Person | None, rollback_target: Deployment | None) -> NextStep:
+    """Return the next step for a person, or for all internal viewers if `person` is None."""
+    for provider in _next_step_providers:
+        if step := provider(incident, person):
             return step
-    return _own_step(incident, person, way_back)
+    return _get_default_step(incident, person, rollback_target)
 
 
-def outlook(incident: Incident) -> Outlook:
-    """Return when the incident may be over, as far as anybody knows."""
-    return next((found for ask in _outlooks if (found := ask(incident))), Outlook())
+def get_forecast(incident: Incident) -> RecoveryForecast:
+    """Return the first available recovery forecast, or an empty one."""
+    return next((forecast for provider in _forecast_providers if (forecast := provider(incident))), RecoveryForecast())
 
 
-def reminders(incident: Incident) -> list[Reminder]:
-    """Return what nobody should forget while the incident is active."""
-    return [] if incident.resolved_at else [found for ask in _reminders if (found := ask(incident))]
+def list_reminders(incident: Incident) -> list[Reminder]:
+    """Return the reminders for an active incident."""
+    return (
+        []
+        if incident.resolved_at
+        else [reminder for provider in _reminder_providers if (reminder := provider(incident))]
+    )
 
 
-def promised(organisation_id: UUID, sight: Sight = EVERYTHING) -> list[Promise]:
-    """Return everything promised and due in an organisation, as far as it is in sight, the earliest first."""
-    found = [promise for ask in _promises for promise in ask(organisation_id) if sight.holds(promise.place)]
-    return sorted(found, key=lambda promise: promise.at)
+def list_due_items(organisation_id: UUID, visibility: Visibility = FULL_VISIBILITY) -> list[DueItem]:
+    """Return the organisation's visible due follow-ups, earliest first."""
+    due_items = [
+        due_item
+        for provider in _due_item_providers
+        for due_item in provider(organisation_id)
+        if visibility.includes(due_item.scope)
+    ]
+    return sorted(due_items, key=lambda due_item: due_item.due_at)
 
 
-def judgement(organisation_id: UUID, given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the questions from which follows how bad a trouble is, and what follows from the answers given so far."""
-    return {name: value for ask in _judges for name, value in ask(organisation_id, given).items()}
+def get_triage_context(organisation_id: UUID, form_data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the triage questions, and the assessment that follows from the answers so far."""
+    return {
+        name: value for provider in _triage_providers for name, value in provider(organisation_id, form_data).items()
+    }
 
 
-def _own_step(incident: Incident, person: Person | None, way_back: Deployment | None) -> NextStep:
-    found = health(incident.environment)
+def _get_default_step(incident: Incident, person: Person | None, rollback_target: Deployment | None) -> NextStep:
+    current_health = get_health(incident.environment)
     if incident.state == IncidentState.RESOLVED:
-        return _after_resolving(incident, person, found)
-    if incident.state == IncidentState.MONITORING and not found.broken:
-        measured = f"{found.text}." if found.text else "Nobody measures whether requests succeed: look for yourself."
-        return _may(
-            person, DECLARE, incident, NextStep(
-                "Watch, then resolve", f"The rollback is done. {measured} Resolve when it has stayed in order.",
-                "monitoring", url=f"{incident.get_absolute_url()}#resolve", action="Resolve the incident",
+        return _get_resolved_step(incident, person, current_health)
+    if incident.state == IncidentState.MONITORING and not current_health.breaches:
+        health_text = (
+            f"{current_health.text}."
+            if current_health.text
+            else "Nobody measures whether requests succeed: look for yourself."
+        )
+        return _restrict_to_permitted(
+            person,
+            DECLARE,
+            incident,
+            NextStep(
+                "Watch, then resolve",
+                f"The rollback is done. {health_text} Resolve when it has stayed in order.",
+                "monitoring",
+                url=f"{incident.get_absolute_url()}#resolve",
+                action="Resolve the incident",
             ),
-        )  # fmt: skip
-    if way_back is None:
+        )
+    if rollback_target is None:
         return NextStep(
             "No rollback target is known",
-            f"{why_none(incident.environment)} Mark one as known good, or roll forward with a fix.",
+            f"{explain_no_target(incident.environment)} Mark one as known good, or roll forward with a fix.",
             "open",
             url=f"/services/{incident.service.slug}/",
             action="Choose a known-good release",
         )
-    again = incident.state == IncidentState.MONITORING
-    return _may(
-        person, PROPOSE, incident, NextStep(
-            "It still fails after the last change" if again else "Nobody has proposed a rollback yet",
-            f"{f'{found.text}. ' if found.broken else ''}{way_back.version} is known good. "
+    still_failing = incident.state == IncidentState.MONITORING
+    return _restrict_to_permitted(
+        person,
+        PROPOSE,
+        incident,
+        NextStep(
+            "It still fails after the last change" if still_failing else "Nobody has proposed a rollback yet",
+            f"{f'{current_health.text}. ' if current_health.breaches else ''}{rollback_target.version} is known good. "
             "The next page shows the plan and who approves it.",
-            "open", url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
-            action=f"Propose rollback to {way_back.version}", icon="undo-2",
+            "open",
+            url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
+            action=f"Propose rollback to {rollback_target.version}",
+            icon="undo-2",
         ),
-    )  # fmt: skip
+    )
 
 
-def _after_resolving(incident: Incident, person: Person | None, found: Health) -> NextStep:
-    """Say how the service does now, for resolving an incident repairs nothing."""
-    if not found.broken:
-        text = f"{found.text}." if found.text else "Nobody measures whether requests succeed."
+def _get_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
+    """Report the service's current health, because resolving an incident does not repair anything."""
+    if not current_health.breaches:
+        text = f"{current_health.text}." if current_health.text else "Nobody measures whether requests succeed."
         return NextStep("Resolved", text, "resolved")
-    place = f"{reverse('incidents:new')}?environment={incident.environment_id}"
-    step = NextStep("Resolved, and it fails now", f"{found.text}.", "open", url=place, action="Declare an incident")
-    return _may(person, DECLARE, incident, step)
+    declare_url = f"{reverse('incidents:new')}?environment={incident.environment_id}"
+    step = NextStep(
+        "Resolved, and it fails now", f"{current_health.text}.", "open", url=declare_url, action="Declare an incident"
+    )
+    return _restrict_to_permitted(person, DECLARE, incident, step)
 
 
-def _may(person: Person | None, right: str, incident: Incident, step: NextStep) -> NextStep:
-    """Take the button away from somebody who lacks the right, and say why."""
-    answer = may(person, right, incident) if person else None
-    if answer is None or answer:
+def _restrict_to_permitted(person: Person | None, permission_code: str, incident: Incident, step: NextStep) -> NextStep:
+    """Replace the step's button with the denial reason if the person lacks the permission."""
+    permission = may(person, permission_code, incident) if person else None
+    if permission is None or permission:
         return step
-    return NextStep(step.word, step.text, step.state, step.of, because=answer.because, until=step.until)
+    return NextStep(step.title, step.text, step.state, step.of, waiting_reason=permission.reason, until=step.until)

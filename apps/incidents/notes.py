@@ -1,4 +1,4 @@
-"""What people write down about an incident: now, or later about what happened before; corrected, never overwritten."""
+"""Incident notes and their attachments. Notes can be backdated, and corrections are kept in the audit log."""
 
 from __future__ import annotations
 
@@ -16,130 +16,146 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.deployments import validation
 from apps.incidents import events
-from apps.incidents.file_kinds import kind_of
+from apps.incidents.file_types import detect_file_type
 from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.permissions import may_lead
-from apps.incidents.plain_text import plain
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Forbidden, Unacceptable
+from apps.incidents.plain_text import clean_text
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ForbiddenError, InvalidInputError
 
-NOTE_LIMIT = 4000  # characters
-FILE_BYTES = 10 * 1024 * 1024
-MOST_FILES = 10  # of one note
-INCIDENT_BYTES = 200 * 1024 * 1024
-JUST_NOW = timedelta(minutes=1)  # what happened later than this ago needs no place of its own
+MAX_NOTE_LENGTH = 4000
+MAX_FILE_BYTES = 10 * 1024 * 1024
+MAX_FILES_PER_NOTE = 10
+MAX_BYTES_PER_INCIDENT = 200 * 1024 * 1024
+BACKDATING_TOLERANCE = timedelta(minutes=1)  # a note about a more recent time is not backdated
 
 
 @dataclass(frozen=True)
-class File:
-    """What somebody sends along."""
+class UploadedAttachment:
+    """The name and content of an uploaded file."""
 
     name: str
     content: bytes
 
 
 @transaction.atomic
-def note(
-    incident: Incident, *, by: Person, text: str, occurred_at: datetime | None = None, files: Sequence[File] = ()
+def add_note(
+    incident: Incident,
+    *,
+    by: Person,
+    text: str,
+    occurred_at: datetime | None = None,
+    files: Sequence[UploadedAttachment] = (),
 ) -> Note:
-    """Write something down for those who work on it; stakeholders never see it. A resolved incident takes notes too.
+    """Add an internal note, which stakeholders never see. Also allowed on a resolved incident.
 
-    `occurred_at` gives it its place among what happened then. Raises Forbidden or Unacceptable; of several files all
-    are kept or none.
+    `occurred_at` positions it on the timeline. Either all files are stored or none. Raises `ForbiddenError` or
+    `InvalidInputError`.
     """
     incident = Incident.objects.select_for_update(no_key=True).get(
         pk=incident.pk, organisation_id=incident.organisation_id
     )
-    may_lead(by, incident).or_refuse()
+    may_lead(by, incident).raise_if_denied()
     if not text.strip():
-        raise Unacceptable("Write the note first.", field="text")
+        raise InvalidInputError("Write the note first.", field="text")
     now = timezone.now()
-    happened = _happened(occurred_at, now)
-    recalled = now - happened > JUST_NOW
-    kept = Note.objects.create(
-        organisation_id=incident.organisation_id, incident=incident, author=by, occurred_at=happened, recalled=recalled,
-        text=plain(text, "text", limit=NOTE_LIMIT),
-    )  # fmt: skip
-    attached = _attach(kept, files)
-    what = events.RECALLED if recalled else events.NOTED
-    with_files: dict[str, Any] = (
-        {"files": [{"name": one.name, "sha256": one.digest} for one in attached]} if attached else {}
+    event_time = _clean_occurred_at(occurred_at, now)
+    is_backdated = now - event_time > BACKDATING_TOLERANCE
+    note = Note.objects.create(
+        organisation_id=incident.organisation_id,
+        incident=incident,
+        author=by,
+        occurred_at=event_time,
+        recalled=is_backdated,
+        text=clean_text(text, "text", limit=MAX_NOTE_LENGTH),
     )
-    record(what, kept, by=by, incident=incident, note=kept.text, occurred_at=happened, **with_files)
-    return kept
+    attachments = _store_files(note, files)
+    event_kind = events.NOTE_BACKDATED if is_backdated else events.NOTE_ADDED
+    file_details: dict[str, Any] = (
+        {"files": [{"name": attachment.name, "sha256": attachment.digest} for attachment in attachments]}
+        if attachments
+        else {}
+    )
+    record_event(event_kind, note, by=by, incident=incident, note=note.text, occurred_at=event_time, **file_details)
+    return note
 
 
 @transaction.atomic
-def attach(kept: Note, *, by: Person, files: Sequence[File]) -> list[Attachment]:
-    """Add files to one's own note. Raises Forbidden or Unacceptable; all are kept or none."""
-    kept = Note.objects.select_for_update(of=("self",)).select_related("incident").get(pk=kept.pk)
-    may_lead(by, kept.incident).or_refuse()
-    if kept.author_id != by.pk:
-        raise Forbidden("Only who wrote a note can add files to it. Write one of your own.")
+def add_files(note: Note, *, by: Person, files: Sequence[UploadedAttachment]) -> list[Attachment]:
+    """Attach files to the actor's own note, all or none. Raises `ForbiddenError` or `InvalidInputError`."""
+    note = Note.objects.select_for_update(of=("self",)).select_related("incident").get(pk=note.pk)
+    may_lead(by, note.incident).raise_if_denied()
+    if note.author_id != by.pk:
+        raise ForbiddenError("Only who wrote a note can add files to it. Write one of your own.")
     if not files:
-        raise Unacceptable("Send at least one file as “files”. Nothing was kept.", field="files")
-    if kept.attachments.count() + len(files) > MOST_FILES:
-        raise Unacceptable(f"A note takes {MOST_FILES} files at most. Nothing was kept.", field="files")
-    attached = _attach(kept, files)
-    names = ", ".join(one.name for one in attached)
-    told = [{"name": one.name, "sha256": one.digest} for one in attached]
-    record(events.FILES_ADDED, kept, by=by, incident=kept.incident, names=names, files=told)
-    return attached
+        raise InvalidInputError("Send at least one file as “files”. Nothing was kept.", field="files")
+    if note.attachments.count() + len(files) > MAX_FILES_PER_NOTE:
+        raise InvalidInputError(f"A note takes {MAX_FILES_PER_NOTE} files at most. Nothing was kept.", field="files")
+    attachments = _store_files(note, files)
+    names = ", ".join(attachment.name for attachment in attachments)
+    file_details = [{"name": attachment.name, "sha256": attachment.digest} for attachment in attachments]
+    record_event(events.FILES_ADDED, note, by=by, incident=note.incident, names=names, files=file_details)
+    return attachments
 
 
 @transaction.atomic
-def correct(kept: Note, *, by: Person, text: str, occurred_at: datetime | None = None) -> Note:
-    """Give a note other words, or another time. What it said before stays in the record.
+def correct(note: Note, *, by: Person, text: str, occurred_at: datetime | None = None) -> Note:
+    """Change a note's text or time. The audit log keeps the previous version.
 
-    Raises Forbidden for somebody else's note, Unacceptable for what cannot be kept.
+    Raises `ForbiddenError` for another person's note, or `InvalidInputError`.
     """
-    kept = Note.objects.select_for_update(of=("self",)).select_related("incident").get(pk=kept.pk)
-    may_lead(by, kept.incident).or_refuse()
-    if kept.author_id != by.pk:
-        raise Forbidden("Only who wrote a note can correct it. Write one of your own.")
-    text = plain(text, "text", limit=NOTE_LIMIT)
-    happened = _happened(occurred_at, timezone.now()) if occurred_at else kept.occurred_at
-    if (text, happened) == (kept.text, kept.occurred_at):
-        return kept
-    kept.recalled = kept.recalled or happened != kept.occurred_at
-    kept.text, kept.occurred_at, kept.corrections = text, happened, kept.corrections + 1
-    kept.save(update_fields=["text", "occurred_at", "corrections", "recalled"])
-    record(events.CORRECTED, kept, by=by, incident=kept.incident, note=text, happened_at=happened)
-    return kept
+    note = Note.objects.select_for_update(of=("self",)).select_related("incident").get(pk=note.pk)
+    may_lead(by, note.incident).raise_if_denied()
+    if note.author_id != by.pk:
+        raise ForbiddenError("Only who wrote a note can correct it. Write one of your own.")
+    text = clean_text(text, "text", limit=MAX_NOTE_LENGTH)
+    event_time = _clean_occurred_at(occurred_at, timezone.now()) if occurred_at else note.occurred_at
+    if (text, event_time) == (note.text, note.occurred_at):
+        return note
+    note.recalled = note.recalled or event_time != note.occurred_at
+    note.text, note.occurred_at, note.corrections = text, event_time, note.corrections + 1
+    note.save(update_fields=["text", "occurred_at", "corrections", "recalled"])
+    record_event(events.NOTE_CORRECTED, note, by=by, incident=note.incident, note=text, happened_at=event_time)
+    return note
 
 
-def _happened(moment: datetime | None, now: datetime) -> datetime:
-    if moment is None:
+def _clean_occurred_at(occurred_at: datetime | None, now: datetime) -> datetime:
+    if occurred_at is None:
         return now
-    if moment > now + JUST_NOW:
-        raise Unacceptable("This time is still to come. A note says what has happened.", field="occurred_at")
-    return min(validation.moment(moment, "occurred_at"), now)
+    if occurred_at > now + BACKDATING_TOLERANCE:
+        raise InvalidInputError("This time is still to come. A note says what has happened.", field="occurred_at")
+    return min(validation.clean_timestamp(occurred_at, "occurred_at"), now)
 
 
-def _attach(kept: Note, files: Sequence[File]) -> list[Attachment]:
-    if len(files) > MOST_FILES:
-        raise Unacceptable(f"A note takes {MOST_FILES} files at most. Nothing was kept.", field="files")
-    held = Attachment.objects.filter(note__incident=kept.incident_id).aggregate(size=Sum("size"))["size"] or 0
-    if files and held + sum(len(file.content) for file in files) > INCIDENT_BYTES:
-        raise Unacceptable("The files of one incident may have 200 MB together. Nothing was kept.", field="files")
-    return [_keep(kept, file) for file in files]
+def _store_files(note: Note, files: Sequence[UploadedAttachment]) -> list[Attachment]:
+    if len(files) > MAX_FILES_PER_NOTE:
+        raise InvalidInputError(f"A note takes {MAX_FILES_PER_NOTE} files at most. Nothing was kept.", field="files")
+    stored_bytes = Attachment.objects.filter(note__incident=note.incident_id).aggregate(size=Sum("size"))["size"] or 0
+    if files and stored_bytes + sum(len(file.content) for file in files) > MAX_BYTES_PER_INCIDENT:
+        raise InvalidInputError("The files of one incident may have 200 MB together. Nothing was kept.", field="files")
+    return [_store_file(note, file) for file in files]
 
 
-def _keep(kept: Note, file: File) -> Attachment:
-    name = file_name(file.name)
-    if len(file.content) > FILE_BYTES:
-        raise Unacceptable(f"“{name}” is larger than 10 MB. Nothing was kept.", field="files")
-    found = kind_of(file.content)
-    if found.why_not:
-        raise Unacceptable(f"“{name}” {found.why_not}. Nothing was kept.", field="files")
+def _store_file(note: Note, file: UploadedAttachment) -> Attachment:
+    name = sanitise_filename(file.name)
+    if len(file.content) > MAX_FILE_BYTES:
+        raise InvalidInputError(f"“{name}” is larger than 10 MB. Nothing was kept.", field="files")
+    file_type = detect_file_type(file.content)
+    if file_type.rejection_reason:
+        raise InvalidInputError(f"“{name}” {file_type.rejection_reason}. Nothing was kept.", field="files")
     return Attachment.objects.create(
-        organisation_id=kept.organisation_id, note=kept, name=name, media_type=found.media_type,
-        size=len(file.content), digest=hashlib.sha256(file.content).hexdigest(), content=file.content,
-    )  # fmt: skip
+        organisation_id=note.organisation_id,
+        note=note,
+        name=name,
+        media_type=file_type.media_type,
+        size=len(file.content),
+        digest=hashlib.sha256(file.content).hexdigest(),
+        content=file.content,
+    )
 
 
-def file_name(given: str) -> str:
-    """Return the last part of a name without anything that a disk or a header could take amiss."""
-    last = unicodedata.normalize("NFC", given).replace("\\", "/").rpartition("/")[2]
-    clean = "".join(sign for sign in last if sign.isprintable() and sign not in '"<>|:*?').strip(" .")
-    return clean[-150:] or "file"
+def sanitise_filename(raw_name: str) -> str:
+    """Return the base name without characters that are unsafe in a file system or an HTTP header."""
+    basename = unicodedata.normalize("NFC", raw_name).replace("\\", "/").rpartition("/")[2]
+    safe_name = "".join(char for char in basename if char.isprintable() and char not in '"<>|:*?').strip(" .")
+    return safe_name[-150:] or "file"

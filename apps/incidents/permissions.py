@@ -1,32 +1,32 @@
-"""Who may do what to an incident, with the reason when not."""
+"""Permission checks for incidents."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from apps.accounts.permission_codes import DECLARE, SEE, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
 from apps.incidents.models import Incident
-from apps.timeline.exceptions import Answer
+from apps.timeline.exceptions import PermissionResult
 
 
-def may_declare(by: Any, environment: Any = None) -> Answer:
-    """Answer whether `by` may declare an incident in an environment, or anywhere when none is named yet."""
-    return may_somewhere(by, DECLARE) if environment is None else may(by, DECLARE, environment)
+def may_declare(by: Any, environment: Any = None) -> PermissionResult:
+    """Check whether `by` may declare an incident in the environment, or in any environment if none is given."""
+    return may_in_any_scope(by, DECLARE) if environment is None else may(by, DECLARE, environment)
 
 
-def may_lead(by: Any, incident: Incident) -> Answer:
-    """Answer whether `by` may change the incident: its severity, its state, its commander, its notes."""
+def may_lead(by: Any, incident: Incident) -> PermissionResult:
+    """Check whether `by` may change the incident's severity, state, lead and notes."""
     return may(by, DECLARE, incident)
 
 
-def may_read_the_record(request: Request) -> Answer:
-    """Answer whether whoever asks may read everything that was recorded: it is one chain, so all of it or nothing."""
+def may_read_audit_log(request: Request) -> PermissionResult:
+    """Check whether the requester may read the audit log. It is one hash chain, so access is all or nothing."""
     by = getattr(request, "actor", None) or request.person
     return may(by, SEE_INTERNAL) if may(by, SEE) else may(by, SEE)
 
 
-def sees_inside(by: Any, incident: Incident | None = None) -> bool:
-    """Say whether `by` sees more of an incident than its status page; without one, of any."""
-    return bool(may_somewhere(by, SEE_INTERNAL) if incident is None else may(by, SEE_INTERNAL, incident))
+def can_see_internal(by: Any, incident: Incident | None = None) -> bool:
+    """Return True if `by` sees more than the status page of this incident, or of any incident if none is given."""
+    return bool(may_in_any_scope(by, SEE_INTERNAL) if incident is None else may(by, SEE_INTERNAL, incident))

@@ -1,10 +1,10 @@
-"""Texts that people type: line ends made one kind, nothing that cannot be stored."""
+"""Normalises user-entered text: uniform line endings, and no characters that cannot be stored."""
 
 from __future__ import annotations
 
 from apps.deployments import validation
 
 
-def plain(text: str, field: str, *, limit: int, required: bool = True) -> str:
-    """Return the text without blanks around it; browsers send CR LF, the record keeps LF. Raises Unacceptable."""
-    return validation.text(text.replace("\r\n", "\n").replace("\r", "\n"), field, limit=limit, required=required)
+def clean_text(text: str, field: str, *, limit: int, required: bool = True) -> str:
+    """Strip the text and convert the browser's CRLF to LF. Raises `InvalidInputError`."""
+    return validation.clean_text(text.replace("\r\n", "\n").replace("\r", "\n"), field, limit=limit, required=required)

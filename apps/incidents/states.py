@@ -1,4 +1,4 @@
-"""The states of an incident and the only moves between them."""
+"""The incident state machine."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from django.db.models import TextChoices
 
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 if TYPE_CHECKING:
     from apps.incidents.models import Incident
 
 
 class IncidentState(TextChoices):
-    """Where an incident is. The words are what a program reads; the labels are what people read."""
+    """The lifecycle state of an incident. Values are used by the API; labels are for display."""
 
     INVESTIGATING = "investigating", "Investigating"
     IDENTIFIED = "identified", "Identified"
@@ -24,26 +24,28 @@ class IncidentState(TextChoices):
 
 S = IncidentState
 
-MOVES: dict[str, frozenset[str]] = {
+TRANSITIONS: dict[str, frozenset[str]] = {
     S.INVESTIGATING: frozenset({S.IDENTIFIED, S.ROLLING_BACK, S.RESOLVED}),
     S.IDENTIFIED: frozenset({S.ROLLING_BACK, S.RESOLVED}),
     S.ROLLING_BACK: frozenset({S.IDENTIFIED, S.MONITORING}),
     S.MONITORING: frozenset({S.IDENTIFIED, S.ROLLING_BACK, S.RESOLVED}),
-    S.RESOLVED: frozenset({S.INVESTIGATING}),  # opened again
+    S.RESOLVED: frozenset({S.INVESTIGATING}),  # reopened
 }
 
 
-def move(incident: Incident, to: str) -> None:
-    """Give the incident its new state; the caller saves it. Raises Refused with a sentence."""
-    if to in MOVES[incident.state]:
-        incident.state = to
+def transition(incident: Incident, new_state: str) -> None:
+    """Set the incident's state; the caller saves it. Raises `ApplicationError` for an invalid transition."""
+    if new_state in TRANSITIONS[incident.state]:
+        incident.state = new_state
         return
-    here = S(incident.state)
-    if here == S.RESOLVED:
-        raise Refused("This incident is resolved already. Nothing was changed.", state=here.value)
-    if here == S.ROLLING_BACK:
-        raise Refused(
+    current = S(incident.state)
+    if current == S.RESOLVED:
+        raise ApplicationError("This incident is resolved already. Nothing was changed.", state=current.value)
+    if current == S.ROLLING_BACK:
+        raise ApplicationError(
             "A rollback of this incident is under way. Nothing was changed. Let it end or cancel it first.",
-            state=here.value,
+            state=current.value,
         )
-    raise Refused(f"This incident is {here.label.lower()}; it cannot become {S(to).label.lower()}.", state=here.value)
+    raise ApplicationError(
+        f"This incident is {current.label.lower()}; it cannot become {S(new_state).label.lower()}.", state=current.value
+    )

@@ -1,4 +1,4 @@
-"""What changes by itself on the pages of an incident: which events concern it, for whom, and the streams of them."""
+"""Live updates for incidents: which events each audience may see, and their server-sent event streams."""
 
 from __future__ import annotations
 
@@ -10,144 +10,151 @@ from django.http import HttpResponse, StreamingHttpResponse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.visibility import inside_of, sees
+from apps.accounts.visibility import can_see, get_internal_visibility
 from apps.incidents.models import Incident
-from apps.incidents.permissions import sees_inside
+from apps.incidents.permissions import can_see_internal
 from apps.timeline import entries
-from apps.timeline.event_kinds import KINDS
+from apps.timeline.event_kinds import EVENT_KINDS
 from apps.timeline.live import stream
 from apps.timeline.models import Event, EventQuerySet, Visibility
 
-INSIDE, OUTSIDE = "inside", "outside"
+INTERNAL, EXTERNAL = "inside", "outside"
 PUBLIC = Visibility.PUBLIC
-PUBLIC_ITEMS = ("told-items", "public-items")
-ITEM_TOPICS = {INSIDE: "incident-items", OUTSIDE: "incident-items-for-outsiders"}
+ANONYMOUS_ITEM_TOPICS = ("told-items", "public-items")
+ITEM_TOPICS = {INTERNAL: "incident-items", EXTERNAL: "incident-items-for-outsiders"}
 
 
-def audience_of(by: Any, incident: Incident) -> str:
-    """Return which rendering of an incident somebody shares: of those who see its inside, or of those who do not."""
-    return INSIDE if sees_inside(by, incident) else OUTSIDE
+def get_audience(by: Any, incident: Incident) -> str:
+    """Return the actor's audience for an incident, internal or external. An audience shares one rendering."""
+    return INTERNAL if can_see_internal(by, incident) else EXTERNAL
 
 
-def events_of(incident_id: Any, audience: str) -> EventQuerySet:
-    """Return the events of an incident that an audience may read, oldest first; only committed ones have a number."""
-    events = Event.objects.of_incident(incident_id).filter(seq__isnull=False)
-    return events if audience == INSIDE else as_corrected(entries.for_outsiders(events), incident_id)
+def get_visible_events(incident_id: Any, audience: str) -> EventQuerySet:
+    """Return the incident's events that an audience may read, oldest first. Only committed events have a `seq`."""
+    events = Event.objects.for_incident(incident_id).filter(seq__isnull=False)
+    return events if audience == INTERNAL else prefetch_corrections(entries.filter_external(events), incident_id)
 
 
-def as_corrected(events: EventQuerySet, incident_id: Any) -> EventQuerySet:
-    """Read with each event what was corrected in it since, for `told_now`: those outside read no slip for ever."""
-    corrections = entries.for_outsiders(Event.objects.of_incident(incident_id).filter(revises__isnull=False))
+def prefetch_corrections(events: EventQuerySet, incident_id: Any) -> EventQuerySet:
+    """Prefetch each event's corrections for `apply_corrections`, so that external readers see the corrected text."""
+    corrections = entries.filter_external(Event.objects.for_incident(incident_id).filter(revises__isnull=False))
     return events.prefetch_related(Prefetch("revisions", corrections, to_attr="corrections"))
 
 
-def told_now(event: Event) -> Event:
-    """Return the event as it reads with the words that were corrected since. The record keeps the first ones."""
+def apply_corrections(event: Event) -> Event:
+    """Apply the prefetched corrections to the event in memory. The audit log keeps the original text."""
     for correction in getattr(event, "corrections", ()):
-        now = {name: value for name, value in correction.details.items() if name in event.details}
-        event.details = {**event.details, **now}
-        event.text = KINDS[event.kind].tell({"actor": event.actor_name, **event.details})
+        corrected_details = {name: value for name, value in correction.details.items() if name in event.details}
+        event.details = {**event.details, **corrected_details}
+        event.text = EVENT_KINDS[event.kind].render({"actor": event.actor_name, **event.details})
     return event
 
 
 def item_stream(incident: Incident, by: Any, after: int) -> StreamingHttpResponse:
-    """Return the stream of an incident's events as JSON, beginning after number `after`."""
-    audience, incident_id = audience_of(by, incident), incident.pk
+    """Return a stream of the incident's events as JSON, starting after the sequence number `after`."""
+    audience, incident_id = get_audience(by, incident), incident.pk
     topic = stream.Topic(incident.organisation_id, ITEM_TOPICS[audience], str(incident_id), audience)
-    return stream.item_stream(
+    return stream.build_event_stream(
         topic,
         after=after,
-        allowed=still(by, audience, incident),
-        past=lambda seq: list(events_of(incident_id, audience).after(seq)[: stream.PAGE_EVENTS]),
+        allowed=build_access_check(by, audience, incident),
+        load_page=lambda seq: list(get_visible_events(incident_id, audience).after(seq)[: stream.EVENT_PAGE_SIZE]),
     )
 
 
-def public_items(
+def anonymous_item_stream(
     organisation_id: Any, incident_id: Any, audience: str, after: int, *, allowed: Callable[[], bool]
 ) -> StreamingHttpResponse:
-    """Return the stream for a reader without an account: what stakeholders may read, or only what everybody may."""
-    events = Event.objects.of_incident(incident_id).filter(seq__isnull=False)
-    public = audience == PUBLIC
-    events = entries.without_replaced(events.filter(visibility=PUBLIC)) if public else entries.for_outsiders(events)
-    events = as_corrected(events, incident_id)
-    topic = stream.Topic(organisation_id, PUBLIC_ITEMS[audience == PUBLIC], str(incident_id), audience)
-    past = events.after
-    return stream.item_stream(
-        topic, after=after, allowed=allowed, past=lambda seq: list(past(seq)[: stream.PAGE_EVENTS])
+    """Return the event stream for a reader without an account: stakeholder events, or only public ones."""
+    events = Event.objects.for_incident(incident_id).filter(seq__isnull=False)
+    is_public = audience == PUBLIC
+    events = (
+        entries.exclude_replaced(events.filter(visibility=PUBLIC)) if is_public else entries.filter_external(events)
+    )
+    events = prefetch_corrections(events, incident_id)
+    topic = stream.Topic(organisation_id, ANONYMOUS_ITEM_TOPICS[audience == PUBLIC], str(incident_id), audience)
+    events_after = events.after
+    return stream.build_event_stream(
+        topic, after=after, allowed=allowed, load_page=lambda seq: list(events_after(seq)[: stream.EVENT_PAGE_SIZE])
     )
 
 
-def page_stream(request: Request, name: str, thing: Any) -> StreamingHttpResponse:
-    """Return the stream of a page about `thing` that only those who see its inside may read. Raises Forbidden."""
-    may(request.person, SEE_INTERNAL, thing).or_refuse()
-    topic = stream.Topic(request.organisation.pk, name, str(thing.pk), INSIDE)
-    return stream.fragment_stream(topic, allowed=still(request.person, INSIDE, thing))
+def page_stream(request: Request, topic_name: str, subject: Any) -> StreamingHttpResponse:
+    """Return the stream of an internal page about `subject`. Raises `ForbiddenError`."""
+    may(request.person, SEE_INTERNAL, subject).raise_if_denied()
+    topic = stream.Topic(request.organisation.pk, topic_name, str(subject.pk), INTERNAL)
+    return stream.build_fragment_stream(topic, allowed=build_access_check(request.person, INTERNAL, subject))
 
 
-def poll(request: Request, name: str, thing: Any) -> HttpResponse:
-    """Return what the stream would send now. Raises Forbidden."""
-    may(request.person, SEE_INTERNAL, thing).or_refuse()
-    return _rendered(name, thing.pk, INSIDE)
+def poll(request: Request, topic_name: str, subject: Any) -> HttpResponse:
+    """Return what the stream would send now, for polling clients. Raises `ForbiddenError`."""
+    may(request.person, SEE_INTERNAL, subject).raise_if_denied()
+    return _render_topic(topic_name, subject.pk, INTERNAL)
 
 
-def overview_stream(request: Request, name: str) -> StreamingHttpResponse:
-    """Return the stream of a page about the organisation: those who see the same of it share a rendering."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    seen = inside_of(request.person).key
-    topic = stream.Topic(request.organisation.pk, name, str(request.organisation.pk), INSIDE + seen)
-    return stream.fragment_stream(topic, allowed=_as_before(request.person, lambda now: inside_of(now).key == seen))
+def overview_stream(request: Request, topic_name: str) -> StreamingHttpResponse:
+    """Return the stream of an organisation-wide page. Viewers with the same visibility share a rendering."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    visibility_key = get_internal_visibility(request.person).key
+    topic = stream.Topic(request.organisation.pk, topic_name, str(request.organisation.pk), INTERNAL + visibility_key)
+    return stream.build_fragment_stream(
+        topic,
+        allowed=_build_recheck(request.person, lambda person: get_internal_visibility(person).key == visibility_key),
+    )
 
 
-def overview_poll(request: Request, name: str) -> HttpResponse:
-    """Return what the stream of the overview would send now. Raises Forbidden."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    return _rendered(name, request.organisation.pk, INSIDE + inside_of(request.person).key)
+def overview_poll(request: Request, topic_name: str) -> HttpResponse:
+    """Return what the overview stream would send now. Raises `ForbiddenError`."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    return _render_topic(topic_name, request.organisation.pk, INTERNAL + get_internal_visibility(request.person).key)
 
 
-def still(by: Any, audience: str, thing: Any) -> Callable[[], bool]:
-    """Return a question for the stream: is this still an active person who sees `thing` as this audience does?"""
-    return _as_before(by, lambda now: sees(now, thing) and (audience == OUTSIDE or sees_inside(now, thing)))
+def build_access_check(by: Any, audience: str, subject: Any) -> Callable[[], bool]:
+    """Return a callback that checks whether the person is still active and may see `subject` as this audience."""
+    return _build_recheck(
+        by, lambda person: can_see(person, subject) and (audience == EXTERNAL or can_see_internal(person, subject))
+    )
 
 
-def _rendered(name: str, key: Any, audience: str) -> HttpResponse:
-    render = stream.RENDERERS[name].render
+def _render_topic(topic_name: str, key: Any, audience: str) -> HttpResponse:
+    render = stream.RENDERERS[topic_name].render
     assert render is not None
     return HttpResponse(render(str(key), audience))
 
 
-def _as_before(by: Any, holds: Callable[[Person], bool]) -> Callable[[], bool]:
+def _build_recheck(by: Any, condition: Callable[[Person], bool]) -> Callable[[], bool]:
 
-    def ask() -> bool:
+    def is_allowed() -> bool:
         if not isinstance(by, Person):
             return True
         person = Person.objects.filter(pk=by.pk, active=True).select_related("user").first()
-        return person is not None and holds(person)
+        return person is not None and condition(person)
 
-    return ask
+    return is_allowed
 
 
-def is_of(event: Event, key: str) -> bool:
-    """Say whether an event is one of the incident `key`."""
+def is_incident_event(event: Event, key: str) -> bool:
+    """Return True if the event belongs to the incident."""
     return str(event.incident_id) == key
 
 
-def is_told_of(event: Event, key: str) -> bool:
-    """Say whether stakeholders may read this event of the incident `key`."""
-    return is_of(event, key) and event.visibility != Visibility.INTERNAL
+def is_stakeholder_event(event: Event, key: str) -> bool:
+    """Return True if the event belongs to the incident and stakeholders may read it."""
+    return is_incident_event(event, key) and event.visibility != Visibility.INTERNAL
 
 
-def is_public_of(event: Event, key: str) -> bool:
-    """Say whether everybody may read this event of the incident `key`."""
-    return is_of(event, key) and event.visibility == PUBLIC
+def is_public_event(event: Event, key: str) -> bool:
+    """Return True if the event belongs to the incident and is public."""
+    return is_incident_event(event, key) and event.visibility == PUBLIC
 
 
-def as_item(event: Event) -> str:
-    """Return an event as the JSON that people of the organisation get."""
-    return stream.as_json(entries.item(told_now(event)))
+def serialize_event(event: Event) -> str:
+    """Serialize an event as JSON for members of the organisation."""
+    return stream.as_json(entries.serialize_event(apply_corrections(event)))
 
 
-def as_public_item(event: Event) -> str:
-    """Return an event as the JSON that readers without an account get."""
-    return stream.as_json(entries.public_item(told_now(event)))
+def serialize_public_event(event: Event) -> str:
+    """Serialize an event as JSON for readers without an account."""
+    return stream.as_json(entries.serialize_public_event(apply_corrections(event)))

@@ -1,4 +1,4 @@
-"""The words an organisation has for its incidents: what each severity means, and the clients it would tell by name."""
+"""An organisation's incident settings: its severity definitions and its list of clients."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.models import Organisation
-from apps.accounts.parsing.whitespace import one_line, shown
+from apps.accounts.parsing.whitespace import excerpt, normalise_whitespace
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.approvals.rules.vocabulary import severity_code
+from apps.approvals.rules.vocabulary import normalise_severity
 from apps.deployments import validation
 from apps.incidents import events
 from apps.incidents.models import Client, Severity, SeverityMeaning
-from apps.incidents.plain_text import plain
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.incidents.plain_text import clean_text
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 
-MOST_CLIENTS = 1000
-LONGEST_RESPONSE = 10_080  # minutes; a week
-USUAL = {  # where nobody has written down anything else
+MAX_CLIENTS = 1000
+MAX_RESPONSE_MINUTES = 10_080  # one week
+DEFAULT_MEANINGS = {  # used unless the organisation defines its own
     Severity.P0: "nothing works for anybody",
     Severity.P1: "something important fails for many",
     Severity.P2: "something fails for some",
@@ -29,47 +29,62 @@ USUAL = {  # where nobody has written down anything else
 }
 
 
-def meanings(organisation_id: Any) -> list[SeverityMeaning]:
-    """Return what each severity means here, the worst first; the usual words where none were written."""
-    written = {one.severity: one for one in SeverityMeaning.objects.filter(organisation_id=organisation_id)}
+def list_severity_definitions(organisation_id: Any) -> list[SeverityMeaning]:
+    """Return the definition of each severity, most severe first, using defaults where none is stored."""
+    custom = {
+        definition.severity: definition
+        for definition in SeverityMeaning.objects.filter(organisation_id=organisation_id)
+    }
     return [
-        written.get(severity) or SeverityMeaning(severity=severity, meaning=words) for severity, words in USUAL.items()
+        custom.get(severity) or SeverityMeaning(severity=severity, meaning=default_meaning)
+        for severity, default_meaning in DEFAULT_MEANINGS.items()
     ]
 
 
-def choices(organisation_id: Any) -> list[tuple[str, str]]:
-    """Return the severities as a form offers them: “P1 – High, answer within 15 min: a major feature fails.”"""
-    return [(one.severity, in_words(one)) for one in meanings(organisation_id)]
+def get_severity_choices(organisation_id: Any) -> list[tuple[str, str]]:
+    """Return form choices with labels like “P1 – High, answer within 15 min: a major feature fails.”"""
+    return [
+        (definition.severity, format_severity(definition)) for definition in list_severity_definitions(organisation_id)
+    ]
 
 
-def in_words(one: SeverityMeaning) -> str:
-    """Say what a severity means, in one line: the time to answer first, since a narrow field cuts the end off."""
-    answer = f"answer within {_span(one.respond_minutes)}" if one.respond_minutes else ""
-    called = ", ".join(filter(None, (one.name, answer)))
-    return f"{one.severity} – {': '.join(filter(None, (called, one.meaning or USUAL[Severity(one.severity)])))}"
+def format_severity(definition: SeverityMeaning) -> str:
+    """Format a severity definition on one line. The response time comes early because narrow fields truncate it."""
+    response_time = f"answer within {_format_minutes(definition.respond_minutes)}" if definition.respond_minutes else ""
+    prefix = ", ".join(filter(None, (definition.name, response_time)))
+    return (
+        f"{definition.severity} – "
+        f"{': '.join(filter(None, (prefix, definition.meaning or DEFAULT_MEANINGS[Severity(definition.severity)])))}"
+    )
 
 
-def severity_named(organisation_id: Any, text: str) -> str:
-    """Return P0 to P3 for its code or for what the organisation calls it. Raises Unacceptable for any other word."""
-    if code := severity_code(text):
+def parse_severity(organisation_id: Any, text: str) -> str:
+    """Return P0 to P3 for a severity code or the organisation's name for it. Raises `InvalidInputError` otherwise."""
+    if code := normalise_severity(text):
         return code
-    named = [one for one in meanings(organisation_id) if one.name]
-    found = [one.severity for one in named if _compared(one.name) == _compared(text)]
-    if len(found) == 1:
-        return found[0]
-    if found:
-        several = " and ".join(found)
-        raise Unacceptable(f"“{shown(text)}” is the name of {several}. Write one of them.", field="severity")
-    names = "".join(f", {one.severity} “{one.name}”" for one in named)
-    called = f" Here they are called{names[1:]}." if names else " Other names count once you give them to severities."
-    raise Unacceptable(f"The severity is one of P0, P1, P2 or P3.{called}", field="severity")
+    named_definitions = [definition for definition in list_severity_definitions(organisation_id) if definition.name]
+    matches = [
+        definition.severity
+        for definition in named_definitions
+        if _normalise_name(definition.name) == _normalise_name(text)
+    ]
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
+        ambiguous_codes = " and ".join(matches)
+        raise InvalidInputError(
+            f"“{excerpt(text)}” is the name of {ambiguous_codes}. Write one of them.", field="severity"
+        )
+    names = "".join(f", {definition.severity} “{definition.name}”" for definition in named_definitions)
+    hint = f" Here they are called{names[1:]}." if names else " Other names count once you give them to severities."
+    raise InvalidInputError(f"The severity is one of P0, P1, P2 or P3.{hint}", field="severity")
 
 
-def severities_like(organisation_id: Any, text: str | None) -> str | None:
-    """Return what a filter of incidents looks for; a word that means none stays, and fits nothing."""
+def parse_severity_filter(organisation_id: Any, text: str | None) -> str | None:
+    """Return the severity code for a filter. An unknown value is returned unchanged and matches nothing."""
     try:
-        return severity_named(organisation_id, text) if text else text
-    except Unacceptable:
+        return parse_severity(organisation_id, text) if text else text
+    except InvalidInputError:
         return text
 
 
@@ -83,74 +98,86 @@ def define_severity(
     meaning: str = "",
     respond_minutes: int | None = None,
 ) -> SeverityMeaning:
-    """Write down what a severity means here; the same again changes nothing. Raises Forbidden or Unacceptable."""
-    may(by, ADMINISTER).or_refuse()
-    severity = severity_named(organisation.pk, severity)
-    if respond_minutes is not None and not 1 <= respond_minutes <= LONGEST_RESPONSE:
-        raise Unacceptable("Give the time to answer in minutes, at most a week.", field="respond_minutes")
-    said = {
-        "name": validation.text(name, "name", limit=40, required=False),
-        "meaning": " ".join(plain(meaning, "meaning", limit=300, required=False).split()),
+    """Store the organisation's definition of a severity. Idempotent.
+
+    Raises `ForbiddenError` or `InvalidInputError`.
+    """
+    may(by, ADMINISTER).raise_if_denied()
+    severity = parse_severity(organisation.pk, severity)
+    if respond_minutes is not None and not 1 <= respond_minutes <= MAX_RESPONSE_MINUTES:
+        raise InvalidInputError("Give the time to answer in minutes, at most a week.", field="respond_minutes")
+    values = {
+        "name": validation.clean_text(name, "name", limit=40, required=False),
+        "meaning": " ".join(clean_text(meaning, "meaning", limit=300, required=False).split()),
         "respond_minutes": respond_minutes,
     }
-    found, _ = SeverityMeaning.objects.select_for_update().get_or_create(organisation=organisation, severity=severity)
-    if any(getattr(found, field) != value for field, value in said.items()):
-        for field, value in said.items():
-            setattr(found, field, value)
-        found.save()
-        words = in_words(found).partition(" – ")[2]
-        record(events.SEVERITIES_DEFINED, found, by=by, severity=severity, meaning=words)
-    return found
+    definition, _ = SeverityMeaning.objects.select_for_update().get_or_create(
+        organisation=organisation, severity=severity
+    )
+    if any(getattr(definition, field) != value for field, value in values.items()):
+        for field, value in values.items():
+            setattr(definition, field, value)
+        definition.save()
+        description = format_severity(definition).partition(" – ")[2]
+        record_event(events.SEVERITIES_DEFINED, definition, by=by, severity=severity, meaning=description)
+    return definition
 
 
-def clients(organisation_id: Any) -> list[Client]:
-    """Return the clients that are named now, by name."""
+def list_clients(organisation_id: Any) -> list[Client]:
+    """Return the active clients, ordered by name."""
     return list(Client.objects.filter(organisation_id=organisation_id, retired=False))
 
 
 @transaction.atomic
-def name_clients(organisation: Organisation, *, by: Any, names: Sequence[str]) -> list[Client]:
-    """Name whom the organisation serves: the whole list. Who is named no more stays in old incidents.
+def set_clients(organisation: Organisation, *, by: Any, names: Sequence[str]) -> list[Client]:
+    """Replace the organisation's list of clients. Removed clients are retired and stay on past incidents.
 
-    Acme and acme are one client, under the name that is given first. Raises Forbidden or Unacceptable.
+    Names are case-insensitive, and the first spelling wins. Raises `ForbiddenError` or `InvalidInputError`.
     """
-    may(by, ADMINISTER).or_refuse()
-    if len(names) > MOST_CLIENTS:
-        raise Unacceptable(f"At most {MOST_CLIENTS} clients can be named.", field="names")
-    spelled = [one_line(validation.name(name, "names", limit=120)) for name in names]
+    may(by, ADMINISTER).raise_if_denied()
+    if len(names) > MAX_CLIENTS:
+        raise InvalidInputError(f"At most {MAX_CLIENTS} clients can be named.", field="names")
+    clean_names = [normalise_whitespace(validation.clean_name(name, "names", limit=120)) for name in names]
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
-    wanted = {name.casefold(): name for name in reversed(spelled)}.values()
-    _respell(organisation, wanted)
-    before = {client.name for client in clients(organisation.pk)}
-    new, gone = [name for name in wanted if name not in before], sorted(before - set(wanted))
-    Client.objects.filter(organisation=organisation, name__in=gone).update(retired=True)
-    for name in new:
+    unique_names = {name.casefold(): name for name in reversed(clean_names)}.values()
+    _update_capitalisation(organisation, unique_names)
+    current_names = {client.name for client in list_clients(organisation.pk)}
+    added, removed = (
+        [name for name in unique_names if name not in current_names],
+        sorted(current_names - set(unique_names)),
+    )
+    Client.objects.filter(organisation=organisation, name__in=removed).update(retired=True)
+    for name in added:
         Client.objects.update_or_create(organisation=organisation, name=name, defaults={"retired": False})
-    if new or gone:
-        changes = [f"{verb} {_several(some)}" for verb, some in (("added", new), ("took away", gone)) if some]
-        record(events.CLIENTS_NAMED, organisation, by=by, changes=" and ".join(changes))
-    return clients(organisation.pk)
+    if added or removed:
+        changes = [
+            f"{verb} {_summarise_names(changed_names)}"
+            for verb, changed_names in (("added", added), ("took away", removed))
+            if changed_names
+        ]
+        record_event(events.CLIENTS_CHANGED, organisation, by=by, changes=" and ".join(changes))
+    return list_clients(organisation.pk)
 
 
-def _respell(organisation: Organisation, names: Iterable[str]) -> None:
-    """Give known clients the capitals they are named with now; their incidents and notifications stay with them."""
-    taken = set(Client.objects.filter(organisation=organisation).values_list("name", flat=True))
-    new = {name.casefold(): name for name in names if name not in taken}
-    for client in clients(organisation.pk):
-        if client.name.casefold() in new:
-            client.name = new.pop(client.name.casefold())
+def _update_capitalisation(organisation: Organisation, names: Iterable[str]) -> None:
+    """Rename existing clients to the new capitalisation, so that they keep their incidents and notifications."""
+    existing_names = set(Client.objects.filter(organisation=organisation).values_list("name", flat=True))
+    new_spellings = {name.casefold(): name for name in names if name not in existing_names}
+    for client in list_clients(organisation.pk):
+        if client.name.casefold() in new_spellings:
+            client.name = new_spellings.pop(client.name.casefold())
             client.save(update_fields=["name"])
 
 
-def _compared(name: str) -> str:
-    """Return a name as it is compared: SEV-1, Sev 1 and sev1 are one."""
-    return one_line(name).casefold().replace(" ", "").replace("-", "")
+def _normalise_name(name: str) -> str:
+    """Normalise a name for comparison, so that SEV-1, Sev 1 and sev1 are equal."""
+    return normalise_whitespace(name).casefold().replace(" ", "").replace("-", "")
 
 
-def _several(names: Sequence[str]) -> str:
-    more = len(names) - 5
-    return ", ".join(names[:5]) + (f" and {more} more" if more > 0 else "")
+def _summarise_names(names: Sequence[str]) -> str:
+    extra_count = len(names) - 5
+    return ", ".join(names[:5]) + (f" and {extra_count} more" if extra_count > 0 else "")
 
 
-def _span(minutes: int) -> str:
+def _format_minutes(minutes: int) -> str:
     return f"{minutes // 60} h" if minutes >= 120 and minutes % 60 == 0 else f"{minutes} min"

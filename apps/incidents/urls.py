@@ -1,9 +1,9 @@
-"""Addresses of the home page and of incidents."""
+"""URLs for the home page and incidents."""
 
 from django.urls import path
 
-from apps.accounts.bulk_import.views import bring_list
-from apps.incidents.client_list import CLIENTS
+from apps.accounts.bulk_import.views import import_page
+from apps.incidents.client_import import CLIENT_IMPORT
 from apps.incidents.views import (
     closing,
     corrections,
@@ -16,32 +16,32 @@ app_name = "incidents"
 urlpatterns = [
     path("", incidents.home, name="home"),
     path("now/stream/", incidents.home_stream, name="home_stream"),
-    path("now/", incidents.home_now, name="home_now"),
-    path("now/waiting/", incidents.waiting, name="waiting"),
-    path("incidents/", incidents.incidents, name="incidents"),
+    path("now/", incidents.home_poll, name="home_now"),
+    path("now/waiting/", incidents.pending_actions, name="waiting"),
+    path("incidents/", incidents.incident_list, name="incidents"),
     path("incidents/new/", incidents.new_incident, name="new"),
-    path("incidents/new/parts/", incidents.parts_to_mark, name="parts_to_mark"),
-    path("incidents/terms/", terms.terms, name="terms"),
+    path("incidents/new/parts/", incidents.component_choices, name="parts_to_mark"),
+    path("incidents/terms/", terms.severities_and_clients, name="terms"),
     path("incidents/terms/severities/", terms.define_severities, name="define_severities"),
-    path("incidents/terms/clients/", terms.name_clients, name="name_clients"),
-    path("incidents/terms/clients/list/", bring_list, {"kind": CLIENTS}, name="bring_clients"),
-    path("incidents/<uuid:pk>/", incidents.incident, name="incident"),
+    path("incidents/terms/clients/", terms.update_clients, name="name_clients"),
+    path("incidents/terms/clients/list/", import_page, {"kind": CLIENT_IMPORT}, name="bring_clients"),
+    path("incidents/<uuid:pk>/", incidents.incident_detail, name="incident"),
     path("incidents/<uuid:pk>/stream/", incidents.incident_stream, name="stream"),
-    path("incidents/<uuid:pk>/now/", incidents.incident_now, name="now"),
-    path("incidents/<uuid:pk>/next/", incidents.next_step, name="next"),
-    path("incidents/<uuid:pk>/picture/", incidents.picture, name="picture"),
-    path("incidents/<uuid:pk>/timeline/", incidents.timeline, name="timeline"),
+    path("incidents/<uuid:pk>/now/", incidents.incident_poll, name="now"),
+    path("incidents/<uuid:pk>/next/", incidents.next_step_fragment, name="next"),
+    path("incidents/<uuid:pk>/picture/", incidents.chart_fragment, name="picture"),
+    path("incidents/<uuid:pk>/timeline/", incidents.incident_timeline_page, name="timeline"),
     path("incidents/<uuid:pk>/notes/", notes.create_note, name="create_note"),
-    path("incidents/<uuid:pk>/notes/<uuid:one>/", notes.note, name="note"),
-    path("incidents/<uuid:pk>/files/<uuid:one>/", notes.attachment, name="attachment"),
-    path("incidents/<uuid:pk>/severity/", corrections.create_severity, name="create_severity"),
-    path("incidents/<uuid:pk>/privacy/", incidents.create_privacy_judgement, name="create_privacy_judgement"),
-    path("incidents/<uuid:pk>/affected/", incidents.create_marks, name="create_marks"),
-    path("incidents/<uuid:pk>/command/", corrections.create_command, name="create_command"),
-    path("incidents/<uuid:pk>/cause/", corrections.create_cause, name="create_cause"),
-    path("incidents/<uuid:pk>/correction/", corrections.correction, name="correction"),
-    path("incidents/<uuid:pk>/reopening/", corrections.create_reopening, name="create_reopening"),
-    path("incidents/<uuid:pk>/promises/", closing.promises, name="promises"),
-    path("incidents/<uuid:pk>/closure/", closing.create_closure, name="create_closure"),
-    path("incidents/<uuid:pk>/resolution/", incidents.create_resolution, name="create_resolution"),
+    path("incidents/<uuid:pk>/notes/<uuid:one>/", notes.note_detail, name="note"),
+    path("incidents/<uuid:pk>/files/<uuid:one>/", notes.download_attachment, name="attachment"),
+    path("incidents/<uuid:pk>/severity/", corrections.update_severity, name="create_severity"),
+    path("incidents/<uuid:pk>/privacy/", incidents.update_privacy_risk, name="create_privacy_judgement"),
+    path("incidents/<uuid:pk>/affected/", incidents.update_affected, name="create_marks"),
+    path("incidents/<uuid:pk>/command/", corrections.update_commander, name="create_command"),
+    path("incidents/<uuid:pk>/cause/", corrections.update_cause, name="create_cause"),
+    path("incidents/<uuid:pk>/correction/", corrections.edit_incident, name="correction"),
+    path("incidents/<uuid:pk>/reopening/", corrections.reopen_incident, name="create_reopening"),
+    path("incidents/<uuid:pk>/promises/", closing.follow_up_list, name="promises"),
+    path("incidents/<uuid:pk>/closure/", closing.close_incident, name="create_closure"),
+    path("incidents/<uuid:pk>/resolution/", incidents.resolve_incident, name="create_resolution"),
 ]

@@ -1,4 +1,4 @@
-"""The figures for programs: the same numbers, the cases behind them, and the targets."""
+"""Metrics API: aggregated metrics, the cases behind them, and their targets."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ from ninja import Field, Query, Router
 
 from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_somewhere
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.visibility import inside_of
+from apps.accounts.visibility import get_internal_visibility
 from apps.incidents.models import Severity
 from apps.metrics import export
-from apps.metrics.counts import cases
-from apps.metrics.goals import aims_of, set_targets
-from apps.metrics.measures import BY_NAME, MEASURES, Measure
-from apps.metrics.report import report
-from apps.metrics.selection import Chosen, choose
-from apps.timeline.exceptions import Missing
+from apps.metrics.aggregation import select_cases
+from apps.metrics.definitions import METRICS, METRICS_BY_NAME, Metric
+from apps.metrics.metric_targets import get_effective_targets, set_targets
+from apps.metrics.report import build_report
+from apps.metrics.selection import Selection, build_selection
+from apps.timeline.exceptions import NotFoundError
 
 router = Router(tags=["figures"])
 
 
 class Choice(rest_api.Body):
-    """What to count. Without a period the last twelve months."""
+    """Filters for the metrics. The default period is the last twelve months."""
 
     since: date | None = None
     until: date | None = Field(None, description="This day is counted too")
@@ -38,13 +38,13 @@ class Choice(rest_api.Body):
 
 
 class Grouped(Choice):
-    """The same, in groups."""
+    """Metric filters with a grouping."""
 
     by: Literal["month", "service", "severity", "playbook"] = "month"
 
 
 class Cases(Choice):
-    """The same, with pages of cases."""
+    """Metric filters with pagination of the cases."""
 
     after: str | None = Field(None, description="The cursor `next` of the page before.")
     limit: int = Field(50, ge=1, le=200, description="How many items, 1 to 200.")
@@ -52,7 +52,7 @@ class Cases(Choice):
 
 
 class NewTargets(rest_api.Body):
-    """Minutes or percent; null is what is usual, and what is not named stays as it is."""
+    """Targets in minutes or percent. Null restores the default; omitted fields are unchanged."""
 
     notice: float | None = None
     decide: float | None = None
@@ -63,45 +63,50 @@ class NewTargets(rest_api.Body):
 
 
 @router.get("/figures", response=dict, summary="How quickly you notice, decide and go back, and how often it works")
-def get_figures(request: Request, choice: Query[Grouped]) -> dict[str, Any]:
-    """Times are in minutes: `value` is that of half of the cases, `nine_of_ten` that of nine in ten."""
-    return export.as_json(report(_chosen(request, choice), choice.by), choice.by)
+def get_figures(request: Request, filters: Query[Grouped]) -> dict[str, Any]:
+    """Durations are in minutes. `value` is the median and `nine_of_ten` is the 90th percentile."""
+    return export.as_json(build_report(_parse_selection(request, filters), filters.by), filters.by)
 
 
 @router.get("/figures/{name}/cases", response=dict, summary="The incidents and rollbacks behind a figure")
-def list_cases(request: Request, name: str, choice: Query[Cases]) -> dict[str, Any]:
+def list_cases(request: Request, name: str, filters: Query[Cases]) -> dict[str, Any]:
     """Newest first."""
-    measure = _measure(name)
-    chosen = _chosen(request, choice)
-    aim = aims_of(request.organisation, chosen.playbook)[measure.name]
-    rows = cases(chosen, measure, aim.value if choice.missing else None)
-    return rest_api.page(
-        request, rows, order=export.order_of(measure),
-        render=lambda row: export.case_as_json(export.case(row, measure, aim)),
-    )  # fmt: skip
+    metric = _get_metric_or_404(name)
+    selection = _parse_selection(request, filters)
+    target = get_effective_targets(request.organisation, selection.playbook)[metric.name]
+    case_rows = select_cases(selection, metric, target.value if filters.missing else None)
+    return rest_api.paginate(
+        request,
+        case_rows,
+        order=export.get_case_ordering(metric),
+        render=lambda row: export.serialize_case(export.build_case(row, metric, target)),
+    )
 
 
 @router.get("/targets", response=dict, summary="What you aim at")
 def get_targets(request: Request) -> dict[str, Any]:
-    """In minutes and percent; `whose` is `yours`, or `usual` where you have said nothing."""
-    may_somewhere(request.actor, SEE_INTERNAL).or_refuse()
-    return {name: {"value": aim.value, "whose": aim.whose} for name, aim in aims_of(request.organisation).items()}
+    """Values are in minutes or percent. `whose` is `yours` for a custom target and `usual` for the default."""
+    may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
+    return {
+        name: {"value": target.value, "whose": target.source}
+        for name, target in get_effective_targets(request.organisation).items()
+    }
 
 
 @router.put("/targets", response=dict, summary="Say what you aim at")
 def set_own_targets(request: Request, body: NewTargets) -> dict[str, Any]:
-    """The figures stand beside these from now on, except where a playbook that is chosen has its own."""
+    """Metrics are compared with these targets from now on, unless a selected playbook defines its own."""
     rest_api.require_scope(request, rest_api.ADMIN)
     set_targets(request.organisation, by=request.actor, targets=body.model_dump(exclude_unset=True))
     return get_targets(request)
 
 
-def _chosen(request: Request, choice: Choice) -> Chosen:
-    may_somewhere(request.actor, SEE_INTERNAL).or_refuse()
-    return choose(request.organisation, inside_of(request.actor), choice.model_dump())
+def _parse_selection(request: Request, filters: Choice) -> Selection:
+    may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
+    return build_selection(request.organisation, get_internal_visibility(request.actor), filters.model_dump())
 
 
-def _measure(name: str) -> Measure:
-    if name not in BY_NAME:
-        raise Missing(f"There is no such figure. There are: {', '.join(one.name for one in MEASURES)}.")
-    return BY_NAME[name]
+def _get_metric_or_404(name: str) -> Metric:
+    if name not in METRICS_BY_NAME:
+        raise NotFoundError(f"There is no such figure. There are: {', '.join(metric.name for metric in METRICS)}.")
+    return METRICS_BY_NAME[name]

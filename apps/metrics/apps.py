@@ -1,4 +1,4 @@
-"""Registers the app: what can be said of targets."""
+"""App configuration. Registers the audit event kinds for targets."""
 
 from django.apps import AppConfig
 

@@ -1,5 +1,5 @@
-"""What can be said of figures: that a team has set its targets."""
+"""Audit event kinds for metric targets."""
 
-from apps.timeline.event_kinds import kind
+from apps.timeline.event_kinds import register_event_kind
 
-TARGETS_SET = kind("targets.changed", "{actor} changed the targets: {what}")
+TARGETS_SET = register_event_kind("targets.changed", "{actor} changed the targets: {what}")

@@ -1,4 +1,4 @@
-"""How the figures read in a file, to programs, and case by case."""
+"""Formats metrics and their individual cases for CSV export, the API and pages."""
 
 from __future__ import annotations
 
@@ -11,111 +11,119 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.incidents.models import Incident
-from apps.metrics.counts import SOURCES, incidents_of
-from apps.metrics.goals import Aim
-from apps.metrics.measures import Measure
-from apps.metrics.report import Figure, Report, Row
+from apps.metrics.aggregation import METRIC_SOURCES, select_incidents
+from apps.metrics.definitions import Metric
+from apps.metrics.metric_targets import MetricTarget
+from apps.metrics.report import MetricResult, Report, ReportRow
 from apps.rollbacks.models import Rollback
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 
-COLUMNS = ("group", "figure", "unit", "cases", "value", "nine_of_ten", "target", "state")
-WHOLE = "whole period"
+CSV_COLUMNS = ("group", "figure", "unit", "cases", "value", "nine_of_ten", "target", "state")
+WHOLE_PERIOD_LABEL = "whole period"
 
 
 @dataclass(frozen=True)
-class Case:
-    """One incident or rollback behind a figure: what it took, and whether that met the target."""
+class MetricCase:
+    """One incident or rollback behind a metric, with its value and whether that met the target."""
 
     pk: Any
     incident: Incident
     rollback: Rollback | None
     value: float | None
-    words: str
-    met: bool
+    label: str
+    meets_target: bool
     url: str
 
 
-def order_of(measure: Measure) -> str:
-    """Return by what the rows behind a figure are ordered, newest first."""
-    return "-declared_at" if SOURCES[measure.name].rows is incidents_of else "-approved_at"
+def get_case_ordering(metric: Metric) -> str:
+    """Return the ordering that lists a metric's cases latest first."""
+    return "-declared_at" if METRIC_SOURCES[metric.name].get_rows is select_incidents else "-approved_at"
 
 
-def case(row: Any, measure: Measure, aim: Aim) -> Case:
-    """Return a row of `counting.cases` as people and programs read it."""
+def build_case(row: Any, metric: Metric, target: MetricTarget) -> MetricCase:
+    """Convert a row from `aggregation.select_cases` for display and the API."""
     run = row if isinstance(row, Rollback) else None
     url = reverse("rollbacks:detail", args=[run.pk]) if run else row.get_absolute_url()
     incident = run.incident if run else row
-    if not measure.is_share and not measure.is_time:
-        return Case(row.pk, incident, run, None, measure.said(row.took), measure.met(row.took, aim.value), url)
-    if measure.is_share:
-        words = run.get_state_display() if run else "A false alarm" if row.good else "Rightly"
-        return Case(row.pk, incident, run, None, words, row.good is measure.rising, url)
-    value = round(row.took.total_seconds() / 60, 2)
-    return Case(row.pk, incident, run, value, measure.said(value), measure.met(value, aim.value), url)
+    if not metric.is_ratio and not metric.is_duration:
+        return MetricCase(
+            row.pk, incident, run, None, metric.format_value(row.took), metric.meets_target(row.took, target.value), url
+        )
+    if metric.is_ratio:
+        label = run.get_state_display() if run else "A false alarm" if row.good else "Rightly"
+        return MetricCase(row.pk, incident, run, None, label, row.good is metric.higher_is_better, url)
+    minutes = round(row.took.total_seconds() / 60, 2)
+    return MetricCase(
+        row.pk, incident, run, minutes, metric.format_value(minutes), metric.meets_target(minutes, target.value), url
+    )
 
 
-def case_as_json(one: Case) -> dict[str, Any]:
-    """Return a case for programs."""
+def serialize_case(case: MetricCase) -> dict[str, Any]:
     return {
-        "incident": str(one.incident.pk),
-        "rollback": str(one.rollback.pk) if one.rollback else None,
-        "reference": one.rollback.reference if one.rollback else one.incident.reference,
-        "title": one.incident.title,
-        "severity": one.incident.severity,
-        "declared_at": moment(one.incident.declared_at),
-        "minutes": one.value,
-        "met": one.met,
-        "html_url": settings.BASE_URL + one.url,
+        "incident": str(case.incident.pk),
+        "rollback": str(case.rollback.pk) if case.rollback else None,
+        "reference": case.rollback.reference if case.rollback else case.incident.reference,
+        "title": case.incident.title,
+        "severity": case.incident.severity,
+        "declared_at": format_timestamp(case.incident.declared_at),
+        "minutes": case.value,
+        "met": case.meets_target,
+        "html_url": settings.BASE_URL + case.url,
     }
 
 
-def lines(found: Report) -> Iterator[dict[str, str]]:
-    """Yield the rows of the file: a line for each group and figure, the whole period first."""
-    for row in [Row("", WHOLE, found.whole), *found.rows]:
-        for figure in row.figures:
+def iter_csv_rows(metrics_report: Report) -> Iterator[dict[str, str]]:
+    """Yield one CSV row per group and metric, starting with the whole period."""
+    for row in [ReportRow("", WHOLE_PERIOD_LABEL, metrics_report.overall), *metrics_report.rows]:
+        for result in row.metrics:
             yield {
                 "group": row.label,
-                "figure": figure.measure.title,
-                "unit": figure.measure.unit,
-                "cases": str(figure.counted.cases),
-                "value": _number(figure.value),
-                "nine_of_ten": _number(figure.most),
-                "target": _number(figure.aim.value),
-                "state": figure.state,
+                "figure": result.metric.title,
+                "unit": result.metric.unit,
+                "cases": str(result.stats.cases),
+                "value": _format_number(result.value),
+                "nine_of_ten": _format_number(result.p90),
+                "target": _format_number(result.target.value),
+                "state": result.state,
             }
 
 
-def as_json(found: Report, by: str) -> dict[str, Any]:
-    """Return the figures for programs."""
-    chosen = found.chosen
+def as_json(metrics_report: Report, grouping: str) -> dict[str, Any]:
+    """Serialize a report for the API."""
+    selection = metrics_report.selection
     return {
-        "since": chosen.since.isoformat(),
-        "until": chosen.until.isoformat(),
-        "practice": chosen.practice,
-        "verdict": found.verdict,
-        "figures": [{**_figure(one), "counted": one.measure.counted} for one in found.whole],
-        "by": by,
-        "groups": [{"group": _group(row), "figures": list(map(_figure, row.figures))} for row in found.rows],
+        "since": selection.since.isoformat(),
+        "until": selection.until.isoformat(),
+        "practice": selection.practice,
+        "verdict": metrics_report.verdict,
+        "figures": [
+            {**_serialize_result(result), "counted": result.metric.description} for result in metrics_report.overall
+        ],
+        "by": grouping,
+        "groups": [
+            {"group": _format_group(row), "figures": list(map(_serialize_result, row.metrics))}
+            for row in metrics_report.rows
+        ],
         "html_url": settings.BASE_URL + reverse("figures:figures"),
     }
 
 
-def _figure(figure: Figure) -> dict[str, Any]:
+def _serialize_result(result: MetricResult) -> dict[str, Any]:
     return {
-        "name": figure.measure.name,
-        "title": figure.measure.title,
-        "unit": figure.measure.unit,
-        "cases": figure.counted.cases,
-        "value": figure.value,
-        "nine_of_ten": figure.most,
-        "target": figure.aim.value,
-        "state": figure.state,
+        "name": result.metric.name,
+        "title": result.metric.title,
+        "unit": result.metric.unit,
+        "cases": result.stats.cases,
+        "value": result.value,
+        "nine_of_ten": result.p90,
+        "target": result.target.value,
+        "state": result.state,
     }
 
 
-def _group(row: Row) -> str | None:
+def _format_group(row: ReportRow) -> str | None:
     return f"{row.group:%Y-%m}" if isinstance(row.group, date) else row.group or None
 
 
-def _number(value: float | None) -> str:
+def _format_number(value: float | None) -> str:
     return "" if value is None else f"{value:g}"

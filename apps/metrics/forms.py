@@ -1,4 +1,4 @@
-"""What people choose to have counted, and what they aim at."""
+"""Forms for filtering metrics and setting targets."""
 
 from __future__ import annotations
 
@@ -7,57 +7,59 @@ from typing import Any
 
 from django import forms
 
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import picker
-from apps.accounts.visibility import inside_of
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker
+from apps.accounts.visibility import get_internal_visibility
 from apps.incidents.models import Severity
-from apps.metrics.goals import Aim
-from apps.metrics.measures import MEASURES
-from apps.metrics.selection import PRACTICE, PRODUCTION, Chosen, choose
-from apps.timeline.exceptions import Unacceptable
+from apps.metrics.definitions import METRICS
+from apps.metrics.metric_targets import MetricTarget
+from apps.metrics.selection import PRACTICE, PRODUCTION, Selection, build_selection
+from apps.timeline.exceptions import InvalidInputError
 
-PLACES = [(PRODUCTION, "In production"), (PRACTICE, "Practice elsewhere")]
+ENVIRONMENT_KIND_CHOICES = [(PRODUCTION, "In production"), (PRACTICE, "Practice elsewhere")]
 
 
-class ChosenForm(forms.Form):
-    """The period, and what narrows it. An unknown value narrows nothing; an impossible period and a name are said."""
+class MetricFilterForm(forms.Form):
+    """The period and filters. Unknown values are ignored; an invalid period, service or playbook shows an error."""
 
     since = forms.DateField(label="From", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
     until = forms.DateField(label="Until", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    of = forms.ChoiceField(label="What happened", required=False, choices=PLACES)
-    service = PickOne(label="Service", required=False, empty="Any service", by_value=True)
+    of = forms.ChoiceField(label="What happened", required=False, choices=ENVIRONMENT_KIND_CHOICES)
+    service = PickerField(label="Service", required=False, empty="Any service", by_value=True)
     severity = forms.ChoiceField(label="Severity", required=False, choices=[("", "Any severity"), *Severity.choices])
-    playbook = PickOne(label="Playbook", required=False, empty="Any playbook", by_value=True)
+    playbook = PickerField(label="Playbook", required=False, empty="Any playbook", by_value=True)
 
     def __init__(self, data: Mapping[str, Any], *, person: Any) -> None:
         super().__init__(data)
         self.person = person
-        let_choose(self, service=picker("services", person), playbook=picker("playbooks-of-all-times", person))
+        bind_pickers(
+            self, service=get_picker("services", person), playbook=get_picker("playbooks-of-all-times", person)
+        )
 
-    def chosen(self) -> Chosen:
-        """Return what is to be counted."""
+    def get_selection(self) -> Selection:
+        """Return the selection. An invalid period falls back to the default and adds a form error."""
         self.is_valid()
-        given = self.cleaned_data
-        organisation, sight = self.person.organisation, inside_of(self.person)
+        filters = self.cleaned_data
+        organisation, visibility = self.person.organisation, get_internal_visibility(self.person)
         try:
-            found = choose(organisation, sight, given)
-        except Unacceptable as refusal:
-            self.add_error("since", refusal.message)
-            found = choose(organisation, sight, {**given, "since": None, "until": None})
-        unclear = {name: self.data.get(name) for name in ("service", "playbook") if name in self.errors}
-        period = {"since": found.since.isoformat(), "until": found.until.isoformat()}
-        self.data = {**given, **unclear, **period}  # what is shown
-        return found
+            selection = build_selection(organisation, visibility, filters)
+        except InvalidInputError as error:
+            self.add_error("since", error.message)
+            selection = build_selection(organisation, visibility, {**filters, "since": None, "until": None})
+        invalid_values = {name: self.data.get(name) for name in ("service", "playbook") if name in self.errors}
+        period = {"since": selection.since.isoformat(), "until": selection.until.isoformat()}
+        self.data = {**filters, **invalid_values, **period}  # values to redisplay
+        return selection
 
 
 class TargetsForm(forms.Form):
-    """A number for each measure. An empty one is what is usual."""
+    """One target per metric. An empty field means the default."""
 
-    def __init__(self, data: Mapping[str, Any] | None, *, aims: Mapping[str, Aim]) -> None:
-        own = {name: aim.value for name, aim in aims.items() if aim.whose == "yours"}
-        super().__init__(data, initial=own)
-        for measure in MEASURES:
-            unit = "minutes" if measure.is_time else "percent"
-            self.fields[measure.name] = forms.FloatField(
-                label=f"{measure.title}, in {unit}", required=False, help_text=f"Usually {measure.usual:g}."
+    def __init__(self, data: Mapping[str, Any] | None, *, current_targets: Mapping[str, MetricTarget]) -> None:
+        custom_targets = {name: target.value for name, target in current_targets.items() if target.source == "yours"}
+        super().__init__(data, initial=custom_targets)
+        for metric in METRICS:
+            unit = "minutes" if metric.is_duration else "percent"
+            self.fields[metric.name] = forms.FloatField(
+                label=f"{metric.title}, in {unit}", required=False, help_text=f"Usually {metric.default_target:g}."
             )

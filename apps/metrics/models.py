@@ -1,4 +1,4 @@
-"""What a team wants to reach."""
+"""The model for an organisation's metric targets."""
 
 from django.db import models
 from django.db.models import Q
@@ -7,7 +7,7 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow
 
 
 class Targets(OrganisationRow):
-    """What an organisation aims at, where it is not what everybody does. At most one row for each."""
+    """An organisation's overrides of the default targets. At most one row per organisation."""
 
     notice_minutes = models.FloatField(null=True)
     decide_minutes = models.FloatField(null=True)

@@ -1,4 +1,4 @@
-"""The figures with their targets, and what they come to in plain sentences."""
+"""The metrics report: each metric compared with its target, and plain-language summaries."""
 
 from __future__ import annotations
 
@@ -7,166 +7,182 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import Any
 
-from apps.accounts.visibility import EVERYTHING
+from apps.accounts.visibility import FULL_VISIBILITY
 from apps.incidents.models import Incident
-from apps.metrics.counts import MONTH, WHOLE, Counted, counted
-from apps.metrics.goals import Aim, aims_of
-from apps.metrics.measures import MEASURES, Measure
-from apps.metrics.selection import Chosen
+from apps.metrics.aggregation import MONTH, OVERALL, MetricStats, aggregate_metrics
+from apps.metrics.definitions import METRICS, Metric
+from apps.metrics.metric_targets import MetricTarget, get_effective_targets
+from apps.metrics.selection import Selection
 
-MET, NEAR, MISSED, NOTHING = "met", "near", "missed", "nothing"
+MET, NEAR, MISSED, NO_DATA = "met", "near", "missed", "nothing"
 
 
 @dataclass(frozen=True)
-class Figure:
-    """One measure in one group: what was counted, beside what is aimed at. Times are in minutes, shares in percent."""
+class MetricResult:
+    """One metric in one group, with its target. Durations are in minutes and ratios in percent."""
 
-    measure: Measure
-    aim: Aim
-    counted: Counted
+    metric: Metric
+    target: MetricTarget
+    stats: MetricStats
 
     @property
     def value(self) -> float | None:
-        """Half of the cases were at most this, or so many percent are good. None where there are no cases."""
-        if not self.counted.cases:
+        """The median or, for a ratio, the percentage of matching cases. None if there are no cases."""
+        if not self.stats.cases:
             return None
-        if self.counted.half is not None:
-            return number_of(self.counted.half)
-        return round(100 * self.counted.good / self.counted.cases, 1)
+        if self.stats.median is not None:
+            return to_number(self.stats.median)
+        return round(100 * self.stats.matching / self.stats.cases, 1)
 
     @property
-    def most(self) -> float | None:
-        """Nine of ten cases were at most this. Shares do not have it."""
-        return number_of(self.counted.most) if self.counted.most is not None else None
+    def p90(self) -> float | None:
+        """The 90th percentile. None for ratios."""
+        return to_number(self.stats.p90) if self.stats.p90 is not None else None
 
     @property
     def state(self) -> str:
-        """Whether the target is met by nine of ten, only by half, or missed; a share has no middle."""
+        """MET if the p90 meets the target, NEAR if only the median does, else MISSED. A ratio is never NEAR."""
         if self.value is None:
-            return NOTHING
-        if not self.measure.met(self.value, self.aim.value):
+            return NO_DATA
+        if not self.metric.meets_target(self.value, self.target.value):
             return MISSED
-        return MET if self.most is None or self.measure.met(self.most, self.aim.value) else NEAR
+        return MET if self.p90 is None or self.metric.meets_target(self.p90, self.target.value) else NEAR
 
     @property
-    def words(self) -> str:
-        """The value as people say it."""
-        return self.measure.said(self.value)
+    def value_label(self) -> str:
+        return self.metric.format_value(self.value)
 
     @property
-    def most_words(self) -> str:
-        """The time of nine of ten cases as people say it."""
-        return self.measure.said(self.most)
+    def p90_label(self) -> str:
+        return self.metric.format_value(self.p90)
 
     @property
-    def aim_words(self) -> str:
-        """The target as people say it."""
-        return self.measure.said(self.aim.value)
+    def target_label(self) -> str:
+        return self.metric.format_value(self.target.value)
 
     @property
-    def sentence(self) -> str:
-        """What became of the cases, in one sentence."""
-        cases = self.counted.cases
-        if not cases:
+    def summary(self) -> str:
+        """A one-sentence summary of the cases."""
+        case_count = self.stats.cases
+        if not case_count:
             return "Nothing to count yet."
-        if self.most is None:
-            return f"{self.counted.good} of {cases} {self.measure.good}."
-        if not self.measure.is_time and cases == 1:
-            return f"The only incident affected {self.words} of users."
-        if not self.measure.is_time:
+        if self.p90 is None:
+            return f"{self.stats.matching} of {case_count} {self.metric.match_label}."
+        if not self.metric.is_duration and case_count == 1:
+            return f"The only incident affected {self.value_label} of users."
+        if not self.metric.is_duration:
             return (
-                f"Half of the incidents affected at most {self.words} of users, nine of ten at most {self.most_words}."
+                f"Half of the incidents affected at most {self.value_label} of users, "
+                f"nine of ten at most {self.p90_label}."
             )
-        if cases == 1:
-            return f"The only case took {self.words}."
+        if case_count == 1:
+            return f"The only case took {self.value_label}."
         if self.state == MISSED:
-            return f"Half of the cases took longer than {self.words}."
+            return f"Half of the cases took longer than {self.value_label}."
         if self.state == NEAR:
-            return f"Half took at most {self.words}, but one in ten longer than {self.most_words}."
-        return f"Nine of ten took at most {self.most_words}."
+            return f"Half took at most {self.value_label}, but one in ten longer than {self.p90_label}."
+        return f"Nine of ten took at most {self.p90_label}."
 
 
 @dataclass(frozen=True)
-class Row:
-    """The figures of one group: a month, a service, a severity or a playbook."""
+class ReportRow:
+    """The metrics of one group: a month, a service, a severity or a playbook."""
 
     group: Any
     label: str
-    figures: list[Figure]
+    metrics: list[MetricResult]
 
     @property
-    def short(self) -> str:
-        """Its label where there is little room: a month without its year, and January as the new year."""
+    def short_label(self) -> str:
+        """A compact label: the month without its year, or the year for January."""
         if not isinstance(self.group, date):
             return self.label
         return f"{self.group:%Y}" if self.group.month == 1 else f"{self.group:%b}"
 
     @property
     def cases(self) -> int:
-        """The largest number of cases behind any of its figures."""
-        return max(figure.counted.cases for figure in self.figures)
+        """The largest case count among its metrics."""
+        return max(result.stats.cases for result in self.metrics)
 
 
 @dataclass(frozen=True)
 class Report:
-    """Everything that the page of figures shows: the whole period, its months, and the groups that were asked for."""
+    """The contents of the metrics page: the whole period, each month, and the requested groups."""
 
-    chosen: Chosen
-    whole: list[Figure]
-    months: list[Row]
-    rows: list[Row]
+    selection: Selection
+    overall: list[MetricResult]
+    months: list[ReportRow]
+    rows: list[ReportRow]
 
     @property
-    def courses(self) -> list[tuple[Figure, list[tuple[str, Figure]]]]:
-        """Each figure of the whole period with what it was in every month."""
+    def trends(self) -> list[tuple[MetricResult, list[tuple[str, MetricResult]]]]:
+        """Each overall metric with its monthly values."""
         return [
-            (whole, [(row.short, row.figures[place]) for row in self.months]) for place, whole in enumerate(self.whole)
+            (overall, [(row.short_label, row.metrics[index]) for row in self.months])
+            for index, overall in enumerate(self.overall)
         ]
 
     @property
-    def empty(self) -> bool:
-        """Whether nothing was counted at all."""
-        return all(figure.state == NOTHING for figure in self.whole)
+    def is_empty(self) -> bool:
+        """True if no metric has any cases."""
+        return all(result.state == NO_DATA for result in self.overall)
 
     @property
     def verdict(self) -> str:
-        """What is good and what is not, in plain words."""
-        states = {MET: "Good", NEAR: "Mostly good", MISSED: "Not good yet"}
-        titles = {state: [one.measure.title.lower() for one in self.whole if one.state == state] for state in states}
-        return " ".join(f"{word}: {_listed(titles[state])}." for state, word in states.items() if titles[state])
+        """A summary of which metrics meet their targets."""
+        state_labels = {MET: "Good", NEAR: "Mostly good", MISSED: "Not good yet"}
+        titles = {
+            state: [result.metric.title.lower() for result in self.overall if result.state == state]
+            for state in state_labels
+        }
+        return " ".join(
+            f"{label}: {_join_with_and(titles[state])}." for state, label in state_labels.items() if titles[state]
+        )
 
 
-def number_of(counted: timedelta | float) -> float:
-    """Return a time in minutes, and any other number as it is."""
-    return round(counted.total_seconds() / 60 if isinstance(counted, timedelta) else counted, 2)
+def to_number(quantity: timedelta | float) -> float:
+    """Convert a duration to minutes and round to two decimals. Other numbers are only rounded."""
+    return round(quantity.total_seconds() / 60 if isinstance(quantity, timedelta) else quantity, 2)
 
 
-def report(chosen: Chosen, by: str = MONTH) -> Report:
-    """Return the figures of a choice. Two queries for the counting, and two for the targets."""
-    aims = aims_of(chosen.organisation, chosen.playbook)
-    found = counted(chosen, MONTH, by)
-    months = [_row(month, f"{month:%b %Y}", found[MONTH].get(month, {}), aims) for month in chosen.months]
-    rows = months if by == MONTH else _rows(found[by], aims)
-    return Report(chosen, _row("", "", found[WHOLE][WHOLE], aims).figures, months, rows)
+def build_report(selection: Selection, grouping: str = MONTH) -> Report:
+    """Build the report for a selection. Two queries for the metrics and two for the targets."""
+    targets = get_effective_targets(selection.organisation, selection.playbook)
+    stats = aggregate_metrics(selection, MONTH, grouping)
+    months = [_build_row(month, f"{month:%b %Y}", stats[MONTH].get(month, {}), targets) for month in selection.months]
+    rows = months if grouping == MONTH else _build_rows(stats[grouping], targets)
+    return Report(selection, _build_row("", "", stats[OVERALL][OVERALL], targets).metrics, months, rows)
 
 
-def of_incident(incident: Incident) -> list[Figure]:
-    """Return what one incident came to, beside the targets of the playbook that was used. Four queries."""
+def get_incident_metrics(incident: Incident) -> list[MetricResult]:
+    """Return one incident's metrics, compared with the targets of the playbook that was used. Four queries."""
     day = incident.declared_at.date()
     run = incident.rollbacks.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
-    playbook = run.revision.playbook.slug if run else ""
-    chosen = Chosen(incident.organisation, EVERYTHING, day, day, incident=incident.pk)
-    return _row("", "", counted(chosen)[WHOLE][WHOLE], aims_of(incident.organisation, playbook)).figures
+    playbook_slug = run.revision.playbook.slug if run else ""
+    selection = Selection(incident.organisation, FULL_VISIBILITY, day, day, incident=incident.pk)
+    return _build_row(
+        "",
+        "",
+        aggregate_metrics(selection)[OVERALL][OVERALL],
+        get_effective_targets(incident.organisation, playbook_slug),
+    ).metrics
 
 
-def _rows(found: Mapping[Any, Mapping[str, Counted]], aims: Mapping[str, Aim]) -> list[Row]:
-    return [_row(group, str(group) or "without a rollback", found[group], aims) for group in sorted(found)]
+def _build_rows(
+    stats_by_group: Mapping[Any, Mapping[str, MetricStats]], targets: Mapping[str, MetricTarget]
+) -> list[ReportRow]:
+    return [
+        _build_row(group, str(group) or "without a rollback", stats_by_group[group], targets)
+        for group in sorted(stats_by_group)
+    ]
 
 
-def _row(group: date | str, label: str, found: Mapping[str, Counted], aims: Mapping[str, Aim]) -> Row:
-    figures = [Figure(measure, aims[measure.name], found.get(measure.name, Counted())) for measure in MEASURES]
-    return Row(group, label, figures)
+def _build_row(
+    group: date | str, label: str, stats: Mapping[str, MetricStats], targets: Mapping[str, MetricTarget]
+) -> ReportRow:
+    results = [MetricResult(metric, targets[metric.name], stats.get(metric.name, MetricStats())) for metric in METRICS]
+    return ReportRow(group, label, results)
 
 
-def _listed(words: list[str]) -> str:
-    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} and {words[-1]}"
+def _join_with_and(titles: list[str]) -> str:
+    return titles[0] if len(titles) == 1 else f"{', '.join(titles[:-1])} and {titles[-1]}"

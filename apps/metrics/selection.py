@@ -1,4 +1,4 @@
-"""What a reader wants counted: which months, where, and whether real or practised."""
+"""The selection that metrics are computed over: the period, the filters, and production or practice."""
 
 from __future__ import annotations
 
@@ -12,73 +12,75 @@ from zoneinfo import ZoneInfo
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.accounts.time_zones import zone_of
-from apps.accounts.visibility import Sight
-from apps.timeline.exceptions import Unacceptable
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.accounts.visibility import Visibility
+from apps.timeline.exceptions import InvalidInputError
 
-EARLIEST, LATEST = date(2000, 1, 1), date(2100, 1, 1)
-MOST_MONTHS = 60
-USUAL_MONTHS = 12
+MIN_DATE, MAX_DATE = date(2000, 1, 1), date(2100, 1, 1)
+MAX_MONTHS = 60
+DEFAULT_MONTHS = 12
 PRODUCTION, PRACTICE = "production", "practice"
 
 
 @dataclass(frozen=True)
-class Chosen:
-    """Incidents declared from `since` to `until`, both days included, as far as they are within `sight`.
+class Selection:
+    """Selects the incidents declared from `since` to `until` inclusive, limited by `visibility`.
 
-    `practice` counts what happened outside production instead of what happened in it.
+    `practice` selects non-production environments instead of production.
     """
 
     organisation: Organisation
-    sight: Sight
+    sight: Visibility
     since: date
     until: date
     practice: bool = False
     service: str = ""
     severity: str = ""
     playbook: str = ""
-    incident: UUID | None = None  # only this one
+    incident: UUID | None = None  # a single incident
 
     @property
     def zone(self) -> ZoneInfo:
-        """The organisation's own time zone: a month is the same for everybody who reads of it."""
-        return zone_of(self.organisation)
+        """The organisation's time zone, so that month boundaries are the same for every viewer."""
+        return get_organisation_time_zone(self.organisation)
 
     @property
     def bounds(self) -> tuple[datetime, datetime]:
-        """The first instant, and the first one after the last."""
-        first = datetime.combine(self.since, time(), self.zone)
-        return first, datetime.combine(self.until + timedelta(days=1), time(), self.zone)
+        """The start (inclusive) and end (exclusive) of the period as datetimes."""
+        start = datetime.combine(self.since, time(), self.zone)
+        return start, datetime.combine(self.until + timedelta(days=1), time(), self.zone)
 
     @property
     def months(self) -> list[date]:
         """The first day of every month that the period touches."""
-        found = [self.since.replace(day=1)]
-        while (following := month_after(found[-1])) <= self.until:
-            found.append(following)
-        return found
+        month_starts = [self.since.replace(day=1)]
+        while (next_month := month_after(month_starts[-1])) <= self.until:
+            month_starts.append(next_month)
+        return month_starts
 
-    def of_month(self, month: date) -> Chosen:
-        """The same, of one month only."""
-        last = month_after(month) - timedelta(days=1)
-        return replace(self, since=max(self.since, month), until=min(self.until, last))
-
-
-def choose(organisation: Organisation, sight: Sight, given: Mapping[str, Any]) -> Chosen:
-    """Return what is to be counted out of what was given. Raises Unacceptable for a period that cannot be."""
-    narrowed: dict[str, Any] = {name: given.get(name) or "" for name in ("service", "severity", "playbook")}
-    since, until = period(given.get("since"), given.get("until"), timezone.localdate(timezone=zone_of(organisation)))
-    return Chosen(organisation, sight, since, until, practice=given.get("of") == PRACTICE, **narrowed)
+    def for_month(self, month: date) -> Selection:
+        """Return this selection restricted to one month."""
+        last_day = month_after(month) - timedelta(days=1)
+        return replace(self, since=max(self.since, month), until=min(self.until, last_day))
 
 
-def period(since: date | None, until: date | None, today: date) -> tuple[date, date]:
-    """Return the first and the last day; without them the last twelve months. Raises Unacceptable."""
+def build_selection(organisation: Organisation, visibility: Visibility, params: Mapping[str, Any]) -> Selection:
+    """Build a selection from request parameters. Raises `InvalidInputError` for an invalid period."""
+    filters: dict[str, Any] = {name: params.get(name) or "" for name in ("service", "severity", "playbook")}
+    since, until = resolve_period(
+        params.get("since"), params.get("until"), timezone.localdate(timezone=get_organisation_time_zone(organisation))
+    )
+    return Selection(organisation, visibility, since, until, practice=params.get("of") == PRACTICE, **filters)
+
+
+def resolve_period(since: date | None, until: date | None, today: date) -> tuple[date, date]:
+    """Return the first and last day, defaulting to the last twelve months. Raises `InvalidInputError`."""
     until = until or today
-    since = since or months_before(min(until, LATEST), USUAL_MONTHS - 1)
-    if not EARLIEST <= since <= until <= LATEST:
-        raise Unacceptable("The period must begin before it ends, and not before the year 2000.", field="since")
-    if months_before(until, MOST_MONTHS) > since:
-        raise Unacceptable(f"At most {MOST_MONTHS // 12} years are counted at once.", field="since")
+    since = since or months_before(min(until, MAX_DATE), DEFAULT_MONTHS - 1)
+    if not MIN_DATE <= since <= until <= MAX_DATE:
+        raise InvalidInputError("The period must begin before it ends, and not before the year 2000.", field="since")
+    if months_before(until, MAX_MONTHS) > since:
+        raise InvalidInputError(f"At most {MAX_MONTHS // 12} years are counted at once.", field="since")
     return since, until
 
 

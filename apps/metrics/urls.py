@@ -1,4 +1,4 @@
-"""Addresses of the figures."""
+"""URLs for the metrics pages."""
 
 from django.urls import path
 
@@ -6,7 +6,7 @@ from apps.metrics import views
 
 app_name = "figures"
 urlpatterns = [
-    path("", views.figures, name="figures"),
-    path("targets/", views.targets, name="targets"),
-    path("<slug:name>/", views.measure, name="measure"),
+    path("", views.metric_list, name="figures"),
+    path("targets/", views.edit_targets, name="targets"),
+    path("<slug:name>/", views.metric_detail, name="measure"),
 ]

@@ -1,4 +1,4 @@
-"""Pages of the figures: find, call, show."""
+"""Views for the metrics pages."""
 
 from __future__ import annotations
 
@@ -8,81 +8,88 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_somewhere
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import ListPage, csv_answer, leaf, same_address, search_among
-from apps.metrics import export, goals
-from apps.metrics.counts import GROUPS, MONTH, SEVERITY, cases
-from apps.metrics.forms import ChosenForm, TargetsForm
-from apps.metrics.measures import BY_NAME
-from apps.metrics.report import Report, report
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.accounts.rest_api import ListPage, csv_response, paginate_history, search_list, update_query_string
+from apps.metrics import export, metric_targets
+from apps.metrics.aggregation import GROUPINGS, MONTH, SEVERITY, select_cases
+from apps.metrics.definitions import METRICS_BY_NAME
+from apps.metrics.forms import MetricFilterForm, TargetsForm
+from apps.metrics.report import Report, build_report
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
 
 @require_GET
-def figures(request: Request) -> HttpResponse:
-    """Every figure, month by month, with a file of the same rows."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    form = ChosenForm(request.GET, person=request.person)
-    by = next((way for way in GROUPS if way == request.GET.get("by")), MONTH)
-    found = report(form.chosen(), by)
+def metric_list(request: Request) -> HttpResponse:
+    """Show every metric by month; `?format=csv` exports the same rows."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    form = MetricFilterForm(request.GET, person=request.person)
+    grouping = next((option for option in GROUPINGS if option == request.GET.get("by")), MONTH)
+    metrics_report = build_report(form.get_selection(), grouping)
     if request.GET.get("format") == "csv":
-        return csv_answer("figures.csv", export.COLUMNS, export.lines(found), taken_by=request.person)
+        return csv_response(
+            "figures.csv", export.CSV_COLUMNS, export.iter_csv_rows(metrics_report), downloaded_by=request.person
+        )
     context = {
-        "report": found,
-        "rows": found.rows if by == MONTH else _groups(request, found, by),
+        "report": metrics_report,
+        "rows": metrics_report.rows if grouping == MONTH else _search_groups(request, metrics_report, grouping),
         "form": form,
-        "by": by,
-        "ways": [(way, same_address(request, by=way, find="", page="")) for way in GROUPS],
-        "file_url": same_address(request, format="csv"),
-        "narrowed": same_address(request, find="", page=""),
-        "may_aim": goals.may_aim(request.person),
+        "by": grouping,
+        "ways": [(option, update_query_string(request, by=option, find="", page="")) for option in GROUPINGS],
+        "file_url": update_query_string(request, format="csv"),
+        "narrowed": update_query_string(request, find="", page=""),
+        "may_aim": metric_targets.may_set_targets(request.person),
     }
     return render(request, "figures/figures.html", context)
 
 
 @require_GET
-def measure(request: Request, name: str) -> HttpResponse:
-    """The incidents and rollbacks behind one figure, newest first."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    found = BY_NAME.get(name)
-    if found is None:
-        raise Missing("There is no such figure.")
-    form = ChosenForm(request.GET, person=request.person)
-    chosen = form.chosen()
-    aim = goals.aims_of(request.organisation, chosen.playbook)[name]
-    missing = aim.value if request.GET.get("missing") else None
-    rows = leaf(request, cases(chosen, found, missing), order=export.order_of(found), usual=50)
+def metric_detail(request: Request, name: str) -> HttpResponse:
+    """List the incidents and rollbacks behind one metric, latest first."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    metric = METRICS_BY_NAME.get(name)
+    if metric is None:
+        raise NotFoundError("There is no such figure.")
+    form = MetricFilterForm(request.GET, person=request.person)
+    selection = form.get_selection()
+    target = metric_targets.get_effective_targets(request.organisation, selection.playbook)[name]
+    missed_target = target.value if request.GET.get("missing") else None
+    page = paginate_history(
+        request,
+        select_cases(selection, metric, missed_target),
+        order=export.get_case_ordering(metric),
+        default_limit=50,
+    )
     context = {
-        "measure": found,
-        "aim": found.said(aim.value),
+        "measure": metric,
+        "aim": metric.format_value(target.value),
         "form": form,
-        "cases": rows.showing([export.case(row, found, aim) for row in rows]),
-        "only_missing": missing is not None,
-        "every_url": same_address(request, missing="", after=""),
-        "missing_url": same_address(request, missing=1, after=""),
-        "back": same_address(request, missing="", after=""),
+        "cases": page.with_rows([export.build_case(row, metric, target) for row in page]),
+        "only_missing": missed_target is not None,
+        "every_url": update_query_string(request, missing="", after=""),
+        "missing_url": update_query_string(request, missing=1, after=""),
+        "back": update_query_string(request, missing="", after=""),
     }
     return render(request, "figures/measure.html", context)
 
 
 @require_http_methods(["GET", "POST"])
-def targets(request: Request) -> HttpResponse:
-    """What the organisation aims at."""
-    goals.may_aim(request.person).or_refuse()
-    form = TargetsForm(request.POST or None, aims=goals.aims_of(request.organisation))
+def edit_targets(request: Request) -> HttpResponse:
+    """Edit the organisation's metric targets."""
+    metric_targets.may_set_targets(request.person).raise_if_denied()
+    form = TargetsForm(request.POST or None, current_targets=metric_targets.get_effective_targets(request.organisation))
     if form.is_valid():
         try:
-            goals.set_targets(request.organisation, by=request.person, targets=form.cleaned_data)
-        except Unacceptable as refusal:
-            form.add_error(str(refusal.extra.get("field", "")) or None, refusal.message)
+            metric_targets.set_targets(request.organisation, by=request.person, targets=form.cleaned_data)
+        except InvalidInputError as error:
+            form.add_error(str(error.extra.get("field", "")) or None, error.message)
         else:
             messages.success(request, "The figures stand beside these targets now.")
             return redirect("figures:figures")
     return render(request, "figures/targets.html", {"form": form}, status=422 if form.errors else 200)
 
 
-def _groups(request: Request, found: Report, by: str) -> ListPage:
-    """Return the services, severities or playbooks that somebody looks for; months are never too many to read."""
-    many = "severities" if by == SEVERITY else f"{by}s"
-    return search_among(request, found.rows, says=lambda row: row.label, one=by, many=many)
+def _search_groups(request: Request, metrics_report: Report, grouping: str) -> ListPage:
+    """Search and paginate the rows by service, severity or playbook. Months are few enough not to need it."""
+    plural = "severities" if grouping == SEVERITY else f"{grouping}s"
+    return search_list(request, metrics_report.rows, get_text=lambda row: row.label, singular=grouping, plural=plural)

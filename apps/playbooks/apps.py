@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,38 +10,48 @@ class PlaybooksConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.accounts.people.erasure import forget_with_person
+        """Register callbacks with other apps. Imports are local because models are not loaded earlier."""
+        from apps.accounts.people.erasure import register_erasure_cleanup
         from apps.accounts.permission_codes import SEE_INTERNAL
-        from apps.accounts.permissions import may_somewhere
-        from apps.accounts.pickers.registry import offer_picker
-        from apps.accounts.roles.unfilled import offer_needs
-        from apps.approvals.requests.lifecycle import when_decided
-        from apps.approvals.rules.procedures import procedures_come_from
-        from apps.deployments.plans import plans_come_from
+        from apps.accounts.permissions import may_in_any_scope
+        from apps.accounts.pickers.registry import register_picker
+        from apps.accounts.roles.staffing import register_role_requirements
+        from apps.approvals.requests.lifecycle import register_decision_handlers
+        from apps.approvals.rules.procedures import register_procedure_provider
+        from apps.deployments.playbook_lookup import register_playbook_lookup
         from apps.playbooks import library, lifecycle, pickers, review, shipped
         from apps.playbooks.editor import unsaved
-        from apps.providers.connections.allowed_queries import questions_come_from
+        from apps.providers.connections.allowed_queries import register_query_source
         from apps.timeline.audit_log import event_recorded
 
-        # Questions: when the last vote decides one of them.
-        when_decided(review.KIND, granted=lifecycle.when_publication_is_granted, facts=review.facts)
+        # Approval requests: called when the last vote decides a request.
+        register_decision_handlers(
+            review.APPROVAL_KIND, granted=lifecycle.on_publication_granted, facts=review.list_facts
+        )
 
-        # Events: after the commit of each one. A new environment gets the shipped playbooks.
-        event_recorded.connect(shipped.listen, dispatch_uid="playbooks.shipping")
+        # Audit events: called after each commit. A new environment gets the built-in playbooks.
+        event_recorded.connect(shipped.on_event_recorded, dispatch_uid="playbooks.shipping")
 
-        # Pickers: what forms let people choose from.
-        offer_picker("playbooks", pickers.playbooks, to=lambda person: may_somewhere(person, SEE_INTERNAL))
-        looking_back = pickers.playbooks_of_all_times
-        offer_picker("playbooks-of-all-times", looking_back, to=lambda person: may_somewhere(person, SEE_INTERNAL))
+        # Pickers: choices for form fields.
+        register_picker(
+            "playbooks",
+            pickers.available_playbooks,
+            permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
+        )
+        all_playbooks_picker = pickers.all_published_playbooks
+        register_picker(
+            "playbooks-of-all-times",
+            all_playbooks_picker,
+            permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL),
+        )
 
-        # Databases are asked by hand only what a published playbook asks.
-        questions_come_from(library.texts)
+        # Manual database queries are limited to those that appear in a published playbook.
+        register_query_source(library.iter_published_strings)
 
-        # People: what goes with somebody who is erased.
-        forget_with_person(unsaved.forget_all)
+        # People: data to delete when a person is erased.
+        register_erasure_cleanup(unsaved.discard_all)
 
-        # Pages: the roles that nobody can fill, the approval rules, and the way back of a service.
-        offer_needs(library.needs)
-        procedures_come_from(library.procedures)
-        plans_come_from(exists=library.exists, fitting=library.fitting_slugs)
+        # Pages: unfilled roles, approval rules, and a service's rollback plans.
+        register_role_requirements(library.iter_required_roles)
+        register_procedure_provider(library.list_procedures)
+        register_playbook_lookup(exists=library.exists, fitting=library.list_applicable_slugs)

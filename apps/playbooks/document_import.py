@@ -1,4 +1,4 @@
-"""Bring a document in: each of its procedures becomes a draft, and the document stays beside them, to be corrected."""
+"""Imports a runbook document. Each procedure becomes a draft, and the document is stored for later corrections."""
 
 from __future__ import annotations
 
@@ -11,147 +11,170 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.playbooks import lifecycle, permissions
-from apps.playbooks.documents.commands import is_offered
-from apps.playbooks.documents.import_document import NO_SLUG, Draft, Imported, import_document
-from apps.playbooks.documents.line_report import Became
-from apps.playbooks.documents.places import Place
-from apps.playbooks.documents.source import Unreadable
-from apps.playbooks.documents.steps import PERSON
+from apps.playbooks.documents.categories import BlockCategory
+from apps.playbooks.documents.commands import is_suggestion_key
+from apps.playbooks.documents.import_document import DEFAULT_SLUG, Draft, ImportResult, import_document
+from apps.playbooks.documents.line_report import LineOutcome
+from apps.playbooks.documents.source import UnreadableDocumentError
+from apps.playbooks.documents.steps import MANUAL_CHOICE
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash, to_yaml
 from apps.playbooks.models import Document, Playbook, Revision
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-UNNAMED = "A document"
-SAME_LINES = 0.5  # with fewer lines in common, two documents of one name are two documents
+DEFAULT_DOCUMENT_NAME = "A document"
+MIN_SHARED_LINE_RATIO = 0.5  # below this, two documents with the same name are unrelated
 
 
 @transaction.atomic
-def bring(organisation: Organisation, *, by: Any, data: bytes, name: str = "") -> Document:
-    """Keep a document and draft a playbook for each of its procedures.
+def create_from_upload(organisation: Organisation, *, by: Any, data: bytes, name: str = "") -> Document:
+    """Store a document and create a draft playbook for each of its procedures.
 
-    A playbook that came from an earlier state of the document gets a new draft; any other keeps its slug to itself.
-    Raises Forbidden, or Unacceptable for what is no document.
+    A playbook imported from an earlier version of the document gets a new draft; the slugs of other playbooks are never
+    reused. Raises `ForbiddenError`, or `InvalidInputError` if the data is not a readable document.
     """
-    permissions.may_edit(by, organisation).or_refuse()
-    found = _read(data, {}, "Nothing was saved.")
-    name = (found.title or name or UNNAMED)[:200]
+    permissions.may_edit(by, organisation).raise_if_denied()
+    imported = _parse_or_raise(data, {}, "Nothing was saved.")
+    name = (imported.title or name or DEFAULT_DOCUMENT_NAME)[:200]
     document = Document.objects.create(
         organisation=organisation, name=name, original=data, account={}, created_by_id=by.pk
     )
-    _make_drafts(document, found, by=by)
+    _sync_drafts(document, imported, by=by)
     return document
 
 
 @transaction.atomic
 def correct(document: Document, *, by: Any, line: int, wish: str) -> Document:
-    """Put the block that begins at a line somewhere else, or let a person or the portal do that step, and draft again.
+    """Reassign the block that starts at `line` to another section, a person or the portal, and rebuild the drafts.
 
-    Raises Forbidden, Unacceptable for what nobody can wish, or Refused where a draft was changed in the editor since.
+    Raises `ForbiddenError`, `InvalidInputError` for an unknown correction, or `ApplicationError` if a draft has since
+    been edited.
     """
-    permissions.may_edit(by, document).or_refuse()
+    permissions.may_edit(by, document).raise_if_denied()
     document = Document.objects.select_for_update().get(pk=document.pk)
-    if wish not in {*Place, PERSON} and not is_offered(wish):
-        raise Unacceptable("This cannot be done with a line of a document. Nothing was changed.", field="wish")
+    if wish not in {*BlockCategory, MANUAL_CHOICE} and not is_suggestion_key(wish):
+        raise InvalidInputError("This cannot be done with a line of a document. Nothing was changed.", field="wish")
     if not is_correctable(document):
-        raise Refused("An earlier version read this document. Import it again to correct it here. Nothing was changed.")
-    wishes = {int(at): one for at, one in document.corrections.items()} | {line: wish}
-    found = _read(bytes(document.original), wishes, "Nothing was changed.")
-    document.corrections = {str(at): one for at, one in wishes.items()}
-    _make_drafts(document, found, by=by)
+        raise ApplicationError(
+            "An earlier version read this document. Import it again to correct it here. Nothing was changed."
+        )
+    corrections = {
+        int(line_number): stored_correction for line_number, stored_correction in document.corrections.items()
+    } | {line: wish}
+    imported = _parse_or_raise(bytes(document.original), corrections, "Nothing was changed.")
+    document.corrections = {
+        str(line_number): stored_correction for line_number, stored_correction in corrections.items()
+    }
+    _sync_drafts(document, imported, by=by)
     return document
 
 
 def is_correctable(document: Document) -> bool:
-    """Say whether the drafts can be made anew from the document: earlier versions did not note what they had made."""
+    """Return True if the drafts can be rebuilt.
+
+    Older versions of the importer did not record which drafts they made.
+    """
     return "drafts" in document.account
 
 
-def read_again(document: Document) -> Imported:
-    """Return a document as it is read with its corrections."""
-    return import_document(bytes(document.original), {int(at): wish for at, wish in document.corrections.items()})
+def reparse(document: Document) -> ImportResult:
+    """Parse the stored document with its corrections applied."""
+    return import_document(
+        bytes(document.original),
+        {int(line_number): correction for line_number, correction in document.corrections.items()},
+    )
 
 
-def drafts_of(document: Document) -> Sequence[Revision]:
-    """Return the revisions that were made of a document and are still there, in the order of the document."""
+def list_drafts(document: Document) -> Sequence[Revision]:
+    """Return the remaining revisions created from a document, in document order."""
     return list(document.revisions.select_related("playbook").order_by("created_at", "pk"))
 
 
-def count(document: Document) -> dict[str, int]:
-    """Return how many lines became what."""
-    all_of_them = [entry["became"] for entry in document.account["lines"]]
-    return {str(became): all_of_them.count(became) for became in Became}
+def count_line_outcomes(document: Document) -> dict[str, int]:
+    """Return the number of lines for each import outcome."""
+    outcomes = [entry["became"] for entry in document.account["lines"]]
+    return {str(outcome): outcomes.count(outcome) for outcome in LineOutcome}
 
 
-def _read(data: bytes, corrections: Mapping[int, str], otherwise: str) -> Imported:
+def _parse_or_raise(data: bytes, corrections: Mapping[int, str], error_suffix: str) -> ImportResult:
     try:
         return import_document(data, corrections)
-    except Unreadable as reason:
-        raise Unacceptable(f"{reason} {otherwise}", code="invalid_document", field="document") from reason
+    except UnreadableDocumentError as error:
+        raise InvalidInputError(f"{error} {error_suffix}", code="invalid_document", field="document") from error
 
 
-def _make_drafts(document: Document, found: Imported, *, by: Any) -> None:
-    """Draft each procedure, or change the draft that was made of it before; and write down what became of the lines."""
-    made: Mapping[str, Any] = document.account.get("drafts", {})
-    revisions = {revision.playbook.slug: revision for revision in drafts_of(document)}
+def _sync_drafts(document: Document, imported: ImportResult, *, by: Any) -> None:
+    """Create, update or discard the draft of each procedure, and store the outcome of every line."""
+    previous_drafts: Mapping[str, Any] = document.account.get("drafts", {})
+    revisions = {revision.playbook.slug: revision for revision in list_drafts(document)}
     slugs: dict[str, str] = {}
-    notes: dict[str, Any] = {}
-    for part in found.parts:
-        known = made.get(str(part.at))
-        slug = known["slug"] if known else _free_slug(document, part, set(slugs.values()), exact=found.exact)
-        slugs[part.definition.slug] = slug
-        content = to_yaml(replace(part.definition, slug=slug))
-        drafted = content_hash(parse(content))
-        if known is None:
-            lifecycle.draft(document.organisation, by=by, content=content, document=document)
-        elif drafted != known["hash"]:
-            revision = _untouched(revisions.get(slug), known["hash"])
+    draft_records: dict[str, Any] = {}
+    for procedure in imported.procedures:
+        previous = previous_drafts.get(str(procedure.heading_line))
+        slug = (
+            previous["slug"]
+            if previous
+            else _get_unique_slug(document, procedure, set(slugs.values()), exact=imported.exact)
+        )
+        slugs[procedure.definition.slug] = slug
+        content = to_yaml(replace(procedure.definition, slug=slug))
+        new_hash = content_hash(parse(content))
+        if previous is None:
+            lifecycle.create_draft(document.organisation, by=by, content=content, document=document)
+        elif new_hash != previous["hash"]:
+            revision = _require_unmodified(revisions.get(slug), previous["hash"])
             lifecycle.revise(revision, by=by, content=content, edits=revision.edits)
-        notes[str(part.at)] = {"slug": slug, "hash": drafted}
-    for at, known in made.items():
-        if at not in notes:
-            lifecycle.discard(_untouched(revisions.get(known["slug"]), known["hash"]), by=by)
-    entries = [asdict(entry) | {"draft": slugs.get(entry.draft, "")} for entry in found.entries]
-    document.account = {"lines": entries, "left_out": list(found.left_out), "drafts": notes}
+        draft_records[str(procedure.heading_line)] = {"slug": slug, "hash": new_hash}
+    for line_key, previous in previous_drafts.items():
+        if line_key not in draft_records:
+            lifecycle.discard(_require_unmodified(revisions.get(previous["slug"]), previous["hash"]), by=by)
+    entries = [asdict(entry) | {"draft": slugs.get(entry.draft, "")} for entry in imported.entries]
+    document.account = {"lines": entries, "left_out": list(imported.omissions), "drafts": draft_records}
     document.save(update_fields=["account", "corrections"])
 
 
-def _untouched(revision: Revision | None, hash: str) -> Revision:
-    """Return the draft that was made of a document, where nobody has changed, published or discarded it since."""
+def _require_unmodified(revision: Revision | None, expected_hash: str) -> Revision:
+    """Return the imported draft. Raises `ApplicationError` if it was edited, published or discarded since."""
     if revision is None:
-        raise Refused("The draft of this procedure was discarded. Import the document again. Nothing was changed.")
-    if revision.state != "draft" or revision.content_hash != hash:
+        raise ApplicationError(
+            "The draft of this procedure was discarded. Import the document again. Nothing was changed."
+        )
+    if revision.state != "draft" or revision.content_hash != expected_hash:
         name = revision.playbook.name
-        raise Refused(
+        raise ApplicationError(
             f"“{name}” was changed in the editor since. Go on there. Nothing was changed here.",
             code="changed_meanwhile",
         )
     return revision
 
 
-def _free_slug(document: Document, part: Draft, taken: set[str], *, exact: bool) -> str:
-    """Return the draft's slug, or with a number behind it where another procedure has it."""
-    first = part.definition.slug
-    if first == NO_SLUG:
-        first = f"rollback-{timezone.localdate()}"  # the name has no letters that an address could have
-    slug, number = first, 2
-    while not exact and (slug in taken or _is_taken(document, slug)):
-        slug, number = f"{first[:56]}-{number}", number + 1
+def _get_unique_slug(document: Document, procedure: Draft, used_slugs: set[str], *, exact: bool) -> str:
+    """Return the draft's slug, with a numeric suffix if another procedure uses it."""
+    base_slug = procedure.definition.slug
+    if base_slug == DEFAULT_SLUG:
+        base_slug = f"rollback-{timezone.localdate()}"  # the name has no URL-safe letters
+    slug, suffix = base_slug, 2
+    while not exact and (slug in used_slugs or _is_slug_taken(document, slug)):
+        slug, suffix = f"{base_slug[:56]}-{suffix}", suffix + 1
     return slug
 
 
-def _is_taken(document: Document, slug: str) -> bool:
-    if slug in lifecycle.RESERVED:
+def _is_slug_taken(document: Document, slug: str) -> bool:
+    if slug in lifecycle.RESERVED_SLUGS:
         return True
-    same = Playbook.objects.filter(organisation=document.organisation, slug=slug)
-    if not same.exists():
+    same_slug = Playbook.objects.filter(organisation=document.organisation, slug=slug)
+    if not same_slug.exists():
         return False
-    earlier = Document.objects.filter(name=document.name, revisions__playbook__in=same).exclude(pk=document.pk)
-    last = earlier.order_by("-created_at").first()
-    return last is None or not _are_alike(bytes(last.original), bytes(document.original))
+    earlier_imports = Document.objects.filter(name=document.name, revisions__playbook__in=same_slug).exclude(
+        pk=document.pk
+    )
+    latest_import = earlier_imports.order_by("-created_at").first()
+    return latest_import is None or not _are_same_document(bytes(latest_import.original), bytes(document.original))
 
 
-def _are_alike(one: bytes, other: bytes) -> bool:
-    """Say whether two texts are states of one document: at least half of the shorter one's lines are in the other."""
-    lines, others = ({line.strip() for line in text.splitlines() if line.strip()} for text in (one, other))
-    return len(lines & others) >= SAME_LINES * max(1, min(len(lines), len(others)))
+def _are_same_document(content: bytes, other_content: bytes) -> bool:
+    """Return True if at least half of the shorter text's lines also occur in the other text."""
+    lines, other_lines = (
+        {line.strip() for line in text.splitlines() if line.strip()} for text in (content, other_content)
+    )
+    return len(lines & other_lines) >= MIN_SHARED_LINE_RATIO * max(1, min(len(lines), len(other_lines)))

@@ -1,4 +1,4 @@
-"""Find playbooks and what they say. Reads only."""
+"""Read-only queries for playbooks and their parsed definitions."""
 
 from __future__ import annotations
 
@@ -15,26 +15,26 @@ from django.db.models.expressions import RawSQL
 from django.db.models.functions import Cast, Coalesce
 
 from apps.accounts.models import Role, RoleHolding
-from apps.accounts.roles.unfilled import Need
+from apps.accounts.roles.staffing import RoleRequirement
 from apps.approvals.rules.procedures import Procedure
 from apps.deployments.models import Environment
-from apps.playbooks.definition.approval_rule import impacts_of, own_rule
-from apps.playbooks.definition.catalogue import Around, Catalogue, installed
-from apps.playbooks.definition.drill_dates import runs_in
+from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts
+from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue
+from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.guidance import Recovery
 from apps.playbooks.definition.playbook import ActionStep, Definition
-from apps.playbooks.definition.vocabulary import DataLoss, Kind
+from apps.playbooks.definition.vocabulary import DataLoss, PlaybookKind
 from apps.playbooks.documents.print_markdown import to_markdown
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.matrix.matrix import Row, rows_of
+from apps.playbooks.matrix.matrix import MatrixRow, build_matrix
 from apps.playbooks.models import Playbook, Revision
 
-UNTOLD_MINUTES = 60  # what a playbook counts as that does not say how long it takes
+DEFAULT_RECOVERY_MINUTES = 60  # assumed if a playbook specifies no duration
 
 
 @dataclass(frozen=True)
-class Published:
-    """What new plans use of a playbook: its published revision. `pk` is the playbook's."""
+class PublishedPlaybook:
+    """A playbook's published revision, as used by new plans. `pk` is the playbook's id."""
 
     pk: UUID
     slug: str
@@ -44,179 +44,214 @@ class Published:
     definition: Definition
 
 
-# A published text never changes, but for a name in it that is erased. Postgres numbers each change of a row.
+# Published content changes only when a name in it is erased. `xmin` changes with every update of the row.
 ROW_VERSION = RawSQL('"playbooks_revision"."xmin"::text', ())
-MOST_READ = 5000
-_READ: dict[tuple[UUID, str], Definition] = {}  # by revision and version of its row
+MAX_CACHED_DEFINITIONS = 5000
+_DEFINITION_CACHE: dict[tuple[UUID, str], Definition] = {}  # by revision id and row version
 
 
-@lru_cache(maxsize=1024)  # more than the published ones of a few large organisations
-def _parsed(content: str) -> Definition:
+@lru_cache(maxsize=1024)  # enough for a few large organisations
+def _parse_cached(content: str) -> Definition:
     return parse(content)
 
 
-def definition_of(revision: Revision) -> Definition:
-    """Return what a kept revision says. Its text was read once before it was kept, so this does not fail."""
-    return _parsed(revision.content)
+def get_definition(revision: Revision) -> Definition:
+    """Return a stored revision's parsed definition. Content is validated before it is stored, so this cannot fail."""
+    return _parse_cached(revision.content)
 
 
-def catalogue_for(organisation_id: Any, stale: Iterable[tuple[str, str]] = ()) -> Catalogue:
-    """Return what the installed providers can do and what the organisation has. `stale` as in `Around`.
+def build_catalogue(organisation_id: Any, stale: Iterable[tuple[str, str]] = ()) -> Catalogue:
+    """Return the installed providers' capabilities together with the organisation's roles and playbooks.
 
-    Three queries, however many people and playbooks there are, and a fourth for texts that this process has not read.
+    `stale` is passed through to the catalogue. Three queries regardless of size, and a fourth for definitions that this
+    process has not cached.
     """
-    holders, rights = _roles(organisation_id)
+    holders, role_permissions = _load_roles(organisation_id)
     slugs = Playbook.objects.filter(organisation_id=organisation_id).order_by().values_list("slug", flat=True)
-    offered_now = {one.slug: one.definition for one in published_in(organisation_id)}
-    known = {slug: offered_now.get(slug) for slug in slugs}
-    return replace(installed(), people_roles=frozenset(holders), around=Around(holders, known, tuple(stale), rights))
+    published_definitions = {playbook.slug: playbook.definition for playbook in list_published(organisation_id)}
+    definitions = {slug: published_definitions.get(slug) for slug in slugs}
+    return replace(
+        get_installed_catalogue(),
+        people_roles=frozenset(holders),
+        around=OrganisationContext(holders, definitions, tuple(stale), role_permissions),
+    )
 
 
-def _roles(organisation_id: Any) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
-    """Return the keys of those who hold each role and could answer, and what each role may somewhere, by its slug."""
-    able = RoleHolding.objects.filter(role=OuterRef("pk"), person__active=True, person__user__is_active=True)
-    rows = Role.objects.filter(organisation_id=organisation_id).order_by()
-    held = ArraySubquery(able.order_by().values(key=Cast("person", TextField())))
+def _load_roles(organisation_id: Any) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
+    """Return two mappings by role slug: the ids of its active holders, and its permissions in any scope."""
+    active_holdings = RoleHolding.objects.filter(role=OuterRef("pk"), person__active=True, person__user__is_active=True)
+    roles = Role.objects.filter(organisation_id=organisation_id).order_by()
+    holder_ids = ArraySubquery(active_holdings.order_by().values(key=Cast("person", TextField())))
     holders: dict[str, frozenset[str]] = {}
-    rights: dict[str, frozenset[str]] = {}
-    for slug, may, there, people in rows.values_list("slug", "rights", "grants__rights", held):
-        holders[slug] = frozenset(people)
-        rights[slug] = rights.get(slug, frozenset()).union(may, there or ())
-    return holders, rights
+    permissions: dict[str, frozenset[str]] = {}
+    for slug, role_permissions, scoped_permissions, person_ids in roles.values_list(
+        "slug", "rights", "grants__rights", holder_ids
+    ):
+        holders[slug] = frozenset(person_ids)
+        permissions[slug] = permissions.get(slug, frozenset()).union(role_permissions, scoped_permissions or ())
+    return holders, permissions
 
 
-def of_organisation(organisation_id: Any) -> QuerySet[Playbook]:
-    """Return the organisation's playbooks by name, with their published revision."""
-    rows = Playbook.objects.filter(organisation_id=organisation_id).select_related("published__published_by")
-    return rows.order_by("name", "slug")
+def get_playbooks(organisation_id: Any) -> QuerySet[Playbook]:
+    """Return the organisation's playbooks with their published revision, ordered by name."""
+    playbooks = Playbook.objects.filter(organisation_id=organisation_id).select_related("published__published_by")
+    return playbooks.order_by("name", "slug")
 
 
-def offered(organisation_id: Any) -> QuerySet[Playbook]:
-    """Return the playbooks that new plans may use: published and not retired, by name."""
-    return of_organisation(organisation_id).filter(published__isnull=False, retired_at=None)
+def get_available(organisation_id: Any) -> QuerySet[Playbook]:
+    """Return the playbooks that new plans may use (published and not retired), ordered by name."""
+    return get_playbooks(organisation_id).filter(published__isnull=False, retired_at=None)
 
 
 def exists(organisation_id: Any, slug: str) -> bool:
-    """Say whether the organisation has a playbook of that slug."""
+    """Return True if the organisation has a playbook with this slug."""
     return Playbook.objects.filter(organisation_id=organisation_id, slug=slug).exists()
 
 
-def published_for(environment: Environment, kind: Kind = Kind.ROLLBACK) -> list[Published]:
-    """Return the published playbooks of that kind whose connection roles the environment fills, by name."""
-    connected = frozenset(environment.connections.values_list("role", flat=True))
+def list_applicable(environment: Environment, kind: PlaybookKind = PlaybookKind.ROLLBACK) -> list[PublishedPlaybook]:
+    """Return the published playbooks of this kind that can run in the environment with its connections, by name."""
+    connected_roles = frozenset(environment.connections.values_list("role", flat=True))
     return [
-        one
-        for one in published_in(environment.organisation_id)
-        if (said := one.definition).kind == kind and said.roles_used <= connected and runs_in(said, environment.kind)
+        playbook
+        for playbook in list_published(environment.organisation_id)
+        if (definition := playbook.definition).kind == kind
+        and definition.required_roles <= connected_roles
+        and can_run_in(definition, environment.kind)
     ]
 
 
-def usual_first(definition: Definition) -> tuple[Any, ...]:
-    """Return what ways back are sorted by, so that the first is right for somebody who only presses on.
+def preference_key(definition: Definition) -> tuple[Any, ...]:
+    """Return a sort key that puts the best default playbook first.
 
-    Theirs come before those for everybody, those that keep all data before the rest, going back at the host before
-    anything rarer, and then the quickest, and of these the most thorough.
+    In order of priority: specific to the organisation or service, no data loss, a rollback at the hosting provider, the
+    shortest duration, the most steps.
     """
-    for_them = bool(definition.fits.organisations or definition.fits.services)
-    cost = definition.recovery or Recovery()
-    plain = any(isinstance(step, ActionStep) and step.use == "hosting.rollback" for step in definition.steps)
-    minutes = cost.usual_minutes or UNTOLD_MINUTES
-    return not for_them, cost.data_loss != DataLoss.NEVER, not plain, minutes, -len(definition.steps)
+    is_tailored = bool(definition.fits.organisations or definition.fits.services)
+    recovery = definition.recovery or Recovery()
+    uses_hosting_rollback = any(
+        isinstance(step, ActionStep) and step.use == "hosting.rollback" for step in definition.steps
+    )
+    minutes = recovery.usual_minutes or DEFAULT_RECOVERY_MINUTES
+    return (
+        not is_tailored,
+        recovery.data_loss != DataLoss.NEVER,
+        not uses_hosting_rollback,
+        minutes,
+        -len(definition.steps),
+    )
 
 
-def published_in(organisation_id: Any) -> list[Published]:
-    """Return what new plans may use, by name. One query, and another one for texts that this process has not read."""
+def list_published(organisation_id: Any) -> list[PublishedPlaybook]:
+    """Return the playbooks that new plans may use, by name. One query, and another for uncached definitions."""
     since = Coalesce("last_drilled_at", "published__published_at")
-    rows = offered(organisation_id).values_list(
+    rows = get_available(organisation_id).values_list(
         "published", ROW_VERSION, "pk", "slug", "name", "published__number", since
     )
-    said = _definitions({key: version for key, version, *_ in rows})
-    return [Published(pk, slug, name, number, at, said[key]) for key, _, pk, slug, name, number, at in rows]
+    definitions = _load_definitions({revision_id: version for revision_id, version, *_ in rows})
+    return [
+        PublishedPlaybook(pk, slug, name, number, drilled_or_published_at, definitions[revision_id])
+        for revision_id, _, pk, slug, name, number, drilled_or_published_at in rows
+    ]
 
 
-def read(playbooks: QuerySet[Playbook]) -> list[tuple[Playbook, Definition]]:
-    """Return published playbooks with what they say; their texts do not come along. Queries as `published_in`."""
-    rows = playbooks.select_related(None).select_related("published").defer("published__content")
-    found = [(one, one.published_id) for one in rows.annotate(version=ROW_VERSION) if one.published_id]
-    said = _definitions({key: one.version for one, key in found})
-    return [(one, said[key]) for one, key in found]
+def with_definitions(playbooks: QuerySet[Playbook]) -> list[tuple[Playbook, Definition]]:
+    """Pair published playbooks with their definitions, without loading their text. Queries as `list_published`."""
+    queryset = playbooks.select_related(None).select_related("published").defer("published__content")
+    published = [
+        (playbook, playbook.published_id)
+        for playbook in queryset.annotate(version=ROW_VERSION)
+        if playbook.published_id
+    ]
+    definitions = _load_definitions({revision_id: playbook.version for playbook, revision_id in published})
+    return [(playbook, definitions[revision_id]) for playbook, revision_id in published]
 
 
-def _definitions(versions: Mapping[UUID, str]) -> dict[UUID, Definition]:
-    """Return what revisions say, given the version of each row. Only texts that are new to this process are read."""
-    said = {key: known for key, version in versions.items() if (known := _READ.get((key, version)))}
-    if unknown := versions.keys() - said.keys():
-        texts = Revision.objects.filter(pk__in=unknown).values_list("pk", "content")
-        new = {key: _parsed(content) for key, content in texts}
-        if len(_READ) > MOST_READ:
-            _READ.clear()
-        _READ.update({(key, versions[key]): definition for key, definition in new.items()})
-        said |= new
-    return said
+def _load_definitions(versions: Mapping[UUID, str]) -> dict[UUID, Definition]:
+    """Return definitions by revision id, given each row's version. Only uncached content is loaded and parsed."""
+    definitions = {
+        revision_id: cached
+        for revision_id, version in versions.items()
+        if (cached := _DEFINITION_CACHE.get((revision_id, version)))
+    }
+    if uncached_ids := versions.keys() - definitions.keys():
+        contents = Revision.objects.filter(pk__in=uncached_ids).values_list("pk", "content")
+        loaded = {revision_id: _parse_cached(content) for revision_id, content in contents}
+        if len(_DEFINITION_CACHE) > MAX_CACHED_DEFINITIONS:
+            _DEFINITION_CACHE.clear()
+        _DEFINITION_CACHE.update(
+            {(revision_id, versions[revision_id]): definition for revision_id, definition in loaded.items()}
+        )
+        definitions |= loaded
+    return definitions
 
 
-def matrix_of(organisation_id: Any) -> tuple[Row, ...]:
-    """Return the organisation's decision matrix: the rows of all playbooks that are offered."""
-    return rows_of(one.definition for one in published_in(organisation_id))
+def get_decision_matrix(organisation_id: Any) -> tuple[MatrixRow, ...]:
+    """Return the organisation's decision matrix: the rows of all available playbooks."""
+    return build_matrix(playbook.definition for playbook in list_published(organisation_id))
 
 
-def fitting_slugs(environment: Environment) -> list[str]:
-    """Return the slugs of the published rollback playbooks that fit the environment."""
-    return [playbook.slug for playbook in published_for(environment)]
+def list_applicable_slugs(environment: Environment) -> list[str]:
+    """Return the slugs of the published rollback playbooks that apply to the environment."""
+    return [playbook.slug for playbook in list_applicable(environment)]
 
 
-def procedures(organisation_id: Any) -> list[Procedure]:
-    """Return the published playbooks as the procedures that rules are about."""
-    return [_procedure(one) for one in published_in(organisation_id)]
+def list_procedures(organisation_id: Any) -> list[Procedure]:
+    """Return the published playbooks as `Procedure` objects for the approval rules."""
+    return [_build_procedure(playbook) for playbook in list_published(organisation_id)]
 
 
-def texts(organisation_id: Any) -> Iterator[str]:
-    """Yield every text of the published playbooks, word for word: what they ask databases stands among them."""
-    for one in published_in(organisation_id):
-        yield from _texts_in(asdict(one.definition))
+def iter_published_strings(organisation_id: Any) -> Iterator[str]:
+    """Yield every string in the published playbooks verbatim, which includes their database queries."""
+    for playbook in list_published(organisation_id):
+        yield from _iter_strings(asdict(playbook.definition))
 
 
-def _texts_in(value: Any) -> Iterator[str]:
+def _iter_strings(value: Any) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, Mapping | list | tuple):
-        for each in value.values() if isinstance(value, Mapping) else value:
-            yield from _texts_in(each)
+        for child in value.values() if isinstance(value, Mapping) else value:
+            yield from _iter_strings(child)
 
 
-def _procedure(published: Published) -> Procedure:
-    own = partial(own_rule, published.definition, published.number)
-    return Procedure(published.slug, published.name, own, partial(impacts_of, published.definition, installed()))
+def _build_procedure(published: PublishedPlaybook) -> Procedure:
+    get_own_rule = partial(build_playbook_rule, published.definition, published.number)
+    return Procedure(
+        published.slug,
+        published.name,
+        get_own_rule,
+        partial(get_playbook_impacts, published.definition, get_installed_catalogue()),
+    )
 
 
-def newest_draft(playbook: Playbook) -> Revision | None:
-    """Return the newest draft that came after the published revision, or None."""
-    return newest_drafts([playbook]).get(playbook.pk)
+def find_latest_draft(playbook: Playbook) -> Revision | None:
+    """Return the latest draft that is newer than the published revision, or None."""
+    return find_latest_drafts([playbook]).get(playbook.pk)
 
 
-def newest_drafts(playbooks: Iterable[Playbook]) -> dict[Any, Revision]:
-    """Return the newest draft after the published revision, by the key of each playbook that has one."""
-    published = {one.pk: one.published.number if one.published else 0 for one in playbooks}
-    drafts = Revision.objects.filter(playbook__in=published, state="draft").order_by("number")
-    found = drafts.select_related("created_by", "playbook")
-    return {draft.playbook_id: draft for draft in found if draft.number > published[draft.playbook_id]}
+def find_latest_drafts(playbooks: Iterable[Playbook]) -> dict[Any, Revision]:
+    """Return the latest draft newer than the published revision, by id of each playbook that has one."""
+    published_numbers = {playbook.pk: playbook.published.number if playbook.published else 0 for playbook in playbooks}
+    drafts = Revision.objects.filter(playbook__in=published_numbers, state="draft").order_by("number")
+    with_related = drafts.select_related("created_by", "playbook")
+    return {draft.playbook_id: draft for draft in with_related if draft.number > published_numbers[draft.playbook_id]}
 
 
-def needs(organisation_id: Any) -> Iterator[Need]:
-    """Yield what each published playbook needs: every role of `all_of`, or one of `any_of`."""
-    for one in published_in(organisation_id):
-        approvals, why = one.definition.approvals, f"the playbook “{one.name}”"
+def iter_required_roles(organisation_id: Any) -> Iterator[RoleRequirement]:
+    """Yield the approver roles that each published playbook requires: all of `all_of`, and one of `any_of`."""
+    for playbook in list_published(organisation_id):
+        approvals, required_by = playbook.definition.approvals, f"the playbook “{playbook.name}”"
         for slug in approvals.all_of if approvals else ():
-            yield Need((slug,), why)
+            yield RoleRequirement((slug,), required_by)
         if approvals and approvals.any_of:
-            yield Need(approvals.any_of, why)
+            yield RoleRequirement(approvals.any_of, required_by)
 
 
-MARKDOWN, YAML = "text/markdown; charset=utf-8", "application/yaml; charset=utf-8"
+MARKDOWN_CONTENT_TYPE, YAML_CONTENT_TYPE = "text/markdown; charset=utf-8", "application/yaml; charset=utf-8"
 
 
-def markdown_of(revision: Revision) -> str:
-    """Return a revision as people follow it by hand; imported again, it has the same content."""
-    day = revision.published_at
-    when = f"published {day.day} {day:%B %Y}" if day else "a draft"
-    return to_markdown(definition_of(revision), origin=f"revision {revision.number}, {when}")
+def render_markdown(revision: Revision) -> str:
+    """Render a revision as a Markdown runbook for manual use. Importing it again yields the same content."""
+    published_at = revision.published_at
+    status_text = f"published {published_at.day} {published_at:%B %Y}" if published_at else "a draft"
+    return to_markdown(get_definition(revision), origin=f"revision {revision.number}, {status_text}")

@@ -1,4 +1,4 @@
-"""The life of a playbook: drafted, changed, published, taken up again; never changed once it is published."""
+"""Playbook lifecycle: draft, revise, publish, restore and discard. A published revision is immutable."""
 
 from __future__ import annotations
 
@@ -9,198 +9,207 @@ from django.db.models import Max
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.approvals.control_changes import tell_everybody
+from apps.approvals.control_changes import notify_approvers
 from apps.approvals.models import Question
 from apps.playbooks import events, library, permissions, publication, review, upkeep
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.difference import difference
+from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash
-from apps.playbooks.linter.linter import Report
+from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.models import Document, Playbook, Revision
-from apps.playbooks.publication import Reasons
-from apps.playbooks.states import RevisionState, move
-from apps.playbooks.yaml_text.problems import Invalid
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.playbooks.publication import Justifications
+from apps.playbooks.states import RevisionState, transition
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-RESERVED = {"new", "preview", "drafts", "documents", "findings"}  # they would hide pages
-LONGEST_COMMENT = 2000
+RESERVED_SLUGS = {"new", "preview", "drafts", "documents", "findings"}  # they would shadow URL routes
+MAX_COMMENT_LENGTH = 2000
 
 
 @transaction.atomic
-def draft(organisation: Organisation, *, by: Any, content: str, document: Document | None = None) -> Revision:
-    """Keep a text as a new draft, perhaps made of a document; the first one makes the playbook.
+def create_draft(organisation: Organisation, *, by: Any, content: str, document: Document | None = None) -> Revision:
+    """Store content as a new draft, optionally linked to an imported document. The first draft creates the playbook.
 
-    Raises Forbidden or Unacceptable.
+    Raises `ForbiddenError` or `InvalidInputError`.
     """
-    permissions.may_edit(by, organisation).or_refuse()
-    content, definition = read(content)
-    playbook = _locked(_playbook(organisation, definition))
-    revision = _new_revision(playbook, by=by, content=content, definition=definition, document=document)
-    names: dict[str, Any] = {"playbook": playbook.name, "revision": revision.number}
+    permissions.may_edit(by, organisation).raise_if_denied()
+    content, definition = parse_content(content)
+    playbook = _lock_playbook(_get_or_create_playbook(organisation, definition))
+    revision = _create_revision(playbook, by=by, content=content, definition=definition, document=document)
+    details: dict[str, Any] = {"playbook": playbook.name, "revision": revision.number}
     if document is None:
-        record(events.DRAFTED, playbook, by=by, **names)
+        record_event(events.DRAFTED, playbook, by=by, **details)
     else:
-        record(events.IMPORTED, playbook, by=by, **names, document=document.name)
+        record_event(events.IMPORTED, playbook, by=by, **details, document=document.name)
     return revision
 
 
 @transaction.atomic
 def revise(revision: Revision, *, by: Any, content: str, edits: int) -> Revision:
-    """Change a draft that still is as the writer saw it (`edits`).
+    """Update a draft, using `edits` as an optimistic lock. A change withdraws any open review request.
 
-    Raises Forbidden, Unacceptable, or Refused with the difference when somebody saved in between.
+    Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` with the difference if the draft was saved
+    concurrently.
     """
-    permissions.may_edit(by, revision).or_refuse()
-    content, definition = read(content)
-    asked = review.hold(revision)
-    playbook = _locked(revision.playbook)
+    permissions.may_edit(by, revision).raise_if_denied()
+    content, definition = parse_content(content)
+    open_requests = review.lock_open_requests(revision)
+    playbook = _lock_playbook(revision.playbook)
     revision = playbook.revisions.select_for_update().get(pk=revision.pk)
-    _refuse_published(revision)
+    _require_draft(revision)
     if revision.edits != edits:
-        raise _changed_meanwhile(revision, definition)
+        raise _build_edit_conflict_error(revision, definition)
     if definition.slug != playbook.slug:
-        raise other_slug(playbook)
+        raise build_slug_mismatch_error(playbook)
     if revision.content != content:
         revision.content, revision.content_hash = content, content_hash(definition)
         revision.edits += 1
         revision.save(update_fields=["content", "content_hash", "edits", "changed_at"])
-        record(events.REVISED, playbook, by=by, playbook=playbook.name, revision=revision.number)
-        review.withdraw(asked, by=by, reason="the draft changed")
+        record_event(events.REVISED, playbook, by=by, playbook=playbook.name, revision=revision.number)
+        review.withdraw(open_requests, by=by, reason="the draft changed")
     return revision
 
 
 @transaction.atomic
 def publish(
-    revision: Revision, *, by: Any, comment: str, edits: int | None = None, said: Reasons | None = None
+    revision: Revision, *, by: Any, comment: str, edits: int | None = None, said: Justifications | None = None
 ) -> Revision:
-    """Make a draft the revision that new plans use. Runs under way keep theirs.
+    """Publish a draft as the revision that new plans use. Runs in progress keep their revision.
 
-    Where a rule wants others to agree it stays a draft, and they are asked (`agreed.open_about`). `edits` refuses a
-    draft that changed since the publisher read it. `said` is why the linter's warnings may stand; without it the
-    comment is the reason. Raises Forbidden, Unacceptable for a missing comment or reason and for findings
-    that stop it, Refused where it is published already or a newer one is.
+    If approval is required, it remains a draft and an approval request is created (see `review.get_open_requests`).
+    `edits` is an optimistic lock. `justifications` explain why linter warnings are acceptable, and default to the
+    comment.
+
+    Raises `ForbiddenError`; `InvalidInputError` for a missing comment or justification, or for linter errors;
+    `ApplicationError` if this or a newer revision is already published.
     """
-    permissions.may_publish(by, revision).or_refuse()
-    comment = _comment(comment)
-    playbook = _locked(revision.playbook)
+    permissions.may_publish(by, revision).raise_if_denied()
+    comment = _clean_comment(comment)
+    playbook = _lock_playbook(revision.playbook)
     revision = playbook.revisions.select_for_update().get(pk=revision.pk)
-    _refuse_published(revision)
-    definition = library.definition_of(revision)
+    _require_draft(revision)
+    definition = library.get_definition(revision)
     if edits is not None and revision.edits != edits:
-        raise _changed_meanwhile(revision, definition)
-    _refuse_overtaken(revision, playbook)
-    found = _refuse_errors(revision)
-    revision.reasons = publication.settle(revision, found.warnings, said or Reasons(others=comment), by=by)
+        raise _build_edit_conflict_error(revision, definition)
+    _require_not_superseded(revision, playbook)
+    lint_report = _require_no_lint_errors(revision)
+    revision.reasons = publication.collect_justifications(
+        revision, lint_report.warnings, said or Justifications(default=comment), by=by
+    )
     revision.comment = comment
-    if review.ask_to_publish(revision, playbook, by=by):
+    if review.request_review(revision, playbook, by=by):
         revision.save(update_fields=["comment", "reasons"])
         return revision
     return _publish(playbook, revision, definition, by=by)
 
 
-def when_publication_is_granted(question: Question, by: Any) -> None:
-    """Publish what the question asked about, in the name of who asked, in the transaction of the deciding vote."""
-    found = Revision.objects.select_related("playbook").get(
+def on_publication_granted(question: Question, by: Any) -> None:
+    """Publish the approved revision on behalf of the requester, in the transaction of the deciding vote."""
+    unlocked_revision = Revision.objects.select_related("playbook").get(
         pk=question.subject_id, organisation_id=question.organisation_id
     )
-    playbook = _locked(found.playbook)
-    revision = playbook.revisions.select_for_update().get(pk=found.pk)
-    _refuse_published(revision)
-    review.refuse_changed(revision, question)
-    definition = library.definition_of(revision)
-    _refuse_overtaken(revision, playbook)
-    _refuse_errors(revision)
+    playbook = _lock_playbook(unlocked_revision.playbook)
+    revision = playbook.revisions.select_for_update().get(pk=unlocked_revision.pk)
+    _require_draft(revision)
+    review.require_unchanged(revision, question)
+    definition = library.get_definition(revision)
+    _require_not_superseded(revision, playbook)
+    _require_no_lint_errors(revision)
     _publish(playbook, revision, definition, by=question.requester)
-    tell_everybody(question, by)
+    notify_approvers(question, by)
 
 
 @transaction.atomic
 def restore(revision: Revision, *, by: Any) -> Revision:
-    """Take an earlier revision up again as a new draft, to be read and published. Raises Forbidden."""
-    permissions.may_edit(by, revision).or_refuse()
-    playbook = _locked(revision.playbook)
-    definition = library.definition_of(revision)
-    again = _new_revision(playbook, by=by, content=revision.content, definition=definition)
-    names: dict[str, Any] = {"playbook": playbook.name, "revision": again.number}
-    record(events.RESTORED, playbook, by=by, **names, restored=revision.number)
-    return again
+    """Copy an earlier revision into a new draft. Raises `ForbiddenError`."""
+    permissions.may_edit(by, revision).raise_if_denied()
+    playbook = _lock_playbook(revision.playbook)
+    definition = library.get_definition(revision)
+    new_draft = _create_revision(playbook, by=by, content=revision.content, definition=definition)
+    details: dict[str, Any] = {"playbook": playbook.name, "revision": new_draft.number}
+    record_event(events.RESTORED, playbook, by=by, **details, restored=revision.number)
+    return new_draft
 
 
 @transaction.atomic
 def discard(revision: Revision, *, by: Any) -> Playbook:
-    """Delete a draft; a published revision stays for ever. Raises Forbidden or Refused."""
-    permissions.may_edit(by, revision).or_refuse()
-    asked = review.hold(revision)
-    playbook = _locked(revision.playbook)
+    """Delete a draft. Published revisions cannot be deleted. Raises `ForbiddenError` or `ApplicationError`."""
+    permissions.may_edit(by, revision).raise_if_denied()
+    open_requests = review.lock_open_requests(revision)
+    playbook = _lock_playbook(revision.playbook)
     revision = playbook.revisions.select_for_update().get(pk=revision.pk)
-    _refuse_published(revision)
-    review.withdraw(asked, by=by, reason="the draft was discarded")
+    _require_draft(revision)
+    review.withdraw(open_requests, by=by, reason="the draft was discarded")
     number = revision.number
     revision.delete()
-    record(events.DISCARDED, playbook, by=by, playbook=playbook.name, revision=number)
+    record_event(events.DISCARDED, playbook, by=by, playbook=playbook.name, revision=number)
     return playbook
 
 
-def read(content: str) -> tuple[str, Definition]:
-    """Return the text as it is kept, and what it says. Raises Unacceptable with every problem."""
+def parse_content(content: str) -> tuple[str, Definition]:
+    """Return the normalised content and its definition. Raises `InvalidInputError` listing every problem."""
     content = content.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
     try:
         definition = parse(content)
-    except Invalid as invalid:
-        raise unacceptable(invalid) from invalid
-    if definition.slug in RESERVED:
-        raise Unacceptable(f"“{definition.slug}” is the address of a page. Take another slug.", field="slug")
+    except InvalidPlaybookError as error:
+        raise build_parse_error(error) from error
+    if definition.slug in RESERVED_SLUGS:
+        raise InvalidInputError(f"“{definition.slug}” is the address of a page. Take another slug.", field="slug")
     return content, definition
 
 
-def unacceptable(invalid: Invalid) -> Unacceptable:
-    """Return the refusal for a text that is no playbook; its `problems` have line, column, path, message."""
-    first = invalid.problems[0]
-    found = [vars(problem) for problem in invalid.problems]
-    more = f" ({len(found) - 1} more)" if len(found) > 1 else ""
-    message = f"This is not a playbook yet. {str(first)[:1].upper()}{str(first)[1:]}{more} Nothing was saved."
-    return Unacceptable(message, code="invalid_playbook", field=first.path, problems=found)
+def build_parse_error(error: InvalidPlaybookError) -> InvalidInputError:
+    """Convert a parse failure to an input error whose `problems` each have a line, column, path and message."""
+    first_problem = error.problems[0]
+    problems = [vars(problem) for problem in error.problems]
+    more_suffix = f" ({len(problems) - 1} more)" if len(problems) > 1 else ""
+    message = (
+        "This is not a playbook yet. "
+        f"{str(first_problem)[:1].upper()}{str(first_problem)[1:]}{more_suffix} Nothing was saved."
+    )
+    return InvalidInputError(message, code="invalid_playbook", field=first_problem.path, problems=problems)
 
 
-def other_slug(playbook: Playbook) -> Unacceptable:
-    """Return the refusal for a text of one playbook that carries the slug of another."""
-    return Unacceptable(f"The slug stays “{playbook.slug}”; another slug is another playbook.", field="slug")
+def build_slug_mismatch_error(playbook: Playbook) -> InvalidInputError:
+    """Return the error for content whose slug differs from its playbook's."""
+    return InvalidInputError(f"The slug stays “{playbook.slug}”; another slug is another playbook.", field="slug")
 
 
 def _publish(playbook: Playbook, revision: Revision, definition: Definition, *, by: Any) -> Revision:
-    move(revision, RevisionState.PUBLISHED, by=by)
-    _put_in_use(playbook, revision, definition)
-    names: dict[str, Any] = {"playbook": playbook.name, "revision": revision.number}
-    record(events.PUBLISHED, playbook, by=by, **names, comment=revision.comment, content_hash=revision.content_hash)
+    transition(revision, RevisionState.PUBLISHED, by=by)
+    _set_published_revision(playbook, revision, definition)
+    details: dict[str, Any] = {"playbook": playbook.name, "revision": revision.number}
+    record_event(
+        events.PUBLISHED, playbook, by=by, **details, comment=revision.comment, content_hash=revision.content_hash
+    )
     return revision
 
 
-def keep_shipped(organisation: Organisation, content: str, definition: Definition, *, by: Any) -> Playbook | None:
-    """Publish a shipped text as revision 1, or return None where the organisation already has that slug."""
+def publish_built_in(organisation: Organisation, content: str, definition: Definition, *, by: Any) -> Playbook | None:
+    """Publish a built-in playbook as revision 1. Return None if the organisation already has that slug."""
     with transaction.atomic():
         playbook = Playbook(organisation=organisation, slug=definition.slug, name=definition.name, kind=definition.kind)
-        if not _inserted(playbook):
+        if not _try_insert(playbook):
             return None
-        revision = _new_revision(playbook, by=by, content=content, definition=definition)
+        revision = _create_revision(playbook, by=by, content=content, definition=definition)
         revision.comment = "Shipped with Rollback Portal."
-        move(revision, RevisionState.PUBLISHED, by=by)
-        _put_in_use(playbook, revision, definition)
-        record(events.SHIPPED, playbook, by=by, playbook=playbook.name, revision=revision.number)
+        transition(revision, RevisionState.PUBLISHED, by=by)
+        _set_published_revision(playbook, revision, definition)
+        record_event(events.SHIPPED, playbook, by=by, playbook=playbook.name, revision=revision.number)
     return playbook
 
 
-def _playbook(organisation: Organisation, definition: Definition) -> Playbook:
-    """Return the playbook of that slug, made now if need be."""
-    rows = Playbook.objects.filter(organisation=organisation, slug=definition.slug)
-    if (found := rows.first()) is not None:
-        return found
-    made = Playbook(organisation=organisation, slug=definition.slug, name=definition.name, kind=definition.kind)
-    return made if _inserted(made) else rows.get()
+def _get_or_create_playbook(organisation: Organisation, definition: Definition) -> Playbook:
+    matches = Playbook.objects.filter(organisation=organisation, slug=definition.slug)
+    if (existing := matches.first()) is not None:
+        return existing
+    playbook = Playbook(organisation=organisation, slug=definition.slug, name=definition.name, kind=definition.kind)
+    return playbook if _try_insert(playbook) else matches.get()
 
 
-def _inserted(playbook: Playbook) -> bool:
+def _try_insert(playbook: Playbook) -> bool:
     try:
         with transaction.atomic():
             playbook.save(force_insert=True)
@@ -209,20 +218,20 @@ def _inserted(playbook: Playbook) -> bool:
     return True
 
 
-def _locked(playbook: Playbook) -> Playbook:
-    """Lock first and read then: a row joined to the one that is waited for is the older one, or none."""
+def _lock_playbook(playbook: Playbook) -> Playbook:
+    """Lock the row, then read it separately: a join made while waiting for the lock could be stale or missing."""
     Playbook.objects.select_for_update(no_key=True).get(pk=playbook.pk)
     return Playbook.objects.select_related("published", "organisation").get(pk=playbook.pk)
 
 
-def _new_revision(
+def _create_revision(
     playbook: Playbook, *, by: Any, content: str, definition: Definition, document: Document | None = None
 ) -> Revision:
-    newest = playbook.revisions.aggregate(newest=Max("number"))["newest"] or 0
+    latest_number = playbook.revisions.aggregate(newest=Max("number"))["newest"] or 0
     return Revision.objects.create(
         organisation_id=playbook.organisation_id,
         playbook=playbook,
-        number=newest + 1,
+        number=latest_number + 1,
         content=content,
         content_hash=content_hash(definition),
         based_on=playbook.published,
@@ -231,33 +240,33 @@ def _new_revision(
     )
 
 
-def _put_in_use(playbook: Playbook, revision: Revision, definition: Definition) -> None:
+def _set_published_revision(playbook: Playbook, revision: Revision, definition: Definition) -> None:
     playbook.published, playbook.name, playbook.kind = revision, definition.name, definition.kind
-    playbook.review_due_at = upkeep.next_review(definition, revision.published_at or timezone.now())
+    playbook.review_due_at = upkeep.get_next_review_at(definition, revision.published_at or timezone.now())
     playbook.save(update_fields=["published", "name", "kind", "review_due_at"])
 
 
-def _comment(comment: str) -> str:
+def _clean_comment(comment: str) -> str:
     comment = comment.strip()
     if not comment:
-        raise Unacceptable("Say in a comment what changed and why; people read it at night.", field="comment")
-    if len(comment) > LONGEST_COMMENT or not comment.replace("\n", " ").replace("\r", " ").isprintable():
-        raise Unacceptable(f"A comment is plain text of at most {LONGEST_COMMENT} characters.", field="comment")
+        raise InvalidInputError("Say in a comment what changed and why; people read it at night.", field="comment")
+    if len(comment) > MAX_COMMENT_LENGTH or not comment.replace("\n", " ").replace("\r", " ").isprintable():
+        raise InvalidInputError(f"A comment is plain text of at most {MAX_COMMENT_LENGTH} characters.", field="comment")
     return comment
 
 
-def _refuse_published(revision: Revision) -> None:
+def _require_draft(revision: Revision) -> None:
     if revision.state != RevisionState.DRAFT:
-        raise Refused(
+        raise ApplicationError(
             f"Revision {revision.number} is published and never changes. Edit a new draft instead.",
             code="already_published",
             state=revision.state,
         )
 
 
-def _refuse_overtaken(revision: Revision, playbook: Playbook) -> None:
+def _require_not_superseded(revision: Revision, playbook: Playbook) -> None:
     if playbook.published and playbook.published.number > revision.number:
-        raise Refused(
+        raise ApplicationError(
             f"Revision {playbook.published.number} was published after this draft was made. "
             "Nothing was published; draft again from it.",
             code="overtaken",
@@ -265,24 +274,24 @@ def _refuse_overtaken(revision: Revision, playbook: Playbook) -> None:
         )
 
 
-def _refuse_errors(revision: Revision) -> Report:
-    """Return what the linter finds where nothing of it stops publication."""
-    found = publication.report_on(revision)
-    if found.errors:
-        raise Unacceptable(
-            f"{found.errors[0].message} {found.errors[0].advice} Nothing was published.",
+def _require_no_lint_errors(revision: Revision) -> LintReport:
+    """Return the linter's report, or raise `InvalidInputError` if it has errors."""
+    lint_report = publication.lint_revision(revision)
+    if lint_report.errors:
+        raise InvalidInputError(
+            f"{lint_report.errors[0].message} {lint_report.errors[0].advice} Nothing was published.",
             code="findings",
-            findings=[vars(finding) for finding in found.errors],
+            findings=[vars(finding) for finding in lint_report.errors],
         )
-    return found
+    return lint_report
 
 
-def _changed_meanwhile(revision: Revision, mine: Definition) -> Refused:
-    told = difference(library.definition_of(revision), mine).sentences
-    return Refused(
+def _build_edit_conflict_error(revision: Revision, submitted: Definition) -> ApplicationError:
+    changes = diff_playbooks(library.get_definition(revision), submitted).sentences
+    return ApplicationError(
         f"Somebody saved revision {revision.number} while you were writing. Your text was not saved. "
         "See the difference, then save again.",
         code="changed_meanwhile",
         edits=revision.edits,
-        difference=list(told),
+        difference=list(changes),
     )

@@ -1,4 +1,4 @@
-"""The rows of the decision matrix as they are shown, with who must agree and what contradicts them. Reads only."""
+"""Read-only view models for the decision matrix: each row with its required approvers and conflicting rows."""
 
 from __future__ import annotations
 
@@ -12,56 +12,72 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Organisation
-from apps.approvals.requests.lifecycle import role_names
-from apps.approvals.rules.evaluation import rules_in
+from apps.approvals.requests.lifecycle import get_role_names
+from apps.approvals.rules.evaluation import evaluate_situations
 from apps.approvals.rules.matching import Situation
-from apps.approvals.rules.procedures import procedures_of
-from apps.approvals.rules.seats import sentence
-from apps.playbooks.definition.vocabulary import Way
-from apps.playbooks.matrix.matrix import Row, clashes
-from apps.playbooks.matrix.wording import WAYS, when
+from apps.approvals.rules.procedures import list_procedures
+from apps.approvals.rules.slots import describe_requirement
+from apps.playbooks.definition.vocabulary import Recommendation
+from apps.playbooks.matrix.matrix import MatrixRow, find_conflicts
+from apps.playbooks.matrix.wording import RECOMMENDATION_LABELS, describe_conditions
 
 
 @dataclass(frozen=True)
-class Line:
-    """One row of the matrix as it is shown. `against` are the milder or stricter rows that can fit the same trouble."""
+class MatrixLine:
+    """One matrix row for display. `conflicts` are the milder or stricter rows that can match the same incident."""
 
-    row: Row
-    when: str
-    deed: str
-    who: str
-    against: tuple[Row, ...]
+    row: MatrixRow
+    condition: str
+    recommendation: str
+    approvers: str
+    conflicts: tuple[MatrixRow, ...]
 
     @property
     def pk(self) -> str:
-        """The row's place on the page, and its name for programs."""
+        """The row's anchor on the page, and its id in the API."""
         return self.row.pk
 
 
-def lines_of(organisation: Organisation, shown: Sequence[Row], against: Mapping[Row, Sequence[Row]]) -> list[Line]:
-    """Return some rows, each with who must agree, and what it contradicts by `contradictions` of the whole matrix."""
-    who = _who_agrees(organisation, shown)
-    return [Line(row, when(row.rule), WAYS[row.rule.choose], who[row], tuple(against.get(row, ()))) for row in shown]
+def build_lines(
+    organisation: Organisation, rows: Sequence[MatrixRow], conflicts: Mapping[MatrixRow, Sequence[MatrixRow]]
+) -> list[MatrixLine]:
+    """Add the required approvers and conflicts to each row.
+
+    `conflicts` is `get_conflicts_by_row` of the whole matrix.
+    """
+    approvers = _describe_approvers(organisation, rows)
+    return [
+        MatrixLine(
+            row,
+            describe_conditions(row.rule),
+            RECOMMENDATION_LABELS[row.rule.choose],
+            approvers[row],
+            tuple(conflicts.get(row, ())),
+        )
+        for row in rows
+    ]
 
 
-@lru_cache(maxsize=32)  # it compares every two rows
-def contradictions(rows: tuple[Row, ...]) -> Mapping[Row, Sequence[Row]]:
-    """Return the milder or stricter rows that can fit the same trouble, by row."""
-    against: dict[Row, list[Row]] = defaultdict(list)
-    for clash in clashes(rows):
-        against[clash.one].append(clash.other)
-        against[clash.other].append(clash.one)
-    return against
+@lru_cache(maxsize=32)  # compares every pair of rows
+def get_conflicts_by_row(rows: tuple[MatrixRow, ...]) -> Mapping[MatrixRow, Sequence[MatrixRow]]:
+    """Map each row to the milder or stricter rows that can match the same incident."""
+    conflicts: dict[MatrixRow, list[MatrixRow]] = defaultdict(list)
+    for clash in find_conflicts(rows):
+        conflicts[clash.stricter].append(clash.milder)
+        conflicts[clash.milder].append(clash.stricter)
+    return conflicts
 
 
-def words_of(row: Row) -> str:
-    """Return the words by which people look for a row."""
+def get_search_text(row: MatrixRow) -> str:
+    """Return the text that a search is matched against."""
     rule = row.rule
-    return f"{rule.severity} {rule.issue} {when(rule)} {WAYS[rule.choose]} {row.playbook} {row.slug}"
+    return (
+        f"{rule.severity} {rule.issue} {describe_conditions(rule)} {RECOMMENDATION_LABELS[rule.choose]} "
+        f"{row.playbook} {row.slug}"
+    )
 
 
-def line_as_json(line: Line) -> dict[str, Any]:
-    """Return what programs see of a row."""
+def serialize_line(line: MatrixLine) -> dict[str, Any]:
     rule = line.row.rule
     return {
         "severity": rule.severity or None,
@@ -73,26 +89,32 @@ def line_as_json(line: Line) -> dict[str, Any]:
         "no_workaround": rule.no_workaround,
         "choose": rule.choose,
         "respond_minutes": rule.respond_minutes,
-        "who_agrees": line.who,
+        "who_agrees": line.approvers,
         "playbook": line.row.slug,
         "line": rule.line,
-        "clashes_with": [{"playbook": other.slug, "line": other.rule.line} for other in line.against],
+        "clashes_with": [{"playbook": conflict.slug, "line": conflict.rule.line} for conflict in line.conflicts],
         "html_url": f"{settings.BASE_URL}{reverse('playbooks:matrix')}?at={line.pk}#{line.pk}",
     }
 
 
-def _who_agrees(organisation: Organisation, rows: Sequence[Row]) -> dict[Row, str]:
-    """Return who must agree to what each row advises. Only a playbook is agreed to; a fix is when it goes out."""
-    procedures = {one.slug: one for one in procedures_of(organisation.pk)}
-    asking = [row for row in rows if row.rule.choose == Way.THIS]
+def _describe_approvers(organisation: Organisation, rows: Sequence[MatrixRow]) -> dict[MatrixRow, str]:
+    """Return who must approve each row's recommendation.
+
+    Only rows that recommend the playbook have approvers; a fix is approved when it is deployed.
+    """
+    procedures = {procedure.slug: procedure for procedure in list_procedures(organisation.pk)}
+    rollback_rows = [row for row in rows if row.rule.choose == Recommendation.THIS]
     situations = [
         (
             Situation("rollback.start", row.rule.severity, row.slug, impacts=procedures[row.slug].impacts()),
-            procedures[row.slug].own(row.rule.severity),
+            procedures[row.slug].get_policy(row.rule.severity),
         )
-        for row in asking
+        for row in rollback_rows
     ]
-    names = role_names(organisation.pk)
-    rulings = rules_in(organisation.pk, situations)
-    said = {row: sentence(ruling.demand, names) for row, ruling in zip(asking, rulings, strict=True)}
-    return {row: said.get(row, "") for row in rows}
+    role_labels = get_role_names(organisation.pk)
+    policy_decisions = evaluate_situations(organisation.pk, situations)
+    descriptions = {
+        row: describe_requirement(policy_decision.demand, role_labels)
+        for row, policy_decision in zip(rollback_rows, policy_decisions, strict=True)
+    }
+    return {row: descriptions.get(row, "") for row in rows}

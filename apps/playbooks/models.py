@@ -1,28 +1,28 @@
-"""Recipes: a playbook and its revisions. A published revision never changes; a run keeps the one it began with."""
+"""Models for playbooks and their revisions. A published revision is immutable, and a run keeps its revision."""
 
 from django.db import models
 from django.db.models import Q
 
-from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
 class Playbook(OrganisationRow):
-    """A named recipe of an organisation. `published` is the revision that new plans use, unless it is retired.
+    """A named recovery procedure. `published` is the revision that new plans use, unless the playbook is retired.
 
-    How fresh it is stands in `last_used_at` (a run of it ended), `last_drilled_at` (one outside production) and
-    `review_due_at` (when somebody should read it again).
+    Freshness is tracked by `last_used_at` (the end of a production run), `last_drilled_at` (the end of a non-production
+    run) and `review_due_at`.
     """
 
     slug = models.SlugField(max_length=100)
     name = models.CharField(max_length=200)
     kind = models.CharField(max_length=12, default="rollback")
-    published = WithinOrganisation("Revision", null=True, related_name="+")
+    published = TenantForeignKey("Revision", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     last_used_at = models.DateTimeField(null=True)
     last_drilled_at = models.DateTimeField(null=True)
     review_due_at = models.DateTimeField(null=True)
     retired_at = models.DateTimeField(null=True)
-    retired_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    retired_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     retired_because = models.TextField(blank=True, default="", db_default="")
 
     class Meta:
@@ -40,36 +40,37 @@ class Playbook(OrganisationRow):
 
 
 class Document(OrganisationRow):
-    """A procedure as somebody brought it along, byte for byte, beside the drafts that were made of it.
+    """An imported runbook, stored byte for byte and linked to the drafts created from it.
 
-    `account` says what became of each line: `{"lines": [{line, became, text, draft}], "left_out": [sentence],
-    "drafts": {line: {slug, hash}}}`, the last with the line where each procedure begins and what was drafted.
-    `corrections` say for the first line of a block where somebody put it instead.
+    `account` is the import report: `{"lines": [{line, became, text, draft}], "left_out": [sentence], "drafts": {line:
+    {slug, hash}}}`, where `drafts` is keyed by each procedure's first line. `corrections` maps the first line of a
+    block to its manual reassignment.
     """
 
     name = models.CharField(max_length=200)
     original = models.BinaryField()
     account = models.JSONField()
     corrections = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))
-    created_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
 
     def __str__(self) -> str:
         return self.name
 
     @property
-    def undecided(self) -> int:
-        """Return how many lines need a decision."""
+    def undecided_count(self) -> int:
+        """The number of lines that need a manual decision."""
         return sum(line["became"] == "decision" for line in self.account["lines"])
 
 
 class Revision(OrganisationRow):
-    """One text of a playbook. A draft may change (`edits` counts, for the optimistic lock); a published one may not.
+    """One version of a playbook's content. A draft can change, with `edits` as its optimistic lock.
 
-    `reasons` say why the warnings of the linter may stand: a list of key, code, message, reason, by and at.
+    A published revision is immutable. `reasons` justifies the accepted linter warnings: a list of key, code, message,
+    reason, by and at.
     """
 
-    playbook = WithinOrganisation(Playbook, related_name="revisions")
+    playbook = TenantForeignKey(Playbook, related_name="revisions")
     number = models.PositiveIntegerField()
     state = models.CharField(max_length=12, default="draft")
     content = models.TextField()
@@ -77,12 +78,12 @@ class Revision(OrganisationRow):
     edits = models.PositiveIntegerField(default=0)
     comment = models.TextField(blank=True)
     reasons = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))
-    based_on = WithinOrganisation("self", null=True, related_name="+")
-    document = WithinOrganisation(Document, null=True, related_name="revisions")
-    created_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    based_on = TenantForeignKey("self", null=True, related_name="+")
+    document = TenantForeignKey(Document, null=True, related_name="revisions")
+    created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     changed_at = models.DateTimeField(auto_now=True)
-    published_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    published_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     published_at = models.DateTimeField(null=True)
 
     class Meta:
@@ -98,13 +99,14 @@ class Revision(OrganisationRow):
 
 
 class Unsaved(OrganisationRow):
-    """What somebody typed into one page of the editor and has not saved; theirs alone. A closed tab loses nothing.
+    """One person's autosaved input on one editor page, so that closing a tab loses nothing. Private to them.
 
-    `place` is the page: `text`, a part such as `parts/agreement`, or `steps/3`. A new playbook has no row yet.
+    `place` identifies the page: `text`, a section such as `parts/agreement`, or `steps/3`. `playbook` is null for a
+    playbook that does not exist yet.
     """
 
-    playbook = WithinOrganisation(Playbook, null=True, related_name="+", on_delete=models.CASCADE)
-    person = WithinOrganisation("accounts.Person", related_name="+", on_delete=models.CASCADE)
+    playbook = TenantForeignKey(Playbook, null=True, related_name="+", on_delete=models.CASCADE)
+    person = TenantForeignKey("accounts.Person", related_name="+", on_delete=models.CASCADE)
     place = models.CharField(max_length=60)
     fields = models.JSONField()
     kept_at = models.DateTimeField(auto_now=True)

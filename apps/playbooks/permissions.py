@@ -1,24 +1,24 @@
-"""Who may read, edit and publish playbooks, answered with a reason."""
+"""Permission checks for reading, editing and publishing playbooks."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from apps.accounts.permission_codes import EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
-from apps.timeline.exceptions import Answer
+from apps.accounts.permissions import may, may_in_any_scope
+from apps.timeline.exceptions import PermissionResult
 
 
-def may_read(by: Any) -> Answer:
-    """Whoever sees internal notes; programs that read or write do, for they need to know which plans there are."""
-    return may_somewhere(by, SEE_INTERNAL)
+def may_read(by: Any) -> PermissionResult:
+    """Require internal access anywhere. API clients with read or write scope have it, to discover available plans."""
+    return may_in_any_scope(by, SEE_INTERNAL)
 
 
-def may_edit(by: Any, thing: Any = None) -> Answer:
-    """Whoever answers for the procedures writes drafts."""
-    return may(by, EDIT_PLAYBOOKS, thing)
+def may_edit(by: Any, subject: Any = None) -> PermissionResult:
+    """Check whether `by` may write drafts."""
+    return may(by, EDIT_PLAYBOOKS, subject)
 
 
-def may_publish(by: Any, thing: Any = None) -> Answer:
-    """A published revision is what the next rollback does, so it is a right of its own."""
-    return may(by, PUBLISH_PLAYBOOKS, thing)
+def may_publish(by: Any, subject: Any = None) -> PermissionResult:
+    """Check whether `by` may publish. It is a separate permission because it determines what the next rollback does."""
+    return may(by, PUBLISH_PLAYBOOKS, subject)

@@ -1,4 +1,4 @@
-"""Finds a published playbook by name; the ones that ran last are offered first."""
+"""Picker for published playbooks, with the most recently used first."""
 
 from __future__ import annotations
 
@@ -6,29 +6,29 @@ from typing import Any
 
 from django.db.models import F, QuerySet
 
-from apps.accounts.pickers.picker import Rows
-from apps.playbooks.library import of_organisation, offered
+from apps.accounts.pickers.picker import QuerySetPicker
+from apps.playbooks.library import get_available, get_playbooks
 from apps.playbooks.models import Playbook
 
 
-class Playbooks(Rows):
-    """Playbooks by name."""
+class PlaybookPicker(QuerySetPicker):
+    """Searches playbooks by name or slug."""
 
-    one = "playbook"
-    key = "slug"
-    names = (("name",), ("slug",))
+    noun = "playbook"
+    value_field = "slug"
+    name_fields = (("name",), ("slug",))
 
-    def likely_first(self) -> QuerySet[Playbook]:
-        """Return what ran last before the others."""
+    def order_by_likelihood(self) -> QuerySet[Playbook]:
+        """Order by most recent use, then by name."""
         return self.rows.order_by(F("last_used_at").desc(nulls_last=True), "name")
 
 
-def playbooks(person: Any, of: str) -> Playbooks:
-    """Return the playbooks that new plans may use, or only those of the kind that `of` names."""
-    rows = offered(person.organisation_id)
-    return Playbooks(rows.filter(kind=of) if of else rows)
+def available_playbooks(person: Any, of: str) -> PlaybookPicker:
+    """Return the playbooks that new plans may use, limited to the kind `of` if it is given."""
+    available = get_available(person.organisation_id)
+    return PlaybookPicker(available.filter(kind=of) if of else available)
 
 
-def playbooks_of_all_times(person: Any, of: str) -> Playbooks:
-    """Return the retired ones too, for looking back."""
-    return Playbooks(of_organisation(person.organisation_id).filter(published__isnull=False))
+def all_published_playbooks(person: Any, of: str) -> PlaybookPicker:
+    """Return all published playbooks, including retired ones, for historical reports."""
+    return PlaybookPicker(get_playbooks(person.organisation_id).filter(published__isnull=False))

@@ -1,4 +1,4 @@
-"""Why warnings may stand: said by whoever publishes, kept with the revision, not asked again about the same thing."""
+"""Justifications for linter warnings: given by the publisher, stored on the revision, and reused by later ones."""
 
 from __future__ import annotations
 
@@ -8,75 +8,82 @@ from typing import Any
 
 from apps.playbooks import library, upkeep
 from apps.playbooks.linter.findings import Finding
-from apps.playbooks.linter.linter import Report, report
+from apps.playbooks.linter.linter import LintReport, build_report
 from apps.playbooks.models import Playbook, Revision
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-LONGEST_REASON = 2000
-Kept = Mapping[str, Any]  # what a revision keeps of each: key, code, message, reason, by, at
+MAX_REASON_LENGTH = 2000
+StoredJustification = Mapping[str, Any]  # keys: key, code, message, reason, by, at
 
 
 @dataclass(frozen=True)
-class Reasons:
-    """What a publisher says: `each` by the key or the code of a finding, and `others` for all the rest."""
+class Justifications:
+    """A publisher's justifications: `by_finding` by a finding's key or code, and a `default` for the rest."""
 
-    each: Mapping[str, str] = field(default_factory=dict)
-    others: str = ""
+    by_finding: Mapping[str, str] = field(default_factory=dict)
+    default: str = ""
 
-    def of(self, finding: Finding) -> str:
-        """Return the reason for a finding, or an empty text."""
-        own = self.each.get(finding.key, "").strip() or self.each.get(finding.code, "").strip()
-        return own or self.others.strip()
-
-
-class ReasonsMissing(Unacceptable):
-    """Some warnings have no reason yet; `findings` in the answer are those."""
+    def get_for(self, finding: Finding) -> str:
+        """Return the justification for a finding, or ""."""
+        specific = self.by_finding.get(finding.key, "").strip() or self.by_finding.get(finding.code, "").strip()
+        return specific or self.default.strip()
 
 
-def report_on(revision: Revision) -> Report:
-    """Return what the linter finds in a kept revision, in its organisation and today."""
-    used = revision.playbook.published_id == revision.pk
-    stale = upkeep.why_stale(revision.playbook).items() if used else ()
-    return report(library.definition_of(revision), library.catalogue_for(revision.organisation_id, stale))
+class JustificationsMissingError(InvalidInputError):
+    """Some warnings have no justification. The response lists them in `findings`."""
 
 
-def known(playbook: Playbook) -> dict[str, Kept]:
-    """Return the reasons given for the playbook so far, by the key of their finding. The newest counts."""
-    rows = playbook.revisions.exclude(reasons=[]).order_by("number").values_list("reasons", flat=True)
-    return {one["key"]: one for reasons in rows for one in reasons}
+def lint_revision(revision: Revision) -> LintReport:
+    """Lint a stored revision against the current state of its organisation."""
+    is_current = revision.playbook.published_id == revision.pk
+    stale_reasons = upkeep.list_current_stale_reasons(revision.playbook).items() if is_current else ()
+    return build_report(
+        library.get_definition(revision), library.build_catalogue(revision.organisation_id, stale_reasons)
+    )
 
 
-def settle(revision: Revision, warnings: Iterable[Finding], said: Reasons, *, by: Any) -> list[Kept]:
-    """Return the reason of every warning, those of earlier revisions included, as the revision keeps them.
+def get_previous_justifications(playbook: Playbook) -> dict[str, StoredJustification]:
+    """Return the playbook's earlier justifications by finding key. The latest one wins."""
+    reason_lists = playbook.revisions.exclude(reasons=[]).order_by("number").values_list("reasons", flat=True)
+    return {justification["key"]: justification for reasons in reason_lists for justification in reasons}
 
-    The caller keeps them. Raises ReasonsMissing with the warnings that nobody has given a reason for.
+
+def collect_justifications(
+    revision: Revision, warnings: Iterable[Finding], justifications: Justifications, *, by: Any
+) -> list[StoredJustification]:
+    """Return a justification for every warning in stored form, reusing those of earlier revisions.
+
+    The caller saves them. Raises `JustificationsMissingError` listing the warnings that have none.
     """
-    earlier, settled, missing = known(revision.playbook), [], []
+    previous, collected, unjustified = get_previous_justifications(revision.playbook), [], []
     for finding in warnings:
-        reason = said.of(finding)
-        if finding.key in earlier and not said.each.get(finding.key, "").strip():
-            settled.append(earlier[finding.key])
+        reason = justifications.get_for(finding)
+        if finding.key in previous and not justifications.by_finding.get(finding.key, "").strip():
+            collected.append(previous[finding.key])
         elif reason:
-            settled.append(_kept(finding, reason, by))
+            collected.append(_build_justification(finding, reason, by))
         else:
-            missing.append(finding)
-    if missing:
-        raise _missing(missing)
-    return settled
+            unjustified.append(finding)
+    if unjustified:
+        raise _build_missing_error(unjustified)
+    return collected
 
 
-def _kept(finding: Finding, reason: str, by: Any) -> Kept:
-    if len(reason) > LONGEST_REASON or not reason.replace("\n", " ").replace("\r", " ").isprintable():
-        raise Unacceptable(f"A reason is plain text of at most {LONGEST_REASON} characters.", field="reasons")
-    said = {"reason": reason, "by": by.name, "at": database_now().isoformat()}
-    return {"key": finding.key, "code": finding.code, "message": finding.message, **said}
+def _build_justification(finding: Finding, reason: str, by: Any) -> StoredJustification:
+    if len(reason) > MAX_REASON_LENGTH or not reason.replace("\n", " ").replace("\r", " ").isprintable():
+        raise InvalidInputError(f"A reason is plain text of at most {MAX_REASON_LENGTH} characters.", field="reasons")
+    details = {"reason": reason, "by": by.name, "at": database_now().isoformat()}
+    return {"key": finding.key, "code": finding.code, "message": finding.message, **details}
 
 
-def _missing(findings: list[Finding]) -> ReasonsMissing:
-    first, more = findings[0], f" ({len(findings) - 1} more)" if len(findings) > 1 else ""
-    return ReasonsMissing(
-        f"Say why this may stand: {first.message}{more} Nothing was published. Give a reason for each, or one for all.",
+def _build_missing_error(findings: list[Finding]) -> JustificationsMissingError:
+    first_finding, more_suffix = findings[0], f" ({len(findings) - 1} more)" if len(findings) > 1 else ""
+    return JustificationsMissingError(
+        (
+            f"Say why this may stand: {first_finding.message}{more_suffix} Nothing was published. "
+            "Give a reason for each, or one for all."
+        ),
         code="reasons_missing",
         field="reasons",
         findings=[vars(finding) for finding in findings],

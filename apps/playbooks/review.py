@@ -1,7 +1,7 @@
-"""Publishing as a question: to the playbook's reviewers, and where a rule of the organisation wants somebody to agree.
+"""Review before publishing: an approval request to the playbook's reviewers, or to those that a rule requires.
 
-A text that asks fewer or other people than the one before needs one more person who could agree to a start.
-The draft is in review while the question is open. Whoever rejects it asks for changes, and says which in the note.
+A draft that weakens the approval requirements also needs one person who could approve a rollback. The draft is in
+review while the request is open. A rejection is a request for changes, which the vote's note describes.
 """
 
 from __future__ import annotations
@@ -13,126 +13,145 @@ from django.urls import reverse
 
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.approvals.control_changes import keep
+from apps.approvals.control_changes import store_change
 from apps.approvals.models import Question, Vote
-from apps.approvals.outdated_questions import hold_rules
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import lifecycle
-from apps.approvals.rules.deciders import deciders, deciding_roles
-from apps.approvals.rules.evaluation import Own, Ruling, rule_for
-from apps.approvals.voters.unfilled_seats import refuse_alone
-from apps.playbooks.definition.weaker_approvals import asks_less
-from apps.playbooks.library import definition_of
+from apps.approvals.rules.approvers import get_approvers, list_approver_roles
+from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_policy
+from apps.approvals.voters.slot_matching import require_other_approver
+from apps.playbooks.definition.weaker_approvals import find_weakening
+from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
-KIND = "playbook.publish"
-SECOND_PERSON = "give a second person a role that the rule names."
-REVIEWERS = "The reviewers of the playbook"
+APPROVAL_KIND = "playbook.publish"
+SECOND_PERSON_ADVICE = "give a second person a role that the rule names."
+DEFAULT_RULE_NAME = "The reviewers of the playbook"
 DUE_MINUTES = 24 * 60
 EXPIRES_MINUTES = 7 * 24 * 60
 
 
-def ask_to_publish(revision: Revision, playbook: Playbook, *, by: Any) -> Question | None:
-    """Ask the reviewers, or whom a stricter rule names; returns None where nobody is, or the product itself publishes.
+def request_review(revision: Revision, playbook: Playbook, *, by: Any) -> Question | None:
+    """Create an approval request for the reviewers, or for those that a stricter rule requires.
 
-    The caller holds the playbook's row. Raises Refused where it was asked already, or nobody else may agree.
+    Returns None if no approval is needed or SYSTEM publishes. The caller must hold the playbook's row lock. Raises
+    `ApplicationError` if a request is already open or there is no other eligible approver.
     """
     if by is SYSTEM:
         return None
-    hold_rules(playbook.organisation_id)
-    less = weaker(revision, playbook)
-    ruling = _ruling(revision, playbook, less, by)
-    if ruling.nobody:
+    lock_rules_shared(playbook.organisation_id)
+    weakening = describe_weakening(revision, playbook)
+    policy_decision = _evaluate_policy(revision, playbook, weakening, by)
+    if policy_decision.needs_no_approval:
         return None
-    if open_about(revision).exists():
-        raise Refused("Somebody has asked for this already; it waits for an answer.", code="already_asked")
-    refuse_alone(playbook.organisation_id, ruling.demand, by=by, advice=SECOND_PERSON)
-    question = lifecycle.ask(
+    if get_open_requests(revision).exists():
+        raise ApplicationError("Somebody has asked for this already; it waits for an answer.", code="already_asked")
+    require_other_approver(playbook.organisation_id, policy_decision.demand, by=by, advice=SECOND_PERSON_ADVICE)
+    approval_request = lifecycle.request_approval(
         organisation=playbook.organisation,
-        kind=KIND,
+        kind=APPROVAL_KIND,
         title=f"Publish revision {revision.number} of {playbook.name}"[:300],
         url=reverse("playbooks:revision", args=[playbook.slug, revision.number]),
         subject=revision,
         requester=by,
-        content=content_of(revision),
+        content=get_approval_content(revision),
         rule_reason=revision.comment[:300],
-        **ruling.asked(),
+        **policy_decision.as_request_kwargs(),
     )
-    if less:
-        keep(question, KIND, {})
-    return question
+    if weakening:
+        store_change(approval_request, APPROVAL_KIND, {})
+    return approval_request
 
 
 def needs_review(content: str, playbook: Playbook, *, by: Any) -> bool:
-    """Say whether others would have to approve this text before it is published."""
+    """Return True if publishing this content would need approval from others."""
     revision = Revision(playbook=playbook, content=content)
-    return not _ruling(revision, playbook, weaker(revision, playbook), by).nobody
+    return not _evaluate_policy(revision, playbook, describe_weakening(revision, playbook), by).needs_no_approval
 
 
-def _ruling(revision: Revision, playbook: Playbook, less: str, by: Any) -> Ruling:
-    demand: dict[str, Any] = {"all_of": reviewers(revision, playbook)}
-    if less and deciders(playbook.organisation_id).exclude(pk=by.pk).exists():
-        demand |= {"any_of": deciding_roles(playbook.organisation_id), "needed": 1}
-    own = Own(REVIEWERS, demand, DUE_MINUTES, EXPIRES_MINUTES, fallback=not any(demand.values()), floor=True)
-    return rule_for(playbook.organisation_id, kind=KIND, procedure=playbook.slug, otherwise=own, right=SEE_INTERNAL)
+def _evaluate_policy(revision: Revision, playbook: Playbook, weakening: str, by: Any) -> PolicyDecision:
+    requirement: dict[str, Any] = {"all_of": list_reviewer_roles(revision, playbook)}
+    if weakening and get_approvers(playbook.organisation_id).exclude(pk=by.pk).exists():
+        requirement |= {"any_of": list_approver_roles(playbook.organisation_id), "needed": 1}
+    default_rule = SubjectPolicy(
+        DEFAULT_RULE_NAME, requirement, DUE_MINUTES, EXPIRES_MINUTES, fallback=not any(requirement.values()), floor=True
+    )
+    return evaluate_policy(
+        playbook.organisation_id,
+        kind=APPROVAL_KIND,
+        procedure=playbook.slug,
+        otherwise=default_rule,
+        right=SEE_INTERNAL,
+    )
 
 
-def weaker(revision: Revision, playbook: Playbook) -> str:
-    """Say where the draft asks fewer or other people than what was published last, or an empty text."""
-    last = playbook.revisions.filter(state="published").order_by("-number").first()
-    used = definition_of(last) if last else None
-    return asks_less(definition_of(revision), used, deciding_roles(playbook.organisation_id))
+def describe_weakening(revision: Revision, playbook: Playbook) -> str:
+    """Describe how the draft weakens the approval requirements of the last published revision, or return ""."""
+    last_published = playbook.revisions.filter(state="published").order_by("-number").first()
+    current_definition = get_definition(last_published) if last_published else None
+    return find_weakening(get_definition(revision), current_definition, list_approver_roles(playbook.organisation_id))
 
 
-def facts(question: Question) -> list[lifecycle.Fact]:
-    """Return what those who are asked to agree should know."""
+def list_facts(question: Question) -> list[lifecycle.Fact]:
+    """Return the facts shown to approvers."""
     revision = Revision.objects.select_related("playbook").get(pk=question.subject_id)
-    less = weaker(revision, revision.playbook)
-    found = [lifecycle.Fact("Why", question.rule_reason)] if question.rule_reason else []
-    return [*found, lifecycle.Fact("Who must approve it", f"It loosens a control: {less}.")] if less else found
+    weakening = describe_weakening(revision, revision.playbook)
+    base_facts = [lifecycle.Fact("Why", question.rule_reason)] if question.rule_reason else []
+    return (
+        [*base_facts, lifecycle.Fact("Who must approve it", f"It loosens a control: {weakening}.")]
+        if weakening
+        else base_facts
+    )
 
 
-def reviewers(revision: Revision, playbook: Playbook) -> list[str]:
-    """Return the roles that read the draft: those it names, and those of the published one, which it may not drop."""
-    texts = [one for one in (revision, playbook.published) if one]
-    named = dict.fromkeys(role for text in texts for role in definition_of(text).reviewers)
-    known = set(Role.objects.filter(organisation_id=playbook.organisation_id).values_list("slug", flat=True))
-    return [role for role in named if role in known]
+def list_reviewer_roles(revision: Revision, playbook: Playbook) -> list[str]:
+    """Return the reviewer roles of both the draft and the published revision, so that a draft cannot drop any."""
+    revisions = [candidate for candidate in (revision, playbook.published) if candidate]
+    named_roles = dict.fromkeys(
+        role for source_revision in revisions for role in get_definition(source_revision).reviewers
+    )
+    existing_roles = set(Role.objects.filter(organisation_id=playbook.organisation_id).values_list("slug", flat=True))
+    return [role for role in named_roles if role in existing_roles]
 
 
-def content_of(revision: Revision) -> dict[str, Any]:
-    """Return what people agree to: this text of this revision, with this comment."""
+def get_approval_content(revision: Revision) -> dict[str, Any]:
+    """Return what approvers approve: this revision's content hash and comment."""
     return {"revision": str(revision.pk), "content": revision.content_hash, "comment": revision.comment}
 
 
-def refuse_changed(revision: Revision, question: Question) -> None:
-    """Raise Stale where the draft is not what people were asked about."""
-    if lifecycle.digest(content_of(revision)) != question.content_hash:
-        raise lifecycle.Stale("The draft changed since it was asked about. Nothing was published; ask again.")
+def require_unchanged(revision: Revision, approval_request: Question) -> None:
+    """Raise if the draft no longer matches the content hash of the approval request."""
+    if lifecycle.hash_content(get_approval_content(revision)) != approval_request.content_hash:
+        raise lifecycle.StaleRequestError(
+            "The draft changed since it was asked about. Nothing was published; ask again."
+        )
 
 
-def open_about(revision: Revision) -> QuerySet[Question]:
-    """Return the open question about a revision, if there is one."""
-    asked = Question.objects.filter(organisation_id=revision.organisation_id, kind=KIND, state="open")
-    return asked.filter(subject_kind="revision", subject_id=str(revision.pk))
+def get_open_requests(revision: Revision) -> QuerySet[Question]:
+    """Return the open approval request for a revision as a queryset, which may be empty."""
+    open_requests = Question.objects.filter(organisation_id=revision.organisation_id, kind=APPROVAL_KIND, state="open")
+    return open_requests.filter(subject_kind="revision", subject_id=str(revision.pk))
 
 
-def asked_for_changes(revision: Revision) -> Vote | None:
-    """Return the vote that last sent the draft back, unless it was asked about again since."""
-    rows = Question.objects.filter(organisation_id=revision.organisation_id, kind=KIND, subject_id=str(revision.pk))
-    last = rows.order_by("-asked_at").first()
-    if last is None or last.state != "rejected":
+def find_rejecting_vote(revision: Revision) -> Vote | None:
+    """Return the vote that last rejected the draft, unless review was requested again since."""
+    approval_requests = Question.objects.filter(
+        organisation_id=revision.organisation_id, kind=APPROVAL_KIND, subject_id=str(revision.pk)
+    )
+    latest_request = approval_requests.order_by("-asked_at").first()
+    if latest_request is None or latest_request.state != "rejected":
         return None
-    return last.votes.filter(decision="reject").select_related("person").order_by("-pk").first()
+    return latest_request.votes.filter(decision="reject").select_related("person").order_by("-pk").first()
 
 
-def hold(revision: Revision) -> list[Question]:
-    """Lock the open question about a revision. Call it before the playbook is locked, as whoever votes does."""
-    return list(open_about(revision).select_for_update())
+def lock_open_requests(revision: Revision) -> list[Question]:
+    """Lock the revision's open approval request. Call it before locking the playbook, the same order as voting."""
+    return list(get_open_requests(revision).select_for_update())
 
 
-def withdraw(questions: list[Question], *, by: Any, reason: str) -> None:
-    """Take questions back: the draft they are about has changed or is gone."""
-    for question in questions:
-        lifecycle.void(question, by=by, reason=reason)
+def withdraw(approval_requests: list[Question], *, by: Any, reason: str) -> None:
+    """Void approval requests whose draft was changed or discarded."""
+    for approval_request in approval_requests:
+        lifecycle.void(approval_request, by=by, reason=reason)

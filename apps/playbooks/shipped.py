@@ -1,4 +1,4 @@
-"""The playbooks that come with the product, one file each in `playbooks/`."""
+"""The built-in playbooks, one file each in `playbooks/`."""
 
 from __future__ import annotations
 
@@ -13,67 +13,68 @@ from apps.deployments.models import Environment
 from apps.playbooks import library
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.lifecycle import keep_shipped
+from apps.playbooks.lifecycle import publish_built_in
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import SYSTEM
 
-FOLDER = Path(__file__).resolve().parents[2] / "playbooks"
+PLAYBOOKS_DIR = Path(__file__).resolve().parents[2] / "playbooks"
 
 
 @dataclass(frozen=True)
-class Shipped:
-    """One file: the text people read, comments included, and what it says."""
+class BuiltInPlaybook:
+    """A built-in playbook: its source text, including comments, and its parsed definition."""
 
     text: str
     definition: Definition
 
-    def fits(self, organisation: str, services: frozenset[str], connected: frozenset[str]) -> bool:
-        """Say whether it can run in an environment of the organisation (by slug).
-
-        `services` holds the slugs of the services whose environment is asked about, `connected` the
-        connection roles that environment has.
-        """
-        limits = self.definition.fits
-        here = not limits.organisations or organisation in limits.organisations
-        for_us = not limits.services or not services.isdisjoint(limits.services)
-        return here and for_us and self.definition.roles_used <= connected
+    def applies_to(
+        self, organisation_slug: str, service_slugs: frozenset[str], connected_roles: frozenset[str]
+    ) -> bool:
+        """Return True if it can run in an environment with this organisation, service and connection roles."""
+        restrictions = self.definition.fits
+        organisation_matches = not restrictions.organisations or organisation_slug in restrictions.organisations
+        service_matches = not restrictions.services or not service_slugs.isdisjoint(restrictions.services)
+        return organisation_matches and service_matches and self.definition.required_roles <= connected_roles
 
 
 @cache
-def shipped() -> tuple[Shipped, ...]:
-    """Return all shipped playbooks by file name. Raises Invalid where one cannot be read."""
-    texts = (path.read_text(encoding="utf-8") for path in sorted(FOLDER.glob("*.yaml")))
-    return tuple(Shipped(text, parse(text)) for text in texts)
+def load_built_in() -> tuple[BuiltInPlaybook, ...]:
+    """Return all built-in playbooks, ordered by file name. Raises a parse error if a file is invalid."""
+    texts = (path.read_text(encoding="utf-8") for path in sorted(PLAYBOOKS_DIR.glob("*.yaml")))
+    return tuple(BuiltInPlaybook(text, parse(text)) for text in texts)
 
 
-def publish_shipped(organisation: Organisation, *, by: Any = SYSTEM) -> list[Playbook]:
-    """Publish as revision 1 every shipped playbook that fits and is not there yet; return those.
+def publish_applicable(organisation: Organisation, *, by: Any = SYSTEM) -> list[Playbook]:
+    """Publish as revision 1 every applicable built-in playbook that the organisation lacks, and return those.
 
-    Safe to call as often as one likes: a playbook the organisation has, in whatever revision, is left alone.
+    Idempotent: an existing playbook is never changed, whatever its revision.
     """
-    places = [_place(environment) for environment in _environments(organisation)]
-    made = []
-    for one in shipped():
-        fits = any(one.fits(organisation.slug, services, connected) for services, connected in places)
-        if fits and not library.exists(organisation.pk, one.definition.slug):
-            made.append(keep_shipped(organisation, one.text, one.definition, by=by))
-    return [playbook for playbook in made if playbook is not None]
+    environment_profiles = [_get_environment_profile(environment) for environment in _list_environments(organisation)]
+    published = []
+    for built_in in load_built_in():
+        is_applicable = any(
+            built_in.applies_to(organisation.slug, service_slugs, connected_roles)
+            for service_slugs, connected_roles in environment_profiles
+        )
+        if is_applicable and not library.exists(organisation.pk, built_in.definition.slug):
+            published.append(publish_built_in(organisation, built_in.text, built_in.definition, by=by))
+    return [playbook for playbook in published if playbook is not None]
 
 
-def listen(sender: Any, *, kind: str, organisation_id: Any, **more: Any) -> None:
-    """Publish what fits as soon as an organisation has a new environment, or an old one has other connections.
+def on_event_recorded(sender: Any, *, kind: str, organisation_id: Any, **kwargs: Any) -> None:
+    """Publish the applicable playbooks when an environment is created or changed.
 
-    Only a shortcut: `bin/portal prepare` does the same for every organisation at each start.
+    This only makes them available sooner: `bin/portal prepare` does the same for every organisation at each start.
     """
     if kind in (ENVIRONMENT_CREATED.name, ENVIRONMENT_CHANGED.name):
-        publish_shipped(Organisation.objects.get(pk=organisation_id))
+        publish_applicable(Organisation.objects.get(pk=organisation_id))
 
 
-def _environments(organisation: Organisation) -> list[Environment]:
-    rows = Environment.objects.filter(organisation=organisation)
-    return list(rows.select_related("service").prefetch_related("connections"))
+def _list_environments(organisation: Organisation) -> list[Environment]:
+    environments = Environment.objects.filter(organisation=organisation)
+    return list(environments.select_related("service").prefetch_related("connections"))
 
 
-def _place(environment: Environment) -> tuple[frozenset[str], frozenset[str]]:
-    connected = frozenset(use.role for use in environment.connections.all())
-    return frozenset({environment.service.slug}), connected
+def _get_environment_profile(environment: Environment) -> tuple[frozenset[str], frozenset[str]]:
+    connected_roles = frozenset(binding.role for binding in environment.connections.all())
+    return frozenset({environment.service.slug}), connected_roles

@@ -1,4 +1,4 @@
-"""The two states of a revision, and the one move between them."""
+"""The revision state machine: draft to published."""
 
 from __future__ import annotations
 
@@ -8,27 +8,27 @@ from django.db import models
 from django.utils import timezone
 
 from apps.playbooks.models import Revision
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 
 class RevisionState(models.TextChoices):
-    """A draft may change; a published revision never does."""
+    """A draft can change; a published revision is immutable."""
 
     DRAFT = "draft"
     PUBLISHED = "published"
 
 
-MOVES: dict[RevisionState, set[RevisionState]] = {
+TRANSITIONS: dict[RevisionState, set[RevisionState]] = {
     RevisionState.DRAFT: {RevisionState.PUBLISHED},
     RevisionState.PUBLISHED: set(),
 }
 
 
-def move(revision: Revision, to: RevisionState, *, by: Any) -> None:
-    """Put a revision that is not yet published into its final state. Raises Refused for any other move."""
-    if to not in MOVES[RevisionState(revision.state)]:
-        raise Refused(f"Revision {revision.number} is already {revision.state} and cannot change any more.")
-    revision.state = to
+def transition(revision: Revision, new_state: RevisionState, *, by: Any) -> None:
+    """Publish a draft revision and save it. Raises `ApplicationError` for any other transition."""
+    if new_state not in TRANSITIONS[RevisionState(revision.state)]:
+        raise ApplicationError(f"Revision {revision.number} is already {revision.state} and cannot change any more.")
+    revision.state = new_state
     revision.published_by_id = by.pk
     revision.published_at = timezone.now()
     revision.save(update_fields=["state", "comment", "reasons", "published_by", "published_at", "changed_at"])

@@ -1,4 +1,4 @@
-"""How fresh a playbook is: when it was used, practised and read, and why it is stale."""
+"""Playbook maintenance: last use, drills, periodic reviews, staleness and retirement."""
 
 from __future__ import annotations
 
@@ -12,108 +12,122 @@ from django.db.models.functions import Greatest, Least
 from django.utils import timezone
 
 from apps.playbooks import events, library, permissions
-from apps.playbooks.definition.drill_dates import next_drill
+from apps.playbooks.definition.drill_dates import get_next_drill_date
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.models import Playbook
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-READ_AFTER_USE_DAYS = 7  # whoever has just used it knows best what it did not say
+REVIEW_AFTER_USE_DAYS = 7  # its gaps are best remembered just after use
 
 
-def used(playbook_id: UUID, *, at: datetime, in_production: bool) -> None:
-    """Keep that a run of the playbook ended. In production that makes a review due within a week.
+def record_use(playbook_id: UUID, *, ended_at: datetime, in_production: bool) -> None:
+    """Record that a run of the playbook ended. A production run makes a review due within a week.
 
-    Called in the transaction that ends the run, whose own event tells of it. The newest time stays, and the earliest
-    review: Postgres leaves NULL out of both comparisons.
+    Called in the transaction that ends the run, which writes the audit event. Keeps the latest use and the earliest
+    review date; Postgres ignores NULL in GREATEST and LEAST.
     """
-    newest = "last_used_at" if in_production else "last_drilled_at"
-    changes: dict[str, Func] = {newest: Greatest(newest, Value(at))}
+    field_name = "last_used_at" if in_production else "last_drilled_at"
+    updates: dict[str, Func] = {field_name: Greatest(field_name, Value(ended_at))}
     if in_production:
-        changes["review_due_at"] = Least("review_due_at", Value(at + timedelta(days=READ_AFTER_USE_DAYS)))
-    Playbook.objects.filter(pk=playbook_id).update(**changes)
+        updates["review_due_at"] = Least("review_due_at", Value(ended_at + timedelta(days=REVIEW_AFTER_USE_DAYS)))
+    Playbook.objects.filter(pk=playbook_id).update(**updates)
 
 
 @transaction.atomic
 def confirm(playbook: Playbook, *, by: Any) -> Playbook:
-    """Keep that somebody has read the published revision and it is still right. Raises Forbidden or Refused."""
-    permissions.may_edit(by, playbook).or_refuse()
+    """Record that the published revision was reviewed and is still correct, and schedule the next review.
+
+    Raises `ForbiddenError` or `ApplicationError`.
+    """
+    permissions.may_edit(by, playbook).raise_if_denied()
     Playbook.objects.select_for_update(no_key=True).get(pk=playbook.pk)
     playbook = Playbook.objects.select_related("published").get(pk=playbook.pk)
     if playbook.published is None:
-        raise Refused("Nothing is published yet, so there is nothing to confirm.")
-    playbook.review_due_at = next_review(library.definition_of(playbook.published), database_now())
+        raise ApplicationError("Nothing is published yet, so there is nothing to confirm.")
+    playbook.review_due_at = get_next_review_at(library.get_definition(playbook.published), database_now())
     playbook.save(update_fields=["review_due_at"])
-    record(events.CONFIRMED, playbook, by=by, playbook=playbook.name, revision=playbook.published.number)
+    record_event(events.CONFIRMED, playbook, by=by, playbook=playbook.name, revision=playbook.published.number)
     return playbook
 
 
-def next_review(definition: Definition, read_at: datetime) -> datetime | None:
-    """Return when a playbook that was read then is to be read again, or None where it does not say."""
+def get_next_review_at(definition: Definition, reviewed_at: datetime) -> datetime | None:
+    """Return when the next review is due, or None if the playbook has no review interval."""
     days = definition.review_every_days
-    return read_at + timedelta(days=days) if days else None
+    return reviewed_at + timedelta(days=days) if days else None
 
 
-def stale(playbook: Playbook, definition: Definition, now: datetime) -> dict[str, str]:
+def list_stale_reasons(playbook: Playbook, definition: Definition, now: datetime) -> dict[str, str]:
     """Return a message for each overdue interval, keyed by the playbook field that sets the interval."""
-    found = {}
+    reasons = {}
     if playbook.review_due_at and playbook.review_due_at <= now:
-        found["review_every_days"] = f"It should have been read again {_days(now - playbook.review_due_at)}."
+        reasons["review_every_days"] = (
+            f"It should have been read again {_format_days_ago(now - playbook.review_due_at)}."
+        )
     published_at = playbook.published.published_at if playbook.published else None
-    day = next_drill(playbook.last_drilled_at or published_at, definition)
-    if day and day < now.date():
-        last = playbook.last_drilled_at
-        practised = f"was last practised {_days(now - last)}" if last else "was never practised"
-        found["drill_every_days"] = f"It {practised}; it should be every {definition.drill_every_days} days."
-    return found
+    drill_due = get_next_drill_date(playbook.last_drilled_at or published_at, definition)
+    if drill_due and drill_due < now.date():
+        last_drilled_at = playbook.last_drilled_at
+        drill_status = (
+            f"was last practised {_format_days_ago(now - last_drilled_at)}"
+            if last_drilled_at
+            else "was never practised"
+        )
+        reasons["drill_every_days"] = f"It {drill_status}; it should be every {definition.drill_every_days} days."
+    return reasons
 
 
-def why_stale(playbook: Playbook) -> dict[str, str]:
-    """Return why the published revision of a playbook may no longer be true now; nothing for a retired one."""
+def list_current_stale_reasons(playbook: Playbook) -> dict[str, str]:
+    """Return why the published revision may be out of date now. Empty for a retired or unpublished playbook."""
     if playbook.published is None or playbook.retired_at:
         return {}
-    return stale(playbook, library.definition_of(playbook.published), timezone.now())
+    return list_stale_reasons(playbook, library.get_definition(playbook.published), timezone.now())
 
 
-def _days(passed: timedelta) -> str:
-    days = passed.days
+def _format_days_ago(elapsed: timedelta) -> str:
+    days = elapsed.days
     return "today" if days < 1 else "yesterday" if days == 1 else f"{days} days ago"
 
 
-LONGEST_REASON = 500
+MAX_REASON_LENGTH = 500
 
 
 @transaction.atomic
 def retire(playbook: Playbook, *, by: Any, reason: str) -> Playbook:
-    """Take a playbook out of every choice. Raises Forbidden, Unacceptable without a reason, Refused the second time."""
-    permissions.may_publish(by, playbook).or_refuse()
+    """Retire a playbook so that it can no longer be selected.
+
+    Raises `ForbiddenError`, `InvalidInputError` without a reason, or `ApplicationError` if it is already retired.
+    """
+    permissions.may_publish(by, playbook).raise_if_denied()
     reason = reason.strip()
-    if not reason or len(reason) > LONGEST_REASON or not reason.isprintable():
-        raise Unacceptable(
-            f"Say in one line of at most {LONGEST_REASON} characters why it is no longer offered.", field="reason"
+    if not reason or len(reason) > MAX_REASON_LENGTH or not reason.isprintable():
+        raise InvalidInputError(
+            f"Say in one line of at most {MAX_REASON_LENGTH} characters why it is no longer offered.", field="reason"
         )
-    playbook = _locked(playbook)
+    playbook = _lock_playbook(playbook)
     if playbook.retired_at:
-        raise Refused(f"{playbook.name} is retired already: {playbook.retired_because}", code="already_retired")
+        raise ApplicationError(
+            f"{playbook.name} is retired already: {playbook.retired_because}", code="already_retired"
+        )
     playbook.retired_at, playbook.retired_by_id, playbook.retired_because = database_now(), by.pk, reason
     playbook.save(update_fields=["retired_at", "retired_by", "retired_because"])
-    record(events.RETIRED, playbook, by=by, playbook=playbook.name, reason=reason)
+    record_event(events.RETIRED, playbook, by=by, playbook=playbook.name, reason=reason)
     return playbook
 
 
 @transaction.atomic
-def offer_again(playbook: Playbook, *, by: Any) -> Playbook:
-    """Put a retired playbook back into the choices, as it was published. Raises Forbidden or Refused."""
-    permissions.may_publish(by, playbook).or_refuse()
-    playbook = _locked(playbook)
+def reinstate(playbook: Playbook, *, by: Any) -> Playbook:
+    """Make a retired playbook available again as last published. Raises `ForbiddenError` or `ApplicationError`."""
+    permissions.may_publish(by, playbook).raise_if_denied()
+    playbook = _lock_playbook(playbook)
     if not playbook.retired_at:
-        raise Refused(f"{playbook.name} is offered already.", code="not_retired")
+        raise ApplicationError(f"{playbook.name} is offered already.", code="not_retired")
     playbook.retired_at, playbook.retired_by, playbook.retired_because = None, None, ""
     playbook.save(update_fields=["retired_at", "retired_by", "retired_because"])
-    record(events.OFFERED_AGAIN, playbook, by=by, playbook=playbook.name)
+    record_event(events.REINSTATED, playbook, by=by, playbook=playbook.name)
     return playbook
 
 
-def _locked(playbook: Playbook) -> Playbook:
+def _lock_playbook(playbook: Playbook) -> Playbook:
     return Playbook.objects.select_for_update(no_key=True).get(pk=playbook.pk)

@@ -1,4 +1,4 @@
-"""Postmortems for programs: the same verbs, and the same document."""
+"""REST API for postmortems, with the same operations and document as the web interface."""
 
 from __future__ import annotations
 
@@ -16,23 +16,23 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.incidents.models import Incident
 from apps.postmortems import evidence, follow_ups, lifecycle
-from apps.postmortems.document import markdown_of
-from apps.postmortems.meeting import calendar_answer, usual_time
-from apps.postmortems.models import TEXTS, Postmortem, Wording
-from apps.postmortems.public_version import SECTIONS, USUAL, document_for_outside
+from apps.postmortems.document import export_markdown
+from apps.postmortems.meeting import build_calendar_response, get_default_start
+from apps.postmortems.models import SECTION_TITLES, Postmortem, Wording
+from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS, render_public_document
 from apps.timeline import entries
-from apps.timeline.entries import moment
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.timeline.entries import format_timestamp
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
 router = Router(tags=["postmortems"])
 
 
 class NewPostmortem(rest_api.Body):
-    """Nothing more needs to be said."""
+    """No fields are required."""
 
 
 class NewWording(rest_api.Body):
-    """Other words. What is not named stays."""
+    """A new revision of the post-mortem. Omitted fields are unchanged."""
 
     based_on: int = Field(ge=1, le=2**31 - 1, description="The number of the revision that you changed")
     summary: str | None = None
@@ -44,32 +44,36 @@ class NewWording(rest_api.Body):
 
 
 class Chosen(rest_api.Body):
-    """Which sections."""
+    """The sections to include."""
 
-    sections: str = Field(",".join(USUAL), description=f"Some of {', '.join(SECTIONS)}, with commas between them")
+    sections: str = Field(
+        ",".join(DEFAULT_SECTIONS), description=f"Some of {', '.join(SECTIONS)}, with commas between them"
+    )
 
-    def named(self) -> list[str]:
-        """Return the sections. Raises Unacceptable for an unknown one."""
+    def get_section_names(self) -> list[str]:
+        """Return the section names. Raises `InvalidInputError` for an unknown section."""
         names = [name.strip() for name in self.sections.split(",")]
         if unknown := [name for name in names if name not in SECTIONS]:
-            raise Unacceptable(f"There is no section “{unknown[0]}”.", field="sections")
+            raise InvalidInputError(f"There is no section “{unknown[0]}”.", field="sections")
         return names
 
 
 class Meeting(rest_api.Body):
-    """When it begins."""
+    """The start time of the meeting."""
 
-    starts_at: rest_api.Moment | None = Field(None, description="Within a day after the incident where nothing is said")
+    starts_at: rest_api.Timestamp | None = Field(
+        None, description="Within a day after the incident where nothing is said"
+    )
 
 
 class Read(rest_api.Body):
-    """What was read."""
+    """The revision that the caller has read."""
 
     number: int = Field(ge=1, le=2**31 - 1, description="The number of the revision that you have read")
 
 
 class NewTask(rest_api.Body):
-    """Something to be done so that it does not happen again."""
+    """An action item to prevent a recurrence."""
 
     text: str
     owner: str | None = Field(None, description="The id of a person")
@@ -79,112 +83,130 @@ class NewTask(rest_api.Body):
 
 @router.get("/incidents/{id}/postmortem", response=dict, summary="What was learned from an incident")
 def get_postmortem(request: Request, id: str) -> dict[str, Any]:
-    """404 where nobody has begun it. `markdown` is the whole document."""
-    return _as_json(_found(request, id))
+    """Returns 404 if the post-mortem has not been started. `markdown` contains the whole document."""
+    return _serialize_postmortem(_get_postmortem(request, id))
 
 
 @router.post("/incidents/{id}/postmortem", response={201: dict}, summary="Begin the post-mortem")
 @rest_api.idempotent
 def create_postmortem(request: Request, id: str, body: NewPostmortem | None = None) -> Status:
-    """Its first draft is made of what the record knows. 409 while the incident goes on."""
+    """The first draft is generated from the incident's timeline. Returns 409 while the incident is unresolved."""
     rest_api.require_scope(request, rest_api.WRITE)
-    return Status(201, _as_json(lifecycle.begin(_incident(request, id), by=rest_api.person_of(request))))
+    return Status(
+        201, _serialize_postmortem(lifecycle.start(_get_incident(request, id), by=rest_api.require_person(request)))
+    )
 
 
 @router.post("/incidents/{id}/postmortem/revisions", response={201: dict}, summary="Change the words of a post-mortem")
 @rest_api.idempotent
 def create_wording(request: Request, id: str, body: NewWording) -> Status:
-    """409 `changed_meanwhile` with `theirs` where somebody else has changed the same part."""
+    """Returns 409 `changed_meanwhile`, with the other text in `theirs`, if another user changed the same section."""
     rest_api.require_scope(request, rest_api.WRITE)
-    found = _found(request, id)
-    words = body.model_dump(exclude={"based_on"}, exclude_none=True)
-    lifecycle.revise(found, by=rest_api.person_of(request), based_on=body.based_on, words=words)
-    return Status(201, _as_json(_found(request, id)))
+    postmortem = _get_postmortem(request, id)
+    changes = body.model_dump(exclude={"based_on"}, exclude_none=True)
+    lifecycle.revise(postmortem, by=rest_api.require_person(request), based_on=body.based_on, changes=changes)
+    return Status(201, _serialize_postmortem(_get_postmortem(request, id)))
 
 
 @router.get("/incidents/{id}/postmortem/outside", response=dict, summary="The post-mortem for readers outside")
-def get_outside_postmortem(request: Request, id: str, chosen: Query[Chosen]) -> dict[str, Any]:
-    """Without names of people and clients, and without what is internal. Read it before you hand it out."""
-    found = _found(request, id)
-    return {"markdown": document_for_outside(found.incident, found.newest, chosen.named())}
+def get_outside_postmortem(request: Request, id: str, selection: Query[Chosen]) -> dict[str, Any]:
+    """Names of people and clients, and internal details, are redacted. Review the result before sharing it."""
+    postmortem = _get_postmortem(request, id)
+    return {
+        "markdown": render_public_document(
+            postmortem.incident, postmortem.latest_revision, selection.get_section_names()
+        )
+    }
 
 
 @router.get("/incidents/{id}/postmortem/meeting", summary="The meeting as a calendar file")
 def get_meeting(request: Request, id: str, at: Query[Meeting]) -> HttpResponse:
-    """With its agenda, and whoever worked on the incident as guests. Your calendar sends the invitations."""
-    incident = _incident(request, id)
-    return calendar_answer(incident, at.starts_at or usual_time(incident), by=rest_api.person_of(request))
+    """Includes the agenda, with the incident's participants as attendees. Your calendar sends the invitations."""
+    incident = _get_incident(request, id)
+    return build_calendar_response(
+        incident, at.starts_at or get_default_start(incident), by=rest_api.require_person(request)
+    )
 
 
 @router.post("/incidents/{id}/evidence", summary="Everything about an incident in one file")
 def create_evidence(request: Request, id: str) -> HttpResponse:
-    """A zip: timeline, updates, ticks, files, plans, votes, logs and the audit log of these days."""
+    """A ZIP archive of the timeline, updates, checklist results, files, plans, votes, logs and audit log."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    incident = _incident(request, id)
-    entries.may_read_everything(request).or_refuse()
-    packed = evidence.answer(incident)
-    rest_api.tell_taken(evidence.name_of(incident), by=rest_api.actor_of(request), organisation=request.organisation)
-    return packed
+    incident = _get_incident(request, id)
+    entries.may_read_audit_log(request).raise_if_denied()
+    response = evidence.build_response(incident)
+    rest_api.record_download(
+        evidence.get_filename(incident), by=rest_api.get_actor(request), organisation=request.organisation
+    )
+    return response
 
 
 @router.post("/incidents/{id}/postmortem/review", response={201: dict}, summary="Say that you have read a post-mortem")
 @rest_api.idempotent
 def review_postmortem(request: Request, id: str, body: Read) -> Status:
-    """Somebody else than who wrote the newest revision."""
+    """The reviewer must not be the author of the latest revision."""
     rest_api.require_scope(request, rest_api.WRITE)
     return Status(
-        201, _as_json(lifecycle.review(_found(request, id), by=rest_api.person_of(request), number=body.number))
+        201,
+        _serialize_postmortem(
+            lifecycle.review(_get_postmortem(request, id), by=rest_api.require_person(request), number=body.number)
+        ),
     )
 
 
 @router.post("/incidents/{id}/postmortem/publication", response={201: dict}, summary="Publish a post-mortem")
 @rest_api.idempotent
 def publish_postmortem(request: Request, id: str, body: Read) -> Status:
-    """409 where nobody has read it."""
+    """Returns 409 if the post-mortem has not been reviewed."""
     rest_api.require_scope(request, rest_api.WRITE)
     return Status(
-        201, _as_json(lifecycle.publish(_found(request, id), by=rest_api.person_of(request), number=body.number))
+        201,
+        _serialize_postmortem(
+            lifecycle.publish(_get_postmortem(request, id), by=rest_api.require_person(request), number=body.number)
+        ),
     )
 
 
 @router.post("/incidents/{id}/postmortem/tasks", response={201: dict}, summary="Add a task to a post-mortem")
 @rest_api.idempotent
 def create_task(request: Request, id: str, body: NewTask) -> Status:
-    """It is an item of the incident's checklists from now on, and a promise where it has a day."""
+    """The task is added to the incident's checklists. With a due date, it is also tracked as a follow-up."""
     rest_api.require_scope(request, rest_api.WRITE)
-    owner = rest_api.refer(Person, request, "owner", pk=body.owner) if body.owner else None
-    given = body.model_dump(exclude={"owner"})
-    item = follow_ups.add_task(_found(request, id), by=rest_api.person_of(request), owner=owner, **given)
-    return Status(201, {"id": str(item.pk), "text": item.text, "due_at": moment(item.due_at)})
+    owner = rest_api.resolve_reference(Person, request, "owner", pk=body.owner) if body.owner else None
+    task_fields = body.model_dump(exclude={"owner"})
+    item = follow_ups.add_task(
+        _get_postmortem(request, id), by=rest_api.require_person(request), owner=owner, **task_fields
+    )
+    return Status(201, {"id": str(item.pk), "text": item.text, "due_at": format_timestamp(item.due_at)})
 
 
-def _incident(request: Request, id: str) -> Incident:
-    incident = rest_api.find(Incident.objects.told().select_related("organisation"), request, pk=id)
-    may(request.actor, SEE_INTERNAL, incident).or_refuse()
+def _get_incident(request: Request, id: str) -> Incident:
+    incident = rest_api.get_or_404(Incident.objects.with_related().select_related("organisation"), request, pk=id)
+    may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
     return incident
 
 
-def _found(request: Request, id: str) -> Postmortem:
-    incident = _incident(request, id)
-    found = Postmortem.objects.filter(incident=incident).first()
-    if found is None:
-        raise Missing("There is no such thing here.")
-    found.incident = incident
-    return found
+def _get_postmortem(request: Request, id: str) -> Postmortem:
+    incident = _get_incident(request, id)
+    postmortem = Postmortem.objects.filter(incident=incident).first()
+    if postmortem is None:
+        raise NotFoundError("There is no such thing here.")
+    postmortem.incident = incident
+    return postmortem
 
 
-def _as_json(postmortem: Postmortem) -> dict[str, Any]:
-    newest: Wording = postmortem.newest
+def _serialize_postmortem(postmortem: Postmortem) -> dict[str, Any]:
+    latest: Wording = postmortem.latest_revision
     return {
         "incident": str(postmortem.incident_id),
         "state": postmortem.state,
-        "number": newest.number,
-        **{name: getattr(newest, name) for name in TEXTS},
-        "chosen": newest.chosen,
-        "author": {"id": str(newest.author_id), "name": newest.author.name},
-        "written_at": moment(newest.written_at),
-        "reviewed_at": moment(postmortem.reviewed_at),
-        "published_at": moment(postmortem.published_at),
-        "markdown": markdown_of(postmortem.incident, newest),
+        "number": latest.number,
+        **{name: getattr(latest, name) for name in SECTION_TITLES},
+        "chosen": latest.chosen,
+        "author": {"id": str(latest.author_id), "name": latest.author.name},
+        "written_at": format_timestamp(latest.written_at),
+        "reviewed_at": format_timestamp(postmortem.reviewed_at),
+        "published_at": format_timestamp(postmortem.published_at),
+        "markdown": export_markdown(postmortem.incident, latest),
         "html_url": settings.BASE_URL + postmortem.get_absolute_url(),
     }

@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,12 +10,12 @@ class PostmortemsConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
+        """Register signal receivers and periodic tasks. Models cannot be imported any earlier."""
         from apps.periodic_tasks import register_periodic_task
-        from apps.postmortems import events, tracked_tasks  # noqa: F401 # the events, so that the record knows them
+        from apps.postmortems import events, tracked_tasks  # noqa: F401 # registers the audit event kinds
         from apps.providers.connections.webhooks import hook_received
 
-        # Webhooks: once for each signed delivery, in the transaction that takes it.
-        hook_received.connect(tracked_tasks.hear)
+        # Webhooks: called once per signed delivery, in the transaction that stores it.
+        hook_received.connect(tracked_tasks.handle_webhook)
 
-        register_periodic_task("sync tracker issues", tracked_tasks.look_due, interval_seconds=60)
+        register_periodic_task("sync tracker issues", tracked_tasks.poll_due_issues, interval_seconds=60)

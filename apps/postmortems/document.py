@@ -1,4 +1,4 @@
-"""A postmortem as one document in Markdown: what is shown, printed and kept elsewhere are the same words."""
+"""Render a postmortem as one Markdown document, used for display, printing and export alike."""
 
 from __future__ import annotations
 
@@ -6,57 +6,63 @@ from collections.abc import Iterator
 
 from django.utils import timezone
 
-from apps.accounts.time_zones import zone_of
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents.models import Incident
-from apps.metrics.report import Figure, of_incident
-from apps.postmortems import chosen_events
-from apps.postmortems.follow_ups import LIST, lines_of, tasks_of
-from apps.postmortems.html_as_text import without_html
-from apps.postmortems.models import TEXTS, Wording
+from apps.metrics.report import MetricResult, get_incident_metrics
+from apps.postmortems import timeline_selection
+from apps.postmortems.follow_ups import CHECKLIST_TITLE, format_tasks, list_tasks
+from apps.postmortems.html_as_text import escape_html
+from apps.postmortems.models import SECTION_TITLES, Wording
 from apps.timeline.models import Event
 
-BELOW = {"#": "##"}  # what is put before a line that begins so
-TABLE = ("| Figure | This time | Target |", "|---|---|---|")
+HEADING_DEMOTION = {"#": "##"}  # prefix to add, by a line's first character
+METRICS_TABLE_HEADER = ("| Figure | This time | Target |", "|---|---|---|")
 
 
-def markdown_of(incident: Incident, wording: Wording) -> str:
-    """Return the document for other readers of Markdown, which would take what looks like HTML for HTML."""
-    return without_html(document_of(incident, wording))
+def export_markdown(incident: Incident, wording: Wording) -> str:
+    """Return the document with HTML escaped, so that it is safe in external Markdown renderers."""
+    return escape_html(render_document(incident, wording))
 
 
-def document_of(incident: Incident, wording: Wording) -> str:
-    """Return a wording with its timeline, the figures of the incident and the tasks as they stand now."""
-    parts = [f"# Post-mortem of {incident.reference}: {_line(incident.title)}"]
-    parts += [f"## {title}\n\n{_text(text)}" for name, title in TEXTS.items() if (text := getattr(wording, name))]
-    if events := chosen_events.chosen(incident, wording.chosen):
-        parts.append("## Timeline\n\n" + "\n".join(_happened(incident, events)))
-    parts.append("## Figures\n\n" + "\n".join([*TABLE, *map(_measured, of_incident(incident))]))
-    if tasks := lines_of(tasks_of(incident)):
-        parts.append(f"## {LIST}\n\n" + "\n".join(tasks))
+def render_document(incident: Incident, wording: Wording) -> str:
+    """Render a revision with its timeline, and the incident's current metrics and action items."""
+    parts = [f"# Post-mortem of {incident.reference}: {_collapse_whitespace(incident.title)}"]
+    parts += [
+        f"## {title}\n\n{_demote_headings(text)}"
+        for name, title in SECTION_TITLES.items()
+        if (text := getattr(wording, name))
+    ]
+    if events := timeline_selection.get_selected(incident, wording.chosen):
+        parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events)))
+    parts.append(
+        "## Figures\n\n" + "\n".join([*METRICS_TABLE_HEADER, *map(_format_metric_row, get_incident_metrics(incident))])
+    )
+    if tasks := format_tasks(list_tasks(incident)):
+        parts.append(f"## {CHECKLIST_TITLE}\n\n" + "\n".join(tasks))
     return "\n\n".join(parts) + "\n"
 
 
-def _happened(incident: Incident, events: list[Event]) -> Iterator[str]:
-    """Yield a line for each event, with the day wherever another one begins."""
-    zone, before = zone_of(incident.organisation), None
+def _iter_timeline_lines(incident: Incident, events: list[Event]) -> Iterator[str]:
+    """Yield a line per event, including the date whenever it changes."""
+    zone, previous_date = get_organisation_time_zone(incident.organisation), None
     for event in events:
-        at = timezone.localtime(event.occurred_at, zone)
-        day = f"{at:%d %B} " if at.date() != before else ""
-        before = at.date()
-        yield f"- **{day}{at:%H:%M:%S %Z}** {_line(event.text)}"
+        local_time = timezone.localtime(event.occurred_at, zone)
+        day = f"{local_time:%d %B} " if local_time.date() != previous_date else ""
+        previous_date = local_time.date()
+        yield f"- **{day}{local_time:%H:%M:%S %Z}** {_collapse_whitespace(event.text)}"
 
 
-def _measured(figure: Figure) -> str:
-    said = figure.words
-    if figure.measure.is_share and figure.counted.cases:
-        said = f"{figure.counted.good} of {figure.counted.cases}"
-    return f"| {figure.measure.title} | {said} | {figure.aim_words} |"
+def _format_metric_row(metric: MetricResult) -> str:
+    value_text = metric.value_label
+    if metric.metric.is_ratio and metric.stats.cases:
+        value_text = f"{metric.stats.matching} of {metric.stats.cases}"
+    return f"| {metric.metric.title} | {value_text} | {metric.target_label} |"
 
 
-def _line(text: str) -> str:
+def _collapse_whitespace(text: str) -> str:
     return " ".join(text.split())
 
 
-def _text(text: str) -> str:
-    """Return what somebody wrote: their headings stand below ours."""
-    return "\n".join(BELOW.get(line[:1], "") + line for line in text.split("\n"))
+def _demote_headings(text: str) -> str:
+    """Demote the author's headings so that they nest under the document's own."""
+    return "\n".join(HEADING_DEMOTION.get(line[:1], "") + line for line in text.split("\n"))

@@ -1,4 +1,4 @@
-"""The first words of a postmortem, made of what the record knows. People say why, and change the rest."""
+"""Generate a postmortem's first draft from the incident's data. The authors add the analysis."""
 
 from __future__ import annotations
 
@@ -6,71 +6,81 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.accounts.time_zones import zone_of
-from apps.communications.updates.fact_check import losses_of
-from apps.deployments.releases.redeployment import told_about
-from apps.deployments.targets.suspects import changes_of, span
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.communications.updates.fact_check import list_data_losses
+from apps.deployments.releases.redeployment import list_root_causes
+from apps.deployments.targets.suspects import describe_changes, format_span
 from apps.incidents.models import Incident
-from apps.metrics.report import MISSED, NOTHING, Figure, of_incident
-from apps.postmortems import chosen_events
+from apps.metrics.report import MISSED, NO_DATA, MetricResult, get_incident_metrics
+from apps.postmortems import timeline_selection
 from apps.rollbacks.states import RollbackState
 
 
-def first_words(incident: Incident) -> dict[str, Any]:
-    """Return the texts of the first wording, and the events it tells."""
-    figures = [figure for figure in of_incident(incident) if figure.state != NOTHING]
+def build_initial_content(incident: Incident) -> dict[str, Any]:
+    """Return the section texts and selected events of the first revision."""
+    metrics = [metric for metric in get_incident_metrics(incident) if metric.state != NO_DATA]
     return {
-        "summary": _summary(incident),
-        "impact": _impact(incident),
-        "causes": _causes(incident),
-        "went_well": _listed([_line(figure) for figure in figures if figure.state != MISSED]),
-        "went_badly": _listed([_line(figure) for figure in figures if figure.state == MISSED]),
-        "chosen": chosen_events.telling(chosen_events.offered(incident)),
+        "summary": _draft_summary(incident),
+        "impact": _draft_impact(incident),
+        "causes": _draft_causes(incident),
+        "went_well": _format_bullets([_format_metric(metric) for metric in metrics if metric.state != MISSED]),
+        "went_badly": _format_bullets([_format_metric(metric) for metric in metrics if metric.state == MISSED]),
+        "chosen": timeline_selection.select_key_events(timeline_selection.list_candidates(incident)),
     }
 
 
-def _summary(incident: Incident) -> str:
-    zone = zone_of(incident.organisation)
-    began = timezone.localtime(incident.started_at, zone)
-    until = timezone.localtime(incident.resolved_at, zone) if incident.resolved_at else None
-    day = "%H:%M %Z" if until and until.date() == began.date() else "%d %B, %H:%M %Z"
-    lasted = f" until {until:{day}}, for {span((until - began).total_seconds())}" if until else ""
-    where = f"{incident.service.name}, {incident.environment.name}"
-    lines = [f"{incident.title} ({incident.severity}; {where}), from {began:%d %B %Y, %H:%M %Z}{lasted}."]
-    done = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False)
-    for run in done.select_related("question").order_by("finished_at"):
-        at = timezone.localtime(run.finished_at, zone)
-        lines.append(f"{run.question.title}: finished at {at:%H:%M %Z} ({run.reference}).")
+def _draft_summary(incident: Incident) -> str:
+    zone = get_organisation_time_zone(incident.organisation)
+    started_at = timezone.localtime(incident.started_at, zone)
+    resolved_at = timezone.localtime(incident.resolved_at, zone) if incident.resolved_at else None
+    end_format = "%H:%M %Z" if resolved_at and resolved_at.date() == started_at.date() else "%d %B, %H:%M %Z"
+    duration_text = (
+        f" until {resolved_at:{end_format}}, for {format_span((resolved_at - started_at).total_seconds())}"
+        if resolved_at
+        else ""
+    )
+    location = f"{incident.service.name}, {incident.environment.name}"
+    lines = [
+        f"{incident.title} ({incident.severity}; {location}), from {started_at:%d %B %Y, %H:%M %Z}{duration_text}."
+    ]
+    successful_runs = incident.rollbacks.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False)
+    for run in successful_runs.select_related("question").order_by("finished_at"):
+        finished_at = timezone.localtime(run.finished_at, zone)
+        lines.append(f"{run.question.title}: finished at {finished_at:%H:%M %Z} ({run.reference}).")
     return "\n".join(lines)
 
 
-def _impact(incident: Incident) -> str:
-    share = incident.affected_users_percent
-    lines = [f"About {share:g} % of users were affected."] if share is not None else []
-    if incident.externally_visible:  # otherwise nobody has said so, which does not mean that nobody felt it
+def _draft_impact(incident: Incident) -> str:
+    affected_percent = incident.affected_users_percent
+    lines = [f"About {affected_percent:g} % of users were affected."] if affected_percent is not None else []
+    if incident.externally_visible:  # False means not stated, rather than not visible
         lines.append("It was visible to customers.")
-    return "\n".join([*lines, *(f"Lost: {loss}" for loss in losses_of(incident))])
+    return "\n".join([*lines, *(f"Lost: {loss}" for loss in list_data_losses(incident))])
 
 
-def told_causes(incident: Incident) -> list[str]:
-    """Return what people said of the cause so that a release could go out again, oldest first."""
-    told = told_about(incident.rollbacks.values_list("pk", flat=True))
-    return list(dict.fromkeys(f"{one['root_cause']}\n\nChanged and tested since: {one['evidence']}" for one in told))
+def list_reported_causes(incident: Incident) -> list[str]:
+    """Return the root causes that were submitted with redeployment requests, oldest first."""
+    reports = list_root_causes(incident.rollbacks.values_list("pk", flat=True))
+    return list(
+        dict.fromkeys(f"{report['root_cause']}\n\nChanged and tested since: {report['evidence']}" for report in reports)
+    )
 
 
-def _causes(incident: Incident) -> str:
-    lines, suspect = told_causes(incident), incident.suspect
+def _draft_causes(incident: Incident) -> str:
+    lines, suspect = list_reported_causes(incident), incident.suspect
     if suspect:
-        changes = changes_of(suspect)
-        words = f"{suspect.version}{f' by {suspect.author}' if suspect.author else ''}"
-        lines.insert(0, f"Release {words}: {suspect.summary or 'no summary'}{f' ({changes})' if changes else ''}.")
+        changes = describe_changes(suspect)
+        release_label = f"{suspect.version}{f' by {suspect.author}' if suspect.author else ''}"
+        lines.insert(
+            0, f"Release {release_label}: {suspect.summary or 'no summary'}{f' ({changes})' if changes else ''}."
+        )
     return "\n\n".join(lines)
 
 
-def _line(figure: Figure) -> str:
-    said = f"{figure.counted.good} of {figure.counted.cases}" if figure.measure.is_share else figure.words
-    return f"{figure.measure.title}: {said}; the target is {figure.aim_words}."
+def _format_metric(metric: MetricResult) -> str:
+    value_text = f"{metric.stats.matching} of {metric.stats.cases}" if metric.metric.is_ratio else metric.value_label
+    return f"{metric.metric.title}: {value_text}; the target is {metric.target_label}."
 
 
-def _listed(lines: list[str]) -> str:
+def _format_bullets(lines: list[str]) -> str:
     return "\n".join(f"- {line}" for line in lines)

@@ -1,8 +1,10 @@
-"""What can be said of a postmortem: who wrote, read and published it."""
+"""Audit event kinds for creating, revising, reviewing and publishing a postmortem."""
 
-from apps.timeline.event_kinds import kind
+from apps.timeline.event_kinds import register_event_kind
 
-BEGUN = kind("postmortem.begun", "{actor} began the post-mortem")
-REVISED = kind("postmortem.revised", "{actor} changed the post-mortem, revision {number}: {what}")
-REVIEWED = kind("postmortem.reviewed", "{actor} has read the post-mortem, revision {number}, and agrees with it")
-PUBLISHED = kind("postmortem.published", "{actor} published the post-mortem, revision {number}")
+STARTED = register_event_kind("postmortem.begun", "{actor} began the post-mortem")
+REVISED = register_event_kind("postmortem.revised", "{actor} changed the post-mortem, revision {number}: {what}")
+REVIEWED = register_event_kind(
+    "postmortem.reviewed", "{actor} has read the post-mortem, revision {number}, and agrees with it"
+)
+PUBLISHED = register_event_kind("postmortem.published", "{actor} published the post-mortem, revision {number}")

@@ -1,4 +1,4 @@
-"""Everything about one incident in one file, for whoever has to prove later what was known, decided and done."""
+"""Export an incident's evidence bundle: one archive of what was known, decided and done, for audits."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from datetime import datetime, time, timedelta
 from django.http import HttpResponse
 from django.utils import timezone
 
-from apps.accounts.time_zones import zone_of
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists.models import Tick
 from apps.communications.api.updates import as_json as update_as_json
-from apps.incidents.api.as_json import as_json
+from apps.incidents.api.serializers import as_json
 from apps.incidents.models import Attachment, Incident
-from apps.incidents.notes import file_name
-from apps.metrics.segregation_of_duties.bundle import as_file, files_of, packed_as
-from apps.postmortems.document import markdown_of
+from apps.incidents.notes import sanitise_filename
+from apps.metrics.segregation_of_duties.bundle import build_zip_response, iter_rollback_files, to_json_bytes
+from apps.postmortems.document import export_markdown
 from apps.postmortems.models import Postmortem
 from apps.timeline import entries
 from apps.timeline.audit import export
 from apps.timeline.models import Event
 
-ABOUT = """{reference} of {organisation}: {title}
+README_TEMPLATE = """{reference} of {organisation}: {title}
 
 incident.json            the incident as it stands now
 timeline.json            everything that was recorded about it, with notes in every wording
@@ -37,46 +37,45 @@ SHA256SUMS               the files above: sha256sum --check SHA256SUMS
 """
 
 
-def answer(incident: Incident) -> HttpResponse:
-    """Return the bundle of an incident."""
-    return packed_as(name_of(incident), _files(incident))
+def build_response(incident: Incident) -> HttpResponse:
+    """Return the incident's evidence bundle as a ZIP download."""
+    return build_zip_response(get_filename(incident), _iter_files(incident))
 
 
-def name_of(incident: Incident) -> str:
-    """Return what the file is called."""
+def get_filename(incident: Incident) -> str:
     return f"{incident.organisation.slug}-{incident.reference}.zip"
 
 
-def _files(incident: Incident) -> Iterator[tuple[str, Iterable[bytes]]]:
+def _iter_files(incident: Incident) -> Iterator[tuple[str, Iterable[bytes]]]:
     organisation = incident.organisation
-    about = ABOUT.format(reference=incident.reference, organisation=organisation.name, title=incident.title)
-    events = Event.objects.filter(organisation=organisation).of_incident(incident.pk).filter(seq__isnull=False)
+    readme = README_TEMPLATE.format(reference=incident.reference, organisation=organisation.name, title=incident.title)
+    events = Event.objects.filter(organisation=organisation).for_incident(incident.pk).filter(seq__isnull=False)
     updates = incident.updates.select_related("author", "incident").order_by("created_at")
-    yield "README.txt", [about.encode()]
-    yield "incident.json", [as_file(as_json(incident, inside=True))]
-    yield "timeline.json", [as_file([entries.link(event) for event in events])]
-    yield "updates.json", [as_file([update_as_json(one) for one in updates])]
-    yield "ticks.json", [as_file(list(_ticks(incident)))]
-    for file in Attachment.objects.filter(note__incident=incident).order_by("pk"):
-        yield f"files/{file.pk}-{file_name(file.name)}", [bytes(file.content)]
-    if written := Postmortem.objects.filter(incident=incident).first():
-        yield "postmortem.md", [markdown_of(incident, written.newest).encode()]
+    yield "README.txt", [readme.encode()]
+    yield "incident.json", [to_json_bytes(as_json(incident, internal=True))]
+    yield "timeline.json", [to_json_bytes([entries.serialize_audit_event(event) for event in events])]
+    yield "updates.json", [to_json_bytes([update_as_json(update) for update in updates])]
+    yield "ticks.json", [to_json_bytes(list(_iter_completions(incident)))]
+    for attachment in Attachment.objects.filter(note__incident=incident).order_by("pk"):
+        yield f"files/{attachment.pk}-{sanitise_filename(attachment.name)}", [bytes(attachment.content)]
+    if postmortem := Postmortem.objects.filter(incident=incident).first():
+        yield "postmortem.md", [export_markdown(incident, postmortem.latest_revision).encode()]
     for run in incident.rollbacks.select_related("plan").order_by("number"):
-        yield from files_of(run)
-    yield "record.jsonl", (line.encode() for line in export.lines(organisation, *_days(incident)))
+        yield from iter_rollback_files(run)
+    yield "record.jsonl", (line.encode() for line in export.iter_lines(organisation, *_get_audit_period(incident)))
 
 
-def _ticks(incident: Incident) -> Iterator[dict[str, object]]:
-    rows = Tick.objects.filter(item__checklist__incident=incident).select_related("person", "item__checklist")
-    for tick in rows.order_by("at"):
-        said = {"result": tick.result, "note": tick.note, "evidence": tick.evidence}
-        where = {"checklist": tick.item.checklist.title, "item": tick.item.text}
-        yield {"at": entries.moment(tick.at), "person": tick.person.name, **where, **said}
+def _iter_completions(incident: Incident) -> Iterator[dict[str, object]]:
+    completions = Tick.objects.filter(item__checklist__incident=incident).select_related("person", "item__checklist")
+    for completion in completions.order_by("at"):
+        outcome = {"result": completion.result, "note": completion.note, "evidence": completion.evidence}
+        location = {"checklist": completion.item.checklist.title, "item": completion.item.text}
+        yield {"at": entries.format_timestamp(completion.at), "person": completion.person.name, **location, **outcome}
 
 
-def _days(incident: Incident) -> tuple[datetime, datetime]:
-    """Return the whole days from its beginning to its end, so that the chain of the audit log can be verified."""
-    zone = zone_of(incident.organisation)
-    over = incident.closed_at or incident.resolved_at or timezone.now()
-    first, last = (timezone.localtime(at, zone).date() for at in (incident.started_at, over))
-    return datetime.combine(first, time(), zone), datetime.combine(last + timedelta(days=1), time(), zone)
+def _get_audit_period(incident: Incident) -> tuple[datetime, datetime]:
+    """Return the incident's period extended to whole days, so that the audit log's hash chain can be verified."""
+    zone = get_organisation_time_zone(incident.organisation)
+    end_time = incident.closed_at or incident.resolved_at or timezone.now()
+    first_day, last_day = (timezone.localtime(timestamp, zone).date() for timestamp in (incident.started_at, end_time))
+    return datetime.combine(first_day, time(), zone), datetime.combine(last_day + timedelta(days=1), time(), zone)

@@ -1,4 +1,4 @@
-"""What is to be done so that it does not happen again: items of a checklist, each with an owner and a day."""
+"""A postmortem's action items: checklist items with an owner and a due date that prevent a recurrence."""
 
 from __future__ import annotations
 
@@ -11,89 +11,97 @@ from django.conf import settings
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.accounts.time_zones import zone_of
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.communications.models import Notice
-from apps.communications.notifications.scoped_channels import connection_of
-from apps.communications.outbox.outbox import put
+from apps.communications.notifications.scoped_channels import find_connection
+from apps.communications.outbox.outbox import enqueue
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.postmortems.models import Postmortem
 from apps.providers.models import Connection
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
-LIST = "So that it does not happen again"
-LAST_MINUTE = time(23, 59)
-TRACKER = "tracker"
+CHECKLIST_TITLE = "So that it does not happen again"
+END_OF_DAY = time(23, 59)
+TRACKER_ROLE = "tracker"
 
 
 @dataclass(frozen=True)
 class Task:
-    """One item with what became of it in the tracker, if it was sent there."""
+    """An action item, and the notice that created its tracker issue, if any."""
 
     item: Item
     issue: Notice | None
 
 
-def tasks_of(incident: Incident) -> list[Task]:
-    """Return the tasks of an incident's postmortem, in the order in which they were added. Two queries."""
-    rows = Item.objects.filter(checklist__incident=incident, checklist__title=LIST).select_related("owner")
-    items = list(rows.order_by("position"))
-    reasons = {reason_of(item): item.pk for item in items}
-    sent = Notice.objects.filter(organisation_id=incident.organisation_id, reason__in=reasons).select_related(
-        "connection"
+def list_tasks(incident: Incident) -> list[Task]:
+    """Return the action items of an incident's postmortem in creation order. Uses two queries."""
+    queryset = Item.objects.filter(checklist__incident=incident, checklist__title=CHECKLIST_TITLE).select_related(
+        "owner"
     )
-    issues = {reasons[notice.reason]: notice for notice in sent} if items else {}
+    items = list(queryset.order_by("position"))
+    item_ids_by_key = {get_issue_key(item): item.pk for item in items}
+    notices = Notice.objects.filter(
+        organisation_id=incident.organisation_id, reason__in=item_ids_by_key
+    ).select_related("connection")
+    issues = {item_ids_by_key[notice.reason]: notice for notice in notices} if items else {}
     return [Task(item, issues.get(item.pk)) for item in items]
 
 
 @transaction.atomic
 def add_task(
-    postmortem: Postmortem, *, by: Person, text: str, owner: Person | None = None, due_on: date | None = None,
+    postmortem: Postmortem,
+    *,
+    by: Person,
+    text: str,
+    owner: Person | None = None,
+    due_on: date | None = None,
     tracked: bool = False,
-) -> Item:  # fmt: skip
-    """Add a task; its day ends where the organisation is. With `tracked` the tracker gets an issue of it as well.
+) -> Item:
+    """Add an action item, due at the end of `due_on` in the organisation's time zone.
 
-    Raises Forbidden, Unacceptable, or Refused where an issue is wanted and no tracker is connected.
+    With `tracked`, also queue a tracker issue. Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` if
+    an issue is requested but no tracker is connected.
     """
     incident = postmortem.incident
-    may_lead(by, incident).or_refuse()
-    due_at = datetime.combine(due_on, LAST_MINUTE, zone_of(incident.organisation)) if due_on else None
-    item = checklists.add(incident, LIST, by=by, text=text, owner=owner, due_at=due_at)
+    may_lead(by, incident).raise_if_denied()
+    due_at = datetime.combine(due_on, END_OF_DAY, get_organisation_time_zone(incident.organisation)) if due_on else None
+    item = checklists.add_item(incident, CHECKLIST_TITLE, by=by, text=text, owner=owner, due_at=due_at)
     if tracked:
-        track(item, incident)
+        queue_issue(item, incident)
     return item
 
 
-def track(item: Item, incident: Incident) -> None:
-    """Put an issue of a task into the outbox. Doing it twice makes one issue."""
-    tracker = tracker_of(incident)
+def queue_issue(item: Item, incident: Incident) -> None:
+    """Queue a tracker issue for the item in the outbox. Idempotent."""
+    tracker = find_tracker(incident)
     if tracker is None:
-        raise Refused("No tracker is connected to this environment. Nothing was added.", code="not_connected")
+        raise ApplicationError("No tracker is connected to this environment. Nothing was added.", code="not_connected")
     lines = [f"From the post-mortem of {incident.reference}: {incident.title}."]
     lines += [f"Owner: {item.owner.name}."] if item.owner else []
     lines += [f"Due: {item.due_at:%d %B %Y}."] if item.due_at else []
     lines.append(f"{settings.BASE_URL}{incident.postmortem.get_absolute_url()}")
-    put(tracker, "\n\n".join(lines), reason=reason_of(item), subject=item.text[:200], incident=incident)
+    enqueue(tracker, "\n\n".join(lines), reason=get_issue_key(item), subject=item.text[:200], incident=incident)
 
 
-def tracker_of(incident: Incident) -> Connection | None:
-    """Return what makes issues for the incident's environment, if anything does."""
-    return connection_of(TRACKER, incident, incident.organisation_id)
+def find_tracker(incident: Incident) -> Connection | None:
+    """Return the issue tracker connection for the incident's environment, or None."""
+    return find_connection(TRACKER_ROLE, incident, incident.organisation_id)
 
 
-def reason_of(item: Any) -> str:
-    """Return why the issue of a task is made: by this it is found again."""
+def get_issue_key(item: Any) -> str:
+    """Return the notice `reason` that links an item to its issue and deduplicates it."""
     return f"task:{item.pk}"
 
 
-def lines_of(tasks: Iterable[Task]) -> list[str]:
-    """Return the tasks as lines of a document, with a box each."""
-    return [_line(task.item) for task in tasks]
+def format_tasks(tasks: Iterable[Task]) -> list[str]:
+    """Return the tasks as Markdown task list items."""
+    return [_format_task(task.item) for task in tasks]
 
 
-def _line(item: Item) -> str:
-    who = f", {item.owner.name}" if item.owner else ""
-    due = f", by {item.due_at:%d %B %Y}" if item.due_at else ""
-    return f"- [{' ' if item.state == 'open' else 'x'}] {item.text}{who}{due}"
+def _format_task(item: Item) -> str:
+    owner_text = f", {item.owner.name}" if item.owner else ""
+    due_text = f", by {item.due_at:%d %B %Y}" if item.due_at else ""
+    return f"- [{' ' if item.state == 'open' else 'x'}] {item.text}{owner_text}{due_text}"

@@ -1,4 +1,4 @@
-"""What people write in a postmortem, and what is to be done afterwards."""
+"""Forms for editing, reviewing and sharing a postmortem, and for its meeting and action items."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from typing import Any
 
 from django import forms
 
-from apps.accounts.local_times import ClockField
+from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import picker
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker
 from apps.incidents.models import Incident
-from apps.postmortems.lifecycle import LONGEST, TIMELINE
-from apps.postmortems.meeting import usual_time
-from apps.postmortems.models import TEXTS, Wording
-from apps.postmortems.public_version import SECTIONS, USUAL
+from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD
+from apps.postmortems.meeting import get_default_start
+from apps.postmortems.models import SECTION_TITLES, Wording
+from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
 
-MOST_NUMBER = 2**31 - 1
+MAX_REVISION_NUMBER = 2**31 - 1
 HINTS = {
     "summary": "For somebody who was not there.",
     "impact": "Who could not do what, for how long, and what was lost.",
@@ -26,69 +26,72 @@ HINTS = {
 }
 
 
-class ReadForm(forms.Form):
-    """Which revision somebody has read."""
+class RevisionNumberForm(forms.Form):
+    """The number of the revision that the user has read."""
 
-    number = forms.IntegerField(min_value=1, max_value=MOST_NUMBER)
+    number = forms.IntegerField(min_value=1, max_value=MAX_REVISION_NUMBER)
 
 
-class WordingForm(forms.Form):
-    """The texts, and the events that are told. `based_on` is the revision that its writer had before them."""
+class RevisionForm(forms.Form):
+    """The section texts and selected events. `based_on` is the revision that the author started from."""
 
-    based_on = forms.IntegerField(widget=forms.HiddenInput, min_value=1, max_value=MOST_NUMBER)
+    based_on = forms.IntegerField(widget=forms.HiddenInput, min_value=1, max_value=MAX_REVISION_NUMBER)
     chosen = forms.TypedMultipleChoiceField(required=False, coerce=int, widget=forms.CheckboxSelectMultiple)
 
     def __init__(self, data: Any, *, wording: Wording, numbers: list[int]) -> None:
-        now = {name: getattr(wording, name) for name in (*TEXTS, TIMELINE)}
-        super().__init__(data, initial={**now, "based_on": wording.number})
-        for name, title in TEXTS.items():
+        current_values = {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
+        super().__init__(data, initial={**current_values, "based_on": wording.number})
+        for name, title in SECTION_TITLES.items():
             rows = 3 if name == "impact" else 6
             self.fields[name] = forms.CharField(
-                label=title, required=False, max_length=LONGEST, widget=forms.Textarea(attrs={"rows": rows}),
+                label=title,
+                required=False,
+                max_length=MAX_TEXT_LENGTH,
+                widget=forms.Textarea(attrs={"rows": rows}),
                 help_text=HINTS[name],
-            )  # fmt: skip
-        field = self.fields[TIMELINE]
+            )
+        field = self.fields[TIMELINE_FIELD]
         assert isinstance(field, forms.TypedMultipleChoiceField)
         field.choices = [(number, str(number)) for number in numbers]
 
     @property
-    def texts(self) -> list[forms.BoundField]:
-        """The fields for words."""
-        return [self[name] for name in TEXTS]
+    def text_fields(self) -> list[forms.BoundField]:
+        """The bound fields for the section texts."""
+        return [self[name] for name in SECTION_TITLES]
 
     @property
-    def told(self) -> set[str]:
-        """The numbers of the events that are ticked, as text."""
-        return {str(number) for number in self[TIMELINE].value() or []}
+    def selected_events(self) -> set[str]:
+        """The sequence numbers of the selected events, as strings."""
+        return {str(number) for number in self[TIMELINE_FIELD].value() or []}
 
 
-class OutsideForm(forms.Form):
-    """Which sections readers outside get."""
+class PublicVersionForm(forms.Form):
+    """The sections to include in the public version."""
 
     sections = forms.MultipleChoiceField(
-        label="Sections", choices=list(SECTIONS.items()), initial=USUAL, widget=forms.CheckboxSelectMultiple
+        label="Sections", choices=list(SECTIONS.items()), initial=DEFAULT_SECTIONS, widget=forms.CheckboxSelectMultiple
     )
 
 
 class MeetingForm(forms.Form):
-    """When people talk about it."""
+    """The start time of the postmortem meeting."""
 
-    starts_at = ClockField(label="Begins", ahead=True, help_text="In your time zone. It lasts an hour.")
+    starts_at = LocalDateTimeField(label="Begins", ahead=True, help_text="In your time zone. It lasts an hour.")
 
     def __init__(self, data: Any = None, *, incident: Incident) -> None:
-        super().__init__(data, initial={"starts_at": usual_time(incident)}, auto_id="meeting_%s")
+        super().__init__(data, initial={"starts_at": get_default_start(incident)}, auto_id="meeting_%s")
 
 
 class TaskForm(forms.Form):
-    """One thing to do, whose job it is, and until when."""
+    """An action item with its owner and due date."""
 
     text = forms.CharField(label="What is to be done", max_length=500, widget=forms.Textarea(attrs={"rows": 2}))
-    owner = PickOne(label="Who does it", empty="Choose somebody")
+    owner = PickerField(label="Who does it", empty="Choose somebody")
     due_on = forms.DateField(label="Until", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
     tracked = forms.BooleanField(label="Make an issue in the tracker too", required=False)
 
     def __init__(self, *args: Any, person: Person, tracker: bool, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        let_choose(self, owner=picker("people", person))
+        bind_pickers(self, owner=get_picker("people", person))
         if not tracker:
             del self.fields["tracked"]

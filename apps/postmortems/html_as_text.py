@@ -1,4 +1,4 @@
-"""Lets no HTML through a document in Markdown: what looks like a tag is shown as it was typed, by every reader."""
+"""Escape HTML in Markdown, so that every renderer shows tags as literal text."""
 
 from __future__ import annotations
 
@@ -8,49 +8,49 @@ from collections.abc import Iterable
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
-READER = MarkdownIt("commonmark")
-TAG = re.compile(r"<(?=[A-Za-z/!?])")
-TICKS = re.compile(r"`+")
+PARSER = MarkdownIt("commonmark")
+TAG_START_RE = re.compile(r"<(?=[A-Za-z/!?])")
+BACKTICKS_RE = re.compile(r"`+")
 FENCES = ("```", "~~~")
 
 
-def without_html(document: str) -> str:
-    """Return the document with every tag as text. Code stays as it is, unless a reader would not take it for code."""
-    careful = "\n".join(_lines(document.split("\n")))
-    return TAG.sub("&lt;", document) if _has_html(READER.parse(careful)) else careful
+def escape_html(document: str) -> str:
+    """Escape every tag outside code. If the result still parses as containing HTML, escape tags in code too."""
+    escaped = "\n".join(_escape_lines(document.split("\n")))
+    return TAG_START_RE.sub("&lt;", document) if _has_html(PARSER.parse(escaped)) else escaped
 
 
 def _has_html(tokens: Iterable[Token]) -> bool:
     return any(token.type.startswith("html_") or _has_html(token.children or ()) for token in tokens)
 
 
-def _lines(lines: Iterable[str]) -> Iterable[str]:
-    """Yield the lines with tags as text, but for those between fences."""
+def _escape_lines(lines: Iterable[str]) -> Iterable[str]:
+    """Yield the lines with tags escaped, except inside fenced code blocks."""
     fence = ""
     for line in lines:
-        begins = line.strip()[:3]
-        if begins in FENCES and fence in ("", begins):
-            fence = "" if fence else begins
-            yield TAG.sub("&lt;", line)
+        prefix = line.strip()[:3]
+        if prefix in FENCES and fence in ("", prefix):
+            fence = "" if fence else prefix
+            yield TAG_START_RE.sub("&lt;", line)
         else:
-            yield line if fence else _outside_code(line)
+            yield line if fence else _escape_outside_code_spans(line)
 
 
-def _outside_code(line: str) -> str:
-    """Return a line with tags as text, but for those between as many backticks on either side."""
-    ticks = [(found.start(), found.end()) for found in TICKS.finditer(line)]
-    closes: dict[int, int | None] = {}
-    last: dict[int, int] = {}
-    for number in range(len(ticks) - 1, -1, -1):
-        start, end = ticks[number]
-        closes[number] = last.get(end - start)
-        last[end - start] = number
+def _escape_outside_code_spans(line: str) -> str:
+    """Escape the tags in a line, except inside code spans (delimited by backtick runs of equal length)."""
+    backtick_runs = [(match.start(), match.end()) for match in BACKTICKS_RE.finditer(line)]
+    closing_runs: dict[int, int | None] = {}
+    next_by_length: dict[int, int] = {}
+    for index in range(len(backtick_runs) - 1, -1, -1):
+        start, end = backtick_runs[index]
+        closing_runs[index] = next_by_length.get(end - start)
+        next_by_length[end - start] = index
     parts: list[str] = []
-    done = number = 0
-    while number < len(ticks):
-        if (closing := closes[number]) is not None:
-            start, end = ticks[number][0], ticks[closing][1]
-            parts += [TAG.sub("&lt;", line[done:start]), line[start:end]]
-            done, number = end, closing
-        number += 1
-    return "".join([*parts, TAG.sub("&lt;", line[done:])])
+    position = index = 0
+    while index < len(backtick_runs):
+        if (closing_index := closing_runs[index]) is not None:
+            start, end = backtick_runs[index][0], backtick_runs[closing_index][1]
+            parts += [TAG_START_RE.sub("&lt;", line[position:start]), line[start:end]]
+            position, index = end, closing_index
+        index += 1
+    return "".join([*parts, TAG_START_RE.sub("&lt;", line[position:])])

@@ -1,4 +1,4 @@
-"""The life of a postmortem: begun with what is known, changed by several people, read by another one, published."""
+"""The postmortem lifecycle: generate a draft, revise it collaboratively, review it and publish it."""
 
 from __future__ import annotations
 
@@ -11,135 +11,154 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.plain_text import plain
-from apps.postmortems import chosen_events, events
-from apps.postmortems.draft import first_words
-from apps.postmortems.models import TEXTS, Postmortem, Wording
-from apps.postmortems.states import PostmortemState, move
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.incidents.plain_text import clean_text
+from apps.postmortems import events, timeline_selection
+from apps.postmortems.draft import build_initial_content
+from apps.postmortems.models import SECTION_TITLES, Postmortem, Wording
+from apps.postmortems.states import PostmortemState, transition
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 
-LONGEST = 20_000  # characters of one text
-TIMELINE = "chosen"
+MAX_TEXT_LENGTH = 20_000  # characters per section
+TIMELINE_FIELD = "chosen"
 
 
 @transaction.atomic
-def begin(incident: Incident, *, by: Person) -> Postmortem:
-    """Write the first draft of what the record knows; a second beginning gives the same one. Raises Refused."""
-    may_lead(by, incident).or_refuse()
+def start(incident: Incident, *, by: Person) -> Postmortem:
+    """Create the postmortem with a generated first draft, or return the existing one.
+
+    Locks the incident. Raises `ApplicationError` if the incident is unresolved.
+    """
+    may_lead(by, incident).raise_if_denied()
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
-    if begun := Postmortem.objects.filter(incident=incident).first():
-        return begun
+    if existing := Postmortem.objects.filter(incident=incident).first():
+        return existing
     if incident.resolved_at is None:
-        raise Refused("This incident goes on. Nothing was written. Resolve it first.", state=incident.state)
-    made = Postmortem.objects.create(organisation_id=incident.organisation_id, incident=incident)
-    _word(made, 1, by, first_words(incident))
-    record(events.BEGUN, made, by=by, incident=incident)
-    return made
+        raise ApplicationError("This incident goes on. Nothing was written. Resolve it first.", state=incident.state)
+    postmortem = Postmortem.objects.create(organisation_id=incident.organisation_id, incident=incident)
+    _create_revision(postmortem, 1, by, build_initial_content(incident))
+    record_event(events.STARTED, postmortem, by=by, incident=incident)
+    return postmortem
 
 
 @transaction.atomic
-def revise(postmortem: Postmortem, *, by: Person, based_on: int, words: Mapping[str, Any]) -> Wording:
-    """Keep other words; what is not named stays. The postmortem is a draft again.
+def revise(postmortem: Postmortem, *, by: Person, based_on: int, changes: Mapping[str, Any]) -> Wording:
+    """Save a new revision and return the postmortem to draft. Fields missing from `changes` are kept.
 
-    `based_on` is the number of the wording that the writer had before them: what others changed meanwhile stays, and
-    Refused with `theirs` says where both changed the same part. Nothing is lost by that, and nothing is kept.
+    Performs a three-way merge against revision `based_on`, so concurrent edits to other fields are kept. If both sides
+    changed the same field, nothing is saved and `ApplicationError` is raised with the other text in `theirs`.
     """
     postmortem = _lock(postmortem)
-    may_lead(by, postmortem.incident).or_refuse()
-    given, newest = _sound(postmortem, words), postmortem.newest
+    may_lead(by, postmortem.incident).raise_if_denied()
+    cleaned, latest = _clean_changes(postmortem, changes), postmortem.latest_revision
     base = postmortem.wordings.filter(number=based_on).first()
     if base is None:
-        raise Unacceptable("There is no such revision of this post-mortem.", field="based_on")
-    mine = {name: value for name, value in given.items() if value != getattr(base, name)}
-    both = [name for name in mine if getattr(newest, name) not in (getattr(base, name), mine[name])]
-    if both:
-        raise Refused(
-            f"Meanwhile “{_title(both[0])}” was changed by somebody else. Nothing was kept. Put both together.",
-            code="changed_meanwhile", number=newest.number, theirs={name: getattr(newest, name) for name in both},
-        )  # fmt: skip
-    changed = [name for name in mine if mine[name] != getattr(newest, name)]
-    if not changed:
-        return newest
-    made = _word(postmortem, newest.number + 1, by, {**_words_of(newest), **mine})
+        raise InvalidInputError("There is no such revision of this post-mortem.", field="based_on")
+    edits = {name: value for name, value in cleaned.items() if value != getattr(base, name)}
+    conflicts = [name for name in edits if getattr(latest, name) not in (getattr(base, name), edits[name])]
+    if conflicts:
+        raise ApplicationError(
+            (
+                f"Meanwhile “{_get_section_title(conflicts[0])}” was changed by somebody else. Nothing was kept. "
+                "Put both together."
+            ),
+            code="changed_meanwhile",
+            number=latest.number,
+            theirs={name: getattr(latest, name) for name in conflicts},
+        )
+    changed_fields = [name for name in edits if edits[name] != getattr(latest, name)]
+    if not changed_fields:
+        return latest
+    wording = _create_revision(postmortem, latest.number + 1, by, {**_get_content(latest), **edits})
     if postmortem.state != PostmortemState.DRAFT:
-        move(postmortem, PostmortemState.DRAFT)
+        transition(postmortem, PostmortemState.DRAFT)
     postmortem.reviewer, postmortem.reviewed_at, postmortem.published_at = None, None, None
     postmortem.save(update_fields=["state", "reviewer", "reviewed_at", "published_at"])
-    what = ", ".join(_title(name).lower() for name in changed)
-    record(events.REVISED, postmortem, by=by, incident=postmortem.incident_id, number=made.number, what=what)
-    return made
+    changed_titles = ", ".join(_get_section_title(name).lower() for name in changed_fields)
+    record_event(
+        events.REVISED,
+        postmortem,
+        by=by,
+        incident=postmortem.incident_id,
+        number=wording.number,
+        event_kind=changed_titles,
+    )
+    return wording
 
 
 @transaction.atomic
 def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
-    """Say that one has read this wording and agrees. Raises Forbidden for who wrote it, Refused for an older one."""
+    """Approve revision `number`. Raises `ForbiddenError` for its author and `ApplicationError` if it is outdated."""
     postmortem = _lock(postmortem)
-    may_lead(by, postmortem.incident).or_refuse()
-    newest = postmortem.newest
-    if newest.author_id == by.pk:
-        raise Forbidden("You wrote the newest revision. Somebody else has to read it.")
-    _refuse_older(newest, number)
-    move(postmortem, PostmortemState.REVIEWED)
+    may_lead(by, postmortem.incident).raise_if_denied()
+    latest = postmortem.latest_revision
+    if latest.author_id == by.pk:
+        raise ForbiddenError("You wrote the newest revision. Somebody else has to read it.")
+    _require_latest(latest, number)
+    transition(postmortem, PostmortemState.REVIEWED)
     postmortem.reviewer, postmortem.reviewed_at = by, timezone.now()
     postmortem.save(update_fields=["state", "reviewer", "reviewed_at"])
-    record(events.REVIEWED, postmortem, by=by, incident=postmortem.incident_id, number=number)
+    record_event(events.REVIEWED, postmortem, by=by, incident=postmortem.incident_id, number=number)
     return postmortem
 
 
 @transaction.atomic
 def publish(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
-    """Say that this is what everybody inside can learn from. Raises Forbidden, or Refused where nobody has read it."""
+    """Publish the postmortem internally. Raises `ForbiddenError`, or `ApplicationError` if it is not reviewed."""
     postmortem = _lock(postmortem)
-    may_lead(by, postmortem.incident).or_refuse()
-    _refuse_older(postmortem.newest, number)
-    move(postmortem, PostmortemState.PUBLISHED)
+    may_lead(by, postmortem.incident).raise_if_denied()
+    _require_latest(postmortem.latest_revision, number)
+    transition(postmortem, PostmortemState.PUBLISHED)
     postmortem.published_at = timezone.now()
     postmortem.save(update_fields=["state", "published_at"])
-    record(events.PUBLISHED, postmortem, by=by, incident=postmortem.incident_id, number=number)
+    record_event(events.PUBLISHED, postmortem, by=by, incident=postmortem.incident_id, number=number)
     return postmortem
 
 
 def _lock(postmortem: Postmortem) -> Postmortem:
-    rows = Postmortem.objects.select_for_update(of=("self",)).select_related("incident")
-    return rows.get(pk=postmortem.pk)
+    queryset = Postmortem.objects.select_for_update(of=("self",)).select_related("incident")
+    return queryset.get(pk=postmortem.pk)
 
 
-def _refuse_older(newest: Wording, number: int) -> None:
-    if newest.number != number:
-        raise Refused(
-            f"{newest.author.name} has changed it since you read it. Nothing was done. Read revision {newest.number}.",
-            number=newest.number,
+def _require_latest(latest: Wording, number: int) -> None:
+    if latest.number != number:
+        raise ApplicationError(
+            f"{latest.author.name} has changed it since you read it. Nothing was done. Read revision {latest.number}.",
+            number=latest.number,
         )
 
 
-def _sound(postmortem: Postmortem, words: Mapping[str, Any]) -> dict[str, Any]:
-    given: dict[str, Any] = {
-        name: plain(words[name], name, limit=LONGEST, required=False) for name in TEXTS if name in words
+def _clean_changes(postmortem: Postmortem, changes: Mapping[str, Any]) -> dict[str, Any]:
+    cleaned: dict[str, Any] = {
+        name: clean_text(changes[name], name, limit=MAX_TEXT_LENGTH, required=False)
+        for name in SECTION_TITLES
+        if name in changes
     }
-    if TIMELINE in words:
-        given[TIMELINE] = _events(postmortem, words[TIMELINE])
-    return given
+    if TIMELINE_FIELD in changes:
+        cleaned[TIMELINE_FIELD] = _clean_event_numbers(postmortem, changes[TIMELINE_FIELD])
+    return cleaned
 
 
-def _events(postmortem: Postmortem, numbers: Sequence[int]) -> list[int]:
-    if len(numbers) > chosen_events.MOST or any(not 0 < number < 2**63 for number in numbers):
-        raise Unacceptable(f"Choose at most {chosen_events.MOST} events by their numbers.", field=TIMELINE)
-    found = {event.seq for event in chosen_events.chosen(postmortem.incident, numbers)}
-    if foreign := sorted(set(numbers) - found):
-        raise Unacceptable(f"Event {foreign[0]} does not belong to this incident.", field=TIMELINE)
+def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list[int]:
+    if len(numbers) > timeline_selection.MAX_EVENTS or any(not 0 < number < 2**63 for number in numbers):
+        raise InvalidInputError(
+            f"Choose at most {timeline_selection.MAX_EVENTS} events by their numbers.", field=TIMELINE_FIELD
+        )
+    known_numbers = {event.seq for event in timeline_selection.get_selected(postmortem.incident, numbers)}
+    if unknown_numbers := sorted(set(numbers) - known_numbers):
+        raise InvalidInputError(f"Event {unknown_numbers[0]} does not belong to this incident.", field=TIMELINE_FIELD)
     return sorted(set(numbers))
 
 
-def _word(postmortem: Postmortem, number: int, by: Person, words: Mapping[str, Any]) -> Wording:
+def _create_revision(postmortem: Postmortem, number: int, by: Person, content: Mapping[str, Any]) -> Wording:
     return Wording.objects.create(
-        organisation_id=postmortem.organisation_id, postmortem=postmortem, number=number, author=by, **words
+        organisation_id=postmortem.organisation_id, postmortem=postmortem, number=number, author=by, **content
     )
 
 
-def _words_of(wording: Wording) -> dict[str, Any]:
-    return {name: getattr(wording, name) for name in (*TEXTS, TIMELINE)}
+def _get_content(wording: Wording) -> dict[str, Any]:
+    return {name: getattr(wording, name) for name in (*SECTION_TITLES, TIMELINE_FIELD)}
 
 
-def _title(name: str) -> str:
-    return TEXTS.get(name, "The timeline")
+def _get_section_title(name: str) -> str:
+    return SECTION_TITLES.get(name, "The timeline")

@@ -1,4 +1,4 @@
-"""The meeting about a postmortem as a file for any calendar, which then sends the invitations. Source: RFC 5545."""
+"""The postmortem meeting as an iCalendar file (RFC 5545). The user's calendar sends the invitations."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from apps.incidents.models import Incident
 from apps.timeline import icalendar
 from apps.timeline.models import Event
 
-LASTS = timedelta(hours=1)
-WITHIN = timedelta(hours=24)  # after the incident, while people still remember
+MEETING_DURATION = timedelta(hours=1)
+MAX_MEETING_DELAY = timedelta(hours=24)  # after resolution, while memories are fresh
 AGENDA = (
     "1. What happened, by the timeline",
     "2. Root cause: why did it fail, what did testing miss, how did it pass the gates?",
@@ -23,42 +23,45 @@ AGENDA = (
 )
 
 
-def usual_time(incident: Incident) -> datetime:
-    """Return when to propose the meeting: a day after the incident, or in an hour where that is over."""
-    after = (incident.resolved_at or timezone.now()) + WITHIN - LASTS
-    return max(after, timezone.now() + LASTS).replace(minute=0, second=0, microsecond=0)
+def get_default_start(incident: Incident) -> datetime:
+    """Return the proposed start: a day after resolution, or about an hour from now if that has passed."""
+    preferred_start = (incident.resolved_at or timezone.now()) + MAX_MEETING_DELAY - MEETING_DURATION
+    return max(preferred_start, timezone.now() + MEETING_DURATION).replace(minute=0, second=0, microsecond=0)
 
 
-def those_who_were_there(incident: Incident) -> list[Person]:
-    """Return the people to invite: whoever did something about the incident and is still here."""
-    acted = Event.objects.of_incident(incident.pk).exclude(actor=None).values("actor")
-    people = Person.objects.filter(organisation_id=incident.organisation_id, active=True, pk__in=acted)
+def list_participants(incident: Incident) -> list[Person]:
+    """Return the active people who acted on the incident."""
+    actor_ids = Event.objects.for_incident(incident.pk).exclude(actor=None).values("actor")
+    people = Person.objects.filter(organisation_id=incident.organisation_id, active=True, pk__in=actor_ids)
     return list(people.order_by("name"))
 
 
-def calendar_file(incident: Incident, starts_at: datetime, people: list[Person], *, by: Person) -> str:
-    """Return the meeting with its agenda and whom to invite."""
-    page = f"{settings.BASE_URL}{incident.get_absolute_url()}postmortem/"
+def render_calendar(incident: Incident, starts_at: datetime, people: list[Person], *, by: Person) -> str:
+    """Return the iCalendar event with its agenda and attendees."""
+    postmortem_url = f"{settings.BASE_URL}{incident.get_absolute_url()}postmortem/"
     lines = [
         "BEGIN:VEVENT",
-        f"UID:postmortem-{incident.pk}@rollback-portal", f"DTSTAMP:{icalendar.moment(timezone.now())}",
-        f"DTSTART:{icalendar.moment(starts_at)}", f"DTEND:{icalendar.moment(starts_at + LASTS)}",
-        f"SUMMARY:{icalendar.text(f'Post-mortem of {incident.reference}: {incident.title}')}",
-        f"DESCRIPTION:{icalendar.text(chr(10).join([*AGENDA, '', page]))}", f"URL:{page}",
-        f"ORGANIZER;CN={_name(by)}:mailto:{by.email}",
-        *(f"ATTENDEE;CN={_name(one)};RSVP=TRUE:mailto:{one.email}" for one in people if one != by),
+        f"UID:postmortem-{incident.pk}@rollback-portal",
+        f"DTSTAMP:{icalendar.format_utc(timezone.now())}",
+        f"DTSTART:{icalendar.format_utc(starts_at)}",
+        f"DTEND:{icalendar.format_utc(starts_at + MEETING_DURATION)}",
+        f"SUMMARY:{icalendar.escape_text(f'Post-mortem of {incident.reference}: {incident.title}')}",
+        f"DESCRIPTION:{icalendar.escape_text(chr(10).join([*AGENDA, '', postmortem_url]))}",
+        f"URL:{postmortem_url}",
+        f"ORGANIZER;CN={_quote_name(by)}:mailto:{by.email}",
+        *(f"ATTENDEE;CN={_quote_name(person)};RSVP=TRUE:mailto:{person.email}" for person in people if person != by),
         "END:VEVENT",
-    ]  # fmt: skip
-    return icalendar.calendar("Postmortem", lines)
+    ]
+    return icalendar.build_calendar("Postmortem", lines)
 
 
-def calendar_answer(incident: Incident, starts_at: datetime, *, by: Person) -> HttpResponse:
-    """Return the file with everybody who was there."""
-    text = calendar_file(incident, starts_at, those_who_were_there(incident), by=by)
+def build_calendar_response(incident: Incident, starts_at: datetime, *, by: Person) -> HttpResponse:
+    """Return the iCalendar download, with all of the incident's participants as attendees."""
+    text = render_calendar(incident, starts_at, list_participants(incident), by=by)
     headers = {"Content-Disposition": f'attachment; filename="postmortem-{incident.reference}.ics"'}
     return HttpResponse(text, content_type="text/calendar; charset=utf-8", headers=headers)
 
 
-def _name(person: Person) -> str:
-    """Return a name as a parameter holds it: quotes cannot be written there at all."""
+def _quote_name(person: Person) -> str:
+    """Quote a name as an iCalendar parameter value, which cannot contain double quotes."""
     return '"' + person.name.replace('"', "'") + '"'

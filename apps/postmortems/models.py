@@ -1,4 +1,4 @@
-"""What was learned from an incident: one postmortem for each, and every wording it had."""
+"""Postmortem models: one postmortem per incident, with its revision history."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from django.db.models import Q
 from django.urls import reverse
 
 from apps.postmortems.states import PostmortemState
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
-TEXTS = {
+SECTION_TITLES = {
     "summary": "What happened",
     "impact": "Who felt it, and how",
     "causes": "Why it happened",
@@ -20,12 +20,12 @@ TEXTS = {
 
 
 class Postmortem(OrganisationRow):
-    """The postmortem of an incident. What it says is its newest wording."""
+    """The postmortem of an incident. Its current content is its latest `Wording`."""
 
-    incident = OneWithinOrganisation("incidents.Incident", related_name="postmortem")
+    incident = TenantOneToOneField("incidents.Incident", related_name="postmortem")
     state = models.CharField(max_length=12, choices=PostmortemState, default=PostmortemState.DRAFT)
     begun_at = models.DateTimeField(auto_now_add=True)
-    reviewer = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    reviewer = TenantForeignKey("accounts.Person", null=True, related_name="+")
     reviewed_at = models.DateTimeField(null=True)
     published_at = models.DateTimeField(null=True)
 
@@ -41,21 +41,19 @@ class Postmortem(OrganisationRow):
         ]
 
     @property
-    def newest(self) -> Wording:
-        """What it says now."""
+    def latest_revision(self) -> Wording:
         return self.wordings.select_related("author").latest("number")
 
     def get_absolute_url(self) -> str:
-        """The address of its page."""
         return reverse("postmortems:postmortem", args=[self.incident_id])
 
 
 class Wording(OrganisationRow):
-    """What a postmortem said from one change to the next. `chosen` are the numbers of the events in its timeline."""
+    """One revision of a postmortem. `chosen` holds the sequence numbers of the events in its timeline."""
 
-    postmortem = WithinOrganisation(Postmortem, related_name="wordings", db_index=False)
+    postmortem = TenantForeignKey(Postmortem, related_name="wordings", db_index=False)
     number = models.PositiveIntegerField()
-    author = WithinOrganisation("accounts.Person", related_name="+")
+    author = TenantForeignKey("accounts.Person", related_name="+")
     written_at = models.DateTimeField(auto_now_add=True)
     summary = models.TextField(blank=True)
     impact = models.TextField(blank=True)

@@ -1,4 +1,4 @@
-"""A postmortem for readers outside: chosen sections, without names of people and clients, and without internals."""
+"""The public version of a postmortem: selected sections, with names and internal details redacted."""
 
 from __future__ import annotations
 
@@ -8,57 +8,68 @@ from collections.abc import Iterable, Sequence
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.time_zones import zone_of
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.incidents import streams
 from apps.incidents.models import Client, Incident
-from apps.postmortems.html_as_text import without_html
-from apps.postmortems.models import TEXTS, Wording
-from apps.timeline.entries import public_item
+from apps.postmortems.html_as_text import escape_html
+from apps.postmortems.models import SECTION_TITLES, Wording
+from apps.timeline.entries import serialize_public_event
 from apps.timeline.models import Event
 
-TIMELINE = "timeline"
-SECTIONS = {**TEXTS, TIMELINE: "Timeline"}
-USUAL = ("summary", "impact", "causes", TIMELINE)
-SOMEBODY, CLIENT, LEFT_OUT = "a colleague", "a client", "[left out]"
-ADDRESS = re.compile(r"https?://\S+|[\w.+-]+@[\w-]+(?:\.[\w-]+)+")
-REFERENCE = re.compile(r"\b(?:INC|RB)-\d+\b")
-IN_BRACKETS = re.compile(rf" \({REFERENCE.pattern}\)")
-SHORTEST_NAME = 3  # of a part that stands alone: shorter ones are words as well
+TIMELINE_SECTION = "timeline"
+SECTIONS = {**SECTION_TITLES, TIMELINE_SECTION: "Timeline"}
+DEFAULT_SECTIONS = ("summary", "impact", "causes", TIMELINE_SECTION)
+PERSON_REPLACEMENT, CLIENT_REPLACEMENT, REDACTED = "a colleague", "a client", "[left out]"
+URL_OR_EMAIL_RE = re.compile(r"https?://\S+|[\w.+-]+@[\w-]+(?:\.[\w-]+)+")
+REFERENCE_RE = re.compile(r"\b(?:INC|RB)-\d+\b")
+BRACKETED_REFERENCE_RE = re.compile(rf" \({REFERENCE_RE.pattern}\)")
+MIN_NAME_PART_LENGTH = 3  # shorter parts are often ordinary words
 
 
-def document_for_outside(incident: Incident, wording: Wording, sections: Iterable[str] = USUAL) -> str:
-    """Return these sections as Markdown. What nobody outside may read is replaced, never shortened away unseen.
+def render_public_document(incident: Incident, wording: Wording, sections: Iterable[str] = DEFAULT_SECTIONS) -> str:
+    """Render the given sections as Markdown. Confidential text is visibly replaced, not silently removed.
 
-    It is a proposal: somebody reads it before it goes out, for no program knows every name.
+    Redaction is best effort, so the result must be reviewed before it is shared.
     """
-    wanted = set(sections)
-    texts = {name: getattr(wording, name) for name in TEXTS if name in wanted}
-    if TIMELINE in wanted:
-        texts[TIMELINE] = "\n".join(_happened(incident))
+    selected = set(sections)
+    texts = {name: getattr(wording, name) for name in SECTION_TITLES if name in selected}
+    if TIMELINE_SECTION in selected:
+        texts[TIMELINE_SECTION] = "\n".join(_build_public_timeline(incident))
     parts = [f"# {incident.title}", *(f"## {SECTIONS[name]}\n\n{text}" for name, text in texts.items() if text)]
-    return without_html(_without_names(incident, "\n\n".join(parts))) + "\n"
+    return escape_html(_redact(incident, "\n\n".join(parts))) + "\n"
 
 
-def _happened(incident: Incident) -> list[str]:
-    """Tell what those outside were told then; it names nobody."""
-    zone = zone_of(incident.organisation)
-    events = streams.events_of(incident.pk, streams.OUTSIDE).filter(revises=None)  # told with what was corrected
-    told = ((timezone.localtime(event.occurred_at, zone), public_item(streams.told_now(event))) for event in events)
-    return [f"- **{at:%d %B, %H:%M %Z}** {' '.join(item['text'].split())}" for at, item in told]
+def _build_public_timeline(incident: Incident) -> list[str]:
+    """Return the timeline as external readers saw it during the incident. It contains no names."""
+    zone = get_organisation_time_zone(incident.organisation)
+    events = streams.get_visible_events(incident.pk, streams.EXTERNAL).filter(
+        revises=None
+    )  # shown via the original event
+    public_events = (
+        (timezone.localtime(event.occurred_at, zone), serialize_public_event(streams.apply_corrections(event)))
+        for event in events
+    )
+    return [
+        f"- **{local_time:%d %B, %H:%M %Z}** {' '.join(item['text'].split())}" for local_time, item in public_events
+    ]
 
 
-def _without_names(incident: Incident, text: str) -> str:
+def _redact(incident: Incident, text: str) -> str:
     people = list(Person.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
     clients = list(Client.objects.filter(organisation_id=incident.organisation_id).values_list("name", flat=True))
-    there = Event.objects.of_incident(incident.pk).exclude(actor=None).values_list("actor_name", flat=True)
-    parts = [part for name in set(there) for part in name.split() if len(part) >= SHORTEST_NAME]
-    for names, instead in ((clients, CLIENT), (people, SOMEBODY), (parts, SOMEBODY)):
-        text = _replaced(text, names, instead)
-    for pattern, instead in ((IN_BRACKETS, ""), (REFERENCE, LEFT_OUT), (ADDRESS, LEFT_OUT)):
-        text = pattern.sub(instead, text)
+    actor_names = Event.objects.for_incident(incident.pk).exclude(actor=None).values_list("actor_name", flat=True)
+    name_parts = [part for name in set(actor_names) for part in name.split() if len(part) >= MIN_NAME_PART_LENGTH]
+    for names, replacement in (
+        (clients, CLIENT_REPLACEMENT),
+        (people, PERSON_REPLACEMENT),
+        (name_parts, PERSON_REPLACEMENT),
+    ):
+        text = _replace_names(text, names, replacement)
+    for pattern, replacement in ((BRACKETED_REFERENCE_RE, ""), (REFERENCE_RE, REDACTED), (URL_OR_EMAIL_RE, REDACTED)):
+        text = pattern.sub(replacement, text)
     return text
 
 
-def _replaced(text: str, names: Sequence[str], instead: str) -> str:
-    known = sorted({name for name in names if name.strip()}, key=len, reverse=True)
-    return re.sub(rf"\b(?:{'|'.join(map(re.escape, known))})\b", instead, text) if known else text
+def _replace_names(text: str, names: Sequence[str], replacement: str) -> str:
+    longest_first = sorted({name for name in names if name.strip()}, key=len, reverse=True)
+    return re.sub(rf"\b(?:{'|'.join(map(re.escape, longest_first))})\b", replacement, text) if longest_first else text

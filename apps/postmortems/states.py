@@ -1,4 +1,4 @@
-"""The states of a postmortem and the only moves between them. Whoever changes its words makes it a draft again."""
+"""Postmortem states and their allowed transitions. Any edit returns a postmortem to draft."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from django.db.models import TextChoices
 
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 if TYPE_CHECKING:
     from apps.postmortems.models import Postmortem
 
 
 class PostmortemState(TextChoices):
-    """Where a postmortem is."""
+    """The review state of a postmortem."""
 
     DRAFT = "draft", "Draft"
     REVIEWED = "reviewed", "Reviewed"
@@ -22,17 +22,19 @@ class PostmortemState(TextChoices):
 
 S = PostmortemState
 
-MOVES: dict[str, frozenset[str]] = {
+TRANSITIONS: dict[str, frozenset[str]] = {
     S.DRAFT: frozenset({S.REVIEWED}),
     S.REVIEWED: frozenset({S.DRAFT, S.PUBLISHED}),
     S.PUBLISHED: frozenset({S.DRAFT}),
 }
 
 
-def move(postmortem: Postmortem, to: str) -> None:
-    """Give the postmortem its new state; the caller saves it. Raises Refused with a sentence."""
-    if to not in MOVES[postmortem.state]:
-        here = S(postmortem.state)
-        first = " Somebody else has to read it first." if here == S.DRAFT else ""
-        raise Refused(f"This post-mortem is {here.label.lower()}. Nothing was changed.{first}", state=here.value)
-    postmortem.state = to
+def transition(postmortem: Postmortem, new_state: str) -> None:
+    """Set the new state without saving. Raises `ApplicationError` if the transition is not allowed."""
+    if new_state not in TRANSITIONS[postmortem.state]:
+        current = S(postmortem.state)
+        review_hint = " Somebody else has to read it first." if current == S.DRAFT else ""
+        raise ApplicationError(
+            f"This post-mortem is {current.label.lower()}. Nothing was changed.{review_hint}", state=current.value
+        )
+    postmortem.state = new_state

@@ -1,7 +1,6 @@
-"""Close a task here when its issue is closed in the tracker: at once by a webhook, else when it is looked at next.
+"""Close an action item when its tracker issue is closed, either by webhook or by polling.
 
-A tracker's webhooks need an administrator there and an address that it can reach, so every open issue is also read now
-and then.
+Tracker webhooks need an administrator and a reachable URL, so open issues are also polled periodically.
 """
 
 from __future__ import annotations
@@ -16,80 +15,86 @@ from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
 from apps.communications.models import Notice
-from apps.postmortems.follow_ups import LIST, reason_of
+from apps.postmortems.follow_ups import CHECKLIST_TITLE, get_issue_key
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.shared.trackers import Standing, Tracking
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.shared.trackers import IssueStatus, SupportsIssueTracking
 
 logger = logging.getLogger(__name__)
 
-LOOKED_AT_EVERY = timedelta(minutes=10)
-LOOKS_IN_A_ROUND = 20  # the rest is looked at in the next ones
+POLL_INTERVAL = timedelta(minutes=10)
+MAX_POLLS_PER_ROUND = 20  # the rest wait for later rounds
 
 
-def hear(sender: Any, *, connection: Connection, told: Mapping[str, Any], **_: Any) -> None:
-    """Close the tasks whose issues a signed delivery tells to be closed, in the transaction that takes it."""
-    tracker = _tracker(connection)
+def handle_webhook(sender: Any, *, connection: Connection, told: Mapping[str, Any], **_: Any) -> None:
+    """Close the tasks whose issues a signed webhook reports as closed. Runs in the delivery's transaction."""
+    tracker = _get_tracking_provider(connection)
     if tracker is None:
         return
-    access = Access(connection.base_url, connection.settings, {}, connection.name)  # to ask nobody no secret is needed
-    for standing in tracker.standings_told(access, told):
-        if standing.closed:
-            for item, notice in _open_tasks(connection):
-                if tracker.issue_at(access, notice.external_url) == standing.name:
-                    _close(item, notice, standing)
+    access = ConnectionConfig(
+        connection.base_url, connection.settings, {}, connection.name
+    )  # no request, so no credentials
+    for issue_status in tracker.standings_told(access, told):
+        if issue_status.closed:
+            for item, notice in _iter_open_tasks(connection):
+                if tracker.issue_at(access, notice.external_url) == issue_status.name:
+                    _close_task(item, notice, issue_status)
 
 
-def look_due() -> int:
-    """Read the issues of open tasks that nobody has looked at for a while; returns how many tasks were closed."""
-    closed, looks = 0, 0
-    for item, notice in _open_tasks():
-        tracker = _tracker(notice.through)
-        if looks == LOOKS_IN_A_ROUND:
+def poll_due_issues() -> int:
+    """Poll the issues of open tasks that were not polled recently. Return the number of tasks closed."""
+    closed_count, poll_count = 0, 0
+    for item, notice in _iter_open_tasks():
+        tracker = _get_tracking_provider(notice.required_connection)
+        if poll_count == MAX_POLLS_PER_ROUND:
             break
-        if tracker is None or not attempt_counter.is_first(f"issue:{notice.pk}", LOOKED_AT_EVERY):
-            continue  # another worker has looked
-        looks += 1
-        closed += _looked_at(tracker, item, notice)
-    return closed
+        if tracker is None or not attempt_counter.claim_first(f"issue:{notice.pk}", POLL_INTERVAL):
+            continue  # already polled by another worker
+        poll_count += 1
+        closed_count += _poll_issue(tracker, item, notice)
+    return closed_count
 
 
-def _looked_at(tracker: Tracking, item: Item, notice: Notice) -> bool:
-    """Close a task where its issue is closed. What cannot be read is looked at again later."""
+def _poll_issue(tracker: SupportsIssueTracking, item: Item, notice: Notice) -> bool:
+    """Close the task if its issue is closed. An unreadable issue is retried in a later round."""
     try:
-        access = credentials.access(notice.through)
-        name = tracker.issue_at(access, notice.external_url)
-        standing = tracker.standing(access, name) if name else None
-    except (ProviderError, credentials.SealBroken, credentials.KeysMissing) as error:
+        access = credentials.load_config(notice.required_connection)
+        issue_name = tracker.issue_at(access, notice.external_url)
+        issue_status = tracker.standing(access, issue_name) if issue_name else None
+    except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         logger.info("The issue of a task could not be read: %s", error)
         return False
-    return standing is not None and standing.closed and _close(item, notice, standing)
+    return issue_status is not None and issue_status.closed and _close_task(item, notice, issue_status)
 
 
-def _close(item: Item, notice: Notice, standing: Standing) -> bool:
-    return checklists.close_as_told(
-        item, result=DONE if standing.done else NOT_APPLICABLE, at=standing.closed_at, source=notice.through.name,
-        status=standing.status, url=notice.external_url,
-    )  # fmt: skip
+def _close_task(item: Item, notice: Notice, issue_status: IssueStatus) -> bool:
+    return checklists.close_from_tracker(
+        item,
+        result=DONE if issue_status.done else NOT_APPLICABLE,
+        at=issue_status.closed_at,
+        source=notice.required_connection.name,
+        status=issue_status.status,
+        url=notice.external_url,
+    )
 
 
-def _open_tasks(connection: Connection | None = None) -> Iterator[tuple[Item, Notice]]:
-    """Yield the open tasks that have an issue, through this connection where one is given, with how it was made."""
-    items = Item.objects.filter(state=OPEN, checklist__title=LIST)
+def _iter_open_tasks(connection: Connection | None = None) -> Iterator[tuple[Item, Notice]]:
+    """Yield `(item, notice)` for each open task that has an issue, optionally for one connection only."""
+    items = Item.objects.filter(state=OPEN, checklist__title=CHECKLIST_TITLE)
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
-    open_items = {reason_of(item): item for item in items}
-    sent = Notice.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
-    sent = sent.filter(connection=connection) if connection else sent.exclude(connection=None)
-    for notice in sent.select_related("connection").order_by("created_at"):
+    open_items = {get_issue_key(item): item for item in items}
+    notices = Notice.objects.filter(reason__in=open_items, state="delivered").exclude(external_url="")
+    notices = notices.filter(connection=connection) if connection else notices.exclude(connection=None)
+    for notice in notices.select_related("connection").order_by("created_at"):
         yield open_items[notice.reason], notice
 
 
-def _tracker(connection: Connection) -> Tracking | None:
+def _get_tracking_provider(connection: Connection) -> SupportsIssueTracking | None:
     try:
-        provider = registry.provider(connection.provider)
-    except registry.UnknownProvider:
+        provider = registry.get_provider(connection.provider)
+    except registry.UnknownProviderError:
         return None
-    return provider if isinstance(provider, Tracking) else None
+    return provider if isinstance(provider, SupportsIssueTracking) else None

@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers this app's callbacks with other apps."""
 
 from django.apps import AppConfig
 
@@ -10,14 +10,14 @@ class ProvidersConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.accounts.people.erasure import hinder_erasure
+        """Register callbacks with other apps. Models cannot be imported any earlier."""
+        from apps.accounts.people.erasure import register_erasure_blocker
         from apps.periodic_tasks import register_periodic_task
         from apps.providers.connections import anchor_webhooks, target_accounts
         from apps.timeline.anchors import writer
 
-        hinder_erasure(target_accounts.signed_in_as)  # people: why somebody cannot be erased yet
+        register_erasure_blocker(target_accounts.get_email_in_use_message)  # can block a person's erasure
 
         register_periodic_task(
-            "deliver anchor webhooks", anchor_webhooks.hand_on_anchors, interval_seconds=writer.TICK_SECONDS
+            "deliver anchor webhooks", anchor_webhooks.deliver_anchors, interval_seconds=writer.TICK_SECONDS
         )

@@ -1,14 +1,18 @@
-"""What can be said of a connection. Its credentials are never part of it."""
+"""Audit event kinds for connections. They never contain credentials."""
 
-from apps.timeline.event_kinds import kind
+from apps.timeline.event_kinds import register_event_kind
 
-CREATED = kind("connection.created", "{actor} connected {provider} as “{name}”.")
-CREDENTIALS_RESEALED = kind(
+CREATED = register_event_kind("connection.created", "{actor} connected {provider} as “{name}”.")
+CREDENTIALS_REENCRYPTED = register_event_kind(
     "connection.credentials_resealed", "{actor} sealed the credentials of {count} connections with a newer key."
 )
-CREDENTIALS_REPLACED = kind("connection.credentials_replaced", "{actor} replaced the credentials of “{name}”.")
-CHANGED = kind("connection.changed", "{actor} changed the connection “{name}”: {changes}.")
-REMOVED = kind("connection.removed", "{actor} removed the connection “{name}” and its credentials.")
-RECEIVED = kind("hook.received", "{provider} sent “{event}” to the connection “{name}”.", fine=True)
-ASKED = kind("connection.asked", "{actor} asked “{name}”: {question}.")
-CHECKED = kind("connection.checked", "{actor} checked the connection “{name}”: {result}.")
+CREDENTIALS_REPLACED = register_event_kind(
+    "connection.credentials_replaced", "{actor} replaced the credentials of “{name}”."
+)
+CHANGED = register_event_kind("connection.changed", "{actor} changed the connection “{name}”: {changes}.")
+REMOVED = register_event_kind("connection.removed", "{actor} removed the connection “{name}” and its credentials.")
+WEBHOOK_RECEIVED = register_event_kind(
+    "hook.received", "{provider} sent “{event}” to the connection “{name}”.", verbose=True
+)
+QUERIED = register_event_kind("connection.asked", "{actor} asked “{name}”: {question}.")
+CHECKED = register_event_kind("connection.checked", "{actor} checked the connection “{name}”: {result}.")

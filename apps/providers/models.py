@@ -1,22 +1,22 @@
-"""Connections: one account at one provider, with its credentials sealed."""
+"""Provider connections with encrypted credentials, and their inbound webhook deliveries."""
 
 from typing import Any
 
 from django.db import models
 
-from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
 class ConnectionQuerySet(models.QuerySet["Connection"]):
-    """Connections; those that were removed stay, without credentials, for what was sent through them."""
+    """Connections. Removed ones remain, without credentials, because what was sent refers to them."""
 
-    def kept(self, organisation: Any) -> "ConnectionQuerySet":
-        """Return what the organisation has now, by name."""
+    def active_in(self, organisation: Any) -> "ConnectionQuerySet":
+        """Return the organisation's connections that have not been removed, ordered by name."""
         return self.filter(organisation=organisation, removed_at=None).order_by("name")
 
 
 class Connection(OrganisationRow):
-    """An account at a provider that an organisation connected. Credentials can be replaced, never read back."""
+    """An organisation's account at a provider. Credentials are write-only: replaceable but never shown."""
 
     name = models.CharField(max_length=120)
     provider = models.SlugField(max_length=40)
@@ -24,7 +24,7 @@ class Connection(OrganisationRow):
     settings = models.JSONField(default=dict)
     sealed_credentials = models.TextField(blank=True)
     version = models.PositiveIntegerField(default=1)
-    created_by = WithinOrganisation("accounts.Person", null=True, related_name="+")
+    created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     checked_at = models.DateTimeField(null=True)
     check_ok = models.BooleanField(null=True)
@@ -41,9 +41,9 @@ class Connection(OrganisationRow):
 
 
 class Receipt(OrganisationRow):
-    """The bytes of a signed delivery, kept before anybody reads them."""
+    """The raw body of a verified webhook delivery, stored before it is parsed."""
 
-    connection = WithinOrganisation(Connection, related_name="receipts")
+    connection = TenantForeignKey(Connection, related_name="receipts")
     fingerprint = models.CharField(max_length=64)  # SHA-256 of the bytes
     body = models.BinaryField()
     kept_at = models.DateTimeField(auto_now_add=True)
@@ -55,9 +55,9 @@ class Receipt(OrganisationRow):
 
 
 class Delivery(OrganisationRow):
-    """A delivery that was taken, by the id that its provider gave it; written together with all that follows."""
+    """A processed webhook delivery, unique by the provider's ID. Written atomically with its effects."""
 
-    connection = WithinOrganisation(Connection, related_name="deliveries")
+    connection = TenantForeignKey(Connection, related_name="deliveries")
     delivery_id = models.CharField(max_length=200)
     event = models.CharField(max_length=200)
     taken_at = models.DateTimeField(auto_now_add=True)

@@ -1,30 +1,30 @@
-"""Who may make and check connections, answered with a reason."""
+"""Permission checks for connections."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.accounts.permission_codes import ADMINISTER, ASK_DATABASES, OPERATE, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, OPERATE, QUERY_DATABASES, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.providers.models import Connection
-from apps.timeline.exceptions import YES, Answer
+from apps.timeline.exceptions import ALLOWED, PermissionResult
 
 
-def may_connect(person: Any) -> Answer:
-    """Only administrators: a connection carries the organisation's credentials."""
+def may_connect(person: Any) -> PermissionResult:
+    """Allow administrators only, because a connection holds the organisation's credentials."""
     return may(person, ADMINISTER)
 
 
-def may_check(person: Any, connection: Connection) -> Answer:
-    """Administrators, and whoever operates rollbacks: a check only reads, and is wanted at 3 a.m."""
-    return YES if may(person, OPERATE, connection) else may(person, ADMINISTER, connection)
+def may_check(person: Any, connection: Connection) -> PermissionResult:
+    """Allow administrators and rollback operators: a check is read-only and is needed during incidents."""
+    return ALLOWED if may(person, OPERATE, connection) else may(person, ADMINISTER, connection)
 
 
-def may_ask(person: Any, connection: Any) -> Answer:
-    """Whoever has the right for it: an answer can hold customers' data, unlike the check of a connection."""
-    return may(person, ASK_DATABASES, connection)
+def may_ask(person: Any, connection: Any) -> PermissionResult:
+    """Require a dedicated permission, because query results can contain customer data."""
+    return may(person, QUERY_DATABASES, connection)
 
 
-def may_see(person: Any) -> Answer:
-    """Everybody inside; which accounts an organisation has is nothing for its stakeholders."""
-    return YES if may(person, SEE_INTERNAL) else may(person, ADMINISTER)
+def may_see(person: Any) -> PermissionResult:
+    """Allow internal members and administrators, but not stakeholders."""
+    return ALLOWED if may(person, SEE_INTERNAL) else may(person, ADMINISTER)

@@ -13,11 +13,11 @@ from rollback_portal.sdk.contract import Provider
 
 logger = logging.getLogger(__name__)
 
-ENTRY_POINTS = "rollback_portal.providers"
-BUILT_IN = {slug: f"{adapters.__name__}.{slug}.provider" for slug in adapters.discover_slugs()}
+ENTRY_POINT_GROUP = "rollback_portal.providers"
+BUILT_IN_PROVIDERS = {slug: f"{adapters.__name__}.{slug}.provider" for slug in adapters.discover_slugs()}
 
 
-class UnknownProvider(KeyError):
+class UnknownProviderError(KeyError):
     """There is no provider with that slug."""
 
 
@@ -30,26 +30,26 @@ class Plugins:
 
 
 @cache
-def provider(slug: str) -> Provider:
-    """Return the provider called `slug`; the same object each time. Raises UnknownProvider."""
-    if slug in BUILT_IN:
+def get_provider(slug: str) -> Provider:
+    """Return the cached provider instance for `slug`. Raises UnknownProviderError."""
+    if slug in BUILT_IN_PROVIDERS:
         return _load_built_in(slug)
     try:
         return load_plugins().providers[slug]
     except KeyError:
-        raise UnknownProvider(slug) from None
+        raise UnknownProviderError(slug) from None
 
 
-def providers() -> list[Provider]:
-    """Return every provider, the built-in ones first, each in the order of registration."""
-    return [provider(slug) for slug in (*BUILT_IN, *load_plugins().providers)]
+def list_providers() -> list[Provider]:
+    """Return all providers in registration order, built-in ones first."""
+    return [get_provider(slug) for slug in (*BUILT_IN_PROVIDERS, *load_plugins().providers)]
 
 
 @cache
 def load_plugins() -> Plugins:
     """Import all plugins, once per process. One that fails is logged and skipped, so the other providers still work."""
     plugins = Plugins()
-    for entry_point in entry_points(group=ENTRY_POINTS):
+    for entry_point in entry_points(group=ENTRY_POINT_GROUP):
         if entry_point.name in plugins.providers:
             continue
         try:
@@ -61,15 +61,15 @@ def load_plugins() -> Plugins:
 
 
 def _load_built_in(slug: str) -> Provider:
-    classes = [member for member in vars(import_module(BUILT_IN[slug])).values() if isinstance(member, type)]
+    classes = [member for member in vars(import_module(BUILT_IN_PROVIDERS[slug])).values() if isinstance(member, type)]
     for candidate in classes:
         if issubclass(candidate, Provider) and getattr(candidate, "slug", None) == slug:
             return candidate()
-    raise TypeError(f"{BUILT_IN[slug]} defines no Provider with the slug {slug!r}.")
+    raise TypeError(f"{BUILT_IN_PROVIDERS[slug]} defines no Provider with the slug {slug!r}.")
 
 
 def _load_plugin(entry_point: EntryPoint) -> Provider:
-    if entry_point.name in BUILT_IN:
+    if entry_point.name in BUILT_IN_PROVIDERS:
         raise ValueError(f"The slug {entry_point.name!r} belongs to a built-in provider.")
     plugin = entry_point.load()()
     if not isinstance(plugin, Provider) or plugin.slug != entry_point.name:

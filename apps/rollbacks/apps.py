@@ -1,4 +1,4 @@
-"""Registers the app, and lists in `ready()` what other apps call back into this one."""
+"""App configuration. `ready()` registers every callback that other apps make into this one."""
 
 from functools import partial
 
@@ -12,103 +12,111 @@ class RollbacksConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        """List what other apps call back into this one, and when; models can be imported only now."""
-        self._after_questions()
-        self._after_webhooks()
-        self._periodically()
-        self._on_pages()
+        """Register callbacks. Imports are deferred because models cannot be loaded earlier."""
+        self._register_approval_handlers()
+        self._register_webhook_handlers()
+        self._register_periodic_tasks()
+        self._register_page_hooks()
 
-    def _after_questions(self) -> None:
-        """Questions: when the last vote decides one of them, or its time is up."""
-        from apps.approvals.requests.lifecycle import when_decided
-        from apps.rollbacks import lifecycle, paused_runs, step_questions
+    def _register_approval_handlers(self) -> None:
+        """Register the handlers that run when an approval request is granted, rejected or expires."""
+        from apps.approvals.requests.lifecycle import register_decision_handlers
+        from apps.rollbacks import lifecycle, paused_runs, step_requests
         from apps.rollbacks.engine import step_approvals
         from apps.rollbacks.interventions import results
         from apps.rollbacks.planning import approval_rules
 
-        when_decided(
-            lifecycle.KIND,
+        register_decision_handlers(
+            lifecycle.START_APPROVAL_KIND,
             granted=lifecycle.start,
             rejected=lifecycle.reject,
             expired=lifecycle.expire,
-            consumes=False,  # the start's own trigger counts the votes
-            alone=True,
+            consumes_votes=False,  # a database trigger counts the votes
+            allows_break_glass=True,
         )
-        for kind in approval_rules.KINDS:
-            when_decided(
+        for kind in approval_rules.STEP_APPROVAL_KINDS:
+            register_decision_handlers(
                 kind,
                 granted=step_approvals.grant,
                 rejected=step_approvals.reject,
                 expired=step_approvals.expire,
-                facts=step_approvals.facts,
+                facts=step_approvals.get_approval_facts,
             )
-        when_decided(step_questions.RESUME, granted=lifecycle.resume_as_agreed, facts=paused_runs.facts)
-        when_decided(step_questions.SKIP, granted=results.skip, facts=results.facts)
-        when_decided(step_questions.ADOPT, granted=results.adopt, facts=results.facts)
-        when_decided(step_questions.RETRY, granted=results.send_again, facts=results.facts)
+        register_decision_handlers(
+            step_requests.RESUME_KIND, granted=lifecycle.resume_after_approval, facts=paused_runs.get_approval_facts
+        )
+        register_decision_handlers(step_requests.SKIP_KIND, granted=results.skip, facts=results.get_approval_facts)
+        register_decision_handlers(step_requests.ADOPT_KIND, granted=results.adopt, facts=results.get_approval_facts)
+        register_decision_handlers(step_requests.RETRY_KIND, granted=results.resend, facts=results.get_approval_facts)
 
-    def _after_webhooks(self) -> None:
-        """Webhooks: once for each signed delivery, in the transaction that takes it."""
+    def _register_webhook_handlers(self) -> None:
+        """Register the receiver that runs once per signed webhook delivery, in the delivery's transaction."""
         from apps.providers.connections.webhooks import hook_received
         from apps.rollbacks import wake
 
-        hook_received.connect(wake.hear)
+        hook_received.connect(wake.on_webhook_received)
 
-    def _periodically(self) -> None:
-        """Periodic work: every worker, each so many seconds."""
+    def _register_periodic_tasks(self) -> None:
+        """Register the periodic tasks that every worker runs. Intervals are in seconds."""
         from apps.periodic_tasks import register_periodic_task
-        from apps.rollbacks import events, step_questions
+        from apps.rollbacks import events, step_requests
         from apps.rollbacks.engine import drift_watch, step_approvals
         from apps.rollbacks.lease import spool
         from apps.rollbacks.planning import approval_rules
         from apps.rollbacks.verification import follow_up_checks, row_count_baselines
         from apps.timeline.anchors import writer
 
-        register_periodic_task("withdraw obsolete step approvals", step_questions.withdraw_settled, interval_seconds=3)
+        register_periodic_task("withdraw obsolete step approvals", step_requests.withdraw_obsolete, interval_seconds=3)
         register_periodic_task(
             "withdraw outdated approval requests", approval_rules.withdraw_outdated, interval_seconds=3
         )
         register_periodic_task(
-            "fail steps with withdrawn approvals", step_approvals.refuse_taken_back, interval_seconds=3
+            "fail steps with withdrawn approvals", step_approvals.stop_withdrawn_steps, interval_seconds=3
         )
-        register_periodic_task("import spooled outcomes", spool.bring_in, interval_seconds=5)
-        register_periodic_task("run follow-up checks", follow_up_checks.ask_due, interval_seconds=5)
-        register_periodic_task("detect drift after runs", drift_watch.watch_finished, interval_seconds=30)
-        register_periodic_task("count production rows", row_count_baselines.count_due, interval_seconds=60)
+        register_periodic_task("import spooled outcomes", spool.import_results, interval_seconds=5)
+        register_periodic_task("run follow-up checks", follow_up_checks.run_due_checks, interval_seconds=5)
+        register_periodic_task("detect drift after runs", drift_watch.check_finished_runs, interval_seconds=30)
+        register_periodic_task("count production rows", row_count_baselines.run_due_counts, interval_seconds=60)
         # Registered here because the end of a run is anchored immediately, and only this app knows those event kinds.
         register_periodic_task(
             "anchor the audit log",
-            partial(writer.anchor_due, [kind.name for kind in events.ENDS]),
+            partial(writer.write_due_anchors, [kind.name for kind in events.TERMINAL_EVENTS]),
             interval_seconds=writer.TICK_SECONDS,
         )
 
-    def _on_pages(self) -> None:
-        """Pages: the incident's next step, outlook and chart, what is due, freezes, the gate, and a run's live page."""
-        from apps.accounts.people.erasure import hinder_erasure
+    def _register_page_hooks(self) -> None:
+        """Register hooks for the incident page, due items, freezes, the release gate and the live run page."""
+        from apps.accounts.people.erasure import register_erasure_blocker
         from apps.accounts.permission_codes import PROPOSE
-        from apps.accounts.permissions import may_somewhere
-        from apps.accounts.pickers.registry import offer_picker
-        from apps.deployments.freezes import held_runs
+        from apps.accounts.permissions import may_in_any_scope
+        from apps.accounts.pickers.registry import register_picker
+        from apps.deployments.freezes import blocked_runs
         from apps.deployments.production import live_sync
         from apps.deployments.releases import gate
         from apps.incidents import next_step
         from apps.incidents.page import chart
-        from apps.rollbacks import contributions, events
-        from apps.rollbacks.advice.questions import judged_while_declared
-        from apps.rollbacks.views import fitting_playbooks, run_page
+        from apps.rollbacks import events, hooks
+        from apps.rollbacks.advice.triage_form import get_declaration_context
+        from apps.rollbacks.views import playbook_picker, run_page
         from apps.timeline.live import stream
 
-        next_step.offer_next_step(contributions.next_step)
-        next_step.offer_outlook(contributions.outlook)
-        next_step.offer_promises(contributions.playbook_reviews)
-        next_step.offer_judgement(judged_while_declared)
-        next_step.keep_open(contributions.what_is_still_on)
-        chart.mark(events.STARTED.name, "Approved", outside="Rollback approved")
-        chart.mark(events.BEGUN.name, "Rollback sent", short="Sent", dotted=True, outside="Going back")
-        chart.mark(events.SUCCEEDED.name, "Done", outside="Done")
-        offer_picker("fitting-playbooks", fitting_playbooks.picker, to=lambda person: may_somewhere(person, PROPOSE))
-        held_runs.offer(contributions.held_runs)
-        hinder_erasure(contributions.run_that_names)
-        live_sync.offer_cause(contributions.cause_of)
-        gate.offer_check(contributions.a_fix_goes_first)
-        stream.register("rollback", concerns=run_page.concerns, render=run_page.fragments)
+        next_step.register_next_step_provider(hooks.get_next_step)
+        next_step.register_forecast_provider(hooks.get_outlook)
+        next_step.register_due_item_provider(hooks.list_due_playbook_reviews)
+        next_step.register_triage_provider(get_declaration_context)
+        next_step.register_resolution_blocker(hooks.describe_pending_cleanup)
+        chart.register_marker(events.APPROVED.name, "Approved", external_label="Rollback approved")
+        chart.register_marker(
+            events.RUN_STARTED.name, "Rollback sent", short_label="Sent", dotted=True, external_label="Going back"
+        )
+        chart.register_marker(events.SUCCEEDED.name, "Done", external_label="Done")
+        register_picker(
+            "fitting-playbooks",
+            playbook_picker.get_picker_choices,
+            permission_check=lambda person: may_in_any_scope(person, PROPOSE),
+        )
+        blocked_runs.register_source(hooks.list_freezable_runs)
+        register_erasure_blocker(hooks.get_erasure_blocker)
+        live_sync.register_cause_resolver(hooks.find_release_cause)
+        gate.register_check(hooks.check_forward_fix_in_progress)
+        stream.register("rollback", concerns=run_page.is_relevant_event, render=run_page.render_fragments)

@@ -11,7 +11,7 @@ from django.db.models import TextChoices
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.providers import registry
 from apps.rollbacks.models import Step
-from apps.rollbacks.states import EFFECTIVE, MAY_HAVE_WORKED, AttemptState, StepState
+from apps.rollbacks.states import APPLIED_STATES, POSSIBLY_APPLIED_STATES, AttemptState, StepState
 
 CHANGING_KINDS = ("action", "human")
 
@@ -85,7 +85,7 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
 
     A provider's message covers one request and often says that nothing changed, so it cannot summarize such a run.
     """
-    failed = next((step for step in steps if step.state == StepState.FAILED and not step.is_over), None)
+    failed = next((step for step in steps if step.state == StepState.FAILED and not step.is_finished), None)
     if failed is None or failed.kind != "action":
         return ""
     if not any(
@@ -99,7 +99,7 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
     if last is None or last.state != AttemptState.REJECTED:
         return description
     status = f" (HTTP {last.status})" if last.status else ""
-    return f"{description} {registry.provider(failed.provider).name} refused the request{status}."
+    return f"{description} {registry.get_provider(failed.provider).name} refused the request{status}."
 
 
 def has_run(step: Step) -> bool:
@@ -111,10 +111,10 @@ def _get_change(step: Step, planned: Mapping[str, Any]) -> Change:
     if step.kind == "human":
         return Change(step.position, step.name, _manual_effect(step))
     attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-    applied = {attempt.part for attempt in attempts if attempt.state in EFFECTIVE}
-    ambiguous = {attempt.part for attempt in attempts if attempt.state in MAY_HAVE_WORKED} - applied
+    applied = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
+    ambiguous = {attempt.part for attempt in attempts if attempt.state in POSSIBLY_APPLIED_STATES} - applied
     undo_sent = any(
-        attempt.kind == "compensate" and attempt.state in MAY_HAVE_WORKED for attempt in step.attempts.all()
+        attempt.kind == "compensate" and attempt.state in POSSIBLY_APPLIED_STATES for attempt in step.attempts.all()
     )
     if step.compensated:
         effect = Effect.UNKNOWN if ambiguous else Effect.UNDONE

@@ -1,4 +1,4 @@
-"""Creates the checklists of a run: those of its playbook, the places where it must be written down, and its review."""
+"""Creates a run's checklists: those defined by its playbook, the documentation list and the playbook review."""
 
 from __future__ import annotations
 
@@ -9,76 +9,79 @@ from typing import Any
 from apps.accounts.models import Role
 from apps.accounts.on_call.working_days import business_days_after
 from apps.checklists import lifecycle
-from apps.checklists.lifecycle import ITEM_LIMIT
+from apps.checklists.lifecycle import MAX_ITEM_LENGTH
 from apps.playbooks import upkeep
 from apps.playbooks.definition.playbook import ChecklistItem, Definition
-from apps.playbooks.library import definition_of
+from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StepState
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
 
-WRITE_DOWN = "Write it down"
+DOCUMENTATION_CHECKLIST_TITLE = "Write it down"
 
 
-def open_checklists(run: Rollback, when: str) -> None:
-    """Open every checklist that the run's own revision of the playbook names for `before`, `during` or `after` it.
+def open_checklists(run: Rollback, phase: str) -> None:
+    """Open the checklists that the run's playbook revision defines for `before`, `during` or `after`.
 
-    Due times count from the end of the run, so only those of afterwards have any.
+    Due dates are relative to the end of the run, so only `after` items have them.
     """
-    ended = database_now() if when == "after" else None
-    for checklist in definition_of(run.revision).checklists:
-        if checklist.when == when:
-            open_list(run, checklist.title, items_of(run, checklist.items, ended))
+    ended_at = database_now() if phase == "after" else None
+    for checklist in get_definition(run.revision).checklists:
+        if checklist.when == phase:
+            open_checklist(run, checklist.title, build_items(run, checklist.items, ended_at))
 
 
-def ask_to_write_down(run: Rollback) -> None:
-    """Open the list of where the run has to be written down, with the review of its playbook where it has an owner."""
-    definition = definition_of(run.revision)
-    items = [{"text": record[:ITEM_LIMIT]} for record in definition.records]
+def open_documentation_checklist(run: Rollback) -> None:
+    """Open the checklist of places to document the run, plus a review item if the playbook has an owner."""
+    definition = get_definition(run.revision)
+    items = [{"text": record[:MAX_ITEM_LENGTH]} for record in definition.records]
     if definition.owner:
-        items.append(_review(run, definition))
-    open_list(run, WRITE_DOWN, items)
+        items.append(_build_review_item(run, definition))
+    open_checklist(run, DOCUMENTATION_CHECKLIST_TITLE, items)
 
 
-def keep_use(run: Rollback) -> None:
-    """Keep that the playbook was used, or practised where the run was not in production."""
+def record_playbook_use(run: Rollback) -> None:
+    """Record that the playbook was used. A run outside production counts as a drill."""
     in_production = run.environment.is_production
-    upkeep.used(run.revision.playbook_id, at=database_now(), in_production=in_production)
+    upkeep.record_use(run.revision.playbook_id, ended_at=database_now(), in_production=in_production)
 
 
-def open_list(run: Rollback, title: str, items: list[dict[str, Any]]) -> None:
-    """Open one list for a run's incident, unless nothing is on it; the same title is opened once."""
+def open_checklist(run: Rollback, title: str, items: list[dict[str, Any]]) -> None:
+    """Open a checklist on the run's incident, unless it is empty. Idempotent per title."""
     if items:
-        lifecycle.open_for(run.incident, run.pk, title, items, by=SYSTEM)
+        lifecycle.create_checklist(run.incident, run.pk, title, items, by=SYSTEM)
 
 
-def items_of(run: Rollback, items: Iterable[ChecklistItem], since: datetime | None) -> list[dict[str, Any]]:
-    """Return the items of a playbook as a checklist takes them, due counted from `since`.
+def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetime | None) -> list[dict[str, Any]]:
+    """Convert playbook items to checklist items, with due dates counted from `due_from`.
 
-    Nobody is asked to look at what a step of the run has proven.
+    Items that a step of the run has already verified are omitted.
     """
-    passed = run.steps.filter(kind__in=("check", "action"), state=StepState.SUCCEEDED)
-    proven = {step.name for step in passed if step.proves_all}
+    passed_steps = run.steps.filter(kind__in=("check", "action"), state=StepState.SUCCEEDED)
+    verified_step_names = {step.name for step in passed_steps if step.is_conclusive}
     return [
-        {"text": item.text, "role": item.role, "due_at": _due(run, item, since) if since else None}
+        {"text": item.text, "role": item.role, "due_at": _get_due_at(run, item, due_from) if due_from else None}
         for item in items
-        if item.proven_by not in proven
+        if item.proven_by not in verified_step_names
     ]
 
 
-def _review(run: Rollback, definition: Definition) -> dict[str, Any]:
-    """Return the item about the playbook. Its owner is free text: where a role is called so, the item is theirs."""
+def _build_review_item(run: Rollback, definition: Definition) -> dict[str, Any]:
+    """Build the playbook review item. The owner is free text; if it matches a role name, that role is assigned."""
     role = Role.objects.filter(organisation_id=run.organisation_id, name__iexact=definition.owner).first()
-    whose = f" Its owner: {definition.owner}." if definition.owner and role is None else ""
-    text = f"Review the playbook “{definition.name}”, revision {run.revision.number}: what was missing or wrong?{whose}"
-    # When it is due stands with the playbook itself.
-    return {"text": text[:ITEM_LIMIT], "role": role.slug if role else ""}
+    owner_note = f" Its owner: {definition.owner}." if definition.owner and role is None else ""
+    text = (
+        f"Review the playbook “{definition.name}”, revision {run.revision.number}: "
+        f"what was missing or wrong?{owner_note}"
+    )
+    # The review's due date is stored on the playbook.
+    return {"text": text[:MAX_ITEM_LENGTH], "role": role.slug if role else ""}
 
 
-def _due(run: Rollback, item: ChecklistItem, since: datetime) -> datetime | None:
+def _get_due_at(run: Rollback, item: ChecklistItem, due_from: datetime) -> datetime | None:
     if item.due_minutes:
-        return since + timedelta(minutes=item.due_minutes)
+        return due_from + timedelta(minutes=item.due_minutes)
     if item.due_business_days:
-        return business_days_after(run.organisation, since, item.due_business_days)
+        return business_days_after(run.organisation, due_from, item.due_business_days)
     return None

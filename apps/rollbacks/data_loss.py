@@ -11,7 +11,7 @@ from django.db.models import Case, Exists, OuterRef, Prefetch, Q, QuerySet, Subq
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
 from apps.rollbacks.changes import CHANGING_KINDS, Effect, get_changes
 from apps.rollbacks.models import Plan, Rollback, Step
-from apps.rollbacks.planning.wording import losses_of
+from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.states import StepState
 from rollback_portal.sdk.contract import Risk
 
@@ -59,7 +59,7 @@ def _losses_of_steps(steps: Sequence[Step], plan: Mapping[str, Any]) -> list[str
     compensated = {step.position for step in steps if step.compensated}
     losses = []
     for loss in plan["losses"]:
-        own_steps = {entry["position"] for entry in plan["steps"] if loss in losses_of(entry)}
+        own_steps = {entry["position"] for entry in plan["steps"] if loss in list_step_losses(entry)}
         confirmed = own_steps & completed if own_steps else main_steps <= completed - compensated
         if confirmed:
             losses.append(loss)

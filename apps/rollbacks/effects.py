@@ -1,4 +1,4 @@
-"""Sums up the effects of a run: which steps took effect, which did not, which are unknown or still under way."""
+"""Summarises a run's effects: which steps were applied, which were not, and which are unknown or in flight."""
 
 from __future__ import annotations
 
@@ -10,173 +10,203 @@ from typing import Any
 
 from apps.providers import registry
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.states import EFFECTIVE, MAY_HAVE_WORKED, OPEN, UNDER_WAY, AttemptState, StepState
+from apps.rollbacks.states import (
+    APPLIED_STATES,
+    OPEN_ATTEMPT_STATES,
+    POSSIBLY_APPLIED_STATES,
+    STEP_IN_PROGRESS_STATES,
+    AttemptState,
+    StepState,
+)
 
 
 @dataclass(frozen=True)
-class Flight:
-    """A request whose end is not known yet. `until` is when it must have ended; None: it is being cleared up."""
+class InFlightRequest:
+    """A request whose outcome is not yet known. `until` is its deadline, or None while it is being reconciled."""
 
     position: int
     until: datetime | None
 
 
 @dataclass(frozen=True)
-class Standing:
+class EffectSummary:
     """The positions of a plan's steps, by what has become of them. Every step is in exactly one of the lists.
 
-    `unproven` names some of the applied ones again: they were accepted, but their effect has not been verified.
+    `unverified` names some of the applied ones again: they were accepted, but their effect has not been verified.
     """
 
     applied: Sequence[int]
     partly: Sequence[int]
     unclear: Sequence[int]
-    in_flight: Sequence[Flight]
+    in_flight: Sequence[InFlightRequest]
     skipped: Sequence[int]
     undo_unseen: Sequence[int]
     put_back: Sequence[int]
     not_applied: Sequence[int]
-    unproven: Sequence[int] = ()
+    unverified: Sequence[int] = ()
 
     @property
     def facts(self) -> list[tuple[str, str, datetime | None]]:
-        """Return (what, which steps, until when), the parts of the one line that pages and words are made of."""
-        flights = [
-            ("still running", _steps([flight.position]), flight.until) for flight in self.in_flight if flight.until
+        """Return (label, steps, deadline) tuples for the one-line summary in pages and messages."""
+        running_facts = [
+            ("still running", _format_steps([request.position]), request.until)
+            for request in self.in_flight
+            if request.until
         ]
-        cleared = [flight.position for flight in self.in_flight if not flight.until]
-        named = (
-            ("sent, but not yet seen to work", self.unproven),
+        reconciling = [request.position for request in self.in_flight if not request.until]
+        groups = (
+            ("sent, but not yet seen to work", self.unverified),
             ("partly done", self.partly),
             ("unclear", self.unclear),
-            ("being checked", cleared),
+            ("being checked", reconciling),
             ("skipped", self.skipped),
             ("asked to undo, but not seen to be undone", self.undo_unseen),
             ("undone", self.put_back),
             ("not done", self.not_applied),
         )
-        rest = [(what, _steps(positions), None) for what, positions in named if positions]
-        done = [position for position in self.applied if position not in self.unproven]
-        return [("done", _steps(done) if done else "nothing", None), *rest, *flights]
+        group_facts = [(label, _format_steps(positions), None) for label, positions in groups if positions]
+        verified = [position for position in self.applied if position not in self.unverified]
+        return [("done", _format_steps(verified) if verified else "nothing", None), *group_facts, *running_facts]
 
 
 GROUPS = ("applied", "partly", "unclear", "skipped", "undo_unseen", "put_back", "not_applied")
 
 
-def standing_of(steps: Iterable[Step]) -> Standing:
-    """Sort the steps of a run, which come with their attempts, by what has become of them. Reads nothing more."""
-    sorted_out: dict[str, list[int]] = {name: [] for name in GROUPS}
-    flights, unverified = [], set()
+def summarise_effects(steps: Iterable[Step]) -> EffectSummary:
+    """Group a run's steps by outcome. Runs no queries if the attempts are prefetched."""
+    positions_by_group: dict[str, list[int]] = {name: [] for name in GROUPS}
+    in_flight, unverified = [], set()
     for step in steps:
         if step.state != StepState.SUCCEEDED:
             unverified.add(step.position)
         attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-        if under_way := next((attempt for attempt in attempts if attempt.state in OPEN), None):
-            flights.append(Flight(step.position, _until(under_way)))
+        if open_attempt := next((attempt for attempt in attempts if attempt.state in OPEN_ATTEMPT_STATES), None):
+            in_flight.append(InFlightRequest(step.position, _get_deadline(open_attempt)))
         else:
-            sorted_out[_became(step, attempts)].append(step.position)
-    unproven = [position for position in sorted_out["applied"] if position in unverified]
-    return Standing(in_flight=flights, unproven=unproven, **sorted_out)
+            positions_by_group[_classify_step(step, attempts)].append(step.position)
+    unproven = [position for position in positions_by_group["applied"] if position in unverified]
+    return EffectSummary(in_flight=in_flight, unverified=unproven, **positions_by_group)
 
 
-def as_json(standing: Standing) -> dict[str, Any]:
-    """Return the positions the way programs read them."""
+def as_json(summary: EffectSummary) -> dict[str, Any]:
+    """Serialize the summary for the API."""
     return {
-        "applied": standing.applied,
-        "partly_applied": standing.partly,
-        "unclear": standing.unclear,
-        "in_flight": [{"position": one.position, "until": one.until} for one in standing.in_flight],
-        "skipped": standing.skipped,
-        "undo_unseen": standing.undo_unseen,
-        "put_back": standing.put_back,
-        "not_applied": standing.not_applied,
+        "applied": summary.applied,
+        "partly_applied": summary.partly,
+        "unclear": summary.unclear,
+        "in_flight": [{"position": request.position, "until": request.until} for request in summary.in_flight],
+        "skipped": summary.skipped,
+        "undo_unseen": summary.undo_unseen,
+        "put_back": summary.put_back,
+        "not_applied": summary.not_applied,
     }
 
 
-def ranges(positions: Sequence[int]) -> str:
-    """Write positions shortly, three or more in a row as a range: "1, 3–5"."""
-    runs: list[list[int]] = []
+def format_ranges(positions: Sequence[int]) -> str:
+    """Format positions compactly, with three or more consecutive ones as a range: "1, 3–5"."""
+    sequences: list[list[int]] = []
     for position in positions:
-        if runs and runs[-1][-1] == position - 1:
-            runs[-1].append(position)
+        if sequences and sequences[-1][-1] == position - 1:
+            sequences[-1].append(position)
         else:
-            runs.append([position])
-    return ", ".join(f"{run[0]}–{run[-1]}" if len(run) > 2 else ", ".join(map(str, run)) for run in runs)
+            sequences.append([position])
+    return ", ".join(
+        f"{sequence[0]}–{sequence[-1]}" if len(sequence) > 2 else ", ".join(map(str, sequence))
+        for sequence in sequences
+    )
 
 
-def _steps(positions: Sequence[int]) -> str:
-    return f"step{'' if len(positions) == 1 else 's'} {ranges(positions)}"
+def _format_steps(positions: Sequence[int]) -> str:
+    return f"step{'' if len(positions) == 1 else 's'} {format_ranges(positions)}"
 
 
-def _until(attempt: Attempt) -> datetime | None:
+def _get_deadline(attempt: Attempt) -> datetime | None:
     return attempt.send_before if attempt.state == AttemptState.IN_FLIGHT else None
 
 
-def _became(step: Step, attempts: Sequence[Attempt]) -> str:
+def _classify_step(step: Step, attempts: Sequence[Attempt]) -> str:
     if step.state == "skipped":
         return "skipped"
     if step.compensated:
         return "put_back"
-    if any(one.kind == "compensate" and one.state in MAY_HAVE_WORKED for one in step.attempts.all()):
+    if any(
+        attempt.kind == "compensate" and attempt.state in POSSIBLY_APPLIED_STATES for attempt in step.attempts.all()
+    ):
         return "undo_unseen"
     if step.state == "succeeded" or step.applied_at:
         return "applied"
-    done = {attempt.part for attempt in attempts if attempt.state in EFFECTIVE}
-    if any(attempt.state == AttemptState.CONFLICT and attempt.part not in done for attempt in attempts):
+    applied_parts = {attempt.part for attempt in attempts if attempt.state in APPLIED_STATES}
+    if any(attempt.state == AttemptState.CONFLICT and attempt.part not in applied_parts for attempt in attempts):
         return "unclear"
-    return "partly" if done else "not_applied"
+    return "partly" if applied_parts else "not_applied"
 
 
-UNSENT = frozenset({AttemptState.NOT_SENT, AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED})
+NOT_APPLIED_STATES = frozenset({AttemptState.NOT_SENT, AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED})
 
 
-def said_of(step: Step, said: Mapping[str, Any]) -> str:
-    """Say that a step runs at its provider and cannot be stopped, or an empty text. The attempts come with the step."""
-    if said.get("interruptible", True) or step.state not in UNDER_WAY:
+def describe_uninterruptible_step(step: Step, spec: Mapping[str, Any]) -> str:
+    """Return a notice if the step is running at its provider and cannot be interrupted, otherwise "".
+
+    The step's attempts should be prefetched.
+    """
+    if spec.get("interruptible", True) or step.state not in STEP_IN_PROGRESS_STATES:
         return ""
-    sent = any(attempt.state not in UNSENT for attempt in step.attempts.all())
+    sent = any(attempt.state not in NOT_APPLIED_STATES for attempt in step.attempts.all())
     if step.state != StepState.VERIFYING and not sent:
         return ""
-    name = registry.provider(said["provider"]).name
-    return f"It runs at {name} and cannot be stopped; pausing or cancelling waits for its end."
+    provider_name = registry.get_provider(spec["provider"]).name
+    return f"It runs at {provider_name} and cannot be stopped; pausing or cancelling waits for its end."
 
 
-def waits_for(steps: Iterable[Step], plan: Mapping[str, Any]) -> str:
-    """Return which step of a run cannot be stopped now, as a sentence, or an empty text."""
-    said = {one["position"]: one for one in plan["steps"]}
+def get_uninterruptible_notice(steps: Iterable[Step], plan: Mapping[str, Any]) -> str:
+    """Return a sentence naming the step that cannot be interrupted now, or ""."""
+    specs = {spec["position"]: spec for spec in plan["steps"]}
     for step in steps:
-        if text := said_of(step, said[step.position]):
-            return f"Step {step.position}: {text}"
+        if notice := describe_uninterruptible_step(step, specs[step.position]):
+            return f"Step {step.position}: {notice}"
     return ""
 
 
-def of_run(rollback: Rollback) -> str:
-    """Return the same for a run whose plan and steps have not been read. Three queries."""
-    return waits_for(rollback.steps.prefetch_related("attempts"), json.loads(bytes(rollback.plan.canonical)))
+def load_uninterruptible_notice(rollback: Rollback) -> str:
+    """Load the run's plan and steps, then call `get_uninterruptible_notice`. Three queries."""
+    return get_uninterruptible_notice(
+        rollback.steps.prefetch_related("attempts"), json.loads(bytes(rollback.plan.canonical))
+    )
 
 
-MARKS = {AttemptState.REJECTED: "failed", AttemptState.NOT_SENT: "failed", AttemptState.IN_FLIGHT: "running"}
+ATTEMPT_DISPLAY_STATES = {
+    AttemptState.REJECTED: "failed",
+    AttemptState.NOT_SENT: "failed",
+    AttemptState.IN_FLIGHT: "running",
+}
 
 
-def results_of(step: Step, said: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Return a line for each named part; none where there is one part, or nothing was tried yet.
+def list_part_results(step: Step, spec: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Return a result line per named part, or [] if the step has only one part or no attempts.
 
-    The names are those of the proofs in `parts/_step_row.html`. The step's attempts are prefetched.
+    The keys match the verification lines in `parts/_step_row.html`. The step's attempts should be prefetched.
     """
-    parts = [part for part in said.get("parts", []) if part]
-    newest = _newest(step)
-    if len(parts) < 2 or not newest:
+    parts = [part for part in spec.get("parts", []) if part]
+    latest_attempts = _get_latest_attempts_by_part(step)
+    if len(parts) < 2 or not latest_attempts:
         return []
-    return [_line(part, newest.get(part)) for part in parts]
+    return [_build_part_result(part, latest_attempts.get(part)) for part in parts]
 
 
-def _newest(step: Step) -> dict[str, Attempt]:
-    applied = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
-    return {attempt.part: attempt for attempt in sorted(applied, key=lambda one: (one.intended_at, one.number))}
+def _get_latest_attempts_by_part(step: Step) -> dict[str, Attempt]:
+    apply_attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
+    return {
+        attempt.part: attempt
+        for attempt in sorted(apply_attempts, key=lambda attempt: (attempt.intended_at, attempt.number))
+    }
 
 
-def _line(part: str, attempt: Attempt | None) -> dict[str, str]:
+def _build_part_result(part: str, attempt: Attempt | None) -> dict[str, str]:
     if attempt is None:
         return {"state": "pending", "fact": part, "text": "nothing was sent for it"}
-    state = "passed" if attempt.state in EFFECTIVE else MARKS.get(AttemptState(attempt.state), "unknown")
+    state = (
+        "passed"
+        if attempt.state in APPLIED_STATES
+        else ATTEMPT_DISPLAY_STATES.get(AttemptState(attempt.state), "unknown")
+    )
     return {"state": state, "fact": part, "text": attempt.message}

@@ -1,6 +1,6 @@
-"""What people do with a rollback, in the order of its life: vote, start, pause, resume, cancel.
+"""Operations on a rollback, in lifecycle order: vote, start, pause, resume, cancel.
 
-Proposing and planning are in `proposals.py`; what people decide about a single step is in `interventions/`.
+Proposing and planning are in `proposals.py`; operator decisions about a single step are in `interventions/`.
 """
 
 from __future__ import annotations
@@ -12,66 +12,74 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Vote
-from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests import self_approval
-from apps.approvals.requests.vote_consumption import counted_anew
+from apps.approvals.requests.vote_consumption import translate_vote_errors
 from apps.deployments.models import Environment
 from apps.incidents import lifecycle
-from apps.rollbacks import (
-    checklists,
-    effects,
-    environment_queue,
-    events,
-    paused_runs,
-    permissions,
-    step_questions,
-    wake,
-)
+from apps.rollbacks import checklists, effects, environment_queue, events, paused_runs, permissions, step_requests, wake
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approval_rules import refuse_outdated
-from apps.rollbacks.planning.wording import sentence
+from apps.rollbacks.planning.approval_rules import require_current_policy
+from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.states import RollbackState, StepState
-from apps.rollbacks.transitions import move
-from apps.timeline.audit_log import SYSTEM, record
+from apps.rollbacks.transitions import transition_run
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Missing, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
 
-KIND = "rollback.start"
-MOVED = "Production changed after this plan was made. Your vote was not counted. Update the plan; then vote again."
+START_APPROVAL_KIND = "rollback.start"
+STALE_PLAN_MESSAGE = (
+    "Production changed after this plan was made. Your vote was not counted. Update the plan; then vote again."
+)
 
 
 def vote(
-    rollback: Rollback, *, by: Person, decision: str, plan_hash: str, role: str = "", note: str = "",
-    accepts: Sequence[str] = (), confirm: str = "",
-) -> Vote | None:  # fmt: skip
-    """Answer the rollback's question; the last needed vote starts the run in the same transaction.
+    rollback: Rollback,
+    *,
+    by: Person,
+    decision: str,
+    plan_hash: str,
+    role: str = "",
+    note: str = "",
+    accepts: Sequence[str] = (),
+    confirm: str = "",
+) -> Vote | None:
+    """Vote on the rollback's approval request. The last required vote starts the run in the same transaction.
 
-    Where nobody has to agree there is no vote: whoever says yes starts it. Raises Stale when production has moved since
-    the plan was made, besides what `questions.lifecycle.vote` raises.
+    If no approver is required, approving starts the run without creating a vote and returns None. Raises the approvals
+    app's stale error if the live release changed since planning, in addition to the errors of `approvals.vote`.
     """
-    with transaction.atomic(), wake.before_all_else():
-        rollback = lock_asked(rollback)
+    with transaction.atomic(), wake.prioritise_hints():
+        rollback = lock_with_approval_request(rollback)
         if decision == "approve" and rollback.state == RollbackState.AWAITING_APPROVAL and is_stale(rollback):
-            raise questions.Stale(MOVED, plan_hash=rollback.plan_hash, state=rollback.state)
+            raise approvals.StaleRequestError(STALE_PLAN_MESSAGE, plan_hash=rollback.plan_hash, state=rollback.state)
         try:
-            if decision == "approve" and self_approval.asks_nobody(rollback.question):
-                _start_unasked(rollback, by=by, plan_hash=plan_hash, accepts=accepts, confirm=confirm)
+            if decision == "approve" and self_approval.needs_no_approvers(rollback.question):
+                _start_self_approved(rollback, by=by, plan_hash=plan_hash, accepts=accepts, confirm=confirm)
                 return None
-            return questions.vote(
-                rollback.question, by=by, decision=decision, content_hash=plan_hash, role=role, note=note,
-                accepts=accepts, confirm=confirm,
-            )  # fmt: skip
-        except Refused as refusal:  # who votes on a rollback is told its state, not that of its question
-            refusal.extra = {**refusal.extra, "state": rollback.state}
+            return approvals.vote(
+                rollback.question,
+                by=by,
+                decision=decision,
+                content_hash=plan_hash,
+                role=role,
+                note=note,
+                accepts=accepts,
+                confirm=confirm,
+            )
+        except ApplicationError as error:  # report the rollback's state, not the approval request's
+            error.extra = {**error.extra, "state": rollback.state}
             raise
 
 
-def _start_unasked(rollback: Rollback, *, by: Person, plan_hash: str, accepts: Sequence[str], confirm: str) -> None:
-    """Start what nobody else has to agree to, and record each loss that its starter accepts."""
-    question = rollback.question
-    if self_approval.start(question, by=by, content_hash=plan_hash, accepts=accepts, confirm=confirm):
-        for loss in question.losses:
-            record(events.LOSS_ACCEPTED, rollback, by=by, incident=rollback.incident_id, loss=loss)
+def _start_self_approved(
+    rollback: Rollback, *, by: Person, plan_hash: str, accepts: Sequence[str], confirm: str
+) -> None:
+    """Start a run that needs no other approver, and record each accepted loss in the audit log."""
+    approval_request = rollback.question
+    if self_approval.start(approval_request, by=by, content_hash=plan_hash, accepts=accepts, confirm=confirm):
+        for loss in approval_request.losses:
+            record_event(events.LOSS_ACCEPTED, rollback, by=by, incident=rollback.incident_id, loss=loss)
 
 
 def is_stale(rollback: Rollback) -> bool:
@@ -80,145 +88,155 @@ def is_stale(rollback: Rollback) -> bool:
 
 
 def start(question: Question, by: Any) -> None:
-    """Start the run whose question has just been granted. The database counts the votes again, as they are now."""
+    """Queue the run whose approval request was just granted. The database revalidates the votes."""
     rollback = lock(Rollback.objects.get(question=question))
     if is_stale(rollback):
-        raise questions.Stale(MOVED, plan_hash=rollback.plan_hash, state=rollback.state)
+        raise approvals.StaleRequestError(STALE_PLAN_MESSAGE, plan_hash=rollback.plan_hash, state=rollback.state)
     if not question.break_glass_id:
-        refuse_outdated(rollback)
+        require_current_policy(rollback)
     rollback.approved_at = database_now()
     rollback.wake_at = rollback.approved_at
     rollback.save(update_fields=["approved_at", "wake_at"])
-    with counted_anew(question):
-        move(rollback, RollbackState.QUEUED)
-    alone = question.break_glass_id is not None
-    told = events.AUTHORISED if alone or self_approval.asks_nobody(question) else events.STARTED
-    rule = "break-glass" if alone else f"“{question.rule.get('name', 'the rule')}”"
-    record(told, rollback, by=by, incident=rollback.incident_id, title=question.title, rule=rule)
-    begin_in_turn(rollback, by)
+    with translate_vote_errors(question):
+        transition_run(rollback, RollbackState.QUEUED)
+    break_glass = question.break_glass_id is not None
+    event_kind = events.AUTHORISED if break_glass or self_approval.needs_no_approvers(question) else events.APPROVED
+    rule = "break-glass" if break_glass else f"“{question.rule.get('name', 'the rule')}”"
+    record_event(event_kind, rollback, by=by, incident=rollback.incident_id, title=question.title, rule=rule)
+    begin_or_enqueue(rollback, by)
 
 
 def reject(question: Question, by: Any) -> None:
-    """Close the rollback whose question was rejected."""
+    """Close the rollback whose approval request was rejected."""
     rollback = lock(Rollback.objects.get(question=question))
     note = question.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
-    move(rollback, RollbackState.REJECTED, reason=note)
-    record(events.REJECTED, rollback, by=by, incident=rollback.incident_id, title=question.title)
+    transition_run(rollback, RollbackState.REJECTED, reason=note)
+    record_event(events.REJECTED, rollback, by=by, incident=rollback.incident_id, title=question.title)
 
 
 def expire(question: Question) -> None:
-    """Close the rollback that nobody decided about in time."""
+    """Close the rollback whose approval request expired."""
     rollback = lock(Rollback.objects.get(question=question))
     if rollback.state == RollbackState.AWAITING_APPROVAL:
-        late = "Nobody started it in time." if self_approval.asks_nobody(question) else "Nobody decided in time."
-        move(rollback, RollbackState.EXPIRED, reason=late)
-        record(events.EXPIRED, rollback, by=SYSTEM, incident=rollback.incident_id, title=question.title)
+        reason = (
+            "Nobody started it in time." if self_approval.needs_no_approvers(question) else "Nobody decided in time."
+        )
+        transition_run(rollback, RollbackState.EXPIRED, reason=reason)
+        record_event(events.EXPIRED, rollback, by=SYSTEM, incident=rollback.incident_id, title=question.title)
 
 
 @transaction.atomic
 def pause(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
-    """Stop before the next request. What is under way is left to finish."""
+    """Request a pause before the next provider request. A request in flight is allowed to finish."""
     rollback = lock(rollback)
-    permissions.may_operate(by, rollback).or_refuse()
-    _or_conflict(permissions.can_pause(rollback), rollback)
+    permissions.may_operate(by, rollback).raise_if_denied()
+    _require_allowed(permissions.can_pause(rollback), rollback)
     rollback.pause_requested = True
     rollback.wake_at = database_now()
-    rollback.paused_at = paused_runs.paused_since(rollback, rollback.wake_at)
+    rollback.paused_at = paused_runs.get_pause_start(rollback, rollback.wake_at)
     rollback.save(update_fields=["pause_requested", "paused_at", "wake_at"])
-    why = _with_what_runs_on(rollback, _reason(reason))
-    record(events.PAUSE_ASKED, rollback, by=by, incident=rollback.incident_id, reason=why)
-    wake.wake(rollback)
+    full_reason = _append_uninterruptible_notice(rollback, _clean_reason(reason))
+    record_event(events.PAUSE_REQUESTED, rollback, by=by, incident=rollback.incident_id, reason=full_reason)
+    wake.wake_on_commit(rollback)
     return rollback
 
 
 @transaction.atomic
 def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
-    """Go on where it stopped; what the next step is about is looked at afresh first.
+    """Resume a paused run. The next step's target is observed again first.
 
-    After a pause that was longer than its agreement lasted, it stays paused until one more person agrees. Raises
-    Refused where nothing was sent in that time: then it is planned and asked again.
+    If the pause outlasted the approval's validity period, the run stays paused until one more person approves. If it
+    had sent nothing by then, raises `ApplicationError`: it must be replanned and approved again.
     """
-    asked = step_questions.hold(rollback)
+    open_requests = step_requests.lock_open_requests(rollback)
     rollback = lock(rollback)
-    permissions.may_operate(by, rollback).or_refuse()
-    _or_conflict(permissions.can_resume(rollback), rollback)
-    reason, now = _reason(reason), database_now()
-    paused_runs.refuse_over(rollback, now)
-    if paused_runs.needs_one_more(rollback, now, by=by):
-        question = paused_runs.ask_one_more(rollback, by=by, reason=reason)
-        if question not in asked:
-            record(events.GOING_ON_ASKED, rollback, by=by, incident=rollback.incident_id, reason=reason)
+    permissions.may_operate(by, rollback).raise_if_denied()
+    _require_allowed(permissions.can_resume(rollback), rollback)
+    reason, now = _clean_reason(reason), database_now()
+    paused_runs.require_unexpired_approval(rollback, now)
+    if paused_runs.needs_resume_approval(rollback, now, by=by):
+        approval_request = paused_runs.request_resume_approval(rollback, by=by, reason=reason)
+        if approval_request not in open_requests:
+            record_event(events.RESUME_REQUESTED, rollback, by=by, incident=rollback.incident_id, reason=reason)
         return rollback
-    return _go_on(rollback, by=by, reason=reason)
+    return _clear_pause(rollback, by=by, reason=reason)
 
 
-def resume_as_agreed(question: Question, by: Any) -> None:
-    """Go on after a long pause, in the name of who asked: one more person has agreed."""
+def resume_after_approval(question: Question, by: Any) -> None:
+    """Resume on the requester's behalf once the extra approval for a long pause is granted."""
     step = Step.objects.select_related("rollback").get(pk=question.subject_id, organisation_id=question.organisation_id)
     rollback = lock(step.rollback)
-    _or_conflict(permissions.can_resume(rollback), rollback)
+    _require_allowed(permissions.can_resume(rollback), rollback)
     rollback.paused_at = None
-    _go_on(rollback, by=question.requester, reason=question.rule_reason)
+    _clear_pause(rollback, by=question.requester, reason=question.rule_reason)
 
 
-def _go_on(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
+def _clear_pause(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     rollback.pause_requested = False
     rollback.wake_at = database_now()
     rollback.save(update_fields=["pause_requested", "paused_at", "wake_at"])
     if rollback.state == RollbackState.PAUSED:
-        move(rollback, RollbackState.RUNNING)
-        _count_anew(rollback)
-    record(events.RESUMED, rollback, by=by, incident=rollback.incident_id, title=rollback.question.title, reason=reason)
-    wake.wake(rollback)
+        transition_run(rollback, RollbackState.RUNNING)
+        _reset_step_timers(rollback)
+    record_event(
+        events.RESUMED, rollback, by=by, incident=rollback.incident_id, title=rollback.question.title, reason=reason
+    )
+    wake.wake_on_commit(rollback)
     return rollback
 
 
 @transaction.atomic
 def cancel(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
-    """Send nothing new. A request under way is cleared up first; what was applied stays and is named."""
-    asked = step_questions.hold(rollback)
-    rollback = lock_asked(rollback)
-    permissions.may_operate(by, rollback).or_refuse()
-    _or_conflict(permissions.can_cancel(rollback), rollback)
-    title, why = rollback.question.title, _reason(reason)
+    """Cancel the run so that it sends no new requests.
+
+    A request in flight is reconciled first. Applied changes are kept and reported.
+    """
+    open_requests = step_requests.lock_open_requests(rollback)
+    rollback = lock_with_approval_request(rollback)
+    permissions.may_operate(by, rollback).raise_if_denied()
+    _require_allowed(permissions.can_cancel(rollback), rollback)
+    title, full_reason = rollback.question.title, _clean_reason(reason)
     if rollback.state == RollbackState.AWAITING_APPROVAL:
-        questions.void(rollback.question, by=by, reason=why)
-        move(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {why}")
-    elif rollback.state == RollbackState.QUEUED and environment_queue.ahead_of(rollback):
-        move(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {why}")
-        if not environment_queue.in_the_way(rollback):  # it was about to begin, and the incident says so
-            lifecycle.halt_recovery(rollback.incident, reason=why, by=by)
+        approvals.void(rollback.question, by=by, reason=full_reason)
+        transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
+    elif rollback.state == RollbackState.QUEUED and environment_queue.list_runs_ahead(rollback):
+        transition_run(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {full_reason}")
+        if not environment_queue.find_blocking_run(rollback):  # it was about to start, so recovery had begun
+            lifecycle.halt_recovery(rollback.incident, reason=full_reason, by=by)
     else:
         rollback.cancel_requested = True
         rollback.wake_at = database_now()
         rollback.save(update_fields=["cancel_requested", "wake_at"])
-        move(rollback, RollbackState.CANCELLING, reason=why)
-        step_questions.withdraw(asked, by=by, reason=f"{rollback.reference} is cancelled")
-        wake.wake(rollback)
-    why = _with_what_runs_on(rollback, why)
-    record(events.CANCEL_ASKED, rollback, by=by, incident=rollback.incident_id, title=title, reason=why)
+        transition_run(rollback, RollbackState.CANCELLING, reason=full_reason)
+        step_requests.withdraw(open_requests, by=by, reason=f"{rollback.reference} is cancelled")
+        wake.wake_on_commit(rollback)
+    full_reason = _append_uninterruptible_notice(rollback, full_reason)
+    record_event(
+        events.CANCEL_REQUESTED, rollback, by=by, incident=rollback.incident_id, title=title, reason=full_reason
+    )
     return rollback
 
 
 def lock(rollback: Rollback) -> Rollback:
-    """Return the rollback fresh, with its row locked until the transaction ends.
+    """Lock the rollback's row until the transaction ends and return a fresh instance.
 
-    What it refers to is read afterwards: a row joined to the one that is waited for may be an older question.
+    Related rows are read in a second query: a join in the locking query could return an outdated approval request after
+    waiting for the lock.
     """
     Rollback.objects.select_for_update(no_key=True).get(pk=rollback.pk)
     return Rollback.objects.select_related("question", "incident", "organisation").get(pk=rollback.pk)
 
 
-def lock_asked(rollback: Rollback) -> Rollback:
-    """Lock the rollback's question and then the rollback, as whoever votes does: two orders would lock each other out.
+def lock_with_approval_request(rollback: Rollback) -> Rollback:
+    """Lock the approval request and then the rollback. Voting uses the same order, which avoids deadlocks.
 
-    Raises Stale when it was planned again meanwhile.
+    Raises the approvals app's stale error if the rollback was replanned in the meantime.
     """
-    asked = Rollback.objects.values_list("question_id", flat=True).get(pk=rollback.pk)
-    Question.objects.select_for_update().get(pk=asked)
+    approval_request_id = Rollback.objects.values_list("question_id", flat=True).get(pk=rollback.pk)
+    Question.objects.select_for_update().get(pk=approval_request_id)
     rollback = lock(rollback)
-    if rollback.question_id != asked:
-        raise questions.Stale(
+    if rollback.question_id != approval_request_id:
+        raise approvals.StaleRequestError(
             "The plan changed at this moment. Nothing was done; read it again.",
             plan_hash=rollback.plan_hash,
             state=rollback.state,
@@ -227,59 +245,63 @@ def lock_asked(rollback: Rollback) -> Rollback:
 
 
 def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str) -> tuple[Rollback, Step]:
-    """Return the rollback, locked, and its step, for somebody who decides about it.
+    """Lock the rollback for an operator decision and return it with the step at `position`.
 
-    Raises Forbidden, Unacceptable without a reason, Missing without such a step.
+    Raises `ForbiddenError`, `InvalidInputError` if the reason is empty, or `NotFoundError` for an unknown step.
     """
     rollback = lock(rollback)
-    permissions.may_operate(by, rollback).or_refuse()
-    _reason(reason)
+    permissions.may_operate(by, rollback).raise_if_denied()
+    _clean_reason(reason)
     step = Step.objects.filter(rollback=rollback, position=position).first()
     if step is None:
-        raise Missing("There is no such step.")
+        raise NotFoundError("There is no such step.")
     return rollback, step
 
 
-def begin_in_turn(rollback: Rollback, by: Any) -> None:
-    """Let it begin, or say for which run it waits: only one changes an environment at a time."""
-    if other := environment_queue.in_the_way(rollback):
-        record(
-            events.WAITS_FOR_TURN, rollback, by=by, incident=rollback.incident_id, title=rollback.question.title,
-            ahead=other.reference,
-        )  # fmt: skip
-        wake.wake(rollback)
+def begin_or_enqueue(rollback: Rollback, by: Any) -> None:
+    """Begin the run, or record which run it waits for. Only one run may change an environment at a time."""
+    if blocking_run := environment_queue.find_blocking_run(rollback):
+        record_event(
+            events.QUEUED,
+            rollback,
+            by=by,
+            incident=rollback.incident_id,
+            title=rollback.question.title,
+            ahead=blocking_run.reference,
+        )
+        wake.wake_on_commit(rollback)
         return
     begin(rollback, by)
 
 
 def begin(rollback: Rollback, by: Any) -> None:
-    """Let what follows from a start begin: the incident's recovery, what people tick meanwhile, and a worker's hint."""
+    """Apply the side effects of a start: open the `during` checklists, begin incident recovery, wake a worker."""
     checklists.open_checklists(rollback, "during")
     if rollback.kind == "rollback":
-        lifecycle.begin_recovery(rollback.incident, by=by)
-    wake.wake(rollback)
+        lifecycle.start_recovery(rollback.incident, by=by)
+    wake.wake_on_commit(rollback)
 
 
-def _count_anew(rollback: Rollback) -> None:
-    """Give what was under way all of its time again: a pause uses up none of it."""
+def _reset_step_timers(rollback: Rollback) -> None:
+    """Restart the timeouts of steps in progress, so that the pause does not count against them."""
     now = database_now()
     rollback.steps.filter(state=StepState.RUNNING, kind="check").update(started_at=now)
     rollback.steps.filter(state=StepState.VERIFYING).update(applied_at=now)
     rollback.steps.filter(compensated=False, undo_until__isnull=False).update(undo_until=None)
 
 
-def _with_what_runs_on(rollback: Rollback, reason: str) -> str:
-    """Return a reason, and what cannot be stopped any more where something runs at its provider."""
-    runs_on = effects.of_run(rollback)
-    return f"{sentence(reason)} {runs_on}" if runs_on else reason
+def _append_uninterruptible_notice(rollback: Rollback, reason: str) -> str:
+    """Append a notice to the reason if a step is running at its provider and cannot be interrupted."""
+    notice = effects.load_uninterruptible_notice(rollback)
+    return f"{as_sentence(reason)} {notice}" if notice else reason
 
 
-def _or_conflict(answer: Any, rollback: Rollback) -> None:
-    if not answer:
-        raise Refused(answer.because, state=rollback.state)
+def _require_allowed(permission: Any, rollback: Rollback) -> None:
+    if not permission:
+        raise ApplicationError(permission.reason, state=rollback.state)
 
 
-def _reason(text: str) -> str:
+def _clean_reason(text: str) -> str:
     if not text.strip():
-        raise Unacceptable("Say why, in a few words: it goes into the record.", field="reason")
+        raise InvalidInputError("Say why, in a few words: it goes into the record.", field="reason")
     return text.strip()[:500]

@@ -1,7 +1,7 @@
-"""The tables of rollbacks: the approved plan, the run, its steps, every attempt to change something, and proofs.
+"""Models for rollbacks: the approved plan, the run, its steps, change attempts and follow-up checks.
 
-The rules about them (order, fence, votes, freezes, final states) are triggers of migration 0002: no code can break
-them.
+Their invariants (step order, fencing, votes, freezes, final states) are enforced by the database triggers of migration
+0002, so application code cannot violate them.
 """
 
 from __future__ import annotations
@@ -13,10 +13,18 @@ from django.db import models
 from django.db.models import Exists, Func, OuterRef, Q, Value
 from django.db.models.functions import Coalesce
 
-from apps.accounts.visibility import seen_by
-from apps.rollbacks.states import ACTIVE, HOLDING, Agreement, AttemptState, RollbackState, StageState, StepState
+from apps.accounts.visibility import filter_visible_to
+from apps.rollbacks.states import (
+    ACTIVE_STATES,
+    EXCLUSIVE_STATES,
+    AttemptState,
+    RollbackState,
+    StageState,
+    StepApprovalState,
+    StepState,
+)
 from apps.timeline.ids import new_id
-from apps.timeline.isolation.foreign_keys import FrequentRow, OrganisationRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
     from apps.accounts.models import Person
@@ -24,9 +32,9 @@ if TYPE_CHECKING:
 
 
 class Plan(OrganisationRow):
-    """What people approve: canonical bytes, immutable. The database computes the hash.
+    """The immutable plan that approvers vote on, stored as canonical bytes. The database computes the hash.
 
-    Where somebody was erased from the bytes, `approved_hash` is that of the plan as people approved it.
+    If a person's data was erased from the bytes, `approved_hash` keeps the hash of the plan as it was approved.
     """
 
     canonical = models.BinaryField()
@@ -46,53 +54,55 @@ class Plan(OrganisationRow):
 
 
 class RollbackQuerySet(models.QuerySet["Rollback"]):
-    """The reading vocabulary of rollbacks."""
+    """Common filters for rollbacks."""
 
     def active(self) -> RollbackQuerySet:
         """Rollbacks that were approved and have not ended."""
-        return self.filter(state__in=ACTIVE)
+        return self.filter(state__in=ACTIVE_STATES)
 
-    def last_there(self) -> RollbackQuerySet:
-        """Leave out those after which a run changes the environment on purpose: it goes on, or has sent something."""
-        later = Rollback.objects.filter(environment=OuterRef("environment"), approved_at__gt=OuterRef("approved_at"))
-        return self.exclude(Exists(later.filter(Q(state__in=sorted(ACTIVE)) | Q(first_call_at__isnull=False))))
+    def latest_per_environment(self) -> RollbackQuerySet:
+        """Exclude runs followed by a later run in the same environment that is active or has sent a request."""
+        later_runs = Rollback.objects.filter(
+            environment=OuterRef("environment"), approved_at__gt=OuterRef("approved_at")
+        )
+        return self.exclude(
+            Exists(later_runs.filter(Q(state__in=sorted(ACTIVE_STATES)) | Q(first_call_at__isnull=False)))
+        )
 
     def visible_to(self, person: Person) -> RollbackQuerySet:
-        """Rollbacks of the person's organisation that they may see."""
-        return cast(RollbackQuerySet, seen_by(self, person))
+        """Rollbacks in the person's organisation that they may view."""
+        return cast(RollbackQuerySet, filter_visible_to(self, person))
 
 
 class Rollback(OrganisationRow):
-    """One run of a plan against one environment. `kind` is rollback, or forward for going forward again."""
+    """One run of a plan against one environment. `kind` is "rollback", or "forward" for a roll-forward."""
 
     number = models.PositiveIntegerField()
     kind = models.CharField(max_length=12, default="rollback")
-    incident = WithinOrganisation("incidents.Incident", related_name="rollbacks")
-    service = WithinOrganisation("deployments.Service", related_name="rollbacks")
-    environment = WithinOrganisation("deployments.Environment", related_name="rollbacks")
-    revision = WithinOrganisation("playbooks.Revision", related_name="rollbacks")
-    target = WithinOrganisation("deployments.Deployment", related_name="+")
-    previous = WithinOrganisation("deployments.Deployment", null=True, related_name="+")
+    incident = TenantForeignKey("incidents.Incident", related_name="rollbacks")
+    service = TenantForeignKey("deployments.Service", related_name="rollbacks")
+    environment = TenantForeignKey("deployments.Environment", related_name="rollbacks")
+    revision = TenantForeignKey("playbooks.Revision", related_name="rollbacks")
+    target = TenantForeignKey("deployments.Deployment", related_name="+")
+    previous = TenantForeignKey("deployments.Deployment", null=True, related_name="+")
     inputs = models.JSONField(default=dict)
-    requester = WithinOrganisation("accounts.Person", related_name="+")
-    plan = WithinOrganisation(Plan, related_name="rollbacks")
+    requester = TenantForeignKey("accounts.Person", related_name="+")
+    plan = TenantForeignKey(Plan, related_name="rollbacks")
     plan_hash = models.CharField(max_length=64)
-    question = WithinOrganisation("approvals.Question", related_name="+")
+    question = TenantForeignKey("approvals.Question", related_name="+")
     state = models.CharField(max_length=20, choices=RollbackState, default=RollbackState.AWAITING_APPROVAL)
-    reason = models.TextField(blank=True)  # why it waits for a person, failed, was cancelled …
+    reason = models.TextField(blank=True)  # why it needs an operator, failed or was cancelled
     fence = models.BigIntegerField(default=0)
     lease_owner = models.CharField(max_length=200, blank=True)
     lease_expires_at = models.DateTimeField(null=True)
-    lease_epoch = models.PositiveIntegerField(default=0)  # of the code that took it; see epoch.py
-    accepted_versions = (
-        models.JSONField(  # connection → version, where credentials were replaced since the plan was made
-            default=dict, db_default=Value({}, models.JSONField())
-        )
+    lease_epoch = models.PositiveIntegerField(default=0)  # schema epoch of the lease owner
+    accepted_versions = models.JSONField(  # connection → version, for credentials replaced since planning
+        default=dict, db_default=Value({}, models.JSONField())
     )
-    decisions = models.PositiveIntegerField(default=0, editable=False)  # counted by Postgres: what people wrote
+    decisions = models.PositiveIntegerField(default=0, editable=False)  # operator writes, counted by Postgres
     wake_at = models.DateTimeField(null=True)
     pause_requested = models.BooleanField(default=False)
-    paused_at = models.DateTimeField(null=True)  # when somebody asked for it; see paused_runs.py
+    paused_at = models.DateTimeField(null=True)  # time of the request; see paused_runs.py
     cancel_requested = models.BooleanField(default=False)
     compensating = models.BooleanField(default=False)
     proposed_at = models.DateTimeField()
@@ -107,7 +117,7 @@ class Rollback(OrganisationRow):
             models.UniqueConstraint(fields=["organisation", "number"], name="one_rollback_per_number"),
             models.UniqueConstraint(
                 fields=["organisation", "environment"],
-                condition=Q(state__in=sorted(HOLDING)),
+                condition=Q(state__in=sorted(EXCLUSIVE_STATES)),
                 name="one_active_rollback_per_environment",
             ),
             models.CheckConstraint(
@@ -115,7 +125,7 @@ class Rollback(OrganisationRow):
             ),
         ]
         indexes = [
-            models.Index(fields=["wake_at"], name="rollbacks_due", condition=Q(state__in=sorted(ACTIVE))),
+            models.Index(fields=["wake_at"], name="rollbacks_due", condition=Q(state__in=sorted(ACTIVE_STATES))),
             models.Index(fields=["organisation", "-proposed_at", "-id"], name="rollbacks_newest_first"),
             models.Index(fields=["organisation", "-approved_at", "-id"], name="rollbacks_last_approved_first"),
         ]
@@ -126,7 +136,7 @@ class Rollback(OrganisationRow):
 
     @property
     def reference(self) -> str:
-        """The name people say aloud: RB-7."""
+        """The human-readable identifier, such as RB-7."""
         return f"RB-{self.number}"
 
     def is_stale_in(self, environment: Environment) -> bool:
@@ -136,15 +146,15 @@ class Rollback(OrganisationRow):
         return environment.rollback_source(self.target) != self.previous
 
     @property
-    def is_followed(self) -> bool:
-        """Whether a later run changes its environment on purpose. One query."""
-        return not Rollback.objects.filter(pk=self.pk).last_there().exists()
+    def has_successor(self) -> bool:
+        """Whether a later run in the same environment is active or has sent a request. One query."""
+        return not Rollback.objects.filter(pk=self.pk).latest_per_environment().exists()
 
 
 class Step(OrganisationRow):
-    """One line of the plan, as it goes."""
+    """The execution state of one step of the plan."""
 
-    rollback = WithinOrganisation(Rollback, related_name="steps", db_index=False)
+    rollback = TenantForeignKey(Rollback, related_name="steps", db_index=False)
     position = models.PositiveSmallIntegerField()
     name = models.CharField(max_length=200)
     kind = models.CharField(max_length=12)  # action, check, human, gate
@@ -162,13 +172,15 @@ class Step(OrganisationRow):
     lamps = models.JSONField(default=dict)  # requested, accepted, serving: {state, text, at}
     proof = models.JSONField(default=list)  # [{mark, text}]
     baseline = models.JSONField(default=dict)
-    holding = models.JSONField(null=True)  # of a check that must go on holding, see holding.py
-    compensated = models.BooleanField(default=False)  # seen to be undone, not only asked for
-    undo_until = models.DateTimeField(null=True)  # its undoing was accepted, and has to show by then
+    holding = models.JSONField(null=True)  # progress of a check with a hold time
+    compensated = models.BooleanField(default=False)  # the undo is verified, not just requested
+    undo_until = models.DateTimeField(null=True)  # deadline for verifying an accepted undo
     max_attempts = models.PositiveSmallIntegerField(default=5)
-    allowed_after = models.PositiveSmallIntegerField(default=0)  # attempts up to this one were looked at by a person
-    agreement = models.CharField(max_length=8, choices=Agreement, default=Agreement.NONE, blank=True)  # see 0008
-    question = WithinOrganisation("approvals.Question", null=True, related_name="+")  # the newest about beginning it
+    allowed_after = models.PositiveSmallIntegerField(default=0)  # last attempt reviewed by an operator
+    agreement = models.CharField(
+        max_length=8, choices=StepApprovalState, default=StepApprovalState.NONE, blank=True
+    )  # see 0008
+    question = TenantForeignKey("approvals.Question", null=True, related_name="+")  # its latest approval request
 
     class Meta:
         ordering = ["position"]
@@ -179,31 +191,31 @@ class Step(OrganisationRow):
 
     @property
     def is_done(self) -> bool:
-        """Whether it has succeeded or was left out."""
+        """Whether the step succeeded or was skipped."""
         return self.state in {StepState.SUCCEEDED, StepState.SKIPPED}
 
     @property
-    def is_over(self) -> bool:
-        """Whether the run goes on behind it: it is done, or has failed where the plan can do without it."""
+    def is_finished(self) -> bool:
+        """Whether the run may move past this step: it is done, or it failed with `on_failure` set to "continue"."""
         return self.is_done or (self.state == StepState.FAILED and self.on_failure == "continue")
 
     @property
-    def proves_all(self) -> bool:
-        """Whether nobody has to look by hand once it has succeeded: rows were compared with before the release."""
+    def is_conclusive(self) -> bool:
+        """Whether success makes a manual check unnecessary. Row counts need a baseline from before the release."""
         return "before" not in self.baseline or "released" in self.baseline
 
 
 class Stage(OrganisationRow):
-    """A time after a run in which its plan has it proven again that all is well."""
+    """A period after a run in which the plan's follow-up checks are run."""
 
-    rollback = WithinOrganisation(Rollback, related_name="stages", db_index=False)
+    rollback = TenantForeignKey(Rollback, related_name="stages", db_index=False)
     position = models.PositiveSmallIntegerField()
     title = models.CharField(max_length=200)
-    checks = models.JSONField(default=list)  # as the approved plan says them
+    checks = models.JSONField(default=list)  # as defined in the approved plan
     begins_at = models.DateTimeField()
     ends_at = models.DateTimeField()
     state = models.CharField(max_length=12, choices=StageState, default=StageState.WAITING)
-    seen = models.JSONField(default=dict)  # the newest word of each check, see judging_stages.py
+    seen = models.JSONField(default=dict)  # latest result of each check
     message = models.TextField(blank=True)
     wake_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
@@ -218,10 +230,10 @@ class Stage(OrganisationRow):
 
 
 class Attempt(FrequentRow):
-    """One intended request to the outside: written before it is sent, closed with what became of it. Never deleted."""
+    """One request to a provider, written before it is sent and closed with its outcome. Never deleted."""
 
-    rollback = WithinOrganisation(Rollback, related_name="attempts")
-    step = WithinOrganisation(Step, related_name="attempts", db_index=False)
+    rollback = TenantForeignKey(Rollback, related_name="attempts")
+    step = TenantForeignKey(Step, related_name="attempts", db_index=False)
     position = models.PositiveSmallIntegerField()
     kind = models.CharField(max_length=12, default="apply")
     part = models.CharField(max_length=200, blank=True)
@@ -233,7 +245,7 @@ class Attempt(FrequentRow):
     baseline = models.JSONField(default=dict)
     state = models.CharField(max_length=24, choices=AttemptState, default=AttemptState.IN_FLIGHT)
     intended_at = models.DateTimeField()
-    send_before = models.DateTimeField()  # reconcile waits for it: nothing can be sent later
+    send_before = models.DateTimeField()  # send deadline; reconciliation waits for it
     sent_at = models.DateTimeField(null=True)
     finished_at = models.DateTimeField(null=True)
     status = models.PositiveSmallIntegerField(null=True)
@@ -261,9 +273,9 @@ class Attempt(FrequentRow):
 
 
 class AttemptEvidence(OrganisationRow):
-    """Inbox for results that came too late to close their attempt. Append-only, needs no fence."""
+    """A result that arrived too late to close its attempt. Append-only, so it needs no fencing token."""
 
-    attempt = WithinOrganisation(Attempt, related_name="late_evidence")
+    attempt = TenantForeignKey(Attempt, related_name="late_evidence")
     at = models.DateTimeField(auto_now_add=True)
     outcome = models.CharField(max_length=16)
     message = models.TextField(blank=True)
@@ -271,13 +283,13 @@ class AttemptEvidence(OrganisationRow):
 
 
 class LogLine(FrequentRow):
-    """One numbered line of what was sent, answered and seen, without secrets."""
+    """A numbered line of the run's log of requests, responses and observations, without secrets."""
 
-    rollback = WithinOrganisation(Rollback, related_name="log_lines", db_index=False)
+    rollback = TenantForeignKey(Rollback, related_name="log_lines", db_index=False)
     number = models.PositiveIntegerField()
     position = models.PositiveSmallIntegerField()
     at = models.DateTimeField()
-    direction = models.CharField(max_length=4, blank=True)  # → sent, ← answered, or empty
+    direction = models.CharField(max_length=4, blank=True)  # → request, ← response, or empty
     text = models.TextField()
 
     class Meta:
@@ -286,10 +298,10 @@ class LogLine(FrequentRow):
 
 
 class RowCount(OrganisationRow):
-    """How many rows a database of production had at a time. Without `counts` it is being counted, or told nothing."""
+    """Row counts of a production database at one time. `counts` is null while counting or if no result came back."""
 
-    environment = WithinOrganisation("deployments.Environment", related_name="+", on_delete=models.CASCADE)
-    question = models.CharField(max_length=120)  # the connection and what was asked, see verification/kept_counts.py
+    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
+    question = models.CharField(max_length=120)  # identifies the connection and the query
     counts = models.JSONField(null=True)
     counted_at = models.DateTimeField()
     next_at = models.DateTimeField()
@@ -299,7 +311,7 @@ class RowCount(OrganisationRow):
 
 
 class Worker(models.Model):
-    """A worker process that is alive: its heartbeat, and which code it runs."""
+    """A live worker process, with its heartbeat and schema epoch."""
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
     owner = models.CharField(max_length=200, unique=True)
@@ -313,7 +325,7 @@ class Worker(models.Model):
 
 
 class Ground(models.Model):
-    """What the database stood on when a worker last looked: its cluster and that cluster's timeline. One row."""
+    """Singleton: the Postgres cluster and timeline that a worker last observed. Used to detect a restore."""
 
     stands_on = models.CharField(max_length=80)
 
@@ -325,10 +337,10 @@ class Ground(models.Model):
 
 
 class KnownKeys(models.Model):
-    """With which keys this database is used: fingerprints, and the name that cookies carry. One row."""
+    """Singleton: fingerprints of the keys used with this database, and the instance name used in cookies."""
 
     secret_key = models.CharField(max_length=64)
-    encryption_keys: Any = ArrayField(models.CharField(max_length=64))  # all that ever sealed anything, newest first
+    encryption_keys: Any = ArrayField(models.CharField(max_length=64))  # every key ever used, latest first
     instance = models.TextField()
 
     class Meta:

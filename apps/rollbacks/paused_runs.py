@@ -1,6 +1,7 @@
-"""How long an agreement holds while its run is paused. What has sent nothing is asked again when its time is over.
+"""Expiry of approvals while a run is paused.
 
-What has changed something goes on with one more person, after a pause that was longer than the agreement lasted.
+A run that has sent nothing must be replanned and approved again once its approval expires. A run that has made changes
+needs one more approver to resume after a pause longer than the approval's validity period.
 """
 
 from __future__ import annotations
@@ -11,78 +12,99 @@ from django.db.models import QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Person, RoleHolding
-from apps.accounts.permissions import roles_that_may
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.handlers import Fact
-from apps.approvals.rules.evaluation import Own
-from apps.rollbacks import step_questions
+from apps.approvals.rules.evaluation import SubjectPolicy
+from apps.rollbacks import step_requests
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approval_rules import DUE_MINUTES, rule_about
-from apps.rollbacks.planning.wording import sentence
-from apps.rollbacks.states import FINAL, RollbackState
-from apps.rollbacks.step_questions import RESUME
-from apps.timeline.exceptions import Refused
+from apps.rollbacks.planning.approval_rules import DUE_MINUTES, lock_and_evaluate
+from apps.rollbacks.planning.formatting import as_sentence
+from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.rollbacks.step_requests import RESUME_KIND
+from apps.timeline.exceptions import ApplicationError
 
-ONE_MORE = "What was paused for long needs one more person"
+RESUME_RULE_NAME = "What was paused for long needs one more person"
 
 
-def paused_since(rollback: Rollback, now: datetime) -> datetime:
-    """Return since when a run that is paused `now` has rested. To resume it and send nothing is no end of a pause."""
-    before = rollback.paused_at
-    if before and not Attempt.objects.filter(rollback=rollback, intended_at__gt=before).exists():
-        return before
+def get_pause_start(rollback: Rollback, now: datetime) -> datetime:
+    """Return the start time for a pause requested at `now`. A resume that sent nothing does not reset it."""
+    previous_pause_at = rollback.paused_at
+    if previous_pause_at and not Attempt.objects.filter(rollback=rollback, intended_at__gt=previous_pause_at).exists():
+        return previous_pause_at
     return now
 
 
-def is_over(rollback: Rollback, now: datetime) -> bool:
-    """Say whether a paused run must be planned and asked again: it has done nothing, and its question would be over."""
-    return _rests(rollback) and now >= rollback.question.expires_at and not _has_begun(rollback)
+def is_approval_expired(rollback: Rollback, now: datetime) -> bool:
+    """Return True if a paused run has done nothing and its approval has expired, so it must be replanned."""
+    return _is_paused(rollback) and now >= rollback.question.expires_at and not _has_made_changes(rollback)
 
 
-def refuse_over(rollback: Rollback, now: datetime) -> None:
-    """Raise Refused for a run that must be planned and asked again. Postgres refuses it as well."""
-    if is_over(rollback, now):
-        raise Refused(
+def require_unexpired_approval(rollback: Rollback, now: datetime) -> None:
+    """Raise `ApplicationError` if the run must be replanned and approved again. Postgres also enforces this."""
+    if is_approval_expired(rollback, now):
+        raise ApplicationError(
             f"What was approved has run out while {rollback.reference} was paused. Nothing was sent. "
             "Update plan and ask again.",
-            code="agreement_over", state=rollback.state,
-        )  # fmt: skip
+            code="agreement_over",
+            state=rollback.state,
+        )
 
 
-def needs_one_more(rollback: Rollback, now: datetime, *, by: Person) -> bool:
-    """Say whether somebody besides `by` must agree that it goes on. Where nobody else could, nobody is asked."""
-    question, since = rollback.question, rollback.paused_at
-    if since is None or not _rests(rollback) or not question.seats.exists():
+def needs_resume_approval(rollback: Rollback, now: datetime, *, by: Person) -> bool:
+    """Return True if resuming needs approval from someone other than `by`. False if no one else is eligible."""
+    approval_request, paused_at = rollback.question, rollback.paused_at
+    if paused_at is None or not _is_paused(rollback) or not approval_request.seats.exists():
         return False
-    if now - since <= question.expires_at - question.asked_at or not _has_begun(rollback):
+    if now - paused_at <= approval_request.expires_at - approval_request.asked_at or not _has_made_changes(rollback):
         return False
-    could = RoleHolding.objects.filter(role__slug__in=_roles(rollback), organisation_id=rollback.organisation_id)
-    return could.filter(person__active=True, person__user__is_active=True).exclude(person=by).exists()
+    eligible_holdings = RoleHolding.objects.filter(
+        role__slug__in=_get_approver_roles(rollback), organisation_id=rollback.organisation_id
+    )
+    return eligible_holdings.filter(person__active=True, person__user__is_active=True).exclude(person=by).exists()
 
 
-def ask_one_more(rollback: Rollback, *, by: Person, reason: str) -> Question:
-    """Ask whether it goes on: one of those who could have agreed to its start, and not who resumes it."""
-    step = _next_step(rollback)
-    if asked := asked_about(rollback).first():
-        return asked
-    own = Own(ONE_MORE, {"any_of": _roles(rollback), "needed": 1}, DUE_MINUTES, floor=True)
-    ruling = rule_about(rollback, RESUME, own=own, right=rollback.question.right)
-    return lifecycle.ask(
-        organisation=rollback.organisation, kind=RESUME, title=f"Continue {rollback.reference}: {step.name}"[:300],
-        url=reverse("rollbacks:detail", args=[rollback.pk]), subject=step, requester=by, incident=rollback.incident,
-        content={"kind": RESUME, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position},
-        environment=rollback.environment, rule_reason=sentence(reason)[:300], **ruling.asked(),
-    )  # fmt: skip
+def request_resume_approval(rollback: Rollback, *, by: Person, reason: str) -> Question:
+    """Request approval to resume from one person eligible to approve the start, other than `by`.
+
+    Returns the existing request if one is open.
+    """
+    step = _get_next_step(rollback)
+    if existing_request := get_open_resume_requests(rollback).first():
+        return existing_request
+    default_rule = SubjectPolicy(
+        RESUME_RULE_NAME, {"any_of": _get_approver_roles(rollback), "needed": 1}, DUE_MINUTES, floor=True
+    )
+    policy_decision = lock_and_evaluate(
+        rollback, RESUME_KIND, default_rule=default_rule, permission_code=rollback.question.right
+    )
+    return lifecycle.request_approval(
+        organisation=rollback.organisation,
+        kind=RESUME_KIND,
+        title=f"Continue {rollback.reference}: {step.name}"[:300],
+        url=reverse("rollbacks:detail", args=[rollback.pk]),
+        subject=step,
+        requester=by,
+        incident=rollback.incident,
+        content={
+            "kind": RESUME_KIND,
+            "rollback": str(rollback.pk),
+            "plan": rollback.plan_hash,
+            "position": step.position,
+        },
+        environment=rollback.environment,
+        rule_reason=as_sentence(reason)[:300],
+        **policy_decision.as_request_kwargs(),
+    )
 
 
-def asked_about(rollback: Rollback) -> QuerySet[Question]:
-    """Return the open question whether a paused run goes on."""
-    return step_questions.open_about(rollback.steps.values_list("pk", flat=True)).filter(kind=RESUME)
+def get_open_resume_requests(rollback: Rollback) -> QuerySet[Question]:
+    return step_requests.get_open_requests(rollback.steps.values_list("pk", flat=True)).filter(kind=RESUME_KIND)
 
 
-def facts(question: Question) -> list[Fact]:
-    """Return what whoever is asked should know."""
+def get_approval_facts(question: Question) -> list[Fact]:
+    """Return the facts shown to the approver."""
     return [
         Fact("Why", question.rule_reason),
         Fact("What follows", "The run continues with this step. The portal checks it again first."),
@@ -90,23 +112,25 @@ def facts(question: Question) -> list[Fact]:
     ]
 
 
-def _rests(rollback: Rollback) -> bool:
-    """Say whether a run is paused, or will be as soon as a worker reads it. An earlier version kept no time."""
-    over = rollback.state in FINAL | {RollbackState.CANCELLING, RollbackState.NEEDS_OPERATOR}
-    return rollback.paused_at is not None and rollback.pause_requested and not over
+def _is_paused(rollback: Rollback) -> bool:
+    """Return True if the run is paused or a pause is pending. Older versions did not set `paused_at`."""
+    stopped = rollback.state in FINAL_STATES | {RollbackState.CANCELLING, RollbackState.NEEDS_OPERATOR}
+    return rollback.paused_at is not None and rollback.pause_requested and not stopped
 
 
-def _has_begun(rollback: Rollback) -> bool:
-    """Say whether something was sent, or done by a person."""
-    by_hand = Step.objects.filter(rollback=rollback, kind="human", state="succeeded")
-    return Attempt.objects.filter(rollback=rollback).exists() or by_hand.exists()
+def _has_made_changes(rollback: Rollback) -> bool:
+    """Return True if the run has made an attempt or a manual step was completed."""
+    completed_manual_steps = Step.objects.filter(rollback=rollback, kind="human", state="succeeded")
+    return Attempt.objects.filter(rollback=rollback).exists() or completed_manual_steps.exists()
 
 
-def _roles(rollback: Rollback) -> list[str]:
-    """Return the roles whose holders could agree to a start there."""
-    return sorted(role.slug for role in roles_that_may(rollback.organisation_id, rollback.question.right, rollback))
+def _get_approver_roles(rollback: Rollback) -> list[str]:
+    """Return the slugs of the roles that may approve starting this run."""
+    return sorted(
+        role.slug for role in list_roles_with_permission(rollback.organisation_id, rollback.question.right, rollback)
+    )
 
 
-def _next_step(rollback: Rollback) -> Step:
+def _get_next_step(rollback: Rollback) -> Step:
     steps = list(rollback.steps.order_by("position"))
-    return next((step for step in steps if not step.is_over), steps[-1])
+    return next((step for step in steps if not step.is_finished), steps[-1])

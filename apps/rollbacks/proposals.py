@@ -1,6 +1,6 @@
-"""Proposes a rollback or plans it again: read the providers, fix the plan, ask for approval.
+"""Proposing and replanning a rollback: read provider state, store the plan and request approval.
 
-`prepare` reads providers and must be called outside a transaction; `propose` and `plan_again` only write.
+`prepare` calls providers and must run outside a transaction; `propose` and `replan` only write to the database.
 """
 
 from __future__ import annotations
@@ -16,197 +16,246 @@ from django.urls import reverse
 
 from apps.accounts import form_posts
 from apps.accounts.models import Person
-from apps.accounts.time_zones import zone_of
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.approvals.models import Question
-from apps.approvals.outdated_questions import refuse_outdated
+from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_watch
+from apps.deployments.production import host_polling
 from apps.deployments.targets.candidates import resolve_target
 from apps.incidents.models import Incident
-from apps.playbooks.definition.drill_dates import runs_in
+from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.inputs import fill_inputs
-from apps.playbooks.library import definition_of
+from apps.playbooks.file_format.inputs import resolve_inputs
+from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.playbooks.yaml_text.problems import Invalid
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.rollbacks import checklists, events, paused_runs, permissions
-from apps.rollbacks.lifecycle import KIND, begin_in_turn, cancel, lock_asked
+from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
 from apps.rollbacks.models import Plan, Rollback, Step
-from apps.rollbacks.planning.approval_rules import why_never_granted
-from apps.rollbacks.planning.builder import Draft, Wish, plan
-from apps.rollbacks.planning.target_check import refuse_unexplained
-from apps.rollbacks.planning.title import title_of
-from apps.rollbacks.states import FINAL, RollbackState
-from apps.timeline.audit_log import SYSTEM, record
+from apps.rollbacks.planning.approval_rules import get_approval_blockers
+from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, build_plan
+from apps.rollbacks.planning.target_check import require_reason_if_rolled_back
+from apps.rollbacks.planning.title import build_title
+from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.ids import new_id
 
 
-def target_of(incident: Incident, revision: Revision, named: str | None) -> Deployment:
-    """Return the release that a run goes to: what was named, else the usual one, or what is live where that stays.
+def select_target(incident: Incident, revision: Revision, target_ref: str | None) -> Deployment:
+    """Return the named or default target release, or the live one if the playbook does not change it.
 
-    Raises what `resolve_target` raises.
+    Propagates errors from target resolution.
     """
-    definition, environment = definition_of(revision), incident.environment
+    definition, environment = get_definition(revision), incident.environment
     if definition.keeps_release and environment.live:
         return environment.live
-    return resolve_target(environment, named, before=incident.started_at, kind=str(definition.kind))
+    return resolve_target(environment, target_ref, before=incident.started_at, kind=str(definition.kind))
 
 
 def prepare(
-    incident: Incident, *, by: Person, revision: Revision, target: Deployment, inputs: Mapping[str, Any],
-    environment: Environment | None = None, rollback_id: UUID | None = None, by_itself: bool = False, reason: str = "",
-) -> tuple[Wish, Draft]:  # fmt: skip
-    """Make the plan for a proposal. Reads providers, so it must be called outside a transaction; changes nothing.
+    incident: Incident,
+    *,
+    by: Person,
+    revision: Revision,
+    target: Deployment,
+    inputs: Mapping[str, Any],
+    environment: Environment | None = None,
+    rollback_id: UUID | None = None,
+    automatic: bool = False,
+    reason: str = "",
+) -> tuple[ProposalInput, PlanDraft]:
+    """Build the plan for a proposal. Calls providers (read-only), so it must run outside a transaction.
 
-    `reason` says why a target is chosen that a rollback took back. Raises Forbidden, Refused (resolved incident, target
-    already live) or Unacceptable, naming the field.
+    `reason` justifies choosing a target that was previously rolled back. Raises `ForbiddenError`, `ApplicationError`
+    (such as for a resolved incident) or `InvalidInputError` naming the field (such as for a target that is already
+    live).
     """
     environment = environment or incident.environment
-    permissions.may_propose(by, environment).or_refuse()
-    definition = definition_of(revision)
+    permissions.may_propose(by, environment).raise_if_denied()
+    definition = get_definition(revision)
     if incident.resolved_at and definition.kind == "rollback":
-        raise Refused(f"{incident.reference} is resolved. Declare a new incident to roll back.", state=incident.state)
-    if not runs_in(definition, environment.kind):
-        raise Refused(
+        raise ApplicationError(
+            f"{incident.reference} is resolved. Declare a new incident to roll back.", state=incident.state
+        )
+    if not can_run_in(definition, environment.kind):
+        raise ApplicationError(
             f"“{definition.name}” is only for practice, and {environment} is in production. Nothing was done."
         )
     if target.environment_id != environment.pk:
-        raise Unacceptable("The target belongs to another environment.", field="target", code="unknown_reference")
+        raise InvalidInputError("The target belongs to another environment.", field="target", code="unknown_reference")
     previous = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
     if definition.keeps_release and environment.live:
         target = previous = environment.live
     elif previous == target:
-        raise Unacceptable(f"{target.version} is live already. Choose another target.", field="target")
+        raise InvalidInputError(f"{target.version} is live already. Choose another target.", field="target")
     reason = " ".join(reason.split())[:500]
     if not definition.keeps_release:
-        refuse_unexplained(target, reason)
-    wish = Wish(
-        incident, environment, target, previous, revision, definition,
-        checked(definition, inputs), by, rollback_id or new_id(), by_itself, reason=reason,
-    )  # fmt: skip
-    return wish, _answerable(wish, plan(wish))
+        require_reason_if_rolled_back(target, reason)
+    proposal_input = ProposalInput(
+        incident,
+        environment,
+        target,
+        previous,
+        revision,
+        definition,
+        validate_inputs(definition, inputs),
+        by,
+        rollback_id or new_id(),
+        automatic,
+        reason=reason,
+    )
+    return proposal_input, _require_approvable(proposal_input, build_plan(proposal_input))
 
 
-def _answerable(wish: Wish, draft: Draft) -> Draft:
-    """Return the plan, unless it would wait for nobody. Where one may act alone under break-glass, it only says so."""
-    start, step = why_never_granted(wish.environment, wish.requester, draft.ruling, draft.steps)
-    alone = wish.requester.organisation.break_glass_allowed and not wish.by_itself
-    if because := step or ("" if alone else start):
-        raise Refused(f"Nothing was proposed, because nobody could approve it. {because}", code="nobody_can_approve")
-    if not start:
+def _require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanDraft:
+    """Return the draft, or raise `ApplicationError` if no one could approve it.
+
+    If break-glass is available, an unapprovable start only adds a warning.
+    """
+    start_blocker, step_blocker = get_approval_blockers(
+        proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
+    )
+    break_glass_allowed = proposal_input.requester.organisation.break_glass_allowed and not proposal_input.automatic
+    if reason := step_blocker or ("" if break_glass_allowed else start_blocker):
+        raise ApplicationError(
+            f"Nothing was proposed, because nobody could approve it. {reason}", code="nobody_can_approve"
+        )
+    if not start_blocker:
         return draft
-    return replace(draft, findings=[*draft.findings, {"level": "warning", "text": f"Nobody could approve it. {start}"}])
+    return replace(
+        draft, findings=[*draft.findings, {"level": "warning", "text": f"Nobody could approve it. {start_blocker}"}]
+    )
 
 
 @transaction.atomic
 def propose(
-    wish: Wish, draft: Draft, *, read_first: bool = False, causes: Mapping[str, str] | None = None
-) -> Rollback:  # fmt: skip
-    """Keep the plan and ask who must agree. Born `awaiting_approval`, or `queued` where nobody has to.
+    proposal_input: ProposalInput,
+    draft: PlanDraft,
+    *,
+    review_first: bool = False,
+    causes: Mapping[str, str] | None = None,
+) -> Rollback:
+    """Store the plan and request approval. The run is `awaiting_approval`, or `queued` if none is required.
 
-    What changes production or loses something waits all the same until somebody starts it (`lifecycle.vote`), for that
-    is an approval. `read_first`: so does everything else, for whoever proposes it reads the plan before it starts.
-    `causes` say who brought about what a signal proposes.
+    A run that changes production or loses data always waits for an explicit start (`lifecycle.vote`), which counts as
+    an approval. `review_first` makes any other run wait too, so that the proposer can read the plan first. `causes`
+    identifies the people who contributed to a proposal triggered by a signal.
     """
-    incident, by = wish.incident, wish.requester
-    refuse_outdated(draft.ruling, by.organisation)
-    frozen = _store(wish, draft)
-    title = _title(wish, draft)
-    question = _ask(wish, draft, frozen, title, waits=read_first or _is_an_approval(wish, draft), causes=causes)
-    now, starts = database_now(), question.state == "granted"
+    incident, by = proposal_input.incident, proposal_input.requester
+    require_current_decision(draft.policy_decision, by.organisation)
+    stored_plan = _store_plan(proposal_input, draft)
+    title = _build_title(proposal_input, draft)
+    approval_request = _request_approval(
+        proposal_input,
+        draft,
+        stored_plan,
+        title,
+        wait_for_start=review_first or _requires_explicit_start(proposal_input, draft),
+        causes=causes,
+    )
+    now, auto_start = database_now(), approval_request.state == "granted"
     rollback = Rollback(
-        id=wish.rollback_id,
+        id=proposal_input.rollback_id,
         organisation_id=by.organisation_id,
-        number=_next_number(by.organisation_id),
-        kind=str(wish.definition.kind),
+        number=_allocate_number(by.organisation_id),
+        kind=str(proposal_input.definition.kind),
         incident=incident,
-        service_id=wish.environment.service_id,
-        environment=wish.environment,
-        revision=wish.revision,
-        target=wish.target,
-        previous=wish.previous,
-        inputs=dict(wish.inputs),
+        service_id=proposal_input.environment.service_id,
+        environment=proposal_input.environment,
+        revision=proposal_input.revision,
+        target=proposal_input.target,
+        previous=proposal_input.previous,
+        inputs=dict(proposal_input.inputs),
         requester=by,
-        plan=frozen,
-        plan_hash=frozen.hash,
-        question=question,
-        state=RollbackState.QUEUED if starts else RollbackState.AWAITING_APPROVAL,
+        plan=stored_plan,
+        plan_hash=stored_plan.hash,
+        question=approval_request,
+        state=RollbackState.QUEUED if auto_start else RollbackState.AWAITING_APPROVAL,
         proposed_at=now,
-        approved_at=now if starts else None,
+        approved_at=now if auto_start else None,
         wake_at=now,
     )
     rollback.save(force_insert=True)
-    _write_steps(rollback, draft)
+    _create_steps(rollback, draft)
     checklists.open_checklists(rollback, "before")
-    asked_by = SYSTEM if wish.by_itself else by
-    record(events.PROPOSED, rollback, by=asked_by, incident=incident, title=title, plan_hash=rollback.plan_hash)
-    if starts:
-        record(events.AUTHORISED, rollback, by=by, incident=incident, title=title, rule=f"“{draft.ruling.name}”")
-        begin_in_turn(rollback, by)
+    actor = SYSTEM if proposal_input.automatic else by
+    record_event(events.PROPOSED, rollback, by=actor, incident=incident, title=title, plan_hash=rollback.plan_hash)
+    if auto_start:
+        record_event(
+            events.AUTHORISED, rollback, by=by, incident=incident, title=title, rule=f"“{draft.policy_decision.name}”"
+        )
+        begin_or_enqueue(rollback, by)
     return rollback
 
 
 @transaction.atomic
-def propose_once(wish: Wish, draft: Draft) -> Rollback:
-    """Propose what a form asks for. The same within seconds is a button that was pressed twice, and one question."""
-    rows = Rollback.objects.filter(requester=wish.requester, proposed_at__gt=form_posts.hold(wish.requester))
-    same = rows.exclude(state__in=FINAL).filter(
-        incident=wish.incident, environment=wish.environment, target=wish.target, revision=wish.revision,
-        inputs=dict(wish.inputs),
-    )  # fmt: skip
-    return same.first() or propose(wish, draft, read_first=True)
+def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
+    """Propose from a form. An identical proposal within seconds is a double submit and returns the first."""
+    recent_runs = Rollback.objects.filter(
+        requester=proposal_input.requester, proposed_at__gt=form_posts.lock_submissions(proposal_input.requester)
+    )
+    duplicates = recent_runs.exclude(state__in=FINAL_STATES).filter(
+        incident=proposal_input.incident,
+        environment=proposal_input.environment,
+        target=proposal_input.target,
+        revision=proposal_input.revision,
+        inputs=dict(proposal_input.inputs),
+    )
+    return duplicates.first() or propose(proposal_input, draft, review_first=True)
 
 
 @transaction.atomic
-def plan_again(rollback: Rollback, wish: Wish, draft: Draft) -> Rollback:
-    """Put a fresh plan in place of the old one: a new question, and the old votes are void.
+def replan(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
+    """Replace the plan with a new one. Creates a new approval request and voids the existing votes.
 
-    What a signal has proposed is a person's wish from then on, so whoever brought it about may agree to it.
-    What was paused until its agreement ran out, with nothing sent, is cancelled, and proposed anew by `wish.requester`.
+    A proposal triggered by a signal then counts as a person's own, so those who contributed to it may approve it. A run
+    whose approval expired while it was paused, with nothing sent, is cancelled and proposed again by the requester.
     """
-    if wish.rollback_id != rollback.pk:
-        return _propose_anew(rollback, wish, draft)
-    rollback = lock_asked(rollback)
-    by = wish.requester
-    refuse_outdated(draft.ruling, by.organisation)
-    _refuse_to_plan_again(rollback, by)
-    title = _title(wish, draft)
+    if proposal_input.rollback_id != rollback.pk:
+        return _cancel_and_repropose(rollback, proposal_input, draft)
+    rollback = lock_with_approval_request(rollback)
+    by = proposal_input.requester
+    require_current_decision(draft.policy_decision, by.organisation)
+    _require_can_replan(rollback, by)
+    title = _build_title(proposal_input, draft)
     lifecycle.void(rollback.question, by=by, reason="planned again")
-    frozen = _store(wish, draft)
-    rollback.question = _ask(wish, draft, frozen, title, waits=True)
-    rollback.plan, rollback.plan_hash = frozen, frozen.hash
-    rollback.previous, rollback.inputs = wish.previous, dict(wish.inputs)
+    stored_plan = _store_plan(proposal_input, draft)
+    rollback.question = _request_approval(proposal_input, draft, stored_plan, title, wait_for_start=True)
+    rollback.plan, rollback.plan_hash = stored_plan, stored_plan.hash
+    rollback.previous, rollback.inputs = proposal_input.previous, dict(proposal_input.inputs)
     rollback.save(update_fields=["plan", "plan_hash", "question", "previous", "inputs"])
     rollback.steps.all().delete()
-    _write_steps(rollback, draft)
-    record(
-        events.PLANNED_AGAIN,
+    _create_steps(rollback, draft)
+    record_event(
+        events.REPLANNED,
         rollback,
         by=by,
         incident=rollback.incident_id,
         title=title,
-        plan_hash=frozen.hash,
+        plan_hash=stored_plan.hash,
     )
     return rollback
 
 
-def _propose_anew(rollback: Rollback, wish: Wish, draft: Draft) -> Rollback:
-    """Cancel a run that has sent nothing, and ask again whether to do the same. Raises what `cancel` raises."""
-    if not paused_runs.is_over(lock_asked(rollback), database_now()):
-        raise Refused(f"{rollback.reference} has moved on meanwhile. Nothing was done; read it again.")
-    cancel(rollback, by=wish.requester, reason="What was approved has run out; it is planned and asked again.")
-    return propose(wish, draft, read_first=True)
+def _cancel_and_repropose(rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
+    """Cancel a run that has sent nothing and propose it again. Propagates errors from `cancel`."""
+    if not paused_runs.is_approval_expired(lock_with_approval_request(rollback), database_now()):
+        raise ApplicationError(f"{rollback.reference} has moved on meanwhile. Nothing was done; read it again.")
+    cancel(
+        rollback, by=proposal_input.requester, reason="What was approved has run out; it is planned and asked again."
+    )
+    return propose(proposal_input, draft, review_first=True)
 
 
-def prepare_again(rollback: Rollback, *, by: Person) -> tuple[Wish, Draft]:
-    """Return a fresh plan for the same wish. Reads providers: call it outside a transaction."""
-    anew = paused_runs.is_over(rollback, database_now())
-    if not anew:
-        _refuse_to_plan_again(rollback, by)
-    environment = host_watch.look(rollback.environment)
+def prepare_replan(rollback: Rollback, *, by: Person) -> tuple[ProposalInput, PlanDraft]:
+    """Build a new plan from the same inputs. Calls providers, so it must run outside a transaction."""
+    approval_expired = paused_runs.is_approval_expired(rollback, database_now())
+    if not approval_expired:
+        _require_can_replan(rollback, by)
+    environment = host_polling.poll_now(rollback.environment)
     return prepare(
         rollback.incident,
         by=by,
@@ -215,105 +264,113 @@ def prepare_again(rollback: Rollback, *, by: Person) -> tuple[Wish, Draft]:
         inputs=rollback.inputs,
         environment=environment,
         reason=json.loads(bytes(rollback.plan.canonical)).get("chosen_because", ""),
-        rollback_id=None if anew else rollback.pk,
+        rollback_id=None if approval_expired else rollback.pk,
     )
 
 
-def _title(wish: Wish, draft: Draft) -> str:
-    zone = zone_of(wish.requester.organisation)
-    return title_of(json.loads(draft.canonical), wish.definition.name, zone).whole[:300]
+def _build_title(proposal_input: ProposalInput, draft: PlanDraft) -> str:
+    zone = get_organisation_time_zone(proposal_input.requester.organisation)
+    return build_title(json.loads(draft.canonical), proposal_input.definition.name, zone).full[:300]
 
 
-def _refuse_to_plan_again(rollback: Rollback, by: Person) -> None:
-    """Raise Forbidden, or Refused where it was decided already or somebody else has asked."""
-    permissions.may_propose(by, rollback).or_refuse()
+def _require_can_replan(rollback: Rollback, by: Person) -> None:
+    """Raise `ForbiddenError`, or `ApplicationError` if the run is already decided or `by` is not its requester."""
+    permissions.may_propose(by, rollback).raise_if_denied()
     if rollback.state != RollbackState.AWAITING_APPROVAL:
-        raise Refused(
+        raise ApplicationError(
             f"The plan cannot change now. {rollback.reference} has the state “{rollback.get_state_display()}”.",
             state=rollback.state,
         )
     if by.pk != rollback.requester_id:
-        raise Refused(
+        raise ApplicationError(
             "Only the person who asked can update the plan. Propose your own rollback instead.",
             code="not_requester",
             state=rollback.state,
         )
 
 
-def checked(definition: Definition, given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what was filled in, with the playbook's own values for the rest. Raises Unacceptable, naming the field."""
+def validate_inputs(definition: Definition, raw_inputs: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the inputs with the playbook's defaults applied. Raises `InvalidInputError` naming the field."""
     try:
-        return fill_inputs(definition, given)
-    except Invalid as invalid:
-        first = invalid.problems[0]
-        raise Unacceptable(first.message, field=first.path) from invalid
+        return resolve_inputs(definition, raw_inputs)
+    except InvalidPlaybookError as error:
+        problem = error.problems[0]
+        raise InvalidInputError(problem.message, field=problem.path) from error
 
 
-def _store(wish: Wish, draft: Draft) -> Plan:
-    frozen = Plan.objects.create(
-        organisation_id=wish.requester.organisation_id,
+def _store_plan(proposal_input: ProposalInput, draft: PlanDraft) -> Plan:
+    stored_plan = Plan.objects.create(
+        organisation_id=proposal_input.requester.organisation_id,
         canonical=draft.canonical,
         findings=list(draft.findings),
     )
-    frozen.refresh_from_db(fields=["hash"])
-    return frozen
+    stored_plan.refresh_from_db(fields=["hash"])
+    return stored_plan
 
 
-def _is_an_approval(wish: Wish, draft: Draft) -> bool:
-    """Say whether to start it is to approve it, even where nobody else has to agree."""
-    return bool(wish.by_itself or draft.ruling.situation.changes_production or draft.losses or draft.confirm)
-
-
-def _ask(
-    wish: Wish, draft: Draft, frozen: Plan, title: str, *, waits: bool, causes: Mapping[str, str] | None = None
-) -> Question:  # fmt: skip
-    return lifecycle.ask(
-        organisation=wish.requester.organisation,
-        kind=KIND,
-        title=title,
-        url=reverse("rollbacks:detail", args=[wish.rollback_id]),
-        subject=frozen,
-        requester=wish.requester,
-        content=draft.canonical,
-        incident=wish.incident,
-        environment=wish.environment,
-        losses=draft.losses,
-        confirm=draft.confirm,
-        rule_reason=draft.ruling.because[:300],
-        by=SYSTEM if wish.by_itself else None,
-        waits=waits,
-        causes=causes,
-        **draft.ruling.asked(),
+def _requires_explicit_start(proposal_input: ProposalInput, draft: PlanDraft) -> bool:
+    """Return True if starting the run counts as an approval, even when no other approver is required."""
+    return bool(
+        proposal_input.automatic or draft.policy_decision.situation.changes_production or draft.losses or draft.confirm
     )
 
 
-def _write_steps(rollback: Rollback, draft: Draft) -> None:
+def _request_approval(
+    proposal_input: ProposalInput,
+    draft: PlanDraft,
+    stored_plan: Plan,
+    title: str,
+    *,
+    wait_for_start: bool,
+    causes: Mapping[str, str] | None = None,
+) -> Question:
+    return lifecycle.request_approval(
+        organisation=proposal_input.requester.organisation,
+        kind=START_APPROVAL_KIND,
+        title=title,
+        url=reverse("rollbacks:detail", args=[proposal_input.rollback_id]),
+        subject=stored_plan,
+        requester=proposal_input.requester,
+        content=draft.canonical,
+        incident=proposal_input.incident,
+        environment=proposal_input.environment,
+        losses=draft.losses,
+        confirm=draft.confirm,
+        rule_reason=draft.policy_decision.explanation[:300],
+        by=SYSTEM if proposal_input.automatic else None,
+        waits=wait_for_start,
+        causes=causes,
+        **draft.policy_decision.as_request_kwargs(),
+    )
+
+
+def _create_steps(rollback: Rollback, draft: PlanDraft) -> None:
     Step.objects.bulk_create(
         Step(
             organisation_id=rollback.organisation_id,
             rollback=rollback,
-            position=said["position"],
-            name=said["name"],
-            kind=said["kind"],
-            role=said.get("role", ""),
-            provider=said.get("provider", ""),
-            action=said.get("action", ""),
-            on_failure=said["on_failure"],
-            usual_seconds=said["usual_seconds"],
-            gives_up_seconds=said["gives_up_seconds"],
-            max_attempts=said.get("max_attempts", 1),
+            position=spec["position"],
+            name=spec["name"],
+            kind=spec["kind"],
+            role=spec.get("role", ""),
+            provider=spec.get("provider", ""),
+            action=spec.get("action", ""),
+            on_failure=spec["on_failure"],
+            usual_seconds=spec["usual_seconds"],
+            gives_up_seconds=spec["gives_up_seconds"],
+            max_attempts=spec.get("max_attempts", 1),
         )
-        for said in draft.steps
+        for spec in draft.steps
     )
 
 
-def _next_number(organisation_id: UUID) -> int:
-    """Count rollbacks per organisation, one transaction at a time."""
+def _allocate_number(organisation_id: UUID) -> int:
+    """Return the organisation's next rollback number, serialized by a transaction-level advisory lock."""
     with connection.cursor() as cursor:
         cursor.execute(
             "SELECT pg_advisory_xact_lock(hashtext('rollback-number'), hashtext(%s))", [str(organisation_id)]
         )
-    newest = (
+    numbers = (
         Rollback.objects.filter(organisation_id=organisation_id).order_by("-number").values_list("number", flat=True)
     )
-    return (newest.first() or 0) + 1
+    return (numbers.first() or 0) + 1

@@ -1,4 +1,4 @@
-"""The states of a rollback, a step and an attempt, and the only moves between them."""
+"""State machines for rollbacks, steps, follow-up stages and attempts."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from django.db.models import TextChoices
 
 
 class RollbackState(TextChoices):
-    """Where a rollback is. The words are what a program reads; the labels are what people read."""
+    """The state of a rollback. Values are used in the API; labels are shown in the UI."""
 
     AWAITING_APPROVAL = "awaiting_approval", "Waiting for approval"
     QUEUED = "queued", "Queued"
@@ -23,7 +23,7 @@ class RollbackState(TextChoices):
 
 
 class StepState(TextChoices):
-    """Where a step is."""
+    """The state of a step."""
 
     PENDING = "pending", "Waiting"
     RUNNING = "running", "Running"
@@ -34,8 +34,8 @@ class StepState(TextChoices):
     UNKNOWN = "unknown", "Unknown"
 
 
-class Agreement(TextChoices):
-    """How it stands with the people who must agree before a step begins. Empty: the plan names nobody."""
+class StepApprovalState(TextChoices):
+    """The state of the approval that a step needs before it starts. Empty if the plan requires none."""
 
     NONE = "", "Nobody is asked"
     NEEDED = "needed", "To be asked"
@@ -45,7 +45,7 @@ class Agreement(TextChoices):
 
 
 class StageState(TextChoices):
-    """Where a stage is in which it is proven again, after a run, that all is well."""
+    """The state of a stage of follow-up checks after a run."""
 
     WAITING = "waiting", "Later"
     ASKING = "asking", "Asking"
@@ -56,7 +56,7 @@ class StageState(TextChoices):
 
 
 class AttemptState(TextChoices):
-    """What became of one request."""
+    """The outcome of one provider request."""
 
     IN_FLIGHT = "in_flight", "In flight"
     SUCCEEDED = "succeeded", "Accepted"
@@ -71,7 +71,7 @@ class AttemptState(TextChoices):
 S = RollbackState
 
 
-ROLLBACK_MOVES: dict[str, frozenset[str]] = {
+ROLLBACK_TRANSITIONS: dict[str, frozenset[str]] = {
     S.AWAITING_APPROVAL: frozenset({S.QUEUED, S.REJECTED, S.EXPIRED, S.CANCELLED}),
     S.QUEUED: frozenset({S.RUNNING, S.PAUSED, S.CANCELLING, S.CANCELLED}),
     S.RUNNING: frozenset({S.SUCCEEDED, S.FAILED, S.PAUSED, S.CANCELLING, S.NEEDS_OPERATOR, S.SUPERSEDED}),
@@ -87,19 +87,19 @@ ROLLBACK_MOVES: dict[str, frozenset[str]] = {
 }
 
 
-ACTIVE = frozenset({S.QUEUED, S.RUNNING, S.PAUSED, S.CANCELLING, S.NEEDS_OPERATOR})
+ACTIVE_STATES = frozenset({S.QUEUED, S.RUNNING, S.PAUSED, S.CANCELLING, S.NEEDS_OPERATOR})
 
 
-HOLDING = ACTIVE - {S.QUEUED}  # has begun, so no other run of the environment may
+EXCLUSIVE_STATES = ACTIVE_STATES - {S.QUEUED}  # blocks other runs in the environment
 
 
-FINAL = frozenset(state for state, moves in ROLLBACK_MOVES.items() if not moves)
+FINAL_STATES = frozenset(state for state, next_states in ROLLBACK_TRANSITIONS.items() if not next_states)
 
 
 T = StepState
 
 
-STEP_MOVES: dict[str, frozenset[str]] = {
+STEP_TRANSITIONS: dict[str, frozenset[str]] = {
     T.PENDING: frozenset({T.RUNNING, T.SKIPPED}),
     T.RUNNING: frozenset({T.VERIFYING, T.SUCCEEDED, T.FAILED, T.UNKNOWN, T.SKIPPED, T.PENDING}),
     T.VERIFYING: frozenset({T.SUCCEEDED, T.FAILED, T.UNKNOWN, T.RUNNING, T.SKIPPED}),
@@ -113,9 +113,9 @@ STEP_MOVES: dict[str, frozenset[str]] = {
 G = StageState
 
 
-STAGE_MOVES: dict[str, frozenset[str]] = {
+STAGE_TRANSITIONS: dict[str, frozenset[str]] = {
     G.WAITING: frozenset({G.ASKING}),
-    G.ASKING: frozenset({G.ASKING, G.PASSED, G.FAILED, G.UNKNOWN, G.SUPERSEDED}),  # asked again and again
+    G.ASKING: frozenset({G.ASKING, G.PASSED, G.FAILED, G.UNKNOWN, G.SUPERSEDED}),  # polled repeatedly
     G.PASSED: frozenset(),
     G.FAILED: frozenset(),
     G.UNKNOWN: frozenset(),
@@ -126,7 +126,7 @@ STAGE_MOVES: dict[str, frozenset[str]] = {
 A = AttemptState
 
 
-ATTEMPT_MOVES: dict[str, frozenset[str]] = {
+ATTEMPT_TRANSITIONS: dict[str, frozenset[str]] = {
     A.IN_FLIGHT: frozenset({A.SUCCEEDED, A.REJECTED, A.NOT_SENT, A.AMBIGUOUS}),
     A.AMBIGUOUS: frozenset({A.RECONCILED_APPLIED, A.RECONCILED_NOT_APPLIED, A.CONFLICT}),
     A.SUCCEEDED: frozenset(),
@@ -138,16 +138,16 @@ ATTEMPT_MOVES: dict[str, frozenset[str]] = {
 }
 
 
-EFFECTIVE = frozenset({A.SUCCEEDED, A.RECONCILED_APPLIED})
+APPLIED_STATES = frozenset({A.SUCCEEDED, A.RECONCILED_APPLIED})
 
 
-OPEN = frozenset({A.IN_FLIGHT, A.AMBIGUOUS})
+OPEN_ATTEMPT_STATES = frozenset({A.IN_FLIGHT, A.AMBIGUOUS})
 
 
-MAY_HAVE_WORKED = EFFECTIVE | OPEN | {A.CONFLICT}
+POSSIBLY_APPLIED_STATES = APPLIED_STATES | OPEN_ATTEMPT_STATES | {A.CONFLICT}
 
 
-WITHOUT_EFFECT = frozenset({A.REJECTED, A.NOT_SENT})  # said by whoever answered, or by us: nothing was done
+NO_EFFECT_STATES = frozenset({A.REJECTED, A.NOT_SENT})  # rejected by the provider, or never sent
 
 
-UNDER_WAY = frozenset({"running", "verifying"})
+STEP_IN_PROGRESS_STATES = frozenset({"running", "verifying"})

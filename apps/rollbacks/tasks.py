@@ -1,6 +1,6 @@
-"""Celery tasks that wake the engine earlier. Without them each worker finds the same work about a second later.
+"""Celery tasks that wake the engine early. Without them, polling finds the same work about a second later.
 
-Only the hint for one rollback is sent by this version. The beat of an earlier one may still send the others.
+This version sends only `advance_rollback`. The Celery beat of an older version may still send the others.
 """
 
 import logging
@@ -16,27 +16,27 @@ logger = logging.getLogger(__name__)
 
 @shared_task(ignore_result=True)
 def advance_rollback(rollback_id: str) -> None:
-    """Advance one rollback, unless the poll has still to find out what the database stands on; then it will.
+    """Advance one rollback. Left to the polling loop until it has checked for a database restore.
 
-    Whoever reaches the broker can send anything: an id that is none, or of nothing, ends in silence.
+    The argument is untrusted, since anyone with broker access can send it: invalid and unknown IDs are ignored.
     """
     try:
-        known = UUID(rollback_id)
+        run_id = UUID(rollback_id)
     except (ValueError, AttributeError, TypeError):
         logger.warning("A hint names no rollback; it is left alone.")
         return
-    if worker.is_standing():
-        loop.advance(known)
+    if worker.is_database_verified():
+        loop.advance(run_id)
 
 
 @shared_task(ignore_result=True)
 def advance_due() -> None:
-    """Advance whatever is due."""
-    if worker.is_standing():
+    """Advance all runs that are due."""
+    if worker.is_database_verified():
         worker.advance_due()
 
 
 @shared_task(ignore_result=True)
 def close_overdue() -> None:
-    """End the questions whose time is up."""
-    expiry.close_overdue()
+    """Close overdue approval requests."""
+    expiry.process_deadlines()

@@ -1,4 +1,4 @@
-"""Tells a worker through Celery that a rollback is due. A lost hint costs a second: workers also ask Postgres."""
+"""Sends Celery hints that a rollback is due. A lost hint costs about a second, as workers also poll Postgres."""
 
 from __future__ import annotations
 
@@ -17,107 +17,107 @@ from kombu.exceptions import OperationalError
 
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.approved_plan import steps_of
+from apps.rollbacks.planning.approved_plan import load_planned_steps
 from apps.rollbacks.states import RollbackState
 from apps.timeline.clock import database_now
 
 logger = logging.getLogger(__name__)
 
 
-class Messenger:
-    """Sends hints from a thread of its own: a broker that hangs holds up neither whoever approved nor a process's end.
+class HintSender:
+    """Sends hints from a daemon thread, so that a hung broker blocks neither a request nor process exit.
 
-    Each hint is tried once. When one fails, those that wait behind it are dropped: the workers' poll is quicker.
+    Each hint is tried once. After a failure the queued hints are dropped, because polling will be faster.
     """
 
     def __init__(self) -> None:
-        self.waiting: Queue[UUID] = Queue()
-        self._starting = threading.Lock()
+        self.pending: Queue[UUID] = Queue()
+        self._start_lock = threading.Lock()
         self._thread: threading.Thread | None = None
 
-    def take(self, rollback_id: UUID) -> None:
-        """Take a hint to send; returns at once."""
-        self.waiting.put(rollback_id)
-        with self._starting:
-            if self._thread is None or not self._thread.is_alive():  # after a fork it is not
-                self._thread = threading.Thread(target=self._send, daemon=True, name="hints")
+    def enqueue(self, rollback_id: UUID) -> None:
+        """Queue a hint without blocking."""
+        self.pending.put(rollback_id)
+        with self._start_lock:
+            if self._thread is None or not self._thread.is_alive():  # threads die on fork
+                self._thread = threading.Thread(target=self._send_loop, daemon=True, name="hints")
                 self._thread.start()
 
-    def _send(self) -> None:
+    def _send_loop(self) -> None:
         while True:
-            rollback_id = self.waiting.get()
+            rollback_id = self.pending.get()
             try:
-                if not hint(rollback_id):
-                    self._drop()
+                if not send_hint(rollback_id):
+                    self._drop_pending()
             finally:
-                self.waiting.task_done()
+                self.pending.task_done()
 
-    def _drop(self) -> None:
+    def _drop_pending(self) -> None:
         try:
             while True:
-                self.waiting.get_nowait()
-                self.waiting.task_done()
+                self.pending.get_nowait()
+                self.pending.task_done()
         except Empty:
             pass
 
 
-messenger = Messenger()
-_first: ContextVar[list[UUID] | None] = ContextVar("first", default=None)
+hint_sender = HintSender()
+_priority_hints: ContextVar[list[UUID] | None] = ContextVar("first", default=None)
 
 
-def wake(rollback: Rollback) -> None:
-    """Send a hint once the transaction is committed."""
-    if (hints := _first.get()) is not None:
+def wake_on_commit(rollback: Rollback) -> None:
+    """Send a hint for this rollback when the transaction commits."""
+    if (hints := _priority_hints.get()) is not None:
         hints.append(rollback.pk)
     else:
-        transaction.on_commit(lambda: messenger.take(rollback.pk))
+        transaction.on_commit(lambda: hint_sender.enqueue(rollback.pk))
 
 
 @contextmanager
-def before_all_else() -> Iterator[None]:
-    """Let the hints of a block leave before whatever else it puts off until the commit, such as telling people."""
+def prioritise_hints() -> Iterator[None]:
+    """Send the block's hints before its other on-commit callbacks, such as notifications."""
     hints: list[UUID] = []
 
     def send() -> None:
         for rollback_id in hints:
-            messenger.take(rollback_id)
+            hint_sender.enqueue(rollback_id)
 
     transaction.on_commit(send)
-    token = _first.set(hints)
+    token = _priority_hints.set(hints)
     try:
         yield
     finally:
-        _first.reset(token)
+        _priority_hints.reset(token)
 
 
-def hint(rollback_id: UUID) -> bool:
-    """Send a hint now, and return whether the broker took it; its being away is nobody's failure."""
+def send_hint(rollback_id: UUID) -> bool:
+    """Send a hint now and return whether the broker accepted it. An unavailable broker is not an error."""
     try:
         current_app.send_task("apps.rollbacks.tasks.advance_rollback", args=[str(rollback_id)], retry=False)
-    except (OperationalError, OSError) as away:
-        logger.info("The broker is away (%s); the workers' poll finds the rollback.", type(away).__name__)
+    except (OperationalError, OSError) as error:
+        logger.info("The broker is away (%s); the workers' poll finds the rollback.", type(error).__name__)
         return False
     return True
 
 
-LISTENING = (RollbackState.RUNNING, RollbackState.CANCELLING)
+WAKEABLE_STATES = (RollbackState.RUNNING, RollbackState.CANCELLING)
 
 
-def hear(sender: Any, *, connection: Connection, **_: Any) -> None:
-    """Wake the runs whose plan uses this connection, in the transaction that takes the report.
+def on_webhook_received(sender: Any, *, connection: Connection, **_: Any) -> None:
+    """Wake the runs whose plan uses this connection. Runs in the webhook delivery's transaction.
 
-    A run whose row is locked is being advanced just now and looks anyway: it gets only the hint.
+    A run whose row is locked is already being advanced and will poll anyway, so it only gets the hint.
     """
-    runs = Rollback.objects.filter(organisation_id=connection.organisation_id, state__in=LISTENING)
-    concerned = [run for run in runs.select_related("plan") if _uses(run, connection)]
-    free = Rollback.objects.select_for_update(no_key=True, skip_locked=True).order_by("pk")
-    for run in free.filter(pk__in=[each.pk for each in concerned]):
+    runs = Rollback.objects.filter(organisation_id=connection.organisation_id, state__in=WAKEABLE_STATES)
+    affected_runs = [run for run in runs.select_related("plan") if _uses_connection(run, connection)]
+    unlocked_runs = Rollback.objects.select_for_update(no_key=True, skip_locked=True).order_by("pk")
+    for run in unlocked_runs.filter(pk__in=[affected_run.pk for affected_run in affected_runs]):
         run.wake_at = database_now()
         run.save(update_fields=["wake_at"])
-    for run in concerned:
-        wake(run)
+    for run in affected_runs:
+        wake_on_commit(run)
 
 
-def _uses(run: Rollback, connection: Connection) -> bool:
-    planned = (step.said.get("connection") or {} for step in steps_of(run).values())
-    return any(each.get("id") == str(connection.pk) for each in planned)
+def _uses_connection(run: Rollback, connection: Connection) -> bool:
+    connection_specs = (step.spec.get("connection") or {} for step in load_planned_steps(run).values())
+    return any(spec.get("id") == str(connection.pk) for spec in connection_specs)

@@ -1,4 +1,4 @@
-"""The record for programs: every event of the organisation with its hashes."""
+"""REST API for the audit log: every event of the organisation, with its hashes."""
 
 from __future__ import annotations
 
@@ -13,17 +13,22 @@ router = Router(tags=["audit"])
 
 
 class Pages(Schema):
-    """Pages by number, oldest first."""
+    """Keyset pagination by sequence number, oldest first."""
 
     after: str | None = Field(None, description="The number (seq) of the last event you have.")
-    limit: int = Field(entries.USUAL, ge=1, le=entries.MOST)
+    limit: int = Field(entries.DEFAULT_PAGE_SIZE, ge=1, le=entries.MAX_PAGE_SIZE)
 
 
 @router.get("/audit", response=dict, summary="The record, with the hashes that prove it")
-def list_events(request: entries.Asked, listing: Query[Pages]) -> dict[str, Any]:
-    """Oldest first. `hash` is the SHA-256 of these bytes in a row: the previous hash, `seq`, the SHA-256 of `body`,
-    `actor` in UTF-8, and `recorded_at` in microseconds since 1970; both numbers have 8 bytes, the highest first.
-    Where `body` says `"erased": true`, somebody's name was taken out, and the hash is the one from before.
+def list_events(request: entries.OrganisationRequest, listing: Query[Pages]) -> dict[str, Any]:
+    """Lists events, oldest first.
+
+    `hash` is the SHA-256 of the concatenation of: the previous hash, `seq`, the SHA-256 of `body`, `actor` in UTF-8,
+    and `recorded_at` in microseconds since 1970. Both numbers are 8 bytes, big-endian.
+
+    If `body` contains `"erased": true`, a person's name was removed and the hash is the original one.
     """
-    entries.may_read_everything(request).or_refuse()
-    return entries.page(request, Event.objects.filter(organisation=request.organisation), entries.link)
+    entries.may_read_audit_log(request).raise_if_denied()
+    return entries.paginate_events(
+        request, Event.objects.filter(organisation=request.organisation), entries.serialize_audit_event
+    )

@@ -1,4 +1,4 @@
-"""Registers the app."""
+"""App configuration for the timeline and audit log."""
 
 from django.apps import AppConfig
 
@@ -14,4 +14,4 @@ class TimelineConfig(AppConfig):
         from apps.periodic_tasks import register_periodic_task
         from apps.timeline.audit import daily_check
 
-        register_periodic_task("verify the audit log", daily_check.check_daily, interval_seconds=600)
+        register_periodic_task("verify the audit log", daily_check.run_if_due, interval_seconds=600)

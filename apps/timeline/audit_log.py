@@ -1,4 +1,4 @@
-"""The one writer of the record: `record()` puts an event into the transaction of the change it tells."""
+"""The only writer of the audit log. `record_event()` adds an event to the transaction of the change it describes."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ from django.dispatch import Signal
 from django.utils import timezone
 
 from apps.timeline.audit import batch
-from apps.timeline.event_kinds import Kind
+from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 
-event_recorded = Signal()  # sent after the commit; only a wake-up call, for a sweep finds whatever it missed
+event_recorded = Signal()  # sent after commit; only a hint, as a sweep finds missed events
 
 
 class Actor(Protocol):
-    """Somebody who acts: a person of the organisation."""
+    """A member of the organisation who performs an action."""
 
     pk: Any
     name: str
 
 
 class System:
-    """The portal itself, when nobody asked."""
+    """The portal itself, as the actor of automatic actions."""
 
     pk = None
     name = "Rollback Portal"
@@ -35,8 +35,8 @@ class System:
 SYSTEM = System()
 
 
-def record(
-    what: Kind,
+def record_event(
+    event_kind: EventKind,
     subject: models.Model,
     /,
     *,
@@ -47,38 +47,39 @@ def record(
     revises: Event | None = None,
     **details: Any,
 ) -> Event:
-    """Write one event about `subject`, by `by` (a Person, or SYSTEM), inside the caller's transaction.
+    """Write an event about `subject`, attributed to `by` (a Person or SYSTEM), in the caller's transaction.
 
-    `incident` is the incident (or its id) whose timeline shows the event; `details` fill the sentence and are kept as
-    JSON. Raises RuntimeError outside a transaction: an event that may outlive its change would be a lie.
+    `incident` is the incident (or its ID) whose timeline shows the event. `details` fill the message template and are
+    stored as JSON. Raises RuntimeError outside a transaction, because the event could then outlive a rolled back
+    change.
     """
-    if not batch.is_open():
+    if not batch.in_transaction():
         raise RuntimeError("record() must be called inside the transaction of the change.")
-    told = {key: _plain(value) for key, value in details.items()}
+    clean_details = {key: _to_json_safe(value) for key, value in details.items()}
     event = Event(
-        organisation_id=_organisation_of(subject),
-        kind=what.name,
-        text=_clean(what.tell({"actor": by.name, **told})),
-        details=told,
-        visibility=visibility or what.visibility,
+        organisation_id=_get_organisation_id(subject),
+        kind=event_kind.name,
+        text=_sanitise_text(event_kind.render({"actor": by.name, **clean_details})),
+        details=clean_details,
+        visibility=visibility or event_kind.visibility,
         actor_id=by.pk,
-        actor_name=_clean(by.name or "")[:200],
+        actor_name=_sanitise_text(by.name or "")[:200],
         subject_kind=subject._meta.model_name or "",
         subject_id=str(subject.pk),
-        incident_id=_key(incident),
+        incident_id=_get_pk(incident),
         revises=revises,
         occurred_at=occurred_at or timezone.now(),
     )
     batch.insert(event, last=True)
-    _announce(event)
+    _send_signal_on_commit(event)
     return event
 
 
-def _organisation_of(subject: models.Model) -> UUID:
+def _get_organisation_id(subject: models.Model) -> UUID:
     return getattr(subject, "organisation_id", None) or subject.pk
 
 
-def _announce(event: Event) -> None:
+def _send_signal_on_commit(event: Event) -> None:
     batch.after_commit(
         lambda: event_recorded.send_robust(
             Event, event_id=event.pk, kind=event.kind, organisation_id=event.organisation_id
@@ -86,27 +87,27 @@ def _announce(event: Event) -> None:
     )
 
 
-def _key(thing: Any) -> Any:
-    return getattr(thing, "pk", thing)
+def _get_pk(instance_or_pk: Any) -> Any:
+    return getattr(instance_or_pk, "pk", instance_or_pk)
 
 
-def _plain(value: Any) -> Any:
-    """Make a value that JSON and Postgres both accept: no NUL, no NaN, text for ids and times."""
+def _to_json_safe(value: Any) -> Any:
+    """Convert to a value that JSON and Postgres both accept: no NUL, no NaN, and strings for IDs and times."""
     if isinstance(value, str):
-        return _clean(value)
+        return _sanitise_text(value)
     if isinstance(value, bool | int) or value is None:
         return value
     if isinstance(value, float):
         return value if math.isfinite(value) else str(value)
     if isinstance(value, dict):
-        return {_clean(str(key)): _plain(item) for key, item in value.items()}
+        return {_sanitise_text(str(key)): _to_json_safe(element) for key, element in value.items()}
     if isinstance(value, list | tuple | set | frozenset):
-        return [_plain(item) for item in value]
+        return [_to_json_safe(element) for element in value]
     if isinstance(value, datetime):
         return value.isoformat()
-    return _clean(str(value))
+    return _sanitise_text(str(value))
 
 
-def _clean(text: str) -> str:
-    """Take out what Postgres cannot store: NUL and lone surrogates."""
+def _sanitise_text(text: str) -> str:
+    """Replace what Postgres cannot store: NUL and lone surrogates."""
     return text.replace("\x00", "␀").encode("utf-8", "replace").decode("utf-8")

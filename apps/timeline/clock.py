@@ -1,4 +1,4 @@
-"""The one clock that rules compare with: the database's."""
+"""The database clock, which is the only clock that business rules compare against."""
 
 from __future__ import annotations
 
@@ -11,33 +11,33 @@ from typing import Any
 from django.db import connection
 from django.db.models import DateTimeField, Func
 
-_standing: ContextVar[datetime | None] = ContextVar("standing", default=None)
+_frozen_time: ContextVar[datetime | None] = ContextVar("standing", default=None)
 
 
 def clock_timestamp() -> Func:
-    """Return the database's time as an expression, to be read along with a row."""
+    """Return the database time as an expression, to select together with a row."""
     return Func(function="clock_timestamp", output_field=DateTimeField())
 
 
 @contextmanager
-def standing_at(moment: datetime) -> Iterator[None]:
-    """Let the clock stand still in the block: what is written together happened at one moment, read once."""
-    token: Any = _standing.set(moment)
+def frozen_at(timestamp: datetime) -> Iterator[None]:
+    """Freeze `database_now()` in the block, so that writes made together share one timestamp and one query."""
+    token: Any = _frozen_time.set(timestamp)
     try:
         yield
     finally:
-        _standing.reset(token)
+        _frozen_time.reset(token)
 
 
-def is_recent(moment: datetime, now: datetime, within: timedelta) -> bool:
-    """Say whether something was seen so short a time ago. Of what a wrong clock dated far ahead, the age is unknown."""
-    return abs(now - moment) < within
+def is_recent(timestamp: datetime, now: datetime, max_age: timedelta) -> bool:
+    """Return True if `timestamp` is within `max_age` of `now`. One far in the future, from a bad clock, is not."""
+    return abs(now - timestamp) < max_age
 
 
 def database_now() -> datetime:
-    """Return the database's time. No rule compares the clocks of two machines."""
-    if (moment := _standing.get()) is not None:
-        return moment
+    """Return the database time. Using it avoids comparing the clocks of two machines."""
+    if (frozen_time := _frozen_time.get()) is not None:
+        return frozen_time
     with connection.cursor() as cursor:
         cursor.execute("SELECT clock_timestamp()")
         return cursor.fetchone()[0]

@@ -1,6 +1,6 @@
-"""Events as values for programs and pages: one item of a timeline, one link of the record, and pages by number.
+"""Serializes events for timelines and the audit log, with keyset pagination by sequence number.
 
-Who may read the inside is not known here: an app above registers the answer, because rights live above the timeline.
+Permissions are defined in a higher-level app, which registers the check for reading internal events.
 """
 
 from __future__ import annotations
@@ -12,63 +12,66 @@ from typing import Any
 from django.db.models import Exists, OuterRef
 from django.http import HttpRequest
 
-from apps.timeline.event_kinds import KINDS
-from apps.timeline.exceptions import Answer, Unacceptable, no
+from apps.timeline.event_kinds import EVENT_KINDS
+from apps.timeline.exceptions import InvalidInputError, PermissionResult, deny
 from apps.timeline.models import Event, EventQuerySet, Visibility
 
-USUAL, MOST = 50, 200
-LARGEST = 2**63 - 1
-REPLACING = ("update.corrected",)  # kinds of entries that stand in the place of the one they revise
-TOLD_OUTSIDE = ("text", "title", "severity", "next_update_at")  # details that hold no names and nothing of the inside
+DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE = 50, 200
+MAX_SEQ = 2**63 - 1
+REPLACING_KINDS = ("update.corrected",)  # these replace the event that they revise
+PUBLIC_DETAIL_KEYS = ("text", "title", "severity", "next_update_at")  # no names or internal data
 
 
-class Asked(HttpRequest):
-    """A request that knows whose record is asked for; the middleware above sets it."""
+class OrganisationRequest(HttpRequest):
+    """A request with the `organisation` attribute, which is set by middleware."""
 
     organisation: Any
 
 
-_may_read: list[Callable[[Any], Answer]] = []
+_read_checks: list[Callable[[Any], PermissionResult]] = []
 
 
-def readable_if(answer: Callable[[Any], Answer]) -> None:
-    """Register who may read the whole record of their organisation; called once, from an app's ready()."""
-    _may_read[:] = [answer]
+def register_read_check(check: Callable[[Any], PermissionResult]) -> None:
+    """Register the permission check for reading the full audit log. Call once, from an app's `ready()`."""
+    _read_checks[:] = [check]
 
 
-def may_read_everything(request: HttpRequest) -> Answer:
-    """Answer whether whoever asks may read internal events; no while nobody has registered."""
-    return _may_read[0](request) if _may_read else no("Nobody may read the record yet.")
+def may_read_audit_log(request: HttpRequest) -> PermissionResult:
+    """Check whether the requester may read internal events. Denies until a check is registered."""
+    return _read_checks[0](request) if _read_checks else deny("Nobody may read the record yet.")
 
 
-def for_outsiders(events: EventQuerySet) -> EventQuerySet:
-    """Leave out everything that is internal, and words in whose place others were told since."""
-    return without_replaced(events.exclude(visibility=Visibility.INTERNAL))
+def filter_external(events: EventQuerySet) -> EventQuerySet:
+    """Exclude internal events and those replaced by a correction."""
+    return exclude_replaced(events.exclude(visibility=Visibility.INTERNAL))
 
 
-def without_replaced(events: EventQuerySet) -> EventQuerySet:
-    """Leave out the entries of an incident that a later one takes the place of, word for word.
+def exclude_replaced(events: EventQuerySet) -> EventQuerySet:
+    """Exclude incident events that a later event replaces in full.
 
-    A corrected title changes one part of what was told and takes the place of nothing.
+    A title correction changes only part of an event, so it replaces nothing.
     """
-    later = Event.objects.filter(
-        kind__in=REPLACING, organisation=OuterRef("organisation"), incident=OuterRef("incident"), revises=OuterRef("pk")
+    replacements = Event.objects.filter(
+        kind__in=REPLACING_KINDS,
+        organisation=OuterRef("organisation"),
+        incident=OuterRef("incident"),
+        revises=OuterRef("pk"),
     )
-    return events.exclude(Exists(later))
+    return events.exclude(Exists(replacements))
 
 
-def moment(at: datetime | None) -> str | None:
-    """Write a time as RFC 3339 in UTC, to the microsecond, so that equal times compare equal."""
-    return at.astimezone(UTC).isoformat().replace("+00:00", "Z") if at else None
+def format_timestamp(timestamp: datetime | None) -> str | None:
+    """Format as RFC 3339 in UTC with microsecond precision, so that equal times compare equal."""
+    return timestamp.astimezone(UTC).isoformat().replace("+00:00", "Z") if timestamp else None
 
 
-def item(event: Event) -> dict[str, Any]:
-    """Return one entry of a timeline as programs read it."""
+def serialize_event(event: Event) -> dict[str, Any]:
+    """Serialize a timeline event for the API."""
     return {
         "seq": event.seq,
         "kind": event.kind,
-        "occurred_at": moment(event.occurred_at),
-        "recorded_at": moment(event.recorded_at),
+        "occurred_at": format_timestamp(event.occurred_at),
+        "recorded_at": format_timestamp(event.recorded_at),
         "actor": event.actor_name,
         "actor_id": str(event.actor_id) if event.actor_id else None,
         "subject": {"kind": event.subject_kind, "id": event.subject_id},
@@ -78,17 +81,17 @@ def item(event: Event) -> dict[str, Any]:
     }
 
 
-def public_item(event: Event) -> dict[str, Any]:
-    """Return the same entry for readers without an account: it speaks for the organisation and names no person."""
-    told = KINDS[event.kind].tell({**event.details, "actor": "We"}) if event.kind in KINDS else ""
-    details = {name: event.details[name] for name in TOLD_OUTSIDE if name in event.details}
-    return {**item(event), "actor": "", "actor_id": None, "text": told, "details": details}
+def serialize_public_event(event: Event) -> dict[str, Any]:
+    """Serialize an event for anonymous readers. It is attributed to the organisation and names no person."""
+    public_text = EVENT_KINDS[event.kind].render({**event.details, "actor": "We"}) if event.kind in EVENT_KINDS else ""
+    details = {name: event.details[name] for name in PUBLIC_DETAIL_KEYS if name in event.details}
+    return {**serialize_event(event), "actor": "", "actor_id": None, "text": public_text, "details": details}
 
 
-def link(event: Event) -> dict[str, Any]:
-    """Return one entry of the record with what is needed to recompute its hash."""
+def serialize_audit_event(event: Event) -> dict[str, Any]:
+    """Serialize an event with the fields needed to recompute its hash."""
     return {
-        **item(event),
+        **serialize_event(event),
         "id": str(event.pk),
         "incident": str(event.incident_id) if event.incident_id else None,
         "revises": str(event.revises_id) if event.revises_id else None,
@@ -98,20 +101,24 @@ def link(event: Event) -> dict[str, Any]:
     }
 
 
-def page(request: HttpRequest, events: EventQuerySet, render: Callable[[Event], dict[str, Any]]) -> dict[str, Any]:
-    """Return {"items", "next"} oldest first; `?after=` is the number of the last one seen. Raises Unacceptable."""
-    after = number(request, "after", 0, LARGEST)
-    limit = number(request, "limit", USUAL, MOST, least=1)
-    found = list(events.after(after)[: limit + 1])
-    more = str(found[limit - 1].seq) if len(found) > limit else None
-    return {"items": [render(event) for event in found[:limit]], "next": more}
+def paginate_events(
+    request: HttpRequest, events: EventQuerySet, serialize: Callable[[Event], dict[str, Any]]
+) -> dict[str, Any]:
+    """Return {"items", "next"}, oldest first, after sequence number `?after=`. Raises `InvalidInputError`."""
+    after = parse_int_param(request, "after", 0, MAX_SEQ)
+    limit = parse_int_param(request, "limit", DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE, minimum=1)
+    page_events = list(events.after(after)[: limit + 1])
+    next_cursor = str(page_events[limit - 1].seq) if len(page_events) > limit else None
+    return {"items": [serialize(event) for event in page_events[:limit]], "next": next_cursor}
 
 
-def number(request: HttpRequest, name: str, usual: int, most: int, least: int = 0) -> int:
-    """Return a whole number of the query, `usual` when it is absent. Raises Unacceptable."""
-    text = request.GET.get(name)
-    if text is None or text == "":
-        return usual
-    if not (text.isascii() and text.isdigit() and len(text) < 20 and least <= int(text) <= most):
-        raise Unacceptable(f"{name}: give a whole number from {least} to {most}.", field=name)
-    return int(text)
+def parse_int_param(request: HttpRequest, name: str, default: int, maximum: int, minimum: int = 0) -> int:
+    """Return an integer query parameter, or `default` if it is absent. Raises `InvalidInputError`."""
+    raw_value = request.GET.get(name)
+    if raw_value is None or raw_value == "":
+        return default
+    if not (
+        raw_value.isascii() and raw_value.isdigit() and len(raw_value) < 20 and minimum <= int(raw_value) <= maximum
+    ):
+        raise InvalidInputError(f"{name}: give a whole number from {minimum} to {maximum}.", field=name)
+    return int(raw_value)

@@ -1,42 +1,42 @@
-"""What can be said of anything: every kind of event, declared once with the sentence people read."""
+"""The registry of event kinds. Each is declared once, with its message template."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
 
-_PLACEHOLDER = re.compile(r"\{(\w+)\}")
+_PLACEHOLDER_RE = re.compile(r"\{(\w+)\}")
 
 
 @dataclass(frozen=True)
-class Kind:
-    """`name` is "<noun>.<past participle>"; `sentence` has {placeholders} that are filled from the details.
+class EventKind:
+    """`name` is "<noun>.<past participle>"; `template` has {placeholders} filled from the event's details.
 
-    A `fine` kind is one small move of a machine: it stands in the record, in the API and in the whole timeline, and
-    is left out where a person reads only what matters.
+    A `verbose` kind is a low-level automated step. It appears in the audit log, the API and the full timeline, but not
+    in summaries.
     """
 
     name: str
-    sentence: str
+    template: str
     visibility: str = "internal"
-    fine: bool = False
+    verbose: bool = False
 
-    def tell(self, values: dict[str, object]) -> str:
-        """Return the sentence with its placeholders filled; a missing value stays visible as its name."""
-        return _PLACEHOLDER.sub(lambda found: str(values.get(found[1], found[0])), self.sentence)
-
-
-KINDS: dict[str, Kind] = {}
+    def render(self, values: dict[str, object]) -> str:
+        """Fill in the template. A placeholder without a value is left unchanged."""
+        return _PLACEHOLDER_RE.sub(lambda match: str(values.get(match[1], match[0])), self.template)
 
 
-def kind(name: str, sentence: str, visibility: str = "internal", *, fine: bool = False) -> Kind:
-    """Declare a kind of event. Raises ValueError when the name is taken, so that one name means one thing."""
-    if name in KINDS:
+EVENT_KINDS: dict[str, EventKind] = {}
+
+
+def register_event_kind(name: str, template: str, visibility: str = "internal", *, verbose: bool = False) -> EventKind:
+    """Register an event kind. Raises ValueError if the name is already taken."""
+    if name in EVENT_KINDS:
         raise ValueError(f"The event kind {name} is declared twice.")
-    KINDS[name] = Kind(name, sentence, visibility, fine)
-    return KINDS[name]
+    EVENT_KINDS[name] = EventKind(name, template, visibility, verbose)
+    return EVENT_KINDS[name]
 
 
-def fine_kinds() -> list[str]:
-    """Return the names of the kinds that short timelines leave out."""
-    return [each.name for each in KINDS.values() if each.fine]
+def list_verbose_kinds() -> list[str]:
+    """Return the names of the kinds that summary timelines omit."""
+    return [event_kind.name for event_kind in EVENT_KINDS.values() if event_kind.verbose]

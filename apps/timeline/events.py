@@ -1,5 +1,5 @@
-"""What can be said of the record itself."""
+"""Event kinds about the audit log itself."""
 
-from apps.timeline.event_kinds import kind
+from apps.timeline.event_kinds import register_event_kind
 
-RECORD_EXPORTED = kind("record.exported", "The record was written out on the command line{period}.")
+AUDIT_LOG_EXPORTED = register_event_kind("record.exported", "The record was written out on the command line{period}.")

@@ -1,4 +1,4 @@
-"""Answers with a reason, and the refusals that carry them to a page or a program."""
+"""Application errors with their HTTP status, and the result of a permission check."""
 
 from __future__ import annotations
 
@@ -7,8 +7,11 @@ from dataclasses import dataclass
 from typing import Any
 
 
-class Refused(Exception):
-    """The deed cannot be done in this state. The text is a sentence for the person who asked (HTTP 409)."""
+class ApplicationError(Exception):
+    """Base class of errors that are shown to the user.
+
+    The default is HTTP 409: the current state forbids the action.
+    """
 
     status = 409
     code = "conflict"
@@ -20,46 +23,45 @@ class Refused(Exception):
         self.extra: Mapping[str, Any] = extra
 
 
-class Forbidden(Refused):
-    """The person lacks the right (HTTP 403)."""
+class ForbiddenError(ApplicationError):
+    """The actor lacks a permission (HTTP 403)."""
 
     status = 403
     code = "forbidden"
 
 
-class Missing(Refused):
-    """There is no such thing for this person (HTTP 404)."""
+class NotFoundError(ApplicationError):
+    """The object does not exist, or is not visible to the actor (HTTP 404)."""
 
     status = 404
     code = "not_found"
 
 
-class Unacceptable(Refused):
-    """What was sent cannot be used; `field` names the culprit (HTTP 422)."""
+class InvalidInputError(ApplicationError):
+    """The input is invalid; `field` names the offending field (HTTP 422)."""
 
     status = 422
     code = "invalid"
 
 
 @dataclass(frozen=True)
-class Answer:
-    """Yes or no, and why. Truthy when yes."""
+class PermissionResult:
+    """The result of a permission check, with the reason for a denial. Truthy when allowed."""
 
     ok: bool
-    because: str = ""
+    reason: str = ""
 
     def __bool__(self) -> bool:
         return self.ok
 
-    def or_refuse(self) -> None:
-        """Raise `Forbidden` with the reason when the answer is no."""
+    def raise_if_denied(self) -> None:
+        """Raise `ForbiddenError` with the reason if the check failed."""
         if not self.ok:
-            raise Forbidden(self.because)
+            raise ForbiddenError(self.reason)
 
 
-YES = Answer(True)
+ALLOWED = PermissionResult(True)
 
 
-def no(because: str) -> Answer:
-    """Return a refusal with its reason."""
-    return Answer(False, because)
+def deny(reason: str) -> PermissionResult:
+    return PermissionResult(False, reason)

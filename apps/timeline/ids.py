@@ -1,4 +1,4 @@
-"""Where primary keys come from."""
+"""Primary key generation."""
 
 from uuid import UUID
 
@@ -6,5 +6,5 @@ from uuid_utils.compat import uuid7
 
 
 def new_id() -> UUID:
-    """Return a new UUID version 7: unique anywhere, and in the order of time."""
+    """Return a new UUIDv7, which is globally unique and time-ordered."""
     return uuid7()

@@ -1,7 +1,7 @@
-"""Makes many tables in one migration, in a moment.
+"""Helpers that create many tables quickly in one migration.
 
-For every `CreateModel` Django builds anew all models that are related to the new one. Ours are all related through
-their organisation, so that an empty database took most of a minute.
+For each `CreateModel`, Django re-renders every model related to the new one. All of ours are related through their
+organisation, so migrating an empty database took almost a minute.
 """
 
 from __future__ import annotations
@@ -16,23 +16,23 @@ from django.db.migrations.operations.base import Operation
 from apps.timeline.ids import new_id
 
 
-def table(name: str, fields: dict[str, models.Field], **options: Any) -> CreateModel:
-    """Return a table whose rows have an id of our own, unless one of its fields is the key."""
+def define_table(name: str, fields: dict[str, models.Field], **options: Any) -> CreateModel:
+    """Return a `CreateModel` with a UUID primary key, unless one of the fields is already the key."""
     if not any(field.primary_key for field in fields.values()):
         fields = {"id": models.UUIDField(default=new_id, editable=False, primary_key=True, serialize=False), **fields}
     return CreateModel(name, list(fields.items()), options)
 
 
-def row(name: str, fields: dict[str, models.Field], **options: Any) -> CreateModel:
-    """Return a table of an `OrganisationRow`: each row names its organisation as well."""
+def define_tenant_table(name: str, fields: dict[str, models.Field], **options: Any) -> CreateModel:
+    """Return a `CreateModel` for a tenant-scoped model, with an `organisation` foreign key."""
     organisation = models.ForeignKey(
         "accounts.organisation", on_delete=models.PROTECT, related_name="+", db_index=False
     )
-    return table(name, {"organisation": organisation, **fields}, **options)
+    return define_table(name, {"organisation": organisation, **fields}, **options)
 
 
 class MakeTables(Operation):
-    """Tell Django of many tables at once, then create them. They may refer to each other in a circle."""
+    """Add many models to the migration state together, then create their tables. Circular references are allowed."""
 
     reversible = False
     reduces_to_sql = True
@@ -41,19 +41,19 @@ class MakeTables(Operation):
         self.tables = tables
 
     def state_forwards(self, app_label: str, state: Any) -> None:
-        """Build the new models only: those that they refer to learn of it, as when the code itself is loaded."""
-        built = state.__dict__.pop("apps", None)
-        for one in self.tables:
-            one.state_forwards(app_label, state)
-        if built is not None:
-            built.render_multiple([state.models[app_label, one.name_lower] for one in self.tables])
-            state.apps = built
+        """Render only the new models. Related models pick up the reverse relations, as they do at import time."""
+        rendered_apps = state.__dict__.pop("apps", None)
+        for operation in self.tables:
+            operation.state_forwards(app_label, state)
+        if rendered_apps is not None:
+            rendered_apps.render_multiple([state.models[app_label, operation.name_lower] for operation in self.tables])
+            state.apps = rendered_apps
 
     def database_forwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
     ) -> None:
-        for one in self.tables:
-            one.database_forwards(app_label, schema_editor, from_state, to_state)
+        for operation in self.tables:
+            operation.database_forwards(app_label, schema_editor, from_state, to_state)
 
     def describe(self) -> str:
         return f"Make {len(self.tables)} tables"

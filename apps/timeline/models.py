@@ -1,9 +1,9 @@
-"""What happened: append-only events, chained per organisation. Written only by `log.record`."""
+"""The audit log: append-only events, hash-chained per organisation. Written only by `audit_log.record_event`."""
 
 from django.db import models
 from django.db.models import Q
 
-from apps.timeline.isolation.foreign_keys import FrequentRow, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import FrequentRow, TenantForeignKey
 
 
 class Visibility(models.TextChoices):
@@ -15,31 +15,31 @@ class Visibility(models.TextChoices):
 
 
 class EventQuerySet(models.QuerySet["Event"]):
-    """The reading vocabulary of the timeline."""
+    """Common filters for events."""
 
-    def of_incident(self, incident_id: object) -> "EventQuerySet":
+    def for_incident(self, incident_id: object) -> "EventQuerySet":
         """Events of one incident, oldest first."""
         return self.filter(incident_id=incident_id).order_by("seq")
 
     def after(self, seq: int) -> "EventQuerySet":
-        """Events whose number is greater than `seq`, oldest first."""
+        """Events with a sequence number greater than `seq`, oldest first."""
         return self.filter(seq__gt=seq).order_by("seq")
 
 
 class Event(FrequentRow):
-    """One thing that happened. `seq`, the hashes and `recorded_at` are filled by the database when it commits."""
+    """An audit log event. The database fills in `seq`, the hashes and `recorded_at` at commit."""
 
     seq = models.BigIntegerField(null=True, editable=False)
     kind = models.CharField(max_length=80)
     text = models.TextField()
     details = models.JSONField(default=dict)
     visibility = models.CharField(max_length=12, choices=Visibility, default=Visibility.INTERNAL)
-    actor = WithinOrganisation("accounts.Person", null=True, related_name="+", db_index=False)
+    actor = TenantForeignKey("accounts.Person", null=True, related_name="+", db_index=False)
     actor_name = models.CharField(max_length=200)
     subject_kind = models.CharField(max_length=40)
     subject_id = models.CharField(max_length=64)
-    incident = WithinOrganisation("incidents.Incident", null=True, related_name="events", db_index=False)
-    revises = WithinOrganisation("self", null=True, related_name="revisions", db_index=False)
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="events", db_index=False)
+    revises = TenantForeignKey("self", null=True, related_name="revisions", db_index=False)
     occurred_at = models.DateTimeField()
     recorded_at = models.DateTimeField(null=True, editable=False)
     transaction = models.BigIntegerField(null=True, editable=False)
@@ -63,7 +63,7 @@ class Event(FrequentRow):
 
 
 class Head(models.Model):
-    """The newest link of one organisation's chain; locked for the last moment of every transaction that records."""
+    """The head of an organisation's hash chain. Locked briefly at the end of each transaction that records events."""
 
     organisation = models.OneToOneField(
         "accounts.Organisation", on_delete=models.PROTECT, primary_key=True, related_name="+"

@@ -1,8 +1,8 @@
-"""Addresses of the record."""
+"""URL routes for the audit log."""
 
 from django.urls import path
 
 from apps.timeline import views
 
 app_name = "timeline"
-urlpatterns = [path("audit/", views.audit, name="audit")]
+urlpatterns = [path("audit/", views.audit_log_page, name="audit")]

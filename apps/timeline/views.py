@@ -1,4 +1,4 @@
-"""The page of the record: everything that happened in the organisation, with the hashes that prove it."""
+"""The audit log page: all events of the organisation, with their hashes."""
 
 from __future__ import annotations
 
@@ -12,39 +12,41 @@ from apps.timeline import entries
 from apps.timeline.audit import daily_check
 from apps.timeline.models import Event, EventQuerySet
 
-SHOWN = 50
+PAGE_SIZE = 50
 
 
 @require_GET
-def audit(request: entries.Asked) -> HttpResponse:
-    """The record, newest first, page by page; `?q=` looks for words, `?actor=` and `?kind=` narrow it."""
-    entries.may_read_everything(request).or_refuse()
-    before = entries.number(request, "before", 0, entries.LARGEST)
-    given = {name: request.GET.get(name, "").replace("\x00", "")[:100] for name in ("q", "actor", "kind")}
-    rows = _narrowed(Event.objects.filter(organisation=request.organisation, seq__isnull=False), given)
-    found = list((rows.filter(seq__lt=before) if before else rows).order_by("-seq")[: SHOWN + 1])
-    older = _query(request, str(found[SHOWN - 1].seq)) if len(found) > SHOWN else ""
-    verdict = daily_check.newest()
+def audit_log_page(request: entries.OrganisationRequest) -> HttpResponse:
+    """Show the audit log, latest first and paginated. `?q=` searches the text; `?actor=` and `?kind=` filter it."""
+    entries.may_read_audit_log(request).raise_if_denied()
+    before = entries.parse_int_param(request, "before", 0, entries.MAX_SEQ)
+    filters = {name: request.GET.get(name, "").replace("\x00", "")[:100] for name in ("q", "actor", "kind")}
+    events = _apply_filters(Event.objects.filter(organisation=request.organisation, seq__isnull=False), filters)
+    page_events = list((events.filter(seq__lt=before) if before else events).order_by("-seq")[: PAGE_SIZE + 1])
+    older_url = (
+        _build_query_string(request, str(page_events[PAGE_SIZE - 1].seq)) if len(page_events) > PAGE_SIZE else ""
+    )
+    verdict = daily_check.load_latest_report()
     context: dict[str, Any] = {
         "checked": verdict.of(request.organisation) if verdict and verdict.records else None,
-        "events": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in found[:SHOWN]],
-        "pages": {"onward_url": older, "back_url": _query(request, "") if before else ""},
-        "given": given,
-        "filtered": any(given.values()),
+        "events": [{"event": event, "hash": bytes(event.hash or b"").hex()} for event in page_events[:PAGE_SIZE]],
+        "pages": {"onward_url": older_url, "back_url": _build_query_string(request, "") if before else ""},
+        "given": filters,
+        "filtered": any(filters.values()),
     }
     return render(request, "timeline/audit.html", context)
 
 
-def _narrowed(rows: EventQuerySet, given: dict[str, str]) -> EventQuerySet:
-    for word in given["q"].split()[:8]:
-        rows = rows.filter(text__icontains=word)
-    rows = rows.filter(actor_name__icontains=given["actor"]) if given["actor"] else rows
-    return rows.filter(kind__startswith=given["kind"]) if given["kind"] else rows
+def _apply_filters(events: EventQuerySet, filters: dict[str, str]) -> EventQuerySet:
+    for word in filters["q"].split()[:8]:
+        events = events.filter(text__icontains=word)
+    events = events.filter(actor_name__icontains=filters["actor"]) if filters["actor"] else events
+    return events.filter(kind__startswith=filters["kind"]) if filters["kind"] else events
 
 
-def _query(request: HttpRequest, before: str) -> str:
-    given = request.GET.copy()
-    given.pop("before", None)
+def _build_query_string(request: HttpRequest, before: str) -> str:
+    params = request.GET.copy()
+    params.pop("before", None)
     if before:
-        given["before"] = before
-    return f"?{given.urlencode()}"
+        params["before"] = before
+    return f"?{params.urlencode()}"

@@ -1,1 +1,1 @@
-"""The command line for a portal elsewhere. It needs a Python and nothing else: no Django, no database, no package."""
+"""The command-line client for a remote portal. Needs only the Python standard library."""

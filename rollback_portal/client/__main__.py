@@ -1,4 +1,4 @@
-"""`python -m rollback_portal.client gate …`: the same without any installation, as the jobs in pipelines/ use it."""
+"""Runs the client without installing it (`python -m rollback_portal.client gate …`), as pipelines/ does."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""`rollback-portal incidents | declare | propose | approve | watch | gate | register`, and what they end with."""
+"""Arguments and exit codes of `rollback-portal incidents|declare|propose|approve|watch|gate|register`."""
 
 from __future__ import annotations
 
@@ -10,12 +10,18 @@ from dataclasses import dataclass
 from typing import Any
 
 from rollback_portal.client import incidents, releases, rollbacks, watching
-from rollback_portal.client.portal import Away, Misused, Portal, Refusal, from_environment
-from rollback_portal.client.terminal import say
-from rollback_portal.distribution import called
+from rollback_portal.client.api_client import (
+    PortalClient,
+    RejectedError,
+    UnavailableError,
+    UsageError,
+    from_environment,
+)
+from rollback_portal.client.terminal import print_message
+from rollback_portal.distribution import format_command
 
-DONE, NO, MISUSED, REFUSED, AWAY, INTERRUPTED = 0, 1, 2, 3, 4, 130
-ENDS = """exit codes:
+EXIT_OK, EXIT_NEGATIVE, EXIT_USAGE, EXIT_REJECTED, EXIT_UNAVAILABLE, EXIT_INTERRUPTED = 0, 1, 2, 3, 4, 130
+EXIT_CODES_HELP = """exit codes:
   0  done; the gate is open; the rollback succeeded
   1  the gate is closed; the rollback ended otherwise
   2  the command line, PORTAL_URL or PORTAL_TOKEN does not say enough; nothing was done
@@ -25,88 +31,95 @@ ENDS = """exit codes:
 
 @dataclass(frozen=True)
 class Command:
-    """What one word does, and how its answer reads. `ends` gives the exit code where an answer can be no."""
+    """A subcommand's handler and formatter. `is_success` sets the exit code if the result can be negative."""
 
-    about: str
-    do: Callable[[Portal, Namespace], Any]
-    told: Callable[[Any], str] | None = None
-    ends: Callable[[Any], bool] = lambda _: True
+    description: str
+    run: Callable[[PortalClient, Namespace], Any]
+    format_result: Callable[[Any], str] | None = None
+    is_success: Callable[[Any], bool] = lambda _: True
 
 
 COMMANDS = {
-    "incidents": Command("List open incidents.", incidents.incidents, incidents.told),
-    "declare": Command("Declare an incident.", incidents.declare, incidents.declared),
-    "propose": Command("Propose a rollback for an incident.", rollbacks.propose, rollbacks.proposed),
-    "approve": Command("Approve or reject what waits for you.", rollbacks.approve, rollbacks.voted),
-    "watch": Command("Watch an incident or a rollback until it is over.", watching.watch, ends=bool),
-    "gate": Command("Ask whether a version may go out.", releases.gate, releases.verdict, lambda it: it["pass"]),
-    "register": Command("Register a deployment.", releases.register, releases.registered),
+    "incidents": Command("List open incidents.", incidents.list_incidents, incidents.format_incidents),
+    "declare": Command("Declare an incident.", incidents.declare, incidents.format_declaration),
+    "propose": Command("Propose a rollback for an incident.", rollbacks.propose, rollbacks.format_proposal),
+    "approve": Command("Approve or reject what waits for you.", rollbacks.approve, rollbacks.format_vote_result),
+    "watch": Command("Watch an incident or a rollback until it is over.", watching.watch, is_success=bool),
+    "gate": Command(
+        "Ask whether a version may go out.",
+        releases.check_gate,
+        releases.format_verdict,
+        lambda verdict: verdict["pass"],
+    ),
+    "register": Command("Register a deployment.", releases.register, releases.format_registration),
 }
 
 
 def main(arguments: Sequence[str]) -> int:
-    """Run one command; returns its exit code."""
-    given = _parser().parse_args(arguments)
-    command, name = COMMANDS[given.command], called(f"portal {given.command}")
+    """Run one subcommand and return its exit code."""
+    args = _build_parser().parse_args(arguments)
+    command, program_name = COMMANDS[args.command], format_command(f"portal {args.command}")
     for stream in (sys.stdout, sys.stderr):
-        stream.reconfigure(errors="replace")  # type: ignore[union-attr]  # a terminal may lack a sign
+        stream.reconfigure(errors="replace")  # type: ignore[union-attr]  # the terminal may lack a character
     try:
-        answer = command.do(from_environment(), given)
-        if command.told:
-            print(json.dumps(answer, ensure_ascii=False, indent=2) if given.json else command.told(answer))
-        return DONE if command.ends(answer) else NO
-    except Misused as misused:
-        say(f"{name}: {misused}")
-        return MISUSED
-    except Refusal as refusal:
-        if given.json:
-            print(json.dumps(refusal.problem, ensure_ascii=False, indent=2))
-        say(f"{name}: {refusal}")
-        return REFUSED
-    except Away as away:
-        say(f"{name}: {away}")
-        return AWAY
+        result = command.run(from_environment(), args)
+        if command.format_result:
+            print(json.dumps(result, ensure_ascii=False, indent=2) if args.json else command.format_result(result))
+        return EXIT_OK if command.is_success(result) else EXIT_NEGATIVE
+    except UsageError as usage_error:
+        print_message(f"{program_name}: {usage_error}")
+        return EXIT_USAGE
+    except RejectedError as rejection:
+        if args.json:
+            print(json.dumps(rejection.problem, ensure_ascii=False, indent=2))
+        print_message(f"{program_name}: {rejection}")
+        return EXIT_REJECTED
+    except UnavailableError as unavailable_error:
+        print_message(f"{program_name}: {unavailable_error}")
+        return EXIT_UNAVAILABLE
     except KeyboardInterrupt:
-        return INTERRUPTED
+        return EXIT_INTERRUPTED
 
 
-def _parser() -> ArgumentParser:
-    parser = ArgumentParser(called("portal"), epilog=ENDS, formatter_class=RawDescriptionHelpFormatter)
-    words = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
-    of = {}
+def _build_parser() -> ArgumentParser:
+    parser = ArgumentParser(
+        format_command("portal"), epilog=EXIT_CODES_HELP, formatter_class=RawDescriptionHelpFormatter
+    )
+    subparsers = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
+    parsers = {}
     for name, command in COMMANDS.items():
-        of[name] = words.add_parser(
+        parsers[name] = subparsers.add_parser(
             name,
-            help=command.about,
-            description=command.about,
-            epilog=ENDS,
+            help=command.description,
+            description=command.description,
+            epilog=EXIT_CODES_HELP,
             formatter_class=RawDescriptionHelpFormatter,
         )
-        of[name].add_argument("--json", action="store_true", help="print what the API answers")
+        parsers[name].add_argument("--json", action="store_true", help="print what the API answers")
     for name in ("declare", "gate", "register"):
-        of[name].add_argument("--service", metavar="SLUG", help="where there is more than one")
-        of[name].add_argument("--environment", metavar="NAME", help="the only one in production")
-    _add_incidents(of["incidents"], of["declare"])
-    _add_rollbacks(of["propose"], of["approve"])
-    of["watch"].add_argument("what", nargs="?", metavar="INC-12 or RB-7", help="the only open incident")
-    _add_releases(of["gate"], of["register"])
+        parsers[name].add_argument("--service", metavar="SLUG", help="where there is more than one")
+        parsers[name].add_argument("--environment", metavar="NAME", help="the only one in production")
+    _add_incident_arguments(parsers["incidents"], parsers["declare"])
+    _add_rollback_arguments(parsers["propose"], parsers["approve"])
+    parsers["watch"].add_argument("what", nargs="?", metavar="INC-12 or RB-7", help="the only open incident")
+    _add_release_arguments(parsers["gate"], parsers["register"])
     return parser
 
 
-def _add_incidents(listing: ArgumentParser, declare: ArgumentParser) -> None:
+def _add_incident_arguments(listing: ArgumentParser, declare: ArgumentParser) -> None:
     listing.add_argument("--all", action="store_true", help="also those that are over")
     listing.add_argument("--service", metavar="SLUG", help="only of this service")
     declare.add_argument("title", nargs="?", help="what is broken, in a few words; stakeholders read it")
-    declare.add_argument("--severity", type=_severity, metavar="P1", help="P0 to P3, or what you call it")
+    declare.add_argument("--severity", type=_normalise_severity, metavar="P1", help="P0 to P3, or what you call it")
     declare.add_argument("--summary", help="for those who work on it")
 
 
-def _severity(typed: str) -> str:
-    """Return P1 for p1; the portal knows what else it may be called."""
-    return typed.upper() if typed.upper() in ("P0", "P1", "P2", "P3") else typed
+def _normalise_severity(text: str) -> str:
+    """Upper-case p0 to p3. Any other name is passed on for the portal to resolve."""
+    return text.upper() if text.upper() in ("P0", "P1", "P2", "P3") else text
 
 
-def _add_rollbacks(propose: ArgumentParser, approve: ArgumentParser) -> None:
+def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser) -> None:
     propose.add_argument("incident", nargs="?", metavar="INC-12", help="the only open one")
     propose.add_argument("--playbook", metavar="SLUG", help="without it you pick one of those that are advised")
     propose.add_argument("--target", metavar="VERSION", help="the newest good one from before the incident")
@@ -124,7 +137,7 @@ def _add_rollbacks(propose: ArgumentParser, approve: ArgumentParser) -> None:
         )
 
 
-def _add_releases(gate: ArgumentParser, register: ArgumentParser) -> None:
+def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser) -> None:
     for parser in (gate, register):
         parser.add_argument("version")
         parser.add_argument("--commit", metavar="SHA", help="the commit that the version is built from")

@@ -1,53 +1,60 @@
-"""`incidents` and `declare`."""
+"""The `incidents` and `declare` subcommands."""
 
 from __future__ import annotations
 
 from argparse import Namespace
 from typing import Any
 
-from rollback_portal.client import places
-from rollback_portal.client.portal import Misused, Portal
-from rollback_portal.client.terminal import ago, ask, can_ask, choose, plain, table
-from rollback_portal.distribution import called
+from rollback_portal.client import lookup
+from rollback_portal.client.api_client import PortalClient, UsageError
+from rollback_portal.client.terminal import choose, format_age, format_table, is_interactive, prompt, sanitise
+from rollback_portal.distribution import format_command
 
 
-def incidents(portal: Portal, given: Namespace) -> list[dict[str, Any]]:
-    """Return what is open, the newest first, or all there ever was."""
-    return list(portal.every("/incidents", state=None if given.all else places.ACTIVE, service=given.service))
+def list_incidents(portal: PortalClient, args: Namespace) -> list[dict[str, Any]]:
+    """Return the open incidents, newest first, or all incidents with --all."""
+    return list(portal.paginate("/incidents", state=None if args.all else lookup.ACTIVE, service=args.service))
 
 
-def told(found: list[dict[str, Any]]) -> str:
-    """Return incidents as a table."""
-    if not found:
+def format_incidents(incidents: list[dict[str, Any]]) -> str:
+    if not incidents:
         return "No incident is open."
     rows = [
-        (one["reference"], one["severity"], one["state"].replace("_", " "), f"{one['service']} {one['environment']}",
-         ago(one["started_at"] or one["declared_at"]), one["title"])
-        for one in found
-    ]  # fmt: skip
-    return table(("", "", "STATE", "WHERE", "SINCE", "WHAT IS BROKEN"), rows)
+        (
+            incident["reference"],
+            incident["severity"],
+            incident["state"].replace("_", " "),
+            f"{incident['service']} {incident['environment']}",
+            format_age(incident["started_at"] or incident["declared_at"]),
+            incident["title"],
+        )
+        for incident in incidents
+    ]
+    return format_table(("", "", "STATE", "WHERE", "SINCE", "WHAT IS BROKEN"), rows)
 
 
-def declare(portal: Portal, given: Namespace) -> dict[str, Any]:
-    """Declare an incident; what was not said is asked in a terminal. Raises Misused where nobody can be asked."""
-    title = given.title or (ask("What is broken, in a few words?") if can_ask() else "")
+def declare(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+    """Declare an incident, prompting for missing details. Raises UsageError if there is no terminal."""
+    title = args.title or (prompt("What is broken, in a few words?") if is_interactive() else "")
     if not title:
-        raise Misused(f"Say what is broken: {called('portal declare')} 'TITLE'.")
-    severity = given.severity
+        raise UsageError(f"Say what is broken: {format_command('portal declare')} 'TITLE'.")
+    severity = args.severity
     if not severity:
-        known = portal.get("/severities")["items"]
-        otherwise = "Say how bad it is: --severity P1."
-        severity = choose("severity", known, lambda one: f"{one['severity']}  {one['meaning']}", otherwise)["severity"]
-    service, environment = places.place(portal, given.service, given.environment)
+        severities = portal.get("/severities")["items"]
+        hint = "Say how bad it is: --severity P1."
+        severity = choose("severity", severities, lambda option: f"{option['severity']}  {option['meaning']}", hint)[
+            "severity"
+        ]
+    service, environment = lookup.resolve_environment(portal, args.service, args.environment)
     body = {"title": title, "severity": severity, "service": service, "environment": environment}
-    declared: dict[str, Any] = portal.post("/incidents", {**body, "summary": given.summary})
-    return declared
+    incident: dict[str, Any] = portal.post("/incidents", {**body, "summary": args.summary})
+    return incident
 
 
-def declared(incident: dict[str, Any]) -> str:
-    """Return what to do next."""
+def format_declaration(incident: dict[str, Any]) -> str:
+    """Return a summary of the new incident and the suggested next commands."""
     reference = incident["reference"]
     return (
-        f"{plain(places.in_words(incident))}\n{incident['html_url']}\n"
-        f"Next: {called(f'portal propose {reference}')}, or {called(f'portal watch {reference}')}."
+        f"{sanitise(lookup.format_incident(incident))}\n{incident['html_url']}\n"
+        f"Next: {format_command(f'portal propose {reference}')}, or {format_command(f'portal watch {reference}')}."
     )

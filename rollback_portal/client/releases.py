@@ -1,4 +1,4 @@
-"""`gate` and `register`: what a deploy pipeline asks, and what it tells."""
+"""The `gate` and `register` subcommands, for deployment pipelines."""
 
 from __future__ import annotations
 
@@ -6,21 +6,21 @@ import os
 from argparse import Namespace
 from typing import Any
 
-from rollback_portal.client import places
-from rollback_portal.client.portal import Misused, Portal, Refusal
-from rollback_portal.client.terminal import plain
+from rollback_portal.client import lookup
+from rollback_portal.client.api_client import PortalClient, RejectedError, UsageError
+from rollback_portal.client.terminal import sanitise
 
 CI_VARIABLES = (("GITHUB_REF_NAME", "GITHUB_SHA"), ("CI_COMMIT_REF_NAME", "CI_COMMIT_SHA"))  # ref name, commit
 
 
-def gate(portal: Portal, given: Namespace) -> dict[str, Any]:
-    """Ask whether a version may go out."""
-    service, environment = places.place(portal, given.service, given.environment)
-    commit = given.commit or _get_ci_commit(given.version)
+def check_gate(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+    """Ask whether a version may be deployed."""
+    service, environment = lookup.resolve_environment(portal, args.service, args.environment)
+    commit = args.commit or _get_ci_commit(args.version)
     verdict: dict[str, Any] = portal.get(
-        "/gate", service=service, environment=environment, version=given.version, commit=commit
+        "/gate", service=service, environment=environment, version=args.version, commit=commit
     )
-    return {**verdict, "service": service, "environment": environment, "version": given.version}
+    return {**verdict, "service": service, "environment": environment, "version": args.version}
 
 
 def _get_ci_commit(version: str) -> str | None:
@@ -31,47 +31,54 @@ def _get_ci_commit(version: str) -> str | None:
     return next((os.environ.get(sha) for ref, sha in CI_VARIABLES if os.environ.get(ref) == version), None)
 
 
-def verdict(found: dict[str, Any]) -> str:
-    """Return the answer with every reason."""
-    what = (
-        f"{found['version']} of {found['service']} may {'' if found['pass'] else 'not '}go to {found['environment']}."
+def format_verdict(verdict: dict[str, Any]) -> str:
+    """Format the gate's verdict with all its reasons."""
+    headline = (
+        f"{verdict['version']} of {verdict['service']} may {'' if verdict['pass'] else 'not '}go to "
+        f"{verdict['environment']}."
     )
-    return plain("\n".join([what, *(f"- {reason}" for reason in found["reasons"])]))
+    return sanitise("\n".join([headline, *(f"- {reason}" for reason in verdict["reasons"])]))
 
 
-def register(portal: Portal, given: Namespace) -> dict[str, Any]:
-    """Register a deployment. One that was registered by an earlier try of the same job is left as it is."""
-    if not given.reference:
-        raise Misused("Give the host's own id of the deployment, by which it can be put back: --reference ID.")
-    service, environment = places.place(portal, given.service, given.environment)
+def register(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+    """Register a deployment. If an earlier attempt of the same job registered it, return that one unchanged."""
+    if not args.reference:
+        raise UsageError("Give the host's own id of the deployment, by which it can be put back: --reference ID.")
+    service, environment = lookup.resolve_environment(portal, args.service, args.environment)
     body = {
         "service": service,
         "environment": environment,
-        "version": given.version,
-        "reference": given.reference,
-        "commit": given.commit,
-        "author": given.author,
-        "summary": given.summary,
-        "flags": given.flag,
-        "playbook": given.playbook,
+        "version": args.version,
+        "reference": args.reference,
+        "commit": args.commit,
+        "author": args.author,
+        "summary": args.summary,
+        "flags": args.flag,
+        "playbook": args.playbook,
     }
     try:
-        registered: dict[str, Any] = portal.post("/deployments", body)
-    except Refusal as refusal:
-        if not (known := _registered(portal, body, refusal)):
+        deployment: dict[str, Any] = portal.post("/deployments", body)
+    except RejectedError as error:
+        if not (existing := _find_existing_deployment(portal, body, error)):
             raise
-        return known
-    return registered
+        return existing
+    return deployment
 
 
-def _registered(portal: Portal, body: dict[str, Any], refusal: Refusal) -> dict[str, Any] | None:
-    if refusal.problem["status"] != 409:
+def _find_existing_deployment(
+    portal: PortalClient, body: dict[str, Any], error: RejectedError
+) -> dict[str, Any] | None:
+    if error.problem["status"] != 409:
         return None
-    same = ("reference", "version")
-    known = portal.get("/deployments", service=body["service"], environment=body["environment"], limit=200)["items"]
-    return next((one for one in known if all(one[name] == body[name] for name in same)), None)
+    identity_fields = ("reference", "version")
+    deployments = portal.get("/deployments", service=body["service"], environment=body["environment"], limit=200)[
+        "items"
+    ]
+    return next(
+        (deployment for deployment in deployments if all(deployment[name] == body[name] for name in identity_fields)),
+        None,
+    )
 
 
-def registered(deployment: dict[str, Any]) -> str:
-    """Return what is known now."""
-    return plain(f"{deployment['version']} is registered as {deployment['reference']}.")
+def format_registration(deployment: dict[str, Any]) -> str:
+    return sanitise(f"{deployment['version']} is registered as {deployment['reference']}.")

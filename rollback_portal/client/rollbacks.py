@@ -1,4 +1,4 @@
-"""`propose` and `approve`. What the portal demands is asked one by one in a terminal; elsewhere an option says it."""
+"""The `propose` and `approve` subcommands. Confirmations come from prompts in a terminal, or from options."""
 
 from __future__ import annotations
 
@@ -7,155 +7,181 @@ from argparse import Namespace
 from collections.abc import Iterator
 from typing import Any
 
-from rollback_portal.client import places
-from rollback_portal.client.portal import Misused, Portal, Refusal
-from rollback_portal.client.terminal import ask, can_ask, choose, clock, plain, say
-from rollback_portal.distribution import called
+from rollback_portal.client import lookup
+from rollback_portal.client.api_client import PortalClient, RejectedError, UsageError
+from rollback_portal.client.terminal import choose, format_time, is_interactive, print_message, prompt, sanitise
+from rollback_portal.distribution import format_command
 
-OTHER_WORDS = {
+STATE_LABELS = {
     "granted": "approved by everybody needed",
     "queued": "approved by everybody needed, about to start",
     "needs_operator": "action needed",
 }
 
 
-def propose(portal: Portal, given: Namespace) -> dict[str, Any]:
-    """Propose a rollback. Where nobody else must approve, that starts it, and its losses are accepted first."""
-    incident = places.incident(portal, given.incident)
+def propose(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+    """Propose a rollback. If no other approval is needed this starts it, so its losses must be accepted first."""
+    incident = lookup.resolve_incident(portal, args.incident)
     body = {
-        "playbook": given.playbook or _advised(portal, incident),
-        "target": given.target,
-        "reason": given.reason,
-        "inputs": dict(_pair(each) for each in given.input),
-        "accepts": given.accept,
-        "confirm": given.confirm,
+        "playbook": args.playbook or _choose_playbook(portal, incident),
+        "target": args.target,
+        "reason": args.reason,
+        "inputs": dict(_parse_input(assignment) for assignment in args.input),
+        "accepts": args.accept,
+        "confirm": args.confirm,
     }
-    return _sent(portal, f"/incidents/{incident['id']}/rollbacks", body)
+    return _post_with_acceptance(portal, f"/incidents/{incident['id']}/rollbacks", body)
 
 
-def _advised(portal: Portal, incident: dict[str, Any]) -> str:
-    """Return the playbook that is picked among those that the portal advises, the best one first."""
+def _choose_playbook(portal: PortalClient, incident: dict[str, Any]) -> str:
+    """Let the user choose among the recommended playbooks, listed best first, and return its slug."""
     advice = portal.get(f"/incidents/{incident['id']}/advice")
-    ways = [one for one in advice["options"] if one["way"] == "rollback"]
-    if ways and can_ask():
-        say(f"{places.in_words(incident)}\n{advice['because']}")
-    picked = choose("playbook", ways, _way, "Say which playbook: --playbook SLUG.")
-    return str(picked["playbook"])
+    options = [option for option in advice["options"] if option["way"] == "rollback"]
+    if options and is_interactive():
+        print_message(f"{lookup.format_incident(incident)}\n{advice['because']}")
+    choice = choose("playbook", options, _format_option, "Say which playbook: --playbook SLUG.")
+    return str(choice["playbook"])
 
 
-def _way(option: dict[str, Any]) -> str:
-    known = option["run_minutes"] is not None
-    takes = f"{option['agree_minutes'] + option['run_minutes']} min with the approval" if known else "time not known"
-    return f"{option['playbook']}  ({takes}; {option['who_agrees']}; loses: {option['lost'] or 'nothing'})"
+def _format_option(option: dict[str, Any]) -> str:
+    has_estimate = option["run_minutes"] is not None
+    duration = (
+        f"{option['agree_minutes'] + option['run_minutes']} min with the approval" if has_estimate else "time not known"
+    )
+    return f"{option['playbook']}  ({duration}; {option['who_agrees']}; loses: {option['lost'] or 'nothing'})"
 
 
-def _pair(word: str) -> tuple[str, str]:
-    name, sign, value = word.partition("=")
-    if not sign:
-        raise Misused(f"--input {word}: write it as NAME=VALUE.")
+def _parse_input(assignment: str) -> tuple[str, str]:
+    name, separator, value = assignment.partition("=")
+    if not separator:
+        raise UsageError(f"--input {assignment}: write it as NAME=VALUE.")
     return name, value
 
 
-def proposed(rollback: dict[str, Any]) -> str:
-    """Return how it stands, and what to do next."""
+def format_proposal(rollback: dict[str, Any]) -> str:
+    """Return the rollback's status and the suggested next commands."""
     reference = rollback["reference"]
     return (
-        f"{title_of(rollback)}: {standing(rollback['approvals'], rollback['state'])}.\n{rollback['html_url']}\n"
-        f"Next: {called(f'portal watch {reference}')}. Approvers: {called(f'portal approve {reference}')}."
+        f"{format_title(rollback)}: "
+        f"{format_status(rollback['approvals'], rollback['state'])}.\n{rollback['html_url']}\n"
+        f"Next: {format_command(f'portal watch {reference}')}. Approvers: "
+        f"{format_command(f'portal approve {reference}')}."
     )
 
 
-def title_of(rollback: dict[str, Any]) -> str:
-    """Return what a rollback does."""
-    does = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
-    where = f"{rollback['service']} {rollback['environment']}"
-    return plain(f"{rollback['reference']}  {does} {where} to {rollback['target']['version']}")
+def format_title(rollback: dict[str, Any]) -> str:
+    verb = "Roll forward" if rollback["kind"] == "forward" else "Roll back"
+    location = f"{rollback['service']} {rollback['environment']}"
+    return sanitise(f"{rollback['reference']}  {verb} {location} to {rollback['target']['version']}")
 
 
-def standing(approvals: dict[str, Any], state: str) -> str:
-    """Return how many have approved and who is missing, or what came after that."""
+def format_status(approvals: dict[str, Any], state: str) -> str:
+    """Return the approval count and the missing roles, or the state once approval is over."""
     if state not in {"awaiting_approval", "open"}:
-        return OTHER_WORDS.get(state, state)
-    needed = sum(seat["needed"] for seat in approvals["required"])
-    given = [vote for vote in approvals["given"] if vote["decision"] == "approve"]
-    said = [vote["role"] for vote in given]
-    missing = [seat["role"].replace("|", " or ") for seat in approvals["required"] if _is_free(seat, said)]
-    until = approvals["due_at"] or approvals["expires_at"]
-    return plain(f"{len(given)} of {needed} approved, missing {' and '.join(missing)}, asked until {clock(until)}")
+        return STATE_LABELS.get(state, state)
+    required_count = sum(slot["needed"] for slot in approvals["required"])
+    approving_votes = [vote for vote in approvals["given"] if vote["decision"] == "approve"]
+    approving_roles = [vote["role"] for vote in approving_votes]
+    missing_roles = [
+        slot["role"].replace("|", " or ") for slot in approvals["required"] if _is_unfilled(slot, approving_roles)
+    ]
+    deadline = approvals["due_at"] or approvals["expires_at"]
+    return sanitise(
+        f"{len(approving_votes)} of {required_count} approved, missing {' and '.join(missing_roles)}, "
+        f"asked until {format_time(deadline)}"
+    )
 
 
-def _is_free(seat: dict[str, Any], said: list[str]) -> bool:
-    return sum(role in seat["role"].split("|") for role in said) < seat["needed"]
+def _is_unfilled(slot: dict[str, Any], approving_roles: list[str]) -> bool:
+    return sum(role in slot["role"].split("|") for role in approving_roles) < slot["needed"]
 
 
-def approve(portal: Portal, given: Namespace) -> dict[str, Any]:
-    """Approve or reject what waits for this person, or one rollback by its reference. Reads it out before the vote."""
-    asked, path = _asked(portal, given.rollback)
-    if given.plan and given.plan != asked["plan_hash"]:
-        raise Misused(f"The plan has changed: it is {asked['plan_hash']} now. Nothing was approved. Read it again.")
-    say("\n".join(_contents(asked)))
-    decision = "reject" if given.reject else "approve"
-    will_be_asked = decision == "approve" and (asked["losses"] or asked["confirm"])
-    if can_ask() and not given.yes and not will_be_asked and ask(f"{decision.capitalize()} it? Type yes:") != "yes":
-        raise Misused("Nothing was decided.")
-    vote = {"decision": decision, "plan_hash": asked["plan_hash"], "note": given.note}
-    return _sent(portal, path, {**vote, "accepts": given.accept, "confirm": given.confirm})
+def approve(portal: PortalClient, args: Namespace) -> dict[str, Any]:
+    """Approve or reject a pending request, or a rollback given by reference. Prints the details first."""
+    subject, path = _resolve_vote_subject(portal, args.rollback)
+    if args.plan and args.plan != subject["plan_hash"]:
+        raise UsageError(
+            f"The plan has changed: it is {subject['plan_hash']} now. Nothing was approved. Read it again."
+        )
+    print_message("\n".join(_iter_review_lines(subject)))
+    decision = "reject" if args.reject else "approve"
+    needs_acceptance = decision == "approve" and (subject["losses"] or subject["confirm"])
+    if (
+        is_interactive()
+        and not args.yes
+        and not needs_acceptance
+        and prompt(f"{decision.capitalize()} it? Type yes:") != "yes"
+    ):
+        raise UsageError("Nothing was decided.")
+    vote = {"decision": decision, "plan_hash": subject["plan_hash"], "note": args.note}
+    return _post_with_acceptance(portal, path, {**vote, "accepts": args.accept, "confirm": args.confirm})
 
 
-def _asked(portal: Portal, named: str | None) -> tuple[dict[str, Any], str]:
-    """Return what is to be decided, and where the vote goes. Raises Misused where nothing waits."""
-    if named is None:
-        waiting = list(portal.every("/approvals"))
-        if not waiting:
-            raise Misused("Nothing waits for your approval. To see why, name the rollback: approve RB-7.")
-        picked = choose("request", waiting, _request, "Say which rollback: approve RB-7.")
-        open_runs = portal.every("/rollbacks", state="awaiting_approval") if picked["kind"] == "rollback.start" else ()
-        named = next((run["id"] for run in open_runs if run["plan_hash"] == picked["plan_hash"]), None)
-        if named is None:
-            return picked, f"/approvals/{picked['id']}/votes"
-    rollback = places.rollback(portal, named)
-    return {**rollback, "title": title_of(rollback)}, f"/rollbacks/{rollback['id']}/approvals"
+def _resolve_vote_subject(portal: PortalClient, reference: str | None) -> tuple[dict[str, Any], str]:
+    """Return the request or rollback to vote on and the API path for the vote.
+
+    Raises UsageError if nothing is pending.
+    """
+    if reference is None:
+        pending_requests = list(portal.paginate("/approvals"))
+        if not pending_requests:
+            raise UsageError("Nothing waits for your approval. To see why, name the rollback: approve RB-7.")
+        approval_request = choose("request", pending_requests, _format_request, "Say which rollback: approve RB-7.")
+        open_runs = (
+            portal.paginate("/rollbacks", state="awaiting_approval")
+            if approval_request["kind"] == "rollback.start"
+            else ()
+        )
+        reference = next((run["id"] for run in open_runs if run["plan_hash"] == approval_request["plan_hash"]), None)
+        if reference is None:
+            return approval_request, f"/approvals/{approval_request['id']}/votes"
+    rollback = lookup.resolve_rollback(portal, reference)
+    return {**rollback, "title": format_title(rollback)}, f"/rollbacks/{rollback['id']}/approvals"
 
 
-def _request(question: dict[str, Any]) -> str:
-    return f"{question['title']}, asked at {clock(question['asked_at'])} by {question['requester']}"
+def _format_request(question: dict[str, Any]) -> str:
+    return f"{question['title']}, asked at {format_time(question['asked_at'])} by {question['requester']}"
 
 
-def _contents(asked: dict[str, Any]) -> Iterator[str]:
-    """Yield what a voter should have read: the steps of a rollback and what speaks against it, or the facts."""
-    yield f"{asked['title']}, asked by {asked['requester']}"
-    yield from (f"  {step['position']:2}  {step['name']}" for step in asked.get("steps", ()))
-    yield from (f"  !   {found['text']}" for found in asked.get("findings", ()) if found["level"] != "ok")
-    yield from (f"  {fact['label']}: {fact['text']}" for fact in asked.get("facts", ()))
-    yield asked["html_url"]
+def _iter_review_lines(subject: dict[str, Any]) -> Iterator[str]:
+    """Yield what an approver should read: a rollback's steps and warnings, or the request's facts."""
+    yield f"{subject['title']}, asked by {subject['requester']}"
+    yield from (f"  {step['position']:2}  {step['name']}" for step in subject.get("steps", ()))
+    yield from (f"  !   {finding['text']}" for finding in subject.get("findings", ()) if finding["level"] != "ok")
+    yield from (f"  {fact['label']}: {fact['text']}" for fact in subject.get("facts", ()))
+    yield subject["html_url"]
 
 
-def voted(found: dict[str, Any]) -> str:
-    """Return what the vote has led to."""
-    approvals = found.get("approvals", found)
-    return f"Your vote counts: {standing(approvals, found['state'])}.\n{found['html_url']}"
+def format_vote_result(response: dict[str, Any]) -> str:
+    approvals = response.get("approvals", response)
+    return f"Your vote counts: {format_status(approvals, response['state'])}.\n{response['html_url']}"
 
 
-def _sent(portal: Portal, path: str, body: dict[str, Any]) -> dict[str, Any]:
-    """Send a deed. What the portal wants accepted is asked once it has said so: nobody accepts what is not theirs."""
+def _post_with_acceptance(portal: PortalClient, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    """POST a request; if the portal requires losses to be accepted, prompt and send it again.
+
+    Prompting only after the rejection means that the user accepts only what is required of them.
+    """
     try:
-        answer: dict[str, Any] = portal.post(path, body)
-    except Refusal as refusal:
-        if refusal.problem.get("field") not in {"accepts", "confirm"}:
+        response: dict[str, Any] = portal.post(path, body)
+    except RejectedError as error:
+        if error.problem.get("field") not in {"accepts", "confirm"}:
             raise
-        answer = portal.post(path, {**body, **_acceptance(refusal.problem, body)})
-    return answer
+        response = portal.post(path, {**body, **_prompt_for_acceptance(error.problem, body)})
+    return response
 
 
-def _acceptance(problem: dict[str, Any], body: dict[str, Any]) -> dict[str, Any]:
-    """Return `accepts` and `confirm` as the person gives them. Raises Misused where nobody can be asked."""
+def _prompt_for_acceptance(problem: dict[str, Any], body: dict[str, Any]) -> dict[str, Any]:
+    """Prompt for the `accepts` and `confirm` fields. Raises UsageError if there is no terminal."""
     losses, confirm = problem.get("required", []), problem.get("confirm", "")
-    unnamed = bool(confirm) and body["confirm"].casefold() != confirm.casefold()
-    if not can_ask():
-        options = [f"--accept {shlex.quote(loss)}" for loss in losses] + [f"--confirm {confirm}"] * unnamed
-        raise Misused("Nothing was done. Read what it does, then say that you accept it:\n  " + " \\\n  ".join(options))
+    needs_service_name = bool(confirm) and body["confirm"].casefold() != confirm.casefold()
+    if not is_interactive():
+        options = [f"--accept {shlex.quote(loss)}" for loss in losses] + [f"--confirm {confirm}"] * needs_service_name
+        raise UsageError(
+            "Nothing was done. Read what it does, then say that you accept it:\n  " + " \\\n  ".join(options)
+        )
     for loss in losses:
-        if ask(f"This is lost: {loss}\nI accept that. Type yes:") != "yes":
-            raise Misused("Nothing was done.")
-    typed = ask(f"Type the service name, {confirm}:") if unnamed else body["confirm"]
-    return {"accepts": [*body["accepts"], *losses], "confirm": typed}
+        if prompt(f"This is lost: {loss}\nI accept that. Type yes:") != "yes":
+            raise UsageError("Nothing was done.")
+    confirmation = prompt(f"Type the service name, {confirm}:") if needs_service_name else body["confirm"]
+    return {"accepts": [*body["accepts"], *losses], "confirm": confirmation}

@@ -1,4 +1,4 @@
-"""`watch`: an incident or a rollback as it goes on. What happens scrolls by; how it stands stays below it."""
+"""The `watch` subcommand: follows an incident or rollback, with events scrolling above its current status."""
 
 from __future__ import annotations
 
@@ -11,102 +11,107 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from rollback_portal.client import places
-from rollback_portal.client.portal import Away, Portal, Refusal
-from rollback_portal.client.rollbacks import standing, title_of
-from rollback_portal.client.terminal import clock, cut, plain
+from rollback_portal.client import lookup
+from rollback_portal.client.api_client import PortalClient, RejectedError, UnavailableError
+from rollback_portal.client.rollbacks import format_status, format_title
+from rollback_portal.client.terminal import fit_to_width, format_time, sanitise
 
-BEFORE = 8  # events from before one began to watch
-FIRST_PAUSE, LONGEST_PAUSE = 1.0, 15.0  # seconds until a dead line is opened again
-LOOK_AGAIN_AFTER = 0.5  # seconds: a step brings several events at once
-OVER = {"succeeded", "failed", "cancelled", "rejected", "expired", "superseded"}
-MARKS = {"succeeded": "✓", "failed": "✗", "skipped": "–", "running": "▶", "verifying": "▶", "unknown": "?"}
+BACKLOG_EVENT_COUNT = 8
+MIN_RECONNECT_SECONDS, MAX_RECONNECT_SECONDS = 1.0, 15.0
+MIN_REFRESH_SECONDS = 0.5  # a step emits several events in a burst
+FINAL_STATES = {"succeeded", "failed", "cancelled", "rejected", "expired", "superseded"}
+STEP_SYMBOLS = {"succeeded": "✓", "failed": "✗", "skipped": "–", "running": "▶", "verifying": "▶", "unknown": "?"}
 
 
-def watch(portal: Portal, given: Namespace) -> bool:
-    """Follow until the rollback, or the incident, is over. Returns whether it ended well."""
-    watched = Watched(portal, given.what)
-    screen = Screen(as_json=given.json)
-    past: deque[dict[str, Any]] = deque(maxlen=BEFORE)
-    after = 0
-    for event in portal.every(f"/incidents/{watched.incident['id']}/timeline"):
-        past.append(event)
-        after = event["seq"]
-    screen.show([*past], watched.lines())
-    if watched.is_over:
-        return watched.ended_well
-    for news in _events(portal, watched.incident["id"], after):
-        if isinstance(news, Away):
-            screen.show([], [f"Reconnecting: {news}", *watched.lines()])
+def watch(portal: PortalClient, args: Namespace) -> bool:
+    """Follow the rollback or incident until it ends. Return True if it ended successfully."""
+    target = WatchTarget(portal, args.what)
+    screen = Screen(as_json=args.json)
+    backlog: deque[dict[str, Any]] = deque(maxlen=BACKLOG_EVENT_COUNT)
+    last_seq = 0
+    for event in portal.paginate(f"/incidents/{target.incident['id']}/timeline"):
+        backlog.append(event)
+        last_seq = event["seq"]
+    screen.show([*backlog], target.format_status_lines())
+    if target.is_finished:
+        return target.has_succeeded
+    for update in _stream_with_reconnect(portal, target.incident["id"], last_seq):
+        if isinstance(update, UnavailableError):
+            screen.show([], [f"Reconnecting: {update}", *target.format_status_lines()])
             continue
-        watched.look_again(news is not None)
-        screen.show([news] if news else [], watched.lines())
-        if watched.is_over:
+        target.refresh(update is not None)
+        screen.show([update] if update else [], target.format_status_lines())
+        if target.is_finished:
             break
-    return watched.ended_well
+    return target.has_succeeded
 
 
-class Watched:
-    """An incident, and its newest rollback or the one that was named."""
+class WatchTarget:
+    """An incident with its latest rollback, or with the rollback that the user named."""
 
-    def __init__(self, portal: Portal, what: str | None) -> None:
+    def __init__(self, portal: PortalClient, reference: str | None) -> None:
         self._portal = portal
-        self._named = places.rollback(portal, what)["id"] if what and what.upper().startswith("RB-") else None
+        self._rollback_id = (
+            lookup.resolve_rollback(portal, reference)["id"]
+            if reference and reference.upper().startswith("RB-")
+            else None
+        )
         self.rollback: dict[str, Any] | None = None
         self.incident: dict[str, Any] = {}
-        if self._named:
-            self.rollback = portal.get(f"/rollbacks/{self._named}")
+        if self._rollback_id:
+            self.rollback = portal.get(f"/rollbacks/{self._rollback_id}")
             self.incident = portal.get(f"/incidents/{self.rollback['incident']}")
         else:
-            self.incident = places.incident(portal, what)
-        self._looked_at, self._is_old = 0.0, True
-        self.look_again(True)
+            self.incident = lookup.resolve_incident(portal, reference)
+        self._refreshed_at, self._is_stale = 0.0, True
+        self.refresh(True)
 
-    def look_again(self, something_happened: bool) -> None:
-        """Ask how it stands, unless that was just done: then the next sign of life is soon enough."""
-        self._is_old = self._is_old or something_happened
-        if not self._is_old or time.monotonic() - self._looked_at < LOOK_AGAIN_AFTER:
+    def refresh(self, has_new_event: bool) -> None:
+        """Reload the status if it is stale. Throttled: a skipped reload happens at the next event or heartbeat."""
+        self._is_stale = self._is_stale or has_new_event
+        if not self._is_stale or time.monotonic() - self._refreshed_at < MIN_REFRESH_SECONDS:
             return
         try:
             self.incident = self._portal.get(f"/incidents/{self.incident['id']}")
-            newest = self._named or self._newest()
-            self.rollback = self._portal.get(f"/rollbacks/{newest}") if newest else None
-        except Away:
-            return  # the stream says so as well, and goes on when it can
-        self._looked_at, self._is_old = time.monotonic(), False
+            rollback_id = self._rollback_id or self._get_latest_rollback_id()
+            self.rollback = self._portal.get(f"/rollbacks/{rollback_id}") if rollback_id else None
+        except UnavailableError:
+            return  # the stream reports the outage and reconnects
+        self._refreshed_at, self._is_stale = time.monotonic(), False
 
-    def _newest(self) -> str | None:
+    def _get_latest_rollback_id(self) -> str | None:
         try:
             runs = self._portal.get("/rollbacks", incident=self.incident["id"], limit=1)["items"]
-        except Refusal:  # stakeholders read what happens, and not how
+        except RejectedError:  # stakeholders may not read rollbacks
             return None
         return str(runs[0]["id"]) if runs else None
 
     @property
-    def is_over(self) -> bool:
-        """Whether nothing more will come of it."""
-        if self._named and self.rollback:
-            return self.rollback["state"] in OVER
+    def is_finished(self) -> bool:
+        """Whether the named rollback has ended or, if none was named, the incident is resolved."""
+        if self._rollback_id and self.rollback:
+            return self.rollback["state"] in FINAL_STATES
         return bool(self.incident["resolved_at"])
 
     @property
-    def ended_well(self) -> bool:
-        """Whether the rollback has succeeded; an incident that is resolved is over for good."""
-        return self.rollback["state"] == "succeeded" if self._named and self.rollback else True
+    def has_succeeded(self) -> bool:
+        """Whether the named rollback succeeded. Always true when watching an incident."""
+        return self.rollback["state"] == "succeeded" if self._rollback_id and self.rollback else True
 
-    def lines(self) -> list[str]:
-        """Return how it stands."""
-        told = [f"{places.in_words(self.incident)} ({self.incident['state'].replace('_', ' ')})"]
-        return told + run_lines(self.rollback) if self.rollback else told
+    def format_status_lines(self) -> list[str]:
+        lines = [f"{lookup.format_incident(self.incident)} ({self.incident['state'].replace('_', ' ')})"]
+        return lines + run_lines(self.rollback) if self.rollback else lines
 
 
 def run_lines(run: dict[str, Any]) -> list[str]:
     """Return a run's state and steps, followed by the reason if it failed or was cancelled."""
-    lines = [f"{title_of(run)}: {standing(run['approvals'], run['state'])}"]
+    lines = [f"{format_title(run)}: {format_status(run['approvals'], run['state'])}"]
     for step in run["steps"]:
-        not_run = run["state"] in OVER and step["state"] == "pending"
+        not_run = run["state"] in FINAL_STATES and step["state"] == "pending"
         message = step["message"] or ("Not run" if not_run else "")
-        lines.append(f"  {MARKS.get(step['state'], '·')} {step['position']:2}  {step['name']}  {message}".rstrip())
+        lines.append(
+            f"  {STEP_SYMBOLS.get(step['state'], '·')} {step['position']:2}  {step['name']}  {message}".rstrip()
+        )
     if run["state"] == "needs_operator":
         lines.append(f"Action needed: {run['html_url']}")
     elif run["state"] in {"failed", "cancelled"}:
@@ -115,49 +120,55 @@ def run_lines(run: dict[str, Any]) -> list[str]:
 
 
 class Screen:
-    """Prints events; on a terminal the lines below them are written anew each time."""
+    """Prints events. On a terminal, the status lines below them are redrawn each time."""
 
     def __init__(self, *, as_json: bool) -> None:
         self._as_json, self._is_live = as_json, sys.stdout.isatty() and not as_json
-        self._below = 0
-        self._told: Sequence[str] = ()
+        self._status_height = 0
+        self._last_status: Sequence[str] = ()
 
-    def show(self, events: Sequence[dict[str, Any]], below: Sequence[str]) -> None:
-        """Print what happened, and how it stands now."""
+    def show(self, events: Sequence[dict[str, Any]], status_lines: Sequence[str]) -> None:
+        """Print new events and the current status."""
         if self._as_json:
             lines = [json.dumps(event, ensure_ascii=False) for event in events]
         else:
-            lines = [f"{clock(event['occurred_at'], seconds=True)}  {plain(event['text'])}" for event in events]
+            lines = [
+                f"{format_time(event['occurred_at'], seconds=True)}  {sanitise(event['text'])}" for event in events
+            ]
         if not self._is_live:
-            heads = [line for line in below if not line.startswith(" ")]  # events tell of the steps
-            changed = [] if self._as_json else [line for line in heads if line not in self._told]
-            self._told = below
-            self._write([*lines, *changed])
+            headlines = [line for line in status_lines if not line.startswith(" ")]  # events already cover the steps
+            new_headlines = [] if self._as_json else [line for line in headlines if line not in self._last_status]
+            self._last_status = status_lines
+            self._write([*lines, *new_headlines])
             return
-        rows = shutil.get_terminal_size().lines - 2
-        told = [cut(plain(line).replace("\n", " ")) for line in ["", *below][:rows]]
-        back = f"\x1b[{self._below}A\x1b[J" if self._below else ""  # up to where it began, and clear from there
-        self._below = len(told)
-        self._write([*lines, *told], back)
+        max_rows = shutil.get_terminal_size().lines - 2
+        visible_status = [fit_to_width(sanitise(line).replace("\n", " ")) for line in ["", *status_lines][:max_rows]]
+        erase_sequence = (
+            f"\x1b[{self._status_height}A\x1b[J" if self._status_height else ""
+        )  # cursor up, then clear to the end of the screen
+        self._status_height = len(visible_status)
+        self._write([*lines, *visible_status], erase_sequence)
 
-    def _write(self, lines: Sequence[str], back: str = "") -> None:
-        if lines or back:
-            sys.stdout.write(back + "".join(f"{line}\n" for line in lines))
+    def _write(self, lines: Sequence[str], erase_sequence: str = "") -> None:
+        if lines or erase_sequence:
+            sys.stdout.write(erase_sequence + "".join(f"{line}\n" for line in lines))
             sys.stdout.flush()
 
 
-def _events(portal: Portal, incident: str, after: int) -> Iterator[dict[str, Any] | Away | None]:
-    """Yield events, signs of life, and why nothing comes while the line cannot be opened again."""
-    pause, lost = FIRST_PAUSE, False
+def _stream_with_reconnect(
+    portal: PortalClient, incident_id: str, after: int
+) -> Iterator[dict[str, Any] | UnavailableError | None]:
+    """Yield events, None for heartbeats, and the error while reconnecting with exponential backoff."""
+    delay, was_disconnected = MIN_RECONNECT_SECONDS, False
     while True:
         try:
-            for event in portal.stream(f"/incidents/{incident}/stream", after):
-                pause, lost = FIRST_PAUSE, False
+            for event in portal.stream(f"/incidents/{incident_id}/stream", after):
+                delay, was_disconnected = MIN_RECONNECT_SECONDS, False
                 after = event["seq"] if event else after
                 yield event
-        except Away as away:
-            if lost:  # streams end now and then, and go on at once
-                yield away
-                time.sleep(pause)
-                pause = min(2 * pause, LONGEST_PAUSE)
-            lost = True
+        except UnavailableError as error:
+            if was_disconnected:  # streams end routinely; the first retry is immediate
+                yield error
+                time.sleep(delay)
+                delay = min(2 * delay, MAX_RECONNECT_SECONDS)
+            was_disconnected = True

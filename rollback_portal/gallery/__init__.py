@@ -1,5 +1,5 @@
-"""The gallery of the interface: every part with sample data, for people who build pages. Changes nothing."""
+"""The component gallery: every UI component with sample data, for developers. Read-only."""
 
-from rollback_portal.gallery.pages import PAGES, gallery, sample
+from rollback_portal.gallery.pages import PAGES, build_sample_context, gallery
 
-__all__ = ["PAGES", "gallery", "sample"]
+__all__ = ["PAGES", "build_sample_context", "gallery"]

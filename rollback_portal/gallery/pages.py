@@ -1,4 +1,4 @@
-"""The pages of the gallery and the one story they tell. Reads nothing, changes nothing."""
+"""The gallery's pages and their shared sample scenario. Does not use the database."""
 
 from __future__ import annotations
 
@@ -11,48 +11,51 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.shortcuts import render
 from django.utils import timezone
 
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.picker import Choice, Listed
-from rollback_portal.gallery import agreement, run
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.picker import Choice, StaticPicker
+from rollback_portal.gallery import approval, run
 
 PAGES = ("parts", "now", "approval", "run", "question", "status", "log")
-ROOMS = ("Now", "Incidents", "Rollbacks", "Services", "Playbooks", "Audit")
+NAV_SECTIONS = ("Now", "Incidents", "Rollbacks", "Services", "Playbooks", "Audit")
 ROLES = [("founder", "Founder"), ("lead", "Technical Lead")]
 
 
 class SampleForm(forms.Form):
-    """One field of each kind, one of them wrong."""
+    """One field of each kind, including one with a validation error."""
 
     reason = forms.CharField(label="Reason", help_text="Shown in the record, not to agencies.")
     gives_up = forms.CharField(label="Gives up after")
     provider = forms.ChoiceField(label="Provider", choices=[("vercel", "Vercel"), ("upstash", "Upstash")])
-    where = PickOne(label="Where", required=False, empty="Everywhere")
+    where = PickerField(label="Where", required=False, empty="Everywhere")
     note = forms.CharField(label="Note", widget=forms.Textarea(attrs={"rows": 2}), required=False)
     roles = forms.MultipleChoiceField(choices=ROLES, widget=forms.CheckboxSelectMultiple, required=False)
     accept = forms.BooleanField(label="I accept that 38 share links stop opening.", required=False)
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        let_choose(self, where=Listed("environment", [Choice(f"shop-{one}", f"Shop {one}") for one in range(1, 21)]))
+        bind_pickers(
+            self,
+            where=StaticPicker("environment", [Choice(f"shop-{number}", f"Shop {number}") for number in range(1, 21)]),
+        )
 
     def clean_gives_up(self) -> str:
-        """Refuse the value the gallery sends, to show what an error looks like."""
+        """Always fail, to show what a field error looks like."""
         raise forms.ValidationError("Give at least 5 s.")
 
 
 @login_not_required
 def gallery(request: HttpRequest, page: str = "parts") -> HttpResponse:
-    """One page of the gallery; the names are in PAGES."""
+    """Render one of the gallery pages in PAGES."""
     if page not in PAGES:
         raise Http404
-    return render(request, f"gallery/{page}.html", sample(timezone.now()))
+    return render(request, f"gallery/{page}.html", build_sample_context(timezone.now()))
 
 
-def sample(now: datetime) -> dict[str, Any]:
-    """Everything the gallery shows, told as one story that is thirteen minutes old."""
+def build_sample_context(now: datetime) -> dict[str, Any]:
+    """Return the context of all gallery pages: one incident that started thirteen minutes ago."""
     start = now - timedelta(minutes=12, seconds=48)
     return {
-        **_frame(now),
+        **_build_shell_context(now),
         "history": {"place": "7 shown", "onward_url": "#"},
         "now": now,
         "start": start,
@@ -64,19 +67,22 @@ def sample(now: datetime) -> dict[str, Any]:
         "asked": now - timedelta(minutes=5),
         "due": now + timedelta(seconds=168),
         "form": SampleForm({"reason": "Agencies cannot open links", "gives_up": "0 s", "provider": "vercel"}),
-        **run.story(now),
-        **agreement.story(now),
+        **run.build_context(now),
+        **approval.build_context(now),
     }
 
 
-def _frame(now: datetime) -> dict[str, Any]:
-    waiting = {"title": "Roll back portal → v2.30.4", "url": "#", "due_at": now + timedelta(seconds=168)}
+def _build_shell_context(now: datetime) -> dict[str, Any]:
+    pending_item = {"title": "Roll back portal → v2.30.4", "url": "#", "due_at": now + timedelta(seconds=168)}
     links = ("home_url", "profile_url", "switch_url", "sign_out_url")
     return {
-        "nav": [{"title": room, "url": f"#{room.lower()}", "current": room == "Rollbacks"} for room in ROOMS],
+        "nav": [
+            {"title": section, "url": f"#{section.lower()}", "current": section == "Rollbacks"}
+            for section in NAV_SECTIONS
+        ],
         "organisation": {"name": "Motion Mavericks"},
         "organisations": [{"name": "Motion Mavericks", "id": 1, "current": True}, {"name": "PartPulse", "id": 2}],
         "person": {"name": "Priya Nair", "email": "priya@motion-mavericks.example"},
-        "waiting": [waiting],
+        "waiting": [pending_item],
         "shell": dict.fromkeys(links, "#"),
     }

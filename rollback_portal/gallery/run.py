@@ -1,4 +1,4 @@
-"""Sample data of a run: readings, events, steps, the timeline, how the public parts did."""
+"""Sample data for a run: readings, events, steps, the timeline and public component status."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from datetime import datetime, timedelta
 from math import sin
 from typing import Any
 
-from rollback_portal.gallery.tables import rows
+from rollback_portal.gallery.tables import build_rows
 
-LAMPS = "name state text"
-WAITING = rows(
+INDICATOR_FIELDS = "name state text"
+PENDING_STEPS = build_rows(
     "position title line usual limit state",
     (4, "Clear 1,284 cached share links", "Upstash · cannot be undone", 20, 120, "pending"),
     (5, "Run 5 smoke checks", "Projects, milestones, playback, share links", 70, 300, "pending"),
@@ -18,31 +18,35 @@ WAITING = rows(
 )
 
 
-def story(now: datetime) -> dict[str, Any]:
-    """Everything about the run, seen at `now`."""
+def build_context(now: datetime) -> dict[str, Any]:
+    """Return the sample run as of `now`."""
     return {
-        "points": readings(now),
-        "rising": readings(now, peak_only=True),
-        "events": events(now),
-        "steps": [_done(), _verifying(now), _counted(), *WAITING],
-        "timeline": timeline(now),
-        "failing": rows("state since until", ("failing", _ago(now, 1020), _ago(now, 240)), ("partly", _ago(now, 240))),
-        "delayed": rows("state since", ("partly", _ago(now, 900))),
-        "bar_start": _ago(now, 1140),
-        "cancel_points": rows(
+        "points": build_readings(now),
+        "rising": build_readings(now, peak_only=True),
+        "events": build_chart_events(now),
+        "steps": [_build_succeeded_step(), _build_verifying_step(now), _build_row_count_step(), *PENDING_STEPS],
+        "timeline": build_timeline(now),
+        "failing": build_rows(
+            "state since until",
+            ("failing", _seconds_before(now, 1020), _seconds_before(now, 240)),
+            ("partly", _seconds_before(now, 240)),
+        ),
+        "delayed": build_rows("state since", ("partly", _seconds_before(now, 900))),
+        "bar_start": _seconds_before(now, 1140),
+        "cancel_points": build_rows(
             "state text",
             ("succeeded", "Stays: flags off, v2.30.4 on 2 of 3 addresses"),
             ("pending", "Not done: steps 3 to 7"),
             ("unknown", "Open: api address, for 2 min 29 s"),
         ),
-        "bad_lamps": rows(
-            LAMPS,
+        "bad_lamps": build_rows(
+            INDICATOR_FIELDS,
             ("Requested", "lit", "14:12:17"),
             ("Accepted", "cannot_tell", "no answer"),
             ("Serving", "disproved", "still v2.31.0"),
         ),
-        "new_lamps": rows(
-            LAMPS,
+        "new_lamps": build_rows(
+            INDICATOR_FIELDS,
             ("Requested", "lit", "14:12:17"),
             ("Accepted", "under_way", "asking"),
             ("Serving", "not_yet", "not yet"),
@@ -50,36 +54,35 @@ def story(now: datetime) -> dict[str, Any]:
     }
 
 
-def _ago(now: datetime, seconds: int) -> datetime:
+def _seconds_before(now: datetime, seconds: int) -> datetime:
     return now - timedelta(seconds=seconds)
 
 
-def readings(now: datetime, peak_only: bool = False) -> list[tuple[datetime, float | None]]:
-    """Errors in percent every ten seconds: quiet, risen, falling since the rollback was sent."""
-    return [(_ago(now, 1260 - 10 * number), _height(number, peak_only)) for number in range(126)]
+def build_readings(now: datetime, peak_only: bool = False) -> list[tuple[datetime, float | None]]:
+    """Return the error rate in percent every ten seconds: low, high, then falling after the rollback."""
+    return [(_seconds_before(now, 1260 - 10 * index), _get_error_rate(index, peak_only)) for index in range(126)]
 
 
-def _height(number: int, peak_only: bool) -> float:
-    minutes = number / 6
+def _get_error_rate(index: int, peak_only: bool) -> float:
+    minutes = index / 6
     if minutes > 18.2 and not peak_only:
         return max(11.4, 34 - (minutes - 18.2) * 9)
     if minutes > 7.5:
-        return max(0.0, min(34.0, 0.4 + (minutes - 7.5) ** 1.7 * 8) + sin(number * 1.3))
-    return 0.4 + 0.2 * sin(number)
+        return max(0.0, min(34.0, 0.4 + (minutes - 7.5) ** 1.7 * 8) + sin(index * 1.3))
+    return 0.4 + 0.2 * sin(index)
 
 
-def events(now: datetime) -> list[dict[str, Any]]:
-    """What happened along the chart."""
-    return rows(
+def build_chart_events(now: datetime) -> list[dict[str, Any]]:
+    return build_rows(
         "at label rest dotted",
-        (_ago(now, 988), "v2.31.0", "live"),
-        (_ago(now, 638), "Detected"),
-        (_ago(now, 162), "Approved"),
-        (_ago(now, 151), "Rollback sent", "", True),
+        (_seconds_before(now, 988), "v2.31.0", "live"),
+        (_seconds_before(now, 638), "Detected"),
+        (_seconds_before(now, 162), "Approved"),
+        (_seconds_before(now, 151), "Rollback sent", "", True),
     )
 
 
-def _done() -> dict[str, Any]:
+def _build_succeeded_step() -> dict[str, Any]:
     return {
         "position": 1,
         "title": "Stop new releases, turn off 2 flags",
@@ -88,12 +91,14 @@ def _done() -> dict[str, Any]:
         "used": 7,
         "usual": 6,
         "limit": 60,
-        "lamps": rows(LAMPS, *[(name, "lit", "14:12:15") for name in ("Requested", "Accepted", "Effective")]),
+        "lamps": build_rows(
+            INDICATOR_FIELDS, *[(name, "lit", "14:12:15") for name in ("Requested", "Accepted", "Effective")]
+        ),
     }
 
 
-def _verifying(now: datetime) -> dict[str, Any]:
-    sent = _ago(now, 151)
+def _build_verifying_step(now: datetime) -> dict[str, Any]:
+    sent_at = _seconds_before(now, 151)
     return {
         "position": 2,
         "title": "Put v2.30.4 back on 3 addresses",
@@ -101,35 +106,35 @@ def _verifying(now: datetime) -> dict[str, Any]:
         "state": "verifying",
         "usual": 125,
         "limit": 300,
-        "since": sent,
+        "since": sent_at,
         "open": True,
         "gives_up": "Gives up in 2 min 29 s and asks you. Nothing is sent twice.",
         "url": "#",
         "link": "Open in Vercel",
-        "lamps": rows(
-            LAMPS,
+        "lamps": build_rows(
+            INDICATOR_FIELDS,
             ("Requested", "lit", "sent 14:12:17"),
             ("Accepted", "lit", "Vercel said yes 14:12:18"),
             ("Serving", "under_way", "2 of 3 addresses so far"),
         ),
-        "proofs": rows(
+        "proofs": build_rows(
             "state fact text",
             ("passed", "portal.motion-mavericks.example", "v2.30.4 since 14:13:52"),
             ("passed", "share.motion-mavericks.example", "v2.30.4 since 14:14:31"),
             ("running", "api.motion-mavericks.example", "still v2.31.0, asked 3 s ago"),
         ),
-        "log": rows(
+        "log": build_rows(
             "number at text direction",
-            (41, sent, "POST /v1/projects/prj_portal/rollback/dpl_4Hc9nWbK", "sent"),
-            (42, _ago(now, 150), "201 accepted, empty answer", "answered"),
-            (43, _ago(now, 56), "portal address answers v2.30.4"),
-            (44, _ago(now, 17), "share address answers v2.30.4"),
-            (45, _ago(now, 3), "api address answers v2.31.0, ask again in 5 s"),
+            (41, sent_at, "POST /v1/projects/prj_portal/rollback/dpl_4Hc9nWbK", "sent"),
+            (42, _seconds_before(now, 150), "201 accepted, empty answer", "answered"),
+            (43, _seconds_before(now, 56), "portal address answers v2.30.4"),
+            (44, _seconds_before(now, 17), "share address answers v2.30.4"),
+            (45, _seconds_before(now, 3), "api address answers v2.31.0, ask again in 5 s"),
         ),
     }
 
 
-def _counted() -> dict[str, Any]:
+def _build_row_count_step() -> dict[str, Any]:
     return {
         "position": 3,
         "title": "No rows are missing",
@@ -137,7 +142,7 @@ def _counted() -> dict[str, Any]:
         "state": "pending",
         "usual": 5,
         "limit": 30,
-        "counts": rows(
+        "counts": build_rows(
             "name state before after difference lost",
             ("projects", "failed", "1,204", "1,201", "-3", "3"),
             ("share_links", "passed", "38,117", "38,122", "+5", "0"),
@@ -146,9 +151,9 @@ def _counted() -> dict[str, Any]:
     }
 
 
-def timeline(now: datetime) -> list[dict[str, Any]]:
-    """Entries of the record, newest first."""
-    told = rows(
+def build_timeline(now: datetime) -> list[dict[str, Any]]:
+    """Return timeline entries, newest first."""
+    entries = build_rows(
         "ago text icon actor note state of",
         (17, "Share address serves v2.30.4, 2 of 3", "", "", "", "verifying", "step"),
         (150, "Vercel accepted the rollback", "arrow-right"),
@@ -160,4 +165,6 @@ def timeline(now: datetime) -> list[dict[str, Any]]:
         (638, "Share link errors above 1 % for 2 min", "activity"),
         (988, "v2.31.0 went live", "rocket"),
     )
-    return [{**entry, "id": 900 - number, "at": _ago(now, entry["ago"])} for number, entry in enumerate(told)]
+    return [
+        {**entry, "id": 900 - index, "at": _seconds_before(now, entry["ago"])} for index, entry in enumerate(entries)
+    ]

@@ -1,10 +1,10 @@
-"""Write sample data as short tables."""
+"""A helper for writing sample data as compact tables."""
 
 from __future__ import annotations
 
 from typing import Any
 
 
-def rows(names: str, *values: tuple[Any, ...]) -> list[dict[str, Any]]:
-    """One dictionary per tuple, with the names in order; a tuple may be shorter than the names."""
-    return [dict(zip(names.split(), row, strict=False)) for row in values]
+def build_rows(field_names: str, *values: tuple[Any, ...]) -> list[dict[str, Any]]:
+    """Return one dict per tuple, keyed by the space-separated `field_names`. Tuples may omit trailing fields."""
+    return [dict(zip(field_names.split(), row, strict=False)) for row in values]

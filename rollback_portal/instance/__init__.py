@@ -1,1 +1,1 @@
-"""Installs, starts, supervises and stops the product. Needs the standard library only."""
+"""The launcher: installs, starts, supervises and stops the product. Uses only the standard library."""

@@ -1,4 +1,4 @@
-"""What runs: every process of an instance, with its command line and how it wants to be ended. Only data."""
+"""Specifications of an instance's child processes: their command lines and stop signals. Data only."""
 
 import signal
 import sys
@@ -7,51 +7,51 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from signal import SIGINT, SIGKILL, SIGQUIT, SIGTERM
 
-from rollback_portal.instance.data_dir import Places
-from rollback_portal.instance.environment import OWNERS_ONLY, Door
-from rollback_portal.instance.privileges import Runner
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.environment import OWNER_URL_VARIABLE, ListenAddress
+from rollback_portal.instance.privileges import DatabaseUser
 
 PYTHON = sys.executable
-THREADS = 4  # rollbacks that one worker advances at the same time
+WORKER_THREADS = 4  # concurrent rollbacks per worker
 
 
 @dataclass(frozen=True)
-class Child:
-    """One process: how to start it, and by which signals, gentlest first, to end it."""
+class ChildSpec:
+    """How to start a process, and the signals that stop it, gentlest first."""
 
     name: str
     command: tuple[str, ...]
     env: Mapping[str, str]
     ways_to_end: tuple[signal.Signals, ...] = (SIGTERM, SIGKILL)
-    with_us: signal.Signals = SIGTERM  # what the kernel sends it should we die
-    runner: Runner = field(default_factory=Runner)
-    output: Path | None = None  # where stdout goes when it is not the log
-    sockets: Path | None = None  # the folder it listens in, made again when somebody has tidied it away
-    goes_on_for: float = 0.0  # seconds for which it works on once it was told to end
+    with_us: signal.Signals = SIGTERM  # sent by the kernel if the supervisor dies
+    runner: DatabaseUser = field(default_factory=DatabaseUser)
+    output: Path | None = None  # None: stdout goes to the log
+    sockets: Path | None = None  # recreated if it has been deleted
+    lame_duck_seconds: float = 0.0  # how long it keeps serving after a stop signal
 
 
-# In the order of stopping. Children of one stage are told together, and the next stage waits for them.
-STAGES = (("worker", "web", "prepare", "setup-link"), ("simulators",), ("valkey",), ("postgres",))
+# In shutdown order. The children of a stage are signalled together, and the next stage waits for them.
+SHUTDOWN_STAGES = (("worker", "web", "prepare", "setup-link"), ("simulators",), ("valkey",), ("postgres",))
 
 
-def stage(name: str) -> int:
-    """Return when, in the order of stopping, the child's turn is (`worker-2` counts as `worker`)."""
+def get_shutdown_stage(name: str) -> int:
+    """Return the index of a child's shutdown stage (`worker-2` counts as `worker`)."""
     kind = "worker" if name.startswith("worker-") else name
-    return next(number for number, names in enumerate(STAGES) if kind in names)
+    return next(index for index, names in enumerate(SHUTDOWN_STAGES) if kind in names)
 
 
-def postgres(command: tuple[str, ...], env: Mapping[str, str], who: Runner, sockets: Path) -> Child:
-    """The database. SIGINT is its fast shutdown; SIGQUIT the immediate one, after which it has to recover."""
-    return Child("postgres", command, env, (SIGINT, SIGQUIT, SIGKILL), SIGINT, who, sockets=sockets)
+def build_postgres(command: tuple[str, ...], env: Mapping[str, str], user: DatabaseUser, socket_dir: Path) -> ChildSpec:
+    """Specify Postgres. SIGINT is its fast shutdown; SIGQUIT is immediate and requires crash recovery."""
+    return ChildSpec("postgres", command, env, (SIGINT, SIGQUIT, SIGKILL), SIGINT, user, sockets=socket_dir)
 
 
-def valkey(command: tuple[str, ...], env: Mapping[str, str], who: Runner, sockets: Path) -> Child:
-    """The broker."""
-    return Child("valkey", command, env, runner=who, sockets=sockets)
+def build_valkey(command: tuple[str, ...], env: Mapping[str, str], user: DatabaseUser, socket_dir: Path) -> ChildSpec:
+    """Specify the broker."""
+    return ChildSpec("valkey", command, env, runner=user, sockets=socket_dir)
 
 
-def simulators(places: Places, port: int, env: Mapping[str, str]) -> Child:
-    """The simulated providers. They print where each answers, and need neither Django nor a database."""
+def build_simulators(data_dir: DataDir, port: int, env: Mapping[str, str]) -> ChildSpec:
+    """Specify the provider simulators. They print their URLs and need neither Django nor a database."""
     command = (
         PYTHON,
         "-m",
@@ -59,43 +59,47 @@ def simulators(places: Places, port: int, env: Mapping[str, str]) -> Child:
         "--port",
         str(port),
         "--data-dir",
-        str(places.simulators),
+        str(data_dir.simulators),
     )
-    return Child("simulators", command, env, output=places.run / "simulators.txt")
+    return ChildSpec("simulators", command, env, output=data_dir.run / "simulators.txt")
 
 
-def prepare(env: Mapping[str, str], *, demo: bool, alone: bool = False, told: Path | None = None) -> Child:
-    """Migrations, grants, shipped playbooks and, for a demo, its world. Repeating it changes nothing.
+def build_prepare(
+    env: Mapping[str, str], *, demo: bool, single_node: bool = False, stdout_path: Path | None = None
+) -> ChildSpec:
+    """Specify the idempotent `prepare` command: migrations, grants, bundled playbooks and any demo data.
 
-    `alone`: no other machine can use this database, so keys that have changed were changed on purpose, and a data
-    directory that was moved or copied gets cookies of its own.
+    `single_node` means that no other machine can use this database. Changed keys are then treated as intentional, and a
+    moved or copied data directory gets new cookies.
     """
-    options = [*(["--demo"] if demo else []), *(["--alone"] if alone else [])]
-    return Child("prepare", (PYTHON, "manage.py", "prepare", *options), env, output=told)
+    options = [*(["--demo"] if demo else []), *(["--alone"] if single_node else [])]
+    return ChildSpec("prepare", (PYTHON, "manage.py", "prepare", *options), env, output=stdout_path)
 
 
-def setup_link(places: Places, env: Mapping[str, str]) -> Child:
-    """Prints the one-time link for the first administrator, or nothing when there is one. Runs once."""
-    return Child("setup-link", (PYTHON, "manage.py", "setup-link"), env, output=places.run / "setup-link.txt")
+def build_setup_link(data_dir: DataDir, env: Mapping[str, str]) -> ChildSpec:
+    """Specify the one-off command that prints the setup link if there is no administrator yet."""
+    return ChildSpec("setup-link", (PYTHON, "manage.py", "setup-link"), env, output=data_dir.run / "setup-link.txt")
 
 
-def web(door: Door, env: Mapping[str, str]) -> Child:
-    """Pages, API and streams. What it still answers is given 3 s to end when it stops."""
-    where = ("--host", door.host, "--port", str(door.port))
-    how = ("--timeout-graceful-shutdown", "3", "--no-access-log")
-    command = (PYTHON, "-m", "uvicorn", "rollback_portal.asgi:application", *where, *how)
-    return Child("web", command, _serving(env), goes_on_for=float(env.get("UVICORN_TIMEOUT_LAME_DUCK") or 0))
+def build_web(listen_address: ListenAddress, env: Mapping[str, str]) -> ChildSpec:
+    """Specify the web server. In-flight requests get 3 s to finish at shutdown."""
+    bind_options = ("--host", listen_address.host, "--port", str(listen_address.port))
+    server_options = ("--timeout-graceful-shutdown", "3", "--no-access-log")
+    command = (PYTHON, "-m", "uvicorn", "rollback_portal.asgi:application", *bind_options, *server_options)
+    return ChildSpec(
+        "web", command, _without_owner_url(env), lame_duck_seconds=float(env.get("UVICORN_TIMEOUT_LAME_DUCK") or 0)
+    )
 
 
-def worker(number: int, env: Mapping[str, str]) -> Child:
-    """One worker process. It also polls Postgres, so rollbacks go on while the broker is away."""
+def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:
+    """Specify a worker. It also polls Postgres, so rollbacks continue while the broker is down."""
     name = "worker" if number == 1 else f"worker-{number}"
-    pool = ("--pool", "threads", "--concurrency", str(THREADS), "-Q", "rollback,default")
-    quiet = ("--without-gossip", "--without-mingle", "-n", f"{name}-{env['PORTAL_INSTANCE']}@%h")
-    command = (PYTHON, "-m", "celery", "-A", "rollback_portal", "worker", *pool, *quiet)
-    return Child(name, command, _serving(env), with_us=SIGKILL)
+    pool_options = ("--pool", "threads", "--concurrency", str(WORKER_THREADS), "-Q", "rollback,default")
+    node_options = ("--without-gossip", "--without-mingle", "-n", f"{name}-{env['PORTAL_INSTANCE']}@%h")
+    command = (PYTHON, "-m", "celery", "-A", "rollback_portal", "worker", *pool_options, *node_options)
+    return ChildSpec(name, command, _without_owner_url(env), with_us=SIGKILL)
 
 
-def _serving(env: Mapping[str, str]) -> dict[str, str]:
-    """What serves requests and runs steps may not change the tables, so it is not told how."""
-    return {name: value for name, value in env.items() if name != OWNERS_ONLY}
+def _without_owner_url(env: Mapping[str, str]) -> dict[str, str]:
+    """Remove the table owner's URL: processes that serve requests or run steps must not alter the schema."""
+    return {name: value for name, value in env.items() if name != OWNER_URL_VARIABLE}

@@ -1,7 +1,8 @@
-"""Installs what a lock file of programs names, and writes these files anew.
+"""Installs the conda-forge builds listed in a lock file, and regenerates lock files.
 
-A line is a platform, a build as the channel keeps it (`folder/name-version-build.conda`, older ones `.tar.bz2`), and
-its SHA-256. What is asked for stands in pyproject.toml under `tool.rollback-portal`, by the name of the lock.
+Each line has a platform, a build's path in the channel (`folder/name-version-build.conda`, or `.tar.bz2` for older
+ones) and its SHA-256. The requirements are in pyproject.toml under `tool.rollback-portal`, keyed by the lock file's
+name.
 """
 
 import asyncio
@@ -28,7 +29,7 @@ from rattler.exceptions import GatewayError, InstallerError, SolverError
 from rollback_portal.instance.data_dir import ROOT
 
 CHANNEL = Channel("conda-forge")
-# What the locks are written for, with the oldest system there that the builds must run on.
+# The platforms to lock, each with the oldest system version that the builds must support.
 PLATFORMS = {
     "linux-64": ("__glibc", "2.28"),
     "linux-aarch64": ("__glibc", "2.28"),
@@ -37,59 +38,63 @@ PLATFORMS = {
 }
 
 
-async def put(lock: Path, into: Path, final: Path) -> None:
-    """Install what `lock` names for this machine into `into`, which will be moved to `final` and knows it already.
+async def install_lock(lock: Path, staging_dir: Path, final_prefix: Path) -> None:
+    """Install this platform's builds from `lock` into `staging_dir`, configured to run from `final_prefix`.
 
-    A platform that the lock leaves out gets the newest builds that fit. Raises rattler's InstallerError, for other
-    bytes than the lock names too, and for such a platform its GatewayError and SolverError.
+    A platform missing from the lock gets the latest compatible builds. Raises rattler's InstallerError, also for a
+    checksum mismatch, and for an unlocked platform GatewayError or SolverError.
     """
     lines = [line.split() for line in lock.read_text().splitlines()]
-    records = [_record(build, sha256) for platform, build, sha256 in lines if platform == str(Subdir.current())]
+    records = [
+        _build_repo_record(build, sha256) for platform, build, sha256 in lines if platform == str(Subdir.current())
+    ]
     if not records:
-        records = await solve([CHANNEL], _wanted(lock), virtual_packages=VirtualPackage.detect())
-    await install(records, into, show_progress=False, alternative_target_prefix=final)
+        records = await solve([CHANNEL], _read_requirements(lock), virtual_packages=VirtualPackage.detect())
+    await install(records, staging_dir, show_progress=False, alternative_target_prefix=final_prefix)
 
 
-async def renew(lock: Path) -> None:
-    """Write `lock` anew with the newest builds. A platform for which nothing fits is left out, and named."""
+async def update_lock(lock: Path) -> None:
+    """Rewrite `lock` with the latest builds. A platform that cannot be solved is reported and omitted."""
     lines: list[str] = []
     for platform, (system, version) in PLATFORMS.items():
-        oldest = GenericVirtualPackage(PackageName(system), Version(version), BuildString("0"))
+        oldest_system = GenericVirtualPackage(PackageName(system), Version(version), BuildString("0"))
         platforms = [Subdir(platform), Subdir("noarch")]
         try:
-            records = await solve([CHANNEL], _wanted(lock), platforms=platforms, virtual_packages=[oldest])
+            records = await solve(
+                [CHANNEL], _read_requirements(lock), platforms=platforms, virtual_packages=[oldest_system]
+            )
         except SolverError as error:
             print(f"{lock.name} leaves out {platform}: {error}", file=sys.stderr)
             continue
-        found = [(f"{record.subdir}/{record.file_name}", (record.sha256 or b"").hex()) for record in records]
-        lines += [f"{platform} {build} {sha256}\n" for build, sha256 in sorted(found)]
+        builds = [(f"{record.subdir}/{record.file_name}", (record.sha256 or b"").hex()) for record in records]
+        lines += [f"{platform} {build} {sha256}\n" for build, sha256 in sorted(builds)]
     lock.write_text("".join(lines))
 
 
-def _wanted(lock: Path) -> list[str]:
-    asked: list[str] = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["rollback-portal"][lock.stem]
-    return asked
+def _read_requirements(lock: Path) -> list[str]:
+    requirements: list[str] = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["rollback-portal"][lock.stem]
+    return requirements
 
 
-def _record(build: str, sha256: str) -> RepoDataRecord:
-    folder, file = build.split("/")
-    name, version, variant = file.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)
-    number = variant.rpartition("_")[2]
-    about = PackageRecord(
+def _build_repo_record(build: str, sha256: str) -> RepoDataRecord:
+    subdir, file_name = build.split("/")
+    name, version, variant = file_name.removesuffix(".conda").removesuffix(".tar.bz2").rsplit("-", 2)
+    build_number = variant.rpartition("_")[2]
+    package_record = PackageRecord(
         name,
         version,
         BuildString(variant),
-        int(number) if number.isdigit() else 0,
-        folder,
+        int(build_number) if build_number.isdigit() else 0,
+        subdir,
         sha256=bytes.fromhex(sha256),
     )
-    return RepoDataRecord(about, file, f"{CHANNEL.base_url}{build}", CHANNEL.base_url)
+    return RepoDataRecord(package_record, file_name, f"{CHANNEL.base_url}{build}", CHANNEL.base_url)
 
 
 def main(arguments: list[str]) -> None:
-    """LOCK INTO FINAL installs; LOCK alone is written anew."""
-    lock, *places = map(Path, arguments)
-    asyncio.run(put(lock, *places) if places else renew(lock))
+    """Install with the arguments LOCK STAGING_DIR FINAL_PREFIX, or update the lock file with LOCK alone."""
+    lock, *directories = map(Path, arguments)
+    asyncio.run(install_lock(lock, *directories) if directories else update_lock(lock))
 
 
 if __name__ == "__main__":
@@ -98,4 +103,4 @@ if __name__ == "__main__":
     except (GatewayError, InstallerError, SolverError) as error:
         print(error, file=sys.stderr, flush=True)
         os._exit(1)
-    os._exit(0)  # rattler's threads outlive its work, and would fall over a Python that is taking itself down
+    os._exit(0)  # rattler's threads outlive its work and would crash during interpreter shutdown

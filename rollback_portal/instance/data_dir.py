@@ -1,4 +1,4 @@
-"""The data directory: whose it is, what is in it, and the lock that lets one instance at a time use it."""
+"""The data directory: its layout, its marker file and the lock that limits it to one instance at a time."""
 
 import contextlib
 import fcntl
@@ -13,26 +13,26 @@ from typing import IO
 
 from rollback_portal import distribution
 from rollback_portal.instance.privileges import is_copied_link
-from rollback_portal.instance.terminal import Trouble
+from rollback_portal.instance.terminal import LauncherError
 
 ROOT = distribution.ROOT
-MARK = ".rollback-portal"  # without it we never delete anything, nor move in where something else lives
-PATIENCE = 30.0  # seconds to wait for a management command that uses the same directory
+MARKER_FILE = ".rollback-portal"  # without it, a directory is never emptied or adopted
+LOCK_WAIT_SECONDS = 30.0  # for a management command on the same directory
 
 
-class InUse(Trouble):
-    """Another command holds the data directory; `holder` says which."""
+class DataDirInUseError(LauncherError):
+    """Another command, described by `holder`, has locked the data directory."""
 
-    def __init__(self, text: str, holder: str) -> None:
-        super().__init__(text)
+    def __init__(self, message: str, holder: str) -> None:
+        super().__init__(message)
         self.holder = holder
 
 
-class Places:
-    """The names of everything inside one data directory."""
+class DataDir:
+    """The paths inside one data directory."""
 
     def __init__(self, data: Path) -> None:
-        self.data = data
+        self.root = data
         self.lock = data / "lock"
         self.keys = data / "keys"
         self.environment = data / "instance.env"
@@ -40,55 +40,57 @@ class Places:
         self.sign_ins = data / "demo-sign-ins.txt"
         self.demo_password = data / "demo-password"
         self.was_set_up = data / "was-set-up"
-        self.door = data / "door.json"
+        self.listen_address = data / "door.json"
         self.databases = data / "databases"
         self.simulators = data / "simulators"
         self.log = data / "log"
         self.run = data / "run"
 
     @property
-    def instance(self) -> str:
-        """A short name that follows from the place: cookies and process names carry it."""
-        return hashlib.sha256(str(self.data).encode()).hexdigest()[:8]
+    def instance_id(self) -> str:
+        """A short id derived from the path, used in cookie and process names."""
+        return hashlib.sha256(str(self.root).encode()).hexdigest()[:8]
 
     @property
-    def whereabouts(self) -> str:
-        """Where everything is that a backup needs, for people."""
-        return f"{self.data} and {self.databases.resolve()}" if self.databases.is_symlink() else str(self.data)
+    def location_description(self) -> str:
+        """The directories that a backup must include, formatted for display."""
+        return f"{self.root} and {self.databases.resolve()}" if self.databases.is_symlink() else str(self.root)
 
-    def make(self) -> None:
-        """Make the directory and what belongs in it. Raises Trouble if it cannot be, or is not ours."""
+    def create(self) -> None:
+        """Create the directory and its subdirectories. Raises LauncherError if it is unwritable or not ours."""
         try:
-            self._move_in()
-            for folder in (self.simulators, self.log, self.run):
-                folder.mkdir(mode=0o700, exist_ok=True)
-            probe = self.data / "writable"
+            self._claim()
+            for directory in (self.simulators, self.log, self.run):
+                directory.mkdir(mode=0o700, exist_ok=True)
+            probe = self.root / "writable"
             probe.touch()
             probe.unlink()
         except OSError as error:
-            raise Trouble(
-                f"the data directory {self.data} cannot be written ({error.strerror}). Nothing was started. "
+            raise LauncherError(
+                f"the data directory {self.root} cannot be written ({error.strerror}). Nothing was started. "
                 "Give another with --data-dir, or make this one yours."
             ) from None
 
-    def _move_in(self) -> None:
-        if not self.data.exists():
-            self.data.mkdir(parents=True)
-            # As root the databases run as somebody else, who must pass through, not look around.
-            self.data.chmod(0o711 if os.geteuid() == 0 else 0o700)
-        if (self.data / MARK).exists():
+    def _claim(self) -> None:
+        if not self.root.exists():
+            self.root.mkdir(parents=True)
+            # Under root the databases run as another user, who needs to traverse the directory but not list it.
+            self.root.chmod(0o711 if os.geteuid() == 0 else 0o700)
+        if (self.root / MARKER_FILE).exists():
             return
-        if any(entry != self.keys for entry in self.data.iterdir()):  # those of another machine may be brought first
-            raise Trouble(
-                f"{self.data} is not empty and was not made by this product, so it is left alone. "
+        if any(entry != self.keys for entry in self.root.iterdir()):  # keys may be copied from another machine first
+            raise LauncherError(
+                f"{self.root} is not empty and was not made by this product, so it is left alone. "
                 "Nothing was started. Give a new or an empty folder with --data-dir."
             )
-        (self.data / MARK).write_text("The data of one Rollback Portal. Copy or delete it only while it is stopped.\n")
+        (self.root / MARKER_FILE).write_text(
+            "The data of one Rollback Portal. Copy or delete it only while it is stopped.\n"
+        )
 
-    def empty(self) -> None:
-        """Delete everything but the lock that we hold and the mark that says the directory is ours."""
-        for entry in self.data.iterdir():
-            if entry.name in (MARK, self.lock.name):
+    def delete_contents(self) -> None:
+        """Delete everything except the lock file and the marker file."""
+        for entry in self.root.iterdir():
+            if entry.name in (MARKER_FILE, self.lock.name):
                 continue
             if entry.is_symlink():
                 if not is_copied_link(entry):
@@ -100,50 +102,49 @@ class Places:
                 entry.unlink()
 
     @contextlib.contextmanager
-    def held(self, by: str) -> Iterator[None]:
-        """Hold the directory for the command `by`. Raises InUse when another command does.
+    def locked(self, command: str) -> Iterator[None]:
+        """Lock the directory for `command`. Raises DataDirInUseError if another command holds the lock.
 
-        A `portal` is over soon, so it is waited for. The kernel drops the lock with its holder: one
-        that a killed process left is no lock.
+        Waits if the holder is a `portal` command, as those are short. The kernel releases the lock when its holder
+        exits, so a killed process leaves no stale lock.
         """
-        with self.lock.open("a+") as lock:
-            give_up_at = time.monotonic() + PATIENCE
-            while not _taken(lock):
-                if self._held_by("command") != "portal" or time.monotonic() > give_up_at:
-                    raise self._in_use()
-                time.sleep(0.05)  # flock has no waiting with a limit
-            lock.truncate(0)
-            with contextlib.suppress(OSError):  # on a full disk it has no name, and holds all the same
-                os.write(lock.fileno(), json.dumps({"command": by, "pid": os.getpid()}).encode())
+        with self.lock.open("a+") as lock_file:
+            deadline = time.monotonic() + LOCK_WAIT_SECONDS
+            while not _try_lock(lock_file):
+                if self._read_lock_field("command") != "portal" or time.monotonic() > deadline:
+                    raise self._build_in_use_error()
+                time.sleep(0.05)  # flock has no timeout
+            lock_file.truncate(0)
+            with contextlib.suppress(OSError):  # on a full disk the lock holds, without a name
+                os.write(lock_file.fileno(), json.dumps({"command": command, "pid": os.getpid()}).encode())
             try:
                 yield
             finally:
-                lock.truncate(0)
+                lock_file.truncate(0)
 
-    def _in_use(self) -> InUse:
-        holder = self.holder()
-        return InUse(
-            f"the data directory {self.data} is in use by {holder}. Nothing was started. Stop that first, "
+    def _build_in_use_error(self) -> DataDirInUseError:
+        holder = self.describe_lock_holder()
+        return DataDirInUseError(
+            f"the data directory {self.root} is in use by {holder}. Nothing was started. Stop that first, "
             "or give this one a directory and a port of its own (--data-dir, --port).",
             holder,
         )
 
-    def holder(self) -> str:
-        """Return who wrote their name into the lock."""
-        command, process = self._held_by("command"), self._held_by("pid")
-        return f"{distribution.called(command)} (process {process})" if command else "another command"
+    def describe_lock_holder(self) -> str:
+        command, pid = self._read_lock_field("command"), self._read_lock_field("pid")
+        return f"{distribution.format_command(command)} (process {pid})" if command else "another command"
 
-    def _held_by(self, what: str) -> str:
-        """Return the `command` or the `pid` of the holder, or nothing when nobody wrote it."""
+    def _read_lock_field(self, field_name: str) -> str:
+        """Return the lock holder's `command` or `pid`, or an empty string if it was not recorded."""
         try:
-            return str(json.loads(self.lock.read_text())[what])
+            return str(json.loads(self.lock.read_text())[field_name])
         except (OSError, ValueError, KeyError):
             return ""
 
 
-def _taken(lock: IO[str]) -> bool:
+def _try_lock(lock_file: IO[str]) -> bool:
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(lock_file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         return False
     return True

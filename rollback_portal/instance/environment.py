@@ -1,4 +1,4 @@
-"""The environment that the product's processes are given: addresses, secrets and a name."""
+"""The environment variables passed to an instance's processes: URLs, secrets and the instance name."""
 
 import contextlib
 import json
@@ -9,17 +9,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-from rollback_portal.instance.data_dir import Places
+from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import postgres, valkey
 
-# Addresses that mean every interface, and one of each by which we reach ourselves.
-ANYWHERE = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # nosec B104 # recognised here, not bound
-OWNERS_ONLY = "DATABASE_OWNER_URL"  # migrations need it; what serves requests must not have it
+# Wildcard addresses, each with the loopback address that reaches it.
+WILDCARD_TO_LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # nosec B104 # not bound here
+OWNER_URL_VARIABLE = "DATABASE_OWNER_URL"  # for migrations only, never for serving processes
 
 
 @dataclass(frozen=True)
-class Door:
-    """Where the web process listens, and the mode of the product behind it (`demo` or `up`)."""
+class ListenAddress:
+    """The web server's host and port, and the mode it runs in (`demo` or `up`)."""
 
     host: str
     port: int
@@ -27,88 +27,92 @@ class Door:
 
     @property
     def asked_at(self) -> str:
-        """The address by which we ask the web process ourselves."""
-        return ANYWHERE.get(self.host, self.host)
+        """The host at which the launcher reaches the web server."""
+        return WILDCARD_TO_LOOPBACK.get(self.host, self.host)
 
     @property
     def address(self) -> str:
-        """The address that people are told."""
+        """The URL shown to the user."""
         return f"http://localhost:{self.port}"
 
 
-def keep_door(path: Path, door: Door) -> None:
-    """Write down where the instance last listened, for commands given while it is stopped."""
-    draft = path.with_name(path.name + ".new")  # on a full disk the old one stays
-    draft.write_text(json.dumps({"host": door.host, "port": door.port, "mode": door.mode}) + "\n")
-    draft.replace(path)
+def save_listen_address(path: Path, listen_address: ListenAddress) -> None:
+    """Save the listen address for commands that run while the instance is stopped."""
+    temp_path = path.with_name(path.name + ".new")  # keeps the old file if the disk is full
+    temp_path.write_text(
+        json.dumps({"host": listen_address.host, "port": listen_address.port, "mode": listen_address.mode}) + "\n"
+    )
+    temp_path.replace(path)
 
 
-def kept_door(path: Path) -> Door:
-    """Return where the instance last listened; for one that never did, where it would."""
+def load_listen_address(path: Path) -> ListenAddress:
+    """Return the saved listen address, or the default if there is none."""
     try:
-        return Door(**json.loads(path.read_text()))
+        return ListenAddress(**json.loads(path.read_text()))
     except (OSError, ValueError, TypeError):
-        return Door("127.0.0.1", 8000, "up")
+        return ListenAddress("127.0.0.1", 8000, "up")
 
 
-def database_addresses(sockets: Path, secrets: Mapping[str, str]) -> dict[str, str]:
-    """Return the embedded Postgres' two addresses: the application's, and its owner's for migrations."""
-    where = f"@/{postgres.DATABASE}?host={quote(str(sockets), safe='')}"
+def build_database_urls(socket_dir: Path, secrets: Mapping[str, str]) -> dict[str, str]:
+    """Return the embedded Postgres URLs of the application role and, for migrations, the owner role."""
+    location = f"@/{postgres.DATABASE}?host={quote(str(socket_dir), safe='')}"
     return {
-        "DATABASE_URL": f"postgresql://{postgres.APPLICATION}:{secrets['DATABASE_PASSWORD']}{where}",
-        OWNERS_ONLY: f"postgresql://{postgres.OWNER}:{secrets['DATABASE_OWNER_PASSWORD']}{where}",
+        "DATABASE_URL": f"postgresql://{postgres.APPLICATION_ROLE}:{secrets['DATABASE_PASSWORD']}{location}",
+        OWNER_URL_VARIABLE: f"postgresql://{postgres.OWNER_ROLE}:{secrets['DATABASE_OWNER_PASSWORD']}{location}",
     }
 
 
-def valkey_address(sockets: Path) -> dict[str, str]:
-    """Return the address of the embedded Valkey."""
-    return {"REDIS_URL": f"unix://{quote(str(sockets / valkey.SOCKET))}?db=0"}
+def build_valkey_url(socket_dir: Path) -> dict[str, str]:
+    """Return the REDIS_URL variable for the embedded Valkey."""
+    return {"REDIS_URL": f"unix://{quote(str(socket_dir / valkey.SOCKET_NAME))}?db=0"}
 
 
-def surroundings(places: Places, door: Door, secrets: Mapping[str, str]) -> dict[str, str]:
-    """Return what describes this instance. Secrets and names that the caller has set win."""
-    hosts = {"localhost", "127.0.0.1", "[::1]", door.host} - set(ANYWHERE) | _own_names(door.host)
-    unless_given = {
+def build_instance_env(data_dir: DataDir, listen_address: ListenAddress, secrets: Mapping[str, str]) -> dict[str, str]:
+    """Return this instance's variables. Secrets, hosts and the base URL set by the caller take precedence."""
+    hosts = {"localhost", "127.0.0.1", "[::1]", listen_address.host} - set(WILDCARD_TO_LOOPBACK) | _get_local_hostnames(
+        listen_address.host
+    )
+    defaults = {
         "SECRET_KEY": secrets["SECRET_KEY"],
         "ENCRYPTION_KEYS": secrets["ENCRYPTION_KEYS"],
         "ALLOWED_HOSTS": ",".join(sorted(hosts)),
-        "BASE_URL": door.address,
+        "BASE_URL": listen_address.address,
     }
-    given = {name: os.environ[name] for name in unless_given if os.environ.get(name)}
+    overrides = {name: os.environ[name] for name in defaults if os.environ.get(name)}
     return {
-        **unless_given,
-        **given,
+        **defaults,
+        **overrides,
         "DJANGO_SETTINGS_MODULE": "rollback_portal.settings",
-        "PORTAL_DATA_DIR": str(places.data),
-        "PORTAL_INSTANCE": places.instance,
-        "PORTAL_PORT": str(door.port),
-        "PORTAL_MODE": door.mode,
+        "PORTAL_DATA_DIR": str(data_dir.root),
+        "PORTAL_INSTANCE": data_dir.instance_id,
+        "PORTAL_PORT": str(listen_address.port),
+        "PORTAL_MODE": listen_address.mode,
     }
 
 
-def _own_names(host: str) -> set[str]:
-    """Return this machine's names and addresses when it listens on all of them."""
-    if host not in ANYWHERE:
+def _get_local_hostnames(host: str) -> set[str]:
+    """Return this machine's host names and addresses if `host` is a wildcard address."""
+    if host not in WILDCARD_TO_LOOPBACK:
         return set()
     names = {socket.gethostname()}
-    with contextlib.suppress(OSError):  # not every machine can look up its own name
-        found = socket.getaddrinfo(socket.gethostname(), None, socket.AF_INET)
-        names |= {str(entry[4][0]) for entry in found}
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as line:
-        if line.connect_ex(("192.0.2.1", 9)) == 0:  # sends nothing: it only asks which of our addresses would
-            names.add(line.getsockname()[0])
+    with contextlib.suppress(OSError):  # not every machine can resolve its own name
+        addresses = socket.getaddrinfo(socket.gethostname(), None, socket.AF_INET)
+        names |= {str(entry[4][0]) for entry in addresses}
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
+        if udp_socket.connect_ex(("192.0.2.1", 9)) == 0:  # sends nothing; only selects the source address
+            names.add(udp_socket.getsockname()[0])
     return names
 
 
-def keep(path: Path, values: Mapping[str, str]) -> None:
-    """Write the environment down for `bin/portal` (mode 0600: it holds secrets)."""
-    draft = path.with_name(path.name + ".new")
-    draft.unlink(missing_ok=True)
-    with os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
-        file.writelines(f"{name}={value}\n" for name, value in sorted(values.items()))
-    draft.replace(path)
+def save(path: Path, variables: Mapping[str, str]) -> None:
+    """Save the environment for `bin/portal`, with mode 0600 because it contains secrets."""
+    temp_path = path.with_name(path.name + ".new")
+    temp_path.unlink(missing_ok=True)
+    with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+        file.writelines(f"{name}={value}\n" for name, value in sorted(variables.items()))
+    temp_path.replace(path)
 
 
-def kept(path: Path) -> dict[str, str]:
-    """Return what `keep` wrote. Raises FileNotFoundError when nothing was."""
+def load(path: Path) -> dict[str, str]:
+    """Return the variables written by `save`. Raises FileNotFoundError if there are none."""
     return dict(line.split("=", 1) for line in path.read_text().splitlines() if "=" in line)

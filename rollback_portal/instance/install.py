@@ -1,4 +1,4 @@
-"""Makes .venv complete, then hands over to the command. Runs by path, before anything is installed."""
+"""Installs missing packages into .venv, then runs the command. Run by path, before anything is installed."""
 
 import contextlib
 import fcntl
@@ -13,196 +13,209 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-ENVIRONMENT = ROOT / ".venv"
-RECORD = ENVIRONMENT / "installed.json"  # which lock files this environment is known to satisfy
-UNFINISHED = ENVIRONMENT / "unfinished"  # there while pip works: a killed pip may leave half a package
-RUNTIME, DEVELOPMENT = "requirements.lock", "requirements-dev.lock"
-LOCK_OF = {"demo": RUNTIME, "up": RUNTIME, "portal": RUNTIME, "test": DEVELOPMENT, "check": DEVELOPMENT}
-PIP = ("-m", "pip", "install", "--require-hashes", "--no-deps", "--no-input", "--disable-pip-version-check")
-ARRIVING = "(?:Collecting|Processing)"  # pip's words for a package from an index, and for one from a folder
-SAY_AGAIN_AFTER = 5.0  # seconds between two lines of progress where lines cannot be rewritten
+VENV_DIR = ROOT / ".venv"
+INSTALLED_FILE = VENV_DIR / "installed.json"  # digests of the installed lock files
+IN_PROGRESS_MARKER = VENV_DIR / "unfinished"  # a killed pip may leave a partial package
+RUNTIME_LOCK, DEVELOPMENT_LOCK = "requirements.lock", "requirements-dev.lock"
+LOCK_BY_COMMAND = {
+    "demo": RUNTIME_LOCK,
+    "up": RUNTIME_LOCK,
+    "portal": RUNTIME_LOCK,
+    "test": DEVELOPMENT_LOCK,
+    "check": DEVELOPMENT_LOCK,
+}
+PIP_ARGUMENTS = ("-m", "pip", "install", "--require-hashes", "--no-deps", "--no-input", "--disable-pip-version-check")
+PIP_FETCH_PATTERN = "(?:Collecting|Processing)"  # from an index, or from a directory
+PROGRESS_INTERVAL_SECONDS = 5.0  # when stderr is not a terminal
 
 
-class Trouble(Exception):
-    """The text is one sentence for the person who typed the command."""
+class InstallError(Exception):
+    """Installation failed. The message is one sentence for the user."""
 
 
 def main(command: str, arguments: list[str]) -> None:
-    """Install what `command` needs and become it. Exits 1 with one sentence when that cannot be done."""
+    """Install what `command` needs, then exec it. Exits with status 1 and a short message on failure."""
     try:
-        complete(LOCK_OF[command])
-    except Trouble as trouble:
-        sys.exit(f"bin/{command}: {trouble}")
+        ensure_installed(LOCK_BY_COMMAND[command])
+    except InstallError as error:
+        sys.exit(f"bin/{command}: {error}")
     except KeyboardInterrupt:
         sys.exit("\nInterrupted while installing. The next start installs anew.")
-    python = str(ENVIRONMENT / "bin" / "python")
-    called_from = _here()
+    python = str(VENV_DIR / "bin" / "python")
+    called_from = _get_working_directory()
     os.chdir(ROOT)
-    surroundings = {**os.environ, "PORTAL_CALLED_FROM": called_from}
-    os.execve(python, [python, "-m", f"rollback_portal.instance.commands.{command}", *arguments], surroundings)  # noqa: S606
+    env = {**os.environ, "PORTAL_CALLED_FROM": called_from}
+    os.execve(python, [python, "-m", f"rollback_portal.instance.commands.{command}", *arguments], env)  # noqa: S606
 
 
-def complete(lock: str) -> None:
-    """Make .venv satisfy the lock file `lock`, unless it is known to. Two starts wait for each other."""
-    if satisfied(lock):
+def ensure_installed(lock: str) -> None:
+    """Install the lock file `lock` into .venv unless it is already satisfied. Concurrent starts take turns."""
+    if is_satisfied(lock):
         return
-    with _alone() as right:
-        if satisfied(lock):
+    with _hold_install_lock() as lock_fd:
+        if is_satisfied(lock):
             return
-        if UNFINISHED.exists() or not _usable():
-            _make_environment()
-        RECORD.unlink(missing_ok=True)
-        UNFINISHED.touch()
-        _install(lock, right)
-        UNFINISHED.unlink()
-        _remember(lock)
+        if IN_PROGRESS_MARKER.exists() or not _is_venv_usable():
+            _create_venv()
+        INSTALLED_FILE.unlink(missing_ok=True)
+        IN_PROGRESS_MARKER.touch()
+        _run_pip(lock, lock_fd)
+        IN_PROGRESS_MARKER.unlink()
+        _record_installed(lock)
 
 
-def satisfied(lock: str) -> bool:
-    """Return whether .venv holds what `lock` names. The development lock is a superset of the other."""
+def is_satisfied(lock: str) -> bool:
+    """Return True if .venv satisfies `lock`. The development lock is a superset of the runtime lock."""
     try:
-        known = json.loads(RECORD.read_text())
+        installed_digests = json.loads(INSTALLED_FILE.read_text())
     except (OSError, ValueError):
         return False
-    return any(known.get(name) == _digest(name) for name in {lock, DEVELOPMENT}) and _usable()
+    return (
+        any(installed_digests.get(name) == _hash_lock_file(name) for name in {lock, DEVELOPMENT_LOCK})
+        and _is_venv_usable()
+    )
 
 
-def _digest(lock: str) -> str:
+def _hash_lock_file(lock: str) -> str:
     return hashlib.sha256((ROOT / lock).read_bytes()).hexdigest()
 
 
-def _remember(lock: str) -> None:
-    draft = RECORD.with_suffix(".new")
-    draft.write_text(json.dumps({lock: _digest(lock)}) + "\n")
-    draft.replace(RECORD)
+def _record_installed(lock: str) -> None:
+    temp_path = INSTALLED_FILE.with_suffix(".new")
+    temp_path.write_text(json.dumps({lock: _hash_lock_file(lock)}) + "\n")
+    temp_path.replace(INSTALLED_FILE)
 
 
-def _usable() -> bool:
-    """Return whether .venv has a Python that runs and is recent enough (a removed base leaves a dead one)."""
-    if Path(sys.prefix).resolve() == ENVIRONMENT.resolve():
+def _is_venv_usable() -> bool:
+    """Return True if .venv has a working, recent enough Python. Removing the base interpreter breaks it."""
+    if Path(sys.prefix).resolve() == VENV_DIR.resolve():
         return True
-    question = "import sys; sys.exit(sys.version_info < (3, 11))"
+    version_check = "import sys; sys.exit(sys.version_info < (3, 11))"
     try:
         return not subprocess.run(
-            [ENVIRONMENT / "bin" / "python", "-c", question], env=_clean(), capture_output=True
+            [VENV_DIR / "bin" / "python", "-c", version_check], env=_build_clean_env(), capture_output=True
         ).returncode
     except OSError:
         return False
 
 
 @contextlib.contextmanager
-def _alone() -> Iterator[int]:
-    """Hold the one right to install into this folder; gives the file descriptor that the right hangs on.
+def _hold_install_lock() -> Iterator[int]:
+    """Hold an exclusive lock on the checkout and yield its file descriptor.
 
-    The folder itself is locked, so no file is left behind. pip gets the descriptor too: should we be killed,
-    the right stays taken until pip has ended.
+    The directory itself is locked, so no lock file is left behind. pip inherits the descriptor, so if this process is
+    killed the lock is held until pip exits.
     """
     if not os.access(ROOT, os.W_OK):
-        raise Trouble(f"{ROOT} is not writable, so .venv cannot be made in it. Nothing was changed.")
-    folder = os.open(ROOT, os.O_RDONLY)
+        raise InstallError(f"{ROOT} is not writable, so .venv cannot be made in it. Nothing was changed.")
+    directory_fd = os.open(ROOT, os.O_RDONLY)
     try:
         try:
-            fcntl.flock(folder, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(directory_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             print("Another start is installing into .venv; waiting for it …", file=sys.stderr, flush=True)
-            fcntl.flock(folder, fcntl.LOCK_EX)
-        yield folder
+            fcntl.flock(directory_fd, fcntl.LOCK_EX)
+        yield directory_fd
     finally:
-        os.close(folder)
+        os.close(directory_fd)
 
 
-def _make_environment() -> None:
+def _create_venv() -> None:
     print(f"Making .venv with Python {sys.version.split()[0]} …", file=sys.stderr, flush=True)
-    base = getattr(sys, "_base_executable", sys.executable)  # not the one in .venv: it is about to go
-    made = subprocess.run(
-        [base, "-m", "venv", "--clear", str(ENVIRONMENT)],
-        env=_clean(),
+    base_python = getattr(sys, "_base_executable", sys.executable)  # not the one in .venv, which is cleared
+    process = subprocess.run(
+        [base_python, "-m", "venv", "--clear", str(VENV_DIR)],
+        env=_build_clean_env(),
         capture_output=True,
         text=True,
     )
-    if made.returncode:
-        last = (made.stdout + made.stderr).strip().splitlines()[-1:] or ["no reason was given"]
-        raise Trouble(f"a virtual environment could not be made in {ENVIRONMENT}: {last[0]}")
+    if process.returncode:
+        last_line = (process.stdout + process.stderr).strip().splitlines()[-1:] or ["no reason was given"]
+        raise InstallError(f"a virtual environment could not be made in {VENV_DIR}: {last_line[0]}")
 
 
-def _install(lock: str, right: int) -> None:
-    command = [str(ENVIRONMENT / "bin" / "python"), *PIP, "--progress-bar", "off", "-r", str(ROOT / lock)]
-    log_path = ENVIRONMENT / "install.log"
-    started, progress = time.monotonic(), Progress(_entries(lock))
+def _run_pip(lock: str, lock_fd: int) -> None:
+    command = [str(VENV_DIR / "bin" / "python"), *PIP_ARGUMENTS, "--progress-bar", "off", "-r", str(ROOT / lock)]
+    log_path = VENV_DIR / "install.log"
+    started_at, progress = time.monotonic(), Progress(_count_locked_packages(lock))
     with log_path.open("w+") as log:
-        pip = subprocess.Popen(command, env=_clean(), stdout=log, stderr=subprocess.STDOUT, pass_fds=(right,))
+        pip = subprocess.Popen(
+            command, env=_build_clean_env(), stdout=log, stderr=subprocess.STDOUT, pass_fds=(lock_fd,)
+        )
         try:
             while pip.poll() is None:
-                progress.show(log_path.read_text(errors="replace"), _placed())
+                progress.show(log_path.read_text(errors="replace"), _count_installed_packages())
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     pip.wait(0.5)
         finally:
             if pip.poll() is None:
                 pip.terminate()
                 pip.wait()
-    progress.end()
+    progress.clear()
     if pip.returncode:
-        UNFINISHED.unlink()  # pip itself has taken back what it had begun
-        raise Trouble(_why(log_path.read_text(errors="replace"), log_path))
-    print(f"Installed in {time.monotonic() - started:.0f} s.", file=sys.stderr, flush=True)
+        IN_PROGRESS_MARKER.unlink()  # pip has undone its own changes
+        raise InstallError(_describe_failure(log_path.read_text(errors="replace"), log_path))
+    print(f"Installed in {time.monotonic() - started_at:.0f} s.", file=sys.stderr, flush=True)
 
 
-def _entries(lock: str) -> int:
+def _count_locked_packages(lock: str) -> int:
     return len(re.findall(r"^[\w.-]+==", (ROOT / lock).read_text(), re.MULTILINE))
 
 
-def _placed() -> int:
-    return sum(1 for _ in ENVIRONMENT.glob("lib/python*/site-packages/*.dist-info"))
+def _count_installed_packages() -> int:
+    return sum(1 for _ in VENV_DIR.glob("lib/python*/site-packages/*.dist-info"))
 
 
-def _why(log: str, path: Path) -> str:
+def _describe_failure(log: str, path: Path) -> str:
     errors = [line for line in log.splitlines() if line.startswith("ERROR")] or log.strip().splitlines()[-3:]
-    told = " ".join(errors)[:600] or "pip gave no reason"
-    return f"the packages could not be installed; all pip said is in {path}. The next start tries again.\n{told}"
+    summary = " ".join(errors)[:600] or "pip gave no reason"
+    return f"the packages could not be installed; all pip said is in {path}. The next start tries again.\n{summary}"
 
 
-def _clean() -> dict[str, str]:
-    """The caller's environment (pip's own configuration included) without what would point pip elsewhere."""
-    unwanted = {"PYTHONPATH", "PYTHONHOME", "PIP_TARGET", "PIP_PREFIX", "__PYVENV_LAUNCHER__"}
-    kept = {name: value for name, value in os.environ.items() if name not in unwanted}
-    return {**kept, "PIP_USER": "0", "PYTHONUNBUFFERED": "1"}
+def _build_clean_env() -> dict[str, str]:
+    """Return the caller's environment, including pip's settings, without variables that redirect the install."""
+    excluded = {"PYTHONPATH", "PYTHONHOME", "PIP_TARGET", "PIP_PREFIX", "__PYVENV_LAUNCHER__"}
+    inherited = {name: value for name, value in os.environ.items() if name not in excluded}
+    return {**inherited, "PIP_USER": "0", "PYTHONUNBUFFERED": "1"}
 
 
 class Progress:
-    """Says how far pip is: rewriting one line on a terminal, a new line every few seconds elsewhere."""
+    """Shows pip's progress: one updating line on a terminal, otherwise a new line every few seconds."""
 
     def __init__(self, total: int, now: Callable[[], float] = time.monotonic) -> None:
         self._total, self._now = total, now
-        self._started = self._said_at = now()
-        self._before = _placed()
+        self._started_at = self._printed_at = now()
+        self._initial_count = _count_installed_packages()
         print(f"Installing what is missing into .venv ({total} packages) …", file=sys.stderr, flush=True)
 
-    def show(self, log: str, placed: int) -> None:
-        """Say what pip's output `log` and the number of packages `placed` in .venv tell."""
-        words = rf"^(?:{ARRIVING}|Requirement already satisfied:) (.+?)(?: \(from .*)?$"
-        seen = re.findall(words, log, re.MULTILINE)
+    def show(self, log: str, installed_count: int) -> None:
+        """Print the progress, derived from pip's output and the number of packages in .venv."""
+        pattern = rf"^(?:{PIP_FETCH_PATTERN}|Requirement already satisfied:) (.+?)(?: \(from .*)?$"
+        packages = re.findall(pattern, log, re.MULTILINE)
         total = self._total - len(re.findall(r"^Ignoring ", log, re.MULTILINE))
         if "Installing collected packages" in log:
-            arriving = len(re.findall(rf"^{ARRIVING} ", log, re.MULTILINE))
-            self._say(f"unpacking {min(max(placed - self._before, 0), arriving)} of {arriving}")
-        elif seen:
-            self._say(f"fetching {len(seen)} of {total} ({Path(seen[-1]).name})")
+            fetched_count = len(re.findall(rf"^{PIP_FETCH_PATTERN} ", log, re.MULTILINE))
+            self._print_status(
+                f"unpacking {min(max(installed_count - self._initial_count, 0), fetched_count)} of {fetched_count}"
+            )
+        elif packages:
+            self._print_status(f"fetching {len(packages)} of {total} ({Path(packages[-1]).name})")
 
-    def _say(self, what: str) -> None:
-        line = f"  {what}, {self._now() - self._started:.0f} s"
+    def _print_status(self, status: str) -> None:
+        line = f"  {status}, {self._now() - self._started_at:.0f} s"
         if sys.stderr.isatty():
             print(f"\r\033[K{line}", end="", file=sys.stderr, flush=True)
-        elif self._now() - self._said_at >= SAY_AGAIN_AFTER:
-            self._said_at = self._now()
+        elif self._now() - self._printed_at >= PROGRESS_INTERVAL_SECONDS:
+            self._printed_at = self._now()
             print(line, file=sys.stderr, flush=True)
 
-    def end(self) -> None:
-        """Clear the line that was rewritten."""
+    def clear(self) -> None:
+        """Clear the progress line on a terminal."""
         if sys.stderr.isatty():
             print("\r\033[K", end="", file=sys.stderr, flush=True)
 
 
-def _here() -> str:
+def _get_working_directory() -> str:
     try:
         return os.getcwd()
     except FileNotFoundError:

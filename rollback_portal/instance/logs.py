@@ -1,4 +1,4 @@
-"""The children's logs: one file each, put aside when it has grown."""
+"""Log files of the child processes: one each, rotated by size."""
 
 import os
 import shutil
@@ -7,47 +7,47 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-PUT_ASIDE_AT = 5_000_000  # bytes
-TAIL = 15  # lines
+MAX_LOG_BYTES = 5_000_000
+TAIL_LINES = 15
 
 
-class Log:
+class LogFile:
     """One child's log file."""
 
     def __init__(self, folder: Path, name: str) -> None:
         self.path = folder / f"{name}.log"
-        self._since = 0
+        self._start_offset = 0
 
     @contextmanager
     def open(self) -> Iterator[int]:
-        """Give a file descriptor to append to, after a line that says when this start was."""
-        if self.path.exists() and self.path.stat().st_size > PUT_ASIDE_AT:
+        """Rotate if needed, write a start marker and yield a file descriptor for appending."""
+        if self.path.exists() and self.path.stat().st_size > MAX_LOG_BYTES:
             self.path.replace(self.path.with_suffix(".log.1"))
-        file = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+        fd = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         try:
-            os.write(file, time.strftime("--- started %Y-%m-%dT%H:%M:%SZ ---\n", time.gmtime()).encode())
-            self._since = os.fstat(file).st_size
-            yield file
+            os.write(fd, time.strftime("--- started %Y-%m-%dT%H:%M:%SZ ---\n", time.gmtime()).encode())
+            self._start_offset = os.fstat(fd).st_size
+            yield fd
         finally:
-            os.close(file)
+            os.close(fd)
 
-    def put_aside(self) -> None:
-        """Put a long log aside while its process writes on, which it does in the same file. Raises OSError."""
-        if self.path.stat().st_size > PUT_ASIDE_AT:
+    def rotate(self) -> None:
+        """Rotate an oversized log by copy and truncate, while its process keeps writing. Raises OSError."""
+        if self.path.stat().st_size > MAX_LOG_BYTES:
             shutil.copy(self.path, self.path.with_suffix(".log.1"))
-            os.truncate(self.path, 0)  # a line that came in between is lost
-            self._since = 0
+            os.truncate(self.path, 0)  # a line written in between is lost
+            self._start_offset = 0
 
     def tail(self) -> str:
         """Return the last lines since the latest start."""
-        return "\n".join(f"  {line}" for line in self._lines()[-TAIL:]) or "  (it said nothing)"
+        return "\n".join(f"  {line}" for line in self._read_lines()[-TAIL_LINES:]) or "  (it said nothing)"
 
-    def refusal(self) -> str:
-        """Return the sentence with which a command has refused, or an empty text where it ended otherwise."""
-        said, _, sentence = (self._lines() or [""])[-1].partition("CommandError: ")
-        return "" if said else sentence
+    def get_command_error(self) -> str:
+        """Return the message if the log ends with a CommandError, otherwise an empty string."""
+        prefix, _, message = (self._read_lines() or [""])[-1].partition("CommandError: ")
+        return "" if prefix else message
 
-    def _lines(self) -> list[str]:
+    def _read_lines(self) -> list[str]:
         with self.path.open("rb") as file:
-            file.seek(self._since)
+            file.seek(self._start_offset)
             return file.read().decode(errors="replace").splitlines()

@@ -1,30 +1,30 @@
-"""Whose the notes in `run/` are: this data directory's own, or those of the one that it was copied from."""
+"""Determines whether the files in `run/` belong to this data directory or to one that it was copied from."""
 
 from pathlib import Path
 
-from rollback_portal.instance.data_dir import Places
+from rollback_portal.instance.data_dir import DataDir
 
 
-def mark(run: Path) -> str:
-    """Return what only this folder has: it keeps it when it is moved, and a copy has another."""
-    found = run.stat()
-    return f"{found.st_dev}:{found.st_ino}"
+def get_directory_id(run_dir: Path) -> str:
+    """Return the directory's device and inode, which survive a move but differ in a copy."""
+    stat = run_dir.stat()
+    return f"{stat.st_dev}:{stat.st_ino}"
 
 
-def is_own(run: Path, written_in: str | None) -> bool:
-    """Return whether a note that lies in `run` was written there; `written_in` is the mark that it carries."""
-    return written_in == mark(run) if written_in else _was_at_home(Places(run.parent))
+def was_written_here(run_dir: Path, directory_id: str | None) -> bool:
+    """Return True if a file in `run_dir` that carries `directory_id` was written in this directory."""
+    return directory_id == get_directory_id(run_dir) if directory_id else _last_ran_here(DataDir(run_dir.parent))
 
 
-def _was_at_home(places: Places) -> bool:
-    """Return whether the instance that wrote notes without a mark, as the first release did, ran in this directory.
+def _last_ran_here(data_dir: DataDir) -> bool:
+    """Return True if the instance last ran here. For files from the first release, which have no directory id.
 
-    The environment that it left says where it ran. When that place is gone, it was moved here. An instance whose
-    start was not finished has left none: then nobody knows, and what may be another's is left alone.
+    The saved environment names the directory that it ran in; if that is gone, it was moved here. After an incomplete
+    start there is no saved environment, so ownership is unknown and the result is False.
     """
     try:
-        lines = places.environment.read_text().splitlines()
+        lines = data_dir.environment.read_text().splitlines()
     except OSError:
         return False
-    told = [Path(line.partition("=")[2]) for line in lines if line.startswith("PORTAL_DATA_DIR=")]
-    return any(not home.exists() or home.samefile(places.data) for home in told)
+    recorded_dirs = [Path(line.partition("=")[2]) for line in lines if line.startswith("PORTAL_DATA_DIR=")]
+    return any(not recorded_dir.exists() or recorded_dir.samefile(data_dir.root) for recorded_dir in recorded_dirs)

@@ -4,45 +4,51 @@ import errno
 import socket
 from pathlib import Path
 
-from rollback_portal.instance.terminal import Trouble
+from rollback_portal.instance.terminal import LauncherError
 
-ROOM = 40  # ports set aside for one instance's simulators: one for all of them and one for each
-FIRST, LAST = 20_000, 30_000  # below what systems hand out for outgoing connections
+SIMULATOR_PORT_COUNT = 40  # per instance: one shared port plus one per simulator
+MIN_PORT, MAX_PORT = 20_000, 30_000  # below the ephemeral port range
 
 
-def check_free(host: str, port: int) -> None:
-    """Raise Trouble when the port cannot be listened on."""
+def require_free(host: str, port: int) -> None:
+    """Raise LauncherError if the port cannot be bound."""
     try:
-        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        addresses = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     except OSError:
-        raise Trouble(f"{host} is not an address of this machine. Nothing was started; see --host.") from None
-    family, kind, _, _, address = found[0]
-    with socket.socket(family, kind) as probe:
+        raise LauncherError(f"{host} is not an address of this machine. Nothing was started; see --host.") from None
+    family, socket_type, _, _, address = addresses[0]
+    with socket.socket(family, socket_type) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind(address)
         except PermissionError:
-            raise Trouble(f"port {port} is only for root. Nothing was started; choose one with --port.") from None
+            raise LauncherError(f"port {port} is only for root. Nothing was started; choose one with --port.") from None
         except OSError as error:
             reason = "is taken by another program" if error.errno == errno.EADDRINUSE else "cannot be had"
-            raise Trouble(f"port {port} on {host} {reason}. Nothing was started; choose another with --port.") from None
+            raise LauncherError(
+                f"port {port} on {host} {reason}. Nothing was started; choose another with --port."
+            ) from None
 
 
-def for_simulators(kept_in: Path, web_port: int) -> int:
-    """Return the simulators' port: last time's where possible, since connections point at it."""
+def choose_simulator_port(port_file: Path, web_port: int) -> int:
+    """Return the simulators' base port, reusing the previous one if it is free, because connections store it."""
     try:
-        last = int(kept_in.read_text())
-        if _is_free(last):
-            return last
+        previous_port = int(port_file.read_text())
+        if _is_free(previous_port):
+            return previous_port
     except (OSError, ValueError):
-        pass  # the first start
-    span = (LAST - FIRST) // ROOM
-    candidates = (FIRST + (web_port + turn) % span * ROOM for turn in range(span))
-    chosen = next((port for port in candidates if all(_is_free(port + offset) for offset in range(ROOM))), None)
-    if chosen is None:
-        raise Trouble(f"no room for the simulators between ports {FIRST} and {LAST}. Nothing was started.")
-    kept_in.write_text(f"{chosen}\n")
-    return chosen
+        pass  # first start
+    block_count = (MAX_PORT - MIN_PORT) // SIMULATOR_PORT_COUNT
+    candidates = (
+        MIN_PORT + (web_port + attempt) % block_count * SIMULATOR_PORT_COUNT for attempt in range(block_count)
+    )
+    base_port = next(
+        (port for port in candidates if all(_is_free(port + offset) for offset in range(SIMULATOR_PORT_COUNT))), None
+    )
+    if base_port is None:
+        raise LauncherError(f"no room for the simulators between ports {MIN_PORT} and {MAX_PORT}. Nothing was started.")
+    port_file.write_text(f"{base_port}\n")
+    return base_port
 
 
 def _is_free(port: int) -> bool:

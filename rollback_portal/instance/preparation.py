@@ -1,4 +1,4 @@
-"""Knows whether the database still is as the last preparation left it, without asking Django."""
+"""Determines, without loading Django, whether the `prepare` command needs to run again."""
 
 import hashlib
 import json
@@ -7,33 +7,34 @@ from pathlib import Path
 
 from rollback_portal.distribution import PACKAGE, ROOT
 
-# What a preparation may depend on: more than it reads, so that nothing is forgotten. After a change of the
-# code it may be repeated for nothing, which costs two seconds once.
-ROOTS = {ROOT, PACKAGE.parent}  # one folder in a checkout; an installed portal has its files in two
-READS = ("apps/**/*.py", "rollback_portal/**/*.py", "playbooks/**/*", "requirements.lock")
+# Deliberately more than `prepare` reads, so that no dependency is missed. A code change may trigger one unnecessary
+# run, which takes two seconds.
+ROOTS = {ROOT, PACKAGE.parent}  # one directory in a checkout, two when installed
+INPUT_PATTERNS = ("apps/**/*.py", "rollback_portal/**/*.py", "playbooks/**/*", "requirements.lock")
 
 
-def fingerprint(circumstances: Iterable[str], roots: Iterable[Path] = ROOTS, reads: Iterable[str] = READS) -> str:
-    """Return a digest of everything a preparation depends on; `circumstances` are what is not in files."""
-    digest = hashlib.sha256("\0".join(circumstances).encode())
-    found = {(path, root) for root in roots for pattern in reads for path in root.glob(pattern) if path.is_file()}
-    for path, root in sorted(found):
+def compute_fingerprint(
+    extra_inputs: Iterable[str], roots: Iterable[Path] = ROOTS, patterns: Iterable[str] = INPUT_PATTERNS
+) -> str:
+    """Return a digest of everything that `prepare` depends on. `extra_inputs` are the non-file inputs."""
+    digest = hashlib.sha256("\0".join(extra_inputs).encode())
+    files = {(path, root) for root in roots for pattern in patterns for path in root.glob(pattern) if path.is_file()}
+    for path, root in sorted(files):
         if "__pycache__" not in path.parts:
             digest.update(f"\0{path.relative_to(root)}\0".encode())
             digest.update(hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()
 
 
-def is_done(record: Path, wanted: str) -> bool:
-    """Return whether the last preparation written in `record` is the wanted one."""
+def is_up_to_date(state_file: Path, fingerprint: str) -> bool:
+    """Return True if `state_file` holds this fingerprint."""
     try:
-        return bool(json.loads(record.read_text())["fingerprint"] == wanted)
+        return bool(json.loads(state_file.read_text())["fingerprint"] == fingerprint)
     except (OSError, ValueError, KeyError):
         return False
 
 
-def remember(record: Path, done: str) -> None:
-    """Write down what was prepared."""
-    draft = record.with_name(record.name + ".new")
-    draft.write_text(json.dumps({"fingerprint": done}) + "\n")
-    draft.replace(record)
+def save_fingerprint(state_file: Path, fingerprint: str) -> None:
+    temp_path = state_file.with_name(state_file.name + ".new")
+    temp_path.write_text(json.dumps({"fingerprint": fingerprint}) + "\n")
+    temp_path.replace(state_file)

@@ -1,4 +1,4 @@
-"""Who the databases run as. Postgres refuses root, so root hands them to a user who may do nothing else."""
+"""Chooses the OS user of the embedded databases. Postgres refuses root, so root uses an unprivileged user."""
 
 import os
 import pwd
@@ -8,118 +8,128 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from rollback_portal.instance.terminal import Trouble
+from rollback_portal.instance.terminal import LauncherError
 
-OUTSIDE = Path("/var/lib/rollback-portal")
-NOTE = "belongs-to"  # in a folder outside: the link by which its data directory leads there
+EXTERNAL_DATABASES_ROOT = Path("/var/lib/rollback-portal")
+BACKLINK_FILE = "belongs-to"  # in an external directory: the path of the symlink that owns it
 
 
 @dataclass(frozen=True)
-class Runner:
-    """The user that the databases run as; without a `uid` it is whoever started us."""
+class DatabaseUser:
+    """The OS user that the databases run as. Without a `uid` it is the current user."""
 
     uid: int | None = None
     gid: int | None = None
 
-    def popen(self) -> dict[str, Any]:
-        """Return the arguments by which subprocess becomes this user."""
+    def get_popen_kwargs(self) -> dict[str, Any]:
+        """Return the subprocess arguments that switch to this user."""
         if self.uid is None:
             return {}
         return {"user": self.uid, "group": self.gid, "extra_groups": []}
 
-    def owns(self, path: Path) -> None:
-        """Give the path to this user."""
+    def chown(self, path: Path) -> None:
+        """Make this user the owner of `path`."""
         if self.uid is not None and self.gid is not None:
             os.chown(path, self.uid, self.gid)
 
-    def reaches(self, path: Path) -> bool:
-        """Return whether this user can pass through every folder down to `path`."""
+    def can_reach(self, path: Path) -> bool:
+        """Return True if this user can traverse every directory down to `path`."""
         if self.uid is None:
             return True
         try:
-            asked = subprocess.run(["/bin/sh", "-c", 'test -x "$1/."', "sh", str(path)], cwd="/", **self.popen())
+            process = subprocess.run(
+                ["/bin/sh", "-c", 'test -x "$1/."', "sh", str(path)], cwd="/", **self.get_popen_kwargs()
+            )
         except (OSError, subprocess.SubprocessError) as error:
-            raise Trouble(
+            raise LauncherError(
                 f"root may not change its user here ({error}), and Postgres does not run as root. "
                 "Nothing was started. Start as an ordinary user, or give DATABASE_URL and REDIS_URL."
             ) from None
-        return asked.returncode == 0
+        return process.returncode == 0
 
 
-def runner(databases: Path) -> Runner:
-    """Return who runs the databases: us; for root their owner so far, at first `nobody`."""
+def get_database_user(databases: Path) -> DatabaseUser:
+    """Return the current user or, for root, the existing cluster's owner, falling back to `nobody`."""
     if os.geteuid() != 0:
-        return Runner()
+        return DatabaseUser()
     cluster = databases / "postgres"
     if cluster.exists() and (owner := cluster.stat()).st_uid != 0:
-        return Runner(owner.st_uid, owner.st_gid)
+        return DatabaseUser(owner.st_uid, owner.st_gid)
     try:
         nobody = pwd.getpwnam("nobody")
     except KeyError:
-        return Runner(65534, 65534)
-    return Runner(nobody.pw_uid, nobody.pw_gid)
+        return DatabaseUser(65534, 65534)
+    return DatabaseUser(nobody.pw_uid, nobody.pw_gid)
 
 
-def housing(databases: Path, who: Runner) -> Path:
-    """Return the folder that the databases live in, made when missing.
+def ensure_database_dir(databases: Path, user: DatabaseUser) -> Path:
+    """Return the directory that holds the databases, creating it if necessary.
 
-    It is `databases` itself, or, where `who` cannot get to it (below /root, say), a folder elsewhere that
-    `databases` then links to. Raises Trouble for a copy of such a link: it is not the databases.
+    This is `databases` itself or, if `user` cannot reach it (under /root, for example), an external directory that
+    `databases` links to. Raises LauncherError for a copied symlink, which still points at the original's databases.
     """
     if databases.is_symlink():
-        _keep_link(databases)
+        _claim_symlink_target(databases)
     if databases.exists():
-        if who.reaches(databases.resolve()):
+        if user.can_reach(databases.resolve()):
             return databases.resolve()
-        raise Trouble(
+        raise LauncherError(
             f"the database's user can no longer pass through to {databases.resolve()}. Nothing was started. "
             "Let others pass through the folders above it (chmod a+x), or move the data directory elsewhere."
         )
-    if who.reaches(databases.parent):
+    if user.can_reach(databases.parent):
         databases.mkdir()
-        databases.chmod(0o711 if who.uid is not None else 0o700)
+        databases.chmod(0o711 if user.uid is not None else 0o700)
         return databases
     try:
-        OUTSIDE.mkdir(parents=True, exist_ok=True)
-        OUTSIDE.chmod(0o711)
-        house = Path(tempfile.mkdtemp(prefix=f"{databases.parent.name.strip('.')}-", dir=OUTSIDE))
+        EXTERNAL_DATABASES_ROOT.mkdir(parents=True, exist_ok=True)
+        EXTERNAL_DATABASES_ROOT.chmod(0o711)
+        external_dir = Path(
+            tempfile.mkdtemp(prefix=f"{databases.parent.name.strip('.')}-", dir=EXTERNAL_DATABASES_ROOT)
+        )
     except OSError:
-        raise Trouble(
-            f"the database's user cannot pass through to {databases}, and nothing can be kept in {OUTSIDE}. "
+        raise LauncherError(
+            f"the database's user cannot pass through to {databases}, "
+            f"and nothing can be kept in {EXTERNAL_DATABASES_ROOT}. "
             "Nothing was started. Give a --data-dir outside of private folders."
         ) from None
-    house.chmod(0o711)
-    databases.symlink_to(house)
-    _keep_link(databases)
-    return house
+    external_dir.chmod(0o711)
+    databases.symlink_to(external_dir)
+    _claim_symlink_target(databases)
+    return external_dir
 
 
-def _keep_link(databases: Path) -> None:
-    """Write down, where the link leads, that it is this one. Raises Trouble when it leads nowhere, or is a copy."""
+def _claim_symlink_target(databases: Path) -> None:
+    """Record this symlink as the owner of its target. Raises LauncherError if it is dangling or a copy."""
     if not databases.exists():
-        found = f"it leads to {databases.readlink()}, which is not here"
+        problem = f"it leads to {databases.readlink()}, which is not here"
     elif is_copied_link(databases):
-        found = f"it leads to those of {Path((databases / NOTE).read_text()).parent}"
+        problem = f"it leads to those of {Path((databases / BACKLINK_FILE).read_text()).parent}"
     else:
-        (databases / NOTE).write_text(str(databases))
+        (databases / BACKLINK_FILE).write_text(str(databases))
         return
-    raise Trouble(
-        f"{databases.parent} has no databases of its own: {found}. Nothing was started. If it is a copy, make it again "
+    raise LauncherError(
+        f"{databases.parent} has no databases of its own: {problem}. Nothing was started. If it is a copy, "
+        "make it again "
         f"with cp -aL, which follows links. To begin with an empty database, delete {databases}."
     )
 
 
 def is_copied_link(databases: Path) -> bool:
-    """Return whether `databases` leads to a folder that another data directory leads to as well, and did first."""
-    note = databases / NOTE
-    if not databases.is_symlink() or not note.exists():
+    """Return True if `databases` links to a directory that another data directory's symlink already owns."""
+    backlink = databases / BACKLINK_FILE
+    if not databases.is_symlink() or not backlink.exists():
         return False
-    first = Path(note.read_text())
-    return first.exists() and first.samefile(databases) and not first.parent.samefile(databases.parent)
+    original_link = Path(backlink.read_text())
+    return (
+        original_link.exists()
+        and original_link.samefile(databases)
+        and not original_link.parent.samefile(databases.parent)
+    )
 
 
-def room(path: Path, who: Runner) -> None:
-    """Make a folder that only `who` may enter."""
+def make_private_dir(path: Path, user: DatabaseUser) -> None:
+    """Create a directory that only `user` can access."""
     path.mkdir(mode=0o700, exist_ok=True)
     path.chmod(0o700)
-    who.owns(path)
+    user.chown(path)

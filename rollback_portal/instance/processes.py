@@ -1,4 +1,4 @@
-"""Tells processes apart, remembers ours on disk, and ends those that a killed supervisor left."""
+"""Identifies processes, records our children in PID files and kills the orphans of a killed supervisor."""
 
 import contextlib
 import ctypes
@@ -13,37 +13,37 @@ from pathlib import Path
 
 from rollback_portal.instance import ownership
 
-LINUX = sys.platform == "linux"
-SET_PARENT_DEATH_SIGNAL = 1  # PR_SET_PDEATHSIG in <linux/prctl.h>
-GRACE = 3.0  # seconds an orphan gets to end by itself
+IS_LINUX = sys.platform == "linux"
+PR_SET_PDEATHSIG = 1  # from <linux/prctl.h>
+GRACE_SECONDS = 3.0  # for an orphan to exit after each signal
 
 
-def birth(pid: int) -> str | None:
-    """Return a text that only this process of the number `pid` ever has; None when it is gone."""
-    if LINUX:
+def get_start_token(pid: int) -> str | None:
+    """Return a start-time token that identifies the process despite PID reuse, or None if it has exited."""
+    if IS_LINUX:
         try:
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
         except OSError:
             return None
         # Field 3 of proc(5) is the state, field 22 the start time in ticks since boot.
-        return None if fields[0] in "ZX" else f"{_boot()} {fields[19]}"
-    found = subprocess.run(["/bin/ps", "-o", "stat=,lstart=", "-p", str(pid)], capture_output=True, text=True)
-    state, _, began = found.stdout.strip().partition(" ")
-    return None if not state or state.startswith("Z") else began.strip()
+        return None if fields[0] in "ZX" else f"{_get_boot_id()} {fields[19]}"
+    ps_result = subprocess.run(["/bin/ps", "-o", "stat=,lstart=", "-p", str(pid)], capture_output=True, text=True)
+    state, _, started_at = ps_result.stdout.strip().partition(" ")
+    return None if not state or state.startswith("Z") else started_at.strip()
 
 
-def name_of(pid: int) -> str:
-    """Return the name of the program that the process runs, or an empty text."""
-    if LINUX:
+def get_name(pid: int) -> str:
+    """Return the name of the process's executable, or an empty string."""
+    if IS_LINUX:
         with contextlib.suppress(OSError):
             return Path(f"/proc/{pid}/comm").read_text().strip()
         return ""
-    found = subprocess.run(["/bin/ps", "-o", "comm=", "-p", str(pid)], capture_output=True, text=True)
-    return Path(found.stdout.strip()).name
+    ps_result = subprocess.run(["/bin/ps", "-o", "comm=", "-p", str(pid)], capture_output=True, text=True)
+    return Path(ps_result.stdout.strip()).name
 
 
-def number_in_use(pid: int) -> bool:
-    """Return whether the kernel still knows the number, be it of a dead process that nobody has collected."""
+def pid_exists(pid: int) -> bool:
+    """Return True if the PID is in use, even by a zombie."""
     try:
         os.kill(pid, 0)
     except ProcessLookupError:
@@ -53,87 +53,92 @@ def number_in_use(pid: int) -> bool:
     return True
 
 
-def _boot() -> str:
+def _get_boot_id() -> str:
     try:
         return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
     except OSError:
         return ""
 
 
-def dying_with_us(with_signal: signal.Signals) -> Callable[[], None] | None:
-    """Return what a child must do between fork and exec so that the kernel ends it when we die (Linux only).
+def build_parent_death_hook(death_signal: signal.Signals) -> Callable[[], None] | None:
+    """Return a `preexec_fn` that makes the kernel signal the child when this process dies (Linux only).
 
-    The kernel watches the thread that forked, so children are only ever started from the main thread.
+    The kernel watches the forking thread, so children must be started from the main thread.
     """
-    if not LINUX:
+    if not IS_LINUX:
         return None
-    libc, parent = ctypes.CDLL(None, use_errno=True), os.getpid()
+    libc, parent_pid = ctypes.CDLL(None, use_errno=True), os.getpid()
 
-    def arrange() -> None:
-        libc.prctl(SET_PARENT_DEATH_SIGNAL, int(with_signal), 0, 0, 0)
-        if os.getppid() != parent:  # we died before the arrangement was made
+    def set_death_signal() -> None:
+        libc.prctl(PR_SET_PDEATHSIG, int(death_signal), 0, 0, 0)
+        if os.getppid() != parent_pid:  # the parent died before prctl took effect
             os._exit(1)
 
-    return arrange
+    return set_death_signal
 
 
-def remember(folder: Path, name: str, pid: int, ways_to_end: Iterable[signal.Signals]) -> None:
-    """Write down that `pid` is ours, and by which signals, gentlest first, it wants to be ended."""
-    note = {
+def write_pid_file(run_dir: Path, name: str, pid: int, stop_signals: Iterable[signal.Signals]) -> None:
+    """Record `pid` as our child, with the signals that stop it, gentlest first."""
+    process_info = {
         "pid": pid,
-        "birth": birth(pid),
-        "ways_to_end": [int(way) for way in ways_to_end],
-        "written_in": ownership.mark(folder),
+        "birth": get_start_token(pid),
+        "ways_to_end": [int(stop_signal) for stop_signal in stop_signals],
+        "written_in": ownership.get_directory_id(run_dir),
     }
-    draft = folder / f"{name}.new"
-    draft.write_text(json.dumps(note))
-    draft.replace(folder / f"{name}.pid")
+    temp_path = run_dir / f"{name}.new"
+    temp_path.write_text(json.dumps(process_info))
+    temp_path.replace(run_dir / f"{name}.pid")
 
 
-def forget(folder: Path, name: str) -> None:
-    """Drop the note about a process that has ended."""
-    (folder / f"{name}.pid").unlink(missing_ok=True)
+def delete_pid_file(run_dir: Path, name: str) -> None:
+    (run_dir / f"{name}.pid").unlink(missing_ok=True)
 
 
-def end_orphans(folder: Path) -> list[str]:
-    """End every process noted in `folder` that still lives, and drop the notes. Returns their names.
+def kill_orphans(run_dir: Path) -> list[str]:
+    """Kill every live process recorded in `run_dir`, delete the PID files and return the names of those killed.
 
-    In a copy the notes tell of the original's processes, which are left alone.
+    In a copied data directory the PID files refer to the original's processes, which are left running.
     """
-    ended = []
-    for note in sorted(folder.glob("*.pid")):
+    killed_names = []
+    for pid_file in sorted(run_dir.glob("*.pid")):
         with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
-            told = json.loads(note.read_text())
-            ours = ownership.is_own(folder, told.get("written_in"))
-            if ours and told["birth"] and birth(told["pid"]) == told["birth"]:
-                _end(told["pid"], told["birth"], [signal.Signals(way) for way in told["ways_to_end"]])
-                ended.append(note.stem)
-        note.unlink(missing_ok=True)
-    return ended
+            process_info = json.loads(pid_file.read_text())
+            is_ours = ownership.was_written_here(run_dir, process_info.get("written_in"))
+            if is_ours and process_info["birth"] and get_start_token(process_info["pid"]) == process_info["birth"]:
+                _kill_with_escalation(
+                    process_info["pid"],
+                    process_info["birth"],
+                    [signal.Signals(stop_signal) for stop_signal in process_info["ways_to_end"]],
+                )
+                killed_names.append(pid_file.stem)
+        pid_file.unlink(missing_ok=True)
+    return killed_names
 
 
-def _end(pid: int, began: str, ways: list[signal.Signals]) -> None:
-    for way in ways:
-        send(pid, way)
-        give_up_at = time.monotonic() + GRACE
-        while time.monotonic() < give_up_at:
-            if birth(pid) != began:
+def _kill_with_escalation(pid: int, start_token: str, stop_signals: list[signal.Signals]) -> None:
+    for stop_signal in stop_signals:
+        send_signal(pid, stop_signal)
+        deadline = time.monotonic() + GRACE_SECONDS
+        while time.monotonic() < deadline:
+            if get_start_token(pid) != start_token:
                 return
-            time.sleep(0.02)  # not our child: there is nothing portable to wait on
+            time.sleep(0.02)  # not our child, so there is no portable way to wait
 
 
-def end_those_working_in(folder: Path) -> None:
-    """End every process whose working directory is `folder` (Linux; elsewhere nothing tells them apart)."""
-    for link in Path("/proc").glob("[0-9]*/cwd") if LINUX else ():
+def kill_by_working_directory(directory: Path) -> None:
+    """Kill every process whose working directory is `directory`. Does nothing except on Linux."""
+    for cwd_link in Path("/proc").glob("[0-9]*/cwd") if IS_LINUX else ():
         with contextlib.suppress(OSError):
-            if link.readlink() == folder.resolve() and (began := birth(pid := int(link.parent.name))):
-                _end(pid, began, [signal.SIGQUIT, signal.SIGKILL])
+            if cwd_link.readlink() == directory.resolve() and (
+                start_token := get_start_token(pid := int(cwd_link.parent.name))
+            ):
+                _kill_with_escalation(pid, start_token, [signal.SIGQUIT, signal.SIGKILL])
 
 
-def send(pid: int, what: signal.Signals) -> None:
-    """Send a signal to a process and all of its group (each child of ours leads a group of its own)."""
+def send_signal(pid: int, signum: signal.Signals) -> None:
+    """Signal a process. SIGKILL goes to its whole process group if it leads one, as all our children do."""
     with contextlib.suppress(ProcessLookupError):
-        if os.getpgid(pid) == pid and what is signal.SIGKILL:
-            os.killpg(pid, what)
+        if os.getpgid(pid) == pid and signum is signal.SIGKILL:
+            os.killpg(pid, signum)
         else:
-            os.kill(pid, what)
+            os.kill(pid, signum)

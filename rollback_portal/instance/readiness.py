@@ -1,35 +1,35 @@
-"""Asks the web process whether the product is ready: database, migrations and a living worker."""
+"""Queries the web process's readiness probe, which covers the database, migrations and a live worker."""
 
 import http.client
 import json
 
-from rollback_portal.instance.environment import Door
+from rollback_portal.instance.environment import ListenAddress
 
-PATIENCE = 3.0  # seconds for one answer; the first one also loads what is loaded lazily
-
-
-def is_ready(door: Door) -> bool:
-    """Return whether `/readyz` answers 200."""
-    return _ask(door)[0] == 200
+TIMEOUT_SECONDS = 3.0  # the first request also triggers lazy imports
 
 
-def told(door: Door) -> str:
-    """Return what `/readyz` says is missing, for people."""
-    status, body = _ask(door)
+def is_ready(listen_address: ListenAddress) -> bool:
+    """Return True if `/readyz` returns 200."""
+    return _get_readyz(listen_address)[0] == 200
+
+
+def describe_status(listen_address: ListenAddress) -> str:
+    """Return a readable summary of the `/readyz` response."""
+    status, body = _get_readyz(listen_address)
     try:
-        parts = json.loads(body)
-        return ", ".join(f"{name}: {value}" for name, value in parts.items())
+        checks = json.loads(body)
+        return ", ".join(f"{name}: {value}" for name, value in checks.items())
     except (ValueError, AttributeError):
         return f"it answers {status}" if status else "it does not answer"
 
 
-def _ask(door: Door) -> tuple[int, bytes]:
-    line = http.client.HTTPConnection(door.asked_at, door.port, timeout=PATIENCE)
+def _get_readyz(listen_address: ListenAddress) -> tuple[int, bytes]:
+    connection = http.client.HTTPConnection(listen_address.asked_at, listen_address.port, timeout=TIMEOUT_SECONDS)
     try:
-        line.request("GET", "/readyz", headers={"Host": f"localhost:{door.port}"})
-        answer = line.getresponse()
-        return answer.status, answer.read()
+        connection.request("GET", "/readyz", headers={"Host": f"localhost:{listen_address.port}"})
+        response = connection.getresponse()
+        return response.status, response.read()
     except (OSError, http.client.HTTPException):
         return 0, b""
     finally:
-        line.close()
+        connection.close()

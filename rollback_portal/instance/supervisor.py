@@ -1,4 +1,4 @@
-"""Keeps children running: starts them, starts them again when they die, ends them in order."""
+"""Process supervisor: starts children, restarts them with exponential backoff and stops them in order."""
 
 import contextlib
 import errno
@@ -12,247 +12,262 @@ from collections.abc import Callable, Iterator
 from types import FrameType
 
 from rollback_portal.instance import children, privileges, processes
-from rollback_portal.instance.children import Child
-from rollback_portal.instance.data_dir import ROOT, Places
-from rollback_portal.instance.logs import Log
-from rollback_portal.instance.terminal import Stopped, Trouble, say
+from rollback_portal.instance.children import ChildSpec
+from rollback_portal.instance.data_dir import ROOT, DataDir
+from rollback_portal.instance.logs import LogFile
+from rollback_portal.instance.terminal import LauncherError, StopRequestedError, print_message
 
-STOPPING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-STOP_WITHIN = 4.6  # seconds for everything, of the five that are promised
-PATIENCE = (3.5, 1.0, 0.7)  # seconds that each stage gets at most; the last one gets what is left
-IMPATIENT = 0.3  # seconds per stage once Ctrl-C was pressed again
-FIRST_PAUSE, LONGEST_PAUSE = 0.2, 30.0  # seconds before a dead child is started again; doubled each time
-LOOKS_AROUND_AFTER = 3600.0  # seconds without any event
-SETTLED = 30.0  # seconds of life after which an earlier death is forgotten
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+SHUTDOWN_TIMEOUT_SECONDS = 4.6  # in total; the documented limit is five seconds
+STAGE_TIMEOUTS_SECONDS = (3.5, 1.0, 0.7)  # the last stage gets the remaining time
+FORCED_STAGE_TIMEOUT_SECONDS = 0.3  # after a second Ctrl-C
+MIN_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.2, 30.0  # before a restart; doubles each time
+IDLE_POLL_SECONDS = 3600.0
+BACKOFF_RESET_SECONDS = 30.0  # uptime after which the backoff starts over
 
 
-class Running:
-    """One child and its present process."""
+class SupervisedChild:
+    """A child's specification, log and current process."""
 
-    def __init__(self, child: Child, log: Log) -> None:
+    def __init__(self, child: ChildSpec, log: LogFile) -> None:
         self.child, self.log = child, log
         self.process: subprocess.Popen[bytes] | None = None
         self.started_at = 0.0
-        self.pause = FIRST_PAUSE
-        self.again_at: float | None = None
+        self.backoff = MIN_BACKOFF_SECONDS
+        self.restart_at: float | None = None
 
     @property
-    def alive(self) -> bool:
-        """Whether the process lives."""
+    def is_alive(self) -> bool:
         return self.process is not None and self.process.poll() is None
 
-    def rest(self) -> None:
-        """Let a dead child wait before it is started again, longer each time."""
-        self.again_at = time.monotonic() + self.pause
-        self.pause = min(self.pause * 2, LONGEST_PAUSE)
+    def schedule_restart(self) -> None:
+        """Schedule a restart after the current backoff, then double the backoff."""
+        self.restart_at = time.monotonic() + self.backoff
+        self.backoff = min(self.backoff * 2, MAX_BACKOFF_SECONDS)
 
 
 class Supervisor:
-    """Use it as a context: leaving it ends whatever was started, however it is left."""
+    """A context manager that stops every child it started on exit, also after an exception."""
 
-    def __init__(self, places: Places) -> None:
-        self._places = places
-        self._running: dict[str, Running] = {}
-        self._asked_to_stop = 0
+    def __init__(self, data_dir: DataDir) -> None:
+        self._data_dir = data_dir
+        self._children: dict[str, SupervisedChild] = {}
+        self._stop_requests = 0
         self._interruptible = False
-        self._old: dict[int, object] = {}
+        self._previous_handlers: dict[int, object] = {}
 
     def __enter__(self) -> "Supervisor":
-        self._ear, self._bell = socket.socketpair()
-        for end in (self._ear, self._bell):
-            end.setblocking(False)
-        self._bell_before = signal.set_wakeup_fd(self._bell.fileno(), warn_on_full_buffer=False)
-        for number in STOPPING:
-            # nohup ignores SIGHUP for us, and means it.
-            if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
-                self._old[number] = signal.signal(number, self._stop_is_asked)
-        self._old[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, lambda *_: None)  # only to ring the bell
+        self._wakeup_reader, self._wakeup_writer = socket.socketpair()
+        for wakeup_socket in (self._wakeup_reader, self._wakeup_writer):
+            wakeup_socket.setblocking(False)
+        self._previous_wakeup_fd = signal.set_wakeup_fd(self._wakeup_writer.fileno(), warn_on_full_buffer=False)
+        for signum in STOP_SIGNALS:
+            # Respect nohup, which sets SIGHUP to be ignored.
+            if signum != signal.SIGHUP or signal.getsignal(signum) != signal.SIG_IGN:
+                self._previous_handlers[signum] = signal.signal(signum, self._handle_stop_signal)
+        self._previous_handlers[signal.SIGCHLD] = signal.signal(
+            signal.SIGCHLD, lambda *_: None
+        )  # only to trigger the wakeup fd
         return self
 
     def __exit__(self, *_: object) -> None:
         self._interruptible = False
-        self._end_all()
-        for number, handler in self._old.items():
-            signal.signal(number, handler)  # type: ignore[arg-type]
-        signal.set_wakeup_fd(self._bell_before)
-        self._ear.close()
-        self._bell.close()
+        self._stop_all()
+        for signum, handler in self._previous_handlers.items():
+            signal.signal(signum, handler)  # type: ignore[arg-type]
+        signal.set_wakeup_fd(self._previous_wakeup_fd)
+        self._wakeup_reader.close()
+        self._wakeup_writer.close()
 
-    def _stop_is_asked(self, _number: int, _frame: FrameType | None) -> None:
-        self._asked_to_stop += 1
+    def _handle_stop_signal(self, _signum: int, _frame: FrameType | None) -> None:
+        self._stop_requests += 1
         if self._interruptible:
-            raise Stopped
+            raise StopRequestedError
 
     # --- starting and waiting ---------------------------------------------------------------
 
-    def start(self, child: Child) -> None:
-        """Start a child and keep it running from now on."""
-        self._running[child.name] = running = Running(child, Log(self._places.log, child.name))
-        self._spawn(running)
+    def start(self, child: ChildSpec) -> None:
+        """Start a child and supervise it from now on."""
+        self._children[child.name] = supervised = SupervisedChild(child, LogFile(self._data_dir.log, child.name))
+        self._spawn(supervised)
 
-    def _spawn(self, running: Running) -> None:
-        child = running.child
-        if child.sockets and not child.sockets.exists():  # many systems tidy up their folder for temporary files
-            privileges.room(child.sockets, child.runner)
-        with running.log.open() as log, self._stdout(child) as output:
-            running.process = subprocess.Popen(
+    def _spawn(self, supervised: SupervisedChild) -> None:
+        child = supervised.child
+        if child.sockets and not child.sockets.exists():  # many systems clean up their temp directory
+            privileges.make_private_dir(child.sockets, child.runner)
+        with supervised.log.open() as log, self._open_stdout(child) as output:
+            supervised.process = subprocess.Popen(
                 child.command,
                 cwd="/" if child.runner.uid is not None else ROOT,
                 env=dict(child.env),
                 stdin=subprocess.DEVNULL,
                 stdout=output or log,
                 stderr=log,
-                start_new_session=True,  # Ctrl-C reaches us alone: the order of stopping is ours
-                preexec_fn=processes.dying_with_us(child.with_us),
-                **child.runner.popen(),
+                start_new_session=True,  # only we get Ctrl-C, so we control the stop order
+                preexec_fn=processes.build_parent_death_hook(child.with_us),
+                **child.runner.get_popen_kwargs(),
             )
-        running.started_at, running.again_at = time.monotonic(), None
-        processes.remember(self._places.run, child.name, running.process.pid, child.ways_to_end)
+        supervised.started_at, supervised.restart_at = time.monotonic(), None
+        processes.write_pid_file(self._data_dir.run, child.name, supervised.process.pid, child.ways_to_end)
 
     @contextlib.contextmanager
-    def _stdout(self, child: Child) -> Iterator[int | None]:
+    def _open_stdout(self, child: ChildSpec) -> Iterator[int | None]:
         if child.output is None:
             yield None
             return
-        file = os.open(child.output, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+        fd = os.open(child.output, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         try:
-            yield file
+            yield fd
         finally:
-            os.close(file)
+            os.close(fd)
 
-    def run_once(self, child: Child) -> None:
-        """Start a child and wait until it has ended well; else raise Trouble with what it said."""
+    def run_once(self, child: ChildSpec) -> None:
+        """Run a child to completion. Raises LauncherError with its output if it fails."""
         self.start(child)
-        self.finish(child)
+        self.wait_for_exit(child)
 
-    def finish(self, child: Child) -> None:
-        """Wait until a started child has ended well; else raise Trouble with what it said."""
-        running = self._running[child.name]
-        while running.alive:
-            self._listen(1.0)
-        del self._running[child.name]
-        processes.forget(self._places.run, child.name)
-        if running.process and running.process.returncode:
-            if os.strerror(errno.ENOSPC) in running.log.tail():
+    def wait_for_exit(self, child: ChildSpec) -> None:
+        """Wait for a started child to exit. Raises LauncherError with its output if it fails."""
+        supervised = self._children[child.name]
+        while supervised.is_alive:
+            self._wait_for_signal(1.0)
+        del self._children[child.name]
+        processes.delete_pid_file(self._data_dir.run, child.name)
+        if supervised.process and supervised.process.returncode:
+            if os.strerror(errno.ENOSPC) in supervised.log.tail():
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-            raise Trouble(running.log.refusal() or self._obituary(running))
+            raise LauncherError(supervised.log.get_command_error() or self._format_exit_report(supervised))
 
-    def wait_for(self, what: str, ready: Callable[[], bool], *, within: float, needs: tuple[str, ...]) -> None:
-        """Wait until `ready()`. Raises Trouble if a child in `needs` ends, or after `within` seconds."""
-        give_up_at = time.monotonic() + within
+    def wait_for(
+        self, description: str, is_ready: Callable[[], bool], *, timeout: float, required_children: tuple[str, ...]
+    ) -> None:
+        """Poll until `is_ready()`. Raises LauncherError if a required child exits or after `timeout` seconds."""
+        deadline = time.monotonic() + timeout
         while True:
-            if self._ready(ready):
+            if self._check_interruptibly(is_ready):
                 return
-            for name in needs:
-                if not self._running[name].alive:
-                    raise Trouble(self._obituary(self._running[name]))
-            if time.monotonic() > give_up_at:
-                tails = "\n".join(self._running[name].log.tail() for name in needs)
-                raise Trouble(f"{what} did not get ready within {within:.0f} s. Everything was stopped.\n{tails}")
-            self._listen(0.03)
+            for name in required_children:
+                if not self._children[name].is_alive:
+                    raise LauncherError(self._format_exit_report(self._children[name]))
+            if time.monotonic() > deadline:
+                log_tails = "\n".join(self._children[name].log.tail() for name in required_children)
+                raise LauncherError(
+                    f"{description} did not get ready within {timeout:.0f} s. Everything was stopped.\n{log_tails}"
+                )
+            self._wait_for_signal(0.03)
 
-    def _ready(self, ready: Callable[[], bool]) -> bool:
-        """Ask, and let a wish to stop break into a question that takes long."""
-        if self._asked_to_stop:
-            raise Stopped
+    def _check_interruptibly(self, is_ready: Callable[[], bool]) -> bool:
+        """Call `is_ready`, allowing a stop signal to interrupt a slow check."""
+        if self._stop_requests:
+            raise StopRequestedError
         self._interruptible = True
         try:
-            return ready()
+            return is_ready()
         finally:
             self._interruptible = False
 
-    def _listen(self, at_most: float) -> None:
-        """Wait for a signal (a child's end is one), at most so many seconds. Raises Stopped if asked to."""
+    def _wait_for_signal(self, timeout: float) -> None:
+        """Wait up to `timeout` seconds for a signal, including SIGCHLD. Raises StopRequestedError on a stop signal."""
         with selectors.DefaultSelector() as selector:
-            selector.register(self._ear, selectors.EVENT_READ)
-            if selector.select(max(at_most, 0.0)):
-                self._ear.recv(4096)
-        if self._asked_to_stop:
-            raise Stopped
+            selector.register(self._wakeup_reader, selectors.EVENT_READ)
+            if selector.select(max(timeout, 0.0)):
+                self._wakeup_reader.recv(4096)
+        if self._stop_requests:
+            raise StopRequestedError
 
-    # --- watching ---------------------------------------------------------------------------
+    # --- supervising ---
 
-    def watch(self) -> None:
-        """Keep every child running until somebody asks us to stop."""
-        with contextlib.suppress(Stopped):
+    def supervise(self) -> None:
+        """Keep every child running until a stop signal arrives."""
+        with contextlib.suppress(StopRequestedError):
             while True:
-                self._revive()
-                self._put_logs_aside()
-                due = [running.again_at for running in self._running.values() if running.again_at is not None]
-                self._listen(min(due) - time.monotonic() if due else LOOKS_AROUND_AFTER)
+                self._restart_dead_children()
+                self._rotate_logs()
+                restart_times = [
+                    supervised.restart_at for supervised in self._children.values() if supervised.restart_at is not None
+                ]
+                self._wait_for_signal(min(restart_times) - time.monotonic() if restart_times else IDLE_POLL_SECONDS)
 
-    def _put_logs_aside(self) -> None:
-        for running in self._running.values():
-            with contextlib.suppress(OSError):  # no room for a copy now: the next look around tries again
-                running.log.put_aside()
+    def _rotate_logs(self) -> None:
+        for supervised in self._children.values():
+            with contextlib.suppress(OSError):  # no disk space; retried on the next pass
+                supervised.log.rotate()
 
-    def _revive(self) -> None:
+    def _restart_dead_children(self) -> None:
         now = time.monotonic()
-        for running in self._running.values():
-            if running.alive:
+        for supervised in self._children.values():
+            if supervised.is_alive:
                 continue
-            if running.again_at is None:
-                if now - running.started_at > SETTLED:
-                    running.pause = FIRST_PAUSE
-                running.rest()
-                say(f"{running.child.name} {_ending(running)}; it is started again. See {running.log.path}")
-            elif running.again_at <= now:
-                self._start_again(running)
+            if supervised.restart_at is None:
+                if now - supervised.started_at > BACKOFF_RESET_SECONDS:
+                    supervised.backoff = MIN_BACKOFF_SECONDS
+                supervised.schedule_restart()
+                print_message(
+                    f"{supervised.child.name} {_describe_exit(supervised)}; it is started again. "
+                    f"See {supervised.log.path}"
+                )
+            elif supervised.restart_at <= now:
+                self._restart(supervised)
 
-    def _start_again(self, running: Running) -> None:
-        """Start a dead child. Where the machine has no room for it now (disk, memory, processes), it waits on."""
+    def _restart(self, supervised: SupervisedChild) -> None:
+        """Restart a dead child, or back off again if the machine is out of disk space, memory or processes."""
         try:
-            self._spawn(running)
-        except OSError as shortage:
-            if running.alive:  # only its note could not be written
+            self._spawn(supervised)
+        except OSError as error:
+            if supervised.is_alive:  # only the PID file could not be written
                 return
-            running.rest()
-            say(f"{running.child.name} cannot be started now ({shortage.strerror}); it is tried again.")
+            supervised.schedule_restart()
+            print_message(f"{supervised.child.name} cannot be started now ({error.strerror}); it is tried again.")
 
-    def _obituary(self, running: Running) -> str:
-        what, log = f"{running.child.name} {_ending(running)}", running.log
-        return f"{what}. Everything was stopped. The end of {log.path}:\n{log.tail()}"
+    def _format_exit_report(self, supervised: SupervisedChild) -> str:
+        summary, log = f"{supervised.child.name} {_describe_exit(supervised)}", supervised.log
+        return f"{summary}. Everything was stopped. The end of {log.path}:\n{log.tail()}"
 
-    # --- ending -----------------------------------------------------------------------------
+    # --- stopping ---
 
-    def _end_all(self) -> None:
-        """End the children stage by stage; who does not listen is killed."""
-        end_at = time.monotonic() + STOP_WITHIN
-        for number in range(len(children.STAGES)):
-            members = [one for one in self._running.values() if one.alive and _stage(one) == number]
-            more = max((one.child.goes_on_for for one in members), default=0.0)
-            end_at += more
-            rest = end_at - time.monotonic()
-            self._end(members, min(PATIENCE[number] + more, rest) if number < len(PATIENCE) else max(rest, 0.3))
-        for name in self._running:
-            processes.forget(self._places.run, name)
+    def _stop_all(self) -> None:
+        """Stop the children stage by stage, killing those that do not exit in time."""
+        deadline = time.monotonic() + SHUTDOWN_TIMEOUT_SECONDS
+        for stage in range(len(children.SHUTDOWN_STAGES)):
+            members = [member for member in self._children.values() if member.is_alive and _get_stage(member) == stage]
+            lame_duck_seconds = max((member.child.lame_duck_seconds for member in members), default=0.0)
+            deadline += lame_duck_seconds
+            remaining = deadline - time.monotonic()
+            self._stop_stage(
+                members,
+                min(STAGE_TIMEOUTS_SECONDS[stage] + lame_duck_seconds, remaining)
+                if stage < len(STAGE_TIMEOUTS_SECONDS)
+                else max(remaining, 0.3),
+            )
+        for name in self._children:
+            processes.delete_pid_file(self._data_dir.run, name)
 
-    def _end(self, members: list[Running], within: float) -> None:
-        ways = max((len(one.child.ways_to_end) for one in members), default=0)
-        for turn in range(ways):
-            for one in members:
-                way = one.child.ways_to_end[min(turn, len(one.child.ways_to_end) - 1)]
-                if one.alive and one.process:
-                    processes.send(one.process.pid, way)
-            self._wait_for_the_end_of(members, within if turn == 0 else 1.0)
+    def _stop_stage(self, members: list[SupervisedChild], timeout: float) -> None:
+        signal_count = max((len(member.child.ways_to_end) for member in members), default=0)
+        for attempt in range(signal_count):
+            for member in members:
+                stop_signal = member.child.ways_to_end[min(attempt, len(member.child.ways_to_end) - 1)]
+                if member.is_alive and member.process:
+                    processes.send_signal(member.process.pid, stop_signal)
+            self._wait_for_stage_exit(members, timeout if attempt == 0 else 1.0)
 
-    def _wait_for_the_end_of(self, members: list[Running], within: float) -> None:
-        started = time.monotonic()
-        while any(one.alive for one in members):
-            patience = min(within, IMPATIENT) if self._asked_to_stop > 1 else within
-            rest = started + patience - time.monotonic()
-            if rest <= 0:
+    def _wait_for_stage_exit(self, members: list[SupervisedChild], timeout: float) -> None:
+        started_at = time.monotonic()
+        while any(member.is_alive for member in members):
+            effective_timeout = min(timeout, FORCED_STAGE_TIMEOUT_SECONDS) if self._stop_requests > 1 else timeout
+            remaining = started_at + effective_timeout - time.monotonic()
+            if remaining <= 0:
                 return
-            with contextlib.suppress(Stopped):
-                self._listen(rest)
+            with contextlib.suppress(StopRequestedError):
+                self._wait_for_signal(remaining)
 
 
-def _stage(running: Running) -> int:
-    return children.stage(running.child.name)
+def _get_stage(supervised: SupervisedChild) -> int:
+    return children.get_shutdown_stage(supervised.child.name)
 
 
-def _ending(running: Running) -> str:
-    code = running.process.returncode if running.process else None
+def _describe_exit(supervised: SupervisedChild) -> str:
+    code = supervised.process.returncode if supervised.process else None
     if code is not None and code < 0:
         return f"was killed by {signal.Signals(-code).name}"
     return f"ended with exit code {code}"

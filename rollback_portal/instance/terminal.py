@@ -1,4 +1,4 @@
-"""What the person at the terminal is told: a sentence for trouble, a line for each step."""
+"""The launcher's terminal output: error messages and one progress line per step."""
 
 import contextlib
 import errno
@@ -8,60 +8,60 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NoReturn
 
-from rollback_portal.distribution import called
+from rollback_portal.distribution import format_command
 
 
-class Trouble(Exception):
-    """Something the person can act on. The text is the whole message; no traceback is shown."""
+class LauncherError(Exception):
+    """An error that the user can act on. Only the message is shown, without a traceback."""
 
 
-class Stopped(Exception):
-    """Somebody asked us to stop while we were starting."""
+class StopRequestedError(Exception):
+    """A stop signal arrived during startup."""
 
 
-SHORTAGES = {
-    *(errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO),  # of the disk
-    *(errno.ENOMEM, errno.EAGAIN, errno.EMFILE, errno.ENFILE),  # of memory, processes and handles
+RESOURCE_ERRNOS = {
+    *(errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO),  # disk
+    *(errno.ENOMEM, errno.EAGAIN, errno.EMFILE, errno.ENFILE),  # memory, processes, file descriptors
 }
 
 
 @contextlib.contextmanager
-def telling_shortages(data: Path) -> Iterator[None]:
-    """Raise Trouble where the machine has no room for what is done with the data directory `data`."""
+def translate_resource_errors(data_path: Path) -> Iterator[None]:
+    """Convert an OSError caused by resource exhaustion into a LauncherError that names `data_path`."""
     try:
         yield
-    except OSError as shortage:
-        if shortage.errno not in SHORTAGES:
+    except OSError as error:
+        if error.errno not in RESOURCE_ERRNOS:
             raise
-        raise Trouble(
-            f"the machine has no room for this now ({shortage.strerror}). What was started was stopped, and nothing in "
-            f"{data} is lost. Make room, then try again."
+        raise LauncherError(
+            f"the machine has no room for this now ({error.strerror}). What was started was stopped, and nothing in "
+            f"{data_path} is lost. Make room, then try again."
         ) from None
 
 
-def give_up(command: str, trouble: Trouble) -> NoReturn:
-    """Say what is wrong and end with exit code 1."""
-    say(f"{called(command)}: {trouble}")
+def exit_with_error(command: str, error: LauncherError) -> NoReturn:
+    """Print the error and exit with status 1."""
+    print_message(f"{format_command(command)}: {error}")
     raise SystemExit(1)
 
 
-def say(text: str = "", end: str = "\n") -> None:
-    """Say a line. Prose goes to stderr: stdout belongs to what programs read.
+def print_message(text: str = "", end: str = "\n") -> None:
+    """Print a line to stderr; stdout is reserved for machine-readable output.
 
-    Nobody may listen any more (a closed terminal, a dead `| tee`); what runs goes on without being heard.
+    Write errors (a closed terminal, a dead `| tee`) are ignored, so the instance keeps running.
     """
     with contextlib.suppress(OSError):
         print(text, end=end, file=sys.stderr, flush=True)
 
 
 @contextlib.contextmanager
-def step(text: str) -> Iterator[None]:
-    """Say what is being done, then how many seconds it took."""
-    started = time.monotonic()
-    say(f"  {text} …", end="")
+def timed_step(description: str) -> Iterator[None]:
+    """Print what the block does, then how many seconds it took."""
+    started_at = time.monotonic()
+    print_message(f"  {description} …", end="")
     try:
         yield
     except BaseException:
-        say()
+        print_message()
         raise
-    say(f" {time.monotonic() - started:.1f} s")
+    print_message(f" {time.monotonic() - started_at:.1f} s")

@@ -1,7 +1,7 @@
-"""An alert as any provider tells it: what is wrong, since when, and whether it still is. Pure.
+"""The provider-independent representation of an alert. No I/O.
 
-Each adapter whose webhook carries alerts reads them out of its own shape. What is missing or of another kind is left
-out, never guessed: a signed delivery may still say anything.
+Each adapter that receives alerts by webhook parses its own format. Missing or mistyped values are dropped, never
+guessed: a valid signature does not make the payload well-formed.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from typing import Any
 
 from django.utils.dateparse import parse_datetime
 
-LONGEST_TITLE, LONGEST_LABEL, MOST_LABELS = 200, 200, 40
-MILLISECONDS = re.compile(r"[0-9]{13}")
+MAX_TITLE_LENGTH, MAX_LABEL_LENGTH, MAX_LABELS = 200, 200, 40
+EPOCH_MILLISECONDS_RE = re.compile(r"[0-9]{13}")
 
 
 @dataclass(frozen=True)
 class Alert:
-    """One alert. `key` is the same from its beginning to its end; `labels` are what an organisation's rules read.
+    """One alert. `key` is stable from firing to resolution; an organisation's rules match on `labels`.
 
-    `at` is when its source says that what is told here happened: the beginning, or the end. Deliveries come late and
-    out of order, so this decides, and not when it was heard.
+    `at` is the source's timestamp for this state change. Deliveries can be late or out of order, so ordering uses it
+    instead of the time of receipt.
     """
 
     key: str
@@ -35,51 +35,57 @@ class Alert:
     at: datetime | None = None
 
 
-def alert(
-    key: Any, title: Any, *, fires: bool, labels: Iterable[tuple[Any, Any]] = (), url: Any = "", began_at: Any = None,
+def build_alert(
+    key: Any,
+    title: Any,
+    *,
+    fires: bool,
+    labels: Iterable[tuple[Any, Any]] = (),
+    url: Any = "",
+    began_at: Any = None,
     at: Any = None,
-) -> list[Alert]:  # fmt: skip
-    """Return the alert that was told, as a list: an empty one where it does not say which alert it is.
+) -> list[Alert]:
+    """Build an alert from untrusted values. Return it in a list, which is empty if `key` is missing.
 
-    One that fires happened when it began, where its source tells no other time.
+    For a firing alert, `at` defaults to `began_at`.
     """
-    if not (known := plain(key)):
+    if not (alert_key := clean_text(key)):
         return []
-    kept = {plain(name): plain(value) for name, value in labels}
-    named = sorted((name, value) for name, value in kept.items() if name and value)[:MOST_LABELS]
-    link = plain(url, 500)
+    cleaned_labels = {clean_text(name): clean_text(value) for name, value in labels}
+    valid_labels = sorted((name, value) for name, value in cleaned_labels.items() if name and value)[:MAX_LABELS]
+    link = clean_text(url, 500)
     return [
         Alert(
-            key=known,
-            title=plain(title) or "An alert without a title",
+            key=alert_key,
+            title=clean_text(title) or "An alert without a title",
             fires=fires,
-            labels=dict(named),
+            labels=dict(valid_labels),
             url=link if link.startswith(("https://", "http://")) else "",
-            began_at=(since := _moment(began_at)),
-            at=_moment(at) or (since if fires else None),
+            began_at=(started_at := _parse_timestamp(began_at)),
+            at=_parse_timestamp(at) or (started_at if fires else None),
         )
     ]
 
 
-def plain(told: Any, longest: int = LONGEST_LABEL) -> str:
-    """Return a text or number as one line of text; nothing for anything else."""
-    if isinstance(told, bool) or not isinstance(told, str | int | float):
+def clean_text(value: Any, max_length: int = MAX_LABEL_LENGTH) -> str:
+    """Return a string or number as one printable line. Any other type gives an empty string."""
+    if isinstance(value, bool) or not isinstance(value, str | int | float):
         return ""
-    text = str(told)
+    text = str(value)
     if not text.isprintable():
         text = "".join(character if character.isprintable() else " " for character in text)
-    return " ".join(text.split())[:longest]
+    return " ".join(text.split())[:max_length]
 
 
-def _moment(told: Any) -> datetime | None:
-    """Return a time with its zone, written out or in milliseconds since 1970.
+def _parse_timestamp(value: Any) -> datetime | None:
+    """Parse an ISO 8601 timestamp with a time zone, or epoch milliseconds.
 
-    None for what is none, and for the year 1, which some write for “not yet”.
+    Return None for invalid values and for year 1, which some sources use for “not set”.
     """
-    if isinstance(told, str) and MILLISECONDS.fullmatch(told):
-        return datetime.fromtimestamp(int(told) / 1000, UTC)
+    if isinstance(value, str) and EPOCH_MILLISECONDS_RE.fullmatch(value):
+        return datetime.fromtimestamp(int(value) / 1000, UTC)
     try:
-        found = parse_datetime(told) if isinstance(told, str) else None
+        timestamp = parse_datetime(value) if isinstance(value, str) else None
     except ValueError:
         return None
-    return found if found and found.tzinfo and found.year > 1970 else None
+    return timestamp if timestamp and timestamp.tzinfo and timestamp.year > 1970 else None

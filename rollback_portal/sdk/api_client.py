@@ -1,6 +1,4 @@
-"""Call one provider's API: join its address, sign in, read with short retries, change with exactly one
-request.
-"""
+"""HTTP client for a provider's API: builds authenticated requests, retries reads, and sends mutations only once."""
 
 from __future__ import annotations
 
@@ -15,103 +13,108 @@ from urllib.parse import quote, urlencode
 import stamina
 
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.contract import Access, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer, Limits, Lost, NotSent, Request, Route, TooMuch
-from rollback_portal.sdk.outcomes import NOT_DEFINITIVE, dig, quoted, wait_of
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import (
+    Limits,
+    NotSentError,
+    Request,
+    Response,
+    ResponseLostError,
+    ResponseTooLargeError,
+    Route,
+)
+from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES, dig, get_retry_delay, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-READING_SECONDS = 12.0
-READ_TRIES = 3
-LONGEST_READ_WAIT_SECONDS = 2.0
+READ_TIMEOUT_SECONDS = 12.0
+MAX_READ_ATTEMPTS = 3
+MAX_READ_WAIT_SECONDS = 2.0
 
 Query = Mapping[str, str | int | None]
 
 
-class Denied(ProviderError):
-    """The provider refused to be read, for good: asking again will not help."""
+class AccessDeniedError(ProviderError):
+    """The provider permanently rejected a read; retrying will not help."""
 
 
-class _Passing(Exception):
-    """A read that is worth another try; carries how it ended and how long to wait."""
+class _TransientReadError(Exception):
+    """A retryable read failure. Carries the response or error that caused it."""
 
-    def __init__(self, ended: Answer | ProviderError) -> None:
+    def __init__(self, failure: Response | ProviderError) -> None:
         super().__init__()
-        self.ended = ended
+        self.failure = failure
 
 
-def segment(value: Any, what: str, limit: int = 64) -> str:
-    """Return an id quoted for a path. Raises ProviderError for anything but letters, digits, `_`, `.` and
-    `-`.
-    """
+def quote_path_segment(value: Any, description: str, max_length: int = 64) -> str:
+    """Return an ID quoted for a URL path. Raises `ProviderError` unless it has only letters, digits, `_`, `.`, `-`."""
     text = str(value or "")
-    if not re.fullmatch(rf"[A-Za-z0-9_.-]{{1,{limit}}}", text) or text in (".", ".."):
-        raise ProviderError(f"“{quoted(text)}” cannot be {what}: use letters, digits, “_”, “.” and “-” only.")
+    if not re.fullmatch(rf"[A-Za-z0-9_.-]{{1,{max_length}}}", text) or text in (".", ".."):
+        raise ProviderError(
+            f"“{sanitise_text(text)}” cannot be {description}: use letters, digits, “_”, “.” and “-” only."
+        )
     return quote(text, safe="")
 
 
 @dataclass(frozen=True)
-class Api:
-    """How one provider speaks: its name, where it is when a connection does not say, and the headers that
-    sign in.
-    """
+class ApiClient:
+    """A client for one provider's API: its name, default base URL and authentication headers."""
 
     name: str
     default_base_url: str
-    sign_in: Callable[[Access], Mapping[str, str]]
-    answers: frozenset[int] = frozenset()  # statuses from 500 on that are a whole answer, so not asked again
-    own: bool = False  # a system of one's own, which sentences call by the connection's name
-    route: Callable[[Access], Route] = lambda access: Route()  # where the way to it is not everybody's
+    auth_headers: Callable[[ConnectionConfig], Mapping[str, str]]
+    final_statuses: frozenset[int] = frozenset()  # 5xx statuses that are definitive and not retried
+    self_hosted: bool = False  # messages then use the connection's name
+    route: Callable[[ConnectionConfig], Route] = lambda access: Route()  # for providers that need special routing
 
-    def called(self, access: Access) -> str:
-        """Return what sentences call the other side."""
-        return (self.own and access.name) or self.name
+    def get_display_name(self, access: ConnectionConfig) -> str:
+        """Return the name that messages use for the remote system."""
+        return (self.self_hosted and access.name) or self.name
 
-    def read(self, access: Access, path: str, query: Query | None = None, **more: Any) -> Answer:
-        """Ask without changing anything; up to three tries on 429 with a short wait, 5xx and broken
-        connections.
+    def read(self, access: ConnectionConfig, path: str, query: Query | None = None, **request_kwargs: Any) -> Response:
+        """Send a read-only request. Makes up to three attempts on 5xx, connection errors and 429 with a short wait.
 
-        `more` is given to `request`. Returns the last answer whatever its status. Raises ProviderError.
+        Extra keyword arguments go to `request`. Returns the last response, whatever its status. Raises `ProviderError`.
         """
-        request = self.request(access, more.pop("method", "GET"), path, query, **more)
-        until = time.monotonic() + READING_SECONDS
+        request = self.build_request(access, request_kwargs.pop("method", "GET"), path, query, **request_kwargs)
+        deadline = time.monotonic() + READ_TIMEOUT_SECONDS
         try:
             for attempt in stamina.retry_context(
-                on=_wait,
-                attempts=READ_TRIES,
-                timeout=READING_SECONDS,
+                on=_get_retry_wait,
+                attempts=MAX_READ_ATTEMPTS,
+                timeout=READ_TIMEOUT_SECONDS,
                 wait_initial=0.1,
                 wait_max=1.0,
                 wait_jitter=0.1,
             ):
                 with attempt:
-                    return _once(request, until, self.answers)
-        except _Passing as passing:
-            if isinstance(passing.ended, ProviderError):
-                raise passing.ended
-            return passing.ended
+                    return _attempt_read(request, deadline, self.final_statuses)
+        except _TransientReadError as transient:
+            if isinstance(transient.failure, ProviderError):
+                raise transient.failure
+            return transient.failure
         raise AssertionError("a read ends with an answer or an error")
 
-    def change(
+    def mutate(
         self,
-        access: Access,
-        sending: Sending,
+        access: ConnectionConfig,
+        attempt: AttemptContext,
         method: str,
         path: str,
         query: Query | None = None,
-        **more: Any,
-    ) -> Answer:
-        """Send the one mutating request and return its answer, whatever its status. Never repeats.
+        **request_kwargs: Any,
+    ) -> Response:
+        """Send one mutating request and return its response, whatever its status. Never retries.
 
-        Raises NotSent or Lost.
+        Raises `NotSentError` or `ResponseLostError`.
         """
-        headers = {**(more.pop("headers", None) or {}), "X-Attempt-Id": sending.attempt_id}
-        request = self.request(access, method, path, query, headers=headers, **more)
-        limits = Limits(total_seconds=min(http_client.TOTAL_SECONDS, sending.deadline_seconds))
-        return http_client.send(request, limits, permit=sending.permit)
+        headers = {**(request_kwargs.pop("headers", None) or {}), "X-Attempt-Id": attempt.attempt_id}
+        request = self.build_request(access, method, path, query, headers=headers, **request_kwargs)
+        limits = Limits(total_seconds=min(http_client.TOTAL_TIMEOUT_SECONDS, attempt.deadline_seconds))
+        return http_client.send(request, limits, permit=attempt.permit)
 
-    def request(
+    def build_request(
         self,
-        access: Access,
+        access: ConnectionConfig,
         method: str,
         path: str,
         query: Query | None = None,
@@ -122,30 +125,30 @@ class Api:
         base_url: str = "",
         shown: str = "",
     ) -> Request:
-        """Return the request for `path` under the connection's address, signed in, with `body` as JSON or a `form`."""
+        """Build an authenticated request for `path` under the connection's URL, with a JSON `body` or a `form`."""
         base = (access.base_url or base_url or self.default_base_url).rstrip("/")
         if not base:
-            raise NotSent(f"The connection to {self.called(access)} has no address. Nothing was sent.")
+            raise NotSentError(f"The connection to {self.get_display_name(access)} has no address. Nothing was sent.")
         if "?" in base:
-            raise NotSent(f"The address of {self.called(access)} may not contain “?”. Nothing was sent.")
-        given = {name: value for name, value in (query or {}).items() if value not in (None, "")}
-        text = urlencode(given, quote_via=quote)
-        url = f"{base}{path}" + (("&" if "?" in path else "?") + text if text else "")
-        together = {**self.sign_in(access), **(headers or {})}
+            raise NotSentError(f"The address of {self.get_display_name(access)} may not contain “?”. Nothing was sent.")
+        params = {name: value for name, value in (query or {}).items() if value not in (None, "")}
+        query_string = urlencode(params, quote_via=quote)
+        url = f"{base}{path}" + (("&" if "?" in path else "?") + query_string if query_string else "")
+        all_headers = {**self.auth_headers(access), **(headers or {})}
         content = b""
         if body is not None:
             content = json.dumps(body, separators=(",", ":")).encode()
-            together.setdefault("Content-Type", "application/json; charset=utf-8")
+            all_headers.setdefault("Content-Type", "application/json; charset=utf-8")
         elif form is not None:
             content = urlencode(form).encode()
-            together["Content-Type"] = "application/x-www-form-urlencoded"
-        secrets, route = secrets_in(access.credentials), self.route(access)
-        return Request(self.called(access), method, url, together, content, secrets, shown, route)
+            all_headers["Content-Type"] = "application/x-www-form-urlencoded"
+        secrets, route = extract_secrets(access.credentials), self.route(access)
+        return Request(self.get_display_name(access), method, url, all_headers, content, secrets, shown, route)
 
-    def said(self, access: Access, answer: Answer) -> str:
-        """Return the provider's own error text from an answer, redacted and short, or an empty text."""
+    def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
+        """Return the provider's error message from a response, redacted and truncated, or ""."""
         try:
-            body = answer.json()
+            body = response.json()
         except ProviderError:
             return ""
         error = dig(body, "error") or dig(body, "err") or dig(body, "detail") or body
@@ -155,48 +158,50 @@ class Api:
         if not any(parts):
             parts = [dig(error, "code")]
         text = "; ".join(str(part) for part in parts if isinstance(part, str | int) and part)
-        return quoted(redact(text, secrets_in(access.credentials)))
+        return sanitise_text(redact(text, extract_secrets(access.credentials)))
 
-    def unreadable(self, access: Access, answer: Answer, what: str) -> ProviderError:
-        """Return the error that says that `what` could not be read, and why."""
-        denied = answer.status in (401, 403)
+    def build_read_error(self, access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
+        """Return the error for a failed read of `what`: `AccessDeniedError` for a definitive 4xx status."""
+        denied = response.status in (401, 403)
         advice = " Check the connection's credentials and rights." if denied else ""
-        said = self.said(access, answer)
-        quote_ = f" It says: “{said}”." if said else ""
-        for_good = 400 <= answer.status < 500 and answer.status not in NOT_DEFINITIVE
-        return (Denied if for_good else ProviderError)(
-            f"{what} could not be read: {answer.name} answered {answer.status}.{quote_}{advice}"
+        error_text = self.extract_error_text(access, response)
+        detail = f" It says: “{error_text}”." if error_text else ""
+        is_permanent = 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
+        return (AccessDeniedError if is_permanent else ProviderError)(
+            f"{subject} could not be read: {response.name} answered {response.status}.{detail}{advice}"
         )
 
 
-def credential(access: Access, name: str, provider: str) -> str:
-    """Return one opened credential as a text. Raises NotSent when the connection does not have it."""
+def require_credential(access: ConnectionConfig, name: str, provider: str) -> str:
+    """Return one decrypted credential. Raises `NotSentError` if the connection lacks it."""
     value = access.credentials.get(name)
     if not isinstance(value, str) or not value.strip():
-        raise NotSent(f"The connection to {provider} has no “{name}”. Nothing was sent; enter it in the connection.")
+        raise NotSentError(
+            f"The connection to {provider} has no “{name}”. Nothing was sent; enter it in the connection."
+        )
     return value.strip()
 
 
-def _once(request: Request, until: float, answers: frozenset[int]) -> Answer:
-    left = until - time.monotonic()
+def _attempt_read(request: Request, deadline: float, final_statuses: frozenset[int]) -> Response:
+    remaining = deadline - time.monotonic()
     try:
-        answer = http_client.send(request, Limits(total_seconds=max(left, 0.1)), fresh=False)
-    except TooMuch:
-        raise  # it will be too much the next time as well
-    except (NotSent, Lost) as error:
-        raise _Passing(error)
-    if answer.status == 429 or (answer.status >= 500 and answer.status not in answers):
-        raise _Passing(answer)
-    return answer
+        response = http_client.send(request, Limits(total_seconds=max(remaining, 0.1)), fresh=False)
+    except ResponseTooLargeError:
+        raise  # a retry would be too large as well
+    except (NotSentError, ResponseLostError) as error:
+        raise _TransientReadError(error)
+    if response.status == 429 or (response.status >= 500 and response.status not in final_statuses):
+        raise _TransientReadError(response)
+    return response
 
 
-def _wait(error: BaseException) -> bool | float:
-    """Tell stamina whether to try again, and after how many seconds where the provider asks for some."""
-    if not isinstance(error, _Passing):
+def _get_retry_wait(error: BaseException) -> bool | float:
+    """Backoff hook for stamina: return whether to retry, or the delay in seconds that the provider requests."""
+    if not isinstance(error, _TransientReadError):
         return False
-    if isinstance(error.ended, ProviderError):
+    if isinstance(error.failure, ProviderError):
         return True
-    seconds = wait_of(error.ended)
+    seconds = get_retry_delay(error.failure)
     if seconds is None:
-        return error.ended.status >= 500
-    return seconds if seconds <= LONGEST_READ_WAIT_SECONDS else False
+        return error.failure.status >= 500
+    return seconds if seconds <= MAX_READ_WAIT_SECONDS else False

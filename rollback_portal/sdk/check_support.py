@@ -1,6 +1,4 @@
-"""What every adapter's checks share: an ending for what cannot be read, how a measured value is judged, and a
-provider that has nothing but checks.
-"""
+"""Shared support for adapter checks: error handling, threshold evaluation and a read-only provider base class."""
 
 from __future__ import annotations
 
@@ -11,50 +9,52 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any
 
-from rollback_portal.sdk.contract import Access, Call, Provider, Sending
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Provider
 from rollback_portal.sdk.declarations import Check
-from rollback_portal.sdk.results import CheckResult, Observation, Outcome, OutcomeKind, ProviderError, Seen
+from rollback_portal.sdk.results import CheckResult, Observation, ObservedState, Outcome, OutcomeKind, ProviderError
 
 logger = logging.getLogger(__name__)
 
 
-class ReadsOnly(Provider):
-    """A provider that can be asked and changes nothing: its two verbs about actions say so."""
+class ReadOnlyProvider(Provider):
+    """A provider that has only checks. `observe` and `apply` report that it has no actions."""
 
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say that there is nothing to look at."""
-        return Observation(Seen.UNREADABLE, " ".join(self.problems(call)))
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Return an unreadable observation, because there are no actions to observe."""
+        return Observation(ObservedState.UNREADABLE, " ".join(self.problems(call)))
 
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Refuse; nothing is sent."""
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Reject the call without sending anything."""
         return Outcome(OutcomeKind.REJECTED, f"{' '.join(self.problems(call))} Nothing was sent.")
 
 
-def ends_in_a_check_result(examine: Callable[..., CheckResult]) -> Callable[..., CheckResult]:
-    """Decorate `examine` so that whatever cannot be asked or read is said, not raised: `holds` is then None."""
+def always_returns_check_result(examine: Callable[..., CheckResult]) -> Callable[..., CheckResult]:
+    """Decorate `examine` to validate the call and return an unknown result (`holds` is None) instead of raising."""
 
     @functools.wraps(examine)
-    def examined(provider: Any, access: Any, call: Any) -> CheckResult:
+    def wrapper(provider: Any, access: Any, call: Any) -> CheckResult:
         if problems := provider.check_problems(call):
-            return unreadable(" ".join(problems))
+            return unknown_result(" ".join(problems))
         try:
             return examine(provider, access, call)
         except ProviderError as error:
-            return unreadable(str(error))
+            return unknown_result(str(error))
         except Exception as error:
             logger.exception("%s: the check %s failed in our own code", provider.slug, call.action)
-            return unreadable(f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__}).")
+            return unknown_result(
+                f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__})."
+            )
 
-    return examined
+    return wrapper
 
 
-def unreadable(message: str) -> CheckResult:
-    """Return the result of a check that told nothing."""
+def unknown_result(message: str) -> CheckResult:
+    """Return the result of a check that could not be evaluated."""
     return CheckResult(None, message, (("unknown", message),))
 
 
-def finite(value: Any) -> float | None:
-    """Return a number that a source gave as a number or text; None for NaN, infinity and what is no number."""
+def parse_finite(value: Any) -> float | None:
+    """Convert a number or numeric string to a float. Return None for NaN, infinity and other values."""
     try:
         number = float(value) if isinstance(value, int | float | str) and not isinstance(value, bool) else math.nan
     except (ValueError, OverflowError):
@@ -62,32 +62,38 @@ def finite(value: Any) -> float | None:
     return number if math.isfinite(number) else None
 
 
-def measured(
+def evaluate_measurement(
     check: Check,
-    given: Mapping[str, Any],
+    parameters: Mapping[str, Any],
     value: float | None,
     *,
     samples: int | None = None,
     window_seconds: float | None = None,
     as_of: datetime | None = None,
 ) -> CheckResult:
-    """Return the result of a measurement: `value` in the check's unit, judged by `below` and `above` of `given`.
+    """Compare `value`, in the check's unit, with the `below` and `above` thresholds in `parameters`.
 
-    `window_seconds` is the window that the value is really of, where it is not the one asked for. Without a value
-    nothing is known: silence of a source is never taken for health.
+    `window_seconds` is the window actually covered, if it differs from the requested one. A missing value gives an
+    unknown result: no data is never treated as healthy.
     """
-    asked = float(given["window_minutes"]) * 60
-    real = window_seconds if window_seconds is not None else asked
-    span = f"over {real / 60:g} min"
+    requested_seconds = float(parameters["window_minutes"]) * 60
+    actual_seconds = window_seconds if window_seconds is not None else requested_seconds
+    window_text = f"over {actual_seconds / 60:g} min"
     if value is None:
-        return unreadable(f"{check.title}: the source has no data {span}.")
-    limits = [("below", given.get("below")), ("above", given.get("above"))]
-    wanted = " and ".join(f"{word} {limit:g} {check.unit}".rstrip() for word, limit in limits if limit is not None)
-    holds = _within(value, given.get("below"), given.get("above"))
-    made = "" if samples is None else f", from {samples} samples"
-    text = f"{check.title}: {value:.4g} {check.unit} {span}{made}; wanted {wanted}."
-    return CheckResult(holds, text, (("done" if holds else "failed", text),), value, real, samples=samples, as_of=as_of)
+        return unknown_result(f"{check.title}: the source has no data {window_text}.")
+    thresholds = [("below", parameters.get("below")), ("above", parameters.get("above"))]
+    expectation = " and ".join(
+        f"{direction} {threshold:g} {check.unit}".rstrip()
+        for direction, threshold in thresholds
+        if threshold is not None
+    )
+    holds = _is_within_thresholds(value, parameters.get("below"), parameters.get("above"))
+    samples_text = "" if samples is None else f", from {samples} samples"
+    message = f"{check.title}: {value:.4g} {check.unit} {window_text}{samples_text}; wanted {expectation}."
+    return CheckResult(
+        holds, message, (("done" if holds else "failed", message),), value, actual_seconds, samples=samples, as_of=as_of
+    )
 
 
-def _within(value: float, below: float | None, above: float | None) -> bool:
+def _is_within_thresholds(value: float, below: float | None, above: float | None) -> bool:
     return (below is None or value < below) and (above is None or value > above)

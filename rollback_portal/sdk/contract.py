@@ -1,8 +1,7 @@
-"""The promise every provider keeps: what it can do, declared as data, and four verbs: check, observe, apply,
-verify.
+"""The provider contract: capabilities declared as data, and four operations: check, observe, apply and verify.
 
-An adapter never imports models, requests or HTML. It gets an `Access` (address, settings, opened credentials)
-and a `Call` (what the approved plan says), and answers with values. It never repeats a mutating request by
+An adapter never imports models, requests or HTML. It receives a `ConnectionConfig` (URL, settings, decrypted
+credentials) and an `ActionCall` from the approved plan, and returns value objects. It never retries a mutating request
 itself.
 """
 
@@ -14,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from rollback_portal.sdk.account_identity.account import Account, plain_address
+from rollback_portal.sdk.account_identity.account import Account, normalise_url
 from rollback_portal.sdk.declarations import (
     Action,
     Check,
@@ -23,55 +22,55 @@ from rollback_portal.sdk.declarations import (
     Parameter,
     Reversibility,
     Risk,
-    misfits,
-    window_problems,
+    validate_measurement,
+    validate_parameters,
 )
 from rollback_portal.sdk.results import (
-    Airlock,
     CheckResult,
+    DestructivePreview,
     Finding,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
-    Proof,
     ProviderError,
-    Seen,
-    Settled,
+    ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.webhook_signatures import Hook
+from rollback_portal.sdk.webhook_signatures import WebhookScheme
 
 __all__ = [
-    "Access",
     "Action",
-    "Airlock",
-    "Call",
+    "ActionCall",
+    "AttemptContext",
+    "CallProgress",
     "Check",
     "CheckResult",
-    "Course",
+    "ConnectionConfig",
+    "DestructivePreview",
     "Field",
     "Finding",
     "IdempotencyClass",
     "Observation",
+    "ObservedState",
     "Outcome",
     "OutcomeKind",
     "Parameter",
-    "Proof",
     "Provider",
     "ProviderError",
+    "ResolvedParameters",
     "Reversibility",
     "Risk",
-    "Seen",
-    "Sending",
-    "Settled",
     "Verification",
+    "VerificationStatus",
     "always_permitted",
 ]
 
 
 @dataclass(frozen=True)
-class Access:
-    """How to reach one connected account: where, which settings, which opened credentials."""
+class ConnectionConfig:
+    """The base URL, settings and decrypted credentials of one connection."""
 
     base_url: str
     settings: Mapping[str, str]
@@ -80,8 +79,8 @@ class Access:
 
 
 @dataclass(frozen=True)
-class Call:
-    """One approved use of an action. `part` names one item of its `parts_of` parameter, or is empty."""
+class ActionCall:
+    """One approved invocation of an action. `part` selects one item of its `parts_of` parameter, or is empty."""
 
     action: str
     parameters: Mapping[str, Any]
@@ -89,38 +88,39 @@ class Call:
 
 
 def always_permitted() -> bool:
-    """Permit every request; what a `Sending` says when nobody can withdraw the permission."""
+    """Permit every request. The default `AttemptContext.permit`, for calls whose permission cannot be revoked."""
     return True
 
 
-class Course:
-    """What a call that may take minutes says, and is told, while it runs. This one belongs to a call nobody follows."""
+class CallProgress:
+    """Progress reporting and cancellation for a long-running call. This base class is a no-op."""
 
-    def tell(self, line: str) -> None:
-        """Say how far it is, in a line without secrets; people see the newest ones."""
+    def report(self, line: str) -> None:
+        """Report one line of progress, which must not contain secrets. Users see the latest lines."""
 
-    def why_end(self) -> str:
-        """Return why the call must end now, as a sentence, or an empty text. Cheap: ask it a few times a second."""
+    def get_stop_reason(self) -> str:
+        """Return the reason why the call must stop now, or "". Cheap enough to poll several times a second."""
         return ""
 
 
-UNFOLLOWED = Course()
+NO_PROGRESS = CallProgress()
 
 
 @dataclass(frozen=True)
-class Sending:
-    """What identifies one attempt to the provider.
+class AttemptContext:
+    """Identifies one attempt to the provider and carries its limits.
 
-    `idempotency_key` is the same for all attempts of a step; `attempt_id` is unique; `marker` is a short text
-    that a class C action leaves behind to be found again; `reason` is a human sentence; `deadline_seconds`
-    bounds the call. `permit` is asked at the last moment before every mutating request, when the connection
-    already stands: where it says no (a freeze, a lost lease), that request is not sent. `course` follows a call of an
-    action with `call_seconds`.
+    - `idempotency_key` is the same for all attempts of a step; `attempt_id` is unique.
+    - `marker` is a short string that a class C action leaves behind so that its effect can be found later.
+    - `reason` is a human-readable sentence, and `deadline_seconds` bounds the call.
+    - `permit` is called just before each mutating request, once the connection is established. If it returns False (a
+      freeze, a lost lease), the request is not sent.
+    - `course` tracks the progress of an action that has `call_seconds`.
 
-    Three facts make a safety copy one of its own step and run. `run` is a short text that all steps of a run share, and
-    no other run: a copy carries it in its name, and what overwrites data insists on it. `run_began` is for copies that
-    have no name. For an action that `keeps_copy`, `before` are the readings of the look before the step's first
-    attempt, None until there is one: what stood there then is not the step's doing.
+    Three fields tie a safety copy to its step and run. `run` is a short token unique to the run: copies carry it in
+    their name, and actions that overwrite data require it. `run_began` serves for copies without a name. For an action
+    with `keeps_copy`, `before` holds the readings observed before the step's first attempt (None until then); anything
+    listed there was not created by the step.
     """
 
     idempotency_key: str
@@ -129,14 +129,14 @@ class Sending:
     reason: str
     deadline_seconds: float = 20.0
     permit: Callable[[], bool] = always_permitted
-    course: Course = UNFOLLOWED
+    progress: CallProgress = NO_PROGRESS
     run: str = ""
-    run_began: datetime | None = None
-    before: Mapping[str, Any] | None = None
+    run_started_at: datetime | None = None
+    baseline_readings: Mapping[str, Any] | None = None
 
 
 class Provider(ABC):
-    """A system we can read and act on. Subclasses declare data and implement the verbs."""
+    """An external system that the portal reads and acts on. Subclasses declare data and implement the operations."""
 
     slug: str
     name: str
@@ -145,135 +145,139 @@ class Provider(ABC):
     actions: tuple[Action, ...] = ()
     checks: tuple[Check, ...] = ()
     default_base_url: str = ""
-    address_schemes: tuple[str, ...] = ("https", "http")  # of a connection's address; () where it has none
-    address_example = ""  # how one looks, where it has none of its own
-    address_required = True  # where it has no address of its own; False: it can do without, as what only sends to us
+    address_schemes: tuple[str, ...] = ("https", "http")  # allowed URL schemes; () if there is no URL
+    address_example = ""  # sample URL, if there is no default
+    address_required = True  # applies without a default URL; False for inbound-only use
     roles: tuple[str, ...] = ()  # connection roles this provider can fill
-    account_settings: tuple[str, ...] = ()  # settings that say on which account or project it acts, besides the address
-    account_in_credentials = False  # whether `accounts` needs the opened credentials: they say which database it is
-    hook: Hook | None = None  # how it signs what it sends to us by itself
-    support: str = ""  # where to get help from the vendor
+    account_settings: tuple[str, ...] = ()  # settings that, with the URL, identify the target account
+    account_in_credentials = False  # True if identifying the account needs decrypted credentials
+    hook: WebhookScheme | None = None  # how its webhooks are signed
+    support: str = ""  # the vendor's support contact
 
     def action(self, name: str) -> Action:
-        """Return the declared action called `name`. Raises KeyError for an unknown one."""
+        """Return the declared action called `name`. Raises `KeyError` if there is none."""
         for action in self.actions:
             if action.name == name:
                 return action
         raise KeyError(name)
 
     @staticmethod
-    def offers(role: str, what: Action | Check) -> bool:
-        """Say whether an action or check is there for connections in this role."""
-        return not what.roles or role in what.roles
+    def offers(role: str, declaration: Action | Check) -> bool:
+        """Return True if the action or check is available to connections in this role."""
+        return not declaration.roles or role in declaration.roles
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return what a connection acts on: two that have one of these in common lead to the same place. Asks nobody.
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Return the accounts that a connection acts on. Connections that share one have the same target.
 
-        A provider whose ids are the same wherever they are asked leaves the address out of the name.
+        Makes no requests. A provider with globally unique IDs leaves the URL out of the account name.
         """
-        address = self.address_of(access)
-        told = [access.settings.get(name) for name in self.account_settings]
-        return (Account.of(self.slug, address, account=" ".join([plain_address(address), *map(_plain, told)])),)
+        url = self.address_of(access)
+        setting_values = [access.settings.get(name) for name in self.account_settings]
+        return (
+            Account.from_names(
+                self.slug, url, account=" ".join([normalise_url(url), *map(_normalise_setting, setting_values)])
+            ),
+        )
 
-    def signs_in_as_portal(self, access: Access) -> bool:
-        """Say whether a connection uses rights that the portal itself has been given, and not those of a credential.
+    def signs_in_as_portal(self, access: ConnectionConfig) -> bool:
+        """Return True if the connection uses the portal's identity instead of stored credentials.
 
-        Several organisations would share them, so such a connection can be made only where there is one.
+        That identity would be shared between organisations, so it is allowed only if there is a single organisation.
         """
         return False
 
-    def address_of(self, access: Access) -> str:
-        """Return the address that is called, with the settings that stand in it."""
-        address = access.base_url or self.default_base_url
+    def address_of(self, access: ConnectionConfig) -> str:
+        """Return the connection's base URL with `<setting>` placeholders substituted."""
+        url = access.base_url or self.default_base_url
         for name, value in access.settings.items():
-            address = address.replace(f"<{name}>", str(value).strip())
-        return address
+            url = url.replace(f"<{name}>", str(value).strip())
+        return url
 
     def declared_check(self, name: str) -> Check:
-        """Return the declared check called `name`. Raises KeyError for an unknown one."""
+        """Return the declared check called `name`. Raises `KeyError` if there is none."""
         for check in self.checks:
             if check.name == name:
                 return check
         raise KeyError(name)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Sentences that say why the call can never be made as it is written; empty when it can."""
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Return a message for each reason why the call is invalid as written. Empty if it is valid."""
         try:
             action = self.action(call.action)
         except KeyError:
             return (f"{self.name} has no action “{call.action}”.",)
-        return misfits(action.title, action.parameters, call.parameters)
+        return validate_parameters(action.title, action.parameters, call.parameters)
 
-    def questions(self, call: Call) -> Sequence[str]:
-        """Texts in which a call asks a database whatever somebody wrote; by hand only published ones are asked."""
+    def questions(self, call: ActionCall) -> Sequence[str]:
+        """Return the user-written database queries in a call. Only published queries may be run manually."""
         return ()
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Sentences that say why a check can never be asked as it is written; `call.action` names it."""
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Return a message for each reason why the check named by `call.action` is invalid as written."""
         try:
             check = self.declared_check(call.action)
         except KeyError:
             return (f"{self.name} has no check “{call.action}”.",)
-        found = misfits(check.title, check.takes(), call.parameters)
-        return found or window_problems(self.name, check, call.parameters)
+        errors = validate_parameters(check.title, check.list_parameters(), call.parameters)
+        return errors or validate_measurement(self.name, check, call.parameters)
 
-    def settle(self, access: Access, call: Call) -> Settled:
-        """Say, while the plan is made, what a call leaves to the provider, so that people approve exactly what is sent.
+    def settle(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Resolve provider-chosen parameters at planning time, so that approvers see exactly what will be sent.
 
-        Reads only. Raises ProviderError where it cannot be told; the step then stops for a person.
+        Read-only. Raises `ProviderError` if they cannot be resolved; the step then waits for an operator.
         """
-        return Settled()
+        return ResolvedParameters()
 
     @abstractmethod
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and ask for every right the actions need; change nothing."""
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and verify every permission that the actions need. Read-only."""
 
     @abstractmethod
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Read what the call is about. Never raises for an unreadable answer: says Seen.UNREADABLE."""
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the state that the call targets. Returns `ObservedState.UNREADABLE` instead of raising."""
 
     @abstractmethod
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Make the one mutating request. Never repeats it, never raises: every ending is an Outcome."""
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send the single mutating request. Never retries and never raises: every result is an `Outcome`."""
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the effect is seen. The default asks `observe` again."""
-        seen = self.observe(access, call, sending)
-        if seen.seen is Seen.DESIRED:
-            return Verification(Proof.SATISFIED, seen.summary)
-        return Verification(Proof.NOT_YET, seen.summary)
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Report whether the call's effect is visible. The default implementation calls `observe` again."""
+        observation = self.observe(access, call, attempt)
+        if observation.seen is ObservedState.DESIRED:
+            return Verification(VerificationStatus.SATISFIED, observation.summary)
+        return Verification(VerificationStatus.NOT_YET, observation.summary)
 
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask the check that `call.action` names; reads only, never raises. Providers with `checks` have this."""
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the check named by `call.action`. Read-only and never raises. Providers with `checks` override this."""
         return CheckResult(None, f"{self.name} has no check “{call.action}”.")
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Say what a destructive call loses and which copy is kept first; reads only. None for every other call.
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Preview a destructive call: what is lost and which backup is taken first. None for other calls.
 
-        Raises ProviderError when it cannot be told, which keeps the plan from being made.
+        Read-only. Raises `ProviderError` if the impact cannot be determined, which blocks planning.
         """
         return None
 
-    def call_seconds(self, access: Access, call: Call) -> float:
-        """Return how long this very call may take at most; 0 when it needs no longer than any other."""
+    def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
+        """Return the time limit for this specific call, or 0 if the default applies."""
         return self.action(call.action).call_seconds
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts `baseline` back, or None where nothing can or needs to be put back."""
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores `baseline`, or None if that is impossible or unnecessary."""
         return None
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Sentences for "what does not go back" when this call is made."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Return messages that describe what this call does not roll back."""
         return ()
 
-    def what_stays_for(self, access: Access, call: Call) -> Sequence[str]:
+    def what_stays_for(self, access: ConnectionConfig, call: ActionCall) -> Sequence[str]:
         """Return `what_stays` for a connection. Override it if the text depends on the settings. Sends no request."""
         return self.what_stays(call)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Address of the provider's own page about the thing the call changes, or an empty text."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the provider's page for the resource that the call changes, or ""."""
         return ""
 
 
-def _plain(value: Any) -> str:
+def _normalise_setting(value: Any) -> str:
     return str(value or "").strip().strip("/").lower()

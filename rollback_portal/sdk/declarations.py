@@ -1,4 +1,4 @@
-"""How a provider describes itself as data: its settings, its credentials, the actions and checks it offers."""
+"""Declarative description of a provider: its settings, credentials, actions and checks."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ class Risk(StrEnum):
 
 
 class IdempotencyClass(StrEnum):
-    """What a repeated call does, which decides what may follow an ambiguous attempt.
+    """The effect of repeating a call, which determines how an ambiguous attempt may be retried.
 
-    A: sets an absolute state. B: the provider recognises our key. C: leaves something findable by our marker.
-    D: none of these, so it is never repeated automatically.
+    A: sets an absolute state. B: the provider honours an idempotency key. C: the effect can be found by its marker. D:
+    none of these, so it is never retried automatically.
     """
 
     ABSOLUTE = "A"
@@ -31,9 +31,10 @@ class IdempotencyClass(StrEnum):
 
 
 class Reversibility(StrEnum):
-    """What can take an action's effect back.
+    """How an action's effect can be undone.
 
-    AUTOMATIC: the portal itself, by the action's `inverse`. BY_HAND: people, as its `undo` says. NEVER: nothing.
+    `AUTOMATIC`: by the portal, with the action's `inverse`. `BY_HAND`: manually, as `undo` describes. `NEVER`: not at
+    all.
     """
 
     AUTOMATIC = "automatic"
@@ -43,9 +44,9 @@ class Reversibility(StrEnum):
 
 @dataclass(frozen=True)
 class Field:
-    """One setting or credential of a connection; the form is made from it.
+    """One setting or credential of a connection, from which its form field is generated.
 
-    `kind` is text, url, email, number, json, lines (a text of several lines) or choice (one of `choices`).
+    `kind` is text, url, email, number, json, lines (multi-line text) or choice (one of `choices`).
     """
 
     name: str
@@ -61,7 +62,8 @@ class Field:
 class Parameter:
     """One parameter of an action or check.
 
-    `kind` is text, list (of texts), number, yes_no, time (RFC 3339 with its zone), json or choice (one of `choices`).
+    `kind` is text, list (of strings), number, yes_no, time (RFC 3339 with a time zone), json or choice (one of
+    `choices`).
     """
 
     name: str
@@ -70,21 +72,23 @@ class Parameter:
     required: bool = True
     help: str = ""
     choices: tuple[str, ...] = ()
-    is_backup: bool = False  # one of those that the provider lists, see `Backups`
+    is_backup: bool = False  # the value is a backup that the provider lists
 
-    def problem(self, value: Any) -> str:
-        """Return a sentence when `value` cannot be given for this parameter, else an empty text."""
+    def get_error(self, value: Any) -> str:
+        """Return an error message if `value` is invalid for this parameter, otherwise ""."""
         if value is None:
             return f"“{self.name}” is missing." if self.required else ""
         if self.kind in ("text", "choice", "time") and not isinstance(value, str):
             return f"“{self.name}” must be a text."
         if self.kind in ("text", "choice", "time") and self.required and not value.strip():
             return f"“{self.name}” is empty."
-        return self._misfit(value)
+        return self._get_type_error(value)
 
-    def _misfit(self, value: Any) -> str:
-        """Return what is wrong with a value that is there, or an empty text."""
-        if self.kind == "list" and not (isinstance(value, list | tuple) and all(isinstance(v, str) for v in value)):
+    def _get_type_error(self, value: Any) -> str:
+        """Return an error message if a value does not match the parameter's kind, otherwise ""."""
+        if self.kind == "list" and not (
+            isinstance(value, list | tuple) and all(isinstance(element, str) for element in value)
+        ):
             return f"“{self.name}” must be a list of texts."
         if self.kind == "number" and (isinstance(value, bool) or not isinstance(value, int | float)):
             return f"“{self.name}” must be a number."
@@ -92,26 +96,26 @@ class Parameter:
             return f"“{self.name}” must be true or false."
         if self.kind == "choice" and value and value not in self.choices:
             return f"“{self.name}” must be one of: {', '.join(self.choices)}."
-        if self.kind == "time" and value and moment(value) is None:
+        if self.kind == "time" and value and parse_timestamp(value) is None:
             return f"“{self.name}” must be a time with its zone, such as 2026-03-01T02:15:00Z."
         return ""
 
 
-def moment(text: str) -> datetime | None:
-    """Return the moment that an RFC 3339 text names, or None for a text that names none or leaves out its zone."""
+def parse_timestamp(text: str) -> datetime | None:
+    """Parse an RFC 3339 timestamp. Return None if it is invalid or has no time zone."""
     try:
-        found = datetime.fromisoformat(text.strip())
+        timestamp = datetime.fromisoformat(text.strip())
     except ValueError:
         return None
-    return found if found.tzinfo else None
+    return timestamp if timestamp.tzinfo else None
 
 
 @dataclass(frozen=True)
 class Action:
-    """Something a provider can do, described well enough to plan, approve and survive it. Times are in seconds.
+    """An operation that a provider offers, with the metadata needed to plan, approve and recover it.
 
-    Where `risk` is destructive the step passes the airlock: see `Provider.airlock`. An action whose one call may
-    run for minutes says so in `call_seconds`; its adapter asks `Sending.course` when it has to end.
+    Times are in seconds. A destructive action needs an impact preview; see `Provider.airlock`. An action whose single
+    call can take minutes sets `call_seconds`, and its adapter polls the attempt's `CallProgress` to learn when to stop.
     """
 
     name: str
@@ -119,32 +123,33 @@ class Action:
     parameters: tuple[Parameter, ...]
     risk: Risk
     idempotency_class: IdempotencyClass
-    undo: str  # what a person reads under "To undo it"
+    undo: str  # shown under "To undo it"
     usual_seconds: float
     gives_up_seconds: float
     settle_seconds: float = 2.0
     max_attempts: int = 5
     mutates: bool = True
-    parts_of: str = ""  # name of the list parameter whose items are applied one by one
-    inverse: str = ""  # action that puts the observed baseline back
-    serves_traffic: bool = False  # proven only when the public address answers with the target
-    changes_release: bool = False  # another release may run afterwards, though the step itself cannot prove which
-    lost: str = ""  # a loss people must accept by name before they may approve
-    reversibility: Reversibility = Reversibility.BY_HAND  # automatic exactly where there is an `inverse`
-    interruptible: bool = True  # False: once sent it runs to its end at the provider, and a cancellation waits for it
-    call_seconds: float = 0.0  # how long one call may take at most, where that is longer than any other's
-    keeps_copy: bool = False  # a copy of now, found by what stood there before: see `Sending.before`
-    when_cancelled: str = ""  # what cancelling does to such a call that is under way, as a sentence
-    roles: tuple[str, ...] = ()  # in which it is offered, where that is not every role of its provider
+    parts_of: str = ""  # name of the list parameter whose items are applied one at a time
+    inverse: str = ""  # action that restores the observed baseline
+    serves_traffic: bool = False  # verified only when the public URL serves the target
+    changes_release: bool = False  # may change the live release, but cannot verify which one
+    lost: str = ""  # a loss that approvers must explicitly accept
+    reversibility: Reversibility = Reversibility.BY_HAND  # AUTOMATIC if and only if `inverse` is set
+    interruptible: bool = True  # False: runs to completion once sent, and cancellation waits for it
+    call_seconds: float = 0.0  # time limit for one call, if longer than the default
+    keeps_copy: bool = False  # takes a backup, identified by comparison with `AttemptContext.before`
+    when_cancelled: str = ""  # describes the effect of cancelling a call in progress
+    roles: tuple[str, ...] = ()  # roles that offer it; empty means all of the provider's roles
 
 
 @dataclass(frozen=True)
 class Check:
-    """Something a provider can be asked as proof; asking changes nothing. Times are in seconds.
+    """A read-only verification that a provider offers. Times are in seconds.
 
-    With a `unit` it measures: it takes the parameters `MEASURING` besides its own, and `resolution_seconds` is the
-    finest window that the source itself can tell, so that a shorter one is refused and not made up.
-    With `counts` it tells numbers of rows: a run takes them before its first change as well, and compares.
+    With a `unit`, it is a metric check and also accepts `METRIC_PARAMETERS`. `resolution_seconds` is the source's
+    finest window; shorter windows are rejected instead of approximated.
+
+    With `counts`, it returns row counts, which a run compares with a baseline taken before its first change.
     """
 
     name: str
@@ -153,65 +158,75 @@ class Check:
     unit: str = ""  # %, ms, events …
     resolution_seconds: float = 0.0
     counts: bool = False
-    roles: tuple[str, ...] = ()  # as for an action
+    roles: tuple[str, ...] = ()  # see `Action.roles`
 
     @property
-    def measures(self) -> bool:
-        """Whether it answers with a number over a window."""
+    def is_metric(self) -> bool:
+        """Whether the check returns a number over a time window."""
         return bool(self.unit)
 
-    def least_minutes(self, wanted: float) -> float:
-        """Return the shortest part of a window of so many minutes that tells the number.
+    def get_min_window_minutes(self, requested_minutes: float) -> float:
+        """Return the shortest part of the window that gives a meaningful value.
 
-        A share or a time is told by less; a count needs the whole window, for over less it would always be smaller.
+        A rate or latency can be read from a shorter period. A count needs the whole window, or it would be too low.
         """
-        return min(wanted, max(1.0, self.resolution_seconds / 60)) if self.unit in SHARES else wanted
+        return (
+            min(requested_minutes, max(1.0, self.resolution_seconds / 60))
+            if self.unit in WINDOW_INDEPENDENT_UNITS
+            else requested_minutes
+        )
 
-    def takes(self) -> tuple[Parameter, ...]:
-        """Return every parameter that it takes."""
-        more = MEASURING if self.measures else COMPARING if self.counts else ()
-        return (*self.parameters, *more)
+    def list_parameters(self) -> tuple[Parameter, ...]:
+        """Return the declared parameters and the implicit ones for metric or row count checks."""
+        implicit = METRIC_PARAMETERS if self.is_metric else ROW_COUNT_PARAMETERS if self.counts else ()
+        return (*self.parameters, *implicit)
 
 
-SHARES = frozenset({"%", "ms", "points"})  # units whose numbers do not grow with the window
+WINDOW_INDEPENDENT_UNITS = frozenset({"%", "ms", "points"})  # values do not grow with the window
 
-MEASURING = (
+METRIC_PARAMETERS = (
     Parameter("window_minutes", "Window in minutes", kind="number", help="How far back to look."),
     Parameter("below", "Must be below", kind="number", required=False, help="Holds while the value is below this."),
     Parameter("above", "Must be above", kind="number", required=False, help="Holds while the value is above this."),
 )
 
-COMPARING = (
+ROW_COUNT_PARAMETERS = (
     Parameter(
-        "may_lose", "Rows that may be missing", kind="number", required=False,
+        "may_lose",
+        "Rows that may be missing",
+        kind="number",
+        required=False,
         help="Of each count, compared with the one before the run's first change. 0 where it is left out.",
     ),
     Parameter(
         "may_gain", "Rows that may be new", kind="number", required=False, help="Any number where it is left out."
     ),
-)  # fmt: skip
+)
 
 
-def misfits(title: str, parameters: Sequence[Parameter], given: Mapping[str, Any]) -> list[str]:
-    """Return a sentence for each value that is unknown, missing or of the wrong kind."""
-    known = {parameter.name: parameter for parameter in parameters}
-    found = [f"{title} has no parameter “{name}”." for name in given if name not in known]
-    return found + [text for name, parameter in known.items() if (text := parameter.problem(given.get(name)))]
+def validate_parameters(title: str, parameters: Sequence[Parameter], values: Mapping[str, Any]) -> list[str]:
+    """Return an error message for each value that is unknown, missing or of the wrong type."""
+    declared = {parameter.name: parameter for parameter in parameters}
+    errors = [f"{title} has no parameter “{name}”." for name in values if name not in declared]
+    return errors + [
+        message for name, parameter in declared.items() if (message := parameter.get_error(values.get(name)))
+    ]
 
 
-def window_problems(name: str, check: Check, given: Mapping[str, Any]) -> list[str]:
-    """Return why a measurement cannot be made: no limit to judge by, or a window finer than the source can tell."""
-    if not check.measures:
+def validate_measurement(provider_name: str, check: Check, values: Mapping[str, Any]) -> list[str]:
+    """Return errors for a metric check with no threshold, or with a window finer than the source's resolution."""
+    if not check.is_metric:
         return []
-    seconds = float(given["window_minutes"]) * 60
+    seconds = float(values["window_minutes"]) * 60
     if seconds <= 0:
         return ["“window_minutes” must be more than 0."]
     if seconds < check.resolution_seconds:
-        finest = f"{check.resolution_seconds / 60:g}"
+        resolution_minutes = f"{check.resolution_seconds / 60:g}"
         return [
-            f"{name} tells “{check.title}” only for windows of {finest} minutes and more; {seconds / 60:g} minutes "
+            f"{provider_name} tells “{check.title}” only for windows of {resolution_minutes} minutes and more; "
+            f"{seconds / 60:g} minutes "
             "cannot be read from it. Choose a longer window or another source."
         ]
-    if given.get("below") is None and given.get("above") is None:
+    if values.get("below") is None and values.get("above") is None:
         return ["Say what the value must be: “below”, “above” or both."]
     return []

@@ -1,8 +1,7 @@
-"""Speak HTTP with the outside: the only module that imports httpx.
+"""Outbound HTTP client, and the only module that imports httpx.
 
-It never follows a redirect, takes no cookie along, never repeats a request, and tells apart the
-three ways an exchange can end: not sent (no byte of the request left), lost (it left, and no whole answer
-came back), answered.
+It never follows redirects, sends cookies or retries. A request has one of three outcomes: not sent (no byte left this
+machine), response lost (sent, but no complete response arrived), or a response.
 """
 
 from __future__ import annotations
@@ -24,8 +23,8 @@ from rollback_portal.sdk.contract import ProviderError, always_permitted
 from rollback_portal.sdk.network import certificates, egress_policy, transport
 from rollback_portal.sdk.redaction import redact
 
-CONNECT_SECONDS, READ_SECONDS, POOL_SECONDS, TOTAL_SECONDS = 3.0, 10.0, 3.0, 20.0
-MAX_BYTES = 10 * 1024 * 1024
+CONNECT_TIMEOUT_SECONDS, READ_TIMEOUT_SECONDS, POOL_TIMEOUT_SECONDS, TOTAL_TIMEOUT_SECONDS = 3.0, 10.0, 3.0, 20.0
+MAX_RESPONSE_BYTES = 10 * 1024 * 1024
 DEFAULT_HEADERS = {
     "User-Agent": "rollback-portal",
     "Accept": "application/json",
@@ -35,37 +34,37 @@ DEFAULT_HEADERS = {
 exchange_listener: ContextVar[Callable[[str], None] | None] = ContextVar("exchange_listener", default=None)
 
 
-class NotSent(ProviderError):
+class NotSentError(ProviderError):
     """No byte of the request left this machine."""
 
 
-class NameUnknown(NotSent):
-    """The name could not be looked up from here, so nothing is known of the other side."""
+class NameResolutionError(NotSentError):
+    """The DNS lookup failed locally, so nothing is known about the server."""
 
 
-class Lost(ProviderError):
-    """The request left, and no whole answer came back: whether it had an effect is not known."""
+class ResponseLostError(ProviderError):
+    """The request was sent but no complete response arrived, so its effect is unknown."""
 
 
-class TooMuch(Lost):
-    """The answer is larger than it may be."""
+class ResponseTooLargeError(ResponseLostError):
+    """The response exceeds the size limit."""
 
 
-class UnreadableAnswer(ProviderError):
-    """A whole answer came, but it is not what the provider's documentation promises."""
+class InvalidResponseError(ProviderError):
+    """A complete response arrived, but it does not match the provider's documentation."""
 
 
 @dataclass(frozen=True)
 class Route:
-    """What is special about the way to one server: its own authority (PEM), and what is open for it alone."""
+    """Per-server network settings: a custom CA certificate (PEM) and an egress policy override."""
 
     authority: str = ""
-    policy: egress_policy.Policy | None = None
+    policy: egress_policy.EgressPolicy | None = None
 
 
 @dataclass(frozen=True)
 class Request:
-    """What to send, to whom (`name` is for sentences), and what of it is secret."""
+    """An outbound request. `name` is the provider's name for messages; `secrets` are redacted from them."""
 
     name: str
     method: str
@@ -73,24 +72,24 @@ class Request:
     headers: Mapping[str, str]
     body: bytes = b""
     secrets: tuple[str, ...] = ()
-    shown: str = ""  # how the log calls it; the path and query when empty
+    display_path: str = ""  # defaults to the path and query
     route: Route = Route()
 
 
 @dataclass(frozen=True)
 class Limits:
-    """What an exchange may cost and where it may go. `cut` returns the beginning of a long body."""
+    """Time, size and egress limits. `truncate` returns the start of an oversized body instead of raising."""
 
-    total_seconds: float = TOTAL_SECONDS
-    max_bytes: int = MAX_BYTES
-    cut: bool = False
-    policy: egress_policy.Policy | None = None
+    total_seconds: float = TOTAL_TIMEOUT_SECONDS
+    max_bytes: int = MAX_RESPONSE_BYTES
+    truncate: bool = False
+    policy: egress_policy.EgressPolicy | None = None
     public_ports: frozenset[int] | None = None
 
 
 @dataclass(frozen=True)
-class Answer:
-    """A whole answer: `headers` in lower case, `seconds` from start to end."""
+class Response:
+    """A complete response. Header names are lower case; `seconds` is the total duration."""
 
     name: str
     status: int
@@ -100,21 +99,23 @@ class Answer:
 
     @property
     def ok(self) -> bool:
-        """Say whether the status is 2xx."""
+        """Whether the status is 2xx."""
         return 200 <= self.status < 300
 
     def json(self) -> Any:
-        """Return the parsed body. Raises UnreadableAnswer."""
+        """Return the parsed body. Raises InvalidResponseError."""
         try:
             return json.loads(self.body)
         except (ValueError, RecursionError):
-            kind = self.headers.get("content-type", "").split(";")[0] or "no content type"
-            raise UnreadableAnswer(f"{self.name} answered {self.status} with something that is not JSON ({kind}).")
+            content_type = self.headers.get("content-type", "").split(";")[0] or "no content type"
+            raise InvalidResponseError(
+                f"{self.name} answered {self.status} with something that is not JSON ({content_type})."
+            )
 
 
 @contextmanager
-def listening(listener: Callable[[str], None]) -> Iterator[None]:
-    """Report every exchange of the block to `listener`, one redacted line per request and answer."""
+def log_exchanges_to(listener: Callable[[str], None]) -> Iterator[None]:
+    """Pass one redacted line for each request and each response in the block to `listener`."""
     token = exchange_listener.set(listener)
     try:
         yield
@@ -128,125 +129,145 @@ def send(
     *,
     permit: Callable[[], bool] = always_permitted,
     fresh: bool = True,
-) -> Answer:
-    """Exchange one request for its answer, whatever its status. `fresh` uses a connection of its own.
+) -> Response:
+    """Send one request and return the response, whatever its status. `fresh` bypasses keep-alive.
 
-    Raises NotSent or Lost, both with a sentence that holds no secret.
+    Raises NotSentError or ResponseLostError; their messages contain no secrets.
     """
     limits = limits or Limits()
-    started = time.monotonic()
+    started_at = time.monotonic()
     exchange = transport.Exchange(
-        started + limits.total_seconds,
+        started_at + limits.total_seconds,
         permit,
         policy=limits.policy or request.route.policy,
         public_ports=limits.public_ports,
     )
-    _tell(request, f"→ {request.method} {request.shown or _path(request.url)}")
-    token = transport.current.set(exchange)
+    _notify_listener(request, f"→ {request.method} {request.display_path or _get_url_path(request.url)}")
+    token = transport.current_exchange.set(exchange)
     try:
-        answer = _exchange(request, limits, started, fresh)
-    except (ProviderError, egress_policy.AddressRefused, egress_policy.AddressUnknown, transport.Withdrawn) as error:
-        why = NameUnknown if isinstance(error, egress_policy.AddressUnknown) else NotSent
-        ended: ProviderError = error if isinstance(error, ProviderError) else why(_not_sent(request, error))
-    except (httpx.HTTPError, OSError) as error:  # OSError: this machine has no handles left, or no memory
-        ended = Lost(_lost(request, error)) if exchange.sent else NotSent(_not_sent(request, error))
+        response = _perform_request(request, limits, started_at, fresh)
+    except (
+        ProviderError,
+        egress_policy.AddressNotAllowedError,
+        egress_policy.UnknownHostError,
+        transport.PermitWithdrawnError,
+    ) as error:
+        error_class = NameResolutionError if isinstance(error, egress_policy.UnknownHostError) else NotSentError
+        failure: ProviderError = (
+            error if isinstance(error, ProviderError) else error_class(_format_not_sent_message(request, error))
+        )
+    except (httpx.HTTPError, OSError) as error:  # OSError: out of file descriptors or memory
+        failure = (
+            ResponseLostError(_format_lost_message(request, error))
+            if exchange.sent
+            else NotSentError(_format_not_sent_message(request, error))
+        )
     else:
-        _tell(request, f"← {answer.status} in {answer.seconds * 1000:.0f} ms")
-        return answer
+        _notify_listener(request, f"← {response.status} in {response.seconds * 1000:.0f} ms")
+        return response
     finally:
-        transport.current.reset(token)
-    _tell(request, f"✕ {ended}")
-    raise ended
+        transport.current_exchange.reset(token)
+    _notify_listener(request, f"✕ {failure}")
+    raise failure
 
 
-def _exchange(request: Request, limits: Limits, started: float, fresh: bool) -> Answer:
-    wire = _prepared(request)
-    response = _transport(0 if fresh else 20, request.route.authority).handle_request(wire)
+def _perform_request(request: Request, limits: Limits, started_at: float, fresh: bool) -> Response:
+    httpx_request = _build_httpx_request(request)
+    response = _get_transport(0 if fresh else 20, request.route.authority).handle_request(httpx_request)
     try:
-        body = _body(request, response, limits)
+        body = _read_body(request, response, limits)
     finally:
         response.close()
     headers = {name.lower(): value for name, value in response.headers.items()}
-    return Answer(request.name, response.status_code, headers, body, time.monotonic() - started)
+    return Response(request.name, response.status_code, headers, body, time.monotonic() - started_at)
 
 
-def _prepared(request: Request) -> httpx.Request:
+def _build_httpx_request(request: Request) -> httpx.Request:
     headers = {**DEFAULT_HEADERS, **request.headers}
     for name, value in headers.items():
         if not (name.isascii() and value.isascii() and name.isprintable() and value.isprintable()):
-            raise NotSent(
+            raise NotSentError(
                 f"The header {name!r} for {request.name} holds characters that cannot be sent (a line "
                 "break?). Nothing was sent. Enter the connection's credentials again."
             )
-    seconds = {"connect": CONNECT_SECONDS, "read": READ_SECONDS, "write": READ_SECONDS, "pool": POOL_SECONDS}
+    timeouts = {
+        "connect": CONNECT_TIMEOUT_SECONDS,
+        "read": READ_TIMEOUT_SECONDS,
+        "write": READ_TIMEOUT_SECONDS,
+        "pool": POOL_TIMEOUT_SECONDS,
+    }
     try:
-        egress_policy.split_address(request.url)
+        egress_policy.parse_host_and_port(request.url)
         return httpx.Request(
             request.method,
             request.url,
             headers=headers,
             content=request.body,
-            extensions={"timeout": seconds},
+            extensions={"timeout": timeouts},
         )
     except (httpx.InvalidURL, ValueError):
-        raise NotSent(f"The address of {request.name} is not a complete web address. Nothing was sent.")
+        raise NotSentError(f"The address of {request.name} is not a complete web address. Nothing was sent.")
 
 
-def _body(request: Request, response: httpx.Response, limits: Limits) -> bytes:
-    packed = response.headers.get("content-encoding", "").lower() in ("gzip", "deflate")
-    unpack = zlib.decompressobj(47) if packed else None
+def _read_body(request: Request, response: httpx.Response, limits: Limits) -> bytes:
+    is_compressed = response.headers.get("content-encoding", "").lower() in ("gzip", "deflate")
+    decompressor = zlib.decompressobj(47) if is_compressed else None
     body = bytearray()
     try:
         for chunk in response.stream:  # type: ignore[union-attr]
-            body += unpack.decompress(chunk, limits.max_bytes + 1 - len(body)) if unpack else chunk
+            body += decompressor.decompress(chunk, limits.max_bytes + 1 - len(body)) if decompressor else chunk
             if len(body) > limits.max_bytes:
                 break
     except zlib.error:
-        raise Lost(f"{request.name} sent a compressed answer that cannot be unpacked.") from None
-    if len(body) > limits.max_bytes and not limits.cut:
-        raise TooMuch(f"{request.name} sent more than {limits.max_bytes // 1024} KB; the rest was not read.")
+        raise ResponseLostError(f"{request.name} sent a compressed answer that cannot be unpacked.") from None
+    if len(body) > limits.max_bytes and not limits.truncate:
+        raise ResponseTooLargeError(
+            f"{request.name} sent more than {limits.max_bytes // 1024} KB; the rest was not read."
+        )
     return bytes(body[: limits.max_bytes])
 
 
 class _GuardedTransport(httpx.HTTPTransport):
-    """httpx's own transport on top of our guarded connections."""
+    """The httpx transport, with a connection pool that enforces the egress policy."""
 
     def __init__(self, kept_alive: int, authority: str) -> None:
-        context = certificates.trusting(authority)
+        context = certificates.create_ssl_context(authority)
         super().__init__(verify=context, trust_env=False)
-        self._pool = transport.guarded_pool(context, kept_alive=kept_alive)
+        self._pool = transport.create_guarded_pool(context, max_keepalive=kept_alive)
 
 
-MOST_TRANSPORTS = 100  # one for each authority; an older one is made anew when it is needed again
-_transport = lru_cache(maxsize=MOST_TRANSPORTS)(_GuardedTransport)
+MAX_CACHED_TRANSPORTS = 100  # one per CA certificate; evicted ones are recreated on demand
+_get_transport = lru_cache(maxsize=MAX_CACHED_TRANSPORTS)(_GuardedTransport)
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_transport.cache_clear)
+    os.register_at_fork(after_in_child=_get_transport.cache_clear)
 
 
-def _path(url: str) -> str:
+def _get_url_path(url: str) -> str:
     return "/" + url.split("://", 1)[-1].partition("/")[2]
 
 
-def _host(url: str) -> str:
+def _get_url_host(url: str) -> str:
     return url.split("://", 1)[-1].partition("/")[0]
 
 
-def _tell(request: Request, line: str) -> None:
+def _notify_listener(request: Request, line: str) -> None:
     if listener := exchange_listener.get():
         listener(redact(line, request.secrets))
 
 
-def _not_sent(request: Request, error: Exception) -> str:
-    if isinstance(error, transport.Withdrawn):
+def _format_not_sent_message(request: Request, error: Exception) -> str:
+    if isinstance(error, transport.PermitWithdrawnError):
         return f"The request to {request.name} was stopped before it was sent. Nothing was changed."
-    if isinstance(error, egress_policy.AddressRefused | egress_policy.AddressUnknown):
+    if isinstance(error, egress_policy.AddressNotAllowedError | egress_policy.UnknownHostError):
         return f"{request.name} was not called: {error} Nothing was changed."
-    why = redact(str(error), request.secrets) or type(error).__name__
-    return f"{request.name} could not be reached at {_host(request.url)} ({why}). Nothing was sent or changed."
+    reason = redact(str(error), request.secrets) or type(error).__name__
+    return (
+        f"{request.name} could not be reached at {_get_url_host(request.url)} ({reason}). Nothing was sent or changed."
+    )
 
 
-def _lost(request: Request, error: Exception) -> str:
+def _format_lost_message(request: Request, error: Exception) -> str:
     if isinstance(error, httpx.TimeoutException):
         return f"The request reached {request.name}, but no whole answer came in time."
-    why = redact(str(error), request.secrets) or type(error).__name__
-    return f"The request reached {request.name}, but the connection ended before the whole answer came ({why})."
+    reason = redact(str(error), request.secrets) or type(error).__name__
+    return f"The request reached {request.name}, but the connection ended before the whole answer came ({reason})."

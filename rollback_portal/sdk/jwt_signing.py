@@ -1,4 +1,4 @@
-"""Sign a short token (JWT, RS256) with a private key that a connection holds, as several vendors ask for."""
+"""RS256 JWT signing with a connection's private key, which several providers require."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 
-def rsa_key(text: str) -> RSAPrivateKey | None:
-    """Return the key of a PEM text, also where that is wrapped in base64; None for a text that holds no usable one."""
+def load_rsa_key(text: str) -> RSAPrivateKey | None:
+    """Load an RSA private key from PEM or base64-encoded PEM. Return None if there is no usable key."""
     try:
         pem = text.encode() if text.startswith("-----") else base64.b64decode(text, validate=True)
         key = load_pem_private_key(pem, password=None)
     except (binascii.Error, ValueError, TypeError, UnsupportedAlgorithm):
-        return None  # what is wrong with it would tell about the key
+        return None  # error details could leak key material
     return key if isinstance(key, RSAPrivateKey) else None
 
 

@@ -1,7 +1,6 @@
-"""Turn the end of a mutating exchange into an Outcome, in the words of a tired person, the same for every
-provider.
+"""Map the result of a mutating request to an `Outcome`, with clear messages that are the same for every provider.
 
-What is not here is what one provider's documentation says differently; that is the adapter's to know.
+Provider-specific deviations belong in the adapter.
 """
 
 from __future__ import annotations
@@ -15,33 +14,35 @@ from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Any
 
-from rollback_portal.sdk.contract import Observation, Outcome, OutcomeKind, ProviderError, Seen
-from rollback_portal.sdk.http_client import Answer, Lost, NotSent, UnreadableAnswer
+from rollback_portal.sdk.contract import Observation, ObservedState, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError, Response, ResponseLostError
 
 logger = logging.getLogger(__name__)
 
-LONGEST_WAIT_SECONDS = 300.0
-LONGEST_QUOTE = 200
+MAX_WAIT_SECONDS = 300.0
+MAX_QUOTE_LENGTH = 200
 RESET_HEADERS = ("x-ratelimit-reset", "ratelimit-reset", "x-sentry-rate-limit-reset")
-NOT_DEFINITIVE = {408, 409, 423, 425, 429}  # 4xx that do not say "no" for good
-LOOK = "Whether it had an effect is not known: look at the provider's state before anything is repeated."
+NON_DEFINITIVE_STATUSES = {408, 409, 423, 425, 429}  # 4xx that are not final
+UNKNOWN_EFFECT_MESSAGE = (
+    "Whether it had an effect is not known: look at the provider's state before anything is repeated."
+)
 
 
-def retry_after_seconds(headers: Mapping[str, str], now: float | None = None) -> float | None:
-    """Return for how many seconds the provider asks to wait, between 0 and 300, or None when it does not say.
+def parse_retry_delay(headers: Mapping[str, str], now: float | None = None) -> float | None:
+    """Return the delay that the provider requests, clamped to 0–300 seconds, or None if there is none.
 
-    Reads Retry-After as seconds or HTTP date; else a reset header as epoch milliseconds (LaunchDarkly), epoch
-    seconds (Vercel, Sentry) or seconds from now (PagerDuty, Datadog). `now` is the epoch in seconds.
+    Reads Retry-After as seconds or an HTTP date. Falls back to a rate limit reset header in epoch milliseconds
+    (LaunchDarkly), epoch seconds (Vercel, Sentry) or seconds from now (PagerDuty, Datadog). `now` is in epoch seconds.
     """
     now = time.time() if now is None else now
-    seconds = _retry_after(headers.get("retry-after", ""), now)
+    seconds = _parse_retry_after(headers.get("retry-after", ""), now)
     for name in RESET_HEADERS:
         if seconds is None:
-            seconds = _reset(headers.get(name, ""), now)
-    return None if seconds is None else min(max(seconds, 0.0), LONGEST_WAIT_SECONDS)
+            seconds = _parse_reset_header(headers.get(name, ""), now)
+    return None if seconds is None else min(max(seconds, 0.0), MAX_WAIT_SECONDS)
 
 
-def _retry_after(text: str, now: float) -> float | None:
+def _parse_retry_after(text: str, now: float) -> float | None:
     if re.fullmatch(r"\s*\d{1,12}(\.\d+)?\s*", text):
         return float(text)
     try:
@@ -50,7 +51,7 @@ def _retry_after(text: str, now: float) -> float | None:
         return None
 
 
-def _reset(text: str, now: float) -> float | None:
+def _parse_reset_header(text: str, now: float) -> float | None:
     if not re.fullmatch(r"\d{1,15}(\.\d+)?", text.strip()):
         return None
     number = float(text)
@@ -59,81 +60,88 @@ def _reset(text: str, now: float) -> float | None:
     return number - now if number >= 1e9 else number
 
 
-def wait_of(answer: Answer) -> float | None:
-    """Return how long an answer asks to wait; reset headers stand on every answer and count only on a 429."""
-    headers = answer.headers
-    if answer.status != 429:
+def get_retry_delay(response: Response) -> float | None:
+    """Return the delay that a response requests. Reset headers are on every response, so they count only on 429."""
+    headers = response.headers
+    if response.status != 429:
         headers = {name: value for name, value in headers.items() if name not in RESET_HEADERS}
-    return retry_after_seconds(headers)
+    return parse_retry_delay(headers)
 
 
-def not_sent(error: NotSent) -> Outcome:
-    """Return the outcome of a request of which no byte left."""
+def not_sent_outcome(error: NotSentError) -> Outcome:
+    """Return the outcome for a request of which no byte was sent."""
     return Outcome(OutcomeKind.NOT_SENT, str(error), retryable=True)
 
 
-def lost(error: Lost | UnreadableAnswer) -> Outcome:
-    """Return the outcome of a request whose answer never came whole, or cannot be understood."""
-    return Outcome(OutcomeKind.AMBIGUOUS, f"{error} {LOOK}", retryable=True)
+def response_lost_outcome(error: ResponseLostError | InvalidResponseError) -> Outcome:
+    """Return the ambiguous outcome for a response that was incomplete or unparseable."""
+    return Outcome(OutcomeKind.AMBIGUOUS, f"{error} {UNKNOWN_EFFECT_MESSAGE}", retryable=True)
 
 
-def refused(message: str, *, needs_operator: bool = False, answer: Answer | None = None) -> Outcome:
-    """Return the outcome of a definitive no: nothing was changed and repeating will not help."""
+def rejected_outcome(message: str, *, needs_operator: bool = False, response: Response | None = None) -> Outcome:
+    """Return the outcome for a definitive rejection: nothing changed, and retrying will not help."""
     return Outcome(
-        OutcomeKind.REJECTED, message, status=answer.status if answer else None, needs_operator=needs_operator
+        OutcomeKind.REJECTED, message, status=response.status if response else None, needs_operator=needs_operator
     )
 
 
-def later(message: str, answer: Answer, seconds: float | None = None) -> Outcome:
-    """Return the outcome of "not now": nothing was changed, try again after the time that was asked for."""
-    wait = wait_of(answer)
+def retry_later_outcome(message: str, response: Response, default_delay: float | None = None) -> Outcome:
+    """Return the outcome for a temporary rejection: nothing changed; retry after the requested delay."""
+    requested_delay = get_retry_delay(response)
     return Outcome(
         OutcomeKind.RETRY_LATER,
         message,
-        status=answer.status,
-        retry_after_seconds=seconds if wait is None else wait,
+        status=response.status,
+        retry_after_seconds=default_delay if requested_delay is None else requested_delay,
         retryable=True,
     )
 
 
-def unknown(message: str, answer: Answer) -> Outcome:
-    """Return the outcome of an answer that does not tell whether something was changed."""
+def ambiguous_outcome(message: str, response: Response) -> Outcome:
+    """Return the outcome for a response that does not show whether anything changed."""
     return Outcome(
         OutcomeKind.AMBIGUOUS,
         message,
-        status=answer.status,
-        retry_after_seconds=wait_of(answer),
+        status=response.status,
+        retry_after_seconds=get_retry_delay(response),
         retryable=True,
     )
 
 
-def outcome_of(answer: Answer, doing: str, said: str = "", *, unchanged: str = "Nothing was changed") -> Outcome:
+def classify_error_response(
+    response: Response, operation: str, error_text: str = "", *, unchanged: str = "Nothing was changed"
+) -> Outcome:
     """Classify a non-2xx response by its status code alone.
 
-    `doing` completes "asked to …". `said` is the provider's error text, already redacted. `unchanged` states what a
-    rejection left untouched; a step that sends several requests must narrow it to this request.
+    `operation` completes "asked to …". `error_text` is the provider's error text, already redacted. `unchanged`
+    states what a rejection left untouched; a step that sends several requests must narrow it to this request.
     """
-    quote = f" It says: “{said}”." if said else ""
-    head = f"{answer.name} answered {answer.status} {_phrase(answer.status)} when asked to {doing}.{quote}"
-    if answer.status in (423, 425, 429):
-        return later(f"{head} {unchanged}; it asks to try again later.", answer)
-    if answer.status in (307, 308):
-        return refused(f"{head} Redirects are not followed. {unchanged}; correct the connection's address.")
-    if answer.status in (401, 403):
-        return refused(f"{head} {unchanged}. Check the connection's credentials and rights.", answer=answer)
-    if 400 <= answer.status < 500 and answer.status not in NOT_DEFINITIVE:
-        return refused(f"{head} {unchanged}.", answer=answer)
-    return unknown(f"{head} {LOOK}", answer)
+    detail = f" It says: “{error_text}”." if error_text else ""
+    summary = (
+        f"{response.name} answered {response.status} {_get_status_phrase(response.status)} when asked to "
+        f"{operation}.{detail}"
+    )
+    if response.status in (423, 425, 429):
+        return retry_later_outcome(f"{summary} {unchanged}; it asks to try again later.", response)
+    if response.status in (307, 308):
+        return rejected_outcome(f"{summary} Redirects are not followed. {unchanged}; correct the connection's address.")
+    if response.status in (401, 403):
+        return rejected_outcome(
+            f"{summary} {unchanged}. Check the connection's credentials and rights.", response=response
+        )
+    if 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES:
+        return rejected_outcome(f"{summary} {unchanged}.", response=response)
+    return ambiguous_outcome(f"{summary} {UNKNOWN_EFFECT_MESSAGE}", response)
 
 
-def quoted(text: Any) -> str:
-    """Return a provider's text on one line, without control characters, at most 200 characters long."""
-    line = " ".join("".join(c if c.isprintable() else " " for c in str(text or "")).split())
-    return line if len(line) <= LONGEST_QUOTE else line[: LONGEST_QUOTE - 1] + "…"
+def sanitise_text(text: Any) -> str:
+    """Return a provider's text as one line without control characters, truncated to 200 characters."""
+    line = " ".join("".join(character if character.isprintable() else " " for character in str(text or "")).split())
+    return line if len(line) <= MAX_QUOTE_LENGTH else line[: MAX_QUOTE_LENGTH - 1] + "…"
 
 
 def dig(value: Any, *path: str | int) -> Any:
-    """Return what lies at `path` inside parsed JSON, or None where the way ends."""
+    """Return the value at `path` in parsed JSON, or None if the path does not exist."""
     for key in path:
         if isinstance(value, dict) and isinstance(key, str):
             value = value.get(key)
@@ -144,61 +152,61 @@ def dig(value: Any, *path: str | int) -> Any:
     return value
 
 
-def ends_in_an_outcome(apply: Callable[..., Outcome]) -> Callable[..., Outcome]:
-    """Decorate `apply` so that every ending is an Outcome: a flaw of ours counts as unknown, never as
-    success.
-    """
+def always_returns_outcome(apply: Callable[..., Outcome]) -> Callable[..., Outcome]:
+    """Decorate `apply` to validate the call and convert exceptions to outcomes. Internal errors are ambiguous."""
 
     @functools.wraps(apply)
-    def applied(provider: Any, access: Any, call: Any, sending: Any) -> Outcome:
+    def wrapper(provider: Any, access: Any, call: Any, attempt: Any) -> Outcome:
         if problems := provider.problems(call):
-            return refused(f"{' '.join(problems)} Nothing was sent.")
-        return ended(provider, call.action, lambda: apply(provider, access, call, sending))
+            return rejected_outcome(f"{' '.join(problems)} Nothing was sent.")
+        return capture_outcome(provider, call.action, lambda: apply(provider, access, call, attempt))
 
-    return applied
+    return wrapper
 
 
-def ended(provider: Any, doing: str, act: Callable[[], Outcome]) -> Outcome:
-    """Return how `act` ended, whatever it raises."""
+def capture_outcome(provider: Any, operation: str, send: Callable[[], Outcome]) -> Outcome:
+    """Call `send` and return its outcome, converting any exception to an `Outcome`."""
     try:
-        return act()
-    except NotSent as error:
-        return not_sent(error)
-    except (Lost, UnreadableAnswer) as error:
-        return lost(error)
+        return send()
+    except NotSentError as error:
+        return not_sent_outcome(error)
+    except (ResponseLostError, InvalidResponseError) as error:
+        return response_lost_outcome(error)
     except ProviderError as error:
-        return refused(f"{error} Nothing was sent.")
+        return rejected_outcome(f"{error} Nothing was sent.")
     except Exception as error:
-        logger.exception("%s: applying %s failed in our own code", provider.slug, doing)
-        text = f"The portal failed while it talked to {provider.name} ({type(error).__name__}). {LOOK}"
-        return Outcome(OutcomeKind.AMBIGUOUS, text, needs_operator=True)
+        logger.exception("%s: applying %s failed in our own code", provider.slug, operation)
+        message = (
+            f"The portal failed while it talked to {provider.name} ({type(error).__name__}). {UNKNOWN_EFFECT_MESSAGE}"
+        )
+        return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True)
 
 
-def ends_in_an_observation(observe: Callable[..., Observation]) -> Callable[..., Observation]:
-    """Decorate `observe` so that whatever cannot be read is said, not raised."""
+def always_returns_observation(observe: Callable[..., Observation]) -> Callable[..., Observation]:
+    """Decorate `observe` to validate the call and return an unreadable observation instead of raising."""
 
     @functools.wraps(observe)
-    def observed(provider: Any, access: Any, call: Any, sending: Any = None) -> Observation:
+    def wrapper(provider: Any, access: Any, call: Any, attempt: Any = None) -> Observation:
         if problems := provider.problems(call):
-            return Observation(Seen.UNREADABLE, " ".join(problems))
-        return seen(provider, call.action, lambda: observe(provider, access, call, sending))
+            return Observation(ObservedState.UNREADABLE, " ".join(problems))
+        return capture_observation(provider, call.action, lambda: observe(provider, access, call, attempt))
 
-    return observed
+    return wrapper
 
 
-def seen(provider: Any, what: str, look: Callable[[], Observation]) -> Observation:
-    """Return what `look` saw; what it raises means that nobody can read it."""
+def capture_observation(provider: Any, operation: str, observe: Callable[[], Observation]) -> Observation:
+    """Call `observe` and return its result, converting any exception to an unreadable observation."""
     try:
-        return look()
+        return observe()
     except ProviderError as error:
-        return Observation(Seen.UNREADABLE, str(error))
+        return Observation(ObservedState.UNREADABLE, str(error))
     except Exception as error:
-        logger.exception("%s: observing %s failed in our own code", provider.slug, what)
-        text = f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__})."
-        return Observation(Seen.UNREADABLE, text)
+        logger.exception("%s: observing %s failed in our own code", provider.slug, operation)
+        message = f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__})."
+        return Observation(ObservedState.UNREADABLE, message)
 
 
-def _phrase(status: int) -> str:
+def _get_status_phrase(status: int) -> str:
     try:
         return HTTPStatus(status).phrase
     except ValueError:

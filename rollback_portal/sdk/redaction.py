@@ -1,4 +1,4 @@
-"""Keep secrets out of every text that people or logs get to see."""
+"""Redaction of secrets from messages and logs."""
 
 from __future__ import annotations
 
@@ -9,46 +9,46 @@ from typing import Any
 from urllib.parse import quote, quote_plus
 
 MASK = "•••"
-SHORTEST_SECRET = 6  # shorter values would blacken ordinary words
+MIN_SECRET_LENGTH = 6  # shorter values would mask ordinary words
 
 
-def secrets_in(credentials: Any) -> tuple[str, ...]:
-    """Return every text inside `credentials` that must never be shown, longest first."""
-    found = set(_texts(credentials))
-    for text in list(found):
-        found.update(text.split())  # "Bearer abc" is secret as a whole and as "abc"
-        found.update(text.split(":", 1))
-    return tuple(sorted((text for text in found if len(text) >= SHORTEST_SECRET), key=len, reverse=True))
+def extract_secrets(credentials: Any) -> tuple[str, ...]:
+    """Return every string in `credentials` that must be redacted, longest first."""
+    candidates = set(_iter_strings(credentials))
+    for text in list(candidates):
+        candidates.update(text.split())  # redact both "Bearer abc" and "abc"
+        candidates.update(text.split(":", 1))
+    return tuple(sorted((text for text in candidates if len(text) >= MIN_SECRET_LENGTH), key=len, reverse=True))
 
 
 def redact(text: str, secrets: Iterable[str]) -> str:
-    """Return `text` with every secret masked, also where it is URL-encoded, JSON-escaped, hex or base64."""
+    """Mask every secret in `text`, including its URL-encoded, JSON-escaped, hex and base64 forms."""
     for secret in secrets:
-        if len(secret) < SHORTEST_SECRET:
+        if len(secret) < MIN_SECRET_LENGTH:
             continue
-        for form in _forms(secret):
-            text = text.replace(form, MASK)
+        for variant in _list_encoded_variants(secret):
+            text = text.replace(variant, MASK)
     return text
 
 
-def _texts(value: Any) -> Iterable[str]:
+def _iter_strings(value: Any) -> Iterable[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, Mapping):
-        for item in value.values():
-            yield from _texts(item)
+        for child in value.values():
+            yield from _iter_strings(child)
     elif isinstance(value, list | tuple):
-        for item in value:
-            yield from _texts(item)
+        for child in value:
+            yield from _iter_strings(child)
 
 
-def _forms(secret: str) -> list[str]:
+def _list_encoded_variants(secret: str) -> list[str]:
     raw = secret.encode()
-    forms = {secret, quote(secret, safe=""), quote(secret), quote_plus(secret), json.dumps(secret)[1:-1]}
-    forms |= {raw.hex(), raw.hex().upper()}
-    for offset in range(3):  # base64 looks different at each of three positions inside a longer text
+    variants = {secret, quote(secret, safe=""), quote(secret), quote_plus(secret), json.dumps(secret)[1:-1]}
+    variants |= {raw.hex(), raw.hex().upper()}
+    for offset in range(3):  # base64 output depends on the byte offset (mod 3) within a longer text
         encoded = base64.b64encode(b"\0" * offset + raw).decode().rstrip("=")
         inner = encoded[(0, 2, 3)[offset] :]
-        whole = inner if (offset + len(raw)) % 3 == 0 else inner[:-1]
-        forms |= {whole, whole.replace("+", "-").replace("/", "_")}
-    return sorted((form for form in forms if len(form) >= SHORTEST_SECRET), key=len, reverse=True)
+        stable_part = inner if (offset + len(raw)) % 3 == 0 else inner[:-1]
+        variants |= {stable_part, stable_part.replace("+", "-").replace("/", "_")}
+    return sorted((variant for variant in variants if len(variant) >= MIN_SECRET_LENGTH), key=len, reverse=True)

@@ -1,4 +1,4 @@
-"""What an adapter answers with: observations, outcomes, proofs, findings, results of checks. Values only."""
+"""Value types that adapters return: observations, outcomes, verifications, findings and check results."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from enum import StrEnum
 from typing import Any
 
 
-class Seen(StrEnum):
-    """How an observation relates to the state the call wants."""
+class ObservedState(StrEnum):
+    """How the observed state compares with the call's desired state."""
 
     DESIRED = "desired"
     OTHER = "other"
@@ -19,23 +19,22 @@ class Seen(StrEnum):
 
 @dataclass(frozen=True)
 class Observation:
-    """What the provider says now. `identity` holds only the facts whose change is drift; `readings` is for
-    people.
+    """The provider's current state. `identity` holds only the facts whose change counts as drift.
 
-    `under_way` means that the provider is just now making the change that the call wants: neither the
-    baseline nor drift, so look again before judging.
+    `readings` is for display. `under_way` means that the provider is still applying the desired change. That is neither
+    the baseline nor drift, so poll again before deciding.
     """
 
-    seen: Seen
+    seen: ObservedState
     summary: str
     identity: Mapping[str, Any] = field(default_factory=dict)
     readings: Mapping[str, Any] = field(default_factory=dict)
     as_of: datetime | None = None
-    under_way: bool = False
+    in_progress: bool = False
 
 
 class OutcomeKind(StrEnum):
-    """The only five ways a mutating call can end."""
+    """The five possible outcomes of a mutating call."""
 
     NOT_SENT = "not_sent"
     REJECTED = "rejected"
@@ -46,7 +45,7 @@ class OutcomeKind(StrEnum):
 
 @dataclass(frozen=True)
 class Outcome:
-    """How one call ended, in a sentence for people and a kind for the engine."""
+    """The result of one mutating call: a `kind` for the engine and a user-facing `message`."""
 
     kind: OutcomeKind
     message: str
@@ -58,8 +57,8 @@ class Outcome:
     external_url: str = ""
 
 
-class Proof(StrEnum):
-    """Whether the effect has been seen, not merely promised."""
+class VerificationStatus(StrEnum):
+    """Whether the call's effect has been observed, as opposed to only acknowledged."""
 
     SATISFIED = "satisfied"
     NOT_YET = "not_yet"
@@ -68,12 +67,12 @@ class Proof(StrEnum):
 
 @dataclass(frozen=True)
 class Verification:
-    """What a look after the call proved. `readings` are lines for people: (mark, text).
+    """The result of verifying a call. `readings` are `(mark, text)` lines for display.
 
-    A mark is one of "done", "running", "failed". `counts` are numbers of rows by name, where it counted some.
+    A mark is "done", "running" or "failed". `counts` holds row counts by name, if any were taken.
     """
 
-    proof: Proof
+    proof: VerificationStatus
     message: str
     readings: Sequence[tuple[str, str]] = ()
     counts: Mapping[str, int] = field(default_factory=dict)
@@ -81,9 +80,9 @@ class Verification:
 
 @dataclass(frozen=True)
 class Finding:
-    """One answer of the access preflight. `level` is ok, warning or error.
+    """One result of the connection preflight check. `level` is ok, warning or error.
 
-    `names` is what the service itself calls what the connection acts on: {"id": …, "name": …}, see `Account`.
+    `names` is the provider's own identification of the target account, {"id": …, "name": …}; see `Account`.
     """
 
     level: str
@@ -94,11 +93,11 @@ class Finding:
 
 @dataclass(frozen=True)
 class CheckResult:
-    """What a check found. `holds` is None when the provider could not be read, so that nothing is known.
+    """The result of a check. `holds` is None if the provider could not be read, so the result is unknown.
 
-    `readings` are lines for people: (mark, text), a mark is done, failed or unknown. What measures also gives its
-    `value` in the check's unit, the window that the value is really of, and from how many samples it was made. What
-    counts rows gives its `counts` by name.
+    `readings` are `(mark, text)` lines for display; a mark is done, failed or unknown. A metric check also sets `value`
+    in the check's unit, the window actually covered, and the number of samples. A row count check sets `counts` by
+    name.
     """
 
     holds: bool | None
@@ -112,26 +111,26 @@ class CheckResult:
 
 
 @dataclass(frozen=True)
-class Settled:
+class ResolvedParameters:
     """What a provider adds to a call while the plan is made: parameters that were left to it, and sentences about it.
 
-    `told` are (level, sentence) for those who approve; a level is ok or warning. `losses` describe data that this call
+    `notes` are (level, sentence) for those who approve; a level is ok or warning. `losses` describe data that this call
     deletes; approvers must accept each. Any of `refusals` prevents the plan.
     """
 
     parameters: Mapping[str, Any] = field(default_factory=dict)
-    told: Sequence[tuple[str, str]] = ()
+    notes: Sequence[tuple[str, str]] = ()
     losses: Sequence[str] = ()
     refusals: Sequence[str] = ()
 
 
 @dataclass(frozen=True)
-class Airlock:
-    """What people must know before something destructive is let out, read from the provider when it is planned.
+class DestructivePreview:
+    """The impact of a destructive call, read from the provider at planning time.
 
-    `loses` is the sentence that approvers accept; what was written between `lost_from` and `lost_until` is gone, both
-    None where it is not a matter of time. `safety_copy` says which copy is kept first and where, or why there is none.
-    `refusals` are reasons why it cannot be done at all.
+    `loses` is the loss statement that approvers accept. Data written between `lost_from` and `lost_until` is lost; both
+    are None if the loss is not time-based. `safety_copy` describes the backup taken first, or why there is none.
+    `refusals` are reasons why the call is impossible.
     """
 
     loses: str
@@ -142,6 +141,4 @@ class Airlock:
 
 
 class ProviderError(Exception):
-    """The only exception that may leave an adapter's reads; its text is a sentence for people, without
-    secrets.
-    """
+    """The only exception that an adapter's reads may raise. Its message is user-facing and contains no secrets."""

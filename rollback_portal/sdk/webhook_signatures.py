@@ -1,7 +1,7 @@
-"""How a provider signs what it sends by itself, and where a delivery says which one it is. Data, as declared.
+"""Webhook signature schemes, declared as data: how a provider signs and identifies its deliveries.
 
-Whatever the way, the signature is over the raw bytes, is compared in constant time, and an empty secret signs nothing.
-Only what is signed counts: an identity or a time that anybody could change is not believed.
+Every scheme works on the raw bytes, compares in constant time and rejects an empty secret. Only signed data is trusted:
+an unsigned delivery ID or timestamp could be forged.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from rollback_portal.sdk.alerts import Alert
 from rollback_portal.sdk.declarations import Field
 from rollback_portal.sdk.results import Finding
 
-FORM = b"payload="
-STALE_SECONDS = 300  # a signed time older or newer than this is a replay (Slack, Svix: five minutes)
+FORM_PAYLOAD_PREFIX = b"payload="
+MAX_CLOCK_SKEW_SECONDS = 300  # replay window in both directions (Slack, Svix: five minutes)
 WEBHOOK_SECRET = Field(
     "webhook_secret",
     "Webhook secret",
@@ -31,18 +31,18 @@ WEBHOOK_SECRET = Field(
 
 
 @dataclass(frozen=True)
-class Hook:
-    """Deliveries signed as an HMAC of the body in lowercase hex. `identity` and `event` are paths into the body.
+class WebhookScheme:
+    """Webhooks signed with an HMAC of the body, in lowercase hex.
 
-    Without an identity in the body a delivery is known by its bytes. `event_header` names a header that is not signed
-    and is used as a label only. `secret` names the credential that signs.
+    `id_path` and `event_path` are key paths into the payload. A delivery without an ID is identified by its bytes.
+    `event_header` names an unsigned header that is used only as a label. `secret` names the signing credential.
     """
 
-    header: str  # that carries one signature, or several between commas
+    header: str  # holds one or more comma-separated signatures
     algorithm: str  # sha1 or sha256
     identity: tuple[str, ...]
     event: tuple[str, ...]
-    prefix: str = ""  # stands before the hex
+    prefix: str = ""  # precedes the hex digest
     event_header: str = ""
     secret: str = WEBHOOK_SECRET.name
 
@@ -50,71 +50,70 @@ class Hook:
     max_body_bytes: ClassVar[int | None] = None
     max_json_nodes: ClassVar[int | None] = None
 
-    def at(self, address: str) -> Hook:
-        """Return the hook as it is at the address where a delivery arrives; some senders sign that too."""
+    def at(self, url: str) -> WebhookScheme:
+        """Return the scheme bound to the receiving URL, which some providers include in the signature."""
         return self
 
     def is_courtesy(self, body: bytes) -> bool:
-        """Say whether this is a mere look at us: unsigned, answered with nothing, and nothing is done about it."""
+        """Return True for an unsigned probe request, which gets an empty response and is otherwise ignored."""
         return False
 
     def read(self, headers: Mapping[str, str], body: bytes) -> Any:
-        """Return what a signed body says. Raises ValueError or RecursionError for one that is not what it should be.
+        """Parse a verified body. Raises ValueError or RecursionError if it is malformed.
 
-        It may be a form with the JSON as its one field `payload`: what GitHub sends unless somebody chose JSON.
+        Also accepts a form with the JSON in its single `payload` field, which is GitHub's default content type.
         """
-        if not body.startswith(FORM):
-            return read_json(body)
-        return read_json(unquote_plus(body.removeprefix(FORM).decode("ascii"), errors="strict"))
+        if not body.startswith(FORM_PAYLOAD_PREFIX):
+            return parse_strict_json(body)
+        return parse_strict_json(unquote_plus(body.removeprefix(FORM_PAYLOAD_PREFIX).decode("ascii"), errors="strict"))
 
-    def reply(self, told: Mapping[str, Any]) -> str | None:
-        """Return the JSON (or nothing: an empty text) that the sender wants back; None where it does not mind."""
+    def reply(self, payload: Mapping[str, Any]) -> str | None:
+        """Return the response body that the sender expects (JSON or empty), or None if any will do."""
         return None
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Say whether these bytes come from whoever knows the secret. `now` is the epoch in seconds."""
+        """Return True if the request was signed with the secret. `now` is in epoch seconds."""
         return self.signs(headers.get(self.header, ""), body, secret)
 
-    def signs(self, given: str, body: bytes, secret: str) -> bool:
-        """Say whether one of the signatures in the header's text is ours for these bytes. Nothing is signed by ""."""
+    def signs(self, header_value: str, body: bytes, secret: str) -> bool:
+        """Return True if any signature in the header matches the body. Always False for an empty secret."""
         expected = self.prefix + hmac.new(secret.encode(), body, self.algorithm).hexdigest()
-        fits = [_same(expected, signature.strip()) for signature in given.split(",")]
-        return bool(secret) and any(fits)
+        matches = [_constant_time_equals(expected, signature.strip()) for signature in header_value.split(",")]
+        return bool(secret) and any(matches)
 
-    def identity_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return what the delivery says it is; None when it does not say."""
-        return at_path(told, self.identity)
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        return get_at_path(payload, self.identity)
 
-    def event_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return which kind of event it is, for people; None when it does not say."""
-        return at_path(told, self.event) if self.event else headers.get(self.event_header)
+    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        """Return the event type for display, or None if the delivery has none."""
+        return get_at_path(payload, self.event) if self.event else headers.get(self.event_header)
 
-    def completed(self, told: Mapping[str, Any], access: Callable[[], Any]) -> Mapping[str, Any]:
-        """Return what is told with what the provider says only when it is asked; most are not. In no transaction."""
-        return told
+    def completed(self, payload: Mapping[str, Any], access: Callable[[], Any]) -> Mapping[str, Any]:
+        """Add details that have to be fetched from the provider, if any. Runs outside a transaction."""
+        return payload
 
-    def alerts(self, told: Mapping[str, Any]) -> Sequence[Alert]:
-        """Return what a signed delivery says is wrong, or no longer; most providers tell no alerts."""
+    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+        """Return the firing and resolved alerts in a verified payload. Most providers send none."""
         return ()
 
 
 @dataclass(frozen=True)
-class StampedHook(Hook):
-    """An HMAC of a signed time and the body: Slack's `v0:<time>:<body>`. The time must be of the last five minutes."""
+class TimestampHeaderScheme(WebhookScheme):
+    """An HMAC of a timestamp and the body, such as Slack's `v0:<time>:<body>`. Valid for five minutes."""
 
     stamp_header: str = ""
-    before: str = "{stamp}:"  # what is signed before the body
+    before: str = "{stamp}:"  # signed ahead of the body
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Say whether time and bytes are signed, and the time is now."""
-        stamp = headers.get(self.stamp_header, "")
-        signed = self.before.format(stamp=stamp).encode("utf-8", "replace") + body
-        return self.signs(headers.get(self.header, ""), signed, secret) and is_fresh(stamp, now)
+        """Return True if the signature covers the timestamp and body, and the timestamp is fresh."""
+        timestamp = headers.get(self.stamp_header, "")
+        signed_bytes = self.before.format(stamp=timestamp).encode("utf-8", "replace") + body
+        return self.signs(headers.get(self.header, ""), signed_bytes, secret) and is_fresh(timestamp, now)
 
 
 @dataclass(frozen=True)
-class TimedHook(Hook):
-    """Deliveries whose header holds time and signatures together, `t=<time>,v1=<hex>`: Mux, Stripe."""
+class InlineTimestampScheme(WebhookScheme):
+    """One header holds both the timestamp and the signatures, as `t=<time>,v1=<hex>` (Mux, Stripe)."""
 
     algorithm: str = "sha256"
     identity: tuple[str, ...] = ("id",)
@@ -122,16 +121,16 @@ class TimedHook(Hook):
     prefix: str = "v1="
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Say whether `<time>.<body>` is signed by one of the signatures, and the time is now."""
-        given = headers.get(self.header, "")
-        stamp = next((part.strip()[2:] for part in given.split(",") if part.strip().startswith("t=")), "")
-        signed = f"{stamp}.".encode("utf-8", "replace") + body
-        return self.signs(given, signed, secret) and is_fresh(stamp, now)
+        """Return True if any signature matches `<time>.<body>` and the timestamp is fresh."""
+        header_value = headers.get(self.header, "")
+        timestamp = next((part.strip()[2:] for part in header_value.split(",") if part.strip().startswith("t=")), "")
+        signed_bytes = f"{timestamp}.".encode("utf-8", "replace") + body
+        return self.signs(header_value, signed_bytes, secret) and is_fresh(timestamp, now)
 
 
 @dataclass(frozen=True)
-class SvixHook(Hook):
-    """Deliveries by Svix (Resend, Clerk): base64 signatures over `<id>.<time>.<body>`, the secret behind `whsec_`."""
+class SvixScheme(WebhookScheme):
+    """Svix webhooks (Resend, Clerk): base64 signatures of `<id>.<time>.<body>`, with a `whsec_` secret."""
 
     header: str = "svix-signature"
     algorithm: str = "sha256"
@@ -139,25 +138,25 @@ class SvixHook(Hook):
     event: tuple[str, ...] = ("type",)
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Say whether id, time and bytes are signed by one of the signatures between spaces, and the time is now."""
-        name, stamp = headers.get("svix-id", ""), headers.get("svix-timestamp", "")
+        """Return True if any of the space-separated signatures matches and the timestamp is fresh."""
+        delivery_id, timestamp = headers.get("svix-id", ""), headers.get("svix-timestamp", "")
         try:
             key = base64.b64decode(secret.removeprefix("whsec_"), validate=True)
         except (binascii.Error, ValueError):
             key = b""
-        signed = f"{name}.{stamp}.".encode("utf-8", "replace") + body
-        expected = "v1," + base64.b64encode(hmac.new(key, signed, self.algorithm).digest()).decode()
-        fits = [_same(expected, given) for given in headers.get(self.header, "").split(" ")]
-        return bool(key) and any(fits) and is_fresh(stamp, now)
+        signed_bytes = f"{delivery_id}.{timestamp}.".encode("utf-8", "replace") + body
+        expected = "v1," + base64.b64encode(hmac.new(key, signed_bytes, self.algorithm).digest()).decode()
+        matches = [_constant_time_equals(expected, signature) for signature in headers.get(self.header, "").split(" ")]
+        return bool(key) and any(matches) and is_fresh(timestamp, now)
 
-    def identity_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return the signed id of the delivery."""
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        """Return the delivery ID header, which the signature covers."""
         return headers.get("svix-id")
 
 
 @dataclass(frozen=True)
-class SharedSecretHook(Hook):
-    """Deliveries that are not signed but carry a secret in a header, as Alertmanager's bearer token."""
+class SharedSecretScheme(WebhookScheme):
+    """Unsigned webhooks that carry a secret in a header, such as Alertmanager's bearer token."""
 
     header: str = "Authorization"
     algorithm: str = ""
@@ -165,39 +164,41 @@ class SharedSecretHook(Hook):
     event: tuple[str, ...] = ()
     prefix: str = "Bearer "
 
-    def signs(self, given: str, body: bytes, secret: str) -> bool:
-        """Say whether the header holds the secret."""
-        return _same(self.prefix + secret, given) and bool(secret)
+    def signs(self, header_value: str, body: bytes, secret: str) -> bool:
+        """Return True if the header holds the secret."""
+        return _constant_time_equals(self.prefix + secret, header_value) and bool(secret)
 
 
-def unbelieved(credentials: Mapping[str, Any], name: str) -> list[Finding]:
-    """Warn where the alerts of the provider called `name` would be refused, because the connection has no secret."""
+def check_webhook_secret(credentials: Mapping[str, Any], provider_name: str) -> list[Finding]:
+    """Return a warning if the connection has no webhook secret, so that its alerts would be rejected."""
     if credentials.get(WEBHOOK_SECRET.name):
         return []
-    text = f"Without a webhook secret no alert that {name} sends is believed; everything else works without."
-    return [Finding("warning", text, "webhook-secret")]
+    message = (
+        f"Without a webhook secret no alert that {provider_name} sends is believed; everything else works without."
+    )
+    return [Finding("warning", message, "webhook-secret")]
 
 
-def is_fresh(stamp: str, now: float) -> bool:
-    """Say whether a signed time (epoch seconds as text) is of the last five minutes, and not of the next."""
-    return bool(re.fullmatch(r"[0-9]{1,12}", stamp)) and abs(now - int(stamp)) <= STALE_SECONDS
+def is_fresh(timestamp: str, now: float) -> bool:
+    """Return True if the timestamp (epoch seconds as text) is within five minutes of `now`."""
+    return bool(re.fullmatch(r"[0-9]{1,12}", timestamp)) and abs(now - int(timestamp)) <= MAX_CLOCK_SKEW_SECONDS
 
 
-def read_json(body: bytes | str) -> Any:
-    """Return the parsed text, strictly: NaN and its like are no JSON. Raises ValueError or RecursionError."""
-    return json.loads(body, parse_constant=_refuse)
+def parse_strict_json(body: bytes | str) -> Any:
+    """Parse JSON, rejecting NaN and Infinity. Raises ValueError or RecursionError."""
+    return json.loads(body, parse_constant=_reject_constant)
 
 
-def at_path(told: Any, path: tuple[str, ...]) -> Any:
-    """Return what lies at `path` inside a parsed object, None for an empty path or one that ends early."""
-    for name in path:
-        told = told.get(name) if isinstance(told, Mapping) else None
-    return told if path else None
+def get_at_path(node: Any, path: tuple[str, ...]) -> Any:
+    """Return the value at a key path in parsed JSON, or None if the path is empty or does not exist."""
+    for key in path:
+        node = node.get(key) if isinstance(node, Mapping) else None
+    return node if path else None
 
 
-def _refuse(constant: str) -> Any:
+def _reject_constant(constant: str) -> Any:
     raise ValueError(f"{constant} is not JSON.")
 
 
-def _same(expected: str, given: str) -> bool:
-    return hmac.compare_digest(expected.encode(), given.encode("utf-8", "replace"))
+def _constant_time_equals(expected: str, actual: str) -> bool:
+    return hmac.compare_digest(expected.encode(), actual.encode("utf-8", "replace"))

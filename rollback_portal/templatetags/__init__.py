@@ -1,1 +1,1 @@
-"""Tags of the templates: presentation only, nothing here reads the database."""
+"""Template tags. Presentation only: nothing here queries the database."""

@@ -1,4 +1,4 @@
-"""How every page asks for its style sheets and scripts; bundles.py lists them."""
+"""Tags that include the stylesheets and scripts listed in bundles.py."""
 
 from functools import cache
 
@@ -7,23 +7,23 @@ from django.templatetags.static import static
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from rollback_portal.bundles import ALL_SCRIPTS, ALL_SHEETS, Bundle
+from rollback_portal.bundles import CSS_BUNDLE, JS_BUNDLE, Bundle
 
 
 @cache
 def stylesheets() -> SafeString:
-    """Links to every style sheet; the one for paper does not hold up the screen."""
-    links = format_html_join("\n", '<link rel="stylesheet" href="{}">', _addresses(ALL_SHEETS))
+    """Render the stylesheet links. The print stylesheet does not block rendering."""
+    links = format_html_join("\n", '<link rel="stylesheet" href="{}">', _list_bundle_urls(CSS_BUNDLE))
     return links + format_html('\n<link rel="stylesheet" href="{}" media="print">', static("css/print.css"))
 
 
 @cache
 def scripts() -> SafeString:
-    """The theme before the first paint, everything else deferred, in order."""
-    deferred = format_html_join("\n", '<script defer src="{}"></script>', _addresses(ALL_SCRIPTS))
+    """Render the script tags: the theme before first paint, all others deferred and in order."""
+    deferred = format_html_join("\n", '<script defer src="{}"></script>', _list_bundle_urls(JS_BUNDLE))
     return format_html('<script src="{}"></script>\n', static("js/theme.js")) + deferred
 
 
-def _addresses(bundle: Bundle) -> list[tuple[str]]:
-    """Return the address of a bundle; whoever works on its parts (DEBUG) gets each as it is now."""
+def _list_bundle_urls(bundle: Bundle) -> list[tuple[str]]:
+    """Return the bundle's URL or, with DEBUG, the URL of each part."""
     return [(static(name),) for name in (bundle.parts if settings.DEBUG else [bundle.name])]

@@ -1,4 +1,4 @@
-"""Draw bars and rails as SVG attributes, because the content policy allows no inline style."""
+"""Draws progress bars and timelines with SVG attributes, because the CSP forbids inline styles."""
 
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
@@ -11,14 +11,14 @@ from django.utils.safestring import SafeString, mark_safe
 from apps.communications.status_words import ALL_THE_TIME
 from rollback_portal.templatetags import marks, times, words
 
-HATCHED = mark_safe(' fill="url(#hatch-person)"')  # nosec B308 B703 # nothing is put in
+HATCHED_FILL = mark_safe(' fill="url(#hatch-person)"')  # nosec B308 B703 # constant markup
 Scale = Callable[[datetime], float]
-CLOSE, NARROW_CLOSE = 9.0, 30.0  # percent of a rail within which two labels would touch, on wide screens and on phones
+LABEL_WIDTH, PHONE_LABEL_WIDTH = 9.0, 30.0  # in percent of the rail; closer labels would overlap
 
 
-def share(part: float, whole: float) -> float:
-    """Percent of a whole, kept between 0 and 100."""
-    return round(min(100.0, max(0.0, 100.0 * part / whole)), 2) if whole > 0 else 0.0
+def clamp_percent(part: float, total: float) -> float:
+    """Return `part` as a percentage of `total`, clamped to the range 0 to 100."""
+    return round(min(100.0, max(0.0, 100.0 * part / total)), 2) if total > 0 else 0.0
 
 
 def time_bar(
@@ -29,38 +29,42 @@ def time_bar(
     since: datetime | None = None,
     of: str = "step",
 ) -> SafeString:
-    """Time used against the usual time, in seconds; the whole width is when it gives up. `since` makes it move."""
-    used_s, usual_s, limit_s = (words.seconds_of(value or 0) for value in (used, usual, limit))
-    limit_s = limit_s or max(used_s, usual_s * 2, 1)
+    """Draw elapsed against typical seconds; the full width is the timeout. With `since` the bar advances live."""
+    used_seconds, typical_seconds, limit_seconds = (words.to_seconds(value or 0) for value in (used, usual, limit))
+    limit_seconds = limit_seconds or max(used_seconds, typical_seconds * 2, 1)
     if since:
-        used_s = max(used_s, (timezone.now() - since).total_seconds())
+        used_seconds = max(used_seconds, (timezone.now() - since).total_seconds())
     return format_html(
         '<time-bar class="time-bar" data-tone="{}"{} limit="{}"><svg width="100%" height="12" aria-hidden="true"'
         ' focusable="false"><rect class="track" y="2" width="100%" height="8" rx="2"/>'
         '<rect class="fill" y="2" width="{}%" height="8" rx="2"/>{}</svg></time-bar>',
-        marks.mark_for(state, of).tone,
-        format_html(' since="{}"', times.iso(since)) if since else "",
-        limit_s,
-        share(used_s, limit_s),
-        _usual_tick(usual_s, limit_s),
+        marks.get_mark(state, of).tone,
+        format_html(' since="{}"', times.format_iso(since)) if since else "",
+        limit_seconds,
+        clamp_percent(used_seconds, limit_seconds),
+        _render_typical_tick(typical_seconds, limit_seconds),
     )
 
 
-def _usual_tick(usual: float, limit: float) -> SafeString | str:
-    return format_html('<rect class="tick" x="{}%" width="2" height="12"/>', share(usual, limit)) if usual else ""
+def _render_typical_tick(typical: float, limit: float) -> SafeString | str:
+    return (
+        format_html('<rect class="tick" x="{}%" width="2" height="12"/>', clamp_percent(typical, limit))
+        if typical
+        else ""
+    )
 
 
 def clock_bar(since: datetime, until: datetime, then: datetime | None = None) -> SafeString:
-    """The emptying bar of a clock that runs from `since` to `until`, and from there on to `then`."""
-    left = share((until - timezone.now()).total_seconds(), (until - since).total_seconds())
+    """Draw a countdown bar that empties from `since` to `until`, and then again until `then`."""
+    remaining_percent = clamp_percent((until - timezone.now()).total_seconds(), (until - since).total_seconds())
     return format_html(
         '<time-bar class="clock-bar" since="{}" until="{}"{}><svg width="100%" height="8" aria-hidden="true"'
         ' focusable="false"><rect class="track" width="100%" height="8" rx="2"/>'
         '<rect class="fill" width="{}%" height="8" rx="2"/></svg></time-bar>',
-        times.iso(since),
-        times.iso(until),
-        times.and_then(then),
-        left,
+        times.format_iso(since),
+        times.format_iso(until),
+        times.render_then_attribute(then),
+        remaining_percent,
     )
 
 
@@ -73,127 +77,141 @@ def recovery_rail(
     marks: Iterable[Mapping[str, Any]] = (),
     word: str = "now",
 ) -> SafeString:
-    """From the start to the end of the hour to recover: spent, projected, target, end, with a sentence when late.
+    """Draw the recovery window with elapsed time, projection, target and deadline, and a warning if late.
 
-    `word` says what `now` is: once the clock has stopped, the moment at which it did.
+    `word` labels `now`, which is the time at which the clock stopped if it has.
     """
-    x = _scale(start, end)
-    spent, projected = x(now), x(healthy) if healthy and healthy > now else None
-    late = _lateness(target, end, healthy or now)
+    to_percent = _build_scale(start, end)
+    now_x, healthy_x = to_percent(now), to_percent(healthy) if healthy and healthy > now else None
+    lateness = _describe_lateness(target, end, healthy or now)
     return format_html(
         '{}<svg class="rail" width="100%" height="58" role="img" aria-label="{}">'
         '<rect class="track" y="22" width="100%" height="12" rx="2"/>{}'
         '<rect class="spent" y="22" width="{}%" height="12" rx="2"/>{}{}{}{}</svg>',
-        format_html('<p class="rail-late" data-tone="{}">{}</p>', *late) if late else "",
-        _rail_words(start, end, f"{word} {timezone.localtime(now):%H:%M}", target, healthy),
-        _projected(spent, projected, late),
-        spent,
-        _labels_above(now, healthy, spent, projected, word),
-        _rail_marks(marks, x),
-        _target_tick(start, target, x),
-        _ends(start, end),
+        format_html('<p class="rail-late" data-tone="{}">{}</p>', *lateness) if lateness else "",
+        _build_rail_aria_label(start, end, f"{word} {timezone.localtime(now):%H:%M}", target, healthy),
+        _render_projection(now_x, healthy_x, lateness),
+        now_x,
+        _render_top_labels(now, healthy, now_x, healthy_x, word),
+        _render_rail_marks(marks, to_percent),
+        _render_target_tick(start, target, to_percent),
+        _render_end_labels(start, end),
     )
 
 
-def _scale(start: datetime, end: datetime) -> Scale:
-    whole = (end - start).total_seconds()
-    return lambda moment: share((moment - start).total_seconds(), whole)
+def _build_scale(start: datetime, end: datetime) -> Scale:
+    total_seconds = (end - start).total_seconds()
+    return lambda timestamp: clamp_percent((timestamp - start).total_seconds(), total_seconds)
 
 
-def _lateness(target: datetime | None, end: datetime, when: datetime) -> tuple[str, str] | None:
-    if when > end:
-        return "broken", f"Healthy again about {words.duration(when - end)} after the recovery deadline."
-    if target and when > target:
-        return "person", f"Healthy again about {words.duration(when - target)} after the target."
+def _describe_lateness(target: datetime | None, end: datetime, healthy_at: datetime) -> tuple[str, str] | None:
+    if healthy_at > end:
+        return "broken", f"Healthy again about {words.duration(healthy_at - end)} after the recovery deadline."
+    if target and healthy_at > target:
+        return "person", f"Healthy again about {words.duration(healthy_at - target)} after the target."
     return None
 
 
-def _projected(spent: float, projected: float | None, late: tuple[str, str] | None) -> SafeString | str:
-    if projected is None:
+def _render_projection(now_x: float, healthy_x: float | None, lateness: tuple[str, str] | None) -> SafeString | str:
+    if healthy_x is None:
         return ""
-    tone = late[0] if late else "quiet"
+    tone = lateness[0] if lateness else "quiet"
     return format_html(
         '<rect class="projected" data-tone="{}" x="{}%" y="22.5" width="{}%" height="11" rx="1.5"'
         ' fill="url(#hatch-{})"/>',
         tone,
-        spent,
-        round(projected - spent, 2),
+        now_x,
+        round(healthy_x - now_x, 2),
         tone,
     )
 
 
-def _text(x: float, y: int, content: SafeString, css: str = "", anchor: str = "") -> SafeString:
-    anchor = anchor or ("start" if x < CLOSE / 2 else "end" if x > 100 - CLOSE / 2 else "middle")
+def _render_text(x: float, y: int, content: SafeString, css: str = "", anchor: str = "") -> SafeString:
+    anchor = anchor or ("start" if x < LABEL_WIDTH / 2 else "end" if x > 100 - LABEL_WIDTH / 2 else "middle")
     return format_html('<text x="{}%" y="{}" text-anchor="{}" class="{}">{}</text>', x, y, anchor, css, content)
 
 
-def _labels_above(
-    now: datetime, healthy: datetime | None, spent: float, projected: float | None, word: str
+def _render_top_labels(
+    now: datetime, healthy: datetime | None, now_x: float, healthy_x: float | None, now_label: str
 ) -> SafeString:
-    if projected is None or healthy is None:
-        return _now_label(now, spent, word=word)
-    if projected - spent >= NARROW_CLOSE:
-        return _now_label(now, spent) + _text(projected, 14, _healthy_words(healthy))
-    wide, narrow = (_pair(now, healthy, spent, projected, room) for room in (CLOSE, NARROW_CLOSE))
+    if healthy_x is None or healthy is None:
+        return _render_now_label(now, now_x, label=now_label)
+    if healthy_x - now_x >= PHONE_LABEL_WIDTH:
+        return _render_now_label(now, now_x) + _render_text(healthy_x, 14, _format_healthy_label(healthy))
+    wide, narrow = (
+        _render_label_pair(now, healthy, now_x, healthy_x, label_width)
+        for label_width in (LABEL_WIDTH, PHONE_LABEL_WIDTH)
+    )
     return format_html('<g class="wide-only">{}</g><g class="phone-only">{}</g>', wide, narrow)
 
 
-def _pair(now: datetime, healthy: datetime, spent: float, projected: float, room: float) -> SafeString:
-    """Two labels that must not touch: `room` is what one label needs, in percent of the rail."""
-    if projected - spent >= room:
-        return _now_label(now, spent) + _text(projected, 14, _healthy_words(healthy))
-    if spent > room:
-        start = min(projected, 100 - room)
-        return _now_label(now, min(spent, start - 1), "end") + _text(start, 14, _healthy_words(healthy), "", "start")
-    return _now_label(now, spent, "start") + _text(
-        max(projected, spent + room), 14, _healthy_words(healthy), "", "start"
+def _render_label_pair(
+    now: datetime, healthy: datetime, now_x: float, healthy_x: float, label_width: float
+) -> SafeString:
+    """Render the "now" and "healthy" labels without overlap. `label_width` is in percent of the rail."""
+    if healthy_x - now_x >= label_width:
+        return _render_now_label(now, now_x) + _render_text(healthy_x, 14, _format_healthy_label(healthy))
+    if now_x > label_width:
+        start = min(healthy_x, 100 - label_width)
+        return _render_now_label(now, min(now_x, start - 1), "end") + _render_text(
+            start, 14, _format_healthy_label(healthy), "", "start"
+        )
+    return _render_now_label(now, now_x, "start") + _render_text(
+        max(healthy_x, now_x + label_width), 14, _format_healthy_label(healthy), "", "start"
     )
 
 
-def _now_label(now: datetime, spent: float, anchor: str = "", word: str = "now") -> SafeString:
-    return _text(spent, 14, format_html("{} {}", word, times.svg_time(now)), "strong", anchor)
+def _render_now_label(now: datetime, now_x: float, anchor: str = "", label: str = "now") -> SafeString:
+    return _render_text(now_x, 14, format_html("{} {}", label, times.render_svg_time(now)), "strong", anchor)
 
 
-def _healthy_words(healthy: datetime) -> SafeString:
-    return format_html("healthy {}", times.svg_time(healthy))
+def _format_healthy_label(healthy: datetime) -> SafeString:
+    return format_html("healthy {}", times.render_svg_time(healthy))
 
 
-def _rail_marks(marks: Iterable[Mapping[str, Any]], x: Scale) -> SafeString:
-    placed = [(x(mark["at"]), mark) for mark in marks]
-    shown = [(where, mark) for where, mark in placed if CLOSE <= where <= 100 - CLOSE]
+def _render_rail_marks(marks: Iterable[Mapping[str, Any]], to_percent: Scale) -> SafeString:
+    positioned = [(to_percent(mark["at"]), mark) for mark in marks]
+    visible = [(position, mark) for position, mark in positioned if LABEL_WIDTH <= position <= 100 - LABEL_WIDTH]
     return format_html_join(
         "",
         '<g class="wide-only"><rect class="small-tick" x="{}%" y="34" width="1" height="6"/>{}</g>',
         (
-            (where, _text(where, 52, format_html("{} {}", mark["label"], times.svg_time(mark["at"]))))
-            for where, mark in shown
+            (
+                position,
+                _render_text(position, 52, format_html("{} {}", mark["label"], times.render_svg_time(mark["at"]))),
+            )
+            for position, mark in visible
         ),
     )
 
 
-def _target_tick(start: datetime, target: datetime | None, x: Scale) -> SafeString | str:
+def _render_target_tick(start: datetime, target: datetime | None, to_percent: Scale) -> SafeString | str:
     if target is None:
         return ""
     label = format_html(
-        '<tspan class="wide-only">{} </tspan>target {}', words.duration(target - start), times.svg_time(target)
+        '<tspan class="wide-only">{} </tspan>target {}', words.duration(target - start), times.render_svg_time(target)
     )
     return format_html(
-        '<rect class="tick" x="{}%" y="18" width="2" height="20"/>{}', x(target), _text(x(target), 52, label)
+        '<rect class="tick" x="{}%" y="18" width="2" height="20"/>{}',
+        to_percent(target),
+        _render_text(to_percent(target), 52, label),
     )
 
 
-def _ends(start: datetime, end: datetime) -> SafeString:
-    begun = _text(0, 52, format_html("{} started", times.svg_time(start)), "", "start")
-    over = _text(100, 52, times.svg_time(end), "strong", "end")
-    return begun + format_html(
-        '<svg x="100%" overflow="visible"><rect class="tick" x="-2" y="18" width="2" height="20"/></svg>{}', over
+def _render_end_labels(start: datetime, end: datetime) -> SafeString:
+    start_label = _render_text(0, 52, format_html("{} started", times.render_svg_time(start)), "", "start")
+    end_label = _render_text(100, 52, times.render_svg_time(end), "strong", "end")
+    return start_label + format_html(
+        '<svg x="100%" overflow="visible"><rect class="tick" x="-2" y="18" width="2" height="20"/></svg>{}', end_label
     )
 
 
-def _rail_words(start: datetime, end: datetime, now: str, target: datetime | None, healthy: datetime | None) -> str:
+def _build_rail_aria_label(
+    start: datetime, end: datetime, now_text: str, target: datetime | None, healthy: datetime | None
+) -> str:
     facts = [
-        f"Started {timezone.localtime(start):%H:%M} {times.zone_name(start)}",
-        now,
+        f"Started {timezone.localtime(start):%H:%M} {times.get_zone_name(start)}",
+        now_text,
     ]
     if healthy:
         facts.append(f"healthy about {timezone.localtime(healthy):%H:%M}")
@@ -203,15 +221,23 @@ def _rail_words(start: datetime, end: datetime, now: str, target: datetime | Non
 
 
 def impact_bar(segments: Iterable[Mapping[str, Any]], start: datetime, end: datetime) -> SafeString:
-    """How one part of the product did between two instants; segments are `{state, since, until}`."""
-    x = _scale(start, end)
-    pieces = [(str(each["state"]), x(each["since"]), x(each.get("until") or end)) for each in segments]
-    whole = (end - start).total_seconds()
-    told = [f"{state} for {words.duration((b - a) / 100 * whole)}" for state, a, b in pieces]
-    drawn = [(state, a, round(b - a, 2), HATCHED if state == "partly" else "") for state, a, b in pieces]
+    """Draw a component's status between two times. Each segment is `{state, since, until}`."""
+    to_percent = _build_scale(start, end)
+    spans = [
+        (str(segment["state"]), to_percent(segment["since"]), to_percent(segment.get("until") or end))
+        for segment in segments
+    ]
+    total_seconds = (end - start).total_seconds()
+    descriptions = [
+        f"{state} for {words.duration((end_x - start_x) / 100 * total_seconds)}" for state, start_x, end_x in spans
+    ]
+    rects = [
+        (state, start_x, round(end_x - start_x, 2), HATCHED_FILL if state == "partly" else "")
+        for state, start_x, end_x in spans
+    ]
     return format_html(
         '<svg class="impact" width="100%" height="12" role="img" aria-label="{}">'
         '<rect class="track" width="100%" height="12"/>{}</svg>',
-        "; ".join(told) or ALL_THE_TIME,
-        format_html_join("", '<rect data-impact="{}" x="{}%" width="{}%" height="12"{}/>', drawn),
+        "; ".join(descriptions) or ALL_THE_TIME,
+        format_html_join("", '<rect data-impact="{}" x="{}%" width="{}%" height="12"{}/>', rects),
     )

@@ -1,7 +1,7 @@
-"""Draw the error chart on the server: works without JavaScript, prints, and has a table as alternative.
+"""Renders the error chart as SVG on the server. It needs no JavaScript, prints, and has a table fallback.
 
-The drawing has two layers: the line lives in a stretched inner picture (0…1000 wide, non-scaling stroke), words and
-uprights lie above it at percentages, so that text never stretches.
+There are two layers. The line is in a stretched inner SVG (1000 units wide, non-scaling stroke). Labels and event
+markers are positioned over it in percent, so text never stretches.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -13,13 +13,13 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 
 from rollback_portal.templatetags import times
-from rollback_portal.templatetags.chart_frame import PLOT, Frame, Point, framed, thinned
+from rollback_portal.templatetags.chart_frame import PLOT_HEIGHT, ChartFrame, Point, build_frame, downsample
 
-ROWS = 12  # at most this many readings in the table
-WIDE = 640.0  # px a chart is about wide; only used to keep labels apart
-LINE = 13.0  # px that a line of words is high
-WORD = 14.0  # % of a phone's width that the newest value and its unit take
-CLOCK_STEPS = [60, 120, 300, 600, 900, 1800, 3600, 7200, 21600, 43200, 86400]  # seconds between axis words
+MAX_TABLE_ROWS = 12
+DEFAULT_WIDTH_PX = 640.0  # approximate; only used to keep labels apart
+LINE_HEIGHT_PX = 13.0
+LATEST_LABEL_WIDTH = 14.0  # percent of a phone's width, for the value and its unit
+TIME_AXIS_STEPS = [60, 120, 300, 600, 900, 1800, 3600, 7200, 21600, 43200, 86400]  # seconds between labels
 
 
 def error_chart(
@@ -31,53 +31,58 @@ def error_chart(
     unit: str = "%",
     upper: float | None = None,
     id: str = "error-chart",
-    across: float = WIDE,
+    across: float = DEFAULT_WIDTH_PX,
 ) -> SafeString:
-    """Values over time with limit and events. `points` are `(instant, value or None)`, oldest first.
+    """Draw values over time with a limit and events. `points` are `(timestamp, value or None)`, oldest first.
 
-    `across` is about how many pixels wide it is drawn, so that words neither meet nor leave the picture.
-
-    An event is `{at, label, rest, short, kind, dotted}`; only `at` and `label` are needed.
+    `across` is the approximate width in pixels, used to keep labels from overlapping or being clipped. An event is
+    `{at, label, rest, short, kind, dotted}`; only `at` and `label` are required.
     """
     if not points:
-        return mark_safe('<p class="note chart-none">No reading yet. The first one draws this chart.</p>')  # nosec B308 B703 # nothing is put in
+        return mark_safe('<p class="note chart-none">No reading yet. The first one draws this chart.</p>')  # nosec B308 B703 # constant markup
     now = now or timezone.now()
-    points, marked = thinned(points), sorted(events, key=lambda event: event["at"])
-    frame = framed(points, marked, limit, now, upper)
+    points, sorted_events = downsample(points), sorted(events, key=lambda event: event["at"])
+    frame = build_frame(points, sorted_events, limit, now, upper)
     return format_html(
         '<figure class="chart" id="{0}"><svg width="100%" height="{1}" role="img" aria-labelledby="{0}-title {0}-desc">'
         '<title id="{0}-title">{2}</title><desc id="{0}-desc">{3}</desc>{4}{5}{6}{7}{8}{9}</svg>{10}</figure>',
         id,
         frame.height,
         title,
-        _sentence(points, marked, limit, unit),
-        _future(frame, points[-1][0]),
-        _hairlines(frame, unit, limit),
-        _line(points, frame, limit),
-        _limit(frame, limit, unit),
-        _clock_words(frame),
-        _uprights([event for event in marked if frame.start <= event["at"] <= frame.end], frame, across)
-        + _latest(points, frame, unit),
-        _table(points, marked, unit, title),
+        _build_description(points, sorted_events, limit, unit),
+        _render_future_area(frame, points[-1][0]),
+        _render_grid(frame, unit, limit),
+        _render_line(points, frame, limit),
+        _render_limit(frame, limit, unit),
+        _render_time_axis(frame),
+        _render_event_markers(
+            [event for event in sorted_events if frame.start <= event["at"] <= frame.end], frame, across
+        )
+        + _render_latest_value(points, frame, unit),
+        _render_table(points, sorted_events, unit, title),
     )
 
 
-def _future(frame: Frame, now: datetime) -> SafeString:
+def _render_future_area(frame: ChartFrame, now: datetime) -> SafeString:
     return format_html(
         '<rect class="future" x="{}%" y="{}" width="{}%" height="{}"/>',
         frame.x(now),
         frame.top - 6,
         round(100 - frame.x(now), 2),
-        PLOT + 6,
+        PLOT_HEIGHT + 6,
     )
 
 
-def _hairlines(frame: Frame, unit: str, limit: float | None) -> SafeString:
-    """Lines of the scale with their values; one beside the limit leaves the words to it."""
-    taken = frame.y(limit) if limit is not None else -LINE
+def _render_grid(frame: ChartFrame, unit: str, limit: float | None) -> SafeString:
+    """Render the grid lines and their values, omitting a value that would overlap the limit's label."""
+    limit_y = frame.y(limit) if limit is not None else -LINE_HEIGHT_PX
     rows = [
-        (frame.y(value), frame.y(value) - 5, f"{value:g} {unit}" if abs(frame.y(value) - taken) >= LINE else "")
-        for value in (frame.upper * part / 4 for part in (1, 2, 3))
+        (
+            frame.y(value),
+            frame.y(value) - 5,
+            f"{value:g} {unit}" if abs(frame.y(value) - limit_y) >= LINE_HEIGHT_PX else "",
+        )
+        for value in (frame.max_value * quarter / 4 for quarter in (1, 2, 3))
     ]
     lines = format_html_join(
         "", '<rect class="hairline" y="{}" width="100%" height="1"/><text x="0" y="{}">{}</text>', rows
@@ -85,15 +90,19 @@ def _hairlines(frame: Frame, unit: str, limit: float | None) -> SafeString:
     return lines + format_html('<rect class="base" y="{}" width="100%" height="1"/>', frame.bottom)
 
 
-def _line(points: Sequence[Point], frame: Frame, limit: float | None) -> SafeString:
-    runs: list[list[tuple[float, float]]] = [[]]
-    for moment, value in points:
+def _render_line(points: Sequence[Point], frame: ChartFrame, limit: float | None) -> SafeString:
+    segments: list[list[tuple[float, float]]] = [[]]
+    for timestamp, value in points:
         if value is None:
-            runs.append([])
+            segments.append([])
         else:
-            runs[-1].append((round(frame.x(moment) * 10, 1), value))
-    path = "".join("M" + " ".join(f"{x} {frame.y(value)}" for x, value in run) for run in runs if run)
-    area = "".join(_area(run, frame, limit) for run in runs if len(run) > 1) if limit is not None else ""
+            segments[-1].append((round(frame.x(timestamp) * 10, 1), value))
+    path = "".join("M" + " ".join(f"{x} {frame.y(value)}" for x, value in segment) for segment in segments if segment)
+    area = (
+        "".join(_build_area_path(segment, frame, limit) for segment in segments if len(segment) > 1)
+        if limit is not None
+        else ""
+    )
     return format_html(
         '<svg y="0" width="100%" height="{0}" viewBox="0 0 1000 {0}" preserveAspectRatio="none">'
         '<path class="above" d="{1}"/><path class="line" d="{2}" vector-effect="non-scaling-stroke"/></svg>',
@@ -103,13 +112,13 @@ def _line(points: Sequence[Point], frame: Frame, limit: float | None) -> SafeStr
     )
 
 
-def _area(run: Sequence[tuple[float, float]], frame: Frame, limit: float | None) -> str:
+def _build_area_path(segment: Sequence[tuple[float, float]], frame: ChartFrame, limit: float | None) -> str:
     floor = limit or 0
-    edge = " ".join(f"{x} {frame.y(max(value, floor))}" for x, value in run)
-    return f"M{run[0][0]} {frame.y(floor)} {edge} {run[-1][0]} {frame.y(floor)}Z"
+    edge = " ".join(f"{x} {frame.y(max(value, floor))}" for x, value in segment)
+    return f"M{segment[0][0]} {frame.y(floor)} {edge} {segment[-1][0]} {frame.y(floor)}Z"
 
 
-def _limit(frame: Frame, limit: float | None, unit: str) -> SafeString | str:
+def _render_limit(frame: ChartFrame, limit: float | None, unit: str) -> SafeString | str:
     if limit is None:
         return ""
     y = frame.y(limit)
@@ -122,47 +131,49 @@ def _limit(frame: Frame, limit: float | None, unit: str) -> SafeString | str:
     )
 
 
-def _clock_words(frame: Frame) -> SafeString:
+def _render_time_axis(frame: ChartFrame) -> SafeString:
     seconds = (frame.end - frame.start).total_seconds()
-    step = next((step for step in CLOCK_STEPS if seconds / step <= 5), CLOCK_STEPS[-1])
-    first = timezone.localtime(frame.start).replace(hour=0, minute=0, second=0, microsecond=0)
-    count = int((frame.start - first).total_seconds() // step) + 1
-    moments = [first + timedelta(seconds=step * number) for number in range(count, count + 7)]
-    shown = [moment for moment in moments if 4 <= frame.x(moment) <= 97]
+    step = next((step for step in TIME_AXIS_STEPS if seconds / step <= 5), TIME_AXIS_STEPS[-1])
+    midnight = timezone.localtime(frame.start).replace(hour=0, minute=0, second=0, microsecond=0)
+    first_index = int((frame.start - midnight).total_seconds() // step) + 1
+    tick_times = [midnight + timedelta(seconds=step * index) for index in range(first_index, first_index + 7)]
+    visible_ticks = [timestamp for timestamp in tick_times if 4 <= frame.x(timestamp) <= 97]
     return format_html_join(
         "",
         '<text x="{}%" y="{}" text-anchor="middle">{}</text>',
-        ((frame.x(m), frame.height - 6, times.svg_time(m)) for m in shown),
+        ((frame.x(tick), frame.height - 6, times.render_svg_time(tick)) for tick in visible_ticks),
     )
 
 
-def _uprights(events: Sequence[Mapping[str, Any]], frame: Frame, across: float) -> SafeString:
-    """Uprights with words on two alternating heights; a word that finds no room is left to the table."""
-    free, drawn = [0.0, 0.0], []
-    for number, event in enumerate(events):
-        x, rest = frame.x(event["at"]), event.get("rest", "")
-        width = 6.6 * len(f"{event['label']} {rest} 00:00") + 8
-        follower = frame.x(events[number + 1]["at"]) if number + 1 < len(events) else 200.0
-        here, leftwards = x * across / 100, (follower - x) * across / 100 < width
-        row, anchor = _room(here, width, number % 2, free, across, leftwards=leftwards)
+def _render_event_markers(events: Sequence[Mapping[str, Any]], frame: ChartFrame, chart_width: float) -> SafeString:
+    """Render event markers with labels on two alternating rows. A label that does not fit is only in the table."""
+    free_from, markers = [0.0, 0.0], []
+    for index, event in enumerate(events):
+        x, suffix = frame.x(event["at"]), event.get("rest", "")
+        width = 6.6 * len(f"{event['label']} {suffix} 00:00") + 8
+        next_x = frame.x(events[index + 1]["at"]) if index + 1 < len(events) else 200.0
+        x_px, prefer_left = x * chart_width / 100, (next_x - x) * chart_width / 100 < width
+        row, anchor = _place_label(x_px, width, index % 2, free_from, chart_width, prefer_left=prefer_left)
         if row is not None:
-            free[row] = here + (width if anchor == "start" else 4)
-        drawn.append(_upright(event, x, row, anchor, frame))
-    return mark_safe("".join(drawn))  # noqa: S308  # nosec B308 B703 # joined from escaped pieces
+            free_from[row] = x_px + (width if anchor == "start" else 4)
+        markers.append(_render_event_marker(event, x, row, anchor, frame))
+    return mark_safe("".join(markers))  # noqa: S308  # nosec B308 B703 # joined from escaped pieces
 
 
-def _room(
-    x: float, width: float, wanted: int, free: Sequence[float], across: float, *, leftwards: bool
+def _place_label(
+    x: float, width: float, preferred_row: int, free_from: Sequence[float], chart_width: float, *, prefer_left: bool
 ) -> tuple[int | None, str]:
-    """The height and side where a word fits; a close follower makes it stand on the left of its upright."""
-    sides = ("end", "start") if leftwards else ("start", "end")
-    for row, side in [(row, side) for side in sides for row in (wanted, 1 - wanted)]:
-        if (x >= free[row] and x + width <= across) if side == "start" else x - width >= free[row]:
+    """Return the row and text anchor at which a label fits. `prefer_left` is set if the next event is close."""
+    sides = ("end", "start") if prefer_left else ("start", "end")
+    for row, side in [(row, side) for side in sides for row in (preferred_row, 1 - preferred_row)]:
+        if (x >= free_from[row] and x + width <= chart_width) if side == "start" else x - width >= free_from[row]:
             return row, side
     return None, "start"
 
 
-def _upright(event: Mapping[str, Any], x: float, row: int | None, anchor: str, frame: Frame) -> SafeString:
+def _render_event_marker(
+    event: Mapping[str, Any], x: float, row: int | None, anchor: str, frame: ChartFrame
+) -> SafeString:
     y = 12 if row in (0, None) else 28
     line = format_html(
         '<line class="event{0}" x1="{1}%" x2="{1}%" y1="{2}" y2="{3}"/>',
@@ -173,15 +184,15 @@ def _upright(event: Mapping[str, Any], x: float, row: int | None, anchor: str, f
     )
     if row is None:
         return line
-    label, rest = str(event["label"]), event.get("rest", "")
-    short = event.get("short") or label.split(" ")[-1 if event.get("dotted") else 0].capitalize()
-    words_ = format_html(
+    label, suffix = str(event["label"]), event.get("rest", "")
+    short_label = event.get("short") or label.split(" ")[-1 if event.get("dotted") else 0].capitalize()
+    label_html = format_html(
         '<tspan class="strong wide-only">{}</tspan><tspan class="strong phone-only">{}</tspan>'
         '<tspan class="wide-only">{} {}</tspan>',
         label,
-        short if not label.startswith("v") else label,
-        f" {rest}" if rest else "",
-        times.svg_time(event["at"]),
+        short_label if not label.startswith("v") else label,
+        f" {suffix}" if suffix else "",
+        times.render_svg_time(event["at"]),
     )
     return line + format_html(
         '<text x="{}%" y="{}" dx="{}" text-anchor="{}" class="event-word">{}</text>',
@@ -189,19 +200,27 @@ def _upright(event: Mapping[str, Any], x: float, row: int | None, anchor: str, f
         y,
         6 if anchor == "start" else -6,
         anchor,
-        words_,
+        label_html,
     )
 
 
-def _latest(points: Sequence[Point], frame: Frame, unit: str) -> SafeString | str:
-    moment, value = points[-1]
+def _render_latest_value(points: Sequence[Point], frame: ChartFrame, unit: str) -> SafeString | str:
+    timestamp, value = points[-1]
     if value is None:
         return ""
-    x, y = frame.x(moment), frame.y(value)
-    beside = 100 - x > 10
-    dx, dy, anchor = (10, 4, "start") if beside else (-6, -12, "end")
-    # A word on the left stands above the line that leads to the point, however steeply it has just fallen.
-    under = [] if beside else [frame.y(each) for at, each in points if each is not None and frame.x(at) > x - WORD]
+    x, y = frame.x(timestamp), frame.y(value)
+    fits_right = 100 - x > 10
+    dx, dy, anchor = (10, 4, "start") if fits_right else (-6, -12, "end")
+    # A label on the left goes above the line leading to the point, however steeply that has just fallen.
+    line_ys = (
+        []
+        if fits_right
+        else [
+            frame.y(reading)
+            for reading_at, reading in points
+            if reading is not None and frame.x(reading_at) > x - LATEST_LABEL_WIDTH
+        ]
+    )
     return format_html(
         '<circle class="now" cx="{0}%" cy="{1}" r="4"/>'
         '<text class="strong now-word" x="{0}%" y="{6}" dx="{2}" dy="{3}" text-anchor="{4}">{5}</text>',
@@ -211,32 +230,34 @@ def _latest(points: Sequence[Point], frame: Frame, unit: str) -> SafeString | st
         dy,
         anchor,
         f"{value:.1f}".removesuffix(".0") + f" {unit}",
-        min(under, default=y),
+        min(line_ys, default=y),
     )
 
 
-def _sentence(points: Sequence[Point], events: Sequence[Mapping[str, Any]], limit: float | None, unit: str) -> str:
+def _build_description(
+    points: Sequence[Point], events: Sequence[Mapping[str, Any]], limit: float | None, unit: str
+) -> str:
     value = points[-1][1]
     facts = [f"{value:.1f} {unit} now" if value is not None else "no reading now"]
     if limit is not None:
         facts.append(f"limit {limit:g} {unit}")
     facts += [f"{event['label']} at {timezone.localtime(event['at']):%H:%M}" for event in events]
     if events:
-        facts.append(f"times are in {times.zone_name(events[0]['at'])}")
+        facts.append(f"times are in {times.get_zone_name(events[0]['at'])}")
     return "; ".join(facts) + "."
 
 
-def _table(points: Sequence[Point], events: Sequence[Mapping[str, Any]], unit: str, title: str) -> SafeString:
-    step = max(1, len(points) // ROWS)
+def _render_table(points: Sequence[Point], events: Sequence[Mapping[str, Any]], unit: str, title: str) -> SafeString:
+    step = max(1, len(points) // MAX_TABLE_ROWS)
     rows = [
-        (moment, "no reading" if value is None else f"{value:.1f} {unit}")
-        for moment, value in [*points[:-1:step], points[-1]]
+        (timestamp, "no reading" if value is None else f"{value:.1f} {unit}")
+        for timestamp, value in [*points[:-1:step], points[-1]]
     ]
     rows += [(event["at"], f"{event['label']} {event.get('rest', '')}") for event in events]
     body = format_html_join(
         "",
         '<tr><th scope="row">{}</th><td>{}</td></tr>',
-        ((times.at(moment, "short"), text) for moment, text in sorted(rows, key=lambda row: row[0])),
+        ((times.at(timestamp, "short"), text) for timestamp, text in sorted(rows, key=lambda row: row[0])),
     )
     return format_html(
         '<details class="as-table"><summary>As a table</summary><table class="table">'

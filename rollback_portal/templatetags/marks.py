@@ -1,4 +1,4 @@
-"""Say each state as shape, word and colour: one table of marks for everything that has a state."""
+"""Status marks: one table that maps every state to a shape, a label and a colour."""
 
 from dataclasses import dataclass
 from functools import cache
@@ -12,7 +12,7 @@ from apps.communications.status_words import PARTS
 
 @dataclass(frozen=True)
 class Mark:
-    """How one state looks: `shape` is a symbol of the sprite, `tone` a colour name, `word` what people read."""
+    """How a state is displayed: `shape` is a sprite symbol, `tone` a colour name and `word` the label."""
 
     shape: str
     tone: str
@@ -25,7 +25,7 @@ DONE = Mark("done", "proven", "Done")
 FAILED = Mark("failed", "broken", "Failed")
 UNKNOWN = Mark("unknown", "person", "Unknown")
 SKIPPED = Mark("skipped", "quiet", "Skipped")
-LOOK = Mark("person", "person", "Look")
+WARNING = Mark("person", "person", "Look")
 CANCELLED = Mark("cancel", "ink", "Cancelled")
 
 MARKS: dict[str, dict[str, Mark]] = {
@@ -74,7 +74,7 @@ MARKS: dict[str, dict[str, Mark]] = {
     },
     "finding": {
         "stop": Mark("failed", "broken", "Must fix"),
-        "warn": LOOK,
+        "warn": WARNING,
         "unknown": UNKNOWN,
         "ok": Mark("done", "proven", "OK"),
     },
@@ -192,42 +192,42 @@ MARKS: dict[str, dict[str, Mark]] = {
 }
 
 
-def mark_for(state: object, of: str) -> Mark:
-    """The mark of a state. A state the table does not know is shown as unknown, under its own name."""
+def get_mark(state: object, kind: str) -> Mark:
+    """Return the mark of a state. An unlisted state gets the unknown mark, labelled with its name."""
     name = str(getattr(state, "value", state))
-    return MARKS[of].get(name) or Mark("unknown", "person", name.replace("_", " ").capitalize() or "Unknown")
+    return MARKS[kind].get(name) or Mark("unknown", "person", name.replace("_", " ").capitalize() or "Unknown")
 
 
 def icon(name: str, size: int = 16) -> SafeString:
-    """A line icon of the sprite, `size` pixels wide; it decorates, so screen readers skip it."""
+    """Render a decorative sprite icon, `size` pixels wide and hidden from screen readers."""
     return format_html(
         '<svg class="icon" width="{0}" height="{0}" aria-hidden="true" focusable="false"><use href="{1}#{2}"/></svg>',
         size,
-        _sprite(),
+        _get_sprite_url(),
         name,
     )
 
 
 @cache
-def _sprite() -> str:
+def _get_sprite_url() -> str:
     return static("icons/sprite.svg")
 
 
 def mark(state: object, of: str = "rollback", word: str = "", size: int = 16, bare: bool = False) -> SafeString:
-    """State mark followed by its word; `bare` keeps the word for screen readers only."""
-    looks = mark_for(state, of)
+    """Render a state's icon and label. With `bare`, the label is for screen readers only."""
+    state_mark = get_mark(state, of)
     return format_html(
         '<span class="mark" data-tone="{}" data-mark="{}">{}<span class="{}">{}</span></span>',
-        looks.tone,
-        looks.shape,
-        icon(f"mark-{looks.shape}", size),
+        state_mark.tone,
+        state_mark.shape,
+        icon(f"mark-{state_mark.shape}", size),
         "visually-hidden" if bare else "mark-word",
-        word or looks.word,
+        word or state_mark.word,
     )
 
 
 def severity(name: object) -> SafeString:
-    """The severity of an incident as a solid tag."""
+    """Render an incident's severity as a badge."""
     value = str(getattr(name, "value", name))
     return format_html(
         '<span class="severity" data-severity="{0}"><span class="visually-hidden">Severity </span>{0}</span>', value

@@ -1,4 +1,4 @@
-"""Draw how a figure went from month to month: dots on stems beside a dashed target, without JavaScript."""
+"""Draws a metric's monthly trend as a lollipop chart with a dashed target line, without JavaScript."""
 
 from __future__ import annotations
 
@@ -8,63 +8,68 @@ from typing import Any
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-TOP, PLOT, BELOW = 20.0, 72.0, 20.0  # px: the words of the newest dot, the plot, the months
-MOST_LABELS = 6
+TOP_MARGIN, PLOT_HEIGHT, BOTTOM_MARGIN = 20.0, 72.0, 20.0  # px; the margins hold the latest value and months
+MAX_LABELS = 6
 
 
 def stem_chart(stems: Sequence[tuple[str, Any]], id: str) -> SafeString:
-    """Draw `(label, figure)` of a `figures.reporting.Figure` each, oldest first; what was not counted has no stem.
+    """Draw `(label, metric)` pairs, oldest first. A period without data has no stem.
 
-    A dot has met its target, a diamond has not; the thin line above it reaches to where nine of ten cases were done.
+    A dot has met its target and a diamond has not. The thin line above it extends to the 90th percentile.
     """
-    measure, aim = stems[0][1].measure, stems[0][1].aim
-    values = [figure.value for _, figure in stems if figure.value is not None]
-    upper = max([aim.value * 1.3, *(value * 1.15 for value in values)]) if measure.is_time else 100.0
-    places = [(round(100 * (place + 0.5) / len(stems), 2), label, one) for place, (label, one) in enumerate(stems)]
-    counted = [(x, label, one) for x, label, one in places if one.value is not None]
+    measure, target = stems[0][1].metric, stems[0][1].target
+    values = [metric.value for _, metric in stems if metric.value is not None]
+    max_value = max([target.value * 1.3, *(value * 1.15 for value in values)]) if measure.is_duration else 100.0
+    columns = [
+        (round(100 * (index + 0.5) / len(stems), 2), label, metric) for index, (label, metric) in enumerate(stems)
+    ]
+    measured_columns = [(x, label, metric) for x, label, metric in columns if metric.value is not None]
     return format_html(
         '<svg class="stems" id="{0}" width="100%" height="{1}" role="img" aria-labelledby="{0}-title">'
         '<title id="{0}-title">{2}: {3}</title><rect class="base" y="{4}" width="100%" height="1"/>{5}{6}{7}{8}</svg>',
         id,
-        TOP + PLOT + BELOW,
+        TOP_MARGIN + PLOT_HEIGHT + BOTTOM_MARGIN,
         measure.title,
-        "; ".join(f"{label} {one.words}" for _, label, one in counted) or "nothing counted yet",
-        TOP + PLOT,
-        _target(_y(aim.value, upper)),
-        format_html_join("", "{}", ((_stem(x, one, upper),) for x, _, one in counted)),
-        _newest(*counted[-1][::2]) if counted else "",
-        _months([(x, label) for x, label, _ in places]),
+        "; ".join(f"{label} {metric.value_label}" for _, label, metric in measured_columns) or "nothing counted yet",
+        TOP_MARGIN + PLOT_HEIGHT,
+        _render_target(_scale_y(target.value, max_value)),
+        format_html_join("", "{}", ((_render_stem(x, metric, max_value),) for x, _, metric in measured_columns)),
+        _render_latest_label(*measured_columns[-1][::2]) if measured_columns else "",
+        _render_month_labels([(x, label) for x, label, _ in columns]),
     )
 
 
-def _y(value: float, upper: float) -> float:
-    return round(TOP + PLOT * (1 - min(value, upper) / upper), 1)
+def _scale_y(value: float, max_value: float) -> float:
+    return round(TOP_MARGIN + PLOT_HEIGHT * (1 - min(value, max_value) / max_value), 1)
 
 
-def _target(y: float) -> SafeString:
+def _render_target(y: float) -> SafeString:
     return format_html('<line class="limit" x1="0" x2="100%" y1="{0}" y2="{0}"/>', y)
 
 
-def _stem(x: float, figure: Any, upper: float) -> SafeString:
-    y = _y(figure.value, upper)
-    most = format_html(
-        '<line class="most" x1="{0}%" x2="{0}%" y1="{1}" y2="{2}"/>', x, _y(figure.most or figure.value, upper), y
+def _render_stem(x: float, metric: Any, max_value: float) -> SafeString:
+    y = _scale_y(metric.value, max_value)
+    p90_line = format_html(
+        '<line class="most" x1="{0}%" x2="{0}%" y1="{1}" y2="{2}"/>',
+        x,
+        _scale_y(metric.p90 or metric.value, max_value),
+        y,
     )
-    line = format_html('<line class="stem" x1="{0}%" x2="{0}%" y1="{1}" y2="{2}"/>', x, y, TOP + PLOT)
-    if figure.state == "missed":
+    line = format_html('<line class="stem" x1="{0}%" x2="{0}%" y1="{1}" y2="{2}"/>', x, y, TOP_MARGIN + PLOT_HEIGHT)
+    if metric.state == "missed":
         shape = '<svg class="dot" x="{}%" y="{}"><path class="missed" d="M0 -5.5L5.5 0L0 5.5L-5.5 0Z"/></svg>'
-        return most + line + format_html(shape, x, y)
-    return most + line + format_html('<circle class="met" cx="{}%" cy="{}" r="4"/>', x, y)
+        return p90_line + line + format_html(shape, x, y)
+    return p90_line + line + format_html('<circle class="met" cx="{}%" cy="{}" r="4"/>', x, y)
 
 
-def _newest(x: float, figure: Any) -> SafeString:
-    """The newest value stands above everything, where no stem reaches."""
+def _render_latest_label(x: float, metric: Any) -> SafeString:
+    """Render the latest value in the top margin, which no stem reaches."""
     anchor, dx = ("end", 5) if x > 50 else ("start", -5)
-    text = '<text class="strong" x="{}%" y="10" dx="{}" text-anchor="{}">{}</text>'
-    return format_html(text, x, dx, anchor, figure.words)
+    template = '<text class="strong" x="{}%" y="10" dx="{}" text-anchor="{}">{}</text>'
+    return format_html(template, x, dx, anchor, metric.value_label)
 
 
-def _months(places: Sequence[tuple[float, str]]) -> SafeString:
-    step = -(-len(places) // MOST_LABELS)
-    shown = [(x, TOP + PLOT + 15, label) for x, label in places[::-1][::step]]
-    return format_html_join("", '<text x="{}%" y="{}" text-anchor="middle">{}</text>', shown)
+def _render_month_labels(columns: Sequence[tuple[float, str]]) -> SafeString:
+    step = -(-len(columns) // MAX_LABELS)
+    labels = [(x, TOP_MARGIN + PLOT_HEIGHT + 15, label) for x, label in columns[::-1][::step]]
+    return format_html_join("", '<text x="{}%" y="{}" text-anchor="middle">{}</text>', labels)

@@ -1,4 +1,4 @@
-"""A program that knows the product only by its HTTP contract."""
+"""A black-box API client that relies only on the HTTP contract."""
 
 from __future__ import annotations
 
@@ -9,27 +9,27 @@ from typing import Any
 
 import httpx
 
-FINAL = {"succeeded", "failed", "cancelled", "rejected", "expired"}
+FINAL_STATES = {"succeeded", "failed", "cancelled", "rejected", "expired"}
 
 
 @dataclass
-class Reply:
-    """A status, the body as JSON where it is JSON, and the rest."""
+class ApiResponse:
+    """An API response. `body` is the parsed JSON, or None if it is not JSON."""
 
     status: int
     body: Any
     raw: bytes
     headers: httpx.Headers
-    asked: str
+    request_summary: str
 
-    def must(self, status: int) -> Any:
-        """Return the body. Raises AssertionError, showing the answer, when the status is another."""
-        assert self.status == status, f"{self.asked}: {self.status} instead of {status}: {self.raw[:1500]!r}"
+    def expect_status(self, status: int) -> Any:
+        """Assert the status, showing the response on failure, and return the body."""
+        assert self.status == status, f"{self.request_summary}: {self.status} instead of {status}: {self.raw[:1500]!r}"
         return self.body
 
-    def refused(self, status: int, code: str = "") -> dict[str, Any]:
-        """Return the problem document of a refusal, after checking its shape."""
-        self.must(status)
+    def expect_problem(self, status: int, code: str = "") -> dict[str, Any]:
+        """Assert that this is a well-formed problem document with the given status and code, and return it."""
+        self.expect_status(status)
         assert self.headers["content-type"].split(";")[0] == "application/problem+json", self.headers
         assert {"title", "status", "detail", "code"} <= set(self.body), self.body
         assert self.body["status"] == status
@@ -39,84 +39,87 @@ class Reply:
         return self.body
 
 
-TRIES, TOO_OFTEN = 3, 429
+MAX_ATTEMPTS, TOO_MANY_REQUESTS = 3, 429
 
 
-class Api:
-    """`/api/v1` with one token. One that is `patient` asks again when it has called too often, as it is told to."""
+class PortalApi:
+    """A client for `/api/v1` with one token. With `retries_rate_limit` it honours Retry-After on a 429."""
 
-    patient = False
+    retries_rate_limit = False
 
-    def __init__(self, url: str, token: str, who: str = "", local_address: str | None = None) -> None:
-        self.url, self.token, self.who = url, token, who
-        transport = httpx.HTTPTransport(verify=False, local_address=local_address, retries=2)  # it speaks plain HTTP
+    def __init__(self, url: str, token: str, email: str = "", local_address: str | None = None) -> None:
+        self.url, self.token, self.email = url, token, email
+        transport = httpx.HTTPTransport(verify=False, local_address=local_address, retries=2)  # plain HTTP only
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         self.http = httpx.Client(
             base_url=f"{url}/api/v1/", headers=headers, timeout=60, transport=transport, trust_env=False
         )
 
-    def ask(self, method: str, path: str, **more: Any) -> Reply:
-        """Send one request, again where somebody else was changing the same; keyword arguments are httpx's."""
-        for _ in range(TRIES):
-            answer = self.http.request(method, path.lstrip("/"), **more)
-            if self.patient and answer.status_code == TOO_OFTEN:
-                time.sleep(float(answer.headers["Retry-After"]))  # nothing else tells when the minute is over
-            elif b'"busy"' not in answer.content:
+    def request(self, method: str, path: str, **kwargs: Any) -> ApiResponse:
+        """Send a request, retrying on a "busy" conflict. Keyword arguments are passed to httpx."""
+        for _ in range(MAX_ATTEMPTS):
+            response = self.http.request(method, path.lstrip("/"), **kwargs)
+            if self.retries_rate_limit and response.status_code == TOO_MANY_REQUESTS:
+                time.sleep(float(response.headers["Retry-After"]))  # until the rate limit resets
+            elif b'"busy"' not in response.content:
                 break
         try:
-            body = answer.json() if answer.content else None
+            body = response.json() if response.content else None
         except ValueError:
             body = None
-        return Reply(answer.status_code, body, answer.content, answer.headers, f"{method} {path} as {self.who}")
+        return ApiResponse(
+            response.status_code, body, response.content, response.headers, f"{method} {path} as {self.email}"
+        )
 
-    def get(self, path: str, **query: Any) -> Reply:
+    def get(self, path: str, **query: Any) -> ApiResponse:
         """GET with query parameters."""
-        return self.ask("GET", path, params=query)
+        return self.request("GET", path, params=query)
 
-    def post(self, path: str, body: Any = None, key: str | None = None, **more: Any) -> Reply:
+    def post(self, path: str, body: Any = None, key: str | None = None, **kwargs: Any) -> ApiResponse:
         """POST JSON; `key` is the Idempotency-Key."""
         headers = {"Idempotency-Key": key} if key else {}
-        given = {"json": body} if body is not None else {}
-        return self.ask("POST", path, headers=headers | more.pop("headers", {}), **given, **more)
+        json_kwargs = {"json": body} if body is not None else {}
+        return self.request("POST", path, headers=headers | kwargs.pop("headers", {}), **json_kwargs, **kwargs)
 
-    def all(self, path: str, limit: int = 50, **query: Any) -> list[Any]:
-        """Return every item of a list, page by page."""
-        found: list[Any] = []
-        after: str | None = None
+    def list_all(self, path: str, limit: int = 50, **query: Any) -> list[Any]:
+        """Return every item of a list endpoint, following the pagination."""
+        items: list[Any] = []
+        cursor: str | None = None
         while True:
-            page = self.get(path, limit=limit, **query, **({"after": after} if after else {})).must(200)
+            page = self.get(path, limit=limit, **query, **({"after": cursor} if cursor else {})).expect_status(200)
             assert set(page) == {"items", "next"}, page
-            found += page["items"]
-            if (after := page["next"]) is None:
-                return found
+            items += page["items"]
+            if (cursor := page["next"]) is None:
+                return items
 
-    def rollback(self, key: str) -> dict[str, Any]:
-        """Return a rollback."""
-        return self.get(f"/rollbacks/{key}").must(200)
+    def get_rollback(self, rollback_id: str) -> dict[str, Any]:
+        return self.get(f"/rollbacks/{rollback_id}").expect_status(200)
 
-    def wait(self, key: str, *states: str, within: float = 120.0) -> dict[str, Any]:
-        """Return a rollback once it is in one of `states` (any final one when none is named)."""
-        wanted, give_up_at = set(states) or FINAL, time.monotonic() + within
+    def wait_for_rollback(self, rollback_id: str, *states: str, timeout: float = 120.0) -> dict[str, Any]:
+        """Poll until the rollback is in one of `states` (by default any final state), and return it."""
+        expected_states, deadline = set(states) or FINAL_STATES, time.monotonic() + timeout
         while True:
-            found = self.rollback(key)
-            if found["state"] in wanted:
-                return found
-            unwanted = found["state"] in FINAL or time.monotonic() > give_up_at
-            assert not unwanted, f"{found['state']} instead of {wanted}: {told(found)}"
+            rollback = self.get_rollback(rollback_id)
+            if rollback["state"] in expected_states:
+                return rollback
+            should_fail = rollback["state"] in FINAL_STATES or time.monotonic() > deadline
+            assert not should_fail, f"{rollback['state']} instead of {expected_states}: {describe_rollback(rollback)}"
             time.sleep(0.25)
 
-    def timeline(self, incident: str) -> list[dict[str, Any]]:
-        """Return everything on an incident's timeline."""
-        return self.all(f"/incidents/{incident}/timeline", limit=200)
+    def get_timeline(self, incident_id: str) -> list[dict[str, Any]]:
+        """Return all events on an incident's timeline."""
+        return self.list_all(f"/incidents/{incident_id}/timeline", limit=200)
 
-    def stream(self, path: str, last: str | None = None, seconds: float = 60.0) -> Iterator[dict[str, str]]:
-        """Yield the fields of every event of a stream; ends after `seconds`."""
-        headers = {"Accept": "text/event-stream"} | ({"Last-Event-ID": last} if last is not None else {})
-        end_at, event = time.monotonic() + seconds, dict[str, str]()
-        with self.http.stream("GET", path.lstrip("/"), headers=headers, timeout=httpx.Timeout(30, read=15)) as answer:
-            assert answer.status_code == 200, answer.read()
-            assert answer.headers["content-type"].startswith("text/event-stream")
-            for line in answer.iter_lines():
+    def stream(self, path: str, last_event_id: str | None = None, seconds: float = 60.0) -> Iterator[dict[str, str]]:
+        """Yield the fields of each server-sent event for up to `seconds`."""
+        headers = {"Accept": "text/event-stream"} | (
+            {"Last-Event-ID": last_event_id} if last_event_id is not None else {}
+        )
+        deadline, event = time.monotonic() + seconds, dict[str, str]()
+        with self.http.stream("GET", path.lstrip("/"), headers=headers, timeout=httpx.Timeout(30, read=15)) as response:
+            assert response.status_code == 200, response.read()
+            assert response.headers["content-type"].startswith("text/event-stream")
+            for line in response.iter_lines():
                 if line and not line.startswith(":"):
                     name, _, value = line.partition(":")
                     assert name not in event, f"{name} twice in one event: {line!r}"
@@ -124,14 +127,16 @@ class Api:
                 elif not line and event:
                     yield event
                     event = {}
-                if time.monotonic() > end_at:
+                if time.monotonic() > deadline:
                     return
 
 
-def told(rollback: dict[str, Any]) -> str:
-    """Return how a rollback stands, in few lines, for a failed assertion."""
+def describe_rollback(rollback: dict[str, Any]) -> str:
+    """Summarise a rollback's steps and attempts for an assertion message."""
     lines = [f"{rollback['state']}: {rollback.get('reason')}"]
     for step in rollback["steps"]:
         lines.append(f"  {step['position']} {step['name']}: {step['state']} {step.get('message', '')}")
-        lines += [f"      {one['number']} {one['state']} {one.get('message', '')}" for one in step["attempts"]]
+        lines += [
+            f"      {attempt['number']} {attempt['state']} {attempt.get('message', '')}" for attempt in step["attempts"]
+        ]
     return "\n".join(lines)

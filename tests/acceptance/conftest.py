@@ -1,4 +1,4 @@
-"""One running product for the whole folder, with people, playbooks and a maker of worlds."""
+"""Fixtures of the acceptance tests: one running instance with users, playbooks and a factory for worlds."""
 
 from __future__ import annotations
 
@@ -7,111 +7,116 @@ from typing import Any
 
 import pytest
 
-from tests.acceptance.client import Api
-from tests.acceptance.instance import Product, running, wish_for_token
+from tests.acceptance.client import PortalApi
+from tests.acceptance.instance import PortalInstance, build_token_command, running_portal
+from tests.acceptance.other_organisation import OtherOrganisation
 from tests.acceptance.playbooks import PLAYBOOKS
-from tests.acceptance.rival import Rival
-from tests.acceptance.world import Look, People, World
+from tests.acceptance.world import People, World, WorldOptions
 
-PORTS = 300  # six for each world; a closed one's come back last, lest late messages to it reach another's servers
+PORT_POOL_SIZE = 300  # six per world; reused last, so late requests do not reach another world's servers
 DOMAIN = "acceptance.example"
 
 
 @pytest.fixture(scope="package")
-def product() -> Iterator[Product]:
-    """A product that was just started, empty."""
-    with running(PORTS) as started:
-        yield started
+def portal() -> Iterator[PortalInstance]:
+    """A freshly started, empty portal instance."""
+    with running_portal(PORT_POOL_SIZE) as instance:
+        yield instance
 
 
 @pytest.fixture(scope="package")
-def actors(product: Product) -> dict[str, Api]:
-    """Two organisations with a person for each role, and their tokens; all by the documented commands."""
-    people = {f"{role}@{DOMAIN}": ("acme", [role], scopes) for role, scopes in ROLES.items()}
-    people["commander@rival.example"] = ("rival", ["incident-commander", "reliability-partner", "admin"], ALL)
-    admins = {f"admin@{DOMAIN}": ("acme", ["read", "write", "admin"]), "admin@rival.example": ("rival", ALL)}
-    made = [
+def api_clients(portal: PortalInstance) -> dict[str, PortalApi]:
+    """API clients by email: two organisations with a person per role, created with the documented commands."""
+    people = {f"{role}@{DOMAIN}": ("acme", [role], scopes) for role, scopes in SCOPES_BY_ROLE.items()}
+    people["commander@rival.example"] = ("rival", ["incident-commander", "reliability-partner", "admin"], ALL_SCOPES)
+    admins = {f"admin@{DOMAIN}": ("acme", ["read", "write", "admin"]), "admin@rival.example": ("rival", ALL_SCOPES)}
+    setup_commands = [
         ("organisation", "create", slug, "--name", slug.title(), "--admin", admin)
         for admin, (slug, _) in admins.items()
     ]
     for email, (slug, roles, _) in people.items():
         name = email.partition("@")[0].replace("-", " ").title()
-        made.append(("person", "create", email, "--organisation", slug, "--name", name, "--role", *roles))
-    wanted = admins | {email: (slug, scopes) for email, (slug, _, scopes) in people.items()}
-    tokens = [(email, email, *wish) for email, wish in wanted.items()]
-    tokens.append(("reader", f"incident-commander@{DOMAIN}", "acme", []))
-    said = product.commands(*made, *(wish_for_token(*wish) for _, *wish in tokens))
-    return {name: product.acting(name, secret) for (name, *_), secret in zip(tokens, said[len(made) :], strict=True)}
+        setup_commands.append(("person", "create", email, "--organisation", slug, "--name", name, "--role", *roles))
+    token_owners = admins | {email: (slug, scopes) for email, (slug, _, scopes) in people.items()}
+    token_specs = [(email, email, *token_args) for email, token_args in token_owners.items()]
+    token_specs.append(("reader", f"incident-commander@{DOMAIN}", "acme", []))
+    outputs = portal.run_commands(
+        *setup_commands, *(build_token_command(*token_args) for _, *token_args in token_specs)
+    )
+    return {
+        name: portal.make_client(name, secret)
+        for (name, *_), secret in zip(token_specs, outputs[len(setup_commands) :], strict=True)
+    }
 
 
 @pytest.fixture(scope="package")
-def people(actors: dict[str, Api]) -> People:
-    """The people of the organisation that these tests are about."""
-    return People(*(actors[f"{role}@{DOMAIN}"] for role in ("admin", *ROLES)))
+def people(api_clients: dict[str, PortalApi]) -> People:
+    """The API clients of the organisation under test."""
+    return People(*(api_clients[f"{role}@{DOMAIN}"] for role in ("admin", *SCOPES_BY_ROLE)))
 
 
-ALL = ["read", "write", "approve", "admin"]
-ROLES = {
-    "incident-commander": ALL,
-    "founder": ALL,
+ALL_SCOPES = ["read", "write", "approve", "admin"]
+SCOPES_BY_ROLE = {
+    "incident-commander": ALL_SCOPES,
+    "founder": ALL_SCOPES,
     "client-success-lead": ["read", "write", "approve"],
-    "technical-lead": ALL,
-    "reliability-partner": ALL,
+    "technical-lead": ALL_SCOPES,
+    "reliability-partner": ALL_SCOPES,
     "stakeholder": ["read", "write"],
 }
 
 
 @pytest.fixture(scope="package")
-def rival(actors: dict[str, Api]) -> Rival:
-    """The second organisation; its commander holds every right there."""
-    return Rival(actors["admin@rival.example"], actors["commander@rival.example"])
+def other_organisation(api_clients: dict[str, PortalApi]) -> OtherOrganisation:
+    """The second organisation, whose commander has every permission in it."""
+    return OtherOrganisation(api_clients["admin@rival.example"], api_clients["commander@rival.example"])
 
 
 @pytest.fixture(scope="package")
 def playbooks(people: People) -> dict[str, dict[str, Any]]:
-    """Every playbook of these tests, published; by slug."""
+    """All test playbooks, published, by slug."""
     published = {}
     for slug, text in PLAYBOOKS.items():
         headers = {"Content-Type": "application/yaml"}
-        draft = people.reliability.post("/playbooks", content=text, headers=headers).must(201)
+        draft = people.reliability_partner.post("/playbooks", content=text, headers=headers).expect_status(201)
         path = f"/playbooks/{slug}/revisions/{draft['revision']}/publication"
-        published[slug] = people.reliability.post(path, {"comment": "For the tests"}).must(201)
+        published[slug] = people.reliability_partner.post(path, {"comment": "For the tests"}).expect_status(201)
     return published
 
 
 @pytest.fixture(scope="package")
-def new_world(
-    product: Product, people: People, playbooks: dict[str, dict[str, Any]]
-) -> Iterator[Callable[[Look], World]]:
-    """Makes worlds that are closed at the end."""
-    made: list[World] = []
+def make_world(
+    portal: PortalInstance, people: People, playbooks: dict[str, dict[str, Any]]
+) -> Iterator[Callable[[WorldOptions], World]]:
+    """A factory for worlds, which are closed at teardown."""
+    worlds: list[World] = []
 
-    def make(look: Look) -> World:
-        made.append(World(product, people, look))
-        return made[-1]
+    def create_world(options: WorldOptions) -> World:
+        worlds.append(World(portal, people, options))
+        return worlds[-1]
 
-    yield make
-    for world in made:
+    yield create_world
+    for world in worlds:
         world.close()
 
 
 @pytest.fixture
-def world(new_world: Callable[[Look], World]) -> Iterator[World]:
-    """A world of this test's own, where hosting and flags are connected."""
-    made = new_world(Look()).prepare("hosting", "flags")
-    yield made
-    made.close()
+def world(make_world: Callable[[WorldOptions], World]) -> Iterator[World]:
+    """A world for one test, with the hosting and flags providers connected."""
+    world = make_world(WorldOptions()).prepare("hosting", "flags")
+    yield world
+    world.close()
 
 
 @pytest.fixture(scope="package")
-def asked(new_world: Callable[[Look], World]) -> tuple[World, dict[str, Any]]:
-    """A world with every connection, and a rollback that waits for votes; for tests that ask and are refused."""
-    made = new_world(Look()).prepare()
-    return made, made.propose("only-hosting")
+def pending_rollback(make_world: Callable[[WorldOptions], World]) -> tuple[World, dict[str, Any]]:
+    """A fully connected world and a rollback awaiting approval, shared by tests whose requests are rejected."""
+    world = make_world(WorldOptions()).prepare()
+    return world, world.propose("only-hosting")
 
 
 @pytest.fixture(scope="package")
-def finished(new_world: Callable[[Look], World]) -> tuple[World, dict[str, Any]]:
-    """A world whose rollback has succeeded, and that rollback; for tests that look at what is left."""
-    made = new_world(Look()).prepare("flags")
-    return made, made.people.commander.wait(made.start("with-checklist"))
+def finished_rollback(make_world: Callable[[WorldOptions], World]) -> tuple[World, dict[str, Any]]:
+    """A world and its succeeded rollback, shared by tests that inspect the outcome."""
+    world = make_world(WorldOptions()).prepare("flags")
+    return world, world.people.commander.wait_for_rollback(world.start("with-checklist"))

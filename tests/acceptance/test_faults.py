@@ -1,7 +1,7 @@
-"""What goes wrong at a provider: the effect happens exactly once, and what is said of it is true.
+"""Provider faults: each change is applied exactly once and is reported accurately.
 
-One whole rollback for each kind of fault, at one provider or another. Every kind at every provider is tried without a
-running product in `tests/providers/test_contract.py` and `tests/providers/test_bad_proxy.py`.
+One full rollback per kind of fault, each at one provider. `tests/providers/test_contract.py` and
+`tests/providers/test_faulty_proxy.py` cover every fault at every provider without a running instance.
 """
 
 from __future__ import annotations
@@ -13,117 +13,125 @@ from typing import Any
 
 import pytest
 
-from tests.acceptance.agreeing import agree
-from tests.acceptance.client import told
-from tests.acceptance.waiting import until
-from tests.acceptance.world import GOOD, Look, World
+from tests.acceptance.client import describe_rollback
+from tests.acceptance.consistency import assert_consistent
+from tests.acceptance.waiting import wait_until
+from tests.acceptance.world import GOOD_RELEASE, World, WorldOptions
 
-APPLIED, AGAIN, REFUSED = "reconciled_applied", "reconciled_not_applied", "rejected"
-SHARES = f"deleted {' '.join(f'share:{number}' for number in range(9))}"
-STEPS = {
-    "hosting": ("only-hosting", [f"rollback {GOOD}"]),
+APPLIED, NOT_APPLIED, REJECTED = "reconciled_applied", "reconciled_not_applied", "rejected"
+SHARES_DELETED_EFFECT = f"deleted {' '.join(f'share:{number}' for number in range(9))}"
+PLAYBOOK_AND_EFFECTS = {
+    "hosting": ("only-hosting", [f"rollback {GOOD_RELEASE}"]),
     "flags": ("only-flags", ["new-share-links off", "milestone-drag off"]),
-    "cache": ("only-cache", [SHARES]),
+    "cache": ("only-cache", [SHARES_DELETED_EFFECT]),
     "chat": ("only-chat", ["posted Going back from v2.31.0"]),
     "paging": ("only-page", ["opened Rollback of v2.31.0"]),
 }
 
 
 @dataclass(frozen=True)
-class Case:
-    """A fault at one provider's first change, and how the first attempt and the run must end."""
+class FaultCase:
+    """A fault on a provider's first write, with the expected states of the first attempt and of the run."""
 
     role: str
     kind: str
-    first: str
-    state: str = "succeeded"
-    happens: bool = True
-    more: dict[str, Any] = field(default_factory=dict)
+    first_attempt_state: str
+    final_state: str = "succeeded"
+    is_applied: bool = True
+    fault_options: dict[str, Any] = field(default_factory=dict)
 
     def __str__(self) -> str:
         return f"{self.role}-{self.kind}"
 
 
 CASES = [
-    Case("flags", "429", REFUSED, more={"retry_after": "2"}),
-    Case("hosting", "403", REFUSED, "failed", happens=False, more={"times": 99}),
-    Case("hosting", "500", AGAIN),
-    Case("cache", "reset", AGAIN),
-    Case("paging", "reset_after", APPLIED),
-    Case("chat", "garbage_after", APPLIED),
-    Case("flags", "half_after", APPLIED),
-    Case("cache", "hang_after", APPLIED),
+    FaultCase("flags", "429", REJECTED, fault_options={"retry_after": "2"}),
+    FaultCase("hosting", "403", REJECTED, "failed", is_applied=False, fault_options={"times": 99}),
+    FaultCase("hosting", "500", NOT_APPLIED),
+    FaultCase("cache", "reset", NOT_APPLIED),
+    FaultCase("paging", "reset_after", APPLIED),
+    FaultCase("chat", "garbage_after", APPLIED),
+    FaultCase("flags", "half_after", APPLIED),
+    FaultCase("cache", "hang_after", APPLIED),
 ]
 
 
 @dataclass
-class Ending:
-    """How a case ended."""
+class CaseResult:
+    """The world and the final rollback of a case."""
 
     world: World
     rollback: dict[str, Any]
 
 
 @pytest.fixture(scope="module")
-def campaign(new_world: Callable[[Look], World]) -> dict[str, Future[Ending]]:
-    """Every case, all at once; each in a world of its own."""
+def case_results(make_world: Callable[[WorldOptions], World]) -> dict[str, Future[CaseResult]]:
+    """Runs all cases concurrently, each in a separate world."""
     pool = ThreadPoolExecutor(len(CASES))
-    return {str(case): pool.submit(_run, case, new_world) for case in CASES}
+    return {str(case): pool.submit(_run_case, case, make_world) for case in CASES}
 
 
-def _run(case: Case, new_world: Callable[[Look], World]) -> Ending:
-    world = new_world(Look()).prepare(case.role)
-    playbook, _ = STEPS[case.role]
+def _run_case(case: FaultCase, make_world: Callable[[WorldOptions], World]) -> CaseResult:
+    world = make_world(WorldOptions()).prepare(case.role)
+    playbook, _ = PLAYBOOK_AND_EFFECTS[case.role]
     rollback = world.propose(playbook)
-    foreign = world.foreigners[case.role]
-    foreign.breaks(case.kind, foreign.is_write, **case.more)
+    provider = world.providers[case.role]
+    provider.inject_fault(case.kind, provider.is_write, **case.fault_options)
     world.approve(rollback)
-    ended = world.people.commander.wait(rollback["id"], "succeeded", "failed", "needs_operator", within=150)
+    final_rollback = world.people.commander.wait_for_rollback(
+        rollback["id"], "succeeded", "failed", "needs_operator", timeout=150
+    )
     world.close()
-    return Ending(world, ended)
+    return CaseResult(world, final_rollback)
 
 
 @pytest.mark.parametrize("case", CASES, ids=str)
-def test_a_fault_never_makes_a_change_twice_or_hides_it(campaign: dict[str, Future[Ending]], case: Case) -> None:
-    ending = campaign[str(case)].result(300)
-    world, done = ending.world, ending.rollback
-    assert done["state"] == case.state, told(done)
-    assert world.effects() == ({case.role: STEPS[case.role][1]} if case.happens else {}), told(done)
-    (step,) = done["steps"]
-    assert step["state"] == ("succeeded" if case.happens else "failed"), told(done)
-    assert step["attempts"][0]["state"] == case.first, told(done)
-    assert step["attempts"][0]["message"], told(done)
-    agree(world, done)
+def test_fault_neither_duplicates_nor_hides_a_change(
+    case_results: dict[str, Future[CaseResult]], case: FaultCase
+) -> None:
+    case_result = case_results[str(case)].result(300)
+    world, final_rollback = case_result.world, case_result.rollback
+    assert final_rollback["state"] == case.final_state, describe_rollback(final_rollback)
+    assert world.effects() == ({case.role: PLAYBOOK_AND_EFFECTS[case.role][1]} if case.is_applied else {}), (
+        describe_rollback(final_rollback)
+    )
+    (step,) = final_rollback["steps"]
+    assert step["state"] == ("succeeded" if case.is_applied else "failed"), describe_rollback(final_rollback)
+    assert step["attempts"][0]["state"] == case.first_attempt_state, describe_rollback(final_rollback)
+    assert step["attempts"][0]["message"], describe_rollback(final_rollback)
+    assert_consistent(world, final_rollback)
 
 
-def test_a_retry_after_is_waited_for(campaign: dict[str, Future[Ending]]) -> None:
-    tries = campaign["flags-429"].result(300).world.flags.writes
-    assert tries[1].at - tries[0].at >= 2.0, [str(entry) for entry in tries]
+def test_retry_after_header_is_honoured(case_results: dict[str, Future[CaseResult]]) -> None:
+    writes = case_results["flags-429"].result(300).world.flags.writes
+    assert writes[1].at - writes[0].at >= 2.0, [str(entry) for entry in writes]
 
 
-def test_a_provider_that_is_away_is_called_again(new_world: Callable[[Look], World]) -> None:
-    world = new_world(Look()).prepare("paging")
+def test_unreachable_provider_is_retried(make_world: Callable[[WorldOptions], World]) -> None:
+    world = make_world(WorldOptions()).prepare("paging")
     rollback = world.propose("only-page")
     world.pagerduty.stop()
     world.approve(rollback)
-    waited = until(lambda: _first_attempt(world, rollback["id"]), lambda one: one.get("state") == "not_sent")
-    assert waited["sent_at"] is None
-    world.pagerduty.come_back()
-    done = world.people.commander.wait(rollback["id"])
-    assert done["state"] == "succeeded", told(done)
-    assert world.effects() == {"paging": STEPS["paging"][1]}
+    unsent_attempt = wait_until(
+        lambda: _get_first_attempt(world, rollback["id"]), lambda attempt: attempt.get("state") == "not_sent"
+    )
+    assert unsent_attempt["sent_at"] is None
+    world.pagerduty.restart()
+    final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    assert world.effects() == {"paging": PLAYBOOK_AND_EFFECTS["paging"][1]}
     world.close()
 
 
-def _first_attempt(world: World, key: str) -> dict[str, Any]:
-    attempts = world.people.commander.rollback(key)["steps"][0]["attempts"]
+def _get_first_attempt(world: World, rollback_id: str) -> dict[str, Any]:
+    attempts = world.people.commander.get_rollback(rollback_id)["steps"][0]["attempts"]
     return attempts[0] if attempts else {}
 
 
-def test_an_accepted_job_that_fails_is_no_success(world: World) -> None:
+def test_accepted_job_that_later_fails_is_not_a_success(world: World) -> None:
     world.vercel.next_job_fails = True
-    key = world.start("only-hosting")
-    done = world.people.commander.wait(key, "failed", "needs_operator", within=120)
-    assert done["steps"][0]["state"] in {"failed", "unknown"}, told(done)
-    assert world.effects() == {"hosting": [f"rollback {GOOD}"]}
-    agree(world, done)
+    rollback_id = world.start("only-hosting")
+    final_rollback = world.people.commander.wait_for_rollback(rollback_id, "failed", "needs_operator", timeout=120)
+    assert final_rollback["steps"][0]["state"] in {"failed", "unknown"}, describe_rollback(final_rollback)
+    assert world.effects() == {"hosting": [f"rollback {GOOD_RELEASE}"]}
+    assert_consistent(world, final_rollback)

@@ -1,93 +1,104 @@
-"""The kill switch, the release freeze, and lifting them."""
+"""The kill switch, the deployment freeze, and lifting them."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from tests.acceptance.agreeing import agree, seconds
-from tests.acceptance.client import Api, told
-from tests.acceptance.instance import Product
-from tests.acceptance.waiting import until
-from tests.acceptance.world import GOOD, People, World
+from tests.acceptance.client import PortalApi, describe_rollback
+from tests.acceptance.consistency import assert_consistent, to_unix_seconds
+from tests.acceptance.instance import PortalInstance
+from tests.acceptance.waiting import wait_until
+from tests.acceptance.world import GOOD_RELEASE, People, World
 
 
-def _freeze(world: World, by: Api, stops: str = "rollbacks") -> dict[str, Any]:
+def _create_freeze(world: World, by: PortalApi, stops: str = "rollbacks") -> dict[str, Any]:
     body = {
-        "stops": stops, "scope": "environment", "service": world.slug, "environment": "production",
+        "stops": stops,
+        "scope": "environment",
+        "service": world.slug,
+        "environment": "production",
         "reason": "Something is odd",
-    }  # fmt: skip
-    return by.post("/freezes", body).must(201)
+    }
+    return by.post("/freezes", body).expect_status(201)
 
 
-def _lift(world: World, freeze: dict[str, Any]) -> None:
+def _lift_freeze(world: World, freeze: dict[str, Any]) -> None:
     people = world.people
-    asked = people.commander.post(f"/freezes/{freeze['id']}/lifting", {"reason": "All clear"}).must(202)
-    path = f"/approvals/{asked['approval']}/votes"
-    people.commander.post(path, {"decision": "approve"}).refused(403)
-    people.lead.post(path, {"decision": "approve"}).must(201)
+    lift_request = people.commander.post(f"/freezes/{freeze['id']}/lifting", {"reason": "All clear"}).expect_status(202)
+    path = f"/approvals/{lift_request['approval']}/votes"
+    people.commander.post(path, {"decision": "approve"}).expect_problem(403)
+    people.technical_lead.post(path, {"decision": "approve"}).expect_status(201)
 
 
-def test_the_kill_switch_holds_a_run_under_way_and_it_goes_on_when_lifted(world: World) -> None:
+def test_kill_switch_halts_running_rollback_until_lifted(world: World) -> None:
     rollback = world.propose("only-flags")
-    with world.flags.holds() as first:
+    with world.flags.hold_next_write() as held_request:
         world.approve(rollback)
-        first.wait()
-        freeze = _freeze(world, world.people.founder)
-    until(lambda: world.flags.effects)
-    world.stands_still(rollback["id"])
+        held_request.wait()
+        freeze = _create_freeze(world, world.people.founder)
+    wait_until(lambda: world.flags.effects)
+    world.assert_no_progress(rollback["id"])
     assert world.effects() == {"flags": ["new-share-links off"]}
-    _lift(world, freeze)
-    done = world.people.commander.wait(rollback["id"])
-    assert done["state"] == "succeeded", told(done)
+    _lift_freeze(world, freeze)
+    final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
     assert world.effects() == {"flags": ["new-share-links off", "milestone-drag off"]}
-    agree(world, done)
+    assert_consistent(world, final_rollback)
 
 
-def test_votes_count_under_a_kill_switch_thrown_by_hand_and_the_run_waits(product: Product, world: World) -> None:
+def test_cli_kill_switch_allows_votes_but_holds_the_run(portal: PortalInstance, world: World) -> None:
     rollback, founder = world.propose("only-hosting"), world.people.founder
-    place = ("--organisation", "acme", "--service", world.slug, "--environment", "production")
-    product.portal("freeze", "--user", founder.who, "--reason", world.slug, *place)
-    (freeze,) = [one for one in founder.all("/freezes", active=True) if one["reason"] == world.slug]
+    scope_options = ("--organisation", "acme", "--service", world.slug, "--environment", "production")
+    portal.run_command("freeze", "--user", founder.email, "--reason", world.slug, *scope_options)
+    (freeze,) = [
+        active_freeze
+        for active_freeze in founder.list_all("/freezes", active=True)
+        if active_freeze["reason"] == world.slug
+    ]
     world.approve(rollback)
-    world.stands_still(rollback["id"])
+    world.assert_no_progress(rollback["id"])
     assert world.vercel.writes == []
-    _lift(world, freeze)
-    assert freeze["id"] not in {one["id"] for one in founder.all("/freezes", active=True)}
-    founder.post(f"/freezes/{freeze['id']}/lifting", {"reason": "Again"}).refused(409)
-    done = world.people.commander.wait(rollback["id"])
-    assert done["state"] == "succeeded", told(done)
-    assert world.effects() == {"hosting": [f"rollback {GOOD}"]}
+    _lift_freeze(world, freeze)
+    assert freeze["id"] not in {active_freeze["id"] for active_freeze in founder.list_all("/freezes", active=True)}
+    founder.post(f"/freezes/{freeze['id']}/lifting", {"reason": "Again"}).expect_problem(409)
+    final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    assert world.effects() == {"hosting": [f"rollback {GOOD_RELEASE}"]}
 
 
-def test_the_release_freeze_speaks_through_the_gate_and_stops_no_rollback(world: World) -> None:
-    lead = world.people.lead
-    asked = {"service": world.slug, "environment": "production", "version": "v2.31.1"}
-    freeze = _freeze(world, world.people.founder, stops="deployments")
-    during = lead.get("/gate", **asked).must(200)
-    assert during["pass"] is False
+def test_deployment_freeze_closes_gate_but_allows_rollbacks(world: World) -> None:
+    lead = world.people.technical_lead
+    gate_query = {"service": world.slug, "environment": "production", "version": "v2.31.1"}
+    freeze = _create_freeze(world, world.people.founder, stops="deployments")
+    frozen_verdict = lead.get("/gate", **gate_query).expect_status(200)
+    assert frozen_verdict["pass"] is False
     assert any(
-        "odd" in reason or "frozen" in reason.lower() or "freeze" in reason.lower() for reason in during["reasons"]
+        "odd" in reason or "frozen" in reason.lower() or "freeze" in reason.lower()
+        for reason in frozen_verdict["reasons"]
     )
-    done = world.people.commander.wait(world.start("only-hosting"))
-    assert done["state"] == "succeeded", told(done)
-    _lift(world, freeze)
-    after = lead.get("/gate", **asked).must(200)
-    assert not any("odd" in reason for reason in after["reasons"])
+    final_rollback = world.people.commander.wait_for_rollback(world.start("only-hosting"))
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    _lift_freeze(world, freeze)
+    lifted_verdict = lead.get("/gate", **gate_query).expect_status(200)
+    assert not any("odd" in reason for reason in lifted_verdict["reasons"])
 
 
-def test_nobody_freezes_other_organisations(people: People) -> None:
+def test_freeze_beyond_own_permissions_is_forbidden(people: People) -> None:
     body = {"stops": "rollbacks", "scope": "all", "reason": "Everything"}
-    people.founder.post("/freezes", body).refused(403)
-    people.success.post("/freezes", body | {"scope": "organisation"}).refused(403)
+    people.founder.post("/freezes", body).expect_problem(403)
+    people.success_lead.post("/freezes", body | {"scope": "organisation"}).expect_problem(403)
 
 
-def test_a_rollback_without_a_vote_is_the_organisation_s_rule(world: World) -> None:
+def test_organisation_rule_allows_rollback_without_votes(world: World) -> None:
     rule = {"name": "At once", "kinds": ["rollback.start"], "procedures": ["no-vote"]}
-    world.people.admin.post("/rules", rule).must(201)
+    world.people.admin.post("/rules", rule).expect_status(201)
     rollback = world.propose("no-vote")
     assert rollback["state"] in {"queued", "running", "succeeded"}
     assert rollback["approvals"]["required"] == []
-    done = world.people.commander.wait(rollback["id"])
-    assert done["state"] == "succeeded", told(done)
-    assert seconds(done["timings"]["approved_at"]) >= seconds(done["timings"]["proposed_at"]) - 1
+    final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    assert (
+        to_unix_seconds(final_rollback["timings"]["approved_at"])
+        >= to_unix_seconds(final_rollback["timings"]["proposed_at"]) - 1
+    )
     assert world.effects() == {"flags": ["new-share-links off", "milestone-drag off"]}

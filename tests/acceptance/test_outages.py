@@ -1,32 +1,35 @@
-"""The broker goes, and an approved rollback runs all the same.
+"""An approved rollback runs even while the broker is down.
 
-Killed workers, web processes and databases are tried by `tests/faults/test_tier0.py`, with everything else that breaks,
-and `tests/stories/test_trouble.py` kills the web process under pages that stay open.
+`tests/faults/test_tier0.py` covers killed workers, web processes and databases, and `tests/stories/test_disruptions.py`
+kills the web process while pages are open.
 """
 
 from __future__ import annotations
 
 import signal
 
-from tests.acceptance.agreeing import agree
-from tests.acceptance.client import told
-from tests.acceptance.instance import Product
-from tests.acceptance.waiting import until
-from tests.acceptance.world import GOOD, World
-from tests.simulators import ask
+from tests.acceptance.client import describe_rollback
+from tests.acceptance.consistency import assert_consistent
+from tests.acceptance.instance import PortalInstance
+from tests.acceptance.waiting import wait_until
+from tests.acceptance.world import GOOD_RELEASE, World
+from tests.simulators import send_request
 
 
-def test_an_approved_rollback_runs_without_the_broker(product: Product, world: World) -> None:
+def test_approved_rollback_runs_while_broker_is_down(portal: PortalInstance, world: World) -> None:
     rollback = world.propose("only-hosting")
-    world.vote(world.people.founder, rollback).must(201)
-    product.signal("valkey", signal.SIGSTOP)
+    world.vote(world.people.founder, rollback).expect_status(201)
+    portal.signal_child("valkey", signal.SIGSTOP)
     try:
-        world.vote(world.people.success, rollback).must(201)
-        done = world.people.commander.wait(rollback["id"])
-        ready = until(lambda: ask(f"{product.url}/readyz", timeout=4), lambda one: one.json()["broker"] == "down")
-        assert ready.status == 200
+        world.vote(world.people.success_lead, rollback).expect_status(201)
+        final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+        readiness = wait_until(
+            lambda: send_request(f"{portal.url}/readyz", timeout=4),
+            lambda response: response.json()["broker"] == "down",
+        )
+        assert readiness.status == 200
     finally:
-        product.signal("valkey", signal.SIGCONT)
-    assert done["state"] == "succeeded", told(done)
-    assert world.effects() == {"hosting": [f"rollback {GOOD}"]}
-    agree(world, done)
+        portal.signal_child("valkey", signal.SIGCONT)
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    assert world.effects() == {"hosting": [f"rollback {GOOD_RELEASE}"]}
+    assert_consistent(world, final_rollback)

@@ -1,4 +1,4 @@
-"""The page says what the API says. Read as HTML, the way a browser without scripts gets it."""
+"""Pages match the API. They are read as plain HTML, as a browser without JavaScript receives them."""
 
 from __future__ import annotations
 
@@ -9,29 +9,33 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.acceptance.instance import Product
+from tests.acceptance.instance import PortalInstance
 from tests.acceptance.world import People, World
 
 PASSWORD = "a long enough pass phrase"
 
 
 @pytest.fixture(scope="module")
-def browser(product: Product, people: People) -> Iterator[httpx.Client]:
-    """Somebody who has signed in by the form."""
+def browser(portal: PortalInstance, people: People) -> Iterator[httpx.Client]:
+    """An HTTP client that has signed in through the login form."""
     arguments = ("person", "create", "reader@acceptance.example", "--organisation", "acme", "--role", "technical-lead")
-    product.portal(*arguments, "--password-stdin", said=PASSWORD + "\n")
-    with httpx.Client(base_url=product.url, follow_redirects=True, timeout=30, trust_env=False) as client:
+    portal.run_command(*arguments, "--password-stdin", stdin_text=PASSWORD + "\n")
+    with httpx.Client(base_url=portal.url, follow_redirects=True, timeout=30, trust_env=False) as client:
         form = client.get("/")
-        fields = dict(re.findall(r'<input[^>]*type="hidden"[^>]*name="([^"]+)"[^>]*value="([^"]*)"', form.text))
-        names = dict(re.findall(r'<input[^>]*type="(email|password)"[^>]*name="([^"]+)"', form.text))
-        given = {**fields, names["email"]: "reader@acceptance.example", names["password"]: PASSWORD}
-        answer = client.post(str(form.url), data=given, headers={"Referer": str(form.url)})
-        assert answer.status_code == 200
-        assert "Sign out" in answer.text
+        hidden_fields = dict(re.findall(r'<input[^>]*type="hidden"[^>]*name="([^"]+)"[^>]*value="([^"]*)"', form.text))
+        input_names = dict(re.findall(r'<input[^>]*type="(email|password)"[^>]*name="([^"]+)"', form.text))
+        form_data = {
+            **hidden_fields,
+            input_names["email"]: "reader@acceptance.example",
+            input_names["password"]: PASSWORD,
+        }
+        response = client.post(str(form.url), data=form_data, headers={"Referer": str(form.url)})
+        assert response.status_code == 200
+        assert "Sign out" in response.text
         yield client
 
 
-def _states(page: str) -> tuple[str, dict[int, str]]:
+def _parse_states(page: str) -> tuple[str, dict[int, str]]:
     (state,) = re.findall(r'data-rollback-state="([^"]+)"', page)
     steps = {}
     for tag in re.findall(r"<[^>]*data-step=\"[^>]*>", page):
@@ -40,35 +44,42 @@ def _states(page: str) -> tuple[str, dict[int, str]]:
     return state, steps
 
 
-def _path(html_url: str) -> str:
+def _strip_origin(html_url: str) -> str:
     return re.sub(r"^https?://[^/]+", "", html_url)
 
 
-def test_the_page_of_a_rollback_agrees_with_the_api(
-    browser: httpx.Client, asked: tuple[World, dict[str, Any]], finished: tuple[World, dict[str, Any]]
+def test_rollback_page_matches_api(
+    browser: httpx.Client,
+    pending_rollback: tuple[World, dict[str, Any]],
+    finished_rollback: tuple[World, dict[str, Any]],
 ) -> None:
-    _, rollback = asked
-    page = browser.get(_path(rollback["html_url"]))
+    _, rollback = pending_rollback
+    page = browser.get(_strip_origin(rollback["html_url"]))
     assert page.status_code == 200
-    assert _states(page.text) == ("awaiting_approval", {1: "pending"})
+    assert _parse_states(page.text) == ("awaiting_approval", {1: "pending"})
     assert rollback["plan_hash"][:12] in re.sub(r"\s|&nbsp;|\u202f", "", page.text)
-    _, done = finished
-    page = browser.get(_path(done["html_url"]))
-    assert _states(page.text) == ("succeeded", {step["position"]: step["state"] for step in done["steps"]})
+    _, final_rollback = finished_rollback
+    page = browser.get(_strip_origin(final_rollback["html_url"]))
+    assert _parse_states(page.text) == (
+        "succeeded",
+        {step["position"]: step["state"] for step in final_rollback["steps"]},
+    )
 
 
-def test_the_page_of_a_stuck_rollback_says_so(browser: httpx.Client, world: World) -> None:
-    stuck = world.stuck()
-    page = browser.get(_path(stuck["html_url"]))
-    assert _states(page.text) == ("needs_operator", {1: stuck["steps"][0]["state"]})
+def test_stuck_rollback_page_shows_needs_operator(browser: httpx.Client, world: World) -> None:
+    stuck_rollback = world.create_stuck_rollback()
+    page = browser.get(_strip_origin(stuck_rollback["html_url"]))
+    assert _parse_states(page.text) == ("needs_operator", {1: stuck_rollback["steps"][0]["state"]})
 
 
-def test_every_object_s_page_is_there(browser: httpx.Client, people: People, asked: tuple[World, Any]) -> None:
-    world, rollback = asked
-    objects = [rollback, people.commander.get(f"/incidents/{world.incident}").body]
+def test_html_url_of_every_resource_loads(
+    browser: httpx.Client, people: People, pending_rollback: tuple[World, Any]
+) -> None:
+    world, rollback = pending_rollback
+    resources = [rollback, people.commander.get(f"/incidents/{world.incident}").body]
     for path in ("/services", "/deployments", "/playbooks", "/freezes", "/approvals"):
         reader = people.founder if path == "/approvals" else people.commander
-        objects += reader.get(path, limit=1).must(200)["items"]
-    for one in objects:
-        assert one["html_url"].startswith("http"), one
-        assert browser.get(_path(one["html_url"])).status_code == 200, one["html_url"]
+        resources += reader.get(path, limit=1).expect_status(200)["items"]
+    for resource in resources:
+        assert resource["html_url"].startswith("http"), resource
+        assert browser.get(_strip_origin(resource["html_url"])).status_code == 200, resource["html_url"]

@@ -1,7 +1,7 @@
-"""A second machine on the same database and broker: refused with keys of its own, and a full half with the same.
+"""A second node on the same database and broker: rejected with different keys, a full peer with the same.
 
-Its data directory and its processes are its own. Both machines are this one, so what is tried with real ones apart is
-only that a lost worker's lease runs out: `tests/rollbacks/test_leases.py` has that.
+It has a separate data directory and processes. Both nodes run on this host, so lease expiry for a lost worker on
+another host is covered by `tests/rollbacks/test_leases.py` instead.
 """
 
 from __future__ import annotations
@@ -19,71 +19,73 @@ import httpx
 import pytest
 
 from rollback_portal.instance import environment
-from rollback_portal.instance.data_dir import Places
-from tests.acceptance.client import Api, told
+from rollback_portal.instance.data_dir import DataDir
+from tests.acceptance.client import PortalApi, describe_rollback
 from tests.acceptance.conftest import DOMAIN
-from tests.acceptance.instance import ROOT, Product
-from tests.acceptance.world import Look, World
+from tests.acceptance.instance import ROOT, PortalInstance
+from tests.acceptance.world import World, WorldOptions
 
-SHARED = ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL", "OUTBOUND_ALLOW")
+SHARED_VARIABLES = ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL", "OUTBOUND_ALLOW")
 PASSWORD = "correct horse battery"
 
 
 @pytest.fixture(scope="module")
-def second(product: Product) -> Iterator[Product]:
-    """A machine that knows the first one's servers, and was just refused for its keys, which are then brought over."""
-    folder = Path(tempfile.mkdtemp(prefix="portal second "))
-    machine, first = Product(folder, 0), Places(product.data)
-    known = environment.kept(first.environment)
-    machine.env |= {name: known[name] for name in SHARED}
-    command = [str(ROOT / "bin" / "up"), "--port", str(machine.port), "--data-dir", str(machine.data)]
-    refused = subprocess.run(command, env=machine.env, capture_output=True, text=True, timeout=600)
-    assert refused.returncode == 1
-    assert "used with another SECRET_KEY and other ENCRYPTION_KEYS" in refused.stderr.splitlines()[-1], refused.stderr
-    shutil.copy(first.keys, Places(machine.data).keys)
+def second_node(portal: PortalInstance) -> Iterator[PortalInstance]:
+    """A node on the first node's servers. It is first rejected for its keys, then started with copied keys."""
+    temp_dir = Path(tempfile.mkdtemp(prefix="portal second "))
+    node, first_data_dir = PortalInstance(temp_dir, 0), DataDir(portal.data_dir)
+    first_env = environment.load(first_data_dir.environment)
+    node.env |= {name: first_env[name] for name in SHARED_VARIABLES}
+    command = [str(ROOT / "bin" / "up"), "--port", str(node.port), "--data-dir", str(node.data_dir)]
+    failed_start = subprocess.run(command, env=node.env, capture_output=True, text=True, timeout=600)
+    assert failed_start.returncode == 1
+    assert "used with another SECRET_KEY and other ENCRYPTION_KEYS" in failed_start.stderr.splitlines()[-1], (
+        failed_start.stderr
+    )
+    shutil.copy(first_data_dir.keys, DataDir(node.data_dir).keys)
     try:
-        machine.start()
-        yield machine
+        node.start()
+        yield node
     finally:
-        machine.stop()
-        shutil.rmtree(folder, ignore_errors=True)
+        node.stop()
+        shutil.rmtree(temp_dir, ignore_errors=True)
 
 
-def test_a_credential_entered_at_one_machine_opens_at_the_other(second: Product, world: World) -> None:
+def test_credential_stored_on_one_node_decrypts_on_the_other(second_node: PortalInstance, world: World) -> None:
     admin = world.people.admin
-    there = Api(second.url, admin.token, admin.who)
-    check = there.post(f"/connections/{world.connections['hosting']}/checks").must(200)
+    second_node_client = PortalApi(second_node.url, admin.token, admin.email)
+    check = second_node_client.post(f"/connections/{world.connections['hosting']}/checks").expect_status(200)
     assert check["ok"], check
 
 
-def test_a_sign_in_counts_at_both(product: Product, second: Product, world: World) -> None:
+def test_session_is_valid_on_both_nodes(portal: PortalInstance, second_node: PortalInstance, world: World) -> None:
     email = f"traveller@{DOMAIN}"
-    product.portal("person", "create", email, "--organisation", "acme", "--password-stdin", said=PASSWORD)
+    portal.run_command("person", "create", email, "--organisation", "acme", "--password-stdin", stdin_text=PASSWORD)
     with httpx.Client(timeout=60, trust_env=False) as browser:
-        form = browser.get(f"{product.url}/accounts/login/").text
+        form = browser.get(f"{portal.url}/accounts/login/").text
         token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', form)
         assert token
-        said = {"csrfmiddlewaretoken": token[1], "login": email, "password": PASSWORD}
-        assert browser.post(f"{product.url}/accounts/login/", data=said).status_code == 302
-        assert browser.get(f"{second.url}/profile/").status_code == 200
+        form_data = {"csrfmiddlewaretoken": token[1], "login": email, "password": PASSWORD}
+        assert browser.post(f"{portal.url}/accounts/login/", data=form_data).status_code == 302
+        assert browser.get(f"{second_node.url}/profile/").status_code == 200
 
 
-def test_a_run_goes_on_at_the_other_machine_and_sends_each_step_once(
-    product: Product, second: Product, new_world: Callable[[Look], World]
+def test_run_fails_over_to_other_node_and_sends_each_step_once(
+    portal: PortalInstance, second_node: PortalInstance, make_world: Callable[[WorldOptions], World]
 ) -> None:
-    world = new_world(Look()).prepare("hosting", "flags")
+    world = make_world(WorldOptions()).prepare("hosting", "flags")
     rollback = world.propose("only-flags")
-    second.signal("worker", signal.SIGSTOP)  # so that it is the first machine's worker who begins
-    with contextlib.ExitStack() as afterwards:
-        with contextlib.ExitStack() as meanwhile, world.flags.holds() as request:
-            meanwhile.callback(second.signal, "worker", signal.SIGCONT)
+    second_node.signal_child("worker", signal.SIGSTOP)  # so the first node's worker starts the run
+    with contextlib.ExitStack() as after_run:
+        with contextlib.ExitStack() as after_kill, world.flags.hold_next_write() as held_request:
+            after_kill.callback(second_node.signal_child, "worker", signal.SIGCONT)
             world.approve(rollback)
-            request.wait()
-            assert product.process
-            product.process.send_signal(signal.SIGSTOP)  # so that nobody starts the lost worker again
-            afterwards.callback(product.process.send_signal, signal.SIGCONT)
-            product.signal("worker", signal.SIGKILL)
-        done = world.people.commander.wait(rollback["id"], within=300)
-    assert done["state"] == "succeeded", told(done)
+            held_request.wait()
+            assert portal.process
+            portal.process.send_signal(signal.SIGSTOP)  # so the supervisor cannot restart the worker
+            after_run.callback(portal.process.send_signal, signal.SIGCONT)
+            portal.signal_child("worker", signal.SIGKILL)
+        final_rollback = world.people.commander.wait_for_rollback(rollback["id"], timeout=300)
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
     assert world.effects() == {"flags": ["new-share-links off", "milestone-drag off"]}
     world.close()

@@ -1,144 +1,155 @@
-"""Who may agree, to what exactly, and what the last vote does."""
+"""Who may approve, what exactly an approval covers, and what the final vote triggers."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import Any
 
-from tests.acceptance.client import told
-from tests.acceptance.world import FIX, GOOD, VERSIONS, Look, World
+from tests.acceptance.client import describe_rollback
+from tests.acceptance.world import FIX_RELEASE, GOOD_RELEASE, VERSIONS, World, WorldOptions
 
-Asked = tuple[World, dict[str, Any]]
-
-
-def test_the_requester_cannot_approve(asked: Asked) -> None:
-    world, rollback = asked
-    world.vote(world.people.commander, rollback).refused(403)
-    after = world.people.commander.rollback(rollback["id"])
-    assert after["state"] == "awaiting_approval"
-    assert after["approvals"]["given"] == []
+WorldAndRollback = tuple[World, dict[str, Any]]
 
 
-def test_the_requester_cannot_approve_even_in_a_needed_role(asked: Asked) -> None:
-    world, body = asked[0], {"playbook": "only-flags"}
-    refusal = world.people.founder.post(f"/incidents/{world.incident}/rollbacks", body)
-    assert refusal.status in {201, 403}
-    if refusal.status == 201:
-        world.vote(world.people.founder, refusal.body).refused(403)
+def test_requester_cannot_approve(pending_rollback: WorldAndRollback) -> None:
+    world, rollback = pending_rollback
+    world.vote(world.people.commander, rollback).expect_problem(403)
+    reloaded = world.people.commander.get_rollback(rollback["id"])
+    assert reloaded["state"] == "awaiting_approval"
+    assert reloaded["approvals"]["given"] == []
 
 
-def test_who_holds_none_of_the_roles_or_not_the_scope_cannot_approve(asked: Asked) -> None:
-    world, rollback = asked
+def test_requester_cannot_approve_even_with_required_role(pending_rollback: WorldAndRollback) -> None:
+    world, body = pending_rollback[0], {"playbook": "only-flags"}
+    response = world.people.founder.post(f"/incidents/{world.incident}/rollbacks", body)
+    assert response.status in {201, 403}
+    if response.status == 201:
+        world.vote(world.people.founder, response.body).expect_problem(403)
+
+
+def test_person_without_required_role_or_scope_cannot_approve(pending_rollback: WorldAndRollback) -> None:
+    world, rollback = pending_rollback
     people = world.people
-    for other in (people.lead, people.reliability, people.admin, people.stakeholder):
-        world.vote(other, rollback).refused(403)
+    for voter in (people.technical_lead, people.reliability_partner, people.admin, people.stakeholder):
+        world.vote(voter, rollback).expect_problem(403)
 
 
-def test_a_vote_for_another_plan_counts_nothing(asked: Asked) -> None:
-    world, rollback = asked
-    stale = world.vote(world.people.founder, rollback | {"plan_hash": "0" * 64}).refused(409)
-    assert stale["plan_hash"] == rollback["plan_hash"]
-    assert world.people.founder.rollback(rollback["id"])["approvals"]["given"] == []
+def test_vote_with_wrong_plan_hash_is_rejected(pending_rollback: WorldAndRollback) -> None:
+    world, rollback = pending_rollback
+    problem = world.vote(world.people.founder, rollback | {"plan_hash": "0" * 64}).expect_problem(409)
+    assert problem["plan_hash"] == rollback["plan_hash"]
+    assert world.people.founder.get_rollback(rollback["id"])["approvals"]["given"] == []
 
 
-def test_planning_again_voids_the_old_votes(world: World) -> None:
+def test_replanning_voids_existing_votes(world: World) -> None:
     rollback = world.propose("only-hosting")
-    world.vote(world.people.founder, rollback).must(201)
-    again = world.people.commander.post(f"/rollbacks/{rollback['id']}/plans").must(201)
-    assert again["approvals"]["given"] == []
-    if again["plan_hash"] != rollback["plan_hash"]:
-        world.vote(world.people.success, rollback).refused(409)
-    assert world.people.founder.rollback(rollback["id"])["state"] == "awaiting_approval"
+    world.vote(world.people.founder, rollback).expect_status(201)
+    replanned = world.people.commander.post(f"/rollbacks/{rollback['id']}/plans").expect_status(201)
+    assert replanned["approvals"]["given"] == []
+    if replanned["plan_hash"] != rollback["plan_hash"]:
+        world.vote(world.people.success_lead, rollback).expect_problem(409)
+    assert world.people.founder.get_rollback(rollback["id"])["state"] == "awaiting_approval"
     assert world.effects() == {}
 
 
-def test_only_the_last_needed_vote_starts_the_run(world: World) -> None:
+def test_only_final_required_vote_starts_the_run(world: World) -> None:
     rollback = world.propose("only-hosting")
     required = rollback["approvals"]["required"]
-    assert {(one["role"], one["needed"]) for one in required} == {("founder", 1), ("client-success-lead", 1)}
-    first = world.vote(world.people.success, rollback, note="Clients suffer").must(201)
-    assert first["state"] == "awaiting_approval"
-    world.vote(world.people.success, rollback, note="Clients suffer")
-    (given,) = world.people.founder.rollback(rollback["id"])["approvals"]["given"]
-    assert set(given) >= {"person", "role", "decision", "at", "note"}
-    assert given["role"] == "client-success-lead", "Two votes of one person are one."
-    last = world.vote(world.people.founder, rollback, role="founder").must(201)
-    assert last["state"] in {"queued", "running", "succeeded"}
-    done = world.people.commander.wait(rollback["id"])
-    assert done["state"] == "succeeded", told(done)
-    assert {one["note"] for one in done["approvals"]["given"]} == {"Clients suffer", ""}
+    assert {(slot["role"], slot["needed"]) for slot in required} == {("founder", 1), ("client-success-lead", 1)}
+    after_first_vote = world.vote(world.people.success_lead, rollback, note="Clients suffer").expect_status(201)
+    assert after_first_vote["state"] == "awaiting_approval"
+    world.vote(world.people.success_lead, rollback, note="Clients suffer")
+    (vote,) = world.people.founder.get_rollback(rollback["id"])["approvals"]["given"]
+    assert set(vote) >= {"person", "role", "decision", "at", "note"}
+    assert vote["role"] == "client-success-lead", "Two votes of one person are one."
+    after_final_vote = world.vote(world.people.founder, rollback, role="founder").expect_status(201)
+    assert after_final_vote["state"] in {"queued", "running", "succeeded"}
+    final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    assert {cast_vote["note"] for cast_vote in final_rollback["approvals"]["given"]} == {"Clients suffer", ""}
 
 
-def test_a_rejection_ends_it(world: World) -> None:
+def test_rejection_ends_the_rollback(world: World) -> None:
     rollback = world.propose("only-hosting")
-    world.vote(world.people.founder, rollback).must(201)
-    said = world.vote(world.people.success, rollback, decision="reject", note="Not now").must(201)
-    assert said["state"] == "rejected"
-    refusal = world.vote(world.people.success, rollback).refused(409)
-    assert refusal["state"] == "rejected"
+    world.vote(world.people.founder, rollback).expect_status(201)
+    rejected_rollback = world.vote(
+        world.people.success_lead, rollback, decision="reject", note="Not now"
+    ).expect_status(201)
+    assert rejected_rollback["state"] == "rejected"
+    problem = world.vote(world.people.success_lead, rollback).expect_problem(409)
+    assert problem["state"] == "rejected"
     assert world.effects() == {}
 
 
-def test_open_questions_are_listed_for_whom_they_wait(world: World) -> None:
+def test_open_approval_requests_are_listed_for_their_approvers(world: World) -> None:
     rollback = world.propose("only-hosting")
-    mine = {one["plan_hash"]: one for one in world.people.founder.all("/approvals")}
-    assert rollback["plan_hash"] in mine
-    assert rollback["plan_hash"] not in {one["plan_hash"] for one in world.people.commander.all("/approvals")}
-    question = mine[rollback["plan_hash"]]
-    assert question["html_url"].startswith("http")
+    requests_by_hash = {pending["plan_hash"]: pending for pending in world.people.founder.list_all("/approvals")}
+    assert rollback["plan_hash"] in requests_by_hash
+    assert rollback["plan_hash"] not in {
+        pending["plan_hash"] for pending in world.people.commander.list_all("/approvals")
+    }
+    approval_request = requests_by_hash[rollback["plan_hash"]]
+    assert approval_request["html_url"].startswith("http")
     body = {"decision": "approve", "plan_hash": rollback["plan_hash"]}
-    world.people.founder.post(f"/approvals/{question['id']}/votes", {"decision": "approve"}).refused(422)
-    world.people.founder.post(f"/approvals/{question['id']}/votes", body).must(201)
-    world.people.success.post(f"/approvals/{question['id']}/votes", body).must(201)
-    done = world.people.commander.wait(rollback["id"])
-    assert done["state"] == "succeeded", told(done)
-    assert world.effects() == {"hosting": [f"rollback {GOOD}"]}
+    world.people.founder.post(f"/approvals/{approval_request['id']}/votes", {"decision": "approve"}).expect_problem(422)
+    world.people.founder.post(f"/approvals/{approval_request['id']}/votes", body).expect_status(201)
+    world.people.success_lead.post(f"/approvals/{approval_request['id']}/votes", body).expect_status(201)
+    final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    assert world.effects() == {"hosting": [f"rollback {GOOD_RELEASE}"]}
 
 
-def test_what_production_became_meanwhile_makes_a_plan_stale(world: World) -> None:
+def test_production_change_makes_plan_stale(world: World) -> None:
     rollback = world.propose("only-hosting")
-    world.vercel.live = FIX  # by other hands
-    world.register(FIX, 0)
-    world.vote(world.people.founder, rollback).refused(409)
+    world.vercel.live = FIX_RELEASE  # changed outside the portal
+    world.register(FIX_RELEASE, 0)
+    world.vote(world.people.founder, rollback).expect_problem(409)
     assert world.effects() == {}
 
 
-def test_named_losses_must_be_accepted_and_the_service_typed(world: World) -> None:
-    named = ["Sessions are lost", "Orders since noon are lost"]
-    world.vercel.live = FIX
-    world.register(FIX, 0, losses=named)
-    rollback = world.propose("only-flags", target=GOOD)
-    assert rollback["losses"] == named
-    founder, success = world.people.founder, world.people.success
-    assert world.vote(founder, rollback).refused(422)["field"] == "accepts"
-    assert world.vote(founder, rollback, accepts=named[:-1], confirm=world.slug).refused(422)["field"] == "accepts"
-    assert world.vote(founder, rollback, accepts=named).refused(422)["field"] == "confirm"
-    assert world.vote(founder, rollback, accepts=named, confirm="portal").refused(422)["field"] == "confirm"
-    assert world.people.founder.rollback(rollback["id"])["approvals"]["given"] == []
-    world.approve(rollback, accepts=named, confirm=world.slug)
-    assert success.wait(rollback["id"])["state"] == "succeeded"
+def test_losses_must_be_accepted_and_service_name_confirmed(world: World) -> None:
+    losses = ["Sessions are lost", "Orders since noon are lost"]
+    world.vercel.live = FIX_RELEASE
+    world.register(FIX_RELEASE, 0, losses=losses)
+    rollback = world.propose("only-flags", target=GOOD_RELEASE)
+    assert rollback["losses"] == losses
+    founder, success_lead = world.people.founder, world.people.success_lead
+    assert world.vote(founder, rollback).expect_problem(422)["field"] == "accepts"
+    assert (
+        world.vote(founder, rollback, accepts=losses[:-1], confirm=world.slug).expect_problem(422)["field"] == "accepts"
+    )
+    assert world.vote(founder, rollback, accepts=losses).expect_problem(422)["field"] == "confirm"
+    assert world.vote(founder, rollback, accepts=losses, confirm="portal").expect_problem(422)["field"] == "confirm"
+    assert world.people.founder.get_rollback(rollback["id"])["approvals"]["given"] == []
+    world.approve(rollback, accepts=losses, confirm=world.slug)
+    assert success_lead.wait_for_rollback(rollback["id"])["state"] == "succeeded"
 
 
-def test_emptying_a_cache_asks_for_the_service_s_name(new_world: Callable[[Look], World]) -> None:
-    world = new_world(Look()).prepare("cache")
+def test_cache_flush_requires_service_name_confirmation(make_world: Callable[[WorldOptions], World]) -> None:
+    world = make_world(WorldOptions()).prepare("cache")
     rollback = world.propose("only-flush")
     accepts = rollback["losses"]
-    assert world.vote(world.people.founder, rollback, accepts=accepts).refused(422)["field"] == "confirm"
+    assert world.vote(world.people.founder, rollback, accepts=accepts).expect_problem(422)["field"] == "confirm"
     world.approve(rollback, accepts=accepts, confirm=world.slug)
-    assert world.people.commander.wait(rollback["id"])["state"] == "succeeded"
+    assert world.people.commander.wait_for_rollback(rollback["id"])["state"] == "succeeded"
     assert world.effects() == {"cache": ["flushed 12"]}
     world.close()
 
 
-def test_going_forward_again_is_a_plan_of_its_own(new_world: Callable[[Look], World]) -> None:
-    world = new_world(Look(site=True)).prepare("hosting")
-    assert world.people.commander.wait(world.start("only-hosting"))["state"] == "succeeded"
-    fixed = {"service": world.slug, "environment": "production", "reference": FIX, "version": VERSIONS[FIX]}
-    world.people.lead.post("/deployments", fixed).must(201)
-    rollback = world.propose("go-forward", target=FIX)
-    assert rollback["previous"]["reference"] == GOOD, "What waits behind the pin is not live."
-    world.vote(world.people.lead, rollback).must(201)
-    done = world.people.commander.wait(rollback["id"])
-    assert done["state"] == "succeeded", told(done)
-    assert world.effects() == {"hosting": [f"rollback {GOOD}", f"promote {FIX}"]}
+def test_rolling_forward_uses_a_separate_plan(make_world: Callable[[WorldOptions], World]) -> None:
+    world = make_world(WorldOptions(with_site=True)).prepare("hosting")
+    assert world.people.commander.wait_for_rollback(world.start("only-hosting"))["state"] == "succeeded"
+    fix_deployment = {
+        "service": world.slug,
+        "environment": "production",
+        "reference": FIX_RELEASE,
+        "version": VERSIONS[FIX_RELEASE],
+    }
+    world.people.technical_lead.post("/deployments", fix_deployment).expect_status(201)
+    rollback = world.propose("go-forward", target=FIX_RELEASE)
+    assert rollback["previous"]["reference"] == GOOD_RELEASE, "What waits behind the pin is not live."
+    world.vote(world.people.technical_lead, rollback).expect_status(201)
+    final_rollback = world.people.commander.wait_for_rollback(rollback["id"])
+    assert final_rollback["state"] == "succeeded", describe_rollback(final_rollback)
+    assert world.effects() == {"hosting": [f"rollback {GOOD_RELEASE}", f"promote {FIX_RELEASE}"]}
     world.close()

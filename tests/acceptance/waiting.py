@@ -1,4 +1,4 @@
-"""Wait for something that the outside shows."""
+"""Polling for externally observable conditions."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from collections.abc import Callable
 from typing import Any
 
 
-def until(look: Callable[[], Any], right: Callable[[Any], bool] = bool, within: float = 120.0) -> Any:
-    """Return what `look` gives once it is `right`. Raises AssertionError after `within` seconds."""
-    give_up_at = time.monotonic() + within
-    while not right(found := look()):
-        assert time.monotonic() < give_up_at, found
-        time.sleep(0.05)  # another process decides; there is nothing to wait on
-    return found
+def wait_until(poll: Callable[[], Any], condition: Callable[[Any], bool] = bool, timeout: float = 120.0) -> Any:
+    """Return the result of `poll` once it meets `condition`. Raises AssertionError after `timeout` seconds."""
+    deadline = time.monotonic() + timeout
+    while not condition(last_result := poll()):
+        assert time.monotonic() < deadline, last_result
+        time.sleep(0.05)  # another process; there is no event to wait on
+    return last_result

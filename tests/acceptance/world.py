@@ -1,4 +1,4 @@
-"""One service with an environment of its own, connected to foreign providers, with a bad release live."""
+"""A test world: one service and environment, connected to fake providers, with a bad release live."""
 
 from __future__ import annotations
 
@@ -8,208 +8,255 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from tests.acceptance.client import Api, Reply, told
-from tests.acceptance.foreign import Foreign, LaunchDarkly, PagerDuty, Site, Slack, Upstash, Vercel
-from tests.acceptance.instance import Product, own_line
+from tests.acceptance.client import ApiResponse, PortalApi, describe_rollback
+from tests.acceptance.foreign import (
+    FakeLaunchDarkly,
+    FakePagerDuty,
+    FakeProvider,
+    FakeSite,
+    FakeSlack,
+    FakeUpstash,
+    FakeVercel,
+)
+from tests.acceptance.instance import PortalInstance, reserve_port
 
-OLD, GOOD, BAD, FIX = "dpl_OLD0001", "dpl_GOOD002", "dpl_BAD0003", "dpl_FIX0004"
-VERSIONS = {OLD: "v2.30.3", GOOD: "v2.30.4", BAD: "v2.31.0", FIX: "v2.31.1"}
-COMMITS = {OLD: "a" * 40, GOOD: "b" * 40, BAD: "c" * 40, FIX: "d" * 40}
+OLD_RELEASE, GOOD_RELEASE, BAD_RELEASE, FIX_RELEASE = "dpl_OLD0001", "dpl_GOOD002", "dpl_BAD0003", "dpl_FIX0004"
+VERSIONS = {OLD_RELEASE: "v2.30.3", GOOD_RELEASE: "v2.30.4", BAD_RELEASE: "v2.31.0", FIX_RELEASE: "v2.31.1"}
+COMMITS = {OLD_RELEASE: "a" * 40, GOOD_RELEASE: "b" * 40, BAD_RELEASE: "c" * 40, FIX_RELEASE: "d" * 40}
 FLAGS = {"new-share-links": True, "milestone-drag": True, "unrelated": True}
-KEYS = [f"share:{number}" for number in range(9)] + ["session:1", "sharex", "milestone:7"]
+CACHE_KEYS = [f"share:{number}" for number in range(9)] + ["session:1", "sharex", "milestone:7"]
 
-_numbers = itertools.count(1)
+_world_numbers = itertools.count(1)
 
 
 @dataclass
 class People:
-    """Who acts: one Api per person, all of the same organisation."""
+    """One API client per role, all in the same organisation."""
 
-    admin: Api
-    commander: Api
-    founder: Api
-    success: Api
-    lead: Api
-    reliability: Api
-    stakeholder: Api
+    admin: PortalApi
+    commander: PortalApi
+    founder: PortalApi
+    success_lead: PortalApi
+    technical_lead: PortalApi
+    reliability_partner: PortalApi
+    stakeholder: PortalApi
 
 
 @dataclass(frozen=True)
-class Look:
-    """How the foreign endpoints behave: `variant` full or minimal, where they stand, how slow production moves."""
+class WorldOptions:
+    """How the fake providers behave: full or minimal API, URL prefix, and how long a deployment switch takes."""
 
     variant: str = "full"
-    hosting: str = "full"
-    chat: str = "full"
+    hosting_variant: str = "full"
+    chat_variant: str = "full"
     prefix: str = ""
     delay: float = 0.2
     team: str = ""
-    serving: str = "json"
-    site: bool = False
-    slash: bool = False
+    version_source: str = "json"
+    with_site: bool = False
+    trailing_slash: bool = False
     channel: str = "C0FOREIGN"
 
 
 class World:
-    """The foreign providers of one environment, what was registered about it, and the story's usual deeds."""
+    """One environment with its fake providers, and helpers for the usual steps of a rollback."""
 
-    def __init__(self, product: Product, people: People, look: Look) -> None:
-        self.number = next(_numbers)
-        self.product, self.people, self.look, self.closed = product, people, look, False
+    def __init__(self, portal: PortalInstance, people: People, options: WorldOptions) -> None:
+        self.number = next(_world_numbers)
+        self.portal, self.people, self.options, self.closed = portal, people, options, False
         self.slug = f"portal-{self.number}"
-        self._open()
+        self._start_providers()
         self.connections: dict[str, str] = {}
 
-    def _open(self) -> None:
-        look, mark, line = self.look, f"{self.number}-secret", lambda: self.product.lines.get(timeout=120)
-        self.vercel = Vercel(
-            line(), COMMITS, BAD, token=f"vc-{mark}", team=look.team, prefix=look.prefix, variant=look.hosting,
-            delay=look.delay,
-        )  # fmt: skip
-        self.flags = LaunchDarkly(line(), FLAGS, token=f"api-{mark}", prefix=look.prefix, variant=look.variant)
-        self.cache = Upstash(line(), KEYS, token=f"up-{mark}", prefix=look.prefix, variant=look.variant)
-        self.slack = Slack(line(), token=f"xoxb-{mark}", prefix=look.prefix, variant=look.chat)
-        self.pagerduty = PagerDuty(
-            line(), token=f"pd-{mark}", routing_key=f"{self.number:032}", prefix=look.prefix, variant=look.variant
+    def _start_providers(self) -> None:
+        options, token_suffix, next_socket = (
+            self.options,
+            f"{self.number}-secret",
+            lambda: self.portal.free_sockets.get(timeout=120),
         )
-        self.site = Site(line(), lambda: self.vercel.serving, VERSIONS, {BAD}) if look.site else None
+        self.vercel = FakeVercel(
+            next_socket(),
+            COMMITS,
+            BAD_RELEASE,
+            token=f"vc-{token_suffix}",
+            team=options.team,
+            prefix=options.prefix,
+            variant=options.hosting_variant,
+            delay=options.delay,
+        )
+        self.flags = FakeLaunchDarkly(
+            next_socket(), FLAGS, token=f"api-{token_suffix}", prefix=options.prefix, variant=options.variant
+        )
+        self.cache = FakeUpstash(
+            next_socket(), CACHE_KEYS, token=f"up-{token_suffix}", prefix=options.prefix, variant=options.variant
+        )
+        self.slack = FakeSlack(
+            next_socket(), token=f"xoxb-{token_suffix}", prefix=options.prefix, variant=options.chat_variant
+        )
+        self.pagerduty = FakePagerDuty(
+            next_socket(),
+            token=f"pd-{token_suffix}",
+            routing_key=f"{self.number:032}",
+            prefix=options.prefix,
+            variant=options.variant,
+        )
+        self.site = (
+            FakeSite(next_socket(), lambda: self.vercel.serving, VERSIONS, {BAD_RELEASE}) if options.with_site else None
+        )
 
     @property
-    def foreigners(self) -> dict[str, Foreign]:
-        """Every foreign provider by the connection role it fills."""
+    def providers(self) -> dict[str, FakeProvider]:
+        """The fake providers by connection role."""
         return {
-            "hosting": self.vercel, "flags": self.flags, "cache": self.cache, "chat": self.slack,
+            "hosting": self.vercel,
+            "flags": self.flags,
+            "cache": self.cache,
+            "chat": self.slack,
             "paging": self.pagerduty,
-        }  # fmt: skip
+        }
 
-    def bodies(self) -> dict[str, dict[str, Any]]:
-        """Return what `POST /connections` takes for each role."""
-        settings: dict[str, tuple[str, dict[str, Any], dict[str, Any]]] = {
+    def build_connection_payloads(self) -> dict[str, dict[str, Any]]:
+        """Return the `POST /connections` body for each role."""
+        config_by_role: dict[str, tuple[str, dict[str, Any], dict[str, Any]]] = {
             "hosting": ("vercel", {"project_id": self.vercel.project}, {"token": self.vercel.token}),
             "flags": (
-                "launchdarkly", {"project_key": "portal", "environment_key": "production"}, {"token": self.flags.token},
+                "launchdarkly",
+                {"project_key": "portal", "environment_key": "production"},
+                {"token": self.flags.token},
             ),
             "cache": ("upstash", {}, {"rest_token": self.cache.token}),
-            "chat": ("slack", {"channel": self.look.channel}, {"bot_token": self.slack.token}),
+            "chat": ("slack", {"channel": self.options.channel}, {"bot_token": self.slack.token}),
             "paging": (
-                "pagerduty", {"service_id": self.pagerduty.service, "from_email": self.pagerduty.sender},
+                "pagerduty",
+                {"service_id": self.pagerduty.service, "from_email": self.pagerduty.sender},
                 {"api_token": self.pagerduty.token, "routing_key": self.pagerduty.routing_key},
             ),
-        }  # fmt: skip
-        if self.look.team:
-            settings["hosting"][1]["team_id"] = self.look.team
-        end = "/" if self.look.slash else ""
+        }
+        if self.options.team:
+            config_by_role["hosting"][1]["team_id"] = self.options.team
+        url_suffix = "/" if self.options.trailing_slash else ""
         return {
             role: {
-                "name": f"{provider} {self.number}", "provider": provider, "base_url": self.foreigners[role].url + end,
-                "settings": said, "credentials": secret,
+                "name": f"{provider} {self.number}",
+                "provider": provider,
+                "base_url": self.providers[role].url + url_suffix,
+                "settings": provider_settings,
+                "credentials": credentials,
             }
-            for role, (provider, said, secret) in settings.items()
-        }  # fmt: skip
+            for role, (provider, provider_settings, credentials) in config_by_role.items()
+        }
 
     def connect(self, *roles: str) -> None:
-        """Make the connections (those of `roles`, else all), the service and its environment."""
+        """Create the connections for `roles` (all by default), the service and its environment."""
         admin = self.people.admin
-        for role, body in self.bodies().items():
+        for role, body in self.build_connection_payloads().items():
             if not roles or role in roles:
-                self.connections[role] = admin.post("/connections", body).must(201)["id"]
-        admin.post("/services", {"slug": self.slug, "name": f"Portal {self.number}"}).must(201)
+                self.connections[role] = admin.post("/connections", body).expect_status(201)["id"]
+        admin.post("/services", {"slug": self.slug, "name": f"Portal {self.number}"}).expect_status(201)
         body: dict[str, Any] = {"name": "production", "kind": "production", "connections": self.connections}
         if self.site:
-            header = {"path": "/", "header": "X-App-Version"}
-            said = header if self.look.serving == "header" else {"path": "/api/version", "json": "build.version"}
-            body |= {"public_url": self.site.url, "serving": said}
-        admin.post(f"/services/{self.slug}/environments", body).must(201)
+            header_source = {"path": "/", "header": "X-App-Version"}
+            version_source = (
+                header_source
+                if self.options.version_source == "header"
+                else {"path": "/api/version", "json": "build.version"}
+            )
+            body |= {"public_url": self.site.url, "serving": version_source}
+        admin.post(f"/services/{self.slug}/environments", body).expect_status(201)
 
-    def release(self, **bad: Any) -> None:
-        """Register a good release and the bad one after it; `bad` is more about the bad one."""
-        self.register(GOOD, 120, good=True)
-        self.register(BAD, 20, **{"flags": ["new-share-links", "milestone-drag"], **bad})
+    def register_releases(self, **bad_release_fields: Any) -> None:
+        """Register a good release and then the bad one, with `bad_release_fields` added to the latter."""
+        self.register(GOOD_RELEASE, 120, good=True)
+        self.register(BAD_RELEASE, 20, **{"flags": ["new-share-links", "milestone-drag"], **bad_release_fields})
 
-    def register(self, reference: str, minutes: float, **more: Any) -> None:
-        """Tell that a release went live so many minutes ago."""
+    def register(self, reference: str, minutes_ago: float, **overrides: Any) -> None:
+        """Register a release that went live `minutes_ago`."""
         body = {
-            "service": self.slug, "environment": "production", "reference": reference,
-            "version": VERSIONS[reference], "commit": COMMITS[reference], "deployed_at": ago(minutes),
-        }  # fmt: skip
-        self.people.lead.post("/deployments", body | more).must(201)
+            "service": self.slug,
+            "environment": "production",
+            "reference": reference,
+            "version": VERSIONS[reference],
+            "commit": COMMITS[reference],
+            "deployed_at": minutes_ago_iso(minutes_ago),
+        }
+        self.people.technical_lead.post("/deployments", body | overrides).expect_status(201)
 
-    def declare(self, **more: Any) -> str:
+    def declare(self, **overrides: Any) -> str:
         """Declare the incident and return its id."""
         body = {"title": "Share links fail", "severity": "P1", "service": self.slug, "environment": "production"}
-        self.incident = self.people.commander.post("/incidents", body | more).must(201)["id"]
+        self.incident = self.people.commander.post("/incidents", body | overrides).expect_status(201)["id"]
         return self.incident
 
-    def prepare(self, *roles: str, **bad: Any) -> World:
-        """Do all of it: connect, release, declare."""
+    def prepare(self, *roles: str, **bad_release_fields: Any) -> World:
+        """Connect the providers, register the releases and declare the incident."""
         self.connect(*roles)
-        self.release(**bad)
+        self.register_releases(**bad_release_fields)
         self.declare()
         return self
 
-    def propose(self, playbook: str, **more: Any) -> dict[str, Any]:
+    def propose(self, playbook: str, **overrides: Any) -> dict[str, Any]:
         """Propose a rollback as the commander."""
-        body = {"playbook": playbook} | more
-        return self.people.commander.post(f"/incidents/{self.incident}/rollbacks", body).must(201)
+        body = {"playbook": playbook} | overrides
+        return self.people.commander.post(f"/incidents/{self.incident}/rollbacks", body).expect_status(201)
 
-    def vote(self, by: Api, rollback: dict[str, Any], **more: Any) -> Reply:
-        """Approve a plan as somebody."""
-        body = {"decision": "approve", "plan_hash": rollback["plan_hash"]} | more
+    def vote(self, by: PortalApi, rollback: dict[str, Any], **overrides: Any) -> ApiResponse:
+        """Vote to approve the plan as `by`."""
+        body = {"decision": "approve", "plan_hash": rollback["plan_hash"]} | overrides
         return by.post(f"/rollbacks/{rollback['id']}/approvals", body)
 
-    def approve(self, rollback: dict[str, Any], **more: Any) -> dict[str, Any]:
-        """Approve as both people who must agree; the run starts."""
-        self.vote(self.people.founder, rollback, **more).must(201)
-        return self.vote(self.people.success, rollback, **more).must(201)
+    def approve(self, rollback: dict[str, Any], **overrides: Any) -> dict[str, Any]:
+        """Approve as both required approvers, which starts the run."""
+        self.vote(self.people.founder, rollback, **overrides).expect_status(201)
+        return self.vote(self.people.success_lead, rollback, **overrides).expect_status(201)
 
-    def start(self, playbook: str, **more: Any) -> str:
+    def start(self, playbook: str, **overrides: Any) -> str:
         """Propose and approve; return the rollback's id."""
-        rollback = self.propose(playbook, **more)
+        rollback = self.propose(playbook, **overrides)
         self.approve(rollback)
         return rollback["id"]
 
-    def stuck(self) -> dict[str, Any]:
-        """Return a run that needs a person, because production is not what its plan was made for.
+    def create_stuck_rollback(self) -> dict[str, Any]:
+        """Return a run in `needs_operator`, because production no longer matches its plan.
 
-        It is moved right before the last vote: what the portal has seen by then stops the vote.
+        Production is changed just before the last vote, since the portal would reject the vote if it noticed earlier.
         """
         rollback = self.propose("only-hosting")
-        self.vote(self.people.founder, rollback).must(201)
+        self.vote(self.people.founder, rollback).expect_status(201)
         self.vercel.live = "dpl_OLD0001"
-        self.vote(self.people.success, rollback).must(201)
-        return self.people.commander.wait(rollback["id"], "needs_operator")
+        self.vote(self.people.success_lead, rollback).expect_status(201)
+        return self.people.commander.wait_for_rollback(rollback["id"], "needs_operator")
 
     def effects(self) -> dict[str, list[str]]:
-        """Return everything that was changed at any foreign provider, by role."""
-        found = {role: foreign.effects for role, foreign in self.foreigners.items()}
-        return {role: effects for role, effects in found.items() if effects}
+        """Return all changes made at the fake providers, by role."""
+        effects_by_role = {role: provider.effects for role, provider in self.providers.items()}
+        return {role: effects for role, effects in effects_by_role.items() if effects}
 
-    def stands_still(self, rollback: str) -> None:
-        """Assert that an approved run changes nothing for as long as a worker needs to look at it twice."""
-        before = self.effects()
-        time.sleep(2)  # what must not come is waited for
-        held = self.people.commander.rollback(rollback)
-        assert held["state"] in {"queued", "running"}, told(held)
-        assert self.effects() == before, told(held)
+    def assert_no_progress(self, rollback_id: str) -> None:
+        """Assert that an approved run changes nothing during two worker polls."""
+        effects_before = self.effects()
+        time.sleep(2)  # asserting that nothing happens
+        run = self.people.commander.get_rollback(rollback_id)
+        assert run["state"] in {"queued", "running"}, describe_rollback(run)
+        assert self.effects() == effects_before, describe_rollback(run)
 
     @property
-    def calls_for_votes(self) -> list[str]:
-        """Return the messages that ask the approvers for their vote."""
+    def approval_notifications(self) -> list[str]:
+        """The Slack messages that ask the approvers to vote."""
         return [
             text
-            for text in self.slack.told
+            for text in self.slack.notifications
             if "Roll back " in text and "Started: " not in text and "Finished: " not in text
         ]
 
     def close(self) -> None:
-        """Stop the foreign servers and give their ports back; their journals stay."""
-        for foreign in (*self.foreigners.values(), self.site):
-            if foreign and not self.closed:
-                foreign.stop()
-                self.product.lines.put(own_line(foreign.port))
+        """Stop the fake providers and return their ports to the pool. Their journals remain readable."""
+        for provider in (*self.providers.values(), self.site):
+            if provider and not self.closed:
+                provider.stop()
+                self.portal.free_sockets.put(reserve_port(provider.port))
         self.closed = True
 
 
-def ago(minutes: float) -> str:
-    """Return the time so many minutes ago, RFC 3339."""
+def minutes_ago_iso(minutes: float) -> str:
+    """Return the time `minutes` ago in RFC 3339."""
     return (datetime.now(UTC) - timedelta(minutes=minutes)).isoformat()

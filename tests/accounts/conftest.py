@@ -1,4 +1,4 @@
-"""A small stage: an organisation with its people, another one beside it, clients for pages and programs."""
+"""Fixtures for account tests: two organisations, their people, and clients for pages and the API."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from django.test import Client
 from django.test.utils import override_settings
 
 from apps.accounts.models import Organisation, Person
-from rollback_portal.environment import SingleSignOn
+from rollback_portal.environment import SingleSignOnConfig
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
-from tests.accounts.signing_on import RETURN
-from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, Account, Provider, running
+from tests.accounts.sso_flow import SSO_CALLBACK_PATH
+from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, Account, Provider, run_provider
 
 
 @pytest.fixture(autouse=True)
-def _quick_passwords(settings: Any) -> None:
+def _fast_password_hashing(settings: Any) -> None:
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 
 
@@ -42,43 +42,45 @@ def rae(team: Organisation) -> Person:
 
 @pytest.fixture
 def sam(team: Organisation) -> Person:
-    """A stakeholder: may follow, and nothing else."""
+    """A stakeholder, who may only follow the status."""
     return PersonFactory(organisation=team, name="Sam Stakeholder", email="sam@harbour.example", roles=["stakeholder"])
 
 
 @pytest.fixture
 def mallory(db: None) -> Person:
     """An administrator of another organisation."""
-    other = OrganisationFactory(slug="elsewhere", name="Elsewhere")
-    return PersonFactory(organisation=other, name="Mallory", email="mallory@elsewhere.example", roles=["admin"])
+    other_organisation = OrganisationFactory(slug="elsewhere", name="Elsewhere")
+    return PersonFactory(
+        organisation=other_organisation, name="Mallory", email="mallory@elsewhere.example", roles=["admin"]
+    )
 
 
-def sign_in(person: Person, **client: Any) -> Client:
-    """Return a browser in which `person` has just signed in by the page."""
-    browser = Client(**client)
-    with override_settings(ACCOUNT_RATE_LIMITS=False):  # test_sign_in.py counts tries, which takes as long as the rest
-        answer = browser.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
-    assert answer.status_code == 302, answer.content.decode()
+def sign_in(person: Person, **client_options: Any) -> Client:
+    """Return a test client in which `person` has just signed in through the login page."""
+    browser = Client(**client_options)
+    with override_settings(ACCOUNT_RATE_LIMITS=False):  # slow; test_sign_in.py covers the rate limits
+        response = browser.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
+    assert response.status_code == 302, response.content.decode()
     return browser
 
 
-def program(person: Person, *scopes: str) -> Client:
-    """Return a client that calls the API with a token of `person`, with every scope unless told."""
-    chosen = scopes or ("read", "write", "approve", "admin")
-    token = TokenFactory(person=person, scopes=chosen)
+def make_api_client(person: Person, *scopes: str) -> Client:
+    """Return a test client with an API token of `person`, by default with all scopes."""
+    token_scopes = scopes or ("read", "write", "approve", "admin")
+    token = TokenFactory(person=person, scopes=token_scopes)
     return Client(headers=token.header)
 
 
 @pytest.fixture
-def service(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Provider]:
-    """A sign-in service that is set up here and knows Rae."""
+def oidc_provider(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Provider]:
+    """A local OpenID Connect provider, configured for single sign-on, with an account for Rae."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     settings.BASE_URL = "http://testserver"
-    with running() as provider:
-        provider.redirect_uris = {"http://testserver" + RETURN}
+    with run_provider() as provider:
+        provider.redirect_uris = {"http://testserver" + SSO_CALLBACK_PATH}
         provider.person = Account("sub-rae", "Rae@harbour.example", name="Rae")
         scopes = ("openid", "email", "profile")
-        settings.SINGLE_SIGN_ON = SingleSignOn(
+        settings.SINGLE_SIGN_ON = SingleSignOnConfig(
             provider.issuer, CLIENT_ID, CLIENT_SECRET, "Harbour ID", scopes, "groups"
         )
         yield provider

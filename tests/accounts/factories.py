@@ -1,4 +1,4 @@
-"""Organisations, people, roles and tokens for tests, made by the verbs where there are rules."""
+"""Factories for organisations, people, roles and tokens. They use the domain functions where rules apply."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ class PersonFactory(DjangoModelFactory):
 
 
 class RoleFactory(DjangoModelFactory):
-    """A role that gives nothing yet; standard ones come with the organisation."""
+    """A custom role without permissions. The standard roles are created with the organisation."""
 
     class Meta:
         model = Role
@@ -73,7 +73,7 @@ class RoleFactory(DjangoModelFactory):
 
 
 class TokenFactory(DjangoModelFactory):
-    """A personal token with every scope; its secret is `token.secret`, its header `token.header`."""
+    """A personal token with all scopes. `token.secret` is its secret and `token.header` its request headers."""
 
     class Meta:
         model = Token

@@ -13,97 +13,101 @@ from django.test import Client
 from playwright.sync_api import expect
 
 from apps.accounts.models import Person
-from apps.accounts.reauthentication import ASKED_BY_SERVICE
-from apps.accounts.sign_in import service_logout
-from tests.accounts.browsing import browsing, site, type_password
+from apps.accounts.reauthentication import SSO_AUTH_TIME_KEY
+from apps.accounts.sign_in import backchannel_logout
+from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
-from tests.accounts.signing_on import RETURN, enter
-from tests.accounts.test_second_factors import LOGIN, SECOND, code_of, set_up_app
-from tests.accounts.test_sign_in_services import SIGN_OUT, logout_token
+from tests.accounts.sso_flow import SSO_CALLBACK_PATH, sign_in_with_sso
+from tests.accounts.test_identity_providers import SIGN_OUT, build_logout_token
+from tests.accounts.test_second_factors import LOGIN, MFA_URL, enrol_totp, get_totp_code
 from tests.oidc.provider import Provider
 
 
 @pytest.fixture(params=["totp", "recovery_code"])
 def code(request: pytest.FixtureRequest, rae: Person) -> Iterator[str]:
     """Enable two-factor authentication and yield a valid code."""
-    secret, recovery_codes = set_up_app(sign_in(rae))
+    secret, recovery_codes = enrol_totp(sign_in(rae))
     with time_machine.travel(time.time() + 60, tick=True):  # the TOTP code used for the setup cannot be reused
-        yield code_of(secret) if request.param == "totp" else recovery_codes[0]
+        yield get_totp_code(secret) if request.param == "totp" else recovery_codes[0]
 
 
 def start_login(service: Provider, **claims: object) -> Client:
     """Return a browser that has returned from the identity provider and still needs its second factor."""
     browser = Client()
-    service.spoil = lambda token: token.update(sid="laptop", **claims)
-    assert enter(browser)["Location"] == SECOND
+    service.tamper_claims = lambda token: token.update(sid="laptop", **claims)
+    assert sign_in_with_sso(browser)["Location"] == MFA_URL
     return browser
 
 
 def send_logout(service: Provider, **claims: str) -> None:
-    assert Client().post(SIGN_OUT, {"logout_token": logout_token(service, **claims)}).status_code == 200
+    assert Client().post(SIGN_OUT, {"logout_token": build_logout_token(service, **claims)}).status_code == 200
 
 
 def is_signed_in(browser: Client) -> bool:
     return browser.get("/profile/").status_code == 200
 
 
-def test_logout_ends_only_the_session_it_names(service: Provider, code: str) -> None:
+def test_logout_ends_only_the_session_it_names(oidc_provider: Provider, code: str) -> None:
     auth_time = int(time.time()) - 120
-    browser = start_login(service, auth_time=auth_time)
-    browser.post(SECOND, {"code": code})
-    send_logout(service, sid="phone")
+    browser = start_login(oidc_provider, auth_time=auth_time)
+    browser.post(MFA_URL, {"code": code})
+    send_logout(oidc_provider, sid="phone")
     assert is_signed_in(browser)
-    assert browser.session[ASKED_BY_SERVICE]["at"] == auth_time
-    send_logout(service, sid="laptop")
+    assert browser.session[SSO_AUTH_TIME_KEY]["at"] == auth_time
+    send_logout(oidc_provider, sid="laptop")
     assert not is_signed_in(browser)
 
 
 @pytest.mark.parametrize(("claims", "signed_in"), [({"sid": "laptop"}, False), ({}, False), ({"sid": "phone"}, True)])
 def test_logout_while_the_second_factor_is_pending(
-    service: Provider, code: str, claims: dict[str, str], signed_in: bool
+    oidc_provider: Provider, code: str, claims: dict[str, str], signed_in: bool
 ) -> None:
-    browser = start_login(service)
-    send_logout(service, **claims)
-    browser.post(SECOND, {"code": code})
+    browser = start_login(oidc_provider)
+    send_logout(oidc_provider, **claims)
+    browser.post(MFA_URL, {"code": code})
     assert is_signed_in(browser) is signed_in
 
 
-def test_earlier_logout_does_not_block_a_new_login(service: Provider, code: str) -> None:
-    start_login(service)
-    send_logout(service)
-    send_logout(service, sid="laptop")
-    browser = start_login(service)
-    browser.post(SECOND, {"code": code})
+def test_earlier_logout_does_not_block_a_new_login(oidc_provider: Provider, code: str) -> None:
+    start_login(oidc_provider)
+    send_logout(oidc_provider)
+    send_logout(oidc_provider, sid="laptop")
+    browser = start_login(oidc_provider)
+    browser.post(MFA_URL, {"code": code})
     assert is_signed_in(browser)
 
 
-def test_password_login_does_not_inherit_an_abandoned_sso_login(rae: Person, service: Provider, code: str) -> None:
-    browser = start_login(service)
+def test_password_login_does_not_inherit_an_abandoned_sso_login(
+    rae: Person, oidc_provider: Provider, code: str
+) -> None:
+    browser = start_login(oidc_provider)
     browser.post("/accounts/logout/")
     browser.post(LOGIN, {"login": rae.email, "password": PASSWORD})
-    browser.post(SECOND, {"code": code})
-    send_logout(service, sid="laptop")
+    browser.post(MFA_URL, {"code": code})
+    send_logout(oidc_provider, sid="laptop")
     assert is_signed_in(browser)
 
 
-def test_logout_ends_an_sso_session_that_an_older_version_stored_without_sid(service: Provider, code: str) -> None:
-    browser = start_login(service)
-    browser.post(SECOND, {"code": code})
+def test_logout_ends_an_sso_session_that_an_older_version_stored_without_sid(
+    oidc_provider: Provider, code: str
+) -> None:
+    browser = start_login(oidc_provider)
+    browser.post(MFA_URL, {"code": code})
     session = browser.session
-    session.pop(service_logout.SESSION, None)
+    session.pop(backchannel_logout.SSO_SESSION_ID_KEY, None)
     session.save()
-    send_logout(service, sid="laptop")
+    send_logout(oidc_provider, sid="laptop")
     assert not is_signed_in(browser)
 
 
 @pytest.mark.django_db(transaction=True)
 def test_logout_ends_a_session_completed_with_a_passkey(
-    rae: Person, service: Provider, settings: Any, monkeypatch: pytest.MonkeyPatch
+    rae: Person, oidc_provider: Provider, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # Playwright runs an event loop in this thread
-    with site(settings) as url, browsing(url) as page:
-        type_password(page, rae.email)
+    with localhost_site(settings) as url, open_page(url) as page:
+        sign_in_with_password(page, rae.email)
         page.goto("/profile/")
         page.get_by_role("button", name="Set up a passkey").click()
         page.get_by_label("Name").fill("Laptop")
@@ -111,15 +115,17 @@ def test_logout_ends_a_session_completed_with_a_passkey(
         expect(page.locator("[data-codes] li")).to_have_count(10)
         page.context.clear_cookies()
 
-        service.redirect_uris = {url + RETURN}
-        service.spoil = lambda token: token.update(sid="laptop")
+        oidc_provider.redirect_uris = {url + SSO_CALLBACK_PATH}
+        oidc_provider.tamper_claims = lambda token: token.update(sid="laptop")
         page.goto(f"{LOGIN}?next=/profile/")
         page.get_by_role("button", name="Sign in with Harbour ID").click()
-        page.wait_for_url(url + SECOND)
+        page.wait_for_url(url + MFA_URL)
         page.get_by_role("button", name="Use a passkey").click()
         page.wait_for_url(f"{url}/profile/")
 
         for sid, expected_path in (("phone", "/profile/"), ("laptop", LOGIN)):
-            assert page.request.post(url + SIGN_OUT, form={"logout_token": logout_token(service, sid=sid)}).ok
+            assert page.request.post(
+                url + SIGN_OUT, form={"logout_token": build_logout_token(oidc_provider, sid=sid)}
+            ).ok
             page.goto("/profile/")
             assert urlsplit(page.url).path == expected_path

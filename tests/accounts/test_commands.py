@@ -16,16 +16,16 @@ from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactor
 pytestmark = pytest.mark.django_db
 
 
-def run(*words: str) -> tuple[str, str]:
-    said, told = io.StringIO(), io.StringIO()
-    call_command(*words, stdout=said, stderr=told)
-    return said.getvalue(), told.getvalue()
+def run_command(*args: str) -> tuple[str, str]:
+    stdout, stderr = io.StringIO(), io.StringIO()
+    call_command(*args, stdout=stdout, stderr=stderr)
+    return stdout.getvalue(), stderr.getvalue()
 
 
-def test_from_nothing_to_a_working_token(monkeypatch: Any) -> None:
-    run("organisation", "create", "harbour", "--name", "Harbour", "--admin", "ada@harbour.example")
+def test_commands_create_organisation_person_and_working_token(monkeypatch: Any) -> None:
+    run_command("organisation", "create", "harbour", "--name", "Harbour", "--admin", "ada@harbour.example")
     monkeypatch.setattr("sys.stdin", io.StringIO(f"{PASSWORD}\n"))
-    run(
+    run_command(
         "person",
         "create",
         "kim@harbour.example",
@@ -40,7 +40,7 @@ def test_from_nothing_to_a_working_token(monkeypatch: Any) -> None:
         "--password-stdin",
     )
     sign_in(Person.objects.get(email="kim@harbour.example"))
-    said, told = run(
+    stdout, stderr = run_command(
         "token",
         "create",
         "--user",
@@ -52,44 +52,44 @@ def test_from_nothing_to_a_working_token(monkeypatch: Any) -> None:
         "--scope",
         "approve",
     )
-    assert said.count("\n") == 1
-    assert "Kim" not in said
-    assert "kim@harbour.example" in told
-    client = Client(headers={"Authorization": f"Bearer {said.strip()}"})
+    assert stdout.count("\n") == 1
+    assert "Kim" not in stdout
+    assert "kim@harbour.example" in stderr
+    client = Client(headers={"Authorization": f"Bearer {stdout.strip()}"})
     assert client.get("/api/v1/people").status_code == 200
     assert Token.objects.get().scopes == ["read", "approve"]
 
 
-def test_several_scopes_may_follow_each_other(ada: Person) -> None:
-    run("token", "create", "--scope", "read", "write", "approve", "--user", ada.email, "--name", "ci")
+def test_scope_option_accepts_multiple_values(ada: Person) -> None:
+    run_command("token", "create", "--scope", "read", "write", "approve", "--user", ada.email, "--name", "ci")
     assert Token.objects.get().scopes == ["read", "write", "approve"]
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         ("kim@harbour.example", "--role", "founder", "cto"),
         ("--role", "founder", "cto", "kim@harbour.example"),
         ("--role", "founder", "kim@harbour.example", "--role", "cto"),
     ],
 )
-def test_several_roles_may_follow_each_other_before_the_address_too(team: Organisation, words: tuple[str, ...]) -> None:
-    run("person", "create", "--organisation", "harbour", *words)
+def test_role_option_accepts_multiple_values_before_or_after_email(team: Organisation, args: tuple[str, ...]) -> None:
+    run_command("person", "create", "--organisation", "harbour", *args)
     kim = Person.objects.get(email="kim@harbour.example")
     assert set(kim.roles.values_list("slug", flat=True)) == {"founder", "cto"}
 
 
 def test_a_token_without_scopes_only_reads(ada: Person) -> None:
-    run("token", "create", "--user", ada.email, "--name", "ci")
+    run_command("token", "create", "--user", ada.email, "--name", "ci")
     assert Token.objects.get().scopes == ["read"]
 
 
-def test_without_a_password_the_link_to_choose_one_is_printed(team: Organisation) -> None:
-    said, _ = run("person", "create", "kim@harbour.example", "--organisation", "harbour")
-    assert "/accounts/password/reset/key/" in said
+def test_prints_reset_link_when_no_password_is_given(team: Organisation) -> None:
+    stdout, _ = run_command("person", "create", "kim@harbour.example", "--organisation", "harbour")
+    assert "/accounts/password/reset/key/" in stdout
 
 
-WRONG = [
+INVALID_COMMANDS = [
     (
         ["organisation", "create", "harbour", "--name", "Again", "--admin", "x@harbour.example"],
         "already an organisation",
@@ -114,24 +114,24 @@ WRONG = [
 ]
 
 
-@pytest.mark.parametrize(("words", "told"), WRONG)
-def test_what_is_wrong_is_one_sentence_and_nothing_is_made(ada: Person, words: list[str], told: str) -> None:
-    with pytest.raises(CommandError, match=told) as wrong:
-        run(*words)
-    assert wrong.value.returncode == 1
+@pytest.mark.parametrize(("args", "message"), INVALID_COMMANDS)
+def test_invalid_arguments_raise_error_and_create_nothing(ada: Person, args: list[str], message: str) -> None:
+    with pytest.raises(CommandError, match=message) as exc_info:
+        run_command(*args)
+    assert exc_info.value.returncode == 1
     assert (Organisation.objects.count(), Person.objects.count(), Token.objects.count()) == (1, 1, 0)
 
 
 def test_a_weak_password_is_refused_before_anybody_is_added(ada: Person, monkeypatch: Any) -> None:
     monkeypatch.setattr("sys.stdin", io.StringIO("short\n"))
     with pytest.raises(CommandError, match="Nobody was added"):
-        run("person", "create", "kim@harbour.example", "--organisation", "harbour", "--password-stdin")
+        run_command("person", "create", "kim@harbour.example", "--organisation", "harbour", "--password-stdin")
     assert Person.objects.count() == 1
 
 
-def test_a_person_of_two_organisations_must_say_which(ada: Person) -> None:
+def test_member_of_two_organisations_requires_organisation_option(ada: Person) -> None:
     PersonFactory(organisation=OrganisationFactory(slug="quay"), email=ada.email)
     with pytest.raises(CommandError, match="--organisation: harbour, quay"):
-        run("token", "create", "--user", ada.email, "--name", "ci")
-    run("token", "create", "--user", ada.email, "--name", "ci", "--organisation", "quay")
+        run_command("token", "create", "--user", ada.email, "--name", "ci")
+    run_command("token", "create", "--user", ada.email, "--name", "ci", "--organisation", "quay")
     assert Token.objects.get().organisation.slug == "quay"

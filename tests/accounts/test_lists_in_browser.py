@@ -1,4 +1,4 @@
-"""A list in a real browser: a file is chosen, its faults are seen and mended, and one press adds it."""
+"""Browser test for uploading, correcting and confirming a bulk import."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Holiday, Person
-from tests.accounts.browsing import browsing, site, type_password
+from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 TABLE = "Datum;Feiertag\n03/04/2031;Party\n24.12.2031;Heiligabend\nbald;Umzug\n".encode("cp1252")
 
 
-def test_a_file_is_looked_at_mended_and_added(settings: Any, ada: Person) -> None:
-    with site(settings) as address, browsing(address) as page:
-        type_password(page, ada.email)
+def test_upload_is_previewed_corrected_and_imported(settings: Any, ada: Person) -> None:
+    with localhost_site(settings) as base_url, open_page(base_url) as page:
+        sign_in_with_password(page, ada.email)
         page.wait_for_url("**/")
         page.goto("/people/holidays/list/")
         page.get_by_label("A file").set_input_files({"name": "tage.csv", "mimeType": "text/csv", "buffer": TABLE})
@@ -27,4 +27,4 @@ def test_a_file_is_looked_at_mended_and_added(settings: Any, ada: Person) -> Non
         page.get_by_role("button", name="Read it again").click()
         page.get_by_role("button", name="Add 3 holidays").click()
         page.get_by_text("3 holidays added").wait_for()
-    assert [one.name for one in Holiday.objects.all()] == ["Party", "Umzug", "Heiligabend"]
+    assert [holiday.name for holiday in Holiday.objects.all()] == ["Party", "Umzug", "Heiligabend"]

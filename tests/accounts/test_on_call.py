@@ -1,4 +1,4 @@
-"""Who is on call: turns that survive a change of clocks, covers, people who left, and whom a rule wakes."""
+"""On-call rotations: DST handovers, overrides, deactivated people and paging."""
 
 from __future__ import annotations
 
@@ -13,38 +13,40 @@ from hypothesis import strategies as st
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role
 from apps.accounts.on_call import rotations, schedule
-from apps.accounts.on_call.schedule import Rhythm, shift_at
+from apps.accounts.on_call.schedule import ShiftPattern, get_shift_at
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Forbidden, Unacceptable
-from tests.accounts.conftest import program, sign_in
+from apps.timeline.exceptions import ForbiddenError, InvalidInputError
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 
-LONDON = Rhythm(date(2026, 3, 2), time(9), 7, ZoneInfo("Europe/London"))  # a Monday
+LONDON = ShiftPattern(date(2026, 3, 2), time(9), 7, ZoneInfo("Europe/London"))  # a Monday
 
 
-@pytest.mark.parametrize(("moment", "number"), [
+@pytest.mark.parametrize(("timestamp", "number"), [
     (datetime(2026, 3, 2, 8, 59, 59, tzinfo=UTC), -1),
     (datetime(2026, 3, 2, 9, tzinfo=UTC), 0),
     (datetime(2026, 3, 29, 9, tzinfo=UTC), 3),
     (datetime(2026, 3, 30, 7, 59, tzinfo=UTC), 3),  # the clocks went forward on the 29th
     (datetime(2026, 3, 30, 8, tzinfo=UTC), 4),
 ])  # fmt: skip
-def test_a_turn_is_handed_over_at_nine_whatever_the_clocks_do(moment: datetime, number: int) -> None:
-    shift = shift_at(LONDON, moment)
+def test_handover_stays_at_local_time_across_dst(timestamp: datetime, number: int) -> None:
+    shift = get_shift_at(LONDON, timestamp)
     assert shift.number == number
-    assert shift.starts_at <= moment < shift.ends_at
+    assert shift.starts_at <= timestamp < shift.ends_at
 
 
 @given(
     zone=st.sampled_from(["Europe/Berlin", "America/Chicago", "Australia/Lord_Howe", "America/Havana", "UTC"]),
-    at=st.times(), days=st.integers(1, 28), hours=st.floats(0, 24 * 800),
-)  # fmt: skip
+    at=st.times(),
+    days=st.integers(1, 28),
+    hours=st.floats(0, 24 * 800),
+)
 @example("Europe/Berlin", time(2, 30), 1, 24 * 299 + 1.1)  # 02:06 for the second time, after a hand-over at 02:30
-def test_whoever_was_relieved_stays_relieved_when_clocks_change(zone: str, at: time, days: int, hours: float) -> None:
-    rhythm = Rhythm(date(2026, 1, 1), at.replace(second=0, microsecond=0), days, ZoneInfo(zone))
-    moment = datetime(2025, 12, 30, tzinfo=UTC) + timedelta(hours=hours)
-    shift = shift_at(rhythm, moment)
-    assert shift.starts_at.timestamp() <= moment.timestamp() < shift.ends_at.timestamp()
+def test_shift_contains_timestamp_across_dst(zone: str, at: time, days: int, hours: float) -> None:
+    rhythm = ShiftPattern(date(2026, 1, 1), at.replace(second=0, microsecond=0), days, ZoneInfo(zone))
+    timestamp = datetime(2025, 12, 30, tzinfo=UTC) + timedelta(hours=hours)
+    shift = get_shift_at(rhythm, timestamp)
+    assert shift.starts_at.timestamp() <= timestamp.timestamp() < shift.ends_at.timestamp()
 
 
 @pytest.fixture
@@ -61,60 +63,64 @@ def beth(team: Organisation) -> Person:
 def rotation(team: Organisation, ada: Person, theo: Person, beth: Person):
     role = Role.objects.get(organisation=team, slug="on-call-engineer")
     today = timezone.now().astimezone(ZoneInfo(team.time_zone)).date()
-    given = {"people": [theo, beth], "role": role, "first_day": today, "hands_over_at": time(0)}
-    return rotations.set_rotation(team, by=ada, duty="primary", **given)
+    fields = {"people": [theo, beth], "role": role, "first_day": today, "hands_over_at": time(0)}
+    return rotations.set_rotation(team, by=ada, duty="primary", **fields)
 
 
-def test_a_rule_wakes_who_is_on_call_and_lets_the_others_sleep(team, rotation, theo, beth) -> None:
-    called = schedule.called_as(team.pk, ["on-call-engineer", "admin"])
-    assert called["on-call-engineer"] == ([theo], True)
-    assert [person.name for person in called["admin"].people] == ["Ada Admin"]
-    assert set(schedule.called_as(team.pk, ["on-call-engineer"], but=theo.pk)["on-call-engineer"].people) == {
+def test_only_on_call_person_is_paged(team, rotation, theo, beth) -> None:
+    recipients = schedule.get_role_contacts(team.pk, ["on-call-engineer", "admin"])
+    assert recipients["on-call-engineer"] == ([theo], True)
+    assert [person.name for person in recipients["admin"].people] == ["Ada Admin"]
+    assert set(
+        schedule.get_role_contacts(team.pk, ["on-call-engineer"], excluded_person_id=theo.pk)["on-call-engineer"].people
+    ) == {
         theo,
         beth,
     }
 
 
-def test_a_cover_counts_while_it_lasts_and_who_has_left_is_passed_over(team, ada, rotation, theo, beth) -> None:
+def test_override_applies_and_deactivated_person_is_skipped(team, ada, rotation, theo, beth) -> None:
     now = timezone.now()
-    made = rotations.cover(rotation, by=theo, person=beth, starts_at=now, ends_at=now + timedelta(hours=2))
-    (found,) = schedule.on_call(team.pk)
-    assert (found.person, found.until, found.instead_of) == (beth, made.ends_at, theo)
-    rotations.end_cover(made, by=beth)
+    override = rotations.create_override(
+        rotation, by=theo, person=beth, starts_at=now, ends_at=now + timedelta(hours=2)
+    )
+    (current_shift,) = schedule.list_on_call(team.pk)
+    assert (current_shift.person, current_shift.until, current_shift.replaced_person) == (beth, override.ends_at, theo)
+    rotations.end_override(override, by=beth)
     lifecycle.deactivate_person(theo, by=ada)
-    assert [one.person for one in schedule.on_call(team.pk)] == [beth]
+    assert [shift.person for shift in schedule.list_on_call(team.pk)] == [beth]
 
 
-def test_only_administrators_and_those_in_turn_say_who_is_on_call(team, rotation, rae, theo) -> None:
+def test_override_and_rotation_changes_are_restricted(team, rotation, rae, theo) -> None:
     now = timezone.now()
-    given = {"person": rae, "starts_at": now, "ends_at": now + timedelta(hours=1)}
-    with pytest.raises(Forbidden):
-        rotations.cover(rotation, by=rae, **given)
-    with pytest.raises(Forbidden):
+    fields = {"person": rae, "starts_at": now, "ends_at": now + timedelta(hours=1)}
+    with pytest.raises(ForbiddenError):
+        rotations.create_override(rotation, by=rae, **fields)
+    with pytest.raises(ForbiddenError):
         rotations.set_rotation(team, by=theo, duty="primary", people=[theo])
-    with pytest.raises(Unacceptable, match="60 days"):
-        rotations.cover(rotation, by=theo, person=rae, starts_at=now, ends_at=now + timedelta(days=61))
+    with pytest.raises(InvalidInputError, match="60 days"):
+        rotations.create_override(rotation, by=theo, person=rae, starts_at=now, ends_at=now + timedelta(days=61))
 
 
-def test_nobody_is_on_call_out_of_turn_in_a_year_that_was_mistyped(team, rotation, theo, beth) -> None:
-    sent = {"person": beth.pk, "starts_at": "9999-12-31T09:00", "ends_at": "9999-12-31T17:00"}
-    page = sign_in(theo).post("/people/on-call/primary/covers/", sent)
+def test_override_more_than_a_year_ahead_is_rejected(team, rotation, theo, beth) -> None:
+    form_data = {"person": beth.pk, "starts_at": "9999-12-31T09:00", "ends_at": "9999-12-31T17:00"}
+    page = sign_in(theo).post("/people/on-call/primary/covers/", form_data)
     assert page.status_code == 422
     assert "more than a year ahead" in page.content.decode()
 
 
-def test_turns_are_set_by_a_form_and_read_by_programs(team, ada, theo, beth) -> None:
+def test_rotation_set_in_form_is_returned_by_api(team, ada, theo, beth) -> None:
     browser = sign_in(ada)
     role = Role.objects.get(organisation=team, slug="on-call-engineer")
-    sent = {"person_0": theo.pk, "person_1": beth.pk, "role": role.pk, "days": 1, "hands_over_at": "09:00"}
-    assert browser.post("/people/on-call/primary/", sent)["Location"] == "/people/on-call/"
+    form_data = {"person_0": theo.pk, "person_1": beth.pk, "role": role.pk, "days": 1, "hands_over_at": "09:00"}
+    assert browser.post("/people/on-call/primary/", form_data)["Location"] == "/people/on-call/"
     page = browser.get("/people/on-call/").content.decode()
     assert "Nobody takes turns here yet" in page  # for the second and the manager
-    (told,) = program(ada, "read").get("/api/v1/on-call").json()["items"]
-    assert {told["person"]["name"], told["next"][0]["person"]["name"]} == {"Theo", "Beth"}
-    assert told["person"]["name"] in sign_in(ada).get("/people/").content.decode()
+    (shift,) = make_api_client(ada, "read").get("/api/v1/on-call").json()["items"]
+    assert {shift["person"]["name"], shift["next"][0]["person"]["name"]} == {"Theo", "Beth"}
+    assert shift["person"]["name"] in sign_in(ada).get("/people/").content.decode()
 
 
-def test_nobody_ends_a_rotation(team, ada, rotation) -> None:
+def test_empty_member_list_removes_rotation(team, ada, rotation) -> None:
     assert rotations.set_rotation(team, by=SYSTEM, duty="primary", people=[]) is None
-    assert schedule.on_call(team.pk) == []
+    assert schedule.list_on_call(team.pk) == []

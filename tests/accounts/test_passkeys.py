@@ -1,4 +1,4 @@
-"""A passkey from its making to its removal, in a real browser with an authenticator that the browser plays itself."""
+"""Passkey lifecycle in a browser with a virtual authenticator."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ from django.contrib.sessions.models import Session
 from playwright.sync_api import Page, expect
 
 from apps.accounts.models import Person, Token, User
-from tests.accounts.browsing import browsing, site, type_password
+from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 
 
 @pytest.fixture
 def page(transactional_db: None, settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Page]:
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # the browser brings an event loop into this thread
-    with site(settings) as address, browsing(address) as page:
+    with localhost_site(settings) as base_url, open_page(base_url) as page:
         yield page
 
 
 @pytest.mark.story
-def test_a_passkey_is_made_signs_in_and_proves_again_who_is_there(ada: Person, page: Page) -> None:
-    type_password(page, ada.email)
+def test_passkey_registration_sign_in_and_reauthentication(ada: Person, page: Page) -> None:
+    sign_in_with_password(page, ada.email)
 
     page.goto("/profile/")
     page.get_by_role("button", name="Set up a passkey").click()
@@ -37,19 +37,19 @@ def test_a_passkey_is_made_signs_in_and_proves_again_who_is_there(ada: Person, p
 
     # The password alone is not enough now; the passkey completes it.
     page.context.clear_cookies()
-    type_password(page, ada.email, "/accounts/login/?next=/people/")
+    sign_in_with_password(page, ada.email, "/accounts/login/?next=/people/")
     expect(page.get_by_role("heading", name="One more thing")).to_be_visible()
     page.get_by_role("button", name="Use a passkey").click()
     expect(page.get_by_role("heading", level=1, name="People")).to_be_visible()
 
-    # And it signs in alone.
+    # The passkey also works without a password.
     page.context.clear_cookies()
     page.goto("/accounts/login/?next=/people/")
     page.get_by_role("button", name="Use a passkey").click()
     expect(page.get_by_role("heading", level=1, name="People")).to_be_visible()
 
-    # Ten minutes later a token is asked for: one touch, and the form is as it was left.
-    age_every_sign_in(600)
+    # Ten minutes later, creating a token requires reauthentication; the form input is preserved.
+    backdate_sign_ins(600)
     page.goto("/profile/")
     page.get_by_label("What it is for").fill("pipeline of the passkey")
     page.get_by_role("button", name="Create the token").click()
@@ -67,8 +67,8 @@ def test_a_passkey_is_made_signs_in_and_proves_again_who_is_there(ada: Person, p
 
 
 @pytest.mark.story
-def test_a_passkey_of_somebody_who_left_opens_nothing(ada: Person, page: Page) -> None:
-    type_password(page, ada.email)
+def test_deactivated_person_cannot_sign_in_with_passkey(ada: Person, page: Page) -> None:
+    sign_in_with_password(page, ada.email)
     page.goto("/profile/")
     page.get_by_role("button", name="Set up a passkey").click()
     expect(page.get_by_label("Name")).to_have_value("Passkey")
@@ -88,11 +88,11 @@ def test_a_passkey_of_somebody_who_left_opens_nothing(ada: Person, page: Page) -
     expect(page.get_by_role("heading", name="This account is deactivated")).to_be_visible()
 
 
-def age_every_sign_in(seconds: int) -> None:
-    """Make every sign-in this much older, in the sessions where it is written."""
+def backdate_sign_ins(seconds: int) -> None:
+    """Backdate the authentication timestamps in all sessions."""
     for row in Session.objects.filter(session_key__in=UserSession.objects.values("session_key")):
-        kept = row.get_decoded()
-        for record in kept.get("account_authentication_methods", []):
+        session_data = row.get_decoded()
+        for record in session_data.get("account_authentication_methods", []):
             record["at"] -= seconds
-        row.session_data = Session.objects.encode(kept)
+        row.session_data = Session.objects.encode(session_data)
         row.save()

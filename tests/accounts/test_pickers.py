@@ -1,4 +1,4 @@
-"""Finding one of many by typing: what fits, in any spelling, and only what the person may choose."""
+"""Autocomplete pickers: normalised matching and visibility."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ from django.test.utils import CaptureQueriesContext
 from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person
 from apps.accounts.on_call import rotations
-from apps.accounts.pickers.form_fields import PickOne, PickSeveral, let_choose
-from apps.accounts.pickers.registry import picker
-from apps.accounts.pickers.spelling import RunTogether, run_together
+from apps.accounts.pickers.form_fields import MultiplePickerField, PickerField, bind_pickers
+from apps.accounts.pickers.normalisation import NormalisedName, normalise_name
+from apps.accounts.pickers.registry import get_picker
 from apps.incidents import lifecycle as incidents
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
-MANY = 16  # one more than a plain list holds
+MANY = 16  # one more than a plain select holds
 
 
-class Asked(forms.Form):
+class PickerForm(forms.Form):
     """A form with one field of each sort."""
 
-    where = PickOne(label="Where")
-    people = PickSeveral(label="Who", required=False)
+    where = PickerField(label="Where")
+    people = MultiplePickerField(label="Who", required=False)
 
     @property
     def cleaned(self) -> Any:
@@ -38,119 +38,129 @@ class Asked(forms.Form):
         return self.is_valid() and self.cleaned_data["people"]
 
 
-def asked(person: Person, **given: Any) -> Asked:
-    """Return the form as a browser has sent it."""
+def build_form(person: Person, **fields: Any) -> PickerForm:
+    """Return a bound form."""
     data = QueryDict(mutable=True)
-    for name, values in given.items():
-        data.setlist(name, [str(one) for one in values])
-    form = Asked(data)
-    let_choose(form, where=picker("environments", person), people=picker("people", person))
+    for name, values in fields.items():
+        data.setlist(name, [str(value) for value in values])
+    form = PickerForm(data)
+    bind_pickers(form, where=get_picker("environments", person), people=get_picker("people", person))
     return form
 
 
 @pytest.fixture
 def shops(team: Organisation) -> list[Any]:
     """Production of many services, and staging of the first."""
-    services = [ServiceFactory(organisation=team, slug=f"shop-{one}", name=f"Shop {one}") for one in range(MANY)]
+    services = [
+        ServiceFactory(organisation=team, slug=f"shop-{number}", name=f"Shop {number}") for number in range(MANY)
+    ]
     EnvironmentFactory(service=services[0], name="staging", kind="staging")
-    return [EnvironmentFactory(service=one) for one in services]
+    return [EnvironmentFactory(service=service) for service in services]
 
 
-def test_a_name_is_read_here_as_in_postgres(db: None) -> None:
-    chance = random.Random(20261224)
-    signs = [*"aZ09 /-_.,'·–", "é", "e\u0301", "Ü", "ø", "ß", "Ж", "中", "ａ", "|", "\u00a0", "\t"]
-    texts = ["".join(chance.choices(signs, k=chance.randint(0, 9))) for _ in range(300)]
+def test_python_and_postgres_normalise_names_identically(db: None) -> None:
+    rng = random.Random(20261224)
+    characters = [*"aZ09 /-_.,'·–", "é", "e\u0301", "Ü", "ø", "ß", "Ж", "中", "ａ", "|", "\u00a0", "\t"]
+    texts = ["".join(rng.choices(characters, k=rng.randint(0, 9))) for _ in range(300)]
     with connection.cursor() as cursor:
-        written = RunTogether.template % {"expressions": "said"}
-        cursor.execute(f"SELECT said, {written} FROM unnest(%s::text[]) AS said", [texts])
-        differ = [(said, kept, run_together(said)) for said, kept in cursor.fetchall() if kept != run_together(said)]
-    assert differ == []
+        sql = NormalisedName.template % {"expressions": "said"}
+        cursor.execute(f"SELECT said, {sql} FROM unnest(%s::text[]) AS said", [texts])
+        mismatches = [
+            (text, normalised, normalise_name(text))
+            for text, normalised in cursor.fetchall()
+            if normalised != normalise_name(text)
+        ]
+    assert mismatches == []
 
 
-def test_a_place_is_meant_in_any_spelling(ada: Person, shops: list[Any]) -> None:
-    for typed in ("Shop 7 production", "shop-7 / production", " SHOP 7/Production ", "shop7production", shops[7].pk):
-        assert asked(ada, where=[typed]).fields["where"].clean([str(typed)]) == shops[7]
-    places = picker("places", ada)
-    whole = (places.named(typed) for typed in ("shop 7", "all of Shop 7", f"service:{shops[7].service_id}"))
+def test_scope_name_resolves_in_any_spelling(ada: Person, shops: list[Any]) -> None:
+    for query in ("Shop 7 production", "shop-7 / production", " SHOP 7/Production ", "shop7production", shops[7].pk):
+        assert build_form(ada, where=[query]).fields["where"].clean([str(query)]) == shops[7]
+    places = get_picker("places", ada)
+    whole = (places.resolve_instance(query) for query in ("shop 7", "all of Shop 7", f"service:{shops[7].service_id}"))
     assert set(whole) == {shops[7].service}
 
 
 def test_a_person_is_found_without_accents_and_by_address(ada: Person, team: Organisation) -> None:
     jose = PersonFactory(organisation=team, name="José O'Brien-Müller", email="jose@harbour.example")
-    people = picker("people", ada)
-    for typed in ("jose", "obrien", "muller o'brien", "JOSE@harbour"):
-        assert [one.thing for one in people.found(typed)] == [jose], typed
-    assert people.named("jose o brien muller") == people.named("jose@harbour.example") == jose
+    people = get_picker("people", ada)
+    for query in ("jose", "obrien", "muller o'brien", "JOSE@harbour"):
+        assert [choice.instance for choice in people.search(query)] == [jose], query
+    assert people.resolve_instance("jose o brien muller") == people.resolve_instance("jose@harbour.example") == jose
 
 
-def test_a_version_is_found_with_and_without_its_mark(ada: Person, shops: list[Any]) -> None:
-    first, again, other = (
+def test_version_matches_with_or_without_v_prefix(ada: Person, shops: list[Any]) -> None:
+    first, redeployment, other = (
         DeploymentFactory(environment=shops[0], version=version, hours_ago=hours)
         for version, hours in (("v2.30.4", 9), ("v2.30.4", 2), ("2.3.04", 1))
     )
-    releases = picker("releases", ada, shops[0].pk)
-    assert [one.thing for one in releases.called("2.30.4")] == [again, first]
-    assert [one.thing for one in releases.found("V2.30")] == [again, first]
-    assert releases.named("V2.3.04") == other
-    assert releases.named("2.30.4") is None  # it went out twice
+    releases = get_picker("releases", ada, shops[0].pk)
+    assert [choice.instance for choice in releases.find_by_name("2.30.4")] == [redeployment, first]
+    assert [choice.instance for choice in releases.search("V2.30")] == [redeployment, first]
+    assert releases.resolve_instance("V2.3.04") == other
+    assert releases.resolve_instance("2.30.4") is None  # it went out twice
 
 
 def test_who_is_on_call_is_offered_first(ada: Person, team: Organisation) -> None:
     people = [PersonFactory(organisation=team, name=f"Zoe {number}") for number in range(MANY)]
     rotations.set_rotation(team, by=ada, duty="primary", people=[people[-1]])
-    assert [one.thing for one in picker("people", ada).likely][:2] == [people[-1], ada]
+    assert [choice.instance for choice in get_picker("people", ada).suggestions][:2] == [people[-1], ada]
 
 
-def test_what_is_not_clear_comes_back_as_a_short_list(ada: Person, shops: list[Any]) -> None:
-    form = asked(ada, where=["shop-0"])
+def test_ambiguous_input_offers_candidates(ada: Person, shops: list[Any]) -> None:
+    form = build_form(ada, where=["shop-0"])
     assert form.errors["where"] == ["“shop-0” can mean more than one environment. Choose which."]
-    ticks = re.findall(r'type="radio" name="where" value="([^"]+)"', str(form["where"]))
-    assert set(ticks[:2]) == {str(one.pk) for one in shops[0].service.environments.all()}
-    assert ticks[2:] == [str(shops[10].pk)]  # a nought stands there too
-    assert asked(ada, where=["shop-0", ticks[0]]).is_valid()
-    assert not asked(ada, where=["shop-0", shops[3].pk]).is_valid()  # the tick is none of those
-    unknown = asked(ada, where=["<b>Shop</b> 99"])
+    radio_values = re.findall(r'type="radio" name="where" value="([^"]+)"', str(form["where"]))
+    assert set(radio_values[:2]) == {str(environment.pk) for environment in shops[0].service.environments.all()}
+    assert radio_values[2:] == [str(shops[10].pk)]  # "10" also contains a zero
+    assert build_form(ada, where=["shop-0", radio_values[0]]).is_valid()
+    assert not build_form(ada, where=["shop-0", shops[3].pk]).is_valid()  # not one of the candidates
+    unknown = build_form(ada, where=["<b>Shop</b> 99"])
     assert unknown.errors["where"] == ["There is no environment “<b>Shop</b> 99” that you can choose."]
     assert "<b>" not in str(unknown["where"]) + str(unknown.errors)
 
 
-def test_several_people_are_ticked_and_typed(ada: Person, rae: Person, shops: list[Any]) -> None:
-    form = asked(ada, where=[shops[0].pk], people=[ada.pk, "Rae Reliability, ada@harbour.example"])
+def test_multi_picker_accepts_ids_and_typed_names(ada: Person, rae: Person, shops: list[Any]) -> None:
+    form = build_form(ada, where=[shops[0].pk], people=[ada.pk, "Rae Reliability, ada@harbour.example"])
     assert form.is_valid()
     assert form.cleaned_data["people"] == [ada, rae]
-    assert "people" in asked(ada, where=[shops[0].pk], people=["Rae Reliability, Nobody"]).errors
-    assert "people" in asked(ada, where=[shops[0].pk], people=["harbour"]).errors
-    assert asked(ada, where=[shops[0].pk], people=["harbour", rae.pk]).cleaned == [rae]
-    assert asked(ada, where=[shops[0].pk], people=["a," * 101]).errors["people"][0].startswith("Choose at most 100")
+    assert "people" in build_form(ada, where=[shops[0].pk], people=["Rae Reliability, Nobody"]).errors
+    assert "people" in build_form(ada, where=[shops[0].pk], people=["harbour"]).errors
+    assert build_form(ada, where=[shops[0].pk], people=["harbour", rae.pk]).cleaned == [rae]
+    assert (
+        build_form(ada, where=[shops[0].pk], people=["a," * 101]).errors["people"][0].startswith("Choose at most 100")
+    )
 
 
-def test_a_few_stay_a_plain_list(ada: Person, team: Organisation) -> None:
+def test_few_choices_render_as_select(ada: Person, team: Organisation) -> None:
     environment = EnvironmentFactory(service=ServiceFactory(organisation=team, slug="shop", name="Shop"))
-    shown = str(asked(ada, where=[environment.pk])["where"])
-    assert f'<option value="{environment.pk}" selected>Shop production</option>' in shown
-    assert "pick-one" not in shown
+    html = str(build_form(ada, where=[environment.pk])["where"])
+    assert f'<option value="{environment.pk}" selected>Shop production</option>' in html
+    assert "pick-one" not in html
 
 
-def test_nobody_finds_or_chooses_what_they_do_not_see(
+def test_pickers_exclude_hidden_objects(
     ada: Person, sam: Person, mallory: Person, team: Organisation, shops: list[Any]
 ) -> None:
     DeploymentFactory(environment=shops[0], version="v7")
     role = RoleFactory(organisation=team, slug="crew")
-    role.group = grants.make_group(role)
+    role.group = grants.create_group(role)
     role.save()
-    Grant.objects.create(organisation=team, role=role, rights=sorted(permission_codes.SCOPED), service=shops[3].service)
-    grants.keep_in_step([role])
+    Grant.objects.create(
+        organisation=team, role=role, rights=sorted(permission_codes.SCOPED_PERMISSIONS), service=shops[3].service
+    )
+    grants.sync_permissions([role])
     nell = PersonFactory(organisation=team, roles=["crew"])
     nell = Person.objects.select_related("user", "organisation").get(pk=nell.pk)
     for name in ("environments", "places", "places-to-freeze", "services", "releases", "practice-places"):
-        for person, seen in ((mallory, set()), (nell, {"Shop 3", "All of Shop 3", "Shop 3 production"})):
-            found = picker(name, person, shops[0].pk if name == "releases" else "").found("shop")
-            assert {one.text for one in found} <= seen, name
-    assert not asked(nell, where=[shops[0].pk]).is_valid()
+        for person, visible in ((mallory, set()), (nell, {"Shop 3", "All of Shop 3", "Shop 3 production"})):
+            choices = get_picker(name, person, shops[0].pk if name == "releases" else "").search("shop")
+            assert {choice.text for choice in choices} <= visible, name
+    assert not build_form(nell, where=[shops[0].pk]).is_valid()
     browser = sign_in(sam)
     for name, status in (("people", 403), ("releases", 403), ("nothing", 404)):
         assert browser.get(f"/pickers/{name}/").status_code == status
-    assert [one["text"] for one in sign_in(nell).get("/pickers/environments/?q=prod").json()["choices"]] == [
+    assert [choice["text"] for choice in sign_in(nell).get("/pickers/environments/?q=prod").json()["choices"]] == [
         "Shop 3 production"
     ]
 
@@ -161,7 +171,7 @@ PAGES = (
 )  # fmt: skip
 
 
-def test_forms_cost_the_same_however_many_there_are(ada: Person, team: Organisation, shops: list[Any]) -> None:
+def test_query_count_and_page_size_do_not_grow_with_choices(ada: Person, team: Organisation, shops: list[Any]) -> None:
     browser = sign_in(ada)
     DeploymentFactory(environment=shops[0], hours_ago=99, good=True)
     incident = incidents.declare(
@@ -169,17 +179,17 @@ def test_forms_cost_the_same_however_many_there_are(ada: Person, team: Organisat
     )
     pages = (*PAGES, incident.get_absolute_url())
     costs = []
-    for more in (MANY, 60):
-        for number in range(more):
-            PersonFactory(organisation=team, name=f"Crew {more} {number:02}", roles=["stakeholder"])
-            if more > MANY:
+    for count in (MANY, 60):
+        for number in range(count):
+            PersonFactory(organisation=team, name=f"Crew {count} {number:02}", roles=["stakeholder"])
+            if count > MANY:
                 EnvironmentFactory(service=ServiceFactory(organisation=team, slug=f"more-{number}"))
-            DeploymentFactory(environment=shops[0], hours_ago=98 - number, version=f"v{more}.{number:02}")
+            DeploymentFactory(environment=shops[0], hours_ago=98 - number, version=f"v{count}.{number:02}")
         for path in pages:
             browser.get(path)
-            with CaptureQueriesContext(connection) as asked_for:
+            with CaptureQueriesContext(connection) as captured:
                 page = browser.get(path)
-            costs.append((path, len(asked_for), len(page.content)))
+            costs.append((path, len(captured), len(page.content)))
     before, after = costs[: len(pages)], costs[len(pages) :]
     for (path, queries, size), (_, more_queries, more_size) in zip(before, after, strict=True):
         assert more_queries <= queries, path

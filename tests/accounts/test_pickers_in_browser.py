@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 from apps.accounts.models import Organisation, Person
 from apps.incidents.models import Incident
-from tests.accounts.browsing import browsing, site, type_password
+from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
@@ -19,25 +19,25 @@ def test_an_environment_is_found_with_the_keyboard(settings: Any, team: Organisa
     for number in range(16):
         service = ServiceFactory(organisation=team, slug=f"shop-{number}", name=f"Shop {number}")
         EnvironmentFactory(service=service)
-    with site(settings) as address, browsing(address) as page:
-        type_password(page, ada.email)
+    with localhost_site(settings) as base_url, open_page(base_url) as page:
+        sign_in_with_password(page, ada.email)
         page.wait_for_url("**/")
         page.goto("/incidents/new/")
         page.get_by_label("What is broken").fill("Baskets are empty")
-        where = page.get_by_role("combobox", name="Where")
-        offered = page.get_by_role("listbox", name="Where").get_by_role("option")
-        where.press("ArrowDown")
-        expect(offered).to_have_count(10)
-        where.press_sequentially("prod 14")
-        expect(offered).to_have_text(["Shop 14 production"])
-        expect(offered).to_have_attribute("aria-selected", "true")
-        where.press("Enter")
-        expect(where).to_have_value("Shop 14 production")
-        expect(where).to_have_attribute("aria-expanded", "false")
-        where.press("ArrowDown")
-        where.press_sequentially("something else")
-        where.press("Escape")
-        expect(where).to_have_value("Shop 14 production")
-        where.press("Enter")  # the form is sent
+        combobox = page.get_by_role("combobox", name="Where")
+        options = page.get_by_role("listbox", name="Where").get_by_role("option")
+        combobox.press("ArrowDown")
+        expect(options).to_have_count(10)
+        combobox.press_sequentially("prod 14")
+        expect(options).to_have_text(["Shop 14 production"])
+        expect(options).to_have_attribute("aria-selected", "true")
+        combobox.press("Enter")
+        expect(combobox).to_have_value("Shop 14 production")
+        expect(combobox).to_have_attribute("aria-expanded", "false")
+        combobox.press("ArrowDown")
+        combobox.press_sequentially("something else")
+        combobox.press("Escape")
+        expect(combobox).to_have_value("Shop 14 production")
+        combobox.press("Enter")  # the form is sent
         page.get_by_role("heading", name="Baskets are empty").wait_for()
     assert str(Incident.objects.get().environment) == "Shop 14 production"

@@ -1,4 +1,4 @@
-"""Two at the same moment: real transactions, real threads."""
+"""Concurrent requests, with real transactions and threads."""
 
 from __future__ import annotations
 
@@ -16,81 +16,83 @@ from django.test import Client
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role, RoleHolding
-from apps.accounts.sign_in.first_administrator import make_link
-from apps.timeline.exceptions import Refused
-from tests.accounts.conftest import program
+from apps.accounts.sign_in.first_administrator import create_link
+from apps.timeline.exceptions import ApplicationError
+from tests.accounts.conftest import make_api_client
 from tests.accounts.factories import PersonFactory
 from tests.accounts.test_set_up import FORM
 
 pytestmark = pytest.mark.django_db(transaction=True)
-NEW = json.dumps({"email": "kim@harbour.example", "name": "Kim"})
+NEW_PERSON_JSON = json.dumps({"email": "kim@harbour.example", "name": "Kim"})
 
 
-def together(*deeds: Callable[[], Any]) -> list[Any]:
-    """Run the deeds at the same moment, each in a thread with its own connection; return what they return."""
-    start = Barrier(len(deeds))
+def run_concurrently(*actions: Callable[[], Any]) -> list[Any]:
+    """Run each action in a thread with its own database connection and return the results."""
+    barrier = Barrier(len(actions))
 
-    def run(deed: Callable[[], Any]) -> Any:
+    def run(action: Callable[[], Any]) -> Any:
         try:
-            start.wait(10)
-            return deed()
+            barrier.wait(10)
+            return action()
         finally:
             connection.close()
 
-    with ThreadPoolExecutor(len(deeds)) as threads:
-        return list(threads.map(run, deeds))
+    with ThreadPoolExecutor(len(actions)) as threads:
+        return list(threads.map(run, actions))
 
 
-def test_one_key_sent_eight_times_at_once_creates_once(ada: Person) -> None:
-    client = program(ada)
+def test_concurrent_requests_with_same_idempotency_key_create_once(ada: Person) -> None:
+    client = make_api_client(ada)
 
     def send() -> int:
         headers = {"Idempotency-Key": "k1"}
-        return client.post("/api/v1/people", NEW, content_type="application/json", headers=headers).status_code
+        return client.post(
+            "/api/v1/people", NEW_PERSON_JSON, content_type="application/json", headers=headers
+        ).status_code
 
-    answers = Counter(together(*[send] * 8))
-    assert answers[201] >= 1
-    assert answers.keys() <= {201, 409}
+    status_counts = Counter(run_concurrently(*[send] * 8))
+    assert status_counts[201] >= 1
+    assert status_counts.keys() <= {201, 409}
     assert Person.objects.filter(email="kim@harbour.example").count() == 1
 
 
-def test_one_address_sent_eight_times_without_a_key_is_one_person(ada: Person) -> None:
-    client = program(ada)
+def test_concurrent_requests_with_same_email_create_one_person(ada: Person) -> None:
+    client = make_api_client(ada)
 
     def send() -> int:
-        return client.post("/api/v1/people", NEW, content_type="application/json").status_code
+        return client.post("/api/v1/people", NEW_PERSON_JSON, content_type="application/json").status_code
 
-    answers = Counter(together(*[send] * 8))
-    assert answers[201] == 1
-    assert answers.keys() <= {201, 409, 422}
+    status_counts = Counter(run_concurrently(*[send] * 8))
+    assert status_counts[201] == 1
+    assert status_counts.keys() <= {201, 409, 422}
     assert Person.objects.filter(email="kim@harbour.example").count() == 1
 
 
-def test_the_set_up_link_lets_one_through() -> None:
-    path = urlsplit(make_link()).path
+def test_setup_link_accepts_only_one_concurrent_request() -> None:
+    path = urlsplit(create_link()).path
 
     def send(number: int) -> Callable[[], int]:
         form = {**FORM, "slug": f"team-{number}", "email": f"a{number}@harbour.example"}
         return lambda: Client().post(path, form).status_code
 
-    answers = Counter(together(send(1), send(2), send(3)))
-    assert answers == {302: 1, 404: 2}
+    status_counts = Counter(run_concurrently(send(1), send(2), send(3)))
+    assert status_counts == {302: 1, 404: 2}
     assert Organisation.objects.count() == 1
 
 
-def test_two_administrators_cannot_put_each_other_out(ada: Person) -> None:
+def test_two_admins_cannot_concurrently_demote_each_other(ada: Person) -> None:
     bea = PersonFactory(organisation=ada.organisation, roles=["admin"])
     admin = Role.objects.get(organisation=ada.organisation, slug="admin")
 
     def take(person: Person, by: Person) -> Callable[[], str]:
-        def deed() -> str:
+        def action() -> str:
             try:
-                lifecycle.take_role(person, admin, by=by)
-            except Refused:
+                lifecycle.revoke_role(person, admin, by=by)
+            except ApplicationError:
                 return "refused"
             return "taken"
 
-        return deed
+        return action
 
-    assert sorted(together(take(bea, ada), take(ada, bea))) == ["refused", "taken"]
+    assert sorted(run_concurrently(take(bea, ada), take(ada, bea))) == ["refused", "taken"]
     assert RoleHolding.objects.filter(role=admin).count() == 1

@@ -1,4 +1,4 @@
-"""Roles as data: made, renamed, given rights here and there, stood in for; and where nobody would answer."""
+"""Custom roles, scoped grants, substitutes and coverage gaps."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from apps.accounts import grants, lifecycle, permission_codes
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding, Substitute
 from apps.accounts.permissions import may
 from apps.accounts.roles import changes
-from apps.accounts.roles.holders import holders_in
-from apps.accounts.roles.pages import overview, roles_of
-from apps.accounts.roles.unfilled import Need, held_roles
+from apps.accounts.roles.holders import list_holders
+from apps.accounts.roles.pages import build_overview, get_roles
+from apps.accounts.roles.staffing import RoleRequirement, assess_staffing
 from apps.approvals.models import Rule
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.models import Event
-from tests.accounts.conftest import program, sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.html import html_of
+from tests.html import compact_html
 
 
 @pytest.fixture
-def live(team: Organisation) -> Any:
+def production(team: Organisation) -> Any:
     return EnvironmentFactory(service=ServiceFactory(organisation=team, slug="shop", name="Shop"), name="production")
 
 
@@ -37,186 +37,193 @@ def bea(team: Organisation) -> Person:
     return PersonFactory(organisation=team, name="Bea Admin", email="bea@harbour.example", roles=["admin"])
 
 
-def afresh(person: Person) -> Person:
+def reload_person(person: Person) -> Person:
     return Person.objects.select_related("user", "organisation").get(pk=person.pk)
 
 
-def role_called(team: Organisation, slug: str) -> Role:
+def get_role(team: Organisation, slug: str) -> Role:
     return Role.objects.get(organisation=team, slug=slug)
 
 
-def test_a_role_is_made_held_and_changed(ada: Person, sam: Person, team: Organisation) -> None:
-    made = changes.create_role(team, name="Night Watch", duties="Watches.", rights=[permission_codes.SEE], by=ada)
-    lifecycle.give_role(sam, made, by=ada)
-    assert not may(afresh(sam), permission_codes.APPROVE)
+def test_role_changes_update_holder_permissions(ada: Person, sam: Person, team: Organisation) -> None:
+    role = changes.create_role(team, name="Night Watch", duties="Watches.", rights=[permission_codes.SEE], by=ada)
+    lifecycle.assign_role(sam, role, by=ada)
+    assert not may(reload_person(sam), permission_codes.APPROVE)
     changes.change_role(
-        made, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE, permission_codes.APPROVE], by=ada
+        role, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE, permission_codes.APPROVE], by=ada
     )
-    assert may(afresh(sam), permission_codes.APPROVE)
-    changes.change_role(made, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE], by=ada)
-    assert not may(afresh(sam), permission_codes.APPROVE)
-    told = Event.objects.filter(kind__startswith="role.", subject_kind="role").values_list("kind", flat=True)
-    assert sorted(told) == ["role.changed", "role.changed", "role.created"]
+    assert may(reload_person(sam), permission_codes.APPROVE)
+    changes.change_role(role, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE], by=ada)
+    assert not may(reload_person(sam), permission_codes.APPROVE)
+    events = Event.objects.filter(kind__startswith="role.", subject_kind="role").values_list("kind", flat=True)
+    assert sorted(events) == ["role.changed", "role.changed", "role.created"]
 
 
-def test_an_upgrade_lets_everybody_query_databases_who_could_before(team: Organisation) -> None:
+def test_migration_preserves_database_query_permission(team: Organisation) -> None:
     Role.objects.filter(organisation=team, slug="on-call-engineer").update(rights=["operate", "see"])
     Role.objects.filter(organisation=team, slug="founder").update(rights=["approve", "see"])
-    grants.keep_in_step(Role.objects.filter(organisation=team))
+    grants.sync_permissions(Role.objects.filter(organisation=team))
     engineer, founder = (PersonFactory(organisation=team, roles=[role]) for role in ("on-call-engineer", "founder"))
-    assert not may(afresh(engineer), permission_codes.ASK_DATABASES)
+    assert not may(reload_person(engineer), permission_codes.QUERY_DATABASES)
 
     with connection.cursor() as cursor:
         cursor.execute(import_module("apps.accounts.migrations.0006_ask_databases").KEEP_IT)
 
-    assert may(afresh(engineer), permission_codes.ASK_DATABASES)
-    assert not may(afresh(founder), permission_codes.ASK_DATABASES)
+    assert may(reload_person(engineer), permission_codes.QUERY_DATABASES)
+    assert not may(reload_person(founder), permission_codes.QUERY_DATABASES)
 
 
-def test_a_slug_and_a_right_are_looked_at(ada: Person, team: Organisation) -> None:
-    with pytest.raises(Unacceptable, match="there is already a role founder"):
+def test_role_slug_and_permissions_are_validated(ada: Person, team: Organisation) -> None:
+    with pytest.raises(InvalidInputError, match="there is already a role founder"):
         changes.create_role(team, name="Founder", by=ada)
-    with pytest.raises(Unacceptable, match="'fly' cannot be given"):
+    with pytest.raises(InvalidInputError, match="'fly' cannot be given"):
         changes.create_role(team, name="Pilot", rights=["fly"], by=ada)
-    with pytest.raises(Unacceptable):
+    with pytest.raises(InvalidInputError):
         changes.create_role(team, name="…", by=ada)
 
 
-def test_rights_are_given_in_one_place_and_taken_back(ada: Person, sam: Person, team: Organisation, live: Any) -> None:
-    role = role_called(team, "stakeholder")
-    changes.grant_in(role, live, rights=[permission_codes.OPERATE], by=ada)
-    assert may(afresh(sam), permission_codes.OPERATE, live)
-    assert not may(afresh(sam), permission_codes.OPERATE, live.service)
-    assert changes.grant_in(role, live, rights=[], by=ada) is None
-    assert not may(afresh(sam), permission_codes.OPERATE, live)
+def test_scoped_grant_is_added_and_revoked(ada: Person, sam: Person, team: Organisation, production: Any) -> None:
+    role = get_role(team, "stakeholder")
+    changes.set_grant(role, production, rights=[permission_codes.OPERATE], by=ada)
+    assert may(reload_person(sam), permission_codes.OPERATE, production)
+    assert not may(reload_person(sam), permission_codes.OPERATE, production.service)
+    assert changes.set_grant(role, production, rights=[], by=ada) is None
+    assert not may(reload_person(sam), permission_codes.OPERATE, production)
     assert not Grant.objects.filter(role=role).exists()
 
 
-def test_what_belongs_to_everybody_is_not_given_in_one_place(ada: Person, team: Organisation, live: Any) -> None:
-    with pytest.raises(Unacceptable, match="cannot be given in one place only"):
-        changes.grant_in(role_called(team, "founder"), live, rights=[permission_codes.ADMINISTER], by=ada)
+def test_organisation_permission_cannot_be_granted_in_scope(ada: Person, team: Organisation, production: Any) -> None:
+    with pytest.raises(InvalidInputError, match="cannot be given in one place only"):
+        changes.set_grant(get_role(team, "founder"), production, rights=[permission_codes.ADMINISTER], by=ada)
 
 
-def test_a_place_of_another_organisation_is_refused(
-    mallory: Person, ada: Person, team: Organisation, live: Any
+def test_scope_in_another_organisation_is_rejected(
+    mallory: Person, ada: Person, team: Organisation, production: Any
 ) -> None:
-    with pytest.raises(Forbidden, match="another organisation"):
-        changes.grant_in(role_called(mallory.organisation, "founder"), live, rights=[permission_codes.SEE], by=mallory)
-    with pytest.raises(Forbidden, match="another organisation"):
-        changes.change_role(role_called(team, "founder"), name="Mine", duties="", rights=[], by=mallory)
+    with pytest.raises(ForbiddenError, match="another organisation"):
+        changes.set_grant(
+            get_role(mallory.organisation, "founder"), production, rights=[permission_codes.SEE], by=mallory
+        )
+    with pytest.raises(ForbiddenError, match="another organisation"):
+        changes.change_role(get_role(team, "founder"), name="Mine", duties="", rights=[], by=mallory)
 
 
 @pytest.mark.parametrize("who", ["rae", "sam"])
-def test_only_administrators_change_roles(request: Any, who: str, team: Organisation, live: Any, ada: Person) -> None:
-    person, role = request.getfixturevalue(who), role_called(team, "founder")
-    for verb in (
+def test_only_administrators_change_roles(
+    request: Any, who: str, team: Organisation, production: Any, ada: Person
+) -> None:
+    person, role = request.getfixturevalue(who), get_role(team, "founder")
+    for action in (
         lambda: changes.create_role(team, name="Mine", by=person),
         lambda: changes.change_role(role, name="Mine", duties="", rights=[], by=person),
-        lambda: changes.grant_in(role, live, rights=[permission_codes.SEE], by=person),
-        lambda: changes.name_substitutes(role, [person], by=person),
+        lambda: changes.set_grant(role, production, rights=[permission_codes.SEE], by=person),
+        lambda: changes.set_substitutes(role, [person], by=person),
         lambda: lifecycle.change_contact(ada, phone="112233", by=person),
     ):
-        with pytest.raises(Forbidden, match="You do not have permission"):
-            verb()
+        with pytest.raises(ForbiddenError, match="You do not have permission"):
+            action()
 
 
-def test_the_last_right_to_administer_stays(ada: Person, team: Organisation) -> None:
-    role = role_called(team, "admin")
-    with pytest.raises(Refused, match="Nobody would be left"):
+def test_last_administer_permission_cannot_be_removed(ada: Person, team: Organisation) -> None:
+    role = get_role(team, "admin")
+    with pytest.raises(ApplicationError, match="Nobody would be left"):
         changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
     other = changes.create_role(team, name="Caretaker", rights=[permission_codes.ADMINISTER], by=ada)
-    lifecycle.give_role(PersonFactory(organisation=team), other, by=ada)
+    lifecycle.assign_role(PersonFactory(organisation=team), other, by=ada)
     changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
-    assert not may(afresh(ada), permission_codes.ADMINISTER)
+    assert not may(reload_person(ada), permission_codes.ADMINISTER)
 
 
-def test_nobody_raises_their_own_rights_where_another_could(
-    ada: Person, bea: Person, team: Organisation, live: Any
+def test_self_escalation_is_denied_when_another_admin_exists(
+    ada: Person, bea: Person, team: Organisation, production: Any
 ) -> None:
-    admin, founder = role_called(team, "admin"), role_called(team, "founder")
-    raised = [*admin.rights, permission_codes.APPROVE]
-    for verb in (
-        lambda: lifecycle.give_role(ada, founder, by=ada),
-        lambda: changes.change_role(admin, name=admin.name, duties="", rights=raised, by=ada),
-        lambda: changes.grant_in(admin, live, rights=[permission_codes.APPROVE_RESTORES], by=ada),
-        lambda: changes.name_substitutes(founder, [ada], by=ada),
+    admin, founder = get_role(team, "admin"), get_role(team, "founder")
+    escalated_permissions = [*admin.rights, permission_codes.APPROVE]
+    for action in (
+        lambda: lifecycle.assign_role(ada, founder, by=ada),
+        lambda: changes.change_role(admin, name=admin.name, duties="", rights=escalated_permissions, by=ada),
+        lambda: changes.set_grant(admin, production, rights=[permission_codes.APPROVE_RESTORES], by=ada),
+        lambda: changes.set_substitutes(founder, [ada], by=ada),
     ):
-        with pytest.raises(Forbidden, match="Ask another administrator: Bea Admin"):
-            verb()
-    assert not may(afresh(ada), permission_codes.APPROVE, live)
-    lifecycle.give_role(ada, founder, by=bea)
-    assert may(afresh(ada), permission_codes.APPROVE)
+        with pytest.raises(ForbiddenError, match="Ask another administrator: Bea Admin"):
+            action()
+    assert not may(reload_person(ada), permission_codes.APPROVE, production)
+    lifecycle.assign_role(ada, founder, by=bea)
+    assert may(reload_person(ada), permission_codes.APPROVE)
 
 
-def test_the_only_administrator_may_since_there_is_nobody_to_ask(ada: Person, team: Organisation) -> None:
-    lifecycle.give_role(ada, role_called(team, "founder"), by=ada)
-    assert may(afresh(ada), permission_codes.APPROVE)
+def test_sole_admin_can_assign_own_roles(ada: Person, team: Organisation) -> None:
+    lifecycle.assign_role(ada, get_role(team, "founder"), by=ada)
+    assert may(reload_person(ada), permission_codes.APPROVE)
     assert Event.objects.filter(kind="role.given", actor_id=ada.pk, subject_id=str(ada.pk)).exists()
 
 
-def test_giving_up_or_moving_rights_one_has_is_nobodys_business(ada: Person, bea: Person, team: Organisation) -> None:
-    lifecycle.give_role(ada, role_called(team, "auditor"), by=ada)
+def test_admin_can_self_assign_role_that_adds_no_permissions(ada: Person, bea: Person, team: Organisation) -> None:
+    lifecycle.assign_role(ada, get_role(team, "auditor"), by=ada)
     assert RoleHolding.objects.filter(person=ada).count() == 2
 
 
-def test_substitutes_stand_in_in_order(ada: Person, rae: Person, sam: Person, team: Organisation) -> None:
-    role = role_called(team, "founder")
-    changes.name_substitutes(role, [sam, rae, sam], by=SYSTEM)
+def test_substitutes_are_ordered_and_must_be_active(ada: Person, rae: Person, sam: Person, team: Organisation) -> None:
+    role = get_role(team, "founder")
+    changes.set_substitutes(role, [sam, rae, sam], by=SYSTEM)
     assert list(Substitute.objects.filter(role=role).values_list("person__name", "position")) == [
-        ("Sam Stakeholder", 1), ("Rae Reliability", 2),
-    ]  # fmt: skip
-    changes.name_substitutes(role, [rae], by=ada)
+        ("Sam Stakeholder", 1),
+        ("Rae Reliability", 2),
+    ]
+    changes.set_substitutes(role, [rae], by=ada)
     assert list(Substitute.objects.filter(role=role).values_list("person__name", flat=True)) == ["Rae Reliability"]
     lifecycle.deactivate_person(rae, by=ada)
-    with pytest.raises(Unacceptable):
-        changes.name_substitutes(role, [afresh(rae)], by=ada)
+    with pytest.raises(InvalidInputError):
+        changes.set_substitutes(role, [reload_person(rae)], by=ada)
 
 
-def test_a_phone_number_is_ones_own_or_an_administrators_to_change(ada: Person, sam: Person) -> None:
+def test_owner_or_admin_can_change_phone_number(ada: Person, sam: Person) -> None:
     assert lifecycle.change_contact(sam, phone=" +61 3  5550 1234 ", by=sam).phone == "+61 3 5550 1234"
     assert lifecycle.change_contact(sam, phone="", by=ada).phone == ""
-    with pytest.raises(Unacceptable, match="as it is dialled"):
+    with pytest.raises(InvalidInputError, match="as it is dialled"):
         lifecycle.change_contact(sam, phone="call me maybe", by=sam)
-    told = Event.objects.filter(kind="person.contact_changed")
-    assert told.count() == 2
-    assert not any("5550" in event.text + str(event.details) for event in told)
+    events = Event.objects.filter(kind="person.contact_changed")
+    assert events.count() == 2
+    assert not any("5550" in event.text + str(event.details) for event in events)
 
 
-def gaps_of(team: Organisation, *needs: Need) -> dict[str, list[str]]:
-    return {one.role.slug: one.gaps for one in held_roles(roles_of(team), holders_in(team.pk), needs) if one.gaps}
+def get_coverage_gaps(team: Organisation, *needs: RoleRequirement) -> dict[str, list[str]]:
+    return {
+        coverage.role.slug: coverage.gaps
+        for coverage in assess_staffing(get_roles(team), list_holders(team.pk), needs)
+        if coverage.gaps
+    }
 
 
-def test_a_role_that_is_needed_and_nobody_holds_is_a_gap(team: Organisation, rae: Person) -> None:
-    need = Need(("founder",), "the rule “Restores”")
-    assert gaps_of(team, need)["founder"] == ["Nobody holds it, and the rule “Restores” needs it."]
-    either = Need(("founder", "reliability-partner"), "the rule “Either”")
-    assert "founder" not in gaps_of(team, either)
+def test_required_role_without_holder_is_a_gap(team: Organisation, rae: Person) -> None:
+    need = RoleRequirement(("founder",), "the rule “Restores”")
+    assert get_coverage_gaps(team, need)["founder"] == ["Nobody holds it, and the rule “Restores” needs it."]
+    either = RoleRequirement(("founder", "reliability-partner"), "the rule “Either”")
+    assert "founder" not in get_coverage_gaps(team, either)
     PersonFactory(organisation=team, roles=["founder"], name="Fay")
-    assert "Nobody" not in gaps_of(team, need)["founder"][0]
+    assert "Nobody" not in get_coverage_gaps(team, need)["founder"][0]
 
 
-def test_a_needed_role_with_one_holder_and_nobody_standing_in_is_a_gap(
-    team: Organisation, ada: Person, rae: Person
-) -> None:
+def test_required_role_with_one_holder_and_no_substitute_is_a_gap(team: Organisation, ada: Person, rae: Person) -> None:
     fay = PersonFactory(organisation=team, roles=["founder"], name="Fay")
     lifecycle.change_contact(fay, phone="+61 3 5550 1234", by=fay)
-    need = Need(("founder",), "the rule “Restores”")
-    assert gaps_of(team, need) == {"founder": ["Fay holds it alone, with nobody named to stand in."]}
-    changes.name_substitutes(role_called(team, "founder"), [rae], by=SYSTEM)
-    assert gaps_of(team, need) == {}
+    need = RoleRequirement(("founder",), "the rule “Restores”")
+    assert get_coverage_gaps(team, need) == {"founder": ["Fay holds it alone, with nobody named to stand in."]}
+    changes.set_substitutes(get_role(team, "founder"), [rae], by=SYSTEM)
+    assert get_coverage_gaps(team, need) == {}
     lifecycle.deactivate_person(rae, by=ada)
-    assert gaps_of(team, need) != {}
+    assert get_coverage_gaps(team, need) != {}
 
 
 def test_a_needed_holder_who_cannot_be_reached_is_a_gap(team: Organisation, ada: Person, rae: Person) -> None:
-    need = Need(("reliability-partner", "founder"), "the rule “Either”")
+    need = RoleRequirement(("reliability-partner", "founder"), "the rule “Either”")
     sentence = "Rae Reliability cannot be reached: no phone number, and never signed in."
-    assert gaps_of(team, need) == {"reliability-partner": [sentence]}
+    assert get_coverage_gaps(team, need) == {"reliability-partner": [sentence]}
     sign_in(rae)
-    assert gaps_of(team, need) == {}
+    assert get_coverage_gaps(team, need) == {}
 
 
-def test_what_rules_and_playbooks_need_is_known(team: Organisation, rae: Person) -> None:
+def test_overview_reports_roles_required_by_rules(team: Organisation, rae: Person) -> None:
     Rule.objects.create(
         organisation=team,
         name="Payments",
@@ -224,78 +231,88 @@ def test_what_rules_and_playbooks_need_is_known(team: Organisation, rae: Person)
         ladder=[],
         told_after=["auditor"],
     )
-    found = {role.slug: gap for role, gap in overview(rae)["gaps"]}
-    assert found["security-specialist"] == "Nobody holds it, and the rule “Payments” needs it."
-    assert "Payments" in found["auditor"]
+    gaps = {role.slug: gap for role, gap in build_overview(rae)["gaps"]}
+    assert gaps["security-specialist"] == "Nobody holds it, and the rule “Payments” needs it."
+    assert "Payments" in gaps["auditor"]
 
 
 def test_the_page_shows_who_holds_what_and_the_gaps(ada: Person, rae: Person, team: Organisation) -> None:
     Rule.objects.create(organisation=team, name="Payments", demand={"all_of": ["security-specialist"]})
-    changes.name_substitutes(role_called(team, "reliability-partner"), [ada], by=SYSTEM)
+    changes.set_substitutes(get_role(team, "reliability-partner"), [ada], by=SYSTEM)
     page = sign_in(rae).get("/people/").content.decode()
     assert 'data-tone="broken" aria-labelledby="gaps"' in page
     assert "Nobody holds it, and the rule “Payments” needs it." in page
     assert "Stand in, in this order" in page
-    shown = sign_in(rae).get("/people/roles/security-specialist/").content.decode()
-    assert "You do not have permission to manage people" in shown
-    assert "Keep the role" not in shown
+    role_page = sign_in(rae).get("/people/roles/security-specialist/").content.decode()
+    assert "You do not have permission to manage people" in role_page
+    assert "Keep the role" not in role_page
 
 
-def test_an_administrator_changes_roles_by_the_page(ada: Person, rae: Person, team: Organisation, live: Any) -> None:
+def test_admin_edits_role_in_ui(ada: Person, rae: Person, team: Organisation, production: Any) -> None:
     browser = sign_in(ada)
     assert browser.get("/people/roles/new/").status_code == 200
-    made = browser.post("/people/roles/additions/", {"name": "Shop Crew", "duties": "", "rights": ["see"]})
-    assert made["Location"] == "/people/roles/shop-crew/"
+    response = browser.post("/people/roles/additions/", {"name": "Shop Crew", "duties": "", "rights": ["see"]})
+    assert response["Location"] == "/people/roles/shop-crew/"
     browser.post("/people/roles/shop-crew/changes/", {"name": "Crew", "duties": "Acts.", "rights": ["see", "tick"]})
-    browser.post("/people/roles/shop-crew/grants/", {"place": f"service:{live.service_id}", "rights": ["operate"]})
+    browser.post(
+        "/people/roles/shop-crew/grants/", {"place": f"service:{production.service_id}", "rights": ["operate"]}
+    )
     browser.post("/people/roles/shop-crew/substitutes/", {"person_0": str(rae.pk)})
-    role = role_called(team, "shop-crew")
+    role = get_role(team, "shop-crew")
     assert (role.name, role.duties, role.rights) == ("Crew", "Acts.", ["see", "tick"])
     assert role.grants.get().rights == ["operate"]
-    assert [one.person for one in role.substitutes.all()] == [rae]
-    page = html_of(browser.get("/people/roles/shop-crew/"))
+    assert [substitute.person for substitute in role.substitutes.all()] == [rae]
+    page = compact_html(browser.get("/people/roles/shop-crew/"))
     assert "May besides, in all of Shop" in page
     assert browser.post("/people/roles/shop-crew/grants/", {"place": "service:x"}).status_code == 422
 
 
-def test_changing_a_role_asks_again_who_is_there(ada: Person, team: Organisation) -> None:
+def test_role_changes_require_reauthentication(ada: Person, team: Organisation) -> None:
     browser = sign_in(ada)
     session = browser.session
     session["account_authentication_methods"] = [
-        {**each, "at": each["at"] - 3600} for each in session["account_authentication_methods"]
+        {**method, "at": method["at"] - 3600} for method in session["account_authentication_methods"]
     ]
     session.save()
     for path in ("additions/", "founder/changes/", "founder/grants/", "founder/substitutes/"):
-        answer = browser.post(f"/people/roles/{path}", {"name": "Raised", "rights": ["approve"]})
-        assert answer["Location"].startswith("/accounts/reauthenticate/"), path
+        response = browser.post(f"/people/roles/{path}", {"name": "Raised", "rights": ["approve"]})
+        assert response["Location"].startswith("/accounts/reauthenticate/"), path
     assert not Role.objects.filter(organisation=team, name="Raised").exists()
 
 
-def test_programs_do_the_same(ada: Person, sam: Person, team: Organisation, live: Any) -> None:
-    client, plain = program(ada), "application/json"
-    made = client.post("/api/v1/roles", {"name": "Shop Crew", "rights": ["see"]}, content_type=plain)
-    assert made.status_code == 201, made.content
-    changed = client.patch("/api/v1/roles/shop-crew", {"duties": "Acts."}, content_type=plain).json()
+def test_roles_are_managed_through_api(ada: Person, sam: Person, team: Organisation, production: Any) -> None:
+    client, content_type = make_api_client(ada), "application/json"
+    response = client.post("/api/v1/roles", {"name": "Shop Crew", "rights": ["see"]}, content_type=content_type)
+    assert response.status_code == 201, response.content
+    changed = client.patch("/api/v1/roles/shop-crew", {"duties": "Acts."}, content_type=content_type).json()
     assert (changed["name"], changed["duties"], changed["rights"]) == ("Shop Crew", "Acts.", ["see"])
-    place = {"service": "shop", "environment": "production", "rights": ["operate"]}
-    assert client.put("/api/v1/roles/shop-crew/grants", place, content_type=plain).json()["grants"] == [place]
-    named = client.put("/api/v1/roles/shop-crew/substitutes", {"people": [str(sam.pk)]}, content_type=plain)
-    assert named.json()["substitutes"] == [str(sam.pk)]
-    given = client.post(f"/api/v1/people/{sam.pk}/roles", {"role": "shop-crew"}, content_type=plain)
-    assert given.json()["roles"] == ["shop-crew", "stakeholder"]
+    grant = {"service": "shop", "environment": "production", "rights": ["operate"]}
+    assert client.put("/api/v1/roles/shop-crew/grants", grant, content_type=content_type).json()["grants"] == [grant]
+    substitutes_response = client.put(
+        "/api/v1/roles/shop-crew/substitutes", {"people": [str(sam.pk)]}, content_type=content_type
+    )
+    assert substitutes_response.json()["substitutes"] == [str(sam.pk)]
+    assign_response = client.post(f"/api/v1/people/{sam.pk}/roles", {"role": "shop-crew"}, content_type=content_type)
+    assert assign_response.json()["roles"] == ["shop-crew", "stakeholder"]
     assert client.delete(f"/api/v1/people/{sam.pk}/roles/shop-crew").json()["roles"] == ["stakeholder"]
-    called = client.put(f"/api/v1/people/{sam.pk}/contact", {"phone": "+61 3 5550 1234"}, content_type=plain)
-    assert called.json()["phone"] == "+61 3 5550 1234"
+    contact_response = client.put(
+        f"/api/v1/people/{sam.pk}/contact", {"phone": "+61 3 5550 1234"}, content_type=content_type
+    )
+    assert contact_response.json()["phone"] == "+61 3 5550 1234"
     assert client.post(f"/api/v1/people/{sam.pk}/deactivation").json()["active"] is False
     assert client.post(f"/api/v1/people/{sam.pk}/reactivation").json()["active"] is True
 
 
-def test_programs_are_refused_what_their_person_may_not(ada: Person, sam: Person, rae: Person, live: Any) -> None:
-    plain = "application/json"
+def test_role_api_checks_permissions_scopes_and_references(
+    ada: Person, sam: Person, rae: Person, production: Any
+) -> None:
+    content_type = "application/json"
     body = {"service": "shop", "rights": ["see"]}
-    assert program(rae).put("/api/v1/roles/founder/grants", body, content_type=plain).status_code == 403
-    scope = program(ada, "read", "write").put("/api/v1/roles/founder/grants", body, content_type=plain)
+    assert make_api_client(rae).put("/api/v1/roles/founder/grants", body, content_type=content_type).status_code == 403
+    scope = make_api_client(ada, "read", "write").put("/api/v1/roles/founder/grants", body, content_type=content_type)
     assert scope.json()["code"] == "scope_missing"
-    unknown = program(ada).put("/api/v1/roles/founder/substitutes", {"people": [str(uuid4())]}, content_type=plain)
+    unknown = make_api_client(ada).put(
+        "/api/v1/roles/founder/substitutes", {"people": [str(uuid4())]}, content_type=content_type
+    )
     assert (unknown.status_code, unknown.json()["code"]) == (422, "unknown_reference")
-    assert program(sam).get(f"/api/v1/people/{ada.pk}").status_code == 403
+    assert make_api_client(sam).get(f"/api/v1/people/{ada.pk}").status_code == 403

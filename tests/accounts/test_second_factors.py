@@ -1,4 +1,4 @@
-"""Authenticator apps, recovery codes, and what a second factor asks of whom. Passkeys are tested in a browser."""
+"""MFA with TOTP and recovery codes. Passkeys are tested in a browser."""
 
 from __future__ import annotations
 
@@ -14,48 +14,48 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.sign_in import second_factors
-from apps.timeline.exceptions import Forbidden, Refused
+from apps.accounts.sign_in import mfa
+from apps.timeline.exceptions import ApplicationError, ForbiddenError
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory
 
-LOGIN, SECOND, AGAIN = "/accounts/login/", "/accounts/second-factor/", "/accounts/reauthenticate/"
+LOGIN, MFA_URL, REAUTH_URL = "/accounts/login/", "/accounts/second-factor/", "/accounts/reauthenticate/"
 TOKEN = {"name": "pipeline", "scopes": ["read"], "days": "30"}
 
 
-def code_of(secret: str) -> str:
+def get_totp_code(secret: str) -> str:
     """Return what an authenticator app shows now."""
     return format_hotp_value(hotp_value(secret, int(time.time()) // 30))
 
 
-def set_up_app(browser: Client) -> tuple[str, list[str]]:
-    """Set an app up by the pages; return its secret and the recovery codes."""
+def enrol_totp(browser: Client) -> tuple[str, list[str]]:
+    """Enrol an authenticator app through the UI and return its secret and the recovery codes."""
     page = browser.post("/profile/app/").content.decode()
-    found = re.search(r"data-secret>([A-Z2-7]+)<", page)
-    assert found
+    match = re.search(r"data-secret>([A-Z2-7]+)<", page)
+    assert match
     assert 'src="data:image/svg+xml;base64,' in page
-    answer = browser.post("/profile/app/", {"code": code_of(found[1])})
-    assert answer.status_code == 201, answer.content.decode()
-    return found[1], re.findall(r"<li>([0-9]+)</li>", answer.content.decode())
+    response = browser.post("/profile/app/", {"code": get_totp_code(match[1])})
+    assert response.status_code == 201, response.content.decode()
+    return match[1], re.findall(r"<li>([0-9]+)</li>", response.content.decode())
 
 
-def half_way(person: Person, **client: str) -> Client:
-    """Return a browser that has given the right password and owes the second factor."""
+def start_mfa_login(person: Person, **client: str) -> Client:
+    """Return a client that has passed the password step and awaits MFA."""
     browser = Client(**client)
-    answer = browser.post(LOGIN, {"login": person.email, "password": PASSWORD, "next": "/profile/"})
-    assert answer["Location"] == SECOND
+    response = browser.post(LOGIN, {"login": person.email, "password": PASSWORD, "next": "/profile/"})
+    assert response["Location"] == MFA_URL
     return browser
 
 
-def later() -> time_machine.travel:
-    """A quarter of an hour on: sign-ins are old, and used codes are over."""
+def travel_15_minutes() -> time_machine.travel:
+    """Advance the clock so that sign-ins are stale and used codes have expired."""
     return time_machine.travel(timezone.now() + timedelta(minutes=15), tick=True)
 
 
-def test_setting_up_an_app_is_told_and_shows_codes_once(ada: Person) -> None:
+def test_totp_enrolment_is_audited_and_shows_recovery_codes_once(ada: Person) -> None:
     browser = sign_in(ada)
-    secret, codes = set_up_app(browser)
+    secret, codes = enrol_totp(browser)
     assert len(codes) == 10
     page = browser.get("/profile/").content.decode()
     assert "Remove Authenticator app" in page
@@ -65,143 +65,145 @@ def test_setting_up_an_app_is_told_and_shows_codes_once(ada: Person) -> None:
     assert secret not in str(Authenticator.objects.values_list("data"))
 
 
-def test_a_wrong_first_code_keeps_nothing(ada: Person) -> None:
+def test_wrong_enrolment_code_saves_nothing(ada: Person) -> None:
     browser = sign_in(ada)
     browser.post("/profile/app/")
-    answer = browser.post("/profile/app/", {"code": "000000"})
-    assert answer.status_code == 400
-    assert b"not the code of this moment" in answer.content
+    response = browser.post("/profile/app/", {"code": "000000"})
+    assert response.status_code == 400
+    assert b"not the code of this moment" in response.content
     assert not Authenticator.objects.exists()
 
 
-def test_the_password_alone_opens_nothing_any_more(ada: Person) -> None:
-    set_up_app(sign_in(ada))
-    browser = half_way(ada)
+def test_password_alone_is_insufficient_after_enrolment(ada: Person) -> None:
+    enrol_totp(sign_in(ada))
+    browser = start_mfa_login(ada)
     assert browser.get("/profile/").status_code == 302
-    assert b"One more thing" in browser.get(SECOND).content
+    assert b"One more thing" in browser.get(MFA_URL).content
     assert browser.get("/profile/")["Location"].startswith(LOGIN)
 
 
-def test_the_code_completes_the_sign_in_and_leads_on(ada: Person) -> None:
-    secret, _ = set_up_app(sign_in(ada))
-    with later():
-        browser = half_way(ada)
-        answer = browser.post(SECOND, {"code": code_of(secret)})
-        assert answer["Location"] == "/profile/"
+def test_totp_code_completes_sign_in_and_redirects(ada: Person) -> None:
+    secret, _ = enrol_totp(sign_in(ada))
+    with travel_15_minutes():
+        browser = start_mfa_login(ada)
+        response = browser.post(MFA_URL, {"code": get_totp_code(secret)})
+        assert response["Location"] == "/profile/"
         assert browser.post("/profile/tokens/", TOKEN).status_code == 201
 
 
-def test_a_code_is_good_once(ada: Person) -> None:
-    secret, _ = set_up_app(sign_in(ada))
-    with later():
-        code = code_of(secret)
-        assert half_way(ada).post(SECOND, {"code": code}).status_code == 302
-        assert half_way(ada).post(SECOND, {"code": code}).status_code == 200
+def test_totp_code_is_single_use(ada: Person) -> None:
+    secret, _ = enrol_totp(sign_in(ada))
+    with travel_15_minutes():
+        code = get_totp_code(secret)
+        assert start_mfa_login(ada).post(MFA_URL, {"code": code}).status_code == 302
+        assert start_mfa_login(ada).post(MFA_URL, {"code": code}).status_code == 200
 
 
-def test_a_recovery_code_is_good_once(ada: Person) -> None:
-    _, codes = set_up_app(sign_in(ada))
-    assert half_way(ada).post(SECOND, {"code": codes[0]}).status_code == 302
-    assert half_way(ada).post(SECOND, {"code": codes[0]}).status_code == 200
-    assert half_way(ada).post(SECOND, {"code": codes[1]}).status_code == 302
+def test_recovery_code_is_single_use(ada: Person) -> None:
+    _, codes = enrol_totp(sign_in(ada))
+    assert start_mfa_login(ada).post(MFA_URL, {"code": codes[0]}).status_code == 302
+    assert start_mfa_login(ada).post(MFA_URL, {"code": codes[0]}).status_code == 200
+    assert start_mfa_login(ada).post(MFA_URL, {"code": codes[1]}).status_code == 302
 
 
-def test_new_recovery_codes_end_the_old_ones(ada: Person) -> None:
+def test_new_recovery_codes_invalidate_old_ones(ada: Person) -> None:
     browser = sign_in(ada)
-    _, codes = set_up_app(browser)
-    answer = browser.post("/profile/recovery-codes/")
-    assert answer.status_code == 201
-    assert half_way(ada).post(SECOND, {"code": codes[0]}).status_code == 200
+    _, codes = enrol_totp(browser)
+    response = browser.post("/profile/recovery-codes/")
+    assert response.status_code == 201
+    assert start_mfa_login(ada).post(MFA_URL, {"code": codes[0]}).status_code == 200
 
 
-def test_ten_wrong_codes_close_the_door(ada: Person) -> None:
-    secret, _ = set_up_app(sign_in(ada))
-    with later():
-        browser = half_way(ada)
-        statuses = [browser.post(SECOND, {"code": "000000"}).status_code for _ in range(11)]
+def test_mfa_is_throttled_after_ten_failures(ada: Person) -> None:
+    secret, _ = enrol_totp(sign_in(ada))
+    with travel_15_minutes():
+        browser = start_mfa_login(ada)
+        statuses = [browser.post(MFA_URL, {"code": "000000"}).status_code for _ in range(11)]
         assert statuses == [200] * 10 + [429]
-        closed = browser.post(SECOND, {"code": code_of(secret)})
-        assert closed.status_code == 429
-        assert closed["Retry-After"] == "900"
+        throttled_response = browser.post(MFA_URL, {"code": get_totp_code(secret)})
+        assert throttled_response.status_code == 429
+        assert throttled_response["Retry-After"] == "900"
 
 
-def test_a_code_proves_again_who_is_there_and_the_session_gets_another_name(ada: Person) -> None:
+def test_totp_reauthentication_rotates_session_key(ada: Person) -> None:
     browser = sign_in(ada)
-    secret, _ = set_up_app(browser)
-    with later():
-        asked = browser.post("/profile/tokens/", TOKEN)
-        assert asked["Location"].startswith(AGAIN)
-        page = browser.get(asked["Location"]).content.decode()
+    secret, _ = enrol_totp(browser)
+    with travel_15_minutes():
+        redirect = browser.post("/profile/tokens/", TOKEN)
+        assert redirect["Location"].startswith(REAUTH_URL)
+        page = browser.get(redirect["Location"]).content.decode()
         assert "Use the code" in page
         assert 'name="password"' in page
         before = browser.session.session_key
-        assert browser.post(asked["Location"], {"code": code_of(secret), "next": "/profile/"}).status_code == 302
+        assert (
+            browser.post(redirect["Location"], {"code": get_totp_code(secret), "next": "/profile/"}).status_code == 302
+        )
         assert browser.session.session_key != before
         assert 'value="pipeline"' in browser.get("/profile/").content.decode()
         assert browser.post("/profile/tokens/", TOKEN).status_code == 201
 
 
 @pytest.mark.parametrize("path", ["/profile/app/", "/profile/passkeys/", "/profile/passkeys/options/"])
-def test_setting_up_asks_again_who_is_there(ada: Person, path: str) -> None:
+def test_enrolment_requires_reauthentication(ada: Person, path: str) -> None:
     browser = sign_in(ada)
-    with later():
-        assert browser.post(path)["Location"].startswith(AGAIN)
+    with travel_15_minutes():
+        assert browser.post(path)["Location"].startswith(REAUTH_URL)
 
 
-def test_removing_asks_again_and_takes_the_codes_along(ada: Person) -> None:
+def test_removal_requires_reauthentication_and_deletes_recovery_codes(ada: Person) -> None:
     browser = sign_in(ada)
-    set_up_app(browser)
-    factor = second_factors.of(ada.user)[0]
+    enrol_totp(browser)
+    factor = mfa.list_factors(ada.user)[0]
     path = f"/profile/factors/{factor.id}/removal/"
-    with later():
-        assert browser.post(path)["Location"].startswith(AGAIN)
+    with travel_15_minutes():
+        assert browser.post(path)["Location"].startswith(REAUTH_URL)
     assert Authenticator.objects.count() == 2
     assert browser.post(path).status_code == 302
     assert not Authenticator.objects.exists()
     sign_in(ada)
 
 
-def test_nobody_removes_somebody_elses_factor(ada: Person, rae: Person) -> None:
-    set_up_app(sign_in(ada))
-    factor = second_factors.of(ada.user)[0]
+def test_cannot_remove_another_users_factor(ada: Person, rae: Person) -> None:
+    enrol_totp(sign_in(ada))
+    factor = mfa.list_factors(ada.user)[0]
     assert sign_in(rae).post(f"/profile/factors/{factor.id}/removal/").status_code == 404
-    assert second_factors.of(ada.user)
+    assert mfa.list_factors(ada.user)
 
 
-def test_a_credential_that_is_no_passkey_is_refused_everywhere(ada: Person) -> None:
+def test_invalid_passkey_credential_is_rejected(ada: Person) -> None:
     browser = sign_in(ada)
-    nonsense = {"credential": '{"id": "x", "response": {}}'}
-    assert browser.post("/profile/passkeys/", nonsense).status_code == 400
-    assert Client().post("/accounts/passkey/", nonsense)["Location"] == LOGIN
-    set_up_app(browser)
-    assert half_way(ada).post(SECOND, nonsense).status_code == 200
-    assert not [factor for factor in second_factors.of(ada.user) if factor.is_passkey]
+    invalid_credential = {"credential": '{"id": "x", "response": {}}'}
+    assert browser.post("/profile/passkeys/", invalid_credential).status_code == 400
+    assert Client().post("/accounts/passkey/", invalid_credential)["Location"] == LOGIN
+    enrol_totp(browser)
+    assert start_mfa_login(ada).post(MFA_URL, invalid_credential).status_code == 200
+    assert not [factor for factor in mfa.list_factors(ada.user) if factor.is_passkey]
 
 
-def test_reading_the_pages_writes_nothing(ada: Person, django_assert_num_queries: object) -> None:
-    set_up_app(sign_in(ada))
-    browser = half_way(ada)
+def test_get_does_not_modify_session(ada: Person, django_assert_num_queries: object) -> None:
+    enrol_totp(sign_in(ada))
+    browser = start_mfa_login(ada)
     before = browser.session.items()
-    browser.get(SECOND)
+    browser.get(MFA_URL)
     assert browser.session.items() == before
 
 
-def test_an_administrator_forgets_the_factors_of_somebody_who_lost_them(ada: Person, rae: Person, sam: Person) -> None:
+def test_admin_can_reset_mfa(ada: Person, rae: Person, sam: Person) -> None:
     browser = sign_in(rae)
-    set_up_app(browser)
-    with pytest.raises(Forbidden):
-        second_factors.forget_all(rae, by=sam)
-    second_factors.forget_all(rae, by=ada)
+    enrol_totp(browser)
+    with pytest.raises(ForbiddenError):
+        mfa.reset_factors(rae, by=sam)
+    mfa.reset_factors(rae, by=ada)
     assert not Authenticator.objects.exists()
     assert browser.get("/profile/").status_code == 302
     sign_in(rae)
-    with pytest.raises(Refused):
-        second_factors.forget_all(rae, by=ada)
+    with pytest.raises(ApplicationError):
+        mfa.reset_factors(rae, by=ada)
 
 
-def test_the_factor_of_an_account_with_another_organisation_stays(ada: Person, rae: Person) -> None:
-    set_up_app(sign_in(rae))
+def test_cannot_reset_mfa_of_account_in_multiple_organisations(ada: Person, rae: Person) -> None:
+    enrol_totp(sign_in(rae))
     PersonFactory(organisation=OrganisationFactory(slug="quay"), email=rae.email)
-    with pytest.raises(Refused, match="other organisations"):
-        second_factors.forget_all(rae, by=ada)
+    with pytest.raises(ApplicationError, match="other organisations"):
+        mfa.reset_factors(rae, by=ada)
     assert Authenticator.objects.exists()

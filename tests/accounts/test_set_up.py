@@ -1,4 +1,4 @@
-"""The one-time door of an empty installation."""
+"""The one-time setup link of a new installation."""
 
 from __future__ import annotations
 
@@ -29,17 +29,17 @@ FORM = {
 }
 
 
-def link(**options: Any) -> str:
-    said = StringIO()
-    call_command("setup-link", stdout=said, stderr=StringIO(), **options)
-    return urlsplit(said.getvalue().strip()).path
+def create_setup_path(**options: Any) -> str:
+    stdout = StringIO()
+    call_command("setup-link", stdout=stdout, stderr=StringIO(), **options)
+    return urlsplit(stdout.getvalue().strip()).path
 
 
-def test_the_link_makes_the_first_administrator_who_is_signed_in_at_once() -> None:
-    browser, path = Client(), link()
+def test_setup_link_creates_and_signs_in_first_admin() -> None:
+    browser, path = Client(), create_setup_path()
     assert browser.get(path).status_code == 200
-    answer = browser.post(path, FORM)
-    assert answer.status_code == 302
+    response = browser.post(path, FORM)
+    assert response.status_code == 302
     ada = Person.objects.get()
     assert may(ada, ADMINISTER)
     assert Organisation.objects.get().time_zone == "Australia/Melbourne"
@@ -47,34 +47,34 @@ def test_the_link_makes_the_first_administrator_who_is_signed_in_at_once() -> No
     assert browser.post("/profile/tokens/", {"name": "x", "scopes": ["read"], "days": ""}).status_code == 201
 
 
-def test_afterwards_the_door_is_gone() -> None:
-    path = link()
+def test_setup_link_is_single_use() -> None:
+    path = create_setup_path()
     Client().post(path, FORM)
     assert Client().get(path).status_code == 404
-    again = Client().post(path, {**FORM, "slug": "other", "email": "mallory@elsewhere.example"})
-    assert again.status_code == 404
+    response = Client().post(path, {**FORM, "slug": "other", "email": "mallory@elsewhere.example"})
+    assert response.status_code == 404
     assert Organisation.objects.count() == Person.objects.count() == 1
 
 
-def test_a_guessed_link_is_nothing() -> None:
-    link()
+def test_unknown_setup_link_returns_404() -> None:
+    create_setup_path()
     assert Client().get("/set-up/guess/").status_code == 404
 
 
 def test_the_link_ends_after_half_an_hour() -> None:
-    path = link()
+    path = create_setup_path()
     with time_machine.travel(timezone.now() + timedelta(minutes=31)):
         assert Client().get(path).status_code == 404
 
 
-def test_a_newer_link_ends_the_older_one() -> None:
-    older, newer = link(), link()
+def test_new_link_invalidates_previous_link() -> None:
+    older, newer = create_setup_path(), create_setup_path()
     assert Client().get(older).status_code == 404
     assert Client().get(newer).status_code == 200
 
 
 def test_only_a_hash_of_the_secret_is_kept() -> None:
-    secret = link().strip("/").rpartition("/")[2]
+    secret = create_setup_path().strip("/").rpartition("/")[2]
     assert secret not in str(SetUpLink.objects.values().get())
 
 
@@ -90,21 +90,21 @@ def test_only_a_hash_of_the_secret_is_kept() -> None:
         ("name", "a\x00b"),
     ],
 )
-def test_a_wrong_field_is_shown_and_nothing_is_made(field: str, value: str) -> None:
-    path = link()
-    answer = Client().post(path, {**FORM, field: value})
-    assert answer.status_code == 400
-    assert field in answer.context["form"].errors
+def test_invalid_field_shows_error_and_creates_nothing(field: str, value: str) -> None:
+    path = create_setup_path()
+    response = Client().post(path, {**FORM, field: value})
+    assert response.status_code == 400
+    assert field in response.context["form"].errors
     assert not Organisation.objects.exists()
     assert Client().post(path, FORM).status_code == 302
 
 
 def test_with_an_organisation_no_link_is_printed() -> None:
-    Client().post(link(), FORM)
-    said, told = StringIO(), StringIO()
-    call_command("setup-link", stdout=said, stderr=told)
-    assert said.getvalue() == ""
-    assert "already an organisation" in told.getvalue()
+    Client().post(create_setup_path(), FORM)
+    stdout, stderr = StringIO(), StringIO()
+    call_command("setup-link", stdout=stdout, stderr=stderr)
+    assert stdout.getvalue() == ""
+    assert "already an organisation" in stderr.getvalue()
     quiet = StringIO()
     call_command("setup-link", if_empty=True, stdout=StringIO(), stderr=quiet)
     assert quiet.getvalue() == ""

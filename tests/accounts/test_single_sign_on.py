@@ -1,4 +1,4 @@
-"""Signing in by an OpenID Connect service: who comes in, with which roles, and everything that is not believed."""
+"""OpenID Connect sign-in: account matching, token validation and group mapping."""
 
 from __future__ import annotations
 
@@ -25,89 +25,96 @@ from apps.accounts.permissions import may
 from apps.accounts.roles import directory_groups
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
-from tests.accounts.browsing import browsing, site
+from tests.accounts.browser import localhost_site, open_page
 from tests.accounts.conftest import sign_in
-from tests.accounts.signing_on import BEGIN, RETURN, assert_refused, come_back, enter, go
+from tests.accounts.sso_flow import (
+    SSO_CALLBACK_PATH,
+    SSO_START_PATH,
+    assert_sso_rejected,
+    complete_sso,
+    sign_in_with_sso,
+    start_sso,
+)
 from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, KEY_ID, Account, Provider
-from tests.simulators import ask
+from tests.simulators import send_request
 
 
-def test_the_button_is_there_only_where_a_service_is_set_up(service: Provider, settings: Any, db: None) -> None:
+def test_sso_is_offered_only_when_configured(oidc_provider: Provider, settings: Any, db: None) -> None:
     assert "Sign in with Harbour ID" in Client().get("/accounts/login/").content.decode()
     settings.SINGLE_SIGN_ON = None
     assert "Sign in with" not in Client().get("/accounts/login/").content.decode()
-    assert Client().post(BEGIN).status_code == Client().get(RETURN).status_code == 404
+    assert Client().post(SSO_START_PATH).status_code == Client().get(SSO_CALLBACK_PATH).status_code == 404
 
 
-def test_a_person_is_found_by_a_verified_address_and_led_to_where_they_wanted(rae: Person, service: Provider) -> None:
+def test_verified_email_signs_in_and_redirects_to_next(rae: Person, oidc_provider: Provider) -> None:
     browser = Client()
-    assert enter(browser, next="/people/")["Location"] == "/people/"
+    assert sign_in_with_sso(browser, next="/people/")["Location"] == "/people/"
     assert browser.get("/people/").status_code == 200
     assert browser.get("/profile/").context["person"] == rae
-    told = Event.objects.get(kind="person.sign_in_tied")
-    assert told.text == "Rae Reliability signs in by Harbour ID from now on."
+    event = Event.objects.get(kind="person.sign_in_tied")
+    assert event.text == "Rae Reliability signs in by Harbour ID from now on."
 
 
-def test_what_is_sent_carries_state_nonce_and_a_challenge_and_never_the_secret(rae: Person, service: Provider) -> None:
-    asked = parse_qs(urlsplit(go(Client())).query)
-    assert asked["code_challenge_method"] == ["S256"]
-    assert asked["redirect_uri"] == ["http://testserver" + RETURN]
-    assert {"state", "nonce", "code_challenge", "client_id"} <= asked.keys()
-    assert CLIENT_SECRET not in str(asked)
+def test_authorization_request_has_state_nonce_and_pkce_but_no_secret(rae: Person, oidc_provider: Provider) -> None:
+    params = parse_qs(urlsplit(start_sso(Client())).query)
+    assert params["code_challenge_method"] == ["S256"]
+    assert params["redirect_uri"] == ["http://testserver" + SSO_CALLBACK_PATH]
+    assert {"state", "nonce", "code_challenge", "client_id"} <= params.keys()
+    assert CLIENT_SECRET not in str(params)
 
 
 @pytest.mark.parametrize("next_url", ["//evil.example", "https://evil.example", "/\\evil.example", "javascript:x"])
-def test_next_never_leads_away(rae: Person, service: Provider, next_url: str) -> None:
-    assert enter(next=next_url)["Location"] == "/"
+def test_next_url_is_not_an_open_redirect(rae: Person, oidc_provider: Provider, next_url: str) -> None:
+    assert sign_in_with_sso(next=next_url)["Location"] == "/"
 
 
-def test_the_second_time_the_services_own_name_decides_not_the_address(rae: Person, service: Provider) -> None:
-    enter()
-    service.person = Account("sub-rae", "rae.newname@harbour.example")
+def test_returning_user_is_matched_by_subject_not_email(rae: Person, oidc_provider: Provider) -> None:
+    sign_in_with_sso()
+    oidc_provider.person = Account("sub-rae", "rae.newname@harbour.example")
     browser = Client()
-    assert enter(browser).status_code == 302
+    assert sign_in_with_sso(browser).status_code == 302
     assert browser.get("/profile/").context["person"] == rae
 
 
-def test_an_address_that_was_given_to_somebody_else_opens_nothing(rae: Person, service: Provider) -> None:
-    enter()
-    service.person = Account("sub-another", "rae@harbour.example")
-    assert_refused(enter(), "belongs to another account of the service")
+def test_reassigned_email_is_rejected(rae: Person, oidc_provider: Provider) -> None:
+    sign_in_with_sso()
+    oidc_provider.person = Account("sub-another", "rae@harbour.example")
+    assert_sso_rejected(sign_in_with_sso(), "belongs to another account of the service")
 
 
 @pytest.mark.parametrize("verified", [False, None, "no", 0])
-def test_an_address_that_is_not_verified_is_not_believed(rae: Person, service: Provider, verified: Any) -> None:
-    service.person.email_verified = verified
-    assert_refused(enter(), "has not verified that rae@harbour.example is yours")
+def test_unverified_email_is_rejected(rae: Person, oidc_provider: Provider, verified: Any) -> None:
+    oidc_provider.person.email_verified = verified
+    assert_sso_rejected(sign_in_with_sso(), "has not verified that rae@harbour.example is yours")
 
 
-def test_a_stranger_gets_a_sentence_and_no_account(rae: Person, service: Provider) -> None:
-    service.person = Account("sub-x", "stranger@elsewhere.example")
-    assert_refused(enter(), "Nobody here has the address stranger@elsewhere.example")
+def test_unknown_email_is_rejected_without_creating_account(rae: Person, oidc_provider: Provider) -> None:
+    oidc_provider.person = Account("sub-x", "stranger@elsewhere.example")
+    assert_sso_rejected(sign_in_with_sso(), "Nobody here has the address stranger@elsewhere.example")
     assert Person.objects.count() == 1
 
 
-def test_a_deactivated_person_stays_out(ada: Person, rae: Person, service: Provider) -> None:
-    enter()
+def test_deactivated_person_is_rejected(ada: Person, rae: Person, oidc_provider: Provider) -> None:
+    sign_in_with_sso()
     lifecycle.deactivate_person(rae, by=ada)
-    assert_refused(enter(), "Your account here is deactivated")
+    assert_sso_rejected(sign_in_with_sso(), "Your account here is deactivated")
 
 
-def test_an_account_that_is_switched_off_stays_out(rae: Person, service: Provider) -> None:
+def test_inactive_user_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     assert rae.user
     rae.user.is_active = False
     rae.user.save()
-    assert_refused(enter(), "Your account here is deactivated")
+    assert_sso_rejected(sign_in_with_sso(), "Your account here is deactivated")
 
 
-# --- tokens that are not believed -----------------------------------------------------------------------------------
+# Invalid ID tokens
 
 
-def unsigned(provider: Provider, claims: dict[str, Any]) -> str:
+def encode_unsigned(provider: Provider, claims: dict[str, Any]) -> str:
     return jwt.encode(claims, None, "none", headers={"kid": KEY_ID})
 
 
-def with_the_public_key_as_a_secret(provider: Provider, claims: dict[str, Any]) -> str:
+def sign_with_public_key_as_hmac_secret(provider: Provider, claims: dict[str, Any]) -> str:
     pem = provider.key.public_key().public_bytes(
         serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
     )
@@ -115,46 +122,46 @@ def with_the_public_key_as_a_secret(provider: Provider, claims: dict[str, Any]) 
         base64.urlsafe_b64encode(json.dumps(part).encode()).rstrip(b"=")
         for part in ({"alg": "HS256", "typ": "JWT", "kid": KEY_ID}, claims)
     )
-    seal = base64.urlsafe_b64encode(hmac.new(pem, head + b"." + body, hashlib.sha256).digest()).rstrip(b"=")
-    return b".".join([head, body, seal]).decode()
+    signature = base64.urlsafe_b64encode(hmac.new(pem, head + b"." + body, hashlib.sha256).digest()).rstrip(b"=")
+    return b".".join([head, body, signature]).decode()
 
 
-def with_the_clients_secret(provider: Provider, claims: dict[str, Any]) -> str:
+def sign_with_client_secret(provider: Provider, claims: dict[str, Any]) -> str:
     return jwt.encode(claims, CLIENT_SECRET.ljust(32, "x"), "HS256", headers={"kid": KEY_ID})
 
 
-def with_another_key(provider: Provider, claims: dict[str, Any]) -> str:
+def sign_with_wrong_key(provider: Provider, claims: dict[str, Any]) -> str:
     return jwt.encode(claims, rsa.generate_private_key(65537, 2048), "RS256", headers={"kid": KEY_ID})
 
 
-def with_an_unpublished_key(provider: Provider, claims: dict[str, Any]) -> str:
+def sign_with_unpublished_key(provider: Provider, claims: dict[str, Any]) -> str:
     return jwt.encode(claims, rsa.generate_private_key(65537, 2048), "RS256", headers={"kid": "key-2"})
 
 
-def nothing_readable(provider: Provider, claims: dict[str, Any]) -> str:
+def encode_malformed(provider: Provider, claims: dict[str, Any]) -> str:
     return "not.a.token"
 
 
 @pytest.mark.parametrize(
-    ("signer", "words"),
+    ("signer", "message"),
     [
-        (unsigned, "not signed in a way that is accepted here"),
-        (with_the_public_key_as_a_secret, "not signed in a way that is accepted here"),
-        (with_the_clients_secret, "not signed in a way that is accepted here"),
-        (with_another_key, "The signature of its answer is wrong"),
-        (with_an_unpublished_key, "a key that it does not publish"),
-        (nothing_readable, "Its answer cannot be read"),
+        (encode_unsigned, "not signed in a way that is accepted here"),
+        (sign_with_public_key_as_hmac_secret, "not signed in a way that is accepted here"),
+        (sign_with_client_secret, "not signed in a way that is accepted here"),
+        (sign_with_wrong_key, "The signature of its answer is wrong"),
+        (sign_with_unpublished_key, "a key that it does not publish"),
+        (encode_malformed, "Its answer cannot be read"),
     ],
 )
 def test_a_forged_signature_is_refused(
-    rae: Person, service: Provider, signer: Callable[[Provider, dict[str, Any]], str], words: str
+    rae: Person, oidc_provider: Provider, signer: Callable[[Provider, dict[str, Any]], str], message: str
 ) -> None:
-    service.signer = signer
-    assert_refused(enter(), words)
+    oidc_provider.signer = signer
+    assert_sso_rejected(sign_in_with_sso(), message)
 
 
 @pytest.mark.parametrize(
-    ("change", "words"),
+    ("change", "message"),
     [
         ({"nonce": "another"}, "belongs to another sign-in"),
         ({"nonce": None}, "Its answer cannot be read"),
@@ -168,71 +175,79 @@ def test_a_forged_signature_is_refused(
         ({"sub": None}, "Its answer cannot be read"),
     ],
 )
-def test_a_token_that_says_something_wrong_is_refused(
-    rae: Person, service: Provider, change: dict[str, Any], words: str
+def test_token_with_invalid_claims_is_rejected(
+    rae: Person, oidc_provider: Provider, change: dict[str, Any], message: str
 ) -> None:
     def spoil(claims: dict[str, Any]) -> None:
         for name, value in change.items():
             claims.pop(name) if value is None else claims.update({name: value})
 
-    service.spoil = spoil
-    assert_refused(enter(), words)
+    oidc_provider.tamper_claims = spoil
+    assert_sso_rejected(sign_in_with_sso(), message)
 
 
-def test_a_code_that_was_used_is_refused(rae: Person, service: Provider) -> None:
+def test_reused_authorization_code_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     browser = Client()
-    back = urlsplit(ask(go(browser)).headers["location"])
-    assert browser.get(f"{back.path}?{back.query}").status_code == 302
+    callback_url = urlsplit(send_request(start_sso(browser)).headers["location"])
+    assert browser.get(f"{callback_url.path}?{callback_url.query}").status_code == 302
     browser.post("/accounts/logout/")
-    assert_refused(browser.get(f"{back.path}?{back.query}"), "belongs to no sign-in that was begun in this browser")
-    again = parse_qs(urlsplit(go(browser)).query)["state"][0]
-    spent = parse_qs(back.query)["code"][0]
-    assert_refused(browser.get(RETURN, {"code": spent, "state": again}), "Error retrieving")
+    assert_sso_rejected(
+        browser.get(f"{callback_url.path}?{callback_url.query}"), "belongs to no sign-in that was begun in this browser"
+    )
+    new_state = parse_qs(urlsplit(start_sso(browser)).query)["state"][0]
+    used_code = parse_qs(callback_url.query)["code"][0]
+    assert_sso_rejected(browser.get(SSO_CALLBACK_PATH, {"code": used_code, "state": new_state}), "Error retrieving")
 
 
-def test_an_answer_that_another_browser_began_is_refused(rae: Person, service: Provider) -> None:
+def test_callback_started_in_another_browser_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     attacker, victim = Client(), Client()
-    go(victim)
-    assert_refused(come_back(victim, go(attacker)), "belongs to no sign-in that was begun in this browser")
+    start_sso(victim)
+    assert_sso_rejected(
+        complete_sso(victim, start_sso(attacker)), "belongs to no sign-in that was begun in this browser"
+    )
 
 
-def test_a_code_of_another_sign_in_is_refused_by_the_challenge(rae: Person, service: Provider) -> None:
+def test_pkce_rejects_code_from_another_sign_in(rae: Person, oidc_provider: Provider) -> None:
     attacker, victim = Client(), Client()
-    stolen = parse_qs(urlsplit(ask(go(victim)).headers["location"]).query)["code"][0]
-    state = parse_qs(urlsplit(go(attacker)).query)["state"][0]
-    answer = attacker.get(RETURN, {"code": stolen, "state": state})
-    assert answer.status_code == 403
+    stolen = parse_qs(urlsplit(send_request(start_sso(victim)).headers["location"]).query)["code"][0]
+    state = parse_qs(urlsplit(start_sso(attacker)).query)["state"][0]
+    response = attacker.get(SSO_CALLBACK_PATH, {"code": stolen, "state": state})
+    assert response.status_code == 403
     assert "_auth_user_id" not in attacker.session
 
 
-def test_an_answer_of_another_issuer_is_refused(rae: Person, service: Provider) -> None:
+def test_callback_from_another_issuer_is_rejected(rae: Person, oidc_provider: Provider) -> None:
     browser = Client()
-    back = urlsplit(ask(go(browser)).headers["location"])
-    assert_refused(browser.get(f"{back.path}?{back.query}&iss=https://evil.example"), "comes from another service")
+    callback_url = urlsplit(send_request(start_sso(browser)).headers["location"])
+    assert_sso_rejected(
+        browser.get(f"{callback_url.path}?{callback_url.query}&iss=https://evil.example"), "comes from another service"
+    )
 
 
-def test_a_service_under_another_name_is_refused(rae: Person, service: Provider) -> None:
-    service.discovery = {"issuer": "https://evil.example"}
-    assert_refused(Client().post(BEGIN), "by another name than OIDC_ISSUER")
+def test_discovery_issuer_mismatch_is_rejected(rae: Person, oidc_provider: Provider) -> None:
+    oidc_provider.discovery = {"issuer": "https://evil.example"}
+    assert_sso_rejected(Client().post(SSO_START_PATH), "by another name than OIDC_ISSUER")
 
 
-def test_userinfo_about_somebody_else_is_refused(rae: Person, service: Provider) -> None:
-    service.spoil = lambda claims: claims.pop("email")
-    assert enter().status_code == 302
-    service.userinfo = lambda said: said.update(sub="sub-other")
-    assert_refused(enter(), "It answered about somebody else")
+def test_userinfo_subject_mismatch_is_rejected(rae: Person, oidc_provider: Provider) -> None:
+    oidc_provider.tamper_claims = lambda claims: claims.pop("email")
+    assert sign_in_with_sso().status_code == 302
+    oidc_provider.userinfo = lambda userinfo: userinfo.update(sub="sub-other")
+    assert_sso_rejected(sign_in_with_sso(), "It answered about somebody else")
 
 
-def test_a_private_address_is_not_asked(rae: Person, service: Provider, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_provider_on_private_ip_is_not_contacted(
+    rae: Person, oidc_provider: Provider, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
-    service.seen.clear()
-    assert_refused(Client().post(BEGIN), "Address not allowed")
-    assert service.seen == []
+    oidc_provider.request_log.clear()
+    assert_sso_rejected(Client().post(SSO_START_PATH), "Address not allowed")
+    assert oidc_provider.request_log == []
 
 
-def test_leaving_the_service_is_told(rae: Person, service: Provider) -> None:
-    service.refuses = "access_denied"
-    assert_refused(enter(), "You left it before it could say who you are")
+def test_cancelled_sign_in_shows_message(rae: Person, oidc_provider: Provider) -> None:
+    oidc_provider.forced_error = "access_denied"
+    assert_sso_rejected(sign_in_with_sso(), "You left it before it could say who you are")
 
 
 # --- groups ---------------------------------------------------------------------------------------------------------
@@ -243,122 +258,116 @@ def map_group(ada: Person, group: str, slug: str) -> None:
     directory_groups.add_mapping(ada.organisation, group=group, role=role, by=SYSTEM)
 
 
-def roles_of(person: Person) -> set[str]:
+def get_role_slugs(person: Person) -> set[str]:
     return set(RoleHolding.objects.filter(person=person).values_list("role__slug", flat=True))
 
 
-def test_groups_give_and_take_roles_at_each_sign_in_and_leave_what_people_gave(
-    ada: Person, rae: Person, service: Provider
-) -> None:
+def test_sign_in_syncs_group_roles_and_keeps_manual_roles(ada: Person, rae: Person, oidc_provider: Provider) -> None:
     map_group(ada, "deciders", "incident-commander")
     map_group(ada, "partners", "reliability-partner")
-    service.person.groups = ["deciders", "partners", "unknown"]
-    enter()
-    assert roles_of(rae) == {"reliability-partner", "incident-commander"}
-    service.person.groups = []
+    oidc_provider.person.groups = ["deciders", "partners", "unknown"]
+    sign_in_with_sso()
+    assert get_role_slugs(rae) == {"reliability-partner", "incident-commander"}
+    oidc_provider.person.groups = []
     browser = Client()
-    enter(browser)
-    assert roles_of(rae) == {"reliability-partner"}
+    sign_in_with_sso(browser)
+    assert get_role_slugs(rae) == {"reliability-partner"}
     kinds = list(Event.objects.filter(kind__startswith="role.").order_by("pk").values_list("kind", "actor_name"))
     assert kinds[-2:] == [("role.given", "Rollback Portal"), ("role.taken", "Rollback Portal")]
 
 
-def test_a_role_that_a_person_gives_as_well_stays(ada: Person, rae: Person, service: Provider) -> None:
+def test_manually_assigned_role_survives_group_removal(ada: Person, rae: Person, oidc_provider: Provider) -> None:
     map_group(ada, "deciders", "incident-commander")
-    service.person.groups = ["deciders"]
-    enter()
-    lifecycle.give_role(rae, Role.objects.get(organisation=ada.organisation, slug="incident-commander"), by=SYSTEM)
-    service.person.groups = []
-    enter()
-    assert "incident-commander" in roles_of(rae)
+    oidc_provider.person.groups = ["deciders"]
+    sign_in_with_sso()
+    lifecycle.assign_role(rae, Role.objects.get(organisation=ada.organisation, slug="incident-commander"), by=SYSTEM)
+    oidc_provider.person.groups = []
+    sign_in_with_sso()
+    assert "incident-commander" in get_role_slugs(rae)
 
 
-def test_the_last_administrator_keeps_the_role_against_the_groups_and_that_is_told(
-    ada: Person, rae: Person, service: Provider
-) -> None:
+def test_group_sync_keeps_last_admin_and_records_event(ada: Person, rae: Person, oidc_provider: Provider) -> None:
     map_group(ada, "admins", "admin")
-    service.person.groups = ["admins"]
-    enter()
+    oidc_provider.person.groups = ["admins"]
+    sign_in_with_sso()
     lifecycle.deactivate_person(ada, by=rae)
-    service.person.groups = []
-    enter()
+    oidc_provider.person.groups = []
+    sign_in_with_sso()
     assert may(Person.objects.get(pk=rae.pk), ADMINISTER)
     assert Event.objects.filter(kind="group.not_followed").exists()
 
 
 def test_groups_of_one_organisation_give_nothing_in_another(
-    ada: Person, mallory: Person, rae: Person, service: Provider
+    ada: Person, mallory: Person, rae: Person, oidc_provider: Provider
 ) -> None:
     map_group(mallory, "deciders", "founder")
-    service.person.groups = ["deciders"]
-    enter()
-    assert roles_of(rae) == {"reliability-partner"}
+    oidc_provider.person.groups = ["deciders"]
+    sign_in_with_sso()
+    assert get_role_slugs(rae) == {"reliability-partner"}
 
 
-def test_the_end_of_the_last_mapping_takes_the_role_at_once(ada: Person, sam: Person, service: Provider) -> None:
+def test_removing_last_mapping_revokes_role_immediately(ada: Person, sam: Person, oidc_provider: Provider) -> None:
     map_group(ada, "deciders", "founder")
-    service.person = Account("sub-sam", sam.email, groups=["deciders"])
-    enter()
+    oidc_provider.person = Account("sub-sam", sam.email, groups=["deciders"])
+    sign_in_with_sso()
     assert may(Person.objects.get(pk=sam.pk), APPROVE)
     directory_groups.remove_mapping(GroupMapping.objects.select_related("role").get(), by=ada)
     assert not may(Person.objects.get(pk=sam.pk), APPROVE)
 
 
-# --- proof ----------------------------------------------------------------------------------------------------------
+# Reauthentication
 
 TOKEN = {"name": "pipeline", "scopes": ["read"], "days": "30"}
 
 
-def test_coming_from_a_service_proves_only_what_it_says_of_itself(rae: Person, service: Provider) -> None:
-    service.obeys_prompt, service.person.asked_at = False, time.time() - 3600
+def test_sso_counts_as_reauthentication_only_with_recent_auth_time(rae: Person, oidc_provider: Provider) -> None:
+    oidc_provider.obeys_prompt, oidc_provider.person.authenticated_at = False, time.time() - 3600
     old, fresh, silent = Client(), Client(), Client()
-    enter(old)
+    sign_in_with_sso(old)
     assert old.post("/profile/tokens/", TOKEN).status_code == 302
-    service.spoil = lambda claims: claims.pop("auth_time")
-    enter(silent)
+    oidc_provider.tamper_claims = lambda claims: claims.pop("auth_time")
+    sign_in_with_sso(silent)
     assert silent.post("/profile/tokens/", TOKEN).status_code == 302
-    service.spoil, service.person.asked_at = (lambda claims: None), time.time()
-    enter(fresh)
+    oidc_provider.tamper_claims, oidc_provider.person.authenticated_at = (lambda claims: None), time.time()
+    sign_in_with_sso(fresh)
     assert fresh.post("/profile/tokens/", TOKEN).status_code == 201
 
 
-def test_somebody_without_a_password_is_asked_again_by_the_service_and_the_form_survives(
-    rae: Person, service: Provider
-) -> None:
+def test_passwordless_user_reauthenticates_by_sso_and_keeps_form(rae: Person, oidc_provider: Provider) -> None:
     assert rae.user
     rae.user.set_unusable_password()
     rae.user.save()
-    service.person.asked_at = time.time() - 3600
+    oidc_provider.person.authenticated_at = time.time() - 3600
     browser = Client()
-    enter(browser)
-    asked = browser.post("/profile/tokens/", TOKEN)
-    page = browser.get(asked["Location"]).content.decode()
+    sign_in_with_sso(browser)
+    redirect = browser.post("/profile/tokens/", TOKEN)
+    page = browser.get(redirect["Location"]).content.decode()
     assert "Sign in again with Harbour ID" in page
     assert 'name="password"' not in page
-    address = go(browser, next="/profile/")
-    sent = parse_qs(urlsplit(address).query)
-    assert (sent["prompt"], sent["max_age"]) == (["login"], ["0"])
-    assert come_back(browser, address)["Location"] == "/profile/"
+    url = start_sso(browser, next="/profile/")
+    params = parse_qs(urlsplit(url).query)
+    assert (params["prompt"], params["max_age"]) == (["login"], ["0"])
+    assert complete_sso(browser, url)["Location"] == "/profile/"
     assert 'value="pipeline"' in browser.get("/profile/").content.decode()
     assert browser.post("/profile/tokens/", TOKEN).status_code == 201
 
 
-def test_a_service_that_does_not_ask_again_proves_nothing(rae: Person, service: Provider) -> None:
-    service.obeys_prompt, service.person.asked_at = False, time.time() - 3600
+def test_reauthentication_fails_if_provider_ignores_prompt(rae: Person, oidc_provider: Provider) -> None:
+    oidc_provider.obeys_prompt, oidc_provider.person.authenticated_at = False, time.time() - 3600
     browser = Client()
-    enter(browser)
-    answer = enter(browser, next="/profile/")
-    assert answer.status_code == 403
-    assert b"did not ask again who you are" in answer.content
+    sign_in_with_sso(browser)
+    response = sign_in_with_sso(browser, next="/profile/")
+    assert response.status_code == 403
+    assert b"did not ask again who you are" in response.content
     assert browser.post("/profile/tokens/", TOKEN).status_code == 302
 
 
-def test_somebody_elses_proof_is_none(ada: Person, rae: Person, service: Provider) -> None:
-    enter()
+def test_reauthentication_as_another_user_is_rejected(ada: Person, rae: Person, oidc_provider: Provider) -> None:
+    sign_in_with_sso()
     browser = sign_in(ada)
-    answer = enter(browser, next="/profile/")
-    assert answer.status_code == 403
-    assert b"named somebody else" in answer.content
+    response = sign_in_with_sso(browser, next="/profile/")
+    assert response.status_code == 403
+    assert b"named somebody else" in response.content
     assert browser.get("/profile/").context["person"] == ada
 
 
@@ -367,12 +376,12 @@ def test_somebody_elses_proof_is_none(ada: Person, rae: Person, service: Provide
 
 @pytest.mark.story
 @pytest.mark.django_db(transaction=True)
-def test_the_button_leads_there_and_back(
-    ada: Person, rae: Person, service: Provider, settings: Any, monkeypatch: pytest.MonkeyPatch
+def test_sso_round_trip_in_browser(
+    ada: Person, rae: Person, oidc_provider: Provider, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # the browser brings an event loop into this thread
-    with site(settings) as address, browsing(address) as page:
-        service.redirect_uris = {address + RETURN}
+    with localhost_site(settings) as url, open_page(url) as page:
+        oidc_provider.redirect_uris = {url + SSO_CALLBACK_PATH}
         page.goto("/accounts/login/?next=/profile/")
         page.get_by_role("button", name="Sign in with Harbour ID").click()
         expect(page.get_by_role("heading", name="Rae Reliability")).to_be_visible()

@@ -1,4 +1,4 @@
-"""Business days are the team's own: its weekends, its public holidays, and what it says itself."""
+"""Business days: weekends, public holidays and custom days."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ import pytest
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.on_call.working_days import business_days_after, set_calendar
-from apps.timeline.exceptions import Forbidden, Unacceptable
-from tests.accounts.conftest import program, sign_in
+from apps.timeline.exceptions import ForbiddenError, InvalidInputError
+from tests.accounts.conftest import make_api_client, sign_in
 
 CHRISTMAS_EVE = datetime(2026, 12, 24, 3, tzinfo=UTC)  # a Thursday, two in the afternoon in Melbourne
 
@@ -26,7 +26,7 @@ def days_later(team: Organisation, days: int) -> date:
     return business_days_after(team, CHRISTMAS_EVE, days).date()
 
 
-def test_three_business_days_leave_out_weekends_holidays_and_the_teams_own_days(melbourne, ada) -> None:
+def test_business_days_skip_weekends_holidays_and_closures(melbourne, ada) -> None:
     assert days_later(melbourne, 3) == date(2026, 12, 29)
     set_calendar(melbourne, by=ada, region="AU-VIC", closed=[], worked=[])
     assert days_later(melbourne, 3) == date(2026, 12, 31)  # Christmas, and Boxing Day on the Monday after it
@@ -35,22 +35,22 @@ def test_three_business_days_leave_out_weekends_holidays_and_the_teams_own_days(
     assert business_days_after(melbourne, CHRISTMAS_EVE, 3).hour == 14
 
 
-def test_an_unknown_region_is_refused_with_those_there_are(team, ada, rae) -> None:
-    with pytest.raises(Unacceptable, match="GB-ENG"):
+def test_calendar_validates_region_and_permission(team, ada, rae) -> None:
+    with pytest.raises(InvalidInputError, match="GB-ENG"):
         set_calendar(team, by=ada, region="GB-ZZZ", closed=[], worked=[])
-    with pytest.raises(Unacceptable, match="two letters"):
+    with pytest.raises(InvalidInputError, match="two letters"):
         set_calendar(team, by=ada, region="Atlantis", closed=[], worked=[])
-    with pytest.raises(Forbidden):
+    with pytest.raises(ForbiddenError):
         set_calendar(team, by=rae, region="GB", closed=[], worked=[])
 
 
-def test_the_calendar_is_kept_by_a_form_and_read_by_programs(team: Organisation, ada: Person) -> None:
+def test_calendar_saved_in_form_is_returned_by_api(team: Organisation, ada: Person) -> None:
     browser = sign_in(ada)
-    refused = browser.post("/people/holidays/calendar/", {"region": "GB", "closed": "Christmas party"})
-    assert refused.status_code == 422
-    assert "does not begin with a day" in refused.content.decode()
-    kept = browser.post("/people/holidays/calendar/", {"region": "GB-ENG", "closed": "2026-12-24 Office closed"})
-    assert kept.status_code == 302
-    told = program(ada).get("/api/v1/business-days").json()
-    assert told["region"] == "GB-ENG"
-    assert "Christmas Day" in {one["name"] for one in told["days_off"]}
+    invalid_response = browser.post("/people/holidays/calendar/", {"region": "GB", "closed": "Christmas party"})
+    assert invalid_response.status_code == 422
+    assert "does not begin with a day" in invalid_response.content.decode()
+    response = browser.post("/people/holidays/calendar/", {"region": "GB-ENG", "closed": "2026-12-24 Office closed"})
+    assert response.status_code == 302
+    body = make_api_client(ada).get("/api/v1/business-days").json()
+    assert body["region"] == "GB-ENG"
+    assert "Christmas Day" in {day["name"] for day in body["days_off"]}

@@ -1,4 +1,4 @@
-"""A cast that is asked: who asks, who agrees, who may stand in, and an environment that it is about."""
+"""Approval fixtures: a requester, approvers, a possible substitute and an environment."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
 from apps.deployments.models import Environment
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import restore_or_build
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.prepared import prepared
 
-BOTH: Mapping[str, Any] = {"all_of": ["founder", "client-success-lead"]}
+TWO_APPROVER_RULE: Mapping[str, Any] = {"all_of": ["founder", "client-success-lead"]}
 
 
 @dataclass
 class Team:
-    """`rae` asks, `ava` (founder) and `cleo` (client success) are asked, `ada` is a technical lead."""
+    """`rae` requests, `ava` (founder) and `cleo` (client success) approve, `ada` is a technical lead."""
 
     organisation: Organisation
     environment: Environment
@@ -31,38 +31,47 @@ class Team:
     cleo: Person
     ada: Person
 
-    def ask(self, rule: Mapping[str, Any] = BOTH, **more: Any) -> Question:
-        """Ask as rae."""
-        told = {
-            "organisation": self.organisation, "kind": "test.question", "title": "Do it", "url": "/",
-            "requester": self.rae, "subject": self.environment, "environment": self.environment,
-            "content": {"do": "it"}, "rule": rule,
-        }  # fmt: skip
-        return lifecycle.ask(**{**told, **more})
+    def ask(self, rule: Mapping[str, Any] = TWO_APPROVER_RULE, **overrides: Any) -> Question:
+        """Create an approval request as Rae."""
+        defaults = {
+            "organisation": self.organisation,
+            "kind": "test.question",
+            "title": "Do it",
+            "url": "/",
+            "requester": self.rae,
+            "subject": self.environment,
+            "environment": self.environment,
+            "content": {"do": "it"},
+            "rule": rule,
+        }
+        return lifecycle.request_approval(**{**defaults, **overrides})
 
 
-def stale(browser: Client) -> None:
-    """Let the sign-in be ten minutes old."""
+def expire_recent_sign_in(browser: Client) -> None:
+    """Backdate the sign-in by ten minutes."""
     session = browser.session
     session["account_authentication_methods"] = [
-        {**one, "at": one["at"] - 600} for one in session["account_authentication_methods"]
+        {**method, "at": method["at"] - 600} for method in session["account_authentication_methods"]
     ]
     session.save()
 
 
 @pytest.fixture
 def team(transactional_db: None) -> Team:
-    """The cast, with rights that are committed."""
-    return prepared("team", _team)
+    """The team, with committed permissions."""
+    return restore_or_build("team", _create_team)
 
 
-def _team() -> Team:
+def _create_team() -> Team:
     organisation = OrganisationFactory(slug="mavericks")
-    cast = {
+    people = {
         name: PersonFactory(organisation=organisation, name=name.capitalize(), roles=[role])
         for name, role in {
-            "rae": "incident-commander", "ava": "founder", "cleo": "client-success-lead", "ada": "technical-lead",
+            "rae": "incident-commander",
+            "ava": "founder",
+            "cleo": "client-success-lead",
+            "ada": "technical-lead",
         }.items()
-    }  # fmt: skip
+    }
     environment = EnvironmentFactory(service=ServiceFactory(organisation=organisation, slug="portal"))
-    return Team(organisation=organisation, environment=environment, **cast)
+    return Team(organisation=organisation, environment=environment, **people)

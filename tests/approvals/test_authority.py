@@ -1,4 +1,4 @@
-"""The authority preview: who could agree, can they be reached, and what stands in the way."""
+"""The authority preview: eligible approvers, their contact details and gaps."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Role, Substitute
-from apps.approvals import authority_preview
-from apps.approvals.authority_preview import Wanted
-from apps.approvals.rule_lifecycle import make_rule
-from apps.approvals.voters.unfilled_seats import unfilled
+from apps.approvals import approver_preview
+from apps.approvals.approver_preview import PreviewQuery
+from apps.approvals.rule_lifecycle import create_rule
+from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import program, sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.html import html_of
+from tests.html import compact_html
 
 PLAYBOOK = """
 version: 1
@@ -32,7 +32,7 @@ RESTORE = (
   - {name: Restore, use: database.request, with: {method: POST, path: /restore}}
 """
 )
-QUERIES = 30
+MAX_QUERIES = 30
 
 
 @pytest.fixture
@@ -53,104 +53,107 @@ def production(team: Any) -> Any:
 @pytest.fixture
 def portal(team: Any) -> None:
     for text in (PLAYBOOK, RESTORE):
-        draft = lifecycle.draft(team, by=SYSTEM, content=text)
+        draft = lifecycle.create_draft(team, by=SYSTEM, content=text)
         lifecycle.publish(draft, by=SYSTEM, comment="For the test")
 
 
-def asked(team: Any, environment: Any = None, **given: Any) -> authority_preview.Authority:
-    return authority_preview.preview(team, authority_preview.read_wanted(team, given, environment))
+def get_preview(team: Any, environment: Any = None, **params: Any) -> approver_preview.ApproverPreview:
+    return approver_preview.build_preview(team, approver_preview.parse_query(team, params, environment))
 
 
-def names(sitters: Any) -> list[str]:
-    return [sitter.person.name for sitter in sitters]
+def list_names(approvers: Any) -> list[str]:
+    return [approver.person.name for approver in approvers]
 
 
-def test_each_seat_says_who_could_sit_and_how_to_reach_them(team: Any, production: Any, portal: None) -> None:
+def test_preview_lists_approvers_and_contacts_per_slot(team: Any, production: Any, portal: None) -> None:
     mia = PersonFactory(organisation=team, name="Mia", roles=["founder"])
     mia.phone = "+61 400 000 001"
     mia.save()
     PersonFactory(organisation=team, name="Josh", roles=["client-success-lead"])
-    shown = asked(team, production, procedure="portal-rollback", severity="P1")
-    assert [(seat.roles, names(seat.sitters)) for seat in shown.seats] == [
+    preview = get_preview(team, production, procedure="portal-rollback", severity="P1")
+    assert [(slot.roles, list_names(slot.candidates)) for slot in preview.slots] == [
         ("Founder", ["Mia"]),
         ("Client Success Lead", ["Josh"]),
     ]
-    assert shown.possible
-    assert shown.seats[0].sitters[0].phone == "+61 400 000 001"
-    assert shown.ruling.because == (
+    assert preview.is_satisfiable
+    assert preview.slots[0].candidates[0].phone == "+61 400 000 001"
+    assert preview.policy_decision.explanation == (
         "Founder and Client Success Lead must approve: “Portal rollback, revision 1” asks for it."
     )
-    assert sorted(person.name for person in shown.blocks) == ["Josh", "Mia"]
+    assert sorted(person.name for person in preview.blocking_requesters) == ["Josh", "Mia"]
 
 
-def test_a_seat_nobody_can_fill_is_a_gap(team: Any, production: Any, portal: None) -> None:
+def test_slot_without_eligible_approver_is_a_gap(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Mia", roles=["founder"])
-    shown = asked(team, production, procedure="portal-rollback")
-    assert [seat.gap for seat in shown.seats] == ["", "Nobody holds this role."]
-    assert not shown.possible
-    assert shown.blocks == ()
+    preview = get_preview(team, production, procedure="portal-rollback")
+    assert [slot.gap for slot in preview.slots] == ["", "Nobody holds this role."]
+    assert not preview.is_satisfiable
+    assert preview.blocking_requesters == ()
 
 
-def test_one_person_with_two_roles_fills_one_seat(team: Any, production: Any, portal: None) -> None:
+def test_person_with_two_roles_fills_only_one_slot(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Both", roles=["founder", "client-success-lead"])
-    shown = asked(team, production, procedure="portal-rollback")
-    assert [bool(seat.gap) for seat in shown.seats].count(True) == 1
-    assert "needed for another seat" in "".join(seat.gap for seat in shown.seats)
+    preview = get_preview(team, production, procedure="portal-rollback")
+    assert [bool(slot.gap) for slot in preview.slots].count(True) == 1
+    assert "needed for another seat" in "".join(slot.gap for slot in preview.slots)
 
 
-def test_a_restore_in_production_needs_its_own_right(team: Any, ada: Any, production: Any, portal: None) -> None:
+def test_production_restore_requires_restore_permission(team: Any, ada: Any, production: Any, portal: None) -> None:
     """The title alone is not enough."""
-    make_rule(team, by=ada, said={"name": "Restores", "impacts": ["restore"], "any_of": ["cto", "engineering-lead"]})
+    create_rule(
+        team, by=ada, rule_input={"name": "Restores", "impacts": ["restore"], "any_of": ["cto", "engineering-lead"]}
+    )
     PersonFactory(organisation=team, name="Greta", roles=["engineering-lead"])
     PersonFactory(organisation=team, name="Helena", roles=["cto"])
-    shown = asked(team, production, procedure="portal-restore", severity="P0")
-    (seat,) = shown.seats
-    assert [(sitter.person.name, sitter.can) for sitter in seat.sitters] == [("Helena", True), ("Greta", False)]
-    assert "approve a restore in production" in seat.sitters[1].because
-    assert [person.name for person in shown.blocks] == ["Helena"]
+    preview = get_preview(team, production, procedure="portal-restore", severity="P0")
+    (slot,) = preview.slots
+    assert [(approver.person.name, approver.can_vote) for approver in slot.candidates] == [
+        ("Helena", True),
+        ("Greta", False),
+    ]
+    assert "approve a restore in production" in slot.candidates[1].denial_reason
+    assert [person.name for person in preview.blocking_requesters] == ["Helena"]
 
 
-def test_substitutes_are_named_and_help_only_later(team: Any, production: Any, portal: None) -> None:
+def test_substitutes_are_listed_but_do_not_close_gap(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Mia", roles=["founder"])
-    stand_in = PersonFactory(organisation=team, name="Tom", roles=["technical-lead"])
+    substitute = PersonFactory(organisation=team, name="Tom", roles=["technical-lead"])
     role = Role.objects.get(organisation=team, slug="client-success-lead")
-    Substitute.objects.create(organisation=team, role=role, person=stand_in)
-    seat = asked(team, production, procedure="portal-rollback").seats[1]
-    assert (names(seat.sitters), names(seat.substitutes)) == ([], ["Tom"])
-    assert seat.gap == "Nobody holds this role. Only a substitute can, once the time is up."
+    Substitute.objects.create(organisation=team, role=role, person=substitute)
+    slot = get_preview(team, production, procedure="portal-rollback").slots[1]
+    assert (list_names(slot.candidates), list_names(slot.substitutes)) == ([], ["Tom"])
+    assert slot.gap == "Nobody holds this role. Only a substitute can, once the time is up."
 
 
-def test_who_is_told_afterwards_is_shown_where_nobody_is_asked(team: Any, ada: Any) -> None:
-    make_rule(team, by=ada, said={"name": "P0 starts at once", "severities": ["P0"], "told_after": ["cto"]})
+def test_preview_lists_people_notified_when_no_approval_is_needed(team: Any, ada: Any) -> None:
+    create_rule(team, by=ada, rule_input={"name": "P0 starts at once", "severities": ["P0"], "told_after": ["cto"]})
     PersonFactory(organisation=team, name="Helena", roles=["cto"])
-    shown = asked(team, severity="P0")
-    assert (shown.seats, names(shown.told_after), shown.possible) == ((), ["Helena"], True)
+    preview = get_preview(team, severity="P0")
+    assert (preview.slots, list_names(preview.acknowledgers), preview.is_satisfiable) == ((), ["Helena"], True)
 
 
-def test_the_ladder_is_shown_and_comes_from_the_strictest_rule_that_has_one(
+def test_escalation_policy_comes_from_strictest_rule_that_has_one(
     team: Any, ada: Any, production: Any, portal: None
 ) -> None:
-    rungs = [{"minutes": 5, "roles": ["on-call-engineer"]}, {"minutes": 15, "roles": ["cto", "founder"]}]
-    make_rule(team, by=ada, said={"name": "Ladder", "any_of": ["cto", "founder"], "ladder": rungs})
-    shown = asked(team, production, procedure="portal-rollback")
-    assert shown.ruling.name == "Portal rollback, revision 1"
-    assert shown.ladder == ("After 5 minutes: On-Call Engineer", "After 15 minutes: CTO or Founder")
+    levels = [{"minutes": 5, "roles": ["on-call-engineer"]}, {"minutes": 15, "roles": ["cto", "founder"]}]
+    create_rule(team, by=ada, rule_input={"name": "Ladder", "any_of": ["cto", "founder"], "ladder": levels})
+    preview = get_preview(team, production, procedure="portal-rollback")
+    assert preview.policy_decision.name == "Portal rollback, revision 1"
+    assert preview.escalation_levels == ("After 5 minutes: On-Call Engineer", "After 15 minutes: CTO or Founder")
     page = sign_in(ada).get("/authority/?procedure=portal-rollback").content.decode()
     assert "After 15 minutes: CTO or Founder" in page
 
 
-def test_people_of_other_organisations_and_those_who_left_are_not_there(
-    team: Any, production: Any, portal: None
-) -> None:
+def test_foreign_and_inactive_people_are_excluded(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=OrganisationFactory(), name="Stranger", roles=["founder"])
-    gone = PersonFactory(organisation=team, name="Gone", roles=["founder"])
-    gone.active = False
-    gone.save()
-    assert names(asked(team, production, procedure="portal-rollback").seats[0].sitters) == []
+    inactive_person = PersonFactory(organisation=team, name="Gone", roles=["founder"])
+    inactive_person.active = False
+    inactive_person.save()
+    assert list_names(get_preview(team, production, procedure="portal-rollback").slots[0].candidates) == []
 
 
 @pytest.mark.parametrize(
-    ("able", "empty"),
+    ("eligible", "unfilled_indexes"),
     [
         ([], []),
         ([["a"], ["a", "b"]], []),
@@ -161,28 +164,29 @@ def test_people_of_other_organisations_and_those_who_left_are_not_there(
         ([["a", "b"], ["a", "b"], ["a", "b"]], [2]),
     ],
 )
-def test_seats_are_filled_by_different_people(able: list[list[str]], empty: list[int]) -> None:
-    assert unfilled(able) == empty
+def test_slots_are_matched_to_distinct_people(eligible: list[list[str]], unfilled_indexes: list[int]) -> None:
+    assert find_unfillable_slots(eligible) == unfilled_indexes
 
 
-def test_the_page_and_programs_tell_the_same(team: Any, production: Any, portal: None) -> None:
+def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None) -> None:
     mia = PersonFactory(organisation=team, name="Mia", email="mia@team.example", roles=["founder"])
-    browser, client = sign_in(mia), program(mia)
+    browser, client = sign_in(mia), make_api_client(mia)
     page = browser.get(f"/authority/?procedure=portal-rollback&severity=P1&environment={production.pk}")
-    text = html_of(page)
+    text = compact_html(page)
     assert page.status_code == 200
     assert "It cannot be approved now" in text
     assert "Nobody holds this role." in text
     assert 'href="mailto:mia@team.example"' in text
     assert "no telephone number" in text
-    told = client.get(
+    body = client.get(
         "/api/v1/authority?procedure=portal-rollback&severity=P1&service=portal&environment=production"
     ).json()
-    assert (told["possible"], told["because"]) == (
-        False, "Founder and Client Success Lead must approve: “Portal rollback, revision 1” asks for it.",
-    )  # fmt: skip
-    assert told["seats"][0]["people"][0]["person"] == "mia@team.example"
-    assert told["seats"][1]["gap"] == "Nobody holds this role."
+    assert (body["possible"], body["because"]) == (
+        False,
+        "Founder and Client Success Lead must approve: “Portal rollback, revision 1” asks for it.",
+    )
+    assert body["seats"][0]["people"][0]["person"] == "mia@team.example"
+    assert body["seats"][1]["gap"] == "Nobody holds this role."
 
 
 @pytest.mark.parametrize(
@@ -196,23 +200,23 @@ def test_the_page_and_programs_tell_the_same(team: Any, production: Any, portal:
         ("impact=noise", "invalid"),
     ],
 )
-def test_programs_are_told_what_cannot_be_asked(team: Any, ada: Any, production: Any, query: str, code: str) -> None:
-    answer = program(ada).get(f"/api/v1/authority?{query}")
-    assert (answer.status_code, answer.json()["code"]) == (422, code)
+def test_api_rejects_invalid_query(team: Any, ada: Any, production: Any, query: str, code: str) -> None:
+    response = make_api_client(ada).get(f"/api/v1/authority?{query}")
+    assert (response.status_code, response.json()["code"]) == (422, code)
 
 
-def test_wrong_choices_on_the_page_are_told(ada: Any) -> None:
+def test_page_shows_error_for_invalid_choice(ada: Any) -> None:
     page = sign_in(ada).get("/authority/?severity=P9&environment=x&procedure=nowhere")
     assert page.status_code == 422
     assert "P9 is not one of the available choices" in page.content.decode()
 
 
-def test_the_preview_costs_few_queries(
+def test_preview_query_count_is_bounded(
     team: Any, production: Any, portal: None, django_assert_max_num_queries: Any
 ) -> None:
     for number in range(6):
         PersonFactory(organisation=team, name=f"Founder {number}", roles=["founder"])
-    wanted = authority_preview.read_wanted(team, {"procedure": "portal-rollback"}, production)
-    with django_assert_max_num_queries(QUERIES):
-        authority_preview.preview(team, wanted)
-    assert isinstance(wanted, Wanted)
+    preview_input = approver_preview.parse_query(team, {"procedure": "portal-rollback"}, production)
+    with django_assert_max_num_queries(MAX_QUERIES):
+        approver_preview.build_preview(team, preview_input)
+    assert isinstance(preview_input, PreviewQuery)

@@ -1,4 +1,4 @@
-"""One person acts alone: rarely, briefly, in one environment, and not twice without a review."""
+"""Break-glass: time-limited, restricted to one environment, and reviewed before reuse."""
 
 from __future__ import annotations
 
@@ -12,319 +12,343 @@ from django.db import DatabaseError, IntegrityError, transaction
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
-from apps.approvals.break_glass import lifecycle, start_alone
+from apps.approvals.break_glass import bypass, lifecycle
 from apps.approvals.models import BreakGlass, Question
 from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.handlers import DECIDED, Decided
-from apps.timeline.audit_log import SYSTEM, record
+from apps.approvals.requests.handlers import DECISION_HANDLERS, DecisionHandlers
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.models import Event
-from tests.accounts.conftest import program, sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory
-from tests.approvals.conftest import stale
-from tests.approvals.test_counting import consume
+from tests.approvals.conftest import expire_recent_sign_in
+from tests.approvals.test_counting import try_consume_votes
 from tests.deployments.factories import EnvironmentFactory
-from tests.racing import racers, refusals
-from tests.rollbacks.conftest import stage
+from tests.racing import collect_error_codes, race_pool
+from tests.rollbacks.conftest import scenario
 
-__all__ = ["stage"]
+__all__ = ["scenario"]
 
 
-def code(caught: Any) -> str:
-    return getattr(caught.value.__cause__, "sqlstate", "")
+def get_sqlstate(exc_info: Any) -> str:
+    return getattr(exc_info.value.__cause__, "sqlstate", "")
 
 
 @transaction.atomic
-def write(team: Any, **more: Any) -> BreakGlass:
-    """Write a row past every rule of Python, and record it."""
+def insert_break_glass(team: Any, **overrides: Any) -> BreakGlass:
+    """Insert a row with its audit event, bypassing application checks."""
     now = database_now()
-    record(events.OWED, team.environment, by=team.rae, names="x", title="x")
-    told = {"opened_at": now - timedelta(days=1), "ends_at": now + timedelta(days=1), "reason": "Down", **more}
+    record_event(events.ACKNOWLEDGEMENT_REQUIRED, team.environment, by=team.rae, names="x", title="x")
+    fields = {"opened_at": now - timedelta(days=1), "ends_at": now + timedelta(days=1), "reason": "Down", **overrides}
     row = BreakGlass.objects.create(
-        organisation=team.organisation, person=team.rae, environment=team.environment, **told
-    )  # fmt: skip
+        organisation=team.organisation, person=team.rae, environment=team.environment, **fields
+    )
     row.refresh_from_db()
     return row
 
 
-def change(team: Any, row: BreakGlass, **changes: Any) -> None:
-    """Change a row past every rule of Python, and record it."""
+def update_break_glass(team: Any, row: BreakGlass, **changes: Any) -> None:
+    """Update a row with an audit event, bypassing application checks."""
     with transaction.atomic():
-        record(events.OWED, team.environment, by=team.rae, names="x", title="x")
+        record_event(events.ACKNOWLEDGEMENT_REQUIRED, team.environment, by=team.rae, names="x", title="x")
         BreakGlass.objects.filter(pk=row.pk).update(**changes)
 
 
 @pytest.fixture
-def allowed(team: Any) -> Any:
-    """A team that allows it."""
+def enabled_team(team: Any) -> Any:
+    """A team with break-glass enabled."""
     Organisation.objects.filter(pk=team.organisation.pk).update(break_glass_allowed=True)
     team.organisation.refresh_from_db()
     return team
 
 
-def test_postgres_refuses_it_where_the_organisation_does_not_allow_it(team: Any) -> None:
-    with pytest.raises(DatabaseError) as caught:
-        write(team)
-    assert code(caught) == "RG015"
+def test_database_rejects_break_glass_when_disabled(team: Any) -> None:
+    with pytest.raises(DatabaseError) as exc_info:
+        insert_break_glass(team)
+    assert get_sqlstate(exc_info) == "RG015"
 
 
-def test_postgres_lets_it_last_thirty_minutes_whatever_was_written(allowed: Any) -> None:
+def test_database_forces_thirty_minute_duration(enabled_team: Any) -> None:
     before = database_now()
-    row = write(allowed)
+    row = insert_break_glass(enabled_team)
     assert before <= row.opened_at <= database_now()
     assert row.ends_at - row.opened_at == timedelta(minutes=30)
 
 
-def test_postgres_lets_nothing_be_changed_but_an_earlier_end_and_a_review(allowed: Any) -> None:
-    row = write(allowed)
-    for changes in ({"reason": "x"}, {"ends_at": row.ends_at + timedelta(seconds=1)}, {"person": allowed.ava}):
-        with pytest.raises(DatabaseError) as caught:
-            change(allowed, row, **changes)
-        assert code(caught) == "RG011"
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
+def test_database_allows_only_early_end_and_review_updates(enabled_team: Any) -> None:
+    row = insert_break_glass(enabled_team)
+    for changes in ({"reason": "x"}, {"ends_at": row.ends_at + timedelta(seconds=1)}, {"person": enabled_team.ava}):
+        with pytest.raises(DatabaseError) as exc_info:
+            update_break_glass(enabled_team, row, **changes)
+        assert get_sqlstate(exc_info) == "RG011"
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         row.delete()
-    assert code(caught) == "RG011"
-    with pytest.raises(DatabaseError) as caught:
-        change(allowed, row, reviewed_at=database_now(), reviewed_by=allowed.ava)
-    assert code(caught) == "RG015"
-    change(allowed, row, ends_at=row.opened_at + timedelta(minutes=1))
+    assert get_sqlstate(exc_info) == "RG011"
+    with pytest.raises(DatabaseError) as exc_info:
+        update_break_glass(enabled_team, row, reviewed_at=database_now(), reviewed_by=enabled_team.ava)
+    assert get_sqlstate(exc_info) == "RG015"
+    update_break_glass(enabled_team, row, ends_at=row.opened_at + timedelta(minutes=1))
 
 
-def test_postgres_lets_it_be_used_again_only_after_somebody_else_has_reviewed_it(allowed: Any) -> None:
-    row = write(allowed)
+def test_database_requires_independent_review_before_reuse(enabled_team: Any) -> None:
+    row = insert_break_glass(enabled_team)
     with pytest.raises(IntegrityError):
-        write(allowed)
+        insert_break_glass(enabled_team)
     with pytest.raises(IntegrityError):
-        change(allowed, row, reviewed_at=database_now(), reviewed_by=allowed.rae, review="Fine")
-    change(allowed, row, reviewed_at=database_now(), reviewed_by=allowed.ava, review="Fine")
-    write(allowed)
+        update_break_glass(enabled_team, row, reviewed_at=database_now(), reviewed_by=enabled_team.rae, review="Fine")
+    update_break_glass(enabled_team, row, reviewed_at=database_now(), reviewed_by=enabled_team.ava, review="Fine")
+    insert_break_glass(enabled_team)
 
 
-def start(team: Any, question: Question, **more: Any) -> BreakGlass:
-    """Start alone as rae, who asked."""
-    told = {"by": team.rae, "content_hash": question.content_hash, "reason": "All are on a plane", **more}
-    return start_alone.start_alone(question, **told)
+def start_with_break_glass(team: Any, question: Question, **overrides: Any) -> BreakGlass:
+    """Start without approval as Rae, the requester."""
+    fields = {"by": team.rae, "content_hash": question.content_hash, "reason": "All are on a plane", **overrides}
+    return bypass.start_without_approval(question, **fields)
 
 
 @pytest.fixture
 def kind(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    """A kind of question that may be started alone; what was granted is counted by Postgres."""
-    monkeypatch.setitem(DECIDED, "test.question", Decided(granted=lambda question, by: None, alone=True))
+    """Register an approval request kind that supports break-glass."""
+    monkeypatch.setitem(
+        DECISION_HANDLERS, "test.question", DecisionHandlers(granted=lambda question, by: None, allows_break_glass=True)
+    )
     return "test.question"
 
 
-def test_everybody_passed_over_is_told_and_nobody_else(allowed: Any, kind: str) -> None:
-    question = allowed.ask()
-    questions.vote(question, by=allowed.cleo, decision="approve", content_hash=question.content_hash)
-    glass = start(allowed, question)
-    question.refresh_from_db()
-    assert (question.state, question.break_glass) == ("granted", glass)
-    (debt,) = question.debts.all()
-    assert (debt.person, debt.role, debt.because) == (allowed.ava, "founder", "Rae acted alone: All are on a plane")
-    told = [event.text for event in Event.objects.filter(kind__startswith="break_glass").order_by("pk")]
-    assert told == [
-        f"Rae used break-glass in {allowed.environment}: All are on a plane",
+def test_only_bypassed_approvers_must_acknowledge(enabled_team: Any, kind: str) -> None:
+    approval_request = enabled_team.ask()
+    questions.vote(
+        approval_request, by=enabled_team.cleo, decision="approve", content_hash=approval_request.content_hash
+    )
+    break_glass = start_with_break_glass(enabled_team, approval_request)
+    approval_request.refresh_from_db()
+    assert (approval_request.state, approval_request.break_glass) == ("granted", break_glass)
+    (acknowledgement,) = approval_request.debts.all()
+    assert (acknowledgement.person, acknowledgement.role, acknowledgement.because) == (
+        enabled_team.ava,
+        "founder",
+        "Rae acted alone: All are on a plane",
+    )
+    event_texts = [event.text for event in Event.objects.filter(kind__startswith="break_glass").order_by("pk")]
+    assert event_texts == [
+        f"Rae used break-glass in {enabled_team.environment}: All are on a plane",
         "Rae started without approval: Do it. Missing approvals: Ava.",
     ]
-    assert question.votes.get().consumed_at
+    assert approval_request.votes.get().consumed_at
 
 
-def test_it_is_for_ones_own_rollbacks_of_that_environment_while_it_lasts(allowed: Any, kind: str) -> None:
-    glass = start(allowed, allowed.ask())
-    assert start(allowed, allowed.ask(), reason="") == glass
-    other = EnvironmentFactory(service=allowed.environment.service, name="staging")
-    with pytest.raises(Forbidden) as refused:
-        start(allowed, allowed.ask(environment=other))
-    assert "nobody has reviewed that yet" in refused.value.message
-    with pytest.raises(Forbidden):
-        start(allowed, allowed.ask(), by=allowed.ava)
-    change(allowed, glass, ends_at=database_now())
-    with pytest.raises(Forbidden):
-        start(allowed, allowed.ask(), reason="again")
+def test_break_glass_is_limited_to_requester_environment_and_duration(enabled_team: Any, kind: str) -> None:
+    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
+    assert start_with_break_glass(enabled_team, enabled_team.ask(), reason="") == break_glass
+    other = EnvironmentFactory(service=enabled_team.environment.service, name="staging")
+    with pytest.raises(ForbiddenError) as exc_info:
+        start_with_break_glass(enabled_team, enabled_team.ask(environment=other))
+    assert "nobody has reviewed that yet" in exc_info.value.message
+    with pytest.raises(ForbiddenError):
+        start_with_break_glass(enabled_team, enabled_team.ask(), by=enabled_team.ava)
+    update_break_glass(enabled_team, break_glass, ends_at=database_now())
+    with pytest.raises(ForbiddenError):
+        start_with_break_glass(enabled_team, enabled_team.ask(), reason="again")
 
 
-def test_it_needs_a_reason_and_the_plan_that_was_read_and_what_is_lost(allowed: Any, kind: str) -> None:
-    question = allowed.ask(losses=["Ten links"], confirm="portal")
-    whole = {"accepts": ["Ten links"], "confirm": "portal"}
-    for missing, error in (
-        ({"reason": " "}, Unacceptable), ({"content_hash": "0" * 64}, questions.Stale), ({"accepts": []}, Unacceptable),
-        ({"confirm": "x"}, Unacceptable),
-    ):  # fmt: skip
+def test_break_glass_requires_reason_current_hash_and_accepted_losses(enabled_team: Any, kind: str) -> None:
+    approval_request = enabled_team.ask(losses=["Ten links"], confirm="portal")
+    valid_fields = {"accepts": ["Ten links"], "confirm": "portal"}
+    for invalid_fields, error in (
+        ({"reason": " "}, InvalidInputError),
+        ({"content_hash": "0" * 64}, questions.StaleRequestError),
+        ({"accepts": []}, InvalidInputError),
+        ({"confirm": "x"}, InvalidInputError),
+    ):
         with pytest.raises(error):
-            start(allowed, question, **{**whole, **missing})
+            start_with_break_glass(enabled_team, approval_request, **{**valid_fields, **invalid_fields})
     assert not BreakGlass.objects.exists()
-    assert start(allowed, question, **whole)
+    assert start_with_break_glass(enabled_team, approval_request, **valid_fields)
 
 
-def test_where_it_is_switched_off_nobody_acts_alone(team: Any, kind: str) -> None:
-    question = team.ask()
-    with pytest.raises(Forbidden) as refused:
-        start(team, question)
-    assert refused.value.message == "Break-glass is switched off here. An administrator can allow it."
-    with pytest.raises(Forbidden):
-        lifecycle.open_glass(team.environment, by=team.rae, reason="x")
+def test_disabled_break_glass_is_forbidden(team: Any, kind: str) -> None:
+    approval_request = team.ask()
+    with pytest.raises(ForbiddenError) as exc_info:
+        start_with_break_glass(team, approval_request)
+    assert exc_info.value.message == "Break-glass is switched off here. An administrator can allow it."
+    with pytest.raises(ForbiddenError):
+        lifecycle.open_session(team.environment, by=team.rae, reason="x")
 
 
-def test_only_questions_that_say_so_can_be_started_alone(allowed: Any) -> None:
-    with pytest.raises(Forbidden) as refused:
-        start(allowed, allowed.ask())
-    assert "Only a rollback can be started without approval" in refused.value.message
+def test_unsupported_request_kind_is_forbidden(enabled_team: Any) -> None:
+    with pytest.raises(ForbiddenError) as exc_info:
+        start_with_break_glass(enabled_team, enabled_team.ask())
+    assert "Only a rollback can be started without approval" in exc_info.value.message
 
 
-def test_what_is_decided_is_not_started_alone(allowed: Any, kind: str) -> None:
-    question = allowed.ask({"all_of": ["founder"]})
-    questions.vote(question, by=allowed.ava, decision="reject", content_hash=question.content_hash)
-    with pytest.raises(Refused) as refused:
-        start(allowed, question)
-    assert (refused.value.status, refused.value.code) == (409, "decided")
+def test_decided_request_cannot_use_break_glass(enabled_team: Any, kind: str) -> None:
+    approval_request = enabled_team.ask({"all_of": ["founder"]})
+    questions.vote(approval_request, by=enabled_team.ava, decision="reject", content_hash=approval_request.content_hash)
+    with pytest.raises(ApplicationError) as exc_info:
+        start_with_break_glass(enabled_team, approval_request)
+    assert (exc_info.value.status, exc_info.value.code) == (409, "decided")
 
 
-def test_who_may_not_propose_there_may_not_act_alone_there(allowed: Any, kind: str) -> None:
-    question = allowed.ask(requester=allowed.ava)
-    with pytest.raises(Forbidden) as refused:
-        start(allowed, question, by=allowed.ava)
-    assert "permission to propose a rollback" in refused.value.message
+def test_break_glass_requires_propose_permission(enabled_team: Any, kind: str) -> None:
+    approval_request = enabled_team.ask(requester=enabled_team.ava)
+    with pytest.raises(ForbiddenError) as exc_info:
+        start_with_break_glass(enabled_team, approval_request, by=enabled_team.ava)
+    assert "permission to propose a rollback" in exc_info.value.message
 
 
-def test_switching_it_off_ends_what_is_open_and_is_for_administrators(allowed: Any, kind: str) -> None:
-    admin = PersonFactory(organisation=allowed.organisation, name="Adi", roles=["admin"])
-    glass = start(allowed, allowed.ask())
-    with pytest.raises(Forbidden):
-        lifecycle.allow(allowed.organisation, by=allowed.rae, allowed=False)
-    lifecycle.allow(allowed.organisation, by=admin, allowed=False)
-    glass.refresh_from_db()
-    assert glass.ends_at <= database_now()
-    assert lifecycle.open_now(allowed.rae, allowed.environment.pk) is None
-    lifecycle.allow(allowed.organisation, by=SYSTEM, allowed=True)
+def test_disabling_requires_admin_and_ends_open_sessions(enabled_team: Any, kind: str) -> None:
+    admin = PersonFactory(organisation=enabled_team.organisation, name="Adi", roles=["admin"])
+    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
+    with pytest.raises(ForbiddenError):
+        lifecycle.set_enabled(enabled_team.organisation, by=enabled_team.rae, allowed=False)
+    lifecycle.set_enabled(enabled_team.organisation, by=admin, allowed=False)
+    break_glass.refresh_from_db()
+    assert break_glass.ends_at <= database_now()
+    assert lifecycle.get_active_session(enabled_team.rae, enabled_team.environment.pk) is None
+    lifecycle.set_enabled(enabled_team.organisation, by=SYSTEM, allowed=True)
     assert Event.objects.filter(kind__in=["break_glass.allowed", "break_glass.forbidden"]).count() == 2
 
 
-def test_somebody_else_reviews_it_once_and_then_it_may_be_used_again(allowed: Any, kind: str) -> None:
-    glass = start(allowed, allowed.ask())
-    with pytest.raises(Forbidden):
-        lifecycle.review(glass, by=allowed.rae, text="Fine")
-    with pytest.raises(Unacceptable):
-        lifecycle.review(glass, by=allowed.ava, text=" ")
-    closed = lifecycle.review(glass, by=allowed.ava, text="It was right")
-    assert (closed.reviewed_by, closed.ends_at) == (allowed.ava, closed.reviewed_at)
-    with pytest.raises(Refused):
-        lifecycle.review(glass, by=allowed.cleo, text="Again")
-    assert start(allowed, allowed.ask()) != glass
+def test_review_by_another_person_allows_reuse(enabled_team: Any, kind: str) -> None:
+    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
+    with pytest.raises(ForbiddenError):
+        lifecycle.review(break_glass, by=enabled_team.rae, text="Fine")
+    with pytest.raises(InvalidInputError):
+        lifecycle.review(break_glass, by=enabled_team.ava, text=" ")
+    reviewed = lifecycle.review(break_glass, by=enabled_team.ava, text="It was right")
+    assert (reviewed.reviewed_by, reviewed.ends_at) == (enabled_team.ava, reviewed.reviewed_at)
+    with pytest.raises(ApplicationError):
+        lifecycle.review(break_glass, by=enabled_team.cleo, text="Again")
+    assert start_with_break_glass(enabled_team, enabled_team.ask()) != break_glass
 
 
-def test_postgres_counts_an_empty_seat_only_under_the_requesters_own_open_glass(allowed: Any) -> None:
-    """Written past every rule of Python: the mark of another person, another environment or another time is no mark."""
-    glass = write(allowed)
-    other = EnvironmentFactory(service=allowed.environment.service, name="staging")
-    good = allowed.ask()
-    marked = {
-        "": good, "not its environment": allowed.ask(environment=other),
-        "no environment": allowed.ask(environment=None), "not its person": allowed.ask(requester=allowed.ada),
-    }  # fmt: skip
-    for question in marked.values():
-        Question.objects.filter(pk=question.pk).update(break_glass=glass)
-    assert {name: consume(question) for name, question in marked.items()} == {
-        name: "RG018" if name else "" for name in marked
+def test_database_waives_votes_only_for_requesters_open_break_glass(enabled_team: Any) -> None:
+    """A session of another person or environment, or an expired one, does not count."""
+    break_glass = insert_break_glass(enabled_team)
+    other = EnvironmentFactory(service=enabled_team.environment.service, name="staging")
+    valid_request = enabled_team.ask()
+    requests_by_case = {
+        "": valid_request,
+        "not its environment": enabled_team.ask(environment=other),
+        "no environment": enabled_team.ask(environment=None),
+        "not its person": enabled_team.ask(requester=enabled_team.ada),
     }
-    assert consume(allowed.ask()) == "RG018"
-    Person.objects.filter(pk=allowed.rae.pk).update(active=False)
-    assert consume(good) == "RG018"
-    Person.objects.filter(pk=allowed.rae.pk).update(active=True)
-    change(allowed, glass, ends_at=database_now())
-    assert consume(good) == "RG018"
+    for approval_request in requests_by_case.values():
+        Question.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
+    assert {name: try_consume_votes(approval_request) for name, approval_request in requests_by_case.items()} == {
+        name: "RG018" if name else "" for name in requests_by_case
+    }
+    assert try_consume_votes(enabled_team.ask()) == "RG018"
+    Person.objects.filter(pk=enabled_team.rae.pk).update(active=False)
+    assert try_consume_votes(valid_request) == "RG018"
+    Person.objects.filter(pk=enabled_team.rae.pk).update(active=True)
+    update_break_glass(enabled_team, break_glass, ends_at=database_now())
+    assert try_consume_votes(valid_request) == "RG018"
 
 
-def test_a_mark_is_never_moved_nor_set_once_it_is_decided(allowed: Any) -> None:
-    glass, question = write(allowed), allowed.ask()
-    Question.objects.filter(pk=question.pk).update(break_glass=glass)
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
-        Question.objects.filter(pk=question.pk).update(break_glass=None)
-    assert code(caught) == "RG011"
-    decided = allowed.ask({})
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
-        Question.objects.filter(pk=decided.pk).update(break_glass=glass)
-    assert code(caught) == "RG011"
+def test_break_glass_link_cannot_be_cleared_or_set_after_decision(enabled_team: Any) -> None:
+    break_glass, approval_request = insert_break_glass(enabled_team), enabled_team.ask()
+    Question.objects.filter(pk=approval_request.pk).update(break_glass=break_glass)
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
+        Question.objects.filter(pk=approval_request.pk).update(break_glass=None)
+    assert get_sqlstate(exc_info) == "RG011"
+    decided = enabled_team.ask({})
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
+        Question.objects.filter(pk=decided.pk).update(break_glass=break_glass)
+    assert get_sqlstate(exc_info) == "RG011"
 
 
-def test_of_many_who_break_the_glass_at_once_one_does(allowed: Any) -> None:
-    deeds = [partial(lifecycle.open_glass, allowed.environment, by=allowed.rae, reason="x")] * 8
-    with racers(8) as crowd:
-        answers = crowd.together(*deeds)
-    assert (sum(map(bool, answers)), refusals(answers)) == (1, {"review_missing"})
+def test_concurrent_opens_create_one_session(enabled_team: Any) -> None:
+    actions = [partial(lifecycle.open_session, enabled_team.environment, by=enabled_team.rae, reason="x")] * 8
+    with race_pool(8) as crowd:
+        outcomes = crowd.run_simultaneously(*actions)
+    assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {"review_missing"})
     assert BreakGlass.objects.count() == 1
 
 
-def test_a_real_rollback_starts_alone_and_says_so(stage: Any) -> None:
-    Organisation.objects.filter(pk=stage.organisation.pk).update(break_glass_allowed=True)
-    stage.rae.organisation.refresh_from_db()
-    rollback = stage.propose()
-    question = rollback.question
-    told = {"content_hash": question.content_hash, "accepts": question.losses, "confirm": question.confirm}
-    start_alone.start_alone(question, by=stage.rae, reason="All are on a plane", **told)
+def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
+    Organisation.objects.filter(pk=scenario.organisation.pk).update(break_glass_allowed=True)
+    scenario.rae.organisation.refresh_from_db()
+    rollback = scenario.propose()
+    approval_request = rollback.question
+    fields = {
+        "content_hash": approval_request.content_hash,
+        "accepts": approval_request.losses,
+        "confirm": approval_request.confirm,
+    }
+    bypass.start_without_approval(approval_request, by=scenario.rae, reason="All are on a plane", **fields)
     rollback.refresh_from_db()
     assert rollback.state == "queued"
-    page = sign_in(stage.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Started without approval, by break-glass" in page
     assert "Must acknowledge" in page
-    assert {debt.person for debt in question.debts.all()} == {stage.ava, stage.cleo}
+    assert {acknowledgement.person for acknowledgement in approval_request.debts.all()} == {scenario.ava, scenario.cleo}
 
 
-def test_the_browser_asks_for_the_password_and_keeps_what_was_filled_in(allowed: Any, kind: str) -> None:
-    question = allowed.ask(url="/approvals/")
-    browser = sign_in(allowed.rae)
-    stale(browser)
-    form = {"content_hash": question.content_hash, "reason": "All are on a plane"}
-    answer = browser.post(f"/approvals/{question.pk}/break-glass/start/", form)
-    assert answer.status_code == 302
-    assert answer["Location"].startswith("/accounts/reauthenticate/?next=")
+def test_break_glass_requires_reauthentication_and_preserves_form(enabled_team: Any, kind: str) -> None:
+    approval_request = enabled_team.ask(url="/approvals/")
+    browser = sign_in(enabled_team.rae)
+    expire_recent_sign_in(browser)
+    form = {"content_hash": approval_request.content_hash, "reason": "All are on a plane"}
+    response = browser.post(f"/approvals/{approval_request.pk}/break-glass/start/", form)
+    assert response.status_code == 302
+    assert response["Location"].startswith("/accounts/reauthenticate/?next=")
     assert not BreakGlass.objects.exists()
-    assert "All are on a plane" in browser.get(f"/approvals/{question.pk}/break-glass/").content.decode()
+    assert "All are on a plane" in browser.get(f"/approvals/{approval_request.pk}/break-glass/").content.decode()
     assert browser.post("/accounts/reauthenticate/", {"password": PASSWORD}).status_code == 302
-    assert browser.post(f"/approvals/{question.pk}/break-glass/start/", form)["Location"] == "/approvals/"
-    assert BreakGlass.objects.get().person == allowed.rae
+    assert browser.post(f"/approvals/{approval_request.pk}/break-glass/start/", form)["Location"] == "/approvals/"
+    assert BreakGlass.objects.get().person == enabled_team.rae
 
 
-def test_no_token_acts_alone(allowed: Any) -> None:
-    question = allowed.ask()
-    client = program(allowed.rae, "read", "write", "approve", "admin")
-    answer = client.post(f"/api/v1/approvals/{question.pk}/break-glass")
-    assert (answer.status_code, answer.json()["code"]) == (403, "forbidden")
+def test_api_token_cannot_use_break_glass(enabled_team: Any) -> None:
+    approval_request = enabled_team.ask()
+    client = make_api_client(enabled_team.rae, "read", "write", "approve", "admin")
+    response = client.post(f"/api/v1/approvals/{approval_request.pk}/break-glass")
+    assert (response.status_code, response.json()["code"]) == (403, "forbidden")
     assert not BreakGlass.objects.exists()
 
 
-def test_programs_list_review_and_switch_it(allowed: Any, kind: str) -> None:
-    glass = start(allowed, allowed.ask())
-    client = program(allowed.ava, "write")
+def test_api_lists_reviews_and_disables_break_glass(enabled_team: Any, kind: str) -> None:
+    break_glass = start_with_break_glass(enabled_team, enabled_team.ask())
+    client = make_api_client(enabled_team.ava, "write")
     (item,) = client.get("/api/v1/break-glass").json()["items"]
-    assert (item["id"], item["reviewed_at"], len(item["started"])) == (str(glass.pk), None, 1)
-    path = f"/api/v1/break-glass/{glass.pk}/review"
-    assert program(allowed.rae, "write").post(path, {"review": "x"}, "application/json").status_code == 403
+    assert (item["id"], item["reviewed_at"], len(item["started"])) == (str(break_glass.pk), None, 1)
+    path = f"/api/v1/break-glass/{break_glass.pk}/review"
+    assert make_api_client(enabled_team.rae, "write").post(path, {"review": "x"}, "application/json").status_code == 403
     assert client.post(path, {"review": "Right"}, "application/json").json()["review"] == "Right"
     switch = "/api/v1/break-glass/permission"
     assert client.post(switch, {"allowed": False}, "application/json").status_code == 403
-    admin = program(PersonFactory(organisation=allowed.organisation, roles=["admin"]), "admin")
+    admin = make_api_client(PersonFactory(organisation=enabled_team.organisation, roles=["admin"]), "admin")
     assert admin.post(switch, {"allowed": False}, "application/json").json()["allowed"] is False
-    assert not Organisation.objects.get(pk=allowed.organisation.pk).break_glass_allowed
+    assert not Organisation.objects.get(pk=enabled_team.organisation.pk).break_glass_allowed
 
 
-def test_a_start_alone_that_meets_the_last_vote_starts_it_once(allowed: Any, kind: str) -> None:
-    """Whoever is first decides: then nobody was passed over, or the vote comes too late. Never both."""
-    met = {"alone": 0, "voted": 0}
-    with racers(2) as pair:
+def test_break_glass_racing_last_vote_grants_once(enabled_team: Any, kind: str) -> None:
+    """Exactly one of the two wins."""
+    win_counts = {"alone": 0, "voted": 0}
+    with race_pool(2) as pair:
         for number in range(9):
-            question = allowed.ask({"all_of": ["founder"]})
+            approval_request = enabled_team.ask({"all_of": ["founder"]})
             vote = partial(
-                questions.vote, question, by=allowed.ava, decision="approve", content_hash=question.content_hash
+                questions.vote,
+                approval_request,
+                by=enabled_team.ava,
+                decision="approve",
+                content_hash=approval_request.content_hash,
             )
-            alone, voted = pair.meet(number, partial(start, allowed, question), vote)
-            question.refresh_from_db()
-            assert (bool(alone), bool(voted)) in {(True, False), (False, True)}
-            assert question.state == "granted"
-            assert (question.break_glass_id is not None) == bool(alone) == question.debts.exists()
-            assert question.votes.filter(consumed_at=None).count() == 0
-            met["alone" if alone else "voted"] += 1
-            if alone:
-                assert voted.refused == "decided"
-                lifecycle.review(alone.value, by=allowed.cleo, text="Right")
-    assert min(met.values()) >= 2, met
+            start_outcome, vote_outcome = pair.run_interleaved(
+                number, partial(start_with_break_glass, enabled_team, approval_request), vote
+            )
+            approval_request.refresh_from_db()
+            assert (bool(start_outcome), bool(vote_outcome)) in {(True, False), (False, True)}
+            assert approval_request.state == "granted"
+            assert (
+                (approval_request.break_glass_id is not None) == bool(start_outcome) == approval_request.debts.exists()
+            )
+            assert approval_request.votes.filter(consumed_at=None).count() == 0
+            win_counts["alone" if start_outcome else "voted"] += 1
+            if start_outcome:
+                assert vote_outcome.error_code == "decided"
+                lifecycle.review(start_outcome.value, by=enabled_team.cleo, text="Right")
+    assert min(win_counts.values()) >= 2, win_counts

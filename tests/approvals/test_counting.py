@@ -1,4 +1,4 @@
-"""What Postgres counts at the instant of the deed, tried past every rule of Python."""
+"""Vote counting enforced by Postgres, tested by bypassing application checks."""
 
 from __future__ import annotations
 
@@ -16,242 +16,257 @@ from apps.accounts.models import Grant, Person, Role, Substitute, User
 from apps.approvals import events, permissions
 from apps.approvals.models import Question, Seat, Vote
 from apps.approvals.requests import lifecycle
-from apps.approvals.requests.expiry import close_overdue
-from apps.timeline.audit_log import SYSTEM, record
+from apps.approvals.requests.expiry import process_deadlines
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 
 
 @transaction.atomic
-def cast(question: Question, person: Person, seat: Seat, decision: str = "approve", role: str = "x") -> Vote:
-    """Write a vote past every rule of Python, and record it."""
+def insert_vote(
+    approval_request: Question, person: Person, slot: Seat, decision: str = "approve", role: str = "x"
+) -> Vote:
+    """Insert a vote with its audit event, bypassing application checks."""
     vote = Vote.objects.create(
-        organisation_id=question.organisation_id, question=question, seat=seat, person=person, decision=decision,
-        requester_id=question.requester_id, content_hash=question.content_hash, role=role,
-        expires_at=question.expires_at,
-    )  # fmt: skip
-    record(events.APPROVED, question, by=person, role="x", note="")
+        organisation_id=approval_request.organisation_id,
+        question=approval_request,
+        seat=slot,
+        person=person,
+        decision=decision,
+        requester_id=approval_request.requester_id,
+        content_hash=approval_request.content_hash,
+        role=role,
+        expires_at=approval_request.expires_at,
+    )
+    record_event(events.APPROVED, approval_request, by=person, role="x", note="")
     return vote
 
 
 @transaction.atomic
-def consume(question: Question) -> str:
-    """Let Postgres count and consume the votes; return the code it refuses with, or nothing."""
+def try_consume_votes(approval_request: Question) -> str:
+    """Call `consume_votes` and roll back. Return the SQLSTATE on failure, otherwise ""."""
     try:
         with transaction.atomic(), connection.cursor() as cursor:
             cursor.execute(
-                "SELECT consume_votes(%s, %s, %s)", [question.organisation_id, question.pk, question.content_hash]
+                "SELECT consume_votes(%s, %s, %s)",
+                [approval_request.organisation_id, approval_request.pk, approval_request.content_hash],
             )
-    except DatabaseError as refused:
-        return getattr(refused.__cause__, "sqlstate", "")
-    transaction.set_rollback(True)  # only asked: the votes stay as they are
+    except DatabaseError as error:
+        return getattr(error.__cause__, "sqlstate", "")
+    transaction.set_rollback(True)  # dry run: leave the votes unconsumed
     return ""
 
 
 @pytest.fixture
-def agreed(team: Any) -> Question:
-    """A question that both have agreed to, still open."""
-    question = team.ask()
-    for person, seat in zip((team.ava, team.cleo), question.seats.all(), strict=True):
-        cast(question, person, seat)
-    return question
+def fully_voted_request(team: Any) -> Question:
+    """An open approval request with both approving votes."""
+    approval_request = team.ask()
+    for person, slot in zip((team.ava, team.cleo), approval_request.seats.all(), strict=True):
+        insert_vote(approval_request, person, slot)
+    return approval_request
 
 
-def lose_the_right(team: Any) -> None:
-    """Take the right to approve from the role of founders, as an administrator does."""
+def revoke_approve_permission(team: Any) -> None:
+    """Revoke the approve permission from the founder role."""
     group = Role.objects.get(organisation=team.organisation, slug="founder").group
     GroupObjectPermission.objects.filter(group=group, permission__codename="approve").delete()
 
 
-LOSSES: list[Callable[[Any], Any]] = [
-    lose_the_right,
+REVOCATIONS: list[Callable[[Any], Any]] = [
+    revoke_approve_permission,
     lambda team: team.ava.holdings.all().delete(),
     lambda team: Person.objects.filter(pk=team.ava.pk).update(active=False),
     lambda team: User.objects.filter(people=team.ava).update(is_active=False),
 ]
 
 
-@pytest.mark.parametrize("loss", LOSSES, ids=["right", "role", "person", "account"])
-def test_a_vote_counts_with_what_its_person_has_now(team: Any, agreed: Question, loss: Callable[[Any], Any]) -> None:
-    assert consume(agreed) == ""
-    loss(team)
-    assert consume(agreed) == "RG018"
+@pytest.mark.parametrize("revoke", REVOCATIONS, ids=["right", "role", "person", "account"])
+def test_vote_stops_counting_when_voter_loses_eligibility(
+    team: Any, fully_voted_request: Question, revoke: Callable[[Any], Any]
+) -> None:
+    assert try_consume_votes(fully_voted_request) == ""
+    revoke(team)
+    assert try_consume_votes(fully_voted_request) == "RG018"
     team.ava.refresh_from_db()
-    again = team.ask()
-    assert not permissions.may_vote(Person.objects.get(pk=team.ava.pk), again, now=database_now())
+    new_request = team.ask()
+    assert not permissions.may_vote(Person.objects.get(pk=team.ava.pk), new_request, now=database_now())
 
 
-@pytest.mark.parametrize("loss", LOSSES, ids=["right", "role", "person", "account"])
-def test_whoever_leaves_frees_their_seat_for_the_next(team: Any, loss: Callable[[Any], Any]) -> None:
-    question = team.ask()
-    lifecycle.vote(question, by=team.ava, decision="approve", content_hash=question.content_hash)
-    loss(team)
-    close_overdue()
-    assert "Founder" in permissions.needed_roles(question)
-    told = Event.objects.filter(subject_id=str(question.pk)).order_by("seq").values_list("text", flat=True)
-    assert "Ava's approval as Founder no longer counts" in told[2]
-    assert "Rollback Portal reminded Founder and Client Success Lead" in told[3]
+@pytest.mark.parametrize("revoke", REVOCATIONS, ids=["right", "role", "person", "account"])
+def test_ineligible_voter_frees_slot(team: Any, revoke: Callable[[Any], Any]) -> None:
+    approval_request = team.ask()
+    lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
+    revoke(team)
+    process_deadlines()
+    assert "Founder" in permissions.format_needed_roles(approval_request)
+    event_texts = (
+        Event.objects.filter(subject_id=str(approval_request.pk)).order_by("seq").values_list("text", flat=True)
+    )
+    assert "Ava's approval as Founder no longer counts" in event_texts[2]
+    assert "Rollback Portal reminded Founder and Client Success Lead" in event_texts[3]
 
-    if loss is lose_the_right:
-        return  # and nobody has it any more
+    if revoke is revoke_approve_permission:
+        return  # no role holder can approve now
     flo = PersonFactory(organisation=team.organisation, name="Flo", roles=["founder"])
     for person in (flo, team.cleo):
-        lifecycle.vote(question, by=person, decision="approve", content_hash=question.content_hash)
-    question.refresh_from_db()
-    assert question.state == "granted"
+        lifecycle.vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
+    approval_request.refresh_from_db()
+    assert approval_request.state == "granted"
 
 
-def test_the_last_voter_is_counted_where_an_earlier_one_has_just_left(team: Any) -> None:
-    question = team.ask()
-    lifecycle.vote(question, by=team.ava, decision="approve", content_hash=question.content_hash)
+def test_last_vote_does_not_grant_after_earlier_voter_is_deactivated(team: Any) -> None:
+    approval_request = team.ask()
+    lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     Person.objects.filter(pk=team.ava.pk).update(active=False)
-    lifecycle.vote(question, by=team.cleo, decision="approve", content_hash=question.content_hash)
-    question.refresh_from_db()
-    assert (question.state, permissions.needed_roles(question)) == ("open", "Founder")
+    lifecycle.vote(approval_request, by=team.cleo, decision="approve", content_hash=approval_request.content_hash)
+    approval_request.refresh_from_db()
+    assert (approval_request.state, permissions.format_needed_roles(approval_request)) == ("open", "Founder")
 
 
-def test_an_administrator_who_deactivates_somebody_frees_their_seat_at_once(team: Any) -> None:
-    question = team.ask()
-    lifecycle.vote(question, by=team.ava, decision="approve", content_hash=question.content_hash)
+def test_deactivation_frees_slot_immediately(team: Any) -> None:
+    approval_request = team.ask()
+    lifecycle.vote(approval_request, by=team.ava, decision="approve", content_hash=approval_request.content_hash)
     deactivate_person(team.ava, by=SYSTEM)
-    assert "Founder" in permissions.needed_roles(question)
+    assert "Founder" in permissions.format_needed_roles(approval_request)
 
 
-def test_a_role_without_the_right_fills_no_seat(team: Any) -> None:
-    question = team.ask({"all_of": ["stakeholder"]})
+def test_role_without_permission_cannot_fill_slot(team: Any) -> None:
+    approval_request = team.ask({"all_of": ["stakeholder"]})
     sam = PersonFactory(organisation=team.organisation, name="Sam", roles=["stakeholder", "founder"])
-    cast(question, sam, question.seats.get())
-    assert consume(question) == "RG018"
-    answer = permissions.may_vote(sam, team.ask({"all_of": ["stakeholder"]}), now=database_now())
-    assert answer.because == "Stakeholder may not approve or reject here."
+    insert_vote(approval_request, sam, approval_request.seats.get())
+    assert try_consume_votes(approval_request) == "RG018"
+    permission = permissions.may_vote(sam, team.ask({"all_of": ["stakeholder"]}), now=database_now())
+    assert permission.reason == "Stakeholder may not approve or reject here."
 
 
-@pytest.mark.parametrize("right", ["approve_restores", "approve_destruction"])
-def test_another_right_needs_that_right(team: Any, right: str) -> None:
+@pytest.mark.parametrize("permission", ["approve_restores", "approve_destruction"])
+def test_vote_requires_permission_named_by_request(team: Any, permission: str) -> None:
     tess = PersonFactory(organisation=team.organisation, name="Tess", roles=["technical-lead"])
-    question = team.ask({"any_of": ["technical-lead", "cto"]}, right=right)
-    seat = question.seats.get()
-    assert permissions.seat_for(tess, question) is None
-    cast(question, tess, seat)
-    assert consume(question) == "RG018"
+    approval_request = team.ask({"any_of": ["technical-lead", "cto"]}, right=permission)
+    slot = approval_request.seats.get()
+    assert permissions.find_slot(tess, approval_request) is None
+    insert_vote(approval_request, tess, slot)
+    assert try_consume_votes(approval_request) == "RG018"
     cora = PersonFactory(organisation=team.organisation, name="Cora", roles=["cto"])
-    other = team.ask({"any_of": ["technical-lead", "cto"]}, right=right)
-    cast(other, cora, other.seats.get())
-    assert consume(other) == ""
+    other_request = team.ask({"any_of": ["technical-lead", "cto"]}, right=permission)
+    insert_vote(other_request, cora, other_request.seats.get())
+    assert try_consume_votes(other_request) == ""
 
 
 @pytest.fixture
-def local(team: Any) -> Person:
-    """Somebody whose role may approve in one environment only."""
+def scoped_approver(team: Any) -> Person:
+    """A person who may approve in one environment only."""
     role = Role.objects.create(organisation=team.organisation, slug="local", name="Local")
-    role.group = grants.make_group(role)
+    role.group = grants.create_group(role)
     role.save()
     Grant.objects.create(
         organisation=team.organisation, role=role, environment=team.environment, rights=["approve", "see"]
     )
-    grants.keep_in_step([role])
+    grants.sync_permissions([role])
     return PersonFactory(organisation=team.organisation, name="Lou", roles=["local"])
 
 
 @pytest.mark.parametrize("rule", [{"all_of": ["local"]}, {"any_of": ["local", "founder"]}], ids=["all", "any"])
-def test_a_right_in_one_environment_counts_only_there(team: Any, local: Person, rule: dict[str, Any]) -> None:
-    here, elsewhere = team.ask(rule), team.ask(rule, environment=None)
-    for question in (here, elsewhere):
-        cast(question, local, question.seats.get())
-    assert (consume(here), consume(elsewhere)) == ("", "RG018")
-    assert permissions.seat_for(local, team.ask(rule))
-    assert not permissions.seat_for(local, team.ask(rule, environment=None))
-    assert not permissions.seat_for(local, team.ask(rule, environment=None, service=team.environment.service))
+def test_environment_permission_counts_only_in_that_environment(
+    team: Any, scoped_approver: Person, rule: dict[str, Any]
+) -> None:
+    scoped_request, unscoped_request = team.ask(rule), team.ask(rule, environment=None)
+    for approval_request in (scoped_request, unscoped_request):
+        insert_vote(approval_request, scoped_approver, approval_request.seats.get())
+    assert (try_consume_votes(scoped_request), try_consume_votes(unscoped_request)) == ("", "RG018")
+    assert permissions.find_slot(scoped_approver, team.ask(rule))
+    assert not permissions.find_slot(scoped_approver, team.ask(rule, environment=None))
+    assert not permissions.find_slot(
+        scoped_approver, team.ask(rule, environment=None, service=team.environment.service)
+    )
 
 
-def test_an_empty_seat_is_for_anybody_with_the_right(team: Any) -> None:
-    question = team.ask()
+def test_slot_without_roles_accepts_any_permitted_voter(team: Any) -> None:
+    approval_request = team.ask()
     with transaction.atomic():
-        Seat.objects.create(organisation=team.organisation, question=question, position=3, roles=[])
-    assert permissions.seat_for(team.ada, question)
-    for person, seat in zip((team.ava, team.cleo, team.ada), question.seats.all(), strict=True):
-        cast(question, person, seat)
-    assert consume(question) == ""
+        Seat.objects.create(organisation=team.organisation, question=approval_request, position=3, roles=[])
+    assert permissions.find_slot(team.ada, approval_request)
+    for person, slot in zip((team.ava, team.cleo, team.ada), approval_request.seats.all(), strict=True):
+        insert_vote(approval_request, person, slot)
+    assert try_consume_votes(approval_request) == ""
     Role.objects.get(
         organisation=team.organisation, slug="technical-lead"
     ).group.groupobjectpermission_set.all().delete()
-    assert consume(question) == "RG018"
+    assert try_consume_votes(approval_request) == "RG018"
 
 
-def name_substitute(person: Person, slug: str) -> Substitute:
-    """Name somebody beforehand for a role."""
+def add_substitute(person: Person, slug: str) -> Substitute:
     role = Role.objects.get(organisation=person.organisation, slug=slug)
     return Substitute.objects.create(organisation=person.organisation, role=role, person=person)
 
 
-def test_a_substitute_counts_only_from_their_time_on(team: Any) -> None:
-    name_substitute(team.ada, "founder")
-    early = team.ask({"all_of": ["founder"]}, due_minutes=5)
-    cast(early, team.ada, early.seats.get())
-    assert consume(early) == "RG018"
-    late = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
-    cast(late, team.ada, late.seats.get())
-    assert consume(late) == ""
+def test_substitute_vote_counts_only_after_due_time(team: Any) -> None:
+    add_substitute(team.ada, "founder")
+    not_due_request = team.ask({"all_of": ["founder"]}, due_minutes=5)
+    insert_vote(not_due_request, team.ada, not_due_request.seats.get())
+    assert try_consume_votes(not_due_request) == "RG018"
+    overdue_request = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
+    insert_vote(overdue_request, team.ada, overdue_request.seats.get())
+    assert try_consume_votes(overdue_request) == ""
 
 
-def test_a_substitute_who_was_crossed_out_no_longer_counts(team: Any) -> None:
-    named = name_substitute(team.ada, "founder")
-    question = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
-    cast(question, team.ada, question.seats.get())
-    named.delete()
-    assert consume(question) == "RG018"
+def test_removed_substitute_vote_does_not_count(team: Any) -> None:
+    substitute = add_substitute(team.ada, "founder")
+    approval_request = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
+    insert_vote(approval_request, team.ada, approval_request.seats.get())
+    substitute.delete()
+    assert try_consume_votes(approval_request) == "RG018"
 
 
-def test_a_substitute_waits_for_their_time_and_is_told_when(team: Any) -> None:
-    name_substitute(team.ada, "founder")
-    question = team.ask(due_minutes=5)
-    answer = permissions.may_vote(team.ada, question, now=database_now())
-    assert answer.because.startswith("You may vote for Founder from ")
-    assert permissions.may_vote(team.ada, question, now=question.due_at)
-    assert not permissions.may_vote(team.ada, question, now=question.due_at - timedelta(milliseconds=1))
-    voted = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
-    vote = lifecycle.vote(voted, by=team.ada, decision="approve", content_hash=voted.content_hash)
-    assert (vote.role, voted.seats.get().pk) == ("founder", vote.seat_id)
+def test_early_substitute_is_denied_with_start_time(team: Any) -> None:
+    add_substitute(team.ada, "founder")
+    approval_request = team.ask(due_minutes=5)
+    permission = permissions.may_vote(team.ada, approval_request, now=database_now())
+    assert permission.reason.startswith("You may vote for Founder from ")
+    assert permissions.may_vote(team.ada, approval_request, now=approval_request.due_at)
+    assert not permissions.may_vote(team.ada, approval_request, now=approval_request.due_at - timedelta(milliseconds=1))
+    overdue_request = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
+    vote = lifecycle.vote(overdue_request, by=team.ada, decision="approve", content_hash=overdue_request.content_hash)
+    assert (vote.role, overdue_request.seats.get().pk) == ("founder", vote.seat_id)
 
 
-def test_nobody_can_antedate_a_vote(team: Any) -> None:
-    question = team.ask()
+def test_vote_cannot_be_backdated(team: Any) -> None:
+    approval_request = team.ask()
     before = database_now()
-    vote = cast(question, team.ava, question.seats.first())
+    vote = insert_vote(approval_request, team.ava, approval_request.seats.first())
     vote.refresh_from_db()
     assert vote.cast_at >= before
 
 
-def test_what_was_asked_stays_as_it_was(team: Any, agreed: Question) -> None:
+def test_request_slots_and_votes_are_immutable(team: Any, fully_voted_request: Question) -> None:
     changes: list[Callable[[], Any]] = [
-        lambda: Seat.objects.filter(question=agreed).update(roles=[]),
-        lambda: Seat.objects.filter(question=agreed).update(substitutes=[team.ada.pk]),
-        lambda: agreed.seats.first().delete(),
-        lambda: Vote.objects.filter(question=agreed).delete(),
-        lambda: Question.objects.filter(pk=agreed.pk).update(right="see"),
-        lambda: Question.objects.filter(pk=agreed.pk).update(environment=None),
-        lambda: Question.objects.filter(pk=agreed.pk).update(rule={}),
-        lambda: Question.objects.filter(pk=agreed.pk).update(confirm="x"),
+        lambda: Seat.objects.filter(question=fully_voted_request).update(roles=[]),
+        lambda: Seat.objects.filter(question=fully_voted_request).update(substitutes=[team.ada.pk]),
+        lambda: fully_voted_request.seats.first().delete(),
+        lambda: Vote.objects.filter(question=fully_voted_request).delete(),
+        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(right="see"),
+        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(environment=None),
+        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(rule={}),
+        lambda: Question.objects.filter(pk=fully_voted_request.pk).update(confirm="x"),
     ]
     for change in changes:
-        with pytest.raises(DatabaseError) as caught, transaction.atomic():
+        with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
             change()
-        assert getattr(caught.value.__cause__, "sqlstate", "") == "RG011"
+        assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG011"
 
 
-def test_a_person_is_counted_once_and_never_for_their_own_question(team: Any) -> None:
-    question = team.ask()
-    first, second = question.seats.all()
-    cast(question, team.ava, first)
+def test_person_cannot_vote_twice_or_on_own_request(team: Any) -> None:
+    approval_request = team.ask()
+    first_slot, second_slot = approval_request.seats.all()
+    insert_vote(approval_request, team.ava, first_slot)
     with pytest.raises(IntegrityError), transaction.atomic():
-        cast(question, team.ava, second)
+        insert_vote(approval_request, team.ava, second_slot)
     with pytest.raises(IntegrityError), transaction.atomic():
-        cast(question, team.rae, second)
+        insert_vote(approval_request, team.rae, second_slot)
 
 
-def test_a_second_account_is_a_second_person_only_with_an_address_of_its_own(team: Any) -> None:
-    """One person per account and address: the same account cannot become two people here."""
+def test_user_and_email_are_unique_per_organisation(team: Any) -> None:
     with pytest.raises(IntegrityError), transaction.atomic():
         Person.objects.create(
             organisation=team.organisation, user=team.ava.user, name="Ava again", email="other@example.com"
@@ -260,12 +275,18 @@ def test_a_second_account_is_a_second_person_only_with_an_address_of_its_own(tea
         Person.objects.create(organisation=team.organisation, name="Ava again", email=team.ava.email.upper())
 
 
-def test_nothing_is_recorded_without_a_deed(team: Any) -> None:
-    question = team.ask()
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
+def test_vote_without_audit_event_is_rejected(team: Any) -> None:
+    approval_request = team.ask()
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Vote.objects.create(
-            organisation_id=question.organisation_id, question=question, seat=question.seats.first(), person=team.ava,
-            requester_id=question.requester_id, content_hash=question.content_hash, decision="approve", role="founder",
-            expires_at=question.expires_at,
-        )  # fmt: skip
-    assert getattr(caught.value.__cause__, "sqlstate", "") == "RG012"
+            organisation_id=approval_request.organisation_id,
+            question=approval_request,
+            seat=approval_request.seats.first(),
+            person=team.ava,
+            requester_id=approval_request.requester_id,
+            content_hash=approval_request.content_hash,
+            decision="approve",
+            role="founder",
+            expires_at=approval_request.expires_at,
+        )
+    assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG012"

@@ -1,4 +1,4 @@
-"""Rules on their pages and for programs: who may, what is refused, and what is asked for once more."""
+"""Approval rule pages and API: permissions, validation and reauthentication."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ import pytest
 from django.test import Client
 
 from apps.approvals.models import Rule
-from apps.approvals.rule_lifecycle import make_rule
+from apps.approvals.rule_lifecycle import create_rule
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.conftest import program, sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
@@ -42,48 +42,54 @@ def post(client: Client, path: str, body: Any) -> Any:
     return client.post(f"/api/v1{path}", json.dumps(body), content_type="application/json")
 
 
-def test_an_administrator_makes_changes_and_retires_a_rule_on_its_page(ada: Any, portal: Any) -> None:
+def test_admin_creates_edits_and_retires_rule(ada: Any, portal: Any) -> None:
     browser = sign_in(ada)
-    filled = {
-        "name": "Two in production", "kinds": ["rollback.start"], "severities": ["P0"], "where": "portal/production",
-        "any_of": ["cto", "founder"], "needed": "2", "ladder": "5: cto\n10: founder, cto", "due_minutes": "5",
-    }  # fmt: skip
-    answer = browser.post("/rules/additions/", filled, follow=True)
-    assert "The rule “Two in production” holds from now on." in answer.content.decode()
+    form_data = {
+        "name": "Two in production",
+        "kinds": ["rollback.start"],
+        "severities": ["P0"],
+        "where": "portal/production",
+        "any_of": ["cto", "founder"],
+        "needed": "2",
+        "ladder": "5: cto\n10: founder, cto",
+        "due_minutes": "5",
+    }
+    response = browser.post("/rules/additions/", form_data, follow=True)
+    assert "The rule “Two in production” holds from now on." in response.content.decode()
     rule = Rule.objects.get(name="Two in production")
     assert (rule.environment, rule.demand) == (portal, {"all_of": [], "any_of": ["cto", "founder"], "needed": 2})
     assert rule.ladder == [{"minutes": 5, "roles": ["cto"]}, {"minutes": 10, "roles": ["founder", "cto"]}]
     page = browser.get(f"/rules/{rule.pk}/").content.decode()
     assert "5: cto\n10: founder, cto" in page
-    browser.post(f"/rules/{rule.pk}/changes/", {**filled, "needed": "1"})
+    browser.post(f"/rules/{rule.pk}/changes/", {**form_data, "needed": "1"})
     rule.refresh_from_db()
     assert rule.demand["needed"] == 1
-    answer = browser.post(f"/rules/{rule.pk}/retirement/", follow=True)
-    assert "decides nothing any more" in answer.content.decode()
+    response = browser.post(f"/rules/{rule.pk}/retirement/", follow=True)
+    assert "decides nothing any more" in response.content.decode()
     assert browser.get(f"/rules/{rule.pk}/").status_code == 404
 
 
-def test_an_old_sign_in_is_asked_for_the_password_and_keeps_what_was_filled_in(ada: Any, settings: Any) -> None:
+def test_stale_sign_in_requires_reauthentication_and_preserves_form(ada: Any, settings: Any) -> None:
     settings.ACCOUNT_REAUTHENTICATION_TIMEOUT = 0
     browser = sign_in(ada)
-    answer = browser.post("/rules/additions/", {"name": "Mine", "all_of": ["cto"]})
-    assert answer.status_code == 302
-    assert "/reauthenticate/" in answer["Location"]
+    response = browser.post("/rules/additions/", {"name": "Mine", "all_of": ["cto"]})
+    assert response.status_code == 302
+    assert "/reauthenticate/" in response["Location"]
     assert not Rule.objects.exists()
     assert 'value="Mine"' in browser.get("/rules/new/").content.decode()
 
 
-def test_what_makes_no_sense_is_told_at_its_field(ada: Any) -> None:
+def test_invalid_input_shows_field_error(ada: Any) -> None:
     browser = sign_in(ada)
-    answer = browser.post("/rules/additions/", {"name": "Mine", "needed": "2"})
-    assert answer.status_code == 422
-    assert "Say first out of which roles" in answer.content.decode()
-    answer = browser.post("/rules/additions/", {"name": "Mine", "ladder": "soon"})
-    assert "Write each line as minutes, a colon, and roles" in answer.content.decode()
+    response = browser.post("/rules/additions/", {"name": "Mine", "needed": "2"})
+    assert response.status_code == 422
+    assert "Say first out of which roles" in response.content.decode()
+    response = browser.post("/rules/additions/", {"name": "Mine", "ladder": "soon"})
+    assert "Write each line as minutes, a colon, and roles" in response.content.decode()
 
 
 def test_people_read_the_rules_and_only_administrators_change_them(team: Any, ada: Any, priya: Any) -> None:
-    rule = make_rule(team, by=ada, said=RESTORES)
+    rule = create_rule(team, by=ada, rule_input=RESTORES)
     browser = sign_in(priya)
     page = browser.get("/rules/").content.decode()
     assert "Restores" in page
@@ -96,30 +102,32 @@ def test_people_read_the_rules_and_only_administrators_change_them(team: Any, ad
     assert stella.get("/authority/").status_code == 403
 
 
-def test_rules_that_answer_differently_are_marked(team: Any, ada: Any, priya: Any) -> None:
-    make_rule(team, by=SYSTEM, said=RESTORES)
-    make_rule(team, by=SYSTEM, said={"name": "P0 starts at once", "severities": ["P0"]})
+def test_conflicting_rules_are_flagged(team: Any, ada: Any, priya: Any) -> None:
+    create_rule(team, by=SYSTEM, rule_input=RESTORES)
+    create_rule(team, by=SYSTEM, rule_input={"name": "P0 starts at once", "severities": ["P0"]})
     page = sign_in(priya).get("/rules/").content.decode()
     assert "Conflicting rules" in page
     assert "“Restores” decides then." in page
-    told = {one["name"]: one["disagrees_with"] for one in program(priya).get("/api/v1/rules").json()["items"]}
-    assert [one["decides"] for one in told["P0 starts at once"]] == ["Restores"]
+    conflicts = {
+        entry["name"]: entry["disagrees_with"] for entry in make_api_client(priya).get("/api/v1/rules").json()["items"]
+    }
+    assert [entry["decides"] for entry in conflicts["P0 starts at once"]] == ["Restores"]
 
 
-def test_programs_make_change_and_retire_rules(team: Any, ada: Any, portal: Any) -> None:
-    client = program(ada)
-    made = post(client, "/rules", {**RESTORES, "service": "portal", "environment": "production"})
-    assert made.status_code == 201, made.content
-    rule = made.json()
+def test_api_creates_edits_and_retires_rule(team: Any, ada: Any, portal: Any) -> None:
+    client = make_api_client(ada)
+    create_response = post(client, "/rules", {**RESTORES, "service": "portal", "environment": "production"})
+    assert create_response.status_code == 201, create_response.content
+    rule = create_response.json()
     assert (rule["all_of"], rule["service"], rule["environment"]) == (["cto"], "portal", "production")
     assert "CTO must approve." in rule["says"]
-    changed = post(client, f"/rules/{rule['id']}/changes", {**RESTORES, "any_of": ["founder"]})
-    assert changed.json()["any_of"] == ["founder"]
+    change_response = post(client, f"/rules/{rule['id']}/changes", {**RESTORES, "any_of": ["founder"]})
+    assert change_response.json()["any_of"] == ["founder"]
     assert client.get(f"/api/v1/rules/{rule['id']}").json() == {
-        k: v for k, v in changed.json().items() if k != "waits_for"
+        k: v for k, v in change_response.json().items() if k != "waits_for"
     }
-    retired = post(client, f"/rules/{rule['id']}/retirement", {})
-    assert retired.json()["active"] is False
+    retire_response = post(client, f"/rules/{rule['id']}/retirement", {})
+    assert retire_response.json()["active"] is False
     assert post(client, f"/rules/{rule['id']}/retirement", {}).status_code == 409
     assert client.get("/api/v1/rules?active=true").json()["items"] == []
 
@@ -136,20 +144,20 @@ def test_programs_make_change_and_retire_rules(team: Any, ada: Any, portal: Any)
         ({}, 422, "invalid"),
     ],
 )
-def test_programs_are_told_what_cannot_be_a_rule(ada: Any, body: Any, status: int, code: str) -> None:
+def test_api_rejects_invalid_rule(ada: Any, body: Any, status: int, code: str) -> None:
     ServiceFactory(organisation=OrganisationFactory(), slug="theirs")
-    answer = post(program(ada), "/rules", body)
-    assert (answer.status_code, answer.json()["code"]) == (status, code)
+    response = post(make_api_client(ada), "/rules", body)
+    assert (response.status_code, response.json()["code"]) == (status, code)
 
 
-def test_scopes_and_rights_are_asked_for(team: Any, ada: Any, priya: Any) -> None:
-    rule = make_rule(team, by=ada, said=RESTORES)
+def test_api_enforces_scopes_permissions_and_tenant_isolation(team: Any, ada: Any, priya: Any) -> None:
+    rule = create_rule(team, by=ada, rule_input=RESTORES)
     body = {**RESTORES, "name": "Another"}
-    assert post(program(ada, "read", "write", "approve"), "/rules", body).status_code == 403
-    assert post(program(priya), "/rules", body).status_code == 403
-    assert post(program(priya), f"/rules/{rule.pk}/retirement", {}).status_code == 403
+    assert post(make_api_client(ada, "read", "write", "approve"), "/rules", body).status_code == 403
+    assert post(make_api_client(priya), "/rules", body).status_code == 403
+    assert post(make_api_client(priya), f"/rules/{rule.pk}/retirement", {}).status_code == 403
     stranger = PersonFactory(organisation=OrganisationFactory(), roles=["admin"])
-    foreign = program(stranger).get(f"/api/v1/rules/{rule.pk}")
-    missing = program(stranger).get("/api/v1/rules/0195f0a0-0000-7000-8000-000000000000")
+    foreign = make_api_client(stranger).get(f"/api/v1/rules/{rule.pk}")
+    missing = make_api_client(stranger).get("/api/v1/rules/0195f0a0-0000-7000-8000-000000000000")
     assert (foreign.status_code, foreign.content) == (404, missing.content)
-    assert program(stranger).get("/api/v1/rules").json()["items"] == []
+    assert make_api_client(stranger).get("/api/v1/rules").json()["items"] == []

@@ -1,4 +1,4 @@
-"""A rule changes at the very moment when somebody asks by it, or answers what it decided: never by the old one."""
+"""Rule changes that race with an approval request or a vote."""
 
 from __future__ import annotations
 
@@ -9,25 +9,25 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Rule
-from apps.approvals.outdated_questions import refuse_outdated
+from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
 from apps.approvals.rule_lifecycle import change_rule
-from apps.approvals.rules.evaluation import Ruling, rule_for
+from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.conftest import Team
-from tests.racing import Racers
+from tests.racing import RacePool
 
 ROUNDS = 10
 KIND = "freeze.lift"
 
 
 @pytest.fixture(scope="module")
-def racers() -> Iterator[Racers]:
+def racers() -> Iterator[RacePool]:
     """Threads with connections of their own."""
-    crowd = Racers(2)
-    yield crowd
-    crowd.close()
+    pool = RacePool(2)
+    yield pool
+    pool.close()
 
 
 @pytest.fixture
@@ -40,51 +40,72 @@ def rule(team: Team) -> Rule:
     return Rule.objects.create(organisation=team.organisation, name="One", kinds=[KIND], demand={"all_of": ["founder"]})
 
 
-def ruling_for(team: Team) -> Ruling:
-    return rule_for(team.organisation, kind=KIND, environment=team.environment)
+def get_policy_decision(team: Team) -> PolicyDecision:
+    return evaluate_policy(team.organisation, kind=KIND, environment=team.environment)
 
 
 @transaction.atomic
-def ask(team: Team, ruling: Ruling) -> Question:
-    refuse_outdated(ruling, team.organisation)
-    return lifecycle.ask(
-        organisation=team.organisation, kind=KIND, title="Go on", url="/", subject=team.environment, content={},
-        requester=team.rae, environment=team.environment, **ruling.asked(),
-    )  # fmt: skip
+def request_approval(team: Team, policy_decision: PolicyDecision) -> Question:
+    require_current_decision(policy_decision, team.organisation)
+    return lifecycle.request_approval(
+        organisation=team.organisation,
+        kind=KIND,
+        title="Go on",
+        url="/",
+        subject=team.environment,
+        content={},
+        requester=team.rae,
+        environment=team.environment,
+        **policy_decision.as_request_kwargs(),
+    )
 
 
-def turn(rule: Rule, role: str) -> Rule:
-    return change_rule(rule, by=SYSTEM, said={"name": "One", "kinds": [KIND], "all_of": [role]})
+def set_required_role(rule: Rule, role: str) -> Rule:
+    return change_rule(rule, by=SYSTEM, rule_input={"name": "One", "kinds": [KIND], "all_of": [role]})
 
 
-def open_by_the_old_rule(team: Team, role: str) -> list[Question]:
-    found = Question.objects.filter(organisation=team.organisation, state="open").prefetch_related("seats")
-    return [question for question in found if [seat.roles for seat in question.seats.all()] != [[role]]]
+def list_stale_open_requests(team: Team, role: str) -> list[Question]:
+    open_requests = Question.objects.filter(organisation=team.organisation, state="open").prefetch_related("seats")
+    return [
+        approval_request
+        for approval_request in open_requests
+        if [slot.roles for slot in approval_request.seats.all()] != [[role]]
+    ]
 
 
-def test_nothing_is_asked_by_a_rule_that_changes_at_this_moment(team: Team, rule: Rule, racers: Racers) -> None:
+def test_concurrent_rule_change_leaves_no_stale_request(team: Team, rule: Rule, racers: RacePool) -> None:
     for number in range(ROUNDS):
         role = ("client-success-lead", "founder")[number % 2]
-        ruling = ruling_for(team)
-        asked, changed = racers.together(lambda made=ruling: ask(team, made), lambda to=role: turn(rule, to))
-        assert changed
-        assert asked or asked.refused == "stale_plan"
-        assert open_by_the_old_rule(team, role) == []
+        policy_decision = get_policy_decision(team)
+        request_outcome, change_outcome = racers.run_simultaneously(
+            lambda decision=policy_decision: request_approval(team, decision),
+            lambda new_role=role: set_required_role(rule, new_role),
+        )
+        assert change_outcome
+        assert request_outcome or request_outcome.error_code == "stale_plan"
+        assert list_stale_open_requests(team, role) == []
 
 
-def test_a_vote_and_a_change_of_its_rule_have_one_order(team: Team, rule: Rule, racers: Racers) -> None:
+def test_vote_and_rule_change_are_serialized(team: Team, rule: Rule, racers: RacePool) -> None:
     for number in range(ROUNDS):
         old, new = (("founder", team.ava), ("client-success-lead", team.cleo))[:: 1 if number % 2 == 0 else -1]
-        question = lifecycle.ask(
-            organisation=team.organisation, kind="test.question", title="Go on", url="/", subject=team.environment,
-            content={}, requester=team.rae, environment=team.environment, **ruling_for(team).asked(),
-        )  # fmt: skip
-        voted, changed = racers.together(
-            lambda about=question, who=old[1]: lifecycle.vote(
-                about, by=who, decision="approve", content_hash=about.content_hash
-            ),
-            lambda to=new[0]: turn(rule, to),
+        approval_request = lifecycle.request_approval(
+            organisation=team.organisation,
+            kind="test.question",
+            title="Go on",
+            url="/",
+            subject=team.environment,
+            content={},
+            requester=team.rae,
+            environment=team.environment,
+            **get_policy_decision(team).as_request_kwargs(),
         )
-        assert changed
-        question.refresh_from_db()
-        assert (question.state, bool(voted)) in {("granted", True), ("void", False)}
+        vote_outcome, change_outcome = racers.run_simultaneously(
+            lambda target=approval_request, voter=old[1]: lifecycle.vote(
+                target, by=voter, decision="approve", content_hash=target.content_hash
+            ),
+            lambda new_role=new[0]: set_required_role(rule, new_role),
+        )
+        assert change_outcome
+        approval_request.refresh_from_db()
+        assert (approval_request.state, bool(vote_outcome)) in {("granted", True), ("void", False)}

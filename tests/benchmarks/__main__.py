@@ -8,61 +8,61 @@ import subprocess
 import sys
 from collections.abc import Callable
 
-from tests.benchmarks.ground import Ground, ground
+from tests.benchmarks.stack import BenchmarkStack, benchmark_stack
 
-Given = argparse.Namespace
+Args = argparse.Namespace
 
 
-def _steps(ready: Ground, given: Given) -> None:
+def _run_steps(ready: BenchmarkStack, args: Args) -> None:
     from tests.benchmarks import steps
 
-    print(steps.table(steps.measure(ready, given.steps or 30, given.rounds)))
+    print(steps.format_table(steps.measure(ready, args.steps or 30, args.rounds)))
 
 
-def _profile(ready: Ground, given: Given) -> None:
+def _run_profile(ready: BenchmarkStack, args: Args) -> None:
     subprocess.run([sys.executable, "-m", "tests.benchmarks.cost"], env=ready.env, check=True)
 
 
-def _approve(ready: Ground, given: Given) -> None:
-    _set_up()
+def _run_approval(ready: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
     from tests.benchmarks import approval
 
-    print(approval.table(approval.measure(ready, given.rollbacks or 40)))
+    print(approval.format_table(approval.measure(ready, args.rollbacks or 40)))
 
 
-def _freeze(ready: Ground, given: Given) -> None:
-    _set_up()
+def _run_freeze(ready: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
     from tests.benchmarks import freezing
 
-    print(freezing.table(freezing.measure(ready, given.rollbacks or 12)))
+    print(freezing.format_table(freezing.measure(ready, args.rollbacks or 12)))
 
 
-def _hundred(ready: Ground, given: Given) -> None:
-    _set_up()
+def _run_hundred(ready: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
     from tests.benchmarks import hundred
 
-    print(hundred.table(hundred.measure(ready, given.rollbacks or 100, given.steps or 10, given.action)))
+    print(hundred.format_table(hundred.measure(ready, args.rollbacks or 100, args.steps or 10, args.action)))
 
 
-def _crowd(ready: Ground, given: Given) -> None:
-    _set_up()
+def _run_crowd(ready: BenchmarkStack, args: Args) -> None:
+    _set_up_django()
     from tests.benchmarks import crowd
 
-    print(crowd.table(crowd.measure(ready, given.readers, 5)))
+    print(crowd.format_table(crowd.measure(ready, args.readers, 5)))
 
 
-BENCHMARKS: dict[str, Callable[[Ground, Given], None]] = {
-    "steps": _steps,
-    "approve": _approve,
-    "freeze": _freeze,
-    "hundred": _hundred,
-    "crowd": _crowd,
-    "profile": _profile,
+BENCHMARKS: dict[str, Callable[[BenchmarkStack, Args], None]] = {
+    "steps": _run_steps,
+    "approve": _run_approval,
+    "freeze": _run_freeze,
+    "hundred": _run_hundred,
+    "crowd": _run_crowd,
+    "profile": _run_profile,
 }
 
 
-def _set_up() -> None:
-    """Let this process speak with the ground's database; each benchmark has a process of its own."""
+def _set_up_django() -> None:
+    """Initialise Django against the benchmark database; each benchmark runs in a separate process."""
     import django
 
     django.setup()
@@ -72,24 +72,24 @@ def _set_up() -> None:
 
 
 def main() -> None:
-    """Run what was asked for."""
-    asked = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
-    asked.add_argument("what", choices=[*BENCHMARKS, "all"])
-    asked.add_argument("--steps", type=int, help="steps of each rollback")
-    asked.add_argument("--rounds", type=int, default=15, help="runs of each contestant of `steps`")
-    asked.add_argument("--rollbacks", type=int, help="how many rollbacks")
-    asked.add_argument("--readers", type=int, default=1000, help="`crowd`: how many watch")
-    asked.add_argument("--action", default="second", help="`hundred`: nothing, or second (a provider that takes one)")
-    given = asked.parse_args()
-    if given.what == "all":
+    """Run the selected benchmark."""
+    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks", description=__doc__)
+    parser.add_argument("what", choices=[*BENCHMARKS, "all"])
+    parser.add_argument("--steps", type=int, help="steps of each rollback")
+    parser.add_argument("--rounds", type=int, default=15, help="runs of each contestant of `steps`")
+    parser.add_argument("--rollbacks", type=int, help="how many rollbacks")
+    parser.add_argument("--readers", type=int, default=1000, help="`crowd`: how many watch")
+    parser.add_argument("--action", default="second", help="`hundred`: nothing, or second (a provider that takes one)")
+    args = parser.parse_args()
+    if args.what == "all":
         for name in ("steps", "approve", "freeze", "hundred", "crowd"):
             subprocess.run([sys.executable, "-m", "tests.benchmarks", name], check=True)
         return
-    with ground() as ready:
+    with benchmark_stack() as stack:
         print(f"\n{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, Postgres with fsync on", flush=True)
-        BENCHMARKS[given.what](ready, given)
-        if complaints := ready.complaints():
-            print(f"{len(complaints)} complaints in the logs; the first: {complaints[0]}")
+        BENCHMARKS[args.what](stack, args)
+        if log_errors := stack.list_log_errors():
+            print(f"{len(log_errors)} complaints in the logs; the first: {log_errors[0]}")
 
 
 if __name__ == "__main__":

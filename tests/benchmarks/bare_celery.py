@@ -22,7 +22,7 @@ app.conf.update(
     }
 )
 app.conf.update(task_default_queue="bare", task_routes=None)
-_bell = redis.Redis.from_url(os.environ["REDIS_URL"])
+_redis_client = redis.Redis.from_url(os.environ["REDIS_URL"])
 
 
 @shared_task(name="bare.nothing")
@@ -32,8 +32,8 @@ def nothing() -> None:
 
 @shared_task(name="bare.ring")
 def ring(name: str) -> None:
-    """Say that the chain has come to its end."""
-    _bell.lpush(name, "done")
+    """Signal that the chain has finished."""
+    _redis_client.lpush(name, "done")
 
 
 app.set_default()

@@ -1,7 +1,7 @@
-"""Who runs N steps that do nothing, each in a process of its own: our engine, DBOS, a bare Celery chain, a bare loop.
+"""Runners for N no-op steps, one process each: the engine, DBOS, a bare Celery chain and a bare loop.
 
-`python -m tests.benchmarks.contestants NAME` makes itself ready, says so, and then answers every number of steps on its
-input with the seconds they took, and how many of them this process was at work itself.
+`python -m tests.benchmarks.contestants NAME` prints "ready", then reads step counts from stdin and prints wall-clock
+and CPU seconds for each.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from collections.abc import Callable
 from functools import partial
 
 
-class Watch:
-    """Takes the time of a block: `wall` on the clock, `own` at work in this process."""
+class Stopwatch:
+    """Times a block: `wall` is wall-clock time and `own` is this process's CPU time."""
 
-    def __enter__(self) -> Watch:
+    def __enter__(self) -> Stopwatch:
         self.wall, self.own = time.perf_counter(), time.process_time()
         return self
 
@@ -25,10 +25,10 @@ class Watch:
         self.wall, self.own = time.perf_counter() - self.wall, time.process_time() - self.own
 
 
-Run = Callable[[int], Watch]
+Run = Callable[[int], Stopwatch]
 
 
-def engine() -> Run:
+def make_engine_runner() -> Run:
     """The product: an approved rollback, advanced as a worker does. Planning and approval are not part of the time."""
     import django
 
@@ -41,26 +41,26 @@ def engine() -> Run:
     team = Team.make()
     revisions = {}
 
-    def run(steps: int) -> Watch:
+    def run(steps: int) -> Stopwatch:
         revision = revisions.get(steps) or revisions.setdefault(steps, team.playbook(steps))
         rollback = team.propose(revision)
         team.approve(rollback)
-        with Watch() as took:
+        with Stopwatch() as timer:
             while rollback.state not in {"succeeded", "failed", "needs_operator"}:
                 product.advance(rollback.pk)
                 rollback.refresh_from_db(fields=["state"])
         assert rollback.state == "succeeded", rollback.state
         assert rollback.attempts.filter(state="succeeded").count() == steps
-        return took
+        return timer
 
     return run
 
 
-def dbos(parts: int = 1) -> Run:
-    """DBOS: a workflow of N steps, each of whose results is kept before the next begins.
+def make_dbos_runner(parts: int = 1) -> Run:
+    """DBOS: a workflow of N steps, each checkpointed before the next begins.
 
-    A step that only keeps its result is done again after a crash. Who must not do anything twice gives it three
-    `parts`: what is about to be done, what was answered, and whether it holds.
+    A single checkpoint is re-executed after a crash. At-most-once execution needs three `parts`: intent, response and
+    verification.
     """
     from dbos import DBOS
 
@@ -84,66 +84,70 @@ def dbos(parts: int = 1) -> Run:
 
     DBOS.launch()
 
-    def run(steps: int) -> Watch:
-        with Watch() as took:
+    def run(steps: int) -> Stopwatch:
+        with Stopwatch() as timer:
             assert chain(steps) == parts * steps * (steps - 1) // 2
-        return took
+        return timer
 
     return run
 
 
-def celery() -> Run:
-    """A bare Celery chain through Valkey and a worker of its own; keeps nothing. The last task rings a bell."""
+def make_celery_runner() -> Run:
+    """A bare Celery chain through Valkey and a dedicated worker, without persistence."""
     import redis
     from celery import chain
 
     from tests.benchmarks.bare_celery import nothing, ring
 
-    bell = redis.Redis.from_url(os.environ["REDIS_URL"])
+    redis_client = redis.Redis.from_url(os.environ["REDIS_URL"])
 
-    def run(steps: int) -> Watch:
+    def run(steps: int) -> Stopwatch:
         name = f"bell-{uuid.uuid4()}"
-        with Watch() as took:
+        with Stopwatch() as timer:
             chain(*(nothing.si() for _ in range(steps - 1)), ring.si(name)).apply_async()
-            assert bell.blpop([name], timeout=60), "the chain did not end within a minute"
-        return took
+            assert redis_client.blpop([name], timeout=60), "the chain did not end within a minute"
+        return timer
 
     run(2)  # the worker is there
     return run
 
 
-def loop() -> Run:
-    """The least that is durable: what is about to be done is committed, then what became of it."""
+def make_loop_runner() -> Run:
+    """The minimal durable loop: commit the intent, then the outcome."""
     import psycopg
 
-    line = psycopg.connect(os.environ["BENCH_OWNER_URL"], autocommit=True)
-    line.execute("CREATE TABLE bare_loop (run uuid, step int, state text, PRIMARY KEY (run, step))")
+    db_connection = psycopg.connect(os.environ["BENCH_OWNER_URL"], autocommit=True)
+    db_connection.execute("CREATE TABLE bare_loop (run uuid, step int, state text, PRIMARY KEY (run, step))")
 
-    def run(steps: int) -> Watch:
+    def run(steps: int) -> Stopwatch:
         name = uuid.uuid4()
-        with Watch() as took:
+        with Stopwatch() as timer:
             for step in range(steps):
-                line.execute("INSERT INTO bare_loop VALUES (%s, %s, 'intended')", [name, step])
-                line.execute("UPDATE bare_loop SET state = 'done' WHERE run = %s AND step = %s", [name, step])
-        return took
+                db_connection.execute("INSERT INTO bare_loop VALUES (%s, %s, 'intended')", [name, step])
+                db_connection.execute("UPDATE bare_loop SET state = 'done' WHERE run = %s AND step = %s", [name, step])
+        return timer
 
     return run
 
 
 CONTESTANTS: dict[str, Callable[[], Run]] = {
-    "engine": engine, "dbos": dbos, "dbos-never-twice": partial(dbos, 3), "celery": celery, "loop": loop,
-}  # fmt: skip
+    "engine": make_engine_runner,
+    "dbos": make_dbos_runner,
+    "dbos-never-twice": partial(make_dbos_runner, 3),
+    "celery": make_celery_runner,
+    "loop": make_loop_runner,
+}
 
 
 def main(name: str) -> None:
-    """Answer until the input ends."""
+    """Run each step count from stdin until EOF."""
     run = CONTESTANTS[name]()
-    answers, sys.stdout = sys.stdout, sys.stderr  # whatever else is printed is no answer
-    print("ready", file=answers, flush=True)
-    for asked in sys.stdin:
-        took = run(int(asked))
-        print(took.wall, took.own, file=answers, flush=True)
-    answers.flush()
+    output, sys.stdout = sys.stdout, sys.stderr  # keep other output off the result stream
+    print("ready", file=output, flush=True)
+    for step_count in sys.stdin:
+        timer = run(int(step_count))
+        print(timer.wall, timer.own, file=output, flush=True)
+    output.flush()
     os._exit(0)  # their threads need not be waited for
 
 

@@ -21,13 +21,13 @@ from typing import Any
 from django.db import connection
 
 from apps.timeline.audit.batch import Batch, Statement
-from apps.timeline.audit.pipeline import Post
+from apps.timeline.audit.pipeline import TransactionPipeline
 
 STEPS = 30
 
 
-class Cost:
-    """Counts what the engine asks of Postgres, each statement under the function that asked."""
+class QueryProfiler:
+    """Counts and times the engine's SQL statements by calling function."""
 
     def __init__(self) -> None:
         self.statements: Counter[str] = Counter()
@@ -38,17 +38,17 @@ class Cost:
         self.texts: Counter[str] = Counter()
         self.text_seconds: defaultdict[str, float] = defaultdict(float)
 
-    def __call__(self, execute: Callable[..., Any], sql: str, *rest: Any) -> Any:
+    def __call__(self, execute: Callable[..., Any], sql: str, *args: Any) -> Any:
         """Time one statement; one outside a transaction that writes is a commit too."""
-        phase, began = _phase(), time.perf_counter()
+        phase, started_at = _get_current_phase(), time.perf_counter()
         try:
-            return execute(sql, *rest)
+            return execute(sql, *args)
         finally:
-            took = time.perf_counter() - began
+            elapsed = time.perf_counter() - started_at
             self.statements[phase] += 1
-            self.seconds[phase] += took
-            self.texts[_short(sql)] += 1
-            self.text_seconds[_short(sql)] += took
+            self.seconds[phase] += elapsed
+            self.texts[_abbreviate_sql(sql)] += 1
+            self.text_seconds[_abbreviate_sql(sql)] += elapsed
             if not connection.in_atomic_block and sql.lstrip()[:6].upper() in {"UPDATE", "INSERT", "DELETE"}:
                 self.commits[f"{phase} (autocommit)"] += 1
 
@@ -58,46 +58,46 @@ class Cost:
         commit = connection._commit
 
         def timed() -> None:
-            phase, began = _phase(), time.perf_counter()
+            phase, started_at = _get_current_phase(), time.perf_counter()
             connection.connection.execute("SET CONSTRAINTS ALL IMMEDIATE")
-            judged = time.perf_counter()
+            constraints_checked_at = time.perf_counter()
             commit()
             self.commits[phase] += 1
-            self.rules_seconds[phase] += judged - began
-            self.commit_seconds[phase] += time.perf_counter() - judged
+            self.rules_seconds[phase] += constraints_checked_at - started_at
+            self.commit_seconds[phase] += time.perf_counter() - constraints_checked_at
 
-        send = Post.send
+        send = TransactionPipeline.send
 
-        def sent(post: Post, first: Statement, batch: Batch, *told: Any) -> None:
-            phase, began = _phase(), time.perf_counter()
-            send(post, first, batch, *told)
-            texts = [first[0], *(sql for sql, _ in batch.statements())]
+        def sent(post: TransactionPipeline, first: Statement, batch: Batch, *args: Any) -> None:
+            phase, started_at = _get_current_phase(), time.perf_counter()
+            send(post, first, batch, *args)
+            texts = [first[0], *(sql for sql, _ in batch.iter_statements())]
             self.statements[phase] += len(texts)
-            self.texts.update(map(_short, texts))
-            self.seconds[phase] += time.perf_counter() - began
+            self.texts.update(map(_abbreviate_sql, texts))
+            self.seconds[phase] += time.perf_counter() - started_at
             self.commits[phase] += 1
 
         connection._commit = timed
-        Post.send = sent  # type: ignore[method-assign]
+        TransactionPipeline.send = sent  # type: ignore[method-assign]
         try:
             with connection.execute_wrapper(self):
                 yield
         finally:
-            Post.send = send  # type: ignore[method-assign]
+            TransactionPipeline.send = send  # type: ignore[method-assign]
             del connection._commit
 
-    def table(self, steps: int) -> str:
-        """Write everything per step."""
+    def format_table(self, steps: int) -> str:
+        """Format the per-step metrics as Markdown tables."""
         lines = ["| phase | statements | ms | commits | their rules, ms | ms |", "|---|---|---|---|---|---|"]
-        for phase in sorted({*self.statements, *self.commits}, key=lambda one: -self.seconds[one]):
-            figures = [self.statements[phase], self.seconds[phase] * 1000, self.commits[phase]]
-            figures += [self.rules_seconds[phase] * 1000, self.commit_seconds[phase] * 1000]
-            lines.append("| " + " | ".join([phase, *(f"{figure / steps:.2f}" for figure in figures)]) + " |")
+        for phase in sorted({*self.statements, *self.commits}, key=lambda entry: -self.seconds[entry]):
+            metrics = [self.statements[phase], self.seconds[phase] * 1000, self.commits[phase]]
+            metrics += [self.rules_seconds[phase] * 1000, self.commit_seconds[phase] * 1000]
+            lines.append("| " + " | ".join([phase, *(f"{metric / steps:.2f}" for metric in metrics)]) + " |")
         sums = [self.statements.total(), sum(self.seconds.values()) * 1000, self.commits.total()]
         sums += [sum(self.rules_seconds.values()) * 1000, sum(self.commit_seconds.values()) * 1000]
-        lines.append("| all | " + " | ".join(f"{one / steps:.2f}" for one in sums) + " |")
+        lines.append("| all | " + " | ".join(f"{entry / steps:.2f}" for entry in sums) + " |")
         lines += ["", "| statement | per step | ms each | ms per step |", "|---|---|---|---|"]
-        for text, count in sorted(self.texts.items(), key=lambda one: (-self.text_seconds[one[0]], -one[1]))[:30]:
+        for text, count in sorted(self.texts.items(), key=lambda entry: (-self.text_seconds[entry[0]], -entry[1]))[:30]:
             seconds = self.text_seconds[text]
             lines.append(
                 f"| {text} | {count / steps:.2f} | {seconds * 1000 / count:.2f} | {seconds * 1000 / steps:.2f} |"
@@ -105,7 +105,7 @@ class Cost:
         return "\n".join(lines)
 
 
-def _phase() -> str:
+def _get_current_phase() -> str:
     frame = sys._getframe(1)
     while frame is not None:
         path = frame.f_code.co_filename
@@ -115,13 +115,13 @@ def _phase() -> str:
     return "elsewhere"
 
 
-def _short(sql: str) -> str:
-    words = " ".join(sql.split())
-    before, _, after = words.partition(" FROM ")
-    return (f"SELECT … FROM {after}" if words.startswith("SELECT") and after else before)[:90].replace("|", "¦")
+def _abbreviate_sql(sql: str) -> str:
+    normalised = " ".join(sql.split())
+    before, _, after = normalised.partition(" FROM ")
+    return (f"SELECT … FROM {after}" if normalised.startswith("SELECT") and after else before)[:90].replace("|", "¦")
 
 
-def _server_seconds() -> float:
+def _get_postgres_cpu_seconds() -> float:
     """Return the processor time that this connection's server process has used (Linux, same machine)."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_backend_pid()")
@@ -130,7 +130,7 @@ def _server_seconds() -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def _run(run: Callable[[], None], rows: int) -> str:
+def _profile_call(run: Callable[[], None], rows: int) -> str:
     profile, out = cProfile.Profile(), io.StringIO()
     profile.runcall(run)
     for order in ("tottime", "cumtime"):
@@ -151,26 +151,29 @@ def main() -> None:
     team = Team.make()
     revision = team.playbook(STEPS)
 
-    def approved() -> Any:
+    def create_approved_rollback() -> Any:
         rollback = team.propose(revision)
         team.approve(rollback)
         return rollback
 
-    loop.advance(approved().pk)
-    rollbacks = [approved() for _ in range(5)]
-    own, served = time.process_time(), _server_seconds()
+    loop.advance(create_approved_rollback().pk)
+    rollbacks = [create_approved_rollback() for _ in range(5)]
+    python_cpu, postgres_cpu = time.process_time(), _get_postgres_cpu_seconds()
     for rollback in rollbacks:
         loop.advance(rollback.pk)
-    own, served = (time.process_time() - own) * 200 / STEPS, (_server_seconds() - served) * 200 / STEPS
-    print(f"processor time per step: {own:.1f} ms ours, {served:.1f} ms Postgres'")
-    rollback, cost = approved(), Cost()
-    began = time.perf_counter()
+    python_cpu, postgres_cpu = (
+        (time.process_time() - python_cpu) * 200 / STEPS,
+        (_get_postgres_cpu_seconds() - postgres_cpu) * 200 / STEPS,
+    )
+    print(f"processor time per step: {python_cpu:.1f} ms ours, {postgres_cpu:.1f} ms Postgres'")
+    rollback, cost = create_approved_rollback(), QueryProfiler()
+    started_at = time.perf_counter()
     with cost.counting():
         loop.advance(rollback.pk)
-    print(f"{(time.perf_counter() - began) * 1000 / STEPS:.1f} ms per step while counting\n")
-    print(cost.table(STEPS))
-    rollback = approved()
-    print(_run(lambda: loop.advance(rollback.pk), 40))
+    print(f"{(time.perf_counter() - started_at) * 1000 / STEPS:.1f} ms per step while counting\n")
+    print(cost.format_table(STEPS))
+    rollback = create_approved_rollback()
+    print(_profile_call(lambda: loop.advance(rollback.pk), 40))
     rollback.refresh_from_db()
     assert rollback.state == "succeeded", rollback.state
 

@@ -1,4 +1,4 @@
-"""A thousand people watch one incident: how long news takes to reach them all, beside nginx with nchan."""
+"""Fan-out latency of an incident update to a thousand stream readers, compared with nginx and nchan."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ from apps.communications.status_page.live import NEWEST_FIRST
 from apps.communications.updates.lifecycle import post_update
 from apps.timeline.live.stream import RENDERERS
 from rollback_portal.instance import children
-from rollback_portal.instance.environment import Door
+from rollback_portal.instance.environment import ListenAddress
 from tests.accounts.factories import PersonFactory
 from tests.benchmarks import fan_out
-from tests.benchmarks.crew import percentile, said, until
-from tests.benchmarks.ground import Ground
+from tests.benchmarks.helpers import format_latencies, percentile, wait_until
+from tests.benchmarks.stack import BenchmarkStack
 from tests.incidents.factories import IncidentFactory
 
 PORT, NCHAN_PORT = 18473, 18474
-SETTLED = 1.0  # seconds between two updates, so that each meets a calm web process
+SETTLE_SECONDS = 1.0  # seconds between two updates, so that each meets a calm web process
 
 
 @dataclass
-class Figures:
+class FanOutMetrics:
     """Seconds; each round has one list with a figure per reader."""
 
     from_commit: list[list[float]]
@@ -45,127 +45,127 @@ class Figures:
     megabytes: float
 
 
-class Crowd:
+class ReaderProcess:
     """The readers' process."""
 
     def __init__(self, port: int, path: str, count: int) -> None:
         command = [sys.executable, "-m", "tests.benchmarks.crowd_readers", str(port), path, str(count)]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.waits = self._answer()
+        self.waits = self._read_reply()
 
-    def ask(self, line: str) -> None:
-        """Tell it something."""
+    def send_command(self, line: str) -> None:
         assert self.process.stdin
         self.process.stdin.write(f"{line}\n")
         self.process.stdin.flush()
 
-    def expect(self, word: str) -> None:
-        """Let everybody look for a word, and return when they do."""
-        self.ask(f"expect {word}")
+    def expect(self, marker: str) -> None:
+        """Make all readers watch for a marker, and wait until they are ready."""
+        self.send_command(f"expect {marker}")
         assert self.process.stdout
         assert self.process.stdout.readline() == "ready\n"
 
-    def seen(self) -> list[float]:
-        """Return when each saw it."""
-        return self._answer()
+    def get_received_times(self) -> list[float]:
+        """Return when each reader received the marker."""
+        return self._read_reply()
 
-    def storm(self) -> list[float]:
-        """Let everybody come anew at once; returns how long each waited."""
-        self.ask("storm")
-        return self._answer()
+    def reconnect_all(self) -> list[float]:
+        """Reconnect all readers simultaneously and return each reader's wait."""
+        self.send_command("storm")
+        return self._read_reply()
 
-    def leave(self) -> None:
-        """End it."""
-        self.ask("leave")
+    def stop(self) -> None:
+        self.send_command("leave")
         self.process.wait(10)
 
-    def _answer(self) -> list[float]:
+    def _read_reply(self) -> list[float]:
         assert self.process.stdout
-        found: list[float] = json.loads(self.process.stdout.readline())
-        return found
+        timings: list[float] = json.loads(self.process.stdout.readline())
+        return timings
 
 
-def measure(ground: Ground, readers: int, rounds: int) -> Figures:
-    """Post an update so many times while everybody watches."""
-    notes = ground.places.run / "frames"
-    notes.touch()
-    ours = _connections()
-    _serve(ground, notes)
+def measure(stack: BenchmarkStack, readers: int, rounds: int) -> FanOutMetrics:
+    """Post `rounds` updates while all readers are connected."""
+    frame_log = stack.places.run / "frames"
+    frame_log.touch()
+    baseline_connections = _count_db_connections()
+    _start_web_server(stack, frame_log)
     incident = IncidentFactory()
     rae = PersonFactory(organisation=incident.organisation, roles=["incident-commander"])
-    link = shared_links.share(incident, by=rae, audience="public")
-    word = shared_links.word_of(link)
-    crowd = Crowd(PORT, f"/s/{word}/stream?as=page", readers)
+    link = shared_links.create_link(incident, by=rae, audience="public")
+    link_token = shared_links.get_token(link)
+    crowd = ReaderProcess(PORT, f"/s/{link_token}/stream?as=page", readers)
     assert len(crowd.waits) == readers, f"only {len(crowd.waits)} of {readers} came in"
     from_commit, from_ready = [], []
     for number in range(rounds):
-        committed, ready, seen = _tell(crowd, incident, rae, notes, f"told-{number}")
-        assert len(seen) == readers, f"{readers - len(seen)} never heard of it"
-        from_commit.append([at - committed for at in seen])
-        from_ready.append([at - ready for at in seen])
-    connections, megabytes = _connections() - ours, _megabytes(ground.pid("web"))
-    storm = crowd.storm()
-    crowd.leave()
+        committed_at, ready_at, received_times = _publish_update(crowd, incident, rae, frame_log, f"told-{number}")
+        assert len(received_times) == readers, f"{readers - len(received_times)} never heard of it"
+        from_commit.append([received_at - committed_at for received_at in received_times])
+        from_ready.append([received_at - ready_at for received_at in received_times])
+    connections, megabytes = _count_db_connections() - baseline_connections, _get_pss_megabytes(stack.pid("web"))
+    storm = crowd.reconnect_all()
+    crowd.stop()
     assert len(storm) == readers, f"{readers - len(storm)} did not come back"
     render = RENDERERS[NEWEST_FIRST].render
     assert render
     body = render(str(incident.pk), "public").encode()
-    nchan = _beside(ground, body, readers, rounds) if fan_out.there() else []
-    return Figures(from_commit, from_ready, nchan, storm, readers, connections, megabytes)
+    nchan = _measure_nchan(stack, body, readers, rounds) if fan_out.ensure_installed() else []
+    return FanOutMetrics(from_commit, from_ready, nchan, storm, readers, connections, megabytes)
 
 
-def _serve(ground: Ground, notes: Path) -> None:
-    web = children.web(Door("127.0.0.1", PORT, "up"), {**ground.env, "CROWD_NOTES": str(notes)})
+def _start_web_server(stack: BenchmarkStack, frame_log: Path) -> None:
+    web = children.build_web(ListenAddress("127.0.0.1", PORT, "up"), {**stack.env, "CROWD_NOTES": str(frame_log)})
     command = tuple(
         "tests.benchmarks.crowd_web:application" if ":application" in word else word for word in web.command
     )
-    ground.start(replace(web, command=command))
-    until(_alive, 60, every=0.2)
+    stack.start(replace(web, command=command))
+    wait_until(_is_healthy, 60, interval=0.2)
 
 
-def _alive() -> bool:
+def _is_healthy() -> bool:
     try:
-        with urlopen(f"http://127.0.0.1:{PORT}/healthz", timeout=2) as answer:  # our own
-            return bool(answer.status == 200)
+        with urlopen(f"http://127.0.0.1:{PORT}/healthz", timeout=2) as response:  # our own
+            return bool(response.status == 200)
     except OSError:
         return False
 
 
-def _tell(crowd: Crowd, incident: Any, by: Any, notes: Path, word: str) -> tuple[float, float, list[float]]:
-    time.sleep(SETTLED)  # between two updates people write, and the web process is calm
-    crowd.expect(word)
-    before = len(notes.read_text().splitlines())
-    post_update(incident, by=by, audience="public", text=f"We are looking into it: {word}.")
-    committed = time.time()
-    seen = crowd.seen()
-    return committed, float(notes.read_text().splitlines()[before]), seen
+def _publish_update(
+    crowd: ReaderProcess, incident: Any, by: Any, frame_log: Path, marker: str
+) -> tuple[float, float, list[float]]:
+    time.sleep(SETTLE_SECONDS)  # between two updates people write, and the web process is calm
+    crowd.expect(marker)
+    before = len(frame_log.read_text().splitlines())
+    post_update(incident, by=by, audience="public", text=f"We are looking into it: {marker}.")
+    committed_at = time.time()
+    received_times = crowd.get_received_times()
+    return committed_at, float(frame_log.read_text().splitlines()[before]), received_times
 
 
-def _beside(ground: Ground, body: bytes, readers: int, rounds: int) -> list[list[float]]:
+def _measure_nchan(stack: BenchmarkStack, body: bytes, readers: int, rounds: int) -> list[list[float]]:
     """Send the same bytes through nchan to as many readers."""
-    folder = ground.places.run / "nchan"
+    folder = stack.places.run / "nchan"
     folder.mkdir()
-    found = []
-    with fan_out.nchan(folder, NCHAN_PORT), _publishing(body) as message:
+    latencies = []
+    with fan_out.nchan(folder, NCHAN_PORT), _message_builder(body) as message:
         fan_out.publish(NCHAN_PORT, message("first"))
-        crowd = Crowd(NCHAN_PORT, "/sub", readers)
+        crowd = ReaderProcess(NCHAN_PORT, "/sub", readers)
         for number in range(rounds):
-            time.sleep(SETTLED)  # as above
+            time.sleep(SETTLE_SECONDS)  # as above
             crowd.expect(f"told-{number}")
-            handed_over = time.time()
+            published_at = time.time()
             fan_out.publish(NCHAN_PORT, message(f"told-{number}"))
-            found.append([at - handed_over for at in crowd.seen()])
-        crowd.leave()
-    return found
+            latencies.append([received_at - published_at for received_at in crowd.get_received_times()])
+        crowd.stop()
+    return latencies
 
 
 @contextmanager
-def _publishing(body: bytes) -> Iterator[Any]:
+def _message_builder(body: bytes) -> Iterator[Any]:
     """Give a message of the same length as the product's frame, with a word at its end."""
     yield lambda word: body[: -len(word)] + word.encode()
 
 
-def _connections() -> int:
+def _count_db_connections() -> int:
     """Return how many connections there are to the product's database."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database()")
@@ -173,28 +173,33 @@ def _connections() -> int:
     return int(row[0]) if row else 0
 
 
-def _megabytes(pid: int) -> float:
+def _get_pss_megabytes(pid: int) -> float:
     """Return the memory that is the process's own share, in MB."""
     lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) / 1024
 
 
-def table(found: Figures) -> str:
-    """Write the figures, each the median of the rounds."""
+def format_table(metrics: FanOutMetrics) -> str:
+    """Format the metrics of the median round."""
 
     def middle(rounds: list[list[float]]) -> list[float]:
-        return sorted(rounds, key=lambda one: percentile(one, 0.95))[len(rounds) // 2]
+        return sorted(rounds, key=lambda samples: percentile(samples, 0.95))[len(rounds) // 2]
 
-    lines = [f"| {found.readers} readers, milliseconds | median | p95 | largest |", "|---|---|---|---|"]
-    lines += [f"| update committed → received | {said(middle(found.from_commit))} |"]
-    lines += [f"| frame ready → received | {said(middle(found.from_ready))} |"]
-    if found.nchan:
-        lines += [f"| the same bytes by nginx with nchan | {said(middle(found.nchan))} |"]
-        ours, theirs = (median(percentile(one, 0.95) for one in rounds) for rounds in (found.from_ready, found.nchan))
+    lines = [f"| {metrics.readers} readers, milliseconds | median | p95 | largest |", "|---|---|---|---|"]
+    lines += [f"| update committed → received | {format_latencies(middle(metrics.from_commit))} |"]
+    lines += [f"| frame ready → received | {format_latencies(middle(metrics.from_ready))} |"]
+    if metrics.nchan:
+        lines += [f"| the same bytes by nginx with nchan | {format_latencies(middle(metrics.nchan))} |"]
+        portal_p95, nchan_p95 = (
+            median(percentile(samples, 0.95) for samples in rounds) for rounds in (metrics.from_ready, metrics.nchan)
+        )
         lines += [
             "",
-            f"Frame ready → received takes {ours / theirs:.1f} times as long as nchan (p95, median of the rounds).",
+            (
+                f"Frame ready → received takes {portal_p95 / nchan_p95:.1f} times as long as nchan (p95, "
+                "median of the rounds)."
+            ),
         ]
-    lines += ["", f"All came anew at once: the last one saw the page after {max(found.storm):.1f} s."]
-    lines += [f"The web process held {found.connections} database connections and {found.megabytes:.0f} MB."]
+    lines += ["", f"All came anew at once: the last one saw the page after {max(metrics.storm):.1f} s."]
+    lines += [f"The web process held {metrics.connections} database connections and {metrics.megabytes:.0f} MB."]
     return "\n".join(lines)

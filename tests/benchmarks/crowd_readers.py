@@ -1,7 +1,7 @@
-"""A crowd that reads one stream, in a process of its own: `python -m tests.benchmarks.crowd_readers PORT PATH COUNT`.
+"""Many readers of one stream: `python -m tests.benchmarks.crowd_readers PORT PATH COUNT`.
 
-It obeys lines: `expect WORD` answers with the time at which each reader saw the word, `storm` lets everybody come anew
-at once and answers with how long each had to wait for a first frame, `leave` ends it.
+Commands on stdin: `expect WORD` prints when each reader received the word, `storm` reconnects all readers and prints
+each one's time to first frame, and `leave` exits.
 """
 
 from __future__ import annotations
@@ -11,15 +11,15 @@ import json
 import sys
 import time
 
-PATIENCE = 30.0  # seconds
-FIRST = b"data:"
+TIMEOUT_SECONDS = 30.0  # seconds
+FIRST_FRAME_MARKER = b"data:"
 
 
 class Reader(asyncio.Protocol):
-    """One open stream. It looks for a word in the bytes, wherever they are cut."""
+    """An open stream that watches for a marker, including across chunk boundaries."""
 
     def __init__(self, request: bytes) -> None:
-        self.request, self.word, self.tail = request, FIRST, b""
+        self.request, self.word, self.tail = request, FIRST_FRAME_MARKER, b""
         self.seen: asyncio.Future[float] = asyncio.get_running_loop().create_future()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -37,26 +37,26 @@ class Reader(asyncio.Protocol):
         self.word, self.tail, self.seen = word, b"", asyncio.get_running_loop().create_future()
 
 
-async def _come(port: int, path: str, count: int) -> tuple[list[Reader], list[float]]:
-    """Let everybody connect at once; returns them and how long each waited for a first frame."""
+async def _connect_readers(port: int, path: str, count: int) -> tuple[list[Reader], list[float]]:
+    """Connect all readers concurrently. Return them and their times to first frame."""
     host = f"Host: localhost:{port}\r\n"
     request = f"GET {path} HTTP/1.1\r\n{host}Accept: text/event-stream\r\n\r\n".encode()
-    began, loop = time.time(), asyncio.get_running_loop()
-    made = await asyncio.gather(
+    started_at, loop = time.time(), asyncio.get_running_loop()
+    connections = await asyncio.gather(
         *(loop.create_connection(lambda: Reader(request), "127.0.0.1", port) for _ in range(count))
     )
-    readers = [reader for _, reader in made]
-    return readers, [at - began for at in await _seen(readers)]
+    readers = [reader for _, reader in connections]
+    return readers, [received_at - started_at for received_at in await _wait_for_marker(readers)]
 
 
-async def _seen(readers: list[Reader]) -> list[float]:
-    await asyncio.wait([reader.seen for reader in readers], timeout=PATIENCE)
+async def _wait_for_marker(readers: list[Reader]) -> list[float]:
+    await asyncio.wait([reader.seen for reader in readers], timeout=TIMEOUT_SECONDS)
     return [reader.seen.result() for reader in readers if reader.seen.done()]
 
 
 async def main(port: int, path: str, count: int) -> None:
-    """Read until told to leave."""
-    readers, waits = await _come(port, path, count)
+    """Process commands from stdin until `leave`."""
+    readers, waits = await _connect_readers(port, path, count)
     print(json.dumps(waits), flush=True)
     loop = asyncio.get_running_loop()
     while line := (await loop.run_in_executor(None, sys.stdin.readline)).split():
@@ -65,13 +65,13 @@ async def main(port: int, path: str, count: int) -> None:
         if line[0] == "storm":
             for reader in readers:
                 reader.transport.abort()
-            readers, waits = await _come(port, path, count)
+            readers, waits = await _connect_readers(port, path, count)
             print(json.dumps(waits), flush=True)
             continue
         for reader in readers:
             reader.expect(line[1].encode())
         print("ready", flush=True)
-        print(json.dumps(await _seen(readers)), flush=True)
+        print(json.dumps(await _wait_for_marker(readers)), flush=True)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The product's web process, which also notes when each frame was ready."""
+"""The web application, instrumented to log when each frame is rendered."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from apps.timeline.live import hub
 
 __all__ = ["application"]
 
-_notes = Path(os.environ["CROWD_NOTES"])
-_frames_for = hub.frames_for
+_frame_log_path = Path(os.environ["CROWD_NOTES"])
+_frames_for = hub.build_frames
 
 
-def _noting(topic: Any, news: Any) -> Any:
-    """Render as usual, and write down when it was done: from then on it is only sent."""
+def _render_and_log(topic: Any, news: Any) -> Any:
+    """Render the frames and log the completion time."""
     frames = _frames_for(topic, news)
     if frames:
-        with _notes.open("a") as notes:
-            notes.write(f"{time.time()}\n")
+        with _frame_log_path.open("a") as log_file:
+            log_file.write(f"{time.time()}\n")
     return frames
 
 
-hub.frames_for = _noting
+hub.build_frames = _render_and_log

@@ -1,4 +1,4 @@
-"""nginx with nchan, the yardstick for sending one frame to many: started where Debian's packages are there."""
+"""nginx with nchan as the fan-out baseline, installed from Debian packages."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from contextlib import contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 
-from tests.benchmarks.crew import until
+from tests.benchmarks.helpers import wait_until
 
 MODULE = Path("/usr/lib/nginx/modules/ngx_nchan_module.so")
 PACKAGES = ("nginx-light", "libnginx-mod-nchan")
-SETTINGS = """
+NGINX_CONFIG = """
 load_module {module};
 worker_processes 1;
 daemon off;
@@ -34,23 +34,23 @@ http {{
 """
 
 
-def there() -> bool:
-    """Say whether nchan is installed, installing it where that is allowed."""
+def ensure_installed() -> bool:
+    """Install nchan if it is missing and we are root. Return whether it is available."""
     if not MODULE.exists() and os.geteuid() == 0 and shutil.which("apt-get"):
-        quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
+        apt_env = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
         command = ["apt-get", "install", "-y", "--no-install-recommends", *PACKAGES]
-        subprocess.run(command, env=quiet, stdin=subprocess.DEVNULL, capture_output=True)
+        subprocess.run(command, env=apt_env, stdin=subprocess.DEVNULL, capture_output=True)
     return MODULE.exists()
 
 
 @contextmanager
 def nchan(folder: Path, port: int) -> Iterator[None]:
     """Run nginx for the time of the block."""
-    settings = folder / "nginx.conf"
-    settings.write_text(SETTINGS.format(module=MODULE, folder=folder, port=port))
-    server = subprocess.Popen(["nginx", "-p", str(folder), "-c", str(settings)])
+    config_path = folder / "nginx.conf"
+    config_path.write_text(NGINX_CONFIG.format(module=MODULE, folder=folder, port=port))
+    server = subprocess.Popen(["nginx", "-p", str(folder), "-c", str(config_path)])
     try:
-        until(lambda: _answers(port), 10)
+        wait_until(lambda: _is_responding(port), 10)
         yield
     finally:
         server.terminate()
@@ -58,19 +58,19 @@ def nchan(folder: Path, port: int) -> Iterator[None]:
 
 
 def publish(port: int, body: bytes) -> None:
-    """Hand one message over."""
-    line = HTTPConnection("127.0.0.1", port, timeout=10)
-    line.request("POST", "/pub", body)
-    assert line.getresponse().status < 300
-    line.close()
+    """Publish one message."""
+    http_connection = HTTPConnection("127.0.0.1", port, timeout=10)
+    http_connection.request("POST", "/pub", body)
+    assert http_connection.getresponse().status < 300
+    http_connection.close()
 
 
-def _answers(port: int) -> bool:
-    line = HTTPConnection("127.0.0.1", port, timeout=1)
+def _is_responding(port: int) -> bool:
+    http_connection = HTTPConnection("127.0.0.1", port, timeout=1)
     try:
-        line.request("GET", "/")
-        return bool(line.getresponse().status)
+        http_connection.request("GET", "/")
+        return bool(http_connection.getresponse().status)
     except OSError:
         return False
     finally:
-        line.close()
+        http_connection.close()

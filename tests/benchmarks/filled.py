@@ -1,8 +1,8 @@
-"""Fills an organisation of a demo with three busy years of large companies: one real rollback, copied many times.
+"""Fills a demo organisation with three years of large-company data by copying one real rollback.
 
-People, roles and playbooks are made by the product's own functions. The rest are copies in SQL of the rows that belong
-to one finished rollback, in one transaction with the triggers off. The record is chained as its trigger does it, so
-that `audit verify` still holds. For measurements only: nobody has lived through these incidents.
+People, roles and playbooks are created through the application. The rest is copied in SQL from one finished rollback,
+in one transaction with triggers disabled. The audit log is hash-chained as the trigger would do it, so `audit verify`
+still passes. For benchmarks only.
 """
 
 from __future__ import annotations
@@ -24,21 +24,25 @@ from apps.playbooks.models import Playbook
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from tests.benchmarks.crew import until
+from tests.benchmarks.helpers import wait_until
 
 # What one large company has.
 PEOPLE, PLAYBOOKS, SERVICES, INCIDENTS, ROLLBACKS, SUBSCRIBERS = 50, 30, 30, 300, 500, 500
 ROLES = 40  # however many people there are
 RELEASES, ROUNDS, EVENTS = 100, 200, 160  # of each environment, of its probe, and of each incident
-OF_A_ROLLBACK = ("rollbacks_step", "rollbacks_attempt", "rollbacks_stage")  # without their logs, a million lines
-OF_A_QUESTION = ("approvals_seat", "approvals_rung", "approvals_vote")
+ROLLBACK_CHILD_TABLES = (
+    "rollbacks_step",
+    "rollbacks_attempt",
+    "rollbacks_stage",
+)  # without their logs, a million lines
+APPROVAL_CHILD_TABLES = ("approvals_seat", "approvals_rung", "approvals_vote")
 TABLES = (
     "deployments_service", "deployments_environment", "deployments_environmentconnection", "deployments_deployment",
-    "incidents_incident", "incidents_affected", "approvals_question", *OF_A_QUESTION, "rollbacks_plan",
-    "rollbacks_rollback", *OF_A_ROLLBACK, "communications_subscription", "checks_proberound", "timeline_event",
+    "incidents_incident", "incidents_affected", "approvals_question", *APPROVAL_CHILD_TABLES, "rollbacks_plan",
+    "rollbacks_rollback", *ROLLBACK_CHILD_TABLES, "communications_subscription", "checks_proberound", "timeline_event",
 )  # fmt: skip
-AT = "(now() - interval '3 years' + ({k}) * interval '3 years' / {most})"  # when the k-th of them was
-SEQUENCE = """
+TIMESTAMP_SQL = "(now() - interval '3 years' + ({k}) * interval '3 years' / {most})"  # when the k-th of them was
+APPEND_EVENTS_SQL = """
 DO $$ DECLARE head timeline_head; r record; n bigint; h bytea; what text; at timestamptz; BEGIN
   SELECT * INTO head FROM timeline_head WHERE organisation_id = '{organisation}' FOR UPDATE;
   n := head.seq; h := head.hash;
@@ -63,42 +67,42 @@ DO $$ DECLARE head timeline_head; r record; n bigint; h bytea; what text; at tim
 
 
 def fill(slug: str, companies: int) -> None:
-    """Give it what so many large companies have. Takes minutes; the demo may go on running meanwhile."""
-    mould = finished_rollback(slug)
-    organisation, incidents = mould.organisation, INCIDENTS * companies
-    _people(organisation, PEOPLE * companies)
-    _playbooks(organisation, PLAYBOOKS * companies)
+    """Add the data of `companies` large companies. Takes minutes; the demo may keep running."""
+    template = finished_rollback(slug)
+    organisation, incidents = template.organisation, INCIDENTS * companies
+    _create_people(organisation, PEOPLE * companies)
+    _create_playbooks(organisation, PLAYBOOKS * companies)
     owner = connections["owner" if "owner" in settings.DATABASES else "default"]
     with owner.cursor() as cursor:
-        _hold(cursor)
+        _begin_and_lock_tables(cursor)
         copier = Copier(cursor, str(organisation.pk))
-        copier.without_triggers("DISABLE")
-        _places(copier, mould, SERVICES * companies)
-        _releases(copier, mould)
-        _incidents(copier, mould, incidents)
-        _subscribers(copier, SUBSCRIBERS * companies)
-        _rollbacks(copier, mould, ROLLBACKS * companies, incidents)
-        _record(copier, mould, incidents)
-        copier.without_triggers("ENABLE")
+        copier.set_triggers("DISABLE")
+        _copy_services(copier, template, SERVICES * companies)
+        _copy_releases(copier, template)
+        _copy_incidents(copier, template, incidents)
+        _insert_subscribers(copier, SUBSCRIBERS * companies)
+        _copy_rollbacks(copier, template, ROLLBACKS * companies, incidents)
+        _copy_audit_events(copier, template, incidents)
+        copier.set_triggers("ENABLE")
         cursor.execute("COMMIT")
         cursor.execute("VACUUM ANALYZE")
 
 
-def _hold(cursor: CursorWrapper) -> None:
-    """Begin, with every table held; where the demo's worker was about to hold them too, Postgres ends one of both."""
+def _begin_and_lock_tables(cursor: CursorWrapper) -> None:
+    """Begin a transaction and lock all tables, retrying on a deadlock with the demo's worker."""
     cursor.execute("SET statement_timeout = 0")
-    for last in (False, False, False, True):
+    for is_last_attempt in (False, False, False, True):
         try:
             cursor.execute(f"BEGIN; LOCK TABLE {', '.join(TABLES)}")
             return
         except OperationalError:
             cursor.execute("ROLLBACK")
-            if last:
+            if is_last_attempt:
                 raise
 
 
 def finished_rollback(slug: str) -> Rollback:
-    """Return a rollback that has succeeded. The first time one is approved here, and the demo's worker runs it."""
+    """Return a succeeded rollback. If none exists, approve one and wait for the demo's worker to run it."""
     organisation = Organisation.objects.get(slug=slug)
     rows = Rollback.objects.filter(organisation=organisation, kind="rollback")
     if rows.exists():
@@ -107,19 +111,21 @@ def finished_rollback(slug: str) -> Rollback:
     commander = Person.objects.filter(organisation=organisation, roles__slug="incident-commander")[0]
     revision = Playbook.objects.get(organisation=organisation, slug="portal-release-rollback").published
     assert revision is not None
-    target = proposals.target_of(incident, revision, None)
-    made = proposals.propose(*proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={}))
-    said = {"decision": "approve", "plan_hash": made.plan_hash, "accepts": made.question.losses}
-    for seat in made.question.seats.all():
-        voter = Person.objects.filter(organisation=organisation, roles__slug__in=seat.roles).exclude(pk=commander.pk)[0]
-        lifecycle.vote(made, by=voter, confirm=made.question.confirm, **said)
-    until(lambda: rows.get().state in ("succeeded", "failed"), 600, every=1)
+    target = proposals.select_target(incident, revision, None)
+    rollback = proposals.propose(
+        *proposals.prepare(incident, by=commander, revision=revision, target=target, inputs={})
+    )
+    vote_fields = {"decision": "approve", "plan_hash": rollback.plan_hash, "accepts": rollback.question.losses}
+    for slot in rollback.question.seats.all():
+        voter = Person.objects.filter(organisation=organisation, roles__slug__in=slot.roles).exclude(pk=commander.pk)[0]
+        lifecycle.vote(rollback, by=voter, confirm=rollback.question.confirm, **vote_fields)
+    wait_until(lambda: rows.get().state in ("succeeded", "failed"), 600, interval=1)
     return rows.get(state="succeeded")
 
 
 @dataclass
 class Copier:
-    """Copies rows of one organisation, each time with new keys, and with what `over` says of a column."""
+    """Copies an organisation's rows with new keys and per-column overrides."""
 
     cursor: CursorWrapper
     organisation: str
@@ -136,74 +142,78 @@ class Copier:
             )
             self.columns[table] = [name for (name,) in self.cursor.fetchall()]
 
-    def without_triggers(self, word: str) -> None:
+    def set_triggers(self, action: str) -> None:
         """Turn the triggers of all these tables off or on. The tables' constraints hold all the time."""
         self.cursor.execute("SET CONSTRAINTS ALL IMMEDIATE")
         for table in TABLES:
-            self.cursor.execute(f"ALTER TABLE {table} {word} TRIGGER USER")
+            self.cursor.execute(f"ALTER TABLE {table} {action} TRIGGER USER")
 
-    def copy(self, table: str, where: str, source: str, over: Mapping[str, str], keys: Sequence[str] = ("id",)) -> None:
+    def copy(
+        self, table: str, where: str, source: str, overrides: Mapping[str, str], keys: Sequence[str] = ("id",)
+    ) -> None:
         """Insert the rows of `where` once for each `k` of `source`; the columns `keys` get keys of their own."""
-        said = {
-            f'"{name}"': over.get(name, f"pg_temp.key(t.{name}::text, k)" if name in keys else f't."{name}"')
+        expressions = {
+            f'"{name}"': overrides.get(name, f"pg_temp.key(t.{name}::text, k)" if name in keys else f't."{name}"')
             for name in self.columns[table]
         }
         self.cursor.execute(
-            f"""INSERT INTO {table} ({", ".join(said)}) SELECT {", ".join(said.values())}
+            f"""INSERT INTO {table} ({", ".join(expressions)}) SELECT {", ".join(expressions.values())}
                 FROM {table} t, {source} WHERE {where}"""
         )
         print(f"{self.cursor.rowcount:8} {table}", flush=True)
 
 
-def _people(organisation: Organisation, people: int) -> None:
-    rights = Role.objects.get(organisation=organisation, slug="on-call-engineer").rights
+def _create_people(organisation: Organisation, people: int) -> None:
+    permissions = Role.objects.get(organisation=organisation, slug="on-call-engineer").rights
     for number in range(Role.objects.filter(organisation=organisation).count(), ROLES):
         create_role(
             organisation,
             name=f"Team {number:02d} engineer",
             duties="Answers for its services.",
-            rights=rights,
+            rights=permissions,
             by=SYSTEM,
         )
     roles = list(
         Role.objects.filter(organisation=organisation, name__startswith="Team ").values_list("slug", flat=True)
     )
     for number in range(Person.objects.filter(organisation=organisation).count(), people):
-        held = [roles[number % len(roles)], roles[(number * 7 + 3) % len(roles)]][: 1 + number % 2]
+        role_slugs = [roles[number % len(roles)], roles[(number * 7 + 3) % len(roles)]][: 1 + number % 2]
         email = f"person{number}@{organisation.slug}.example"
-        accounts.add_person(organisation, email=email, name=f"Person {number:03d} Example", roles=held, by=SYSTEM)
+        accounts.add_person(organisation, email=email, name=f"Person {number:03d} Example", roles=role_slugs, by=SYSTEM)
 
 
-def _playbooks(organisation: Organisation, many: int) -> None:
-    moulds = list(
+def _create_playbooks(organisation: Organisation, count: int) -> None:
+    templates = list(
         Playbook.objects.filter(organisation=organisation, published__isnull=False).select_related("published")
     )
-    for number in range(len(moulds), many):
-        old = moulds[number % len(moulds)]
-        assert old.published is not None
-        text = old.published.content.replace(old.slug, f"{old.slug}-{number}").replace(
-            old.name, f"{old.name} {number}", 1
+    for number in range(len(templates), count):
+        template = templates[number % len(templates)]
+        assert template.published is not None
+        text = template.published.content.replace(template.slug, f"{template.slug}-{number}").replace(
+            template.name, f"{template.name} {number}", 1
         )
-        playbooks.keep_shipped(organisation, text, parse(text), by=SYSTEM)
+        playbooks.publish_built_in(organisation, text, parse(text), by=SYSTEM)
 
 
-def _places(copier: Copier, mould: Rollback, services: int) -> None:
-    """Make services like the mould's, each with production and staging; `places` numbers all environments."""
-    many, own = f"generate_series(1, {services}) k", str(mould.environment_id)
+def _copy_services(copier: Copier, template: Rollback, services: int) -> None:
+    """Copy the template's service, each with production and staging. The `places` table numbers all environments."""
+    series_sql, environment_id = f"generate_series(1, {services}) k", str(template.environment_id)
     names = {"slug": "'service-' || k", "name": "'Service ' || lpad(k::text, 3, '0')"}
-    copier.copy("deployments_service", f"t.id = '{mould.service_id}'", many, names)
+    copier.copy("deployments_service", f"t.id = '{template.service_id}'", series_sql, names)
     for kind in ("production", "staging"):
-        key = f"pg_temp.key('{own}{kind}', k)"
-        over = {
+        key = f"pg_temp.key('{environment_id}{kind}', k)"
+        overrides = {
             "id": key,
-            "service_id": f"pg_temp.key('{mould.service_id}', k)",
+            "service_id": f"pg_temp.key('{template.service_id}', k)",
             "live_id": "null",
             "name": f"'{kind}'",
             "kind": f"'{kind}'",
         }
-        copier.copy("deployments_environment", f"t.id = '{own}'", many, over)
-        over = {"id": f"pg_temp.key(t.id || '{kind}', k)", "environment_id": key}
-        copier.copy("deployments_environmentconnection", f"t.environment_id = '{own}'", many, over)
+        copier.copy("deployments_environment", f"t.id = '{environment_id}'", series_sql, overrides)
+        overrides = {"id": f"pg_temp.key(t.id || '{kind}', k)", "environment_id": key}
+        copier.copy(
+            "deployments_environmentconnection", f"t.environment_id = '{environment_id}'", series_sql, overrides
+        )
     copier.cursor.execute(
         f"""CREATE TEMP TABLE places AS SELECT row_number() OVER (ORDER BY e.created_at, e.id)::int AS place,
             e.id AS environment, e.service_id AS service, null::uuid AS newest, null::uuid AS before
@@ -215,56 +225,71 @@ def _places(copier: Copier, mould: Rollback, services: int) -> None:
     )
 
 
-def _releases(copier: Copier, mould: Rollback) -> None:
+def _copy_releases(copier: Copier, template: Rollback) -> None:
     """Give each environment its releases, one in eleven days, all of them good."""
-    at = "now() - k * interval '11 days' - place * interval '7 minutes'"
-    over = {
-        "id": "pg_temp.key('release' || place, k)", "service_id": "service", "environment_id": "environment",
-        "reference": "'dpl_' || place || '_' || k", "version": f"'v3.' || ({RELEASES} - k) || '.0'", "deployed_at": at,
-        "created_at": at, "good": "true", "usable": "null", "checked_at": "null",
-    }  # fmt: skip
+    timestamp_sql = "now() - k * interval '11 days' - place * interval '7 minutes'"
+    overrides = {
+        "id": "pg_temp.key('release' || place, k)",
+        "service_id": "service",
+        "environment_id": "environment",
+        "reference": "'dpl_' || place || '_' || k",
+        "version": f"'v3.' || ({RELEASES} - k) || '.0'",
+        "deployed_at": timestamp_sql,
+        "created_at": timestamp_sql,
+        "good": "true",
+        "usable": "null",
+        "checked_at": "null",
+    }
     source = f"places, generate_series(0, {RELEASES - 1}) k"
     copier.copy(
         "deployments_deployment",
-        f"t.id = '{mould.target_id}' AND environment <> '{mould.environment_id}'",
+        f"t.id = '{template.target_id}' AND environment <> '{template.environment_id}'",
         source,
-        over,
+        overrides,
     )
-    newest = """(SELECT id FROM deployments_deployment WHERE environment_id = environment
+    latest_release_sql = """(SELECT id FROM deployments_deployment WHERE environment_id = environment
                  ORDER BY deployed_at DESC OFFSET {} LIMIT 1)"""
     copier.cursor.execute(
-        f"""UPDATE places SET newest = {newest.format(0)}, before = {newest.format(1)};
+        f"""UPDATE places SET newest = {latest_release_sql.format(0)}, before = {latest_release_sql.format(1)};
             UPDATE deployments_environment e SET live_id = newest, live_since = now() - place * interval '7 minutes'
             FROM places WHERE environment = e.id AND live_id IS NULL;
             INSERT INTO checks_proberound
               (id, organisation_id, environment_id, at, requests, failures, slowest_ms, version, detail)
             SELECT gen_random_uuid(), '{copier.organisation}', environment, now() - i * interval '1 minute',
               1, 0, 90, '', ''
-            FROM places, generate_series(1, {ROUNDS}) i WHERE environment <> '{mould.environment_id}'"""
+            FROM places, generate_series(1, {ROUNDS}) i WHERE environment <> '{template.environment_id}'"""
     )
 
 
-def _incidents(copier: Copier, mould: Rollback, incidents: int) -> None:
-    at = AT.format(k="k", most=incidents)
-    over = {
-        "service_id": "service", "environment_id": "environment", "number": "10000 + k", "suspect_id": "newest",
+def _copy_incidents(copier: Copier, template: Rollback, incidents: int) -> None:
+    timestamp_sql = TIMESTAMP_SQL.format(k="k", most=incidents)
+    overrides = {
+        "service_id": "service",
+        "environment_id": "environment",
+        "number": "10000 + k",
+        "suspect_id": "newest",
         "title": "(array['Share links fail', 'Exports time out'])[1 + k % 2] || ' ' || k",
-        "severity": "'P' || (k % 4)", "state": "'resolved'", "next_update_at": "null", "detected": "false",
-        "started_at": f"{at} - interval '9 minutes'", "declared_at": at, "resolved_at": f"{at} + interval '40 minutes'",
-        "closed_at": f"{at} + interval '2 hours'",
-    }  # fmt: skip
+        "severity": "'P' || (k % 4)",
+        "state": "'resolved'",
+        "next_update_at": "null",
+        "detected": "false",
+        "started_at": f"{timestamp_sql} - interval '9 minutes'",
+        "declared_at": timestamp_sql,
+        "resolved_at": f"{timestamp_sql} + interval '40 minutes'",
+        "closed_at": f"{timestamp_sql} + interval '2 hours'",
+    }
     source = f"generate_series(1, {incidents}) k JOIN places ON place = k % (SELECT count(*) FROM places) + 1"
-    copier.copy("incidents_incident", f"t.id = '{mould.incident_id}'", source, over)
+    copier.copy("incidents_incident", f"t.id = '{template.incident_id}'", source, overrides)
     copier.copy(
         "incidents_affected",
-        f"t.incident_id = '{mould.incident_id}'",
+        f"t.incident_id = '{template.incident_id}'",
         f"generate_series(1, {incidents}) k",
         {},
         ("id", "incident_id"),
     )
 
 
-def _subscribers(copier: Copier, subscribers: int) -> None:
+def _insert_subscribers(copier: Copier, subscribers: int) -> None:
     copier.cursor.execute(
         f"""INSERT INTO communications_subscription
               (id, organisation_id, address, asked_at, confirmed_at, paused_because)
@@ -274,64 +299,74 @@ def _subscribers(copier: Copier, subscribers: int) -> None:
     )
 
 
-def _rollbacks(copier: Copier, mould: Rollback, rollbacks: int, incidents: int) -> None:
-    about = f"k % {incidents} + 1"
-    at = AT.format(k=about, most=incidents)
-    source = f"generate_series(1, {rollbacks}) k JOIN places ON place = ({about}) % (SELECT count(*) FROM places) + 1"
-    here = {
+def _copy_rollbacks(copier: Copier, template: Rollback, rollbacks: int, incidents: int) -> None:
+    incident_index = f"k % {incidents} + 1"
+    timestamp_sql = TIMESTAMP_SQL.format(k=incident_index, most=incidents)
+    source = (
+        f"generate_series(1, {rollbacks}) k JOIN places ON place = ({incident_index}) % (SELECT count(*) FROM places) "
+        "+ 1"
+    )
+    scope_columns = {
         "service_id": "service",
         "environment_id": "environment",
-        "incident_id": f"pg_temp.key('{mould.incident_id}', {about})",
+        "incident_id": f"pg_temp.key('{template.incident_id}', {incident_index})",
     }
-    asked = f"SELECT question_id FROM rollbacks_step WHERE rollback_id = '{mould.pk}' AND question_id IS NOT NULL"
-    questions = f"('{mould.question_id}' = {{0}} OR {{0}} IN ({asked}))"
-    url = f"replace(t.url, '{mould.pk}', pg_temp.key('{mould.pk}', k)::text)"
-    over = {
-        **here,
+    step_requests_sql = (
+        f"SELECT question_id FROM rollbacks_step WHERE rollback_id = '{template.pk}' AND question_id IS NOT NULL"
+    )
+    request_filter = f"('{template.question_id}' = {{0}} OR {{0}} IN ({step_requests_sql}))"
+    url = f"replace(t.url, '{template.pk}', pg_temp.key('{template.pk}', k)::text)"
+    overrides = {
+        **scope_columns,
         "url": url,
         "subject_id": "pg_temp.key(t.subject_id, k)::text",
         "beforehand_id": "null",
         "break_glass_id": "null",
     }
-    copier.copy("rollbacks_plan", f"t.id = '{mould.plan_id}'", f"generate_series(1, {rollbacks}) k", {})
-    copier.copy("approvals_question", questions.format("t.id"), source, over)
-    for table in OF_A_QUESTION:
+    copier.copy("rollbacks_plan", f"t.id = '{template.plan_id}'", f"generate_series(1, {rollbacks}) k", {})
+    copier.copy("approvals_question", request_filter.format("t.id"), source, overrides)
+    for table in APPROVAL_CHILD_TABLES:
         copier.copy(
             table,
-            questions.format("t.question_id"),
+            request_filter.format("t.question_id"),
             f"generate_series(1, {rollbacks}) k",
             {},
             ("id", "question_id", "seat_id"),
         )
-    over = {
-        **here, "number": "10000 + k", "target_id": "before", "previous_id": "newest", "proposed_at": at,
-        "approved_at": f"{at} + interval '3 minutes'", "first_call_at": f"{at} + interval '4 minutes'",
-        "finished_at": f"{at} + interval '6 minutes'",
-    }  # fmt: skip
-    copier.copy("rollbacks_rollback", f"t.id = '{mould.pk}'", source, over, ("id", "plan_id", "question_id"))
+    overrides = {
+        **scope_columns,
+        "number": "10000 + k",
+        "target_id": "before",
+        "previous_id": "newest",
+        "proposed_at": timestamp_sql,
+        "approved_at": f"{timestamp_sql} + interval '3 minutes'",
+        "first_call_at": f"{timestamp_sql} + interval '4 minutes'",
+        "finished_at": f"{timestamp_sql} + interval '6 minutes'",
+    }
+    copier.copy("rollbacks_rollback", f"t.id = '{template.pk}'", source, overrides, ("id", "plan_id", "question_id"))
     keys = ("id", "rollback_id", "step_id", "question_id")
-    for table in OF_A_ROLLBACK:
-        over = {"state": "'passed'", "wake_at": "null"} if table == "rollbacks_stage" else {}
-        copier.copy(table, f"t.rollback_id = '{mould.pk}'", f"generate_series(1, {rollbacks}) k", over, keys)
+    for table in ROLLBACK_CHILD_TABLES:
+        overrides = {"state": "'passed'", "wake_at": "null"} if table == "rollbacks_stage" else {}
+        copier.copy(table, f"t.rollback_id = '{template.pk}'", f"generate_series(1, {rollbacks}) k", overrides, keys)
 
 
-def _record(copier: Copier, mould: Rollback, incidents: int) -> None:
-    """Tell of each incident what was told of the mould's, again and again."""
+def _copy_audit_events(copier: Copier, template: Rollback, incidents: int) -> None:
+    """Repeat the template incident's audit events for every incident."""
     copier.cursor.execute(
         f"""CREATE TEMP TABLE mould AS SELECT row_number() OVER (ORDER BY seq)::int AS place, * FROM timeline_event
-            WHERE incident_id = '{mould.incident_id}'"""
+            WHERE incident_id = '{template.incident_id}'"""
     )
     copier.cursor.execute("SELECT count(*) FROM mould")
-    (moulds,) = copier.cursor.fetchone()
-    at = AT.format(k="k", most=incidents) + " + i * interval '20 seconds'"
+    (template_count,) = copier.cursor.fetchone()
+    timestamp_sql = TIMESTAMP_SQL.format(k="k", most=incidents) + " + i * interval '20 seconds'"
     for first in range(1, incidents + 1, 200):
         copier.cursor.execute(
-            SEQUENCE.format(
+            APPEND_EVENTS_SQL.format(
                 organisation=copier.organisation,
-                at=at,
+                at=timestamp_sql,
                 first=first,
                 last=min(first + 199, incidents),
                 events=EVENTS,
-                moulds=moulds,
+                moulds=template_count,
             )
         )

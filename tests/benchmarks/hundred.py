@@ -1,4 +1,4 @@
-"""Many rollbacks at once, each in an environment of its own: all end well, and no lease is lost on the way."""
+"""Concurrent rollbacks in separate environments: all succeed and no lease is lost."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from django.db import connections
 from django.db.models import Max
 
 from apps.rollbacks.models import Attempt, Rollback
-from tests.benchmarks.crew import start_workers, until
-from tests.benchmarks.ground import Ground
+from tests.benchmarks.helpers import start_workers, wait_until
+from tests.benchmarks.stack import BenchmarkStack
 from tests.benchmarks.world import Team
 
 VOTERS = 4
@@ -30,17 +30,17 @@ class Result:
     seconds: float  # from the first vote to the last end
 
 
-def measure(ground: Ground, rollbacks: int, steps: int, action: str, workers: int = 2) -> Result:
+def measure(stack: BenchmarkStack, rollbacks: int, steps: int, action: str, workers: int = 2) -> Result:
     """Approve so many rollbacks as quickly as four people can, and wait until all have ended."""
-    start_workers(ground, workers)
+    start_workers(stack, workers)
     team = Team.make()
     revision = team.playbook(steps, action)
     proposed = [team.propose(revision) for _ in range(rollbacks)]
-    began = time.time()
+    started_at = time.time()
     with ThreadPoolExecutor(VOTERS) as voters:
         list(voters.map(lambda rollback: _vote(team, rollback), proposed))
-    wait_for_the_end(team, 600)
-    return result(team, steps, began)
+    wait_until_finished(team, 600)
+    return summarise(team, steps, started_at)
 
 
 def _vote(team: Team, rollback: Any) -> None:
@@ -50,33 +50,33 @@ def _vote(team: Team, rollback: Any) -> None:
         connections.close_all()
 
 
-def wait_for_the_end(team: Team, seconds: float) -> None:
+def wait_until_finished(team: Team, seconds: float) -> None:
     """Wait until none of the team's rollbacks is under way."""
-    under_way = Rollback.objects.filter(organisation=team.organisation, state__in=["queued", "running"])
-    until(lambda: not under_way.exists(), seconds, every=0.2)
+    active_rollbacks = Rollback.objects.filter(organisation=team.organisation, state__in=["queued", "running"])
+    wait_until(lambda: not active_rollbacks.exists(), seconds, interval=0.2)
 
 
-def result(team: Team, steps: int, began: float) -> Result:
-    """Count what the rows say."""
+def summarise(team: Team, steps: int, started_at: float) -> Result:
+    """Aggregate the team's rollback states, takeovers and attempts."""
     rows = Rollback.objects.filter(organisation=team.organisation)
     states: dict[str, int] = {}
     for state in rows.values_list("state", flat=True):
         states[state] = states.get(state, 0) + 1
-    ended = rows.aggregate(last=Max("finished_at"))["last"]
+    last_finished_at = rows.aggregate(last=Max("finished_at"))["last"]
     return Result(
         rows.count(),
         steps,
         states,
         sum(fence - 1 for fence in rows.values_list("fence", flat=True)),
         Attempt.objects.filter(organisation=team.organisation).count(),
-        ended.timestamp() - began if ended else float("nan"),
+        last_finished_at.timestamp() - started_at if last_finished_at else float("nan"),
     )
 
 
-def table(found: Result) -> str:
-    """Write the figures."""
-    states = ", ".join(f"{count} {state}" for state, count in found.states.items())
+def format_table(summary: Result) -> str:
+    states = ", ".join(f"{count} {state}" for state, count in summary.states.items())
     return (
         "| rollbacks at once | steps each | ended | leases lost | attempts | seconds |\n|---|---|---|---|---|---|\n"
-        f"| {found.rollbacks} | {found.steps} | {states} | {found.takeovers} | {found.attempts} | {found.seconds:.1f} |"
+        f"| {summary.rollbacks} | {summary.steps} | {states} | {summary.takeovers} | {summary.attempts} | "
+        f"{summary.seconds:.1f} |"
     )

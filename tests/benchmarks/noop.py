@@ -1,4 +1,4 @@
-"""A provider of no duration, for benchmarks only: nothing leaves the process, so what is measured is ours."""
+"""A no-op provider for benchmarks, so that only the engine's overhead is measured."""
 
 from __future__ import annotations
 
@@ -6,25 +6,25 @@ import time
 
 from apps.providers import registry
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Parameter,
-    Proof,
     Provider,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
 
 
-def _action(name: str, title: str) -> Action:
+def _build_action(name: str, title: str) -> Action:
     return Action(
         name,
         title,
@@ -38,35 +38,35 @@ def _action(name: str, title: str) -> Action:
 
 
 class Noop(Provider):
-    """Says yes at once; `second` takes one second, as a provider on the network may."""
+    """Succeeds immediately; the `second` action simulates one second of network latency."""
 
     slug = "noop"
     name = "Nothing"
     roles = ("hosting",)
     default_base_url = "https://nothing.example"
-    actions = (_action("nothing", "Do nothing"), _action("second", "Do nothing for a second"))
+    actions = (_build_action("nothing", "Do nothing"), _build_action("second", "Do nothing for a second"))
 
-    def check(self, access: Access) -> list[Finding]:
+    def check(self, access: ConnectionConfig) -> list[Finding]:
         """Everything is allowed."""
         return [Finding("ok", "Nothing can be done here, and it may be.")]
 
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Always the state before."""
-        return Observation(Seen.OTHER, "It has not been done.", {"done": False})
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Always report the change as not applied."""
+        return Observation(ObservedState.OTHER, "It has not been done.", {"done": False})
 
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Ask for the permission, as every provider does, and succeed."""
-        if not sending.permit():
+        if not attempt.permit():
             return Outcome(OutcomeKind.NOT_SENT, "It was not permitted any more.", retryable=True)
         if call.action == "second":
-            time.sleep(1)  # stands for the provider's own time
+            time.sleep(1)  # simulated provider latency
         return Outcome(OutcomeKind.SUCCEEDED, "Done.", status=200)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """It is always so."""
-        return Verification(Proof.SATISFIED, "It is done.")
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Always report success."""
+        return Verification(VerificationStatus.SATISFIED, "It is done.")
 
 
 def register() -> None:
-    """Let this process know the provider."""
-    registry.BUILT_IN[Noop.slug] = __name__
+    """Register the provider in this process."""
+    registry.BUILT_IN_PROVIDERS[Noop.slug] = __name__

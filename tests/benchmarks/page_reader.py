@@ -1,4 +1,4 @@
-"""Reads pages and lists of the API within an instance, as its administrator, and says what each has cost."""
+"""Requests pages and API lists inside an instance as its administrator and reports their cost."""
 
 from __future__ import annotations
 
@@ -17,63 +17,63 @@ from apps.accounts.access.tokens import create_token, revoke_token
 from apps.accounts.models import Organisation, Person
 from apps.incidents.models import Incident
 from rollback_portal.api import api
-from tests.security.acting import noting
+from tests.security.actors import capture_queries
 
-LEFT_OUT = re.compile(r"/(static|api|hooks|live|gallery|logout)/|#")
+EXCLUDED_URL_RE = re.compile(r"/(static|api|hooks|live|gallery|logout)/|#")
 SEARCHES = ("/services/?find=portal", "/people/?find=er", "/figures/?by=service", "/figures/?by=playbook")
 API = "/api/"
 
 
 def answer(slug: str) -> None:
-    """Say which addresses there are; then answer each address on the input with seconds, queries and bytes."""
-    logging.disable(logging.WARNING)  # of the addresses that are tried and need more to be told
+    """Print the available URLs, then print seconds, queries and bytes for each URL on stdin."""
+    logging.disable(logging.WARNING)  # probing endpoints that need parameters logs warnings
     organisation = Organisation.objects.get(slug=slug)
     admin = Person.objects.filter(organisation=organisation, roles__slug="admin", active=True).order_by("created_at")[0]
     token, secret = create_token(organisation, person=admin, by=admin, name="Benchmark")
     incident = Incident.objects.filter(organisation=organisation).order_by("number")[0]
     browser = Client(SERVER_NAME="localhost")
     browser.force_login(admin.user)
-    program = Client(SERVER_NAME="localhost", headers={"authorization": f"Bearer {secret}"})
+    api_client = Client(SERVER_NAME="localhost", headers={"authorization": f"Bearer {secret}"})
     advice = reverse("rollbacks:advice", args=[incident.pk])
-    pages = reached(browser, "/", reverse("incidents:incident", args=[incident.pk]), advice)
-    print(json.dumps([*pages.values(), *SEARCHES, *lists(program, incident)]), flush=True)
+    pages = crawl_pages(browser, "/", reverse("incidents:incident", args=[incident.pk]), advice)
+    print(json.dumps([*pages.values(), *SEARCHES, *list_api_urls(api_client, incident)]), flush=True)
     for line in sys.stdin:
-        address = line.strip()
-        print(json.dumps(cost(program if address.startswith(API) else browser, address)), flush=True)
+        url = line.strip()
+        print(json.dumps(measure_request(api_client if url.startswith(API) else browser, url)), flush=True)
     revoke_token(token, by=admin)
 
 
-def reached(reader: Client, *first: str) -> dict[str, str]:
-    """Return one address of each page that links lead to from the `first` ones, by the name of its route."""
-    waiting, known, found = list(first), set[str](), dict[str, str]()
-    while waiting:
-        address = waiting.pop(0)
-        name = resolve(address.partition("?")[0]).view_name
-        if name in known:
+def crawl_pages(client: Client, *start_urls: str) -> dict[str, str]:
+    """Follow links from `start_urls` and return one URL per view name."""
+    queue, visited, urls_by_view = list(start_urls), set[str](), dict[str, str]()
+    while queue:
+        url = queue.pop(0)
+        name = resolve(url.partition("?")[0]).view_name
+        if name in visited:
             continue
-        known.add(name)
-        answer = reader.get(address)
-        if answer.status_code == 200 and not answer.streaming and "html" in answer["Content-Type"]:
-            found[name] = address
-            links = re.findall(r'(?:href|hx-get)="(/[^"]*)"', unescape(answer.content.decode()))
-            waiting += [one for one in links if not LEFT_OUT.search(one)]
-    return found
+        visited.add(name)
+        response = client.get(url)
+        if response.status_code == 200 and not response.streaming and "html" in response["Content-Type"]:
+            urls_by_view[name] = url
+            links = re.findall(r'(?:href|hx-get)="(/[^"]*)"', unescape(response.content.decode()))
+            queue += [link for link in links if not EXCLUDED_URL_RE.search(link)]
+    return urls_by_view
 
 
-def lists(program: Client, incident: Incident) -> list[str]:
-    """Return all that the API answers of the organisation or of this incident without being told more."""
-    described = [path for path, methods in api.get_openapi_schema()["paths"].items() if "get" in methods]
-    addresses = [re.sub(r"(?<=/incidents/){\w+}", str(incident.pk), path) for path in described]
-    answers = {address: program.get(address) for address in addresses if "{" not in address}
-    return [address for address, answer in answers.items() if answer.status_code == 200 and not answer.streaming]
+def list_api_urls(api_client: Client, incident: Incident) -> list[str]:
+    """Return the organisation and incident GET endpoints that need no further parameters."""
+    get_paths = [path for path, methods in api.get_openapi_schema()["paths"].items() if "get" in methods]
+    urls = [re.sub(r"(?<=/incidents/){\w+}", str(incident.pk), path) for path in get_paths]
+    responses = {url: api_client.get(url) for url in urls if "{" not in url}
+    return [url for url, response in responses.items() if response.status_code == 200 and not response.streaming]
 
 
-def cost(reader: Client, address: str) -> tuple[float, int, int]:
-    """Return the seconds on the clock, so with those of Postgres, the queries and the bytes of one reading."""
+def measure_request(client: Client, url: str) -> tuple[float, int, int]:
+    """Return wall-clock seconds, query count and response size for one request."""
     queries: list[str] = []
-    with connection.execute_wrapper(noting(queries)):
-        began = time.perf_counter()
-        answer = reader.get(address)
-        seconds = time.perf_counter() - began
-    assert answer.status_code == 200, f"{address} answered {answer.status_code}"
-    return seconds, len(queries), len(answer.content)
+    with connection.execute_wrapper(capture_queries(queries)):
+        started_at = time.perf_counter()
+        response = client.get(url)
+        seconds = time.perf_counter() - started_at
+    assert response.status_code == 200, f"{url} answered {response.status_code}"
+    return seconds, len(queries), len(response.content)

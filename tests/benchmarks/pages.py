@@ -23,15 +23,15 @@ from tests.stories.demo import Instance
 TEAM = "motion-mavericks"
 COMPANIES = {"demo": 0, "large": 1, "tenfold": 10}  # how many large companies each holds
 UNFREEZING = ("--user", f"incident-commander@{TEAM}.example", "--second", f"technical-lead@{TEAM}.example")
-WARM, ROUNDS = 3, 9
-AIM = 1.5
-ID = re.compile(r"[0-9a-f-]{36}")
+WARMUP_ROUNDS, ROUNDS = 3, 9
+MAX_RATIO = 1.5
+UUID_RE = re.compile(r"[0-9a-f-]{36}")
 Reader = subprocess.Popen[str]
 
 
 @dataclass(frozen=True)
-class Cost:
-    """Half of the readings took at most `milliseconds`."""
+class PageCost:
+    """Cost of a page; `milliseconds` is the median."""
 
     milliseconds: float
     queries: int
@@ -40,93 +40,102 @@ class Cost:
 
 def main() -> None:
     """Print the table."""
-    asked = argparse.ArgumentParser(prog="python -m tests.benchmarks.pages", description=__doc__)
-    asked.add_argument("folder", type=Path, help="where the three instances are kept")
-    asked.add_argument("--only", default="", help="a pattern: only the addresses in which it is found")
-    given = asked.parse_args()
-    folder = given.folder.resolve()
+    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.pages", description=__doc__)
+    parser.add_argument("folder", type=Path, help="where the three instances are kept")
+    parser.add_argument("--only", default="", help="a pattern: only the addresses in which it is found")
+    args = parser.parse_args()
+    folder = args.folder.resolve()
     if not (folder / "made").exists():
-        make(folder)
+        create_instances(folder)
     with ExitStack() as stack:
-        instances = [stack.enter_context(running(folder / name)) for name in COMPANIES]
-        readers = [stack.enter_context(reading(instance)) for instance in instances]
-        addresses, *_ = [_said(reader) for reader in readers]
-        print(table({address: costs(readers, address) for address in addresses if re.search(given.only, address)}))
+        instances = [stack.enter_context(run_instance(folder / name)) for name in COMPANIES]
+        readers = [stack.enter_context(start_reader(instance)) for instance in instances]
+        urls, *_ = [_read_reply(reader) for reader in readers]
+        print(format_table({url: measure_url(readers, url) for url in urls if re.search(args.only, url)}))
 
 
-def make(folder: Path) -> None:
+def create_instances(folder: Path) -> None:
     """Let a demo run one rollback to its end, copy it, and fill the copies."""
     folder.mkdir(mode=0o711)
     (folder / "demo").mkdir(mode=0o711)
-    with running(folder / "demo") as demo:
-        _do(demo, f"filled.finished_rollback({TEAM!r})")
+    with run_instance(folder / "demo") as demo:
+        _run_in_instance(demo, f"filled.finished_rollback({TEAM!r})")
     for name, companies in COMPANIES.items():
         if companies:
             subprocess.run(["cp", "-aL", folder / "demo", folder / name], check=True)
-            with running(folder / name) as copy:
-                copy.portal("unfreeze", "--all", "--reason", "A copy for a benchmark", *UNFREEZING)
-                _do(copy, f"filled.fill({TEAM!r}, {companies})")
+            with run_instance(folder / name) as copy:
+                copy.run_portal("unfreeze", "--all", "--reason", "A copy for a benchmark", *UNFREEZING)
+                _run_in_instance(copy, f"filled.fill({TEAM!r}, {companies})")
     (folder / "made").touch()
 
 
 @contextmanager
-def running(folder: Path) -> Iterator[Instance]:
+def run_instance(folder: Path) -> Iterator[Instance]:
     """Start the demo that lies in the folder."""
     instance = Instance("demo", folder)
     try:
-        instance.until_ready()
+        instance.wait_until_ready()
         yield instance
     finally:
         instance.stop()
 
 
 @contextmanager
-def reading(instance: Instance) -> Iterator[Reader]:
+def start_reader(instance: Instance) -> Iterator[Reader]:
     """Start a reader within the instance."""
-    command = _shell(instance, f"from tests.benchmarks import page_reader; page_reader.answer({TEAM!r})")
+    command = _build_shell_command(instance, f"from tests.benchmarks import page_reader; page_reader.answer({TEAM!r})")
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
         yield reader
 
 
-def costs(readers: Sequence[Reader], address: str) -> list[Cost]:
-    """Return what an address costs each of the readers."""
-    rounds = [[_ask(reader, address) for reader in readers] for _ in range(WARM + ROUNDS)][WARM:]
+def measure_url(readers: Sequence[Reader], url: str) -> list[PageCost]:
+    """Return the cost of a URL in each instance."""
+    rounds = [[_request_measurement(reader, url) for reader in readers] for _ in range(WARMUP_ROUNDS + ROUNDS)][
+        WARMUP_ROUNDS:
+    ]
     return [
-        Cost(1000 * median(seconds for seconds, *_ in readings), readings[-1][1], readings[-1][2] / 1000)
+        PageCost(1000 * median(seconds for seconds, *_ in readings), readings[-1][1], readings[-1][2] / 1000)
         for readings in zip(*rounds, strict=True)
     ]
 
 
-def table(found: Mapping[str, Sequence[Cost]]) -> str:
-    """Return the costs as a table in Markdown, what has grown most first, and how many are above the aim."""
-    times = {
-        address: [tenfold.milliseconds / each.milliseconds for each in smaller]
-        for address, (*smaller, tenfold) in found.items()
+def format_table(costs_by_url: Mapping[str, Sequence[PageCost]]) -> str:
+    """Format the costs as Markdown, largest growth first, with the number above `MAX_RATIO`."""
+    ratios = {
+        url: [tenfold.milliseconds / baseline.milliseconds for baseline in smaller]
+        for url, (*smaller, tenfold) in costs_by_url.items()
     }
     lines = ["| address | times the demo | times a large company | ms | queries | kB |", "|---|---|---|---|---|---|"]
-    for address in sorted(found, key=times.__getitem__, reverse=True):
-        figures = zip(*((one.milliseconds, one.queries, one.kilobytes) for one in found[address]), strict=True)
-        cells = [f"{one:.1f}" for one in times[address]] + [" → ".join(f"{one:.0f}" for one in row) for row in figures]
-        lines.append(f"| `{ID.sub('…', address)}` | {' | '.join(cells)} |")
-    demo, large = (sum(round(one, 1) > AIM for one in column) for column in zip(*times.values(), strict=True))
-    lines.append(f"\nOf {len(found)}, above {AIM} times the demo: {demo}; above {AIM} times a large company: {large}.")
+    for url in sorted(costs_by_url, key=ratios.__getitem__, reverse=True):
+        metrics = zip(*((cost.milliseconds, cost.queries, cost.kilobytes) for cost in costs_by_url[url]), strict=True)
+        cells = [f"{ratio:.1f}" for ratio in ratios[url]] + [
+            " → ".join(f"{metric:.0f}" for metric in row) for row in metrics
+        ]
+        lines.append(f"| `{UUID_RE.sub('…', url)}` | {' | '.join(cells)} |")
+    demo, large = (
+        sum(round(ratio, 1) > MAX_RATIO for ratio in column) for column in zip(*ratios.values(), strict=True)
+    )
+    lines.append(
+        f"\nOf {len(costs_by_url)}, above {MAX_RATIO} times the demo: {demo}; "
+        f"above {MAX_RATIO} times a large company: {large}."
+    )
     return "\n".join(lines)
 
 
-def _do(instance: Instance, call: str) -> None:
-    subprocess.run(_shell(instance, f"from tests.benchmarks import filled; {call}"), check=True)
+def _run_in_instance(instance: Instance, call: str) -> None:
+    subprocess.run(_build_shell_command(instance, f"from tests.benchmarks import filled; {call}"), check=True)
 
 
-def _shell(instance: Instance, code: str) -> list[str]:
+def _build_shell_command(instance: Instance, code: str) -> list[str]:
     return [str(ROOT / "bin" / "portal"), "--data-dir", str(instance.data), "shell", "-v", "0", "-c", code]
 
 
-def _ask(reader: Reader, address: str) -> Any:
-    print(address, file=reader.stdin, flush=True)
-    return _said(reader)
+def _request_measurement(reader: Reader, url: str) -> Any:
+    print(url, file=reader.stdin, flush=True)
+    return _read_reply(reader)
 
 
-def _said(reader: Reader) -> Any:
+def _read_reply(reader: Reader) -> Any:
     assert reader.stdout
     if not (line := reader.stdout.readline()):
         raise RuntimeError("A reader has ended without an answer; above stands why.")

@@ -9,9 +9,9 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from statistics import median, quantiles
 
-from rollback_portal.instance.children import Child
+from rollback_portal.instance.children import ChildSpec
 from rollback_portal.instance.data_dir import ROOT
-from tests.benchmarks.ground import Ground
+from tests.benchmarks.stack import BenchmarkStack
 
 NAMES = {
     "engine": "Rollback Portal's engine",
@@ -23,13 +23,13 @@ NAMES = {
 
 
 @contextmanager
-def contestant(name: str, ground: Ground) -> Iterator[subprocess.Popen[str]]:
+def start_contestant(name: str, stack: BenchmarkStack) -> Iterator[subprocess.Popen[str]]:
     """Start one and wait until it is ready."""
-    env = {**ground.env, "BENCH_OWNER_URL": ground.owner_url}
+    env = {**stack.env, "BENCH_OWNER_URL": stack.owner_url}
     command = [sys.executable, "-m", "tests.benchmarks.contestants", name]
     process = subprocess.Popen(command, cwd=ROOT, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     try:
-        _answer(process, "ready")
+        _read_line(process, "ready")
         yield process
     finally:
         if process.stdin:
@@ -37,59 +37,59 @@ def contestant(name: str, ground: Ground) -> Iterator[subprocess.Popen[str]]:
         process.wait(10)
 
 
-def _answer(process: subprocess.Popen[str], expected: str = "") -> str:
+def _read_line(process: subprocess.Popen[str], expected: str = "") -> str:
     assert process.stdout
-    said = process.stdout.readline().strip()
-    if not said or (expected and said != expected):
-        raise RuntimeError(f"{process.args}: {said or 'ended without an answer'}")
-    return said
+    line = process.stdout.readline().strip()
+    if not line or (expected and line != expected):
+        raise RuntimeError(f"{process.args}: {line or 'ended without an answer'}")
+    return line
 
 
-def _bare_worker(ground: Ground) -> Child:
+def _bare_worker(stack: BenchmarkStack) -> ChildSpec:
     command = (sys.executable, "-m", "celery", "-A", "tests.benchmarks.bare_celery", "worker", "--pool", "threads")
-    quiet = ("--concurrency", "4", "-Q", "bare", "--without-gossip", "--without-mingle", "-n", "bare@%h")
-    return Child("worker-bare", (*command, *quiet), ground.env)
+    options = ("--concurrency", "4", "-Q", "bare", "--without-gossip", "--without-mingle", "-n", "bare@%h")
+    return ChildSpec("worker-bare", (*command, *options), stack.env)
 
 
 @dataclass
-class Found:
-    """Milliseconds per step, one figure per round: on the clock, and at work in the contestant's own process."""
+class StepTimings:
+    """Milliseconds per step for each round: wall-clock time and the contestant's CPU time."""
 
     wall: list[float] = field(default_factory=list)
     own: list[float] = field(default_factory=list)
 
 
-def measure(ground: Ground, steps: int, rounds: int, warm: int = 2) -> dict[str, Found]:
+def measure(servers: BenchmarkStack, steps: int, rounds: int, warm: int = 2) -> dict[str, StepTimings]:
     """Let each contestant run once per round. Rounds to get warm do not count."""
-    ground.start(_bare_worker(ground))
-    found = {name: Found() for name in NAMES}
+    servers.start(_bare_worker(servers))
+    timings = {name: StepTimings() for name in NAMES}
     with ExitStack() as stack:
-        running = {name: stack.enter_context(contestant(name, ground)) for name in NAMES}
-        for turn in range(warm + rounds):
+        running = {name: stack.enter_context(start_contestant(name, servers)) for name in NAMES}
+        for round_number in range(warm + rounds):
             for name, process in running.items():
                 assert process.stdin
                 print(steps, file=process.stdin, flush=True)
-                wall, own = (float(seconds) * 1000 / steps for seconds in _answer(process).split())
-                if turn >= warm:
-                    found[name].wall.append(wall)
-                    found[name].own.append(own)
-    return found
+                wall, cpu = (float(seconds) * 1000 / steps for seconds in _read_line(process).split())
+                if round_number >= warm:
+                    timings[name].wall.append(wall)
+                    timings[name].own.append(cpu)
+    return timings
 
 
-def p95(figures: list[float]) -> float:
+def p95(samples: list[float]) -> float:
     """Return the 95th percentile."""
-    return quantiles(figures, n=20, method="inclusive")[18] if len(figures) > 1 else figures[0]
+    return quantiles(samples, n=20, method="inclusive")[18] if len(samples) > 1 else samples[0]
 
 
-def table(found: dict[str, Found]) -> str:
-    """Write the figures beside each other. A chain's work is done in its worker, so its own figure says nothing."""
+def format_table(timings: dict[str, StepTimings]) -> str:
+    """Format the comparison. Celery's CPU time is omitted because the work happens in its worker."""
     lines = [
         "| milliseconds per step | median | p95 | times DBOS | of it own work | times DBOS |",
         "|---|---|---|---|---|---|",
     ]
     for name, title in NAMES.items():
-        wall, own = median(found[name].wall), median(found[name].own)
-        times, times_own = wall / median(found["dbos"].wall), own / median(found["dbos"].own)
-        last = f"{own:.2f} | {times_own:.2f}" if name != "celery" else "– | –"
-        lines.append(f"| {title} | {wall:.2f} | {p95(found[name].wall):.2f} | {times:.2f} | {last} |")
+        wall, cpu = median(timings[name].wall), median(timings[name].own)
+        wall_ratio, cpu_ratio = wall / median(timings["dbos"].wall), cpu / median(timings["dbos"].own)
+        cpu_cells = f"{cpu:.2f} | {cpu_ratio:.2f}" if name != "celery" else "– | –"
+        lines.append(f"| {title} | {wall:.2f} | {p95(timings[name].wall):.2f} | {wall_ratio:.2f} | {cpu_cells} |")
     return "\n".join(lines)

@@ -1,7 +1,6 @@
-"""How reading grows with the record: a timeline page and a stream's catch-up beside a small record, as ratios.
+"""Cost of timeline pages and stream catch-up as the audit log grows.
 
-`EVENTS=20000 pytest tests/benchmarks -s` prints them. Nothing here asserts a time; the number of queries and of rows is
-asserted.
+`EVENTS=20000 pytest tests/benchmarks -s` prints the ratios. Only query and row counts are asserted, never timings.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.incidents import lifecycle, streams
-from apps.timeline.audit.verifier import verify
+from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.models import Event
 from tests.deployments.factories import EnvironmentFactory
 
@@ -43,53 +42,60 @@ def incident(transactional_db: None) -> Any:
     )
 
 
-def fill(incident: Any, count: int) -> None:
+def append_events(incident: Any, count: int) -> None:
     """Append events until the incident has `count`."""
-    missing = count - Event.objects.of_incident(incident.pk).count()
+    missing = count - Event.objects.for_incident(incident.pk).count()
     now = timezone.now()
     for start in range(0, missing, 1000):
         with transaction.atomic():
             Event.objects.bulk_create(
                 Event(
-                    organisation_id=incident.organisation_id, kind="test.noted", text=f"Line {number}",
-                    actor_name="Rae", subject_kind="incident", subject_id=str(incident.pk), incident=incident,
+                    organisation_id=incident.organisation_id,
+                    kind="test.noted",
+                    text=f"Line {number}",
+                    actor_name="Rae",
+                    subject_kind="incident",
+                    subject_id=str(incident.pk),
+                    incident=incident,
                     occurred_at=now,
                 )
                 for number in range(start, min(start + 1000, missing))
-            )  # fmt: skip
+            )
 
 
-def cost(work: Callable[[], Any]) -> tuple[float, int]:
+def measure(work: Callable[[], Any]) -> tuple[float, int]:
     """Return the median milliseconds of a reading and its number of queries."""
     with CaptureQueriesContext(connection) as queries:
         work()
     times = []
     for _ in range(ROUNDS):
-        began = time.perf_counter()
+        started_at = time.perf_counter()
         work()
-        times.append((time.perf_counter() - began) * 1000)
+        times.append((time.perf_counter() - started_at) * 1000)
     return median(times), len(queries)
 
 
-def test_a_page_of_the_timeline_costs_the_same_at_any_size(incident: Any) -> None:
-    readings: dict[str, Callable[[], Any]] = {
-        "newest page": lambda: list(streams.events_of(incident.pk, streams.INSIDE).order_by("-seq")[:50]),
-        "page from the middle": lambda: list(streams.events_of(incident.pk, streams.INSIDE).after(middle)[:50]),
-        "what is new": lambda: list(streams.events_of(incident.pk, streams.INSIDE).after(newest)[:50]),
+def test_timeline_page_uses_one_query_at_any_size(incident: Any) -> None:
+    scenarios: dict[str, Callable[[], Any]] = {
+        "newest page": lambda: list(streams.get_visible_events(incident.pk, streams.INTERNAL).order_by("-seq")[:50]),
+        "page from the middle": lambda: list(
+            streams.get_visible_events(incident.pk, streams.INTERNAL).after(middle)[:50]
+        ),
+        "what is new": lambda: list(streams.get_visible_events(incident.pk, streams.INTERNAL).after(latest_seq)[:50]),
     }
-    found: dict[str, list[float]] = {name: [] for name in readings}
+    timings: dict[str, list[float]] = {name: [] for name in scenarios}
     for size in (SMALL, LARGE):
-        fill(incident, size)
-        newest = Event.objects.of_incident(incident.pk).order_by("-seq").values_list("seq", flat=True)[0]
-        middle = newest - size // 2
-        for name, reading in readings.items():
-            milliseconds, queries = cost(reading)
+        append_events(incident, size)
+        latest_seq = Event.objects.for_incident(incident.pk).order_by("-seq").values_list("seq", flat=True)[0]
+        middle = latest_seq - size // 2
+        for name, scenario in scenarios.items():
+            milliseconds, queries = measure(scenario)
             assert queries == 1
-            found[name].append(milliseconds)
-    for name, (small, large) in found.items():
+            timings[name].append(milliseconds)
+    for name, (small, large) in timings.items():
         print(f"\n{name}: {large / small:.2f} times as long with {LARGE // SMALL} times the events", end="")
-    began = time.perf_counter()
-    checked, fault = verify(incident.organisation_id)
+    started_at = time.perf_counter()
+    checked, fault = verify_chain(incident.organisation_id)
     assert fault is None
     assert checked >= LARGE
-    print(f"\nrecord verified: {checked / (time.perf_counter() - began):.0f} entries a second")
+    print(f"\nrecord verified: {checked / (time.perf_counter() - started_at):.0f} entries a second")

@@ -1,6 +1,6 @@
-"""What a page costs does not depend on how much there is: with twice as much the same queries, and a list's same bytes.
+"""Doubling the data changes neither a page's query count nor a list's size.
 
-Native selects are left out of the bytes: they list what can be chosen, and are no lists to look through.
+Native selects are excluded from the size because they list every choice.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
-from tests.benchmarks.page_reader import reached
+from tests.benchmarks.page_reader import crawl_pages
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 
@@ -48,74 +48,93 @@ steps: [{{name: Look, check: {{path: /}}}}]
 """
 
 
-def grow(host: Connection, until: int) -> None:
-    """Let the organisation of that host have so many of everything that is listed."""
+def populate(host: Connection, count: int) -> None:
+    """Grow the connection's organisation to `count` of each listed object."""
     organisation = host.organisation
     admin, now = Person.objects.get(organisation=organisation, name="Ada"), timezone.now()
-    for number in range(Playbook.objects.filter(organisation=organisation).count() + 10, until + 10):
+    for number in range(Playbook.objects.filter(organisation=organisation).count() + 10, count + 10):
         PersonFactory(organisation=organisation, name=f"Person {number}", roles=["stakeholder"])
-        place = EnvironmentFactory(service=ServiceFactory(organisation=organisation, slug=f"service-{number}"))
+        environment = EnvironmentFactory(service=ServiceFactory(organisation=organisation, slug=f"service-{number}"))
         EnvironmentConnection.objects.create(
-            organisation=organisation, environment=place, role="hosting", connection=host
+            organisation=organisation, environment=environment, role="hosting", connection=host
         )
-        DeploymentFactory(environment=place, version=f"v1.{number}.0", hours_ago=9, good=True)
-        DeploymentFactory(environment=place, version=f"v2.{number}.0", hours_ago=3)
+        DeploymentFactory(environment=environment, version=f"v1.{number}.0", hours_ago=9, good=True)
+        DeploymentFactory(environment=environment, version=f"v2.{number}.0", hours_ago=3)
         text = PLAYBOOK.format(number=number)
-        book = playbooks.keep_shipped(organisation, text, parse(text), by=SYSTEM)
-        of: dict[str, Any] = {"organisation": organisation}
-        at = place.deployments.first().deployed_at
-        Watch.objects.create(**of, playbook=book, environment=place, severity="P1", person=admin, look_at=at)
-        AlertRule.objects.create(**of, environment=place, severity="P1", labels={"team": str(number)})
-        Route.objects.create(
-            **of, name=f"Route {number}", audience="public", connection=host, recipients=["a@b.example"]
+        playbook = playbooks.publish_built_in(organisation, text, parse(text), by=SYSTEM)
+        common_fields: dict[str, Any] = {"organisation": organisation}
+        deployed_at = environment.deployments.first().deployed_at
+        Watch.objects.create(
+            **common_fields,
+            playbook=playbook,
+            environment=environment,
+            severity="P1",
+            person=admin,
+            look_at=deployed_at,
         )
-        Subscription.objects.create(**of, address=f"reader{number}@example.com", asked_at=now, confirmed_at=now)
+        AlertRule.objects.create(**common_fields, environment=environment, severity="P1", labels={"team": str(number)})
+        Route.objects.create(
+            **common_fields, name=f"Route {number}", audience="public", connection=host, recipients=["a@b.example"]
+        )
+        Subscription.objects.create(
+            **common_fields, address=f"reader{number}@example.com", asked_at=now, confirmed_at=now
+        )
         incident = incidents.declare(
-            organisation, by=admin, title=f"Trouble {number}", severity="P2", service=place.service, environment=place
+            organisation,
+            by=admin,
+            title=f"Trouble {number}",
+            severity="P2",
+            service=environment.service,
+            environment=environment,
         )
         incidents.resolve(incident, by=admin, note="It is over.", anyway=True)
 
 
-def costs(reader: Client, addresses: Iterable[str]) -> dict[str, tuple[int, int]]:
-    """Return the queries and the bytes of each address."""
-    found = {}
-    for address in addresses:
-        with CaptureQueriesContext(connection) as asked:
-            answer = reader.get(address)
-        assert answer.status_code == 200, address
-        text = re.sub(rb"<select.*?</select>|\s+", b" ", answer.content, flags=re.DOTALL)
-        found[address] = len(asked), len(text)
-    return found
+def measure_pages(client: Client, urls: Iterable[str]) -> dict[str, tuple[int, int]]:
+    """Return the query count and size of each URL."""
+    costs_by_url = {}
+    for url in urls:
+        with CaptureQueriesContext(connection) as captured:
+            response = client.get(url)
+        assert response.status_code == 200, url
+        text = re.sub(rb"<select.*?</select>|\s+", b" ", response.content, flags=re.DOTALL)
+        costs_by_url[url] = len(captured), len(text)
+    return costs_by_url
 
 
-def test_a_page_costs_the_same_however_much_there_is(db: None, nobody: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_page_cost_does_not_grow_with_data(db: None, unreachable_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     organisation = OrganisationFactory()
-    host = ConnectionFactory(organisation=organisation, base_url=nobody)
+    host = ConnectionFactory(organisation=organisation, base_url=unreachable_url)
     admin = PersonFactory(organisation=organisation, name="Ada", roles=["admin", "incident-commander", "founder"])
     StatusPage.objects.create(organisation=organisation, open=True)
     browser = Client()
     browser.force_login(admin.user)
-    program = Client(headers=TokenFactory(person=admin).header)
-    grow(host, FEW)
-    trouble = Environment.objects.filter(organisation=organisation).order_by("created_at")[0]
+    api_client = Client(headers=TokenFactory(person=admin).header)
+    populate(host, FEW)
+    environment = Environment.objects.filter(organisation=organisation).order_by("created_at")[0]
     incident = incidents.declare(
-        organisation, by=admin, title="Now", severity="P1", service=trouble.service, environment=trouble,
+        organisation,
+        by=admin,
+        title="Now",
+        severity="P1",
+        service=environment.service,
+        environment=environment,
         started_at=timezone.now() - timedelta(hours=1),
-    )  # fmt: skip
+    )
     lists = [*PAGES, f"/rollbacks/advice/{incident.pk}/"]
-    answers = [f"/api/v1/{name}?limit=20" for name in LISTS]
-    pages = {*lists, *reached(browser, "/").values()}
+    api_urls = [f"/api/v1/{name}?limit=20" for name in LISTS]
+    pages = {*lists, *crawl_pages(browser, "/").values()}
 
     def all_costs() -> dict[str, tuple[int, int]]:
-        costs(browser, lists), costs(program, answers)  # what is read once and kept
-        return costs(browser, pages) | costs(program, answers)
+        measure_pages(browser, lists), measure_pages(api_client, api_urls)  # warm the caches
+        return measure_pages(browser, pages) | measure_pages(api_client, api_urls)
 
     small = all_costs()
-    grow(host, MANY)
+    populate(host, MANY)
     large = all_costs()
     assert {name: queries for name, (queries, _) in large.items()} == {
         name: queries for name, (queries, _) in small.items()
     }
-    sizes = {name: (small[name][1], large[name][1]) for name in [*lists, *answers]}
+    sizes = {name: (small[name][1], large[name][1]) for name in [*lists, *api_urls]}
     assert {name: (old, new) for name, (old, new) in sizes.items() if new > 1.05 * old + 200} == {}

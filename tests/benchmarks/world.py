@@ -29,7 +29,7 @@ steps:
 
 @dataclass
 class Team:
-    """`rae` asks and `ava` (founder) agrees; `connection` is what the steps use."""
+    """`rae` proposes and `ava` (founder) approves; the steps use `connection`."""
 
     organisation: Organisation
     rae: Person
@@ -53,28 +53,38 @@ class Team:
     def publish(self, slug: str, steps: str) -> Revision:
         """Publish a playbook of the steps that are given as lines of YAML."""
         text = PLAYBOOK.format(slug=slug, steps=steps)
-        draft = playbooks.draft(self.organisation, by=SYSTEM, content=text)
+        draft = playbooks.create_draft(self.organisation, by=SYSTEM, content=text)
         playbooks.publish(draft, by=SYSTEM, comment="For a benchmark")
         return Revision.objects.get(pk=draft.pk)
 
-    def propose(self, revision: Revision, **about: Any) -> Rollback:
-        """Propose a rollback in a new environment with a bad release. `about` goes to the environment."""
-        about.setdefault("connections", {"hosting": self.connection})
-        environment = EnvironmentFactory(service=ServiceFactory(organisation=self.organisation), **about)
-        good = DeploymentFactory(environment=environment, hours_ago=96, good=True)
+    def propose(self, revision: Revision, **environment_fields: Any) -> Rollback:
+        """Propose a rollback in a new environment with a bad release. `environment_fields` goes to the environment."""
+        environment_fields.setdefault("connections", {"hosting": self.connection})
+        environment = EnvironmentFactory(service=ServiceFactory(organisation=self.organisation), **environment_fields)
+        good_release = DeploymentFactory(environment=environment, hours_ago=96, good=True)
         DeploymentFactory(environment=environment)
         environment.refresh_from_db()
         incident = incidents.declare(
-            self.organisation, by=self.rae, title="It is slow", severity="P2", service=environment.service,
+            self.organisation,
+            by=self.rae,
+            title="It is slow",
+            severity="P2",
+            service=environment.service,
             environment=environment,
-        )  # fmt: skip
-        wish, draft = proposals.prepare(incident, by=self.rae, revision=revision, target=good, inputs={})
-        return proposals.propose(wish, draft)
+        )
+        proposal_input, draft = proposals.prepare(
+            incident, by=self.rae, revision=revision, target=good_release, inputs={}
+        )
+        return proposals.propose(proposal_input, draft)
 
     def approve(self, rollback: Rollback) -> None:
         """Give the one vote that is needed."""
-        question = rollback.question
+        approval_request = rollback.question
         lifecycle.vote(
-            rollback, by=self.ava, decision="approve", plan_hash=rollback.plan_hash, accepts=question.losses,
-            confirm=question.confirm,
-        )  # fmt: skip
+            rollback,
+            by=self.ava,
+            decision="approve",
+            plan_hash=rollback.plan_hash,
+            accepts=approval_request.losses,
+            confirm=approval_request.confirm,
+        )

@@ -1,4 +1,4 @@
-"""The stage of checklist tests: an incident with one list of three items."""
+"""Checklist fixtures: an incident with one checklist of three items."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from apps.checklists import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory
-from tests.incidents.stage import environment, ian, mallory, page, program, stella
+from tests.incidents.stage import api_client_for, browser_for, environment, ian, mallory, stella
 
-__all__ = ["environment", "ian", "mallory", "page", "program", "stella"]
+__all__ = ["api_client_for", "browser_for", "environment", "ian", "mallory", "stella"]
 
 ITEMS = [
     {"text": "Compare row counts", "role": "technical-lead", "due_at": timezone.now() + timedelta(hours=1)},
@@ -30,7 +30,7 @@ def incident(environment):
 
 @pytest.fixture
 def checklist(incident):
-    return lifecycle.open_for(incident, uuid4(), "Data integrity", ITEMS, by=SYSTEM)
+    return lifecycle.create_checklist(incident, uuid4(), "Data integrity", ITEMS, by=SYSTEM)
 
 
 @pytest.fixture

@@ -1,26 +1,26 @@
-"""The stage of check tests: the portal of Motion Mavericks, whose broken release is live outside."""
+"""Check fixtures: the Motion Mavericks portal, with its broken release live in the simulators."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.incidents.factories import place
+from tests.incidents.factories import create_production_environment
 
-GOOD = "dpl_4Hc9nWbK"
-
-
-@pytest.fixture
-def environment(db, outside):
-    site = f"{outside.address('site')}/motion-mavericks"
-    return place(public_url=site, serving={"path": "/api/health", "header": "x-version"})
+GOOD_DEPLOYMENT_ID = "dpl_4Hc9nWbK"
 
 
 @pytest.fixture
-def heal(outside):
-    """Let the good release serve everywhere, by other hands."""
+def environment(db, provider_simulators):
+    site = f"{provider_simulators.get_url('site')}/motion-mavericks"
+    return create_production_environment(public_url=site, serving={"path": "/api/health", "header": "x-version"})
 
-    def by_other_hands():
-        outside.do("vercel", "move", project="prj_portal", deployment=GOOD)
-        outside.advance(60)
 
-    return by_other_hands
+@pytest.fixture
+def restore_good_release(provider_simulators):
+    """Return a function that switches to the good release directly at the provider."""
+
+    def restore():
+        provider_simulators.run_action("vercel", "move", project="prj_portal", deployment=GOOD_DEPLOYMENT_ID)
+        provider_simulators.advance(60)
+
+    return restore

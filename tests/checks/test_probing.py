@@ -1,4 +1,4 @@
-"""The outside probe: rounds, one process at a time, and what the chart makes of them."""
+"""The external probe: rounds, scheduling across workers and chart data."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from django.db import connection, connections
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
-from apps.checks import pace, readings
+from apps.checks import probe_interval, readings
 from apps.checks.models import Probe, ProbeRound
-from apps.checks.probe import probe, probe_due
-from apps.deployments.views.service_page import shown_environments
-from apps.incidents.health import health
-from apps.incidents.page.chart import picture
+from apps.checks.probe import probe_environment, run_due_probes
+from apps.deployments.views.service_page import build_environment_panels
+from apps.incidents.health import get_health
+from apps.incidents.page.chart import build_chart
 from apps.timeline.models import Event
-from tests.incidents.factories import IncidentFactory, place, released
+from tests.incidents.factories import IncidentFactory, create_live_deployment, create_production_environment
 
 
-def rounds(environment, *failures, every=10, requests=10, ago=0):
-    """Keep rounds of the past, the last one `ago` seconds ago."""
+def create_rounds(environment, *failures, every=10, requests=10, ago=0):
+    """Create past probe rounds, the last one `ago` seconds ago."""
     now = timezone.now()
     return ProbeRound.objects.bulk_create(
         ProbeRound(
@@ -36,82 +36,84 @@ def rounds(environment, *failures, every=10, requests=10, ago=0):
     )
 
 
-def test_a_round_tells_how_many_failed_how_slow_and_which_version(environment):
+def test_round_records_failures_latency_and_version(environment):
     environment.probe = {"paths": ["/share/probe"], "times": 20}
-    made = probe(environment)
-    assert (made.requests, made.version) == (20, "v2.31.0")
-    assert 0 < made.failures < 20
-    assert made.slowest_ms > 100
-    assert made.detail == "/site/motion-mavericks/share/probe answered 500"
+    probe_round = probe_environment(environment)
+    assert (probe_round.requests, probe_round.version) == (20, "v2.31.0")
+    assert 0 < probe_round.failures < 20
+    assert probe_round.slowest_ms > 100
+    assert probe_round.detail == "/site/motion-mavericks/share/probe answered 500"
 
 
-def test_the_next_round_sees_that_it_is_well_again(environment, heal):
-    assert probe(environment).failures == 1
-    heal()
-    made = probe(environment)
-    assert (made.failures, made.version) == (0, "v2.30.4")
+def test_next_round_detects_recovery(environment, restore_good_release):
+    assert probe_environment(environment).failures == 1
+    restore_good_release()
+    probe_round = probe_environment(environment)
+    assert (probe_round.failures, probe_round.version) == (0, "v2.30.4")
 
 
-def test_an_address_that_does_not_answer_counts_as_failed(environment, outside):
-    outside.fault("reset_before", slug="site", reads=True, times=2)
-    made = probe(environment)
-    assert (made.requests, made.failures, made.version) == (1, 1, "")
-    assert made.slowest_ms is None
+def test_connection_reset_counts_as_failure(environment, provider_simulators):
+    provider_simulators.inject_fault("reset_before", slug="site", reads=True, times=2)
+    probe_round = probe_environment(environment)
+    assert (probe_round.requests, probe_round.failures, probe_round.version) == (1, 1, "")
+    assert probe_round.slowest_ms is None
 
 
-def test_without_a_public_address_there_is_no_round(environment):
+def test_no_round_without_public_url(environment):
     environment.public_url = ""
-    assert probe(environment) is None
+    assert probe_environment(environment) is None
 
 
 @pytest.mark.django_db(transaction=True)
-def test_many_workers_make_one_round(environment):
+def test_concurrent_workers_run_one_round(environment):
     def tick(_):
         try:
-            return probe_due()
+            return run_due_probes()
         finally:
             connections.close_all()
 
     with ThreadPoolExecutor(6) as threads:
         assert sum(threads.map(tick, range(6))) == 1
     assert ProbeRound.objects.count() == 1
-    assert probe_due() == 0
+    assert run_due_probes() == 0
 
 
 @pytest.mark.parametrize("every", [None, 3, 1e300, -5, "soon", [1]])
-def test_nobody_can_spoil_the_clock(environment, every):
+def test_invalid_probe_settings_keep_interval_in_bounds(environment, every):
     environment.probe = {"every_seconds": every, "paths": "x", "times": "many"}
     environment.save()
-    assert probe_due() == 1
+    assert run_due_probes() == 1
     clock = Probe.objects.get()
     assert timedelta(0) < clock.next_at - timezone.now() <= timedelta(hours=1)
 
 
-def test_who_is_asked_late_is_not_asked_later_each_time(environment):
-    probe_due()
+def test_late_probe_does_not_drift(environment):
+    run_due_probes()
     late = timezone.now() - timedelta(seconds=3)
     Probe.objects.update(next_at=late)
-    assert probe_due() == 1
+    assert run_due_probes() == 1
     assert Probe.objects.get().next_at == late + timedelta(seconds=10)
 
 
-def test_rounds_of_many_cost_no_more_queries_than_one(environment):
+def test_query_count_is_independent_of_probe_count(environment):
     for slug in ("b", "c", "d"):
-        place(environment.organisation, slug, public_url=environment.public_url, serving=environment.serving)
+        create_production_environment(
+            environment.organisation, slug, public_url=environment.public_url, serving=environment.serving
+        )
     for _ in range(2):  # the second round believes what the first has seen
         Probe.objects.update(next_at=timezone.now())
-        probe_due()
-    asked = []
-    for some in (Probe.objects.filter(environment=environment), Probe.objects.all()):
-        some.update(next_at=timezone.now())
+        run_due_probes()
+    query_counts = []
+    for probes in (Probe.objects.filter(environment=environment), Probe.objects.all()):
+        probes.update(next_at=timezone.now())
         with CaptureQueriesContext(connection) as queries:
-            made = probe_due()
-        asked.append((made, len(queries)))
-    assert asked == [(1, asked[0][1]), (4, asked[0][1])]
+            round_count = run_due_probes()
+        query_counts.append((round_count, len(queries)))
+    assert query_counts == [(1, query_counts[0][1]), (4, query_counts[0][1])]
 
 
 @pytest.mark.parametrize(
-    ("every", "ago", "said"),
+    ("every", "ago", "expected_text"),
     [
         (10, 0, "Every 10 s."),
         (12, 5, "Every 10 s."),
@@ -119,63 +121,63 @@ def test_rounds_of_many_cost_no_more_queries_than_one(environment):
         (10, 600, "Every 600 s instead of every 10 s, because the workers do not keep up. "),
     ],
 )
-def test_a_probe_that_does_not_keep_its_pace_says_by_how_much(environment, every, ago, said):
-    assert pace.sentences([environment]) == {}
-    rounds(environment, 0, 0, 0, 0, 0, 0, every=every, ago=ago)
-    (shown,) = shown_environments(environment.service)
-    assert shown.measuring.startswith(said)
+def test_lagging_probe_reports_actual_interval(environment, every, ago, expected_text):
+    assert probe_interval.describe_intervals([environment]) == {}
+    create_rounds(environment, 0, 0, 0, 0, 0, 0, every=every, ago=ago)
+    (shown,) = build_environment_panels(environment.service)
+    assert shown.probe_note.startswith(expected_text)
 
 
-def test_the_series_is_thinned_to_what_a_chart_can_show(environment):
-    rounds(environment, *([0] * 500 + [5] * 500))
+def test_error_series_is_downsampled(environment):
+    create_rounds(environment, *([0] * 500 + [5] * 500))
     since = timezone.now() - timedelta(seconds=10_010)
-    points = readings.error_series(environment, since)
-    assert len(points) <= readings.POINTS + 1
+    points = readings.get_error_rate_series(environment, since)
+    assert len(points) <= readings.MAX_CHART_POINTS + 1
     assert (points[0][1], points[-1][1]) == (0.0, 50.0)
     assert points == sorted(points)
 
 
-def test_where_nothing_was_measured_the_line_breaks_off(environment):
-    rounds(environment, 1, 1, 1, ago=600)
-    rounds(environment, 2, 2)
-    values = [value for _, value in readings.error_series(environment, timezone.now() - timedelta(minutes=15))]
+def test_error_series_has_gap_without_measurements(environment):
+    create_rounds(environment, 1, 1, 1, ago=600)
+    create_rounds(environment, 2, 2)
+    values = [value for _, value in readings.get_error_rate_series(environment, timezone.now() - timedelta(minutes=15))]
     assert values == [10.0, 10.0, 10.0, None, 20.0, 20.0]
 
 
-def test_the_figures_compare_now_with_the_hour_before_the_release(environment):
-    rounds(environment, *([0] * 90 + [4] * 6), every=10)
-    figures = readings.readings(environment, before=timezone.now() - timedelta(seconds=65))
-    assert (figures.now_percent, figures.before_percent, figures.stale) == (40.0, 0.0, False)
-    assert (figures.slowest_ms, figures.before_slowest_ms) == (104, 100)
-    assert readings.readings(environment, now=timezone.now() + timedelta(minutes=5)).stale
+def test_metrics_compare_now_with_hour_before_release(environment):
+    create_rounds(environment, *([0] * 90 + [4] * 6), every=10)
+    metrics = readings.get_chart_metrics(environment, before=timezone.now() - timedelta(seconds=65))
+    assert (metrics.error_percent, metrics.baseline_error_percent, metrics.stale) == (40.0, 0.0, False)
+    assert (metrics.max_latency_ms, metrics.baseline_max_latency_ms) == (104, 100)
+    assert readings.get_chart_metrics(environment, now=timezone.now() + timedelta(minutes=5)).stale
 
 
-def test_nothing_measured_is_said_as_nothing(environment):
-    figures = readings.readings(environment)
-    assert (figures.now_percent, figures.stale) == (None, True)
-    assert readings.error_series(environment, timezone.now() - timedelta(hours=1)) == []
+def test_metrics_are_empty_and_stale_without_rounds(environment):
+    metrics = readings.get_chart_metrics(environment)
+    assert (metrics.error_percent, metrics.stale) == (None, True)
+    assert readings.get_error_rate_series(environment, timezone.now() - timedelta(hours=1)) == []
 
 
-def test_the_picture_marks_the_release_and_the_declaration(environment):
-    release = released(environment, "v2.31.0", 5)
+def test_chart_marks_release_and_declaration(environment):
+    release = create_live_deployment(environment, "v2.31.0", 5)
     incident = IncidentFactory(environment=environment, started_at=timezone.now() - timedelta(minutes=3))
-    rounds(environment, 0, 0, 5, 5, 5, every=60)
-    drawn = picture(incident, release)
-    assert [mark["label"] for mark in drawn.marks] == ["v2.31.0", "Declared"]
-    assert drawn.failing
-    assert len(drawn.points) == 5
+    create_rounds(environment, 0, 0, 5, 5, 5, every=60)
+    chart = build_chart(incident, release)
+    assert [mark["label"] for mark in chart.marks] == ["v2.31.0", "Declared"]
+    assert chart.is_failing
+    assert len(chart.points) == 5
 
 
-def test_rising_and_falling_errors_are_recorded_once_each(environment, heal):
+def test_rising_and_falling_errors_are_recorded_once_each(environment, restore_good_release):
     incident = IncidentFactory(environment=environment)
-    kinds = Event.objects.filter(kind__startswith="environment.errors").order_by("pk")
+    events = Event.objects.filter(kind__startswith="environment.errors").order_by("pk")
     for _ in range(3):
         probe_due_now(environment)
-    heal()
+    restore_good_release()
     ProbeRound.objects.update(at=timezone.now() - timedelta(minutes=5))
     for _ in range(3):
         probe_due_now(environment)
-    assert [(event.kind, event.incident_id) for event in kinds] == [
+    assert [(event.kind, event.incident_id) for event in events] == [
         ("environment.errors_risen", incident.pk),
         ("environment.errors_fallen", incident.pk),
     ]
@@ -183,7 +185,7 @@ def test_rising_and_falling_errors_are_recorded_once_each(environment, heal):
 
 def probe_due_now(environment):
     Probe.objects.filter(environment=environment).update(next_at=timezone.now())
-    assert probe_due() == 1
+    assert run_due_probes() == 1
 
 
 @pytest.mark.parametrize(
@@ -197,33 +199,31 @@ def probe_due_now(environment):
         ([], 20, 0, "unmeasured", ""),
     ],
 )
-def test_an_environment_is_in_order_only_while_its_limit_is_measured_and_holds(
-    environment, failures, requests, ago, state, text
-):
-    rounds(environment, *failures, requests=requests, ago=ago)
-    found = health(environment)
-    assert (found.state, found.text) == (state, text)
+def test_environment_is_healthy_only_with_recent_rounds_within_limit(environment, failures, requests, ago, state, text):
+    create_rounds(environment, *failures, requests=requests, ago=ago)
+    health_status = get_health(environment)
+    assert (health_status.state, health_status.text) == (state, text)
 
 
-def test_a_probe_that_asks_seldom_is_not_called_silent_between_two_rounds(environment):
+def test_infrequent_probe_is_not_stale_between_rounds(environment):
     environment.probe = {"every_seconds": 300}
-    rounds(environment, 0, ago=400)
-    assert health(environment).state == "in_order"
+    create_rounds(environment, 0, ago=400)
+    assert get_health(environment).state == "in_order"
 
 
-def test_a_name_that_is_not_known_from_here_says_nothing_about_the_service(environment):
+def test_dns_failure_counts_as_unmeasured(environment):
     environment.public_url = "https://nowhere.invalid"
     environment.save(update_fields=["public_url"])
-    made = probe(environment)
-    assert (made.requests, made.failures) == (0, 0)
-    assert "could not be resolved" in made.detail
-    assert health(environment).state == "unmeasured"
+    probe_round = probe_environment(environment)
+    assert (probe_round.requests, probe_round.failures) == (0, 0)
+    assert "could not be resolved" in probe_round.detail
+    assert get_health(environment).state == "unmeasured"
 
 
-def test_what_the_release_before_answered_tells_nothing_of_the_one_that_is_live(environment):
-    rounds(environment, 1, 1, 0, every=15, requests=1)
-    assert readings.readings(environment).now_percent == pytest.approx(66.7, abs=0.1)
+def test_rounds_of_previous_release_are_ignored(environment):
+    create_rounds(environment, 1, 1, 0, every=15, requests=1)
+    assert readings.get_chart_metrics(environment).error_percent == pytest.approx(66.7, abs=0.1)
     environment.live_since = timezone.now() - timedelta(seconds=10)
-    assert readings.readings(environment).now_percent == 0
-    ((_, measured),) = readings.measurements([environment], timezone.now())
-    assert measured.holds
+    assert readings.get_chart_metrics(environment).error_percent == 0
+    ((_, measured),) = readings.iter_measurements([environment], timezone.now())
+    assert measured.is_within_threshold

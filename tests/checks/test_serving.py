@@ -1,43 +1,43 @@
-"""Which version answers at the public address."""
+"""Detecting which version the public URL serves."""
 
 from __future__ import annotations
 
 import pytest
 
-from apps.checks.served_version import matches, serves, serving
+from apps.checks.served_version import check_serving, fetch_version, matches_deployment
 from apps.deployments.models import Deployment
-from tests.incidents.factories import released
+from tests.incidents.factories import create_live_deployment
 
 
 def test_the_version_is_read_from_a_header_or_from_json(environment):
-    assert serving(environment).version == "v2.31.0"
+    assert fetch_version(environment).version == "v2.31.0"
     environment.serving = {"path": "/api/health", "json": "version"}
-    assert serving(environment).version == "v2.31.0"
+    assert fetch_version(environment).version == "v2.31.0"
 
 
-def test_a_failing_answer_still_tells_its_version(environment):
-    assert serving(environment).status == 500
+def test_error_response_status_is_reported(environment):
+    assert fetch_version(environment).status == 500
 
 
-def test_accepted_is_not_serving_until_the_address_answers_it(environment, heal):
-    back = released(environment, "v2.30.4", 100)
-    assert serves(environment, back).proof == "not_yet"
-    heal()
-    assert serves(environment, back).proof == "satisfied"
+def test_release_is_not_serving_until_url_reports_it(environment, restore_good_release):
+    target = create_live_deployment(environment, "v2.30.4", 100)
+    assert check_serving(environment, target).proof == "not_yet"
+    restore_good_release()
+    assert check_serving(environment, target).proof == "satisfied"
 
 
-def test_what_cannot_be_read_is_neither_yes_nor_no(environment, outside):
-    back = released(environment, "v2.30.4", 100)
-    outside.fault("reset_before", slug="site", reads=True)
-    assert serves(environment, back).proof == "unreadable"
+def test_unavailable_version_is_unreadable(environment, provider_simulators):
+    target = create_live_deployment(environment, "v2.30.4", 100)
+    provider_simulators.inject_fault("reset_before", slug="site", reads=True)
+    assert check_serving(environment, target).proof == "unreadable"
     environment.serving = {"path": "/api/health", "header": "x-nothing"}
-    assert serves(environment, back).proof == "unreadable"
+    assert check_serving(environment, target).proof == "unreadable"
     environment.serving = {}
-    assert serving(environment).version is None
+    assert fetch_version(environment).version is None
 
 
 @pytest.mark.parametrize(
-    ("seen", "same"),
+    ("observed", "expected"),
     [
         ("dpl_1", True),
         ("v2.30.4", True),
@@ -50,9 +50,12 @@ def test_what_cannot_be_read_is_neither_yes_nor_no(environment, outside):
         ("", False),
     ],
 )
-def test_reference_version_and_commit_all_count(seen, same):
-    assert matches(seen, Deployment(reference="dpl_1", version="v2.30.4", commit="a1b2c3d4e5f6")) is same
+def test_matches_by_reference_version_or_commit(observed, expected):
+    assert (
+        matches_deployment(observed, Deployment(reference="dpl_1", version="v2.30.4", commit="a1b2c3d4e5f6"))
+        is expected
+    )
 
 
 def test_an_empty_commit_matches_nothing():
-    assert not matches("v1", Deployment(reference="dpl_1", version="v2", commit=""))
+    assert not matches_deployment("v1", Deployment(reference="dpl_1", version="v2", commit=""))

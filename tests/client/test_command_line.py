@@ -1,4 +1,4 @@
-"""The command line for a portal elsewhere, spoken with the API itself; only the wire between them is left out."""
+"""The remote CLI, tested against the real API with an in-process transport."""
 
 from __future__ import annotations
 
@@ -23,34 +23,34 @@ from apps.rollbacks.models import Rollback
 from rollback_portal.client import command_line, terminal, watching
 from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import TokenFactory
-from tests.rollbacks.conftest import ONLY_HOSTING, stage
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 
-__all__ = ["stage"]
-Say = Callable[..., tuple[int, str, str]]
+__all__ = ["scenario"]
+RunCli = Callable[..., tuple[int, str, str]]
 
 
-class Wire:
-    """Hands requests to the product as urllib would send them."""
+class InProcessOpener:
+    """Routes urllib requests to the Django test client."""
 
     def open(self, request: urllib.request.Request, timeout: float) -> io.BytesIO:
         parts = urlsplit(request.full_url)
-        answer = Client().generic(
+        response = Client().generic(
             request.get_method(),
             f"{parts.path}?{parts.query}",
             request.data or b"",
             content_type="application/json",
             headers=dict(request.header_items()),
         )
-        if answer.status_code >= 400:
-            body = io.BytesIO(answer.content)
-            raise HTTPError(request.full_url, answer.status_code, answer.reason_phrase, Message(), body)
-        return io.BytesIO(answer.content)
+        if response.status_code >= 400:
+            body = io.BytesIO(response.content)
+            raise HTTPError(request.full_url, response.status_code, response.reason_phrase, Message(), body)
+        return io.BytesIO(response.content)
 
 
 @pytest.fixture
-def say(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Say:
+def run_cli(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> RunCli:
     """Run a command line as a person; returns its exit code, stdout and stderr."""
-    monkeypatch.setattr(urllib.request, "build_opener", lambda *_: Wire())
+    monkeypatch.setattr(urllib.request, "build_opener", lambda *_: InProcessOpener())
     monkeypatch.setenv("PORTAL_URL", "https://portal.example")
 
     def run(person: Person, *arguments: str, scopes: tuple[str, ...] = ("write", "approve")) -> tuple[int, str, str]:
@@ -61,78 +61,84 @@ def say(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> 
     return run
 
 
-def test_from_an_incident_to_a_rollback_that_two_have_approved(stage: Any, say: Say) -> None:
-    Deployment.objects.filter(pk=stage.bad.pk).update(losses=["Share links made since then stop opening."])
-    stage.publish(ONLY_HOSTING)
-    assert "INC-1  P1  investigating  portal production" in say(stage.rae, "incidents")[1]
-    code, told, _ = say(stage.rae, "propose", "--playbook", "only-hosting")
-    assert (code, told.splitlines()[0][:53]) == (0, "RB-1  Roll back portal production to v2.30.4: 0 of 2 ")
+def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
+    Deployment.objects.filter(pk=scenario.bad.pk).update(losses=["Share links made since then stop opening."])
+    scenario.publish(ONLY_HOSTING)
+    assert "INC-1  P1  investigating  portal production" in run_cli(scenario.rae, "incidents")[1]
+    code, stdout, _ = run_cli(scenario.rae, "propose", "--playbook", "only-hosting")
+    assert (code, stdout.splitlines()[0][:53]) == (0, "RB-1  Roll back portal production to v2.30.4: 0 of 2 ")
     rollback = Rollback.objects.get()
 
-    code, _, why = say(stage.ava, "approve")
-    assert code == command_line.MISUSED
-    assert "   1  Put the previous version back" in why
-    assert "--accept 'Share links made since then stop opening.'" in why
-    losses = [word for loss in rollback.question.losses for word in ("--accept", loss)]
-    accepted = (*losses, "--confirm", rollback.question.confirm)
-    code, told, _ = say(stage.ava, "approve", *accepted)
-    assert (code, "1 of 2 approved, missing client-success-lead" in told) == (0, True)
-    code, told, _ = say(stage.cleo, "approve", "RB-1", *accepted, "--json")
-    assert (code, json.loads(told)["state"]) == (0, "queued")
+    code, _, stderr = run_cli(scenario.ava, "approve")
+    assert code == command_line.EXIT_USAGE
+    assert "   1  Put the previous version back" in stderr
+    assert "--accept 'Share links made since then stop opening.'" in stderr
+    losses = [arg for loss in rollback.question.losses for arg in ("--accept", loss)]
+    accept_args = (*losses, "--confirm", rollback.question.confirm)
+    code, stdout, _ = run_cli(scenario.ava, "approve", *accept_args)
+    assert (code, "1 of 2 approved, missing client-success-lead" in stdout) == (0, True)
+    code, stdout, _ = run_cli(scenario.cleo, "approve", "RB-1", *accept_args, "--json")
+    assert (code, json.loads(stdout)["state"]) == (0, "queued")
 
 
-def test_what_the_portal_refuses_is_said_in_its_words(stage: Any, say: Say) -> None:
-    rollback = stage.propose(ONLY_HOSTING)
-    code, _, why = say(stage.rae, "approve", "RB-1", "--reject", "--note", "No")
-    assert (code, "own request" in why) == (command_line.REFUSED, True)
-    code, told, why = say(stage.ava, "approve", "RB-1", "--reject", "--json", scopes=("read",))
-    assert (code, json.loads(told)["code"]) == (command_line.REFUSED, "scope_missing")
-    assert "Make a token on https://portal.example/profile/" in why
-    code, _, why = say(stage.ava, "approve", "--plan", "0" * 64)
-    assert (code, f"it is {rollback.plan_hash} now" in why) == (command_line.MISUSED, True)
+def test_server_errors_are_shown_with_exit_codes(scenario: Any, run_cli: RunCli) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    code, _, stderr = run_cli(scenario.rae, "approve", "RB-1", "--reject", "--note", "No")
+    assert (code, "own request" in stderr) == (command_line.EXIT_REJECTED, True)
+    code, stdout, stderr = run_cli(scenario.ava, "approve", "RB-1", "--reject", "--json", scopes=("read",))
+    assert (code, json.loads(stdout)["code"]) == (command_line.EXIT_REJECTED, "scope_missing")
+    assert "Make a token on https://portal.example/profile/" in stderr
+    code, _, stderr = run_cli(scenario.ava, "approve", "--plan", "0" * 64)
+    assert (code, f"it is {rollback.plan_hash} now" in stderr) == (command_line.EXIT_USAGE, True)
 
 
-def test_the_exit_code_says_how_a_rollback_ended(stage: Any, say: Say) -> None:
-    stage.propose(ONLY_HOSTING)
-    assert "Your vote counts: rejected." in say(stage.ava, "approve", "--reject")[1]
-    code, told, _ = say(stage.rae, "watch", "rb-1")
-    assert (code, "RB-1  Roll back portal production to v2.30.4: rejected" in told) == (command_line.NO, True)
+def test_watch_exit_code_reflects_rollback_outcome(scenario: Any, run_cli: RunCli) -> None:
+    scenario.propose(ONLY_HOSTING)
+    assert "Your vote counts: rejected." in run_cli(scenario.ava, "approve", "--reject")[1]
+    code, stdout, _ = run_cli(scenario.rae, "watch", "rb-1")
+    assert (code, "RB-1  Roll back portal production to v2.30.4: rejected" in stdout) == (
+        command_line.EXIT_NEGATIVE,
+        True,
+    )
 
 
-def test_a_job_learns_whether_to_go_on_and_registers_its_deployment_once(stage: Any, say: Say) -> None:
-    assert say(stage.rae, "gate", "v2.32.0")[:2] == (command_line.DONE, "v2.32.0 of portal may go to production.\n")
+def test_gate_respects_freeze_and_register_is_idempotent(scenario: Any, run_cli: RunCli) -> None:
+    assert run_cli(scenario.rae, "gate", "v2.32.0")[:2] == (
+        command_line.EXIT_OK,
+        "v2.32.0 of portal may go to production.\n",
+    )
     register = ("register", "v2.32.0", "--reference", "dpl_9", "--environment", "production")
-    assert [say(stage.rae, *register)[:2] for _ in range(2)] == [(0, "v2.32.0 is registered as dpl_9.\n")] * 2
-    lifecycle.freeze(stage.organisation, by=stage.rae, stops="deployments", scope="organisation", reason="Wait")
-    code, told, _ = say(stage.rae, "gate", "v2.32.0")
-    assert (code, told.splitlines()[0]) == (command_line.NO, "v2.32.0 of portal may not go to production.")
+    assert [run_cli(scenario.rae, *register)[:2] for _ in range(2)] == [(0, "v2.32.0 is registered as dpl_9.\n")] * 2
+    lifecycle.freeze(scenario.organisation, by=scenario.rae, stops="deployments", scope="organisation", reason="Wait")
+    code, stdout, _ = run_cli(scenario.rae, "gate", "v2.32.0")
+    assert (code, stdout.splitlines()[0]) == (command_line.EXIT_NEGATIVE, "v2.32.0 of portal may not go to production.")
 
 
-def test_an_incident_needs_no_more_than_what_is_broken_and_how_bad(stage: Any, say: Say) -> None:
-    assert say(stage.rae, "declare", "Uploads fail")[0] == command_line.MISUSED
-    code, told, _ = say(stage.rae, "declare", "Uploads fail", "--severity", "p2")
-    assert (code, told.splitlines()[0]) == (0, "INC-2  P2  Uploads fail")
-    code, _, why = say(stage.rae, "propose", "--playbook", "only-hosting")
-    assert (code, "INC-1  P1  Share links fail" in why) == (command_line.MISUSED, True)
+def test_declare_needs_only_title_and_severity(scenario: Any, run_cli: RunCli) -> None:
+    assert run_cli(scenario.rae, "declare", "Uploads fail")[0] == command_line.EXIT_USAGE
+    code, stdout, _ = run_cli(scenario.rae, "declare", "Uploads fail", "--severity", "p2")
+    assert (code, stdout.splitlines()[0]) == (0, "INC-2  P2  Uploads fail")
+    code, _, stderr = run_cli(scenario.rae, "propose", "--playbook", "only-hosting")
+    assert (code, "INC-1  P1  Share links fail" in stderr) == (command_line.EXIT_USAGE, True)
 
 
-def test_no_title_steers_the_terminal() -> None:
-    assert terminal.plain("Uploads\x1b[2J fail\r") == "Uploads [2J fail "
+def test_terminal_control_characters_are_stripped() -> None:
+    assert terminal.sanitise("Uploads\x1b[2J fail\r") == "Uploads [2J fail "
 
 
-def test_how_it_stands_is_written_anew_below_what_happens(monkeypatch: pytest.MonkeyPatch) -> None:
-    shown = io.StringIO()
-    monkeypatch.setattr(shown, "isatty", lambda: True)
-    monkeypatch.setattr(sys, "stdout", shown)
+def test_status_is_redrawn_below_events(monkeypatch: pytest.MonkeyPatch) -> None:
+    output = io.StringIO()
+    monkeypatch.setattr(output, "isatty", lambda: True)
+    monkeypatch.setattr(sys, "stdout", output)
     screen = watching.Screen(as_json=False)
     screen.show([], ["RB-1 running", "  1  Flags off"])
     screen.show([{"occurred_at": "2020-08-18T14:02:17Z", "text": "Step 1 is done"}], ["RB-1 succeeded"])
-    first, second = shown.getvalue().split("\x1b[3A\x1b[J")
+    first, second = output.getvalue().split("\x1b[3A\x1b[J")
     assert first == "\nRB-1 running\n  1  Flags off\n"
     assert second.endswith("Step 1 is done\n\nRB-1 succeeded\n")
 
 
-def test_it_needs_no_package_and_says_what_is_missing() -> None:
+def test_cli_runs_without_dependencies_and_reports_missing_config() -> None:
     command = [sys.executable, "-S", "-m", "rollback_portal.client", "incidents"]
-    done = subprocess.run(command, cwd=ROOT, env={}, capture_output=True, text=True)
-    assert (done.returncode, "Set PORTAL_URL and PORTAL_TOKEN." in done.stderr) == (command_line.MISUSED, True)
+    process = subprocess.run(command, cwd=ROOT, env={}, capture_output=True, text=True)
+    assert (process.returncode, "Set PORTAL_URL and PORTAL_TOKEN." in process.stderr) == (command_line.EXIT_USAGE, True)

@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 import yaml
 
-from apps.deployments import lifecycle, plans
+from apps.deployments import lifecycle, playbook_lookup
 from apps.deployments.models import Deployment, Environment
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import PersonFactory, TokenFactory
-from tests.accounts.serving import serving
+from tests.accounts.live_server import run_server
 from tests.deployments.factories import EnvironmentFactory
 
 ACTION = yaml.safe_load((ROOT / "pipelines" / "github" / "action.yml").read_text())
@@ -82,7 +82,11 @@ def runner(
     monkeypatch: pytest.MonkeyPatch,
 ) -> Iterator[Runner]:
     settings.ALLOWED_HOSTS = ["127.0.0.1"]
-    monkeypatch.setattr(plans, "_told", [plans.Plans(exists=lambda *_: True, fitting=lambda _: ("rollback",))])
+    monkeypatch.setattr(
+        playbook_lookup,
+        "_lookups",
+        [playbook_lookup.PlaybookLookup(exists=lambda *_: True, fitting=lambda _: ("rollback",))],
+    )
     for name in ("python", "python3"):
         (tmp_path / name).symlink_to(sys.executable)
     (tmp_path / "wget").write_text('#!/bin/sh\nexec curl --fail --silent --output "$3" "$4"\n')  # wget -q -O FILE URL
@@ -90,13 +94,13 @@ def runner(
     environment = EnvironmentFactory()
     admin = PersonFactory(organisation=environment.organisation, roles=["admin"])
     token = TokenFactory(person=admin, scopes=("read", "write")).secret
-    with serving() as port:
+    with run_server() as port:
         yield Runner(request.param, tmp_path, f"http://127.0.0.1:{port}", token, environment)
 
 
 def roll_back_to(reference: str) -> None:
     target = Deployment.objects.get(reference=reference)
-    lifecycle.went_live(target.environment, target, by=SYSTEM, pinned=True)
+    lifecycle.record_went_live(target.environment, target, by=SYSTEM, pinned=True)
 
 
 def test_pushes_to_a_branch_are_blocked_after_a_rollback(runner: Runner) -> None:

@@ -1,6 +1,6 @@
-"""The jobs in pipelines/ say what the command line understands, and fetch it from the portal that they ask.
+"""The jobs in pipelines/ download the CLI from the portal and call it with valid arguments.
 
-Both files were held against the schemas that SchemaStore and GitLab publish when they were written.
+Both files were validated against the SchemaStore and GitLab schemas when they were written.
 """
 
 from __future__ import annotations
@@ -19,26 +19,28 @@ from rollback_portal.instance.data_dir import ROOT
 ACTION = yaml.safe_load((ROOT / "pipelines" / "github" / "action.yml").read_text())["runs"]["steps"][0]
 JOBS = yaml.safe_load((ROOT / "pipelines" / "gitlab.yml").read_text())
 GATE, REGISTER = ("\n".join([*JOBS[".portal"]["before_script"], *JOBS[name]["script"]]) for name in JOBS if "-" in name)
-# What fetches a file puts the portal's answer where its options say.
-FETCH = '#!/bin/sh\nwhile [ "$1" != --output ] && [ "$1" != -O ]; do shift; done\ncp "$(dirname "$0")/answer" "$2"\n'
+# Stub for curl and wget: copies the portal's response to the output path.
+FAKE_DOWNLOADER = (
+    '#!/bin/sh\nwhile [ "$1" != --output ] && [ "$1" != -O ]; do shift; done\ncp "$(dirname "$0")/answer" "$2"\n'
+)
 
 
 @pytest.mark.parametrize(
-    ("shell", "script", "do"),
+    ("shell", "script", "action"),
     [("bash", ACTION["run"], "gate"), ("bash", ACTION["run"], "register"), ("sh", GATE, ""), ("sh", REGISTER, "")],
     ids=["GitHub's gate", "GitHub's register", "GitLab's gate", "GitLab's register"],
 )
-def test_a_job_runs_what_the_portal_hands_out(tmp_path: Path, shell: str, script: str, do: str) -> None:
+def test_job_runs_downloaded_cli(tmp_path: Path, shell: str, script: str, action: str) -> None:
     (tmp_path / "answer").write_bytes(Client().get("/rollback-portal.pyz").content)
     for name in ("curl", "wget"):
-        (tmp_path / name).write_text(FETCH)
+        (tmp_path / name).write_text(FAKE_DOWNLOADER)
         (tmp_path / name).chmod(0o755)
     for name in ("python", "python3"):
         (tmp_path / name).symlink_to(sys.executable)
     names = dict.fromkeys(("SERVICE", "ENVIRONMENT", "REFERENCE", "COMMIT", "AUTHOR"), "two words")
-    env = {**names, **{f"PORTAL_{name}": value for name, value in names.items()}, "DO": do, "VERSION": "-1"}
+    env = {**names, **{f"PORTAL_{name}": value for name, value in names.items()}, "DO": action, "VERSION": "-1"}
     env |= {"PORTAL_VERSION": "-1", "PORTAL_URL": "https://portal.example/", "RUNNER_TEMP": str(tmp_path)}
     env["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
     script = script.replace("/tmp/", f"{tmp_path}/")
-    done = subprocess.run([shell, "-e", "-c", script], env=env, cwd=tmp_path, capture_output=True, text=True)
-    assert "Set PORTAL_TOKEN. PORTAL_URL is" in done.stderr, "Only the token is missing: the rest was understood."
+    process = subprocess.run([shell, "-e", "-c", script], env=env, cwd=tmp_path, capture_output=True, text=True)
+    assert "Set PORTAL_TOKEN. PORTAL_URL is" in process.stderr, "Only the token is missing: the rest was understood."

@@ -1,4 +1,4 @@
-"""The wire to a portal elsewhere: what is no portal, what leads away, and what is cut in the middle."""
+"""The CLI's HTTP client: retries, redirects, non-portal servers and streams."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
-from rollback_portal.client import portal as wire
-from rollback_portal.client.portal import Away, Misused, Portal
+from rollback_portal.client import api_client as wire
+from rollback_portal.client.api_client import PortalClient, UnavailableError, UsageError
 
 STREAM = b': \nretry: 1500\n\nid: 7\ndata: {"seq":7}\n\nevent: hb\ndata: {}\n\n'
 
 
-class Elsewhere(BaseHTTPRequestHandler):
-    """Drops the first deed without an answer, leads `/old` away, and is no portal at `/blog`."""
+class FakePortalHandler(BaseHTTPRequestHandler):
+    """Drops the first POST without a response, redirects `/old`, and serves HTML at `/blog`."""
 
     keys: list[str | None] = []
     seen: list[str] = []
@@ -36,44 +36,44 @@ class Elsewhere(BaseHTTPRequestHandler):
             self.wfile.write(json.dumps({"id": "1"}).encode())
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
 
 @pytest.fixture
-def elsewhere(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    monkeypatch.setattr(wire, "PAUSES", (0, 0))
-    Elsewhere.keys, Elsewhere.seen = [], []
-    with HTTPServer(("127.0.0.1", 0), Elsewhere) as server:
+def server_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
+    FakePortalHandler.keys, FakePortalHandler.seen = [], []
+    with HTTPServer(("127.0.0.1", 0), FakePortalHandler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield f"http://127.0.0.1:{server.server_port}"
         server.shutdown()
 
 
-def test_a_deed_whose_answer_was_lost_is_sent_again_with_its_key(elsewhere: str) -> None:
-    assert Portal(elsewhere, "rb_x").post("/incidents", {"title": "Uploads fail"}) == {"id": "1"}
-    assert len(Elsewhere.keys) == 2
-    assert len(set(Elsewhere.keys)) == 1
+def test_lost_response_is_retried_with_same_idempotency_key(server_url: str) -> None:
+    assert PortalClient(server_url, "rb_x").post("/incidents", {"title": "Uploads fail"}) == {"id": "1"}
+    assert len(FakePortalHandler.keys) == 2
+    assert len(set(FakePortalHandler.keys)) == 1
 
 
-def test_the_token_follows_nobody(elsewhere: str) -> None:
-    with pytest.raises(Misused, match=r"leads to /new/\. Set PORTAL_URL"):
-        Portal(f"{elsewhere}/old", "rb_x").get("/incidents")
-    assert Elsewhere.seen == ["/old/api/v1/incidents"]
+def test_redirect_is_not_followed(server_url: str) -> None:
+    with pytest.raises(UsageError, match=r"leads to /new/\. Set PORTAL_URL"):
+        PortalClient(f"{server_url}/old", "rb_x").get("/incidents")
+    assert FakePortalHandler.seen == ["/old/api/v1/incidents"]
 
 
-def test_another_site_is_no_portal(elsewhere: str) -> None:
-    with pytest.raises(Away, match="does not answer like a Rollback Portal"):
-        Portal(f"{elsewhere}/blog", "rb_x").get("/incidents")
+def test_non_portal_response_raises_error(server_url: str) -> None:
+    with pytest.raises(UnavailableError, match="does not answer like a Rollback Portal"):
+        PortalClient(f"{server_url}/blog", "rb_x").get("/incidents")
 
 
-def test_a_stream_that_ends_is_told_apart_from_one_that_is_silent(elsewhere: str) -> None:
-    events = Portal(elsewhere, "rb_x").stream("/incidents/1/stream", after=6)
+def test_closed_stream_is_distinguished_from_heartbeat(server_url: str) -> None:
+    events = PortalClient(server_url, "rb_x").stream("/incidents/1/stream", after=6)
     assert [next(events), next(events)] == [{"seq": 7}, None]
-    with pytest.raises(Away, match="has ended the stream"):
+    with pytest.raises(UnavailableError, match="has ended the stream"):
         next(events)
 
 
-def test_nothing_was_changed_where_nobody_answers(nobody: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(wire, "PAUSES", (0, 0))
-    with pytest.raises(Away, match=r"does not answer .* Nothing was changed\.$"):
-        Portal(nobody, "rb_x").post("/incidents", {"title": "Uploads fail"})
+def test_connection_failure_reports_nothing_changed(unreachable_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
+    with pytest.raises(UnavailableError, match=r"does not answer .* Nothing was changed\.$"):
+        PortalClient(unreachable_url, "rb_x").post("/incidents", {"title": "Uploads fail"})

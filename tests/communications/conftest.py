@@ -1,25 +1,25 @@
-"""The stage of communication tests: an incident whose environment posts to Slack."""
+"""Communication fixtures: an incident whose environment posts to Slack."""
 
 from __future__ import annotations
 
 import pytest
 
 from apps.communications.chat import accounts
-from rollback_portal.sdk.capabilities.chat import Deed
+from rollback_portal.sdk.capabilities.chat import ChatInteraction
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.communications.workspace import MIA, Workspace, path_in
-from tests.incidents.factories import IncidentFactory, place
-from tests.incidents.stage import ian, mallory, page, program, stella
+from tests.communications.workspace import MIA, Workspace, extract_path
+from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.incidents.stage import api_client_for, browser_for, ian, mallory, stella
 from tests.providers.factories import ConnectionFactory
 
-__all__ = ["ian", "mallory", "page", "program", "stella"]
+__all__ = ["api_client_for", "browser_for", "ian", "mallory", "stella"]
 
 
 @pytest.fixture
-def environment(db, outside):
+def environment(db, provider_simulators):
     organisation = OrganisationFactory(slug="motion", name="Motion Mavericks")
-    chat = ConnectionFactory(organisation=organisation, simulators=outside, provider="slack", name="Slack")
-    return place(organisation, connections={"chat": chat})
+    chat = ConnectionFactory(organisation=organisation, simulators=provider_simulators, provider="slack", name="Slack")
+    return create_production_environment(organisation, connections={"chat": chat})
 
 
 @pytest.fixture
@@ -33,8 +33,8 @@ def chat(environment):
 
 
 @pytest.fixture
-def slack(chat, outside):
-    return Workspace(outside, chat)
+def slack(chat, provider_simulators):
+    return Workspace(provider_simulators, chat)
 
 
 @pytest.fixture
@@ -43,8 +43,8 @@ def mia(environment):
 
 
 @pytest.fixture
-def linked(slack, chat, mia):
-    """Mia's account in Slack answers for her."""
-    deed = Deed(slack.state["team"]["id"], slack.user(MIA), "mia", "C1")
-    word = path_in(accounts.address_for(chat, deed)).rstrip("/").rpartition("/")[2]
-    return accounts.link(accounts.read(word, mia.organisation_id), by=mia)
+def linked_account(slack, chat, mia):
+    """Mia's linked Slack account."""
+    interaction = ChatInteraction(slack.state["team"]["id"], slack.user(MIA), "mia", "C1")
+    link_token = extract_path(accounts.build_link_url(chat, interaction)).rstrip("/").rpartition("/")[2]
+    return accounts.link_account(accounts.parse_link_token(link_token, mia.organisation_id), by=mia)

@@ -1,4 +1,4 @@
-"""An incident has one thread in a chat, whose head says how it stands; who is called there depends on how bad it is."""
+"""Incident threads in chat: the root message shows the status, and mentions depend on severity."""
 
 from __future__ import annotations
 
@@ -11,180 +11,227 @@ from django.urls import reverse
 from apps.approvals.models import Rung
 from apps.approvals.requests import expiry
 from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.reminders import remind, ways_to
+from apps.approvals.requests.reminders import list_channels, remind
 from apps.communications.chat import live_messages
-from apps.communications.chat.role_mentions import name_groups
+from apps.communications.chat.role_mentions import set_groups
 from apps.communications.models import LivingNotice, Notice
 from apps.communications.notifications import dispatcher
-from apps.communications.notifications.routes import make_route
-from apps.communications.outbox.outbox import change_loudness
+from apps.communications.notifications.routes import create_route
+from apps.communications.outbox.outbox import set_mention_policy
 from apps.communications.updates.lifecycle import post_update
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
-from apps.timeline.exceptions import Forbidden, Unacceptable
+from apps.timeline.exceptions import ForbiddenError, InvalidInputError
 from tests.accounts.factories import PersonFactory
-from tests.communications.workspace import buttons, deliver, look_again
-from tests.incidents.factories import IncidentFactory, place
+from tests.communications.workspace import deliver, list_button_actions, refresh_live_messages
+from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
 
 CANARY = "canary <!channel>"
 
 
 @pytest.mark.django_db(transaction=True)
-def test_the_head_of_the_thread_always_says_how_it_stands(slack, incident, ian, environment):
-    questions.ask(
-        organisation=incident.organisation, kind="test", title="Roll back", url="/r/", subject=incident, requester=ian,
-        content={}, rule={"all_of": ["founder"]}, incident=incident, environment=environment,
-    )  # fmt: skip
+def test_thread_root_tracks_incident_status(slack, incident, ian, environment):
+    questions.request_approval(
+        organisation=incident.organisation,
+        kind="test",
+        title="Roll back",
+        url="/r/",
+        subject=incident,
+        requester=ian,
+        content={},
+        rule={"all_of": ["founder"]},
+        incident=incident,
+        environment=environment,
+    )
     deliver()
-    head, call = slack.said()
-    assert "P1: Investigating" in json.dumps(head["blocks"])
-    assert (call["thread_ts"], call["broadcast"]) == (head["ts"], True)
-    assert buttons(call) == []
+    root_message, request_message = slack.list_messages()
+    assert "P1: Investigating" in json.dumps(root_message["blocks"])
+    assert (request_message["thread_ts"], request_message["broadcast"]) == (root_message["ts"], True)
+    assert list_button_actions(request_message) == []
     lifecycle.take_command(incident, by=ian)
     lifecycle.identify(incident, by=ian)
     deliver()
-    said = json.dumps(slack.said()[0]["blocks"])
-    assert "P1: Identified" in said
-    assert "Ian Commander" in said
-    assert len(slack.said()) == 2
+    blocks_json = json.dumps(slack.list_messages()[0]["blocks"])
+    assert "P1: Identified" in blocks_json
+    assert "Ian Commander" in blocks_json
+    assert len(slack.list_messages()) == 2
     edits = len(slack.simulators.journal("slack"))
-    look_again()
+    refresh_live_messages()
     assert len(slack.simulators.journal("slack")) == edits, "what is true is not said again"
 
 
 @pytest.mark.django_db(transaction=True)
-def test_after_minutes_without_slack_it_says_the_newest_once_and_in_order(slack, incident, ian, environment):
-    slack.simulators.fault("status", slug="slack", status=503, reads=None, times=1000)
-    question = questions.ask(
-        organisation=incident.organisation, kind="test", title="Roll back", url="/r/", subject=incident, requester=ian,
-        content={}, rule={"all_of": ["founder"]}, incident=incident, environment=environment,
-    )  # fmt: skip
+def test_current_messages_are_delivered_in_order_after_outage(slack, incident, ian, environment):
+    slack.simulators.inject_fault("status", slug="slack", status=503, reads=None, times=1000)
+    approval_request = questions.request_approval(
+        organisation=incident.organisation,
+        kind="test",
+        title="Roll back",
+        url="/r/",
+        subject=incident,
+        requester=ian,
+        content={},
+        rule={"all_of": ["founder"]},
+        incident=incident,
+        environment=environment,
+    )
     deliver()
-    questions.void(question, by=ian, reason="not needed")
+    questions.void(approval_request, by=ian, reason="not needed")
     post_update(incident, by=ian, audience="internal", text="We know more")
     slack.simulators.control("faults", method="DELETE")
     Notice.objects.filter(state="waiting").update(next_attempt_at="2020-01-01T00:00Z")
     deliver()
-    head, *rest = slack.said()
-    assert "Investigating" in json.dumps(head)
-    assert [one["thread_ts"] for one in rest] == [head["ts"]] * len(rest)
-    assert "Withdrawn" in json.dumps(rest[0]["blocks"]), "nobody is asked for what is over"
+    root_message, *replies = slack.list_messages()
+    assert "Investigating" in json.dumps(root_message)
+    assert [message["thread_ts"] for message in replies] == [root_message["ts"]] * len(replies)
+    assert "Withdrawn" in json.dumps(replies[0]["blocks"]), "nobody is asked for what is over"
     assert set(Notice.objects.values_list("state", flat=True)) == {"delivered"}
 
 
-def test_a_change_that_slack_refuses_for_now_is_made_later_and_one_for_good_is_left(slack, incident, ian):
+def test_rate_limited_edit_is_retried_later(slack, incident, ian):
     dispatcher.sweep()
     deliver()
     lifecycle.identify(incident, by=ian)
     LivingNotice.objects.update(look_at="2020-01-01T00:00Z")
-    slack.simulators.fault("status", slug="slack", status=429, retry_after="120")
-    assert live_messages.keep_true() == 0
-    one = LivingNotice.objects.get()
-    assert (one.look_at - one.notice.delivered_at).total_seconds() > 100
-    look_again()
-    assert "Identified" in json.dumps(slack.said()[0])
+    slack.simulators.inject_fault("status", slug="slack", status=429, retry_after="120")
+    assert live_messages.refresh_due() == 0
+    live_notice = LivingNotice.objects.get()
+    assert (live_notice.look_at - live_notice.notice.delivered_at).total_seconds() > 100
+    refresh_live_messages()
+    assert "Identified" in json.dumps(slack.list_messages()[0])
 
 
-def test_partners_read_in_their_thread_only_what_everybody_may(slack, incident, ian, environment, outside):
+def test_partner_thread_contains_only_public_content(slack, incident, ian, environment, provider_simulators):
     amy = PersonFactory(organisation=environment.organisation, roles=["admin"])
-    theirs = ConnectionFactory(organisation=environment.organisation, simulators=outside, provider="slack",
-                               settings={"channel": "portal-release"})  # fmt: skip
-    make_route(environment.organisation, by=amy, name="Partners", audience="public", connection=theirs)
+    other_connection = ConnectionFactory(
+        organisation=environment.organisation,
+        simulators=provider_simulators,
+        provider="slack",
+        settings={"channel": "portal-release"},
+    )
+    create_route(environment.organisation, by=amy, name="Partners", audience="public", connection=other_connection)
     lifecycle.take_command(incident, by=ian)
     post_update(incident, by=ian, audience="internal", text=CANARY)
     post_update(incident, by=ian, audience="public", text=f"We look into it {CANARY.partition(' ')[2]}")
     dispatcher.sweep()
     deliver()
-    head, first = slack.said("portal-release")
-    told = json.dumps([head, first])
-    assert "We are looking into it" in told
-    assert not {word for word in ("canary", "Ian Commander", "P1", "INC-", "<!channel>") if word in told}
+    root_message, first = slack.list_messages("portal-release")
+    thread_json = json.dumps([root_message, first])
+    assert "We are looking into it" in thread_json
+    assert not {word for word in ("canary", "Ian Commander", "P1", "INC-", "<!channel>") if word in thread_json}
 
 
 @pytest.mark.django_db(transaction=True)
-def test_whole_channels_are_called_only_where_an_administrator_said_so(slack, environment, ian, page):
+def test_channel_mentions_follow_admin_settings(slack, environment, ian, browser_for):
     organisation = environment.organisation
     amy = PersonFactory(organisation=organisation, roles=["admin"])
     IncidentFactory(environment=environment, severity="P0", title="First")
     deliver()
-    with pytest.raises(Forbidden):
-        change_loudness(organisation, by=ian, everybody=["P0"], present=[])
-    with pytest.raises(Unacceptable, match="The severity is one of P0"):
-        change_loudness(organisation, by=amy, everybody=["P9"], present=[])
+    with pytest.raises(ForbiddenError):
+        set_mention_policy(organisation, by=ian, everybody=["P0"], present=[])
+    with pytest.raises(InvalidInputError, match="The severity is one of P0"):
+        set_mention_policy(organisation, by=amy, everybody=["P9"], present=[])
     path = reverse("communications:create_loudness")
-    assert page(amy).post(path, {"everybody": ["P0"], "present": ["P1"]}).status_code == 302
+    assert browser_for(amy).post(path, {"everybody": ["P0"], "present": ["P1"]}).status_code == 302
     second = IncidentFactory(environment=environment, severity="P2", title="Second")
     deliver()
-    assert not any("<!" in one["text"] for one in slack.said())
+    assert not any("<!" in message["text"] for message in slack.list_messages())
     lifecycle.change_severity(second, severity="P1", by=ian)
     lifecycle.change_severity(second, severity="P0", by=ian)
     deliver()
-    calls = [one["text"].partition("\n")[0] for one in slack.said() if one.get("thread_ts") and "<!" in one["text"]]
-    assert calls == ["<!here>", "<!channel>"]
+    mentions = [
+        message["text"].partition("\n")[0]
+        for message in slack.list_messages()
+        if message.get("thread_ts") and "<!" in message["text"]
+    ]
+    assert mentions == ["<!here>", "<!channel>"]
 
 
-def test_reminders_and_the_ladder_reach_people_alone_as_well(slack, incident, ian, mia, linked, environment):
-    question = questions.ask(
-        organisation=incident.organisation, kind="test", title="Roll back", url="/r/", subject=incident, requester=ian,
-        content={}, rule={"all_of": ["founder"]}, incident=incident, environment=environment,
+def test_reminders_and_escalations_are_also_sent_as_direct_messages(
+    slack, incident, ian, mia, linked_account, environment
+):
+    approval_request = questions.request_approval(
+        organisation=incident.organisation,
+        kind="test",
+        title="Roll back",
+        url="/r/",
+        subject=incident,
+        requester=ian,
+        content={},
+        rule={"all_of": ["founder"]},
+        incident=incident,
+        environment=environment,
         ladder=[{"minutes": 5, "roles": ["founder"]}],
-    )  # fmt: skip
+    )
     dispatcher.sweep()
     deliver()
-    assert f"<@{linked.account}>" in slack.saying("Waiting for approval")["text"]
-    remind(question, by=ian)
+    assert f"<@{linked_account.account}>" in slack.find_message("Waiting for approval")["text"]
+    remind(approval_request, by=ian)
     dispatcher.sweep()
     deliver()
-    assert "Reminder, vote by" in slack.saying("Reminder from", "Mia Castellano")["text"]
+    assert "Reminder, vote by" in slack.find_message("Reminder from", "Mia Castellano")["text"]
     Rung.objects.update(at="2020-01-01T00:00Z")
-    expiry.close_overdue()
+    expiry.process_deadlines()
     event = dispatcher.Event.objects.get(kind="question.rung_reached")
-    dispatcher.listen(None, event_id=event.pk, kind=event.kind)
+    dispatcher.handle_event(None, event_id=event.pk, kind=event.kind)
     deliver()
-    assert "Call " in slack.saying("No decision", "Mia Castellano")["text"]
-    assert f"<@{linked.account}>" in slack.saying("No decision")["text"]
+    assert "Call " in slack.find_message("No decision", "Mia Castellano")["text"]
+    assert f"<@{linked_account.account}>" in slack.find_message("No decision")["text"]
 
 
-def test_an_update_to_the_team_calls_the_roles_that_it_names(slack, chat, incident, ian, mia, linked):
+def test_internal_update_mentions_named_roles(slack, chat, incident, ian, mia, linked_account):
     amy = PersonFactory(organisation=incident.organisation, roles=["admin"])
-    with pytest.raises(Unacceptable, match="not the id of a group"):
-        name_groups(chat, by=amy, groups={"incident-commander": "everybody"})
-    name_groups(chat, by=amy, groups={"incident-commander": "S0614TZR7"})
-    words = "Look, @founder and @incident-commander, but not me@founder.example"
-    post_update(incident, by=ian, audience="internal", text=words, channel="#incidents")
+    with pytest.raises(InvalidInputError, match="not the id of a group"):
+        set_groups(chat, by=amy, groups={"incident-commander": "everybody"})
+    set_groups(chat, by=amy, groups={"incident-commander": "S0614TZR7"})
+    text = "Look, @founder and @incident-commander, but not me@founder.example"
+    post_update(incident, by=ian, audience="internal", text=text, channel="#incidents")
     dispatcher.sweep()
     deliver()
-    called = slack.saying("Look, ")["text"].partition("\n")[0]
-    assert called == f"<!subteam^S0614TZR7> <@{linked.account}>"
+    mentions = slack.find_message("Look, ")["text"].partition("\n")[0]
+    assert mentions == f"<!subteam^S0614TZR7> <@{linked_account.account}>"
 
 
-def test_what_is_asked_without_an_incident_is_told_where_it_belongs(chat, environment, ian, outside):
-    theirs = ConnectionFactory(organisation=environment.organisation, simulators=outside, provider="slack", name="API")
-    api = place(environment.organisation, slug="api", connections={"chat": theirs})
-    trial = place(environment.organisation, slug="trial")
+def test_request_without_incident_is_routed_by_environment(chat, environment, ian, provider_simulators):
+    other_connection = ConnectionFactory(
+        organisation=environment.organisation, simulators=provider_simulators, provider="slack", name="API"
+    )
+    api = create_production_environment(environment.organisation, slug="api", connections={"chat": other_connection})
+    trial = create_production_environment(environment.organisation, slug="trial")
 
-    def told(**where):
-        question = questions.ask(
-            organisation=environment.organisation, kind="test", title="Go on", url="/r/", subject=environment,
-            requester=ian, content={}, rule={"all_of": ["founder"]}, ladder=[{"minutes": 5, "roles": ["founder"]}],
-            **where,
-        )  # fmt: skip
-        remind(question, by=ian)
-        ways.append(ways_to(question))
+    def get_deliveries(**scope):
+        approval_request = questions.request_approval(
+            organisation=environment.organisation,
+            kind="test",
+            title="Go on",
+            url="/r/",
+            subject=environment,
+            requester=ian,
+            content={},
+            rule={"all_of": ["founder"]},
+            ladder=[{"minutes": 5, "roles": ["founder"]}],
+            **scope,
+        )
+        remind(approval_request, by=ian)
+        destinations.append(list_channels(approval_request))
         Rung.objects.update(at="2020-01-01T00:00Z")
-        expiry.close_overdue()
+        expiry.process_deadlines()
         dispatcher.sweep()
-        reached = dispatcher.Event.objects.get(kind="question.rung_reached", subject_id=question.pk)
-        dispatcher.listen(None, event_id=reached.pk, kind=reached.kind)
-        asked = Notice.objects.filter(Q(question=question) | Q(reason=f"event:{reached.pk}"))
-        return [(notice.connection.name, notice.reason.partition(":")[0]) for notice in asked.order_by("created_at")]
+        reached = dispatcher.Event.objects.get(kind="question.rung_reached", subject_id=approval_request.pk)
+        dispatcher.handle_event(None, event_id=reached.pk, kind=reached.kind)
+        notices = Notice.objects.filter(Q(question=approval_request) | Q(reason=f"event:{reached.pk}"))
+        return [(notice.connection.name, notice.reason.partition(":")[0]) for notice in notices.order_by("created_at")]
 
-    ways: list[list[str]] = []
-    said = ["asked", "asked-again", "event"]
-    assert told(environment=api) == [("API", one) for one in said]
-    assert told() == [(name, one) for one in said for name in ("Slack", "API")], "it is about all of them"
-    assert told(environment=trial) == [], "nobody talks about it anywhere"
-    assert ways == [["API #incidents"], ["Slack #incidents", "API #incidents"], []]
-    EnvironmentConnection.objects.filter(connection=theirs).delete()
-    assert told(environment=trial) == [("Slack", one) for one in said], "there is only one place to talk"
+    destinations: list[list[str]] = []
+    reasons = ["asked", "asked-again", "event"]
+    assert get_deliveries(environment=api) == [("API", reason) for reason in reasons]
+    assert get_deliveries() == [(name, reason) for reason in reasons for name in ("Slack", "API")], (
+        "it is about all of them"
+    )
+    assert get_deliveries(environment=trial) == [], "nobody talks about it anywhere"
+    assert destinations == [["API #incidents"], ["Slack #incidents", "API #incidents"], []]
+    EnvironmentConnection.objects.filter(connection=other_connection).delete()
+    assert get_deliveries(environment=trial) == [("Slack", reason) for reason in reasons], (
+        "there is only one place to talk"
+    )

@@ -1,4 +1,4 @@
-"""An update that was posted is corrected: everybody reads the new words, and the record keeps the old ones."""
+"""Correcting an update: readers see the new text and the audit log keeps the original."""
 
 from __future__ import annotations
 
@@ -8,63 +8,65 @@ from apps.approvals.models import Question, Rule
 from apps.approvals.requests import lifecycle as questions
 from apps.communications.chat import live_messages
 from apps.communications.models import Update
-from apps.communications.notifications.routes import make_route
-from apps.communications.outbox.outbox import put
-from apps.communications.updates.corrections import correct
+from apps.communications.notifications.routes import create_route
+from apps.communications.outbox.outbox import enqueue
+from apps.communications.updates.corrections import correct_update
 from apps.communications.updates.lifecycle import post_update
-from apps.incidents.corrections import correct as put_right
-from apps.incidents.streams import OUTSIDE, events_of
+from apps.incidents.corrections import correct as correct_incident
+from apps.incidents.streams import EXTERNAL, get_visible_events
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.communications.test_paging_routes import deliver
 from tests.providers.factories import ConnectionFactory
 
-SLIP, RIGHT = "Northwind cannot see thier invoices.", "Some clients cannot see their invoices."
+ORIGINAL_TEXT, CORRECTED_TEXT = "Northwind cannot see thier invoices.", "Some clients cannot see their invoices."
 
 
-def test_outsiders_read_the_corrected_words_only(incident, ian, page):
-    told = post_update(incident, by=ian, audience="stakeholder", text=SLIP)
-    path = f"/incidents/{incident.pk}/updates/{told.pk}/"
-    assert page(ian).post(path, {"text": RIGHT}).status_code == 302
-    shown = page(ian).get(incident.status_url).content.decode()
-    assert RIGHT in shown
-    assert "edited" in shown
-    assert "Northwind" not in shown
-    assert Event.objects.get(kind="update.posted").details["text"] == SLIP
-    assert "Northwind" not in str([event.text for event in events_of(incident.pk, OUTSIDE)])
+def test_external_readers_see_only_corrected_text(incident, ian, browser_for):
+    update = post_update(incident, by=ian, audience="stakeholder", text=ORIGINAL_TEXT)
+    path = f"/incidents/{incident.pk}/updates/{update.pk}/"
+    assert browser_for(ian).post(path, {"text": CORRECTED_TEXT}).status_code == 302
+    html = browser_for(ian).get(incident.status_url).content.decode()
+    assert CORRECTED_TEXT in html
+    assert "edited" in html
+    assert "Northwind" not in html
+    assert Event.objects.get(kind="update.posted").details["text"] == ORIGINAL_TEXT
+    assert "Northwind" not in str([event.text for event in get_visible_events(incident.pk, EXTERNAL)])
 
 
-def test_where_others_agreed_to_the_words_they_agree_to_the_correction(incident, ian):
+def test_correcting_approved_update_requires_approval(incident, ian):
     cleo = PersonFactory(organisation=incident.organisation, name="Cleo", roles=["client-success-lead"])
-    second = PersonFactory(organisation=incident.organisation, name="Sam", roles=["incident-commander"])
+    other_commander = PersonFactory(organisation=incident.organisation, name="Sam", roles=["incident-commander"])
     Rule.objects.create(
-        organisation=incident.organisation, name="Two read it first", kinds=["message.external"],
+        organisation=incident.organisation,
+        name="Two read it first",
+        kinds=["message.external"],
         demand={"all_of": ["client-success-lead"]},
-    )  # fmt: skip
-    asked = post_update(incident, by=ian, audience="public", text=SLIP)
-    questions.vote(asked, by=cleo, decision="approve", content_hash=asked.content_hash)
-    again = correct(Update.objects.get(), by=second, text=RIGHT)
-    assert isinstance(again, Question)
-    assert Update.objects.get().text == SLIP
-    questions.vote(again, by=cleo, decision="approve", content_hash=again.content_hash)
-    assert Update.objects.get().text == RIGHT
+    )
+    approval_request = post_update(incident, by=ian, audience="public", text=ORIGINAL_TEXT)
+    questions.vote(approval_request, by=cleo, decision="approve", content_hash=approval_request.content_hash)
+    correction_request = correct_update(Update.objects.get(), by=other_commander, text=CORRECTED_TEXT)
+    assert isinstance(correction_request, Question)
+    assert Update.objects.get().text == ORIGINAL_TEXT
+    questions.vote(correction_request, by=cleo, decision="approve", content_hash=correction_request.content_hash)
+    assert Update.objects.get().text == CORRECTED_TEXT
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_correction_stands_where_the_first_words_went(incident, ian, slack, outside):
+def test_correction_reaches_original_destinations(incident, ian, slack, provider_simulators):
     amy = PersonFactory(organisation=incident.organisation, roles=["admin"])
-    outside.settings("pagerduty", event_delay_seconds=0)
-    pager = ConnectionFactory(organisation=incident.organisation, simulators=outside, provider="pagerduty")
-    make_route(incident.organisation, by=amy, name="Team", audience="internal", connection=slack.connection)
-    put(pager, "P1 Portal: it is down", reason="alarm:1", incident=incident)
-    told = post_update(incident, by=ian, audience="internal", text=SLIP)
+    provider_simulators.update_settings("pagerduty", event_delay_seconds=0)
+    pager = ConnectionFactory(organisation=incident.organisation, simulators=provider_simulators, provider="pagerduty")
+    create_route(incident.organisation, by=amy, name="Team", audience="internal", connection=slack.connection)
+    enqueue(pager, "P1 Portal: it is down", reason="alarm:1", incident=incident)
+    update = post_update(incident, by=ian, audience="internal", text=ORIGINAL_TEXT)
     deliver()
-    assert SLIP in str(slack.said())
-    outside.advance(60)
-    correct(told, by=ian, text=RIGHT)
-    put_right(incident, by=ian, title="Invoices are empty")
+    assert ORIGINAL_TEXT in str(slack.list_messages())
+    provider_simulators.advance(60)
+    correct_update(update, by=ian, text=CORRECTED_TEXT)
+    correct_incident(incident, by=ian, title="Invoices are empty")
     deliver()
-    live_messages.keep_true()
-    assert (SLIP in str(slack.said()), RIGHT in str(slack.said())) == (False, True)
-    notes = [entry for entry in outside.journal("pagerduty") if entry["path"].endswith("/notes")]
+    live_messages.refresh_due()
+    assert (ORIGINAL_TEXT in str(slack.list_messages()), CORRECTED_TEXT in str(slack.list_messages())) == (False, True)
+    notes = [entry for entry in provider_simulators.journal("pagerduty") if entry["path"].endswith("/notes")]
     assert "corrected the title: Invoices are empty" in str(notes)

@@ -1,4 +1,4 @@
-"""The outbox: at least once, found again by its marker, and never in anybody's way."""
+"""Outbox delivery: at-least-once, deduplicated by marker, and non-blocking."""
 
 from __future__ import annotations
 
@@ -10,130 +10,130 @@ import pytest
 from django.db import connections
 from django.utils import timezone
 
-from apps.approvals.requests.lifecycle import ask
+from apps.approvals.requests.lifecycle import request_approval
 from apps.communications.models import Notice
 from apps.communications.notifications import delivery, dispatcher
-from apps.communications.outbox.outbox import begin_thread, put
+from apps.communications.outbox.outbox import enqueue, enqueue_thread_root
 from apps.timeline.models import Event
-from rollback_portal.sdk.api_client import READ_TRIES
+from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
 from tests.accounts.factories import PersonFactory
 
 
 @pytest.fixture
 def notice(incident):
-    """A message that waits, in a thread whose head is there already."""
-    chat = dispatcher.chat_of(incident, incident.organisation_id)
-    begin_thread(chat, incident)
+    """A pending message in a thread whose root is already posted."""
+    chat = dispatcher.get_incident_chat(incident, incident.organisation_id)
+    enqueue_thread_root(chat, incident)
     delivery.deliver_due()
-    put(chat, "Hello <!channel>", reason="test", incident=incident)
+    enqueue(chat, "Hello <!channel>", reason="test", incident=incident)
     return Notice.objects.get(reason="test")
 
 
-def posted(outside, text="Hello"):
+def list_posts(outside, text="Hello"):
     posts = [entry for entry in outside.journal("slack") if "chat.postMessage" in entry["path"]]
     return [entry for entry in posts if text in str(entry)]
 
 
-def again(notice):
-    """Deliver when the waiting time is over."""
+def retry_now(notice):
+    """Make the notice due and run delivery."""
     Notice.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
     delivered = delivery.deliver_due()
     notice.refresh_from_db()
     return delivered
 
 
-def test_a_message_is_delivered_once_and_recorded(notice, outside):
+def test_a_message_is_delivered_once_and_recorded(notice, provider_simulators):
     assert delivery.deliver_due() == 1
     assert delivery.deliver_due() == 0
     notice.refresh_from_db()
     assert (notice.state, notice.attempts, notice.last_error) == ("delivered", 1, "")
     assert notice.external_reference
-    assert len(posted(outside)) == 1
+    assert len(list_posts(provider_simulators)) == 1
     assert Event.objects.filter(kind="notice.delivered").latest("pk").incident_id == notice.incident_id
 
 
-def test_the_same_reason_makes_no_second_message(notice, incident):
-    assert put(notice.connection, "Other words", reason="test", incident=incident) == 0
+def test_notices_are_deduplicated_by_reason(notice, incident):
+    assert enqueue(notice.connection, "Other words", reason="test", incident=incident) == 0
     assert Notice.objects.filter(reason="test").count() == 1
 
 
-def test_what_was_posted_although_the_answer_was_lost_is_found_and_not_posted_again(notice, outside):
-    outside.fault("reset_after", slug="slack")
+def test_lost_response_does_not_cause_duplicate_post(notice, provider_simulators):
+    provider_simulators.inject_fault("reset_after", slug="slack")
     assert delivery.deliver_due() == 0
     notice.refresh_from_db()
     assert (notice.state, notice.attempts) == ("waiting", 1)
     assert notice.last_error
-    assert again(notice) == 1
+    assert retry_now(notice) == 1
     assert notice.state == "delivered"
-    assert len(posted(outside)) == 1
+    assert len(list_posts(provider_simulators)) == 1
 
 
-def test_while_nobody_can_see_whether_it_was_posted_it_is_not_posted_again(notice, outside):
-    outside.fault("reset_after", slug="slack")
+def test_no_repost_while_lookup_fails(notice, provider_simulators):
+    provider_simulators.inject_fault("reset_after", slug="slack")
     assert delivery.deliver_due() == 0
-    outside.fault("status", slug="slack", status=503, reads=True, times=READ_TRIES)
-    assert again(notice) == 0
+    provider_simulators.inject_fault("status", slug="slack", status=503, reads=True, times=MAX_READ_ATTEMPTS)
+    assert retry_now(notice) == 0
     assert notice.state == "waiting"
-    assert again(notice) == 1
-    assert len(posted(outside)) == 1
+    assert retry_now(notice) == 1
+    assert len(list_posts(provider_simulators)) == 1
 
 
-def test_in_the_end_it_is_posted_although_nobody_can_see_whether_it_was(notice, outside):
-    outside.fault("reset_after", slug="slack")
-    outside.fault("status", slug="slack", status=503, reads=True, times=1000)
-    for _ in range(delivery.LOOKS):
-        assert again(notice) == 0
-    assert again(notice) == 1
-    assert len(posted(outside)) == 2
+def test_reposts_after_lookup_attempts_are_exhausted(notice, provider_simulators):
+    provider_simulators.inject_fault("reset_after", slug="slack")
+    provider_simulators.inject_fault("status", slug="slack", status=503, reads=True, times=1000)
+    for _ in range(delivery.MAX_LOOKUP_ATTEMPTS):
+        assert retry_now(notice) == 0
+    assert retry_now(notice) == 1
+    assert len(list_posts(provider_simulators)) == 2
     assert "perhaps a second time" in Event.objects.get(kind="notice.sent_blindly").text
 
 
-def test_a_channel_that_is_down_is_tried_again_later_and_later(notice, outside):
-    outside.fault("status", slug="slack", status=503, reads=None, times=100)
-    waits = []
+def test_retries_back_off(notice, provider_simulators):
+    provider_simulators.inject_fault("status", slug="slack", status=503, reads=None, times=100)
+    delays = []
     for _ in range(3):
-        assert again(notice) == 0
-        waits.append((notice.next_attempt_at - timezone.now()).total_seconds())
+        assert retry_now(notice) == 0
+        delays.append((notice.next_attempt_at - timezone.now()).total_seconds())
     assert notice.state == "waiting"
-    assert waits == sorted(waits)
-    assert waits[-1] > 10
+    assert delays == sorted(delays)
+    assert delays[-1] > 10
 
 
-def test_being_asked_to_wait_is_respected(notice, outside):
-    outside.fault("status", slug="slack", status=429, retry_after="120")
+def test_retry_after_is_respected(notice, provider_simulators):
+    provider_simulators.inject_fault("status", slug="slack", status=429, retry_after="120")
     delivery.deliver_due()
     notice.refresh_from_db()
     assert (notice.next_attempt_at - timezone.now()).total_seconds() > 100
 
 
-def test_a_refusal_that_will_not_change_is_given_up_and_said(notice, outside):
-    outside.do("slack", "leave", organisation="motion-mavericks", channel="incidents")
+def test_permanent_error_abandons_notice_and_records_event(notice, provider_simulators):
+    provider_simulators.run_action("slack", "leave", organisation="motion-mavericks", channel="incidents")
     delivery.deliver_due()
     notice.refresh_from_db()
     assert notice.state == "given_up"
-    said = Event.objects.get(kind="notice.given_up")
-    assert "could not be told" in said.text
+    event = Event.objects.get(kind="notice.given_up")
+    assert "could not be told" in event.text
 
 
-def test_after_many_tries_a_message_is_given_up(notice, outside):
-    outside.fault("status", slug="slack", status=503, reads=None, times=1000)
-    Notice.objects.update(attempts=delivery.MOST_ATTEMPTS - 1)
-    again(notice)
+def test_notice_is_abandoned_after_max_attempts(notice, provider_simulators):
+    provider_simulators.inject_fault("status", slug="slack", status=503, reads=None, times=1000)
+    Notice.objects.update(attempts=delivery.MAX_ATTEMPTS - 1)
+    retry_now(notice)
     assert (notice.state, notice.next_attempt_at) == ("given_up", None)
 
 
-def test_a_message_whose_process_died_while_sending_is_taken_again_by_the_claims_end(notice, outside):
-    claimed = delivery._claim()
+def test_notice_is_reclaimed_after_lease_expires(notice, provider_simulators):
+    claimed = delivery._claim_next()
     assert delivery.deliver_due() == 0, "somebody else holds it"
-    assert again(notice) == 1
-    assert delivery._settle(claimed, delivery._send(claimed)) is False, "a late settle changes nothing"
+    assert retry_now(notice) == 1
+    assert delivery._save_outcome(claimed, delivery._send(claimed)) is False, "a late settle changes nothing"
     notice.refresh_from_db()
     assert (notice.state, notice.attempts) == ("delivered", 2)
-    assert len(posted(outside)) == 1, "who lost the claim sends nothing"
+    assert len(list_posts(provider_simulators)) == 1, "who lost the claim sends nothing"
 
 
 @pytest.mark.django_db(transaction=True)
-def test_many_workers_deliver_each_message_once(notice, outside):
+def test_many_workers_deliver_each_message_once(notice, provider_simulators):
     def tick(_):
         try:
             return delivery.deliver_due()
@@ -142,12 +142,12 @@ def test_many_workers_deliver_each_message_once(notice, outside):
 
     with ThreadPoolExecutor(6) as threads:
         assert sum(threads.map(tick, range(6))) == 1
-    assert len(posted(outside)) == 1
+    assert len(list_posts(provider_simulators)) == 1
 
 
-def asked(incident, ian):
+def create_approval_request(incident, ian):
     PersonFactory(organisation=incident.organisation, roles=["founder"])
-    return ask(
+    return request_approval(
         organisation=incident.organisation,
         kind="test",
         title="Roll back portal to v2.30.4",
@@ -162,71 +162,71 @@ def asked(incident, ian):
 
 
 @pytest.mark.django_db(transaction=True)
-def test_approvers_are_told_what_who_until_when_and_where(incident, ian, outside, settings):
+def test_approval_notice_has_title_approvers_deadline_and_link(incident, ian, provider_simulators, settings):
     settings.BASE_URL = "https://portal.example"
-    asked(incident, ian)
-    note = Notice.objects.get(question__isnull=False, person=None)
-    first, incident_line, who, *_ = note.text.split("\n")
-    assert re.fullmatch(r"Approve or reject by .+: Roll back portal to v2\.30\.4", first)
-    assert (incident_line, who) == ("P1: Share links fail for agencies", "Approvers: Founder")
-    assert note.text.endswith("https://portal.example/rollbacks/1/")
+    create_approval_request(incident, ian)
+    notice = Notice.objects.get(question__isnull=False, person=None)
+    headline, incident_line, approvers_line, *_ = notice.text.split("\n")
+    assert re.fullmatch(r"Approve or reject by .+: Roll back portal to v2\.30\.4", headline)
+    assert (incident_line, approvers_line) == ("P1: Share links fail for agencies", "Approvers: Founder")
+    assert notice.text.endswith("https://portal.example/rollbacks/1/")
     assert delivery.deliver_due() == 3, "the head of the thread, what stands in it, and a mail to the founder"
-    assert len(posted(outside, "Founder must approve")) == 1
+    assert len(list_posts(provider_simulators, "Founder must approve")) == 1
 
 
-def test_a_question_whose_signal_was_lost_is_found_by_the_sweep(incident, ian):
-    asked(incident, ian)  # inside the test's transaction no signal is sent
+def test_sweep_finds_request_whose_signal_was_lost(incident, ian):
+    create_approval_request(incident, ian)  # inside the test's transaction no signal is sent
     assert not Notice.objects.exists()
     assert dispatcher.sweep() == 2
     assert dispatcher.sweep() == 0
     assert set(Notice.objects.filter(question__isnull=False).values_list("way", flat=True)) == {"", "mail"}
 
 
-def test_a_sweep_costs_the_same_however_many_questions_were_told(incident, ian, django_assert_max_num_queries):
+def test_sweep_query_count_is_bounded(incident, ian, django_assert_max_num_queries):
     for _ in range(5):
-        asked(incident, ian)
+        create_approval_request(incident, ian)
     dispatcher.sweep()
     with django_assert_max_num_queries(11):
         assert dispatcher.sweep() == 0
 
 
 @pytest.mark.django_db(transaction=True)
-def test_slack_being_down_does_not_delay_the_question(incident, ian, outside):
-    outside.fault("hang_before", slug="slack", reads=None, times=100, seconds=60)
+def test_slack_outage_does_not_delay_approval_request(incident, ian, provider_simulators):
+    provider_simulators.inject_fault("hang_before", slug="slack", reads=None, times=100, seconds=60)
     started = timezone.now()
-    asked(incident, ian)
+    create_approval_request(incident, ian)
     assert timezone.now() - started < timedelta(seconds=2)
 
 
-def claimed_by_another(notice):
-    """Let a second process take the message over; returns its claim."""
+def steal_claim(notice):
+    """Expire the lease and return a second worker's claim."""
     Notice.objects.filter(pk=notice.pk).update(next_attempt_at=timezone.now() - timedelta(seconds=1))
-    return delivery._claim()
+    return delivery._claim_next()
 
 
-def test_a_message_whose_turn_comes_too_late_is_left_to_whoever_took_it_over(notice, outside):
-    mine = delivery._claim()
-    claimed_by_another(notice)
-    assert delivery._settle(mine, delivery._send(mine)) is False
-    assert posted(outside) == []
+def test_worker_with_stale_claim_does_not_send(notice, provider_simulators):
+    stale_claim = delivery._claim_next()
+    steal_claim(notice)
+    assert delivery._save_outcome(stale_claim, delivery._send(stale_claim)) is False
+    assert list_posts(provider_simulators) == []
 
 
-def test_that_a_message_is_there_counts_whoever_found_it(notice, outside):
-    mine = delivery._claim()
-    outcome = delivery._send(mine)
-    theirs = claimed_by_another(notice)
-    assert delivery._settle(mine, outcome) is True
+def test_success_is_recorded_even_with_stale_claim(notice, provider_simulators):
+    stale_claim = delivery._claim_next()
+    outcome = delivery._send(stale_claim)
+    current_claim = steal_claim(notice)
+    assert delivery._save_outcome(stale_claim, outcome) is True
     notice.refresh_from_db()
     assert notice.state == "delivered"
-    assert delivery._settle(theirs, delivery._send(theirs)) is False
-    assert len(posted(outside)) == 1
+    assert delivery._save_outcome(current_claim, delivery._send(current_claim)) is False
+    assert len(list_posts(provider_simulators)) == 1
 
 
-def test_that_a_message_could_not_be_sent_counts_only_for_whoever_holds_it(notice, outside):
-    mine = delivery._claim()
-    outside.fault("status", slug="slack", status=503, reads=None)
-    outcome = delivery._send(mine)
-    theirs = claimed_by_another(notice)
-    assert delivery._settle(mine, outcome) is False
+def test_failure_is_ignored_with_stale_claim(notice, provider_simulators):
+    stale_claim = delivery._claim_next()
+    provider_simulators.inject_fault("status", slug="slack", status=503, reads=None)
+    outcome = delivery._send(stale_claim)
+    current_claim = steal_claim(notice)
+    assert delivery._save_outcome(stale_claim, outcome) is False
     notice.refresh_from_db()
-    assert (notice.state, notice.attempts) == ("sending", theirs.attempts)
+    assert (notice.state, notice.attempts) == ("sending", current_claim.attempts)

@@ -1,4 +1,4 @@
-"""What the status pages say stands in one file; templates and modules only put it in its place."""
+"""All status page text is defined in one module, not hard-coded in templates or other modules."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import re
 import pytest
 
 from apps.communications import status_words
-from tests.conventions.sources import ROOT, module_names
+from tests.conventions.sources import ROOT, list_module_paths
 
 TEMPLATES = [
     *(f"templates/communications/{name}.html" for name in ("public", "_told", "_status", "status", "link")),
@@ -16,38 +16,38 @@ TEMPLATES = [
     "templates/parts/_impact_keys.html",
 ]
 MODULES = [
-    *(name for name in module_names() if name.startswith("apps/communications/status_page/")),
+    *(name for name in list_module_paths() if name.startswith("apps/communications/status_page/")),
     "apps/communications/updates/incident_status.py",
-    "apps/communications/subscribers/mail_texts.py",
+    "apps/communications/subscribers/email_texts.py",
 ]
-BETWEEN = {"from", "until", "since", "by", "status"}  # what joins a time or a name to its sentence
-HERE = "Write it in apps/communications/status_words.py, and {{ say.ITS_NAME }} here."
+ALLOWED_WORDS = {"from", "until", "since", "by", "status"}  # what joins a time or a name to its sentence
+FAILURE_HINT = "Write it in apps/communications/status_words.py, and {{ say.ITS_NAME }} here."
 
 
 @pytest.mark.parametrize("name", TEMPLATES)
-def test_a_template_has_no_words_of_its_own(name: str) -> None:
+def test_template_has_no_hardcoded_text(name: str) -> None:
     text = re.sub(r"\{% comment.*?endcomment %\}", "", (ROOT / name).read_text(), flags=re.DOTALL)
     literals = re.findall(r'(?:fact|text|title)="([^"]+)"', " ".join(re.findall(r"\{%.*?%\}", text, re.DOTALL)))
-    bare = re.sub(r"\{%.*?%\}|\{\{.*?\}\}", "", text, flags=re.DOTALL)
-    labels = re.findall(r'(?:aria-label|title|alt|placeholder)="([^"]+)"', bare)
-    words = re.findall(r"[^\W\d]+", " ".join([re.sub(r"<[^>]*>", " ", bare), *labels, *literals]))
-    assert {word for word in words if word.lower() not in BETWEEN} == set(), HERE
+    static_html = re.sub(r"\{%.*?%\}|\{\{.*?\}\}", "", text, flags=re.DOTALL)
+    labels = re.findall(r'(?:aria-label|title|alt|placeholder)="([^"]+)"', static_html)
+    words = re.findall(r"[^\W\d]+", " ".join([re.sub(r"<[^>]*>", " ", static_html), *labels, *literals]))
+    assert {word for word in words if word.lower() not in ALLOWED_WORDS} == set(), FAILURE_HINT
 
 
 @pytest.mark.parametrize("name", TEMPLATES)
-def test_every_word_that_a_template_asks_for_is_there(name: str) -> None:
-    asked = set(re.findall(r"\bsay\.([A-Z_]+)", (ROOT / name).read_text()))
-    assert {word for word in asked if not hasattr(status_words, word)} == set()
+def test_template_text_constants_exist(name: str) -> None:
+    constant_names = set(re.findall(r"\bsay\.([A-Z_]+)", (ROOT / name).read_text()))
+    assert {word for word in constant_names if not hasattr(status_words, word)} == set()
 
 
 @pytest.mark.parametrize("name", MODULES)
-def test_a_module_has_no_sentence_of_its_own(name: str) -> None:
-    """Docstrings and refusals are no words of the pages."""
+def test_module_has_no_hardcoded_sentences(name: str) -> None:
+    """Docstrings and exception messages are exempt."""
     tree = ast.parse((ROOT / name).read_text())
-    apart = [node for node in ast.walk(tree) if isinstance(node, ast.Raise) or _is_docstring(node)]
-    left_out = {id(one) for node in apart for one in ast.walk(node)}
-    texts = [node.value for node in ast.walk(tree) if isinstance(node, ast.Constant) and id(node) not in left_out]
-    assert [text for text in texts if isinstance(text, str) and len(re.findall(r"\w+ ", text)) > 2] == [], HERE
+    excluded_nodes = [node for node in ast.walk(tree) if isinstance(node, ast.Raise) or _is_docstring(node)]
+    excluded_ids = {id(child) for node in excluded_nodes for child in ast.walk(node)}
+    texts = [node.value for node in ast.walk(tree) if isinstance(node, ast.Constant) and id(node) not in excluded_ids]
+    assert [text for text in texts if isinstance(text, str) and len(re.findall(r"\w+ ", text)) > 2] == [], FAILURE_HINT
 
 
 def _is_docstring(node: ast.AST) -> bool:

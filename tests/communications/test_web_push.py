@@ -1,4 +1,4 @@
-"""Notifications are encrypted as the standard has it, and signed by a key that browsers can check."""
+"""Web Push payload encryption (RFC 8291) and VAPID signatures."""
 
 from __future__ import annotations
 
@@ -10,31 +10,37 @@ from apps.communications.people import web_push
 
 # The example of RFC 8291, appendix A.
 TEXT = b"When I grow up, I want to be a watermelon"
-OWN = "yfWPiYE-n46HLnH0KqZOF1fJJU3MYrct3AELtAQ-oRw"
-THEIRS = "BCVxsr7N_eNgVRqvHtD0zTZsEc6-VV-JvLexhqUzORcxaOzi6-AYWXvTBHm4bjyPjs7Vd8pZGH6SRpkNtoIAiw4"
+SENDER_PRIVATE_KEY = "yfWPiYE-n46HLnH0KqZOF1fJJU3MYrct3AELtAQ-oRw"
+RECEIVER_PUBLIC_KEY = "BCVxsr7N_eNgVRqvHtD0zTZsEc6-VV-JvLexhqUzORcxaOzi6-AYWXvTBHm4bjyPjs7Vd8pZGH6SRpkNtoIAiw4"
 SECRET, SALT = "BTBZMqHH6r4Tts7J_aSIgg", "DGv6ra1nlYgDCS1FRnbzlw"
-SEALED = (
+CIPHERTEXT = (
     "DGv6ra1nlYgDCS1FRnbzlwAAEABBBP4z9KsN6nGRTbVYI_c7VJSPQTBtkgcy27mlmlMoZIIgDll6e3vCYLocInmYWAmS6TlzAC8wEqKK6PBru3jl7A_"
     "yl95bQpu6cVPTpK4Mqgkf1CXztLVBSt2Ks3oZwbuwXPXLWyouBWLVWGNWQexSgSxsj_Qulcy4a-fN"
 )
 
 
-def test_a_message_is_encrypted_as_in_the_standard() -> None:
-    own = ec.derive_private_key(int.from_bytes(web_push.decoded(OWN), "big"), web_push.CURVE)
-    sealed = web_push.encrypt(TEXT, THEIRS, SECRET, own=own, salt=web_push.decoded(SALT))
-    assert web_push.encoded(sealed) == SEALED
+def test_encryption_matches_rfc_8291_example() -> None:
+    private_key = ec.derive_private_key(
+        int.from_bytes(web_push.b64url_decode(SENDER_PRIVATE_KEY), "big"), web_push.CURVE
+    )
+    ciphertext = web_push.encrypt(
+        TEXT, RECEIVER_PUBLIC_KEY, SECRET, sender_key=private_key, salt=web_push.b64url_decode(SALT)
+    )
+    assert web_push.b64url_encode(ciphertext) == CIPHERTEXT
 
 
-def test_what_no_service_would_take_is_refused() -> None:
-    assert len(web_push.encrypt(b"x" * web_push.LONGEST, THEIRS, SECRET)) == 4096
+def test_oversized_payload_is_rejected() -> None:
+    assert len(web_push.encrypt(b"x" * web_push.MAX_PLAINTEXT_BYTES, RECEIVER_PUBLIC_KEY, SECRET)) == 4096
     with pytest.raises(ValueError, match="at most"):
-        web_push.encrypt(b"x" * (web_push.LONGEST + 1), THEIRS, SECRET)
+        web_push.encrypt(b"x" * (web_push.MAX_PLAINTEXT_BYTES + 1), RECEIVER_PUBLIC_KEY, SECRET)
 
 
-def test_the_signature_names_the_service_and_holds_for_the_key_that_browsers_got() -> None:
-    said = web_push.signature("https://push.example/a/b", "secret", contact="mailto:ops@example.com", now=4e9)
-    token, key = said.removeprefix("vapid t=").split(", k=")
-    public = ec.EllipticCurvePublicKey.from_encoded_point(web_push.CURVE, web_push.decoded(key))
-    claims = jwt.decode(token, public, algorithms=["ES256"], audience="https://push.example")
+def test_vapid_signature_names_audience_and_verifies_with_public_key() -> None:
+    header = web_push.build_vapid_header(
+        "https://push.example/a/b", "secret", contact="mailto:ops@example.com", now=4e9
+    )
+    token, key = header.removeprefix("vapid t=").split(", k=")
+    public_key = ec.EllipticCurvePublicKey.from_encoded_point(web_push.CURVE, web_push.b64url_decode(key))
+    claims = jwt.decode(token, public_key, algorithms=["ES256"], audience="https://push.example")
     assert claims == {"aud": "https://push.example", "exp": 4_000_043_200, "sub": "mailto:ops@example.com"}
-    assert key == web_push.encoded(web_push.point_of(web_push.signing_key("secret")))
+    assert key == web_push.b64url_encode(web_push.get_public_bytes(web_push.derive_signing_key("secret")))

@@ -1,4 +1,4 @@
-"""Say what has newer versions than the locks, known flaws first, and change nothing: `bin/lock --behind`."""
+"""Read-only report of outdated locked dependencies, known vulnerabilities first: `bin/lock --behind`."""
 
 from __future__ import annotations
 
@@ -16,55 +16,57 @@ import django
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from rollback_portal.instance.commands.check import NOWHERE
+from rollback_portal.instance.commands.check import DUMMY_ENV
 from rollback_portal.instance.data_dir import ROOT
 
-PROGRAMS = ("programs.lock", "programs-dev.lock")
+CONDA_LOCK_FILES = ("programs.lock", "programs-dev.lock")
 
 
 def main() -> None:
-    """Ask the source of advisories, the package index and conda-forge."""
-    os.environ.update(NOWHERE)
+    """Query the advisory source, the package index and conda-forge."""
+    os.environ.update(DUMMY_ENV)
     django.setup()
     from rollback_portal import dependency_audit
 
-    for finding in dependency_audit.audit().findings:
+    for finding in dependency_audit.audit_packages().findings:
         print(f"{finding.level}: {finding.text.partition(' Nothing is known about')[0]}")
-    newer = json.loads(_said("pip", "--disable-pip-version-check", "list", "--outdated", "--format=json"))
+    outdated = json.loads(_run_module("pip", "--disable-pip-version-check", "list", "--outdated", "--format=json"))
     groups = tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"]
-    lines = [*packages(newer, chain.from_iterable(groups.values())), *programs()]
+    lines = [*list_outdated_packages(outdated, chain.from_iterable(groups.values())), *list_outdated_binaries()]
     print("\n".join(lines) or "Everything else has its newest version.")
 
 
-def packages(newer: Iterable[Mapping[str, str]], asked: Iterable[str]) -> Iterator[str]:
-    """Yield a line for each package that is behind, and whether pyproject.toml keeps it there."""
-    limits = {canonicalize_name(one.name): one.specifier for one in map(Requirement, asked)}
-    for one in newer:
-        limit = limits.get(canonicalize_name(one["name"]))
-        kept = limit is not None and not limit.contains(one["latest_version"])
-        why = f"  pyproject.toml wants {limit}" if kept else ""
-        yield f"{one['name']:<30} {one['version']:<18} {one['latest_version']}{why}"
+def list_outdated_packages(outdated: Iterable[Mapping[str, str]], requirements: Iterable[str]) -> Iterator[str]:
+    """Yield a line for each outdated package, noting whether pyproject.toml holds it back."""
+    limits = {
+        canonicalize_name(requirement.name): requirement.specifier for requirement in map(Requirement, requirements)
+    }
+    for package in outdated:
+        limit = limits.get(canonicalize_name(package["name"]))
+        is_held_back = limit is not None and not limit.contains(package["latest_version"])
+        note = f"  pyproject.toml wants {limit}" if is_held_back else ""
+        yield f"{package['name']:<30} {package['version']:<18} {package['latest_version']}{note}"
 
 
-def programs() -> Iterator[str]:
-    """Yield a line for each program that conda-forge has a newer build of, within what pyproject.toml asks for."""
-    for name in PROGRAMS:
+def list_outdated_binaries() -> Iterator[str]:
+    """Yield a line for each conda-forge package with a newer build that pyproject.toml allows."""
+    for name in CONDA_LOCK_FILES:
         with tempfile.TemporaryDirectory() as folder:
-            fresh = Path(folder, name)
-            _said("rollback_portal.instance.conda_forge", str(fresh))
-            now, then = (_versions(lock) for lock in (ROOT / name, fresh))
-        for program, version in then.items():
-            if now.get(program) != version:
-                yield f"{program:<30} {now.get(program, '-'):<18} {version}"
+            new_lock = Path(folder, name)
+            _run_module("rollback_portal.instance.conda_forge", str(new_lock))
+            locked, latest = (_read_versions(lock) for lock in (ROOT / name, new_lock))
+        for program, version in latest.items():
+            if locked.get(program) != version:
+                yield f"{program:<30} {locked.get(program, '-'):<18} {version}"
 
 
-def _said(module: str, *arguments: str) -> str:
-    """Return what a module of Python prints; ends with its own words where it fails."""
-    done = subprocess.run((sys.executable, "-m", module, *arguments), cwd=ROOT, capture_output=True, text=True)
-    return done.stdout if not done.returncode else sys.exit(f"{module} failed: {done.stderr}")
+def _run_module(module: str, *arguments: str) -> str:
+    """Run a Python module and return its stdout; exit with its stderr if it fails."""
+    process = subprocess.run((sys.executable, "-m", module, *arguments), cwd=ROOT, capture_output=True, text=True)
+    return process.stdout if not process.returncode else sys.exit(f"{module} failed: {process.stderr}")
 
 
-def _versions(lock: Path) -> dict[str, str]:
+def _read_versions(lock: Path) -> dict[str, str]:
     """Return the version of each build of a lock for the first of its platforms."""
     lines = [line.split()[:2] for line in lock.read_text().splitlines()]
     builds = [build.partition("/")[2].rsplit("-", 2) for platform, build in lines if platform == lines[0][0]]

@@ -1,5 +1,5 @@
-"""The stage of accounts, for rules that hold in the whole house."""
+"""Account fixtures for the project-wide convention tests."""
 
-from tests.accounts.conftest import _quick_passwords, ada, mallory, rae, sam, team
+from tests.accounts.conftest import _fast_password_hashing, ada, mallory, rae, sam, team
 
-__all__ = ["_quick_passwords", "ada", "mallory", "rae", "sam", "team"]
+__all__ = ["_fast_password_hashing", "ada", "mallory", "rae", "sam", "team"]

@@ -1,20 +1,20 @@
-"""Reads what stands at the top of a piece of HTML."""
+"""Parses the top-level elements of an HTML fragment."""
 
 from __future__ import annotations
 
 from html.parser import HTMLParser
 
-VOID = {"area", "base", "br", "col", "embed", "hr", "img", "input", "link", "meta", "source", "track", "wbr"}
+VOID_ELEMENTS = {"area", "base", "br", "col", "embed", "hr", "img", "input", "link", "meta", "source", "track", "wbr"}
 
 
-class Roots(HTMLParser):
-    """`roots` are the ids of the elements at the top, `loose` any words between them, `forms` how many forms it has."""
+class RootElementParser(HTMLParser):
+    """Collects top-level element IDs (`roots`), top-level text (`loose_text`) and the number of `forms`."""
 
     def __init__(self, html: str) -> None:
         super().__init__()
         self.depth = self.forms = 0
         self.roots: list[str | None] = []
-        self.loose: list[str] = []
+        self.loose_text: list[str] = []
         self.feed(html)
         self.close()
 
@@ -22,7 +22,7 @@ class Roots(HTMLParser):
         """Note an element at the top, and every form."""
         self.handle_startendtag(tag, attrs)
         self.forms += tag == "form"
-        if tag not in VOID:
+        if tag not in VOID_ELEMENTS:
             self.depth += 1
 
     def handle_startendtag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
@@ -31,11 +31,11 @@ class Roots(HTMLParser):
             self.roots.append(dict(attrs).get("id"))
 
     def handle_endtag(self, tag: str) -> None:
-        """Come up again."""
-        if tag not in VOID:
+        """Decrease the nesting depth."""
+        if tag not in VOID_ELEMENTS:
             self.depth -= 1
 
     def handle_data(self, data: str) -> None:
-        """Note words at the top."""
+        """Record top-level text."""
         if self.depth == 0 and data.strip():
-            self.loose.append(data.strip())
+            self.loose_text.append(data.strip())

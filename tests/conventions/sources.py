@@ -1,4 +1,4 @@
-"""What the rules of the house are read from: the project's own Python sources, templates and documents."""
+"""Access to the project's Python sources, templates and documents for the convention tests."""
 
 from __future__ import annotations
 
@@ -12,91 +12,94 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 DOCUMENTS = (ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "STYLE.md", *sorted(DOCS.rglob("*.md")))
-NOT_OURS = {".git", ".venv", "node_modules", "__pycache__", "staticfiles", "vendor", ".hypothesis"}
+EXCLUDED_DIRS = {".git", ".venv", "node_modules", "__pycache__", "staticfiles", "vendor", ".hypothesis"}
 
 
-def name_of(path: Path) -> str:
-    """Return a file's name as people say it: from the project's folder, with slashes."""
+def get_relative_path(path: Path) -> str:
+    """Return the POSIX path relative to the project root."""
     return path.relative_to(ROOT).as_posix()
 
 
 @cache
-def module_names() -> tuple[str, ...]:
+def list_module_paths() -> tuple[str, ...]:
     """Return the name of every module of the product, migrations left out."""
-    found = sorted([*(ROOT / "apps").rglob("*.py"), *(ROOT / "rollback_portal").rglob("*.py")])
-    return tuple(name_of(path) for path in found if "migrations" not in path.parts)
+    paths = sorted([*(ROOT / "apps").rglob("*.py"), *(ROOT / "rollback_portal").rglob("*.py")])
+    return tuple(get_relative_path(path) for path in paths if "migrations" not in path.parts)
 
 
 @cache
-def modules() -> dict[str, ast.Module]:
-    """Return name → syntax tree of every module. It takes a second: not while tests are collected.
+def parse_modules() -> dict[str, ast.Module]:
+    """Return each module's AST by path. Takes a second, so do not call it during test collection.
 
-    To look for garbage among a million nodes that stay to the end would take longer than to make them.
+    GC is disabled meanwhile: scanning a million long-lived nodes would take longer than creating them.
     """
     gc.disable()
     try:
-        return {name: ast.parse((ROOT / name).read_text()) for name in module_names()}
+        return {name: ast.parse((ROOT / name).read_text()) for name in list_module_paths()}
     finally:
         gc.freeze()
         gc.enable()
 
 
 @cache
-def nodes(tree: ast.Module) -> tuple[ast.AST, ...]:
+def list_nodes(tree: ast.Module) -> tuple[ast.AST, ...]:
     """Return every node of a module: many tests look through all of them."""
     return tuple(ast.walk(tree))
 
 
 @cache
-def called(node: ast.Call) -> str:
-    """Return what is called, as it is written."""
+def get_callee(node: ast.Call) -> str:
+    """Return the source text of the called expression."""
     return ast.unparse(node.func)
 
 
-def length_of(name: str) -> int:
-    """Return the number of lines of a file."""
+def count_lines(name: str) -> int:
     return len((ROOT / name).read_text().splitlines())
 
 
-def places(name: str, nodes: Iterator[ast.AST]) -> list[str]:
+def format_locations(name: str, nodes: Iterator[ast.AST]) -> list[str]:
     """Return "file:line" for each node."""
     return [f"{name}:{getattr(node, 'lineno', 0)}" for node in nodes]
 
 
-def texts() -> Iterator[tuple[str, str]]:
+def iter_text_files() -> Iterator[tuple[str, str]]:
     """Yield (name, text) of every text file of the project that we wrote ourselves."""
     for path in sorted(ROOT.rglob("*")):
-        inside = path.relative_to(ROOT).parts
-        if NOT_OURS & set(inside) or inside[0].startswith(".data") or "_cache" in inside[0] or not path.is_file():
+        parts = path.relative_to(ROOT).parts
+        if EXCLUDED_DIRS & set(parts) or parts[0].startswith(".data") or "_cache" in parts[0] or not path.is_file():
             continue
         if path.suffix in {".lock", ".woff2", ".png", ".ico", ".pyc"} or path.name == "package-lock.json":
             continue
         try:
-            yield name_of(path), path.read_text()
+            yield get_relative_path(path), path.read_text()
         except UnicodeDecodeError:
             continue
 
 
-def document(name: str) -> str:
+def read_document(name: str) -> str:
     """Return the text of a document below docs/."""
     return (DOCS / name).read_text()
 
 
-def section(text: str, title: str) -> str:
-    """Return what stands under the heading `title`, up to the next heading of the same depth or above."""
-    found = re.search(rf"^(#+) {re.escape(title)}\n(.*?)(?=^#{{1,2}} |\Z)", text, re.MULTILINE | re.DOTALL)
-    assert found, f"There is no heading “{title}”."
-    return found[2]
+def get_section(text: str, title: str) -> str:
+    """Return the text under the heading `title`, up to the next level 1 or 2 heading."""
+    match = re.search(rf"^(#+) {re.escape(title)}\n(.*?)(?=^#{{1,2}} |\Z)", text, re.MULTILINE | re.DOTALL)
+    assert match, f"There is no heading “{title}”."
+    return match[2]
 
 
-def rows(text: str) -> list[list[str]]:
-    """Return the cells of every table row of a Markdown text, heads and rules left out."""
+def parse_table_rows(text: str) -> list[list[str]]:
+    """Return the cells of every Markdown table row, excluding headers and separators."""
     lines = [line.strip() for line in text.splitlines() if line.strip().startswith("|")]
     table = [[cell.strip() for cell in re.split(r"(?<!\\)\|", line.strip("|"))] for line in lines]
-    rules = {number for number, cells in enumerate(table) if all(re.fullmatch(r":?-+:?", cell) for cell in cells)}
-    return [cells for number, cells in enumerate(table) if number not in rules and number + 1 not in rules]
+    separator_rows = {
+        number for number, cells in enumerate(table) if all(re.fullmatch(r":?-+:?", cell) for cell in cells)
+    }
+    return [
+        cells for number, cells in enumerate(table) if number not in separator_rows and number + 1 not in separator_rows
+    ]
 
 
-def quoted(text: str) -> list[str]:
-    """Return everything that stands in backticks."""
+def find_code_spans(text: str) -> list[str]:
+    """Return the contents of all backtick spans."""
     return re.findall(r"`([^`\n]+)`", text)

@@ -9,51 +9,51 @@ from typing import Any
 
 from tests.conventions.sources import DOCS, ROOT
 
-MARKS = {"events.md": "events", "api.md": "operations"}
+TABLE_MARKERS = {"events.md": "events", "api.md": "operations"}
 
 
-def events() -> str:
+def build_events_table() -> str:
     """Return the table of every kind of event, in the order of its name."""
     for path in sorted((ROOT / "apps").glob("*/events.py")):
         import_module(f"apps.{path.parent.name}.events")
-    from apps.timeline.event_kinds import KINDS
+    from apps.timeline.event_kinds import EVENT_KINDS
 
-    told = [
-        f"| `{kind.name}` | {kind.sentence} | {kind.visibility} |"
-        for name, kind in sorted(KINDS.items())
+    rows = [
+        f"| `{kind.name}` | {kind.template} | {kind.visibility} |"
+        for name, kind in sorted(EVENT_KINDS.items())
         if not name.startswith("test.")
     ]
-    return "\n".join(["| kind | sentence | who may read |", "|---|---|---|", *told])
+    return "\n".join(["| kind | sentence | who may read |", "|---|---|---|", *rows])
 
 
-def operations() -> str:
+def build_operations_table() -> str:
     """Return the table of every operation of the API."""
     from rollback_portal.api import api
 
     document: dict[str, Any] = api.get_openapi_schema()
-    told = [
+    rows = [
         f"| `{method.upper()} {path.removeprefix('/api/v1')}` | {operation['summary']} |"
         for path, methods in document["paths"].items()
         for method, operation in methods.items()
     ]
-    return "\n".join(["| method and path | what it does |", "|---|---|", *told])
+    return "\n".join(["| method and path | what it does |", "|---|---|", *rows])
 
 
-def between(text: str, mark: str) -> str:
-    """Return what stands between the marks of a table."""
-    found = re.search(rf"<!-- {mark} -->\n(.*?)<!-- end -->", text, re.DOTALL)
-    assert found, f"There is no mark <!-- {mark} -->."
-    return found[1].strip()
+def extract_table(text: str, mark: str) -> str:
+    """Return the text between a table's markers."""
+    match = re.search(rf"<!-- {mark} -->\n(.*?)<!-- end -->", text, re.DOTALL)
+    assert match, f"There is no mark <!-- {mark} -->."
+    return match[1].strip()
 
 
-def write() -> None:
+def write_tables() -> None:
     """Put every table into its document."""
-    for name, mark in MARKS.items():
+    for name, mark in TABLE_MARKERS.items():
         path = DOCS / name
         text = path.read_text()
         head, rest = text.split(f"<!-- {mark} -->\n", 1)
         foot = rest[rest.index("<!-- end -->") :]
-        table = {"events": events, "operations": operations}[mark]()
+        table = {"events": build_events_table, "operations": build_operations_table}[mark]()
         path.write_text(f"{head}<!-- {mark} -->\n{table}\n{foot}")
 
 
@@ -64,4 +64,4 @@ if __name__ == "__main__":
     import django
 
     django.setup()
-    write()
+    write_tables()

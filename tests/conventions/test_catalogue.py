@@ -1,15 +1,15 @@
-"""The walls between organisations, read from the database's own catalogue: no table and no reference without them."""
+"""Tenant isolation of every table and foreign key, checked against the Postgres catalogue."""
 
 from __future__ import annotations
 
 from django.apps import apps
 from django.db import connection, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import TenantForeignKey, TenantOneToOneField
 
-# Whole rooms that Django and its companions furnish.
-NOT_OURS = ("django_", "auth_", "guardian_", "account_", "socialaccount_", "mfa_", "usersessions_")
-# Our tables that belong to no organisation, or are its root.
+# Table prefixes of Django and third-party apps.
+THIRD_PARTY_PREFIXES = ("django_", "auth_", "guardian_", "account_", "socialaccount_", "mfa_", "usersessions_")
+# Project tables that are not tenant-scoped, with the reason.
 WITHOUT_ORGANISATION = {
     "accounts_organisation": "the organisation itself",
     "accounts_user": "an account may be in several organisations",
@@ -24,18 +24,18 @@ WITHOUT_ORGANISATION = {
 # Their primary key is the organisation.
 ONE_ROW_PER_ORGANISATION = {"timeline_head"}
 
-COLUMNS = """
+COLUMNS_SQL = """
 SELECT c.table_name, bool_or(c.column_name = 'organisation_id' AND c.is_nullable = 'NO')
   FROM information_schema.columns c JOIN information_schema.tables t USING (table_schema, table_name)
  WHERE c.table_schema = 'public' AND t.table_type = 'BASE TABLE' GROUP BY c.table_name
 """
-UNIQUES = """
+UNIQUE_CONSTRAINTS_SQL = """
 SELECT DISTINCT conrelid::regclass::text FROM pg_constraint
  WHERE contype IN ('u', 'p') AND connamespace = 'public'::regnamespace
    AND ARRAY(SELECT attname::text FROM unnest(conkey) k JOIN pg_attribute a ON a.attrelid = conrelid AND a.attnum = k
              ORDER BY attname) = ARRAY['id', 'organisation_id']
 """
-REFERENCES = """
+FOREIGN_KEYS_SQL = """
 SELECT conname::text, conrelid::regclass::text, confrelid::regclass::text,
        ARRAY(SELECT attname::text FROM unnest(conkey) WITH ORDINALITY k(n, o)
              JOIN pg_attribute a ON a.attrelid = conrelid AND a.attnum = k.n ORDER BY k.o),
@@ -45,63 +45,72 @@ SELECT conname::text, conrelid::regclass::text, confrelid::regclass::text,
 """
 
 
-def asked(question: str) -> list[tuple]:
-    """Return the rows of a question to the catalogue."""
+def fetch_rows(sql: str) -> list[tuple]:
     with connection.cursor() as cursor:
-        cursor.execute(question)
+        cursor.execute(sql)
         return cursor.fetchall()
 
 
-def tables() -> dict[str, bool]:
-    """Return our tables → whether each row must name its organisation."""
-    return {name: walled for name, walled in asked(COLUMNS) if not name.startswith(NOT_OURS)}
+def get_project_tables() -> dict[str, bool]:
+    """Map each project table to whether it has a non-null `organisation_id`."""
+    return {
+        name: tenant_scoped
+        for name, tenant_scoped in fetch_rows(COLUMNS_SQL)
+        if not name.startswith(THIRD_PARTY_PREFIXES)
+    }
 
 
-def test_every_row_names_its_organisation(db: None) -> None:
-    found = tables()
-    assert len(found) > 30
-    assert [name for name, walled in found.items() if not walled and name not in WITHOUT_ORGANISATION] == []
-    assert sorted(name for name in WITHOUT_ORGANISATION if found.get(name, True)) == [], "Take it off the list."
+def test_every_table_requires_organisation_id(db: None) -> None:
+    project_tables = get_project_tables()
+    assert len(project_tables) > 30
+    assert [
+        name for name, tenant_scoped in project_tables.items() if not tenant_scoped and name not in WITHOUT_ORGANISATION
+    ] == []
+    assert sorted(name for name in WITHOUT_ORGANISATION if project_tables.get(name, True)) == [], (
+        "Take it off the list."
+    )
 
 
-def test_every_table_can_be_referred_to_together_with_its_organisation(db: None) -> None:
-    unique = {name for (name,) in asked(UNIQUES)}
-    missing = set(tables()) - unique - set(WITHOUT_ORGANISATION) - ONE_ROW_PER_ORGANISATION
+def test_every_table_is_unique_on_id_and_organisation(db: None) -> None:
+    unique = {name for (name,) in fetch_rows(UNIQUE_CONSTRAINTS_SQL)}
+    missing = set(get_project_tables()) - unique - set(WITHOUT_ORGANISATION) - ONE_ROW_PER_ORGANISATION
     assert sorted(missing) == []
 
 
-def test_no_reference_can_cross_from_one_organisation_to_another(db: None) -> None:
-    walled = {name for name, has in tables().items() if has}
-    crossing = [
+def test_foreign_keys_cannot_cross_organisations(db: None) -> None:
+    tenant_scoped = {name for name, is_scoped in get_project_tables().items() if is_scoped}
+    cross_tenant_keys = [
         name
-        for name, here, there, columns, their_columns in asked(REFERENCES)
-        if here in walled and there in walled
-        if columns[:1] != ["organisation_id"] or their_columns[:1] != ["organisation_id"]
+        for name, table, target_table, columns, target_columns in fetch_rows(FOREIGN_KEYS_SQL)
+        if table in tenant_scoped and target_table in tenant_scoped
+        if columns[:1] != ["organisation_id"] or target_columns[:1] != ["organisation_id"]
     ]
-    assert crossing == []
+    assert cross_tenant_keys == []
 
 
-def test_every_reference_of_the_models_is_one_of_the_database(db: None) -> None:
-    kept = {(here, column) for _, here, _, columns, _ in asked(REFERENCES) for column in columns}
-    loose = [
+def test_every_model_foreign_key_has_database_constraint(db: None) -> None:
+    constrained_columns = {
+        (table, column) for _, table, _, columns, _ in fetch_rows(FOREIGN_KEYS_SQL) for column in columns
+    }
+    unconstrained = [
         f"{model.__name__}.{field.name}"
         for model in apps.get_models()
         if model.__module__.startswith("apps.")
         for field in model._meta.local_fields
-        if isinstance(field, models.ForeignKey) and (model._meta.db_table, field.column) not in kept
+        if isinstance(field, models.ForeignKey) and (model._meta.db_table, field.column) not in constrained_columns
     ]
-    assert loose == []
+    assert unconstrained == []
 
 
-def test_every_reference_between_rows_of_an_organisation_is_declared_as_one(db: None) -> None:
-    walled = {name for name, has in tables().items() if has}
+def test_tenant_scoped_foreign_keys_use_tenant_field_types(db: None) -> None:
+    tenant_scoped = {name for name, is_scoped in get_project_tables().items() if is_scoped}
     undeclared = [
         f"{model.__name__}.{field.name}"
         for model in apps.get_models()
-        if model._meta.db_table in walled
+        if model._meta.db_table in tenant_scoped
         for field in model._meta.local_fields
         if isinstance(field, models.ForeignKey)
-        and field.remote_field.model._meta.db_table in walled
-        and not isinstance(field, WithinOrganisation | OneWithinOrganisation)
+        and field.remote_field.model._meta.db_table in tenant_scoped
+        and not isinstance(field, TenantForeignKey | TenantOneToOneField)
     ]
     assert undeclared == []

@@ -1,4 +1,4 @@
-"""A program may say what a form offers, word for word: both read one list, and the API's description names it."""
+"""Forms and the API accept the same choices, and the OpenAPI schema lists them."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from pydantic import ValidationError
 from apps.accounts import rest_api
 from rollback_portal.api import api
 
-# Field of a form → operation of the API and the name there.
-SAME = {
+# Form field → API operation ID and field name.
+FORM_TO_API_FIELD = {
     "SeverityForm.severity": "create_severity severity",
     "EnvironmentForm.kind": "create_environment kind",
     "ChangedEnvironmentForm.kind": "change_environment kind",
@@ -44,7 +44,7 @@ SAME = {
     "LoudnessForm.everybody": "put_loudness everybody",
     "LoudnessForm.present": "put_loudness present",
 }
-OTHERWISE = {
+EXEMPT_FIELDS = {
     "OutsideForm.sections": "a query names them, and ignores what it does not know",
     "_Placed.severity": "what the forms of signals begin with",
     "ServiceTokenForm.scopes": "the same operation as for people, which refuses the others",
@@ -56,65 +56,70 @@ OTHERWISE = {
 }
 
 
-def offered() -> dict[str, set[str]]:
-    """Return the words of every form field that offers some, whoever looks at it: no numbers, and no yes or no."""
-    assert get_resolver().url_patterns  # whoever has a page is loaded now
-    found = {}
-    for form in _below(forms.Form):
+def get_form_choices() -> dict[str, set[str]]:
+    """Return the static choices of every form field, excluding numeric and yes/no fields."""
+    assert get_resolver().url_patterns  # imports every view and form
+    choices_by_field = {}
+    for form in _iter_subclasses(forms.Form):
         for name, field in getattr(form, "base_fields", {}).items():
             if isinstance(field, forms.ChoiceField) and not isinstance(field, forms.TypedChoiceField):
-                words = {str(value) for value, _ in field.choices} - {""}
-                if words and not words <= {"yes", "no"} and form.__module__.startswith("apps."):
-                    found[f"{form.__name__}.{name}"] = words
-    return found
+                choices = {str(value) for value, _ in field.choices} - {""}
+                if choices and not choices <= {"yes", "no"} and form.__module__.startswith("apps."):
+                    choices_by_field[f"{form.__name__}.{name}"] = choices
+    return choices_by_field
 
 
-def _below(kind: type) -> Iterator[Any]:
-    for one in kind.__subclasses__():
-        yield one
-        yield from _below(one)
+def _iter_subclasses(base: type) -> Iterator[Any]:
+    for subclass in base.__subclasses__():
+        yield subclass
+        yield from _iter_subclasses(subclass)
 
 
-def taken(where: str) -> set[str]:
-    """Return the words that the description names for a field of a body or a query."""
-    operation, name = where.split()
+def get_api_choices(api_field: str) -> set[str]:
+    """Return the choices that the OpenAPI schema lists for a body or query field."""
+    operation_id, name = api_field.split()
     document = api.get_openapi_schema()
-    told = next(one for path in document["paths"].values() for one in path.values() if one["operationId"] == operation)
-    in_query = {one["name"]: one["schema"] for one in told.get("parameters", [])}
-    body = told.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
-    return set(_words(in_query.get(name) or _resolved(body, document)["properties"][name], document))
+    operation = next(
+        candidate
+        for path in document["paths"].values()
+        for candidate in path.values()
+        if candidate["operationId"] == operation_id
+    )
+    query_schemas = {parameter["name"]: parameter["schema"] for parameter in operation.get("parameters", [])}
+    body = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
+    return set(_iter_enum_values(query_schemas.get(name) or _resolve_ref(body, document)["properties"][name], document))
 
 
-def _resolved(schema: Any, document: Any) -> Any:
-    for each in (schema, *schema.get("anyOf", [])):
-        if "$ref" in each:
-            return document["components"]["schemas"][each["$ref"].rpartition("/")[2]]
+def _resolve_ref(schema: Any, document: Any) -> Any:
+    for variant in (schema, *schema.get("anyOf", [])):
+        if "$ref" in variant:
+            return document["components"]["schemas"][variant["$ref"].rpartition("/")[2]]
     return schema
 
 
-def _words(schema: Any, document: Any) -> Iterator[str]:
+def _iter_enum_values(schema: Any, document: Any) -> Iterator[str]:
     yield from schema.get("enum", schema.get("examples", []))
     yield from [schema["const"]] if "const" in schema else []
-    for each in (*schema.get("anyOf", []), *([schema["items"]] if "items" in schema else [])):
-        yield from _words(_resolved(each, document), document)
+    for subschema in (*schema.get("anyOf", []), *([schema["items"]] if "items" in schema else [])):
+        yield from _iter_enum_values(_resolve_ref(subschema, document), document)
 
 
-def test_every_choice_of_a_form_has_its_place_in_the_api() -> None:
-    assert sorted(offered()) == sorted([*SAME, *OTHERWISE])
+def test_every_form_choice_field_is_mapped_or_exempt() -> None:
+    assert sorted(get_form_choices()) == sorted([*FORM_TO_API_FIELD, *EXEMPT_FIELDS])
 
 
-@pytest.mark.parametrize("field", SAME)
-def test_the_api_takes_what_the_form_offers(field: str) -> None:
-    assert taken(SAME[field]) == offered()[field]
+@pytest.mark.parametrize("field", FORM_TO_API_FIELD)
+def test_api_choices_match_form_choices(field: str) -> None:
+    assert get_api_choices(FORM_TO_API_FIELD[field]) == get_form_choices()[field]
 
 
 class Example(rest_api.Body):
-    """A body with one word."""
+    """A request body with one choice field."""
 
     kind: Annotated[str, rest_api.OneOf(["production", "staging"], any_case=True)]
 
 
-def test_another_word_is_refused_with_the_list() -> None:
+def test_invalid_choice_error_lists_valid_choices() -> None:
     assert Example(kind=" Production ").kind == "production"
     with pytest.raises(ValidationError, match="Give production or staging"):
         Example(kind="prod")

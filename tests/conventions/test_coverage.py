@@ -11,42 +11,43 @@ from typing import NamedTuple
 import pytest
 from django.urls import Resolver404, resolve
 
-from apps.playbooks.shipped import shipped
+from apps.playbooks.shipped import load_built_in
 from tests.conventions.sources import ROOT
-from tests.playbooks.seeds import demands
+from tests.playbooks.seeds import load_requirements
 
 
-class Place(NamedTuple):
-    """One row: what a demand is met by."""
+class CoverageRow(NamedTuple):
+    """A requirement and the location that implements it."""
 
     id: str
     place: str
     words: str
 
 
-def places() -> list[Place]:
-    """Return every row of the file."""
+def read_coverage_rows() -> list[CoverageRow]:
     with (ROOT / "tests/conventions/coverage.tsv").open(encoding="utf-8", newline="") as lines:
-        return [Place(**row) for row in csv.DictReader(lines, delimiter="\t", quoting=csv.QUOTE_NONE)]
+        return [CoverageRow(**row) for row in csv.DictReader(lines, delimiter="\t", quoting=csv.QUOTE_NONE)]
 
 
-def test_every_demand_has_a_place() -> None:
-    assert list(dict.fromkeys(row.id for row in places())) == list(demands())
+def test_every_requirement_is_covered() -> None:
+    assert list(dict.fromkeys(row.id for row in read_coverage_rows())) == list(load_requirements())
 
 
-def test_the_playbooks_say_what_is_told_of_them() -> None:
-    texts = {one.definition.slug: one.text for one in shipped()}
-    assert [row for row in places() if row.place in texts and row.words not in texts[row.place]] == []
+def test_playbooks_contain_quoted_text() -> None:
+    texts = {playbook.definition.slug: playbook.text for playbook in load_built_in()}
+    assert [row for row in read_coverage_rows() if row.place in texts and row.words not in texts[row.place]] == []
 
 
-@pytest.mark.parametrize("place", sorted({row.place for row in places()}))
-def test_every_place_is_there(place: str) -> None:
-    if place.startswith("/"):
+@pytest.mark.parametrize("location", sorted({row.place for row in read_coverage_rows()}))
+def test_every_listed_location_exists(location: str) -> None:
+    if location.startswith("/"):
         try:
-            resolve(place)
+            resolve(location)
         except Resolver404:
-            pytest.fail(f"There is no page {place}.")
-    elif "/" in place and not place.startswith("bin/"):
-        assert (ROOT / place).exists()
+            pytest.fail(f"There is no page {location}.")
+    elif "/" in location and not location.startswith("bin/"):
+        assert (ROOT / location).exists()
     else:
-        assert place.startswith("bin/portal ") or place in {one.definition.slug for one in shipped()}
+        assert location.startswith("bin/portal ") or location in {
+            playbook.definition.slug for playbook in load_built_in()
+        }

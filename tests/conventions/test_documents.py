@@ -1,4 +1,4 @@
-"""Documents cannot rot: what they name exists, and what exists is named."""
+"""Keeps the docs in sync with the code: what they mention exists, and what exists is documented."""
 
 from __future__ import annotations
 
@@ -14,275 +14,321 @@ from django.core.management import get_commands
 
 from apps.playbooks.definition import placeholders
 from apps.playbooks.file_format import parser, schema
-from apps.providers.registry import BUILT_IN, provider
-from apps.rollbacks.states import ATTEMPT_MOVES, ROLLBACK_MOVES, STEP_MOVES
+from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
+from apps.rollbacks.states import ATTEMPT_TRANSITIONS, ROLLBACK_TRANSITIONS, STEP_TRANSITIONS
 from tests.conventions import tables
-from tests.conventions.sources import DOCUMENTS, ROOT, called, document, modules, name_of, nodes, quoted, rows, section
+from tests.conventions.sources import (
+    DOCUMENTS,
+    ROOT,
+    find_code_spans,
+    get_callee,
+    get_relative_path,
+    get_section,
+    list_nodes,
+    parse_modules,
+    parse_table_rows,
+    read_document,
+)
 
-VARIABLE = re.compile(r"[A-Z][A-Z0-9_]{2,}")
-PLACE = re.compile(r"((?:apps|rollback_portal|tests|templates|static|bin|playbooks)/[\w./-]*\w)(?:: (\w+)\(\))?")
-PICTURE = re.compile(r"images/[\w-]+\.png")
-DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
-LINK = re.compile(r"\]\(([^)\s]+)\)")
-CODE_AT = {"error": 0, "warning": 0, "Finding": 1}  # which argument of a finding is its code
+ENV_VAR_RE = re.compile(r"[A-Z][A-Z0-9_]{2,}")
+CODE_REFERENCE_RE = re.compile(
+    r"((?:apps|rollback_portal|tests|templates|static|bin|playbooks)/[\w./-]*\w)(?:: (\w+)\(\))?"
+)
+IMAGE_RE = re.compile(r"images/[\w-]+\.png")
+DEFINITION_NODES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+LINK_RE = re.compile(r"\]\(([^)\s]+)\)")
+CODE_ARG_INDEX = {"error": 0, "warning": 0, "Finding": 1}  # position of a finding's code
 
 
 # --- links and names of files ----------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("path", DOCUMENTS, ids=name_of)
-def test_every_link_leads_somewhere(path: Path) -> None:
+@pytest.mark.parametrize("path", DOCUMENTS, ids=get_relative_path)
+def test_every_relative_link_resolves(path: Path) -> None:
     broken = []
-    for link in LINK.findall(path.read_text()):
+    for link in LINK_RE.findall(path.read_text()):
         file, _, anchor = link.partition("#")
         if re.match(r"https?:", link):
             continue
-        there = (path.parent / file).resolve() if file else path
-        if not there.exists() or (anchor and anchor not in _anchors(there)):
+        target = (path.parent / file).resolve() if file else path
+        if not target.exists() or (anchor and anchor not in _get_anchors(target)):
             broken.append(link)
     assert broken == []
 
 
-def _anchors(path: Path) -> set[str]:
-    heads = re.findall(r"^#+ (.+)$", path.read_text(), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", head.lower()).replace(" ", "-") for head in heads}
+def _get_anchors(path: Path) -> set[str]:
+    headings = re.findall(r"^#+ (.+)$", path.read_text(), re.MULTILINE)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("path", DOCUMENTS, ids=name_of)
-def test_every_file_and_function_that_is_named_exists(path: Path) -> None:
+@pytest.mark.parametrize("path", DOCUMENTS, ids=get_relative_path)
+def test_referenced_files_and_functions_exist(path: Path) -> None:
     missing = []
-    for place, function in (found for word in quoted(path.read_text()) if (found := _place(word))):
-        if not (ROOT / place).exists():
-            missing.append(place)
-        elif function and function not in _functions(place):
-            missing.append(f"{place}: {function}()")
+    for file_path, function in (
+        reference for word in find_code_spans(path.read_text()) if (reference := _parse_code_reference(word))
+    ):
+        if not (ROOT / file_path).exists():
+            missing.append(file_path)
+        elif function and function not in _get_function_names(file_path):
+            missing.append(f"{file_path}: {function}()")
     assert missing == []
 
 
-def _place(word: str) -> tuple[str, str] | None:
-    found = PLACE.fullmatch(word.split("::")[0])
-    return (found[1], found[2] or "") if found else None
+def _parse_code_reference(word: str) -> tuple[str, str] | None:
+    match = CODE_REFERENCE_RE.fullmatch(word.split("::")[0])
+    return (match[1], match[2] or "") if match else None
 
 
-def _functions(name: str) -> set[str]:
-    return {node.name for node in nodes(modules()[name]) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
+def _get_function_names(name: str) -> set[str]:
+    return {
+        node.name
+        for node in list_nodes(parse_modules()[name])
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+    }
 
 
-def test_the_map_names_every_document() -> None:
-    told = set(LINK.findall(document("index.md")))
-    here = {path.relative_to(ROOT / "docs").as_posix() for path in DOCUMENTS if "docs" in path.parts} - {"index.md"}
-    assert here <= told
+def test_index_links_to_every_document() -> None:
+    linked = set(LINK_RE.findall(read_document("index.md")))
+    existing = {path.relative_to(ROOT / "docs").as_posix() for path in DOCUMENTS if "docs" in path.parts} - {"index.md"}
+    assert existing <= linked
 
 
 # --- operate.md ------------------------------------------------------------------------------------------------------
 
 
-ENVIRONMENT = re.compile(r"os\.environ|\benv\.")
+ENV_ACCESS_RE = re.compile(r"os\.environ|\benv\.")
 
 
-def variables_read() -> set[str]:
+def find_env_vars_in_code() -> set[str]:
     """Return every environment variable that the product, its scripts or its compose file read."""
-    asking = [tree for name, tree in modules().items() if ENVIRONMENT.search((ROOT / name).read_text())]
-    found = {name for tree in asking for name in _asked_of_the_environment(tree)}
-    found |= set(re.findall(r"\$\{([A-Z_]+):?-?\}", (ROOT / "rollback_portal/instance/start.sh").read_text()))
-    found |= set(re.findall(r"(?<!\$)\$\{([A-Z_]+):", (ROOT / "docker-compose.yml").read_text()))
-    return found
+    trees = [tree for name, tree in parse_modules().items() if ENV_ACCESS_RE.search((ROOT / name).read_text())]
+    names = {name for tree in trees for name in _iter_env_var_names(tree)}
+    names |= set(re.findall(r"\$\{([A-Z_]+):?-?\}", (ROOT / "rollback_portal/instance/start.sh").read_text()))
+    names |= set(re.findall(r"(?<!\$)\$\{([A-Z_]+):", (ROOT / "docker-compose.yml").read_text()))
+    return names
 
 
-def _asked_of_the_environment(tree: ast.Module) -> Iterator[str]:
-    """Yield the names given to env.text() and its like, os.environ.get(), os.environ[…] and os.environ.setdefault()."""
-    for node in nodes(tree):
-        asked: list[ast.expr] = []
+def _iter_env_var_names(tree: ast.Module) -> Iterator[str]:
+    """Yield the names passed to the `env` helpers and looked up in `os.environ`."""
+    for node in list_nodes(tree):
+        name_args: list[ast.expr] = []
         if isinstance(node, ast.Call) and node.args:
-            if re.fullmatch(r"(os\.environ|env)\.(get|setdefault|text|flag|words|required|one_of)", called(node)):
-                asked = node.args[:1]
+            if re.fullmatch(r"(os\.environ|env)\.(get|setdefault|text|flag|words|required|one_of)", get_callee(node)):
+                name_args = node.args[:1]
         elif isinstance(node, ast.Subscript) and ast.unparse(node.value) == "os.environ":
-            asked = [node.slice]
-        yield from (part.value for part in asked if isinstance(part, ast.Constant) and isinstance(part.value, str))
+            name_args = [node.slice]
+        yield from (arg.value for arg in name_args if isinstance(arg, ast.Constant) and isinstance(arg.value, str))
 
 
-def variables_told() -> set[str]:
+def find_documented_env_vars() -> set[str]:
     """Return every variable of the tables under "Environment variables"."""
-    told = rows(section(document("operate.md"), "Environment variables"))
-    return {word for cells in told for word in quoted(cells[0]) if VARIABLE.fullmatch(word)}
+    table_rows = parse_table_rows(get_section(read_document("operate.md"), "Environment variables"))
+    return {word for cells in table_rows for word in find_code_spans(cells[0]) if ENV_VAR_RE.fullmatch(word)}
 
 
-def test_every_environment_variable_is_in_operate_md_and_no_other() -> None:
-    assert variables_told() == variables_read()
+def test_operate_md_lists_exactly_the_env_vars_in_use() -> None:
+    assert find_documented_env_vars() == find_env_vars_in_code()
 
 
-def own_commands() -> set[str]:
-    """Return the management commands that are ours, and the simulators, which bin/portal starts by itself."""
-    ours = {name for name, app in get_commands().items() if str(app).startswith(("apps.", "rollback_portal"))}
-    return ours | {"simulators"}
+def get_project_commands() -> set[str]:
+    """Return the project's management commands plus `simulators`, which bin/portal handles directly."""
+    commands = {name for name, app in get_commands().items() if str(app).startswith(("apps.", "rollback_portal"))}
+    return commands | {"simulators"}
 
 
-def test_every_command_is_in_operate_md_and_no_other() -> None:
-    told = {cells[0].strip("`").split()[1] for cells in rows(section(document("operate.md"), "Commands"))}
-    assert told == own_commands()
+def test_operate_md_lists_exactly_the_project_commands() -> None:
+    documented = {
+        cells[0].strip("`").split()[1]
+        for cells in parse_table_rows(get_section(read_document("operate.md"), "Commands"))
+    }
+    assert documented == get_project_commands()
 
 
-@pytest.mark.parametrize("path", DOCUMENTS, ids=name_of)
-def test_every_command_that_is_named_exists(path: Path) -> None:
-    named = set(re.findall(r"bin/portal ([a-z][a-z-]+)", path.read_text()))
-    named |= set(re.findall(r"manage\.py ([a-z][a-z-]+)", path.read_text()))
-    assert named - own_commands() - set(get_commands()) == set()
+@pytest.mark.parametrize("path", DOCUMENTS, ids=get_relative_path)
+def test_referenced_commands_exist(path: Path) -> None:
+    referenced = set(re.findall(r"bin/portal ([a-z][a-z-]+)", path.read_text()))
+    referenced |= set(re.findall(r"manage\.py ([a-z][a-z-]+)", path.read_text()))
+    assert referenced - get_project_commands() - set(get_commands()) == set()
 
 
 # --- providers, events, operations -----------------------------------------------------------------------------------
 
 
-def test_every_provider_is_told_with_its_folder_and_readme() -> None:
-    told = {
-        quoted(cells[0])[0]: cells[1] for cells in rows(section(document("add-a-provider.md"), "The ones there are"))
+def test_every_provider_and_action_is_documented() -> None:
+    documented = {
+        find_code_spans(cells[0])[0]: cells[1]
+        for cells in parse_table_rows(get_section(read_document("add-a-provider.md"), "The ones there are"))
     }
-    folders = {slug: path.removesuffix(".provider").replace(".", "/") for slug, path in BUILT_IN.items()}
-    assert told == {slug: f"[{folders[slug]}](../{folders[slug]}/README.md)" for slug in told}
-    silent = [
+    folders = {slug: path.removesuffix(".provider").replace(".", "/") for slug, path in BUILT_IN_PROVIDERS.items()}
+    assert documented == {slug: f"[{folders[slug]}](../{folders[slug]}/README.md)" for slug in documented}
+    undocumented = [
         f"{folder}/README.md: {action.name}"
         for slug, folder in folders.items()
-        for action in provider(slug).actions
+        for action in get_provider(slug).actions
         if f"`{action.name}(" not in (ROOT / folder / "README.md").read_text()
     ]
-    assert silent == []
+    assert undocumented == []
 
 
-@pytest.mark.parametrize(("name", "mark", "table"), [
-    ("events.md", "events", tables.events),
-    ("api.md", "operations", tables.operations),
-])  # fmt: skip
-def test_tables_are_as_the_code_says(name: str, mark: str, table: object) -> None:
+@pytest.mark.parametrize(
+    ("name", "mark", "table"),
+    [
+        ("events.md", "events", tables.build_events_table),
+        ("api.md", "operations", tables.build_operations_table),
+    ],
+)
+def test_generated_tables_are_up_to_date(name: str, mark: str, table: object) -> None:
     assert callable(table)
-    assert tables.between(document(name), mark) == table(), "Run: python -m tests.conventions.tables"
+    assert tables.extract_table(read_document(name), mark) == table(), "Run: python -m tests.conventions.tables"
 
 
 # --- how-a-rollback-runs.md ------------------------------------------------------------------------------------------
 
 
-def test_the_tables_of_states_are_the_tables_of_moves() -> None:
-    told: list[tuple[set[str], set[str]]] = []
-    for cells in rows(section(document("how-a-rollback-runs.md"), "States")):
-        told.append((set(quoted(cells[0])), set(quoted(cells[1]))))
-    moves = [
-        (str(state), set(map(str, to)))
-        for table in (ROLLBACK_MOVES, STEP_MOVES, ATTEMPT_MOVES)
-        for state, to in table.items()
+def test_documented_states_match_transition_tables() -> None:
+    documented: list[tuple[set[str], set[str]]] = []
+    for cells in parse_table_rows(get_section(read_document("how-a-rollback-runs.md"), "States")):
+        documented.append((set(find_code_spans(cells[0])), set(find_code_spans(cells[1]))))
+    transitions = [
+        (str(state), set(map(str, targets)))
+        for table in (ROLLBACK_TRANSITIONS, STEP_TRANSITIONS, ATTEMPT_TRANSITIONS)
+        for state, targets in table.items()
     ]
-    assert sorted((state, sorted(to)) for states, to in told for state in states) == sorted(
-        (state, sorted(to)) for state, to in moves
+    assert sorted((state, sorted(targets)) for states, targets in documented for state in states) == sorted(
+        (state, sorted(targets)) for state, targets in transitions
     )
 
 
-def test_every_failpoint_place_is_in_the_engine() -> None:
-    from apps.rollbacks.lease.failpoints import NAMES
+def test_declared_failpoints_match_those_in_use() -> None:
+    from apps.rollbacks.lease.failpoints import FAILPOINT_NAMES
 
     used = {
         node.args[0].value
-        for tree in modules().values()
-        for node in nodes(tree)
-        if isinstance(node, ast.Call) and called(node) == "failpoint" and isinstance(node.args[0], ast.Constant)
+        for tree in parse_modules().values()
+        for node in list_nodes(tree)
+        if isinstance(node, ast.Call) and get_callee(node) == "failpoint" and isinstance(node.args[0], ast.Constant)
     }
-    assert used == set(NAMES)
+    assert used == set(FAILPOINT_NAMES)
 
 
 # --- write-a-playbook.md ---------------------------------------------------------------------------------------------
 
 
-def test_every_placeholder_is_told_and_no_other() -> None:
-    told = {
-        word for cells in rows(section(document("write-a-playbook.md"), "Placeholders")) for word in quoted(cells[0])
+def test_documented_placeholders_match_code() -> None:
+    documented = {
+        word
+        for cells in parse_table_rows(get_section(read_document("write-a-playbook.md"), "Placeholders"))
+        for word in find_code_spans(cells[0])
     }
-    assert told == set(placeholders.KNOWN)
+    assert documented == set(placeholders.PLACEHOLDER_TYPES)
 
 
-def test_every_finding_is_told_and_no_other() -> None:
-    told = section(document("write-a-playbook.md"), "What is found before it is published")
-    found = {
+def test_documented_lint_codes_match_linter() -> None:
+    documented = get_section(read_document("write-a-playbook.md"), "What is found before it is published")
+    lint_codes = {
         str(node.args[position].value)
-        for name, tree in modules().items()
+        for name, tree in parse_modules().items()
         if name.startswith("apps/playbooks/linter/")
-        for node in nodes(tree)
-        if isinstance(node, ast.Call) and (position := CODE_AT.get(called(node))) is not None
+        for node in list_nodes(tree)
+        if isinstance(node, ast.Call) and (position := CODE_ARG_INDEX.get(get_callee(node))) is not None
         if isinstance(node.args[position], ast.Constant)
     }
-    assert {word for cells in rows(told) for word in quoted(cells[0])} == found
+    assert {word for cells in parse_table_rows(documented) for word in find_code_spans(cells[0])} == lint_codes
 
 
-def test_every_field_of_a_playbook_is_told_and_no_other() -> None:
-    text = document("write-a-playbook.md")
-    heads = (
+def test_documented_playbook_fields_match_schema() -> None:
+    text = read_document("write-a-playbook.md")
+    headings = (
         "Fields of the playbook",
         "Who must approve",
         "Steps",
         "Inputs, messages, checklists",
     )
-    told = {word for head in heads for cells in rows(section(text, head)) for word in quoted(cells[0])}
-    known = set(_fields(schema.json_schema()))
-    assert told - known == set()
-    assert known - told - set(quoted(text)) - _inner(text) == set()
+    documented = {
+        word
+        for heading in headings
+        for cells in parse_table_rows(get_section(text, heading))
+        for word in find_code_spans(cells[0])
+    }
+    schema_fields = set(_iter_schema_fields(schema.json_schema()))
+    assert documented - schema_fields == set()
+    assert schema_fields - documented - set(find_code_spans(text)) - _find_nested_fields(text) == set()
 
 
-def _fields(of: object) -> Iterator[str]:
-    """Yield the names of every field that a schema knows, at any depth."""
-    if isinstance(of, dict):
-        for name, child in of.items():
+def _iter_schema_fields(node: object) -> Iterator[str]:
+    """Yield every property name in a JSON schema, recursively."""
+    if isinstance(node, dict):
+        for name, child in node.items():
             if name == "properties" and isinstance(child, dict):
                 yield from child
-            yield from _fields(child)
-    elif isinstance(of, list):
-        for child in of:
-            yield from _fields(child)
+            yield from _iter_schema_fields(child)
+    elif isinstance(node, list):
+        for child in node:
+            yield from _iter_schema_fields(child)
 
 
-def _inner(text: str) -> set[str]:
-    """Return the words of `{a, b, c}`: the fields of what stands inside a list."""
-    return {word.strip() for inner in re.findall(r"`\{([^}]+)\}`", text) for word in inner.split(",")}
+def _find_nested_fields(text: str) -> set[str]:
+    """Return the field names written as `{a, b, c}`, which describe list items."""
+    return {word.strip() for field_list in re.findall(r"`\{([^}]+)\}`", text) for word in field_list.split(",")}
 
 
-EXAMPLES = re.findall(r"```yaml\n(.*?)```", document("write-a-playbook.md"), re.DOTALL)
+EXAMPLES = re.findall(r"```yaml\n(.*?)```", read_document("write-a-playbook.md"), re.DOTALL)
 
 
 @pytest.mark.parametrize("text", EXAMPLES, ids=["the least", "a fuller one"])
-def test_every_playbook_of_the_documents_can_be_read(text: str) -> None:
+def test_example_playbooks_parse(text: str) -> None:
     definition = parser.parse(text)
     assert definition.steps
 
 
-def test_the_fuller_playbook_uses_every_field() -> None:
-    used = set(_keys(yaml.safe_load(EXAMPLES[1]))) | {"with"}
-    assert set(_fields(schema.json_schema())) - used - {"description", "P1", "P2", "P3"} == set()
+def test_full_example_playbook_uses_every_field() -> None:
+    used = set(_iter_keys(yaml.safe_load(EXAMPLES[1]))) | {"with"}
+    assert set(_iter_schema_fields(schema.json_schema())) - used - {"description", "P1", "P2", "P3"} == set()
 
 
-def _keys(of: object) -> Iterator[str]:
-    if isinstance(of, dict):
-        for name, child in of.items():
+def _iter_keys(node: object) -> Iterator[str]:
+    if isinstance(node, dict):
+        for name, child in node.items():
             yield str(name)
-            yield from _keys(child)
-    elif isinstance(of, list):
-        for child in of:
-            yield from _keys(child)
+            yield from _iter_keys(child)
+    elif isinstance(node, list):
+        for child in node:
+            yield from _iter_keys(child)
 
 
 # --- README and pictures ---------------------------------------------------------------------------------------------
 
 
-def test_the_map_of_the_house_names_every_app_in_the_order_of_imports() -> None:
-    told = [quoted(cells[0])[0] for cells in rows(section((ROOT / "README.md").read_text(), "The map of the house"))]
-    assert sorted(told) == sorted(path.name for path in (ROOT / "apps").iterdir() if (path / "apps.py").exists())
+def test_readme_lists_every_app_in_import_layer_order() -> None:
+    documented = [
+        find_code_spans(cells[0])[0]
+        for cells in parse_table_rows(get_section((ROOT / "README.md").read_text(), "The map of the house"))
+    ]
+    assert sorted(documented) == sorted(path.name for path in (ROOT / "apps").iterdir() if (path / "apps.py").exists())
     layers = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"][0]["layers"]
-    depth = {name.removeprefix("apps."): at for at, layer in enumerate(layers) for name in layer.split(" | ")}
-    assert sorted(told, key=lambda name: -depth[name]) == told
+    depth = {name.removeprefix("apps."): index for index, layer in enumerate(layers) for name in layer.split(" | ")}
+    assert sorted(documented, key=lambda name: -depth[name]) == documented
 
 
-def test_every_door_that_the_map_names_exists() -> None:
-    functions = {node.name for tree in modules().values() for node in nodes(tree) if isinstance(node, DEFINITIONS)}
-    readme = section((ROOT / "README.md").read_text(), "The map of the house")
-    doors = {word.removesuffix("()") for cells in rows(readme) for word in quoted(cells[2]) if word != "lifecycle"}
-    assert doors - functions == set()
+def test_entry_points_listed_in_readme_exist() -> None:
+    functions = {
+        node.name
+        for tree in parse_modules().values()
+        for node in list_nodes(tree)
+        if isinstance(node, DEFINITION_NODES)
+    }
+    readme = get_section((ROOT / "README.md").read_text(), "The map of the house")
+    entry_points = {
+        word.removesuffix("()")
+        for cells in parse_table_rows(readme)
+        for word in find_code_spans(cells[2])
+        if word != "lifecycle"
+    }
+    assert entry_points - functions == set()
 
 
-def test_pictures_are_small_and_shown() -> None:
-    shown = {Path(link).name for path in DOCUMENTS for link in PICTURE.findall(path.read_text())}
-    here = {path.name: path.stat().st_size for path in (ROOT / "docs" / "images").iterdir()}
-    assert set(here) == shown
-    assert {name: size for name, size in here.items() if size > 150_000} == {}
+def test_doc_images_are_small_and_referenced() -> None:
+    referenced = {Path(link).name for path in DOCUMENTS for link in IMAGE_RE.findall(path.read_text())}
+    image_sizes = {path.name: path.stat().st_size for path in (ROOT / "docs" / "images").iterdir()}
+    assert set(image_sizes) == referenced
+    assert {name: size for name, size in image_sizes.items() if size > 150_000} == {}

@@ -1,4 +1,4 @@
-"""What the stream really sends: one root for each part, and nothing that belongs to one reader alone."""
+"""Streamed fragments have one root element each and no user-specific content."""
 
 from __future__ import annotations
 
@@ -6,28 +6,28 @@ import re
 from typing import Any
 
 from apps.timeline.live import stream
-from tests.conventions.roots import Roots
-from tests.rollbacks.conftest import stage
+from tests.conventions.roots import RootElementParser
+from tests.rollbacks.conftest import scenario
 
-__all__ = ["stage"]
+__all__ = ["scenario"]
 
-PART = re.compile(r'<hx-partial hx-target="#([^"]+)" hx-swap="outerMorph">(.*?)</hx-partial>', re.DOTALL)
+PARTIAL_RE = re.compile(r'<hx-partial hx-target="#([^"]+)" hx-swap="outerMorph">(.*?)</hx-partial>', re.DOTALL)
 
 
-def test_shared_fragments_have_one_root_and_no_reader(stage: Any) -> None:
-    keys = {"now": stage.organisation.pk, "rollback": stage.propose().pk}
-    wrong = []
+def test_shared_fragments_have_one_root_and_no_user_specific_content(scenario: Any) -> None:
+    keys = {"now": scenario.organisation.pk, "rollback": scenario.propose().pk}
+    violations = []
     for name, renderer in stream.RENDERERS.items():
         if renderer.render is None:
             continue
-        sent = renderer.render(str(keys.get(name, stage.incident.pk)), "inside")
-        parts = PART.findall(sent)
-        assert parts, name
-        assert PART.sub("", sent).strip() == "", name
-        for target, html in parts:
-            reader = Roots(html)
-            if reader.roots != [target] or reader.loose:
-                wrong.append((name, target, "roots", reader.roots, reader.loose))
-            if reader.forms or "csrf" in html:
-                wrong.append((name, target, "a form"))
-    assert wrong == []
+        rendered = renderer.render(str(keys.get(name, scenario.incident.pk)), "inside")
+        partials = PARTIAL_RE.findall(rendered)
+        assert partials, name
+        assert PARTIAL_RE.sub("", rendered).strip() == "", name
+        for target, html in partials:
+            parser = RootElementParser(html)
+            if parser.roots != [target] or parser.loose_text:
+                violations.append((name, target, "roots", parser.roots, parser.loose_text))
+            if parser.forms or "csrf" in html:
+                violations.append((name, target, "a form"))
+    assert violations == []

@@ -1,4 +1,4 @@
-"""docs/invariants.md against the database's catalogue, the migrations and the tests: every name in it is real."""
+"""Checks docs/invariants.md against the Postgres catalogue, the migrations and the tests."""
 
 from __future__ import annotations
 
@@ -7,64 +7,70 @@ import re
 
 from django.db import connection
 
-from tests.conventions.sources import ROOT, document, quoted, rows, section
+from tests.conventions.sources import ROOT, find_code_spans, get_section, parse_table_rows, read_document
 
-CATALOGUE = """
+OBJECT_NAMES_SQL = """
 SELECT conname::text FROM pg_constraint WHERE connamespace = 'public'::regnamespace
 UNION SELECT tgname::text FROM pg_trigger WHERE NOT tgisinternal
 UNION SELECT c.relname::text FROM pg_class c WHERE c.relkind = 'i' AND c.relnamespace = 'public'::regnamespace
 UNION SELECT proname::text FROM pg_proc WHERE pronamespace = 'public'::regnamespace
 UNION SELECT policyname::text FROM pg_policies WHERE schemaname = 'public'
 """
-TRIGGERS = "SELECT DISTINCT tgname::text FROM pg_trigger WHERE NOT tgisinternal"
+TRIGGER_NAMES_SQL = "SELECT DISTINCT tgname::text FROM pg_trigger WHERE NOT tgisinternal"
 
 
-def promises() -> list[list[str]]:
-    """Return id, rule and mechanism of every promise."""
-    return [cells for cells in rows(section(document("invariants.md"), "The promises")) if len(cells) == 3]
+def read_invariants() -> list[list[str]]:
+    """Return the ID, rule and mechanism of every documented invariant."""
+    return [
+        cells
+        for cells in parse_table_rows(get_section(read_document("invariants.md"), "The promises"))
+        if len(cells) == 3
+    ]
 
 
-def tried() -> dict[str, list[str]]:
-    """Return id → the tests that try to break that promise."""
-    return {cells[0]: quoted(cells[1]) for cells in rows(section(document("invariants.md"), "The tests"))}
+def read_invariant_tests() -> dict[str, list[str]]:
+    """Map each invariant ID to the tests that cover it."""
+    return {
+        cells[0]: find_code_spans(cells[1])
+        for cells in parse_table_rows(get_section(read_document("invariants.md"), "The tests"))
+    }
 
 
-def asked(question: str) -> set[str]:
-    """Return the names that the catalogue answers."""
+def fetch_names(sql: str) -> set[str]:
     with connection.cursor() as cursor:
-        cursor.execute(question)
+        cursor.execute(sql)
         return {name for (name,) in cursor.fetchall()}
 
 
-def test_every_invariant_is_promised() -> None:
-    assert {cells[0] for cells in promises()} == {f"I{number}" for number in range(1, 27)}
+def test_every_invariant_is_documented() -> None:
+    assert {cells[0] for cells in read_invariants()} == {f"I{number}" for number in range(1, 27)}
 
 
-def test_every_mechanism_is_in_the_database(db: None) -> None:
-    named = {word for cells in promises() for word in quoted(cells[2]) if "/" not in word}
-    assert named - asked(CATALOGUE) == set()
+def test_documented_mechanisms_exist_in_database(db: None) -> None:
+    documented = {word for cells in read_invariants() for word in find_code_spans(cells[2]) if "/" not in word}
+    assert documented - fetch_names(OBJECT_NAMES_SQL) == set()
 
 
-def test_every_trigger_of_the_database_is_told(db: None) -> None:
-    ours = {name for name in asked(TRIGGERS) if not name.startswith("pgtrigger")}
-    assert ours - set(quoted(document("invariants.md"))) == set()
+def test_every_database_trigger_is_documented(db: None) -> None:
+    project_triggers = {name for name in fetch_names(TRIGGER_NAMES_SQL) if not name.startswith("pgtrigger")}
+    assert project_triggers - set(find_code_spans(read_document("invariants.md"))) == set()
 
 
-def test_every_code_is_raised_and_every_raised_code_is_told() -> None:
-    raised = {
+def test_documented_error_codes_match_migrations() -> None:
+    raised_codes = {
         code
         for path in (ROOT / "apps").glob("*/migrations/*.py")
         for code in re.findall(r"ERRCODE = '(RG\d+)'", path.read_text())
     }
-    told = {cells[0] for cells in rows(section(document("invariants.md"), "The codes"))}
-    assert told == raised
-    assert set(re.findall(r"RG\d{3}", "".join(cells[2] for cells in promises()))) == raised
+    documented = {cells[0] for cells in parse_table_rows(get_section(read_document("invariants.md"), "The codes"))}
+    assert documented == raised_codes
+    assert set(re.findall(r"RG\d{3}", "".join(cells[2] for cells in read_invariants()))) == raised_codes
 
 
-def test_every_test_that_is_named_exists() -> None:
-    assert [cells[0] for cells in promises() if not tried().get(cells[0])] == []
+def test_referenced_tests_exist() -> None:
+    assert [cells[0] for cells in read_invariants() if not read_invariant_tests().get(cells[0])] == []
     missing = []
-    for name in sorted({name for names in tried().values() for name in names}):
+    for name in sorted({name for names in read_invariant_tests().values() for name in names}):
         file, _, function = name.partition("::")
         path = ROOT / file
         tree = ast.parse(path.read_text()) if path.exists() else ast.Module([], [])

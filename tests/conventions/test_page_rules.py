@@ -1,4 +1,4 @@
-"""Rules that every address of the portal keeps, read from the table of addresses itself."""
+"""Conventions that every page must follow, driven by the URLconf."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from django.urls import URLPattern, URLResolver, get_resolver
 from apps.accounts.models import Person
 from tests.accounts.conftest import sign_in
 
-# What anybody may open without signing in. Whatever else is added must ask who is there.
-OPEN = {
-    "communications:link",  # whoever holds the link
+# Views that need no login. Every other view must require authentication.
+PUBLIC_VIEWS = {
+    "communications:link",  # secret link
     "communications:link_stream",
     "communications:link_now",
     "communications:public",
@@ -22,14 +22,14 @@ OPEN = {
     "communications:calendar",
     "communications:notice",
     "communications:subscribe",
-    "communications:subscribe_by_link",  # whoever holds the link
-    "communications:subscription",  # whoever holds the mail
+    "communications:subscribe_by_link",  # secret link
+    "communications:subscription",  # emailed token
     "communications:agreement",
-    "communications:create_receipt",  # a device, by the word in its message
-    "drills:feed",  # whoever holds the address
+    "communications:create_receipt",  # token in the push notification
+    "drills:feed",  # secret URL
     "readyz",
-    "metrics",  # whoever has the operator's token; for everybody else it is not there
-    "client_file",  # our own code
+    "metrics",  # needs the operator's token; 404 without it
+    "client_file",  # our own source code
     "account_login",
     "account_logout",
     "account_inactive",
@@ -38,18 +38,18 @@ OPEN = {
     "account_reset_password_from_key",
     "account_reset_password_from_key_done",
     "accounts:set_up",
-    "mfa_authenticate",  # for who has given the right password; others are led back to it
+    "mfa_authenticate",  # after a valid password; otherwise redirects to login
     "passkey_options",
     "passkey_sign_in",
     "single_sign_on",
     "single_sign_on_return",
-    "single_sign_on_logout",  # the sign-in service calls it
-    "playbooks:schema",  # the published description of the format
-    "providers:hook",  # asks for a provider's signature instead
+    "single_sign_on_logout",  # called by the SSO provider
+    "playbooks:schema",  # the public playbook schema
+    "providers:hook",  # verifies the provider's signature
     "gallery",
     "gallery_page",
 }
-VALUES = {
+SAMPLE_PATH_VALUES = {
     "uuid": "0195f0a0-0000-7000-8000-000000000000",
     "slug": "x",
     "str": "x",
@@ -58,81 +58,84 @@ VALUES = {
 }
 
 
-def addresses(resolver: Any = None, prefix: str = "/", spaces: str = "") -> Iterator[tuple[str, str]]:
-    """Yield (name, an example path) of every address but the API's."""
+def iter_routes(resolver: Any = None, prefix: str = "/", namespace_prefix: str = "") -> Iterator[tuple[str, str]]:
+    """Yield (name, example path) for every route outside the API."""
     for entry in (resolver or get_resolver()).url_patterns:
         if isinstance(entry, URLResolver):
             if entry.namespace != "api":
-                space = f"{spaces}{entry.namespace}:" if entry.namespace else spaces
-                yield from addresses(entry, prefix + str(entry.pattern), space)
+                child_namespace = f"{namespace_prefix}{entry.namespace}:" if entry.namespace else namespace_prefix
+                yield from iter_routes(entry, prefix + str(entry.pattern), child_namespace)
         elif isinstance(entry, URLPattern):
-            yield f"{spaces}{entry.name}", _example(prefix, entry)
+            yield f"{namespace_prefix}{entry.name}", _build_example_path(prefix, entry)
 
 
-def _example(prefix: str, entry: URLPattern) -> str:
+def _build_example_path(prefix: str, entry: URLPattern) -> str:
     if entry.name == "account_reset_password_from_key":
         return "/accounts/password/reset/key/1-x/"
     path = prefix + str(entry.pattern)
     for name, converter in entry.pattern.converters.items():
         kind = type(converter).__name__.removesuffix("Converter").lower()
         kind = {"string": "str"}.get(kind, kind)
-        path = path.replace(f"<{kind}:{name}>", VALUES[kind]).replace(f"<{name}>", VALUES["str"])
+        path = path.replace(f"<{kind}:{name}>", SAMPLE_PATH_VALUES[kind]).replace(
+            f"<{name}>", SAMPLE_PATH_VALUES["str"]
+        )
     return path
 
 
-ADDRESSES = sorted(set(addresses()))
-SIGN_IN = "/accounts/login/?next="
-BRIEFLY = {"HX-Request": "true"}  # a refusal comes without the page around it
+ROUTES = sorted(set(iter_routes()))
+LOGIN_REDIRECT_PREFIX = "/accounts/login/?next="
+HTMX_HEADERS = {"HX-Request": "true"}  # skips rendering the full error page
 
 
-def test_every_address_asks_who_is_there(db: None) -> None:
-    stranger = Client()
-    let_in = [
-        (name, answer.status_code)
-        for name, path in ADDRESSES
-        for ask in (stranger.get, stranger.post)
-        if name not in OPEN and not (answer := ask(path)).headers.get("Location", "").startswith(SIGN_IN)
+def test_non_public_routes_require_login(db: None) -> None:
+    anonymous_client = Client()
+    unprotected = [
+        (name, response.status_code)
+        for name, path in ROUTES
+        for send in (anonymous_client.get, anonymous_client.post)
+        if name not in PUBLIC_VIEWS
+        and not (response := send(path)).headers.get("Location", "").startswith(LOGIN_REDIRECT_PREFIX)
     ]
-    assert let_in == []
+    assert unprotected == []
 
 
-def test_reading_never_breaks_and_carries_every_protection(ada: Person) -> None:
-    browser, wrong = sign_in(ada), []
-    for name, path in ADDRESSES:
+def test_get_never_fails_and_sets_security_headers(ada: Person) -> None:
+    browser, violations = sign_in(ada), []
+    for name, path in ROUTES:
         if name == "account_logout" or "stream" in name:
             continue
-        answer = browser.get(path)
-        policy = answer.headers.get("Content-Security-Policy", "")
-        if answer.status_code >= 500 and name != "readyz":
-            wrong.append((name, answer.status_code))
+        response = browser.get(path)
+        policy = response.headers.get("Content-Security-Policy", "")
+        if response.status_code >= 500 and name != "readyz":
+            violations.append((name, response.status_code))
         if "frame-ancestors 'none'" not in policy or "script-src 'self'" not in policy:
-            wrong.append((name, "policy", policy))
-        if answer.headers.get("X-Frame-Options") != "DENY":
-            wrong.append((name, "frames"))
-        if name not in OPEN and "no-store" not in answer.headers.get("Cache-Control", ""):
-            wrong.append((name, "cache"))
-    assert wrong == []
+            violations.append((name, "policy", policy))
+        if response.headers.get("X-Frame-Options") != "DENY":
+            violations.append((name, "frames"))
+        if name not in PUBLIC_VIEWS and "no-store" not in response.headers.get("Cache-Control", ""):
+            violations.append((name, "cache"))
+    assert violations == []
 
 
-def test_a_form_without_our_own_token_is_refused_everywhere(ada: Person) -> None:
+def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     browser = sign_in(ada)
-    strict = Client(enforce_csrf_checks=True)
-    strict.cookies = browser.cookies
-    answers = ((name, strict.post(path, headers=BRIEFLY)) for name, path in ADDRESSES)
-    wrong = [(name, answer.status_code) for name, answer in answers if answer.status_code != 403]
-    by_a_word = {"communications:subscription", "communications:create_receipt"}  # in a mail, and in a notification
-    free = {"readyz", "providers:hook", *by_a_word}
-    free.add("single_sign_on_logout")  # by what the sign-in service signed
-    assert [each for each in wrong if each[0] not in free] == []
-    assert ("providers:hook", 401) in wrong  # whatever session comes with it, only the signature counts
+    csrf_client = Client(enforce_csrf_checks=True)
+    csrf_client.cookies = browser.cookies
+    responses = ((name, csrf_client.post(path, headers=HTMX_HEADERS)) for name, path in ROUTES)
+    not_forbidden = [(name, response.status_code) for name, response in responses if response.status_code != 403]
+    token_authenticated = {"communications:subscription", "communications:create_receipt"}  # authenticated by a token
+    csrf_exempt = {"readyz", "providers:hook", *token_authenticated}
+    csrf_exempt.add("single_sign_on_logout")  # signed by the SSO provider
+    assert [entry for entry in not_forbidden if entry[0] not in csrf_exempt] == []
+    assert ("providers:hook", 401) in not_forbidden  # needs a signature, even with a session
 
 
-def test_what_nobody_has_is_missing(ada: Person) -> None:
-    """For what is foreign, tests/security/test_matrix.py asks every address."""
-    browser, wrong = sign_in(ada), []
-    for name, path in ADDRESSES:
-        if VALUES["uuid"] in path and name not in OPEN and "stream" not in name:
-            answer = browser.get(path, headers=BRIEFLY)
-            if answer.status_code not in {404, 405}:
-                wrong.append((name, answer.status_code))
-    assert wrong == []
+def test_unknown_id_returns_404(ada: Person) -> None:
+    """Cross-tenant access is covered for every route in tests/security/test_matrix.py."""
+    browser, violations = sign_in(ada), []
+    for name, path in ROUTES:
+        if SAMPLE_PATH_VALUES["uuid"] in path and name not in PUBLIC_VIEWS and "stream" not in name:
+            response = browser.get(path, headers=HTMX_HEADERS)
+            if response.status_code not in {404, 405}:
+                violations.append((name, response.status_code))
+    assert violations == []

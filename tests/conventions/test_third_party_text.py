@@ -8,7 +8,7 @@ import hashlib
 import re
 from collections.abc import Sequence, Set
 
-from tests.conventions.sources import ROOT, texts
+from tests.conventions.sources import ROOT, iter_text_files
 
 NGRAM_SIZES = (1, 2, 7)
 RELEASED_SNAPSHOTS = "tests/released/"  # must stay exactly as they were released
@@ -31,7 +31,7 @@ def test_no_file_contains_third_party_text() -> None:
     assert hashes
     copied = {
         name: found
-        for name, text in texts()
+        for name, text in iter_text_files()
         if not name.startswith(RELEASED_SNAPSHOTS) and (found := matches(text, hashes))
     }
     assert copied == {}

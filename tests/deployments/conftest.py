@@ -1,4 +1,4 @@
-"""The stage of the deployments' tests: one organisation with a service in production, and Mallory."""
+"""Fixtures for deployment tests: one organisation with a production service, and Mallory from another."""
 
 from typing import Any
 
@@ -12,18 +12,18 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 
 @pytest.fixture(autouse=True)
-def _this_machine_is_allowed(monkeypatch: pytest.MonkeyPatch) -> None:
+def _allow_loopback(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
 
 
 @pytest.fixture(autouse=True)
-def _quick_passwords(settings: Any) -> None:
+def _fast_password_hasher(settings: Any) -> None:
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 
 
 @pytest.fixture
 def mavericks(db: None) -> Organisation:
-    """Return the organisation of the stage."""
+    """Return the organisation under test."""
     return OrganisationFactory(slug="mavericks", name="Motion Mavericks")
 
 
@@ -47,7 +47,7 @@ def ivo(mavericks: Organisation) -> Person:
 
 @pytest.fixture
 def sam(mavericks: Organisation) -> Person:
-    """Return a stakeholder, who may only look."""
+    """Return a read-only stakeholder."""
     return PersonFactory(organisation=mavericks, name="Sam", roles=["stakeholder"])
 
 
@@ -57,15 +57,15 @@ def mallory(db: None) -> Person:
     return PersonFactory(organisation=OrganisationFactory(slug="elsewhere"), name="Mallory", roles=["admin"])
 
 
-def program(person: Person, *scopes: str) -> Client:
-    """Return a client that calls the API with a token of `person`, with every scope unless told."""
+def make_api_client(person: Person, *scopes: str) -> Client:
+    """Return an API client authenticated as `person`, with all scopes by default."""
     token = TokenFactory(person=person, scopes=scopes or ("read", "write", "approve", "admin"))
     return Client(headers=token.header)
 
 
-def browser(person: Person) -> Client:
-    """Return a browser in which `person` has just signed in by the page."""
+def make_browser(person: Person) -> Client:
+    """Return a client in which `person` has just signed in through the login page."""
     client = Client()
-    answer = client.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
-    assert answer.status_code == 302, answer.content.decode()
+    response = client.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
+    assert response.status_code == 302, response.content.decode()
     return client

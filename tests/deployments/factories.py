@@ -1,4 +1,4 @@
-"""Services, environments and deployments for tests, made by the verbs: they have rules."""
+"""Factories for services, environments and deployments; they use the lifecycle functions to apply validation."""
 
 from __future__ import annotations
 

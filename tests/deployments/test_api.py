@@ -1,4 +1,4 @@
-"""Services, deployments and freezes as programs meet them."""
+"""The REST API for services, deployments and freezes."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from django.test import Client
 from apps.accounts.models import Organisation, Person
 from apps.deployments.models import Deployment, Environment, Freeze, Service
 from tests.accounts.factories import TokenFactory
-from tests.deployments.conftest import program
+from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 
@@ -21,19 +21,19 @@ def post(client: Client, path: str, body: dict[str, Any], **headers: str) -> Any
 
 @pytest.fixture
 def admin(ada: Person) -> Client:
-    return program(ada)
+    return make_api_client(ada)
 
 
 @pytest.fixture
 def commander(ivo: Person) -> Client:
-    return program(ivo)
+    return make_api_client(ivo)
 
 
-def test_a_service_and_its_environment_are_made_and_read(mavericks: Organisation, admin: Client) -> None:
+def test_create_and_read_service_and_environment(mavericks: Organisation, admin: Client) -> None:
     hosting = ConnectionFactory(organisation=mavericks)
 
-    made = post(admin, "/services", {"slug": "portal", "name": "Portal", "rto_minutes": 30})
-    placed = post(
+    create_response = post(admin, "/services", {"slug": "portal", "name": "Portal", "rto_minutes": 30})
+    environment_response = post(
         admin,
         "/services/portal/environments",
         {
@@ -45,14 +45,14 @@ def test_a_service_and_its_environment_are_made_and_read(mavericks: Organisation
         },
     )
 
-    assert made.status_code == 201, made.content
-    assert placed.status_code == 201, placed.content
-    read = admin.get("/api/v1/services/portal").json()
-    assert read["environments"] == [placed.json()]
-    assert placed.json()["connections"] == {"hosting": str(hosting.pk)}
-    assert placed.json()["serving"] == {"path": "/api/health", "json": "version"}
-    assert placed.json()["live"] is None
-    assert read["html_url"].endswith("/services/portal/")
+    assert create_response.status_code == 201, create_response.content
+    assert environment_response.status_code == 201, environment_response.content
+    service_json = admin.get("/api/v1/services/portal").json()
+    assert service_json["environments"] == [environment_response.json()]
+    assert environment_response.json()["connections"] == {"hosting": str(hosting.pk)}
+    assert environment_response.json()["serving"] == {"path": "/api/health", "json": "version"}
+    assert environment_response.json()["live"] is None
+    assert service_json["html_url"].endswith("/services/portal/")
 
 
 @pytest.mark.parametrize(
@@ -67,16 +67,16 @@ def test_a_service_and_its_environment_are_made_and_read(mavericks: Organisation
         ({"connections": {"lunch": "x"}}, "connections.lunch"),
     ],
 )
-def test_an_environment_that_cannot_be_is_refused_by_its_field(
+def test_invalid_environment_reports_field(
     production: Environment, admin: Client, change: dict[str, Any], field: str
 ) -> None:
-    answer = post(admin, "/services/portal/environments", {"name": "staging", **change})
+    response = post(admin, "/services/portal/environments", {"name": "staging", **change})
 
-    assert (answer.status_code, answer.json()["field"]) == (422, field)
-    assert answer["Content-Type"] == "application/problem+json"
+    assert (response.status_code, response.json()["field"]) == (422, field)
+    assert response["Content-Type"] == "application/problem+json"
 
 
-def test_an_environment_is_changed_and_the_rest_stays(production: Environment, admin: Client) -> None:
+def test_patch_environment_keeps_other_fields(production: Environment, admin: Client) -> None:
     hosting = ConnectionFactory(organisation=production.organisation)
     page = "/api/v1/services/portal/environments/production"
 
@@ -94,31 +94,31 @@ def test_an_environment_is_changed_and_the_rest_stays(production: Environment, a
     assert admin.patch(f"{page}s", {}, content_type="application/json").status_code == 404
 
 
-def test_a_deployment_is_judged_with_a_reason(production: Environment, commander: Client, mallory: Person) -> None:
+def test_deployment_verdict_requires_reason(production: Environment, commander: Client, mallory: Person) -> None:
     release = DeploymentFactory(environment=production)
 
-    judged = post(commander, f"/deployments/{release.pk}/verdict", {"good": True, "reason": "Four quiet days"})
+    response = post(commander, f"/deployments/{release.pk}/verdict", {"good": True, "reason": "Four quiet days"})
 
-    assert (judged.status_code, judged.json()["good"]) == (201, True)
-    assert commander.get(f"/api/v1/deployments/{release.pk}").json() == judged.json()
+    assert (response.status_code, response.json()["good"]) == (201, True)
+    assert commander.get(f"/api/v1/deployments/{release.pk}").json() == response.json()
     assert post(commander, f"/deployments/{release.pk}/verdict", {"good": True, "reason": ""}).status_code == 422
-    assert program(mallory).get(f"/api/v1/deployments/{release.pk}").status_code == 404
+    assert make_api_client(mallory).get(f"/api/v1/deployments/{release.pk}").status_code == 404
 
 
 def test_foreign_and_unknown_connections_look_the_same(production: Environment, mallory: Person, admin: Client) -> None:
     foreign = ConnectionFactory(organisation=mallory.organisation)
-    answers = [
+    responses = [
         post(admin, "/services/portal/environments", {"name": "staging", "connections": {"hosting": key}})
         for key in (str(foreign.pk), "01900000-0000-7000-8000-000000000000", "nonsense", "a\x00")
     ]
 
-    assert {answer.status_code for answer in answers} == {422}
-    bodies = [answer.json() for answer in answers[:3]]
+    assert {response.status_code for response in responses} == {422}
+    bodies = [response.json() for response in responses[:3]]
     assert all(body == bodies[0] for body in bodies)
     assert bodies[0]["code"] == "unknown_reference"
 
 
-def test_foreign_services_are_not_here(mavericks: Organisation, mallory: Person, admin: Client) -> None:
+def test_other_tenants_services_return_404(mavericks: Organisation, mallory: Person, admin: Client) -> None:
     ServiceFactory(organisation=mallory.organisation, slug="theirs")
 
     foreign, unknown = admin.get("/api/v1/services/theirs"), admin.get("/api/v1/services/nothing")
@@ -126,15 +126,15 @@ def test_foreign_services_are_not_here(mavericks: Organisation, mallory: Person,
     assert (foreign.status_code, unknown.status_code) == (404, 404)
     assert foreign.content == unknown.content
     assert admin.get("/api/v1/services").json() == {"items": [], "next": None}
-    answer = post(admin, "/services/theirs/environments", {"name": "staging"})
-    assert answer.status_code == 404
+    response = post(admin, "/services/theirs/environments", {"name": "staging"})
+    assert response.status_code == 404
 
 
 def test_a_pipeline_registers_a_deployment(production: Environment, mavericks: Organisation) -> None:
     token = TokenFactory(person=None, organisation=mavericks, scopes=["write"])
     pipeline = Client(headers=token.header)
 
-    answer = post(
+    response = post(
         pipeline,
         "/deployments",
         {
@@ -148,19 +148,19 @@ def test_a_pipeline_registers_a_deployment(production: Environment, mavericks: O
         },
     )
 
-    assert answer.status_code == 201, answer.content
-    said = answer.json()
-    assert (said["live"], said["flags"], said["good"]) == (True, ["share"], True)
-    assert said["deployed_at"] == "2026-08-18T03:58:20Z"
-    listed = pipeline.get("/api/v1/deployments").json()["items"]
-    assert [one["id"] for one in listed] == [said["id"]]
+    assert response.status_code == 201, response.content
+    deployment_json = response.json()
+    assert (deployment_json["live"], deployment_json["flags"], deployment_json["good"]) == (True, ["share"], True)
+    assert deployment_json["deployed_at"] == "2026-08-18T03:58:20Z"
+    rows = pipeline.get("/api/v1/deployments").json()["items"]
+    assert [row["id"] for row in rows] == [deployment_json["id"]]
 
 
-def test_a_repeat_gets_the_first_answer_only_with_its_key(production: Environment, commander: Client) -> None:
+def test_repeated_request_is_replayed_only_with_idempotency_key(production: Environment, commander: Client) -> None:
     key = {"Idempotency-Key": "release-1"}
-    first = post(commander, "/deployments", RELEASE, **key)
+    first_response = post(commander, "/deployments", RELEASE, **key)
 
-    assert post(commander, "/deployments", RELEASE, **key).json() == first.json()
+    assert post(commander, "/deployments", RELEASE, **key).json() == first_response.json()
     assert post(commander, "/deployments", {**RELEASE, "version": "v2"}, **key).status_code == 422
     assert post(commander, "/deployments", RELEASE).status_code == 409
     assert Deployment.objects.count() == 1
@@ -180,22 +180,22 @@ def test_a_repeat_gets_the_first_answer_only_with_its_key(production: Environmen
         ({"organisation": "other"}, "organisation"),
     ],
 )
-def test_a_deployment_that_cannot_be_kept_is_refused_by_its_field(
+def test_invalid_deployment_reports_field(
     production: Environment, commander: Client, change: dict[str, Any], field: str
 ) -> None:
-    answer = post(commander, "/deployments", {**RELEASE, **change})
+    response = post(commander, "/deployments", {**RELEASE, **change})
 
-    assert (answer.status_code, answer.json().get("field")) == (422, field), answer.content
+    assert (response.status_code, response.json().get("field")) == (422, field), response.content
     assert not Deployment.objects.exists()
 
 
-def test_another_organisation_registers_nothing_here(production: Environment, mallory: Person) -> None:
-    answer = post(program(mallory), "/deployments", RELEASE)
+def test_other_tenant_cannot_register_deployment(production: Environment, mallory: Person) -> None:
+    response = post(make_api_client(mallory), "/deployments", RELEASE)
 
-    assert (answer.status_code, answer.json()["code"]) == (422, "unknown_reference")
+    assert (response.status_code, response.json()["code"]) == (422, "unknown_reference")
 
 
-def test_lists_cost_the_same_whatever_their_length(
+def test_list_query_count_is_bounded(
     mavericks: Organisation, admin: Client, django_assert_max_num_queries: Any
 ) -> None:
     for _ in range(6):
@@ -208,19 +208,21 @@ def test_lists_cost_the_same_whatever_their_length(
             assert len(admin.get(f"/api/v1{path}").json()["items"]) >= 6
 
 
-def test_deployments_are_filtered_by_place(production: Environment, admin: Client) -> None:
-    here = DeploymentFactory(environment=production)
+def test_deployments_are_filtered_by_service_and_environment(production: Environment, admin: Client) -> None:
+    deployment = DeploymentFactory(environment=production)
     DeploymentFactory(environment=EnvironmentFactory(service=production.service, name="staging"))
 
-    found = admin.get("/api/v1/deployments", {"service": "portal", "environment": "production"}).json()
+    body = admin.get("/api/v1/deployments", {"service": "portal", "environment": "production"}).json()
 
-    assert [one["id"] for one in found["items"]] == [str(here.pk)]
+    assert [row["id"] for row in body["items"]] == [str(deployment.pk)]
     assert admin.get("/api/v1/deployments", {"service": "nothing"}).status_code == 422
     assert admin.get("/api/v1/deployments", {"colour": "red"}).status_code == 422
 
 
-def test_one_stops_and_two_allow_again(production: Environment, admin: Client, commander: Client) -> None:
-    made = post(
+def test_freeze_needs_one_person_and_lifting_needs_two(
+    production: Environment, admin: Client, commander: Client
+) -> None:
+    create_response = post(
         commander,
         "/freezes",
         {
@@ -231,43 +233,43 @@ def test_one_stops_and_two_allow_again(production: Environment, admin: Client, c
             "reason": "Look first",
         },
     )
-    assert made.status_code == 201, made.content
-    assert (made.json()["scope"], made.json()["active"]) == ("environment", True)
-    listed = admin.get("/api/v1/freezes", {"active": "true"}).json()["items"]
-    assert [(one["service"], one["environment"]) for one in listed] == [("portal", "production")]
-    asked = post(commander, f"/freezes/{made.json()['id']}/lifting", {"reason": "Looked"})
-    assert asked.status_code == 202, asked.content
+    assert create_response.status_code == 201, create_response.content
+    assert (create_response.json()["scope"], create_response.json()["active"]) == ("environment", True)
+    rows = admin.get("/api/v1/freezes", {"active": "true"}).json()["items"]
+    assert [(row["service"], row["environment"]) for row in rows] == [("portal", "production")]
+    lift_response = post(commander, f"/freezes/{create_response.json()['id']}/lifting", {"reason": "Looked"})
+    assert lift_response.status_code == 202, lift_response.content
 
-    vote = post(admin, f"/approvals/{asked.json()['approval']}/votes", {"decision": "approve"})
+    vote = post(admin, f"/approvals/{lift_response.json()['approval']}/votes", {"decision": "approve"})
 
     assert vote.status_code == 201, vote.content
     lifted = admin.get("/api/v1/freezes").json()["items"][0]
     assert (lifted["active"], lifted["lifted_by"], lifted["approval"]) == (False, "Ada", None)
     assert admin.get("/api/v1/freezes", {"active": "true"}).json()["items"] == []
-    again = post(commander, f"/freezes/{made.json()['id']}/lifting", {"reason": "Looked"})
-    assert (again.status_code, again.json()["state"]) == (409, "lifted")
+    repeat_response = post(commander, f"/freezes/{create_response.json()['id']}/lifting", {"reason": "Looked"})
+    assert (repeat_response.status_code, repeat_response.json()["state"]) == (409, "lifted")
 
 
-def test_a_freeze_needs_the_scope_and_the_right(production: Environment, ivo: Person, sam: Person) -> None:
+def test_freeze_requires_token_scope_and_permission(production: Environment, ivo: Person, sam: Person) -> None:
     body = {"stops": "rollbacks", "scope": "organisation", "reason": "Look first"}
 
-    assert post(program(ivo, "write"), "/freezes", body).json()["code"] == "scope_missing"
-    assert post(program(sam), "/freezes", body).status_code == 403
-    assert program(sam).get("/api/v1/freezes").status_code == 403
-    assert post(program(ivo), "/freezes", {**body, "scope": "all"}).status_code == 403
+    assert post(make_api_client(ivo, "write"), "/freezes", body).json()["code"] == "scope_missing"
+    assert post(make_api_client(sam), "/freezes", body).status_code == 403
+    assert make_api_client(sam).get("/api/v1/freezes").status_code == 403
+    assert post(make_api_client(ivo), "/freezes", {**body, "scope": "all"}).status_code == 403
     assert not Freeze.objects.exists()
 
 
-def test_a_foreign_freeze_is_not_here(production: Environment, commander: Client, mallory: Person) -> None:
+def test_other_tenants_freeze_returns_404(production: Environment, commander: Client, mallory: Person) -> None:
     body = {"stops": "rollbacks", "scope": "organisation", "reason": "Look first"}
-    theirs = post(program(mallory), "/freezes", body).json()["id"]
+    foreign_freeze_id = post(make_api_client(mallory), "/freezes", body).json()["id"]
 
-    answer = post(commander, f"/freezes/{theirs}/lifting", {"reason": "Looked"})
+    response = post(commander, f"/freezes/{foreign_freeze_id}/lifting", {"reason": "Looked"})
 
-    assert answer.status_code == 404
+    assert response.status_code == 404
 
 
-def test_only_administrators_describe_what_runs(mavericks: Organisation, commander: Client) -> None:
-    answer = post(commander, "/services", {"slug": "portal", "name": "Portal"})
+def test_only_admins_can_create_services(mavericks: Organisation, commander: Client) -> None:
+    response = post(commander, "/services", {"slug": "portal", "name": "Portal"})
 
-    assert (answer.status_code, Service.objects.exists()) == (403, False)
+    assert (response.status_code, Service.objects.exists()) == (403, False)

@@ -1,4 +1,4 @@
-"""Freeze and unfreeze from the command line, as with the web down."""
+"""The freeze and unfreeze management commands, for use when the web tier is down."""
 
 from io import StringIO
 
@@ -12,82 +12,80 @@ from apps.timeline.models import Event
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
 
-def run(command: str, *arguments: str) -> str:
-    said = StringIO()
-    call_command(command, *arguments, "--reason", "Look first", stdout=said)
-    return said.getvalue()
+def run_command(command: str, *arguments: str) -> str:
+    output = StringIO()
+    call_command(command, *arguments, "--reason", "Look first", stdout=output)
+    return output.getvalue()
 
 
 def is_frozen(environment: Environment) -> bool:
     return FreezeSwitch.objects.get(environment=environment).frozen
 
 
-def test_an_operator_stops_what_they_name(production: Environment, ivo: Person) -> None:
+def test_freeze_affects_only_named_environment(production: Environment, ivo: Person) -> None:
     other = EnvironmentFactory(service=ServiceFactory(organisation=ivo.organisation))
 
-    said = run("freeze", "--user", ivo.email, "--service", "portal", "--environment", "production")
+    output = run_command("freeze", "--user", ivo.email, "--service", "portal", "--environment", "production")
 
-    assert said == "Rollbacks of portal production are frozen.\n"
+    assert output == "Rollbacks of portal production are frozen.\n"
     assert (is_frozen(production), is_frozen(other)) == (True, False)
     assert Freeze.objects.get().created_by == ivo
 
 
-def test_two_people_allow_it_again(production: Environment, ivo: Person, ada: Person) -> None:
-    run("freeze", "--user", ivo.email)
+def test_unfreeze_requires_two_people(production: Environment, ivo: Person, ada: Person) -> None:
+    run_command("freeze", "--user", ivo.email)
 
     with pytest.raises(CommandError, match="You cannot approve your own request"):
-        run("unfreeze", "--user", ivo.email, "--second", ivo.email)
+        run_command("unfreeze", "--user", ivo.email, "--second", ivo.email)
     assert is_frozen(production)
-    said = run("unfreeze", "--user", ivo.email, "--second", ada.email)
+    output = run_command("unfreeze", "--user", ivo.email, "--second", ada.email)
 
-    assert said == "Rollbacks of every service are allowed again.\nNo run is waiting.\n"
+    assert output == "Rollbacks of every service are allowed again.\nNo run is waiting.\n"
     assert not is_frozen(production)
     assert Freeze.objects.get().lifted_by is None
     assert not Vote.ever.exists(), "Ada has done nothing"
-    told = Event.objects.get(kind="freeze.lifted").text
-    assert f"the operator at the command line (for {ivo.name}, who names {ada.name}) approved" in told
+    event_text = Event.objects.get(kind="freeze.lifted").text
+    assert f"the operator at the command line (for {ivo.name}, who names {ada.name}) approved" in event_text
 
 
-def test_without_a_second_person_the_question_stays_open(production: Environment, ivo: Person, ada: Person) -> None:
-    run("freeze", "--user", ivo.email)
+def test_unfreeze_without_second_person_leaves_request_open(production: Environment, ivo: Person, ada: Person) -> None:
+    run_command("freeze", "--user", ivo.email)
 
-    assert "A second person approves at /freezes/" in run("unfreeze", "--user", ivo.email)
+    assert "A second person approves at /freezes/" in run_command("unfreeze", "--user", ivo.email)
     assert is_frozen(production)
-    run("unfreeze", "--user", ivo.email, "--second", ada.email)
+    run_command("unfreeze", "--user", ivo.email, "--second", ada.email)
     assert not is_frozen(production)
 
 
 @pytest.mark.django_db(transaction=True)
-def test_the_command_line_stops_every_organisation(production: Environment, ivo: Person, mallory: Person) -> None:
-    theirs = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
+def test_freeze_all_covers_every_organisation(production: Environment, ivo: Person, mallory: Person) -> None:
+    foreign_environment = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
 
-    run("freeze", "--user", ivo.email, "--all")
+    run_command("freeze", "--user", ivo.email, "--all")
 
     assert is_frozen(production)
-    assert is_frozen(theirs)
+    assert is_frozen(foreign_environment)
     assert Event.objects.filter(kind="freeze.made", organisation=mallory.organisation).get().actor_name == (
         "Rollback Portal"
     )
 
 
 @pytest.mark.django_db(transaction=True)
-def test_two_people_at_the_command_line_allow_it_again_in_every_organisation(
-    production: Environment, ivo: Person, ada: Person, mallory: Person
-) -> None:
-    theirs = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
-    run("freeze", "--user", ivo.email, "--all")
+def test_unfreeze_all_requires_two_people(production: Environment, ivo: Person, ada: Person, mallory: Person) -> None:
+    foreign_environment = EnvironmentFactory(service=ServiceFactory(organisation=mallory.organisation))
+    run_command("freeze", "--user", ivo.email, "--all")
 
     with pytest.raises(CommandError, match="Add --second"):
-        run("unfreeze", "--user", ivo.email, "--all")
-    said = run("unfreeze", "--user", ivo.email, "--second", ada.email, "--all")
+        run_command("unfreeze", "--user", ivo.email, "--all")
+    output = run_command("unfreeze", "--user", ivo.email, "--second", ada.email, "--all")
 
-    assert said.startswith("Rollbacks of every organisation are allowed again.")
+    assert output.startswith("Rollbacks of every organisation are allowed again.")
     assert not is_frozen(production)
-    assert not is_frozen(theirs)
+    assert not is_frozen(foreign_environment)
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         (("--user", "nobody@example.com"), "Nobody here has the address nobody@example.com"),
         (("--user", "ivo", "--environment", "production"), "Name the service of the environment too"),
@@ -95,16 +93,16 @@ def test_two_people_at_the_command_line_allow_it_again_in_every_organisation(
         (("--user", "sam"), "permission to freeze or unfreeze"),
     ],
 )
-def test_what_cannot_be_done_is_said_in_a_sentence(
-    production: Environment, ivo: Person, sam: Person, arguments: tuple[str, ...], said: str
+def test_invalid_arguments_raise_command_error(
+    production: Environment, ivo: Person, sam: Person, arguments: tuple[str, ...], message: str
 ) -> None:
-    addresses = {"ivo": ivo.email, "sam": sam.email}
+    emails = {"ivo": ivo.email, "sam": sam.email}
 
-    with pytest.raises(CommandError, match=said):
-        run("freeze", *(addresses.get(word, word) for word in arguments))
+    with pytest.raises(CommandError, match=message):
+        run_command("freeze", *(emails.get(argument, argument) for argument in arguments))
     assert not Freeze.objects.exists()
 
 
-def test_nothing_to_lift_is_said(production: Environment, ivo: Person) -> None:
+def test_unfreeze_without_freeze_raises_command_error(production: Environment, ivo: Person) -> None:
     with pytest.raises(CommandError, match="There is no such freeze"):
-        run("unfreeze", "--user", ivo.email)
+        run_command("unfreeze", "--user", ivo.email)

@@ -5,37 +5,41 @@ from __future__ import annotations
 import pytest
 
 from apps.accounts.models import Person
-from apps.deployments import lifecycle, plans
+from apps.deployments import lifecycle, playbook_lookup
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import take_back
+from apps.deployments.production.live_release import mark_rolled_back
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 from tests.accounts.factories import PersonFactory
-from tests.client.test_command_line import Say, say
-from tests.deployments.conftest import program
+from tests.client.test_command_line import RunCli, run_cli
+from tests.deployments.conftest import make_api_client
 from tests.deployments.factories import DeploymentFactory
-from tests.deployments.test_redeploy import agree, ask
+from tests.deployments.test_redeploy import cast_vote, request_redeploy
 
-__all__ = ["say"]
+__all__ = ["run_cli"]
 GOOD, BAD, FIX = "a1" * 20, "b2" * 20, "c3" * 20
 
 
 @pytest.fixture(autouse=True)
 def _every_release_has_a_plan(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(plans, "_told", [plans.Plans(exists=lambda *_: True, fitting=lambda _: ("rollback",))])
+    monkeypatch.setattr(
+        playbook_lookup,
+        "_lookups",
+        [playbook_lookup.PlaybookLookup(exists=lambda *_: True, fitting=lambda _: ("rollback",))],
+    )
 
 
 def roll_back(environment: Environment, *, target: tuple[str, str], bad: tuple[str, str]) -> None:
     """Register two releases, each given as (version, commit), and roll back from `bad` to `target`."""
     target_release = DeploymentFactory(environment=environment, version=target[0], commit=target[1])
     bad_release = DeploymentFactory(environment=environment, version=bad[0], commit=bad[1])
-    take_back(bad_release, target_release, by="RB-1")
-    lifecycle.went_live(environment, target_release, by=SYSTEM, pinned=True)
+    mark_rolled_back(bad_release, target_release, by="RB-1")
+    lifecycle.record_went_live(environment, target_release, by=SYSTEM, pinned=True)
 
 
 def passes(person: Person, version: str, commit: str = "") -> bool:
     query = f"service=portal&environment=production&version={version}" + (f"&commit={commit}" if commit else "")
-    response = program(person).get(f"/api/v1/gate?{query}")
+    response = make_api_client(person).get(f"/api/v1/gate?{query}")
     assert response.status_code == 200
     return bool(response.json()["pass"])
 
@@ -72,10 +76,10 @@ def test_rolled_back_version_of_the_pinned_commit_does_not_pass(production: Envi
 def test_approval_covers_one_commit(production: Environment, ada: Person, ivo: Person) -> None:
     approver = PersonFactory(organisation=production.organisation, roles=["technical-lead"])
     roll_back(production, target=("main", GOOD), bad=("main", BAD))
-    with pytest.raises(Refused) as refusal:
-        ask(production, ivo, "main")
+    with pytest.raises(ApplicationError) as refusal:
+        request_redeploy(production, ivo, "main")
     assert refusal.value.code == "ambiguous_version"
-    agree(ask(production, ivo, FIX[:12]), approver)
+    cast_vote(request_redeploy(production, ivo, FIX[:12]), approver)
     assert passes(ada, "main", FIX)
     assert passes(ada, FIX, FIX)
     assert not passes(ada, "main", BAD)
@@ -85,7 +89,7 @@ def test_approval_covers_one_commit(production: Environment, ada: Person, ivo: P
 def test_approval_of_a_label_ends_when_the_label_is_reused(production: Environment, ada: Person, ivo: Person) -> None:
     approver = PersonFactory(organisation=production.organisation, roles=["technical-lead"])
     roll_back(production, target=("v1", GOOD), bad=("v2", BAD))
-    agree(ask(production, ivo, "main"), approver)
+    cast_vote(request_redeploy(production, ivo, "main"), approver)
     DeploymentFactory(environment=production, version="main", commit=FIX)
     assert passes(ada, "main", FIX)
     assert not passes(ada, "main", BAD)
@@ -93,7 +97,7 @@ def test_approval_of_a_label_ends_when_the_label_is_reused(production: Environme
 
 def test_rolled_back_commit_stays_blocked_after_the_pin_is_lifted(production: Environment, ada: Person) -> None:
     roll_back(production, target=("main", GOOD), bad=("main", BAD))
-    lifecycle.went_live(production, Deployment.objects.get(commit=GOOD), by=SYSTEM, pinned=False)
+    lifecycle.record_went_live(production, Deployment.objects.get(commit=GOOD), by=SYSTEM, pinned=False)
     assert not passes(ada, BAD)
     assert not passes(ada, "v9", BAD)
     assert not passes(ada, "main")
@@ -106,7 +110,7 @@ def test_rolled_back_commit_stays_blocked_after_the_pin_is_lifted(production: En
 def test_client_adds_the_commit_for_jobs_that_send_only_the_branch(
     production: Environment,
     ada: Person,
-    say: Say,
+    run_cli: RunCli,
     monkeypatch: pytest.MonkeyPatch,
     ref_variable: str,
     sha_variable: str,
@@ -114,7 +118,7 @@ def test_client_adds_the_commit_for_jobs_that_send_only_the_branch(
     roll_back(production, target=("main", GOOD), bad=("v2", BAD))
     monkeypatch.setenv(ref_variable, "main")
     monkeypatch.setenv(sha_variable, BAD)
-    assert say(ada, "gate", "main")[0] == 1
-    assert say(ada, "gate", "main", "--commit", GOOD)[0] == 0
+    assert run_cli(ada, "gate", "main")[0] == 1
+    assert run_cli(ada, "gate", "main", "--commit", GOOD)[0] == 0
     monkeypatch.setenv(ref_variable, "other-branch")
-    assert say(ada, "gate", "main")[0] == 0
+    assert run_cli(ada, "gate", "main")[0] == 0

@@ -1,4 +1,4 @@
-"""Services, environments and deployments: what is kept, what goes live, what is refused."""
+"""Lifecycle of services, environments and deployments: validation, live releases and pins."""
 
 from datetime import timedelta
 
@@ -9,40 +9,40 @@ from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Pin
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 
 
-def test_an_administrator_adds_a_service_and_the_record_says_so(mavericks: Organisation, ada: Person) -> None:
+def test_admin_creates_service_with_audit_event(mavericks: Organisation, ada: Person) -> None:
     service = lifecycle.create_service(mavericks, by=ada, slug="portal", name="Portal", rto_minutes=30)
 
     assert (service.slug, service.rto_minutes) == ("portal", 30)
     assert Event.objects.get(kind="service.created").text == "Ada added the service Portal."
 
 
-def test_nobody_else_adds_a_service(mavericks: Organisation, ivo: Person) -> None:
-    with pytest.raises(Forbidden, match="manage people, services and connections"):
+def test_non_admin_cannot_create_service(mavericks: Organisation, ivo: Person) -> None:
+    with pytest.raises(ForbiddenError, match="manage people, services and connections"):
         lifecycle.create_service(mavericks, by=ivo, slug="portal", name="Portal")
 
 
 @pytest.mark.parametrize("slug", ["", "Portal", "a b", "new", "-a", "a/b", "x" * 61, "a\x00"])
-def test_a_slug_that_cannot_stand_in_an_address_is_refused(mavericks: Organisation, slug: str) -> None:
-    with pytest.raises(Unacceptable) as refused:
+def test_invalid_slug_is_rejected(mavericks: Organisation, slug: str) -> None:
+    with pytest.raises(InvalidInputError) as exc_info:
         lifecycle.create_service(mavericks, by=SYSTEM, slug=slug, name="Portal")
 
-    assert refused.value.extra["field"] == "slug"
+    assert exc_info.value.extra["field"] == "slug"
 
 
 def test_two_services_cannot_share_a_slug(mavericks: Organisation) -> None:
     ServiceFactory(organisation=mavericks, slug="portal")
 
-    with pytest.raises(Refused, match="already a service called “portal”"):
+    with pytest.raises(ApplicationError, match="already a service called “portal”"):
         ServiceFactory(organisation=mavericks, slug="portal")
 
 
-def test_an_environment_keeps_its_connections_by_role(mavericks: Organisation, ada: Person) -> None:
+def test_environment_stores_connections_by_role(mavericks: Organisation, ada: Person) -> None:
     hosting = ConnectionFactory(organisation=mavericks)
     service = ServiceFactory(organisation=mavericks)
 
@@ -56,17 +56,17 @@ def test_an_environment_keeps_its_connections_by_role(mavericks: Organisation, a
     )
 
     assert environment.public_url == "https://portal.example"
-    assert [(one.role, one.connection) for one in environment.connections.all()] == [("hosting", hosting)]
+    assert [(link.role, link.connection) for link in environment.connections.all()] == [("hosting", hosting)]
     assert environment.freeze_switch.frozen is False
 
 
-def test_a_connection_cannot_fill_a_role_that_its_provider_does_not_know(mavericks: Organisation) -> None:
+def test_connection_cannot_fill_role_unsupported_by_provider(mavericks: Organisation) -> None:
     hosting = ConnectionFactory(organisation=mavericks)
 
-    with pytest.raises(Unacceptable, match="cannot be the flags connection") as refused:
+    with pytest.raises(InvalidInputError, match="cannot be the flags connection") as exc_info:
         EnvironmentFactory(service=ServiceFactory(organisation=mavericks), connections={"flags": hosting})
 
-    assert refused.value.extra["field"] == "connections.flags"
+    assert exc_info.value.extra["field"] == "connections.flags"
     assert not Environment.objects.exists()
 
 
@@ -80,36 +80,38 @@ def test_a_connection_cannot_fill_a_role_that_its_provider_does_not_know(maveric
         ({"path": "/health", "body": "version"}, "serving.body"),
     ],
 )
-def test_how_to_see_the_version_must_be_one_place(mavericks: Organisation, serving: dict[str, str], field: str) -> None:
-    with pytest.raises(Unacceptable) as refused:
+def test_invalid_version_source_reports_field(mavericks: Organisation, serving: dict[str, str], field: str) -> None:
+    with pytest.raises(InvalidInputError) as exc_info:
         EnvironmentFactory(service=ServiceFactory(organisation=mavericks), serving=serving)
 
-    assert refused.value.extra["field"] == field
+    assert exc_info.value.extra["field"] == field
 
 
-def test_a_private_public_address_is_refused(mavericks: Organisation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_public_url_on_private_network_is_rejected(mavericks: Organisation, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
 
-    with pytest.raises(Unacceptable, match="Address not allowed") as refused:
+    with pytest.raises(InvalidInputError, match="Address not allowed") as exc_info:
         EnvironmentFactory(service=ServiceFactory(organisation=mavericks), public_url="http://127.0.0.1:8080")
 
-    assert refused.value.extra["field"] == "public_url"
+    assert exc_info.value.extra["field"] == "public_url"
 
 
-def test_an_environment_gets_and_loses_connections_later(production: Environment, ada: Person) -> None:
-    one, two = (ConnectionFactory(organisation=production.organisation, name=name) for name in ("One", "Two"))
+def test_environment_connections_can_be_added_replaced_and_removed(production: Environment, ada: Person) -> None:
+    first_connection, second_connection = (
+        ConnectionFactory(organisation=production.organisation, name=name) for name in ("One", "Two")
+    )
     change = lifecycle.change_environment
 
-    change(production, by=ada, connections={"hosting": one})
-    change(production, by=ada, public_url="https://portal.example", connections={"hosting": two})
-    assert production.connections.get().connection == two
+    change(production, by=ada, connections={"hosting": first_connection})
+    change(production, by=ada, public_url="https://portal.example", connections={"hosting": second_connection})
+    assert production.connections.get().connection == second_connection
     change(production, by=ada, connections={"hosting": None})
     change(production, by=ada, connections={"hosting": None}, serving={})
 
     production.refresh_from_db()
     assert (production.public_url, production.connections.count()) == ("https://portal.example", 0)
-    told = Event.objects.filter(kind="environment.changed").order_by("occurred_at")
-    assert [event.text.partition(": ")[2] for event in told] == [
+    events = Event.objects.filter(kind="environment.changed").order_by("occurred_at")
+    assert [event.text.partition(": ")[2] for event in events] == [
         "hosting connection “One”.",
         "public address https://portal.example, hosting connection “Two”.",
         "no hosting connection.",
@@ -140,7 +142,7 @@ def test_an_older_deployment_that_is_registered_later_does_not_go_live(productio
 def test_a_new_deployment_does_not_go_live_while_production_is_pinned(production: Environment) -> None:
     good = DeploymentFactory(environment=production, hours_ago=48, version="v1")
     DeploymentFactory(environment=production, hours_ago=2, version="v2")
-    lifecycle.went_live(production, good, by=SYSTEM, pinned=True)
+    lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
 
     fix = DeploymentFactory(environment=production, version="v3")
 
@@ -149,12 +151,12 @@ def test_a_new_deployment_does_not_go_live_while_production_is_pinned(production
     assert "production stays on v1" in Event.objects.filter(subject_id=str(fix.pk)).get().text
 
 
-def test_going_forward_lifts_the_pin(production: Environment) -> None:
+def test_rolling_forward_lifts_pin(production: Environment) -> None:
     good = DeploymentFactory(environment=production, hours_ago=48)
-    lifecycle.went_live(production, good, by=SYSTEM, pinned=True)
+    lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
     fix = DeploymentFactory(environment=production)
 
-    lifecycle.went_live(production, fix, by=SYSTEM, pinned=False)
+    lifecycle.record_went_live(production, fix, by=SYSTEM, pinned=False)
 
     production.refresh_from_db()
     assert production.live == fix
@@ -162,37 +164,37 @@ def test_going_forward_lifts_the_pin(production: Environment) -> None:
     assert Event.objects.filter(kind="environment.unpinned").exists()
 
 
-def test_a_second_rollback_moves_the_pin(production: Environment) -> None:
-    one, two = (DeploymentFactory(environment=production, hours_ago=hours) for hours in (48, 24))
-    lifecycle.went_live(production, two, by=SYSTEM, pinned=True)
+def test_second_rollback_moves_pin(production: Environment) -> None:
+    older, newer = (DeploymentFactory(environment=production, hours_ago=hours) for hours in (48, 24))
+    lifecycle.record_went_live(production, newer, by=SYSTEM, pinned=True)
 
-    lifecycle.went_live(production, one, by=SYSTEM, pinned=True)
+    lifecycle.record_went_live(production, older, by=SYSTEM, pinned=True)
 
-    assert Pin.objects.get(lifted_at=None).deployment == one
+    assert Pin.objects.get(lifted_at=None).deployment == older
 
 
 def test_a_deployment_of_another_environment_never_goes_live_here(production: Environment) -> None:
     elsewhere = DeploymentFactory(environment=EnvironmentFactory(service=production.service, name="staging"))
 
-    with pytest.raises(Unacceptable):
-        lifecycle.went_live(production, elsewhere, by=SYSTEM, pinned=False)
+    with pytest.raises(InvalidInputError):
+        lifecycle.record_went_live(production, elsewhere, by=SYSTEM, pinned=False)
 
 
 def test_the_same_reference_is_registered_once(production: Environment) -> None:
     DeploymentFactory(environment=production, reference="dpl_x")
 
-    with pytest.raises(Refused, match="registered in portal production already") as refused:
+    with pytest.raises(ApplicationError, match="registered in portal production already") as exc_info:
         DeploymentFactory(environment=production, reference="dpl_x")
 
-    assert refused.value.status == 409
+    assert exc_info.value.status == 409
 
 
 def test_a_stakeholder_does_not_register_deployments(production: Environment, sam: Person) -> None:
-    with pytest.raises(Forbidden, match="register deployments"):
+    with pytest.raises(ForbiddenError, match="register deployments"):
         lifecycle.register_deployment(production, by=sam, reference="dpl_1", version="v1")
 
 
-def test_what_a_release_changed_is_kept(production: Environment) -> None:
+def test_deployment_stores_flags_migrations_and_env_changes(production: Environment) -> None:
     migration = {"id": "0042", "kind": "destructive", "reversible": False}
 
     release = DeploymentFactory(
@@ -208,7 +210,7 @@ def test_what_a_release_changed_is_kept(production: Environment) -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "field"),
+    ("fields", "field"),
     [
         ({"reference": " "}, "reference"),
         ({"version": "v" * 101}, "version"),
@@ -221,13 +223,11 @@ def test_what_a_release_changed_is_kept(production: Environment) -> None:
         ({"deployed_at": timezone.now() + timedelta(hours=1)}, "deployed_at"),
     ],
 )
-def test_what_cannot_be_kept_is_refused_by_its_name(
-    production: Environment, said: dict[str, object], field: str
-) -> None:
-    with pytest.raises(Unacceptable) as refused:
-        DeploymentFactory(environment=production, **said)
+def test_invalid_deployment_reports_field(production: Environment, fields: dict[str, object], field: str) -> None:
+    with pytest.raises(InvalidInputError) as exc_info:
+        DeploymentFactory(environment=production, **fields)
 
-    assert refused.value.extra["field"] == field
+    assert exc_info.value.extra["field"] == field
 
 
 def test_a_deployment_is_marked_with_a_reason(production: Environment, ivo: Person, sam: Person) -> None:
@@ -236,5 +236,5 @@ def test_a_deployment_is_marked_with_a_reason(production: Environment, ivo: Pers
     assert lifecycle.mark_good(release, by=ivo, reason="Four quiet days").good is True
     assert lifecycle.mark_unfit(release, by=ivo, reason="Leaks tokens").good is False
     assert Event.objects.filter(kind="deployment.marked_unfit").get().text.endswith("Leaks tokens")
-    with pytest.raises(Forbidden):
+    with pytest.raises(ForbiddenError):
         lifecycle.mark_good(release, by=sam, reason="I like it")

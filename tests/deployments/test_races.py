@@ -1,4 +1,4 @@
-"""Two at the same moment about what is live and what is frozen: the second sees what the first has done."""
+"""Concurrent changes to live releases and freezes: the second transaction sees the first one's result."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from apps.approvals.requests import lifecycle as questions
 from apps.deployments.freezes import kill_switch, lifting
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Environment
-from apps.deployments.production import host_watch, live_release
+from apps.deployments.production import host_polling, live_release
 from apps.deployments.targets import probe as target_probe
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
@@ -26,14 +26,14 @@ from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
-from tests.racing import Racers, racers
+from tests.racing import RacePool, race_pool
 from tests.rollbacks.conftest import PLAYBOOK
 
 
 @pytest.fixture(scope="module")
-def crowd(django_db_setup: None, django_db_blocker: Any) -> Iterator[Racers]:
-    with django_db_blocker.unblock(), racers(2) as made:
-        yield made
+def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
+    with django_db_blocker.unblock(), race_pool(2) as pool:
+        yield pool
 
 
 @pytest.fixture
@@ -41,49 +41,53 @@ def team(transactional_db: None) -> Organisation:
     return OrganisationFactory()
 
 
-def test_the_second_release_knows_which_one_was_live_before(crowd: Racers, team: Organisation) -> None:
+def test_concurrent_releases_record_correct_previous_version(racer_pool: RacePool, team: Organisation) -> None:
     environment = EnvironmentFactory(service=ServiceFactory(organisation=team))
     first, second, third = (DeploymentFactory(environment=environment, hours_ago=hours) for hours in (3, 2, 1))
-    live = partial(live_release.went_live, environment, by=SYSTEM, pinned=False)
-    assert all(crowd.overlapping(partial(live, first), partial(live, second)))
-    told = Event.objects.filter(organisation=team, details__previous__isnull=False).order_by("-seq")[:2]
-    assert [event.details["previous"] for event in told] == [first.version, third.version]
+    live = partial(live_release.record_went_live, environment, by=SYSTEM, pinned=False)
+    assert all(racer_pool.run_overlapping(partial(live, first), partial(live, second)))
+    events = Event.objects.filter(organisation=team, details__previous__isnull=False).order_by("-seq")[:2]
+    assert [event.details["previous"] for event in events] == [first.version, third.version]
 
 
-def test_only_one_person_asks_to_lift_a_freeze(crowd: Racers, team: Organisation) -> None:
-    one, other = (PersonFactory(organisation=team, roles=["admin", "incident-commander", "founder"]) for _ in "ab")
-    freeze = freezes.freeze(team, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
-    asked, again = crowd.overlapping(
-        partial(lifting.ask_to_lift, freeze, by=one, reason="Over"),
-        partial(lifting.ask_to_lift, freeze, by=other, reason="Over"),
+def test_concurrent_lift_requests_create_one_request(racer_pool: RacePool, team: Organisation) -> None:
+    requester, other = (
+        PersonFactory(organisation=team, roles=["admin", "incident-commander", "founder"]) for _ in "ab"
     )
-    assert asked
-    assert again.refused == "already_asked"
-    assert Question.objects.filter(kind=lifting.LIFT, state="open").count() == 1
-
-
-def test_whoever_is_removed_while_their_vote_lifts_a_freeze_locks_nobody_out(crowd: Racers, team: Organisation) -> None:
-    """The removal holds the organisation and then the person; the vote must not hold the person and want the other."""
-    admin, one, other = (PersonFactory(organisation=team, roles=["admin", "incident-commander"]) for _ in "abc")
     freeze = freezes.freeze(team, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
-    question = lifting.ask_to_lift(freeze, by=one, reason="Over")
-    removed, voted = crowd.overlapping(
-        partial(kill_switch.hold, team.pk),
-        partial(questions.vote, question, by=other, decision="approve", content_hash=question.content_hash),
-        then=partial(lifecycle.deactivate_person, other, by=admin),
+    first_outcome, second_outcome = racer_pool.run_overlapping(
+        partial(lifting.request_lift, freeze, by=requester, reason="Over"),
+        partial(lifting.request_lift, freeze, by=other, reason="Over"),
+    )
+    assert first_outcome
+    assert second_outcome.error_code == "already_asked"
+    assert Question.objects.filter(kind=lifting.LIFT_KIND, state="open").count() == 1
+
+
+def test_deactivating_voter_during_lift_vote_does_not_deadlock(racer_pool: RacePool, team: Organisation) -> None:
+    """Deactivation locks the organisation and then the person; the vote must not lock in the opposite order."""
+    admin, requester, voter = (PersonFactory(organisation=team, roles=["admin", "incident-commander"]) for _ in "abc")
+    freeze = freezes.freeze(team, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
+    approval_request = lifting.request_lift(freeze, by=requester, reason="Over")
+    removed, voted = racer_pool.run_overlapping(
+        partial(kill_switch.lock_organisation, team.pk),
+        partial(
+            questions.vote, approval_request, by=voter, decision="approve", content_hash=approval_request.content_hash
+        ),
+        before_commit=partial(lifecycle.deactivate_person, voter, by=admin),
     )
     assert removed
-    assert voted.refused == "votes_missing"
+    assert voted.error_code == "votes_missing"
     freeze.refresh_from_db()
     assert freeze.lifted_at is None
 
 
-def test_an_older_draft_is_not_published_over_a_newer_one(crowd: Racers, team: Organisation) -> None:
+def test_an_older_draft_is_not_published_over_a_newer_one(racer_pool: RacePool, team: Organisation) -> None:
     ServiceFactory(organisation=team)
-    older = playbooks.draft(team, by=SYSTEM, content=PLAYBOOK)
-    newer = playbooks.draft(team, by=SYSTEM, content=PLAYBOOK.replace("Tell the team", "Tell everybody"))
+    older = playbooks.create_draft(team, by=SYSTEM, content=PLAYBOOK)
+    newer = playbooks.create_draft(team, by=SYSTEM, content=PLAYBOOK.replace("Tell the team", "Tell everybody"))
     assert newer.number > older.number
-    published, overtaken = crowd.overlapping(
+    published, overtaken = racer_pool.run_overlapping(
         partial(playbooks.publish, newer, by=SYSTEM, comment="Newer"),
         partial(playbooks.publish, older, by=SYSTEM, comment="Older"),
     )
@@ -92,26 +96,30 @@ def test_an_older_draft_is_not_published_over_a_newer_one(crowd: Racers, team: O
     assert Playbook.objects.get(pk=newer.playbook_id).published_id == newer.pk
 
 
-def test_two_workers_ask_each_host_once(
-    crowd: Racers, team: Organisation, simulators: Simulators, monkeypatch: pytest.MonkeyPatch
+def test_two_workers_poll_each_host_once(
+    racer_pool: RacePool, team: Organisation, simulators: Simulators, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    one, other = (ConnectionFactory(organisation=team, simulators=simulators) for _ in "ab")
-    for connection in (one, other, other):  # the last two share a connection, and with it the answer
+    single_connection, shared_connection = (ConnectionFactory(organisation=team, simulators=simulators) for _ in "ab")
+    for connection in (
+        single_connection,
+        shared_connection,
+        shared_connection,
+    ):  # the last two share a connection and its response
         EnvironmentFactory(service=ServiceFactory(organisation=team), connections={"hosting": connection})
 
-    def both_do(chore: Callable[[], int]) -> tuple[int, int]:
+    def both_do(task: Callable[[], int]) -> tuple[int, int]:
         """Return how many environments two workers took, and how often the host was asked about a project."""
-        before = _looks_at_projects(simulators)
-        taken = [answer.value for _ in range(2) for answer in crowd.together(chore, chore)]
-        return sum(taken), _looks_at_projects(simulators) - before
+        before = _count_project_requests(simulators)
+        claimed_counts = [outcome.value for _ in range(2) for outcome in racer_pool.run_simultaneously(task, task)]
+        return sum(claimed_counts), _count_project_requests(simulators) - before
 
-    host_watch.look_due()  # what is found there for the first time is asked for with its details
+    host_polling.poll_due()  # the first poll also fetches details of new deployments
     Environment.objects.update(look_at=None)
-    assert both_do(host_watch.look_due) == (3, 2)
-    assert both_do(target_probe.probe_due) == (3, 2)
+    assert both_do(host_polling.poll_due) == (3, 2)
+    assert both_do(target_probe.probe_due_environments) == (3, 2)
 
 
-def _looks_at_projects(simulators: Simulators) -> int:
-    asked = [one["path"] for one in simulators.control("requests?slug=vercel")]
-    return len([path for path in asked if re.fullmatch(r"/v9/projects/[^/]+", path)])
+def _count_project_requests(simulators: Simulators) -> int:
+    paths = [request["path"] for request in simulators.control("requests?slug=vercel")]
+    return len([path for path in paths if re.fullmatch(r"/v9/projects/[^/]+", path)])

@@ -1,4 +1,4 @@
-"""The portal knows what production reaches, by whichever connection, and remembers it."""
+"""Tracking of the resources that production uses, through any connection, now or in the past."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from apps.accounts.models import Organisation
 from apps.deployments.models import Environment
-from apps.deployments.production.reach import reached_by
+from apps.deployments.production.account_usage import get_roles_reaching_production
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
@@ -26,42 +26,43 @@ def team(db: None) -> Organisation:
     return OrganisationFactory()
 
 
-def commands(team: Organisation, url: str, place: str) -> Connection:
-    """Connect commands that work on this database."""
+def create_command_connection(team: Organisation, url: str, place: str) -> Connection:
+    """Create a command connection for this database."""
     return ConnectionFactory(
-        organisation=team, provider="command", settings={"place": place}, credentials=credentials(url)
+        organisation=team, provider="command", settings={"place": place}, credentials=build_credentials(url)
     )
 
 
-def credentials(url: str) -> dict[str, Any]:
-    """Return what commands are given."""
+def build_credentials(url: str) -> dict[str, Any]:
     return {"key": "a-key", "environment": {"DATABASE_URL": url}}
 
 
-def environment(team: Organisation, kind: str, **roles: Connection) -> Environment:
-    """Make an environment of a service of its own."""
+def create_environment(team: Organisation, kind: str, **roles: Connection) -> Environment:
+    """Create an environment in a new service."""
     return EnvironmentFactory(service=ServiceFactory(organisation=team), name=kind, kind=kind, connections=roles)
 
 
-def test_a_database_stays_production_when_its_credentials_lead_elsewhere(team: Organisation) -> None:
-    known = commands(team, SHOP, "production")
-    production = environment(team, "production", database=known)
-    staging = environment(team, "staging", database=commands(team, f"{SHOP}?sslmode=require", "staging"))
-    assert set(reached_by(staging)) == {"database"}
-    connections.replace_credentials(known, by=SYSTEM, credentials=credentials(OTHER))
-    found = reached_by(staging)["database"]
-    assert (found.environment, found.once) == (production, True)
+def test_database_still_counts_as_production_after_credentials_change(team: Organisation) -> None:
+    production_connection = create_command_connection(team, SHOP, "production")
+    production = create_environment(team, "production", database=production_connection)
+    staging = create_environment(
+        team, "staging", database=create_command_connection(team, f"{SHOP}?sslmode=require", "staging")
+    )
+    assert set(get_roles_reaching_production(staging)) == {"database"}
+    connections.replace_credentials(production_connection, by=SYSTEM, credentials=build_credentials(OTHER))
+    overlap = get_roles_reaching_production(staging)["database"]
+    assert (overlap.environment, overlap.is_past) == (production, True)
 
 
-def test_the_pages_say_where_a_second_connection_leads(team: Organisation) -> None:
-    known = ConnectionFactory(organisation=team, name="Vercel")
+def test_pages_warn_when_connection_shares_production_target(team: Organisation) -> None:
+    production_connection = ConnectionFactory(organisation=team, name="Vercel")
     second = ConnectionFactory(organisation=team, name="Try", settings={"project_id": "prj_1", "team_id": "team_1"})
     by_name = ConnectionFactory(organisation=team, name="By name", settings={"project_id": "shop"})
-    environment(team, "production", hosting=known)
+    create_environment(team, "production", hosting=production_connection)
     browser = sign_in(PersonFactory(organisation=team, roles=["technical-lead"]))
-    same = "Leads to the same account or project as “Vercel”, used in production."
-    listed = browser.get("/connections/").content.decode()
-    assert (listed.count(same), listed.count("May lead to the same account or project as “Vercel”")) == (1, 1)
-    assert same in browser.get(f"/connections/{second.pk}/").content.decode()
+    warning = "Leads to the same account or project as “Vercel”, used in production."
+    html = browser.get("/connections/").content.decode()
+    assert (html.count(warning), html.count("May lead to the same account or project as “Vercel”")) == (1, 1)
+    assert warning in browser.get(f"/connections/{second.pk}/").content.decode()
     assert "Check both" in browser.get(f"/connections/{by_name.pk}/").content.decode()
-    assert same not in browser.get(f"/connections/{known.pk}/").content.decode()
+    assert warning not in browser.get(f"/connections/{production_connection.pk}/").content.decode()

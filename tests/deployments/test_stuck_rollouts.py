@@ -10,10 +10,10 @@ from django.utils import timezone
 from apps.accounts.models import Organisation
 from apps.deployments import overview
 from apps.deployments.models import Environment
-from apps.deployments.production.host import HostSays
-from apps.deployments.production.live_sync import believe_host
-from apps.deployments.targets.candidates import resolve_target, suspects
-from rollback_portal.sdk.capabilities.hosting import Live
+from apps.deployments.production.host import HostReport
+from apps.deployments.production.live_sync import apply_host_report
+from apps.deployments.targets.candidates import list_suspects, resolve_target
+from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
 
@@ -32,8 +32,8 @@ def environment(mavericks: Organisation) -> Environment:
 
 def observe(environment: Environment, serving: str, stuck: str) -> Environment:
     """Report a stuck rollout as the host would."""
-    live = Live(serving, "the test", moving_to=stuck, stuck_reason="It crashes.")
-    return believe_host(environment, HostSays("Kubernetes", timezone.now(), live=live))
+    live = LiveRelease(serving, "the test", moving_to=stuck, stuck_reason="It crashes.")
+    return apply_host_report(environment, HostReport("Kubernetes", timezone.now(), live=live))
 
 
 @pytest.mark.parametrize(("hours_ago", "suspect", "target"), [(0, "v3", "v2"), (3, "v2", "v1")])
@@ -42,19 +42,19 @@ def test_stuck_upgrade_is_the_suspect_unless_it_began_after_the_incident(
 ) -> None:
     environment = observe(environment, serving="2", stuck="3")
     started_at = timezone.now() - timedelta(hours=hours_ago)
-    assert suspects(environment, started_at)[0].deployment.version == suspect
-    default = resolve_target(environment, None, started_at, ask=False)
+    assert list_suspects(environment, started_at)[0].deployment.version == suspect
+    default = resolve_target(environment, None, started_at, query_host=False)
     assert default.version == target
     assert environment.rollback_source(default).version == "v3"
 
 
 def test_stuck_rollback_makes_neither_release_the_default_target(environment: Environment) -> None:
     environment = observe(environment, serving="3", stuck="2")
-    default = resolve_target(environment, None, timezone.now(), ask=False)
+    default = resolve_target(environment, None, timezone.now(), query_host=False)
     assert (default.version, environment.rollback_source(default).version) == ("v1", "v3")
 
 
 def test_overview_offers_the_serving_release(environment: Environment) -> None:
     observe(environment, serving="2", stuck="3")
-    (line,) = overview.in_production(Environment.objects.filter(pk=environment.pk))
-    assert line.way_back.version == "v2"
+    (line,) = overview.summarize_environments(Environment.objects.filter(pk=environment.pk))
+    assert line.rollback_target.version == "v2"

@@ -1,4 +1,4 @@
-"""The known-good register: four tests, what the host says, and what a text names."""
+"""Rollback targets: the four known-good criteria, host availability and name resolution."""
 
 from datetime import timedelta
 from typing import Any
@@ -10,220 +10,231 @@ from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import host as hosted
-from apps.deployments.production.traffic import colours
-from apps.deployments.targets.candidates import SHOWN, known_good, resolve_target
-from apps.deployments.targets.probe import probe_due, probe_targets
-from apps.deployments.targets.suspects import suspects
+from apps.deployments.production.traffic import get_traffic_slots
+from apps.deployments.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
+from apps.deployments.targets.probe import probe_due_environments, probe_targets
+from apps.deployments.targets.suspects import list_suspects
 from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Unacceptable
-from tests.deployments.conftest import browser, program
+from apps.timeline.exceptions import InvalidInputError
+from tests.deployments.conftest import make_api_client, make_browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
-from tests.html import html_of
+from tests.html import compact_html
 from tests.providers.factories import ConnectionFactory
 
 
 @pytest.fixture(autouse=True)
-def _ask_anew() -> None:
-    hosted.forget()
+def _clear_host_cache() -> None:
+    hosted.clear_cache()
 
 
 @pytest.fixture
-def served(mavericks: Organisation, simulators: Simulators) -> Environment:
-    """Return production as the simulated host knows it: its connection, and nothing registered."""
+def hosted_environment(mavericks: Organisation, simulators: Simulators) -> Environment:
+    """Return production connected to the simulated host, with no deployments registered."""
     connection = ConnectionFactory(organisation=mavericks, simulators=simulators)
     service = ServiceFactory(organisation=mavericks, slug="portal")
     return EnvironmentFactory(service=service, connections={"hosting": connection})
 
 
-def results(environment: Environment, version: str) -> dict[str, bool | None]:
-    targets = known_good(environment, timezone.now() - timedelta(hours=1))
-    target = next(one for one in targets if one.deployment.version == version)
+def get_criteria_results(environment: Environment, version: str) -> dict[str, bool | None]:
+    targets = list_targets(environment, timezone.now() - timedelta(hours=1))
+    target = next(candidate for candidate in targets if candidate.deployment.version == version)
     return {test.name: test.result for test in target.tests}
 
 
-def test_each_test_is_answered_with_a_reason(production: Environment) -> None:
+def test_each_criterion_has_result_and_reason(production: Environment) -> None:
     DeploymentFactory(environment=production, version="v1", hours_ago=9, good=True, preview_reviewed=True)
     DeploymentFactory(environment=production, version="v2", hours_ago=5, good=False, preview_reviewed=False)
     DeploymentFactory(environment=production, version="v3")
 
     good = {"successful": True, "before_the_issue": True, "in_production": True, "preview_reviewed": True}
-    assert results(production, "v1") == good
-    assert results(production, "v2") == {**good, "successful": False, "preview_reviewed": False}
-    assert results(production, "v3") == {
+    assert get_criteria_results(production, "v1") == good
+    assert get_criteria_results(production, "v2") == {**good, "successful": False, "preview_reviewed": False}
+    assert get_criteria_results(production, "v3") == {
         "successful": None,
         "before_the_issue": False,
         "in_production": True,
         "preview_reviewed": None,
     }
-    assert all(test.why.endswith(".") for target in known_good(production) for test in target.tests)
+    assert all(test.reason.endswith(".") for target in list_targets(production) for test in target.tests)
 
 
-def test_targets_come_newest_first_and_say_why_not(production: Environment) -> None:
+def test_targets_are_newest_first_with_rejection_reasons(production: Environment) -> None:
     DeploymentFactory(environment=production, version="v1", hours_ago=9, good=True)
     DeploymentFactory(environment=production, version="v2", hours_ago=5)
     DeploymentFactory(environment=production, version="v3", hours_ago=1, good=True)
     production.refresh_from_db()
 
-    targets = known_good(production, timezone.now())
+    targets = list_targets(production, timezone.now())
 
-    assert [(one.deployment.version, one.known_good, one.because) for one in targets] == [
+    assert [
+        (candidate.deployment.version, candidate.known_good, candidate.rejection_reason) for candidate in targets
+    ] == [
         ("v3", False, "It is what runs now."),
         ("v2", False, "Nobody has marked it as good."),
         ("v1", True, ""),
     ]
 
 
-def test_without_a_name_the_newest_known_good_one_is_meant(production: Environment) -> None:
+def test_default_target_is_latest_known_good(production: Environment) -> None:
     DeploymentFactory(environment=production, version="v1", hours_ago=72, good=True)
-    meant = DeploymentFactory(environment=production, version="v2", hours_ago=48, good=True)
+    expected = DeploymentFactory(environment=production, version="v2", hours_ago=48, good=True)
     DeploymentFactory(environment=production, version="v3", hours_ago=24, good=False)
     DeploymentFactory(environment=production, version="v4", hours_ago=1, good=True)
     production.refresh_from_db()
 
-    assert resolve_target(production, None, timezone.now() - timedelta(minutes=10)) == meant
+    assert resolve_target(production, None, timezone.now() - timedelta(minutes=10)) == expected
 
 
-def test_a_known_good_one_is_found_however_many_came_since(production: Environment) -> None:
-    meant = DeploymentFactory(environment=production, hours_ago=72, good=True)
-    began = timezone.now() - timedelta(hours=48)
-    for _ in range(SHOWN + 1):
+def test_known_good_target_is_found_beyond_display_limit(production: Environment) -> None:
+    expected = DeploymentFactory(environment=production, hours_ago=72, good=True)
+    started_at = timezone.now() - timedelta(hours=48)
+    for _ in range(MAX_RECENT_TARGETS + 1):
         DeploymentFactory(environment=production)
     production.refresh_from_db()
 
-    assert resolve_target(production, None, began) == meant
-    assert len(known_good(production)) == SHOWN
+    assert resolve_target(production, None, started_at) == expected
+    assert len(list_targets(production)) == MAX_RECENT_TARGETS
 
 
-def test_an_older_target_is_known_where_the_host_lists_few_at_once(served: Environment, simulators: Simulators) -> None:
-    oldest = list(hosted.ask_host(served).listed)[-1]
-    hosted.forget()
-    simulators.settings("vercel", deployments_page=1)
-    meant = DeploymentFactory(environment=served, reference=oldest, hours_ago=9000, good=True)
-    DeploymentFactory(environment=served)
-    served.refresh_from_db()
+def test_older_target_is_found_when_host_paginates(hosted_environment: Environment, simulators: Simulators) -> None:
+    oldest = list(hosted.fetch_host_report(hosted_environment).deployments)[-1]
+    hosted.clear_cache()
+    simulators.update_settings("vercel", deployments_page=1)
+    expected = DeploymentFactory(environment=hosted_environment, reference=oldest, hours_ago=9000, good=True)
+    DeploymentFactory(environment=hosted_environment)
+    hosted_environment.refresh_from_db()
 
-    assert resolve_target(served, None, timezone.now()) == meant
+    assert resolve_target(hosted_environment, None, timezone.now()) == expected
 
 
-def test_without_a_known_good_one_a_name_is_asked_for(production: Environment) -> None:
+def test_target_is_required_when_none_is_known_good(production: Environment) -> None:
     DeploymentFactory(environment=production)
 
-    with pytest.raises(Unacceptable, match="No earlier deployment is known to be good") as refused:
+    with pytest.raises(InvalidInputError, match="No earlier deployment is known to be good") as exc_info:
         resolve_target(production, "", timezone.now())
 
-    assert refused.value.extra["field"] == "target"
+    assert exc_info.value.extra["field"] == "target"
 
 
 def test_a_target_is_named_by_id_reference_or_version(production: Environment) -> None:
-    meant = DeploymentFactory(environment=production, reference="dpl_x", version="v1")
+    expected = DeploymentFactory(environment=production, reference="dpl_x", version="v1")
 
-    for name in (str(meant.pk), "dpl_x", " v1 "):
-        assert resolve_target(production, name) == meant
+    for name in (str(expected.pk), "dpl_x", " v1 "):
+        assert resolve_target(production, name) == expected
 
 
 @pytest.mark.parametrize("references", [("dpl_1", "dpl_2"), ("v1", "dpl_2")])
-def test_an_ambiguous_name_is_refused(production: Environment, references: tuple[str, str]) -> None:
-    meant, other = (DeploymentFactory(environment=production, version="v1", reference=each) for each in references)
+def test_ambiguous_name_is_rejected(production: Environment, references: tuple[str, str]) -> None:
+    expected, other = (
+        DeploymentFactory(environment=production, version="v1", reference=reference) for reference in references
+    )
 
-    with pytest.raises(Unacceptable, match="Give its id") as refused:
+    with pytest.raises(InvalidInputError, match="Give its id") as exc_info:
         resolve_target(production, "v1")
 
-    assert refused.value.code == "ambiguous"
-    assert resolve_target(production, str(meant.pk)) == meant
+    assert exc_info.value.code == "ambiguous"
+    assert resolve_target(production, str(expected.pk)) == expected
     assert resolve_target(production, other.reference) == other
 
 
-def test_a_foreign_and_an_unknown_target_look_the_same(production: Environment) -> None:
+def test_foreign_and_unknown_targets_give_same_error(production: Environment) -> None:
     foreign = DeploymentFactory()
-    said = []
+    errors = []
     for name in (str(foreign.pk), foreign.reference, "nothing", "\x00"):
-        with pytest.raises(Unacceptable) as refused:
+        with pytest.raises(InvalidInputError) as exc_info:
             resolve_target(production, name)
-        said.append((refused.value.code, refused.value.message))
+        errors.append((exc_info.value.code, exc_info.value.message))
 
-    assert set(said) == {("unknown_reference", "target: there is no such thing here.")}
+    assert set(errors) == {("unknown_reference", "target: there is no such thing here.")}
 
 
-def test_the_host_tells_what_it_can_still_serve(served: Environment, simulators: Simulators) -> None:
-    candidates = hosted.ask_host(served)
+def test_host_listing_determines_usability(hosted_environment: Environment, simulators: Simulators) -> None:
+    candidates = hosted.fetch_host_report(hosted_environment)
     assert candidates is not None
-    reference = next(iter(candidates.listed))
-    DeploymentFactory(environment=served, reference=reference, version="there", hours_ago=3, good=True)
-    DeploymentFactory(environment=served, reference="dpl_gone", version="gone", hours_ago=2, good=True)
+    reference = next(iter(candidates.deployments))
+    DeploymentFactory(environment=hosted_environment, reference=reference, version="there", hours_ago=3, good=True)
+    DeploymentFactory(environment=hosted_environment, reference="dpl_gone", version="gone", hours_ago=2, good=True)
 
-    targets = {one.deployment.version: one for one in known_good(served)}
+    targets = {candidate.deployment.version: candidate for candidate in list_targets(hosted_environment)}
 
     assert (targets["there"].usable, targets["there"].state) == (True, "usable")
     assert targets["gone"].usable is False
     assert "no longer lists it" in targets["gone"].usable_reason
 
 
-def test_the_page_works_while_the_host_is_away(mavericks: Organisation) -> None:
-    away = ConnectionFactory(organisation=mavericks, base_url="http://127.0.0.1:1")
-    environment = EnvironmentFactory(service=ServiceFactory(organisation=mavericks), connections={"hosting": away})
+def test_targets_are_listed_while_host_is_unreachable(mavericks: Organisation) -> None:
+    unreachable = ConnectionFactory(organisation=mavericks, base_url="http://127.0.0.1:1")
+    environment = EnvironmentFactory(
+        service=ServiceFactory(organisation=mavericks), connections={"hosting": unreachable}
+    )
     DeploymentFactory(environment=environment, good=True, hours_ago=2)
     DeploymentFactory(environment=environment)
     environment.refresh_from_db()
 
-    newest, older = known_good(environment)
+    newest, older = list_targets(environment)
 
     assert (older.known_good, older.usable, older.state) == (True, None, "unknown")
     assert probe_targets(environment).problem.startswith("Vercel could not be reached")
 
 
-def test_a_look_ahead_keeps_what_the_host_said(served: Environment) -> None:
-    listed = hosted.ask_host(served).listed
-    reference = next(one.reference for one in listed.values() if one.served_production)
-    DeploymentFactory(environment=served, version="new")
-    old = DeploymentFactory(environment=served, reference=reference, version="old", hours_ago=50)
+def test_probe_stores_host_response(hosted_environment: Environment) -> None:
+    host_deployments = hosted.fetch_host_report(hosted_environment).deployments
+    reference = next(candidate.reference for candidate in host_deployments.values() if candidate.served_production)
+    DeploymentFactory(environment=hosted_environment, version="new")
+    old = DeploymentFactory(environment=hosted_environment, reference=reference, version="old", hours_ago=50)
     assert old.served_at is None
 
-    assert probe_due() == 1
-    assert probe_due() == 0
+    assert probe_due_environments() == 1
+    assert probe_due_environments() == 0
 
     old.refresh_from_db()
-    served.refresh_from_db()
+    hosted_environment.refresh_from_db()
     assert (old.usable, old.usable_reason) == (True, "Ready at Vercel.")
     assert old.checked_at is not None
     assert old.served_at is not None
-    assert served.host_says["live"]
+    assert hosted_environment.host_says["live"]
 
 
-def test_the_page_shows_what_the_host_serves_and_not_what_was_registered(served: Environment, ivo: Person) -> None:
-    DeploymentFactory(environment=served, reference="dpl_other", version="v9")
-    host = probe_targets(served)
-    served.refresh_from_db()
-    page = html_of(browser(ivo).get("/services/portal/"))
+def test_page_shows_release_served_by_host_over_registered_one(hosted_environment: Environment, ivo: Person) -> None:
+    DeploymentFactory(environment=hosted_environment, reference="dpl_other", version="v9")
+    host = probe_targets(hosted_environment)
+    hosted_environment.refresh_from_db()
+    page = compact_html(make_browser(ivo).get("/services/portal/"))
 
-    assert served.live.reference == host.live.reference
-    assert f"<b data-live>{served.live.version}</b>" in page
+    assert hosted_environment.live.reference == host.live.reference
+    assert f"<b data-live>{hosted_environment.live.version}</b>" in page
     assert "Seen by Vercel" in page
 
 
-def test_both_colours_stand_beside_what_is_live_with_their_shares(
-    served: Environment, simulators: Simulators, ivo: Person
+def test_blue_and_green_are_shown_with_traffic_shares(
+    hosted_environment: Environment, simulators: Simulators, ivo: Person
 ) -> None:
-    host = hosted.ask_host(served)
-    old = DeploymentFactory(environment=served, reference=host.live.reference, version="v-old", hours_ago=5)
-    canary = next(reference for reference in host.listed if reference != old.reference)
-    DeploymentFactory(environment=served, reference=canary, version="v-new")
-    lifecycle.went_live(served, old, by=SYSTEM, pinned=False)
-    page = html_of(browser(ivo).get("/services/portal/"))
+    host = hosted.fetch_host_report(hosted_environment)
+    old = DeploymentFactory(environment=hosted_environment, reference=host.live.reference, version="v-old", hours_ago=5)
+    canary = next(reference for reference in host.deployments if reference != old.reference)
+    DeploymentFactory(environment=hosted_environment, reference=canary, version="v-new")
+    lifecycle.record_went_live(hosted_environment, old, by=SYSTEM, pinned=False)
+    page = compact_html(make_browser(ivo).get("/services/portal/"))
     assert "Blue: <b>v-old</b> takes 100&nbsp;%" in page
     assert "Green: <b>v-new</b> takes 0&nbsp;%, and stands by" in page
 
-    simulators.settings("vercel", rolling_release={"deployment": canary, "percent": 25})
-    hosted.forget()
-    probe_targets(served)
-    told = program(ivo).get(f"/api/v1/services/portal/environments/{served.name}/traffic").json()["items"]
-    assert [(one["colour"], one["version"], one["percent"]) for one in told] == [
-        ("blue", "v-old", 75), ("green", "v-new", 25)
-    ]  # fmt: skip
+    simulators.update_settings("vercel", rolling_release={"deployment": canary, "percent": 25})
+    hosted.clear_cache()
+    probe_targets(hosted_environment)
+    rows = (
+        make_api_client(ivo)
+        .get(f"/api/v1/services/portal/environments/{hosted_environment.name}/traffic")
+        .json()["items"]
+    )
+    assert [(row["colour"], row["version"], row["percent"]) for row in rows] == [
+        ("blue", "v-old", 75),
+        ("green", "v-new", 25),
+    ]
 
 
 @pytest.mark.parametrize(
-    ("said", "shares"),
+    ("host_state", "shares"),
     [
         ({}, [("blue", "v1", 100), ("green", "v2", 0)]),
         ({"shares": {"v1": 90, "v2": 10}}, [("blue", "v1", 90), ("green", "v2", 10)]),
@@ -233,81 +244,86 @@ def test_both_colours_stand_beside_what_is_live_with_their_shares(
         ({"moving_to": "v2", "stuck_reason": "It crashes."}, []),
     ],
 )
-def test_who_takes_what(said: dict[str, Any], shares: list[tuple[str, str, float | None]]) -> None:
+def test_traffic_shares_per_colour(host_state: dict[str, Any], shares: list[tuple[str, str, float | None]]) -> None:
     now = timezone.now()
-    one, two = (
-        Deployment(reference=name, version=name, deployed_at=now + timedelta(hours=at))
-        for at, name in enumerate(("v1", "v2"))
+    blue, green = (
+        Deployment(reference=name, version=name, deployed_at=now + timedelta(hours=hours))
+        for hours, name in enumerate(("v1", "v2"))
     )
-    assert [(each.name, each.deployment.version, each.percent) for each in colours(one, [two, one], said)] == shares
-    assert colours(one, [one], {}) == []
+    assert [
+        (colour.name, colour.deployment.version, colour.percent)
+        for colour in get_traffic_slots(blue, [green, blue], host_state)
+    ] == shares
+    assert get_traffic_slots(blue, [blue], {}) == []
 
 
-def test_an_answer_from_before_the_last_change_is_no_disagreement(served: Environment, ivo: Person) -> None:
-    release = DeploymentFactory(environment=served, reference="dpl_other")
-    probe_targets(served)
+def test_stale_host_response_is_not_a_mismatch(hosted_environment: Environment, ivo: Person) -> None:
+    release = DeploymentFactory(environment=hosted_environment, reference="dpl_other")
+    probe_targets(hosted_environment)
 
-    lifecycle.went_live(served, release, by=SYSTEM, pinned=True)
+    lifecycle.record_went_live(hosted_environment, release, by=SYSTEM, pinned=True)
 
-    assert "in doubt" not in browser(ivo).get("/services/portal/").content.decode()
+    assert "in doubt" not in make_browser(ivo).get("/services/portal/").content.decode()
 
 
-def test_a_failed_look_changes_no_verdict(served: Environment, simulators: Simulators) -> None:
-    reference = next(iter(hosted.ask_host(served).listed))
-    release = DeploymentFactory(environment=served, reference=reference)
-    probe_targets(served)
+def test_failed_probe_keeps_usability(hosted_environment: Environment, simulators: Simulators) -> None:
+    reference = next(iter(hosted.fetch_host_report(hosted_environment).deployments))
+    release = DeploymentFactory(environment=hosted_environment, reference=reference)
+    probe_targets(hosted_environment)
     release.refresh_from_db()
-    found = (release.usable, release.checked_at)
-    served.connections.get().connection.__class__.objects.update(base_url="http://127.0.0.1:1")
-    hosted.forget()
+    before = (release.usable, release.checked_at)
+    hosted_environment.connections.get().connection.__class__.objects.update(base_url="http://127.0.0.1:1")
+    hosted.clear_cache()
 
-    said = probe_targets(Environment.objects.get(pk=served.pk))
+    host_state = probe_targets(Environment.objects.get(pk=hosted_environment.pk))
 
     release.refresh_from_db()
-    assert said.problem
-    assert (release.usable, release.checked_at) == found
+    assert host_state.problem
+    assert (release.usable, release.checked_at) == before
 
 
-def test_the_release_right_before_the_issue_is_suspected_first(production: Environment) -> None:
-    began = timezone.now()
-    DeploymentFactory(environment=production, version="v1", deployed_at=began - timedelta(days=30))
-    DeploymentFactory(environment=production, version="v2", deployed_at=began - timedelta(days=4))
+def test_release_just_before_issue_is_top_suspect(production: Environment) -> None:
+    started_at = timezone.now()
+    DeploymentFactory(environment=production, version="v1", deployed_at=started_at - timedelta(days=30))
+    DeploymentFactory(environment=production, version="v2", deployed_at=started_at - timedelta(days=4))
     DeploymentFactory(
         environment=production,
         version="v3",
-        deployed_at=began - timedelta(seconds=220),
+        deployed_at=started_at - timedelta(seconds=220),
         flags=["share"],
         migrations=[{"id": "1", "kind": "additive", "reversible": True}],
     )
-    DeploymentFactory(environment=production, version="v4", deployed_at=began + timedelta(minutes=5))
+    DeploymentFactory(environment=production, version="v4", deployed_at=started_at + timedelta(minutes=5))
 
-    found = suspects(production, began)
+    ranked = list_suspects(production, started_at)
 
-    assert [one.deployment.version for one in found] == ["v3", "v2", "v4"]
-    assert found[0].why == ("The issue began 3 min 40 s after v3 went live. It brought 1 flag and 1 migration.")
-    assert "only if that time is not exact" in found[2].why
+    assert [suspect.deployment.version for suspect in ranked] == ["v3", "v2", "v4"]
+    assert ranked[0].reason == ("The issue began 3 min 40 s after v3 went live. It brought 1 flag and 1 migration.")
+    assert "only if that time is not exact" in ranked[2].reason
 
 
 def test_a_release_that_went_live_again_since_is_still_the_suspect(production: Environment) -> None:
-    began = timezone.now() - timedelta(minutes=50)
+    started_at = timezone.now() - timedelta(minutes=50)
     good = DeploymentFactory(environment=production, version="v1", hours_ago=9)
-    bad = DeploymentFactory(environment=production, version="v2", deployed_at=began - timedelta(minutes=4))
-    lifecycle.went_live(production, good, by=SYSTEM, pinned=True)
-    lifecycle.went_live(production, bad, by=SYSTEM, pinned=False)
+    bad = DeploymentFactory(environment=production, version="v2", deployed_at=started_at - timedelta(minutes=4))
+    lifecycle.record_went_live(production, good, by=SYSTEM, pinned=True)
+    lifecycle.record_went_live(production, bad, by=SYSTEM, pinned=False)
 
-    assert [one.deployment.version for one in suspects(production, began)] == ["v2", "v1"]
+    assert [candidate.deployment.version for candidate in list_suspects(production, started_at)] == ["v2", "v1"]
 
 
 def test_the_last_release_is_a_suspect_however_old(production: Environment) -> None:
     old = DeploymentFactory(environment=production, hours_ago=24 * 90)
 
-    assert [one.deployment for one in suspects(production, timezone.now())] == [old]
+    assert [candidate.deployment for candidate in list_suspects(production, timezone.now())] == [old]
 
 
 def test_a_rollback_makes_its_target_the_live_one(production: Environment) -> None:
     old = DeploymentFactory(environment=production, hours_ago=9, good=True)
     DeploymentFactory(environment=production)
-    lifecycle.went_live(production, old, by=SYSTEM, pinned=True)
+    lifecycle.record_went_live(production, old, by=SYSTEM, pinned=True)
     production.refresh_from_db()
 
-    assert [one.because for one in known_good(production) if one.is_live] == ["It is what runs now."]
+    assert [candidate.rejection_reason for candidate in list_targets(production) if candidate.is_live] == [
+        "It is what runs now."
+    ]

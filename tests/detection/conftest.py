@@ -1,4 +1,4 @@
-"""The stage of signals: that of rollbacks, with a playbook whose trigger counts what users report."""
+"""Fixtures for signal tests: the rollback scenario, with a playbook triggered by user reports."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ import pytest
 from apps.detection import watches
 from apps.detection.models import Watch
 from apps.incidents import lifecycle
-from tests.rollbacks.conftest import ONLY_HOSTING, stage
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 
-__all__ = ["calm", "stage", "watch"]
+__all__ = ["calm_scenario", "scenario", "watch"]
 
-REPORTED = "triggers: [{text: Share links fail, signal: critical_reports, above: 1, within_minutes: 60}]\n"
-WATCHED = ONLY_HOSTING.replace("steps:", f"{REPORTED}steps:")
-
-
-@pytest.fixture
-def calm(stage: Any) -> Any:
-    """The same, while no incident is open."""
-    lifecycle.resolve(stage.incident, by=stage.rae)
-    return stage
+REPORTS_TRIGGER = "triggers: [{text: Share links fail, signal: critical_reports, above: 1, within_minutes: 60}]\n"
+WATCHED_PLAYBOOK = ONLY_HOSTING.replace("steps:", f"{REPORTS_TRIGGER}steps:")
 
 
 @pytest.fixture
-def watch(calm: Any) -> Watch:
-    """Rae lets the rollback be proposed by itself."""
-    playbook = calm.publish(WATCHED).playbook
-    return watches.begin(playbook, calm.environment, by=calm.rae, severity="P1")
+def calm_scenario(scenario: Any) -> Any:
+    """The rollback scenario with no open incident."""
+    lifecycle.resolve(scenario.incident, by=scenario.rae)
+    return scenario
+
+
+@pytest.fixture
+def watch(calm_scenario: Any) -> Watch:
+    """A watch, started by Rae, that proposes the rollback automatically."""
+    playbook = calm_scenario.publish(WATCHED_PLAYBOOK).playbook
+    return watches.start(playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1")

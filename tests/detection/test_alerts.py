@@ -1,4 +1,4 @@
-"""Alerts that come in: what each provider says, and what follows by the organisation's rules."""
+"""Incoming alerts: parsing of each provider's payload, and handling under the organisation's alert rules."""
 
 from __future__ import annotations
 
@@ -14,21 +14,24 @@ from apps.detection.models import Alarm, Alert
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Forbidden
+from apps.timeline.exceptions import ForbiddenError
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.test_hooks import post
-from tests.racing import racers
+from tests.providers.test_hooks import post_webhook
+from tests.racing import race_pool
 
 SECRET = "a-secret-of-my-own"
-GROUPED = {
+ALERTMANAGER_PAYLOAD = {
     "alerts": [
         {
-            "fingerprint": "f1", "status": "firing", "startsAt": "2026-08-18T03:00:00Z", "generatorURL": "https://p/g",
+            "fingerprint": "f1",
+            "status": "firing",
+            "startsAt": "2026-08-18T03:00:00Z",
+            "generatorURL": "https://p/g",
             "labels": {"alertname": "HighErrorRate", "severity": "critical"},
             "annotations": {"summary": "Too many requests fail"},
         },
@@ -36,23 +39,27 @@ GROUPED = {
         "nonsense",
         {"status": "firing"},
     ]
-}  # fmt: skip
-MONITOR = {"transition": "Triggered", "cycle": "77", "title": "Errors", "scope": "env:prod,service:portal"}
-PAGED = {
+}
+DATADOG_PAYLOAD = {"transition": "Triggered", "cycle": "77", "title": "Errors", "scope": "env:prod,service:portal"}
+PAGERDUTY_INCIDENT = {
     "id": "Q1", "title": "Down", "html_url": "https://x.pagerduty.com/incidents/Q1", "urgency": "high",
     "service": {"summary": "Portal"}, "priority": None,
 }  # fmt: skip
-NUMBER = {
-    "id": "5", "date_started": "2026-08-18T03:00:00Z",
+SENTRY_METRIC_ALERT = {
+    "id": "5",
+    "date_started": "2026-08-18T03:00:00Z",
     "alert_rule": {"name": "errors", "environment": "production", "projects": ["portal"]},
-}  # fmt: skip
-TOLD: dict[str, dict[str, Any]] = {
-    "alertmanager": GROUPED,
-    "datadog": MONITOR,
-    "pagerduty": {"event": {"event_type": "incident.triggered", "data": PAGED}},
-    "sentry": {"action": "critical", "data": {"description_title": "Critical: errors", "metric_alert": NUMBER}},
 }
-READ: dict[str, list[tuple[str, str, bool, str]]] = {
+PAYLOADS: dict[str, dict[str, Any]] = {
+    "alertmanager": ALERTMANAGER_PAYLOAD,
+    "datadog": DATADOG_PAYLOAD,
+    "pagerduty": {"event": {"event_type": "incident.triggered", "data": PAGERDUTY_INCIDENT}},
+    "sentry": {
+        "action": "critical",
+        "data": {"description_title": "Critical: errors", "metric_alert": SENTRY_METRIC_ALERT},
+    },
+}
+EXPECTED_ALERTS: dict[str, list[tuple[str, str, bool, str]]] = {
     "alertmanager": [
         ("f1", "Too many requests fail", True, "alertname=HighErrorRate severity=critical"),
         ("f2", "Slow", False, "alertname=Slow"),
@@ -65,36 +72,43 @@ READ: dict[str, list[tuple[str, str, bool, str]]] = {
 }
 
 
-@pytest.mark.parametrize("slug", TOLD)
-def test_every_provider_tells_its_alerts_in_one_shape(slug: str) -> None:
-    hook = provider(slug).hook
+@pytest.mark.parametrize("slug", PAYLOADS)
+def test_provider_payloads_are_normalised_to_alerts(slug: str) -> None:
+    hook = get_provider(slug).hook
     assert hook
-    read = [(one, " ".join(f"{name}={value}" for name, value in one.labels.items())) for one in hook.alerts(TOLD[slug])]
-    assert [(one.key, one.title, one.fires, labels) for one, labels in read] == READ[slug]
+    parsed_alerts = [
+        (alert, " ".join(f"{name}={value}" for name, value in alert.labels.items()))
+        for alert in hook.alerts(PAYLOADS[slug])
+    ]
+    assert [(alert.key, alert.title, alert.fires, labels) for alert, labels in parsed_alerts] == EXPECTED_ALERTS[slug]
 
 
 @pytest.mark.parametrize("slug", ["alertmanager", "grafana", "datadog", "pagerduty", "sentry", "github"])
-@pytest.mark.parametrize("told", [
+@pytest.mark.parametrize("payload", [
     {}, {"alerts": 7}, {"alerts": [None, {"labels": []}]}, {"event": []}, {"event": {"data": 1}}, {"data": "x"},
     {"data": {"metric_alert": {}}}, {"data": {"event": {"tags": [["a"], 3], "issue_id": []}}}, {"cycle": {}},
 ])  # fmt: skip
-def test_whatever_else_is_sent_is_no_alert(slug: str, told: dict[str, Any]) -> None:
-    hook = provider(slug).hook
+def test_malformed_payload_yields_no_alerts(slug: str, payload: dict[str, Any]) -> None:
+    hook = get_provider(slug).hook
     assert hook
-    assert list(hook.alerts(told)) == []
+    assert list(hook.alerts(payload)) == []
 
 
-def test_an_issue_of_sentry_begins_and_ends_as_one_alert_and_our_own_page_is_none() -> None:
-    sentry, pagerduty = provider("sentry").hook, provider("pagerduty").hook
+def test_sentry_issue_has_stable_key_and_portal_pages_are_ignored() -> None:
+    sentry, pagerduty = get_provider("sentry").hook, get_provider("pagerduty").hook
     assert sentry
     assert pagerduty
-    began = {"action": "triggered", "data": {"triggered_rule": "New", "event": {"issue_id": "9", "title": "KeyError"}}}
-    ended = {"action": "resolved", "data": {"issue": {"id": "9", "title": "KeyError"}}}
-    assert [(one.key, one.fires) for told in (began, ended) for one in sentry.alerts(told)] == [
-        ("issue:9", True), ("issue:9", False),
-    ]  # fmt: skip
-    ours = {"event_type": "incident.triggered", "data": {"id": "Q2", "incident_key": "rollback-portal-abc"}}
-    assert list(pagerduty.alerts({"event": ours})) == []
+    triggered = {
+        "action": "triggered",
+        "data": {"triggered_rule": "New", "event": {"issue_id": "9", "title": "KeyError"}},
+    }
+    resolved = {"action": "resolved", "data": {"issue": {"id": "9", "title": "KeyError"}}}
+    assert [(alert.key, alert.fires) for payload in (triggered, resolved) for alert in sentry.alerts(payload)] == [
+        ("issue:9", True),
+        ("issue:9", False),
+    ]
+    portal_page = {"event_type": "incident.triggered", "data": {"id": "Q2", "incident_key": "rollback-portal-abc"}}
+    assert list(pagerduty.alerts({"event": portal_page})) == []
 
 
 @pytest.fixture
@@ -105,122 +119,149 @@ def environment(db: None) -> Any:
 @pytest.fixture
 def source(environment: Any) -> Connection:
     """An Alertmanager of the organisation, and a rule that its critical alerts are a P1."""
-    made = ConnectionFactory(
-        organisation=environment.organisation, provider="alertmanager", name="Alerts", settings={},
+    connection = ConnectionFactory(
+        organisation=environment.organisation,
+        provider="alertmanager",
+        name="Alerts",
+        settings={},
         credentials={"webhook_secret": SECRET},
-    )  # fmt: skip
-    rule(environment, made, severity="critical")
-    return made
+    )
+    create_rule(environment, connection, severity="critical")
+    return connection
 
 
-def rule(environment: Any, connection: Connection | None, is_: str = "P1", **labels: str) -> Any:
-    return alert_rules.make_rule(
-        environment.organisation, by=SYSTEM, environment=environment, severity=is_, connection=connection, labels=labels
+def create_rule(environment: Any, connection: Connection | None, incident_severity: str = "P1", **labels: str) -> Any:
+    return alert_rules.create_rule(
+        environment.organisation,
+        by=SYSTEM,
+        environment=environment,
+        severity=incident_severity,
+        connection=connection,
+        labels=labels,
     )
 
 
-def tell(source: Connection, key: str = "f1", status: str = "firing", began: str = "03:00", **labels: str) -> int:
-    """Let Alertmanager tell one alert."""
-    one = {
-        "fingerprint": key, "status": status, "startsAt": f"2026-08-18T{began}:00Z",
-        "annotations": {"summary": "Much fails"}, "labels": {"severity": "critical", **labels},
-    }  # fmt: skip
-    body = json.dumps({"groupKey": key, "status": status, "alerts": [one]}).encode()
-    return post(f"/hooks/alertmanager/{source.pk}", body, {"Authorization": f"Bearer {SECRET}"}).status_code
+def post_alert(
+    source: Connection, key: str = "f1", status: str = "firing", start_time: str = "03:00", **labels: str
+) -> int:
+    """Post one alert to the Alertmanager webhook and return the status code."""
+    alert = {
+        "fingerprint": key,
+        "status": status,
+        "startsAt": f"2026-08-18T{start_time}:00Z",
+        "annotations": {"summary": "Much fails"},
+        "labels": {"severity": "critical", **labels},
+    }
+    body = json.dumps({"groupKey": key, "status": status, "alerts": [alert]}).encode()
+    return post_webhook(f"/hooks/alertmanager/{source.pk}", body, {"Authorization": f"Bearer {SECRET}"}).status_code
 
 
-def test_an_alert_declares_an_incident_and_others_join_it(environment: Any, source: Connection) -> None:
-    assert [tell(source), tell(source), tell(source, "f2", severity="warning"), tell(source, "f3")] == [200] * 4
+def test_first_alert_declares_incident_and_later_alerts_join_it(environment: Any, source: Connection) -> None:
+    assert [
+        post_alert(source),
+        post_alert(source),
+        post_alert(source, "f2", severity="warning"),
+        post_alert(source, "f3"),
+    ] == [200] * 4
     incident = Incident.objects.get()
     assert (incident.title, incident.severity, incident.environment) == ("Much fails", "P1", environment)
     assert incident.detected
     assert incident.declared_by is None
     assert set(Alert.objects.values_list("key", flat=True)) == {"f1", "f3"}
-    assert tell(source, status="resolved") == 200
+    assert post_alert(source, status="resolved") == 200
     incident.refresh_from_db()
     assert incident.state == "investigating", "only people say that all is well"
-    told = list(Event.objects.of_incident(incident.pk).order_by("seq").values_list("kind", flat=True))
-    assert told == ["incident.declared", "alarm.raised", "alert.told", "alert.told", "alert.ended"]
+    kinds = list(Event.objects.for_incident(incident.pk).order_by("seq").values_list("kind", flat=True))
+    assert kinds == ["incident.declared", "alarm.raised", "alert.told", "alert.told", "alert.ended"]
 
 
-def test_a_worse_alert_makes_its_incident_worse_and_one_after_the_end_is_a_new_one(
+def test_severer_alert_escalates_incident_and_alert_after_resolution_opens_new_one(
     environment: Any, source: Connection
 ) -> None:
     ida = PersonFactory(organisation=environment.organisation, roles=["incident-commander"])
-    rule(environment, source, "P0", team="payments")
-    tell(source)
-    tell(source, "f2", team="payments")
+    create_rule(environment, source, "P0", team="payments")
+    post_alert(source)
+    post_alert(source, "f2", team="payments")
     incident = Incident.objects.get()
     assert (incident.severity, Alarm.objects.get().severity) == ("P0", "P0")
     lifecycle.resolve(incident, by=ida)
-    tell(source, began="04:00")
+    post_alert(source, start_time="04:00")
     assert Incident.objects.count() == 1, "it began before somebody resolved it"
     assert Event.objects.filter(kind="alert.late", incident=incident).exists()
-    hear(source, "alertmanager", fires=True, minutes_ago=0)
+    receive_alert(source, "alertmanager", fires=True, minutes_ago=0)
     assert Incident.objects.count() == 2
 
 
-def hear(source: Connection, slug: str, *, fires: bool, minutes_ago: int) -> None:
-    """Let a provider tell the beginning or the end of one and the same alert."""
+def receive_alert(source: Connection, slug: str, *, fires: bool, minutes_ago: int) -> None:
+    """Deliver a provider's firing or resolved notification for the same alert."""
     at = timezone.now() - timedelta(minutes=minutes_ago)
-    when, status = at.isoformat(), "firing" if fires else "resolved"
+    timestamp, status = at.isoformat(), "firing" if fires else "resolved"
     grouped = {
-        "fingerprint": "f1", "status": status, "startsAt": when if fires else "", "endsAt": when,
+        "fingerprint": "f1",
+        "status": status,
+        "startsAt": timestamp if fires else "",
+        "endsAt": timestamp,
         "labels": {"severity": "critical"},
-    }  # fmt: skip
-    number = {"id": "5", "date_started": when, "date_closed": None if fires else when}
-    told: dict[str, dict[str, Any]] = {
+    }
+    metric_alert = {"id": "5", "date_started": timestamp, "date_closed": None if fires else timestamp}
+    payloads: dict[str, dict[str, Any]] = {
         "alertmanager": {"alerts": [grouped]},
         "grafana": {"alerts": [grouped]},
-        "datadog": MONITOR | {
-            "transition": "Triggered" if fires else "Recovered", "date": str(int(at.timestamp() * 1000)),
+        "datadog": DATADOG_PAYLOAD
+        | {
+            "transition": "Triggered" if fires else "Recovered",
+            "date": str(int(at.timestamp() * 1000)),
         },
         "pagerduty": {
             "event": {
-                "event_type": "incident.reopened" if fires else "incident.resolved", "occurred_at": when,
-                "data": PAGED | {"created_at": "2026-08-18T03:00:00Z"},
+                "event_type": "incident.reopened" if fires else "incident.resolved",
+                "occurred_at": timestamp,
+                "data": PAGERDUTY_INCIDENT | {"created_at": "2026-08-18T03:00:00Z"},
             }
         },
-        "sentry": {"action": "critical" if fires else "resolved", "data": {"metric_alert": number}},
-        "sentry issue": {"data": {"event": {"issue_id": "9", "datetime": when}}} if fires else {
-            "action": "resolved", "data": {"issue": {"id": "9", "lastSeen": when}},
+        "sentry": {"action": "critical" if fires else "resolved", "data": {"metric_alert": metric_alert}},
+        "sentry issue": {"data": {"event": {"issue_id": "9", "datetime": timestamp}}}
+        if fires
+        else {
+            "action": "resolved",
+            "data": {"issue": {"id": "9", "lastSeen": timestamp}},
         },
-    }  # fmt: skip
-    alerts.hear(None, connection=source, told=told[slug])
+    }
+    alerts.handle_webhook(None, connection=source, told=payloads[slug])
 
 
 @pytest.mark.parametrize("slug", ["alertmanager", "grafana", "datadog", "pagerduty", "sentry", "sentry issue"])
-def test_an_alert_is_judged_by_when_it_happened_and_not_by_when_it_was_told(environment: Any, slug: str) -> None:
+def test_alerts_are_ordered_by_event_time_not_delivery_time(environment: Any, slug: str) -> None:
     source = ConnectionFactory(organisation=environment.organisation)
     source.provider = slug.partition(" ")[0]
-    rule(environment, source)
-    hear(source, slug, fires=False, minutes_ago=5)
-    hear(source, slug, fires=True, minutes_ago=10)
+    create_rule(environment, source)
+    receive_alert(source, slug, fires=False, minutes_ago=5)
+    receive_alert(source, slug, fires=True, minutes_ago=10)
     assert not Incident.objects.exists(), "it was over before it was told"
     assert not Alarm.objects.exists()
-    hear(source, slug, fires=True, minutes_ago=2)
-    hear(source, slug, fires=False, minutes_ago=4)
+    receive_alert(source, slug, fires=True, minutes_ago=2)
+    receive_alert(source, slug, fires=False, minutes_ago=4)
     assert Alert.objects.get(incident=Incident.objects.get()).ended_at is None, "that end was of an earlier time"
 
 
-def test_without_a_rule_an_alert_means_nothing(environment: Any) -> None:
+def test_alert_without_matching_rule_is_ignored(environment: Any) -> None:
     other = ConnectionFactory(
         organisation=environment.organisation,
         provider="alertmanager",
         settings={},
         credentials={"webhook_secret": SECRET},
     )
-    assert tell(other) == 200
-    retired = rule(environment, other)
+    assert post_alert(other) == 200
+    retired = create_rule(environment, other)
     alert_rules.retire_rule(retired, by=SYSTEM)
-    assert tell(other, began="04:00") == 200
+    assert post_alert(other, start_time="04:00") == 200
     assert not Incident.objects.exists()
     assert not Alert.objects.exists()
-    with pytest.raises(Forbidden):
+    with pytest.raises(ForbiddenError):
         alert_rules.retire_rule(retired, by=PersonFactory(organisation=environment.organisation, roles=["stakeholder"]))
 
 
-def test_of_many_alerts_at_once_one_declares_the_incident(transactional_db: None) -> None:
+def test_concurrent_alerts_declare_one_incident(transactional_db: None) -> None:
     environment = EnvironmentFactory()
     source = ConnectionFactory(
         organisation=environment.organisation,
@@ -228,11 +269,14 @@ def test_of_many_alerts_at_once_one_declares_the_incident(transactional_db: None
         settings={},
         credentials={"webhook_secret": SECRET},
     )
-    rule(environment, source, severity="critical")
-    with racers(8) as crowd:
-        answers = crowd.together(
-            *(lambda key=f"f{number % 4}", at=number: tell(source, key, began=f"03:0{at}") for number in range(8))
+    create_rule(environment, source, severity="critical")
+    with race_pool(8) as pool:
+        outcomes = pool.run_simultaneously(
+            *(
+                lambda key=f"f{number % 4}", at=number: post_alert(source, key, start_time=f"03:0{at}")
+                for number in range(8)
+            )
         )
-    assert {answer.value for answer in answers} == {200}
+    assert {outcome.value for outcome in outcomes} == {200}
     assert Incident.objects.count() == 1
     assert Alert.objects.count() == 4

@@ -20,11 +20,11 @@ from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
-from tests.accounts.serving import serving
+from tests.accounts.live_server import run_server
 from tests.deployments.factories import EnvironmentFactory
-from tests.detection.test_alerts import SECRET, environment, rule, source
+from tests.detection.test_alerts import SECRET, create_rule, environment, source
 from tests.providers.factories import ConnectionFactory
-from tests.providers.test_hooks import post
+from tests.providers.test_hooks import post_webhook
 
 __all__ = ["environment", "source"]
 AUTHORIZATION = {"Authorization": f"Bearer {SECRET}"}
@@ -58,7 +58,7 @@ def encode(alerts: list[dict[str, Any]]) -> bytes:
 
 
 def send(source: Connection, alerts: list[dict[str, Any]]) -> HttpResponse:
-    return post(f"/hooks/{source.provider}/{source.pk}", encode(alerts), AUTHORIZATION)
+    return post_webhook(f"/hooks/{source.provider}/{source.pk}", encode(alerts), AUTHORIZATION)
 
 
 def notify(source: Connection, alerts: list[dict[str, Any]]) -> Counter[str]:
@@ -92,8 +92,8 @@ def test_late_alerts_add_one_entry(source: Connection) -> None:
 
 def test_each_environment_gets_one_incident_at_its_highest_severity(environment: Any, source: Connection) -> None:
     other = EnvironmentFactory(service=environment.service, name="europe")
-    rule(environment, source, "P0", team="payments")
-    rule(other, source, "P2", severity="critical", region="eu")
+    create_rule(environment, source, "P0", team="payments")
+    create_rule(other, source, "P2", severity="critical", region="eu")
     alerts = make_alerts(3) + make_alerts(3, start=3, team="payments") + make_alerts(3, start=6, region="eu")
     assert send(source, alerts + alerts[:1]).status_code == 200
     incidents = {
@@ -109,7 +109,7 @@ def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None,
     sender = ConnectionFactory(
         organisation=production.organisation, provider=provider, settings={}, credentials={"webhook_secret": SECRET}
     )
-    rule(production, sender)
+    create_rule(production, sender)
 
     def status_of(source_id: object, body: bytes, headers: dict[str, str]) -> int:
         client = HTTPConnection("127.0.0.1", port, timeout=120)
@@ -120,7 +120,7 @@ def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None,
             client.close()
 
     group, oversized = encode(make_alerts(5000)), b" " * (32 * MEGABYTE + 1)
-    with serving() as port:
+    with run_server() as port:
         assert status_of(sender.pk, group, AUTHORIZATION) == 200
         # The response must not reveal whether a connection exists.
         assert [status_of(source_id, group, {}) for source_id in (sender.pk, uuid4())] == [401, 401]

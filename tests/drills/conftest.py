@@ -1,4 +1,4 @@
-"""The stage of drills: a playbook that is practised every month, and somewhere to do it."""
+"""Fixtures for drill tests: a playbook drilled monthly and a staging environment."""
 
 from datetime import timedelta
 
@@ -9,11 +9,11 @@ from apps.deployments import lifecycle
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import SYSTEM
-from tests.incidents.factories import released
-from tests.incidents.stage import environment, ian, mallory, page, program, stella
+from tests.incidents.factories import create_live_deployment
+from tests.incidents.stage import api_client_for, browser_for, environment, ian, mallory, stella
 
-__all__ = ["environment", "ian", "mallory", "page", "program", "stella"]
-TEXT = """
+__all__ = ["api_client_for", "browser_for", "environment", "ian", "mallory", "stella"]
+PLAYBOOK_YAML = """
 version: 1
 slug: by-hand
 name: Back by hand
@@ -26,18 +26,18 @@ steps: [{name: Put it back, human: By hand., usual_seconds: 60}]
 
 @pytest.fixture
 def playbook(environment):
-    draft = playbooks.draft(environment.organisation, by=SYSTEM, content=TEXT)
+    draft = playbooks.create_draft(environment.organisation, by=SYSTEM, content=PLAYBOOK_YAML)
     playbooks.publish(draft, by=SYSTEM, comment="For the test")
-    found = Playbook.objects.select_related("published").get(slug="by-hand")
-    found.last_drilled_at = timezone.now() - timedelta(days=80)
-    found.save()
-    return found
+    drilled_playbook = Playbook.objects.select_related("published").get(slug="by-hand")
+    drilled_playbook.last_drilled_at = timezone.now() - timedelta(days=80)
+    drilled_playbook.save()
+    return drilled_playbook
 
 
 @pytest.fixture
 def staging(environment):
-    made = lifecycle.create_environment(environment.service, by=SYSTEM, name="staging", kind="staging")
-    released(made, "v1", 600, good=True)
-    released(made, "v2", 60)
-    made.refresh_from_db()
-    return made
+    staging_environment = lifecycle.create_environment(environment.service, by=SYSTEM, name="staging", kind="staging")
+    create_live_deployment(staging_environment, "v1", 600, good=True)
+    create_live_deployment(staging_environment, "v2", 60)
+    staging_environment.refresh_from_db()
+    return staging_environment

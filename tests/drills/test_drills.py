@@ -1,4 +1,4 @@
-"""Drills come by a playbook's own rhythm, run outside production only, are timed, and leave their lessons."""
+"""Drills follow the playbook's schedule, never run in production, are timed and record lessons learnt."""
 
 from __future__ import annotations
 
@@ -11,159 +11,165 @@ from apps.communications.models import Notice
 from apps.deployments import lifecycle as deployments
 from apps.drills import calendar_feed, lifecycle, reminders
 from apps.drills.models import Drill
-from apps.drills.step_times import runs_of
-from apps.drills.upcoming import coming
+from apps.drills.step_times import list_run_timings
+from apps.drills.upcoming import list_upcoming
 from apps.incidents.models import Incident
-from apps.incidents.next_step import promised
+from apps.incidents.next_step import list_due_items
 from apps.playbooks import lifecycle as playbooks
-from apps.playbooks.definition.drill_dates import following
+from apps.playbooks.definition.drill_dates import add_drill_interval
 from apps.rollbacks import proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Missing, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from tests.providers.factories import ConnectionFactory
 
 
 @pytest.mark.parametrize(
-    ("held", "every", "following_one"),
+    ("last_held", "interval_days", "expected"),
     [
         (date(2026, 8, 7), 31, date(2026, 9, 4)),  # every month: the first Friday
         (date(2026, 12, 18), 30, date(2027, 1, 1)),
         (date(2026, 1, 9), 90, date(2026, 4, 3)),  # every quarter
         (date(2026, 1, 9), 365, date(2027, 1, 1)),
-        (date(2026, 1, 9), 14, date(2026, 1, 23)),  # any other rhythm is counted in days
+        (date(2026, 1, 9), 14, date(2026, 1, 23)),  # other intervals count days
         (date(2026, 1, 9), 45, date(2026, 2, 23)),
     ],
 )
-def test_a_rhythm_of_months_falls_on_the_first_friday(held, every, following_one):
-    assert following(held, every) == following_one
+def test_monthly_intervals_fall_on_first_friday(last_held, interval_days, expected):
+    assert add_drill_interval(last_held, interval_days) == expected
 
 
-def test_the_calendar_follows_the_playbooks_until_somebody_plans(playbook, ian):
-    (one,) = coming(playbook.organisation)
-    assert one.late(timezone.localdate())
+def test_calendar_uses_playbook_interval_until_drill_is_planned(playbook, ian):
+    (upcoming,) = list_upcoming(playbook.organisation)
+    assert upcoming.is_overdue(timezone.localdate())
     day = timezone.localdate() + timedelta(days=3)
     lifecycle.plan(playbook, by=ian, day=timezone.localdate())
     lifecycle.plan(playbook, by=ian, day=day, leader=ian)
-    (one,) = coming(playbook.organisation)
-    assert (one.day, one.leader, Drill.objects.count()) == (day, ian, 1)
-    assert [promise.title for promise in promised(playbook.organisation_id)] == ["Drill: Back by hand"]
-    with pytest.raises(Unacceptable):
+    (upcoming,) = list_upcoming(playbook.organisation)
+    assert (upcoming.day, upcoming.leader, Drill.objects.count()) == (day, ian, 1)
+    assert [deadline.title for deadline in list_due_items(playbook.organisation_id)] == ["Drill: Back by hand"]
+    with pytest.raises(InvalidInputError):
         lifecycle.plan(playbook, by=ian, day=timezone.localdate() - timedelta(days=1))
 
 
-def test_it_never_runs_in_production(playbook, environment, staging, ian):
-    with pytest.raises(Refused, match="in production"):
+def test_drill_never_runs_in_production(playbook, environment, staging, ian):
+    with pytest.raises(ApplicationError, match="in production"):
         lifecycle.start(playbook, by=ian, environment=environment)
     drill = lifecycle.start(playbook, by=ian, environment=staging)
-    with pytest.raises(Refused, match="only for practice"):
+    with pytest.raises(ApplicationError, match="only for practice"):
         propose(drill.incident, playbook, ian, environment)
-    with pytest.raises(Refused, match="under way"):
+    with pytest.raises(ApplicationError, match="under way"):
         lifecycle.start(playbook, by=ian, environment=staging)
 
 
-def test_it_begins_nowhere_from_where_it_would_reach_production(environment, staging, ian, outside):
+def test_drill_is_rejected_if_connection_reaches_production(environment, staging, ian, provider_simulators):
     team = environment.organisation
-    hosting, own = (
+    hosting, practice_hosting = (
         ConnectionFactory(organisation=team, name=name, settings={"project_id": project})
         for name, project in (("Vercel", "prj_1"), ("Vercel for practice", "prj_2"))
     )
-    chat = ConnectionFactory(organisation=team, simulators=outside, provider="slack", name="Slack")
-    for place in (environment, staging):
-        deployments.change_environment(place, by=SYSTEM, connections={"hosting": hosting, "chat": chat})
-    back = published("back", 'use: hosting.rollback, with: {deployment: "{target.reference}"}', environment)
-    with pytest.raises(Refused, match=r"“Vercel”.*would change production"):
-        lifecycle.start(back, by=ian, environment=staging)
-    deployments.change_environment(staging, by=SYSTEM, connections={"hosting": own})
-    assert lifecycle.start(back, by=ian, environment=staging).state == "under_way"
+    chat = ConnectionFactory(organisation=team, simulators=provider_simulators, provider="slack", name="Slack")
+    for target_environment in (environment, staging):
+        deployments.change_environment(target_environment, by=SYSTEM, connections={"hosting": hosting, "chat": chat})
+    rollback_playbook = publish_playbook(
+        "back", 'use: hosting.rollback, with: {deployment: "{target.reference}"}', environment
+    )
+    with pytest.raises(ApplicationError, match=r"“Vercel”.*would change production"):
+        lifecycle.start(rollback_playbook, by=ian, environment=staging)
+    deployments.change_environment(staging, by=SYSTEM, connections={"hosting": practice_hosting})
+    assert lifecycle.start(rollback_playbook, by=ian, environment=staging).state == "under_way"
 
 
-def published(slug, step, environment):
+def publish_playbook(slug, step, environment):
     text = f"version: 1\nslug: {slug}\nname: {slug}\nsteps:\n  - {{name: Do it, {step}}}\n"
     text += "  - {name: Tell them, use: chat.post, with: {text: Done}}\n  - {name: Look, check: {path: /}}\n"
-    draft = playbooks.draft(environment.organisation, by=SYSTEM, content=text)
+    draft = playbooks.create_draft(environment.organisation, by=SYSTEM, content=text)
     return playbooks.publish(draft, by=SYSTEM, comment="For the test").playbook
 
 
 def propose(incident, playbook, person, environment):
     target = environment.deployments.filter(version="v1").first()
-    wish, draft = proposals.prepare(
+    proposal_input, draft = proposals.prepare(
         incident, by=person, revision=playbook.published, target=target, inputs={}, environment=environment
     )
-    return proposals.propose(wish, draft)
+    return proposals.propose(proposal_input, draft)
 
 
 @pytest.mark.django_db(transaction=True)
-def test_every_step_is_timed_and_the_lessons_stay(playbook, staging, ian):
+def test_steps_are_timed_and_closing_schedules_next_drill(playbook, staging, ian):
     drill = lifecycle.start(playbook, by=ian, environment=staging)
     run = propose(drill.incident, playbook, ian, staging)
     loop.advance(run.pk)
-    with pytest.raises(Refused, match="under way"):
+    with pytest.raises(ApplicationError, match="under way"):
         lifecycle.close(drill, by=ian, outcome="worked", lessons="None")
-    requests.ask_to_adopt(run, 1, by=ian, reason="Done", evidence="Seen")
+    requests.request_adoption(run, 1, by=ian, reason="Done", evidence="Seen")
     loop.advance(run.pk)
-    (timed,) = runs_of(drill.incident)
+    (timed,) = list_run_timings(drill.incident)
     assert timed.expected == timedelta(seconds=60)
-    assert timed.steps[0].took is not None
+    assert timed.steps[0].actual is not None
     lifecycle.close(drill, by=ian, outcome="trouble", lessons="Nobody knew the password.")
     drill.refresh_from_db()
     assert (drill.state, Incident.objects.get(pk=drill.incident_id).state) == ("held", "resolved")
-    (next_one,) = coming(playbook.organisation)
-    assert next_one.day > timezone.localdate()
+    (next_drill,) = list_upcoming(playbook.organisation)
+    assert next_drill.day > timezone.localdate()
 
 
-def test_the_chat_is_reminded_once_of_what_is_near_and_once_of_what_was_missed(playbook, environment, ian, outside):
-    chat = ConnectionFactory(organisation=playbook.organisation, simulators=outside, provider="slack", name="Slack")
+def test_chat_is_reminded_once_of_upcoming_and_missed_drills(playbook, environment, ian, provider_simulators):
+    chat = ConnectionFactory(
+        organisation=playbook.organisation, simulators=provider_simulators, provider="slack", name="Slack"
+    )
     deployments.change_environment(environment, by=SYSTEM, connections={"chat": chat})
     playbook.last_drilled_at = timezone.now() - timedelta(days=40)
     playbook.save()
-    assert (reminders.remind(), reminders.remind()) == (1, 0)
+    assert (reminders.send_reminders(), reminders.send_reminders()) == (1, 0)
     assert "and was not" in Notice.objects.get().text
     lifecycle.plan(playbook, by=ian, day=timezone.localdate() + timedelta(days=2), leader=ian)
-    assert reminders.remind() == 1
+    assert reminders.send_reminders() == 1
     assert f"{ian.name} leads" in Notice.objects.latest("created_at").text
 
 
-def test_a_calendar_program_reads_it_until_the_address_is_revoked(playbook, ian, client):
+def test_calendar_feed_works_until_revoked(playbook, ian, client):
     lifecycle.plan(playbook, by=ian, day=timezone.localdate() + timedelta(days=2), leader=ian)
-    made = calendar_feed.share(by=ian, name="Phone")
-    address = calendar_feed.address_of(made).partition("/drills")[2]
-    answer = client.get(f"/drills{address}")
-    lines = answer.content.decode().split("\r\n")
-    assert answer["Content-Type"].startswith("text/calendar")
+    feed = calendar_feed.create(by=ian, name="Phone")
+    feed_path = calendar_feed.build_url(feed).partition("/drills")[2]
+    response = client.get(f"/drills{feed_path}")
+    lines = response.content.decode().split("\r\n")
+    assert response["Content-Type"].startswith("text/calendar")
     assert (lines[0], lines[-2]) == ("BEGIN:VCALENDAR", "END:VCALENDAR")
     assert lines.count("SUMMARY:Drill: Back by hand") >= 11
     assert max(len(line.encode()) for line in lines) <= 75
-    calendar_feed.revoke(made, by=ian)
-    assert client.get(f"/drills{address}").status_code == 404
-    with pytest.raises(Missing):
-        calendar_feed.followed(f"x{address}")
+    calendar_feed.revoke(feed, by=ian)
+    assert client.get(f"/drills{feed_path}").status_code == 404
+    with pytest.raises(NotFoundError):
+        calendar_feed.get_by_token(f"x{feed_path}")
 
 
-def test_the_pages_lead_from_the_calendar_to_the_lessons(page, ian, stella, playbook, staging):
-    browser = page(ian)
+def test_drill_is_started_and_closed_through_pages(browser_for, ian, stella, playbook, staging):
+    browser = browser_for(ian)
     assert "Overdue" in browser.get("/drills/").content.decode()
     assert "staging" in browser.get("/drills/of/by-hand/").content.decode()
-    begun = browser.post("/drills/of/by-hand/start/", {"environment": staging.pk})
-    assert "Put it back" in browser.get(begun.url).content.decode()
+    response = browser.post("/drills/of/by-hand/start/", {"environment": staging.pk})
+    assert "Put it back" in browser.get(response.url).content.decode()
     drill = Drill.objects.get()
     assert browser.post(f"{drill.get_absolute_url()}outcome/", {"outcome": "worked"}).status_code == 422
     browser.post(f"{drill.get_absolute_url()}outcome/", {"outcome": "worked", "lessons": "Keep the key at hand."})
     assert "Keep the key at hand." in browser.get("/drills/").content.decode()
-    assert page(stella).get("/drills/").status_code == 403
+    assert browser_for(stella).get("/drills/").status_code == 403
 
 
-def test_programs_plan_and_begin_by_the_same_rules(program, ian, playbook, environment, staging):
+def test_api_plans_starts_and_cancels_drills(api_client_for, ian, playbook, environment, staging):
     day = str(timezone.localdate())
-    made = program(ian).post("/drills", {"playbook": "by-hand", "day": day, "leader": str(ian.pk)})
-    assert (made.status_code, made.json()["leader"]["name"]) == (201, ian.name)
-    assert program(ian).get("/drills/coming").json()["items"][0]["drill"] == made.json()["id"]
-    place = {"playbook": "by-hand", "environment": str(environment.pk)}
-    assert program(ian).post("/drills/practice", place).status_code == 409
-    begun = program(ian).post("/drills/practice", {**place, "environment": str(staging.pk)}).json()
-    assert program(ian).get(f"/drills/{begun['id']}").json()["runs"] == []
-    off = program(ian).post(f"/drills/{begun['id']}/cancellation", {"reason": "A real incident"})
-    assert off.json()["state"] == "called_off"
-    url = program(ian).post("/drill-calendars", {"name": "Phone"}).json()["url"]
+    response = api_client_for(ian).post("/drills", {"playbook": "by-hand", "day": day, "leader": str(ian.pk)})
+    assert (response.status_code, response.json()["leader"]["name"]) == (201, ian.name)
+    assert api_client_for(ian).get("/drills/coming").json()["items"][0]["drill"] == response.json()["id"]
+    payload = {"playbook": "by-hand", "environment": str(environment.pk)}
+    assert api_client_for(ian).post("/drills/practice", payload).status_code == 409
+    drill_json = api_client_for(ian).post("/drills/practice", {**payload, "environment": str(staging.pk)}).json()
+    assert api_client_for(ian).get(f"/drills/{drill_json['id']}").json()["runs"] == []
+    cancel_response = api_client_for(ian).post(
+        f"/drills/{drill_json['id']}/cancellation", {"reason": "A real incident"}
+    )
+    assert cancel_response.json()["state"] == "called_off"
+    url = api_client_for(ian).post("/drill-calendars", {"name": "Phone"}).json()["url"]
     assert url.endswith(".ics")

@@ -1,7 +1,7 @@
-"""`python -m tests.faults --executions N --seed S`: run a fault campaign and say what came of it.
+"""`python -m tests.faults --executions N --seed S`: run a fault campaign and report the results.
 
-Many executions are run in rounds, each on servers of its own: an incident with a hundred rollbacks is nobody's, and
-makes every look at it slow.
+Large campaigns are split into rounds, each with fresh servers: an incident with a hundred rollbacks is unrealistic and
+slows every query on it.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from rollback_portal.instance.terminal import Trouble
-from tests.faults.campaign import Wish, run
-from tests.faults.telling import report
+from rollback_portal.instance.terminal import LauncherError
+from tests.faults.campaign import CampaignConfig, run_campaign
+from tests.faults.reporting import format_report
 
-ROUND = 500  # executions
+EXECUTIONS_PER_ROUND = 500
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -34,48 +34,56 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--faults-per-second", type=float, default=0.5, help="of processes, servers and lines (0.5)")
 
 
-def perform(options: argparse.Namespace) -> int:
+def run_command(options: argparse.Namespace) -> int:
     """Run the campaign that the options describe; returns the exit code: 1 after a violation."""
     seed = options.seed if options.seed is not None else secrets.randbelow(10**9)
-    _say(f"seed {seed}")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # stopped is stopped: everything is cleared away
-    ends_at, done, broken = time.monotonic() + options.minutes * 60, 0, 0
+    _print_line(f"seed {seed}")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up on SIGTERM too
+    ends_at, execution_count, violation_count = time.monotonic() + options.minutes * 60, 0, 0
     try:
-        for wish in _rounds(options, seed):
+        for config in _iter_rounds(options, seed):
             minutes = (ends_at - time.monotonic()) / 60
             if minutes <= 0:
                 break
-            outcome = run(replace(wish, minutes=minutes), _say)
-            done, broken = done + outcome.tally.executions, broken + len(outcome.verdict["violations"])
-            for line in report(outcome):
-                _say(line)
-    except Trouble as trouble:
-        print(f"faults: {trouble}", file=sys.stderr)
+            outcome = run_campaign(replace(config, minutes=minutes), _print_line)
+            execution_count, violation_count = (
+                execution_count + outcome.tally.executions,
+                violation_count + len(outcome.verdict["violations"]),
+            )
+            for line in format_report(outcome):
+                _print_line(line)
+    except LauncherError as error:
+        print(f"faults: {error}", file=sys.stderr)
         return 2
     except KeyboardInterrupt:
         print("faults: stopped; nothing is left running.", file=sys.stderr)
         return 130
-    _say(f"{done} of {options.executions} executions, {broken} violations")
-    return 1 if broken or not done else 0
+    _print_line(f"{execution_count} of {options.executions} executions, {violation_count} violations")
+    return 1 if violation_count or not execution_count else 0
 
 
-def _rounds(options: argparse.Namespace, seed: int) -> Iterator[Wish]:
-    """Yield what to run, one round after the other. The first has the seed itself, each later one the next number."""
+def _iter_rounds(options: argparse.Namespace, seed: int) -> Iterator[CampaignConfig]:
+    """Yield the configuration of each round. The first uses `seed`, and each later round increments it."""
     keep = Path(os.environ.get("PORTAL_CALLED_FROM", "."), options.keep).resolve() if options.keep else None
-    starts = range(0, options.executions, ROUND)
+    starts = range(0, options.executions, EXECUTIONS_PER_ROUND)
     for number, start in enumerate(starts):
         folder = keep / f"round-{number + 1}" if keep and len(starts) > 1 else keep
-        yield Wish(
-            min(ROUND, options.executions - start), seed + number, options.minutes, folder,
-            slots=options.environments, per_second=options.faults_per_second, production=options.production,
-        )  # fmt: skip
+        yield CampaignConfig(
+            min(EXECUTIONS_PER_ROUND, options.executions - start),
+            seed + number,
+            options.minutes,
+            folder,
+            slots=options.environments,
+            per_second=options.faults_per_second,
+            production=options.production,
+        )
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="faults", description=__doc__)
     add_arguments(parser)
-    sys.exit(perform(parser.parse_args()))
+    sys.exit(run_command(parser.parse_args()))

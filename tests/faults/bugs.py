@@ -1,7 +1,7 @@
-"""Sixteen bugs that an engine like this one might have, each switched on for the time of a block.
+"""Sixteen plausible engine bugs, each seeded for the duration of a `with` block.
 
-They show that the checker has teeth. Where two walls hold the same promise, a bug takes both down: with one of them
-standing nothing can go wrong, and nothing would be tried.
+They prove that the checker detects violations. Where two safeguards enforce the same invariant, a bug disables both,
+because either one alone would prevent the violation.
 """
 
 from __future__ import annotations
@@ -30,65 +30,70 @@ from apps.rollbacks.engine import (
     scheduler,
 )
 from apps.rollbacks.lease import lease
-from apps.rollbacks.lease.leased_run import HeldRun
-from apps.rollbacks.states import ACTIVE, AttemptState
+from apps.rollbacks.lease.leased_run import LeasedRun
+from apps.rollbacks.states import ACTIVE_STATES, AttemptState
 from apps.timeline import audit_log
 from apps.timeline.audit import batch
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.contract import Observation, Seen
-from tests.faults.surgery import replaced, rewritten, without_constraint, without_index, without_trigger
+from rollback_portal.sdk.contract import Observation, ObservedState
+from tests.faults.patching import (
+    replace_attribute,
+    rewrite_sql_function,
+    without_constraint,
+    without_index,
+    without_trigger,
+)
 
-Switch = Callable[[], AbstractContextManager[None]]
+Patch = Callable[[], AbstractContextManager[None]]
 
 
 @dataclass(frozen=True)
 class Bug:
-    """`database` is switched on once for all processes, `process` in each; `caught_by` must see it."""
+    """`database` patches apply once, `process` patches in every process; the `caught_by` checks must fail."""
 
     number: int
     name: str
     caught_by: frozenset[str]
-    process: tuple[Switch, ...] = ()
-    database: tuple[Switch, ...] = ()
+    process: tuple[Patch, ...] = ()
+    database: tuple[Patch, ...] = ()
 
 
 BUGS: dict[str, Bug] = {}
-BUG = "SEEDED_BUG"
+BUG_ENV_VAR = "SEEDED_BUG"
 
 
 @contextmanager
-def seeded(name: str) -> Iterator[None]:
+def seed_bug(name: str) -> Iterator[None]:
     """Switch a bug on in the database and in this process, and off again."""
     with ExitStack() as stack:
-        for switch in (*BUGS[name].database, *BUGS[name].process):
-            stack.enter_context(switch())
+        for patch in (*BUGS[name].database, *BUGS[name].process):
+            stack.enter_context(patch())
         yield
 
 
 def seed_from_environment() -> None:
     """Switch on the process part of the bug that the environment names, for the life of this process."""
-    if name := os.environ.get(BUG):
-        for switch in BUGS[name].process:
-            switch().__enter__()
+    if name := os.environ.get(BUG_ENV_VAR):
+        for patch in BUGS[name].process:
+            patch().__enter__()
 
 
-def bug(number: int, name: str, *caught_by: str, process: Any = (), database: Any = ()) -> None:
-    """Register a bug."""
+def register_bug(number: int, name: str, *caught_by: str, process: Any = (), database: Any = ()) -> None:
     BUGS[name] = Bug(number, name, frozenset(caught_by), tuple(process), tuple(database))
 
 
-def swap(owner: Any, name: str, value: Any) -> Switch:
-    """Return the switch that puts `value` in the place of an attribute."""
-    return lambda: replaced(owner, name, value)
+def patch_attribute(owner: Any, name: str, value: Any) -> Patch:
+    """Return a patch that replaces an attribute with `value`."""
+    return lambda: replace_attribute(owner, name, value)
 
 
-def around(owner: Any, name: str, wrap: Callable[[Callable[..., Any]], Callable[..., Any]]) -> Switch:
-    """Return the switch that puts a wrapper around whatever the attribute is when it is switched on."""
-    return lambda: replaced(owner, name, wrap(getattr(owner, name)))
+def wrap_attribute(owner: Any, name: str, wrap: Callable[[Callable[..., Any]], Callable[..., Any]]) -> Patch:
+    """Return a patch that wraps the attribute's value at the time the patch is applied."""
+    return lambda: replace_attribute(owner, name, wrap(getattr(owner, name)))
 
 
-def _acquire_without_counting(rollback_id: UUID) -> lease.Lease | None:
+def _acquire_without_fence_increment(rollback_id: UUID) -> lease.Lease | None:
     with connection.cursor() as cursor:
         cursor.execute(
             """UPDATE rollbacks_rollback SET lease_owner = %s, lease_epoch = %s,
@@ -96,177 +101,225 @@ def _acquire_without_counting(rollback_id: UUID) -> lease.Lease | None:
                 WHERE id = %s AND state = ANY(%s)
                   AND (lease_expires_at IS NULL OR lease_expires_at < clock_timestamp())
             RETURNING organisation_id, fence""",
-            [lease.owner(), lease.SCHEMA_EPOCH, settings.ENGINE_LEASE_SECONDS, rollback_id, sorted(ACTIVE)],
+            [
+                lease.get_owner_id(),
+                lease.SCHEMA_EPOCH,
+                settings.ENGINE_LEASE_SECONDS,
+                rollback_id,
+                sorted(ACTIVE_STATES),
+            ],
         )
         row = cursor.fetchone()
-    return lease.Lease(rollback_id, row[0], row[1], lease.owner()) if row else None
+    return lease.Lease(rollback_id, row[0], row[1], lease.get_owner_id()) if row else None
 
 
-def _write_whatever_is_known(held: HeldRun, deed: Callable[..., Any], **_: Any) -> Any:
-    with held.fenced() as run:
-        return deed(run)
+def _write_unconditionally(leased_run: LeasedRun, action: Callable[..., Any], **_: Any) -> Any:
+    with leased_run.fenced() as run:
+        return action(run)
 
 
-bug(
-    1, "no-fence", "V10",
+register_bug(
+    1,
+    "no-fence",
+    "V10",
     process=[
-        swap(loop, "acquire", _acquire_without_counting), swap(lease, "acquire", _acquire_without_counting),
-        swap(HeldRun, "write", _write_whatever_is_known),
+        patch_attribute(loop, "acquire", _acquire_without_fence_increment),
+        patch_attribute(lease, "acquire", _acquire_without_fence_increment),
+        patch_attribute(LeasedRun, "write", _write_unconditionally),
     ],
     database=[
         lambda: without_trigger("rollbacks_attempt", "fence_outcome"),
         lambda: without_constraint("rollbacks_logline", "one_log_line_per_number"),
     ],
-)  # fmt: skip
-bug(
-    2, "two-open-attempts", "V1",
+)
+register_bug(
+    2,
+    "two-open-attempts",
+    "V1",
     database=[
         lambda: without_index("rollbacks_attempt", "one_open_attempt"),
         lambda: without_constraint("rollbacks_attempt", "one_attempt_per_number"),
         lambda: without_constraint("rollbacks_logline", "one_log_line_per_number"),
     ],
-)  # fmt: skip
-bug(3, "two-effects", "V1", database=[lambda: without_index("rollbacks_attempt", "one_effect")])
+)
+register_bug(3, "two-effects", "V1", database=[lambda: without_index("rollbacks_attempt", "one_effect")])
 
 
-def _unlooked(*_: Any) -> Observation:
-    return Observation(Seen.OTHER, "Nobody has looked.")
+def _skip_observation(*_: Any) -> Observation:
+    return Observation(ObservedState.OTHER, "Nobody has looked.")
 
 
-def _not_applied(*_: Any) -> reconciler.Verdict:
-    return reconciler.Verdict(AttemptState.RECONCILED_NOT_APPLIED, "No answer came, so it is sent again.", again=True)
+def _assume_not_applied(*_: Any) -> reconciler.ReconcileVerdict:
+    return reconciler.ReconcileVerdict(
+        AttemptState.RECONCILED_NOT_APPLIED, "No answer came, so it is sent again.", retryable=True
+    )
 
 
-bug(
-    4, "retry-without-looking", "V1", "V10",
-    process=[swap(reconciler, "judge", _not_applied), swap(attempts, "observe", _unlooked)],
-)  # fmt: skip
+register_bug(
+    4,
+    "retry-without-looking",
+    "V1",
+    "V10",
+    process=[
+        patch_attribute(reconciler, "evaluate_observations", _assume_not_applied),
+        patch_attribute(attempts, "observe", _skip_observation),
+    ],
+)
 
 
 def _call_before_commit(attempt_once: Callable[..., None]) -> Callable[..., None]:
-    def inside(*given: Any, **named: Any) -> None:
+    def wrapper(*args: Any, **kwargs: Any) -> None:
         with transaction.atomic():
-            attempt_once(*given, **named)
+            attempt_once(*args, **kwargs)
 
-    return inside
-
-
-bug(5, "call-before-intent", "V2", process=[around(attempts, "attempt_once", _call_before_commit)])
-
-LATER = ThreadPoolExecutor(1, thread_name_prefix="answered-already")
-PROMISED: list[Future[Any]] = []
+    return wrapper
 
 
-def _answer_first(deed: Callable[..., Any], answer: Any = True) -> Callable[..., Any]:
-    def done(*given: Any, **named: Any) -> None:
+register_bug(5, "call-before-intent", "V2", process=[wrap_attribute(attempts, "send_attempt", _call_before_commit)])
+
+DEFERRED_EXECUTOR = ThreadPoolExecutor(1, thread_name_prefix="answered-already")
+DEFERRED_WRITES: list[Future[Any]] = []
+
+
+def _respond_before_commit(action: Callable[..., Any], answer: Any = True) -> Callable[..., Any]:
+    def run_deferred(*args: Any, **kwargs: Any) -> None:
         try:
-            deed(*given, **named)
+            action(*args, **kwargs)
         finally:
             connections.close_all()
 
-    def promised(*given: Any, **named: Any) -> Any:
-        PROMISED.append(LATER.submit(done, *given, **named))
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        DEFERRED_WRITES.append(DEFERRED_EXECUTOR.submit(run_deferred, *args, **kwargs))
         return answer
 
-    return promised
+    return wrapper
 
 
-bug(
-    6, "answer-before-commit", "V9",
+register_bug(
+    6,
+    "answer-before-commit",
+    "V9",
     process=[
-        around(webhooks, "receive", partial(_answer_first, answer=webhooks.Taken(new=True))),
-        around(lifecycle, "vote", _answer_first),
+        wrap_attribute(
+            webhooks, "receive", partial(_respond_before_commit, answer=webhooks.DeliveryResult(is_new=True))
+        ),
+        wrap_attribute(lifecycle, "vote", _respond_before_commit),
     ],
-)  # fmt: skip
-bug(
-    7, "gate-ignores-freeze", "V4",
-    database=[lambda: rewritten("gate_intent", ("IF stopped IS DISTINCT FROM false THEN", "IF false THEN"))],
-)  # fmt: skip
-bug(
-    8, "votes-without-content", "V3",
+)
+register_bug(
+    7,
+    "gate-ignores-freeze",
+    "V4",
+    database=[lambda: rewrite_sql_function("gate_intent", ("IF stopped IS DISTINCT FROM false THEN", "IF false THEN"))],
+)
+register_bug(
+    8,
+    "votes-without-content",
+    "V3",
     database=[
-        lambda: rewritten(
+        lambda: rewrite_sql_function(
             "consume_votes", (r" OR q\.content_hash <> content", ""), (r" AND v\.content_hash = content", "")
         ),
         lambda: without_constraint("rollbacks_rollback", "a_rollback_is_asked_by_its_plan"),
     ],
-)  # fmt: skip
-bug(
-    9, "expired-votes-count", "V3",
+)
+register_bug(
+    9,
+    "expired-votes-count",
+    "V3",
     database=[
-        lambda: rewritten(
+        lambda: rewrite_sql_function(
             "consume_votes", (r"[\w()]+ >= q\.expires_at", "false"), (r" AND v\.expires_at > [\w()]+", "")
         )
     ],
-)  # fmt: skip
+)
 
 
-def _three_tries(exchange: Callable[..., Any]) -> Callable[..., Any]:
-    def tried(*given: Any) -> Any:
+def _add_http_retries(exchange: Callable[..., Any]) -> Callable[..., Any]:
+    def wrapper(*args: Any) -> Any:
         for _ in range(3):
             try:
-                return exchange(*given)
+                return exchange(*args)
             except httpx.HTTPError:
                 continue
-        return exchange(*given)
+        return exchange(*args)
 
-    return tried
-
-
-bug(10, "http-retries", "V1", "V15", process=[around(http_client, "_exchange", _three_tries)])
+    return wrapper
 
 
-def _first_look(judge: Callable[..., reconciler.Verdict]) -> Callable[..., reconciler.Verdict]:
-    return lambda *given: judge(*given) if judge(*given).state else _not_applied()
+register_bug(
+    10, "http-retries", "V1", "V15", process=[wrap_attribute(http_client, "_perform_request", _add_http_retries)]
+)
 
 
-bug(11, "one-look", "V10", process=[around(reconciler, "judge", _first_look)])
+def _trust_first_observation(
+    judge: Callable[..., reconciler.ReconcileVerdict],
+) -> Callable[..., reconciler.ReconcileVerdict]:
+    return lambda *args: judge(*args) if judge(*args).state else _assume_not_applied()
 
 
-def _write_later(event: Any, *, last: bool) -> None:
+register_bug(
+    11, "one-look", "V10", process=[wrap_attribute(reconciler, "evaluate_observations", _trust_first_observation)]
+)
+
+
+def _write_after_commit(event: Any, *, last: bool) -> None:
     transaction.on_commit(lambda: event.save(force_insert=True))
 
 
-bug(
-    12, "record-after-commit", "V10",
-    process=[swap(audit_log, "batch", SimpleNamespace(**{**vars(batch), "insert": _write_later}))],
-    database=[lambda: rewritten("demand_event", ("IF EXISTS", "IF true OR EXISTS"))],
-)  # fmt: skip
+register_bug(
+    12,
+    "record-after-commit",
+    "V10",
+    process=[patch_attribute(audit_log, "batch", SimpleNamespace(**{**vars(batch), "insert": _write_after_commit}))],
+    database=[lambda: rewrite_sql_function("demand_event", ("IF EXISTS", "IF true OR EXISTS"))],
+)
 
 
-def _rolled_back(*_: Any) -> None:
+def _assume_rolled_back(*_: Any) -> None:
     connection.close()
-    raise attempts.Gone
+    raise attempts.RunStateChangedError
 
 
 def _refuse_on_error(vote: Callable[..., Any]) -> Callable[..., Any]:
-    def sure(*given: Any, **named: Any) -> Any:
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
         try:
-            return vote(*given, **named)
+            return vote(*args, **kwargs)
         except DatabaseError:
-            raise Refused("The database was not reached. Nothing was approved.") from None
+            raise ApplicationError("The database was not reached. Nothing was approved.") from None
 
-    return sure
-
-
-bug(
-    13, "commit-error-is-rollback", "V9",
-    process=[swap(attempts, "_ask_whether_committed", _rolled_back), around(lifecycle, "vote", _refuse_on_error)],
-)  # fmt: skip
+    return wrapper
 
 
-def _for_ever(self: lease.Heartbeat, seconds: float) -> None:
+register_bug(
+    13,
+    "commit-error-is-rollback",
+    "V9",
+    process=[
+        patch_attribute(attempts, "_require_committed", _assume_rolled_back),
+        wrap_attribute(lifecycle, "vote", _refuse_on_error),
+    ],
+)
+
+
+def _disable_deadline(self: lease.Heartbeat, seconds: float) -> None:
     self.deadline = math.inf
 
 
-bug(14, "heartbeat-without-progress", "V8", process=[swap(lease.Heartbeat, "phase", _for_ever)])
-bug(
-    15, "steps-ask-nobody", "V17",
-    process=[swap(scheduler, "_beginning", lambda step: scheduler.Begin(step.position))],
-    database=[lambda: rewritten("demand_agreement", (r"\nBEGIN\n", "\nBEGIN\n  RETURN;\n"))],
-)  # fmt: skip
-bug(
-    16, "what-was-on-stays-on", "V18",
-    process=[swap(scheduler, "next_to_turn_off", lambda steps: None)],
-    database=[lambda: rewritten("nothing_stays_on", ("IF names IS NOT NULL THEN", "IF false THEN"))],
-)  # fmt: skip
+register_bug(
+    14, "heartbeat-without-progress", "V8", process=[patch_attribute(lease.Heartbeat, "phase", _disable_deadline)]
+)
+register_bug(
+    15,
+    "steps-ask-nobody",
+    "V17",
+    process=[patch_attribute(scheduler, "_decide_step_start", lambda step: scheduler.BeginStep(step.position))],
+    database=[lambda: rewrite_sql_function("demand_agreement", (r"\nBEGIN\n", "\nBEGIN\n  RETURN;\n"))],
+)
+register_bug(
+    16,
+    "what-was-on-stays-on",
+    "V18",
+    process=[patch_attribute(scheduler, "find_next_cleanup_step", lambda steps: None)],
+    database=[lambda: rewrite_sql_function("nothing_stays_on", ("IF names IS NOT NULL THEN", "IF false THEN"))],
+)

@@ -1,4 +1,4 @@
-"""A campaign: so many executions in many environments at once, while everything that can break does."""
+"""A fault campaign: concurrent executions in many environments under continuous fault injection."""
 
 from __future__ import annotations
 
@@ -17,35 +17,35 @@ from typing import Any
 import psycopg
 
 from tests.faults.clients import Clients
-from tests.faults.clocks import CLOCKS, PRODUCTION_CLOCKS
-from tests.faults.executions import Crew, Execution
+from tests.faults.clocks import PRODUCTION_TIMINGS, SCALED_TIMINGS
+from tests.faults.executions import CampaignContext, Execution
 from tests.faults.history import History
 from tests.faults.injecting import Injector
-from tests.faults.pulse import Pulse
-from tests.faults.restoring import flaws, restored
-from tests.faults.rig import Rig, Slot, running
+from tests.faults.pulse import LivenessProbe
+from tests.faults.restoring import find_problems, run_restore
+from tests.faults.rig import Rig, Slot, running_rig
+from tests.faults.snapshots import SnapshotRecorder
 from tests.faults.tally import Tally
-from tests.faults.tickets import Tickets
+from tests.faults.tickets import TicketQueue
 from tests.faults.viewing import Viewers
-from tests.faults.watching import Watch
-from tests.faults.witnessing import Witness
+from tests.faults.watching import RunWatcher
 
-TICK = 0.03  # seconds between two looks of the supervisor
+TICK_SECONDS = 0.03  # supervisor loop interval
 SETTLE_SECONDS = 75.0
 VIEWERS = 8
-SHOWN_WITHIN = 20.0  # seconds that viewers get to catch up once all is still
-TOLD_WITHIN = 65.0  # seconds that messages get; the checker calls them late after a minute
-GENTLER = 5.0  # so much rarer do parts break under production's clocks, under which everything takes longer
-STILL_MOVING = "SELECT id, state FROM rollbacks_rollback WHERE state IN ('queued', 'running', 'cancelling')"
-UNTOLD = """SELECT id FROM communications_notice
+VIEWER_CATCH_UP_SECONDS = 20.0  # once the system is idle
+DELIVERY_TIMEOUT_SECONDS = 65.0  # the checker reports notices as late after a minute
+PRODUCTION_FAULT_DIVISOR = 5.0  # fewer faults with production timings, where recovery is slower
+ACTIVE_RUNS_SQL = "SELECT id, state FROM rollbacks_rollback WHERE state IN ('queued', 'running', 'cancelling')"
+PENDING_NOTICES_SQL = """SELECT id FROM communications_notice
   WHERE state = 'sending' OR (state = 'waiting' AND next_attempt_at <= now())"""
 
 
 @dataclass(frozen=True)
-class Wish:
-    """What somebody ordered. `minutes` ends a campaign that takes longer; `per_second` is how often parts break.
+class CampaignConfig:
+    """Campaign options. `minutes` is the time limit and `per_second` the fault rate.
 
-    `production` is the share of the executions that run with production's clocks.
+    `production` is the share of executions that run with production timings.
     """
 
     executions: int
@@ -61,17 +61,17 @@ class Wish:
 
     @property
     def parts(self) -> list[tuple[bool, range]]:
-        """Whether with production's clocks, and which executions."""
+        """The campaign's phases as (uses production timings, execution numbers)."""
         scaled = self.executions - round(self.executions * self.production)
         parts = [(False, range(scaled)), (True, range(scaled, self.executions))]
         return [(production, numbers) for production, numbers in parts if numbers]
 
 
 @dataclass
-class Outcome:
-    """What came of it; `verdict` is what `judging.judge` returns."""
+class CampaignResult:
+    """The result of a campaign; `verdict` is the return value of `judging.judge`."""
 
-    wish: Wish
+    config: CampaignConfig
     tally: Tally
     verdict: dict[str, Any]
     seconds: float
@@ -79,97 +79,105 @@ class Outcome:
     in_production: int = 0
 
 
-def run(wish: Wish, say: Callable[[str], None]) -> Outcome:
-    """Do it all, from empty folder to verdict. `say` is told how it goes, once a second or less."""
-    began = time.monotonic()
-    keep = wish.keep
-    with running(wish.slots, throwaway=wish.throwaway, keep=keep, crowd=wish.crowd) as rig:
-        say(f"Everything runs after {time.monotonic() - began:.0f} s. Evidence: {keep or rig.folder}")
+def run_campaign(config: CampaignConfig, log: Callable[[str], None]) -> CampaignResult:
+    """Set up the rig, run the campaign and check it. `log` receives progress at most once a second."""
+    started_at = time.monotonic()
+    keep = config.keep
+    with running_rig(config.slots, throwaway=config.throwaway, keep=keep, crowd=config.crowd) as rig:
+        log(f"Everything runs after {time.monotonic() - started_at:.0f} s. Evidence: {keep or rig.folder}")
         tally = Tally(History(rig.folder / "history" / "faults.jsonl", "campaign"))
         clients = Clients(rig.port, History(rig.folder / "history" / "clients.jsonl", "clients"))
         witness = rig.folder / "witness"
         with (
-            Watch(rig) as watch, Witness(rig, witness), Pulse(rig) as pulse,
-            Viewers(rig, witness, VIEWERS, wish.seed) as viewers,
-        ):  # fmt: skip
-            crew = Crew(rig, clients, watch, tally, wish.seed)
+            RunWatcher(rig) as watch,
+            SnapshotRecorder(rig, witness),
+            LivenessProbe(rig) as pulse,
+            Viewers(rig, witness, VIEWERS, config.seed) as viewers,
+        ):
+            crew = CampaignContext(rig, clients, watch, tally, config.seed)
             scaled = 0
-            for production, numbers in wish.parts:
+            for production, numbers in config.parts:
                 scaled = tally.executions if production else 0
-                if time.monotonic() - began < wish.minutes * 60:
-                    _part(wish, crew, production, numbers, say)
-            wait_until_told(rig)
-            viewers.wait_until_shown(SHOWN_WITHIN)
-        verdict = judged(rig, tally, keep_evidence=keep is not None)
-        verdict["violations"] += [{"check": "pulse", "subject": "web", "what": what} for what in pulse.found]
-        if wish.restore:
-            _restore(rig, clients, tally, verdict)
+                if time.monotonic() - started_at < config.minutes * 60:
+                    _run_phase(config, crew, production, numbers, log)
+            wait_for_notices(rig)
+            viewers.wait_until_caught_up(VIEWER_CATCH_UP_SECONDS)
+        verdict = kill_and_judge(rig, tally, keep_evidence=keep is not None)
+        verdict["violations"] += [
+            {"check": "pulse", "subject": "web", "what": description} for description in pulse.hangs
+        ]
+        if config.restore:
+            _check_restore(rig, clients, tally, verdict)
     failpoints = Counter(fault.what for fault in tally.faults if fault.kind == "F2")
     slow = tally.executions - scaled if rig.production_from else 0
-    return Outcome(wish, tally, verdict, time.monotonic() - began, failpoints, slow)
+    return CampaignResult(config, tally, verdict, time.monotonic() - started_at, failpoints, slow)
 
 
-def _restore(rig: Rig, clients: Clients, tally: Tally, verdict: dict[str, Any]) -> None:
-    """F20, once the verdict is there: what a restored database has lost is no broken promise of the campaign."""
-    began = time.time()
-    found = flaws(restored(rig, clients))
-    verdict["violations"] += [{"check": "F20", "subject": "restore", "what": what} for what in found]
-    tally.fault("F20", "a backup restored", began=began)
+def _check_restore(rig: Rig, clients: Clients, tally: Tally, verdict: dict[str, Any]) -> None:
+    """Run F20 after the verdict, so that data lost by the restore does not count as a violation."""
+    started_at = time.time()
+    problems = find_problems(run_restore(rig, clients))
+    verdict["violations"] += [{"check": "F20", "subject": "restore", "what": description} for description in problems]
+    tally.record_fault("F20", "a backup restored", began=started_at)
 
 
-def _part(wish: Wish, crew: Crew, production: bool, numbers: range, say: Callable[[str], None]) -> None:
-    """Run some executions with one set of clocks."""
-    per_second = wish.per_second / (GENTLER if production else 1.0)
-    rng = random.Random(f"{wish.seed}/{'production' if production else 'parts'}")
+def _run_phase(
+    config: CampaignConfig, crew: CampaignContext, production: bool, numbers: range, log: Callable[[str], None]
+) -> None:
+    """Run executions with one set of timings."""
+    per_second = config.per_second / (PRODUCTION_FAULT_DIVISOR if production else 1.0)
+    rng = random.Random(f"{config.seed}/{'production' if production else 'parts'}")
     injector = Injector(crew.rig, crew.watch, crew.tally, rng, per_second)
     if production:
-        say(f"{len(numbers)} executions follow with production's clocks.")
-        crew.rig.use_production_clocks()
+        log(f"{len(numbers)} executions follow with production's clocks.")
+        crew.rig.use_production_timings()
     crew.quiet.clear()
-    _disturbed(wish, crew, injector, numbers, say)
+    _run_with_faults(config, crew, injector, numbers, log)
 
 
-def _disturbed(wish: Wish, crew: Crew, injector: Injector, numbers: range, say: Callable[[str], None]) -> None:
-    """Let every slot run while the main thread breaks things; then heal, and wait until all has settled."""
-    tickets = Tickets(numbers)
+def _run_with_faults(
+    config: CampaignConfig, crew: CampaignContext, injector: Injector, numbers: range, log: Callable[[str], None]
+) -> None:
+    """Run all slots while the main thread injects faults, then heal them and wait for runs to settle."""
+    tickets = TicketQueue(numbers)
     threads = [
-        threading.Thread(target=_slot, args=(crew, slot, tickets), name=slot.name, daemon=True)
+        threading.Thread(target=_run_slot, args=(crew, slot, tickets), name=slot.name, daemon=True)
         for slot in crew.rig.slots
     ]
     for thread in threads:
         thread.start()
-    ends_at, began = time.monotonic() + wish.minutes * 60, time.monotonic()
+    ends_at, started_at = time.monotonic() + config.minutes * 60, time.monotonic()
     reports = itertools.count(1)
-    told = next(reports)
+    report_number = next(reports)
     while any(thread.is_alive() for thread in threads):
-        injector.tend(quiet=crew.quiet.is_set())
+        injector.tick(quiet=crew.quiet.is_set())
         if time.monotonic() > ends_at:
             tickets.stop()
         if tickets.ending.is_set() and not crew.quiet.is_set():
             crew.quiet.set()
-            injector.heal_everything()
-        if time.monotonic() - began > told * 5:
-            told = next(reports)
-            say(_progress(crew, threads, time.monotonic() - began))
-        time.sleep(TICK)
+            injector.heal_all()
+        if time.monotonic() - started_at > report_number * 5:
+            report_number = next(reports)
+            log(_format_progress(crew, threads, time.monotonic() - started_at))
+        time.sleep(TICK_SECONDS)
     crew.quiet.set()
-    injector.heal_everything()
-    _settle(crew.rig, injector)
+    injector.heal_all()
+    _wait_until_settled(crew.rig, injector)
 
 
-def _slot(crew: Crew, slot: Slot, tickets: Tickets) -> None:
+def _run_slot(crew: CampaignContext, slot: Slot, tickets: TicketQueue) -> None:
     while ticket := tickets.take():
         try:
             if Execution(crew, slot, ticket).run():
                 continue
-            crew.tally.tried_again()
+            crew.tally.record_retry()
         except Exception:
-            crew.tally.strange(f"Execution {ticket.number} in {slot.name}: {traceback.format_exc()}")
-        if not tickets.give_back(ticket):
-            crew.tally.strange(f"Execution {ticket.number} was given up: it could not begin.")
+            crew.tally.record_anomaly(f"Execution {ticket.number} in {slot.name}: {traceback.format_exc()}")
+        if not tickets.requeue(ticket):
+            crew.tally.record_anomaly(f"Execution {ticket.number} was given up: it could not begin.")
 
 
-def _progress(crew: Crew, threads: list[threading.Thread], seconds: float) -> str:
+def _format_progress(crew: CampaignContext, threads: list[threading.Thread], seconds: float) -> str:
     alive = sum(thread.is_alive() for thread in threads)
     ends = ", ".join(f"{count} {state}" for state, count in crew.tally.ends.most_common())
     return (
@@ -178,33 +186,33 @@ def _progress(crew: Crew, threads: list[threading.Thread], seconds: float) -> st
     )
 
 
-def _settle(rig: Rig, injector: Injector) -> None:
-    """Wait until no run moves any more, or for as long as the engine may take to recover."""
-    give_up_at, moving = time.monotonic() + SETTLE_SECONDS, []
-    while time.monotonic() < give_up_at:
-        injector.tend(quiet=True)
+def _wait_until_settled(rig: Rig, injector: Injector) -> None:
+    """Wait until no run is active, for at most the engine's recovery time."""
+    deadline, active_runs = time.monotonic() + SETTLE_SECONDS, []
+    while time.monotonic() < deadline:
+        injector.tick(quiet=True)
         try:
-            with rig.database() as connection:
-                moving = connection.execute(STILL_MOVING).fetchall()
-            if not moving:
+            with rig.connect_database() as connection:
+                active_runs = connection.execute(ACTIVE_RUNS_SQL).fetchall()
+            if not active_runs:
                 return
         except psycopg.Error:
-            pass  # Postgres is just coming back
+            pass  # Postgres is restarting
         time.sleep(0.3)
-    injector.tally.strange(f"Still moving after {SETTLE_SECONDS:.0f} s of peace: {moving}")
+    injector.tally.record_anomaly(f"Still moving after {SETTLE_SECONDS:.0f} s of peace: {active_runs}")
 
 
-def wait_until_told(rig: Rig) -> None:
-    """Wait until every message that is due has gone out, or for as long as that may take once all is well."""
-    give_up_at = time.monotonic() + TOLD_WITHIN
-    with rig.database() as connection:
-        while time.monotonic() < give_up_at and connection.execute(UNTOLD).fetchone():
-            time.sleep(0.3)  # another process decides; there is nothing to wait on
+def wait_for_notices(rig: Rig) -> None:
+    """Wait until all due notices are delivered or the delivery timeout expires."""
+    deadline = time.monotonic() + DELIVERY_TIMEOUT_SECONDS
+    with rig.connect_database() as connection:
+        while time.monotonic() < deadline and connection.execute(PENDING_NOTICES_SQL).fetchone():
+            time.sleep(0.3)  # poll: another process delivers them
 
 
-def judged(rig: Rig, tally: Tally, *, keep_evidence: bool = False) -> dict[str, Any]:
-    """End every process, collect everything, and return what `judging.judge` says of it."""
-    for name in rig.children:  # what nobody writes any more is read as one picture
+def kill_and_judge(rig: Rig, tally: Tally, *, keep_evidence: bool = False) -> dict[str, Any]:
+    """Kill all processes, collect the evidence and return the verdict of `judging.judge`."""
+    for name in rig.children:  # stop writers for a consistent snapshot
         rig.kill(name)
     secrets = rig.databases.secrets
     canaries = {
@@ -217,14 +225,20 @@ def judged(rig: Rig, tally: Tally, *, keep_evidence: bool = False) -> dict[str, 
     witness = rig.folder / "witness"
     witness.mkdir(exist_ok=True)
     (witness / "outside.json").write_text(json.dumps({"vercel": rig.simulators.state("vercel")}))
-    clocks = {"call_seconds": float(CLOCKS["ENGINE_CALL_SECONDS"])}
+    clocks = {"call_seconds": float(SCALED_TIMINGS["ENGINE_CALL_SECONDS"])}
     if rig.production_from is not None:
         clocks["production_from"] = rig.production_from
-        clocks["production_call_seconds"] = PRODUCTION_CLOCKS["ENGINE_CALL_SECONDS"]
+        clocks["production_call_seconds"] = PRODUCTION_TIMINGS["ENGINE_CALL_SECONDS"]
     healed_at = max((fault.healed for fault in tally.faults), default=time.time())
     verdict: dict[str, Any] = rig.zygote.call(
-        "tests.faults.judging:judge", rig.folder / "verdict.json", within=600,
-        folder=str(rig.folder), faults=[asdict(fault) for fault in tally.faults], canaries=canaries,
-        healed_at=healed_at, clocks=clocks, keep_evidence=keep_evidence,
-    )  # fmt: skip
+        "tests.faults.judging:judge",
+        rig.folder / "verdict.json",
+        within=600,
+        folder=str(rig.folder),
+        faults=[asdict(fault) for fault in tally.faults],
+        canaries=canaries,
+        healed_at=healed_at,
+        clocks=clocks,
+        keep_evidence=keep_evidence,
+    )
     return verdict

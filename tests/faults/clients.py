@@ -1,4 +1,4 @@
-"""People with programs: they ask the web process over HTTP, ask again when a line breaks, and write down everything."""
+"""API clients that call the web process, retry on connection failures and record every operation."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from typing import Any
 
 from tests.faults.history import History
 
-PATIENCE_SECONDS = 40.0
+RETRY_TIMEOUT_SECONDS = 40.0
 CALL_SECONDS = 8.0
 PAUSE_SECONDS = 0.1
 IDLE_SECONDS = 2.0
-KEY_SECONDS = 2.0  # a key whose first call died with its web process is given up after so long
+IDEMPOTENCY_KEY_SECONDS = 2.0  # then abandon a key whose web process died
 
 
 @dataclass(frozen=True)
-class Said:
-    """What an operation came to: ok, fail or info, with the answer's status and body."""
+class ClientResponse:
+    """The outcome of an operation (ok, fail or info), with the response status and body."""
 
     type: str
     status: int
@@ -30,86 +30,94 @@ class Said:
 
 @dataclass(frozen=True)
 class User:
-    """Somebody with a token."""
+    """A person and their API token."""
 
     person: str
     token: str
 
 
 class Clients:
-    """Every client of one campaign. Safe to use from many threads; each keeps a connection of its own.
+    """The API clients of a campaign. Thread-safe, with one connection per thread.
 
-    `patience` is for how many seconds an operation is asked for again while nothing says how it ended.
+    `patience` is how many seconds an operation with an indeterminate outcome is retried.
     """
 
-    def __init__(self, port: int, history: History, patience: float = PATIENCE_SECONDS) -> None:
+    def __init__(self, port: int, history: History, patience: float = RETRY_TIMEOUT_SECONDS) -> None:
         self.port, self.history, self.patience = port, history, patience
         self.giving_up = threading.Event()
-        self._own = threading.local()
+        self._local = threading.local()
 
     def post(
         self, f: str, user: User, path: str, body: dict[str, Any] | None, *, method: str = "POST", **value: Any
-    ) -> Said:
-        """POST (or DELETE) until an answer says something; the same Idempotency-Key makes asking again harmless."""
-        told = {**value, "person": user.person}
-        op = self.history.invoke(f, told)
-        said = self._insist(method, user, path, body)
-        if said.type == "ok" and f == "propose":
-            told["rollback"] = said.body["id"]
-        if said.type == "ok" and f == "freeze":
-            told["freeze"] = said.body["id"]
-        self.history.end(op, said.type, f, {**told, "status": said.status, "code": _code(said.body)})
-        return said
+    ) -> ClientResponse:
+        """POST (or DELETE) until the response is definite; the Idempotency-Key makes retries safe."""
+        details = {**value, "person": user.person}
+        op = self.history.invoke(f, details)
+        response = self._request_with_retries(method, user, path, body)
+        if response.type == "ok" and f == "propose":
+            details["rollback"] = response.body["id"]
+        if response.type == "ok" and f == "freeze":
+            details["freeze"] = response.body["id"]
+        self.history.end(
+            op, response.type, f, {**details, "status": response.status, "code": _get_error_code(response.body)}
+        )
+        return response
 
-    def get(self, user: User, path: str) -> Said:
-        """GET until an answer says something."""
-        return self._insist("GET", user, path, None)
+    def get(self, user: User, path: str) -> ClientResponse:
+        """GET until the response is definite."""
+        return self._request_with_retries("GET", user, path, None)
 
-    def _insist(self, method: str, user: User, path: str, body: dict[str, Any] | None) -> Said:
-        began = new_key_at = time.monotonic()
-        found: Any = None
-        key, until, tries = "", began + self.patience, 0
+    def _request_with_retries(self, method: str, user: User, path: str, body: dict[str, Any] | None) -> ClientResponse:
+        started_at = new_key_at = time.monotonic()
+        response_body: Any = None
+        key, deadline, attempts = "", started_at + self.patience, 0
         while True:
-            tries += 1
-            if not key or _code(found) == "busy" or (_code(found) == "in_flight" and time.monotonic() > new_key_at):
-                key, new_key_at = str(uuid.uuid4()), time.monotonic() + KEY_SECONDS
-            status, found = self._once(method, path, user, body, key)
+            attempts += 1
+            if (
+                not key
+                or _get_error_code(response_body) == "busy"
+                or (_get_error_code(response_body) == "in_flight" and time.monotonic() > new_key_at)
+            ):
+                key, new_key_at = str(uuid.uuid4()), time.monotonic() + IDEMPOTENCY_KEY_SECONDS
+            status, response_body = self._request_once(method, path, user, body, key)
             if 200 <= status < 300:
-                return Said("ok", status, found)
-            passing = status == 0 or status >= 500 or status == 429 or _code(found) in {"in_flight", "busy"}
-            if not passing:
-                # Refused at the first try is refused; after a broken line the first try may have done it.
-                return Said("fail" if tries == 1 else "info", status, found)
-            if time.monotonic() > until or self.giving_up.is_set():
-                return Said("info", status, found)
-            time.sleep(PAUSE_SECONDS * min(tries, 10))
+                return ClientResponse("ok", status, response_body)
+            transient = (
+                status == 0 or status >= 500 or status == 429 or _get_error_code(response_body) in {"in_flight", "busy"}
+            )
+            if not transient:
+                # A rejection is definite only on the first attempt; otherwise an earlier attempt may have succeeded.
+                return ClientResponse("fail" if attempts == 1 else "info", status, response_body)
+            if time.monotonic() > deadline or self.giving_up.is_set():
+                return ClientResponse("info", status, response_body)
+            time.sleep(PAUSE_SECONDS * min(attempts, 10))
 
-    def _once(self, method: str, path: str, user: User, body: Any, key: str) -> tuple[int, Any]:
-        connection = self._connection()
+    def _request_once(self, method: str, path: str, user: User, body: Any, key: str) -> tuple[int, Any]:
+        connection = self._get_connection()
         headers = {"Authorization": f"Bearer {user.token}", "Accept": "application/json"}
         if key:
             headers |= {"Idempotency-Key": key, "Content-Type": "application/json"}
         try:
             connection.request(method, f"/api/v1{path}", json.dumps(body) if body is not None else None, headers)
-            answer = connection.getresponse()
-            content = answer.read()
+            response = connection.getresponse()
+            content = response.read()
         except (OSError, http.client.HTTPException):
             connection.close()
             return 0, None
         try:
-            return answer.status, json.loads(content)
+            return response.status, json.loads(content)
         except ValueError:
-            return answer.status, None
+            return response.status, None
 
-    def _connection(self) -> http.client.HTTPConnection:
-        if not hasattr(self._own, "connection"):
-            self._own.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=CALL_SECONDS)
-        connection: http.client.HTTPConnection = self._own.connection
-        if time.monotonic() - getattr(self._own, "used_at", 0.0) > IDLE_SECONDS:
-            connection.close()  # the server closes idle ones: a request on one would only seem lost
-        self._own.used_at = time.monotonic()
+    def _get_connection(self) -> http.client.HTTPConnection:
+        if not hasattr(self._local, "connection"):
+            self._local.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=CALL_SECONDS)
+        connection: http.client.HTTPConnection = self._local.connection
+        if time.monotonic() - getattr(self._local, "used_at", 0.0) > IDLE_SECONDS:
+            connection.close()  # the server closes idle connections; avoid a spurious failure
+        self._local.used_at = time.monotonic()
         return connection
 
 
-def _code(body: Any) -> str:
+def _get_error_code(body: Any) -> str:
     return str(body.get("code", "")) if isinstance(body, dict) else ""

@@ -1,4 +1,4 @@
-"""Collect the evidence of a campaign: histories, the outside's journal, the product's rows, anchors and logs."""
+"""Collects a campaign's evidence: client histories, provider journal, database rows, anchors and logs."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from typing import Any
 
 from django.db import connection
 
-from tests.faults.evidence import Entry, Evidence, Frame, Limits, Operation, Sighting, Viewing
-from tests.faults.rows import Attempt, Event, Freeze, Notice, Question, Rollback, Step, Vote
-from tests.faults.written import read_anchors, read_history
+from tests.faults.evidence import Evidence, Frame, JournalEntry, Limits, Operation, RunSnapshot, ViewerSession
+from tests.faults.evidence_files import read_anchors, read_history
+from tests.faults.rows import ApprovalRequest, Attempt, Event, Freeze, Notice, Rollback, Step, Vote
 
-ROLLBACKS = """SELECT r.*, p.canonical, encode(sha256(p.canonical), 'hex') AS digest FROM rollbacks_rollback r
+ROLLBACKS_SQL = """SELECT r.*, p.canonical, encode(sha256(p.canonical), 'hex') AS digest FROM rollbacks_rollback r
   JOIN rollbacks_plan p ON p.organisation_id = r.organisation_id AND p.id = r.plan_id"""
-ATTEMPTS = """SELECT a.*, a.xmin::text::bigint AS written, ARRAY(SELECT e.outcome FROM rollbacks_attemptevidence e
+ATTEMPTS_SQL = """SELECT a.*, a.xmin::text::bigint AS written, ARRAY(SELECT e.outcome FROM rollbacks_attemptevidence e
   WHERE e.attempt_id = a.id ORDER BY e.at) AS late FROM rollbacks_attempt a"""
-HEADS = "SELECT * FROM timeline_head"
-COMMITTED = "coalesce(pg_xact_commit_timestamp((transaction % 4294967296)::text::xid), recorded_at)"
-SEARCHED = ("text", "character varying", "jsonb", "json", "ARRAY", "bytea")
+HEADS_SQL = "SELECT * FROM timeline_head"
+COMMITTED_AT_SQL = "coalesce(pg_xact_commit_timestamp((transaction % 4294967296)::text::xid), recorded_at)"
+SEARCHED_COLUMN_TYPES = ("text", "character varying", "jsonb", "json", "ARRAY", "bytea")
 
 
 def collect(
@@ -36,56 +36,58 @@ def collect(
     texts: Mapping[str, str] | None = None,
     frames: Iterable[Frame] = (),
     operations: Iterable[Operation] = (),
-    viewings: Iterable[Viewing] = (),
-    sightings: Iterable[Sighting] = (),
+    viewings: Iterable[ViewerSession] = (),
+    sightings: Iterable[RunSnapshot] = (),
     moved: Iterable[str] = (),
     healed_at: float | None = None,
     limits: Limits | None = None,
 ) -> Evidence:
-    """Read everything once, from Django's default database and the files given; takes seconds for 2,000 runs.
+    """Read all evidence from Django's default database and the given files; takes seconds for 2,000 runs.
 
-    `journal` are the outside's entries as its control door shows them, `states` its state by slug, `canaries` planted
-    secrets by a name that may be shown, `healed_at` when the last fault ended (seconds since 1970).
+    `journal` holds the entries from the simulators' control endpoint, `states` their state by slug, `canaries` planted
+    secrets by printable name, and `healed_at` the Unix time at which the last fault ended.
     """
     secrets = dict(canaries or {})
     return Evidence(
         collected_at=time.time(),
         healed_at=healed_at,
         limits=limits or Limits(),
-        operations=[*operations, *(one for path in histories for one in read_history(path))],
-        journal=[entry_of(entry) for entry in journal],
+        operations=[*operations, *(operation for path in histories for operation in read_history(path))],
+        journal=[parse_entry(entry) for entry in journal],
         states=states or {},
-        rollbacks={row.id: row for row in map(_rollback, _rows(ROLLBACKS))},
-        steps=[_step(row) for row in _rows("SELECT * FROM rollbacks_step")],
-        attempts={row.id: row for row in map(_attempt, _rows(ATTEMPTS))},
-        questions={row.id: row for row in _questions()},
-        freezes=_freezes(events := _events()),
+        rollbacks={row.id: row for row in map(_build_rollback, _fetch_rows(ROLLBACKS_SQL))},
+        steps=[_build_step(row) for row in _fetch_rows("SELECT * FROM rollbacks_step")],
+        attempts={row.id: row for row in map(_build_attempt, _fetch_rows(ATTEMPTS_SQL))},
+        questions={row.id: row for row in _read_approval_requests()},
+        freezes=_read_freezes(events := _read_events()),
         events=events,
-        heads={str(row["organisation_id"]): (row["seq"], bytes(row["hash"]).hex()) for row in _rows(HEADS)},
-        notices={row.id: row for row in map(_notice, _rows("SELECT * FROM communications_notice"))},
-        deliveries=frozenset(row["delivery_id"] for row in _rows("SELECT delivery_id FROM providers_delivery")),
-        connections={str(row["id"]): _json(row["settings"]) for row in _rows("SELECT * FROM providers_connection")},
+        heads={str(row["organisation_id"]): (row["seq"], bytes(row["hash"]).hex()) for row in _fetch_rows(HEADS_SQL)},
+        notices={row.id: row for row in map(_build_notice, _fetch_rows("SELECT * FROM communications_notice"))},
+        deliveries=frozenset(row["delivery_id"] for row in _fetch_rows("SELECT delivery_id FROM providers_delivery")),
+        connections={
+            str(row["id"]): _parse_json(row["settings"]) for row in _fetch_rows("SELECT * FROM providers_connection")
+        },
         anchors=[anchor for path in anchors for anchor in read_anchors(path)],
         frames=list(frames),
         viewings=list(viewings),
         sightings=list(sightings),
         moved=frozenset(moved),
-        log_lines=_log_lines(),
+        log_lines=_read_log_line_numbers(),
         texts=dict(texts or {}),
-        leaks=[*_leaks_in_files(logs, secrets), *_leaks_in_database(secrets)],
+        leaks=[*_find_leaks_in_files(logs, secrets), *_find_leaks_in_database(secrets)],
         canaries=secrets,
     )
 
 
-def journal_of(simulators: Any) -> list[dict[str, Any]]:
+def fetch_journal(simulators: Any) -> list[dict[str, Any]]:
     """Return the whole journal of running simulators, page by page."""
-    found: list[dict[str, Any]] = []
-    while page := simulators.control(f"journal?slug=&limit=1000&after={found[-1]['id'] if found else 0}"):
-        found += page
-    return found
+    entries: list[dict[str, Any]] = []
+    while page := simulators.control(f"journal?slug=&limit=1000&after={entries[-1]['id'] if entries else 0}"):
+        entries += page
+    return entries
 
 
-def journal_in(directory: Path) -> list[dict[str, Any]]:
+def read_journal(directory: Path) -> list[dict[str, Any]]:
     """Return the whole journal of simulators from their data directory, whether they run or not."""
     database = sqlite3.connect(f"file:{directory / 'simulators.sqlite3'}?mode=ro", uri=True)
     try:
@@ -99,122 +101,146 @@ def journal_in(directory: Path) -> list[dict[str, Any]]:
     return rows
 
 
-def entry_of(said: Mapping[str, Any]) -> Entry:
-    """Return one entry of the outside's journal as a value."""
-    known = {name: said[name] for name in Entry.__dataclass_fields__ if name in said}
-    return Entry(**{**known, "effects": tuple(said["effects"] or ()), "ending": said["ending"] or ""})
+def parse_entry(raw_entry: Mapping[str, Any]) -> JournalEntry:
+    fields = {name: raw_entry[name] for name in JournalEntry.__dataclass_fields__ if name in raw_entry}
+    return JournalEntry(**{**fields, "effects": tuple(raw_entry["effects"] or ()), "ending": raw_entry["ending"] or ""})
 
 
-def _rows(sql: str, parameters: Sequence[Any] = ()) -> list[dict[str, Any]]:
+def _fetch_rows(sql: str, parameters: Sequence[Any] = ()) -> list[dict[str, Any]]:
     with connection.cursor() as cursor:
         cursor.execute(sql, parameters or None)
         names = [column.name for column in cursor.description]
         return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
 
-def _at(moment: datetime | None) -> float | None:
-    return moment.timestamp() if moment else None
+def _to_timestamp(timestamp: datetime | None) -> float | None:
+    return timestamp.timestamp() if timestamp else None
 
 
-def _json(value: Any) -> Any:
+def _parse_json(value: Any) -> Any:
     return json.loads(value) if isinstance(value, str | bytes) else value
 
 
-def _taken(row: Mapping[str, Any], kind: type, **more: Any) -> dict[str, Any]:
-    """Return the columns that a value has under the same name: ids as text, moments as seconds."""
-    taken = {}
-    for name in kind.__dataclass_fields__:
+def _extract_fields(row: Mapping[str, Any], row_class: type, **overrides: Any) -> dict[str, Any]:
+    """Return the columns that match the dataclass's fields, with IDs as strings and datetimes as Unix time."""
+    fields = {}
+    for name in row_class.__dataclass_fields__:
         if f"{name}_id" in row:
-            taken[name] = str(row[f"{name}_id"] or "")
+            fields[name] = str(row[f"{name}_id"] or "")
         elif name in row:
             value = row[name]
-            taken[name] = _at(value) if isinstance(value, datetime) else str(value) if name == "id" else value
-    return {**taken, **more}
+            fields[name] = (
+                _to_timestamp(value) if isinstance(value, datetime) else str(value) if name == "id" else value
+            )
+    return {**fields, **overrides}
 
 
-def _rollback(row: Mapping[str, Any]) -> Rollback:
+def _build_rollback(row: Mapping[str, Any]) -> Rollback:
     plan = json.loads(bytes(row["canonical"]))
-    return Rollback(**_taken(row, Rollback, plan=plan, plan_digest=row["digest"]))
+    return Rollback(**_extract_fields(row, Rollback, plan=plan, plan_digest=row["digest"]))
 
 
-def _step(row: Mapping[str, Any]) -> Step:
-    return Step(**_taken(row, Step, already=tuple(_json(row["baseline"]).get("already", ()))))
+def _build_step(row: Mapping[str, Any]) -> Step:
+    return Step(**_extract_fields(row, Step, already=tuple(_parse_json(row["baseline"]).get("already", ()))))
 
 
-def _attempt(row: Mapping[str, Any]) -> Attempt:
-    return Attempt(**_taken(row, Attempt, transaction=row["written"], late=tuple(row["late"])))
+def _build_attempt(row: Mapping[str, Any]) -> Attempt:
+    return Attempt(**_extract_fields(row, Attempt, transaction=row["written"], late=tuple(row["late"])))
 
 
-def _notice(row: Mapping[str, Any]) -> Notice:
-    return Notice(**_taken(row, Notice))
+def _build_notice(row: Mapping[str, Any]) -> Notice:
+    return Notice(**_extract_fields(row, Notice))
 
 
-def _questions() -> Iterator[Question]:
+def _read_approval_requests() -> Iterator[ApprovalRequest]:
     votes: dict[str, list[Vote]] = {}
-    for row in _rows("SELECT * FROM approvals_vote ORDER BY cast_at"):
-        votes.setdefault(str(row["question_id"]), []).append(Vote(**_taken(row, Vote)))
+    for row in _fetch_rows("SELECT * FROM approvals_vote ORDER BY cast_at"):
+        votes.setdefault(str(row["question_id"]), []).append(Vote(**_extract_fields(row, Vote)))
     seats: dict[str, dict[str, tuple[str, ...]]] = {}
-    for row in _rows("SELECT * FROM approvals_seat"):
+    for row in _fetch_rows("SELECT * FROM approvals_seat"):
         seats.setdefault(str(row["question_id"]), {})[str(row["id"])] = tuple(row["roles"])
-    for row in _rows("SELECT * FROM approvals_question"):
+    for row in _fetch_rows("SELECT * FROM approvals_question"):
         key = str(row["id"])
-        yield Question(**_taken(row, Question, seats=seats.get(key, {}), votes=tuple(votes.get(key, ()))))
+        yield ApprovalRequest(
+            **_extract_fields(row, ApprovalRequest, seats=seats.get(key, {}), votes=tuple(votes.get(key, ())))
+        )
 
 
-def _events() -> list[Event]:
-    on = _rows("SHOW track_commit_timestamp")[0]["track_commit_timestamp"] == "on"
-    rows = _rows(f"SELECT *, {COMMITTED if on else 'recorded_at'} AS committed FROM timeline_event ORDER BY seq")
-    return [_event(row) for row in rows]
+def _read_events() -> list[Event]:
+    has_commit_timestamps = _fetch_rows("SHOW track_commit_timestamp")[0]["track_commit_timestamp"] == "on"
+    rows = _fetch_rows(
+        f"SELECT *, {COMMITTED_AT_SQL if has_commit_timestamps else 'recorded_at'} AS committed FROM "
+        "timeline_event ORDER BY seq"
+    )
+    return [_build_event(row) for row in rows]
 
 
-def _event(row: Mapping[str, Any]) -> Event:
+def _build_event(row: Mapping[str, Any]) -> Event:
     return Event(
-        str(row["id"]), str(row["organisation_id"]), row["seq"], row["kind"], _json(row["details"]), row["actor_name"],
-        row["subject_kind"], row["subject_id"], row["transaction"], row["recorded_at"].timestamp(),
-        round(row["recorded_at"].timestamp() * 1_000_000), row["committed"].timestamp(), row["body"] or "",
-        bytes(row["previous_hash"] or b""), bytes(row["hash"] or b""), str(row["incident_id"] or ""),
-    )  # fmt: skip
+        str(row["id"]),
+        str(row["organisation_id"]),
+        row["seq"],
+        row["kind"],
+        _parse_json(row["details"]),
+        row["actor_name"],
+        row["subject_kind"],
+        row["subject_id"],
+        row["transaction"],
+        row["recorded_at"].timestamp(),
+        round(row["recorded_at"].timestamp() * 1_000_000),
+        row["committed"].timestamp(),
+        row["body"] or "",
+        bytes(row["previous_hash"] or b""),
+        bytes(row["hash"] or b""),
+        str(row["incident_id"] or ""),
+    )
 
 
-def _freezes(events: Sequence[Event]) -> list[Freeze]:
-    """Read the freezes; they begin and end with the commits of their first and last records."""
-    told: dict[str, list[Event]] = {}
+def _read_freezes(events: Sequence[Event]) -> list[Freeze]:
+    """Read the freezes; each lasts from the commit of its first audit event to that of its last."""
+    events_by_freeze: dict[str, list[Event]] = {}
     for event in events:
         if event.subject_kind == "freeze":
-            told.setdefault(event.subject, []).append(event)
-    found = []
-    for row in _rows("SELECT * FROM deployments_freeze"):
-        about = told.get(str(row["id"]), [])
-        began = about[0].committed_at if about else row["created_at"].timestamp()
-        ended = about[-1].committed_at if about and row["lifted_at"] else _at(row["lifted_at"])
-        found.append(Freeze(**_taken(row, Freeze, frozen_at=began, lifted_at=ended)))
-    return found
+            events_by_freeze.setdefault(event.subject, []).append(event)
+    freezes = []
+    for row in _fetch_rows("SELECT * FROM deployments_freeze"):
+        freeze_events = events_by_freeze.get(str(row["id"]), [])
+        frozen_at = freeze_events[0].committed_at if freeze_events else row["created_at"].timestamp()
+        lifted_at = (
+            freeze_events[-1].committed_at if freeze_events and row["lifted_at"] else _to_timestamp(row["lifted_at"])
+        )
+        freezes.append(Freeze(**_extract_fields(row, Freeze, frozen_at=frozen_at, lifted_at=lifted_at)))
+    return freezes
 
 
-def _log_lines() -> dict[str, list[int]]:
-    rows = _rows("SELECT rollback_id, array_agg(number ORDER BY number) AS n FROM rollbacks_logline GROUP BY 1")
+def _read_log_line_numbers() -> dict[str, list[int]]:
+    rows = _fetch_rows("SELECT rollback_id, array_agg(number ORDER BY number) AS n FROM rollbacks_logline GROUP BY 1")
     return {str(row["rollback_id"]): row["n"] for row in rows}
 
 
-def _leaks_in_files(paths: Iterable[Path], secrets: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+def _find_leaks_in_files(paths: Iterable[Path], secrets: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     for path in paths if secrets else ():
         with path.open(errors="replace") as lines:
             for number, line in enumerate(lines, start=1):
                 yield from ((f"{path.name}:{number}", name) for name, secret in secrets.items() if secret in line)
 
 
-def _leaks_in_database(secrets: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+def _find_leaks_in_database(secrets: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """Look for every secret in every column that can hold text, once per table."""
     columns: dict[str, list[str]] = {}
     tables = """SELECT table_name, column_name FROM information_schema.columns
       WHERE table_schema = 'public' AND data_type = ANY(%s)"""
-    for row in _rows(tables, [list(SEARCHED)]) if secrets else ():
+    for row in _fetch_rows(tables, [list(SEARCHED_COLUMN_TYPES)]) if secrets else ():
         columns.setdefault(row["table_name"], []).append(f'"{row["column_name"]}"::text')
     for table, parts in columns.items():
-        together = f"concat_ws(' ', {', '.join(parts)})"
+        row_text = f"concat_ws(' ', {', '.join(parts)})"
         for name, secret in secrets.items():
-            spoilt = _rows(f'SELECT count(*) AS n FROM "{table}" WHERE position(%s in {together}) > 0', [secret])
-            hexed = secret.encode().hex()
-            spoilt += _rows(f'SELECT count(*) AS n FROM "{table}" WHERE position(%s in {together}) > 0', [hexed])
-            if any(row["n"] for row in spoilt):
+            match_counts = _fetch_rows(
+                f'SELECT count(*) AS n FROM "{table}" WHERE position(%s in {row_text}) > 0', [secret]
+            )
+            hex_secret = secret.encode().hex()
+            match_counts += _fetch_rows(
+                f'SELECT count(*) AS n FROM "{table}" WHERE position(%s in {row_text}) > 0', [hex_secret]
+            )
+            if any(row["n"] for row in match_counts):
                 yield f"table {table}", name

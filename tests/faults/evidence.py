@@ -1,4 +1,4 @@
-"""What a checker reads: values only, frozen, with every time in seconds since 1970 by the clock of the one host."""
+"""The checker's input: frozen dataclasses, with all times in Unix seconds from a single host's clock."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from tests.faults.rows import Attempt, Event, Freeze, Notice, Question, Rollback, Step
+from tests.faults.rows import ApprovalRequest, Attempt, Event, Freeze, Notice, Rollback, Step
 
 
 @dataclass(frozen=True)
 class Violation:
-    """A promise that was broken: which check found it, about what, and how."""
+    """An invariant violation: the check that found it, its subject and a description."""
 
     check: str
     subject: str
@@ -21,7 +21,7 @@ class Violation:
 
 @dataclass(frozen=True)
 class Operation:
-    """One line of a client's history. `info` means that nobody knows: it counts as done and as not done."""
+    """One line of a client history. `info` means indeterminate: the operation may or may not have happened."""
 
     proc: str
     op: str
@@ -33,8 +33,8 @@ class Operation:
 
 
 @dataclass(frozen=True)
-class Entry:
-    """One changing request as the outside wrote it down. `effects` were on its disk before it answered."""
+class JournalEntry:
+    """A mutating request recorded by a simulator. `effects` were persisted before it responded."""
 
     id: int
     slug: str
@@ -54,20 +54,20 @@ class Entry:
     headers: Mapping[str, str] = field(default_factory=dict)
 
     @property
-    def is_clear(self) -> bool:
-        """Say whether the client got a whole answer from which the end could be told."""
+    def is_definite(self) -> bool:
+        """Whether the client received a complete response with a definite outcome."""
         return self.ending == "answered" and self.status is not None and self.status < 500
 
     @property
-    def is_a_lie(self) -> bool:
-        """Say whether the outside was told to take effect and to say definitely that it did not."""
+    def is_false_failure(self) -> bool:
+        """Whether the simulator applied the request but reported a definite failure."""
         refused = self.fault == "status_after" and self.status is not None and self.status < 500
         return bool(self.effects) and (self.fault == "error_body" or refused)
 
 
 @dataclass(frozen=True)
 class Anchor:
-    """A link of the record as it was kept outside the database, with the name of the file that holds it."""
+    """An audit log hash stored outside the database, and the file that holds it."""
 
     organisation: str
     seq: int
@@ -77,7 +77,7 @@ class Anchor:
 
 @dataclass(frozen=True)
 class Frame:
-    """What one viewer was shown: the number, and what it said of a run. `page` is a page read at that moment."""
+    """A frame shown to a viewer: its ID and the run state it reported. `page` is a page fetched at that time."""
 
     viewer: str
     connection: int
@@ -89,8 +89,8 @@ class Frame:
 
 
 @dataclass(frozen=True)
-class Shown:
-    """One event as a viewer was shown it, over its first, second, … line."""
+class ReceivedEvent:
+    """An event received by a viewer; `connection` numbers the viewer's successive connections."""
 
     connection: int
     seq: int
@@ -99,18 +99,18 @@ class Shown:
 
 
 @dataclass(frozen=True)
-class Viewing:
-    """What one program that follows an incident was shown until it left, in the order in which it came."""
+class ViewerSession:
+    """The events that a client following an incident received before it left, in order."""
 
     viewer: str
     incident: str
     left_at: float
-    shown: tuple[Shown, ...]
+    shown: tuple[ReceivedEvent, ...]
 
 
 @dataclass(frozen=True)
-class Sighting:
-    """How a run stood when it was looked at: who took it was of the epoch `code`, the database was of `wanted`."""
+class RunSnapshot:
+    """A sampled run state; `code` is the lease holder's schema epoch and `wanted` the database's."""
 
     rollback: str
     state: str
@@ -122,10 +122,9 @@ class Sighting:
 
 @dataclass(frozen=True)
 class Limits:
-    """How long things may take, in seconds. `slack` forgives the grain of the clocks and of writing them down.
+    """Time limits in seconds. `slack` allows for clock resolution and recording delay.
 
-    From `production_from` on (seconds since 1970) calls are sent by production's clocks. Without `anchor_seconds`
-    nothing need be anchored.
+    Production timings apply from `production_from` (Unix time). Anchoring is not checked without `anchor_seconds`.
     """
 
     send_seconds: float = 20.0
@@ -136,25 +135,25 @@ class Limits:
     production_from: float = float("inf")
     production_send_seconds: float = 21.0
 
-    def sending(self, intended: float) -> float:
-        """Return how long after its intent a request may be received at most."""
-        return self.send_seconds if intended < self.production_from else self.production_send_seconds
+    def get_send_limit(self, intended_at: float) -> float:
+        """Return the maximum delay between an intent and the receipt of its request."""
+        return self.send_seconds if intended_at < self.production_from else self.production_send_seconds
 
 
 @dataclass(frozen=True)
 class Evidence:
-    """Everything known about a campaign once it is over."""
+    """Everything recorded during a campaign."""
 
     collected_at: float
     healed_at: float | None = None
     limits: Limits = Limits()
     operations: Sequence[Operation] = ()
-    journal: Sequence[Entry] = ()
+    journal: Sequence[JournalEntry] = ()
     states: Mapping[str, Any] = field(default_factory=dict)
     rollbacks: Mapping[str, Rollback] = field(default_factory=dict)
     steps: Sequence[Step] = ()
     attempts: Mapping[str, Attempt] = field(default_factory=dict)
-    questions: Mapping[str, Question] = field(default_factory=dict)
+    questions: Mapping[str, ApprovalRequest] = field(default_factory=dict)
     freezes: Sequence[Freeze] = ()
     events: Sequence[Event] = ()
     heads: Mapping[str, tuple[int, str]] = field(default_factory=dict)
@@ -163,76 +162,78 @@ class Evidence:
     connections: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     anchors: Sequence[Anchor] = ()
     frames: Sequence[Frame] = ()
-    viewings: Sequence[Viewing] = ()
-    sightings: Sequence[Sighting] = ()
-    moved: frozenset[str] = frozenset()  # runs whose production somebody else has moved
+    viewings: Sequence[ViewerSession] = ()
+    sightings: Sequence[RunSnapshot] = ()
+    moved: frozenset[str] = frozenset()  # runs whose production was changed externally
     log_lines: Mapping[str, Sequence[int]] = field(default_factory=dict)
     texts: Mapping[str, str] = field(default_factory=dict)
     leaks: Sequence[tuple[str, str]] = ()
     canaries: Mapping[str, str] = field(default_factory=dict)
 
     def may_be_undone(self, rollback: Rollback, position: int) -> bool:
-        """Say whether a stranger may have put back what a step did: then it looks as if it had never been, once."""
+        """Return whether an external change may have reverted the step, making it appear unapplied once."""
         return rollback.id in self.moved and bool(rollback.planned.get(position, {}).get("serves_traffic"))
 
     @cached_property
     def events_of(self) -> Mapping[str, list[Event]]:
         """The events about each subject, oldest first."""
-        found: dict[str, list[Event]] = {}
+        grouped: dict[str, list[Event]] = {}
         for event in sorted(self.events, key=lambda event: (event.committed_at, event.seq or 0)):
-            found.setdefault(event.subject, []).append(event)
-        return found
+            grouped.setdefault(event.subject, []).append(event)
+        return grouped
 
     @cached_property
-    def sightings_of(self) -> Mapping[str, list[Sighting]]:
-        """How each run was seen, in that order."""
-        found: dict[str, list[Sighting]] = {}
+    def sightings_of(self) -> Mapping[str, list[RunSnapshot]]:
+        """The snapshots of each run, in order."""
+        grouped: dict[str, list[RunSnapshot]] = {}
         for sighting in self.sightings:
-            found.setdefault(sighting.rollback, []).append(sighting)
-        return found
+            grouped.setdefault(sighting.rollback, []).append(sighting)
+        return grouped
 
     @cached_property
     def steps_of(self) -> Mapping[str, list[Step]]:
         """The steps of each run, in order."""
-        found: dict[str, list[Step]] = {}
+        grouped: dict[str, list[Step]] = {}
         for step in sorted(self.steps, key=lambda step: step.position):
-            found.setdefault(step.rollback, []).append(step)
-        return found
+            grouped.setdefault(step.rollback, []).append(step)
+        return grouped
 
     @cached_property
     def attempts_of(self) -> Mapping[str, list[Attempt]]:
         """The attempts of each run, in the order in which they were intended."""
-        found: dict[str, list[Attempt]] = {}
+        grouped: dict[str, list[Attempt]] = {}
         for attempt in sorted(self.attempts.values(), key=lambda attempt: attempt.intended_at):
-            found.setdefault(attempt.rollback, []).append(attempt)
-        return found
+            grouped.setdefault(attempt.rollback, []).append(attempt)
+        return grouped
 
     @cached_property
-    def entries_of(self) -> Mapping[str, list[Entry]]:
-        """The requests that the outside saw, by the attempt that they name."""
-        found: dict[str, list[Entry]] = {}
+    def entries_of(self) -> Mapping[str, list[JournalEntry]]:
+        """The requests received by the simulators, by attempt ID."""
+        grouped: dict[str, list[JournalEntry]] = {}
         for entry in self.journal:
-            found.setdefault(entry.attempt_id, []).append(entry)
-        return found
+            grouped.setdefault(entry.attempt_id, []).append(entry)
+        return grouped
 
     @cached_property
     def intents(self) -> Mapping[str, float]:
-        """When the intent of each attempt was committed: the first record about its run that followed the intention."""
-        found = {}
+        """The commit time of each attempt's intent: that of the run's first audit event after `intended_at`."""
+        committed_at = {}
         for rollback, attempts in self.attempts_of.items():
-            told = [event.committed_at for event in self.events_of.get(rollback, [])]
+            commit_times = [event.committed_at for event in self.events_of.get(rollback, [])]
             for attempt in attempts:
-                found[attempt.id] = min((at for at in told if at >= attempt.intended_at), default=float("inf"))
-        return found
+                committed_at[attempt.id] = min(
+                    (at for at in commit_times if at >= attempt.intended_at), default=float("inf")
+                )
+        return committed_at
 
     @cached_property
-    def sent(self) -> list[tuple[Entry, Attempt, Rollback]]:
-        """Every request of a known attempt, with its attempt and run, in the order in which the outside got them."""
-        known = [
+    def sent(self) -> list[tuple[JournalEntry, Attempt, Rollback]]:
+        """Each request of a known attempt, with its attempt and run, in order of receipt."""
+        pairs = [
             (entry, self.attempts[entry.attempt_id]) for entry in self.journal if entry.attempt_id in self.attempts
         ]
-        return [(entry, attempt, self.rollbacks[attempt.rollback]) for entry, attempt in known]
+        return [(entry, attempt, self.rollbacks[attempt.rollback]) for entry, attempt in pairs]
 
-    def said(self, attempt: Attempt) -> Mapping[str, Any]:
-        """Return what the approved plan says of an attempt's step, or nothing when it has no such step."""
+    def get_planned_step(self, attempt: Attempt) -> Mapping[str, Any]:
+        """Return the attempt's step in the approved plan, or an empty mapping."""
         return self.rollbacks[attempt.rollback].planned.get(attempt.position, {})

@@ -1,4 +1,4 @@
-"""One execution after another in one slot: propose, agree, disturb, wait, and clear up what needs a person."""
+"""One execution in a slot: propose, approve, inject faults, wait, and act as the operator where needed."""
 
 from __future__ import annotations
 
@@ -7,270 +7,286 @@ import threading
 import time
 from typing import Any
 
-from tests.faults import playbooks, trouble
-from tests.faults.agreeing import StepVotes
-from tests.faults.clients import Clients, Said, User
-from tests.faults.hints import Hints
-from tests.faults.rig import VERSIONS, WHY_BACK, Rig, Slot
+from tests.faults import playbooks, provider_faults
+from tests.faults.clients import ClientResponse, Clients, User
+from tests.faults.hints import HintPublisher
+from tests.faults.rig import ROLLBACK_REASON, VERSIONS, Rig, Slot
+from tests.faults.step_votes import StepVotes
 from tests.faults.tally import Tally
 from tests.faults.tickets import Ticket
-from tests.faults.watching import RESTING, Seen, Watch
+from tests.faults.watching import IDLE_STATES, RunState, RunWatcher
 
-CLEAR_UP_TRIES = 6
-# A step whose effect somebody else undid is looked at for three minutes before a person is asked, and for as long again
-# when they say “try again”.
+MAX_OPERATOR_ATTEMPTS = 6
+# A step that was reverted externally is polled for three minutes before an operator is asked, and again after a retry.
 WAIT_SECONDS, PRODUCTION_WAIT_SECONDS = 450.0, 600.0
-FINAL = frozenset({"succeeded", "failed", "cancelled", "rejected", "expired", "superseded"})
-# What is tidied away cannot be found again: more is kept than comes while a message waits for its next look.
-KEPT_OUTSIDE = 100  # messages and incidents of a slot that the simulated providers keep
-KEPT_CHANGES = 10  # of flags, with each flag as it was before and after
+FINAL_STATES = frozenset({"succeeded", "failed", "cancelled", "rejected", "expired", "superseded"})
+# Pruned items cannot be reconciled, so retain more than can arrive between two polls of a message.
+RETAINED_MESSAGES = 100  # simulator messages and incidents per slot
+RETAINED_FLAG_CHANGES = 10  # each with before and after state
 
 
-class Crew:
-    """What every slot's thread needs. `seed` and an execution's number decide everything that is left to chance."""
+class CampaignContext:
+    """State shared by all slot threads. `seed` and the execution number determine every random choice."""
 
-    def __init__(self, rig: Rig, clients: Clients, watch: Watch, tally: Tally, seed: int) -> None:
+    def __init__(self, rig: Rig, clients: Clients, watch: RunWatcher, tally: Tally, seed: int) -> None:
         self.rig, self.clients, self.watch, self.tally, self.seed = rig, clients, watch, tally, seed
-        self.hints = Hints(rig)
-        self.quiet = threading.Event()  # no more trouble: the campaign is coming to its end
+        self.hints = HintPublisher(rig)
+        self.quiet = threading.Event()  # set to stop injecting faults
 
-    def rng(self, ticket: Ticket) -> random.Random:
-        """The chance of one execution; one that is tried again chooses anew."""
-        return random.Random(f"{self.seed}/{ticket.number}" + (f"/{ticket.returned}" if ticket.returned else ""))
+    def make_rng(self, ticket: Ticket) -> random.Random:
+        """Return the random generator for an execution; a retried execution gets a different seed."""
+        return random.Random(
+            f"{self.seed}/{ticket.number}" + (f"/{ticket.requeue_count}" if ticket.requeue_count else "")
+        )
 
 
 class Execution:
     """One run in one slot."""
 
-    def __init__(self, crew: Crew, slot: Slot, ticket: Ticket) -> None:
+    def __init__(self, crew: CampaignContext, slot: Slot, ticket: Ticket) -> None:
         self.crew, self.slot, self.number = crew, slot, ticket.number
-        self.rng = crew.rng(ticket)
+        self.rng = crew.make_rng(ticket)
         self.people = crew.rig.people[slot.organisation]
         crowd = crew.rig.crowd if slot.organisation == "acme" else []
-        others = [user for who, user in self.people.items() if who != "commander"]
+        others = [user for role, user in self.people.items() if role != "commander"]
         self.votes = StepVotes(crew.clients, crew.tally, self.rng, people=others, crowd=crowd)
         self.rollback = self.target = ""
 
     def run(self) -> bool:
-        """Do all of it; returns False when it could not even be proposed, which leaves nothing behind.
+        """Run the execution; return False, with no side effects, if it could not be proposed.
 
-        Whatever the campaign itself did not expect is told, not raised.
+        Unexpected outcomes are recorded in the tally rather than raised.
         """
-        proposed = self._propose(*self._choice())
-        if proposed is None:
+        proposal = self._propose(*self._choose_playbook())
+        if proposal is None:
             return False
-        self.rollback = proposed["id"]
-        trouble.inject(self.crew.rig, [] if self.crew.quiet.is_set() else trouble.script(self.rng, self.slot))
-        if self._agree(proposed):
+        self.rollback = proposal["id"]
+        provider_faults.inject(
+            self.crew.rig, [] if self.crew.quiet.is_set() else provider_faults.choose_faults(self.rng, self.slot)
+        )
+        if self._approve(proposal):
             self._disturb()
-        seen = self._to_the_end()
-        self._count_trouble()
-        self.crew.tally.end(seen.state if seen else "unknown")
-        if seen is None or seen.state not in FINAL:
-            self.crew.tally.strange(f"{self.rollback} rests as {seen}.")
+        run_state = self._drive_to_completion()
+        self._count_provider_faults()
+        self.crew.tally.record_outcome(run_state.state if run_state else "unknown")
+        if run_state is None or run_state.state not in FINAL_STATES:
+            self.crew.tally.record_anomaly(f"{self.rollback} rests as {run_state}.")
         return True
 
     # --- before it starts ------------------------------------------------------------------------
 
-    def _choice(self) -> tuple[str, list[str]]:
-        """Choose what to run from how the outside is now, and the targets that would move it."""
+    def _choose_playbook(self) -> tuple[str, list[str]]:
+        """Choose a playbook that fits the providers' current state, and the versions that are not live."""
         simulators, name = self.crew.rig.simulators, self.slot.name
         if self.number % 8 == 0:
-            simulators.do("slack", "tidy", organisation=name, keep=KEPT_OUTSIDE)
-            simulators.do("pagerduty", "tidy", organisation=name, keep=KEPT_OUTSIDE)
-            simulators.do("launchdarkly", "tidy", organisation=name, keep=KEPT_CHANGES)
-        live = simulators.do("vercel", "look", project=f"prj_{name}")["live"]
-        flags = simulators.do("launchdarkly", "look", organisation=name)
-        fitting = playbooks.WHEN_ON if any(flags[flag] for flag in playbooks.FLAGS) else playbooks.WHEN_OFF
-        menu = playbooks.ANY_TIME | fitting
-        playbook = self.rng.choices(list(menu), list(menu.values()))[0]
-        others = [version for number, version in enumerate(VERSIONS) if live != f"dpl_{name}{number}"]
-        return playbook, self.rng.sample(others, len(others))
+            simulators.run_action("slack", "tidy", organisation=name, keep=RETAINED_MESSAGES)
+            simulators.run_action("pagerduty", "tidy", organisation=name, keep=RETAINED_MESSAGES)
+            simulators.run_action("launchdarkly", "tidy", organisation=name, keep=RETAINED_FLAG_CHANGES)
+        live = simulators.run_action("vercel", "look", project=f"prj_{name}")["live"]
+        flags = simulators.run_action("launchdarkly", "look", organisation=name)
+        applicable = playbooks.WHEN_ON if any(flags[flag] for flag in playbooks.FLAGS) else playbooks.WHEN_OFF
+        weights = playbooks.ANY_TIME | applicable
+        playbook = self.rng.choices(list(weights), list(weights.values()))[0]
+        targets = [version for number, version in enumerate(VERSIONS) if live != f"dpl_{name}{number}"]
+        return playbook, self.rng.sample(targets, len(targets))
 
     def _propose(self, playbook: str, targets: list[str]) -> dict[str, Any] | None:
-        """Propose; when the portal says that the target is live already, another one is taken."""
+        """Propose the rollback, trying the next target if one is already live."""
         path = f"/incidents/{self.slot.incident}/rollbacks"
-        for wanted in targets:
-            said = self._ask("propose", "commander", path, {"playbook": playbook, "target": wanted, "reason": WHY_BACK})
-            if said.type == "ok":
-                self.target = wanted
-                found: dict[str, Any] = said.body
-                return found
-            if said.type == "fail" and said.status != 422:
+        for version in targets:
+            response = self._post_as(
+                "propose", "commander", path, {"playbook": playbook, "target": version, "reason": ROLLBACK_REASON}
+            )
+            if response.type == "ok":
+                self.target = version
+                proposal: dict[str, Any] = response.body
+                return proposal
+            if response.type == "fail" and response.status != 422:
                 break
         return None
 
-    def _agree(self, proposed: dict[str, Any]) -> bool:
-        """Let both agree, sometimes in a crowd, sometimes while the web process dies. Returns whether it started."""
+    def _approve(self, proposal: dict[str, Any]) -> bool:
+        """Cast both approvals, sometimes concurrently or while killing web. Return whether the run started."""
         crowd = self.crew.rig.crowd
         if crowd and self.slot.organisation == "acme" and self.rng.random() < 0.02 and not self.crew.quiet.is_set():
-            self._crowd(proposed, crowd)
-        back = threading.Thread(target=self._take_back, args=("founder", proposed, self.rng.uniform(0, 0.3)))
-        for who in ("founder", "success"):
-            if who == "success" and self.rng.random() < 0.06 and not self.crew.quiet.is_set():
-                back.start()
+            self._vote_concurrently(proposal, crowd)
+        withdrawal = threading.Thread(target=self._withdraw_vote, args=("founder", proposal, self.rng.uniform(0, 0.3)))
+        for role in ("founder", "success"):
+            if role == "success" and self.rng.random() < 0.06 and not self.crew.quiet.is_set():
+                withdrawal.start()
             if self.rng.random() < 0.015 and not self.crew.quiet.is_set():
                 threading.Timer(self.rng.uniform(0, 0.08), self._kill_web, ["approve"]).start()
-            self._insist_on_vote(self.people[who], proposed)
-        if back.ident is not None:
-            back.join()
-            self._insist_on_vote(self.people["founder"], proposed)  # refused when it has started meanwhile
-        seen = self.crew.watch.wait(self.rollback, 10.0, until=lambda seen: seen.state != "awaiting_approval")
-        return seen is not None and seen.state not in {"awaiting_approval", "rejected"}
+            self._vote_with_retries(self.people[role], proposal)
+        if withdrawal.ident is not None:
+            withdrawal.join()
+            self._vote_with_retries(self.people["founder"], proposal)  # rejected if already started
+        run_state = self.crew.watch.wait(self.rollback, 10.0, until=lambda seen: seen.state != "awaiting_approval")
+        return run_state is not None and run_state.state not in {"awaiting_approval", "rejected"}
 
-    def _insist_on_vote(self, user: User, proposed: dict[str, Any]) -> None:
-        """Vote; whoever does not know whether their vote was heard votes again, and is refused if it was."""
+    def _vote_with_retries(self, user: User, proposal: dict[str, Any]) -> None:
+        """Vote, retrying on an indeterminate outcome; a duplicate vote is rejected."""
         for _ in range(3):
-            said = self._vote(user, proposed)
-            if said.type == "ok" or (said.status == 409 and (said.body or {}).get("code") != "in_flight"):
+            response = self._vote(user, proposal)
+            if response.type == "ok" or (response.status == 409 and (response.body or {}).get("code") != "in_flight"):
                 return
 
-    def _take_back(self, who: str, proposed: dict[str, Any], after: float) -> None:
-        """Take a vote back (F18) while somebody else votes: either it was early enough, or it stays."""
-        time.sleep(after)  # a person takes their time
-        path = f"/approvals/{proposed['question']}/votes/mine"
-        post, user = self.crew.clients.post, self.people[who]
+    def _withdraw_vote(self, role: str, proposal: dict[str, Any], delay: float) -> None:
+        """Withdraw a vote while another is cast (F18); if too late, the vote remains."""
+        time.sleep(delay)  # think time
+        path = f"/approvals/{proposal['question']}/votes/mine"
+        post, user = self.crew.clients.post, self.people[role]
         if post("withdraw", user, path, None, method="DELETE", rollback=self.rollback).type == "ok":
-            self.crew.tally.fault("F18", "a vote is taken back", affected=[self.rollback])
+            self.crew.tally.record_fault("F18", "a vote is taken back", affected=[self.rollback])
 
-    def _vote(self, user: User, proposed: dict[str, Any], decision: str = "approve") -> Said:
-        body = {"decision": decision, "plan_hash": proposed["plan_hash"]}
+    def _vote(self, user: User, proposal: dict[str, Any], decision: str = "approve") -> ClientResponse:
+        body = {"decision": decision, "plan_hash": proposal["plan_hash"]}
         path = f"/rollbacks/{self.rollback}/approvals"
         return self.crew.clients.post(decision, user, path, body, rollback=self.rollback)
 
-    def _crowd(self, proposed: dict[str, Any], crowd: list[User]) -> None:
-        """Fifty people at once (F18): most approve, one may reject or cancel."""
-        began = time.time()
+    def _vote_concurrently(self, proposal: dict[str, Any], crowd: list[User]) -> None:
+        """Cast about fifty concurrent votes (F18): mostly approvals, occasionally a rejection or cancellation."""
+        started_at = time.time()
         threads = []
         for number, user in enumerate(crowd):
             chance = self.rng.random()
             decision = "reject" if chance < 0.01 else "approve"
             if number == 0 and chance < 0.2:
                 args: tuple[Any, ...] = ("cancel", "commander", f"/rollbacks/{self.rollback}/cancellation")
-                threads.append(threading.Thread(target=self._ask, args=(*args, {"reason": "Race"})))
-            threads.append(threading.Thread(target=self._vote, args=(user, proposed, decision)))
+                threads.append(threading.Thread(target=self._post_as, args=(*args, {"reason": "Race"})))
+            threads.append(threading.Thread(target=self._vote, args=(user, proposal, decision)))
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
-        self.crew.tally.fault("F18", f"{len(threads)} people at once", began=began, times=len(threads))
+        self.crew.tally.record_fault("F18", f"{len(threads)} people at once", began=started_at, times=len(threads))
 
     # --- while it runs ---------------------------------------------------------------------------
 
     def _disturb(self) -> None:
-        """What people, hints and strangers do to a run that has started."""
+        """Apply a random operator action, broker message or external change to the started run."""
         if self.crew.quiet.is_set():
             return
         chance = self.rng.random()
         if chance < 0.25:
             sent = self.crew.hints.repeat(self.rollback, self.rng.choice((2, 2, 3, 5, 50)))
-            self.crew.tally.fault("F13", "doubled hints", times=min(sent, 5))
-            self.crew.tally.fault("F13", "forged hints", times=self.crew.hints.forge(self.rng))
-            self.crew.tally.fault("F5", "ticks of an earlier version", times=self.crew.hints.tick())
+            self.crew.tally.record_fault("F13", "doubled hints", times=min(sent, 5))
+            self.crew.tally.record_fault("F13", "forged hints", times=self.crew.hints.forge(self.rng))
+            self.crew.tally.record_fault("F5", "ticks of an earlier version", times=self.crew.hints.tick())
         elif chance < 0.32:
             self._pause_and_resume()
         elif chance < 0.39:
-            self._later("cancel", "cancellation", 2.0)
+            self._post_after_delay("cancel", "cancellation", 2.0)
         elif chance < 0.42:
             self._freeze_and_lift()
         elif chance < 0.45:
             time.sleep(self.rng.uniform(0, 0.5))
-            trouble.drift(self.crew.rig, self.slot, self.rng, self.target)
-            self.crew.tally.fault("F12", f"production of {self.slot.name} moved", affected=[self.rollback])
+            provider_faults.drift(self.crew.rig, self.slot, self.rng, self.target)
+            self.crew.tally.record_fault("F12", f"production of {self.slot.name} moved", affected=[self.rollback])
 
-    def _later(self, f: str, verb: str, at_most: float) -> Said:
-        time.sleep(self.rng.uniform(0, at_most))  # a person takes their time
+    def _post_after_delay(self, f: str, verb: str, max_delay: float) -> ClientResponse:
+        time.sleep(self.rng.uniform(0, max_delay))  # think time
         if self.rng.random() < 0.1:
             threading.Timer(self.rng.uniform(0, 0.05), self._kill_web, [f]).start()
-        return self._ask(f, "commander", f"/rollbacks/{self.rollback}/{verb}", {"reason": "By the campaign"})
+        return self._post_as(f, "commander", f"/rollbacks/{self.rollback}/{verb}", {"reason": "By the campaign"})
 
     def _pause_and_resume(self) -> None:
-        if self._later("pause", "pause", 1.0).type == "fail":
+        if self._post_after_delay("pause", "pause", 1.0).type == "fail":
             return
-        self._later("resume", "resume", 1.5)
+        self._post_after_delay("resume", "resume", 1.5)
 
     def _freeze_and_lift(self) -> None:
-        began = time.time()
+        started_at = time.time()
         body = {"stops": "rollbacks", "scope": "environment", "service": self.slot.name, "environment": "production"}
         time.sleep(self.rng.uniform(0, 1.0))
-        said = self._ask("freeze", "founder", "/freezes", body | {"reason": "By the campaign"})
+        response = self._post_as("freeze", "founder", "/freezes", body | {"reason": "By the campaign"})
         time.sleep(self.rng.uniform(0.2, 2.5))
-        frozen = self._frozen()
-        if said.type == "ok" and said.body["id"] not in frozen:
-            self.crew.tally.strange(f"{self.slot.name} was frozen, and is not: {said.body}")
+        frozen = self._list_active_freezes()
+        if response.type == "ok" and response.body["id"] not in frozen:
+            self.crew.tally.record_anomaly(f"{self.slot.name} was frozen, and is not: {response.body}")
         for freeze in frozen:
-            self._lift(freeze)
-        self.crew.tally.fault("freeze", self.slot.name, began=began, affected=[self.rollback])
+            self._lift_freeze(freeze)
+        self.crew.tally.record_fault("freeze", self.slot.name, began=started_at, affected=[self.rollback])
 
-    def _frozen(self) -> list[str]:
-        """Return the freezes that hold this slot now: one whose answer was lost holds as well."""
-        said = self.crew.clients.get(self.people["founder"], "/freezes?active=true&limit=100")
-        if said.type != "ok":
-            self.crew.tally.strange(f"Nobody could say whether {self.slot.name} is frozen: {said.status}")
+    def _list_active_freezes(self) -> list[str]:
+        """Return this slot's active freezes, including any whose creation response was lost."""
+        response = self.crew.clients.get(self.people["founder"], "/freezes?active=true&limit=100")
+        if response.type != "ok":
+            self.crew.tally.record_anomaly(f"Nobody could say whether {self.slot.name} is frozen: {response.status}")
             return []
-        return [one["id"] for one in said.body["items"] if one["service"] == self.slot.name]
+        return [freeze["id"] for freeze in response.body["items"] if freeze["service"] == self.slot.name]
 
-    def _lift(self, freeze: str) -> None:
-        """Ask for the lifting and let a second person agree, until it is lifted."""
-        asked = self._ask("ask_to_lift", "commander", f"/freezes/{freeze}/lifting", {"reason": "All clear"})
-        question = (asked.body or {}).get("approval") if isinstance(asked.body, dict) else None
-        if not question:
-            self.crew.tally.strange(f"Freeze {freeze} could not be lifted: {asked.status} {asked.body}")
+    def _lift_freeze(self, freeze: str) -> None:
+        """Request lifting of the freeze and approve it as a second person."""
+        lift_response = self._post_as("ask_to_lift", "commander", f"/freezes/{freeze}/lifting", {"reason": "All clear"})
+        request_id = (lift_response.body or {}).get("approval") if isinstance(lift_response.body, dict) else None
+        if not request_id:
+            self.crew.tally.record_anomaly(
+                f"Freeze {freeze} could not be lifted: {lift_response.status} {lift_response.body}"
+            )
             return
         body = {"decision": "approve"}
-        said = self._ask("lift", "lead", f"/approvals/{question}/votes", body, freeze=freeze)
-        if said.type == "fail":
-            self.crew.tally.strange(f"Freeze {freeze}: the second person was refused: {said.status} {said.body}")
+        vote_response = self._post_as("lift", "lead", f"/approvals/{request_id}/votes", body, freeze=freeze)
+        if vote_response.type == "fail":
+            self.crew.tally.record_anomaly(
+                f"Freeze {freeze}: the second person was refused: {vote_response.status} {vote_response.body}"
+            )
 
     def _kill_web(self, during: str) -> None:
         self.crew.rig.children["web"].kill()
-        self.crew.tally.fault("F4", f"web killed during {during}")
+        self.crew.tally.record_fault("F4", f"web killed during {during}")
 
     # --- its end ---------------------------------------------------------------------------------
 
-    def _to_the_end(self) -> Seen | None:
-        """Wait; what needs a person gets one: try again, else cancel. A paused run is resumed, a step's people vote."""
+    def _drive_to_completion(self) -> RunState | None:
+        """Wait for the run to end: resume pauses, vote on steps, and retry or cancel when an operator is needed."""
         within = PRODUCTION_WAIT_SECONDS if self.crew.rig.production_from else WAIT_SECONDS
-        until, tries, left = time.monotonic() + within, 0, ""
+        until, tries, ignored_request = time.monotonic() + within, 0, ""
         while True:
-            seen = self.crew.watch.wait(
-                self.rollback, max(1.0, until - time.monotonic()),
-                until=lambda now, left=left: now.state in RESTING or now.asks not in {"", left},
-            )  # fmt: skip
-            if seen is None or time.monotonic() > until:
-                return seen
-            if seen.asks and seen.state not in RESTING:
-                if not self.votes.answer(self.rollback, seen.asks, quiet=self.crew.quiet.is_set()):
-                    left = seen.asks
-                self.crew.watch.wait(self.rollback, 2.0, until=lambda now, asked=seen.asks: now.asks != asked)
+            run_state = self.crew.watch.wait(
+                self.rollback,
+                max(1.0, until - time.monotonic()),
+                until=lambda current, ignored_request=ignored_request: (
+                    current.state in IDLE_STATES or current.asks not in {"", ignored_request}
+                ),
+            )
+            if run_state is None or time.monotonic() > until:
+                return run_state
+            if run_state.asks and run_state.state not in IDLE_STATES:
+                if not self.votes.respond(self.rollback, run_state.asks, quiet=self.crew.quiet.is_set()):
+                    ignored_request = run_state.asks
+                self.crew.watch.wait(
+                    self.rollback, 2.0, until=lambda current, request_id=run_state.asks: current.asks != request_id
+                )
                 continue
-            if seen.state == "paused":
-                self._ask("resume", "commander", f"/rollbacks/{self.rollback}/resume", {"reason": "Go on"})
-            elif seen.state == "needs_operator" and tries < CLEAR_UP_TRIES:
-                self._clear_up(tries > 0)
+            if run_state.state == "paused":
+                self._post_as("resume", "commander", f"/rollbacks/{self.rollback}/resume", {"reason": "Go on"})
+            elif run_state.state == "needs_operator" and tries < MAX_OPERATOR_ATTEMPTS:
+                self._retry_or_cancel(tries > 0)
                 tries += 1
             else:
-                return seen
-            self.crew.watch.wait(self.rollback, 2.0, until=lambda now, before=seen.state: now.state != before)
+                return run_state
+            self.crew.watch.wait(
+                self.rollback, 2.0, until=lambda current, before=run_state.state: current.state != before
+            )
 
-    def _clear_up(self, tried: bool) -> None:
-        if not tried and self.rng.random() < 0.5:
-            about = self.crew.clients.get(self.people["commander"], f"/rollbacks/{self.rollback}")
-            steps = about.body["steps"] if about.type == "ok" else []
+    def _retry_or_cancel(self, already_retried: bool) -> None:
+        if not already_retried and self.rng.random() < 0.5:
+            response = self.crew.clients.get(self.people["commander"], f"/rollbacks/{self.rollback}")
+            steps = response.body["steps"] if response.type == "ok" else []
             waiting = [step["position"] for step in steps if step["state"] not in {"succeeded", "skipped"}]
             if waiting:
                 path = f"/rollbacks/{self.rollback}/steps/{waiting[0]}/retry"
-                if self._ask("retry", "commander", path, {"reason": "Try again"}).type == "ok":
+                if self._post_as("retry", "commander", path, {"reason": "Try again"}).type == "ok":
                     return
-        self._ask("cancel", "commander", f"/rollbacks/{self.rollback}/cancellation", {"reason": "Give it up"})
+        self._post_as("cancel", "commander", f"/rollbacks/{self.rollback}/cancellation", {"reason": "Give it up"})
 
-    def _count_trouble(self) -> None:
-        for line in trouble.taken_back(self.crew.rig, self.slot):
-            if line["hits"]:
-                kind = "F11" if line["kind"] == "stale" else "F10"
-                what = f"{line['slug']} {line['kind']}{' (reads)' if line['reads'] else ''}"
-                self.crew.tally.fault(kind, what, times=line["hits"], affected=[self.rollback])
+    def _count_provider_faults(self) -> None:
+        for fault in provider_faults.remove_faults(self.crew.rig, self.slot):
+            if fault["hits"]:
+                kind = "F11" if fault["kind"] == "stale" else "F10"
+                description = f"{fault['slug']} {fault['kind']}{' (reads)' if fault['reads'] else ''}"
+                self.crew.tally.record_fault(kind, description, times=fault["hits"], affected=[self.rollback])
 
-    def _ask(self, f: str, who: str, path: str, body: dict[str, Any], **value: Any) -> Said:
-        told = {"rollback": self.rollback, **value} if self.rollback else value
-        return self.crew.clients.post(f, self.people[who], path, body, **told)
+    def _post_as(self, f: str, role: str, path: str, body: dict[str, Any], **value: Any) -> ClientResponse:
+        details = {"rollback": self.rollback, **value} if self.rollback else value
+        return self.crew.clients.post(f, self.people[role], path, body, **details)

@@ -1,4 +1,4 @@
-"""The folder of a campaign: what killed ones have left behind is removed, and evidence is kept on demand."""
+"""Campaign directories: removes those left by killed campaigns and copies evidence on request."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ from pathlib import Path
 
 PREFIX = "rollback-portal-faults-"
 LOCK, SOCKETS = "lock", "sockets"
-EVIDENCE = ("log", "history", "witness", "simulators", "data/anchors")
+EVIDENCE_DIRS = ("log", "history", "witness", "simulators", "data/anchors")
 
 
-def remove_left_overs() -> None:
-    """Remove what killed campaigns have left: the kernel has ended their processes and dropped their locks."""
+def remove_stale_folders() -> None:
+    """Remove directories of killed campaigns, whose processes and file locks the kernel has released."""
     for folder in Path(tempfile.gettempdir()).glob(f"{PREFIX}*"):
-        with contextlib.suppress(OSError), (folder / LOCK).open("r+") as lock:  # else it is at work, or not ours
+        with contextlib.suppress(OSError), (folder / LOCK).open("r+") as lock:  # skip if in use or not ours
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            note = folder / SOCKETS
-            if note.exists():
-                shutil.rmtree(note.read_text(), ignore_errors=True)
+            sockets_file = folder / SOCKETS
+            if sockets_file.exists():
+                shutil.rmtree(sockets_file.read_text(), ignore_errors=True)
             shutil.rmtree(folder, ignore_errors=True)
 
 
 def keep_evidence(folder: Path, keep: Path) -> None:
     """Copy the evidence in a campaign's folder to another one."""
     keep.mkdir(parents=True, exist_ok=True)
-    for name in EVIDENCE:
+    for name in EVIDENCE_DIRS:
         if (folder / name).exists():
             shutil.copytree(folder / name, keep / name, dirs_exist_ok=True)

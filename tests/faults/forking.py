@@ -1,4 +1,4 @@
-"""Orders to the zygote: fork a worker, a web process or a call, and hear when one has ended."""
+"""Client for the zygote: forks workers, web processes and function calls, and tracks their exit."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from pathlib import Path
 from typing import Any
 
 from rollback_portal.instance.data_dir import ROOT
-from rollback_portal.instance.processes import dying_with_us
+from rollback_portal.instance.processes import build_parent_death_hook
 
 START_SECONDS = 60.0
 
 
 @dataclass
 class Child:
-    """One forked process. `ended` is set once the zygote has collected it; then `code` says how it ended."""
+    """A forked process. `ended` is set once the zygote has reaped it; `code` is then its exit status."""
 
     name: str
     pid: int
@@ -35,27 +35,27 @@ class Child:
         """Whether it has not ended yet."""
         return not self.ended.is_set()
 
-    def signal(self, what: signal.Signals) -> None:
+    def signal(self, signum: signal.Signals) -> None:
         """Send a signal, unless it is gone."""
         if self.alive:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(self.pid, what)
+                os.kill(self.pid, signum)
 
     def kill(self, within: float = 10.0) -> None:
-        """End it at once and wait until it is collected."""
+        """Send SIGKILL and wait until the process is reaped."""
         self.signal(signal.SIGKILL)
         self.ended.wait(within)
 
 
 class Zygote:
-    """The process that forks. Use it as a context."""
+    """The fork server, as a context manager."""
 
     def __init__(self, env: Mapping[str, str], logs: Path) -> None:
         self.env, self.logs = dict(env), logs
         self.children: dict[int, Child] = {}
-        self._answers: queue.Queue[int] = queue.Queue()
+        self._pids: queue.Queue[int] = queue.Queue()
         self._ready = threading.Event()
-        self._asking = threading.Lock()
+        self._lock = threading.Lock()
 
     def __enter__(self) -> Zygote:
         self._process = subprocess.Popen(
@@ -66,7 +66,7 @@ class Zygote:
             stdout=subprocess.PIPE,
             stderr=(self.logs / "zygote.log").open("ab"),
             start_new_session=True,
-            preexec_fn=dying_with_us(signal.SIGKILL),
+            preexec_fn=build_parent_death_hook(signal.SIGKILL),
         )
         self._listener = threading.Thread(target=self._listen, name="zygote", daemon=True)
         self._listener.start()
@@ -87,19 +87,19 @@ class Zygote:
             self._process.wait()
 
     def fork(self, role: str, name: str, *, env: Mapping[str, str] | None = None, **aspects: Any) -> Child:
-        """Fork a process; its output goes to `<name>.log`. Returns it at once, before it is ready for anything."""
+        """Fork a process that logs to `<name>.log`, and return without waiting for it to be ready."""
         self.wait_until_ready()
-        order = {
+        command = {
             "fork": role,
             "log": str(self.logs / f"{name}.log"),
             "env": dict(env or {}),
             "aspects": {"name": name, **aspects},
         }
         assert self._process.stdin is not None
-        with self._asking:
-            self._process.stdin.write(json.dumps(order).encode() + b"\n")
+        with self._lock:
+            self._process.stdin.write(json.dumps(command).encode() + b"\n")
             self._process.stdin.flush()
-            pid = self._answers.get(timeout=30)
+            pid = self._pids.get(timeout=30)
             child = self.children.setdefault(pid, Child(name, pid))
             child.name = name
         return child
@@ -111,22 +111,22 @@ class Zygote:
         if not child.ended.wait(within) or child.code != 0:
             child.kill()
             raise RuntimeError(f"{function} failed:\n{(self.logs / f'{name}.log').read_text()[-4000:]}")
-        found = json.loads(result.read_text())
+        return_value = json.loads(result.read_text())
         result.unlink()
-        return found
+        return return_value
 
     def _listen(self) -> None:
         assert self._process.stdout is not None
         for line in self._process.stdout:
-            said = json.loads(line)
-            if "ready" in said:
+            message = json.loads(line)
+            if "ready" in message:
                 self._ready.set()
-            elif "pid" in said:
-                self.children[said["pid"]] = Child("", said["pid"])  # before its end can be heard of
-                self._answers.put(said["pid"])
+            elif "pid" in message:
+                self.children[message["pid"]] = Child("", message["pid"])  # before its exit is reported
+                self._pids.put(message["pid"])
             else:
-                child = self.children.pop(said["ended"])
-                child.code = said["code"]
+                child = self.children.pop(message["ended"])
+                child.code = message["code"]
                 child.ended.set()
         for child in list(self.children.values()):
             child.ended.set()

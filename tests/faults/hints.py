@@ -1,4 +1,4 @@
-"""Messages to the broker that nobody of the product sent: doubled, late, forged and broken ones (F5, F13)."""
+"""Injected broker messages: duplicate, late, forged and malformed (F5, F13)."""
 
 from __future__ import annotations
 
@@ -8,41 +8,41 @@ import uuid
 from celery import Celery
 from kombu.exceptions import OperationalError
 
-from rollback_portal.environment import celery_broker
+from rollback_portal.environment import build_celery_broker_url
 from tests.faults.rig import Rig
 
-ADVANCE = "apps.rollbacks.tasks.advance_rollback"
-TICKS = (
+ADVANCE_TASK = "apps.rollbacks.tasks.advance_rollback"
+PERIODIC_TASKS = (
     "apps.rollbacks.tasks.advance_due",
     "apps.rollbacks.tasks.close_overdue",
     "apps.communications.tasks.deliver_due",
 )
 
 
-class Hints:
-    """Publishes directly, beside every link."""
+class HintPublisher:
+    """Publishes directly to the broker, bypassing the proxies."""
 
     def __init__(self, rig: Rig) -> None:
-        broker = celery_broker(rig.databases.addresses()["REDIS_URL"])
+        broker = build_celery_broker_url(rig.databases.get_direct_urls()["REDIS_URL"])
         self.app = Celery("forger", broker=broker, set_as_current=False)
         self.app.conf.task_serializer = "json"
 
     def repeat(self, rollback: str, times: int) -> int:
         """Publish the hint for a run so many times; returns how many got through."""
-        return sum(self._send(ADVANCE, [rollback]) for _ in range(times))
+        return sum(self._send(ADVANCE_TASK, [rollback]) for _ in range(times))
 
     def forge(self, rng: random.Random) -> int:
-        """Publish a hint for a run that does not exist, or one that is nonsense."""
-        nonsense: list[object] = [str(uuid.UUID(int=rng.getrandbits(128))), "no id", {"$": 1}, None, "'; --"]
-        return self._send(ADVANCE, [rng.choice(nonsense)])
+        """Publish a hint with an unknown or malformed run ID."""
+        bad_arguments: list[object] = [str(uuid.UUID(int=rng.getrandbits(128))), "no id", {"$": 1}, None, "'; --"]
+        return self._send(ADVANCE_TASK, [rng.choice(bad_arguments)])
 
     def tick(self) -> int:
-        """Publish twice what the beat of an earlier version sends every few seconds."""
-        return sum(self._send(task, []) for task in TICKS * 2)
+        """Publish the periodic tasks of an earlier version's Celery beat, twice each."""
+        return sum(self._send(task, []) for task in PERIODIC_TASKS * 2)
 
     def _send(self, task: str, arguments: list[object]) -> int:
         try:
             self.app.send_task(task, args=arguments, queue="rollback", retry=False)
         except (OperationalError, OSError):
-            return 0  # the broker is away just now
+            return 0  # broker is down
         return 1

@@ -1,4 +1,4 @@
-"""What the clients did and were told: one JSON line per event, one file per writing process."""
+"""Client operation history: one JSON line per event, one file per process."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from typing import Any
 
 
 class History:
-    """The file of one process. `info` means that nobody knows whether it happened: it counts as both."""
+    """One process's history file. `info` marks an operation that may or may not have happened."""
 
     def __init__(self, path: Path, proc: str) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         self.path, self.proc = path, proc
         self._file = path.open("a", buffering=1)
-        self._writing = threading.Lock()
+        self._lock = threading.Lock()
         self._numbers = itertools.count(1)
 
     def invoke(self, f: str, value: dict[str, Any]) -> str:
-        """Write that something is being asked for; returns the operation's name."""
+        """Record the start of an operation and return its ID."""
         op = f"{self.proc}-{next(self._numbers)}"
         self._write(op, "invoke", f, value)
         return op
@@ -31,15 +31,20 @@ class History:
         self._write(op, type_, f, value)
 
     def note(self, f: str, **value: Any) -> None:
-        """Write down something that the campaign itself did."""
+        """Record an action of the campaign itself."""
         self._write(f"{self.proc}-{next(self._numbers)}", "info", f, value)
 
     def _write(self, op: str, type_: str, f: str, value: dict[str, Any]) -> None:
         line = {
-            "proc": self.proc, "op": op, "type": type_, "f": f, "value": value,
-            "mono": time.monotonic(), "wall": time.time(),
-        }  # fmt: skip
-        with self._writing:
+            "proc": self.proc,
+            "op": op,
+            "type": type_,
+            "f": f,
+            "value": value,
+            "mono": time.monotonic(),
+            "wall": time.time(),
+        }
+        with self._lock:
             self._file.write(json.dumps(line, default=str) + "\n")
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""What the evidence says: violations, needless calls for a person, recovery times. Runs in a fork of the zygote."""
+"""Evaluates evidence: violations, needless operator escalations and recovery times. Runs in a zygote fork."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from typing import Any
 
 from django.conf import settings
 
-from tests.faults.checker import needless_calls, violations
-from tests.faults.collecting import collect, journal_in
+from tests.faults.checker import find_violations, list_needless_escalations
+from tests.faults.collecting import collect, read_journal
 from tests.faults.evidence import Evidence, Limits
-from tests.faults.written import read_sightings, read_viewings
+from tests.faults.evidence_files import read_run_snapshots, read_viewer_sessions
 
-ANCHOR_SECONDS = 90.0  # every minute, and a worker that has just come back needs a moment
-WAITING = frozenset(
+ANCHOR_SECONDS = 90.0  # every minute, plus worker restart time
+WAITING_EVENT_KINDS = frozenset(
     {
         "rollback.held_by_freeze",
         "rollback.held_by_reach",
@@ -27,7 +27,7 @@ WAITING = frozenset(
         "rollback.queued",
     }
 )  # for people
-ENDS = frozenset(
+FINAL_EVENT_KINDS = frozenset(
     {"rollback.succeeded", "rollback.failed", "rollback.cancelled", "rollback.rejected", "rollback.superseded"}
 )
 
@@ -41,51 +41,55 @@ def judge(
     clocks: dict[str, float],
     keep_evidence: bool = False,
 ) -> dict[str, Any]:
-    """Collect the evidence in `folder` and the database, and say what it shows.
+    """Collect the evidence from `folder` and the database, and return the verdict.
 
-    `clocks` has `call_seconds`, and, when part of the campaign ran with production's clocks, `production_from` and
-    `production_call_seconds`.
+    `clocks` has `call_seconds`, plus `production_from` and `production_call_seconds` if production timings were used.
     """
-    began, place = time.monotonic(), Path(folder)
-    witness = place / "witness"
+    started_at, folder_path = time.monotonic(), Path(folder)
+    witness = folder_path / "witness"
     evidence = collect(
-        histories=sorted((place / "history").glob("*.jsonl")),
-        journal=journal_in(place / "simulators"),
+        histories=sorted((folder_path / "history").glob("*.jsonl")),
+        journal=read_journal(folder_path / "simulators"),
         states=json.loads((witness / "outside.json").read_text()),
         anchors=[witness / "heads.jsonl", settings.ANCHOR_FILE],
-        sightings=read_sightings(witness / "runs.jsonl"),
-        viewings=read_viewings(witness / "viewers.jsonl"),
+        sightings=read_run_snapshots(witness / "runs.jsonl"),
+        viewings=read_viewer_sessions(witness / "viewers.jsonl"),
         moved=[rollback for fault in faults if fault["kind"] == "F12" for rollback in fault["affected"]],
-        logs=sorted((place / "log").glob("*.log")),
+        logs=sorted((folder_path / "log").glob("*.log")),
         canaries=canaries,
         healed_at=healed_at,
-        limits=_limits(clocks),
+        limits=_build_limits(clocks),
     )
     if keep_evidence:
-        (place / "history" / "evidence.pickle").write_bytes(pickle.dumps(evidence))
-    found, production_from = violations(evidence), evidence.limits.production_from
+        (folder_path / "history" / "evidence.pickle").write_bytes(pickle.dumps(evidence))
+    all_violations, production_from = find_violations(evidence), evidence.limits.production_from
     return {
-        "violations": [asdict(violation) for violation in found],
-        "about": {violation.subject: list(_about(evidence, violation.subject.split()[0])) for violation in found},
-        "needless": needless_calls(evidence),
+        "violations": [asdict(violation) for violation in all_violations],
+        "about": {
+            violation.subject: list(_describe_run(evidence, violation.subject.split()[0]))
+            for violation in all_violations
+        },
+        "needless": list_needless_escalations(evidence),
         "runs": len(evidence.rollbacks),
         "attempts": len(evidence.attempts),
         "journal": len(evidence.journal),
         "events": len(evidence.events),
-        "recoveries": recoveries(evidence, [fault for fault in faults if fault["healed"] < production_from]),
-        "production_recoveries": recoveries(evidence, [fault for fault in faults if fault["began"] >= production_from]),
+        "recoveries": list_recovery_times(evidence, [fault for fault in faults if fault["healed"] < production_from]),
+        "production_recoveries": list_recovery_times(
+            evidence, [fault for fault in faults if fault["began"] >= production_from]
+        ),
         "viewers": len(evidence.viewings),
         "shown": sum(len(viewing.shown) for viewing in evidence.viewings),
         "lines": sum(viewing.shown[-1].connection for viewing in evidence.viewings if viewing.shown),
         "anchors": len(evidence.anchors),
         "sightings": len(evidence.sightings),
-        "overlapping": overlapping(evidence, faults),
-        "seconds": time.monotonic() - began,
+        "overlapping": count_multi_fault_runs(evidence, faults),
+        "seconds": time.monotonic() - started_at,
     }
 
 
-def _limits(clocks: dict[str, float]) -> Limits:
-    """Sent within a second of its intent, and then on its way for as long as a call may take."""
+def _build_limits(clocks: dict[str, float]) -> Limits:
+    """Build limits: a request is sent within a second of its intent and may then take the call timeout."""
     within = settings.ENGINE_SEND_WITHIN_SECONDS
     return Limits(
         send_seconds=within + clocks["call_seconds"],
@@ -95,40 +99,50 @@ def _limits(clocks: dict[str, float]) -> Limits:
     )
 
 
-def recoveries(evidence: Evidence, faults: list[dict[str, Any]]) -> list[float]:
-    """Return, for each run that a fault certainly hit, the seconds from its healing to the run's next news."""
-    found = []
+def list_recovery_times(evidence: Evidence, faults: list[dict[str, Any]]) -> list[float]:
+    """Return the seconds from each fault's healing to the next event of each run it affected."""
+    durations = []
     for fault in faults:
         for rollback in fault["affected"]:
-            told = [event for event in evidence.events_of.get(rollback, []) if event.recorded_at > fault["healed"]]
-            before = [event for event in evidence.events_of.get(rollback, []) if event.recorded_at <= fault["healed"]]
-            over = any(event.kind in ENDS for event in before)
-            if told and not over and not (before and before[-1].kind in WAITING):
-                found.append(told[0].recorded_at - fault["healed"])
-    return sorted(found)
+            later_events = [
+                event for event in evidence.events_of.get(rollback, []) if event.recorded_at > fault["healed"]
+            ]
+            earlier_events = [
+                event for event in evidence.events_of.get(rollback, []) if event.recorded_at <= fault["healed"]
+            ]
+            finished = any(event.kind in FINAL_EVENT_KINDS for event in earlier_events)
+            if (
+                later_events
+                and not finished
+                and not (earlier_events and earlier_events[-1].kind in WAITING_EVENT_KINDS)
+            ):
+                durations.append(later_events[0].recorded_at - fault["healed"])
+    return sorted(durations)
 
 
-def overlapping(evidence: Evidence, faults: list[dict[str, Any]]) -> int:
-    """Return how many runs had two or more faults at the same time or within their own life."""
-    spans = {key: _life(evidence, key) for key in evidence.rollbacks}
+def count_multi_fault_runs(evidence: Evidence, faults: list[dict[str, Any]]) -> int:
+    """Return how many runs had two or more faults during their lifetime."""
+    spans = {key: _get_lifetime(evidence, key) for key in evidence.rollbacks}
     counts = dict.fromkeys(spans, 0)
     for fault in faults:
-        hit = fault["affected"] or [
-            key for key, (began, ended) in spans.items() if began <= fault["healed"] and fault["began"] <= ended
+        affected = fault["affected"] or [
+            key
+            for key, (started_at, ended) in spans.items()
+            if started_at <= fault["healed"] and fault["began"] <= ended
         ]
-        for key in hit:
+        for key in affected:
             if key in counts:
                 counts[key] += 1
     return sum(1 for count in counts.values() if count >= 2)
 
 
-def _life(evidence: Evidence, key: str) -> tuple[float, float]:
-    told = evidence.events_of.get(key, [])
-    return (told[0].recorded_at, told[-1].recorded_at) if told else (0.0, 0.0)
+def _get_lifetime(evidence: Evidence, key: str) -> tuple[float, float]:
+    events = evidence.events_of.get(key, [])
+    return (events[0].recorded_at, events[-1].recorded_at) if events else (0.0, 0.0)
 
 
-def _about(evidence: Evidence, key: str) -> Iterator[str]:
-    """Yield what is known of a run, so that a violation can be looked at without the database."""
+def _describe_run(evidence: Evidence, key: str) -> Iterator[str]:
+    """Yield a run's details, so that a violation can be investigated without the database."""
     rollback = evidence.rollbacks.get(key)
     if rollback is None:
         return
@@ -141,5 +155,5 @@ def _about(evidence: Evidence, key: str) -> Iterator[str]:
             end = f"{entry.status} {entry.ending}, effects {len(entry.effects)}"
             yield f"  request {entry.id} at {entry.received_at:.3f}: {entry.slug} {entry.path} {entry.fault}: {end}"
     for event in evidence.events_of.get(key, []):
-        said = event.details.get("message") or event.details.get("reason") or ""
-        yield f"{event.committed_at:.3f} {event.kind} {said}"
+        message = event.details.get("message") or event.details.get("reason") or ""
+        yield f"{event.committed_at:.3f} {event.kind} {message}"

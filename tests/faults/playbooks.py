@@ -7,8 +7,8 @@ SHIELD = "shield"  # on only while a run goes
 # Connection roles and who fills them.
 CONNECTIONS = {"hosting": "vercel", "flags": "launchdarkly", "chat": "slack", "paging": "pagerduty", "code": "http"}
 
-_RULE = "approvals: {all_of: [founder, client-success-lead], due_minutes: 30}\nsteps:\n"
-_FOR_A_MINUTE = "expires_minutes: 1}"
+_APPROVAL_RULE = "approvals: {all_of: [founder, client-success-lead], due_minutes: 30}\nsteps:\n"
+_ONE_MINUTE_EXPIRY = "expires_minutes: 1}"
 _STEPS = {
     "flags_off": "{name: Turn the flags off, use: flags.flags_off, with: {flags: [alpha, beta]}}",
     "flags_on": "{name: Turn the flags on, use: flags.flags_on, with: {flags: [alpha, beta]}}",
@@ -20,9 +20,10 @@ _STEPS = {
     "raw": "{name: Tell the old system, use: code.request, with: {method: POST, path: /echo, json: {to: old}}}",
     "gated": (
         '{name: Put the version live, use: hosting.rollback, with: {deployment: "{target.reference}"}, '
-        f"approvals: {{all_of: [founder, client-success-lead], {_FOR_A_MINUTE}}}"
+        f"approvals: {{all_of: [founder, client-success-lead], {_ONE_MINUTE_EXPIRY}}}"
     ),
-    "gate": f"{{name: It may go out, approvals: {{all_of: [technical-lead, reliability-partner], {_FOR_A_MINUTE}}}",
+    "gate": "{name: It may go out, "
+    f"approvals: {{all_of: [technical-lead, reliability-partner], {_ONE_MINUTE_EXPIRY}}}",
     "check": "{name: It answers, check: {path: /health, status: 200, within_seconds: 40}}",
 }
 _PLAYBOOKS = {
@@ -41,15 +42,15 @@ _PLAYBOOKS = {
     "hotfix": ("page", "gate", "tell"),
     "shielded": ("shield_on", "hosting", "check", "shield_off", "tell"),
 }
-# What may be proposed at any time, and what depends on how the flags are now; the number is how often.
+# Selection weights for playbooks that apply at any time, or only while the flags are on or off.
 ANY_TIME = {"hosting": 3, "page": 2, "tell": 2, "raw": 2, "words": 2, "gated": 2, "hotfix": 2, "shielded": 3}
 WHEN_ON = {"flags-off": 3, "release-off": 4, "switch-off": 2}
 WHEN_OFF = {"flags-on": 3, "release-on": 4, "switch-on": 2}
 
 
-def texts() -> dict[str, str]:
+def build_all() -> dict[str, str]:
     """Return every playbook as its YAML, by slug."""
-    return {slug: _text(slug, steps) for slug, steps in _PLAYBOOKS.items()}
+    return {slug: _build_yaml(slug, steps) for slug, steps in _PLAYBOOKS.items()}
 
 
 def has_class_d(slug: str) -> bool:
@@ -57,6 +58,6 @@ def has_class_d(slug: str) -> bool:
     return "raw" in _PLAYBOOKS[slug]
 
 
-def _text(slug: str, steps: tuple[str, ...]) -> str:
+def _build_yaml(slug: str, steps: tuple[str, ...]) -> str:
     head = f"version: 1\nslug: {slug}\nname: {slug.replace('-', ' ').capitalize()}\n"
-    return head + _RULE + "".join(f"  - {_STEPS[step]}\n" for step in steps)
+    return head + _APPROVAL_RULE + "".join(f"  - {_STEPS[step]}\n" for step in steps)

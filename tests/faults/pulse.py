@@ -1,4 +1,4 @@
-"""Whether the web process answers: one that lives and answers nobody is worse than a dead one, which comes back."""
+"""Liveness probe for the web process: a hung process is worse than a dead one, which is restarted."""
 
 from __future__ import annotations
 
@@ -6,44 +6,44 @@ import http.client
 import signal
 import time
 
-from tests.faults.beside import Beside
+from tests.faults.background import BackgroundThread
 from tests.faults.rig import Rig
 
-EVERY_SECONDS = 1.0
-STANDS_STILL_AFTER = 15.0  # seconds: no fault lasts as long, and neither does a birth
-SAYS_WHERE_WITHIN = 3.0
+INTERVAL_SECONDS = 1.0
+HANG_TIMEOUT_SECONDS = 15.0  # longer than any fault or startup
+STACK_DUMP_SECONDS = 3.0
 
 
-class Pulse(Beside):
-    """Asks for `/healthz` again and again.
+class LivenessProbe(BackgroundThread):
+    """Polls `/healthz`.
 
-    `found` has a sentence for each process that stood still; it is ended then, so that the campaign can go on.
+    A hung process is recorded in `hangs` and killed, so that the campaign can continue.
     """
 
-    def __init__(self, rig: Rig, patience: float = STANDS_STILL_AFTER) -> None:
+    def __init__(self, rig: Rig, patience: float = HANG_TIMEOUT_SECONDS) -> None:
         super().__init__()
         self.rig, self.patience = rig, patience
-        self.found: list[str] = []
+        self.hangs: list[str] = []
 
     def work(self) -> None:
-        """Ask, and end what stands still."""
+        """Poll, and kill the web process if it hangs."""
         pid, answered_at = 0, 0.0
-        while not self.over.wait(min(EVERY_SECONDS, self.patience / 4)):
+        while not self.stopping.wait(min(INTERVAL_SECONDS, self.patience / 4)):
             web = self.rig.children["web"]
-            if web.pid != pid or not web.alive or self._answers():
+            if web.pid != pid or not web.alive or self._is_responding():
                 pid, answered_at = web.pid, time.monotonic()
             elif time.monotonic() - answered_at > self.patience:
-                self.found.append(f"The web process {pid} lived and answered nobody for {self.patience:g} s.")
-                web.signal(signal.SIGABRT)  # its log says where every thread stood
-                web.ended.wait(SAYS_WHERE_WITHIN)
+                self.hangs.append(f"The web process {pid} lived and answered nobody for {self.patience:g} s.")
+                web.signal(signal.SIGABRT)  # dumps all thread stacks to its log
+                web.ended.wait(STACK_DUMP_SECONDS)
                 web.kill()
 
-    def _answers(self) -> bool:
-        line = http.client.HTTPConnection("127.0.0.1", self.rig.port, timeout=EVERY_SECONDS)
+    def _is_responding(self) -> bool:
+        connection = http.client.HTTPConnection("127.0.0.1", self.rig.port, timeout=INTERVAL_SECONDS)
         try:
-            line.request("GET", "/healthz")
-            return line.getresponse().status > 0
+            connection.request("GET", "/healthz")
+            return connection.getresponse().status > 0
         except (OSError, http.client.HTTPException):
             return False
         finally:
-            line.close()
+            connection.close()

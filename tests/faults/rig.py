@@ -1,4 +1,4 @@
-"""The whole product on real processes of its own, in a temporary folder: every part can be killed, every link cut."""
+"""The whole product as real processes in a temporary directory; any process can be killed, any link cut."""
 
 from __future__ import annotations
 
@@ -23,26 +23,26 @@ import psycopg
 from apps.providers.simulation import Simulators
 from apps.rollbacks.lease.lease import SCHEMA_EPOCH
 from rollback_portal.instance import keys
-from rollback_portal.instance.commands.test import NOT_OURS
+from rollback_portal.instance.commands.test import EXCLUDED_VARIABLES
 from rollback_portal.instance.data_dir import ROOT
-from rollback_portal.instance.processes import dying_with_us
+from rollback_portal.instance.processes import build_parent_death_hook
 from tests.faults import playbooks
 from tests.faults.clients import User
-from tests.faults.clocks import CLOCKS, PRODUCTION_CLOCKS
-from tests.faults.folders import LOCK, PREFIX, SOCKETS, keep_evidence, remove_left_overs
+from tests.faults.clocks import PRODUCTION_TIMINGS, SCALED_TIMINGS
+from tests.faults.folders import LOCK, PREFIX, SOCKETS, keep_evidence, remove_stale_folders
 from tests.faults.forking import Child, Zygote
-from tests.faults.linking import Links
+from tests.faults.link_client import Links
 from tests.faults.servers import Databases, free_port
 
 ORGANISATIONS = ("acme", "rival")
 VERSIONS = ("v1.0", "v1.1", "v1.2")
-WHY_BACK = "The campaign goes back and forth."  # asked for where a rollback took the release back
+ROLLBACK_REASON = "The campaign goes back and forth."  # required for a rolled-back target
 WORKERS = ("worker-1", "worker-2")
 
 
 @dataclass(frozen=True)
 class Slot:
-    """One environment with a life of its own at every provider. `name` stands in every id and token of it."""
+    """An environment with separate state at every provider. `name` is part of all its IDs and tokens."""
 
     name: str
     organisation: str
@@ -65,24 +65,24 @@ class Rig:
     people: dict[str, dict[str, User]] = field(default_factory=dict)
     crowd: list[User] = field(default_factory=list)
     epochs: dict[str, int] = field(default_factory=lambda: dict.fromkeys(WORKERS, SCHEMA_EPOCH))
-    production_from: float | None = None  # since when processes have production's clocks, in seconds since 1970
+    production_from: float | None = None  # Unix time of the switch to production timings
 
     @property
     def lease_seconds(self) -> float:
         """How long a lease lasts in processes that are started now."""
-        clocks: Mapping[str, Any] = PRODUCTION_CLOCKS if self.production_from else CLOCKS
+        clocks: Mapping[str, Any] = PRODUCTION_TIMINGS if self.production_from else SCALED_TIMINGS
         return float(clocks["ENGINE_LEASE_SECONDS"])
 
     @property
     def url(self) -> str:
-        """Where the web process answers."""
+        """The base URL of the web process."""
         return f"http://127.0.0.1:{self.port}"
 
     def start(self, name: str, *, env: dict[str, str] | None = None, clock: dict[str, float] | None = None) -> Child:
         """Start a worker or web (in place of one that has ended). Returns it before it is ready."""
         kind = name.partition("-")[0]
         link = name if name in WORKERS else "web"
-        aspects: dict[str, Any] = {"database": self.databases.through(self.links.port[f"{link}-pg"])}
+        aspects: dict[str, Any] = {"database": self.databases.get_proxied_url(self.links.port[f"{link}-pg"])}
         aspects["broker"] = f"redis://127.0.0.1:{self.links.port['broker']}/0"
         if kind == "web":
             aspects["port"] = self.port
@@ -91,12 +91,12 @@ class Rig:
         if name in WORKERS:
             aspects["epoch"] = self.epochs[name]
         if self.production_from:
-            aspects["settings"] = PRODUCTION_CLOCKS
+            aspects["settings"] = PRODUCTION_TIMINGS
         self.children[name] = self.zygote.fork(kind, name, env=env, **aspects)
         return self.children[name]
 
-    def use_production_clocks(self) -> None:
-        """Start every process anew, with the clocks that the product has in production."""
+    def use_production_timings(self) -> None:
+        """Restart all processes with production timings."""
         self.production_from = time.time()
         for name in (*WORKERS, "web"):
             self.kill(name)
@@ -104,18 +104,18 @@ class Rig:
         self.wait_for_web()
 
     def kill(self, name: str) -> None:
-        """Kill -9 and wait until it is collected."""
+        """Send SIGKILL and wait until the process is reaped."""
         self.children[name].kill()
 
     def wait_for_web(self, within: float = 60.0) -> None:
-        """Wait until the web process answers. Raises RuntimeError with its log."""
-        give_up_at = time.monotonic() + within
-        while not self._web_answers():
-            if time.monotonic() > give_up_at:
-                raise RuntimeError(f"The web process does not answer:\n{self.log('web')[-3000:]}")
-            time.sleep(0.05)  # another process decides; there is nothing to wait on
+        """Wait until the web process is healthy. Raises RuntimeError with its log on timeout."""
+        deadline = time.monotonic() + within
+        while not self._is_web_healthy():
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"The web process does not answer:\n{self.read_log('web')[-3000:]}")
+            time.sleep(0.05)  # poll interval
 
-    def _web_answers(self) -> bool:
+    def _is_web_healthy(self) -> bool:
         connection = HTTPConnection("127.0.0.1", self.port, timeout=5)
         try:
             connection.request("GET", "/healthz")
@@ -125,34 +125,33 @@ class Rig:
         finally:
             connection.close()
 
-    def log(self, name: str) -> str:
-        """Everything a process of that name has said."""
+    def read_log(self, name: str) -> str:
         return (self.folder / "log" / f"{name}.log").read_text(errors="replace")
 
-    def database(self) -> psycopg.Connection[Any]:
-        """A connection of the rig's own, beside every link."""
-        return psycopg.connect(self.databases.addresses()["DATABASE_URL"], autocommit=True)
+    def connect_database(self) -> psycopg.Connection[Any]:
+        """Open a direct database connection that bypasses the proxies."""
+        return psycopg.connect(self.databases.get_direct_urls()["DATABASE_URL"], autocommit=True)
 
 
 @contextmanager
-def running(
+def running_rig(
     slots: int, *, throwaway: bool, keep: Path | None = None, crowd: int = 0, workers: bool = True
 ) -> Iterator[Rig]:
-    """Give a rig with so many environments, and remove every trace of it afterwards; `keep` keeps the evidence.
+    """Yield a rig with `slots` environments and remove it afterwards; evidence is copied to `keep`.
 
-    Without `workers` nothing runs but the web process.
+    With `workers=False`, only the web process starts.
     """
-    remove_left_overs()
+    remove_stale_folders()
     folder = Path(tempfile.mkdtemp(prefix=PREFIX))
     folder.chmod(0o711)  # as root, the databases' own user passes through
     try:
         with ExitStack() as stack:
             fcntl.flock(stack.enter_context((folder / LOCK).open("w")), fcntl.LOCK_EX)
-            rig, preparing = _assemble(folder, stack, throwaway)
-            joined = _join(rig, slots)
+            rig, preparing = _start_infrastructure(folder, stack, throwaway)
+            joined = _register_slots(rig, slots)
             if preparing.wait():
-                raise RuntimeError(f"The database could not be prepared:\n{rig.log('prepare')[-3000:]}")
-            _furnish(rig, joined, crowd)
+                raise RuntimeError(f"The database could not be prepared:\n{rig.read_log('prepare')[-3000:]}")
+            _seed_database(rig, joined, crowd)
             for name in (*WORKERS, "web") if workers else ("web",):
                 rig.start(name)
             rig.wait_for_web()
@@ -163,16 +162,16 @@ def running(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _assemble(folder: Path, stack: ExitStack, throwaway: bool) -> tuple[Rig, subprocess.Popen[bytes]]:
-    """Start what everything stands on; returns it with the process that still prepares the database."""
+def _start_infrastructure(folder: Path, stack: ExitStack, throwaway: bool) -> tuple[Rig, subprocess.Popen[bytes]]:
+    """Start the supporting servers; return the rig and the process that is still preparing the database."""
     logs = folder / "log"
     logs.mkdir()
-    secrets = keys.keys(folder / "keys", databases=folder / "databases")
+    secrets = keys.load_or_create(folder / "keys", databases=folder / "databases")
     databases = Databases(folder, secrets, logs, throwaway=throwaway)
     (folder / SOCKETS).write_text(str(databases.sockets))
     stack.callback(databases.stop)
     databases.start()
-    simulators = Simulators(data_dir=folder / "simulators", before_exec=dying_with_us(signal.SIGKILL))
+    simulators = Simulators(data_dir=folder / "simulators", before_exec=build_parent_death_hook(signal.SIGKILL))
     simulators.start()
     stack.callback(simulators.stop)
     links = stack.enter_context(Links(logs))
@@ -182,28 +181,33 @@ def _assemble(folder: Path, stack: ExitStack, throwaway: bool) -> tuple[Rig, sub
     links.open_to_port("provider", simulators.port)
     port = free_port()
     links.open_to_port("viewers", port)
-    env = _environment(folder, secrets, databases, links)
-    owner = databases.addresses()
+    env = _build_env(folder, secrets, databases, links)
+    owner = databases.get_direct_urls()
     preparing = subprocess.Popen(
-        [sys.executable, "manage.py", "prepare"], cwd=ROOT, env=env | owner, stdin=subprocess.DEVNULL,
-        stdout=(logs / "prepare.log").open("wb"), stderr=subprocess.STDOUT, preexec_fn=dying_with_us(signal.SIGKILL),
-    )  # fmt: skip
+        [sys.executable, "manage.py", "prepare"],
+        cwd=ROOT,
+        env=env | owner,
+        stdin=subprocess.DEVNULL,
+        stdout=(logs / "prepare.log").open("wb"),
+        stderr=subprocess.STDOUT,
+        preexec_fn=build_parent_death_hook(signal.SIGKILL),
+    )
     zygote = stack.enter_context(Zygote(env, logs))
     stack.callback(preparing.kill)
     return Rig(folder, databases, links, zygote, simulators, port), preparing
 
 
-def _environment(folder: Path, secrets: dict[str, str], databases: Databases, links: Links) -> dict[str, str]:
-    """What every process is told: production's settings, with the engine's clocks scaled down."""
-    kept = {name: value for name, value in os.environ.items() if name not in NOT_OURS}
-    addresses = databases.addresses()
+def _build_env(folder: Path, secrets: dict[str, str], databases: Databases, links: Links) -> dict[str, str]:
+    """Return the environment for all processes: production settings with scaled-down engine timings."""
+    inherited_env = {name: value for name, value in os.environ.items() if name not in EXCLUDED_VARIABLES}
+    urls = databases.get_direct_urls()
     return {
-        **kept,
-        **CLOCKS,
+        **inherited_env,
+        **SCALED_TIMINGS,
         "SECRET_KEY": secrets["SECRET_KEY"],
         "ENCRYPTION_KEYS": secrets["ENCRYPTION_KEYS"],
-        "DATABASE_URL": addresses["DATABASE_URL"],
-        "REDIS_URL": addresses["REDIS_URL"],
+        "DATABASE_URL": urls["DATABASE_URL"],
+        "REDIS_URL": urls["REDIS_URL"],
         "OUTBOUND_ALLOW": f"127.0.0.1:{links.port['provider']}",
         "PORTAL_DATA_DIR": str(folder / "data"),
         "PORTAL_INSTANCE": "faults",
@@ -213,18 +217,21 @@ def _environment(folder: Path, secrets: dict[str, str], databases: Databases, li
     }
 
 
-def _join(rig: Rig, count: int) -> list[dict[str, Any]]:
-    """Let every slot join the simulated providers; returns the slots with what the providers said."""
-    rig.simulators.settings("vercel", propagation_seconds=0.2, edge_delay_seconds=0.1)
-    rig.simulators.settings("pagerduty", event_delay_seconds=0.1)
-    rig.simulators.settings("site", latency_ms=0)
-    rig.simulators.settings("http", create_unknown=True)
+def _register_slots(rig: Rig, count: int) -> list[dict[str, Any]]:
+    """Register each slot with the simulators; return the slots with the providers' responses."""
+    rig.simulators.update_settings("vercel", propagation_seconds=0.2, edge_delay_seconds=0.1)
+    rig.simulators.update_settings("pagerduty", event_delay_seconds=0.1)
+    rig.simulators.update_settings("site", latency_ms=0)
+    rig.simulators.update_settings("http", create_unknown=True)
     slots = []
     for number in range(count):
         name = f"slot{string.ascii_lowercase[number // 26]}{string.ascii_lowercase[number % 26]}"
-        order = {"versions": list(VERSIONS), "flags": {**dict.fromkeys(playbooks.FLAGS, True), playbooks.SHIELD: False}}
+        params = {
+            "versions": list(VERSIONS),
+            "flags": {**dict.fromkeys(playbooks.FLAGS, True), playbooks.SHIELD: False},
+        }
         joined = {
-            provider: rig.simulators.do(provider, "join", organisation=name, **order)
+            provider: rig.simulators.run_action(provider, "join", organisation=name, **params)
             for provider in (*playbooks.CONNECTIONS.values(), "site")
         }
         organisation = ORGANISATIONS[number % len(ORGANISATIONS)]
@@ -232,14 +239,19 @@ def _join(rig: Rig, count: int) -> list[dict[str, Any]]:
     return slots
 
 
-def _furnish(rig: Rig, slots: list[dict[str, Any]], crowd: int) -> None:
+def _seed_database(rig: Rig, slots: list[dict[str, Any]], crowd: int) -> None:
     """Set up the portal for the slots."""
-    made = rig.zygote.call(
-        "tests.faults.stage:build", rig.folder / "stage.json", slots=slots, texts=playbooks.texts(), crowd=crowd,
+    seed_data = rig.zygote.call(
+        "tests.faults.stage:build",
+        rig.folder / "stage.json",
+        slots=slots,
+        texts=playbooks.build_all(),
+        crowd=crowd,
         address=f"http://127.0.0.1:{rig.links.port['provider']}",
-    )  # fmt: skip
+    )
     rig.people = {
-        name: {who: User(**about) for who, about in people.items()} for name, people in made["tokens"].items()
+        name: {role: User(**user_fields) for role, user_fields in people.items()}
+        for name, people in seed_data["tokens"].items()
     }
-    rig.crowd = [User(**about) for about in made["crowd"]]
-    rig.slots = [Slot(slot["name"], slot["organisation"], **made["slots"][slot["name"]]) for slot in slots]
+    rig.crowd = [User(**user_fields) for user_fields in seed_data["crowd"]]
+    rig.slots = [Slot(slot["name"], slot["organisation"], **seed_data["slots"][slot["name"]]) for slot in slots]

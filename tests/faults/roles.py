@@ -1,7 +1,6 @@
-"""What a fork of the zygote becomes: a worker, a web process, or one function that is called and ends.
+"""Entry points for zygote forks: a worker, a web process or a single function call.
 
-The settings were read once, before the fork; a child changes only what it must have for itself: the addresses of its
-own links, its failpoint, its wrong clock.
+Settings are loaded before the fork; a child overrides only its proxy URLs, failpoint and clock skew.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from collections.abc import Mapping
 from typing import Any
 
 THREADS = "4"
-IMPORTED = (
+PRELOADED_MODULES = (
     *("celery.apps.worker", "celery.bin.celery", "celery.concurrency.thread"),
     *("kombu.transport.redis", "psycopg_pool", "uvicorn.lifespan.off", "uvicorn.loops.uvloop"),
     *("uvicorn.protocols.http.httptools_impl", "rollback_portal.asgi", "rollback_portal.celery"),
@@ -26,37 +25,37 @@ IMPORTED = (
 )
 
 
-def import_everything() -> None:
+def preload_modules() -> None:
     """Import whatever a worker or a web process would import, and open nothing."""
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
-    for name in IMPORTED:
+    for name in PRELOADED_MODULES:
         importlib.import_module(name)
     from apps.providers import registry
     from rollback_portal.celery import app
 
     app.loader.import_default_modules()
     app.finalize()
-    for slug in registry.BUILT_IN:
-        registry.provider(slug)
+    for slug in registry.BUILT_IN_PROVIDERS:
+        registry.get_provider(slug)
 
 
-def dying_with_the_zygote() -> None:
+def set_parent_death_signal() -> None:
     """Ask the kernel to kill this process when the zygote ends (Linux only)."""
     if sys.platform == "linux":
         ctypes.CDLL(None).prctl(1, int(signal.SIGKILL), 0, 0, 0)
 
 
-def play(role: str, env: Mapping[str, str], aspects: Mapping[str, Any]) -> int:
-    """Be what was asked for; returns the exit code. `aspects`: database, broker, clock, and what the role needs."""
+def run_role(role: str, env: Mapping[str, str], aspects: Mapping[str, Any]) -> int:
+    """Run the role and return its exit code. `aspects` has the database, broker, clock and role options."""
     os.environ.update(env)
-    _point(aspects)
+    _apply_overrides(aspects)
     if skew := aspects.get("clock"):
-        shift_the_clock(skew["ahead"], skew.get("rate", 1.0))
-    return {"worker": _worker, "web": _web, "call": _call}[role](aspects)
+        skew_clock(skew["ahead"], skew.get("rate", 1.0))
+    return {"worker": _run_worker, "web": _run_web, "call": _run_function}[role](aspects)
 
 
-def _point(aspects: Mapping[str, Any]) -> None:
-    """Use this process's own links to Postgres and to the broker."""
+def _apply_overrides(aspects: Mapping[str, Any]) -> None:
+    """Apply this process's database and broker URLs, settings and schema epoch."""
     from django.conf import settings
     from django.db import connections
 
@@ -64,21 +63,21 @@ def _point(aspects: Mapping[str, Any]) -> None:
     from rollback_portal.celery import app
 
     if url := aspects.get("database"):
-        found = environment.database(url)
-        known = connections.settings["default"]
-        known.update({name: found[name] for name in ("HOST", "PORT", "USER", "PASSWORD", "NAME")})
-        known["OPTIONS"] = found["OPTIONS"]
+        db_config = environment.build_database_config(url)
+        db_settings = connections.settings["default"]
+        db_settings.update({name: db_config[name] for name in ("HOST", "PORT", "USER", "PASSWORD", "NAME")})
+        db_settings["OPTIONS"] = db_config["OPTIONS"]
     if url := aspects.get("broker"):
-        settings.CELERY_BROKER_URL = app.conf.broker_url = environment.celery_broker(url)
+        settings.CELERY_BROKER_URL = app.conf.broker_url = environment.build_celery_broker_url(url)
         settings.REDIS_URL = url
     for name, value in aspects.get("settings", {}).items():
         setattr(settings, name, value)
     if epoch := aspects.get("epoch"):
-        _be_of_epoch(epoch)
+        _set_schema_epoch(epoch)
 
 
-def _be_of_epoch(epoch: int) -> None:
-    """Be code that knows the meaning of this epoch's rows and no other."""
+def _set_schema_epoch(epoch: int) -> None:
+    """Simulate code that supports only this schema epoch."""
     from apps.rollbacks.engine import worker
     from apps.rollbacks.lease import lease
 
@@ -86,7 +85,7 @@ def _be_of_epoch(epoch: int) -> None:
         module.SCHEMA_EPOCH = epoch  # type: ignore[attr-defined]
 
 
-def _worker(aspects: Mapping[str, Any]) -> int:
+def _run_worker(aspects: Mapping[str, Any]) -> int:
     from rollback_portal.celery import app
 
     pool = ["--pool", "threads", "--concurrency", THREADS, "-Q", "rollback,default"]
@@ -95,7 +94,7 @@ def _worker(aspects: Mapping[str, Any]) -> int:
     return 0
 
 
-def _web(aspects: Mapping[str, Any]) -> int:
+def _run_web(aspects: Mapping[str, Any]) -> int:
     import uvicorn
 
     from rollback_portal.asgi import application
@@ -107,39 +106,39 @@ def _web(aspects: Mapping[str, Any]) -> int:
     return 0
 
 
-def _call(aspects: Mapping[str, Any]) -> int:
+def _run_function(aspects: Mapping[str, Any]) -> int:
     """Call `module:function` with its arguments and write what it returns to a file."""
     module, _, function = aspects["function"].partition(":")
     result = getattr(importlib.import_module(module), function)(**aspects.get("arguments", {}))
-    draft = f"{aspects['result']}.new"
-    with open(draft, "w") as file:
+    temp_path = f"{aspects['result']}.new"
+    with open(temp_path, "w") as file:
         json.dump(result, file, default=str)
-    os.replace(draft, aspects["result"])
+    os.replace(temp_path, aspects["result"])
     return 0
 
 
-def shift_the_clock(ahead: float, rate: float) -> None:
-    """Let this process believe in another time: `ahead` seconds off, and passing `rate` times as fast.
+def skew_clock(ahead: float, rate: float) -> None:
+    """Skew this process's wall clock by `ahead` seconds and run it at `rate` times normal speed.
 
-    The monotonic clock stays true, as it does when an administrator sets a machine's clock.
+    The monotonic clock is unaffected, as when an administrator sets the system time.
     """
-    true_time, began, true_class = time.time, time.time(), date_and_time.datetime
+    true_time, started_at, true_class = time.time, time.time(), date_and_time.datetime
 
-    def wrong_time() -> float:
+    def skewed_time() -> float:
         now = true_time()
-        return now + ahead + (now - began) * (rate - 1.0)
+        return now + ahead + (now - started_at) * (rate - 1.0)
 
     class WrongDatetime(true_class):  # type: ignore[misc, valid-type]
         @classmethod
         def now(cls, tz: Any = None) -> Any:
-            return true_class.fromtimestamp(wrong_time(), tz)
+            return true_class.fromtimestamp(skewed_time(), tz)
 
         @classmethod
         def utcnow(cls) -> Any:
-            return true_class.fromtimestamp(wrong_time(), date_and_time.UTC).replace(tzinfo=None)
+            return true_class.fromtimestamp(skewed_time(), date_and_time.UTC).replace(tzinfo=None)
 
-    time.time = wrong_time
+    time.time = skewed_time
     for name, module in list(sys.modules.items()):
-        ours = name.startswith(("apps.", "rollback_portal", "django.utils.timezone", "celery.", "kombu."))
-        if ours and getattr(module, "datetime", None) is true_class:
+        should_patch = name.startswith(("apps.", "rollback_portal", "django.utils.timezone", "celery.", "kombu."))
+        if should_patch and getattr(module, "datetime", None) is true_class:
             module.datetime = WrongDatetime  # type: ignore[attr-defined]

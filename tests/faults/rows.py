@@ -1,4 +1,4 @@
-"""What the product's database says, as values: frozen, with every time in seconds since 1970."""
+"""Database rows as frozen dataclasses, with all times in Unix seconds."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Event:
-    """One link of the record. `committed_at` is when its transaction committed, or was about to."""
+    """An audit log event. `committed_at` is when its transaction committed, or was about to."""
 
     id: str
     organisation: str
@@ -32,7 +32,7 @@ class Event:
 
 @dataclass(frozen=True)
 class Vote:
-    """One answer in one seat."""
+    """A vote in one approver slot."""
 
     person: str
     seat: str
@@ -46,8 +46,8 @@ class Vote:
 
 
 @dataclass(frozen=True)
-class Question:
-    """What people were asked, with its seats (id → roles that may sit there) and votes."""
+class ApprovalRequest:
+    """An approval request with its approver slots (ID to eligible roles) and votes."""
 
     id: str
     kind: str
@@ -62,7 +62,7 @@ class Question:
 
 @dataclass(frozen=True)
 class Step:
-    """One line of a run as it ended. `applied_at` is when its effect was accepted."""
+    """The final state of a run's step. `applied_at` is when its effect was accepted."""
 
     rollback: str
     position: int
@@ -127,7 +127,7 @@ class Rollback:
     @cached_property
     def planned(self) -> Mapping[int, Mapping[str, Any]]:
         """The steps of the plan by position."""
-        return {said["position"]: said for said in self.plan.get("steps", [])}
+        return {step["position"]: step for step in self.plan.get("steps", [])}
 
 
 @dataclass(frozen=True)
@@ -144,7 +144,7 @@ class Freeze:
     lifted_at: float | None
 
     def covers(self, rollback: Rollback) -> bool:
-        """Say whether its scope holds the run's environment."""
+        """Return whether the freeze applies to the run's environment."""
         if self.organisation != rollback.organisation or self.stops != "rollbacks":
             return False
         if self.scope == "environment":
@@ -154,7 +154,7 @@ class Freeze:
 
 @dataclass(frozen=True)
 class Notice:
-    """A message that waited for a channel; its id is the marker that it leaves there."""
+    """An outbox message; its ID is the marker included in the delivered message."""
 
     id: str
     reason: str

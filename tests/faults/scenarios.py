@@ -1,4 +1,4 @@
-"""Scenarios of workers and the outside: seconds long, and harmless as long as the bug they try is not there."""
+"""Short worker and provider scenarios; each passes unless its bug is seeded."""
 
 from __future__ import annotations
 
@@ -16,181 +16,193 @@ from apps.rollbacks.engine import attempts, loop
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.models import Attempt
 from apps.rollbacks.states import AttemptState
-from apps.rollbacks.transitions import move_attempt
-from apps.timeline.audit_log import SYSTEM, record
+from apps.rollbacks.transitions import transition_attempt
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 from rollback_portal.sdk.contract import Outcome
-from tests.faults.acting import (
-    CLEAR,
+from tests.faults.evidence import Evidence
+from tests.faults.patching import replace_attribute
+from tests.faults.scenario_helpers import (
+    CHAT_STEP,
+    CLEAR_CACHE_STEP,
     ONE_FLAG,
-    SAY,
     TWO_FLAGS,
     Trial,
     advance_for,
-    calls_go_through,
-    scenario,
-    wait,
+    background_worker,
+    intercept_calls,
+    register_scenario,
+    wait_for_event,
     wait_until_due,
-    worker,
 )
-from tests.faults.evidence import Evidence
-from tests.faults.surgery import replaced
 
 
-@scenario("no-fence", ends="succeeded")
-def a_frozen_worker_wakes_with_its_answer(trial: Trial) -> Evidence:
-    """A worker is frozen with the answer in its hand; another takes over and finishes; then the first goes on."""
-    rollback = trial.started(SAY)
-    answered, finished = threading.Event(), threading.Event()
+@register_scenario("no-fence", ends="succeeded")
+def stalled_worker_resumes_after_takeover(trial: Trial) -> Evidence:
+    """A worker stalls after receiving a response and resumes after another has finished the run."""
+    rollback = trial.start_rollback(CHAT_STEP)
+    responded, finished = threading.Event(), threading.Event()
 
-    def freeze_the_first(call: Callable[[], Outcome], number: int) -> Outcome:
+    def stall_first_call(call: Callable[[], Outcome], number: int) -> Outcome:
         outcome = call()
         if number == 1:
-            answered.set()
-            wait(finished)
+            responded.set()
+            wait_for_event(finished)
         return outcome
 
-    with calls_go_through(Slack, freeze_the_first), worker(rollback):
-        wait(answered)
+    with intercept_calls(Slack, stall_first_call), background_worker(rollback):
+        wait_for_event(responded)
         try:
             advance_for(rollback)
         finally:
             finished.set()
-    return trial.evidence()
+    return trial.collect_evidence()
 
 
-@scenario("two-open-attempts", ends="succeeded")
+@register_scenario("two-open-attempts", ends="succeeded")
 def one_lease_in_two_threads(trial: Trial) -> Evidence:
-    """Two threads of one worker believe in the same lease, look at the same moment, and both mean to send."""
-    rollback = trial.started(SAY)
-    trial.stage.outside.fault("status", slug="slack", path="postMessage", status=429)
+    """Two threads share one lease, observe simultaneously and both try to send."""
+    rollback = trial.start_rollback(CHAT_STEP)
+    trial.stage.outside.inject_fault("status", slug="slack", path="postMessage", status=429)
     trial.stage.run(rollback, until=lambda run: run.attempts.exists())
     wait_until_due(rollback)
-    looked, second_ends = threading.Barrier(2), threading.Event()
+    barrier, second_ends = threading.Barrier(2), threading.Event()
     lease = leases.acquire(rollback.pk)
     original = attempts.failpoint
 
-    def together(name: str) -> None:
+    def synchronise(name: str) -> None:
         original(name)
         if name == "observed":
-            looked.wait(5)
+            barrier.wait(5)
 
-    def slowly(call: Callable[[], Outcome], number: int) -> Outcome:
+    def delay_first_call(call: Callable[[], Outcome], number: int) -> Outcome:
         if number == 1:
-            wait(second_ends)
+            wait_for_event(second_ends)
         second_ends.set()
         return call()
 
     with (
-        replaced(loop, "acquire", lambda _: lease),
-        replaced(attempts, "failpoint", together),
-        calls_go_through(Slack, slowly),
-        worker(rollback, second_ends),
-        worker(rollback, second_ends),
+        replace_attribute(loop, "acquire", lambda _: lease),
+        replace_attribute(attempts, "failpoint", synchronise),
+        intercept_calls(Slack, delay_first_call),
+        background_worker(rollback, second_ends),
+        background_worker(rollback, second_ends),
     ):
-        wait(second_ends)
-    return trial.evidence()
+        wait_for_event(second_ends)
+    return trial.collect_evidence()
 
 
-@scenario("two-effects", ends="succeeded")
+@register_scenario("two-effects", ends="succeeded")
 def a_second_effect_is_claimed(trial: Trial) -> Evidence:
-    """A worker claims once more, without sending anything, that a part was done which is done already."""
-    rollback = trial.started(TWO_FLAGS)
-    trial.stage.outside.fault("status", slug="launchdarkly", path="share-signing-v2", status=429, retry_after=1)
+    """A worker records a second success for a completed part without sending anything."""
+    rollback = trial.start_rollback(TWO_FLAGS)
+    trial.stage.outside.inject_fault("status", slug="launchdarkly", path="share-signing-v2", status=429, retry_after=1)
     trial.stage.run(rollback, until=lambda run: run.attempts.filter(state="rejected").exists())
     lease = leases.acquire(rollback.pk)
     assert lease
-    again = Attempt.objects.get(rollback=rollback, part="new-share-links")
-    again.pk, again.number, again.state, again.fence = uuid4(), again.number + 1, AttemptState.IN_FLIGHT, lease.fence
+    duplicate = Attempt.objects.get(rollback=rollback, part="new-share-links")
+    duplicate.pk, duplicate.number, duplicate.state, duplicate.fence = (
+        uuid4(),
+        duplicate.number + 1,
+        AttemptState.IN_FLIGHT,
+        lease.fence,
+    )
     with leases.fenced(lease) as run:
-        again.intended_at, again.finished_at = database_now(), None
-        again.save(force_insert=True)
-        said: dict[str, Any] = {"position": 1, "name": "once more", "provider": "LaunchDarkly", "number": again.number}
-        record(events.ATTEMPT_INTENDED, run, by=SYSTEM, incident=run.incident_id, **said)
+        duplicate.intended_at, duplicate.finished_at = database_now(), None
+        duplicate.save(force_insert=True)
+        details: dict[str, Any] = {
+            "position": 1,
+            "name": "once more",
+            "provider": "LaunchDarkly",
+            "number": duplicate.number,
+        }
+        record_event(events.ATTEMPT_INTENDED, run, by=SYSTEM, incident=run.incident_id, **details)
     try:
-        _ends(lease, again, AttemptState.SUCCEEDED)
-    except DatabaseError:  # that is what should happen: the worker has to admit that it sent nothing
-        _ends(lease, Attempt.objects.get(pk=again.pk), AttemptState.NOT_SENT)
+        _finish_attempt(lease, duplicate, AttemptState.SUCCEEDED)
+    except DatabaseError:  # expected: the worker must record that nothing was sent
+        _finish_attempt(lease, Attempt.objects.get(pk=duplicate.pk), AttemptState.NOT_SENT)
     leases.release(lease, 0.0)
     trial.stage.run(rollback)
-    return trial.evidence()
+    return trial.collect_evidence()
 
 
-def _ends(lease: leases.Lease, attempt: Attempt, state: AttemptState) -> None:
+def _finish_attempt(lease: leases.Lease, attempt: Attempt, state: AttemptState) -> None:
     with leases.fenced(lease) as run:
-        move_attempt(attempt, state, message="It says so.")
-        said: dict[str, Any] = {"position": 1, "message": "It says so.", "outcome": state, "number": attempt.number}
-        record(events.ATTEMPT_ENDED, run, by=SYSTEM, incident=run.incident_id, **said)
+        transition_attempt(attempt, state, message="It says so.")
+        details: dict[str, Any] = {"position": 1, "message": "It says so.", "outcome": state, "number": attempt.number}
+        record_event(events.ATTEMPT_ENDED, run, by=SYSTEM, incident=run.incident_id, **details)
 
 
-@scenario("retry-without-looking", ends="succeeded")
-def an_answer_is_lost_after_the_effect(trial: Trial) -> Evidence:
-    """The message is posted, and the connection breaks before the answer."""
-    rollback = trial.started(SAY)
-    trial.stage.outside.fault("reset_after", slug="slack", path="postMessage")
+@register_scenario("retry-without-looking", ends="succeeded")
+def response_is_lost_after_effect(trial: Trial) -> Evidence:
+    """The message is posted, and the connection is reset before the response."""
+    rollback = trial.start_rollback(CHAT_STEP)
+    trial.stage.outside.inject_fault("reset_after", slug="slack", path="postMessage")
     advance_for(rollback)
-    return trial.evidence()
+    return trial.collect_evidence()
 
 
-@scenario("call-before-intent", ends="succeeded")
-def the_outside_is_slow(trial: Trial) -> Evidence:
+@register_scenario("call-before-intent", ends="succeeded")
+def provider_is_slow(trial: Trial) -> Evidence:
     """The call takes a while, so that it shows whether its intent was committed before."""
-    rollback = trial.started(SAY)
-    trial.stage.outside.settings("slack", latency_ms=150)
+    rollback = trial.start_rollback(CHAT_STEP)
+    trial.stage.outside.update_settings("slack", latency_ms=150)
     advance_for(rollback)
-    return trial.evidence()
+    return trial.collect_evidence()
 
 
-@scenario("http-retries", ends="succeeded")
-def the_answer_is_lost_twice(trial: Trial) -> Evidence:
-    """The outside posts the message and breaks the connection, as often as it is asked."""
-    rollback = trial.started(SAY)
-    trial.stage.outside.fault("reset_after", slug="slack", path="postMessage", times=2)
+@register_scenario("http-retries", ends="succeeded")
+def response_is_lost_twice(trial: Trial) -> Evidence:
+    """The provider posts the message and resets the connection on each of two requests."""
+    rollback = trial.start_rollback(CHAT_STEP)
+    trial.stage.outside.inject_fault("reset_after", slug="slack", path="postMessage", times=2)
     advance_for(rollback)
-    return trial.evidence()
+    return trial.collect_evidence()
 
 
-@scenario("one-look", ends="succeeded")
-def the_outside_shows_an_old_state(trial: Trial) -> Evidence:
-    """The flag is turned, the answer is lost, and the next two readings show it as it was."""
-    rollback = trial.started(ONE_FLAG)
-    trial.stage.outside.fault("stale", slug="launchdarkly", reads=True, times=2)
-    trial.stage.outside.fault("reset_after", slug="launchdarkly")
+@register_scenario("one-look", ends="succeeded")
+def provider_returns_stale_state(trial: Trial) -> Evidence:
+    """The flag is changed, the response is lost, and the next two reads are stale."""
+    rollback = trial.start_rollback(ONE_FLAG)
+    trial.stage.outside.inject_fault("stale", slug="launchdarkly", reads=True, times=2)
+    trial.stage.outside.inject_fault("reset_after", slug="launchdarkly")
     advance_for(rollback)
-    return trial.evidence()
+    return trial.collect_evidence()
 
 
-@scenario("record-after-commit", ends="succeeded")
+@register_scenario("record-after-commit", ends="succeeded")
 def an_ordinary_run(trial: Trial) -> Evidence:
     """Nothing goes wrong."""
-    rollback = trial.started(SAY)
+    rollback = trial.start_rollback(CHAT_STEP)
     advance_for(rollback)
-    return trial.evidence()
+    return trial.collect_evidence()
 
 
-@scenario("heartbeat-without-progress", ends="succeeded")
+@register_scenario("heartbeat-without-progress", ends="succeeded")
 def a_call_never_returns(trial: Trial) -> Evidence:
-    """A worker hangs in a call with its heart beating; another must be able to take over."""
+    """A worker hangs in a call while still sending heartbeats; another must be able to take over."""
     trial.settings.ENGINE_HEARTBEAT_SECONDS = 0.1
     trial.settings.ENGINE_CALL_SECONDS = 0.8
-    rollback = trial.started(CLEAR)
+    rollback = trial.start_rollback(CLEAR_CACHE_STEP)
     hanging, collected = threading.Event(), threading.Event()
-    promised = leases.Heartbeat.phase
+    original_phase = leases.Heartbeat.start_phase
 
     def hang_once(call: Callable[[], Outcome], number: int) -> Outcome:
         if number == 1:
             hanging.set()
-            wait(collected)
+            wait_for_event(collected)
         return call()
 
-    quick = replaced(leases.Heartbeat, "phase", lambda heart, seconds: promised(heart, seconds / 20))
-    with quick, calls_go_through(Upstash, hang_once), worker(rollback):
-        wait(hanging)
+    short_deadlines = replace_attribute(
+        leases.Heartbeat, "start_phase", lambda heartbeat, seconds: original_phase(heartbeat, seconds / 20)
+    )
+    with short_deadlines, intercept_calls(Upstash, hang_once), background_worker(rollback):
+        wait_for_event(hanging)
         try:
             advance_for(rollback, 4)
-            if rollback.fence > 1:  # somebody has taken over
+            if rollback.fence > 1:  # lease was taken over
                 advance_for(rollback)
-            evidence = trial.evidence(heal_seconds=1.5)
+            evidence = trial.collect_evidence(heal_seconds=1.5)
         finally:
             collected.set()
     return evidence

@@ -1,4 +1,4 @@
-"""Postgres and Valkey of one rig: started as the product starts its own, killed and started again at will."""
+"""The rig's Postgres and Valkey servers, started like the product's and killed or restarted on demand."""
 
 from __future__ import annotations
 
@@ -13,60 +13,62 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from rollback_portal.instance import environment, privileges, programs
+from rollback_portal.instance import binaries, environment, privileges
 from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.databases import postgres, valkey
-from rollback_portal.instance.processes import dying_with_us
+from rollback_portal.instance.processes import build_parent_death_hook
 
-READY_WITHIN = 60.0
+READY_TIMEOUT_SECONDS = 60.0
 
 
 class Server:
     """One server process that can be stopped in any way and started again."""
 
-    def __init__(self, name: str, command: tuple[str, ...], who: privileges.Runner, log: Path, ready: Any) -> None:
-        self.name, self.command, self.who, self.log, self._answers = name, command, who, log, ready
+    def __init__(
+        self, name: str, command: tuple[str, ...], runner: privileges.DatabaseUser, log: Path, ready: Any
+    ) -> None:
+        self.name, self.command, self.runner, self.log, self._is_ready = name, command, runner, log, ready
         self.process: subprocess.Popen[bytes] | None = None
-        self.before: Callable[[], None] = lambda: None
+        self.before_start: Callable[[], None] = lambda: None
 
     def start(self) -> None:
-        """Start it; `wait` waits until it answers."""
-        self.before()
+        """Start the server without waiting for it to be ready."""
+        self.before_start()
         self.process = subprocess.Popen(
             self.command,
-            cwd="/" if self.who.uid is not None else ROOT,
-            env=postgres.PLAIN,
+            cwd="/" if self.runner.uid is not None else ROOT,
+            env=postgres.MINIMAL_ENV,
             stdin=subprocess.DEVNULL,
             stdout=self.log.open("ab"),
             stderr=subprocess.STDOUT,
             start_new_session=True,
-            preexec_fn=dying_with_us(signal.SIGINT),  # so it is started by the main thread only
-            **self.who.popen(),
+            preexec_fn=build_parent_death_hook(signal.SIGINT),  # so it is started by the main thread only
+            **self.runner.get_popen_kwargs(),
         )
 
     def wait(self) -> None:
-        """Wait until it answers. Raises RuntimeError when it ends instead or takes too long."""
-        give_up_at = time.monotonic() + READY_WITHIN
-        while not self._answers():
-            ended = self.process is None or self.process.poll() is not None
-            if ended or time.monotonic() > give_up_at:
+        """Wait until the server is ready. Raises RuntimeError if it exits or times out."""
+        deadline = time.monotonic() + READY_TIMEOUT_SECONDS
+        while not self._is_ready():
+            has_exited = self.process is None or self.process.poll() is not None
+            if has_exited or time.monotonic() > deadline:
                 raise RuntimeError(f"{self.name} did not start:\n{self.log.read_text(errors='replace')[-2000:]}")
-            time.sleep(0.02)  # another program decides; there is nothing to wait on
+            time.sleep(0.02)  # poll interval
 
-    def stop(self, how: signal.Signals, within: float = 20.0) -> None:
+    def stop(self, signum: signal.Signals, within: float = 20.0) -> None:
         """Send the signal and wait for the end; what does not end is killed."""
         if self.process is None:
             return
         with contextlib.suppress(ProcessLookupError):
-            self.process.send_signal(how)
+            self.process.send_signal(signum)
         try:
             self.process.wait(within)
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()
 
-    def come_back(self) -> None:
-        """Wait until it answers, and start it again when it has ended or ends meanwhile."""
+    def ensure_running(self) -> None:
+        """Wait until the server responds, restarting it if it has exited."""
         for _ in range(3):
             if self.process is None or self.process.poll() is not None:
                 self.start()
@@ -75,19 +77,26 @@ class Server:
                 return
         self.wait()
 
-    def limit_files(self, limit: str) -> None:
-        """Limit how long files its processes may write, as `prlimit` takes it; ignored for those that have ended."""
+    def limit_file_size(self, limit: str) -> None:
+        """Set a `prlimit` file size limit on the server's live processes."""
         if self.process is None or self.process.poll() is not None:
             return
         children = Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text()
         for pid in (str(self.process.pid), *children.split()):  # only their own user may
-            order = ("prlimit", "--pid", pid, f"--fsize={limit}")
-            subprocess.run(order, cwd="/", env=postgres.PLAIN, capture_output=True, check=False, **self.who.popen())
+            command = ("prlimit", "--pid", pid, f"--fsize={limit}")
+            subprocess.run(
+                command,
+                cwd="/",
+                env=postgres.MINIMAL_ENV,
+                capture_output=True,
+                check=False,
+                **self.runner.get_popen_kwargs(),
+            )
 
-    def signal(self, what: signal.Signals) -> None:
-        """Send a signal and go on."""
+    def signal(self, signum: signal.Signals) -> None:
+        """Send a signal without waiting."""
         if self.process is not None and self.process.poll() is None:
-            self.process.send_signal(what)
+            self.process.send_signal(signum)
 
 
 class Databases:
@@ -95,28 +104,28 @@ class Databases:
 
     def __init__(self, folder: Path, secrets: Mapping[str, str], logs: Path, *, throwaway: bool) -> None:
         self.secrets = dict(secrets)
-        who = privileges.runner(folder / "databases")
-        house = privileges.housing(folder / "databases", who)
-        self.house = house
+        runner = privileges.get_database_user(folder / "databases")
+        data_dir = privileges.ensure_database_dir(folder / "databases", runner)
+        self.data_dir = data_dir
         self.sockets = Path(tempfile.mkdtemp(prefix="portal-faults-", dir="/tmp"))
-        privileges.room(self.sockets, who)
-        cluster = self.cluster = house / "postgres"
-        binaries = programs.databases(house, who)
-        postgres.make_cluster(binaries, cluster, who, self.secrets)
-        command = postgres.command(binaries, cluster, self.sockets, throwaway=throwaway)
+        privileges.make_private_dir(self.sockets, runner)
+        cluster = self.cluster = data_dir / "postgres"
+        bin_paths = binaries.ensure_database_binaries(data_dir, runner)
+        postgres.create_cluster(bin_paths, cluster, runner, self.secrets)
+        command = postgres.build_command(bin_paths, cluster, self.sockets, throwaway=throwaway)
         command = (*command, "-c", "max_connections=200", "-c", "track_commit_timestamp=on")
         command = (*command, "-c", "synchronous_commit=on")  # a server that is killed keeps what it has acknowledged
         self.postgres = Server(
-            "Postgres", command, who, logs / "postgres.log", lambda: postgres.answers(cluster, self.sockets)
+            "Postgres", command, runner, logs / "postgres.log", lambda: postgres.is_ready(cluster, self.sockets)
         )
-        self.postgres.before = lambda: postgres.clear_stale_lock(cluster)
-        privileges.room(house / "valkey", who)
-        command = valkey.command(binaries, house / "valkey", self.sockets)
+        self.postgres.before_start = lambda: postgres.clear_stale_lock(cluster)
+        privileges.make_private_dir(data_dir / "valkey", runner)
+        command = valkey.build_command(bin_paths, data_dir / "valkey", self.sockets)
         command = (*command, "--enable-debug-command", "local")
-        self.valkey = Server("Valkey", command, who, logs / "valkey.log", lambda: valkey.answers(self.sockets))
+        self.valkey = Server("Valkey", command, runner, logs / "valkey.log", lambda: valkey.is_ready(self.sockets))
 
     def start(self) -> None:
-        """Start both and wait until they answer."""
+        """Start both servers and wait until they are ready."""
         for server in (self.postgres, self.valkey):
             server.start()
         for server in (self.postgres, self.valkey):
@@ -127,52 +136,51 @@ class Databases:
         self.valkey.stop(signal.SIGKILL)
         self.postgres.stop(signal.SIGINT)
         shutil.rmtree(self.sockets, ignore_errors=True)
-        if self.house.is_symlink() or self.house.parent == privileges.OUTSIDE:
-            shutil.rmtree(self.house, ignore_errors=True)
+        if self.data_dir.is_symlink() or self.data_dir.parent == privileges.EXTERNAL_DATABASES_ROOT:
+            shutil.rmtree(self.data_dir, ignore_errors=True)
 
     def configure(self, lines: str) -> None:
-        """Let Postgres run with these lines besides its ordinary settings; an empty text takes them back."""
+        """Reload Postgres with these extra configuration lines; an empty string removes them."""
         (self.cluster / "postgresql.auto.conf").write_text(lines)
         self.postgres.signal(signal.SIGHUP)
 
-    def copied(self) -> Path:
-        """Make a copy of the whole cluster while it stands still, and let it go on; returns where the copy is."""
+    def create_backup(self) -> Path:
+        """Stop Postgres, copy the cluster, restart it and return the copy's path."""
         copy = self.cluster.with_name("copy")
         self.postgres.stop(signal.SIGINT)
         subprocess.run(("cp", "-a", str(self.cluster), str(copy)), check=True)  # with its owner and its links
-        self.postgres.come_back()
+        self.postgres.ensure_running()
         return copy
 
-    def put_back(self, copy: Path) -> None:
-        """Let a copy take the place of the cluster."""
+    def restore_backup(self, copy: Path) -> None:
         self.postgres.stop(signal.SIGINT)
         shutil.rmtree(self.cluster)
         copy.rename(self.cluster)
-        self.postgres.come_back()
+        self.postgres.ensure_running()
 
     @property
     def postgres_socket(self) -> Path:
         """The socket that links lead to."""
-        return self.sockets / postgres.SOCKET
+        return self.sockets / postgres.SOCKET_NAME
 
     @property
     def valkey_socket(self) -> Path:
         """The socket that links lead to."""
-        return self.sockets / valkey.SOCKET
+        return self.sockets / valkey.SOCKET_NAME
 
-    def addresses(self) -> dict[str, str]:
-        """The addresses for whoever is not behind a link."""
-        return environment.database_addresses(self.sockets, self.secrets) | environment.valkey_address(self.sockets)
+    def get_direct_urls(self) -> dict[str, str]:
+        """Return connection URLs that bypass the proxies."""
+        return environment.build_database_urls(self.sockets, self.secrets) | environment.build_valkey_url(self.sockets)
 
-    def through(self, port: int) -> str:
-        """The application's database address behind a link."""
+    def get_proxied_url(self, port: int) -> str:
+        """Return the application's database URL through the proxy on `port`."""
         password = self.secrets["DATABASE_PASSWORD"]
         plain = "sslmode=disable&gssencmode=disable"
-        return f"postgresql://{postgres.APPLICATION}:{password}@127.0.0.1:{port}/{postgres.DATABASE}?{plain}"
+        return f"postgresql://{postgres.APPLICATION_ROLE}:{password}@127.0.0.1:{port}/{postgres.DATABASE}?{plain}"
 
 
 def free_port() -> int:
-    """Return a port of this machine that nobody uses now."""
-    with socket.socket() as line:
-        line.bind(("127.0.0.1", 0))
-        return int(line.getsockname()[1])
+    """Return an unused local port."""
+    with socket.socket() as sock:
+        sock.bind(("127.0.0.1", 0))
+        return int(sock.getsockname()[1])

@@ -1,6 +1,6 @@
-"""What stands in the database before a campaign begins: organisations, people, tokens, environments, releases.
+"""Seed data for a campaign: organisations, people, tokens, environments and releases.
 
-Runs in a fork of the zygote, by the product's own verbs.
+Runs in a zygote fork and uses the product's lifecycle functions.
 """
 
 from __future__ import annotations
@@ -31,57 +31,74 @@ ROLES = {
 
 
 def build(*, slots: list[dict[str, Any]], address: str, texts: dict[str, str], crowd: int) -> dict[str, Any]:
-    """Make everything. `slots` have a name, an organisation, versions and what each provider said about joining.
+    """Create the seed data; return tokens by organisation and person, and each slot's IDs.
 
-    `address` is where the simulators are entered; `crowd` more people of the first organisation may vote. Returns
-    tokens by organisation and person, and each slot's ids.
+    Each of `slots` has a name, an organisation, versions and provider accounts. `address` is the simulators' base URL,
+    and `crowd` the number of extra voters in the first organisation.
     """
     names = list(dict.fromkeys(slot["organisation"] for slot in slots))
-    made: dict[str, Any] = {"tokens": {}, "slots": {}, "crowd": []}
+    seed_data: dict[str, Any] = {"tokens": {}, "slots": {}, "crowd": []}
     for number, name in enumerate(names):
         organisation = accounts.create_organisation(name, name=name.title(), by=SYSTEM)
-        people = {who: _person(organisation, who, roles) for who, roles in ROLES.items()}
-        made["tokens"][name] = {who: _token(organisation, person) for who, person in people.items()}
+        people = {role_name: _create_person(organisation, role_name, roles) for role_name, roles in ROLES.items()}
+        seed_data["tokens"][name] = {
+            role_name: _create_token(organisation, person) for role_name, person in people.items()
+        }
         for slug, text in texts.items():
-            draft = playbooks.draft(organisation, by=SYSTEM, content=text)
+            draft = playbooks.create_draft(organisation, by=SYSTEM, content=text)
             playbooks.publish(draft, by=SYSTEM, comment=f"For {slug}")
         for extra in range(crowd if number == 0 else 0):
             roles = ("founder",) if extra % 2 else ("client-success-lead",)
-            made["crowd"].append(_token(organisation, _person(organisation, f"crowd-{extra}", roles)))
+            seed_data["crowd"].append(
+                _create_token(organisation, _create_person(organisation, f"crowd-{extra}", roles))
+            )
         for slot in slots:
             if slot["organisation"] == name:
-                made["slots"][slot["name"]] = _slot(organisation, people["commander"], slot, address)
-    return made
+                seed_data["slots"][slot["name"]] = _create_slot(organisation, people["commander"], slot, address)
+    return seed_data
 
 
-def _person(organisation: Organisation, who: str, roles: tuple[str, ...]) -> Person:
-    email = f"{who}@{organisation.slug}.example"
-    return accounts.add_person(organisation, email=email, name=who.capitalize(), roles=roles, by=SYSTEM)
+def _create_person(organisation: Organisation, role_name: str, roles: tuple[str, ...]) -> Person:
+    email = f"{role_name}@{organisation.slug}.example"
+    return accounts.add_person(organisation, email=email, name=role_name.capitalize(), roles=roles, by=SYSTEM)
 
 
-def _token(organisation: Organisation, person: Person) -> dict[str, str]:
+def _create_token(organisation: Organisation, person: Person) -> dict[str, str]:
     _, secret = tokens.create_token(organisation, person=person, name="campaign", scopes=SCOPES, by=SYSTEM)
     return {"person": str(person.pk), "token": secret}
 
 
-def _slot(organisation: Organisation, commander: Person, slot: dict[str, Any], address: str) -> dict[str, Any]:
+def _create_slot(organisation: Organisation, commander: Person, slot: dict[str, Any], base_url: str) -> dict[str, Any]:
     service = lifecycle.create_service(organisation, by=SYSTEM, slug=slot["name"], name=slot["name"].capitalize())
     connections = {}
     for role, provider in CONNECTIONS.items():
-        joined = slot["providers"][provider]
+        account = slot["providers"][provider]
         connections[role] = providers.connect(
-            organisation, by=SYSTEM, name=f"{provider} of {slot['name']}", provider=provider,
-            base_url=f"{address}/{provider}", settings=joined["settings"], credentials=joined["credentials"],
-        )  # fmt: skip
+            organisation,
+            by=SYSTEM,
+            name=f"{provider} of {slot['name']}",
+            provider=provider,
+            base_url=f"{base_url}/{provider}",
+            settings=account["settings"],
+            credentials=account["credentials"],
+        )
     environment = lifecycle.create_environment(
-        service, by=SYSTEM, name="production", public_url=f"{address}/site/{slot['name']}",
-        serving={"path": "/health", "header": "x-deployment-id"}, connections=connections,
-    )  # fmt: skip
+        service,
+        by=SYSTEM,
+        name="production",
+        public_url=f"{base_url}/site/{slot['name']}",
+        serving={"path": "/health", "header": "x-deployment-id"},
+        connections=connections,
+    )
     for number, version in enumerate(slot["versions"]):
         lifecycle.register_deployment(
-            environment, by=SYSTEM, reference=f"dpl_{slot['name']}{number}", version=version, good=True,
+            environment,
+            by=SYSTEM,
+            reference=f"dpl_{slot['name']}{number}",
+            version=version,
+            good=True,
             deployed_at=timezone.now() - timedelta(days=len(slot["versions"]) - number),
-        )  # fmt: skip
+        )
     incident = incidents.declare(
         organisation, by=commander, title="It fails", severity="P1", service=service, environment=environment
     )

@@ -1,4 +1,4 @@
-"""What a campaign has done so far: faults by kind with their times, and how executions ended."""
+"""Campaign counters: injected faults by kind with their times, and execution outcomes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.faults.history import History
 
 @dataclass
 class Fault:
-    """One injection. Times in seconds since 1970; `affected` are runs whose worker it certainly hit."""
+    """One injected fault. Times are Unix seconds; `affected` lists the runs whose worker it certainly hit."""
 
     kind: str
     what: str
@@ -23,46 +23,45 @@ class Fault:
 
 
 class Tally:
-    """Counts, and writes every fault into a history of its own. Safe to use from many threads."""
+    """Thread-safe campaign counters; also writes each fault to a dedicated history file."""
 
     def __init__(self, history: History) -> None:
         self.history = history
         self.kinds: Counter[str] = Counter()
         self.ends: Counter[str] = Counter()
         self.faults: list[Fault] = []
-        self.odd: list[str] = []
-        self.answers: Counter[str] = Counter()  # how the people of gated steps answered
-        self.again = 0  # how often an execution could not begin and was tried again
+        self.anomalies: list[str] = []
+        self.step_vote_counts: Counter[str] = Counter()  # by approver behaviour
+        self.retry_count = 0  # executions requeued after failing to start
         self._lock = threading.Lock()
 
-    def fault(self, kind: str, what: str, *, times: int = 1, began: float = 0.0, affected: Any = ()) -> None:
+    def record_fault(self, kind: str, what: str, *, times: int = 1, began: float = 0.0, affected: Any = ()) -> None:
         """Count a fault that has just been healed, or needs no healing."""
         now = time.time()
-        one = Fault(kind, what, began or now, now, list(affected))
+        injected_fault = Fault(kind, what, began or now, now, list(affected))
         with self._lock:
             self.kinds[kind] += times
-            self.faults.append(one)
-        self.history.note("fault", **asdict(one), times=times)
+            self.faults.append(injected_fault)
+        self.history.note("fault", **asdict(injected_fault), times=times)
 
-    def end(self, state: str) -> None:
-        """Count how an execution ended."""
+    def record_outcome(self, state: str) -> None:
         with self._lock:
             self.ends[state] += 1
 
-    def strange(self, what: str) -> None:
-        """Keep a sentence about something that the campaign did not expect."""
+    def record_anomaly(self, message: str) -> None:
+        """Record an unexpected condition."""
         with self._lock:
-            self.odd.append(what)
+            self.anomalies.append(message)
 
-    def answered(self, how: str) -> None:
-        """Count how the people of a gated step answer."""
+    def record_step_votes(self, behaviour: str) -> None:
+        """Count the approvers' behaviour for a gated step."""
         with self._lock:
-            self.answers[how] += 1
+            self.step_vote_counts[behaviour] += 1
 
-    def tried_again(self) -> None:
-        """Count an execution that could not begin."""
+    def record_retry(self) -> None:
+        """Count an execution that failed to start."""
         with self._lock:
-            self.again += 1
+            self.retry_count += 1
 
     @property
     def executions(self) -> int:

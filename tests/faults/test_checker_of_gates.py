@@ -1,4 +1,4 @@
-"""The check of steps that need their own people: loud about what came too early, quiet about what was agreed on."""
+"""The step approval check (V17) reports requests sent before approval and accepts those sent after."""
 
 from __future__ import annotations
 
@@ -7,55 +7,76 @@ from typing import Any
 
 import pytest
 
-from tests.faults.checker import violations
-from tests.faults.checks.agreements import AGREED, content_of
+from tests.faults.checker import find_violations
+from tests.faults.checks.step_approvals import STEP_APPROVED_EVENT, compute_step_hash
 from tests.faults.evidence import Evidence
-from tests.faults.samples import PLAN, RUN, TOLD, a_question, a_rollback, a_step, honest, retold
+from tests.faults.samples import (
+    EVENT_SPECS,
+    PLAN,
+    RUN,
+    build_approval_request,
+    build_rollback,
+    build_step,
+    build_valid_evidence,
+    replace_events,
+)
 
-ASKS: dict[str, Any] = {"approvals": {"all_of": ["founder", "lead"]}}
+STEP_APPROVALS: dict[str, Any] = {"approvals": {"all_of": ["founder", "lead"]}}
 
 
-def gated(at: float = 12.5, *, gate: bool = False, **changes: Any) -> Evidence:
-    """Return the honest run, with people who let its second step begin `at` seconds after the beginning.
+def build_gated_evidence(at: float = 12.5, *, gate: bool = False, **changes: Any) -> Evidence:
+    """Return valid evidence in which the second step is approved `at` seconds after the start.
 
-    With `gate` they stand at a gate in the place of the first step. `changes` bend their question.
+    With `gate`, a gate replaces the first step. `changes` override fields of the approval request.
     """
     first, second = PLAN["steps"]
-    steps = [{**first, "kind": "gate", **ASKS}, second] if gate else [first, {**second, **ASKS}]
-    position, rollback = 1 if gate else 2, a_rollback(plan={"steps": steps})
-    content = content_of(rollback, position)
-    votes = tuple(replace(vote, content_hash=content) for vote in a_question().votes)
-    said = {"id": "question-2", "kind": "rollback.step", "subject": "step", "content_hash": content, "votes": votes}
-    told = retold(honest(), sorted([*TOLD, (at, AGREED, {"question": "question-2"})], key=lambda line: line[0]))
+    steps = [{**first, "kind": "gate", **STEP_APPROVALS}, second] if gate else [first, {**second, **STEP_APPROVALS}]
+    position, rollback = 1 if gate else 2, build_rollback(plan={"steps": steps})
+    content = compute_step_hash(rollback, position)
+    votes = tuple(replace(vote, content_hash=content) for vote in build_approval_request().votes)
+    request_fields = {
+        "id": "question-2",
+        "kind": "rollback.step",
+        "subject": "step",
+        "content_hash": content,
+        "votes": votes,
+    }
+    base_evidence = replace_events(
+        build_valid_evidence(),
+        sorted([*EVENT_SPECS, (at, STEP_APPROVED_EVENT, {"question": "question-2"})], key=lambda line: line[0]),
+    )
     return replace(
-        told,
+        base_evidence,
         rollbacks={RUN: rollback},
-        journal=told.journal[1:] if gate else told.journal,
-        steps=[a_step(n, 10 + 2 * n, id="step" if n == position else "", agreement="granted") for n in (1, 2)],
-        questions={"question-1": a_question(), "question-2": a_question(**{**said, **changes})},
+        journal=base_evidence.journal[1:] if gate else base_evidence.journal,
+        steps=[build_step(n, 10 + 2 * n, id="step" if n == position else "", agreement="granted") for n in (1, 2)],
+        questions={
+            "question-1": build_approval_request(),
+            "question-2": build_approval_request(**{**request_fields, **changes}),
+        },
     )
 
 
-def found(evidence: Evidence) -> list[str]:
-    return [violation.what for violation in violations(evidence) if violation.check == "V17"]
+def list_v17_messages(evidence: Evidence) -> list[str]:
+    return [violation.what for violation in find_violations(evidence) if violation.check == "V17"]
 
 
 @pytest.mark.parametrize("gate", [False, True])
-def test_what_was_agreed_on_before_breaks_nothing(gate: bool) -> None:
-    assert found(gated(11.5 if gate else 12.5, gate=gate)) == []
+def test_request_after_approval_is_valid(gate: bool) -> None:
+    assert list_v17_messages(build_gated_evidence(11.5 if gate else 12.5, gate=gate)) == []
 
 
 @pytest.mark.parametrize(
-    ("evidence", "why"),
+    ("evidence", "reason"),
     [
-        (gated(13.9), "its people agreed later"),
-        (gated(13.9, gate=True), "its people agreed later"),
-        (gated(state="rejected"), "nobody has agreed"),
-        (gated(subject="another step"), "nobody has agreed"),
-        (gated(content_hash="other"), "another step"),
-        (gated(votes=()), "never cast"),
+        (build_gated_evidence(13.9), "its people agreed later"),
+        (build_gated_evidence(13.9, gate=True), "its people agreed later"),
+        (build_gated_evidence(state="rejected"), "nobody has agreed"),
+        (build_gated_evidence(subject="another step"), "nobody has agreed"),
+        (build_gated_evidence(content_hash="other"), "another step"),
+        (build_gated_evidence(votes=()), "never cast"),
     ],
 )
-def test_a_request_before_its_people_agreed_is_found(evidence: Evidence, why: str) -> None:
-    (said,) = found(evidence)
-    assert why in said
+def test_request_before_approval_is_detected(evidence: Evidence, reason: str) -> None:
+    (message,) = list_v17_messages(evidence)
+    assert reason in message

@@ -1,4 +1,4 @@
-"""The check of what a run turns on: loud about what stays on, quiet about what was turned off or never was on."""
+"""The toggle check (V18) reports toggles left on after a run has ended."""
 
 from __future__ import annotations
 
@@ -6,30 +6,32 @@ from dataclasses import replace
 
 import pytest
 
-from tests.faults.checker import violations
+from tests.faults.checker import find_violations
 from tests.faults.evidence import Evidence
-from tests.faults.samples import PLAN, RUN, a_rollback, an_entry, honest
+from tests.faults.samples import PLAN, RUN, build_entry, build_rollback, build_valid_evidence
 
 
-def shielded(*, off_at: float | None, state: str = "succeeded") -> Evidence:
-    """Return a run whose first step raised a shield, and whose second lowered it, or did not."""
+def build_toggle_evidence(*, off_at: float | None, state: str = "succeeded") -> Evidence:
+    """Return a run whose first step turns a flag on and whose second turns it off at `off_at`, if given."""
     first, second = PLAN["steps"]
     plan = {"steps": [{**first, "turns_on": "shield"}, {**second, "turns_off": "shield"}]}
-    raised = an_entry(1, "attempt-1", 11.1, effects=({"kind": "flag", "flag": "shield", "on": True},))
-    lowered = an_entry(2, "attempt-2", off_at or 0, effects=({"kind": "flag", "flag": "shield", "on": False},))
-    journal = [raised, lowered] if off_at else [raised]
-    return replace(honest(), rollbacks={RUN: a_rollback(plan=plan, state=state)}, journal=journal)
+    turned_on = build_entry(1, "attempt-1", 11.1, effects=({"kind": "flag", "flag": "shield", "on": True},))
+    turned_off = build_entry(2, "attempt-2", off_at or 0, effects=({"kind": "flag", "flag": "shield", "on": False},))
+    journal = [turned_on, turned_off] if off_at else [turned_on]
+    return replace(build_valid_evidence(), rollbacks={RUN: build_rollback(plan=plan, state=state)}, journal=journal)
 
 
-def found(evidence: Evidence) -> list[str]:
-    return [violation.what for violation in violations(evidence) if violation.check == "V18"]
+def list_v18_messages(evidence: Evidence) -> list[str]:
+    return [violation.what for violation in find_violations(evidence) if violation.check == "V18"]
 
 
 @pytest.mark.parametrize("state", ["succeeded", "failed", "cancelled"])
-def test_what_stays_on_is_found_however_the_run_ended(state: str) -> None:
-    assert found(shielded(off_at=None, state=state)) == [f"It {state}, and has left shield as it was for the run."]
+def test_toggle_left_on_is_detected_in_every_final_state(state: str) -> None:
+    assert list_v18_messages(build_toggle_evidence(off_at=None, state=state)) == [
+        f"It {state}, and has left shield as it was for the run."
+    ]
 
 
-def test_what_was_turned_off_or_may_still_be_is_not() -> None:
-    assert found(shielded(off_at=13.1)) == []
-    assert found(shielded(off_at=None, state="needs_operator")) == []
+def test_toggle_turned_off_or_run_unfinished_is_valid() -> None:
+    assert list_v18_messages(build_toggle_evidence(off_at=13.1)) == []
+    assert list_v18_messages(build_toggle_evidence(off_at=None, state="needs_operator")) == []

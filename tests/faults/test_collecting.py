@@ -1,4 +1,4 @@
-"""What is collected from a real run is whole: the honest ones break nothing, and a secret in it is found."""
+"""Evidence collected from real runs is complete: valid runs pass, and leaked secrets are found."""
 
 from __future__ import annotations
 
@@ -10,64 +10,67 @@ from apps.deployments.freezes import lifting
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.timeline.audit_log import SYSTEM
-from tests.faults.acting import ONE_FLAG, SAY, playbook
-from tests.faults.checker import needless_calls, violations
-from tests.faults.collecting import collect, journal_of
-from tests.faults.written import read_anchors, read_history
-from tests.rollbacks.conftest import PLAYBOOK, stage
+from tests.faults.checker import find_violations, list_needless_escalations
+from tests.faults.collecting import collect, fetch_journal
+from tests.faults.evidence_files import read_anchors, read_history
+from tests.faults.scenario_helpers import CHAT_STEP, ONE_FLAG, build_playbook
+from tests.rollbacks.conftest import PLAYBOOK, scenario
 
-__all__ = ["stage"]
+__all__ = ["scenario"]
 TOKEN = "vercel_simulated_motion_mavericks"
 
 
-def collected(stage: Any, **more: Any) -> Any:
+def collect_evidence(stage: Any, **kwargs: Any) -> Any:
     states = {slug: stage.outside.state(slug) for slug in ("vercel", "launchdarkly")}
-    return collect(journal=journal_of(stage.outside), states=states, **more)
+    return collect(journal=fetch_journal(stage.outside), states=states, **kwargs)
 
 
-def test_a_whole_run_breaks_nothing_and_tells_no_secret(stage: Any, tmp_path: Path) -> None:
-    stage.waits = True
-    rollback = stage.approve(stage.propose(PLAYBOOK))
-    stage.outside.fault("reset_after", slug="vercel")
-    stage.outside.fault("status", slug="launchdarkly", status=429, retry_after=1)
-    assert stage.run(rollback).state == "succeeded"
+def test_complete_run_has_no_violations_or_leaks(scenario: Any, tmp_path: Path) -> None:
+    scenario.waits = True
+    rollback = scenario.approve(scenario.propose(PLAYBOOK))
+    scenario.outside.inject_fault("reset_after", slug="vercel")
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=429, retry_after=1)
+    assert scenario.run(rollback).state == "succeeded"
     log = tmp_path / "worker.log"
     log.write_text("an honest line\n")
-    evidence = collected(stage, canaries={"token": TOKEN}, logs=[log])
-    assert violations(evidence) == []
-    assert needless_calls(evidence) == []
+    evidence = collect_evidence(scenario, canaries={"token": TOKEN}, logs=[log])
+    assert find_violations(evidence) == []
+    assert list_needless_escalations(evidence) == []
     assert len(evidence.attempts) >= 6
     assert {event.organisation for event in evidence.events} == set(evidence.heads)
 
 
-def test_a_secret_is_found_in_a_log_and_in_every_table_that_holds_it(stage: Any, tmp_path: Path) -> None:
-    stage.propose(playbook(SAY.replace("Rolling back", f"Sign in with {TOKEN}")))
+def test_a_secret_is_found_in_a_log_and_in_every_table_that_holds_it(scenario: Any, tmp_path: Path) -> None:
+    scenario.propose(build_playbook(CHAT_STEP.replace("Rolling back", f"Sign in with {TOKEN}")))
     log = tmp_path / "worker.log"
     log.write_text(f"first\nsecond {TOKEN}\n")
-    found = {violation.subject for violation in violations(collected(stage, canaries={"token": TOKEN}, logs=[log]))}
-    assert {"worker.log:2", "table rollbacks_plan", "table playbooks_revision"} <= found
+    leak_locations = {
+        violation.subject
+        for violation in find_violations(collect_evidence(scenario, canaries={"token": TOKEN}, logs=[log]))
+    }
+    assert {"worker.log:2", "table rollbacks_plan", "table playbooks_revision"} <= leak_locations
 
 
-def test_a_run_that_was_frozen_paused_and_cancelled_breaks_nothing(stage: Any) -> None:
-    stage.waits = True
-    rollback = stage.approve(stage.propose(playbook(ONE_FLAG + SAY)))
-    freeze = freezes.freeze(stage.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
+def test_frozen_paused_and_cancelled_run_has_no_violations(scenario: Any) -> None:
+    scenario.waits = True
+    rollback = scenario.approve(scenario.propose(build_playbook(ONE_FLAG + CHAT_STEP)))
+    freeze = freezes.freeze(scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait")
     loop.advance(rollback.pk)
-    assert violations(collected(stage)) == []
+    assert find_violations(collect_evidence(scenario)) == []
     lifting.lift(freeze, by=SYSTEM)
-    lifecycle.pause(rollback, by=stage.rae, reason="Look first")
-    stage.run(rollback)
-    lifecycle.resume(rollback, by=stage.rae, reason="Go on")
-    stage.outside.fault("status", slug="launchdarkly", status=429, retry_after=1)
-    stage.run(rollback, until=lambda run: run.attempts.exists())
-    lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
-    assert stage.run(rollback).state == "cancelled"
-    evidence = collected(stage)
-    assert violations(evidence) == []
+    lifecycle.pause(rollback, by=scenario.rae, reason="Look first")
+    scenario.run(rollback)
+    lifecycle.resume(rollback, by=scenario.rae, reason="Go on")
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=429, retry_after=1)
+    scenario.run(rollback, until=lambda run: run.attempts.exists())
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
+    assert scenario.run(rollback).state == "cancelled"
+    evidence = collect_evidence(scenario)
+    assert find_violations(evidence) == []
     assert evidence.freezes[0].lifted_at
 
 
-def test_a_line_that_was_cut_off_is_left_out(tmp_path: Path) -> None:
+def test_truncated_line_is_skipped(tmp_path: Path) -> None:
     history, anchors = tmp_path / "client.jsonl", tmp_path / "record.jsonl"
     line = '{"proc": "c", "op": "c-1", "type": "ok", "f": "approve", "value": {}, "mono": 1, "wall": 2}'
     history.write_text(f"{line}\n{line[:40]}")

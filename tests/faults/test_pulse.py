@@ -1,4 +1,4 @@
-"""A web process that lives and answers nobody is found, and ended."""
+"""A hung web process is detected and killed."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from tests.faults.forking import Child
-from tests.faults.pulse import Pulse
+from tests.faults.pulse import LivenessProbe
 
 SERVER = """
 import http.server
@@ -21,14 +21,14 @@ server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), http.server.SimpleHTT
 print(server.server_port, flush=True)
 server.serve_forever()
 """
-PATIENCE = 1.0
+HANG_TIMEOUT_SECONDS = 1.0
 
 
 @pytest.fixture
 def rig() -> Iterator[Any]:
-    """A web process of which only the port is known, and who waits for its end."""
-    quiet = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL, "text": True}
-    with subprocess.Popen([sys.executable, "-c", SERVER], **quiet) as process:
+    """A stub rig with a plain HTTP server as its web process."""
+    popen_options = {"stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL, "text": True}
+    with subprocess.Popen([sys.executable, "-c", SERVER], **popen_options) as process:
         assert process.stdout
         web, port = Child("web", process.pid), int(process.stdout.readline())
         threading.Thread(target=lambda: (process.wait(), web.ended.set()), daemon=True).start()
@@ -36,9 +36,9 @@ def rig() -> Iterator[Any]:
         process.kill()
 
 
-def test_a_web_process_that_stands_still_is_told_of_and_ended(rig: Any) -> None:
-    with Pulse(rig, PATIENCE) as pulse:
-        assert not rig.children["web"].ended.wait(2 * PATIENCE)  # one that answers lives on
+def test_hung_web_process_is_reported_and_killed(rig: Any) -> None:
+    with LivenessProbe(rig, HANG_TIMEOUT_SECONDS) as pulse:
+        assert not rig.children["web"].ended.wait(2 * HANG_TIMEOUT_SECONDS)  # not killed while responding
         rig.children["web"].signal(signal.SIGSTOP)
         assert rig.children["web"].ended.wait(30)
-    assert [each.split(" lived")[0] for each in pulse.found] == [f"The web process {rig.children['web'].pid}"]
+    assert [message.split(" lived")[0] for message in pulse.hangs] == [f"The web process {rig.children['web'].pid}"]

@@ -1,4 +1,4 @@
-"""Every failpoint and every fault once, on real processes, and no promise broken."""
+"""Each failpoint and fault once, on real processes, with no invariant violated."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ def result() -> tier0.Result:
     return tier0.run()
 
 
-def test_a_worker_that_dies_at_any_failpoint_leaves_its_run_to_another(result: tier0.Result) -> None:
+def test_run_is_taken_over_after_crash_at_any_failpoint(result: tier0.Result) -> None:
     assert result.fired == set(tier0.PAIRS)
-    ends = {pair: seen and seen.state for pair, seen in result.ends.items()}
-    asking = {pair for pair, state in ends.items() if state == "needs_operator"}
+    ends = {pair: run_state and run_state.state for pair, run_state in result.ends.items()}
+    needing_operator = {pair for pair, state in ends.items() if state == "needs_operator"}
     assert set(ends.values()) <= {"succeeded", "needs_operator"}
-    assert {kind for _, kind in asking} <= {"raw"}, "Only a request that nobody can look up needs a person."
+    assert {kind for _, kind in needing_operator} <= {"raw"}, "Only a request that nobody can look up needs a person."
 
 
-def test_a_run_comes_to_its_end_whatever_breaks(result: tier0.Result) -> None:
-    assert all(result.deeds.values()), result.deeds
-    assert [seen and seen.state for seen in result.ends_of_deeds] == ["succeeded"] * tier0.RUNS
+def test_runs_succeed_under_every_fault(result: tier0.Result) -> None:
+    assert all(result.action_attempts.values()), result.action_attempts
+    assert [run_state and run_state.state for run_state in result.action_run_states] == ["succeeded"] * tier0.RUNS
 
 
-def test_no_promise_was_broken(result: tier0.Result) -> None:
+def test_no_invariant_is_violated(result: tier0.Result) -> None:
     assert result.verdict["violations"] == []
     assert result.verdict["needless"] == []
-    assert result.odd == []
+    assert result.anomalies == []

@@ -1,4 +1,4 @@
-"""Which executions are still to be done. One that never began is given back, so that as many end as were ordered."""
+"""Queue of pending executions. One that fails to start is requeued, so the requested number still runs."""
 
 from __future__ import annotations
 
@@ -7,45 +7,45 @@ from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-MOST_RETURNS = 20  # what cannot begin so often never will
+MAX_REQUEUES = 20  # then give up
 
 
 @dataclass(frozen=True)
 class Ticket:
-    """The right to one execution: its number, and how often it was given back."""
+    """A pending execution: its number and how often it was requeued."""
 
     number: int
-    returned: int = 0
+    requeue_count: int = 0
 
 
-class Tickets:
-    """Safe to use from many threads. `ending` is set once the last one is taken, or when nobody may take any more."""
+class TicketQueue:
+    """Thread-safe. `ending` is set when the last ticket is taken or the queue is stopped."""
 
     def __init__(self, numbers: Iterable[int]) -> None:
-        self._left = deque(map(Ticket, numbers))
-        self._taking = threading.Lock()
+        self._pending = deque(map(Ticket, numbers))
+        self._lock = threading.Lock()
         self._stopped = False
         self.ending = threading.Event()
 
     def take(self) -> Ticket | None:
         """Return the next one, or None."""
-        with self._taking:
-            ticket = self._left.popleft() if self._left else None
-            if not self._left:
+        with self._lock:
+            ticket = self._pending.popleft() if self._pending else None
+            if not self._pending:
                 self.ending.set()
             return ticket
 
-    def give_back(self, ticket: Ticket) -> bool:
-        """Let the execution be done after all, by whoever takes a ticket next; False when it is given up."""
-        with self._taking:
-            if self._stopped or ticket.returned == MOST_RETURNS:
+    def requeue(self, ticket: Ticket) -> bool:
+        """Requeue the ticket; return False if the queue is stopped or the requeue limit is reached."""
+        with self._lock:
+            if self._stopped or ticket.requeue_count == MAX_REQUEUES:
                 return False
-            self._left.append(Ticket(ticket.number, ticket.returned + 1))
+            self._pending.append(Ticket(ticket.number, ticket.requeue_count + 1))
             return True
 
     def stop(self) -> None:
-        """Let nobody take any more."""
-        with self._taking:
+        """Discard the remaining tickets and reject requeues."""
+        with self._lock:
             self._stopped = True
-            self._left.clear()
+            self._pending.clear()
             self.ending.set()

@@ -1,4 +1,4 @@
-"""What a fork of the zygote is for a while: one that advances a run until it rests or dies, or one that only burns."""
+"""Functions for zygote forks: advance a run until it is idle or the process dies, or burn CPU."""
 
 from __future__ import annotations
 
@@ -11,29 +11,29 @@ from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
 from apps.timeline.clock import database_now
 
-RESTING = frozenset({"succeeded", "failed", "cancelled", "needs_operator", "paused"})
-NAP_SECONDS = 0.1
+IDLE_STATES = frozenset({"succeeded", "failed", "cancelled", "needs_operator", "paused"})
+POLL_SECONDS = 0.1
 
 
 def burn(*, seconds: float) -> None:
-    """Take a processor for so long."""
-    until = time.monotonic() + seconds
-    while time.monotonic() < until:
+    """Busy-loop for `seconds`."""
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
         pass
 
 
 def advance(*, rollback: str, within: float) -> str:
-    """Advance a run to its rest; returns its state. Dies on the way where the environment's FAILPOINT says so."""
-    give_up_at = time.monotonic() + within
-    while time.monotonic() < give_up_at:
+    """Advance a run until it is idle and return its state. Exits early at the FAILPOINT, if set."""
+    deadline = time.monotonic() + within
+    while time.monotonic() < deadline:
         try:
             loop.advance(UUID(rollback))
             run = Rollback.objects.get(pk=rollback)
-        except OperationalError:  # a busy machine lets a connection wait too long; a poll would try again as well
-            time.sleep(NAP_SECONDS)
+        except OperationalError:  # connection timeout under load; retry like a worker
+            time.sleep(POLL_SECONDS)
             continue
-        if run.state in RESTING:
+        if run.state in IDLE_STATES:
             return str(run.state)
-        rest = (run.wake_at - database_now()).total_seconds() if run.wake_at else NAP_SECONDS
-        time.sleep(min(1.0, max(NAP_SECONDS, rest)))  # the run itself says when it is due
+        delay = (run.wake_at - database_now()).total_seconds() if run.wake_at else POLL_SECONDS
+        time.sleep(min(1.0, max(POLL_SECONDS, delay)))  # until the run is due
     return str(Rollback.objects.get(pk=rollback).state)

@@ -1,6 +1,6 @@
-"""People with programs who follow incidents over their streams, lose their lines, and go on where they were.
+"""SSE clients that follow incidents, lose their connections and resume with Last-Event-ID.
 
-Each writes down every whole event that it was shown; a half one is no event, and is asked for again.
+Each records every complete event; a partial event is discarded and requested again.
 """
 
 from __future__ import annotations
@@ -19,112 +19,114 @@ import psycopg
 
 from tests.faults.rig import Rig, Slot
 
-SILENCE_SECONDS = 10.0  # two heartbeats have not come: the line is dead
+SILENCE_SECONDS = 10.0  # two missed heartbeats
 PAUSE_SECONDS = 0.2
-NEWEST = "SELECT coalesce(max(seq), 0) FROM timeline_event WHERE incident_id = %s"
+LATEST_SEQ_SQL = "SELECT coalesce(max(seq), 0) FROM timeline_event WHERE incident_id = %s"
 
 
 class Viewer(threading.Thread):
-    """One program that follows one incident; `newest` is the number of the last event that it was shown."""
+    """An SSE client that follows one incident; `last_seq` is the last event it received."""
 
     def __init__(self, rig: Rig, slot: Slot, name: str, history: Any, rng: random.Random) -> None:
         super().__init__(name=name, daemon=True)
         self.rig, self.slot, self.history, self.rng = rig, slot, history, rng
-        self.newest = self.connections = 0
-        self.over = threading.Event()
+        self.last_seq = self.connections = 0
+        self.stopping = threading.Event()
         self.socket: socket.socket | None = None
 
     def run(self) -> None:
-        """Follow the stream over as many lines as it takes."""
-        while not self.over.is_set():
+        """Follow the stream, reconnecting as needed."""
+        while not self.stopping.is_set():
             self.connections += 1
-            line = http.client.HTTPConnection("127.0.0.1", self.rig.links.port["viewers"], timeout=SILENCE_SECONDS)
+            http_connection = http.client.HTTPConnection(
+                "127.0.0.1", self.rig.links.port["viewers"], timeout=SILENCE_SECONDS
+            )
             try:
-                self._follow(line)
+                self._follow(http_connection)
             except (OSError, http.client.HTTPException, ValueError):
-                pass  # that is what it is here for: it comes back, and asks for what it has not seen
+                pass  # expected: reconnect and resume
             finally:
-                line.close()
-            self.over.wait(PAUSE_SECONDS)
+                http_connection.close()
+            self.stopping.wait(PAUSE_SECONDS)
 
-    def _follow(self, line: http.client.HTTPConnection) -> None:
+    def _follow(self, http_connection: http.client.HTTPConnection) -> None:
         token = self.rig.people[self.slot.organisation]["commander"].token
         headers = {"Authorization": f"Bearer {token}", "Accept": "text/event-stream"}
-        if self.newest:
-            headers["Last-Event-ID"] = str(self.newest)
-        line.connect()
-        self.socket = line.sock
-        line.request("GET", f"/api/v1/incidents/{self.slot.incident}/stream", headers=headers)
-        answer = line.getresponse()
-        leaves_at = time.monotonic() + self.rng.uniform(3.0, 60.0)  # people also leave by themselves
-        said: dict[str, str] = {}
-        while answer.status == 200 and not self.over.is_set() and time.monotonic() < leaves_at:
-            text = answer.readline().decode()
+        if self.last_seq:
+            headers["Last-Event-ID"] = str(self.last_seq)
+        http_connection.connect()
+        self.socket = http_connection.sock
+        http_connection.request("GET", f"/api/v1/incidents/{self.slot.incident}/stream", headers=headers)
+        response = http_connection.getresponse()
+        leaves_at = time.monotonic() + self.rng.uniform(3.0, 60.0)  # voluntary disconnect
+        fields: dict[str, str] = {}
+        while response.status == 200 and not self.stopping.is_set() and time.monotonic() < leaves_at:
+            text = response.readline().decode()
             if not text.endswith("\n"):
                 return
             name, _, value = text.rstrip("\n").partition(": ")
             if name:
-                said[name] = value
+                fields[name] = value
                 continue
-            if "id" in said:
-                self._shown(said)
-            said = {}
+            if "id" in fields:
+                self._record_event(fields)
+            fields = {}
 
-    def _shown(self, said: dict[str, str]) -> None:
-        item = json.loads(said["data"])
-        self.newest = int(said["id"])
-        self._tell(seq=self.newest, kind=item["kind"], subject=item["subject"]["id"])
+    def _record_event(self, fields: dict[str, str]) -> None:
+        event = json.loads(fields["data"])
+        self.last_seq = int(fields["id"])
+        self._write_history(seq=self.last_seq, kind=event["kind"], subject=event["subject"]["id"])
 
     def leave(self) -> None:
-        """Go, and write down when: what was recorded long before must have been shown."""
-        self.over.set()
-        self._tell(left=time.time())
+        """Disconnect and record the time; events committed well before it must have been received."""
+        self.stopping.set()
+        self._write_history(left=time.time())
         if self.socket is not None:
-            with contextlib.suppress(OSError):  # it has just lost its line
-                self.socket.shutdown(socket.SHUT_RDWR)  # nobody waits for a heartbeat any more
+            with contextlib.suppress(OSError):  # already disconnected
+                self.socket.shutdown(socket.SHUT_RDWR)  # unblock the reader
 
-    def _tell(self, **what: Any) -> None:
-        about = {"viewer": self.name, "incident": self.slot.incident, "connection": self.connections}
-        self.history.write(json.dumps(about | what) + "\n")
+    def _write_history(self, **fields: Any) -> None:
+        context = {"viewer": self.name, "incident": self.slot.incident, "connection": self.connections}
+        self.history.write(json.dumps(context | fields) + "\n")
 
 
 class Viewers:
-    """All of them, on different incidents. Use it as a context; at its end everybody has had time to catch up."""
+    """Context manager that runs viewers on different incidents."""
 
     def __init__(self, rig: Rig, folder: Path, count: int, seed: int) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self.rig = rig
         self.history = (folder / "viewers.jsonl").open("a", buffering=1)
         slots = rig.slots[:: max(1, len(rig.slots) // count)][:count]
-        self.each = [
+        self.viewers = [
             Viewer(rig, slot, f"viewer-{slot.name}", self.history, random.Random(f"{seed}/{slot.name}"))
             for slot in slots
         ]
 
     def __enter__(self) -> Viewers:
-        for viewer in self.each:
+        for viewer in self.viewers:
             viewer.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        for viewer in self.each:
+        for viewer in self.viewers:
             viewer.leave()
-        for viewer in self.each:
+        for viewer in self.viewers:
             viewer.join(SILENCE_SECONDS + 5)
         self.history.close()
 
-    def wait_until_shown(self, within: float) -> None:
-        """Wait until all have been shown what stands in the database now, at most so long."""
-        give_up_at = time.monotonic() + within
-        while time.monotonic() < give_up_at and not self._are_shown():
+    def wait_until_caught_up(self, within: float) -> None:
+        """Wait up to `within` seconds for all viewers to receive the latest event."""
+        deadline = time.monotonic() + within
+        while time.monotonic() < deadline and not self._are_caught_up():
             time.sleep(PAUSE_SECONDS)
 
-    def _are_shown(self) -> bool:
+    def _are_caught_up(self) -> bool:
         try:
-            with self.rig.database() as connection:
+            with self.rig.connect_database() as connection:
                 return all(
-                    connection.execute(NEWEST, [viewer.slot.incident]).fetchall()[0][0] <= viewer.newest
-                    for viewer in self.each
+                    connection.execute(LATEST_SEQ_SQL, [viewer.slot.incident]).fetchall()[0][0] <= viewer.last_seq
+                    for viewer in self.viewers
                 )
         except psycopg.Error:
             return False

@@ -1,4 +1,4 @@
-"""Watch every run in the database itself, beside all links, so that waiting for one costs the product nothing."""
+"""Polls run states directly in the database, bypassing the proxies, so waiting puts no load on the product."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import Any
 
 import psycopg
 
-from tests.faults.beside import Beside
+from tests.faults.background import BackgroundThread
 from tests.faults.rig import Rig
 
-EVERY_SECONDS = 0.15
-RESTING = frozenset({"succeeded", "failed", "cancelled", "rejected", "expired", "needs_operator", "paused"})
-RUNS = """SELECT id::text, state, reason, lease_owner,
+POLL_SECONDS = 0.15
+IDLE_STATES = frozenset({"succeeded", "failed", "cancelled", "rejected", "expired", "needs_operator", "paused"})
+RUNS_SQL = """SELECT id::text, state, reason, lease_owner,
                  (SELECT count(*) FROM rollbacks_attempt a WHERE a.rollback_id = r.id) AS attempts,
                  coalesce((SELECT s.question_id::text FROM rollbacks_step s WHERE s.rollback_id = r.id
                             AND s.state = 'pending' AND s.agreement = 'asked' LIMIT 1), '') AS asks
@@ -22,8 +22,8 @@ RUNS = """SELECT id::text, state, reason, lease_owner,
 
 
 @dataclass(frozen=True)
-class Seen:
-    """How a run stood when it was last looked at; `asks` is the question that is put to the people of a step."""
+class RunState:
+    """A run's last polled state; `asks` is the ID of its open step approval request, if any."""
 
     state: str
     reason: str
@@ -32,59 +32,59 @@ class Seen:
     asks: str
 
 
-class Watch(Beside):
-    """Reads all runs that somebody waits for."""
+class RunWatcher(BackgroundThread):
+    """Polls all runs that a thread is waiting for."""
 
     def __init__(self, rig: Rig) -> None:
         super().__init__()
         self.rig = rig
-        self.seen: dict[str, Seen] = {}
-        self._wanted: set[str] = set()
-        self._news = threading.Condition()
+        self.states: dict[str, RunState] = {}
+        self._awaited: set[str] = set()
+        self._changed = threading.Condition()
 
     def wait(
         self, rollback: str, within: float, *, until: Any = None, stop: threading.Event | None = None
-    ) -> Seen | None:
-        """Wait until the run rests, or `until(seen)` holds; returns how it stood at the end, None if never seen."""
-        give_up_at = time.monotonic() + within
-        done = until or (lambda seen: seen.state in RESTING)
-        with self._news:
-            self._wanted.add(rollback)
-            while (left := give_up_at - time.monotonic()) > 0:
-                seen = self.seen.get(rollback)
-                if seen and done(seen):
+    ) -> RunState | None:
+        """Wait until the run is idle or `until` is true; return its last state, or None if never polled."""
+        deadline = time.monotonic() + within
+        is_done = until or (lambda seen: seen.state in IDLE_STATES)
+        with self._changed:
+            self._awaited.add(rollback)
+            while (remaining := deadline - time.monotonic()) > 0:
+                run_state = self.states.get(rollback)
+                if run_state and is_done(run_state):
                     break
-                self._news.wait(min(left, 1.0))
-            self._wanted.discard(rollback)
-            return self.seen.pop(rollback, None)
+                self._changed.wait(min(remaining, 1.0))
+            self._awaited.discard(rollback)
+            return self.states.pop(rollback, None)
 
-    def held_by(self, pids: set[int]) -> list[str]:
+    def list_leased_by(self, pids: set[int]) -> list[str]:
         """Return the runs whose lease these processes hold, as far as is known now."""
-        with self._news:
-            return [key for key, seen in self.seen.items() if _pid(seen.lease_owner) in pids]
+        with self._changed:
+            return [key for key, run_state in self.states.items() if _parse_pid(run_state.lease_owner) in pids]
 
     def work(self) -> None:
-        """Look, and tell who waits."""
+        """Poll, and notify waiting threads."""
         connection: psycopg.Connection[Any] | None = None
-        while not self.over.wait(EVERY_SECONDS):
-            with self._news:
-                wanted = list(self._wanted)
-            if not wanted:
+        while not self.stopping.wait(POLL_SECONDS):
+            with self._changed:
+                run_ids = list(self._awaited)
+            if not run_ids:
                 continue
             try:
                 if connection is None or connection.closed:
-                    connection = self.rig.database()
-                rows = connection.execute(RUNS, [wanted]).fetchall()
+                    connection = self.rig.connect_database()
+                rows = connection.execute(RUNS_SQL, [run_ids]).fetchall()
             except psycopg.Error:
-                connection = None  # Postgres is being restarted; it is asked again
+                connection = None  # Postgres is restarting; reconnect
                 continue
-            with self._news:
-                self.seen |= {row[0]: Seen(*row[1:]) for row in rows if row[0] in self._wanted}
-                self._news.notify_all()
+            with self._changed:
+                self.states |= {row[0]: RunState(*row[1:]) for row in rows if row[0] in self._awaited}
+                self._changed.notify_all()
         if connection is not None:
             connection.close()
 
 
-def _pid(owner: str) -> int:
+def _parse_pid(owner: str) -> int:
     parts = owner.split("|")
     return int(parts[3]) if len(parts) == 5 else 0

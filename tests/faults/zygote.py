@@ -1,8 +1,8 @@
-"""A process that has imported everything, opened nothing and started no thread: it forks workers and webs.
+"""A fork server with everything imported, no open connections and no threads; forks worker and web processes.
 
-`python -m tests.faults.zygote` takes one JSON order per line on stdin, `{"fork": role, "log": path, "env": {…},
-"aspects": {…}}`, and answers `{"pid": …}`; whenever a child has ended it says `{"ended": pid, "code": …}` (negative:
-the signal). A rebirth costs milliseconds instead of the seconds that importing Django takes.
+`python -m tests.faults.zygote` reads one JSON command per line from stdin, `{"fork": role, "log": path, "env": {…},
+"aspects": {…}}`, and responds with `{"pid": …}`. When a child exits it writes `{"ended": pid, "code": …}` (negative for
+a signal). A restart takes milliseconds instead of the seconds needed to import Django.
 """
 
 from __future__ import annotations
@@ -22,66 +22,66 @@ from tests.faults import roles
 
 
 def main() -> None:
-    """Serve orders until stdin ends; every child left is killed then."""
-    roles.import_everything()
-    gc.freeze()  # what is shared stays shared: a collection in a child would copy every page
-    ear, bell = os.pipe()
-    for end in (ear, bell):
-        os.set_blocking(end, False)
-    signal.set_wakeup_fd(bell, warn_on_full_buffer=False)
+    """Serve commands until stdin closes, then kill all remaining children."""
+    roles.preload_modules()
+    gc.freeze()  # otherwise GC in a child would copy every shared page
+    wakeup_read, wakeup_write = os.pipe()
+    for fd in (wakeup_read, wakeup_write):
+        os.set_blocking(fd, False)
+    signal.set_wakeup_fd(wakeup_write, warn_on_full_buffer=False)
     signal.signal(signal.SIGCHLD, lambda *_: None)
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C belongs to whoever gives the orders
-    _say({"ready": os.getpid()})
-    _serve(ear)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent handles Ctrl-C
+    _send({"ready": os.getpid()})
+    _serve(wakeup_read)
 
 
-def _serve(ear: int) -> None:
+def _serve(wakeup_read: int) -> None:
     children: set[int] = set()
-    heard = b""
+    buffer = b""
     with selectors.DefaultSelector() as selector:
         selector.register(0, selectors.EVENT_READ)
-        selector.register(ear, selectors.EVENT_READ)
+        selector.register(wakeup_read, selectors.EVENT_READ)
         while True:
             for key, _ in selector.select():
-                if key.fd == ear:
+                if key.fd == wakeup_read:
                     with contextlib.suppress(BlockingIOError):
-                        os.read(ear, 4096)
+                        os.read(wakeup_read, 4096)
                     continue
-                piece = os.read(0, 65536)
-                if not piece:
-                    return _end(children)
-                *lines, heard = (heard + piece).split(b"\n")
+                chunk = os.read(0, 65536)
+                if not chunk:
+                    return _kill_children(children)
+                *lines, buffer = (buffer + chunk).split(b"\n")
                 for line in lines:
                     children.add(_fork(json.loads(line)))
             _reap(children)
 
 
-def _fork(order: dict[str, Any]) -> int:
+def _fork(command: dict[str, Any]) -> int:
     pid = os.fork()
     if pid == 0:
-        _become(order)
-    _say({"pid": pid})
+        _run_child(command)
+    _send({"pid": pid})
     return pid
 
 
-def _become(order: dict[str, Any]) -> None:
-    """Turn this fork into what was ordered; never returns."""
+def _run_child(command: dict[str, Any]) -> None:
+    """Run the requested role in this fork; never returns."""
     code = 1
     try:
         os.setsid()
         signal.set_wakeup_fd(-1)
         for number in (signal.SIGCHLD, signal.SIGINT):
             signal.signal(number, signal.SIG_DFL)
-        log = os.open(order["log"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
-        nothing = os.open(os.devnull, os.O_RDONLY)
-        for source, target in ((nothing, 0), (log, 1), (log, 2)):
+        log = os.open(command["log"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+        devnull = os.open(os.devnull, os.O_RDONLY)
+        for source, target in ((devnull, 0), (log, 1), (log, 2)):
             os.dup2(source, target)
         os.closerange(3, 256)
         faulthandler.enable()
-        roles.dying_with_the_zygote()
-        code = roles.play(order["fork"], order.get("env", {}), order.get("aspects", {}))
-    except SystemExit as end:
-        code = end.code if isinstance(end.code, int) else 1
+        roles.set_parent_death_signal()
+        code = roles.run_role(command["fork"], command.get("env", {}), command.get("aspects", {}))
+    except SystemExit as exit_error:
+        code = exit_error.code if isinstance(exit_error.code, int) else 1
     except BaseException:
         traceback.print_exc()
     finally:
@@ -93,20 +93,20 @@ def _become(order: dict[str, Any]) -> None:
 
 def _reap(children: set[int]) -> None:
     for pid in list(children):
-        ended, status = os.waitpid(pid, os.WNOHANG)
-        if ended:
+        reaped_pid, status = os.waitpid(pid, os.WNOHANG)
+        if reaped_pid:
             children.discard(pid)
-            _say({"ended": pid, "code": os.waitstatus_to_exitcode(status)})
+            _send({"ended": pid, "code": os.waitstatus_to_exitcode(status)})
 
 
-def _end(children: set[int]) -> None:
+def _kill_children(children: set[int]) -> None:
     for pid in children:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(pid, signal.SIGKILL)
 
 
-def _say(what: dict[str, Any]) -> None:
-    os.write(1, json.dumps(what).encode() + b"\n")
+def _send(message: dict[str, Any]) -> None:
+    os.write(1, json.dumps(message).encode() + b"\n")
 
 
 if __name__ == "__main__":

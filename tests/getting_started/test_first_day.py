@@ -1,4 +1,4 @@
-"""A team that starts empty: from a token to a rollback that is possible, and what each thing that goes wrong says."""
+"""Onboarding of a new team: from a provider token to a possible rollback, and the error messages on the way."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from django.test import Client
 from apps.accounts.models import Organisation, Person
 from apps.accounts.sign_in import first_administrator
 from apps.deployments.models import Environment
-from apps.getting_started.stages import Progress, what_is_missing
+from apps.getting_started.stages import OnboardingProgress, get_setup_hint
 from apps.providers.models import Connection
 
 PASSWORD = "a long sentence for tests"
@@ -19,82 +19,87 @@ ANA = "ana@tidepool.example"
 
 @pytest.fixture
 def ana(transactional_db: None, client: Client) -> Client:
-    """The browser of somebody who has just used the set-up link."""
-    link = first_administrator.make_link()
-    given = {"organisation": "Tidepool", "time_zone": "UTC", "name": "Ana", "email": ANA, "password": PASSWORD}
-    answer = client.post("/" + link.split("/", 3)[3], given)
-    assert answer["Location"] == "/start/"
+    """The browser of the first administrator, just after using the set-up link."""
+    link = first_administrator.create_link()
+    form_data = {"organisation": "Tidepool", "time_zone": "UTC", "name": "Ana", "email": ANA, "password": PASSWORD}
+    response = client.post("/" + link.split("/", 3)[3], form_data)
+    assert response["Location"] == "/start/"
     assert Organisation.objects.get().slug == "tidepool"
     return client
 
 
 @pytest.fixture
-def found(outside: Any) -> dict[str, str]:
-    """What is typed: a token, and here the simulated host's address."""
-    token = outside.account("vercel")["credentials"]["token"]
-    return {"provider": "vercel", "token": token, "base_url": outside.address("vercel")}
+def provider_form(provider_simulators: Any) -> dict[str, str]:
+    """Form data with a token and the simulated host's URL."""
+    token = provider_simulators.account("vercel")["credentials"]["token"]
+    return {"provider": "vercel", "token": token, "base_url": provider_simulators.get_url("vercel")}
 
 
-def missing() -> str:
-    said = what_is_missing(Person.objects.get(email=ANA))
-    return said.fact if said else ""
+def get_missing_step() -> str:
+    missing_step = get_setup_hint(Person.objects.get(email=ANA))
+    return missing_step.problem if missing_step else ""
 
 
-def test_a_token_and_a_colleague_are_enough_for_a_rollback(ana: Client, found: dict[str, str]) -> None:
-    assert missing() == "No production is connected yet."
+def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_form: dict[str, str]) -> None:
+    assert get_missing_step() == "No production is connected yet."
     assert "No production is connected yet." in ana.get("/").content.decode()
-    offered = ana.post("/start/places/", found).content.decode()
-    assert "https://share.motion-mavericks.example" in offered
-    assert found["token"] not in offered
-    place = offered.partition('name="place" value="')[2].partition('"')[0]
-    assert ana.post("/start/connections/", {**found, "place": place})["Location"] == "/start/"
+    places_html = ana.post("/start/places/", provider_form).content.decode()
+    assert "https://share.motion-mavericks.example" in places_html
+    assert provider_form["token"] not in places_html
+    project = places_html.partition('name="place" value="')[2].partition('"')[0]
+    assert ana.post("/start/connections/", {**provider_form, "place": project})["Location"] == "/start/"
     environment = Environment.objects.get()
     assert (environment.service.slug, str(environment.live)) == ("portal", "v2.31.0")
 
-    assert missing() == "No earlier release is known to be good."
+    assert get_missing_step() == "No earlier release is known to be good."
     page = ana.get("/start/").content.decode()
     assert "v2.30.4: Fix share link previews" in page
     assert "v2.31.0:" not in page, "What is live is nothing to go back to."
     ana.post("/start/releases/", {"environment": environment.pk, "releases": ["dpl_4Hc9nWbK", "dpl_9Gk4hVsJ"]})
     assert sorted(environment.deployments.filter(good=True).values_list("version", flat=True)) == ["v2.30.3", "v2.30.4"]
 
-    assert missing() == "Nobody could approve a rollback."
+    assert get_missing_step() == "Nobody could approve a rollback."
     assert "Nobody can approve" in ana.get("/").content.decode().partition("v2.30.4")[2]
     ana.post("/start/approvers/", {"email": "ben@tidepool.example", "name": "Ben", "role": "incident-commander"})
-    assert missing() == "Nobody could approve a rollback until Ben accepts the invitation."
-    there = Progress(Person.objects.get(email=ANA))
-    assert (there.has_playbook, there.has_target, there.has_approver) == (True, True, False)
+    assert get_missing_step() == "Nobody could approve a rollback until Ben accepts the invitation."
+    progress = OnboardingProgress(Person.objects.get(email=ANA))
+    assert (progress.has_playbook, progress.has_target, progress.has_approver) == (True, True, False)
     assert "v2.31.0 back to v2.30.4" in ana.get("/start/dry-run/").content.decode()
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("overrides", "message"),
     [
         ({"token": "wrong"}, "Nothing was saved."),
         ({"base_url": "http://10.0.0.1"}, "not allowed"),
         ({"provider": "nobody"}, "Select a valid choice"),
     ],
 )
-def test_what_goes_wrong_is_said_and_nothing_is_kept(
-    ana: Client, found: dict[str, str], typed: dict[str, str], said: str
+def test_connection_errors_are_shown_and_nothing_is_saved(
+    ana: Client, provider_form: dict[str, str], overrides: dict[str, str], message: str
 ) -> None:
-    answer = ana.post("/start/connections/", {**found, "place": "project_id=prj_portal", **typed})
-    assert answer.status_code == 422
-    assert said in answer.content.decode()
+    response = ana.post("/start/connections/", {**provider_form, "place": "project_id=prj_portal", **overrides})
+    assert response.status_code == 422
+    assert message in response.content.decode()
     assert not Connection.objects.exists()
 
 
-def test_what_was_taken_back_at_the_host_is_not_offered_as_good(
-    ana: Client, found: dict[str, str], outside: Any
+def test_release_rolled_back_at_host_is_not_offered_as_good(
+    ana: Client, provider_form: dict[str, str], provider_simulators: Any
 ) -> None:
-    outside.do("vercel", "move", project="prj_portal", deployment="dpl_4Hc9nWbK")  # back from v2.31.0, by hand
-    place = ana.post("/start/places/", found).content.decode().partition('name="place" value="')[2].partition('"')[0]
-    ana.post("/start/connections/", {**found, "place": place})
+    provider_simulators.run_action("vercel", "move", project="prj_portal", deployment="dpl_4Hc9nWbK")  # manual rollback
+    project = (
+        ana.post("/start/places/", provider_form)
+        .content.decode()
+        .partition('name="place" value="')[2]
+        .partition('"')[0]
+    )
+    ana.post("/start/connections/", {**provider_form, "place": project})
     page = ana.get("/start/").content.decode()
     assert "v2.30.4 is live" in " ".join(page.split())
     assert "v2.30.3: Fix digest time zones" in page
     assert "v2.31.0" not in page
 
 
-def test_a_stranger_is_told_that_nothing_is_set_up(transactional_db: None, client: Client) -> None:
+def test_login_page_reports_unconfigured_installation(transactional_db: None, client: Client) -> None:
     assert "Nothing is set up here yet" in client.get("/accounts/login/").content.decode()

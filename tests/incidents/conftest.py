@@ -1,5 +1,5 @@
-"""The stage of incident tests."""
+"""Re-exports the incident test fixtures."""
 
-from tests.incidents.stage import environment, ian, mallory, page, program, stella
+from tests.incidents.stage import api_client_for, browser_for, environment, ian, mallory, stella
 
-__all__ = ["environment", "ian", "mallory", "page", "program", "stella"]
+__all__ = ["api_client_for", "browser_for", "environment", "ian", "mallory", "stella"]

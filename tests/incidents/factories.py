@@ -1,4 +1,4 @@
-"""Incidents for tests, with the place where they happen. What has rules is reached through the verbs."""
+"""Factories for incidents and their environments, built through the lifecycle functions."""
 
 from __future__ import annotations
 
@@ -19,19 +19,21 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
 
 
-def place(organisation: Organisation | None = None, slug: str = "portal", **more: Any) -> Environment:
-    """Return a production environment with a service of its own."""
+def create_production_environment(
+    organisation: Organisation | None = None, slug: str = "portal", **fields: Any
+) -> Environment:
+    """Create a service and return its production environment."""
     organisation = organisation or OrganisationFactory()
     service = deployments.create_service(organisation, by=SYSTEM, slug=slug, name=slug, audience="agencies")
-    return deployments.create_environment(service, by=SYSTEM, name="production", **more)
+    return deployments.create_environment(service, by=SYSTEM, name="production", **fields)
 
 
-def released(environment: Environment, version: str, minutes_ago: float, **more: Any) -> Deployment:
-    """Return a deployment that went live so many minutes ago."""
-    at = timezone.now() - timedelta(minutes=minutes_ago)
-    reference = more.pop("reference", f"dpl_{version}")
+def create_live_deployment(environment: Environment, version: str, minutes_ago: float, **fields: Any) -> Deployment:
+    """Register a deployment that went live `minutes_ago` minutes ago."""
+    deployed_at = timezone.now() - timedelta(minutes=minutes_ago)
+    reference = fields.pop("reference", f"dpl_{version}")
     return deployments.register_deployment(
-        environment, by=SYSTEM, reference=reference, version=version, deployed_at=at, **more
+        environment, by=SYSTEM, reference=reference, version=version, deployed_at=deployed_at, **fields
     )
 
 
@@ -44,7 +46,7 @@ class IncidentFactory(DjangoModelFactory):
     by = SYSTEM
     title = "Share links fail for agencies"
     severity = "P1"
-    environment = factory.LazyFunction(place)
+    environment = factory.LazyFunction(create_production_environment)
 
     @classmethod
     def _create(cls, model: type[Incident], *args: Any, **kwargs: Any) -> Incident:
@@ -52,9 +54,12 @@ class IncidentFactory(DjangoModelFactory):
         return lifecycle.declare(environment.organisation, service=environment.service, **kwargs)
 
 
-def measured(environment: Environment, failures: int, requests: int = 20) -> None:
-    """Let the outside probe have made a round just now."""
+def record_probe_round(environment: Environment, failures: int, requests: int = 20) -> None:
+    """Record an external probe round at the current time."""
     ProbeRound.objects.create(
-        organisation_id=environment.organisation_id, environment=environment, at=timezone.now(), requests=requests,
+        organisation_id=environment.organisation_id,
+        environment=environment,
+        at=timezone.now(),
+        requests=requests,
         failures=failures,
-    )  # fmt: skip
+    )

@@ -1,16 +1,16 @@
-"""The stage of incident tests: one production environment, a commander, a stakeholder, and a stranger."""
+"""Incident test fixtures: a production environment, a commander, a stakeholder and an outsider."""
 
 from __future__ import annotations
 
 import pytest
 
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
-from tests.incidents.factories import place
+from tests.incidents.factories import create_production_environment
 
 
 @pytest.fixture
 def environment(db):
-    return place()
+    return create_production_environment()
 
 
 @pytest.fixture
@@ -25,13 +25,13 @@ def stella(environment):
 
 @pytest.fixture
 def mallory(db):
-    """Somebody of another organisation, with every right there."""
+    """An admin of another organisation."""
     return PersonFactory(organisation=OrganisationFactory(), roles=["admin"], name="Mallory")
 
 
 @pytest.fixture
-def page(client):
-    """Return a browser that is signed in as somebody."""
+def browser_for(client):
+    """Return a function that signs the test client in as a given person."""
 
     def sign_in(person):
         client.logout()
@@ -42,8 +42,8 @@ def page(client):
 
 
 @pytest.fixture
-def program(client):
-    """Return get and post of a program that acts for somebody: `program(ian).get("/incidents")`."""
+def api_client_for(client):
+    """Return an API client class that authenticates as a given person: `api_client_for(ian).get("/incidents")`."""
 
     class Program:
         def __init__(self, person, scopes=("read", "write")):

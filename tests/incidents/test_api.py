@@ -1,4 +1,4 @@
-"""Incidents as programs see them."""
+"""The incidents API."""
 
 from __future__ import annotations
 
@@ -10,25 +10,28 @@ import pytest
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from tests.accounts.factories import PersonFactory
-from tests.incidents.factories import IncidentFactory, released
+from tests.incidents.factories import IncidentFactory, create_live_deployment
 
-THREE = {"title": "Share links fail", "severity": "P1", "service": "portal", "environment": "production"}
+MINIMAL_PAYLOAD = {"title": "Share links fail", "severity": "P1", "service": "portal", "environment": "production"}
 
 
-def test_three_facts_declare_an_incident(program, ian, environment):
-    answer = program(ian).post("/incidents", THREE)
-    assert answer.status_code == 201
-    body = answer.json()
+def test_minimal_payload_declares_incident(api_client_for, ian, environment):
+    response = api_client_for(ian).post("/incidents", MINIMAL_PAYLOAD)
+    assert response.status_code == 201
+    body = response.json()
     assert (body["reference"], body["state"], body["service"], body["environment"]) == (
-        "INC-1", "investigating", "portal", "production",
-    )  # fmt: skip
+        "INC-1",
+        "investigating",
+        "portal",
+        "production",
+    )
     assert body["commander"]["name"] == "Ian Commander"
     assert body["html_url"].endswith(f"/incidents/{body['id']}/")
     assert body["started_at"].endswith("Z")
 
 
 @pytest.mark.parametrize(
-    ("change", "status", "code", "field"),
+    ("overrides", "status", "code", "field"),
     [
         ({"title": ""}, 422, "invalid", "title"),
         ({"title": None}, 422, "invalid", "title"),
@@ -42,124 +45,151 @@ def test_three_facts_declare_an_incident(program, ian, environment):
         ({"title": "a\u0000b"}, 422, "invalid", "title"),
     ],
 )
-def test_what_cannot_be_used_is_named_and_nothing_is_written(program, ian, environment, change, status, code, field):
-    answer = program(ian).post("/incidents", {**THREE, **change})
-    assert answer.status_code == status
-    assert (answer.json()["code"], answer.json()["field"]) == (code, field)
+def test_invalid_field_is_reported_and_nothing_is_created(
+    api_client_for, ian, environment, overrides, status, code, field
+):
+    response = api_client_for(ian).post("/incidents", {**MINIMAL_PAYLOAD, **overrides})
+    assert response.status_code == status
+    assert (response.json()["code"], response.json()["field"]) == (code, field)
     assert not Incident.objects.exists()
 
 
-def test_the_same_key_gives_the_same_incident(program, ian, environment):
-    caller = program(ian)
-    first = caller.post("/incidents", THREE, **{"Idempotency-Key": "k1"})
-    again = caller.post("/incidents", THREE, **{"Idempotency-Key": "k1"})
-    other = caller.post("/incidents", {**THREE, "severity": "P2"}, **{"Idempotency-Key": "k1"})
-    assert first.json() == again.json()
-    assert other.status_code == 422
+def test_same_idempotency_key_returns_same_incident(api_client_for, ian, environment):
+    api_client = api_client_for(ian)
+    original = api_client.post("/incidents", MINIMAL_PAYLOAD, **{"Idempotency-Key": "k1"})
+    replay = api_client.post("/incidents", MINIMAL_PAYLOAD, **{"Idempotency-Key": "k1"})
+    mismatch = api_client.post("/incidents", {**MINIMAL_PAYLOAD, "severity": "P2"}, **{"Idempotency-Key": "k1"})
+    assert original.json() == replay.json()
+    assert mismatch.status_code == 422
     assert Incident.objects.count() == 1
 
 
-def test_a_foreign_incident_and_an_unknown_one_are_the_same_404(program, mallory, environment):
-    foreign = program(mallory).get(f"/incidents/{IncidentFactory(environment=environment).pk}")
-    unknown = program(mallory).get("/incidents/0190163d-8694-739b-aea5-966c26f8ad91")
+def test_cross_tenant_and_unknown_incident_return_identical_404(api_client_for, mallory, environment):
+    foreign = api_client_for(mallory).get(f"/incidents/{IncidentFactory(environment=environment).pk}")
+    unknown = api_client_for(mallory).get("/incidents/0190163d-8694-739b-aea5-966c26f8ad91")
     assert foreign.status_code == unknown.status_code == 404
     assert foreign.json() == unknown.json()
 
 
-def test_a_token_that_only_reads_cannot_declare(program, ian, environment):
-    answer = program(ian, scopes=("read",)).post("/incidents", THREE)
-    assert answer.status_code == 403
+def test_read_only_token_cannot_declare(api_client_for, ian, environment):
+    response = api_client_for(ian, scopes=("read",)).post("/incidents", MINIMAL_PAYLOAD)
+    assert response.status_code == 403
     assert not Incident.objects.exists()
 
 
-def test_lists_go_on_where_they_stopped_and_filters_combine(program, ian, environment):
-    made = [IncidentFactory(environment=environment, title=f"Number {n}", severity=f"P{n % 2}") for n in range(5)]
-    lifecycle.resolve(made[0], by=ian)
-    caller = program(ian)
-    seen, after = [], None
+def test_list_paginates_and_combines_filters(api_client_for, ian, environment):
+    incidents = [IncidentFactory(environment=environment, title=f"Number {n}", severity=f"P{n % 2}") for n in range(5)]
+    lifecycle.resolve(incidents[0], by=ian)
+    api_client = api_client_for(ian)
+    seen_ids, cursor = [], None
     while True:
-        page = caller.get("/incidents", limit=2, **({"after": after} if after else {})).json()
-        seen += [item["id"] for item in page["items"]]
-        after = page["next"]
-        if after is None:
+        page = api_client.get("/incidents", limit=2, **({"after": cursor} if cursor else {})).json()
+        seen_ids += [item["id"] for item in page["items"]]
+        cursor = page["next"]
+        if cursor is None:
             break
-    assert seen == [str(incident.pk) for incident in reversed(made)]
-    assert [i["title"] for i in caller.get("/incidents", severity="P0", state="active").json()["items"]] == [
-        "Number 4", "Number 2",
-    ]  # fmt: skip
-    assert [i["title"] for i in caller.get("/incidents", q="number 3").json()["items"]] == ["Number 3"]
-    assert caller.get("/incidents", colour="red").status_code == 422
-
-
-def test_resolving_needs_no_body_and_happens_once(program, ian, environment):
-    incident = IncidentFactory(environment=environment)
-    caller = program(ian)
-    first = caller.post(f"/incidents/{incident.pk}/resolution")
-    again = caller.post(f"/incidents/{incident.pk}/resolution", {"note": "again"})
-    assert (first.status_code, first.json()["state"]) == (201, "resolved")
-    assert (again.status_code, again.json()["state"]) == (409, "resolved")
-
-
-def test_a_stakeholder_reads_what_the_status_page_says_and_no_more(program, ian, stella, environment):
-    incident = IncidentFactory(environment=environment, summary="canary-summary")
-    lifecycle.identify(incident, by=ian, suspect=released(environment, "canary-version", 10), reason="canary")
-    notes.note(incident, by=ian, text="canary-note")
-    caller = program(stella)
-    said = [caller.get(f"/incidents/{incident.pk}{path}") for path in ("", "/timeline")]
-    said += [caller.get("/incidents"), caller.get("/incidents", q="canary")]
-    assert {answer.status_code for answer in said} == {200}
-    assert "canary" not in json.dumps([answer.json() for answer in said])
-    assert caller.get(f"/incidents/{incident.pk}/checklists").status_code == 403
-    assert caller.get("/audit").status_code == 403
-    assert caller.post("/incidents", THREE).status_code == 403
-
-
-@pytest.mark.django_db(transaction=True)
-def test_what_was_said_of_an_incident_can_be_corrected_and_outsiders_read_no_slip(program, ian, stella, environment):
-    caller = program(ian)
-    one = caller.post("/incidents", {**THREE, "title": "Northwind cannot see thier invoices"}).json()
-    path, suspect = f"/incidents/{one['id']}", released(environment, "v2", 20)
-    tess = str(PersonFactory(organisation=ian.organisation, name="Tess", roles=["technical-lead"]).pk)
-    assert caller.patch(path, {"title": "Some invoices do not show"}).status_code == 200
-    caller.post(f"{path}/resolution")
-    answers = [
-        caller.post(f"{path}/severity", {"severity": "P3", "reason": "Two clients only", "judged_with": [tess]}),
-        caller.post(f"{path}/cause", {"suspect": str(suspect.pk)}),
-        caller.patch(path, {"affected_users_percent": 2, "summary": "Known"}),
-        caller.post(f"{path}/reopening", {"reason": "It is back"}),
+    assert seen_ids == [str(incident.pk) for incident in reversed(incidents)]
+    assert [i["title"] for i in api_client.get("/incidents", severity="P0", state="active").json()["items"]] == [
+        "Number 4",
+        "Number 2",
     ]
-    assert [answer.status_code for answer in answers] == [200] * 4
-    now = answers[-1].json()
-    assert (now["title"], now["severity"], now["suspect"]["version"], now["affected_users_percent"], now["state"]) == (
-        "Some invoices do not show", "P3", "v2", 2, "investigating",
-    )  # fmt: skip
-    assert caller.patch(path, {"started_at": "2999-01-01T00:00:00Z"}).json()["field"] == "started_at"
-    inside, outside = (json.dumps(program(who).get(f"{path}/timeline").json()) for who in (ian, stella))
-    assert "Northwind" in inside
-    assert "from P1 to P3, together with Tess: Two clients only" in inside
-    assert "Northwind" not in outside
-    assert "declared P1: Some invoices do not show" in outside
+    assert [i["title"] for i in api_client.get("/incidents", q="number 3").json()["items"]] == ["Number 3"]
+    assert api_client.get("/incidents", colour="red").status_code == 422
+
+
+def test_resolve_needs_no_body_and_conflicts_on_repeat(api_client_for, ian, environment):
+    incident = IncidentFactory(environment=environment)
+    api_client = api_client_for(ian)
+    response = api_client.post(f"/incidents/{incident.pk}/resolution")
+    repeat_response = api_client.post(f"/incidents/{incident.pk}/resolution", {"note": "again"})
+    assert (response.status_code, response.json()["state"]) == (201, "resolved")
+    assert (repeat_response.status_code, repeat_response.json()["state"]) == (409, "resolved")
+
+
+def test_stakeholder_sees_only_status_page_data(api_client_for, ian, stella, environment):
+    incident = IncidentFactory(environment=environment, summary="canary-summary")
+    lifecycle.identify(
+        incident, by=ian, suspect=create_live_deployment(environment, "canary-version", 10), reason="canary"
+    )
+    notes.add_note(incident, by=ian, text="canary-note")
+    api_client = api_client_for(stella)
+    responses = [api_client.get(f"/incidents/{incident.pk}{path}") for path in ("", "/timeline")]
+    responses += [api_client.get("/incidents"), api_client.get("/incidents", q="canary")]
+    assert {response.status_code for response in responses} == {200}
+    assert "canary" not in json.dumps([response.json() for response in responses])
+    assert api_client.get(f"/incidents/{incident.pk}/checklists").status_code == 403
+    assert api_client.get("/audit").status_code == 403
+    assert api_client.post("/incidents", MINIMAL_PAYLOAD).status_code == 403
 
 
 @pytest.mark.django_db(transaction=True)
-def test_the_timeline_goes_on_after_a_number(program, ian, environment):
+def test_incident_can_be_corrected_and_stakeholders_do_not_see_old_title(api_client_for, ian, stella, environment):
+    api_client = api_client_for(ian)
+    incident = api_client.post("/incidents", {**MINIMAL_PAYLOAD, "title": "Northwind cannot see thier invoices"}).json()
+    path, suspect = f"/incidents/{incident['id']}", create_live_deployment(environment, "v2", 20)
+    tess = str(PersonFactory(organisation=ian.organisation, name="Tess", roles=["technical-lead"]).pk)
+    assert api_client.patch(path, {"title": "Some invoices do not show"}).status_code == 200
+    api_client.post(f"{path}/resolution")
+    responses = [
+        api_client.post(f"{path}/severity", {"severity": "P3", "reason": "Two clients only", "judged_with": [tess]}),
+        api_client.post(f"{path}/cause", {"suspect": str(suspect.pk)}),
+        api_client.patch(path, {"affected_users_percent": 2, "summary": "Known"}),
+        api_client.post(f"{path}/reopening", {"reason": "It is back"}),
+    ]
+    assert [response.status_code for response in responses] == [200] * 4
+    updated = responses[-1].json()
+    assert (
+        updated["title"],
+        updated["severity"],
+        updated["suspect"]["version"],
+        updated["affected_users_percent"],
+        updated["state"],
+    ) == (
+        "Some invoices do not show",
+        "P3",
+        "v2",
+        2,
+        "investigating",
+    )
+    assert api_client.patch(path, {"started_at": "2999-01-01T00:00:00Z"}).json()["field"] == "started_at"
+    internal_timeline, stakeholder_timeline = (
+        json.dumps(api_client_for(person).get(f"{path}/timeline").json()) for person in (ian, stella)
+    )
+    assert "Northwind" in internal_timeline
+    assert "from P1 to P3, together with Tess: Two clients only" in internal_timeline
+    assert "Northwind" not in stakeholder_timeline
+    assert "declared P1: Some invoices do not show" in stakeholder_timeline
+
+
+@pytest.mark.django_db(transaction=True)
+def test_timeline_paginates_by_sequence_number(api_client_for, ian, environment):
     incident = IncidentFactory(environment=environment)
     for number in range(5):
-        notes.note(incident, by=ian, text=f"note {number}")
-    caller = program(ian)
-    first = caller.get(f"/incidents/{incident.pk}/timeline", limit=4).json()
-    rest = caller.get(f"/incidents/{incident.pk}/timeline", after=first["next"]).json()
-    assert [item["text"] for item in rest["items"]] == ["Ian Commander noted: note 3", "Ian Commander noted: note 4"]
-    assert rest["next"] is None
-    assert set(first["items"][0]) >= {
-        "seq", "kind", "occurred_at", "recorded_at", "actor", "subject", "text", "details",
-    }  # fmt: skip
-    assert caller.get(f"/incidents/{incident.pk}/timeline", after="x").status_code == 422
+        notes.add_note(incident, by=ian, text=f"note {number}")
+    api_client = api_client_for(ian)
+    first_page = api_client.get(f"/incidents/{incident.pk}/timeline", limit=4).json()
+    second_page = api_client.get(f"/incidents/{incident.pk}/timeline", after=first_page["next"]).json()
+    assert [item["text"] for item in second_page["items"]] == [
+        "Ian Commander noted: note 3",
+        "Ian Commander noted: note 4",
+    ]
+    assert second_page["next"] is None
+    assert set(first_page["items"][0]) >= {
+        "seq",
+        "kind",
+        "occurred_at",
+        "recorded_at",
+        "actor",
+        "subject",
+        "text",
+        "details",
+    }
+    assert api_client.get(f"/incidents/{incident.pk}/timeline", after="x").status_code == 422
 
 
 @pytest.mark.django_db(transaction=True)
-def test_the_record_carries_its_hashes(program, ian, environment):
+def test_audit_log_exposes_hash_chain(api_client_for, ian, environment):
     IncidentFactory(environment=environment)
-    items = program(ian).get("/audit", limit=200).json()["items"]
+    items = api_client_for(ian).get("/audit", limit=200).json()["items"]
     assert [item["seq"] for item in items] == list(range(1, len(items) + 1))
     assert all(later["previous_hash"] == earlier["hash"] for earlier, later in pairwise(items))

@@ -1,27 +1,27 @@
-"""Clients come as a list beside those that are named."""
+"""Bulk import of clients."""
 
 from __future__ import annotations
 
 import pytest
 
-from apps.accounts.bulk_import.kinds import Asked
-from apps.accounts.bulk_import.preview import bring, look
+from apps.accounts.bulk_import.importer import ImportContext
+from apps.accounts.bulk_import.preview import apply_import, build_preview
 from apps.incidents import terms
-from apps.incidents.client_list import CLIENTS
+from apps.incidents.client_import import CLIENT_IMPORT
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Forbidden
+from apps.timeline.exceptions import ForbiddenError
 from tests.accounts.factories import PersonFactory
 
 
-def test_clients_come_beside_those_that_are_named(environment, ian):
+def test_import_adds_to_existing_clients(environment, ian):
     admin = PersonFactory(organisation=environment.organisation, roles=["admin"])
-    terms.name_clients(environment.organisation, by=SYSTEM, names=["Acme"])
-    asked = Asked(environment.organisation, admin)
+    terms.set_clients(environment.organisation, by=SYSTEM, names=["Acme"])
+    import_request = ImportContext(environment.organisation, admin)
     for text in ("acme, Globex, Initech", 'Kunde\nACME\n"Lee, Ann and Partners"\n'):
-        preview = look(CLIENTS, asked, text.encode())
-        assert len(preview.known) == 1
-        bring(preview, asked)
-    names = [one.name for one in terms.clients(environment.organisation_id)]
+        preview = build_preview(CLIENT_IMPORT, import_request, text.encode())
+        assert len(preview.skipped_rows) == 1
+        apply_import(preview, import_request)
+    names = [client.name for client in terms.list_clients(environment.organisation_id)]
     assert names == ["Acme", "Globex", "Initech", "Lee, Ann and Partners"]
-    with pytest.raises(Forbidden):
-        look(CLIENTS, Asked(environment.organisation, ian), b"Hooli")
+    with pytest.raises(ForbiddenError):
+        build_preview(CLIENT_IMPORT, ImportContext(environment.organisation, ian), b"Hooli")

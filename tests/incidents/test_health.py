@@ -1,4 +1,4 @@
-"""What is said of health follows what is measured: on the home page, in the next step, and when somebody resolves."""
+"""Measured health drives the home page, the suggested next step and the check on resolving."""
 
 from __future__ import annotations
 
@@ -13,106 +13,116 @@ from apps.deployments.models import Environment
 from apps.incidents import lifecycle
 from apps.incidents.health import Health, Measurement
 from apps.incidents.models import Incident
-from apps.incidents.page.home import to_look_at
-from apps.incidents.page.situation import situation
+from apps.incidents.page.home import select_listed_environments
+from apps.incidents.page.situation import build_situation
 from apps.timeline.models import Event
-from tests.incidents.factories import IncidentFactory, measured, released
+from tests.incidents.factories import IncidentFactory, create_live_deployment, record_probe_round
 
-FAILS = "25 % of requests fail (limit 1 %)"
-
-
-def next_text(incident: Incident, person: Any) -> str:
-    step = situation(Incident.objects.told().get(pk=incident.pk), person).next
-    return f"{step.word}. {step.text} {step.action}"
+LIMIT_EXCEEDED_MESSAGE = "25 % of requests fail (limit 1 %)"
 
 
-def recovered(environment: Any) -> Incident:
+def get_next_step_text(incident: Incident, person: Any) -> str:
+    step = build_situation(Incident.objects.with_related().get(pk=incident.pk), person).next
+    return f"{step.title}. {step.text} {step.action}"
+
+
+def create_recovered_incident(environment: Any) -> Incident:
     """Return an incident whose rollback is done."""
-    released(environment, "v2.30.4", 600, good=True)
-    released(environment, "v2.31.0", 14)
+    create_live_deployment(environment, "v2.30.4", 600, good=True)
+    create_live_deployment(environment, "v2.31.0", 14)
     incident = IncidentFactory(environment=environment)
-    lifecycle.begin_recovery(incident)
-    return lifecycle.monitor(incident)
+    lifecycle.start_recovery(incident)
+    return lifecycle.start_monitoring(incident)
 
 
 @pytest.mark.parametrize(
-    ("failures", "says"),
-    [(None, "Not measured"), (0, "1 of 1 service is measured and in order"), (5, FAILS)],
+    ("failures", "expected_text"),
+    [(None, "Not measured"), (0, "1 of 1 service is measured and in order"), (5, LIMIT_EXCEEDED_MESSAGE)],
 )
-def test_the_home_page_says_only_what_is_measured(
-    page: Any, ian: Any, environment: Any, failures: int | None, says: str
+def test_home_page_shows_measured_health(
+    browser_for: Any, ian: Any, environment: Any, failures: int | None, expected_text: str
 ) -> None:
     if failures is not None:
-        measured(environment, failures)
-    assert says in " ".join(page(ian).get("/").content.decode().split())
+        record_probe_round(environment, failures)
+    assert expected_text in " ".join(browser_for(ian).get("/").content.decode().split())
 
 
-def test_resolving_while_a_limit_is_broken_asks_with_the_number(page: Any, ian: Any, environment: Any) -> None:
+def test_resolving_with_exceeded_limit_requires_confirmation(browser_for: Any, ian: Any, environment: Any) -> None:
     incident = IncidentFactory(environment=environment)
-    measured(environment, 5)
-    browser, address = page(ian), reverse("incidents:create_resolution", args=[incident.pk])
-    asked = browser.post(address, {"note": "restarted"})
-    assert f"{FAILS}. Resolve anyway?" in asked.content.decode()
+    record_probe_round(environment, 5)
+    browser, url = browser_for(ian), reverse("incidents:create_resolution", args=[incident.pk])
+    confirmation_page = browser.post(url, {"note": "restarted"})
+    assert f"{LIMIT_EXCEEDED_MESSAGE}. Resolve anyway?" in confirmation_page.content.decode()
     incident.refresh_from_db()
     assert incident.resolved_at is None
-    browser.post(address, {"note": "restarted", "anyway": "yes"})
+    browser.post(url, {"note": "restarted", "anyway": "yes"})
     incident.refresh_from_db()
     assert incident.resolved_at
-    assert Event.objects.get(kind="incident.resolved_anyway").details["broken"] == FAILS
+    assert Event.objects.get(kind="incident.resolved_anyway").details["broken"] == LIMIT_EXCEEDED_MESSAGE
 
 
-def test_a_program_is_refused_with_the_number_and_the_field_that_says_yes(
-    program: Any, ian: Any, environment: Any
+def test_api_resolve_with_exceeded_limit_returns_409_until_confirmed(
+    api_client_for: Any, ian: Any, environment: Any
 ) -> None:
     incident = IncidentFactory(environment=environment)
-    measured(environment, 5)
-    refused = program(ian).post(f"/incidents/{incident.pk}/resolution")
-    told = refused.json()
-    assert (refused.status_code, told["code"], told["broken"], told["confirm"]) == (
+    record_probe_round(environment, 5)
+    response = api_client_for(ian).post(f"/incidents/{incident.pk}/resolution")
+    problem = response.json()
+    assert (response.status_code, problem["code"], problem["broken"], problem["confirm"]) == (
         409,
         "limit_broken",
-        FAILS,
+        LIMIT_EXCEEDED_MESSAGE,
         "anyway",
     )
-    assert program(ian).post(f"/incidents/{incident.pk}/resolution", {"anyway": True}).status_code == 201
+    assert api_client_for(ian).post(f"/incidents/{incident.pk}/resolution", {"anyway": True}).status_code == 201
 
 
-def test_the_next_step_after_a_change_follows_what_is_measured(ian: Any, environment: Any) -> None:
-    incident = recovered(environment)
-    assert "Nobody measures" in next_text(incident, ian)
-    measured(environment, 5)
-    assert f"{FAILS}. v2.30.4 is known good." in next_text(incident, ian)
-    assert "Propose rollback to v2.30.4" in next_text(incident, ian)
-    measured(environment, 0)
-    assert "0 % of requests fail (limit 1 %). Resolve when" in next_text(incident, ian)
+def test_next_step_after_rollback_depends_on_health(ian: Any, environment: Any) -> None:
+    incident = create_recovered_incident(environment)
+    assert "Nobody measures" in get_next_step_text(incident, ian)
+    record_probe_round(environment, 5)
+    assert f"{LIMIT_EXCEEDED_MESSAGE}. v2.30.4 is known good." in get_next_step_text(incident, ian)
+    assert "Propose rollback to v2.30.4" in get_next_step_text(incident, ian)
+    record_probe_round(environment, 0)
+    assert "0 % of requests fail (limit 1 %). Resolve when" in get_next_step_text(incident, ian)
 
 
-def test_a_resolved_incident_does_not_call_a_failing_service_well(ian: Any, environment: Any) -> None:
-    incident = lifecycle.resolve(recovered(environment), by=ian)
-    measured(environment, 5)
-    assert next_text(incident, ian) == f"Resolved, and it fails now. {FAILS}. Declare an incident"
+def test_resolved_incident_reports_failing_service(ian: Any, environment: Any) -> None:
+    incident = lifecycle.resolve(create_recovered_incident(environment), by=ian)
+    record_probe_round(environment, 5)
+    assert (
+        get_next_step_text(incident, ian)
+        == f"Resolved, and it fails now. {LIMIT_EXCEEDED_MESSAGE}. Declare an incident"
+    )
 
 
-def test_the_commander_is_reminded_of_stakeholders_until_they_are_told(page: Any, ian: Any, environment: Any) -> None:
+def test_commander_is_reminded_until_stakeholders_are_updated(browser_for: Any, ian: Any, environment: Any) -> None:
     incident = IncidentFactory(environment=environment)
-    assert "Stakeholders have not been told yet." in page(ian).get("/").content.decode()
-    given = {"audience": "stakeholder", "phase": "investigating", "text": "Links fail."}
-    incident.updates.create(organisation_id=incident.organisation_id, author=ian, **given)
-    assert "Stakeholders have not been told yet." not in page(ian).get("/").content.decode()
+    assert "Stakeholders have not been told yet." in browser_for(ian).get("/").content.decode()
+    update_fields = {"audience": "stakeholder", "phase": "investigating", "text": "Links fail."}
+    incident.updates.create(organisation_id=incident.organisation_id, author=ian, **update_fields)
+    assert "Stakeholders have not been told yet." not in browser_for(ian).get("/").content.decode()
 
 
-def test_the_clock_stops_once_the_service_is_in_order_again(page: Any, ian: Any, environment: Any) -> None:
-    address, browser = recovered(environment).get_absolute_url(), page(ian)
-    for failures, runs in ((None, True), (0, False), (5, True)):
+def test_recovery_countdown_stops_while_service_is_healthy(browser_for: Any, ian: Any, environment: Any) -> None:
+    url, browser = create_recovered_incident(environment).get_absolute_url(), browser_for(ian)
+    for failures, countdown_shown in ((None, True), (0, False), (5, True)):
         if failures is not None:
-            measured(environment, failures)
-        assert ("Recovery deadline in" in browser.get(address).content.decode()) is runs
+            record_probe_round(environment, failures)
+        assert ("Recovery deadline in" in browser.get(url).content.decode()) is countdown_shown
 
 
-def test_of_many_environments_those_are_listed_that_need_somebody():
+def test_unhealthy_environments_are_listed_first_when_truncated():
     now = timezone.now()
-    places = [Environment(live_since=now - timedelta(hours=number)) for number in range(30)]
-    broken, fine = Measurement(25, 1, "25 %", now), Measurement(0, 1, "0 %", now)
-    states = {one.pk: Health((fine,)) for one in places} | {places[29].pk: Health((broken,)), places[28].pk: Health()}
-    assert to_look_at(places[:20], states) == [one.pk for one in places[:20]]
-    assert to_look_at(places, states) == [places[number].pk for number in (29, 28, *range(18))]
+    environments = [Environment(live_since=now - timedelta(hours=number)) for number in range(30)]
+    failing, healthy = Measurement(25, 1, "25 %", now), Measurement(0, 1, "0 %", now)
+    health_by_id = {environment.pk: Health((healthy,)) for environment in environments} | {
+        environments[29].pk: Health((failing,)),
+        environments[28].pk: Health(),
+    }
+    assert select_listed_environments(environments[:20], health_by_id) == [
+        environment.pk for environment in environments[:20]
+    ]
+    assert select_listed_environments(environments, health_by_id) == [
+        environments[number].pk for number in (29, 28, *range(18))
+    ]

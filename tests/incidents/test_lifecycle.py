@@ -1,4 +1,4 @@
-"""The life of an incident: declared, led, identified, recovered, resolved."""
+"""The incident lifecycle: declare, take command, identify, recover and resolve."""
 
 from __future__ import annotations
 
@@ -11,42 +11,46 @@ from django.utils import timezone
 
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
-from apps.incidents.states import MOVES
+from apps.incidents.states import TRANSITIONS
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
-from tests.incidents.factories import IncidentFactory, place, released
+from tests.incidents.factories import IncidentFactory, create_live_deployment, create_production_environment
 
 pytestmark = pytest.mark.django_db
 
 
-def kinds(incident):
+def get_event_kinds(incident):
     return list(Event.objects.filter(incident=incident).order_by("pk").values_list("kind", flat=True))
 
 
-def test_three_facts_are_enough_to_declare_and_whoever_declares_leads(environment, ian):
+def test_declaring_needs_minimal_fields_and_makes_declarer_commander(environment, ian):
     incident = lifecycle.declare(
-        environment.organisation, by=ian, title="Share links fail", severity="P1",
-        service=environment.service, environment=environment,
-    )  # fmt: skip
+        environment.organisation,
+        by=ian,
+        title="Share links fail",
+        severity="P1",
+        service=environment.service,
+        environment=environment,
+    )
     assert (incident.state, incident.reference, incident.commander) == ("investigating", "INC-1", ian)
-    assert kinds(incident) == ["incident.declared"]
+    assert get_event_kinds(incident) == ["incident.declared"]
 
 
-def test_incidents_are_counted_per_organisation(environment):
+def test_incidents_are_numbered_per_organisation(environment):
     assert [IncidentFactory(environment=environment).number for _ in range(3)] == [1, 2, 3]
-    assert IncidentFactory(environment=place(OrganisationFactory())).number == 1
+    assert IncidentFactory(environment=create_production_environment(OrganisationFactory())).number == 1
 
 
 def test_a_stakeholder_cannot_declare(environment, stella):
-    with pytest.raises(Forbidden, match="permission to declare and resolve incidents"):
+    with pytest.raises(ForbiddenError, match="permission to declare and resolve incidents"):
         IncidentFactory(environment=environment, by=stella)
     assert not Incident.objects.exists()
 
 
 @pytest.mark.parametrize(
-    ("given", "field"),
+    ("overrides", "field"),
     [
         ({"title": "  "}, "title"),
         ({"title": "x" * 201}, "title"),
@@ -57,115 +61,127 @@ def test_a_stakeholder_cannot_declare(environment, stella):
         ({"summary": "x" * 5000}, "summary"),
     ],
 )
-def test_what_cannot_be_kept_is_refused_by_its_field(environment, given, field):
-    with pytest.raises(Unacceptable) as refusal:
-        IncidentFactory(environment=environment, **given)
-    assert refusal.value.extra["field"] == field
+def test_invalid_input_raises_field_error(environment, overrides, field):
+    with pytest.raises(InvalidInputError) as exc_info:
+        IncidentFactory(environment=environment, **overrides)
+    assert exc_info.value.extra["field"] == field
     assert not Incident.objects.exists()
 
 
-def test_the_environment_must_be_one_of_the_service(environment):
-    elsewhere = place(OrganisationFactory())
-    with pytest.raises(Unacceptable) as refusal:
+def test_environment_must_belong_to_service(environment):
+    other_environment = create_production_environment(OrganisationFactory())
+    with pytest.raises(InvalidInputError) as exc_info:
         lifecycle.declare(
-            environment.organisation, by=SYSTEM, title="x", severity="P1",
-            service=environment.service, environment=elsewhere,
-        )  # fmt: skip
-    assert refusal.value.code == "unknown_reference"
+            environment.organisation,
+            by=SYSTEM,
+            title="x",
+            severity="P1",
+            service=environment.service,
+            environment=other_environment,
+        )
+    assert exc_info.value.code == "unknown_reference"
 
 
-def test_the_whole_way_to_resolved(environment, ian):
-    release = released(environment, "v2.31.0", 20)
+def test_full_lifecycle_records_events_in_order(environment, ian):
+    release = create_live_deployment(environment, "v2.31.0", 20)
     incident = IncidentFactory(environment=environment)
     lifecycle.take_command(incident, by=ian)
     lifecycle.identify(incident, by=ian, suspect=release, reason="Errors began after it")
-    lifecycle.begin_recovery(incident)
-    lifecycle.monitor(incident)
+    lifecycle.start_recovery(incident)
+    lifecycle.start_monitoring(incident)
     resolved = lifecycle.resolve(incident, by=ian, note="Secret cause")
     assert resolved.state == "resolved"
     assert resolved.resolved_at is not None
-    assert kinds(incident) == [
-        "incident.declared", "incident.command_taken", "incident.suspected", "incident.identified",
-        "incident.recovery_begun", "incident.monitored", "incident.noted", "incident.resolved",
-    ]  # fmt: skip
+    assert get_event_kinds(incident) == [
+        "incident.declared",
+        "incident.command_taken",
+        "incident.suspected",
+        "incident.identified",
+        "incident.recovery_begun",
+        "incident.monitored",
+        "incident.noted",
+        "incident.resolved",
+    ]
 
 
-def test_what_stakeholders_read_names_no_note_and_no_cause(environment, ian):
+def test_stakeholder_events_omit_notes_and_cause(environment, ian):
     incident = IncidentFactory(environment=environment, summary="canary-summary")
-    notes.note(incident, by=ian, text="canary-note")
-    lifecycle.identify(incident, by=ian, suspect=released(environment, "canary-version", 20), reason="canary-reason")
+    notes.add_note(incident, by=ian, text="canary-note")
+    lifecycle.identify(
+        incident, by=ian, suspect=create_live_deployment(environment, "canary-version", 20), reason="canary-reason"
+    )
     lifecycle.change_severity(incident, by=ian, severity="P0", reason="canary-severity")
     lifecycle.resolve(incident, by=ian, note="canary-resolution")
-    told = Event.objects.filter(incident=incident).exclude(visibility="internal")
-    assert told.count() == 3
-    assert not [event for event in told if "canary" in f"{event.text}{event.details}"]
+    external_events = Event.objects.filter(incident=incident).exclude(visibility="internal")
+    assert external_events.count() == 3
+    assert not [event for event in external_events if "canary" in f"{event.text}{event.details}"]
 
 
-def test_resolving_while_a_rollback_runs_is_refused(environment, ian):
+def test_cannot_resolve_during_rollback(environment, ian):
     incident = IncidentFactory(environment=environment)
-    lifecycle.begin_recovery(incident)
-    with pytest.raises(Refused, match="rollback of this incident is under way"):
+    lifecycle.start_recovery(incident)
+    with pytest.raises(ApplicationError, match="rollback of this incident is under way"):
         lifecycle.resolve(incident, by=ian)
     lifecycle.halt_recovery(incident, reason="It failed.")
     assert lifecycle.resolve(incident, by=ian).state == "resolved"
 
 
-def test_a_resolved_incident_stays_resolved_but_takes_notes(environment, ian):
+def test_resolved_incident_rejects_transitions_but_accepts_notes(environment, ian):
     incident = IncidentFactory(environment=environment)
     lifecycle.resolve(incident, by=ian)
-    for deed in (lifecycle.resolve, lifecycle.take_command, lifecycle.identify, lifecycle.begin_recovery):
-        with pytest.raises(Refused) as refusal:
-            deed(incident, by=ian)
-        assert refusal.value.extra["state"] == "resolved"
-    notes.note(incident, by=ian, text="A thought afterwards")
-    assert kinds(incident)[-1] == "incident.noted"
+    for action in (lifecycle.resolve, lifecycle.take_command, lifecycle.identify, lifecycle.start_recovery):
+        with pytest.raises(ApplicationError) as exc_info:
+            action(incident, by=ian)
+        assert exc_info.value.extra["state"] == "resolved"
+    notes.add_note(incident, by=ian, text="A thought afterwards")
+    assert get_event_kinds(incident)[-1] == "incident.noted"
 
 
-def test_an_incident_that_was_not_over_goes_on_as_the_same_one(environment, ian):
+def test_reopening_continues_the_same_incident(environment, ian):
     incident = IncidentFactory(environment=environment)
-    with pytest.raises(Refused, match="open already"):
+    with pytest.raises(ApplicationError, match="open already"):
         lifecycle.reopen(incident, by=ian, reason="It is back")
     lifecycle.close(lifecycle.resolve(incident, by=ian), by=ian)
-    with pytest.raises(Unacceptable):
+    with pytest.raises(InvalidInputError):
         lifecycle.reopen(incident, by=ian, reason=" ")
-    again = lifecycle.reopen(incident, by=ian, reason="canary-reason")
-    assert (again.state, again.resolved_at, again.closed_at) == ("investigating", None, None)
-    told = Event.objects.filter(incident=incident).exclude(visibility="internal").order_by("pk")
-    assert [event.text for event in told][-1] == "Ian Commander reopened the incident"
-    assert not [event for event in told if "canary" in f"{event.text}{event.details}"]
-    lifecycle.resolve(again, by=ian)
+    reopened = lifecycle.reopen(incident, by=ian, reason="canary-reason")
+    assert (reopened.state, reopened.resolved_at, reopened.closed_at) == ("investigating", None, None)
+    external_events = Event.objects.filter(incident=incident).exclude(visibility="internal").order_by("pk")
+    assert [event.text for event in external_events][-1] == "Ian Commander reopened the incident"
+    assert not [event for event in external_events if "canary" in f"{event.text}{event.details}"]
+    lifecycle.resolve(reopened, by=ian)
     assert Incident.objects.count() == 1, "metrics count it once"
 
 
-def test_repeating_what_the_engine_says_changes_nothing(environment):
+def test_engine_transitions_are_idempotent(environment):
     incident = IncidentFactory(environment=environment)
-    lifecycle.monitor(incident)
+    lifecycle.start_monitoring(incident)
     lifecycle.halt_recovery(incident, reason="no run")
-    lifecycle.begin_recovery(incident)
-    lifecycle.begin_recovery(incident)
-    lifecycle.monitor(incident)
-    lifecycle.monitor(incident)
-    assert kinds(incident) == ["incident.declared", "incident.recovery_begun", "incident.monitored"]
+    lifecycle.start_recovery(incident)
+    lifecycle.start_recovery(incident)
+    lifecycle.start_monitoring(incident)
+    lifecycle.start_monitoring(incident)
+    assert get_event_kinds(incident) == ["incident.declared", "incident.recovery_begun", "incident.monitored"]
 
 
-def test_every_move_of_the_table_ends_in_a_state_of_the_table():
-    assert {to for moves in MOVES.values() for to in moves} <= set(MOVES)
+def test_every_transition_targets_a_known_state():
+    assert {target for targets in TRANSITIONS.values() for target in targets} <= set(TRANSITIONS)
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_change_of_state_without_a_record_is_refused_by_the_database(environment):
+def test_database_rejects_state_change_without_audit_event(environment):
     incident = IncidentFactory(environment=environment)
     with pytest.raises(DatabaseError, match="was not recorded"), transaction.atomic():
         Incident.objects.filter(pk=incident.pk).update(state="identified")
 
 
 @pytest.mark.django_db(transaction=True)
-def test_incidents_declared_at_the_same_time_get_different_numbers(environment):
+def test_concurrent_declarations_get_distinct_numbers(environment):
     def declare(_):
         try:
             return IncidentFactory(environment=environment).number
         finally:
             connections.close_all()
 
-    with ThreadPoolExecutor(8) as threads:
-        assert sorted(threads.map(declare, range(16))) == list(range(1, 17))
+    with ThreadPoolExecutor(8) as executor:
+        assert sorted(executor.map(declare, range(16))) == list(range(1, 17))

@@ -1,4 +1,4 @@
-"""What the streams of incidents send, and to whom."""
+"""What the incident streams send to each audience."""
 
 from __future__ import annotations
 
@@ -26,75 +26,78 @@ def incident(environment):
 
 
 @pytest.fixture
-def news(incident, ian):
-    """An internal note and a public word, as the hub reads them."""
-    notes.note(incident, by=ian, text="canary\nof two lines")
+def new_events(incident, ian):
+    """The events of an internal note and a public update, as the hub reads them."""
+    notes.add_note(incident, by=ian, text="canary\nof two lines")
     post_update(incident, by=ian, audience="public", text="for all")
     return list(Event.objects.filter(incident=incident).exclude(kind="incident.declared").order_by("seq"))
 
 
-def frames(incident, name, audience, news):
+def get_frames(incident, name, audience, events):
     topic = topics.Topic(incident.organisation_id, name, str(incident.pk), audience)
-    return topics.frames_for(topic, news)
+    return topics.build_frames(topic, events)
 
 
-def test_programs_get_each_event_once_as_json_on_one_line(incident, news):
-    sent = frames(incident, "incident-items", streams.INSIDE, news)
-    assert [seq for seq, _ in sent] == [event.seq for event in news]
-    assert all("\n" not in text for _, text in sent)
-    assert [json.loads(text)["kind"] for _, text in sent] == ["incident.noted", "update.posted"]
+def test_api_stream_sends_each_event_once_as_single_line_json(incident, new_events):
+    sent_frames = get_frames(incident, "incident-items", streams.INTERNAL, new_events)
+    assert [seq for seq, _ in sent_frames] == [event.seq for event in new_events]
+    assert all("\n" not in text for _, text in sent_frames)
+    assert [json.loads(text)["kind"] for _, text in sent_frames] == ["incident.noted", "update.posted"]
 
 
-def test_outsiders_streams_carry_nothing_internal(incident, news):
-    sent = frames(incident, "incident-items-for-outsiders", streams.OUTSIDE, news)
-    assert [json.loads(text)["kind"] for _, text in sent] == ["update.posted"]
-    (_, fragment), *more = frames(incident, "status", streams.OUTSIDE, news)
-    page = fragment.unlike({})
-    assert "for all" in page
-    assert "canary" not in page
-    assert more == []
+def test_external_streams_omit_internal_events(incident, new_events):
+    sent_frames = get_frames(incident, "incident-items-for-outsiders", streams.EXTERNAL, new_events)
+    assert [json.loads(text)["kind"] for _, text in sent_frames] == ["update.posted"]
+    (_, fragment), *extra_frames = get_frames(incident, "status", streams.EXTERNAL, new_events)
+    html = fragment.diff({})
+    assert "for all" in html
+    assert "canary" not in html
+    assert extra_frames == []
 
 
-def test_a_note_does_not_even_wake_the_status_page(incident, news):
-    assert frames(incident, "status", streams.OUTSIDE, news[:1]) == []
+def test_note_sends_no_status_page_frame(incident, new_events):
+    assert get_frames(incident, "status", streams.EXTERNAL, new_events[:1]) == []
 
 
-def test_many_events_at_once_are_one_frame_of_a_page(incident, news):
+def test_event_batch_renders_one_page_frame(incident, new_events):
     for name in ("incident", "incident-oldest-first"):
-        ((seq, fragment),) = frames(incident, name, streams.INSIDE, news)
-        assert seq == news[-1].seq
-        assert "canary" in fragment.unlike({})
+        ((seq, fragment),) = get_frames(incident, name, streams.INTERNAL, new_events)
+        assert seq == new_events[-1].seq
+        assert "canary" in fragment.diff({})
 
 
-def test_production_is_read_and_shown_anew_only_after_events_that_touch_it(incident, news):
-    home = topics.Topic(incident.organisation_id, "now", str(incident.organisation_id), streams.INSIDE)
-    moved = Event(kind="environment.changed", subject_kind="environment", seq=news[-1].seq + 1)
-    shown, queries = [], []
-    for some in (news, [*news, moved]):
-        with CaptureQueriesContext(connection) as asked:
-            ((_, fragment),) = topics.frames_for(home, some)
-        shown.append({re.search('"#(.+?)"', name)[1] for name in fragment.parts})
-        queries.append(len(asked))
-    assert shown[1] - shown[0] == {"now-production"}
-    assert shown[0] == {"now-incidents", "now-promised", "now-news"}
-    assert queries[0] < queries[1]
+def test_production_panel_rerenders_only_on_relevant_events(incident, new_events):
+    home_topic = topics.Topic(incident.organisation_id, "now", str(incident.organisation_id), streams.INTERNAL)
+    environment_event = Event(kind="environment.changed", subject_kind="environment", seq=new_events[-1].seq + 1)
+    rendered_ids, query_counts = [], []
+    for batch in (new_events, [*new_events, environment_event]):
+        with CaptureQueriesContext(connection) as captured:
+            ((_, fragment),) = topics.build_frames(home_topic, batch)
+        rendered_ids.append({re.search('"#(.+?)"', name)[1] for name in fragment.parts})
+        query_counts.append(len(captured))
+    assert rendered_ids[1] - rendered_ids[0] == {"now-production"}
+    assert rendered_ids[0] == {"now-incidents", "now-promised", "now-news"}
+    assert query_counts[0] < query_counts[1]
 
 
-def test_events_of_another_incident_send_nothing(environment, incident, news):
+def test_events_of_another_incident_send_nothing(environment, incident, new_events):
     other = IncidentFactory(environment=environment)
     for name, audience in (
-        ("incident", streams.INSIDE),
-        ("incident-items", streams.INSIDE),
-        ("status", streams.OUTSIDE),
+        ("incident", streams.INTERNAL),
+        ("incident-items", streams.INTERNAL),
+        ("status", streams.EXTERNAL),
     ):
-        assert frames(other, name, audience, news) == []
+        assert get_frames(other, name, audience, new_events) == []
 
 
-def test_a_stream_ends_when_its_reader_may_no_longer_see_the_inside(incident, ian, stella):
-    inside, outside = streams.still(ian, streams.INSIDE, incident), streams.still(stella, streams.OUTSIDE, incident)
-    assert inside()
-    assert outside()
-    lifecycle.take_role(ian, ian.roles.get(), by=SYSTEM)
+def test_stream_ends_when_reader_loses_access(incident, ian, stella):
+    has_internal_access, has_external_access = (
+        streams.build_access_check(ian, streams.INTERNAL, incident),
+        streams.build_access_check(stella, streams.EXTERNAL, incident),
+    )
+    assert has_internal_access()
+    assert has_external_access()
+    lifecycle.revoke_role(ian, ian.roles.get(), by=SYSTEM)
     lifecycle.deactivate_person(stella, by=SYSTEM)
-    assert not inside()
-    assert not outside()
+    assert not has_internal_access()
+    assert not has_external_access()

@@ -1,4 +1,4 @@
-"""A data directory for each test, with a space in its name, that root's database user gets to."""
+"""Per-test data directories, with a space in the path and accessible to the database user under root."""
 
 import contextlib
 import os
@@ -9,40 +9,40 @@ from pathlib import Path
 
 import pytest
 
-from rollback_portal.instance.commands.test import NOT_OURS
-from rollback_portal.instance.data_dir import ROOT, Places
+from rollback_portal.instance.commands.test import EXCLUDED_VARIABLES
+from rollback_portal.instance.data_dir import ROOT, DataDir
 from rollback_portal.instance.databases import servers
 
 
 @contextlib.contextmanager
 def data_directory() -> Iterator[Path]:
-    """Give a path for a data directory; it is made by whoever uses it, and removed afterwards."""
+    """Yield a data directory path that the caller creates; remove it on exit."""
     folder = Path(tempfile.mkdtemp(prefix="portal test "))
     folder.chmod(0o711)
     yield folder / "data"
     if (folder / "data").is_dir():
-        servers.remove_sockets(Places(folder / "data"))
-        Places(folder / "data").empty()
+        servers.delete_socket_dir(DataDir(folder / "data"))
+        DataDir(folder / "data").delete_contents()
     shutil.rmtree(folder)
 
 
 @pytest.fixture
-def data() -> Iterator[Path]:
-    """A data directory of this test's own."""
+def data_dir() -> Iterator[Path]:
+    """The path of this test's data directory, not yet created."""
     with data_directory() as path:
         yield path
 
 
 @pytest.fixture
-def places(data: Path) -> Places:
-    """A data directory, made."""
-    made = Places(data)
-    made.make()
-    return made
+def data_paths(data_dir: Path) -> DataDir:
+    """The paths of an initialised data directory."""
+    paths = DataDir(data_dir)
+    paths.create()
+    return paths
 
 
 @pytest.fixture(scope="session")
-def plain_environment() -> dict[str, str]:
-    """The environment of a shell that knows of no instance."""
-    kept = {name: value for name, value in os.environ.items() if name not in NOT_OURS}
-    return {**kept, "PYTHONPATH": str(ROOT)}
+def clean_env() -> dict[str, str]:
+    """The process environment without any instance settings."""
+    variables = {name: value for name, value in os.environ.items() if name not in EXCLUDED_VARIABLES}
+    return {**variables, "PYTHONPATH": str(ROOT)}

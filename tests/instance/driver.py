@@ -1,4 +1,4 @@
-"""Runs a supervisor over small children, or over the real databases, for the tests of this folder."""
+"""Test driver that runs a supervisor over stub processes or the real databases."""
 
 import json
 import os
@@ -8,49 +8,55 @@ from signal import SIGINT, SIGKILL, SIGQUIT
 
 from rollback_portal.instance import keys as secret_keys
 from rollback_portal.instance import processes
-from rollback_portal.instance.children import Child
-from rollback_portal.instance.data_dir import Places
-from rollback_portal.instance.databases.servers import Servers
+from rollback_portal.instance.children import ChildSpec
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.databases.servers import DatabaseServers
 from rollback_portal.instance.supervisor import Supervisor
 
-# Writes its name when it is told to end, then does.
-OBEDIENT = 'trap \'echo "$0" >> "$1"; exit 0\' TERM INT; echo up; while :; do sleep 0.05; done'
-DEAF = "trap '' TERM; echo up; while :; do sleep 0.05; done"
+# On SIGTERM or SIGINT, appends its name to a file and exits.
+GRACEFUL_SCRIPT = 'trap \'echo "$0" >> "$1"; exit 0\' TERM INT; echo up; while :; do sleep 0.05; done'
+IGNORE_SIGTERM_SCRIPT = "trap '' TERM; echo up; while :; do sleep 0.05; done"
 
 
-def small(supervisor: Supervisor, places: Places) -> dict[str, str]:
-    """Children in each stage that write down in which order they were told to end."""
-    ended = str(places.data / "ended")
+def start_graceful_stubs(supervisor: Supervisor, data_paths: DataDir) -> dict[str, str]:
+    """Start stub children for each shutdown stage that log the order in which they are signalled."""
+    shutdown_log = str(data_paths.root / "ended")
     for name in ("postgres", "valkey", "simulators", "web", "worker"):
-        ways = {"ways_to_end": (SIGINT, SIGQUIT, SIGKILL), "with_us": SIGINT} if name == "postgres" else {}
-        supervisor.start(Child(name, ("/bin/sh", "-c", OBEDIENT, name, ended), dict(os.environ), **ways))
+        signal_options = {"ways_to_end": (SIGINT, SIGQUIT, SIGKILL), "with_us": SIGINT} if name == "postgres" else {}
+        supervisor.start(
+            ChildSpec(name, ("/bin/sh", "-c", GRACEFUL_SCRIPT, name, shutdown_log), dict(os.environ), **signal_options)
+        )
     return {}
 
 
-def deaf(supervisor: Supervisor, places: Places) -> dict[str, str]:
-    """Children that do not listen."""
+def start_unresponsive_stubs(supervisor: Supervisor, data_paths: DataDir) -> dict[str, str]:
+    """Start stub children that ignore SIGTERM."""
     for name in ("simulators", "web", "worker"):
-        supervisor.start(Child(name, ("/bin/sh", "-c", DEAF), dict(os.environ)))
+        supervisor.start(ChildSpec(name, ("/bin/sh", "-c", IGNORE_SIGTERM_SCRIPT), dict(os.environ)))
     return {}
 
 
-def databases(supervisor: Supervisor, places: Places) -> dict[str, str]:
-    """The embedded Postgres and Valkey."""
-    servers = Servers(places, secret_keys.keys(places.keys, databases=places.databases))
+def start_databases(supervisor: Supervisor, data_paths: DataDir) -> dict[str, str]:
+    """Start the embedded Postgres and Valkey."""
+    servers = DatabaseServers(data_paths, secret_keys.load_or_create(data_paths.keys, databases=data_paths.databases))
     servers.start(supervisor)
-    return servers.addresses()
+    return servers.get_urls()
 
 
-def main(story: str, data: str) -> None:
-    """Start the story's children, print what it says as one line of JSON, and watch until told to stop."""
-    places = Places(Path(data))
-    places.make()
-    with places.held("test"):
-        ended = processes.end_orphans(places.run)
-        with Supervisor(places) as supervisor:
-            said = {"small": small, "deaf": deaf, "databases": databases}[story](supervisor, places)
-            print(json.dumps({**said, "orphans": ",".join(ended)}), flush=True)
-            supervisor.watch()
+def main(scenario: str, data_dir: str) -> None:
+    """Start the scenario's children, print its startup info as a JSON line, and supervise until stopped."""
+    data_paths = DataDir(Path(data_dir))
+    data_paths.create()
+    with data_paths.locked("test"):
+        orphans = processes.kill_orphans(data_paths.run)
+        with Supervisor(data_paths) as supervisor:
+            startup_info = {
+                "small": start_graceful_stubs,
+                "deaf": start_unresponsive_stubs,
+                "databases": start_databases,
+            }[scenario](supervisor, data_paths)
+            print(json.dumps({**startup_info, "orphans": ",".join(orphans)}), flush=True)
+            supervisor.supervise()
 
 
 if __name__ == "__main__":

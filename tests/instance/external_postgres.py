@@ -17,7 +17,7 @@ import pytest
 from django.contrib.contenttypes.models import ContentType
 from django.db import connections
 
-from rollback_portal.instance import environment, privileges, programs
+from rollback_portal.instance import binaries, environment, privileges
 from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.databases import postgres
 from tests import template
@@ -32,19 +32,21 @@ class ExternalPostgres:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.user = privileges.runner(folder)
-        self.bin = programs.fetched(LOCK_FILE, "Postgres 16", self.user, folder / "programs") / "bin"
-        self.client_bin = programs.databases(folder, self.user)
+        self.user = privileges.get_database_user(folder)
+        self.bin = binaries.ensure_installed(LOCK_FILE, "Postgres 16", self.user, folder / "programs") / "bin"
+        self.client_bin = binaries.ensure_database_binaries(folder, self.user)
         self.sockets = folder / "sockets"
-        privileges.room(self.sockets, self.user)
+        privileges.make_private_dir(self.sockets, self.user)
         self.server: Server | None = None
 
     def create_cluster(self, name: str) -> Path:
         """Create and start a cluster with an empty database and two roles, neither a superuser."""
         cluster = self.folder / name
-        privileges.room(cluster, self.user)
+        privileges.make_private_dir(cluster, self.user)
         initdb = [self.bin / "initdb", "-D", cluster, "-U", "postgres", "--auth=trust", "-E", "UTF8", "--no-sync"]
-        subprocess.run(initdb, check=True, capture_output=True, cwd="/", env=postgres.PLAIN, **self.user.popen())
+        subprocess.run(
+            initdb, check=True, capture_output=True, cwd="/", env=postgres.MINIMAL_ENV, **self.user.get_popen_kwargs()
+        )
         self.start(cluster)
         with psycopg.connect(host=str(self.sockets), port=5432, user="postgres", autocommit=True) as admin:
             admin.execute("CREATE ROLE portal_owner LOGIN")
@@ -65,7 +67,7 @@ class ExternalPostgres:
         options = ("--listen_addresses=", "--fsync=off", "--hot_standby=off", "--restore_command=false")
         command = (str(self.bin / "postgres"), "-D", str(cluster), "-k", str(self.sockets), *options)
         log = self.folder / "postgres.log"
-        self.server = Server("Postgres", command, self.user, log, lambda: postgres.answers(cluster, self.sockets))
+        self.server = Server("Postgres", command, self.user, log, lambda: postgres.is_ready(cluster, self.sockets))
         self.server.start()
         self.server.wait()
 
@@ -78,7 +80,7 @@ class ExternalPostgres:
         """Run a command with the URLs of this server and the portal's client programs. Return its output."""
         env = {
             **os.environ,
-            **environment.database_addresses(self.sockets, PASSWORDS),
+            **environment.build_database_urls(self.sockets, PASSWORDS),
             "PATH": f"{self.client_bin}{os.pathsep}{os.environ['PATH']}",
             "PORTAL_DATA_DIR": str(self.folder / "data"),
         }
@@ -95,7 +97,7 @@ class ExternalPostgres:
         """Point this process's default database at this server, in every thread."""
         connection = connections["default"]
         overrides = {"HOST": str(self.sockets), "NAME": postgres.DATABASE}
-        template.leave(connection)
+        template.disconnect(connection)
         ContentType.objects.clear_cache()
         with pytest.MonkeyPatch.context() as patch:
             for key, value in overrides.items():
@@ -105,7 +107,7 @@ class ExternalPostgres:
             try:
                 yield
             finally:
-                template.leave(connection)
+                template.disconnect(connection)
                 ContentType.objects.clear_cache()
 
 

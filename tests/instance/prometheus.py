@@ -1,4 +1,4 @@
-"""Prometheus' own server, for tests that let it look at something."""
+"""Runs a real Prometheus server for tests."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from contextlib import contextmanager
 from pathlib import Path
 from urllib.request import urlopen
 
-from rollback_portal.instance import programs
-from tests.free_ports import a_free_port
+from rollback_portal.instance import binaries
+from tests.free_ports import find_free_port
 from tests.instance.watching import eventually
 
 
 @contextmanager
-def prometheus(folder: Path, settings: str) -> Iterator[str]:
-    """Run it with these settings and give its address. It ends with the block."""
-    (folder / "prometheus.yml").write_text(settings)
-    address = f"127.0.0.1:{a_free_port()}"
+def run_prometheus(folder: Path, config: str) -> Iterator[str]:
+    """Run Prometheus with this config for the duration of the block and yield its URL."""
+    (folder / "prometheus.yml").write_text(config)
+    address = f"127.0.0.1:{find_free_port()}"
     command = [
-        programs.for_tests() / "prometheus",
+        binaries.ensure_test_binaries() / "prometheus",
         f"--config.file={folder / 'prometheus.yml'}",
         f"--storage.tsdb.path={folder / 'prometheus'}",
         f"--web.listen-address={address}",
@@ -32,15 +32,15 @@ def prometheus(folder: Path, settings: str) -> Iterator[str]:
             server.terminate()
 
 
-def sounds(address: str, *names: str) -> None:
+def wait_for_alerts(base_url: str, *names: str) -> None:
     """Wait until exactly these alerts are firing."""
 
-    def look() -> bool:
+    def alerts_match() -> bool:
         try:
-            with urlopen(f"{address}/api/v1/alerts") as answer:
-                found = json.load(answer)["data"]["alerts"]
+            with urlopen(f"{base_url}/api/v1/alerts") as response:
+                alerts = json.load(response)["data"]["alerts"]
         except OSError:  # it is still starting
             return False
-        return {one["labels"]["alertname"] for one in found if one["state"] == "firing"} == set(names)
+        return {alert["labels"]["alertname"] for alert in alerts if alert["state"] == "firing"} == set(names)
 
-    eventually(look, within=60, what=f"{' and '.join(names) or 'silence'} at Prometheus")
+    eventually(alerts_match, within=60, description=f"{' and '.join(names) or 'silence'} at Prometheus")

@@ -1,7 +1,7 @@
-"""docker-compose.yml, as far as it can be checked without Docker: its shape, its references, its commands.
+"""Checks the structure, references and commands of docker-compose.yml without Docker.
 
-The file as a whole was checked against the JSON schema of the Compose specification when it was written;
-the schema is not ours to keep here, so the words that it allows are named for the parts that we use.
+The file was validated against the Compose JSON schema when it was written. That schema is not vendored, so the allowed
+keys are listed here for the parts in use.
 """
 
 import os
@@ -19,26 +19,26 @@ from django.core.management import get_commands, load_command_class
 from rollback_portal import environment as env
 from rollback_portal.instance.commands import launch
 from rollback_portal.instance.data_dir import ROOT
-from rollback_portal.instance.keys import MAKERS
-from tests.conventions.sources import document, quoted, rows
+from rollback_portal.instance.keys import SECRET_GENERATORS
+from tests.conventions.sources import find_code_spans, parse_table_rows, read_document
 
 COMPOSE = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
 SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]
-OURS = ("prepare", "web", "worker")
-ALLOWED = {
+APP_SERVICES = ("prepare", "web", "worker")
+ALLOWED_SERVICE_KEYS = {
     *("build", "cap_drop", "command", "configs", "depends_on", "environment", "healthcheck", "image", "init"),
     *("logging", "ports", "read_only", "restart", "security_opt", "shm_size", "stop_grace_period", "stop_signal"),
     *("profiles", "tmpfs", "volumes"),
 }
-OF_COMPOSE = {"DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL"}  # it runs these servers itself
+SET_BY_COMPOSE = {"DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL"}  # Compose runs these servers
 NOT_FOR_CONTAINERS = {"DEBUG", "PORTAL_DATA_DIR", "PYTHON", "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"}
 CONDITIONS = {"service_started", "service_healthy", "service_completed_successfully"}
 
 
-def test_every_service_has_only_keys_of_the_specification() -> None:
+def test_services_use_only_valid_compose_keys() -> None:
     assert set(COMPOSE) - {"name", "services", "volumes", "configs"} == {"x-portal", "x-environment", "x-logging"}
     for name, service in SERVICES.items():
-        assert set(service) <= ALLOWED, name
+        assert set(service) <= ALLOWED_SERVICE_KEYS, name
         assert set(service.get("healthcheck", {})) <= {
             "test",
             "interval",
@@ -48,126 +48,130 @@ def test_every_service_has_only_keys_of_the_specification() -> None:
         }
 
 
-def test_what_is_referred_to_exists() -> None:
+def test_referenced_services_volumes_and_configs_exist() -> None:
     for service in SERVICES.values():
-        for other, how in service.get("depends_on", {}).items():
-            assert other in SERVICES
-            assert how["condition"] in CONDITIONS
-            if how["condition"] == "service_healthy":
-                assert "healthcheck" in SERVICES[other]
+        for dependency, options in service.get("depends_on", {}).items():
+            assert dependency in SERVICES
+            assert options["condition"] in CONDITIONS
+            if options["condition"] == "service_healthy":
+                assert "healthcheck" in SERVICES[dependency]
         for volume in service.get("volumes", []):
             assert volume.split(":")[0] in COMPOSE["volumes"]
         for config in service.get("configs", []):
             assert config["source"] in COMPOSE["configs"]
 
 
-def test_the_services_are_those_that_were_promised() -> None:
+def test_required_services_exist_with_health_checks() -> None:
     assert {"web", "worker", "postgres", "valkey"} <= set(SERVICES)
     assert SERVICES["postgres"]["image"] == "postgres:18"
     assert SERVICES["valkey"]["image"] == "valkey/valkey:9"
     assert all("healthcheck" in SERVICES[name] for name in ("web", "worker", "postgres", "valkey"))
 
 
-@pytest.mark.parametrize("name", OURS)
-def test_our_containers_can_change_little(name: str) -> None:
+@pytest.mark.parametrize("name", APP_SERVICES)
+def test_app_containers_are_read_only_and_unprivileged(name: str) -> None:
     service = SERVICES[name]
     assert service["read_only"] is True
     assert service["cap_drop"] == ["ALL"]
     assert "no-new-privileges:true" in service["security_opt"]
 
 
-def test_the_image_runs_as_an_ordinary_user() -> None:
+def test_image_runs_as_non_root_user() -> None:
     users = re.findall(r"^USER (\S+)", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
     assert users == ["10001:10001"]
 
 
-def test_no_log_fills_the_disk() -> None:
+def test_every_service_rotates_logs() -> None:
     for service in SERVICES.values():
         assert set(service["logging"]["options"]) == {"max-size", "max-file"}
 
 
-def test_only_the_preparation_may_change_tables() -> None:
-    may = [name for name in OURS if "DATABASE_OWNER_URL" in SERVICES[name]["environment"]]
-    assert may == ["prepare"]
+def test_only_prepare_service_gets_owner_credentials() -> None:
+    privileged_services = [name for name in APP_SERVICES if "DATABASE_OWNER_URL" in SERVICES[name]["environment"]]
+    assert privileged_services == ["prepare"]
 
 
 def test_every_documented_setting_reaches_the_containers() -> None:
-    passed_on = {name for name, value in COMPOSE["x-environment"].items() if f"${{{name}:" in str(value)}
-    assert documented_settings() - passed_on == {*OF_COMPOSE, *NOT_FOR_CONTAINERS}
+    forwarded = {name for name, value in COMPOSE["x-environment"].items() if f"${{{name}:" in str(value)}
+    assert read_documented_settings() - forwarded == {*SET_BY_COMPOSE, *NOT_FOR_CONTAINERS}
 
 
 def test_bin_portal_knows_every_documented_setting_of_its_instance(monkeypatch: pytest.MonkeyPatch) -> None:
-    for name in documented_settings():
+    for name in read_documented_settings():
         monkeypatch.setenv(name, "of the instance")
-    assert documented_settings() - set(launch._ours(dict(os.environ))) == {"PYTHON"}
+    assert read_documented_settings() - set(launch._select_product_env(dict(os.environ))) == {"PYTHON"}
 
 
-def test_a_setting_that_compose_passes_on_empty_keeps_its_default(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_empty_setting_falls_back_to_default(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SSL_REDIRECT", "")
     monkeypatch.setenv("OIDC_SCOPES", " ")
-    assert env.flag("SSL_REDIRECT", True)
-    assert env.words("OIDC_SCOPES", "openid,email") == ["openid", "email"]
+    assert env.get_bool("SSL_REDIRECT", True)
+    assert env.get_list("OIDC_SCOPES", "openid,email") == ["openid", "email"]
 
 
-def documented_settings() -> set[str]:
-    """Return every variable that docs/operate.md says one can set."""
-    told = document("operate.md").partition("### What you set")[2].partition("### What Docker Compose reads")[0]
-    return {name for cells in rows(told) for name in quoted(cells[0])}
+def read_documented_settings() -> set[str]:
+    """Return every configurable variable listed in docs/operate.md."""
+    settings_section = (
+        read_document("operate.md").partition("### What you set")[2].partition("### What Docker Compose reads")[0]
+    )
+    return {name for cells in parse_table_rows(settings_section) for name in find_code_spans(cells[0])}
 
 
-def test_a_worker_has_time_to_end_its_step() -> None:
+def test_worker_grace_period_lets_step_finish() -> None:
     assert SERVICES["worker"]["stop_grace_period"] == "330s"
     assert "REMAP_SIGTERM" not in SERVICES["worker"]["environment"], "Celery cannot cancel what runs in a thread"
 
 
 def test_no_secret_has_a_default() -> None:
     text = (ROOT / "docker-compose.yml").read_text()
-    for name in (*MAKERS, "POSTGRES_PASSWORD"):
+    for name in (*SECRET_GENERATORS, "POSTGRES_PASSWORD"):
         uses = re.findall(rf"(?<!\$)\$\{{{name}(.{{2}})", text)
         assert uses, name
         assert set(uses) == {":?"}, name
 
 
 @pytest.fixture
-def secrets(tmp_path: Path) -> Path:
-    """A copy of bin/secrets in a folder of its own: it writes beside docker-compose.yml."""
+def secrets_script(tmp_path: Path) -> Path:
+    """A copy of bin/secrets in a temporary folder, because it writes .env to the project root."""
     (tmp_path / "bin").mkdir()
     return Path(shutil.copy(ROOT / "bin" / "secrets", tmp_path / "bin"))
 
 
-def test_every_secret_is_made_once_and_for_its_owner_alone(secrets: Path, tmp_path: Path) -> None:
+def test_secrets_are_generated_once_with_owner_only_permissions(secrets_script: Path, tmp_path: Path) -> None:
     path = tmp_path / ".env"
-    subprocess.run([secrets], cwd="/", check=True)
-    first = path.read_text()
-    named = dict(line.split("=", 1) for line in first.splitlines())
-    assert set(named) == {*MAKERS, "POSTGRES_PASSWORD"}
-    assert all(len(value) >= 40 for value in named.values())
+    subprocess.run([secrets_script], cwd="/", check=True)
+    original = path.read_text()
+    variables = dict(line.split("=", 1) for line in original.splitlines())
+    assert set(variables) == {*SECRET_GENERATORS, "POSTGRES_PASSWORD"}
+    assert all(len(value) >= 40 for value in variables.values())
     assert path.stat().st_mode & 0o777 == 0o600
-    path.write_text(f"{first}PORTAL_PORT=80\n")
-    subprocess.run([secrets], cwd="/", check=True)
-    assert path.read_text() == f"{first}PORTAL_PORT=80\n"
+    path.write_text(f"{original}PORTAL_PORT=80\n")
+    subprocess.run([secrets_script], cwd="/", check=True)
+    assert path.read_text() == f"{original}PORTAL_PORT=80\n"
 
 
-def test_no_secret_is_lost_to_a_shell_that_empties_the_file(secrets: Path, tmp_path: Path) -> None:
+def test_secrets_survive_shell_redirect_to_env_file(secrets_script: Path, tmp_path: Path) -> None:
     command = f"cd '{tmp_path}' && umask 022 && bin/secrets > .env && cat .env"
     first, second = (subprocess.check_output(["sh", "-c", command]) for _ in range(2))
     assert first == second != b""
     assert (tmp_path / ".env").stat().st_mode & 0o777 == 0o600
 
 
-def test_celery_takes_the_arguments() -> None:
-    from celery.bin.celery import celery  # it brings a whole terminal with it, which no other test needs
+def test_worker_command_uses_valid_celery_options() -> None:
+    from celery.bin.celery import celery  # slow import that no other test needs
 
-    words = SERVICES["worker"]["command"]
-    known = {option for parameter in celery.commands["worker"].params for option in parameter.opts}
-    for word in words[words.index("worker") + 1 :]:
-        assert word.partition("=")[0] in known
+    args = SERVICES["worker"]["command"]
+    valid_options = {option for parameter in celery.commands["worker"].params for option in parameter.opts}
+    for arg in args[args.index("worker") + 1 :]:
+        assert arg.partition("=")[0] in valid_options
 
 
-def test_uvicorn_takes_the_images_command() -> None:
+def test_image_command_uses_valid_uvicorn_options() -> None:
     command = re.findall(r'"([^"]+)"', (ROOT / "Dockerfile").read_text().splitlines()[-1])
-    known = {option for one in uvicorn.main.params for option in (*one.opts, *one.secondary_opts)}
-    assert {word for word in command if word.startswith("--")} <= known
+    valid_options = {
+        option for parameter in uvicorn.main.params for option in (*parameter.opts, *parameter.secondary_opts)
+    }
+    assert {arg for arg in command if arg.startswith("--")} <= valid_options
 
 
 @pytest.mark.parametrize(
@@ -178,8 +182,8 @@ def test_uvicorn_takes_the_images_command() -> None:
     ],
     ids=["prepare", "setup-link"],
 )
-def test_django_knows_the_commands(command: list[str]) -> None:
+def test_management_commands_accept_their_arguments(command: list[str]) -> None:
     assert command[:2] == ["python", "manage.py"]
-    name, *words = command[2:]
-    known = load_command_class(get_commands()[name], name)
-    known.create_parser("manage.py", name).parse_args(words)  # or it refuses
+    name, *args = command[2:]
+    django_command = load_command_class(get_commands()[name], name)
+    django_command.create_parser("manage.py", name).parse_args(args)  # raises if invalid

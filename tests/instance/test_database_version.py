@@ -31,6 +31,6 @@ def test_readyz_is_503(client: Client) -> None:
 
 def test_doctor_reports_an_error() -> None:
     message = database_version.version_error(database_version.major_version())
-    assert doctor.Finding(doctor.ERROR, message) in list(doctor.examine())
+    assert doctor.Finding(doctor.ERROR, message) in list(doctor.run_checks())
     with pytest.raises((CommandError, SystemExit)):
         call_command("doctor", stdout=StringIO())

@@ -1,4 +1,4 @@
-"""The environment that the product's processes are given."""
+"""The environment variables passed to the portal's processes."""
 
 import os
 import ssl
@@ -12,98 +12,107 @@ import pytest
 import redis
 from psycopg_pool.base import AttemptWithBackoff
 
-from rollback_portal.environment import celery_broker, database
+from rollback_portal.environment import build_celery_broker_url, build_database_config
 from rollback_portal.instance import children, environment
-from rollback_portal.instance.data_dir import Places
-from rollback_portal.instance.environment import Door
-from rollback_portal.instance.keys import MAKERS
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.environment import ListenAddress
+from rollback_portal.instance.keys import SECRET_GENERATORS
 
-SOCKETS = Path("/tmp/portal-x y")
-SECRETS = {name: make() for name, make in MAKERS.items()}
-DOOR = Door("127.0.0.1", 8123, "demo")
+SOCKET_DIR = Path("/tmp/portal-x y")
+SECRETS = {name: make() for name, make in SECRET_GENERATORS.items()}
+LISTEN_ADDRESS = ListenAddress("127.0.0.1", 8123, "demo")
 
 
 @pytest.fixture(autouse=True)
-def nothing_given(monkeypatch: pytest.MonkeyPatch) -> None:
+def clear_env_overrides(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in ("SECRET_KEY", "ENCRYPTION_KEYS", "ALLOWED_HOSTS", "BASE_URL"):
         monkeypatch.delenv(name, raising=False)
 
 
-def test_both_database_addresses_are_ones_that_the_settings_understand() -> None:
-    found = environment.database_addresses(SOCKETS, SECRETS)
-    app, owner = (dj_database_url.parse(found[name]) for name in ("DATABASE_URL", "DATABASE_OWNER_URL"))
+def test_database_urls_are_parsed_by_dj_database_url() -> None:
+    env = environment.build_database_urls(SOCKET_DIR, SECRETS)
+    app, owner = (dj_database_url.parse(env[name]) for name in ("DATABASE_URL", "DATABASE_OWNER_URL"))
     assert (app["USER"], owner["USER"]) == ("portal", "portal_owner")
     assert app["NAME"] == owner["NAME"] == "portal"
-    assert app["OPTIONS"]["host"] == owner["OPTIONS"]["host"] == str(SOCKETS)
+    assert app["OPTIONS"]["host"] == owner["OPTIONS"]["host"] == str(SOCKET_DIR)
     assert app["PASSWORD"] == SECRETS["DATABASE_PASSWORD"] != owner["PASSWORD"]
 
 
-def test_the_brokers_address_is_one_that_redis_understands() -> None:
-    client = redis.Redis.from_url(environment.valkey_address(SOCKETS)["REDIS_URL"])
-    assert client.connection_pool.connection_kwargs["path"] == f"{SOCKETS}/valkey.sock"
+def test_broker_url_is_parsed_by_redis() -> None:
+    client = redis.Redis.from_url(environment.build_valkey_url(SOCKET_DIR)["REDIS_URL"])
+    assert client.connection_pool.connection_kwargs["path"] == f"{SOCKET_DIR}/valkey.sock"
 
 
-def test_what_serves_requests_is_not_told_how_to_change_tables(places: Places) -> None:
+def test_web_and_worker_do_not_get_owner_database_url(data_paths: DataDir) -> None:
     env = {
-        **environment.surroundings(places, DOOR, SECRETS),
-        **environment.database_addresses(SOCKETS, SECRETS),
+        **environment.build_instance_env(data_paths, LISTEN_ADDRESS, SECRETS),
+        **environment.build_database_urls(SOCKET_DIR, SECRETS),
     }
-    for child in (children.web(DOOR, env), children.worker(1, env)):
+    for child in (children.build_web(LISTEN_ADDRESS, env), children.build_worker(1, env)):
         assert "DATABASE_URL" in child.env
         assert "DATABASE_OWNER_URL" not in child.env
-    assert "DATABASE_OWNER_URL" in children.prepare(env, demo=True).env
+    assert "DATABASE_OWNER_URL" in children.build_prepare(env, demo=True).env
 
 
-def test_given_secrets_and_names_win(places: Places, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_environment_overrides_generated_settings(data_paths: DataDir, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SECRET_KEY", "mine")
     monkeypatch.setenv("BASE_URL", "https://portal.example")
-    found = environment.surroundings(places, DOOR, SECRETS)
-    assert (found["SECRET_KEY"], found["BASE_URL"]) == ("mine", "https://portal.example")
-    assert found["ENCRYPTION_KEYS"] == SECRETS["ENCRYPTION_KEYS"]
+    env = environment.build_instance_env(data_paths, LISTEN_ADDRESS, SECRETS)
+    assert (env["SECRET_KEY"], env["BASE_URL"]) == ("mine", "https://portal.example")
+    assert env["ENCRYPTION_KEYS"] == SECRETS["ENCRYPTION_KEYS"]
 
 
-def test_an_instance_that_listens_everywhere_answers_to_its_machines_names(places: Places) -> None:
-    found = environment.surroundings(places, Door("0.0.0.0", 8123, "up"), SECRETS)
-    hosts = found["ALLOWED_HOSTS"].split(",")
+def test_wildcard_bind_allows_local_hostnames(data_paths: DataDir) -> None:
+    env = environment.build_instance_env(data_paths, ListenAddress("0.0.0.0", 8123, "up"), SECRETS)
+    hosts = env["ALLOWED_HOSTS"].split(",")
     assert "0.0.0.0" not in hosts
     assert "*" not in hosts
     assert {"localhost", "127.0.0.1"} < set(hosts)
 
 
-def test_the_level_of_the_log_counts_in_workers_too() -> None:
-    story = (
+def test_log_level_applies_to_workers() -> None:
+    script = (
         "import django, logging; from rollback_portal.celery import app\n"
         "django.setup(); app.log.setup(logging.WARNING); print(logging.getLogger().level == logging.INFO)"
     )
     env = {**os.environ, "SECRET_KEY": SECRETS["SECRET_KEY"], "LOG_LEVEL": "INFO"}
-    told = subprocess.run([sys.executable, "-c", story], env=env, capture_output=True, text=True, check=True)
-    assert told.stdout == "True\n"
+    result = subprocess.run([sys.executable, "-c", script], env=env, capture_output=True, text=True, check=True)
+    assert result.stdout == "True\n"
 
 
-def test_what_is_kept_for_bin_portal_is_read_back_and_private(places: Places) -> None:
+def test_saved_environment_round_trips_and_is_private(data_paths: DataDir) -> None:
     env = {
-        **environment.surroundings(places, DOOR, SECRETS),
-        **environment.database_addresses(SOCKETS, SECRETS),
+        **environment.build_instance_env(data_paths, LISTEN_ADDRESS, SECRETS),
+        **environment.build_database_urls(SOCKET_DIR, SECRETS),
     }
-    environment.keep(places.environment, env)
-    assert environment.kept(places.environment) == env
-    assert places.environment.stat().st_mode & 0o777 == 0o600
+    environment.save(data_paths.environment, env)
+    assert environment.load(data_paths.environment) == env
+    assert data_paths.environment.stat().st_mode & 0o777 == 0o600
 
 
-def test_where_an_instance_listened_is_remembered(places: Places) -> None:
-    assert environment.kept_door(places.door).port == 8000
-    environment.keep_door(places.door, DOOR)
-    assert environment.kept_door(places.door) == DOOR
+def test_listen_address_is_persisted(data_paths: DataDir) -> None:
+    assert environment.load_listen_address(data_paths.listen_address).port == 8000
+    environment.save_listen_address(data_paths.listen_address, LISTEN_ADDRESS)
+    assert environment.load_listen_address(data_paths.listen_address) == LISTEN_ADDRESS
 
 
-def test_every_child_has_a_turn_when_everything_stops(places: Places) -> None:
-    assert children.stage("worker-2") == children.stage("worker") == children.stage("web") == 0
-    assert children.stage("simulators") < children.stage("valkey") < children.stage("postgres")
+def test_shutdown_stages_stop_databases_last(data_paths: DataDir) -> None:
+    assert (
+        children.get_shutdown_stage("worker-2")
+        == children.get_shutdown_stage("worker")
+        == children.get_shutdown_stage("web")
+        == 0
+    )
+    assert (
+        children.get_shutdown_stage("simulators")
+        < children.get_shutdown_stage("valkey")
+        < children.get_shutdown_stage("postgres")
+    )
 
 
-def test_a_database_that_was_away_for_an_hour_is_asked_again_within_seconds() -> None:
-    times = database("postgresql://portal@db.example/portal")["OPTIONS"]["pool"]
-    attempt, now, delays = AttemptWithBackoff(timeout=times["reconnect_timeout"]), 1.0, [0.0]
+def test_database_reconnect_backoff_stays_under_three_seconds() -> None:
+    pool_options = build_database_config("postgresql://portal@db.example/portal")["OPTIONS"]["pool"]
+    attempt, now, delays = AttemptWithBackoff(timeout=pool_options["reconnect_timeout"]), 1.0, [0.0]
     while not attempt.time_to_give_up(now):
         attempt.update_delay(now)
         now += attempt.delay
@@ -111,7 +120,7 @@ def test_a_database_that_was_away_for_an_hour_is_asked_again_within_seconds() ->
     assert max(delays) < 3
 
 
-@pytest.mark.parametrize(("more", "demanded"), [("", ssl.CERT_REQUIRED), ("?ssl_cert_reqs=none", ssl.CERT_NONE)])
-def test_celery_checks_the_certificate_of_an_encrypted_broker(more: str, demanded: ssl.VerifyMode) -> None:
-    address = celery_broker(f"rediss://broker.example:6380/0{more}")
-    assert kombu.Connection(address).ssl == {"ssl_cert_reqs": demanded}
+@pytest.mark.parametrize(("query", "verify_mode"), [("", ssl.CERT_REQUIRED), ("?ssl_cert_reqs=none", ssl.CERT_NONE)])
+def test_celery_verifies_broker_certificate_by_default(query: str, verify_mode: ssl.VerifyMode) -> None:
+    url = build_celery_broker_url(f"rediss://broker.example:6380/0{query}")
+    assert kombu.Connection(url).ssl == {"ssl_cert_reqs": verify_mode}

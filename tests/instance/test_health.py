@@ -1,4 +1,4 @@
-"""What `/readyz` says of the parts that the portal needs."""
+"""Dependency status reported by `/readyz`."""
 
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -9,23 +9,23 @@ from django.test import Client
 
 from rollback_portal import health
 
-HEALTH_CHECK_SECONDS = 4  # what docker-compose.yml gives the question
+HEALTH_CHECK_SECONDS = 4  # the timeout in docker-compose.yml
 
 
 @pytest.fixture(autouse=True)
-def not_asked_yet(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "_broker", {"asked": float("-inf"), "is": "up"})
+def reset_broker_status_cache(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(health, "_broker_status_cache", {"asked": float("-inf"), "is": "up"})
 
 
-def test_a_broker_that_hangs_is_told_before_a_health_check_gives_up(settings: Any) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as frozen, ThreadPoolExecutor(1) as pool:
-        settings.REDIS_URL = f"redis://127.0.0.1:{frozen.getsockname()[1]}/0"  # connects, and then says nothing
-        assert pool.submit(health.broker).result(HEALTH_CHECK_SECONDS) == "down"
+def test_hung_broker_is_reported_down_within_health_check_timeout(settings: Any) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as hung_server, ThreadPoolExecutor(1) as pool:
+        settings.REDIS_URL = f"redis://127.0.0.1:{hung_server.getsockname()[1]}/0"  # connects, but never responds
+        assert pool.submit(health.get_broker_status).result(HEALTH_CHECK_SECONDS) == "down"
 
 
-def test_a_broker_that_answers_is_up() -> None:
-    assert health.broker() == "up"
+def test_responsive_broker_is_reported_up() -> None:
+    assert health.get_broker_status() == "up"
 
 
-def test_without_a_worker_the_pages_are_there_and_the_portal_is_not_ready(db: None) -> None:
-    assert [Client().get(address).status_code for address in ("/readyz", "/readyz?for=pages")] == [503, 200]
+def test_without_worker_only_pages_are_ready(db: None) -> None:
+    assert [Client().get(url).status_code for url in ("/readyz", "/readyz?for=pages")] == [503, 200]

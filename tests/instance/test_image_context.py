@@ -10,7 +10,7 @@ from pathlib import Path, PurePath
 import pytest
 
 from rollback_portal.instance.data_dir import ROOT
-from tests.conventions.sources import document
+from tests.conventions.sources import read_document
 
 
 def in_build_context(path: str) -> bool:
@@ -57,10 +57,10 @@ def test_git_ignores_backups(path: str) -> None:
     assert subprocess.run(["git", "check-ignore", "--quiet", path], cwd=ROOT).returncode == 0
 
 
-def test_the_documented_compose_backup_is_private_outside_the_checkout_and_survives_a_failed_run(
+def test_documented_backup_is_private_outside_checkout_and_survives_failed_run(
     tmp_path: Path,
 ) -> None:
-    blocks = re.findall(r"^```\w*\n(.*?)^```$", document("operate.md"), re.MULTILINE | re.DOTALL)
+    blocks = re.findall(r"^```\w*\n(.*?)^```$", read_document("operate.md"), re.MULTILINE | re.DOTALL)
     [snippet] = [block for block in blocks if "docker compose" in block and "manage.py backup" in block]
     checkout, home = tmp_path / "checkout", tmp_path / "home"
     checkout.mkdir()

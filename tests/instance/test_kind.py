@@ -1,4 +1,4 @@
-"""A demonstration is never started as an installation, nor the other way round."""
+"""A demo instance cannot be started as a real installation, or vice versa."""
 
 from __future__ import annotations
 
@@ -13,90 +13,90 @@ from django.test import Client
 from apps.accounts import lifecycle
 from apps.accounts.access.tokens import create_token
 from apps.accounts.models import Organisation, Person
-from apps.demo.world import TEAMS
+from apps.demo.teams import TEAMS
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal import doctor
-from rollback_portal.instance import environment, kind
+from rollback_portal.instance import environment, run_mode
 from rollback_portal.instance.commands import options
-from rollback_portal.instance.data_dir import ROOT, Places
-from rollback_portal.instance.environment import Door
-from rollback_portal.management.commands.prepare import demand_the_same_kind
+from rollback_portal.instance.data_dir import ROOT, DataDir
+from rollback_portal.instance.environment import ListenAddress
+from rollback_portal.management.commands.prepare import require_matching_mode
 from tests.accounts.factories import PASSWORD, OrganisationFactory
 
 
 @pytest.mark.parametrize(
-    ("there", "command", "told"),
+    ("marker_file", "command", "expected_error"),
     [("demo-password", "up", "holds a demonstration"), ("was-set-up", "demo", "holds an installation")],
 )
-def test_the_other_kind_is_refused_and_left_as_it_was(
-    places: Places, plain_environment: dict[str, str], there: str, command: str, told: str
+def test_starting_as_other_kind_fails_and_changes_nothing(
+    data_paths: DataDir, clean_env: dict[str, str], marker_file: str, command: str, expected_error: str
 ) -> None:
-    (places.data / there).touch()
-    fresh = ["--fresh"] if command == "demo" else []
-    run = [str(ROOT / "bin" / command), "--data-dir", str(places.data), *fresh]
-    ended = subprocess.run(run, env=plain_environment, capture_output=True, text=True)
-    assert ended.returncode == 1
-    assert told in ended.stderr
-    assert "Nothing was started or changed" in ended.stderr
-    assert (places.data / there).exists()
-    assert not places.databases.exists()
+    (data_paths.root / marker_file).touch()
+    extra_args = ["--fresh"] if command == "demo" else []
+    argv = [str(ROOT / "bin" / command), "--data-dir", str(data_paths.root), *extra_args]
+    result = subprocess.run(argv, env=clean_env, capture_output=True, text=True)
+    assert result.returncode == 1
+    assert expected_error in result.stderr
+    assert "Nothing was started or changed" in result.stderr
+    assert (data_paths.root / marker_file).exists()
+    assert not data_paths.databases.exists()
 
 
-def test_a_demo_that_an_earlier_version_started_as_an_installation_is_one(places: Places) -> None:
-    assert kind.kind_of(places) == ""
-    environment.keep_door(places.door, Door("127.0.0.1", 8000, "up"))
-    assert kind.kind_of(places) == "up"
-    places.sign_ins.touch()
-    assert kind.kind_of(places) == "demo"
+def test_demo_started_with_up_by_earlier_version_is_detected_as_demo(data_paths: DataDir) -> None:
+    assert run_mode.detect_mode(data_paths) == ""
+    environment.save_listen_address(data_paths.listen_address, ListenAddress("127.0.0.1", 8000, "up"))
+    assert run_mode.detect_mode(data_paths) == "up"
+    data_paths.sign_ins.touch()
+    assert run_mode.detect_mode(data_paths) == "demo"
 
 
-def test_the_usual_place_behind_a_link_has_one_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_symlinked_default_data_directory_is_resolved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     link = tmp_path / "link"
     link.symlink_to(tmp_path / "other disk")
     monkeypatch.delenv("PORTAL_DATA_DIR")
-    monkeypatch.setattr(options, "usual_data", lambda: (link, tmp_path / "demo"))
-    assert options.data_directory(None, "up") == options.data_directory(link)
+    monkeypatch.setattr(options, "get_default_data_dirs", lambda: (link, tmp_path / "demo"))
+    assert options.resolve_data_dir(None, "up") == options.resolve_data_dir(link)
 
 
-def test_each_has_a_usual_place_and_an_old_demo_keeps_its_own(places: Places, data: Path) -> None:
-    other = data / "other"
-    assert options._usual("up", data, other) == data
-    assert options._usual("demo", data, other) == other
-    places.sign_ins.touch()
-    assert options._usual("demo", data, other) == data
+def test_each_kind_has_default_directory_and_legacy_demo_stays_put(data_paths: DataDir, data_dir: Path) -> None:
+    demo_dir = data_dir / "other"
+    assert options._get_default_dir("up", data_dir, demo_dir) == data_dir
+    assert options._get_default_dir("demo", data_dir, demo_dir) == demo_dir
+    data_paths.sign_ins.touch()
+    assert options._get_default_dir("demo", data_dir, demo_dir) == data_dir
 
 
 @pytest.fixture
-def shown(db: None) -> Person:
-    """Somebody whom the demo made."""
+def demo_admin(db: None) -> Person:
+    """An admin as seeded by the demo."""
     pulse = OrganisationFactory(slug="pulse", name="Pulse")
     name = next(team.people["admin"] for team in TEAMS if team.slug == "pulse")
-    admin = {"email": "admin@pulse.example", "name": name, "roles": ["admin"]}
-    return lifecycle.add_person(pulse, password=PASSWORD, by=SYSTEM, **admin)
+    admin_fields = {"email": "admin@pulse.example", "name": name, "roles": ["admin"]}
+    return lifecycle.add_person(pulse, password=PASSWORD, by=SYSTEM, **admin_fields)
 
 
-def test_the_database_of_a_demo_is_not_prepared_for_an_installation(shown: Person) -> None:
+def test_demo_database_cannot_be_prepared_as_installation(demo_admin: Person) -> None:
     with pytest.raises(CommandError, match="holds a demonstration"):
-        demand_the_same_kind("default", demo=False)
+        require_matching_mode("default", demo=False)
 
 
-def test_no_demo_is_made_beside_what_people_set_up(db: None) -> None:
+def test_demo_cannot_be_seeded_into_installation(db: None) -> None:
     OrganisationFactory()
     with pytest.raises(CommandError, match="holds an installation"):
-        demand_the_same_kind("default", demo=True)
+        require_matching_mode("default", demo=True)
 
 
-def test_a_retired_demo_opens_nothing(shown: Person, settings: Any, tmp_path: Path) -> None:
+def test_retire_demo_disables_demo_accounts_and_tokens(demo_admin: Person, settings: Any, tmp_path: Path) -> None:
     settings.DATA_DIR = tmp_path
     (tmp_path / "demo-password").touch()
-    other = lifecycle.add_person(OrganisationFactory(), email=shown.email, roles=["admin"], by=SYSTEM)
-    _, secret = create_token(shown.organisation, person=shown, name="left", scopes=["read"], by=SYSTEM)
-    assert doctor.ERROR in {finding.level for finding in doctor.examine() if "demonstration" in finding.text}
+    other_membership = lifecycle.add_person(OrganisationFactory(), email=demo_admin.email, roles=["admin"], by=SYSTEM)
+    _, secret = create_token(demo_admin.organisation, person=demo_admin, name="left", scopes=["read"], by=SYSTEM)
+    assert doctor.ERROR in {finding.level for finding in doctor.run_checks() if "demonstration" in finding.text}
     call_command("retire-demo")
-    assert not Person.objects.filter(pk__in=[shown.pk, other.pk], active=True).exists()
+    assert not Person.objects.filter(pk__in=[demo_admin.pk, other_membership.pk], active=True).exists()
     assert Client(headers={"Authorization": f"Bearer {secret}"}).get("/api/v1/people").status_code == 401
-    answer = Client().post("/accounts/login/", {"login": shown.email, "password": PASSWORD}, follow=True)
-    assert answer.redirect_chain[-1][0] == "/accounts/inactive/"
-    assert kind.kind_of(Places(tmp_path)) == "up"
+    response = Client().post("/accounts/login/", {"login": demo_admin.email, "password": PASSWORD}, follow=True)
+    assert response.redirect_chain[-1][0] == "/accounts/inactive/"
+    assert run_mode.detect_mode(DataDir(tmp_path)) == "up"
     assert Organisation.objects.count() == 2
-    assert not [finding for finding in doctor.examine() if "demonstration" in finding.text]
+    assert not [finding for finding in doctor.run_checks() if "demonstration" in finding.text]

@@ -1,4 +1,4 @@
-"""A thread that dies before it begins ends its process, which else would wait for it for ever."""
+"""A thread that dies during startup terminates its process, which would otherwise hang."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import subprocess
 import sys
 
 from rollback_portal.instance.data_dir import ROOT
-from rollback_portal.lost_threads import NO_MEMORY, WORDS
+from rollback_portal.thread_watchdog import EXIT_OUT_OF_MEMORY, OUT_OF_MEMORY_MESSAGE
 
-BEGINNING = """
+SCRIPT_PRELUDE = """
 import os, sys, threading
 from rollback_portal import lost_threads
 
@@ -24,30 +24,30 @@ lost_threads.watch()
 """
 
 
-def process(does: str) -> subprocess.CompletedProcess[bytes]:
-    """Run a process that looks out and then does something."""
-    return subprocess.run([sys.executable, "-c", BEGINNING + does], cwd=ROOT, capture_output=True, timeout=30)
+def run_script(code: str) -> subprocess.CompletedProcess[bytes]:
+    """Run `code` in a subprocess with `lost_threads.watch()` installed."""
+    return subprocess.run([sys.executable, "-c", SCRIPT_PRELUDE + code], cwd=ROOT, capture_output=True, timeout=30)
 
 
-def test_whoever_starts_a_thread_that_finds_no_memory_does_not_wait_for_ever() -> None:
-    ended = process("WithoutMemory().start()")
-    assert (ended.returncode, ended.stderr) == (NO_MEMORY, WORDS)
+def test_memory_error_at_thread_start_exits_process() -> None:
+    result = run_script("WithoutMemory().start()")
+    assert (result.returncode, result.stderr) == (EXIT_OUT_OF_MEMORY, OUT_OF_MEMORY_MESSAGE)
 
 
-def test_a_forked_process_looks_out_as_well() -> None:
-    ended = process("""
+def test_forked_process_inherits_watcher() -> None:
+    result = run_script("""
 child = os.fork()
 if not child:
     WithoutMemory().start()
 sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 """)
-    assert (ended.returncode, ended.stderr) == (NO_MEMORY, WORDS)
+    assert (result.returncode, result.stderr) == (EXIT_OUT_OF_MEMORY, OUT_OF_MEMORY_MESSAGE)
 
 
-def test_other_errors_that_nobody_can_catch_are_told_and_end_nothing() -> None:
-    command = [sys.executable, "-c", BEGINNING + "Careless()\ninput()"]
-    with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as living:
-        assert living.stderr
-        assert any(b"ValueError: told as ever" in line for line in living.stderr)
-        living.communicate(b"\n", timeout=30)
-    assert living.returncode == 0
+def test_other_unraisable_errors_are_logged_without_exiting() -> None:
+    command = [sys.executable, "-c", SCRIPT_PRELUDE + "Careless()\ninput()"]
+    with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stderr=subprocess.PIPE) as child:
+        assert child.stderr
+        assert any(b"ValueError: told as ever" in line for line in child.stderr)
+        child.communicate(b"\n", timeout=30)
+    assert child.returncode == 0

@@ -1,4 +1,4 @@
-"""A copy of a data directory knows what the original runs, and leaves it alone; a moved one is still its own."""
+"""A copied data directory leaves the original's processes alone; a moved one still owns them."""
 
 import json
 import shutil
@@ -13,114 +13,108 @@ import pytest
 import redis
 
 from rollback_portal.instance import processes
-from rollback_portal.instance.data_dir import ROOT, Places
+from rollback_portal.instance.data_dir import ROOT, DataDir
 from rollback_portal.instance.databases import servers
-from tests.instance.watching import Driven, eventually, pid_of
+from tests.instance.watching import SupervisorProcess, eventually, wait_for_pid
 
 
 @pytest.fixture
 def sleeper() -> Iterator["subprocess.Popen[bytes]"]:
-    """A process that an instance may have started."""
+    """A stand-in for a child process of an instance."""
     with subprocess.Popen(["/bin/sleep", "1000"], start_new_session=True) as process:
         yield process
         process.kill()
 
 
-def run_in(places: Places, process: "subprocess.Popen[bytes]") -> Path:
-    """Write down that the instance runs the process, and a folder of sockets, which is returned."""
-    processes.remember(places.run, "web", process.pid, (signal.SIGTERM, signal.SIGKILL))
-    places.environment.write_text(f"PORTAL_DATA_DIR={places.data}\n")
-    sockets = places.data.parent / "portal-sockets"
+def register_process(data_paths: DataDir, process: "subprocess.Popen[bytes]") -> Path:
+    """Record the process and a socket directory as the instance's, and return that directory."""
+    processes.write_pid_file(data_paths.run, "web", process.pid, (signal.SIGTERM, signal.SIGKILL))
+    data_paths.environment.write_text(f"PORTAL_DATA_DIR={data_paths.root}\n")
+    sockets = data_paths.root.parent / "portal-sockets"
     sockets.mkdir()
-    (places.run / "sockets").write_text(str(sockets))
+    (data_paths.run / "sockets").write_text(str(sockets))
     return sockets
 
 
-def as_the_first_release_wrote(places: Places) -> None:
-    note = places.run / "web.pid"
-    told = json.loads(note.read_text())
-    del told["written_in"]
-    note.write_text(json.dumps(told))
+def downgrade_pid_file(data_paths: DataDir) -> None:
+    pid_file = data_paths.run / "web.pid"
+    pid_info = json.loads(pid_file.read_text())
+    del pid_info["written_in"]
+    pid_file.write_text(json.dumps(pid_info))
 
 
-def copy_of(places: Places) -> Places:
-    copied = places.data.parent / "copy"
-    subprocess.run(["cp", "-a", str(places.data), str(copied)], check=True)
-    return Places(copied)
+def copy_data_directory(data_paths: DataDir) -> DataDir:
+    destination = data_paths.root.parent / "copy"
+    subprocess.run(["cp", "-a", str(data_paths.root), str(destination)], check=True)
+    return DataDir(destination)
 
 
 @pytest.mark.parametrize("first_release", [False, True])
-def test_a_copy_ends_nothing_of_the_original(
-    places: Places, sleeper: "subprocess.Popen[bytes]", first_release: bool
+def test_copy_does_not_kill_processes_of_original(
+    data_paths: DataDir, sleeper: "subprocess.Popen[bytes]", first_release: bool
 ) -> None:
-    sockets = run_in(places, sleeper)
+    sockets = register_process(data_paths, sleeper)
     if first_release:
-        as_the_first_release_wrote(places)
-    copy = copy_of(places)
-    assert processes.end_orphans(copy.run) == []
-    servers.remove_sockets(copy)
+        downgrade_pid_file(data_paths)
+    copy = copy_data_directory(data_paths)
+    assert processes.kill_orphans(copy.run) == []
+    servers.delete_socket_dir(copy)
     assert sleeper.poll() is None
     assert sockets.exists()
     assert [*copy.run.iterdir()] == [], "the next command has nothing to wonder about"
 
 
 @pytest.mark.parametrize("first_release", [False, True])
-def test_a_moved_directory_ends_what_is_its_own(
-    places: Places, sleeper: "subprocess.Popen[bytes]", first_release: bool
+def test_moved_directory_kills_its_orphans(
+    data_paths: DataDir, sleeper: "subprocess.Popen[bytes]", first_release: bool
 ) -> None:
-    sockets = run_in(places, sleeper)
+    sockets = register_process(data_paths, sleeper)
     if first_release:
-        as_the_first_release_wrote(places)
-    moved = Places(places.data.rename(places.data.parent / "moved"))
-    servers.remove_sockets(moved)
-    assert processes.end_orphans(moved.run) == ["web"]
+        downgrade_pid_file(data_paths)
+    moved = DataDir(data_paths.root.rename(data_paths.root.parent / "moved"))
+    servers.delete_socket_dir(moved)
+    assert processes.kill_orphans(moved.run) == ["web"]
     assert sleeper.wait(5) == -signal.SIGTERM
     assert not sockets.exists()
 
 
-def test_a_note_of_the_first_release_that_nobody_can_place_is_not_acted_on(
-    places: Places, sleeper: "subprocess.Popen[bytes]"
-) -> None:
-    run_in(places, sleeper)
-    as_the_first_release_wrote(places)
-    places.environment.unlink()
-    assert processes.end_orphans(places.run) == []
+def test_legacy_pid_file_with_unknown_owner_is_ignored(data_paths: DataDir, sleeper: "subprocess.Popen[bytes]") -> None:
+    register_process(data_paths, sleeper)
+    downgrade_pid_file(data_paths)
+    data_paths.environment.unlink()
+    assert processes.kill_orphans(data_paths.run) == []
     assert sleeper.poll() is None
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="copies a live directory as GNU cp does")
-def test_a_command_on_a_copy_of_a_live_directory_leaves_the_original_alone(
-    data: Path, plain_environment: dict[str, str]
-) -> None:
-    with Driven("databases", data, plain_environment) as original:
-        pids = {name: pid_of(original.places, name) for name in ("postgres", "valkey")}
-        copy = copy_of(original.places)
+def test_command_on_copy_does_not_affect_running_original(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("databases", data_dir, clean_env) as original:
+        pids = {name: wait_for_pid(original.places, name) for name in ("postgres", "valkey")}
+        copy = copy_data_directory(original.places)
         try:
-            command = [str(ROOT / "bin" / "portal"), "--data-dir", str(copy.data), "showmigrations", "auth"]
-            done = subprocess.run(command, env=plain_environment, capture_output=True, text=True)
-            assert done.returncode == 0, done.stdout + done.stderr
-            assert {name: pid_of(original.places, name) for name in pids} == pids
-            with psycopg.connect(original.said["DATABASE_URL"]) as line:
-                assert line.execute("select 1").fetchone() == (1,)
-            assert redis.Redis.from_url(original.said["REDIS_URL"]).ping()
+            command = [str(ROOT / "bin" / "portal"), "--data-dir", str(copy.root), "showmigrations", "auth"]
+            result = subprocess.run(command, env=clean_env, capture_output=True, text=True)
+            assert result.returncode == 0, result.stdout + result.stderr
+            assert {name: wait_for_pid(original.places, name) for name in pids} == pids
+            with psycopg.connect(original.startup_info["DATABASE_URL"]) as connection:
+                assert connection.execute("select 1").fetchone() == (1,)
+            assert redis.Redis.from_url(original.startup_info["REDIS_URL"]).ping()
         finally:
-            copy.empty()
+            copy.delete_contents()
 
 
-def test_a_postgres_whose_folder_of_sockets_was_tidied_away_comes_back(
-    data: Path, plain_environment: dict[str, str]
-) -> None:
-    with Driven("databases", data, plain_environment) as driven:
-        before = pid_of(driven.places, "postgres")
-        shutil.rmtree((driven.places.run / "sockets").read_text().splitlines()[0])
-        processes.send(before, signal.SIGKILL)
+def test_postgres_restarts_after_socket_directory_is_deleted(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("databases", data_dir, clean_env) as supervisor:
+        old_pid = wait_for_pid(supervisor.places, "postgres")
+        shutil.rmtree((supervisor.places.run / "sockets").read_text().splitlines()[0])
+        processes.send_signal(old_pid, signal.SIGKILL)
 
-        def answers() -> bool:
+        def is_reachable() -> bool:
             try:
-                with psycopg.connect(driven.said["DATABASE_URL"]) as line:
-                    return line.execute("select 1").fetchone() == (1,)
+                with psycopg.connect(supervisor.startup_info["DATABASE_URL"]) as connection:
+                    return connection.execute("select 1").fetchone() == (1,)
             except psycopg.OperationalError:
                 return False
 
-        eventually(answers, within=30, what="an answer")
+        eventually(is_reachable, within=30, description="an answer")

@@ -10,31 +10,31 @@ from rollback_portal.instance.commands import management_commands, portal
 from rollback_portal.instance.data_dir import ROOT
 
 
-def run(env: dict[str, str], *arguments: str) -> "subprocess.CompletedProcess[str]":
+def run_portal(env: dict[str, str], *arguments: str) -> "subprocess.CompletedProcess[str]":
     return subprocess.run([ROOT / "bin" / "portal", *arguments], env=env, capture_output=True, text=True)
 
 
-def test_a_mistyped_folder_is_told_and_not_made(data: Path, plain_environment: dict[str, str]) -> None:
-    answer = run(plain_environment, "doctor", "--data-dir", str(data))
-    assert answer.returncode == 1
-    assert f"there is no instance in {data}, and none was made" in answer.stderr
-    assert not data.exists()
+def test_unknown_data_directory_is_reported_and_not_created(data_dir: Path, clean_env: dict[str, str]) -> None:
+    result = run_portal(clean_env, "doctor", "--data-dir", str(data_dir))
+    assert result.returncode == 1
+    assert f"there is no instance in {data_dir}, and none was made" in result.stderr
+    assert not data_dir.exists()
 
 
-def test_a_mistyped_command_starts_nothing(data: Path, plain_environment: dict[str, str]) -> None:
-    answer = run(plain_environment, "incident", "--data-dir", str(data))
-    assert answer.stderr == "bin/portal: there is no command “incident”. Did you mean incidents?\n"
-    assert management_commands.is_there("dbshell")
-    assert management_commands.is_there("retire-demo")
+def test_unknown_command_suggests_closest_match(data_dir: Path, clean_env: dict[str, str]) -> None:
+    result = run_portal(clean_env, "incident", "--data-dir", str(data_dir))
+    assert result.stderr == "bin/portal: there is no command “incident”. Did you mean incidents?\n"
+    assert management_commands.exists("dbshell")
+    assert management_commands.exists("retire-demo")
 
 
-def test_the_version_is_the_products(plain_environment: dict[str, str]) -> None:
-    assert run(plain_environment, "--version").stdout == f"Rollback Portal {VERSION}\n"
+def test_version_flag_prints_product_version(clean_env: dict[str, str]) -> None:
+    assert run_portal(clean_env, "--version").stdout == f"Rollback Portal {VERSION}\n"
 
 
-@pytest.mark.parametrize(("words", "asks"), [
+@pytest.mark.parametrize(("command_line", "is_help"), [
     ("", True), ("help", True), ("--help", True), ("token create --help", True),
     ("doctor", False), ("dbshell -- --help", False),
 ])  # fmt: skip
-def test_an_explanation_needs_no_instance(words: str, asks: bool) -> None:
-    assert portal._asks_for_help(words.split()) is asks
+def test_help_requests_are_recognised(command_line: str, is_help: bool) -> None:
+    assert portal._is_help_request(command_line.split()) is is_help

@@ -8,17 +8,17 @@ import pytest
 from django.core.management import CommandError
 from django.db.migrations.recorder import MigrationRecorder
 
-from rollback_portal.direct_database import open_line
 from rollback_portal.instance import preparation
-from rollback_portal.management.commands.prepare import demand_known_version, one_after_another
+from rollback_portal.management.commands.prepare import demand_known_version, hold_prepare_lock
+from rollback_portal.pooler_check import open_raw_connection
 from tests.instance.watching import eventually
 
-WAITING = """SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted
+WAITING_LOCKS_SQL = """SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted
                 AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"""
 
 
 @pytest.fixture
-def house(tmp_path: Path) -> Path:
+def project_root(tmp_path: Path) -> Path:
     (tmp_path / "apps" / "timeline" / "migrations").mkdir(parents=True)
     (tmp_path / "apps" / "timeline" / "migrations" / "0001_initial.py").write_text("first")
     (tmp_path / "playbooks").mkdir()
@@ -27,50 +27,61 @@ def house(tmp_path: Path) -> Path:
 
 
 @pytest.mark.django_db
-def test_two_machines_that_are_started_together_prepare_one_after_the_other() -> None:
-    with ThreadPoolExecutor(1) as other, closing(open_line("default")) as looking:
-        with one_after_another("default"):
-            second = other.submit(_prepare_as_well)
-            eventually(lambda: looking.execute(WAITING).fetchone() == (1,), what="waiting of the second machine")
-            assert not second.done()
-        second.result(60)
+def test_concurrent_preparations_are_serialized_by_advisory_lock() -> None:
+    with ThreadPoolExecutor(1) as executor, closing(open_raw_connection("default")) as observer:
+        with hold_prepare_lock("default"):
+            future = executor.submit(_acquire_preparation_lock)
+            eventually(
+                lambda: observer.execute(WAITING_LOCKS_SQL).fetchone() == (1,),
+                description="waiting of the second machine",
+            )
+            assert not future.done()
+        future.result(60)
 
 
-def _prepare_as_well() -> None:
-    with one_after_another("default"):
+def _acquire_preparation_lock() -> None:
+    with hold_prepare_lock("default"):
         pass
 
 
-def test_an_unchanged_house_needs_no_second_preparation(house: Path) -> None:
-    done = preparation.fingerprint(["demo"], [house])
-    preparation.remember(house / "prepared.json", done)
-    assert preparation.is_done(house / "prepared.json", preparation.fingerprint(["demo"], [house]))
+def test_unchanged_project_is_not_prepared_again(project_root: Path) -> None:
+    fingerprint = preparation.compute_fingerprint(["demo"], [project_root])
+    preparation.save_fingerprint(project_root / "prepared.json", fingerprint)
+    assert preparation.is_up_to_date(
+        project_root / "prepared.json", preparation.compute_fingerprint(["demo"], [project_root])
+    )
 
 
-@pytest.mark.parametrize("changed", ["apps/timeline/migrations/0001_initial.py", "playbooks/release.yaml"])
-def test_a_changed_file_needs_one(house: Path, changed: str) -> None:
-    before = preparation.fingerprint(["demo"], [house])
-    (house / changed).write_text("changed")
-    assert preparation.fingerprint(["demo"], [house]) != before
+@pytest.mark.parametrize("changed_path", ["apps/timeline/migrations/0001_initial.py", "playbooks/release.yaml"])
+def test_changed_file_changes_fingerprint(project_root: Path, changed_path: str) -> None:
+    before = preparation.compute_fingerprint(["demo"], [project_root])
+    (project_root / changed_path).write_text("changed")
+    assert preparation.compute_fingerprint(["demo"], [project_root]) != before
 
 
-def test_a_new_migration_needs_one(house: Path) -> None:
-    before = preparation.fingerprint(["demo"], [house])
-    (house / "apps" / "timeline" / "migrations" / "0002_more.py").write_text("second")
-    assert preparation.fingerprint(["demo"], [house]) != before
+def test_new_migration_changes_fingerprint(project_root: Path) -> None:
+    before = preparation.compute_fingerprint(["demo"], [project_root])
+    (project_root / "apps" / "timeline" / "migrations" / "0002_more.py").write_text("second")
+    assert preparation.compute_fingerprint(["demo"], [project_root]) != before
 
 
-def test_other_circumstances_need_one(house: Path) -> None:
-    assert preparation.fingerprint(["demo"], [house]) != preparation.fingerprint(["up"], [house])
+def test_different_mode_changes_fingerprint(project_root: Path) -> None:
+    assert preparation.compute_fingerprint(["demo"], [project_root]) != preparation.compute_fingerprint(
+        ["up"], [project_root]
+    )
 
 
-def test_an_interrupted_preparation_is_not_remembered(house: Path) -> None:
-    assert not preparation.is_done(house / "prepared.json", preparation.fingerprint(["demo"], [house]))
-    (house / "prepared.json").write_text("{")
-    assert not preparation.is_done(house / "prepared.json", preparation.fingerprint(["demo"], [house]))
+def test_interrupted_preparation_does_not_count_as_done(project_root: Path) -> None:
+    assert not preparation.is_up_to_date(
+        project_root / "prepared.json", preparation.compute_fingerprint(["demo"], [project_root])
+    )
+    (project_root / "prepared.json").write_text("{")
+    assert not preparation.is_up_to_date(
+        project_root / "prepared.json", preparation.compute_fingerprint(["demo"], [project_root])
+    )
 
 
-def test_a_database_of_a_version_between_is_refused(db: None) -> None:
+def test_database_from_intermediate_version_is_rejected(db: None) -> None:
     demand_known_version("default")
     MigrationRecorder.Migration.objects.filter(app="incidents", name="0008_what_an_organisation_says").delete()
     with pytest.raises(CommandError, match=r"Nothing was changed\. Start the version before this one first"):

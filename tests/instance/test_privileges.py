@@ -1,60 +1,62 @@
-"""Where the databases live when they cannot live in the data directory, and that a copy never takes them over."""
+"""Databases stored outside the data directory, which a copy of it must never take over."""
 
 import shutil
 from pathlib import Path
 
 import pytest
 
-from rollback_portal.instance.data_dir import Places
-from rollback_portal.instance.privileges import Runner, housing
-from rollback_portal.instance.terminal import Trouble
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.privileges import DatabaseUser, ensure_database_dir
+from rollback_portal.instance.terminal import LauncherError
 
 
 @pytest.fixture
-def house(places: Places, tmp_path: Path) -> Path:
-    """A folder elsewhere that the databases live in since an earlier start."""
-    house = tmp_path / "elsewhere"
-    (house / "postgres").mkdir(parents=True)
-    places.databases.symlink_to(house)
-    assert housing(places.databases, Runner()) == house
-    return house
+def external_dir(data_paths: DataDir, tmp_path: Path) -> Path:
+    """An external directory that has held the databases since an earlier start."""
+    directory = tmp_path / "elsewhere"
+    (directory / "postgres").mkdir(parents=True)
+    data_paths.databases.symlink_to(directory)
+    assert ensure_database_dir(data_paths.databases, DatabaseUser()) == directory
+    return directory
 
 
 @pytest.fixture
-def copy(places: Places, house: Path) -> Places:
-    """What `cp -a`, `rsync -a` and `tar` make of such a data directory: they copy the link alone."""
-    return Places(shutil.copytree(places.data, places.data.with_name("copy"), symlinks=True))
+def symlink_copy(data_paths: DataDir, external_dir: Path) -> DataDir:
+    """The data directory as copied by `cp -a`, `rsync -a` or `tar`, which copy only the symlink."""
+    return DataDir(shutil.copytree(data_paths.root, data_paths.root.with_name("copy"), symlinks=True))
 
 
-def test_a_copy_does_not_take_over_the_databases_of_the_original(places: Places, copy: Places, house: Path) -> None:
-    with pytest.raises(Trouble, match=rf"those of {places.data}\. Nothing was started"):
-        housing(copy.databases, Runner())
-    assert housing(places.databases, Runner()) == house
+def test_a_copy_does_not_take_over_the_databases_of_the_original(
+    data_paths: DataDir, symlink_copy: DataDir, external_dir: Path
+) -> None:
+    with pytest.raises(LauncherError, match=rf"those of {data_paths.root}\. Nothing was started"):
+        ensure_database_dir(symlink_copy.databases, DatabaseUser())
+    assert ensure_database_dir(data_paths.databases, DatabaseUser()) == external_dir
 
 
-def test_starting_a_copy_over_leaves_the_databases_of_the_original(copy: Places, house: Path) -> None:
-    copy.empty()
-    assert not copy.databases.is_symlink()
-    assert (house / "postgres").exists()
+def test_resetting_copy_keeps_original_databases(symlink_copy: DataDir, external_dir: Path) -> None:
+    symlink_copy.delete_contents()
+    assert not symlink_copy.databases.is_symlink()
+    assert (external_dir / "postgres").exists()
 
 
-def test_a_copy_without_its_databases_is_refused_and_not_begun_anew(copy: Places, house: Path) -> None:
-    house.rename(house.with_name("on another machine"))
-    with pytest.raises(Trouble, match=r"which is not here\. Nothing was started\. If it is a copy, .* cp -aL"):
-        housing(copy.databases, Runner())
-    assert copy.databases.is_symlink()
+def test_copy_with_dangling_database_symlink_is_rejected(symlink_copy: DataDir, external_dir: Path) -> None:
+    external_dir.rename(external_dir.with_name("on another machine"))
+    with pytest.raises(LauncherError, match=r"which is not here\. Nothing was started\. If it is a copy, .* cp -aL"):
+        ensure_database_dir(symlink_copy.databases, DatabaseUser())
+    assert symlink_copy.databases.is_symlink()
 
 
-def test_a_data_directory_that_was_moved_keeps_its_databases(places: Places, house: Path) -> None:
-    moved = Places(places.data.rename(places.data.with_name("moved")))
-    assert housing(moved.databases, Runner()) == house
-    places.make()  # somebody begins anew where it was
-    assert housing(places.databases, Runner()) == places.databases
-    assert housing(moved.databases, Runner()) == house
+def test_moved_data_directory_keeps_its_databases(data_paths: DataDir, external_dir: Path) -> None:
+    moved = DataDir(data_paths.root.rename(data_paths.root.with_name("moved")))
+    assert ensure_database_dir(moved.databases, DatabaseUser()) == external_dir
+    data_paths.create()  # a new instance at the old path
+    assert ensure_database_dir(data_paths.databases, DatabaseUser()) == data_paths.databases
+    assert ensure_database_dir(moved.databases, DatabaseUser()) == external_dir
 
 
-def test_a_copy_that_followed_the_link_stands_for_itself(places: Places, house: Path) -> None:
-    whole = Places(shutil.copytree(places.data, places.data.with_name("whole")))
-    assert housing(whole.databases, Runner()) == whole.databases
-    whole.empty()
-    assert (house / "postgres").exists()
+def test_dereferenced_copy_is_independent(data_paths: DataDir, external_dir: Path) -> None:
+    full_copy = DataDir(shutil.copytree(data_paths.root, data_paths.root.with_name("whole")))
+    assert ensure_database_dir(full_copy.databases, DatabaseUser()) == full_copy.databases
+    full_copy.delete_contents()
+    assert (external_dir / "postgres").exists()

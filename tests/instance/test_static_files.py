@@ -1,4 +1,4 @@
-"""Browsers keep scripts and styles for ever, and never one version's file for another's."""
+"""Versioned static files are cached indefinitely, and never under another version's URL."""
 
 from __future__ import annotations
 
@@ -15,65 +15,63 @@ from rollback_portal import static_files
 from rollback_portal.bundles import BUNDLES, Bundle
 from rollback_portal.instance.data_dir import ROOT
 
-FOR_EVER = "max-age=315360000, public, immutable"
+IMMUTABLE_CACHE_CONTROL = "max-age=315360000, public, immutable"
 
 
 @pytest.fixture(params=[True, False], ids=["looked up each time", "listed at the start"])
 def browser(request: pytest.FixtureRequest, settings: Any) -> Client:
-    """One that asks as in tests and development, and one that asks as in production."""
+    """A test client, with WhiteNoise autorefresh on (development) and off (production)."""
     settings.WHITENOISE_AUTOREFRESH, settings.STATIC_ROOT = request.param, None
     return Client()
 
 
-def test_a_style_sheet_and_what_it_names_are_kept_for_ever(browser: Client) -> None:
-    named = 0
+def test_stylesheets_and_referenced_assets_are_immutable(browser: Client) -> None:
+    reference_count = 0
     for sheet in (ROOT / "static" / "css").glob("*.css"):
-        address = static(f"css/{sheet.name}")
-        answer = browser.get(address)
-        assert (answer.getvalue(), answer["Cache-Control"]) == (sheet.read_bytes(), FOR_EVER)
+        url = static(f"css/{sheet.name}")
+        response = browser.get(url)
+        assert (response.getvalue(), response["Cache-Control"]) == (sheet.read_bytes(), IMMUTABLE_CACHE_CONTROL)
         for reference in re.findall(r'url\("([^"]+)"\)', sheet.read_text()):
-            named += 1
-            assert browser.head(urljoin(address, reference))["Cache-Control"] == FOR_EVER
-    assert named
+            reference_count += 1
+            assert browser.head(urljoin(url, reference))["Cache-Control"] == IMMUTABLE_CACHE_CONTROL
+    assert reference_count
 
 
 @pytest.mark.parametrize("bundle", BUNDLES.values(), ids=lambda bundle: bundle.name)
-def test_a_bundle_has_its_parts_in_order_and_is_kept_as_they_are(
+def test_bundle_concatenates_files_in_order_and_is_cached_like_them(
     bundle: Bundle, browser: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answer = browser.get(static(bundle.name))
-    places = [answer.text.index(path.read_text()) for path in bundle.paths]
-    assert (places, answer["Cache-Control"]) == (sorted(places), FOR_EVER)
+    response = browser.get(static(bundle.name))
+    offsets = [response.text.index(path.read_text()) for path in bundle.paths]
+    assert (offsets, response["Cache-Control"]) == (sorted(offsets), IMMUTABLE_CACHE_CONTROL)
     assert browser.get(static(bundle.name), headers={"Accept-Encoding": "gzip"})["Content-Encoding"] == "gzip"
     assert browser.get(f"/static/0123456789ab/{bundle.name}")["Cache-Control"] == "no-store"
-    monkeypatch.setattr(static_files, "BEGAN", max(path.stat().st_mtime for path in bundle.paths) - 1)
+    monkeypatch.setattr(static_files, "PROCESS_STARTED_AT", max(path.stat().st_mtime for path in bundle.paths) - 1)
     assert browser.get(static(bundle.name))["Cache-Control"] == "no-store"
 
 
-def test_during_an_upgrade_the_other_versions_pages_find_files_that_nobody_keeps(browser: Client) -> None:
-    answer = browser.get("/static/0123456789ab/js/theme.js")
-    assert answer.getvalue() == (ROOT / "static" / "js" / "theme.js").read_bytes()
-    assert answer["Cache-Control"] == "no-store"
+def test_other_version_url_is_served_without_caching(browser: Client) -> None:
+    response = browser.get("/static/0123456789ab/js/theme.js")
+    assert response.getvalue() == (ROOT / "static" / "js" / "theme.js").read_bytes()
+    assert response["Cache-Control"] == "no-store"
 
 
-def test_a_file_that_changed_under_the_running_portal_is_not_kept(
-    browser: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(static_files, "BEGAN", (ROOT / "static" / "js" / "theme.js").stat().st_mtime - 1)
+def test_file_modified_after_startup_is_not_cached(browser: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(static_files, "PROCESS_STARTED_AT", (ROOT / "static" / "js" / "theme.js").stat().st_mtime - 1)
     assert browser.get(static("js/theme.js"))["Cache-Control"] == "no-store"
 
 
 @pytest.mark.parametrize("name", ["embed/status-notice.js", "manifest.webmanifest"])
-def test_what_others_remember_keeps_its_address(name: str, browser: Client) -> None:
+def test_externally_referenced_files_have_unversioned_urls(name: str, browser: Client) -> None:
     assert static(name) == f"/static/{name}"
     assert "immutable" not in browser.get(static(name))["Cache-Control"]
 
 
-def test_the_version_changes_with_any_file_or_its_name(tmp_path: Path, settings: Any) -> None:
+def test_version_changes_with_file_content_or_name(tmp_path: Path, settings: Any) -> None:
     settings.STATICFILES_DIRS = [tmp_path]
-    seen = set()
+    versions = set()
     for name, text in (("one.css", "a"), ("one.css", "b"), ("two.css", "b")):
         (tmp_path / name).write_text(text)
-        seen.add(static_files.version.__wrapped__())
-    assert len(seen) == 3
-    assert static_files.version.__wrapped__() in seen
+        versions.add(static_files.get_version.__wrapped__())
+    assert len(versions) == 3
+    assert static_files.get_version.__wrapped__() in versions

@@ -1,4 +1,4 @@
-"""Children are kept running, are ended in order, and never outlive us."""
+"""The supervisor restarts its children, stops them in order, and is never outlived by them."""
 
 import os
 import signal
@@ -9,170 +9,168 @@ from pathlib import Path
 import pytest
 
 from rollback_portal.instance import processes
-from rollback_portal.instance.children import Child
-from rollback_portal.instance.data_dir import Places
-from rollback_portal.instance.logs import PUT_ASIDE_AT
+from rollback_portal.instance.children import ChildSpec
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.logs import MAX_LOG_BYTES
 from rollback_portal.instance.supervisor import Supervisor
-from rollback_portal.instance.terminal import Trouble, telling_shortages
-from tests.instance.watching import Driven, eventually, gone, pid_of
+from rollback_portal.instance.terminal import LauncherError, translate_resource_errors
+from tests.instance.watching import SupervisorProcess, eventually, has_exited, wait_for_pid
 
-NAMES = ("postgres", "valkey", "simulators", "web", "worker")
+CHILD_NAMES = ("postgres", "valkey", "simulators", "web", "worker")
 
 
-def up(places: Places, name: str) -> bool:
-    log = places.log / f"{name}.log"
+def has_started(data_paths: DataDir, name: str) -> bool:
+    log = data_paths.log / f"{name}.log"
     return log.exists() and "up" in log.read_text()
 
 
-def test_children_end_in_order_and_none_is_left(data: Path, plain_environment: dict[str, str]) -> None:
-    with Driven("small", data, plain_environment) as driven:
-        for name in NAMES:
-            eventually(lambda name=name: up(driven.places, name))
-        pids = [pid_of(driven.places, name) for name in NAMES]
-        driven.stop(signal.SIGINT)
-    ended = (data / "ended").read_text().split()
-    assert set(ended[:2]) == {"worker", "web"}
-    assert ended[2:] == ["simulators", "valkey", "postgres"]
-    assert all(gone(pid) for pid in pids)
-    assert list(driven.places.run.glob("*.pid")) == []
+def test_children_stop_in_order_and_none_remain(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("small", data_dir, clean_env) as supervisor:
+        for name in CHILD_NAMES:
+            eventually(lambda name=name: has_started(supervisor.places, name))
+        pids = [wait_for_pid(supervisor.places, name) for name in CHILD_NAMES]
+        supervisor.stop(signal.SIGINT)
+    stop_order = (data_dir / "ended").read_text().split()
+    assert set(stop_order[:2]) == {"worker", "web"}
+    assert stop_order[2:] == ["simulators", "valkey", "postgres"]
+    assert all(has_exited(pid) for pid in pids)
+    assert list(supervisor.places.run.glob("*.pid")) == []
 
 
-def test_children_that_do_not_listen_are_killed_in_time(data: Path, plain_environment: dict[str, str]) -> None:
-    with Driven("deaf", data, plain_environment) as driven:
+def test_children_ignoring_sigterm_are_killed(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("deaf", data_dir, clean_env) as supervisor:
         for name in ("web", "worker", "simulators"):
-            eventually(lambda name=name: up(driven.places, name))
-        pids = [pid_of(driven.places, name) for name in ("web", "worker", "simulators")]
-        driven.stop()
-        assert all(gone(pid) for pid in pids)
+            eventually(lambda name=name: has_started(supervisor.places, name))
+        pids = [wait_for_pid(supervisor.places, name) for name in ("web", "worker", "simulators")]
+        supervisor.stop()
+        assert all(has_exited(pid) for pid in pids)
 
 
-def test_a_dead_child_is_started_again(data: Path, plain_environment: dict[str, str]) -> None:
-    with Driven("small", data, plain_environment) as driven:
-        before = pid_of(driven.places, "web")
-        os.kill(before, signal.SIGKILL)
-        eventually(lambda: pid_of(driven.places, "web") != before)
-        assert not gone(pid_of(driven.places, "web"))
-        assert "web was killed by SIGKILL; it is started again" in driven.errors.read_text()
+def test_dead_child_is_restarted(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("small", data_dir, clean_env) as supervisor:
+        old_pid = wait_for_pid(supervisor.places, "web")
+        os.kill(old_pid, signal.SIGKILL)
+        eventually(lambda: wait_for_pid(supervisor.places, "web") != old_pid)
+        assert not has_exited(wait_for_pid(supervisor.places, "web"))
+        assert "web was killed by SIGKILL; it is started again" in supervisor.stderr_path.read_text()
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a disk that is always full")
-def test_a_child_that_dies_while_the_disk_is_full_is_started_when_there_is_room(
-    data: Path, plain_environment: dict[str, str]
-) -> None:
-    with Driven("small", data, plain_environment) as driven:
-        before, log = pid_of(driven.places, "web"), driven.places.log / "web.log"
+def test_restart_is_retried_until_disk_has_space(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("small", data_dir, clean_env) as supervisor:
+        old_pid, log = wait_for_pid(supervisor.places, "web"), supervisor.places.log / "web.log"
         log.unlink()
         log.symlink_to("/dev/full")
-        os.kill(before, signal.SIGKILL)
-        eventually(lambda: "web cannot be started now (No space left on device)" in driven.errors.read_text())
+        os.kill(old_pid, signal.SIGKILL)
+        eventually(lambda: "web cannot be started now (No space left on device)" in supervisor.stderr_path.read_text())
         log.unlink()
-        eventually(lambda: pid_of(driven.places, "web") != before)
+        eventually(lambda: wait_for_pid(supervisor.places, "web") != old_pid)
 
 
-def test_a_terminal_that_is_gone_stops_nothing(plain_environment: dict[str, str]) -> None:
-    story = "from rollback_portal.instance.terminal import say, step\nsay('One')\nwith step('Two'): print('goes on')"
-    listener, voice = os.pipe()
-    os.close(listener)
-    done = subprocess.run(
-        [sys.executable, "-c", story], stdout=subprocess.PIPE, stderr=voice, env=plain_environment, text=True
+def test_closed_terminal_does_not_stop_process(clean_env: dict[str, str]) -> None:
+    script = "from rollback_portal.instance.terminal import say, step\nsay('One')\nwith step('Two'): print('goes on')"
+    read_fd, write_fd = os.pipe()
+    os.close(read_fd)
+    result = subprocess.run(
+        [sys.executable, "-c", script], stdout=subprocess.PIPE, stderr=write_fd, env=clean_env, text=True
     )
-    os.close(voice)
-    assert (done.stdout, done.returncode) == ("goes on\n", 0)
+    os.close(write_fd)
+    assert (result.stdout, result.returncode) == ("goes on\n", 0)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells children of their parent's death")
-def test_children_do_not_outlive_a_killed_supervisor(data: Path, plain_environment: dict[str, str]) -> None:
-    with Driven("small", data, plain_environment) as driven:
-        for name in NAMES:
-            eventually(lambda name=name: up(driven.places, name))
-        pids = [pid_of(driven.places, name) for name in NAMES]
-        driven.kill()
+def test_children_do_not_outlive_a_killed_supervisor(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("small", data_dir, clean_env) as supervisor:
+        for name in CHILD_NAMES:
+            eventually(lambda name=name: has_started(supervisor.places, name))
+        pids = [wait_for_pid(supervisor.places, name) for name in CHILD_NAMES]
+        supervisor.kill()
         for pid in pids:
-            eventually(lambda pid=pid: gone(pid), what=f"end of {pid}")
+            eventually(lambda pid=pid: has_exited(pid), description=f"end of {pid}")
 
 
-def test_the_next_start_ends_what_a_killed_one_left(data: Path, plain_environment: dict[str, str]) -> None:
-    places = Places(data)
-    places.make()
+def test_next_start_kills_orphans(data_dir: Path, clean_env: dict[str, str]) -> None:
+    data_paths = DataDir(data_dir)
+    data_paths.create()
     with subprocess.Popen(["/bin/sleep", "1000"], start_new_session=True) as orphan:
-        processes.remember(places.run, "web", orphan.pid, (signal.SIGTERM, signal.SIGKILL))
-        with Driven("small", data, plain_environment) as driven:
-            assert driven.said["orphans"] == "web"
+        processes.write_pid_file(data_paths.run, "web", orphan.pid, (signal.SIGTERM, signal.SIGKILL))
+        with SupervisorProcess("small", data_dir, clean_env) as supervisor:
+            assert supervisor.startup_info["orphans"] == "web"
             assert orphan.wait(5) == -signal.SIGTERM
 
 
-def test_a_number_that_another_process_has_by_now_is_left_alone(places: Places) -> None:
-    with subprocess.Popen(["/bin/sleep", "1000"]) as stranger:
-        processes.remember(places.run, "web", stranger.pid, (signal.SIGKILL,))
-        note = places.run / "web.pid"
-        note.write_text(note.read_text().replace('"birth": "', '"birth": "another '))
-        assert processes.end_orphans(places.run) == []
-        assert stranger.poll() is None
-        stranger.kill()
+def test_reused_pid_is_not_killed(data_paths: DataDir) -> None:
+    with subprocess.Popen(["/bin/sleep", "1000"]) as unrelated_process:
+        processes.write_pid_file(data_paths.run, "web", unrelated_process.pid, (signal.SIGKILL,))
+        pid_file = data_paths.run / "web.pid"
+        pid_file.write_text(pid_file.read_text().replace('"birth": "', '"birth": "another '))
+        assert processes.kill_orphans(data_paths.run) == []
+        assert unrelated_process.poll() is None
+        unrelated_process.kill()
 
 
-def test_what_fails_at_the_start_is_told_with_the_end_of_its_log(places: Places) -> None:
-    bad = Child("web", ("/bin/sh", "-c", "echo 'no such settings' >&2; exit 3"), {})
-    with Supervisor(places) as supervisor:
-        supervisor.start(bad)
-        with pytest.raises(Trouble) as told:
-            supervisor.wait_for("web", lambda: False, within=60, needs=("web",))
-    assert "web ended with exit code 3. Everything was stopped." in str(told.value)
-    assert "no such settings" in str(told.value)
+def test_startup_failure_includes_log_tail(data_paths: DataDir) -> None:
+    failing_child = ChildSpec("web", ("/bin/sh", "-c", "echo 'no such settings' >&2; exit 3"), {})
+    with Supervisor(data_paths) as supervisor:
+        supervisor.start(failing_child)
+        with pytest.raises(LauncherError) as exc_info:
+            supervisor.wait_for("web", lambda: False, timeout=60, required_children=("web",))
+    assert "web ended with exit code 3. Everything was stopped." in str(exc_info.value)
+    assert "no such settings" in str(exc_info.value)
 
 
-def test_a_command_that_refuses_is_quoted_and_nothing_else(places: Places) -> None:
-    refusing = Child("prepare", ("/bin/sh", "-c", "echo 'CommandError: Not with these keys.' >&2; exit 1"), {})
-    with Supervisor(places) as supervisor, pytest.raises(Trouble, match=r"^Not with these keys\.$"):
-        supervisor.run_once(refusing)
+def test_command_error_is_reported_verbatim(data_paths: DataDir) -> None:
+    failing_child = ChildSpec("prepare", ("/bin/sh", "-c", "echo 'CommandError: Not with these keys.' >&2; exit 1"), {})
+    with Supervisor(data_paths) as supervisor, pytest.raises(LauncherError, match=r"^Not with these keys\.$"):
+        supervisor.run_once(failing_child)
 
 
-def test_a_command_that_finds_the_disk_full_is_told_in_one_sentence(places: Places) -> None:
-    full = Child("prepare", ("/bin/sh", "-c", "echo 'OSError: [Errno 28] No space left on device'; exit 1"), {})
+def test_full_disk_gives_clear_error(data_paths: DataDir) -> None:
+    failing_child = ChildSpec(
+        "prepare", ("/bin/sh", "-c", "echo 'OSError: [Errno 28] No space left on device'; exit 1"), {}
+    )
     with (
-        Supervisor(places) as supervisor,
-        pytest.raises(Trouble, match=r"has no room for this now.* is lost\. Make room"),
-        telling_shortages(places.data),
+        Supervisor(data_paths) as supervisor,
+        pytest.raises(LauncherError, match=r"has no room for this now.* is lost\. Make room"),
+        translate_resource_errors(data_paths.root),
     ):
-        supervisor.run_once(full)
+        supervisor.run_once(failing_child)
 
 
-def test_what_never_gets_ready_is_given_up(places: Places) -> None:
-    slow = Child("web", ("/bin/sh", "-c", "echo still loading; exec sleep 1000"), {"PATH": "/usr/bin:/bin"})
-    with Supervisor(places) as supervisor:
-        supervisor.start(slow)
-        with pytest.raises(Trouble, match="web did not get ready within 0 s"):
-            supervisor.wait_for("web", lambda: False, within=0.3, needs=("web",))
+def test_readiness_wait_times_out(data_paths: DataDir) -> None:
+    slow_child = ChildSpec("web", ("/bin/sh", "-c", "echo still loading; exec sleep 1000"), {"PATH": "/usr/bin:/bin"})
+    with Supervisor(data_paths) as supervisor:
+        supervisor.start(slow_child)
+        with pytest.raises(LauncherError, match="web did not get ready within 0 s"):
+            supervisor.wait_for("web", lambda: False, timeout=0.3, required_children=("web",))
 
 
-def test_a_child_that_runs_once_is_waited_for(places: Places) -> None:
-    once = Child("prepare", ("/bin/sh", "-c", "echo done"), {}, output=places.run / "said.txt")
-    with Supervisor(places) as supervisor:
-        supervisor.run_once(once)
-    assert (places.run / "said.txt").read_text() == "done\n"
+def test_run_once_waits_for_child(data_paths: DataDir) -> None:
+    child = ChildSpec("prepare", ("/bin/sh", "-c", "echo done"), {}, output=data_paths.run / "said.txt")
+    with Supervisor(data_paths) as supervisor:
+        supervisor.run_once(child)
+    assert (data_paths.run / "said.txt").read_text() == "done\n"
 
 
-def test_a_log_that_has_grown_is_put_aside_at_the_next_start(places: Places) -> None:
-    (places.log / "prepare.log").write_bytes(b"x" * (PUT_ASIDE_AT + 1))
-    with Supervisor(places) as supervisor:
-        supervisor.run_once(Child("prepare", ("/bin/sh", "-c", "exit 0"), {}))
-    assert (places.log / "prepare.log").stat().st_size < 1000
-    assert (places.log / "prepare.log.1").stat().st_size > PUT_ASIDE_AT
+def test_large_log_is_rotated_at_start(data_paths: DataDir) -> None:
+    (data_paths.log / "prepare.log").write_bytes(b"x" * (MAX_LOG_BYTES + 1))
+    with Supervisor(data_paths) as supervisor:
+        supervisor.run_once(ChildSpec("prepare", ("/bin/sh", "-c", "exit 0"), {}))
+    assert (data_paths.log / "prepare.log").stat().st_size < 1000
+    assert (data_paths.log / "prepare.log.1").stat().st_size > MAX_LOG_BYTES
 
 
-def test_a_log_that_grows_is_put_aside_while_its_process_writes_on(
-    data: Path, plain_environment: dict[str, str]
-) -> None:
-    with Driven("small", data, plain_environment) as driven:
-        web = driven.places.log / "web.log"
-        eventually(lambda: up(driven.places, "web"))
-        before = pid_of(driven.places, "web")
-        with web.open("ab") as log:
-            log.write(b"x" * (PUT_ASIDE_AT + 1))
+def test_large_log_is_rotated_while_process_runs(data_dir: Path, clean_env: dict[str, str]) -> None:
+    with SupervisorProcess("small", data_dir, clean_env) as supervisor:
+        web_log = supervisor.places.log / "web.log"
+        eventually(lambda: has_started(supervisor.places, "web"))
+        old_pid = wait_for_pid(supervisor.places, "web")
+        with web_log.open("ab") as log:
+            log.write(b"x" * (MAX_LOG_BYTES + 1))
             log.flush()
-            os.kill(pid_of(driven.places, "worker"), signal.SIGKILL)  # so that the supervisor looks around now
-            eventually(lambda: web.stat().st_size == 0)
+            os.kill(wait_for_pid(supervisor.places, "worker"), signal.SIGKILL)  # wakes the supervisor
+            eventually(lambda: web_log.stat().st_size == 0)
             log.write(b"more\n")
-        assert web.read_text() == "more\n"
-        assert web.with_suffix(".log.1").stat().st_size > PUT_ASIDE_AT
-        assert pid_of(driven.places, "web") == before
+        assert web_log.read_text() == "more\n"
+        assert web_log.with_suffix(".log.1").stat().st_size > MAX_LOG_BYTES
+        assert wait_for_pid(supervisor.places, "web") == old_pid

@@ -1,4 +1,4 @@
-"""One version, named in every place that people and machines look at."""
+"""The version is the same everywhere it is published."""
 
 from __future__ import annotations
 
@@ -14,34 +14,34 @@ from django.test import Client
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import PersonFactory
-from tests.instance.test_compose import SERVICES, documented_settings
+from tests.instance.test_compose import SERVICES, read_documented_settings
 
 KUBERNETES = ROOT / "pipelines" / "kubernetes"
 
 
-def manifest(name: str) -> list[dict[str, Any]]:
-    """Return the objects of a file of the manifests."""
+def load_manifest(name: str) -> list[dict[str, Any]]:
+    """Return the objects in a Kubernetes manifest file."""
     return list(yaml.safe_load_all((KUBERNETES / name).read_text()))
 
 
-def container(name: str) -> dict[str, Any]:
-    """Return the container that a Deployment adds to what every pod has."""
-    found: dict[str, Any] = manifest(f"{name}.yaml")[0]["spec"]["template"]["spec"]["containers"][0]
-    return found
+def get_container(name: str) -> dict[str, Any]:
+    """Return the container that a Deployment adds to the shared pod template."""
+    spec: dict[str, Any] = load_manifest(f"{name}.yaml")[0]["spec"]["template"]["spec"]["containers"][0]
+    return spec
 
 
 @pytest.mark.parametrize("path", ["Dockerfile", "docker-compose.yml", "docs/operate.md"])
-def test_images_are_called_by_the_version(path: str) -> None:
-    named = re.findall(r"rollback-portal:(\d[\w.-]*)", (ROOT / path).read_text())
-    assert set(named) == {VERSION}
+def test_image_tags_match_version(path: str) -> None:
+    tags = re.findall(r"rollback-portal:(\d[\w.-]*)", (ROOT / path).read_text())
+    assert set(tags) == {VERSION}
 
 
-def test_the_image_and_the_cluster_know_the_version() -> None:
+def test_image_label_and_kustomization_match_version() -> None:
     assert f'org.opencontainers.image.version="{VERSION}"' in (ROOT / "Dockerfile").read_text()
-    assert manifest("kustomization.yaml")[0]["images"] == [{"name": "rollback-portal", "newTag": VERSION}]
+    assert load_manifest("kustomization.yaml")[0]["images"] == [{"name": "rollback-portal", "newTag": VERSION}]
 
 
-def test_whoever_looks_after_it_reads_the_version(db: None) -> None:
+def test_version_is_shown_in_ui_api_and_readyz(db: None) -> None:
     client = Client()
     client.force_login(PersonFactory(roles=["admin"]).user)
     assert f"<span>Rollback Portal {VERSION}</span>" in client.get("/").content.decode()
@@ -49,27 +49,25 @@ def test_whoever_looks_after_it_reads_the_version(db: None) -> None:
     assert client.get("/readyz").json()["version"] == VERSION
 
 
-def test_the_commands_of_a_container_tell_it(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_manage_py_prints_version(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", ["manage.py", "--version"])
     runpy.run_path(str(ROOT / "manage.py"), run_name="__main__")
     assert capsys.readouterr().out == f"Rollback Portal {VERSION}\n"
 
 
 @pytest.mark.parametrize("name", ["web", "worker"])
-def test_a_cluster_runs_what_containers_run(name: str) -> None:
-    pod = manifest("pod.yaml")[0]["spec"]["template"]["spec"]
+def test_kubernetes_containers_match_compose_services(name: str) -> None:
+    pod = load_manifest("pod.yaml")[0]["spec"]["template"]["spec"]
     assert pod["initContainers"][0]["command"] == SERVICES["prepare"]["command"]
-    ours, theirs = container(name), SERVICES[name]
-    assert ours.get("command") == theirs.get("command")
-    known = documented_settings() | {"PORTAL_MODE", "PORTAL_INSTANCE"}
-    set_by_kustomize = manifest("kustomization.yaml")[0]["configMapGenerator"][0]["literals"]
-    assert {entry.partition("=")[0] for entry in set_by_kustomize} <= known
-    own = {one["name"]: one["value"] for one in ours.get("env", [])}
-    assert own.items() <= theirs["environment"].items()
+    k8s_container, compose_service = get_container(name), SERVICES[name]
+    assert k8s_container.get("command") == compose_service.get("command")
+    known_settings = read_documented_settings() | {"PORTAL_MODE", "PORTAL_INSTANCE"}
+    set_by_kustomize = load_manifest("kustomization.yaml")[0]["configMapGenerator"][0]["literals"]
+    assert {entry.partition("=")[0] for entry in set_by_kustomize} <= known_settings
+    container_env = {variable["name"]: variable["value"] for variable in k8s_container.get("env", [])}
+    assert container_env.items() <= compose_service["environment"].items()
 
 
-def test_a_cluster_asks_a_worker_for_its_health_as_docker_does() -> None:
-    asked = container("worker")["readinessProbe"]["exec"]["command"]
-    assert ["CMD-SHELL", asked[-1]] == SERVICES["worker"]["healthcheck"]["test"]
+def test_worker_readiness_probe_matches_compose_health_check() -> None:
+    probe_command = get_container("worker")["readinessProbe"]["exec"]["command"]
+    assert ["CMD-SHELL", probe_command[-1]] == SERVICES["worker"]["healthcheck"]["test"]

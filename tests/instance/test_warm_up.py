@@ -10,8 +10,8 @@ import pytest
 
 from apps.providers.simulation import Simulators
 from rollback_portal.instance.data_dir import ROOT
-from rollback_portal.instance.databases.servers import Servers
-from tests.instance.watching import Driven
+from rollback_portal.instance.databases.servers import DatabaseServers
+from tests.instance.watching import SupervisorProcess
 
 COMMANDS = (
     "prepare",
@@ -27,7 +27,7 @@ from unittest.mock import patch
 import django
 django.setup()
 from rollback_portal import celery
-with patch("apps.rollbacks.engine.worker.Poll", side_effect=report_and_exit):
+with patch("apps.rollbacks.engine.worker.Poller", side_effect=report_and_exit):
     celery.start_polling()
 """
 START_WEB = """
@@ -44,16 +44,16 @@ def report_and_exit():
 
 @pytest.mark.slow
 def test_commands_import_nothing_inside_a_transaction(
-    data: Path, tmp_path: Path, plain_environment: dict[str, str], simulators: Simulators
+    data_dir: Path, tmp_path: Path, clean_env: dict[str, str], simulators: Simulators
 ) -> None:
     report = tmp_path / "imports.json"
     imports = {}
-    with Driven("databases", data, plain_environment) as driven:
+    with SupervisorProcess("databases", data_dir, clean_env) as driven:
         env = {
             **os.environ,
-            **{name: driven.said[name] for name in ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL")},
-            "PATH": Servers(driven.places, {}).path_of_programs(),
-            "PORTAL_DATA_DIR": str(data),
+            **{name: driven.startup_info[name] for name in ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL")},
+            "PATH": DatabaseServers(driven.places, {}).build_search_path(),
+            "PORTAL_DATA_DIR": str(data_dir),
             "PORTAL_MODE": "demo",
             "PORTAL_SIMULATORS_URL": f"http://127.0.0.1:{simulators.port}",
             "OUTBOUND_ALLOW": "127.0.0.0/8",

@@ -1,4 +1,4 @@
-"""What `pip`, `pipx` and `uv tool` install: one name, with everything that a checkout has for running the product."""
+"""The wheel installs one top-level package containing everything needed to run the product."""
 
 import re
 import subprocess
@@ -13,8 +13,8 @@ from hatchling.builders.wheel import WheelBuilder
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.data_dir import ROOT
 
-BESIDE = ("apps", "templates", "static", "playbooks")
-ASK = """
+BUNDLED_FOLDERS = ("apps", "templates", "static", "playbooks")
+SMOKE_SCRIPT = """
 import sys
 from rollback_portal import command, distribution
 from rollback_portal.instance import programs
@@ -32,8 +32,8 @@ print(*sdk.__path__)
 
 
 @pytest.fixture(scope="module")
-def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return a folder like site-packages, with what the wheel puts there."""
+def site_packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A directory with the built wheel extracted into it."""
     folder = tmp_path_factory.mktemp("site-packages")
     (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(folder.with_name("dist")), versions=["standard"])
     with zipfile.ZipFile(wheel) as archive:
@@ -41,33 +41,36 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def test_it_brings_one_name_and_every_file(installed: Path) -> None:
-    assert {path.name for path in installed.iterdir()} == {"rollback_portal", f"rollback_portal-{VERSION}.dist-info"}
-    home = installed / "rollback_portal" / "home"
-    for folder in BESIDE:
-        here = {path.relative_to(ROOT) for path in (ROOT / folder).rglob("*") if path.is_file()}
-        there = {path.relative_to(home) for path in (home / folder).rglob("*") if path.is_file()}
-        assert {path for path in here if "__pycache__" not in path.parts} == there
+def test_wheel_has_one_top_level_package_and_every_file(site_packages: Path) -> None:
+    assert {path.name for path in site_packages.iterdir()} == {
+        "rollback_portal",
+        f"rollback_portal-{VERSION}.dist-info",
+    }
+    home = site_packages / "rollback_portal" / "home"
+    for folder in BUNDLED_FOLDERS:
+        source_files = {path.relative_to(ROOT) for path in (ROOT / folder).rglob("*") if path.is_file()}
+        wheel_files = {path.relative_to(home) for path in (home / folder).rglob("*") if path.is_file()}
+        assert {path for path in source_files if "__pycache__" not in path.parts} == wheel_files
 
 
-def test_sdk_is_typed_and_importable_without_django_settings(installed: Path, tmp_path: Path) -> None:
-    env = {"PYTHONPATH": str(installed), "PYTHONDONTWRITEBYTECODE": "1"}
+def test_sdk_is_typed_and_importable_without_django_settings(site_packages: Path, tmp_path: Path) -> None:
+    env = {"PYTHONPATH": str(site_packages), "PYTHONDONTWRITEBYTECODE": "1"}
     result = subprocess.run([sys.executable, "-c", IMPORT_SDK], env=env, cwd=tmp_path, capture_output=True, text=True)
-    assert result.stdout.strip() == str(installed / "rollback_portal" / "sdk"), result.stderr
-    assert (installed / "rollback_portal" / "py.typed").is_file()
+    assert result.stdout.strip() == str(site_packages / "rollback_portal" / "sdk"), result.stderr
+    assert (site_packages / "rollback_portal" / "py.typed").is_file()
 
 
-def test_it_asks_for_the_locked_versions(installed: Path) -> None:
-    told = (installed / f"rollback_portal-{VERSION}.dist-info" / "METADATA").read_text()
-    asked = {entry.partition(";")[0] for entry in Parser().parsestr(told).get_all("Requires-Dist", [])}
-    assert asked == set(re.findall(r"^[\w.-]+==[^\s;]+", (ROOT / "requirements.lock").read_text(), re.MULTILINE))
+def test_wheel_requires_locked_versions(site_packages: Path) -> None:
+    metadata = (site_packages / f"rollback_portal-{VERSION}.dist-info" / "METADATA").read_text()
+    requirements = {entry.partition(";")[0] for entry in Parser().parsestr(metadata).get_all("Requires-Dist", [])}
+    assert requirements == set(re.findall(r"^[\w.-]+==[^\s;]+", (ROOT / "requirements.lock").read_text(), re.MULTILINE))
 
 
-def test_it_knows_its_version_and_keeps_data_in_the_users_folder(installed: Path, tmp_path: Path) -> None:
-    env = {"PYTHONPATH": str(installed), "HOME": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
-    done = subprocess.run([sys.executable, "-c", ASK], env=env, cwd=tmp_path, capture_output=True, text=True)
-    data = tmp_path / ".local" / "share" / "rollback-portal"
-    assert done.stdout.splitlines() == [
-        f"rollback-portal audit verify|{data}/data|{data}/demo|True",
+def test_installed_package_reports_version_and_uses_user_data_directory(site_packages: Path, tmp_path: Path) -> None:
+    env = {"PYTHONPATH": str(site_packages), "HOME": str(tmp_path), "PYTHONDONTWRITEBYTECODE": "1"}
+    result = subprocess.run([sys.executable, "-c", SMOKE_SCRIPT], env=env, cwd=tmp_path, capture_output=True, text=True)
+    data_dir = tmp_path / ".local" / "share" / "rollback-portal"
+    assert result.stdout.splitlines() == [
+        f"rollback-portal audit verify|{data_dir}/data|{data_dir}/demo|True",
         f"Rollback Portal {VERSION}",
-    ], done.stderr
+    ], result.stderr

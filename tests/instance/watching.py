@@ -1,4 +1,4 @@
-"""Helps to wait for what other processes do, and to run a supervisor in a process of its own."""
+"""Helpers to poll other processes and to run a supervisor in a subprocess."""
 
 import json
 import os
@@ -11,36 +11,40 @@ from pathlib import Path
 from typing import Any
 
 from rollback_portal.instance import processes
-from rollback_portal.instance.data_dir import Places
+from rollback_portal.instance.data_dir import DataDir
 
 DRIVER = Path(__file__).with_name("driver.py")
 
 
-def eventually(happens: Callable[[], Any], *, within: float = 60.0, what: str = "it") -> Any:
-    """Return the first true answer of `happens()`; fail when there is none in so many seconds."""
-    give_up_at = time.monotonic() + within
-    while time.monotonic() < give_up_at:
-        if found := happens():
-            return found
-        time.sleep(0.02)  # what other processes do can only be looked at again
-    raise AssertionError(f"{what} did not happen within {within} s")
+def eventually(condition: Callable[[], Any], *, within: float = 60.0, description: str = "it") -> Any:
+    """Poll `condition()` and return its first truthy result; fail after `within` seconds."""
+    deadline = time.monotonic() + within
+    while time.monotonic() < deadline:
+        if result := condition():
+            return result
+        time.sleep(0.02)  # other processes can only be polled
+    raise AssertionError(f"{description} did not happen within {within} s")
 
 
-def pid_of(places: Places, name: str) -> int:
-    """Return the number of the child's process, waiting until it is noted."""
-    note = places.run / f"{name}.pid"
-    return int(eventually(lambda: note.exists() and json.loads(note.read_text())["pid"], what=f"start of {name}"))
+def wait_for_pid(data_paths: DataDir, name: str) -> int:
+    """Wait for the child's PID file and return the PID."""
+    pid_file = data_paths.run / f"{name}.pid"
+    return int(
+        eventually(
+            lambda: pid_file.exists() and json.loads(pid_file.read_text())["pid"], description=f"start of {name}"
+        )
+    )
 
 
-class Driven:
-    """A supervisor in a process of its own: `driver.py` says what it runs."""
+class SupervisorProcess:
+    """A supervisor in a subprocess, running a scenario from `driver.py`."""
 
-    def __init__(self, story: str, data: Path, env: dict[str, str]) -> None:
-        self.places = Places(data)
-        self.errors = data.parent / "driver-errors.txt"
-        with self.errors.open("w") as errors:
+    def __init__(self, scenario: str, data: Path, env: dict[str, str]) -> None:
+        self.places = DataDir(data)
+        self.stderr_path = data.parent / "driver-errors.txt"
+        with self.stderr_path.open("w") as errors:
             self.process = subprocess.Popen(
-                [sys.executable, str(DRIVER), story, str(data)],
+                [sys.executable, str(DRIVER), scenario, str(data)],
                 stdout=subprocess.PIPE,
                 stderr=errors,
                 text=True,
@@ -48,20 +52,20 @@ class Driven:
             )
         assert self.process.stdout
         line = self.process.stdout.readline()
-        assert line, self.errors.read_text()
-        self.said: dict[str, str] = json.loads(line)
+        assert line, self.stderr_path.read_text()
+        self.startup_info: dict[str, str] = json.loads(line)
 
-    def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
-        """Ask it to stop, and wait until it has."""
-        self.process.send_signal(how)
+    def stop(self, signum: signal.Signals = signal.SIGTERM) -> None:
+        """Send a stop signal and wait for the process to exit."""
+        self.process.send_signal(signum)
         self.process.wait(60)
 
     def kill(self) -> None:
-        """Kill the supervisor, and only it."""
+        """Kill the supervisor but not its children."""
         self.process.kill()
         self.process.wait()
 
-    def __enter__(self) -> "Driven":
+    def __enter__(self) -> "SupervisorProcess":
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -71,20 +75,19 @@ class Driven:
             self.process.stdout.close()
 
 
-def gone(pid: int) -> bool:
-    """Return whether the process is no more."""
-    return processes.birth(pid) is None
+def has_exited(pid: int) -> bool:
+    return processes.get_start_token(pid) is None
 
 
-def relatives(of: Path) -> list[int]:
-    """Return the processes that name the path on their command lines (Linux)."""
-    found = []
+def find_pids_using_path(path: Path) -> list[int]:
+    """Return the PIDs of processes whose command line contains the path (Linux only)."""
+    pids = []
     for folder in Path("/proc").iterdir():
         if folder.name.isdecimal() and int(folder.name) != os.getpid():
             try:
-                said = (folder / "cmdline").read_bytes()
+                cmdline = (folder / "cmdline").read_bytes()
             except OSError:
                 continue
-            if str(of).encode() in said:
-                found.append(int(folder.name))
-    return found
+            if str(path).encode() in cmdline:
+                pids.append(int(folder.name))
+    return pids

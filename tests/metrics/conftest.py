@@ -1,13 +1,13 @@
-"""The stage of the figures: an environment with a past."""
+"""Fixtures for metrics tests: an environment with incident history."""
 
 import pytest
 
-from tests.incidents.stage import environment, ian, mallory, page, program, stella
-from tests.metrics.past import Past
+from tests.incidents.stage import api_client_for, browser_for, environment, ian, mallory, stella
+from tests.metrics.history_builder import HistoryBuilder
 
-__all__ = ["environment", "ian", "mallory", "page", "program", "stella"]
+__all__ = ["api_client_for", "browser_for", "environment", "ian", "mallory", "stella"]
 
 
 @pytest.fixture
-def past(environment):
-    return Past(environment)
+def history(environment):
+    return HistoryBuilder(environment)

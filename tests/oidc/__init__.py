@@ -1,1 +1,1 @@
-"""A small OpenID Connect provider for tests, and the proof that it is one."""
+"""A fake OpenID Connect provider and its conformance tests."""

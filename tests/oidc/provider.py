@@ -1,7 +1,7 @@
-"""A small OpenID Connect provider: discovery, keys, authorization code with PKCE, userinfo, prompt and max_age.
+"""A fake OpenID Connect provider: discovery, JWKS, authorization code with PKCE, userinfo, prompt and max_age.
 
-It is honest unless told to lie: `spoil` changes an ID token before it is signed, `signer` signs it in another way.
-Who is asked at the authorization endpoint is `person`; it answers at once, as a browser that is signed in there.
+It is conformant by default. For negative tests, `tamper_claims` modifies the ID token before signing and `signer`
+replaces the signing. The authorization endpoint responds immediately, as if `person` were signed in.
 """
 
 from __future__ import annotations
@@ -28,40 +28,40 @@ KEY_ID = "key-1"
 
 
 @cache
-def usual_key() -> rsa.RSAPrivateKey:
-    """Return the key of every service that is given no other: to make one takes longer than to sign in."""
+def get_default_key() -> rsa.RSAPrivateKey:
+    """Return the shared signing key; generating one takes longer than a sign-in."""
     return rsa.generate_private_key(public_exponent=65537, key_size=2048)
 
 
 @dataclass
 class Account:
-    """Somebody the provider knows. `asked_at`: when they last typed their password there, seconds since 1970."""
+    """A user of the provider. `authenticated_at` is the Unix time of their last password entry."""
 
     sub: str
     email: str
     email_verified: Any = True
     groups: list[str] = field(default_factory=list)
     name: str = "Somebody"
-    asked_at: float = field(default_factory=time.time)
+    authenticated_at: float = field(default_factory=time.time)
 
 
 @dataclass
 class Provider:
-    """The provider's state; `issuer` is its address."""
+    """The provider's state; `issuer` is its base URL."""
 
     issuer: str = ""
     person: Account = field(default_factory=lambda: Account("sub-1", "nobody@elsewhere.example"))
     redirect_uris: set[str] = field(default_factory=set)
-    key: Any = field(default_factory=usual_key)
+    key: Any = field(default_factory=get_default_key)
     codes: dict[str, dict[str, Any]] = field(default_factory=dict)
     access_tokens: dict[str, Account] = field(default_factory=dict)
-    seen: list[tuple[str, dict[str, str]]] = field(default_factory=list)
-    spoil: Callable[[dict[str, Any]], None] = lambda claims: None
+    request_log: list[tuple[str, dict[str, str]]] = field(default_factory=list)
+    tamper_claims: Callable[[dict[str, Any]], None] = lambda claims: None
     signer: Callable[[Provider, dict[str, Any]], str] | None = None
-    userinfo: Callable[[dict[str, Any]], None] = lambda said: None
+    userinfo: Callable[[dict[str, Any]], None] = lambda claims: None
     discovery: dict[str, Any] = field(default_factory=dict)
     obeys_prompt: bool = True
-    refuses: str = ""
+    forced_error: str = ""
 
     def configuration(self) -> dict[str, Any]:
         """Return the discovery document."""
@@ -85,87 +85,94 @@ class Provider:
         key = json.loads(jwt.algorithms.RSAAlgorithm.to_jwk(self.key.public_key()))
         return {"keys": [{**key, "kid": KEY_ID, "use": "sig", "alg": "RS256"}]}
 
-    def authorize(self, asked: dict[str, str]) -> str:
-        """Return where the browser goes next: back, with a code or an error."""
-        uri = asked.get("redirect_uri", "")
-        if asked.get("client_id") != CLIENT_ID or (self.redirect_uris and uri not in self.redirect_uris):
+    def authorize(self, params: dict[str, str]) -> str:
+        """Return the redirect URL, with either a code or an error."""
+        redirect_uri = params.get("redirect_uri", "")
+        if params.get("client_id") != CLIENT_ID or (self.redirect_uris and redirect_uri not in self.redirect_uris):
             raise ValueError("unknown client or redirect_uri")
-        state = {"state": asked["state"]} if "state" in asked else {}
-        if self.refuses or asked.get("response_type") != "code" or asked.get("code_challenge_method") != "S256":
-            return f"{uri}?{urlencode({'error': self.refuses or 'invalid_request', **state})}"
-        too_old = "max_age" in asked and time.time() - self.person.asked_at >= float(asked["max_age"])
-        if self.obeys_prompt and (asked.get("prompt") == "login" or too_old):
-            self.person.asked_at = time.time()
+        state = {"state": params["state"]} if "state" in params else {}
+        if self.forced_error or params.get("response_type") != "code" or params.get("code_challenge_method") != "S256":
+            return f"{redirect_uri}?{urlencode({'error': self.forced_error or 'invalid_request', **state})}"
+        too_old = "max_age" in params and time.time() - self.person.authenticated_at >= float(params["max_age"])
+        if self.obeys_prompt and (params.get("prompt") == "login" or too_old):
+            self.person.authenticated_at = time.time()
         code = secrets.token_urlsafe(16)
-        self.codes[code] = {**asked, "person": self.person, "asked_at": self.person.asked_at}
-        return f"{uri}?{urlencode({'code': code, **state})}"
+        self.codes[code] = {**params, "person": self.person, "asked_at": self.person.authenticated_at}
+        return f"{redirect_uri}?{urlencode({'code': code, **state})}"
 
     def exchange(self, form: dict[str, str]) -> dict[str, Any] | None:
-        """Return the tokens for a code, once; None when anything about it is wrong."""
-        begun = self.codes.pop(form.get("code", ""), None)
-        if begun is None or form.get("redirect_uri") != begun["redirect_uri"]:
+        """Exchange a single-use code for tokens; return None if the request is invalid."""
+        grant = self.codes.pop(form.get("code", ""), None)
+        if grant is None or form.get("redirect_uri") != grant["redirect_uri"]:
             return None
         digest = hashlib.sha256(form.get("code_verifier", "").encode()).digest()
-        if base64.urlsafe_b64encode(digest).rstrip(b"=").decode() != begun["code_challenge"]:
+        if base64.urlsafe_b64encode(digest).rstrip(b"=").decode() != grant["code_challenge"]:
             return None
-        person, access = begun["person"], secrets.token_urlsafe(16)
-        self.access_tokens[access] = person
+        person, access_token = grant["person"], secrets.token_urlsafe(16)
+        self.access_tokens[access_token] = person
         claims = {
-            "iss": self.issuer, "sub": person.sub, "aud": CLIENT_ID, "iat": int(time.time()),
-            "exp": int(time.time()) + 300, "auth_time": int(begun["asked_at"]), "nonce": begun.get("nonce", ""),
-            "email": person.email, "email_verified": person.email_verified, "groups": person.groups,
-        }  # fmt: skip
-        self.spoil(claims)
-        sign = self.signer or (lambda _, said: jwt.encode(said, self.key, "RS256", headers={"kid": KEY_ID}))
-        return {"access_token": access, "token_type": "Bearer", "expires_in": 300, "id_token": sign(self, claims)}
+            "iss": self.issuer,
+            "sub": person.sub,
+            "aud": CLIENT_ID,
+            "iat": int(time.time()),
+            "exp": int(time.time()) + 300,
+            "auth_time": int(grant["asked_at"]),
+            "nonce": grant.get("nonce", ""),
+            "email": person.email,
+            "email_verified": person.email_verified,
+            "groups": person.groups,
+        }
+        self.tamper_claims(claims)
+        sign = self.signer or (lambda _, payload: jwt.encode(payload, self.key, "RS256", headers={"kid": KEY_ID}))
+        return {"access_token": access_token, "token_type": "Bearer", "expires_in": 300, "id_token": sign(self, claims)}
 
-    def who(self, access: str) -> dict[str, Any] | None:
-        """Return what userinfo says about the owner of an access token."""
-        person = self.access_tokens.get(access)
+    def get_userinfo(self, access_token: str) -> dict[str, Any] | None:
+        """Return the userinfo claims for an access token, or None if it is unknown."""
+        person = self.access_tokens.get(access_token)
         if person is None:
             return None
-        said = {"sub": person.sub, "name": person.name, "email": person.email, "groups": person.groups}
-        said["email_verified"] = person.email_verified
-        self.userinfo(said)
-        return said
+        claims = {"sub": person.sub, "name": person.name, "email": person.email, "groups": person.groups}
+        claims["email_verified"] = person.email_verified
+        self.userinfo(claims)
+        return claims
 
 
-def client_of(header: str, form: dict[str, str]) -> tuple[str, str]:
-    """Return the client's name and secret, from the header or the form."""
+def parse_client_credentials(header: str, form: dict[str, str]) -> tuple[str, str]:
+    """Return the client ID and secret from the Basic header or the form."""
     if header.startswith("Basic "):
-        name, _, secret = base64.b64decode(header.removeprefix("Basic ")).decode().partition(":")
-        return name, secret
+        client_id, _, secret = base64.b64decode(header.removeprefix("Basic ")).decode().partition(":")
+        return client_id, secret
     return form.get("client_id", ""), form.get("client_secret", "")
 
 
-def _flat(query: str) -> dict[str, str]:
+def _parse_query(query: str) -> dict[str, str]:
     return {name: values[0] for name, values in parse_qs(query).items()}
 
 
-def _handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
+def _build_handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             parts = urlsplit(self.path)
-            provider.seen.append((parts.path, _flat(parts.query)))
+            provider.request_log.append((parts.path, _parse_query(parts.query)))
             if parts.path == "/.well-known/openid-configuration":
                 self.answer(200, provider.configuration())
             elif parts.path == "/keys":
                 self.answer(200, provider.public_keys())
             elif parts.path == "/userinfo":
-                said = provider.who(self.headers.get("Authorization", "").removeprefix("Bearer "))
-                self.answer(200 if said else 401, said or {"error": "invalid_token"})
+                payload = provider.get_userinfo(self.headers.get("Authorization", "").removeprefix("Bearer "))
+                self.answer(200 if payload else 401, payload or {"error": "invalid_token"})
             elif parts.path == "/authorize":
                 self.send_response(302)
-                self.send_header("Location", provider.authorize(_flat(parts.query)))
+                self.send_header("Location", provider.authorize(_parse_query(parts.query)))
                 self.end_headers()
             else:
                 self.answer(404, {})
 
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
-            form = _flat(body)
-            provider.seen.append((self.path, form))
-            if client_of(self.headers.get("Authorization", ""), form) != (CLIENT_ID, CLIENT_SECRET):
+            form = _parse_query(body)
+            provider.request_log.append((self.path, form))
+            if parse_client_credentials(self.headers.get("Authorization", ""), form) != (CLIENT_ID, CLIENT_SECRET):
                 self.answer(401, {"error": "invalid_client"})
                 return
             tokens = provider.exchange(form) if form.get("grant_type") == "authorization_code" else None
@@ -179,17 +186,17 @@ def _handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
             self.end_headers()
             self.wfile.write(body)
 
-        def log_message(self, *words: Any) -> None:
-            """Say nothing."""
+        def log_message(self, *args: Any) -> None:
+            """Suppress request logging."""
 
     return Handler
 
 
 @contextmanager
-def running() -> Iterator[Provider]:
-    """Serve a fresh provider on a free port of this machine."""
+def run_provider() -> Iterator[Provider]:
+    """Serve a fresh provider on a free local port."""
     provider = Provider()
-    server = ThreadingHTTPServer(("127.0.0.1", 0), _handler(provider))
+    server = ThreadingHTTPServer(("127.0.0.1", 0), _build_handler(provider))
     provider.issuer = f"http://127.0.0.1:{server.server_address[1]}"
     thread = threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True)
     thread.start()

@@ -1,4 +1,4 @@
-"""An independent library takes our provider for a real one, so what is proven against it holds outside."""
+"""Validates the fake provider with an independent OIDC library, so that tests against it are meaningful."""
 
 from __future__ import annotations
 
@@ -14,74 +14,78 @@ from authlib.oidc.discovery import OpenIDProviderMetadata, get_well_known_url
 from joserfc import jwt
 from joserfc.jwk import KeySet
 
-from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, Account, Provider, running
-from tests.simulators import ask
+from tests.oidc.provider import CLIENT_ID, CLIENT_SECRET, Account, Provider, run_provider
+from tests.simulators import send_request
 
-BACK = "http://localhost/back"
+REDIRECT_URI = "http://localhost/back"
 
 
 @pytest.fixture
 def provider() -> Any:
-    with running() as one:
-        one.person = Account("sub-7", "ada@harbour.example", groups=["operations"], name="Ada")
-        yield one
+    with run_provider() as fake_provider:
+        fake_provider.person = Account("sub-7", "ada@harbour.example", groups=["operations"], name="Ada")
+        yield fake_provider
 
 
-def relying_party(provider: Provider, method: str) -> tuple[OAuth2Client, dict[str, Any]]:
-    """Return the library's client, set up by discovery alone."""
-    found = ask(get_well_known_url(provider.issuer, external=True)).json()
+def build_relying_party(provider: Provider, method: str) -> tuple[OAuth2Client, dict[str, Any]]:
+    """Return the library's client and the provider's discovery metadata."""
+    metadata = send_request(get_well_known_url(provider.issuer, external=True)).json()
     client = OAuth2Client(
         CLIENT_ID,
         CLIENT_SECRET,
         scope="openid email profile",
-        redirect_uri=BACK,
+        redirect_uri=REDIRECT_URI,
         code_challenge_method="S256",
         token_endpoint_auth_method=method,
     )
-    return client, found
+    return client, metadata
 
 
-def test_discovery_is_what_the_standard_asks_for(provider: Provider) -> None:
-    found = OpenIDProviderMetadata(ask(get_well_known_url(provider.issuer, external=True)).json())
-    found.validate_response_types_supported()
-    found.validate_subject_types_supported()
-    found.validate_id_token_signing_alg_values_supported()
-    found.validate_token_endpoint_auth_methods_supported()
-    assert found["issuer"] == provider.issuer
+def test_discovery_document_conforms_to_standard(provider: Provider) -> None:
+    metadata = OpenIDProviderMetadata(send_request(get_well_known_url(provider.issuer, external=True)).json())
+    metadata.validate_response_types_supported()
+    metadata.validate_subject_types_supported()
+    metadata.validate_id_token_signing_alg_values_supported()
+    metadata.validate_token_endpoint_auth_methods_supported()
+    assert metadata["issuer"] == provider.issuer
 
 
 @pytest.mark.parametrize("method", ["client_secret_basic", "client_secret_post"])
-def test_a_whole_sign_in_is_accepted(provider: Provider, method: str) -> None:
-    client, found = relying_party(provider, method)
+def test_authorization_code_flow_succeeds(provider: Provider, method: str) -> None:
+    client, metadata = build_relying_party(provider, method)
     verifier, nonce = generate_token(48), generate_token(20)
-    provider.person.asked_at = time.time() - 3600
-    address, state = client.create_authorization_url(
-        found["authorization_endpoint"], code_verifier=verifier, nonce=nonce, prompt="login", max_age=0
+    provider.person.authenticated_at = time.time() - 3600
+    authorization_url, state = client.create_authorization_url(
+        metadata["authorization_endpoint"], code_verifier=verifier, nonce=nonce, prompt="login", max_age=0
     )
-    back = ask(address).headers["location"]
-    assert parse_qs(urlsplit(back).query)["state"] == [state]
-    tokens = client.fetch_token(found["token_endpoint"], authorization_response=back, code_verifier=verifier)
-    keys = KeySet.import_key_set(ask(found["jwks_uri"]).json())
-    signed = jwt.decode(tokens["id_token"], keys, algorithms=["RS256"])
+    callback_url = send_request(authorization_url).headers["location"]
+    assert parse_qs(urlsplit(callback_url).query)["state"] == [state]
+    tokens = client.fetch_token(metadata["token_endpoint"], authorization_response=callback_url, code_verifier=verifier)
+    keys = KeySet.import_key_set(send_request(metadata["jwks_uri"]).json())
+    id_token = jwt.decode(tokens["id_token"], keys, algorithms=["RS256"])
     claims = CodeIDToken(
-        signed.claims,
-        signed.header,
+        id_token.claims,
+        id_token.header,
         {"iss": {"value": provider.issuer}, "aud": {"value": CLIENT_ID}},
         {"nonce": nonce, "client_id": CLIENT_ID, "max_age": 30, "access_token": tokens["access_token"]},
     )
     claims.validate()
     assert claims["sub"] == "sub-7"
     assert claims["groups"] == ["operations"]
-    said = client.get(found["userinfo_endpoint"]).json()
-    assert (said["sub"], said["email"]) == ("sub-7", "ada@harbour.example")
+    userinfo = client.get(metadata["userinfo_endpoint"]).json()
+    assert (userinfo["sub"], userinfo["email"]) == ("sub-7", "ada@harbour.example")
 
 
-def test_a_code_is_good_once_and_only_with_its_verifier(provider: Provider) -> None:
-    client, found = relying_party(provider, "client_secret_basic")
+def test_code_is_single_use_and_requires_pkce_verifier(provider: Provider) -> None:
+    client, metadata = build_relying_party(provider, "client_secret_basic")
     verifier = generate_token(48)
-    address, _ = client.create_authorization_url(found["authorization_endpoint"], code_verifier=verifier, nonce="n")
-    back = ask(address).headers["location"]
+    authorization_url, _ = client.create_authorization_url(
+        metadata["authorization_endpoint"], code_verifier=verifier, nonce="n"
+    )
+    callback_url = send_request(authorization_url).headers["location"]
     with pytest.raises(Exception, match="invalid_grant"):
-        client.fetch_token(found["token_endpoint"], authorization_response=back, code_verifier=generate_token(48))
+        client.fetch_token(
+            metadata["token_endpoint"], authorization_response=callback_url, code_verifier=generate_token(48)
+        )
     with pytest.raises(Exception, match="invalid_grant"):
-        client.fetch_token(found["token_endpoint"], authorization_response=back, code_verifier=verifier)
+        client.fetch_token(metadata["token_endpoint"], authorization_response=callback_url, code_verifier=verifier)

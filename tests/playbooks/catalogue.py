@@ -1,44 +1,47 @@
 """A catalogue with the actions of contract version 1, as the providers declare them."""
 
-from apps.playbooks.definition.catalogue import Catalogue, Offer, catalogue_of
+from apps.playbooks.definition.catalogue import Catalogue, ProviderAction, build_provider_catalogue
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Risk
-from tests.providers.foreign import Foreign
+from tests.providers.foreign import ForeignProvider
 
 
-def action(name, *parameters, risk=Risk.DISRUPTIVE, **more):
-    """Return an action of class A with required text parameters; one that ends with ? is optional."""
+def build_action(name, *parameters, risk=Risk.DISRUPTIVE, **overrides):
+    """Build a class A action with text parameters, which are required unless they end in `?`."""
     return Action(
         name=name,
         title=name.replace("_", " "),
-        parameters=tuple(Parameter(one.rstrip("?"), one, required=not one.endswith("?")) for one in parameters),
+        parameters=tuple(
+            Parameter(parameter.rstrip("?"), parameter, required=not parameter.endswith("?"))
+            for parameter in parameters
+        ),
         risk=risk,
         idempotency_class=IdempotencyClass.ABSOLUTE,
         undo="",
-        **{"usual_seconds": 10, "gives_up_seconds": 120} | more,
+        **{"usual_seconds": 10, "gives_up_seconds": 120} | overrides,
     )
 
 
 ACTIONS = {
     "hosting": (
-        action("rollback", "deployment", serves_traffic=True),
-        action("promote", "deployment", serves_traffic=True),
+        build_action("rollback", "deployment", serves_traffic=True),
+        build_action("promote", "deployment", serves_traffic=True),
     ),
-    "flags": (action("flags_off", "flags", inverse="flags_on"), action("flags_on", "flags")),
+    "flags": (build_action("flags_off", "flags", inverse="flags_on"), build_action("flags_on", "flags")),
     "cache": (
-        action("delete_prefix", "prefix", risk=Risk.DESTRUCTIVE),
-        action("flush", risk=Risk.DESTRUCTIVE, lost="all"),
+        build_action("delete_prefix", "prefix", risk=Risk.DESTRUCTIVE),
+        build_action("flush", risk=Risk.DESTRUCTIVE, lost="all"),
     ),
-    "chat": (action("post", "text", "channel?", risk=Risk.SAFE),),
+    "chat": (build_action("post", "text", "channel?", risk=Risk.SAFE),),
     "paging": (
-        action("trigger", "summary", risk=Risk.SAFE),
-        action("note", "incident?", "content", risk=Risk.SAFE),
+        build_action("trigger", "summary", risk=Risk.SAFE),
+        build_action("note", "incident?", "content", risk=Risk.SAFE),
     ),
 }
 CATALOGUE = Catalogue(
     offers_by_use=tuple(
-        (f"{role}.{one.name}", (Offer("any", "Any", one),))
+        (f"{role}.{role_action.name}", (ProviderAction("any", "Any", role_action),))
         for role, actions in sorted(ACTIONS.items())
-        for one in actions
+        for role_action in actions
     ),
-    questions_by_use=catalogue_of([Foreign()]).questions_by_use,
+    questions_by_use=build_provider_catalogue([ForeignProvider()]).questions_by_use,
 )

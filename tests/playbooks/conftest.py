@@ -1,4 +1,4 @@
-"""The stage of the playbooks' tests: who edits, who only looks, and Mallory from elsewhere."""
+"""Playbook test fixtures: editors, read-only users and an admin of another organisation."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFa
 
 @pytest.fixture
 def mavericks(db: None) -> Organisation:
-    """Return the organisation of the stage."""
+    """Return the organisation under test."""
     return OrganisationFactory(slug="motion-mavericks", name="Motion Mavericks")
 
 
@@ -47,14 +47,14 @@ def mallory(db: None) -> Person:
     return PersonFactory(organisation=OrganisationFactory(slug="elsewhere"), name="Mallory", roles=["admin"])
 
 
-def browser(person: Person, **more: Any) -> Client:
-    """Return a browser in which the person is signed in."""
-    client = Client(**more)
+def browser_for(person: Person, **kwargs: Any) -> Client:
+    """Return a test client signed in as the person."""
+    client = Client(**kwargs)
     client.force_login(person.user, backend="django.contrib.auth.backends.ModelBackend")
     return client
 
 
-def program(person: Person, *scopes: str) -> Client:
-    """Return a client with a token of the person, with every scope unless told."""
+def api_client_for(person: Person, *scopes: str) -> Client:
+    """Return a client with an API token for the person; all scopes by default."""
     token = TokenFactory(person=person, scopes=scopes or ("read", "write", "approve", "admin"))
     return Client(headers=token.header)

@@ -1,15 +1,15 @@
-"""Playbooks that several tests read."""
+"""Example playbooks shared by several tests."""
 
 import re
 
 
-def slug_of(text: str) -> str | None:
-    """Name a test by its playbook; a name that holds the whole text is carried to and fro between processes."""
-    found = re.search(r"(?m)^slug: ([\w-]+)", text)
-    return found and found[1]
+def extract_slug(text: str) -> str | None:
+    """Return the slug for use as a test ID, so that the full text is not passed between processes."""
+    match = re.search(r"(?m)^slug: ([\w-]+)", text)
+    return match and match[1]
 
 
-SMALLEST = """\
+MINIMAL_PLAYBOOK = """\
 version: 1
 slug: portal-release-rollback
 name: Portal release rollback
@@ -22,7 +22,7 @@ steps:
   - {name: Tell the team, use: chat.post, with: {text: "Rollback initiated: {incident.title} ({release.version})."}, on_failure: continue}
 """  # noqa: E501
 
-FULLEST = """\
+FULL_PLAYBOOK = """\
 version: 1
 slug: everything
 name: Everything a playbook can say

@@ -1,4 +1,4 @@
-"""Playbooks for tests, made by the verbs: they have rules."""
+"""Playbook factories that go through the lifecycle functions, which enforce the rules."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
-from tests.playbooks.examples import SMALLEST
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 
 
 class RevisionFactory(DjangoModelFactory):
@@ -21,10 +21,10 @@ class RevisionFactory(DjangoModelFactory):
         model = Revision
 
     organisation = factory.SubFactory(OrganisationFactory)
-    content = SMALLEST
+    content = MINIMAL_PLAYBOOK
 
     @classmethod
     def _create(cls, model: type[Revision], *args: Any, **kwargs: Any) -> Revision:
         published = kwargs.pop("published", False)
-        revision = lifecycle.draft(kwargs.pop("organisation"), by=SYSTEM, content=kwargs.pop("content"))
+        revision = lifecycle.create_draft(kwargs.pop("organisation"), by=SYSTEM, content=kwargs.pop("content"))
         return lifecycle.publish(revision, by=SYSTEM, comment="For a test.") if published else revision

@@ -1,7 +1,7 @@
-"""The decision matrices of three teams, as their own procedures have them."""
+"""Decision matrices taken from three teams' procedures."""
 
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.matrix.matrix import Row, rows_of
+from apps.playbooks.matrix.matrix import MatrixRow, build_matrix
 
 STEPS = "steps: [{name: Look, check: {path: /}}]\n"
 
@@ -51,7 +51,7 @@ decisions:
 {STEPS}""",
 )
 
-# One yes is enough.
+# Any one criterion is sufficient.
 PARTPULSE = (
     f"""version: 1
 slug: dashboard-rollback
@@ -64,6 +64,6 @@ decisions:
 )
 
 
-def matrix(*texts: str) -> tuple[Row, ...]:
-    """Return the matrix that these playbooks make together."""
-    return rows_of(parse(text) for text in texts)
+def parse_matrix(*texts: str) -> tuple[MatrixRow, ...]:
+    """Return the combined decision matrix of these playbooks."""
+    return build_matrix(parse(text) for text in texts)

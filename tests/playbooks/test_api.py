@@ -1,62 +1,62 @@
-"""Programs draft, read and publish playbooks by the contract."""
+"""Drafting, reading and publishing playbooks through the API."""
 
 import json
 
 import pytest
 
 from apps.playbooks.models import Revision
-from tests.playbooks.conftest import program
-from tests.playbooks.examples import SMALLEST
+from tests.playbooks.conftest import api_client_for
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 
 URL = "/api/v1/playbooks"
-ONE = f"{URL}/portal-release-rollback/revisions/1"
+REVISION_URL = f"{URL}/portal-release-rollback/revisions/1"
 
 
-def draft(client, content=SMALLEST, kind="application/yaml", **more):
-    return client.post(URL, content, content_type=kind, **more)
+def post_draft(client, content=MINIMAL_PLAYBOOK, content_type="application/yaml", **kwargs):
+    return client.post(URL, content, content_type=content_type, **kwargs)
 
 
-def publish(client, revision=ONE, body=""):
-    return client.post(f"{revision}/publication", body, content_type="application/json")
+def post_publication(client, revision_url=REVISION_URL, body=""):
+    return client.post(f"{revision_url}/publication", body, content_type="application/json")
 
 
-def test_the_published_example_is_drafted_read_and_published(rae):
-    client = program(rae)
-    made = draft(client)
-    assert made.status_code == 201, made.content
-    assert made.json()["state"] == "draft"
-    assert (made.json()["slug"], made.json()["revision"]) == ("portal-release-rollback", 1)
-    assert made.json()["definition"]["steps"][1]["use"] == "hosting.rollback"
-    assert made.json()["html_url"].endswith("/playbooks/portal-release-rollback/revisions/1/")
-    read = client.get(ONE)
-    assert read.json() == made.json()
-    published = publish(client)
-    assert published.status_code == 201, published.content
-    assert published.json()["state"] == "published"
-    listed = client.get(URL).json()
-    assert listed["items"][0]["published_revision"] == 1
-    assert listed["next"] is None
+def test_example_playbook_is_drafted_read_and_published(rae):
+    client = api_client_for(rae)
+    draft_response = post_draft(client)
+    assert draft_response.status_code == 201, draft_response.content
+    assert draft_response.json()["state"] == "draft"
+    assert (draft_response.json()["slug"], draft_response.json()["revision"]) == ("portal-release-rollback", 1)
+    assert draft_response.json()["definition"]["steps"][1]["use"] == "hosting.rollback"
+    assert draft_response.json()["html_url"].endswith("/playbooks/portal-release-rollback/revisions/1/")
+    get_response = client.get(REVISION_URL)
+    assert get_response.json() == draft_response.json()
+    publish_response = post_publication(client)
+    assert publish_response.status_code == 201, publish_response.content
+    assert publish_response.json()["state"] == "published"
+    listing = client.get(URL).json()
+    assert listing["items"][0]["published_revision"] == 1
+    assert listing["next"] is None
     assert client.get(f"{URL}/portal-release-rollback").json()["definition"]["version"] == 1
 
 
-def test_json_is_drafted_too(rae):
+def test_draft_accepts_json(rae):
     document = {"version": 1, "slug": "a", "name": "A", "steps": [{"name": "Look", "check": {"path": "/"}}]}
-    made = draft(program(rae), json.dumps(document), "application/json")
-    assert made.status_code == 201, made.content
-    assert made.json()["definition"] == document
+    draft_response = post_draft(api_client_for(rae), json.dumps(document), "application/json")
+    assert draft_response.status_code == 201, draft_response.content
+    assert draft_response.json()["definition"] == document
 
 
-def test_problems_come_with_their_lines(rae):
-    answer = draft(program(rae), SMALLEST.replace("hosting.rollback", "hostings.rollback"))
-    assert answer.status_code == 422
-    assert answer.headers["Content-Type"] == "application/problem+json"
-    assert answer.json()["code"] == "invalid_playbook"
-    assert [problem["line"] for problem in answer.json()["problems"]] == [7]
+def test_validation_problems_include_line_numbers(rae):
+    response = post_draft(api_client_for(rae), MINIMAL_PLAYBOOK.replace("hosting.rollback", "hostings.rollback"))
+    assert response.status_code == 422
+    assert response.headers["Content-Type"] == "application/problem+json"
+    assert response.json()["code"] == "invalid_playbook"
+    assert [problem["line"] for problem in response.json()["problems"]] == [7]
 
 
 @pytest.mark.parametrize(
-    ("content", "kind", "status"),
+    ("content", "content_type", "status"),
     [
         (b"\xff\xfe", "application/yaml", 422),
         ("", "application/yaml", 422),
@@ -69,54 +69,56 @@ def test_problems_come_with_their_lines(rae):
         ("\x00", "application/yaml", 422),
     ],
 )
-def test_unusable_bodies_are_refused(rae, content, kind, status):
-    answer = draft(program(rae), content, kind)
-    assert answer.status_code == status, answer.content
+def test_invalid_bodies_are_rejected(rae, content, content_type, status):
+    response = post_draft(api_client_for(rae), content, content_type)
+    assert response.status_code == status, response.content
     assert not Revision.objects.exists()
 
 
-def test_a_repeat_with_the_same_key_gets_the_first_answer(rae):
-    client = program(rae)
-    answers = [draft(client, headers={"Idempotency-Key": "k1"}) for _ in range(2)]
-    assert answers[0].json() == answers[1].json()
+def test_same_idempotency_key_replays_first_response(rae):
+    client = api_client_for(rae)
+    responses = [post_draft(client, headers={"Idempotency-Key": "k1"}) for _ in range(2)]
+    assert responses[0].json() == responses[1].json()
     assert Revision.objects.count() == 1
-    assert draft(client, SMALLEST + "\n", headers={"Idempotency-Key": "k1"}).status_code == 422
+    assert post_draft(client, MINIMAL_PLAYBOOK + "\n", headers={"Idempotency-Key": "k1"}).status_code == 422
 
 
-def test_a_form_is_no_playbook_with_an_idempotency_key_either(rae):
-    client, form = program(rae), {"file": SMALLEST}
-    refused = [client.post(URL, form, headers=headers) for headers in ({}, {"Idempotency-Key": "k1"})]
-    assert [(answer.status_code, answer.json()["code"]) for answer in refused] == [(422, "invalid_playbook")] * 2
+def test_form_body_is_rejected_with_or_without_idempotency_key(rae):
+    client, form = api_client_for(rae), {"file": MINIMAL_PLAYBOOK}
+    responses = [client.post(URL, form, headers=headers) for headers in ({}, {"Idempotency-Key": "k1"})]
+    assert [(response.status_code, response.json()["code"]) for response in responses] == [
+        (422, "invalid_playbook")
+    ] * 2
 
 
-def test_publishing_twice_and_publishing_findings_is_refused(mavericks, rae):
-    client = program(rae)
-    RevisionFactory(organisation=mavericks, content=SMALLEST.replace('"share:"', '"*"'))
-    stopped = publish(client, body={"comment": "Wide."})
-    assert stopped.status_code == 422
-    assert stopped.json()["code"] == "findings"
+def test_cannot_publish_twice_or_with_lint_errors(mavericks, rae):
+    client = api_client_for(rae)
+    RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
+    lint_response = post_publication(client, body={"comment": "Wide."})
+    assert lint_response.status_code == 422
+    assert lint_response.json()["code"] == "findings"
     RevisionFactory(organisation=mavericks, published=True)
-    again = publish(client, f"{URL}/portal-release-rollback/revisions/2")
-    assert again.status_code == 409
-    assert again.json()["code"] == "already_published"
-    assert publish(client, body={"nope": 1}).status_code == 422
+    repeat_response = post_publication(client, f"{URL}/portal-release-rollback/revisions/2")
+    assert repeat_response.status_code == 409
+    assert repeat_response.json()["code"] == "already_published"
+    assert post_publication(client, body={"nope": 1}).status_code == 422
 
 
-def test_scopes_and_rights_are_asked(rae, ivo, sam, mavericks):
-    assert draft(program(rae, "read")).status_code == 403
-    assert draft(program(ivo)).status_code == 403
+def test_scopes_and_permissions_are_enforced(rae, ivo, sam, mavericks):
+    assert post_draft(api_client_for(rae, "read")).status_code == 403
+    assert post_draft(api_client_for(ivo)).status_code == 403
     RevisionFactory(organisation=mavericks)
-    assert publish(program(rae, "read", "write")).status_code == 403
-    assert program(ivo, "read").get(ONE).status_code == 200
-    assert program(sam, "read").get(ONE).status_code == 403
+    assert post_publication(api_client_for(rae, "read", "write")).status_code == 403
+    assert api_client_for(ivo, "read").get(REVISION_URL).status_code == 200
+    assert api_client_for(sam, "read").get(REVISION_URL).status_code == 403
 
 
 @pytest.mark.parametrize(
     "path", ["/nope", "/portal-release-rollback/revisions/2", "/portal-release-rollback/revisions/x"]
 )
-def test_foreign_and_unknown_look_the_same(mavericks, rae, mallory, path):
+def test_cross_tenant_and_unknown_playbook_return_identical_404(mavericks, rae, mallory, path):
     RevisionFactory(organisation=mavericks)
-    unknown, foreign = program(rae).get(URL + path), program(mallory).get(ONE)
+    unknown, foreign = api_client_for(rae).get(URL + path), api_client_for(mallory).get(REVISION_URL)
     assert (unknown.status_code, foreign.status_code) == (404, 404)
     assert unknown.json() == foreign.json()
-    assert publish(program(mallory)).status_code == 404
+    assert post_publication(api_client_for(mallory)).status_code == 404

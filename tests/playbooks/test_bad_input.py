@@ -1,4 +1,4 @@
-"""Whatever is sent to the editor gets a sentence with its line, and the text is still there; never a 500."""
+"""Invalid editor input yields an error with a line number and keeps the text; never a 500."""
 
 from __future__ import annotations
 
@@ -7,49 +7,62 @@ from typing import Any
 import pytest
 
 from apps.playbooks.models import Revision
-from tests.playbooks.conftest import browser
-from tests.playbooks.examples import SMALLEST
+from tests.playbooks.conftest import browser_for
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 
-HOME = "/playbooks/portal-release-rollback/draft"
-BOMB = "a: &a [x, x]\nb: &b [*a, *a]\n"
+DRAFT_URL = "/playbooks/portal-release-rollback/draft"
+YAML_BOMB = "a: &a [x, x]\nb: &b [*a, *a]\n"
 
 
 @pytest.mark.parametrize(
-    ("text", "words"),
+    ("text", "expected_error"),
     [
-        (SMALLEST.replace("name: Portal", "\tname: Portal", 1), "Line 3: "),
-        (SMALLEST + "slug: again\n", "“slug” is written twice; the first one is on line 2"),
-        (BOMB + SMALLEST, "Line 1: Anchors and aliases"),
-        (SMALLEST.replace("version: 1", "version: !!python/object:os.system 1"), "Line 1: Tags"),
-        (SMALLEST + "x" * 300_000, "larger than 256 KB"),
-        (SMALLEST + "who: \x00", "Line "),
+        (MINIMAL_PLAYBOOK.replace("name: Portal", "\tname: Portal", 1), "Line 3: "),
+        (MINIMAL_PLAYBOOK + "slug: again\n", "“slug” is written twice; the first one is on line 2"),
+        (YAML_BOMB + MINIMAL_PLAYBOOK, "Line 1: Anchors and aliases"),
+        (MINIMAL_PLAYBOOK.replace("version: 1", "version: !!python/object:os.system 1"), "Line 1: Tags"),
+        (MINIMAL_PLAYBOOK + "x" * 300_000, "larger than 256 KB"),
+        (MINIMAL_PLAYBOOK + "who: \x00", "Line "),
     ],
     ids=["tab", "twice", "anchors", "tags", "large", "nothing"],
 )
-def test_a_bad_text_is_answered_with_its_line_and_kept(mavericks: Any, rae: Any, text: str, words: str) -> None:
+def test_invalid_text_is_reported_with_line_and_preserved(
+    mavericks: Any, rae: Any, text: str, expected_error: str
+) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser(rae)
-    read = client.post("/playbooks/portal-release-rollback/preview/", {"content": text})
-    assert read.status_code == 200
-    assert words in read.content.decode()
-    answer = client.post(f"{HOME}/", {"content": text})
-    assert answer.status_code == 422
-    assert "Put the previous version back" in answer.content.decode()
-    assert "have not saved it" in client.get(f"{HOME}/").content.decode()
+    client = browser_for(rae)
+    preview = client.post("/playbooks/portal-release-rollback/preview/", {"content": text})
+    assert preview.status_code == 200
+    assert expected_error in preview.content.decode()
+    response = client.post(f"{DRAFT_URL}/", {"content": text})
+    assert response.status_code == 422
+    assert "Put the previous version back" in response.content.decode()
+    assert "have not saved it" in client.get(f"{DRAFT_URL}/").content.decode()
     assert Revision.objects.count() == 1
 
 
-def test_ten_megabytes_are_refused_in_words(mavericks: Any, rae: Any) -> None:
+def test_ten_megabyte_body_returns_413(mavericks: Any, rae: Any) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    answer = browser(rae).post(f"{HOME}/", {"content": "x" * 10_000_000})
-    assert answer.status_code == 413
+    response = browser_for(rae).post(f"{DRAFT_URL}/", {"content": "x" * 10_000_000})
+    assert response.status_code == 413
 
 
 @pytest.mark.parametrize("path", ["parts/about/", "parts/agreement/", "steps/1/", "steps/", "steps/1/place/"])
-def test_odd_fields_are_never_an_error_of_ours(mavericks: Any, rae: Any, path: str) -> None:
+def test_malformed_fields_never_cause_500(mavericks: Any, rae: Any, path: str) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    odd = {"contacts-9999-name": "\x00", "contacts-0-url": "x", "approvals-who": "all", "approvals-needed": "1e9",
-           "more": "x" * 999, "to": "²", "what": "use:", "seen": "\x00", "links-0-title": "a\nb"}  # fmt: skip
-    assert browser(rae).post(f"{HOME}/{path}", odd).status_code < 500
-    assert browser(rae).post(f"{HOME}/{path}", odd | {"more": "", "deed": "keep"}).status_code < 500
+    malformed_fields = {
+        "contacts-9999-name": "\x00",
+        "contacts-0-url": "x",
+        "approvals-who": "all",
+        "approvals-needed": "1e9",
+        "more": "x" * 999,
+        "to": "²",
+        "what": "use:",
+        "seen": "\x00",
+        "links-0-title": "a\nb",
+    }
+    assert browser_for(rae).post(f"{DRAFT_URL}/{path}", malformed_fields).status_code < 500
+    assert (
+        browser_for(rae).post(f"{DRAFT_URL}/{path}", malformed_fields | {"more": "", "deed": "keep"}).status_code < 500
+    )

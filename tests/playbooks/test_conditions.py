@@ -1,16 +1,21 @@
-"""Conditions of steps hold by the facts alone, and say in words why a step is left out."""
+"""Step conditions are evaluated from facts alone and describe why a step is skipped."""
 
 import pytest
 
-from apps.playbooks.definition.conditions import FACTS as FACTS_IN_WORDS
-from apps.playbooks.definition.conditions import OTHERWISE, VALUED, Condition, parse_condition
+from apps.playbooks.definition.conditions import (
+    COMPARISON_FACTS,
+    FACT_DESCRIPTIONS,
+    NEGATED_DESCRIPTIONS,
+    Condition,
+    parse_condition,
+)
 
 FACTS = {"release.migrations": ["0042"], "release.flags": [], "incident.severity": "P1", "inputs.method": "reset",
          "inputs.corrupted": "no"}  # fmt: skip
 
 
 @pytest.mark.parametrize(
-    ("text", "holds"),
+    ("text", "expected"),
     [
         ("release.migrations", True),
         ("not release.migrations", False),
@@ -24,19 +29,19 @@ FACTS = {"release.migrations": ["0042"], "release.flags": [], "incident.severity
         ("not inputs.corrupted", True),
     ],
 )
-def test_a_condition_holds_by_the_facts(text, holds):
+def test_condition_is_evaluated_against_facts(text, expected):
     condition = parse_condition(text, {"method", "corrupted"})
     assert isinstance(condition, Condition)
-    assert condition.holds(FACTS) is holds
+    assert condition.evaluate(FACTS) is expected
     assert str(condition) == text
 
 
-def test_a_condition_is_told_in_words():
-    assert Condition("release.migrations").in_words() == "the release ran a migration"
-    assert Condition("release.migrations", negated=True).in_words() == "the release ran no migration"
-    assert Condition("incident.severity", "P0", negated=True).in_words() == "the incident's severity is not P0"
-    assert Condition("inputs.method", "reset", negated=True).in_words() == "“method” is not reset"
+def test_condition_has_readable_description():
+    assert Condition("release.migrations").describe() == "the release ran a migration"
+    assert Condition("release.migrations", negated=True).describe() == "the release ran no migration"
+    assert Condition("incident.severity", "P0", negated=True).describe() == "the incident's severity is not P0"
+    assert Condition("inputs.method", "reset", negated=True).describe() == "“method” is not reset"
 
 
-def test_every_fact_has_words_for_when_it_is_not_so():
-    assert set(OTHERWISE) == set(FACTS_IN_WORDS) - VALUED
+def test_every_boolean_fact_has_negated_description():
+    assert set(NEGATED_DESCRIPTIONS) == set(FACT_DESCRIPTIONS) - COMPARISON_FACTS

@@ -1,20 +1,20 @@
-"""A difference is told in sentences first, then line by line."""
+"""Playbook diffs: a summary in sentences, followed by a line diff."""
 
 import pytest
 
-from apps.playbooks.file_format.difference import difference
+from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_yaml
-from tests.playbooks.examples import FULLEST, SMALLEST
+from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 
 
-def told(old, new):
-    return difference(parse(old), parse(new)).sentences
+def diff_sentences(old, new):
+    return diff_playbooks(parse(old), parse(new)).sentences
 
 
-def test_nothing_changed_is_empty():
-    assert difference(parse(SMALLEST), parse(SMALLEST)).is_empty
-    assert told(FULLEST, to_yaml(parse(FULLEST))) == ()
+def test_identical_playbooks_have_empty_diff():
+    assert diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(MINIMAL_PLAYBOOK)).is_empty
+    assert diff_sentences(FULL_PLAYBOOK, to_yaml(parse(FULL_PLAYBOOK))) == ()
 
 
 @pytest.mark.parametrize(
@@ -63,24 +63,30 @@ def test_nothing_changed_is_empty():
         ),
     ],
 )
-def test_a_change_is_told_in_a_sentence(old, new, sentence):
-    found = told(SMALLEST, SMALLEST.replace(old, new))
-    assert len(found) == 1, found
-    assert found[0].startswith(sentence)
+def test_single_change_is_described_in_one_sentence(old, new, sentence):
+    sentences = diff_sentences(MINIMAL_PLAYBOOK, MINIMAL_PLAYBOOK.replace(old, new))
+    assert len(sentences) == 1, sentences
+    assert sentences[0].startswith(sentence)
 
 
-def test_steps_that_come_go_and_move_are_named():
-    steps = SMALLEST.splitlines(keepends=True)
-    gone = "".join(steps[:7] + steps[8:])
-    assert told(SMALLEST, gone) == ("Step 3 is gone: Clear cached share links (cache.delete_prefix).",)
-    assert told(gone, SMALLEST) == ("Step 3 is new: Clear cached share links (cache.delete_prefix).",)
-    swapped = "".join([*steps[:5], steps[6], steps[5], *steps[7:]])
-    assert told(SMALLEST, swapped) == ("Step 2 now comes before step 1: Put the previous version back.",)
+def test_added_removed_and_moved_steps_are_described():
+    lines = MINIMAL_PLAYBOOK.splitlines(keepends=True)
+    without_step = "".join(lines[:7] + lines[8:])
+    assert diff_sentences(MINIMAL_PLAYBOOK, without_step) == (
+        "Step 3 is gone: Clear cached share links (cache.delete_prefix).",
+    )
+    assert diff_sentences(without_step, MINIMAL_PLAYBOOK) == (
+        "Step 3 is new: Clear cached share links (cache.delete_prefix).",
+    )
+    swapped = "".join([*lines[:5], lines[6], lines[5], *lines[7:]])
+    assert diff_sentences(MINIMAL_PLAYBOOK, swapped) == (
+        "Step 2 now comes before step 1: Put the previous version back.",
+    )
 
 
-def test_every_kind_of_change_is_told():
+def test_every_kind_of_change_is_described():
     changed = (
-        FULLEST.replace("needed: 2", "needed: 1")
+        FULL_PLAYBOOK.replace("needed: 2", "needed: 1")
         .replace("P1: {all_of: [cto], due_minutes: 10}", "P1: {all_of: [cto], due_minutes: 20}")
         .replace("Failed migration", "Failed move")
         .replace("kind: list, default: [a, b]", "kind: list")
@@ -90,8 +96,8 @@ def test_every_kind_of_change_is_told():
         .replace("gives_up_seconds: 120", "gives_up_seconds: 60")
         .replace("on_failure: compensate", "on_failure: continue")
     )
-    found = "\n".join(told(FULLEST, changed))
-    for words in (
+    summary = "\n".join(diff_sentences(FULL_PLAYBOOK, changed))
+    for expected in (
         "2 of founder, technical-lead, on-call-engineer, now founder or technical-lead or on-call-engineer.",
         "At P1: The time to approve in minutes: it was 10, now 20.",
         "Triggers: removed Failed migration.",
@@ -104,18 +110,18 @@ def test_every_kind_of_change_is_told():
         "Step 1 gives up after another time, in seconds: it was 120, now 60.",
         "Step 1: a failure now lets the run go on, it used to be that it puts earlier steps back.",
     ):
-        assert words in found
+        assert expected in summary
 
 
-def test_lines_carry_the_numbers_of_both_texts():
-    new = SMALLEST.replace('prefix: "share:"', 'prefix: "*"')
-    lines = difference(parse(SMALLEST), parse(new), old_text=SMALLEST, new_text=new).lines
+def test_diff_lines_have_old_and_new_line_numbers():
+    new = MINIMAL_PLAYBOOK.replace('prefix: "share:"', 'prefix: "*"')
+    lines = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(new), old_text=MINIMAL_PLAYBOOK, new_text=new).lines
     changed = [(line.kind, line.old_number, line.new_number) for line in lines if line.kind in "-+"]
     assert changed == [("-", 8, None), ("+", None, 8)]
     assert lines[0].kind == "…"
 
 
-def test_a_changed_limit_of_a_providers_check_is_told_by_its_name():
-    old = SMALLEST.replace("path: /api/health, status: 200", "use: metrics.error_rate, with: {below: 1}")
+def test_changed_provider_check_parameter_is_named():
+    old = MINIMAL_PLAYBOOK.replace("path: /api/health, status: 200", "use: metrics.error_rate, with: {below: 1}")
     new = old.replace("below: 1", "below: 2")
-    assert told(old, new) == ("Step 4 checks something else: below was 1, now 2.",)
+    assert diff_sentences(old, new) == ("Step 4 checks something else: below was 1, now 2.",)

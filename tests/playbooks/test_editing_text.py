@@ -1,4 +1,4 @@
-"""Forms change the text of a playbook: what they concern, and no other line."""
+"""Form edits change only the affected lines of a playbook's text."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import pytest
 from apps.playbooks.editor import step_order
 from apps.playbooks.editor.edit_text import set_fields
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.file_format.writer import document
-from apps.playbooks.shipped import shipped
+from apps.playbooks.file_format.writer import to_document
+from apps.playbooks.shipped import load_built_in
 from apps.playbooks.yaml_text import reader
 
 TEXT = """\
@@ -40,87 +40,96 @@ messages:
 """
 
 
-def names(text: str) -> list[str]:
+def get_step_names(text: str) -> list[str]:
     return [step.name for step in parse(text).steps]
 
 
-def changed(text: str) -> list[tuple[str, str]]:
-    """Return the lines that are gone, and those that are new."""
+def diff_lines(text: str) -> list[tuple[str, str]]:
+    """Return the lines removed from and added to TEXT."""
     old, new = TEXT.split("\n"), text.split("\n")
     return [("-", line) for line in old if line not in new] + [("+", line) for line in new if line not in old]
 
 
-def test_only_the_lines_of_the_field_change() -> None:
-    contacts = reader.read(TEXT).plain()["contacts"]
+def test_set_fields_changes_only_affected_lines() -> None:
+    contacts = reader.parse_yaml(TEXT).to_python()["contacts"]
     contacts[1]["email"] = "ops@example.com"
-    assert changed(set_fields(TEXT, {"contacts": contacts})) == [
+    assert diff_lines(set_fields(TEXT, {"contacts": contacts})) == [
         ("-", "  - {name: Hosting, email: help@example.com}"),
         ("+", '  - {name: Hosting, email: "ops@example.com"}'),
     ]
 
 
-def test_what_is_the_same_is_not_touched() -> None:
-    assert set_fields(TEXT, reader.read(TEXT).plain()) == TEXT
+def test_unchanged_values_leave_text_intact() -> None:
+    assert set_fields(TEXT, reader.parse_yaml(TEXT).to_python()) == TEXT
 
 
-def test_a_new_field_stands_where_it_is_usually_written() -> None:
+def test_new_field_is_inserted_in_canonical_order() -> None:
     text = set_fields(TEXT, {"owner": "Rae", "when_to_use": ["Nobody can pay."], "records": ["The log"]})
-    assert list(reader.read(text).plain()) == [
-        "version", "slug", "name", "owner", "approvals", "contacts", "when_to_use", "steps", "messages", "records",
-    ]  # fmt: skip
-    assert [sign for sign, _ in changed(text)] == ["+"] * 3
+    assert list(reader.parse_yaml(text).to_python()) == [
+        "version",
+        "slug",
+        "name",
+        "owner",
+        "approvals",
+        "contacts",
+        "when_to_use",
+        "steps",
+        "messages",
+        "records",
+    ]
+    assert [sign for sign, _ in diff_lines(text)] == ["+"] * 3
 
 
-def test_an_emptied_field_goes_and_its_neighbours_comments_stay() -> None:
+def test_emptied_field_is_removed_and_adjacent_comments_remain() -> None:
     text = set_fields(TEXT, {"contacts": [], "messages": None})
-    assert list(reader.read(text).plain()) == ["version", "slug", "name", "approvals", "steps"]
+    assert list(reader.parse_yaml(text).to_python()) == ["version", "slug", "name", "approvals", "steps"]
     assert "# Agreed on 3 August." in text
     assert "# What people read." in text
 
 
-def test_a_text_in_braces_is_written_anew() -> None:
+def test_flow_style_document_is_rewritten() -> None:
     text = set_fields("{version: 1, slug: a, name: A, steps: [{name: B, human: C}]}", {"owner": "Rae"})
     assert parse(text).owner == "Rae"
 
 
-def test_steps_take_their_comments_with_them() -> None:
+def test_comments_move_with_their_step() -> None:
     text = step_order.move(TEXT, 1, 3)
-    assert names(text) == ["Put it back", "Look", "Turn off the flags"]
+    assert get_step_names(text) == ["Put it back", "Look", "Turn off the flags"]
     assert "  # Flags first.\n  - name: Turn off the flags" in text
     assert sorted(text.split("\n")) == sorted(TEXT.split("\n"))
     assert step_order.move(text, 3, 1) == TEXT
 
 
-def test_a_text_keeps_its_last_lines_when_the_next_step_moves() -> None:
+def test_block_scalar_is_intact_when_next_step_moves() -> None:
     text = TEXT.replace("human: Do it.\n\n", "human: |\n      Type this:\n      # and nothing else\n")
     assert parse(step_order.move(text, 2, 3)).steps[0] == parse(text).steps[0]
     assert parse(step_order.remove(text, 2)[0]).steps[0] == parse(text).steps[0]
 
 
-def test_a_removed_step_comes_back_as_it_was() -> None:
+def test_removed_step_can_be_reinserted() -> None:
     text, removed = step_order.remove(TEXT, 2)
-    assert names(text) == ["Turn off the flags", "Look"]
+    assert get_step_names(text) == ["Turn off the flags", "Look"]
     assert "# the way back" in removed
-    assert document(parse(step_order.insert(text, 2, removed))) == document(parse(TEXT))
+    assert to_document(parse(step_order.insert(text, 2, removed))) == to_document(parse(TEXT))
 
 
-def test_a_new_step_and_a_copy_stand_where_they_were_wanted() -> None:
-    new = step_order.lines_of({"name": "Ask the shop", "human": "Call them."})
-    assert names(step_order.insert(TEXT, 99, new))[-1] == "Ask the shop"
-    assert names(step_order.repeat(TEXT, 1)) == ["Turn off the flags", *names(TEXT)]
+def test_new_and_duplicated_steps_are_inserted_at_position() -> None:
+    step_lines = step_order.render_step({"name": "Ask the shop", "human": "Call them."})
+    assert get_step_names(step_order.insert(TEXT, 99, step_lines))[-1] == "Ask the shop"
+    assert get_step_names(step_order.duplicate(TEXT, 1)) == ["Turn off the flags", *get_step_names(TEXT)]
 
 
-def test_steps_in_brackets_are_written_apart_first() -> None:
+def test_flow_style_steps_can_be_moved() -> None:
     text = "version: 1\nslug: a\nname: A\nsteps: [{name: B, human: C}, {name: D, human: E}]\nowner: Rae\n"
-    assert names(step_order.move(text, 2, 1)) == ["D", "B"]
-    assert names(step_order.move('{"version":1,"slug":"a","name":"A","steps":[{"name":"B","human":"C"}]}', 1, 1)) == [
-        "B"
-    ]
+    assert get_step_names(step_order.move(text, 2, 1)) == ["D", "B"]
+    assert get_step_names(
+        step_order.move('{"version":1,"slug":"a","name":"A","steps":[{"name":"B","human":"C"}]}', 1, 1)
+    ) == ["B"]
 
 
-@pytest.mark.parametrize("one", shipped(), ids=lambda one: one.definition.slug)
-def test_every_shipped_playbook_can_be_rearranged(one: object) -> None:
-    text, count = one.text, len(one.definition.steps)  # type: ignore[attr-defined]
+@pytest.mark.parametrize("playbook", load_built_in(), ids=lambda playbook: playbook.definition.slug)
+def test_every_shipped_playbook_can_be_rearranged(playbook: object) -> None:
+    text, count = playbook.text, len(playbook.definition.steps)  # type: ignore[attr-defined]
     assert step_order.move(step_order.move(text, 1, count), count, 1) == text
-    said = reader.read(text).plain()
-    assert set_fields(text, said) == text
+    fields = reader.parse_yaml(text).to_python()
+    assert set_fields(text, fields) == text

@@ -1,4 +1,4 @@
-"""The editor in real Chromium: by keyboard and mouse, on a phone, after a closed tab, and without JavaScript."""
+"""The editor in Chromium: keyboard, mouse, phone layout, recovery after closing a tab, and no JavaScript."""
 
 from __future__ import annotations
 
@@ -10,94 +10,98 @@ from playwright.sync_api import expect
 from apps.playbooks.editor import drafts
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
-from tests.playbooks.examples import SMALLEST
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
-from tests.playbooks.test_in_browser import HOME, SIZES, address, browser, sign_in
-from tests.stories.cast import SHAPE, barriers
+from tests.playbooks.test_in_browser import PLAYBOOK_URL, VIEWPORT_SIZES, base_url, browser, sign_in
+from tests.stories.cast import AXE_STRUCTURE_RULES, list_accessibility_issues
 
-__all__ = ["address", "browser"]
+__all__ = ["base_url", "browser"]
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
-NAMES = [step.name for step in parse(SMALLEST).steps]
+STEP_NAMES = [step.name for step in parse(MINIMAL_PLAYBOOK).steps]
 
 
-def names() -> list[str]:
-    return [step.name for step in parse(drafts.starting_text(Playbook.objects.get())[0]).steps]
+def get_step_names() -> list[str]:
+    return [step.name for step in parse(drafts.get_editor_content(Playbook.objects.get())[0]).steps]
 
 
-def test_an_author_arranges_steps_and_loses_nothing(browser: Any, address: str, mavericks: Any, rae: Any) -> None:
+def test_steps_reorder_and_unsaved_edits_survive_closed_tab(
+    browser: Any, base_url: str, mavericks: Any, rae: Any
+) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, address, rae)
-    page.goto(f"{HOME}/draft/steps/1/")
-    page.get_by_role("link", name=NAMES[0]).focus()
+    page = sign_in(browser, base_url, rae)
+    page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
+    page.get_by_role("link", name=STEP_NAMES[0]).focus()
     page.keyboard.press("Alt+ArrowDown")
     expect(page.get_by_role("button", name="Move step 2 down")).to_be_focused()
-    expect(page.locator("[data-live-said]")).to_have_text(f"“{NAMES[0]}” is step 2 of {len(NAMES)} now.")
+    expect(page.locator("[data-live-said]")).to_have_text(f"“{STEP_NAMES[0]}” is step 2 of {len(STEP_NAMES)} now.")
     page.locator("[data-order] > li").nth(1).drag_to(page.locator("[data-order] > li").nth(0))
-    expect(page.get_by_role("heading", name=f"Step 1: {NAMES[0]}")).to_be_visible()
-    assert names() == NAMES
+    expect(page.get_by_role("heading", name=f"Step 1: {STEP_NAMES[0]}")).to_be_visible()
+    assert get_step_names() == STEP_NAMES
     page.get_by_label("What it does, in words people will read").fill("Flags off")
     expect(page.get_by_text("for you alone")).to_be_visible()
     page.close()
-    again = sign_in(browser, address, rae)
-    again.goto(f"{HOME}/draft/steps/1/")
-    expect(again.get_by_text("have not saved it")).to_be_visible()
-    again.get_by_role("button", name="Save draft").click()
-    expect(again.get_by_role("heading", name="Step 1: Flags off")).to_be_visible()
+    reopened_page = sign_in(browser, base_url, rae)
+    reopened_page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
+    expect(reopened_page.get_by_text("have not saved it")).to_be_visible()
+    reopened_page.get_by_role("button", name="Save draft").click()
+    expect(reopened_page.get_by_role("heading", name="Step 1: Flags off")).to_be_visible()
 
 
-def test_a_finding_leads_to_its_line(browser: Any, address: str, mavericks: Any, rae: Any) -> None:
+def test_finding_link_selects_its_line(browser: Any, base_url: str, mavericks: Any, rae: Any) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, address, rae)
-    page.goto(f"{HOME}/draft/")
-    page.get_by_label("Playbook, as YAML").fill(SMALLEST.replace('"share:"', '"*"'))
+    page = sign_in(browser, base_url, rae)
+    page.goto(f"{PLAYBOOK_URL}/draft/")
+    page.get_by_label("Playbook, as YAML").fill(MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
     finding = page.get_by_role("listitem").filter(has_text="Step 3 would delete every key")
     finding.get_by_role("link", name="Show the line").click()
-    selected = "(area => area.value.slice(area.selectionStart, area.selectionEnd))(document.activeElement)"
-    assert 'prefix: "*"' in page.evaluate(selected)
+    selection_js = "(area => area.value.slice(area.selectionStart, area.selectionEnd))(document.activeElement)"
+    assert 'prefix: "*"' in page.evaluate(selection_js)
     expect(page.locator(".code-margin .stops").filter(has_text="8")).to_be_visible()
 
 
-def test_every_page_of_the_editor_is_for_everybody(browser: Any, address: str, mavericks: Any, rae: Any) -> None:
+def test_editor_pages_are_accessible_and_responsive(browser: Any, base_url: str, mavericks: Any, rae: Any) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, address, rae)
+    page = sign_in(browser, base_url, rae)
     for path in ("steps/1/", "parts/about/", "parts/agreement/", ""):
-        page.goto(f"{HOME}/draft/{path}")
-        assert barriers(page, SHAPE) == [], path
-        for width, height in reversed(SIZES.values()):
+        page.goto(f"{PLAYBOOK_URL}/draft/{path}")
+        assert list_accessibility_issues(page, AXE_STRUCTURE_RULES) == [], path
+        for width, height in reversed(VIEWPORT_SIZES.values()):
             page.set_viewport_size({"width": width, "height": height})
             assert page.evaluate("document.documentElement.scrollWidth") <= width, path
 
 
-def test_without_javascript_the_same_buttons_do_it(browser: Any, address: str, mavericks: Any, rae: Any) -> None:
+def test_editor_buttons_work_without_javascript(browser: Any, base_url: str, mavericks: Any, rae: Any) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, address, rae, java_script_enabled=False)
-    page.goto(f"{HOME}/draft/steps/1/")
+    page = sign_in(browser, base_url, rae, java_script_enabled=False)
+    page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
     page.get_by_role("button", name="Move step 1 down").click()
     page.get_by_role("button", name="Remove", exact=True).click()
     page.get_by_role("button", name="Put it back").click()
-    assert names() == [NAMES[1], NAMES[0], *NAMES[2:]]
+    assert get_step_names() == [STEP_NAMES[1], STEP_NAMES[0], *STEP_NAMES[2:]]
     page.get_by_role("link", name="About it").click()
     page.get_by_role("button", name="Add to whom to call").click()
     page.locator("[name=contacts-0-name]").fill("Payments")
     page.get_by_role("button", name="Save draft").click()
     expect(page.get_by_text("is saved in the draft")).to_be_visible()
-    assert parse(drafts.starting_text(Playbook.objects.get())[0]).contacts[0].name == "Payments"
+    assert parse(drafts.get_editor_content(Playbook.objects.get())[0]).contacts[0].name == "Payments"
 
 
-def test_what_could_not_be_sent_is_offered_again(browser: Any, address: str, mavericks: Any, rae: Any) -> None:
+def test_unsent_edits_can_be_restored_from_browser_storage(
+    browser: Any, base_url: str, mavericks: Any, rae: Any
+) -> None:
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, address, rae)
-    page.goto(f"{HOME}/draft/parts/about/")
-    page.route("**/draft/parts/about/", lambda route: route.abort())  # no answer, and no net that comes back on closing
+    page = sign_in(browser, base_url, rae)
+    page.goto(f"{PLAYBOOK_URL}/draft/parts/about/")
+    page.route("**/draft/parts/about/", lambda route: route.abort())  # stays offline, even on close
     with page.expect_event("requestfailed"):
         page.get_by_label("Who answers for it").fill("Rae")
-    kept = page.context.storage_state()
+    storage_state = page.context.storage_state()
     page.context.close()
-    again = sign_in(browser, address, rae, storage_state=kept)
-    again.goto(f"{HOME}/draft/parts/about/")
-    expect(again.get_by_label("Who answers for it")).to_have_value("")
-    again.get_by_role("button", name="Put it back").click()
-    expect(again.get_by_label("Who answers for it")).to_have_value("Rae")
-    again.get_by_role("button", name="Save draft").click()
-    expect(again.get_by_text("is saved in the draft")).to_be_visible()
-    expect(again.get_by_text("could not be sent")).to_have_count(0)
+    reopened_page = sign_in(browser, base_url, rae, storage_state=storage_state)
+    reopened_page.goto(f"{PLAYBOOK_URL}/draft/parts/about/")
+    expect(reopened_page.get_by_label("Who answers for it")).to_have_value("")
+    reopened_page.get_by_role("button", name="Put it back").click()
+    expect(reopened_page.get_by_label("Who answers for it")).to_have_value("Rae")
+    reopened_page.get_by_role("button", name="Save draft").click()
+    expect(reopened_page.get_by_text("is saved in the draft")).to_be_visible()
+    expect(reopened_page.get_by_text("could not be sent")).to_have_count(0)

@@ -1,4 +1,4 @@
-"""The editor in real Chromium: the side reads along while one types; without JavaScript the same forms do it all."""
+"""The editor in Chromium: live preview while typing, and the same forms without JavaScript."""
 
 from __future__ import annotations
 
@@ -12,62 +12,62 @@ from apps.accounts.models import Person
 from apps.playbooks import document_import
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook, Revision
-from tests.accounts.browsing import site
-from tests.chromium import chromium
-from tests.playbooks.conftest import browser as signed_in
-from tests.playbooks.examples import SMALLEST
+from tests.accounts.browser import localhost_site
+from tests.chromium import shared_browser
+from tests.playbooks.conftest import browser_for as signed_in
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 
-HOME = "/playbooks/portal-release-rollback"
-SIZES = {"desktop": (1440, 900), "phone": (360, 640)}
+PLAYBOOK_URL = "/playbooks/portal-release-rollback"
+VIEWPORT_SIZES = {"desktop": (1440, 900), "phone": (360, 640)}
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
 @pytest.fixture
 def browser(monkeypatch: pytest.MonkeyPatch) -> Iterator[Browser]:
-    """Lend the browser to a test; the database is used from its event loop's thread."""
+    """Provide a browser, and allow database access from its event loop's thread."""
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "true")
-    with chromium() as started:
-        yield started
+    with shared_browser() as instance:
+        yield instance
 
 
 @pytest.fixture
-def address(settings: Any) -> Iterator[str]:
+def base_url(settings: Any) -> Iterator[str]:
     """Serve the portal as in production, with its scripts and style sheets."""
-    with site(settings) as found:
-        yield found
+    with localhost_site(settings) as url:
+        yield url
 
 
-def sign_in(browser: Browser, url: str, person: Person, size: str = "desktop", **more: Any) -> Page:
-    """Return a page of somebody who is signed in; by cookie, because the home page's stream needs a real server."""
-    width, height = SIZES[size]
-    context = browser.new_context(viewport={"width": width, "height": height}, base_url=url, **more)
+def sign_in(browser: Browser, url: str, person: Person, size: str = "desktop", **context_options: Any) -> Page:
+    """Return a page signed in as the person; uses a cookie because the home page's stream needs a real server."""
+    width, height = VIEWPORT_SIZES[size]
+    context = browser.new_context(viewport={"width": width, "height": height}, base_url=url, **context_options)
     cookies = signed_in(person).cookies
-    context.add_cookies([{"name": name, "value": one.value, "url": url} for name, one in cookies.items()])
+    context.add_cookies([{"name": name, "value": cookie.value, "url": url} for name, cookie in cookies.items()])
     return context.new_page()
 
 
-def test_the_side_reads_along_and_publishing_makes_a_revision(browser, address, mavericks, rae):
+def test_preview_updates_while_typing_and_publish_creates_revision(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, address, rae, "phone")
-    page.goto(f"{HOME}/draft/")
-    text = page.get_by_label("Playbook, as YAML")
-    text.fill(SMALLEST.replace('"share:"', '"*"'))
+    page = sign_in(browser, base_url, rae, "phone")
+    page.goto(f"{PLAYBOOK_URL}/draft/")
+    editor = page.get_by_label("Playbook, as YAML")
+    editor.fill(MINIMAL_PLAYBOOK.replace('"share:"', '"*"'))
     expect(page.get_by_text("Step 3 would delete every key.")).to_be_visible()
     expect(page.get_by_role("button", name="Publish revision 2")).to_be_disabled()
-    text.fill(SMALLEST.replace('"share:"', '"share:a:"'))
+    editor.fill(MINIMAL_PLAYBOOK.replace('"share:"', '"share:a:"'))
     expect(page.get_by_text("Step 3 deletes less:")).to_be_visible()
-    assert page.evaluate("document.documentElement.scrollWidth") <= SIZES["phone"][0]
+    assert page.evaluate("document.documentElement.scrollWidth") <= VIEWPORT_SIZES["phone"][0]
     page.get_by_label("What changed and why").fill("Only one kind of link.")
     page.get_by_role("button", name="Publish revision 2").click()
     expect(page.get_by_text("Revision 2 is published")).to_be_visible()
     assert Playbook.objects.get().published.number == 2
 
 
-def test_without_javascript_every_form_works(browser, address, mavericks, rae):
+def test_without_javascript_every_form_works(browser, base_url, mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    page = sign_in(browser, address, rae, java_script_enabled=False)
-    page.goto(f"{HOME}/draft/steps/3/")
+    page = sign_in(browser, base_url, rae, java_script_enabled=False)
+    page.goto(f"{PLAYBOOK_URL}/draft/steps/3/")
     page.get_by_label("If it fails", exact=True).select_option("continue")
     page.get_by_role("button", name="Save draft").click()
     expect(page.get_by_text("a failure now lets the run go on")).to_be_visible()
@@ -75,16 +75,16 @@ def test_without_javascript_every_form_works(browser, address, mavericks, rae):
     page.get_by_label("What changed and why").fill("The cache may wait.")
     page.get_by_role("button", name="Publish revision 2").click()
     expect(page.get_by_text("Revision 2 is published")).to_be_visible()
-    page.goto(f"{HOME}/revisions/1/")
+    page.goto(f"{PLAYBOOK_URL}/revisions/1/")
     page.get_by_role("button", name="Take revision 1 up again").click()
-    assert Revision.objects.get(number=3).content == SMALLEST
+    assert Revision.objects.get(number=3).content == MINIMAL_PLAYBOOK
 
 
-def test_a_document_is_corrected_on_a_phone_without_javascript(browser, address, rae):
-    clear = "Clear it: `redis-cli --scan --pattern 'share:*' | xargs redis-cli unlink`"
-    text = f"# Shop rollback\n1. {clear}\n2. We sell bread.\n".encode()
-    document = document_import.bring(rae.organisation, by=rae, data=text)
-    page = sign_in(browser, address, rae, "phone", java_script_enabled=False)
+def test_a_document_is_corrected_on_a_phone_without_javascript(browser, base_url, rae):
+    clear_cache_step = "Clear it: `redis-cli --scan --pattern 'share:*' | xargs redis-cli unlink`"
+    text = f"# Shop rollback\n1. {clear_cache_step}\n2. We sell bread.\n".encode()
+    document = document_import.create_from_upload(rae.organisation, by=rae, data=text)
+    page = sign_in(browser, base_url, rae, "phone", java_script_enabled=False)
     page.goto(f"/playbooks/documents/{document.pk}/")
     page.get_by_text("Correct line 3").click()
     page.get_by_role("button", name="Background").locator("visible=true").click()

@@ -1,4 +1,4 @@
-"""What the linter says of single playbooks, with its line, and what it rightly leaves alone."""
+"""Lint findings for a single playbook, with their lines, and cases that must not be flagged."""
 
 from __future__ import annotations
 
@@ -6,32 +6,32 @@ from dataclasses import replace
 
 import pytest
 
-from apps.playbooks.definition.catalogue import Around, Catalogue, installed
+from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.linter.findings import Finding
-from apps.playbooks.linter.linter import report
+from apps.playbooks.linter.linter import build_report
 
-HEAD = "version: 1\nslug: shop\nname: Shop\n"
-BACK = '  - {name: Go back, use: hosting.rollback, with: {deployment: "{target.reference}"}}\n'
-LOOK = "  - {name: It answers, check: {path: /}}\n"
-RESTORE = "  - {name: Restore, use: database.restore, with: {time: '2026-03-01T02:15:00Z'}}\n"
+HEADER = "version: 1\nslug: shop\nname: Shop\n"
+ROLLBACK_STEP = '  - {name: Go back, use: hosting.rollback, with: {deployment: "{target.reference}"}}\n'
+CHECK_STEP = "  - {name: It answers, check: {path: /}}\n"
+RESTORE_STEP = "  - {name: Restore, use: database.restore, with: {time: '2026-03-01T02:15:00Z'}}\n"
 TEAM = {"incident-commander": "ivo", "technical-lead": "tess", "cto": "cleo", "founder": "", "on-call-engineer": "ivo"}
 
 
-def found(text: str, around: Around | None = None) -> list[Finding]:
-    """Return what is found in the fields of a playbook, with the usual steps where it has none."""
-    steps = "" if "steps:" in text else f"steps:\n{BACK}{LOOK}"
-    catalogue = installed() if around is None else around_the_team(around)
-    return list(report(parse(f"{HEAD}{text}\n{steps}"), catalogue).findings)
+def get_findings(text: str, around: OrganisationContext | None = None) -> list[Finding]:
+    """Lint a playbook with these fields, adding default steps if it has none."""
+    steps = "" if "steps:" in text else f"steps:\n{ROLLBACK_STEP}{CHECK_STEP}"
+    catalogue = get_installed_catalogue() if around is None else build_team_catalogue(around)
+    return list(build_report(parse(f"{HEADER}{text}\n{steps}"), catalogue).findings)
 
 
-def around_the_team(around: Around) -> Catalogue:
+def build_team_catalogue(around: OrganisationContext) -> Catalogue:
     holders = {role: frozenset({person} - {""}) for role, person in TEAM.items()}
-    return replace(installed(), people_roles=frozenset(TEAM), around=replace(around, holders=holders))
+    return replace(get_installed_catalogue(), people_roles=frozenset(TEAM), around=replace(around, holders=holders))
 
 
-FOUND = [
-    # words that were meant to be replaced
+FLAGGED_CASES = [
+    # unresolved placeholders
     ("messages: [{name: A, text: 'Because of [Brief description]'}]", "looks_unresolved", 4),
     ("messages: [{name: A, text: 'Call [Name] - [Phone]'}]", "looks_unresolved", 4),
     ("messages: [{name: A, text: 'Affected: [Feature/System], [P0/P1/P2]'}]", "looks_unresolved", 4),
@@ -43,14 +43,14 @@ FOUND = [
     ("inputs:\n  share: {title: Share, kind: number, default: about 5}", "wrong_default", 5),
     ("inputs:\n  moment: {title: Moment, kind: time, default: yesterday}", "wrong_default", 5),
     (f"records:\n  - {'Tell it. ' * 60}", "cut_short", 5),
-    # people
+    # approvals
     ("approvals:\n  all_of: [cto]\n  by_severity:\n    P0: {all_of: []}", "nobody_agrees", 7),
     (
         "approvals:\n  all_of: [cto]\n  expires_minutes: 20\n  ladder: [{minutes: 30, roles: [cto]}]",
         "due_after_expiry",
         7,
     ),
-    # clocks
+    # timing
     ("approvals: {all_of: [cto], due_minutes: 5}\ntargets: {decide_minutes: 2}", "decided_too_late", 5),
     ("recovery: {usual_minutes: 25}\ntargets: {recover_minutes: 10}", "target_infeasible", 5),
     ("recovery: {usual_minutes: 25}\nrto_minutes: 20", "target_infeasible", 5),
@@ -108,7 +108,7 @@ FOUND = [
     ),
     # counts
     (
-        f"steps:\n  - {{name: Whole, check: {{use: data.counts, with: {{tables: [a]}}}}}}\n{BACK}{LOOK}",
+        f"steps:\n  - {{name: Whole, check: {{use: data.counts, with: {{tables: [a]}}}}}}\n{ROLLBACK_STEP}{CHECK_STEP}",
         "wrong_check",
         5,
     ),
@@ -119,24 +119,27 @@ FOUND = [
         4,
     ),
     ("checklists: [{title: A, items: [{text: Count, proven_by: Counting}]}]", "leads_nowhere", 4),
-    # promises
+    # commitments in messages
     ("messages: [{name: A, text: 'Expect updates in this channel every 5 minutes.'}]", "promise_without_timer", 4),
     ("messages: [{name: A, text: 'We will advise you when there is a new date.'}]", "promise_without_task", 4),
     ("losses: [Drafts are gone.]\nmessages: [{name: A, text: Back without data loss.}]", "denies_loss", 5),
     (
-        f"steps:\n{BACK}  - {{name: Tell, use: chat.post, with: {{text: The outage has been resolved.}}}}\n{LOOK}",
+        (
+            f"steps:\n{ROLLBACK_STEP}  - "
+            f"{{name: Tell, use: chat.post, with: {{text: The outage has been resolved.}}}}\n{CHECK_STEP}"
+        ),
         "over_too_early",
         6,
     ),
-    # danger and toggles
-    (f"steps:\n  - {{name: Empty it, use: cache.flush}}\n{LOOK}", "no_safety_copy", 5),
-    (f"steps:\n{RESTORE}", "not_verified", 5),
+    # destructive steps and toggles
+    (f"steps:\n  - {{name: Empty it, use: cache.flush}}\n{CHECK_STEP}", "no_safety_copy", 5),
+    (f"steps:\n{RESTORE_STEP}", "not_verified", 5),
     (
-        f"steps:\n  - {{name: Restore, human: Restore the backup., risk: destructive}}\n{LOOK}",
+        f"steps:\n  - {{name: Restore, human: Restore the backup., risk: destructive}}\n{CHECK_STEP}",
         "no_safety_copy",
         5,
     ),
-    (f"steps:\n  - {{name: Shut, human: Redirect., turns_on: page}}\n{BACK}{LOOK}", "stays_on", 5),
+    (f"steps:\n  - {{name: Shut, human: Redirect., turns_on: page}}\n{ROLLBACK_STEP}{CHECK_STEP}", "stays_on", 5),
     (
         "steps:\n  - {name: Open, human: a, turns_off: page}\n  - {name: Shut, human: b, turns_on: page}\n",
         "stays_on",
@@ -149,18 +152,20 @@ FOUND = [
         "may_stay_on",
         6,
     ),
-    (f"steps:\n  - {{name: Shut, use: hosting.maintenance_on}}\n{BACK}{LOOK}", "stays_on", 5),
+    (f"steps:\n  - {{name: Shut, use: hosting.maintenance_on}}\n{ROLLBACK_STEP}{CHECK_STEP}", "stays_on", 5),
     # other playbooks
     ("if_it_fails: shop", "leads_nowhere", 4),
 ]
 
 
-@pytest.mark.parametrize(("text", "code", "line"), FOUND, ids=[f"{code} {at}" for at, (_, code, _) in enumerate(FOUND)])
-def test_it_is_found_with_its_line(text: str, code: str, line: int) -> None:
-    assert [(one.code, one.line) for one in found(text)] == [(code, line)]
+@pytest.mark.parametrize(
+    ("text", "code", "line"), FLAGGED_CASES, ids=[f"{code} {index}" for index, (_, code, _) in enumerate(FLAGGED_CASES)]
+)
+def test_problem_is_reported_with_its_line(text: str, code: str, line: int) -> None:
+    assert [(finding.code, finding.line) for finding in get_findings(text)] == [(code, line)]
 
 
-LEFT_ALONE = [
+CLEAN_CASES = [
     "messages: [{name: A, text: 'See [the page](https://a.example), item [1], <https://a.example> and [internal]'}]",
     "summary: 'Mail <ops@example.com>, then press <br>'",
     "approvals: {all_of: [cto], by_severity: {P0: {all_of: [], told_after: [cto]}}}",
@@ -176,20 +181,28 @@ LEFT_ALONE = [
     "messages: [{name: A, text: We will advise you when there is a new date.}]\n"
     "checklists: [{title: A, items: [Notify customers of the new date.]}]",
     "messages: [{name: A, text: No data was lost.}]",
-    f"steps:\n{BACK}  - {{name: Tell, use: chat.post, with: {{text: We write again once it is resolved.}}}}\n{LOOK}",
-    f"steps:\n{BACK}{LOOK}  - {{name: Tell, use: chat.post, with: {{text: The shop is operating normally.}}}}\n",
-    f"steps:\n{RESTORE}{LOOK}",
-    f"steps:\n{RESTORE}{LOOK}  - {{name: Look at support, human: Read recent messages of customers.}}\n",
-    "steps:\n  - {name: Keep it, use: cache.backup, with: {name: a}}\n  - {name: Empty it, use: cache.flush}\n" + LOOK,
-    f"steps:\n  - {{name: Shut, human: a, turns_on: page, only_if: release.migrations}}\n{BACK}{LOOK}"
+    (
+        f"steps:\n{ROLLBACK_STEP}  - "
+        f"{{name: Tell, use: chat.post, with: {{text: We write again once it is resolved.}}}}\n{CHECK_STEP}"
+    ),
+    (
+        f"steps:\n{ROLLBACK_STEP}{CHECK_STEP}  - "
+        f"{{name: Tell, use: chat.post, with: {{text: The shop is operating normally.}}}}\n"
+    ),
+    f"steps:\n{RESTORE_STEP}{CHECK_STEP}",
+    f"steps:\n{RESTORE_STEP}{CHECK_STEP}  - {{name: Look at support, human: Read recent messages of customers.}}\n",
+    "steps:\n  - {name: Keep it, use: cache.backup, with: {name: a}}\n  - {name: Empty it, use: cache.flush}\n"
+    + CHECK_STEP,
+    f"steps:\n  - {{name: Shut, human: a, turns_on: page, only_if: release.migrations}}\n{ROLLBACK_STEP}{CHECK_STEP}"
     "  - {name: Open, human: b, turns_off: page, only_if: release.migrations}\n",
-    "kind: forward\nsteps:\n  - {name: On, use: hosting.promote, with: {deployment: '{target.reference}'}}\n" + LOOK,
+    "kind: forward\nsteps:\n  - {name: On, use: hosting.promote, with: {deployment: '{target.reference}'}}\n"
+    + CHECK_STEP,
 ]
 
 
-@pytest.mark.parametrize("text", LEFT_ALONE)
-def test_what_is_well_is_left_alone(text: str) -> None:
-    assert [(one.code, one.message) for one in found(text)] == []
+@pytest.mark.parametrize("text", CLEAN_CASES)
+def test_valid_playbook_has_no_findings(text: str) -> None:
+    assert [(finding.code, finding.message) for finding in get_findings(text)] == []
 
 
 @pytest.mark.parametrize(
@@ -220,28 +233,32 @@ def test_what_is_well_is_left_alone(text: str) -> None:
         ("review_every_days: 90", "stale", "It should have been read again 10 days ago."),
     ],
 )
-def test_what_the_organisation_lacks_is_found(text: str, code: str, message: str) -> None:
+def test_organisation_specific_problems_are_reported(text: str, code: str, message: str) -> None:
     stale = (("review_every_days", "It should have been read again 10 days ago."),) if "review_every" in text else ()
-    broken = found(text, Around(playbooks={"half-done": None}, stale=stale))
-    assert [(one.code, one.message[: len(message)]) for one in broken] == [(code, message)]
+    findings = get_findings(text, OrganisationContext(playbooks={"half-done": None}, stale=stale))
+    assert [(finding.code, finding.message[: len(message)]) for finding in findings] == [(code, message)]
 
 
-def test_a_role_that_may_not_approve_a_restore_cannot_let_it_start() -> None:
-    may = {"cto": frozenset({"approve", "approve_restores"}), "technical-lead": frozenset({"approve"})}
+def test_approver_role_without_restore_permission_is_reported() -> None:
+    permissions = {"cto": frozenset({"approve", "approve_restores"}), "technical-lead": frozenset({"approve"})}
 
-    def wrong(role: str, steps: str = "") -> list[str]:
+    def get_permission_errors(role: str, steps: str = "") -> list[str]:
         text = f"approvals: {{all_of: [{role}]}}\n{steps}"
-        return [one.message for one in found(text, Around(rights=may)) if one.code == "may_not_approve"]
+        return [
+            finding.message
+            for finding in get_findings(text, OrganisationContext(rights=permissions))
+            if finding.code == "may_not_approve"
+        ]
 
-    restore = f"steps:\n{RESTORE}"
-    told = "“technical-lead” must approve this, but may not approve a restore in production, so it could never start"
-    assert wrong("technical-lead", restore) == [f"{told} there."]
-    assert (wrong("cto", restore), wrong("technical-lead")) == ([], [])
+    restore_steps = f"steps:\n{RESTORE_STEP}"
+    message = "“technical-lead” must approve this, but may not approve a restore in production, so it could never start"
+    assert get_permission_errors("technical-lead", restore_steps) == [f"{message} there."]
+    assert (get_permission_errors("cto", restore_steps), get_permission_errors("technical-lead")) == ([], [])
 
 
-def test_a_promise_that_no_plan_could_fill_in_stops_publication() -> None:
-    tell = "  - {name: Tell, use: chat.post, with: {text: 'Next in {playbook.update_cadence_minutes} minutes'}}\n"
-    text = f"steps:\n{BACK}{LOOK}{tell}"
-    assert [(one.level, one.code, one.step, one.line) for one in found(text)] == [
+def test_cadence_placeholder_without_cadence_is_an_error() -> None:
+    chat_step = "  - {name: Tell, use: chat.post, with: {text: 'Next in {playbook.update_cadence_minutes} minutes'}}\n"
+    text = f"steps:\n{ROLLBACK_STEP}{CHECK_STEP}{chat_step}"
+    assert [(finding.level, finding.code, finding.step, finding.line) for finding in get_findings(text)] == [
         ("error", "promise_without_timer", 3, 7)
     ]

@@ -1,4 +1,4 @@
-"""The linter answers while one types, also for a long playbook among many."""
+"""The linter is fast enough for live preview, even for a long playbook among many."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import Any
 
 from apps.accounts.models import Organisation
 from apps.playbooks import library
-from apps.playbooks.definition.catalogue import Around, installed
+from apps.playbooks.definition.catalogue import OrganisationContext, get_installed_catalogue
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.linter.linter import report
+from apps.playbooks.linter.linter import build_report
 from apps.playbooks.models import Revision
-from tests.playbooks.examples import FULLEST, SMALLEST
+from tests.db_triggers import constraints_disabled
+from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
-from tests.unguarded import without_rules
 
 STEP = """\
   - name: Put part {0} back
@@ -26,43 +26,51 @@ STEP = """\
 """
 
 
-def test_twice_the_playbook_among_twice_as_many_is_twice_the_work() -> None:
-    _calls(steps=2, others=2)  # what is read once per process
-    small, large = _calls(steps=100, others=50), _calls(steps=200, others=100)
+def test_lint_cost_grows_linearly() -> None:
+    _count_lint_calls(steps=2, others=2)  # warms per-process caches
+    small, large = _count_lint_calls(steps=100, others=50), _count_lint_calls(steps=200, others=100)
     assert large < 2.1 * small
 
 
-def test_what_is_around_a_playbook_is_read_once(mavericks: Organisation, django_assert_num_queries: Any) -> None:
+def test_other_playbooks_are_loaded_once(mavericks: Organisation, django_assert_num_queries: Any) -> None:
     for number in range(3):
-        RevisionFactory(organisation=mavericks, content=SMALLEST.replace("portal", f"s{number}"), published=True)
-    with django_assert_num_queries(4):  # the fourth reads the texts
-        library.catalogue_for(mavericks.pk)
+        RevisionFactory(
+            organisation=mavericks, content=MINIMAL_PLAYBOOK.replace("portal", f"s{number}"), published=True
+        )
+    with django_assert_num_queries(4):  # the fourth loads the texts
+        library.build_catalogue(mavericks.pk)
     with django_assert_num_queries(3):
-        around = library.catalogue_for(mavericks.pk).around
-    assert [one.slug for one in (around.playbooks or {}).values() if one] == list(around.playbooks or {})
-    assert len(around.playbooks or {}) == 3
+        lint_context = library.build_catalogue(mavericks.pk).around
+    assert [definition.slug for definition in (lint_context.playbooks or {}).values() if definition] == list(
+        lint_context.playbooks or {}
+    )
+    assert len(lint_context.playbooks or {}) == 3
 
 
-def test_a_text_in_which_a_name_was_erased_is_read_again(mavericks: Organisation) -> None:
-    revision = RevisionFactory(organisation=mavericks, content=SMALLEST, published=True)
-    (before,) = library.published_in(mavericks.pk)
-    with without_rules():
-        Revision.objects.filter(pk=revision.pk).update(content=SMALLEST.replace("name: Portal", "name: Erased"))
-    (after,) = library.published_in(mavericks.pk)
-    names = [one.definition.name for one in (before, after)]
+def test_cached_playbook_is_reloaded_after_name_erasure(mavericks: Organisation) -> None:
+    revision = RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK, published=True)
+    (before,) = library.list_published(mavericks.pk)
+    with constraints_disabled():
+        Revision.objects.filter(pk=revision.pk).update(content=MINIMAL_PLAYBOOK.replace("name: Portal", "name: Erased"))
+    (after,) = library.list_published(mavericks.pk)
+    names = [playbook.definition.name for playbook in (before, after)]
     assert names == ["Portal release rollback", "Erased release rollback"]
 
 
-def _calls(*, steps: int, others: int) -> int:
-    """Return how many functions are called to lint a playbook of so many steps among so many others."""
-    long = parse("version: 1\nslug: long\nname: Long\nsteps:\n" + "".join(STEP.format(at) for at in range(steps // 2)))
-    assert len(long.steps) == steps
-    fullest = parse(FULLEST)
-    around = Around(playbooks={f"other-{number}": replace(fullest, slug=f"other-{number}") for number in range(others)})
-    catalogue, calls = replace(installed(), around=around), Counter[str]()
-    sys.setprofile(lambda frame, event, called: calls.update([event]))
+def _count_lint_calls(*, steps: int, others: int) -> int:
+    """Count the function calls needed to lint a playbook of `steps` steps among `others` playbooks."""
+    long_playbook = parse(
+        "version: 1\nslug: long\nname: Long\nsteps:\n" + "".join(STEP.format(index) for index in range(steps // 2))
+    )
+    assert len(long_playbook.steps) == steps
+    full_playbook = parse(FULL_PLAYBOOK)
+    lint_context = OrganisationContext(
+        playbooks={f"other-{number}": replace(full_playbook, slug=f"other-{number}") for number in range(others)}
+    )
+    catalogue, calls = replace(get_installed_catalogue(), around=lint_context), Counter[str]()
+    sys.setprofile(lambda frame, event, arg: calls.update([event]))
     try:
-        report(long, catalogue)
+        build_report(long_playbook, catalogue)
     finally:
         sys.setprofile(None)
     return calls["call"] + calls["c_call"]

@@ -1,34 +1,34 @@
-"""Each rule names what it guards; the published example stands under all of them."""
+"""Each lint rule reports the problem it guards against, and the example playbook has no errors."""
 
 from dataclasses import replace
 
 import pytest
 
-from apps.playbooks.definition.catalogue import Catalogue, catalogue_of
+from apps.playbooks.definition.catalogue import Catalogue, build_provider_catalogue
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.linter.linter import RULES, lint, report
-from apps.playbooks.views.as_rows import rows_of
+from apps.playbooks.linter.linter import RULES, build_report, lint
+from apps.playbooks.views.presenters import build_step_rows
 from tests.playbooks.catalogue import CATALOGUE
-from tests.playbooks.examples import SMALLEST
-from tests.providers.foreign import LOSS_SHARE, Foreign
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
+from tests.providers.foreign import LOSS_SHARE, ForeignProvider
 
-HEAD = "version: 1\nslug: a\nname: A\napprovals: {all_of: [founder], due_minutes: 5}\n"
-CHECK = "  - {name: Look, check: {path: /}}\n"
+HEADER = "version: 1\nslug: a\nname: A\napprovals: {all_of: [founder], due_minutes: 5}\n"
+CHECK_STEP = "  - {name: Look, check: {path: /}}\n"
 
 
-def codes(text, level=None):
+def get_lint_codes(text, level=None):
     return {finding.code for finding in lint(parse(text), CATALOGUE) if level in (None, finding.level)}
 
 
-def test_the_published_example_may_be_published():
-    found = report(parse(SMALLEST), CATALOGUE)
-    assert not found.errors
-    assert {finding.code for finding in found.warnings} == {"loss_not_named"}
-    assert found.rules_held == len(RULES) - 1
+def test_example_playbook_has_no_errors():
+    lint_report = build_report(parse(MINIMAL_PLAYBOOK), CATALOGUE)
+    assert not lint_report.errors
+    assert {finding.code for finding in lint_report.warnings} == {"loss_not_named"}
+    assert lint_report.rules_passed == len(RULES) - 1
 
 
-def test_an_empty_catalogue_finds_nothing_wrong_with_actions():
-    assert not report(parse(SMALLEST), Catalogue()).findings
+def test_empty_catalogue_skips_action_rules():
+    assert not build_report(parse(MINIMAL_PLAYBOOK), Catalogue()).findings
 
 
 @pytest.mark.parametrize(
@@ -70,26 +70,26 @@ def test_an_empty_catalogue_finds_nothing_wrong_with_actions():
         ("{name: A, use: chat.post, with: {text: '{{ release.version }}'}}", "double_braces", "warning"),
     ],
 )
-def test_a_bad_step_is_found(step, code, level):
-    text = f"{HEAD}steps:\n  - {step}\n{CHECK}"
-    found = [finding for finding in lint(parse(text), CATALOGUE) if finding.code == code]
-    assert [finding.level for finding in found][:1] == [level]
-    assert found[0].line == 6
-    assert found[0].step == 1
+def test_invalid_step_is_reported(step, code, level):
+    text = f"{HEADER}steps:\n  - {step}\n{CHECK_STEP}"
+    findings = [finding for finding in lint(parse(text), CATALOGUE) if finding.code == code]
+    assert [finding.level for finding in findings][:1] == [level]
+    assert findings[0].line == 6
+    assert findings[0].step == 1
 
 
-def test_what_a_check_looks_for_is_data():
-    text = HEAD + "steps:\n  - {name: A, check: {path: /, contains: '<TITLE>'}}\n"
-    assert codes(text) == set()
+def test_check_contains_text_is_not_linted_as_placeholder():
+    text = HEADER + "steps:\n  - {name: A, check: {path: /, contains: '<TITLE>'}}\n"
+    assert get_lint_codes(text) == set()
 
 
-def test_a_rollback_needs_a_check_behind_it():
-    bare = HEAD + "steps:\n  - {name: A, use: hosting.rollback, with: {deployment: a}}\n"
-    assert codes(bare) == {"not_verified"}
-    assert codes(bare + CHECK) == set()
-    assert codes(HEAD + "steps:\n" + CHECK + "  - {name: A, use: hosting.rollback, with: {deployment: a}}\n") == {
-        "not_verified"
-    }
+def test_rollback_must_be_followed_by_check():
+    unverified = HEADER + "steps:\n  - {name: A, use: hosting.rollback, with: {deployment: a}}\n"
+    assert get_lint_codes(unverified) == {"not_verified"}
+    assert get_lint_codes(unverified + CHECK_STEP) == set()
+    assert get_lint_codes(
+        HEADER + "steps:\n" + CHECK_STEP + "  - {name: A, use: hosting.rollback, with: {deployment: a}}\n"
+    ) == {"not_verified"}
 
 
 @pytest.mark.parametrize(
@@ -103,25 +103,29 @@ def test_a_rollback_needs_a_check_behind_it():
         ("target_minutes: 90\nrto_minutes: 60", "target_after_rto"),
     ],
 )
-def test_clocks_and_votes_are_weighed(fields, code):
+def test_timing_and_approval_problems_are_reported(fields, code):
     steps = "steps:\n  - {name: A, use: hosting.rollback, with: {deployment: a}}\n"
     steps += "  - {name: B, check: {path: /, within_seconds: 120}}\n"
     text = f"version: 1\nslug: a\nname: A\n{fields}\n{steps}"
-    assert codes(text) == {code}
+    assert get_lint_codes(text) == {code}
 
 
-def test_a_role_that_nobody_can_hold_is_found():
-    known = replace(CATALOGUE, people_roles=frozenset({"founder"}))
-    found = lint(parse(SMALLEST), known)
+def test_unknown_role_is_reported():
+    catalogue = replace(CATALOGUE, people_roles=frozenset({"founder"}))
+    findings = lint(parse(MINIMAL_PLAYBOOK), catalogue)
     assert "There is no role “client-success-lead” here, so nobody could approve in it." in {
-        one.message for one in found
+        finding.message for finding in findings
     }
 
 
-def test_errors_come_first_and_read_as_sentences():
-    text = HEAD + "steps:\n" + CHECK + CHECK + "  - {name: A, use: cache.delete_prefix, with: {prefix: '*'}}\n"
-    first = lint(parse(text), CATALOGUE)[0]
-    assert str(first).startswith("error: line 8: Step 3 would delete every key. The prefix “*” matches everything.")
+def test_errors_sort_first_and_format_as_sentences():
+    text = (
+        HEADER + "steps:\n" + CHECK_STEP + CHECK_STEP + "  - {name: A, use: cache.delete_prefix, with: {prefix: '*'}}\n"
+    )
+    first_finding = lint(parse(text), CATALOGUE)[0]
+    assert str(first_finding).startswith(
+        "error: line 8: Step 3 would delete every key. The prefix “*” matches everything."
+    )
 
 
 @pytest.mark.parametrize(
@@ -132,29 +136,39 @@ def test_errors_come_first_and_read_as_sentences():
         "{use: database.health, with: {part: '{release.version}'}}",
     ],
 )
-def test_a_check_that_a_provider_answers_stands(check):
-    assert not codes(f"{HEAD}steps:\n  - {{name: A, check: {check}}}\n", "error")
+def test_valid_provider_check_has_no_errors(check):
+    assert not get_lint_codes(f"{HEADER}steps:\n  - {{name: A, check: {check}}}\n", "error")
 
 
-def test_a_window_that_one_of_two_sources_can_tell_stands():
-    fine = replace(LOSS_SHARE, resolution_seconds=60)
-    finer = type("Finer", (Foreign,), {"checks": (fine,)})()
-    both = replace(CATALOGUE, questions_by_use=catalogue_of([Foreign(), finer]).questions_by_use)
-    text = f"{HEAD}steps:\n  - {{name: A, check: {{use: metrics.loss_share, with: {{window_minutes: 2, below: 1}}}}}}\n"
+def test_window_is_valid_if_any_provider_supports_it():
+    minute_check = replace(LOSS_SHARE, resolution_seconds=60)
+    minute_provider = type("Finer", (ForeignProvider,), {"checks": (minute_check,)})()
+    catalogue = replace(
+        CATALOGUE, questions_by_use=build_provider_catalogue([ForeignProvider(), minute_provider]).questions_by_use
+    )
+    text = (
+        f"{HEADER}steps:\n  - {{name: A, check: {{use: metrics.loss_share, with: {{window_minutes: 2, below: 1}}}}}}\n"
+    )
     assert "only for windows of 5 minutes" in lint(parse(text), CATALOGUE)[0].message
-    assert not [finding for finding in lint(parse(text), both) if finding.level == "error"]
+    assert not [finding for finding in lint(parse(text), catalogue) if finding.level == "error"]
 
 
-def test_a_provider_that_tells_what_would_be_lost_needs_no_words_of_the_playbook():
-    told = replace(CATALOGUE, offers_by_use=catalogue_of([Foreign()]).offers_by_use)
+def test_no_loss_warning_when_provider_previews_loss():
+    catalogue = replace(CATALOGUE, offers_by_use=build_provider_catalogue([ForeignProvider()]).offers_by_use)
     step = "{name: A, use: database.restore, with: {point: '2026-03-01T02:15:00Z'}}"
-    assert not [one for one in lint(parse(f"{HEAD}steps:\n  - {step}\n{CHECK}"), told) if one.code == "loss_not_named"]
+    assert not [
+        finding
+        for finding in lint(parse(f"{HEADER}steps:\n  - {step}\n{CHECK_STEP}"), catalogue)
+        if finding.code == "loss_not_named"
+    ]
 
 
-def test_a_step_is_described_by_the_providers_that_take_what_it_gives():
-    mail = "{name: Tell them, use: mail.send, with: {to: [a@b.example], subject: Back, text: It works}}"
-    request = "{name: Tell it, use: mail.send, with: {method: POST, path: /mails, success: {status: 202}}}"
-    text = f"version: 1\nslug: told\nname: Told\napprovals: {{any_of: [cto]}}\nsteps:\n  - {mail}\n  - {request}\n"
-    by_mail, by_request = (row["what"] for row in rows_of(parse(text)))
-    assert by_mail == "Resend or Mail server (SMTP): Send a mail"
-    assert by_request == "HTTP: Send an HTTP request and judge its answer"
+def test_step_description_lists_providers_that_accept_its_parameters():
+    email_step = "{name: Tell them, use: mail.send, with: {to: [a@b.example], subject: Back, text: It works}}"
+    http_step = "{name: Tell it, use: mail.send, with: {method: POST, path: /mails, success: {status: 202}}}"
+    text = (
+        f"version: 1\nslug: told\nname: Told\napprovals: {{any_of: [cto]}}\nsteps:\n  - {email_step}\n  - {http_step}\n"
+    )
+    email_description, http_description = (row["what"] for row in build_step_rows(parse(text)))
+    assert email_description == "Resend or Mail server (SMTP): Send a mail"
+    assert http_description == "HTTP: Send an HTTP request and judge its answer"

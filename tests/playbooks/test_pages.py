@@ -1,4 +1,4 @@
-"""The reliability partner reads, edits and publishes in a browser; every form works without JavaScript."""
+"""Viewing, editing and publishing playbooks through the pages; every form works without JavaScript."""
 
 import re
 
@@ -6,183 +6,185 @@ import pytest
 
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.shipped import shipped
-from tests.playbooks.conftest import browser
-from tests.playbooks.examples import FULLEST, SMALLEST, slug_of
+from apps.playbooks.shipped import load_built_in
+from tests.playbooks.conftest import browser_for
+from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK, extract_slug
 from tests.playbooks.factories import RevisionFactory
 
-HOME = "/playbooks/portal-release-rollback"
-LONGER = SMALLEST.replace("within_seconds: 60", "within_seconds: 90")
-EVERYTHING = SMALLEST.replace('"share:"', '"*"')
+PLAYBOOK_URL = "/playbooks/portal-release-rollback"
+LONGER_TIMEOUT_PLAYBOOK = MINIMAL_PLAYBOOK.replace("within_seconds: 60", "within_seconds: 90")
+DELETE_ALL_PLAYBOOK = MINIMAL_PLAYBOOK.replace('"share:"', '"*"')
 
 
-def hidden(page, name):
-    found = re.search(rf'name="{name}"(?: value="(\d+)")?', page.content.decode())
-    return found[1] or ""
+def get_hidden_field(response, name):
+    match = re.search(rf'name="{name}"(?: value="(\d+)")?', response.content.decode())
+    return match[1] or ""
 
 
-def save(client, content, page, **more):
-    seen = {name: hidden(page, name) for name in ("number", "edits")}
-    return client.post(f"{HOME}/draft/", {"content": content, "comment": "", **seen, **more})
+def save_draft(client, content, page, **fields):
+    version_fields = {name: get_hidden_field(page, name) for name in ("number", "edits")}
+    return client.post(f"{PLAYBOOK_URL}/draft/", {"content": content, "comment": "", **version_fields, **fields})
 
 
-def test_the_list_shows_what_is_published_and_what_is_written(mavericks, ivo):
+def test_list_shows_published_revision_and_draft(mavericks, ivo):
     RevisionFactory(organisation=mavericks, published=True)
-    RevisionFactory(organisation=mavericks, content=LONGER)
-    page = browser(ivo).get("/playbooks/").content.decode()
-    assert "Portal release rollback" in page
-    assert "Founder and Client Success Lead" in page
-    assert f'href="{HOME}/revisions/2/"' in page
-    assert "You do not have permission to" in page
-    assert "New playbook" not in page
+    RevisionFactory(organisation=mavericks, content=LONGER_TIMEOUT_PLAYBOOK)
+    html = browser_for(ivo).get("/playbooks/").content.decode()
+    assert "Portal release rollback" in html
+    assert "Founder and Client Success Lead" in html
+    assert f'href="{PLAYBOOK_URL}/revisions/2/"' in html
+    assert "You do not have permission to" in html
+    assert "New playbook" not in html
 
 
-def test_an_empty_list_says_why(rae):
-    assert "There is no playbook yet." in browser(rae).get("/playbooks/").content.decode()
+def test_empty_list_shows_placeholder(rae):
+    assert "There is no playbook yet." in browser_for(rae).get("/playbooks/").content.decode()
 
 
-@pytest.mark.parametrize("content", [FULLEST, SMALLEST, *(one.text for one in shipped())], ids=slug_of)
+@pytest.mark.parametrize(
+    "content", [FULL_PLAYBOOK, MINIMAL_PLAYBOOK, *(playbook.text for playbook in load_built_in())], ids=extract_slug
+)
 def test_every_playbook_can_be_shown_edited_and_compared(mavericks, rae, content):
-    revision = lifecycle.draft(mavericks, by=rae, content=content)
-    client = browser(rae)
-    home = f"/playbooks/{revision.playbook.slug}"
-    for page in (f"{home}/", f"{home}/draft/", f"{home}/revisions/1/"):
-        assert client.get(page).status_code == 200
+    revision = lifecycle.create_draft(mavericks, by=rae, content=content)
+    client = browser_for(rae)
+    playbook_url = f"/playbooks/{revision.playbook.slug}"
+    for url in (f"{playbook_url}/", f"{playbook_url}/draft/", f"{playbook_url}/revisions/1/"):
+        assert client.get(url).status_code == 200
 
 
 def test_a_playbook_is_edited_into_a_new_revision_and_published(mavericks, rae):
-    first = RevisionFactory(organisation=mavericks, published=True)
-    client = browser(rae)
-    page = client.get(f"{HOME}/draft/")
+    first_revision = RevisionFactory(organisation=mavericks, published=True)
+    client = browser_for(rae)
+    page = client.get(f"{PLAYBOOK_URL}/draft/")
     assert "Publish revision 2" in page.content.decode()
-    assert save(client, LONGER, page).status_code == 302
-    page = client.get(f"{HOME}/draft/")
+    assert save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page).status_code == 302
+    page = client.get(f"{PLAYBOOK_URL}/draft/")
     assert "Step 4 waits longer:" in page.content.decode()
-    answer = save(client, LONGER, page, deed="publish", comment="The portal starts slowly.")
-    assert answer.headers["Location"] == f"{HOME}/"
-    second = Revision.objects.get(number=2)
-    assert (second.state, second.comment) == ("published", "The portal starts slowly.")
-    assert Playbook.objects.get().published == second
-    first.refresh_from_db()
-    assert first.content == SMALLEST
+    response = save_draft(client, LONGER_TIMEOUT_PLAYBOOK, page, deed="publish", comment="The portal starts slowly.")
+    assert response.headers["Location"] == f"{PLAYBOOK_URL}/"
+    second_revision = Revision.objects.get(number=2)
+    assert (second_revision.state, second_revision.comment) == ("published", "The portal starts slowly.")
+    assert Playbook.objects.get().published == second_revision
+    first_revision.refresh_from_db()
+    assert first_revision.content == MINIMAL_PLAYBOOK
 
 
-def test_a_new_text_can_be_published_in_one_go(mavericks, rae):
+def test_edit_can_be_saved_and_published_in_one_request(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser(rae)
-    save(client, LONGER, client.get(f"{HOME}/draft/"), deed="publish", comment="Longer.")
-    assert Playbook.objects.get().published.content == LONGER
+    client = browser_for(rae)
+    save_draft(client, LONGER_TIMEOUT_PLAYBOOK, client.get(f"{PLAYBOOK_URL}/draft/"), deed="publish", comment="Longer.")
+    assert Playbook.objects.get().published.content == LONGER_TIMEOUT_PLAYBOOK
 
 
-def test_a_refused_publication_keeps_the_text_and_saves_nothing(mavericks, rae):
+def test_rejected_publication_shows_error_and_saves_nothing(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser(rae)
-    for content, comment, words in (
-        (EVERYTHING, "Wide.", "would delete every key"),
-        (LONGER, "", "Say in a comment"),
+    client = browser_for(rae)
+    for content, comment, expected_error in (
+        (DELETE_ALL_PLAYBOOK, "Wide.", "would delete every key"),
+        (LONGER_TIMEOUT_PLAYBOOK, "", "Say in a comment"),
     ):
-        answer = save(client, content, client.get(f"{HOME}/draft/"), deed="publish", comment=comment)
-        assert answer.status_code == 422
-        assert words in answer.content.decode()
+        response = save_draft(client, content, client.get(f"{PLAYBOOK_URL}/draft/"), deed="publish", comment=comment)
+        assert response.status_code == 422
+        assert expected_error in response.content.decode()
         assert Revision.objects.count() == 1
 
 
-def test_a_text_that_is_no_playbook_comes_back_with_its_line(mavericks, rae):
+def test_invalid_text_is_redisplayed_with_line_number(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser(rae)
-    broken = SMALLEST.replace("hosting.rollback", "hostings.rollback")
-    answer = save(client, broken, client.get(f"{HOME}/draft/"))
-    page = answer.content.decode()
-    assert answer.status_code == 422
-    assert "Line 7:" in page
-    assert "hostings.rollback" in page
+    client = browser_for(rae)
+    invalid_text = MINIMAL_PLAYBOOK.replace("hosting.rollback", "hostings.rollback")
+    response = save_draft(client, invalid_text, client.get(f"{PLAYBOOK_URL}/draft/"))
+    html = response.content.decode()
+    assert response.status_code == 422
+    assert "Line 7:" in html
+    assert "hostings.rollback" in html
 
 
-def test_two_people_editing_see_each_other(mavericks, rae, ada):
+def test_concurrent_edit_returns_conflict_with_diff(mavericks, rae, ada):
     RevisionFactory(organisation=mavericks, published=True)
-    one, other = browser(rae), browser(ada)
-    pages = one.get(f"{HOME}/draft/"), other.get(f"{HOME}/draft/")
-    assert save(one, LONGER, pages[0]).status_code == 302
-    late = save(other, EVERYTHING, pages[1])
-    assert late.status_code == 409
-    assert "Step 3 deletes more:" in late.content.decode()
-    assert Revision.objects.get(number=2).content == LONGER
-    assert save(other, EVERYTHING, late).status_code == 302
-    assert Revision.objects.get(number=2).content == EVERYTHING
+    rae_client, ada_client = browser_for(rae), browser_for(ada)
+    pages = rae_client.get(f"{PLAYBOOK_URL}/draft/"), ada_client.get(f"{PLAYBOOK_URL}/draft/")
+    assert save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0]).status_code == 302
+    conflict = save_draft(ada_client, DELETE_ALL_PLAYBOOK, pages[1])
+    assert conflict.status_code == 409
+    assert "Step 3 deletes more:" in conflict.content.decode()
+    assert Revision.objects.get(number=2).content == LONGER_TIMEOUT_PLAYBOOK
+    assert save_draft(ada_client, DELETE_ALL_PLAYBOOK, conflict).status_code == 302
+    assert Revision.objects.get(number=2).content == DELETE_ALL_PLAYBOOK
 
 
-def test_an_older_text_never_takes_back_what_was_published_meanwhile(mavericks, rae, ada):
+def test_stale_edit_conflicts_with_newly_published_revision(mavericks, rae, ada):
     RevisionFactory(organisation=mavericks, published=True)
-    one, other = browser(rae), browser(ada)
-    pages = one.get(f"{HOME}/draft/"), other.get(f"{HOME}/draft/")
-    save(one, LONGER, pages[0], deed="publish", comment="The portal starts slowly.")
-    mine = SMALLEST.replace("Tell the team", "Tell everybody")
-    late = save(other, mine, pages[1])
-    assert late.status_code == 409
-    assert "Step 4 waits" in late.content.decode()
+    rae_client, ada_client = browser_for(rae), browser_for(ada)
+    pages = rae_client.get(f"{PLAYBOOK_URL}/draft/"), ada_client.get(f"{PLAYBOOK_URL}/draft/")
+    save_draft(rae_client, LONGER_TIMEOUT_PLAYBOOK, pages[0], deed="publish", comment="The portal starts slowly.")
+    stale_text = MINIMAL_PLAYBOOK.replace("Tell the team", "Tell everybody")
+    conflict = save_draft(ada_client, stale_text, pages[1])
+    assert conflict.status_code == 409
+    assert "Step 4 waits" in conflict.content.decode()
     assert Revision.objects.count() == 2
-    assert save(other, mine, late).status_code == 302
+    assert save_draft(ada_client, stale_text, conflict).status_code == 302
 
 
-def test_the_preview_reads_along_and_saves_nothing(mavericks, rae):
+def test_preview_shows_findings_and_diff_without_saving(mavericks, rae):
     RevisionFactory(organisation=mavericks, published=True)
-    client = browser(rae)
-    page = client.post(f"{HOME}/preview/", {"content": EVERYTHING}).content.decode()
-    assert page.strip().startswith('<div id="preview"')
-    assert "Line 8: Step 3 would delete every key." in page
-    assert "Step 3 deletes more:" in page
-    assert "1 finding stops publishing" in page
+    client = browser_for(rae)
+    html = client.post(f"{PLAYBOOK_URL}/preview/", {"content": DELETE_ALL_PLAYBOOK}).content.decode()
+    assert html.strip().startswith('<div id="preview"')
+    assert "Line 8: Step 3 would delete every key." in html
+    assert "Step 3 deletes more:" in html
+    assert "1 finding stops publishing" in html
     assert "Line 1:" in client.post("/playbooks/preview/", {"content": "- a"}).content.decode()
     assert Revision.objects.count() == 1
 
 
 def test_a_new_playbook_is_saved_as_a_draft(mavericks, rae):
-    client = browser(rae)
+    client = browser_for(rae)
     text = re.search(r"<textarea[^>]*>\s*(.*?)</textarea>", client.get("/playbooks/new/").content.decode(), re.S)[1]
     content = text.replace("&quot;", '"')
-    answer = client.post("/playbooks/drafts/", {"content": content})
-    assert answer.headers["Location"] == "/playbooks/my-rollback/draft/"
+    response = client.post("/playbooks/drafts/", {"content": content})
+    assert response.headers["Location"] == "/playbooks/my-rollback/draft/"
     assert client.post("/playbooks/drafts/", {"content": content}).status_code == 409
 
 
-def test_a_draft_is_published_taken_up_again_and_discarded_from_its_page(mavericks, rae):
+def test_revision_page_publishes_restores_and_discards(mavericks, rae):
     RevisionFactory(organisation=mavericks)
-    client = browser(rae)
-    page = client.get(f"{HOME}/revisions/1/")
-    said = {"edits": hidden(page, "edits"), "comment": "Good.", "reason": "The founder joins on Monday."}
-    client.post(f"{HOME}/revisions/1/publication/", said)
+    client = browser_for(rae)
+    page = client.get(f"{PLAYBOOK_URL}/revisions/1/")
+    form_data = {"edits": get_hidden_field(page, "edits"), "comment": "Good.", "reason": "The founder joins on Monday."}
+    client.post(f"{PLAYBOOK_URL}/revisions/1/publication/", form_data)
     assert Playbook.objects.get().published.number == 1
-    RevisionFactory(organisation=mavericks, content=LONGER, published=True)
-    assert "waits longer" in client.get(f"{HOME}/revisions/2/").content.decode()
-    assert client.post(f"{HOME}/revisions/1/restoration/").headers["Location"] == f"{HOME}/draft/"
-    assert Revision.objects.get(number=3).content == SMALLEST
-    client.post(f"{HOME}/revisions/3/disposal/")
+    RevisionFactory(organisation=mavericks, content=LONGER_TIMEOUT_PLAYBOOK, published=True)
+    assert "waits longer" in client.get(f"{PLAYBOOK_URL}/revisions/2/").content.decode()
+    assert client.post(f"{PLAYBOOK_URL}/revisions/1/restoration/").headers["Location"] == f"{PLAYBOOK_URL}/draft/"
+    assert Revision.objects.get(number=3).content == MINIMAL_PLAYBOOK
+    client.post(f"{PLAYBOOK_URL}/revisions/3/disposal/")
     assert Revision.objects.count() == 2
 
 
-def test_what_people_write_is_never_markup(mavericks, rae):
-    content = SMALLEST.replace("Portal release rollback", "<script>alert(1)</script>").replace(
+def test_playbook_text_is_escaped(mavericks, rae):
+    content = MINIMAL_PLAYBOOK.replace("Portal release rollback", "<script>alert(1)</script>").replace(
         "Tell the", "<b>Tell</b>"
     )
-    lifecycle.draft(mavericks, by=rae, content=content)
-    client = browser(rae)
-    for page in (f"{HOME}/", f"{HOME}/draft/", f"{HOME}/revisions/1/", "/playbooks/"):
-        shown = client.get(page).content.decode()
-        assert "<script>alert" not in shown
-        assert "<b>Tell</b>" not in shown
+    lifecycle.create_draft(mavericks, by=rae, content=content)
+    client = browser_for(rae)
+    for url in (f"{PLAYBOOK_URL}/", f"{PLAYBOOK_URL}/draft/", f"{PLAYBOOK_URL}/revisions/1/", "/playbooks/"):
+        html = client.get(url).content.decode()
+        assert "<script>alert" not in html
+        assert "<b>Tell</b>" not in html
 
 
-def test_who_may_not_edit_gets_the_reason_and_others_nothing(mavericks, ivo, sam, mallory):
+def test_pages_enforce_permissions_and_tenant_isolation(mavericks, ivo, sam, mallory):
     RevisionFactory(organisation=mavericks, published=True)
-    assert browser(ivo).get(f"{HOME}/").status_code == 200
-    assert browser(ivo).get(f"{HOME}/draft/").status_code == 403
-    assert browser(ivo).post(f"{HOME}/draft/", {"content": LONGER}).status_code == 403
-    assert browser(ivo).post(f"{HOME}/revisions/1/restoration/").status_code == 403
-    assert browser(sam).get(f"{HOME}/").status_code == 403
-    for page in ("/", "/draft/", "/revisions/1/"):
-        assert browser(mallory).get(HOME + page).status_code == 404
-    assert browser(mallory).post(f"{HOME}/revisions/1/restoration/").status_code == 404
+    assert browser_for(ivo).get(f"{PLAYBOOK_URL}/").status_code == 200
+    assert browser_for(ivo).get(f"{PLAYBOOK_URL}/draft/").status_code == 403
+    assert browser_for(ivo).post(f"{PLAYBOOK_URL}/draft/", {"content": LONGER_TIMEOUT_PLAYBOOK}).status_code == 403
+    assert browser_for(ivo).post(f"{PLAYBOOK_URL}/revisions/1/restoration/").status_code == 403
+    assert browser_for(sam).get(f"{PLAYBOOK_URL}/").status_code == 403
+    for path in ("/", "/draft/", "/revisions/1/"):
+        assert browser_for(mallory).get(PLAYBOOK_URL + path).status_code == 404
+    assert browser_for(mallory).post(f"{PLAYBOOK_URL}/revisions/1/restoration/").status_code == 404
 
 
-def test_the_schema_needs_no_sign_in(client):
+def test_schema_is_public(client):
     assert client.get("/schema/playbook.v1.json").json()["title"] == "Playbook, version 1"

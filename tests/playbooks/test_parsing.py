@@ -1,4 +1,4 @@
-"""Any text gives a playbook or problems with lines, never anything else."""
+"""Parsing any text returns a playbook or raises validation problems with line numbers."""
 
 import json
 
@@ -7,50 +7,59 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from apps.playbooks.definition.guidance import Link
-from apps.playbooks.definition.playbook import DEFAULT_APPROVALS, ActionStep, Approvals, CheckStep, HumanStep, Rung
-from apps.playbooks.definition.vocabulary import Kind, OnFailure, Reach, Wrong
+from apps.playbooks.definition.playbook import (
+    DEFAULT_APPROVALS,
+    ActionStep,
+    Approvals,
+    CheckStep,
+    EscalationLevel,
+    HumanStep,
+)
+from apps.playbooks.definition.vocabulary import OnFailure, PlaybookKind, RollbackScope, Symptom
 from apps.playbooks.file_format.parser import parse, parse_json, parse_json_text
 from apps.playbooks.file_format.writer import content_hash
 from apps.playbooks.yaml_text import reader
-from apps.playbooks.yaml_text.problems import Invalid
-from tests.playbooks.examples import FULLEST, SMALLEST
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 
-HEAD = "version: 1\nslug: a\nname: A\n"
-STEP = "steps:\n  - {name: Look, check: {path: /}}\n"
+HEADER = "version: 1\nslug: a\nname: A\n"
+STEPS = "steps:\n  - {name: Look, check: {path: /}}\n"
 
 
-def problems(text):
-    with pytest.raises(Invalid) as caught:
+def get_problems(text):
+    with pytest.raises(InvalidPlaybookError) as exc_info:
         parse(text)
-    return caught.value.problems
+    return exc_info.value.problems
 
 
-def expect_problems(invalid):
-    assert 1 <= len(invalid.problems) <= 50
-    assert all(problem.message for problem in invalid.problems)
+def assert_valid_problems(error):
+    assert 1 <= len(error.problems) <= 50
+    assert all(problem.message for problem in error.problems)
 
 
-def test_the_published_example_is_read_as_written():
-    playbook = parse(SMALLEST)
+def test_example_playbook_is_parsed():
+    playbook = parse(MINIMAL_PLAYBOOK)
     assert playbook.approvals == Approvals(all_of=("founder", "client-success-lead"), due_minutes=5)
     assert [type(step) for step in playbook.steps] == [ActionStep] * 3 + [CheckStep, ActionStep]
     assert playbook.steps[0].parameters == {"flags": "{release.flags}"}
     assert playbook.steps[3].check.path == "/api/health"
     assert playbook.steps[4].on_failure is OnFailure.CONTINUE
-    assert playbook.roles_used == {"flags", "hosting", "cache", "chat"}
+    assert playbook.required_roles == {"flags", "hosting", "cache", "chat"}
     assert [step.line for step in playbook.steps] == [6, 7, 8, 9, 10]
 
 
-def test_every_field_is_read():
-    playbook = parse(FULLEST)
-    assert playbook.kind is Kind.ROLLBACK
+def test_every_field_is_parsed():
+    playbook = parse(FULL_PLAYBOOK)
+    assert playbook.kind is PlaybookKind.ROLLBACK
     assert playbook.summary == "Two lines,\nand the second one.\n"
     assert playbook.triggers[1].above == 1
     assert playbook.triggers[1].for_minutes == 10
     assert playbook.approvals.needed == 2
-    assert playbook.approvals_for("P0").nobody
-    ladder = (Rung(5, ("on-call-engineer",)), Rung(15, ("cto", "founder")))
-    assert playbook.approvals_for("P1") == Approvals(("cto",), due_minutes=10, expires_minutes=90, ladder=ladder)
+    assert playbook.approvals_for("P0").needs_no_approval
+    escalation_levels = (EscalationLevel(5, ("on-call-engineer",)), EscalationLevel(15, ("cto", "founder")))
+    assert playbook.approvals_for("P1") == Approvals(
+        ("cto",), due_minutes=10, expires_minutes=90, ladder=escalation_levels
+    )
     assert playbook.approvals_for("P0").told_after == ("technical-lead", "cto")
     assert playbook.approvals_for("P3") == playbook.approvals
     assert playbook.inputs[2].default == ("a", "b")
@@ -61,103 +70,109 @@ def test_every_field_is_read():
     assert playbook.checklists[0].items[1].id == "tokens"
     assert playbook.message("Public").subject == "Sorry"
     assert playbook.links[0] == Link("Release checklist 18-01")
-    assert playbook.decisions[0].wrong == (Wrong.OUTAGE, Wrong.SIGN_IN)
+    assert playbook.decisions[0].wrong == (Symptom.OUTAGE, Symptom.SIGN_IN)
     assert playbook.recovery is not None
-    assert playbook.recovery.reach is Reach.DATA
-    assert [str(one) for one in playbook.steps[3].only_if][1] == "not release.reversible_migrations"
+    assert playbook.recovery.reach is RollbackScope.DATA
+    assert [str(condition) for condition in playbook.steps[3].only_if][1] == "not release.reversible_migrations"
     assert (playbook.steps[3].turns_on, playbook.steps[4].turns_off) == ("maintenance", "maintenance")
     assert playbook.verification[0].checks[0].check.path == "/api/health"
-    assert playbook.roles_used == {"cache", "chat", "metrics"}
+    assert playbook.required_roles == {"cache", "chat", "metrics"}
 
 
-def test_without_approvals_a_lead_or_the_commander_must_agree():
-    assert parse(HEAD + STEP).approvals == DEFAULT_APPROVALS
-    assert not DEFAULT_APPROVALS.nobody
+def test_missing_approvals_use_default():
+    assert parse(HEADER + STEPS).approvals == DEFAULT_APPROVALS
+    assert not DEFAULT_APPROVALS.needs_no_approval
 
 
-def test_a_message_never_stops_a_run_unless_the_text_says_so():
-    silent = parse(HEAD + "steps:\n  - {name: Tell, use: chat.post, with: {text: hi}}\n")
-    assert silent.steps[0].on_failure is OnFailure.CONTINUE
+def test_message_step_continues_on_failure_by_default():
+    playbook = parse(HEADER + "steps:\n  - {name: Tell, use: chat.post, with: {text: hi}}\n")
+    assert playbook.steps[0].on_failure is OnFailure.CONTINUE
 
 
-def test_json_means_the_same_as_yaml():
+def test_json_and_yaml_parse_to_same_playbook():
     document = {
         "version": 1,
         "slug": "a",
         "name": "A",
         "steps": [{"name": "Look", "check": {"path": "/"}}],
     }
-    assert parse_json(document) == parse(HEAD + STEP) == parse_json_text(json.dumps(document))
+    assert parse_json(document) == parse(HEADER + STEPS) == parse_json_text(json.dumps(document))
     assert content_hash(parse(json.dumps(document))) == content_hash(parse_json(document))
 
 
 @pytest.mark.parametrize(
-    ("text", "line", "words"),
+    ("text", "line", "expected_message"),
     [
         ("", 1, "empty"),
         ("- a", 1, "mapping"),
-        (HEAD, 1, "needs “steps”"),
-        (HEAD + "steps: []\n", 4, "at least one step"),
-        ("slug: a\nname: A\n" + STEP, 1, "needs “version”"),
-        ("version: 2\nslug: a\nname: A\n" + STEP, 1, "must be 1"),
-        ("version: true\nslug: a\nname: A\n" + STEP, 1, "must be 1"),
-        ("version: 1\nslug: A b\nname: A\n" + STEP, 2, "small letters"),
-        (HEAD + "nmae: x\n" + STEP, 4, "Did you mean “name”?"),
-        (HEAD + "name: B\n" + STEP, 4, "written twice; the first one is on line 3"),
-        (HEAD + "owner: &x a\n" + STEP, 4, "Anchors"),
-        (HEAD + "owner: *x\n" + STEP, 4, "Anchors"),
-        (HEAD + "owner: !!python/object:os.system a\n" + STEP, 4, "Tags"),
-        (HEAD + "owner: ! a\n" + STEP, 4, "Tags"),
-        (HEAD + "target_minutes: .nan\n" + STEP, 4, "not a number"),
-        (HEAD + "target_minutes: -.inf\n" + STEP, 4, "not a number"),
-        (HEAD + "target_minutes: 1e999\n" + STEP, 4, "not a number"),
-        (HEAD + "target_minutes: 9999999999999999\n" + STEP, 4, "too large"),
-        (HEAD + "target_minutes: true\n" + STEP, 4, "whole number"),
-        (HEAD + "target_minutes: 0\n" + STEP, 4, "from 1 to"),
-        (HEAD + 'owner: "a\\u0000b"\n' + STEP, 4, "U+0000"),
-        (HEAD + 'owner: "a\\u202eb"\n' + STEP, 4, "U+202E"),
-        (HEAD + 'owner: "\\U00110000"\n' + STEP, None, "no text may hold"),
-        (HEAD + "owner: \x07\n" + STEP, 4, "no text may hold"),
-        (HEAD + STEP + "---\na: 1\n", 6, "one document"),
-        ("%YAML 1.1\n---\n" + HEAD + STEP, 2, "Directives"),
-        (HEAD + "? [a]\n: b\n" + STEP, 4, "field name"),
-        (HEAD + "owner: a: b\n" + STEP, 4, "not readable as YAML"),
-        (HEAD + "owner: [a]\n" + STEP, 4, "must be a text"),
-        (HEAD + "owner: 2.30\n" + STEP, 4, "in quotes"),
-        (HEAD + "approvals: {all_of: [a], any_of: [b]}\n" + STEP, 4, "not both"),
-        (HEAD + "approvals: {all_of: }\n" + STEP, 4, "really nobody"),
-        (HEAD + "approvals: {any_of: []}\n" + STEP, 4, "at least one role"),
-        (HEAD + "approvals: {any_of: [a], needed: 2}\n" + STEP, 4, "only 1 roles"),
-        (HEAD + "approvals: {all_of: [a], needed: 1}\n" + STEP, 4, "belongs to"),
-        (HEAD + "inputs: {a: {kind: choice}}\n" + STEP, 4, "choices"),
-        (HEAD + "inputs: {A: {}}\n" + STEP, 4, "small letters"),
-        (HEAD + "triggers: [{above: 3}]\n" + STEP, 4, "needs “text” or “signal”"),
-        (HEAD + "triggers: [{signal: a, use: errors}]\n" + STEP, 4, "<connection role>.<check>"),
-        (HEAD + "links: [{title: a, url: 'javascript:alert(1)'}]\n" + STEP, 4, "https://"),
-        (HEAD + "links: [{title: a, url: 'https://a/', playbook: b}]\n" + STEP, 4, "not to both"),
-        (HEAD + "contacts: [{name: a, email: nobody}]\n" + STEP, 4, "one address"),
-        (HEAD + "language: English please\n" + STEP, 4, "like en"),
-        (HEAD + "recovery: {reach: planet}\n" + STEP, 4, "must be one of"),
-        (HEAD + "decisions: [{issue: a, wrong: [{a: b}]}]\n" + STEP, 4, "may hold"),
-        (HEAD + "decisions: [{issue: a, severity: P9}]\n" + STEP, 4, "P0, P1, P2, P3"),
-        (HEAD + "decisions: [{issue: a, above_percent: 50, up_to_percent: 10}]\n" + STEP, 4, "less than"),
-        (HEAD + "decisions: [{issue: a, above_percent: 101}]\n" + STEP, 4, "from 0 to 100"),
-        (HEAD + "approvals: {any_of: [a], ladder: [{minutes: 5}]}\n" + STEP, 4, "“minutes” and “roles”"),
-        (HEAD + "verification: [{title: a, items: [b]}]\n" + STEP, 4, "needs “until_minutes”"),
-        (HEAD + "verification: [{title: a, from_minutes: 5, until_minutes: 5, items: [b]}]\n" + STEP, 4, "ends after"),
-        (HEAD + "verification: [{title: a, until_minutes: 5}]\n" + STEP, 4, "needs “checks”"),
-        (HEAD + "verification: [{title: a, until_minutes: 5, checks: [{name: b, human: c}]}]\n" + STEP, 4, "looks"),
-        (HEAD + "checklists: [{title: t, items: [{id: x, text: a}, {id: x, text: b}]}]\n" + STEP, 4, "“x”"),
-        (HEAD + "messages: [{name: a, text: a}, {name: a, text: a}]\n" + STEP, 4, "already a message"),
+        (HEADER, 1, "needs “steps”"),
+        (HEADER + "steps: []\n", 4, "at least one step"),
+        ("slug: a\nname: A\n" + STEPS, 1, "needs “version”"),
+        ("version: 2\nslug: a\nname: A\n" + STEPS, 1, "must be 1"),
+        ("version: true\nslug: a\nname: A\n" + STEPS, 1, "must be 1"),
+        ("version: 1\nslug: A b\nname: A\n" + STEPS, 2, "small letters"),
+        (HEADER + "nmae: x\n" + STEPS, 4, "Did you mean “name”?"),
+        (HEADER + "name: B\n" + STEPS, 4, "written twice; the first one is on line 3"),
+        (HEADER + "owner: &x a\n" + STEPS, 4, "Anchors"),
+        (HEADER + "owner: *x\n" + STEPS, 4, "Anchors"),
+        (HEADER + "owner: !!python/object:os.system a\n" + STEPS, 4, "Tags"),
+        (HEADER + "owner: ! a\n" + STEPS, 4, "Tags"),
+        (HEADER + "target_minutes: .nan\n" + STEPS, 4, "not a number"),
+        (HEADER + "target_minutes: -.inf\n" + STEPS, 4, "not a number"),
+        (HEADER + "target_minutes: 1e999\n" + STEPS, 4, "not a number"),
+        (HEADER + "target_minutes: 9999999999999999\n" + STEPS, 4, "too large"),
+        (HEADER + "target_minutes: true\n" + STEPS, 4, "whole number"),
+        (HEADER + "target_minutes: 0\n" + STEPS, 4, "from 1 to"),
+        (HEADER + 'owner: "a\\u0000b"\n' + STEPS, 4, "U+0000"),
+        (HEADER + 'owner: "a\\u202eb"\n' + STEPS, 4, "U+202E"),
+        (HEADER + 'owner: "\\U00110000"\n' + STEPS, None, "no text may hold"),
+        (HEADER + "owner: \x07\n" + STEPS, 4, "no text may hold"),
+        (HEADER + STEPS + "---\na: 1\n", 6, "one document"),
+        ("%YAML 1.1\n---\n" + HEADER + STEPS, 2, "Directives"),
+        (HEADER + "? [a]\n: b\n" + STEPS, 4, "field name"),
+        (HEADER + "owner: a: b\n" + STEPS, 4, "not readable as YAML"),
+        (HEADER + "owner: [a]\n" + STEPS, 4, "must be a text"),
+        (HEADER + "owner: 2.30\n" + STEPS, 4, "in quotes"),
+        (HEADER + "approvals: {all_of: [a], any_of: [b]}\n" + STEPS, 4, "not both"),
+        (HEADER + "approvals: {all_of: }\n" + STEPS, 4, "really nobody"),
+        (HEADER + "approvals: {any_of: []}\n" + STEPS, 4, "at least one role"),
+        (HEADER + "approvals: {any_of: [a], needed: 2}\n" + STEPS, 4, "only 1 roles"),
+        (HEADER + "approvals: {all_of: [a], needed: 1}\n" + STEPS, 4, "belongs to"),
+        (HEADER + "inputs: {a: {kind: choice}}\n" + STEPS, 4, "choices"),
+        (HEADER + "inputs: {A: {}}\n" + STEPS, 4, "small letters"),
+        (HEADER + "triggers: [{above: 3}]\n" + STEPS, 4, "needs “text” or “signal”"),
+        (HEADER + "triggers: [{signal: a, use: errors}]\n" + STEPS, 4, "<connection role>.<check>"),
+        (HEADER + "links: [{title: a, url: 'javascript:alert(1)'}]\n" + STEPS, 4, "https://"),
+        (HEADER + "links: [{title: a, url: 'https://a/', playbook: b}]\n" + STEPS, 4, "not to both"),
+        (HEADER + "contacts: [{name: a, email: nobody}]\n" + STEPS, 4, "one address"),
+        (HEADER + "language: English please\n" + STEPS, 4, "like en"),
+        (HEADER + "recovery: {reach: planet}\n" + STEPS, 4, "must be one of"),
+        (HEADER + "decisions: [{issue: a, wrong: [{a: b}]}]\n" + STEPS, 4, "may hold"),
+        (HEADER + "decisions: [{issue: a, severity: P9}]\n" + STEPS, 4, "P0, P1, P2, P3"),
+        (HEADER + "decisions: [{issue: a, above_percent: 50, up_to_percent: 10}]\n" + STEPS, 4, "less than"),
+        (HEADER + "decisions: [{issue: a, above_percent: 101}]\n" + STEPS, 4, "from 0 to 100"),
+        (HEADER + "approvals: {any_of: [a], ladder: [{minutes: 5}]}\n" + STEPS, 4, "“minutes” and “roles”"),
+        (HEADER + "verification: [{title: a, items: [b]}]\n" + STEPS, 4, "needs “until_minutes”"),
+        (
+            HEADER + "verification: [{title: a, from_minutes: 5, until_minutes: 5, items: [b]}]\n" + STEPS,
+            4,
+            "ends after",
+        ),
+        (HEADER + "verification: [{title: a, until_minutes: 5}]\n" + STEPS, 4, "needs “checks”"),
+        (HEADER + "verification: [{title: a, until_minutes: 5, checks: [{name: b, human: c}]}]\n" + STEPS, 4, "looks"),
+        (HEADER + "checklists: [{title: t, items: [{id: x, text: a}, {id: x, text: b}]}]\n" + STEPS, 4, "“x”"),
+        (HEADER + "messages: [{name: a, text: a}, {name: a, text: a}]\n" + STEPS, 4, "already a message"),
     ],
-)  # fmt: skip
-def test_a_mistake_is_named_with_its_line(text, line, words):
-    found = problems(text)
-    assert any(words in problem.message and problem.line == line for problem in found), [str(p) for p in found]
+)
+def test_error_is_reported_with_its_line(text, line, expected_message):
+    parse_problems = get_problems(text)
+    assert any(expected_message in problem.message and problem.line == line for problem in parse_problems), [
+        str(p) for p in parse_problems
+    ]
 
 
 @pytest.mark.parametrize(
-    ("step", "words"),
+    ("step", "expected_message"),
     [
         ("{name: a}", "exactly one of"),
         ("{name: a, use: hosting.rollback, human: b}", "exactly one of"),
@@ -203,20 +218,24 @@ def test_a_mistake_is_named_with_its_line(text, line, words):
         ("42", "mapping"),
     ],
 )
-def test_a_mistake_in_a_step_is_named(step, words):
-    found = problems(f"{HEAD}steps:\n  - {step}\n")
-    assert any(words in problem.message and problem.line == 5 for problem in found), [str(p) for p in found]
+def test_step_error_is_reported_with_its_line(step, expected_message):
+    parse_problems = get_problems(f"{HEADER}steps:\n  - {step}\n")
+    assert any(expected_message in problem.message and problem.line == 5 for problem in parse_problems), [
+        str(p) for p in parse_problems
+    ]
 
 
-def test_limits_hold():
-    assert "256 KB" in problems(HEAD + "#" * 300_000)[0].message
-    assert "deeper" in problems("a: " + "[" * 2_000)[0].message
-    assert "deeper" in problems("".join(f"{'  ' * depth}a:\n" for depth in range(40)) + "  " * 40 + "a: 1")[0].message
-    many = HEAD + "steps:\n" + "  - {name: a, check: {path: /}}\n" * 201
-    assert "200 are allowed" in problems(many)[0].message
-    assert parse(HEAD + "steps:\n" + "  - {name: a, check: {path: /}}\n" * 200)
-    assert "characters" in problems(HEAD + f"owner: {'a' * 121}\n" + STEP)[0].message
-    assert len(problems(HEAD + "steps: [" + "{}, " * 199 + "]")) == 50
+def test_size_and_depth_limits_are_enforced():
+    assert "256 KB" in get_problems(HEADER + "#" * 300_000)[0].message
+    assert "deeper" in get_problems("a: " + "[" * 2_000)[0].message
+    assert (
+        "deeper" in get_problems("".join(f"{'  ' * depth}a:\n" for depth in range(40)) + "  " * 40 + "a: 1")[0].message
+    )
+    too_many_steps = HEADER + "steps:\n" + "  - {name: a, check: {path: /}}\n" * 201
+    assert "200 are allowed" in get_problems(too_many_steps)[0].message
+    assert parse(HEADER + "steps:\n" + "  - {name: a, check: {path: /}}\n" * 200)
+    assert "characters" in get_problems(HEADER + f"owner: {'a' * 121}\n" + STEPS)[0].message
+    assert len(get_problems(HEADER + "steps: [" + "{}, " * 199 + "]")) == 50
 
 
 @pytest.mark.parametrize(
@@ -234,23 +253,23 @@ def test_limits_hold():
         {"a": 10**400},
     ],
 )
-def test_unfit_json_is_refused_without_lines(document):
-    with pytest.raises(Invalid) as caught:
+def test_invalid_json_document_is_rejected_without_line_numbers(document):
+    with pytest.raises(InvalidPlaybookError) as exc_info:
         parse_json(document)
-    assert all(problem.line is None for problem in caught.value.problems)
+    assert all(problem.line is None for problem in exc_info.value.problems)
 
 
-def test_endless_and_broken_json_is_refused():
-    endless: list = []
-    endless.append(endless)
-    with pytest.raises(Invalid):
-        parse_json(endless)
+def test_circular_and_malformed_json_is_rejected():
+    circular: list = []
+    circular.append(circular)
+    with pytest.raises(InvalidPlaybookError):
+        parse_json(circular)
     for text in ("[" * 100_000, b"\xff", '{"a": 1, "a": 2}', "1" * 10_000, "{"):
-        with pytest.raises(Invalid):
+        with pytest.raises(InvalidPlaybookError):
             parse_json_text(text)
 
 
-WORDS = st.sampled_from(
+YAML_FRAGMENTS = st.sampled_from(
     [*"[]{}:,-?|>&*!%@`#'\"\n \t", "a: ", "- ", "\n  ", "version: 1\n", "steps:", "name", "use: ", "check: ",
      "<<: ", "\\u", "{inputs.a}", "approvals: ", "all_of: ", "1e9", ".nan", "null", "---\n", "...\n", "\x00",
      "\x85", "\u2028", "\ud800", "😀"]
@@ -258,50 +277,56 @@ WORDS = st.sampled_from(
 
 
 @settings(max_examples=300, deadline=None)
-@given(st.one_of(st.text(), st.lists(WORDS).map("".join), st.integers(0, len(FULLEST)).map(lambda at: FULLEST[:at])))
+@given(
+    st.one_of(
+        st.text(),
+        st.lists(YAML_FRAGMENTS).map("".join),
+        st.integers(0, len(FULL_PLAYBOOK)).map(lambda offset: FULL_PLAYBOOK[:offset]),
+    )
+)
 @example("? ")
 @example("{,}")
 @example('"\\x')
-def test_no_text_raises_anything_but_problems(text):
+def test_arbitrary_text_raises_only_validation_errors(text):
     try:
         parse(text)
-    except Invalid as invalid:
-        expect_problems(invalid)
+    except InvalidPlaybookError as error:
+        assert_valid_problems(error)
 
 
 @settings(max_examples=200, deadline=None)
-@given(st.integers(0, len(FULLEST) - 1), WORDS, st.integers(0, 12))
-def test_no_damaged_playbook_raises_anything_but_problems(at, word, cut):
+@given(st.integers(0, len(FULL_PLAYBOOK) - 1), YAML_FRAGMENTS, st.integers(0, 12))
+def test_mutated_playbook_raises_only_validation_errors(offset, fragment, cut_length):
     try:
-        parse(FULLEST[:at] + word + FULLEST[at + cut :])
-    except Invalid as invalid:
-        expect_problems(invalid)
+        parse(FULL_PLAYBOOK[:offset] + fragment + FULL_PLAYBOOK[offset + cut_length :])
+    except InvalidPlaybookError as error:
+        assert_valid_problems(error)
 
 
 @settings(max_examples=60, deadline=None)
-@given(st.integers(0, len(FULLEST) - 1), WORDS, st.integers(0, 12))
+@given(st.integers(0, len(FULL_PLAYBOOK) - 1), YAML_FRAGMENTS, st.integers(0, 12))
 @example(0, "\n>-\n...\n", 0)
-@example(FULLEST.index("summary: ") + 9, ">-\n  first\u2028  second\n\n  third\n#", 0)
-def test_the_quick_reader_reads_what_the_slow_one_reads(at, word, cut):
-    text = FULLEST[:at] + word + FULLEST[at + cut :]
+@example(FULL_PLAYBOOK.index("summary: ") + 9, ">-\n  first\u2028  second\n\n  third\n#", 0)
+def test_fast_reader_matches_slow_reader(offset, fragment, cut_length):
+    text = FULL_PLAYBOOK[:offset] + fragment + FULL_PLAYBOOK[offset + cut_length :]
     try:
-        slowly = reader.read_slowly(text)
-    except Invalid:
-        return  # the quick one may be more patient
-    assert [*places(reader.read(text))] == [*places(slowly)]
+        slow_result = reader.parse_pure_python(text)
+    except InvalidPlaybookError:
+        return  # the fast reader may be more lenient
+    assert [*iter_positions(reader.parse_yaml(text))] == [*iter_positions(slow_result)]
 
 
-def places(node):
-    """Yield every value with its place; where nothing stands, either reader has a place of its own."""
+def iter_positions(node):
+    """Yield every value with its position, except for nulls, which the two readers position differently."""
     yield node.path, node.key_line, *(() if node.value is None else (node.line, node.column))
     if isinstance(node.value, dict | list):
         for child in node.value.values() if isinstance(node.value, dict) else node.value:
-            yield from places(child)
+            yield from iter_positions(child)
     else:
         yield node.value
 
 
-JSON = st.recursive(
+JSON_VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(),
     lambda inner: (
         st.lists(inner) | st.dictionaries(st.sampled_from(["steps", "approvals", "all_of", "check", "a"]), inner)
@@ -310,13 +335,13 @@ JSON = st.recursive(
 
 
 @settings(max_examples=200, deadline=None)
-@given(JSON)
-def test_no_document_raises_anything_but_problems(document):
+@given(JSON_VALUES)
+def test_arbitrary_json_raises_only_validation_errors(document):
     for candidate in (
         document,
         {"version": 1, "slug": "a", "name": "A", "steps": document, "approvals": document},
     ):
         try:
             parse_json(candidate)
-        except Invalid as invalid:
-            expect_problems(invalid)
+        except InvalidPlaybookError as error:
+            assert_valid_problems(error)

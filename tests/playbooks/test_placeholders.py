@@ -6,7 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apps.playbooks.definition.placeholders import KNOWN, Unfilled, names_in, substitute, why_unknown
+from apps.playbooks.definition.placeholders import (
+    PLACEHOLDER_TYPES,
+    MissingPlaceholderError,
+    get_name_error,
+    iter_names,
+    substitute,
+)
 
 VALUES = {
     "release.version": "v2.31.0",
@@ -16,7 +22,7 @@ VALUES = {
 }
 
 
-def test_a_lone_placeholder_keeps_its_type_and_lists_are_joined_in_texts():
+def test_lone_placeholder_keeps_type_and_embedded_list_is_joined():
     assert substitute("{release.flags}", VALUES) == ["a", "b"]
     assert substitute("Flags: {release.flags}.", VALUES) == "Flags: a, b."
     assert substitute({"flags": ["{release.flags}", "c"], "n": 3}, VALUES) == {
@@ -25,21 +31,21 @@ def test_a_lone_placeholder_keeps_its_type_and_lists_are_joined_in_texts():
     }
 
 
-def test_doubled_braces_stand_for_themselves_and_other_braces_too():
+def test_doubled_braces_escape_and_other_braces_are_literal():
     assert substitute("{{release.version}} {release.version}", VALUES) == "{release.version} v2.31.0"
     for text in ('{"a":{"b":1}}', "{}", "{{", "}}", "{a: 1}", "${", "%(x)s", "{% if %}"):
         assert substitute(text, VALUES) == text
-        assert list(names_in(text)) == []
+        assert list(iter_names(text)) == []
 
 
-def test_what_is_filled_in_is_not_read_again():
+def test_substitution_is_not_recursive():
     assert substitute("{incident.title}", {"incident.title": "{release.version}"}) == "{release.version}"
 
 
-def test_a_missing_value_is_named():
-    with pytest.raises(Unfilled, match=r"no value for \{previous.version\} here"):
+def test_missing_value_error_names_placeholder():
+    with pytest.raises(MissingPlaceholderError, match=r"no value for \{previous.version\} here"):
         substitute("{previous.version} {release.version}", VALUES)
-    with pytest.raises(Unfilled):
+    with pytest.raises(MissingPlaceholderError):
         substitute("{release.version}", {"release.version": None})
 
 
@@ -47,25 +53,25 @@ def test_a_missing_value_is_named():
     "name", ["x.__class__", "0.__class__", "release", "release.version.x", "inputs.b", "__import__"]
 )
 def test_unknown_names_are_refused(name):
-    assert why_unknown(name, {"a"})
+    assert get_name_error(name, {"a"})
 
 
 def test_known_names_are_accepted():
-    assert not any(why_unknown(name, ()) for name in KNOWN)
-    assert not why_unknown("inputs.a", {"a"})
+    assert not any(get_name_error(name, ()) for name in PLACEHOLDER_TYPES)
+    assert not get_name_error("inputs.a", {"a"})
 
 
 @given(st.text(alphabet="{}ab. _"))
-def test_any_text_without_known_names_is_filled_or_refused(text):
+def test_arbitrary_text_is_substituted_or_reports_missing_names(text):
     try:
         assert isinstance(substitute(text, VALUES), str)
-    except Unfilled as unfilled:
-        names = unfilled.names
+    except MissingPlaceholderError as error:
+        names = error.names
         assert len(names) > 0
 
 
-def test_filling_takes_time_in_proportion_to_the_length():
-    began = time.perf_counter()
-    for awkward in ("{" * 200_000, "{ " * 100_000, "{a" * 100_000, "{{a}" * 50_000):
-        list(names_in(awkward))
-    assert time.perf_counter() - began < 5
+def test_placeholder_scan_is_fast_on_pathological_input():
+    start = time.perf_counter()
+    for text in ("{" * 200_000, "{ " * 100_000, "{a" * 100_000, "{{a}" * 50_000):
+        list(iter_names(text))
+    assert time.perf_counter() - start < 5

@@ -1,4 +1,4 @@
-"""A plain field of a playbook is declared once; files, schema, differences and the editor follow."""
+"""A simple playbook field is declared once; parsing, schema, diffs and the editor pick it up."""
 
 from __future__ import annotations
 
@@ -10,25 +10,31 @@ import jsonschema
 import pytest
 
 from apps.playbooks.definition import playbook
-from apps.playbooks.definition.plain_field import choice, line, texts, whole, yes_no
-from apps.playbooks.definition.vocabulary import Level
+from apps.playbooks.definition.plain_field import (
+    boolean_field,
+    choice_field,
+    integer_field,
+    line_field,
+    text_list_field,
+)
+from apps.playbooks.definition.vocabulary import TriggerLevel
 from apps.playbooks.editor import sections
-from apps.playbooks.editor.form_fields import Offered
-from apps.playbooks.editor.form_shapes import shapes
-from apps.playbooks.editor.section_form import PartForm
-from apps.playbooks.file_format.difference import difference
+from apps.playbooks.editor.field_specs import get_playbook_specs
+from apps.playbooks.editor.form_fields import AvailableChoices
+from apps.playbooks.editor.section_form import SectionForm
+from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.schema import json_schema
-from apps.playbooks.file_format.writer import document, to_yaml
-from apps.playbooks.shipped import shipped
-from apps.playbooks.yaml_text.problems import Invalid
-from apps.playbooks.yaml_text.reader import read
-from tests.conventions.sources import document as page_of
-from tests.conventions.sources import quoted
-from tests.playbooks.examples import SMALLEST
+from apps.playbooks.file_format.writer import to_document, to_yaml
+from apps.playbooks.shipped import load_built_in
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.playbooks.yaml_text.reader import parse_yaml
+from tests.conventions.sources import find_code_spans
+from tests.conventions.sources import read_document as read_doc
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 
-SAID = "motto: Calm is contagious\nproverbs: [One step at a time]\nringers: 3\nsung: true\nloudness: critical\n"
-SAYS = {
+EXTRA_YAML = "motto: Calm is contagious\nproverbs: [One step at a time]\nringers: 3\nsung: true\nloudness: critical\n"
+EXTRA_VALUES = {
     "motto": "Calm is contagious",
     "proverbs": ["One step at a time"],
     "ringers": 3,
@@ -38,42 +44,52 @@ SAYS = {
 
 
 @pytest.fixture
-def _made_up(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Declare five more fields, one of each kind, in the one place."""
-    more = [
-        ("motto", str, line("What people say then", "Shown nowhere else.", page="about")),
-        ("proverbs", tuple, texts("Wise words", page="use")),
-        ("ringers", int, whole("How many ring the bell", most=12, page="cost", changed="The ringers of the bell")),
-        ("sung", bool, yes_no("It is sung", page="messages")),
-        ("loudness", Level, choice(Level.WARNING, "How loud", page="afterwards")),
+def _extra_fields(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Add five fields to the playbook definition, one of each kind."""
+    field_specs = [
+        ("motto", str, line_field("What people say then", "Shown nowhere else.", page="about")),
+        ("proverbs", tuple, text_list_field("Wise words", page="use")),
+        (
+            "ringers",
+            int,
+            integer_field("How many ring the bell", maximum=12, page="cost", changed="The ringers of the bell"),
+        ),
+        ("sung", bool, boolean_field("It is sung", page="messages")),
+        ("loudness", TriggerLevel, choice_field(TriggerLevel.WARNING, "How loud", page="afterwards")),
     ]
-    monkeypatch.setattr(playbook, "Definition", make_dataclass("More", more, bases=(playbook.Definition,), frozen=True))
-    shapes.cache_clear()
+    monkeypatch.setattr(
+        playbook, "Definition", make_dataclass("More", field_specs, bases=(playbook.Definition,), frozen=True)
+    )
+    get_playbook_specs.cache_clear()
     yield
-    shapes.cache_clear()
+    get_playbook_specs.cache_clear()
 
 
-@pytest.mark.usefixtures("_made_up")
-def test_a_new_field_is_read_written_and_in_the_schema() -> None:
-    text = SMALLEST + SAID
+@pytest.mark.usefixtures("_extra_fields")
+def test_new_field_round_trips_and_is_in_schema() -> None:
+    text = MINIMAL_PLAYBOOK + EXTRA_YAML
     definition: Any = parse(text)
-    assert (definition.motto, definition.ringers, definition.loudness) == ("Calm is contagious", 3, Level.CRITICAL)
-    assert document(definition).items() >= SAYS.items()
+    assert (definition.motto, definition.ringers, definition.loudness) == (
+        "Calm is contagious",
+        3,
+        TriggerLevel.CRITICAL,
+    )
+    assert to_document(definition).items() >= EXTRA_VALUES.items()
     assert parse(to_yaml(definition)) == definition
-    jsonschema.Draft202012Validator(json_schema()).validate(read(text).plain())
-    with pytest.raises(Invalid, match="“ringers” must be a whole number from 1 to 12"):
-        parse(SMALLEST + "ringers: 13\n")
+    jsonschema.Draft202012Validator(json_schema()).validate(parse_yaml(text).to_python())
+    with pytest.raises(InvalidPlaybookError, match="“ringers” must be a whole number from 1 to 12"):
+        parse(MINIMAL_PLAYBOOK + "ringers: 13\n")
 
 
-@pytest.mark.usefixtures("_made_up")
-def test_a_new_field_is_in_the_difference() -> None:
-    found = difference(parse(SMALLEST), parse(SMALLEST + SAID)).sentences
-    assert "The motto: it was nothing, now Calm is contagious." in found
-    assert "Proverbs: added One step at a time." in found
-    assert "The ringers of the bell: it was nothing, now 3." in found
+@pytest.mark.usefixtures("_extra_fields")
+def test_new_field_appears_in_diff() -> None:
+    sentences = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(MINIMAL_PLAYBOOK + EXTRA_YAML)).sentences
+    assert "The motto: it was nothing, now Calm is contagious." in sentences
+    assert "Proverbs: added One step at a time." in sentences
+    assert "The ringers of the bell: it was nothing, now 3." in sentences
 
 
-@pytest.mark.usefixtures("_made_up")
+@pytest.mark.usefixtures("_extra_fields")
 @pytest.mark.parametrize(
     ("page", "name", "label"),
     [
@@ -85,16 +101,20 @@ def test_a_new_field_is_in_the_difference() -> None:
     ],
 )
 def test_a_new_field_is_in_the_editor(page: str, name: str, label: str) -> None:
-    part = sections.BY_SLUG[page]
-    form = PartForm(part.shapes, sections.said_in(part, SMALLEST + SAID), Offered())
+    section = sections.SECTIONS_BY_SLUG[page]
+    form = SectionForm(section.specs, sections.read_values(section, MINIMAL_PLAYBOOK + EXTRA_YAML), AvailableChoices())
     assert form.fields[name].label == label
     assert form[name].value()
 
 
-def test_every_shipped_playbook_is_the_same_after_writing_and_reading() -> None:
-    assert [one.definition.slug for one in shipped() if parse(to_yaml(one.definition)) != one.definition] == []
+def test_shipped_playbooks_round_trip() -> None:
+    assert [
+        playbook.definition.slug
+        for playbook in load_built_in()
+        if parse(to_yaml(playbook.definition)) != playbook.definition
+    ] == []
 
 
-def test_the_guide_names_every_field() -> None:
-    told = {name.partition(":")[0] for name in quoted(page_of("write-a-playbook.md"))}
-    assert json_schema()["properties"].keys() - told == set(), "Say in docs/write-a-playbook.md what it means."
+def test_guide_documents_every_field() -> None:
+    documented = {name.partition(":")[0] for name in find_code_spans(read_doc("write-a-playbook.md"))}
+    assert json_schema()["properties"].keys() - documented == set(), "Say in docs/write-a-playbook.md what it means."

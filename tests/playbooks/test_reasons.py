@@ -1,4 +1,4 @@
-"""Whoever publishes with warnings says why they may stand, once for each thing."""
+"""Publishing with lint warnings requires a justification, once per warning."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from django.test import Client
 from apps.accounts.models import Organisation, Person
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
-from apps.playbooks.publication import Reasons, ReasonsMissing
-from tests.playbooks.conftest import browser, program
+from apps.playbooks.publication import Justifications, JustificationsMissingError
+from tests.playbooks.conftest import api_client_for, browser_for
 
-HOME = "/playbooks/shop/revisions"
-API = "/api/v1/playbooks"
-SHOP = """\
+REVISIONS_URL = "/playbooks/shop/revisions"
+API_URL = "/api/v1/playbooks"
+SHOP_PLAYBOOK = """\
 version: 1
 slug: shop
 name: Shop
@@ -24,94 +24,106 @@ messages: [{name: Late, text: "We write again at <time>."}]
 steps:
   - {name: It answers, check: {path: /}}
 """
-LATER = SHOP.replace("steps:", "summary: For the shop.\nsteps:")
+REVISED_PLAYBOOK = SHOP_PLAYBOOK.replace("steps:", "summary: For the shop.\nsteps:")
 
 
-def draft(organisation: Organisation, by: Person, content: str = SHOP) -> Revision:
-    return lifecycle.draft(organisation, by=by, content=content)
+def create_draft(organisation: Organisation, by: Person, content: str = SHOP_PLAYBOOK) -> Revision:
+    return lifecycle.create_draft(organisation, by=by, content=content)
 
 
-def reasons_of(revision: Revision) -> list[tuple[str, str, str]]:
+def get_reasons(revision: Revision) -> list[tuple[str, str, str]]:
     revision.refresh_from_db()
-    return [(one["code"], one["reason"], one["by"]) for one in revision.reasons]
+    return [(entry["code"], entry["reason"], entry["by"]) for entry in revision.reasons]
 
 
-def test_the_comment_is_the_reason_where_no_other_is_given(mavericks: Organisation, rae: Person) -> None:
-    revision = draft(mavericks, rae)
+def test_comment_is_default_reason(mavericks: Organisation, rae: Person) -> None:
+    revision = create_draft(mavericks, rae)
     lifecycle.publish(revision, by=rae, comment="A first one.")
-    assert reasons_of(revision) == [
+    assert get_reasons(revision) == [
         ("nobody_agrees", "A first one.", "Rae"),
         ("looks_unresolved", "A first one.", "Rae"),
     ]
 
 
-def test_a_warning_that_comes_back_keeps_its_reason_until_it_is_another(mavericks: Organisation, rae: Person) -> None:
-    said = Reasons({"nobody_agrees": "It only looks."}, "A template.")
-    lifecycle.publish(draft(mavericks, rae), by=rae, comment="One.", said=said)
-    again = draft(mavericks, rae, LATER)
-    lifecycle.publish(again, by=rae, comment="Two.", said=Reasons())
-    assert [reason for _, reason, _ in reasons_of(again)] == ["It only looks.", "A template."]
-    other = draft(mavericks, rae, LATER.replace("<time>", "<noon or so>"))
-    with pytest.raises(ReasonsMissing) as refused:
-        lifecycle.publish(other, by=rae, comment="Three.", said=Reasons())
-    assert [one["code"] for one in refused.value.extra["findings"]] == ["looks_unresolved"]
-    other.refresh_from_db()
-    assert other.state == "draft"
+def test_reason_carries_over_until_warning_changes(mavericks: Organisation, rae: Person) -> None:
+    initial_reasons = Justifications({"nobody_agrees": "It only looks."}, "A template.")
+    lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.", said=initial_reasons)
+    second_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK)
+    lifecycle.publish(second_draft, by=rae, comment="Two.", said=Justifications())
+    assert [reason for _, reason, _ in get_reasons(second_draft)] == ["It only looks.", "A template."]
+    third_draft = create_draft(mavericks, rae, REVISED_PLAYBOOK.replace("<time>", "<noon or so>"))
+    with pytest.raises(JustificationsMissingError) as exc_info:
+        lifecycle.publish(third_draft, by=rae, comment="Three.", said=Justifications())
+    assert [finding["code"] for finding in exc_info.value.extra["findings"]] == ["looks_unresolved"]
+    third_draft.refresh_from_db()
+    assert third_draft.state == "draft"
 
 
-def test_programs_are_told_which_reason_is_missing(mavericks: Organisation, rae: Person) -> None:
-    draft(mavericks, rae)
-    client = program(rae)
-    address = f"{API}/shop/revisions/1/publication"
-    refused = client.post(address, {"reasons": {"nobody_agrees": "It only looks."}}, "application/json")
-    assert (refused.status_code, refused.json()["code"]) == (422, "reasons_missing")
-    missing = refused.json()["findings"]
-    assert [(one["code"], one["line"]) for one in missing] == [("looks_unresolved", 5)]
+def test_api_lists_warnings_that_lack_a_reason(mavericks: Organisation, rae: Person) -> None:
+    create_draft(mavericks, rae)
+    client = api_client_for(rae)
+    url = f"{API_URL}/shop/revisions/1/publication"
+    rejection = client.post(url, {"reasons": {"nobody_agrees": "It only looks."}}, "application/json")
+    assert (rejection.status_code, rejection.json()["code"]) == (422, "reasons_missing")
+    missing = rejection.json()["findings"]
+    assert [(finding["code"], finding["line"]) for finding in missing] == [("looks_unresolved", 5)]
     reasons = {"nobody_agrees": "It only looks.", missing[0]["key"]: "People fill it in."}
-    published = client.post(address, {"reasons": reasons}, "application/json")
-    assert published.status_code == 201, published.content
-    assert {one["reason"] for one in published.json()["reasons"]} == {"It only looks.", "People fill it in."}
+    response = client.post(url, {"reasons": reasons}, "application/json")
+    assert response.status_code == 201, response.content
+    assert {finding["reason"] for finding in response.json()["reasons"]} == {"It only looks.", "People fill it in."}
 
 
-def test_the_page_asks_for_reasons_keeps_what_was_typed_and_shows_them(mavericks: Organisation, rae: Person) -> None:
-    draft(mavericks, rae)
-    client = browser(rae)
-    refused = client.post(f"{HOME}/1/publication/", {"comment": "First."})
-    assert refused.status_code == 422
-    page = refused.content.decode()
-    assert "Say why this may stand: Nobody has to approve before this starts. (1 more)" in page
-    assert ">\nFirst.</textarea>" in page
-    client.post(f"{HOME}/1/publication/", {"comment": "First.", "reason": "It only looks."})
-    page = client.get(f"{HOME}/1/").content.decode()
-    assert "Published nevertheless" in page
-    assert page.count("“It only looks.”") == 2
+def test_page_requires_reasons_preserves_input_and_displays_them(mavericks: Organisation, rae: Person) -> None:
+    create_draft(mavericks, rae)
+    client = browser_for(rae)
+    rejection = client.post(f"{REVISIONS_URL}/1/publication/", {"comment": "First."})
+    assert rejection.status_code == 422
+    html = rejection.content.decode()
+    assert "Say why this may stand: Nobody has to approve before this starts. (1 more)" in html
+    assert ">\nFirst.</textarea>" in html
+    client.post(f"{REVISIONS_URL}/1/publication/", {"comment": "First.", "reason": "It only looks."})
+    html = client.get(f"{REVISIONS_URL}/1/").content.decode()
+    assert "Published nevertheless" in html
+    assert html.count("“It only looks.”") == 2
 
 
-def test_the_editor_saves_the_text_and_leads_to_the_reasons(mavericks: Organisation, rae: Person) -> None:
-    lifecycle.publish(draft(mavericks, rae), by=rae, comment="One.")
-    client = browser(rae)
-    text = {"content": SHOP.replace("<time>", "<noon>"), "deed": "publish", "comment": "Noon it is.", "number": "1"}
-    led = client.post("/playbooks/shop/draft/", text, follow=True)
-    assert led.redirect_chain[0][0].startswith(f"{HOME}/2/?comment=Noon+it+is.")
-    assert "Noon it is.</textarea>" in led.content.decode()
-    assert _publish(client, led.content.decode(), "noon is a placeholder") == "published"
+def test_editor_saves_draft_and_redirects_to_reasons_form(mavericks: Organisation, rae: Person) -> None:
+    lifecycle.publish(create_draft(mavericks, rae), by=rae, comment="One.")
+    client = browser_for(rae)
+    form_data = {
+        "content": SHOP_PLAYBOOK.replace("<time>", "<noon>"),
+        "deed": "publish",
+        "comment": "Noon it is.",
+        "number": "1",
+    }
+    response = client.post("/playbooks/shop/draft/", form_data, follow=True)
+    assert response.redirect_chain[0][0].startswith(f"{REVISIONS_URL}/2/?comment=Noon+it+is.")
+    assert "Noon it is.</textarea>" in response.content.decode()
+    assert _publish(client, response.content.decode(), "noon is a placeholder") == "published"
 
 
-def _publish(client: Client, page: str, reason: str) -> str:
-    edits = re.search(r'name="edits" value="(\d+)"', page)
-    assert edits is not None
-    client.post(f"{HOME}/2/publication/", {"edits": edits[1], "comment": "Noon it is.", "reason": reason})
+def _publish(client: Client, html: str, reason: str) -> str:
+    edits_match = re.search(r'name="edits" value="(\d+)"', html)
+    assert edits_match is not None
+    client.post(
+        f"{REVISIONS_URL}/2/publication/", {"edits": edits_match[1], "comment": "Noon it is.", "reason": reason}
+    )
     return Revision.objects.get(number=2).state
 
 
-def test_a_text_is_tried_without_being_saved(mavericks: Organisation, ivo: Person) -> None:
-    client = program(ivo, "write")
-    tried = client.post(f"{API}/findings", SHOP, content_type="application/yaml").json()
-    assert tried["publishable"] is True
-    assert [(one["code"], one["line"], one["column"]) for one in tried["findings"]] == [
+def test_findings_endpoint_lints_without_saving(mavericks: Organisation, ivo: Person) -> None:
+    client = api_client_for(ivo, "write")
+    lint_result = client.post(f"{API_URL}/findings", SHOP_PLAYBOOK, content_type="application/yaml").json()
+    assert lint_result["publishable"] is True
+    assert [(finding["code"], finding["line"], finding["column"]) for finding in lint_result["findings"]] == [
         ("nobody_agrees", 4, 12),
         ("looks_unresolved", 5, 31),
     ]
-    broken = client.post(f"{API}/findings", SHOP.replace("slug: shop", "slug: A"), content_type="application/yaml")
-    assert (broken.status_code, [one["line"] for one in broken.json()["problems"]]) == (422, [2])
+    invalid_response = client.post(
+        f"{API_URL}/findings", SHOP_PLAYBOOK.replace("slug: shop", "slug: A"), content_type="application/yaml"
+    )
+    assert (invalid_response.status_code, [finding["line"] for finding in invalid_response.json()["problems"]]) == (
+        422,
+        [2],
+    )
     assert not Revision.objects.exists()

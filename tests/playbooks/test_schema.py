@@ -1,26 +1,28 @@
-"""The schema says yes to what the parser accepts, and no to the plain mistakes."""
+"""The JSON schema accepts what the parser accepts and rejects common mistakes."""
 
 import jsonschema
 import pytest
 
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.schema import json_schema
-from apps.playbooks.file_format.writer import document
-from apps.playbooks.shipped import shipped
-from apps.playbooks.yaml_text.reader import read
-from tests.playbooks.examples import FULLEST, SMALLEST, slug_of
+from apps.playbooks.file_format.writer import to_document
+from apps.playbooks.shipped import load_built_in
+from apps.playbooks.yaml_text.reader import parse_yaml
+from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK, extract_slug
 
 VALIDATOR = jsonschema.Draft202012Validator(json_schema())
 
 
-def test_the_schema_is_one():
+def test_schema_is_valid_json_schema():
     jsonschema.Draft202012Validator.check_schema(json_schema())
 
 
-@pytest.mark.parametrize("text", [SMALLEST, FULLEST, *(one.text for one in shipped())], ids=slug_of)
-def test_what_the_parser_accepts_the_schema_accepts(text):
-    VALIDATOR.validate(read(text).plain())
-    VALIDATOR.validate(document(parse(text)))
+@pytest.mark.parametrize(
+    "text", [MINIMAL_PLAYBOOK, FULL_PLAYBOOK, *(playbook.text for playbook in load_built_in())], ids=extract_slug
+)
+def test_schema_accepts_valid_playbooks(text):
+    VALIDATOR.validate(parse_yaml(text).to_python())
+    VALIDATOR.validate(to_document(parse(text)))
 
 
 @pytest.mark.parametrize(
@@ -40,17 +42,17 @@ def test_what_the_parser_accepts_the_schema_accepts(text):
         ("check: {path: /api/health, status: 200", "check: {use: metric.health"),
     ],
 )
-def test_plain_mistakes_are_refused_by_both(old, new):
-    text = SMALLEST.replace(old, new, 1)
-    assert not VALIDATOR.is_valid(read(text).plain())
+def test_schema_and_parser_both_reject_common_mistakes(old, new):
+    text = MINIMAL_PLAYBOOK.replace(old, new, 1)
+    assert not VALIDATOR.is_valid(parse_yaml(text).to_python())
     with pytest.raises(ValueError, match="line"):
         _parse_or_value_error(text)
 
 
 def _parse_or_value_error(text):
-    from apps.playbooks.yaml_text.problems import Invalid
+    from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 
     try:
         return parse(text)
-    except Invalid as invalid:
-        raise ValueError(str(invalid)) from invalid
+    except InvalidPlaybookError as error:
+        raise ValueError(str(error)) from error

@@ -1,45 +1,53 @@
-"""The shipped playbooks are readable, clean, and say what the teams' own procedures say."""
+"""The shipped playbooks parse, pass the linter and match the teams' procedures."""
 
 from dataclasses import replace
 
 import pytest
 
-from apps.demo.world import TEAMS, Team
-from apps.playbooks.definition.catalogue import Around, installed
+from apps.demo.teams import TEAMS, Team
+from apps.playbooks.definition.catalogue import OrganisationContext, get_installed_catalogue
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, GateStep
-from apps.playbooks.definition.vocabulary import Kind
-from apps.playbooks.library import usual_first
-from apps.playbooks.linter.linter import report
-from apps.playbooks.shipped import Shipped, shipped
+from apps.playbooks.definition.vocabulary import PlaybookKind
+from apps.playbooks.library import preference_key
+from apps.playbooks.linter.linter import build_report
+from apps.playbooks.shipped import BuiltInPlaybook, load_built_in
 
-BY_SLUG = {one.definition.slug: one for one in shipped()}
+BY_SLUG = {playbook.definition.slug: playbook for playbook in load_built_in()}
 
 
-def of(team: Team) -> list[Shipped]:
+def list_team_playbooks(team: Team) -> list[BuiltInPlaybook]:
     """Return the playbooks that are shipped to a team."""
-    connected = frozenset(team.connections)
-    return [one for one in shipped() if one.fits(team.slug, frozenset({team.place.slug}), connected)]
+    connection_roles = frozenset(team.connections)
+    return [
+        playbook
+        for playbook in load_built_in()
+        if playbook.applies_to(team.slug, frozenset({team.service.slug}), connection_roles)
+    ]
 
 
 @pytest.mark.parametrize("team", TEAMS, ids=lambda team: team.slug)
-def test_a_teams_playbooks_have_nothing_to_correct_alone_or_beside_each_other(team):
-    here = {one.definition.slug: one.definition for one in of(team)}
+def test_team_playbooks_have_no_findings_individually_or_together(team):
+    playbooks = {entry.definition.slug: entry.definition for entry in list_team_playbooks(team)}
     people = {role: frozenset({name}) for role, name in team.people.items()}
-    around = replace(installed(), people_roles=frozenset(people), around=Around(holders=people, playbooks=here))
-    found = [
-        (slug, one.message)
-        for slug, playbook in here.items()
-        for one in report(playbook, around).findings
-        if one.code != "nobody_agrees"
+    catalogue = replace(
+        get_installed_catalogue(),
+        people_roles=frozenset(people),
+        around=OrganisationContext(holders=people, playbooks=playbooks),
+    )
+    findings = [
+        (slug, finding.message)
+        for slug, playbook in playbooks.items()
+        for finding in build_report(playbook, catalogue).findings
+        if finding.code != "nobody_agrees"
     ]
-    assert found == []
+    assert findings == []
 
 
 def test_every_playbook_is_shipped_to_a_team():
-    assert {one.definition.slug for team in TEAMS for one in of(team)} == set(BY_SLUG)
+    assert {playbook.definition.slug for team in TEAMS for playbook in list_team_playbooks(team)} == set(BY_SLUG)
 
 
-def test_the_portal_rollback_goes_in_the_order_of_the_teams_plan():
+def test_portal_rollback_follows_team_procedure():
     playbook = BY_SLUG["portal-release-rollback"].definition
     uses = [step.use if isinstance(step, ActionStep) else "check" for step in playbook.steps]
     assert uses == [
@@ -61,30 +69,30 @@ def test_the_portal_rollback_goes_in_the_order_of_the_teams_plan():
     assert len(set(paths)) == 5
 
 
-def test_it_fits_where_its_roles_are_connected():
+def test_playbook_fits_only_where_required_roles_are_connected():
     portal = BY_SLUG["portal-release-rollback"]
-    needed = frozenset({"hosting", "flags", "cache", "chat", "paging", "code", "tracker", "metrics"})
-    assert portal.fits("motion-mavericks", frozenset({"portal"}), needed | {"mail"})
-    assert not portal.fits("motion-mavericks", frozenset({"portal"}), needed - {"paging"})
-    assert not portal.fits("pulse", frozenset({"portal"}), needed)
-    assert BY_SLUG["instant-rollback"].fits("anybody", frozenset(), frozenset({"hosting"}))
+    required_roles = frozenset({"hosting", "flags", "cache", "chat", "paging", "code", "tracker", "metrics"})
+    assert portal.applies_to("motion-mavericks", frozenset({"portal"}), required_roles | {"mail"})
+    assert not portal.applies_to("motion-mavericks", frozenset({"portal"}), required_roles - {"paging"})
+    assert not portal.applies_to("pulse", frozenset({"portal"}), required_roles)
+    assert BY_SLUG["instant-rollback"].applies_to("anybody", frozenset(), frozenset({"hosting"}))
 
 
-def test_a_hotfix_waits_for_both_who_must_look_at_it():
-    """The technical lead and the reliability partner, after it is built and before anything goes out."""
+def test_hotfix_needs_two_approvals_between_build_and_promotion():
+    """Both the technical lead and the reliability partner must approve."""
     playbook = BY_SLUG["portal-hotfix"].definition
-    gate = next(at for at, step in enumerate(playbook.steps) if isinstance(step, GateStep))
+    gate_index = next(index for index, step in enumerate(playbook.steps) if isinstance(step, GateStep))
     uses = [step.use if isinstance(step, ActionStep) else "" for step in playbook.steps]
-    assert playbook.steps[gate].approvals.all_of == ("technical-lead", "reliability-partner")
-    assert uses.index("hosting.build") < gate < uses.index("hosting.promote_build")
+    assert playbook.steps[gate_index].approvals.all_of == ("technical-lead", "reliability-partner")
+    assert uses.index("hosting.build") < gate_index < uses.index("hosting.promote_build")
 
 
-def test_the_way_forward_is_a_playbook_too():
-    assert BY_SLUG["go-forward"].definition.kind is Kind.FORWARD
+def test_roll_forward_playbook_is_shipped():
+    assert BY_SLUG["go-forward"].definition.kind is PlaybookKind.FORWARD
 
 
 @pytest.mark.parametrize(
-    ("team", "slug"),
+    ("team_slug", "slug"),
     [
         ("motion-mavericks", "portal-release-rollback"),
         ("partpulse", "partpulse-dashboard-rollback"),
@@ -92,7 +100,14 @@ def test_the_way_forward_is_a_playbook_too():
         ("pulse", "pulse-instant-rollback"),
     ],
 )
-def test_who_only_presses_on_gets_the_plain_way_back_and_never_a_restore(team, slug):
-    here = [one.definition for each in TEAMS if each.slug == team for one in of(each)]
-    back = sorted((one for one in here if one.kind is Kind.ROLLBACK), key=usual_first)
-    assert back[0].slug == slug
+def test_default_playbook_is_plain_rollback_not_restore(team_slug, slug):
+    definitions = [
+        playbook.definition
+        for candidate in TEAMS
+        if candidate.slug == team_slug
+        for playbook in list_team_playbooks(candidate)
+    ]
+    rollbacks = sorted(
+        (playbook for playbook in definitions if playbook.kind is PlaybookKind.ROLLBACK), key=preference_key
+    )
+    assert rollbacks[0].slug == slug

@@ -1,4 +1,4 @@
-"""A step may name people who must agree before it begins, also without doing anything else."""
+"""A step can require approvals before it starts; a step with only approvals is a gate."""
 
 from __future__ import annotations
 
@@ -6,61 +6,63 @@ import jsonschema
 import pytest
 
 from apps.playbooks.definition.playbook import ActionStep, Approvals, GateStep
-from apps.playbooks.editor.edit_text import change_step
-from apps.playbooks.file_format.difference import difference
+from apps.playbooks.editor.edit_text import update_step
+from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse, parse_json_text
 from apps.playbooks.file_format.schema import json_schema
-from apps.playbooks.file_format.writer import canonical, content_hash, to_yaml
+from apps.playbooks.file_format.writer import content_hash, to_canonical_bytes, to_yaml
 from apps.playbooks.linter.linter import lint
 from apps.playbooks.models import Revision
-from apps.playbooks.yaml_text.problems import Invalid
-from apps.playbooks.yaml_text.reader import read
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.playbooks.yaml_text.reader import parse_yaml
 from tests.playbooks.catalogue import CATALOGUE
-from tests.playbooks.conftest import browser
-from tests.playbooks.examples import SMALLEST
+from tests.playbooks.conftest import browser_for
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 
-GATE = (
+GATE_STEP = (
     "  - {name: The hotfix may go out, approvals: {all_of: [technical-lead, reliability-partner], due_minutes: 10}}\n"
 )
-ASKED = SMALLEST + GATE
-CLEAR = 'use: cache.delete_prefix, with: {prefix: "share:"}'
-GATED = SMALLEST.replace(CLEAR, f"{CLEAR}, approvals: {{any_of: [founder, cto], needed: 2}}")
-HOME = "/playbooks/portal-release-rollback"
+WITH_GATE = MINIMAL_PLAYBOOK + GATE_STEP
+CLEAR_CACHE_ACTION = 'use: cache.delete_prefix, with: {prefix: "share:"}'
+WITH_STEP_APPROVALS = MINIMAL_PLAYBOOK.replace(
+    CLEAR_CACHE_ACTION, f"{CLEAR_CACHE_ACTION}, approvals: {{any_of: [founder, cto], needed: 2}}"
+)
+PLAYBOOK_URL = "/playbooks/portal-release-rollback"
 
 
-def test_a_step_says_who_must_agree_before_it_begins():
-    step = parse(GATED).steps[2]
+def test_step_approvals_are_parsed():
+    step = parse(WITH_STEP_APPROVALS).steps[2]
     assert isinstance(step, ActionStep)
     assert step.approvals == Approvals(any_of=("founder", "cto"), needed=2)
-    assert parse(SMALLEST).steps[2].approvals is None
+    assert parse(MINIMAL_PLAYBOOK).steps[2].approvals is None
 
 
 def test_a_step_that_is_only_approvals_is_a_gate():
-    gate = parse(ASKED).steps[-1]
+    gate = parse(WITH_GATE).steps[-1]
     assert isinstance(gate, GateStep)
     assert gate.approvals == Approvals(all_of=("technical-lead", "reliability-partner"), due_minutes=10)
 
 
-@pytest.mark.parametrize("text", [ASKED, GATED])
-def test_it_survives_every_way_of_writing_it_down(text):
+@pytest.mark.parametrize("text", [WITH_GATE, WITH_STEP_APPROVALS])
+def test_step_approvals_round_trip_through_yaml_and_json(text):
     playbook = parse(text)
     assert parse(to_yaml(playbook)) == playbook
-    assert parse_json_text(canonical(playbook)) == playbook
-    jsonschema.Draft202012Validator(json_schema()).validate(read(text).plain())
+    assert parse_json_text(to_canonical_bytes(playbook)) == playbook
+    jsonschema.Draft202012Validator(json_schema()).validate(parse_yaml(text).to_python())
 
 
-def test_who_must_agree_to_a_step_is_part_of_the_content():
-    assert content_hash(parse(GATED)) != content_hash(parse(SMALLEST))
-    told = difference(parse(SMALLEST), parse(GATED)).sentences
-    assert told == (
+def test_step_approvals_affect_content_hash_and_diff():
+    assert content_hash(parse(WITH_STEP_APPROVALS)) != content_hash(parse(MINIMAL_PLAYBOOK))
+    sentences = diff_playbooks(parse(MINIMAL_PLAYBOOK), parse(WITH_STEP_APPROVALS)).sentences
+    assert sentences == (
         "Step 3 needs other people to agree before it begins: "
         "it was nobody more, now 2 of founder, cto, void after 60 min.",
     )
 
 
 @pytest.mark.parametrize(
-    ("rule", "says"),
+    ("rule", "expected_error"),
     [
         ("{all_of: []}", "must name somebody"),
         ("{due_minutes: 5}", "must name somebody"),
@@ -69,48 +71,54 @@ def test_who_must_agree_to_a_step_is_part_of_the_content():
         ("[cto]", "must be a mapping"),
     ],
 )
-def test_a_rule_that_would_ask_nobody_is_refused(rule, says):
-    text = f"{SMALLEST}  - {{name: Gate, approvals: {rule}}}\n"
-    with pytest.raises(Invalid) as refused:
+def test_invalid_step_approval_rule_is_rejected(rule, expected_error):
+    text = f"{MINIMAL_PLAYBOOK}  - {{name: Gate, approvals: {rule}}}\n"
+    with pytest.raises(InvalidPlaybookError) as exc_info:
         parse(text)
-    assert says in " ".join(problem.message for problem in refused.value.problems)
+    assert expected_error in " ".join(problem.message for problem in exc_info.value.problems)
     with pytest.raises(jsonschema.ValidationError):
-        jsonschema.Draft202012Validator(json_schema()).validate(read(text).plain())
+        jsonschema.Draft202012Validator(json_schema()).validate(parse_yaml(text).to_python())
 
 
 def test_more_votes_than_roles_are_refused():
-    with pytest.raises(Invalid, match="only 1 roles may vote"):
-        parse(f"{SMALLEST}  - {{name: Gate, approvals: {{any_of: [cto], needed: 2}}}}\n")
+    with pytest.raises(InvalidPlaybookError, match="only 1 roles may vote"):
+        parse(f"{MINIMAL_PLAYBOOK}  - {{name: Gate, approvals: {{any_of: [cto], needed: 2}}}}\n")
 
 
-def test_a_step_that_says_nothing_is_still_refused():
-    with pytest.raises(Invalid, match="or “approvals” alone"):
-        parse(SMALLEST + "  - {name: Nothing}\n")
+def test_step_with_only_a_name_is_rejected():
+    with pytest.raises(InvalidPlaybookError, match="or “approvals” alone"):
+        parse(MINIMAL_PLAYBOOK + "  - {name: Nothing}\n")
 
 
-def test_the_linter_reads_the_rules_of_steps():
-    wrong = ASKED.replace("technical-lead, reliability-partner", "nobody-has-this").replace("10}", "90}")
-    codes = {finding.code for finding in lint(parse(wrong), CATALOGUE)}
+def test_linter_checks_step_approvals():
+    invalid_text = WITH_GATE.replace("technical-lead, reliability-partner", "nobody-has-this").replace("10}", "90}")
+    codes = {finding.code for finding in lint(parse(invalid_text), CATALOGUE)}
     assert "due_after_expiry" in codes
 
 
-def test_who_must_agree_is_changed_in_the_form(mavericks, rae):
-    RevisionFactory(organisation=mavericks, content=GATED, published=True)
-    client = browser(rae)
-    page = client.get(f"{HOME}/draft/steps/3/").content.decode()
-    assert "Who must approve before it begins" in page
-    said = {"name": "Clear cached share links", "with-prefix": "share:", "on_failure": "halt"}
-    asked = {"approvals-who": "all", "approvals-voters": ["founder", "technical-lead"], "approvals-due_minutes": "7"}
-    answer = client.post(f"{HOME}/draft/steps/3/", said | asked | {"number": "1"})
-    assert answer.status_code == 302, answer.content.decode()
+def test_step_approvals_can_be_edited_in_form(mavericks, rae):
+    RevisionFactory(organisation=mavericks, content=WITH_STEP_APPROVALS, published=True)
+    client = browser_for(rae)
+    html = client.get(f"{PLAYBOOK_URL}/draft/steps/3/").content.decode()
+    assert "Who must approve before it begins" in html
+    form_data = {"name": "Clear cached share links", "with-prefix": "share:", "on_failure": "halt"}
+    approval_fields = {
+        "approvals-who": "all",
+        "approvals-voters": ["founder", "technical-lead"],
+        "approvals-due_minutes": "7",
+    }
+    response = client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data | approval_fields | {"number": "1"})
+    assert response.status_code == 302, response.content.decode()
     step = parse(Revision.objects.get(number=2).content).steps[2]
     assert step.approvals == Approvals(all_of=("founder", "technical-lead"), due_minutes=7)
-    emptied = {"approvals-who": "", "number": "2", "edits": "0"}
-    assert client.post(f"{HOME}/draft/steps/3/", said | emptied).status_code == 302
+    cleared_fields = {"approvals-who": "", "number": "2", "edits": "0"}
+    assert client.post(f"{PLAYBOOK_URL}/draft/steps/3/", form_data | cleared_fields).status_code == 302
     assert parse(Revision.objects.get(number=2).content).steps[2].approvals is None
 
 
-def test_other_lines_stay_when_the_rule_of_a_step_changes():
-    new = change_step(ASKED, 6, {"approvals": {"all_of": ["cto"], "any_of": None, "needed": None, "due_minutes": 3}})
-    assert parse(new).steps[:5] == parse(ASKED).steps[:5]
-    assert parse(new).steps[5].approvals == Approvals(all_of=("cto",), due_minutes=3)
+def test_changing_step_approvals_leaves_other_steps_intact():
+    new_text = update_step(
+        WITH_GATE, 6, {"approvals": {"all_of": ["cto"], "any_of": None, "needed": None, "due_minutes": 3}}
+    )
+    assert parse(new_text).steps[:5] == parse(WITH_GATE).steps[:5]
+    assert parse(new_text).steps[5].approvals == Approvals(all_of=("cto",), due_minutes=3)

@@ -1,4 +1,4 @@
-"""The stage of postmortems: an incident that is over, and two people who were there."""
+"""Postmortem test fixtures: a resolved incident and two participants."""
 
 from datetime import timedelta
 
@@ -8,18 +8,20 @@ from django.utils import timezone
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.incidents.factories import IncidentFactory, place
-from tests.incidents.stage import ian, mallory, page, program, stella
+from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.incidents.stage import api_client_for, browser_for, ian, mallory, stella
 from tests.providers.factories import ConnectionFactory
 
-__all__ = ["ian", "mallory", "page", "program", "stella"]
+__all__ = ["api_client_for", "browser_for", "ian", "mallory", "stella"]
 
 
 @pytest.fixture
-def environment(db, outside):
+def environment(db, provider_simulators):
     organisation = OrganisationFactory(slug="motion-mavericks")
-    tracker = ConnectionFactory(organisation=organisation, simulators=outside, provider="linear", name="Linear")
-    return place(organisation, connections={"tracker": tracker})
+    tracker = ConnectionFactory(
+        organisation=organisation, simulators=provider_simulators, provider="linear", name="Linear"
+    )
+    return create_production_environment(organisation, connections={"tracker": tracker})
 
 
 @pytest.fixture
@@ -29,7 +31,7 @@ def tom(environment):
 
 @pytest.fixture
 def incident(environment, ian):
-    began = timezone.now() - timedelta(minutes=9)
-    made = IncidentFactory(environment=environment, by=ian, started_at=began, affected_users_percent=65)
-    lifecycle.resolve(made, by=ian)
-    return Incident.objects.told().select_related("organisation").get(pk=made.pk)
+    started_at = timezone.now() - timedelta(minutes=9)
+    declared = IncidentFactory(environment=environment, by=ian, started_at=started_at, affected_users_percent=65)
+    lifecycle.resolve(declared, by=ian)
+    return Incident.objects.with_related().select_related("organisation").get(pk=declared.pk)

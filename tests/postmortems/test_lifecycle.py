@@ -1,4 +1,4 @@
-"""A postmortem is made of the record, written by several people, read by another one, and keeps every wording."""
+"""A postmortem is drafted from the audit log, edited by several people, peer-reviewed and versioned."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from markdown_it import MarkdownIt
 from apps.communications.models import Notice
 from apps.communications.notifications import delivery
 from apps.incidents import corrections, notes, terms
-from apps.incidents.commitments import open_pledges
+from apps.incidents.commitments import list_open_follow_ups
 from apps.postmortems import evidence, follow_ups, lifecycle
-from apps.postmortems.document import markdown_of
-from apps.postmortems.html_as_text import without_html
-from apps.postmortems.meeting import calendar_file, those_who_were_there
+from apps.postmortems.document import export_markdown
+from apps.postmortems.html_as_text import escape_html
+from apps.postmortems.meeting import list_participants, render_calendar
 from apps.postmortems.models import Postmortem, Wording
-from apps.postmortems.public_version import document_for_outside
+from apps.postmortems.public_version import render_public_document
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -31,24 +31,24 @@ pytestmark = pytest.mark.django_db(transaction=True)
 
 @pytest.fixture
 def postmortem(incident, ian):
-    return lifecycle.begin(incident, by=ian)
+    return lifecycle.start(incident, by=ian)
 
 
-def test_the_first_draft_is_made_of_what_the_record_knows(incident, postmortem, ian):
-    text = markdown_of(incident, postmortem.newest)
+def test_first_draft_is_generated_from_audit_log(incident, postmortem, ian):
+    text = export_markdown(incident, postmortem.latest_revision)
     assert "Share links fail for agencies (P1; portal, production), from " in text
     assert "About 65 % of users were affected." in text
-    assert "- Time to detection: 9 min; the target is 5 min." in postmortem.newest.went_badly
+    assert "- Time to detection: 9 min; the target is 5 min." in postmortem.latest_revision.went_badly
     assert f"{ian.name} declared P1: Share links fail for agencies" in text
-    assert lifecycle.begin(incident, by=ian) == postmortem
+    assert lifecycle.start(incident, by=ian) == postmortem
 
 
-def test_readers_outside_get_no_names_and_nothing_internal(incident, postmortem, ian, tom):
-    terms.name_clients(incident.organisation, by=SYSTEM, names=["Northwind Ltd"])
+def test_external_version_omits_names_and_internal_details(incident, postmortem, ian, tom):
+    terms.set_clients(incident.organisation, by=SYSTEM, names=["Northwind Ltd"])
     corrections.correct(incident, by=ian, title="Some share links fail")
-    words = f"{tom.name} told Northwind Ltd by x@y.example (INC-4). Tom was right, see https://wiki.example/a."
-    lifecycle.revise(postmortem, by=ian, based_on=1, words={"causes": words, "went_badly": "Secret"})
-    text = document_for_outside(incident, Postmortem.objects.get(pk=postmortem.pk).newest)
+    causes = f"{tom.name} told Northwind Ltd by x@y.example (INC-4). Tom was right, see https://wiki.example/a."
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": causes, "went_badly": "Secret"})
+    text = render_public_document(incident, Postmortem.objects.get(pk=postmortem.pk).latest_revision)
     assert "a colleague told a client by [left out]. Tom was right, see [left out]" in text
     assert "We declared P1: Some share links fail" in text
     assert "corrected" not in text
@@ -56,29 +56,31 @@ def test_readers_outside_get_no_names_and_nothing_internal(incident, postmortem,
     assert ian.name not in text
 
 
-def test_the_meeting_invites_those_who_were_there_by_a_calendar_file(incident, ian, tom):
-    notes.note(incident, by=tom, text="I looked")
-    text = calendar_file(incident, database_now(), those_who_were_there(incident), by=ian)
+def test_calendar_file_invites_participants(incident, ian, tom):
+    notes.add_note(incident, by=tom, text="I looked")
+    text = render_calendar(incident, database_now(), list_participants(incident), by=ian)
     assert max(len(line.encode()) for line in text.split("\r\n")) <= 75
-    whole = text.replace("\r\n ", "")
-    assert f"mailto:{tom.email}" in whole
-    assert "SUMMARY:Post-mortem of INC-1: Share links fail for agencies" in whole
+    unfolded = text.replace("\r\n ", "")
+    assert f"mailto:{tom.email}" in unfolded
+    assert "SUMMARY:Post-mortem of INC-1: Share links fail for agencies" in unfolded
 
 
-def test_the_evidence_of_an_incident_is_one_file(incident, postmortem, ian):
-    notes.note(incident, by=ian, text="Seen", files=[notes.File("seen.txt", b"500")])
-    packed = ZipFile(BytesIO(evidence.answer(incident).content))
-    names = [name.rpartition("-")[2] if name.startswith("files/") else name for name in packed.namelist()]
+def test_evidence_is_exported_as_one_zip(incident, postmortem, ian):
+    notes.add_note(incident, by=ian, text="Seen", files=[notes.UploadedAttachment("seen.txt", b"500")])
+    archive = ZipFile(BytesIO(evidence.build_response(incident).content))
+    names = [name.rpartition("-")[2] if name.startswith("files/") else name for name in archive.namelist()]
     assert {"incident.json", "timeline.json", "postmortem.md", "record.jsonl", "seen.txt", "SHA256SUMS"} <= set(names)
-    assert "Seen" in packed.read("timeline.json").decode()
+    assert "Seen" in archive.read("timeline.json").decode()
 
 
-def test_the_document_lets_no_html_through(incident, postmortem, ian):
-    """Read by a real reader of CommonMark, which takes a tag for one behind a blank, a backslash and a false fence."""
+def test_markdown_export_escapes_html(incident, postmortem, ian):
+    """Uses a real CommonMark parser, which recognises tags after a space, a backslash or a fake fence."""
     tag = "<img src=https://example.com/x>"
-    words = f"{tag}\n {tag} \\{tag}\n- `{tag}` is code, ``{tag}` is not\n\n```\n{tag}\n```\n<!-- {tag}\n\n2 < 3"
-    lifecycle.revise(postmortem, by=ian, based_on=1, words={"causes": words, "impact": "~~~\n```\n~~~"})
-    html = MarkdownIt("commonmark").render(markdown_of(incident, Postmortem.objects.get(pk=postmortem.pk).newest))
+    causes = f"{tag}\n {tag} \\{tag}\n- `{tag}` is code, ``{tag}` is not\n\n```\n{tag}\n```\n<!-- {tag}\n\n2 < 3"
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": causes, "impact": "~~~\n```\n~~~"})
+    html = MarkdownIt("commonmark").render(
+        export_markdown(incident, Postmortem.objects.get(pk=postmortem.pk).latest_revision)
+    )
     assert "<img" not in html
     assert "<!--" not in html
     assert f"<code>{escape(tag)}</code> is code" in html
@@ -86,58 +88,60 @@ def test_the_document_lets_no_html_through(incident, postmortem, ian):
 
 
 @pytest.mark.parametrize("text", ["```\n<b>\n````x\n<i>", "- ```\n<b>\n", "\\`<b>`", "`a\n\n`<b>`", "    ```\n<b>"])
-def test_what_only_looks_like_code_is_text_as_well(text):
-    assert not re.search("<[bi]>", MarkdownIt("commonmark").render(without_html(text)))
+def test_html_in_fake_code_blocks_is_escaped(text):
+    assert not re.search("<[bi]>", MarkdownIt("commonmark").render(escape_html(text)))
 
 
-def test_nothing_is_learned_before_it_is_over(environment, ian):
-    with pytest.raises(Refused, match="Resolve it first"):
-        lifecycle.begin(IncidentFactory(environment=environment), by=ian)
+def test_postmortem_requires_resolved_incident(environment, ian):
+    with pytest.raises(ApplicationError, match="Resolve it first"):
+        lifecycle.start(IncidentFactory(environment=environment), by=ian)
 
 
-def test_two_write_at_once_and_nothing_is_lost(postmortem, ian, tom):
-    lifecycle.revise(postmortem, by=ian, based_on=1, words={"causes": "The key was changed."})
-    merged = lifecycle.revise(postmortem, by=tom, based_on=1, words={"impact": "Agencies."})
+def test_concurrent_edits_merge_unless_same_field_changed(postmortem, ian, tom):
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "The key was changed."})
+    merged = lifecycle.revise(postmortem, by=tom, based_on=1, changes={"impact": "Agencies."})
     assert (merged.causes, merged.impact) == ("The key was changed.", "Agencies.")
-    with pytest.raises(Refused, match="Put both together") as refused:
-        lifecycle.revise(postmortem, by=tom, based_on=1, words={"causes": "Nobody looked."})
-    assert refused.value.extra["theirs"] == {"causes": "The key was changed."}
-    assert postmortem.newest.number == 3
+    with pytest.raises(ApplicationError, match="Put both together") as exc_info:
+        lifecycle.revise(postmortem, by=tom, based_on=1, changes={"causes": "Nobody looked."})
+    assert exc_info.value.extra["theirs"] == {"causes": "The key was changed."}
+    assert postmortem.latest_revision.number == 3
 
 
-def test_somebody_else_reads_it_before_it_is_published_and_new_words_are_read_again(postmortem, ian, tom):
-    with pytest.raises(Refused, match="Somebody else has to read it first"):
+def test_publishing_requires_peer_review_and_edits_reset_it(postmortem, ian, tom):
+    with pytest.raises(ApplicationError, match="Somebody else has to read it first"):
         lifecycle.publish(postmortem, by=ian, number=1)
-    with pytest.raises(Forbidden, match="You wrote"):
+    with pytest.raises(ForbiddenError, match="You wrote"):
         lifecycle.review(postmortem, by=ian, number=1)
     lifecycle.review(postmortem, by=tom, number=1)
     assert lifecycle.publish(postmortem, by=ian, number=1).state == "published"
-    lifecycle.revise(postmortem, by=ian, based_on=1, words={"causes": "More is known."})
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "More is known."})
     postmortem = Postmortem.objects.get(pk=postmortem.pk)
     assert (postmortem.state, postmortem.reviewer) == ("draft", None)
-    with pytest.raises(Refused, match="Read revision 2"):
+    with pytest.raises(ApplicationError, match="Read revision 2"):
         lifecycle.review(postmortem, by=tom, number=1)
 
 
-def test_what_was_written_never_changes(postmortem):
+def test_revisions_are_immutable(postmortem):
     with pytest.raises(DatabaseError), transaction.atomic():
         Wording.objects.filter(postmortem=postmortem).update(causes="Nothing happened")
 
 
-def test_its_timeline_tells_events_of_this_incident_only(postmortem, ian):
-    declared = postmortem.newest.chosen[0]
-    told = lifecycle.revise(postmortem, by=ian, based_on=1, words={"chosen": [declared]})
-    assert told.chosen == [declared]
-    with pytest.raises(Unacceptable, match="does not belong"):
-        lifecycle.revise(postmortem, by=ian, based_on=2, words={"chosen": [999_999]})
+def test_timeline_accepts_only_events_of_its_incident(postmortem, ian):
+    declared_event = postmortem.latest_revision.chosen[0]
+    revision = lifecycle.revise(postmortem, by=ian, based_on=1, changes={"chosen": [declared_event]})
+    assert revision.chosen == [declared_event]
+    with pytest.raises(InvalidInputError, match="does not belong"):
+        lifecycle.revise(postmortem, by=ian, based_on=2, changes={"chosen": [999_999]})
 
 
-def test_a_task_is_a_promise_and_an_issue_in_the_tracker(postmortem, incident, ian, tom):
-    due = database_now().date()
-    follow_ups.add_task(postmortem, by=ian, text="Check the key", owner=tom, due_on=due, tracked=True)
-    assert [(one.what, one.owner) for one in open_pledges(incident)] == [("Check the key", "Tom Lead")]
+def test_task_creates_follow_up_and_tracker_issue(postmortem, incident, ian, tom):
+    due_on = database_now().date()
+    follow_ups.add_task(postmortem, by=ian, text="Check the key", owner=tom, due_on=due_on, tracked=True)
+    assert [(follow_up.title, follow_up.owner) for follow_up in list_open_follow_ups(incident)] == [
+        ("Check the key", "Tom Lead")
+    ]
     assert delivery.deliver_due() == 1
     issue = Notice.objects.get()
     assert issue.external_url.startswith("https://linear.app/")
-    assert [task.issue for task in follow_ups.tasks_of(incident)] == [issue]
-    assert "- [ ] Check the key, Tom Lead, by " in markdown_of(incident, postmortem.newest)
+    assert [task.issue for task in follow_ups.list_tasks(incident)] == [issue]
+    assert "- [ ] Check the key, Tom Lead, by " in export_markdown(incident, postmortem.latest_revision)

@@ -1,4 +1,4 @@
-"""What the adapters' tests stand on: the simulators, raw servers, and secrets that must never be seen."""
+"""Adapter test fixtures: simulators, raw servers and a canary secret that must never leak."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -8,29 +8,29 @@ import stamina
 
 from apps.providers.simulation import Simulators
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.api_client import READ_TRIES
-from rollback_portal.sdk.contract import Access, Sending
+from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig
 from tests.providers.interfaces import excerpt
-from tests.providers.interfaces.recording import Exchange, recorded
-from tests.providers.raw import RawServer, Respond, answer
+from tests.providers.interfaces.recording import Exchange, record_exchanges
+from tests.providers.raw import RawServer, Responder, respond_with
 
 CANARY = "canary-Zx81/Qp+77~never-shown"
-Serve = Callable[[Respond], RawServer]
-Connect = Callable[..., Access]
+Serve = Callable[[Responder], RawServer]
+Connect = Callable[..., ConnectionConfig]
 
 
 @pytest.fixture
-def this_machine(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Allow connections to this machine, where the servers of the tests are."""
+def allow_loopback(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Allow outbound connections to the loopback network, where the test servers listen."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
 
 
 @pytest.fixture
-def serve(this_machine: None) -> Iterator[Serve]:
+def serve(allow_loopback: None) -> Iterator[Serve]:
     """Start raw servers that are closed after the test."""
     servers: list[RawServer] = []
 
-    def start(respond: Respond) -> RawServer:
+    def start(respond: Responder) -> RawServer:
         servers.append(RawServer(respond))
         return servers[-1]
 
@@ -40,59 +40,67 @@ def serve(this_machine: None) -> Iterator[Serve]:
 
 
 @pytest.fixture
-def elsewhere(serve: Serve) -> RawServer:
-    """A server that nobody has any business with: whoever is sent there must not go."""
-    return serve(answer(200, {"ok": True}))
+def forbidden_server(serve: Serve) -> RawServer:
+    """A server that must receive no requests, such as the target of a redirect."""
+    return serve(respond_with(200, {"ok": True}))
 
 
 @pytest.fixture
-def connect(simulators: Simulators, this_machine: None) -> Connect:
-    """Return the access to a simulator, with settings or credentials of one's own where given."""
+def connect(simulators: Simulators, allow_loopback: None) -> Connect:
+    """Return a factory for a simulator's connection config, with optional settings and credentials overrides."""
 
-    def access(slug: str, **changes: dict[str, str]) -> Access:
-        about = simulators.account(slug)
-        settings = {**about["settings"], **changes.get("settings", {})}
-        credentials = {**about["credentials"], **changes.get("credentials", {})}
-        return Access(simulators.address(slug), settings, credentials)
+    def access(slug: str, **overrides: dict[str, str]) -> ConnectionConfig:
+        account = simulators.account(slug)
+        settings = {**account["settings"], **overrides.get("settings", {})}
+        credentials = {**account["credentials"], **overrides.get("credentials", {})}
+        return ConnectionConfig(simulators.get_url(slug), settings, credentials)
 
     return access
 
 
 @pytest.fixture
-def published(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Hold all that a test's `use` or `ask` says against what its provider publishes, where there is an excerpt."""
-    slug = next(one.slug for name, one in request.node.callspec.params.items() if name in ("use", "ask"))
-    said: list[Exchange] = []
-    with recorded(said):
+def check_against_spec(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Validate the exchanges of the test's `use` or `ask` against the provider's API spec excerpt, if any."""
+    slug = next(operation.slug for name, operation in request.node.callspec.params.items() if name in ("use", "ask"))
+    exchanges: list[Exchange] = []
+    with record_exchanges(exchanges):
         yield
-    told = ((one.method, one.url, one.sent, one.status, one.answered) for one in said)
-    assert [text for one in told for text in excerpt.misfits(slug, *one)] == []
+    exchange_fields = (
+        (exchange.method, exchange.url, exchange.request_body, exchange.status, exchange.response_body)
+        for exchange in exchanges
+    )
+    assert [violation for exchange in exchange_fields for violation in excerpt.find_violations(slug, *exchange)] == []
 
 
 @pytest.fixture
-def impatient() -> Iterator[None]:
-    """Read as often as ever, without the pauses between the tries."""
-    with stamina.set_testing(True, attempts=READ_TRIES, cap=True):
+def no_retry_backoff() -> Iterator[None]:
+    """Retry reads the usual number of times, without backoff."""
+    with stamina.set_testing(True, attempts=MAX_READ_ATTEMPTS, cap=True):
         yield
 
 
 @pytest.fixture
-def sending() -> Sending:
-    """Return what identifies one attempt."""
-    return Sending(
-        "idem-1", "attempt-1", "rp-marker-1", "Rolling back because of INC-1", deadline_seconds=5.0, before={}
+def sending() -> AttemptContext:
+    """Return the context of a first attempt."""
+    return AttemptContext(
+        "idem-1",
+        "attempt-1",
+        "rp-marker-1",
+        "Rolling back because of INC-1",
+        deadline_seconds=5.0,
+        baseline_readings={},
     )
 
 
 @pytest.fixture
-def again(sending: Sending) -> Sending:
-    """Return a second attempt of the same step."""
+def second_attempt(sending: AttemptContext) -> AttemptContext:
+    """Return the context of a second attempt at the same step."""
     return replace(sending, attempt_id="attempt-2")
 
 
 @pytest.fixture
 def log() -> Iterator[list[str]]:
-    """Collect the log lines of every exchange of the test."""
+    """Collect the log lines of every HTTP exchange in the test."""
     lines: list[str] = []
-    with http_client.listening(lines.append):
+    with http_client.log_exchanges_to(lines.append):
         yield lines

@@ -1,4 +1,4 @@
-"""A database of its own on the Postgres server that the tests have anyway."""
+"""Scratch databases on the test suite's Postgres server."""
 
 from __future__ import annotations
 
@@ -14,56 +14,57 @@ from tests.providers.relay import Relay
 Connection = psycopg.Connection[Any]
 
 
-def where() -> dict[str, Any]:
-    """Return how the tests' server is reached."""
-    given = connections["default"].get_connection_params()
-    return {name: given[name] for name in ("host", "port", "user", "password") if given.get(name)}
+def get_connection_params() -> dict[str, Any]:
+    """Return the host, port, user and password of the test server."""
+    params = connections["default"].get_connection_params()
+    return {name: params[name] for name in ("host", "port", "user", "password") if params.get(name)}
 
 
-def signed_in(database: str) -> Connection:
-    """Return a connection of the tests' own to a database of the tests' server."""
-    return psycopg.connect(**{**where(), "dbname": database}, autocommit=True)
+def connect_to(database: str) -> Connection:
+    """Open an autocommit connection to a database on the test server."""
+    return psycopg.connect(**{**get_connection_params(), "dbname": database}, autocommit=True)
 
 
-def relay() -> Relay:
-    """Return a line to the server, over TCP."""
-    return Relay(where().get("host", "127.0.0.1"), int(where().get("port", 5432)))
+def start_relay() -> Relay:
+    """Start a TCP relay to the test server."""
+    return Relay(get_connection_params().get("host", "127.0.0.1"), int(get_connection_params().get("port", 5432)))
 
 
-def user() -> str:
-    """Return the role of the tests, which the adapter signs in as: no other may come in everywhere."""
-    return str(where()["user"])
+def get_user() -> str:
+    """Return the test role. The adapter uses it too, as no other role can log in on every setup."""
+    return str(get_connection_params()["user"])
 
 
-def password() -> str:
-    """Return its password; where the server asks for none, any will do."""
-    return str(where().get("password", "a-password-of-the-tests"))
+def get_password() -> str:
+    """Return the test role's password, or a placeholder if the server requires none."""
+    return str(get_connection_params().get("password", "a-password-of-the-tests"))
 
 
 @contextmanager
-def scratch(name: str) -> Iterator[Connection]:
-    """Lend a database that is taken away at the end."""
-    with signed_in("postgres") as admin:
+def scratch_database(name: str) -> Iterator[Connection]:
+    """Create a temporary database, yield a connection to it and drop it afterwards."""
+    with connect_to("postgres") as admin:
         admin.execute(f"CREATE DATABASE {name}")
         try:
-            with signed_in(name) as own:
-                yield own
+            with connect_to(name) as connection:
+                yield connection
         finally:
             admin.execute(f"DROP DATABASE {name} WITH (FORCE)")
 
 
-def fill(own: Connection) -> None:
-    """Start over with five orders, two of them lost, and no copies."""
-    own.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
-    own.execute("CREATE TABLE orders (id int PRIMARY KEY, state text, note text)")
+def reset_orders(connection: Connection) -> None:
+    """Reset the database to five orders, two in state `lost`, and drop all safety copies."""
+    connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+    connection.execute("CREATE TABLE orders (id int PRIMARY KEY, state text, note text)")
     state = "CASE WHEN n > 3 THEN 'lost' ELSE 'open' END"
-    own.execute(f"INSERT INTO orders SELECT n, {state}, 'n;n' FROM generate_series(1, 5) n")
-    for (schema,) in own.execute("SELECT nspname FROM pg_namespace WHERE nspname LIKE 'rollback_copy_%'").fetchall():
-        own.execute(f'DROP SCHEMA "{schema}" CASCADE')
+    connection.execute(f"INSERT INTO orders SELECT n, {state}, 'n;n' FROM generate_series(1, 5) n")
+    for (schema,) in connection.execute(
+        "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'rollback_copy_%'"
+    ).fetchall():
+        connection.execute(f'DROP SCHEMA "{schema}" CASCADE')
 
 
-def lost(own: Connection) -> int:
-    """Return how many orders are lost."""
-    found = own.execute("SELECT count(*) FROM orders WHERE state = 'lost'").fetchone()
-    assert found
-    return int(found[0])
+def count_lost_orders(connection: Connection) -> int:
+    row = connection.execute("SELECT count(*) FROM orders WHERE state = 'lost'").fetchone()
+    assert row
+    return int(row[0])

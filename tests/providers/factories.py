@@ -1,4 +1,4 @@
-"""Connections for tests, made by the verb: their credentials have to be sealed."""
+"""Connection factory. It uses `lifecycle.connect` so that credentials are encrypted."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from tests.accounts.factories import OrganisationFactory
 
 
 class ConnectionFactory(DjangoModelFactory):
-    """A connection nobody has checked: ConnectionFactory(organisation=…, simulators=…, provider="upstash").
+    """An unchecked connection: ConnectionFactory(organisation=…, simulators=…, provider="upstash").
 
-    With `simulators` it is the account that the simulator of its provider knows.
+    With `simulators`, it defaults to the account of the provider's simulator.
     """
 
     class Meta:
@@ -31,10 +31,10 @@ class ConnectionFactory(DjangoModelFactory):
     def _create(cls, model: type[Connection], *args: Any, **kwargs: Any) -> Connection:
         simulators: Simulators | None = kwargs.pop("simulators", None)
         if simulators:
-            about = simulators.account(kwargs["provider"])
-            kwargs.setdefault("base_url", simulators.address(kwargs["provider"]))
-            kwargs.setdefault("settings", about["settings"])
-            kwargs.setdefault("credentials", about["credentials"])
+            account = simulators.account(kwargs["provider"])
+            kwargs.setdefault("base_url", simulators.get_url(kwargs["provider"]))
+            kwargs.setdefault("settings", account["settings"])
+            kwargs.setdefault("credentials", account["credentials"])
         if kwargs["provider"] == "vercel":
             kwargs.setdefault("settings", {"project_id": "prj_1"})
             kwargs.setdefault("credentials", {"token": "a-token"})

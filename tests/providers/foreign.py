@@ -1,6 +1,6 @@
-"""A provider as another package would bring it: a database with its figures, and the server behind it.
+"""A third-party provider plugin (a database with metrics) and its fake server.
 
-It measures, restores what cannot be interrupted, and its server can be told to misbehave.
+It has a metric check and an uninterruptible restore; tests can make the server fail.
 """
 
 from __future__ import annotations
@@ -14,38 +14,40 @@ from typing import Any
 
 import pytest
 
-from apps.playbooks.definition.catalogue import installed
+from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.providers import registry
-from rollback_portal.sdk.api_client import Api, credential
-from rollback_portal.sdk.check_support import ends_in_a_check_result, measured
+from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.check_support import always_returns_check_result, evaluate_measurement
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Parameter,
-    Proof,
     Provider,
     ProviderError,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
-from tests.providers.raw import RawServer, answer
-from tests.providers.raw import Seen as Asked
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
+from tests.providers.raw import RawRequest as RecordedRequest
+from tests.providers.raw import RawServer, respond_with
 
-API = Api("Foreign", "", lambda access: {"Authorization": f"Bearer {credential(access, 'token', 'Foreign')}"})
+API = ApiClient(
+    "Foreign", "", lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', 'Foreign')}"}
+)
 LOSS_SHARE = Check("loss_share", "Share of failed requests", unit="%", resolution_seconds=300)
 HEALTH = Check("health", "Health of a part", (Parameter("part", "Part"),))
 RESTORE = Action(
@@ -63,8 +65,8 @@ RESTORE = Action(
 )
 
 
-class Foreign(Provider):
-    """One database at a vendor that the portal does not ship."""
+class ForeignProvider(Provider):
+    """A database provider that is not built into the portal."""
 
     slug = "foreign"
     name = "Foreign"
@@ -85,111 +87,114 @@ class Foreign(Provider):
     roles = ("metrics", "database")
     support = "https://foreign.example/support"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in."""
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Verify the credentials."""
         return [Finding("ok", f"Foreign answered {_read(access, '/health/all').status}.")]
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Read the figure or the health of a part."""
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Read the metric or a component's health."""
         if call.action == "health":
-            part = call.parameters["part"]
-            well = bool(_read(access, f"/health/{part}").json()["well"])
-            text = f"{part} is {'well' if well else 'not well'}."
-            return CheckResult(well, text, (("done" if well else "failed", text),))
-        told = _read(access, "/rate").json()
-        return measured(LOSS_SHARE, call.parameters, told["value"], samples=told["samples"])
+            component = call.parameters["part"]
+            is_healthy = bool(_read(access, f"/health/{component}").json()["well"])
+            text = f"{component} is {'well' if is_healthy else 'not well'}."
+            return CheckResult(is_healthy, text, (("done" if is_healthy else "failed", text),))
+        payload = _read(access, "/rate").json()
+        return evaluate_measurement(LOSS_SHARE, call.parameters, payload["value"], samples=payload["samples"])
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say to which time the database was restored last."""
-        told = _read(access, "/state").json()
-        seen = Seen.DESIRED if told["restored"] == call.parameters["point"] else Seen.OTHER
-        text = f"The database was restored to {told['restored'] or 'no time yet'}."
-        return Observation(seen, text, {"restored": told["restored"]}, under_way=told["under_way"])
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Return the point in time of the last restore."""
+        payload = _read(access, "/state").json()
+        observed_state = (
+            ObservedState.DESIRED if payload["restored"] == call.parameters["point"] else ObservedState.OTHER
+        )
+        text = f"The database was restored to {payload['restored'] or 'no time yet'}."
+        return Observation(observed_state, text, {"restored": payload["restored"]}, in_progress=payload["under_way"])
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Ask for the restore, which then runs by itself."""
-        API.change(access, sending, "POST", "/restore", body={"point": call.parameters["point"]})
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Start the asynchronous restore."""
+        API.mutate(access, attempt, "POST", "/restore", body={"point": call.parameters["point"]})
         return Outcome(OutcomeKind.SUCCEEDED, "Foreign has begun the restore.")
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the restore is over."""
-        seen = self.observe(access, call, sending)
-        over = seen.seen is Seen.DESIRED and not seen.under_way
-        return Verification(Proof.SATISFIED if over else Proof.NOT_YET, seen.summary)
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Report whether the restore has finished."""
+        observation = self.observe(access, call, attempt)
+        is_finished = observation.seen is ObservedState.DESIRED and not observation.in_progress
+        return Verification(
+            VerificationStatus.SATISFIED if is_finished else VerificationStatus.NOT_YET, observation.summary
+        )
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Say what is written since the point in time, which copy is kept, and why it cannot be done."""
-        got = _read(access, "/window")
-        told = got.json()
-        if got.status != 200:
-            raise ProviderError(f"Foreign could not say what would be lost: it answered {got.status}.")
-        return Airlock(
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Describe the data loss, the safety copy and any reasons that block the restore."""
+        response = _read(access, "/window")
+        payload = response.json()
+        if response.status != 200:
+            raise ProviderError(f"Foreign could not say what would be lost: it answered {response.status}.")
+        return DestructivePreview(
             loses=f"Everything written to the database since {call.parameters['point']}.",
             safety_copy="Foreign keeps the database as it is now under “before-restore”.",
             lost_from=datetime.fromisoformat(call.parameters["point"]),
-            lost_until=datetime.fromisoformat(told["until"]),
-            refusals=told["refusals"],
+            lost_until=datetime.fromisoformat(payload["until"]),
+            refusals=payload["refusals"],
         )
 
 
-def _read(access: Access, path: str) -> Any:
-    got = API.read(access, path)
-    if got.status >= 500:
-        raise API.unreadable(access, got, "The figure")
-    return got
+def _read(access: ConnectionConfig, path: str) -> Any:
+    response = API.read(access, path)
+    if response.status >= 500:
+        raise API.build_read_error(access, response, "The figure")
+    return response
 
 
 @dataclass
-class Vendor:
-    """What the server behind the provider says, to be changed by tests, and what it was asked to do."""
+class FakeVendor:
+    """The fake server's state, which tests can change, and the requests it received."""
 
     rate: float | None = 0.2
     samples: int = 1200
     well: bool = True
-    broken: int = 0  # a status that every read is answered with
+    broken: int = 0  # if set, the HTTP status of every read
     refusals: list[str] = field(default_factory=list)
     until: str = "2026-03-01T03:00:00+00:00"
     restored: str = ""
     under_way: bool = False
     restores: list[str] = field(default_factory=list)
     url: str = ""
-    asked: list[str] = field(default_factory=list)
+    requested_paths: list[str] = field(default_factory=list)
 
-    def respond(self, request: Asked, connection: socket.socket) -> None:
-        """Answer one request."""
-        self.asked.append(request.target)
+    def respond(self, request: RecordedRequest, connection: socket.socket) -> None:
+        self.requested_paths.append(request.target)
         if request.method == "POST":
             self.restored = request.json()["point"]
             self.restores.append(self.restored)
-            answer(202, {})(request, connection)
+            respond_with(202, {})(request, connection)
             return
-        told: dict[str, Any] = {
+        payload: dict[str, Any] = {
             "/rate": {"value": self.rate, "samples": self.samples},
             "/state": {"restored": self.restored, "under_way": self.under_way},
             "/window": {"until": self.until, "refusals": self.refusals},
         }.get(request.target, {"well": self.well})
-        answer(self.broken or 200, told)(request, connection)
+        respond_with(self.broken or 200, payload)(request, connection)
 
 
 def register(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the portal know the provider until the end of the test."""
-    monkeypatch.setitem(registry.BUILT_IN, "foreign", __name__)
-    installed.cache_clear()
+    """Register the provider for the duration of the test."""
+    monkeypatch.setitem(registry.BUILT_IN_PROVIDERS, "foreign", __name__)
+    get_installed_catalogue.cache_clear()
 
 
 @contextmanager
-def vendor_answering(monkeypatch: pytest.MonkeyPatch) -> Iterator[Vendor]:
-    """Register the provider and let its server answer."""
+def running_vendor(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeVendor]:
+    """Register the provider and run its fake server."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     register(monkeypatch)
-    vendor = Vendor()
+    vendor = FakeVendor()
     server = RawServer(vendor.respond)
     vendor.url = server.url
     try:
         yield vendor
     finally:
         server.close()
-        installed.cache_clear()
+        get_installed_catalogue.cache_clear()

@@ -1,50 +1,60 @@
-"""What the tests of GitHub share: the adapter, Motion Mavericks' repository, a raw server in GitHub's place."""
+"""Shared fixtures and helpers for the GitHub adapter tests."""
 
 from typing import Any
 
 import pytest
 
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, Finding, Outcome, OutcomeKind, Provider, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Finding,
+    Outcome,
+    OutcomeKind,
+    Provider,
+)
 from tests.providers.conftest import Connect
 
 PORTAL = "motion-mavericks/portal"
 LIVE, BEFORE = "9c41e7d", "4be02aa"
-RESET = Call("reset_branch", {"commit": "v2.30.4"})
-REVERT = Call("revert_pull_request", {"pull_request": 47})
-RELEASE = Call("dispatch_workflow", {"workflow": "release.yml", "inputs": {"version": "v2.30.4"}})
+RESET = ActionCall("reset_branch", {"commit": "v2.30.4"})
+REVERT = ActionCall("revert_pull_request", {"pull_request": 47})
+RELEASE = ActionCall("dispatch_workflow", {"workflow": "release.yml", "inputs": {"version": "v2.30.4"}})
 
 
 @pytest.fixture
 def hub() -> Provider:
     """The adapter."""
-    return provider("github")
+    return get_provider("github")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the GitHub simulator."""
     return connect("github")
 
 
-def stand(simulators: Simulators) -> dict[str, Any]:
-    """Return Motion Mavericks' repository as the simulator keeps it."""
-    found: dict[str, Any] = simulators.state("github")["repositories"][PORTAL]
-    return found
+def get_repository_state(simulators: Simulators) -> dict[str, Any]:
+    """Return the simulator's state of the Motion Mavericks repository."""
+    repository: dict[str, Any] = simulators.state("github")["repositories"][PORTAL]
+    return repository
 
 
-def done(hub: Provider, access: Access, call: Call, sending: Sending) -> Outcome:
-    """Apply a call that has to succeed."""
-    outcome = hub.apply(access, call, sending)
+def apply_successfully(hub: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Apply a call and assert that it succeeded."""
+    outcome = hub.apply(access, call, attempt)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     return outcome
 
 
-def reach(server: Any, **settings: str) -> Access:
-    """Return the access to a raw server."""
-    return Access(server.url, {"repository": "acme/portal", "branch": "main", **settings}, {"token": "ghp_123456"})
+def build_access(server: Any, **settings: str) -> ConnectionConfig:
+    """Return a connection config that points at a raw server."""
+    return ConnectionConfig(
+        server.url, {"repository": "acme/portal", "branch": "main", **settings}, {"token": "ghp_123456"}
+    )
 
 
-def levels(found: list[Finding], code: str) -> set[str]:
-    return {one.level for one in found if one.code == code}
+def get_finding_levels(findings: list[Finding], code: str) -> set[str]:
+    return {finding.level for finding in findings if finding.code == code}

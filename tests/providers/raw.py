@@ -1,4 +1,4 @@
-"""Answer with exactly the bytes a test gives: for faults below HTTP that no simulator can make."""
+"""A server that sends exact bytes, for transport-level faults that the simulators cannot produce."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-Respond = Callable[["Seen", socket.socket], None]
+Responder = Callable[["RawRequest", socket.socket], None]
 
 
 @dataclass(frozen=True)
-class Seen:
-    """One request as it came: the head in lower case and the body."""
+class RawRequest:
+    """A received request. Header names are lower case."""
 
     method: str
     target: str
@@ -31,10 +31,10 @@ class Seen:
 class RawServer:
     """Listens on a free port of 127.0.0.1; `respond` gets every request and the socket to write to."""
 
-    def __init__(self, respond: Respond) -> None:
+    def __init__(self, respond: Responder) -> None:
         self.respond = respond
         self.wrap: Callable[[socket.socket], socket.socket] = lambda connection: connection
-        self.requests: list[Seen] = []
+        self.requests: list[RawRequest] = []
         self.released = threading.Event()
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
@@ -42,11 +42,10 @@ class RawServer:
 
     @property
     def url(self) -> str:
-        """The server's address."""
         return f"http://127.0.0.1:{self.port}"
 
     def close(self) -> None:
-        """Stop listening and let hanging answers go."""
+        """Stop listening and release hanging responses."""
         self.released.set()
         self.listener.close()
 
@@ -60,81 +59,81 @@ class RawServer:
 
     def _serve(self, connection: socket.socket) -> None:
         with contextlib.suppress(OSError), self.wrap(connection) as connection:
-            while request := self._read(connection):
+            while request := self._read_request(connection):
                 self.requests.append(request)
                 self.respond(request, connection)
 
-    def _read(self, connection: socket.socket) -> Seen | None:
-        data = b""
-        while b"\r\n\r\n" not in data:
-            if not (more := connection.recv(65536)):
+    def _read_request(self, connection: socket.socket) -> RawRequest | None:
+        buffer = b""
+        while b"\r\n\r\n" not in buffer:
+            if not (chunk := connection.recv(65536)):
                 return None
-            data += more
-            if data.startswith(b"\x16"):
-                return None  # a TLS greeting; we speak plain text
-        head, _, body = data.partition(b"\r\n\r\n")
-        first, *lines = head.decode().split("\r\n")
+            buffer += chunk
+            if buffer.startswith(b"\x16"):
+                return None  # TLS handshake; this server is plain text
+        head, _, body = buffer.partition(b"\r\n\r\n")
+        request_line, *lines = head.decode().split("\r\n")
         headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         while len(body) < int(headers.get("content-length", 0)):
             body += connection.recv(65536)
-        method, target, _ = first.split(" ")
-        return Seen(method, target, headers, body)
+        method, target, _ = request_line.split(" ")
+        return RawRequest(method, target, headers, body)
 
 
-def answer(status: int = 200, body: Any = b"", headers: dict[str, str] | None = None) -> Respond:
-    """Return a responder that sends one whole answer; `body` that is not bytes is sent as JSON."""
+def respond_with(status: int = 200, body: Any = b"", headers: dict[str, str] | None = None) -> Responder:
+    """Return a responder that sends a complete response. A non-bytes `body` is sent as JSON."""
     content = body if isinstance(body, bytes) else json.dumps(body).encode()
-    kind = {} if isinstance(body, bytes) else {"Content-Type": "application/json"}
-    lines = {"Content-Length": str(len(content)), **kind, **(headers or {})}
-    head = "".join(f"{name}: {value}\r\n" for name, value in lines.items())
+    content_type = {} if isinstance(body, bytes) else {"Content-Type": "application/json"}
+    all_headers = {"Content-Length": str(len(content)), **content_type, **(headers or {})}
+    head = "".join(f"{name}: {value}\r\n" for name, value in all_headers.items())
 
-    def respond(request: Seen, connection: socket.socket) -> None:
+    def respond(request: RawRequest, connection: socket.socket) -> None:
         connection.sendall(f"HTTP/1.1 {status} Whatever\r\n{head}\r\n".encode() + content)
 
     return respond
 
 
-def in_turn(*responders: Respond) -> Respond:
+def respond_in_sequence(*responders: Responder) -> Responder:
     """Return a responder that uses each of `responders` once and the last one from then on."""
-    left = list(responders)
+    remaining = list(responders)
 
-    def respond(request: Seen, connection: socket.socket) -> None:
-        (left.pop(0) if len(left) > 1 else left[0])(request, connection)
+    def respond(request: RawRequest, connection: socket.socket) -> None:
+        (remaining.pop(0) if len(remaining) > 1 else remaining[0])(request, connection)
 
     return respond
 
 
-def routed(table: dict[str, Respond]) -> Respond:
-    """Return a responder that chooses by "METHOD /path", without the query; all else gets 404 in JSON."""
+def respond_by_route(routes: dict[str, Responder]) -> Responder:
+    """Return a responder that routes by "METHOD /path", ignoring the query. Other requests get a JSON 404."""
 
-    def respond(request: Seen, connection: socket.socket) -> None:
+    def respond(request: RawRequest, connection: socket.socket) -> None:
         key = f"{request.method} {request.target.partition('?')[0]}"
-        table.get(key, answer(404, {"error": {"code": "not_found"}}))(request, connection)
+        routes.get(key, respond_with(404, {"error": {"code": "not_found"}}))(request, connection)
 
     return respond
 
 
-def raw(data: bytes) -> Respond:
+def respond_with_bytes(data: bytes) -> Responder:
     """Return a responder that sends `data` and closes the connection."""
 
-    def respond(request: Seen, connection: socket.socket) -> None:
+    def respond(request: RawRequest, connection: socket.socket) -> None:
         connection.sendall(data)
         connection.close()
 
     return respond
 
 
-def reset(request: Seen, connection: socket.socket) -> None:
-    """Break the connection with a reset."""
+def reset_connection(request: RawRequest, connection: socket.socket) -> None:
+    """Close the connection with a TCP reset."""
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     connection.close()
 
 
-def hanging(server_released: threading.Event, first: bytes = b"") -> Respond:
-    """Return a responder that sends `first` and then nothing until the server is closed."""
+def respond_then_hang(server_released: threading.Event, initial_bytes: bytes = b"") -> Responder:
+    """Return a responder that sends `initial_bytes` and then hangs until the server is closed."""
 
-    def respond(request: Seen, connection: socket.socket) -> None:
-        connection.sendall(first)
+    def respond(request: RawRequest, connection: socket.socket) -> None:
+        connection.sendall(initial_bytes)
         server_released.wait(30)
 
     return respond

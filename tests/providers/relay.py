@@ -1,4 +1,4 @@
-"""Carry bytes between TCP and the tests' Postgres, which listens on a Unix socket, and break the line where told."""
+"""A TCP relay to the test Postgres server (on a Unix socket) that can drop connections on demand."""
 
 from __future__ import annotations
 
@@ -21,27 +21,27 @@ COMMIT = b"Q\x00\x00\x00\x0bCOMMIT\x00"  # as psycopg sends it: a simple query
 
 
 class Relay:
-    """Listens on a free port of 127.0.0.1. `cut_at` is a piece of a request at which every line is broken.
+    """Listens on a free port of 127.0.0.1 and drops any connection whose request contains `cut_at`.
 
-    With `deliver` the piece still reaches the server and only its answer is lost; without, it does not arrive. With
-    `hold` the line is not broken, but silent from then on. With `tls` it answers as a server that speaks TLS.
+    With `deliver`, the request still reaches the server and only the response is lost. With `hold`, the connection goes
+    silent instead of being dropped. With `tls`, the relay terminates TLS.
     """
 
     def __init__(self, host: str, port: int) -> None:
-        self.to, self.to_port = host, port
+        self.upstream_host, self.upstream_port = host, port
         self.cut_at, self.deliver, self.hold = b"", True, False
         self.skip, self.once = 0, False
         self.tls: ssl.SSLContext | None = None
-        self.past = ""  # a database for who asks for the past, as Neon's proxy has one
+        self.past = ""  # database for time travel connections, as in Neon's proxy
         self.connections = 0
         self.swallowing = threading.Event()
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
 
-    def cut_once(self, piece: bytes, *, skip: int = 0) -> None:
-        """Break one line at the piece, after `skip` others of it went through; the line after that works again."""
-        self.cut_at, self.skip, self.once = piece, skip, True
+    def cut_once(self, pattern: bytes, *, skip: int = 0) -> None:
+        """Drop one connection at `pattern` after letting `skip` matches through. Later connections work."""
+        self.cut_at, self.skip, self.once = pattern, skip, True
 
     def close(self) -> None:
         """Stop listening."""
@@ -50,97 +50,99 @@ class Relay:
     def _accept(self) -> None:
         while True:
             try:
-                near, _ = self.listener.accept()
+                client, _ = self.listener.accept()
             except OSError:
                 return
             self.connections += 1
-            threading.Thread(target=self._carry, args=(near,), daemon=True).start()
+            threading.Thread(target=self._relay_connection, args=(client,), daemon=True).start()
 
-    def _carry(self, near: socket.socket) -> None:
+    def _relay_connection(self, client: socket.socket) -> None:
         if self.tls:
-            with contextlib.suppress(OSError):  # such as a client that does not like the certificate
-                self._by_turns(self._in_tls(near), self._far())
+            with contextlib.suppress(OSError):  # e.g. the client rejects the certificate
+                self._relay_both_directions(self._start_tls(client), self._connect_upstream())
             return
-        far = self._far()
+        upstream = self._connect_upstream()
         if self.past:
-            far.sendall(self._in_time(near.recv(65536)))
-        threading.Thread(target=self._up, args=(near, far), daemon=True).start()
-        self._down(near, far)
+            upstream.sendall(self._rewrite_startup_packet(client.recv(65536)))
+        threading.Thread(target=self._relay_requests, args=(client, upstream), daemon=True).start()
+        self._relay_responses(client, upstream)
 
-    def _in_time(self, packet: bytes) -> bytes:
-        """Let a first packet with `neon_timestamp` lead to the past, and tell the server nothing of it."""
-        words = packet[8:].split(b"\0")
-        told = dict(zip(words[::2], words[1::2], strict=False))
-        if told.get(b"options", b"").startswith(b"neon_timestamp:"):
-            told[b"database"] = self.past.encode()
-            del told[b"options"]
-            body = b"".join(name + b"\0" + value + b"\0" for name, value in told.items() if name) + b"\0"
+    def _rewrite_startup_packet(self, packet: bytes) -> bytes:
+        """Route a startup packet with `neon_timestamp` to the `past` database and strip that option."""
+        fields = packet[8:].split(b"\0")
+        params = dict(zip(fields[::2], fields[1::2], strict=False))
+        if params.get(b"options", b"").startswith(b"neon_timestamp:"):
+            params[b"database"] = self.past.encode()
+            del params[b"options"]
+            body = b"".join(name + b"\0" + value + b"\0" for name, value in params.items() if name) + b"\0"
             return struct.pack(">I", len(body) + 8) + packet[4:8] + body
         return packet
 
-    def _by_turns(self, near: socket.socket, far: socket.socket) -> None:
-        """Carry both ways in one thread, since two may not use one TLS connection at once."""
-        with near, far:
+    def _relay_both_directions(self, client: socket.socket, upstream: socket.socket) -> None:
+        """Relay both directions in one thread, because a TLS socket is not thread-safe."""
+        with client, upstream:
             while True:
-                waiting = getattr(near, "pending", int)()
-                ready = [near] if waiting else select.select([near, far], [], [])[0]
+                pending_bytes = getattr(client, "pending", int)()
+                ready = [client] if pending_bytes else select.select([client, upstream], [], [])[0]
                 for side in ready:
                     if not (data := side.recv(65536)):
                         return
-                    (far if side is near else near).sendall(data)
+                    (upstream if side is client else client).sendall(data)
 
-    def _in_tls(self, near: socket.socket) -> socket.socket:
-        """Take the request for TLS, which comes before anything else, and go on in it."""
+    def _start_tls(self, client: socket.socket) -> socket.socket:
+        """Handle the initial SSLRequest and return the TLS socket."""
         assert self.tls is not None
-        asked = near.recv(8)
-        near.sendall(b"S" if asked == SSL_REQUEST else b"N")
-        return self.tls.wrap_socket(near, server_side=True)
+        first_packet = client.recv(8)
+        client.sendall(b"S" if first_packet == SSL_REQUEST else b"N")
+        return self.tls.wrap_socket(client, server_side=True)
 
-    def _far(self) -> socket.socket:
-        if self.to.startswith("/"):
-            far = socket.socket(socket.AF_UNIX)
-            far.connect(f"{self.to}/.s.PGSQL.{self.to_port}")
-            return far
-        return socket.create_connection((self.to, self.to_port))
+    def _connect_upstream(self) -> socket.socket:
+        if self.upstream_host.startswith("/"):
+            upstream = socket.socket(socket.AF_UNIX)
+            upstream.connect(f"{self.upstream_host}/.s.PGSQL.{self.upstream_port}")
+            return upstream
+        return socket.create_connection((self.upstream_host, self.upstream_port))
 
-    def _up(self, near: socket.socket, far: socket.socket) -> None:
-        with contextlib.suppress(OSError), far:
-            while data := near.recv(65536):
-                if self.cut_at and self.cut_at in data and not self._let_through():
+    def _relay_requests(self, client: socket.socket, upstream: socket.socket) -> None:
+        with contextlib.suppress(OSError), upstream:
+            while data := client.recv(65536):
+                if self.cut_at and self.cut_at in data and not self._consume_skip():
                     self.swallowing.set()
                     if not self.deliver:
                         break
-                far.sendall(data)
-            far.shutdown(socket.SHUT_RDWR)
+                upstream.sendall(data)
+            upstream.shutdown(socket.SHUT_RDWR)
 
-    def _let_through(self) -> bool:
+    def _consume_skip(self) -> bool:
         self.skip -= 1
         return self.skip >= 0
 
-    def _down(self, near: socket.socket, far: socket.socket) -> None:
-        with contextlib.suppress(OSError), near:
-            while data := far.recv(65536):
+    def _relay_responses(self, client: socket.socket, upstream: socket.socket) -> None:
+        with contextlib.suppress(OSError), client:
+            while data := upstream.recv(65536):
                 if self.swallowing.is_set() and self.hold:
                     continue
                 if self.swallowing.is_set():
                     if self.once:
                         self.cut_at, self.once = b"", False
                         self.swallowing.clear()
-                    near.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                    client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                     break
-                near.sendall(data)
-            near.shutdown(socket.SHUT_RDWR)
+                client.sendall(data)
+            client.shutdown(socket.SHUT_RDWR)
 
 
-def certificate(folder: Path, address: str) -> Path:
-    """Write a certificate for one address and its key behind it into one file, and return that file."""
+def write_certificate(folder: Path, address: str) -> Path:
+    """Write a self-signed certificate for an IP address and its key to one PEM file; return the path."""
     key, now = ec.generate_private_key(ec.SECP256R1()), datetime.datetime.now(datetime.UTC)
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "A server of the tests")])
-    until = now + datetime.timedelta(days=1)
-    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), now, until)
+    expires_at = now + datetime.timedelta(days=1)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number(), now, expires_at)
     alternative = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address(address))])
-    made = builder.add_extension(alternative, False).sign(key, hashes.SHA256())
-    pem, plain = serialization.Encoding.PEM, serialization.NoEncryption()
+    signed_certificate = builder.add_extension(alternative, False).sign(key, hashes.SHA256())
+    pem, no_encryption = serialization.Encoding.PEM, serialization.NoEncryption()
     path = folder / "certificate.pem"
-    path.write_bytes(made.public_bytes(pem) + key.private_bytes(pem, serialization.PrivateFormat.PKCS8, plain))
+    path.write_bytes(
+        signed_certificate.public_bytes(pem) + key.private_bytes(pem, serialization.PrivateFormat.PKCS8, no_encryption)
+    )
     return path

@@ -1,4 +1,4 @@
-"""What Alertmanager, Grafana and Datadog send: believed by secret or signature, and news counted once."""
+"""Alertmanager, Grafana and Datadog webhooks: secret or signature authentication, and deduplication."""
 
 import hashlib
 import hmac
@@ -10,101 +10,124 @@ import pytest
 from django.http import HttpResponse
 
 from apps.providers.models import Connection, Delivery
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, Seen, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+)
 from tests.providers.conftest import Connect, Serve
 from tests.providers.factories import ConnectionFactory
-from tests.providers.raw import answer
-from tests.providers.test_hooks import post
-from tests.simulators import ask
+from tests.providers.raw import respond_with
+from tests.providers.test_hooks import post_webhook
+from tests.simulators import send_request
 
 SECRET = "a-secret-of-my-own"
 RECEIVERS = ("alertmanager", "grafana")
-each = pytest.mark.parametrize("slug", RECEIVERS)
+each_receiver = pytest.mark.parametrize("slug", RECEIVERS)
 KEYS = {"datadog": {"api_key": "k", "app_key": "k"}}
 
 
-def connected(slug: str) -> Connection:
-    """Return a connection without an address, whose webhook has our secret."""
+def create_connection(slug: str) -> Connection:
+    """Create a connection with a webhook secret and no base URL."""
     return ConnectionFactory(provider=slug, settings={}, credentials={**KEYS.get(slug, {}), "webhook_secret": SECRET})
 
 
-def send(connection: Connection, body: bytes, headers: dict[str, str]) -> HttpResponse:
-    return post(f"/hooks/{connection.provider}/{connection.pk}", body, headers)
+def send_webhook(connection: Connection, body: bytes, headers: dict[str, str]) -> HttpResponse:
+    return post_webhook(f"/hooks/{connection.provider}/{connection.pk}", body, headers)
 
 
-def notified(simulators: Simulators, connection: Connection, **order: Any) -> HttpResponse:
-    """Let the simulator say what it would send now, and send it."""
-    told = simulators.do(connection.provider, "notification", organisation="motion-mavericks", secret=SECRET, **order)
-    return send(connection, told["body"].encode(), told["headers"])
+def send_simulated_notification(simulators: Simulators, connection: Connection, **params: Any) -> HttpResponse:
+    """Deliver the notification that the simulator would send now."""
+    notification = simulators.run_action(
+        connection.provider, "notification", organisation="motion-mavericks", secret=SECRET, **params
+    )
+    return send_webhook(connection, notification["body"].encode(), notification["headers"])
 
 
-def bearer(secret: str = SECRET) -> dict[str, str]:
+def bearer_headers(secret: str = SECRET) -> dict[str, str]:
     return {"Authorization": f"Bearer {secret}"}
 
 
-def signed(body: bytes, stamp: str = "", secret: str = SECRET) -> dict[str, str]:
-    """Return Grafana's headers for a body, with a time where one is given."""
-    message = f"{stamp}:".encode() + body if stamp else body
+def signature_headers(body: bytes, timestamp: str = "", secret: str = SECRET) -> dict[str, str]:
+    """Return Grafana's signature headers for a body, with an optional timestamp."""
+    message = f"{timestamp}:".encode() + body if timestamp else body
     signature = hmac.new(secret.encode(), message, hashlib.sha256).hexdigest()
-    stamped = {"X-Grafana-Alerting-Timestamp": stamp} if stamp else {}
-    return {"X-Grafana-Alerting-Signature": signature, **stamped}
+    timestamp_header = {"X-Grafana-Alerting-Timestamp": timestamp} if timestamp else {}
+    return {"X-Grafana-Alerting-Signature": signature, **timestamp_header}
 
 
-@each
-def test_an_alert_is_taken_once_and_its_end_again(db: None, simulators: Simulators, slug: str) -> None:
-    connection = connected(slug)
-    answers = [
-        notified(simulators, connection),
-        notified(simulators, connection),
-        notified(simulators, connection, reason="repeat interval elapsed"),
+@each_receiver
+def test_firing_and_resolved_alerts_are_each_accepted_once(db: None, simulators: Simulators, slug: str) -> None:
+    connection = create_connection(slug)
+    responses = [
+        send_simulated_notification(simulators, connection),
+        send_simulated_notification(simulators, connection),
+        send_simulated_notification(simulators, connection, reason="repeat interval elapsed"),
     ]
-    simulators.do("site", "rise", organisation="motion-mavericks", percent=0.1, since_minutes=3)
-    answers += [notified(simulators, connection), notified(simulators, connection)]
-    assert [one.status_code for one in answers] == [200] * 5
-    assert [one.json()["taken"] for one in answers] == [True, False, False, True, False]
+    simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0.1, since_minutes=3)
+    responses += [
+        send_simulated_notification(simulators, connection),
+        send_simulated_notification(simulators, connection),
+    ]
+    assert [response.status_code for response in responses] == [200] * 5
+    assert [response.json()["taken"] for response in responses] == [True, False, False, True, False]
     assert list(Delivery.objects.order_by("taken_at").values_list("event", flat=True)) == ["firing", "resolved"]
 
 
 @pytest.mark.parametrize("slug", ["alertmanager", "grafana", "datadog"])
-def test_a_secret_in_a_header_is_believed_and_nothing_else(db: None, slug: str) -> None:
-    connection = connected(slug)
+def test_only_correct_bearer_secret_is_accepted(db: None, slug: str) -> None:
+    connection = create_connection(slug)
     body = json.dumps({"status": "firing", "transition": "Triggered"}).encode()
-    refused = [
-        send(connection, body, {}),
-        send(connection, body, bearer("another")),
-        send(connection, body, bearer("")),
-        send(connection, body, {"Authorization": SECRET}),
-        send(connection, body, {"Authorization": f"Basic {SECRET}"}),
+    responses = [
+        send_webhook(connection, body, {}),
+        send_webhook(connection, body, bearer_headers("another")),
+        send_webhook(connection, body, bearer_headers("")),
+        send_webhook(connection, body, {"Authorization": SECRET}),
+        send_webhook(connection, body, {"Authorization": f"Basic {SECRET}"}),
     ]
-    assert {one.status_code for one in refused} == {401}
-    assert send(connection, body, bearer()).json() == {"taken": True}
+    assert {response.status_code for response in responses} == {401}
+    assert send_webhook(connection, body, bearer_headers()).json() == {"taken": True}
 
 
-def test_datadog_tells_trigger_and_recovery_of_one_cycle(db: None) -> None:
-    connection = connected("datadog")
+def test_datadog_trigger_and_recovery_are_each_recorded_once(db: None) -> None:
+    connection = create_connection("datadog")
     for transition in ("Triggered", "Recovered", "Recovered"):
         body = json.dumps({"transition": transition, "cycle": "4711"}).encode()
-        send(connection, body, bearer())
+        send_webhook(connection, body, bearer_headers())
     assert list(Delivery.objects.order_by("taken_at").values_list("event", flat=True)) == ["Triggered", "Recovered"]
 
 
-def test_grafana_signs_the_time_where_it_is_told_to(db: None, simulators: Simulators) -> None:
-    connection = connected("grafana")
-    assert notified(simulators, connection, stamped=True).json() == {"taken": True}
+def test_grafana_timestamped_signature_is_verified(db: None, simulators: Simulators) -> None:
+    connection = create_connection("grafana")
+    assert send_simulated_notification(simulators, connection, stamped=True).json() == {"taken": True}
     body, now = b'{"status":"firing"}', str(int(time.time()))
-    old = str(int(time.time()) - 301)
-    assert send(connection, body, signed(body, old)).status_code == 401, "a replay"
-    assert send(connection, body, {**signed(body, now), "X-Grafana-Alerting-Timestamp": old}).status_code == 401
-    assert send(connection, body, {**signed(body), "X-Grafana-Alerting-Timestamp": now}).status_code == 401
-    without = {name: value for name, value in signed(body, now).items() if "Timestamp" not in name}
-    assert send(connection, body, without).status_code == 401, "the time was taken away"
-    moved = f"{now}:".encode() + body
-    assert send(connection, moved, without).status_code == 401, "the time was moved into the body"
-    assert send(connection, body, signed(body, now, "another")).status_code == 401
-    assert send(connection, body, {**signed(body, secret="another"), **bearer()}).status_code == 401
-    assert send(connection, body, signed(body, now)).json() == {"taken": True}
+    stale_timestamp = str(int(time.time()) - 301)
+    assert send_webhook(connection, body, signature_headers(body, stale_timestamp)).status_code == 401, "a replay"
+    assert (
+        send_webhook(
+            connection, body, {**signature_headers(body, now), "X-Grafana-Alerting-Timestamp": stale_timestamp}
+        ).status_code
+        == 401
+    )
+    assert (
+        send_webhook(connection, body, {**signature_headers(body), "X-Grafana-Alerting-Timestamp": now}).status_code
+        == 401
+    )
+    no_timestamp = {name: value for name, value in signature_headers(body, now).items() if "Timestamp" not in name}
+    assert send_webhook(connection, body, no_timestamp).status_code == 401, "the time was taken away"
+    prefixed_body = f"{now}:".encode() + body
+    assert send_webhook(connection, prefixed_body, no_timestamp).status_code == 401, "the time was moved into the body"
+    assert send_webhook(connection, body, signature_headers(body, now, "another")).status_code == 401
+    assert (
+        send_webhook(connection, body, {**signature_headers(body, secret="another"), **bearer_headers()}).status_code
+        == 401
+    )
+    assert send_webhook(connection, body, signature_headers(body, now)).json() == {"taken": True}
 
 
 GROUP: dict[str, Any] = {
@@ -126,14 +149,14 @@ GROUP: dict[str, Any] = {
         },
     ],
 }
-A, B = GROUP["alerts"]
-NEWS = {
+FIRST_ALERT, SECOND_ALERT = GROUP["alerts"]
+DEDUPLICATION_CASES = {
     "another reason": ({**GROUP, "notification_reason": "repeat interval elapsed"}, False),
-    "another order": ({**GROUP, "alerts": [B, A]}, False),
-    "another end": ({**GROUP, "alerts": [{**A, "endsAt": "2026-01-01T00:09:00Z"}, B]}, False),
-    "one resolved": ({**GROUP, "alerts": [{**A, "status": "resolved"}, B]}, True),
-    "one more": ({**GROUP, "alerts": [A, B, {**A, "fingerprint": "ffff"}]}, True),
-    "fires again": ({**GROUP, "alerts": [{**A, "startsAt": "2026-01-02T00:00:00Z"}, B]}, True),
+    "another order": ({**GROUP, "alerts": [SECOND_ALERT, FIRST_ALERT]}, False),
+    "another end": ({**GROUP, "alerts": [{**FIRST_ALERT, "endsAt": "2026-01-01T00:09:00Z"}, SECOND_ALERT]}, False),
+    "one resolved": ({**GROUP, "alerts": [{**FIRST_ALERT, "status": "resolved"}, SECOND_ALERT]}, True),
+    "one more": ({**GROUP, "alerts": [FIRST_ALERT, SECOND_ALERT, {**FIRST_ALERT, "fingerprint": "ffff"}]}, True),
+    "fires again": ({**GROUP, "alerts": [{**FIRST_ALERT, "startsAt": "2026-01-02T00:00:00Z"}, SECOND_ALERT]}, True),
     "another group": ({**GROUP, "groupKey": "{}:{}"}, True),
     "no fingerprints": ({**GROUP, "alerts": [{"status": "firing"}]}, True),
     "another shape": ({"text": "a template of one's own"}, True),
@@ -141,57 +164,64 @@ NEWS = {
 }
 
 
-@each
-@pytest.mark.parametrize(("told", "news"), NEWS.values(), ids=NEWS.keys())
-def test_only_news_is_news(db: None, slug: str, told: dict[str, Any], news: bool) -> None:
-    connection = connected(slug)
-    for body, taken in ((GROUP, True), (told, news), (told, False)):
-        assert send(connection, json.dumps(body).encode(), bearer()).json() == {"taken": taken}
+@each_receiver
+@pytest.mark.parametrize(("payload", "is_new"), DEDUPLICATION_CASES.values(), ids=DEDUPLICATION_CASES.keys())
+def test_only_changed_alert_groups_are_accepted(db: None, slug: str, payload: dict[str, Any], is_new: bool) -> None:
+    connection = create_connection(slug)
+    for body, accepted in ((GROUP, True), (payload, is_new), (payload, False)):
+        assert send_webhook(connection, json.dumps(body).encode(), bearer_headers()).json() == {"taken": accepted}
 
 
-@each
-def test_it_is_looked_at_whether_it_answers(slug: str, connect: Connect, simulators: Simulators) -> None:
-    adapter, access = provider(slug), connect(slug)
-    (found,) = adapter.check(access)
-    assert (found.level, "answers" in found.message) == ("ok", True)
+@each_receiver
+def test_preflight_reports_receiver_health(slug: str, connect: Connect, simulators: Simulators) -> None:
+    adapter, access = get_provider(slug), connect(slug)
+    (finding,) = adapter.check(access)
+    assert (finding.level, "answers" in finding.message) == ("ok", True)
     assert simulators.journal(slug) == []
-    habit = {"alertmanager": {"cluster": "settling"}, "grafana": {"database": "failing"}}[slug]
-    simulators.settings(slug, **habit)
-    (found,) = adapter.check(access)
-    assert found.level == "warning"
+    unhealthy_settings = {"alertmanager": {"cluster": "settling"}, "grafana": {"database": "failing"}}[slug]
+    simulators.update_settings(slug, **unhealthy_settings)
+    (finding,) = adapter.check(access)
+    assert finding.level == "warning"
 
 
-@each
-def test_without_an_address_or_a_secret_it_says_what_that_means(slug: str) -> None:
-    found = provider(slug).check(Access("", {}, {}))
-    assert [(one.level, one.code) for one in found] == [("warning", "webhook-secret"), ("warning", "address")]
+@each_receiver
+def test_preflight_warns_about_missing_url_and_secret(slug: str) -> None:
+    findings = get_provider(slug).check(ConnectionConfig("", {}, {}))
+    assert [(finding.level, finding.code) for finding in findings] == [
+        ("warning", "webhook-secret"),
+        ("warning", "address"),
+    ]
 
 
 @pytest.mark.parametrize("slug", ["sentry", "datadog", "pagerduty"])
-def test_the_check_warns_where_alerts_would_be_refused(slug: str, connect: Connect) -> None:
-    assert "webhook-secret" in {one.code for one in provider(slug).check(connect(slug)) if one.level == "warning"}
-    known = connect(slug, credentials={"webhook_secret": SECRET})
-    assert "webhook-secret" not in {one.code for one in provider(slug).check(known)}
+def test_preflight_warns_about_missing_webhook_secret(slug: str, connect: Connect) -> None:
+    assert "webhook-secret" in {
+        finding.code for finding in get_provider(slug).check(connect(slug)) if finding.level == "warning"
+    }
+    access_with_secret = connect(slug, credentials={"webhook_secret": SECRET})
+    assert "webhook-secret" not in {finding.code for finding in get_provider(slug).check(access_with_secret)}
 
 
-@each
+@each_receiver
 @pytest.mark.parametrize("body", [{}, [], "<html>", {"status": "ok"}])
-def test_something_else_that_answers_is_told(slug: str, body: Any, serve: Serve) -> None:
-    (found,) = provider(slug).check(Access(serve(answer(200, body)).url, {}, {"webhook_secret": SECRET}))
-    assert found.level == "error"
+def test_preflight_fails_on_unexpected_response(slug: str, body: Any, serve: Serve) -> None:
+    (finding,) = get_provider(slug).check(
+        ConnectionConfig(serve(respond_with(200, body)).url, {}, {"webhook_secret": SECRET})
+    )
+    assert finding.level == "error"
 
 
-@each
-def test_it_can_be_asked_to_do_nothing(slug: str, sending: Sending) -> None:
-    receiver: Provider = provider(slug)
+@each_receiver
+def test_receiver_has_no_actions_or_checks(slug: str, sending: AttemptContext) -> None:
+    receiver: Provider = get_provider(slug)
     assert (receiver.actions, receiver.checks) == ((), ())
-    call = Call("silence", {})
-    assert receiver.apply(Access("", {}, {}), call, sending).kind is OutcomeKind.REJECTED
-    assert receiver.observe(Access("", {}, {}), call).seen is Seen.UNREADABLE
+    call = ActionCall("silence", {})
+    assert receiver.apply(ConnectionConfig("", {}, {}), call, sending).kind is OutcomeKind.REJECTED
+    assert receiver.observe(ConnectionConfig("", {}, {}), call).seen is ObservedState.UNREADABLE
 
 
-def test_what_fires_can_be_read_at_the_simulator(simulators: Simulators) -> None:
-    base = simulators.address("alertmanager")
-    assert [one["labels"]["service"] for one in ask(f"{base}/api/v2/alerts").json()] == ["portal"]
-    assert ask(f"{base}/-/healthy").status == 200
-    assert ask(f"{simulators.address('grafana')}/api/health").json()["database"] == "ok"
+def test_simulator_serves_firing_alerts_and_health(simulators: Simulators) -> None:
+    base_url = simulators.get_url("alertmanager")
+    assert [alert["labels"]["service"] for alert in send_request(f"{base_url}/api/v2/alerts").json()] == ["portal"]
+    assert send_request(f"{base_url}/-/healthy").status == 200
+    assert send_request(f"{simulators.get_url('grafana')}/api/health").json()["database"] == "ok"

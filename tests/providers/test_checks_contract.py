@@ -1,7 +1,7 @@
-"""What every check promises: it changes nothing, and says what it could not read.
+"""Contract for all checks: they change nothing and report what they could not read.
 
-Every one in the cast is tried for what it tells, refuses and cannot read. What the checks have from the modules that
-they share is tried on one of each provider.
+Every check case is tested for its result, validation and unreadable responses. Behaviour from shared modules is tested
+on one check per provider.
 """
 
 from dataclasses import replace
@@ -11,83 +11,84 @@ import pytest
 
 from apps.providers import registry
 from apps.providers.simulation import Simulators
-from apps.providers.simulation.registry import BUILT_IN as SIMULATED
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Provider
-from rollback_portal.sdk.redaction import redact, secrets_in
-from tests.providers.cast import ASKS, ONE_ASK_OF_EACH, Ask
+from apps.providers.simulation.registry import SIMULATOR_MODULES as SIMULATED
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Provider
+from rollback_portal.sdk.redaction import extract_secrets, redact
+from tests.providers.cast import CHECK_CASES, ONE_CHECK_PER_PROVIDER, CheckCase
 from tests.providers.conftest import Connect
 from tests.providers.raw import RawServer
 
-pytestmark = pytest.mark.usefixtures("impatient")
+pytestmark = pytest.mark.usefixtures("no_retry_backoff")
 
-every_ask = pytest.mark.parametrize("ask", ASKS, ids=str)
-every_provider = pytest.mark.parametrize("ask", ONE_ASK_OF_EACH, ids=str)
-every_slug = pytest.mark.parametrize("slug", sorted({ask.slug for ask in ASKS}))
+every_check = pytest.mark.parametrize("ask", CHECK_CASES, ids=str)
+every_provider = pytest.mark.parametrize("ask", ONE_CHECK_PER_PROVIDER, ids=str)
+every_slug = pytest.mark.parametrize("slug", sorted({case.slug for case in CHECK_CASES}))
 every_measurement = pytest.mark.parametrize(
-    "ask", [one for one in ASKS if registry.provider(one.slug).declared_check(one.call.action).measures], ids=str
+    "ask",
+    [case for case in CHECK_CASES if registry.get_provider(case.slug).declared_check(case.call.action).is_metric],
+    ids=str,
 )
-ANYTHING = 1e15  # a limit that no value of any source reaches
-MARKS = {"done", "failed", "unknown"}
+HUGE_LIMIT = 1e15  # larger than any real metric value
+READING_STATUSES = {"done", "failed", "unknown"}
 
 
 @pytest.fixture
-def adapter(ask: Ask) -> Provider:
-    """The provider that is asked."""
-    return registry.provider(ask.slug)
+def adapter(ask: CheckCase) -> Provider:
+    """The provider under test."""
+    return registry.get_provider(ask.slug)
 
 
 @pytest.fixture
-def declared(ask: Ask, adapter: Provider) -> Check:
-    """The check as it is declared."""
+def declared_check(ask: CheckCase, adapter: Provider) -> Check:
+    """The check's declaration."""
     return adapter.declared_check(ask.call.action)
 
 
 @pytest.fixture
-def access(ask: Ask, connect: Connect) -> Access:
-    """The access to the simulator of the ask."""
+def access(ask: CheckCase, connect: Connect) -> ConnectionConfig:
+    """Connection config for the case's simulator."""
     return connect(ask.slug, settings=ask.settings, credentials=ask.credentials)
 
 
-def sane(result: CheckResult, access: Access, log: list[str]) -> CheckResult:
-    """Return the result; fail when it says too little, or when it or the log holds a credential."""
+def assert_well_formed(result: CheckResult, access: ConnectionConfig, log: list[str]) -> CheckResult:
+    """Assert that the result is well formed and that no credential is in it or the log; return it."""
     text = "\n".join([repr(result), *log])
-    assert redact(text, secrets_in(access.credentials)) == text
+    assert redact(text, extract_secrets(access.credentials)) == text
     assert result.message.strip().endswith((".", "”"))
-    assert {mark for mark, _ in result.readings} <= MARKS
+    assert {status for status, _ in result.readings} <= READING_STATUSES
     return result
 
 
-def asked(log: list[str]) -> bool:
-    """Say whether anything left for the provider."""
+def request_was_sent(log: list[str]) -> bool:
     return any(line.startswith("→") for line in log)
 
 
-def with_parameters(call: Call, **changes: Any) -> Call:
-    """Return the call with some parameters changed; None takes one away."""
-    given = {**call.parameters, **changes}
-    return replace(call, parameters={name: value for name, value in given.items() if value is not None})
+def with_parameters(call: ActionCall, **changes: Any) -> ActionCall:
+    """Return the call with parameters overridden; None removes a parameter."""
+    parameters = {**call.parameters, **changes}
+    return replace(call, parameters={name: value for name, value in parameters.items() if value is not None})
 
 
-@pytest.mark.usefixtures("published")
-@every_ask
-def test_it_is_told_as_it_is_and_nothing_is_changed_by_asking(
-    ask: Ask, adapter: Provider, access: Access, simulators: Simulators, log: list[str]
+@pytest.mark.usefixtures("check_against_spec")
+@every_check
+def test_check_returns_expected_result_without_side_effects(
+    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
 ) -> None:
-    result = sane(adapter.examine(access, ask.call), access, log)
+    result = assert_well_formed(adapter.examine(access, ask.call), access, log)
     assert result.holds is ask.holds, result.message
     assert result.readings
-    assert asked(log)
-    again = adapter.examine(access, ask.call)
-    assert again.holds == result.holds
-    # The window has moved on by a moment.
-    assert again.value == (result.value and pytest.approx(result.value, rel=0.01))
+    assert request_was_sent(log)
+    second_result = adapter.examine(access, ask.call)
+    assert second_result.holds == result.holds
+    # The time window has advanced slightly.
+    assert second_result.value == (result.value and pytest.approx(result.value, rel=0.01))
     assert simulators.effects(ask.slug) == []
     assert ask.posts or simulators.journal(ask.slug) == []
 
 
 @every_provider
-def test_the_preflight_finds_everything_in_order_and_changes_nothing(
-    ask: Ask, adapter: Provider, access: Access, simulators: Simulators
+def test_preflight_passes_without_side_effects(
+    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
     findings = adapter.check(access)
     assert [finding for finding in findings if finding.level == "error"] == []
@@ -95,7 +96,7 @@ def test_the_preflight_finds_everything_in_order_and_changes_nothing(
     assert simulators.effects(ask.slug) == []
 
 
-TROUBLE: list[dict[str, Any]] = [
+FAULTS: list[dict[str, Any]] = [
     {"kind": "status", "status": 401},
     {"kind": "status", "status": 403},
     {"kind": "status", "status": 429, "retry_after": 7},
@@ -104,164 +105,171 @@ TROUBLE: list[dict[str, Any]] = [
     {"kind": "not_json"},
     {"kind": "redirect"},
 ]
-WRONG_SHAPE = {"kind": "error_body"}  # JSON and a good status: each check reads it by itself
+WRONG_SHAPE = {"kind": "error_body"}  # 2xx JSON, which each check parses itself
 
 
 @pytest.mark.parametrize(
-    ("ask", "trouble"),
-    [*((ask, WRONG_SHAPE) for ask in ASKS), *((ask, trouble) for ask in ONE_ASK_OF_EACH for trouble in TROUBLE)],
-    ids=lambda one: f"{one['kind']}-{one.get('status', '')}" if isinstance(one, dict) else str(one),
+    ("case", "fault"),
+    [
+        *((case, WRONG_SHAPE) for case in CHECK_CASES),
+        *((case, fault) for case in ONE_CHECK_PER_PROVIDER for fault in FAULTS),
+    ],
+    ids=lambda provider: (
+        f"{provider['kind']}-{provider.get('status', '')}" if isinstance(provider, dict) else str(provider)
+    ),
 )
-def test_an_answer_that_tells_nothing_is_never_taken_for_health(
-    ask: Ask,
-    trouble: dict[str, Any],
+def test_unusable_response_never_passes_check(
+    case: CheckCase,
+    fault: dict[str, Any],
     adapter: Provider,
-    access: Access,
+    access: ConnectionConfig,
     simulators: Simulators,
-    elsewhere: RawServer,
+    forbidden_server: RawServer,
     log: list[str],
 ) -> None:
-    simulators.fault(slug=ask.slug, reads=None, times=100, location=elsewhere.url, **trouble)
-    result = sane(adapter.examine(access, ask.call), access, log)
-    assert result.holds in ((None, False) if ask.judges_answers else (None,)), result.message
+    simulators.inject_fault(slug=case.slug, reads=None, times=100, location=forbidden_server.url, **fault)
+    result = assert_well_formed(adapter.examine(access, case.call), access, log)
+    assert result.holds in ((None, False) if case.judges_answers else (None,)), result.message
     assert result.value is None
-    assert elsewhere.requests == [], "where an answer leads to, nobody follows"
+    assert forbidden_server.requests == [], "where an answer leads to, nobody follows"
 
 
 @every_slug
-@pytest.mark.parametrize("trouble", [{"kind": "status", "status": 403}, {"kind": "not_json"}], ids=str)
-def test_a_preflight_that_is_told_nothing_says_so(
-    slug: str, trouble: dict[str, Any], connect: Connect, simulators: Simulators
+@pytest.mark.parametrize("fault", [{"kind": "status", "status": 403}, {"kind": "not_json"}], ids=str)
+def test_preflight_reports_unusable_response(
+    slug: str, fault: dict[str, Any], connect: Connect, simulators: Simulators
 ) -> None:
-    simulators.fault(slug=slug, reads=None, times=100, **trouble)
-    findings = registry.provider(slug).check(connect(slug))
+    simulators.inject_fault(slug=slug, reads=None, times=100, **fault)
+    findings = registry.get_provider(slug).check(connect(slug))
     assert findings
     assert all(finding.message for finding in findings)
 
 
 @every_provider
-def test_a_broken_connection_is_said_and_not_raised(
-    ask: Ask, adapter: Provider, access: Access, simulators: Simulators, log: list[str]
+def test_connection_reset_is_reported_not_raised(
+    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
 ) -> None:
-    simulators.fault("reset_before", slug=ask.slug, reads=None, times=100)
-    result = sane(adapter.examine(access, ask.call), access, log)
+    simulators.inject_fault("reset_before", slug=ask.slug, reads=None, times=100)
+    result = assert_well_formed(adapter.examine(access, ask.call), access, log)
     assert (result.holds, result.value) in ((None, None), (False if ask.judges_answers else None, None))
     assert [mark for mark, _ in result.readings] != ["done"]
 
 
 @every_provider
-def test_one_broken_connection_is_tried_again(
-    ask: Ask, adapter: Provider, access: Access, simulators: Simulators
+def test_single_connection_reset_is_retried(
+    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
     if ask.judges_answers:
         pytest.skip("a failure of what it looks at is its answer")
-    simulators.fault("reset_before", slug=ask.slug, reads=None)
+    simulators.inject_fault("reset_before", slug=ask.slug, reads=None)
     assert adapter.examine(access, ask.call).holds is ask.holds
 
 
 @every_provider
-def test_a_provider_that_is_not_there_is_said_to_be_unreadable(
-    ask: Ask, adapter: Provider, access: Access, nobody: str, log: list[str]
+def test_unreachable_provider_never_passes_check(
+    ask: CheckCase, adapter: Provider, access: ConnectionConfig, unreachable_url: str, log: list[str]
 ) -> None:
-    nowhere = replace(access, base_url=nobody)
-    result = sane(adapter.examine(nowhere, ask.call), access, log)
+    unreachable_access = replace(access, base_url=unreachable_url)
+    result = assert_well_formed(adapter.examine(unreachable_access, ask.call), access, log)
     assert result.holds in ((None, False) if ask.judges_answers else (None,))
 
 
 @every_slug
-def test_the_preflight_of_a_provider_that_is_not_there_is_an_error(slug: str, connect: Connect, nobody: str) -> None:
-    nowhere = replace(connect(slug), base_url=nobody)
-    assert "error" in {finding.level for finding in registry.provider(slug).check(nowhere)}
+def test_preflight_fails_for_unreachable_provider(slug: str, connect: Connect, unreachable_url: str) -> None:
+    unreachable_access = replace(connect(slug), base_url=unreachable_url)
+    assert "error" in {finding.level for finding in registry.get_provider(slug).check(unreachable_access)}
 
 
 @every_provider
-def test_an_address_that_is_not_allowed_is_never_asked(
-    ask: Ask,
+def test_disallowed_url_is_never_requested(
+    ask: CheckCase,
     adapter: Provider,
-    access: Access,
-    elsewhere: RawServer,  # to which no connection is still open from before
+    access: ConnectionConfig,
+    forbidden_server: RawServer,  # has no pooled connection from earlier tests
     log: list[str],
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delenv("OUTBOUND_ALLOW")
-    result = sane(adapter.examine(replace(access, base_url=elsewhere.url), ask.call), access, log)
+    result = assert_well_formed(adapter.examine(replace(access, base_url=forbidden_server.url), ask.call), access, log)
     assert result.holds is not True
-    assert elsewhere.requests == []
+    assert forbidden_server.requests == []
     assert "Address not allowed" in result.message
 
 
 @every_provider
-def test_a_secret_that_the_provider_sends_back_is_masked(
-    ask: Ask, adapter: Provider, access: Access, simulators: Simulators, log: list[str]
+def test_secret_echoed_by_provider_is_redacted(
+    ask: CheckCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators, log: list[str]
 ) -> None:
-    echoed = " and ".join(secrets_in(access.credentials))
-    body = f'{{"error": {{"message": "bad {echoed}"}}, "message": "bad {echoed}"}}'
-    simulators.fault("status", slug=ask.slug, reads=None, status=400, body=body, times=100)
-    result = sane(adapter.examine(access, ask.call), access, log)
+    secrets_text = " and ".join(extract_secrets(access.credentials))
+    body = f'{{"error": {{"message": "bad {secrets_text}"}}, "message": "bad {secrets_text}"}}'
+    simulators.inject_fault("status", slug=ask.slug, reads=None, status=400, body=body, times=100)
+    result = assert_well_formed(adapter.examine(access, ask.call), access, log)
     assert result.holds is not True
-    found = "\n".join(finding.message for finding in adapter.check(access))
-    assert redact(found, secrets_in(access.credentials)) == found
+    messages = "\n".join(finding.message for finding in adapter.check(access))
+    assert redact(messages, extract_secrets(access.credentials)) == messages
 
 
-@every_ask
-def test_a_wrong_question_is_refused_before_anything_is_sent(
-    ask: Ask, adapter: Provider, declared: Check, access: Access, log: list[str]
+@every_check
+def test_invalid_call_is_rejected_before_any_request(
+    ask: CheckCase, adapter: Provider, declared_check: Check, access: ConnectionConfig, log: list[str]
 ) -> None:
-    wrong = [with_parameters(ask.call, surprise=1), replace(ask.call, action="dance")]
-    for parameter in declared.takes():
+    invalid_calls = [with_parameters(ask.call, surprise=1), replace(ask.call, action="dance")]
+    for parameter in declared_check.list_parameters():
         if parameter.required:
-            wrong.append(with_parameters(ask.call, **{parameter.name: None}))
+            invalid_calls.append(with_parameters(ask.call, **{parameter.name: None}))
         if parameter.kind != "json":
-            wrong.append(with_parameters(ask.call, **{parameter.name: {"not": "this"}}))
-    for call in wrong:
+            invalid_calls.append(with_parameters(ask.call, **{parameter.name: {"not": "this"}}))
+    for call in invalid_calls:
         assert adapter.check_problems(call), call
         assert adapter.examine(access, call).holds is None
-    assert not asked(log)
+    assert not request_was_sent(log)
 
 
 @every_provider
-def test_a_connection_without_credentials_asks_nothing(
-    ask: Ask, adapter: Provider, access: Access, log: list[str]
+def test_connection_without_credentials_sends_no_request(
+    ask: CheckCase, adapter: Provider, access: ConnectionConfig, log: list[str]
 ) -> None:
     if not any(field.required for field in adapter.credentials):
         pytest.skip("it can be asked without any")
-    bare = replace(access, credentials={})
-    result = adapter.examine(bare, ask.call)
-    assert (result.holds, asked(log)) == (None, False)
-    assert "error" in {finding.level for finding in adapter.check(bare)}
+    anonymous_access = replace(access, credentials={})
+    result = adapter.examine(anonymous_access, ask.call)
+    assert (result.holds, request_was_sent(log)) == (None, False)
+    assert "error" in {finding.level for finding in adapter.check(anonymous_access)}
 
 
 @every_measurement
-def test_a_value_is_judged_by_its_limits(ask: Ask, adapter: Provider, access: Access) -> None:
-    told = adapter.examine(access, with_parameters(ask.call, above=-ANYTHING, below=ANYTHING))
-    assert told.value is not None, told.message
-    assert told.window_seconds
-    assert told.holds is True
-    for limits in ({"above": ANYTHING, "below": None}, {"below": -ANYTHING, "above": None}):
-        refuted = adapter.examine(access, with_parameters(ask.call, **limits))
-        assert refuted.holds is False
-        assert refuted.value == pytest.approx(told.value, rel=0.01)  # what is counted goes on meanwhile
+def test_value_is_compared_with_thresholds(ask: CheckCase, adapter: Provider, access: ConnectionConfig) -> None:
+    passing_result = adapter.examine(access, with_parameters(ask.call, above=-HUGE_LIMIT, below=HUGE_LIMIT))
+    assert passing_result.value is not None, passing_result.message
+    assert passing_result.window_seconds
+    assert passing_result.holds is True
+    for limits in ({"above": HUGE_LIMIT, "below": None}, {"below": -HUGE_LIMIT, "above": None}):
+        failing_result = adapter.examine(access, with_parameters(ask.call, **limits))
+        assert failing_result.holds is False
+        assert failing_result.value == pytest.approx(passing_result.value, rel=0.01)  # counters keep growing
 
 
 @every_measurement
-def test_a_window_finer_than_the_source_can_tell_is_refused(
-    ask: Ask, adapter: Provider, declared: Check, access: Access, log: list[str]
+def test_invalid_window_or_missing_threshold_is_rejected(
+    ask: CheckCase, adapter: Provider, declared_check: Check, access: ConnectionConfig, log: list[str]
 ) -> None:
-    finer = declared.resolution_seconds / 60 * 0.9
+    short_window = declared_check.resolution_seconds / 60 * 0.9
     for call in (
-        with_parameters(ask.call, window_minutes=finer),
+        with_parameters(ask.call, window_minutes=short_window),
         with_parameters(ask.call, window_minutes=-5),
         with_parameters(ask.call, below=None, above=None),
     ):
         assert adapter.check_problems(call)
         assert adapter.examine(access, call).holds is None
-    assert not asked(log)
+    assert not request_was_sent(log)
 
 
-WITH_CHECKS = [one.slug for one in registry.providers() if one.checks and one.slug in SIMULATED]
+SLUGS_WITH_CHECKS = [
+    provider.slug for provider in registry.list_providers() if provider.checks and provider.slug in SIMULATED
+]
 
 
-@pytest.mark.parametrize("slug", WITH_CHECKS)
-def test_every_check_of_a_provider_that_has_a_simulator_is_in_the_cast(slug: str) -> None:
-    declared = {check.name for check in registry.provider(slug).checks}
-    assert {ask.call.action for ask in ASKS if ask.slug == slug} == declared
+@pytest.mark.parametrize("slug", SLUGS_WITH_CHECKS)
+def test_every_check_of_simulated_provider_has_contract_case(slug: str) -> None:
+    declared = {check.name for check in registry.get_provider(slug).checks}
+    assert {case.call.action for case in CHECK_CASES if case.slug == slug} == declared

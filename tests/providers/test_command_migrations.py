@@ -1,11 +1,11 @@
-"""Commands: Django's own migrations are taken back by an allowed command, and each of their endings is understood."""
+"""Command provider: reverts real Django migrations and classifies each result."""
 
 from pathlib import Path
 
 import pytest
 
-from rollback_portal.sdk.contract import Access, OutcomeKind, Provider, Sending
-from tests.providers.test_command import Allow, access, allow, run, runner
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, OutcomeKind, Provider
+from tests.providers.test_command import Allow, access, allow, command_call, runner
 
 __all__ = ["access", "allow", "runner"]
 MANAGE = """
@@ -33,7 +33,7 @@ MIGRATIONS = {
 
 @pytest.fixture
 def shop(allow: Allow, tmp_path: Path) -> None:
-    """A small Django project with three migrations, the last of which has no way back."""
+    """A small Django project with three migrations, the last of which is irreversible."""
     folder = tmp_path / "shop" / "migrations"
     folder.mkdir(parents=True)
     (tmp_path / "shop" / "__init__.py").touch()
@@ -43,10 +43,10 @@ def shop(allow: Allow, tmp_path: Path) -> None:
     allow("migrate", MANAGE, tool="django", words=["migrate", "shop", "{migration}"], holes=["migration"])
 
 
-def test_djangos_migrations_go_back_and_say_why_not(
-    shop: None, runner: Provider, access: Access, sending: Sending
+def test_django_migrate_outcomes_are_classified(
+    shop: None, runner: Provider, access: ConnectionConfig, sending: AttemptContext
 ) -> None:
-    told = [
+    cases = [
         ("0002_notes", OutcomeKind.SUCCEEDED, "0002_notes... OK"),
         ("0001_carts", OutcomeKind.SUCCEEDED, "Unapplying shop.0002_notes... OK"),
         ("0001_carts", OutcomeKind.SUCCEEDED, "There was nothing to take back."),
@@ -54,6 +54,6 @@ def test_djangos_migrations_go_back_and_say_why_not(
         ("0003_one_way", OutcomeKind.SUCCEEDED, "0003_one_way... OK"),
         ("0002_notes", OutcomeKind.AMBIGUOUS, "A migration on the way cannot be undone."),
     ]
-    for migration, kind, words in told:
-        outcome = runner.apply(access, run("migrate", migration=migration), sending)
-        assert (outcome.kind, words in f"{outcome.message} {outcome.evidence}") == (kind, True), outcome
+    for migration, kind, expected_text in cases:
+        outcome = runner.apply(access, command_call("migrate", migration=migration), sending)
+        assert (outcome.kind, expected_text in f"{outcome.message} {outcome.evidence}") == (kind, True), outcome

@@ -1,4 +1,4 @@
-"""Connections as programs meet them: credentials go in and never come out."""
+"""Connections API: credentials are write-only."""
 
 from typing import Any
 
@@ -10,10 +10,10 @@ from apps.providers.simulation import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.providers.factories import ConnectionFactory
 
-pytestmark = pytest.mark.usefixtures("this_machine")
+pytestmark = pytest.mark.usefixtures("allow_loopback")
 
 SECRET = "token-that-nobody-may-see"
-NEW = {
+CONNECTION_PAYLOAD = {
     "name": "Vercel portal",
     "provider": "vercel",
     "settings": {"project_id": "prj_1"},
@@ -27,43 +27,45 @@ def team(db: None, settings: Any) -> Organisation:
     return OrganisationFactory()
 
 
-def program(person: Person, *scopes: str) -> Client:
+def api_client_for(person: Person, *scopes: str) -> Client:
     token = TokenFactory(person=person, scopes=scopes or ("read", "write", "approve", "admin"))
     return Client(headers=token.header)
 
 
 @pytest.fixture
 def admin(team: Organisation) -> Client:
-    return program(PersonFactory(organisation=team, roles=["admin"]))
+    return api_client_for(PersonFactory(organisation=team, roles=["admin"]))
 
 
 def post(client: Client, path: str, body: dict[str, Any]) -> Any:
     return client.post(f"/api/v1{path}", body, content_type="application/json")
 
 
-def test_every_provider_describes_itself(admin: Client) -> None:
+def test_provider_list_describes_fields_and_actions(admin: Client) -> None:
     items = admin.get("/api/v1/providers").json()["items"]
 
-    found = {one["slug"]: one for one in items}
-    assert {"vercel", "launchdarkly", "upstash", "slack", "pagerduty", "http"} <= set(found)
-    vercel = found["vercel"]
-    assert [one["name"] for one in vercel["settings"]] == ["project_id", "team_id"]
-    assert [one["name"] for one in vercel["credentials"]] == ["token", "webhook_secret"]
-    rollback = next(one for one in vercel["actions"] if one["name"] == "rollback")
+    providers = {provider["slug"]: provider for provider in items}
+    assert {"vercel", "launchdarkly", "upstash", "slack", "pagerduty", "http"} <= set(providers)
+    vercel = providers["vercel"]
+    assert [field["name"] for field in vercel["settings"]] == ["project_id", "team_id"]
+    assert [field["name"] for field in vercel["credentials"]] == ["token", "webhook_secret"]
+    rollback = next(action for action in vercel["actions"] if action["name"] == "rollback")
     assert (rollback["class"], rollback["risk"]) == ("A", "disruptive")
     assert rollback["params"]["deployment"]["required"] is True
 
 
-def test_credentials_never_come_back(admin: Client) -> None:
-    made = post(admin, "/connections", NEW)
-    assert made.status_code == 201, made.content
-    read = admin.get(f"/api/v1/connections/{made.json()['id']}")
-    listed = admin.get("/api/v1/connections")
+def test_credentials_are_never_returned(admin: Client) -> None:
+    create_response = post(admin, "/connections", CONNECTION_PAYLOAD)
+    assert create_response.status_code == 201, create_response.content
+    detail_response = admin.get(f"/api/v1/connections/{create_response.json()['id']}")
+    list_response = admin.get("/api/v1/connections")
 
-    assert all(SECRET not in answer.content.decode() for answer in (made, read, listed))
-    assert read.json()["settings"] == {"project_id": "prj_1"}
-    assert read.json()["check"]["ok"] is None
-    assert listed.json()["items"] == [read.json()]
+    assert all(
+        SECRET not in response.content.decode() for response in (create_response, detail_response, list_response)
+    )
+    assert detail_response.json()["settings"] == {"project_id": "prj_1"}
+    assert detail_response.json()["check"]["ok"] is None
+    assert list_response.json()["items"] == [detail_response.json()]
 
 
 @pytest.mark.parametrize(
@@ -78,60 +80,63 @@ def test_credentials_never_come_back(admin: Client) -> None:
         ({"name": ""}, "name"),
     ],
 )
-def test_what_cannot_be_used_is_refused_by_its_field(admin: Client, change: dict[str, Any], field: str) -> None:
-    answer = post(admin, "/connections", {**NEW, **change})
+def test_invalid_input_returns_422_with_field_name(admin: Client, change: dict[str, Any], field: str) -> None:
+    response = post(admin, "/connections", {**CONNECTION_PAYLOAD, **change})
 
-    assert (answer.status_code, answer.json()["field"]) == (422, field)
-    assert SECRET not in answer.content.decode()
-
-
-def test_a_name_is_taken_once(admin: Client) -> None:
-    post(admin, "/connections", NEW)
-
-    assert post(admin, "/connections", NEW).status_code == 409
+    assert (response.status_code, response.json()["field"]) == (422, field)
+    assert SECRET not in response.content.decode()
 
 
-def test_a_check_says_what_is_missing(admin: Client, team: Organisation, simulators: Simulators) -> None:
-    good = ConnectionFactory(organisation=team, simulators=simulators)
-    bad = ConnectionFactory(organisation=team, simulators=simulators, credentials={"token": "wrong"})
+def test_duplicate_name_returns_409(admin: Client) -> None:
+    post(admin, "/connections", CONNECTION_PAYLOAD)
 
-    passed = post(admin, f"/connections/{good.pk}/checks", {})
-    failed = post(admin, f"/connections/{bad.pk}/checks", {})
+    assert post(admin, "/connections", CONNECTION_PAYLOAD).status_code == 409
 
-    assert (passed.status_code, passed.json()["ok"]) == (200, True)
-    assert (failed.status_code, failed.json()["ok"]) == (200, False)
-    assert any(one["level"] == "error" for one in failed.json()["findings"])
-    assert "wrong" not in failed.content.decode()
+
+def test_check_endpoint_returns_findings(admin: Client, team: Organisation, simulators: Simulators) -> None:
+    valid_connection = ConnectionFactory(organisation=team, simulators=simulators)
+    invalid_connection = ConnectionFactory(organisation=team, simulators=simulators, credentials={"token": "wrong"})
+
+    valid_response = post(admin, f"/connections/{valid_connection.pk}/checks", {})
+    invalid_response = post(admin, f"/connections/{invalid_connection.pk}/checks", {})
+
+    assert (valid_response.status_code, valid_response.json()["ok"]) == (200, True)
+    assert (invalid_response.status_code, invalid_response.json()["ok"]) == (200, False)
+    assert any(finding["level"] == "error" for finding in invalid_response.json()["findings"])
+    assert "wrong" not in invalid_response.content.decode()
 
 
 def test_credentials_are_replaced_and_not_shown(admin: Client, team: Organisation) -> None:
     connection = ConnectionFactory(organisation=team)
     path = f"/connections/{connection.pk}/credentials"
 
-    replaced = post(admin, path, {"credentials": {"token": SECRET}})
+    response = post(admin, path, {"credentials": {"token": SECRET}})
 
-    assert replaced.status_code == 201
-    assert SECRET not in replaced.content.decode()
+    assert response.status_code == 201
+    assert SECRET not in response.content.decode()
     assert post(admin, path, {"credentials": {}}).json()["field"] == "credentials.token"
 
 
-def test_foreign_and_unknown_connections_are_not_here(admin: Client) -> None:
+def test_other_organisation_and_unknown_connections_return_404(admin: Client) -> None:
     foreign = ConnectionFactory()
-    answers = [
+    responses = [
         admin.get(f"/api/v1/connections/{key}")
         for key in (foreign.pk, "01900000-0000-7000-8000-000000000000", "nonsense")
     ]
 
-    assert {answer.status_code for answer in answers} == {404}
-    assert len({answer.content for answer in answers}) == 1
+    assert {response.status_code for response in responses} == {404}
+    assert len({response.content for response in responses}) == 1
     assert post(admin, f"/connections/{foreign.pk}/checks", {}).status_code == 404
 
 
-def test_the_right_and_the_scope_are_both_needed(team: Organisation) -> None:
+def test_both_permission_and_token_scope_are_required(team: Organisation) -> None:
     commander = PersonFactory(organisation=team, roles=["incident-commander"])
     stakeholder = PersonFactory(organisation=team, roles=["stakeholder"])
     administrator = PersonFactory(organisation=team, roles=["admin"])
 
-    assert post(program(commander), "/connections", NEW).status_code == 403
-    assert post(program(administrator, "write"), "/connections", NEW).json()["code"] == "scope_missing"
-    assert program(stakeholder).get("/api/v1/connections").status_code == 403
+    assert post(api_client_for(commander), "/connections", CONNECTION_PAYLOAD).status_code == 403
+    assert (
+        post(api_client_for(administrator, "write"), "/connections", CONNECTION_PAYLOAD).json()["code"]
+        == "scope_missing"
+    )
+    assert api_client_for(stakeholder).get("/api/v1/connections").status_code == 403

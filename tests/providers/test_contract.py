@@ -1,118 +1,138 @@
-"""What every adapter promises: one request, an honest ending, the truth when asked.
+"""Contract for all adapters: no repeated mutations, correct outcomes and accurate observations.
 
-Every action is tried for what is its own: its effect, its call, and how it is found again after a lost answer. What
-the adapters have from the modules that they share is tried on one action of each.
+Every action is tested for its effect, its validation and recovery after a lost response. Behaviour from shared modules
+is tested on one action per provider.
 """
 
 from dataclasses import replace
 
 import pytest
 
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Observation, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
-from rollback_portal.sdk.redaction import redact, secrets_in
-from tests.providers.cast import ONE_USE_OF_EACH, PREPARED, SAYS_LITTLE, USES, Use
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
+from rollback_portal.sdk.redaction import extract_secrets, redact
+from tests.providers.cast import (
+    ACTION_CASES,
+    CASES_WITH_PREPARATION,
+    EMPTY_RESPONSE_ACTIONS,
+    ONE_ACTION_PER_PROVIDER,
+    ActionCase,
+)
 from tests.providers.conftest import Connect
 from tests.providers.raw import RawServer
 
-pytestmark = pytest.mark.usefixtures("impatient")
+pytestmark = pytest.mark.usefixtures("no_retry_backoff")
 
-every_use = pytest.mark.parametrize("use", USES, ids=str)
-every_provider = pytest.mark.parametrize("use", ONE_USE_OF_EACH, ids=str)
-OBSERVABLE = [use for use in USES if use.observable]
-OBSERVED = [use for use in ONE_USE_OF_EACH if use.observable]
-
-
-@pytest.fixture
-def adapter(use: Use) -> Provider:
-    """The provider of the use."""
-    return provider(use.slug)
+every_action = pytest.mark.parametrize("use", ACTION_CASES, ids=str)
+every_provider = pytest.mark.parametrize("use", ONE_ACTION_PER_PROVIDER, ids=str)
+OBSERVABLE_CASES = [case for case in ACTION_CASES if case.observable]
+OBSERVABLE_PER_PROVIDER = [case for case in ONE_ACTION_PER_PROVIDER if case.observable]
 
 
 @pytest.fixture
-def access(use: Use, connect: Connect, simulators: Simulators) -> Access:
-    """The access to the simulator of the use, where other hands have done what comes first."""
-    for name, order in use.deeds:
-        simulators.do(use.slug, name, **order)
+def adapter(use: ActionCase) -> Provider:
+    """The provider under test."""
+    return get_provider(use.slug)
+
+
+@pytest.fixture
+def access(use: ActionCase, connect: Connect, simulators: Simulators) -> ConnectionConfig:
+    """Connection config for the case's simulator, after running the case's setup commands."""
+    for name, params in use.deeds:
+        simulators.run_action(use.slug, name, **params)
     return connect(use.slug, credentials=use.credentials)
 
 
 @pytest.fixture
-def sending(sending: Sending, use: Use, adapter: Provider, access: Access) -> Sending:
-    """An attempt of a step that has looked before, as the engine does."""
-    return replace(sending, before=adapter.observe(access, use.call).readings, run=use.run)
+def sending(sending: AttemptContext, use: ActionCase, adapter: Provider, access: ConnectionConfig) -> AttemptContext:
+    """An attempt with readings from a prior observation, as the engine provides."""
+    return replace(sending, baseline_readings=adapter.observe(access, use.call).readings, run=use.run)
 
 
-def settle(simulators: Simulators, use: Use) -> None:
-    """Let the time go by that the effect needs to show."""
-    if use.waits:
-        simulators.advance(use.waits)
+def wait_for_effect(simulators: Simulators, case: ActionCase) -> None:
+    """Advance the simulator clock until the effect is visible."""
+    if case.waits:
+        simulators.advance(case.waits)
 
 
-def plain(result: Outcome | Observation, access: Access) -> str:
-    """Return everything a result says, and fail when a credential is in it."""
+def assert_no_secrets(result: Outcome | Observation, access: ConnectionConfig) -> str:
+    """Assert that the result's repr contains no credential, and return the repr."""
     text = repr(result)
-    assert redact(text, secrets_in(access.credentials)) == text
+    assert redact(text, extract_secrets(access.credentials)) == text
     return text
 
 
-def patient(sending: Sending, fault: str) -> Sending:
-    """Return an attempt that gives up soon where the fault is silence."""
-    return replace(sending, deadline_seconds=0.25 if fault.startswith("hang") else 5.0)
+def with_deadline(attempt: AttemptContext, fault: str) -> AttemptContext:
+    """Return the attempt with a deadline, which is short for faults that hang."""
+    return replace(attempt, deadline_seconds=0.25 if fault.startswith("hang") else 5.0)
 
 
-@pytest.mark.usefixtures("published")
-@every_use
-def test_the_effect_is_seen_after_one_request(
-    use: Use, adapter: Provider, access: Access, sending: Sending, simulators: Simulators, log: list[str]
+@pytest.mark.usefixtures("check_against_spec")
+@every_action
+def test_applied_action_is_observed_and_verified(
+    use: ActionCase,
+    adapter: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    simulators: Simulators,
+    log: list[str],
 ) -> None:
     before = adapter.observe(access, use.call, sending)
     outcome = adapter.apply(access, use.call, sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert len(simulators.journal(use.slug)) == use.changes
-    settle(simulators, use)
+    wait_for_effect(simulators, use)
     after = adapter.observe(access, use.call, sending)
-    assert adapter.verify(access, use.call, sending).proof is Proof.SATISFIED
+    assert adapter.verify(access, use.call, sending).proof is VerificationStatus.SATISFIED
     assert len(simulators.journal(use.slug)) == use.changes, "looking must change nothing"
     if use.observable:
-        assert before.seen is Seen.OTHER
-        assert after.seen is Seen.DESIRED, after.summary
+        assert before.seen is ObservedState.OTHER
+        assert after.seen is ObservedState.DESIRED, after.summary
     else:
-        assert before.seen is after.seen is Seen.UNREADABLE
-    plain(outcome, access)
-    assert redact("\n".join(log), secrets_in(access.credentials)) == "\n".join(log)
+        assert before.seen is after.seen is ObservedState.UNREADABLE
+    assert_no_secrets(outcome, access)
+    assert redact("\n".join(log), extract_secrets(access.credentials)) == "\n".join(log)
     assert any(line.startswith("→") for line in log)
 
 
-@pytest.mark.usefixtures("published")
-@pytest.mark.parametrize("use", PREPARED, ids=str)
-def test_a_request_that_only_prepares_is_followed_by_the_one_that_does_it(
-    use: Use, adapter: Provider, access: Access, sending: Sending, simulators: Simulators
+@pytest.mark.usefixtures("check_against_spec")
+@pytest.mark.parametrize("case", CASES_WITH_PREPARATION, ids=str)
+def test_preparatory_request_is_followed_by_main_request(
+    case: ActionCase, adapter: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     for kind in (OutcomeKind.RETRY_LATER, OutcomeKind.SUCCEEDED):
-        assert adapter.apply(access, use.call, sending).kind is kind
-        settle(simulators, use)
-    assert len(simulators.journal(use.slug)) == 2
-    assert adapter.verify(access, use.call, sending).proof is Proof.SATISFIED
+        assert adapter.apply(access, case.call, sending).kind is kind
+        wait_for_effect(simulators, case)
+    assert len(simulators.journal(case.slug)) == 2
+    assert adapter.verify(access, case.call, sending).proof is VerificationStatus.SATISFIED
 
 
-@every_use
-def test_looking_changes_nothing_and_looking_again_is_no_drift(
-    use: Use, adapter: Provider, access: Access, sending: Sending, simulators: Simulators
+@every_action
+def test_observation_is_read_only_and_stable(
+    use: ActionCase, adapter: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     planned = adapter.observe(access, use.call)
     assert adapter.observe(access, use.call, sending).identity == planned.identity
     assert bool(planned.identity) is use.observable
-    assert not planned.under_way
+    assert not planned.in_progress
     adapter.verify(access, use.call, sending)
     assert simulators.journal(use.slug) == []
 
 
-@pytest.mark.usefixtures("published")
+@pytest.mark.usefixtures("check_against_spec")
 @every_provider
-def test_the_preflight_finds_everything_in_order_and_changes_nothing(
-    use: Use, adapter: Provider, access: Access, simulators: Simulators
+def test_preflight_passes_without_side_effects(
+    use: ActionCase, adapter: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
     findings = adapter.check(access)
     assert [finding for finding in findings if finding.level == "error"] == []
@@ -120,7 +140,7 @@ def test_the_preflight_finds_everything_in_order_and_changes_nothing(
     assert simulators.journal(use.slug) == []
 
 
-REFUSALS = [
+NO_EFFECT_FAULTS = [
     ({"kind": "status", "status": 401}, OutcomeKind.REJECTED),
     ({"kind": "status", "status": 403}, OutcomeKind.REJECTED),
     ({"kind": "status", "status": 422}, OutcomeKind.REJECTED),
@@ -134,74 +154,87 @@ REFUSALS = [
 
 
 @every_provider
-@pytest.mark.parametrize(("fault", "kind"), REFUSALS, ids=lambda value: getattr(value, "value", None))
-def test_a_request_without_effect_ends_as_what_it_is(
-    use: Use,
+@pytest.mark.parametrize(("fault", "kind"), NO_EFFECT_FAULTS, ids=lambda value: getattr(value, "value", None))
+def test_request_without_effect_maps_to_expected_outcome(
+    use: ActionCase,
     fault: dict[str, object],
     kind: OutcomeKind,
     adapter: Provider,
-    access: Access,
-    sending: Sending,
+    access: ConnectionConfig,
+    sending: AttemptContext,
     simulators: Simulators,
-    elsewhere: RawServer,
+    forbidden_server: RawServer,
 ) -> None:
-    simulators.fault(slug=use.slug, location=elsewhere.url, **fault)
-    outcome = adapter.apply(access, use.call, patient(sending, str(fault["kind"])))
+    simulators.inject_fault(slug=use.slug, location=forbidden_server.url, **fault)
+    outcome = adapter.apply(access, use.call, with_deadline(sending, str(fault["kind"])))
     assert outcome.kind is kind, outcome.message
     assert simulators.effects(use.slug) == []
     assert len(simulators.journal(use.slug)) == 1, "a mutating request is never repeated"
-    assert elsewhere.requests == [], "where an answer leads to, nobody follows"
+    assert forbidden_server.requests == [], "where an answer leads to, nobody follows"
     if kind is OutcomeKind.RETRY_LATER:
         assert 0 < (outcome.retry_after_seconds or 0) <= fault["retry_after"] + 10  # type: ignore[operator]
-    plain(outcome, access)
+    assert_no_secrets(outcome, access)
     if use.observable:
-        settle(simulators, use)
-        assert adapter.observe(access, use.call, sending).seen is Seen.OTHER
+        wait_for_effect(simulators, use)
+        assert adapter.observe(access, use.call, sending).seen is ObservedState.OTHER
 
 
-ANSWERED_204 = {("github", "lift_freeze")}
-LOST = "status_after"  # what every action is tried with
-SPOILT = ["reset_after", "hang_after", "truncate", "html", "not_json", "error_body"]
+NO_CONTENT_ACTIONS = {("github", "lift_freeze")}
+COMMON_RESPONSE_FAULT = "status_after"  # applied to every action
+RESPONSE_FAULTS = ["reset_after", "hang_after", "truncate", "html", "not_json", "error_body"]
 
 
 @pytest.mark.parametrize(
-    ("use", "kind"),
-    [*((use, LOST) for use in OBSERVABLE), *((use, kind) for use in OBSERVED for kind in SPOILT)],
+    ("case", "kind"),
+    [
+        *((case, COMMON_RESPONSE_FAULT) for case in OBSERVABLE_CASES),
+        *((case, kind) for case in OBSERVABLE_PER_PROVIDER for kind in RESPONSE_FAULTS),
+    ],
     ids=str,
 )
-def test_an_effect_whose_answer_is_spoilt_is_unknown_and_found_by_looking(
-    use: Use, kind: str, adapter: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_corrupted_response_is_ambiguous_and_resolved_by_observation(
+    case: ActionCase,
+    kind: str,
+    adapter: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    if kind == "truncate" and (use.slug, use.call.action) in SAYS_LITTLE:
+    if kind == "truncate" and (case.slug, case.call.action) in EMPTY_RESPONSE_ACTIONS:
         pytest.skip("its answer has no body to cut")
-    if kind in ("truncate", "not_json") and (use.slug, use.call.action) in ANSWERED_204:
+    if kind in ("truncate", "not_json") and (case.slug, case.call.action) in NO_CONTENT_ACTIONS:
         pytest.skip("its answer cannot have a body")
-    simulators.fault(kind, slug=use.slug, path=use.last)
-    outcome = adapter.apply(access, use.call, patient(sending, kind))
+    simulators.inject_fault(kind, slug=case.slug, path=case.last)
+    outcome = adapter.apply(access, case.call, with_deadline(sending, kind))
     assert outcome.kind is OutcomeKind.AMBIGUOUS, outcome.message
-    plain(outcome, access)
-    assert len(simulators.journal(use.slug)) == use.changes
-    settle(simulators, use)
-    assert adapter.observe(access, use.call, sending).seen is Seen.DESIRED
+    assert_no_secrets(outcome, access)
+    assert len(simulators.journal(case.slug)) == case.changes
+    wait_for_effect(simulators, case)
+    assert adapter.observe(access, case.call, sending).seen is ObservedState.DESIRED
 
 
-@pytest.mark.parametrize("use", OBSERVED, ids=str)
+@pytest.mark.parametrize("case", OBSERVABLE_PER_PROVIDER, ids=str)
 @pytest.mark.parametrize("kind", ["html", "not_json", "error_body", "reset_before"])
-def test_what_cannot_be_read_is_said_and_not_raised(
-    use: Use, kind: str, adapter: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_unreadable_state_is_reported_not_raised(
+    case: ActionCase,
+    kind: str,
+    adapter: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    simulators.fault(kind, slug=use.slug, reads=True, times=3 if kind == "reset_before" else 100)
-    seen = adapter.observe(access, use.call, sending)
-    assert seen.seen is Seen.UNREADABLE
-    assert seen.summary
-    assert adapter.verify(access, use.call, sending).proof is not Proof.VIOLATED
+    simulators.inject_fault(kind, slug=case.slug, reads=True, times=3 if kind == "reset_before" else 100)
+    observation = adapter.observe(access, case.call, sending)
+    assert observation.seen is ObservedState.UNREADABLE
+    assert observation.summary
+    assert adapter.verify(access, case.call, sending).proof is not VerificationStatus.VIOLATED
     assert adapter.check(access)
-    plain(seen, access)
+    assert_no_secrets(observation, access)
 
 
 @every_provider
-def test_a_withdrawn_permission_stops_the_request(
-    use: Use, adapter: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_revoked_permit_stops_request(
+    use: ActionCase, adapter: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     outcome = adapter.apply(access, use.call, replace(sending, permit=lambda: False))
     assert outcome.kind is OutcomeKind.NOT_SENT
@@ -209,24 +242,24 @@ def test_a_withdrawn_permission_stops_the_request(
 
 
 @every_provider
-def test_a_provider_that_is_not_there_is_said_to_be_unreadable(
-    use: Use, adapter: Provider, access: Access, sending: Sending, nobody: str
+def test_unreachable_provider_is_reported_as_unreadable(
+    use: ActionCase, adapter: Provider, access: ConnectionConfig, sending: AttemptContext, unreachable_url: str
 ) -> None:
-    settings = {name: nobody if value == access.base_url else value for name, value in access.settings.items()}
-    nowhere = replace(access, base_url=nobody, settings=settings)
-    outcome = adapter.apply(nowhere, use.call, sending)
+    settings = {name: unreachable_url if value == access.base_url else value for name, value in access.settings.items()}
+    unreachable_access = replace(access, base_url=unreachable_url, settings=settings)
+    outcome = adapter.apply(unreachable_access, use.call, sending)
     assert outcome.kind is not OutcomeKind.SUCCEEDED
     assert outcome.kind is not OutcomeKind.AMBIGUOUS
-    assert adapter.observe(nowhere, use.call, sending).seen is Seen.UNREADABLE
-    assert "error" in {finding.level for finding in adapter.check(nowhere)}
+    assert adapter.observe(unreachable_access, use.call, sending).seen is ObservedState.UNREADABLE
+    assert "error" in {finding.level for finding in adapter.check(unreachable_access)}
 
 
 @every_provider
-def test_an_address_that_is_not_allowed_is_never_called(
-    use: Use,
+def test_disallowed_url_is_never_requested(
+    use: ActionCase,
     adapter: Provider,
-    access: Access,
-    sending: Sending,
+    access: ConnectionConfig,
+    sending: AttemptContext,
     simulators: Simulators,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -238,48 +271,57 @@ def test_an_address_that_is_not_allowed_is_never_called(
 
 
 @every_provider
-def test_a_secret_that_the_provider_sends_back_is_masked(
-    use: Use, adapter: Provider, access: Access, sending: Sending, simulators: Simulators, log: list[str]
+def test_secret_echoed_by_provider_is_redacted(
+    use: ActionCase,
+    adapter: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    simulators: Simulators,
+    log: list[str],
 ) -> None:
-    echoed = " and ".join(secrets_in(access.credentials))
-    simulators.fault("status", slug=use.slug, status=400, body=f'{{"error": {{"message": "bad {echoed}"}}}}', times=9)
-    text = plain(adapter.apply(access, use.call, sending), access)
-    simulators.fault("status", slug=use.slug, reads=True, status=400, body=f'{{"error": "bad {echoed}"}}', times=99)
-    text += plain(adapter.observe(access, use.call, sending), access) + "".join(log)
-    assert redact(text, secrets_in(access.credentials)) == text
+    secrets_text = " and ".join(extract_secrets(access.credentials))
+    simulators.inject_fault(
+        "status", slug=use.slug, status=400, body=f'{{"error": {{"message": "bad {secrets_text}"}}}}', times=9
+    )
+    text = assert_no_secrets(adapter.apply(access, use.call, sending), access)
+    simulators.inject_fault(
+        "status", slug=use.slug, reads=True, status=400, body=f'{{"error": "bad {secrets_text}"}}', times=99
+    )
+    text += assert_no_secrets(adapter.observe(access, use.call, sending), access) + "".join(log)
+    assert redact(text, extract_secrets(access.credentials)) == text
     assert "400" in text
 
 
-@every_use
-def test_a_wrong_call_is_refused_before_anything_is_sent(
-    use: Use, adapter: Provider, access: Access, sending: Sending, simulators: Simulators
+@every_action
+def test_invalid_call_is_rejected_before_any_request(
+    use: ActionCase, adapter: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    wrong = [
+    invalid_calls = [
         replace(use.call, parameters={**use.call.parameters, "surprise": 1}),
         replace(use.call, action="dance"),
     ]
     for name in use.call.parameters:
-        wrong.append(replace(use.call, parameters={k: v for k, v in use.call.parameters.items() if k != name}))
-        wrong.append(replace(use.call, parameters={**use.call.parameters, name: 7}))
-    for call in wrong:
+        invalid_calls.append(replace(use.call, parameters={k: v for k, v in use.call.parameters.items() if k != name}))
+        invalid_calls.append(replace(use.call, parameters={**use.call.parameters, name: 7}))
+    for call in invalid_calls:
         if adapter.problems(call):
             assert adapter.apply(access, call, sending).kind is OutcomeKind.REJECTED
-            assert adapter.observe(access, call, sending).seen is Seen.UNREADABLE
+            assert adapter.observe(access, call, sending).seen is ObservedState.UNREADABLE
     assert simulators.journal(use.slug) == []
-    assert sum(bool(adapter.problems(call)) for call in wrong) >= 2
+    assert sum(bool(adapter.problems(call)) for call in invalid_calls) >= 2
 
 
 @every_provider
 def test_a_connection_without_credentials_sends_nothing(
-    use: Use, adapter: Provider, access: Access, sending: Sending, simulators: Simulators
+    use: ActionCase, adapter: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     if use.slug == "http":
         pytest.skip("its headers are optional")
-    bare = replace(access, credentials={})
-    assert adapter.apply(bare, use.call, sending).kind in (
+    anonymous_access = replace(access, credentials={})
+    assert adapter.apply(anonymous_access, use.call, sending).kind in (
         OutcomeKind.NOT_SENT,
         OutcomeKind.REJECTED,
         OutcomeKind.RETRY_LATER,
     )
-    assert {finding.level for finding in adapter.check(bare)} == {"error"}
+    assert {finding.level for finding in adapter.check(anonymous_access)} == {"error"}
     assert simulators.journal(use.slug) == []

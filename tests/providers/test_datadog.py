@@ -1,4 +1,4 @@
-"""Datadog: points of whole minutes, silence told from zero, errors that come with 200, events found by their tag."""
+"""Datadog adapter: minute-aligned metrics, no data versus zero, errors in 200 responses, tagged events."""
 
 import time
 from typing import Any
@@ -6,219 +6,237 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.adapters.datadog.client import window
-from apps.providers.registry import provider
+from apps.providers.adapters.datadog.client import build_window
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
-from rollback_portal.sdk.webhook_signatures import SharedSecretHook
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    CheckResult,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+)
+from rollback_portal.sdk.webhook_signatures import SharedSecretScheme
 from tests.providers.conftest import Connect, Serve
-from tests.providers.raw import Seen as Request
-from tests.providers.raw import answer
+from tests.providers.raw import RawRequest as Request
+from tests.providers.raw import respond_with
 
-MINUTES = {"window_minutes": 5, "below": 5}
-BEFORE = "dpl_4Hc9nWbK"
-KEYS = {"api_key": "api-key-123", "app_key": "app-key-123"}
+DEFAULT_PARAMETERS = {"window_minutes": 5, "below": 5}
+PREVIOUS_DEPLOYMENT = "dpl_4Hc9nWbK"
+CREDENTIALS = {"api_key": "api-key-123", "app_key": "app-key-123"}
 QUERY = "sum:trace.http.request.hits{service:portal}.as_count().rollup(sum, 60)"
 
 
 @pytest.fixture
 def datadog() -> Provider:
     """The adapter."""
-    return provider("datadog")
+    return get_provider("datadog")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("datadog")
 
 
-def asked(datadog: Provider, access: Access, check: str, **given: Any) -> CheckResult:
-    return datadog.examine(access, Call(check, {**MINUTES, **given}))
+def run_check(datadog: Provider, access: ConnectionConfig, check: str, **parameters: Any) -> CheckResult:
+    return datadog.examine(access, ActionCall(check, {**DEFAULT_PARAMETERS, **parameters}))
 
 
-def test_failures_and_p95_of_a_broken_release_fall_after_the_rollback(
-    datadog: Provider, access: Access, connect: Connect, simulators: Simulators, sending: Sending
+def test_error_rate_and_p95_recover_after_rollback(
+    datadog: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators, sending: AttemptContext
 ) -> None:
-    broken = asked(datadog, access, "error_rate")
-    assert (broken.holds, round(broken.value or 0)) == (False, 12)
-    assert (broken.samples or 0) > 500
-    assert asked(datadog, access, "latency_p95", below=300).holds is False
-    provider("vercel").apply(connect("vercel"), Call("rollback", {"deployment": BEFORE}), sending)
+    result = run_check(datadog, access, "error_rate")
+    assert (result.holds, round(result.value or 0)) == (False, 12)
+    assert (result.samples or 0) > 500
+    assert run_check(datadog, access, "latency_p95", below=300).holds is False
+    get_provider("vercel").apply(
+        connect("vercel"), ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT}), sending
+    )
     simulators.advance(9 * 60)
-    assert asked(datadog, access, "error_rate", below=1).holds is True
-    assert asked(datadog, access, "latency_p95", below=300).holds is True
+    assert run_check(datadog, access, "error_rate", below=1).holds is True
+    assert run_check(datadog, access, "latency_p95", below=300).holds is True
 
 
-def test_a_service_that_never_failed_is_0_percent_and_a_silent_one_unknown(
-    datadog: Provider, access: Access, simulators: Simulators
+def test_no_errors_is_zero_percent_and_no_data_is_unknown(
+    datadog: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    simulators.do("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=20)
-    assert asked(datadog, access, "error_rate").value == 0
-    simulators.do("site", "silence", organisation="motion-mavericks", since_minutes=20)
-    for check, given in (("error_rate", {}), ("latency_p95", {}), ("value", {"query": QUERY})):
-        told = asked(datadog, access, check, **given)
-        assert (told.holds, told.value) == (None, None), check
+    simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0, since_minutes=20)
+    assert run_check(datadog, access, "error_rate").value == 0
+    simulators.run_action("site", "silence", organisation="motion-mavericks", since_minutes=20)
+    for check, parameters in (("error_rate", {}), ("latency_p95", {}), ("value", {"query": QUERY})):
+        result = run_check(datadog, access, check, **parameters)
+        assert (result.holds, result.value) == (None, None), check
 
 
-def test_old_figures_are_no_figures(datadog: Provider, access: Access, simulators: Simulators) -> None:
-    simulators.do("site", "silence", organisation="motion-mavericks", since_minutes=10)
-    told = asked(datadog, access, "error_rate", window_minutes=30)
-    assert (told.holds, told.value) == (None, None)
-    assert "min old" in told.message
+def test_stale_metrics_give_unknown_result(datadog: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
+    simulators.run_action("site", "silence", organisation="motion-mavericks", since_minutes=10)
+    result = run_check(datadog, access, "error_rate", window_minutes=30)
+    assert (result.holds, result.value) == (None, None)
+    assert "min old" in result.message
 
 
-@pytest.mark.parametrize(("over", "fits"), [("sum", 5 * 240), ("max", 240), ("last", 240), (None, 240)])
-def test_a_metric_of_ones_own_is_put_together_as_asked(
-    datadog: Provider, access: Access, over: str | None, fits: float
+@pytest.mark.parametrize(("aggregation", "expected"), [("sum", 5 * 240), ("max", 240), ("last", 240), (None, 240)])
+def test_custom_metric_uses_requested_aggregation(
+    datadog: Provider, access: ConnectionConfig, aggregation: str | None, expected: float
 ) -> None:
-    given = {"query": QUERY, "over": over} if over else {"query": QUERY}
-    told = asked(datadog, access, "value", **given)
-    assert fits <= (told.value or 0) <= fits * 1.2
+    parameters = {"query": QUERY, "over": aggregation} if aggregation else {"query": QUERY}
+    result = run_check(datadog, access, "value", **parameters)
+    assert expected <= (result.value or 0) <= expected * 1.2
 
 
-def test_a_window_ends_a_minute_ago_at_the_edge_of_a_point() -> None:
-    over = window(5, now=10_000 * 60 + 30)
-    assert (over.since, over.until, over.interval) == (9_994 * 60, 9_999 * 60, 60)
-    assert window(3 * 1440, now=time.time()).interval == 300
+def test_window_ends_a_minute_ago_on_interval_boundary() -> None:
+    time_window = build_window(5, now=10_000 * 60 + 30)
+    assert (time_window.since, time_window.until, time_window.interval) == (9_994 * 60, 9_999 * 60, 60)
+    assert build_window(3 * 1440, now=time.time()).interval == 300
 
 
-class Series:
-    """A Datadog that answers every query with these points (minutes ago, value); keeps what was asked."""
+class SeriesResponder:
+    """Responds to every query with fixed (minutes ago, value) points and records the queries."""
 
-    def __init__(self, *points: tuple[float, Any], series: int = 1, **more: Any) -> None:
-        self.points, self.series, self.more = sorted(points, reverse=True), series, more
-        self.asked: list[str] = []
+    def __init__(self, *points: tuple[float, Any], series: int = 1, **extra_fields: Any) -> None:
+        self.points, self.series, self.extra_fields = sorted(points, reverse=True), series, extra_fields
+        self.queries: list[str] = []
 
     def __call__(self, request: Request, connection: Any) -> None:
-        wanted = request.json()["data"]["attributes"]
-        self.asked.append(wanted["queries"][0]["query"])
-        times = [wanted["to"] - 60_000 * ago for ago, _ in self.points]
-        told = {"series": [{"query_index": 0}] * self.series, "times": times}
-        told["values"] = [[value for _, value in self.points]] * self.series
-        answer(200, {"data": {"attributes": told}, **self.more})(request, connection)
+        query_attributes = request.json()["data"]["attributes"]
+        self.queries.append(query_attributes["queries"][0]["query"])
+        times = [query_attributes["to"] - 60_000 * ago for ago, _ in self.points]
+        attributes = {"series": [{"query_index": 0}] * self.series, "times": times}
+        attributes["values"] = [[value for _, value in self.points]] * self.series
+        respond_with(200, {"data": {"attributes": attributes}, **self.extra_fields})(request, connection)
 
 
-NO_FIGURE = {
-    "null alone": Series((1, None), (2, None)),
-    "NaN": Series((1, "NaN")),
-    "no points": Series(),
-    "no series": Series(series=0),
-    "only outside of the window": Series((-1, 3), (0, 3), (6, 3)),
-    "two series": Series((1, 3), series=2),
-    "points longer than the window": Series((10, 3)),
-    "an error with 200": Series((1, 3), errors="Rate limit of queries reached"),
+UNUSABLE_SERIES = {
+    "null alone": SeriesResponder((1, None), (2, None)),
+    "NaN": SeriesResponder((1, "NaN")),
+    "no points": SeriesResponder(),
+    "no series": SeriesResponder(series=0),
+    "only outside of the window": SeriesResponder((-1, 3), (0, 3), (6, 3)),
+    "two series": SeriesResponder((1, 3), series=2),
+    "points longer than the window": SeriesResponder((10, 3)),
+    "an error with 200": SeriesResponder((1, 3), errors="Rate limit of queries reached"),
 }
 
 
-@pytest.mark.parametrize("source", NO_FIGURE.values(), ids=NO_FIGURE.keys())
-def test_what_is_no_figure_is_unknown(datadog: Provider, serve: Serve, source: Series) -> None:
-    access = Access(serve(source).url, {}, KEYS)
-    for check, given in (("value", {"query": "avg:a{*}"}), ("latency_p95", {}), ("error_rate", {})):
-        told = asked(datadog, access, check, **given)
-        assert (told.holds, told.value) == (None, None), check
+@pytest.mark.parametrize("source", UNUSABLE_SERIES.values(), ids=UNUSABLE_SERIES.keys())
+def test_unusable_series_gives_unknown_result(datadog: Provider, serve: Serve, source: SeriesResponder) -> None:
+    access = ConnectionConfig(serve(source).url, {}, CREDENTIALS)
+    for check, parameters in (("value", {"query": "avg:a{*}"}), ("latency_p95", {}), ("error_rate", {})):
+        result = run_check(datadog, access, check, **parameters)
+        assert (result.holds, result.value) == (None, None), check
 
 
-def test_a_point_that_is_null_is_left_out(datadog: Provider, serve: Serve) -> None:
-    source = Series((4, 10), (3, None), (2, 20), (1, None))
-    told = asked(datadog, Access(serve(source).url, {}, KEYS), "value", query="avg:a{*}", below=16)
-    assert (told.value, told.holds) == (15, True)
+def test_null_points_are_ignored(datadog: Provider, serve: Serve) -> None:
+    source = SeriesResponder((4, 10), (3, None), (2, 20), (1, None))
+    result = run_check(
+        datadog, ConnectionConfig(serve(source).url, {}, CREDENTIALS), "value", query="avg:a{*}", below=16
+    )
+    assert (result.value, result.holds) == (15, True)
 
 
-def test_the_service_stands_in_the_query_and_a_strange_name_is_refused(datadog: Provider, serve: Serve) -> None:
-    source = Series((1, 3))
+def test_query_includes_service_and_rejects_unsafe_name(datadog: Provider, serve: Serve) -> None:
+    source = SeriesResponder((1, 3))
     url = serve(source).url
     settings = {"service": "shop", "env": "production", "operation": "next.request"}
-    asked(datadog, Access(url, settings, KEYS), "error_rate")
-    hits, errors = source.asked
+    run_check(datadog, ConnectionConfig(url, settings, CREDENTIALS), "error_rate")
+    hits, errors = source.queries
     assert hits == "sum:trace.next.request.hits{service:shop,env:production}.as_count().rollup(sum, 60)"
     assert "trace.next.request.errors" in errors
-    assert asked(datadog, Access(url, {"service": "a} or {b"}, KEYS), "error_rate").holds is None
-    assert len(source.asked) == 2
+    assert run_check(datadog, ConnectionConfig(url, {"service": "a} or {b"}, CREDENTIALS), "error_rate").holds is None
+    assert len(source.queries) == 2
 
 
-def test_an_error_that_comes_with_200_is_told(datadog: Provider, access: Access, simulators: Simulators) -> None:
-    simulators.settings("datadog", error_with_200="The query is too complex")
-    told = asked(datadog, access, "error_rate")
-    assert told.holds is None
-    assert "The query is too complex" in told.message
+def test_error_in_200_response_is_reported(datadog: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
+    simulators.update_settings("datadog", error_with_200="The query is too complex")
+    result = run_check(datadog, access, "error_rate")
+    assert result.holds is None
+    assert "The query is too complex" in result.message
 
 
-def test_a_query_that_cannot_be_parsed_is_told_in_its_own_words(datadog: Provider, access: Access) -> None:
-    told = asked(datadog, access, "value", query="avg:{")
-    assert told.holds is None
-    assert "Datadog answered 400" in told.message
-    assert "Error parsing query" in told.message
+def test_query_parse_error_is_quoted(datadog: Provider, access: ConnectionConfig) -> None:
+    result = run_check(datadog, access, "value", query="avg:{")
+    assert result.holds is None
+    assert "Datadog answered 400" in result.message
+    assert "Error parsing query" in result.message
 
 
-def test_too_many_wait_for_the_seconds_that_datadog_names(
-    datadog: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_rate_limit_uses_datadog_reset_delay(
+    datadog: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.fault("status", slug="datadog", status=429)
-    outcome = datadog.apply(access, Call("event", {"title": "Rolled back"}), sending)
+    simulators.inject_fault("status", slug="datadog", status=429)
+    outcome = datadog.apply(access, ActionCall("event", {"title": "Rolled back"}), sending)
     assert (outcome.kind, outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 30)
 
 
-def test_an_event_is_found_a_little_later_by_its_tag(
-    datadog: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_event_is_found_by_tag_after_indexing_delay(
+    datadog: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    call = Call("event", {"title": "Rolled back", "text": "to v2.30.4"})
+    call = ActionCall("event", {"title": "Rolled back", "text": "to v2.30.4"})
     assert datadog.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert datadog.observe(access, call, sending).seen is Seen.OTHER
+    assert datadog.observe(access, call, sending).seen is ObservedState.OTHER
     simulators.advance(5)
-    assert datadog.observe(access, call, sending).seen is Seen.DESIRED
+    assert datadog.observe(access, call, sending).seen is ObservedState.DESIRED
     (event,) = simulators.state("datadog")["events"]["motion-mavericks"]
     assert event["tags"] == [sending.marker, "service:portal", "env:production"]
 
 
-def test_an_event_is_found_behind_many_pages(datadog: Provider, sending: Sending, serve: Serve) -> None:
+def test_event_search_follows_pagination(datadog: Provider, sending: AttemptContext, serve: Serve) -> None:
     def pages(request: Request, connection: Any) -> None:
         page = int(parse_qs(urlsplit(request.target).query)["page"][0])
         tags = [sending.marker] if page == 2 else ["another"]
-        answer(200, {"events": [{"id": page, "tags": tags}] if page < 5 else []})(request, connection)
+        respond_with(200, {"events": [{"id": page, "tags": tags}] if page < 5 else []})(request, connection)
 
-    call, server = Call("event", {"title": "Rolled back"}), serve(pages)
-    assert datadog.observe(Access(server.url, {}, KEYS), call, sending).seen is Seen.DESIRED
-    again = serve(answer(200, {"events": [{"id": 1, "tags": ["another"]}]}))
-    assert datadog.observe(Access(again.url, {}, KEYS), call, sending).seen is Seen.OTHER
-    assert len(again.requests) == 2, "a page that brings nothing new is the last one"
+    call, server = ActionCall("event", {"title": "Rolled back"}), serve(pages)
+    assert datadog.observe(ConnectionConfig(server.url, {}, CREDENTIALS), call, sending).seen is ObservedState.DESIRED
+    repeating_server = serve(respond_with(200, {"events": [{"id": 1, "tags": ["another"]}]}))
+    assert (
+        datadog.observe(ConnectionConfig(repeating_server.url, {}, CREDENTIALS), call, sending).seen
+        is ObservedState.OTHER
+    )
+    assert len(repeating_server.requests) == 2, "a page that brings nothing new is the last one"
 
 
-def test_events_that_carry_another_tag_are_not_ours(datadog: Provider, serve: Serve, sending: Sending) -> None:
-    server = serve(answer(200, {"events": [{"tags": ["another"], "text": sending.marker}]}))
-    seen = datadog.observe(Access(server.url, {}, KEYS), Call("event", {"title": "x"}), sending)
-    assert seen.seen is Seen.OTHER
+def test_events_with_other_tags_are_ignored(datadog: Provider, serve: Serve, sending: AttemptContext) -> None:
+    server = serve(respond_with(200, {"events": [{"tags": ["another"], "text": sending.marker}]}))
+    observation = datadog.observe(
+        ConnectionConfig(server.url, {}, CREDENTIALS), ActionCall("event", {"title": "x"}), sending
+    )
+    assert observation.seen is ObservedState.OTHER
 
 
 @pytest.mark.parametrize(
-    ("rights", "level", "code"), [("no_query", "error", "timeseries_query"), ("no_events", "warning", "events_read")]
+    ("permissions", "level", "code"),
+    [("no_query", "error", "timeseries_query"), ("no_events", "warning", "events_read")],
 )
 def test_missing_scopes_are_named(
-    datadog: Provider, access: Access, simulators: Simulators, rights: str, level: str, code: str
+    datadog: Provider, access: ConnectionConfig, simulators: Simulators, permissions: str, level: str, code: str
 ) -> None:
-    simulators.settings("datadog", rights=rights)
+    simulators.update_settings("datadog", rights=permissions)
     assert (level, code) in {(finding.level, finding.code) for finding in datadog.check(access)}
 
 
-def test_a_service_that_nobody_knows_is_warned_of(datadog: Provider, connect: Connect) -> None:
-    found = datadog.check(connect("datadog", settings={"service": "nobody"}))
-    assert "requests" in {finding.code for finding in found if finding.level == "warning"}
+def test_preflight_warns_about_unknown_service(datadog: Provider, connect: Connect) -> None:
+    findings = datadog.check(connect("datadog", settings={"service": "nobody"}))
+    assert "requests" in {finding.code for finding in findings if finding.level == "warning"}
 
 
-def test_a_key_of_another_organization_reads_nothing(datadog: Provider, connect: Connect) -> None:
-    strange = connect("datadog", credentials={"app_key": "dd-app-simulated-pulse"})
-    assert asked(datadog, strange, "error_rate").holds is None
+def test_key_of_other_organisation_gives_unknown_result(datadog: Provider, connect: Connect) -> None:
+    wrong_access = connect("datadog", credentials={"app_key": "dd-app-simulated-pulse"})
+    assert run_check(datadog, wrong_access, "error_rate").holds is None
 
 
-def test_texts_without_room_are_refused_unsent(datadog: Provider) -> None:
-    assert datadog.problems(Call("event", {"title": "x" * 501}))
-    assert datadog.problems(Call("event", {"title": "x", "text": "x" * 3801}))
+def test_overlong_event_text_fails_validation(datadog: Provider) -> None:
+    assert datadog.problems(ActionCall("event", {"title": "x" * 501}))
+    assert datadog.problems(ActionCall("event", {"title": "x", "text": "x" * 3801}))
 
 
-def test_its_webhook_carries_a_secret_and_is_known_by_its_bytes(datadog: Provider) -> None:
-    assert isinstance(datadog.hook, SharedSecretHook)
+def test_webhook_uses_shared_secret_and_has_no_delivery_id(datadog: Provider) -> None:
+    assert isinstance(datadog.hook, SharedSecretScheme)
     assert datadog.hook.accepts({"Authorization": "Bearer s3cret-9"}, b"{}", "s3cret-9", 0)
     assert not datadog.hook.accepts({"Authorization": "Bearer other"}, b"{}", "s3cret-9", 0)
-    told = {"transition": "Recovered", "cycle": "abc"}
-    assert datadog.hook.identity_of({}, told) is None
-    assert datadog.hook.event_of({}, told) == "Recovered"
+    payload = {"transition": "Recovered", "cycle": "abc"}
+    assert datadog.hook.identity_of({}, payload) is None
+    assert datadog.hook.event_of({}, payload) == "Recovered"

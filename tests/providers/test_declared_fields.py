@@ -1,4 +1,4 @@
-"""What a provider declares of its settings and credentials becomes a form; what is entered is of the declared kind."""
+"""Declared settings and credentials: form generation and validation by field kind."""
 
 from __future__ import annotations
 
@@ -11,18 +11,23 @@ from apps.accounts.models import Organisation, Person
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.models import Connection
 from apps.providers.views.forms import ConnectionForm
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.providers.foreign import Foreign, register, vendor_answering
+from tests.providers.foreign import ForeignProvider, register, running_vendor
 
-KEY = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQ\n-----END PRIVATE KEY-----"
-GOOD = {"region": "eu", "project": "42", "contact": "oncall@example.com", "console": "https://93.184.215.14/console"}
+PRIVATE_KEY = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBgkqhkiG9w0BAQ\n-----END PRIVATE KEY-----"
+VALID_SETTINGS = {
+    "region": "eu",
+    "project": "42",
+    "contact": "oncall@example.com",
+    "console": "https://93.184.215.14/console",
+}
 
 
 @pytest.fixture
 def team(db: None, monkeypatch: pytest.MonkeyPatch) -> Organisation:
-    """An organisation whose portal knows the provider."""
+    """An organisation, with the third-party provider registered."""
     register(monkeypatch)
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     return OrganisationFactory()
@@ -34,22 +39,26 @@ def ada(team: Organisation) -> Person:
     return PersonFactory(organisation=team, name="Ada", roles=["admin"])
 
 
-def connect(team: Organisation, by: Person, **settings: Any) -> Connection:
-    """Connect with these settings."""
+def create_connection(team: Organisation, by: Person, **settings: Any) -> Connection:
     return lifecycle.connect(
-        team, by=by, provider="foreign", name="Foreign", base_url="https://93.184.215.14", settings=settings,
-        credentials={"token": "a-token", "key": KEY},
-    )  # fmt: skip
+        team,
+        by=by,
+        provider="foreign",
+        name="Foreign",
+        base_url="https://93.184.215.14",
+        settings=settings,
+        credentials={"token": "a-token", "key": PRIVATE_KEY},
+    )
 
 
-def test_values_of_every_kind_are_kept_as_texts(team: Organisation, ada: Person) -> None:
-    made = connect(team, ada, **{**GOOD, "project": 42, "certificate": "one\r\ntwo"})
-    assert made.settings == {**GOOD, "certificate": "one\ntwo"}
-    assert credentials.access(made).credentials["key"] == KEY
+def test_values_of_every_kind_are_stored_as_strings(team: Organisation, ada: Person) -> None:
+    connection = create_connection(team, ada, **{**VALID_SETTINGS, "project": 42, "certificate": "one\r\ntwo"})
+    assert connection.settings == {**VALID_SETTINGS, "certificate": "one\ntwo"}
+    assert credentials.load_config(connection).credentials["key"] == PRIVATE_KEY
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "words"),
+    ("name", "value", "message"),
     [
         ("region", "mars", "must be one of: eu, us"),
         ("region", "EU", "must be one of"),
@@ -67,46 +76,57 @@ def test_values_of_every_kind_are_kept_as_texts(team: Organisation, ada: Person)
         ("certificate", "one\x00two", "control character"),
     ],
 )
-def test_what_is_not_of_its_kind_is_refused_by_its_name(
-    team: Organisation, ada: Person, name: str, value: Any, words: str
+def test_invalid_value_is_rejected_with_field_name(
+    team: Organisation, ada: Person, name: str, value: Any, message: str
 ) -> None:
-    with pytest.raises(Unacceptable, match=words) as refused:
-        connect(team, ada, **{name: value})
-    assert refused.value.extra["field"] == f"settings.{name}"
+    with pytest.raises(InvalidInputError, match=message) as exc_info:
+        create_connection(team, ada, **{name: value})
+    assert exc_info.value.extra["field"] == f"settings.{name}"
     assert not Connection.objects.exists()
 
 
-def test_each_kind_has_the_input_that_fits_it() -> None:
-    fields = ConnectionForm(Foreign()).fields
+def test_each_field_kind_gets_matching_widget() -> None:
+    fields = ConnectionForm(ForeignProvider()).fields
     types = {name: getattr(field.widget, "input_type", type(field.widget).__name__) for name, field in fields.items()}
     assert types == {
-        "name": "text", "settings_region": "select", "settings_project": "number", "settings_contact": "email",
-        "settings_console": "url", "settings_certificate": "Textarea", "credentials_token": "password",
-        "credentials_key": "HiddenLines", "credentials_headers": "password", "base_url": "text",
-    }  # fmt: skip
+        "name": "text",
+        "settings_region": "select",
+        "settings_project": "number",
+        "settings_contact": "email",
+        "settings_console": "url",
+        "settings_certificate": "Textarea",
+        "credentials_token": "password",
+        "credentials_key": "HiddenLines",
+        "credentials_headers": "password",
+        "base_url": "text",
+    }
     assert list(fields["settings_region"].choices) == [("", "Not said"), ("eu", "eu"), ("us", "us")]
 
 
-def test_the_page_takes_them_and_never_writes_a_credential_back(
+def test_form_saves_fields_and_never_echoes_credentials(
     team: Organisation, ada: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    with vendor_answering(monkeypatch) as vendor:
-        enter(sign_in(ada), vendor.url)
-    kept = credentials.access(Connection.objects.get())
-    assert kept.credentials == {"token": "tok-canary", "key": KEY, "headers": {"X-Team": "portal"}}
-    assert kept.settings == {**GOOD, "certificate": "PEM kept"}
+    with running_vendor(monkeypatch) as vendor:
+        submit_connection_form(sign_in(ada), vendor.url)
+    access = credentials.load_config(Connection.objects.get())
+    assert access.credentials == {"token": "tok-canary", "key": PRIVATE_KEY, "headers": {"X-Team": "portal"}}
+    assert access.settings == {**VALID_SETTINGS, "certificate": "PEM kept"}
 
 
-def enter(client: Client, address: str) -> None:
-    """Enter everything, first with a mistake, and look at what comes back."""
-    said = {f"settings_{name}": value for name, value in GOOD.items()}
-    said |= {"name": "Foreign", "base_url": address, "credentials_token": "tok-canary"}
-    said |= {"credentials_key": KEY, "credentials_headers": '{"X-Team": "portal"}', "settings_certificate": "PEM kept"}
-    refused = client.post("/connections/new/foreign/", {**said, "settings_contact": "nobody"})
-    page = refused.content.decode()
-    assert refused.status_code == 422
+def submit_connection_form(client: Client, base_url: str) -> None:
+    """Submit invalid data and assert that no credential is echoed, then submit valid data."""
+    form_data = {f"settings_{name}": value for name, value in VALID_SETTINGS.items()}
+    form_data |= {"name": "Foreign", "base_url": base_url, "credentials_token": "tok-canary"}
+    form_data |= {
+        "credentials_key": PRIVATE_KEY,
+        "credentials_headers": '{"X-Team": "portal"}',
+        "settings_certificate": "PEM kept",
+    }
+    response = client.post("/connections/new/foreign/", {**form_data, "settings_contact": "nobody"})
+    page = response.content.decode()
+    assert response.status_code == 422
     assert "PEM kept" in page
     assert "MIIEvQIBADANBgkqhkiG9w0BAQ" not in page
     assert "tok-canary" not in page
     assert "X-Team" not in page.replace("For example {&quot;X-Team&quot;", "")
-    assert client.post("/connections/new/foreign/", said).status_code == 302
+    assert client.post("/connections/new/foreign/", form_data).status_code == 302

@@ -1,4 +1,4 @@
-"""GitHub: an app signs in with its private key, and its token is renewed, kept to itself and given up when refused."""
+"""GitHub App authentication: installation tokens are cached, renewed, redacted and evicted on rejection."""
 
 from collections.abc import Callable
 from contextlib import suppress
@@ -7,98 +7,120 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.github import app_sign_in
+from apps.providers.adapters.github import app_auth
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, ProviderError, Seen, Sending
-from rollback_portal.sdk.redaction import redact, secrets_in
-from tests.providers.hub import access, done, hub, levels
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    ProviderError,
+)
+from rollback_portal.sdk.redaction import extract_secrets, redact
+from tests.providers.hub import access, apply_successfully, get_finding_levels, hub
 
 __all__ = ["access", "hub"]
-BRANCH = Call("create_branch", {"branch": "hotfix/PP-12", "source": "v2.30.4"})
+BRANCH = ActionCall("create_branch", {"branch": "hotfix/PP-12", "source": "v2.30.4"})
 
 
 @pytest.fixture
-def app(access: Access, simulators: Simulators) -> Access:
-    """The access of the app that is installed in the repository, without any token kept from another test."""
-    app_sign_in._kept.clear()
-    about: dict[str, Any] = simulators.describe()["github"]["objects"]["app"]
-    credentials = {"private_key": about["private_key"]}
-    return replace(access, settings={**access.settings, "app_id": about["app_id"]}, credentials=credentials)
+def app_access(access: ConnectionConfig, simulators: Simulators) -> ConnectionConfig:
+    """Connection config for the installed app, with the token cache cleared."""
+    app_auth._token_cache.clear()
+    app_details: dict[str, Any] = simulators.describe()["github"]["objects"]["app"]
+    credentials = {"private_key": app_details["private_key"]}
+    return replace(access, settings={**access.settings, "app_id": app_details["app_id"]}, credentials=credentials)
 
 
-def exchanges(log: list[str]) -> int:
+def count_token_exchanges(log: list[str]) -> int:
     return sum("POST" in line and "access_tokens" in line for line in log)
 
 
-def test_the_key_is_exchanged_once_for_a_token_that_serves_until_shortly_before_its_end(
-    hub: Provider, app: Access, sending: Sending, simulators: Simulators, log: list[str], monkeypatch: Any
+def test_installation_token_is_cached_until_shortly_before_expiry(
+    hub: Provider,
+    app_access: ConnectionConfig,
+    sending: AttemptContext,
+    simulators: Simulators,
+    log: list[str],
+    monkeypatch: Any,
 ) -> None:
-    done(hub, app, BRANCH, sending)
-    assert hub.observe(app, BRANCH, sending).seen is Seen.DESIRED
-    assert exchanges(log) == 1
-    token, ends, _ = next(iter(app_sign_in._kept.values()))
-    monkeypatch.setattr(app_sign_in.time, "time", lambda: ends - 200)
+    apply_successfully(hub, app_access, BRANCH, sending)
+    assert hub.observe(app_access, BRANCH, sending).seen is ObservedState.DESIRED
+    assert count_token_exchanges(log) == 1
+    token, expires_at, _ = next(iter(app_auth._token_cache.values()))
+    monkeypatch.setattr(app_auth.time, "time", lambda: expires_at - 200)
     simulators.advance(3400)
-    assert hub.observe(app, BRANCH, sending).seen is Seen.DESIRED
-    assert exchanges(log) == 2
-    fresh = next(iter(app_sign_in._kept.values()))[0]
-    assert fresh != token
-    secrets = (token, fresh, *secrets_in(app.credentials))
+    assert hub.observe(app_access, BRANCH, sending).seen is ObservedState.DESIRED
+    assert count_token_exchanges(log) == 2
+    new_token = next(iter(app_auth._token_cache.values()))[0]
+    assert new_token != token
+    secrets = (token, new_token, *extract_secrets(app_access.credentials))
     assert redact("\n".join(log), secrets) == "\n".join(log)
     (entry,) = simulators.journal("github")
     assert token not in str(entry)
 
 
-def test_the_preflight_signs_in_anew_and_names_the_app(hub: Provider, app: Access, log: list[str]) -> None:
-    for _ in range(2):
-        found = hub.check(app)
-        assert "the key of a GitHub App, whose token the portal renews" in found[0].message
-        assert levels(found, "freeze") == set()
-        assert levels(found, "rights") == {"ok"}, "though GitHub says of every app that it may not push"
-    assert exchanges(log) == 2
-
-
-def test_the_rights_that_the_app_lacks_are_named(hub: Provider, app: Access, simulators: Simulators) -> None:
-    simulators.settings("github", rights="write")
-    (found,) = [one for one in hub.check(app) if one.message.startswith("The app lacks")]
-    assert (found.level, "administration (freezes)" in found.message) == ("warning", True)
-    simulators.settings("github", rights="read")
-    assert levels(hub.check(app), "rights") == {"error"}
-
-
-def test_a_token_that_github_refuses_is_not_kept(
-    hub: Provider, app: Access, sending: Sending, simulators: Simulators
+def test_preflight_requests_new_token_and_names_app(
+    hub: Provider, app_access: ConnectionConfig, log: list[str]
 ) -> None:
-    hub.observe(app, BRANCH, sending)
-    simulators.fault("status", slug="github", status=403)
-    assert hub.apply(app, BRANCH, sending).kind is OutcomeKind.REJECTED
-    assert app_sign_in._kept == {}
+    for _ in range(2):
+        findings = hub.check(app_access)
+        assert "the key of a GitHub App, whose token the portal renews" in findings[0].message
+        assert get_finding_levels(findings, "freeze") == set()
+        assert get_finding_levels(findings, "rights") == {"ok"}, "though GitHub says of every app that it may not push"
+    assert count_token_exchanges(log) == 2
 
 
-RESET = Call("reset_branch", {"branch": "main", "commit": "4f1c2d9"})
-STATUS = Call("commit_status", {})
-READS: dict[str, Callable[[Provider, Access, Sending], Any]] = {
-    "before a look": lambda hub, app, sending: hub.observe(app, BRANCH, sending),
-    "before a change": lambda hub, app, sending: hub.apply(app, BRANCH, sending),
-    "for a check": lambda hub, app, sending: hub.examine(app, STATUS),
-    "for the airlock": lambda hub, app, sending: hub.airlock(app, RESET),
+def test_preflight_names_missing_app_permissions(
+    hub: Provider, app_access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.update_settings("github", rights="write")
+    (missing_permissions,) = [
+        finding for finding in hub.check(app_access) if finding.message.startswith("The app lacks")
+    ]
+    assert (missing_permissions.level, "administration (freezes)" in missing_permissions.message) == ("warning", True)
+    simulators.update_settings("github", rights="read")
+    assert get_finding_levels(hub.check(app_access), "rights") == {"error"}
+
+
+def test_rejected_token_is_evicted_from_cache(
+    hub: Provider, app_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+) -> None:
+    hub.observe(app_access, BRANCH, sending)
+    simulators.inject_fault("status", slug="github", status=403)
+    assert hub.apply(app_access, BRANCH, sending).kind is OutcomeKind.REJECTED
+    assert app_auth._token_cache == {}
+
+
+RESET = ActionCall("reset_branch", {"branch": "main", "commit": "4f1c2d9"})
+STATUS = ActionCall("commit_status", {})
+READS: dict[str, Callable[[Provider, ConnectionConfig, AttemptContext], Any]] = {
+    "before a look": lambda hub, app_access, attempt: hub.observe(app_access, BRANCH, attempt),
+    "before a change": lambda hub, app_access, attempt: hub.apply(app_access, BRANCH, attempt),
+    "for a check": lambda hub, app_access, attempt: hub.examine(app_access, STATUS),
+    "for the airlock": lambda hub, app_access, attempt: hub.airlock(app_access, RESET),
 }
 
 
 @pytest.mark.parametrize("read", READS.values(), ids=READS)
-def test_a_token_that_was_withdrawn_is_given_up_at_the_first_refused_read(
-    read: Callable[[Provider, Access, Sending], Any], hub: Provider, app: Access, sending: Sending
+def test_revoked_token_is_evicted_on_first_rejected_read(
+    read: Callable[[Provider, ConnectionConfig, AttemptContext], Any],
+    hub: Provider,
+    app_access: ConnectionConfig,
+    sending: AttemptContext,
 ) -> None:
-    hub.observe(app, BRANCH, sending)
-    ((name, (_, ends, rights)),) = app_sign_in._kept.items()
-    app_sign_in._kept[name] = ("ghs_withdrawn", ends, rights)
+    hub.observe(app_access, BRANCH, sending)
+    ((cache_key, (_, expires_at, permissions)),) = app_auth._token_cache.items()
+    app_auth._token_cache[cache_key] = ("ghs_withdrawn", expires_at, permissions)
     with suppress(ProviderError):
-        read(hub, app, sending)
-    assert app_sign_in._kept == {}
+        read(hub, app_access, sending)
+    assert app_auth._token_cache == {}
 
 
 @pytest.mark.parametrize(
-    ("changed", "credentials", "says"),
+    ("settings_overrides", "credentials", "message"),
     [
         ({"app_id": ""}, {}, "enter the app id"),
         ({"app_id": "7"}, {}, "or has another id"),
@@ -106,18 +128,22 @@ def test_a_token_that_was_withdrawn_is_given_up_at_the_first_refused_read(
         ({}, {"private_key": "-----BEGIN RSA PRIVATE KEY-----\nnonsense"}, "cannot be used"),
     ],
 )
-def test_what_keeps_the_app_out_is_said_and_nothing_is_sent(
+def test_app_authentication_failure_is_reported_without_mutation(
     hub: Provider,
-    app: Access,
-    sending: Sending,
+    app_access: ConnectionConfig,
+    sending: AttemptContext,
     simulators: Simulators,
-    changed: dict[str, str],
+    settings_overrides: dict[str, str],
     credentials: dict[str, str],
-    says: str,
+    message: str,
 ) -> None:
-    wrong = replace(app, settings={**app.settings, **changed}, credentials={**app.credentials, **credentials})
-    (finding,) = hub.check(wrong)
-    assert (finding.level, says in finding.message) == ("error", True), finding.message
-    assert hub.observe(wrong, BRANCH).seen is Seen.UNREADABLE
-    assert hub.apply(wrong, BRANCH, sending).kind in (OutcomeKind.NOT_SENT, OutcomeKind.REJECTED)
+    invalid_access = replace(
+        app_access,
+        settings={**app_access.settings, **settings_overrides},
+        credentials={**app_access.credentials, **credentials},
+    )
+    (finding,) = hub.check(invalid_access)
+    assert (finding.level, message in finding.message) == ("error", True), finding.message
+    assert hub.observe(invalid_access, BRANCH).seen is ObservedState.UNREADABLE
+    assert hub.apply(invalid_access, BRANCH, sending).kind in (OutcomeKind.NOT_SENT, OutcomeKind.REJECTED)
     assert simulators.journal("github") == []

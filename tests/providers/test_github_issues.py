@@ -1,4 +1,4 @@
-"""Issues at GitHub as a tracker: found again by the marker, open or closed for a reason."""
+"""GitHub as an issue tracker: lookup by marker, and open or closed states with a reason."""
 
 from dataclasses import replace
 from typing import Any
@@ -6,111 +6,130 @@ from typing import Any
 import pytest
 
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
 from tests.providers.conftest import Connect, Serve
-from tests.providers.hub import PORTAL, access, done, hub
-from tests.providers.raw import answer, routed
+from tests.providers.hub import PORTAL, access, apply_successfully, hub
+from tests.providers.raw import respond_by_route, respond_with
 
 __all__ = ["access", "hub"]
-CREATE = Call("create_issue", {"title": "Share links fail"})
-COMMENT = Call("comment", {"issue": "12", "body": "Rolled back."})
-LINK = Call("link", {"issue": "#12", "url": "https://portal.example/r/1", "title": "RB-1 [back]"})
+CREATE = ActionCall("create_issue", {"title": "Share links fail"})
+COMMENT = ActionCall("comment", {"issue": "12", "body": "Rolled back."})
+LINK = ActionCall("link", {"issue": "#12", "url": "https://portal.example/r/1", "title": "RB-1 [back]"})
 
 
-def status(name: str, issue: str = "12") -> Call:
-    """Return the call that gives an issue a status."""
-    return Call("set_status", {"issue": issue, "status": name})
+def set_status_call(name: str, issue: str = "12") -> ActionCall:
+    return ActionCall("set_status", {"issue": issue, "status": name})
 
 
-def kept(simulators: Simulators, number: int) -> Any:
-    """Return an issue as the simulator keeps it."""
-    every = simulators.state("github")["repositories"][PORTAL]["issues"]
-    return next(one for one in every if one["number"] == number)
+def get_issue(simulators: Simulators, number: int) -> Any:
+    """Return the simulator's state of an issue."""
+    issues = simulators.state("github")["repositories"][PORTAL]["issues"]
+    return next(issue for issue in issues if issue["number"] == number)
 
 
 @pytest.mark.parametrize("call", [CREATE, COMMENT, LINK], ids=lambda call: call.action)
-def test_what_was_made_is_found_after_a_lost_answer(
-    hub: Provider, access: Access, sending: Sending, simulators: Simulators, call: Call
+def test_created_object_is_found_after_lost_response(
+    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, call: ActionCall
 ) -> None:
-    assert hub.observe(access, call, sending).seen is Seen.OTHER
-    simulators.fault("reset_after", slug="github")
+    assert hub.observe(access, call, sending).seen is ObservedState.OTHER
+    simulators.inject_fault("reset_after", slug="github")
     assert hub.apply(access, call, sending).kind is OutcomeKind.AMBIGUOUS
-    assert hub.verify(access, call, sending).proof is Proof.SATISFIED
-    other = hub.observe(access, call, replace(sending, marker="rp-marker-2")).seen
-    assert other is (Seen.DESIRED if call is LINK else Seen.OTHER)
+    assert hub.verify(access, call, sending).proof is VerificationStatus.SATISFIED
+    other_marker_state = hub.observe(access, call, replace(sending, marker="rp-marker-2")).seen
+    assert other_marker_state is (ObservedState.DESIRED if call is LINK else ObservedState.OTHER)
 
 
-def test_what_github_has_no_field_for_stands_in_the_text(
-    hub: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_unsupported_fields_are_written_to_issue_body(
+    hub: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    more = {"description": "Since v2.31.0, @org/team", "priority": "urgent", "status": "Todo", "labels": ["Incident"]}
-    outcome = done(
-        hub, access, Call("create_issue", {**CREATE.parameters, **more, "assignee": "ada@x.example"}), sending
+    fields = {"description": "Since v2.31.0, @org/team", "priority": "urgent", "status": "Todo", "labels": ["Incident"]}
+    outcome = apply_successfully(
+        hub, access, ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": "ada@x.example"}), sending
     )
-    made = kept(simulators, int(outcome.evidence["issue"]))
-    assert outcome.external_url.endswith(f"/issues/{made['number']}")
-    assert (made["labels"], made["assignees"]) == (["Incident"], [])
-    assert "Priority: urgent\n\nFor: " in made["body"]
-    assert "@org/team" not in made["body"], "nobody is called by the words of others"
-    person = Call("create_issue", {**CREATE.parameters, "assignee": "@rollback-portal"})
-    again = done(hub, access, person, replace(sending, marker="rp-marker-2"))
-    assert kept(simulators, int(again.evidence["issue"]))["assignees"] == ["rollback-portal"]
+    issue = get_issue(simulators, int(outcome.evidence["issue"]))
+    assert outcome.external_url.endswith(f"/issues/{issue['number']}")
+    assert (issue["labels"], issue["assignees"]) == (["Incident"], [])
+    assert "Priority: urgent\n\nFor: " in issue["body"]
+    assert "@org/team" not in issue["body"], "nobody is called by the words of others"
+    assigned_call = ActionCall("create_issue", {**CREATE.parameters, "assignee": "@rollback-portal"})
+    second_outcome = apply_successfully(hub, access, assigned_call, replace(sending, marker="rp-marker-2"))
+    assert get_issue(simulators, int(second_outcome.evidence["issue"]))["assignees"] == ["rollback-portal"]
 
 
-def test_the_statuses_of_other_trackers_are_understood(hub: Provider, access: Access, sending: Sending) -> None:
-    assert hub.observe(access, status("In Progress")).seen is Seen.DESIRED
-    assert hub.observe(access, status("Done")).identity == {"status": "open"}
-    done(hub, access, status("Won’t do"), sending)
-    seen = hub.observe(access, status("done"))
-    assert (seen.seen, seen.identity) == (Seen.OTHER, {"status": "not planned"})
-    refused = hub.apply(access, status("done"), sending)
-    assert (refused.kind, refused.needs_operator) == (OutcomeKind.REJECTED, True)
-    back = hub.inverse_of(status("open"), hub.observe(access, status("open")))
-    assert back == status("not planned")
-    done(hub, access, status("open"), sending)
-    done(hub, access, status("resolved"), sending)
-    assert hub.examine(access, Call("issue_status", status("Done").parameters)).holds is True
+def test_status_names_of_other_trackers_are_mapped(
+    hub: Provider, access: ConnectionConfig, sending: AttemptContext
+) -> None:
+    assert hub.observe(access, set_status_call("In Progress")).seen is ObservedState.DESIRED
+    assert hub.observe(access, set_status_call("Done")).identity == {"status": "open"}
+    apply_successfully(hub, access, set_status_call("Won’t do"), sending)
+    observation = hub.observe(access, set_status_call("done"))
+    assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"status": "not planned"})
+    outcome = hub.apply(access, set_status_call("done"), sending)
+    assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
+    inverse = hub.inverse_of(set_status_call("open"), hub.observe(access, set_status_call("open")))
+    assert inverse == set_status_call("not planned")
+    apply_successfully(hub, access, set_status_call("open"), sending)
+    apply_successfully(hub, access, set_status_call("resolved"), sending)
+    assert hub.examine(access, ActionCall("issue_status", set_status_call("Done").parameters)).holds is True
 
 
 @pytest.mark.parametrize(
-    ("call", "words"),
+    ("call", "message"),
     [
-        (status("Shipped"), "open, done, not planned or duplicate"),
-        (status("done", "PP-12"), "write its number"),
+        (set_status_call("Shipped"), "open, done, not planned or duplicate"),
+        (set_status_call("done", "PP-12"), "write its number"),
         (replace(LINK, parameters={**LINK.parameters, "url": "javascript:alert(1)"}), "web address"),
-        (Call("create_issue", {**CREATE.parameters, "status": "Done"}), "makes every issue open"),
+        (ActionCall("create_issue", {**CREATE.parameters, "status": "Done"}), "makes every issue open"),
     ],
 )
-def test_what_cannot_be_is_refused_before_anything_is_sent(
-    hub: Provider, access: Access, sending: Sending, simulators: Simulators, call: Call, words: str
+def test_invalid_call_is_rejected_before_any_mutation(
+    hub: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    simulators: Simulators,
+    call: ActionCall,
+    message: str,
 ) -> None:
-    assert words in hub.apply(access, call, sending).message
+    assert message in hub.apply(access, call, sending).message
     assert simulators.journal("github") == []
 
 
-def test_an_issue_is_named_by_number_or_address_of_this_repository_only(hub: Provider, access: Access) -> None:
+def test_issue_reference_must_belong_to_this_repository(hub: Provider, access: ConnectionConfig) -> None:
     for name in ("12", "#12", f"{PORTAL}#12", f"https://github.com/{PORTAL}/issues/12"):
-        assert hub.observe(access, status("open", name)).seen is Seen.DESIRED, name
-    seen = hub.observe(access, status("open", "acme/other#12"))
-    assert (seen.seen, "not in motion-mavericks/portal" in seen.summary) == (Seen.UNREADABLE, True)
-    assert "pull request" in hub.observe(access, status("open", "47")).summary
+        assert hub.observe(access, set_status_call("open", name)).seen is ObservedState.DESIRED, name
+    observation = hub.observe(access, set_status_call("open", "acme/other#12"))
+    assert (observation.seen, "not in motion-mavericks/portal" in observation.summary) == (
+        ObservedState.UNREADABLE,
+        True,
+    )
+    assert "pull request" in hub.observe(access, set_status_call("open", "47")).summary
 
 
-def test_an_issue_that_was_transferred_takes_the_repository_nowhere(hub: Provider, serve: Serve) -> None:
-    there = {"location": "https://api.github.com/repositories/99/issues/5"}
-    table = {
-        "GET /repos/acme/portal/issues/12": answer(301, {"message": "Moved Permanently"}, there),
-        "GET /repos/acme/portal": answer(200, {"full_name": "acme/portal"}),
+def test_transferred_issue_redirect_is_not_followed(hub: Provider, serve: Serve) -> None:
+    headers = {"location": "https://api.github.com/repositories/99/issues/5"}
+    routes = {
+        "GET /repos/acme/portal/issues/12": respond_with(301, {"message": "Moved Permanently"}, headers),
+        "GET /repos/acme/portal": respond_with(200, {"full_name": "acme/portal"}),
     }
-    server = serve(routed(table))
-    seen = hub.observe(Access(server.url, {"repository": "acme/portal"}, {"token": "ghp_123456"}), status("open"))
-    assert "transferred to another repository" in seen.summary
-    assert not any("repositories/99" in one.target for one in server.requests)
+    server = serve(respond_by_route(routes))
+    observation = hub.observe(
+        ConnectionConfig(server.url, {"repository": "acme/portal"}, {"token": "ghp_123456"}), set_status_call("open")
+    )
+    assert "transferred to another repository" in observation.summary
+    assert not any("repositories/99" in request.target for request in server.requests)
 
 
-def test_a_repository_without_issues_says_so(
-    hub: Provider, connect: Connect, sending: Sending, simulators: Simulators
+def test_disabled_issues_are_reported(
+    hub: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("github", issues=False)
+    simulators.update_settings("github", issues=False)
     outcome = hub.apply(connect("github"), CREATE, sending)
     assert (outcome.kind, "disabled" in outcome.message) == (OutcomeKind.REJECTED, True)

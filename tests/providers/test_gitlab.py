@@ -1,4 +1,4 @@
-"""GitLab: the same words as GitHub's, what differs there, and every way in which people write where a project is."""
+"""GitLab adapter: the actions shared with GitHub, GitLab-specific behaviour and project path parsing."""
 
 import random
 from dataclasses import replace
@@ -8,245 +8,285 @@ import httpx
 import pytest
 from django.test import Client
 
-from apps.providers.adapters.gitlab.client import plain
-from apps.providers.registry import provider
+from apps.providers.adapters.gitlab.client import normalise_config
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, Finding, OutcomeKind, Proof, Provider, Seen, Sending
-from rollback_portal.sdk.shared.escape_mentions import quiet
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Finding,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
+from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
 from tests.providers.conftest import Connect
 from tests.providers.factories import ConnectionFactory
 
 PROJECT = "motion-mavericks/web/portal"
-REVERT = Call("revert_pull_request", {"pull_request": 47})
-MERGE = Call("merge_pull_request", {"branch": "hotfix/PP-9"})
+REVERT = ActionCall("revert_pull_request", {"pull_request": 47})
+MERGE = ActionCall("merge_pull_request", {"branch": "hotfix/PP-9"})
 HOTFIX = {"project": PROJECT, "branch": "hotfix/PP-9", "message": "Sign share links with key 1"}
-BACK = Call("roll_back_environment", {"environment": "production"})
-RELEASE = Call("dispatch_workflow", {"workflow": "release.yml", "inputs": {"version": "v2.30.4", "dry": False}})
+ROLL_BACK = ActionCall("roll_back_environment", {"environment": "production"})
+RELEASE = ActionCall("dispatch_workflow", {"workflow": "release.yml", "inputs": {"version": "v2.30.4", "dry": False}})
 
 
 @pytest.fixture
-def lab() -> Provider:
+def gitlab() -> Provider:
     """The adapter."""
-    return provider("gitlab")
+    return get_provider("gitlab")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("gitlab")
 
 
-def stand(simulators: Simulators) -> dict[str, Any]:
-    """Return Motion Mavericks' project as the simulator keeps it."""
-    found: dict[str, Any] = simulators.state("gitlab")["projects"][PROJECT]
-    return found
+def get_project_state(simulators: Simulators) -> dict[str, Any]:
+    """Return the simulator's state of the Motion Mavericks project."""
+    project: dict[str, Any] = simulators.state("gitlab")["projects"][PROJECT]
+    return project
 
 
-def done(lab: Provider, access: Access, call: Call, sending: Sending) -> None:
-    """Apply a call that has to succeed."""
-    outcome = lab.apply(access, call, sending)
+def apply_successfully(lab: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> None:
+    """Apply a call and assert that it succeeded."""
+    outcome = lab.apply(access, call, attempt)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
 
 
-def levels(found: list[Finding], code: str) -> set[str]:
-    return {one.level for one in found if one.code == code}
+def get_finding_levels(findings: list[Finding], code: str) -> set[str]:
+    return {finding.level for finding in findings if finding.code == code}
 
 
-def test_whatever_people_write_leads_to_the_project() -> None:
-    """Seeded: any path of groups, in any of the ways in which it is copied out of GitLab."""
-    dice = random.Random(20261224)
+def test_project_path_and_base_url_are_normalised() -> None:
+    """Seeded random group paths, in every format that can be copied from GitLab."""
+    rng = random.Random(20261224)
     letters = "abcXYZ019_-."
     for _ in range(300):
-        names = ["a" + "".join(dice.choices(letters, k=dice.randint(0, 9))) + "z" for _ in range(dice.randint(2, 5))]
-        path, root = "/".join(names), dice.choice(["", "/gitlab", "/tools/git"])
+        names = ["a" + "".join(rng.choices(letters, k=rng.randint(0, 9))) + "z" for _ in range(rng.randint(2, 5))]
+        path, root = "/".join(names), rng.choice(["", "/gitlab", "/tools/git"])
         base = f"https://git.example.com{root}"
-        written = [
-            path, f"/{path}/", f" {path} ", path.replace("/", "%2F"), f"{base}/{path}", f"{base}/{path}.git",
-            f"{base}/{path}/-/merge_requests/7", f"{base}/{path}/-/", f"git@git.example.com:{path}.git",
-        ]  # fmt: skip
-        for text in written:
-            address = dice.choice([base, f"{base}/", f"{base}/api/v4", f"{base}/api/v4/", f"{base}/api"])
-            found = plain(Access(address, {"project": text}, {}))
-            assert (found.base_url, found.settings["project"]) == (base, path), (address, text)
+        spellings = [
+            path,
+            f"/{path}/",
+            f" {path} ",
+            path.replace("/", "%2F"),
+            f"{base}/{path}",
+            f"{base}/{path}.git",
+            f"{base}/{path}/-/merge_requests/7",
+            f"{base}/{path}/-/",
+            f"git@git.example.com:{path}.git",
+        ]
+        for text in spellings:
+            url = rng.choice([base, f"{base}/", f"{base}/api/v4", f"{base}/api/v4/", f"{base}/api"])
+            normalised = normalise_config(ConnectionConfig(url, {"project": text}, {}))
+            assert (normalised.base_url, normalised.settings["project"]) == (base, path), (url, text)
 
 
-@pytest.mark.parametrize("wrong", ["portal", "acme/../portal", "acme/portal?x=1", "", "acme//portal", "0"])
-def test_what_can_be_no_project_is_never_asked_for(lab: Provider, connect: Connect, wrong: str, log: list[str]) -> None:
-    (finding,) = lab.check(connect("gitlab", settings={"project": wrong}))
+@pytest.mark.parametrize("project", ["portal", "acme/../portal", "acme/portal?x=1", "", "acme//portal", "0"])
+def test_invalid_project_is_never_requested(gitlab: Provider, connect: Connect, project: str, log: list[str]) -> None:
+    (finding,) = gitlab.check(connect("gitlab", settings={"project": project}))
     assert (finding.level, "cannot be a GitLab project" in finding.message, log) == ("error", True, [])
 
 
-def test_path_and_number_are_one_account(lab: Provider, access: Access, simulators: Simulators) -> None:
-    number = str(simulators.describe()["gitlab"]["objects"]["id"])
-    by_number = replace(access, settings={"project": number})
-    (one,), (other,) = lab.accounts(access), lab.accounts(by_number)
-    told = next(finding.names for finding in lab.check(by_number) if finding.names)
-    assert other.also_called(told).names >= one.names
+def test_project_path_and_id_identify_same_account(
+    gitlab: Provider, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    project_id = str(simulators.describe()["gitlab"]["objects"]["id"])
+    id_access = replace(access, settings={"project": project_id})
+    (path_account,), (id_account,) = gitlab.accounts(access), gitlab.accounts(id_access)
+    aliases = next(finding.names for finding in gitlab.check(id_access) if finding.names)
+    assert id_account.with_names(aliases).names >= path_account.names
     assert (
-        lab.observe(by_number, Call("keep_branch", {})).identity
-        == lab.observe(access, Call("keep_branch", {})).identity
+        gitlab.observe(id_access, ActionCall("keep_branch", {})).identity
+        == gitlab.observe(access, ActionCall("keep_branch", {})).identity
     )
 
 
-def test_a_renamed_project_is_found_under_its_number(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_renamed_project_is_found_by_id(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.do("gitlab", "rename", project=PROJECT, path="motion-mavericks/apps/portal")
-    done(lab, access, Call("keep_branch", {}), sending)
-    assert levels(lab.check(access), "project") == {"ok"}
+    simulators.run_action("gitlab", "rename", project=PROJECT, path="motion-mavericks/apps/portal")
+    apply_successfully(gitlab, access, ActionCall("keep_branch", {}), sending)
+    assert get_finding_levels(gitlab.check(access), "project") == {"ok"}
 
 
-def test_a_revert_that_was_cut_off_goes_on_where_it_was(
-    lab: Provider, access: Access, sending: Sending, again: Sending, simulators: Simulators
+def test_interrupted_revert_resumes_without_repeating_requests(
+    gitlab: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    for cut in ("repository/branches", "/revert"):
-        simulators.fault("reset_after", slug="gitlab", path=cut)
-        assert lab.apply(access, REVERT, sending).kind is OutcomeKind.AMBIGUOUS
-        assert lab.observe(access, REVERT, sending).seen is Seen.OTHER
-    done(lab, access, REVERT, again)
-    assert [one["kind"] for one in simulators.effects("gitlab")] == ["create_branch", "revert", "open_merge_request"]
-    done(lab, access, Call("merge_pull_request", {"reverts": 47}), replace(sending, idempotency_key="merge"))
+    for fault_path in ("repository/branches", "/revert"):
+        simulators.inject_fault("reset_after", slug="gitlab", path=fault_path)
+        assert gitlab.apply(access, REVERT, sending).kind is OutcomeKind.AMBIGUOUS
+        assert gitlab.observe(access, REVERT, sending).seen is ObservedState.OTHER
+    apply_successfully(gitlab, access, REVERT, second_attempt)
+    assert [effect["kind"] for effect in simulators.effects("gitlab")] == [
+        "create_branch",
+        "revert",
+        "open_merge_request",
+    ]
+    apply_successfully(
+        gitlab, access, ActionCall("merge_pull_request", {"reverts": 47}), replace(sending, idempotency_key="merge")
+    )
 
 
-def test_a_revert_that_conflicts_leaves_nothing_behind(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_conflicting_revert_leaves_no_branch(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("gitlab", revert_conflicts=True)
-    outcome = lab.apply(access, REVERT, sending)
+    simulators.update_settings("gitlab", revert_conflicts=True)
+    outcome = gitlab.apply(access, REVERT, sending)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "Production was not changed" in outcome.message
     assert "restore_branch" in outcome.message
-    assert not any("revert" in ref for ref in stand(simulators)["refs"])
+    assert not any("revert" in ref for ref in get_project_state(simulators)["refs"])
 
 
-def test_a_merge_waits_for_the_pipeline_that_still_runs(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_merge_waits_for_running_pipeline(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.do("gitlab", "propose", **HOTFIX, runs=True)
-    done(lab, access, MERGE, sending)
-    assert lab.verify(access, MERGE, sending).proof is Proof.NOT_YET
+    simulators.run_action("gitlab", "propose", **HOTFIX, runs=True)
+    apply_successfully(gitlab, access, MERGE, sending)
+    assert gitlab.verify(access, MERGE, sending).proof is VerificationStatus.NOT_YET
     simulators.advance(90)
-    assert lab.verify(access, MERGE, sending).proof is Proof.SATISFIED
+    assert gitlab.verify(access, MERGE, sending).proof is VerificationStatus.SATISFIED
 
 
 @pytest.mark.parametrize("trains", [False, True])
-def test_a_pipeline_that_fails_ends_the_waiting(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators, trains: bool
+def test_failed_pipeline_fails_merge_verification(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, trains: bool
 ) -> None:
-    simulators.settings("gitlab", run_status="failed", merge_trains=trains)
-    simulators.do("gitlab", "propose", **HOTFIX, runs=True)
-    done(lab, access, MERGE, sending)
+    simulators.update_settings("gitlab", run_status="failed", merge_trains=trains)
+    simulators.run_action("gitlab", "propose", **HOTFIX, runs=True)
+    apply_successfully(gitlab, access, MERGE, sending)
     simulators.advance(90)
-    assert lab.verify(access, MERGE, sending).proof is Proof.VIOLATED
+    assert gitlab.verify(access, MERGE, sending).proof is VerificationStatus.VIOLATED
 
 
-def test_why_it_is_not_merged_is_told(lab: Provider, access: Access, sending: Sending, simulators: Simulators) -> None:
-    simulators.do("gitlab", "propose", **HOTFIX)
-    simulators.settings("gitlab", approvals=1)
-    outcome = lab.apply(access, MERGE, sending)
+def test_merge_rejection_reports_reason(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+) -> None:
+    simulators.run_action("gitlab", "propose", **HOTFIX)
+    simulators.update_settings("gitlab", approvals=1)
+    outcome = gitlab.apply(access, MERGE, sending)
     assert (outcome.needs_operator, "not approved" in outcome.message) == (True, True)
-    simulators.settings("gitlab", approvals=0, role="reporter")
-    assert "role of its user" in lab.apply(access, MERGE, sending).message
+    simulators.update_settings("gitlab", approvals=0, role="reporter")
+    assert "role of its user" in gitlab.apply(access, MERGE, sending).message
 
 
-def test_a_reset_keeps_the_files_and_wants_the_way_back_kept(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_reset_restores_files_and_requires_backup_branch(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    reset = Call("reset_branch", {"commit": "v2.30.4"})
-    airlock = lab.airlock(access, reset)
-    assert airlock is not None
-    assert airlock.loses.startswith("4 commits of main after 4be02aa")
-    assert "Nothing keeps main" in lab.apply(access, reset, sending).message
-    done(lab, access, Call("keep_branch", {}), sending)
-    done(lab, access, reset, sending)
-    project = stand(simulators)
-    top = project["commits"][project["refs"]["heads/main"]]
-    assert (top["parents"][0][:7], "v2.31.0" in project["trees"][top["tree"]]) == ("4be02aa", False)
-    simulators.do("gitlab", "protect", project=PROJECT, branch="main")
-    refused = lab.airlock(access, reset)
-    assert refused is not None
-    assert "forbids force pushes" in refused.refusals[0]
+    reset = ActionCall("reset_branch", {"commit": "v2.30.4"})
+    preview = gitlab.airlock(access, reset)
+    assert preview is not None
+    assert preview.loses.startswith("4 commits of main after 4be02aa")
+    assert "Nothing keeps main" in gitlab.apply(access, reset, sending).message
+    apply_successfully(gitlab, access, ActionCall("keep_branch", {}), sending)
+    apply_successfully(gitlab, access, reset, sending)
+    project = get_project_state(simulators)
+    head_commit = project["commits"][project["refs"]["heads/main"]]
+    assert (head_commit["parents"][0][:7], "v2.31.0" in project["trees"][head_commit["tree"]]) == ("4be02aa", False)
+    simulators.run_action("gitlab", "protect", project=PROJECT, branch="main")
+    blocked_preview = gitlab.airlock(access, reset)
+    assert blocked_preview is not None
+    assert "forbids force pushes" in blocked_preview.refusals[0]
 
 
-def test_an_environment_goes_back_to_the_release_before(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_environment_rolls_back_to_previous_release(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    settled = lab.settle(access, BACK)
-    assert settled.parameters["commit"].startswith("4be02aa"), "the failed one in between does not count"
-    back = Call(BACK.action, {**BACK.parameters, **settled.parameters})
-    done(lab, access, back, sending)
+    resolved = gitlab.settle(access, ROLL_BACK)
+    assert resolved.parameters["commit"].startswith("4be02aa"), "the failed one in between does not count"
+    rollback_call = ActionCall(ROLL_BACK.action, {**ROLL_BACK.parameters, **resolved.parameters})
+    apply_successfully(gitlab, access, rollback_call, sending)
     simulators.advance(90)
-    assert lab.verify(access, back, sending).proof is Proof.SATISFIED
-    served = httpx.get(f"{simulators.address('site')}/motion-mavericks/health").json()
-    assert served["version"] == "v2.30.4", "visitors get what the job built"
+    assert gitlab.verify(access, rollback_call, sending).proof is VerificationStatus.SATISFIED
+    health = httpx.get(f"{simulators.get_url('site')}/motion-mavericks/health").json()
+    assert health["version"] == "v2.30.4", "visitors get what the job built"
 
 
-def test_a_job_that_deploys_and_fails_is_told(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_failed_or_missing_deploy_job_is_reported(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    back = Call(BACK.action, {**BACK.parameters, **lab.settle(access, BACK).parameters})
-    simulators.settings("gitlab", run_status="failed")
-    done(lab, access, back, sending)
-    assert lab.observe(access, back, sending).under_way
+    rollback_call = ActionCall(
+        ROLL_BACK.action, {**ROLL_BACK.parameters, **gitlab.settle(access, ROLL_BACK).parameters}
+    )
+    simulators.update_settings("gitlab", run_status="failed")
+    apply_successfully(gitlab, access, rollback_call, sending)
+    assert gitlab.observe(access, rollback_call, sending).in_progress
     simulators.advance(90)
-    assert lab.verify(access, back, sending).proof is Proof.VIOLATED
-    never = Call(BACK.action, {**BACK.parameters, "commit": "b18d440"})
-    assert "no job that has deployed b18d440" in lab.apply(access, never, sending).message
+    assert gitlab.verify(access, rollback_call, sending).proof is VerificationStatus.VIOLATED
+    undeployed_call = ActionCall(ROLL_BACK.action, {**ROLL_BACK.parameters, "commit": "b18d440"})
+    assert "no job that has deployed b18d440" in gitlab.apply(access, undeployed_call, sending).message
 
 
 def test_a_pipeline_gets_its_workflow_and_inputs_as_variables(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    done(lab, access, RELEASE, sending)
-    given = {one["key"]: one["value"] for one in stand(simulators)["pipelines"][-1]["variables"]}
-    wanted = {"WORKFLOW": "release.yml", "version": "v2.30.4", "dry": "false", "rollback_portal": sending.marker}
-    assert given == wanted
-    simulators.settings("gitlab", variables="no_one_allowed")
-    outcome = lab.apply(access, RELEASE, replace(sending, marker="other"))
+    apply_successfully(gitlab, access, RELEASE, sending)
+    variables = {
+        variable["key"]: variable["value"] for variable in get_project_state(simulators)["pipelines"][-1]["variables"]
+    }
+    expected = {"WORKFLOW": "release.yml", "version": "v2.30.4", "dry": "false", "rollback_portal": sending.marker}
+    assert variables == expected
+    simulators.update_settings("gitlab", variables="no_one_allowed")
+    outcome = gitlab.apply(access, RELEASE, replace(sending, marker="other"))
     assert (outcome.kind, "minimum role" in outcome.message) == (OutcomeKind.REJECTED, True)
-    assert levels(lab.check(access), "variables") == {"warning"}
+    assert get_finding_levels(gitlab.check(access), "variables") == {"warning"}
 
 
-def test_the_end_of_another_pipeline_proves_no_deployment(
-    lab: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_success_of_other_workflow_does_not_pass_check(
+    gitlab: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("gitlab", run_status="failed")
-    simulators.do("gitlab", "commit", project=PROJECT, message="Breaks the deployment")
-    simulators.settings("gitlab", run_status="success")
-    done(lab, access, RELEASE, sending)
+    simulators.update_settings("gitlab", run_status="failed")
+    simulators.run_action("gitlab", "commit", project=PROJECT, message="Breaks the deployment")
+    simulators.update_settings("gitlab", run_status="success")
+    apply_successfully(gitlab, access, RELEASE, sending)
     simulators.advance(90)
-    assert lab.examine(access, Call("workflow_run", {"workflow": "deploy.yml"})).holds is False
+    assert gitlab.examine(access, ActionCall("workflow_run", {"workflow": "deploy.yml"})).holds is False
 
 
-def test_the_preflight_names_what_could_stop_a_step(lab: Provider, access: Access, simulators: Simulators) -> None:
-    assert {one.level for one in lab.check(access)} == {"ok"}
-    simulators.settings("gitlab", role="developer", respects_freeze=False, merge_trains=True)
-    simulators.do(
+def test_preflight_reports_potential_blockers(
+    gitlab: Provider, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    assert {finding.level for finding in gitlab.check(access)} == {"ok"}
+    simulators.update_settings("gitlab", role="developer", respects_freeze=False, merge_trains=True)
+    simulators.run_action(
         "gitlab", "freeze", project=PROJECT, freeze_start="0 23 * * 5", freeze_end="0 7 * * 1", cron_timezone="UTC"
     )
-    found = lab.check(access)
-    assert [levels(found, code) for code in ("rights", "merging", "freeze")] == [{"warning"}] * 3
-    assert any("0 23 * * 5 to 0 7 * * 1 (UTC)" in one.message for one in found)
-    simulators.settings("gitlab", scopes=["read_api"])
-    assert levels(lab.check(access), "scopes") == {"error"}
-    simulators.settings("gitlab", token_lives=False)
-    assert levels(lab.check(access), "sign-in") == {"error"}
+    findings = gitlab.check(access)
+    assert [get_finding_levels(findings, code) for code in ("rights", "merging", "freeze")] == [{"warning"}] * 3
+    assert any("0 23 * * 5 to 0 7 * * 1 (UTC)" in finding.message for finding in findings)
+    simulators.update_settings("gitlab", scopes=["read_api"])
+    assert get_finding_levels(gitlab.check(access), "scopes") == {"error"}
+    simulators.update_settings("gitlab", token_lives=False)
+    assert get_finding_levels(gitlab.check(access), "sign-in") == {"error"}
 
 
-def test_words_of_people_give_gitlab_no_orders() -> None:
-    told = "Back to v1\n/close\n  /label ~x\nsee https://a.example/b and and/or"
-    assert "/close" not in quiet(told)
-    assert "/label" not in quiet(told)
-    assert "https://a.example/b and and/or" in quiet(told)
+def test_user_text_cannot_trigger_quick_actions() -> None:
+    text = "Back to v1\n/close\n  /label ~x\nsee https://a.example/b and and/or"
+    assert "/close" not in escape_code_host_text(text)
+    assert "/label" not in escape_code_host_text(text)
+    assert "https://a.example/b and and/or" in escape_code_host_text(text)
 
 
-def test_a_webhook_is_believed_by_its_secret(db: None) -> None:
-    given = {"token": "glpat-1", "webhook_secret": "a-secret-of-the-webhook"}
-    connection = ConnectionFactory(provider="gitlab", settings={"project": "acme/portal"}, credentials=given)
+def test_webhook_is_authenticated_by_secret_token(db: None) -> None:
+    credentials = {"token": "glpat-1", "webhook_secret": "a-secret-of-the-webhook"}
+    connection = ConnectionFactory(provider="gitlab", settings={"project": "acme/portal"}, credentials=credentials)
     path, body = f"/hooks/gitlab/{connection.pk}", {"object_kind": "pipeline"}
 
     def post(secret: str) -> Any:
         return Client().post(path, body, content_type="application/json", headers={"X-Gitlab-Token": secret})
 
     assert [post("a-secret-of-the-webhook").json()["taken"] for _ in range(2)] == [True, False]
-    assert [post(wrong).status_code for wrong in ("", "another", "Bearer a-secret-of-the-webhook")] == [401, 401, 401]
+    assert [post(wrong_secret).status_code for wrong_secret in ("", "another", "Bearer a-secret-of-the-webhook")] == [
+        401,
+        401,
+        401,
+    ]

@@ -1,4 +1,4 @@
-"""What providers send by themselves: believed only when signed, kept before it is read, and counted once."""
+"""Provider webhooks: signature verification, storage before parsing, and deduplication."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ from apps.providers import registry
 from apps.providers.connections import lifecycle, webhooks
 from apps.providers.models import Connection, Delivery, Receipt
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory
-from tests.providers.test_connecting_api import program
-from tests.providers.test_connecting_pages import browser
-from tests.racing import racers
+from tests.providers.test_connecting_api import api_client_for
+from tests.providers.test_connecting_pages import client_for
+from tests.racing import race_pool
 
 SECRET = "vercel_test_secret"
 BODY = b'{"id":"evt_1","type":"deployment.rollback"}'
-CROWD = 50
-# From the providers' own descriptions: header, secret, body, signature.
+CONCURRENT_REQUESTS = 50
+# Test vectors following each provider's documentation: header, secret, body, signature.
 VECTORS = {
     "vercel": ("x-vercel-signature", SECRET, BODY, "d4c0139932ce39f42c1c4d2c112059672e315be1"),
     "launchdarkly": (
@@ -71,7 +71,7 @@ VECTORS = {
         "sha256=eecdaacc8cf6d49fbf0b233d359bab6368f195d12839b9a1f2dbcfc087d23f40",
     ),
 }
-NEEDED: dict[str, dict[str, Any]] = {
+REQUIRED_CONFIG: dict[str, dict[str, Any]] = {
     "vercel": {"settings": {"project_id": "prj_1"}, "credentials": {"token": "t"}},
     "launchdarkly": {"settings": {"project_key": "p", "environment_key": "e"}, "credentials": {"token": "t"}},
     "pagerduty": {"settings": {"from_email": "ada@harbour.example"}, "credentials": {"routing_key": "r"}},
@@ -82,121 +82,137 @@ NEEDED: dict[str, dict[str, Any]] = {
 }
 
 
-def connected(slug: str = "vercel", secret: str = SECRET, **more: Any) -> Connection:
+def create_connection(slug: str = "vercel", secret: str = SECRET, **kwargs: Any) -> Connection:
     """Return a connection whose webhook has this secret."""
-    needed = NEEDED[slug]
-    credentials = {**needed["credentials"], **({"webhook_secret": secret} if secret else {})}
-    more.setdefault("base_url", needed.get("base_url", ""))
-    return ConnectionFactory(provider=slug, settings=needed["settings"], credentials=credentials, **more)
+    config = REQUIRED_CONFIG[slug]
+    credentials = {**config["credentials"], **({"webhook_secret": secret} if secret else {})}
+    kwargs.setdefault("base_url", config.get("base_url", ""))
+    return ConnectionFactory(provider=slug, settings=config["settings"], credentials=credentials, **kwargs)
 
 
-def signature(body: bytes, secret: str = SECRET) -> str:
+def sign(body: bytes, secret: str = SECRET) -> str:
     return hmac.new(secret.encode(), body, hashlib.sha1).hexdigest()
 
 
-def send(connection: Connection, body: bytes = BODY, given: str | None = None, **more: Any) -> HttpResponse:
-    """Send a body to the webhook address of a Vercel connection, signed with its secret unless told otherwise."""
-    headers = {"x-vercel-signature": signature(body) if given is None else given, **more.pop("headers", {})}
-    return post(f"/hooks/vercel/{connection.pk}", body, headers)
+def send_webhook(
+    connection: Connection, body: bytes = BODY, signature_value: str | None = None, **kwargs: Any
+) -> HttpResponse:
+    """POST a body to a Vercel connection's webhook URL, correctly signed by default."""
+    headers = {
+        "x-vercel-signature": sign(body) if signature_value is None else signature_value,
+        **kwargs.pop("headers", {}),
+    }
+    return post_webhook(f"/hooks/vercel/{connection.pk}", body, headers)
 
 
-def post(path: str, body: bytes, headers: dict[str, str]) -> HttpResponse:
+def post_webhook(path: str, body: bytes, headers: dict[str, str]) -> HttpResponse:
     client = Client(enforce_csrf_checks=True)
     return client.post(path, body, content_type="application/json", headers=headers)
 
 
-def reports(connection: Connection) -> list[Event]:
+def list_hook_events(connection: Connection) -> list[Event]:
     return list(Event.objects.filter(kind="hook.received", subject_id=str(connection.pk)).order_by("seq"))
 
 
 @pytest.mark.parametrize("slug", VECTORS)
-def test_a_signature_is_the_one_the_provider_describes(db: None, slug: str) -> None:
-    header, secret, body, given = VECTORS[slug]
-    connection = connected(slug, secret)
-    answer = post(f"/hooks/{slug}/{connection.pk}", body, {header: given})
-    assert (answer.status_code, answer.json()) == (200, {"taken": True})
+def test_documented_signature_is_accepted(db: None, slug: str) -> None:
+    header, secret, body, signature_value = VECTORS[slug]
+    connection = create_connection(slug, secret)
+    response = post_webhook(f"/hooks/{slug}/{connection.pk}", body, {header: signature_value})
+    assert (response.status_code, response.json()) == (200, {"taken": True})
     assert bytes(Receipt.objects.get().body) == body
-    (event,) = reports(connection)
+    (event,) = list_hook_events(connection)
     assert (event.visibility, event.incident_id) == ("internal", None)
     assert secret not in json.dumps([event.text, event.details])
 
 
 @pytest.mark.parametrize("slug", VECTORS)
-def test_a_signature_is_over_the_raw_bytes(db: None, slug: str) -> None:
-    header, secret, body, given = VECTORS[slug]
-    connection = connected(slug, secret)
+def test_signature_covers_raw_bytes(db: None, slug: str) -> None:
+    header, secret, body, signature_value = VECTORS[slug]
+    connection = create_connection(slug, secret)
     same_json = body.replace(b":", b": ", 1)
     assert json.loads(same_json) == json.loads(body)
-    assert post(f"/hooks/{slug}/{connection.pk}", same_json, {header: given}).status_code == 401
+    assert post_webhook(f"/hooks/{slug}/{connection.pk}", same_json, {header: signature_value}).status_code == 401
 
 
-def test_githubs_default_form_is_read_like_json() -> None:
-    hook = registry.provider("github").hook
+def test_github_form_encoded_payload_is_parsed() -> None:
+    hook = registry.get_provider("github").hook
     assert hook is not None
     assert hook.read({}, b"payload=%7B%22action%22%3A%22a+b%2Bc%22%7D") == {"action": "a b+c"}
     with pytest.raises(ValueError, match="Expecting value"):
         hook.read({}, b"payload=no&payload=%7B%7D")
 
 
-def test_one_of_several_signatures_is_enough_while_a_secret_is_changed(db: None) -> None:
-    header, secret, body, given = VECTORS["pagerduty"]
-    connection = connected("pagerduty", secret)
+def test_any_valid_signature_is_accepted_during_secret_rotation(db: None) -> None:
+    header, secret, body, signature_value = VECTORS["pagerduty"]
+    connection = create_connection("pagerduty", secret)
     path = f"/hooks/pagerduty/{connection.pk}"
-    assert post(path, body, {header: f"v1={'0' * 64}, {given}"}).status_code == 200
-    assert post(path, body, {header: given.removeprefix("v1=")}).status_code == 401
+    assert post_webhook(path, body, {header: f"v1={'0' * 64}, {signature_value}"}).status_code == 200
+    assert post_webhook(path, body, {header: signature_value.removeprefix("v1=")}).status_code == 401
 
 
-def test_whoever_cannot_sign_learns_nothing(db: None) -> None:
-    connection, silent = connected(), connected(secret="", name="No secret")
-    other = connected("launchdarkly", SECRET)
-    good = signature(BODY)
-    answers = [
-        send(connection, given=""),
-        send(connection, given="0" * 40),
-        send(connection, given="é,\udcff".encode("utf-8", "replace").decode()),
-        send(connection, given=signature(BODY, "another secret")),
-        send(connection, given=good.upper()),
-        send(silent),
-        send(silent, given=hmac.new(b"", BODY, hashlib.sha1).hexdigest()),
-        post(f"/hooks/vercel/{connection.pk}", BODY, {}),
-        post(f"/hooks/vercel/{connection.pk}", b"{}", {"X-Vercel-Event": "ping"}),
-        post(f"/hooks/vercel/{uuid4()}", BODY, {"x-vercel-signature": good}),
-        post("/hooks/vercel/not-an-id", BODY, {"x-vercel-signature": good}),
-        post(f"/hooks/vercel/{other.pk}", BODY, {"x-vercel-signature": good}),
-        post(f"/hooks/slack/{connection.pk}", BODY, {"x-vercel-signature": good}),
-        post(f"/hooks/nobody/{connection.pk}", BODY, {"x-vercel-signature": good}),
+def test_all_authentication_failures_return_identical_401(db: None) -> None:
+    connection, secretless_connection = create_connection(), create_connection(secret="", name="No secret")
+    other_connection = create_connection("launchdarkly", SECRET)
+    valid_signature = sign(BODY)
+    responses = [
+        send_webhook(connection, signature_value=""),
+        send_webhook(connection, signature_value="0" * 40),
+        send_webhook(connection, signature_value="é,\udcff".encode("utf-8", "replace").decode()),
+        send_webhook(connection, signature_value=sign(BODY, "another secret")),
+        send_webhook(connection, signature_value=valid_signature.upper()),
+        send_webhook(secretless_connection),
+        send_webhook(secretless_connection, signature_value=hmac.new(b"", BODY, hashlib.sha1).hexdigest()),
+        post_webhook(f"/hooks/vercel/{connection.pk}", BODY, {}),
+        post_webhook(f"/hooks/vercel/{connection.pk}", b"{}", {"X-Vercel-Event": "ping"}),
+        post_webhook(f"/hooks/vercel/{uuid4()}", BODY, {"x-vercel-signature": valid_signature}),
+        post_webhook("/hooks/vercel/not-an-id", BODY, {"x-vercel-signature": valid_signature}),
+        post_webhook(f"/hooks/vercel/{other_connection.pk}", BODY, {"x-vercel-signature": valid_signature}),
+        post_webhook(f"/hooks/slack/{connection.pk}", BODY, {"x-vercel-signature": valid_signature}),
+        post_webhook(f"/hooks/nobody/{connection.pk}", BODY, {"x-vercel-signature": valid_signature}),
     ]
-    assert {answer.status_code for answer in answers} == {401}
-    assert len({answer.content for answer in answers}) == 1
-    assert len({tuple(sorted(answer.items())) for answer in answers}) == 1
+    assert {response.status_code for response in responses} == {401}
+    assert len({response.content for response in responses}) == 1
+    assert len({tuple(sorted(response.items())) for response in responses}) == 1
     assert not Receipt.objects.exists()
     assert not Delivery.objects.exists()
 
 
-def test_the_same_delivery_again_does_nothing_more(db: None) -> None:
-    connection = connected()
-    answers = [send(connection), send(connection), send(connection, BODY + b" ")]
-    assert [answer.status_code for answer in answers] == [200, 200, 200]
-    assert [answer.json()["taken"] for answer in answers] == [True, False, False]
-    assert len(reports(connection)) == 1
-    assert Receipt.objects.count() == 2  # the same id in other bytes is kept, and taken for what it says it is
+def test_duplicate_delivery_is_ignored(db: None) -> None:
+    connection = create_connection()
+    responses = [send_webhook(connection), send_webhook(connection), send_webhook(connection, BODY + b" ")]
+    assert [response.status_code for response in responses] == [200, 200, 200]
+    assert [response.json()["taken"] for response in responses] == [True, False, False]
+    assert len(list_hook_events(connection)) == 1
+    assert Receipt.objects.count() == 2  # same ID, different bytes: stored, but still a duplicate
 
 
-def test_another_connection_may_get_the_same_delivery(db: None) -> None:
+def test_deduplication_is_per_connection(db: None) -> None:
     team = OrganisationFactory()
-    mine, ours, theirs = connected(organisation=team), connected(organisation=team, name="Two"), connected()
-    assert [send(each).json()["taken"] for each in (mine, ours, theirs)] == [True, True, True]
-    assert {each.organisation_id for each in Delivery.objects.all()} == {team.pk, theirs.organisation_id}
+    connection, sibling, foreign_connection = (
+        create_connection(organisation=team),
+        create_connection(organisation=team, name="Two"),
+        create_connection(),
+    )
+    assert [send_webhook(target).json()["taken"] for target in (connection, sibling, foreign_connection)] == [
+        True,
+        True,
+        True,
+    ]
+    assert {delivery.organisation_id for delivery in Delivery.objects.all()} == {
+        team.pk,
+        foreign_connection.organisation_id,
+    }
 
 
-def test_a_delivery_without_an_id_is_known_by_its_bytes(db: None) -> None:
-    connection = connected()
+def test_delivery_without_id_is_deduplicated_by_hash(db: None) -> None:
+    connection = create_connection()
     bodies = [b'{"type":"x"}', b'{"type":"x"}', b'{"type":"y"}', b'{"id":7}', b'{"id":"a\\u0000b"}', b'{"id":""}']
-    assert [send(connection, body).json()["taken"] for body in bodies] == [True, False, True, True, True, True]
-    assert all(each.delivery_id.startswith("sha256:") for each in Delivery.objects.all())
+    assert [send_webhook(connection, body).json()["taken"] for body in bodies] == [True, False, True, True, True, True]
+    assert all(delivery.delivery_id.startswith("sha256:") for delivery in Delivery.objects.all())
 
 
-ODD = {
+MALFORMED_BODIES = {
     "nothing": b"",
     "text": b"hello",
     "a scalar": b"7",
@@ -210,16 +226,16 @@ ODD = {
 }
 
 
-@pytest.mark.parametrize("body", ODD.values(), ids=ODD.keys())
-def test_odd_bodies_are_kept_and_refused(db: None, body: bytes) -> None:
-    connection = connected()
-    assert send(connection, body).status_code == 422
+@pytest.mark.parametrize("body", MALFORMED_BODIES.values(), ids=MALFORMED_BODIES.keys())
+def test_malformed_body_is_stored_and_rejected(db: None, body: bytes) -> None:
+    connection = create_connection()
+    assert send_webhook(connection, body).status_code == 422
     assert bytes(Receipt.objects.get().body) == body
     assert not Delivery.objects.exists()
-    assert not reports(connection)
+    assert not list_hook_events(connection)
 
 
-STRANGE = {
+UNUSUAL_BODIES = {
     "NUL": b'{"id":"evt_2","type":"a\\u0000b"}',
     "half a character": b'{"id":"evt_2","type":"\\ud800"}',
     "the same name twice": b'{"id":"x","id":"evt_2"}',
@@ -231,93 +247,96 @@ STRANGE = {
 }
 
 
-@pytest.mark.parametrize("body", STRANGE.values(), ids=STRANGE.keys())
-def test_strange_bodies_are_taken(db: None, body: bytes) -> None:
-    connection = connected()
-    assert send(connection, body).json() == {"taken": True}
+@pytest.mark.parametrize("body", UNUSUAL_BODIES.values(), ids=UNUSUAL_BODIES.keys())
+def test_unusual_but_valid_body_is_accepted(db: None, body: bytes) -> None:
+    connection = create_connection()
+    assert send_webhook(connection, body).json() == {"taken": True}
     assert Delivery.objects.get().delivery_id == "evt_2"
-    assert len(reports(connection)) == 1
+    assert len(list_hook_events(connection)) == 1
 
 
-AS_ID = strategies.text(max_size=60).map(lambda text: json.dumps({"id": text, "type": text}).encode())
+BODIES_WITH_RANDOM_ID = strategies.text(max_size=60).map(lambda text: json.dumps({"id": text, "type": text}).encode())
 
 
-@given(body=strategies.binary(max_size=200) | AS_ID)
+@given(body=strategies.binary(max_size=200) | BODIES_WITH_RANDOM_ID)
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
-def test_no_body_breaks_it(db: None, body: bytes) -> None:
-    connection = Connection.objects.first() or connected()
-    assert send(connection, body).status_code in {200, 422}
+def test_arbitrary_body_never_causes_server_error(db: None, body: bytes) -> None:
+    connection = Connection.objects.first() or create_connection()
+    assert send_webhook(connection, body).status_code in {200, 422}
 
 
-def test_too_much_and_encoded_bodies_are_refused_unread(db: None) -> None:
-    connection = connected()
-    assert send(connection, b'{"id":"' + b"a" * 1_048_576 + b'"}').status_code == 413
-    assert send(connection, headers={"Content-Encoding": "gzip"}).status_code == 415
+def test_oversized_or_encoded_body_is_rejected_without_storing(db: None) -> None:
+    connection = create_connection()
+    assert send_webhook(connection, b'{"id":"' + b"a" * 1_048_576 + b'"}').status_code == 413
+    assert send_webhook(connection, headers={"Content-Encoding": "gzip"}).status_code == 415
     assert Client().get(f"/hooks/vercel/{connection.pk}").status_code == 405
     assert not Receipt.objects.exists()
 
 
-def test_fifty_deliveries_of_the_same_at_once_are_one(transactional_db: None) -> None:
-    connection = connected()
-    with racers(CROWD) as crowd:
-        answers = crowd.together(*[partial(send, connection)] * CROWD)
-    assert {answer.value.status_code for answer in answers} == {200}
-    assert sum(answer.value.json()["taken"] for answer in answers) == 1
-    assert len(reports(connection)) == Delivery.objects.count() == Receipt.objects.count() == 1
+def test_concurrent_duplicate_deliveries_are_processed_once(transactional_db: None) -> None:
+    connection = create_connection()
+    with race_pool(CONCURRENT_REQUESTS) as pool:
+        results = pool.run_simultaneously(*[partial(send_webhook, connection)] * CONCURRENT_REQUESTS)
+    assert {result.value.status_code for result in results} == {200}
+    assert sum(result.value.json()["taken"] for result in results) == 1
+    assert len(list_hook_events(connection)) == Delivery.objects.count() == Receipt.objects.count() == 1
 
 
-def test_a_delivery_whose_bytes_were_kept_and_no_more_is_taken_when_it_comes_again(transactional_db: None) -> None:
-    connection = connected()
-    webhooks.keep(connection, BODY)
-    assert send(connection).json() == {"taken": True}
-    assert len(reports(connection)) == 1
+def test_stored_but_unprocessed_delivery_is_accepted_on_retry(transactional_db: None) -> None:
+    connection = create_connection()
+    webhooks.store_raw_body(connection, BODY)
+    assert send_webhook(connection).json() == {"taken": True}
+    assert len(list_hook_events(connection)) == 1
 
 
-def test_what_fails_in_the_middle_leaves_nothing_but_the_bytes(transactional_db: None) -> None:
-    connection = connected()
+def test_handler_failure_keeps_only_receipt_and_allows_retry(transactional_db: None) -> None:
+    connection = create_connection()
 
     @receiver(webhooks.hook_received, weak=False)
-    def stumble(**_: Any) -> None:
+    def failing_handler(**_: Any) -> None:
         raise ZeroDivisionError
 
     try:
         with pytest.raises(ZeroDivisionError):
-            send(connection)
+            send_webhook(connection)
     finally:
-        assert webhooks.hook_received.disconnect(stumble)
+        assert webhooks.hook_received.disconnect(failing_handler)
     assert Receipt.objects.count() == 1
-    assert (Delivery.objects.count(), reports(connection)) == (0, [])
-    assert send(connection).json() == {"taken": True}
-    assert len(reports(connection)) == 1
+    assert (Delivery.objects.count(), list_hook_events(connection)) == (0, [])
+    assert send_webhook(connection).json() == {"taken": True}
+    assert len(list_hook_events(connection)) == 1
 
 
 @pytest.mark.parametrize("slug", ["upstash", "http"])
-def test_a_provider_that_sends_nothing_has_no_address_and_no_secret(db: None, slug: str) -> None:
-    assert registry.provider(slug).hook is None
-    assert "webhook_secret" not in {field.name for field in registry.provider(slug).credentials}
+def test_provider_without_webhook_has_no_secret_field(db: None, slug: str) -> None:
+    assert registry.get_provider(slug).hook is None
+    assert "webhook_secret" not in {field.name for field in registry.get_provider(slug).credentials}
 
 
-def test_the_secret_is_sealed_and_may_be_left_out(db: None) -> None:
-    connection = connected()
+def test_webhook_secret_is_encrypted_and_optional(db: None) -> None:
+    connection = create_connection()
     assert SECRET not in connection.sealed_credentials
     connection = lifecycle.replace_credentials(connection, by=SYSTEM, credentials={"token": "t"})
-    assert send(connection).status_code == 401
-    with pytest.raises(Unacceptable):
+    assert send_webhook(connection).status_code == 401
+    with pytest.raises(InvalidInputError):
         lifecycle.replace_credentials(connection, by=SYSTEM, credentials={"webhook_secret": SECRET})
 
 
-def test_the_page_and_the_api_show_the_address(db: None) -> None:
+def test_page_and_api_show_webhook_url(db: None) -> None:
     admin = PersonFactory(roles=["admin"])
-    needed = {
-        "vercel": NEEDED["vercel"],
+    configs = {
+        "vercel": REQUIRED_CONFIG["vercel"],
         "upstash": {"credentials": {"rest_token": "t"}, "base_url": "https://u.example"},
     }
-    connection, silent = (
-        ConnectionFactory(organisation=admin.organisation, provider=slug, **needed[slug]) for slug in needed
+    connection, hookless_connection = (
+        ConnectionFactory(organisation=admin.organisation, provider=slug, **configs[slug]) for slug in configs
     )
-    address = webhooks.address_of(connection)
-    assert address.endswith(f"/hooks/vercel/{connection.pk}")
-    assert address in browser(admin).get(f"/connections/{connection.pk}/").content.decode()
-    assert "/hooks/" not in browser(admin).get(f"/connections/{silent.pk}/").content.decode()
-    told = program(admin).get("/api/v1/connections").json()["items"]
-    assert {each["id"]: each["hook_url"] for each in told} == {str(connection.pk): address, str(silent.pk): ""}
+    url = webhooks.get_webhook_url(connection)
+    assert url.endswith(f"/hooks/vercel/{connection.pk}")
+    assert url in client_for(admin).get(f"/connections/{connection.pk}/").content.decode()
+    assert "/hooks/" not in client_for(admin).get(f"/connections/{hookless_connection.pk}/").content.decode()
+    entries = api_client_for(admin).get("/api/v1/connections").json()["items"]
+    assert {entry["id"]: entry["hook_url"] for entry in entries} == {
+        str(connection.pk): url,
+        str(hookless_connection.pk): "",
+    }

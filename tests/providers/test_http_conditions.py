@@ -1,56 +1,67 @@
-"""HTTP with a declared success, a declared observation, and the check of an endpoint."""
+"""HTTP provider: success conditions, observation conditions and endpoint checks."""
 
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    IdempotencyClass,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.redaction import redact
 from tests.providers.conftest import CANARY, Connect, Serve
-from tests.providers.raw import RawServer, answer, in_turn, reset, routed
+from tests.providers.raw import RawServer, reset_connection, respond_by_route, respond_in_sequence, respond_with
 
 PATH = "/admin/feature-flags"
-OFF = {"splitViewLayout": {"enabled": False}, "aiSummarization": {"enabled": False}}
-SET = Call("set", {"method": "PATCH", "path": PATH, "json": OFF, "observed": {"path": PATH, "json": OFF}})
+FLAGS_OFF = {"splitViewLayout": {"enabled": False}, "aiSummarization": {"enabled": False}}
+SET = ActionCall(
+    "set", {"method": "PATCH", "path": PATH, "json": FLAGS_OFF, "observed": {"path": PATH, "json": FLAGS_OFF}}
+)
 
 
 @pytest.fixture
 def http() -> Provider:
     """The adapter."""
-    return provider("http")
+    return get_provider("http")
 
 
-def reach(server: RawServer, **headers: str) -> Access:
-    """Return the access to a raw server."""
-    return Access(server.url, {}, {"headers": headers})
+def build_access(server: RawServer, **headers: str) -> ConnectionConfig:
+    """Return a connection config that points at a raw server."""
+    return ConnectionConfig(server.url, {}, {"headers": headers})
 
 
-def send(success: Any) -> Call:
-    """Return a request whose success is declared."""
-    return Call("send", {"method": "POST", "path": "/flags", "json": {"a": 1}, "success": success})
+def send_call(success: Any) -> ActionCall:
+    """Build a `send` call with a success condition."""
+    return ActionCall("send", {"method": "POST", "path": "/flags", "json": {"a": 1}, "success": success})
 
 
-def look(**observed: Any) -> Call:
-    """Return a request whose effect is looked at as declared."""
-    return Call("set", {"method": "PUT", "path": "/flags", "observed": {"path": "/flags", **observed}})
+def set_call(**observed: Any) -> ActionCall:
+    """Build a `set` call with an observation condition."""
+    return ActionCall("set", {"method": "PUT", "path": "/flags", "observed": {"path": "/flags", **observed}})
 
 
-def test_several_flags_of_ones_own_go_off_in_one_request_and_are_seen_to_be_off(
-    http: Provider, connect: Connect, sending: Sending, simulators: Simulators
+def test_set_disables_several_flags_in_one_verified_request(
+    http: Provider, connect: Connect, sending: AttemptContext, simulators: Simulators
 ) -> None:
     access = connect("http")
     before = http.observe(access, SET)
     assert (before.seen, before.identity) == (
-        Seen.OTHER,
+        ObservedState.OTHER,
         {"/splitViewLayout/enabled": True, "/aiSummarization/enabled": True},
     )
-    assert http.verify(access, SET, sending).proof is Proof.NOT_YET
+    assert http.verify(access, SET, sending).proof is VerificationStatus.NOT_YET
     assert http.apply(access, SET, sending).kind is OutcomeKind.SUCCEEDED
-    assert http.verify(access, SET, sending).proof is Proof.SATISFIED
+    assert http.verify(access, SET, sending).proof is VerificationStatus.SATISFIED
     assert len(simulators.journal("http")) == 1
     assert http.action("set").idempotency_class is IdempotencyClass.ABSOLUTE
     assert http.action("send").idempotency_class is IdempotencyClass.UNREPEATABLE
@@ -76,61 +87,65 @@ def test_several_flags_of_ones_own_go_off_in_one_request_and_are_seen_to_be_off(
         ({"status": 200}, 307, b"", OutcomeKind.REJECTED),
     ],
 )
-def test_success_is_what_was_declared(
-    success: Any, status: int, body: Any, kind: OutcomeKind, http: Provider, serve: Serve, sending: Sending
+def test_outcome_follows_success_condition(
+    success: Any, status: int, body: Any, kind: OutcomeKind, http: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    server = serve(answer(status, body))
-    outcome = http.apply(reach(server), send(success), sending)
+    server = serve(respond_with(status, body))
+    outcome = http.apply(build_access(server), send_call(success), sending)
     assert outcome.kind is kind, outcome.message
     assert len(server.requests) == 1
 
 
 @pytest.mark.parametrize(
-    ("observed", "status", "body", "seen"),
+    ("condition", "status", "body", "expected_state"),
     [
-        ({"json": {"on": False}}, 200, {"on": False}, Seen.DESIRED),
-        ({"json": {"on": False}}, 200, {"on": True}, Seen.OTHER),
-        ({"json": {"on": False}}, 200, {"off": True}, Seen.UNREADABLE),
-        ({"json": {"on": False}}, 200, [], Seen.UNREADABLE),
-        ({"json": {"on": False}}, 200, b"<html>", Seen.UNREADABLE),
-        ({"json": {"on": False}}, 404, {}, Seen.OTHER),
-        ({"json": ["a"]}, 200, ["a"], Seen.DESIRED),
-        ({"status": 404}, 404, {}, Seen.DESIRED),
-        ({"status": 404}, 200, {}, Seen.OTHER),
-        ({"status": [404, 410]}, 410, {}, Seen.DESIRED),
-        ({"contains": "off"}, 200, b"it is off", Seen.DESIRED),
-        ({"contains": "off"}, 200, b"it is on", Seen.OTHER),
-        ({"contains": "off"}, 401, b"it is off", Seen.UNREADABLE),
-        ({"contains": "off"}, 503, b"it is off", Seen.UNREADABLE),
-        ({"contains": "off"}, 302, b"it is off", Seen.UNREADABLE),
+        ({"json": {"on": False}}, 200, {"on": False}, ObservedState.DESIRED),
+        ({"json": {"on": False}}, 200, {"on": True}, ObservedState.OTHER),
+        ({"json": {"on": False}}, 200, {"off": True}, ObservedState.UNREADABLE),
+        ({"json": {"on": False}}, 200, [], ObservedState.UNREADABLE),
+        ({"json": {"on": False}}, 200, b"<html>", ObservedState.UNREADABLE),
+        ({"json": {"on": False}}, 404, {}, ObservedState.OTHER),
+        ({"json": ["a"]}, 200, ["a"], ObservedState.DESIRED),
+        ({"status": 404}, 404, {}, ObservedState.DESIRED),
+        ({"status": 404}, 200, {}, ObservedState.OTHER),
+        ({"status": [404, 410]}, 410, {}, ObservedState.DESIRED),
+        ({"contains": "off"}, 200, b"it is off", ObservedState.DESIRED),
+        ({"contains": "off"}, 200, b"it is on", ObservedState.OTHER),
+        ({"contains": "off"}, 401, b"it is off", ObservedState.UNREADABLE),
+        ({"contains": "off"}, 503, b"it is off", ObservedState.UNREADABLE),
+        ({"contains": "off"}, 302, b"it is off", ObservedState.UNREADABLE),
     ],
 )
-def test_a_state_is_looked_at_as_declared_and_never_guessed(
-    observed: Any, status: int, body: Any, seen: Seen, http: Provider, serve: Serve
+def test_observed_state_follows_observation_condition(
+    condition: Any, status: int, body: Any, expected_state: ObservedState, http: Provider, serve: Serve
 ) -> None:
-    server = serve(answer(status, body))
-    found = http.observe(reach(server), look(**observed))
-    assert found.seen is seen, found.summary
+    server = serve(respond_with(status, body))
+    observation = http.observe(build_access(server), set_call(**condition))
+    assert observation.seen is expected_state, observation.summary
     assert {request.method for request in server.requests} == {"GET"}
 
 
-def test_only_what_is_declared_is_drift(http: Provider, serve: Serve) -> None:
+def test_only_declared_fields_count_as_drift(http: Provider, serve: Serve) -> None:
     bodies = [{"on": True, "seen": 1}, {"on": True, "seen": 2}, {"on": False, "seen": 2}]
-    server = serve(in_turn(*(answer(200, body) for body in bodies)))
-    first, second, third = (http.observe(reach(server), look(json={"on": False})).identity for _ in bodies)
-    assert first == second == {"/on": True}
-    assert third == {"/on": False}
+    server = serve(respond_in_sequence(*(respond_with(200, body) for body in bodies)))
+    initial, unrelated_change, flag_change = (
+        http.observe(build_access(server), set_call(json={"on": False})).identity for _ in bodies
+    )
+    assert initial == unrelated_change == {"/on": True}
+    assert flag_change == {"/on": False}
 
 
-def test_a_secret_in_a_state_is_kept_nowhere(http: Provider, serve: Serve) -> None:
-    server = serve(answer(200, {"key": f"it is {CANARY}", "list": [CANARY] * 50}))
-    here = reach(server, Authorization=f"Bearer {CANARY}")
-    found = repr(http.observe(here, look(json={"key": "x", "list": []}, contains=CANARY)))
-    found += repr(http.examine(here, Call("check", {"path": "/flags", "contains": CANARY, "header": {"x": CANARY}})))
-    assert redact(found, [CANARY]) == found
+def test_secret_in_observed_state_is_redacted(http: Provider, serve: Serve) -> None:
+    server = serve(respond_with(200, {"key": f"it is {CANARY}", "list": [CANARY] * 50}))
+    access = build_access(server, Authorization=f"Bearer {CANARY}")
+    output = repr(http.observe(access, set_call(json={"key": "x", "list": []}, contains=CANARY)))
+    output += repr(
+        http.examine(access, ActionCall("check", {"path": "/flags", "contains": CANARY, "header": {"x": CANARY}}))
+    )
+    assert redact(output, [CANARY]) == output
 
 
-BAD = [
+INVALID_PARAMETERS = [
     {"success": 7},
     {"success": {}},
     {"success": {"state": 200}},
@@ -149,25 +164,31 @@ BAD = [
 ]
 
 
-@pytest.mark.parametrize("change", BAD, ids=str)
-def test_what_nobody_can_judge_is_refused_before_it_is_sent(
-    change: dict[str, Any], http: Provider, serve: Serve, sending: Sending
+@pytest.mark.parametrize("change", INVALID_PARAMETERS, ids=str)
+def test_invalid_condition_is_rejected_before_any_request(
+    change: dict[str, Any], http: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    server = serve(answer(200, {}))
+    server = serve(respond_with(200, {}))
     call = replace(SET, parameters={**SET.parameters, **change})
     assert len(http.problems(call)) == 1
-    assert http.apply(reach(server), call, sending).kind is OutcomeKind.REJECTED
+    assert http.apply(build_access(server), call, sending).kind is OutcomeKind.REJECTED
     assert server.requests == []
 
 
-CHECKED = {"path": "/api/health", "status": 200, "contains": "ok", "header": "X-Version: v2.30.4", "within_ms": 2000}
+CHECK_PARAMETERS = {
+    "path": "/api/health",
+    "status": 200,
+    "contains": "ok",
+    "header": "X-Version: v2.30.4",
+    "within_ms": 2000,
+}
 
 
-def test_a_check_tells_status_latency_body_and_version(http: Provider, serve: Serve) -> None:
-    page = answer(200, {"status": "ok", "db": "up"}, {"X-Version": "v2.30.4"})
-    server = serve(routed({"GET /base/api/health": page}))
-    here = replace(reach(server, Authorization="Bearer secret-123"), base_url=f"{server.url}/base/")
-    result = http.examine(here, Call("check", {**CHECKED, "json": {"db": "up"}}))
+def test_check_reports_status_latency_body_and_header(http: Provider, serve: Serve) -> None:
+    page = respond_with(200, {"status": "ok", "db": "up"}, {"X-Version": "v2.30.4"})
+    server = serve(respond_by_route({"GET /base/api/health": page}))
+    access = replace(build_access(server, Authorization="Bearer secret-123"), base_url=f"{server.url}/base/")
+    result = http.examine(access, ActionCall("check", {**CHECK_PARAMETERS, "json": {"db": "up"}}))
     assert result.holds is True, result.message
     marks, texts = zip(*result.readings, strict=True)
     assert set(marks) == {"done"}
@@ -178,7 +199,7 @@ def test_a_check_tells_status_latency_body_and_version(http: Provider, serve: Se
 
 
 @pytest.mark.parametrize(
-    ("wanted", "said"),
+    ("expectation", "message"),
     [
         ({"status": 204}, "answered 200, wanted 204"),
         ({"contains": "ready"}, "does not say “ready”"),
@@ -188,37 +209,37 @@ def test_a_check_tells_status_latency_body_and_version(http: Provider, serve: Se
         ({"within_ms": 0}, "wanted at most 0 ms"),
     ],
 )
-def test_a_check_says_what_is_not_as_wanted(wanted: Any, said: str, http: Provider, serve: Serve) -> None:
-    server = serve(answer(200, {"status": "ok"}, {"X-Version": "v2.30.4"}))
-    result = http.examine(reach(server), Call("check", {"path": "/", **wanted}))
+def test_check_reports_unmet_expectation(expectation: Any, message: str, http: Provider, serve: Serve) -> None:
+    server = serve(respond_with(200, {"status": "ok"}, {"X-Version": "v2.30.4"}))
+    result = http.examine(build_access(server), ActionCall("check", {"path": "/", **expectation}))
     assert result.holds is False
-    assert said in result.message
+    assert message in result.message
 
 
-def test_a_check_asks_once_so_that_it_hides_no_failure(http: Provider, serve: Serve) -> None:
-    server = serve(in_turn(answer(503, {}), answer(200, {})))
-    assert http.examine(reach(server), Call("check", {"path": "/"})).holds is False
+def test_check_is_not_retried(http: Provider, serve: Serve) -> None:
+    server = serve(respond_in_sequence(respond_with(503, {}), respond_with(200, {})))
+    assert http.examine(build_access(server), ActionCall("check", {"path": "/"})).holds is False
     assert len(server.requests) == 1
 
 
 def test_a_redirect_is_a_failed_check_and_is_not_followed(http: Provider, serve: Serve) -> None:
-    server = serve(answer(302, b"", {"Location": "/elsewhere"}))
-    assert http.examine(reach(server), Call("check", {"path": "/"})).holds is False
+    server = serve(respond_with(302, b"", {"Location": "/elsewhere"}))
+    assert http.examine(build_access(server), ActionCall("check", {"path": "/"})).holds is False
     assert [request.target for request in server.requests] == ["/"]
 
 
 @pytest.mark.parametrize("parameters", [{}, {"path": "x"}, {"path": "/..%2f"}, {"path": "/", "status": "200"}])
-def test_an_odd_check_is_never_asked(parameters: dict[str, Any], http: Provider, serve: Serve) -> None:
-    server = serve(answer(200, {}))
-    assert http.examine(reach(server), Call("check", parameters)).holds is None
+def test_invalid_check_sends_no_request(parameters: dict[str, Any], http: Provider, serve: Serve) -> None:
+    server = serve(respond_with(200, {}))
+    assert http.examine(build_access(server), ActionCall("check", parameters)).holds is None
     assert server.requests == []
 
 
-def test_an_address_that_does_not_answer_tells_nothing(http: Provider, serve: Serve) -> None:
-    assert http.examine(reach(serve(reset)), Call("check", {"path": "/"})).holds is None
+def test_connection_reset_gives_unknown_result(http: Provider, serve: Serve) -> None:
+    assert http.examine(build_access(serve(reset_connection)), ActionCall("check", {"path": "/"})).holds is None
 
 
-ADDRESSES = [
+DISALLOWED_URLS = [
     *("http://127.0.0.1", "http://[::1]", "http://0.0.0.0", "http://169.254.169.254", "http://[fd00:ec2::254]"),
     *("http://100.64.0.1", "http://10.0.0.1", "http://172.16.0.1", "http://192.168.0.1", "http://224.0.0.1"),
     *("http://[fe80::1]", "http://[fc00::1]", "http://[::ffff:169.254.169.254]", "http://[64:ff9b::a9fe:a9fe]"),
@@ -228,22 +249,22 @@ ADDRESSES = [
 ]
 
 
-@pytest.mark.parametrize("base_url", ADDRESSES)
-def test_no_action_observation_or_check_reaches_an_address_that_is_not_allowed(
-    base_url: str, http: Provider, sending: Sending, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("base_url", DISALLOWED_URLS)
+def test_ssrf_guard_blocks_actions_observations_and_checks(
+    base_url: str, http: Provider, sending: AttemptContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
-    with pytest.raises(egress_policy.AddressRefused):
-        egress_policy.check_address(base_url, egress_policy.Policy())
-    here = Access(base_url, {}, {"headers": {"X-Key": CANARY}})
-    outcome = http.apply(here, SET, sending)
+    with pytest.raises(egress_policy.AddressNotAllowedError):
+        egress_policy.validate_url(base_url, egress_policy.EgressPolicy())
+    access = ConnectionConfig(base_url, {}, {"headers": {"X-Key": CANARY}})
+    outcome = http.apply(access, SET, sending)
     assert outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.REJECTED)
-    assert http.observe(here, SET).seen is Seen.UNREADABLE
-    assert http.examine(here, Call("check", {"path": "/"})).holds is None
+    assert http.observe(access, SET).seen is ObservedState.UNREADABLE
+    assert http.examine(access, ActionCall("check", {"path": "/"})).holds is None
     assert CANARY not in outcome.message
 
 
 def test_secret_headers_over_plain_http_are_warned_about(http: Provider, serve: Serve) -> None:
-    server = serve(answer(200))
-    assert "encryption" in {finding.code for finding in http.check(reach(server, Authorization="Bearer x"))}
-    assert "encryption" not in {finding.code for finding in http.check(reach(server))}
+    server = serve(respond_with(200))
+    assert "encryption" in {finding.code for finding in http.check(build_access(server, Authorization="Bearer x"))}
+    assert "encryption" not in {finding.code for finding in http.check(build_access(server))}

@@ -1,29 +1,39 @@
-"""The generic request: sent as declared, once, and nobody pretends to know more."""
+"""The generic HTTP request action: sent once, as declared, with no observable effect."""
 
 import pytest
 
-from apps.providers.registry import provider
-from rollback_portal.sdk.contract import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
+from apps.providers.registry import get_provider
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    IdempotencyClass,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
 from tests.providers.conftest import Serve
-from tests.providers.raw import answer, reset
+from tests.providers.raw import reset_connection, respond_with
 
 
 @pytest.fixture
 def http_request() -> Provider:
     """The adapter."""
-    return provider("http")
+    return get_provider("http")
 
 
-def call(method: str = "POST", path: str = "/hook", **more: object) -> Call:
-    """Return a call."""
-    return Call("request", {"method": method, "path": path, **more})
+def request_call(method: str = "POST", path: str = "/hook", **parameters: object) -> ActionCall:
+    return ActionCall("request", {"method": method, "path": path, **parameters})
 
 
 @pytest.mark.parametrize("headers", [{"X-Key": "secret-123"}, '{"X-Key": "secret-123"}'])
-def test_it_is_sent_as_declared(headers: object, http_request: Provider, serve: Serve, sending: Sending) -> None:
-    server = serve(answer(204))
-    here = Access(f"{server.url}/base", {}, {"headers": headers})
-    outcome = http_request.apply(here, call("PUT", "/x?y=1", json={"a": [1]}), sending)
+def test_request_is_sent_as_declared(
+    headers: object, http_request: Provider, serve: Serve, sending: AttemptContext
+) -> None:
+    server = serve(respond_with(204))
+    access = ConnectionConfig(f"{server.url}/base", {}, {"headers": headers})
+    outcome = http_request.apply(access, request_call("PUT", "/x?y=1", json={"a": [1]}), sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     (request,) = server.requests
     assert (request.method, request.target) == ("PUT", "/base/x?y=1")
@@ -31,18 +41,23 @@ def test_it_is_sent_as_declared(headers: object, http_request: Provider, serve: 
     assert request.json() == {"a": [1]}
 
 
-def test_it_works_without_headers_and_without_a_body(http_request: Provider, serve: Serve, sending: Sending) -> None:
-    server = serve(answer(200))
-    assert http_request.apply(Access(server.url, {}, {}), call("GET"), sending).kind is OutcomeKind.SUCCEEDED
+def test_headers_and_body_are_optional(http_request: Provider, serve: Serve, sending: AttemptContext) -> None:
+    server = serve(respond_with(200))
+    assert (
+        http_request.apply(ConnectionConfig(server.url, {}, {}), request_call("GET"), sending).kind
+        is OutcomeKind.SUCCEEDED
+    )
     assert server.requests[0].body == b""
 
 
-def test_a_lost_answer_is_for_a_person_to_judge(http_request: Provider, serve: Serve, sending: Sending) -> None:
-    here = Access(serve(reset).url, {}, {})
-    assert http_request.apply(here, call(), sending).kind is OutcomeKind.AMBIGUOUS
-    assert http_request.observe(here, call()).seen is Seen.UNREADABLE
+def test_lost_response_is_ambiguous_and_unobservable(
+    http_request: Provider, serve: Serve, sending: AttemptContext
+) -> None:
+    access = ConnectionConfig(serve(reset_connection).url, {}, {})
+    assert http_request.apply(access, request_call(), sending).kind is OutcomeKind.AMBIGUOUS
+    assert http_request.observe(access, request_call()).seen is ObservedState.UNREADABLE
     assert http_request.action("request").idempotency_class is IdempotencyClass.UNREPEATABLE
-    assert http_request.verify(here, call(), sending).proof is Proof.SATISFIED
+    assert http_request.verify(access, request_call(), sending).proof is VerificationStatus.SATISFIED
 
 
 @pytest.mark.parametrize(
@@ -53,18 +68,18 @@ def test_a_lost_answer_is_for_a_person_to_judge(http_request: Provider, serve: S
         *((method, "/") for method in ("TRACE", "CONNECT", "post", "")),
     ],
 )
-def test_odd_methods_and_paths_are_refused(
-    method: str, path: str, http_request: Provider, serve: Serve, sending: Sending
+def test_invalid_method_or_path_is_rejected(
+    method: str, path: str, http_request: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    server = serve(answer(200))
-    outcome = http_request.apply(Access(server.url, {}, {}), call(method, path), sending)
+    server = serve(respond_with(200))
+    outcome = http_request.apply(ConnectionConfig(server.url, {}, {}), request_call(method, path), sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert server.requests == []
 
 
-def test_headers_that_are_none_are_said_plainly(http_request: Provider, serve: Serve, sending: Sending) -> None:
-    here = Access(serve(answer(200)).url, {}, {"headers": "not json"})
-    outcome = http_request.apply(here, call(), sending)
+def test_malformed_headers_are_reported(http_request: Provider, serve: Serve, sending: AttemptContext) -> None:
+    access = ConnectionConfig(serve(respond_with(200)).url, {}, {"headers": "not json"})
+    outcome = http_request.apply(access, request_call(), sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "headers" in outcome.message
-    assert http_request.check(here)[0].level == "error"
+    assert http_request.check(access)[0].level == "error"

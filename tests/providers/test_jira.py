@@ -1,4 +1,4 @@
-"""Jira: two editions, texts in two notations, workflows in any language, and what a project insists on."""
+"""Jira adapter: Cloud and Data Center, both text formats, localised workflows and required fields."""
 
 import json
 import random
@@ -7,159 +7,207 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.jira.client import issue_key, plain
-from apps.providers.adapters.jira.documents import plain_text, written
-from apps.providers.registry import provider
+from apps.providers.adapters.jira.client import normalise_config, parse_issue_key
+from apps.providers.adapters.jira.documents import extract_text, render_markdown
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, Finding, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
-from rollback_portal.sdk.http_client import NotSent
-from rollback_portal.sdk.shared.trackers import Tracking
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Finding,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.shared.trackers import SupportsIssueTracking
 from tests.providers.conftest import Connect
 
-CREATE = Call("create_issue", {"title": "Share links fail"})
-COMMENT = Call("comment", {"issue": "MOT-12", "body": "Rolled back."})
-LINK = Call("link", {"issue": "MOT-12", "url": "https://portal.example/r/1", "title": "RB-1"})
+CREATE = ActionCall("create_issue", {"title": "Share links fail"})
+COMMENT = ActionCall("comment", {"issue": "MOT-12", "body": "Rolled back."})
+LINK = ActionCall("link", {"issue": "MOT-12", "url": "https://portal.example/r/1", "title": "RB-1"})
 
 
 @pytest.fixture
 def jira() -> Provider:
     """The adapter."""
-    return provider("jira")
+    return get_provider("jira")
 
 
 @pytest.fixture(params=["cloud", "data center"])
-def access(request: pytest.FixtureRequest, connect: Connect) -> Access:
-    """The access to the simulator, which is both editions: an e-mail address tells them apart."""
+def access(request: pytest.FixtureRequest, connect: Connect) -> ConnectionConfig:
+    """Connection config for each edition. An email address selects Cloud."""
     return connect("jira", settings={"email": ""} if request.param == "data center" else {})
 
 
-def status(name: str) -> Call:
-    """Return the call that gives an issue a status."""
-    return Call("set_status", {"issue": "MOT-12", "status": name})
+def set_status_call(name: str) -> ActionCall:
+    return ActionCall("set_status", {"issue": "MOT-12", "status": name})
 
 
-def kept(simulators: Simulators, number: int) -> Any:
-    """Return an issue as the simulator keeps it."""
+def get_issue(simulators: Simulators, number: int) -> Any:
+    """Return the simulator's state of an issue."""
     return simulators.state("jira")["projects"]["MOT"]["issues"][str(number)]
 
 
-def done(jira: Provider, access: Access, call: Call, sending: Sending) -> Outcome:
-    """Apply a call that has to succeed."""
-    outcome = jira.apply(access, call, sending)
+def apply_successfully(jira: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Apply a call and assert that it succeeded."""
+    outcome = jira.apply(access, call, attempt)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     return outcome
 
 
-def levels(found: list[Finding], code: str) -> set[str]:
-    return {one.level for one in found if one.code == code}
+def get_finding_levels(findings: list[Finding], code: str) -> set[str]:
+    return {finding.level for finding in findings if finding.code == code}
 
 
 @pytest.mark.parametrize("call", [CREATE, COMMENT, LINK], ids=lambda call: call.action)
-def test_what_was_made_is_found_after_a_lost_answer(
-    jira: Provider, access: Access, sending: Sending, simulators: Simulators, call: Call
+def test_created_object_is_found_after_lost_response(
+    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, call: ActionCall
 ) -> None:
-    assert jira.observe(access, call, sending).seen is Seen.OTHER
-    simulators.fault("reset_after", slug="jira")
+    assert jira.observe(access, call, sending).seen is ObservedState.OTHER
+    simulators.inject_fault("reset_after", slug="jira")
     assert jira.apply(access, call, sending).kind is OutcomeKind.AMBIGUOUS
-    assert jira.verify(access, call, sending).proof is Proof.SATISFIED
-    other = jira.observe(access, call, replace(sending, marker="other")).seen
-    assert other is (Seen.DESIRED if call is LINK else Seen.OTHER)
+    assert jira.verify(access, call, sending).proof is VerificationStatus.SATISFIED
+    other_marker_state = jira.observe(access, call, replace(sending, marker="other")).seen
+    assert other_marker_state is (ObservedState.DESIRED if call is LINK else ObservedState.OTHER)
 
 
-def test_an_issue_is_made_as_it_was_written(
-    jira: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_issue_is_created_with_all_fields(
+    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    more = {
+    fields = {
         "description": "**Since** v2.31.0",
         "priority": "urgent",
         "status": "In Progress",
         "labels": ["share links"],
     }
-    person = "technical-lead@motion-mavericks.example"
-    outcome = done(jira, access, Call("create_issue", {**CREATE.parameters, **more, "assignee": person}), sending)
-    made = kept(simulators, 13)
+    assignee_email = "technical-lead@motion-mavericks.example"
+    outcome = apply_successfully(
+        jira, access, ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": assignee_email}), sending
+    )
+    issue = get_issue(simulators, 13)
     assert (outcome.external_url, outcome.evidence["issue"]) == (f"{access.base_url}/browse/MOT-13", "MOT-13")
-    assert (made["priority"], made["status"], made["labels"]) == ("1", "2", ["share-links"])
-    assert made["assignee"] == ("557058:2" if access.settings["email"] else "lead")
-    assert isinstance(made["description"], dict if access.settings["email"] else str)
+    assert (issue["priority"], issue["status"], issue["labels"]) == ("1", "2", ["share-links"])
+    assert issue["assignee"] == ("557058:2" if access.settings["email"] else "lead")
+    assert isinstance(issue["description"], dict if access.settings["email"] else str)
 
 
-def test_a_status_is_found_in_every_language(
-    jira: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_status_is_matched_in_localised_workflow(
+    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("jira", language="de", asks_resolution=True)
-    done(jira, access, status("Done"), sending)
-    assert jira.observe(access, status("fertig")).identity == {"status": "Fertig"}
-    assert kept(simulators, 12)["resolution"] == "2", "done, and not dropped"
-    assert jira.examine(access, Call("issue_status", status("Closed").parameters)).holds is True
-    seen = jira.observe(access, status("Shipped"))
-    assert (seen.seen, "Zu erledigen, In Arbeit" in seen.summary) == (Seen.UNREADABLE, True)
-    back = jira.inverse_of(status("To Do"), jira.observe(access, status("To Do")))
-    assert back == status("Fertig")
+    simulators.update_settings("jira", language="de", asks_resolution=True)
+    apply_successfully(jira, access, set_status_call("Done"), sending)
+    assert jira.observe(access, set_status_call("fertig")).identity == {"status": "Fertig"}
+    assert get_issue(simulators, 12)["resolution"] == "2", "done, and not dropped"
+    assert jira.examine(access, ActionCall("issue_status", set_status_call("Closed").parameters)).holds is True
+    observation = jira.observe(access, set_status_call("Shipped"))
+    assert (observation.seen, "Zu erledigen, In Arbeit" in observation.summary) == (ObservedState.UNREADABLE, True)
+    inverse = jira.inverse_of(set_status_call("To Do"), jira.observe(access, set_status_call("To Do")))
+    assert inverse == set_status_call("Fertig")
 
 
-def test_what_a_project_insists_on_is_named_before_anything_is_sent(
-    jira: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_missing_required_field_is_reported_before_any_mutation(
+    jira: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("jira", wants_team=True)
-    assert levels(jira.check(access), "fields") == {"error"}
+    simulators.update_settings("jira", wants_team=True)
+    assert get_finding_levels(jira.check(access), "fields") == {"error"}
     outcome = jira.apply(access, CREATE, sending)
     assert (outcome.kind, "Team (customfield_10001)" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert simulators.journal("jira") == []
-    given: Any = {**access.settings, "fields": {"team": "Portal"}}
-    entered = replace(access, settings=given)
-    assert {one.level for one in jira.check(entered)} == {"ok"}
-    done(jira, entered, CREATE, sending)
+    settings: Any = {**access.settings, "fields": {"team": "Portal"}}
+    configured_access = replace(access, settings=settings)
+    assert {finding.level for finding in jira.check(configured_access)} == {"ok"}
+    apply_successfully(jira, configured_access, CREATE, sending)
 
 
-def test_the_wrong_edition_is_told(jira: Provider, connect: Connect, simulators: Simulators) -> None:
-    wrong = connect("jira", settings={"email": "somebody@else.example"})
-    (finding,) = jira.check(wrong)
+def test_preflight_reports_wrong_edition_and_missing_permissions(
+    jira: Provider, connect: Connect, simulators: Simulators
+) -> None:
+    wrong_access = connect("jira", settings={"email": "somebody@else.example"})
+    (finding,) = jira.check(wrong_access)
     assert (finding.level, "leave the e-mail address empty" in finding.message) == ("error", True)
-    with pytest.raises(NotSent, match="e-mail address"):
-        plain(Access("https://acme.atlassian.net", {"project": "PP"}, {"token": "a-token"}))
-    simulators.settings("jira", rights="read")
-    assert levels(jira.check(connect("jira")), "rights") == {"warning"}
+    with pytest.raises(NotSentError, match="e-mail address"):
+        normalise_config(ConnectionConfig("https://acme.atlassian.net", {"project": "PP"}, {"token": "a-token"}))
+    simulators.update_settings("jira", rights="read")
+    assert get_finding_levels(jira.check(connect("jira")), "rights") == {"warning"}
 
 
-def test_how_an_issue_stands_is_told_by_category_and_resolution(
+def test_issue_state_is_derived_from_category_and_resolution(
     jira: Provider, connect: Connect, simulators: Simulators
 ) -> None:
     access = connect("jira")
-    simulators.settings("jira", language="de")
-    assert isinstance(jira, Tracking)
+    simulators.update_settings("jira", language="de")
+    assert isinstance(jira, SupportsIssueTracking)
     assert jira.standing(access, "MOT-12").closed is False
-    simulators.do("jira", "move", issue="MOT-12", status="Done", resolution="Won't Do")
-    found = jira.standing(access, "MOT-12")
-    assert (found.status, found.closed, found.done, found.closed_at is not None) == ("Fertig", True, False, True)
+    simulators.run_action("jira", "move", issue="MOT-12", status="Done", resolution="Won't Do")
+    issue_state = jira.standing(access, "MOT-12")
+    assert (issue_state.status, issue_state.closed, issue_state.done, issue_state.closed_at is not None) == (
+        "Fertig",
+        True,
+        False,
+        True,
+    )
 
 
 @pytest.mark.parametrize("root", ["", "/jira", "/tools/tracker"])
-def test_addresses_of_pages_lead_to_jira_and_its_project(root: str) -> None:
+def test_page_urls_are_normalised_to_base_url_project_and_issue_key(root: str) -> None:
     base = f"https://jira.example.com{root}"
     for page in ("", "/", "/browse/PP-12", "/projects/PP/issues", "/secure/RapidBoard.jspa?rapidView=7", "/rest/api/2"):
-        assert plain(Access(base + page, {"project": "pp"}, {"token": "a-token"})).base_url == base, page
+        assert (
+            normalise_config(ConnectionConfig(base + page, {"project": "pp"}, {"token": "a-token"})).base_url == base
+        ), page
     board = f"{base}/jira/software/projects/PP/boards/1"
     for project in ("PP", "pp", f"{base}/projects/PP", f"{base}/browse/PP-12", board):
-        assert plain(Access(base, {"project": project}, {"token": "a-token"})).settings["project"] == "PP", project
+        assert (
+            normalise_config(ConnectionConfig(base, {"project": project}, {"token": "a-token"})).settings["project"]
+            == "PP"
+        ), project
     pages = (f"{base}/browse/PP-12", f"{base}/browse/PP-12?focusedId=1", f"{base}/x?selectedIssue=PP-12")
     for name in ("PP-12", "pp-12 ", *pages):
-        assert issue_key(name) == "PP-12", name
+        assert parse_issue_key(name) == "PP-12", name
     for name in ("12", "PP", "PP-0", "PP-1; x", "../x", ""):
-        assert issue_key(name) == "", name
+        assert parse_issue_key(name) == "", name
 
 
-def test_whatever_is_written_arrives_in_both_notations() -> None:
-    """Seeded: no word is lost, no text node is empty, and the marker is found as it is."""
-    dice = random.Random(20261224)
-    parts = ["word", "**bold**", "`code`", "[title](https://a.example/b)", "https://a.example/c.", "# h", "- item",
-             "2. two", "```", "\n", "\n\n", "*", "[", "](", "{x}", "_a_", "-x-", " ", "@org", "ÄÖ 🚀", "|"]  # fmt: skip
-    cloud, server, marker = Access("", {"email": "a@b.example"}, {}), Access("", {}, {}), "rollback-portal:0_a-b"
+def test_text_survives_conversion_to_both_formats() -> None:
+    """Seeded random text: no word is lost, no text node is empty and the marker is preserved."""
+    rng = random.Random(20261224)
+    parts = [
+        "word",
+        "**bold**",
+        "`code`",
+        "[title](https://a.example/b)",
+        "https://a.example/c.",
+        "# h",
+        "- item",
+        "2. two",
+        "```",
+        "\n",
+        "\n\n",
+        "*",
+        "[",
+        "](",
+        "{x}",
+        "_a_",
+        "-x-",
+        " ",
+        "@org",
+        "ÄÖ 🚀",
+        "|",
+    ]
+    cloud, server, marker = (
+        ConnectionConfig("", {"email": "a@b.example"}, {}),
+        ConnectionConfig("", {}, {}),
+        "rollback-portal:0_a-b",
+    )
     for _ in range(500):
-        text = "".join(dice.choices([*parts, " "], k=dice.randint(0, 25)))
-        document = written(cloud, text, marker)
-        assert marker in plain_text(document)
-        assert marker in written(server, text, marker)
+        text = "".join(rng.choices([*parts, " "], k=rng.randint(0, 25)))
+        document = render_markdown(cloud, text, marker)
+        assert marker in extract_text(document)
+        assert marker in render_markdown(server, text, marker)
         assert '"text": ""' not in json.dumps(document), text
         for word in ("word", "bold", "code", "title", "item", "ÄÖ"):
-            assert "```" in text or plain_text(document).count(word) >= text.count(word), text
+            assert "```" in text or extract_text(document).count(word) >= text.count(word), text

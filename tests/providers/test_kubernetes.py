@@ -1,4 +1,4 @@
-"""Kubernetes, where no cluster is needed: what people bring as certificate and names, and whose rights are used."""
+"""Kubernetes tests that need no cluster: certificate and name parsing, and service account isolation."""
 
 from __future__ import annotations
 
@@ -14,50 +14,58 @@ from hypothesis import strategies as st
 
 from apps.providers.adapters.kubernetes import argo_rollouts, client, images, manifests, revisions, workloads
 from apps.providers.connections import lifecycle
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Unacceptable
-from rollback_portal.sdk.contract import Access, Call, ProviderError
+from apps.timeline.exceptions import InvalidInputError
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
 from rollback_portal.sdk.network import certificates
 from tests.accounts.factories import OrganisationFactory
 
-PEM = certificates.HEAD + Path(certifi.where()).read_text().split(certificates.HEAD)[1].split(certificates.END)[0]
-PEM += certificates.END + "\n"
-DATA = base64.b64encode(PEM.encode()).decode()
+PEM = (
+    certificates.PEM_HEADER
+    + Path(certifi.where()).read_text().split(certificates.PEM_HEADER)[1].split(certificates.PEM_FOOTER)[0]
+)
+PEM += certificates.PEM_FOOTER + "\n"
+PEM_BASE64 = base64.b64encode(PEM.encode()).decode()
 
 
 @pytest.mark.parametrize(
-    "brought",
+    "text",
     [
         PEM,
         PEM.replace("\n", " "),
         PEM.replace("\n", "\\n"),
         PEM.replace("\n", "\r\n"),
-        DATA,
+        PEM_BASE64,
         base64.b64encode(ssl.PEM_cert_to_DER_cert(PEM)).decode(),
-        f"clusters:\n- cluster:\n    certificate-authority-data: {DATA}\n    server: https://example.com\n  name: a\n",
-        json.dumps({"clusters": [{"cluster": {"certificate-authority-data": DATA}}]}),
+        (
+            f"clusters:\n- cluster:\n    certificate-authority-data: {PEM_BASE64}\n    server: "
+            "https://example.com\n  name: a\n"
+        ),
+        json.dumps({"clusters": [{"cluster": {"certificate-authority-data": PEM_BASE64}}]}),
     ],
     ids=["file", "one line", "escaped", "Windows", "base64", "bare", "kubeconfig", "kubeconfig as JSON"],
 )
-def test_a_certificate_is_taken_as_people_have_it(brought: str) -> None:
-    assert certificates.authority_in(brought) == PEM
+def test_ca_certificate_is_parsed_from_common_formats(text: str) -> None:
+    assert certificates.extract_ca_pem(text) == PEM
 
 
 @given(st.text(max_size=200) | st.text("-BEGINCRTFADSQ \n+/=", max_size=200).map(lambda text: PEM[:40] + text))
-def test_what_is_no_certificate_is_said_to_be_none(text: str) -> None:
-    with pytest.raises(certificates.NoCertificate, match=r"certificate"):
-        certificates.authority_in(text)
+def test_invalid_certificate_is_rejected(text: str) -> None:
+    with pytest.raises(certificates.InvalidCertificateError, match=r"certificate"):
+        certificates.extract_ca_pem(text)
 
 
-def test_two_clusters_in_one_file_are_not_guessed_between() -> None:
-    other = base64.b64encode(b"another").decode()
-    with pytest.raises(certificates.NoCertificate, match="several clusters"):
-        certificates.authority_in(f"certificate-authority-data: {DATA}\ncertificate-authority-data: {other}")
+def test_kubeconfig_with_several_clusters_is_rejected() -> None:
+    other_certificate = base64.b64encode(b"another").decode()
+    with pytest.raises(certificates.InvalidCertificateError, match="several clusters"):
+        certificates.extract_ca_pem(
+            f"certificate-authority-data: {PEM_BASE64}\ncertificate-authority-data: {other_certificate}"
+        )
 
 
 @pytest.mark.parametrize(
-    ("written", "meant"),
+    ("workload", "expected"),
     [
         ("web", "deployment/web"),
         ("Deployment/web", "deployment/web"),
@@ -69,15 +77,17 @@ def test_two_clusters_in_one_file_are_not_guessed_between() -> None:
         ("rollouts.argoproj.io/web", "rollout/web"),
     ],
 )
-def test_a_workload_is_named_as_kubectl_takes_it(written: str, meant: str) -> None:
-    access = Access("https://example.com", {"namespace": "shop", "workload": written}, {})
-    assert str(workloads.place_of(access)) == meant
+def test_workload_accepts_kubectl_name_formats(workload: str, expected: str) -> None:
+    access = ConnectionConfig("https://example.com", {"namespace": "shop", "workload": workload}, {})
+    assert str(workloads.get_workload_ref(access)) == expected
 
 
-@pytest.mark.parametrize("written", ["", "pod/web", "deployment/", "deployment/../../secrets", "Web_1"])
-def test_what_names_no_workload_is_refused(written: str) -> None:
+@pytest.mark.parametrize("workload", ["", "pod/web", "deployment/", "deployment/../../secrets", "Web_1"])
+def test_invalid_workload_name_is_rejected(workload: str) -> None:
     with pytest.raises(ProviderError, match=r"cannot be|is no workload"):
-        workloads.place_of(Access("https://example.com", {"namespace": "shop", "workload": written}, {}))
+        workloads.get_workload_ref(
+            ConnectionConfig("https://example.com", {"namespace": "shop", "workload": workload}, {})
+        )
 
 
 @pytest.mark.parametrize(
@@ -91,55 +101,59 @@ def test_what_names_no_workload_is_refused(written: str) -> None:
         ("web:sha-9c41e7decc90", "sha-9c41e7decc90", "9c41e7decc90"),
     ],
 )
-def test_the_tag_of_an_image_tells_version_and_commit(image: str, tag: str, commit: str) -> None:
-    assert (images.tag_of(image), images.commit_in(images.tag_of(image))) == (tag, commit)
+def test_version_and_commit_are_parsed_from_image_tag(image: str, tag: str, commit: str) -> None:
+    assert (images.get_tag(image), images.parse_commit(images.get_tag(image))) == (tag, commit)
 
 
-def test_a_manifest_is_read_as_helm_reads_it() -> None:
-    (found,) = manifests.objects("---\n---\nkind: X\nmode: 0644\nday: 2026-12-24\ntime: 12:30\nyes: [on, 'on']\n")
-    assert found == {"kind": "X", "mode": 420, "day": "2026-12-24", "time": "12:30", True: [True, "on"]}
+def test_manifest_yaml_is_parsed_like_helm() -> None:
+    (manifest,) = manifests.parse_objects(
+        "---\n---\nkind: X\nmode: 0644\nday: 2026-12-24\ntime: 12:30\nyes: [on, 'on']\n"
+    )
+    assert manifest == {"kind": "X", "mode": 420, "day": "2026-12-24", "time": "12:30", True: [True, "on"]}
 
 
-def test_a_revision_of_argo_rollouts_is_the_same_while_it_is_a_canary_and_later() -> None:
-    own = {"key": "app", "operator": "In", "values": ["web"]}
-    away = {"key": argo_rollouts.HASH, "operator": "In", "values": ["5f8"]}
-    against, added = ({"labelSelector": {"matchExpressions": [one]}} for one in (own, away))
+def test_argo_rollouts_revision_ignores_injected_canary_fields() -> None:
+    app_expression = {"key": "app", "operator": "In", "values": ["web"]}
+    hash_expression = {"key": argo_rollouts.TEMPLATE_HASH_LABEL, "operator": "In", "values": ["5f8"]}
+    user_term, injected_term = (
+        {"labelSelector": {"matchExpressions": [expression]}} for expression in (app_expression, hash_expression)
+    )
 
-    def replica_set(labels: dict[str, str], terms: list[object], **notes: str) -> dict[str, object]:
+    def replica_set(labels: dict[str, str], terms: list[object], **annotations: str) -> dict[str, object]:
         affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}} if terms else None
         template = {"metadata": {"labels": {"app": "web", **labels}}, "spec": {"affinity": affinity}}
-        return {"metadata": {"annotations": notes}, "spec": {"template": template}}
+        return {"metadata": {"annotations": annotations}, "spec": {"template": template}}
 
-    def written(item: dict[str, object]) -> dict[str, object]:
-        return revisions.plain(argo_rollouts.as_written(item))
+    def normalise(item: dict[str, object]) -> dict[str, object]:
+        return revisions.normalise_template(argo_rollouts.get_original_template(item))
 
-    role = {argo_rollouts.INJECTED: json.dumps({"labels": {"role": "canary"}})}
-    canary = {"role": "canary", argo_rollouts.HASH: "7c4"}
-    assert written(replica_set(canary, [added], **role)) == written(replica_set({}, []))
-    assert written(replica_set(canary, [against, added], **role)) == written(replica_set({}, [against]))
+    role = {argo_rollouts.EPHEMERAL_METADATA_ANNOTATION: json.dumps({"labels": {"role": "canary"}})}
+    canary = {"role": "canary", argo_rollouts.TEMPLATE_HASH_LABEL: "7c4"}
+    assert normalise(replica_set(canary, [injected_term], **role)) == normalise(replica_set({}, []))
+    assert normalise(replica_set(canary, [user_term, injected_term], **role)) == normalise(replica_set({}, [user_term]))
 
 
 @pytest.mark.parametrize("replicas", [-1, 1.5, 10_001])
-def test_a_number_of_pods_that_can_be_none_is_refused(replicas: float) -> None:
-    assert provider("kubernetes").problems(Call("scale", {"replicas": replicas}))
+def test_invalid_replica_count_is_rejected(replicas: float) -> None:
+    assert get_provider("kubernetes").problems(ActionCall("scale", {"replicas": replicas}))
 
 
 @pytest.mark.django_db
-def test_the_portals_own_rights_are_not_shared_by_organisations(
+def test_pod_service_account_is_not_shared_between_organisations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "token").write_text("the portal's own")
-    monkeypatch.setattr(client, "POD_FILES", tmp_path)
+    monkeypatch.setattr(client, "SERVICE_ACCOUNT_DIR", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
-    made = {"by": SYSTEM, "provider": "kubernetes", "settings": {"namespace": "shop", "workload": "web"}}
+    common_args = {"by": SYSTEM, "provider": "kubernetes", "settings": {"namespace": "shop", "workload": "web"}}
     team = OrganisationFactory()
-    own = lifecycle.connect(team, name="Ours", **made)
-    other = OrganisationFactory()
-    for_another = "Several organisations use this portal"
-    with pytest.raises(Unacceptable, match=for_another):
-        lifecycle.connect(other, name="Theirs", **made)
-    with pytest.raises(Unacceptable, match=for_another):
-        lifecycle.change(own, by=SYSTEM, settings={"namespace": "kube-system", "workload": "web"})
-    theirs = lifecycle.connect(other, name="Theirs", credentials={"token": "their own"}, **made)
-    with pytest.raises(Unacceptable, match=for_another):
-        lifecycle.replace_credentials(theirs, by=SYSTEM, credentials={})
+    connection = lifecycle.connect(team, name="Ours", **common_args)
+    other_team = OrganisationFactory()
+    error_message = "Several organisations use this portal"
+    with pytest.raises(InvalidInputError, match=error_message):
+        lifecycle.connect(other_team, name="Theirs", **common_args)
+    with pytest.raises(InvalidInputError, match=error_message):
+        lifecycle.update(connection, by=SYSTEM, settings={"namespace": "kube-system", "workload": "web"})
+    other_connection = lifecycle.connect(other_team, name="Theirs", credentials={"token": "their own"}, **common_args)
+    with pytest.raises(InvalidInputError, match=error_message):
+        lifecycle.replace_credentials(other_connection, by=SYSTEM, credentials={})

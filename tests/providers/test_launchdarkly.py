@@ -1,105 +1,116 @@
-"""LaunchDarkly: one flag per request, approvals are a person's matter, conflicts are safe."""
+"""LaunchDarkly adapter: one flag per request, approvals that need an operator, and retryable conflicts."""
 
 import time
 from dataclasses import replace
 
 import pytest
 
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, Seen, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+)
 from tests.providers.conftest import Connect, Serve
-from tests.providers.raw import answer, routed
+from tests.providers.raw import respond_by_route, respond_with
 from tests.providers.simulators.accounts import LaunchDarkly
 
 FLAGS = ["new-share-links", "share-signing-v2"]
-OFF = Call("flags_off", {"flags": FLAGS})
+OFF = ActionCall("flags_off", {"flags": FLAGS})
 FLAG = {"key": "f", "environments": {"production": {"on": True}}}
-FIRST, SECOND = (replace(OFF, part=flag) for flag in FLAGS)
+FIRST_FLAG_OFF, SECOND_FLAG_OFF = (replace(OFF, part=flag) for flag in FLAGS)
 
 
 @pytest.fixture
 def launchdarkly() -> Provider:
     """The adapter."""
-    return provider("launchdarkly")
+    return get_provider("launchdarkly")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("launchdarkly")
 
 
-def test_each_part_turns_one_flag(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_each_part_switches_one_flag(
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     before = launchdarkly.observe(access, OFF)
     assert before.identity == dict.fromkeys(FLAGS, True)
-    assert launchdarkly.apply(access, FIRST, sending).kind is OutcomeKind.SUCCEEDED
-    assert launchdarkly.observe(access, FIRST).seen is Seen.DESIRED
-    assert launchdarkly.observe(access, OFF).seen is Seen.OTHER
-    launchdarkly.apply(access, SECOND, sending)
-    assert launchdarkly.observe(access, OFF).seen is Seen.DESIRED
+    assert launchdarkly.apply(access, FIRST_FLAG_OFF, sending).kind is OutcomeKind.SUCCEEDED
+    assert launchdarkly.observe(access, FIRST_FLAG_OFF).seen is ObservedState.DESIRED
+    assert launchdarkly.observe(access, OFF).seen is ObservedState.OTHER
+    launchdarkly.apply(access, SECOND_FLAG_OFF, sending)
+    assert launchdarkly.observe(access, OFF).seen is ObservedState.DESIRED
     assert len(simulators.journal("launchdarkly")) == 2
-    assert launchdarkly.inverse_of(OFF, before) == Call("flags_on", {"flags": FLAGS})
+    assert launchdarkly.inverse_of(OFF, before) == ActionCall("flags_on", {"flags": FLAGS})
 
 
-def test_only_flags_that_were_changed_are_put_back(
-    launchdarkly: Provider, access: Access, simulators: Simulators
+def test_inverse_restores_only_changed_flags(
+    launchdarkly: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    simulators.do("launchdarkly", "switch", project="portal", flag=FLAGS[0], on=False)
+    simulators.run_action("launchdarkly", "switch", project="portal", flag=FLAGS[0], on=False)
     baseline = launchdarkly.observe(access, OFF)
-    assert launchdarkly.inverse_of(OFF, baseline) == Call("flags_on", {"flags": [FLAGS[1]]})
-    assert launchdarkly.inverse_of(FIRST, launchdarkly.observe(access, FIRST)) is None
+    assert launchdarkly.inverse_of(OFF, baseline) == ActionCall("flags_on", {"flags": [FLAGS[1]]})
+    assert launchdarkly.inverse_of(FIRST_FLAG_OFF, launchdarkly.observe(access, FIRST_FLAG_OFF)) is None
 
 
-def test_no_flags_are_nothing_to_do(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_empty_flag_list_is_a_no_op(
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    nothing = Call("flags_off", {"flags": []})
-    assert launchdarkly.problems(nothing) == []
-    assert launchdarkly.observe(access, nothing).seen is Seen.DESIRED
-    assert launchdarkly.apply(access, nothing, sending).kind is OutcomeKind.SUCCEEDED
+    empty_call = ActionCall("flags_off", {"flags": []})
+    assert launchdarkly.problems(empty_call) == []
+    assert launchdarkly.observe(access, empty_call).seen is ObservedState.DESIRED
+    assert launchdarkly.apply(access, empty_call, sending).kind is OutcomeKind.SUCCEEDED
     assert simulators.journal("launchdarkly") == []
 
 
 def test_several_flags_are_never_sent_in_one_request(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     assert launchdarkly.apply(access, OFF, sending).kind is OutcomeKind.REJECTED
     assert simulators.journal("launchdarkly") == []
 
 
-def test_a_wanted_approval_is_a_persons_matter(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_required_approval_is_requested_once_and_needs_operator(
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("launchdarkly", requires_approval=True)
-    outcome = launchdarkly.apply(access, FIRST, sending)
+    simulators.update_settings("launchdarkly", requires_approval=True)
+    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
     assert (outcome.kind, outcome.needs_operator, outcome.status) == (OutcomeKind.REJECTED, True, 405)
     assert "was not changed" in outcome.message
     assert "adopt" in outcome.message
     assert "has asked for it there: The approval request “Rolling back because of INC-1” waits" in outcome.message
-    launchdarkly.apply(access, FIRST, sending)
-    asked = [effect for effect in simulators.effects("launchdarkly") if effect["kind"] == "ask_approval"]
-    assert len(asked) == 1, "once, however often it is tried"
+    launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
+    approval_requests = [effect for effect in simulators.effects("launchdarkly") if effect["kind"] == "ask_approval"]
+    assert len(approval_requests) == 1, "once, however often it is tried"
 
 
-def test_an_approval_request_that_stands_there_is_told_and_never_approved_by_the_portal(
-    launchdarkly: Provider, access: Access, sending: Sending, again: Sending, simulators: Simulators
+def test_existing_approval_request_is_reported_and_never_applied(
+    launchdarkly: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    simulators.settings("launchdarkly", requires_approval=True)
-    there = LaunchDarkly(simulators)
-    requests = f"/projects/portal/flags/{FLAGS[0]}/environments/production/approval-requests"
+    simulators.update_settings("launchdarkly", requires_approval=True)
+    client = LaunchDarkly(simulators)
+    requests_path = f"/projects/portal/flags/{FLAGS[0]}/environments/production/approval-requests"
     for kind in ("turnFlagOn", "turnFlagOff"):
-        made = there("POST", requests, {"description": f"INC-1 {kind}", "instructions": [{"kind": kind}]})
-    outcome = launchdarkly.apply(access, FIRST, sending)
+        response = client("POST", requests_path, {"description": f"INC-1 {kind}", "instructions": [{"kind": kind}]})
+    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
     assert "“INC-1 turnFlagOff” waits there for a review" in outcome.message
-    simulators.do("launchdarkly", "approve", request=made.json()["_id"])
-    outcome = launchdarkly.apply(access, FIRST, again)
+    simulators.run_action("launchdarkly", "approve", request=response.json()["_id"])
+    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, second_attempt)
     assert outcome.needs_operator
     assert "is approved there and waits to be applied" in outcome.message
-    assert simulators.state("launchdarkly")["requests"][made.json()["_id"]]["status"] == "pending"
-    assert launchdarkly.observe(access, FIRST).seen is Seen.OTHER
+    assert simulators.state("launchdarkly")["requests"][response.json()["_id"]]["status"] == "pending"
+    assert launchdarkly.observe(access, FIRST_FLAG_OFF).seen is ObservedState.OTHER
 
 
 @pytest.mark.parametrize(
@@ -112,83 +123,97 @@ def test_an_approval_request_that_stands_there_is_told_and_never_approved_by_the
         (422, "Approval required", True),
     ],
 )
-def test_both_readings_of_a_wanted_approval_are_a_persons_matter(
-    status: int, message: str, needs_operator: bool, launchdarkly: Provider, serve: Serve, sending: Sending
+def test_approval_required_responses_need_operator(
+    status: int, message: str, needs_operator: bool, launchdarkly: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    server = serve(routed({"PATCH /api/v2/flags/p/f": answer(status, {"code": "x", "message": message})}))
-    here = Access(server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"})
-    outcome = launchdarkly.apply(here, Call("flags_off", {"flags": ["f"]}), sending)
+    server = serve(
+        respond_by_route({"PATCH /api/v2/flags/p/f": respond_with(status, {"code": "x", "message": message})})
+    )
+    raw_access = ConnectionConfig(
+        server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
+    )
+    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, needs_operator)
     assert ("adopt this step" in outcome.message) is needs_operator
     assert sum(request.method == "PATCH" for request in server.requests) == 1
 
 
-def test_a_scheduled_change_keeps_no_flag_from_being_switched_and_is_told_before(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_scheduled_change_warns_but_does_not_block(
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("launchdarkly", scheduled=[FLAGS[0]])
-    ((level, text),) = launchdarkly.settle(access, OFF).told
+    simulators.update_settings("launchdarkly", scheduled=[FLAGS[0]])
+    ((level, text),) = launchdarkly.settle(access, OFF).notes
     assert level == "warning"
     assert text.startswith(f"A change of {FLAGS[0]} is scheduled at LaunchDarkly: it turns it on on ")
-    assert launchdarkly.apply(access, FIRST, sending).kind is OutcomeKind.SUCCEEDED
+    assert launchdarkly.apply(access, FIRST_FLAG_OFF, sending).kind is OutcomeKind.SUCCEEDED
 
 
-def test_a_flag_gets_the_rollout_back_that_it_had_and_the_step_can_be_undone(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_restore_targeting_restores_rollout_and_has_inverse(
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    half = {"rollout": {"variations": [{"variation": 0, "weight": 50_000}, {"variation": 1, "weight": 50_000}]}}
+    half_rollout = {"rollout": {"variations": [{"variation": 0, "weight": 50_000}, {"variation": 1, "weight": 50_000}]}}
     rules = [{"_id": "r1", "clauses": [], "variation": 1, "trackEvents": False}]
-    for settings in ({"fallthrough": half}, {"fallthrough": {"variation": 1}, "rules": rules}):
-        simulators.do("launchdarkly", "switch", project="portal", flag=FLAGS[0], settings=settings)
-    settled = launchdarkly.settle(access, Call("restore_targeting", {"flag": FLAGS[0]}))
-    assert settled.parameters == {"version": 8}
-    call = Call("restore_targeting", {"flag": FLAGS[0], **settled.parameters})
+    for settings in ({"fallthrough": half_rollout}, {"fallthrough": {"variation": 1}, "rules": rules}):
+        simulators.run_action("launchdarkly", "switch", project="portal", flag=FLAGS[0], settings=settings)
+    resolved = launchdarkly.settle(access, ActionCall("restore_targeting", {"flag": FLAGS[0]}))
+    assert resolved.parameters == {"version": 8}
+    call = ActionCall("restore_targeting", {"flag": FLAGS[0], **resolved.parameters})
     before = launchdarkly.observe(access, call)
     assert "fallthrough, rules differ from version 8" in before.summary
     assert launchdarkly.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert launchdarkly.observe(access, call).seen is Seen.DESIRED
+    assert launchdarkly.observe(access, call).seen is ObservedState.DESIRED
     undo = launchdarkly.inverse_of(call, before)
-    assert undo == Call("restore_targeting", {"flag": FLAGS[0], "version": 9})
-    assert launchdarkly.observe(access, undo).seen is Seen.OTHER
+    assert undo == ActionCall("restore_targeting", {"flag": FLAGS[0], "version": 9})
+    assert launchdarkly.observe(access, undo).seen is ObservedState.OTHER
 
 
-def test_its_own_header_says_when_to_come_back(launchdarkly: Provider, serve: Serve, sending: Sending) -> None:
+def test_retry_delay_comes_from_rate_limit_header(
+    launchdarkly: Provider, serve: Serve, sending: AttemptContext
+) -> None:
     in_four_seconds = str(int((time.time() + 4) * 1000))
-    limits = {"X-Ratelimit-Route-Remaining": "0", "X-Ratelimit-Reset": in_four_seconds}
-    server = serve(answer(429, {"code": "rate_limited", "message": "Slow down"}, limits))
-    here = Access(server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"})
-    outcome = launchdarkly.apply(here, Call("flags_off", {"flags": ["f"]}), sending)
+    headers = {"X-Ratelimit-Route-Remaining": "0", "X-Ratelimit-Reset": in_four_seconds}
+    server = serve(respond_with(429, {"code": "rate_limited", "message": "Slow down"}, headers))
+    raw_access = ConnectionConfig(
+        server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
+    )
+    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert 1 < (outcome.retry_after_seconds or 0) <= 4
 
 
-def test_a_conflict_changed_nothing_and_may_be_sent_again(
-    launchdarkly: Provider, access: Access, sending: Sending, again: Sending, simulators: Simulators
+def test_conflict_is_retryable(
+    launchdarkly: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    simulators.settings("launchdarkly", conflicts=1)
-    outcome = launchdarkly.apply(access, FIRST, sending)
+    simulators.update_settings("launchdarkly", conflicts=1)
+    outcome = launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert outcome.retry_after_seconds is not None
-    assert launchdarkly.apply(access, FIRST, again).kind is OutcomeKind.SUCCEEDED
+    assert launchdarkly.apply(access, FIRST_FLAG_OFF, second_attempt).kind is OutcomeKind.SUCCEEDED
 
 
-def test_an_unknown_flag_is_named(launchdarkly: Provider, access: Access, sending: Sending) -> None:
-    call = Call("flags_off", {"flags": ["ghost"]}, part="ghost")
+def test_an_unknown_flag_is_named(launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+    call = ActionCall("flags_off", {"flags": ["ghost"]}, part="ghost")
     outcome = launchdarkly.apply(access, call, sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "ghost" in outcome.message
-    seen = launchdarkly.observe(access, call)
-    assert seen.seen is Seen.UNREADABLE
-    assert "ghost" in seen.summary
+    observation = launchdarkly.observe(access, call)
+    assert observation.seen is ObservedState.UNREADABLE
+    assert "ghost" in observation.summary
 
 
-def test_the_token_stands_alone_and_the_patch_says_what_it_is(
-    launchdarkly: Provider, serve: Serve, sending: Sending
+def test_request_uses_bare_token_and_semantic_patch(
+    launchdarkly: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
     flag = {"key": "f", "environments": {"production": {"on": False}}}
-    server = serve(routed({"PATCH /api/v2/flags/p/f": answer(200, flag)}))
-    here = Access(server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"})
-    outcome = launchdarkly.apply(here, Call("flags_off", {"flags": ["f"]}), sending)
+    server = serve(respond_by_route({"PATCH /api/v2/flags/p/f": respond_with(200, flag)}))
+    raw_access = ConnectionConfig(
+        server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
+    )
+    outcome = launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     (request,) = server.requests
     assert request.headers["authorization"] == "api-1234567"
@@ -205,16 +230,20 @@ def test_the_token_stands_alone_and_the_patch_says_what_it_is(
     "flag",
     [{"key": "other"}, {}, [], {"key": "f", "environments": {"production": {"on": True}}}],
 )
-def test_an_answer_about_something_else_is_unknown(
-    flag: object, launchdarkly: Provider, serve: Serve, sending: Sending
+def test_mismatched_response_is_ambiguous(
+    flag: object, launchdarkly: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    server = serve(answer(200, flag))
-    here = Access(server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"})
-    assert launchdarkly.apply(here, Call("flags_off", {"flags": ["f"]}), sending).kind is OutcomeKind.AMBIGUOUS
+    server = serve(respond_with(200, flag))
+    raw_access = ConnectionConfig(
+        server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
+    )
+    assert (
+        launchdarkly.apply(raw_access, ActionCall("flags_off", {"flags": ["f"]}), sending).kind is OutcomeKind.AMBIGUOUS
+    )
 
 
-def test_the_check_tells_an_sdk_key_and_a_missing_environment(
-    launchdarkly: Provider, access: Access, connect: Connect
+def test_preflight_detects_sdk_key_and_missing_environment(
+    launchdarkly: Provider, access: ConnectionConfig, connect: Connect
 ) -> None:
     assert launchdarkly.check(connect("launchdarkly", credentials={"token": "sdk-123456"}))[0].code == "token"
     for settings in ({"environment_key": "nowhere"}, {"project_key": "nothing"}):
@@ -223,52 +252,52 @@ def test_the_check_tells_an_sdk_key_and_a_missing_environment(
         assert findings[-1].level != "ok"
 
 
-def test_the_check_makes_do_with_flags_where_environments_are_not_to_be_had(
-    launchdarkly: Provider, serve: Serve
-) -> None:
-    server = serve(routed({"GET /api/v2/flags/p": answer(200, {"items": [FLAG]})}))
-    here = Access(server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"})
-    assert {finding.level for finding in launchdarkly.check(here)} == {"ok"}
+def test_preflight_falls_back_to_flags_if_environments_are_unavailable(launchdarkly: Provider, serve: Serve) -> None:
+    server = serve(respond_by_route({"GET /api/v2/flags/p": respond_with(200, {"items": [FLAG]})}))
+    raw_access = ConnectionConfig(
+        server.url, {"project_key": "p", "environment_key": "production"}, {"token": "api-1234567"}
+    )
+    assert {finding.level for finding in launchdarkly.check(raw_access)} == {"ok"}
 
 
-def test_the_check_warns_where_approvals_are_wanted(
-    launchdarkly: Provider, access: Access, simulators: Simulators
+def test_preflight_warns_when_approvals_are_required(
+    launchdarkly: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    simulators.settings("launchdarkly", requires_approval=True)
-    assert "approvals" in {one.code for one in launchdarkly.check(access) if one.level == "warning"}
+    simulators.update_settings("launchdarkly", requires_approval=True)
+    assert "approvals" in {finding.code for finding in launchdarkly.check(access) if finding.level == "warning"}
 
 
 @pytest.mark.parametrize(("role", "level"), [("reader", "error"), ("writer", "ok"), ("custom", "ok")])
-def test_the_check_asks_what_the_token_may_do(
-    role: str, level: str, launchdarkly: Provider, access: Access, simulators: Simulators
+def test_preflight_reports_token_role(
+    role: str, level: str, launchdarkly: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    simulators.settings("launchdarkly", role=role)
-    (found,) = [one for one in launchdarkly.check(access) if one.code == "rights"]
-    assert found.level == level
-    assert ("tells only when it is used" in found.message) is (role == "custom")
+    simulators.update_settings("launchdarkly", role=role)
+    (role_finding,) = [finding for finding in launchdarkly.check(access) if finding.code == "rights"]
+    assert role_finding.level == level
+    assert ("tells only when it is used" in role_finding.message) is (role == "custom")
 
 
-def test_flags_with_a_tag_that_needs_approval_are_warned_about_and_refused(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_approval_tag_causes_warning_and_needs_operator(
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("launchdarkly", approval_tags=["release"])
-    (found,) = [one for one in launchdarkly.check(access) if one.code == "approvals"]
-    assert "release" in found.message
-    assert launchdarkly.apply(access, FIRST, sending).needs_operator
+    simulators.update_settings("launchdarkly", approval_tags=["release"])
+    (warning,) = [finding for finding in launchdarkly.check(access) if finding.code == "approvals"]
+    assert "release" in warning.message
+    assert launchdarkly.apply(access, FIRST_FLAG_OFF, sending).needs_operator
 
 
-def test_flags_are_proven_to_be_off_with_what_they_serve(
-    launchdarkly: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_flag_state_check_passes_only_when_all_flags_are_off(
+    launchdarkly: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    asked = Call("flag_state", {"flags": FLAGS, "state": "off"})
-    assert launchdarkly.examine(access, asked).holds is False
-    launchdarkly.apply(access, FIRST, sending)
-    half = launchdarkly.examine(access, asked)
-    assert (half.holds, [mark for mark, _ in half.readings]) == (False, ["done", "failed"])
-    launchdarkly.apply(access, SECOND, sending)
-    whole = launchdarkly.examine(access, asked)
-    assert whole.holds is True
-    assert whole.readings[0] == ("done", f"{FLAGS[0]} is off, serves off")
+    call = ActionCall("flag_state", {"flags": FLAGS, "state": "off"})
+    assert launchdarkly.examine(access, call).holds is False
+    launchdarkly.apply(access, FIRST_FLAG_OFF, sending)
+    partial_result = launchdarkly.examine(access, call)
+    assert (partial_result.holds, [mark for mark, _ in partial_result.readings]) == (False, ["done", "failed"])
+    launchdarkly.apply(access, SECOND_FLAG_OFF, sending)
+    final_result = launchdarkly.examine(access, call)
+    assert final_result.holds is True
+    assert final_result.readings[0] == ("done", f"{FLAGS[0]} is off, serves off")
     assert len(simulators.journal("launchdarkly")) == 2
 
 
@@ -281,13 +310,13 @@ def test_flags_are_proven_to_be_off_with_what_they_serve(
         {"flags": ["f"], "state": "x"},
     ],
 )
-def test_an_odd_question_about_flags_is_never_asked(
-    parameters: dict[str, object], launchdarkly: Provider, access: Access
+def test_invalid_flag_state_check_gives_unknown_result(
+    parameters: dict[str, object], launchdarkly: Provider, access: ConnectionConfig
 ) -> None:
-    assert launchdarkly.examine(access, Call("flag_state", parameters)).holds is None
+    assert launchdarkly.examine(access, ActionCall("flag_state", parameters)).holds is None
 
 
-def test_a_flag_that_cannot_be_read_is_neither_on_nor_off(launchdarkly: Provider, access: Access) -> None:
-    result = launchdarkly.examine(access, Call("flag_state", {"flags": ["ghost"], "state": "off"}))
+def test_unreadable_flag_gives_unknown_result(launchdarkly: Provider, access: ConnectionConfig) -> None:
+    result = launchdarkly.examine(access, ActionCall("flag_state", {"flags": ["ghost"], "state": "off"}))
     assert result.holds is None
     assert "ghost" in result.message

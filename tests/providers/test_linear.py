@@ -1,4 +1,4 @@
-"""Linear: everything is made once by our own id, and the error's type counts, not the status."""
+"""Linear adapter: idempotent creation with client-generated IDs, and errors classified by GraphQL type."""
 
 import uuid
 from dataclasses import replace
@@ -6,180 +6,202 @@ from typing import Any
 
 import pytest
 
-from apps.providers.adapters.linear.client import authorization, made_id, wait_seconds
-from apps.providers.registry import provider
+from apps.providers.adapters.linear.client import build_authorization_header, derive_entity_id, get_retry_delay
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, Finding, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
-from rollback_portal.sdk.http_client import Answer
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Finding,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
+from rollback_portal.sdk.http_client import Response
 from tests.providers.conftest import Connect, Serve
-from tests.providers.raw import Seen as Request
-from tests.providers.raw import answer
+from tests.providers.raw import RawRequest as Request
+from tests.providers.raw import respond_with
 
-CREATE = Call("create_issue", {"title": "Share links fail"})
-COMMENT = Call("comment", {"issue": "MOT-12", "body": "Rolled back."})
-LINK = Call("link", {"issue": "MOT-12", "url": "https://portal.example/r/1", "title": "RB-1"})
-DONE = Call("set_status", {"issue": "MOT-12", "status": "Done"})
+CREATE = ActionCall("create_issue", {"title": "Share links fail"})
+COMMENT = ActionCall("comment", {"issue": "MOT-12", "body": "Rolled back."})
+LINK = ActionCall("link", {"issue": "MOT-12", "url": "https://portal.example/r/1", "title": "RB-1"})
+SET_DONE = ActionCall("set_status", {"issue": "MOT-12", "status": "Done"})
 TEAM = {"teams": {"nodes": [{"id": "t1", "key": "PP", "name": "Portal"}]}}
 
 
 @pytest.fixture
 def linear() -> Provider:
     """The adapter."""
-    return provider("linear")
+    return get_provider("linear")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("linear")
 
 
-def space(simulators: Simulators) -> dict[str, Any]:
-    """Return Motion Mavericks' workspace as the simulator keeps it."""
-    found: dict[str, Any] = simulators.state("linear")["workspaces"]["motion-mavericks"]
-    return found
+def get_workspace_state(simulators: Simulators) -> dict[str, Any]:
+    """Return the simulator's state of the Motion Mavericks workspace."""
+    workspace: dict[str, Any] = simulators.state("linear")["workspaces"]["motion-mavericks"]
+    return workspace
 
 
-def done(linear: Provider, access: Access, call: Call, sending: Sending) -> Outcome:
-    """Apply a call that has to succeed."""
-    outcome = linear.apply(access, call, sending)
+def apply_successfully(
+    linear: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
+) -> Outcome:
+    """Apply a call and assert that it succeeded."""
+    outcome = linear.apply(access, call, attempt)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     return outcome
 
 
-def reach(server: Any, token: str = "lin_api_123456", **settings: str) -> Access:
-    """Return the access to a raw server."""
-    return Access(server.url, {"team": "PP", **settings}, {"token": token})
+def build_access(server: Any, token: str = "lin_api_123456", **settings: str) -> ConnectionConfig:
+    """Return a connection config that points at a raw server."""
+    return ConnectionConfig(server.url, {"team": "PP", **settings}, {"token": token})
 
 
-def serving(serve: Serve, mutation: Any, **queries: Any) -> Any:
-    """Start a server that answers queries by the field they name, and every mutation in one way."""
+def serve_graphql(serve: Serve, mutation: Any, **queries: Any) -> Any:
+    """Start a server that responds to queries by field name and to every mutation with `mutation`."""
 
     def respond(request: Request, connection: Any) -> None:
         text = request.json()["query"]
-        known = next((data for name, data in queries.items() if f"{name}(" in text), {})
-        (mutation if text.startswith("mutation") else answer(200, {"data": known}))(request, connection)
+        query_data = next((data for name, data in queries.items() if f"{name}(" in text), {})
+        (mutation if text.startswith("mutation") else respond_with(200, {"data": query_data}))(request, connection)
 
     return serve(respond)
 
 
-def refusing(status: int, kind: str, **more: Any) -> Any:
-    """Return an answer with one error of a kind."""
-    error = {"message": "Said", "extensions": {"type": kind, **more}}
-    return answer(status, {"errors": [error], "data": None})
+def graphql_error(status: int, kind: str, **extensions: Any) -> Any:
+    """Return a responder that sends one GraphQL error of this type."""
+    error = {"message": "Said", "extensions": {"type": kind, **extensions}}
+    return respond_with(status, {"errors": [error], "data": None})
 
 
-def levels(found: list[Finding], code: str) -> set[str]:
-    return {one.level for one in found if one.code == code}
+def get_finding_levels(findings: list[Finding], code: str) -> set[str]:
+    return {finding.level for finding in findings if finding.code == code}
 
 
-def test_all_attempts_of_a_step_give_the_same_version_four_id(sending: Sending, again: Sending) -> None:
-    assert made_id(sending) == made_id(again)
-    assert uuid.UUID(made_id(sending)).version == 4
-    assert uuid.UUID(made_id(sending)).variant == uuid.RFC_4122
-    assert made_id(replace(sending, idempotency_key="other")) != made_id(sending)
+def test_all_attempts_of_step_derive_same_uuid4(sending: AttemptContext, second_attempt: AttemptContext) -> None:
+    assert derive_entity_id(sending) == derive_entity_id(second_attempt)
+    assert uuid.UUID(derive_entity_id(sending)).version == 4
+    assert uuid.UUID(derive_entity_id(sending)).variant == uuid.RFC_4122
+    assert derive_entity_id(replace(sending, idempotency_key="other")) != derive_entity_id(sending)
 
 
 @pytest.mark.parametrize("call", [CREATE, COMMENT, LINK], ids=lambda call: call.action)
-def test_the_same_attempt_again_makes_nothing_more(
+def test_retried_attempt_creates_no_duplicate(
     linear: Provider,
-    access: Access,
-    sending: Sending,
-    again: Sending,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
     simulators: Simulators,
-    call: Call,
+    call: ActionCall,
 ) -> None:
-    simulators.settings("linear", upserts_links=False)
-    assert linear.observe(access, call, sending).seen is Seen.OTHER
-    simulators.fault("reset_after", slug="linear")
+    simulators.update_settings("linear", upserts_links=False)
+    assert linear.observe(access, call, sending).seen is ObservedState.OTHER
+    simulators.inject_fault("reset_after", slug="linear")
     assert linear.apply(access, call, sending).kind is OutcomeKind.AMBIGUOUS
-    outcome = done(linear, access, call, again)
+    outcome = apply_successfully(linear, access, call, second_attempt)
     assert "already" in outcome.message
     assert len(simulators.effects("linear")) == 1
-    assert linear.verify(access, call, again).proof is Proof.SATISFIED
+    assert linear.verify(access, call, second_attempt).proof is VerificationStatus.SATISFIED
     assert linear.observe(access, call, replace(sending, idempotency_key="other")).seen is (
-        Seen.DESIRED if call is LINK else Seen.OTHER
+        ObservedState.DESIRED if call is LINK else ObservedState.OTHER
     )
 
 
-def test_a_link_to_the_same_address_is_updated(
-    linear: Provider, access: Access, sending: Sending, again: Sending, simulators: Simulators
+def test_link_to_same_url_is_updated(
+    linear: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    done(linear, access, LINK, sending)
-    done(linear, access, LINK, replace(again, idempotency_key="other"))
-    assert len(space(simulators)["attachments"]) == 1
+    apply_successfully(linear, access, LINK, sending)
+    apply_successfully(linear, access, LINK, replace(second_attempt, idempotency_key="other"))
+    assert len(get_workspace_state(simulators)["attachments"]) == 1
 
 
-def test_an_issue_is_made_as_it_was_written(
-    linear: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_issue_is_created_with_all_fields(
+    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    more = {"description": "**Since** v2.31.0", "priority": "urgent", "status": "in progress", "labels": ["Incident"]}
-    person = "technical-lead@motion-mavericks.example"
-    call = Call("create_issue", {**CREATE.parameters, **more, "assignee": person})
-    outcome = done(linear, access, call, sending)
+    fields = {"description": "**Since** v2.31.0", "priority": "urgent", "status": "in progress", "labels": ["Incident"]}
+    assignee_email = "technical-lead@motion-mavericks.example"
+    call = ActionCall("create_issue", {**CREATE.parameters, **fields, "assignee": assignee_email})
+    outcome = apply_successfully(linear, access, call, sending)
     assert (outcome.evidence["identifier"], outcome.external_url[-14:]) == ("MOT-13", "s/issue/MOT-13")
-    (made,) = (one for one in space(simulators)["issues"].values() if one["number"] == 13)
-    assert (made["id"], made["priority"], made["description"]) == (made_id(sending), 1, "**Since** v2.31.0")
-    assert space(simulators)["states"][made["state"]]["name"] == "In Progress"
-    assert made["labels"] == [space(simulators)["labels"][0]["id"]]
-    assert made["assignee"] == space(simulators)["users"][1]["id"]
+    (created_issue,) = (issue for issue in get_workspace_state(simulators)["issues"].values() if issue["number"] == 13)
+    assert (created_issue["id"], created_issue["priority"], created_issue["description"]) == (
+        derive_entity_id(sending),
+        1,
+        "**Since** v2.31.0",
+    )
+    assert get_workspace_state(simulators)["states"][created_issue["state"]]["name"] == "In Progress"
+    assert created_issue["labels"] == [get_workspace_state(simulators)["labels"][0]["id"]]
+    assert created_issue["assignee"] == get_workspace_state(simulators)["users"][1]["id"]
 
 
-@pytest.mark.parametrize("more", [{"labels": ["nonsense"]}, {"assignee": "nobody@x.example"}, {"status": "Shipped"}])
-def test_a_name_that_fits_nothing_is_refused_before_anything_is_sent(
-    linear: Provider, access: Access, sending: Sending, simulators: Simulators, more: dict[str, Any]
+@pytest.mark.parametrize("fields", [{"labels": ["nonsense"]}, {"assignee": "nobody@x.example"}, {"status": "Shipped"}])
+def test_unknown_label_assignee_or_status_is_rejected_before_any_mutation(
+    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, fields: dict[str, Any]
 ) -> None:
-    outcome = linear.apply(access, Call("create_issue", {**CREATE.parameters, **more}), sending)
+    outcome = linear.apply(access, ActionCall("create_issue", {**CREATE.parameters, **fields}), sending)
     assert (outcome.kind, "Nothing was sent" in outcome.message) == (OutcomeKind.REJECTED, True)
     assert simulators.journal("linear") == []
 
 
-def test_the_former_status_is_put_back(
-    linear: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_inverse_restores_previous_status(
+    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    inverse = linear.inverse_of(DONE, linear.observe(access, DONE))
-    assert inverse == Call("set_status", {"issue": "MOT-12", "status": "Todo"})
-    done(linear, access, DONE, sending)
-    assert linear.inverse_of(DONE, linear.observe(access, DONE)) is None, "it was done before"
-    done(linear, access, inverse, sending)
-    assert linear.observe(access, DONE).identity == {"status": "Todo"}
+    inverse = linear.inverse_of(SET_DONE, linear.observe(access, SET_DONE))
+    assert inverse == ActionCall("set_status", {"issue": "MOT-12", "status": "Todo"})
+    apply_successfully(linear, access, SET_DONE, sending)
+    assert linear.inverse_of(SET_DONE, linear.observe(access, SET_DONE)) is None, "it was done before"
+    apply_successfully(linear, access, inverse, sending)
+    assert linear.observe(access, SET_DONE).identity == {"status": "Todo"}
     assert linear.inverse_of(CREATE, linear.observe(access, CREATE)) is None
 
 
-def test_a_status_changed_by_others_is_drift(linear: Provider, access: Access, simulators: Simulators) -> None:
-    planned = linear.observe(access, DONE)
-    simulators.do("linear", "move", identifier="MOT-12", status="Canceled")
-    assert linear.observe(access, DONE).identity != planned.identity
-
-
-def test_an_unknown_status_names_those_that_there_are(linear: Provider, access: Access) -> None:
-    seen = linear.observe(access, Call("set_status", {"issue": "MOT-12", "status": "Shipped"}))
-    assert (seen.seen, "Backlog, Todo, In Progress" in seen.summary) == (Seen.UNREADABLE, True)
-
-
-def test_an_issue_that_is_not_there_is_said(
-    linear: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_a_status_changed_by_others_is_drift(
+    linear: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    simulators.do("linear", "remove", identifier="MOT-12")
-    for call in (COMMENT, LINK, DONE):
-        assert linear.observe(access, call).seen is Seen.UNREADABLE
+    planned = linear.observe(access, SET_DONE)
+    simulators.run_action("linear", "move", identifier="MOT-12", status="Canceled")
+    assert linear.observe(access, SET_DONE).identity != planned.identity
+
+
+def test_unknown_status_error_lists_valid_statuses(linear: Provider, access: ConnectionConfig) -> None:
+    observation = linear.observe(access, ActionCall("set_status", {"issue": "MOT-12", "status": "Shipped"}))
+    assert (observation.seen, "Backlog, Todo, In Progress" in observation.summary) == (ObservedState.UNREADABLE, True)
+
+
+def test_missing_issue_is_unreadable_and_rejected(
+    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+) -> None:
+    simulators.run_action("linear", "remove", identifier="MOT-12")
+    for call in (COMMENT, LINK, SET_DONE):
+        assert linear.observe(access, call).seen is ObservedState.UNREADABLE
         assert linear.apply(access, call, sending).kind is OutcomeKind.REJECTED
     assert simulators.journal("linear") == []
 
 
-def test_a_check_proves_that_a_migration_was_compensated(
-    linear: Provider, access: Access, simulators: Simulators
+def test_issue_status_check_compares_current_status(
+    linear: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    ask = Call("issue_status", {"issue": "MOT-11", "status": "Done"})
-    assert linear.examine(access, ask).holds is False
-    simulators.do("linear", "move", identifier="MOT-11", status="Done")
-    assert linear.examine(access, ask).holds is True
-    assert linear.examine(access, Call("issue_status", {"issue": "MOT-99", "status": "Done"})).holds is None
-    assert linear.examine(access, Call("issue_status", {"issue": "nonsense", "status": "Done"})).holds is None
+    call = ActionCall("issue_status", {"issue": "MOT-11", "status": "Done"})
+    assert linear.examine(access, call).holds is False
+    simulators.run_action("linear", "move", identifier="MOT-11", status="Done")
+    assert linear.examine(access, call).holds is True
+    assert linear.examine(access, ActionCall("issue_status", {"issue": "MOT-99", "status": "Done"})).holds is None
+    assert linear.examine(access, ActionCall("issue_status", {"issue": "nonsense", "status": "Done"})).holds is None
 
 
 @pytest.mark.parametrize(
-    ("status", "kind", "more", "ending"),
+    ("status", "error_type", "extensions", "expected_outcome"),
     [
         (200, "invalid input", {}, OutcomeKind.REJECTED),
         (200, "forbidden", {}, OutcomeKind.REJECTED),
@@ -200,12 +222,18 @@ def test_a_check_proves_that_a_migration_was_compensated(
         (400, "something new", {}, OutcomeKind.AMBIGUOUS),
     ],
 )
-def test_the_errors_type_counts_and_not_the_status(
-    linear: Provider, serve: Serve, sending: Sending, status: int, kind: str, more: dict[str, str], ending: OutcomeKind
+def test_outcome_follows_error_type_not_http_status(
+    linear: Provider,
+    serve: Serve,
+    sending: AttemptContext,
+    status: int,
+    error_type: str,
+    extensions: dict[str, str],
+    expected_outcome: OutcomeKind,
 ) -> None:
-    server = serving(serve, refusing(status, kind, **more), teams=TEAM)
-    assert linear.apply(reach(server), CREATE, sending).kind is ending
-    assert sum(one.json()["query"].startswith("mutation") for one in server.requests) == 1
+    server = serve_graphql(serve, graphql_error(status, error_type, **extensions), teams=TEAM)
+    assert linear.apply(build_access(server), CREATE, sending).kind is expected_outcome
+    assert sum(request.json()["query"].startswith("mutation") for request in server.requests) == 1
 
 
 @pytest.mark.parametrize(
@@ -217,57 +245,61 @@ def test_the_errors_type_counts_and_not_the_status(
         None,
     ],
 )
-def test_a_yes_that_confirms_nothing_is_unknown(linear: Provider, serve: Serve, sending: Sending, payload: Any) -> None:
-    server = serving(serve, answer(200, {"data": {"issueCreate": payload}}), teams=TEAM)
-    assert linear.apply(reach(server), CREATE, sending).kind is OutcomeKind.AMBIGUOUS
-
-
-def test_the_words_for_people_are_shown(
-    linear: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_unconfirmed_mutation_is_ambiguous(
+    linear: Provider, serve: Serve, sending: AttemptContext, payload: Any
 ) -> None:
-    simulators.settings("linear", issue_limit=2)
+    server = serve_graphql(serve, respond_with(200, {"data": {"issueCreate": payload}}), teams=TEAM)
+    assert linear.apply(build_access(server), CREATE, sending).kind is OutcomeKind.AMBIGUOUS
+
+
+def test_user_facing_error_message_is_shown(
+    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+) -> None:
+    simulators.update_settings("linear", issue_limit=2)
     outcome = linear.apply(access, CREATE, sending)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "You've reached the issue limit" in outcome.message
-    assert levels(linear.check(access), "plan") == {"warning"}
-    simulators.settings("linear", rights="read", issue_limit=None)
+    assert get_finding_levels(linear.check(access), "plan") == {"warning"}
+    simulators.update_settings("linear", rights="read", issue_limit=None)
     assert "scope: `write`" in linear.apply(access, CREATE, sending).message
 
 
 @pytest.mark.parametrize("unit", [1, 1000])
-def test_a_budgets_reset_is_understood_in_seconds_and_milliseconds(unit: int) -> None:
+def test_rate_limit_reset_is_parsed_in_seconds_and_milliseconds(unit: int) -> None:
     now = 1_770_000_000.0
     headers = {"x-ratelimit-requests-remaining": "0", "x-ratelimit-requests-reset": str(int(now + 42) * unit)}
-    assert wait_seconds(Answer("Linear", 400, headers, b"", 0.1), now) == 42
+    assert get_retry_delay(Response("Linear", 400, headers, b"", 0.1), now) == 42
     complexity = {name.replace("requests", "complexity"): value for name, value in headers.items()}
-    assert wait_seconds(Answer("Linear", 400, complexity, b"", 0.1), now) == 42
-    assert wait_seconds(Answer("Linear", 429, {**headers, "retry-after": "7"}, b"", 0.1), now) == 7
-    assert wait_seconds(Answer("Linear", 429, {"x-ratelimit-requests-remaining": "9"}, b"", 0.1), now) is None
+    assert get_retry_delay(Response("Linear", 400, complexity, b"", 0.1), now) == 42
+    assert get_retry_delay(Response("Linear", 429, {**headers, "retry-after": "7"}, b"", 0.1), now) == 7
+    assert get_retry_delay(Response("Linear", 429, {"x-ratelimit-requests-remaining": "9"}, b"", 0.1), now) is None
 
 
 @pytest.mark.parametrize("unit", ["ms", "s"])
-def test_a_rate_limit_before_the_change_is_waited_for(
-    linear: Provider, access: Access, sending: Sending, simulators: Simulators, unit: str
+def test_rate_limit_before_mutation_is_retried_later(
+    linear: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, unit: str
 ) -> None:
-    simulators.settings("linear", requests_left=0, reset_in=unit)
+    simulators.update_settings("linear", requests_left=0, reset_in=unit)
     assert linear.apply(access, CREATE, sending).kind is OutcomeKind.RETRY_LATER
-    assert linear.observe(access, DONE).seen is Seen.UNREADABLE
+    assert linear.observe(access, SET_DONE).seen is ObservedState.UNREADABLE
     assert simulators.journal("linear") == []
 
 
-def test_lists_are_read_to_their_last_page(linear: Provider, serve: Serve) -> None:
+def test_lists_are_paginated_to_last_page(linear: Provider, serve: Serve) -> None:
     issue = {"id": "i1", "identifier": "PP-1", "state": {"id": "s1", "name": "Todo"}, "team": {"id": "t1"}}
 
     def respond(request: Request, connection: Any) -> None:
-        sent = request.json()
-        last = sent["variables"].get("after") == "c1"
-        nodes = [{"id": "s9", "name": "Done"}] if last else [{"id": "s1", "name": "Todo"}]
-        page = {"nodes": nodes, "pageInfo": {"hasNextPage": not last, "endCursor": "c1"}}
-        data = {"team": {"states": page}} if "states(" in sent["query"] else {"issue": issue}
-        answer(200, {"data": data})(request, connection)
+        request_body = request.json()
+        is_last_page = request_body["variables"].get("after") == "c1"
+        nodes = [{"id": "s9", "name": "Done"}] if is_last_page else [{"id": "s1", "name": "Todo"}]
+        page = {"nodes": nodes, "pageInfo": {"hasNextPage": not is_last_page, "endCursor": "c1"}}
+        data = {"team": {"states": page}} if "states(" in request_body["query"] else {"issue": issue}
+        respond_with(200, {"data": data})(request, connection)
 
-    seen = linear.observe(reach(serve(respond)), Call("set_status", {"issue": "PP-1", "status": "Done"}))
-    assert (seen.seen, seen.identity) == (Seen.OTHER, {"status": "Todo"})
+    observation = linear.observe(
+        build_access(serve(respond)), ActionCall("set_status", {"issue": "PP-1", "status": "Done"})
+    )
+    assert (observation.seen, observation.identity) == (ObservedState.OTHER, {"status": "Todo"})
 
 
 @pytest.mark.parametrize(
@@ -281,30 +313,30 @@ def test_lists_are_read_to_their_last_page(linear: Provider, serve: Serve) -> No
         ("Bearer lin_api_abc", "personal API key", "lin_api_abc"),
     ],
 )
-def test_a_personal_key_stands_alone_and_a_token_after_bearer(token: str, sign_in: str, header: str) -> None:
-    assert authorization(Access("", {"sign_in": sign_in}, {"token": token})) == header
+def test_api_key_is_sent_bare_and_oauth_token_as_bearer(token: str, sign_in: str, header: str) -> None:
+    assert build_authorization_header(ConnectionConfig("", {"sign_in": sign_in}, {"token": token})) == header
 
 
-def test_the_preflight_names_who_what_and_how_much_is_left(
-    linear: Provider, access: Access, connect: Connect, simulators: Simulators
+def test_preflight_reports_identity_team_and_rate_limit(
+    linear: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators
 ) -> None:
-    found = linear.check(access)
-    assert "Motion Mavericks as Rollback Portal with a personal API key" in found[0].message
-    assert {one.level for one in found} == {"ok"}
+    findings = linear.check(access)
+    assert "Motion Mavericks as Rollback Portal with a personal API key" in findings[0].message
+    assert {finding.level for finding in findings} == {"ok"}
     oauth = connect("linear", credentials={"token": "lin_oauth_simulatedmotionmavericks"})
     assert "OAuth" in linear.check(oauth)[0].message
-    simulators.settings("linear", requests_left=20)
-    assert levels(linear.check(access), "rate-limit") == {"warning"}
-    assert levels(linear.check(connect("linear", settings={"team": "NOPE"})), "team") == {"error"}
+    simulators.update_settings("linear", requests_left=20)
+    assert get_finding_levels(linear.check(access), "rate-limit") == {"warning"}
+    assert get_finding_levels(linear.check(connect("linear", settings={"team": "NOPE"})), "team") == {"error"}
     team = simulators.describe()["linear"]["objects"]["team_id"]
-    assert levels(linear.check(connect("linear", settings={"team": team})), "team") == {"ok"}
-    wrong = connect("linear", settings={"sign_in": "OAuth token"})
-    assert "Bearer" in linear.check(wrong)[0].message
+    assert get_finding_levels(linear.check(connect("linear", settings={"team": team})), "team") == {"ok"}
+    wrong_access = connect("linear", settings={"sign_in": "OAuth token"})
+    assert "Bearer" in linear.check(wrong_access)[0].message
     assert simulators.journal("linear") == []
 
 
-def test_what_can_be_no_issue_is_never_asked_for(linear: Provider) -> None:
+def test_invalid_issue_reference_or_url_fails_validation(linear: Provider) -> None:
     for name in ("12", "PP", "PP-0", "PP-1; x", "../x", "PP-1\n"):
-        assert linear.problems(Call("comment", {"issue": name, "body": "x"})), name
-    assert linear.problems(Call("link", {**LINK.parameters, "url": "javascript:alert(1)"}))
-    assert not linear.problems(Call("comment", {"issue": str(uuid.uuid4()), "body": "x"}))
+        assert linear.problems(ActionCall("comment", {"issue": name, "body": "x"})), name
+    assert linear.problems(ActionCall("link", {**LINK.parameters, "url": "javascript:alert(1)"}))
+    assert not linear.problems(ActionCall("comment", {"issue": str(uuid.uuid4()), "body": "x"}))

@@ -1,4 +1,4 @@
-"""A mail server takes or refuses each address by itself, and what became of each is told as it was."""
+"""SMTP adapter: each recipient is accepted or rejected individually and reported accurately."""
 
 from __future__ import annotations
 
@@ -11,122 +11,140 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.adapters.mail import writing
-from rollback_portal.sdk.contract import Access, Call, Outcome, OutcomeKind, Sending
-from tests.communications.outside_people import MailServer, mail_server
+from apps.providers.adapters.mail import message_builder
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome, OutcomeKind
+from tests.communications.fake_services import MailServer, mail_server
 from tests.providers.conftest import CANARY
-from tests.providers.relay import certificate
+from tests.providers.relay import write_certificate
 
-ADA, BO, GONE = "ada@harbour.example", "Bo Öst <bo@harbour.example>", "gone@harbour.example"
-MAIL = registry.provider("mail")
-
-
-@pytest.fixture
-def server(this_machine: None) -> Iterator[MailServer]:
-    with mail_server() as found:
-        yield found
+ADA, BO, UNKNOWN_RECIPIENT = "ada@harbour.example", "Bo Öst <bo@harbour.example>", "gone@harbour.example"
+MAIL = registry.get_provider("mail")
 
 
 @pytest.fixture
-def access(server: MailServer) -> Access:
-    """The server as a relay in one's own network, which asks for no password."""
+def server(allow_loopback: None) -> Iterator[MailServer]:
+    with mail_server() as smtp_server:
+        yield smtp_server
+
+
+@pytest.fixture
+def access(server: MailServer) -> ConnectionConfig:
+    """Connection config for the server as an internal relay without authentication."""
     settings = {"sender": "Ops <ops@motion.example>", "reply_to": "help@motion.example", "encryption": "none"}
-    return Access(f"smtp://127.0.0.1:{server.server_address[1]}", settings, {}, "Own mail")
+    return ConnectionConfig(f"smtp://127.0.0.1:{server.server_address[1]}", settings, {}, "Own mail")
 
 
-def send(access: Access, sending: Sending, *to: str, **more: Any) -> Outcome:
-    call = Call("send", {"to": list(to), "subject": "Störung", "text": "We know.\n.\nMore soon.", **more})
-    return MAIL.apply(access, call, sending)
+def send_email(access: ConnectionConfig, attempt: AttemptContext, *recipients: str, **parameters: Any) -> Outcome:
+    call = ActionCall(
+        "send", {"to": list(recipients), "subject": "Störung", "text": "We know.\n.\nMore soon.", **parameters}
+    )
+    return MAIL.apply(access, call, attempt)
 
 
-def test_everybody_gets_a_mail_of_their_own_and_a_repetition_has_its_name(
-    access: Access, server: MailServer, sending: Sending, again: Sending
+def test_each_recipient_gets_own_email_and_retry_reuses_message_id(
+    access: ConnectionConfig, server: MailServer, sending: AttemptContext, second_attempt: AttemptContext
 ) -> None:
-    page = "https://portal.example/leave/1"
-    outcome = send(access, sending, ADA, BO, html="<p>We know.</p>", unsubscribe=[page, page])
+    unsubscribe_url = "https://portal.example/leave/1"
+    outcome = send_email(
+        access, sending, ADA, BO, html="<p>We know.</p>", unsubscribe=[unsubscribe_url, unsubscribe_url]
+    )
     assert (outcome.kind, outcome.message) == (OutcomeKind.SUCCEEDED, "Own mail took all 2 mails.")
-    first, second = server.mails
-    assert (first["To"], second["To"], first["Subject"]) == (ADA, BO, "Störung")
-    assert (first["From"], first["Reply-To"]) == ("Ops <ops@motion.example>", "help@motion.example")
-    assert first["List-Unsubscribe"] == f"<{page}>"
-    text = first.get_body(("plain",)).get_content()  # type: ignore[union-attr]
+    first_email, second_email = server.mails
+    assert (first_email["To"], second_email["To"], first_email["Subject"]) == (ADA, BO, "Störung")
+    assert (first_email["From"], first_email["Reply-To"]) == ("Ops <ops@motion.example>", "help@motion.example")
+    assert first_email["List-Unsubscribe"] == f"<{unsubscribe_url}>"
+    text = first_email.get_body(("plain",)).get_content()  # type: ignore[union-attr]
     assert text.splitlines()[:3] == ["We know.", ".", "More soon."]
-    assert page in text
-    send(access, again, ADA)
-    assert server.mails[2]["Message-ID"] == first["Message-ID"] != second["Message-ID"]
+    assert unsubscribe_url in text
+    send_email(access, second_attempt, ADA)
+    assert server.mails[2]["Message-ID"] == first_email["Message-ID"] != second_email["Message-ID"]
 
 
-def test_mailboxes_can_read_where_such_mails_end() -> None:
-    page = f"https://portal.example/subscriptions/{'a' * 80}"
-    said = {"subject": "Störung " * 20, "text": "We know."}
-    sent = writing.mail("Ops <ops@motion.example>", "", ADA, said, key="k", page=page).as_bytes()
-    assert f"\r\nList-Unsubscribe: <{page}>\r\n".encode() in sent, "whole, and in no encoded words"
+def test_list_unsubscribe_header_is_not_folded_or_encoded() -> None:
+    unsubscribe_url = f"https://portal.example/subscriptions/{'a' * 80}"
+    content = {"subject": "Störung " * 20, "text": "We know."}
+    raw_email = message_builder.build_email(
+        "Ops <ops@motion.example>", "", ADA, content, idempotency_key="k", unsubscribe_url=unsubscribe_url
+    ).as_bytes()
+    assert f"\r\nList-Unsubscribe: <{unsubscribe_url}>\r\n".encode() in raw_email, "whole, and in no encoded words"
 
 
-def test_who_is_refused_is_named_beside_who_was_told(access: Access, server: MailServer, sending: Sending) -> None:
-    outcome = send(access, sending, ADA, GONE, BO)
+def test_rejected_recipients_are_reported_with_accepted_ones(
+    access: ConnectionConfig, server: MailServer, sending: AttemptContext
+) -> None:
+    outcome = send_email(access, sending, ADA, UNKNOWN_RECIPIENT, BO)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert "took 2 of 3 mails. Not to gone@harbour.example (550 no such mailbox)." in outcome.message
-    assert outcome.evidence == {"taken": [ADA, BO], "gone": [GONE]}
-    nobody = send(access, sending, GONE)
-    assert (nobody.kind, nobody.status) == (OutcomeKind.REJECTED, 550)
+    assert outcome.evidence == {"taken": [ADA, BO], "gone": [UNKNOWN_RECIPIENT]}
+    all_rejected = send_email(access, sending, UNKNOWN_RECIPIENT)
+    assert (all_rejected.kind, all_rejected.status) == (OutcomeKind.REJECTED, 550)
 
 
-def test_who_is_put_off_is_told_later_and_nobody_twice(access: Access, server: MailServer, sending: Sending) -> None:
+def test_deferred_recipient_is_retried_only_if_none_was_accepted(
+    access: ConnectionConfig, server: MailServer, sending: AttemptContext
+) -> None:
     server.answers = {b"<bo": "451 greylisted, come back"}
-    outcome = send(access, sending, ADA, BO)
+    outcome = send_email(access, sending, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [ADA])
     assert "and to nobody else" in outcome.message
-    alone = send(access, sending, BO)
-    assert (alone.kind, alone.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 60)
+    single_outcome = send_email(access, sending, BO)
+    assert (single_outcome.kind, single_outcome.retry_after_seconds) == (OutcomeKind.RETRY_LATER, 60)
 
 
-def test_a_connection_that_breaks_after_a_mail_leaves_that_one_in_doubt(
-    access: Access, server: MailServer, sending: Sending
+def test_disconnect_after_message_data_is_ambiguous(
+    access: ConnectionConfig, server: MailServer, sending: AttemptContext
 ) -> None:
     server.breaks_off = True
-    outcome = send(access, sending, ADA, BO)
+    outcome = send_email(access, sending, ADA, BO)
     assert (outcome.kind, outcome.evidence["taken"]) == (OutcomeKind.AMBIGUOUS, [])
     assert "while it took the one to ada@harbour.example" in outcome.message
     assert "Bo Öst" in outcome.message
     assert len(server.mails) == 1
 
 
-def test_without_permission_or_time_nothing_leaves(access: Access, server: MailServer, sending: Sending) -> None:
-    assert send(access, replace(sending, permit=lambda: False), ADA).kind is OutcomeKind.RETRY_LATER
+def test_revoked_permit_sends_nothing(access: ConnectionConfig, server: MailServer, sending: AttemptContext) -> None:
+    assert send_email(access, replace(sending, permit=lambda: False), ADA).kind is OutcomeKind.RETRY_LATER
     assert server.mails == []
 
 
 @pytest.mark.parametrize(("password", "kind"), [(CANARY, OutcomeKind.SUCCEEDED), ("wrong-one", OutcomeKind.REJECTED)])
-def test_the_password_leaves_only_encrypted_and_is_never_shown(
-    password: str, kind: OutcomeKind, access: Access, server: MailServer, sending: Sending, log: list[str],
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch,
-) -> None:  # fmt: skip
+def test_password_is_sent_only_over_tls_and_never_logged(
+    password: str,
+    kind: OutcomeKind,
+    access: ConnectionConfig,
+    server: MailServer,
+    sending: AttemptContext,
+    log: list[str],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     server.users["ops"] = CANARY
-    signed = replace(access, settings={**access.settings, "user": "ops", "encryption": ""})
-    signed = replace(signed, credentials={"password": password})
-    assert "offers no encryption" in MAIL.check(signed)[0].message
+    login_access = replace(access, settings={**access.settings, "user": "ops", "encryption": ""})
+    login_access = replace(login_access, credentials={"password": password})
+    assert "offers no encryption" in MAIL.check(login_access)[0].message
     server.certificate = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    server.certificate.load_cert_chain(file := certificate(tmp_path, "127.0.0.1"))
-    assert "certificate" in MAIL.check(signed)[0].message, "a certificate that nobody vouches for is not believed"
+    server.certificate.load_cert_chain(file := write_certificate(tmp_path, "127.0.0.1"))
+    assert "certificate" in MAIL.check(login_access)[0].message, "a certificate that nobody vouches for is not believed"
     monkeypatch.setenv("SSL_CERT_FILE", str(file))
-    outcome = send(signed, sending, ADA)
+    outcome = send_email(login_access, sending, ADA)
     assert outcome.kind is kind, outcome.message
-    assert {one.level for one in MAIL.check(signed)} == ({"ok"} if kind is OutcomeKind.SUCCEEDED else {"error"})
+    assert {finding.level for finding in MAIL.check(login_access)} == (
+        {"ok"} if kind is OutcomeKind.SUCCEEDED else {"error"}
+    )
     assert password not in f"{outcome} {log}"
 
 
-def test_the_check_names_a_sender_that_the_server_does_not_take(access: Access, server: MailServer) -> None:
+def test_preflight_reports_rejected_sender(access: ConnectionConfig, server: MailServer) -> None:
     server.answers = {b"FROM:<ops@": "553 not your address"}
-    assert [one.level for one in MAIL.check(access)] == ["ok", "warning", "error"]
+    assert [finding.level for finding in MAIL.check(access)] == ["ok", "warning", "error"]
     assert server.mails == []
 
 
-def test_an_address_that_is_not_allowed_is_never_called(
-    access: Access, server: MailServer, sending: Sending, monkeypatch: pytest.MonkeyPatch
+def test_disallowed_host_is_never_contacted(
+    access: ConnectionConfig, server: MailServer, sending: AttemptContext, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("OUTBOUND_ALLOW")
-    outcome = send(access, sending, ADA)
+    outcome = send_email(access, sending, ADA)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "Address not allowed" in outcome.message
     assert server.mails == []

@@ -1,4 +1,4 @@
-"""Accounts at monitoring are entered in the browser like any other; what only sends to us needs no address."""
+"""Connection pages for monitoring providers. Webhook-only providers need no base URL."""
 
 from typing import Any
 
@@ -9,9 +9,9 @@ from apps.accounts.models import Organisation
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from tests.accounts.factories import OrganisationFactory, PersonFactory
-from tests.providers.test_connecting_pages import browser, text_of
+from tests.providers.test_connecting_pages import client_for, page_text
 
-pytestmark = pytest.mark.usefixtures("this_machine")
+pytestmark = pytest.mark.usefixtures("allow_loopback")
 MONITORING = ("sentry", "prometheus", "posthog", "datadog", "alertmanager", "grafana")
 
 
@@ -23,22 +23,22 @@ def team(db: None, settings: Any) -> Organisation:
 
 @pytest.fixture
 def admin(team: Organisation) -> Client:
-    return browser(PersonFactory(organisation=team, roles=["admin"]))
+    return client_for(PersonFactory(organisation=team, roles=["admin"]))
 
 
-def entered(simulators: Simulators, slug: str) -> dict[str, str]:
-    """Return the form as the simulator's account fills it in."""
-    about = simulators.describe()[slug]
-    said = {f"settings_{name}": value for name, value in about["settings"].items()}
-    said |= {f"credentials_{name}": value for name, value in about["credentials"].items()}
-    return {"name": f"Our {slug}", "base_url": simulators.address(slug), **said}
+def build_form_data(simulators: Simulators, slug: str) -> dict[str, str]:
+    """Return form data for the simulator's account."""
+    account = simulators.describe()[slug]
+    fields = {f"settings_{name}": value for name, value in account["settings"].items()}
+    fields |= {f"credentials_{name}": value for name, value in account["credentials"].items()}
+    return {"name": f"Our {slug}", "base_url": simulators.get_url(slug), **fields}
 
 
 @pytest.mark.parametrize("slug", MONITORING)
-def test_an_account_is_checked_as_it_is_entered(admin: Client, simulators: Simulators, slug: str) -> None:
-    saved = admin.post(f"/connections/new/{slug}/", entered(simulators, slug), follow=True)
-    assert saved.status_code == 200
-    page = text_of(saved)
+def test_connection_is_checked_on_creation(admin: Client, simulators: Simulators, slug: str) -> None:
+    response = admin.post(f"/connections/new/{slug}/", build_form_data(simulators, slug), follow=True)
+    assert response.status_code == 200
+    page = page_text(response)
     assert "Can be used" in page
     for secret in simulators.describe()[slug]["credentials"].values():
         assert secret not in page
@@ -46,13 +46,15 @@ def test_an_account_is_checked_as_it_is_entered(admin: Client, simulators: Simul
 
 
 @pytest.mark.parametrize("slug", ["alertmanager", "grafana"])
-def test_what_only_sends_to_us_needs_no_address(admin: Client, simulators: Simulators, slug: str) -> None:
-    saved = admin.post(f"/connections/new/{slug}/", {**entered(simulators, slug), "base_url": ""}, follow=True)
-    assert "It can send its alerts all the same" in text_of(saved)
-    assert f"/hooks/{slug}/{Connection.objects.get().pk}" in text_of(saved)
+def test_webhook_only_provider_needs_no_base_url(admin: Client, simulators: Simulators, slug: str) -> None:
+    response = admin.post(
+        f"/connections/new/{slug}/", {**build_form_data(simulators, slug), "base_url": ""}, follow=True
+    )
+    assert "It can send its alerts all the same" in page_text(response)
+    assert f"/hooks/{slug}/{Connection.objects.get().pk}" in page_text(response)
 
 
-def test_what_is_asked_needs_one(admin: Client, simulators: Simulators) -> None:
-    answer = admin.post("/connections/new/prometheus/", {**entered(simulators, "prometheus"), "base_url": ""})
-    assert answer.status_code == 422
+def test_queried_provider_requires_base_url(admin: Client, simulators: Simulators) -> None:
+    response = admin.post("/connections/new/prometheus/", {**build_form_data(simulators, "prometheus"), "base_url": ""})
+    assert response.status_code == 422
     assert not Connection.objects.exists()

@@ -5,18 +5,22 @@ from __future__ import annotations
 import pytest
 
 from apps.providers import registry
-from apps.providers.simulation.registry import BUILT_IN as SIMULATORS
-from tests.providers.cast import ASKS, USES
+from apps.providers.simulation.registry import SIMULATOR_MODULES as SIMULATORS
+from tests.providers.cast import ACTION_CASES, CHECK_CASES
 
-# Tried against a real Postgres, real processes, real Kubernetes and a mail server.
+# Tested against real Postgres, processes, Kubernetes and an SMTP server.
 WITHOUT_SIMULATOR = {"sql", "command", "kubernetes", "mail"}
 
 
-@pytest.mark.parametrize("slug", [slug for slug in registry.BUILT_IN if slug not in WITHOUT_SIMULATOR])
-def test_an_adapter_is_in_the_cast_of_the_tests(slug: str) -> None:
-    provider = registry.provider(slug)
+@pytest.mark.parametrize("slug", [slug for slug in registry.BUILT_IN_PROVIDERS if slug not in WITHOUT_SIMULATOR])
+def test_adapter_has_simulator_and_contract_cases(slug: str) -> None:
+    provider = registry.get_provider(slug)
     assert slug in SIMULATORS, f"Add a simulator to apps/providers/adapters/{slug}."
-    actions = {one.name for one in provider.actions} - {use.call.action for use in USES if use.slug == slug}
-    assert actions == set(), "Add an ordinary use of each to USES in tests/providers/cast.py."
-    checks = {one.name for one in provider.checks} - {ask.call.action for ask in ASKS if ask.slug == slug}
-    assert checks == set(), "Add an ordinary question for each to ASKS in tests/providers/cast.py."
+    missing_actions = {action.name for action in provider.actions} - {
+        case.call.action for case in ACTION_CASES if case.slug == slug
+    }
+    assert missing_actions == set(), "Add an ordinary use of each to USES in tests/providers/cast.py."
+    missing_checks = {check.name for check in provider.checks} - {
+        case.call.action for case in CHECK_CASES if case.slug == slug
+    }
+    assert missing_checks == set(), "Add an ordinary question for each to ASKS in tests/providers/cast.py."

@@ -1,4 +1,4 @@
-"""The outbound guard: rows 38 to 41 of the threat catalogue, and what OUTBOUND_ALLOW opens."""
+"""The SSRF guard (rows 38 to 41 of the threat catalogue) and the OUTBOUND_ALLOW allowlist."""
 
 import ipaddress
 import socket
@@ -11,15 +11,21 @@ from unittest.mock import Mock
 import pytest
 
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.api_client import Api
-from rollback_portal.sdk.contract import Access, Sending
+from rollback_portal.sdk.api_client import ApiClient
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig
 from rollback_portal.sdk.network import egress_policy, happy_eyeballs
 from rollback_portal.sdk.network import proxy as network_proxy
-from rollback_portal.sdk.network.egress_policy import Address, AddressRefused, AddressUnknown, Policy, policy_from
+from rollback_portal.sdk.network.egress_policy import (
+    AddressNotAllowedError,
+    EgressPolicy,
+    IPAddress,
+    UnknownHostError,
+    parse_policy,
+)
 from tests.providers.conftest import Serve
-from tests.providers.raw import answer, in_turn, raw, routed
+from tests.providers.raw import respond_by_route, respond_in_sequence, respond_with, respond_with_bytes
 
-NAMES = {
+DNS_RECORDS = {
     "public.example": ["93.184.215.14", "2606:2800:21f:cb07:6820:80da:af6b:8b2c"],
     "private.example": ["10.1.2.3"],
     "metadata.example": ["169.254.169.254"],
@@ -29,19 +35,19 @@ NAMES = {
 }
 
 
-def lookup(host: str, seconds: float) -> Sequence[Address]:
-    """Resolve the names of the tests; IP addresses never come here."""
-    if host not in NAMES:
-        raise AddressUnknown(f"The name {host} could not be resolved.")
-    return [ipaddress.ip_address(text) for text in NAMES[host]]
+def fake_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
+    """Resolve hostnames from `DNS_RECORDS`. IP literals never reach this function."""
+    if host not in DNS_RECORDS:
+        raise UnknownHostError(f"The name {host} could not be resolved.")
+    return [ipaddress.ip_address(text) for text in DNS_RECORDS[host]]
 
 
-def policy(text: str = "") -> Policy:
-    """Return the policy of an OUTBOUND_ALLOW text with the names of the tests."""
-    return replace(policy_from(text), lookup=lookup)
+def build_policy(text: str = "") -> EgressPolicy:
+    """Return the policy for an OUTBOUND_ALLOW value, using the fake resolver."""
+    return replace(parse_policy(text), lookup=fake_lookup)
 
 
-REFUSED = [
+DISALLOWED_URLS = [
     "http://127.0.0.1/",
     "http://127.255.255.254/",
     "http://[::1]/",
@@ -125,17 +131,17 @@ REFUSED = [
 ]
 
 
-@pytest.mark.parametrize("url", REFUSED)
-def test_an_address_that_is_not_plainly_public_is_refused(url: str) -> None:
-    with pytest.raises(AddressRefused, match=r"^Address not allowed"):
-        egress_policy.check_address(url, policy())
+@pytest.mark.parametrize("url", DISALLOWED_URLS)
+def test_non_public_url_is_rejected(url: str) -> None:
+    with pytest.raises(AddressNotAllowedError, match=r"^Address not allowed"):
+        egress_policy.validate_url(url, build_policy())
 
 
-@pytest.mark.parametrize("url", REFUSED)
-def test_and_it_is_refused_again_when_a_connection_is_opened(url: str, sending: Sending) -> None:
+@pytest.mark.parametrize("url", DISALLOWED_URLS)
+def test_non_public_url_is_rejected_at_connect_time(url: str, sending: AttemptContext) -> None:
     request = http_client.Request("X", "GET", url, {})
-    with pytest.raises(http_client.NotSent):
-        http_client.send(request, http_client.Limits(policy=policy()))
+    with pytest.raises(http_client.NotSentError):
+        http_client.send(request, http_client.Limits(policy=build_policy()))
 
 
 @pytest.mark.parametrize(
@@ -149,8 +155,8 @@ def test_and_it_is_refused_again_when_a_connection_is_opened(url: str, sending: 
         "https://not-there-yet.example/",
     ],
 )
-def test_a_public_address_is_let_through(url: str) -> None:
-    egress_policy.check_address(url, policy())
+def test_public_url_is_allowed(url: str) -> None:
+    egress_policy.validate_url(url, build_policy())
 
 
 @pytest.mark.parametrize(
@@ -168,8 +174,8 @@ def test_a_public_address_is_let_through(url: str) -> None:
         ("::1/128", "http://[::1]:9000/"),
     ],
 )
-def test_outbound_allow_opens_what_it_names(allow: str, url: str) -> None:
-    egress_policy.check_address(url, policy(allow))
+def test_outbound_allow_permits_listed_targets(allow: str, url: str) -> None:
+    egress_policy.validate_url(url, build_policy(allow))
 
 
 @pytest.mark.parametrize(
@@ -195,145 +201,158 @@ def test_outbound_allow_opens_what_it_names(allow: str, url: str) -> None:
         ("0.0.0.0/0,::/0", "http://a:b@127.0.0.1/"),
     ],
 )
-def test_outbound_allow_opens_nothing_else(allow: str, url: str) -> None:
-    with pytest.raises(AddressRefused):
-        egress_policy.check_address(url, policy(allow))
+def test_outbound_allow_rejects_unlisted_targets(allow: str, url: str) -> None:
+    with pytest.raises(AddressNotAllowedError):
+        egress_policy.validate_url(url, build_policy(allow))
 
 
-def test_only_the_opened_one_of_several_addresses_is_used() -> None:
-    opened = egress_policy.resolve("localhost", 9000, allow=policy("127.0.0.1:9000"))
-    assert [str(address) for address in opened] == ["127.0.0.1"]
+def test_only_allowlisted_resolved_address_is_used() -> None:
+    addresses = egress_policy.resolve("localhost", 9000, allow=build_policy("127.0.0.1:9000"))
+    assert [str(address) for address in addresses] == ["127.0.0.1"]
 
 
 @pytest.mark.parametrize("text", ["127.0.0.1", "host:", ":80", "host:0", "host:70000", "10.0.0.0/99"])
-def test_a_wrong_entry_of_outbound_allow_is_named(text: str) -> None:
+def test_invalid_outbound_allow_entry_raises(text: str) -> None:
     with pytest.raises(ValueError, match=r"OUTBOUND_ALLOW|network"):
-        policy_from(text)
+        parse_policy(text)
 
 
-def test_a_person_may_not_type_an_odd_port() -> None:
+def test_public_ports_restricts_allowed_ports() -> None:
     ports = frozenset({443})
-    egress_policy.check_address("https://public.example/", policy(), public_ports=ports)
+    egress_policy.validate_url("https://public.example/", build_policy(), public_ports=ports)
     for url in ("http://public.example/", "https://public.example:22/"):
-        with pytest.raises(AddressRefused, match="port"):
-            egress_policy.check_address(url, policy(), public_ports=ports)
+        with pytest.raises(AddressNotAllowedError, match="port"):
+            egress_policy.validate_url(url, build_policy(), public_ports=ports)
 
 
-def test_a_name_that_changes_its_address_is_looked_at_when_it_is_used() -> None:
-    answers = [["93.184.215.14"], ["127.0.0.1"]]
+def test_dns_rebinding_is_blocked_at_connect_time() -> None:
+    dns_results = [["93.184.215.14"], ["127.0.0.1"]]
 
-    def rebinding(host: str, seconds: float) -> Sequence[Address]:
-        return [ipaddress.ip_address(text) for text in answers.pop(0)]
+    def rebinding(host: str, seconds: float) -> Sequence[IPAddress]:
+        return [ipaddress.ip_address(text) for text in dns_results.pop(0)]
 
-    evil = Policy(lookup=rebinding)
-    egress_policy.check_address("http://evil.example/", evil)
-    with pytest.raises(http_client.NotSent, match="not on the public internet"):
-        http_client.send(http_client.Request("X", "GET", "http://evil.example/", {}), http_client.Limits(policy=evil))
+    rebinding_policy = EgressPolicy(lookup=rebinding)
+    egress_policy.validate_url("http://evil.example/", rebinding_policy)
+    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+        http_client.send(
+            http_client.Request("X", "GET", "http://evil.example/", {}), http_client.Limits(policy=rebinding_policy)
+        )
 
 
-def test_the_connection_goes_to_the_address_that_was_looked_at_with_the_name_as_host(serve: Serve) -> None:
-    server, asked = serve(answer(200, {})), []
+def test_connection_uses_validated_ip_and_original_host_header(serve: Serve) -> None:
+    server, lookups = serve(respond_with(200, {})), []
 
-    def once(host: str, seconds: float) -> Sequence[Address]:
-        asked.append(host)
+    def recording_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
+        lookups.append(host)
         return [ipaddress.ip_address("127.0.0.1")]
 
-    here = Policy(networks=(ipaddress.ip_network("127.0.0.0/8"),), lookup=once)
+    loopback_policy = EgressPolicy(networks=(ipaddress.ip_network("127.0.0.0/8"),), lookup=recording_lookup)
     url = f"http://provider.example:{server.port}/"
-    http_client.send(http_client.Request("X", "GET", url, {}), http_client.Limits(policy=here))
-    assert asked == ["provider.example"]
+    http_client.send(http_client.Request("X", "GET", url, {}), http_client.Limits(policy=loopback_policy))
+    assert lookups == ["provider.example"]
     assert server.requests[0].headers["host"] == f"provider.example:{server.port}"
 
 
-def test_a_redirect_to_a_private_address_is_not_followed(serve: Serve, sending: Sending) -> None:
-    server = serve(routed({"POST /go": answer(302, b"", {"Location": "http://169.254.169.254/latest/"})}))
-    api = Api("X", "", lambda access: {})
-    got = api.change(Access(server.url, {}, {}), sending, "POST", "/go")
-    assert got.status == 302
+def test_a_redirect_to_a_private_address_is_not_followed(serve: Serve, sending: AttemptContext) -> None:
+    server = serve(
+        respond_by_route({"POST /go": respond_with(302, b"", {"Location": "http://169.254.169.254/latest/"})})
+    )
+    api = ApiClient("X", "", lambda access: {})
+    response = api.mutate(ConnectionConfig(server.url, {}, {}), sending, "POST", "/go")
+    assert response.status == 302
     assert len(server.requests) == 1
 
 
-# --- networks as they are --------------------------------------------------------------------------------------------
+# --- proxies, multiple addresses and DNS failures ---
 
-PUBLIC = Policy(lookup=lambda host, seconds: [ipaddress.ip_address("93.184.215.14")])
+PUBLIC_POLICY = EgressPolicy(lookup=lambda host, seconds: [ipaddress.ip_address("93.184.215.14")])
 
 
-def ask(url: str, policy: Policy = PUBLIC) -> http_client.Answer:
-    """Return the answer to a GET."""
+def send_get(url: str, policy: EgressPolicy = PUBLIC_POLICY) -> http_client.Response:
     return http_client.send(http_client.Request("X", "GET", url, {}), http_client.Limits(policy=policy))
 
 
-def unknown(host: str, seconds: float) -> Sequence[Address]:
-    """Answer as the name server of a network in which only the proxy knows the outside."""
-    raise egress_policy.AddressUnknown(f"The name {host} could not be resolved.")
+def failing_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
+    """Fail like DNS in a network where only the proxy can resolve external names."""
+    raise egress_policy.UnknownHostError(f"The name {host} could not be resolved.")
 
 
-@pytest.mark.parametrize("policy", [PUBLIC, Policy(lookup=unknown)])
-def test_the_outside_is_reached_through_the_operators_proxy(
-    policy: Policy, serve: Serve, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("policy", [PUBLIC_POLICY, EgressPolicy(lookup=failing_lookup)])
+def test_public_hosts_are_reached_through_configured_proxy(
+    policy: EgressPolicy, serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    proxy = serve(in_turn(answer(200, b""), answer(200, {})))
+    proxy = serve(respond_in_sequence(respond_with(200, b""), respond_with(200, {})))
     monkeypatch.setenv("HTTPS_PROXY", proxy.url.replace("//", "//ada:p%40ss@"))
-    assert ask("http://api.example/v1", policy).status == 200
-    tunnel, asked = proxy.requests
+    assert send_get("http://api.example/v1", policy).status == 200
+    tunnel, request = proxy.requests
     assert (tunnel.method, tunnel.target) == ("CONNECT", "api.example:80")
     assert tunnel.headers["proxy-authorization"] == "Basic YWRhOnBAc3M="
-    assert (asked.target, asked.headers["host"]) == ("/v1", "api.example")
+    assert (request.target, request.headers["host"]) == ("/v1", "api.example")
 
 
-def test_a_request_that_the_proxy_refuses_was_not_sent(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
-    proxy = serve(raw(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"))
+def test_proxy_rejection_raises_not_sent(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
+    proxy = serve(respond_with_bytes(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"))
     monkeypatch.setenv("HTTPS_PROXY", proxy.url)
-    with pytest.raises(http_client.NotSent, match="407 Proxy Authentication Required; HTTPS_PROXY needs its user name"):
-        ask("http://api.example/")
+    with pytest.raises(
+        http_client.NotSentError, match="407 Proxy Authentication Required; HTTPS_PROXY needs its user name"
+    ):
+        send_get("http://api.example/")
 
 
-def test_no_proxy_is_asked_for_private_addresses_and_for_what_the_operator_leaves_out(
+def test_proxy_is_bypassed_for_private_addresses_and_no_proxy_hosts(
     serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    server, proxy = serve(answer(200, {})), serve(answer(500, {}))
+    server, proxy = serve(respond_with(200, {})), serve(respond_with(500, {}))
     for name in ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"):
         monkeypatch.setenv(name, proxy.url)
     assert http_client.send(http_client.Request("X", "GET", f"{server.url}/", {})).status == 200
-    with pytest.raises(http_client.NotSent, match="not on the public internet"):
-        ask("http://10.0.0.7/")
+    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+        send_get("http://10.0.0.7/")
     monkeypatch.setenv("NO_PROXY", "harbour.example")
-    assert network_proxy.towards("api.harbour.example", 443) is None
-    assert network_proxy.towards("api.example", 443) == network_proxy.Proxy("127.0.0.1", proxy.port)
+    assert network_proxy.get_proxy_for("api.harbour.example", 443) is None
+    assert network_proxy.get_proxy_for("api.example", 443) == network_proxy.Proxy("127.0.0.1", proxy.port)
     assert proxy.requests == []
 
 
-def test_a_dead_first_address_costs_a_moment_and_not_the_connection() -> None:
-    dead, good, over = ipaddress.ip_address("2001:db8::1"), ipaddress.ip_address("192.0.2.1"), threading.Event()
-    late, stream = Mock(), Mock()
+def test_unresponsive_first_address_falls_back_to_next() -> None:
+    dead_address, live_address, release = (
+        ipaddress.ip_address("2001:db8::1"),
+        ipaddress.ip_address("192.0.2.1"),
+        threading.Event(),
+    )
+    late_stream, stream = Mock(), Mock()
 
-    def dial(address: Address) -> Any:
-        if address == dead:
-            over.wait(5)
-            return late
+    def dial(address: IPAddress) -> Any:
+        if address == dead_address:
+            release.wait(5)
+            return late_stream
         return stream
 
-    assert happy_eyeballs.first(dial, [dead, good], 3) is stream
-    over.set()
-    assert happy_eyeballs.by_turns([dead, dead, good]) == [dead, good, dead]
-    for thread in [one for one in threading.enumerate() if one.name == "connect"]:
+    assert happy_eyeballs.connect_first(dial, [dead_address, live_address], 3) is stream
+    release.set()
+    assert happy_eyeballs.interleave_families([dead_address, dead_address, live_address]) == [
+        dead_address,
+        live_address,
+        dead_address,
+    ]
+    for thread in [candidate for candidate in threading.enumerate() if candidate.name == "connect"]:
         thread.join(5)
-    late.close.assert_called_once()
+    late_stream.close.assert_called_once()
 
 
-def test_while_name_servers_are_silent_the_last_answer_counts_but_not_after_a_no(
+def test_cached_dns_result_is_used_on_temporary_failure_but_not_nxdomain(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    answers: list[Any] = [[(0, 0, 0, "", ("192.0.2.1", 0))], socket.gaierror(socket.EAI_AGAIN, "Try again")]
-    answers += [socket.gaierror(socket.EAI_NONAME, "No such name")]
+    dns_results: list[Any] = [[(0, 0, 0, "", ("192.0.2.1", 0))], socket.gaierror(socket.EAI_AGAIN, "Try again")]
+    dns_results += [socket.gaierror(socket.EAI_NONAME, "No such name")]
 
-    def getaddrinfo(*asked: Any, **more: Any) -> Any:
-        if isinstance(found := answers.pop(0), OSError):
-            raise found
-        return found
+    def getaddrinfo(*args: Any, **kwargs: Any) -> Any:
+        if isinstance(resolved := dns_results.pop(0), OSError):
+            raise resolved
+        return resolved
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    found = [egress_policy.system_lookup("remembered.example", 1) for _ in range(2)]
-    assert found == [[ipaddress.ip_address("192.0.2.1")]] * 2
-    with pytest.raises(egress_policy.AddressUnknown, match="No such name"):
+    resolved = [egress_policy.system_lookup("remembered.example", 1) for _ in range(2)]
+    assert resolved == [[ipaddress.ip_address("192.0.2.1")]] * 2
+    with pytest.raises(egress_policy.UnknownHostError, match="No such name"):
         egress_policy.system_lookup("remembered.example", 1)

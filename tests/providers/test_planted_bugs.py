@@ -1,4 +1,4 @@
-"""The contract has teeth: every bug that an adapter could have is planted here, and the test that is named finds it."""
+"""Mutation tests for the adapter contract: each injected bug must fail the named contract test."""
 
 from __future__ import annotations
 
@@ -11,119 +11,133 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from rollback_portal.sdk.contract import OutcomeKind, Seen
+from rollback_portal.sdk.contract import ObservedState, OutcomeKind
 from tests.providers import test_contract as contract
-from tests.providers.cast import ONE_USE_OF_EACH, Use
+from tests.providers.cast import ONE_ACTION_PER_PROVIDER, ActionCase
 
-pytestmark = pytest.mark.usefixtures("impatient")
-access = contract.access  # the fixture that the contract's own tests stand on
+pytestmark = pytest.mark.usefixtures("no_retry_backoff")
+access = contract.access  # fixture required by the contract tests
 
 
-class Bent:
-    """A good adapter whose `apply` or `observe` goes through a bug; everything else is its own."""
+class BuggyAdapter:
+    """Wraps a correct adapter and routes selected methods through injected bugs."""
 
     def __init__(self, **bugs: Callable[..., Any]) -> None:
-        self._good, self._bugs = registry.provider("launchdarkly"), bugs
+        self._adapter, self._bugs = registry.get_provider("launchdarkly"), bugs
 
     def __getattr__(self, name: str) -> Any:
-        good = getattr(self._good, name)
+        original = getattr(self._adapter, name)
         bug = self._bugs.get(name)
-        return good if bug is None else lambda *given: bug(good, *given)
+        return original if bug is None else lambda *args: bug(original, *args)
 
 
-def _twice(apply: Any, access: Any, call: Any, sending: Any) -> Any:
-    apply(access, call, sending)
-    return apply(access, call, sending)
+def _apply_twice(apply: Any, access: Any, call: Any, attempt: Any) -> Any:
+    apply(access, call, attempt)
+    return apply(access, call, attempt)
 
 
-def _ending(kind: OutcomeKind, instead: OutcomeKind) -> Callable[..., Any]:
-    def bug(apply: Any, *given: Any) -> Any:
-        outcome = apply(*given)
-        return replace(outcome, kind=instead) if outcome.kind is kind else outcome
+def _swap_outcome(kind: OutcomeKind, replacement: OutcomeKind) -> Callable[..., Any]:
+    def bug(apply: Any, *args: Any) -> Any:
+        outcome = apply(*args)
+        return replace(outcome, kind=replacement) if outcome.kind is kind else outcome
 
     return bug
 
 
-def _unasked(apply: Any, access: Any, call: Any, sending: Any) -> Any:
-    return apply(access, call, replace(sending, permit=lambda: True))
+def _ignore_permit(apply: Any, access: Any, call: Any, attempt: Any) -> Any:
+    return apply(access, call, replace(attempt, permit=lambda: True))
 
 
-def _anywhere(apply: Any, *given: Any) -> Any:
+def _ignore_outbound_policy(apply: Any, *args: Any) -> Any:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-        return apply(*given)
+        return apply(*args)
 
 
-def _talkative(apply: Any, access: Any, *given: Any) -> Any:
-    outcome = apply(access, *given)
+def _leak_credentials(apply: Any, access: Any, *args: Any) -> Any:
+    outcome = apply(access, *args)
     return replace(outcome, message=f"{outcome.message} {' '.join(access.credentials.values())}")
 
 
-def _sure(observe: Any, *given: Any) -> Any:
-    return replace(observe(*given), seen=Seen.DESIRED)
+def _always_observe_desired(observe: Any, *args: Any) -> Any:
+    return replace(observe(*args), seen=ObservedState.DESIRED)
 
 
-def _restless(observe: Any, *given: Any) -> Any:
-    return replace(observe(*given), identity=f"look {next(LOOKS)}")
+def _observe_unstable_identity(observe: Any, *args: Any) -> Any:
+    return replace(observe(*args), identity=f"look {next(OBSERVATION_COUNTER)}")
 
 
-LOOKS = itertools.count()
-LOST = {"fault": {"kind": "reset_before"}, "kind": OutcomeKind.AMBIGUOUS}
-REFUSED = {"fault": {"kind": "status", "status": 422}, "kind": OutcomeKind.REJECTED}
-# The bug → (the adapter with it, the test that finds it, what that test is tried with).
-FOUND_BY: dict[str, tuple[Bent, Callable[..., None], dict[str, Any]]] = {
-    "sends twice": (Bent(apply=_twice), contract.test_the_effect_is_seen_after_one_request, {}),
+OBSERVATION_COUNTER = itertools.count()
+LOST_REQUEST_PARAMS = {"fault": {"kind": "reset_before"}, "kind": OutcomeKind.AMBIGUOUS}
+REJECTED_REQUEST_PARAMS = {"fault": {"kind": "status", "status": 422}, "kind": OutcomeKind.REJECTED}
+# Bug name -> (buggy adapter, contract test that detects it, parameters for that test).
+INJECTED_BUGS: dict[str, tuple[BuggyAdapter, Callable[..., None], dict[str, Any]]] = {
+    "sends twice": (BuggyAdapter(apply=_apply_twice), contract.test_applied_action_is_observed_and_verified, {}),
     "repeats what was refused": (
-        Bent(apply=_twice), contract.test_a_request_without_effect_ends_as_what_it_is, REFUSED
+        BuggyAdapter(apply=_apply_twice),
+        contract.test_request_without_effect_maps_to_expected_outcome,
+        REJECTED_REQUEST_PARAMS,
     ),
     "calls a lost request refused": (
-        Bent(apply=_ending(OutcomeKind.AMBIGUOUS, OutcomeKind.REJECTED)),
-        contract.test_a_request_without_effect_ends_as_what_it_is,
-        LOST,
+        BuggyAdapter(apply=_swap_outcome(OutcomeKind.AMBIGUOUS, OutcomeKind.REJECTED)),
+        contract.test_request_without_effect_maps_to_expected_outcome,
+        LOST_REQUEST_PARAMS,
     ),
     "calls a lost answer a success": (
-        Bent(apply=_ending(OutcomeKind.AMBIGUOUS, OutcomeKind.SUCCEEDED)),
-        contract.test_an_effect_whose_answer_is_spoilt_is_unknown_and_found_by_looking,
+        BuggyAdapter(apply=_swap_outcome(OutcomeKind.AMBIGUOUS, OutcomeKind.SUCCEEDED)),
+        contract.test_corrupted_response_is_ambiguous_and_resolved_by_observation,
         {"kind": "reset_after"},
     ),
     "sees what it wishes": (
-        Bent(observe=_sure), contract.test_what_cannot_be_read_is_said_and_not_raised, {"kind": "html"}
+        BuggyAdapter(observe=_always_observe_desired),
+        contract.test_unreadable_state_is_reported_not_raised,
+        {"kind": "html"},
     ),
     "never finds the same twice": (
-        Bent(observe=_restless), contract.test_looking_changes_nothing_and_looking_again_is_no_drift, {}
+        BuggyAdapter(observe=_observe_unstable_identity),
+        contract.test_observation_is_read_only_and_stable,
+        {},
     ),
-    "sends without permission": (Bent(apply=_unasked), contract.test_a_withdrawn_permission_stops_the_request, {}),
-    "calls any address": (Bent(apply=_anywhere), contract.test_an_address_that_is_not_allowed_is_never_called, {}),
+    "sends without permission": (BuggyAdapter(apply=_ignore_permit), contract.test_revoked_permit_stops_request, {}),
+    "calls any address": (
+        BuggyAdapter(apply=_ignore_outbound_policy),
+        contract.test_disallowed_url_is_never_requested,
+        {},
+    ),
     "tells its credentials": (
-        Bent(apply=_talkative), contract.test_a_secret_that_the_provider_sends_back_is_masked, {}
+        BuggyAdapter(apply=_leak_credentials),
+        contract.test_secret_echoed_by_provider_is_redacted,
+        {},
     ),
     "takes any call": (
-        Bent(problems=lambda *_: []), contract.test_a_wrong_call_is_refused_before_anything_is_sent, {}
+        BuggyAdapter(problems=lambda *_: []),
+        contract.test_invalid_call_is_rejected_before_any_request,
+        {},
     ),
-}  # fmt: skip
+}
 
 
 @pytest.fixture
-def use() -> Use:
-    """What the bent adapter is asked to do."""
-    return next(use for use in ONE_USE_OF_EACH if use.slug == "launchdarkly")
+def use() -> ActionCase:
+    """The action case that the buggy adapter runs."""
+    return next(use for use in ONE_ACTION_PER_PROVIDER if use.slug == "launchdarkly")
 
 
-@pytest.mark.parametrize("bug", FOUND_BY)
-def test_the_contract_finds_the_bug(bug: str, use: Use, request: pytest.FixtureRequest) -> None:
-    adapter, finds_it, tried_with = FOUND_BY[bug]
-    given = _given(request, finds_it, use=use, adapter=adapter, **tried_with)
+@pytest.mark.parametrize("bug", INJECTED_BUGS)
+def test_contract_test_fails_with_injected_bug(bug: str, use: ActionCase, request: pytest.FixtureRequest) -> None:
+    adapter, contract_test, test_params = INJECTED_BUGS[bug]
+    test_kwargs = _build_test_kwargs(request, contract_test, use=use, adapter=adapter, **test_params)
     with pytest.raises(AssertionError):
-        finds_it(**given)
+        contract_test(**test_kwargs)
 
 
-@pytest.mark.parametrize("bug", FOUND_BY)
-def test_the_same_test_is_content_without_the_bug(bug: str, use: Use, request: pytest.FixtureRequest) -> None:
-    _, finds_it, tried_with = FOUND_BY[bug]
-    finds_it(**_given(request, finds_it, use=use, adapter=Bent(), **tried_with))
+@pytest.mark.parametrize("bug", INJECTED_BUGS)
+def test_contract_test_passes_without_bug(bug: str, use: ActionCase, request: pytest.FixtureRequest) -> None:
+    _, contract_test, test_params = INJECTED_BUGS[bug]
+    contract_test(**_build_test_kwargs(request, contract_test, use=use, adapter=BuggyAdapter(), **test_params))
 
 
-def _given(request: pytest.FixtureRequest, test: Callable[..., None], **known: Any) -> dict[str, Any]:
-    """Return what a test of the contract takes: what is known, and its fixtures."""
-    wanted = [name for name in inspect.signature(test).parameters if name not in known]
-    return known | {name: request.getfixturevalue(name) for name in wanted}
+def _build_test_kwargs(request: pytest.FixtureRequest, test: Callable[..., None], **overrides: Any) -> dict[str, Any]:
+    """Return a contract test's arguments: the overrides, plus fixtures for the rest."""
+    fixture_names = [name for name in inspect.signature(test).parameters if name not in overrides]
+    return overrides | {name: request.getfixturevalue(name) for name in fixture_names}

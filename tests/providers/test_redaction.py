@@ -1,4 +1,4 @@
-"""A secret is masked in every form in which it could come back."""
+"""Secrets are redacted in every encoding in which a provider could echo them."""
 
 import base64
 import json
@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rollback_portal.sdk.redaction import MASK, redact, secrets_in
+from rollback_portal.sdk.redaction import MASK, extract_secrets, redact
 
 SECRET = 'p4ss/w+ord="§'
 
@@ -28,7 +28,7 @@ SECRET = 'p4ss/w+ord="§'
         base64.b64encode(f"u:{SECRET} and more".encode()).decode(),
     ],
 )
-def test_no_form_of_a_secret_is_left(text: str) -> None:
+def test_secret_is_redacted_in_every_encoding(text: str) -> None:
     masked = redact(f"before {text} after", [SECRET])
     assert MASK in masked
     assert SECRET not in masked
@@ -40,16 +40,16 @@ def test_no_form_of_a_secret_is_left(text: str) -> None:
     st.text(alphabet=st.characters(max_codepoint=126, min_codepoint=33), min_size=12, max_size=40),
     st.text(max_size=9),
 )
-def test_no_base64_of_a_secret_is_left(secret: str, before: str) -> None:
-    encoded = base64.b64encode(f"{before}{secret}".encode()).decode()
-    start = len(before.encode()) * 4 // 3 + 2
+def test_base64_secret_is_redacted_at_any_offset(secret: str, prefix: str) -> None:
+    encoded = base64.b64encode(f"{prefix}{secret}".encode()).decode()
+    start = len(prefix.encode()) * 4 // 3 + 2
     assert encoded[start : start + 8] not in redact(encoded, [secret])
 
 
 def test_secrets_are_found_at_any_depth() -> None:
-    found = secrets_in({"headers": {"Authorization": "Bearer abcdefgh"}, "list": ["ijklmnop"], "port": 1})
-    assert {"Bearer abcdefgh", "abcdefgh", "ijklmnop"} <= set(found)
+    secrets = extract_secrets({"headers": {"Authorization": "Bearer abcdefgh"}, "list": ["ijklmnop"], "port": 1})
+    assert {"Bearer abcdefgh", "abcdefgh", "ijklmnop"} <= set(secrets)
 
 
-def test_short_values_are_left_alone() -> None:
-    assert redact("a rollback of web", secrets_in({"a": "web", "b": ""})) == "a rollback of web"
+def test_short_values_are_not_redacted() -> None:
+    assert redact("a rollback of web", extract_secrets({"a": "web", "b": ""})) == "a rollback of web"

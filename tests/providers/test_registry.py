@@ -1,4 +1,4 @@
-"""Every provider is found by its slug and describes itself completely."""
+"""Provider registry: lookup by slug and completeness of provider metadata."""
 
 from functools import cache
 from importlib.metadata import EntryPoint
@@ -9,20 +9,20 @@ import pytest
 from apps.providers import adapters, registry
 from apps.providers.adapters.slack.provider import Slack
 from rollback_portal import doctor
-from rollback_portal.sdk.capabilities.hosting import Hosting
+from rollback_portal.sdk.capabilities.hosting import SupportsHosting
 from rollback_portal.sdk.contract import Provider
 
 ROOT = Path(adapters.__file__).parent
 
 
-def test_the_built_in_providers_are_all_there() -> None:
-    assert [one.slug for one in registry.providers()] == list(registry.BUILT_IN)
-    assert registry.provider("vercel") is registry.provider("vercel")
+def test_builtin_providers_are_registered() -> None:
+    assert [provider.slug for provider in registry.list_providers()] == list(registry.BUILT_IN_PROVIDERS)
+    assert registry.get_provider("vercel") is registry.get_provider("vercel")
 
 
 def test_an_unknown_slug_is_refused() -> None:
-    with pytest.raises(registry.UnknownProvider):
-        registry.provider("teletype")
+    with pytest.raises(registry.UnknownProviderError):
+        registry.get_provider("teletype")
 
 
 @pytest.fixture
@@ -33,14 +33,14 @@ def entry_points(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
         registry, "entry_points", lambda group: [EntryPoint(slug, target, group) for slug, target in targets.items()]
     )
     monkeypatch.setattr(registry, "load_plugins", cache(registry.load_plugins.__wrapped__))
-    monkeypatch.setattr(registry, "provider", cache(registry.provider.__wrapped__))
+    monkeypatch.setattr(registry, "get_provider", cache(registry.get_provider.__wrapped__))
     return targets
 
 
 def test_plugin_is_loaded_from_its_entry_point(entry_points: dict[str, str]) -> None:
     entry_points["guest"] = f"{__name__}:Guest"
-    assert registry.provider("guest").slug == "guest"
-    assert [provider.slug for provider in registry.providers()] == [*registry.BUILT_IN, "guest"]
+    assert registry.get_provider("guest").slug == "guest"
+    assert [provider.slug for provider in registry.list_providers()] == [*registry.BUILT_IN_PROVIDERS, "guest"]
 
 
 @pytest.mark.django_db
@@ -57,16 +57,16 @@ def test_plugin_is_loaded_from_its_entry_point(entry_points: dict[str, str]) -> 
 def test_broken_plugin_is_skipped_and_reported(entry_points: dict[str, str], target: str, error_type: str) -> None:
     entry_points.update(broken=target, guest=f"{__name__}:Guest")
 
-    assert [provider.slug for provider in registry.providers()] == [*registry.BUILT_IN, "guest"]
-    with pytest.raises(registry.UnknownProvider):
-        registry.provider("broken")
-    (finding,) = [finding for finding in doctor.examine() if error_type in finding.text]
+    assert [provider.slug for provider in registry.list_providers()] == [*registry.BUILT_IN_PROVIDERS, "guest"]
+    with pytest.raises(registry.UnknownProviderError):
+        registry.get_provider("broken")
+    (finding,) = [finding for finding in doctor.run_checks() if error_type in finding.text]
     assert (finding.level, "broken" in finding.text) == (doctor.ERROR, True)
 
 
 def test_plugin_cannot_replace_a_built_in_provider(entry_points: dict[str, str]) -> None:
     entry_points["slack"] = f"{__name__}:Guest"
-    assert type(registry.provider("slack")) is Slack
+    assert type(registry.get_provider("slack")) is Slack
     assert list(registry.load_plugins().errors) == ["slack"]
 
 
@@ -74,11 +74,11 @@ def test_new_adapter_package_is_discovered(tmp_path: Path, monkeypatch: pytest.M
     (tmp_path / "acme").mkdir()
     (tmp_path / "acme" / "__init__.py").touch()
     monkeypatch.setattr(adapters, "__path__", [*adapters.__path__, str(tmp_path)])
-    assert adapters.discover_slugs() == [*registry.BUILT_IN, "acme"]
+    assert adapters.discover_slugs() == [*registry.BUILT_IN_PROVIDERS, "acme"]
 
 
-@pytest.mark.parametrize("provider", registry.providers(), ids=lambda provider: provider.slug)
-def test_a_provider_describes_itself(provider: Provider) -> None:
+@pytest.mark.parametrize("provider", registry.list_providers(), ids=lambda provider: provider.slug)
+def test_provider_metadata_is_complete(provider: Provider) -> None:
     assert provider.name
     assert provider.roles
     assert (ROOT / provider.slug / "README.md").is_file()
@@ -92,7 +92,7 @@ def test_a_provider_describes_itself(provider: Provider) -> None:
         assert action.lost or action.risk != "destructive"
 
 
-NAMES_THAT_STAY: dict[str, tuple[set[str], set[str], dict[str, list[str]]]] = {
+STABLE_NAMES: dict[str, tuple[set[str], set[str], dict[str, list[str]]]] = {
     "vercel": (
         {"project_id", "team_id"},
         {"token", "webhook_secret"},
@@ -114,25 +114,32 @@ NAMES_THAT_STAY: dict[str, tuple[set[str], set[str], dict[str, list[str]]]] = {
 }
 
 
-@pytest.mark.parametrize("slug", NAMES_THAT_STAY)
-def test_the_contract_names_of_actions_and_fields_stay(slug: str) -> None:
-    settings, credentials, actions = NAMES_THAT_STAY[slug]
-    found = registry.provider(slug)
-    assert settings <= {field.name for field in found.settings}
-    assert credentials <= {field.name for field in found.credentials}
+@pytest.mark.parametrize("slug", STABLE_NAMES)
+def test_action_and_field_names_are_backward_compatible(slug: str) -> None:
+    settings, credentials, actions = STABLE_NAMES[slug]
+    provider = registry.get_provider(slug)
+    assert settings <= {field.name for field in provider.settings}
+    assert credentials <= {field.name for field in provider.credentials}
     for name, parameters in actions.items():
-        assert set(parameters) <= {parameter.name for parameter in found.action(name).parameters}
-    wanted = {parameter for parameters in actions.values() for parameter in parameters}
+        assert set(parameters) <= {parameter.name for parameter in provider.action(name).parameters}
+    stable_parameters = {parameter for parameters in actions.values() for parameter in parameters}
     for name in actions:
-        added = [one.name for one in found.action(name).parameters if one.required and one.name not in wanted]
-        assert added == [], "what was written for it before must still be complete"
+        new_required = [
+            parameter.name
+            for parameter in provider.action(name).parameters
+            if parameter.required and parameter.name not in stable_parameters
+        ]
+        assert new_required == [], "what was written for it before must still be complete"
 
 
 def test_vercel_and_kubernetes_host_releases() -> None:
-    assert [one.slug for one in registry.providers() if isinstance(one, Hosting)] == ["vercel", "kubernetes"]
+    assert [provider.slug for provider in registry.list_providers() if isinstance(provider, SupportsHosting)] == [
+        "vercel",
+        "kubernetes",
+    ]
 
 
 class Guest(Slack):
-    """A provider of another package."""
+    """A third-party provider."""
 
     slug = "guest"

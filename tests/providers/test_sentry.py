@@ -1,4 +1,4 @@
-"""Sentry: figures of complete minutes, doubt where Sentry drops events, releases there once, deploys found again."""
+"""Sentry adapter: metrics from complete buckets, dropped events, idempotent releases and deploy lookup."""
 
 import time
 from typing import Any
@@ -6,162 +6,174 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    CheckResult,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+)
 from tests.providers.conftest import Connect, Serve
 from tests.providers.interfaces import excerpt
-from tests.providers.raw import Seen as Request
-from tests.providers.raw import answer
-from tests.simulators import ask
+from tests.providers.raw import RawRequest as Request
+from tests.providers.raw import respond_with
+from tests.simulators import send_request
 
-MINUTES = {"window_minutes": 5, "below": 5}
-BEFORE = "dpl_4Hc9nWbK"
+DEFAULT_PARAMETERS = {"window_minutes": 5, "below": 5}
+PREVIOUS_DEPLOYMENT = "dpl_4Hc9nWbK"
 
 
 @pytest.fixture
 def sentry() -> Provider:
     """The adapter."""
-    return provider("sentry")
+    return get_provider("sentry")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("sentry")
 
 
-def organisation(connect: Connect, simulators: Simulators, slug: str) -> Access:
-    """The access of another organisation."""
-    about = simulators.describe()["sentry"]["organisations"][slug]
-    return connect("sentry", settings=about["settings"], credentials=about["credentials"])
+def connect_organisation(connect: Connect, simulators: Simulators, slug: str) -> ConnectionConfig:
+    """Return the connection config for another organisation."""
+    description = simulators.describe()["sentry"]["organisations"][slug]
+    return connect("sentry", settings=description["settings"], credentials=description["credentials"])
 
 
-def asked(sentry: Provider, access: Access, check: str, **given: Any) -> CheckResult:
-    return sentry.examine(access, Call(check, {**MINUTES, **given}))
+def run_check(sentry: Provider, access: ConnectionConfig, check: str, **parameters: Any) -> CheckResult:
+    return sentry.examine(access, ActionCall(check, {**DEFAULT_PARAMETERS, **parameters}))
 
 
-def test_the_failure_rate_of_a_broken_release_falls_after_the_rollback(
-    sentry: Provider, access: Access, connect: Connect, simulators: Simulators, sending: Sending
+def test_error_rate_falls_after_rollback(
+    sentry: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators, sending: AttemptContext
 ) -> None:
-    broken = asked(sentry, access, "error_rate")
+    broken = run_check(sentry, access, "error_rate")
     assert (broken.holds, round(broken.value or 0)) == (False, 12)
     assert broken.samples
-    slow = asked(sentry, access, "latency_p95", below=300)
+    slow = run_check(sentry, access, "latency_p95", below=300)
     assert slow.holds is False
-    rollback = Call("rollback", {"deployment": BEFORE})
-    provider("vercel").apply(connect("vercel"), rollback, sending)
+    rollback = ActionCall("rollback", {"deployment": PREVIOUS_DEPLOYMENT})
+    get_provider("vercel").apply(connect("vercel"), rollback, sending)
     simulators.advance(30)
-    assert asked(sentry, access, "error_rate").holds is False, "the window still holds the minutes before"
+    assert run_check(sentry, access, "error_rate").holds is False, "the window still holds the minutes before"
     simulators.advance(8 * 60)
-    healthy = asked(sentry, access, "error_rate")
+    healthy = run_check(sentry, access, "error_rate")
     assert (healthy.holds, (healthy.value or 9) < 1) == (True, True)
-    assert asked(sentry, access, "latency_p95", below=300).holds is True
-    assert asked(sentry, access, "error_events", below=20).holds is True
+    assert run_check(sentry, access, "latency_p95", below=300).holds is True
+    assert run_check(sentry, access, "error_events", below=20).holds is True
 
 
-def test_a_spike_by_hand_is_seen_in_a_window_of_five_minutes(
-    sentry: Provider, connect: Connect, simulators: Simulators
-) -> None:
-    pulse = organisation(connect, simulators, "pulse")
-    assert asked(sentry, pulse, "error_rate").holds is True
-    simulators.do("site", "rise", organisation="pulse", percent=6, since_minutes=8)
-    spike = asked(sentry, pulse, "error_rate")
+def test_injected_spike_shows_in_five_minute_window(sentry: Provider, connect: Connect, simulators: Simulators) -> None:
+    pulse = connect_organisation(connect, simulators, "pulse")
+    assert run_check(sentry, pulse, "error_rate").holds is True
+    simulators.run_action("site", "rise", organisation="pulse", percent=6, since_minutes=8)
+    spike = run_check(sentry, pulse, "error_rate")
     assert (spike.holds, round(spike.value or 0)) == (False, 6)
-    simulators.do("site", "fall", organisation="pulse")
+    simulators.run_action("site", "fall", organisation="pulse")
     simulators.advance(8 * 60)
-    assert asked(sentry, pulse, "error_rate").holds is True
+    assert run_check(sentry, pulse, "error_rate").holds is True
 
 
-def test_a_source_that_counts_by_the_hour_is_not_asked_about_five_minutes(sentry: Provider, access: Access) -> None:
-    call = Call("crash_free_sessions", {"window_minutes": 5, "above": 99})
+def test_hourly_metric_rejects_five_minute_window(sentry: Provider, access: ConnectionConfig) -> None:
+    call = ActionCall("crash_free_sessions", {"window_minutes": 5, "above": 99})
     (problem,) = sentry.check_problems(call)
     assert "60 minutes and more" in problem
     assert sentry.examine(access, call).holds is None
 
 
-def test_sessions_are_told_for_the_whole_hours_that_they_are_of(
-    sentry: Provider, connect: Connect, simulators: Simulators
-) -> None:
-    told = asked(sentry, organisation(connect, simulators, "derrimut"), "crash_free_sessions", window_minutes=90)
-    assert told.window_seconds == 3 * 3600
-    assert told.samples
-    assert 90 < (told.value or 0) <= 100
+def test_session_window_is_widened_to_whole_hours(sentry: Provider, connect: Connect, simulators: Simulators) -> None:
+    check_result = run_check(
+        sentry, connect_organisation(connect, simulators, "derrimut"), "crash_free_sessions", window_minutes=90
+    )
+    assert check_result.window_seconds == 3 * 3600
+    assert check_result.samples
+    assert 90 < (check_result.value or 0) <= 100
 
 
-def test_crashes_of_a_broken_release_are_seen_within_its_hours(sentry: Provider, access: Access) -> None:
-    told = asked(sentry, access, "crash_free_sessions", window_minutes=60, below=None, above=99)
-    assert told.holds is False
-    assert (told.samples or 0) > 100
+def test_broken_release_fails_crash_free_sessions_check(sentry: Provider, access: ConnectionConfig) -> None:
+    check_result = run_check(sentry, access, "crash_free_sessions", window_minutes=60, below=None, above=99)
+    assert check_result.holds is False
+    assert (check_result.samples or 0) > 100
 
 
-def test_silence_is_never_health(sentry: Provider, access: Access, simulators: Simulators) -> None:
-    simulators.do("site", "silence", organisation="motion-mavericks", since_minutes=200)
+def test_no_data_is_inconclusive(sentry: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
+    simulators.run_action("site", "silence", organisation="motion-mavericks", since_minutes=200)
     for check in ("error_rate", "latency_p95", "crash_free_sessions"):
-        told = asked(sentry, access, check, window_minutes=60, below=100)
-        assert (told.holds, told.value) == (None, None), check
-        assert "no data" in told.message
+        check_result = run_check(sentry, access, check, window_minutes=60, below=100)
+        assert (check_result.holds, check_result.value) == (None, None), check
+        assert "no data" in check_result.message
 
 
-def test_requests_without_a_status_prove_nothing(sentry: Provider, access: Access, simulators: Simulators) -> None:
-    simulators.settings("sentry", statuses=False)
-    told = asked(sentry, access, "error_rate")
-    assert told.holds is None
-    assert "has a status" in told.message
-
-
-def test_a_fall_while_sentry_drops_errors_is_no_recovery(
-    sentry: Provider, access: Access, simulators: Simulators
+def test_requests_without_status_are_inconclusive(
+    sentry: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    simulators.settings("sentry", dropped_percent=95)
-    told = asked(sentry, access, "error_events", below=40)
-    assert (0 < (told.value or 0) < 40, told.holds) == (True, None)
-    assert "threw" in told.message
-    simulators.settings("sentry", dropped_percent=50)
-    assert asked(sentry, access, "error_events").holds is False, "more than there may be is too many all the same"
+    simulators.update_settings("sentry", statuses=False)
+    check_result = run_check(sentry, access, "error_rate")
+    assert check_result.holds is None
+    assert "has a status" in check_result.message
+
+
+def test_low_count_is_inconclusive_while_sentry_drops_events(
+    sentry: Provider, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.update_settings("sentry", dropped_percent=95)
+    check_result = run_check(sentry, access, "error_events", below=40)
+    assert (0 < (check_result.value or 0) < 40, check_result.holds) == (True, None)
+    assert "threw" in check_result.message
+    simulators.update_settings("sentry", dropped_percent=50)
+    assert run_check(sentry, access, "error_events").holds is False, "more than there may be is too many all the same"
     assert "quota" in {finding.code for finding in sentry.check(access) if finding.level == "warning"}
 
 
-class Figures:
-    """A Sentry that answers the timeseries as told and nothing dropped; keeps the queries."""
+class FakeSentry:
+    """A fake Sentry that serves the given time series, reports no dropped events and records queries."""
 
-    def __init__(self, values: Any, volume: int = 200, of_the_day: Any = 3) -> None:
-        self.values, self.volume, self.of_the_day = values, volume, of_the_day
+    def __init__(self, values: Any, stats_status: int = 200, daily_count: Any = 3) -> None:
+        self.values, self.stats_status, self.daily_count = values, stats_status, daily_count
         self.queries: list[dict[str, list[str]]] = []
 
     def __call__(self, request: Request, connection: Any) -> None:
         if "stats_v2" in request.target:
-            answer(self.volume, {"groups": []} if self.volume == 200 else {"detail": "no"})(request, connection)
+            respond_with(self.stats_status, {"groups": []} if self.stats_status == 200 else {"detail": "no"})(
+                request, connection
+            )
             return
         if "/events/" in request.target:
-            answer(200, {"data": [{"count()": self.of_the_day}]})(request, connection)
+            respond_with(200, {"data": [{"count()": self.daily_count}]})(request, connection)
             return
         if "/projects/" in request.target:
-            answer(200, [{"id": "41", "slug": "shop"}])(request, connection)
+            respond_with(200, [{"id": "41", "slug": "shop"}])(request, connection)
             return
         self.queries.append(parse_qs(urlsplit(request.target).query))
-        first = int(time.time()) // 60 - 12
-        values = [{**one, "timestamp": (first + one["timestamp"]) * 60_000} for one in self.values]
-        answer(200, {"timeSeries": [{"values": values, "yAxis": "count()"}]})(request, connection)
+        start_minute = int(time.time()) // 60 - 12
+        values = [{**point, "timestamp": (start_minute + point["timestamp"]) * 60_000} for point in self.values]
+        respond_with(200, {"timeSeries": [{"values": values, "yAxis": "count()"}]})(request, connection)
 
-    def access(self, serve: Serve) -> Access:
-        """The access to it."""
+    def access(self, serve: Serve) -> ConnectionConfig:
+        """Start the server and return its connection config."""
         settings = {"organization": "acme", "project": "shop", "environment": "production"}
-        return Access(serve(self).url, settings, {"token": "token-123"})
+        return ConnectionConfig(serve(self).url, settings, {"token": "token-123"})
 
 
-def bucket(minute: int, value: Any, incomplete: bool = False) -> dict[str, Any]:
-    """Return a bucket of the window that the source keeps: that of the minute 11 has just ended."""
+def build_bucket(minute: int, value: Any, incomplete: bool = False) -> dict[str, Any]:
+    """Return a time series bucket. Minute 11 is the one that has just ended."""
     return {"timestamp": minute, "value": value, "incomplete": incomplete}
 
 
-def test_a_bucket_that_is_not_complete_is_not_judged_by(sentry: Provider, serve: Serve) -> None:
-    figures = Figures([*(bucket(minute, 1) for minute in range(10)), bucket(10, 0, True), bucket(11, 0, True)])
-    told = asked(sentry, figures.access(serve), "error_events")
-    assert (told.value, told.window_seconds) == (5, 300)
-    assert told.as_of
-    assert 120 <= time.time() - told.as_of.timestamp() < 240
-    (query,) = figures.queries
+def test_incomplete_buckets_are_ignored(sentry: Provider, serve: Serve) -> None:
+    fake_sentry = FakeSentry(
+        [*(build_bucket(minute, 1) for minute in range(10)), build_bucket(10, 0, True), build_bucket(11, 0, True)]
+    )
+    check_result = run_check(sentry, fake_sentry.access(serve), "error_events")
+    assert (check_result.value, check_result.window_seconds) == (5, 300)
+    assert check_result.as_of
+    assert 120 <= time.time() - check_result.as_of.timestamp() < 240
+    (query,) = fake_sentry.queries
     assert query["interval"] == ["60"]
     assert query["dataset"] == ["errors"]
     assert query["project"] == ["41"], "older servers know projects by number only"
@@ -170,131 +182,131 @@ def test_a_bucket_that_is_not_complete_is_not_judged_by(sentry: Provider, serve:
 
 GAPS = {
     "nothing": [],
-    "too little": [bucket(9, 0)],
-    "only what is incomplete": [bucket(minute, 0, True) for minute in range(10)],
-    "nulls": [bucket(minute, None) for minute in range(10)],
-    "NaN": [bucket(minute, "NaN") for minute in range(10)],
-    "a hole": [bucket(minute, 0) for minute in (1, 2, 3, 8, 9)],
-    "coarser than the window": [bucket(minute, 0) for minute in (-109, -49, 11)],
-    "yesterday's": [bucket(minute - 1440, 0) for minute in range(10)],
+    "too little": [build_bucket(9, 0)],
+    "only what is incomplete": [build_bucket(minute, 0, True) for minute in range(10)],
+    "nulls": [build_bucket(minute, None) for minute in range(10)],
+    "NaN": [build_bucket(minute, "NaN") for minute in range(10)],
+    "a hole": [build_bucket(minute, 0) for minute in (1, 2, 3, 8, 9)],
+    "coarser than the window": [build_bucket(minute, 0) for minute in (-109, -49, 11)],
+    "yesterday's": [build_bucket(minute - 1440, 0) for minute in range(10)],
 }
 
 
 @pytest.mark.parametrize("values", GAPS.values(), ids=GAPS.keys())
-def test_a_window_that_is_not_whole_is_no_data(sentry: Provider, serve: Serve, values: list[Any]) -> None:
-    told = asked(sentry, Figures(values).access(serve), "error_events", below=100)
-    assert (told.holds, told.value) == (None, None)
+def test_incomplete_window_counts_as_no_data(sentry: Provider, serve: Serve, values: list[Any]) -> None:
+    check_result = run_check(sentry, FakeSentry(values).access(serve), "error_events", below=100)
+    assert (check_result.holds, check_result.value) == (None, None)
 
 
-@pytest.mark.parametrize(("of_the_day", "holds"), [(3, True), (0, None), (None, None)])
-def test_zero_is_health_only_where_the_application_reports_at_all(
-    sentry: Provider, serve: Serve, of_the_day: int | None, holds: bool | None
+@pytest.mark.parametrize(("daily_count", "holds"), [(3, True), (0, None), (None, None)])
+def test_zero_errors_pass_only_if_application_reports_events(
+    sentry: Provider, serve: Serve, daily_count: int | None, holds: bool | None
 ) -> None:
-    access = Figures([bucket(minute, 0) for minute in range(10)], of_the_day=of_the_day).access(serve)
-    assert asked(sentry, access, "error_events").holds is holds
-    assert asked(sentry, access, "error_events", below=None, above=5).holds is False
+    access = FakeSentry([build_bucket(minute, 0) for minute in range(10)], daily_count=daily_count).access(serve)
+    assert run_check(sentry, access, "error_events").holds is holds
+    assert run_check(sentry, access, "error_events", below=None, above=5).holds is False
 
 
-def test_whether_errors_were_dropped_may_be_unknown(sentry: Provider, serve: Serve) -> None:
-    figures = Figures([bucket(minute, 0) for minute in range(10)], volume=404)
-    told = asked(sentry, figures.access(serve), "error_events")
-    assert told.holds is True
-    assert ("unknown", True) in [(mark, "threw errors away" in text) for mark, text in told.readings]
+def test_check_passes_when_dropped_event_count_is_unknown(sentry: Provider, serve: Serve) -> None:
+    fake_sentry = FakeSentry([build_bucket(minute, 0) for minute in range(10)], stats_status=404)
+    check_result = run_check(sentry, fake_sentry.access(serve), "error_events")
+    assert check_result.holds is True
+    assert ("unknown", True) in [(mark, "threw errors away" in text) for mark, text in check_result.readings]
 
 
 @pytest.mark.parametrize("body", ['"Too many requests"', "Too many requests", '{"detail": "70 requests in 1 second"}'])
-def test_a_rate_limit_waits_for_its_reset_whatever_the_body(
-    sentry: Provider, serve: Serve, sending: Sending, body: str
+def test_rate_limit_uses_reset_header_regardless_of_body(
+    sentry: Provider, serve: Serve, sending: AttemptContext, body: str
 ) -> None:
     def limited(request: Request, connection: Any) -> None:
         head = f"HTTP/1.1 429 Too Many\r\nX-Sentry-Rate-Limit-Reset: {int(time.time()) + 9}\r\n"
         connection.sendall(f"{head}Content-Length: {len(body)}\r\nConnection: close\r\n\r\n{body}".encode())
 
-    access = Access(serve(limited).url, {"organization": "acme", "project": "shop"}, {"token": "token-123"})
-    outcome = sentry.apply(access, Call("release", {"version": "shop@1"}), sending)
+    access = ConnectionConfig(serve(limited).url, {"organization": "acme", "project": "shop"}, {"token": "token-123"})
+    outcome = sentry.apply(access, ActionCall("release", {"version": "shop@1"}), sending)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert 5 < (outcome.retry_after_seconds or 0) <= 9
 
 
-def test_a_query_that_sentry_does_not_understand_is_a_sentence(sentry: Provider, access: Access) -> None:
-    told = asked(sentry, access, "error_events", query='release:"half')
-    assert told.holds is None
-    assert "Sentry answered 400" in told.message
-    assert "Parse error" in told.message
+def test_invalid_query_reports_parse_error(sentry: Provider, access: ConnectionConfig) -> None:
+    check_result = run_check(sentry, access, "error_events", query='release:"half')
+    assert check_result.holds is None
+    assert "Sentry answered 400" in check_result.message
+    assert "Parse error" in check_result.message
 
 
 @pytest.mark.parametrize("version", ["shop@2.31.0+b/7", "portal release 3", "ünï"])
-def test_any_version_finds_its_way_into_the_path(
-    sentry: Provider, access: Access, sending: Sending, version: str
+def test_version_with_special_characters_is_url_encoded(
+    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, version: str
 ) -> None:
-    release, deploy = Call("release", {"version": version}), Call("deploy", {"version": version})
+    release, deploy = ActionCall("release", {"version": version}), ActionCall("deploy", {"version": version})
     assert sentry.apply(access, deploy, sending).kind is OutcomeKind.REJECTED, "there is no such release yet"
     assert sentry.apply(access, release, sending).kind is OutcomeKind.SUCCEEDED
-    assert sentry.observe(access, release).seen is Seen.DESIRED
+    assert sentry.observe(access, release).seen is ObservedState.DESIRED
     assert sentry.apply(access, deploy, sending).kind is OutcomeKind.SUCCEEDED
-    assert sentry.observe(access, deploy, sending).seen is Seen.DESIRED
+    assert sentry.observe(access, deploy, sending).seen is ObservedState.DESIRED
 
 
 @pytest.mark.parametrize("version", [".", "..", " a", "a\nb", "a" * 201])
-def test_what_cannot_be_a_version_is_refused_unsent(
-    sentry: Provider, access: Access, sending: Sending, simulators: Simulators, version: str
+def test_invalid_version_is_rejected_before_sending(
+    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, version: str
 ) -> None:
-    assert sentry.apply(access, Call("release", {"version": version}), sending).kind is OutcomeKind.REJECTED
+    assert sentry.apply(access, ActionCall("release", {"version": version}), sending).kind is OutcomeKind.REJECTED
     assert simulators.journal("sentry") == []
 
 
-def test_a_release_that_is_there_is_there(
-    sentry: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_creating_release_is_idempotent(
+    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    call = Call("release", {"version": "portal@9.9.9", "commit": "4be02aa"})
-    answers = [sentry.apply(access, call, sending) for _ in range(2)]
-    assert [(one.kind, one.status) for one in answers] == [
+    call = ActionCall("release", {"version": "portal@9.9.9", "commit": "4be02aa"})
+    outcomes = [sentry.apply(access, call, sending) for _ in range(2)]
+    assert [(outcome.kind, outcome.status) for outcome in outcomes] == [
         (OutcomeKind.SUCCEEDED, 201),
         (OutcomeKind.SUCCEEDED, 208),
     ]
     assert len(simulators.effects("sentry")) == 1
 
 
-def test_our_deploy_is_found_behind_many_pages(
-    sentry: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_deploy_lookup_follows_pagination(
+    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    call = Call("deploy", {"version": "portal@2.30.4"})
+    call = ActionCall("deploy", {"version": "portal@2.30.4"})
     assert sentry.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    simulators.settings("sentry", page=1)
+    simulators.update_settings("sentry", page=1)
     for number in range(4):
-        other = Sending(f"i{number}", f"a{number}", f"other-{number}", "Another")
-        assert sentry.apply(access, call, other).kind is OutcomeKind.SUCCEEDED
-    assert sentry.observe(access, call, sending).seen is Seen.DESIRED
+        other_attempt = AttemptContext(f"i{number}", f"a{number}", f"other-{number}", "Another")
+        assert sentry.apply(access, call, other_attempt).kind is OutcomeKind.SUCCEEDED
+    assert sentry.observe(access, call, sending).seen is ObservedState.DESIRED
 
 
-def test_a_token_without_the_right_to_release_is_told_before(
-    sentry: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_preflight_reports_missing_token_scopes(
+    sentry: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("sentry", scopes=["org:read"])
+    simulators.update_settings("sentry", scopes=["org:read"])
     assert {finding.code for finding in sentry.check(access) if finding.level == "warning"} == {
         "project:releases",
         "webhook-secret",
     }
-    assert sentry.apply(access, Call("release", {"version": "x"}), sending).kind is OutcomeKind.REJECTED
-    simulators.settings("sentry", scopes=["project:releases"])
+    assert sentry.apply(access, ActionCall("release", {"version": "x"}), sending).kind is OutcomeKind.REJECTED
+    simulators.update_settings("sentry", scopes=["project:releases"])
     assert {finding.level for finding in sentry.check(access)} == {"error"}
 
 
 def test_another_organizations_project_is_not_visible(sentry: Provider, connect: Connect) -> None:
-    found = sentry.check(connect("sentry", settings={"organization": "pulse"}))
-    assert [finding.level for finding in found] == ["error"]
-    found = sentry.check(connect("sentry", settings={"project": "nobody"}))
-    assert "project" in {finding.code for finding in found if finding.level == "error"}
+    findings = sentry.check(connect("sentry", settings={"organization": "pulse"}))
+    assert [finding.level for finding in findings] == ["error"]
+    findings = sentry.check(connect("sentry", settings={"project": "nobody"}))
+    assert "project" in {finding.code for finding in findings if finding.level == "error"}
 
 
-@pytest.mark.parametrize("operation", [name for name in excerpt.of("sentry") if name.startswith("GET")])
-def test_the_simulator_wants_one_of_the_published_scopes(
-    operation: str, access: Access, simulators: Simulators
+@pytest.mark.parametrize("operation", [name for name in excerpt.load_operations("sentry") if name.startswith("GET")])
+def test_simulator_requires_a_documented_scope(
+    operation: str, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    names = {"organization_id_or_slug": access.settings["organization"], "version": "portal@2.30.4"}
-    address = access.base_url + operation.removeprefix("GET ").format(**names)
-    signed = {"Authorization": f"Bearer {access.credentials['token']}"}
-    simulators.settings("sentry", scopes=["team:read"])
-    assert ask(address, headers=signed).status == 403
-    simulators.settings("sentry", scopes=excerpt.of("sentry")[operation]["scopes"][:1])
-    assert ask(address, headers=signed).status != 403
+    path_params = {"organization_id_or_slug": access.settings["organization"], "version": "portal@2.30.4"}
+    url = access.base_url + operation.removeprefix("GET ").format(**path_params)
+    auth_headers = {"Authorization": f"Bearer {access.credentials['token']}"}
+    simulators.update_settings("sentry", scopes=["team:read"])
+    assert send_request(url, headers=auth_headers).status == 403
+    simulators.update_settings("sentry", scopes=excerpt.load_operations("sentry")[operation]["scopes"][:1])
+    assert send_request(url, headers=auth_headers).status != 403

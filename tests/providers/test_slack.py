@@ -1,49 +1,57 @@
-"""Slack: one message, found again by its marker, never posted twice in doubt."""
+"""Slack adapter: messages are identified by a marker and never reposted after an ambiguous outcome."""
 
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    VerificationStatus,
+)
 from tests.providers.conftest import Connect, Serve
-from tests.providers.raw import answer, routed
+from tests.providers.raw import respond_by_route, respond_with
 
-POST = Call("post", {"text": "Rolled back <!channel> & done"})
+POST = ActionCall("post", {"text": "Rolled back <!channel> & done"})
 
 
 @pytest.fixture
 def slack() -> Provider:
     """The adapter."""
-    return provider("slack")
+    return get_provider("slack")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("slack")
 
 
-def on_wire(serve: Serve, **pages: Any) -> Any:
-    """Start a server with these methods; anything else is an unknown method, as Slack says it."""
-    table = {
-        f"{verb} /api/{name.replace('_', '.')}": answer(200, body)
-        for name, body in pages.items()
+def serve_slack_methods(serve: Serve, **responses: Any) -> Any:
+    """Start a stub server for these API methods; any other method is unknown."""
+    routes = {
+        f"{verb} /api/{name.replace('_', '.')}": respond_with(200, body)
+        for name, body in responses.items()
         for verb in ("GET", "POST")
     }
-    return serve(routed(table))
+    return serve(respond_by_route(routes))
 
 
-def reach(server: Any, channel: str = "C0123456") -> Access:
-    """Return the access to a raw server."""
-    return Access(server.url, {"channel": channel}, {"bot_token": "xoxb-123456"})
+def build_access(server: Any, channel: str = "C0123456") -> ConnectionConfig:
+    """Return the connection config for a stub server."""
+    return ConnectionConfig(server.url, {"channel": channel}, {"bot_token": "xoxb-123456"})
 
 
-def test_the_message_is_plain_text_with_our_marker(slack: Provider, serve: Serve, sending: Sending) -> None:
-    server = on_wire(serve, chat_postMessage={"ok": True, "channel": "C0123456", "ts": "1.2"})
-    outcome = slack.apply(reach(server), POST, sending)
+def test_the_message_is_plain_text_with_our_marker(slack: Provider, serve: Serve, sending: AttemptContext) -> None:
+    server = serve_slack_methods(serve, chat_postMessage={"ok": True, "channel": "C0123456", "ts": "1.2"})
+    outcome = slack.apply(build_access(server), POST, sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert outcome.evidence == {"channel": "C0123456", "ts": "1.2"}
     (request,) = server.requests
@@ -57,20 +65,20 @@ def test_the_message_is_plain_text_with_our_marker(slack: Provider, serve: Serve
     }
 
 
-def test_another_channel_can_be_named(
-    slack: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_channel_can_be_overridden(
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    call = Call("post", {"text": "Hello", "channel": "#portal-release"})
+    call = ActionCall("post", {"text": "Hello", "channel": "#portal-release"})
     assert slack.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert slack.observe(access, call, sending).seen is Seen.DESIRED
-    assert slack.observe(access, Call("post", {"text": "Hello"}), sending).seen is Seen.OTHER
+    assert slack.observe(access, call, sending).seen is ObservedState.DESIRED
+    assert slack.observe(access, ActionCall("post", {"text": "Hello"}), sending).seen is ObservedState.OTHER
 
 
 def test_another_steps_message_with_the_same_text_is_not_ours(
-    slack: Provider, access: Access, sending: Sending
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext
 ) -> None:
     slack.apply(access, POST, sending)
-    assert slack.observe(access, POST, replace(sending, marker="rp-other")).seen is Seen.OTHER
+    assert slack.observe(access, POST, replace(sending, marker="rp-other")).seen is ObservedState.OTHER
 
 
 @pytest.mark.parametrize(
@@ -88,170 +96,181 @@ def test_another_steps_message_with_the_same_text_is_not_ours(
         (None, OutcomeKind.AMBIGUOUS),
     ],
 )
-def test_two_hundred_says_nothing(
-    error: str | None, kind: OutcomeKind, slack: Provider, serve: Serve, sending: Sending
+def test_error_code_in_200_response_determines_outcome(
+    error: str | None, kind: OutcomeKind, slack: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    server = on_wire(serve, chat_postMessage={"ok": False, "error": error})
-    assert slack.apply(reach(server), POST, sending).kind is kind
+    server = serve_slack_methods(serve, chat_postMessage={"ok": False, "error": error})
+    assert slack.apply(build_access(server), POST, sending).kind is kind
 
 
-def test_a_channel_that_cannot_be_read_back_leaves_the_truth_open(
-    slack: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_missing_history_scope_makes_post_unreadable(
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("slack", scopes=["chat:write", "channels:read"])
-    seen = slack.observe(access, POST, sending)
-    assert seen.seen is Seen.UNREADABLE
-    assert "history" in seen.summary
+    simulators.update_settings("slack", scopes=["chat:write", "channels:read"])
+    observation = slack.observe(access, POST, sending)
+    assert observation.seen is ObservedState.UNREADABLE
+    assert "history" in observation.summary
     assert "history" in {finding.code for finding in slack.check(access) if finding.level == "warning"}
     assert slack.apply(access, POST, sending).kind is OutcomeKind.SUCCEEDED
-    verdict = slack.verify(access, POST, sending)
-    assert verdict.proof is Proof.SATISFIED
-    assert "could not be read back" in verdict.message
+    verification = slack.verify(access, POST, sending)
+    assert verification.proof is VerificationStatus.SATISFIED
+    assert "could not be read back" in verification.message
 
 
-def test_history_without_metadata_is_no_proof_of_absence(slack: Provider, serve: Serve, sending: Sending) -> None:
+def test_matching_message_without_metadata_is_unreadable(
+    slack: Provider, serve: Serve, sending: AttemptContext
+) -> None:
     twin = {"ts": "1.2", "text": "Rolled back &lt;!channel&gt; &amp; done"}
-    server = on_wire(serve, conversations_history={"ok": True, "messages": [twin]})
-    assert slack.observe(reach(server), POST, sending).seen is Seen.UNREADABLE
-    assert slack.verify(reach(server), POST, sending).proof is Proof.SATISFIED
+    server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [twin]})
+    assert slack.observe(build_access(server), POST, sending).seen is ObservedState.UNREADABLE
+    assert slack.verify(build_access(server), POST, sending).proof is VerificationStatus.SATISFIED
 
 
 def test_older_pages_are_searched_too(
-    slack: Provider, access: Access, sending: Sending, simulators: Simulators
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     slack.apply(access, POST, sending)
     for number in range(210):
-        simulators.do("slack", "say", organisation="motion-mavericks", channel="incidents", text=f"Noise {number}")
-    assert slack.observe(access, POST, sending).seen is Seen.DESIRED
+        simulators.run_action(
+            "slack", "say", organisation="motion-mavericks", channel="incidents", text=f"Noise {number}"
+        )
+    assert slack.observe(access, POST, sending).seen is ObservedState.DESIRED
 
 
-def test_an_endpoint_that_only_posts_is_enough_to_post(slack: Provider, serve: Serve, sending: Sending) -> None:
-    server = on_wire(serve, chat_postMessage={"ok": True, "ts": "1.2"}, auth_test={"ok": True})
-    here = reach(server, "incidents")
-    assert slack.observe(here, POST, sending).seen is Seen.UNREADABLE
-    assert slack.apply(here, POST, sending).kind is OutcomeKind.SUCCEEDED
-    assert slack.verify(here, POST, sending).proof is Proof.SATISFIED
-    assert "error" not in {finding.level for finding in slack.check(here)}
+def test_post_only_endpoint_is_sufficient(slack: Provider, serve: Serve, sending: AttemptContext) -> None:
+    server = serve_slack_methods(serve, chat_postMessage={"ok": True, "ts": "1.2"}, auth_test={"ok": True})
+    config = build_access(server, "incidents")
+    assert slack.observe(config, POST, sending).seen is ObservedState.UNREADABLE
+    assert slack.apply(config, POST, sending).kind is OutcomeKind.SUCCEEDED
+    assert slack.verify(config, POST, sending).proof is VerificationStatus.SATISFIED
+    assert "error" not in {finding.level for finding in slack.check(config)}
 
 
-def test_the_check_names_what_stands_in_the_way(
-    slack: Provider, access: Access, connect: Connect, simulators: Simulators
+def test_preflight_reports_token_and_channel_errors(
+    slack: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators
 ) -> None:
-    def errors(there: Access) -> set[str]:
-        return {finding.code for finding in slack.check(there) if finding.level == "error"}
+    def errors(config: ConnectionConfig) -> set[str]:
+        return {finding.code for finding in slack.check(config) if finding.level == "error"}
 
     assert errors(access) == set()
     assert errors(connect("slack", credentials={"bot_token": "xoxb-wrong"})) == {"sign-in"}
     assert errors(connect("slack", settings={"channel": "CNOTTHERE"})) == {"channel"}
-    simulators.do("slack", "leave", organisation="motion-mavericks", channel="incidents")
+    simulators.run_action("slack", "leave", organisation="motion-mavericks", channel="incidents")
     assert errors(access) == {"channel"}
     assert simulators.journal("slack") == []
 
 
-def test_a_text_that_slack_would_cut_is_refused(slack: Provider, access: Access, sending: Sending) -> None:
-    assert slack.apply(access, Call("post", {"text": "x" * 40_001}), sending).kind is OutcomeKind.REJECTED
+def test_overlong_text_is_rejected(slack: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+    assert slack.apply(access, ActionCall("post", {"text": "x" * 40_001}), sending).kind is OutcomeKind.REJECTED
 
 
-GREETING = "1700000000.000100"
-REPLY = Call("reply", {"thread": GREETING, "channel": "general", "text": "See https://status.example & wait"})
-UPDATE = Call("update", {"message": GREETING, "channel": "general", "text": "See https://status.example & wait"})
+GREETING_TS = "1700000000.000100"
+REPLY = ActionCall("reply", {"thread": GREETING_TS, "channel": "general", "text": "See https://status.example & wait"})
+UPDATE = ActionCall(
+    "update", {"message": GREETING_TS, "channel": "general", "text": "See https://status.example & wait"}
+)
 
 
-def said_in(simulators: Simulators, channel: str = "general") -> list[dict[str, Any]]:
-    """Return the messages of a channel as the workspace keeps them."""
+def list_messages(simulators: Simulators, channel: str = "general") -> list[dict[str, Any]]:
+    """Return the messages that the simulator stores for a channel."""
     channels = simulators.state("slack")["workspaces"]["motion-mavericks"]["channels"].values()
-    return next(one["messages"] for one in channels if one["name"] == channel)
+    return next(stored_channel["messages"] for stored_channel in channels if stored_channel["name"] == channel)
 
 
-def test_an_answer_stands_in_its_thread_and_is_found_there_only(
-    slack: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_reply_is_found_only_in_its_thread(
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     assert slack.apply(access, REPLY, sending).kind is OutcomeKind.SUCCEEDED
-    assert [one.get("thread_ts") for one in said_in(simulators)] == [None, GREETING]
-    assert slack.observe(access, REPLY, sending).seen is Seen.DESIRED
-    in_channel = Call("post", {"text": "See https://status.example & wait", "channel": "general"})
-    assert slack.observe(access, in_channel, sending).seen is Seen.OTHER
+    assert [message.get("thread_ts") for message in list_messages(simulators)] == [None, GREETING_TS]
+    assert slack.observe(access, REPLY, sending).seen is ObservedState.DESIRED
+    in_channel = ActionCall("post", {"text": "See https://status.example & wait", "channel": "general"})
+    assert slack.observe(access, in_channel, sending).seen is ObservedState.OTHER
 
 
-def test_an_answer_is_found_beyond_the_first_page_of_a_thread(
-    slack: Provider, access: Access, sending: Sending, simulators: Simulators, log: list[str]
+def test_reply_lookup_follows_pagination(
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators, log: list[str]
 ) -> None:
-    noise = {"organisation": "motion-mavericks", "channel": "general", "thread": GREETING}
+    noise = {"organisation": "motion-mavericks", "channel": "general", "thread": GREETING_TS}
     for number in range(210):
-        simulators.do("slack", "say", text=f"Noise {number}", **noise)
+        simulators.run_action("slack", "say", text=f"Noise {number}", **noise)
     slack.apply(access, REPLY, sending)
     log.clear()
-    assert slack.observe(access, REPLY, sending).seen is Seen.DESIRED
+    assert slack.observe(access, REPLY, sending).seen is ObservedState.DESIRED
     assert sum("conversations.replies" in line for line in log) == 2
 
 
-def test_a_thread_that_is_not_there_is_not_taken_for_an_empty_one(
-    slack: Provider, access: Access, sending: Sending
-) -> None:
-    nowhere = replace(REPLY, parameters={**REPLY.parameters, "thread": "1600000000.000100"})
-    seen = slack.observe(access, nowhere, sending)
-    assert (seen.seen, "thread_not_found" in seen.summary) == (Seen.UNREADABLE, True)
+def test_missing_thread_is_unreadable(slack: Provider, access: ConnectionConfig, sending: AttemptContext) -> None:
+    orphan_reply = replace(REPLY, parameters={**REPLY.parameters, "thread": "1600000000.000100"})
+    observation = slack.observe(access, orphan_reply, sending)
+    assert (observation.seen, "thread_not_found" in observation.summary) == (ObservedState.UNREADABLE, True)
 
 
-def test_a_message_is_changed_in_place_however_often_it_is_sent(
-    slack: Provider, access: Access, sending: Sending, again: Sending, simulators: Simulators
+def test_update_is_idempotent(
+    slack: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
+    simulators: Simulators,
 ) -> None:
     before = slack.observe(access, UPDATE)
-    assert before.seen is Seen.OTHER
-    for attempt in (sending, again):
+    assert before.seen is ObservedState.OTHER
+    for attempt in (sending, second_attempt):
         assert slack.apply(access, UPDATE, attempt).kind is OutcomeKind.SUCCEEDED
-        assert slack.verify(access, UPDATE, attempt).proof is Proof.SATISFIED
-    (message,) = said_in(simulators)
+        assert slack.verify(access, UPDATE, attempt).proof is VerificationStatus.SATISFIED
+    (message,) = list_messages(simulators)
     assert (message["text"], message["blocks"]) == ("See https://status.example &amp; wait", [])
     assert slack.observe(access, UPDATE).identity != before.identity
 
 
-def test_another_title_is_another_message_and_the_marker_of_the_post_stays(
-    slack: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_update_compares_title_and_keeps_post_marker(
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     posted = slack.apply(access, POST, sending)
-    change = Call("update", {"message": posted.evidence["ts"], "text": POST.parameters["text"], "title": "Over"})
-    assert slack.observe(access, change).seen is Seen.OTHER
+    change = ActionCall("update", {"message": posted.evidence["ts"], "text": POST.parameters["text"], "title": "Over"})
+    assert slack.observe(access, change).seen is ObservedState.OTHER
     slack.apply(access, change, replace(sending, marker="rp-update"))
-    assert slack.observe(access, change).seen is Seen.DESIRED
-    assert slack.observe(access, replace(change, parameters={**change.parameters, "title": "On"})).seen is Seen.OTHER
-    assert slack.observe(access, POST, sending).seen is Seen.DESIRED
-    assert len(said_in(simulators, "incidents")) == 1
+    assert slack.observe(access, change).seen is ObservedState.DESIRED
+    assert (
+        slack.observe(access, replace(change, parameters={**change.parameters, "title": "On"})).seen
+        is ObservedState.OTHER
+    )
+    assert slack.observe(access, POST, sending).seen is ObservedState.DESIRED
+    assert len(list_messages(simulators, "incidents")) == 1
 
 
-def test_an_update_is_recognised_although_slack_writes_addresses_in_its_own_way(
-    slack: Provider, serve: Serve, sending: Sending
+def test_update_is_recognised_despite_slack_url_formatting(
+    slack: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    stored = {"ts": GREETING, "text": "See <https://status.example> &amp; wait"}
-    server = on_wire(serve, conversations_history={"ok": True, "messages": [stored]})
+    stored = {"ts": GREETING_TS, "text": "See <https://status.example> &amp; wait"}
+    server = serve_slack_methods(serve, conversations_history={"ok": True, "messages": [stored]})
     call = replace(UPDATE, parameters={**UPDATE.parameters, "channel": "C0123456"})
-    assert slack.observe(reach(server), call).seen is Seen.DESIRED
-    twin = Call("post", {"text": "See https://status.example & wait"})
-    assert slack.observe(reach(server), twin, sending).seen is Seen.UNREADABLE
+    assert slack.observe(build_access(server), call).seen is ObservedState.DESIRED
+    twin = ActionCall("post", {"text": "See https://status.example & wait"})
+    assert slack.observe(build_access(server), twin, sending).seen is ObservedState.UNREADABLE
 
 
 @pytest.mark.parametrize("error", ["message_not_found", "cant_update_message", "edit_window_closed"])
-def test_a_message_that_cannot_be_changed_is_said_with_what_to_do(
-    error: str, slack: Provider, serve: Serve, sending: Sending
+def test_uneditable_message_is_rejected_with_explanation(
+    error: str, slack: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    server = on_wire(serve, chat_update={"ok": False, "error": error})
-    outcome = slack.apply(reach(server), Call("update", {"message": GREETING, "text": "x"}), sending)
+    server = serve_slack_methods(serve, chat_update={"ok": False, "error": error})
+    outcome = slack.apply(build_access(server), ActionCall("update", {"message": GREETING_TS, "text": "x"}), sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert error in outcome.message
     assert "Nothing was updated." in outcome.message
 
 
-def test_a_title_facts_and_a_link_become_blocks_in_which_nobody_is_called(
-    slack: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_title_facts_and_link_become_blocks_with_escaped_mentions(
+    slack: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    rich = {
+    parameters = {
         "text": "Back <!here>",
         "title": "Rolled back",
         "facts": ["Severity: P1", "By: <@U123>"],
         "link": "https://portal.example/rollbacks/7",
     }
-    assert slack.apply(access, Call("post", rich), sending).kind is OutcomeKind.SUCCEEDED
-    (message,) = said_in(simulators, "incidents")
+    assert slack.apply(access, ActionCall("post", parameters), sending).kind is OutcomeKind.SUCCEEDED
+    (message,) = list_messages(simulators, "incidents")
     header, section, facts, button = message["blocks"]
     assert header["text"]["text"] == "Rolled back"
     assert section["text"] == {"type": "mrkdwn", "text": "Back &lt;!here&gt;"}
@@ -260,7 +279,7 @@ def test_a_title_facts_and_a_link_become_blocks_in_which_nobody_is_called(
 
 
 @pytest.mark.parametrize(
-    "more",
+    "overrides",
     [
         {"title": "x" * 151},
         {"facts": ["a: b"] * 11},
@@ -271,32 +290,36 @@ def test_a_title_facts_and_a_link_become_blocks_in_which_nobody_is_called(
         {"link": "https://a.example/" + "x" * 3000},
     ],
 )
-def test_what_slack_cannot_show_is_refused_before_it_is_sent(
-    more: dict[str, Any], slack: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_invalid_blocks_are_rejected_before_sending(
+    overrides: dict[str, Any],
+    slack: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    simulators: Simulators,
 ) -> None:
-    call = Call("post", {"text": "Hello", **more})
+    call = ActionCall("post", {"text": "Hello", **overrides})
     assert slack.problems(call)
     assert slack.apply(access, call, sending).kind is OutcomeKind.REJECTED
     assert simulators.journal("slack") == []
 
 
 @pytest.mark.parametrize("ts", ["yesterday", "1712", "1712.1'", "1712.0001 ", "p1712000100"])
-def test_a_name_that_no_message_can_have_is_refused(ts: str, slack: Provider) -> None:
-    assert slack.problems(Call("update", {"message": ts, "text": "x"}))
-    assert slack.problems(Call("reply", {"thread": ts, "text": "x"}))
+def test_malformed_message_timestamp_is_rejected(ts: str, slack: Provider) -> None:
+    assert slack.problems(ActionCall("update", {"message": ts, "text": "x"}))
+    assert slack.problems(ActionCall("reply", {"thread": ts, "text": "x"}))
 
 
-def test_the_check_tells_scopes_kinds_of_tokens_and_a_missing_secret(
-    slack: Provider, access: Access, connect: Connect, simulators: Simulators, serve: Serve
+def test_preflight_reports_scopes_token_type_and_missing_secret(
+    slack: Provider, access: ConnectionConfig, connect: Connect, simulators: Simulators, serve: Serve
 ) -> None:
-    def told(there: Access, level: str) -> set[str]:
-        return {finding.code for finding in slack.check(there) if finding.level == level}
+    def get_finding_codes(config: ConnectionConfig, level: str) -> set[str]:
+        return {finding.code for finding in slack.check(config) if finding.level == level}
 
-    assert told(access, "warning") == set()
-    assert "rights" in told(access, "ok")
-    assert told(connect("slack", credentials={"signing_secret": ""}), "warning") == {"signing-secret"}
-    simulators.settings("slack", scopes=["channels:read", "channels:history"])
-    assert told(access, "error") == {"rights"}
-    server = on_wire(serve, auth_test={"ok": True})
-    rotating = replace(reach(server), credentials={"bot_token": "xoxe.xoxb-123456", "signing_secret": "s"})
-    assert "expiry" in told(rotating, "warning")
+    assert get_finding_codes(access, "warning") == set()
+    assert "rights" in get_finding_codes(access, "ok")
+    assert get_finding_codes(connect("slack", credentials={"signing_secret": ""}), "warning") == {"signing-secret"}
+    simulators.update_settings("slack", scopes=["channels:read", "channels:history"])
+    assert get_finding_codes(access, "error") == {"rights"}
+    server = serve_slack_methods(serve, auth_test={"ok": True})
+    rotating = replace(build_access(server), credentials={"bot_token": "xoxe.xoxb-123456", "signing_secret": "s"})
+    assert "expiry" in get_finding_codes(rotating, "warning")

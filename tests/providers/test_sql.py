@@ -1,4 +1,4 @@
-"""SQL: all of a script or nothing, the truth about which, and nothing at all until the operator allows it."""
+"""SQL adapter: scripts are atomic, outcomes are accurate, and nothing runs until the operator enables it."""
 
 import os
 import socket
@@ -16,221 +16,254 @@ import pytest
 
 from apps.providers.adapters.sql import client, preflight
 from apps.providers.connections import lifecycle, validate
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Unacceptable
-from rollback_portal.sdk.contract import Access, Call, Course, OutcomeKind, Proof, Provider, Risk, Seen, Sending
+from apps.timeline.exceptions import InvalidInputError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    CallProgress,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    Risk,
+    VerificationStatus,
+)
 from tests.accounts.factories import OrganisationFactory
 from tests.providers import databases
 from tests.providers.conftest import CANARY
-from tests.providers.databases import fill, lost, password, scratch, signed_in, user
-from tests.providers.relay import COMMIT, Relay, certificate
+from tests.providers.databases import (
+    connect_to,
+    count_lost_orders,
+    get_password,
+    get_user,
+    reset_orders,
+    scratch_database,
+)
+from tests.providers.relay import COMMIT, Relay, write_certificate
 
-NAME = f"sql_scripts_{os.getpid()}"
-FIX = "UPDATE orders SET state = 'open' WHERE state = 'lost'"
-LOOK = {"look": "SELECT count(*) FROM orders WHERE state = 'lost'", "wanted": "0"}
+DATABASE_NAME = f"sql_scripts_{os.getpid()}"
+FIX_SQL = "UPDATE orders SET state = 'open' WHERE state = 'lost'"
+VERIFICATION_QUERY = {"look": "SELECT count(*) FROM orders WHERE state = 'lost'", "wanted": "0"}
 NO_COPY = {"no_copy_because": "It only opens orders again."}
 
 
-def script(text: str, **more: Any) -> Call:
-    """Return the call of a script that nobody can see."""
-    guard = {} if "copy" in more else NO_COPY
-    return Call("run_script", {"script": text, **guard, **more})
+def build_script_call(text: str, **overrides: Any) -> ActionCall:
+    """Return a script call without a verification query."""
+    guard = {} if "copy" in overrides else NO_COPY
+    return ActionCall("run_script", {"script": text, **guard, **overrides})
 
 
-def seen_script(text: str, **more: Any) -> Call:
-    """Return the call of a script with its own query."""
-    return Call("run_seen_script", {"script": text, **NO_COPY, **LOOK, **more})
+def build_verified_script_call(text: str, **overrides: Any) -> ActionCall:
+    """Return a script call with a verification query."""
+    return ActionCall("run_seen_script", {"script": text, **NO_COPY, **VERIFICATION_QUERY, **overrides})
 
 
 @pytest.fixture(scope="module")
 def server() -> Iterator[psycopg.Connection[Any]]:
-    """A database of its own on the tests' server; taken away at the end."""
-    with scratch(NAME) as own:
-        yield own
+    """A scratch database on the test server, dropped at teardown."""
+    with scratch_database(DATABASE_NAME) as connection:
+        yield connection
 
 
 @pytest.fixture
-def rows(server: psycopg.Connection[Any]) -> psycopg.Connection[Any]:
+def orders_db(server: psycopg.Connection[Any]) -> psycopg.Connection[Any]:
     """Five orders, two of them lost."""
-    fill(server)
+    reset_orders(server)
     return server
 
 
 @pytest.fixture
 def relay() -> Iterator[Relay]:
-    """The line between the adapter and the server."""
-    line = databases.relay()
-    yield line
-    line.close()
+    """A TCP proxy between the adapter and the server."""
+    proxy = databases.start_relay()
+    yield proxy
+    proxy.close()
 
 
 @pytest.fixture
-def access(rows: Any, relay: Relay, this_machine: None, monkeypatch: pytest.MonkeyPatch) -> Access:
-    """The access to the database, with scripts switched on."""
+def access(orders_db: Any, relay: Relay, allow_loopback: None, monkeypatch: pytest.MonkeyPatch) -> ConnectionConfig:
+    """Connection config for the database, with scripts enabled."""
     monkeypatch.setenv("SQL_SCRIPTS", "on")
-    address = f"postgresql://127.0.0.1:{relay.port}/{NAME}"
-    return Access(address, {"user": user(), "tls": "disable"}, {"password": password()})
+    url = f"postgresql://127.0.0.1:{relay.port}/{DATABASE_NAME}"
+    return ConnectionConfig(url, {"user": get_user(), "tls": "disable"}, {"password": get_password()})
 
 
 @pytest.fixture
 def sql() -> Provider:
     """The adapter."""
-    return provider("sql")
+    return get_provider("sql")
 
 
-# --- the one transaction ---------------------------------------------------------------------------------------------
+# --- single transaction ---
 
 
 def test_a_script_is_committed_with_a_count_for_each_statement(
-    sql: Provider, access: Access, sending: Sending, rows: Any, log: list[str]
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any, log: list[str]
 ) -> None:
-    call = script(f"{FIX}; -- again; and\nDELETE FROM orders WHERE note = 'n;n' AND id = 1;", expected_rows=3)
+    call = build_script_call(
+        f"{FIX_SQL}; -- again; and\nDELETE FROM orders WHERE note = 'n;n' AND id = 1;", expected_rows=3
+    )
     outcome = sql.apply(access, call, sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert outcome.evidence == {"statements": ["1. UPDATE 2.", "2. DELETE 1."], "rows": 3}
-    assert lost(rows) == 0
-    assert sql.verify(access, call, sending).proof is Proof.SATISFIED
+    assert count_lost_orders(orders_db) == 0
+    assert sql.verify(access, call, sending).proof is VerificationStatus.SATISFIED
     assert any("COMMIT" in line for line in log)
-    assert password() not in "".join(log) + repr(outcome)
+    assert get_password() not in "".join(log) + repr(outcome)
 
 
-def test_another_number_of_rows_takes_everything_back(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_unexpected_row_count_rolls_back(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    outcome = sql.apply(access, script(FIX, expected_rows=3), sending)
+    outcome = sql.apply(access, build_script_call(FIX_SQL, expected_rows=3), sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "hit 2 rows where 3 were expected" in outcome.message
-    assert lost(rows) == 2
+    assert count_lost_orders(orders_db) == 2
 
 
-def test_an_error_in_the_last_statement_takes_back_the_first(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_error_in_last_statement_rolls_back_all(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    outcome = sql.apply(access, script(f"{FIX}; INSERT INTO orders VALUES (1, 'secret-row', 'x')"), sending)
+    outcome = sql.apply(
+        access, build_script_call(f"{FIX_SQL}; INSERT INTO orders VALUES (1, 'secret-row', 'x')"), sending
+    )
     assert outcome.kind is OutcomeKind.REJECTED
     assert "23505" in outcome.message
     assert "(id)=(1)" not in outcome.message, "details quote rows"
-    assert lost(rows) == 2
+    assert count_lost_orders(orders_db) == 2
 
 
-def test_a_script_that_does_not_do_what_its_query_wants_is_taken_back(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_failed_verification_query_rolls_back(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    outcome = sql.apply(access, seen_script("UPDATE orders SET state = 'open' WHERE id = 4"), sending)
+    outcome = sql.apply(access, build_verified_script_call("UPDATE orders SET state = 'open' WHERE id = 4"), sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "its own query gives “1”, not “0”" in outcome.message
-    assert lost(rows) == 2
+    assert count_lost_orders(orders_db) == 2
 
 
-def test_a_script_with_a_query_is_seen_before_and_after(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_script_with_query_is_observable_before_and_after(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    call = seen_script(FIX)
+    call = build_verified_script_call(FIX_SQL)
     before = sql.observe(access, call)
-    assert (before.seen, dict(before.identity)) == (Seen.OTHER, {"value": "2"})
+    assert (before.seen, dict(before.identity)) == (ObservedState.OTHER, {"value": "2"})
     assert sql.apply(access, call, sending).kind is OutcomeKind.SUCCEEDED
-    assert sql.observe(access, call, sending).seen is Seen.DESIRED
-    assert sql.verify(access, call, sending).proof is Proof.SATISFIED
+    assert sql.observe(access, call, sending).seen is ObservedState.DESIRED
+    assert sql.verify(access, call, sending).proof is VerificationStatus.SATISFIED
 
 
-def test_a_script_without_a_query_cannot_be_seen(sql: Provider, access: Access) -> None:
-    assert sql.observe(access, script(FIX)).seen is Seen.UNREADABLE
+def test_script_without_query_is_unreadable(sql: Provider, access: ConnectionConfig) -> None:
+    assert sql.observe(access, build_script_call(FIX_SQL)).seen is ObservedState.UNREADABLE
 
 
 @pytest.mark.parametrize("delivered", [True, False], ids=["committed", "never arrived"])
-def test_a_lost_answer_to_the_commit_is_unknown_and_found_by_looking(
-    delivered: bool, sql: Provider, access: Access, sending: Sending, relay: Relay, rows: Any
+def test_lost_commit_response_is_ambiguous_until_observed(
+    delivered: bool, sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, orders_db: Any
 ) -> None:
-    call = seen_script(FIX)
+    call = build_verified_script_call(FIX_SQL)
     relay.cut_at, relay.deliver = COMMIT, delivered
     outcome = sql.apply(access, call, sending)
     assert outcome.kind is OutcomeKind.AMBIGUOUS, outcome.message
     assert "look at the provider's state" in outcome.message
     relay.cut_at = b""
     relay.swallowing.clear()
-    assert sql.observe(access, call, sending).seen is (Seen.DESIRED if delivered else Seen.OTHER)
-    assert lost(rows) == (0 if delivered else 2)
+    assert sql.observe(access, call, sending).seen is (ObservedState.DESIRED if delivered else ObservedState.OTHER)
+    assert count_lost_orders(orders_db) == (0 if delivered else 2)
 
 
-def test_a_line_that_breaks_before_the_commit_has_changed_nothing(
-    sql: Provider, access: Access, sending: Sending, relay: Relay, rows: Any
+def test_disconnect_before_commit_changes_nothing(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, orders_db: Any
 ) -> None:
     relay.cut_at = b"UPDATE orders"
-    outcome = sql.apply(access, script(FIX), sending)
+    outcome = sql.apply(access, build_script_call(FIX_SQL), sending)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert "nothing was changed" in outcome.message
-    assert lost(rows) == 2
+    assert count_lost_orders(orders_db) == 2
 
 
-def test_rows_that_somebody_holds_are_waited_for_and_then_left_alone(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_lock_timeout_rolls_back_and_retries_later(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    with signed_in(NAME) as other, other.transaction():
-        other.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
-        outcome = sql.apply(access, script(FIX, lock_seconds=0.1), sending)
+    with connect_to(DATABASE_NAME) as other_session, other_session.transaction():
+        other_session.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
+        outcome = sql.apply(access, build_script_call(FIX_SQL, lock_seconds=0.1), sending)
     assert (outcome.kind, "55P03" in outcome.message) == (OutcomeKind.RETRY_LATER, True), outcome.message
-    assert lost(rows) == 2
+    assert count_lost_orders(orders_db) == 2
 
 
-def test_a_statement_that_takes_too_long_is_stopped(sql: Provider, access: Access, sending: Sending, rows: Any) -> None:
-    outcome = sql.apply(access, script(f"{FIX}; SELECT pg_sleep(9)", statement_seconds=0.1), sending)
-    assert (outcome.kind, "57014" in outcome.message) == (OutcomeKind.RETRY_LATER, True), outcome.message
-    assert lost(rows) == 2
-
-
-def test_a_server_that_falls_silent_is_left_when_the_time_is_over(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_statement_timeout_rolls_back_and_retries_later(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as deaf:
-        address = f"postgresql://127.0.0.1:{deaf.getsockname()[1]}/{NAME}"
-        began = time.monotonic()
-        outcome = sql.apply(replace(access, base_url=address), script(FIX), replace(sending, deadline_seconds=1.0))
+    outcome = sql.apply(access, build_script_call(f"{FIX_SQL}; SELECT pg_sleep(9)", statement_seconds=0.1), sending)
+    assert (outcome.kind, "57014" in outcome.message) == (OutcomeKind.RETRY_LATER, True), outcome.message
+    assert count_lost_orders(orders_db) == 2
+
+
+def test_unresponsive_server_is_abandoned_at_deadline(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        url = f"postgresql://127.0.0.1:{listener.getsockname()[1]}/{DATABASE_NAME}"
+        started_at = time.monotonic()
+        outcome = sql.apply(
+            replace(access, base_url=url), build_script_call(FIX_SQL), replace(sending, deadline_seconds=1.0)
+        )
     assert outcome.kind is OutcomeKind.NOT_SENT
-    assert time.monotonic() - began < 4
+    assert time.monotonic() - started_at < 4
 
 
 @pytest.mark.parametrize(
-    ("piece", "kind"),
+    ("stall_at", "kind"),
     [(b"UPDATE orders", OutcomeKind.RETRY_LATER), (COMMIT, OutcomeKind.AMBIGUOUS)],
     ids=["work", "commit"],
 )
-def test_a_line_that_falls_silent_is_left_when_the_time_is_over(
-    piece: bytes, kind: OutcomeKind, sql: Provider, access: Access, sending: Sending, relay: Relay, rows: Any
+def test_stalled_connection_is_abandoned_at_deadline(
+    stall_at: bytes,
+    kind: OutcomeKind,
+    sql: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    relay: Relay,
+    orders_db: Any,
 ) -> None:
-    relay.cut_at, relay.hold = piece, True
-    outcome = sql.apply(access, script(FIX), replace(sending, deadline_seconds=0.4))
+    relay.cut_at, relay.hold = stall_at, True
+    outcome = sql.apply(access, build_script_call(FIX_SQL), replace(sending, deadline_seconds=0.4))
     assert (outcome.kind, "the time was over" in outcome.message) == (kind, True), outcome.message
-    assert lost(rows) == (0 if piece == COMMIT else 2)
+    assert count_lost_orders(orders_db) == (0 if stall_at == COMMIT else 2)
 
 
-def test_two_attempts_of_one_step_are_never_open_at_once(
-    sql: Provider, access: Access, sending: Sending, again: Sending, rows: Any
+def test_attempts_of_same_step_never_run_concurrently(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, second_attempt: AttemptContext, orders_db: Any
 ) -> None:
-    call = seen_script(FIX)
-    with signed_in(NAME) as other, other.transaction():
-        other.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
-        slow = threading.Thread(target=sql.apply, args=(access, replace_seconds(call), sending))
-        slow.start()
-        wait_for_lock(rows)
-        assert sql.observe(access, call, again).under_way
-        outcome = sql.apply(access, call, again)
+    call = build_verified_script_call(FIX_SQL)
+    with connect_to(DATABASE_NAME) as other_session, other_session.transaction():
+        other_session.execute("UPDATE orders SET note = 'mine' WHERE id = 5")
+        blocked_thread = threading.Thread(target=sql.apply, args=(access, with_long_lock_timeout(call), sending))
+        blocked_thread.start()
+        wait_for_lock(orders_db)
+        assert sql.observe(access, call, second_attempt).in_progress
+        outcome = sql.apply(access, call, second_attempt)
         assert outcome.kind is OutcomeKind.RETRY_LATER
         assert "earlier attempt" in outcome.message
-    slow.join()
-    assert lost(rows) == 0
-    assert not sql.observe(access, call, again).under_way
+    blocked_thread.join()
+    assert count_lost_orders(orders_db) == 0
+    assert not sql.observe(access, call, second_attempt).in_progress
 
 
-def replace_seconds(call: Call) -> Call:
-    """Return the call with as much patience for locks as an attempt has."""
+def with_long_lock_timeout(call: ActionCall) -> ActionCall:
+    """Return the call with a lock timeout as long as an attempt allows."""
     return replace(call, parameters={**call.parameters, "lock_seconds": 4})
 
 
 def wait_for_lock(rows: psycopg.Connection[Any]) -> None:
     """Wait until the script waits for the row."""
     for _ in range(200):
-        waiting = rows.execute("SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = %s", [NAME])
+        waiting = rows.execute(
+            "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = %s", [DATABASE_NAME]
+        )
         if waiting.fetchone():
             return
         time.sleep(0.02)
@@ -238,144 +271,163 @@ def wait_for_lock(rows: psycopg.Connection[Any]) -> None:
 
 
 @pytest.mark.parametrize("permits", [[False], [True, False]], ids=["at the beginning", "before the COMMIT"])
-def test_a_withdrawn_permission_takes_everything_back(
-    permits: list[bool], sql: Provider, access: Access, sending: Sending, rows: Any
+def test_revoked_permit_rolls_back(
+    permits: list[bool], sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    given = iter(permits)
-    outcome = sql.apply(access, script(FIX), replace(sending, permit=lambda: next(given)))
+    permit_results = iter(permits)
+    outcome = sql.apply(access, build_script_call(FIX_SQL), replace(sending, permit=lambda: next(permit_results)))
     assert outcome.kind is OutcomeKind.NOT_SENT
-    assert lost(rows) == 2
+    assert count_lost_orders(orders_db) == 2
 
 
-def test_time_limits_do_not_outlive_the_script(sql: Provider, access: Access, sending: Sending, rows: Any) -> None:
+def test_timeouts_apply_within_script(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+) -> None:
     text = "CREATE TABLE told AS SELECT current_setting('statement_timeout') s, current_setting('lock_timeout') l"
-    assert sql.apply(access, script(text, statement_seconds=2, lock_seconds=1), sending).kind is OutcomeKind.SUCCEEDED
-    assert rows.execute("SELECT s, l FROM told").fetchone() == ("2s", "1s")
+    assert (
+        sql.apply(access, build_script_call(text, statement_seconds=2, lock_seconds=1), sending).kind
+        is OutcomeKind.SUCCEEDED
+    )
+    assert orders_db.execute("SELECT s, l FROM told").fetchone() == ("2s", "1s")
 
 
-# --- copies and the airlock ------------------------------------------------------------------------------------------
+# --- safety copies and the destructive preview ---
 
-KEEP = Call("copy_tables", {"tables": ["orders"], "copy": "RB-7"})
+COPY_CALL = ActionCall("copy_tables", {"tables": ["orders"], "copy": "RB-7"})
 
 
-def test_a_copy_is_made_whole_and_once(
-    sql: Provider, access: Access, sending: Sending, again: Sending, rows: Any
+def test_table_copy_is_complete_and_idempotent(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, second_attempt: AttemptContext, orders_db: Any
 ) -> None:
     assert sql.action("copy_tables").risk is Risk.SAFE
-    assert sql.observe(access, KEEP).seen is Seen.OTHER
-    outcome = sql.apply(access, KEEP, sending)
+    assert sql.observe(access, COPY_CALL).seen is ObservedState.OTHER
+    outcome = sql.apply(access, COPY_CALL, sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert "orders: 5 rows." in outcome.message
-    assert sql.verify(access, KEEP, sending).proof is Proof.SATISFIED
-    rows.execute("DELETE FROM orders")
-    assert "there already" in sql.apply(access, KEEP, again).message
-    assert rows.execute('SELECT count(*) FROM "rollback_copy_rb-7".orders').fetchone() == (5,)
+    assert sql.verify(access, COPY_CALL, sending).proof is VerificationStatus.SATISFIED
+    orders_db.execute("DELETE FROM orders")
+    assert "there already" in sql.apply(access, COPY_CALL, second_attempt).message
+    assert orders_db.execute('SELECT count(*) FROM "rollback_copy_rb-7".orders').fetchone() == (5,)
 
 
-def test_the_copy_of_an_earlier_run_is_kept_beside_a_new_one(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_new_copy_preserves_copy_from_earlier_run(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    assert sql.apply(access, KEEP, sending).kind is OutcomeKind.SUCCEEDED
-    rows.execute("INSERT INTO orders VALUES (6, 'open', 'written since')")
+    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    orders_db.execute("INSERT INTO orders VALUES (6, 'open', 'written since')")
     later = replace(sending, idempotency_key="idem-2", marker="rp-marker-2")
-    assert sql.observe(access, KEEP).seen is Seen.OTHER
-    assert sql.observe(access, KEEP, later).seen is Seen.OTHER
-    outcome = sql.apply(access, KEEP, later)
+    assert sql.observe(access, COPY_CALL).seen is ObservedState.OTHER
+    assert sql.observe(access, COPY_CALL, later).seen is ObservedState.OTHER
+    outcome = sql.apply(access, COPY_CALL, later)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
-    assert sql.verify(access, KEEP, later).proof is Proof.SATISFIED
-    named = "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'rollback_copy_rb-7%' ORDER BY 1"
-    new, old = [name for (name,) in rows.execute(named).fetchall()]
+    assert sql.verify(access, COPY_CALL, later).proof is VerificationStatus.SATISFIED
+    schema_query = "SELECT nspname FROM pg_namespace WHERE nspname LIKE 'rollback_copy_rb-7%' ORDER BY 1"
+    new, old = [name for (name,) in orders_db.execute(schema_query).fetchall()]
     assert f"The copy of before is now the schema {old}." in outcome.message
-    assert [rows.execute(f'SELECT count(*) FROM "{one}".orders').fetchone() for one in (new, old)] == [(6,), (5,)]
+    assert [orders_db.execute(f'SELECT count(*) FROM "{schema}".orders').fetchone() for schema in (new, old)] == [
+        (6,),
+        (5,),
+    ]
 
 
-def test_a_copy_of_other_tables_is_not_replaced(sql: Provider, access: Access, sending: Sending, rows: Any) -> None:
-    rows.execute("CREATE TABLE invoices (id int)")
-    assert sql.apply(access, KEEP, sending).kind is OutcomeKind.SUCCEEDED
-    other = Call("copy_tables", {"tables": ["invoices"], "copy": "RB-7"})
-    refused = sql.apply(access, other, replace(sending, marker="rp-marker-2"))
-    assert refused.kind is OutcomeKind.REJECTED
-    assert "already, without invoices" in refused.message
-
-
-def test_a_copy_with_a_table_that_is_missing_is_not_made_at_all(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_a_copy_of_other_tables_is_not_replaced(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    call = Call("copy_tables", {"tables": ["orders", "nowhere"], "copy": "RB-7"})
+    orders_db.execute("CREATE TABLE invoices (id int)")
+    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    other_call = ActionCall("copy_tables", {"tables": ["invoices"], "copy": "RB-7"})
+    rejection = sql.apply(access, other_call, replace(sending, marker="rp-marker-2"))
+    assert rejection.kind is OutcomeKind.REJECTED
+    assert "already, without invoices" in rejection.message
+
+
+def test_copy_with_missing_table_creates_nothing(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
+) -> None:
+    call = ActionCall("copy_tables", {"tables": ["orders", "nowhere"], "copy": "RB-7"})
     assert sql.apply(access, call, sending).kind is OutcomeKind.REJECTED
-    assert rows.execute("SELECT 1 FROM pg_namespace WHERE nspname = 'rollback_copy_rb-7'").fetchone() is None
+    assert orders_db.execute("SELECT 1 FROM pg_namespace WHERE nspname = 'rollback_copy_rb-7'").fetchone() is None
 
 
-def test_a_script_insists_on_the_copy_that_it_names(
-    sql: Provider, access: Access, sending: Sending, again: Sending, rows: Any
+def test_script_requires_its_safety_copy(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, second_attempt: AttemptContext, orders_db: Any
 ) -> None:
-    call = script("DELETE FROM orders", copy="RB-7")
-    lock = sql.airlock(access, call)
-    assert lock is not None
-    assert "does not run without it" in lock.safety_copy
-    refused = sql.apply(access, call, sending)
-    assert refused.kind is OutcomeKind.REJECTED
-    assert "is not there" in refused.message
-    assert sql.apply(access, KEEP, sending).kind is OutcomeKind.SUCCEEDED
-    now = sql.airlock(access, call)
-    assert now is not None
-    assert now.safety_copy.startswith("“RB-7”, which holds orders. Safety copy by the Rollback Portal, made 2")
-    assert sql.apply(access, call, again).kind is OutcomeKind.SUCCEEDED
-    assert rows.execute("SELECT count(*) FROM orders").fetchone() == (0,)
+    call = build_script_call("DELETE FROM orders", copy="RB-7")
+    preview = sql.airlock(access, call)
+    assert preview is not None
+    assert "does not run without it" in preview.safety_copy
+    rejection = sql.apply(access, call, sending)
+    assert rejection.kind is OutcomeKind.REJECTED
+    assert "is not there" in rejection.message
+    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    updated_preview = sql.airlock(access, call)
+    assert updated_preview is not None
+    assert updated_preview.safety_copy.startswith(
+        "“RB-7”, which holds orders. Safety copy by the Rollback Portal, made 2"
+    )
+    assert sql.apply(access, call, second_attempt).kind is OutcomeKind.SUCCEEDED
+    assert orders_db.execute("SELECT count(*) FROM orders").fetchone() == (0,)
 
 
-def test_a_script_does_not_run_over_the_copy_of_an_earlier_run(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+def test_script_rejects_copy_from_earlier_run(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    assert sql.apply(access, KEEP, replace(sending, run="3fa9c1d2e4b6")).kind is OutcomeKind.SUCCEEDED
+    assert sql.apply(access, COPY_CALL, replace(sending, run="3fa9c1d2e4b6")).kind is OutcomeKind.SUCCEEDED
     later = replace(sending, run="77b0aa51c9f0", idempotency_key="idem-2", marker="rp-marker-2")
-    outcome = sql.apply(access, script("DELETE FROM orders", copy="RB-7"), later)
+    outcome = sql.apply(access, build_script_call("DELETE FROM orders", copy="RB-7"), later)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "is of another run" in outcome.message
-    assert sql.apply(access, KEEP, later).kind is OutcomeKind.SUCCEEDED
-    assert sql.apply(access, script("DELETE FROM orders", copy="RB-7"), later).kind is OutcomeKind.SUCCEEDED
+    assert sql.apply(access, COPY_CALL, later).kind is OutcomeKind.SUCCEEDED
+    assert sql.apply(access, build_script_call("DELETE FROM orders", copy="RB-7"), later).kind is OutcomeKind.SUCCEEDED
 
 
-@pytest.mark.parametrize("remark", ["Safety copy by the Rollback Portal, made 2026-03-01 03:10 UTC", ""])
-def test_a_script_does_not_run_over_the_copy_of_another_incident(
-    remark: str, sql: Provider, access: Access, sending: Sending, again: Sending, rows: Any
+@pytest.mark.parametrize("schema_comment", ["Safety copy by the Rollback Portal, made 2026-03-01 03:10 UTC", ""])
+def test_script_rejects_stale_copy(
+    schema_comment: str,
+    sql: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
+    orders_db: Any,
 ) -> None:
-    assert sql.apply(access, KEEP, sending).kind is OutcomeKind.SUCCEEDED
-    rows.execute(f"COMMENT ON SCHEMA \"rollback_copy_rb-7\" IS '{remark}'")
-    call = script("DELETE FROM orders", copy="RB-7")
-    lock = sql.airlock(access, call)
-    assert lock is not None
-    assert "to be made by an earlier step" in lock.safety_copy
-    refused = sql.apply(access, call, again)
-    assert refused.kind is OutcomeKind.REJECTED
-    assert "“RB-7” is too old" in refused.message
-    assert rows.execute("SELECT count(*) FROM orders").fetchone() == (5,)
+    assert sql.apply(access, COPY_CALL, sending).kind is OutcomeKind.SUCCEEDED
+    orders_db.execute(f"COMMENT ON SCHEMA \"rollback_copy_rb-7\" IS '{schema_comment}'")
+    call = build_script_call("DELETE FROM orders", copy="RB-7")
+    preview = sql.airlock(access, call)
+    assert preview is not None
+    assert "to be made by an earlier step" in preview.safety_copy
+    rejection = sql.apply(access, call, second_attempt)
+    assert rejection.kind is OutcomeKind.REJECTED
+    assert "“RB-7” is too old" in rejection.message
+    assert orders_db.execute("SELECT count(*) FROM orders").fetchone() == (5,)
 
 
-def test_the_airlock_counts_what_is_let_out(sql: Provider, access: Access) -> None:
-    lock = sql.airlock(access, script(f"{FIX}; {FIX}; DROP TABLE orders", expected_rows=4))
-    assert lock is not None
-    assert "2 × UPDATE, 1 × DROP" in lock.loses
-    assert "than 4 takes everything back" in lock.loses
-    assert lock.safety_copy == "None. The plan says why: It only opens orders again."
-    assert sql.airlock(access, KEEP) is None
+def test_preview_counts_statements_by_type(sql: Provider, access: ConnectionConfig) -> None:
+    preview = sql.airlock(access, build_script_call(f"{FIX_SQL}; {FIX_SQL}; DROP TABLE orders", expected_rows=4))
+    assert preview is not None
+    assert "2 × UPDATE, 1 × DROP" in preview.loses
+    assert "than 4 takes everything back" in preview.loses
+    assert preview.safety_copy == "None. The plan says why: It only opens orders again."
+    assert sql.airlock(access, COPY_CALL) is None
 
 
-def test_a_role_that_may_only_read_is_told_before(sql: Provider, access: Access, rows: Any) -> None:
-    rows.execute(f"ALTER DATABASE {NAME} SET default_transaction_read_only = on")
+def test_read_only_role_is_reported_in_preview_and_preflight(
+    sql: Provider, access: ConnectionConfig, orders_db: Any
+) -> None:
+    orders_db.execute(f"ALTER DATABASE {DATABASE_NAME} SET default_transaction_read_only = on")
     try:
-        lock = sql.airlock(access, script(FIX))
+        preview = sql.airlock(access, build_script_call(FIX_SQL))
         levels = {finding.code: finding.level for finding in sql.check(access)}
     finally:
-        rows.execute(f"ALTER DATABASE {NAME} RESET default_transaction_read_only")
-    assert lock is not None
-    assert lock.refusals
+        orders_db.execute(f"ALTER DATABASE {DATABASE_NAME} RESET default_transaction_read_only")
+    assert preview is not None
+    assert preview.refusals
     assert levels["rights"] == "error"
 
 
-# --- what may not be run ---------------------------------------------------------------------------------------------
+# --- forbidden statements ---
 
-REFUSED = {
+FORBIDDEN_SCRIPTS = {
     "COMMIT; DELETE FROM orders": "COMMIT is not allowed",
     "/* a; /* nested */ */ begin": "BEGIN is not allowed",
     "SELECT 1; ROLLBACK TO x": "Statement 2: ROLLBACK",
@@ -395,17 +447,17 @@ REFUSED = {
 }
 
 
-@pytest.mark.parametrize("text", REFUSED, ids=REFUSED.get)
-def test_what_gets_around_the_transaction_is_refused_before_anything_is_sent(
-    text: str, sql: Provider, access: Access, sending: Sending, relay: Relay
+@pytest.mark.parametrize("text", FORBIDDEN_SCRIPTS, ids=FORBIDDEN_SCRIPTS.get)
+def test_script_that_escapes_transaction_is_rejected_before_connecting(
+    text: str, sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay
 ) -> None:
-    (problem,) = sql.problems(script(text))
-    assert REFUSED[text] in problem
-    assert sql.apply(access, script(text), sending).kind is OutcomeKind.REJECTED
+    (problem,) = sql.problems(build_script_call(text))
+    assert FORBIDDEN_SCRIPTS[text] in problem
+    assert sql.apply(access, build_script_call(text), sending).kind is OutcomeKind.REJECTED
     assert relay.connections == 0
 
 
-ALLOWED = [
+ALLOWED_SCRIPTS = [
     "SELECT 'COMMIT; it''s'; SELECT E'\\'; COMMIT'",
     "DO $x$ BEGIN PERFORM 1; END $x$",
     'SELECT 1 AS "a;b"; SELECT $$;$$',
@@ -415,40 +467,38 @@ ALLOWED = [
 ]
 
 
-@pytest.mark.parametrize("text", ALLOWED, ids=range(len(ALLOWED)))
-def test_statements_are_cut_where_postgres_cuts_them(
-    text: str, sql: Provider, access: Access, sending: Sending
+@pytest.mark.parametrize("text", ALLOWED_SCRIPTS, ids=range(len(ALLOWED_SCRIPTS)))
+def test_statement_splitting_matches_postgres(
+    text: str, sql: Provider, access: ConnectionConfig, sending: AttemptContext
 ) -> None:
-    assert sql.problems(script(text)) == []
-    outcome = sql.apply(access, script(text), sending)
+    assert sql.problems(build_script_call(text)) == []
+    outcome = sql.apply(access, build_script_call(text), sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
 
 
 def test_a_procedure_that_commits_is_stopped_by_the_server(
-    sql: Provider, access: Access, sending: Sending, rows: Any
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, orders_db: Any
 ) -> None:
-    rows.execute("CREATE PROCEDURE sly() LANGUAGE plpgsql AS 'BEGIN COMMIT; END'")
-    outcome = sql.apply(access, script(f"{FIX}; CALL sly()"), sending)
+    orders_db.execute("CREATE PROCEDURE sly() LANGUAGE plpgsql AS 'BEGIN COMMIT; END'")
+    outcome = sql.apply(access, build_script_call(f"{FIX_SQL}; CALL sly()"), sending)
     assert outcome.kind is OutcomeKind.REJECTED
-    assert lost(rows) == 2
+    assert count_lost_orders(orders_db) == 2
 
 
 @pytest.mark.parametrize("guards", [{}, {"copy": "a", "no_copy_because": "b"}, {"copy": "a b"}], ids=str)
-def test_a_script_names_its_copy_or_says_why_it_needs_none(
-    guards: dict[str, str], sql: Provider, access: Access
-) -> None:
-    assert sql.problems(Call("run_script", {"script": FIX, **guards}))
+def test_script_requires_either_copy_or_reason(guards: dict[str, str], sql: Provider, access: ConnectionConfig) -> None:
+    assert sql.problems(ActionCall("run_script", {"script": FIX_SQL, **guards}))
 
 
 @pytest.mark.parametrize("table", ["a.b.c", "orders; drop", '"x"', ""])
-def test_a_table_is_a_plain_name(table: str, sql: Provider, access: Access) -> None:
-    assert sql.problems(Call("copy_tables", {"tables": [table], "copy": "x"}))
+def test_table_name_must_be_plain_identifier(table: str, sql: Provider, access: ConnectionConfig) -> None:
+    assert sql.problems(ActionCall("copy_tables", {"tables": [table], "copy": "x"}))
 
 
 @pytest.mark.parametrize("query", ["DELETE FROM orders", "SELECT 1; SELECT 2", ""])
-def test_a_query_only_reads(query: str, sql: Provider, access: Access) -> None:
-    assert sql.problems(seen_script(FIX, look=query))
-    assert sql.examine(access, Call("query", {"query": query})).holds is None
+def test_query_must_be_single_read_only_statement(query: str, sql: Provider, access: ConnectionConfig) -> None:
+    assert sql.problems(build_verified_script_call(FIX_SQL, look=query))
+    assert sql.examine(access, ActionCall("query", {"query": query})).holds is None
 
 
 # --- checks ----------------------------------------------------------------------------------------------------------
@@ -465,64 +515,68 @@ def test_a_query_only_reads(query: str, sql: Provider, access: Access) -> None:
         ("WITH gone AS (DELETE FROM orders RETURNING 1) SELECT count(*) FROM gone", "5", None),
     ],
 )
-def test_a_query_is_held_against_its_value_and_cannot_write(
-    query: str, equals: str | None, holds: bool | None, sql: Provider, access: Access, rows: Any
+def test_query_check_compares_value_and_cannot_write(
+    query: str, equals: str | None, holds: bool | None, sql: Provider, access: ConnectionConfig, orders_db: Any
 ) -> None:
-    asked = {"query": query} if equals is None else {"query": query, "equals": equals}
-    assert sql.examine(access, Call("query", asked)).holds is holds
-    assert rows.execute("SELECT count(*) FROM orders").fetchone() == (5,)
+    parameters = {"query": query} if equals is None else {"query": query, "equals": equals}
+    assert sql.examine(access, ActionCall("query", parameters)).holds is holds
+    assert orders_db.execute("SELECT count(*) FROM orders").fetchone() == (5,)
 
 
-def test_the_preflight_says_who_signed_in_and_what_is_missing(sql: Provider, access: Access, rows: Any) -> None:
-    found = {finding.code: finding for finding in sql.check(access)}
-    assert found["sign-in"].message.startswith(f"Signed in to {NAME} on 127.0.0.1:")
-    assert found["rights"].level == "ok"
-    assert found["tls"].level == "warning"
-    assert found["sign-in"].message.endswith(f"as {user()}; Postgres {version_of(rows)}.")
+def test_preflight_reports_user_permissions_and_tls(sql: Provider, access: ConnectionConfig, orders_db: Any) -> None:
+    findings = {finding.code: finding for finding in sql.check(access)}
+    assert findings["sign-in"].message.startswith(f"Signed in to {DATABASE_NAME} on 127.0.0.1:")
+    assert findings["rights"].level == "ok"
+    assert findings["tls"].level == "warning"
+    assert findings["sign-in"].message.endswith(f"as {get_user()}; Postgres {get_server_version(orders_db)}.")
 
 
-def version_of(rows: Any) -> str:
-    """Return the server's version."""
-    found = rows.execute("SHOW server_version").fetchone()
-    return str(found[0])
+def get_server_version(rows: Any) -> str:
+    row = rows.execute("SHOW server_version").fetchone()
+    return str(row[0])
 
 
 @pytest.mark.parametrize(("days", "level"), [(1, "warning"), (90, "ok")])
-def test_a_password_that_ends_soon_is_told(days: int, level: str) -> None:
-    (finding,) = preflight.expiry(datetime.now(UTC) + timedelta(days=days))
+def test_preflight_warns_of_expiring_password(days: int, level: str) -> None:
+    (finding,) = preflight.check_password_expiry(datetime.now(UTC) + timedelta(days=days))
     assert (finding.level, finding.code) == (level, "expiry")
-    assert preflight.expiry(None) == []
+    assert preflight.check_password_expiry(None) == []
 
 
-def test_the_end_of_a_password_is_told_in_utc_whatever_the_zone_of_the_server() -> None:
-    (finding,) = preflight.expiry(datetime.fromisoformat("2036-03-02T09:00:00+11:00"))
+def test_password_expiry_is_reported_in_utc() -> None:
+    (finding,) = preflight.check_password_expiry(datetime.fromisoformat("2036-03-02T09:00:00+11:00"))
     assert "until 2036-03-01 22:00 UTC" in finding.message
 
 
-# --- off by default, and the address ---------------------------------------------------------------------------------
+# --- disabled by default; URL validation ---
 
 
-@pytest.mark.parametrize("said", ["", "off", "0"])
-def test_nothing_is_sent_until_the_operator_switches_scripts_on(
-    said: str, sql: Provider, access: Access, sending: Sending, relay: Relay, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("env_value", ["", "off", "0"])
+def test_nothing_is_sent_while_scripts_are_disabled(
+    env_value: str,
+    sql: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    relay: Relay,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setenv("SQL_SCRIPTS", said)
-    for call in (script(FIX), seen_script(FIX), KEEP):
+    monkeypatch.setenv("SQL_SCRIPTS", env_value)
+    for call in (build_script_call(FIX_SQL), build_verified_script_call(FIX_SQL), COPY_CALL):
         assert "switched off" in sql.problems(call)[0]
         assert sql.apply(access, call, sending).kind is OutcomeKind.REJECTED
     (finding,) = sql.check(access)
     assert (finding.level, "SQL_SCRIPTS=on" in finding.message) == ("error", True)
-    assert sql.examine(access, Call("query", {"query": "SELECT 1"})).holds is None
+    assert sql.examine(access, ActionCall("query", {"query": "SELECT 1"})).holds is None
     assert relay.connections == 0
 
 
 def test_a_private_address_is_refused_when_it_is_saved_and_when_it_is_used(
-    sql: Provider, access: Access, sending: Sending, relay: Relay, monkeypatch: pytest.MonkeyPatch
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("OUTBOUND_ALLOW")
-    with pytest.raises(Unacceptable, match="Address not allowed"):
-        validate.checked_base_url(access.base_url, sql.address_schemes)
-    outcome = sql.apply(access, script(FIX), sending)
+    with pytest.raises(InvalidInputError, match="Address not allowed"):
+        validate.clean_base_url(access.base_url, sql.address_schemes)
+    outcome = sql.apply(access, build_script_call(FIX_SQL), sending)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "Address not allowed" in outcome.message
     assert "Address not allowed" in sql.check(access)[0].message
@@ -530,15 +584,15 @@ def test_a_private_address_is_refused_when_it_is_saved_and_when_it_is_used(
 
 
 @pytest.mark.parametrize(
-    "address",
+    "url",
     ["http://db.example/app", "postgresql://u:p@db.example/app", "postgresql:///app", "postgresql://db.example:0/app"],
 )
-def test_an_address_is_postgresql_host_and_database(address: str, sql: Provider) -> None:
-    with pytest.raises(Unacceptable):
-        validate.checked_base_url(address, sql.address_schemes)
+def test_malformed_database_url_is_rejected(url: str, sql: Provider) -> None:
+    with pytest.raises(InvalidInputError):
+        validate.clean_base_url(url, sql.address_schemes)
 
 
-INWARD = [
+INTERNAL_HOSTS = [
     "127.0.0.1",
     "localhost",
     "169.254.169.254",
@@ -550,22 +604,27 @@ INWARD = [
 ]
 
 
-@pytest.mark.parametrize("host", INWARD)
-def test_no_way_of_writing_an_inner_address_gets_in(
-    host: str, sql: Provider, access: Access, sending: Sending, relay: Relay, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("host", INTERNAL_HOSTS)
+def test_internal_address_is_blocked_in_any_notation(
+    host: str,
+    sql: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    relay: Relay,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.delenv("OUTBOUND_ALLOW")
-    address = f"postgresql://{host}:{relay.port}/{NAME}"
-    with pytest.raises(Unacceptable, match="Address not allowed"):
-        validate.checked_base_url(address, sql.address_schemes)
-    outcome = sql.apply(replace(access, base_url=address), script(FIX), sending)
+    url = f"postgresql://{host}:{relay.port}/{DATABASE_NAME}"
+    with pytest.raises(InvalidInputError, match="Address not allowed"):
+        validate.clean_base_url(url, sql.address_schemes)
+    outcome = sql.apply(replace(access, base_url=url), build_script_call(FIX_SQL), sending)
     assert (outcome.kind, relay.connections) == (OutcomeKind.NOT_SENT, 0)
 
 
-def test_a_name_is_resolved_once_and_only_an_address_that_was_looked_at_is_called(
-    sql: Provider, access: Access, sending: Sending, relay: Relay, monkeypatch: pytest.MonkeyPatch
+def test_connection_uses_validated_address_despite_libpq_environment(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, relay: Relay, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # libpq would let these decide where it goes; the address that was looked at is given to it instead.
+    # libpq would choose the target from these variables; the adapter passes it the validated address instead.
     for name, value in {
         "PGHOSTADDR": "10.0.0.5",
         "PGHOST": "elsewhere.example",
@@ -573,34 +632,41 @@ def test_a_name_is_resolved_once_and_only_an_address_that_was_looked_at_is_calle
         "PGDATABASE": "x",
     }.items():
         monkeypatch.setenv(name, value)
-    named = replace(access, base_url=f"postgresql://localhost:{relay.port}/{NAME}")
-    outcome = sql.apply(named, script(FIX), sending)
+    hostname_access = replace(access, base_url=f"postgresql://localhost:{relay.port}/{DATABASE_NAME}")
+    outcome = sql.apply(hostname_access, build_script_call(FIX_SQL), sending)
     assert (outcome.kind, relay.connections) == (OutcomeKind.SUCCEEDED, 1), outcome.message
 
 
-def test_an_address_without_a_database_is_not_called(sql: Provider, access: Access, sending: Sending) -> None:
-    outcome = sql.apply(replace(access, base_url="postgresql://127.0.0.1"), script(FIX), sending)
+def test_url_without_database_is_not_contacted(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext
+) -> None:
+    outcome = sql.apply(replace(access, base_url="postgresql://127.0.0.1"), build_script_call(FIX_SQL), sending)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "127.0.0.1:5432/name" in outcome.message
 
 
 @pytest.mark.django_db
-def test_a_connection_can_be_saved(access: Access) -> None:
-    made = lifecycle.connect(
-        OrganisationFactory(), by=SYSTEM, name="Shop", provider="sql", base_url=access.base_url,
-        settings=access.settings, credentials=access.credentials,
-    )  # fmt: skip
-    assert made.base_url == access.base_url
+def test_a_connection_can_be_saved(access: ConnectionConfig) -> None:
+    connection = lifecycle.connect(
+        OrganisationFactory(),
+        by=SYSTEM,
+        name="Shop",
+        provider="sql",
+        base_url=access.base_url,
+        settings=access.settings,
+        credentials=access.credentials,
+    )
+    assert connection.base_url == access.base_url
 
 
-def test_a_server_without_tls_is_not_signed_in_to_where_tls_is_wanted(
-    sql: Provider, access: Access, sending: Sending
+def test_server_without_tls_is_rejected_when_tls_is_required(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext
 ) -> None:
-    outcome = sql.apply(replace(access, settings={"user": user()}), script(FIX), sending)
+    outcome = sql.apply(replace(access, settings={"user": get_user()}), build_script_call(FIX_SQL), sending)
     assert outcome.kind is OutcomeKind.NOT_SENT
 
 
-TLS = [
+TLS_CASES = [
     ("verify-full", "127.0.0.1", True, OutcomeKind.SUCCEEDED),
     ("verify-full", "127.0.0.2", True, OutcomeKind.NOT_SENT),
     ("verify-full", "127.0.0.1", False, OutcomeKind.NOT_SENT),
@@ -608,77 +674,87 @@ TLS = [
 ]
 
 
-@pytest.mark.parametrize(("mode", "named", "trusted", "kind"), TLS)
-def test_the_certificate_is_checked_for_the_name_that_was_asked_for(
-    mode: str, named: str, trusted: bool, kind: OutcomeKind, sql: Provider, access: Access, sending: Sending,
-    relay: Relay, tmp_path: Path,
-) -> None:  # fmt: skip
-    file = certificate(tmp_path, named)
+@pytest.mark.parametrize(("mode", "certificate_host", "trusted", "kind"), TLS_CASES)
+def test_certificate_is_verified_against_requested_host(
+    mode: str,
+    certificate_host: str,
+    trusted: bool,
+    kind: OutcomeKind,
+    sql: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    relay: Relay,
+    tmp_path: Path,
+) -> None:
+    file = write_certificate(tmp_path, certificate_host)
     relay.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     relay.tls.load_cert_chain(file)
-    given = {"user": user(), "tls": mode, **({"ca_certificate": file.read_text()} if trusted else {})}
-    outcome = sql.apply(replace(access, settings=given), script(FIX), sending)
+    tls_settings = {"user": get_user(), "tls": mode, **({"ca_certificate": file.read_text()} if trusted else {})}
+    outcome = sql.apply(replace(access, settings=tls_settings), build_script_call(FIX_SQL), sending)
     assert outcome.kind is kind, outcome.message
     assert "certificate" in outcome.message or kind is OutcomeKind.SUCCEEDED
 
 
-def test_a_password_that_the_server_says_back_is_masked(
-    sql: Provider, access: Access, sending: Sending, log: list[str]
+def test_password_echoed_by_server_is_masked(
+    sql: Provider, access: ConnectionConfig, sending: AttemptContext, log: list[str]
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=gossip, args=(listener,), daemon=True).start()
-        address = f"postgresql://127.0.0.1:{listener.getsockname()[1]}/{NAME}"
-        chatty = replace(access, base_url=address, credentials={"password": CANARY})
-        outcome = sql.apply(chatty, script(FIX), sending)
+        threading.Thread(target=echo_password, args=(listener,), daemon=True).start()
+        url = f"postgresql://127.0.0.1:{listener.getsockname()[1]}/{DATABASE_NAME}"
+        echo_access = replace(access, base_url=url, credentials={"password": CANARY})
+        outcome = sql.apply(echo_access, build_script_call(FIX_SQL), sending)
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert "I got •••" in outcome.message
     assert CANARY not in repr(outcome) + "".join(log)
 
 
-def gossip(listener: socket.socket) -> None:
-    """Ask for the password in clear text and put it into the refusal, as no server should."""
-    line, _ = listener.accept()
-    line.recv(65536)
-    line.sendall(b"R\x00\x00\x00\x08\x00\x00\x00\x03")
-    said = line.recv(65536)[5:].rstrip(b"\x00")
-    text = b"SFATAL\x00C28P01\x00MI got " + said + b"\x00\x00"
-    line.sendall(b"E" + (len(text) + 4).to_bytes(4, "big") + text)
-    line.close()
+def echo_password(listener: socket.socket) -> None:
+    """Request a cleartext password and echo it in the error response, as a misbehaving server might."""
+    client, _ = listener.accept()
+    client.recv(65536)
+    client.sendall(b"R\x00\x00\x00\x08\x00\x00\x00\x03")
+    received_password = client.recv(65536)[5:].rstrip(b"\x00")
+    text = b"SFATAL\x00C28P01\x00MI got " + received_password + b"\x00\x00"
+    client.sendall(b"E" + (len(text) + 4).to_bytes(4, "big") + text)
+    client.close()
 
 
-def test_a_script_whose_end_is_wanted_is_cancelled_and_taken_back(
-    sql: Provider, access: Access, rows: psycopg.Connection[Any]
+def test_cancelled_script_is_aborted_and_rolled_back(
+    sql: Provider, access: ConnectionConfig, orders_db: psycopg.Connection[Any]
 ) -> None:
-    class Cancelled(Course):
-        said = ""
+    class CancellingProgress(CallProgress):
+        last_message = ""
 
-        def tell(self, line: str) -> None:
-            self.said = line
+        def report(self, line: str) -> None:
+            self.last_message = line
 
-        def why_end(self) -> str:
-            return "Its rollback was cancelled." if self.said.startswith("Statement 2 of 2") else ""
+        def get_stop_reason(self) -> str:
+            return "Its rollback was cancelled." if self.last_message.startswith("Statement 2 of 2") else ""
 
-    course, began = Cancelled(), time.monotonic()
-    call = script(f"{FIX}; SELECT pg_sleep(50)", statement_seconds=60)
-    outcome = sql.apply(access, call, Sending("idem-1", "attempt-1", "m", "why", 60.0, course=course))
+    course, started_at = CancellingProgress(), time.monotonic()
+    call = build_script_call(f"{FIX_SQL}; SELECT pg_sleep(50)", statement_seconds=60)
+    outcome = sql.apply(access, call, AttemptContext("idem-1", "attempt-1", "m", "why", 60.0, progress=course))
     assert outcome.kind is OutcomeKind.NOT_SENT
     assert outcome.message.startswith("The script was ended. Its rollback was cancelled. The whole transaction")
-    assert time.monotonic() - began < 10
-    assert lost(rows) == 2
+    assert time.monotonic() - started_at < 10
+    assert count_lost_orders(orders_db) == 2
 
 
-def test_a_transaction_leaves_no_setting_to_whoever_gets_its_connection_next(rows: psycopg.Connection[Any]) -> None:
-    """As a pooler lends it: PgBouncer in transaction mode, and those of Supabase and Neon."""
+def test_session_settings_do_not_leak_past_transaction(orders_db: psycopg.Connection[Any]) -> None:
+    """Poolers reuse the connection: PgBouncer in transaction mode, and those of Supabase and Neon."""
     settings = "SELECT name, setting FROM pg_settings WHERE source = 'session' ORDER BY name"
-    before = rows.execute(settings).fetchall()
-    rows.execute("BEGIN")
-    client.end_with_us(rows)
-    client.limit(rows, statement=1, lock=1)
-    assert ("client_connection_check_interval", "1000") in rows.execute(settings).fetchall()
-    rows.execute("COMMIT")
-    assert rows.execute(settings).fetchall() == before
+    before = orders_db.execute(settings).fetchall()
+    orders_db.execute("BEGIN")
+    client.abort_on_disconnect(orders_db)
+    client.set_timeouts(orders_db, statement=1, lock=1)
+    assert ("client_connection_check_interval", "1000") in orders_db.execute(settings).fetchall()
+    orders_db.execute("COMMIT")
+    assert orders_db.execute(settings).fetchall() == before
 
 
-def test_a_script_has_the_time_that_its_own_limits_give_it(sql: Provider, access: Access) -> None:
-    assert sql.call_seconds(access, script(FIX)) == 0
-    assert sql.call_seconds(access, script(f"{FIX}; {FIX}", statement_seconds=600, lock_seconds=10)) == 1220
+def test_call_deadline_derives_from_script_timeouts(sql: Provider, access: ConnectionConfig) -> None:
+    assert sql.call_seconds(access, build_script_call(FIX_SQL)) == 0
+    assert (
+        sql.call_seconds(access, build_script_call(f"{FIX_SQL}; {FIX_SQL}", statement_seconds=600, lock_seconds=10))
+        == 1220
+    )

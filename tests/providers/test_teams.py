@@ -1,4 +1,4 @@
-"""Teams gets cards that its own schema takes, in which typed text stays text, and its refusals say what to do."""
+"""Teams adapter: schema-valid Adaptive Cards, user text kept literal, and actionable errors."""
 
 from __future__ import annotations
 
@@ -11,151 +11,166 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from apps.getting_started.discovery import secret_of
+from apps.getting_started.discovery import get_token_field_name
 from apps.providers import registry
 from apps.providers.adapters.teams import cards
-from apps.providers.adapters.teams.simulator.seed import INVOKE
+from apps.providers.adapters.teams.simulator.seed import INVOKE_PATH
 from apps.providers.simulation import Simulators
 from rollback_portal.sdk.capabilities.chat import Message
-from rollback_portal.sdk.contract import Call, OutcomeKind, ProviderError, Sending
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, OutcomeKind, ProviderError
 from tests.providers.conftest import Connect
-from tests.providers.interfaces.excerpt import HERE
+from tests.providers.interfaces.excerpt import EXCERPT_DIR
 
-TEAMS = registry.provider("teams")
-SCHEMA = jsonschema.Draft6Validator(json.loads((HERE / "adaptive_card.json").read_text()))
-APP = {"app_secret": "simulated-app-secret-motion-mavericks"}
-SHOUTED = "**All** <at>everyone</at> [here](https://evil.example), see https://status.example/a."
+TEAMS = registry.get_provider("teams")
+SCHEMA = jsonschema.Draft6Validator(json.loads((EXCERPT_DIR / "adaptive_card.json").read_text()))
+APP_CREDENTIALS = {"app_secret": "simulated-app-secret-motion-mavericks"}
+MARKUP_TEXT = "**All** <at>everyone</at> [here](https://evil.example), see https://status.example/a."
 
 
-def shown(simulators: Simulators) -> list[dict[str, Any]]:
+def list_messages(simulators: Simulators) -> list[dict[str, Any]]:
     """Return the messages of the first organisation's channel, without the greeting."""
     return next(iter(simulators.state("teams")["channels"].values()))["messages"][1:]
 
 
-def texts(card: dict[str, Any]) -> list[str]:
+def get_card_lines(card: dict[str, Any]) -> list[str]:
     """Return each line of a card as people read it."""
-    return ["".join(run["text"] for run in one.get("inlines", [one])) for one in card["body"]]
+    return ["".join(run["text"] for run in element.get("inlines", [element])) for element in card["body"]]
 
 
-def held(card: dict[str, Any]) -> None:
-    """Hold a card against the published schema, which does not know what Teams adds to it."""
+def validate_card(card: dict[str, Any]) -> None:
+    """Validate a card against the published schema, which lacks the `msteams` extension."""
     SCHEMA.validate({name: value for name, value in card.items() if name != "msteams"})
 
 
-words = st.text(max_size=300)
+text_strategy = st.text(max_size=300)
 
 
 @settings(max_examples=50, deadline=None)
-@given(st.builds(Message, words, words, st.lists(words, max_size=4).map(tuple), mentions=st.lists(words).map(tuple)))
-def test_whatever_is_said_is_a_card_that_the_schema_takes_and_calls_nobody_by_its_text(message: Message) -> None:
-    card = cards.card(message)
-    held(card)
-    calling = [one["text"] for one in card["body"] if one["type"] == "TextBlock"]
-    assert calling == ([", ".join(one["text"] for one in card["msteams"]["entities"])] if calling else [])
+@given(
+    st.builds(
+        Message,
+        text_strategy,
+        text_strategy,
+        st.lists(text_strategy, max_size=4).map(tuple),
+        mentions=st.lists(text_strategy).map(tuple),
+    )
+)
+def test_any_message_yields_valid_card_without_injected_mentions(message: Message) -> None:
+    card = cards.build_card(message)
+    validate_card(card)
+    mention_lines = [element["text"] for element in card["body"] if element["type"] == "TextBlock"]
+    assert mention_lines == (
+        [", ".join(entity["text"] for entity in card["msteams"]["entities"])] if mention_lines else []
+    )
 
 
-def test_what_people_typed_stays_text_and_addresses_lead_where_they_say(
-    connect: Connect, simulators: Simulators, sending: Sending
+def test_user_text_stays_literal_and_links_match_their_text(
+    connect: Connect, simulators: Simulators, sending: AttemptContext
 ) -> None:
     link = "https://portal.example/r/7"
-    call = Call(
-        "post", {"text": SHOUTED, "title": "RB-7", "facts": ["Severity: P1", "Founder by 14:05 UTC"], "link": link}
+    call = ActionCall(
+        "post", {"text": MARKUP_TEXT, "title": "RB-7", "facts": ["Severity: P1", "Founder by 14:05 UTC"], "link": link}
     )
     assert TEAMS.apply(connect("teams"), call, sending).kind is OutcomeKind.SUCCEEDED
-    (message,) = shown(simulators)
+    (message,) = list_messages(simulators)
     card = message["card"]
-    held(card)
-    assert texts(card) == ["RB-7", SHOUTED, "Severity: P1", "Founder by 14:05 UTC"]
-    assert [len(one["inlines"]) for one in card["body"]][2:] == [2, 1], "only a name stands out"
-    leading = [run["selectAction"]["url"] for run in card["body"][1]["inlines"] if "selectAction" in run]
-    assert leading == ["https://evil.example", "https://status.example/a"]
-    assert [one["url"] for one in card["actions"]] == [link]
+    validate_card(card)
+    assert get_card_lines(card) == ["RB-7", MARKUP_TEXT, "Severity: P1", "Founder by 14:05 UTC"]
+    assert [len(element["inlines"]) for element in card["body"]][2:] == [2, 1], "only a name stands out"
+    link_targets = [run["selectAction"]["url"] for run in card["body"][1]["inlines"] if "selectAction" in run]
+    assert link_targets == ["https://evil.example", "https://status.example/a"]
+    assert [action["url"] for action in card["actions"]] == [link]
 
 
-def test_people_are_called_by_the_address_they_sign_in_with() -> None:
-    card = cards.card(Message("Vote", mentions=("Mia *C* <mia@motion.example>", "U123", "josh@motion.example")))
-    assert texts(card)[0] == "<at>Mia C</at>, <at>josh</at>"
-    assert [one["mentioned"]["id"] for one in card["msteams"]["entities"]] == [
+def test_mentions_use_sign_in_email() -> None:
+    card = cards.build_card(Message("Vote", mentions=("Mia *C* <mia@motion.example>", "U123", "josh@motion.example")))
+    assert get_card_lines(card)[0] == "<at>Mia C</at>, <at>josh</at>"
+    assert [entity["mentioned"]["id"] for entity in card["msteams"]["entities"]] == [
         "mia@motion.example",
         "josh@motion.example",
     ]
 
 
-def test_a_message_that_is_too_large_is_refused_to_playbooks_and_cut_where_the_portal_speaks() -> None:
-    (problem,) = TEAMS.problems(Call("post", {"text": 'ä"' * 10_000}))
+def test_oversized_message_is_rejected_in_playbooks_and_truncated_in_notifications() -> None:
+    (problem,) = TEAMS.problems(ActionCall("post", {"text": 'ä"' * 10_000}))
     assert "too long" in problem
-    assert cards.size(cards.fitting(Message('ä"' * 10_000, title="Kept"))) <= cards.LARGEST
+    assert (
+        cards.get_size_bytes(cards.build_truncated_card(Message('ä"' * 10_000, title="Kept"))) <= cards.MAX_CARD_BYTES
+    )
 
 
 @pytest.mark.parametrize(
-    ("webhook_url", "says"),
+    ("webhook_url", "expected_text"),
     [
         ("http://a.example/workflows/1?sig=secret", "begins with https://"),
-        (f"https://a.example{INVOKE.format(workflow=1)}?sig=secret", "There is no such workflow any more."),
+        (f"https://a.example{INVOKE_PATH.format(workflow=1)}?sig=secret", "There is no such workflow any more."),
         ("https://motion.webhook.office.com/webhookb2/1", "has retired"),
     ],
 )
-def test_an_address_that_leads_to_no_workflow_is_named(
-    webhook_url: str, says: str, connect: Connect, simulators: Simulators, sending: Sending
+def test_invalid_webhook_url_is_explained(
+    webhook_url: str, expected_text: str, connect: Connect, simulators: Simulators, sending: AttemptContext
 ) -> None:
     access = connect("teams", credentials={"webhook_url": webhook_url})
-    outcome = TEAMS.apply(access, Call("post", {"text": "Hello"}), sending)
+    outcome = TEAMS.apply(access, ActionCall("post", {"text": "Hello"}), sending)
     (finding,) = TEAMS.check(access)
     assert (outcome.kind, finding.level) == (OutcomeKind.REJECTED, "error")
-    assert says in f"{outcome.message} {finding.message}"
-    assert shown(simulators) == []
+    assert expected_text in f"{outcome.message} {finding.message}"
+    assert list_messages(simulators) == []
 
 
-def test_a_workflow_that_is_off_or_wants_another_signature_says_what_to_do(
-    connect: Connect, simulators: Simulators, sending: Sending
+def test_disabled_workflow_or_bad_signature_gives_advice(
+    connect: Connect, simulators: Simulators, sending: AttemptContext
 ) -> None:
-    access, call = connect("teams"), Call("post", {"text": "Hello"})
-    bare = connect("teams", credentials={"webhook_url": access.credentials["webhook_url"].partition("&sig=")[0]})
-    assert "lacks its signature" in TEAMS.apply(bare, call, sending).message
-    wrong = connect("teams", credentials={"webhook_url": access.credentials["webhook_url"] + "0"})
-    assert "Copy the address again" in TEAMS.check(wrong)[0].message
-    simulators.settings("teams", switched_on=False)
+    access, call = connect("teams"), ActionCall("post", {"text": "Hello"})
+    unsigned_access = connect(
+        "teams", credentials={"webhook_url": access.credentials["webhook_url"].partition("&sig=")[0]}
+    )
+    assert "lacks its signature" in TEAMS.apply(unsigned_access, call, sending).message
+    missigned_access = connect("teams", credentials={"webhook_url": access.credentials["webhook_url"] + "0"})
+    assert "Copy the address again" in TEAMS.check(missigned_access)[0].message
+    simulators.update_settings("teams", switched_on=False)
     assert "Turn it on in Power Automate" in TEAMS.apply(access, call, sending).message
     assert "Turn it on in Power Automate" in TEAMS.check(access)[0].message
 
 
-def test_an_app_answers_in_the_thread_and_changes_its_message(
-    connect: Connect, simulators: Simulators, sending: Sending
+def test_app_can_reply_in_thread_and_update_messages(
+    connect: Connect, simulators: Simulators, sending: AttemptContext
 ) -> None:
-    access = connect("teams", credentials=APP)
-    posted = TEAMS.apply(access, Call("post", {"text": "Rolling back"}), sending).evidence["id"]
-    reply = TEAMS.apply(access, Call("reply", {"thread": posted, "text": "Half way"}), sending).evidence["id"]
-    for name, text in ((posted, "Rolled back"), (reply, "All the way")):
+    access = connect("teams", credentials=APP_CREDENTIALS)
+    post_id = TEAMS.apply(access, ActionCall("post", {"text": "Rolling back"}), sending).evidence["id"]
+    reply_id = TEAMS.apply(access, ActionCall("reply", {"thread": post_id, "text": "Half way"}), sending).evidence["id"]
+    for message_id, text in ((post_id, "Rolled back"), (reply_id, "All the way")):
         assert (
-            TEAMS.apply(access, Call("update", {"message": name, "text": text}), sending).kind is OutcomeKind.SUCCEEDED
+            TEAMS.apply(access, ActionCall("update", {"message": message_id, "text": text}), sending).kind
+            is OutcomeKind.SUCCEEDED
         )
-    first, second = shown(simulators)
-    assert (texts(first["card"]), texts(second["card"])) == (["Rolled back"], ["All the way"])
-    assert second["thread"] == first["id"]
+    parent, child = list_messages(simulators)
+    assert (get_card_lines(parent["card"]), get_card_lines(child["card"])) == (["Rolled back"], ["All the way"])
+    assert child["thread"] == parent["id"]
 
 
-def test_what_a_workflow_cannot_do_is_said_while_the_plan_is_made(connect: Connect, sending: Sending) -> None:
+def test_workflow_limitations_are_reported_at_plan_time(connect: Connect, sending: AttemptContext) -> None:
     access = connect("teams", settings={"channel": "incidents"})
-    assert TEAMS.settle(access, Call("post", {"text": "Hello", "channel": "#incidents"})).told == ()
-    ((_, elsewhere),) = TEAMS.settle(access, Call("post", {"text": "Hello", "channel": "#releases"})).told
-    assert "goes to incidents and not to #releases" in elsewhere
-    update = Call("update", {"message": "1", "text": "Hello"})
-    ((_, refusal),) = TEAMS.settle(access, update).told
+    assert TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#incidents"})).notes == ()
+    ((_, channel_warning),) = TEAMS.settle(access, ActionCall("post", {"text": "Hello", "channel": "#releases"})).notes
+    assert "goes to incidents and not to #releases" in channel_warning
+    update = ActionCall("update", {"message": "1", "text": "Hello"})
+    ((_, refusal),) = TEAMS.settle(access, update).notes
     assert "not changed" in refusal
     assert TEAMS.apply(access, update, sending).kind is OutcomeKind.REJECTED
 
 
-def test_a_new_team_connects_its_channel_by_the_address_alone(connect: Connect) -> None:
-    address = connect("teams").credentials["webhook_url"]
-    assert secret_of(TEAMS) == "webhook_url"
-    (place,) = TEAMS.places(replace(connect("teams"), settings={}, credentials={"webhook_url": address}))
-    assert (place.name, place.settings) == ("channel", {})
+def test_channel_is_discovered_from_webhook_url_alone(connect: Connect) -> None:
+    url = connect("teams").credentials["webhook_url"]
+    assert get_token_field_name(TEAMS) == "webhook_url"
+    (resource,) = TEAMS.places(replace(connect("teams"), settings={}, credentials={"webhook_url": url}))
+    assert (resource.name, resource.settings) == ("channel", {})
     with pytest.raises(ProviderError, match="Copy the address again"):
-        TEAMS.places(connect("teams", credentials={"webhook_url": f"{address}0"}))
+        TEAMS.places(connect("teams", credentials={"webhook_url": f"{url}0"}))
 
 
-def test_an_app_with_a_wrong_secret_or_in_another_team_is_told_apart(connect: Connect) -> None:
-    wrong = connect("teams", credentials={"app_secret": "not-the-secret"})
-    assert "does not let the app sign in" in TEAMS.check(wrong)[0].message
-    elsewhere = connect("teams", settings={"channel": "19:other@thread.tacv2"}, credentials=APP)
-    assert [one.level for one in TEAMS.check(elsewhere)] == ["ok", "error"]
+def test_preflight_distinguishes_wrong_secret_from_wrong_team(connect: Connect) -> None:
+    bad_secret = connect("teams", credentials={"app_secret": "not-the-secret"})
+    assert "does not let the app sign in" in TEAMS.check(bad_secret)[0].message
+    other_team = connect("teams", settings={"channel": "19:other@thread.tacv2"}, credentials=APP_CREDENTIALS)
+    assert [finding.level for finding in TEAMS.check(other_team)] == ["ok", "error"]

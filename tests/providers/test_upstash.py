@@ -1,4 +1,4 @@
-"""Upstash: all keys with the prefix, no other key, and the truth about where it stopped."""
+"""Upstash adapter: deletes exactly the keys with a prefix and reports partial progress accurately."""
 
 import json
 from dataclasses import replace
@@ -7,183 +7,204 @@ from typing import Any
 import pytest
 
 from apps.providers.adapters.upstash import backups, key_counts
-from apps.providers.adapters.upstash.client import OutOfTime
-from apps.providers.registry import provider
+from apps.providers.adapters.upstash.client import ScanTimeoutError
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Reversibility, Seen, Sending
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    Provider,
+    Reversibility,
+    VerificationStatus,
+)
 from tests.providers.conftest import Connect, Serve
-from tests.providers.raw import Seen as Request
-from tests.providers.raw import answer
+from tests.providers.raw import RawRequest as Request
+from tests.providers.raw import respond_with
 
-SHARE = Call("delete_prefix", {"prefix": "share:"})
+DELETE_SHARE_KEYS = ActionCall("delete_prefix", {"prefix": "share:"})
 
 
 @pytest.fixture
 def upstash() -> Provider:
     """The adapter."""
-    return provider("upstash")
+    return get_provider("upstash")
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("upstash")
 
 
-def keys(simulators: Simulators) -> list[str]:
+def list_keys(simulators: Simulators) -> list[str]:
     """Return the keys that are left in the first organisation's database."""
     return list(simulators.state("upstash")["databases"]["motion-mavericks"])
 
 
-def test_every_key_with_the_prefix_goes_and_no_other(
-    upstash: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_delete_prefix_removes_only_matching_keys(
+    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    before = keys(simulators)
-    seen = upstash.observe(access, SHARE)
-    assert seen.readings["keys"] == sum(key.startswith("share:") for key in before)
-    outcome = upstash.apply(access, SHARE, sending)
+    before = list_keys(simulators)
+    observation = upstash.observe(access, DELETE_SHARE_KEYS)
+    assert observation.readings["keys"] == sum(key.startswith("share:") for key in before)
+    outcome = upstash.apply(access, DELETE_SHARE_KEYS, sending)
     assert outcome.kind is OutcomeKind.SUCCEEDED
-    assert outcome.evidence["deleted"] == seen.readings["keys"]
-    assert keys(simulators) == [key for key in before if not key.startswith("share:")]
+    assert outcome.evidence["deleted"] == observation.readings["keys"]
+    assert list_keys(simulators) == [key for key in before if not key.startswith("share:")]
     assert len(simulators.journal("upstash")) == 3, "1284 keys are three chunks of at most 500"
-    assert upstash.apply(access, SHARE, sending).kind is OutcomeKind.SUCCEEDED
+    assert upstash.apply(access, DELETE_SHARE_KEYS, sending).kind is OutcomeKind.SUCCEEDED
     assert len(simulators.journal("upstash")) == 3, "nothing to delete is nothing to send"
 
 
-def test_a_look_after_a_change_waits_for_what_was_changed(upstash: Provider, serve: Serve, sending: Sending) -> None:
-    server = serve(answer(200, {"result": "OK"}, {"Upstash-Sync-Token": "abc=7"}))
-    here = Access(server.url, {}, {"rest_token": "token-1234567"})
-    assert upstash.apply(here, Call("flush", {}), sending).kind is OutcomeKind.SUCCEEDED
-    upstash.observe(here, SHARE)
+def test_read_after_write_sends_sync_token(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+    server = serve(respond_with(200, {"result": "OK"}, {"Upstash-Sync-Token": "abc=7"}))
+    config = ConnectionConfig(server.url, {}, {"rest_token": "token-1234567"})
+    assert upstash.apply(config, ActionCall("flush", {}), sending).kind is OutcomeKind.SUCCEEDED
+    upstash.observe(config, DELETE_SHARE_KEYS)
     assert server.requests[-1].headers["upstash-sync-token"] == "abc=7"
 
 
-def test_a_moving_number_of_keys_is_no_drift(upstash: Provider, access: Access, simulators: Simulators) -> None:
-    planned = upstash.observe(access, SHARE)
-    simulators.do("upstash", "fill", organisation="motion-mavericks", prefix="share:", count=7)
-    now = upstash.observe(access, SHARE)
-    assert now.readings != planned.readings
-    assert now.identity == planned.identity
+def test_changing_key_count_is_not_drift(upstash: Provider, access: ConnectionConfig, simulators: Simulators) -> None:
+    planned = upstash.observe(access, DELETE_SHARE_KEYS)
+    simulators.run_action("upstash", "fill", organisation="motion-mavericks", prefix="share:", count=7)
+    current = upstash.observe(access, DELETE_SHARE_KEYS)
+    assert current.readings != planned.readings
+    assert current.identity == planned.identity
 
 
-def test_a_cache_that_fills_again_is_no_failure(
-    upstash: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_refilled_cache_passes_verification(
+    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    upstash.apply(access, SHARE, sending)
-    simulators.do("upstash", "fill", organisation="motion-mavericks", prefix="share:", count=7)
-    verdict = upstash.verify(access, SHARE, sending)
-    assert verdict.proof is Proof.SATISFIED
-    assert "7 were written again" in verdict.message
+    upstash.apply(access, DELETE_SHARE_KEYS, sending)
+    simulators.run_action("upstash", "fill", organisation="motion-mavericks", prefix="share:", count=7)
+    verification = upstash.verify(access, DELETE_SHARE_KEYS, sending)
+    assert verification.proof is VerificationStatus.SATISFIED
+    assert "7 were written again" in verification.message
 
 
-def test_a_stop_between_two_chunks_says_what_went_and_can_go_on(
-    upstash: Provider, access: Access, sending: Sending, again: Sending, simulators: Simulators
+def test_stop_between_chunks_reports_progress_and_resumes(
+    upstash: Provider,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    second_attempt: AttemptContext,
+    simulators: Simulators,
 ) -> None:
     permits = iter([True, False])
-    outcome = upstash.apply(access, SHARE, replace(sending, permit=lambda: next(permits)))
+    outcome = upstash.apply(access, DELETE_SHARE_KEYS, replace(sending, permit=lambda: next(permits)))
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert outcome.message.startswith("500 keys")
-    assert len([key for key in keys(simulators) if key.startswith("share:")]) == 784
-    assert upstash.apply(access, SHARE, again).evidence["deleted"] == 784
+    assert len([key for key in list_keys(simulators) if key.startswith("share:")]) == 784
+    assert upstash.apply(access, DELETE_SHARE_KEYS, second_attempt).evidence["deleted"] == 784
 
 
-def test_the_other_tokens_keys_are_not_touched(
-    upstash: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_flush_leaves_other_databases_untouched(
+    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     before = simulators.state("upstash")["databases"]["partpulse"]
-    upstash.apply(access, Call("flush", {}), sending)
-    assert keys(simulators) == []
+    upstash.apply(access, ActionCall("flush", {}), sending)
+    assert list_keys(simulators) == []
     assert simulators.state("upstash")["databases"]["partpulse"] == before
 
 
 @pytest.mark.parametrize("prefix", ["", " ", "*", "**", "?*", "share:*", " share:", "share: "])
-def test_a_prefix_that_means_everything_or_something_else_is_refused(
-    prefix: str, upstash: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_blank_wildcard_or_padded_prefix_is_rejected(
+    prefix: str, upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    call = Call("delete_prefix", {"prefix": prefix})
+    call = ActionCall("delete_prefix", {"prefix": prefix})
     assert upstash.problems(call)
     assert upstash.apply(access, call, sending).kind is OutcomeKind.REJECTED
-    assert upstash.observe(access, call).seen is Seen.UNREADABLE
+    assert upstash.observe(access, call).seen is ObservedState.UNREADABLE
     assert simulators.journal("upstash") == []
 
 
-def test_signs_of_the_pattern_language_are_plain_signs_in_a_prefix(
-    upstash: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_glob_characters_in_prefix_are_escaped(
+    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
     for prefix in ("a[1]:", "a1:", "b*c:", "bxc:", "d\\e:"):
-        simulators.do("upstash", "fill", organisation="motion-mavericks", prefix=prefix, count=2)
+        simulators.run_action("upstash", "fill", organisation="motion-mavericks", prefix=prefix, count=2)
     for prefix in ("a[1]:", "b*c:", "d\\e:"):
-        outcome = upstash.apply(access, Call("delete_prefix", {"prefix": prefix}), sending)
+        outcome = upstash.apply(access, ActionCall("delete_prefix", {"prefix": prefix}), sending)
         assert outcome.evidence.get("deleted") == 2, prefix
-    left = [key.split("again")[0] for key in keys(simulators)]
-    assert {"a1:", "bxc:"} <= set(left)
-    assert not {"a[1]:", "b*c:", "d\\e:"} & set(left)
+    remaining = [key.split("again")[0] for key in list_keys(simulators)]
+    assert {"a1:", "bxc:"} <= set(remaining)
+    assert not {"a[1]:", "b*c:", "d\\e:"} & set(remaining)
 
 
-def test_a_read_only_token_is_told_apart(
-    upstash: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_read_only_token_is_detected(
+    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("upstash", read_only=True)
+    simulators.update_settings("upstash", read_only=True)
     assert {finding.code for finding in upstash.check(access) if finding.level == "error"} == {"rights"}
-    outcome = upstash.apply(access, SHARE, sending)
+    outcome = upstash.apply(access, DELETE_SHARE_KEYS, sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "No key was deleted" in outcome.message
 
 
-class Redis:
-    """A database on one raw address; `lies` confirms deletions it does not make, `deaf` ignores MATCH."""
+class FakeRedis:
+    """A stub Redis REST server; `fakes_deletes` confirms without deleting and `ignores_match` ignores MATCH."""
 
-    def __init__(self, *keys: str, lies: bool = False, deaf: bool = False, without: str = "") -> None:
-        self.keys, self.lies, self.deaf, self.without = list(keys), lies, deaf, without
+    def __init__(
+        self, *keys: str, fakes_deletes: bool = False, ignores_match: bool = False, missing_command: str = ""
+    ) -> None:
+        self.keys, self.fakes_deletes, self.ignores_match, self.missing_command = (
+            list(keys),
+            fakes_deletes,
+            ignores_match,
+            missing_command,
+        )
         self.changes: list[list[str]] = []
 
     def __call__(self, request: Request, connection: Any) -> None:
         command = request.json()
-        if command[0] == self.without:
+        if command[0] == self.missing_command:
             status, body = 400, {"error": f"ERR unknown command '{command[0]}'"}
         else:
-            status, body = 200, {"result": self.result(command)}
-        answer(status, body)(request, connection)
+            status, body = 200, {"result": self.execute(command)}
+        respond_with(status, body)(request, connection)
 
-    def result(self, command: list[str]) -> Any:
-        """Carry out a command."""
+    def execute(self, command: list[str]) -> Any:
         if command[0] == "SCAN":
-            prefix = "" if self.deaf else command[3].rstrip("*")
+            prefix = "" if self.ignores_match else command[3].rstrip("*")
             return ["0", [key for key in self.keys if key.startswith(prefix)]]
         self.changes.append(command)
-        if not self.lies:
+        if not self.fakes_deletes:
             self.keys = [key for key in self.keys if key not in command]
         return len(command) - 1
 
 
-def test_a_server_that_ignores_the_pattern_cannot_make_us_delete_more(
-    upstash: Provider, serve: Serve, sending: Sending
-) -> None:
-    redis = Redis("share:1", "session:1", deaf=True)
-    upstash.apply(Access(serve(redis).url, {}, {"rest_token": "token-123"}), SHARE, sending)
+def test_keys_are_filtered_when_server_ignores_match(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+    redis = FakeRedis("share:1", "session:1", ignores_match=True)
+    upstash.apply(ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, sending)
     assert redis.changes == [["UNLINK", "share:1"]]
 
 
-def test_a_server_that_confirms_but_does_not_delete_is_found_out(
-    upstash: Provider, serve: Serve, sending: Sending
+def test_confirmed_but_ineffective_delete_is_ambiguous(
+    upstash: Provider, serve: Serve, sending: AttemptContext
 ) -> None:
-    redis = Redis("share:1", "share:2", lies=True)
-    outcome = upstash.apply(Access(serve(redis).url, {}, {"rest_token": "token-123"}), SHARE, sending)
+    redis = FakeRedis("share:1", "share:2", fakes_deletes=True)
+    outcome = upstash.apply(
+        ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, sending
+    )
     assert outcome.kind is OutcomeKind.AMBIGUOUS
 
 
-def test_a_server_without_unlink_gets_del(upstash: Provider, serve: Serve, sending: Sending) -> None:
-    redis = Redis("share:1", without="UNLINK")
-    outcome = upstash.apply(Access(serve(redis).url, {}, {"rest_token": "token-123"}), SHARE, sending)
+def test_falls_back_to_del_without_unlink(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+    redis = FakeRedis("share:1", missing_command="UNLINK")
+    outcome = upstash.apply(
+        ConnectionConfig(serve(redis).url, {}, {"rest_token": "token-123"}), DELETE_SHARE_KEYS, sending
+    )
     assert outcome.kind is OutcomeKind.SUCCEEDED
     assert redis.changes == [["DEL", "share:1"]]
 
 
-def test_commands_go_to_the_address_itself_with_a_bearer_token(
-    upstash: Provider, serve: Serve, sending: Sending
-) -> None:
-    server = serve(answer(200, {"result": "OK"}))
-    upstash.apply(Access(f"{server.url}/db", {}, {"rest_token": "token-123"}), Call("flush", {}), sending)
+def test_commands_post_to_base_url_with_bearer_token(upstash: Provider, serve: Serve, sending: AttemptContext) -> None:
+    server = serve(respond_with(200, {"result": "OK"}))
+    upstash.apply(
+        ConnectionConfig(f"{server.url}/db", {}, {"rest_token": "token-123"}), ActionCall("flush", {}), sending
+    )
     (request,) = server.requests
     assert (request.method, request.target) == ("POST", "/db")
     assert request.headers["authorization"] == "Bearer token-123"
@@ -192,7 +213,7 @@ def test_commands_go_to_the_address_itself_with_a_bearer_token(
 
 # --- counting --------------------------------------------------------------------------------------------------------
 
-COUNTS = [
+COUNT_CASES = [
     ({"prefix": "share:", "at_least": 1284}, True),
     ({"prefix": "share:", "at_most": 1283}, False),
     ({"prefix": "nothing:", "at_most": 0}, True),
@@ -201,38 +222,38 @@ COUNTS = [
 ]
 
 
-@pytest.mark.parametrize(("asked", "holds"), COUNTS, ids=str)
-def test_a_count_is_held_against_its_limits(
-    asked: dict[str, Any], holds: bool, upstash: Provider, access: Access, simulators: Simulators
+@pytest.mark.parametrize(("parameters", "holds"), COUNT_CASES, ids=str)
+def test_key_count_is_compared_with_limits(
+    parameters: dict[str, Any], holds: bool, upstash: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    assert upstash.examine(access, Call("key_count", asked)).holds is holds
+    assert upstash.examine(access, ActionCall("key_count", parameters)).holds is holds
     assert simulators.journal("upstash") == []
 
 
-def test_a_count_against_nothing_is_refused(upstash: Provider, access: Access) -> None:
-    assert upstash.check_problems(Call("key_count", {"prefix": "share:"}))
+def test_key_count_requires_a_limit(upstash: Provider, access: ConnectionConfig) -> None:
+    assert upstash.check_problems(ActionCall("key_count", {"prefix": "share:"}))
 
 
-def test_a_count_that_ran_out_of_time_proves_only_the_least(
-    upstash: Provider, access: Access, monkeypatch: pytest.MonkeyPatch
+def test_timed_out_count_is_only_a_lower_bound(
+    upstash: Provider, access: ConnectionConfig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def few(*_: Any) -> Any:
+    def scan_then_time_out(*_: Any) -> Any:
         yield ["share:1", "share:2"]
-        raise OutOfTime("The time is over.")
+        raise ScanTimeoutError("The time is over.")
 
-    monkeypatch.setattr(key_counts, "keys_with", few)
-    asked = {"prefix": "share:"}
-    assert upstash.examine(access, Call("key_count", {**asked, "at_least": 2})).holds is True
-    assert upstash.examine(access, Call("key_count", {**asked, "at_least": 3})).holds is None
-    assert upstash.examine(access, Call("key_count", {**asked, "at_most": 1})).holds is False
-    assert upstash.examine(access, Call("key_count", {**asked, "at_most": 2})).holds is None
+    monkeypatch.setattr(key_counts, "scan_keys", scan_then_time_out)
+    parameters = {"prefix": "share:"}
+    assert upstash.examine(access, ActionCall("key_count", {**parameters, "at_least": 2})).holds is True
+    assert upstash.examine(access, ActionCall("key_count", {**parameters, "at_least": 3})).holds is None
+    assert upstash.examine(access, ActionCall("key_count", {**parameters, "at_most": 1})).holds is False
+    assert upstash.examine(access, ActionCall("key_count", {**parameters, "at_most": 2})).holds is None
 
 
-def test_a_plan_whose_limit_is_used_up_is_told_and_changes_nothing(
-    upstash: Provider, access: Access, sending: Sending, simulators: Simulators
+def test_exhausted_plan_limit_needs_operator(
+    upstash: Provider, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("upstash", exhausted=True)
-    outcome = upstash.apply(access, Call("flush", {}), sending)
+    simulators.update_settings("upstash", exhausted=True)
+    outcome = upstash.apply(access, ActionCall("flush", {}), sending)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "The plan's limit is used up" in outcome.message
     assert simulators.effects("upstash") == []
@@ -240,96 +261,102 @@ def test_a_plan_whose_limit_is_used_up_is_told_and_changes_nothing(
 
 # --- backups ---------------------------------------------------------------------------------------------------------
 
-BACKUP = Call("backup", {"name": "pre-INC-42"})
+BACKUP = ActionCall("backup", {"name": "pre-INC-42"})
 
 
 @pytest.fixture
-def owned(connect: Connect, simulators: Simulators) -> Access:
-    """The access with an account of Upstash's own."""
+def managed_access(connect: Connect, simulators: Simulators) -> ConnectionConfig:
+    """Connection config with Upstash management API credentials."""
     account = simulators.describe()["upstash"]["objects"]["management"]
     return connect("upstash", credentials={f"management_{name}": value for name, value in account.items()})
 
 
-def test_deleted_keys_never_come_back_by_the_portal(upstash: Provider) -> None:
+def test_delete_prefix_is_irreversible(upstash: Provider) -> None:
     assert upstash.action("delete_prefix").reversibility is Reversibility.NEVER
 
 
-def test_a_backup_is_found_by_its_name_when_it_is_made(
-    upstash: Provider, owned: Access, sending: Sending, simulators: Simulators
+def test_backup_is_found_by_name_once_complete(
+    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    assert upstash.observe(owned, BACKUP).seen is Seen.OTHER
-    assert upstash.apply(owned, BACKUP, sending).kind is OutcomeKind.SUCCEEDED
-    pending = upstash.observe(owned, BACKUP)
-    assert (pending.seen, pending.under_way) == (Seen.OTHER, True)
+    assert upstash.observe(managed_access, BACKUP).seen is ObservedState.OTHER
+    assert upstash.apply(managed_access, BACKUP, sending).kind is OutcomeKind.SUCCEEDED
+    pending = upstash.observe(managed_access, BACKUP)
+    assert (pending.seen, pending.in_progress) == (ObservedState.OTHER, True)
     simulators.advance(30)
-    assert upstash.verify(owned, BACKUP, sending).proof is Proof.SATISFIED
+    assert upstash.verify(managed_access, BACKUP, sending).proof is VerificationStatus.SATISFIED
 
 
-def test_a_flush_wants_the_backup_of_its_own_run(
-    upstash: Provider, owned: Access, sending: Sending, simulators: Simulators
+def test_flush_requires_backup_from_same_run(
+    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    first, second = replace(sending, run="3fa9c1d2e4b6"), replace(sending, run="77b0aa51c9f0")
-    assert upstash.apply(owned, BACKUP, first).kind is OutcomeKind.SUCCEEDED
+    first_run, second_run = replace(sending, run="3fa9c1d2e4b6"), replace(sending, run="77b0aa51c9f0")
+    assert upstash.apply(managed_access, BACKUP, first_run).kind is OutcomeKind.SUCCEEDED
     simulators.advance(30)
-    assert upstash.observe(owned, BACKUP, first).seen is Seen.DESIRED
-    assert upstash.observe(owned, BACKUP, second).seen is Seen.OTHER
-    assert upstash.observe(owned, BACKUP, replace(first, marker="rp-marker-2")).seen is Seen.OTHER
-    assert upstash.apply(owned, Call("flush", {}), second).kind is OutcomeKind.REJECTED
-    assert upstash.apply(owned, Call("flush", {}), first).kind is OutcomeKind.SUCCEEDED
+    assert upstash.observe(managed_access, BACKUP, first_run).seen is ObservedState.DESIRED
+    assert upstash.observe(managed_access, BACKUP, second_run).seen is ObservedState.OTHER
+    assert upstash.observe(managed_access, BACKUP, replace(first_run, marker="rp-marker-2")).seen is ObservedState.OTHER
+    assert upstash.apply(managed_access, ActionCall("flush", {}), second_run).kind is OutcomeKind.REJECTED
+    assert upstash.apply(managed_access, ActionCall("flush", {}), first_run).kind is OutcomeKind.SUCCEEDED
 
 
-def test_an_account_that_can_keep_a_backup_flushes_only_over_one(
-    upstash: Provider, owned: Access, sending: Sending, simulators: Simulators
+def test_flush_requires_completed_backup_when_backups_are_available(
+    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    flush = Call("flush", {})
-    lock = upstash.airlock(owned, flush)
-    assert lock is not None
-    assert "there is none yet" in lock.safety_copy
-    outcome = upstash.apply(owned, flush, sending)
+    flush = ActionCall("flush", {})
+    preview = upstash.airlock(managed_access, flush)
+    assert preview is not None
+    assert "there is none yet" in preview.safety_copy
+    outcome = upstash.apply(managed_access, flush, sending)
     assert outcome.kind is OutcomeKind.REJECTED
     assert "let “backup” make one first" in outcome.message
     assert simulators.journal("upstash") == []
-    upstash.apply(owned, BACKUP, sending)
-    assert upstash.apply(owned, flush, sending).kind is OutcomeKind.REJECTED, "it is not completed yet"
+    upstash.apply(managed_access, BACKUP, sending)
+    assert upstash.apply(managed_access, flush, sending).kind is OutcomeKind.REJECTED, "it is not completed yet"
     simulators.advance(30)
-    assert upstash.apply(owned, flush, sending).kind is OutcomeKind.SUCCEEDED
-    assert keys(simulators) == []
+    assert upstash.apply(managed_access, flush, sending).kind is OutcomeKind.SUCCEEDED
+    assert list_keys(simulators) == []
 
 
-def test_without_an_account_the_airlock_says_that_there_is_no_copy(upstash: Provider, access: Access) -> None:
-    lock = upstash.airlock(access, Call("flush", {}))
-    assert lock is not None
-    assert lock.safety_copy.startswith("None: ")
+def test_preview_reports_no_copy_without_management_account(upstash: Provider, access: ConnectionConfig) -> None:
+    preview = upstash.airlock(access, ActionCall("flush", {}))
+    assert preview is not None
+    assert preview.safety_copy.startswith("None: ")
 
 
-def test_a_database_in_maintenance_is_asked_again(
-    upstash: Provider, owned: Access, sending: Sending, simulators: Simulators
+def test_maintenance_mode_is_retried_later(
+    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("upstash", maintenance=True)
-    outcome = upstash.apply(owned, BACKUP, sending)
+    simulators.update_settings("upstash", maintenance=True)
+    outcome = upstash.apply(managed_access, BACKUP, sending)
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert "maintenance mode" in outcome.message
 
 
-def test_the_preflight_tells_plan_and_newest_backup(upstash: Provider, owned: Access, connect: Connect) -> None:
-    found = {finding.code: finding for finding in upstash.check(owned)}
-    assert (found["backups"].level, "plan payg" in found["backups"].message) == ("ok", True)
-    wrong = connect("upstash", credentials={"management_email": "a@b.example", "management_key": "not-the-key"})
-    assert {finding.code: finding.level for finding in upstash.check(wrong)}["backups"] == "error"
-
-
-def test_the_developer_api_is_asked_at_its_own_host(upstash: Provider, owned: Access) -> None:
-    own = replace(owned, base_url="https://happy-cat-1.upstash.io")
-    assert backups._home(own).base_url == ""
-    assert backups._home(owned).base_url == owned.base_url
-
-
-def test_a_database_of_another_account_is_not_taken(
-    upstash: Provider, owned: Access, sending: Sending, simulators: Simulators
+def test_preflight_reports_plan_and_backups(
+    upstash: Provider, managed_access: ConnectionConfig, connect: Connect
 ) -> None:
-    other = simulators.describe()["upstash"]["organisations"]["partpulse"]["credentials"]["rest_token"]
-    stranger = replace(owned, credentials={**owned.credentials, "rest_token": other})
-    assert upstash.apply(stranger, BACKUP, sending).kind is OutcomeKind.REJECTED
-    elsewhere = replace(owned, settings={"database_id": "db-partpulse"})
-    assert upstash.apply(elsewhere, BACKUP, sending).kind is OutcomeKind.REJECTED
+    findings = {finding.code: finding for finding in upstash.check(managed_access)}
+    assert (findings["backups"].level, "plan payg" in findings["backups"].message) == ("ok", True)
+    bad_credentials = connect(
+        "upstash", credentials={"management_email": "a@b.example", "management_key": "not-the-key"}
+    )
+    assert {finding.code: finding.level for finding in upstash.check(bad_credentials)}["backups"] == "error"
+
+
+def test_developer_api_uses_separate_host(upstash: Provider, managed_access: ConnectionConfig) -> None:
+    hosted_access = replace(managed_access, base_url="https://happy-cat-1.upstash.io")
+    assert backups._get_management_access(hosted_access).base_url == ""
+    assert backups._get_management_access(managed_access).base_url == managed_access.base_url
+
+
+def test_database_of_another_account_is_rejected(
+    upstash: Provider, managed_access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
+) -> None:
+    other_token = simulators.describe()["upstash"]["organisations"]["partpulse"]["credentials"]["rest_token"]
+    foreign_token_access = replace(
+        managed_access, credentials={**managed_access.credentials, "rest_token": other_token}
+    )
+    assert upstash.apply(foreign_token_access, BACKUP, sending).kind is OutcomeKind.REJECTED
+    foreign_database_access = replace(managed_access, settings={"database_id": "db-partpulse"})
+    assert upstash.apply(foreign_database_access, BACKUP, sending).kind is OutcomeKind.REJECTED
     assert simulators.effects("upstash") == []

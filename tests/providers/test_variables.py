@@ -1,37 +1,39 @@
-"""Two looks at settings are compared by keyed fingerprints, and by times where a value is never told."""
+"""Variable snapshots are compared by keyed fingerprint, or by timestamp when the value is unreadable."""
 
 from datetime import UTC, datetime
 
-from rollback_portal.sdk.capabilities.variables import Change, Variable, changes, fingerprint
+from rollback_portal.sdk.capabilities.variables import Variable, VariableChange, compute_fingerprint, diff_variables
 
 EARLIER, LATER = datetime(2026, 3, 1, tzinfo=UTC), datetime(2026, 3, 2, tzinfo=UTC)
 KEY = b"a key of the portal"
 
 
-def test_a_fingerprint_says_nothing_without_its_key_and_its_name() -> None:
-    mark = fingerprint(KEY, "API_KEY", "12345")
-    assert mark == fingerprint(KEY, "API_KEY", "12345")
-    assert len(mark) == 16
-    others = [fingerprint(b"other", "API_KEY", "12345"), fingerprint(KEY, "OTHER", "12345")]
-    assert mark not in others
-    assert fingerprint(KEY, "A", "B:C") != fingerprint(KEY, "A:B", "C")
+def test_fingerprint_depends_on_key_and_name() -> None:
+    digest = compute_fingerprint(KEY, "API_KEY", "12345")
+    assert digest == compute_fingerprint(KEY, "API_KEY", "12345")
+    assert len(digest) == 16
+    other_digests = [compute_fingerprint(b"other", "API_KEY", "12345"), compute_fingerprint(KEY, "OTHER", "12345")]
+    assert digest not in other_digests
+    assert compute_fingerprint(KEY, "A", "B:C") != compute_fingerprint(KEY, "A:B", "C")
 
 
-def test_added_removed_and_changed_are_told_by_name() -> None:
+def test_diff_lists_added_removed_and_changed_variables() -> None:
     before = [Variable("A", "1"), Variable("B", "2", EARLIER), Variable("C", "3")]
     after = [Variable("B", "9", LATER), Variable("C", "3", LATER), Variable("D", "4", LATER)]
-    assert changes(before, after) == [
-        Change("A", "removed", "1", ""),
-        Change("B", "changed", "2", "9", LATER),
-        Change("D", "added", "", "4", LATER),
+    assert diff_variables(before, after) == [
+        VariableChange("A", "removed", "1", ""),
+        VariableChange("B", "changed", "2", "9", LATER),
+        VariableChange("D", "added", "", "4", LATER),
     ]
 
 
-def test_what_cannot_be_read_has_changed_when_its_time_has() -> None:
-    assert changes([Variable("A", "", EARLIER)], [Variable("A", "", EARLIER)]) == []
-    assert changes([Variable("A", "", EARLIER)], [Variable("A", "", LATER)]) == [Change("A", "changed", "", "", LATER)]
-    assert [one.kind for one in changes([Variable("A")], [Variable("A", "", LATER)])] == ["changed"]
+def test_unreadable_variable_is_compared_by_timestamp() -> None:
+    assert diff_variables([Variable("A", "", EARLIER)], [Variable("A", "", EARLIER)]) == []
+    assert diff_variables([Variable("A", "", EARLIER)], [Variable("A", "", LATER)]) == [
+        VariableChange("A", "changed", "", "", LATER)
+    ]
+    assert [change.kind for change in diff_variables([Variable("A")], [Variable("A", "", LATER)])] == ["changed"]
 
 
-def test_a_time_alone_changes_nothing_where_the_value_is_the_same() -> None:
-    assert changes([Variable("A", "1", EARLIER)], [Variable("A", "1", LATER)]) == []
+def test_new_timestamp_with_same_value_is_not_a_change() -> None:
+    assert diff_variables([Variable("A", "1", EARLIER)], [Variable("A", "1", LATER)]) == []

@@ -1,4 +1,4 @@
-"""Vercel's environment variables: compared without being shown, put back from the build that had them."""
+"""Vercel environment variables: compared without disclosure and restored from an earlier build."""
 
 from dataclasses import replace
 from typing import Any
@@ -7,116 +7,129 @@ import pytest
 
 from apps.providers.adapters.vercel import variables
 from apps.providers.adapters.vercel.provider import Vercel
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators
-from rollback_portal.sdk.capabilities.variables import Variables, changes
-from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, ProviderError, Seen, Sending
+from rollback_portal.sdk.capabilities.variables import SupportsVariables, diff_variables
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    ObservedState,
+    OutcomeKind,
+    ProviderError,
+    VerificationStatus,
+)
 from tests.providers.conftest import Connect, Serve
-from tests.providers.raw import answer, routed
+from tests.providers.raw import respond_by_route, respond_with
 from tests.providers.simulators import accounts
 
-LIVE, BEFORE = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK"
+LIVE, PREVIOUS = "dpl_7Qm2xVtR", "dpl_4Hc9nWbK"
 NAME, SECRET, SENSITIVE = "SHARE_SIGNING_KEY_ID", "canary-value-of-a-variable", "MAIL_API_KEY"
-BACK = Call("put_variable_back", {"variable": NAME, "deployment": BEFORE})
-SAME = Call("variables_unchanged", {"deployment": BEFORE})
-KEY = b"key of a test"
-SPARSE = Access("", {"project_id": "prj_1"}, {"token": "vercel-token"})
+RESTORE_VARIABLE = ActionCall("put_variable_back", {"variable": NAME, "deployment": PREVIOUS})
+UNCHANGED_CHECK = ActionCall("variables_unchanged", {"deployment": PREVIOUS})
+FINGERPRINT_KEY = b"key of a test"
+STUB_ACCESS = ConnectionConfig("", {"project_id": "prj_1"}, {"token": "vercel-token"})
 
 
 @pytest.fixture
 def vercel() -> Vercel:
     """The adapter."""
-    found = provider("vercel")
-    assert isinstance(found, Vercel)
-    return found
+    adapter = get_provider("vercel")
+    assert isinstance(adapter, Vercel)
+    return adapter
 
 
 @pytest.fixture
-def access(connect: Connect) -> Access:
-    """The access to the simulator."""
+def access(connect: Connect) -> ConnectionConfig:
+    """Connection config for the simulator."""
     return connect("vercel")
 
 
 @pytest.fixture
 def account(simulators: Simulators) -> accounts.Vercel:
-    """The same account by another hand."""
+    """A direct API client for the same account, for out-of-band changes."""
     return accounts.Vercel(simulators)
 
 
-def named(account: accounts.Vercel, name: str, target: str = "production") -> dict[str, Any]:
-    """Return a variable as Vercel lists it in clear."""
-    listed = account("GET", f"/v10/projects/prj_portal/env?decrypt=true&target={target}").json()["envs"]
-    return next(one for one in listed if one["key"] == name)
+def get_variable(account: accounts.Vercel, name: str, target: str = "production") -> dict[str, Any]:
+    """Return a variable as Vercel lists it, decrypted."""
+    env_rows = account("GET", f"/v10/projects/prj_portal/env?decrypt=true&target={target}").json()["envs"]
+    return next(variable for variable in env_rows if variable["key"] == name)
 
 
-def put(account: accounts.Vercel, name: str, value: str) -> None:
-    """Change a variable by another hand."""
-    path = f"/v9/projects/prj_portal/env/{named(account, name)['id']}"
+def set_variable(account: accounts.Vercel, name: str, value: str) -> None:
+    """Change a variable out of band."""
+    path = f"/v9/projects/prj_portal/env/{get_variable(account, name)['id']}"
     assert account("PATCH", path, {"value": value}).status == 200
 
 
-def test_a_snapshot_has_names_times_and_fingerprints_and_no_value(vercel: Vercel, access: Access) -> None:
-    assert isinstance(vercel, Variables)
-    found = {one.name: one for one in vercel.variables(access, KEY)}
-    assert list(found) == ["MAIL_API_KEY", "PUBLIC_API_URL", "SHARE_SIGNING_KEY_ID"]
-    assert [one.readable for one in found.values()] == [False, True, True]
-    assert all(one.changed_at for one in found.values())
-    assert "motion-mavericks.example" not in repr(found)
+def test_a_snapshot_has_names_times_and_fingerprints_and_no_value(vercel: Vercel, access: ConnectionConfig) -> None:
+    assert isinstance(vercel, SupportsVariables)
+    snapshot = {variable.name: variable for variable in vercel.variables(access, FINGERPRINT_KEY)}
+    assert list(snapshot) == ["MAIL_API_KEY", "PUBLIC_API_URL", "SHARE_SIGNING_KEY_ID"]
+    assert [variable.readable for variable in snapshot.values()] == [False, True, True]
+    assert all(variable.changed_at for variable in snapshot.values())
+    assert "motion-mavericks.example" not in repr(snapshot)
 
 
-def test_a_variable_that_is_gone_is_made_again_where_the_team_wants_only_sensitive_ones(
-    vercel: Vercel, access: Access, sending: Sending, account: accounts.Vercel, simulators: Simulators
+def test_deleted_variable_is_recreated_under_sensitive_policy(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel, simulators: Simulators
 ) -> None:
-    account("DELETE", f"/v9/projects/prj_portal/env/{named(account, NAME)['id']}")
-    simulators.settings("vercel", sensitive_policy="on")
-    assert vercel.observe(access, BACK, sending).seen is Seen.OTHER
-    assert vercel.apply(access, BACK, sending).kind is OutcomeKind.SUCCEEDED
-    assert vercel.verify(access, BACK, sending).proof is Proof.SATISFIED
+    account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, NAME)['id']}")
+    simulators.update_settings("vercel", sensitive_policy="on")
+    assert vercel.observe(access, RESTORE_VARIABLE, sending).seen is ObservedState.OTHER
+    assert vercel.apply(access, RESTORE_VARIABLE, sending).kind is OutcomeKind.SUCCEEDED
+    assert vercel.verify(access, RESTORE_VARIABLE, sending).proof is VerificationStatus.SATISFIED
 
 
-def test_the_newer_word_for_a_secret_counts_before_the_type() -> None:
+def test_visibility_field_takes_precedence_over_type() -> None:
     row = {"id": "env_1", "key": "A", "target": "production", "type": "encrypted"}
-    told = [variables._kept({**row, **more}) for more in ({}, {"visibility": "secret"}, {"visibility": "config"})]
-    assert [one.readable for one in told if one] == [True, False, True]
+    parsed_variables = [
+        variables._parse_variable({**row, **overrides})
+        for overrides in ({}, {"visibility": "secret"}, {"visibility": "config"})
+    ]
+    assert [variable.readable for variable in parsed_variables if variable] == [True, False, True]
 
 
-def test_variables_that_only_a_person_may_see_are_told_so(vercel: Vercel, serve: Serve) -> None:
-    server = serve(answer(403, {"error": {"code": "challenge_required", "message": "Challenge required"}}))
+def test_reauthentication_challenge_is_explained(vercel: Vercel, serve: Serve) -> None:
+    server = serve(respond_with(403, {"error": {"code": "challenge_required", "message": "Challenge required"}}))
     with pytest.raises(ProviderError, match="only to a person who has just signed in"):
-        vercel.variables(replace(SPARSE, base_url=server.url), KEY)
+        vercel.variables(replace(STUB_ACCESS, base_url=server.url), FINGERPRINT_KEY)
 
 
 @pytest.mark.parametrize("pulled", ["empty", "absent"])
-def test_what_changed_between_two_builds_and_now_is_told_by_name(
-    pulled: str, vercel: Vercel, access: Access, account: accounts.Vercel, simulators: Simulators
+def test_changes_between_builds_and_current_state_are_listed(
+    pulled: str, vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
-    simulators.settings("vercel", sensitive_in_pull=pulled)
-    before, live = vercel.variables(access, KEY, BEFORE), vercel.variables(access, KEY, LIVE)
-    assert [(one.name, one.kind) for one in changes(before, live)] == [(NAME, "changed")]
-    assert changes(live, vercel.variables(access, KEY)) == []
+    simulators.update_settings("vercel", sensitive_in_pull=pulled)
+    before, live = vercel.variables(access, FINGERPRINT_KEY, PREVIOUS), vercel.variables(access, FINGERPRINT_KEY, LIVE)
+    assert [(change.name, change.kind) for change in diff_variables(before, live)] == [(NAME, "changed")]
+    assert diff_variables(live, vercel.variables(access, FINGERPRINT_KEY)) == []
     simulators.advance(60)
-    put(account, SENSITIVE, "another")
-    made = {"key": "NEW_ONE", "value": "1", "type": "plain", "target": ["production"]}
-    account("POST", "/v10/projects/prj_portal/env", made)
-    now = changes(live, vercel.variables(access, KEY))
-    assert [(one.name, one.kind) for one in now] == [(SENSITIVE, "changed"), ("NEW_ONE", "added")]
+    set_variable(account, SENSITIVE, "another")
+    new_variable = {"key": "NEW_ONE", "value": "1", "type": "plain", "target": ["production"]}
+    account("POST", "/v10/projects/prj_portal/env", new_variable)
+    current_changes = diff_variables(live, vercel.variables(access, FINGERPRINT_KEY))
+    assert [(change.name, change.kind) for change in current_changes] == [(SENSITIVE, "changed"), ("NEW_ONE", "added")]
 
 
-def test_where_a_build_does_not_tell_its_variables_the_times_do(
-    vercel: Vercel, access: Access, account: accounts.Vercel, simulators: Simulators
+def test_diff_falls_back_to_timestamps_without_build_variables(
+    vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
-    simulators.settings("vercel", tells_deployment_env=False)
-    found = changes(vercel.variables(access, KEY, BEFORE), vercel.variables(access, KEY))
-    assert [(one.name, one.kind, one.before) for one in found] == [(NAME, "changed", "")]
+    simulators.update_settings("vercel", tells_deployment_env=False)
+    differences = diff_variables(
+        vercel.variables(access, FINGERPRINT_KEY, PREVIOUS), vercel.variables(access, FINGERPRINT_KEY)
+    )
+    assert [(change.name, change.kind, change.before) for change in differences] == [(NAME, "changed", "")]
 
 
-def test_every_page_of_variables_is_read(vercel: Vercel, access: Access, simulators: Simulators) -> None:
-    whole = vercel.variables(access, KEY)
-    simulators.settings("vercel", env_page=1)
-    assert vercel.variables(access, KEY) == whole
+def test_every_page_of_variables_is_read(vercel: Vercel, access: ConnectionConfig, simulators: Simulators) -> None:
+    all_variables = vercel.variables(access, FINGERPRINT_KEY)
+    simulators.update_settings("vercel", env_page=1)
+    assert vercel.variables(access, FINGERPRINT_KEY) == all_variables
 
 
-def test_what_vercel_adds_by_itself_and_one_branch_s_variables_are_left_out(vercel: Vercel, serve: Serve) -> None:
+def test_system_and_branch_variables_are_excluded(vercel: Vercel, serve: Serve) -> None:
     rows = [
         {"id": "e1", "key": "A", "type": "plain", "target": "production", "updatedAt": 1755090000000},
         {"id": "e2", "key": "B", "type": "plain", "target": ["production"], "gitBranch": "main"},
@@ -126,92 +139,103 @@ def test_what_vercel_adds_by_itself_and_one_branch_s_variables_are_left_out(verc
         None,
     ]
     pulled = {"env": {"A": "1", "VERCEL": "1", "VERCEL_OIDC_TOKEN": "x"}, "buildEnv": None}
-    table = {
-        "GET /v10/projects/prj_1/env": answer(200, {"envs": rows}),
-        "GET /v3/env/pull/prj_1/production": answer(200, pulled),
+    routes = {
+        "GET /v10/projects/prj_1/env": respond_with(200, {"envs": rows}),
+        "GET /v3/env/pull/prj_1/production": respond_with(200, pulled),
     }
-    here = replace(SPARSE, base_url=serve(routed(table)).url)
-    assert [(one.name, one.readable) for one in vercel.variables(here, KEY)] == [("A", True)]
+    config = replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url)
+    assert [(variable.name, variable.readable) for variable in vercel.variables(config, FINGERPRINT_KEY)] == [
+        ("A", True)
+    ]
 
 
-def test_values_are_read_one_by_one_where_they_may_not_be_pulled(vercel: Vercel, serve: Serve) -> None:
+def test_values_are_fetched_individually_when_pull_is_forbidden(vercel: Vercel, serve: Serve) -> None:
     rows = [{"id": "e1", "key": "A", "type": "encrypted", "target": ["production"], "value": "cipher"}]
-    table = {
-        "GET /v10/projects/prj_1/env": answer(200, {"envs": rows}),
-        "GET /v3/env/pull/prj_1/production": answer(403, {"error": {"code": "forbidden"}}),
-        "GET /v1/projects/prj_1/env/e1": answer(200, {"id": "e1", "key": "A", "value": "clear"}),
+    routes = {
+        "GET /v10/projects/prj_1/env": respond_with(200, {"envs": rows}),
+        "GET /v3/env/pull/prj_1/production": respond_with(403, {"error": {"code": "forbidden"}}),
+        "GET /v1/projects/prj_1/env/e1": respond_with(200, {"id": "e1", "key": "A", "value": "clear"}),
     }
-    here = replace(SPARSE, base_url=serve(routed(table)).url)
-    (one,) = vercel.variables(here, KEY)
-    assert one.readable
-    assert vercel.variables(here, b"another key")[0].fingerprint != one.fingerprint
+    config = replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url)
+    (variable,) = vercel.variables(config, FINGERPRINT_KEY)
+    assert variable.readable
+    assert vercel.variables(config, b"another key")[0].fingerprint != variable.fingerprint
 
 
-def test_a_value_is_put_back_without_ever_being_shown(
-    vercel: Vercel, access: Access, sending: Sending, account: accounts.Vercel, simulators: Simulators, log: list[str]
+def test_restore_never_discloses_value(
+    vercel: Vercel,
+    access: ConnectionConfig,
+    sending: AttemptContext,
+    account: accounts.Vercel,
+    simulators: Simulators,
+    log: list[str],
 ) -> None:
-    put(account, NAME, SECRET)
-    pushed = simulators.do("vercel", "push", project="prj_portal", version="v2.31.1")
-    put(account, NAME, "wrong-value-after-it")
-    call = Call("put_variable_back", {"variable": NAME, "deployment": pushed["deployment"]})
-    shown: list[Any] = [vercel.observe(access, call), vercel.apply(access, call, sending)]
-    shown += [vercel.verify(access, call, sending), vercel.observe(access, call)]
-    shown.append(vercel.examine(access, Call("variables_unchanged", {"deployment": BEFORE})))
-    assert shown[2].proof is Proof.SATISFIED
-    assert named(account, NAME)["value"] == SECRET
+    set_variable(account, NAME, SECRET)
+    pushed = simulators.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
+    set_variable(account, NAME, "wrong-value-after-it")
+    call = ActionCall("put_variable_back", {"variable": NAME, "deployment": pushed["deployment"]})
+    outputs: list[Any] = [vercel.observe(access, call), vercel.apply(access, call, sending)]
+    outputs += [vercel.verify(access, call, sending), vercel.observe(access, call)]
+    outputs.append(vercel.examine(access, ActionCall("variables_unchanged", {"deployment": PREVIOUS})))
+    assert outputs[2].proof is VerificationStatus.SATISFIED
+    assert get_variable(account, NAME)["value"] == SECRET
     for text in (SECRET, "wrong-value-after-it"):
-        assert text not in repr(shown)
+        assert text not in repr(outputs)
         assert text not in "\n".join(log)
 
 
-def test_nothing_that_is_live_changes_until_it_is_built_again(
-    vercel: Vercel, access: Access, sending: Sending, simulators: Simulators
+def test_restored_variable_is_live_only_after_redeploy(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    live = Call("variables_unchanged", {"deployment": BEFORE, "compared_with": "live"})
-    assert vercel.examine(access, SAME).holds is False
-    vercel.apply(access, BACK, sending)
-    assert vercel.examine(access, SAME).holds is True
-    assert vercel.examine(access, live).holds is False
-    vercel.apply(access, Call("redeploy", {"deployment": LIVE}), sending)
+    live_check = ActionCall("variables_unchanged", {"deployment": PREVIOUS, "compared_with": "live"})
+    assert vercel.examine(access, UNCHANGED_CHECK).holds is False
+    vercel.apply(access, RESTORE_VARIABLE, sending)
+    assert vercel.examine(access, UNCHANGED_CHECK).holds is True
+    assert vercel.examine(access, live_check).holds is False
+    vercel.apply(access, ActionCall("redeploy", {"deployment": LIVE}), sending)
     simulators.advance(30)
-    assert vercel.examine(access, live).holds is True
+    assert vercel.examine(access, live_check).holds is True
 
 
-def test_a_build_that_keeps_its_old_variables_is_found_out(
-    vercel: Vercel, access: Access, sending: Sending, simulators: Simulators
+def test_redeploy_with_stale_variables_is_detected(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("vercel", redeploy_env="original")
-    vercel.apply(access, BACK, sending)
-    vercel.apply(access, Call("redeploy", {"deployment": LIVE}), sending)
+    simulators.update_settings("vercel", redeploy_env="original")
+    vercel.apply(access, RESTORE_VARIABLE, sending)
+    vercel.apply(access, ActionCall("redeploy", {"deployment": LIVE}), sending)
     simulators.advance(30)
-    result = vercel.examine(access, Call("variables_unchanged", {"deployment": BEFORE, "compared_with": "live"}))
+    result = vercel.examine(
+        access, ActionCall("variables_unchanged", {"deployment": PREVIOUS, "compared_with": "live"})
+    )
     assert result.holds is False
     assert NAME in result.message
 
 
-def test_the_way_back_is_the_live_build_where_it_had_the_value(
-    vercel: Vercel, access: Access, sending: Sending, account: accounts.Vercel
+def test_inverse_uses_live_build_only_if_it_had_the_value(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel
 ) -> None:
-    seen = vercel.observe(access, BACK)
-    assert vercel.inverse_of(BACK, seen) == Call("put_variable_back", {"variable": NAME, "deployment": LIVE})
-    put(account, NAME, "a value that no build has")
-    assert vercel.inverse_of(BACK, vercel.observe(access, BACK)) is None
+    observation = vercel.observe(access, RESTORE_VARIABLE)
+    assert vercel.inverse_of(RESTORE_VARIABLE, observation) == ActionCall(
+        "put_variable_back", {"variable": NAME, "deployment": LIVE}
+    )
+    set_variable(account, NAME, "a value that no build has")
+    assert vercel.inverse_of(RESTORE_VARIABLE, vercel.observe(access, RESTORE_VARIABLE)) is None
 
 
-def test_somebody_elses_change_is_drift(
-    vercel: Vercel, access: Access, account: accounts.Vercel, simulators: Simulators
+def test_out_of_band_change_is_drift(
+    vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
-    baseline = vercel.observe(access, BACK)
+    baseline = vercel.observe(access, RESTORE_VARIABLE)
     simulators.advance(5)
-    put(account, NAME, "by another hand")
-    assert vercel.observe(access, BACK).identity != baseline.identity
+    set_variable(account, NAME, "by another hand")
+    assert vercel.observe(access, RESTORE_VARIABLE).identity != baseline.identity
 
 
-def test_a_sensitive_variable_is_left_to_people(
-    vercel: Vercel, access: Access, sending: Sending, simulators: Simulators
+def test_sensitive_variable_needs_operator(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    call = Call("put_variable_back", {"variable": SENSITIVE, "deployment": BEFORE})
-    assert vercel.observe(access, call).seen is Seen.UNREADABLE
+    call = ActionCall("put_variable_back", {"variable": SENSITIVE, "deployment": PREVIOUS})
+    assert vercel.observe(access, call).seen is ObservedState.UNREADABLE
     outcome = vercel.apply(access, call, sending)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "never tells its value" in outcome.message
@@ -219,97 +243,105 @@ def test_a_sensitive_variable_is_left_to_people(
     assert simulators.journal("vercel") == []
 
 
-def test_a_build_that_does_not_tell_its_variables_is_left_to_people(
-    vercel: Vercel, access: Access, sending: Sending, simulators: Simulators
+def test_build_without_readable_variables_needs_operator(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    simulators.settings("vercel", tells_deployment_env=False)
-    outcome = vercel.apply(access, BACK, sending)
+    simulators.update_settings("vercel", tells_deployment_env=False)
+    outcome = vercel.apply(access, RESTORE_VARIABLE, sending)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert simulators.journal("vercel") == []
 
 
-def test_a_variable_that_is_gone_is_made_again_for_production(
-    vercel: Vercel, access: Access, sending: Sending, account: accounts.Vercel
+def test_deleted_variable_is_recreated_for_production(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel
 ) -> None:
-    account("DELETE", f"/v9/projects/prj_portal/env/{named(account, NAME)['id']}")
-    seen = vercel.observe(access, BACK)
-    assert (seen.seen, seen.identity["variable"]) == (Seen.OTHER, "absent")
-    assert vercel.apply(access, BACK, sending).kind is OutcomeKind.SUCCEEDED
-    made = named(account, NAME)
-    assert (made["value"], made["target"], made["type"]) == ("1", ["production"], "encrypted")
+    account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, NAME)['id']}")
+    observation = vercel.observe(access, RESTORE_VARIABLE)
+    assert (observation.seen, observation.identity["variable"]) == (ObservedState.OTHER, "absent")
+    assert vercel.apply(access, RESTORE_VARIABLE, sending).kind is OutcomeKind.SUCCEEDED
+    variable = get_variable(account, NAME)
+    assert (variable["value"], variable["target"], variable["type"]) == ("1", ["production"], "encrypted")
 
 
-def test_a_sensitive_variable_that_is_gone_is_left_to_people(
-    vercel: Vercel, access: Access, sending: Sending, account: accounts.Vercel, simulators: Simulators
+def test_deleted_sensitive_variable_needs_operator(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, account: accounts.Vercel, simulators: Simulators
 ) -> None:
-    account("DELETE", f"/v9/projects/prj_portal/env/{named(account, SENSITIVE)['id']}")
+    account("DELETE", f"/v9/projects/prj_portal/env/{get_variable(account, SENSITIVE)['id']}")
     before = simulators.journal("vercel")
-    call = Call("put_variable_back", {"variable": SENSITIVE, "deployment": BEFORE})
-    assert vercel.observe(access, call).seen is Seen.UNREADABLE
+    call = ActionCall("put_variable_back", {"variable": SENSITIVE, "deployment": PREVIOUS})
+    assert vercel.observe(access, call).seen is ObservedState.UNREADABLE
     outcome = vercel.apply(access, call, sending)
     assert (outcome.kind, outcome.needs_operator) == (OutcomeKind.REJECTED, True)
     assert "it was sensitive then, or empty" in outcome.message
     assert simulators.journal("vercel") == before
-    assert not next(one for one in vercel.variables(access, KEY, BEFORE) if one.name == SENSITIVE).readable
+    assert not next(
+        variable for variable in vercel.variables(access, FINGERPRINT_KEY, PREVIOUS) if variable.name == SENSITIVE
+    ).readable
 
 
-def test_a_name_that_the_build_did_not_have_is_refused(
-    vercel: Vercel, access: Access, sending: Sending, simulators: Simulators
+def test_variable_missing_from_build_is_rejected(
+    vercel: Vercel, access: ConnectionConfig, sending: AttemptContext, simulators: Simulators
 ) -> None:
-    outcome = vercel.apply(access, Call("put_variable_back", {"variable": "NOPE", "deployment": BEFORE}), sending)
+    outcome = vercel.apply(
+        access, ActionCall("put_variable_back", {"variable": "NOPE", "deployment": PREVIOUS}), sending
+    )
     assert outcome.kind is OutcomeKind.REJECTED
     assert "built without" in outcome.message
     assert simulators.journal("vercel") == []
 
 
 def test_environments_that_share_the_value_are_named(
-    vercel: Vercel, access: Access, account: accounts.Vercel, simulators: Simulators
+    vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
-    put(account, "PUBLIC_API_URL", "https://wrong.example")
-    seen = vercel.observe(access, Call("put_variable_back", {"variable": "PUBLIC_API_URL", "deployment": BEFORE}))
-    assert "shared with preview" in seen.summary
+    set_variable(account, "PUBLIC_API_URL", "https://wrong.example")
+    observation = vercel.observe(
+        access, ActionCall("put_variable_back", {"variable": "PUBLIC_API_URL", "deployment": PREVIOUS})
+    )
+    assert "shared with preview" in observation.summary
 
 
-def test_made_but_failed_is_a_refusal_though_vercel_answers_201(vercel: Vercel, serve: Serve, sending: Sending) -> None:
-    failed = {"created": [], "failed": [{"error": {"code": "ENV_CONFLICT", "message": f"{SECRET} exists"}}]}
-    table = {
-        "GET /v10/projects/prj_1/env": answer(200, {"envs": []}),
-        f"GET /v3/env/pull/{BEFORE}": answer(200, {"env": {NAME: SECRET}}),
-        "GET /v3/env/pull/prj_1/production": answer(200, {"env": {}}),
-        "POST /v10/projects/prj_1/env": answer(201, failed),
+def test_201_with_failed_entries_is_rejected(vercel: Vercel, serve: Serve, sending: AttemptContext) -> None:
+    failure_body = {"created": [], "failed": [{"error": {"code": "ENV_CONFLICT", "message": f"{SECRET} exists"}}]}
+    routes = {
+        "GET /v10/projects/prj_1/env": respond_with(200, {"envs": []}),
+        f"GET /v3/env/pull/{PREVIOUS}": respond_with(200, {"env": {NAME: SECRET}}),
+        "GET /v3/env/pull/prj_1/production": respond_with(200, {"env": {}}),
+        "POST /v10/projects/prj_1/env": respond_with(201, failure_body),
     }
-    outcome = vercel.apply(replace(SPARSE, base_url=serve(routed(table)).url), BACK, sending)
+    outcome = vercel.apply(
+        replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), RESTORE_VARIABLE, sending
+    )
     assert outcome.kind is OutcomeKind.REJECTED
     assert SECRET not in outcome.message
 
 
 @pytest.mark.parametrize("status", [400, 402, 409, 429, 500])
-def test_a_value_that_vercel_repeats_in_an_error_is_left_out(
-    status: int, vercel: Vercel, serve: Serve, sending: Sending
-) -> None:
-    table = {
-        "GET /v10/projects/prj_1/env": answer(200, {"envs": []}),
-        f"GET /v3/env/pull/{BEFORE}": answer(200, {"env": {NAME: SECRET}}),
-        "GET /v3/env/pull/prj_1/production": answer(200, {"env": {}}),
-        "POST /v10/projects/prj_1/env": answer(status, {"error": {"message": f"bad value {SECRET}"}}),
+def test_value_echoed_in_error_is_redacted(status: int, vercel: Vercel, serve: Serve, sending: AttemptContext) -> None:
+    routes = {
+        "GET /v10/projects/prj_1/env": respond_with(200, {"envs": []}),
+        f"GET /v3/env/pull/{PREVIOUS}": respond_with(200, {"env": {NAME: SECRET}}),
+        "GET /v3/env/pull/prj_1/production": respond_with(200, {"env": {}}),
+        "POST /v10/projects/prj_1/env": respond_with(status, {"error": {"message": f"bad value {SECRET}"}}),
     }
-    outcome = vercel.apply(replace(SPARSE, base_url=serve(routed(table)).url), BACK, sending)
+    outcome = vercel.apply(
+        replace(STUB_ACCESS, base_url=serve(respond_by_route(routes)).url), RESTORE_VARIABLE, sending
+    )
     assert SECRET not in repr(outcome)
     assert str(status) in outcome.message or status == 402
 
 
-def test_what_differs_is_listed_and_what_cannot_be_read_is_said(
-    vercel: Vercel, access: Access, account: accounts.Vercel, simulators: Simulators
+def test_check_lists_differences_and_flags_unreadable_values(
+    vercel: Vercel, access: ConnectionConfig, account: accounts.Vercel, simulators: Simulators
 ) -> None:
     simulators.advance(60)
-    put(account, SENSITIVE, "changed")
-    result = vercel.examine(access, SAME)
+    set_variable(account, SENSITIVE, "changed")
+    result = vercel.examine(access, UNCHANGED_CHECK)
     assert result.holds is False
     lines = [text for mark, text in result.readings if mark == "failed"]
     assert len(lines) == 2
     assert any("told by its time" in line for line in lines)
 
 
-def test_a_check_that_cannot_be_read_holds_neither_way(vercel: Vercel, serve: Serve) -> None:
-    server = serve(routed({}))
-    assert vercel.examine(replace(SPARSE, base_url=server.url), SAME).holds is None
+def test_unreadable_check_is_inconclusive(vercel: Vercel, serve: Serve) -> None:
+    server = serve(respond_by_route({}))
+    assert vercel.examine(replace(STUB_ACCESS, base_url=server.url), UNCHANGED_CHECK).holds is None

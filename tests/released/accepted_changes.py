@@ -39,6 +39,6 @@ ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the rea
 }
 
 
-def unaccepted(changes: Iterable[str]) -> list[str]:
+def list_unaccepted(changes: Iterable[str]) -> list[str]:
     """Return the breaking changes that have no documented reason."""
     return [change for change in changes if not ACCEPTED_CHANGES.get(change)]

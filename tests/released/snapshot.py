@@ -110,8 +110,8 @@ def describe_settings() -> list[str]:
 
 def describe_stored_names() -> dict[str, list[str]]:
     """Return the names that look internal but are stored in the database or in queued broker messages."""
-    from apps.approvals.requests.handlers import DECIDED
-    from apps.timeline.event_kinds import KINDS
+    from apps.approvals.requests.handlers import DECISION_HANDLERS
+    from apps.timeline.event_kinds import EVENT_KINDS
     from rollback_portal.celery import app as celery_app
 
     for path in ROOT.glob("apps/*/events.py"):
@@ -120,9 +120,9 @@ def describe_stored_names() -> dict[str, list[str]]:
     celery_app.autodiscover_tasks([config.name for config in apps.get_app_configs()], force=True)
     models = [model for model in apps.get_models(include_auto_created=True) if _is_project_app(model._meta.app_config)]
     return {
-        "approval_request_kinds": sorted(DECIDED),
+        "approval_request_kinds": sorted(DECISION_HANDLERS),
         "celery_tasks": sorted(name for name in celery_app.tasks if not name.startswith("celery.")),
-        "event_kinds": sorted(KINDS),
+        "event_kinds": sorted(EVENT_KINDS),
         # Events and approval requests store `model_name`. Pairing it with the table also detects swapped names.
         "subject_kinds": sorted(
             f"{model._meta.model_name} ({model._meta.db_table})" for model in models if not model._meta.auto_created

@@ -13,7 +13,7 @@ from apps.playbooks.file_format import parser
 from apps.playbooks.file_format.schema import json_schema
 from rollback_portal.api import api
 from tests.released import snapshot
-from tests.released.accepted_changes import unaccepted
+from tests.released.accepted_changes import list_unaccepted
 from tests.released.conftest import Release
 from tests.released.schemas import SchemaComparison
 
@@ -32,7 +32,7 @@ def test_api_operations_are_compatible(release: Release) -> None:
                 changes += _operation_changes(comparison, operations[method], new_operation, label)
             else:
                 changes.append(f"{label} was removed")
-    assert unaccepted(changes) == []
+    assert list_unaccepted(changes) == []
 
 
 def _strip_parameter_names(path: str) -> str:
@@ -84,7 +84,7 @@ def _body_changes(compare: Callable[..., list[str]], old: Any, new: Any, label: 
 
 
 def test_commands_accept_their_released_arguments(release: Release) -> None:
-    assert unaccepted(_command_changes(release.load("commands.json"), snapshot.describe_commands())) == []
+    assert list_unaccepted(_command_changes(release.load("commands.json"), snapshot.describe_commands())) == []
 
 
 def _command_changes(old_commands: dict[str, Any], new_commands: dict[str, Any]) -> Iterator[str]:
@@ -121,17 +121,20 @@ def test_command_changes_are_detected(new_arguments: dict[str, Any], expected: l
 def test_settings_are_still_documented(release: Release) -> None:
     # tests/house checks that the product reads every documented variable.
     removed = set(release.load("settings.json")) - set(snapshot.describe_settings())
-    assert unaccepted(f"{name} was removed" for name in sorted(removed)) == []
+    assert list_unaccepted(f"{name} was removed" for name in sorted(removed)) == []
 
 
 def test_routes_still_exist(release: Release) -> None:
     removed = set(release.load("routes.json")) - set(snapshot.describe_routes())
-    assert unaccepted(f"{route} was removed" for route in sorted(removed)) == []
+    assert list_unaccepted(f"{route} was removed" for route in sorted(removed)) == []
 
 
 def test_playbook_schema_accepts_what_it_accepted(release: Release) -> None:
     old_schema, new_schema = release.load("playbook.v1.json"), json_schema()
-    assert unaccepted(SchemaComparison(old_schema, new_schema).input_changes(old_schema, new_schema, "playbook")) == []
+    assert (
+        list_unaccepted(SchemaComparison(old_schema, new_schema).input_changes(old_schema, new_schema, "playbook"))
+        == []
+    )
 
 
 def test_released_playbooks_still_parse(release: Release) -> None:

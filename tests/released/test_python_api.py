@@ -9,18 +9,18 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from tests.released.accepted_changes import unaccepted
+from tests.released.accepted_changes import list_unaccepted
 from tests.released.conftest import Release
 from tests.released.python_api import check_object, check_python_api, describe_object
 
 
 def test_released_names_are_importable_with_their_members_and_parameters(release: Release) -> None:
     release.require("python-api.json")
-    assert unaccepted(check_python_api(release.load("python-api.json"))) == []
+    assert list_unaccepted(check_python_api(release.load("python-api.json"))) == []
 
 
 def test_entry_point_group_is_unchanged() -> None:
-    assert registry.ENTRY_POINTS == "rollback_portal.providers"
+    assert registry.ENTRY_POINT_GROUP == "rollback_portal.providers"
 
 
 def test_re_exports_pass_and_missing_names_fail() -> None:

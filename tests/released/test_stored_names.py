@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.released import snapshot
-from tests.released.accepted_changes import unaccepted
+from tests.released.accepted_changes import list_unaccepted
 from tests.released.conftest import Release
 
 
@@ -16,4 +16,4 @@ def test_stored_names_still_exist(release: Release, category: str) -> None:
     released_names = release.load("stored-names.json")[category]
     assert released_names
     removed = set(released_names) - set(snapshot.describe_stored_names()[category])
-    assert unaccepted(f"{category}: {name} was removed" for name in sorted(removed)) == []
+    assert list_unaccepted(f"{category}: {name} was removed" for name in sorted(removed)) == []

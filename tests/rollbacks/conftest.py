@@ -1,4 +1,4 @@
-"""A stage for rollbacks: the portal of a team, a bad release live on the simulated outside, and a cast by role."""
+"""Shared rollback scenario: one organisation, a bad release live on the simulators, and users by role."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import restore_or_build
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
-from tests.prepared import prepared
 from tests.providers.factories import ConnectionFactory
-from tests.rollbacks.passing_time import let_pass, wait
+from tests.rollbacks.time_travel import fast_forward, sleep_until_due
 
 PLAYBOOK = """
 version: 1
@@ -41,7 +41,9 @@ steps:
     with: {text: "Rollback of {release.version} due to {incident.title}."}
     on_failure: continue
 """
-TELLS = frozenset({"test_calling_people", "test_proving_again", "test_deciding_pages", "test_telling_the_public"})
+NOTIFICATION_TEST_MODULES = frozenset(
+    {"test_calling_people", "test_proving_again", "test_deciding_pages", "test_telling_the_public"}
+)
 ONLY_HOSTING = """
 version: 1
 slug: only-hosting
@@ -53,8 +55,8 @@ steps:
 
 
 @dataclass
-class Stage:
-    """Everything a story needs: `rae` asks, `ava` (founder) and `cleo` (client success) agree, `mallory` may not."""
+class Scenario:
+    """Test scenario: `rae` proposes, `ava` (founder) and `cleo` (client success) approve, `mallory` may not."""
 
     outside: Any
     organisation: Organisation
@@ -66,137 +68,153 @@ class Stage:
     good: Deployment
     bad: Deployment
     incident: Incident
-    waits: bool = False  # really, for who looks afterwards at which transaction has written what
+    waits: bool = False  # sleep for real, for tests that inspect transactions
 
     def publish(self, text: str = PLAYBOOK) -> Revision:
         """Publish a playbook and return its revision."""
-        draft = playbooks.draft(self.organisation, by=SYSTEM, content=text)
+        draft = playbooks.create_draft(self.organisation, by=SYSTEM, content=text)
         playbooks.publish(draft, by=SYSTEM, comment="For the test")
         return Revision.objects.get(pk=draft.pk)
 
     def propose(self, text: str = PLAYBOOK, target: Deployment | None = None, **inputs: Any) -> Rollback:
         """Propose a rollback as rae."""
         revision = self.publish(text)
-        wish, draft = proposals.prepare(
+        proposal_input, draft = proposals.prepare(
             self.incident, by=self.rae, revision=revision, target=target or self.good, inputs=inputs
         )
-        return proposals.propose(wish, draft)
+        return proposals.propose(proposal_input, draft)
 
     def start(self, rollback: Rollback) -> Rollback:
-        """Let rae start what nobody else has to agree to."""
-        question = rollback.question
+        """Start a rollback that needs only rae's own approval."""
+        approval_request = rollback.question
         lifecycle.vote(
-            rollback, by=self.rae, decision="approve", plan_hash=rollback.plan_hash, accepts=question.losses,
-            confirm=question.confirm,
-        )  # fmt: skip
+            rollback,
+            by=self.rae,
+            decision="approve",
+            plan_hash=rollback.plan_hash,
+            accepts=approval_request.losses,
+            confirm=approval_request.confirm,
+        )
         rollback.refresh_from_db()
         return rollback
 
     def approve(self, rollback: Rollback) -> Rollback:
-        """Let both agree."""
+        """Approve the rollback as both ava and cleo."""
         rollback.refresh_from_db()
         for person in (self.ava, self.cleo):
             losses = rollback.question.losses
             lifecycle.vote(
-                rollback, by=person, decision="approve", plan_hash=rollback.plan_hash, accepts=losses,
+                rollback,
+                by=person,
+                decision="approve",
+                plan_hash=rollback.plan_hash,
+                accepts=losses,
                 confirm=rollback.question.confirm,
-            )  # fmt: skip
+            )
         rollback.refresh_from_db()
         return rollback
 
     def run(self, rollback: Rollback, until: Callable[[Rollback], bool] | None = None, seconds: float = 60) -> Rollback:
-        """Advance as a worker's poll would, until the run rests or `until` holds."""
-        ends = time.monotonic() + seconds
-        resting = {"succeeded", "failed", "cancelled", "needs_operator", "paused", "rejected", "expired"}
-        while time.monotonic() < ends:
-            if rollback.pk in worker.due():
+        """Advance the run like a polling worker until it stops or, if given, `until` returns True."""
+        deadline = time.monotonic() + seconds
+        stop_states = {"succeeded", "failed", "cancelled", "needs_operator", "paused", "rejected", "expired"}
+        while time.monotonic() < deadline:
+            if rollback.pk in worker.list_due_run_ids():
                 loop.advance(rollback.pk)
             rollback.refresh_from_db()
-            if until(rollback) if until else rollback.state in resting:
+            if until(rollback) if until else rollback.state in stop_states:
                 return rollback
-            ends -= wait(rollback) if self.waits else let_pass(rollback, self.outside)
+            deadline -= sleep_until_due(rollback) if self.waits else fast_forward(rollback, self.outside)
         raise AssertionError(
-            f"still {rollback.state} after {seconds} s: {[(s.state, s.message) for s in rollback.steps.all()]}"
+            f"still {rollback.state} after {seconds} s: {[(step.state, step.message) for step in rollback.steps.all()]}"
         )
 
 
 @pytest.fixture(autouse=True)
-def _nobody_is_told(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make no messages about what happens here, but for those who read them: a seventh of the time went into them."""
-    if request.module.__name__.rpartition(".")[2] not in TELLS:
-        monkeypatch.setattr(dispatcher, "TOLD", {})
-        monkeypatch.setattr(dispatcher, "SHOWN", frozenset())
+def _disable_notifications(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Disable notifications except in modules that test them; they took a seventh of the test time."""
+    if request.module.__name__.rpartition(".")[2] not in NOTIFICATION_TEST_MODULES:
+        monkeypatch.setattr(dispatcher, "EVENT_HANDLERS", {})
+        monkeypatch.setattr(dispatcher, "REFRESH_EVENT_KINDS", frozenset())
 
 
 @pytest.fixture
-def stage(transactional_db: None, outside: Any, quick_engine: None) -> Stage:
-    """The portal with a bad release live, and an incident about it."""
-    outside.settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
-    return Stage(outside, *prepared("stage", lambda: _cast(outside)))
+def scenario(transactional_db: None, provider_simulators: Any, fast_engine: None) -> Scenario:
+    """A service with a bad release live and an open incident."""
+    provider_simulators.update_settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
+    return Scenario(
+        provider_simulators, *restore_or_build("stage", lambda: _create_scenario_objects(provider_simulators))
+    )
 
 
-def _cast(outside: Any) -> tuple[Any, ...]:
-    """Make everything of a stage but the outside, in the order of its fields."""
-    team = OrganisationFactory(slug="motion-mavericks")
-    rae = PersonFactory(organisation=team, name="Rae", roles=["incident-commander"])
-    ava = PersonFactory(organisation=team, name="Ava", roles=["founder"])
-    cleo = PersonFactory(organisation=team, name="Cleo", roles=["client-success-lead"])
-    mallory = PersonFactory(organisation=team, name="Mallory", roles=["stakeholder"])
-    service = ServiceFactory(organisation=team, slug="portal")
-    about = outside.account("vercel")
+def _create_scenario_objects(outside: Any) -> tuple[Any, ...]:
+    """Create the values of all `Scenario` fields except the simulators, in field order."""
+    organisation = OrganisationFactory(slug="motion-mavericks")
+    rae = PersonFactory(organisation=organisation, name="Rae", roles=["incident-commander"])
+    ava = PersonFactory(organisation=organisation, name="Ava", roles=["founder"])
+    cleo = PersonFactory(organisation=organisation, name="Cleo", roles=["client-success-lead"])
+    mallory = PersonFactory(organisation=organisation, name="Mallory", roles=["stakeholder"])
+    service = ServiceFactory(organisation=organisation, slug="portal")
+    account = outside.account("vercel")
     connections = {
-        role: ConnectionFactory(organisation=team, simulators=outside, provider=provider)
+        role: ConnectionFactory(organisation=organisation, simulators=outside, provider=provider)
         for role, provider in {
-            "hosting": "vercel", "flags": "launchdarkly", "cache": "upstash", "chat": "slack", "paging": "pagerduty",
+            "hosting": "vercel",
+            "flags": "launchdarkly",
+            "cache": "upstash",
+            "chat": "slack",
+            "paging": "pagerduty",
         }.items()
-    }  # fmt: skip
+    }
     environment = EnvironmentFactory(
         service=service,
-        public_url=f"{outside.address('site')}/motion-mavericks",
+        public_url=f"{outside.get_url('site')}/motion-mavericks",
         serving={"path": "/api/health", "header": "x-deployment-id"},
         connections=connections,
     )
-    old, new = (
-        next(d for d in about["objects"]["deployments"] if d["version"] == version)
+    good_release, bad_release = (
+        next(deployment for deployment in account["objects"]["deployments"] if deployment["version"] == version)
         for version in ("v2.30.4", "v2.31.0")
     )
-    good = DeploymentFactory(environment=environment, reference=old["id"], version="v2.30.4", hours_ago=96, good=True)
+    good = DeploymentFactory(
+        environment=environment, reference=good_release["id"], version="v2.30.4", hours_ago=96, good=True
+    )
     bad = DeploymentFactory(
         environment=environment,
-        reference=new["id"],
+        reference=bad_release["id"],
         version="v2.31.0",
         flags=["new-share-links", "share-signing-v2"],
     )
     environment.refresh_from_db()
     incident = incidents.declare(
-        team, by=rae, title="Share links fail", severity="P1", service=service, environment=environment
+        organisation, by=rae, title="Share links fail", severity="P1", service=service, environment=environment
     )
-    return (team, rae, ava, cleo, mallory, environment, good, bad, incident)
+    return (organisation, rae, ava, cleo, mallory, environment, good, bad, incident)
 
 
 @pytest.fixture
-def second(stage: Stage) -> Person:
-    """Somebody else who may decide about steps."""
-    return PersonFactory(organisation=stage.organisation, name="Second", roles=["technical-lead"])
+def second_operator(scenario: Scenario) -> Person:
+    """A second user who may make decisions about steps."""
+    return PersonFactory(organisation=scenario.organisation, name="Second", roles=["technical-lead"])
 
 
 @pytest.fixture
-def stuck(stage: Stage) -> Rollback:
-    """A run whose only step waits for a person: production is not what the plan was made for."""
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    move_to(stage, "v2.29.1")
-    rollback = stage.run(rollback)
+def stuck_rollback(scenario: Scenario) -> Rollback:
+    """A run whose only step needs an operator because production changed after planning."""
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    deploy_externally(scenario, "v2.29.1")
+    rollback = scenario.run(rollback)
     assert rollback.state == "needs_operator"
     return rollback
 
 
-def move_to(stage: Stage, version: str) -> None:
-    """Let somebody else put a version into production, by hand."""
-    stage.outside.do("vercel", "move", project="prj_portal", deployment=reference_of(stage, version))
+def deploy_externally(stage: Scenario, version: str) -> None:
+    """Switch production to `version` directly at the provider, bypassing the portal."""
+    stage.outside.run_action("vercel", "move", project="prj_portal", deployment=get_deployment_id(stage, version))
     stage.outside.advance(30)
 
 
-def reference_of(stage: Stage, version: str) -> str:
-    """Return what Vercel calls a version."""
-    known = stage.outside.describe()["vercel"]["objects"]["deployments"]
-    return str(next(one["id"] for one in known if one["version"] == version))
+def get_deployment_id(stage: Scenario, version: str) -> str:
+    """Return Vercel's deployment ID for a version."""
+    deployments = stage.outside.describe()["vercel"]["objects"]["deployments"]
+    return str(next(deployment["id"] for deployment in deployments if deployment["version"] == version))

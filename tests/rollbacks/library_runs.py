@@ -1,4 +1,4 @@
-"""The ways through the shipped playbooks, one each or more, and what is there afterwards at the simulated providers."""
+"""Test cases for every built-in playbook, with the expected final state of the provider simulators."""
 
 from __future__ import annotations
 
@@ -9,284 +9,397 @@ from typing import Any
 
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
-from apps.deployments.production import host_watch
-from apps.deployments.production.live_release import went_live
+from apps.deployments.production import host_polling
+from apps.deployments.production.live_release import record_went_live
 from apps.providers.simulation import Simulators
 from apps.timeline.audit_log import SYSTEM
-from tests.simulators import ask
+from tests.simulators import send_request
 
-Look = Callable[[Simulators], Any]
-Deed = Callable[[Simulators, Environment], None]
-PROJECTS = {  # at Vercel
+SimulatorCallback = Callable[[Simulators], Any]
+SetupAction = Callable[[Simulators, Environment], None]
+PROJECTS = {  # Vercel IDs
     "motion-mavericks": "prj_portal", "partpulse": "prj_partpulse", "derrimut": "prj_derrimut", "pulse": "prj_pulse",
 }  # fmt: skip
 AN_HOUR_AGO = (datetime.now(UTC) - timedelta(hours=1)).isoformat(timespec="seconds")
 
 
-def nothing(*_: Any) -> None:
-    """What most runs need before they begin, and most steps of people."""
+def noop(*_: Any) -> None:
+    """Default for setup hooks and manual steps."""
 
 
 @dataclass(frozen=True)
-class Run:
-    """One way through a playbook: whose it is, what is filled in, and what is there afterwards, seen outside.
+class PlaybookCase:
+    """One path through a playbook: organisation, inputs and expected provider state.
 
-    `by_hand` is what people do at a step for them, by its name; `before` what has happened until then. `target` is a
-    version; without it the newest known good one is taken.
+    `manual_steps` maps a manual step's name to the operator's action. `setup` runs first. `target` is a version and
+    defaults to the latest known-good one.
     """
 
     playbook: str
     team: str
-    seen: Look
-    wanted: Any
+    read_state: SimulatorCallback
+    expected: Any
     inputs: dict[str, Any] = field(default_factory=dict)
     variant: str = ""
     severity: str = "P1"
     by: str = "incident-commander"
     target: str = ""
-    kind: str = "production"  # of the environment
-    before: Deed = nothing
-    by_hand: dict[str, Look] = field(default_factory=dict)
+    kind: str = "production"  # environment kind
+    setup: SetupAction = noop
+    manual_steps: dict[str, SimulatorCallback] = field(default_factory=dict)
 
     @property
     def project(self) -> str:
-        """What Vercel calls the project that it is about."""
+        """The Vercel project ID."""
         return PROJECTS[self.team] + ("staging" if self.kind == "staging" else "")
 
     def __str__(self) -> str:
         return f"{self.playbook}{self.variant and '-'}{self.variant}"
 
 
-def live(outside: Simulators, project: str) -> str:
-    """Return the version that every address of a project serves."""
-    found = outside.do("vercel", "look", project=project)["live"]
-    return str(outside.state("vercel")["deployments"][found]["version"]) if found else ""
+def get_live_version(outside: Simulators, project: str) -> str:
+    """Return the version served on all of a project's domains."""
+    deployment_id = outside.run_action("vercel", "look", project=project)["live"]
+    return str(outside.state("vercel")["deployments"][deployment_id]["version"]) if deployment_id else ""
 
 
-def goes_live_alone(outside: Simulators) -> bool:
-    """Say whether a new release of the portal gets the production addresses without anybody's hand."""
+def is_auto_promote_enabled(outside: Simulators) -> bool:
+    """Return True if new releases are assigned the production domains automatically."""
     return bool(outside.state("vercel")["projects"]["prj_portal"]["autoAssignCustomDomains"])
 
 
-def kinds(outside: Simulators, slug: str) -> list[str]:
-    """Return what was changed at a provider, in order."""
+def list_effect_kinds(outside: Simulators, slug: str) -> list[str]:
+    """Return the kinds of the changes made at a provider, oldest first."""
     return [effect["kind"] for effect in outside.effects(slug)]
 
 
-def variable(outside: Simulators, project: str, name: str) -> str:
+def get_env_variable(outside: Simulators, project: str, name: str) -> str:
     """Return the value that a production variable has for the next build."""
     rows = outside.state("vercel")["projects"][project]["env"]
     return next(str(row["value"]) for row in rows if row["key"] == name and "production" in row["target"])
 
 
-def flags(outside: Simulators, organisation: str) -> set[str]:
+def get_enabled_flags(outside: Simulators, organisation: str) -> set[str]:
     """Return the flags that are on at LaunchDarkly."""
-    every = outside.state("launchdarkly")["accounts"][organisation]["flags"]
-    return {name for name, flag in every.items() if flag["environments"]["production"]["on"]}
+    all_flags = outside.state("launchdarkly")["accounts"][organisation]["flags"]
+    return {name for name, flag in all_flags.items() if flag["environments"]["production"]["on"]}
 
 
-def cached(outside: Simulators, organisation: str, prefix: str) -> int:
-    """Return how many keys of the cache begin so."""
+def count_cache_keys(outside: Simulators, organisation: str, prefix: str) -> int:
+    """Return the number of cache keys with this prefix."""
     return sum(key.startswith(prefix) for key in outside.state("upstash")["databases"][organisation])
 
 
-def code(outside: Simulators, repository: str) -> list[str]:
-    """Return the releases that are in the code of production."""
-    found = outside.state("github")["repositories"][repository]
-    changes: list[str] = found["trees"][found["commits"][found["refs"]["heads/main"]]["tree"]]
+def list_releases_on_main(outside: Simulators, repository: str) -> list[str]:
+    repository_state = outside.state("github")["repositories"][repository]
+    changes: list[str] = repository_state["trees"][
+        repository_state["commits"][repository_state["refs"]["heads/main"]]["tree"]
+    ]
     return changes
 
 
-def workflows(outside: Simulators) -> list[str]:
-    """Return the workflows that were started, in order."""
-    started = [effect for effect in outside.effects("github") if effect["kind"] == "dispatch"]
-    return [effect["workflow"].rpartition("/")[2] for effect in started]
+def list_dispatched_workflows(outside: Simulators) -> list[str]:
+    """Return the names of the dispatched workflows, oldest first."""
+    dispatches = [effect for effect in outside.effects("github") if effect["kind"] == "dispatch"]
+    return [effect["workflow"].rpartition("/")[2] for effect in dispatches]
 
 
-def database(outside: Simulators, slug: str, organisation: str) -> dict[str, Any]:
-    """Return what a database provider has after the run."""
-    found: dict[str, Any] = outside.do(slug, "look", organisation=organisation)
-    return found
+def get_database_state(outside: Simulators, slug: str, organisation: str) -> dict[str, Any]:
+    state: dict[str, Any] = outside.run_action(slug, "look", organisation=organisation)
+    return state
 
 
-def backend(outside: Simulators) -> dict[str, Any]:
+def get_convex_deployment(outside: Simulators) -> dict[str, Any]:
     """Return Derrimut's deployment at Convex."""
-    found: dict[str, Any] = outside.state("convex")["deployments"]["derrimut"]
-    return found
+    deployment: dict[str, Any] = outside.state("convex")["deployments"]["derrimut"]
+    return deployment
 
 
-def spoil(project: str, organisation: str) -> Deed:
-    """Return how somebody gives a variable a wrong value, by Vercel's own API."""
+def corrupt_variable(project: str, organisation: str) -> SetupAction:
+    """Return a setup action that sets a variable to a wrong value through the Vercel API."""
 
-    def deed(outside: Simulators, environment: Environment) -> None:
-        about = outside.describe()["vercel"]["organisations"][organisation]
-        row = next(one for one in outside.state("vercel")["projects"][project]["env"] if one["key"] == "PUBLIC_API_URL")
-        url = f"{outside.address('vercel')}/v9/projects/{project}/env/{row['id']}"
-        headers = {"Authorization": f"Bearer {about['credentials']['token']}"}
-        assert ask(url, "PATCH", headers=headers, data={"value": "https://wrong.example"}).status == 200
+    def action(outside: Simulators, environment: Environment) -> None:
+        account = outside.describe()["vercel"]["organisations"][organisation]
+        row = next(
+            env_var
+            for env_var in outside.state("vercel")["projects"][project]["env"]
+            if env_var["key"] == "PUBLIC_API_URL"
+        )
+        url = f"{outside.get_url('vercel')}/v9/projects/{project}/env/{row['id']}"
+        headers = {"Authorization": f"Bearer {account['credentials']['token']}"}
+        assert send_request(url, "PATCH", headers=headers, data={"value": "https://wrong.example"}).status == 200
 
-    return deed
+    return action
 
 
-def migrate(outside: Simulators, environment: Environment) -> None:
-    """Let the live release have run a migration that older code does not fit."""
+def add_destructive_migration(outside: Simulators, environment: Environment) -> None:
+    """Give the live release a migration that is incompatible with older code."""
     assert environment.live
     environment.live.migrations = [{"id": "20260301_orders", "kind": "destructive", "reversible": False, "down": ""}]
     environment.live.save(update_fields=["migrations"])
 
 
-def go_back(outside: Simulators, environment: Environment) -> None:
-    """Go back to v2.30.4, which pins production."""
+def roll_back_and_pin(outside: Simulators, environment: Environment) -> None:
+    """Roll back to v2.30.4, which pins production."""
     good = environment.deployments.get(version="v2.30.4")
     token = outside.describe()["vercel"]["credentials"]["token"]
-    url = f"{outside.address('vercel')}/v1/projects/prj_portal/rollback/{good.reference}"
-    assert ask(url, "POST", headers={"Authorization": f"Bearer {token}"}).status == 201
+    url = f"{outside.get_url('vercel')}/v1/projects/prj_portal/rollback/{good.reference}"
+    assert send_request(url, "POST", headers={"Authorization": f"Bearer {token}"}).status == 201
     outside.advance(60)
-    went_live(environment, good, by=SYSTEM, pinned=True)
+    record_went_live(environment, good, by=SYSTEM, pinned=True)
     environment.refresh_from_db()
 
 
-def promote_by_hand(outside: Simulators, environment: Environment) -> None:
-    """Let the team promote each release by hand, and build the fix after a rollback."""
+def set_up_manual_promotion(outside: Simulators, environment: Environment) -> None:
+    """Disable automatic promotion, then roll back and build the fix."""
     token = outside.describe()["vercel"]["credentials"]["token"]
-    url, headers = f"{outside.address('vercel')}/v9/projects/prj_portal", {"Authorization": f"Bearer {token}"}
-    assert ask(url, "PATCH", headers=headers, data={"autoAssignCustomDomains": False}).status == 200
-    host_watch.look(environment)
-    build_the_fix(outside, environment)
+    url, headers = f"{outside.get_url('vercel')}/v9/projects/prj_portal", {"Authorization": f"Bearer {token}"}
+    assert send_request(url, "PATCH", headers=headers, data={"autoAssignCustomDomains": False}).status == 200
+    host_polling.poll_now(environment)
+    roll_back_and_build_fix(outside, environment)
 
 
-def build_the_fix(outside: Simulators, environment: Environment) -> None:
-    """Go back first, and then build the fix."""
-    go_back(outside, environment)
-    built = outside.do("vercel", "push", project="prj_portal", version="v2.31.1")
-    lifecycle.register_deployment(environment, by=SYSTEM, reference=built["deployment"], version="v2.31.1", good=True)
+def roll_back_and_build_fix(outside: Simulators, environment: Environment) -> None:
+    roll_back_and_pin(outside, environment)
+    build = outside.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
+    lifecycle.register_deployment(environment, by=SYSTEM, reference=build["deployment"], version="v2.31.1", good=True)
     environment.refresh_from_db()
 
 
-def write_the_fix(outside: Simulators) -> None:
-    """Push a commit to the branch of the hotfix."""
-    outside.do("github", "commit", repository="motion-mavericks/portal", branch="hotfix/MOT-12", message="Fix")
+def push_hotfix_commit(outside: Simulators) -> None:
+    outside.run_action("github", "commit", repository="motion-mavericks/portal", branch="hotfix/MOT-12", message="Fix")
 
 
-RUNS = (
-    Run(
-        "portal-release-rollback", "motion-mavericks",
-        lambda outside: (live(outside, "prj_portal"), "new-share-links" in flags(outside, "motion-mavericks"),
-                         cached(outside, "motion-mavericks", "share:")),
+PLAYBOOK_CASES = (
+    PlaybookCase(
+        "portal-release-rollback",
+        "motion-mavericks",
+        lambda outside: (
+            get_live_version(outside, "prj_portal"),
+            "new-share-links" in get_enabled_flags(outside, "motion-mavericks"),
+            count_cache_keys(outside, "motion-mavericks", "share:"),
+        ),
         ("v2.30.4", False, 0),
     ),
-    Run(
-        "portal-release-rollback", "motion-mavericks",
-        lambda outside: (live(outside, "prj_portal"), workflows(outside)),
-        ("v2.30.4", ["database.yml"]), {"migration": "20250918120000"}, "with-its-migration",
+    PlaybookCase(
+        "portal-release-rollback",
+        "motion-mavericks",
+        lambda outside: (get_live_version(outside, "prj_portal"), list_dispatched_workflows(outside)),
+        ("v2.30.4", ["database.yml"]),
+        {"migration": "20250918120000"},
+        "with-its-migration",
     ),
-    Run(
-        "portal-rollback", "motion-mavericks",
-        lambda outside: (live(outside, "prj_portal"), variable(outside, "prj_portal", "SHARE_SIGNING_KEY_ID"),
-                         "notification-digests" in flags(outside, "motion-mavericks"), kinds(outside, "resend"),
-                         workflows(outside)),
-        ("v2.30.4", "1", True, ["send"], ["share-links.yml"]), {"setting": "SHARE_SIGNING_KEY_ID"}, by="technical-lead",
+    PlaybookCase(
+        "portal-rollback",
+        "motion-mavericks",
+        lambda outside: (
+            get_live_version(outside, "prj_portal"),
+            get_env_variable(outside, "prj_portal", "SHARE_SIGNING_KEY_ID"),
+            "notification-digests" in get_enabled_flags(outside, "motion-mavericks"),
+            list_effect_kinds(outside, "resend"),
+            list_dispatched_workflows(outside),
+        ),
+        ("v2.30.4", "1", True, ["send"], ["share-links.yml"]),
+        {"setting": "SHARE_SIGNING_KEY_ID"},
+        by="technical-lead",
     ),
-    Run(
-        "portal-hotfix", "motion-mavericks",
-        lambda outside: (live(outside, "prj_portal").partition("+")[0], workflows(outside), kinds(outside, "vercel")),
-        ("v2.30.4", ["hotfix.yml", "hotfix.yml"], ["rollback", "create_deployment", "promote"]), {"issue": "MOT-12"},
-        before=go_back,
-        by_hand={"The fix has tests of its own": write_the_fix},
+    PlaybookCase(
+        "portal-hotfix",
+        "motion-mavericks",
+        lambda outside: (
+            get_live_version(outside, "prj_portal").partition("+")[0],
+            list_dispatched_workflows(outside),
+            list_effect_kinds(outside, "vercel"),
+        ),
+        ("v2.30.4", ["hotfix.yml", "hotfix.yml"], ["rollback", "create_deployment", "promote"]),
+        {"issue": "MOT-12"},
+        setup=roll_back_and_pin,
+        manual_steps={"The fix has tests of its own": push_hotfix_commit},
     ),
-    Run(
-        "portal-disaster-recovery", "motion-mavericks",
-        lambda outside: (live(outside, "prj_portal"),
-                         "v2_31_0" in database(outside, "neon", "motion-mavericks")["schema"]),
-        ("v2.30.4", False), {"moment": AN_HOUR_AGO, "still_live": "yes"},
+    PlaybookCase(
+        "portal-disaster-recovery",
+        "motion-mavericks",
+        lambda outside: (
+            get_live_version(outside, "prj_portal"),
+            "v2_31_0" in get_database_state(outside, "neon", "motion-mavericks")["schema"],
+        ),
+        ("v2.30.4", False),
+        {"moment": AN_HOUR_AGO, "still_live": "yes"},
     ),
-    Run(
-        "portal-disaster-recovery", "motion-mavericks", lambda outside: live(outside, "prj_portal"), "v2.31.0",
-        {"moment": AN_HOUR_AGO, "still_live": "no"}, "of-the-data-alone",
+    PlaybookCase(
+        "portal-disaster-recovery",
+        "motion-mavericks",
+        lambda outside: get_live_version(outside, "prj_portal"),
+        "v2.31.0",
+        {"moment": AN_HOUR_AGO, "still_live": "no"},
+        "of-the-data-alone",
     ),
-    Run(
-        "partpulse-dashboard-rollback", "partpulse",
-        lambda outside: (live(outside, "prj_partpulse"), kinds(outside, "statuspage")), ("v1.1.1", ["incident"]),
+    PlaybookCase(
+        "partpulse-dashboard-rollback",
+        "partpulse",
+        lambda outside: (get_live_version(outside, "prj_partpulse"), list_effect_kinds(outside, "statuspage")),
+        ("v1.1.1", ["incident"]),
     ),
-    Run(
-        "partpulse-git-rollback", "partpulse",
-        lambda outside: ("v1.2.0" in code(outside, "partpulse/partpulse"), kinds(outside, "github")),
-        (False, ["open_pull_request", "merge"]), {"pull_request": "43"}, "revert",
+    PlaybookCase(
+        "partpulse-git-rollback",
+        "partpulse",
+        lambda outside: (
+            "v1.2.0" in list_releases_on_main(outside, "partpulse/partpulse"),
+            list_effect_kinds(outside, "github"),
+        ),
+        (False, ["open_pull_request", "merge"]),
+        {"pull_request": "43"},
+        "revert",
     ),
-    Run(
-        "partpulse-git-rollback", "partpulse", lambda outside: code(outside, "partpulse/partpulse"),
-        ["v1.1.0", "v1.1.1"], {"method": "reset"}, "reset",
+    PlaybookCase(
+        "partpulse-git-rollback",
+        "partpulse",
+        lambda outside: list_releases_on_main(outside, "partpulse/partpulse"),
+        ["v1.1.0", "v1.1.1"],
+        {"method": "reset"},
+        "reset",
     ),
-    Run(
-        "partpulse-database-rollback", "partpulse",
-        lambda outside: (live(outside, "prj_partpulse"), workflows(outside)), ("v1.1.1", ["database.yml"] * 3),
+    PlaybookCase(
+        "partpulse-database-rollback",
+        "partpulse",
+        lambda outside: (get_live_version(outside, "prj_partpulse"), list_dispatched_workflows(outside)),
+        ("v1.1.1", ["database.yml"] * 3),
         variant="reverse-migration",
     ),
-    Run(
-        "partpulse-database-rollback", "partpulse",
-        lambda outside: (live(outside, "prj_partpulse"), database(outside, "supabase", "partpulse")["restores"]),
-        ("v1.2.0", 1), {"method": "restore", "moment": AN_HOUR_AGO}, "restore",
+    PlaybookCase(
+        "partpulse-database-rollback",
+        "partpulse",
+        lambda outside: (
+            get_live_version(outside, "prj_partpulse"),
+            get_database_state(outside, "supabase", "partpulse")["restores"],
+        ),
+        ("v1.2.0", 1),
+        {"method": "restore", "moment": AN_HOUR_AGO},
+        "restore",
     ),
-    Run(
-        "partpulse-database-rollback", "partpulse",
-        lambda outside: (live(outside, "prj_partpulse"), database(outside, "supabase", "partpulse")["restores"]),
-        ("v1.1.1", 1), {"method": "restore", "moment": AN_HOUR_AGO}, "restore-from-before-a-migration", before=migrate,
+    PlaybookCase(
+        "partpulse-database-rollback",
+        "partpulse",
+        lambda outside: (
+            get_live_version(outside, "prj_partpulse"),
+            get_database_state(outside, "supabase", "partpulse")["restores"],
+        ),
+        ("v1.1.1", 1),
+        {"method": "restore", "moment": AN_HOUR_AGO},
+        "restore-from-before-a-migration",
+        setup=add_destructive_migration,
     ),
-    Run(
-        "partpulse-settings-rollback", "partpulse",
-        lambda outside: (live(outside, "prj_partpulse"), variable(outside, "prj_partpulse", "PUBLIC_API_URL")),
-        ("v1.2.0", "https://partpulse.example/v2"), {"variable": "PUBLIC_API_URL"},
-        before=spoil("prj_partpulse", "partpulse"),
+    PlaybookCase(
+        "partpulse-settings-rollback",
+        "partpulse",
+        lambda outside: (
+            get_live_version(outside, "prj_partpulse"),
+            get_env_variable(outside, "prj_partpulse", "PUBLIC_API_URL"),
+        ),
+        ("v1.2.0", "https://partpulse.example/v2"),
+        {"variable": "PUBLIC_API_URL"},
+        setup=corrupt_variable("prj_partpulse", "partpulse"),
     ),
-    Run("derrimut-vercel-rollback", "derrimut", lambda outside: live(outside, "prj_derrimut"), "v3.4.2"),
-    Run(
-        "derrimut-vercel-rollback", "derrimut", lambda outside: live(outside, "prj_derrimut"), "v3.4.2",
-        variant="at-once", severity="P0",
+    PlaybookCase(
+        "derrimut-vercel-rollback", "derrimut", lambda outside: get_live_version(outside, "prj_derrimut"), "v3.4.2"
     ),
-    Run("derrimut-convex-rollback", "derrimut", lambda outside: backend(outside)["commit"], "0c7d8e5"),
-    Run(
-        "derrimut-database-restore", "derrimut",
-        lambda outside: ([one["state"] for one in backend(outside)["imports"]],
-                         ask(f"{outside.address('site')}/derrimut/").status),
-        (["completed"], 200), {"snapshot": "1772330400000000000"}, severity="P0",
+    PlaybookCase(
+        "derrimut-vercel-rollback",
+        "derrimut",
+        lambda outside: get_live_version(outside, "prj_derrimut"),
+        "v3.4.2",
+        variant="at-once",
+        severity="P0",
     ),
-    Run(
-        "derrimut-variable-rollback", "derrimut",
-        lambda outside: (live(outside, "prj_derrimut"), variable(outside, "prj_derrimut", "PUBLIC_API_URL")),
-        ("v3.5.0", "https://www.derrimut.example/v2"), {"variable": "PUBLIC_API_URL"},
-        before=spoil("prj_derrimut", "derrimut"),
+    PlaybookCase(
+        "derrimut-convex-rollback", "derrimut", lambda outside: get_convex_deployment(outside)["commit"], "0c7d8e5"
     ),
-    Run(
-        "pulse-feature-flag", "pulse",
-        lambda outside: ([name for name, one in outside.state("http")["flags"]["pulse"].items() if one["enabled"]],
-                         live(outside, "prj_pulse")), ([], "v1.2.3"),
+    PlaybookCase(
+        "derrimut-database-restore",
+        "derrimut",
+        lambda outside: (
+            [data_import["state"] for data_import in get_convex_deployment(outside)["imports"]],
+            send_request(f"{outside.get_url('site')}/derrimut/").status,
+        ),
+        (["completed"], 200),
+        {"snapshot": "1772330400000000000"},
+        severity="P0",
     ),
-    Run(
-        "pulse-instant-rollback", "pulse", lambda outside: (live(outside, "prj_pulse"), kinds(outside, "cachet")),
+    PlaybookCase(
+        "derrimut-variable-rollback",
+        "derrimut",
+        lambda outside: (
+            get_live_version(outside, "prj_derrimut"),
+            get_env_variable(outside, "prj_derrimut", "PUBLIC_API_URL"),
+        ),
+        ("v3.5.0", "https://www.derrimut.example/v2"),
+        {"variable": "PUBLIC_API_URL"},
+        setup=corrupt_variable("prj_derrimut", "derrimut"),
+    ),
+    PlaybookCase(
+        "pulse-feature-flag",
+        "pulse",
+        lambda outside: (
+            [name for name, flag in outside.state("http")["flags"]["pulse"].items() if flag["enabled"]],
+            get_live_version(outside, "prj_pulse"),
+        ),
+        ([], "v1.2.3"),
+    ),
+    PlaybookCase(
+        "pulse-instant-rollback",
+        "pulse",
+        lambda outside: (get_live_version(outside, "prj_pulse"), list_effect_kinds(outside, "cachet")),
         ("v1.2.2", ["incident"]),
     ),
-    Run(
-        "pulse-git-revert", "pulse", lambda outside: code(outside, "pulse/pulse-messages"), ["v1.2.2"],
+    PlaybookCase(
+        "pulse-git-revert",
+        "pulse",
+        lambda outside: list_releases_on_main(outside, "pulse/pulse-messages"),
+        ["v1.2.2"],
         {"pull_request": "42"},
     ),
-    Run(
-        "pulse-database-rollback", "pulse",
-        lambda outside: (live(outside, "prj_pulse"), database(outside, "supabase", "pulse")["migrations"],
-                         workflows(outside)),
-        ("v1.2.2", [], [*["database.yml"] * 3, "smoke.yml"]), {"migration": "20250118_split_view"},
+    PlaybookCase(
+        "pulse-database-rollback",
+        "pulse",
+        lambda outside: (
+            get_live_version(outside, "prj_pulse"),
+            get_database_state(outside, "supabase", "pulse")["migrations"],
+            list_dispatched_workflows(outside),
+        ),
+        ("v1.2.2", [], [*["database.yml"] * 3, "smoke.yml"]),
+        {"migration": "20250118_split_view"},
     ),
-    Run("pulse-blue-green", "pulse", lambda outside: (live(outside, "prj_pulse"), kinds(outside, "vercel")),
-        ("v1.2.2", ["alias", "alias"])),
-    Run(
-        "pulse-chaos-drill", "pulse", lambda outside: live(outside, "prj_pulsestaging"), "v1.2.2",
-        {"scenario": "database"}, kind="staging",
+    PlaybookCase(
+        "pulse-blue-green",
+        "pulse",
+        lambda outside: (get_live_version(outside, "prj_pulse"), list_effect_kinds(outside, "vercel")),
+        ("v1.2.2", ["alias", "alias"]),
     ),
-    Run("quick-rollback", "derrimut", lambda outside: live(outside, "prj_derrimut"), "v3.4.2"),
-    Run("instant-rollback", "pulse", lambda outside: live(outside, "prj_pulse"), "v1.2.2"),
-    Run("go-forward", "motion-mavericks",
-        lambda outside: (live(outside, "prj_portal"), goes_live_alone(outside)), ("v2.31.1", True), target="v2.31.1",
-        before=build_the_fix),
-    Run("go-forward", "motion-mavericks",
-        lambda outside: (live(outside, "prj_portal"), goes_live_alone(outside)), ("v2.31.1", False), target="v2.31.1",
-        variant="promoting-by-hand", before=promote_by_hand),
-)  # fmt: skip
+    PlaybookCase(
+        "pulse-chaos-drill",
+        "pulse",
+        lambda outside: get_live_version(outside, "prj_pulsestaging"),
+        "v1.2.2",
+        {"scenario": "database"},
+        kind="staging",
+    ),
+    PlaybookCase("quick-rollback", "derrimut", lambda outside: get_live_version(outside, "prj_derrimut"), "v3.4.2"),
+    PlaybookCase("instant-rollback", "pulse", lambda outside: get_live_version(outside, "prj_pulse"), "v1.2.2"),
+    PlaybookCase(
+        "go-forward",
+        "motion-mavericks",
+        lambda outside: (get_live_version(outside, "prj_portal"), is_auto_promote_enabled(outside)),
+        ("v2.31.1", True),
+        target="v2.31.1",
+        setup=roll_back_and_build_fix,
+    ),
+    PlaybookCase(
+        "go-forward",
+        "motion-mavericks",
+        lambda outside: (get_live_version(outside, "prj_portal"), is_auto_promote_enabled(outside)),
+        ("v2.31.1", False),
+        target="v2.31.1",
+        variant="promoting-by-hand",
+        setup=set_up_manual_promotion,
+    ),
+)

@@ -1,4 +1,4 @@
-"""What programs are told when a rollback is not any more as they think: 409, with its own state."""
+"""The API returns 409 with the current state when a client's view of a rollback is stale."""
 
 from __future__ import annotations
 
@@ -6,33 +6,39 @@ from typing import Any
 
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from tests.accounts.conftest import program
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage
+from tests.accounts.conftest import make_api_client
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
 
-def refused(person: Any, rollback: Rollback, what: str, **body: str) -> dict[str, Any]:
+def post_expecting_conflict(person: Any, rollback: Rollback, endpoint: str, **body: str) -> dict[str, Any]:
     """Return the problem document of a 409."""
-    path = f"/api/v1/rollbacks/{rollback.pk}/{what}"
-    answer = program(person).post(path, body, content_type="application/json")
-    assert answer.status_code == 409, answer.content
-    return answer.json()
+    path = f"/api/v1/rollbacks/{rollback.pk}/{endpoint}"
+    response = make_api_client(person).post(path, body, content_type="application/json")
+    assert response.status_code == 409, response.content
+    return response.json()
 
 
-def test_a_late_vote_hears_what_became_of_the_rollback(stage: Stage) -> None:
-    cancelled, started = stage.propose(ONLY_HOSTING), stage.propose(ONLY_HOSTING)
-    lifecycle.cancel(cancelled, by=stage.rae, reason="Not needed")
-    stage.approve(started)
+def test_late_vote_returns_current_state(scenario: Scenario) -> None:
+    cancelled, started = scenario.propose(ONLY_HOSTING), scenario.propose(ONLY_HOSTING)
+    lifecycle.cancel(cancelled, by=scenario.rae, reason="Not needed")
+    scenario.approve(started)
     for rollback, state in ((cancelled, "cancelled"), (started, "queued")):
-        told = refused(stage.ava, rollback, "approvals", decision="reject", plan_hash=rollback.plan_hash)
-        assert (told["code"], told["state"]) == ("decided", state)
+        problem = post_expecting_conflict(
+            scenario.ava, rollback, "approvals", decision="reject", plan_hash=rollback.plan_hash
+        )
+        assert (problem["code"], problem["state"]) == ("decided", state)
 
 
-def test_a_vote_for_another_plan_hears_the_state_and_the_plan_of_now(stage: Stage) -> None:
-    rollback = stage.propose(ONLY_HOSTING)
-    told = refused(stage.ava, rollback, "approvals", decision="approve", plan_hash="0" * 64)
-    assert (told["code"], told["state"], told["plan_hash"]) == ("stale_plan", "awaiting_approval", rollback.plan_hash)
+def test_vote_for_stale_plan_returns_current_state_and_plan_hash(scenario: Scenario) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    problem = post_expecting_conflict(scenario.ava, rollback, "approvals", decision="approve", plan_hash="0" * 64)
+    assert (problem["code"], problem["state"], problem["plan_hash"]) == (
+        "stale_plan",
+        "awaiting_approval",
+        rollback.plan_hash,
+    )
 
 
-def test_what_has_succeeded_is_not_planned_again(stage: Stage) -> None:
-    rollback = stage.run(stage.approve(stage.propose(ONLY_HOSTING)))
-    assert refused(stage.rae, rollback, "plans")["state"] == "succeeded"
+def test_succeeded_rollback_cannot_be_replanned(scenario: Scenario) -> None:
+    rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    assert post_expecting_conflict(scenario.rae, rollback, "plans")["state"] == "succeeded"

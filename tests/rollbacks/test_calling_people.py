@@ -1,4 +1,4 @@
-"""Whoever is needed hears of a run by themselves: that it has begun, that it waits for them, and how it has ended."""
+"""Automatic notifications when a run starts, needs an operator or ends."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from django.core import mail
 from django.utils import timezone
 
 from apps.communications.models import ChatGroup, Notice
-from apps.communications.notifications import delivery, run_news, stopped_runs
+from apps.communications.notifications import delivery, run_notifications, stopped_runs
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.rollbacks.interventions import requests
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
-BEHIND_THE_PAGE = """
+MAINTENANCE_PLAYBOOK = """
 version: 1
 slug: behind-the-page
 name: Behind the page
@@ -29,84 +29,88 @@ steps:
 """
 
 
-def texts(beginning: str) -> list[str]:
-    """Return what was said in the chat for a reason that begins so, without the messages to one person."""
-    rows = Notice.objects.filter(reason__startswith=beginning, connection__provider="slack")
-    return list(rows.order_by("created_at").values_list("text", flat=True))
+def list_chat_messages(reason_prefix: str) -> list[str]:
+    """Return the chat channel messages whose reason has this prefix, excluding direct messages."""
+    notices = Notice.objects.filter(reason__startswith=reason_prefix, connection__provider="slack")
+    return list(notices.order_by("created_at").values_list("text", flat=True))
 
 
-def test_a_run_that_waits_calls_people_at_once_and_again_until_they_have_decided(stage: Stage) -> None:
-    rollback = stage.run(stage.approve(stage.propose(BEHIND_THE_PAGE)))
+def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: Scenario) -> None:
+    rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
     now = timezone.now()
     minutes = [0, 1, 5, 6, 14, 15, 29, 30, 45]
-    called = [stopped_runs.call_people(now + timedelta(minutes=minute)) for minute in minutes]
-    assert called == [1, 0, 1, 0, 0, 1, 0, 1, 1]
-    first = texts("stopped:")[0]
-    assert "“maintenance” is on. Visitors get the maintenance page until the run goes on." in first
-    assert "Step 2 of 3, by hand: Look at the data" in first
-    assert f"/rollbacks/{rollback.pk}/steps/2/" in first
+    notified_counts = [stopped_runs.notify_operators(now + timedelta(minutes=minute)) for minute in minutes]
+    assert notified_counts == [1, 0, 1, 0, 0, 1, 0, 1, 1]
+    first_message = list_chat_messages("stopped:")[0]
+    assert "“maintenance” is on. Visitors get the maintenance page until the run goes on." in first_message
+    assert "Step 2 of 3, by hand: Look at the data" in first_message
+    assert f"/rollbacks/{rollback.pk}/steps/2/" in first_message
     assert Notice.objects.filter(connection__provider="pagerduty").count() == 1, "a pager repeats by itself"
     delivery.deliver_due()
-    assert stage.rae.email in {address for message in mail.outbox for address in message.to}
-    requests.ask_to_adopt(rollback, 2, by=stage.rae, reason="Compared", evidence="The newest 20 rows")
-    assert stopped_runs.call_people(now + timedelta(hours=1)) == 0
+    assert scenario.rae.email in {email for message in mail.outbox for email in message.to}
+    requests.request_adoption(rollback, 2, by=scenario.rae, reason="Compared", evidence="The newest 20 rows")
+    assert stopped_runs.notify_operators(now + timedelta(hours=1)) == 0
 
 
-def test_the_page_says_in_red_that_nobody_could_be_told(stage: Stage, settings: Any) -> None:
+def test_run_page_warns_when_no_one_was_notified(scenario: Scenario, settings: Any) -> None:
     settings.EMAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
-    stage.environment.connections.filter(role__in=["chat", "paging"]).delete()
-    rollback = stage.run(stage.approve(stage.propose(BEHIND_THE_PAGE)))
-    assert stopped_runs.call_people() == 1
-    page = sign_in(stage.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    scenario.environment.connections.filter(role__in=["chat", "paging"]).delete()
+    rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
+    assert stopped_runs.notify_operators() == 1
+    page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "<b>Nobody was notified.</b> No chat, mail or pager is connected here. Call " in page
 
 
-def test_whoever_proposes_reads_at_once_that_nobody_can_be_told(stage: Stage, settings: Any) -> None:
+def test_proposal_page_warns_when_no_channel_is_configured(scenario: Scenario, settings: Any) -> None:
     settings.EMAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
-    stage.environment.connections.filter(role__in=["chat", "paging"]).delete()
-    browser, said = (
-        sign_in(stage.rae),
+    scenario.environment.connections.filter(role__in=["chat", "paging"]).delete()
+    browser, warning = (
+        sign_in(scenario.rae),
         "<b>Nobody can be told.</b> No chat, mail server or phone is set up for this. Call ",
     )
-    stage.publish(BEHIND_THE_PAGE)
-    form = browser.get(f"/rollbacks/new/?incident={stage.incident.pk}&playbook=behind-the-page").content.decode()
-    assert said in form
-    assert said in browser.get(f"/rollbacks/{stage.propose(BEHIND_THE_PAGE).pk}/").content.decode()
+    scenario.publish(MAINTENANCE_PLAYBOOK)
+    form = browser.get(f"/rollbacks/new/?incident={scenario.incident.pk}&playbook=behind-the-page").content.decode()
+    assert warning in form
+    assert warning in browser.get(f"/rollbacks/{scenario.propose(MAINTENANCE_PLAYBOOK).pk}/").content.decode()
 
 
-def test_the_chat_hears_when_a_run_begins_and_how_it_has_ended(stage: Stage) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    assert run_news.tell() == 0
-    stage.run(rollback, until=lambda run: run.steps.get().started_at is not None)
-    assert [run_news.tell(), run_news.tell()] == [1, 0]
-    assert texts("started:")[0].startswith("Started: Roll back portal")
-    stage.run(rollback)
-    assert [run_news.tell(), run_news.tell()] == [1, 0]
-    assert "production stays on v2.30.4 until somebody rolls forward" in texts("ended:")[0]
+def test_chat_is_notified_of_run_start_and_end(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    assert run_notifications.announce_runs() == 0
+    scenario.run(rollback, until=lambda run: run.steps.get().started_at is not None)
+    assert [run_notifications.announce_runs(), run_notifications.announce_runs()] == [1, 0]
+    assert list_chat_messages("started:")[0].startswith("Started: Roll back portal")
+    scenario.run(rollback)
+    assert [run_notifications.announce_runs(), run_notifications.announce_runs()] == [1, 0]
+    assert "production stays on v2.30.4 until somebody rolls forward" in list_chat_messages("ended:")[0]
 
 
-def test_who_leads_and_who_asked_read_in_a_mail_that_a_run_has_failed(stage: Stage) -> None:
-    resend = ConnectionFactory(organisation=stage.organisation, provider="resend", simulators=stage.outside)
-    use = {"organisation": stage.organisation, "environment": stage.environment, "connection": resend}
-    EnvironmentConnection.objects.create(**use, role="mail")
+def test_commander_and_proposer_are_emailed_when_run_fails(scenario: Scenario) -> None:
+    resend = ConnectionFactory(organisation=scenario.organisation, provider="resend", simulators=scenario.outside)
+    link_fields = {"organisation": scenario.organisation, "environment": scenario.environment, "connection": resend}
+    EnvironmentConnection.objects.create(**link_fields, role="mail")
     check = "  - {name: It answers, check: {path: /api/health, status: 299, within_seconds: 1}}\n"
-    rollback = stage.run(stage.approve(stage.propose(ONLY_HOSTING + check)))
-    assert (rollback.state, run_news.tell() > 0, run_news.tell()) == ("failed", True, 0)
+    rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING + check)))
+    assert (rollback.state, run_notifications.announce_runs() > 0, run_notifications.announce_runs()) == (
+        "failed",
+        True,
+        0,
+    )
     mail = Notice.objects.get(connection=resend, reason__startswith="ended:")
-    assert (mail.subject, mail.person) == ("Failed: Roll back portal to v2.30.4", stage.rae)
+    assert (mail.subject, mail.person) == ("Failed: Roll back portal to v2.30.4", scenario.rae)
     assert "Live now: v2.30.4." in mail.text
     assert "Done: step 1." in mail.text
 
 
-def test_a_message_of_a_run_calls_the_role_that_its_playbook_names_and_nobody_by_a_title(stage: Stage) -> None:
-    chat = stage.environment.connections.get(role="chat").connection
+def test_chat_step_mentions_playbook_role_but_not_role_in_incident_title(scenario: Scenario) -> None:
+    chat = scenario.environment.connections.get(role="chat").connection
     for role, group in (("founder", "S0614TZR7"), ("client-success-lead", "S0614TZR8")):
-        ChatGroup.objects.create(organisation=stage.organisation, connection=chat, role=role, group=group)
-    Incident.objects.filter(pk=stage.incident.pk).update(title="@client-success-lead sees nothing")
-    stage.incident.refresh_from_db()
+        ChatGroup.objects.create(organisation=scenario.organisation, connection=chat, role=role, group=group)
+    Incident.objects.filter(pk=scenario.incident.pk).update(title="@client-success-lead sees nothing")
+    scenario.incident.refresh_from_db()
     step = '  - {name: Tell, use: chat.post, with: {text: "@founder look: {incident.title}"}}\n'
-    rollback = stage.run(stage.approve(stage.propose(ONLY_HOSTING + step)))
+    rollback = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING + step)))
     assert rollback.state == "succeeded", rollback.reason
-    said = next(entry for entry in stage.outside.journal("slack") if "look: " in str(entry["body"]))
-    assert "<!subteam^S0614TZR7>" in str(said["body"])
-    assert "S0614TZR8" not in str(said["body"])
+    slack_request = next(entry for entry in scenario.outside.journal("slack") if "look: " in str(entry["body"]))
+    assert "<!subteam^S0614TZR7>" in str(slack_request["body"])
+    assert "S0614TZR8" not in str(slack_request["body"])

@@ -6,21 +6,21 @@ import re
 
 import pytest
 
-from apps.accounts.visibility import EVERYTHING
-from apps.communications.notifications.run_messages import ended_text
-from apps.communications.updates.fact_check import losses_of
-from apps.metrics import counts
-from apps.metrics.measures import LOSS
-from apps.metrics.selection import Chosen
-from apps.rollbacks import contributions, lifecycle
-from apps.rollbacks.api.as_json import as_json, log_row, logged
+from apps.accounts.visibility import FULL_VISIBILITY
+from apps.communications.notifications.run_messages import format_ended_message
+from apps.communications.updates.fact_check import list_data_losses
+from apps.metrics import aggregation
+from apps.metrics.definitions import LOSS_RATE
+from apps.metrics.selection import Selection
+from apps.rollbacks import hooks, lifecycle
+from apps.rollbacks.api.serializers import as_json, get_log_queryset, serialize_log_row
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.views import run_page
 from rollback_portal.client.watching import run_lines
 from tests.accounts.conftest import sign_in
-from tests.html import html_of
-from tests.rollbacks.conftest import Stage
-from tests.rollbacks.test_operating import unseen  # noqa: F401 - a fixture
+from tests.html import compact_html
+from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.test_operator_actions import unverifiable_rollback  # noqa: F401 - a fixture
 
 HEADER = "version: 1\nslug: steps\nname: Steps\napprovals: {all_of: [founder, client-success-lead]}\nsteps:\n"
 FLAGS = '  - {name: Disable flags, use: flags.flags_off, with: {flags: "{release.flags}"}}\n'
@@ -31,7 +31,7 @@ FAILING_CHECK = "  - {name: Check, check: {path: /api/health, status: 299, withi
 FLAG_NAMES = ["new-share-links", "share-signing-v2"]
 
 
-def start(stage: Stage, *steps: str) -> Rollback:
+def start(stage: Scenario, *steps: str) -> Rollback:
     return stage.approve(stage.propose(HEADER + "".join(steps)))
 
 
@@ -40,80 +40,82 @@ def effects(run: Rollback) -> dict[int, str]:
 
 
 def logged_loss(run: Rollback) -> str:
-    return log_row(logged(Rollback.objects.all()).get(pk=run.pk))["data_loss"]
+    return serialize_log_row(get_log_queryset(Rollback.objects.all()).get(pk=run.pk))["data_loss"]
 
 
-def loss_metric(stage: Stage) -> tuple[int, int]:
+def loss_metric(stage: Scenario) -> tuple[int, int]:
     day = stage.incident.declared_at.date()
-    chosen = Chosen(stage.organisation, EVERYTHING, day, day, incident=stage.incident.pk)
-    counted = counts.counted(chosen)[counts.WHOLE][counts.WHOLE][LOSS.name]
-    assert sum(case.good for case in counts.cases(chosen, LOSS)) == counted.good
-    return counted.good, counted.cases
+    chosen = Selection(stage.organisation, FULL_VISIBILITY, day, day, incident=stage.incident.pk)
+    counted = aggregation.aggregate_metrics(chosen)[aggregation.OVERALL][aggregation.OVERALL][LOSS_RATE.name]
+    assert sum(case.good for case in aggregation.select_cases(chosen, LOSS_RATE)) == counted.matching
+    return counted.matching, counted.cases
 
 
 @pytest.fixture
-def failed(stage: Stage) -> Rollback:
+def failed(scenario: Scenario) -> Rollback:
     """A run that disabled two flags and then got a 403 from the hosting provider."""
-    stage.bad.losses = ["New links stop working"]
-    stage.bad.save(update_fields=["losses"])
-    run = start(stage, FLAGS, DEPLOY, CACHE)
-    stage.outside.fault(kind="status", slug="vercel", status=403, times=9)
-    run = stage.run(run)
+    scenario.bad.losses = ["New links stop working"]
+    scenario.bad.save(update_fields=["losses"])
+    run = start(scenario, FLAGS, DEPLOY, CACHE)
+    scenario.outside.inject_fault(kind="status", slug="vercel", status=403, times=9)
+    run = scenario.run(run)
     assert [step.state for step in run.steps.all()] == ["succeeded", "failed", "pending"]
     return run
 
 
-def test_summaries_name_the_changes_instead_of_quoting_the_refused_request(stage: Stage, failed: Rollback) -> None:
-    next_step = contributions.next_step(stage.incident, None)
-    for summary in (failed.reason, ended_text(failed), str(next_step)):
+def test_summaries_name_the_changes_instead_of_quoting_the_refused_request(
+    scenario: Scenario, failed: Rollback
+) -> None:
+    next_step = hooks.get_next_step(scenario.incident, None)
+    for summary in (failed.reason, format_ended_message(failed), str(next_step)):
         assert failed.steps.get(position=2).message not in summary
         assert all(word in summary for word in (*FLAG_NAMES, "403"))
     assert effects(failed) == {1: "changed", 2: "unchanged", 3: "unchanged"}
     assert FLAG_NAMES[0] in run_lines(as_json(failed))[-1]
 
 
-def test_run_page_shows_changes_and_steps_that_never_ran(stage: Stage, failed: Rollback) -> None:
-    page = html_of(sign_in(stage.rae).get(f"/rollbacks/{failed.pk}/"))
+def test_run_page_shows_changes_and_steps_that_never_ran(scenario: Scenario, failed: Rollback) -> None:
+    page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{failed.pk}/"))
     assert "production not changed" not in page
     assert re.findall(r'data-effect="(\w+)"', page) == ["changed", "unchanged"]
-    context = run_page.context(failed)
+    context = run_page.build_shared_context(failed)
     assert failed.steps.get(position=2).message not in context["lead"]
     assert context["steps"][2]["word"] == "Not run"
     assert [lamp["name"] for lamp in context["steps"][1]["lamps"]][1] == "Not accepted"
 
 
-def test_steps_that_never_ran_lose_no_data(stage: Stage, failed: Rollback) -> None:
+def test_steps_that_never_ran_lose_no_data(scenario: Scenario, failed: Rollback) -> None:
     assert "Cached links" in failed.question.losses
-    assert (logged_loss(failed), losses_of(stage.incident), loss_metric(stage)) == ("none", [], (0, 1))
+    assert (logged_loss(failed), list_data_losses(scenario.incident), loss_metric(scenario)) == ("none", [], (0, 1))
 
 
-def test_a_failed_run_reports_the_loss_of_a_step_that_ran(stage: Stage) -> None:
-    run = stage.run(start(stage, CACHE, FAILING_CHECK % "halt", MANUAL))
+def test_a_failed_run_reports_the_loss_of_a_step_that_ran(scenario: Scenario) -> None:
+    run = scenario.run(start(scenario, CACHE, FAILING_CHECK % "halt", MANUAL))
     assert run.state == "failed"
-    assert losses_of(stage.incident) == [loss for loss in run.question.losses if loss != "Recent orders"]
-    assert (logged_loss(run), loss_metric(stage)) == ("; ".join(losses_of(stage.incident)), (1, 1))
+    assert list_data_losses(scenario.incident) == [loss for loss in run.question.losses if loss != "Recent orders"]
+    assert (logged_loss(run), loss_metric(scenario)) == ("; ".join(list_data_losses(scenario.incident)), (1, 1))
 
 
-def test_a_manual_step_may_have_run_before_the_cancellation(stage: Stage) -> None:
-    run = stage.run(start(stage, FLAGS, MANUAL, CACHE))
-    lifecycle.cancel(run, by=stage.rae, reason="Fixed forward")
-    run = stage.run(run)
+def test_a_manual_step_may_have_run_before_the_cancellation(scenario: Scenario) -> None:
+    run = scenario.run(start(scenario, FLAGS, MANUAL, CACHE))
+    lifecycle.cancel(run, by=scenario.rae, reason="Fixed forward")
+    run = scenario.run(run)
     assert logged_loss(run) == "Recent orders (unconfirmed)"
     assert (run.state, effects(run)) == ("cancelled", {1: "changed", 2: "unknown", 3: "unchanged"})
 
 
-def test_a_compensated_step_is_not_reported_as_in_effect(stage: Stage) -> None:
-    run = stage.run(start(stage, FLAGS, FAILING_CHECK % "compensate"))
+def test_a_compensated_step_is_not_reported_as_in_effect(scenario: Scenario) -> None:
+    run = scenario.run(start(scenario, FLAGS, FAILING_CHECK % "compensate"))
     assert (run.state, effects(run)) == ("failed", {1: "undone"})
 
 
-def test_a_partly_applied_step_names_only_the_parts_that_changed(stage: Stage) -> None:
-    run = start(stage, FLAGS)
-    stage.outside.fault("status", slug="launchdarkly", status=422, path=FLAG_NAMES[1], times=9)
-    (change,) = as_json(stage.run(run))["changes"]
+def test_a_partly_applied_step_names_only_the_parts_that_changed(scenario: Scenario) -> None:
+    run = start(scenario, FLAGS)
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=422, path=FLAG_NAMES[1], times=9)
+    (change,) = as_json(scenario.run(run))["changes"]
     assert (change["effect"], change["parts"]) == ("partial", FLAG_NAMES[:1])
 
 
-def test_an_ambiguous_attempt_is_reported_as_unknown(stage: Stage, unseen: Rollback) -> None:  # noqa: F811
-    lifecycle.cancel(unseen, by=stage.rae, reason="Fixed forward")
-    assert effects(stage.run(unseen)) == {1: "unknown"}
+def test_an_ambiguous_attempt_is_reported_as_unknown(scenario: Scenario, unverifiable_rollback: Rollback) -> None:  # noqa: F811
+    lifecycle.cancel(unverifiable_rollback, by=scenario.rae, reason="Fixed forward")
+    assert effects(scenario.run(unverifiable_rollback)) == {1: "unknown"}

@@ -1,4 +1,4 @@
-"""After a clock was set back, everything goes on, and nothing that was seen “later” is taken for what is so now."""
+"""After a clock is set back, work continues and future-dated observations are not treated as current."""
 
 from __future__ import annotations
 
@@ -10,84 +10,90 @@ import time_machine
 from django.utils import timezone
 
 from apps.checks.models import ProbeRound
-from apps.checks.probe import probe_due
-from apps.deployments.production import host, host_watch
-from apps.deployments.production.live_status import state
-from apps.incidents.health import health
+from apps.checks.probe import run_due_probes
+from apps.deployments.production import host, host_polling
+from apps.deployments.production.live_status import get_live_status
+from apps.incidents.health import get_health
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
 from apps.rollbacks.verification import hold_time
-from apps.timeline.clock import standing_at
-from rollback_portal.clock_jumps import Clock
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage, move_to
+from apps.timeline.clock import frozen_at
+from rollback_portal.clock_jumps import ClockMonitor
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 
-AHEAD = timedelta(hours=3)
+CLOCK_SKEW = timedelta(hours=3)
 
 
-def watch_ahead(stage: Stage) -> Clock:
-    """Let a worker do one round of its work while the clocks of its machine and of Postgres are ahead."""
-    clock, then = Clock(), timezone.now() + AHEAD
-    with time_machine.travel(then), standing_at(then):
-        worker.beat()
-        clock.look()
-        assert (probe_due(), host_watch.look_due()) == (1, 1)
+def run_worker_with_skewed_clock(stage: Scenario) -> ClockMonitor:
+    """Run one worker cycle while the host and Postgres clocks are ahead."""
+    clock, future = ClockMonitor(), timezone.now() + CLOCK_SKEW
+    with time_machine.travel(future), frozen_at(future):
+        worker.write_heartbeat()
+        clock.check()
+        assert (run_due_probes(), host_polling.poll_due()) == (1, 1)
     stage.environment.refresh_from_db()
     return clock
 
 
-def test_nothing_from_the_future_is_said_to_be_so_now(stage: Stage) -> None:
-    watch_ahead(stage)
-    assert health(stage.environment).state == "unmeasured"
-    assert not state(stage.environment).is_current
-    assert worker.workers_alive() == 0
+def test_future_dated_observations_are_not_current(scenario: Scenario) -> None:
+    run_worker_with_skewed_clock(scenario)
+    assert get_health(scenario.environment).state == "unmeasured"
+    assert not get_live_status(scenario.environment).is_current
+    assert worker.count_live_workers() == 0
 
 
-@pytest.mark.parametrize("started_again", [False, True], ids=["by the same worker", "by the next one"])
-def test_production_is_watched_again_at_once(stage: Stage, caplog: Any, started_again: bool) -> None:
-    clock = watch_ahead(stage)
-    if started_again:
-        clock = Clock()
+@pytest.mark.parametrize("restarted", [False, True], ids=["by the same worker", "by the next one"])
+def test_polling_resumes_immediately_after_clock_is_set_back(scenario: Scenario, caplog: Any, restarted: bool) -> None:
+    clock = run_worker_with_skewed_clock(scenario)
+    if restarted:
+        clock = ClockMonitor()
     else:
-        worker.beat()
-    move_to(stage, "v2.30.4")
-    clock.look()
-    assert (probe_due(), host_watch.look_due()) == (1, 1)
-    stage.environment.refresh_from_db()
-    assert (stage.environment.live, state(stage.environment).is_current) == (stage.good, True)
-    assert health(stage.environment).state == "in_order"
-    clock.look()
+        worker.write_heartbeat()
+    deploy_externally(scenario, "v2.30.4")
+    clock.check()
+    assert (run_due_probes(), host_polling.poll_due()) == (1, 1)
+    scenario.environment.refresh_from_db()
+    assert (scenario.environment.live, get_live_status(scenario.environment).is_current) == (scenario.good, True)
+    assert get_health(scenario.environment).state == "in_order"
+    clock.check()
     assert caplog.text.count("was set back by") == 1
 
 
-def test_a_host_that_says_the_same_again_is_heard(stage: Stage) -> None:
-    watch_ahead(stage).look()
-    host_watch.look_due()
-    stage.environment.refresh_from_db()
-    assert state(stage.environment).is_current
+def test_unchanged_provider_state_becomes_current_again(scenario: Scenario) -> None:
+    run_worker_with_skewed_clock(scenario).check()
+    host_polling.poll_due()
+    scenario.environment.refresh_from_db()
+    assert get_live_status(scenario.environment).is_current
 
 
-def test_one_machine_that_was_ahead_holds_up_no_other(stage: Stage) -> None:
-    with time_machine.travel(timezone.now() + AHEAD):
-        assert (probe_due(), host_watch.look_due()) == (1, 1)
-    host.forget()
-    move_to(stage, "v2.30.4")
-    assert host_watch.look(stage.environment).live == stage.bad, "read before the last word, it may have asked before"
-    stage.environment.refresh_from_db()
-    assert host_watch.look(stage.environment).live == stage.good
-    for moment in (stage.environment.look_at, stage.environment.probes.get().next_at, ProbeRound.objects.get().at):
-        assert moment < timezone.now() + timedelta(minutes=1)
+def test_clock_skew_on_one_machine_does_not_block_others(scenario: Scenario) -> None:
+    with time_machine.travel(timezone.now() + CLOCK_SKEW):
+        assert (run_due_probes(), host_polling.poll_due()) == (1, 1)
+    host.clear_cache()
+    deploy_externally(scenario, "v2.30.4")
+    assert host_polling.poll_now(scenario.environment).live == scenario.bad, (
+        "read before the last word, it may have asked before"
+    )
+    scenario.environment.refresh_from_db()
+    assert host_polling.poll_now(scenario.environment).live == scenario.good
+    for timestamp in (
+        scenario.environment.look_at,
+        scenario.environment.probes.get().next_at,
+        ProbeRound.objects.get().at,
+    ):
+        assert timestamp < timezone.now() + timedelta(minutes=1)
 
 
-def test_a_run_that_rested_meanwhile_goes_on(stage: Stage) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    clock = watch_ahead(stage)
-    Rollback.objects.filter(pk=rollback.pk).update(wake_at=timezone.now() + AHEAD)
-    clock.look()
-    assert worker.due() == [rollback.pk]
+def test_sleeping_run_resumes_after_clock_is_set_back(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    clock = run_worker_with_skewed_clock(scenario)
+    Rollback.objects.filter(pk=rollback.pk).update(wake_at=timezone.now() + CLOCK_SKEW)
+    clock.check()
+    assert worker.list_due_run_ids() == [rollback.pk]
     assert not Worker.objects.exists()
 
 
-def test_a_check_that_has_to_hold_neither_gains_nor_loses_time() -> None:
-    now, needed = timezone.now(), timedelta(seconds=10)
-    before = hold_time.look(None, True, now + AHEAD, needed)
-    assert hold_time.look(before, True, now, needed).done_at == now + needed
+def test_hold_time_is_unaffected_by_clock_jump() -> None:
+    now, hold_duration = timezone.now(), timedelta(seconds=10)
+    previous_state = hold_time.apply_poll(None, True, now + CLOCK_SKEW, hold_duration)
+    assert hold_time.apply_poll(previous_state, True, now, hold_duration).completes_at == now + hold_duration

@@ -1,4 +1,4 @@
-"""Code taken back at GitHub and followed in Linear, from proposal to proof: by revert, and by forced reset."""
+"""End-to-end code rollbacks on GitHub, tracked in Linear, by revert and by forced reset."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ import pytest
 from apps.accounts.models import Person
 from apps.deployments.models import EnvironmentConnection
 from apps.deployments.production import host as hosted
-from apps.deployments.production import host_watch
+from apps.deployments.production import host_polling
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
-from tests.rollbacks.conftest import Stage
+from tests.rollbacks.conftest import Scenario
 
 REPOSITORY = "motion-mavericks/portal"
-REVERT = """
+REVERT_PLAYBOOK = """
 version: 1
 slug: revert-release
 name: Revert the release
@@ -35,7 +35,7 @@ steps:
   - {name: Release it, use: code.dispatch_workflow, with: {workflow: release.yml, inputs: {version: v2.30.4}}}
   - {name: Comment, use: tracker.comment, with: {issue: MOT-12, body: The release was reverted.}}
 """
-RESET = """
+RESET_PLAYBOOK = """
 version: 1
 slug: reset-code
 name: Set the code back
@@ -47,126 +47,136 @@ steps:
 """
 
 
-def connect(stage: Stage, code: str, tracker: str) -> Stage:
-    """Return the stage with its code and its tracker at these providers, which may be one."""
-    made = {
+def connect_providers(stage: Scenario, code: str, tracker: str) -> Scenario:
+    """Connect the code and tracker roles, possibly to the same provider, and return the scenario."""
+    connections = {
         slug: ConnectionFactory(organisation=stage.organisation, provider=slug, simulators=stage.outside)
         for slug in {code, tracker}
     }
     for role, slug in (("code", code), ("tracker", tracker)):
         EnvironmentConnection.objects.create(
-            organisation=stage.organisation, environment=stage.environment, role=role, connection=made[slug]
+            organisation=stage.organisation, environment=stage.environment, role=role, connection=connections[slug]
         )
-    stage.outside.settings(code, run_seconds=1)
+    stage.outside.update_settings(code, run_seconds=1)
     return stage
 
 
 @pytest.fixture
-def connected(stage: Stage) -> Stage:
-    """The portal with its code at GitHub and its tracker at Linear."""
-    return connect(stage, "github", "linear")
+def github_scenario(scenario: Scenario) -> Scenario:
+    """The scenario with GitHub for code and Linear as the tracker."""
+    return connect_providers(scenario, "github", "linear")
 
 
 @pytest.fixture
-def theo(stage: Stage) -> Person:
+def theo(scenario: Scenario) -> Person:
     """The CTO, who may approve a loss in production."""
-    return PersonFactory(organisation=stage.organisation, name="Theo", roles=["cto"])
+    return PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])
 
 
-def agreed(rollback: Rollback, person: Person) -> Rollback:
-    """Let the CTO agree to the plan with everything that is lost."""
-    question = rollback.question
+def approve_with_losses(rollback: Rollback, person: Person) -> Rollback:
+    """Approve the plan, accepting all losses."""
+    approval_request = rollback.question
     lifecycle.vote(
-        rollback, by=person, decision="approve", plan_hash=rollback.plan_hash, accepts=question.losses,
-        confirm=question.confirm,
-    )  # fmt: skip
+        rollback,
+        by=person,
+        decision="approve",
+        plan_hash=rollback.plan_hash,
+        accepts=approval_request.losses,
+        confirm=approval_request.confirm,
+    )
     rollback.refresh_from_db()
     return rollback
 
 
-def code(stage: Stage) -> dict[str, Any]:
-    """Return the repository as the simulator keeps it."""
-    found: dict[str, Any] = stage.outside.state("github")["repositories"][REPOSITORY]
-    return found
+def get_repository(stage: Scenario) -> dict[str, Any]:
+    """Return the simulator's repository state."""
+    repository: dict[str, Any] = stage.outside.state("github")["repositories"][REPOSITORY]
+    return repository
 
 
-def files(repository: dict[str, Any], branch: str = "main") -> list[str]:
-    """Return the changes that a branch has."""
-    found: list[str] = repository["trees"][repository["commits"][repository["refs"][f"heads/{branch}"]]["tree"]]
-    return found
+def list_branch_changes(repository: dict[str, Any], branch: str = "main") -> list[str]:
+    changes: list[str] = repository["trees"][repository["commits"][repository["refs"][f"heads/{branch}"]]["tree"]]
+    return changes
 
 
-def test_a_release_is_reverted_deployed_and_tracked(connected: Stage, theo: Person) -> None:
-    rollback = connected.run(agreed(connected.propose(REVERT), theo))
+def test_a_release_is_reverted_deployed_and_tracked(github_scenario: Scenario, theo: Person) -> None:
+    rollback = github_scenario.run(approve_with_losses(github_scenario.propose(REVERT_PLAYBOOK), theo))
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
-    assert "v2.31.0" not in files(code(connected))
-    assert [one["kind"] for one in connected.outside.effects("github")] == ["open_pull_request", "merge", "dispatch"]
-    assert [one["kind"] for one in connected.outside.effects("linear")] == ["issue", "update", "comment"]
-    assert code(connected)["deployments"][-1]["sha"] == code(connected)["refs"]["heads/main"]
+    assert "v2.31.0" not in list_branch_changes(get_repository(github_scenario))
+    assert [effect["kind"] for effect in github_scenario.outside.effects("github")] == [
+        "open_pull_request",
+        "merge",
+        "dispatch",
+    ]
+    assert [effect["kind"] for effect in github_scenario.outside.effects("linear")] == ["issue", "update", "comment"]
+    assert (
+        get_repository(github_scenario)["deployments"][-1]["sha"]
+        == get_repository(github_scenario)["refs"]["heads/main"]
+    )
 
 
-def test_what_the_revert_has_built_is_live_by_the_run_and_the_bad_release_is_taken_back(
-    connected: Stage, theo: Person
+def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
+    github_scenario: Scenario, theo: Person
 ) -> None:
-    bad = connected.environment.live
+    bad = github_scenario.environment.live
     assert bad is not None
-    rollback = connected.run(agreed(connected.propose(REVERT), theo))
-    connected.outside.advance(120)
-    hosted.forget()
-    live = host_watch.look(connected.environment).live
+    rollback = github_scenario.run(approve_with_losses(github_scenario.propose(REVERT_PLAYBOOK), theo))
+    github_scenario.outside.advance(120)
+    hosted.clear_cache()
+    live = host_polling.poll_now(github_scenario.environment).live
     assert live is not None
     assert (live.version, live.found) == ("v2.30.5", True), "a new build of the code without the release"
-    line = Event.objects.filter(kind__startswith="deployment.").latest("id")
-    assert f"{rollback.reference} may have done it" in line.text
-    assert line.incident_id == rollback.incident_id
+    event = Event.objects.filter(kind__startswith="deployment.").latest("id")
+    assert f"{rollback.reference} may have done it" in event.text
+    assert event.incident_id == rollback.incident_id
     bad.refresh_from_db()
     assert bad.taken_back_by.startswith(f"{rollback.reference} because of {rollback.incident.reference} on ")
 
 
 @pytest.mark.parametrize(("host", "tracker"), [("gitlab", "jira"), ("github", "github")])
-def test_the_same_playbook_works_with_another_host_and_another_tracker(
-    stage: Stage, theo: Person, host: str, tracker: str
+def test_same_playbook_works_with_other_code_host_and_tracker(
+    scenario: Scenario, theo: Person, host: str, tracker: str
 ) -> None:
-    connected = connect(stage, host, tracker)
-    text = REVERT if tracker == "jira" else REVERT.replace("MOT-12", '"12"')
-    rollback = connected.run(agreed(connected.propose(text), theo))
+    connected = connect_providers(scenario, host, tracker)
+    text = REVERT_PLAYBOOK if tracker == "jira" else REVERT_PLAYBOOK.replace("MOT-12", '"12"')
+    rollback = connected.run(approve_with_losses(connected.propose(text), theo))
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
-    done = [one["kind"] for slug in {host, tracker} for one in connected.outside.effects(slug)]
-    assert {"merge", "issue", "comment"} <= set(done)
+    effect_kinds = [effect["kind"] for slug in {host, tracker} for effect in connected.outside.effects(slug)]
+    assert {"merge", "issue", "comment"} <= set(effect_kinds)
 
 
-def test_nothing_but_issues_is_changed_through_a_tracker(stage: Stage) -> None:
-    connect(stage, "github", "github")
-    with pytest.raises(Unacceptable, match=r"uses tracker\.keep_branch, which no provider has"):
-        stage.propose(RESET.replace("code.", "tracker."))
+def test_tracker_role_rejects_code_actions(scenario: Scenario) -> None:
+    connect_providers(scenario, "github", "github")
+    with pytest.raises(InvalidInputError, match=r"uses tracker\.keep_branch, which no provider has"):
+        scenario.propose(RESET_PLAYBOOK.replace("code.", "tracker."))
 
 
-def test_a_forced_reset_is_agreed_to_by_its_loss_and_leaves_what_was_there(connected: Stage, theo: Person) -> None:
-    rollback = connected.propose(RESET)
+def test_forced_reset_requires_loss_approval_and_keeps_backup_branch(github_scenario: Scenario, theo: Person) -> None:
+    rollback = github_scenario.propose(RESET_PLAYBOOK)
     plan = json.loads(bytes(rollback.plan.canonical))
-    airlock = plan["steps"][1]["airlock"][""]
-    assert airlock["loses"].startswith("4 commits of main after 4be02aa")
-    assert airlock["safety_copy"].startswith("The branch kept-by-rollback-portal/main-9c41e7decc90")
+    preview = plan["steps"][1]["airlock"][""]
+    assert preview["loses"].startswith("4 commits of main after 4be02aa")
+    assert preview["safety_copy"].startswith("The branch kept-by-rollback-portal/main-9c41e7decc90")
     assert rollback.question.confirm == "portal"
     assert rollback.question.right == "approve_destruction"
-    rollback = connected.run(agreed(rollback, theo))
+    rollback = github_scenario.run(approve_with_losses(rollback, theo))
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
-    repository = code(connected)
+    repository = get_repository(github_scenario)
     assert repository["refs"]["heads/main"].startswith("4be02aa")
-    assert "v2.31.0" in files(repository, "kept-by-rollback-portal/main-9c41e7decc90")
-    assert [one["enforcement"] for one in repository["rulesets"]] == ["active"]
+    assert "v2.31.0" in list_branch_changes(repository, "kept-by-rollback-portal/main-9c41e7decc90")
+    assert [ruleset["enforcement"] for ruleset in repository["rulesets"]] == ["active"]
 
 
-def test_a_protected_branch_is_not_even_proposed_to_be_reset(connected: Stage) -> None:
-    connected.outside.do("github", "protect", repository=REPOSITORY, branch="main")
-    with pytest.raises(Unacceptable, match="forbids force pushes"):
-        connected.propose(RESET)
+def test_reset_of_protected_branch_is_rejected_at_proposal(github_scenario: Scenario) -> None:
+    github_scenario.outside.run_action("github", "protect", repository=REPOSITORY, branch="main")
+    with pytest.raises(InvalidInputError, match="forbids force pushes"):
+        github_scenario.propose(RESET_PLAYBOOK)
 
 
-def test_a_push_after_the_approval_stops_the_reset(connected: Stage, theo: Person) -> None:
-    rollback = agreed(connected.propose(RESET), theo)
-    connected.outside.do("github", "commit", repository=REPOSITORY, message="Pushed meanwhile")
-    rollback = connected.run(rollback)
+def test_a_push_after_the_approval_stops_the_reset(github_scenario: Scenario, theo: Person) -> None:
+    rollback = approve_with_losses(github_scenario.propose(RESET_PLAYBOOK), theo)
+    github_scenario.outside.run_action("github", "commit", repository=REPOSITORY, message="Pushed meanwhile")
+    rollback = github_scenario.run(rollback)
     assert rollback.state == "needs_operator"
-    assert "Pushed meanwhile" in files(code(connected))
-    assert [one["kind"] for one in connected.outside.effects("github")] == []
+    assert "Pushed meanwhile" in list_branch_changes(get_repository(github_scenario))
+    assert [effect["kind"] for effect in github_scenario.outside.effects("github")] == []

@@ -1,4 +1,4 @@
-"""What people do at once, raced through the verbs: every pair of them ends one way, and none locks the other out."""
+"""Races between concurrent user actions: each pair has one consistent outcome and never deadlocks."""
 
 from __future__ import annotations
 
@@ -18,122 +18,135 @@ from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from tests.racing import Racers, refusals
+from tests.racing import RacePool, collect_error_codes
 from tests.rollbacks.test_starting_races import (
-    BOTH,
     ROUNDS,
-    agree,
-    another,
+    TWO_APPROVER_RULE,
     assert_only_cleo_is_counted,
-    at,
-    crowd,
-    proposed,
-    put,
-    seq,
+    clone_rollback,
+    force_state,
+    get_latest_seq,
+    make_approve_action,
+    proposed_rollback,
+    racer_pool,
+    run_at,
 )
 
-__all__ = ["crowd", "proposed"]  # the fixtures
+__all__ = ["proposed_rollback", "racer_pool"]  # the fixtures
 
 
-def test_a_vote_that_meets_a_new_plan_is_void_or_stale(crowd: Racers, stage: Any, proposed: Rollback) -> None:
-    """One of two votes against planning again: a vote that came first is void, one that comes later is stale."""
-    wish, draft = proposals.prepare_again(proposed, by=stage.rae)
-    for number in range(ROUNDS):
-        before = proposed.question_id
-        fresh = replace(draft, canonical=draft.canonical + b" " * (number + 1))
-        voted, planned = crowd.meet(
-            number, agree(proposed, stage.ava), partial(proposals.plan_again, proposed, wish, fresh)
-        )  # fmt: skip
-        assert planned
-        assert refusals([voted]) <= {"stale_plan", "decided"}
-        proposed = Rollback.objects.select_related("question").get(pk=proposed.pk)
-        assert proposed.question_id != before
-        assert proposed.question.content_hash == proposed.plan_hash
-        assert not proposed.question.votes.exists()
-        assert Vote.objects.filter(question_id=before).count() == int(bool(voted))
-        assert Question.objects.get(pk=before).state == "void"
+def test_vote_racing_with_replan_is_void_or_stale(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
+) -> None:
+    """A vote that precedes the replan is voided; one that follows it is stale."""
+    proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
+    for round_number in range(ROUNDS):
+        old_request_id = proposed_rollback.question_id
+        new_draft = replace(draft, canonical=draft.canonical + b" " * (round_number + 1))
+        vote_outcome, replan_outcome = racer_pool.run_interleaved(
+            round_number,
+            make_approve_action(proposed_rollback, scenario.ava),
+            partial(proposals.replan, proposed_rollback, proposal_input, new_draft),
+        )
+        assert replan_outcome
+        assert collect_error_codes([vote_outcome]) <= {"stale_plan", "decided"}
+        proposed_rollback = Rollback.objects.select_related("question").get(pk=proposed_rollback.pk)
+        assert proposed_rollback.question_id != old_request_id
+        assert proposed_rollback.question.content_hash == proposed_rollback.plan_hash
+        assert not proposed_rollback.question.votes.exists()
+        assert Vote.objects.filter(question_id=old_request_id).count() == int(bool(vote_outcome))
+        assert Question.objects.get(pk=old_request_id).state == "void"
 
 
-def test_a_start_is_of_the_plan_that_was_agreed_on(crowd: Racers, stage: Any, proposed: Rollback) -> None:
-    """The last vote against planning again: it starts as agreed, or it is planned again and does not start."""
-    wish, draft = proposals.prepare_again(proposed, by=stage.rae)
-    for number in range(ROUNDS):
-        rollback = another(proposed, 100 + number, BOTH)
-        agree(rollback, stage.ava)()
-        mine = replace(wish, rollback_id=rollback.pk)
-        fresh = replace(draft, canonical=draft.canonical + b" " * (number + 1))
-        voted, planned = crowd.meet(
-            number, agree(rollback, stage.cleo), partial(proposals.plan_again, rollback, mine, fresh)
-        )  # fmt: skip
-        assert [bool(voted), bool(planned)] in ([True, False], [False, True])
+def test_final_vote_racing_with_replan_starts_only_approved_plan(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
+) -> None:
+    """Either the approved plan starts, or the rollback is replanned and does not start."""
+    proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
+    for round_number in range(ROUNDS):
+        rollback = clone_rollback(proposed_rollback, 100 + round_number, TWO_APPROVER_RULE)
+        make_approve_action(rollback, scenario.ava)()
+        round_input = replace(proposal_input, rollback_id=rollback.pk)
+        new_draft = replace(draft, canonical=draft.canonical + b" " * (round_number + 1))
+        vote_outcome, replan_outcome = racer_pool.run_interleaved(
+            round_number,
+            make_approve_action(rollback, scenario.cleo),
+            partial(proposals.replan, rollback, round_input, new_draft),
+        )
+        assert [bool(vote_outcome), bool(replan_outcome)] in ([True, False], [False, True])
         rollback = Rollback.objects.select_related("question", "plan").get(pk=rollback.pk)
         votes = rollback.question.votes.filter(content_hash=rollback.plan.hash).exclude(consumed_at=None)
-        assert (rollback.state, votes.count()) == (("queued", 2) if voted else ("awaiting_approval", 0))
-        put(rollback, "cancelled")
+        assert (rollback.state, votes.count()) == (("queued", 2) if vote_outcome else ("awaiting_approval", 0))
+        force_state(rollback, "cancelled")
 
 
-def test_a_question_that_expires_while_people_answer_ends_one_way(
-    crowd: Racers, stage: Any, proposed: Rollback
+def test_vote_racing_with_expiry_has_one_outcome(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
-    for number in range(ROUNDS):
-        rollback = another(proposed, 100 + number, {"all_of": ["founder"]}, expires_minutes=0.03 / 60)
-        ends = rollback.question.expires_at
-        late = timedelta(microseconds=400 * (number - ROUNDS // 2))
-        voted, closed = crowd.together(
-            partial(at, ends + late, agree(rollback, stage.ava)), partial(at, ends, expiry.close_overdue)
-        )  # fmt: skip
-        expiry.close_overdue()
+    for round_number in range(ROUNDS):
+        rollback = clone_rollback(
+            proposed_rollback, 100 + round_number, {"all_of": ["founder"]}, expires_minutes=0.03 / 60
+        )
+        expires_at = rollback.question.expires_at
+        offset = timedelta(microseconds=400 * (round_number - ROUNDS // 2))
+        vote_outcome, expiry_outcome = racer_pool.run_simultaneously(
+            partial(run_at, expires_at + offset, make_approve_action(rollback, scenario.ava)),
+            partial(run_at, expires_at, expiry.process_deadlines),
+        )
+        expiry.process_deadlines()
         rollback = Rollback.objects.select_related("question").get(pk=rollback.pk)
-        ended = (rollback.state, rollback.question.state, rollback.question.votes.count())
-        assert ended == (("queued", "granted", 1) if voted else ("expired", "expired", 0))
-        assert refusals([voted]) <= {"expired", "decided", "RG009", "RG018"}
-        if voted:
-            assert rollback.question.votes.get().consumed_at < ends
-            put(rollback, "cancelled")
+        final_state = (rollback.state, rollback.question.state, rollback.question.votes.count())
+        assert final_state == (("queued", "granted", 1) if vote_outcome else ("expired", "expired", 0))
+        assert collect_error_codes([vote_outcome]) <= {"expired", "decided", "RG009", "RG018"}
+        if vote_outcome:
+            assert rollback.question.votes.get().consumed_at < expires_at
+            force_state(rollback, "cancelled")
 
 
-@pytest.mark.parametrize("other", ["cancel", "vote", "plan again"])
-def test_two_ways_to_a_question_do_not_lock_each_other_out(
-    crowd: Racers, stage: Any, proposed: Rollback, other: str
+@pytest.mark.parametrize("action", ["cancel", "vote", "plan again"])
+def test_vote_and_concurrent_action_do_not_deadlock(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback, action: str
 ) -> None:
-    """One person answers on the question's own page; another does something that ends the question, in its middle."""
-    wish, draft = proposals.prepare_again(proposed, by=stage.rae)
-    rollback = another(proposed, 100, BOTH)
-    agree(rollback, stage.ava)()
-    fresh = replace(draft, canonical=draft.canonical + b" ")
-    deeds: dict[str, Callable[[], Any]] = {
-        "cancel": partial(lifecycle.cancel, rollback, by=stage.rae, reason="Enough"),
-        "vote": agree(rollback, stage.cleo),
-        "plan again": partial(proposals.plan_again, rollback, replace(wish, rollback_id=rollback.pk), fresh),
+    """One user votes on the approval page while another action closes the approval request."""
+    proposal_input, draft = proposals.prepare_replan(proposed_rollback, by=scenario.rae)
+    rollback = clone_rollback(proposed_rollback, 100, TWO_APPROVER_RULE)
+    make_approve_action(rollback, scenario.ava)()
+    new_draft = replace(draft, canonical=draft.canonical + b" ")
+    actions: dict[str, Callable[[], Any]] = {
+        "cancel": partial(lifecycle.cancel, rollback, by=scenario.rae, reason="Enough"),
+        "vote": make_approve_action(rollback, scenario.cleo),
+        "plan again": partial(proposals.replan, rollback, replace(proposal_input, rollback_id=rollback.pk), new_draft),
     }
-    voted, _ = crowd.overlapping(
+    vote_outcome, _ = racer_pool.run_overlapping(
         partial(Question.objects.select_for_update().get, pk=rollback.question_id),
-        deeds[other],
+        actions[action],
         partial(
-            questions.vote, rollback.question, by=stage.cleo, decision="approve", content_hash=rollback.plan_hash
+            questions.vote, rollback.question, by=scenario.cleo, decision="approve", content_hash=rollback.plan_hash
         ),
-    )  # fmt: skip
-    assert voted
+    )
+    assert vote_outcome
     rollback.refresh_from_db()
-    assert rollback.state == ("cancelling" if other == "cancel" else "queued")
+    assert rollback.state == ("cancelling" if action == "cancel" else "queued")
 
 
-def test_a_role_is_taken_and_a_vote_is_cast_without_locking_each_other_out(
-    crowd: Racers, stage: Any, proposed: Rollback
+def test_role_revocation_and_vote_do_not_deadlock(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
-    founder = Role.objects.get(organisation=stage.organisation, slug="founder")
-    for number in range(ROUNDS):
-        rollback = another(proposed, 100 + number, BOTH)
-        agree(rollback, stage.ava)()
-        started, taken = crowd.meet(
-            number, agree(rollback, stage.cleo), partial(accounts.take_role, stage.ava, founder, by=SYSTEM)
-        )  # fmt: skip
-        assert taken
+    founder = Role.objects.get(organisation=scenario.organisation, slug="founder")
+    for round_number in range(ROUNDS):
+        rollback = clone_rollback(proposed_rollback, 100 + round_number, TWO_APPROVER_RULE)
+        make_approve_action(rollback, scenario.ava)()
+        vote_outcome, revoke_outcome = racer_pool.run_interleaved(
+            round_number,
+            make_approve_action(rollback, scenario.cleo),
+            partial(accounts.revoke_role, scenario.ava, founder, by=SYSTEM),
+        )
+        assert revoke_outcome
         rollback.refresh_from_db()
         if rollback.state == "queued":
-            assert started
-            assert seq("rollback.approved", rollback) < seq("role.taken", stage.ava)
+            assert vote_outcome
+            assert get_latest_seq("rollback.approved", rollback) < get_latest_seq("role.taken", scenario.ava)
         else:
-            assert_only_cleo_is_counted(stage, rollback, started)
-        accounts.give_role(stage.ava, founder, by=SYSTEM)
-        put(rollback, "cancelled")
+            assert_only_cleo_is_counted(scenario, rollback, vote_outcome)
+        accounts.assign_role(scenario.ava, founder, by=SYSTEM)
+        force_state(rollback, "cancelled")

@@ -22,33 +22,33 @@ Fail = Callable[..., None]
 
 def advance(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(loop, "advance", fail)
-    worker.Poll()._advance_one(uuid4())
+    worker.Poller()._advance_run(uuid4())
 
 
 def poll_once(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
-    poll = worker.Poll()
-    monkeypatch.setattr(known_keys, "make_known", lambda: (poll.stopping.set(), fail()))
-    poll._run()
+    poll = worker.Poller()
+    monkeypatch.setattr(known_keys, "register_keys", lambda: (poll.stopping.set(), fail()))
+    poll._poll_loop()
 
 
 def periodic_job(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
-    poll = worker.Poll()
+    poll = worker.Poller()
     poll._run_periodic_task(PeriodicTask("job", 1, lambda: (poll.stopping.set(), fail())))
 
 
 def web_startup(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(known_keys, "make_known", fail)
-    lifespan._why_not()
+    monkeypatch.setattr(known_keys, "register_keys", fail)
+    lifespan._get_startup_error()
 
 
 def collect_metrics(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(metrics, "_read", fail)
-    list(metrics.Portal().collect())
+    monkeypatch.setattr(metrics, "_collect_database_metrics", fail)
+    list(metrics.PortalCollector().collect())
 
 
 def list_listeners(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listeners.Connection.objects, "filter", fail)
-    listeners._candidates()
+    listeners._list_socket_connection_ids()
 
 
 @pytest.mark.usefixtures("transactional_db")

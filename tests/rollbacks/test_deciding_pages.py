@@ -1,4 +1,4 @@
-"""What stands beside a decision: whether a worker is alive, who is asked again, which ways out there are."""
+"""Context on the approval page: worker status, reminders and recovery alternatives."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from apps.communications.models import Notice
 from apps.communications.notifications import delivery
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
-from apps.rollbacks.planning.wording import way_out
+from apps.rollbacks.planning.formatting import list_exit_options
 from apps.timeline.models import Event
-from tests.accounts.conftest import program, sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.deployments.factories import DeploymentFactory
-from tests.rollbacks.conftest import Stage
+from tests.rollbacks.conftest import Scenario
 
-WITH_LOSSES = """
+LOSSY_PLAYBOOK = """
 version: 1
 slug: with-losses
 name: With losses
@@ -34,88 +34,93 @@ steps:
 
 
 @pytest.fixture
-def planned(stage: Stage) -> Rollback:
+def pending_rollback(scenario: Scenario) -> Rollback:
     """A rollback that waits for two approvals."""
-    return stage.propose()
+    return scenario.propose()
 
 
-def test_without_a_worker_the_page_says_so_and_offers_no_approval(stage: Stage, planned: Rollback) -> None:
-    browser, path = sign_in(stage.ava), f"/rollbacks/{planned.pk}/"
+def test_page_warns_and_hides_approve_button_without_worker(scenario: Scenario, pending_rollback: Rollback) -> None:
+    browser, path = sign_in(scenario.ava), f"/rollbacks/{pending_rollback.pk}/"
     page = browser.get(path).content.decode()
     assert "The background worker is not running." in page
     assert "now: the background worker is not running." in page
     assert "data-approve" not in page
     assert "Reject" in page
     assert browser.get(f"{path}workers/?were=0").status_code == 204
-    worker.beat()
-    again = browser.get(f"{path}workers/?were=0").content.decode()
-    assert "The background worker is not running." not in again
-    assert "data-approve" in again
+    worker.write_heartbeat()
+    refreshed_page = browser.get(f"{path}workers/?were=0").content.decode()
+    assert "The background worker is not running." not in refreshed_page
+    assert "data-approve" in refreshed_page
     assert browser.get(f"{path}workers/?were=1").status_code == 204
     Worker.objects.update(beat_at=timezone.now() - timezone.timedelta(minutes=1))
     assert "The background worker is not running." in browser.get(f"{path}workers/?were=1").content.decode()
 
 
-def test_a_vote_counts_even_while_no_worker_is_alive(stage: Stage, planned: Rollback) -> None:
-    stage.approve(planned)
-    assert planned.state == "queued"
+def test_a_vote_counts_even_while_no_worker_is_alive(scenario: Scenario, pending_rollback: Rollback) -> None:
+    scenario.approve(pending_rollback)
+    assert pending_rollback.state == "queued"
 
 
-def test_whoever_is_missing_is_asked_again_at_most_once_a_minute(stage: Stage, planned: Rollback) -> None:
+def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rollback: Rollback) -> None:
     Notice.objects.all().delete()
-    browser, path = sign_in(stage.rae), f"/rollbacks/{planned.pk}/"
+    browser, path = sign_in(scenario.rae), f"/rollbacks/{pending_rollback.pk}/"
     assert 'form="ask-again"' in browser.get(path).content.decode()
-    address = f"/approvals/{planned.question_id}/reminders/"
-    assert browser.post(address, {"seat": "1"})["Location"] == path
-    told = Event.objects.get(kind="question.asked_again", subject_id=str(planned.question_id))
-    assert (told.actor_name, told.details["missing"]) == ("Rae", "Founder")
-    again = Notice.objects.filter(reason=f"asked-again:{told.pk}", text__contains="Founder: approve or reject by")
-    assert again.filter(person=None).count() == 1, "once in the channel, and once to each person alone"
-    shown = browser.get(path).content.decode()
-    assert "· reminded <" in shown
-    assert "Reminder for Founder is on its way: " in shown
-    assert browser.post(address, {"seat": "2"}).status_code == 429
+    reminders_url = f"/approvals/{pending_rollback.question_id}/reminders/"
+    assert browser.post(reminders_url, {"seat": "1"})["Location"] == path
+    event = Event.objects.get(kind="question.asked_again", subject_id=str(pending_rollback.question_id))
+    assert (event.actor_name, event.details["missing"]) == ("Rae", "Founder")
+    reminders = Notice.objects.filter(reason=f"asked-again:{event.pk}", text__contains="Founder: approve or reject by")
+    assert reminders.filter(person=None).count() == 1, "once in the channel, and once to each person alone"
+    page = browser.get(path).content.decode()
+    assert "· reminded <" in page
+    assert "Reminder for Founder is on its way: " in page
+    assert browser.post(reminders_url, {"seat": "2"}).status_code == 429
     delivery.deliver_due()
     assert Event.objects.filter(kind="question.asked_again").count() == 1
 
 
-def test_programs_ask_again_by_the_same_rules(stage: Stage, planned: Rollback) -> None:
-    path = f"/api/v1/approvals/{planned.question_id}/reminders"
-    answer = program(stage.rae).post(path, {}, content_type="application/json")
-    assert (answer.status_code, answer.json()["missing"]) == (201, "Founder and Client Success Lead")
-    again = program(stage.ava).post(path, {}, content_type="application/json")
-    assert again.status_code == 429
-    assert int(again.headers["Retry-After"]) <= 61
-    assert program(stage.mallory).post(path, {}, content_type="application/json").status_code == 403
+def test_api_reminders_follow_same_rules(scenario: Scenario, pending_rollback: Rollback) -> None:
+    path = f"/api/v1/approvals/{pending_rollback.question_id}/reminders"
+    response = make_api_client(scenario.rae).post(path, {}, content_type="application/json")
+    assert (response.status_code, response.json()["missing"]) == (201, "Founder and Client Success Lead")
+    second_response = make_api_client(scenario.ava).post(path, {}, content_type="application/json")
+    assert second_response.status_code == 429
+    assert int(second_response.headers["Retry-After"]) <= 61
+    assert make_api_client(scenario.mallory).post(path, {}, content_type="application/json").status_code == 403
 
 
-def test_nobody_is_asked_again_when_nobody_is_missing(stage: Stage, planned: Rollback) -> None:
-    from apps.timeline.exceptions import Refused
+def test_reminder_is_rejected_after_approval(scenario: Scenario, pending_rollback: Rollback) -> None:
+    from apps.timeline.exceptions import ApplicationError
 
-    stage.approve(planned)
-    with pytest.raises(Refused, match="is closed"):
-        remind(planned.question, by=stage.rae)
-
-
-def test_the_ways_out_stand_beside_each_other_with_what_is_known(stage: Stage) -> None:
-    stage.bad.losses = ["Share links made since then stop opening"]
-    stage.bad.save()
-    DeploymentFactory(environment=stage.environment, version="v2.30.3", hours_ago=200, good=True)
-    planned = stage.propose()
-    page = sign_in(stage.ava).get(f"/rollbacks/{planned.pk}/").content.decode()
-    for wanted in (
-        "Roll back portal to v2.30.4", "Only turn off 2 flags of the release", "Roll back further, to v2.30.3",
-        "Fix v2.31.0 and roll forward", "Do nothing", "nobody can say", "not checked",
-    ):  # fmt: skip
-        assert wanted in page
-    done = stage.run(stage.approve(planned))
-    assert "this plan" not in sign_in(stage.ava).get(f"/rollbacks/{done.pk}/").content.decode()
+    scenario.approve(pending_rollback)
+    with pytest.raises(ApplicationError, match="is closed"):
+        remind(pending_rollback.question, by=scenario.rae)
 
 
-def test_what_a_step_loses_stands_where_the_way_out_ends(stage: Stage) -> None:
-    planned = stage.propose(WITH_LOSSES)
-    plan: dict[str, Any] = json.loads(bytes(planned.plan.canonical))
+def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:
+    scenario.bad.losses = ["Share links made since then stop opening"]
+    scenario.bad.save()
+    DeploymentFactory(environment=scenario.environment, version="v2.30.3", hours_ago=200, good=True)
+    rollback = scenario.propose()
+    page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    for expected_text in (
+        "Roll back portal to v2.30.4",
+        "Only turn off 2 flags of the release",
+        "Roll back further, to v2.30.3",
+        "Fix v2.31.0 and roll forward",
+        "Do nothing",
+        "nobody can say",
+        "not checked",
+    ):
+        assert expected_text in page
+    finished_run = scenario.run(scenario.approve(rollback))
+    assert "this plan" not in sign_in(scenario.ava).get(f"/rollbacks/{finished_run.pk}/").content.decode()
+
+
+def test_step_losses_are_shown_at_point_of_no_return(scenario: Scenario) -> None:
+    rollback = scenario.propose(LOSSY_PLAYBOOK)
+    plan: dict[str, Any] = json.loads(bytes(rollback.plan.canonical))
     assert plan["losses"] == plan["steps"][1]["losses"] == ["Share links made by v2.31.0 stop opening"]
-    lines = {line["fact"]: line["text"] for line in way_out(plan)}
+    lines = {line["fact"]: line["text"] for line in list_exit_options(plan)}
     assert lines["From step 2 on"].startswith("this cannot be undone: Share links made by v2.31.0 stop opening.")
     assert "Before step 2" in lines

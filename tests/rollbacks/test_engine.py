@@ -1,4 +1,4 @@
-"""A rollback from proposal to proof, on the simulated outside."""
+"""End-to-end rollbacks against the provider simulators, from proposal to verification."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from apps.rollbacks.models import Attempt
 from apps.timeline.models import Event
 from tests.providers.factories import ConnectionFactory
 
-ONE_FLAG = """
+SINGLE_FLAG_PLAYBOOK = """
 version: 1
 slug: one-flag
 name: One flag
@@ -18,32 +18,39 @@ steps:
 """
 
 
-def test_an_approved_rollback_changes_each_thing_once_and_proves_it(stage: Any) -> None:
-    rollback = stage.propose()
+def test_approved_rollback_applies_and_verifies_each_change_once(scenario: Any) -> None:
+    rollback = scenario.propose()
     assert rollback.state == "awaiting_approval"
-    assert stage.outside.effects() == []
+    assert scenario.outside.effects() == []
 
-    rollback = stage.run(stage.approve(rollback))
+    rollback = scenario.run(scenario.approve(rollback))
 
-    assert rollback.state == "succeeded", [(s.position, s.state, s.message) for s in rollback.steps.all()]
+    assert rollback.state == "succeeded", [(step.position, step.state, step.message) for step in rollback.steps.all()]
     assert [step.state for step in rollback.steps.all()] == ["succeeded"] * 5
     states = set(Attempt.objects.filter(rollback=rollback).values_list("state", flat=True))
     assert states <= {"succeeded", "reconciled_applied"}
-    stage.environment.refresh_from_db()
-    assert stage.environment.live == stage.good
-    seqs = list(Event.objects.filter(organisation=stage.organisation).order_by("seq").values_list("seq", flat=True))
-    assert seqs == list(range(1, len(seqs) + 1))
+    scenario.environment.refresh_from_db()
+    assert scenario.environment.live == scenario.good
+    sequence_numbers = list(
+        Event.objects.filter(organisation=scenario.organisation).order_by("seq").values_list("seq", flat=True)
+    )
+    assert sequence_numbers == list(range(1, len(sequence_numbers) + 1))
 
 
-def test_what_postgres_can_never_store_is_a_question_and_no_outage(stage: Any) -> None:
+def test_unstorable_value_needs_operator_instead_of_retrying(scenario: Any) -> None:
     flag = "a-name-that-never-ends-" * 10
-    theirs = stage.outside.do("launchdarkly", "join", organisation="verbose", versions=["v1"], flags={flag: True})
-    verbose = ConnectionFactory(
-        organisation=stage.organisation, provider="launchdarkly", base_url=stage.outside.address("launchdarkly"),
-        settings=theirs["settings"], credentials=theirs["credentials"],
-    )  # fmt: skip
-    stage.environment.connections.filter(role="flags").update(connection=verbose)
-    rollback = stage.run(stage.approve(stage.propose(ONE_FLAG % flag)), seconds=20)
+    account = scenario.outside.run_action(
+        "launchdarkly", "join", organisation="verbose", versions=["v1"], flags={flag: True}
+    )
+    connection = ConnectionFactory(
+        organisation=scenario.organisation,
+        provider="launchdarkly",
+        base_url=scenario.outside.get_url("launchdarkly"),
+        settings=account["settings"],
+        credentials=account["credentials"],
+    )
+    scenario.environment.connections.filter(role="flags").update(connection=connection)
+    rollback = scenario.run(scenario.approve(scenario.propose(SINGLE_FLAG_PLAYBOOK % flag)), seconds=20)
     assert rollback.state == "needs_operator"
     assert "The portal could not continue" in rollback.reason
-    assert stage.outside.do("launchdarkly", "look", organisation="verbose") == {flag: True}
+    assert scenario.outside.run_action("launchdarkly", "look", organisation="verbose") == {flag: True}

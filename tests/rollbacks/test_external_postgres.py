@@ -19,7 +19,7 @@ from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.anchors import writer
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
 from tests.instance.watching import eventually
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage, _cast
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, _create_scenario_objects
 
 OUTAGE_SECONDS = 1.0  # shorter than the pool's timeout, so no caller sees an error
 
@@ -50,18 +50,23 @@ def pooled() -> bool:
 
 
 @pytest.fixture
-def stage(
-    server: ExternalPostgres, cluster: Path, pooled: bool, outside: Any, quick_engine: None, django_db_blocker: Any
-) -> Iterator[Stage]:
-    outside.settings("vercel", propagation_seconds=0.1, edge_delay_seconds=0.1)
+def scenario(
+    server: ExternalPostgres,
+    cluster: Path,
+    pooled: bool,
+    provider_simulators: Any,
+    fast_engine: None,
+    django_db_blocker: Any,
+) -> Iterator[Scenario]:
+    provider_simulators.update_settings("vercel", propagation_seconds=0.1, edge_delay_seconds=0.1)
     with django_db_blocker.unblock(), server.as_default_database(pooled=pooled):
-        yield Stage(outside, *_cast(outside), waits=True)
+        yield Scenario(provider_simulators, *_create_scenario_objects(provider_simulators), waits=True)
 
 
 @contextmanager
 def running_poll(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Run a worker's poll without periodic jobs. Yield once its first round has looked for due rollbacks."""
-    polled, find_due = threading.Event(), worker.due
+    polled, find_due = threading.Event(), worker.list_due_run_ids
 
     def due() -> Any:
         rollback_ids = find_due()
@@ -69,15 +74,15 @@ def running_poll(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         return rollback_ids
 
     monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
-    monkeypatch.setattr(worker, "due", due)
-    poll = worker.Poll()
+    monkeypatch.setattr(worker, "list_due_run_ids", due)
+    poll = worker.Poller()
     poll.start()
     try:
         assert polled.wait(30)
         yield
     finally:
         poll.stop()
-        poll.loops[0].join(30)
+        poll.loop_threads[0].join(30)
 
 
 def state_of(rollback: Rollback) -> str:
@@ -91,9 +96,9 @@ def switch_to(server: ExternalPostgres, cluster: Path) -> None:
     server.start(cluster)
 
 
-def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgres, stage: Stage) -> None:
+def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgres, scenario: Scenario) -> None:
     assert connection.connection.info.server_version // 10000 == 16
-    rollback = stage.run(stage.approve(stage.propose()))
+    rollback = scenario.run(scenario.approve(scenario.propose()))
     assert rollback.state == "succeeded"
 
     backup_file = server.folder / "backup.tar"
@@ -117,14 +122,14 @@ def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgre
 def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
     server: ExternalPostgres,
     cluster: Path,
-    stage: Stage,
+    scenario: Scenario,
     settings: Any,
     monkeypatch: pytest.MonkeyPatch,
     difference: str,
     trigger: str,
 ) -> None:
-    restore_guard.hold_after_restore()
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
+    restore_guard.halt_if_restored()
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     connection.close()
     if difference == "system_id":
         dump, login = server.folder / "portal.sql", (f"--host={server.sockets}", "--username=postgres", "portal")
@@ -136,10 +141,10 @@ def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
     if difference == "timeline":
         (older_copy / "recovery.signal").touch()  # recovery ends on a new timeline, as a promotion does
     server.start(cluster)
-    lifecycle.cancel(rollback, by=stage.rae, reason="No longer needed")
-    assert stage.run(rollback).state == "cancelled"
+    lifecycle.cancel(rollback, by=scenario.rae, reason="No longer needed")
+    assert scenario.run(rollback).state == "cancelled"
     if difference == "anchors":
-        assert writer.anchor_due()
+        assert writer.write_due_anchors()
     if trigger == "celery":
         settings.ENGINE_POLL_SECONDS = 3600  # the task must be safe without help from the poll
 
@@ -155,19 +160,19 @@ def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
             "-cSELECT fence FROM rollbacks_rollback",
             "portal",
         )
-        eventually(lambda: int(server.run(*claimed)) > 0, what="the worker's claim")
+        eventually(lambda: int(server.run(*claimed)) > 0, description="the worker's claim")
 
     assert Freeze.objects.active().count() == 1
     assert not Attempt.objects.exists()
 
 
 def test_restart_of_the_same_cluster_freezes_nothing(
-    server: ExternalPostgres, cluster: Path, stage: Stage, monkeypatch: pytest.MonkeyPatch
+    server: ExternalPostgres, cluster: Path, scenario: Scenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert writer.anchor_due()
+    assert writer.write_due_anchors()
     with running_poll(monkeypatch):
         switch_to(server, cluster)
-        rollback = stage.approve(stage.propose(ONLY_HOSTING))
-        eventually(lambda: state_of(rollback) == "succeeded", what="the rollback")
+        rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+        eventually(lambda: state_of(rollback) == "succeeded", description="the rollback")
 
     assert not Freeze.objects.exists()

@@ -1,4 +1,4 @@
-"""Several flags in one step: a result for each on the page, the earlier state put back, approvals said plainly."""
+"""Multi-flag steps: per-flag results, restoring the previous state, and provider-side approvals."""
 
 from __future__ import annotations
 
@@ -10,19 +10,19 @@ from apps.rollbacks.engine import worker
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory
 from tests.providers.simulators.accounts import LaunchDarkly
-from tests.rollbacks.conftest import Stage
+from tests.rollbacks.conftest import Scenario
 
 FLAGS = ["new-share-links", "share-signing-v2"]
-STEP = '{name: Turn off the flags of the release, use: flags.flags_off, with: {flags: "{release.flags}"}'
+FLAGS_OFF_STEP = '{name: Turn off the flags of the release, use: flags.flags_off, with: {flags: "{release.flags}"}'
 FLAGS_ONLY = f"""
 version: 1
 slug: flags-only
 name: Flags only
 approvals: {{all_of: [founder, client-success-lead]}}
 steps:
-  - {STEP}}}
+  - {FLAGS_OFF_STEP}}}
 """
-BUILT_AGAIN = """
+REDEPLOY_PLAYBOOK = """
 version: 1
 slug: built-again
 name: Built again
@@ -30,7 +30,7 @@ approvals: {all_of: [founder, client-success-lead]}
 steps:
   - {name: Deploy again, use: hosting.redeploy, with: {deployment: "{previous.reference}"}}
 """
-PUT_BACK = """
+COMPENSATING_PLAYBOOK = """
 version: 1
 slug: flags-back
 name: Flags, and back
@@ -41,7 +41,7 @@ steps:
     check: {path: /api/health, status: 299, within_seconds: 1}
     on_failure: compensate
 """
-OWN_FLAGS = """
+CUSTOM_FLAGS_PLAYBOOK = """
 version: 1
 slug: own-flags
 name: Flags of one's own
@@ -60,89 +60,93 @@ steps:
 """
 
 
-def test_flags_alone_leave_the_release_that_is_live(stage: Stage) -> None:
-    before = stage.environment.live
-    rollback = stage.run(stage.approve(stage.propose(FLAGS_ONLY)))
+def test_flags_only_run_keeps_live_release(scenario: Scenario) -> None:
+    live_before = scenario.environment.live
+    rollback = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))
     assert rollback.state == "succeeded"
-    stage.environment.refresh_from_db()
-    assert stage.environment.live == before
-    assert not stage.environment.pins.filter(lifted_at=None).exists(), "new releases still go live"
+    scenario.environment.refresh_from_db()
+    assert scenario.environment.live == live_before
+    assert not scenario.environment.pins.filter(lifted_at=None).exists(), "new releases still go live"
 
 
-def shown(stage: Stage, rollback: Any) -> str:
-    """Return the rollback's page as somebody who may approve sees it."""
+def get_run_page(stage: Scenario, rollback: Any) -> str:
+    """Return the rollback's page as seen by an approver."""
     return sign_in(stage.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
 
-def test_no_page_says_that_another_version_goes_live_where_only_flags_change(stage: Stage) -> None:
-    planned = stage.propose(FLAGS_ONLY)
-    worker.beat()
-    before = shown(stage, planned)
-    assert "v2.31.0 stays live." in before
-    assert "Stays live" in before
-    assert "Approve switch-off of 2 flags" in before
-    assert "rollback to v2.30.4" not in sign_in(stage.ava).get(stage.incident.get_absolute_url()).content.decode()
-    done = stage.run(stage.approve(planned))
-    after = shown(stage, done)
-    assert "Turn off 2 flags of portal" in after
-    for page in (before, after):
-        for untrue in ("back for everyone", "To, back to", "is back on", "production not changed"):
-            assert untrue not in page
+def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) -> None:
+    rollback = scenario.propose(FLAGS_ONLY)
+    worker.write_heartbeat()
+    page_before = get_run_page(scenario, rollback)
+    assert "v2.31.0 stays live." in page_before
+    assert "Stays live" in page_before
+    assert "Approve switch-off of 2 flags" in page_before
+    assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()
+    finished_run = scenario.run(scenario.approve(rollback))
+    page_after = get_run_page(scenario, finished_run)
+    assert "Turn off 2 flags of portal" in page_after
+    for page in (page_before, page_after):
+        for false_claim in ("back for everyone", "To, back to", "is back on", "production not changed"):
+            assert false_claim not in page
 
 
-def test_a_version_that_is_only_built_again_does_not_claim_to_serve_the_target(stage: Stage) -> None:
-    done = stage.run(stage.approve(stage.propose(BUILT_AGAIN)))
-    assert done.state == "succeeded"
-    page = shown(stage, done)
+def test_redeploy_does_not_claim_to_serve_target(scenario: Scenario) -> None:
+    finished_run = scenario.run(scenario.approve(scenario.propose(REDEPLOY_PLAYBOOK)))
+    assert finished_run.state == "succeeded"
+    page = get_run_page(scenario, finished_run)
     assert "Serving v2.30.4" not in page
     assert "is back on" not in page
 
 
-def comments(stage: Stage) -> list[str]:
-    """Return what LaunchDarkly's audit log was told about each change."""
+def list_audit_comments(stage: Scenario) -> list[str]:
+    """Return the comment of each change in LaunchDarkly's audit log."""
     return [entry["comment"] for entry in stage.outside.state("launchdarkly")["audit"]]
 
 
-def test_every_flag_of_a_step_has_its_own_change_with_the_incident_in_its_comment(stage: Stage) -> None:
-    done = stage.run(stage.approve(stage.propose(FLAGS_ONLY)))
-    assert done.state == "succeeded"
-    assert [(one["flag"], one["on"]) for one in stage.outside.effects("launchdarkly")] == [(f, False) for f in FLAGS]
-    assert all(stage.incident.reference in comment for comment in comments(stage))
-    assert len(comments(stage)) == len(FLAGS)
-    page = shown(stage, done)
+def test_each_flag_is_changed_separately_with_incident_in_comment(scenario: Scenario) -> None:
+    finished_run = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))
+    assert finished_run.state == "succeeded"
+    assert [(effect["flag"], effect["on"]) for effect in scenario.outside.effects("launchdarkly")] == [
+        (flag, False) for flag in FLAGS
+    ]
+    assert all(scenario.incident.reference in comment for comment in list_audit_comments(scenario))
+    assert len(list_audit_comments(scenario)) == len(FLAGS)
+    page = get_run_page(scenario, finished_run)
     for flag in FLAGS:
         assert f"In production: {flag} is off." in page
-    assert [attempt.part for attempt in done.steps.get().attempts.order_by("sent_at")] == FLAGS
+    assert [attempt.part for attempt in finished_run.steps.get().attempts.order_by("sent_at")] == FLAGS
 
 
-@pytest.mark.parametrize("asked_before", [False, True])
-def test_an_environment_that_wants_approvals_is_said_plainly_and_waits_for_a_person(
-    stage: Stage, asked_before: bool
-) -> None:
-    stage.outside.settings("launchdarkly", requires_approval=True)
-    if asked_before:
-        requests = f"/projects/portal/flags/{FLAGS[0]}/environments/production/approval-requests"
-        wanted = {"description": "INC-1", "instructions": [{"kind": "turnFlagOff"}]}
-        assert LaunchDarkly(stage.outside)("POST", requests, wanted).status == 201
-    run = stage.run(stage.approve(stage.propose(FLAGS_ONLY)))
+@pytest.mark.parametrize("already_requested", [False, True])
+def test_provider_side_approval_is_explained_and_needs_operator(scenario: Scenario, already_requested: bool) -> None:
+    scenario.outside.update_settings("launchdarkly", requires_approval=True)
+    if already_requested:
+        requests_path = f"/projects/portal/flags/{FLAGS[0]}/environments/production/approval-requests"
+        payload = {"description": "INC-1", "instructions": [{"kind": "turnFlagOff"}]}
+        assert LaunchDarkly(scenario.outside)("POST", requests_path, payload).status == 201
+    run = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))
     assert run.state == "needs_operator"
-    assert {one["kind"] for one in stage.outside.effects("launchdarkly")} <= {"ask_approval"}
-    page = shown(stage, run)
-    for words in ("LaunchDarkly wants an approval for changes in production", "was not changed", "adopt this step"):
-        assert words in page
+    assert {effect["kind"] for effect in scenario.outside.effects("launchdarkly")} <= {"ask_approval"}
+    page = get_run_page(scenario, run)
+    for expected_text in (
+        "LaunchDarkly wants an approval for changes in production",
+        "was not changed",
+        "adopt this step",
+    ):
+        assert expected_text in page
     assert "waits there for a review" in page
 
 
-def test_a_flag_that_is_refused_does_not_hide_the_one_that_was_turned(stage: Stage) -> None:
-    planned = stage.approve(stage.propose(FLAGS_ONLY))
-    stage.outside.fault("status", slug="launchdarkly", status=422, path=FLAGS[1], times=9)
-    run = stage.run(planned)
+def test_rejected_flag_does_not_hide_successful_change(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose(FLAGS_ONLY))
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=422, path=FLAGS[1], times=9)
+    run = scenario.run(rollback)
     assert run.state == "failed"
-    assert [(a.part, a.state) for a in run.steps.get().attempts.order_by("sent_at")] == [
+    assert [(attempt.part, attempt.state) for attempt in run.steps.get().attempts.order_by("sent_at")] == [
         (FLAGS[0], "succeeded"),
         (FLAGS[1], "rejected"),
     ]
-    page = shown(stage, run)
+    page = get_run_page(scenario, run)
     assert f"LaunchDarkly turned {FLAGS[0]} off in production." in page
     assert f"asked to turn {FLAGS[1]} off" in page
     assert f"{FLAGS[1]} was not changed" in page
@@ -150,29 +154,35 @@ def test_a_flag_that_is_refused_does_not_hide_the_one_that_was_turned(stage: Sta
     assert "nothing changed" not in page.lower()
 
 
-def test_what_was_turned_off_is_put_back_as_it_was_and_nothing_else(stage: Stage) -> None:
-    ended = stage.run(stage.approve(stage.propose(PUT_BACK)))
-    assert ended.state == "failed"
-    turned = [(one["flag"], one["on"]) for one in stage.outside.effects("launchdarkly")]
-    assert turned[:2] == [(flag, False) for flag in FLAGS]
-    assert sorted(turned[2:]) == sorted((flag, True) for flag in FLAGS)
-    after = stage.outside.do("launchdarkly", "look", organisation="motion-mavericks")
-    assert (after["new-share-links"], after["share-signing-v2"], after["milestone-drag"]) == (True, True, False)
+def test_compensation_restores_only_changed_flags(scenario: Scenario) -> None:
+    finished_run = scenario.run(scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK)))
+    assert finished_run.state == "failed"
+    flag_changes = [(effect["flag"], effect["on"]) for effect in scenario.outside.effects("launchdarkly")]
+    assert flag_changes[:2] == [(flag, False) for flag in FLAGS]
+    assert sorted(flag_changes[2:]) == sorted((flag, True) for flag in FLAGS)
+    flag_states = scenario.outside.run_action("launchdarkly", "look", organisation="motion-mavericks")
+    assert (flag_states["new-share-links"], flag_states["share-signing-v2"], flag_states["milestone-drag"]) == (
+        True,
+        True,
+        False,
+    )
 
 
 @pytest.mark.parametrize("fault", ["", "reset_after", "reset_before", "status_after", "html"])
-def test_flags_of_ones_own_go_off_once_whatever_becomes_of_the_answer(stage: Stage, fault: str) -> None:
-    use = stage.environment.connections.get(role="cache")
-    use.connection = ConnectionFactory(organisation=stage.organisation, simulators=stage.outside, provider="http")
-    use.save()
-    approved = stage.approve(stage.propose(OWN_FLAGS))
+def test_custom_flags_are_turned_off_once_despite_response_faults(scenario: Scenario, fault: str) -> None:
+    environment_connection = scenario.environment.connections.get(role="cache")
+    environment_connection.connection = ConnectionFactory(
+        organisation=scenario.organisation, simulators=scenario.outside, provider="http"
+    )
+    environment_connection.save()
+    rollback = scenario.approve(scenario.propose(CUSTOM_FLAGS_PLAYBOOK))
     if fault:
-        stage.outside.fault(fault, slug="http")
-    done = stage.run(approved)
-    assert done.state == "succeeded"
-    assert stage.outside.effects("http") == [
+        scenario.outside.inject_fault(fault, slug="http")
+    finished_run = scenario.run(rollback)
+    assert finished_run.state == "succeeded"
+    assert scenario.outside.effects("http") == [
         {"kind": "flags", "set": {"splitViewLayout": False, "aiSummarization": False}}
     ]
-    page = shown(stage, done)
+    page = get_run_page(scenario, finished_run)
     assert "/admin/feature-flags is as declared." in page
     assert "admin-simulated-motion-mavericks" not in page

@@ -1,4 +1,4 @@
-"""A stop of rollbacks as people meet it: what waits because of it, what goes on when it is lifted, the web away."""
+"""Rollback freezes: which runs are blocked, which resume when lifted, and the CLI without the web process."""
 
 from __future__ import annotations
 
@@ -23,115 +23,127 @@ from apps.incidents import next_step
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.views import run_page
-from tests.accounts.conftest import program, sign_in
+from tests.accounts.conftest import make_api_client, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.html import html_of
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage
+from tests.html import compact_html
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
 ROOT = Path(__file__).parents[2]
-MOST_QUERIES = 25
+MAX_QUERIES = 25
 
 
 @pytest.fixture
-def second(stage: Stage) -> Person:
-    """Somebody else who may freeze and allow again."""
-    return PersonFactory(organisation=stage.organisation, name="Second", roles=["incident-commander"])
+def second_operator(scenario: Scenario) -> Person:
+    """A second user who may freeze and unfreeze."""
+    return PersonFactory(organisation=scenario.organisation, name="Second", roles=["incident-commander"])
 
 
 @pytest.fixture
-def waiting(stage: Stage) -> Rollback:
-    """An approved run that a stop of its environment holds."""
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
+def frozen_rollback(scenario: Scenario) -> Rollback:
+    """An approved run blocked by a freeze on its environment."""
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     freezes.freeze(
-        stage.organisation, by=stage.rae, stops="rollbacks", scope="environment", environment=stage.environment,
+        scenario.organisation,
+        by=scenario.rae,
+        stops="rollbacks",
+        scope="environment",
+        environment=scenario.environment,
         reason="Legal looks first",
-    )  # fmt: skip
+    )
     loop.advance(rollback.pk)
     rollback.refresh_from_db()
     assert rollback.state == "running"
     return rollback
 
 
-def test_the_page_says_who_stopped_what_waits_and_what_goes_on(
-    stage: Stage, waiting: Rollback, second: Person, django_assert_max_num_queries: Any
+def test_freezes_page_shows_author_and_blocked_runs(
+    scenario: Scenario, frozen_rollback: Rollback, second_operator: Person, django_assert_max_num_queries: Any
 ) -> None:
-    browser = sign_in(stage.rae)
+    browser = sign_in(scenario.rae)
     browser.get("/freezes/")
-    with django_assert_max_num_queries(MOST_QUERIES):
+    with django_assert_max_num_queries(MAX_QUERIES):
         page = browser.get("/freezes/").content.decode()
-    for wanted in ("Rae", "Legal looks first", waiting.reference, "It continues when this freeze is lifted."):
-        assert wanted in page
-    question = lifting.ask_to_lift(Freeze.objects.get(), by=stage.rae, reason="Legal agrees")
-    known = {fact.label: fact.text for fact in lifecycle.facts_of(question)}
-    assert known["When it is lifted"].startswith(f"Continues at once: {waiting.reference}")
-    listed = program(second).get("/api/v1/approvals").json()["items"]
-    assert {"label": "Why it can be lifted", "text": "Legal agrees"} in listed[0]["facts"]
-    assert f"When it is lifted, {waiting.reference}" in html_of(sign_in(second).get("/freezes/"))
+    for expected_text in (
+        "Rae",
+        "Legal looks first",
+        frozen_rollback.reference,
+        "It continues when this freeze is lifted.",
+    ):
+        assert expected_text in page
+    approval_request = lifting.request_lift(Freeze.objects.get(), by=scenario.rae, reason="Legal agrees")
+    facts = {fact.label: fact.text for fact in lifecycle.get_facts(approval_request)}
+    assert facts["When it is lifted"].startswith(f"Continues at once: {frozen_rollback.reference}")
+    approval_requests = make_api_client(second_operator).get("/api/v1/approvals").json()["items"]
+    assert {"label": "Why it can be lifted", "text": "Legal agrees"} in approval_requests[0]["facts"]
+    assert f"When it is lifted, {frozen_rollback.reference}" in compact_html(sign_in(second_operator).get("/freezes/"))
 
 
-def test_a_run_that_a_stop_holds_says_so_and_promises_no_time(stage: Stage, waiting: Rollback) -> None:
-    worker.beat()
-    page = html_of(sign_in(stage.rae).get(f"/rollbacks/{waiting.pk}/"))
+def test_frozen_run_shows_freeze_and_no_estimate(scenario: Scenario, frozen_rollback: Rollback) -> None:
+    worker.write_heartbeat()
+    page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{frozen_rollback.pk}/"))
     assert "It waits until rollbacks are allowed again." in page
     assert "unknown while it waits" in page
     assert "The next step begins." not in page
-    assert next_step.outlook(stage.incident).healthy_at is None
+    assert next_step.get_forecast(scenario.incident).healthy_at is None
 
 
-def test_a_run_without_a_worker_says_so_and_goes_on_saying_what_is_so(stage: Stage) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    browser, again = sign_in(stage.rae), f"{reverse('rollbacks:workers', args=[rollback.pk])}?were="
-    assert "The background worker is not running. The run cannot continue." in html_of(browser.get(f"{again}1"))
-    assert next_step.outlook(stage.incident).healthy_at is None
-    worker.beat()
-    assert "The next step begins." in html_of(browser.get(f"{again}0"))
-    assert next_step.outlook(stage.incident).healthy_at is not None
+def test_run_page_tracks_worker_availability(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    browser, poll_url = sign_in(scenario.rae), f"{reverse('rollbacks:workers', args=[rollback.pk])}?were="
+    assert "The background worker is not running. The run cannot continue." in compact_html(browser.get(f"{poll_url}1"))
+    assert next_step.get_forecast(scenario.incident).healthy_at is None
+    worker.write_heartbeat()
+    assert "The next step begins." in compact_html(browser.get(f"{poll_url}0"))
+    assert next_step.get_forecast(scenario.incident).healthy_at is not None
 
 
-def test_what_another_stop_holds_does_not_go_on(stage: Stage, waiting: Rollback, second: Person) -> None:
-    narrow = Freeze.objects.get()
-    freezes.freeze(stage.organisation, by=stage.rae, stops="rollbacks", scope="organisation", reason="All of it")
-    question = lifting.ask_to_lift(narrow, by=stage.rae, reason="Legal agrees")
-    known = {fact.label: fact.text for fact in lifecycle.facts_of(question)}
-    assert "No run is waiting." in known["When it is lifted"]
-    assert f"Does not continue: {waiting.reference}" in known["When it is lifted"]
-    assert "Another freeze holds it too." in sign_in(stage.rae).get("/freezes/").content.decode()
+def test_run_blocked_by_another_freeze_does_not_resume(
+    scenario: Scenario, frozen_rollback: Rollback, second_operator: Person
+) -> None:
+    environment_freeze = Freeze.objects.get()
+    freezes.freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="All of it")
+    approval_request = lifting.request_lift(environment_freeze, by=scenario.rae, reason="Legal agrees")
+    facts = {fact.label: fact.text for fact in lifecycle.get_facts(approval_request)}
+    assert "No run is waiting." in facts["When it is lifted"]
+    assert f"Does not continue: {frozen_rollback.reference}" in facts["When it is lifted"]
+    assert "Another freeze holds it too." in sign_in(scenario.rae).get("/freezes/").content.decode()
 
 
-def test_the_page_of_a_run_names_the_stop_that_holds_it(stage: Stage, waiting: Rollback) -> None:
-    page = run_page.fragments(str(waiting.pk), "inside")
-    for wanted in (
+def test_run_page_names_blocking_freeze(scenario: Scenario, frozen_rollback: Rollback) -> None:
+    page = run_page.render_fragments(str(frozen_rollback.pk), "inside")
+    for expected_text in (
         "Rollbacks are frozen here",
         "Rae",
         "Legal looks first",
         "The run continues when the freeze is lifted",
     ):
-        assert wanted in page
+        assert expected_text in page
 
 
-def portal(*arguments: str, alone: bool) -> str:
-    """Run a command; `alone` as an operator would with web, workers and broker away: only Postgres is there.
+def run_command(*arguments: str, isolated: bool) -> str:
+    """Run a management command and return its output.
 
-    That takes seconds, so whoever only asks what a command does runs it in this process.
+    With `isolated`, it runs in a subprocess with only Postgres available (no web, workers or broker). That takes
+    seconds, so other cases run in process.
     """
-    if not alone:
-        said = StringIO()
-        call_command(*arguments, stdout=said)
-        return said.getvalue()
-    done = subprocess.run(
-        [sys.executable, "-c", COMMAND, connection.settings_dict["NAME"], *arguments],
+    if not isolated:
+        stdout = StringIO()
+        call_command(*arguments, stdout=stdout)
+        return stdout.getvalue()
+    process = subprocess.run(
+        [sys.executable, "-c", RUN_COMMAND_SCRIPT, connection.settings_dict["NAME"], *arguments],
         cwd=ROOT,
         env={**os.environ, "DJANGO_SETTINGS_MODULE": "rollback_portal.settings", "REDIS_URL": "redis://127.0.0.1:1"},
         capture_output=True,
         text=True,
         timeout=60,
     )
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    assert process.returncode == 0, process.stderr
+    return process.stdout
 
 
-COMMAND = """
+RUN_COMMAND_SCRIPT = """
 import sys, django
 django.setup()
 from django.db import connection
@@ -142,23 +154,26 @@ call_command(*sys.argv[2:])
 
 
 @pytest.mark.parametrize(
-    "where",
+    "scope_args",
     [["--service", "portal", "--environment", "production"], ["--service", "portal"], [], ["--all"]],
     ids=["environment", "service", "organisation", "everything"],
 )
-def test_stopping_and_allowing_again_need_only_the_database_and_two_people(
-    stage: Stage, second: Person, where: list[str]
+def test_freeze_and_unfreeze_need_only_database_and_two_people(
+    scenario: Scenario, second_operator: Person, scope_args: list[str]
 ) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    other = EnvironmentFactory(service=ServiceFactory(organisation=stage.organisation, slug="other"))
-    who, alone = ["--user", stage.rae.email, *where, "--reason", "Look first"], "--environment" in where
-    said = portal("freeze", *who, alone=alone)
-    assert f"It holds {rollback.reference}" in said
-    assert FreezeSwitch.objects.get(environment=stage.environment).frozen
-    assert FreezeSwitch.objects.get(environment=other).frozen is ("--service" not in where)
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    other_environment = EnvironmentFactory(service=ServiceFactory(organisation=scenario.organisation, slug="other"))
+    arguments, isolated = (
+        ["--user", scenario.rae.email, *scope_args, "--reason", "Look first"],
+        "--environment" in scope_args,
+    )
+    output = run_command("freeze", *arguments, isolated=isolated)
+    assert f"It holds {rollback.reference}" in output
+    assert FreezeSwitch.objects.get(environment=scenario.environment).frozen
+    assert FreezeSwitch.objects.get(environment=other_environment).frozen is ("--service" not in scope_args)
     loop.advance(rollback.pk)
     assert rollback.attempts.count() == 0
-    said = portal("unfreeze", *who, "--second", second.email, alone=alone)
-    assert f"Continues at once: {rollback.reference}" in said
+    output = run_command("unfreeze", *arguments, "--second", second_operator.email, isolated=isolated)
+    assert f"Continues at once: {rollback.reference}" in output
     assert not FreezeSwitch.objects.filter(frozen=True).exists()
-    assert stage.run(rollback).state == "succeeded"
+    assert scenario.run(rollback).state == "succeeded"

@@ -1,6 +1,6 @@
-"""Agreements about a step, raced: votes, withdrawals, the end of the time, a cancellation and intents at one moment.
+"""Races on step approvals: votes, withdrawals, expiry, cancellation and attempt intents.
 
-Judged by what was committed: nothing of a step is intended unless everybody whom the plan names agreed before.
+Assertions use committed rows: no intent is written for a step before all of its required approvers have approved.
 """
 
 from __future__ import annotations
@@ -15,130 +15,152 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Vote
-from apps.approvals.requests.expiry import close_overdue
+from apps.approvals.requests.expiry import process_deadlines
 from apps.approvals.requests.vote_withdrawal import withdraw_vote
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import step_approvals
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lease import lease as leases
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
-from tests.racing import Racers, racers
-from tests.rollbacks.conftest import Stage
-from tests.rollbacks.test_gates import GATED, HOTFIX, asked, at_its_gate, expire_now, vote
-from tests.unguarded import unguarded
+from tests.db_triggers import triggers_disabled
+from tests.racing import RacePool, race_pool
+from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.test_gates import (
+    GATED_PLAYBOOK,
+    HOTFIX_PLAYBOOK,
+    expire_now,
+    get_step_approval_request,
+    run_to_gate,
+    vote,
+)
 
-CROWD = 8
+RACER_COUNT = 8
 ROUNDS = 6
 
 
 @pytest.fixture(scope="module")
-def crowd(django_db_setup: None, django_db_blocker: Any) -> Iterator[Racers]:
-    with django_db_blocker.unblock(), racers(CROWD) as made:
-        yield made
+def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
+    with django_db_blocker.unblock(), race_pool(RACER_COUNT) as pool:
+        yield pool
 
 
 @pytest.fixture
-def tess(stage: Stage) -> Person:
-    return PersonFactory(organisation=stage.organisation, name="Tess", roles=["technical-lead"])
+def tess(scenario: Scenario) -> Person:
+    return PersonFactory(organisation=scenario.organisation, name="Tess", roles=["technical-lead"])
 
 
 @pytest.fixture
-def rob(stage: Stage) -> Person:
-    return PersonFactory(organisation=stage.organisation, name="Rob", roles=["reliability-partner"])
+def rob(scenario: Scenario) -> Person:
+    return PersonFactory(organisation=scenario.organisation, name="Rob", roles=["reliability-partner"])
 
 
-def begin_and_intend(rollback: Rollback, fence: int) -> Any:
-    """Begin the second step past every rule of Python, and write an intent of it; returns the id of its record."""
+def start_step_and_write_intent(rollback: Rollback, fence: int) -> Any:
+    """Start step 2 and write an intent, bypassing application checks. Return the audit event's ID."""
     with transaction.atomic():
         with connection.cursor() as cursor:
             cursor.execute("SELECT set_config('app.fence', %s, true)", [str(fence)])
         Step.objects.filter(rollback=rollback, position=2, state="pending").update(state="running")
         Attempt.objects.create(
-            organisation_id=rollback.organisation_id, rollback=rollback, number=1, position=2, fence=fence,
-            step=Step.objects.get(rollback=rollback, position=2), idempotency_key="k", request_digest="d",
-            intended_at=timezone.now(), send_before=timezone.now(),
-        )  # fmt: skip
-        return record(
-            events.ATTEMPT_INTENDED, rollback, by=SYSTEM, incident=rollback.incident_id, position=2, name="x",
-            provider="x", number=1,
-        ).pk  # fmt: skip
+            organisation_id=rollback.organisation_id,
+            rollback=rollback,
+            number=1,
+            position=2,
+            fence=fence,
+            step=Step.objects.get(rollback=rollback, position=2),
+            idempotency_key="k",
+            request_digest="d",
+            intended_at=timezone.now(),
+            send_before=timezone.now(),
+        )
+        return record_event(
+            events.ATTEMPT_INTENDED,
+            rollback,
+            by=SYSTEM,
+            incident=rollback.incident_id,
+            position=2,
+            name="x",
+            provider="x",
+            number=1,
+        ).pk
 
 
 @pytest.mark.parametrize("rival", ["withdrawal", "end of the time", "cancellation", "rejection"])
-def test_an_agreement_and_what_ends_it_never_both_hold(
-    stage: Stage, tess: Person, rob: Person, crowd: Racers, rival: str
+def test_step_approval_racing_with_closure_has_one_outcome(
+    scenario: Scenario, tess: Person, rob: Person, racer_pool: RacePool, rival: str
 ) -> None:
-    rollback = at_its_gate(stage, HOTFIX)
-    question = asked(rollback)
-    vote(question, tess)
-    second = PersonFactory(organisation=stage.organisation, name="Rita", roles=["reliability-partner"])
-    given = Vote.objects.get(question=question, person=tess)
+    rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
+    approval_request = get_step_approval_request(rollback)
+    vote(approval_request, tess)
+    second_approver = PersonFactory(organisation=scenario.organisation, name="Rita", roles=["reliability-partner"])
+    first_vote = Vote.objects.get(question=approval_request, person=tess)
     if rival == "end of the time":
-        expire_now(question)
-    rivals = {
-        "withdrawal": partial(withdraw_vote, given, by=tess),
-        "end of the time": close_overdue,
-        "cancellation": partial(lifecycle.cancel, rollback, by=stage.rae, reason="The fix is out"),
-        "rejection": partial(vote, question, second, "reject"),
+        expire_now(approval_request)
+    competing_actions = {
+        "withdrawal": partial(withdraw_vote, first_vote, by=tess),
+        "end of the time": process_deadlines,
+        "cancellation": partial(lifecycle.cancel, rollback, by=scenario.rae, reason="The fix is out"),
+        "rejection": partial(vote, approval_request, second_approver, "reject"),
     }
-    crowd.together(partial(vote, question, rob), rivals[rival])
-    close_overdue()  # the first may have passed the question by, while the vote held it
-    question.refresh_from_db()
+    racer_pool.run_simultaneously(partial(vote, approval_request, rob), competing_actions[rival])
+    process_deadlines()  # the first call may have skipped the row while the vote locked it
+    approval_request.refresh_from_db()
     step = Step.objects.get(rollback=rollback, position=2)
-    standing = Vote.objects.filter(question=question, decision="approve")
+    approve_votes = Vote.objects.filter(question=approval_request, decision="approve")
     if step.agreement == "granted":
-        assert question.state == "granted"
-        assert standing.filter(consumed_at__isnull=False).count() == 2
+        assert approval_request.state == "granted"
+        assert approve_votes.filter(consumed_at__isnull=False).count() == 2
     else:
-        assert question.state != "granted"
-        assert not standing.filter(consumed_at__isnull=False).exists()
+        assert approval_request.state != "granted"
+        assert not approve_votes.filter(consumed_at__isnull=False).exists()
     if rival == "end of the time":
         assert step.agreement == "refused"
 
 
-def test_of_many_intents_at_once_none_is_older_than_the_agreement(stage: Stage, tess: Person, crowd: Racers) -> None:
-    for number in range(ROUNDS):
-        rollback = at_its_gate(stage, GATED.replace("slug: gated", f"slug: gated-{number}"))
-        question = asked(rollback)
+def test_no_concurrent_intent_commits_before_step_approval(
+    scenario: Scenario, tess: Person, racer_pool: RacePool
+) -> None:
+    for round_number in range(ROUNDS):
+        rollback = run_to_gate(scenario, GATED_PLAYBOOK.replace("slug: gated", f"slug: gated-{round_number}"))
+        approval_request = get_step_approval_request(rollback)
         lease = leases.acquire(rollback.pk)
         assert lease
-        deeds = [partial(begin_and_intend, rollback, lease.fence)] * (CROWD - 1)
-        *intents, agreed = crowd.together(*deeds, partial(vote, question, tess))
-        written = [answer.value for answer in intents if answer]
-        assert len(written) <= 1
-        if written:
-            assert agreed
-            granted = Event.objects.get(kind="question.granted", subject_id=str(question.pk))
-            assert (granted.seq or 0) < (Event.objects.get(pk=written[0]).seq or 0)
+        actions = [partial(start_step_and_write_intent, rollback, lease.fence)] * (RACER_COUNT - 1)
+        *intents, vote_outcome = racer_pool.run_simultaneously(*actions, partial(vote, approval_request, tess))
+        event_ids = [outcome.value for outcome in intents if outcome]
+        assert len(event_ids) <= 1
+        if event_ids:
+            assert vote_outcome
+            granted_event = Event.objects.get(kind="question.granted", subject_id=str(approval_request.pk))
+            assert (granted_event.seq or 0) < (Event.objects.get(pk=event_ids[0]).seq or 0)
         else:
-            assert {answer.refused for answer in intents} <= {"RG003", "RG009", "RG018"}
-        _end(stage, rollback)
+            assert {outcome.error_code for outcome in intents} <= {"RG003", "RG009", "RG018"}
+        _force_cancel(scenario, rollback)
 
 
-def test_of_two_workers_that_would_ask_one_asks(stage: Stage, tess: Person, crowd: Racers) -> None:
-    rollback = at_its_gate(stage)
-    question = asked(rollback)
-    vote(question, tess, "reject")
-    requests.retry(rollback, 2, by=stage.rae, reason="Once more")
+def test_concurrent_workers_create_one_approval_request(scenario: Scenario, tess: Person, racer_pool: RacePool) -> None:
+    rollback = run_to_gate(scenario)
+    approval_request = get_step_approval_request(rollback)
+    vote(approval_request, tess, "reject")
+    requests.retry(rollback, 2, by=scenario.rae, reason="Once more")
     lease = leases.acquire(rollback.pk)
     assert lease
 
-    def ask() -> None:
-        with leases.Heartbeat(lease) as heart:
-            held = HeldRun(lease, heart)
-            held.look()
-            step_approvals.ask_people(held, 2)
+    def request_approval() -> None:
+        with leases.Heartbeat(lease) as heartbeat:
+            leased_run = LeasedRun(lease, heartbeat)
+            leased_run.refresh()
+            step_approvals.request_approval(leased_run, 2)
 
-    crowd.together(*[ask] * CROWD)
+    racer_pool.run_simultaneously(*[request_approval] * RACER_COUNT)
     assert Question.objects.filter(kind="rollback.step", state="open").count() == 1
     assert Question.objects.filter(kind="rollback.step").count() == 2
 
 
-def _end(stage: Stage, rollback: Rollback) -> None:
-    """Free the environment for the next round."""
-    with unguarded("rollbacks_rollback") as cursor:
+def _force_cancel(stage: Scenario, rollback: Rollback) -> None:
+    """Cancel the run to free the environment for the next round."""
+    with triggers_disabled("rollbacks_rollback") as cursor:
         cursor.execute("UPDATE rollbacks_rollback SET state = 'cancelled' WHERE id = %s", [rollback.pk])

@@ -1,4 +1,4 @@
-"""A step that names people waits for them: nothing of it is sent before they have agreed to it, for this very plan."""
+"""Step approvals: nothing is sent for a step until its approvers have approved it for this exact plan."""
 
 from __future__ import annotations
 
@@ -12,30 +12,30 @@ from django.db.models.functions import Now
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Rule
 from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.expiry import close_overdue
+from apps.approvals.requests.expiry import process_deadlines
 from apps.rollbacks import lifecycle
-from apps.rollbacks.contributions import next_step
 from apps.rollbacks.engine import loop, step_approvals
+from apps.rollbacks.hooks import get_next_step
 from apps.rollbacks.interventions import requests, results
 from apps.rollbacks.lease.lease import release
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.timeline.exceptions import Forbidden, Refused
+from apps.timeline.exceptions import ApplicationError, ForbiddenError
 from tests.accounts.factories import PersonFactory
-from tests.rollbacks.conftest import Stage
-from tests.unguarded import unguarded
+from tests.db_triggers import triggers_disabled
+from tests.rollbacks.conftest import Scenario
 
-CLEAR = 'use: cache.delete_prefix, with: {prefix: "share:"}'
-STEPS_RULE = ", approvals: {all_of: [technical-lead], due_minutes: 10}"
-GATED = f"""
+CLEAR_CACHE_ACTION = 'use: cache.delete_prefix, with: {prefix: "share:"}'
+STEP_APPROVAL_RULE = ", approvals: {all_of: [technical-lead], due_minutes: 10}"
+GATED_PLAYBOOK = f"""
 version: 1
 slug: gated
 name: Gated
 approvals: {{all_of: [founder, client-success-lead], due_minutes: 5}}
 steps:
   - {{name: Turn off the flags of the release, use: flags.flags_off, with: {{flags: "{{release.flags}}"}}}}
-  - {{name: Clear cached share links, {CLEAR}{STEPS_RULE}}}
+  - {{name: Clear cached share links, {CLEAR_CACHE_ACTION}{STEP_APPROVAL_RULE}}}
 """
-HOTFIX = """
+HOTFIX_PLAYBOOK = """
 version: 1
 slug: hotfix
 name: Hotfix
@@ -48,240 +48,250 @@ steps:
 
 
 @pytest.fixture
-def tess(stage: Stage) -> Person:
+def tess(scenario: Scenario) -> Person:
     """The technical lead."""
-    return PersonFactory(organisation=stage.organisation, name="Tess", roles=["technical-lead"])
+    return PersonFactory(organisation=scenario.organisation, name="Tess", roles=["technical-lead"])
 
 
 @pytest.fixture
-def rob(stage: Stage) -> Person:
+def rob(scenario: Scenario) -> Person:
     """The reliability partner."""
-    return PersonFactory(organisation=stage.organisation, name="Rob", roles=["reliability-partner"])
+    return PersonFactory(organisation=scenario.organisation, name="Rob", roles=["reliability-partner"])
 
 
 @pytest.fixture(autouse=True)
-def everybody(tess: Person, rob: Person) -> None:
-    """Nothing is proposed that nobody could approve."""
+def step_approvers(tess: Person, rob: Person) -> None:
+    """Create the approvers, since a proposal is rejected if no one could approve it."""
 
 
-def waits(rollback: Rollback) -> bool:
-    """Say whether a step's people have been asked and the run rests."""
-    asked = Step.objects.filter(rollback=rollback, agreement="asked").exists()
-    return asked and Rollback.objects.filter(pk=rollback.pk, lease_owner="", wake_at=None).exists()
+def is_awaiting_step_approval(rollback: Rollback) -> bool:
+    """Return True if a step's approval was requested and the run is idle."""
+    is_requested = Step.objects.filter(rollback=rollback, agreement="asked").exists()
+    return is_requested and Rollback.objects.filter(pk=rollback.pk, lease_owner="", wake_at=None).exists()
 
 
-def at_its_gate(stage: Stage, text: str = GATED) -> Rollback:
-    """Return a run that waits for the people of its second step."""
+def run_to_gate(stage: Scenario, text: str = GATED_PLAYBOOK) -> Rollback:
+    """Return a run that is waiting for approval of its second step."""
     if not Person.objects.filter(organisation=stage.organisation, roles__slug="technical-lead").exists():
         PersonFactory(organisation=stage.organisation, name="Asked at the gate", roles=["technical-lead"])
-    return stage.run(stage.approve(stage.propose(text)), until=waits)
+    return stage.run(stage.approve(stage.propose(text)), until=is_awaiting_step_approval)
 
 
-def asked(rollback: Rollback, position: int = 2) -> Question:
-    """Return the question about a step."""
-    question = Step.objects.select_related("question").get(rollback=rollback, position=position).question
-    assert question is not None
-    return question
+def get_step_approval_request(rollback: Rollback, position: int = 2) -> Question:
+    approval_request = Step.objects.select_related("question").get(rollback=rollback, position=position).question
+    assert approval_request is not None
+    return approval_request
 
 
 def vote(question: Question, by: Person, decision: str = "approve", note: str = "") -> None:
-    """Answer with everything that an answer needs."""
+    """Cast a vote with the content hash, accepted losses and confirmation filled in."""
     questions.vote(
-        question, by=by, decision=decision, content_hash=question.content_hash, note=note, accepts=question.losses,
+        question,
+        by=by,
+        decision=decision,
+        content_hash=question.content_hash,
+        note=note,
+        accepts=question.losses,
         confirm=question.confirm,
-    )  # fmt: skip
+    )
 
 
-def sent(rollback: Rollback, position: int = 2) -> int:
-    """Return how many requests of a step were intended."""
+def count_attempts(rollback: Rollback, position: int = 2) -> int:
     return Attempt.objects.filter(rollback=rollback, position=position).count()
 
 
-def test_the_run_waits_at_the_step_and_goes_on_at_once_when_its_people_agree(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage)
-    question = asked(rollback)
-    assert (rollback.state, question.kind, question.requester) == ("running", "rollback.step", stage.rae)
+def test_run_waits_at_step_and_continues_once_approved(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario)
+    approval_request = get_step_approval_request(rollback)
+    assert (rollback.state, approval_request.kind, approval_request.requester) == (
+        "running",
+        "rollback.step",
+        scenario.rae,
+    )
     assert rollback.steps.get(position=1).state == "succeeded"
-    assert sent(rollback) == 0
-    assert question in questions.waiting_for(tess)
-    assert question not in questions.waiting_for(stage.rae)
-    for person, word in ((tess, "Waiting for your approval"), (stage.rae, "Waiting for approval")):
-        step = next_step(stage.incident, person)
+    assert count_attempts(rollback) == 0
+    assert approval_request in questions.list_awaiting_vote(tess)
+    assert approval_request not in questions.list_awaiting_vote(scenario.rae)
+    for person, label in ((tess, "Waiting for your approval"), (scenario.rae, "Waiting for approval")):
+        step = get_next_step(scenario.incident, person)
         assert step
-        assert (step.word, step.url) == (word, question.url)
-    vote(question, tess)
-    rollback = stage.run(rollback)
+        assert (step.title, step.url) == (label, approval_request.url)
+    vote(approval_request, tess)
+    rollback = scenario.run(rollback)
     assert rollback.state == "succeeded"
-    assert sent(rollback) == 1
+    assert count_attempts(rollback) == 1
 
 
-def test_who_must_agree_is_part_of_the_plan(stage: Stage, tess: Person) -> None:
-    rollback = stage.propose(GATED)
-    said = json.loads(bytes(rollback.plan.canonical))["steps"]
-    assert "approvals" not in said[0]
-    assert said[1]["approvals"]["all_of"] == ["technical-lead"]
+def test_step_approvers_are_part_of_plan(scenario: Scenario, tess: Person) -> None:
+    rollback = scenario.propose(GATED_PLAYBOOK)
+    planned_steps = json.loads(bytes(rollback.plan.canonical))["steps"]
+    assert "approvals" not in planned_steps[0]
+    assert planned_steps[1]["approvals"]["all_of"] == ["technical-lead"]
     assert [step.agreement for step in rollback.steps.all()] == ["", "needed"]
 
 
-def test_a_gate_sends_nothing_and_needs_everybody_it_names(stage: Stage, tess: Person, rob: Person) -> None:
-    rollback = at_its_gate(stage, HOTFIX)
-    question = asked(rollback)
-    assert question.kind == "hotfix.gate"
-    vote(question, tess)
+def test_gate_sends_nothing_and_needs_all_approvers(scenario: Scenario, tess: Person, rob: Person) -> None:
+    rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
+    approval_request = get_step_approval_request(rollback)
+    assert approval_request.kind == "hotfix.gate"
+    vote(approval_request, tess)
     assert loop.advance(rollback.pk)
     assert rollback.steps.get(position=2).state == "pending"
-    vote(question, rob)
-    rollback = stage.run(rollback)
+    vote(approval_request, rob)
+    rollback = scenario.run(rollback)
     gate = rollback.steps.get(position=2)
     assert (rollback.state, gate.state, gate.message) == ("succeeded", "succeeded", "Tess and Rob approved.")
-    assert sent(rollback) == 0
+    assert count_attempts(rollback) == 0
 
 
-def test_nobody_agrees_to_the_step_of_their_own_rollback(stage: Stage) -> None:
-    rollback = at_its_gate(stage)
-    with pytest.raises(Forbidden):
-        vote(asked(rollback), stage.rae)
-    with pytest.raises(Forbidden):
-        vote(asked(rollback), stage.mallory)
+def test_requester_and_stakeholder_cannot_approve_step(scenario: Scenario) -> None:
+    rollback = run_to_gate(scenario)
+    with pytest.raises(ForbiddenError):
+        vote(get_step_approval_request(rollback), scenario.rae)
+    with pytest.raises(ForbiddenError):
+        vote(get_step_approval_request(rollback), scenario.mallory)
 
 
-def test_a_rejection_asks_a_person_how_to_go_on(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage)
-    vote(asked(rollback), tess, "reject", note="Not {yet}")
+def test_rejected_step_needs_operator(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario)
+    vote(get_step_approval_request(rollback), tess, "reject", note="Not {yet}")
     rollback.refresh_from_db()
     assert (rollback.state, rollback.reason) == (
-        "needs_operator", "Step 2 was not approved. Tess says no: “Not {yet}”.",
-    )  # fmt: skip
+        "needs_operator",
+        "Step 2 was not approved. Tess says no: “Not {yet}”.",
+    )
     loop.advance(rollback.pk)
-    assert sent(rollback) == 0
+    assert count_attempts(rollback) == 0
 
 
-def test_a_question_that_nobody_answers_in_time_asks_a_person(stage: Stage) -> None:
-    rollback = at_its_gate(stage)
-    question = asked(rollback)
-    expire_now(question)
-    close_overdue()
+def test_expired_step_approval_needs_operator(scenario: Scenario) -> None:
+    rollback = run_to_gate(scenario)
+    approval_request = get_step_approval_request(rollback)
+    expire_now(approval_request)
+    process_deadlines()
     rollback.refresh_from_db()
     assert rollback.state == "needs_operator"
     assert "Nobody decided in time." in rollback.reason
-    assert sent(rollback) == 0
+    assert count_attempts(rollback) == 0
 
 
-def expire_now(question: Question) -> None:
-    """Let the time of a question be over: the rules that keep it are off for this one row."""
-    with unguarded("approvals_question") as cursor:
+def expire_now(approval_request: Question) -> None:
+    """Expire an approval request, with the table's guard triggers disabled."""
+    with triggers_disabled("approvals_question") as cursor:
         cursor.execute(
             "UPDATE approvals_question SET expires_at = clock_timestamp() - interval '1 second' WHERE id = %s",
-            [question.pk],
+            [approval_request.pk],
         )
 
 
-def test_asked_again_it_is_a_new_question_with_votes_of_its_own(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage)
-    first = asked(rollback)
-    vote(first, tess, "reject")
-    requests.retry(rollback, 2, by=stage.rae, reason="The cache was looked at")
-    rollback = stage.run(rollback, until=waits)
-    second = asked(rollback)
-    assert second.pk != first.pk
-    assert second.state == "open"
-    vote(second, tess)
-    assert stage.run(rollback).state == "succeeded"
+def test_retry_creates_new_approval_request(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario)
+    first_request = get_step_approval_request(rollback)
+    vote(first_request, tess, "reject")
+    requests.retry(rollback, 2, by=scenario.rae, reason="The cache was looked at")
+    rollback = scenario.run(rollback, until=is_awaiting_step_approval)
+    second_request = get_step_approval_request(rollback)
+    assert second_request.pk != first_request.pk
+    assert second_request.state == "open"
+    vote(second_request, tess)
+    assert scenario.run(rollback).state == "succeeded"
 
 
-def test_what_was_done_is_put_back_when_its_people_say_no(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage)
-    vote(asked(rollback), tess, "reject")
-    assert results.what_goes_back(rollback) == [1]
-    results.put_back(rollback, 2, by=stage.rae, reason="We stay on the new version")
-    rollback = stage.run(rollback)
+def test_completed_steps_can_be_compensated_after_rejection(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario)
+    vote(get_step_approval_request(rollback), tess, "reject")
+    assert results.list_undoable_positions(rollback) == [1]
+    results.undo_completed_steps(rollback, 2, by=scenario.rae, reason="We stay on the new version")
+    rollback = scenario.run(rollback)
     assert rollback.state == "failed"
     assert "was not approved" in rollback.reason
     assert rollback.steps.get(position=1).compensated
-    assert sent(rollback) == 0
+    assert count_attempts(rollback) == 0
 
 
-def test_a_gate_is_never_left_out(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage, HOTFIX)
-    with pytest.raises(Refused, match="cannot be skipped"):
-        requests.ask_to_skip(rollback, 2, by=stage.rae, reason="In a hurry")
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
+def test_gate_cannot_be_skipped(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
+    with pytest.raises(ApplicationError, match="cannot be skipped"):
+        requests.request_skip(rollback, 2, by=scenario.rae, reason="In a hurry")
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(state="skipped")
-    assert code(caught) == "RG009"
+    assert get_sqlstate(exc_info) == "RG009"
 
 
-def test_cancelling_takes_the_question_back(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage)
-    question = asked(rollback)
-    lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
-    question.refresh_from_db()
-    assert question.state == "void"
-    assert stage.run(rollback).state == "cancelled"
-    assert sent(rollback) == 0
+def test_cancellation_voids_step_approval_request(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario)
+    approval_request = get_step_approval_request(rollback)
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
+    approval_request.refresh_from_db()
+    assert approval_request.state == "void"
+    assert scenario.run(rollback).state == "cancelled"
+    assert count_attempts(rollback) == 0
 
 
-def test_a_paused_run_takes_the_agreement_and_begins_when_it_is_resumed(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage)
-    lifecycle.pause(rollback, by=stage.rae, reason="Wait")
-    rollback = stage.run(rollback)
+def test_step_approved_during_pause_starts_on_resume(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario)
+    lifecycle.pause(rollback, by=scenario.rae, reason="Wait")
+    rollback = scenario.run(rollback)
     assert rollback.state == "paused"
-    vote(asked(rollback), tess)
+    vote(get_step_approval_request(rollback), tess)
     assert not loop.advance(rollback.pk) or Rollback.objects.get(pk=rollback.pk).state == "paused"
-    assert sent(rollback) == 0
-    lifecycle.resume(rollback, by=stage.rae, reason="Go on")
-    assert stage.run(rollback).state == "succeeded"
+    assert count_attempts(rollback) == 0
+    lifecycle.resume(rollback, by=scenario.rae, reason="Go on")
+    assert scenario.run(rollback).state == "succeeded"
 
 
-def test_a_paused_run_asks_a_person_when_it_was_refused_meanwhile(stage: Stage, tess: Person) -> None:
-    rollback = at_its_gate(stage)
-    lifecycle.pause(rollback, by=stage.rae, reason="Wait")
-    stage.run(rollback)
-    vote(asked(rollback), tess, "reject")
-    lifecycle.resume(rollback, by=stage.rae, reason="Go on")
-    assert stage.run(rollback).state == "needs_operator"
+def test_step_rejected_during_pause_needs_operator_on_resume(scenario: Scenario, tess: Person) -> None:
+    rollback = run_to_gate(scenario)
+    lifecycle.pause(rollback, by=scenario.rae, reason="Wait")
+    scenario.run(rollback)
+    vote(get_step_approval_request(rollback), tess, "reject")
+    lifecycle.resume(rollback, by=scenario.rae, reason="Go on")
+    assert scenario.run(rollback).state == "needs_operator"
 
 
-def test_a_question_that_was_taken_back_by_somebody_else_never_leaves_the_run_waiting(stage: Stage) -> None:
-    rollback = at_its_gate(stage)
-    questions.void(asked(rollback), by=stage.ava, reason="It was a mistake")
-    assert step_approvals.refuse_taken_back() == 1
-    assert step_approvals.refuse_taken_back() == 0
+def test_externally_voided_approval_request_needs_operator(scenario: Scenario) -> None:
+    rollback = run_to_gate(scenario)
+    questions.void(get_step_approval_request(rollback), by=scenario.ava, reason="It was a mistake")
+    assert step_approvals.stop_withdrawn_steps() == 1
+    assert step_approvals.stop_withdrawn_steps() == 0
     rollback.refresh_from_db()
     assert (rollback.state, rollback.reason) == (
-        "needs_operator", "Step 2 was not approved. The request was withdrawn.",
-    )  # fmt: skip
+        "needs_operator",
+        "Step 2 was not approved. The request was withdrawn.",
+    )
 
 
-def test_a_rule_about_steps_asks_before_a_destructive_step(stage: Stage, tess: Person) -> None:
-    ungated = GATED.replace(STEPS_RULE, ", losses: [Share links are made anew]")
+def test_step_rule_requires_approval_for_destructive_step(scenario: Scenario, tess: Person) -> None:
+    ungated_playbook = GATED_PLAYBOOK.replace(STEP_APPROVAL_RULE, ", losses: [Share links are made anew]")
     Rule.objects.create(
-        organisation=stage.organisation, name="Deleting needs a lead", kinds=["rollback.step"],
+        organisation=scenario.organisation,
+        name="Deleting needs a lead",
+        kinds=["rollback.step"],
         demand={"all_of": ["technical-lead"]},
-    )  # fmt: skip
-    rollback = at_its_gate(stage, ungated)
+    )
+    rollback = run_to_gate(scenario, ungated_playbook)
     assert rollback.steps.get(position=1).agreement == ""
-    vote(asked(rollback), tess)
-    assert stage.run(rollback).state == "succeeded"
+    vote(get_step_approval_request(rollback), tess)
+    assert scenario.run(rollback).state == "succeeded"
 
 
-def test_a_rule_about_everything_does_not_ask_twice(stage: Stage) -> None:
-    ungated = GATED.replace(STEPS_RULE, ", losses: [Share links are made anew]")
-    Rule.objects.create(organisation=stage.organisation, name="Always", kinds=[], demand={"all_of": ["founder"]})
-    rollback = stage.propose(ungated)
+def test_catch_all_rule_adds_no_step_approval(scenario: Scenario) -> None:
+    ungated_playbook = GATED_PLAYBOOK.replace(STEP_APPROVAL_RULE, ", losses: [Share links are made anew]")
+    Rule.objects.create(organisation=scenario.organisation, name="Always", kinds=[], demand={"all_of": ["founder"]})
+    rollback = scenario.propose(ungated_playbook)
     assert [step.agreement for step in rollback.steps.all()] == ["", ""]
 
 
-# --- what Postgres refuses, whoever writes ---------------------------------------------------------------------------
+# --- Constraints enforced by Postgres for every writer ---
 
 
-def code(caught: Any) -> str:
-    """Return the code of a violation."""
-    return caught.value.__cause__.sqlstate
+def get_sqlstate(exc_info: Any) -> str:
+    return exc_info.value.__cause__.sqlstate
 
 
-def forced(rollback: Rollback, position: int = 2) -> None:
-    """Make a step run without its people: the rules of its row are off, those of intents are not."""
-    with unguarded("rollbacks_step") as cursor:
+def force_step_running(rollback: Rollback, position: int = 2) -> None:
+    """Mark a step as approved and running, bypassing its triggers. The triggers on attempts stay enabled."""
+    with triggers_disabled("rollbacks_step") as cursor:
         cursor.execute(
             "UPDATE rollbacks_step SET state = 'running', agreement = 'granted' "
             "WHERE rollback_id = %s AND position = %s",
@@ -289,8 +299,8 @@ def forced(rollback: Rollback, position: int = 2) -> None:
         )
 
 
-def intend(rollback: Rollback, position: int = 2) -> None:
-    """Write an intent with the newest fence, as a worker would that asks nobody."""
+def write_intent(rollback: Rollback, position: int = 2) -> None:
+    """Insert an intent with the current fencing token, like a worker that skips the approval check."""
     step = Step.objects.get(rollback=rollback, position=position)
     fence = Rollback.objects.values_list("fence", flat=True).get(pk=rollback.pk)
     with transaction.atomic(), connection.cursor() as cursor:
@@ -305,15 +315,15 @@ def intend(rollback: Rollback, position: int = 2) -> None:
         )
 
 
-def test_no_intent_is_written_for_a_step_whose_people_have_not_agreed(stage: Stage) -> None:
-    rollback = at_its_gate(stage)
-    forced(rollback)
-    with pytest.raises(DatabaseError) as caught:
-        intend(rollback)
-    assert code(caught) == "RG009"
+def test_database_rejects_intent_for_unapproved_step(scenario: Scenario) -> None:
+    rollback = run_to_gate(scenario)
+    force_step_running(rollback)
+    with pytest.raises(DatabaseError) as exc_info:
+        write_intent(rollback)
+    assert get_sqlstate(exc_info) == "RG009"
 
 
-FORGED: dict[str, str] = {
+FORGED_APPROVAL_SQL: dict[str, str] = {
     "granted without votes": "UPDATE approvals_question SET state = 'granted' WHERE id = %(question)s",
     "for other content": "UPDATE approvals_question SET state = 'granted', content_hash = repeat('0', 64) "
     "WHERE id = %(question)s",
@@ -326,100 +336,106 @@ FORGED: dict[str, str] = {
 }
 
 
-@pytest.mark.parametrize("how", sorted(FORGED))
-def test_a_forged_agreement_releases_nothing(stage: Stage, how: str) -> None:
-    rollback = at_its_gate(stage)
+@pytest.mark.parametrize("forgery", sorted(FORGED_APPROVAL_SQL))
+def test_forged_approval_does_not_allow_intent(scenario: Scenario, forgery: str) -> None:
+    rollback = run_to_gate(scenario)
     step = rollback.steps.get(position=2)
-    forced(rollback)
-    with unguarded("approvals_question", "rollbacks_step") as cursor:
-        cursor.execute(FORGED[how], {"question": step.question_id, "step": step.pk})
-    with pytest.raises(DatabaseError) as caught:
-        intend(rollback)
-    assert code(caught) == "RG009"
+    force_step_running(rollback)
+    with triggers_disabled("approvals_question", "rollbacks_step") as cursor:
+        cursor.execute(FORGED_APPROVAL_SQL[forgery], {"question": step.question_id, "step": step.pk})
+    with pytest.raises(DatabaseError) as exc_info:
+        write_intent(rollback)
+    assert get_sqlstate(exc_info) == "RG009"
 
 
 @pytest.mark.parametrize("state", ["running", "succeeded", "failed", "verifying"])
-def test_a_waiting_step_becomes_nothing_without_its_people(stage: Stage, state: str) -> None:
-    rollback = at_its_gate(stage, HOTFIX)
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
+def test_database_rejects_state_change_of_unapproved_step(scenario: Scenario, state: str) -> None:
+    rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(state=state)
-    assert code(caught) == "RG009"
+    assert get_sqlstate(exc_info) == "RG009"
 
 
-@pytest.mark.parametrize(("agreement", "refused"), [("", "RG011"), ("granted", "RG009")])
-def test_nobody_writes_that_a_step_needs_no_agreement_or_has_it(stage: Stage, agreement: str, refused: str) -> None:
-    rollback = at_its_gate(stage)
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
+@pytest.mark.parametrize(("agreement", "sqlstate"), [("", "RG011"), ("granted", "RG009")])
+def test_database_rejects_clearing_or_granting_step_approval(scenario: Scenario, agreement: str, sqlstate: str) -> None:
+    rollback = run_to_gate(scenario)
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(agreement=agreement)
-    assert code(caught) == refused
+    assert get_sqlstate(exc_info) == sqlstate
 
 
-def test_a_step_of_the_plan_cannot_be_born_without_its_need(stage: Stage) -> None:
-    rollback = stage.propose(GATED)
+def test_inserted_step_inherits_approval_requirement_from_plan(scenario: Scenario) -> None:
+    rollback = scenario.propose(GATED_PLAYBOOK)
     step = rollback.steps.get(position=2)
     Step.objects.filter(pk=step.pk).delete()
     step.agreement = ""
     with transaction.atomic():
-        lifecycle.cancel(rollback, by=stage.rae, reason="Only its record is needed")
+        lifecycle.cancel(rollback, by=scenario.rae, reason="Only its record is needed")
         step.save(force_insert=True)
     step.refresh_from_db()
     assert step.agreement == "needed"
 
 
-def test_a_step_is_never_asked_about_twice_at_once(stage: Stage) -> None:
-    rollback = at_its_gate(stage)
-    question = asked(rollback)
-    with pytest.raises(DatabaseError) as caught:
-        questions.ask(
-            organisation=stage.organisation, kind=question.kind, title="Again", url="/",
-            subject=rollback.steps.get(position=2), requester=stage.rae, content={}, rule=question.rule,
-        )  # fmt: skip
-    assert "a_step_is_asked_about_once" in str(caught.value)
+def test_step_has_at_most_one_open_approval_request(scenario: Scenario) -> None:
+    rollback = run_to_gate(scenario)
+    approval_request = get_step_approval_request(rollback)
+    with pytest.raises(DatabaseError) as exc_info:
+        questions.request_approval(
+            organisation=scenario.organisation,
+            kind=approval_request.kind,
+            title="Again",
+            url="/",
+            subject=rollback.steps.get(position=2),
+            requester=scenario.rae,
+            content={},
+            rule=approval_request.rule,
+        )
+    assert "a_step_is_asked_about_once" in str(exc_info.value)
 
 
-def test_a_worker_that_dies_while_it_asks_has_asked_nothing(
-    stage: Stage, tess: Person, monkeypatch: pytest.MonkeyPatch
+def test_worker_crash_while_requesting_approval_leaves_no_request(
+    scenario: Scenario, tess: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    rollback = stage.approve(stage.propose(GATED))
-    with monkeypatch.context() as patched:
-        patched.setattr("apps.rollbacks.engine.step_approvals.update", _dies)
-        with pytest.raises(Killed):
-            stage.run(rollback, until=waits)
+    rollback = scenario.approve(scenario.propose(GATED_PLAYBOOK))
+    with monkeypatch.context() as patch:
+        patch.setattr("apps.rollbacks.engine.step_approvals.update", _crash)
+        with pytest.raises(WorkerKilledError):
+            scenario.run(rollback, until=is_awaiting_step_approval)
     assert not Question.objects.filter(kind="rollback.step").exists()
-    _lapse(rollback)
-    rollback = stage.run(rollback, until=waits)
+    _expire_lease(rollback)
+    rollback = scenario.run(rollback, until=is_awaiting_step_approval)
     assert Question.objects.filter(kind="rollback.step").count() == 1
 
 
-def test_a_worker_that_dies_after_it_asked_leaves_one_question(
-    stage: Stage, tess: Person, monkeypatch: pytest.MonkeyPatch
+def test_worker_crash_after_requesting_approval_leaves_one_request(
+    scenario: Scenario, tess: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    rollback = stage.approve(stage.propose(GATED))
-    with monkeypatch.context() as patched:
-        patched.setattr("apps.rollbacks.engine.loop.release", _dies_at_a_gate)
-        with pytest.raises(Killed):
-            stage.run(rollback, until=waits)
-    _lapse(rollback)
-    rollback = stage.run(rollback, until=waits)
+    rollback = scenario.approve(scenario.propose(GATED_PLAYBOOK))
+    with monkeypatch.context() as patch:
+        patch.setattr("apps.rollbacks.engine.loop.release", _crash_at_gate)
+        with pytest.raises(WorkerKilledError):
+            scenario.run(rollback, until=is_awaiting_step_approval)
+    _expire_lease(rollback)
+    rollback = scenario.run(rollback, until=is_awaiting_step_approval)
     assert Question.objects.filter(kind="rollback.step").count() == 1
-    vote(asked(rollback), tess)
-    assert stage.run(rollback).state == "succeeded"
+    vote(get_step_approval_request(rollback), tess)
+    assert scenario.run(rollback).state == "succeeded"
 
 
-class Killed(BaseException):
-    """The process is gone; nobody catches it."""
+class WorkerKilledError(BaseException):
+    """Simulates process death. Derives from BaseException so that no handler catches it."""
 
 
-def _dies(*_: Any, **__: Any) -> None:
-    raise Killed
+def _crash(*_: Any, **__: Any) -> None:
+    raise WorkerKilledError
 
 
-def _dies_at_a_gate(lease: Any, wake_in: float | None) -> None:
+def _crash_at_gate(lease: Any, wake_in: float | None) -> None:
     if Step.objects.filter(rollback=lease.rollback_id, agreement="asked").exists():
-        raise Killed
+        raise WorkerKilledError
     release(lease, wake_in)
 
 
-def _lapse(rollback: Rollback) -> None:
-    """Let the dead worker's lease run out."""
+def _expire_lease(rollback: Rollback) -> None:
+    """Expire the dead worker's lease."""
     Rollback.objects.filter(pk=rollback.pk).update(lease_expires_at=None, lease_owner="", wake_at=Now())

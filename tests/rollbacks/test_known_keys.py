@@ -1,4 +1,4 @@
-"""A process whose keys are not those of the others that use the same database is told what to bring."""
+"""A process whose keys differ from those of other processes on the same database gets a helpful error."""
 
 from __future__ import annotations
 
@@ -10,81 +10,85 @@ from cryptography.fernet import Fernet
 
 from apps.providers.connections import credentials
 from apps.rollbacks.engine import known_keys, shared_settings, worker
-from apps.rollbacks.engine.known_keys import OtherKeys
+from apps.rollbacks.engine.known_keys import KeyMismatchError
 from apps.rollbacks.models import KnownKeys
 from rollback_portal import doctor
 
 pytestmark = pytest.mark.django_db
-OLD, NEW, FOREIGN = (Fernet.generate_key().decode() for _ in range(3))
+OLD_KEY, NEW_KEY, FOREIGN_KEY = (Fernet.generate_key().decode() for _ in range(3))
 
 
 @pytest.fixture(autouse=True)
 def first_machine(settings: Any) -> None:
-    """The machine that comes first, with keys of its own."""
-    settings.SECRET_KEY, settings.ENCRYPTION_KEYS, settings.INSTANCE = "first" * 10, [OLD], "harbour"
-    known_keys.make_known(cookies=True)
+    """Register the keys of the first machine."""
+    settings.SECRET_KEY, settings.ENCRYPTION_KEYS, settings.INSTANCE = "first" * 10, [OLD_KEY], "harbour"
+    known_keys.register_keys(check_instance=True)
 
 
-def test_a_machine_with_the_same_keys_takes_part_and_learns_how_cookies_are_named(settings: Any) -> None:
+def test_machine_with_same_keys_joins_and_gets_instance_name(settings: Any) -> None:
     settings.INSTANCE = "of its own"
-    assert known_keys.make_known() == "harbour"
+    assert known_keys.register_keys() == "harbour"
 
 
-@pytest.mark.parametrize(("name", "value", "harm"), [
-    ("SECRET_KEY", "second" * 9, "signed out"), ("ENCRYPTION_KEYS", [FOREIGN], "could not be opened"),
-    ("ENCRYPTION_KEYS", [], "could not be opened"),
-])  # fmt: skip
-def test_one_with_another_key_is_told_which_and_what_follows(settings: Any, name: str, value: Any, harm: str) -> None:
+@pytest.mark.parametrize(
+    ("name", "value", "consequence"),
+    [
+        ("SECRET_KEY", "second" * 9, "signed out"),
+        ("ENCRYPTION_KEYS", [FOREIGN_KEY], "could not be opened"),
+        ("ENCRYPTION_KEYS", [], "could not be opened"),
+    ],
+)
+def test_key_mismatch_names_setting_and_consequence(settings: Any, name: str, value: Any, consequence: str) -> None:
     setattr(settings, name, value)
-    with pytest.raises(OtherKeys, match=f"with another {name}: .*{harm}.* copy `keys`") as told:
-        known_keys.make_known()
-    assert OLD not in str(told.value)
+    with pytest.raises(KeyMismatchError, match=f"with another {name}: .*{consequence}.* copy `keys`") as exc_info:
+        known_keys.register_keys()
+    assert OLD_KEY not in str(exc_info.value)
 
 
-def test_a_web_process_with_another_name_for_cookies_is_told_the_right_one(settings: Any) -> None:
+def test_instance_name_mismatch_reports_expected_name(settings: Any) -> None:
     settings.INSTANCE = "portal"
-    with pytest.raises(OtherKeys, match="Start with PORTAL_INSTANCE=harbour"):
-        known_keys.make_known(cookies=True)
+    with pytest.raises(KeyMismatchError, match="Start with PORTAL_INSTANCE=harbour"):
+        known_keys.register_keys(check_instance=True)
 
 
-def test_a_key_is_replaced_on_one_machine_after_the_other(settings: Any) -> None:
-    settings.ENCRYPTION_KEYS = [NEW, OLD]
-    known_keys.make_known()
-    settings.ENCRYPTION_KEYS = [OLD]  # could not open what the first one seals from now on
-    with pytest.raises(OtherKeys):
-        known_keys.make_known()
-    for ring in ([OLD, NEW], [NEW, OLD], [NEW]):
-        settings.ENCRYPTION_KEYS = ring
-        known_keys.make_known()
+def test_encryption_key_is_rotated_one_machine_at_a_time(settings: Any) -> None:
+    settings.ENCRYPTION_KEYS = [NEW_KEY, OLD_KEY]
+    known_keys.register_keys()
+    settings.ENCRYPTION_KEYS = [OLD_KEY]  # cannot decrypt what the first machine now encrypts
+    with pytest.raises(KeyMismatchError):
+        known_keys.register_keys()
+    for key_ring in ([OLD_KEY, NEW_KEY], [NEW_KEY, OLD_KEY], [NEW_KEY]):
+        settings.ENCRYPTION_KEYS = key_ring
+        known_keys.register_keys()
 
 
-def test_a_key_that_has_lost_its_end_on_the_way_is_the_same(settings: Any) -> None:
-    settings.ENCRYPTION_KEYS = [OLD.rstrip("=")]
-    known_keys.make_known()
-    assert credentials.open_sealed(credentials.seal("secret", "here"), "here") == "secret"
+def test_key_without_base64_padding_is_equivalent(settings: Any) -> None:
+    settings.ENCRYPTION_KEYS = [OLD_KEY.rstrip("=")]
+    known_keys.register_keys()
+    assert credentials.decrypt(credentials.encrypt("secret", "here"), "here") == "secret"
 
 
-def test_keys_that_were_changed_on_purpose_count_from_then_on(settings: Any) -> None:
-    before = settings.SECRET_KEY
+def test_renewed_keys_replace_old_ones(settings: Any) -> None:
+    old_secret_key = settings.SECRET_KEY
     settings.SECRET_KEY = "second" * 9
-    known_keys.renew()
-    known_keys.make_known()
-    settings.SECRET_KEY = before
-    with pytest.raises(OtherKeys):
-        known_keys.make_known()
+    known_keys.accept_new_keys()
+    known_keys.register_keys()
+    settings.SECRET_KEY = old_secret_key
+    with pytest.raises(KeyMismatchError):
+        known_keys.register_keys()
 
 
-def test_the_database_holds_no_key() -> None:
-    kept = str(KnownKeys.objects.values().get())
-    assert OLD not in kept
-    assert "first" not in kept
+def test_database_stores_no_plaintext_key() -> None:
+    stored_row = str(KnownKeys.objects.values().get())
+    assert OLD_KEY not in stored_row
+    assert "first" not in stored_row
 
 
-def test_a_worker_with_another_address_is_named_by_doctor(monkeypatch: pytest.MonkeyPatch) -> None:
-    worker.beat()
-    assert not list(doctor._machines())
+def test_doctor_reports_worker_with_different_base_url(monkeypatch: pytest.MonkeyPatch) -> None:
+    worker.write_heartbeat()
+    assert not list(doctor._check_worker_settings())
     monkeypatch.setenv("BASE_URL", "https://portal.example")
-    shared_settings.fingerprints.cache_clear()
-    [told] = doctor._machines()
-    shared_settings.fingerprints.cache_clear()
-    assert f"The worker on {socket.gethostname()} has another BASE_URL than this machine" in told.text
+    shared_settings.get_fingerprints.cache_clear()
+    [finding] = doctor._check_worker_settings()
+    shared_settings.get_fingerprints.cache_clear()
+    assert f"The worker on {socket.gethostname()} has another BASE_URL than this machine" in finding.text

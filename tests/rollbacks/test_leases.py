@@ -1,4 +1,4 @@
-"""Who may go on with a run: the dead at once, the stopped never again, older code not at all."""
+"""Run leases: takeover from dead workers, fencing of suspended workers, and lockout of outdated code."""
 
 from __future__ import annotations
 
@@ -18,251 +18,253 @@ from django.db.models.functions import Now
 
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import attempts, loop, worker
-from apps.rollbacks.engine.run_end import put_question
+from apps.rollbacks.engine.run_end import mark_needs_operator
 from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Attempt, Rollback
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from tests.rollbacks.test_outside import ONLY_HOSTING
+from tests.rollbacks.test_provider_faults import ONLY_HOSTING
 
 
 @pytest.fixture
-def child() -> Iterator[subprocess.Popen[bytes]]:
-    """A process that does nothing until it is ended."""
+def child_process() -> Iterator[subprocess.Popen[bytes]]:
+    """An idle subprocess that runs until it is killed."""
     process = subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE)
     yield process
     process.kill()
     process.communicate()
 
 
-def owner_of(process: subprocess.Popen[bytes]) -> str:
-    here = leases.owner().split("|")[:3]
-    return "|".join((*here, str(process.pid), leases.start_time(process.pid)))
+def get_lease_owner(process: subprocess.Popen[bytes]) -> str:
+    host_parts = leases.get_owner_id().split("|")[:3]
+    return "|".join((*host_parts, str(process.pid), leases.get_process_start_time(process.pid)))
 
 
-def hold(rollback: Rollback, owner: str) -> None:
-    """Let the lease of another process have run out just now."""
+def set_expired_lease(rollback: Rollback, owner: str) -> None:
+    """Give the run a lease that belongs to `owner` and has just expired."""
     Rollback.objects.filter(pk=rollback.pk).update(lease_owner=owner, lease_expires_at=Now() - timedelta(seconds=1))
 
 
-def held_by(stage: Any, owner: str = "") -> HeldRun:
-    """A run that has begun, held by us or in the name of another process."""
+def start_leased_run(stage: Any, owner: str = "") -> LeasedRun:
+    """Return a started run, leased by this process or on behalf of `owner`."""
     rollback = stage.approve(stage.propose(ONLY_HOSTING))
     lease = leases.acquire(rollback.pk)
     assert lease
-    held = HeldRun(replace(lease, owner=owner or lease.owner), leases.Heartbeat(lease))
-    held.look()
-    begin_run(held)
-    held.settle()
-    return held
+    leased_run = LeasedRun(replace(lease, owner=owner or lease.owner), leases.Heartbeat(lease))
+    leased_run.refresh()
+    begin_run(leased_run)
+    leased_run.flush()
+    return leased_run
 
 
-def test_a_stopped_worker_is_ended_before_its_run_is_taken_over(stage: Any, child: Any) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    child.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, child.pid, os.WSTOPPED)
-    hold(rollback, owner_of(child))
+def test_suspended_worker_is_killed_before_takeover(scenario: Any, child_process: Any) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    child_process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, child_process.pid, os.WSTOPPED)
+    set_expired_lease(rollback, get_lease_owner(child_process))
     assert leases.acquire(rollback.pk)
-    assert child.wait(5) == -signal.SIGKILL
+    assert child_process.wait(5) == -signal.SIGKILL
 
 
-def test_a_worker_that_merely_lost_its_lease_is_left_alone(stage: Any, child: Any) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    hold(rollback, owner_of(child))
+def test_running_worker_with_expired_lease_is_not_killed(scenario: Any, child_process: Any) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    set_expired_lease(rollback, get_lease_owner(child_process))
     assert leases.acquire(rollback.pk)
-    assert child.poll() is None
+    assert child_process.poll() is None
 
 
-@pytest.mark.parametrize("changed", [0, 1, 2, 4], ids=["host", "boot", "namespace", "start time"])
-def test_nobody_else_is_taken_for_a_stopped_worker(child: Any, changed: int) -> None:
-    child.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, child.pid, os.WSTOPPED)
-    parts = owner_of(child).split("|")
-    parts[changed] = "1"
-    assert not leases.end_if_stopped("|".join(parts))
-    assert Path(f"/proc/{child.pid}").exists()
-    assert leases.start_time(child.pid)
+@pytest.mark.parametrize("changed_index", [0, 1, 2, 4], ids=["host", "boot", "namespace", "start time"])
+def test_unrelated_process_is_not_mistaken_for_suspended_worker(child_process: Any, changed_index: int) -> None:
+    child_process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, child_process.pid, os.WSTOPPED)
+    parts = get_lease_owner(child_process).split("|")
+    parts[changed_index] = "1"
+    assert not leases.kill_if_suspended("|".join(parts))
+    assert Path(f"/proc/{child_process.pid}").exists()
+    assert leases.get_process_start_time(child_process.pid)
 
 
-def test_a_killed_process_is_proved_dead_even_before_its_parent_has_noticed(child: Any) -> None:
-    owner = owner_of(child)
-    assert not leases.is_proved_dead(owner)
-    child.kill()
-    os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
-    assert leases.is_proved_dead(owner)
+def test_zombie_process_counts_as_dead(child_process: Any) -> None:
+    owner = get_lease_owner(child_process)
+    assert not leases.is_confirmed_dead(owner)
+    child_process.kill()
+    os.waitid(os.P_PID, child_process.pid, os.WEXITED | os.WNOWAIT)
+    assert leases.is_confirmed_dead(owner)
 
 
-@pytest.mark.parametrize("gone", [False, True], ids=["may still send", "proved dead"])
-def test_an_unanswered_request_is_judged_once_its_worker_can_no_longer_send(stage: Any, child: Any, gone: bool) -> None:
-    held = held_by(stage, owner_of(child) if gone else "another-host|boot|namespace|7|7")
-    planned = held.planned[1]
-    attempts._intend(held, 1, "", "apply", planned.call(""), None, Journal())
-    if gone:
-        child.kill()
-        child.wait(5)
-    before = database_now()
-    leases.release(held.lease, 0)
-    assert loop.advance(held.rollback.pk)
-    attempt = Attempt.objects.get(rollback=held.rollback)
-    assert attempt.state == "ambiguous"
-    quiet = attempt.evidence["quiet_since"]
-    assert (quiet < attempt.send_before.isoformat()) if gone else (quiet == attempt.send_before.isoformat())
-    assert quiet >= before.isoformat()
-    assert [entry for entry in stage.outside.journal("vercel") if entry["method"] == "POST"] == []
-
-
-def test_older_code_takes_no_run_and_says_so(
-    stage: Any, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize("is_dead", [False, True], ids=["may still send", "proved dead"])
+def test_in_flight_attempt_is_reconciled_only_after_worker_cannot_send(
+    scenario: Any, child_process: Any, is_dead: bool
 ) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    leases._tell_of_the_epoch.cache_clear()
-    with monkeypatch.context() as older:
-        older.setattr(leases, "SCHEMA_EPOCH", 1)
+    leased_run = start_leased_run(
+        scenario, get_lease_owner(child_process) if is_dead else "another-host|boot|namespace|7|7"
+    )
+    planned_step = leased_run.planned_steps[1]
+    attempts._commit_intent(leased_run, 1, "", "apply", planned_step.build_call(""), None, Journal())
+    if is_dead:
+        child_process.kill()
+        child_process.wait(5)
+    released_at = database_now()
+    leases.release(leased_run.lease, 0)
+    assert loop.advance(leased_run.rollback.pk)
+    attempt = Attempt.objects.get(rollback=leased_run.rollback)
+    assert attempt.state == "ambiguous"
+    quiet_since = attempt.evidence["quiet_since"]
+    assert (
+        (quiet_since < attempt.send_before.isoformat()) if is_dead else (quiet_since == attempt.send_before.isoformat())
+    )
+    assert quiet_since >= released_at.isoformat()
+    assert [entry for entry in scenario.outside.journal("vercel") if entry["method"] == "POST"] == []
+
+
+def test_older_schema_epoch_cannot_acquire_lease_and_logs_once(
+    scenario: Any, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    leases._log_epoch_mismatch.cache_clear()
+    with monkeypatch.context() as patch:
+        patch.setattr(leases, "SCHEMA_EPOCH", 1)
         assert leases.acquire(rollback.pk) is None
         assert leases.acquire(rollback.pk) is None
-    told = [line.message for line in caplog.records if "schema epoch" in line.message]
-    assert len(told) == 1
+    messages = [log_record.message for log_record in caplog.records if "schema epoch" in log_record.message]
+    assert len(messages) == 1
     rollback.refresh_from_db()
     assert (rollback.fence, rollback.lease_owner) == (0, "")
     assert leases.acquire(rollback.pk)
 
 
-def test_code_that_knows_no_epoch_takes_no_run_either(stage: Any) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    with pytest.raises(DatabaseError) as caught, transaction.atomic():
+def test_code_without_schema_epoch_cannot_acquire_lease(scenario: Any) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(fence=1, lease_owner="old")
-    assert getattr(caught.value.__cause__, "sqlstate", "") == "RG014"
+    assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG014"
 
 
-def test_what_people_decide_about_a_held_run_is_read_again(stage: Any) -> None:
-    held = held_by(stage)
-    known = held.steps
-    held.look()
-    held.look()
-    assert held.steps is known
+def test_leased_run_reloads_steps_after_external_change(scenario: Any) -> None:
+    leased_run = start_leased_run(scenario)
+    cached_steps = leased_run.steps
+    leased_run.refresh()
+    leased_run.refresh()
+    assert leased_run.steps is cached_steps
     with transaction.atomic():
-        step = held.rollback.steps.get(position=1)
+        step = leased_run.rollback.steps.get(position=1)
         step.message = "Somebody wrote this"
         step.save(update_fields=["message"])
-    held.look()
-    assert held.steps[1].message == "Somebody wrote this"
+    leased_run.refresh()
+    assert leased_run.steps[1].message == "Somebody wrote this"
 
 
-def test_a_step_that_is_not_running_is_never_sent(stage: Any) -> None:
-    held = held_by(stage)
-    with held.fenced():
-        held.steps[1].state = "unknown"
-        held.steps[1].save(update_fields=["state"])
+def test_a_step_that_is_not_running_is_never_sent(scenario: Any) -> None:
+    leased_run = start_leased_run(scenario)
+    with leased_run.fenced():
+        leased_run.steps[1].state = "unknown"
+        leased_run.steps[1].save(update_fields=["state"])
 
-        record(events.VERIFYING, held.rollback, by=SYSTEM, position=1)
-    with pytest.raises(attempts.Gone):
-        attempts._intend(held, 1, "", "apply", held.planned[1].call(""), None, Journal())
-    assert not Attempt.objects.filter(rollback=held.rollback).exists()
+        record_event(events.STEP_ACCEPTED, leased_run.rollback, by=SYSTEM, position=1)
+    with pytest.raises(attempts.RunStateChangedError):
+        attempts._commit_intent(leased_run, 1, "", "apply", leased_run.planned_steps[1].build_call(""), None, Journal())
+    assert not Attempt.objects.filter(rollback=leased_run.rollback).exists()
 
 
-@pytest.mark.parametrize("deed", ["cancel", "resume"])
-def test_whoever_wakes_a_run_that_is_just_going_to_rest_is_heard(
-    stage: Any, monkeypatch: pytest.MonkeyPatch, deed: str
-) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    lifecycle.pause(rollback, by=stage.rae, reason="Look first")
+@pytest.mark.parametrize("action", ["cancel", "resume"])
+def test_wakeup_during_lease_release_is_not_lost(scenario: Any, monkeypatch: pytest.MonkeyPatch, action: str) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    lifecycle.pause(rollback, by=scenario.rae, reason="Look first")
     release = loop.release
 
-    def too_late(lease: leases.Lease, wake_in: float | None) -> None:
-        getattr(lifecycle, deed)(rollback, by=stage.rae, reason="Enough")
+    def act_then_release(lease: leases.Lease, wake_in: float | None) -> None:
+        getattr(lifecycle, action)(rollback, by=scenario.rae, reason="Enough")
         release(lease, wake_in)
 
-    with monkeypatch.context() as patched:
-        patched.setattr(loop, "release", too_late)
+    with monkeypatch.context() as patch:
+        patch.setattr(loop, "release", act_then_release)
         loop.advance(rollback.pk)
-    assert rollback.pk in worker.due()
-    assert stage.run(rollback).state == {"cancel": "cancelled", "resume": "succeeded"}[deed]
+    assert rollback.pk in worker.list_due_run_ids()
+    assert scenario.run(rollback).state == {"cancel": "cancelled", "resume": "succeeded"}[action]
 
 
-def test_a_run_whose_worker_died_is_due_at_once(stage: Any, child: Any) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
+def test_run_is_due_immediately_after_worker_dies(scenario: Any, child_process: Any) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     lease = leases.acquire(rollback.pk)
     assert lease
-    Rollback.objects.filter(pk=rollback.pk).update(lease_owner=owner_of(child))
-    assert rollback.pk not in worker.due()
-    child.kill()
-    child.wait(5)
-    assert leases.free_the_dead() == 1
-    assert rollback.pk in worker.due()
+    Rollback.objects.filter(pk=rollback.pk).update(lease_owner=get_lease_owner(child_process))
+    assert rollback.pk not in worker.list_due_run_ids()
+    child_process.kill()
+    child_process.wait(5)
+    assert leases.release_dead_owners() == 1
+    assert rollback.pk in worker.list_due_run_ids()
 
 
-def test_a_run_that_is_cancelled_just_before_it_begins_ends_cancelled(stage: Any) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
+def test_a_run_that_is_cancelled_just_before_it_begins_ends_cancelled(scenario: Any) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     lease = leases.acquire(rollback.pk)
     assert lease
-    held = HeldRun(lease, leases.Heartbeat(lease))
-    held.look()
-    lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
-    begin_run(held)
-    assert held.rollback.state == "cancelling"
+    leased_run = LeasedRun(lease, leases.Heartbeat(lease))
+    leased_run.refresh()
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
+    begin_run(leased_run)
+    assert leased_run.rollback.state == "cancelling"
     leases.release(lease, 0)
-    rollback = stage.run(rollback)
+    rollback = scenario.run(rollback)
     assert (rollback.state, rollback.reason) == ("cancelled", "The fix is out. Done: nothing. Not done: step 1.")
 
 
-def test_an_answer_is_written_to_the_row_that_was_read_again_since(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    intend = attempts._intend
+def test_outcome_is_written_to_reloaded_attempt_row(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    intend = attempts._commit_intent
 
-    def its_commit_was_answered_late(held: HeldRun, *rest: Any) -> Attempt:
-        attempt = intend(held, *rest)
-        held._read_at = None
+    def intend_and_force_reload(leased_run: LeasedRun, *args: Any) -> Attempt:
+        attempt = intend(leased_run, *args)
+        leased_run._loaded_version = None
         return attempt
 
-    monkeypatch.setattr(attempts, "_intend", its_commit_was_answered_late)
-    assert stage.run(rollback).state == "succeeded"
+    monkeypatch.setattr(attempts, "_commit_intent", intend_and_force_reload)
+    assert scenario.run(rollback).state == "succeeded"
     assert list(Attempt.objects.filter(rollback=rollback).values_list("state", flat=True)) == ["succeeded"]
 
 
-def test_a_run_that_could_not_even_be_cancelled_by_itself_can_be_cancelled_by_people(stage: Any) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
+def test_run_stuck_during_cancellation_can_be_cancelled_again(scenario: Any) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     with transaction.atomic():
-        row = lifecycle.lock(rollback)
-        put_question(row, row.steps.get(position=1), "The portal The portal could not continue.")
-    lifecycle.cancel(rollback, by=stage.rae, reason="Once more")
-    assert stage.run(rollback).state == "cancelled"
+        locked_rollback = lifecycle.lock(rollback)
+        mark_needs_operator(
+            locked_rollback, locked_rollback.steps.get(position=1), "The portal The portal could not continue."
+        )
+    lifecycle.cancel(rollback, by=scenario.rae, reason="Once more")
+    assert scenario.run(rollback).state == "cancelled"
 
 
-def no_more_threads(*_: Any) -> None:
-    """Say what Python says where the machine, the container or the user may have no more threads."""
+def raise_thread_limit_error(*_: Any) -> None:
+    """Raise the error that Python raises when the host, container or user thread limit is reached."""
     raise RuntimeError("can't start new thread")
 
 
-def test_a_run_that_finds_the_machine_exhausted_waits_a_little_and_asks_nobody(
-    stage: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    with monkeypatch.context() as exhausted:
-        exhausted.setattr(leases.threading.Thread, "start", no_more_threads)
+def test_thread_exhaustion_reschedules_run_without_operator(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    with monkeypatch.context() as patch:
+        patch.setattr(leases.threading.Thread, "start", raise_thread_limit_error)
         assert loop.advance(rollback.pk)
     rollback.refresh_from_db()
     assert (rollback.state, rollback.lease_owner) == ("queued", "")
     assert rollback.wake_at is not None, "nobody else would ever wake it"
     Rollback.objects.filter(pk=rollback.pk).update(wake_at=Now())
-    assert stage.run(rollback).state == "succeeded"
+    assert scenario.run(rollback).state == "succeeded"
 
 
-def test_a_run_that_meets_a_flaw_of_ours_before_it_has_begun_is_tried_again(
-    stage: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_internal_error_before_start_is_retried(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     def broken(*_: Any) -> None:
         raise ZeroDivisionError
 
-    rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    with monkeypatch.context() as flawed:
-        flawed.setattr(loop.step_start, "begin_run", broken)
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    with monkeypatch.context() as patch:
+        patch.setattr(loop.step_start, "begin_run", broken)
         assert loop.advance(rollback.pk)
     rollback.refresh_from_db()
     assert rollback.state == "queued"
     assert rollback.wake_at is not None, "it rests only while a person is asked"
     Rollback.objects.filter(pk=rollback.pk).update(wake_at=Now())
-    assert stage.run(rollback).state == "succeeded"
+    assert scenario.run(rollback).state == "succeeded"

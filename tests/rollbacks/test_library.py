@@ -1,6 +1,6 @@
-"""Every shipped playbook goes the whole way in the demo's world: proposed, agreed to, carried out, and seen outside.
+"""End-to-end runs of every built-in playbook on the demo data, verified against the simulators.
 
-The world is made once, by what `bin/demo` makes it with; each run has an environment of its own and fresh simulators.
+The data is seeded once, as `bin/demo` does. Each case gets a separate environment and reset simulators.
 """
 
 from __future__ import annotations
@@ -20,18 +20,18 @@ from apps.accounts.models import Organisation, Person
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests import self_approval
-from apps.approvals.voters.voters import free_seats
+from apps.approvals.voters.voters import list_open_slots
 from apps.demo import practice_environment, seed
-from apps.demo.world import TEAMS
+from apps.demo.teams import TEAMS
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
-from apps.deployments.production import host_watch
+from apps.deployments.production import host_polling
 from apps.deployments.targets.candidates import resolve_target
 from apps.drills import lifecycle as drills
 from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
 from apps.playbooks.models import Playbook
-from apps.playbooks.shipped import shipped
+from apps.playbooks.shipped import load_built_in
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.rollbacks import lifecycle as run_lifecycle
@@ -43,25 +43,25 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from tests.playbooks.conftest import program
-from tests.rollbacks.library_runs import RUNS, Run, live
-from tests.rollbacks.passing_time import grow_older
+from tests.playbooks.conftest import api_client_for
+from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version
+from tests.rollbacks.time_travel import backdate_run
 
-AFTERWARDS = timedelta(minutes=15)
-TEAM = {team.slug: team for team in TEAMS}
+FOLLOW_UP_DURATION = timedelta(minutes=15)
+TEAMS_BY_SLUG = {team.slug: team for team in TEAMS}
 
 
 @pytest.fixture(scope="module")
 def world(
     django_db_setup: None, django_db_blocker: Any, simulators_process: Simulators, tmp_path_factory: Any
 ) -> Iterator[Simulators]:
-    """The demo's four organisations, made once for all runs."""
+    """Seed the demo's four organisations once for the module and return the simulators."""
     simulators_process.reset()
-    there = {
+    overrides = {
         "SIMULATORS_URL": f"http://127.0.0.1:{simulators_process.port}",
         "DATA_DIR": Path(tmp_path_factory.mktemp("demo")),
     }
-    with pytest.MonkeyPatch.context() as patch, django_db_blocker.unblock(), override_settings(**there):
+    with pytest.MonkeyPatch.context() as patch, django_db_blocker.unblock(), override_settings(**overrides):
         patch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
         seed.seed()
         yield simulators_process
@@ -71,204 +71,225 @@ def world(
 
 @pytest.fixture
 def db(world: Simulators) -> None:
-    """Stands for pytest-django's fixture of this name, by which it knows that a database is needed; all share one."""
+    """Override pytest-django's `db` fixture: it still signals database use, but all tests share the data."""
 
 
 @pytest.fixture
-def place(world: Simulators, db: None, quick_engine: None) -> Callable[[Run], Environment]:
-    """Make an environment of a run's own, with the team's connections and releases, in a fresh outside."""
+def environment_factory(world: Simulators, db: None, fast_engine: None) -> Callable[[PlaybookCase], Environment]:
+    """Reset the simulators and return a factory for an environment with the team's connections and releases."""
     world.reset()
 
-    def make(run: Run) -> Environment:
-        first = Environment.objects.select_related("service").get(organisation__slug=run.team, name=run.kind)
-        made = lifecycle.create_environment(
-            first.service,
+    def create_environment(case: PlaybookCase) -> Environment:
+        template = Environment.objects.select_related("service").get(organisation__slug=case.team, name=case.kind)
+        environment = lifecycle.create_environment(
+            template.service,
             by=SYSTEM,
-            name=str(run),
-            kind=run.kind,
-            public_url=first.public_url,
-            serving=first.serving,
-            connections={use.role: use.connection for use in first.connections.select_related("connection")},
+            name=str(case),
+            kind=case.kind,
+            public_url=template.public_url,
+            serving=template.serving,
+            connections={link.role: link.connection for link in template.connections.select_related("connection")},
         )
-        described = world.describe()["vercel"]["organisations"][run.team]
-        if run.kind == practice_environment.STAGING:  # with accounts of its own, which join the fresh outside again
-            described = practice_environment.join(world, TEAM[run.team])["vercel"]
-        hosted = described["objects"]["deployments"]
-        seed.register_releases(TEAM[run.team], made, hosted)
-        made.refresh_from_db()
-        return made
+        account = world.describe()["vercel"]["organisations"][case.team]
+        if case.kind == practice_environment.STAGING:  # its separate accounts must be recreated after the reset
+            account = practice_environment.create_simulator_accounts(world, TEAMS_BY_SLUG[case.team])["vercel"]
+        deployments = account["objects"]["deployments"]
+        seed.register_releases(TEAMS_BY_SLUG[case.team], environment, deployments)
+        environment.refresh_from_db()
+        return environment
 
-    return make
+    return create_environment
 
 
-def propose(run: Run, environment: Environment) -> Rollback:
+def propose(case: PlaybookCase, environment: Environment) -> Rollback:
     """Declare an incident and propose the playbook for it."""
-    person = who(environment.organisation, run.by)
+    person = get_role_holder(environment.organisation, case.by)
     incident = incidents.declare(
-        environment.organisation, by=person, title="Something fails", severity=run.severity,
-        service=environment.service, environment=environment, externally_visible=True,
-    )  # fmt: skip
-    revision = Playbook.objects.get(organisation=environment.organisation, slug=run.playbook).published
-    target = resolve_target(environment, run.target, before=incident.started_at)
-    wish, draft = proposals.prepare(incident, by=person, revision=revision, target=target, inputs=run.inputs)
-    rollback = proposals.propose(wish, draft)
-    if draft.ruling.nobody and rollback.state == "awaiting_approval":
+        environment.organisation,
+        by=person,
+        title="Something fails",
+        severity=case.severity,
+        service=environment.service,
+        environment=environment,
+        externally_visible=True,
+    )
+    revision = Playbook.objects.get(organisation=environment.organisation, slug=case.playbook).published
+    target = resolve_target(environment, case.target, before=incident.started_at)
+    proposal_input, draft = proposals.prepare(incident, by=person, revision=revision, target=target, inputs=case.inputs)
+    rollback = proposals.propose(proposal_input, draft)
+    if draft.policy_decision.needs_no_approval and rollback.state == "awaiting_approval":
         vote(
-            rollback, by=person, decision="approve", plan_hash=rollback.plan_hash, accepts=draft.losses,
+            rollback,
+            by=person,
+            decision="approve",
+            plan_hash=rollback.plan_hash,
+            accepts=draft.losses,
             confirm=draft.confirm,
-        )  # fmt: skip
+        )
         rollback.refresh_from_db()
     return rollback
 
 
-def who(organisation: Organisation, role: str) -> Person:
-    """Return who holds a role in the demo."""
+def get_role_holder(organisation: Organisation, role: str) -> Person:
+    """Return the demo user who has this role."""
     return Person.objects.get(organisation=organisation, user__email=f"{role}@{organisation.slug}.example")
 
 
-def agree(question: Question) -> None:
-    """Let everybody whom a question needs agree to it, with every loss that it names."""
-    while seats := free_seats(question):
-        held = [role for role in seats[0].roles if role in TEAM[question.organisation.slug].people]
-        voters = [who(question.organisation, role) for role in held]
-        voters += Person.objects.filter(pk__in=seats[0].substitutes)
+def approve_all(approval_request: Question) -> None:
+    """Cast every required approval, accepting all losses."""
+    while open_slots := list_open_slots(approval_request):
+        staffed_roles = [
+            role for role in open_slots[0].roles if role in TEAMS_BY_SLUG[approval_request.organisation.slug].people
+        ]
+        voters = [get_role_holder(approval_request.organisation, role) for role in staffed_roles]
+        voters += Person.objects.filter(pk__in=open_slots[0].substitutes)
         questions.vote(
-            question, by=next(one for one in voters if one != question.requester), decision="approve",
-            content_hash=question.content_hash, accepts=question.losses, confirm=question.confirm,
-        )  # fmt: skip
-        question.refresh_from_db()
+            approval_request,
+            by=next(voter for voter in voters if voter != approval_request.requester),
+            decision="approve",
+            content_hash=approval_request.content_hash,
+            accepts=approval_request.losses,
+            confirm=approval_request.confirm,
+        )
+        approval_request.refresh_from_db()
 
 
-def start_alone(rollback: Rollback) -> None:
-    """Start what nobody else must agree to, with every loss that it names."""
-    question = rollback.question
+def start_as_requester(rollback: Rollback) -> None:
+    """Start a rollback that needs no other approver, accepting all losses."""
+    approval_request = rollback.question
     run_lifecycle.vote(
-        rollback, by=question.requester, decision="approve", plan_hash=rollback.plan_hash, accepts=question.losses,
-        confirm=question.confirm,
-    )  # fmt: skip
+        rollback,
+        by=approval_request.requester,
+        decision="approve",
+        plan_hash=rollback.plan_hash,
+        accepts=approval_request.losses,
+        confirm=approval_request.confirm,
+    )
 
 
-def carry_out(rollback: Rollback, run: Run, world: Simulators) -> Rollback:
-    """Let the engine go on, people do their steps, and time pass without waiting for it."""
+def run_to_completion(rollback: Rollback, case: PlaybookCase, world: Simulators) -> Rollback:
+    """Advance the run, completing manual steps and approvals and skipping waits."""
     while True:
         loop.advance(rollback.pk)
         rollback.refresh_from_db()
         step = rollback.steps.exclude(state__in=["succeeded", "skipped"]).order_by("position").first()
         if rollback.state == "needs_operator" and step and step.kind == "human":
-            run.by_hand.get(step.name, lambda outside: None)(world)
-            requests.ask_to_adopt(rollback, step.position, by=rollback.requester, reason="Done", evidence="Seen")
+            case.manual_steps.get(step.name, lambda outside: None)(world)
+            requests.request_adoption(rollback, step.position, by=rollback.requester, reason="Done", evidence="Seen")
         elif rollback.state == "running" and step and step.agreement == "asked" and step.question:
-            agree(step.question)
+            approve_all(step.question)
         elif rollback.state not in {"queued", "running"}:
             return rollback
-        pass_time(rollback, world)
+        skip_wait(rollback, world)
 
 
-def pass_time(rollback: Rollback, world: Simulators) -> None:
-    """Let time pass at once, here and outside: until the next look, or a good part of what the step usually takes.
+def skip_wait(rollback: Rollback, world: Simulators) -> None:
+    """Fast-forward the run and the simulators to the next poll, or by a third of the step's typical duration.
 
-    Where a check has to go on holding, the whole of that time has passed.
+    For a check with a hold time, the whole hold time is skipped.
     """
     if not rollback.wake_at:
         return
-    ahead = max(rollback.wake_at - database_now(), timedelta())
+    skipped_time = max(rollback.wake_at - database_now(), timedelta())
     for step in rollback.steps.filter(state__in=["running", "verifying"]):
-        ahead = max(ahead, timedelta(seconds=step.usual_seconds / 3))
+        skipped_time = max(skipped_time, timedelta(seconds=step.usual_seconds / 3))
         if step.holding:
-            ahead = timedelta(seconds=step.holding["needed_seconds"] if step.holding["since"] else 60)
-    grow_older(rollback, ahead)
-    for step in rollback.steps.filter(holding__isnull=False):  # somebody has looked all the time
+            skipped_time = timedelta(seconds=step.holding["needed_seconds"] if step.holding["since"] else 60)
+    backdate_run(rollback, skipped_time)
+    for step in rollback.steps.filter(holding__isnull=False):  # simulate continuous polling
         step.holding["looked_at"] = database_now().isoformat()
         step.save(update_fields=["holding"])
-    world.advance(ahead.total_seconds())
+    world.advance(skipped_time.total_seconds())
     Rollback.objects.filter(pk=rollback.pk).update(wake_at=database_now())
 
 
-def proven_later(rollback: Rollback, world: Simulators) -> list[tuple[str, str, str]]:
-    """Let the times after the run come to their end, and return what became of each that did not pass."""
-    world.advance(AFTERWARDS.total_seconds())
-    grow_older(rollback, AFTERWARDS)
+def run_follow_up_checks(rollback: Rollback, world: Simulators) -> list[tuple[str, str, str]]:
+    """Fast-forward to the end of the follow-up stages and return those that did not pass."""
+    world.advance(FOLLOW_UP_DURATION.total_seconds())
+    backdate_run(rollback, FOLLOW_UP_DURATION)
     now = database_now()
-    rollback.stages.update(begins_at=now - AFTERWARDS, ends_at=now, wake_at=now)
-    while follow_up_checks.ask_due():
+    rollback.stages.update(begins_at=now - FOLLOW_UP_DURATION, ends_at=now, wake_at=now)
+    while follow_up_checks.run_due_checks():
         pass
     return list(rollback.stages.exclude(state="passed").values_list("title", "state", "message"))
 
 
-@pytest.mark.parametrize("run", RUNS, ids=str)
-def test_a_shipped_playbook_does_what_it_says(run: Run, world: Simulators, place: Callable[[Run], Environment]) -> None:
-    environment = place(run)
-    run.before(world, environment)
-    rollback = propose(run, environment)
-    if self_approval.asks_nobody(rollback.question):
-        start_alone(rollback)
+@pytest.mark.parametrize("case", PLAYBOOK_CASES, ids=str)
+def test_built_in_playbook_produces_expected_state(
+    case: PlaybookCase, world: Simulators, environment_factory: Callable[[PlaybookCase], Environment]
+) -> None:
+    environment = environment_factory(case)
+    case.setup(world, environment)
+    rollback = propose(case, environment)
+    if self_approval.needs_no_approvers(rollback.question):
+        start_as_requester(rollback)
     elif rollback.state == "awaiting_approval":
-        agree(rollback.question)
-    rollback = carry_out(rollback, run, world)
-    told = [(step.name, step.state, step.message) for step in rollback.steps.order_by("position")]
-    assert rollback.state == "succeeded", (rollback.reason, told)
-    assert run.seen(world) == run.wanted
-    environment = host_watch.look(environment)
-    assert str(environment.live) == live(world, run.project)  # the portal claims nothing that is not so
+        approve_all(rollback.question)
+    rollback = run_to_completion(rollback, case, world)
+    step_states = [(step.name, step.state, step.message) for step in rollback.steps.order_by("position")]
+    assert rollback.state == "succeeded", (rollback.reason, step_states)
+    assert case.read_state(world) == case.expected
+    environment = host_polling.poll_now(environment)
+    assert str(environment.live) == get_live_version(world, case.project)  # the portal matches the provider
     assert rollback.stages.count() == len(json.loads(bytes(rollback.plan.canonical)).get("verification", []))
-    assert proven_later(rollback, world) == []
+    assert run_follow_up_checks(rollback, world) == []
 
 
 @pytest.fixture
-def staging(world: Simulators, db: None, quick_engine: None) -> Environment:
+def staging(world: Simulators, db: None, fast_engine: None) -> Environment:
     """Pulse's staging environment as the demo seeds it, with freshly reset simulators."""
     world.reset()
-    practice_environment.join(world, TEAM["pulse"])
+    practice_environment.create_simulator_accounts(world, TEAMS_BY_SLUG["pulse"])
     return Environment.objects.select_related("service").get(organisation__slug="pulse", name="staging")
 
 
 def start_chaos_drill(staging: Environment, leader: Person) -> Drill:
     """Start the demo's drill through the API."""
     body = {"playbook": "pulse-chaos-drill", "environment": str(staging.pk)}
-    response = program(leader).post("/api/v1/drills/practice", body, content_type="application/json")
+    response = api_client_for(leader).post("/api/v1/drills/practice", body, content_type="application/json")
     assert response.status_code == 201, response.content
     return Drill.objects.get(pk=response.json()["id"])
 
 
 def test_the_demo_drill_runs_on_staging_and_leaves_production_alone(world: Simulators, staging: Environment) -> None:
-    production_before = (live(world, "prj_pulse"), world.state("http")["flags"]["pulse"])
-    leader = who(staging.organisation, "incident-commander")
+    production_before = (get_live_version(world, "prj_pulse"), world.state("http")["flags"]["pulse"])
+    leader = get_role_holder(staging.organisation, "incident-commander")
     drill = start_chaos_drill(staging, leader)
     playbook = drill.playbook
     flags_mid_drill: dict[str, Any] = {}
-    run = Run(
+    case = PlaybookCase(
         playbook.slug,
         "pulse",
-        lambda outside: live(outside, "prj_pulsestaging"),
+        lambda outside: get_live_version(outside, "prj_pulsestaging"),
         "v1.2.2",
-        by_hand={
+        manual_steps={
             "Somebody notices by themselves": lambda outside: flags_mid_drill.update(outside.state("http")["flags"])
         },
     )
-    target = resolve_target(staging, run.target, before=drill.incident.started_at)
+    target = resolve_target(staging, case.target, before=drill.incident.started_at)
     rollback = proposals.propose(
         *proposals.prepare(drill.incident, by=leader, revision=playbook.published, target=target, inputs={})
     )
-    agree(rollback.question)
-    assert carry_out(rollback, run, world).state == "succeeded"
+    approve_all(rollback.question)
+    assert run_to_completion(rollback, case, world).state == "succeeded"
     assert drills.close(drill, by=leader, outcome="worked", lessons="None").state == "held"
 
-    assert run.seen(world) == run.wanted
+    assert case.read_state(world) == case.expected
     assert flags_mid_drill["pulsestaging"]["aiSummarization"] == {"enabled": False}
     assert world.state("http")["flags"]["pulsestaging"]["aiSummarization"] == {"enabled": True}
     assert flags_mid_drill["pulse"] == production_before[1]
-    assert (live(world, "prj_pulse"), world.state("http")["flags"]["pulse"]) == production_before
+    assert (get_live_version(world, "prj_pulse"), world.state("http")["flags"]["pulse"]) == production_before
 
 
 @pytest.mark.parametrize("old_url", ["http://127.0.0.1:1/http.staging", None], ids=["new-port", "production-url"])
 def test_the_demo_drill_starts_after_a_restart(world: Simulators, staging: Environment, old_url: str | None) -> None:
     flags = Connection.objects.filter(pk=staging.connections.get(role="flags").connection_id)
-    flags.update(base_url=old_url or world.address("http"))
+    flags.update(base_url=old_url or world.get_url("http"))
     seed.seed()
-    assert flags.get().base_url == f"{world.address('http')}.staging"
-    leader = who(staging.organisation, "incident-commander")
-    drills.call_off(start_chaos_drill(staging, leader), by=leader, reason="Only the start is tested")
+    assert flags.get().base_url == f"{world.get_url('http')}.staging"
+    leader = get_role_holder(staging.organisation, "incident-commander")
+    drills.cancel(start_chaos_drill(staging, leader), by=leader, reason="Only the start is tested")
 
 
-def test_every_shipped_playbook_is_carried_out_here() -> None:
-    assert {run.playbook for run in RUNS} == {one.definition.slug for one in shipped()}
+def test_every_built_in_playbook_has_a_case() -> None:
+    assert {case.playbook for case in PLAYBOOK_CASES} == {playbook.definition.slug for playbook in load_built_in()}

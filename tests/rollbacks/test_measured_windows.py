@@ -1,4 +1,4 @@
-"""What was before a change counts for nothing when a number shall prove it."""
+"""Metric checks ignore data from before the change that they verify."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from django.utils import timezone
 
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification.measured_window import examine_since
-from rollback_portal.sdk.contract import Access
-from tests.providers.foreign import LOSS_SHARE, Vendor, vendor_answering
+from rollback_portal.sdk.contract import ConnectionConfig
+from tests.providers.foreign import LOSS_SHARE, FakeVendor, running_vendor
 
 
 @pytest.fixture
-def vendor(monkeypatch: pytest.MonkeyPatch) -> Iterator[Vendor]:
-    with vendor_answering(monkeypatch) as vendor:
+def vendor(monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeVendor]:
+    with running_vendor(monkeypatch) as vendor:
         yield vendor
 
 
-def look(vendor: Vendor, minutes_ago: float, **parameters: Any) -> Any:
-    """Ask for the share of failed requests so many minutes after the change."""
-    asked = {"name": "loss_share", "unit": LOSS_SHARE.unit, "parameters": {"below": 1, **parameters}}
-    planned = PlannedStep({"kind": "check", "provider": "foreign", "check": asked})
+def examine_error_rate(vendor: FakeVendor, minutes_ago: float, **parameters: Any) -> Any:
+    """Evaluate the error rate check `minutes_ago` minutes after the change."""
+    check = {"name": "loss_share", "unit": LOSS_SHARE.unit, "parameters": {"below": 1, **parameters}}
+    planned_step = PlannedStep({"kind": "check", "provider": "foreign", "check": check})
     now = timezone.now()
     return examine_since(
-        planned, Access(vendor.url, {}, {"token": "a-token"}), now - timedelta(minutes=minutes_ago), now
+        planned_step, ConnectionConfig(vendor.url, {}, {"token": "a-token"}), now - timedelta(minutes=minutes_ago), now
     )
 
 
 @pytest.mark.parametrize(
-    ("minutes_ago", "holds", "over"),
+    ("minutes_ago", "holds", "expected_text"),
     [
         (0.5, None, "not enough yet"),
         (4.9, None, "not enough yet"),
@@ -40,14 +40,14 @@ def look(vendor: Vendor, minutes_ago: float, **parameters: Any) -> Any:
         (60, True, "over 20 min"),
     ],
 )
-def test_a_window_begins_after_the_change_and_tells_nothing_before_it_can(
-    vendor: Vendor, minutes_ago: float, holds: bool | None, over: str
+def test_window_starts_after_change_and_is_inconclusive_until_long_enough(
+    vendor: FakeVendor, minutes_ago: float, holds: bool | None, expected_text: str
 ) -> None:
-    told = look(vendor, minutes_ago, window_minutes=20)
-    assert told.holds is holds
-    assert over in told.message
+    check_result = examine_error_rate(vendor, minutes_ago, window_minutes=20)
+    assert check_result.holds is holds
+    assert expected_text in check_result.message
 
 
-def test_errors_after_the_change_are_told_before_the_window_is_full(vendor: Vendor) -> None:
+def test_errors_after_change_are_reported_before_window_is_full(vendor: FakeVendor) -> None:
     vendor.rate = 25
-    assert look(vendor, 6, window_minutes=20).holds is False
+    assert examine_error_rate(vendor, 6, window_minutes=20).holds is False

@@ -1,4 +1,4 @@
-"""A step that asks a provider's check: planned like an action, asked until it holds or its time is over."""
+"""Provider check steps are planned like actions and polled until they pass or time out."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from apps.rollbacks.interventions import diagnosis, options
 from apps.rollbacks.models import LogLine, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import provider_checks
-from apps.timeline.exceptions import Unacceptable
-from tests.playbooks.conftest import browser
+from apps.timeline.exceptions import InvalidInputError
+from tests.playbooks.conftest import browser_for
 from tests.providers.factories import ConnectionFactory
-from tests.providers.foreign import Vendor, vendor_answering
+from tests.providers.foreign import FakeVendor, running_vendor
 
-ASKS = """
+METRIC_CHECK_PLAYBOOK = """
 version: 1
 slug: asks
 name: Asks
@@ -28,135 +28,139 @@ steps:
   - name: Errors stay low
     check: {use: metrics.loss_share, with: {window_minutes: 5, below: 1}, within_seconds: 3}
 """
-HEALTHY = ASKS.replace(
+HEALTH_CHECK_PLAYBOOK = METRIC_CHECK_PLAYBOOK.replace(
     "use: metrics.loss_share, with: {window_minutes: 5, below: 1}", "use: metrics.health, with: {part: api}"
 )
 
 
 @pytest.fixture
-def vendor(stage: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Vendor]:
-    """The vendor of the figures, connected to the portal for them."""
-    with vendor_answering(monkeypatch) as vendor:
+def vendor(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeVendor]:
+    """A stub metrics vendor connected to the environment."""
+    with running_vendor(monkeypatch) as vendor:
         connection = ConnectionFactory(
-            organisation=stage.organisation, provider="foreign", base_url=vendor.url, credentials={"token": "a-token"}
+            organisation=scenario.organisation,
+            provider="foreign",
+            base_url=vendor.url,
+            credentials={"token": "a-token"},
         )
         EnvironmentConnection.objects.create(
-            organisation=stage.organisation, environment=stage.environment, role="metrics", connection=connection
+            organisation=scenario.organisation, environment=scenario.environment, role="metrics", connection=connection
         )
         yield vendor
 
 
-def told(rollback: Rollback) -> dict[str, Any]:
-    """Return the first step as the plan has it."""
+def get_first_planned_step(rollback: Rollback) -> dict[str, Any]:
     return json.loads(bytes(rollback.plan.canonical))["steps"][0]
 
 
-def test_the_plan_names_the_connection_and_everything_that_is_asked(stage: Any, vendor: Vendor) -> None:
-    rollback = stage.propose(ASKS)
-    said = told(rollback)
-    connection = stage.environment.connections.get(role="metrics").connection
-    assert said["kind"] == "check"
-    assert said["provider"] == "foreign"
-    assert said["connection"] == {"id": str(connection.pk), "version": 1}
-    assert said["check"]["name"] == "loss_share"
-    assert said["check"]["parameters"] == {"window_minutes": 5, "below": 1}
-    assert said["gives_up_seconds"] == 3
-    page = browser(stage.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+def test_plan_includes_connection_and_check_parameters(scenario: Any, vendor: FakeVendor) -> None:
+    rollback = scenario.propose(METRIC_CHECK_PLAYBOOK)
+    planned_step = get_first_planned_step(rollback)
+    connection = scenario.environment.connections.get(role="metrics").connection
+    assert planned_step["kind"] == "check"
+    assert planned_step["provider"] == "foreign"
+    assert planned_step["connection"] == {"id": str(connection.pk), "version": 1}
+    assert planned_step["check"]["name"] == "loss_share"
+    assert planned_step["check"]["parameters"] == {"window_minutes": 5, "below": 1}
+    assert planned_step["gives_up_seconds"] == 3
+    page = browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Share of failed requests over 5 min, below 1 %" in page
 
 
-def test_a_check_that_holds_is_a_proof_with_what_was_read(stage: Any, vendor: Vendor) -> None:
-    rollback = stage.run(stage.approve(stage.propose(ASKS)))
+def test_passing_check_stores_reading_as_proof(scenario: Any, vendor: FakeVendor) -> None:
+    rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     assert rollback.state == "succeeded"
     step = rollback.steps.get()
     assert step.message == "Share of failed requests: 0.2 % over 5 min, from 1200 samples; wanted below 1 %."
     assert step.proof == [{"mark": "done", "text": step.message}]
     assert any("Foreign: Share of failed requests" in text for text in LogLine.objects.values_list("text", flat=True))
-    assert "Foreign" in browser(stage.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert "Foreign" in browser_for(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
 
 
-def test_a_check_that_never_holds_fails_the_step_when_its_time_is_over(stage: Any, vendor: Vendor) -> None:
+def test_failing_check_fails_step_at_timeout(scenario: Any, vendor: FakeVendor) -> None:
     vendor.rate = 7.5
-    rollback = stage.run(stage.approve(stage.propose(ASKS)))
+    rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     assert rollback.state == "failed"
     step = rollback.steps.get()
     assert step.state == "failed"
     assert "7.5 % over 5 min" in step.message
     assert step.proof[0]["mark"] == "failed"
-    assert len(vendor.asked) == 2, "asked at once and when its time was over, not in between"
+    assert len(vendor.requested_paths) == 2, "asked at once and when its time was over, not in between"
     assert step.started_at
     assert step.finished_at
-    took = (step.finished_at - step.started_at).total_seconds()
-    assert 3 <= took < provider_checks.again_seconds(PlannedStep(told(rollback))), (
+    duration = (step.finished_at - step.started_at).total_seconds()
+    assert 3 <= duration < provider_checks.get_poll_seconds(PlannedStep(get_first_planned_step(rollback))), (
         "the last look is at the end of its time"
     )
 
 
-def test_what_cannot_be_read_is_no_failure_before_its_time_is_over(stage: Any, vendor: Vendor) -> None:
+def test_unreadable_check_does_not_fail_before_timeout(scenario: Any, vendor: FakeVendor) -> None:
     vendor.broken = 503
-    rollback = stage.approve(stage.propose(HEALTHY))
-    rollback = stage.run(rollback, until=lambda run: bool(run.steps.get().proof))
+    rollback = scenario.approve(scenario.propose(HEALTH_CHECK_PLAYBOOK))
+    rollback = scenario.run(rollback, until=lambda run: bool(run.steps.get().proof))
     step = rollback.steps.get()
     assert step.state == "running"
     assert step.proof[0]["mark"] == "unknown"
     vendor.broken = 0
-    assert stage.run(rollback).state == "succeeded"
+    assert scenario.run(rollback).state == "succeeded"
 
 
-def test_a_source_without_data_is_not_taken_for_health(stage: Any, vendor: Vendor) -> None:
+def test_missing_data_is_not_treated_as_healthy(scenario: Any, vendor: FakeVendor) -> None:
     vendor.rate = None
-    rollback = stage.run(stage.approve(stage.propose(ASKS)))
+    rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     assert rollback.state == "failed"
     assert "no data over 5 min" in rollback.steps.get().message
 
 
-def test_looking_now_asks_the_check(stage: Any, vendor: Vendor) -> None:
+def test_diagnosis_evaluates_check(scenario: Any, vendor: FakeVendor) -> None:
     vendor.rate = 7.5
-    rollback = stage.run(stage.approve(stage.propose(ASKS)))
+    rollback = scenario.run(scenario.approve(scenario.propose(METRIC_CHECK_PLAYBOOK)))
     step = rollback.steps.get()
-    assert [(reading.mark, reading.means) for reading in diagnosis.now(rollback, step)] == [("failed", "not as wanted")]
+    assert [(reading.mark, reading.meaning) for reading in diagnosis.fetch_readings(rollback, step)] == [
+        ("failed", "not as wanted")
+    ]
     vendor.rate = 0.1
-    assert [reading.means for reading in diagnosis.now(rollback, step)] == ["as wanted"]
+    assert [reading.meaning for reading in diagnosis.fetch_readings(rollback, step)] == ["as wanted"]
     vendor.broken = 503
-    assert [reading.means for reading in diagnosis.now(rollback, step)] == ["cannot be told"]
+    assert [reading.meaning for reading in diagnosis.fetch_readings(rollback, step)] == ["cannot be told"]
 
 
 @pytest.mark.parametrize(
-    ("asked", "because"),
+    ("check_yaml", "expected_error"),
     [
         ("use: metrics.loss_share, with: {window_minutes: 5}", "Say what the value must be"),
         ("use: metrics.guess, with: {}", "Foreign has no check “guess”"),
         ("use: errors.loss_share, with: {window_minutes: 5, below: 1}", "needs a errors connection"),
     ],
 )
-def test_what_can_never_be_asked_is_refused_when_it_is_planned(
-    stage: Any, vendor: Vendor, monkeypatch: pytest.MonkeyPatch, asked: str, because: str
+def test_invalid_check_is_rejected_at_planning(
+    scenario: Any, vendor: FakeVendor, monkeypatch: pytest.MonkeyPatch, check_yaml: str, expected_error: str
 ) -> None:
-    text = ASKS.replace("use: metrics.loss_share, with: {window_minutes: 5, below: 1}", asked)
-    monkeypatch.setattr("apps.playbooks.linter.linter.RULES", ())  # it was published when it could still be asked
-    with pytest.raises(Unacceptable, match=because) as refused:
-        stage.propose(text)
-    assert refused.value.extra["field"] == "playbook"
+    text = METRIC_CHECK_PLAYBOOK.replace("use: metrics.loss_share, with: {window_minutes: 5, below: 1}", check_yaml)
+    monkeypatch.setattr("apps.playbooks.linter.linter.RULES", ())  # as if published while it was still valid
+    with pytest.raises(InvalidInputError, match=expected_error) as exc_info:
+        scenario.propose(text)
+    assert exc_info.value.extra["field"] == "playbook"
 
 
-def test_a_playbook_fits_only_where_its_questions_can_be_asked(stage: Any, vendor: Vendor) -> None:
-    stage.publish(ASKS)
-    assert "asks" in library.fitting_slugs(stage.environment)
-    address = f"/rollbacks/new/?incident={stage.incident.pk}"
-    assert "Cannot run here" not in browser(stage.rae).get(address).content.decode()
-    stage.environment.connections.filter(role="metrics").delete()
-    assert "asks" not in library.fitting_slugs(stage.environment)
-    assert "has no connection for: Metrics" in browser(stage.rae).get(address).content.decode()
+def test_playbook_fits_only_where_check_connections_exist(scenario: Any, vendor: FakeVendor) -> None:
+    scenario.publish(METRIC_CHECK_PLAYBOOK)
+    assert "asks" in library.list_applicable_slugs(scenario.environment)
+    url = f"/rollbacks/new/?incident={scenario.incident.pk}"
+    assert "Cannot run here" not in browser_for(scenario.rae).get(url).content.decode()
+    scenario.environment.connections.filter(role="metrics").delete()
+    assert "asks" not in library.list_applicable_slugs(scenario.environment)
+    assert "has no connection for: Metrics" in browser_for(scenario.rae).get(url).content.decode()
 
 
 @pytest.mark.parametrize(("minutes", "seconds"), [(None, 5.0), (1, 5.0), (5, 10.0), (60, 30.0)])
-def test_a_source_is_asked_again_as_often_as_its_figure_can_move(minutes: int | None, seconds: float) -> None:
+def test_poll_interval_scales_with_metric_window(minutes: int | None, seconds: float) -> None:
     parameters = {"window_minutes": minutes} if minutes else {}
-    planned = PlannedStep({"kind": "check", "provider": "foreign", "check": {"parameters": parameters}})
-    assert provider_checks.again_seconds(planned) == seconds
+    planned_step = PlannedStep({"kind": "check", "provider": "foreign", "check": {"parameters": parameters}})
+    assert provider_checks.get_poll_seconds(planned_step) == seconds
 
 
-def test_the_words_of_trying_again_name_who_is_asked(stage: Any, vendor: Vendor) -> None:
-    rollback = stage.propose(ASKS)
-    words = options.again_words(rollback, rollback.steps.get(), "Foreign", unseen=False)
-    assert words == "Foreign is asked again until it answers as wanted or the time is over. Reads only."
+def test_retry_description_names_provider(scenario: Any, vendor: FakeVendor) -> None:
+    rollback = scenario.propose(METRIC_CHECK_PLAYBOOK)
+    description = options.describe_retry(rollback, rollback.steps.get(), "Foreign", may_duplicate=False)
+    assert description == "Foreign is asked again until it answers as wanted or the time is over. Reads only."

@@ -1,9 +1,9 @@
-"""The promises about a run, raced: many connections at once, judged by the committed rows and their order.
+"""Run invariants under concurrent connections, asserted on the committed rows and their order.
 
-Every deed writes an event in its transaction. An event's number is given under the lock of its organisation's head,
-which is held until the commit, so the numbers are the order of the commits. Takeovers and freezes are raced `ROUNDS`
-times (90) against an outcome and an intent, cancellations a third of that, everything else `FEW` times; in two of
-three rounds one of the two is made to wait in the middle of its transaction.
+Every action writes an audit event in its transaction. Sequence numbers are assigned under the lock on the
+organisation's chain head, which is held until commit, so they give the commit order. Takeovers and freezes are raced
+`ROUNDS` times (90) against an outcome and an intent, cancellations a third as often, and everything else `FEW_ROUNDS`
+times. In two of three rounds, one side is made to wait in the middle of its transaction.
 """
 
 from __future__ import annotations
@@ -29,264 +29,313 @@ from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.transitions import move
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.event_kinds import Kind
+from apps.rollbacks.transitions import transition_run
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
-from tests.racing import Racers, racers, refusals
+from tests.racing import RacePool, collect_error_codes, race_pool
 
 ROUNDS = 90
-FEW = 8
-CROWD = 8
-WHERE = ("dbname", "user", "password", "host", "port")
+FEW_ROUNDS = 8
+RACER_COUNT = 8
+CONNECTION_PARAMS = ("dbname", "user", "password", "host", "port")
 
 
 @pytest.fixture(scope="module")
-def crowd(django_db_setup: None, django_db_blocker: Any) -> Iterator[Racers]:
-    with django_db_blocker.unblock(), racers(CROWD) as made:
-        yield made
+def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
+    with django_db_blocker.unblock(), race_pool(RACER_COUNT) as pool:
+        yield pool
 
 
 @pytest.fixture
-def running(stage: Any) -> Rollback:
-    """A run that holds a lease and has begun."""
-    lease = leases.acquire(stage.approve(stage.propose()).pk)
+def running_rollback(scenario: Any) -> Rollback:
+    """A started run with a lease."""
+    lease = leases.acquire(scenario.approve(scenario.propose()).pk)
     assert lease
     with leases.fenced(lease) as run:
-        move(run, "running")
-        Step.objects.filter(rollback=run).update(state="running")  # all of them: their order is what is raced
-        say(events.BEGUN, run)
+        transition_run(run, "running")
+        Step.objects.filter(rollback=run).update(state="running")  # all steps, to race their order
+        log_event(events.RUN_STARTED, run)
     return run
 
 
-def say(kind: Kind, rollback: Rollback, by: Any = SYSTEM) -> UUID:
-    """Record a deed in the open transaction; its number is the place of the transaction in the order of commits."""
-    told = {"position": 1, "name": "x", "provider": "x", "number": 1, "message": "x", "title": "x", "reason": "x"}
-    return record(kind, rollback, by=by, incident=rollback.incident_id, summary="x", **told).pk
+def log_event(kind: EventKind, rollback: Rollback, by: Any = SYSTEM) -> UUID:
+    """Record an audit event in the open transaction. Its sequence number gives the commit order."""
+    details = {"position": 1, "name": "x", "provider": "x", "number": 1, "message": "x", "title": "x", "reason": "x"}
+    return record_event(kind, rollback, by=by, incident=rollback.incident_id, summary="x", **details).pk
 
 
-def place(event: UUID) -> int:
-    return Event.objects.values_list("seq", flat=True).get(pk=event) or 0
+def get_commit_order(event_id: UUID) -> int:
+    return Event.objects.values_list("seq", flat=True).get(pk=event_id) or 0
 
 
-def speak_as(fence: int) -> None:
+def set_fence(fence: int) -> None:
     with connection.cursor() as cursor:
         cursor.execute("SELECT set_config('app.fence', %s, true)", [str(fence)])
 
 
 @transaction.atomic
-def intend(rollback: Rollback, fence: int, number: int, position: int = 1, *, politely: bool = False) -> UUID:
-    """Write an intent and its record. Politely is the engine's way: it locks the run first, the switch second."""
-    if politely:
+def write_intent(
+    rollback: Rollback, fence: int, number: int, position: int = 1, *, lock_run_first: bool = False
+) -> UUID:
+    """Write an intent and its audit event.
+
+    With `lock_run_first`, lock the run before the freeze switch, as the engine does.
+    """
+    if lock_run_first:
         Rollback.objects.select_for_update(no_key=True).get(pk=rollback.pk)
-    speak_as(fence)
+    set_fence(fence)
     Attempt.objects.create(
-        organisation_id=rollback.organisation_id, rollback=rollback, number=number, position=position, fence=fence,
+        organisation_id=rollback.organisation_id,
+        rollback=rollback,
+        number=number,
+        position=position,
+        fence=fence,
         step_id=Step.objects.values_list("pk", flat=True).get(rollback=rollback, position=position),
-        idempotency_key="k", request_digest="d", intended_at=timezone.now(), send_before=timezone.now(),
-    )  # fmt: skip
-    return say(events.ATTEMPT_INTENDED, rollback)
+        idempotency_key="k",
+        request_digest="d",
+        intended_at=timezone.now(),
+        send_before=timezone.now(),
+    )
+    return log_event(events.ATTEMPT_INTENDED, rollback)
 
 
 @transaction.atomic
-def end(rollback: Rollback, fence: int, number: int, state: str, position: int = 1) -> UUID | None:
-    """Write what became of an attempt, and its record; None when the attempt is not there."""
-    speak_as(fence)
-    found = Attempt.objects.filter(rollback=rollback, position=position, number=number).update(state=state)
-    return say(events.ATTEMPT_ENDED, rollback) if found else None
+def write_outcome(rollback: Rollback, fence: int, number: int, state: str, position: int = 1) -> UUID | None:
+    """Write an attempt's outcome and its audit event. Return None if the attempt does not exist."""
+    set_fence(fence)
+    updated_count = Attempt.objects.filter(rollback=rollback, position=position, number=number).update(state=state)
+    return log_event(events.ATTEMPT_ENDED, rollback) if updated_count else None
 
 
 @transaction.atomic
-def put(rollback: Rollback, kind: Kind = events.RESUMED, **columns: Any) -> UUID:
-    """Write columns of the run past every rule of Python, and record it."""
+def force_update(rollback: Rollback, kind: EventKind = events.RESUMED, **columns: Any) -> UUID:
+    """Update the run's columns, bypassing application checks, and record an audit event."""
     Rollback.objects.filter(pk=rollback.pk).update(**columns)
-    return say(kind, rollback)
+    return log_event(kind, rollback)
 
 
 @transaction.atomic
 def take_over(rollback: Rollback) -> tuple[int, UUID]:
-    """Take the lease the way a worker does; return its fence and the event of it."""
+    """Acquire the lease as a worker does. Return the fencing token and the audit event's ID."""
     lease = leases.acquire(rollback.pk)
     assert lease
-    return lease.fence, say(events.BEGUN, rollback)
+    return lease.fence, log_event(events.RUN_STARTED, rollback)
 
 
-def test_of_many_intents_at_once_one_is_written(crowd: Racers, running: Rollback) -> None:
-    for number in range(1, FEW + 1):
-        deeds = [partial(intend, running, running.fence, number * 100 + each) for each in range(CROWD)]
-        answers = crowd.together(*deeds)
-        assert (sum(map(bool, answers)), refusals(answers)) == (1, {"23505"})
-        (open_one,) = Attempt.objects.filter(rollback=running, state="in_flight")
-        end(running, running.fence, open_one.number, "not_sent")
+def test_only_one_concurrent_intent_is_written(racer_pool: RacePool, running_rollback: Rollback) -> None:
+    for number in range(1, FEW_ROUNDS + 1):
+        actions = [
+            partial(write_intent, running_rollback, running_rollback.fence, number * 100 + index)
+            for index in range(RACER_COUNT)
+        ]
+        outcomes = racer_pool.run_simultaneously(*actions)
+        assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {"23505"})
+        (in_flight_attempt,) = Attempt.objects.filter(rollback=running_rollback, state="in_flight")
+        write_outcome(running_rollback, running_rollback.fence, in_flight_attempt.number, "not_sent")
 
 
-def test_of_many_successes_at_once_one_counts(crowd: Racers, running: Rollback) -> None:
+def test_only_one_concurrent_success_is_recorded(racer_pool: RacePool, running_rollback: Rollback) -> None:
     @transaction.atomic
-    def try_another(number: int) -> None:
-        """Close the first as refused, send a second and call it a success, all in one transaction."""
-        end(running, running.fence, 1, "rejected")
-        intend(running, running.fence, number)
-        end(running, running.fence, number, "succeeded")
+    def reject_and_retry(number: int) -> None:
+        """Reject the first attempt, then write a second one and mark it succeeded, in one transaction."""
+        write_outcome(running_rollback, running_rollback.fence, 1, "rejected")
+        write_intent(running_rollback, running_rollback.fence, number)
+        write_outcome(running_rollback, running_rollback.fence, number, "succeeded")
 
     @transaction.atomic
-    def once_more(number: int) -> None:
-        intend(running, running.fence, number)
-        end(running, running.fence, number, "succeeded")
+    def succeed_again(number: int) -> None:
+        write_intent(running_rollback, running_rollback.fence, number)
+        write_outcome(running_rollback, running_rollback.fence, number, "succeeded")
 
-    intend(running, running.fence, 1)
-    first = [partial(end, running, running.fence, 1, "succeeded"), *(partial(try_another, n) for n in range(2, CROWD))]
-    answers = crowd.together(*first)
-    assert sum(map(bool, answers)) == 1
-    assert refusals(answers) <= {"RG006", "23505"}
-    answers = crowd.together(*(partial(once_more, 100 + n) for n in range(CROWD)))
-    assert refusals(answers) == {"23505"}
-    assert not any(answers)
-    assert Attempt.objects.filter(rollback=running, state="succeeded").count() == 1
+    write_intent(running_rollback, running_rollback.fence, 1)
+    actions = [
+        partial(write_outcome, running_rollback, running_rollback.fence, 1, "succeeded"),
+        *(partial(reject_and_retry, index) for index in range(2, RACER_COUNT)),
+    ]
+    outcomes = racer_pool.run_simultaneously(*actions)
+    assert sum(map(bool, outcomes)) == 1
+    assert collect_error_codes(outcomes) <= {"RG006", "23505"}
+    outcomes = racer_pool.run_simultaneously(*(partial(succeed_again, 100 + index) for index in range(RACER_COUNT)))
+    assert collect_error_codes(outcomes) == {"23505"}
+    assert not any(outcomes)
+    assert Attempt.objects.filter(rollback=running_rollback, state="succeeded").count() == 1
 
 
-def test_no_outcome_of_an_older_fence_is_written_after_a_takeover(crowd: Racers, running: Rollback) -> None:
-    fence, met = running.fence, {"before": 0, "refused": 0}
+def test_outcome_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePool, running_rollback: Rollback) -> None:
+    fence, outcome_counts = running_rollback.fence, {"before": 0, "refused": 0}
     for number in range(1, ROUNDS + 1):
-        intend(running, fence, number)
-        Rollback.objects.filter(pk=running.pk).update(lease_expires_at=None)
-        told, taken = crowd.meet(
-            number, partial(end, running, fence, number, "rejected"), partial(take_over, running)
-        )  # fmt: skip
-        newest, event = taken.value
-        assert newest == fence + 1
-        if told:
-            assert place(told.value) < place(event), "a zombie wrote after the takeover"
-            met["before"] += 1
+        write_intent(running_rollback, fence, number)
+        Rollback.objects.filter(pk=running_rollback.pk).update(lease_expires_at=None)
+        outcome, takeover = racer_pool.run_interleaved(
+            number,
+            partial(write_outcome, running_rollback, fence, number, "rejected"),
+            partial(take_over, running_rollback),
+        )
+        new_fence, event = takeover.value
+        assert new_fence == fence + 1
+        if outcome:
+            assert get_commit_order(outcome.value) < get_commit_order(event), "a zombie wrote after the takeover"
+            outcome_counts["before"] += 1
         else:
-            assert told.refused == "RG002"
-            end(running, newest, number, "not_sent")
-            met["refused"] += 1
-        fence = newest
-    assert min(met.values()) >= ROUNDS // 4, met
-    states = dict(Attempt.objects.filter(rollback=running).values_list("number", "state"))
-    assert list(states.values()).count("rejected") == met["before"]
-    assert list(states.values()).count("not_sent") == met["refused"]
+            assert outcome.error_code == "RG002"
+            write_outcome(running_rollback, new_fence, number, "not_sent")
+            outcome_counts["refused"] += 1
+        fence = new_fence
+    assert min(outcome_counts.values()) >= ROUNDS // 4, outcome_counts
+    states = dict(Attempt.objects.filter(rollback=running_rollback).values_list("number", "state"))
+    assert list(states.values()).count("rejected") == outcome_counts["before"]
+    assert list(states.values()).count("not_sent") == outcome_counts["refused"]
 
 
-def test_no_intent_of_an_older_fence_is_written_after_a_takeover(crowd: Racers, running: Rollback) -> None:
-    fence = running.fence
-    for number in range(1, FEW * 3 + 1):
-        Rollback.objects.filter(pk=running.pk).update(lease_expires_at=None)
-        told, taken = crowd.meet(number, partial(intend, running, fence, number), partial(take_over, running))
-        newest, event = taken.value
-        if told:
-            assert place(told.value) < place(event)
-            end(running, newest, number, "not_sent")
+def test_intent_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePool, running_rollback: Rollback) -> None:
+    fence = running_rollback.fence
+    for number in range(1, FEW_ROUNDS * 3 + 1):
+        Rollback.objects.filter(pk=running_rollback.pk).update(lease_expires_at=None)
+        outcome, takeover = racer_pool.run_interleaved(
+            number, partial(write_intent, running_rollback, fence, number), partial(take_over, running_rollback)
+        )
+        new_fence, event = takeover.value
+        if outcome:
+            assert get_commit_order(outcome.value) < get_commit_order(event)
+            write_outcome(running_rollback, new_fence, number, "not_sent")
         else:
-            assert told.refused == "RG002"
-        fence = newest
+            assert outcome.error_code == "RG002"
+        fence = new_fence
 
 
-def test_a_fence_only_grows_whoever_writes_it(crowd: Racers, running: Rollback) -> None:
+def test_fence_is_monotonic_under_concurrent_writes(racer_pool: RacePool, running_rollback: Rollback) -> None:
     @transaction.atomic
     def write(fence: int) -> tuple[int, UUID]:
-        Rollback.objects.filter(pk=running.pk).update(fence=fence)
-        return fence, say(events.BEGUN, running)
+        Rollback.objects.filter(pk=running_rollback.pk).update(fence=fence)
+        return fence, log_event(events.RUN_STARTED, running_rollback)
 
-    start = running.fence
-    for number in range(FEW):
+    start = running_rollback.fence
+    for number in range(FEW_ROUNDS):
         base = start + number * 10
-        wanted = [base + (3 * each) % CROWD for each in range(CROWD)]
-        answers = crowd.together(*(partial(write, fence) for fence in wanted))
-        assert refusals(answers) <= {"RG008"}
-        written = [fence for _, fence in sorted((place(a.value[1]), a.value[0]) for a in answers if a)]
-        assert written == sorted(written)
-        running.refresh_from_db()
-        assert running.fence == written[-1] == max(wanted)
+        fences = [base + (3 * index) % RACER_COUNT for index in range(RACER_COUNT)]
+        outcomes = racer_pool.run_simultaneously(*(partial(write, fence) for fence in fences))
+        assert collect_error_codes(outcomes) <= {"RG008"}
+        committed_fences = [
+            fence
+            for _, fence in sorted(
+                (get_commit_order(outcome.value[1]), outcome.value[0]) for outcome in outcomes if outcome
+            )
+        ]
+        assert committed_fences == sorted(committed_fences)
+        running_rollback.refresh_from_db()
+        assert running_rollback.fence == committed_fences[-1] == max(fences)
 
 
-def test_no_intent_is_written_after_a_freeze(crowd: Racers, stage: Any, running: Rollback) -> None:
+def test_no_intent_is_written_after_a_freeze(racer_pool: RacePool, scenario: Any, running_rollback: Rollback) -> None:
     freeze = partial(
-        freezes.freeze, stage.organisation, by=SYSTEM, stops="rollbacks", scope="environment", reason="Wait",
-        environment=stage.environment,
-    )  # fmt: skip
-    met = {"before": 0, "refused": 0}
+        freezes.freeze,
+        scenario.organisation,
+        by=SYSTEM,
+        stops="rollbacks",
+        scope="environment",
+        reason="Wait",
+        environment=scenario.environment,
+    )
+    outcome_counts = {"before": 0, "refused": 0}
     for number in range(1, ROUNDS + 1):
-        told, stopped = crowd.meet(
-            number, partial(intend, running, running.fence, number, politely=number % 2 == 0), freeze
-        )  # fmt: skip
-        made = Event.objects.get(kind="freeze.made", subject_id=str(stopped.value.pk))
-        if told:
-            assert place(told.value) < (made.seq or 0), "an intent was committed after the freeze"
-            end(running, running.fence, number, "not_sent")
-            met["before"] += 1
-        else:
-            assert told.refused == "RG001"
-            met["refused"] += 1
-        lifting.lift(stopped.value, by=SYSTEM)
-    assert min(met.values()) >= ROUNDS // 4, met
-
-
-def test_no_intent_is_written_after_a_cancellation(crowd: Racers, stage: Any, running: Rollback) -> None:
-    met = {"before": 0, "refused": 0}
-    for number in range(1, ROUNDS // 3 + 1):
-        told, stopped = crowd.meet(
+        outcome, freeze_outcome = racer_pool.run_interleaved(
             number,
-            partial(intend, running, running.fence, number, politely=number % 2 == 0),
-            partial(lifecycle.cancel, running, by=stage.rae, reason="Enough"),
+            partial(write_intent, running_rollback, running_rollback.fence, number, lock_run_first=number % 2 == 0),
+            freeze,
         )
-        assert stopped.value.state == "cancelling"
-        asked = Event.objects.filter(kind="rollback.cancellation_asked").order_by("-seq").first()
-        assert asked
-        if told:
-            assert place(told.value) < (asked.seq or 0), "an intent was committed after the cancellation"
-            end(running, running.fence, number, "not_sent")
-            met["before"] += 1
+        freeze_event = Event.objects.get(kind="freeze.made", subject_id=str(freeze_outcome.value.pk))
+        if outcome:
+            assert get_commit_order(outcome.value) < (freeze_event.seq or 0), "an intent was committed after the freeze"
+            write_outcome(running_rollback, running_rollback.fence, number, "not_sent")
+            outcome_counts["before"] += 1
         else:
-            assert told.refused == "RG003"
-            met["refused"] += 1
-        put(running, state="running", cancel_requested=False)
-    assert min(met.values()) >= ROUNDS // 12, met
+            assert outcome.error_code == "RG001"
+            outcome_counts["refused"] += 1
+        lifting.lift(freeze_outcome.value, by=SYSTEM)
+    assert min(outcome_counts.values()) >= ROUNDS // 4, outcome_counts
 
 
-def test_steps_go_in_order_when_all_are_asked_for_at_once(crowd: Racers, running: Rollback) -> None:
-    for number in range(1, FEW + 1):
+def test_no_intent_is_written_after_a_cancellation(
+    racer_pool: RacePool, scenario: Any, running_rollback: Rollback
+) -> None:
+    outcome_counts = {"before": 0, "refused": 0}
+    for number in range(1, ROUNDS // 3 + 1):
+        outcome, cancel_outcome = racer_pool.run_interleaved(
+            number,
+            partial(write_intent, running_rollback, running_rollback.fence, number, lock_run_first=number % 2 == 0),
+            partial(lifecycle.cancel, running_rollback, by=scenario.rae, reason="Enough"),
+        )
+        assert cancel_outcome.value.state == "cancelling"
+        cancel_event = Event.objects.filter(kind="rollback.cancellation_asked").order_by("-seq").first()
+        assert cancel_event
+        if outcome:
+            assert get_commit_order(outcome.value) < (cancel_event.seq or 0), (
+                "an intent was committed after the cancellation"
+            )
+            write_outcome(running_rollback, running_rollback.fence, number, "not_sent")
+            outcome_counts["before"] += 1
+        else:
+            assert outcome.error_code == "RG003"
+            outcome_counts["refused"] += 1
+        force_update(running_rollback, state="running", cancel_requested=False)
+    assert min(outcome_counts.values()) >= ROUNDS // 12, outcome_counts
+
+
+def test_concurrent_intents_respect_step_order(racer_pool: RacePool, running_rollback: Rollback) -> None:
+    for number in range(1, FEW_ROUNDS + 1):
         positions = [1, 2, 3, 4, 5]
-        answers = crowd.together(*(partial(intend, running, running.fence, number, each) for each in positions))
-        assert [bool(answer) for answer in answers] == [True, False, False, False, False]
-        assert refusals(answers) == {"RG004"}
-        end(running, running.fence, number, "not_sent")
+        outcomes = racer_pool.run_simultaneously(
+            *(
+                partial(write_intent, running_rollback, running_rollback.fence, number, position)
+                for position in positions
+            )
+        )
+        assert [bool(outcome) for outcome in outcomes] == [True, False, False, False, False]
+        assert collect_error_codes(outcomes) == {"RG004"}
+        write_outcome(running_rollback, running_rollback.fence, number, "not_sent")
 
 
-def test_a_step_waits_for_the_commit_of_the_one_before(crowd: Racers, running: Rollback) -> None:
-    first = Step.objects.get(rollback=running, position=1)
+def test_step_waits_for_previous_step_to_commit(racer_pool: RacePool, running_rollback: Rollback) -> None:
+    first_step = Step.objects.get(rollback=running_rollback, position=1)
 
     @transaction.atomic
-    def done(state: str) -> UUID:
-        Step.objects.filter(pk=first.pk).update(state=state)
-        return say(events.STEP_SUCCEEDED, running)
+    def set_first_step_state(state: str) -> UUID:
+        Step.objects.filter(pk=first_step.pk).update(state=state)
+        return log_event(events.STEP_SUCCEEDED, running_rollback)
 
-    for number in range(1, FEW * 3 + 1):
-        told, finished = crowd.meet(
-            number, partial(intend, running, running.fence, number, 2), partial(done, "succeeded")
-        )  # fmt: skip
-        if told:
-            assert place(told.value) > place(finished.value)
-            end(running, running.fence, number, "not_sent", position=2)
+    for number in range(1, FEW_ROUNDS * 3 + 1):
+        outcome, step_outcome = racer_pool.run_interleaved(
+            number,
+            partial(write_intent, running_rollback, running_rollback.fence, number, 2),
+            partial(set_first_step_state, "succeeded"),
+        )
+        if outcome:
+            assert get_commit_order(outcome.value) > get_commit_order(step_outcome.value)
+            write_outcome(running_rollback, running_rollback.fence, number, "not_sent", position=2)
         else:
-            assert told.refused == "RG004"
-        done("running")
+            assert outcome.error_code == "RG004"
+        set_first_step_state("running")
 
 
-def test_an_attempt_keeps_its_identity_whoever_writes_at_once(crowd: Racers, running: Rollback) -> None:
+def test_attempt_identity_is_immutable_under_concurrent_writes(
+    racer_pool: RacePool, running_rollback: Rollback
+) -> None:
     @transaction.atomic
     def forge(**columns: Any) -> None:
-        speak_as(running.fence)
-        Attempt.objects.filter(rollback=running).update(**columns)
-        say(events.ATTEMPT_ENDED, running)
+        set_fence(running_rollback.fence)
+        Attempt.objects.filter(rollback=running_rollback).update(**columns)
+        log_event(events.ATTEMPT_ENDED, running_rollback)
 
     @transaction.atomic
     def erase() -> None:
         with connection.cursor() as cursor:
-            cursor.execute("DELETE FROM rollbacks_attempt WHERE rollback_id = %s", [running.pk])
+            cursor.execute("DELETE FROM rollbacks_attempt WHERE rollback_id = %s", [running_rollback.pk])
 
-    intend(running, running.fence, 1)
-    before = Attempt.objects.values("pk", "number", "kind", "part", "idempotency_key", "request_digest", "fence").get()
+    write_intent(running_rollback, running_rollback.fence, 1)
+    identity = Attempt.objects.values(
+        "pk", "number", "kind", "part", "idempotency_key", "request_digest", "fence"
+    ).get()
     forgeries = [
         {"number": 7},
         {"kind": "compensate"},
@@ -294,89 +343,105 @@ def test_an_attempt_keeps_its_identity_whoever_writes_at_once(crowd: Racers, run
         {"idempotency_key": "other"},
         {"fence": 1000},
     ]
-    answers = crowd.together(
-        partial(end, running, running.fence, 1, "succeeded"), erase, erase, *(partial(forge, **f) for f in forgeries)
-    )  # fmt: skip
-    assert [answer.refused for answer in answers] == ["", "RG011", "RG011", *["RG007"] * len(forgeries)]
-    after = Attempt.objects.get()
-    assert after.state == "succeeded"
-    assert {name: getattr(after, name) for name in before} == before
+    outcomes = racer_pool.run_simultaneously(
+        partial(write_outcome, running_rollback, running_rollback.fence, 1, "succeeded"),
+        erase,
+        erase,
+        *(partial(forge, **forgery) for forgery in forgeries),
+    )
+    assert [outcome.error_code for outcome in outcomes] == ["", "RG011", "RG011", *["RG007"] * len(forgeries)]
+    attempt = Attempt.objects.get()
+    assert attempt.state == "succeeded"
+    assert {name: getattr(attempt, name) for name in identity} == identity
 
 
-def test_the_first_final_state_of_a_run_stays(crowd: Racers, running: Rollback) -> None:
-    wanted = ["succeeded", "failed", "cancelled", "running", "needs_operator", "paused", "succeeded", "failed"]
-    answers = crowd.together(*(partial(put, running, state=state) for state in wanted))
-    assert refusals(answers) == {"RG013"}
-    order = [state for _, state in sorted((place(a.value), s) for a, s in zip(answers, wanted, strict=True) if a)]
-    finals = [state for state in order if state in {"succeeded", "failed", "cancelled"}]
-    running.refresh_from_db()
-    assert set(finals) == {running.state}
-    assert set(order[order.index(running.state) :]) == {running.state}
-    for _ in range(FEW):
-        answers = crowd.together(*(partial(put, running, state=state) for state in set(wanted) - {running.state}))
-        assert refusals(answers) == {"RG013"}
-        assert not any(answers)
+def test_first_final_state_is_permanent(racer_pool: RacePool, running_rollback: Rollback) -> None:
+    states = ["succeeded", "failed", "cancelled", "running", "needs_operator", "paused", "succeeded", "failed"]
+    outcomes = racer_pool.run_simultaneously(
+        *(partial(force_update, running_rollback, state=state) for state in states)
+    )
+    assert collect_error_codes(outcomes) == {"RG013"}
+    committed_states = [
+        state
+        for _, state in sorted(
+            (get_commit_order(outcome.value), requested_state)
+            for outcome, requested_state in zip(outcomes, states, strict=True)
+            if outcome
+        )
+    ]
+    final_states = [state for state in committed_states if state in {"succeeded", "failed", "cancelled"}]
+    running_rollback.refresh_from_db()
+    assert set(final_states) == {running_rollback.state}
+    assert set(committed_states[committed_states.index(running_rollback.state) :]) == {running_rollback.state}
+    for _ in range(FEW_ROUNDS):
+        outcomes = racer_pool.run_simultaneously(
+            *(partial(force_update, running_rollback, state=state) for state in set(states) - {running_rollback.state})
+        )
+        assert collect_error_codes(outcomes) == {"RG013"}
+        assert not any(outcomes)
 
 
-class Watched(BaseHTTPRequestHandler):
-    """Passes every request on to a simulator; of one that changes something it first asks Postgres for its intent."""
+class IntentCountingProxy(BaseHTTPRequestHandler):
+    """Proxies requests to a simulator. Before each write request, counts the committed intents in Postgres."""
 
     behind: str
     database: str
     seen: list[tuple[str, int]]
 
-    def pass_on(self) -> None:
+    def forward(self) -> None:
         if self.command != "GET":
-            with psycopg.connect(self.database) as mine:
-                found = mine.execute("SELECT count(*) FROM rollbacks_attempt WHERE state = 'in_flight'").fetchone()
-            self.seen.append((self.path, found[0] if found else 0))
+            with psycopg.connect(self.database) as db_connection:
+                count_row = db_connection.execute(
+                    "SELECT count(*) FROM rollbacks_attempt WHERE state = 'in_flight'"
+                ).fetchone()
+            self.seen.append((self.path, count_row[0] if count_row else 0))
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        address = urlsplit(self.behind)
-        outside = HTTPConnection(address.hostname or "", address.port, timeout=10)
+        upstream_url = urlsplit(self.behind)
+        upstream = HTTPConnection(upstream_url.hostname or "", upstream_url.port, timeout=10)
         headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
-        outside.request(self.command, address.path + self.path, body, headers)
-        answer = outside.getresponse()
-        told = answer.read()
-        self.send_response(answer.status)
-        for name, value in answer.getheaders():
+        upstream.request(self.command, upstream_url.path + self.path, body, headers)
+        response = upstream.getresponse()
+        response_body = response.read()
+        self.send_response(response.status)
+        for name, value in response.getheaders():
             if name.lower() not in {"transfer-encoding", "content-length", "connection"}:
                 self.send_header(name, value)
-        self.send_header("Content-Length", str(len(told)))
+        self.send_header("Content-Length", str(len(response_body)))
         self.end_headers()
-        self.wfile.write(told)
-        outside.close()
+        self.wfile.write(response_body)
+        upstream.close()
 
-    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = pass_on
+    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = forward
 
     def log_message(self, *_: Any) -> None:
-        """Say nothing."""
+        """Suppress request logging."""
 
 
 @pytest.fixture
-def watched(stage: Any) -> Iterator[type[Watched]]:
-    """The hosting behind somebody who looks at the database whenever a request arrives."""
+def hosting_proxy(scenario: Any) -> Iterator[type[IntentCountingProxy]]:
+    """Route the hosting connection through an `IntentCountingProxy`."""
     hosting = Connection.objects.get(provider="vercel")
-    known = connection.get_connection_params()
-    address = psycopg.conninfo.make_conninfo(**{k: known[k] for k in WHERE if known.get(k)})
-    watching = type("Watching", (Watched,), {"behind": hosting.base_url, "database": address, "seen": []})
-    server = ThreadingHTTPServer(("127.0.0.1", 0), watching)
+    params = connection.get_connection_params()
+    dsn = psycopg.conninfo.make_conninfo(**{name: params[name] for name in CONNECTION_PARAMS if params.get(name)})
+    handler_class = type("Watching", (IntentCountingProxy,), {"behind": hosting.base_url, "database": dsn, "seen": []})
+    server = ThreadingHTTPServer(("127.0.0.1", 0), handler_class)
     Thread(target=server.serve_forever, daemon=True).start()
     Connection.objects.filter(pk=hosting.pk).update(base_url=f"http://127.0.0.1:{server.server_port}")
-    yield watching
+    yield handler_class
     server.shutdown()
     server.server_close()
 
 
-def test_the_outside_sees_nothing_before_everybody_can_see_its_intent(
-    crowd: Racers, stage: Any, watched: type[Watched]
+def test_intent_is_committed_before_provider_receives_request(
+    racer_pool: RacePool, scenario: Any, hosting_proxy: type[IntentCountingProxy]
 ) -> None:
-    rollback = stage.approve(stage.propose())
+    rollback = scenario.approve(scenario.propose())
 
-    def at_the_hosting(run: Rollback) -> bool:
-        crowd.together(*[partial(loop.advance, run.pk)] * 4)
+    def advance_until_request_sent(run: Rollback) -> bool:
+        racer_pool.run_simultaneously(*[partial(loop.advance, run.pk)] * 4)
         run.refresh_from_db()
-        return bool(watched.seen)
+        return bool(hosting_proxy.seen)
 
-    stage.run(rollback, until=at_the_hosting)
-    assert watched.seen
-    assert [found for _, found in watched.seen] == [1] * len(watched.seen)
+    scenario.run(rollback, until=advance_until_request_sent)
+    assert hosting_proxy.seen
+    assert [intent_count for _, intent_count in hosting_proxy.seen] == [1] * len(hosting_proxy.seen)

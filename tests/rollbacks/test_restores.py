@@ -1,4 +1,4 @@
-"""Restores at real providers through the whole engine: agreed on with what they lose, sent once, proven."""
+"""Provider restores through the whole engine: approved with their losses, sent once and verified."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ from apps.accounts.models import Person
 from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Attempt, Rollback
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
-from tests.rollbacks.conftest import Stage
+from tests.rollbacks.conftest import Scenario
 
-HEAD = """
+PLAYBOOK_HEADER = """
 version: 1
 slug: restores
 name: Restores
 approvals: {all_of: [cto]}
 steps:
 """
-NEON = HEAD + '  - {name: Restore, use: database.restore, with: {lsn: "2/F49F000"}}\n'
-SUPABASE = (
-    HEAD
+NEON_PLAYBOOK = PLAYBOOK_HEADER + '  - {name: Restore, use: database.restore, with: {lsn: "2/F49F000"}}\n'
+SUPABASE_PLAYBOOK = (
+    PLAYBOOK_HEADER
     + """\
   - {name: Keep a point, use: database.create_restore_point, with: {name: before-inc-1}}
   - {name: Restore, use: database.restore_to_time, with: {time: "%s", restore_point: before-inc-1}}
@@ -35,68 +35,70 @@ SUPABASE = (
 
 
 @pytest.fixture
-def theo(stage: Stage) -> Person:
+def theo(scenario: Scenario) -> Person:
     """The CTO."""
-    return PersonFactory(organisation=stage.organisation, name="Theo", roles=["cto"])
+    return PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])
 
 
-def connect(stage: Stage, provider: str) -> None:
-    """Let a database at this provider be the portal's."""
+def connect_database(stage: Scenario, provider: str) -> None:
     connection = ConnectionFactory(organisation=stage.organisation, simulators=stage.outside, provider=provider)
     EnvironmentConnection.objects.create(
         organisation=stage.organisation, environment=stage.environment, role="database", connection=connection
     )
 
 
-def agree(rollback: Rollback, theo: Person) -> Rollback:
-    """Agree as the CTO, with everything accepted and typed."""
+def approve_with_losses(rollback: Rollback, theo: Person) -> Rollback:
+    """Approve as the CTO, accepting all losses and typing the confirmation."""
     lifecycle.vote(
-        rollback, by=theo, decision="approve", plan_hash=rollback.plan_hash, accepts=rollback.question.losses,
+        rollback,
+        by=theo,
+        decision="approve",
+        plan_hash=rollback.plan_hash,
+        accepts=rollback.question.losses,
         confirm=rollback.question.confirm,
-    )  # fmt: skip
+    )
     rollback.refresh_from_db()
     return rollback
 
 
-def planned(rollback: Rollback, position: int) -> dict[str, Any]:
-    """Return a step of the plan."""
+def get_planned_step(rollback: Rollback, position: int) -> dict[str, Any]:
     return json.loads(bytes(rollback.plan.canonical))["steps"][position - 1]
 
 
-def test_a_neon_branch_is_restored_with_the_old_one_kept(stage: Stage, theo: Person) -> None:
-    connect(stage, "neon")
-    rollback = stage.propose(NEON)
-    said = planned(rollback, 1)
-    assert said["airlock"][""]["safety_copy"]
-    assert said["interruptible"] is False
+def test_neon_restore_keeps_previous_branch(scenario: Scenario, theo: Person) -> None:
+    connect_database(scenario, "neon")
+    rollback = scenario.propose(NEON_PLAYBOOK)
+    planned_step = get_planned_step(rollback, 1)
+    assert planned_step["airlock"][""]["safety_copy"]
+    assert planned_step["interruptible"] is False
     assert rollback.question.right == "approve_restores"
-    rollback = agree(rollback, theo)
-    stage.run(rollback, until=lambda run: run.steps.get().state == "verifying" or run.state == "needs_operator")
-    stage.outside.advance(60)
-    rollback = stage.run(rollback)
+    rollback = approve_with_losses(rollback, theo)
+    scenario.run(rollback, until=lambda run: run.steps.get().state == "verifying" or run.state == "needs_operator")
+    scenario.outside.advance(60)
+    rollback = scenario.run(rollback)
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
-    assert len([entry for entry in stage.outside.journal("neon") if entry["effects"]]) == 1
+    assert len([entry for entry in scenario.outside.journal("neon") if entry["effects"]]) == 1
 
 
-def test_a_supabase_project_is_restored_after_a_point_was_kept(stage: Stage, theo: Person) -> None:
-    connect(stage, "supabase")
-    time = (datetime.now(UTC) - timedelta(hours=1)).isoformat(timespec="seconds")
-    rollback = stage.propose(SUPABASE % time)
-    said = planned(rollback, 2)
-    assert said["airlock"][""]["lost_from"].startswith(time[:16])
-    rollback = agree(rollback, theo)
+def test_supabase_restore_follows_restore_point(scenario: Scenario, theo: Person) -> None:
+    connect_database(scenario, "supabase")
+    restore_time = (datetime.now(UTC) - timedelta(hours=1)).isoformat(timespec="seconds")
+    rollback = scenario.propose(SUPABASE_PLAYBOOK % restore_time)
+    planned_step = get_planned_step(rollback, 2)
+    assert planned_step["airlock"][""]["lost_from"].startswith(restore_time[:16])
+    rollback = approve_with_losses(rollback, theo)
 
-    def later(run: Rollback) -> bool:
-        stage.outside.advance(60)
+    def advance_and_check_finished(run: Rollback) -> bool:
+        scenario.outside.advance(60)
         return run.state in {"succeeded", "failed", "needs_operator"}
 
-    rollback = stage.run(rollback, until=later)
+    rollback = scenario.run(rollback, until=advance_and_check_finished)
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
     assert Attempt.objects.filter(rollback=rollback, position=2).count() == 1
 
 
-def test_a_time_that_neon_does_not_keep_any_more_cannot_be_planned(stage: Stage) -> None:
-    connect(stage, "neon")
-    with pytest.raises(Unacceptable, match="Step 1: ") as refused:
-        stage.propose(NEON.replace('lsn: "2/F49F000"', 'time: "2020-01-01T00:00:00Z"'))
-    assert refused.value.extra["field"] == "playbook"
+def test_restore_outside_neon_retention_cannot_be_planned(scenario: Scenario) -> None:
+    connect_database(scenario, "neon")
+    with pytest.raises(InvalidInputError, match="Step 1: ") as exc_info:
+        scenario.propose(NEON_PLAYBOOK.replace('lsn: "2/F49F000"', 'time: "2020-01-01T00:00:00Z"'))
+    assert exc_info.value.extra["field"] == "playbook"

@@ -1,4 +1,4 @@
-"""What has served its time goes, and nothing else."""
+"""Data retention deletes expired rows and nothing else."""
 
 from __future__ import annotations
 
@@ -16,89 +16,90 @@ from django.utils import timezone
 
 from apps.accounts.models import IdempotentAnswer
 from apps.checks.models import ProbeRound
-from apps.checks.probe import probe
-from apps.providers.connections.webhooks import receive_over_line
+from apps.checks.probe import probe_environment
+from apps.providers.connections.webhooks import receive_from_socket
 from apps.providers.models import Delivery, Receipt
 from apps.rollbacks import lifecycle
 from apps.rollbacks.lease.call_log import LogLine
 from apps.rollbacks.models import RowCount
-from apps.timeline.clock import standing_at
-from rollback_portal.retention import days_kept, throw_away
-from tests.accounts.conftest import program, sign_in
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage
+from apps.timeline.clock import frozen_at
+from rollback_portal.retention import delete_expired, get_retention_days
+from tests.accounts.conftest import make_api_client, sign_in
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
-LATER = timedelta(days=500)
+PAST_RETENTION = timedelta(days=500)
 
 
-def left() -> list[int]:
-    """Return how many there are of each sort."""
+def count_rows() -> list[int]:
+    """Return the row count of each table with a retention period."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT count(*) FROM django_cache")
-        tries = cursor.fetchone()[0]
-    kinds = (Session, UserSession, IdempotentAnswer, LogLine, Receipt, Delivery, ProbeRound, RowCount)
-    return [*(kind.objects.count() for kind in kinds), tries]
+        cache_rows = cursor.fetchone()[0]
+    models = (Session, UserSession, IdempotentAnswer, LogLine, Receipt, Delivery, ProbeRound, RowCount)
+    return [*(model.objects.count() for model in models), cache_rows]
 
 
-def delivered(stage: Stage) -> bool:
-    """Let the host send the same once more, and say whether it was taken as new."""
-    return receive_over_line(stage.environment.connections.get(role="hosting").connection, b'{"id": "one"}').new
+def deliver_webhook(stage: Scenario) -> bool:
+    """Deliver the same webhook again and return True if it was accepted as new."""
+    return receive_from_socket(stage.environment.connections.get(role="hosting").connection, b'{"id": "one"}').is_new
 
 
-def test_what_has_served_its_time_goes_and_the_rest_stays(stage: Stage) -> None:
-    sign_in(stage.rae)
-    run = stage.run(stage.approve(stage.propose(ONLY_HOSTING)))
-    address, body = f"/api/v1/incidents/{stage.incident.pk}/notes", {"text": "Look"}
-    program(stage.rae).post(address, body, content_type="application/json", headers={"Idempotency-Key": "one"})
-    delivered(stage)
-    probe(stage.environment)
-    there, now = {"organisation": stage.organisation, "environment": stage.environment}, timezone.now()
-    RowCount.objects.create(**there, question="Nobody asks it any more", counted_at=now, next_at=now)
+def test_only_expired_rows_are_deleted(scenario: Scenario) -> None:
+    sign_in(scenario.rae)
+    run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    url, body = f"/api/v1/incidents/{scenario.incident.pk}/notes", {"text": "Look"}
+    make_api_client(scenario.rae).post(url, body, content_type="application/json", headers={"Idempotency-Key": "one"})
+    deliver_webhook(scenario)
+    probe_environment(scenario.environment)
+    scope, now = {"organisation": scenario.organisation, "environment": scenario.environment}, timezone.now()
+    RowCount.objects.create(**scope, question="Nobody asks it any more", counted_at=now, next_at=now)
     cache.set("tries", 3, 60)
-    throw_away()
-    before = left()
-    assert all(before)
+    delete_expired()
+    initial_counts = count_rows()
+    assert all(initial_counts)
 
-    with time_machine.travel(timezone.now() + LATER):  # the clock of this machine has jumped, and that of Postgres not
-        throw_away()
-    assert left() == before
+    with time_machine.travel(timezone.now() + PAST_RETENTION):  # only the host clock jumps, not the Postgres clock
+        delete_expired()
+    assert count_rows() == initial_counts
 
-    with standing_at(timezone.now() + LATER):
-        throw_away()
-    assert left() == [0] * len(before)
+    with frozen_at(timezone.now() + PAST_RETENTION):
+        delete_expired()
+    assert count_rows() == [0] * len(initial_counts)
     run.refresh_from_db()
     assert run.attempts.exists()
-    assert run.question.kind == lifecycle.KIND
+    assert run.question.kind == lifecycle.START_APPROVAL_KIND
 
 
-def test_a_webhook_counts_once_long_after_its_bytes_have_gone(stage: Stage) -> None:
-    assert delivered(stage)
-    with standing_at(timezone.now() + timedelta(days=399)):
-        throw_away()
+def test_webhook_is_deduplicated_after_payload_is_deleted(scenario: Scenario) -> None:
+    assert deliver_webhook(scenario)
+    with frozen_at(timezone.now() + timedelta(days=399)):
+        delete_expired()
     assert not Receipt.objects.exists()
-    assert not delivered(stage)
+    assert not deliver_webhook(scenario)
 
 
-def test_a_probe_whose_clock_has_jumped_throws_nothing_away(stage: Stage) -> None:
-    first = probe(stage.environment)
-    with time_machine.travel(timezone.now() + LATER):
-        probe(stage.environment)
-    assert first in ProbeRound.objects.all()
+def test_probe_with_skewed_clock_deletes_nothing(scenario: Scenario) -> None:
+    first_round = probe_environment(scenario.environment)
+    with time_machine.travel(timezone.now() + PAST_RETENTION):
+        probe_environment(scenario.environment)
+    assert first_round in ProbeRound.objects.all()
 
 
-def test_a_time_of_ones_own_counts(stage: Stage, settings: Any) -> None:
-    delivered(stage)
-    probe(stage.environment)
+def test_custom_retention_period_is_applied(scenario: Scenario, settings: Any) -> None:
+    deliver_webhook(scenario)
+    probe_environment(scenario.environment)
     settings.KEEP_DAYS = ["delivered-bytes=9999999999", "probe-rounds = 30"]
     for days, rounds in ((29, 1), (31, 0)):
-        with standing_at(timezone.now() + timedelta(days=days)):
-            throw_away()
+        with frozen_at(timezone.now() + timedelta(days=days)):
+            delete_expired()
         assert (Receipt.objects.count(), ProbeRound.objects.count()) == (1, rounds)
 
 
 @pytest.mark.parametrize(
-    ("said", "told"), [("webhooks=3", "names are sessions, counted-tries"), ("deliveries=1", "The least is 7")]
+    ("setting", "expected_error"),
+    [("webhooks=3", "names are sessions, counted-tries"), ("deliveries=1", "The least is 7")],
 )
-def test_a_time_that_cannot_be_is_told(settings: Any, said: str, told: str) -> None:
-    settings.KEEP_DAYS = [said]
-    with pytest.raises(ImproperlyConfigured, match=told):
-        days_kept()
+def test_invalid_retention_setting_is_rejected(settings: Any, setting: str, expected_error: str) -> None:
+    settings.KEEP_DAYS = [setting]
+    with pytest.raises(ImproperlyConfigured, match=expected_error):
+        get_retention_days()

@@ -1,4 +1,4 @@
-"""Scripts, commands and snapshots from proposal to proof: the loss agreed to by name, and the copy first."""
+"""End-to-end SQL scripts, commands and snapshots: losses are explicitly approved and a copy is made first."""
 
 from __future__ import annotations
 
@@ -16,23 +16,23 @@ from apps.checklists.models import Item
 from apps.deployments.models import Deployment, EnvironmentConnection
 from apps.providers.models import Connection
 from apps.rollbacks import lifecycle
-from apps.rollbacks.api.as_json import as_json
+from apps.rollbacks.api.serializers import as_json
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import row_count_baselines
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
-from tests.html import html_of
-from tests.playbooks.conftest import browser
+from tests.html import compact_html
+from tests.playbooks.conftest import browser_for
 from tests.providers import databases
-from tests.providers.databases import fill, lost, password, scratch, user
+from tests.providers.databases import count_lost_orders, get_password, get_user, reset_orders, scratch_database
 from tests.providers.factories import ConnectionFactory
 from tests.providers.relay import COMMIT, Relay
-from tests.rollbacks.conftest import Stage
+from tests.rollbacks.conftest import Scenario
 
-NAME = f"scripts_of_runs_{os.getpid()}"
-SQL = """
+DATABASE_NAME = f"scripts_of_runs_{os.getpid()}"
+SQL_PLAYBOOK = """
 version: 1
 slug: repair-orders
 name: Repair the orders
@@ -53,7 +53,7 @@ steps:
       with: {query: "SELECT count(*) FROM orders WHERE state = 'open'", equals: "5"}
       within_seconds: 10
 """
-COUNTED = """
+ROW_COUNT_PLAYBOOK = """
 version: 1
 slug: clean-up
 name: Clean up
@@ -67,7 +67,7 @@ steps:
     only_if: connected.data
 checklists: [{title: Afterwards, items: [{text: Compare the orders, proven_by: No rows are missing}, Look around]}]
 """
-COMMAND = """
+COMMAND_PLAYBOOK = """
 version: 1
 slug: migrate-down
 name: Take the migration back
@@ -77,7 +77,7 @@ steps:
   - name: It is gone
     check: {use: database.read, with: {command: status, contains: none pending}, within_seconds: 10}
 """
-CONVEX = """
+CONVEX_PLAYBOOK = """
 version: 1
 slug: convex-back
 name: Put the data back
@@ -91,32 +91,35 @@ steps:
 """
 
 
-def use(stage: Stage, role: str, connection: Connection) -> None:
-    """Let the environment use the connection."""
+def attach_connection(stage: Scenario, role: str, connection: Connection) -> None:
     EnvironmentConnection.objects.create(
         organisation=stage.organisation, environment=stage.environment, role=role, connection=connection
     )
 
 
 @pytest.fixture(autouse=True)
-def theo(stage: Stage) -> Person:
-    """The CTO, whom every playbook here asks."""
-    return PersonFactory(organisation=stage.organisation, name="Theo", roles=["cto"])
+def theo(scenario: Scenario) -> Person:
+    """The CTO, who approves every playbook in this module."""
+    return PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])
 
 
-def agreed(stage: Stage, rollback: Rollback) -> Rollback:
-    """Let the CTO agree to the plan with everything that is lost."""
+def approve_as_cto(stage: Scenario, rollback: Rollback) -> Rollback:
+    """Approve the plan as the CTO, accepting all losses."""
     theo = Person.objects.get(organisation=stage.organisation, name="Theo")
-    question = rollback.question
+    approval_request = rollback.question
     lifecycle.vote(
-        rollback, by=theo, decision="approve", plan_hash=rollback.plan_hash, accepts=question.losses,
-        confirm=question.confirm,
-    )  # fmt: skip
+        rollback,
+        by=theo,
+        decision="approve",
+        plan_hash=rollback.plan_hash,
+        accepts=approval_request.losses,
+        confirm=approval_request.confirm,
+    )
     rollback.refresh_from_db()
     return rollback
 
 
-def told(rollback: Rollback) -> list[tuple[str, str]]:
+def list_step_results(rollback: Rollback) -> list[tuple[str, str]]:
     """Return state and message of every step."""
     return [(step.state, step.message) for step in rollback.steps.order_by("position")]
 
@@ -125,139 +128,154 @@ def told(rollback: Rollback) -> list[tuple[str, str]]:
 
 
 @pytest.fixture(scope="module")
-def server(django_db_setup: None) -> Iterator[databases.Connection]:
-    """A database of its own."""
-    with scratch(NAME) as own:
-        yield own
+def scratch_db(django_db_setup: None) -> Iterator[databases.Connection]:
+    """A connection to a separate scratch database."""
+    with scratch_database(DATABASE_NAME) as db_connection:
+        yield db_connection
 
 
 @pytest.fixture
-def line(stage: Stage, server: databases.Connection, monkeypatch: pytest.MonkeyPatch) -> Iterator[Relay]:
-    """The line to the database, with a connection for the environment; scripts are switched on."""
-    fill(server)
+def db_relay(scenario: Scenario, scratch_db: databases.Connection, monkeypatch: pytest.MonkeyPatch) -> Iterator[Relay]:
+    """A TCP relay to the scratch database, connected to the environment, with SQL scripts enabled."""
+    reset_orders(scratch_db)
     monkeypatch.setenv("SQL_SCRIPTS", "on")
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    relay = databases.relay()
+    relay = databases.start_relay()
     connection = ConnectionFactory(
-        organisation=stage.organisation, provider="sql", base_url=f"postgresql://127.0.0.1:{relay.port}/{NAME}",
-        settings={"user": user(), "tls": "disable"}, credentials={"password": password()},
-    )  # fmt: skip
-    use(stage, "database", connection)
+        organisation=scenario.organisation,
+        provider="sql",
+        base_url=f"postgresql://127.0.0.1:{relay.port}/{DATABASE_NAME}",
+        settings={"user": get_user(), "tls": "disable"},
+        credentials={"password": get_password()},
+    )
+    attach_connection(scenario, "database", connection)
     yield relay
     relay.close()
 
 
-def test_a_script_runs_over_its_copy_and_is_proven(stage: Stage, line: Relay, server: databases.Connection) -> None:
-    rollback = stage.propose(SQL)
-    airlock = json.loads(bytes(rollback.plan.canonical))["steps"][1]["airlock"][""]
-    assert "1 × UPDATE" in airlock["loses"]
-    assert "the script does not run without it" in airlock["safety_copy"]
-    rollback = stage.run(agreed(stage, rollback))
-    assert rollback.state == "succeeded", told(rollback)
-    assert lost(server) == 0
-    kept = server.execute('SELECT count(*) FROM "rollback_copy_inc-1".orders WHERE state = %s', ["lost"]).fetchone()
-    assert kept == (2,)
-
-
-def test_a_commit_whose_answer_is_lost_is_looked_for_and_not_repeated(
-    stage: Stage, line: Relay, server: databases.Connection
+def test_script_runs_after_table_copy_and_is_verified(
+    scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection
 ) -> None:
-    server.execute("CREATE TABLE runs (at timestamptz DEFAULT now())")
+    rollback = scenario.propose(SQL_PLAYBOOK)
+    preview = json.loads(bytes(rollback.plan.canonical))["steps"][1]["airlock"][""]
+    assert "1 × UPDATE" in preview["loses"]
+    assert "the script does not run without it" in preview["safety_copy"]
+    rollback = scenario.run(approve_as_cto(scenario, rollback))
+    assert rollback.state == "succeeded", list_step_results(rollback)
+    assert count_lost_orders(scratch_db) == 0
+    copied_rows = scratch_db.execute(
+        'SELECT count(*) FROM "rollback_copy_inc-1".orders WHERE state = %s', ["lost"]
+    ).fetchone()
+    assert copied_rows == (2,)
+
+
+def test_lost_commit_response_is_reconciled_without_rerun(
+    scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection
+) -> None:
+    scratch_db.execute("CREATE TABLE runs (at timestamptz DEFAULT now())")
     update = "UPDATE orders SET state = 'open' WHERE state = 'lost'"
-    counted = SQL.replace(update, f"{update}; INSERT INTO runs DEFAULT VALUES")
-    counted = counted.replace("expected_rows: 2", "expected_rows: 3")
-    rollback = agreed(stage, stage.propose(counted))
-    line.cut_once(COMMIT, skip=1)  # the first is that of the copy
-    rollback = stage.run(rollback)
-    assert rollback.state == "succeeded", told(rollback)
+    playbook_text = SQL_PLAYBOOK.replace(update, f"{update}; INSERT INTO runs DEFAULT VALUES")
+    playbook_text = playbook_text.replace("expected_rows: 2", "expected_rows: 3")
+    rollback = approve_as_cto(scenario, scenario.propose(playbook_text))
+    db_relay.cut_once(COMMIT, skip=1)  # skip the copy's commit
+    rollback = scenario.run(rollback)
+    assert rollback.state == "succeeded", list_step_results(rollback)
     states = [attempt.state for attempt in rollback.steps.get(name="Open them again").attempts.all()]
     assert states == ["reconciled_applied"]
-    assert server.execute("SELECT count(*) FROM runs").fetchone() == (1,)
+    assert scratch_db.execute("SELECT count(*) FROM runs").fetchone() == (1,)
 
 
-def test_a_plan_with_a_script_cannot_be_made_while_scripts_are_switched_off(
-    stage: Stage, line: Relay, monkeypatch: pytest.MonkeyPatch
+def test_script_cannot_be_planned_while_scripts_are_disabled(
+    scenario: Scenario, db_relay: Relay, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("SQL_SCRIPTS")
-    with pytest.raises(Unacceptable, match="switched off in this installation"):
-        stage.propose(SQL)
+    with pytest.raises(InvalidInputError, match="switched off in this installation"):
+        scenario.propose(SQL_PLAYBOOK)
 
 
 @pytest.mark.parametrize(("may_lose", "state"), [(0, "failed"), (1, "succeeded")])
-def test_rows_are_counted_before_the_first_change_and_compared_afterwards(
-    stage: Stage, line: Relay, may_lose: int, state: str
+def test_rows_are_counted_before_first_change_and_compared_afterwards(
+    scenario: Scenario, db_relay: Relay, may_lose: int, state: str
 ) -> None:
-    use(stage, "data", stage.environment.connections.get(role="database").connection)
-    text = COUNTED.replace("tables: [orders]", f"tables: [orders], may_lose: {may_lose}")
-    rollback = stage.run(agreed(stage, stage.propose(text)))
-    assert rollback.state == state, told(rollback)
-    events = Event.objects.of_incident(rollback.incident_id)
+    attach_connection(scenario, "data", scenario.environment.connections.get(role="database").connection)
+    text = ROW_COUNT_PLAYBOOK.replace("tables: [orders]", f"tables: [orders], may_lose: {may_lose}")
+    rollback = scenario.run(approve_as_cto(scenario, scenario.propose(text)))
+    assert rollback.state == state, list_step_results(rollback)
+    events = Event.objects.for_incident(rollback.incident_id)
     assert events.get(kind="rollback.rows_counted").details["counts"] == {"orders": 5, "lost": 2}
-    orders = {
-        "name": "orders", "before": 5, "after": 4, "difference": -1, "lost": 1, "before_release": None,
-        "lost_since_release": None, "within_limits": bool(may_lose),
-    }  # fmt: skip
-    ended = events.get(kind=f"rollback.step_{state}", details__position=2)
-    assert ended.details["counts"][0] == orders
-    assert as_json(rollback)["steps"][1]["counts"][0] == orders
+    expected_counts = {
+        "name": "orders",
+        "before": 5,
+        "after": 4,
+        "difference": -1,
+        "lost": 1,
+        "before_release": None,
+        "lost_since_release": None,
+        "within_limits": bool(may_lose),
+    }
+    step_event = events.get(kind=f"rollback.step_{state}", details__position=2)
+    assert step_event.details["counts"][0] == expected_counts
+    assert as_json(rollback)["steps"][1]["counts"][0] == expected_counts
     if state == "failed":
         assert "orders: 1 row is missing (5 before the run, 4 now)." in rollback.reason
-    else:  # what was there before the release is not known, so somebody still has to compare
-        assert "not with before the release" in ended.details["message"]
+    else:  # no pre-release count, so a manual comparison is still needed
+        assert "not with before the release" in step_event.details["message"]
         assert Item.objects.filter(text="Compare the orders").exists()
-    page = html_of(browser(stage.rae).get(f"/rollbacks/{rollback.pk}/"))
+    page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
     assert '<td class="num">5</td><td class="num">4</td><td class="num wide-only">-1</td><td class="num">1</td>' in page
 
 
 @pytest.mark.parametrize(("may_lose", "state"), [(1, "failed"), (2, "succeeded")])
-def test_rows_that_the_bad_release_has_deleted_are_missing_too(
-    stage: Stage, line: Relay, server: databases.Connection, may_lose: int, state: str
+def test_rows_deleted_by_bad_release_count_as_missing(
+    scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection, may_lose: int, state: str
 ) -> None:
-    use(stage, "data", stage.environment.connections.get(role="database").connection)
-    text = COUNTED.replace("tables: [orders]", f"tables: [orders], may_lose: {may_lose}")
-    stage.publish(text)
-    assert (row_count_baselines.count_due(), row_count_baselines.count_due()) == (1, 0)
-    Deployment.objects.filter(pk=stage.bad.pk).update(deployed_at=database_now())
-    server.execute("DELETE FROM orders WHERE id = 2")
-    rollback = stage.run(agreed(stage, stage.propose(text)))
-    assert rollback.state == state, told(rollback)
+    attach_connection(scenario, "data", scenario.environment.connections.get(role="database").connection)
+    text = ROW_COUNT_PLAYBOOK.replace("tables: [orders]", f"tables: [orders], may_lose: {may_lose}")
+    scenario.publish(text)
+    assert (row_count_baselines.run_due_counts(), row_count_baselines.run_due_counts()) == (1, 0)
+    Deployment.objects.filter(pk=scenario.bad.pk).update(deployed_at=database_now())
+    scratch_db.execute("DELETE FROM orders WHERE id = 2")
+    rollback = scenario.run(approve_as_cto(scenario, scenario.propose(text)))
+    assert rollback.state == state, list_step_results(rollback)
     if state == "failed":
         assert "orders: 2 rows are missing since before the release (5 then, 3 now)." in rollback.reason
-    else:  # nobody has to compare by hand what the run has compared
+    else:  # the run compared them, so no manual comparison is needed
         assert [item.text for item in Item.objects.filter(checklist__title="Afterwards")] == ["Look around"]
-    page = html_of(browser(stage.rae).get(f"/rollbacks/{rollback.pk}/"))
+    page = compact_html(browser_for(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
     assert "Before the release" in page
 
 
-def test_a_database_that_keeps_its_history_is_asked_what_was_there_before_the_release(
-    stage: Stage, line: Relay, server: databases.Connection
+def test_pre_release_counts_are_read_from_database_history(
+    scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection
 ) -> None:
-    connection = stage.environment.connections.get(role="database").connection
+    connection = scenario.environment.connections.get(role="database").connection
     connection.settings = {**connection.settings, "history_host": "127.0.0.1"}
     connection.save()
-    use(stage, "data", connection)
-    with scratch(f"{NAME}_past") as past:
-        fill(past)
-        past.execute("INSERT INTO orders VALUES (6, 'open', '')")
-        line.past = f"{NAME}_past"
-        rollback = stage.run(agreed(stage, stage.propose(COUNTED)))
-    assert rollback.state == "failed", told(rollback)
+    attach_connection(scenario, "data", connection)
+    with scratch_database(f"{DATABASE_NAME}_past") as history_db:
+        reset_orders(history_db)
+        history_db.execute("INSERT INTO orders VALUES (6, 'open', '')")
+        db_relay.past = f"{DATABASE_NAME}_past"
+        rollback = scenario.run(approve_as_cto(scenario, scenario.propose(ROW_COUNT_PLAYBOOK)))
+    assert rollback.state == "failed", list_step_results(rollback)
     assert "orders: 2 rows are missing since before the release (6 then, 4 now)." in rollback.reason
 
 
-def test_rows_that_could_not_be_counted_hold_up_no_change_and_are_compared_by_a_person(
-    stage: Stage, line: Relay, server: databases.Connection
+def test_failed_row_count_allows_change_and_needs_manual_comparison(
+    scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection
 ) -> None:
-    use(stage, "data", stage.environment.connections.get(role="database").connection)
-    rollback = stage.run(agreed(stage, stage.propose(COUNTED.replace("[orders]", "[bills]"))))
+    attach_connection(scenario, "data", scenario.environment.connections.get(role="database").connection)
+    rollback = scenario.run(
+        approve_as_cto(scenario, scenario.propose(ROW_COUNT_PLAYBOOK.replace("[orders]", "[bills]")))
+    )
     assert rollback.state == "needs_operator"
     assert "could not be counted before the run" in rollback.reason
-    assert server.execute("SELECT count(*) FROM orders").fetchone() == (4,)
+    assert scratch_db.execute("SELECT count(*) FROM orders").fetchone() == (4,)
 
 
-def test_without_a_connection_that_counts_people_compare(stage: Stage, line: Relay) -> None:
-    rollback = stage.run(agreed(stage, stage.propose(COUNTED)))
-    assert rollback.state == "succeeded", told(rollback)
+def test_manual_comparison_is_required_without_data_connection(scenario: Scenario, db_relay: Relay) -> None:
+    rollback = scenario.run(approve_as_cto(scenario, scenario.propose(ROW_COUNT_PLAYBOOK)))
+    assert rollback.state == "succeeded", list_step_results(rollback)
     assert json.loads(bytes(rollback.plan.canonical))["left_out"][0]["because"] == "no data connection is there"
     assert Item.objects.filter(text="Compare the orders").exists()
 
@@ -265,8 +283,8 @@ def test_without_a_connection_that_counts_people_compare(stage: Stage, line: Rel
 # --- commands --------------------------------------------------------------------------------------------------------
 
 
-def test_an_allowed_command_is_agreed_to_run_and_proven(
-    stage: Stage, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_allowed_command_is_approved_run_and_verified(
+    scenario: Scenario, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name, source in {
         "down": "import sys; open('done', 'w').write(sys.argv[1]); print('OK')",
@@ -274,44 +292,46 @@ def test_an_allowed_command_is_agreed_to_run_and_proven(
     }.items():
         (tmp_path / name).write_text(f"#!{sys.executable} -I\n{source}\n")
         (tmp_path / name).chmod(0o755)
-    file = tmp_path / "commands.toml"
-    file.write_text(
+    commands_file = tmp_path / "commands.toml"
+    commands_file.write_text(
         f'[shop]\nkey_sha256 = "{hashlib.sha256(b"the-key-of-the-shop").hexdigest()}"\ndirectory = "{tmp_path}"\n'
         f'[shop.commands.down]\nargv = ["{tmp_path}/down", "{{migration}}"]\narguments = {{ migration = "[a-z_]+" }}\n'
         f'[shop.commands.status]\nargv = ["{tmp_path}/status"]\nreads = true\n'
     )
-    file.chmod(0o600)
-    monkeypatch.setenv("COMMANDS_FILE", str(file))
+    commands_file.chmod(0o600)
+    monkeypatch.setenv("COMMANDS_FILE", str(commands_file))
     connection = ConnectionFactory(
-        organisation=stage.organisation, provider="command", settings={"place": "shop"},
+        organisation=scenario.organisation,
+        provider="command",
+        settings={"place": "shop"},
         credentials={"key": "the-key-of-the-shop"},
-    )  # fmt: skip
-    use(stage, "database", connection)
-    rollback = stage.propose(COMMAND)
-    airlock = json.loads(bytes(rollback.plan.canonical))["steps"][0]["airlock"][""]
-    assert airlock["loses"].endswith(f"({tmp_path}/down add_invoices).")
-    rollback = stage.run(agreed(stage, rollback))
-    assert rollback.state == "succeeded", told(rollback)
+    )
+    attach_connection(scenario, "database", connection)
+    rollback = scenario.propose(COMMAND_PLAYBOOK)
+    preview = json.loads(bytes(rollback.plan.canonical))["steps"][0]["airlock"][""]
+    assert preview["loses"].endswith(f"({tmp_path}/down add_invoices).")
+    rollback = scenario.run(approve_as_cto(scenario, rollback))
+    assert rollback.state == "succeeded", list_step_results(rollback)
     assert (tmp_path / "done").read_text() == "add_invoices"
 
 
 # --- Convex ----------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("answer", ["heard", "lost"])
-def test_convex_goes_back_over_a_fresh_snapshot(stage: Stage, answer: str) -> None:
-    stage.outside.settings("convex", export_seconds=0.2, import_seconds=0.2, deploy_seconds=0.2)
-    if answer == "lost":
-        stage.outside.fault("reset_after", slug="convex", path="/api/export/request/zip")
-    stage.outside.do("convex", "write", organisation="derrimut", table="users", count=3)
-    connection = ConnectionFactory(organisation=stage.organisation, provider="convex", simulators=stage.outside)
-    use(stage, "backend", connection)
-    rollback = stage.propose(CONVEX)
-    airlock = json.loads(bytes(rollback.plan.canonical))["steps"][2]["airlock"][""]
-    assert airlock["lost_from"] == "2026-03-01T02:00:00+00:00"
-    rollback = stage.run(agreed(stage, rollback))
-    assert rollback.state == "succeeded", told(rollback)
-    after = stage.outside.do("convex", "look", organisation="derrimut")
-    assert (after["users"], after["commit"]) == (5, "0c7d8e5")
-    kinds = [effect["kind"] for effect in stage.outside.effects("convex")]
+@pytest.mark.parametrize("export_response", ["heard", "lost"])
+def test_convex_restore_takes_one_fresh_snapshot(scenario: Scenario, export_response: str) -> None:
+    scenario.outside.update_settings("convex", export_seconds=0.2, import_seconds=0.2, deploy_seconds=0.2)
+    if export_response == "lost":
+        scenario.outside.inject_fault("reset_after", slug="convex", path="/api/export/request/zip")
+    scenario.outside.run_action("convex", "write", organisation="derrimut", table="users", count=3)
+    connection = ConnectionFactory(organisation=scenario.organisation, provider="convex", simulators=scenario.outside)
+    attach_connection(scenario, "backend", connection)
+    rollback = scenario.propose(CONVEX_PLAYBOOK)
+    preview = json.loads(bytes(rollback.plan.canonical))["steps"][2]["airlock"][""]
+    assert preview["lost_from"] == "2026-03-01T02:00:00+00:00"
+    rollback = scenario.run(approve_as_cto(scenario, rollback))
+    assert rollback.state == "succeeded", list_step_results(rollback)
+    convex_state = scenario.outside.run_action("convex", "look", organisation="derrimut")
+    assert (convex_state["users"], convex_state["commit"]) == (5, "0c7d8e5")
+    kinds = [effect["kind"] for effect in scenario.outside.effects("convex")]
     assert kinds == ["export", "dispatch", "import"], "one snapshot of its own, and no second one"

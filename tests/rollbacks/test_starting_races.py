@@ -1,8 +1,7 @@
-"""The promises about a start, raced: who agrees, to what, at which instant, and that it happens once.
+"""Start invariants under concurrency: who approved, which plan, at what time, and exactly one start.
 
-Fifty connections where the promise is about a crowd, otherwise two that meet in the middle of their transactions,
-`ROUNDS` times (12) or twice that for each promise. The number of an event is the place of its transaction in the order
-of the commits.
+Tests of many competitors use fifty connections. The others use two that overlap mid-transaction, `ROUNDS` times (12) or
+twice that per invariant. An event's sequence number gives its transaction's commit order.
 """
 
 from __future__ import annotations
@@ -16,251 +15,295 @@ from uuid import uuid4
 import pytest
 from django.db import transaction
 
-from apps.accounts.events import ROLE_TAKEN
+from apps.accounts.events import ROLE_REVOKED
 from apps.accounts.models import Person, RoleHolding
 from apps.approvals import events as votings
 from apps.approvals.models import Question, Seat, Vote
 from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.models import Plan, Rollback
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event
-from tests.racing import Answer, Racers, racers, refusals
+from tests.racing import RaceOutcome, RacePool, collect_error_codes, race_pool
 
 ROUNDS = 12
-CROWD = 50
-BOTH = {"all_of": ["founder", "client-success-lead"]}
-TOLD = {"title": "x", "role": "x", "note": "", "reason": "x"}
+RACER_COUNT = 50
+TWO_APPROVER_RULE = {"all_of": ["founder", "client-success-lead"]}
+EVENT_DETAILS = {"title": "x", "role": "x", "note": "", "reason": "x"}
 
 
 @pytest.fixture(scope="module")
-def crowd(django_db_setup: None, django_db_blocker: Any) -> Iterator[Racers]:
-    with django_db_blocker.unblock(), racers(CROWD) as made:
-        yield made
+def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
+    with django_db_blocker.unblock(), race_pool(RACER_COUNT) as pool:
+        yield pool
 
 
 @pytest.fixture
-def proposed(stage: Any) -> Rollback:
-    return stage.propose()
+def proposed_rollback(scenario: Any) -> Rollback:
+    return scenario.propose()
 
 
 @transaction.atomic
-def another(first: Rollback, number: int, rule: Mapping[str, Any], expires_minutes: float = 60) -> Rollback:
-    """Propose the same once more with a plan of its own, without asking the outside again."""
+def clone_rollback(original: Rollback, number: int, rule: Mapping[str, Any], expires_minutes: float = 60) -> Rollback:
+    """Copy a proposed rollback with a new plan and approval request, without calling the providers."""
     content = f'{{"number":{number},"steps":[]}}'.encode()
-    plan = Plan.objects.create(organisation_id=first.organisation_id, canonical=content)
-    question = questions.ask(
-        organisation=first.organisation, kind=lifecycle.KIND, title="x", url="/x", subject=plan, content=content,
-        requester=first.requester, rule=rule, expires_minutes=expires_minutes, incident=first.incident,
-    )  # fmt: skip
-    made = Rollback.objects.get(pk=first.pk)
-    made.pk, made.number, made.plan, made.question, made.plan_hash = uuid4(), number, plan, question, plan_hash(plan)
-    made.state = "awaiting_approval"
-    made.save(force_insert=True)
-    record(events.PROPOSED, made, by=SYSTEM, incident=made.incident_id, **TOLD)
-    return made
+    plan = Plan.objects.create(organisation_id=original.organisation_id, canonical=content)
+    approval_request = questions.request_approval(
+        organisation=original.organisation,
+        kind=lifecycle.START_APPROVAL_KIND,
+        title="x",
+        url="/x",
+        subject=plan,
+        content=content,
+        requester=original.requester,
+        rule=rule,
+        expires_minutes=expires_minutes,
+        incident=original.incident,
+    )
+    clone = Rollback.objects.get(pk=original.pk)
+    clone.pk, clone.number, clone.plan, clone.question, clone.plan_hash = (
+        uuid4(),
+        number,
+        plan,
+        approval_request,
+        load_plan_hash(plan),
+    )
+    clone.state = "awaiting_approval"
+    clone.save(force_insert=True)
+    record_event(events.PROPOSED, clone, by=SYSTEM, incident=clone.incident_id, **EVENT_DETAILS)
+    return clone
 
 
-def plan_hash(plan: Plan) -> str:
+def load_plan_hash(plan: Plan) -> str:
     plan.refresh_from_db(fields=["hash"])
     return plan.hash
 
 
 @transaction.atomic
-def put(rollback: Rollback, state: str) -> datetime:
-    """Give the run a state past every rule of Python, and record it; return when."""
+def force_state(rollback: Rollback, state: str) -> datetime:
+    """Set the run's state, bypassing application checks, and log it. Return the database time."""
     Rollback.objects.filter(pk=rollback.pk).update(state=state)
-    record(events.STARTED, rollback, by=SYSTEM, incident=rollback.incident_id, **TOLD)
+    record_event(events.APPROVED, rollback, by=SYSTEM, incident=rollback.incident_id, **EVENT_DETAILS)
     return database_now()
 
 
 @transaction.atomic
-def cast(question: Question, person: Person, seat: Seat, decision: str = "approve", until: Any = None) -> Vote:
-    """Write a vote past every rule of Python, and record it."""
+def force_vote(
+    question: Question, person: Person, approver_slot: Seat, decision: str = "approve", until: Any = None
+) -> Vote:
+    """Insert a vote, bypassing application checks, and log it."""
     vote = Vote.objects.create(
-        organisation_id=question.organisation_id, question=question, seat=seat, person=person, decision=decision,
-        requester_id=question.requester_id, content_hash=question.content_hash, role=seat.roles[0],
+        organisation_id=question.organisation_id,
+        question=question,
+        seat=approver_slot,
+        person=person,
+        decision=decision,
+        requester_id=question.requester_id,
+        content_hash=question.content_hash,
+        role=approver_slot.roles[0],
         expires_at=until or question.expires_at,
-    )  # fmt: skip
-    record(votings.APPROVED, question, by=person, **TOLD)
+    )
+    record_event(votings.APPROVED, question, by=person, **EVENT_DETAILS)
     return vote
 
 
-def agree(rollback: Rollback, person: Person) -> Callable[[], Vote]:
-    """Return the deed of a person who agrees with the plan as it is now."""
+def make_approve_action(rollback: Rollback, person: Person) -> Callable[[], Vote]:
+    """Return a callable that approves the rollback's current plan as `person`."""
     return partial(lifecycle.vote, rollback, by=person, decision="approve", plan_hash=rollback.plan_hash)
 
 
-def seq(kind: str, subject: Any) -> int:
-    """Return the place of the newest event of a kind about something."""
-    found = Event.objects.filter(kind=kind, subject_id=str(subject.pk)).order_by("-seq").first()
-    assert found
-    return found.seq or 0
+def get_latest_seq(kind: str, subject: Any) -> int:
+    """Return the sequence number of the subject's latest event of this kind."""
+    event = Event.objects.filter(kind=kind, subject_id=str(subject.pk)).order_by("-seq").first()
+    assert event
+    return event.seq or 0
 
 
-def test_of_fifty_that_begin_at_once_in_an_environment_one_begins(crowd: Racers, proposed: Rollback) -> None:
-    ready = [another(proposed, number, {}) for number in range(100, 100 + CROWD)]
-    for each in ready:
-        put(each, "queued")
-    answers = crowd.together(*(partial(put, each, "running") for each in ready))
-    assert (sum(map(bool, answers)), refusals(answers)) == (1, {"23505"})
+def test_only_one_of_fifty_concurrent_starts_succeeds(racer_pool: RacePool, proposed_rollback: Rollback) -> None:
+    rollbacks = [clone_rollback(proposed_rollback, number, {}) for number in range(100, 100 + RACER_COUNT)]
+    for rollback in rollbacks:
+        force_state(rollback, "queued")
+    outcomes = racer_pool.run_simultaneously(*(partial(force_state, rollback, "running") for rollback in rollbacks))
+    assert (sum(map(bool, outcomes)), collect_error_codes(outcomes)) == (1, {"23505"})
     assert Rollback.objects.filter(state="running").count() == 1
 
 
 @transaction.atomic
-def put_another_plan(rollback: Rollback, number: int) -> None:
-    """Put another plan and its question in the place of the old ones, past every rule of Python, and record it."""
+def force_replan(rollback: Rollback, number: int) -> None:
+    """Replace the plan and its approval request, bypassing application checks, and log it."""
     rollback = Rollback.objects.select_for_update(no_key=True).get(pk=rollback.pk)
     questions.void(rollback.question, by=SYSTEM, reason="x")
-    made = another(rollback, number, BOTH)
-    Rollback.objects.filter(pk=rollback.pk).update(plan=made.plan, question=made.question, plan_hash=made.plan_hash)
-    record(events.PLANNED_AGAIN, rollback, by=SYSTEM, incident=rollback.incident_id, plan_hash=made.plan_hash, **TOLD)
+    clone = clone_rollback(rollback, number, TWO_APPROVER_RULE)
+    Rollback.objects.filter(pk=rollback.pk).update(plan=clone.plan, question=clone.question, plan_hash=clone.plan_hash)
+    record_event(
+        events.REPLANNED, rollback, by=SYSTEM, incident=rollback.incident_id, plan_hash=clone.plan_hash, **EVENT_DETAILS
+    )
 
 
-def test_a_vote_never_counts_for_another_plan(crowd: Racers, stage: Any, proposed: Rollback) -> None:
-    """Everybody has agreed; the start meets a change of the plan: it starts as agreed, or it does not start."""
-    met = {"started": 0, "planned": 0}
+def test_vote_never_counts_for_another_plan(racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback) -> None:
+    """A fully approved start races with a replan: it starts with the approved plan or not at all."""
+    outcome_counts = {"started": 0, "planned": 0}
     for number in range(ROUNDS * 2):
-        rollback = another(proposed, 100 + number, BOTH)
-        for person, seat in zip((stage.ava, stage.cleo), rollback.question.seats.all(), strict=True):
-            cast(rollback.question, person, seat)
-        started, planned = crowd.meet(
-            number, partial(put, rollback, "queued"), partial(put_another_plan, rollback, 500 + number)
-        )  # fmt: skip
-        agreed = Rollback.objects.select_related("question", "plan").get(pk=rollback.pk)
-        assert agreed.question.content_hash == agreed.plan_hash == agreed.plan.hash
-        votes = agreed.question.votes.filter(content_hash=agreed.plan.hash).exclude(consumed_at=None).count()
-        assert [bool(started), planned.refused] in ([True, "RG011"], [False, ""])
-        assert (agreed.state, votes) == (("queued", 2) if started else ("awaiting_approval", 0))
-        assert started or started.refused in ("RG009", "RG018")
-        met["started" if started else "planned"] += 1
-        put(rollback, "cancelled")
-    assert min(met.values()) >= ROUNDS // 2, met
+        rollback = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE)
+        for person, approver_slot in zip((scenario.ava, scenario.cleo), rollback.question.seats.all(), strict=True):
+            force_vote(rollback.question, person, approver_slot)
+        start_outcome, replan_outcome = racer_pool.run_interleaved(
+            number, partial(force_state, rollback, "queued"), partial(force_replan, rollback, 500 + number)
+        )
+        reloaded = Rollback.objects.select_related("question", "plan").get(pk=rollback.pk)
+        assert reloaded.question.content_hash == reloaded.plan_hash == reloaded.plan.hash
+        consumed_votes = (
+            reloaded.question.votes.filter(content_hash=reloaded.plan.hash).exclude(consumed_at=None).count()
+        )
+        assert [bool(start_outcome), replan_outcome.error_code] in ([True, "RG011"], [False, ""])
+        assert (reloaded.state, consumed_votes) == (("queued", 2) if start_outcome else ("awaiting_approval", 0))
+        assert start_outcome or start_outcome.error_code in ("RG009", "RG018")
+        outcome_counts["started" if start_outcome else "planned"] += 1
+        force_state(rollback, "cancelled")
+    assert min(outcome_counts.values()) >= ROUNDS // 2, outcome_counts
 
 
-def test_a_plan_cannot_be_swapped_under_a_start(crowd: Racers, stage: Any, proposed: Rollback) -> None:
+def test_plan_cannot_be_swapped_during_start(racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback) -> None:
     for number in range(ROUNDS):
-        rollback = another(proposed, 100 + number, BOTH)
-        other = Plan.objects.create(organisation=stage.organisation, canonical=b"other")
+        rollback = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE)
+        other_plan = Plan.objects.create(organisation=scenario.organisation, canonical=b"other")
         swap = Rollback.objects.filter(pk=rollback.pk).update
-        agree(rollback, stage.ava)()
-        started, swapped = crowd.meet(
-            number, agree(rollback, stage.cleo), partial(swap, plan=other, plan_hash=plan_hash(other))
-        )  # fmt: skip
-        assert started
-        assert swapped.refused in {"23503", "RG011"}
-        put(rollback, "cancelled")
+        make_approve_action(rollback, scenario.ava)()
+        start_outcome, swap_outcome = racer_pool.run_interleaved(
+            number,
+            make_approve_action(rollback, scenario.cleo),
+            partial(swap, plan=other_plan, plan_hash=load_plan_hash(other_plan)),
+        )
+        assert start_outcome
+        assert swap_outcome.error_code in {"23503", "RG011"}
+        force_state(rollback, "cancelled")
 
 
-def test_a_person_who_votes_fifty_times_at_once_votes_once(crowd: Racers, stage: Any, proposed: Rollback) -> None:
-    answers = crowd.together(*[agree(proposed, stage.ava)] * CROWD)
-    assert all(answers)
-    (vote,) = proposed.question.votes.all()
-    assert {answer.value.pk for answer in answers} == {vote.pk}
-    assert Event.objects.filter(kind="question.approved", actor_id=stage.ava.pk).count() == 1
-
-
-def test_people_and_seats_are_counted_once_whoever_writes_the_votes(
-    crowd: Racers, stage: Any, proposed: Rollback
+def test_fifty_concurrent_votes_by_one_person_count_once(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
-    seats = list(proposed.question.seats.all())
-    people = [stage.rae, stage.ava, stage.cleo, stage.mallory, stage.ava]
-    deeds = [partial(cast, proposed.question, person, seat) for person in people for seat in seats] * 5
-    answers = crowd.together(*deeds)
-    assert sum(map(bool, answers)) == len(seats)
-    assert {answer.refused for answer, deed in zip(answers, deeds, strict=True) if deed.args[1] == stage.rae} == {
-        "23514"
-    }
-    assert refusals(answers) == {"23505", "23514"}
-    votes = list(proposed.question.votes.all())
+    outcomes = racer_pool.run_simultaneously(*[make_approve_action(proposed_rollback, scenario.ava)] * RACER_COUNT)
+    assert all(outcomes)
+    (vote,) = proposed_rollback.question.votes.all()
+    assert {outcome.value.pk for outcome in outcomes} == {vote.pk}
+    assert Event.objects.filter(kind="question.approved", actor_id=scenario.ava.pk).count() == 1
+
+
+def test_database_allows_one_vote_per_person_and_approver_slot(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
+) -> None:
+    approver_slots = list(proposed_rollback.question.seats.all())
+    people = [scenario.rae, scenario.ava, scenario.cleo, scenario.mallory, scenario.ava]
+    actions = [
+        partial(force_vote, proposed_rollback.question, person, approver_slot)
+        for person in people
+        for approver_slot in approver_slots
+    ] * 5
+    outcomes = racer_pool.run_simultaneously(*actions)
+    assert sum(map(bool, outcomes)) == len(approver_slots)
+    assert {
+        outcome.error_code for outcome, action in zip(outcomes, actions, strict=True) if action.args[1] == scenario.rae
+    } == {"23514"}
+    assert collect_error_codes(outcomes) == {"23505", "23514"}
+    votes = list(proposed_rollback.question.votes.all())
     assert len({vote.person_id for vote in votes}) == len({vote.seat_id for vote in votes}) == len(votes) == 2
 
 
 @transaction.atomic
-def lose(holding: RoleHolding) -> None:
-    """Take a role from a person, and record it."""
+def revoke_role(holding: RoleHolding) -> None:
+    """Delete a role assignment and log it."""
     RoleHolding.objects.filter(pk=holding.pk).delete()
-    record(ROLE_TAKEN, holding.person, by=SYSTEM, name="x", role="x")
+    record_event(ROLE_REVOKED, holding.person, by=SYSTEM, name="x", role="x")
 
 
 @transaction.atomic
-def leave(person: Person) -> None:
-    """End a person's access, and record it."""
+def deactivate_person(person: Person) -> None:
+    """Deactivate a person and log it."""
     Person.objects.filter(pk=person.pk).update(active=False)
-    record(ROLE_TAKEN, person, by=SYSTEM, name="x", role="x")
+    record_event(ROLE_REVOKED, person, by=SYSTEM, name="x", role="x")
 
 
-def assert_only_cleo_is_counted(stage: Any, rollback: Rollback, answer: Answer) -> None:
-    """What has not started has freed the seat of ava, who may not vote any more; cleo knows if hers was not taken."""
-    counted = set(rollback.question.votes.values_list("person_id", "consumed_at"))
-    assert counted == ({(stage.cleo.pk, None)} if answer else set())
-    assert answer or answer.refused == "votes_missing"
+def assert_only_cleo_is_counted(stage: Any, rollback: Rollback, outcome: RaceOutcome) -> None:
+    """Assert that ava's invalid vote was dropped, and that cleo's was kept or rejected with an explicit error."""
+    counted_votes = set(rollback.question.votes.values_list("person_id", "consumed_at"))
+    assert counted_votes == ({(stage.cleo.pk, None)} if outcome else set())
+    assert outcome or outcome.error_code == "votes_missing"
 
 
-def test_no_start_counts_the_vote_of_somebody_who_had_lost_the_role_or_left(
-    crowd: Racers, stage: Any, proposed: Rollback
+def test_start_ignores_vote_of_revoked_or_deactivated_approver(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
-    holding = RoleHolding.objects.select_related("person").get(person=stage.ava)
-    met = {"before": 0, "lapsed": 0}
+    role_assignment = RoleHolding.objects.select_related("person").get(person=scenario.ava)
+    outcome_counts = {"before": 0, "lapsed": 0}
     for number in range(ROUNDS * 2):
-        rollback = another(proposed, 100 + number, BOTH)
-        agree(rollback, stage.ava)()
-        gone = partial(lose, holding) if number % 2 else partial(leave, stage.ava)
-        started, lost = crowd.meet(number // 2, agree(rollback, stage.cleo), gone)
-        assert lost
+        rollback = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE)
+        make_approve_action(rollback, scenario.ava)()
+        revoke = partial(revoke_role, role_assignment) if number % 2 else partial(deactivate_person, scenario.ava)
+        start_outcome, revoke_outcome = racer_pool.run_interleaved(
+            number // 2, make_approve_action(rollback, scenario.cleo), revoke
+        )
+        assert revoke_outcome
         rollback.refresh_from_db()
         if rollback.state == "queued":
-            assert started
-            assert seq("rollback.approved", rollback) < seq("role.taken", stage.ava), "a start counted a lost vote"
-            met["before"] += 1
+            assert start_outcome
+            assert get_latest_seq("rollback.approved", rollback) < get_latest_seq("role.taken", scenario.ava), (
+                "a start counted a lost vote"
+            )
+            outcome_counts["before"] += 1
         else:
             assert rollback.state == "awaiting_approval"
-            assert_only_cleo_is_counted(stage, rollback, started)
-            met["lapsed"] += 1
-        Person.objects.filter(pk=stage.ava.pk).update(active=True)
-        RoleHolding.objects.filter(pk=holding.pk).exists() or holding.save(force_insert=True)
-        put(rollback, "cancelled")
-    assert min(met.values()) >= ROUNDS // 2, met
+            assert_only_cleo_is_counted(scenario, rollback, start_outcome)
+            outcome_counts["lapsed"] += 1
+        Person.objects.filter(pk=scenario.ava.pk).update(active=True)
+        RoleHolding.objects.filter(pk=role_assignment.pk).exists() or role_assignment.save(force_insert=True)
+        force_state(rollback, "cancelled")
+    assert min(outcome_counts.values()) >= ROUNDS // 2, outcome_counts
 
 
-def at(moment: datetime, deed: Callable[[], Any]) -> Any:
-    """Do something as soon as the database's clock says so."""
-    while database_now() < moment:
+def run_at(timestamp: datetime, action: Callable[[], Any]) -> Any:
+    """Busy-wait until the database clock reaches `timestamp`, then call `action`."""
+    while database_now() < timestamp:
         continue
-    return deed()
+    return action()
 
 
-def test_no_start_counts_a_vote_that_has_expired(crowd: Racers, stage: Any, proposed: Rollback) -> None:
-    """Starts just before, at and after the end of the only vote; before is earlier the longer the machine takes."""
-    met, before = {"in_time": 0, "too_late": 0}, timedelta(milliseconds=4)
+def test_start_ignores_expired_vote(racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback) -> None:
+    """Start just before, at and after the only vote's expiry. The lead time grows on slow machines."""
+    outcome_counts, lead_time = {"in_time": 0, "too_late": 0}, timedelta(milliseconds=4)
     for number in range(ROUNDS * 2):
-        rollback = another(proposed, 100 + number, {"all_of": ["founder"]})
-        ends = database_now() + timedelta(milliseconds=25) + 2 * before
-        cast(rollback.question, stage.ava, rollback.question.seats.get(), until=ends)
-        tries = [ends - before, ends - before / 8, ends, ends + before / 8]
-        answers = crowd.together(*(partial(at, each, partial(put, rollback, "queued")) for each in tries))
+        rollback = clone_rollback(proposed_rollback, 100 + number, {"all_of": ["founder"]})
+        expires_at = database_now() + timedelta(milliseconds=25) + 2 * lead_time
+        force_vote(rollback.question, scenario.ava, rollback.question.seats.get(), until=expires_at)
+        start_times = [expires_at - lead_time, expires_at - lead_time / 8, expires_at, expires_at + lead_time / 8]
+        outcomes = racer_pool.run_simultaneously(
+            *(partial(run_at, start_time, partial(force_state, rollback, "queued")) for start_time in start_times)
+        )
         rollback.refresh_from_db()
         vote = rollback.question.votes.get()
-        assert refusals(answers) <= {"RG009", "RG018"}
-        assert (rollback.state == "queued") == (vote.consumed_at is not None) == any(answers)
+        assert collect_error_codes(outcomes) <= {"RG009", "RG018"}
+        assert (rollback.state == "queued") == (vote.consumed_at is not None) == any(outcomes)
         assert vote.consumed_at is None or vote.consumed_at < vote.expires_at
-        met["in_time" if any(answers) else "too_late"] += 1
-        before = min(before * 2, timedelta(seconds=1)) if not any(answers) else before * 3 / 4
-        put(rollback, "cancelled")
-    assert met["in_time"], met
+        outcome_counts["in_time" if any(outcomes) else "too_late"] += 1
+        lead_time = min(lead_time * 2, timedelta(seconds=1)) if not any(outcomes) else lead_time * 3 / 4
+        force_state(rollback, "cancelled")
+    assert outcome_counts["in_time"], outcome_counts
 
 
-def test_the_first_final_state_of_a_question_stays(crowd: Racers, stage: Any, proposed: Rollback) -> None:
+def test_first_final_state_of_approval_request_is_permanent(
+    racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
+) -> None:
     @transaction.atomic
     def close(question: Question, state: str) -> None:
         Question.objects.filter(pk=question.pk).update(state=state)
-        record(votings.VOIDED, question, by=SYSTEM, **TOLD)
+        record_event(votings.VOIDED, question, by=SYSTEM, **EVENT_DETAILS)
 
     states = ["granted", "rejected", "expired"] * 2
     for number in range(ROUNDS):
-        question = another(proposed, 100 + number, BOTH).question
-        answers: list[Answer] = crowd.together(*(partial(close, question, state) for state in states))
-        question.refresh_from_db()
-        assert {state for answer, state in zip(answers, states, strict=True) if answer} == {question.state}
-        assert refusals(answers) == {"RG013"}
+        approval_request = clone_rollback(proposed_rollback, 100 + number, TWO_APPROVER_RULE).question
+        outcomes: list[RaceOutcome] = racer_pool.run_simultaneously(
+            *(partial(close, approval_request, state) for state in states)
+        )
+        approval_request.refresh_from_db()
+        assert {state for outcome, state in zip(outcomes, states, strict=True) if outcome} == {approval_request.state}
+        assert collect_error_codes(outcomes) == {"RG013"}

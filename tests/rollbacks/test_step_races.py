@@ -1,9 +1,10 @@
-"""Two people decide about the same step at the same moment, on connections of their own: one of them is told no."""
+"""Concurrent decisions about the same step, on separate connections: only one takes effect."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from threading import Barrier
 from typing import Any
 
@@ -12,70 +13,78 @@ from django.db import connections
 
 from apps.accounts.models import Person
 from apps.approvals.requests import lifecycle as questions
-from apps.rollbacks import lifecycle, step_questions
+from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
-from apps.timeline.exceptions import Refused
-from tests.rollbacks.conftest import Stage
+from apps.timeline.exceptions import ApplicationError
+from tests.rollbacks.conftest import Scenario
 
 ROUNDS = 8
 
 
-def at_once(*deeds: Callable[[], Any]) -> list[Any]:
-    """Do all at the same moment, each on its own connection; returns what came of each, a refusal as itself."""
-    start = Barrier(len(deeds))
+def run_concurrently(*actions: Callable[[], Any]) -> list[Any]:
+    """Run each action on a separate connection, all together. Return each result or application error."""
+    barrier = Barrier(len(actions))
 
-    def do(deed: Callable[[], Any]) -> Any:
-        start.wait()
+    def run_action(action: Callable[[], Any]) -> Any:
+        barrier.wait()
         try:
-            return deed()
-        except Refused as refused:
-            return refused
+            return action()
+        except ApplicationError as error:
+            return error
         finally:
             connections.close_all()
 
-    with ThreadPoolExecutor(len(deeds)) as pool:
-        return list(pool.map(do, deeds))
+    with ThreadPoolExecutor(len(actions)) as pool:
+        return list(pool.map(run_action, actions))
 
 
 @pytest.mark.parametrize("rival", ["retry", "cancel"])
-def test_a_vote_and_what_takes_its_question_back_never_both_count(
-    stage: Stage,
-    stuck: Rollback,
-    second: Person,
+def test_vote_and_voiding_action_never_both_take_effect(
+    scenario: Scenario,
+    stuck_rollback: Rollback,
+    second_operator: Person,
     rival: str,
 ) -> None:
-    deeds: dict[str, Callable[[], Any]] = {
-        "retry": lambda: requests.retry(stuck, 1, by=stage.rae, reason="It is back"),
-        "cancel": lambda: lifecycle.cancel(stuck, by=stage.rae, reason="The fix is out"),
+    actions: dict[str, Callable[[], Any]] = {
+        "retry": lambda: requests.retry(stuck_rollback, 1, by=scenario.rae, reason="It is back"),
+        "cancel": lambda: lifecycle.cancel(stuck_rollback, by=scenario.rae, reason="The fix is out"),
     }
-    question = requests.ask_to_adopt(stuck, 1, by=stage.rae, reason="Moved by hand", evidence="The dashboard")
-    vote = lambda: questions.vote(question, by=second, decision="approve", content_hash=question.content_hash)  # noqa: E731
-    voted, other = at_once(vote, deeds[rival])
-    question.refresh_from_db()
-    step = stuck.steps.get(position=1)
-    if isinstance(voted, Refused):
-        assert question.state == "void"
+    approval_request = requests.request_adoption(
+        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
+    )
+    vote = partial(
+        questions.vote,
+        approval_request,
+        by=second_operator,
+        decision="approve",
+        content_hash=approval_request.content_hash,
+    )
+    vote_outcome, rival_outcome = run_concurrently(vote, actions[rival])
+    approval_request.refresh_from_db()
+    step = stuck_rollback.steps.get(position=1)
+    if isinstance(vote_outcome, ApplicationError):
+        assert approval_request.state == "void"
         assert step.state != "succeeded"
     else:
-        assert question.state == "granted"
+        assert approval_request.state == "granted"
         assert step.state == "succeeded"
-        assert rival == "cancel" or isinstance(other, Refused)
-    assert not step_questions.open_about([step.pk]).exists()
+        assert rival == "cancel" or isinstance(rival_outcome, ApplicationError)
+    assert not step_requests.get_open_requests([step.pk]).exists()
 
 
-def test_however_many_ask_the_same_there_is_one_question(stage: Stage, stuck: Rollback) -> None:
-    ask = lambda: requests.ask_to_skip(stuck, 1, by=stage.rae, reason="Done by hand")  # noqa: E731
-    outcomes = at_once(*[ask] * ROUNDS)
-    assert sum(isinstance(one, Refused) for one in outcomes) == ROUNDS - 1
-    assert step_questions.open_about([stuck.steps.get(position=1).pk]).count() == 1
+def test_concurrent_skip_requests_create_one_approval_request(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    request_skip = lambda: requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")  # noqa: E731
+    outcomes = run_concurrently(*[request_skip] * ROUNDS)
+    assert sum(isinstance(outcome, ApplicationError) for outcome in outcomes) == ROUNDS - 1
+    assert step_requests.get_open_requests([stuck_rollback.steps.get(position=1).pk]).count() == 1
 
 
-def test_however_many_are_asked_again_the_chat_is_told_once(stage: Stage) -> None:
+def test_concurrent_reminders_notify_once(scenario: Scenario) -> None:
     from apps.approvals.requests.reminders import remind
     from apps.timeline.models import Event
 
-    planned = stage.propose()
-    outcomes = at_once(*[lambda: remind(planned.question, by=stage.rae)] * ROUNDS)
-    assert sum(isinstance(one, Refused) for one in outcomes) == ROUNDS - 1
+    rollback = scenario.propose()
+    outcomes = run_concurrently(*[lambda: remind(rollback.question, by=scenario.rae)] * ROUNDS)
+    assert sum(isinstance(outcome, ApplicationError) for outcome in outcomes) == ROUNDS - 1
     assert Event.objects.filter(kind="question.asked_again").count() == 1

@@ -1,4 +1,4 @@
-"""Hints from the broker: whatever they say, nothing happens that the rows do not allow."""
+"""Broker messages are only wake-up hints: they trigger nothing that the database state does not allow."""
 
 from __future__ import annotations
 
@@ -10,37 +10,37 @@ import pytest
 from apps.rollbacks import tasks
 from apps.rollbacks.engine import attempts, loop
 from apps.rollbacks.models import Attempt
-from tests.rollbacks.test_outside import ONLY_HOSTING
+from tests.rollbacks.test_provider_faults import ONLY_HOSTING
 
-NOBODYS = "0192c0de-0000-7000-8000-000000000000"
-
-
-@pytest.mark.parametrize("said", ["no id", "", None, 7, {"$": 1}, "'; --", NOBODYS], ids=repr)
-def test_a_forged_hint_ends_in_silence(db: None, said: Any) -> None:
-    tasks.advance_rollback(said)
+UNKNOWN_ID = "0192c0de-0000-7000-8000-000000000000"
 
 
-def test_a_hint_for_an_unapproved_rollback_sends_nothing(stage: Any) -> None:
-    rollback = stage.propose(ONLY_HOSTING)
+@pytest.mark.parametrize("argument", ["no id", "", None, 7, {"$": 1}, "'; --", UNKNOWN_ID], ids=repr)
+def test_invalid_task_argument_is_ignored(db: None, argument: Any) -> None:
+    tasks.advance_rollback(argument)
+
+
+def test_task_for_unapproved_rollback_sends_nothing(scenario: Any) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
     tasks.advance_rollback(str(rollback.pk))
     assert not Attempt.objects.filter(rollback=rollback).exists()
     rollback.refresh_from_db()
     assert rollback.state == "awaiting_approval"
 
 
-def test_a_worker_that_ends_leaves_the_rest_of_a_run_to_another(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    send = attempts.look_then_send
+def test_worker_shutdown_finishes_attempt_and_hands_over_run(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    send = attempts.observe_and_send
 
-    def end_meanwhile(*what: Any) -> None:
-        loop.this_process_ends.set()
-        send(*what)
+    def shut_down_then_send(*args: Any) -> None:
+        loop.shutting_down.set()
+        send(*args)
 
-    rollback = stage.approve(stage.propose())
-    with monkeypatch.context() as patched:
-        patched.setattr(loop, "this_process_ends", threading.Event())
-        patched.setattr(attempts, "look_then_send", end_meanwhile)
+    rollback = scenario.approve(scenario.propose())
+    with monkeypatch.context() as patch:
+        patch.setattr(loop, "shutting_down", threading.Event())
+        patch.setattr(attempts, "observe_and_send", shut_down_then_send)
         tasks.advance_rollback(str(rollback.pk))
-    first = Attempt.objects.get(rollback=rollback)
-    assert first.state == "succeeded", "what was under way came to its end"
-    assert stage.run(rollback).state == "succeeded"
-    assert Attempt.objects.filter(rollback=rollback, step=first.step, part=first.part).count() == 1
+    first_attempt = Attempt.objects.get(rollback=rollback)
+    assert first_attempt.state == "succeeded", "what was under way came to its end"
+    assert scenario.run(rollback).state == "succeeded"
+    assert Attempt.objects.filter(rollback=rollback, step=first_attempt.step, part=first_attempt.part).count() == 1

@@ -1,4 +1,4 @@
-"""A run tells the public and asks whether money, people, pages and videos are well: each provider by its role."""
+"""Status page and email steps, and payment, identity, media and performance checks, selected by role."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import provider_checks
 from tests.providers.factories import ConnectionFactory
 
-HEAD = """
+PLAYBOOK_HEADER = """
 version: 1
 slug: tells
 name: Tells
 approvals: {all_of: [founder, client-success-lead]}
 steps:
 """
-TELLS = f"""{HEAD}
+STATUS_UPDATE_PLAYBOOK = f"""{PLAYBOOK_HEADER}
   - name: Open an incident
     use: status.create
     with:
@@ -35,7 +35,7 @@ TELLS = f"""{HEAD}
     use: status.resolve
     with: {{incident: "{{incident.title}}", body: "Over."}}
 """
-ASKS = f"""{HEAD}
+CHECKS_PLAYBOOK = f"""{PLAYBOOK_HEADER}
   - {{name: Payments answer, check: {{use: payments.balance, with: {{}}, within_seconds: 5}}}}
   - {{name: People can sign in, check: {{use: identity.users, with: {{at_least: 10}}, within_seconds: 5}}}}
   - {{name: Videos play, check: {{use: media.playback, with: {{playback_id: MOTIONMAReadyPlay}}, within_seconds: 5}}}}
@@ -48,66 +48,77 @@ ASKS = f"""{HEAD}
 
 
 @pytest.fixture
-def connect(stage: Any) -> Any:
-    """Give the environment connections to simulated providers by their roles."""
+def connect(scenario: Any) -> Any:
+    """Return a function that connects simulated providers to the environment by role."""
 
-    def connected(**roles: str) -> None:
+    def connect_providers(**roles: str) -> None:
         for role, slug in roles.items():
             connection = ConnectionFactory(
-                organisation=stage.organisation, provider=slug, simulators=stage.outside, name=slug
+                organisation=scenario.organisation, provider=slug, simulators=scenario.outside, name=slug
             )
             EnvironmentConnection.objects.create(
-                organisation=stage.organisation, environment=stage.environment, role=role, connection=connection
+                organisation=scenario.organisation, environment=scenario.environment, role=role, connection=connection
             )
 
-    return connected
+    return connect_providers
 
 
-def steps(rollback: Rollback) -> list[tuple[str, str]]:
+def list_step_results(rollback: Rollback) -> list[tuple[str, str]]:
     return [(step.state, step.message) for step in rollback.steps.order_by("position")]
 
 
-@pytest.mark.parametrize("page", ["statuspage", "cachet"])
-def test_one_playbook_opens_updates_and_resolves_on_either_status_page(stage: Any, connect: Any, page: str) -> None:
-    connect(status=page, mail="resend")
-    rollback = stage.run(stage.approve(stage.propose(TELLS)))
-    assert rollback.state == "succeeded", steps(rollback)
-    shown = stage.outside.do(page, "look", organisation="motion-mavericks")
-    told = list(shown["incidents"].values())[-1]
-    assert (told["name"], told["status"]) == (stage.incident.title, 4 if page == "cachet" else "resolved")
-    assert len(stage.outside.effects(page)) == 3
-    assert [len(effect["mails"]) for effect in stage.outside.effects("resend")] == [2]
+@pytest.mark.parametrize("status_provider", ["statuspage", "cachet"])
+def test_one_playbook_opens_updates_and_resolves_on_either_status_page(
+    scenario: Any, connect: Any, status_provider: str
+) -> None:
+    connect(status=status_provider, mail="resend")
+    rollback = scenario.run(scenario.approve(scenario.propose(STATUS_UPDATE_PLAYBOOK)))
+    assert rollback.state == "succeeded", list_step_results(rollback)
+    page_state = scenario.outside.run_action(status_provider, "look", organisation="motion-mavericks")
+    public_incident = list(page_state["incidents"].values())[-1]
+    assert (public_incident["name"], public_incident["status"]) == (
+        scenario.incident.title,
+        4 if status_provider == "cachet" else "resolved",
+    )
+    assert len(scenario.outside.effects(status_provider)) == 3
+    assert [len(effect["mails"]) for effect in scenario.outside.effects("resend")] == [2]
 
 
-@pytest.mark.parametrize("page", ["statuspage", "cachet"])
-def test_lost_answers_are_found_out_and_nobody_is_told_twice(stage: Any, connect: Any, page: str) -> None:
-    connect(status=page, mail="resend")
-    rollback = stage.approve(stage.propose(TELLS))
-    for slug in (page, "resend"):
-        stage.outside.fault("reset_after", slug=slug, times=2)
-    rollback = stage.run(rollback)
-    assert rollback.state == "succeeded", steps(rollback)
-    assert len(stage.outside.effects(page)) == 3
-    (mailed,) = stage.outside.effects("resend")
-    assert mailed["to"] == ["ada@harbour.example", "bo@harbour.example"]
+@pytest.mark.parametrize("status_provider", ["statuspage", "cachet"])
+def test_lost_responses_are_reconciled_without_duplicate_notifications(
+    scenario: Any, connect: Any, status_provider: str
+) -> None:
+    connect(status=status_provider, mail="resend")
+    rollback = scenario.approve(scenario.propose(STATUS_UPDATE_PLAYBOOK))
+    for slug in (status_provider, "resend"):
+        scenario.outside.inject_fault("reset_after", slug=slug, times=2)
+    rollback = scenario.run(rollback)
+    assert rollback.state == "succeeded", list_step_results(rollback)
+    assert len(scenario.outside.effects(status_provider)) == 3
+    (email_effect,) = scenario.outside.effects("resend")
+    assert email_effect["to"] == ["ada@harbour.example", "bo@harbour.example"]
 
 
-def test_checks_of_four_providers_prove_that_all_is_well(stage: Any, connect: Any) -> None:
+def test_checks_pass_at_four_providers(scenario: Any, connect: Any) -> None:
     connect(payments="stripe", identity="clerk", media="mux", metrics="lighthouse")
-    stage.outside.do("lighthouse", "measure", organisation="motion-mavericks", hash="4be02aa" * 5)
-    rollback = stage.run(stage.approve(stage.propose(ASKS)))
-    assert rollback.state == "succeeded", steps(rollback)
-    assert [message for _, message in steps(rollback)][:3] == [
+    scenario.outside.run_action("lighthouse", "measure", organisation="motion-mavericks", hash="4be02aa" * 5)
+    rollback = scenario.run(scenario.approve(scenario.propose(CHECKS_PLAYBOOK)))
+    assert rollback.state == "succeeded", list_step_results(rollback)
+    assert [message for _, message in list_step_results(rollback)][:3] == [
         "Stripe answers with the live balance (EUR).",
         "Clerk answers with 40 users; wanted at least 10.",
         "The stream can be watched.",
     ]
 
 
-def test_pages_that_stay_slow_fail_their_step(stage: Any, connect: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(provider_checks, "LONGEST_EXAMINE_AGAIN_SECONDS", 1.0)  # the clock scaled down
+def test_persistent_slowdown_fails_performance_check(
+    scenario: Any, connect: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(provider_checks, "MAX_POLL_SECONDS", 1.0)  # shorten the interval
     connect(payments="stripe", identity="clerk", media="mux", metrics="lighthouse")
-    rollback = stage.run(stage.approve(stage.propose(ASKS.replace("within_seconds: 5", "within_seconds: 1"))))
+    rollback = scenario.run(
+        scenario.approve(scenario.propose(CHECKS_PLAYBOOK.replace("within_seconds: 5", "within_seconds: 1")))
+    )
     assert rollback.state == "failed"
-    assert [state for state, _ in steps(rollback)] == ["succeeded", "succeeded", "succeeded", "failed"]
-    assert "wanted above -3 points" in steps(rollback)[-1][1]
+    assert [state for state, _ in list_step_results(rollback)] == ["succeeded", "succeeded", "succeeded", "failed"]
+    assert "wanted above -3 points" in list_step_results(rollback)[-1][1]

@@ -1,4 +1,4 @@
-"""What a run turns on is turned off again, whatever becomes of it, and Postgres lets no run end before."""
+"""Whatever a run turns on is turned off again, whatever its outcome. Postgres enforces this."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from django.db import DatabaseError, connection, transaction
 
 from apps.incidents import lifecycle as incidents
 from apps.rollbacks import lifecycle
-from apps.rollbacks.engine.decisions import AskPerson, Begin, Finish, PutBack, Send
+from apps.rollbacks.engine.decisions import AskOperator, BeginStep, Finish, Send, Undo
 from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.interventions import requests
-from apps.rollbacks.lease.snapshot import AttemptView, RunView, StepView
+from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
-from tests.accounts.conftest import program, sign_in
-from tests.rollbacks.conftest import Stage, move_to
-from tests.rollbacks.test_deciding import NOW, run, step, tried
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
+from tests.accounts.conftest import make_api_client, sign_in
+from tests.rollbacks.conftest import Scenario, deploy_externally
+from tests.rollbacks.test_decide import NOW, make_attempts, make_run, make_step
 
-MAINTENANCE = """
+MAINTENANCE_PLAYBOOK = """
 version: 1
 slug: with-maintenance
 name: With maintenance
@@ -31,7 +31,7 @@ steps:
   - {name: Put the previous version back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
   - {name: Page down, human: Switch the redirect off., turns_off: maintenance}
 """
-FLAG = """
+FLAG_PLAYBOOK = """
 version: 1
 slug: with-flag
 name: With a flag
@@ -43,7 +43,7 @@ steps:
 """
 
 
-PUTS_BACK = """
+COMPENSATING_PLAYBOOK = """
 version: 1
 slug: puts-back
 name: Puts back
@@ -60,119 +60,157 @@ steps:
 """
 
 
-def on(state: str = "succeeded", **more: Any) -> StepView:
-    return step(1, state, turns_on="page", **more)
+def make_on_step(state: str = "succeeded", **fields: Any) -> StepSnapshot:
+    return make_step(1, state, turns_on="page", **fields)
 
 
-def off(state: str = "pending", position: int = 3, **more: Any) -> StepView:
-    return step(position, state, turns_off="page", **more)
+def make_off_step(state: str = "pending", position: int = 3, **fields: Any) -> StepSnapshot:
+    return make_step(position, state, turns_off="page", **fields)
 
 
-def passed_over(attempt: str) -> StepView:
-    return on("failed", on_failure="continue", attempts=tried(attempt))
+def make_failed_optional_step(attempt_state: str) -> StepSnapshot:
+    return make_on_step("failed", on_failure="continue", attempts=make_attempts(attempt_state))
 
 
-FAILED = step(2, "failed", message="refused")
+FAILED_STEP = make_step(2, "failed", message="refused")
 
 
 @pytest.mark.parametrize(
     ("view", "decision"),
     [
-        (run(on(), FAILED, off()), Begin(3)),
-        (run(on(), FAILED, off("running")), Send(3, "")),
-        (run(on(), FAILED, off("failed", message="no")), AskPerson(3, "“page” is still on. no")),
-        (run(on(), FAILED, off("succeeded")), Finish("failed", "refused")),
-        (run(on("skipped"), FAILED, off()), Finish("failed", "refused")),
-        (run(passed_over("rejected"), FAILED, off()), Finish("failed", "refused")),
-        (run(passed_over("conflict"), FAILED, off()), Begin(3)),
-        (run(on("running", kind="human"), off(position=2), cancel_requested=True, state="cancelling"), Begin(2)),
-        (run(on(), step(2, "pending"), off(), cancel_requested=True, state="cancelling"), Begin(3)),
-        (run(on(), step(2, "pending"), off(), pause_requested=True), Finish("paused")),
-        (run(on(), off("failed", on_failure="continue", message="no")), AskPerson(3, "“page” is still on. no")),
-        (run(on(compensated=True), FAILED, off(), compensating=True), Finish("failed", "")),
-        (run(on(attempts=tried("succeeded"), can_be_put_back=True), FAILED, off(), compensating=True), PutBack(1, "")),
-        (run(on(), FAILED, off(), compensating=True), Begin(3)),
+        (make_run(make_on_step(), FAILED_STEP, make_off_step()), BeginStep(3)),
+        (make_run(make_on_step(), FAILED_STEP, make_off_step("running")), Send(3, "")),
+        (
+            make_run(make_on_step(), FAILED_STEP, make_off_step("failed", message="no")),
+            AskOperator(3, "“page” is still on. no"),
+        ),
+        (make_run(make_on_step(), FAILED_STEP, make_off_step("succeeded")), Finish("failed", "refused")),
+        (make_run(make_on_step("skipped"), FAILED_STEP, make_off_step()), Finish("failed", "refused")),
+        (make_run(make_failed_optional_step("rejected"), FAILED_STEP, make_off_step()), Finish("failed", "refused")),
+        (make_run(make_failed_optional_step("conflict"), FAILED_STEP, make_off_step()), BeginStep(3)),
+        (
+            make_run(
+                make_on_step("running", kind="human"),
+                make_off_step(position=2),
+                cancel_requested=True,
+                state="cancelling",
+            ),
+            BeginStep(2),
+        ),
+        (
+            make_run(
+                make_on_step(), make_step(2, "pending"), make_off_step(), cancel_requested=True, state="cancelling"
+            ),
+            BeginStep(3),
+        ),
+        (make_run(make_on_step(), make_step(2, "pending"), make_off_step(), pause_requested=True), Finish("paused")),
+        (
+            make_run(make_on_step(), make_off_step("failed", on_failure="continue", message="no")),
+            AskOperator(3, "“page” is still on. no"),
+        ),
+        (
+            make_run(make_on_step(compensated=True), FAILED_STEP, make_off_step(), compensating=True),
+            Finish("failed", ""),
+        ),
+        (
+            make_run(
+                make_on_step(attempts=make_attempts("succeeded"), can_be_put_back=True),
+                FAILED_STEP,
+                make_off_step(),
+                compensating=True,
+            ),
+            Undo(1, ""),
+        ),
+        (make_run(make_on_step(), FAILED_STEP, make_off_step(), compensating=True), BeginStep(3)),
     ],
-)  # fmt: skip
-def test_a_run_ends_only_when_what_it_turned_on_is_off(view: RunView, decision: object) -> None:
+)
+def test_run_ends_only_after_toggles_are_off(view: RunSnapshot, decision: object) -> None:
     assert decide(view, NOW) == decision
 
 
-def test_two_things_are_turned_off_in_the_order_of_the_plan() -> None:
-    other = step(2, "succeeded", turns_on="banner")
-    view = run(on(), other, step(3, "failed"), step(4, "pending", turns_off="banner"), off(position=5))
-    assert decide(view, NOW) == Begin(4)
+def test_toggles_are_turned_off_in_plan_order() -> None:
+    banner_step = make_step(2, "succeeded", turns_on="banner")
+    view = make_run(
+        make_on_step(),
+        banner_step,
+        make_step(3, "failed"),
+        make_step(4, "pending", turns_off="banner"),
+        make_off_step(position=5),
+    )
+    assert decide(view, NOW) == BeginStep(4)
 
 
-def do_by_hand(stage: Stage, rollback: Rollback, position: int) -> None:
-    requests.ask_to_adopt(rollback, position, by=stage.rae, reason="Done", evidence="I have looked")
+def complete_manual_step(stage: Scenario, rollback: Rollback, position: int) -> None:
+    requests.request_adoption(rollback, position, by=stage.rae, reason="Done", evidence="I have looked")
 
 
-def begun(stage: Stage) -> Rollback:
-    """A run whose maintenance page is up, and whose second step has not begun."""
-    rollback = stage.run(stage.approve(stage.propose(MAINTENANCE)))
+def start_maintenance_run(stage: Scenario) -> Rollback:
+    """Return a run that is waiting at its first step, the manual switch to the maintenance page."""
+    rollback = stage.run(stage.approve(stage.propose(MAINTENANCE_PLAYBOOK)))
     assert rollback.state == "needs_operator"
     return rollback
 
 
-def it_fails(stage: Stage, rollback: Rollback) -> None:
-    stage.outside.fault(kind="status", slug="vercel", status=422, times=9)
-    do_by_hand(stage, rollback, 1)
+def fail_run(stage: Scenario, rollback: Rollback) -> None:
+    stage.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
+    complete_manual_step(stage, rollback, 1)
 
 
-def it_is_cancelled(stage: Stage, rollback: Rollback) -> None:
-    move_to(stage, "v2.29.1")
-    do_by_hand(stage, rollback, 1)
+def cancel_run(stage: Scenario, rollback: Rollback) -> None:
+    deploy_externally(stage, "v2.29.1")
+    complete_manual_step(stage, rollback, 1)
     stage.run(rollback)
-    words = sign_in(stage.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "step 3 still turns “maintenance” off" in words
+    page = sign_in(stage.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert "step 3 still turns “maintenance” off" in page
     lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
 
 
-@pytest.mark.parametrize(("ends", "state"), [(it_fails, "failed"), (it_is_cancelled, "cancelled")])
-def test_a_page_that_was_put_up_comes_down_before_the_run_ends(
-    stage: Stage, ends: Callable[[Stage, Rollback], None], state: str
+@pytest.mark.parametrize(("end_run", "state"), [(fail_run, "failed"), (cancel_run, "cancelled")])
+def test_maintenance_page_is_removed_before_run_ends(
+    scenario: Scenario, end_run: Callable[[Scenario, Rollback], None], state: str
 ) -> None:
-    rollback = begun(stage)
-    ends(stage, rollback)
-    rollback = stage.run(rollback)
+    rollback = start_maintenance_run(scenario)
+    end_run(scenario, rollback)
+    rollback = scenario.run(rollback)
     assert (rollback.state, rollback.reason) == ("needs_operator", "Do step 3 by hand: Page down")
-    told = program(stage.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["on_now"]
-    assert told[0]["sure"]
-    assert [(one["name"], one["position"], one["off_position"]) for one in told] == [("maintenance", 1, 3)]
-    page = sign_in(stage.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    active_toggles = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["on_now"]
+    assert active_toggles[0]["sure"]
+    assert [(toggle["name"], toggle["position"], toggle["off_position"]) for toggle in active_toggles] == [
+        ("maintenance", 1, 3)
+    ]
+    page = sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "“maintenance” is on" in page
     assert f"/rollbacks/{rollback.pk}/steps/3/" in page
-    with pytest.raises(Refused, match="“maintenance” is still on"):
-        incidents.resolve(stage.incident, by=stage.rae)
-    with pytest.raises(Refused, match="cannot be skipped"):
-        requests.ask_to_skip(rollback, 3, by=stage.rae, reason="Never mind")
-    with pytest.raises(Refused, match=r"is ending|succeeded|Done"):
-        requests.retry(rollback, 2, by=stage.rae, reason="Once more")
-    do_by_hand(stage, rollback, 3)
-    assert stage.run(rollback).state == state
+    with pytest.raises(ApplicationError, match="“maintenance” is still on"):
+        incidents.resolve(scenario.incident, by=scenario.rae)
+    with pytest.raises(ApplicationError, match="cannot be skipped"):
+        requests.request_skip(rollback, 3, by=scenario.rae, reason="Never mind")
+    with pytest.raises(ApplicationError, match=r"is ending|succeeded|Done"):
+        requests.retry(rollback, 2, by=scenario.rae, reason="Once more")
+    complete_manual_step(scenario, rollback, 3)
+    assert scenario.run(rollback).state == state
 
 
-def test_postgres_lets_no_run_end_while_something_is_on(stage: Stage) -> None:
-    rollback = begun(stage)
+def test_database_rejects_final_state_with_active_toggle(scenario: Scenario) -> None:
+    rollback = start_maintenance_run(scenario)
     for state in ("failed", "cancelled", "succeeded"):
-        with pytest.raises(DatabaseError) as refused, transaction.atomic():
+        with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
             Rollback.objects.filter(pk=rollback.pk).update(state=state)
-        assert getattr(refused.value.__cause__, "sqlstate", "") == "RG016"
-    assert still_on(rollback) == ["maintenance"]
+        assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG016"
+    assert list_active_toggles(rollback) == ["maintenance"]
 
 
-def test_nothing_else_is_intended_while_a_run_ends(stage: Stage) -> None:
-    rollback = stage.approve(stage.propose(FLAG))
-    move_to(stage, "v2.29.1")
-    stage.run(rollback)
-    lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
-    answers = {position: intend_at(rollback, position) for position in (2, 3)}
-    assert answers == {2: "RG003", 3: ""}
+def test_only_toggle_off_intents_are_allowed_while_cancelling(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose(FLAG_PLAYBOOK))
+    deploy_externally(scenario, "v2.29.1")
+    scenario.run(rollback)
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
+    sqlstates = {position: try_write_intent(rollback, position) for position in (2, 3)}
+    assert sqlstates == {2: "RG003", 3: ""}
 
 
-def intend_at(rollback: Rollback, position: int) -> str:
-    """Write an intent with the run's own fence, and take it back. Returns the code of the refusal, or nothing."""
+def try_write_intent(rollback: Rollback, position: int) -> str:
+    """Write an intent with the run's fencing token and roll it back. Return the SQLSTATE, or "" on success."""
     rollback.refresh_from_db()
     step = Step.objects.get(rollback=rollback, position=position)
     now = database_now()
@@ -182,66 +220,87 @@ def intend_at(rollback: Rollback, position: int) -> str:
             with connection.cursor() as cursor:
                 cursor.execute("SELECT set_config('app.fence', %s, true)", [str(rollback.fence)])
             Attempt.objects.create(
-                organisation_id=rollback.organisation_id, rollback=rollback, step=step, position=position, number=9,
-                fence=rollback.fence, idempotency_key="x", request_digest="x", intended_at=now, send_before=now,
-            )  # fmt: skip
+                organisation_id=rollback.organisation_id,
+                rollback=rollback,
+                step=step,
+                position=position,
+                number=9,
+                fence=rollback.fence,
+                idempotency_key="x",
+                request_digest="x",
+                intended_at=now,
+                send_before=now,
+            )
             transaction.set_rollback(True)
-    except DatabaseError as refused:
-        return str(getattr(refused.__cause__, "sqlstate", ""))
+    except DatabaseError as error:
+        return str(getattr(error.__cause__, "sqlstate", ""))
     return ""
 
 
-def still_on(rollback: Rollback) -> list[str]:
+def list_active_toggles(rollback: Rollback) -> list[str]:
     with connection.cursor() as cursor:
         cursor.execute("SELECT still_on(%s, %s)", [rollback.organisation_id, rollback.pk])
         return [name for (name,) in cursor.fetchall()]
 
 
-def test_what_turns_off_is_sent_although_the_run_has_failed(stage: Stage) -> None:
-    rollback = stage.approve(stage.propose(FLAG))
-    stage.outside.fault(kind="status", slug="vercel", status=422, times=9)
-    assert stage.run(rollback).state == "failed"
-    assert [one.state for one in rollback.steps.all()] == ["succeeded", "failed", "succeeded"]
+def test_toggle_is_turned_off_after_failure(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose(FLAG_PLAYBOOK))
+    scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
+    assert scenario.run(rollback).state == "failed"
+    assert [run_step.state for run_step in rollback.steps.all()] == ["succeeded", "failed", "succeeded"]
     assert rollback.attempts.get(position=3).state == "succeeded"
-    assert still_on(rollback) == []
+    assert list_active_toggles(rollback) == []
 
 
-def test_what_turns_off_is_sent_although_the_run_is_cancelled(stage: Stage) -> None:
-    rollback = stage.approve(stage.propose(FLAG))
-    move_to(stage, "v2.29.1")
-    assert stage.run(rollback).state == "needs_operator"
-    lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
-    assert stage.run(rollback).state == "cancelled"
-    assert [one.state for one in rollback.steps.all()] == ["succeeded", "unknown", "succeeded"]
+def test_toggle_is_turned_off_after_cancellation(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose(FLAG_PLAYBOOK))
+    deploy_externally(scenario, "v2.29.1")
+    assert scenario.run(rollback).state == "needs_operator"
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
+    assert scenario.run(rollback).state == "cancelled"
+    assert [run_step.state for run_step in rollback.steps.all()] == ["succeeded", "unknown", "succeeded"]
 
 
-def test_what_was_put_back_is_off_and_the_rest_is_turned_off_afterwards(stage: Stage) -> None:
-    rollback = stage.run(stage.approve(stage.propose(PUTS_BACK)))
-    stage.outside.fault(kind="status", slug="vercel", status=422, times=9)
-    do_by_hand(stage, rollback, 1)
-    assert stage.run(rollback).state == "failed"
-    sent = rollback.attempts.order_by("intended_at").values_list("position", "kind", "state")
-    assert [one for one in sent if one[0] != 3] == [
-        (2, "apply", "succeeded"), (2, "compensate", "succeeded"), (5, "apply", "succeeded"),
-    ]  # fmt: skip
-    assert [one.state for one in rollback.steps.all()] == ["succeeded", "succeeded", "failed", "pending", "succeeded"]
+def test_compensated_toggle_counts_as_off_and_others_are_turned_off(scenario: Scenario) -> None:
+    rollback = scenario.run(scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK)))
+    scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
+    complete_manual_step(scenario, rollback, 1)
+    assert scenario.run(rollback).state == "failed"
+    attempt_rows = rollback.attempts.order_by("intended_at").values_list("position", "kind", "state")
+    assert [attempt_row for attempt_row in attempt_rows if attempt_row[0] != 3] == [
+        (2, "apply", "succeeded"),
+        (2, "compensate", "succeeded"),
+        (5, "apply", "succeeded"),
+    ]
+    assert [run_step.state for run_step in rollback.steps.all()] == [
+        "succeeded",
+        "succeeded",
+        "failed",
+        "pending",
+        "succeeded",
+    ]
 
 
 @pytest.mark.parametrize(
-    ("closing", "because"),
+    ("last_step", "expected_error"),
     [
         ("{name: Page down, human: Down.}", "no later step turns it off"),
         ("{name: Page down, human: Down., turns_off: page, risk: destructive}", "neither destroy anything nor wait"),
         ("{name: Page down, human: Down., turns_off: page, approvals: {all_of: [founder]}}", "nor wait"),
     ],
 )
-def test_what_could_stay_on_is_not_planned(stage: Stage, closing: str, because: str) -> None:
-    steps = f"steps:\n  - {{name: Page up, human: Up., turns_on: page}}\n  - {closing}\n"
-    with pytest.raises(Unacceptable, match=because):
-        stage.propose(f"version: 1\nslug: lasting\nname: Lasting\n{steps}")
+def test_plan_is_rejected_if_toggle_could_stay_on(scenario: Scenario, last_step: str, expected_error: str) -> None:
+    steps = f"steps:\n  - {{name: Page up, human: Up., turns_on: page}}\n  - {last_step}\n"
+    with pytest.raises(InvalidInputError, match=expected_error):
+        scenario.propose(f"version: 1\nslug: lasting\nname: Lasting\n{steps}")
 
 
-def test_an_attempt_that_nobody_can_tell_counts_as_on() -> None:
-    unclear = {"": [AttemptView(1, "conflict")]}
-    view = run(on("unknown", attempts=unclear), off(position=2), cancel_requested=True, state="cancelling")
-    assert decide(view, NOW) == Begin(2)
+def test_unresolved_attempt_counts_as_toggled_on() -> None:
+    unresolved_attempts = {"": [AttemptSnapshot(1, "conflict")]}
+    view = make_run(
+        make_on_step("unknown", attempts=unresolved_attempts),
+        make_off_step(position=2),
+        cancel_requested=True,
+        state="cancelling",
+    )
+    assert decide(view, NOW) == BeginStep(2)

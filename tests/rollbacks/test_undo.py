@@ -1,4 +1,4 @@
-"""What a run takes back again is undone when that is seen, and not when a provider has only said yes."""
+"""A compensated step counts as undone only once verified, not when the provider accepts the request."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from tests.deployments.factories import DeploymentFactory
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage, move_to
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 
-AND_BACK = (
+COMPENSATING_PLAYBOOK = (
     ONLY_HOSTING
     + """
   - name: The impossible
@@ -21,34 +21,36 @@ AND_BACK = (
 
 
 @pytest.fixture
-def unseen(stage: Stage) -> Rollback:
-    """A run that has moved production, and takes it back at a host that says yes and then fails."""
-    DeploymentFactory(environment=stage.environment, version="v2.30.5", hours_ago=50, good=True)
-    rollback = stage.approve(stage.propose(AND_BACK))
-    stage.run(rollback, until=lambda run: run.steps.get(position=1).state == "succeeded")
-    stage.environment.refresh_from_db()
-    assert stage.environment.live == stage.good, "what was seen is told at once, not at the end of the run"
-    aliases = stage.outside.describe()["vercel"]["objects"]["aliases"]
-    stage.outside.settings("vercel", failing_aliases=list(aliases))
-    return stage.run(rollback)
+def unverified_undo(scenario: Scenario) -> Rollback:
+    """A run that changed production and whose undo the hosting provider accepts but fails to apply."""
+    DeploymentFactory(environment=scenario.environment, version="v2.30.5", hours_ago=50, good=True)
+    rollback = scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK))
+    scenario.run(rollback, until=lambda run: run.steps.get(position=1).state == "succeeded")
+    scenario.environment.refresh_from_db()
+    assert scenario.environment.live == scenario.good, "what was seen is told at once, not at the end of the run"
+    aliases = scenario.outside.describe()["vercel"]["objects"]["aliases"]
+    scenario.outside.update_settings("vercel", failing_aliases=list(aliases))
+    return scenario.run(rollback)
 
 
-def test_what_is_not_seen_to_be_undone_is_a_question_and_then_looked_at_again(stage: Stage, unseen: Rollback) -> None:
-    assert unseen.state == "needs_operator"
-    assert "accepted to undo step 1, but the change back is not seen" in unseen.reason
-    assert not unseen.steps.get(position=1).compensated
-    move_to(stage, stage.bad.version)
-    requests.retry(unseen, 1, by=stage.rae, reason="I have promoted it at Vercel")
-    ended = stage.run(unseen)
-    assert (ended.state, ended.steps.get(position=1).compensated) == ("failed", True)
-    assert "Undone: step 1." in ended.reason
-    stage.environment.refresh_from_db()
-    assert stage.environment.live == stage.bad
-    assert set(stage.environment.deployments.values_list("taken_back_by", flat=True)) == {""}
+def test_unverified_undo_needs_operator_and_is_rechecked_on_retry(
+    scenario: Scenario, unverified_undo: Rollback
+) -> None:
+    assert unverified_undo.state == "needs_operator"
+    assert "accepted to undo step 1, but the change back is not seen" in unverified_undo.reason
+    assert not unverified_undo.steps.get(position=1).compensated
+    deploy_externally(scenario, scenario.bad.version)
+    requests.retry(unverified_undo, 1, by=scenario.rae, reason="I have promoted it at Vercel")
+    finished_run = scenario.run(unverified_undo)
+    assert (finished_run.state, finished_run.steps.get(position=1).compensated) == ("failed", True)
+    assert "Undone: step 1." in finished_run.reason
+    scenario.environment.refresh_from_db()
+    assert scenario.environment.live == scenario.bad
+    assert set(scenario.environment.deployments.values_list("taken_back_by", flat=True)) == {""}
 
 
-def test_a_run_that_is_cancelled_meanwhile_says_that_nobody_saw_it(stage: Stage, unseen: Rollback) -> None:
-    lifecycle.cancel(unseen, by=stage.rae, reason="It may stay")
-    ended = stage.run(unseen)
-    assert ended.state == "cancelled"
-    assert "Asked to undo, but not seen to be undone: step 1." in ended.reason
+def test_cancellation_reports_unverified_undo(scenario: Scenario, unverified_undo: Rollback) -> None:
+    lifecycle.cancel(unverified_undo, by=scenario.rae, reason="It may stay")
+    finished_run = scenario.run(unverified_undo)
+    assert finished_run.state == "cancelled"
+    assert "Asked to undo, but not seen to be undone: step 1." in finished_run.reason

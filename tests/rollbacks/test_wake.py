@@ -1,4 +1,4 @@
-"""A hint leaves first. With the broker away it is tried once, the others are dropped, and no process waits for them."""
+"""Wake-up hints are sent first. If the broker is down, one is tried, the rest are dropped, and nothing blocks."""
 
 import os
 import socket
@@ -16,74 +16,74 @@ from apps.rollbacks import wake
 from rollback_portal.instance.data_dir import ROOT
 from tests.rollbacks.conftest import ONLY_HOSTING
 
-MANY = 20
-SEND = f"""
+HINT_COUNT = 20
+SEND_HINTS_SCRIPT = f"""
 import sys, uuid, django
 django.setup()
 import rollback_portal.celery
 from apps.rollbacks.wake import messenger
-for _ in range({MANY}):
+for _ in range({HINT_COUNT}):
     messenger.waiting.put(uuid.uuid4())
 messenger.take(uuid.uuid4())
 """
 
 
-class Broker:
-    """Takes connections and never answers: it closes them at once, or holds them for ever."""
+class UnresponsiveBroker:
+    """Accepts connections but never responds: it either closes them immediately or keeps them open."""
 
     def __init__(self, path: Path, *, hangs: bool) -> None:
-        self.address, self.held, self.tries = f"unix://{path}?db=0", [], 0
-        self._hangs, self._ear = hangs, socket.socket(socket.AF_UNIX)
-        self._ear.bind(str(path))
-        self._ear.listen(MANY * 10)
-        self.called = threading.Event()
+        self.url, self.open_connections, self.connection_count = f"unix://{path}?db=0", [], 0
+        self._hangs, self._listener = hangs, socket.socket(socket.AF_UNIX)
+        self._listener.bind(str(path))
+        self._listener.listen(HINT_COUNT * 10)
+        self.connected = threading.Event()
         threading.Thread(target=self._listen, daemon=True).start()
 
     def _listen(self) -> None:
         while True:
             try:
-                line, _ = self._ear.accept()
+                client_socket, _ = self._listener.accept()
             except OSError:
                 return
-            self.tries += 1
-            self.called.set()
-            self.held.append(line) if self._hangs else line.close()
+            self.connection_count += 1
+            self.connected.set()
+            self.open_connections.append(client_socket) if self._hangs else client_socket.close()
 
     def close(self) -> None:
-        self._ear.shutdown(socket.SHUT_RDWR)
-        self._ear.close()
-        for line in self.held:
-            line.close()
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._listener.close()
+        for client_socket in self.open_connections:
+            client_socket.close()
 
 
-def begin(code: str, address: str) -> "subprocess.Popen[str]":
-    env = {**os.environ, "REDIS_URL": address, "PYTHONPATH": str(ROOT)}
+def start_process(code: str, broker_url: str) -> "subprocess.Popen[str]":
+    env = {**os.environ, "REDIS_URL": broker_url, "PYTHONPATH": str(ROOT)}
     return subprocess.Popen([sys.executable, "-c", code], env=env, stdin=subprocess.PIPE, text=True)
 
 
-def test_a_process_ends_while_a_hint_is_still_being_tried(tmp_path: Path) -> None:
-    """It is told to end when the broker has been called, and ends without trying the other hints."""
-    hangs = Broker(tmp_path / "b.sock", hangs=True)
-    with begin(SEND + "sys.stdin.readline()", hangs.address) as process:
-        assert hangs.called.wait(300)
+def test_process_exits_while_hint_is_in_flight(tmp_path: Path) -> None:
+    """The process is asked to exit after it connects to the broker, and does not try the other hints."""
+    broker = UnresponsiveBroker(tmp_path / "b.sock", hangs=True)
+    with start_process(SEND_HINTS_SCRIPT + "sys.stdin.readline()", broker.url) as process:
+        assert broker.connected.wait(300)
         process.communicate("\n")
-    hangs.close()
+    broker.close()
     assert process.returncode == 0
-    assert hangs.tries == 1
+    assert broker.connection_count == 1
 
 
-def test_hints_behind_one_that_fails_are_dropped_untried(tmp_path: Path) -> None:
-    closes = Broker(tmp_path / "b.sock", hangs=False)
-    with begin(SEND + "messenger.waiting.join()", closes.address) as process:
+def test_queued_hints_are_dropped_after_failure(tmp_path: Path) -> None:
+    broker = UnresponsiveBroker(tmp_path / "b.sock", hangs=False)
+    with start_process(SEND_HINTS_SCRIPT + "messenger.waiting.join()", broker.url) as process:
         process.communicate()
-    closes.close()
+    broker.close()
     assert process.returncode == 0
-    assert closes.tries == 1
+    assert broker.connection_count == 1
 
 
-def test_the_hint_of_the_last_vote_leaves_before_anybody_is_told(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    rollback, happened = stage.propose(ONLY_HOSTING), []
-    monkeypatch.setattr(wake.messenger, "take", happened.append)
-    monkeypatch.setitem(dispatcher.TOLD, GRANTED.name, lambda event: happened.append(event.kind))
-    stage.approve(rollback)
-    assert happened == [rollback.pk, GRANTED.name]
+def test_hint_of_final_vote_is_sent_before_notifications(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    rollback, calls = scenario.propose(ONLY_HOSTING), []
+    monkeypatch.setattr(wake.hint_sender, "enqueue", calls.append)
+    monkeypatch.setitem(dispatcher.EVENT_HANDLERS, GRANTED.name, lambda event: calls.append(event.kind))
+    scenario.approve(rollback)
+    assert calls == [rollback.pk, GRANTED.name]

@@ -11,8 +11,8 @@ from apps.checks import probe
 from apps.deployments import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Unacceptable
-from tests.rollbacks.conftest import ONLY_HOSTING, Stage
+from apps.timeline.exceptions import InvalidInputError
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
 FOLLOW_UP = """
 verification:
@@ -23,7 +23,7 @@ verification:
 """
 
 
-def remove_public_url(stage: Stage, **changes: Any) -> None:
+def remove_public_url(stage: Scenario, **changes: Any) -> None:
     lifecycle.change_environment(stage.environment, by=SYSTEM, public_url="", **changes)
     stage.incident.refresh_from_db()
 
@@ -37,42 +37,44 @@ def warnings_of(rollback: Rollback) -> list[str]:
 
 
 @pytest.mark.parametrize("check", ["{path: /, status: 200}", '{url: "SITE/?origin={environment.url}"}'])
-def test_rollback_succeeds_and_skipped_checks_are_not_counted(stage: Stage, check: str) -> None:
-    check = check.replace("SITE", stage.environment.public_url)
-    remove_public_url(stage, serving={})
-    rollback = stage.propose(f"{ONLY_HOSTING}  - {{name: Smoke test, check: {check}}}\n{FOLLOW_UP}")
+def test_rollback_succeeds_and_skipped_checks_are_not_counted(scenario: Scenario, check: str) -> None:
+    check = check.replace("SITE", scenario.environment.public_url)
+    remove_public_url(scenario, serving={})
+    rollback = scenario.propose(f"{ONLY_HOSTING}  - {{name: Smoke test, check: {check}}}\n{FOLLOW_UP}")
 
     assert [skipped["name"] for skipped in plan_of(rollback).get("left_out", [])] == ["Smoke test", "Follow-up"]
     for name in ("Smoke test", "Follow-up"):
         assert any(name in warning for warning in warnings_of(rollback))
-    rollback = stage.run(stage.approve(rollback))
+    rollback = scenario.run(scenario.approve(rollback))
     assert rollback.state == "succeeded"
     assert [step.kind for step in rollback.steps.all()] == ["action"]
     assert not rollback.stages.exists()
 
 
-def test_version_and_error_rate_checks_are_skipped_after_the_url_was_removed(stage: Stage) -> None:
-    probe.probe(stage.environment)
-    remove_public_url(stage)
-    rollback = stage.propose(ONLY_HOSTING)
+def test_version_and_error_rate_checks_are_skipped_after_the_url_was_removed(scenario: Scenario) -> None:
+    probe.probe_environment(scenario.environment)
+    remove_public_url(scenario)
+    rollback = scenario.propose(ONLY_HOSTING)
 
     assert [step["kind"] for step in plan_of(rollback)["steps"]] == ["action"]
     assert "verification" not in plan_of(rollback)
     assert len(plan_of(rollback)["left_out"]) == 2
-    assert stage.run(stage.approve(rollback)).state == "succeeded"
+    assert scenario.run(scenario.approve(rollback)).state == "succeeded"
 
 
-def test_check_with_its_own_url_is_kept(stage: Stage) -> None:
-    url = f"{stage.environment.public_url}/api/health"
-    remove_public_url(stage, serving={})
-    plan = plan_of(stage.propose(f'{ONLY_HOSTING}  - {{name: Smoke test, check: {{url: "{url}"}}}}\n'))
+def test_check_with_its_own_url_is_kept(scenario: Scenario) -> None:
+    url = f"{scenario.environment.public_url}/api/health"
+    remove_public_url(scenario, serving={})
+    plan = plan_of(scenario.propose(f'{ONLY_HOSTING}  - {{name: Smoke test, check: {{url: "{url}"}}}}\n'))
 
     assert [step["kind"] for step in plan["steps"]] == ["action", "check"]
     assert "left_out" not in plan
 
 
-def test_skipping_a_check_never_drops_its_approval(stage: Stage) -> None:
-    remove_public_url(stage)
-    with pytest.raises(Unacceptable) as refusal:
-        stage.propose(f"{ONLY_HOSTING}  - {{name: Smoke test, check: {{path: /}}, approvals: {{all_of: [founder]}}}}\n")
+def test_skipping_a_check_never_drops_its_approval(scenario: Scenario) -> None:
+    remove_public_url(scenario)
+    with pytest.raises(InvalidInputError) as refusal:
+        scenario.propose(
+            f"{ONLY_HOSTING}  - {{name: Smoke test, check: {{path: /}}, approvals: {{all_of: [founder]}}}}\n"
+        )
     assert refusal.value.code == "public_url_required"

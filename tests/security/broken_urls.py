@@ -1,4 +1,4 @@
-"""One address that always fails, for whoever looks at what a mistake shows."""
+"""A URLconf with a view that always fails, for testing what error responses reveal."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from django.http import HttpRequest, HttpResponse
 from django.urls import path
 
 from rollback_portal.urls import handler500
-from rollback_portal.urls import urlpatterns as ours
+from rollback_portal.urls import urlpatterns as project_urlpatterns
 
 SECRET = "postgresql://portal:hunter2@db/portal"
 
 
 @login_not_required
 def fail(request: HttpRequest) -> HttpResponse:
-    """Fail as a programming error does, with a secret in its words."""
+    """Raise an unexpected error whose message contains a secret."""
     raise RuntimeError(SECRET)
 
 
-urlpatterns = [path("fails/", fail), path("api/v1/fails", fail), *ours]
+urlpatterns = [path("fails/", fail), path("api/v1/fails", fail), *project_urlpatterns]
 __all__ = ["handler500", "urlpatterns"]

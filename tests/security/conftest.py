@@ -1,4 +1,4 @@
-"""The stage of the proof: two organisations, built once for a module and taken back at its end."""
+"""Security test fixtures: two organisations, built once per module and rolled back at its end."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ from django.db import connections, transaction
 from django.test.utils import override_settings
 
 from apps.accounts.permission_codes import SEE
-from apps.accounts.rest_api.bearer import SERVICE_RIGHTS
+from apps.accounts.rest_api.bearer import SERVICE_PERMISSIONS_BY_SCOPE
 from tests.accounts.factories import TokenFactory
 from tests.security import world
-from tests.security.acting import SCOPES, Actor
-from tests.security.world import EVERY, PARTS, Side
+from tests.security.actors import SCOPES, Actor
+from tests.security.world import ALL_PERMISSIONS, PERSONAS, Tenant
 
-SLOW_MACHINES_TOO = {"ACCOUNT_REAUTHENTICATION_TIMEOUT": 86_400}  # seconds: everybody has just signed in
+LONG_REAUTH_SETTINGS = {"ACCOUNT_REAUTHENTICATION_TIMEOUT": 86_400}  # seconds; sign-ins always count as recent
 
-# Whoever is let in has one scope, whoever is refused has all the others: so few have to be asked.
-TOKENS = {
+# An allowed token has a single scope and a denied token has all the others, which keeps the number of cases small.
+TOKEN_SCOPES = {
     **{f"only {scope}": frozenset({scope}) for scope in SCOPES},
     **{f"all but {scope}": frozenset(SCOPES) - {scope} for scope in SCOPES if scope != "read"},
     "every scope": frozenset(SCOPES),
@@ -28,44 +28,50 @@ TOKENS = {
 
 
 @pytest.fixture(scope="module")
-def sides(django_db_setup: None, django_db_blocker: Any) -> Iterator[tuple[Side, Side]]:
-    """Our own organisation and a foreign one."""
+def tenants(django_db_setup: None, django_db_blocker: Any) -> Iterator[tuple[Tenant, Tenant]]:
+    """The organisation under test and a foreign one."""
     os.environ["OUTBOUND_ALLOW"] = "127.0.0.0/8"
-    held: Any = connections["default"]
-    held.close = lambda: None  # a stream gives its connection back, and everything here lives in one transaction
+    db_connection: Any = connections["default"]
+    db_connection.close = lambda: None  # streams close their connection, but all data here is in one transaction
     try:
-        with django_db_blocker.unblock(), transaction.atomic(), override_settings(**SLOW_MACHINES_TOO):
-            with connections["default"].cursor() as cursor:  # nor does a busy one lose the transaction while it thinks
+        with django_db_blocker.unblock(), transaction.atomic(), override_settings(**LONG_REAUTH_SETTINGS):
+            with connections["default"].cursor() as cursor:  # keep the transaction open on a slow machine
                 cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
-            yield world.build("harbour"), world.build("elsewhere")
+            yield world.build_tenant("harbour"), world.build_tenant("elsewhere")
             transaction.set_rollback(True)
     finally:
-        del held.close
+        del db_connection.close
         del os.environ["OUTBOUND_ALLOW"]
 
 
 @pytest.fixture(scope="module")
-def with_browsers(sides: tuple[Side, Side]) -> dict[str, Actor]:
-    """Our people with a browser, by their part."""
-    own = sides[0]
-    return {part: Actor(part, own.sessions[part], {}, own.things_of(part), rights) for part, rights in PARTS.items()}
+def session_actors(tenants: tuple[Tenant, Tenant]) -> dict[str, Actor]:
+    """Actors with a browser session, keyed by role."""
+    tenant = tenants[0]
+    return {
+        role: Actor(role, tenant.sessions[role], {}, tenant.get_object_ids(role), permissions)
+        for role, permissions in PERSONAS.items()
+    }
 
 
 @pytest.fixture(scope="module")
-def with_tokens(sides: tuple[Side, Side]) -> dict[str, Actor]:
-    """Our people with a token of every scope, and tokens of fewer scopes: personal ones and a service's."""
-    own = sides[0]
-    found = {
-        part: Actor(part, "", own.tokens[part].header, own.things_of(part), rights) for part, rights in PARTS.items()
+def token_actors(tenants: tuple[Tenant, Tenant]) -> dict[str, Actor]:
+    """Actors with a full-scope token for each role, plus personal and service tokens with fewer scopes."""
+    tenant = tenants[0]
+    actors = {
+        role: Actor(role, "", tenant.tokens[role].header, tenant.get_object_ids(role), permissions)
+        for role, permissions in PERSONAS.items()
     }
-    everything = own.people["everything"]
-    for name, scopes in TOKENS.items():
-        personal = TokenFactory(person=everything, scopes=sorted(scopes))
-        service = TokenFactory(person=None, organisation=own.organisation, scopes=sorted(scopes))
-        things = own.things_of("everything")
-        found[name] = Actor("everything", "", personal.header, things, EVERY, scopes)
-        granted = {SEE}.union(*(SERVICE_RIGHTS.get(scope, set()) for scope in scopes))  # it sees its whole organisation
-        found[f"service {name}"] = Actor(
-            "service", "", service.header, things, frozenset(granted), scopes, is_service=True
+    all_roles_person = tenant.people["everything"]
+    for name, scopes in TOKEN_SCOPES.items():
+        personal_token = TokenFactory(person=all_roles_person, scopes=sorted(scopes))
+        service_token = TokenFactory(person=None, organisation=tenant.organisation, scopes=sorted(scopes))
+        resources = tenant.get_object_ids("everything")
+        actors[name] = Actor("everything", "", personal_token.header, resources, ALL_PERMISSIONS, scopes)
+        service_permissions = {SEE}.union(
+            *(SERVICE_PERMISSIONS_BY_SCOPE.get(scope, set()) for scope in scopes)
+        )  # organisation-wide visibility
+        actors[f"service {name}"] = Actor(
+            "service", "", service_token.header, resources, frozenset(service_permissions), scopes, is_service=True
         )
-    return found
+    return actors

@@ -1,4 +1,4 @@
-"""Throw at every operation whatever its description allows, and compare each answer with the description."""
+"""Fuzz every API operation with input from its OpenAPI schema, and validate each response against it."""
 
 from __future__ import annotations
 
@@ -22,83 +22,98 @@ from schemathesis.specs.openapi.checks import (
     status_code_conformance,
 )
 
-from tests.security.acting import Actor
-from tests.security.routes import API, OPERATIONS
-from tests.security.things import names
+from tests.security.actors import Actor
+from tests.security.path_parameters import get_object_kinds
+from tests.security.routes import API_PREFIX, OPERATIONS
 
 CHECKS = [
     not_a_server_error, status_code_conformance, content_type_conformance, response_headers_conformance,
     response_schema_conformance,
 ]  # fmt: skip
-QUIET = [HealthCheck.too_slow, HealthCheck.filter_too_much, HealthCheck.data_too_large, HealthCheck.large_base_example]
-ENDLESS = {"get_stream"}  # tests/timeline reads streams
+SUPPRESSED_HEALTH_CHECKS = [
+    HealthCheck.too_slow,
+    HealthCheck.filter_too_much,
+    HealthCheck.data_too_large,
+    HealthCheck.large_base_example,
+]
+STREAMING_OPERATIONS = {"get_stream"}  # covered in tests/timeline
 
 
 @dataclass
-class Hunt:
-    """What was tried until `ends` (monotonic seconds), and what was found: one sentence for each kind of fault.
+class FuzzRun:
+    """Statistics of a fuzzing run that lasts until `deadline` (monotonic seconds), with one message per fault kind.
 
-    On a slow machine it goes on until `least` requests were sent.
+    On a slow machine it continues until `min_requests` requests have been sent.
     """
 
-    ends: float
-    least: int = 0
-    tried: dict[str, int] = field(default_factory=dict)
-    answered: Counter[int] = field(default_factory=Counter)
+    deadline: float
+    min_requests: int = 0
+    request_counts: dict[str, int] = field(default_factory=dict)
+    status_counts: Counter[int] = field(default_factory=Counter)
     faults: dict[str, str] = field(default_factory=dict)
     actors: set[str] = field(default_factory=set)
 
     @property
     def is_over(self) -> bool:
-        """Say whether the time is up."""
-        return time.monotonic() > self.ends and sum(self.tried.values()) >= self.least
+        """True once the deadline has passed and the minimum number of requests was sent."""
+        return time.monotonic() > self.deadline and sum(self.request_counts.values()) >= self.min_requests
 
 
-def operations() -> list[Any]:
-    """Return every operation of the API that ends, well mixed: a short hunt meets some of every kind."""
-    portal = WSGIHandler()
+def list_operations() -> list[Any]:
+    """Return all non-streaming API operations, shuffled so that a short run covers every kind."""
+    application = WSGIHandler()
 
-    def from_here(environ: dict[str, Any], start: Any) -> Any:
-        return portal({"REMOTE_ADDR": "127.0.0.1", **environ}, start)
+    def local_application(environ: dict[str, Any], start_response: Any) -> Any:
+        return application({"REMOTE_ADDR": "127.0.0.1", **environ}, start_response)
 
-    schema = schemathesis.openapi.from_wsgi("/api/v1/openapi.json", from_here)
-    found = [result.ok() for result in schema.get_all_operations()]
-    found = [each for each in found if each.definition.raw.get("operationId") not in ENDLESS]
-    return random.Random(1).sample(found, len(found))
+    schema = schemathesis.openapi.from_wsgi("/api/v1/openapi.json", local_application)
+    api_operations = [result.ok() for result in schema.get_all_operations()]
+    api_operations = [
+        operation
+        for operation in api_operations
+        if operation.definition.raw.get("operationId") not in STREAMING_OPERATIONS
+    ]
+    return random.Random(1).sample(api_operations, len(api_operations))
 
 
-def throw(hunt: Hunt, operation: Any, actor: Actor, examples: int, number: int = 0) -> None:
-    """Send `examples` requests to one operation; each is taken back once it was answered.
+def fuzz_operation(fuzz_run: FuzzRun, operation: Any, actor: Actor, examples: int, seed_value: int = 0) -> None:
+    """Send `examples` requests to one operation, rolling each back after its response.
 
-    Every second one is about what the actor has: an id that was made up leads nowhere but to a 404.
+    Every second request uses the actor's real IDs, since generated IDs only produce 404s.
     """
-    own = _own_ids(operation, actor.things)
+    own_ids = _get_own_ids(operation, actor.resources)
 
-    @seed(number)
+    @seed(seed_value)
     @settings(
-        max_examples=examples, deadline=None, database=None, derandomize=not number, suppress_health_check=QUIET,
+        max_examples=examples,
+        deadline=None,
+        database=None,
+        derandomize=not seed_value,
+        suppress_health_check=SUPPRESSED_HEALTH_CHECKS,
         phases=[Phase.explicit, Phase.generate],
-    )  # fmt: skip
+    )
     @given(case=operation.as_strategy())
     def send(case: Any) -> None:
-        if hunt.is_over:
+        if fuzz_run.is_over:
             return
-        hunt.actors.add(actor.name)
-        hunt.tried[operation.label] = hunt.tried.get(operation.label, 0) + 1
+        fuzz_run.actors.add(actor.name)
+        fuzz_run.request_counts[operation.label] = fuzz_run.request_counts.get(operation.label, 0) + 1
         case.headers = {**(case.headers or {}), **actor.headers, "Accept-Encoding": "identity"}
-        if own and hunt.tried[operation.label] % 2:
-            case.path_parameters = {**case.path_parameters, **own}
-        _judge(hunt, f"{operation.label} as {actor.name}", lambda: _undone(case), case)
+        if own_ids and fuzz_run.request_counts[operation.label] % 2:
+            case.path_parameters = {**case.path_parameters, **own_ids}
+        _check_response(fuzz_run, f"{operation.label} as {actor.name}", lambda: _call_and_roll_back(case), case)
 
     send()
 
 
-def _own_ids(operation: Any, things: Mapping[str, Any]) -> dict[str, str]:
-    route = next(each for each in OPERATIONS if each.name == API + operation.definition.raw["operationId"])
-    return {name: str(things[thing]) for name, thing in names(route).items()}
+def _get_own_ids(operation: Any, resources: Mapping[str, Any]) -> dict[str, str]:
+    route = next(
+        candidate for candidate in OPERATIONS if candidate.name == API_PREFIX + operation.definition.raw["operationId"]
+    )
+    return {name: str(resources[resource_name]) for name, resource_name in get_object_kinds(route).items()}
 
 
-def _undone(case: Any) -> Any:
+def _call_and_roll_back(case: Any) -> Any:
     with transaction.atomic():
         try:
             return case.call()
@@ -106,15 +121,17 @@ def _undone(case: Any) -> Any:
             transaction.set_rollback(True)
 
 
-def _judge(hunt: Hunt, where: str, call: Callable[[], Any], case: Any) -> None:
+def _check_response(fuzz_run: FuzzRun, label: str, call: Callable[[], Any], case: Any) -> None:
     try:
-        answer = call()
-        hunt.answered[answer.status_code] += 1
-        case.validate_response(answer, checks=CHECKS)
-    except CheckFailed as failed:
-        for fault in failed.exceptions:
-            hunt.faults.setdefault(f"{case.operation.label} {fault.title}", f"{where}: {fault} {_sent(case)}")
+        response = call()
+        fuzz_run.status_counts[response.status_code] += 1
+        case.validate_response(response, checks=CHECKS)
+    except CheckFailed as failure_group:
+        for fault in failure_group.exceptions:
+            fuzz_run.faults.setdefault(
+                f"{case.operation.label} {fault.title}", f"{label}: {fault} {_format_request(case)}"
+            )
 
 
-def _sent(case: Any) -> str:
+def _format_request(case: Any) -> str:
     return f"query {case.query!r} body {str(case.body)[:300]!r}"

@@ -1,13 +1,13 @@
-"""Which page shows or does the same as an operation of the API. Both ask for the same rights.
+"""Maps each API operation to the equivalent page. Both must require the same permissions.
 
-A new operation without a line fails the build. An operation that no page answers for, or that asks for something else
-on purpose, says why.
+A new operation without an entry fails the build. An operation that has no page, or deliberately requires different
+permissions, is listed with the reason.
 """
 
 from __future__ import annotations
 
-# Operation of the API → the page. `POST name` is what is sent to a page whose reading has other rights.
-SAME: dict[str, str] = {
+# API operation → page. `POST name` is used where GET on that page requires different permissions.
+EQUIVALENT_PAGES: dict[str, str] = {
     # people
     "list_people": "accounts:people",
     "get_person": "accounts:person",
@@ -46,7 +46,7 @@ SAME: dict[str, str] = {
     "set_second_factor": "accounts:create_factor_demand",
     "list_changes": "duties:changes",
     "create_bundle": "duties:create_bundle",
-    # agreement
+    # approvals
     "list_approvals": "approvals:questions",
     "create_vote": "approvals:create_vote",
     "delete_vote": "approvals:create_withdrawal",
@@ -62,7 +62,7 @@ SAME: dict[str, str] = {
     "create_rule": "rules:create",
     "create_rule_change": "rules:change",
     "create_rule_retirement": "rules:retire",
-    # what runs
+    # deployments and connections
     "list_services": "deployments:services",
     "get_service": "deployments:service",
     "create_service": "deployments:create_service",
@@ -135,7 +135,7 @@ SAME: dict[str, str] = {
     "create_tick": "checklists:create_tick",
     "get_advice": "rollbacks:advice",
     "create_decision": "rollbacks:create_choice",
-    # telling
+    # communications
     "create_update": "communications:create_update",
     "create_following": "communications:follow",
     "list_waiting": "communications:waiting",
@@ -200,7 +200,7 @@ SAME: dict[str, str] = {
     "create_user_report": "detection:create_user_report",
     "list_alarms": "detection:signals",
     "create_alarm_verdict": "detection:create_verdict",
-    # learning
+    # metrics, drills and postmortems
     "get_figures": "figures:figures",
     "list_cases": "figures:measure",
     "get_targets": "figures:figures",
@@ -224,8 +224,8 @@ SAME: dict[str, str] = {
     "publish_postmortem": "postmortems:create_publication",
     "create_task": "postmortems:create_task",
 }
-# Operations that differ from every page on purpose.
-OTHERWISE: dict[str, str] = {
+# Operations that deliberately have no equivalent page.
+EXEMPT_OPERATIONS: dict[str, str] = {
     "openapi": "the published description of the API",
     "list_providers": "what the product can connect: the same for everybody, and published",
     "list_deployments": "a part of the service's page, which leaves it out for those who may not see the inside",

@@ -1,4 +1,4 @@
-"""Every address of the portal, read from the table of addresses and from the API's own description."""
+"""Every route of the portal, collected from the URLconf and the OpenAPI schema."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from django.urls import URLPattern, URLResolver, get_resolver
 
 from rollback_portal.api import api
 
-API = "api:"
-PARAMETER = re.compile(r"\{(\w+)\}")
+API_PREFIX = "api:"
+PARAMETER_RE = re.compile(r"\{(\w+)\}")
 PAGE_METHODS = ("GET", "POST")
 
 
 @dataclass(frozen=True)
 class Route:
-    """One way in: `path` has its parameters in braces. The name of an operation of the API begins with `api:`."""
+    """A method and path, with parameters in braces. Names of API operations start with `api:`."""
 
     name: str
     method: str
@@ -26,54 +26,53 @@ class Route:
 
     @property
     def key(self) -> str:
-        """Return what the table calls it: operations have one method, pages are told once for all of theirs."""
+        """Return the key in the permission table, where a page has one entry for all its methods."""
         return self.name
 
     @property
     def parameters(self) -> list[str]:
-        """Return the names of what the path names."""
-        return PARAMETER.findall(self.path)
+        """Return the names of the path parameters."""
+        return PARAMETER_RE.findall(self.path)
 
     @property
     def is_api(self) -> bool:
-        """Return whether programs use it."""
-        return self.name.startswith(API)
+        return self.name.startswith(API_PREFIX)
 
-    def filled(self, values: dict[str, Any]) -> str:
+    def format_path(self, values: dict[str, Any]) -> str:
         """Return the path with a value for each parameter."""
-        return PARAMETER.sub(lambda found: str(values[found[1]]), self.path)
+        return PARAMETER_RE.sub(lambda match: str(values[match[1]]), self.path)
 
     def __str__(self) -> str:
         return f"{self.method} {self.name}"
 
 
-def pages(resolver: Any = None, prefix: str = "/", spaces: str = "") -> Iterator[Route]:
-    """Yield every page, for both methods that a browser's form has."""
+def iter_page_routes(resolver: Any = None, prefix: str = "/", namespace_prefix: str = "") -> Iterator[Route]:
+    """Yield a GET and a POST route for every page."""
     for entry in (resolver or get_resolver()).url_patterns:
         if isinstance(entry, URLPattern):
-            name, path = f"{spaces}{entry.name}", _braced(prefix, entry)
+            name, path = f"{namespace_prefix}{entry.name}", _to_path_template(prefix, entry)
             yield from (Route(name, method, path) for method in PAGE_METHODS)
         elif isinstance(entry, URLResolver) and entry.namespace != "api":
-            space = f"{spaces}{entry.namespace}:" if entry.namespace else spaces
-            yield from pages(entry, prefix + str(entry.pattern), space)
+            namespace = f"{namespace_prefix}{entry.namespace}:" if entry.namespace else namespace_prefix
+            yield from iter_page_routes(entry, prefix + str(entry.pattern), namespace)
 
 
-def operations() -> Iterator[Route]:
-    """Yield every operation of the API, and the address of its description."""
+def iter_api_routes() -> Iterator[Route]:
+    """Yield a route for every API operation and for the OpenAPI schema."""
     for path, methods in api.get_openapi_schema()["paths"].items():
         for method, operation in methods.items():
-            yield Route(API + operation["operationId"], method.upper(), path)
-    yield Route(API + "openapi", "GET", "/api/v1/openapi.json")
+            yield Route(API_PREFIX + operation["operationId"], method.upper(), path)
+    yield Route(API_PREFIX + "openapi", "GET", "/api/v1/openapi.json")
 
 
-def _braced(prefix: str, entry: URLPattern) -> str:
+def _to_path_template(prefix: str, entry: URLPattern) -> str:
     path = prefix + str(entry.pattern)
-    if path.startswith("/^") or "(?P<" in path:  # the one regular expression, allauth's
+    if path.startswith("/^") or "(?P<" in path:  # allauth has the only regex route
         path = path.replace("^", "").replace("$", "").replace("\\", "")
         path = re.sub(r"\(\?P<(\w+)>[^)]*\)", r"{\1}", path)
     return re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", path)
 
 
-PAGES = sorted(set(pages()), key=str)
-OPERATIONS = sorted(set(operations()), key=str)
+PAGES = sorted(set(iter_page_routes()), key=str)
+OPERATIONS = sorted(set(iter_api_routes()), key=str)
 ROUTES = [*PAGES, *OPERATIONS]

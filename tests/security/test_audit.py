@@ -1,4 +1,4 @@
-"""`doctor --audit`: known flaws are named, and nothing is called clean because nobody answered."""
+"""`doctor --audit` reports known vulnerabilities and never treats a failed lookup as clean."""
 
 from __future__ import annotations
 
@@ -12,10 +12,14 @@ import pytest
 from django.core.management import call_command
 
 from rollback_portal import dependency_audit
-from rollback_portal.dependency_audit import CLEAN, FLAWED, INCOMPLETE, NOT_AUDITED, Package
+from rollback_portal.dependency_audit import EXIT_CLEAN, EXIT_INCOMPLETE, EXIT_VULNERABLE, NOT_AUDITED, Package
 from rollback_portal.doctor import ERROR, OK
 
-SOUND, FLAWED_ONE, HOME_MADE = Package("sound", "1.0"), Package("leaky", "2.0"), Package("ours", "0", "it is ours.")
+SAFE_PACKAGE, VULNERABLE_PACKAGE, LOCAL_PACKAGE = (
+    Package("sound", "1.0"),
+    Package("leaky", "2.0"),
+    Package("ours", "0", "it is ours."),
+)
 ADVISORY = {
     "id": "PYSEC-2026-1",
     "summary": "It leaks",
@@ -23,100 +27,107 @@ ADVISORY = {
 }
 
 
-class Source(BaseHTTPRequestHandler):
-    """A source of advisories that knows of one flaw; `trouble` is what it answers instead."""
+class AdvisoryHandler(BaseHTTPRequestHandler):
+    """A fake advisory API with one vulnerability; `response_override` replaces its query response."""
 
     trouble: tuple[int, Any] | None = None
     withdrawn = False
 
     def do_POST(self) -> None:
-        asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["queries"]
-        flaws = {"leaky": {"vulns": [{"id": ADVISORY["id"]}]}}
-        self._say(*(self.trouble or (200, {"results": [flaws.get(one["package"]["name"], {}) for one in asked]})))
+        queries = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["queries"]
+        vulnerabilities = {"leaky": {"vulns": [{"id": ADVISORY["id"]}]}}
+        self._respond(
+            *(
+                self.trouble
+                or (200, {"results": [vulnerabilities.get(query["package"]["name"], {}) for query in queries]})
+            )
+        )
 
     def do_GET(self) -> None:
-        self._say(200, {**ADVISORY, **({"withdrawn": "2026-11-01T00:00:00Z"} if self.withdrawn else {})})
+        self._respond(200, {**ADVISORY, **({"withdrawn": "2026-11-01T00:00:00Z"} if self.withdrawn else {})})
 
-    def _say(self, status: int, what: Any) -> None:
-        body = what if isinstance(what, bytes) else json.dumps(what).encode()
+    def _respond(self, status: int, payload: Any) -> None:
+        body = payload if isinstance(payload, bytes) else json.dumps(payload).encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
-    def log_message(self, *words: Any) -> None:
-        """Say nothing."""
+    def log_message(self, *args: Any) -> None:
+        """Suppress request logging."""
 
 
 @pytest.fixture
-def source(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[type[Source]]:
-    """The source, reachable at ADVISORIES_URL."""
+def advisory_server(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[type[AdvisoryHandler]]:
+    """Serve the fake advisory API at ADVISORIES_URL."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
-    own = type("OwnSource", (Source,), {})
-    with ThreadingHTTPServer(("127.0.0.1", 0), own) as server:
+    handler_class = type("OwnSource", (AdvisoryHandler,), {})
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler_class) as server:
         Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True).start()
         settings.ADVISORIES_URL = f"http://127.0.0.1:{server.server_port}"
-        yield own
+        yield handler_class
         server.shutdown()
 
 
-def test_a_known_flaw_is_named_with_its_number_and_where_it_is_fixed(source: type[Source]) -> None:
-    told = dependency_audit.audit([SOUND, FLAWED_ONE])
-    assert [(each.level, each.text) for each in told.findings] == [
+def test_vulnerability_is_reported_with_id_and_fixed_version(advisory_server: type[AdvisoryHandler]) -> None:
+    report = dependency_audit.audit_packages([SAFE_PACKAGE, VULNERABLE_PACKAGE])
+    assert [(finding.level, finding.text) for finding in report.findings] == [
         (ERROR, "leaky 2.0 has a known flaw, PYSEC-2026-1: It leaks. Fixed in 2.1.")
     ]
-    assert told.ends_with == FLAWED
+    assert report.exit_code == EXIT_VULNERABLE
 
 
-def test_what_has_no_flaw_is_clean(source: type[Source]) -> None:
-    told = dependency_audit.audit([SOUND])
-    assert [each.level for each in told.findings] == [OK]
-    assert told.ends_with == CLEAN
+def test_package_without_vulnerabilities_is_clean(advisory_server: type[AdvisoryHandler]) -> None:
+    report = dependency_audit.audit_packages([SAFE_PACKAGE])
+    assert [finding.level for finding in report.findings] == [OK]
+    assert report.exit_code == EXIT_CLEAN
 
 
-def test_a_withdrawn_advisory_is_no_flaw(source: type[Source]) -> None:
-    source.withdrawn = True
-    assert dependency_audit.audit([FLAWED_ONE]).ends_with == CLEAN
+def test_withdrawn_advisory_is_ignored(advisory_server: type[AdvisoryHandler]) -> None:
+    advisory_server.withdrawn = True
+    assert dependency_audit.audit_packages([VULNERABLE_PACKAGE]).exit_code == EXIT_CLEAN
 
 
-def test_what_cannot_be_audited_is_named_and_not_called_clean(source: type[Source]) -> None:
-    told = dependency_audit.audit([SOUND, HOME_MADE])
-    assert [(each.level, each.text) for each in told.findings] == [(NOT_AUDITED, "ours 0 was not audited: it is ours.")]
-    assert told.ends_with == INCOMPLETE
+def test_unauditable_package_is_reported_and_audit_is_incomplete(advisory_server: type[AdvisoryHandler]) -> None:
+    report = dependency_audit.audit_packages([SAFE_PACKAGE, LOCAL_PACKAGE])
+    assert [(finding.level, finding.text) for finding in report.findings] == [
+        (NOT_AUDITED, "ours 0 was not audited: it is ours.")
+    ]
+    assert report.exit_code == EXIT_INCOMPLETE
 
 
 @pytest.mark.parametrize(
-    "trouble",
+    "bad_response",
     [
         (500, {}), (429, {}), (200, {}), (200, {"results": []}), (200, b"<html>"), (200, []), (302, {}),
         (200, {"results": [{"vulns": [{}]}]}), (200, {"results": [{"next_page_token": "more"}]}),
     ],
     ids=str,
 )  # fmt: skip
-def test_a_source_that_does_not_answer_well_is_never_taken_for_clean(
-    source: type[Source], trouble: tuple[int, Any]
+def test_bad_advisory_response_is_never_treated_as_clean(
+    advisory_server: type[AdvisoryHandler], bad_response: tuple[int, Any]
 ) -> None:
-    source.trouble = trouble
-    told = dependency_audit.audit([SOUND])
-    assert [each.level for each in told.findings] == [NOT_AUDITED]
-    assert "sound" in told.findings[0].text
-    assert told.ends_with == INCOMPLETE
+    advisory_server.trouble = bad_response
+    report = dependency_audit.audit_packages([SAFE_PACKAGE])
+    assert [finding.level for finding in report.findings] == [NOT_AUDITED]
+    assert "sound" in report.findings[0].text
+    assert report.exit_code == EXIT_INCOMPLETE
 
 
-def test_without_a_source_the_command_ends_with_three(
+def test_command_exits_incomplete_when_advisory_api_is_unreachable(
     settings: Any, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     settings.ADVISORIES_URL = "http://127.0.0.1:1"
-    with pytest.raises(SystemExit) as ended:
+    with pytest.raises(SystemExit) as exc_info:
         call_command("doctor", "--audit")
-    assert ended.value.code == INCOMPLETE
-    said = capsys.readouterr().out
-    assert "not audited" in said
-    assert "no known flaw" not in said
+    assert exc_info.value.code == EXIT_INCOMPLETE
+    output = capsys.readouterr().out
+    assert "not audited" in output
+    assert "no known flaw" not in output
 
 
-def test_everything_installed_is_looked_at() -> None:
-    names = {package.name.lower() for package in dependency_audit.installed()}
+def test_all_installed_packages_are_audited() -> None:
+    names = {package.name.lower() for package in dependency_audit.list_installed_packages()}
     assert {"django", "psycopg", "celery", "pytest"} <= names
     assert len(names) > 50

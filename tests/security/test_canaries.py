@@ -1,4 +1,4 @@
-"""A secret of its own in every credential, everything that can be done with it, and nobody ever told it (row 57)."""
+"""Plants a canary in every credential, exercises everything that uses it and checks for leaks (row 57)."""
 
 from __future__ import annotations
 
@@ -21,191 +21,225 @@ from apps.providers.simulation import Simulators
 from apps.rollbacks import wake
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.sdk.contract import Access, Call, Observation, Provider, Seen, Sending
-from rollback_portal.sdk.redaction import redact, secrets_in
-from tests.playbooks.conftest import browser, program
-from tests.providers.cast import ASKS, USES
-from tests.providers.conftest import connect, log, sending, this_machine
-from tests.rollbacks.conftest import PLAYBOOK, Stage, stage
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Provider,
+)
+from rollback_portal.sdk.redaction import extract_secrets, redact
+from tests.playbooks.conftest import api_client_for, browser_for
+from tests.providers.cast import ACTION_CASES, CHECK_CASES
+from tests.providers.conftest import allow_loopback, connect, log, sending
+from tests.rollbacks.conftest import PLAYBOOK, Scenario, scenario
 
-__all__ = ["connect", "log", "sending", "stage", "this_machine"]
+__all__ = ["allow_loopback", "connect", "log", "scenario", "sending"]
 
-QUESTION = """
+CHECK_STEP = """
   - name: The flags are off
     check: {use: flags.flag_state, with: {flags: [new-share-links], state: "off"}}
 """
-NOWHERE = "http://127.0.0.1:9"
+UNREACHABLE_URL = "http://127.0.0.1:9"
 
 
-def canary(slug: str, name: str) -> str:
-    """Return a text that stands nowhere else, with characters that are written differently in different places."""
+def make_canary(slug: str, name: str) -> str:
+    """Return a unique string with characters that different encodings escape differently."""
     return f"canary-{slug}-{name}-Zx81/Qp+77~never-shown"
 
 
-def planted(provider: Provider) -> dict[str, Any]:
+def build_canary_credentials(provider: Provider) -> dict[str, Any]:
     """Return a canary for every credential that the provider declares."""
-    found: dict[str, Any] = {}
+    canaries: dict[str, Any] = {}
     for field in provider.credentials:
-        text = canary(provider.slug, field.name)
-        found[field.name] = {"Authorization": f"Bearer {text}"} if field.kind == "json" else text
-    return found
+        secret = make_canary(provider.slug, field.name)
+        canaries[field.name] = {"Authorization": f"Bearer {secret}"} if field.kind == "json" else secret
+    return canaries
 
 
-def assert_untold(text: str, credentials: Mapping[str, Any], where: str) -> None:
-    """Fail where any secret of the credentials stands in `text`, in whatever form it could be written."""
-    secrets = [secret for secret in secrets_in(credentials) if len(secret) >= 12]
+def assert_no_leak(text: str, credentials: Mapping[str, Any], location: str) -> None:
+    """Fail if `text` contains any secret of the credentials, in any encoding."""
+    secrets = [secret for secret in extract_secrets(credentials) if len(secret) >= 12]
     for line in text.splitlines():
-        assert redact(line, secrets) == line, f"{where} tells a credential: {redact(line, secrets)[:500]}"
+        assert redact(line, secrets) == line, f"{location} tells a credential: {redact(line, secrets)[:500]}"
 
 
-def said_by(ask: Callable[[], Any]) -> str:
-    """Return everything that one question to an adapter says, or how it failed."""
+def capture_output(adapter_call: Callable[[], Any]) -> str:
+    """Return the repr of an adapter call's result, or its traceback."""
     try:
-        return repr(ask())
+        return repr(adapter_call())
     except Exception:
         return traceback.format_exc()
 
 
-def everything(provider: Provider, access: Access, sending: Sending) -> Iterator[str]:
-    """Do everything that the provider offers, and yield what it says."""
-    yield said_by(lambda: provider.check(access))
-    for use in USES:
+def exercise_provider(provider: Provider, access: ConnectionConfig, attempt: AttemptContext) -> Iterator[str]:
+    """Call every operation of the provider and yield the output."""
+    yield capture_output(lambda: provider.check(access))
+    for use in ACTION_CASES:
         if use.slug == provider.slug:
-            yield from _acted(provider, access, use.call, sending)
-    for one in ASKS:
-        if one.slug == provider.slug:
-            yield said_by(lambda call=one.call: provider.examine(access, call))
+            yield from _exercise_action(provider, access, use.call, attempt)
+    for check in CHECK_CASES:
+        if check.slug == provider.slug:
+            yield capture_output(lambda call=check.call: provider.examine(access, call))
 
 
-def _acted(provider: Provider, access: Access, call: Call, sending: Sending) -> Iterator[str]:
-    nothing = Observation(Seen.UNREADABLE, "")
-    yield said_by(lambda: provider.problems(call))
-    yield said_by(lambda: provider.airlock(access, call))
-    yield said_by(lambda: provider.observe(access, call, sending))
-    yield said_by(lambda: provider.apply(access, call, sending))
-    yield said_by(lambda: provider.verify(access, call, sending))
-    yield said_by(lambda: provider.inverse_of(call, nothing))
-    yield said_by(lambda: (provider.what_stays(call), provider.link(access, call)))
+def _exercise_action(
+    provider: Provider, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext
+) -> Iterator[str]:
+    unreadable = Observation(ObservedState.UNREADABLE, "")
+    yield capture_output(lambda: provider.problems(call))
+    yield capture_output(lambda: provider.airlock(access, call))
+    yield capture_output(lambda: provider.observe(access, call, attempt))
+    yield capture_output(lambda: provider.apply(access, call, attempt))
+    yield capture_output(lambda: provider.verify(access, call, attempt))
+    yield capture_output(lambda: provider.inverse_of(call, unreadable))
+    yield capture_output(lambda: (provider.what_stays(call), provider.link(access, call)))
 
 
-@pytest.mark.parametrize("form", [str, lambda text: text.encode().hex(), lambda text: quote(text, safe=""), json.dumps])
-def test_a_canary_that_is_told_is_found(form: Callable[[str], str]) -> None:
-    known = {"token": canary("any", "token")}
-    assert_untold("a rollback of the portal", known, "nobody")
+@pytest.mark.parametrize(
+    "encode", [str, lambda text: text.encode().hex(), lambda text: quote(text, safe=""), json.dumps]
+)
+def test_leaked_canary_is_detected_in_every_encoding(encode: Callable[[str], str]) -> None:
+    known_credentials = {"token": make_canary("any", "token")}
+    assert_no_leak("a rollback of the portal", known_credentials, "nobody")
     with pytest.raises(AssertionError, match="somebody tells a credential"):
-        assert_untold(f"first line\nbefore {form(known['token'])} after", known, "somebody")
+        assert_no_leak(f"first line\nbefore {encode(known_credentials['token'])} after", known_credentials, "somebody")
 
 
-@pytest.mark.parametrize("slug", registry.BUILT_IN)
-def test_no_adapter_tells_the_credentials_it_works_with(
-    slug: str, simulators: Simulators, connect: Any, sending: Sending, log: list[str], caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize("slug", registry.BUILT_IN_PROVIDERS)
+def test_adapter_does_not_leak_valid_credentials(
+    slug: str,
+    simulators: Simulators,
+    connect: Any,
+    sending: AttemptContext,
+    log: list[str],
+    caplog: pytest.LogCaptureFixture,
 ) -> None:
     if slug not in simulators.describe():
         pytest.skip("it has no simulator; that it tells nothing of what is refused is tried below")
     caplog.set_level(logging.DEBUG)
-    provider, access = registry.provider(slug), connect(slug)
-    told = "\n".join(everything(provider, access, replace(sending, deadline_seconds=5)))
+    provider, access = registry.get_provider(slug), connect(slug)
+    output = "\n".join(exercise_provider(provider, access, replace(sending, deadline_seconds=5)))
     assert log or not provider.actions, "something was really asked"
-    assert_untold("\n".join([told, *log, caplog.text]), access.credentials, provider.name)
+    assert_no_leak("\n".join([output, *log, caplog.text]), access.credentials, provider.name)
 
 
-@pytest.mark.parametrize("slug", registry.BUILT_IN)
-def test_no_adapter_tells_credentials_that_are_refused(
-    slug: str, simulators: Simulators, this_machine: None, sending: Sending, log: list[str],
+@pytest.mark.parametrize("slug", registry.BUILT_IN_PROVIDERS)
+def test_adapter_does_not_leak_rejected_credentials(
+    slug: str,
+    simulators: Simulators,
+    allow_loopback: None,
+    sending: AttemptContext,
+    log: list[str],
     caplog: pytest.LogCaptureFixture,
-) -> None:  # fmt: skip
+) -> None:
     caplog.set_level(logging.DEBUG)
-    provider, about = registry.provider(slug), simulators.describe().get(slug, {})
-    address = simulators.address(slug) if about else NOWHERE
-    access = Access(address, about.get("settings", {}), planted(provider))
+    provider, simulator_info = registry.get_provider(slug), simulators.describe().get(slug, {})
+    base_url = simulators.get_url(slug) if simulator_info else UNREACHABLE_URL
+    access = ConnectionConfig(base_url, simulator_info.get("settings", {}), build_canary_credentials(provider))
     assert all(field.name in access.credentials for field in provider.credentials)
-    told = "\n".join(everything(provider, access, replace(sending, deadline_seconds=5)))
-    assert_untold("\n".join([told, *log, caplog.text]), access.credentials, provider.name)
+    output = "\n".join(exercise_provider(provider, access, replace(sending, deadline_seconds=5)))
+    assert_no_leak("\n".join([output, *log, caplog.text]), access.credentials, provider.name)
 
 
 @pytest.fixture
-def published() -> Iterator[list[str]]:
+def broker_messages() -> Iterator[list[str]]:
     """Collect every message to the broker, with its headers."""
-    sent: list[str] = []
+    messages: list[str] = []
 
-    def keep(body: Any = None, headers: Any = None, **more: Any) -> None:
-        sent.append(repr((body, headers, more.get("properties"))))
+    def capture(body: Any = None, headers: Any = None, **kwargs: Any) -> None:
+        messages.append(repr((body, headers, kwargs.get("properties"))))
 
-    before_task_publish.connect(keep, weak=False)
-    yield sent
-    before_task_publish.disconnect(keep)
+    before_task_publish.connect(capture, weak=False)
+    yield messages
+    before_task_publish.disconnect(capture)
 
 
-def test_a_whole_rollback_tells_no_credential_anywhere(
-    stage: Stage, published: list[str], caplog: pytest.LogCaptureFixture, capfd: pytest.CaptureFixture[str]
+def test_full_rollback_leaks_no_credentials(
+    scenario: Scenario, broker_messages: list[str], caplog: pytest.LogCaptureFixture, capfd: pytest.CaptureFixture[str]
 ) -> None:
     caplog.set_level(logging.DEBUG)
-    credentials = plant_webhook_secrets(stage)
-    good = stage.run(stage.approve(stage.propose(PLAYBOOK + QUESTION)))
-    assert good.state == "succeeded", [(step.state, step.message) for step in good.steps.all()]
-    assert_untold_everywhere(stage, good, credentials, published, caplog.text)
+    credentials = plant_webhook_secrets(scenario)
+    run = scenario.run(scenario.approve(scenario.propose(PLAYBOOK + CHECK_STEP)))
+    assert run.state == "succeeded", [(step.state, step.message) for step in run.steps.all()]
+    assert_no_leak_anywhere(scenario, run, credentials, broker_messages, caplog.text)
     out, err = capfd.readouterr()
-    assert_untold(out + err, credentials, "the output of the process")
+    assert_no_leak(out + err, credentials, "the output of the process")
 
 
-def test_a_provider_that_sends_credentials_back_spreads_none_of_them(
-    stage: Stage, published: list[str], caplog: pytest.LogCaptureFixture
+def test_credentials_echoed_by_provider_are_not_leaked(
+    scenario: Scenario, broker_messages: list[str], caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG)
-    credentials = plant_webhook_secrets(stage)
-    bad = stage.approve(stage.propose(PLAYBOOK))
-    for slug, known in credentials.items():
-        echoed = " and ".join(secrets_in(known))
-        body = f'{{"error": {{"message": "bad {echoed}"}}, "message": "bad {echoed}"}}'
-        stage.outside.fault("status", slug=slug, status=400, body=body, times=9)
-    bad = stage.run(bad)
-    assert bad.state in {"failed", "needs_operator"}
-    assert any("bad" in step.message for step in bad.steps.all()), "what it said is told, without the secret"
-    assert_untold_everywhere(stage, bad, credentials, published, caplog.text)
+    credentials = plant_webhook_secrets(scenario)
+    run = scenario.approve(scenario.propose(PLAYBOOK))
+    for slug, provider_credentials in credentials.items():
+        echoed_secrets = " and ".join(extract_secrets(provider_credentials))
+        body = f'{{"error": {{"message": "bad {echoed_secrets}"}}, "message": "bad {echoed_secrets}"}}'
+        scenario.outside.inject_fault("status", slug=slug, status=400, body=body, times=9)
+    run = scenario.run(run)
+    assert run.state in {"failed", "needs_operator"}
+    assert any("bad" in step.message for step in run.steps.all()), "what it said is told, without the secret"
+    assert_no_leak_anywhere(scenario, run, credentials, broker_messages, caplog.text)
 
 
-def plant_webhook_secrets(stage: Stage) -> dict[str, Any]:
+def plant_webhook_secrets(stage: Scenario) -> dict[str, Any]:
     """Give every connection the webhook secret it can have; return all credentials by provider."""
-    found = {}
-    for connected in Connection.objects.filter(organisation=stage.organisation):
-        provider, known = registry.provider(connected.provider), dict(credentials.access(connected).credentials)
-        optional = [field.name for field in provider.credentials if field.name not in known and field.kind == "text"]
-        known |= {name: canary(provider.slug, name) for name in optional if "secret" in name}
-        lifecycle.replace_credentials(connected, by=SYSTEM, credentials=known)
-        found[provider.slug] = known
-    assert len(found) == 5
-    return found
+    credentials_by_provider = {}
+    for connection in Connection.objects.filter(organisation=stage.organisation):
+        provider, provider_credentials = (
+            registry.get_provider(connection.provider),
+            dict(credentials.load_config(connection).credentials),
+        )
+        optional_fields = [
+            field.name
+            for field in provider.credentials
+            if field.name not in provider_credentials and field.kind == "text"
+        ]
+        provider_credentials |= {name: make_canary(provider.slug, name) for name in optional_fields if "secret" in name}
+        lifecycle.replace_credentials(connection, by=SYSTEM, credentials=provider_credentials)
+        credentials_by_provider[provider.slug] = provider_credentials
+    assert len(credentials_by_provider) == 5
+    return credentials_by_provider
 
 
-def assert_untold_everywhere(
-    stage: Stage, run: Rollback, credentials: dict[str, Any], published: list[str], logged: str
+def assert_no_leak_anywhere(
+    stage: Scenario, run: Rollback, credentials: dict[str, Any], broker_messages: list[str], log_text: str
 ) -> None:
-    """Look at every row of every table, every page and operation about the run, the broker and the log."""
-    wake.messenger.waiting.join()
-    assert published, "hints were sent"
-    assert_untold("\n".join(published), credentials, "a message to the broker")
-    assert_untold(logged, credentials, "the log")
-    for table, text in _tables():
-        assert_untold(text, credentials, f"the table {table}")
-    for address, text in _pages(stage, run):
-        assert_untold(text, credentials, address)
+    """Check every table row, every page and API response about the run, the broker messages and the log."""
+    wake.hint_sender.pending.join()
+    assert broker_messages, "hints were sent"
+    assert_no_leak("\n".join(broker_messages), credentials, "a message to the broker")
+    assert_no_leak(log_text, credentials, "the log")
+    for table, text in _dump_tables():
+        assert_no_leak(text, credentials, f"the table {table}")
+    for url, text in _fetch_pages(stage, run):
+        assert_no_leak(text, credentials, url)
 
 
-def _tables() -> Iterator[tuple[str, str]]:
+def _dump_tables() -> Iterator[tuple[str, str]]:
     with database.cursor() as cursor:
         for table in database.introspection.table_names(cursor):
             cursor.execute(f'SELECT t::text FROM "{table}" t')
             yield table, "\n".join(row[0] for row in cursor.fetchall())
 
 
-def _pages(stage: Stage, run: Rollback) -> Iterator[tuple[str, str]]:
-    reader, reading, at = browser(stage.ava), program(stage.rae), f"/rollbacks/{run.pk}"
-    connections = [f"/connections/{one.pk}/" for one in Connection.objects.all()]
-    own = [f"{at}/{each}" for each in ("", "plan/", "progress/", "deeds/", "changes/", "steps/1/")]
-    pages = [*own, "/rollbacks/log/", f"/incidents/{run.incident_id}/", "/connections/", *connections]
-    operations = ["/rollbacks", f"{at}", f"{at}/steps/1", "/connections", "/providers", f"/incidents/{run.incident_id}"]
-    for client, addresses in ((reader, pages), (reading, [f"/api/v1{each}" for each in operations])):
-        for address in addresses:
-            answer = client.get(address)
-            assert answer.status_code == 200, (address, answer.status_code)
-            yield address, f"{answer.headers}\n{answer.content.decode()}"
+def _fetch_pages(stage: Scenario, run: Rollback) -> Iterator[tuple[str, str]]:
+    browser_client, api_client, run_path = browser_for(stage.ava), api_client_for(stage.rae), f"/rollbacks/{run.pk}"
+    connections = [f"/connections/{connection.pk}/" for connection in Connection.objects.all()]
+    run_pages = [f"{run_path}/{suffix}" for suffix in ("", "plan/", "progress/", "deeds/", "changes/", "steps/1/")]
+    pages = [*run_pages, "/rollbacks/log/", f"/incidents/{run.incident_id}/", "/connections/", *connections]
+    operations = [
+        "/rollbacks",
+        f"{run_path}",
+        f"{run_path}/steps/1",
+        "/connections",
+        "/providers",
+        f"/incidents/{run.incident_id}",
+    ]
+    for client, urls in ((browser_client, pages), (api_client, [f"/api/v1{suffix}" for suffix in operations])):
+        for url in urls:
+            response = client.get(url)
+            assert response.status_code == 200, (url, response.status_code)
+            yield url, f"{response.headers}\n{response.content.decode()}"

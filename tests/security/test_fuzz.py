@@ -1,4 +1,4 @@
-"""Nothing breaks and nothing is undocumented, whatever is sent: a short hunt; `tests.security.fuzz` is a long one."""
+"""Short API fuzzing run that checks for crashes and undocumented responses; `tests.security.fuzz` is the long one."""
 
 from __future__ import annotations
 
@@ -6,28 +6,33 @@ import os
 import time
 
 from tests.security import fuzzing
-from tests.security.acting import Actor
-from tests.security.world import PARTS
+from tests.security.actors import Actor
+from tests.security.world import PERSONAS
 
 SECONDS = float(os.environ.get("FUZZ_SECONDS", "5"))
 ROLE = os.environ.get("FUZZ_ROLE", "")
-FIRST = "everything"
-LEAST = 80  # requests
+PRIMARY_ROLE = "everything"
+MIN_REQUESTS = 80  # requests
 
 
-def test_whatever_is_sent_nothing_breaks_and_nothing_is_undocumented(db: None, with_tokens: dict[str, Actor]) -> None:
-    others = [part for part in PARTS if part not in {FIRST, "removed"}]
-    operations = fuzzing.operations()
-    hunt = fuzzing.Hunt(time.monotonic() + SECONDS, LEAST)
-    for number in range(1000):
-        for at, operation in enumerate(operations):
-            # Whoever may do everything gets farthest; beside them everybody else has their turn at each operation.
-            for role in [ROLE] if ROLE else [FIRST, others[(at + number) % len(others)]]:
-                if not hunt.is_over:
-                    fuzzing.throw(hunt, operation, with_tokens[role], 5 if number else 1, number)
-    print(f"{sum(hunt.tried.values())} requests to {len(hunt.tried)} of {len(operations)} operations")
-    print(dict(hunt.answered.most_common()))
-    assert not hunt.faults, "\n\n".join(hunt.faults.values())
-    assert ROLE or len(hunt.actors) > len(others) / 2, "everybody takes part"
-    assert {200, 404, 422} <= set(hunt.answered), "most was refused at the door, so nothing was tried"
-    assert 401 not in hunt.answered
+def test_fuzzed_requests_cause_no_errors_or_undocumented_responses(db: None, token_actors: dict[str, Actor]) -> None:
+    other_roles = [persona for persona in PERSONAS if persona not in {PRIMARY_ROLE, "removed"}]
+    operations = fuzzing.list_operations()
+    fuzz_run = fuzzing.FuzzRun(time.monotonic() + SECONDS, MIN_REQUESTS)
+    for round_number in range(1000):
+        for index, operation in enumerate(operations):
+            # The all-permissions user reaches the most code; the other roles take turns on each operation.
+            for role in [ROLE] if ROLE else [PRIMARY_ROLE, other_roles[(index + round_number) % len(other_roles)]]:
+                if not fuzz_run.is_over:
+                    fuzzing.fuzz_operation(
+                        fuzz_run, operation, token_actors[role], 5 if round_number else 1, round_number
+                    )
+    print(
+        f"{sum(fuzz_run.request_counts.values())} requests to {len(fuzz_run.request_counts)} of {len(operations)} "
+        "operations"
+    )
+    print(dict(fuzz_run.status_counts.most_common()))
+    assert not fuzz_run.faults, "\n\n".join(fuzz_run.faults.values())
+    assert ROLE or len(fuzz_run.actors) > len(other_roles) / 2, "everybody takes part"
+    assert {200, 404, 422} <= set(fuzz_run.status_counts), "most was refused at the door, so nothing was tried"
+    assert 401 not in fuzz_run.status_counts

@@ -1,4 +1,4 @@
-"""Whoever reads the log cannot use the links of others: what proves them is not written there."""
+"""Secrets in URLs are masked in the log, so a log reader cannot reuse the links."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from apps.accounts.sign_in import first_administrator
 from rollback_portal import errors
 
 SECRET = "never-shown" * 4
-LINKS = {
+SECRET_URL_ARGS = {
     "accounts:set_up": [SECRET],
     "account_reset_password_from_key": ["1", SECRET],
     "communications:link": [SECRET],
@@ -31,36 +31,36 @@ LINKS = {
 
 @pytest.fixture
 def log(monkeypatch: pytest.MonkeyPatch) -> StringIO:
-    """What the product writes to stderr."""
-    written = StringIO()
-    handler = next(each for each in logging.getLogger().handlers if each.name == "stderr")
-    monkeypatch.setattr(handler, "stream", written)
-    return written
+    """Capture what the application logs to stderr."""
+    stream = StringIO()
+    handler = next(candidate for candidate in logging.getLogger().handlers if candidate.name == "stderr")
+    monkeypatch.setattr(handler, "stream", stream)
+    return stream
 
 
-def test_a_set_up_link_that_still_works_is_not_in_the_log(db: None, log: StringIO) -> None:
-    address = first_administrator.make_link()
-    assert Client().post(address, {"password": "short"}).status_code == 400
+def test_valid_setup_link_is_masked_in_log(db: None, log: StringIO) -> None:
+    url = first_administrator.create_link()
+    assert Client().post(url, {"password": "short"}).status_code == 400
     assert "Bad Request: /set-up/…/" in log.getvalue()
-    assert address.split("/")[-2] not in log.getvalue()
+    assert url.split("/")[-2] not in log.getvalue()
 
 
-@pytest.mark.parametrize("name", LINKS)
-def test_no_link_is_in_the_log_while_postgres_is_away(log: StringIO, name: str) -> None:
+@pytest.mark.parametrize("name", SECRET_URL_ARGS)
+def test_links_are_masked_in_log_during_database_outage(log: StringIO, name: str) -> None:
     try:
         raise OperationalError("server closed the connection unexpectedly")
     except OperationalError:
-        errors.broken(RequestFactory().get(reverse(name, args=LINKS[name])))
+        errors.server_error(RequestFactory().get(reverse(name, args=SECRET_URL_ARGS[name])))
     assert "the database is away: GET '/" in log.getvalue()
     assert SECRET not in log.getvalue()
 
 
-def test_a_link_that_was_copied_badly_is_not_in_the_log_either(db: None, log: StringIO) -> None:
+def test_malformed_link_is_masked_in_log(db: None, log: StringIO) -> None:
     assert Client().get(f"/s/{SECRET}/and/more").status_code == 404
     assert "Not Found: /s/…/and/more" in log.getvalue()
 
 
-def test_what_an_operator_looks_for_is_in_the_log(log: StringIO) -> None:
-    address = "/rollbacks/0192c0de-0000-7000-8000-000000000000/pause/"
-    errors.broken(RequestFactory().post(address))
-    assert f"POST '{address}'" in log.getvalue()
+def test_path_without_secret_is_logged_in_full(log: StringIO) -> None:
+    path = "/rollbacks/0192c0de-0000-7000-8000-000000000000/pause/"
+    errors.server_error(RequestFactory().post(path))
+    assert f"POST '{path}'" in log.getvalue()

@@ -1,4 +1,4 @@
-"""Every address × whose answer decides × own, foreign and missing things: made from the addresses that there are."""
+"""Authorisation matrix generated from the routes: route × boundary actor × own, foreign or missing object."""
 
 from __future__ import annotations
 
@@ -7,128 +7,144 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.security.acting import Actor, Answered
+from tests.security.actors import Actor, ResponseSummary
+from tests.security.path_parameters import has_tenant_object
 from tests.security.routes import OPERATIONS, PAGES, ROUTES, Route
-from tests.security.table import ROWS, Row, row_of
-from tests.security.things import belongs_to_somebody
-from tests.security.world import Side
+from tests.security.table import ACCESS_RULES, AccessRule, find_access_rule
+from tests.security.world import Tenant
 
 Actors = dict[str, Actor]
-Sides = tuple[Side, Side]
-NOT_A_METHOD = 405
-GONE, KNOWS_EVERYTHING, OUTSIDE = "removed", "everything", "stakeholder"
-AREA = re.compile(r"(?:/api/v1)?/[\w-]*")
-# What only the inside knows of `world.Side`: references of releases, the playbook's step, addresses of colleagues.
-INTERNAL = re.compile(r"dpl_\d|Put the previous version back|\b(?!stakeholder@)[a-z]+@harbour\.example")
-AREAS: dict[str, list[Route]] = {}  # all pages, or all operations, whose addresses begin alike
-for one in [*PAGES, *OPERATIONS]:
-    AREAS.setdefault(AREA.match(one.path)[0], []).append(one)  # type: ignore[index]
+Tenants = tuple[Tenant, Tenant]
+METHOD_NOT_ALLOWED = 405
+REMOVED_PERSONA, SUPERUSER_PERSONA, STAKEHOLDER_PERSONA = "removed", "everything", "stakeholder"
+AREA_RE = re.compile(r"(?:/api/v1)?/[\w-]*")
+# Internal data in `world.Tenant`: release references, the playbook step and colleagues' emails.
+INTERNAL_DATA_RE = re.compile(r"dpl_\d|Put the previous version back|\b(?!stakeholder@)[a-z]+@harbour\.example")
+AREAS: dict[str, list[Route]] = {}  # routes grouped by path prefix
+for area_route in [*PAGES, *OPERATIONS]:
+    AREAS.setdefault(AREA_RE.match(area_route.path)[0], []).append(area_route)  # type: ignore[index]
 
 
-def test_every_address_has_a_row_and_every_row_an_address() -> None:
-    assert [str(route) for route in ROUTES if row_of(route.method, route.name) is None] == [], (
+def test_routes_and_access_rules_match_one_to_one() -> None:
+    assert [str(route) for route in ROUTES if find_access_rule(route.method, route.name) is None] == [], (
         "Say in tests/security/table.py who may use it."
     )
-    known = {str(route) for route in ROUTES} | {route.name for route in ROUTES} | {"gallery", "gallery_page"}
-    assert sorted(set(ROWS) - known) == []
+    route_keys = {str(route) for route in ROUTES} | {route.name for route in ROUTES} | {"gallery", "gallery_page"}
+    assert sorted(set(ACCESS_RULES) - route_keys) == []
 
 
 @pytest.mark.parametrize("area", AREAS)
-def test_who_may_use_an_address(db: None, sides: Sides, with_browsers: Actors, with_tokens: Actors, area: str) -> None:
-    faults = []
+def test_route_enforces_its_access_rule(
+    db: None, tenants: Tenants, session_actors: Actors, token_actors: Actors, area: str
+) -> None:
+    violations = []
     for route in AREAS[area]:
-        actors = with_tokens if route.is_api else with_browsers
-        faults += [f"{route}: {fault}" for fault in _faults(route, actors, sides)]
-    assert not faults, "\n".join(faults)
+        actors = token_actors if route.is_api else session_actors
+        violations += [f"{route}: {violation}" for violation in _find_violations(route, actors, tenants)]
+    assert not violations, "\n".join(violations)
 
 
-def _faults(route: Route, actors: Actors, sides: Sides) -> Iterator[str]:
-    """Ask everybody whose answer decides, and yield what should not be."""
-    row = row_of(route.method, route.name)
-    if row is None:
+def _find_violations(route: Route, actors: Actors, sides: Tenants) -> Iterator[str]:
+    """Request the route as each boundary actor and yield every violation of its access rule."""
+    rule = find_access_rule(route.method, route.name)
+    if rule is None:
         yield "Say in tests/security/table.py who may use it."
         return
-    yield from _nobody(route, row, actors[GONE])
-    somebody = {name: actor for name, actor in actors.items() if name != GONE}
-    # Whoever is let in comes first, and hears whether the address knows the method at all.
-    for name in sorted(_who_decides(route, row, somebody), key=lambda each: not somebody[each].may_use(route, row)):
-        answer = somebody[name].ask(
-            route, row, somebody[name].things, briefly=not _expected(route, row, somebody[name])
+    yield from _check_unauthenticated(route, rule, actors[REMOVED_PERSONA])
+    active_actors = {name: actor for name, actor in actors.items() if name != REMOVED_PERSONA}
+    # Authorised actors go first, because only they find out whether the route supports the method.
+    for name in sorted(
+        _select_boundary_actors(route, rule, active_actors),
+        key=lambda actor_name: not active_actors[actor_name].may_use(route, rule),
+    ):
+        response = active_actors[name].request(
+            route, rule, active_actors[name].resources, as_htmx=not _should_allow(route, rule, active_actors[name])
         )
-        if answer.status == NOT_A_METHOD:
+        if response.status == METHOD_NOT_ALLOWED:
             return
-        yield from (f"{name}: {fault}" for fault in _somebody(route, row, somebody[name], answer))
-    if belongs_to_somebody(route):
-        # One who is not let in stands for the others, beside whoever may do everything.
-        refused = next((name for name, actor in somebody.items() if not actor.may_use(route, row)), KNOWS_EVERYTHING)
-        for name in {refused, KNOWS_EVERYTHING}:
-            yield from (f"{name}: {fault}" for fault in _blind(route, row, somebody[name], sides))
+        yield from (f"{name}: {violation}" for violation in _check_member(route, rule, active_actors[name], response))
+    if has_tenant_object(route):
+        # Check the all-permissions user and one denied actor, who represents the rest.
+        denied_name = next(
+            (name for name, actor in active_actors.items() if not actor.may_use(route, rule)), SUPERUSER_PERSONA
+        )
+        for name in {denied_name, SUPERUSER_PERSONA}:
+            yield from (
+                f"{name}: {violation}" for violation in _check_tenant_isolation(route, rule, active_actors[name], sides)
+            )
 
 
-def _who_decides(route: Route, row: Row, actors: Actors) -> list[str]:
-    """Return whom to ask: of those who are let in whoever has the least, of the others whoever has the most.
+def _select_boundary_actors(route: Route, rule: AccessRule, actors: Actors) -> list[str]:
+    """Return the least privileged actors who are allowed and the most privileged who are denied.
 
-    Who has more than one who is let in, or less than one who is not, fares alike: a right never takes anything away.
-    Where a row names parts, each of them is asked, and whoever sees only the outside reads whatever they may.
+    Permissions are additive, so the outcome for other actors follows from these. Personas named in the rule are always
+    included, as is the stakeholder for every GET they may make.
     """
-    chosen, like = [], set()
+    selected, seen_profiles = [], set()
     for name, actor in actors.items():
-        let_in = actor.may_use(route, row)
-        alike = {each: other for each, other in actors.items() if other.may_use(route, row) == let_in}
-        beyond = [each for each, other in alike.items() if (actor.has_more(other) if let_in else other.has_more(actor))]
-        kind = (actor.rights, actor.scopes, actor.is_service, let_in)
-        reads_outside = name == OUTSIDE and route.method == "GET" and let_in
-        if name in row.parts or reads_outside or not (beyond or kind in like):
-            chosen.append(name)
-            like.add(kind)
-    return chosen
+        is_allowed = actor.may_use(route, rule)
+        peers = {peer_name: peer for peer_name, peer in actors.items() if peer.may_use(route, rule) == is_allowed}
+        closer_peers = [
+            peer_name
+            for peer_name, peer in peers.items()
+            if (actor.has_more_access_than(peer) if is_allowed else peer.has_more_access_than(actor))
+        ]
+        profile = (actor.permissions, actor.scopes, actor.is_service, is_allowed)
+        is_stakeholder_read = name == STAKEHOLDER_PERSONA and route.method == "GET" and is_allowed
+        if name in rule.personas or is_stakeholder_read or not (closer_peers or profile in seen_profiles):
+            selected.append(name)
+            seen_profiles.add(profile)
+    return selected
 
 
-def _nobody(route: Route, row: Row, removed: Actor) -> Iterator[str]:
-    """Whoever is not signed in, or not any more, learns nothing, not even whether a thing is there."""
-    anonymous = Actor("anonymous", things=removed.things)
-    answers = [anonymous.ask(route, row, removed.things)]
-    if belongs_to_somebody(route):
-        answers.append(anonymous.ask(route, row, None))
-        if answers[0].same != answers[1].same:
+def _check_unauthenticated(route: Route, rule: AccessRule, removed: Actor) -> Iterator[str]:
+    """Check that anonymous and deactivated users learn nothing, not even whether an object exists."""
+    anonymous = Actor("anonymous", resources=removed.resources)
+    responses = [anonymous.request(route, rule, removed.resources)]
+    if has_tenant_object(route):
+        responses.append(anonymous.request(route, rule, None))
+        if responses[0].fingerprint != responses[1].fingerprint:
             yield "anonymous: what is there and what is missing differ"
-    for actor, answer in [*((anonymous, each) for each in answers), (removed, removed.ask(route, row, removed.things))]:
-        yield from (f"{actor.name}: {fault}" for fault in _sound(route, answer))
-        if not row.anybody and not answer.asks_to_sign_in:
-            yield f"{actor.name} was let in: {answer.status} {answer.text}"
+    for actor, response in [
+        *((anonymous, anonymous_response) for anonymous_response in responses),
+        (removed, removed.request(route, rule, removed.resources)),
+    ]:
+        yield from (f"{actor.name}: {violation}" for violation in _check_response_invariants(route, response))
+        if not rule.public_reason and not response.requires_authentication:
+            yield f"{actor.name} was let in: {response.status} {response.text}"
 
 
-def _expected(route: Route, row: Row, actor: Actor) -> bool:
-    return bool(row.anybody) or actor.may_use(route, row)
+def _should_allow(route: Route, rule: AccessRule, actor: Actor) -> bool:
+    return bool(rule.public_reason) or actor.may_use(route, rule)
 
 
-def _somebody(route: Route, row: Row, actor: Actor, answer: Answered) -> Iterator[str]:
-    """One of us is let in where the row says so."""
-    yield from _sound(route, answer)
-    let_in = not answer.refused and not answer.asks_to_sign_in
-    if not row.anybody and let_in != _expected(route, row, actor):
-        yield f"{'was' if let_in else 'was not'} let in: {answer.status} {answer.text}"
-    if actor.name == OUTSIDE and route.method == "GET":
-        yield from (f"reads “{word}”" for word in sorted(set(INTERNAL.findall(answer.whole))))
+def _check_member(route: Route, rule: AccessRule, actor: Actor, response: ResponseSummary) -> Iterator[str]:
+    """Check that a member gets access exactly as the rule states, and a stakeholder sees nothing internal."""
+    yield from _check_response_invariants(route, response)
+    was_allowed = not response.is_denied and not response.requires_authentication
+    if not rule.public_reason and was_allowed != _should_allow(route, rule, actor):
+        yield f"{'was' if was_allowed else 'was not'} let in: {response.status} {response.text}"
+    if actor.name == STAKEHOLDER_PERSONA and route.method == "GET":
+        yield from (f"reads “{leak}”" for leak in sorted(set(INTERNAL_DATA_RE.findall(response.full_text))))
 
 
-def _blind(route: Route, row: Row, actor: Actor, sides: Sides) -> Iterator[str]:
-    """To one of us, what is foreign is missing. Both organisations are built alike: a stranger fares the same."""
-    foreign = actor.ask(route, row, sides[1].things_of(KNOWS_EVERYTHING), briefly=True)
-    yield from _hidden(route, foreign, actor.ask(route, row, None, briefly=True))
+def _check_tenant_isolation(route: Route, rule: AccessRule, actor: Actor, sides: Tenants) -> Iterator[str]:
+    """Check that foreign objects look missing. The tenants are built alike, so one direction is enough."""
+    foreign_response = actor.request(route, rule, sides[1].get_object_ids(SUPERUSER_PERSONA), as_htmx=True)
+    yield from _check_foreign_looks_missing(route, foreign_response, actor.request(route, rule, None, as_htmx=True))
 
 
-def _hidden(route: Route, foreign: Answered, missing: Answered) -> Iterator[str]:
-    yield from _sound(route, foreign)
-    if foreign.same != missing.same:
+def _check_foreign_looks_missing(route: Route, foreign: ResponseSummary, missing: ResponseSummary) -> Iterator[str]:
+    yield from _check_response_invariants(route, foreign)
+    if foreign.fingerprint != missing.fingerprint:
         yield f"foreign and missing differ: {foreign.status} {foreign.text} / {missing.status} {missing.text}"
-    if not foreign.refused and foreign.status not in {401, NOT_A_METHOD}:
+    if not foreign.is_denied and foreign.status not in {401, METHOD_NOT_ALLOWED}:
         yield f"a foreign thing answered {foreign.status} {foreign.text}"
 
 
-def _sound(route: Route, answer: Answered) -> Iterator[str]:
-    """Whoever asks, nothing breaks, and reading writes nothing."""
-    if answer.status >= 500 and route.name != "readyz":
-        yield f"broke: {answer.status} {answer.text}"
-    if route.method == "GET" and answer.wrote:
-        yield f"reading wrote to {', '.join(answer.wrote)}"
+def _check_response_invariants(route: Route, response: ResponseSummary) -> Iterator[str]:
+    """Check that the request caused no server error and that a GET wrote nothing."""
+    if response.status >= 500 and route.name != "readyz":
+        yield f"broke: {response.status} {response.text}"
+    if route.method == "GET" and response.written_tables:
+        yield f"reading wrote to {', '.join(response.written_tables)}"

@@ -1,4 +1,4 @@
-"""Rows 38 to 42 of the threat catalogue, by their number: what happens to every address that somebody can type."""
+"""Rows 38 to 42 of the threat catalogue: SSRF protection for every user-supplied URL."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from typing import Any
 import pytest
 
 from apps.accounts.models import Person
-from apps.checks.http import CHECK_BYTES, SHOWN, ask, run_check
+from apps.checks.http import MAX_EXCERPT_LENGTH, MAX_RESPONSE_BYTES, fetch, run_check
 from apps.deployments.models import Environment
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.api_client import Api, segment
-from rollback_portal.sdk.contract import Access, ProviderError, Sending
+from rollback_portal.sdk.api_client import ApiClient, quote_path_segment
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
 from rollback_portal.sdk.network import egress_policy
-from tests.accounts.conftest import ada, mallory, program, team
-from tests.conventions.sources import modules, nodes
+from tests.accounts.conftest import ada, make_api_client, mallory, team
+from tests.conventions.sources import list_nodes, parse_modules
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.providers.conftest import sending, serve, this_machine
+from tests.providers.conftest import allow_loopback, sending, serve
 from tests.providers.foreign import register
-from tests.providers.raw import RawServer, Seen, answer, raw
-from tests.providers.test_outbound import REFUSED
+from tests.providers.raw import RawRequest, RawServer, respond_with, respond_with_bytes
+from tests.providers.test_outbound import DISALLOWED_URLS
 
-__all__ = ["ada", "mallory", "sending", "serve", "team", "this_machine"]
+__all__ = ["ada", "allow_loopback", "mallory", "sending", "serve", "team"]
 
-# One of each form of row 38; every form is tried at the guard itself in tests/providers/test_outbound.py.
-FORMS = [
+# One example of each form in row 38; tests/providers/test_outbound.py tests all forms against the guard.
+UNSAFE_URLS = [
     "http://127.0.0.1/", "http://[::1]/", "http://0.0.0.0/", "http://169.254.169.254/latest/meta-data/",
     "http://[fd00:ec2::254]/", "http://100.64.0.1/", "http://10.0.0.1/", "http://172.16.0.1/", "http://192.168.1.1/",
     "http://224.0.0.1/", "http://[fe80::1]/", "http://[::ffff:169.254.169.254]/",
@@ -51,129 +51,129 @@ steps:
 
 
 @pytest.fixture
-def nothing_opened(monkeypatch: pytest.MonkeyPatch) -> None:
-    """OUTBOUND_ALLOW opens nothing, and the portal knows a provider with an address among its settings."""
+def empty_allowlist(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Clear OUTBOUND_ALLOW and register a provider that has a URL setting."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     register(monkeypatch)
 
 
-def entered(ada: Person, url: str) -> Iterator[tuple[str, Any]]:
-    """Yield (where, answer) for every place in which a program can enter an address."""
-    client, kind = program(ada), "application/json"
+def submit_url_everywhere(ada: Person, url: str) -> Iterator[tuple[str, Any]]:
+    """Yield (field description, response) for every API field that accepts a URL."""
+    client, content_type = make_api_client(ada), "application/json"
 
     def post(path: str, body: dict[str, Any]) -> Any:
-        return client.post(f"/api/v1{path}", body, content_type=kind)
+        return client.post(f"/api/v1{path}", body, content_type=content_type)
 
     yield "a connection's address", post("/connections", {**CONNECTION, "base_url": url})
-    good = "https://93.184.215.14"
-    yield "a setting", post("/connections", {**CONNECTION, "base_url": good, "settings": {"console": url}})
+    public_url = "https://93.184.215.14"
+    yield "a setting", post("/connections", {**CONNECTION, "base_url": public_url, "settings": {"console": url}})
     path = "/services/portal/environments"
     yield "a public address", post(path, {"name": "production", "public_url": url})
 
 
-@pytest.mark.parametrize("url", FORMS)
-def test_row_38_an_address_that_is_not_plainly_public_is_refused_wherever_it_is_entered(
-    ada: Person, nothing_opened: None, url: str
-) -> None:
-    assert url in REFUSED or "93.184.215.14" in url
+@pytest.mark.parametrize("url", UNSAFE_URLS)
+def test_row_38_non_public_url_is_rejected_in_every_field(ada: Person, empty_allowlist: None, url: str) -> None:
+    assert url in DISALLOWED_URLS or "93.184.215.14" in url
     ServiceFactory(organisation=ada.organisation, slug="portal")
-    for where, got in entered(ada, url):
-        assert got.status_code == 422, (where, got.content)
-        assert "Address not allowed" in got.json()["detail"], where
-        assert got.json()["code"] == "address_not_allowed", where
+    for field_label, response in submit_url_everywhere(ada, url):
+        assert response.status_code == 422, (field_label, response.content)
+        assert "Address not allowed" in response.json()["detail"], field_label
+        assert response.json()["code"] == "address_not_allowed", field_label
     with pytest.raises(ProviderError, match="Address not allowed"):
-        ask(url)
+        fetch(url)
 
 
 @pytest.mark.parametrize("url", ["http://169.254.169.254/", "http://2130706433/", "https://[::ffff:10.0.0.1]/"])
-def test_row_38_a_playbook_that_asks_a_private_address_is_not_published(
-    ada: Person, nothing_opened: None, url: str
-) -> None:
-    got = program(ada).post("/api/v1/playbooks", PLAYBOOK.format(url=url), content_type="application/yaml")
-    told = program(ada).get("/api/v1/playbooks/typed/revisions/1").content if got.status_code < 300 else got.content
-    assert b"Address not allowed" in told, told
+def test_row_38_playbook_with_private_url_is_flagged(ada: Person, empty_allowlist: None, url: str) -> None:
+    response = make_api_client(ada).post("/api/v1/playbooks", PLAYBOOK.format(url=url), content_type="application/yaml")
+    content = (
+        make_api_client(ada).get("/api/v1/playbooks/typed/revisions/1").content
+        if response.status_code < 300
+        else response.content
+    )
+    assert b"Address not allowed" in content, content
 
 
-class Names:
-    """A name server that answers each question with the next of its answers, and counts what it is asked."""
+class FakeResolver:
+    """A `getaddrinfo` stub that returns its results in order and records each lookup."""
 
-    def __init__(self, *answers: list[str]) -> None:
-        self.answers = list(answers)
-        self.asked: list[str] = []
+    def __init__(self, *results: list[str]) -> None:
+        self.results = list(results)
+        self.lookups: list[str] = []
 
-    def __call__(self, host: str, port: Any, *rest: Any, **more: Any) -> list[Any]:
-        if host.replace(".", "").isdigit():  # what was looked up already
+    def __call__(self, host: str, port: Any, *args: Any, **kwargs: Any) -> list[Any]:
+        if host.replace(".", "").isdigit():  # already an IP address
             return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (host, port))]
-        self.asked.append(host)
-        found = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
-        if not found:
+        self.lookups.append(host)
+        addresses = self.results.pop(0) if len(self.results) > 1 else self.results[0]
+        if not addresses:
             raise socket.gaierror("Name or service not known")
-        return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port)) for address in found]
+        return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port)) for address in addresses]
 
 
 @pytest.fixture
-def inside(serve: Any, monkeypatch: pytest.MonkeyPatch) -> RawServer:
-    """A server inside, that nobody may reach: OUTBOUND_ALLOW opens nothing."""
-    server = serve(answer(200, {"secret": "inside"}))
+def internal_server(serve: Any, monkeypatch: pytest.MonkeyPatch) -> RawServer:
+    """An internal server that must be unreachable because OUTBOUND_ALLOW is empty."""
+    server = serve(respond_with(200, {"secret": "inside"}))
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
     return server
 
 
-def test_row_39_a_name_is_looked_up_once_and_only_that_address_is_called(
-    inside: RawServer, monkeypatch: pytest.MonkeyPatch
+def test_row_39_host_is_resolved_once_per_request_and_ip_is_pinned(
+    internal_server: RawServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    names = Names(["93.184.215.14"], ["127.0.0.1"])
-    monkeypatch.setattr(socket, "getaddrinfo", names)
-    url = f"http://evil.example:{inside.port}/"
-    egress_policy.check_address(url)
-    with pytest.raises(http_client.NotSent, match="not on the public internet"):
+    resolver = FakeResolver(["93.184.215.14"], ["127.0.0.1"])
+    monkeypatch.setattr(socket, "getaddrinfo", resolver)
+    url = f"http://evil.example:{internal_server.port}/"
+    egress_policy.validate_url(url)
+    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
         http_client.send(http_client.Request("X", "GET", url, {}))
-    assert names.asked == ["evil.example"] * 2, "once when it was saved and once when it was used"
-    monkeypatch.setenv("OUTBOUND_ALLOW", f"127.0.0.1:{inside.port}")
+    assert resolver.lookups == ["evil.example"] * 2, "once when it was saved and once when it was used"
+    monkeypatch.setenv("OUTBOUND_ALLOW", f"127.0.0.1:{internal_server.port}")
     http_client.send(http_client.Request("X", "GET", url, {}))
-    assert len(names.asked) == 3, "the connection goes to the address that was looked at, not to the name again"
-    assert [request.headers["host"] for request in inside.requests] == [f"evil.example:{inside.port}"]
+    assert len(resolver.lookups) == 3, "the connection goes to the address that was looked at, not to the name again"
+    assert [request.headers["host"] for request in internal_server.requests] == [f"evil.example:{internal_server.port}"]
 
 
-def test_row_39_a_name_that_could_not_be_resolved_is_looked_at_when_it_is_used(
-    inside: RawServer, monkeypatch: pytest.MonkeyPatch
+def test_row_39_unresolvable_host_is_checked_again_on_use(
+    internal_server: RawServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(socket, "getaddrinfo", Names([], ["127.0.0.1"]))
-    url = f"http://late.example:{inside.port}/"
-    egress_policy.check_address(url)
-    with pytest.raises(http_client.NotSent, match="not on the public internet"):
+    monkeypatch.setattr(socket, "getaddrinfo", FakeResolver([], ["127.0.0.1"]))
+    url = f"http://late.example:{internal_server.port}/"
+    egress_policy.validate_url(url)
+    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
         http_client.send(http_client.Request("X", "GET", url, {}))
-    assert inside.requests == []
+    assert internal_server.requests == []
 
 
-@pytest.mark.parametrize("private", ["10.0.0.7", "169.254.169.254", "127.0.0.1"])
-def test_row_39_a_name_with_one_private_address_among_public_ones_is_not_called(
-    inside: RawServer, monkeypatch: pytest.MonkeyPatch, private: str
+@pytest.mark.parametrize("private_ip", ["10.0.0.7", "169.254.169.254", "127.0.0.1"])
+def test_row_39_host_with_any_private_ip_is_not_called(
+    internal_server: RawServer, monkeypatch: pytest.MonkeyPatch, private_ip: str
 ) -> None:
-    monkeypatch.setattr(socket, "getaddrinfo", Names(["93.184.215.14", private]))
-    with pytest.raises(http_client.NotSent, match="not on the public internet"):
-        http_client.send(http_client.Request("X", "GET", f"http://half.example:{inside.port}/", {}))
-    assert inside.requests == []
+    monkeypatch.setattr(socket, "getaddrinfo", FakeResolver(["93.184.215.14", private_ip]))
+    with pytest.raises(http_client.NotSentError, match="not on the public internet"):
+        http_client.send(http_client.Request("X", "GET", f"http://half.example:{internal_server.port}/", {}))
+    assert internal_server.requests == []
 
 
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
-def test_row_40_no_redirect_is_followed_by_anything_that_asks(
-    serve: Any, sending: Sending, environment: Environment, status: int
+def test_row_40_no_http_client_follows_redirects(
+    serve: Any, sending: AttemptContext, environment: Environment, status: int
 ) -> None:
-    target = serve(answer(200, {}))
-    server = serve(answer(status, b"", {"Location": f"{target.url}/latest/"}))
-    checked = run_check(environment, {"url": f"{server.url}/"})
-    assert not checked.ok
-    assert f"answered {status}" in checked.message
-    api = Api("X", "", lambda access: {"Authorization": "Bearer a-token"})
-    assert api.read(Access(server.url, {}, {}), "/").status == status
-    assert api.change(Access(server.url, {}, {}), sending, "POST", "/").status == status
+    target = serve(respond_with(200, {}))
+    server = serve(respond_with(status, b"", {"Location": f"{target.url}/latest/"}))
+    check_result = run_check(environment, {"url": f"{server.url}/"})
+    assert not check_result.ok
+    assert f"answered {status}" in check_result.message
+    api = ApiClient("X", "", lambda access: {"Authorization": "Bearer a-token"})
+    assert api.read(ConnectionConfig(server.url, {}, {}), "/").status == status
+    assert api.mutate(ConnectionConfig(server.url, {}, {}), sending, "POST", "/").status == status
     assert target.requests == []
 
 
 @pytest.fixture
 def environment(db: None) -> Environment:
-    """An environment whose check may have any address."""
+    """An environment to run URL checks against."""
     return EnvironmentFactory()
 
 
@@ -184,120 +184,123 @@ def environment(db: None) -> Environment:
         "http://93.184.215.14/", "https://93.184.215.14:22/", "https://93.184.215.14:8443/",
     ],
 )  # fmt: skip
-def test_row_41_an_address_that_people_type_has_its_one_scheme_and_port(
-    ada: Person, nothing_opened: None, url: str
+def test_row_41_user_supplied_url_is_limited_to_one_scheme_and_port(
+    ada: Person, empty_allowlist: None, url: str
 ) -> None:
     ServiceFactory(organisation=ada.organisation, slug="portal")
-    *_, (_, got) = entered(ada, url)
-    assert got.status_code == 422
-    assert got.json()["code"] == "address_not_allowed"
+    *_, (_, response) = submit_url_everywhere(ada, url)
+    assert response.status_code == 422
+    assert response.json()["code"] == "address_not_allowed"
     with pytest.raises(ProviderError, match="Address not allowed"):
-        ask(url)
+        fetch(url)
 
 
-def endless(request: Seen, connection: socket.socket) -> None:
-    """Answer without an end, as fast as it is read."""
+def send_endless_response(request: RawRequest, connection: socket.socket) -> None:
+    """Stream a response body for as long as the client reads."""
     connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 100000000\r\n\r\n")
     while True:
         connection.sendall(b"x" * 65536)
 
 
-def test_row_41_an_answer_without_an_end_costs_a_check_five_seconds_and_64_kilobytes(
-    serve: Any, environment: Environment
-) -> None:
-    server = serve(endless)
-    began = time.monotonic()
-    got = ask(f"{server.url}/")
-    assert len(got.body) == CHECK_BYTES == 64 * 1024
-    assert time.monotonic() - began < 5
+def test_row_41_endless_response_is_capped_at_five_seconds_and_64_kb(serve: Any, environment: Environment) -> None:
+    server = serve(send_endless_response)
+    started_at = time.monotonic()
+    response = fetch(f"{server.url}/")
+    assert len(response.body) == MAX_RESPONSE_BYTES == 64 * 1024
+    assert time.monotonic() - started_at < 5
 
 
-BOMB = gzip.compress(b"\0" * 50_000_000)
+GZIP_BOMB = gzip.compress(b"\0" * 50_000_000)
 HEADER_BOMB = b"HTTP/1.1 200 OK\r\n" + b"".join(b"X-%d: %s\r\n" % (n, b"a" * 8000) for n in range(100)) + b"\r\n"
 
 
-def test_row_41_a_bomb_is_neither_unpacked_nor_kept(serve: Any, environment: Environment) -> None:
-    packed = serve(answer(200, BOMB, {"Content-Encoding": "gzip"}))
-    assert len(ask(f"{packed.url}/").body) <= CHECK_BYTES
-    assert packed.requests[0].headers["accept-encoding"] == "identity", "it never asks for a packed answer"
+def test_row_41_gzip_and_header_bombs_are_not_expanded_or_stored(serve: Any, environment: Environment) -> None:
+    gzip_server = serve(respond_with(200, GZIP_BOMB, {"Content-Encoding": "gzip"}))
+    assert len(fetch(f"{gzip_server.url}/").body) <= MAX_RESPONSE_BYTES
+    assert gzip_server.requests[0].headers["accept-encoding"] == "identity", "it never asks for a packed answer"
     with pytest.raises(ProviderError):
-        ask(f"{serve(raw(HEADER_BOMB)).url}/")
+        fetch(f"{serve(respond_with_bytes(HEADER_BOMB)).url}/")
 
 
-def test_row_42_a_typed_address_gets_no_credentials_and_shows_a_few_words(serve: Any, environment: Environment) -> None:
-    server = serve(answer(500, b"<script>" + b"inside " * 1000, {"X-Version": "v" * 5000}))
+def test_row_42_url_check_sends_no_credentials_and_truncates_output(serve: Any, environment: Environment) -> None:
+    server = serve(respond_with(500, b"<script>" + b"inside " * 1000, {"X-Version": "v" * 5000}))
     result = run_check(environment, {"url": f"{server.url}/?a=b", "header": {"X-Version": "v1"}, "contains": "wanted"})
-    sent = server.requests[0].headers
-    assert not {"authorization", "cookie", "proxy-authorization"} & set(sent)
+    sent_headers = server.requests[0].headers
+    assert not {"authorization", "cookie", "proxy-authorization"} & set(sent_headers)
     assert not result.ok
     assert "inside" not in result.message, "the body is not shown"
-    assert max(len(text) for _, text in result.readings) < SHOWN + 100
+    assert max(len(text) for _, text in result.readings) < MAX_EXCERPT_LENGTH + 100
 
 
-@pytest.mark.parametrize("bad", ["../admin", "a/b", "a?b", "a#b", "a%2fb", "", ".", "..", "a b", "a\r\nb", "x" * 65])
-def test_row_42_ids_stay_inside_their_place_in_a_path(bad: str) -> None:
+@pytest.mark.parametrize(
+    "unsafe_id", ["../admin", "a/b", "a?b", "a#b", "a%2fb", "", ".", "..", "a b", "a\r\nb", "x" * 65]
+)
+def test_row_42_ids_cannot_escape_their_path_segment(unsafe_id: str) -> None:
     with pytest.raises(ProviderError):
-        segment(bad, "an id")
+        quote_path_segment(unsafe_id, "an id")
 
 
-OPENS = {
+NETWORK_LIBRARIES = {
     "httpx", "httpcore", "requests", "urllib3", "urllib.request", "http.client", "aiohttp", "socket", "smtplib",
     "ftplib", "websocket", "websockets", "redis", "slack_sdk.web", "slack_sdk.webhook", "slack_sdk.socket_mode",
     "resend", "github", "upstash_redis",
 }  # fmt: skip
-DATABASES = "apps/providers/adapters/sql/client.py"  # looks the name up by the guard and connects to the address
-LINES = (
-    "apps/providers/adapters/slack/socket_mode.py"  # slack_sdk's frames, on a connection that dialling.py has opened
+SQL_MODULE = "apps/providers/adapters/sql/client.py"  # resolves through the guard and connects to that IP
+SOCKET_MODE_MODULE = "apps/providers/adapters/slack/socket_mode.py"  # slack_sdk framing on a guarded connection
+SOCKETPAIR_MODULE = (
+    "apps/providers/adapters/command/processes.py"  # local socket pair between a command and its supervisor
 )
-PAIR = "apps/providers/adapters/command/processes.py"  # two ends on this machine, between a command and what guards it
-PROXY = "rollback_portal/sdk/network/proxy.py"  # asks a company's proxy for a tunnel, below http.py
-RACE = "rollback_portal/sdk/network/happy_eyeballs.py"  # the addresses that the guard let through, side by side
-MAILS = "apps/providers/adapters/mail/"  # smtplib's protocol, on a connection that dialling.py has opened
-GUARDED = {
+PROXY_MODULE = "rollback_portal/sdk/network/proxy.py"  # opens a corporate proxy tunnel for http.py
+RACE_MODULE = "rollback_portal/sdk/network/happy_eyeballs.py"  # tries the allowed IP addresses in parallel
+MAIL_PACKAGE = "apps/providers/adapters/mail/"  # SMTP on a guarded connection
+GUARDED_MODULES = {
     "rollback_portal/sdk/http_client.py",
     "rollback_portal/sdk/network/transport.py",
     "rollback_portal/sdk/network/egress_policy.py",
     "rollback_portal/sdk/network/sockets.py",
-    DATABASES,
-    LINES,
-    PAIR,
-    PROXY,
-    RACE,
-    f"{MAILS}provider.py",
-    f"{MAILS}sending.py",
-    f"{MAILS}session.py",
+    SQL_MODULE,
+    SOCKET_MODE_MODULE,
+    SOCKETPAIR_MODULE,
+    PROXY_MODULE,
+    RACE_MODULE,
+    f"{MAIL_PACKAGE}provider.py",
+    f"{MAIL_PACKAGE}sending.py",
+    f"{MAIL_PACKAGE}session.py",
 }
 
 
-def test_row_42_nothing_but_the_guarded_modules_opens_connections() -> None:
-    outside = {
+def test_row_42_only_guarded_modules_open_connections() -> None:
+    provider_modules = {
         name: tree
-        for name, tree in modules().items()
+        for name, tree in parse_modules().items()
         if name.startswith(("apps/providers/", "apps/checks/", "rollback_portal/sdk/")) and "/simulat" not in name
     }
-    found = {
-        f"{name}: {imported}"
-        for name, tree in outside.items()
-        for imported in _imports(tree)
-        if name not in GUARDED and any(f"{imported}.".startswith(f"{opens}.") for opens in OPENS)
+    violations = {
+        f"{name}: {module_name}"
+        for name, tree in provider_modules.items()
+        for module_name in _iter_imports(tree)
+        if name not in GUARDED_MODULES
+        and any(f"{module_name}.".startswith(f"{library}.") for library in NETWORK_LIBRARIES)
     }
-    assert found == set()
-    connecting = {name for name, tree in outside.items() if "psycopg.connect(" in ast.unparse(tree)}
-    assert connecting == {DATABASES}
-    assert "egress_policy.resolve(" in ast.unparse(outside[DATABASES])
-    assert set(re.findall(r"socket\.\w+", ast.unparse(outside[PAIR]))) == {
+    assert violations == set()
+    psycopg_modules = {name for name, tree in provider_modules.items() if "psycopg.connect(" in ast.unparse(tree)}
+    assert psycopg_modules == {SQL_MODULE}
+    assert "egress_policy.resolve(" in ast.unparse(provider_modules[SQL_MODULE])
+    assert set(re.findall(r"socket\.\w+", ast.unparse(provider_modules[SOCKETPAIR_MODULE]))) == {
         "socket.socketpair",
         "socket.socket",
     }
-    line = ast.unparse(outside[LINES])
-    assert "dial(self.url" in line
+    socket_mode_source = ast.unparse(provider_modules[SOCKET_MODE_MODULE])
+    assert "dial(self.url" in socket_mode_source
     assert not [
-        word for word in ("SocketModeClient", "create_connection", "super().connect", "WebClient") if word in line
+        symbol
+        for symbol in ("SocketModeClient", "create_connection", "super().connect", "WebClient")
+        if symbol in socket_mode_source
     ]
 
 
-def _imports(tree: ast.Module) -> Iterator[str]:
-    for node in nodes(tree):
+def _iter_imports(tree: ast.Module) -> Iterator[str]:
+    for node in list_nodes(tree):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module and not node.level:

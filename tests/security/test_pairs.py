@@ -1,34 +1,42 @@
-"""What somebody may not see or do on a page they may not by a program either, and the other way round."""
+"""Pages and their equivalent API operations enforce the same permissions."""
 
 from __future__ import annotations
 
-from tests.security.pairs import OTHERWISE, SAME
-from tests.security.routes import API, OPERATIONS, PAGES
-from tests.security.table import Row, row_of
-from tests.security.world import PARTS
+from tests.security.pairs import EQUIVALENT_PAGES, EXEMPT_OPERATIONS
+from tests.security.routes import API_PREFIX, OPERATIONS, PAGES
+from tests.security.table import AccessRule, find_access_rule
+from tests.security.world import PERSONAS
 
-NAMES = sorted({route.name.removeprefix(API) for route in OPERATIONS})
+OPERATION_NAMES = sorted({route.name.removeprefix(API_PREFIX) for route in OPERATIONS})
 METHODS = {route.name: route.method for route in OPERATIONS}
 
 
-def test_every_operation_names_its_page_or_says_why_it_has_none() -> None:
-    assert sorted([*SAME, *OTHERWISE]) == NAMES, "Say in tests/security/pairs.py which page does the same."
-    assert {page.removeprefix("POST ") for page in SAME.values()} <= {page.name for page in PAGES}
+def test_every_operation_has_an_equivalent_page_or_an_exemption() -> None:
+    assert sorted([*EQUIVALENT_PAGES, *EXEMPT_OPERATIONS]) == OPERATION_NAMES, (
+        "Say in tests/security/pairs.py which page does the same."
+    )
+    assert {page.removeprefix("POST ") for page in EQUIVALENT_PAGES.values()} <= {page.name for page in PAGES}
 
 
-def test_page_and_operation_let_in_the_same_people() -> None:
-    """That both rows are true, `test_who_may_use_an_address` tries on the portal itself."""
-    differ = []
-    for operation, page in SAME.items():
+def test_page_and_operation_allow_the_same_personas() -> None:
+    """Compares the rules only; `test_route_enforces_its_access_rule` checks them against the portal."""
+    mismatches = []
+    for operation, page in EQUIVALENT_PAGES.items():
         method, _, name = page.rpartition(" ")
-        here, there = row_of(METHODS[API + operation], API + operation), row_of(method or "GET", name)
-        assert here, operation
-        assert there, page
-        if (here.rights, here.parts) != (there.rights, there.parts):
-            differ.append(f"{operation} lets in {let_in(here)}, {page} {let_in(there)}")
-    assert not differ, "\n".join(differ)
+        api_rule, page_rule = (
+            find_access_rule(METHODS[API_PREFIX + operation], API_PREFIX + operation),
+            find_access_rule(method or "GET", name),
+        )
+        assert api_rule, operation
+        assert page_rule, page
+        if (api_rule.permissions, api_rule.personas) != (page_rule.permissions, page_rule.personas):
+            mismatches.append(
+                f"{operation} lets in {format_allowed_personas(api_rule)}, {page} {format_allowed_personas(page_rule)}"
+            )
+    assert not mismatches, "\n".join(mismatches)
 
 
-def let_in(row: Row) -> str:
-    """Name everybody of the cast who may use an address."""
-    return ", ".join(part for part, rights in PARTS.items() if row.lets_in(part, rights)) or "nobody"
+def format_allowed_personas(rule: AccessRule) -> str:
+    return (
+        ", ".join(persona for persona, permissions in PERSONAS.items() if rule.allows(persona, permissions)) or "nobody"
+    )

@@ -1,4 +1,4 @@
-"""Requests that no browser sends, byte by byte, against the server we run: rows 10, 30, 31 and 34 of the threats."""
+"""Raw, malformed HTTP requests against the real server: rows 10, 30, 31 and 34 of the threat catalogue."""
 
 from __future__ import annotations
 
@@ -11,154 +11,181 @@ from typing import Any
 import pytest
 from django.core.handlers.asgi import ASGIRequest
 
-from tests.accounts.serving import serving
+from tests.accounts.live_server import run_server
 
 pytestmark = pytest.mark.django_db
 MEGABYTE = 1_048_576
-HOOK = b"/hooks/vercel/0195f0a0-0000-7000-8000-000000000000"
+WEBHOOK_PATH = b"/hooks/vercel/0195f0a0-0000-7000-8000-000000000000"
 HOST = b"Host: testserver\r\n"
 JSON = b"Content-Type: application/json\r\n"
 GZIPPED = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x02\xff"
-QUICK_SECONDS = 5.0  # a minute's work for a slow machine would be a flaw; a busy one is not
+MAX_RESPONSE_SECONDS = 5.0  # catches slow parsing but tolerates a busy machine
 
 
 @pytest.fixture(scope="module")
 def port(django_db_setup: None, django_db_blocker: Any) -> Iterator[int]:
-    """The server, on the test's database, to which nothing here writes."""
-    with django_db_blocker.unblock(), serving() as number:
-        yield number
+    """The port of a server on the test database, which these tests never write to."""
+    with django_db_blocker.unblock(), run_server() as server_port:
+        yield server_port
 
 
-def spoken(port: int, raw: bytes) -> bytes:
-    """Send bytes as they are; return all that comes back until the server has nothing more to say."""
-    with socket.create_connection(("127.0.0.1", port), timeout=20) as line:
-        heard = b""
-        with contextlib.suppress(ConnectionError):  # it may hang up early, and what it said can still be read
-            line.sendall(raw)
+def send_raw(port: int, raw_request: bytes) -> bytes:
+    """Send raw bytes and return everything received until the server closes the connection."""
+    with socket.create_connection(("127.0.0.1", port), timeout=20) as sock:
+        response = b""
+        with contextlib.suppress(ConnectionError):  # the server may close early; still read its response
+            sock.sendall(raw_request)
         with contextlib.suppress(ConnectionError):
-            while piece := line.recv(65536):
-                heard += piece
-        return heard
+            while chunk := sock.recv(65536):
+                response += chunk
+        return response
 
 
-def statuses(heard: bytes) -> list[int]:
-    """Return the status of every answer."""
-    lines = [line for line in heard.split(b"\r\n") if line.startswith(b"HTTP/1.1 ")]
+def parse_statuses(response: bytes) -> list[int]:
+    """Return the status code of every response."""
+    lines = [line for line in response.split(b"\r\n") if line.startswith(b"HTTP/1.1 ")]
     return [int(line.split()[1]) for line in lines]
 
 
-def asked(method: bytes, path: bytes, *headers: bytes, body: bytes = b"") -> bytes:
-    """Return a request; `headers` end with a line break each."""
+def build_request(method: bytes, path: bytes, *headers: bytes, body: bytes = b"") -> bytes:
+    """Return a raw request; each of `headers` must end with CRLF."""
     return (
         method + b" " + path + b" HTTP/1.1\r\n" + HOST + b"Connection: close\r\n" + b"".join(headers) + b"\r\n" + body
     )
 
 
-ROW_10 = {
-    "another method": (asked(b"PUT", b"/accounts/login/"), {405, 403}),
-    "a method nobody knows": (asked(b"BREW", b"/accounts/login/"), {400, 403, 405}),
-    "tracing": (asked(b"TRACE", b"/accounts/login/"), {403, 405}),
-    "options": (asked(b"OPTIONS", b"/rollbacks/"), {200, 302, 405}),
-    "the head alone": (asked(b"HEAD", b"/accounts/login/"), {200, 405}),
-    "deleting an operation that only reads": (asked(b"DELETE", b"/api/v1/incidents"), {401, 405}),
-    "a method in a header": (asked(b"GET", b"/healthz", b"X-HTTP-Method-Override: DELETE\r\n"), {200}),
-    "two slashes": (asked(b"GET", b"//evil.example/accounts/login/"), {302, 404}),
-    "no slash at the end": (asked(b"GET", b"/accounts/login"), {301, 404}),
-    "climbing up": (asked(b"GET", b"/accounts/%2e%2e/%2e%2e/etc/passwd"), {302, 404}),
-    "climbing up, plainly": (asked(b"GET", b"/static/../../rollback_portal/settings.py"), {302, 400, 404}),
-    "a parameter in the path": (asked(b"GET", b"/accounts/login/;admin=1"), {302, 404}),
-    "a backslash": (asked(b"GET", b"/\\evil.example/"), {302, 400, 404}),
-    "a line break in the path": (asked(b"GET", b"/accounts/login/%0d%0aLocation:%20//evil.example"), {302, 404}),
-    "NUL in the path": (asked(b"GET", b"/people/%00/"), {302, 400, 404}),
+UNUSUAL_REQUESTS = {
+    "another method": (build_request(b"PUT", b"/accounts/login/"), {405, 403}),
+    "a method nobody knows": (build_request(b"BREW", b"/accounts/login/"), {400, 403, 405}),
+    "tracing": (build_request(b"TRACE", b"/accounts/login/"), {403, 405}),
+    "options": (build_request(b"OPTIONS", b"/rollbacks/"), {200, 302, 405}),
+    "the head alone": (build_request(b"HEAD", b"/accounts/login/"), {200, 405}),
+    "deleting an operation that only reads": (build_request(b"DELETE", b"/api/v1/incidents"), {401, 405}),
+    "a method in a header": (build_request(b"GET", b"/healthz", b"X-HTTP-Method-Override: DELETE\r\n"), {200}),
+    "two slashes": (build_request(b"GET", b"//evil.example/accounts/login/"), {302, 404}),
+    "no slash at the end": (build_request(b"GET", b"/accounts/login"), {301, 404}),
+    "climbing up": (build_request(b"GET", b"/accounts/%2e%2e/%2e%2e/etc/passwd"), {302, 404}),
+    "climbing up, plainly": (build_request(b"GET", b"/static/../../rollback_portal/settings.py"), {302, 400, 404}),
+    "a parameter in the path": (build_request(b"GET", b"/accounts/login/;admin=1"), {302, 404}),
+    "a backslash": (build_request(b"GET", b"/\\evil.example/"), {302, 400, 404}),
+    "a line break in the path": (
+        build_request(b"GET", b"/accounts/login/%0d%0aLocation:%20//evil.example"),
+        {302, 404},
+    ),
+    "NUL in the path": (build_request(b"GET", b"/people/%00/"), {302, 400, 404}),
     "another host": (b"GET /accounts/login/ HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n", {400}),
     "no host": (b"GET /accounts/login/ HTTP/1.1\r\nConnection: close\r\n\r\n", {200, 400}),
-    "two hosts": (asked(b"GET", b"/accounts/login/", b"Host: evil.example\r\n"), {200, 400}),
-    "another host in the line": (asked(b"GET", b"http://evil.example/rollbacks/"), {302, 400, 404}),
-    "another host by a proxy": (asked(b"GET", b"/rollbacks/", b"X-Forwarded-Host: evil.example\r\n"), {302}),
-    "another scheme by a proxy": (asked(b"GET", b"/rollbacks/", b"X-Forwarded-Proto: https\r\n"), {302}),
-}  # fmt: skip
+    "two hosts": (build_request(b"GET", b"/accounts/login/", b"Host: evil.example\r\n"), {200, 400}),
+    "another host in the line": (build_request(b"GET", b"http://evil.example/rollbacks/"), {302, 400, 404}),
+    "another host by a proxy": (build_request(b"GET", b"/rollbacks/", b"X-Forwarded-Host: evil.example\r\n"), {302}),
+    "another scheme by a proxy": (build_request(b"GET", b"/rollbacks/", b"X-Forwarded-Proto: https\r\n"), {302}),
+}
 
 
-@pytest.mark.parametrize(("raw", "allowed"), ROW_10.values(), ids=ROW_10.keys())
-def test_row_10_odd_methods_paths_and_hosts_lead_nowhere(port: int, raw: bytes, allowed: set[int]) -> None:
-    heard = spoken(port, raw)
-    assert len(statuses(heard)) == 1
-    assert set(statuses(heard)) <= allowed, heard[:300]
-    assert not [line for line in heard.split(b"\r\n") if line.lower().startswith(b"location:") and not _own(line)]
+@pytest.mark.parametrize(("raw_request", "allowed_statuses"), UNUSUAL_REQUESTS.values(), ids=UNUSUAL_REQUESTS.keys())
+def test_row_10_unusual_methods_paths_and_hosts_are_handled_safely(
+    port: int, raw_request: bytes, allowed_statuses: set[int]
+) -> None:
+    response = send_raw(port, raw_request)
+    assert len(parse_statuses(response)) == 1
+    assert set(parse_statuses(response)) <= allowed_statuses, response[:300]
+    assert not [
+        line
+        for line in response.split(b"\r\n")
+        if line.lower().startswith(b"location:") and not _is_local_redirect(line)
+    ]
 
 
-def _own(line: bytes) -> bool:
-    where = line.partition(b":")[2].strip()
-    return where.startswith(b"/") and not where.startswith((b"//", b"/\\"))
+def _is_local_redirect(line: bytes) -> bool:
+    location = line.partition(b":")[2].strip()
+    return location.startswith(b"/") and not location.startswith((b"//", b"/\\"))
 
 
-def test_row_10_an_underscore_does_not_pass_for_a_dash() -> None:
+def test_row_10_underscore_headers_cannot_spoof_forwarded_headers() -> None:
     headers = [(b"x_forwarded_for", b"10.0.0.1"), (b"x_forwarded_proto", b"https")]
     scope = {"type": "http", "method": "GET", "path": "/", "query_string": b"", "headers": headers}
     request = ASGIRequest(scope, None)
     assert not [name for name in request.META if "FORWARDED" in name]
 
 
-def sized(*headers: bytes, body: bytes) -> bytes:
-    """Return a delivery whose size is told by these headers."""
-    return asked(b"POST", HOOK, JSON, *headers, body=body)
+def build_webhook_request(*headers: bytes, body: bytes) -> bytes:
+    """Return a raw webhook request with these framing headers."""
+    return build_request(b"POST", WEBHOOK_PATH, JSON, *headers, body=body)
 
 
-LARGE = b'{"id":"' + b"a" * MEGABYTE + b'"}'
-ROW_30 = {
-    "too large": (sized(b"Content-Length: %d\r\n" % len(LARGE), body=LARGE), {413}),
+OVERSIZED_BODY = b'{"id":"' + b"a" * MEGABYTE + b'"}'
+BAD_LENGTH_REQUESTS = {
+    "too large": (build_webhook_request(b"Content-Length: %d\r\n" % len(OVERSIZED_BODY), body=OVERSIZED_BODY), {413}),
     "too large in pieces": (
-        sized(b"Transfer-Encoding: chunked\r\n", body=b"%x\r\n%s\r\n0\r\n\r\n" % (len(LARGE), LARGE)), {413},
+        build_webhook_request(
+            b"Transfer-Encoding: chunked\r\n", body=b"%x\r\n%s\r\n0\r\n\r\n" % (len(OVERSIZED_BODY), OVERSIZED_BODY)
+        ),
+        {413},
     ),
-    "less than nothing": (sized(b"Content-Length: -1\r\n", body=b"{}"), {400}),
-    "not a number": (sized(b"Content-Length: 2x\r\n", body=b"{}"), {400}),
-    "two lengths": (sized(b"Content-Length: 2\r\nContent-Length: 5\r\n", body=b"{}xxx"), {400}),
+    "less than nothing": (build_webhook_request(b"Content-Length: -1\r\n", body=b"{}"), {400}),
+    "not a number": (build_webhook_request(b"Content-Length: 2x\r\n", body=b"{}"), {400}),
+    "two lengths": (build_webhook_request(b"Content-Length: 2\r\nContent-Length: 5\r\n", body=b"{}xxx"), {400}),
     "a length and pieces": (
-        sized(b"Content-Length: 2\r\nTransfer-Encoding: chunked\r\n", body=b"2\r\n{}\r\n0\r\n\r\n"), {400},
+        build_webhook_request(b"Content-Length: 2\r\nTransfer-Encoding: chunked\r\n", body=b"2\r\n{}\r\n0\r\n\r\n"),
+        {400},
     ),
-    "pieces that are none": (sized(b"Transfer-Encoding: chunked\r\n", body=b"zz\r\n{}\r\n0\r\n\r\n"), {400}),
-    "an unknown coding": (sized(b"Transfer-Encoding: gzip, chunked\r\n", body=b"2\r\n{}\r\n0\r\n\r\n"), {400, 401}),
-    "no length": (sized(body=b""), {401}),
-}  # fmt: skip
+    "pieces that are none": (
+        build_webhook_request(b"Transfer-Encoding: chunked\r\n", body=b"zz\r\n{}\r\n0\r\n\r\n"),
+        {400},
+    ),
+    "an unknown coding": (
+        build_webhook_request(b"Transfer-Encoding: gzip, chunked\r\n", body=b"2\r\n{}\r\n0\r\n\r\n"),
+        {400, 401},
+    ),
+    "no length": (build_webhook_request(body=b""), {401}),
+}
 
 
-@pytest.mark.parametrize(("raw", "allowed"), ROW_30.values(), ids=ROW_30.keys())
-def test_row_30_a_size_that_is_not_as_told_is_refused(port: int, raw: bytes, allowed: set[int]) -> None:
-    heard = spoken(port, raw)
-    assert heard
-    assert set(statuses(heard)) <= allowed, heard[:300]
+@pytest.mark.parametrize(
+    ("raw_request", "allowed_statuses"), BAD_LENGTH_REQUESTS.values(), ids=BAD_LENGTH_REQUESTS.keys()
+)
+def test_row_30_invalid_or_excessive_body_length_is_rejected(
+    port: int, raw_request: bytes, allowed_statuses: set[int]
+) -> None:
+    response = send_raw(port, raw_request)
+    assert response
+    assert set(parse_statuses(response)) <= allowed_statuses, response[:300]
 
 
-def test_row_30_a_request_behind_another_is_not_taken_for_its_own(port: int) -> None:
-    hidden = asked(b"GET", b"/healthz")
-    first = b"POST " + HOOK + b" HTTP/1.1\r\n" + HOST + b"Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n"
-    heard = spoken(port, first + b"0\r\n\r\n" + hidden)
-    assert 200 not in statuses(heard)
+def test_row_30_smuggled_request_is_not_served(port: int) -> None:
+    smuggled_request = build_request(b"GET", b"/healthz")
+    outer_request = (
+        b"POST " + WEBHOOK_PATH + b" HTTP/1.1\r\n" + HOST + b"Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n"
+    )
+    response = send_raw(port, outer_request + b"0\r\n\r\n" + smuggled_request)
+    assert 200 not in parse_statuses(response)
 
 
-@pytest.mark.parametrize("path", [HOOK, b"/api/v1/incidents"], ids=["hook", "operation"])
-@pytest.mark.parametrize("coding", [b"gzip", b"br", b"deflate", b"zstd", b"gzip, identity"], ids=bytes.decode)
-def test_row_31_what_is_compressed_is_never_inflated(port: int, path: bytes, coding: bytes) -> None:
+@pytest.mark.parametrize("path", [WEBHOOK_PATH, b"/api/v1/incidents"], ids=["hook", "operation"])
+@pytest.mark.parametrize("encoding", [b"gzip", b"br", b"deflate", b"zstd", b"gzip, identity"], ids=bytes.decode)
+def test_row_31_compressed_body_is_never_decompressed(port: int, path: bytes, encoding: bytes) -> None:
     length = b"Content-Length: %d\r\n" % len(GZIPPED)
-    heard = spoken(port, asked(b"POST", path, JSON, b"Content-Encoding: " + coding + b"\r\n", length, body=GZIPPED))
-    assert statuses(heard) == [415 if path == HOOK else 401], heard[:300]
+    response = send_raw(
+        port, build_request(b"POST", path, JSON, b"Content-Encoding: " + encoding + b"\r\n", length, body=GZIPPED)
+    )
+    assert parse_statuses(response) == [415 if path == WEBHOOK_PATH else 401], response[:300]
 
 
-def test_row_36_slow_clients_hold_up_nobody(port: int) -> None:
-    body_to_come = asked(b"POST", HOOK, JSON, b"Content-Length: 100\r\n")
-    slow = [socket.create_connection(("127.0.0.1", port), timeout=20) for _ in range(100)]
+def test_row_36_slow_clients_do_not_block_others(port: int) -> None:
+    incomplete_request = build_request(b"POST", WEBHOOK_PATH, JSON, b"Content-Length: 100\r\n")
+    slow_sockets = [socket.create_connection(("127.0.0.1", port), timeout=20) for _ in range(100)]
     try:
-        for number, line in enumerate(slow):
-            line.sendall(body_to_come if number % 2 else b"GET / HTTP/1.1\r\nX: ")
-        started = time.monotonic()
-        assert statuses(spoken(port, asked(b"GET", b"/accounts/login/"))) == [200]
-        assert time.monotonic() - started < QUICK_SECONDS
+        for number, sock in enumerate(slow_sockets):
+            sock.sendall(incomplete_request if number % 2 else b"GET / HTTP/1.1\r\nX: ")
+        started_at = time.monotonic()
+        assert parse_statuses(send_raw(port, build_request(b"GET", b"/accounts/login/"))) == [200]
+        assert time.monotonic() - started_at < MAX_RESPONSE_SECONDS
     finally:
-        for line in slow:
-            line.close()
+        for sock in slow_sockets:
+            sock.close()
 
 
-ROW_34 = {
+OVERSIZED_HEADERS = {
     "a thousand headers": b"".join(b"X-%d: 1\r\n" % number for number in range(1000)),
     "a thousand times the same": b"Accept-Language: en\r\n" * 1000,
     "a long language": b"Accept-Language: " + b"en-" * 21_000 + b"\r\n",
@@ -169,9 +196,9 @@ ROW_34 = {
 }
 
 
-@pytest.mark.parametrize("headers", ROW_34.values(), ids=ROW_34.keys())
-def test_row_34_long_headers_cost_little(port: int, headers: bytes) -> None:
-    started = time.monotonic()
-    heard = spoken(port, asked(b"GET", b"/accounts/login/", headers))
-    assert set(statuses(heard)) <= {200, 400, 413, 431}, heard[:300]
-    assert time.monotonic() - started < QUICK_SECONDS
+@pytest.mark.parametrize("headers", OVERSIZED_HEADERS.values(), ids=OVERSIZED_HEADERS.keys())
+def test_row_34_oversized_headers_are_handled_quickly(port: int, headers: bytes) -> None:
+    started_at = time.monotonic()
+    response = send_raw(port, build_request(b"GET", b"/accounts/login/", headers))
+    assert set(parse_statuses(response)) <= {200, 400, 413, 431}, response[:300]
+    assert time.monotonic() - started_at < MAX_RESPONSE_SECONDS

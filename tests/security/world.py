@@ -1,4 +1,4 @@
-"""Two organisations with one of everything, and a cast in which each person has as few rights as their part needs."""
+"""Test data: two organisations with one object of every kind and least-privilege personas."""
 
 from __future__ import annotations
 
@@ -15,11 +15,12 @@ from apps.accounts import grants, lifecycle
 from apps.accounts.models import Organisation, Person, Role, Token
 from apps.accounts.on_call import rotations
 from apps.accounts.permission_codes import (
+    ALL_PERMISSIONS,
     APPROVE,
+    CHECK_OFF_ITEMS,
     COMMUNICATE,
     DECLARE,
     EDIT_PLAYBOOKS,
-    EVERY,
     FREEZE,
     OPERATE,
     PROPOSE,
@@ -27,14 +28,13 @@ from apps.accounts.permission_codes import (
     REGISTER_DEPLOYMENTS,
     SEE,
     SEE_INTERNAL,
-    TICK,
 )
 from apps.accounts.roles import directory_groups
 from apps.approvals.models import BreakGlass, Debt, Question, Rule
 from apps.checklists import lifecycle as checklists
 from apps.communications.maintenance.publishing import Announcement, publish
 from apps.communications.models import ChatAccount, Component, Device, Notice, Subscription, WaitingUpdate
-from apps.communications.notifications.routes import make_route
+from apps.communications.notifications.routes import create_route
 from apps.communications.status_page import shared_links
 from apps.communications.updates import approval
 from apps.communications.updates.lifecycle import post_update
@@ -49,7 +49,7 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents import notes
 from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
-from apps.playbooks.document_import import bring
+from apps.playbooks.document_import import create_from_upload
 from apps.playbooks.models import Playbook
 from apps.postmortems.models import Postmortem, Wording
 from apps.rollbacks import lifecycle as rollbacks
@@ -57,25 +57,25 @@ from apps.rollbacks import proposals
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory
 from tests.deployments.factories import DeploymentFactory
-from tests.incidents.factories import place
+from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
-from tests.security.acting import CLIENT
+from tests.security.actors import CLIENT
 
-INSIDE = frozenset({SEE, SEE_INTERNAL})
-# Part → rights. Whoever is `removed` had every right until a moment ago.
-PARTS: dict[str, frozenset[str]] = {
+INTERNAL_PERMISSIONS = frozenset({SEE, SEE_INTERNAL})
+# Persona → permissions. `removed` had every permission until being deactivated.
+PERSONAS: dict[str, frozenset[str]] = {
     "newcomer": frozenset(),
     "stakeholder": frozenset({SEE}),
-    "viewer": INSIDE,
-    "responder": INSIDE | {DECLARE, TICK, COMMUNICATE, REGISTER_DEPLOYMENTS},
-    "requester": INSIDE | {PROPOSE},
-    "approver": INSIDE | {APPROVE},
-    "founder": INSIDE | {APPROVE},  # the second of the two whom the plan asks; the approver has answered
-    "operator": INSIDE | {OPERATE, FREEZE},
-    "editor": INSIDE | {EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS},
-    "admin": EVERY - {APPROVE, OPERATE, PROPOSE},
-    "everything": EVERY,
-    "removed": EVERY,
+    "viewer": INTERNAL_PERMISSIONS,
+    "responder": INTERNAL_PERMISSIONS | {DECLARE, CHECK_OFF_ITEMS, COMMUNICATE, REGISTER_DEPLOYMENTS},
+    "requester": INTERNAL_PERMISSIONS | {PROPOSE},
+    "approver": INTERNAL_PERMISSIONS | {APPROVE},
+    "founder": INTERNAL_PERMISSIONS | {APPROVE},  # the second required approver; `approver` has already voted
+    "operator": INTERNAL_PERMISSIONS | {OPERATE, FREEZE},
+    "editor": INTERNAL_PERMISSIONS | {EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS},
+    "admin": ALL_PERMISSIONS - {APPROVE, OPERATE, PROPOSE},
+    "everything": ALL_PERMISSIONS,
+    "removed": ALL_PERMISSIONS,
 }
 PLAYBOOK = """
 version: 1
@@ -88,235 +88,332 @@ steps:
 
 
 @dataclass
-class Side:
-    """One organisation and what is in it: `own` for its people, `foreign` for everybody else."""
+class Tenant:
+    """An organisation and its objects: `own` to its members, `foreign` to other users."""
 
     organisation: Organisation
     people: dict[str, Person]
     environment: Environment
-    things: dict[str, Any] = field(default_factory=dict)
+    object_ids: dict[str, Any] = field(default_factory=dict)
     tokens: dict[str, Token] = field(default_factory=dict)
     sessions: dict[str, str] = field(default_factory=dict)
-    debts: dict[str, Debt] = field(default_factory=dict)
+    pending_acknowledgements: dict[str, Debt] = field(default_factory=dict)
     factors: dict[str, int] = field(default_factory=dict)
 
-    def things_of(self, part: str) -> dict[str, Any]:
-        """Return the ids of everything here, with the token that is this person's own."""
-        return {**self.things, "token": self.tokens[part].pk, "debt": self.debts[part].pk, "factor": self.factors[part]}
+    def get_object_ids(self, persona: str) -> dict[str, Any]:
+        """Return all object IDs, including this persona's token, pending acknowledgement and MFA factor."""
+        return {
+            **self.object_ids,
+            "token": self.tokens[persona].pk,
+            "debt": self.pending_acknowledgements[persona].pk,
+            "factor": self.factors[persona],
+        }
 
 
-def build(slug: str) -> Side:
-    """Return a side whose things have names and ids of their own."""
+def build_tenant(slug: str) -> Tenant:
+    """Create a fully populated tenant with unique names and IDs."""
     organisation = lifecycle.create_organisation(slug, name=slug.title(), by=SYSTEM)
-    for part, rights in PARTS.items():
-        _role(organisation, part, rights)
+    for persona, permissions in PERSONAS.items():
+        _ensure_role(organisation, persona, permissions)
     people = {
-        part: PersonFactory(organisation=organisation, name=part.title(), email=f"{part}@{slug}.example", roles=[part])
-        for part in PARTS
+        persona: PersonFactory(
+            organisation=organisation, name=persona.title(), email=f"{persona}@{slug}.example", roles=[persona]
+        )
+        for persona in PERSONAS
     }
-    side = Side(organisation, people, place(organisation, slug=f"{slug}-portal"))
-    _fill(side, slug)
-    side.tokens = {part: TokenFactory(person=person) for part, person in people.items()}
-    side.sessions = {part: _session(person) for part, person in people.items()}
-    side.factors = {part: _factor(person) for part, person in people.items()}  # the sign-in would ask for them
+    tenant = Tenant(organisation, people, create_production_environment(organisation, slug=f"{slug}-portal"))
+    _populate(tenant, slug)
+    tenant.tokens = {persona: TokenFactory(person=person) for persona, person in people.items()}
+    tenant.sessions = {persona: _create_session(person) for persona, person in people.items()}
+    tenant.factors = {
+        persona: _create_mfa_factor(person) for persona, person in people.items()
+    }  # last, or sign-in would need MFA
     lifecycle.deactivate_person(people["removed"], by=SYSTEM)
-    return side
+    return tenant
 
 
-def _session(person: Person) -> str:
+def _create_session(person: Person) -> str:
     CLIENT.cookies.clear()
     CLIENT.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
     return CLIENT.cookies[settings.SESSION_COOKIE_NAME].value
 
 
-def _role(organisation: Organisation, slug: str, rights: frozenset[str]) -> None:
-    """Make a role with exactly these rights; the ones that every organisation has are made to fit."""
+def _ensure_role(organisation: Organisation, slug: str, permissions: frozenset[str]) -> None:
+    """Create a role with exactly these permissions, or adjust the built-in role with that slug."""
     role = Role.objects.filter(organisation=organisation, slug=slug).first()
     role = role or Role(organisation=organisation, slug=slug, name=slug.title())
-    role.group = role.group or grants.make_group(role)
-    role.rights = sorted(rights)
+    role.group = role.group or grants.create_group(role)
+    role.rights = sorted(permissions)
     role.save()
-    grants.keep_in_step([role])
+    grants.sync_permissions([role])
 
 
-def _fill(side: Side, slug: str) -> None:
-    """Put one of everything into a side."""
-    environment, people = side.environment, side.people
-    good, bad = _releases(environment)
+def _populate(tenant: Tenant, slug: str) -> None:
+    """Create one object of every kind in the tenant."""
+    environment, people = tenant.environment, tenant.people
+    good_deployment, bad_deployment = _create_releases(environment)
     environment.refresh_from_db()
     incident = incidents.declare(
-        side.organisation, by=SYSTEM, title="Links fail", severity="P1", service=environment.service,
+        tenant.organisation,
+        by=SYSTEM,
+        title="Links fail",
+        severity="P1",
+        service=environment.service,
         environment=environment,
-    )  # fmt: skip
-    draft = playbooks.draft(side.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=f"{slug}-by-hand"))
-    published = playbooks.publish(draft, by=SYSTEM, comment="For the test")
-    again = playbooks.draft(side.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=f"{slug}-by-hand") + "\n")
-    wish, planned = proposals.prepare(incident, by=people["requester"], revision=published, target=good, inputs={})
-    rollback = proposals.propose(wish, planned)
+    )
+    draft = playbooks.create_draft(tenant.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=f"{slug}-by-hand"))
+    revision = playbooks.publish(draft, by=SYSTEM, comment="For the test")
+    second_draft = playbooks.create_draft(
+        tenant.organisation, by=SYSTEM, content=PLAYBOOK.format(slug=f"{slug}-by-hand") + "\n"
+    )
+    proposal_input, plan = proposals.prepare(
+        incident, by=people["requester"], revision=revision, target=good_deployment, inputs={}
+    )
+    rollback = proposals.propose(proposal_input, plan)
     rollbacks.vote(rollback, by=people["approver"], decision="approve", plan_hash=rollback.plan_hash)
-    question = _second_question(side)
-    side.debts = {part: _debt(question, person) for part, person in people.items()}
-    due = timezone.now() + timedelta(hours=1)
-    checklist = checklists.open_for(incident, uuid4(), "After", [{"text": "Look", "due_at": due}], by=SYSTEM)
+    approval_request = _request_kill_switch_lift(tenant)
+    tenant.pending_acknowledgements = {
+        persona: _create_pending_acknowledgement(approval_request, person) for persona, person in people.items()
+    }
+    due_at = timezone.now() + timedelta(hours=1)
+    checklist = checklists.create_checklist(incident, uuid4(), "After", [{"text": "Look", "due_at": due_at}], by=SYSTEM)
     freeze = deployments.freeze(
-        side.organisation, by=people["operator"], stops="deployments", scope="environment",
-        service=environment.service, environment=environment, reason="Hold",
-    )  # fmt: skip
+        tenant.organisation,
+        by=people["operator"],
+        stops="deployments",
+        scope="environment",
+        service=environment.service,
+        environment=environment,
+        reason="Hold",
+    )
     connection = ConnectionFactory(
-        organisation=side.organisation, provider="vercel", base_url="http://127.0.0.1:9",
-        settings={"project_id": "prj_1"}, credentials={"token": "t", "webhook_secret": "a-webhook-secret"},
-    )  # fmt: skip
-    side.things = {
-        "person": people["viewer"].pk, "somebody": people["responder"].pk, "role": "viewer",
+        organisation=tenant.organisation,
+        provider="vercel",
+        base_url="http://127.0.0.1:9",
+        settings={"project_id": "prj_1"},
+        credentials={"token": "t", "webhook_secret": "a-webhook-secret"},
+    )
+    tenant.object_ids = {
+        "person": people["viewer"].pk,
+        "somebody": people["responder"].pk,
+        "role": "viewer",
         "service": environment.service.slug,
-        "environment": environment.name, "environment_id": environment.pk, "deployment": good.pk,
-        "bad_deployment": bad.pk, "freeze": freeze.pk, "incident": incident.pk, "rollback": rollback.pk,
-        "question": question.pk, "answered": rollback.question_id, "glass": _glass(side).pk,
-        **_words_that_wait(side, incident), **_told(side, incident),
-        **_signals(side, incident, again.playbook), **_learned(side, incident, again.playbook),
-        "organisation": slug, "part": "about", "invitation": _invitation(people["viewer"]).pk,
-        "question_hash": question.content_hash, **_said(side), "duty": "primary", "severity": "P1",
+        "environment": environment.name,
+        "environment_id": environment.pk,
+        "deployment": good_deployment.pk,
+        "bad_deployment": bad_deployment.pk,
+        "freeze": freeze.pk,
+        "incident": incident.pk,
+        "rollback": rollback.pk,
+        "question": approval_request.pk,
+        "answered": rollback.question_id,
+        "glass": _create_break_glass(tenant).pk,
+        **_create_pending_update(tenant, incident),
+        **_create_communications(tenant, incident),
+        **_create_signals(tenant, incident, second_draft.playbook),
+        **_create_drill_and_postmortem(tenant, incident, second_draft.playbook),
+        "organisation": slug,
+        "part": "about",
+        "invitation": _create_invitation(people["viewer"]).pk,
+        "question_hash": approval_request.content_hash,
+        **_create_schedules(tenant),
+        "duty": "primary",
+        "severity": "P1",
         "item": checklist.items.first().pk,
         "connection": connection.pk,
-        "playbook": again.playbook.slug, "draft": again.number, "plan_hash": rollback.plan_hash, "position": 1,
+        "playbook": second_draft.playbook.slug,
+        "draft": second_draft.number,
+        "plan_hash": rollback.plan_hash,
+        "position": 1,
         "provider": "vercel",
-        "service_token": TokenFactory(person=None, organisation=side.organisation, scopes=["read"]).pk,
+        "service_token": TokenFactory(person=None, organisation=tenant.organisation, scopes=["read"]).pk,
         "mapping": directory_groups.add_mapping(
-            side.organisation, group="deciders", role=Role.objects.get(organisation=side.organisation, slug="viewer"),
+            tenant.organisation,
+            group="deciders",
+            role=Role.objects.get(organisation=tenant.organisation, slug="viewer"),
             by=SYSTEM,
         ).pk,
-    }  # fmt: skip
+    }
 
 
-def _invitation(person: Person) -> Person:
-    """Let another organisation ask somebody to join it as well."""
-    other = lifecycle.create_organisation(f"{person.organisation.slug}-guests", name="Guests", by=SYSTEM)
-    host = PersonFactory(organisation=other, roles=["admin"])
-    return lifecycle.add_person(other, email=person.email, by=host)
+def _create_invitation(person: Person) -> Person:
+    """Invite the person to a second organisation."""
+    other_organisation = lifecycle.create_organisation(f"{person.organisation.slug}-guests", name="Guests", by=SYSTEM)
+    inviter = PersonFactory(organisation=other_organisation, roles=["admin"])
+    return lifecycle.add_person(other_organisation, email=person.email, by=inviter)
 
 
-def _said(side: Side) -> dict[str, Any]:
-    """Let the viewer be on call, the responder use an environment, and a release window be planned."""
-    now, people, environment = timezone.now(), side.people, side.environment
-    soon = now + timedelta(hours=1)
-    rotation = rotations.set_rotation(side.organisation, by=SYSTEM, duty="primary", people=[people["viewer"]])
+def _create_schedules(tenant: Tenant) -> dict[str, Any]:
+    """Put the viewer on call, reserve an environment for the responder and plan a release window."""
+    now, people, environment = timezone.now(), tenant.people, tenant.environment
+    in_one_hour = now + timedelta(hours=1)
+    rotation = rotations.set_rotation(tenant.organisation, by=SYSTEM, duty="primary", people=[people["viewer"]])
     assert rotation
-    cover = rotations.cover(rotation, by=SYSTEM, person=people["approver"], starts_at=now, ends_at=soon)
-    taken = Occupancy.objects.create(
-        organisation=side.organisation,
+    override = rotations.create_override(
+        rotation, by=SYSTEM, person=people["approver"], starts_at=now, ends_at=in_one_hour
+    )
+    reservation = Occupancy.objects.create(
+        organisation=tenant.organisation,
         environment=environment,
         person=people["responder"],
         reason="A drill",
-        until=soon,
+        until=in_one_hour,
     )
-    window = plan_window(environment, by=SYSTEM, name="A release", starts_at=now, ends_at=soon)
-    return {"cover": cover.pk, "occupancy": taken.pk, "window": window.pk}
+    window = plan_window(environment, by=SYSTEM, name="A release", starts_at=now, ends_at=in_one_hour)
+    return {"cover": override.pk, "occupancy": reservation.pk, "window": window.pk}
 
 
-def _second_question(side: Side) -> Question:
-    """Ask for something that has no page but the question's own: to lift the kill switch of the organisation."""
-    by = side.people["operator"]
-    switch = deployments.freeze(side.organisation, by=by, stops="rollbacks", scope="organisation", reason="Hold")
-    return lifting.ask_to_lift(switch, by=by, reason="It is over")
+def _request_kill_switch_lift(tenant: Tenant) -> Question:
+    """Create an approval request that has only the generic page: lifting the organisation's kill switch."""
+    by = tenant.people["operator"]
+    kill_switch = deployments.freeze(tenant.organisation, by=by, stops="rollbacks", scope="organisation", reason="Hold")
+    return lifting.request_lift(kill_switch, by=by, reason="It is over")
 
 
-def _debt(question: Question, person: Person) -> Debt:
-    due = timezone.now() + timedelta(hours=1)
+def _create_pending_acknowledgement(approval_request: Question, person: Person) -> Debt:
+    due_at = timezone.now() + timedelta(hours=1)
     return Debt.objects.create(
-        organisation=person.organisation, question=question, person=person, because="A rule says so", due_at=due
+        organisation=person.organisation,
+        question=approval_request,
+        person=person,
+        because="A rule says so",
+        due_at=due_at,
     )
 
 
-def _factor(person: Person) -> int:
+def _create_mfa_factor(person: Person) -> int:
     return Authenticator.objects.create(user=person.user, type=Authenticator.Type.TOTP, data={}).pk
 
 
-def _glass(side: Side) -> BreakGlass:
-    """Let somebody who is not in the cast act alone; then it is switched off again."""
-    now, organisation = timezone.now(), side.organisation
+def _create_break_glass(tenant: Tenant) -> BreakGlass:
+    """Open a break-glass session for a person who is not a persona, then disable break-glass again."""
+    now, organisation = timezone.now(), tenant.organisation
     Organisation.objects.filter(pk=organisation.pk).update(break_glass_allowed=True)
-    somebody = PersonFactory(organisation=organisation, roles=["operator"])
-    glass = BreakGlass.objects.create(
-        organisation=organisation, person=somebody, environment=side.environment, reason="Nobody answered",
-        opened_at=now, ends_at=now + timedelta(minutes=30),
-    )  # fmt: skip
+    operator = PersonFactory(organisation=organisation, roles=["operator"])
+    break_glass = BreakGlass.objects.create(
+        organisation=organisation,
+        person=operator,
+        environment=tenant.environment,
+        reason="Nobody answered",
+        opened_at=now,
+        ends_at=now + timedelta(minutes=30),
+    )
     Organisation.objects.filter(pk=organisation.pk).update(break_glass_allowed=False)
-    return glass
+    return break_glass
 
 
-def _words_that_wait(side: Side, incident: Incident) -> dict[str, Any]:
-    """Make a rule about words to the outside, and let the responder wait for it."""
-    demand = {"any_of": ["approver"], "needed": 1}
-    rule = Rule.objects.create(organisation=side.organisation, name="Words", kinds=[approval.KIND], demand=demand)
-    given = {"audience": "stakeholder", "phase": "investigating", "text": "We look."}
-    ruling = approval.ruling_about(incident, "stakeholder")
-    asked = approval.ask(incident, given, by=side.people["responder"], next_update_minutes=None, ruling=ruling)
-    return {"rule": rule.pk, "waiting": WaitingUpdate.objects.get(question=asked).pk}
+def _create_pending_update(tenant: Tenant, incident: Incident) -> dict[str, Any]:
+    """Create an approval rule for external updates and an update by the responder that awaits approval."""
+    requirement = {"any_of": ["approver"], "needed": 1}
+    rule = Rule.objects.create(
+        organisation=tenant.organisation, name="Words", kinds=[approval.KIND], demand=requirement
+    )
+    update_fields = {"audience": "stakeholder", "phase": "investigating", "text": "We look."}
+    policy_decision = approval.get_required_approval(incident, "stakeholder")
+    approval_request = approval.request_approval(
+        incident,
+        update_fields,
+        by=tenant.people["responder"],
+        next_update_minutes=None,
+        policy_decision=policy_decision,
+    )
+    return {"rule": rule.pk, "waiting": WaitingUpdate.objects.get(question=approval_request).pk}
 
 
-def _told(side: Side, incident: Incident) -> dict[str, Any]:
-    """Write a note with a file, tell something along a route, share a link, and bring a document."""
-    by, everything = side.people["responder"], side.people["everything"]
-    note = notes.note(incident, by=by, text="Seen", files=[notes.File("log.txt", b"error")])
+def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]:
+    """Create a note with an attachment, an update and its route, a shared link and a document."""
+    by, superuser = tenant.people["responder"], tenant.people["everything"]
+    note = notes.add_note(incident, by=by, text="Seen", files=[notes.UploadedAttachment("log.txt", b"error")])
     chat = ConnectionFactory(
-        organisation=side.organisation, provider="slack", base_url="http://127.0.0.1:9",
-        settings={"channel": "incidents"}, credentials={"bot_token": "t"},
-    )  # fmt: skip
-    given = {"name": "Partners", "audience": "internal", "moment": "by_hand", "connection": chat}
-    route = make_route(side.organisation, by=everything, **given)
+        organisation=tenant.organisation,
+        provider="slack",
+        base_url="http://127.0.0.1:9",
+        settings={"channel": "incidents"},
+        credentials={"bot_token": "t"},
+    )
+    route_fields = {"name": "Partners", "audience": "internal", "moment": "by_hand", "connection": chat}
+    route = create_route(tenant.organisation, by=superuser, **route_fields)
     update = post_update(incident, by=by, audience="internal", text="We look.")
-    document = bring(
-        side.organisation, by=everything, data=b"# Rollback\n\n1. Put the previous version back\n", name="a.md"
+    document = create_from_upload(
+        tenant.organisation, by=superuser, data=b"# Rollback\n\n1. Put the previous version back\n", name="a.md"
     )
     account = ChatAccount.objects.create(
-        organisation=side.organisation, person=by, signer="s", team="T", account="U", name="responder", place="Chat",
-        ticket="t", expires_at=timezone.now() + timedelta(days=1),
-    )  # fmt: skip
-    device = Device.objects.create(
-        organisation=side.organisation, person=by, name="Phone", endpoint="https://push.example/1",
-        public_key="k", secret="s",
-    )  # fmt: skip
-    message = Notice.objects.create(
-        organisation=side.organisation, person=by, way="phone", device=device, reason="test", text="Look",
-        leads_to=incident.get_absolute_url(), state="delivered",
-    )  # fmt: skip
-    part = Component.objects.create(organisation=side.organisation, environment=side.environment, name="The portal")
-    begins = timezone.now() + timedelta(days=1)
-    planned = Announcement("Upgrade", "", begins, begins + timedelta(hours=1), (part.pk,))
-    return {
-        "maintenance": publish(side.organisation, planned, by=by).pk,
-        "chat_account": account.pk, "device": device.pk, "message": message.pk,
-        "note": note.pk, "file": note.attachments.get().pk, "route": route.pk, "update": update.pk,
-        "link": shared_links.share(incident, by=by, audience="public").pk, "document": document.pk,
-        "subscription": Subscription.objects.create(
-            organisation=side.organisation, address="a@b.example", asked_at=timezone.now()).pk,
-    }  # fmt: skip
-
-
-def _signals(side: Side, incident: Incident, playbook: Playbook) -> dict[str, Any]:
-    """Watch a playbook, ask whether it may begin by itself, say what an alert means, and raise the alarm."""
-    place = {"organisation": side.organisation, "environment": side.environment}
-    watch = Watch.objects.create(
-        **place, playbook=playbook, severity="P1", person=side.people["requester"], look_at=timezone.now()
+        organisation=tenant.organisation,
+        person=by,
+        signer="s",
+        team="T",
+        account="U",
+        name="responder",
+        place="Chat",
+        ticket="t",
+        expires_at=timezone.now() + timedelta(days=1),
     )
-    pre_approvals.ask(watch, by=side.people["requester"], days=7, every_minutes=60)
-    Alarm.objects.create(organisation=side.organisation, incident=incident, told="Much fails", severity="P1")
-    return {"watch": watch.pk, "alert_rule": AlertRule.objects.create(**place, severity="P1", labels={"a": "b"}).pk}
-
-
-def _learned(side: Side, incident: Incident, playbook: Playbook) -> dict[str, Any]:
-    """Plan a drill, give the viewer a calendar of drills, and begin the postmortem of what still goes on."""
-    viewer, own = side.people["viewer"], {"organisation": side.organisation}
-    postmortem = Postmortem.objects.create(**own, incident=incident)
-    Wording.objects.create(**own, postmortem=postmortem, number=1, author=viewer)
+    device = Device.objects.create(
+        organisation=tenant.organisation,
+        person=by,
+        name="Phone",
+        endpoint="https://push.example/1",
+        public_key="k",
+        secret="s",
+    )
+    message = Notice.objects.create(
+        organisation=tenant.organisation,
+        person=by,
+        way="phone",
+        device=device,
+        reason="test",
+        text="Look",
+        leads_to=incident.get_absolute_url(),
+        state="delivered",
+    )
+    component = Component.objects.create(
+        organisation=tenant.organisation, environment=tenant.environment, name="The portal"
+    )
+    starts_at = timezone.now() + timedelta(days=1)
+    announcement = Announcement("Upgrade", "", starts_at, starts_at + timedelta(hours=1), (component.pk,))
     return {
-        "drill": Drill.objects.create(**own, playbook=playbook, day=timezone.localdate()).pk,
-        "calendar": Calendar.objects.create(**own, author=viewer, name="Phone").pk,
+        "maintenance": publish(tenant.organisation, announcement, by=by).pk,
+        "chat_account": account.pk,
+        "device": device.pk,
+        "message": message.pk,
+        "note": note.pk,
+        "file": note.attachments.get().pk,
+        "route": route.pk,
+        "update": update.pk,
+        "link": shared_links.create_link(incident, by=by, audience="public").pk,
+        "document": document.pk,
+        "subscription": Subscription.objects.create(
+            organisation=tenant.organisation, address="a@b.example", asked_at=timezone.now()
+        ).pk,
+    }
+
+
+def _create_signals(tenant: Tenant, incident: Incident, playbook: Playbook) -> dict[str, Any]:
+    """Create a playbook watch, a pre-approval request for it, an alert rule and an alert."""
+    scope = {"organisation": tenant.organisation, "environment": tenant.environment}
+    watch = Watch.objects.create(
+        **scope, playbook=playbook, severity="P1", person=tenant.people["requester"], look_at=timezone.now()
+    )
+    pre_approvals.request_approval(watch, by=tenant.people["requester"], days=7, every_minutes=60)
+    Alarm.objects.create(organisation=tenant.organisation, incident=incident, told="Much fails", severity="P1")
+    return {"watch": watch.pk, "alert_rule": AlertRule.objects.create(**scope, severity="P1", labels={"a": "b"}).pk}
+
+
+def _create_drill_and_postmortem(tenant: Tenant, incident: Incident, playbook: Playbook) -> dict[str, Any]:
+    """Create a drill, a drill calendar for the viewer and a postmortem of the open incident."""
+    viewer, owner_fields = tenant.people["viewer"], {"organisation": tenant.organisation}
+    postmortem = Postmortem.objects.create(**owner_fields, incident=incident)
+    Wording.objects.create(**owner_fields, postmortem=postmortem, number=1, author=viewer)
+    return {
+        "drill": Drill.objects.create(**owner_fields, playbook=playbook, day=timezone.localdate()).pk,
+        "calendar": Calendar.objects.create(**owner_fields, author=viewer, name="Phone").pk,
         "measure": "notice",
         "picker": "people",
     }
 
 
-def _releases(environment: Environment) -> tuple[Deployment, Deployment]:
-    good = DeploymentFactory(environment=environment, version="v1", reference="dpl_1", hours_ago=96, good=True)
-    return good, DeploymentFactory(environment=environment, version="v2", reference="dpl_2", hours_ago=1)
+def _create_releases(environment: Environment) -> tuple[Deployment, Deployment]:
+    good_deployment = DeploymentFactory(
+        environment=environment, version="v1", reference="dpl_1", hours_ago=96, good=True
+    )
+    return good_deployment, DeploymentFactory(environment=environment, version="v2", reference="dpl_2", hours_ago=1)

@@ -1,4 +1,4 @@
-"""The people of the stories: each signs in once and opens pages on a desk or on a phone; every complaint is kept."""
+"""Browser sessions for the demo users, on desktop or phone, with all page errors collected."""
 
 from __future__ import annotations
 
@@ -11,46 +11,46 @@ import httpx
 from axe_playwright_python.base import AXE_SCRIPT
 from playwright.sync_api import Browser, BrowserContext, ConsoleMessage, Page, Response, expect
 
-DESK: dict[str, Any] = {"viewport": {"width": 1440, "height": 900}}
+DESKTOP: dict[str, Any] = {"viewport": {"width": 1440, "height": 900}}
 PHONE: dict[str, Any] = {
     "viewport": {"width": 360, "height": 640},
     "has_touch": True,
     "is_mobile": True,
 }
-# To describe all that is well takes longer than to look for what is not; and no page plays anything, which is all that
-# axe would read every style sheet again for.
-FINDINGS = {"resultTypes": ["violations"], "preload": False}
-RULES = {
+# Reporting passes is slower than finding violations. Preloading refetches every style sheet and is only needed for
+# media, which no page has.
+AXE_OPTIONS = {"resultTypes": ["violations"], "preload": False}
+AXE_ALL_RULES = {
     "runOnly": {"type": "tag", "values": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"]},
-    **FINDINGS,
+    **AXE_OPTIONS,
 }
-# What belongs to the parts is looked at in the gallery alone: to measure the sizes takes axe half of its time.
-OF_PARTS = ("color-contrast", "link-in-text-block", "target-size")
-SHAPE = {**RULES, "rules": {name: {"enabled": False} for name in OF_PARTS}}
-SIZES = {"runOnly": {"type": "rule", "values": ["target-size"]}, **FINDINGS}
-COLOURS = {"runOnly": {"type": "rule", "values": ["color-contrast"]}, **FINDINGS}  # the dark changes nothing else
+# Component-level rules run only on the gallery: measuring target sizes takes half of axe's time.
+COMPONENT_RULE_IDS = ("color-contrast", "link-in-text-block", "target-size")
+AXE_STRUCTURE_RULES = {**AXE_ALL_RULES, "rules": {name: {"enabled": False} for name in COMPONENT_RULE_IDS}}
+AXE_SIZE_RULES = {"runOnly": {"type": "rule", "values": ["target-size"]}, **AXE_OPTIONS}
+AXE_CONTRAST_RULES = {"runOnly": {"type": "rule", "values": ["color-contrast"]}, **AXE_OPTIONS}  # for dark mode
 TEAM = "motion-mavericks"
-PATIENCE = 60_000  # milliseconds: the machine may be busy with other tests
-FRESH_SECONDS = 120  # whoever signed in longer ago signs in anew: a vote needs a sign-in of the last five minutes
-REFUSALS = {403, 409, 422}  # pages that say why, and belong to the stories
+TIMEOUT_MS = 60_000  # the machine may be busy with other tests
+MAX_SESSION_AGE_SECONDS = 120  # voting needs a sign-in within the last five minutes
+EXPECTED_ERROR_STATUSES = {403, 409, 422}  # error pages that stories expect
 
 
-# Whatever the policy of a page stops is told by the page itself, also where the browser writes nothing.
-BROKEN_POLICY = "Content Security Policy"
-TELL_VIOLATIONS = f"""addEventListener("securitypolicyviolation", (event) =>
-  console.error(`{BROKEN_POLICY}: ${{event.violatedDirective}} stopped ${{event.blockedURI}} ${{event.sample}}`));"""
+# Log every CSP violation from the page itself, because the browser does not always do so.
+CSP_MARKER = "Content Security Policy"
+CSP_REPORTER_SCRIPT = f"""addEventListener("securitypolicyviolation", (event) =>
+  console.error(`{CSP_MARKER}: ${{event.violatedDirective}} stopped ${{event.blockedURI}} ${{event.sample}}`));"""
 
 
 @dataclass
-class Cast:
-    """Everybody of the demo. `complaints` is what any page said in its console; refusals that were meant are not."""
+class DemoUsers:
+    """Opens pages as demo users. `page_errors` collects console errors and unexpected HTTP errors."""
 
     browser: Browser
     url: str
     password: str
-    complaints: list[str] = field(default_factory=list)
-    sessions: dict[str, tuple[float, Any]] = field(default_factory=dict)  # person → signed in when, and their cookies
-    contexts: dict[str, BrowserContext] = field(default_factory=dict)  # a browser of each person and kind: it is kept
+    page_errors: list[str] = field(default_factory=list)
+    sessions: dict[str, tuple[float, Any]] = field(default_factory=dict)  # email → (sign-in time, cookies)
+    contexts: dict[str, BrowserContext] = field(default_factory=dict)  # cached per user and device
     pages: list[Page] = field(default_factory=list)
 
     def open(
@@ -63,40 +63,42 @@ class Cast:
         scripts: bool = True,
         dark: bool = False,
     ) -> Page:
-        """Return a page of somebody who is signed in; `role` is the beginning of their address."""
-        who = f"{role}@{team}.example"
-        if who not in self.sessions or time.monotonic() - self.sessions[who][0] > FRESH_SECONDS:
-            self.sessions[who] = (time.monotonic(), self._signed_in(who))
-        context = self._context(
-            who,
+        """Return a page for a signed-in user; `role` is the local part of their email."""
+        email = f"{role}@{team}.example"
+        if email not in self.sessions or time.monotonic() - self.sessions[email][0] > MAX_SESSION_AGE_SECONDS:
+            self.sessions[email] = (time.monotonic(), self._fetch_session_cookies(email))
+        context = self._get_context(
+            email,
             java_script_enabled=scripts,
             color_scheme="dark" if dark else "light",
-            **(PHONE if phone else DESK),
+            **(PHONE if phone else DESKTOP),
         )
-        context.add_cookies(self.sessions[who][1])
-        page = self._watched(context, who)
+        context.add_cookies(self.sessions[email][1])
+        page = self._open_monitored_page(context, email)
         page.goto(self.url + path)
         return page
 
-    def stranger(self, path: str = "/", **more: Any) -> Page:
-        """Return a page of somebody who is not signed in."""
-        page = self._watched(self._context("somebody", **{**DESK, **more}), "somebody")
+    def open_anonymous(self, path: str = "/", **context_options: Any) -> Page:
+        """Return a page for an anonymous visitor."""
+        page = self._open_monitored_page(self._get_context("somebody", **{**DESKTOP, **context_options}), "somebody")
         page.goto(self.url + path)
         return page
 
     def token(self, role: str, *, team: str = TEAM) -> str:
-        """Let somebody create a token for programs on their profile page, and return it."""
+        """Create an API token on the user's profile page and return it."""
         with self.open(role, "/profile/", team=team) as page:
             page.get_by_label("What it is for").fill("stories")
-            for box in page.get_by_role("checkbox").all():
-                box.check()
+            for checkbox in page.get_by_role("checkbox").all():
+                checkbox.check()
             page.get_by_role("button", name="Create the token").click()
             return page.locator("[data-token]").inner_text().strip()
 
     def forget(self, *patterns: str) -> None:
-        """Forgive complaints that belong to the story, such as a server that was killed; never a broken policy."""
-        self.complaints[:] = [
-            one for one in self.complaints if BROKEN_POLICY in one or not any(re.search(each, one) for each in patterns)
+        """Discard expected page errors, such as those from a killed server. CSP violations are never discarded."""
+        self.page_errors[:] = [
+            error
+            for error in self.page_errors
+            if CSP_MARKER in error or not any(re.search(pattern, error) for pattern in patterns)
         ]
 
     def close(self) -> None:
@@ -105,81 +107,83 @@ class Cast:
             page.close()
         self.pages.clear()
 
-    def _signed_in(self, who: str) -> Any:
-        """Sign in by the form, without a browser: test_setting_up does it in one."""
-        with httpx.Client(base_url=self.url, timeout=PATIENCE / 1000, verify=False) as client:
-            form = client.get("/accounts/login/").text
-            token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', form)[1]  # type: ignore[index]
-            answer = client.post(
-                "/accounts/login/", data={"csrfmiddlewaretoken": token, "login": who, "password": self.password}
+    def _fetch_session_cookies(self, email: str) -> Any:
+        """Sign in over HTTP without a browser; test_setting_up covers sign-in with one."""
+        with httpx.Client(base_url=self.url, timeout=TIMEOUT_MS / 1000, verify=False) as client:
+            login_html = client.get("/accounts/login/").text
+            csrf_token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', login_html)[1]  # type: ignore[index]
+            response = client.post(
+                "/accounts/login/", data={"csrfmiddlewaretoken": csrf_token, "login": email, "password": self.password}
             )
-            assert answer.status_code == 302, answer.text
-            return [{"name": one.name, "value": one.value, "url": self.url} for one in client.cookies.jar]
+            assert response.status_code == 302, response.text
+            return [{"name": cookie.name, "value": cookie.value, "url": self.url} for cookie in client.cookies.jar]
 
-    def _context(self, who: str, **how: Any) -> BrowserContext:
-        key = f"{who} {how}"
+    def _get_context(self, email: str, **options: Any) -> BrowserContext:
+        key = f"{email} {options}"
         if key not in self.contexts:
             context = self.contexts[key] = self.browser.new_context(
-                timezone_id="Australia/Melbourne", locale="en-AU", reduced_motion="reduce", **how
+                timezone_id="Australia/Melbourne", locale="en-AU", reduced_motion="reduce", **options
             )
-            context.set_default_timeout(PATIENCE)
-            context.add_init_script(TELL_VIOLATIONS)
+            context.set_default_timeout(TIMEOUT_MS)
+            context.add_init_script(CSP_REPORTER_SCRIPT)
         return self.contexts[key]
 
-    def _watched(self, context: BrowserContext, who: str) -> Page:
+    def _open_monitored_page(self, context: BrowserContext, email: str) -> Page:
         page = context.new_page()
         self.pages.append(page)
-        page.on("pageerror", lambda error: self.complaints.append(f"{who}: {error}"))
-        page.on("console", lambda said: self._heard(who, said))
-        page.on("response", lambda answer: self._answered(who, answer))
+        page.on("pageerror", lambda error: self.page_errors.append(f"{email}: {error}"))
+        page.on("console", lambda message: self._on_console(email, message))
+        page.on("response", lambda response: self._on_response(email, response))
         return page
 
-    def _heard(self, who: str, said: ConsoleMessage) -> None:
-        if said.type in {"error", "warning"} and "the server responded with a status" not in said.text:
-            self.complaints.append(f"{who}: {said.text}")
+    def _on_console(self, email: str, message: ConsoleMessage) -> None:
+        if message.type in {"error", "warning"} and "the server responded with a status" not in message.text:
+            self.page_errors.append(f"{email}: {message.text}")
 
-    def _answered(self, who: str, answer: Response) -> None:
-        if answer.status >= 400 and answer.status not in REFUSALS:
-            self.complaints.append(f"{who}: {answer.status} {answer.url}")
+    def _on_response(self, email: str, response: Response) -> None:
+        if response.status >= 400 and response.status not in EXPECTED_ERROR_STATUSES:
+            self.page_errors.append(f"{email}: {response.status} {response.url}")
 
 
 def sign_in(page: Page, email: str, password: str) -> None:
-    """Fill in the sign-in form and wait for what follows."""
+    """Submit the sign-in form and wait for the next page."""
     page.get_by_label("Email").fill(email)
     page.get_by_label("Password").fill(password)
     page.get_by_role("button", name="Sign in").click()
     expect(page.get_by_label("Password")).to_have_count(0)
 
 
-def visible(page: Page, role: Any, name: str) -> Any:
-    """Return the button or link that can be seen: some stand in the card on desks and in the bar on phones."""
+def find_visible(page: Page, role: Any, name: str) -> Any:
+    """Return the visible button or link; some are in the card on desktop and in the action bar on phones."""
     return page.get_by_role(role, name=re.compile(name)).locator("visible=true").first
 
 
-def stays_put(page: Page) -> str:
-    """Mark the document, which any navigation undoes. Returns a script that says whether the mark is still there."""
+def mark_document(page: Page) -> str:
+    """Set a marker that any navigation clears; return a JS expression that tests for it."""
     page.evaluate("window.neverLeft = true")
     return "window.neverLeft === true"
 
 
-def fits_the_width(page: Page) -> bool:
-    """Say whether nothing sticks out to the right."""
+def fits_viewport_width(page: Page) -> bool:
+    """Return whether the page has no horizontal overflow."""
     return bool(page.evaluate("document.documentElement.scrollWidth <= window.innerWidth"))
 
 
-def barriers(page: Page, rules: dict[str, Any] = RULES) -> list[str]:
-    """Return what axe finds wrong with a page, one line for each finding."""
-    return [f"{one['id']}: {[node['target'] for node in one['nodes']]}" for one in violations(page, rules)]
+def list_accessibility_issues(page: Page, rules: dict[str, Any] = AXE_ALL_RULES) -> list[str]:
+    """Return one line for each axe violation on the page."""
+    return [
+        f"{violation['id']}: {[node['target'] for node in violation['nodes']]}" for violation in run_axe(page, rules)
+    ]
 
 
-def bring_axe(page: Page) -> None:
-    """Have axe in every document that this page will show: it is large, and is sent and compiled once."""
+def preload_axe(page: Page) -> None:
+    """Inject axe into every document that the page loads, so the large script is sent and compiled once."""
     page.add_init_script(AXE_SCRIPT)
 
 
-def violations(page: Page, rules: dict[str, Any]) -> list[dict[str, Any]]:
-    """Let axe look at a page, and return what it finds wrong. All that is well is much more, and stays there."""
+def run_axe(page: Page, rules: dict[str, Any]) -> list[dict[str, Any]]:
+    """Run axe and return only the violations; the much larger list of passes stays in the browser."""
     if not page.evaluate("'axe' in window"):
         page.evaluate(AXE_SCRIPT)
-    found: list[dict[str, Any]] = page.evaluate("rules => axe.run(rules).then(all => all.violations)", rules)
-    return found
+    axe_violations: list[dict[str, Any]] = page.evaluate("rules => axe.run(rules).then(all => all.violations)", rules)
+    return axe_violations

@@ -1,4 +1,4 @@
-"""One demo and one browser for all stories; nothing that a page complains about goes unnoticed."""
+"""One demo instance and one browser shared by all end-to-end tests; any page error fails the test."""
 
 from __future__ import annotations
 
@@ -8,48 +8,48 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, expect
 
-from tests.chromium import chromium
-from tests.stories.cast import PATIENCE, Cast
-from tests.stories.demo import Demo, started
+from tests.chromium import shared_browser
+from tests.stories.cast import TIMEOUT_MS, DemoUsers
+from tests.stories.demo import Demo, running_instance
 
-expect.set_options(timeout=PATIENCE)
-ORDER = {"test_main_job": -1, "test_starting_again": 1}
+expect.set_options(timeout=TIMEOUT_MS)
+MODULE_ORDER = {"test_main_job": -1, "test_starting_again": 1}
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark everything in this folder as a story. First comes what needs the demo as it opens, last what ends it."""
-    places = [number for number, item in enumerate(items) if "/stories/" in str(item.path)]
-    ours = sorted((items[number] for number in places), key=lambda item: ORDER.get(item.path.stem, 0))
-    for number, item in zip(places, ours, strict=True):
+    """Mark tests in this folder as stories; run the one needing a fresh demo first and the one stopping it last."""
+    positions = [index for index, item in enumerate(items) if "/stories/" in str(item.path)]
+    story_items = sorted((items[index] for index in positions), key=lambda item: MODULE_ORDER.get(item.path.stem, 0))
+    for index, item in zip(positions, story_items, strict=True):
         item.add_marker(pytest.mark.story)
-        items[number] = item
+        items[index] = item
 
 
 @pytest.fixture(scope="package")
 def demo() -> Iterator[Demo]:
-    """The demo, just started."""
-    with started(Demo) as running:
-        yield running
+    """A freshly started demo instance."""
+    with running_instance(Demo) as instance:
+        yield instance
 
 
 @pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
-    """The browser, lent to all stories."""
-    with chromium() as browser:
+    """The browser shared by all stories."""
+    with shared_browser() as browser:
         yield browser
 
 
 @pytest.fixture(scope="package")
-def kept() -> dict[str, Any]:
-    """Who has signed in already, and the browsers that they have open."""
+def browser_cache() -> dict[str, Any]:
+    """Sign-in sessions and browser contexts that are reused between tests."""
     return {"sessions": {}, "contexts": {}}
 
 
 @pytest.fixture
-def cast(demo: Demo, browser: Browser, kept: dict[str, Any]) -> Iterator[Cast]:
-    """Everybody of the demo; the test fails if a page complained, broke its policy or answered 500."""
-    people = Cast(browser, demo.url, demo.password, **kept)
-    yield people
-    complaints = list(people.complaints)  # what a page says while it is being closed is nobody's concern
-    people.close()
-    assert complaints == []
+def cast(demo: Demo, browser: Browser, browser_cache: dict[str, Any]) -> Iterator[DemoUsers]:
+    """The demo users. Fails the test on any console error, CSP violation or unexpected HTTP error."""
+    users = DemoUsers(browser, demo.url, demo.password, **browser_cache)
+    yield users
+    page_errors = list(users.page_errors)  # ignore errors raised while pages close
+    users.close()
+    assert page_errors == []

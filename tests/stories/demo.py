@@ -1,4 +1,4 @@
-"""One running bin/demo: its address, its simulated outside, and its processes, which can be killed and frozen."""
+"""A running bin/demo: its URL, its provider simulators and its processes, which tests can kill or suspend."""
 
 from __future__ import annotations
 
@@ -16,127 +16,129 @@ from pathlib import Path
 from typing import Any
 
 from apps.providers.simulation import Simulators
-from rollback_portal.instance.commands.test import NOT_OURS
-from rollback_portal.instance.data_dir import Places
-from rollback_portal.instance.processes import dying_with_us
+from rollback_portal.instance.commands.test import EXCLUDED_VARIABLES
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.processes import build_parent_death_hook
 from tests.acceptance.instance import ROOT
-from tests.free_ports import a_free_port
-from tests.simulators import ask
+from tests.free_ports import find_free_port
+from tests.simulators import send_request
 
-START_WITHIN, STOP_WITHIN = 150.0, 30.0  # seconds; other tests keep the machine busy
+START_TIMEOUT_SECONDS, STOP_TIMEOUT_SECONDS = 150.0, 30.0  # the machine may be busy
 
 
 class Instance:
-    """A supervisor and its children, started by one of the commands of bin/."""
+    """A supervisor and its child processes, started by a command in bin/."""
 
-    def __init__(self, command: str, folder: Path, **more: str) -> None:
-        self.data, self.port = folder / "data", a_free_port()
+    def __init__(self, command: str, folder: Path, **extra_env: str) -> None:
+        self.data, self.port = folder / "data", find_free_port()
         self.url = f"http://localhost:{self.port}"
-        kept = {name: value for name, value in os.environ.items() if name not in NOT_OURS}
-        self.env = {**kept, **more}
-        self.told = folder / "told.txt"
+        inherited_env = {name: value for name, value in os.environ.items() if name not in EXCLUDED_VARIABLES}
+        self.env = {**inherited_env, **extra_env}
+        self.output_path = folder / "told.txt"
         self.command = ROOT / "bin" / command
         self.start()
 
     def start(self) -> None:
-        """Start it, for the first time or again."""
-        with self.told.open("w") as told:
+        """Start or restart the supervisor."""
+        with self.output_path.open("w") as output_file:
             self.process = subprocess.Popen(
                 [self.command, "--port", str(self.port), "--data-dir", self.data],
                 env=self.env,
-                stdout=told,
+                stdout=output_file,
                 stderr=subprocess.STDOUT,
                 stdin=subprocess.DEVNULL,
-                preexec_fn=dying_with_us(signal.SIGTERM),  # tests that are killed leave nothing running
+                preexec_fn=build_parent_death_hook(signal.SIGTERM),  # no orphans if the tests are killed
             )
 
-    def until_ready(self) -> None:
-        """Wait for /readyz 200. Raises AssertionError with what it printed."""
-        eventually(self._ready, within=START_WITHIN, what=lambda: f"readiness:\n{self.told.read_text()}")
+    def wait_until_ready(self) -> None:
+        """Wait for /readyz to return 200. Raise AssertionError with the process output on failure."""
+        eventually(
+            self._is_ready, within=START_TIMEOUT_SECONDS, what=lambda: f"readiness:\n{self.output_path.read_text()}"
+        )
 
-    def _ready(self) -> bool:
-        assert self.process.poll() is None, self.told.read_text()
+    def _is_ready(self) -> bool:
+        assert self.process.poll() is None, self.output_path.read_text()
         with contextlib.suppress(OSError, HTTPException):
-            return ask(f"{self.url}/readyz", timeout=5).status == 200
+            return send_request(f"{self.url}/readyz", timeout=5).status == 200
         return False
 
     def pid(self, name: str) -> int:
         """Return the process id of a child."""
         return int(json.loads((self.data / "run" / f"{name}.pid").read_text())["pid"])
 
-    def send(self, name: str, what: signal.Signals) -> int:
-        """Send a signal to a child; returns its process id."""
+    def send_signal(self, name: str, signum: signal.Signals) -> int:
+        """Send a signal to a child process and return its PID."""
         pid = self.pid(name)
-        os.kill(pid, what)
+        os.kill(pid, signum)
         return pid
 
-    def portal(self, *arguments: str) -> str:
+    def run_portal(self, *arguments: str) -> str:
         """Run bin/portal against this instance and return its stdout."""
         command = [str(ROOT / "bin" / "portal"), "--data-dir", str(self.data), *arguments]
-        done = subprocess.run(command, env=self.env, capture_output=True, text=True, timeout=120)
-        assert done.returncode == 0, f"{done.stdout}{done.stderr}"
-        return done.stdout
+        process = subprocess.run(command, env=self.env, capture_output=True, text=True, timeout=120)
+        assert process.returncode == 0, f"{process.stdout}{process.stderr}"
+        return process.stdout
 
     def stop(self) -> None:
-        """End it as Ctrl-C does."""
+        """Stop the supervisor with SIGINT and wait for it to exit."""
         if self.process.poll() is None:
             self.process.send_signal(signal.SIGINT)
-            self.process.wait(STOP_WITHIN)
+            self.process.wait(STOP_TIMEOUT_SECONDS)
 
 
 class Demo(Instance):
-    """bin/demo, with simulators that are quicker than real providers."""
+    """bin/demo, with simulators that are faster than real providers."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__("demo", folder)
 
-    def until_ready(self) -> None:
-        """Wait, then make the outside quick."""
-        super().until_ready()
+    def wait_until_ready(self) -> None:
+        """Wait for readiness, then connect to the simulators and speed them up."""
+        super().wait_until_ready()
         self.password = (self.data / "demo-password").read_text().strip()
         self.outside = Simulators(int((self.data / "simulators" / "port").read_text()))
-        self.quick()
+        self.speed_up_propagation()
 
-    def quick(self) -> None:
-        """Let production move within two seconds, and at once where it was held."""
-        self.outside.settings("vercel", propagation_seconds=1.5, edge_delay_seconds=0.3)
-        self.outside.do("vercel", "arrive")
+    def speed_up_propagation(self) -> None:
+        """Make production changes propagate within two seconds, and complete any that are stalled."""
+        self.outside.update_settings("vercel", propagation_seconds=1.5, edge_delay_seconds=0.3)
+        self.outside.run_action("vercel", "arrive")
 
-    def hold(self) -> None:
-        """Keep production from moving until `quick`, so that a run can be watched, paused and disturbed."""
-        self.outside.settings("vercel", propagation_seconds=3600)
+    def stall_propagation(self) -> None:
+        """Stall production changes until `speed_up_propagation`, so a run can be watched, paused or disrupted."""
+        self.outside.update_settings("vercel", propagation_seconds=3600)
 
-    def served(self) -> str:
+    def get_served_deployment(self) -> str:
         """Return the deployment that a visitor of the customer's site gets."""
         url = f"http://127.0.0.1:{self.outside.port}/site/motion-mavericks/api/health"
-        return ask(url).headers["x-deployment-id"]
+        return send_request(url).headers["x-deployment-id"]
 
 
 @contextlib.contextmanager
-def started(make: Callable[[Path], Instance]) -> Iterator[Any]:
-    """Give a running instance in a folder of its own, and leave nothing behind."""
+def running_instance(factory: Callable[[Path], Instance]) -> Iterator[Any]:
+    """Yield a running instance in a temporary folder; stop it and delete the folder afterwards."""
     folder = Path(tempfile.mkdtemp(prefix="portal story "))
-    folder.chmod(0o711)  # as root, the database's own user passes through
-    instance = make(folder)
+    folder.chmod(0o711)  # as root, the database user must traverse it
+    instance = factory(folder)
     try:
-        instance.until_ready()
+        instance.wait_until_ready()
         yield instance
     finally:
         with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-            instance.send("web", signal.SIGCONT)  # a test may have left it frozen
+            instance.send_signal("web", signal.SIGCONT)  # a test may have left it stopped
         instance.stop()
         if instance.data.is_dir():
-            Places(instance.data).empty()
+            DataDir(instance.data).delete_contents()
         shutil.rmtree(folder, ignore_errors=True)
 
 
 def eventually(
-    happens: Callable[[], Any], *, within: float = 30.0, what: str | Callable[[], str] = "it", every: float = 0.1
+    condition: Callable[[], Any], *, within: float = 30.0, what: str | Callable[[], str] = "it", interval: float = 0.1
 ) -> Any:
-    """Return the first true answer of `happens()`. Raises AssertionError when there is none within so many seconds."""
-    give_up_at = time.monotonic() + within
-    while time.monotonic() < give_up_at:
-        if found := happens():
-            return found
-        time.sleep(every)  # what other processes do can only be looked at again
+    """Poll `condition()` and return its first truthy result. Raise AssertionError after `within` seconds."""
+    deadline = time.monotonic() + within
+    while time.monotonic() < deadline:
+        if outcome := condition():
+            return outcome
+        time.sleep(interval)  # other processes can only be polled
     raise AssertionError(f"Within {within:.0f} s there was no {what() if callable(what) else what}")

@@ -1,4 +1,4 @@
-"""A team whose record can be written to and forged."""
+"""Organisations whose audit log tests can write to and tamper with."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from tests.timeline import forging
 
 @pytest.fixture
 def team(transactional_db: None) -> Organisation:
-    """An organisation whose changes are really committed."""
+    """An organisation whose transactions are committed."""
     return OrganisationFactory()
 
 
 @pytest.fixture
-def told(team: Organisation) -> Organisation:
-    """An organisation with ten events."""
-    forging.tell(team, 10)
+def audited_org(team: Organisation) -> Organisation:
+    """An organisation with ten audit events."""
+    forging.record_events(team, 10)
     return team

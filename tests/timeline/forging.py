@@ -1,4 +1,4 @@
-"""What a superuser of Postgres could do to the record, triggers switched off."""
+"""Audit log tampering that a Postgres superuser could do with triggers disabled."""
 
 from __future__ import annotations
 
@@ -9,32 +9,31 @@ from typing import Any
 
 from django.db import connection, transaction
 
-from apps.timeline.audit.verifier import genesis, link_of, microseconds
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.event_kinds import KINDS, Kind, kind
+from apps.timeline.audit.verifier import compute_entry_hash, compute_genesis_hash, to_microseconds
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.event_kinds import EVENT_KINDS, EventKind, register_event_kind
 from apps.timeline.models import Event
 
 
-def noted() -> Kind:
-    """Return a kind of event for tests."""
-    return KINDS.get("test.noted") or kind("test.noted", "{actor} noted {what}")
+def get_noted_kind() -> EventKind:
+    """Return the `test.noted` event kind, registering it if needed."""
+    return EVENT_KINDS.get("test.noted") or register_event_kind("test.noted", "{actor} noted {what}")
 
 
-def tell(organisation: Any, count: int, about: str = "line") -> None:
-    """Record so many events, each in a transaction of its own."""
+def record_events(organisation: Any, count: int, prefix: str = "line") -> None:
+    """Record `count` events, each in a separate transaction."""
     for number in range(count):
         with transaction.atomic():
-            record(noted(), organisation, by=SYSTEM, what=f"{about} {number}")
+            record_event(get_noted_kind(), organisation, by=SYSTEM, event_kind=f"{prefix} {number}")
 
 
-def last(organisation: Any) -> Event:
-    """Return the newest event."""
+def get_latest_event(organisation: Any) -> Event:
     return Event.objects.filter(organisation=organisation).order_by("-seq")[0]
 
 
 @contextmanager
 def unguarded() -> Iterator[Any]:
-    """A cursor for which the record is an ordinary table."""
+    """Yield a cursor with the audit log's append-only trigger disabled."""
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("ALTER TABLE timeline_event DISABLE TRIGGER event_never_changes")
         yield cursor
@@ -42,28 +41,33 @@ def unguarded() -> Iterator[Any]:
 
 
 def rewrite(organisation: Any, seq: int, text: str) -> None:
-    """Change what a record says and recompute every link from there on, so that the chain is whole again."""
+    """Change an event's text and recompute all hashes from there on, so the chain still verifies."""
     events = list(Event.objects.filter(organisation=organisation, seq__gte=seq).order_by("seq"))
-    link = bytes(events[0].previous_hash or b"")
+    chain_hash = bytes(events[0].previous_hash or b"")
     with unguarded() as cursor:
         for event in events:
             assert event.body
             assert event.recorded_at
-            body, said = event.body, event.text
+            body, event_text = event.body, event.text
             if event.seq == seq:
-                said = text
+                event_text = text
                 cursor.execute("SELECT (%s::jsonb || %s::jsonb)::text", [body, json.dumps({"text": text})])
                 body = cursor.fetchone()[0]
-            before, link = link, link_of(link, event.seq or 0, body, event.actor_name, microseconds(event.recorded_at))
+            previous_hash, chain_hash = (
+                chain_hash,
+                compute_entry_hash(
+                    chain_hash, event.seq or 0, body, event.actor_name, to_microseconds(event.recorded_at)
+                ),
+            )
             cursor.execute(
                 "UPDATE timeline_event SET text = %s, body = %s, previous_hash = %s, hash = %s WHERE id = %s",
-                [said, body, before, link, event.pk],
+                [event_text, body, previous_hash, chain_hash, event.pk],
             )
-        cursor.execute("UPDATE timeline_head SET hash = %s WHERE organisation_id = %s", [link, organisation.pk])
+        cursor.execute("UPDATE timeline_head SET hash = %s WHERE organisation_id = %s", [chain_hash, organisation.pk])
 
 
-def cut_short(organisation: Any, seq: int) -> None:
-    """Take away every record after `seq` and let the head say that it is the last."""
+def truncate_after(organisation: Any, seq: int) -> None:
+    """Delete every event after `seq` and move the chain head back to it."""
     with unguarded() as cursor:
         cursor.execute("DELETE FROM timeline_event WHERE organisation_id = %s AND seq > %s", [organisation.pk, seq])
         cursor.execute(
@@ -73,18 +77,23 @@ def cut_short(organisation: Any, seq: int) -> None:
         )
 
 
-def as_before_salts(organisation: Any) -> None:
-    """Make a record as earlier versions wrote it: no body has a salt, and every link follows from that."""
+def remove_salts(organisation: Any) -> None:
+    """Convert the audit log to the legacy format without salts, recomputing every hash."""
     events = list(Event.objects.filter(organisation=organisation).order_by("seq"))
-    link = genesis(organisation.pk)
+    chain_hash = compute_genesis_hash(organisation.pk)
     with unguarded() as cursor:
         for event in events:
             assert event.recorded_at
             cursor.execute("SELECT (%s::jsonb - 'salt')::text", [event.body])
             body = cursor.fetchone()[0]
-            before, link = link, link_of(link, event.seq or 0, body, event.actor_name, microseconds(event.recorded_at))
+            previous_hash, chain_hash = (
+                chain_hash,
+                compute_entry_hash(
+                    chain_hash, event.seq or 0, body, event.actor_name, to_microseconds(event.recorded_at)
+                ),
+            )
             cursor.execute(
                 "UPDATE timeline_event SET body = %s, previous_hash = %s, hash = %s WHERE id = %s",
-                [body, before, link, event.pk],
+                [body, previous_hash, chain_hash, event.pk],
             )
-        cursor.execute("UPDATE timeline_head SET hash = %s WHERE organisation_id = %s", [link, organisation.pk])
+        cursor.execute("UPDATE timeline_head SET hash = %s WHERE organisation_id = %s", [chain_hash, organisation.pk])

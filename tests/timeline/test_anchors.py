@@ -1,4 +1,4 @@
-"""Anchors: written outside the database once a minute and at the end of a run, once, in order, and held against it."""
+"""Anchors are written outside the database every minute and when a run ends, once and in order, and verified."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from django.db import connections
 from apps.accounts.models import Organisation
 from apps.timeline.anchors import lines as anchors
 from apps.timeline.anchors import signatures, writer
-from apps.timeline.anchors.writer import anchor_due
+from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit import daily_check
 from apps.timeline.models import Head
 from tests.accounts.factories import OrganisationFactory
@@ -26,221 +26,225 @@ from tests.timeline import forging
 
 
 @pytest.fixture
-def a_minute_later(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let every anchor be old enough for the next one."""
-    monkeypatch.setattr(writer, "AFTER_SECONDS", 0)
+def no_anchor_delay(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Remove the minimum interval between anchors."""
+    monkeypatch.setattr(writer, "ANCHOR_INTERVAL_SECONDS", 0)
 
 
 @pytest.fixture
-def file(settings: Any) -> Path:
+def anchor_file(settings: Any) -> Path:
     return settings.ANCHOR_FILE
 
 
-def said(file: Path) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in file.read_text().splitlines()]
+def read_anchors(anchor_file: Path) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in anchor_file.read_text().splitlines()]
 
 
-def refusal() -> str:
-    with pytest.raises(CommandError) as caught:
+def get_verify_error() -> str:
+    with pytest.raises(CommandError) as exc_info:
         call_command("audit", "verify")
-    return str(caught.value)
+    return str(exc_info.value)
 
 
 # --- writing ---------------------------------------------------------------------------------------------------------
 
 
-def test_an_anchor_says_where_the_chain_is_and_is_signed(told: Organisation, file: Path) -> None:
-    assert anchor_due() == 1
-    (line,) = said(file)
-    head = Head.objects.get(organisation=told)
-    assert (line["organisation"], line["slug"]) == (str(told.pk), told.slug)
+def test_anchor_records_chain_head_and_is_signed(audited_org: Organisation, anchor_file: Path) -> None:
+    assert write_due_anchors() == 1
+    (line,) = read_anchors(anchor_file)
+    head = Head.objects.get(organisation=audited_org)
+    assert (line["organisation"], line["slug"]) == (str(audited_org.pk), audited_org.slug)
     assert (line["seq"], line["hash"]) == (head.seq, bytes(head.hash).hex())
     assert line["previous"] is None
-    found = anchors.read(file, signatures.keys())
-    assert found.flaws == []
-    assert writer.lies_on_chain(found.of[str(told.pk)][0])
+    anchor_log = anchors.read_anchors(anchor_file, signatures.load_keys())
+    assert anchor_log.errors == []
+    assert writer.matches_chain(anchor_log.by_organisation[str(audited_org.pk)][0])
 
 
-def test_a_minute_passes_between_anchors_and_a_chain_at_rest_needs_none(
-    told: Organisation, file: Path, monkeypatch: pytest.MonkeyPatch
+def test_anchors_are_a_minute_apart_and_skipped_for_unchanged_chain(
+    audited_org: Organisation, anchor_file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert anchor_due() == 1
-    forging.tell(told, 1)
-    assert anchor_due() == 0
-    monkeypatch.setattr(writer, "AFTER_SECONDS", 0)
-    assert anchor_due() == 1
-    assert anchor_due() == 0
-    first, second = file.read_bytes().splitlines()
-    assert json.loads(second)["previous"] == anchors.understood(first).digest
-    assert anchors.read(file, signatures.keys()).flaws == []
+    assert write_due_anchors() == 1
+    forging.record_events(audited_org, 1)
+    assert write_due_anchors() == 0
+    monkeypatch.setattr(writer, "ANCHOR_INTERVAL_SECONDS", 0)
+    assert write_due_anchors() == 1
+    assert write_due_anchors() == 0
+    first_line, second_line = anchor_file.read_bytes().splitlines()
+    assert json.loads(second_line)["previous"] == anchors.parse_anchor(first_line).digest
+    assert anchors.read_anchors(anchor_file, signatures.load_keys()).errors == []
 
 
-def test_the_end_of_a_run_is_anchored_at_once(told: Organisation) -> None:
-    assert anchor_due() == 1
-    forging.tell(told, 1)
-    assert anchor_due({"test.something_else"}) == 0
-    assert anchor_due({forging.noted().name}) == 1
+def test_end_of_run_is_anchored_immediately(audited_org: Organisation) -> None:
+    assert write_due_anchors() == 1
+    forging.record_events(audited_org, 1)
+    assert write_due_anchors({"test.something_else"}) == 0
+    assert write_due_anchors({forging.get_noted_kind().name}) == 1
 
 
-def test_many_workers_at_once_write_each_anchor_once_and_in_order(
-    told: Organisation, file: Path, a_minute_later: None
+def test_concurrent_workers_write_each_anchor_once_and_in_order(
+    audited_org: Organisation, anchor_file: Path, no_anchor_delay: None
 ) -> None:
     def work(number: int) -> int:
         try:
             if number % 3 == 0:
-                forging.tell(told, 1, f"race {number}")
-            return anchor_due()
+                forging.record_events(audited_org, 1, f"race {number}")
+            return write_due_anchors()
         finally:
             connections.close_all()
 
     with ThreadPoolExecutor(8) as pool:
-        written = sum(pool.map(work, range(48)))
-    written += anchor_due()
-    found = anchors.read(file, signatures.keys())
-    assert found.flaws == []
-    assert found.lines == written > 1
-    assert found.of[str(told.pk)][-1].seq == Head.objects.get(organisation=told).seq
+        anchor_count = sum(pool.map(work, range(48)))
+    anchor_count += write_due_anchors()
+    anchor_log = anchors.read_anchors(anchor_file, signatures.load_keys())
+    assert anchor_log.errors == []
+    assert anchor_log.line_count == anchor_count > 1
+    assert anchor_log.by_organisation[str(audited_org.pk)][-1].seq == Head.objects.get(organisation=audited_org).seq
     call_command("audit", "verify")
 
 
-def test_a_worker_that_starts_later_goes_on_where_the_file_ends(
-    told: Organisation, file: Path, a_minute_later: None, monkeypatch: pytest.MonkeyPatch
+def test_restarted_worker_continues_from_end_of_file(
+    audited_org: Organisation, anchor_file: Path, no_anchor_delay: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    anchor_due()
-    forging.tell(told, 1)
-    monkeypatch.setattr(writer, "_newest", {})
-    assert anchor_due() == 1
-    assert anchors.read(file, signatures.keys()).flaws == []
+    write_due_anchors()
+    forging.record_events(audited_org, 1)
+    monkeypatch.setattr(writer, "_index_cache", {})
+    assert write_due_anchors() == 1
+    assert anchors.read_anchors(anchor_file, signatures.load_keys()).errors == []
 
 
-def test_a_line_that_a_power_cut_left_unfinished_is_taken_away(
-    told: Organisation, file: Path, a_minute_later: None
+def test_partially_written_line_is_discarded(
+    audited_org: Organisation, anchor_file: Path, no_anchor_delay: None
 ) -> None:
-    anchor_due()
-    with file.open("ab") as open_file:
+    write_due_anchors()
+    with anchor_file.open("ab") as open_file:
         open_file.write(b'{"at":"2026')
-    forging.tell(told, 1)
-    assert anchor_due() == 1
-    assert len(said(file)) == 2
-    assert anchors.read(file, signatures.keys()).flaws == []
+    forging.record_events(audited_org, 1)
+    assert write_due_anchors() == 1
+    assert len(read_anchors(anchor_file)) == 2
+    assert anchors.read_anchors(anchor_file, signatures.load_keys()).errors == []
 
 
-def test_a_worker_that_was_frozen_over_the_file_holds_nobody_up(
-    told: Organisation, file: Path, a_minute_later: None, monkeypatch: pytest.MonkeyPatch
+def test_held_file_lock_does_not_block_other_workers(
+    audited_org: Organisation, anchor_file: Path, no_anchor_delay: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(anchors, "PATIENCE_SECONDS", 0.1)
-    anchor_due()
-    forging.tell(told, 1)
-    with file.open("rb") as held:
-        fcntl.flock(held, fcntl.LOCK_EX)
-        assert anchor_due() == 0
+    monkeypatch.setattr(anchors, "LOCK_TIMEOUT_SECONDS", 0.1)
+    write_due_anchors()
+    forging.record_events(audited_org, 1)
+    with anchor_file.open("rb") as locked_file:
+        fcntl.flock(locked_file, fcntl.LOCK_EX)
+        assert write_due_anchors() == 0
         call_command("audit", "verify")
-    assert anchor_due() == 1
+    assert write_due_anchors() == 1
 
 
-def test_an_unwritable_place_is_said_and_nothing_is_lost(
-    told: Organisation, settings: Any, tmp_path: Path, caplog: pytest.LogCaptureFixture
+def test_unwritable_anchor_file_is_logged_and_retried(
+    audited_org: Organisation, settings: Any, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     settings.ANCHOR_FILE = tmp_path / "not mounted" / "record.jsonl"
     with caplog.at_level(logging.ERROR, "apps.timeline"):
-        assert anchor_due() == 0
+        assert write_due_anchors() == 0
     assert "could not be anchored" in caplog.text
     settings.ANCHOR_FILE.parent.mkdir()
-    assert anchor_due() == 1
+    assert write_due_anchors() == 1
 
 
 # --- keys ------------------------------------------------------------------------------------------------------------
 
 
-def test_the_key_is_made_once_and_only_its_owner_may_read_it(settings: Any) -> None:
+def test_signing_key_is_created_once_with_owner_only_mode(settings: Any) -> None:
     with ThreadPoolExecutor(8) as pool:
-        names = set(pool.map(lambda _: signatures.newest_key().name, range(24)))
+        names = set(pool.map(lambda _: signatures.get_active_key().name, range(24)))
     assert len(names) == 1
     assert os.stat(settings.ANCHOR_KEY_FILE).st_mode & 0o777 == 0o600
     assert [entry.name for entry in settings.ANCHOR_KEY_FILE.parent.glob("anchor-key*")] == ["anchor-key"]
 
 
-def test_a_newer_key_signs_and_the_older_one_still_counts(
-    told: Organisation, settings: Any, a_minute_later: None
+def test_rotated_key_signs_and_old_key_still_verifies(
+    audited_org: Organisation, settings: Any, no_anchor_delay: None
 ) -> None:
-    anchor_due()
-    old = settings.ANCHOR_KEY_FILE.read_text().strip()
-    settings.ANCHOR_KEYS = ["bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU=", old]
-    forging.tell(told, 1)
-    assert anchor_due() == 1
+    write_due_anchors()
+    old_key = settings.ANCHOR_KEY_FILE.read_text().strip()
+    settings.ANCHOR_KEYS = ["bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmV3bmU=", old_key]
+    forging.record_events(audited_org, 1)
+    assert write_due_anchors() == 1
     call_command("audit", "verify")
     settings.ANCHOR_KEYS = settings.ANCHOR_KEYS[:1]
-    assert "a key that is not here" in refusal()
+    assert "a key that is not here" in get_verify_error()
 
 
-def test_a_key_that_is_none_is_said(told: Organisation, settings: Any, caplog: pytest.LogCaptureFixture) -> None:
+def test_invalid_key_is_reported(audited_org: Organisation, settings: Any, caplog: pytest.LogCaptureFixture) -> None:
     settings.ANCHOR_KEYS = ["not a key"]
-    assert anchor_due() == 0
+    assert write_due_anchors() == 0
     assert "ANCHOR_KEYS" in caplog.text
-    assert "not the base64 of 32 bytes" in refusal()
+    assert "not the base64 of 32 bytes" in get_verify_error()
 
 
-# --- held against the record -----------------------------------------------------------------------------------------
+# --- verification against the audit log ---
 
 
-def test_a_chain_that_was_rewritten_as_a_whole_is_found_by_its_anchor(told: Organisation, a_minute_later: None) -> None:
-    anchor_due()
-    proven = forging.last(told).seq
-    assert proven
-    forging.tell(told, 5)
-    anchor_due()
-    forging.tell(told, 5)
-    forging.rewrite(told, proven + 2, "nothing happened")
-    told_of = refusal()
-    assert f"number {proven + 5}: It is not what was anchored" in told_of
-    assert f"after number {proven} was rewritten" in told_of
-    assert "line 2 of the anchors" in told_of
+def test_fully_rewritten_chain_is_detected_by_anchor(audited_org: Organisation, no_anchor_delay: None) -> None:
+    write_due_anchors()
+    anchored_seq = forging.get_latest_event(audited_org).seq
+    assert anchored_seq
+    forging.record_events(audited_org, 5)
+    write_due_anchors()
+    forging.record_events(audited_org, 5)
+    forging.rewrite(audited_org, anchored_seq + 2, "nothing happened")
+    error_text = get_verify_error()
+    assert f"number {anchored_seq + 5}: It is not what was anchored" in error_text
+    assert f"after number {anchored_seq} was rewritten" in error_text
+    assert "line 2 of the anchors" in error_text
 
 
-def test_without_an_anchor_the_same_forgery_would_pass(told: Organisation) -> None:
-    forging.rewrite(told, 3, "nothing happened")
+def test_rewritten_chain_is_undetected_without_anchor(audited_org: Organisation) -> None:
+    forging.rewrite(audited_org, 3, "nothing happened")
     call_command("audit", "verify")
 
 
-def test_records_that_were_cut_off_are_found_by_their_anchor(told: Organisation) -> None:
-    anchor_due()
-    forging.cut_short(told, 6)
-    told_of = refusal()
-    assert "broken at number 7: The newest records are missing" in told_of
-    assert "line 1 of the anchors" in told_of
+def test_truncated_log_is_detected_by_anchor(audited_org: Organisation) -> None:
+    write_due_anchors()
+    forging.truncate_after(audited_org, 6)
+    error_text = get_verify_error()
+    assert "broken at number 7: The newest records are missing" in error_text
+    assert "line 1 of the anchors" in error_text
 
 
-def test_anchoring_says_aloud_that_the_chain_is_another_one(
-    told: Organisation, a_minute_later: None, caplog: pytest.LogCaptureFixture
+def test_anchoring_logs_one_error_when_chain_has_diverged(
+    audited_org: Organisation, no_anchor_delay: None, caplog: pytest.LogCaptureFixture
 ) -> None:
-    anchor_due()
-    forging.rewrite(told, 3, "nothing happened")
-    forging.tell(told, 1)
+    write_due_anchors()
+    forging.rewrite(audited_org, 3, "nothing happened")
+    forging.record_events(audited_org, 1)
     with caplog.at_level(logging.ERROR, "apps.timeline"):
-        assert anchor_due() == 1
-        assert anchor_due() == 0
+        assert write_due_anchors() == 1
+        assert write_due_anchors() == 0
     assert caplog.text.count("rewritten, or restored from an older copy") == 1
 
 
-def test_an_organisation_that_was_anchored_and_is_gone_is_named(told: Organisation, file: Path) -> None:
-    gone = OrganisationFactory.build()
-    key = signatures.newest_key()
+def test_missing_anchored_organisation_is_reported(audited_org: Organisation, anchor_file: Path) -> None:
+    missing_org = OrganisationFactory.build()
+    key = signatures.get_active_key()
     anchor = {
-        "organisation": str(gone.pk), "slug": gone.slug, "seq": 1, "hash": "00" * 32,
-        "at": "2026-11-20T12:00:00Z", "previous": None,
-    }  # fmt: skip
-    file.parent.mkdir()
-    file.write_bytes(anchors.written(anchor, key) + b"\n")
-    assert str(gone.pk) in refusal()
+        "organisation": str(missing_org.pk),
+        "slug": missing_org.slug,
+        "seq": 1,
+        "hash": "00" * 32,
+        "at": "2026-11-20T12:00:00Z",
+        "previous": None,
+    }
+    anchor_file.parent.mkdir()
+    anchor_file.write_bytes(anchors.build_signed_line(anchor, key) + b"\n")
+    assert str(missing_org.pk) in get_verify_error()
 
 
-def _second_line_changed(lines: list[str]) -> list[str]:
-    forged = lines[1].replace('"slug":"', '"slug":"x')
-    return [lines[0], forged, *lines[2:]]
+def _tamper_with_second_line(lines: list[str]) -> list[str]:
+    forged_line = lines[1].replace('"slug":"', '"slug":"x')
+    return [lines[0], forged_line, *lines[2:]]
 
 
 ATTACKS: dict[str, tuple[Callable[[list[str]], list[str]], str]] = {
-    "changed": (_second_line_changed, "Line 2 .* has a signature that does not fit"),
+    "changed": (_tamper_with_second_line, "Line 2 .* has a signature that does not fit"),
     "removed": (lambda lines: [lines[0], *lines[2:]], "Line 2 .* does not follow the line before it"),
     "turned round": (lambda lines: [lines[1], lines[0], *lines[2:]], "Line 1 .* does not follow"),
     "unreadable": (lambda lines: [lines[0], "{", *lines[2:]], "Line 2 .* cannot be read as an anchor"),
@@ -249,34 +253,36 @@ ATTACKS: dict[str, tuple[Callable[[list[str]], list[str]], str]] = {
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_a_bad_line_of_anchors_is_named(told: Organisation, file: Path, a_minute_later: None, attack: str) -> None:
+def test_tampered_anchor_line_is_reported(
+    audited_org: Organisation, anchor_file: Path, no_anchor_delay: None, attack: str
+) -> None:
     for _ in range(4):
-        forging.tell(told, 1)
-        anchor_due()
+        forging.record_events(audited_org, 1)
+        write_due_anchors()
     call_command("audit", "verify")
-    change, sentence = ATTACKS[attack]
-    file.write_text("".join(line + "\n" for line in change(file.read_text().splitlines())))
-    with pytest.raises(CommandError, match=sentence):
+    tamper, error_pattern = ATTACKS[attack]
+    anchor_file.write_text("".join(line + "\n" for line in tamper(anchor_file.read_text().splitlines())))
+    with pytest.raises(CommandError, match=error_pattern):
         call_command("audit", "verify")
 
 
-# --- by itself, once a day -------------------------------------------------------------------------------------------
+# --- daily check ---
 
 
-def test_the_record_is_verified_once_a_day_and_the_answer_kept(told: Organisation) -> None:
-    anchor_due()
-    first = daily_check.check_daily()
-    assert first
-    assert first.faults == []
-    assert first.records >= 10
-    assert daily_check.check_daily() is None
-    assert daily_check.newest() == first
+def test_audit_log_is_verified_once_a_day_and_result_is_stored(audited_org: Organisation) -> None:
+    write_due_anchors()
+    report = daily_check.run_if_due()
+    assert report
+    assert report.faults == []
+    assert report.records >= 10
+    assert daily_check.run_if_due() is None
+    assert daily_check.load_latest_report() == report
 
 
-def test_the_daily_check_says_what_is_broken(told: Organisation, caplog: pytest.LogCaptureFixture) -> None:
-    anchor_due()
-    forging.rewrite(told, 3, "nothing happened")
-    found = daily_check.check_daily()
-    assert found
-    assert "is not what was anchored" in found.faults[0]
+def test_daily_check_reports_tampering(audited_org: Organisation, caplog: pytest.LogCaptureFixture) -> None:
+    write_due_anchors()
+    forging.rewrite(audited_org, 3, "nothing happened")
+    report = daily_check.run_if_due()
+    assert report
+    assert "is not what was anchored" in report.faults[0]
     assert "is not what was anchored" in caplog.text

@@ -1,4 +1,4 @@
-"""The record: written with the change or not at all, chained, append-only, and verifiable."""
+"""The audit log is written atomically with the change, hash-chained, append-only and verifiable."""
 
 from __future__ import annotations
 
@@ -11,30 +11,30 @@ from django.db import DatabaseError, connection, connections, transaction
 from hypothesis import HealthCheck, given, settings, strategies
 
 from apps.accounts.models import Organisation
-from apps.timeline.audit.verifier import verify
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit.verifier import verify_chain
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
-from tests.timeline.forging import noted
+from tests.timeline.forging import get_noted_kind
 
 
-def test_an_event_outside_a_transaction_is_refused(team: Organisation) -> None:
+def test_recording_outside_a_transaction_raises(team: Organisation) -> None:
     with pytest.raises(RuntimeError):
-        record(noted(), team, by=SYSTEM, what="x")
+        record_event(get_noted_kind(), team, by=SYSTEM, event_kind="x")
 
 
-def test_a_change_that_is_rolled_back_leaves_no_event(team: Organisation) -> None:
-    before = Event.objects.count()
+def test_rolled_back_transaction_leaves_no_event(team: Organisation) -> None:
+    initial_count = Event.objects.count()
     with pytest.raises(ZeroDivisionError), transaction.atomic():
-        record(noted(), team, by=SYSTEM, what="x")
+        record_event(get_noted_kind(), team, by=SYSTEM, event_kind="x")
         raise ZeroDivisionError
-    assert Event.objects.count() == before
+    assert Event.objects.count() == initial_count
 
 
-def test_numbers_have_no_gap_and_the_chain_holds_under_a_race(team: Organisation) -> None:
+def test_concurrent_writes_keep_sequence_gapless_and_chain_valid(team: Organisation) -> None:
     def write(number: int) -> None:
         try:
             with transaction.atomic():
-                record(noted(), team, by=SYSTEM, what=number)
+                record_event(get_noted_kind(), team, by=SYSTEM, event_kind=number)
                 if number % 7 == 0:
                     raise ZeroDivisionError
         except ZeroDivisionError:
@@ -46,50 +46,52 @@ def test_numbers_have_no_gap_and_the_chain_holds_under_a_race(team: Organisation
         list(pool.map(write, range(60)))
     seqs = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
     assert seqs == list(range(1, len(seqs) + 1))
-    assert verify(team.pk)[1] is None
+    assert verify_chain(team.pk)[1] is None
 
 
 @pytest.mark.parametrize(
-    "attack",
+    "statement",
     [
         "UPDATE timeline_event SET text = 'nothing happened'",
         "DELETE FROM timeline_event",
         "UPDATE timeline_event SET seq = seq + 1",
     ],
 )
-def test_the_record_is_append_only(team: Organisation, attack: str) -> None:
-    with pytest.raises(DatabaseError) as caught, transaction.atomic(), connection.cursor() as cursor:
-        cursor.execute(attack)
-    assert caught.value.__cause__.sqlstate == "RG011"  # type: ignore[union-attr]
+def test_audit_log_is_append_only(team: Organisation, statement: str) -> None:
+    with pytest.raises(DatabaseError) as exc_info, transaction.atomic(), connection.cursor() as cursor:
+        cursor.execute(statement)
+    assert exc_info.value.__cause__.sqlstate == "RG011"  # type: ignore[union-attr]
 
 
-def test_the_record_cannot_be_emptied(team: Organisation) -> None:
+def test_audit_log_cannot_be_truncated(team: Organisation) -> None:
     with pytest.raises(DatabaseError), transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("ALTER TABLE timeline_event ENABLE TRIGGER event_is_never_emptied")
         cursor.execute("TRUNCATE timeline_event CASCADE")
 
 
-def test_a_rewritten_record_is_found_and_named(team: Organisation, capsys: Any) -> None:
+def test_verify_reports_the_tampered_event(team: Organisation, capsys: Any) -> None:
     for number in range(5):
         with transaction.atomic():
-            record(noted(), team, by=SYSTEM, what=number)
+            record_event(get_noted_kind(), team, by=SYSTEM, event_kind=number)
     call_command("audit", "verify")
-    victim = Event.objects.filter(organisation=team).order_by("seq")[2]
+    tampered_event = Event.objects.filter(organisation=team).order_by("seq")[2]
     with connection.cursor() as cursor:
         cursor.execute("ALTER TABLE timeline_event DISABLE TRIGGER event_never_changes")
-        cursor.execute("UPDATE timeline_event SET text = 'forged' WHERE id = %s", [victim.pk])
+        cursor.execute("UPDATE timeline_event SET text = 'forged' WHERE id = %s", [tampered_event.pk])
         cursor.execute("ALTER TABLE timeline_event ENABLE TRIGGER event_never_changes")
-    with pytest.raises(CommandError) as caught:
+    with pytest.raises(CommandError) as exc_info:
         call_command("audit", "verify")
-    assert f"number {victim.seq}" in str(caught.value)
+    assert f"number {tampered_event.seq}" in str(exc_info.value)
 
 
 @given(texts=strategies.lists(strategies.text(max_size=200), min_size=8, max_size=8))
 @settings(max_examples=5, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
-def test_whatever_people_write_can_be_recorded_and_verified(team: Organisation, texts: list[str]) -> None:
+def test_arbitrary_text_can_be_recorded_and_verified(team: Organisation, texts: list[str]) -> None:
     for text in texts:
         with transaction.atomic():
-            event = record(noted(), team, by=SYSTEM, what=text, number=float("nan"), nested={"a\x00": [text]})
+            event = record_event(
+                get_noted_kind(), team, by=SYSTEM, event_kind=text, number=float("nan"), nested={"a\x00": [text]}
+            )
         event.refresh_from_db()
         assert event.seq
-    assert verify(team.pk)[1] is None
+    assert verify_chain(team.pk)[1] is None

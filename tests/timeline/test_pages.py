@@ -1,37 +1,37 @@
-"""The page of the record says whether it was verified, and to each organisation only of its own."""
+"""The audit log page shows each organisation only its own verification status."""
 
 from __future__ import annotations
 
 from django.test import Client
 
 from apps.accounts.models import Organisation
-from apps.timeline.anchors.writer import anchor_due
+from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit import daily_check
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.timeline import forging
 
 
-def page_of(organisation: Organisation) -> str:
-    """Return the page as somebody who may read it sees it."""
+def get_audit_page(organisation: Organisation) -> str:
+    """Return the audit log page as seen by an authorised member of the organisation."""
     person = PersonFactory(organisation=organisation, roles=["incident-commander"])
     client = Client()
     client.force_login(person.user, backend="django.contrib.auth.backends.ModelBackend")
     return client.get("/audit/").content.decode()
 
 
-def test_a_verified_record_is_said_to_be(told: Organisation) -> None:
-    assert "was verified" not in page_of(told)
-    daily_check.check_daily()
-    assert "was verified" in page_of(told)
+def test_page_shows_verified_after_daily_check(audited_org: Organisation) -> None:
+    assert "was verified" not in get_audit_page(audited_org)
+    daily_check.run_if_due()
+    assert "was verified" in get_audit_page(audited_org)
 
 
-def test_only_those_whose_record_was_changed_read_of_it(told: Organisation) -> None:
-    other = OrganisationFactory()
-    forging.tell(other, 3)
-    anchor_due()
-    forging.rewrite(told, 3, "nothing happened")
-    daily_check.check_daily()
-    assert "was changed from outside" in page_of(told)
-    assert "was verified" not in page_of(told)
-    assert "was changed from outside" not in page_of(other)
-    assert "was verified" in page_of(other)
+def test_tampering_warning_is_shown_only_to_affected_organisation(audited_org: Organisation) -> None:
+    other_org = OrganisationFactory()
+    forging.record_events(other_org, 3)
+    write_due_anchors()
+    forging.rewrite(audited_org, 3, "nothing happened")
+    daily_check.run_if_due()
+    assert "was changed from outside" in get_audit_page(audited_org)
+    assert "was verified" not in get_audit_page(audited_org)
+    assert "was changed from outside" not in get_audit_page(other_org)
+    assert "was verified" in get_audit_page(other_org)

@@ -1,14 +1,14 @@
-"""The record and the walls between organisations, raced: nothing unrecorded, no gap, nothing across.
+"""Race tests for the audit log and tenant isolation: no unrecorded change, gap or cross-tenant reference.
 
-Eight connections write 20 records each, or meet `ROUNDS` times (12), in two of three rounds in the middle of their
-transactions.
+Eight connections write 20 events each, or race for `ROUNDS` (12) rounds, two thirds of them overlapping
+mid-transaction.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
-from threading import Event as Flag
+from threading import Event as ThreadEvent
 from typing import Any
 
 import pytest
@@ -18,24 +18,24 @@ from apps.accounts.models import Organisation
 from apps.deployments.models import Environment, Service
 from apps.incidents.events import SEVERITY_CHANGED
 from apps.incidents.models import Incident
-from apps.timeline.audit.verifier import verify
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit.verifier import verify_chain
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event, Head
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
-from tests.racing import Racers, racers, refusals
-from tests.timeline.test_log import noted
+from tests.racing import RacePool, collect_error_codes, race_pool
+from tests.timeline.test_log import get_noted_kind
 
 ROUNDS = 12
-CROWD = 8
-EACH = 20
+WRITER_COUNT = 8
+EVENTS_PER_WRITER = 20
 
 
 @pytest.fixture(scope="module")
-def crowd(django_db_setup: None, django_db_blocker: Any) -> Iterator[Racers]:
-    with django_db_blocker.unblock(), racers(CROWD + 1) as made:
-        yield made
+def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePool]:
+    with django_db_blocker.unblock(), race_pool(WRITER_COUNT + 1) as pool:
+        yield pool
 
 
 @pytest.fixture
@@ -43,66 +43,70 @@ def teams(transactional_db: None) -> list[Organisation]:
     return [OrganisationFactory(), OrganisationFactory()]
 
 
-class Undone(Exception):
-    """Takes back what was written."""
+class ForcedRollbackError(Exception):
+    """Raised to roll back a transaction."""
 
 
-def write(teams: list[Organisation], mine: int) -> int:
-    """Write records of both organisations in the same order of organisations; take every fifth back."""
-    written = 0
-    for number in range(EACH):
+def write_events(teams: list[Organisation], writer_id: int) -> int:
+    """Write events for the organisations, always in the same order; roll back every fifth transaction."""
+    committed = 0
+    for number in range(EVENTS_PER_WRITER):
         try:
             with transaction.atomic():
                 for team in teams:
-                    record(noted(), team, by=SYSTEM, what=f"{mine}.{number}")
+                    record_event(get_noted_kind(), team, by=SYSTEM, event_kind=f"{writer_id}.{number}")
                 if number % 5 == 4:
-                    raise Undone
-            written += 1
-        except Undone:
+                    raise ForcedRollbackError
+            committed += 1
+        except ForcedRollbackError:
             continue
-    return written
+    return committed
 
 
-def watch(team: Organisation, done: Flag) -> int:
-    """Read what is visible until all are done: always every number from 1 up to the newest."""
-    looks = 0
+def poll_for_gaps(team: Organisation, done: ThreadEvent) -> int:
+    """Until `done` is set, assert that visible sequence numbers have no gaps. Return the number of polls."""
+    poll_count = 0
     while not done.is_set():
         with connection.cursor() as cursor:
             cursor.execute(
                 "SELECT count(*), coalesce(max(seq), 0) FROM timeline_event WHERE organisation_id = %s", [team.pk]
             )
-            count, newest = cursor.fetchone()
-        assert count == newest, f"{count} records are visible up to number {newest}"
-        looks += 1
-    return looks
+            count, max_seq = cursor.fetchone()
+        assert count == max_seq, f"{count} records are visible up to number {max_seq}"
+        poll_count += 1
+    return poll_count
 
 
-def test_many_writers_leave_no_gap_and_an_unbroken_chain(crowd: Racers, teams: list[Organisation]) -> None:
-    before = {team.pk: Event.objects.filter(organisation=team).count() for team in teams}
-    done, left = Flag(), list(range(CROWD))
+def test_concurrent_writers_leave_no_gaps_and_a_valid_chain(racer_pool: RacePool, teams: list[Organisation]) -> None:
+    initial_counts = {team.pk: Event.objects.filter(organisation=team).count() for team in teams}
+    done, active_writers = ThreadEvent(), list(range(WRITER_COUNT))
 
-    def deed(mine: int) -> int:
+    def run_writer(writer_id: int) -> int:
         try:
-            return write(teams, mine)
+            return write_events(teams, writer_id)
         finally:
-            left.remove(mine)
-            if not left:
+            active_writers.remove(writer_id)
+            if not active_writers:
                 done.set()
 
-    answers = crowd.together(partial(watch, teams[0], done), *(partial(deed, mine) for mine in range(CROWD)))
-    assert all(answers)
-    assert answers[0].value > 1
-    written = sum(answer.value for answer in answers[1:])
-    assert written == CROWD * EACH * 4 // 5
+    outcomes = racer_pool.run_simultaneously(
+        partial(poll_for_gaps, teams[0], done), *(partial(run_writer, writer_id) for writer_id in range(WRITER_COUNT))
+    )
+    assert all(outcomes)
+    assert outcomes[0].value > 1
+    committed = sum(outcome.value for outcome in outcomes[1:])
+    assert committed == WRITER_COUNT * EVENTS_PER_WRITER * 4 // 5
     for team in teams:
-        expected = before[team.pk] + written
-        numbers = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
-        assert numbers == list(range(1, expected + 1))
+        expected = initial_counts[team.pk] + committed
+        seqs = list(Event.objects.filter(organisation=team).order_by("seq").values_list("seq", flat=True))
+        assert seqs == list(range(1, expected + 1))
         assert Head.objects.get(organisation=team).seq == expected
-        assert verify(team.pk) == (expected, None)
+        assert verify_chain(team.pk) == (expected, None)
 
 
-def test_the_record_holds_while_it_is_attacked_and_written_at_once(crowd: Racers, teams: list[Organisation]) -> None:
+def test_audit_log_stays_valid_under_concurrent_tampering_and_writes(
+    racer_pool: RacePool, teams: list[Organisation]
+) -> None:
     team = teams[0]
 
     def attack(statement: str) -> None:
@@ -111,12 +115,22 @@ def test_the_record_holds_while_it_is_attacked_and_written_at_once(crowd: Racers
 
     @transaction.atomic
     def forge() -> None:
-        """Write a record that says which number and hash it has."""
-        event = record(noted(), team, by=SYSTEM, what="first")
+        """Insert an event that supplies its own sequence number and hash."""
+        event = record_event(get_noted_kind(), team, by=SYSTEM, event_kind="first")
         Event.objects.create(
-            organisation=team, kind="test.noted", text="x", subject_kind="x", subject_id="x", actor_name="x",
-            occurred_at=event.occurred_at, seq=1, hash=b"forged", previous_hash=b"", body="{}", transaction=1,
-        )  # fmt: skip
+            organisation=team,
+            kind="test.noted",
+            text="x",
+            subject_kind="x",
+            subject_id="x",
+            actor_name="x",
+            occurred_at=event.occurred_at,
+            seq=1,
+            hash=b"forged",
+            previous_hash=b"",
+            body="{}",
+            transaction=1,
+        )
 
     attacks = [
         "UPDATE timeline_event SET text = 'nothing happened' WHERE organisation_id = %s",
@@ -124,75 +138,77 @@ def test_the_record_holds_while_it_is_attacked_and_written_at_once(crowd: Racers
         "DELETE FROM timeline_event WHERE organisation_id = %s",
     ]
     for _ in range(ROUNDS):
-        answers = crowd.together(
-            *(partial(attack, each) for each in attacks), forge, *[partial(write, [team], 0)] * (CROWD - 4)
-        )  # fmt: skip
-        assert [answer.refused for answer in answers] == ["RG011"] * len(attacks) + [""] * (CROWD - 3)
+        outcomes = racer_pool.run_simultaneously(
+            *(partial(attack, sql) for sql in attacks), forge, *[partial(write_events, [team], 0)] * (WRITER_COUNT - 4)
+        )
+        assert [outcome.error_code for outcome in outcomes] == ["RG011"] * len(attacks) + [""] * (WRITER_COUNT - 3)
     count = Event.objects.filter(organisation=team).count()
-    assert verify(team.pk) == (count, None)
+    assert verify_chain(team.pk) == (count, None)
 
 
 @transaction.atomic
-def change(incident: Incident, state: str, *, tells: bool) -> None:
-    """Give an incident a state past every rule of Python, with or without a record of it."""
+def force_state(incident: Incident, state: str, *, audited: bool) -> None:
+    """Set an incident's state, bypassing application checks, with or without an audit event."""
     Incident.objects.filter(pk=incident.pk).update(state=state)
-    if tells:
-        record(SEVERITY_CHANGED, incident, by=SYSTEM, incident=incident, before="x", after="x", because="")
+    if audited:
+        record_event(SEVERITY_CHANGED, incident, by=SYSTEM, incident=incident, before="x", after="x", because="")
 
 
-def test_nobody_elses_record_covers_a_change(crowd: Racers, teams: list[Organisation]) -> None:
+def test_event_from_another_transaction_does_not_cover_a_change(
+    racer_pool: RacePool, teams: list[Organisation]
+) -> None:
     service = ServiceFactory(organisation=teams[0])
     environment = EnvironmentFactory(service=service)
-    incidents = [IncidentFactory(environment=environment) for _ in range(CROWD)]
+    incidents = [IncidentFactory(environment=environment) for _ in range(WRITER_COUNT)]
     for number in range(ROUNDS):
-        wanted = ["investigating" if number % 2 else "identified", "identified"] * (CROWD // 2)
-        deeds = [
-            partial(change, incident, state, tells=place % 2 == 0)
-            for place, (incident, state) in enumerate(zip(incidents, wanted, strict=True))
+        target_states = ["investigating" if number % 2 else "identified", "identified"] * (WRITER_COUNT // 2)
+        actions = [
+            partial(force_state, incident, state, audited=index % 2 == 0)
+            for index, (incident, state) in enumerate(zip(incidents, target_states, strict=True))
         ]
-        answers = crowd.together(*deeds)
-        assert [answer.refused for answer in answers] == ["", "RG012"] * (CROWD // 2)
-        states = [Incident.objects.get(pk=each.pk).state for each in incidents]
-        assert states == [wanted[0], "investigating"] * (CROWD // 2)
+        outcomes = racer_pool.run_simultaneously(*actions)
+        assert [outcome.error_code for outcome in outcomes] == ["", "RG012"] * (WRITER_COUNT // 2)
+        states = [Incident.objects.get(pk=row.pk).state for row in incidents]
+        assert states == [target_states[0], "investigating"] * (WRITER_COUNT // 2)
     for number in range(ROUNDS):
-        told, silent = crowd.meet(
+        audited_outcome, unaudited_outcome = racer_pool.run_interleaved(
             number,
-            partial(change, incidents[0], ("identified", "investigating")[number % 2], tells=True),
-            partial(change, incidents[1], "identified", tells=False),
+            partial(force_state, incidents[0], ("identified", "investigating")[number % 2], audited=True),
+            partial(force_state, incidents[1], "identified", audited=False),
         )
-        assert told
-        assert silent.refused == "RG012"
+        assert audited_outcome
+        assert unaudited_outcome.error_code == "RG012"
 
 
-def test_a_reference_never_crosses_while_its_row_is_moved(crowd: Racers, teams: list[Organisation]) -> None:
-    """A row moves to another organisation while one of its old organisation refers to it: one of the two fails."""
-    here, there = teams
-    met = {"moved": 0, "referred": 0}
+def test_moving_a_row_never_creates_cross_tenant_reference(racer_pool: RacePool, teams: list[Organisation]) -> None:
+    """Moving a row to another organisation races with creating a reference to it; exactly one fails."""
+    home_org, other_org = teams
+    win_counts = {"moved": 0, "referred": 0}
     for number in range(ROUNDS * 2):
-        service = Service.objects.create(organisation=here, slug=f"s{number}", name="x")
-        refer = partial(Environment.objects.create, organisation=here, service=service, name="production")
-        move = partial(Service.objects.filter(pk=service.pk).update, organisation=there)
-        referred, moved = crowd.meet(number, refer, move)
-        assert bool(referred) != bool(moved)
-        assert refusals([referred, moved]) == {"23503"}
-        met["moved" if moved else "referred"] += 1
-    assert min(met.values()) >= ROUNDS // 2, met
+        service = Service.objects.create(organisation=home_org, slug=f"s{number}", name="x")
+        refer = partial(Environment.objects.create, organisation=home_org, service=service, name="production")
+        move = partial(Service.objects.filter(pk=service.pk).update, organisation=other_org)
+        refer_outcome, move_outcome = racer_pool.run_interleaved(number, refer, move)
+        assert bool(refer_outcome) != bool(move_outcome)
+        assert collect_error_codes([refer_outcome, move_outcome]) == {"23503"}
+        win_counts["moved" if move_outcome else "referred"] += 1
+    assert min(win_counts.values()) >= ROUNDS // 2, win_counts
     for environment in Environment.objects.select_related("service"):
         assert environment.organisation_id == environment.service.organisation_id
 
 
-def test_many_references_across_at_once_are_all_refused(crowd: Racers, teams: list[Organisation]) -> None:
-    here, there = teams
-    service = ServiceFactory(organisation=here)
-    other = ServiceFactory(organisation=there)
+def test_concurrent_cross_tenant_references_are_all_rejected(racer_pool: RacePool, teams: list[Organisation]) -> None:
+    home_org, other_org = teams
+    service = ServiceFactory(organisation=home_org)
+    foreign_service = ServiceFactory(organisation=other_org)
     environment = EnvironmentFactory(service=service)
-    cross = [
-        partial(Environment.objects.create, organisation=there, service=service, name="stolen"),
-        partial(Environment.objects.create, organisation=here, service=other, name="stolen"),
-        partial(Environment.objects.filter(pk=environment.pk).update, service=other),
-        partial(Environment.objects.filter(pk=environment.pk).update, organisation=there),
+    cross_tenant_writes = [
+        partial(Environment.objects.create, organisation=other_org, service=service, name="stolen"),
+        partial(Environment.objects.create, organisation=home_org, service=foreign_service, name="stolen"),
+        partial(Environment.objects.filter(pk=environment.pk).update, service=foreign_service),
+        partial(Environment.objects.filter(pk=environment.pk).update, organisation=other_org),
     ]
     for _ in range(ROUNDS):
-        answers = crowd.together(*cross * (CROWD // len(cross)))
-        assert refusals(answers) == {"23503"}
-        assert not any(answers)
+        outcomes = racer_pool.run_simultaneously(*cross_tenant_writes * (WRITER_COUNT // len(cross_tenant_writes)))
+        assert collect_error_codes(outcomes) == {"23503"}
+        assert not any(outcomes)

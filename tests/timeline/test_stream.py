@@ -1,4 +1,4 @@
-"""The hub: one reading and one rendering per change and audience, frames in order, none lost."""
+"""The stream hub reads and renders once per change and audience, and delivers every frame in order."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ import pytest
 from asgiref.sync import sync_to_async
 from django.db import connection, transaction
 
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.event_kinds import KINDS, Kind, kind
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.event_kinds import EVENT_KINDS, EventKind, register_event_kind
 from apps.timeline.live import hub, stream
 from apps.timeline.live.fragment import Fragment
 from apps.timeline.models import Event
@@ -20,97 +20,97 @@ from tests.accounts.factories import OrganisationFactory
 from tests.instance.watching import eventually
 
 
-def said() -> Kind:
-    return KINDS.get("test.said") or kind("test.said", "{actor} said {word}")
+def get_said_kind() -> EventKind:
+    return EVENT_KINDS.get("test.said") or register_event_kind("test.said", "{actor} said {word}")
 
 
 @pytest.fixture
 def topic(transactional_db: None) -> Iterator[stream.Topic]:
-    """A topic of a fresh organisation, rendered as the number of events it has."""
+    """A topic of a new organisation that renders as its event count."""
     organisation = OrganisationFactory()
-    rendered: list[str] = []
+    rendered_audiences: list[str] = []
 
     def render(key: str, audience: str) -> str:
-        rendered.append(audience)
+        rendered_audiences.append(audience)
         count = Event.objects.filter(organisation=organisation, kind="test.said").count()
         return f"<p>{count}\r\nfor {audience}</p>"
 
     stream.register("test", concerns=lambda event, key: event.kind == "test.said", render=render)
-    stream.register("test-items", concerns=lambda event, key: event.kind == "test.said", each=lambda event: event.text)
-    made = stream.Topic(organisation.pk, "test", "key", "inside")
-    made_rendered[made] = rendered
-    yield made
+    stream.register(
+        "test-items", concerns=lambda event, key: event.kind == "test.said", serialize_event=lambda event: event.text
+    )
+    new_topic = stream.Topic(organisation.pk, "test", "key", "inside")
+    renders_by_topic[new_topic] = rendered_audiences
+    yield new_topic
     del stream.RENDERERS["test"], stream.RENDERERS["test-items"]
 
 
-made_rendered: dict[stream.Topic, list[str]] = {}
+renders_by_topic: dict[stream.Topic, list[str]] = {}
 
 
-def say(organisation_id: Any, word: str) -> None:
+def record_word(organisation_id: Any, word: str) -> None:
     from apps.accounts.models import Organisation
 
     with transaction.atomic():
-        record(said(), Organisation.objects.get(pk=organisation_id), by=SYSTEM, word=word)
+        record_event(get_said_kind(), Organisation.objects.get(pk=organisation_id), by=SYSTEM, word=word)
 
 
-async def until(frames: AsyncIterator[str], found: Callable[[str], bool]) -> str:
+async def wait_for_frame(frames: AsyncIterator[str], predicate: Callable[[str], bool]) -> str:
     async with asyncio.timeout(10):
         async for frame in frames:
-            if found(frame):
+            if predicate(frame):
                 return frame
     raise AssertionError("the stream ended")
 
 
-def in_a_loop(story: Callable[[], Awaitable[None]]) -> None:
-    async def whole() -> None:
+def run_async(test_body: Callable[[], Awaitable[None]]) -> None:
+    async def run_and_cancel_tasks() -> None:
         try:
-            await story()
+            await test_body()
         finally:
-            for task in hub.hub().tasks:
+            for task in hub.get_hub().tasks:
                 task.cancel()
 
-    asyncio.run(whole())
+    asyncio.run(run_and_cancel_tasks())
 
 
-def test_a_change_is_rendered_once_and_sent_to_everybody_who_watches(topic: stream.Topic) -> None:
+def test_change_is_rendered_once_and_sent_to_all_viewers(topic: stream.Topic) -> None:
     async def story() -> None:
-        viewers = [stream._fragments(topic, lambda: True) for _ in range(5)]
+        viewers = [stream._stream_fragments(topic, lambda: True) for _ in range(5)]
         for viewer in viewers:
-            await until(viewer, lambda frame: "<p>0" in frame)
-        before = len(made_rendered[topic])
-        await sync_to_async(say)(topic.organisation_id, "hello")
+            await wait_for_frame(viewer, lambda frame: "<p>0" in frame)
+        initial_renders = len(renders_by_topic[topic])
+        await sync_to_async(record_word)(topic.organisation_id, "hello")
         for viewer in viewers:
-            frame = await until(viewer, lambda frame: "<p>1" in frame)
+            frame = await wait_for_frame(viewer, lambda frame: "<p>1" in frame)
             assert "data: <p>1\ndata: for inside</p>\n\n" in frame
             assert frame.startswith("id: ")
-        assert len(made_rendered[topic]) - before == 1
+        assert len(renders_by_topic[topic]) - initial_renders == 1
         for viewer in viewers:
             await viewer.aclose()  # type: ignore[attr-defined]
-        assert topic.organisation_id not in hub.hub().viewers
+        assert topic.organisation_id not in hub.get_hub().viewers
 
-    in_a_loop(story)
+    run_async(story)
 
 
-def test_whoever_is_stopped_while_beginning_to_listen_leaves_no_line_open(
-    topic: stream.Topic, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Nobody would read it. What it hears piles up, its server process waits, and DROP DATABASE waits for that."""
+def test_cancellation_during_listen_closes_connection(topic: stream.Topic, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An unread connection accumulates notifications, which blocks its backend and then DROP DATABASE."""
     execute = psycopg.AsyncConnection.execute
 
-    async def stopped(line: Any, statement: str) -> None:
-        await execute(line, statement)
+    async def execute_then_cancel(pg_connection: Any, statement: str) -> None:
+        await execute(pg_connection, statement)
         raise asyncio.CancelledError
 
-    monkeypatch.setattr(psycopg.AsyncConnection, "execute", stopped)
+    monkeypatch.setattr(psycopg.AsyncConnection, "execute", execute_then_cancel)
 
     async def story() -> None:
-        assert (await asyncio.wait(hub.hub().tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED))[0]
+        assert (await asyncio.wait(hub.get_hub().tasks, timeout=10, return_when=asyncio.FIRST_COMPLETED))[0]
 
-    in_a_loop(story)
-    eventually(lambda: listening() == 0, within=10, what="the end of the line")
+    run_async(story)
+    eventually(lambda: count_listeners() == 0, within=10, description="the end of the line")
 
 
-def listening() -> int:
+def count_listeners() -> int:
     """Return how many connections listen in this database."""
     with connection.cursor() as cursor:
         cursor.execute(
@@ -119,139 +119,149 @@ def listening() -> int:
         return int(cursor.fetchone()[0])
 
 
-def test_streams_end_in_good_order_before_the_process_does(topic: stream.Topic) -> None:
+def test_streams_close_gracefully_on_shutdown(topic: stream.Topic) -> None:
     async def story() -> None:
-        there = stream._fragments(topic, lambda: True)
-        await until(there, lambda frame: "<p>0" in frame)
-        hub.end_streams()
-        late = stream._fragments(topic, lambda: True)
+        open_stream = stream._stream_fragments(topic, lambda: True)
+        await wait_for_frame(open_stream, lambda frame: "<p>0" in frame)
+        hub.close_all_streams()
+        late_stream = stream._stream_fragments(topic, lambda: True)
         async with asyncio.timeout(10):
-            assert [frame async for frame in there] == []
-            assert "<p>0" in "".join([frame async for frame in late])
+            assert [frame async for frame in open_stream] == []
+            assert "<p>0" in "".join([frame async for frame in late_stream])
 
-    in_a_loop(story)
+    run_async(story)
 
 
-def test_what_changes_by_itself_is_shown_anew_to_everybody(
+def test_time_dependent_topic_is_rerendered_for_all_viewers(
     topic: stream.Topic, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(hub, "REPAINT_SECONDS", 0.1)
-    monkeypatch.setattr(hub, "SAFETY_POLL_SECONDS", 0.1)
-    usual = stream.RENDERERS["test"]
+    monkeypatch.setattr(hub, "REFRESH_SECONDS", 0.1)
+    monkeypatch.setattr(hub, "FALLBACK_POLL_SECONDS", 0.1)
+    default_renderer = stream.RENDERERS["test"]
     renderings = iter(range(100))
     stream.register(
-        "test", concerns=usual.concerns, render=lambda *_: f"<p>{next(renderings)}</p>", moves=lambda key: key == "key"
+        "test",
+        concerns=default_renderer.concerns,
+        render=lambda *_: f"<p>{next(renderings)}</p>",
+        needs_refresh=lambda key: key == "key",
     )
 
     async def story() -> None:
-        viewers = [stream._fragments(topic, lambda: True) for _ in range(2)]
+        viewers = [stream._stream_fragments(topic, lambda: True) for _ in range(2)]
         for viewer in viewers:
-            await until(viewer, lambda frame: frame.startswith("id: "))
+            await wait_for_frame(viewer, lambda frame: frame.startswith("id: "))
         for viewer in viewers:
-            await until(viewer, lambda frame: frame.startswith("data: <p>"))
+            await wait_for_frame(viewer, lambda frame: frame.startswith("data: <p>"))
             await viewer.aclose()  # type: ignore[attr-defined]
 
-    in_a_loop(story)
+    run_async(story)
 
 
-def test_a_viewer_is_sent_only_the_parts_that_changed(topic: stream.Topic) -> None:
-    """Also one who came while a change was rendered, and is sent the whole after it."""
-    one, same, other, new = (part("head", "1"), part("main", "2"), part("head", "3"), part("side", "4"))
+def test_viewer_receives_only_changed_partials(topic: stream.Topic) -> None:
+    """This includes a viewer who joined during a render and received the full fragment afterwards."""
+    old_head, main, new_head, sidebar = (
+        build_partial("head", "1"),
+        build_partial("main", "2"),
+        build_partial("head", "3"),
+        build_partial("side", "4"),
+    )
     early, late = hub.Viewer(topic), hub.Viewer(topic)
-    assert early.begin_with(Fragment(f"{one}\n{same}\n")) == one + same
+    assert early.build_initial_html(Fragment(f"{old_head}\n{main}\n")) == old_head + main
     for viewer in (early, late):
-        viewer.show(1, Fragment(other + same))
-    assert late.begin_with(Fragment(one + same + new)) == one + same + new
+        viewer.enqueue_changes(1, Fragment(new_head + main))
+    assert late.build_initial_html(Fragment(old_head + main + sidebar)) == old_head + main + sidebar
     for viewer in (early, late):
-        viewer.show(2, Fragment(other + same + new))
-        viewer.show(3, Fragment(other + same + new))
-    assert queued(early) == [(1, other), (2, new)]
-    assert queued(late) == [(1, other + same)]
+        viewer.enqueue_changes(2, Fragment(new_head + main + sidebar))
+        viewer.enqueue_changes(3, Fragment(new_head + main + sidebar))
+    assert drain_frames(early) == [(1, new_head), (2, sidebar)]
+    assert drain_frames(late) == [(1, new_head + main)]
 
 
-def part(name: str, text: str) -> str:
+def build_partial(name: str, text: str) -> str:
     return f'<hx-partial hx-target="#{name}" hx-swap="outerMorph"><p id="{name}">{text}</p></hx-partial>'
 
 
-def queued(viewer: hub.Viewer) -> list[tuple[int | None, str] | None]:
+def drain_frames(viewer: hub.Viewer) -> list[tuple[int | None, str] | None]:
     return [viewer.frames.get_nowait() for _ in range(viewer.frames.qsize())]
 
 
-def test_items_begin_after_the_last_one_and_are_neither_lost_nor_doubled(topic: stream.Topic) -> None:
-    items = stream.Topic(topic.organisation_id, "test-items", "key", "inside")
+def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: stream.Topic) -> None:
+    items_topic = stream.Topic(topic.organisation_id, "test-items", "key", "inside")
 
-    def past(seq: int) -> list[Event]:
+    def list_events_after(seq: int) -> list[Event]:
         return list(Event.objects.filter(organisation_id=topic.organisation_id, kind="test.said").after(seq)[:3])
 
     async def story() -> None:
         for number in range(10):
-            await sync_to_async(say)(topic.organisation_id, f"w{number}")
-        frames = stream._items(items, 0, lambda: True, past)
-        got: list[tuple[int, str]] = []
+            await sync_to_async(record_word)(topic.organisation_id, f"w{number}")
+        frames = stream._stream_events(items_topic, 0, lambda: True, list_events_after)
+        received: list[tuple[int, str]] = []
 
         async def read(count: int) -> None:
-            while len(got) < count:
-                frame = await until(frames, lambda frame: frame.startswith("id: "))
-                head, data = frame.split("\n")[:2]
-                got.append((int(head[4:]), data[6:]))
+            while len(received) < count:
+                frame = await wait_for_frame(frames, lambda frame: frame.startswith("id: "))
+                id_line, data_line = frame.split("\n")[:2]
+                received.append((int(id_line[4:]), data_line[6:]))
 
         await read(10)
         for number in range(10, 15):
-            await sync_to_async(say)(topic.organisation_id, f"w{number}")
+            await sync_to_async(record_word)(topic.organisation_id, f"w{number}")
         await read(15)
-        assert [text.split()[-1] for _, text in got] == [f"w{number}" for number in range(15)]
-        assert [seq for seq, _ in got] == sorted({seq for seq, _ in got})
+        assert [text.split()[-1] for _, text in received] == [f"w{number}" for number in range(15)]
+        assert [seq for seq, _ in received] == sorted({seq for seq, _ in received})
         await frames.aclose()  # type: ignore[attr-defined]
-        again = stream._items(items, got[11][0], lambda: True, past)
-        frame = await until(again, lambda frame: frame.startswith("id: "))
+        resumed_stream = stream._stream_events(items_topic, received[11][0], lambda: True, list_events_after)
+        frame = await wait_for_frame(resumed_stream, lambda frame: frame.startswith("id: "))
         assert frame.endswith("w12\n\n")
-        await again.aclose()  # type: ignore[attr-defined]
+        await resumed_stream.aclose()  # type: ignore[attr-defined]
 
-    in_a_loop(story)
+    run_async(story)
 
 
-def test_a_viewer_who_cannot_keep_up_is_ended(topic: stream.Topic) -> None:
+def test_slow_viewer_is_disconnected(topic: stream.Topic) -> None:
     async def story() -> None:
         viewer = hub.Viewer(topic)
-        for seq in range(hub.QUEUE_FRAMES + 5):
-            viewer.offer(seq, "x")
-        got = [viewer.frames.get_nowait() for _ in range(viewer.frames.qsize())]
-        assert got[-1] is None or None in got
-        hub.hub()
+        for seq in range(hub.MAX_QUEUED_FRAMES + 5):
+            viewer.enqueue(seq, "x")
+        frames = [viewer.frames.get_nowait() for _ in range(viewer.frames.qsize())]
+        assert frames[-1] is None or None in frames
+        hub.get_hub()
 
-    in_a_loop(story)
+    run_async(story)
 
 
-def test_a_stream_ends_when_a_right_is_withdrawn(topic: stream.Topic) -> None:
+def test_stream_ends_when_permission_is_revoked(topic: stream.Topic) -> None:
     allowed = [True]
 
     async def story() -> None:
-        frames = stream._fragments(topic, lambda: allowed[0])
-        await until(frames, lambda frame: "<p>0" in frame)
+        frames = stream._stream_fragments(topic, lambda: allowed[0])
+        await wait_for_frame(frames, lambda frame: "<p>0" in frame)
         allowed[0] = False
-        withdrawn = KINDS.get("role.taken") or kind("role.taken", "x")
+        revocation_kind = EVENT_KINDS.get("role.taken") or register_event_kind("role.taken", "x")
 
         def withdraw() -> None:
             from apps.accounts.models import Organisation
 
             with transaction.atomic():
-                record(withdrawn, Organisation.objects.get(pk=topic.organisation_id), by=SYSTEM, name="x", role="x")
+                record_event(
+                    revocation_kind, Organisation.objects.get(pk=topic.organisation_id), by=SYSTEM, name="x", role="x"
+                )
 
         await sync_to_async(withdraw)()
         async with asyncio.timeout(6):
             async for _ in frames:
                 pass
 
-    in_a_loop(story)
+    run_async(story)
 
 
-def test_a_frame_cannot_be_broken_out_of() -> None:
-    text = stream.frame("a\nevent: evil\rid: 9\r\ndata: x", seq=4)
+def test_frame_data_cannot_inject_sse_fields() -> None:
+    text = stream.format_frame("a\nevent: evil\rid: 9\r\ndata: x", seq=4)
     assert text == "id: 4\ndata: a\ndata: event: evil\ndata: id: 9\ndata: data: x\n\n"
 
 
 @pytest.mark.parametrize(
-    ("header", "query", "wanted"), [("5", "3", 5), ("3", "5", 5), ("x", "-1", 0), ("9" * 30, "", 0)]
+    ("header", "query", "expected"), [("5", "3", 5), ("3", "5", 5), ("x", "-1", 0), ("9" * 30, "", 0)]
 )
-def test_where_a_client_goes_on(rf: Any, header: str, query: str, wanted: int) -> None:
-    assert stream.cursor(rf.get("/", {"after": query}, headers={"Last-Event-ID": header})) == wanted
+def test_cursor_is_highest_valid_value_of_header_and_query(rf: Any, header: str, query: str, expected: int) -> None:
+    assert stream.get_resume_seq(rf.get("/", {"after": query}, headers={"Last-Event-ID": header})) == expected

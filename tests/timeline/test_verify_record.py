@@ -1,4 +1,4 @@
-"""`audit export` and bin/verify-record: a stranger with a Python and two files can tell whether the record is whole."""
+"""`audit export` and bin/verify-record: a third party can verify the audit log with Python and two files."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ from django.core.management import CommandError, call_command
 
 from apps.accounts.models import Organisation
 from apps.timeline.anchors import signatures, writer
-from apps.timeline.anchors.writer import anchor_due
-from apps.timeline.audit.export import lines
+from apps.timeline.anchors.writer import write_due_anchors
+from apps.timeline.audit.export import iter_lines
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
 from tests.timeline import forging
 
 SCRIPT = Path(__file__).resolve().parents[2] / "bin" / "verify-record"
-BARE = (sys.executable, "-I", "-S", str(SCRIPT))
+ISOLATED_COMMAND = (sys.executable, "-I", "-S", str(SCRIPT))
 
 
-def verify_record(*words: object, command: tuple[str, ...] = BARE) -> tuple[int, str]:
-    """Run the script as a stranger would, with no package and no variable of ours; returns exit code and words."""
-    done = subprocess.run([*command, *map(str, words)], capture_output=True, text=True, env={}, cwd="/", timeout=60)
-    return done.returncode, done.stdout + done.stderr
+def verify_record(*args: object, command: tuple[str, ...] = ISOLATED_COMMAND) -> tuple[int, str]:
+    """Run the script without our packages or environment variables; return its exit code and output."""
+    process = subprocess.run([*command, *map(str, args)], capture_output=True, text=True, env={}, cwd="/", timeout=60)
+    return process.returncode, process.stdout + process.stderr
 
 
 def export(organisation: Organisation, path: Path) -> Path:
@@ -37,105 +37,115 @@ def export(organisation: Organisation, path: Path) -> Path:
 
 
 @pytest.fixture
-def whole(told: Organisation, tmp_path: Path) -> Path:
-    """An export of a record with ten noted events, anchored at its end."""
-    anchor_due()
-    return export(told, tmp_path / "export.jsonl")
+def full_export(audited_org: Organisation, tmp_path: Path) -> Path:
+    """An export of an audit log with ten test events, anchored at its last event."""
+    write_due_anchors()
+    return export(audited_org, tmp_path / "export.jsonl")
 
 
-def test_an_export_says_what_it_is_and_holds_exactly_what_is_hashed(told: Organisation, whole: Path) -> None:
-    first, *records = (json.loads(line) for line in whole.read_text().splitlines())
-    assert (first["format"], first["version"]) == ("rollback-portal-record", 1)
-    assert (first["organisation"], first["slug"]) == (str(told.pk), told.slug)
-    assert first["records"] == len(records) == Event.objects.filter(organisation=told).count()
-    for record, event in zip(records, Event.objects.filter(organisation=told).order_by("seq"), strict=True):
+def test_export_has_header_and_contains_exactly_the_hashed_data(audited_org: Organisation, full_export: Path) -> None:
+    header, *records = (json.loads(line) for line in full_export.read_text().splitlines())
+    assert (header["format"], header["version"]) == ("rollback-portal-record", 1)
+    assert (header["organisation"], header["slug"]) == (str(audited_org.pk), audited_org.slug)
+    assert header["records"] == len(records) == Event.objects.filter(organisation=audited_org).count()
+    for record, event in zip(records, Event.objects.filter(organisation=audited_org).order_by("seq"), strict=True):
         assert (record["seq"], record["actor"], record["body"]) == (event.seq, event.actor_name, event.body)
         assert record["hash"] == bytes(event.hash or b"").hex()
-    assert whole.stat().st_mode & 0o777 == 0o600
+    assert full_export.stat().st_mode & 0o777 == 0o600
 
 
-def test_a_whole_record_is_called_whole(whole: Path, settings: Any) -> None:
-    code, said = verify_record(whole, "--anchors", settings.ANCHOR_FILE, "--public-key", signatures.newest_key().public)
-    assert code == 0, said
-    assert "WHOLE" in said
-    assert "1 anchor lies on its chain" in said
-    assert "library cryptography is not installed" in said
-    code, said = verify_record(whole)
-    assert code == 0, said
-    assert "No anchors were given" in said
+def test_intact_export_verifies(full_export: Path, settings: Any) -> None:
+    exit_code, output = verify_record(
+        full_export, "--anchors", settings.ANCHOR_FILE, "--public-key", signatures.get_active_key().public
+    )
+    assert exit_code == 0, output
+    assert "WHOLE" in output
+    assert "1 anchor lies on its chain" in output
+    assert "library cryptography is not installed" in output
+    exit_code, output = verify_record(full_export)
+    assert exit_code == 0, output
+    assert "No anchors were given" in output
 
 
-def test_a_part_says_what_it_follows_and_is_held_against_the_anchors_within(
-    told: Organisation, tmp_path: Path, settings: Any
+def test_partial_export_reports_its_range_and_is_checked_against_anchors(
+    audited_org: Organisation, tmp_path: Path, settings: Any
 ) -> None:
-    anchor_due()
-    forging.tell(told, 5)
-    events = list(Event.objects.filter(organisation=told).order_by("seq"))
-    anchored = json.loads(settings.ANCHOR_FILE.read_text())["seq"]
-    part = tmp_path / "part.jsonl"
-    part.write_text("".join(lines(told, events[4].recorded_at, events[-1].recorded_at)))
-    code, said = verify_record(part, "--anchors", settings.ANCHOR_FILE)
-    assert code == 0, said
-    assert f"these are numbers 5 to {len(events) - 1}, not the whole record" in said
-    assert "1 anchor lies on its chain" in said
-    first, *rest = part.read_text().splitlines()
-    kept = [line for line in rest if json.loads(line)["seq"] > anchored]
-    forged = {**json.loads(first), "after": anchored, "after_hash": "0" * 64, "records": len(kept)}
-    part.write_text("\n".join([json.dumps(forged), *kept]))
-    code, said = verify_record(part, "--anchors", settings.ANCHOR_FILE)
-    assert (code, "it does not follow what was anchored" in said) == (1, True), said
+    write_due_anchors()
+    forging.record_events(audited_org, 5)
+    events = list(Event.objects.filter(organisation=audited_org).order_by("seq"))
+    anchored_seq = json.loads(settings.ANCHOR_FILE.read_text())["seq"]
+    partial_export = tmp_path / "part.jsonl"
+    partial_export.write_text("".join(iter_lines(audited_org, events[4].recorded_at, events[-1].recorded_at)))
+    exit_code, output = verify_record(partial_export, "--anchors", settings.ANCHOR_FILE)
+    assert exit_code == 0, output
+    assert f"these are numbers 5 to {len(events) - 1}, not the whole record" in output
+    assert "1 anchor lies on its chain" in output
+    header_line, *event_lines = partial_export.read_text().splitlines()
+    later_lines = [line for line in event_lines if json.loads(line)["seq"] > anchored_seq]
+    forged_header = {
+        **json.loads(header_line),
+        "after": anchored_seq,
+        "after_hash": "0" * 64,
+        "records": len(later_lines),
+    }
+    partial_export.write_text("\n".join([json.dumps(forged_header), *later_lines]))
+    exit_code, output = verify_record(partial_export, "--anchors", settings.ANCHOR_FILE)
+    assert (exit_code, "it does not follow what was anchored" in output) == (1, True), output
 
 
-def test_a_period_without_records_is_empty_and_one_that_ends_before_it_begins_is_refused(
-    told: Organisation, tmp_path: Path
+def test_empty_period_exports_no_records_and_inverted_period_is_rejected(
+    audited_org: Organisation, tmp_path: Path
 ) -> None:
     path = tmp_path / "none.jsonl"
-    call_command("audit", "export", "--organisation", told.slug, "--output", str(path), "--until", "2001-01-01")
+    call_command("audit", "export", "--organisation", audited_org.slug, "--output", str(path), "--until", "2001-01-01")
     assert [json.loads(line)["records"] for line in path.read_text().splitlines()] == [0]
     assert verify_record(path)[0] == 0
     with pytest.raises(CommandError, match="later than --until"):
         call_command("audit", "export", "--since", "2026-02-01", "--until", "2026-01-01")
 
 
-def test_signatures_are_checked_where_the_library_is(whole: Path, settings: Any) -> None:
-    installed = (sys.executable, "-I", str(SCRIPT))
-    given = (whole, "--anchors", settings.ANCHOR_FILE, "--public-key")
-    code, said = verify_record(*given, signatures.newest_key().public, command=installed)
-    assert code == 0, said
-    assert "Every anchor is signed by a key that was given" in said
+def test_signatures_are_checked_when_cryptography_is_installed(full_export: Path, settings: Any) -> None:
+    site_command = (sys.executable, "-I", str(SCRIPT))
+    args = (full_export, "--anchors", settings.ANCHOR_FILE, "--public-key")
+    exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
+    assert exit_code == 0, output
+    assert "Every anchor is signed by a key that was given" in output
     settings.ANCHOR_KEY_FILE.unlink()
-    code, said = verify_record(*given, signatures.newest_key().public, command=installed)
-    assert code == 1
-    assert "line 1" in said
-    assert "signed by a key that was not given" in said
+    exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
+    assert exit_code == 1
+    assert "line 1" in output
+    assert "signed by a key that was not given" in output
     settings.ANCHOR_FILE.unlink()
-    anchor_due()
-    forged = settings.ANCHOR_FILE.read_text().replace('"slug":"', '"slug":"x')
-    settings.ANCHOR_FILE.write_text(forged)
-    code, said = verify_record(*given, signatures.newest_key().public, command=installed)
-    assert code == 1
-    assert "has a signature that does not fit" in said
+    write_due_anchors()
+    forged_text = settings.ANCHOR_FILE.read_text().replace('"slug":"', '"slug":"x')
+    settings.ANCHOR_FILE.write_text(forged_text)
+    exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
+    assert exit_code == 1
+    assert "has a signature that does not fit" in output
 
 
-def _text_changed(lines: list[str]) -> list[str]:
-    changed = json.loads(lines[5])
-    changed["body"] = changed["body"].replace("noted line", "denied line")
-    assert changed != json.loads(lines[5])
-    return [*lines[:5], json.dumps(changed), *lines[6:]]
+def _tamper_with_text(lines: list[str]) -> list[str]:
+    entry = json.loads(lines[5])
+    entry["body"] = entry["body"].replace("noted line", "denied line")
+    assert entry != json.loads(lines[5])
+    return [*lines[:5], json.dumps(entry), *lines[6:]]
 
 
-def _promise_kept(lines: list[str]) -> list[str]:
-    """Take the last two away, and let the first line promise no more than is there."""
-    first, end = json.loads(lines[0]), json.loads(lines[-3])
-    return [json.dumps({**first, "records": end["seq"], "hash": end["hash"]}), *lines[1:-2]]
+def _truncate_and_adjust_header(lines: list[str]) -> list[str]:
+    """Drop the last two entries and adjust the header to match."""
+    header, last_entry = json.loads(lines[0]), json.loads(lines[-3])
+    return [json.dumps({**header, "records": last_entry["seq"], "hash": last_entry["hash"]}), *lines[1:-2]]
 
 
 ATTACKS: dict[str, tuple[Callable[[list[str]], list[str]], str]] = {
-    "text changed": (_text_changed, "line 6, number 5 of {slug}: its hash does not fit its content"),
+    "text changed": (_tamper_with_text, "line 6, number 5 of {slug}: its hash does not fit its content"),
     "line removed": (lambda lines: [*lines[:5], *lines[6:]], "line 6, number 5 of {slug}: it is missing; number 6"),
     "reordered": (lambda lines: [*lines[:5], lines[6], lines[5], *lines[7:]], "line 6, number 5 of {slug}"),
     "tail cut": (lambda lines: lines[:-2], "number {last} of {slug}: it is missing"),
-    "tail cut and promise kept": (_promise_kept, "number {last} of {slug}: it is missing, with everything after it"),
+    "tail cut and promise kept": (
+        _truncate_and_adjust_header,
+        "number {last} of {slug}: it is missing, with everything after it",
+    ),
     "not JSON": (lambda lines: [*lines[:5], "{", *lines[6:]], "line 6 of .* cannot be read as JSON"),
     "not a record": (lambda lines: [*lines[:5], "{}", *lines[6:]], "line 6, number 5 of {slug}: it is not a record"),
     "beginning cut": (lambda lines: lines[1:], "line 1: the export does not begin by saying what it is"),
@@ -143,79 +153,79 @@ ATTACKS: dict[str, tuple[Callable[[list[str]], list[str]], str]] = {
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_a_changed_export_is_found_and_the_first_bad_record_named(
-    told: Organisation, whole: Path, settings: Any, attack: str
+def test_tampered_export_reports_first_bad_record(
+    audited_org: Organisation, full_export: Path, settings: Any, attack: str
 ) -> None:
-    change, sentence = ATTACKS[attack]
-    lines = whole.read_text().splitlines()
-    whole.write_text("".join(line + "\n" for line in change(lines)))
-    code, said = verify_record(whole, "--anchors", settings.ANCHOR_FILE)
-    assert code == 1
-    assert re.search(sentence.format(slug=told.slug, last=len(lines) - 2), said), said
+    tamper, error_pattern = ATTACKS[attack]
+    lines = full_export.read_text().splitlines()
+    full_export.write_text("".join(line + "\n" for line in tamper(lines)))
+    exit_code, output = verify_record(full_export, "--anchors", settings.ANCHOR_FILE)
+    assert exit_code == 1
+    assert re.search(error_pattern.format(slug=audited_org.slug, last=len(lines) - 2), output), output
 
 
-def test_a_chain_that_was_rewritten_as_a_whole_is_found_by_its_anchor(
-    told: Organisation, settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_fully_rewritten_chain_is_detected_by_anchor(
+    audited_org: Organisation, settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(writer, "AFTER_SECONDS", 0)
-    anchor_due()
-    proven = forging.last(told).seq or 0
-    forging.tell(told, 3)
-    anchor_due()
-    forging.rewrite(told, proven + 1, "nothing happened")
-    forged = export(told, tmp_path / "forged.jsonl")
-    assert verify_record(forged)[0] == 0
-    code, said = verify_record(forged, "--anchors", settings.ANCHOR_FILE)
-    assert code == 1
-    assert f"number {proven + 3} of {told.slug}: it is not what was anchored" in said
-    assert f"something after number {proven} was rewritten" in said
+    monkeypatch.setattr(writer, "ANCHOR_INTERVAL_SECONDS", 0)
+    write_due_anchors()
+    anchored_seq = forging.get_latest_event(audited_org).seq or 0
+    forging.record_events(audited_org, 3)
+    write_due_anchors()
+    forging.rewrite(audited_org, anchored_seq + 1, "nothing happened")
+    forged_export = export(audited_org, tmp_path / "forged.jsonl")
+    assert verify_record(forged_export)[0] == 0
+    exit_code, output = verify_record(forged_export, "--anchors", settings.ANCHOR_FILE)
+    assert exit_code == 1
+    assert f"number {anchored_seq + 3} of {audited_org.slug}: it is not what was anchored" in output
+    assert f"something after number {anchored_seq} was rewritten" in output
 
 
-def test_missing_and_unreadable_anchors_are_named(
-    told: Organisation, settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_missing_and_unreadable_anchors_are_reported(
+    audited_org: Organisation, settings: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(writer, "AFTER_SECONDS", 0)
+    monkeypatch.setattr(writer, "ANCHOR_INTERVAL_SECONDS", 0)
     for _ in range(4):
-        forging.tell(told, 1)
-        anchor_due()
-    whole = export(told, tmp_path / "export.jsonl")
+        forging.record_events(audited_org, 1)
+        write_due_anchors()
+    export_path = export(audited_org, tmp_path / "export.jsonl")
     lines = settings.ANCHOR_FILE.read_text().splitlines(keepends=True)
-    assert verify_record(whole, "--anchors", settings.ANCHOR_FILE)[0] == 0
+    assert verify_record(export_path, "--anchors", settings.ANCHOR_FILE)[0] == 0
     settings.ANCHOR_FILE.write_text("".join(lines[:1] + lines[2:]))
-    code, said = verify_record(whole, "--anchors", settings.ANCHOR_FILE)
-    assert (code, "line 2" in said, "lines are missing" in said) == (1, True, True), said
+    exit_code, output = verify_record(export_path, "--anchors", settings.ANCHOR_FILE)
+    assert (exit_code, "line 2" in output, "lines are missing" in output) == (1, True, True), output
     settings.ANCHOR_FILE.write_text("".join(lines[:1]) + "{\n")
-    code, said = verify_record(whole, "--anchors", settings.ANCHOR_FILE)
-    assert (code, "line 2" in said, "cannot be read" in said) == (1, True, True), said
-    assert verify_record(whole, "--anchors", tmp_path / "nowhere")[0] == 2
-    assert verify_record(whole, "--public-key", "short")[0] == 2
+    exit_code, output = verify_record(export_path, "--anchors", settings.ANCHOR_FILE)
+    assert (exit_code, "line 2" in output, "cannot be read" in output) == (1, True, True), output
+    assert verify_record(export_path, "--anchors", tmp_path / "nowhere")[0] == 2
+    assert verify_record(export_path, "--public-key", "short")[0] == 2
 
 
-def test_every_organisation_can_stand_in_one_file(told: Organisation, settings: Any, capsys: Any) -> None:
-    other = OrganisationFactory()
-    anchor_due()
+def test_all_organisations_can_be_exported_to_one_file(audited_org: Organisation, settings: Any, capsys: Any) -> None:
+    other_org = OrganisationFactory()
+    write_due_anchors()
     call_command("audit", "export")
     path = settings.ANCHOR_FILE.with_name("all.jsonl")
     path.write_text(capsys.readouterr().out)
-    code, said = verify_record(path, "--anchors", settings.ANCHOR_FILE, "--all")
-    assert code == 0, said
-    assert "of 2 organisations" in said
-    alone = export(other, settings.ANCHOR_FILE.with_name("alone.jsonl"))
-    assert verify_record(alone, "--anchors", settings.ANCHOR_FILE)[0] == 0
-    code, said = verify_record(alone, "--anchors", settings.ANCHOR_FILE, "--all")
-    assert code == 1
-    assert str(told.pk) in said
+    exit_code, output = verify_record(path, "--anchors", settings.ANCHOR_FILE, "--all")
+    assert exit_code == 0, output
+    assert "of 2 organisations" in output
+    single_export = export(other_org, settings.ANCHOR_FILE.with_name("alone.jsonl"))
+    assert verify_record(single_export, "--anchors", settings.ANCHOR_FILE)[0] == 0
+    exit_code, output = verify_record(single_export, "--anchors", settings.ANCHOR_FILE, "--all")
+    assert exit_code == 1
+    assert str(audited_org.pk) in output
 
 
-def test_an_export_of_nobody_is_refused(team: Organisation, tmp_path: Path) -> None:
+def test_export_rejects_unknown_organisation_and_unwritable_path(team: Organisation, tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="There is no organisation"):
         call_command("audit", "export", "--organisation", "nobody")
     with pytest.raises(CommandError, match="could not be written"):
         call_command("audit", "export", "--output", str(tmp_path / "no folder" / "x"))
 
 
-def test_the_script_explains_itself() -> None:
-    code, said = verify_record("--help")
-    assert code == 0
-    assert "--anchors" in said
-    assert "--public-key" in said
+def test_help_lists_options() -> None:
+    exit_code, output = verify_record("--help")
+    assert exit_code == 0
+    assert "--anchors" in output
+    assert "--public-key" in output

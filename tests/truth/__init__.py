@@ -1,4 +1,4 @@
-"""The truth audit: production is moved behind the portal's back, and what pages and API say is held against it.
+"""Accuracy audit: changes production without notifying the portal, then checks what pages and the API report.
 
-`python -m tests.truth` does it for minutes on a running demo; `test_truth.py` does a short one in the suite.
+`python -m tests.truth` runs for minutes against a running demo; `test_truth.py` is the short version in the suite.
 """

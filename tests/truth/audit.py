@@ -1,4 +1,4 @@
-"""Counts claims, false ones, and for how long each was false after the outside had changed."""
+"""Counts claims, false claims and how long each stayed wrong after a change at the provider."""
 
 from __future__ import annotations
 
@@ -6,32 +6,34 @@ from dataclasses import dataclass, field
 
 from tests.truth.claims import Claim
 
-ALLOWED_SECONDS = 30.0  # what somebody changes at the host is known here within this time
+MAX_STALE_SECONDS = 30.0  # the portal must detect a provider change within this time
 
 
 @dataclass
 class Audit:
-    """The tally. `changed_at` is when the outside was moved last, by the clock that `hear` is given."""
+    """Claim totals. `changed_at` is the time of the last provider change, on the clock passed to `record`."""
 
     changed_at: float = 0.0
-    heard: int = 0
-    unknown: int = 0
-    stale: list[float] = field(default_factory=list)
-    false: list[str] = field(default_factory=list)
+    claim_count: int = 0
+    unknown_count: int = 0
+    stale_ages: list[float] = field(default_factory=list)
+    false_claims: list[str] = field(default_factory=list)
 
-    def hear(self, claim: Claim, now: float) -> None:
-        """Take one claim. A wrong one is stale for a while after a change, and false from then on."""
-        self.heard += 1
-        if claim.true is None:
-            self.unknown += 1
-        elif not claim.true:
+    def record(self, claim: Claim, now: float) -> None:
+        """Record a claim. A wrong claim is stale for `MAX_STALE_SECONDS` after a change, and false after that."""
+        self.claim_count += 1
+        if claim.is_correct is None:
+            self.unknown_count += 1
+        elif not claim.is_correct:
             age = now - self.changed_at
-            self.stale.append(age)
-            if age > ALLOWED_SECONDS:
-                self.false.append(f"{claim.where} says {claim.what}: {claim.said}, {age:.0f} s after the last change")
+            self.stale_ages.append(age)
+            if age > MAX_STALE_SECONDS:
+                self.false_claims.append(
+                    f"{claim.source} says {claim.subject}: {claim.reported}, {age:.0f} s after the last change"
+                )
 
     def __str__(self) -> str:
         return (
-            f"{self.heard} claims, {len(self.false)} false, {len(self.stale)} stale for at most "
-            f"{max(self.stale, default=0):.1f} s, {self.unknown} said to be unknown"
+            f"{self.claim_count} claims, {len(self.false_claims)} false, {len(self.stale_ages)} stale for at most "
+            f"{max(self.stale_ages, default=0):.1f} s, {self.unknown_count} said to be unknown"
         )

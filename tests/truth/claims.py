@@ -1,4 +1,4 @@
-"""What pages and the API say of production, each as a claim that is true or false by the outside."""
+"""Extracts what pages and the API report about production and compares it with the provider's state."""
 
 from __future__ import annotations
 
@@ -8,57 +8,60 @@ from dataclasses import dataclass
 from html import unescape
 from typing import Any
 
-from tests.truth.world import Truth
+from tests.truth.world import ProductionState
 
-IN_ORDER = re.compile(r">\s*In order\s*<")
-LIVE = re.compile(r"data-live[^>]*>([^<]+)<")
+HEALTHY_RE = re.compile(r">\s*In order\s*<")
+LIVE_VERSION_RE = re.compile(r"data-live[^>]*>([^<]+)<")
 
 
 @dataclass(frozen=True)
 class Claim:
-    """`what` is said `where`. `true` is whether it is so; None where the portal says that it does not know."""
+    """A value that `source` reports for `subject`. `is_correct` is None if the portal reports it as unknown."""
 
-    where: str
-    what: str
-    said: Any
-    true: bool | None
+    source: str
+    subject: str
+    reported: Any
+    is_correct: bool | None
 
 
-def claims(
-    read: Callable[[str], Any], page: Callable[[str], str], truth: Callable[[], Truth], service: str
+def collect_claims(
+    get_json: Callable[[str], Any],
+    get_page: Callable[[str], str],
+    get_state: Callable[[], ProductionState],
+    service: str,
 ) -> Iterator[Claim]:
-    """Read everything that is said of a service in production, and hold it against the outside as it is right then."""
-    listed = read("/api/v1/services?limit=100")["items"]
-    found = next(one for one in listed if one["slug"] == service)
-    place = next(one for one in found["environments"] if one["name"] == "production")
-    yield from _of_the_api(place, truth())
-    known = read(f"/api/v1/deployments?service={service}&environment=production&limit=100")["items"]
-    versions = {one["reference"]: one["version"] for one in known}
-    now = truth()
-    for one in known:
-        if one["live"]:
-            yield Claim("GET /deployments", "live", one["reference"], one["reference"] == now.newest)
-    for address in ("/", "/services/", f"/services/{service}/"):
-        text = page(address)
-        yield from _of_a_page(address, text, versions, truth())
+    """Yield every claim about a service's production, checked against the provider's current state."""
+    services = get_json("/api/v1/services?limit=100")["items"]
+    service_json = next(entry for entry in services if entry["slug"] == service)
+    environment = next(entry for entry in service_json["environments"] if entry["name"] == "production")
+    yield from _extract_api_claims(environment, get_state())
+    deployments = get_json(f"/api/v1/deployments?service={service}&environment=production&limit=100")["items"]
+    versions = {deployment["reference"]: deployment["version"] for deployment in deployments}
+    state = get_state()
+    for deployment in deployments:
+        if deployment["live"]:
+            yield Claim("GET /deployments", "live", deployment["reference"], deployment["reference"] == state.latest)
+    for path in ("/", "/services/", f"/services/{service}/"):
+        text = get_page(path)
+        yield from _extract_page_claims(path, text, versions, get_state())
 
 
-def _of_the_api(place: Mapping[str, Any], truth: Truth) -> Iterator[Claim]:
-    live, where = place["live"], "GET /services"
+def _extract_api_claims(environment: Mapping[str, Any], state: ProductionState) -> Iterator[Claim]:
+    live, source = environment["live"], "GET /services"
     if live is None or not live["is_current"]:
-        yield Claim(where, "live", "not known", None)
+        yield Claim(source, "live", "not known", None)
         return
-    yield Claim(where, "live", live["reference"], live["reference"] == truth.newest)
-    yield Claim(where, "share", live["percent"], live["percent"] == truth.percent)
-    yield Claim(where, "pinned", bool(place["pinned"]), bool(place["pinned"]) == truth.pinned)
+    yield Claim(source, "live", live["reference"], live["reference"] == state.latest)
+    yield Claim(source, "share", live["percent"], live["percent"] == state.percent)
+    yield Claim(source, "pinned", bool(environment["pinned"]), bool(environment["pinned"]) == state.pinned)
 
 
-def _of_a_page(address: str, text: str, versions: Mapping[str, str], truth: Truth) -> Iterator[Claim]:
-    """The first release that a page calls live is that of production."""
-    if told := LIVE.search(text):
-        version = unescape(told[1]).strip()
-        yield Claim(address, "live", version, version == versions.get(truth.newest))
-        pinned = "data-pinned" in text
-        yield Claim(address, "pinned", pinned, pinned == truth.pinned)
-    if IN_ORDER.search(text):
-        yield Claim(address, "health", "in order", not truth.broken)
+def _extract_page_claims(path: str, html: str, versions: Mapping[str, str], state: ProductionState) -> Iterator[Claim]:
+    """The first release that a page marks as live is production's."""
+    if match := LIVE_VERSION_RE.search(html):
+        version = unescape(match[1]).strip()
+        yield Claim(path, "live", version, version == versions.get(state.latest))
+        pinned = "data-pinned" in html
+        yield Claim(path, "pinned", pinned, pinned == state.pinned)
+    if HEALTHY_RE.search(html):
+        yield Claim(path, "health", "in order", not state.broken)

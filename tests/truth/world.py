@@ -1,4 +1,4 @@
-"""The outside as it is, moved at random by hands that do not tell the portal: builds, promotions, switches."""
+"""Makes random changes at the simulated provider without notifying the portal: builds, promotions, switches."""
 
 from __future__ import annotations
 
@@ -12,124 +12,132 @@ from apps.providers.simulation import Simulators
 
 
 @dataclass(frozen=True)
-class Truth:
-    """What a project serves: every release that some visitor may get now, and whether new releases are held back."""
+class ProductionState:
+    """The releases that a project currently serves, and whether new releases are blocked."""
 
     serves: frozenset[str]
-    newest: str  # while a new release gets only a part of the visitors, that one
+    latest: str  # during a rolling release, the incoming deployment
     percent: float | None
-    pinned: bool  # after a rollback at the host, new releases do not go live
-    broken: bool  # whether visitors of what is served meet errors
+    pinned: bool  # a provider rollback blocks new releases
+    broken: bool  # whether a served release returns errors
 
 
-class World:
-    """One project at the host. Every deed returns a sentence that says what happened."""
+class SimulatedProject:
+    """One project at the hosting provider. Every action returns a description of what happened."""
 
-    def __init__(self, outside: Simulators, project: str, chance: random.Random) -> None:
-        self.outside, self.project, self.chance = outside, project, chance
-        self.built = 0
+    def __init__(self, outside: Simulators, project: str, rng: random.Random) -> None:
+        self.outside, self.project, self.rng = outside, project, rng
+        self.build_count = 0
 
-    def truth(self) -> Truth:
-        """Return what is so now."""
+    def get_state(self) -> ProductionState:
+        """Return the current production state."""
         vercel = self.outside.state("vercel")
         state, rolling = vercel["projects"][self.project], vercel["simulation"]["rolling_release"]
         serves = frozenset(alias["deployment"] for alias in state["aliases"].values())
         current, percent = next(iter(serves)), None
-        broken = any(vercel["deployments"][one]["broken"] for one in serves)
+        broken = any(vercel["deployments"][deployment]["broken"] for deployment in serves)
         if rolling and rolling["deployment"] != current:
             current, percent = rolling["deployment"], float(rolling["percent"])
-        return Truth(serves | {current}, current, percent, bool(state["rollbackDescription"]), broken)
+        return ProductionState(serves | {current}, current, percent, bool(state["rollbackDescription"]), broken)
 
-    def move(self) -> str:
-        """Let something happen that the portal is not told."""
-        deeds = (
+    def make_random_change(self) -> str:
+        """Perform a random action without notifying the portal."""
+        actions = (
             self.build,
             self.build,
-            self.switch,
+            self.switch_aliases,
             self.promote,
             self.roll_back,
-            self.roll_out,
-            self.stage,
-            self.fail,
+            self.toggle_rolling_release,
+            self.randomise_auto_promotion,
+            self.fail_build,
         )
-        return self.chance.choice(deeds)()
+        return self.rng.choice(actions)()
 
     def build(self) -> str:
-        """Somebody pushes, not always well: it goes live, unless the project holds new releases back."""
-        made = self._push(broken=self.chance.random() < 0.4)
-        return f"{made['deployment']} was built and is {made['substate']}"
+        """Push a possibly broken release, which goes live unless the project blocks new releases."""
+        build_result = self._push(broken=self.rng.random() < 0.4)
+        return f"{build_result['deployment']} was built and is {build_result['substate']}"
 
-    def fail(self) -> str:
-        """A build that never ends well."""
-        made = self._push(build_seconds=3600)["deployment"]
-        self.outside.do("vercel", "fail_build", deployment=made)
-        return f"{made} failed to build"
+    def fail_build(self) -> str:
+        """Start a build and fail it."""
+        deployment_id = self._push(build_seconds=3600)["deployment"]
+        self.outside.run_action("vercel", "fail_build", deployment=deployment_id)
+        return f"{deployment_id} failed to build"
 
-    def switch(self) -> str:
-        """Somebody points every address to another deployment."""
+    def switch_aliases(self) -> str:
+        """Point every alias at another deployment."""
         self._end_rolling()
-        other = self._other()
-        self.outside.do("vercel", "move", project=self.project, deployment=other)
-        return f"the addresses were switched to {other}"
+        target = self._pick_other_deployment()
+        self.outside.run_action("vercel", "move", project=self.project, deployment=target)
+        return f"the addresses were switched to {target}"
 
     def promote(self) -> str:
-        """Somebody presses Promote at the host."""
-        return self._ask("promote", "v10")
+        """Promote another deployment at the provider."""
+        return self._request_switch("promote", "v10")
 
     def roll_back(self) -> str:
-        """Somebody presses Instant Rollback at the host: new releases are held back from then on."""
-        return self._ask("rollback", "v9")
+        """Perform an Instant Rollback at the provider, which blocks new releases."""
+        return self._request_switch("rollback", "v9")
 
-    def roll_out(self) -> str:
-        """A new release gets some of the visitors, or the one that did gets none any more."""
+    def toggle_rolling_release(self) -> str:
+        """Start a rolling release, or abort the one in progress."""
         if self._end_rolling():
             return "the rolling release was given up"
-        coming, percent = self._other(), self.chance.choice([5, 25, 50])
-        self.outside.settings("vercel", rolling_release={"deployment": coming, "percent": percent})
-        return f"{coming} gets {percent} % of the visitors"
+        candidate, percent = self._pick_other_deployment(), self.rng.choice([5, 25, 50])
+        self.outside.update_settings("vercel", rolling_release={"deployment": candidate, "percent": percent})
+        return f"{candidate} gets {percent} % of the visitors"
 
-    def stage(self) -> str:
-        """Somebody decides whether releases go live alone; not after a rollback, which decides that itself."""
-        if self.truth().pinned:
+    def randomise_auto_promotion(self) -> str:
+        """Enable or disable automatic promotion; build instead if a rollback has pinned the project."""
+        if self.get_state().pinned:
             return self.build()
-        wanted = self.chance.random() < 0.5
-        self._call("PATCH", f"/v9/projects/{self.project}", autoAssignCustomDomains=wanted)
-        return f"releases go live automatically: {wanted}"
+        enabled = self.rng.random() < 0.5
+        self._call_api("PATCH", f"/v9/projects/{self.project}", autoAssignCustomDomains=enabled)
+        return f"releases go live automatically: {enabled}"
 
-    def _push(self, **order: Any) -> Any:
-        self.built += 1
-        version = f"v{self.chance.randrange(50, 99)}.{self.built}.0"
-        return self.outside.do("vercel", "push", project=self.project, version=version, **order)
+    def _push(self, **params: Any) -> Any:
+        self.build_count += 1
+        version = f"v{self.rng.randrange(50, 99)}.{self.build_count}.0"
+        return self.outside.run_action("vercel", "push", project=self.project, version=version, **params)
 
     def _end_rolling(self) -> bool:
-        rolls = bool(self.outside.state("vercel")["simulation"]["rolling_release"])
-        self.outside.settings("vercel", rolling_release=False)
-        return rolls
+        was_rolling = bool(self.outside.state("vercel")["simulation"]["rolling_release"])
+        self.outside.update_settings("vercel", rolling_release=False)
+        return was_rolling
 
-    def _ask(self, verb: str, version: str) -> str:
+    def _request_switch(self, verb: str, api_version: str) -> str:
         self._end_rolling()
-        other = self._other(served=verb == "rollback")
-        self._call("POST", f"/{version}/projects/{self.project}/{verb}/{other}")
-        self.outside.do("vercel", "arrive")
-        return f"{verb} to {other} at the host"
+        target = self._pick_other_deployment(served=verb == "rollback")
+        self._call_api("POST", f"/{api_version}/projects/{self.project}/{verb}/{target}")
+        self.outside.run_action("vercel", "arrive")
+        return f"{verb} to {target} at the host"
 
-    def _other(self, *, served: bool = False) -> str:
-        """Return a deployment that does not serve production now; `served`: but did once."""
-        known = self.outside.state("vercel")["deployments"].values()
-        now = self.truth().serves
-        fit = [
-            one["id"] for one in known
-            if one["project"] == self.project and one["target"] == "production" and one["state"] == "READY"
-            and not one.get("removed") and one["id"] not in now and (one["substate"] == "PROMOTED" or not served)
-        ]  # fmt: skip
-        return str(self.chance.choice(sorted(fit)))
+    def _pick_other_deployment(self, *, served: bool = False) -> str:
+        """Return a deployment that is not serving production; with `served`, one that previously did."""
+        deployments = self.outside.state("vercel")["deployments"].values()
+        serving = self.get_state().serves
+        candidates = [
+            deployment["id"]
+            for deployment in deployments
+            if deployment["project"] == self.project
+            and deployment["target"] == "production"
+            and deployment["state"] == "READY"
+            and not deployment.get("removed")
+            and deployment["id"] not in serving
+            and (deployment["substate"] == "PROMOTED" or not served)
+        ]
+        return str(self.rng.choice(sorted(candidates)))
 
-    def _call(self, method: str, path: str, **body: Any) -> None:
+    def _call_api(self, method: str, path: str, **body: Any) -> None:
         state = self.outside.state("vercel")
         team = state["projects"][self.project]["accountId"]
-        token = next(token for token, known in state["tokens"].items() if known == team)
-        answer = httpx.request(
-            method, f"http://127.0.0.1:{self.outside.port}/vercel{path}", params={"teamId": team}, json=body,
+        token = next(token for token, token_team in state["tokens"].items() if token_team == team)
+        response = httpx.request(
+            method,
+            f"http://127.0.0.1:{self.outside.port}/vercel{path}",
+            params={"teamId": team},
+            json=body,
             headers={"Authorization": f"Bearer {token}"},
-        )  # fmt: skip
-        answer.raise_for_status()
+        )
+        response.raise_for_status()

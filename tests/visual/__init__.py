@@ -1,1 +1,1 @@
-"""The look: parts, pages and the live view, in a real browser where it matters."""
+"""Visual tests of components, pages and the live view, in a real browser where needed."""

@@ -1,4 +1,4 @@
-"""A real browser, and a live site in a process of its own that can be stopped, frozen and started again."""
+"""Browser fixtures, and a live site in a subprocess that can be killed, suspended and restarted."""
 
 from __future__ import annotations
 
@@ -19,43 +19,45 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from rollback_portal.instance.processes import dying_with_us
-from tests.chromium import chromium
-from tests.simulators import ask
+from rollback_portal.instance.processes import build_parent_death_hook
+from tests.chromium import shared_browser
+from tests.simulators import send_request
 
 ROOT = Path(__file__).resolve().parents[2]
-PATIENCE = 60_000  # milliseconds: the machine may be busy with other tests
-expect.set_options(timeout=PATIENCE)
+TIMEOUT_MS = 60_000  # the machine may be busy with other tests
+expect.set_options(timeout=TIMEOUT_MS)
 
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    """The browser, lent to a module."""
-    with chromium() as browser:
+    """A Chromium browser shared by the module."""
+    with shared_browser() as browser:
         yield browser
 
 
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
-    """A wide page in a fresh context; whatever the page complains about fails the test."""
+    """A desktop-sized page in a fresh context; any page error or CSP violation fails the test."""
     context = browser.new_context(viewport={"width": 1440, "height": 900}, timezone_id="Europe/Berlin")
-    context.set_default_timeout(PATIENCE)
+    context.set_default_timeout(TIMEOUT_MS)
     page = context.new_page()
-    complaints: list[str] = []
-    page.on("pageerror", lambda error: complaints.append(str(error)))
-    page.on("console", lambda said: complaints.append(said.text) if "Content Security Policy" in said.text else None)
+    errors: list[str] = []
+    page.on("pageerror", lambda error: errors.append(str(error)))
+    page.on(
+        "console", lambda message: errors.append(message.text) if "Content Security Policy" in message.text else None
+    )
     yield page
     context.close()
-    assert complaints == []
+    assert errors == []
 
 
 class LiveSite:
-    """The site of live_site.py in a process; `url` stays the same over restarts."""
+    """Runs live_site.py in a subprocess; `url` is stable across restarts."""
 
     def __init__(self, folder: Path) -> None:
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            self.port = free.getsockname()[1]
+        with socket.socket() as port_socket:
+            port_socket.bind(("127.0.0.1", 0))
+            self.port = port_socket.getsockname()[1]
         self.url = f"http://127.0.0.1:{self.port}"
         self.journal = folder / "journal.jsonl"
         self.journal.touch()
@@ -67,7 +69,7 @@ class LiveSite:
         self.start()
 
     def start(self) -> None:
-        """Start it and wait until it answers."""
+        """Start the server and wait until it responds."""
         command = [
             sys.executable,
             "-m",
@@ -78,48 +80,48 @@ class LiveSite:
             "--log-level",
             "error",
         ]
-        dying = dying_with_us(signal.SIGKILL)
-        self.process = subprocess.Popen(command, cwd=ROOT, env=self.environment, preexec_fn=dying)
+        kill_with_parent = build_parent_death_hook(signal.SIGKILL)
+        self.process = subprocess.Popen(command, cwd=ROOT, env=self.environment, preexec_fn=kill_with_parent)
         deadline = time.monotonic() + 90
         while time.monotonic() < deadline:
             with contextlib.suppress(OSError, HTTPException):
-                assert ask(f"{self.url}/progress/", timeout=30).status == 200
+                assert send_request(f"{self.url}/progress/", timeout=30).status == 200
                 return
-            time.sleep(0.05)  # another process decides; there is nothing to wait on
+            time.sleep(0.05)  # polling another process
         raise AssertionError("The live site did not start within 90 s.")
 
     def kill(self) -> None:
-        """Take it away without a word."""
+        """Kill the server with SIGKILL."""
         self.process.kill()
         self.process.wait()
 
     def freeze(self) -> None:
-        """Stop it as a network that swallows everything would."""
+        """Suspend the server, simulating a network that drops all packets."""
         self.process.send_signal(signal.SIGSTOP)
 
     def thaw(self) -> None:
-        """Let it go on."""
+        """Resume the suspended server."""
         self.process.send_signal(signal.SIGCONT)
 
     def break_stream(self, status: int) -> None:
-        """Answer streams with this status from now on, and end the ones that are open."""
-        ask(f"{self.url}/break/?status={status}")
+        """Respond to stream requests with this status; any status but 200 also closes open streams."""
+        send_request(f"{self.url}/break/?status={status}")
 
-    def goes_on(self, to: int) -> None:
-        """Wait until it has come to an event, whoever listens."""
-        deadline = time.monotonic() + PATIENCE / 1000
-        while int(re.findall(rb"Event (\d+)", ask(f"{self.url}/progress/", timeout=30).body)[0]) < to:
+    def wait_for_event(self, seq: int) -> None:
+        """Wait until the server reaches event `seq`, whether or not a client is connected."""
+        deadline = time.monotonic() + TIMEOUT_MS / 1000
+        while int(re.findall(rb"Event (\d+)", send_request(f"{self.url}/progress/", timeout=30).body)[0]) < seq:
             assert time.monotonic() < deadline
-            time.sleep(0.05)  # another process decides; there is nothing to wait on
+            time.sleep(0.05)  # polling another process
 
-    def asked(self) -> list[dict[str, Any]]:
-        """What browsers have asked of the stream, the poll and the forms."""
+    def get_requests(self) -> list[dict[str, Any]]:
+        """Return the logged stream, poll and form requests."""
         return [json.loads(line) for line in self.journal.read_text().splitlines()]
 
 
 @pytest.fixture(scope="package")
 def running_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveSite]:
-    """One live site for all of these tests: it takes longer to start than most of them."""
+    """A live site shared by the package, because starting it takes longer than most tests."""
     site = LiveSite(tmp_path_factory.mktemp("site"))
     yield site
     site.thaw()
@@ -128,7 +130,7 @@ def running_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveSite]
 
 @pytest.fixture
 def site(running_site: LiveSite) -> LiveSite:
-    """The live site, up and well, of which nobody has asked anything yet."""
+    """The live site, running and healthy, with an empty request log."""
     running_site.thaw()
     if running_site.process.poll() is not None:
         running_site.start()

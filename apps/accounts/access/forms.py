@@ -1,4 +1,4 @@
-"""The forms of tokens and of the groups of the sign-in service."""
+"""Forms for API tokens and SSO group mappings."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from django import forms
 from apps.accounts.models import Organisation, Role
 from apps.accounts.rest_api.tokens import SCOPES
 
-MEANINGS = {
+SCOPE_LABELS = {
     "read": "Read: everything you may see",
     "write": "Write: incidents, rollbacks, deployments, updates, ticks, pause and resume",
     "approve": "Approve: votes as you, without asking for the password again",
@@ -18,12 +18,12 @@ MEANINGS = {
 
 
 class TokenForm(forms.Form):
-    """A token for a program that acts as oneself."""
+    """Creates a personal API token."""
 
     name = forms.CharField(label="What it is for", max_length=120)
     scopes = forms.MultipleChoiceField(
         label="What it may do",
-        choices=[(scope, MEANINGS[scope]) for scope in SCOPES],
+        choices=[(scope, SCOPE_LABELS[scope]) for scope in SCOPES],
         initial=["read"],
         widget=forms.CheckboxSelectMultiple,
     )
@@ -39,18 +39,18 @@ class TokenForm(forms.Form):
 
 
 class ServiceTokenForm(TokenForm):
-    """A token for a service: it can report, and nothing else."""
+    """Creates a service token, which can only read and report."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        words = {"read": "Read: what those inside see", "write": "Write: deployments, incidents, updates, ticks"}
-        cast(forms.MultipleChoiceField, self.fields["scopes"]).choices = list(words.items())
+        scope_labels = {"read": "Read: what those inside see", "write": "Write: deployments, incidents, updates, ticks"}
+        cast(forms.MultipleChoiceField, self.fields["scopes"]).choices = list(scope_labels.items())
         self.fields["scopes"].initial = ["read", "write"]
         self.fields["days"].help_text = ""
 
 
 class MappingForm(forms.Form):
-    """A group of the sign-in service that gives a role."""
+    """Maps an SSO group to a role."""
 
     group = forms.CharField(label="Group", max_length=200, help_text="Its name or id, as the service writes it.")
     role = forms.ChoiceField(label="Role")

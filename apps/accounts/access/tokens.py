@@ -1,4 +1,4 @@
-"""Creates and revokes tokens. The secret is returned once and never kept."""
+"""Creates and revokes API tokens. The secret is returned once and never stored."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from apps.accounts.models import Organisation, Person, Token
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.rest_api import tokens
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 
 SERVICE_SCOPES = {"read", "write"}
-LONGEST_APPROVING = timedelta(days=90)
+MAX_APPROVE_TOKEN_LIFETIME = timedelta(days=90)
 
 
 @transaction.atomic
@@ -32,66 +32,71 @@ def create_token(
     scopes: Iterable[str] = ("read",),
     expires_at: datetime | None = None,
 ) -> tuple[Token, str]:
-    """Return (token, secret text) for `person`, or for a service when `person` is None.
+    """Create a token for `person`, or a service token if `person` is None. Return (token, secret).
 
-    Only an administrator makes one for a service, and nobody in another person's name: it would vote as
-    them. One that may approve ends after 90 days at the latest. Raises Unacceptable for an unknown scope.
+    Only administrators can create service tokens. A personal token can only be created by its owner, because it can
+    vote as them. A token with the `approve` scope expires after at most 90 days. Raises InvalidInputError for an
+    unknown scope.
     """
     if person is None:
-        may(by, ADMINISTER, organisation).or_refuse()
+        may(by, ADMINISTER, organisation).raise_if_denied()
     elif by is not SYSTEM and by.pk != person.pk:
-        raise Forbidden("A token acts as its person, so only they can create it.")
-    wanted = _scopes(scopes)
+        raise ForbiddenError("A token acts as its person, so only they can create it.")
+    requested_scopes = _clean_scopes(scopes)
     if by is not SYSTEM:
-        _refuse_useless(person, wanted, expires_at)
-    if rest_api.APPROVE in wanted:
-        latest = timezone.now() + LONGEST_APPROVING
-        expires_at = min(expires_at or latest, latest)
+        _reject_unusable_token(person, requested_scopes, expires_at)
+    if rest_api.APPROVE in requested_scopes:
+        max_expiry = timezone.now() + MAX_APPROVE_TOKEN_LIFETIME
+        expires_at = min(expires_at or max_expiry, max_expiry)
     if not name.strip():
-        raise Unacceptable("name: say what the token is for.", field="name")
-    prefix, text, secret_hash = tokens.new_secret()
+        raise InvalidInputError("name: say what the token is for.", field="name")
+    prefix, secret, secret_hash = tokens.generate_secret()
     token = Token.objects.create(
         organisation=organisation,
         person=person,
         name=name.strip(),
         prefix=prefix,
         secret_hash=secret_hash,
-        scopes=wanted,
+        scopes=requested_scopes,
         expires_at=expires_at,
     )
-    record(TOKEN_CREATED, token, by=by, name=token.name, owner=_owner(token), scopes=", ".join(wanted))
-    return token, text
+    record_event(
+        TOKEN_CREATED, token, by=by, name=token.name, owner=_get_owner_name(token), scopes=", ".join(requested_scopes)
+    )
+    return token, secret
 
 
 @transaction.atomic
 def revoke_token(token: Token, *, by: Any) -> Token:
-    """End a token at once. Its person may, and an administrator."""
+    """Revoke a token immediately. Allowed for its owner and for administrators."""
     token = Token.objects.select_for_update(of=["self"]).select_related("person").get(pk=token.pk)
     if by is SYSTEM or token.person_id is None or by.pk != token.person_id:
-        may(by, ADMINISTER, token).or_refuse()
+        may(by, ADMINISTER, token).raise_if_denied()
     if token.revoked_at is not None:
-        raise Refused(f"The token {token.name} is already revoked.", state="revoked")
+        raise ApplicationError(f"The token {token.name} is already revoked.", state="revoked")
     token.revoked_at = timezone.now()
     token.save(update_fields=["revoked_at"])
-    record(TOKEN_REVOKED, token, by=by, name=token.name, owner=_owner(token))
+    record_event(TOKEN_REVOKED, token, by=by, name=token.name, owner=_get_owner_name(token))
     return token
 
 
-def _refuse_useless(person: Person | None, scopes: list[str], expires_at: datetime | None) -> None:
-    """Refuse what would never open anything: such a token only misleads whoever reads the list."""
-    if person is None and (beyond := sorted(set(scopes) - SERVICE_SCOPES)):
-        raise Unacceptable(f"scopes: a service reports; {beyond[0]} is for people.", field="scopes")
+def _reject_unusable_token(person: Person | None, scopes: list[str], expires_at: datetime | None) -> None:
+    """Reject a token that could never be used as requested, since it would be misleading in the token list."""
+    if person is None and (unsupported_scopes := sorted(set(scopes) - SERVICE_SCOPES)):
+        raise InvalidInputError(f"scopes: a service reports; {unsupported_scopes[0]} is for people.", field="scopes")
     if expires_at is not None and expires_at <= timezone.now():
-        raise Unacceptable("expires_at: this is over already.", field="expires_at")
+        raise InvalidInputError("expires_at: this is over already.", field="expires_at")
 
 
-def _scopes(scopes: Iterable[str]) -> list[str]:
-    wanted = list(dict.fromkeys(scopes)) or ["read"]
-    if unknown := [scope for scope in wanted if scope not in tokens.SCOPES]:
-        known = ", ".join(tokens.SCOPES)
-        raise Unacceptable(f"scopes: there is no scope {unknown[0]}. There are: {known}.", field="scopes")
-    return wanted
+def _clean_scopes(scopes: Iterable[str]) -> list[str]:
+    unique_scopes = list(dict.fromkeys(scopes)) or ["read"]
+    if unknown_scopes := [scope for scope in unique_scopes if scope not in tokens.SCOPES]:
+        valid_scopes = ", ".join(tokens.SCOPES)
+        raise InvalidInputError(
+            f"scopes: there is no scope {unknown_scopes[0]}. There are: {valid_scopes}.", field="scopes"
+        )
+    return unique_scopes
 
 
-def _owner(token: Token) -> str:
+def _get_owner_name(token: Token) -> str:
     return token.person.name if token.person else "a service"

@@ -1,4 +1,4 @@
-"""For administrators: groups of the sign-in service, tokens of services, and second factors that were lost."""
+"""Administrator views for SSO group mappings, service tokens and MFA resets."""
 
 from __future__ import annotations
 
@@ -18,69 +18,68 @@ from django.views.decorators.http import require_http_methods, require_POST
 from apps.accounts import rest_api
 from apps.accounts.access import tokens
 from apps.accounts.access.forms import MappingForm, ServiceTokenForm
-from apps.accounts.dual_control import waiting_about
-from apps.accounts.form_posts import refuse_into
+from apps.accounts.dual_control import list_pending_changes
+from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import GroupMapping, Person, Role, Token
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.reauthentication import require_fresh, take_pending
+from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.roles import directory_groups
-from apps.accounts.sign_in import second_factors
+from apps.accounts.sign_in import mfa
 
 
 @require_http_methods(["GET", "POST"])
-def groups(request: Request) -> HttpResponse:
-    """Show which group gives which role; a POST adds one."""
-    may(request.person, ADMINISTER).or_refuse()
-    form = MappingForm(request.organisation, _given(request))
+def group_mappings(request: Request) -> HttpResponse:
+    """List the group mappings; a POST adds one."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    form = MappingForm(request.organisation, _get_form_data(request))
     if request.method == "POST":
-        require_fresh(request, back=request.path)
+        require_recent_sign_in(request, next_url=request.path)
         if form.is_valid():
-            role = rest_api.refer(Role, request, "role", slug=form.cleaned_data["role"])
-            with refuse_into(form):
+            role = rest_api.resolve_reference(Role, request, "role", slug=form.cleaned_data["role"])
+            with capture_form_errors(form):
                 directory_groups.add_mapping(
                     request.organisation, group=form.cleaned_data["group"], role=role, by=request.person
                 )
                 return redirect("accounts:groups")
-    rows = GroupMapping.objects.filter(organisation=request.organisation).select_related("role").order_by("group")
-    context = {"mappings": rows, "form": form, "service": settings.SINGLE_SIGN_ON}
-    context["waits"] = waiting_about(request.organisation)
+    mappings = GroupMapping.objects.filter(organisation=request.organisation).select_related("role").order_by("group")
+    context = {"mappings": mappings, "form": form, "service": settings.SINGLE_SIGN_ON}
+    context["waits"] = list_pending_changes(request.organisation)
     return render(request, "accounts/groups.html", context, status=400 if request.method == "POST" else 200)
 
 
 @require_POST
-def remove_group(request: Request, mapping_id: UUID) -> HttpResponse:
-    """Let a group give a role no longer."""
-    may(request.person, ADMINISTER).or_refuse()
-    found = rest_api.find(GroupMapping.objects.select_related("role"), request, pk=mapping_id)
-    require_fresh(request, back=reverse("accounts:groups"))
-    directory_groups.remove_mapping(found, by=request.person)
+def remove_group_mapping(request: Request, mapping_id: UUID) -> HttpResponse:
+    may(request.person, ADMINISTER).raise_if_denied()
+    mapping = rest_api.get_or_404(GroupMapping.objects.select_related("role"), request, pk=mapping_id)
+    require_recent_sign_in(request, next_url=reverse("accounts:groups"))
+    directory_groups.remove_mapping(mapping, by=request.person)
     return redirect("accounts:groups")
 
 
 @never_cache
 @require_http_methods(["GET", "POST"])
 def service_tokens(request: Request) -> HttpResponse:
-    """Show the tokens of services; a POST creates one and shows its secret, this once."""
-    may(request.person, ADMINISTER).or_refuse()
-    form, made = ServiceTokenForm(_given(request)), {}
+    """List the service tokens; a POST creates one and shows its secret once."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    form, new_token_context = ServiceTokenForm(_get_form_data(request)), {}
     if request.method == "POST":
-        require_fresh(request, back=request.path)
+        require_recent_sign_in(request, next_url=request.path)
         if form.is_valid():
-            with refuse_into(form):
-                made = _create(request, form.cleaned_data)
-    rows = Token.objects.filter(organisation=request.organisation, person=None).order_by("-created_at")
-    context = {"tokens": rows, "form": ServiceTokenForm() if made else form, **made}
-    status = 201 if made else 400 if request.method == "POST" else 200
+            with capture_form_errors(form):
+                new_token_context = _create_service_token(request, form.cleaned_data)
+    token_list = Token.objects.filter(organisation=request.organisation, person=None).order_by("-created_at")
+    context = {"tokens": token_list, "form": ServiceTokenForm() if new_token_context else form, **new_token_context}
+    status = 201 if new_token_context else 400 if request.method == "POST" else 200
     return render(request, "accounts/service_tokens.html", context, status=status)
 
 
 @require_POST
 def revoke_service_token(request: Request, token_id: UUID) -> HttpResponse:
-    """End the token of a service or of a colleague at once."""
-    may(request.person, ADMINISTER).or_refuse()
-    token = rest_api.find(Token, request, pk=token_id)
+    """Revoke a service token or another person's token."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    token = rest_api.get_or_404(Token, request, pk=token_id)
     tokens.revoke_token(token, by=request.person)
     messages.info(request, f"The token {token.name} no longer works.")
     if token.person_id is not None:
@@ -89,28 +88,28 @@ def revoke_service_token(request: Request, token_id: UUID) -> HttpResponse:
 
 
 @require_POST
-def forget_factors(request: Request, person_id: UUID) -> HttpResponse:
-    """Take the second factors of somebody who lost them."""
-    may(request.person, ADMINISTER).or_refuse()
-    person = rest_api.find(Person.objects.select_related("user"), request, pk=person_id)
-    require_fresh(request, back=reverse("accounts:person", args=[person.pk]))
-    second_factors.forget_all(person, by=request.person)
+def reset_mfa(request: Request, person_id: UUID) -> HttpResponse:
+    """Remove all MFA factors of a person who has lost them."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    person = rest_api.get_or_404(Person.objects.select_related("user"), request, pk=person_id)
+    require_recent_sign_in(request, next_url=reverse("accounts:person", args=[person.pk]))
+    mfa.reset_factors(person, by=request.person)
     messages.info(request, f"{person.name} signs in with the password alone now, and was signed out everywhere.")
     return redirect("accounts:person", person.pk)
 
 
-def _given(request: Request) -> QueryDict | None:
-    """Return what was sent, or what waited here while the password was asked for."""
-    return request.POST if request.method == "POST" else take_pending(request, request.path)
+def _get_form_data(request: Request) -> QueryDict | None:
+    """Return the POST data, or the form data that was saved before reauthentication."""
+    return request.POST if request.method == "POST" else pop_pending_form(request, request.path)
 
 
-def _create(request: Request, given: dict[str, Any]) -> dict[str, Any]:
-    days = given["days"]
+def _create_service_token(request: Request, cleaned_data: dict[str, Any]) -> dict[str, Any]:
+    days = cleaned_data["days"]
     token, secret = tokens.create_token(
         request.organisation,
         person=None,
-        name=given["name"],
-        scopes=given["scopes"],
+        name=cleaned_data["name"],
+        scopes=cleaned_data["scopes"],
         expires_at=timezone.now() + timedelta(days=days) if days else None,
         by=request.person,
     )

@@ -1,4 +1,4 @@
-"""REST API of the access review, and of the second factor that is demanded."""
+"""REST API for access reviews and the MFA requirement."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from pydantic import Field
 
 from apps.accounts import mfa_policy, rest_api
 from apps.accounts.access_review import confirmation
-from apps.accounts.access_review.listing import as_json, everybody, seal_of
-from apps.accounts.dual_control import waits_as_json
+from apps.accounts.access_review.listing import as_json, compute_digest, list_access_entries
+from apps.accounts.dual_control import pending_changes_as_json
 from apps.accounts.models import AccessReview
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -20,32 +20,32 @@ router = Router(tags=["people"])
 
 
 class Seen(rest_api.Body):
-    """Which list was looked at."""
+    """Identifies the version of the access list that was reviewed."""
 
     seal: str = Field(min_length=64, max_length=64, description="The `seal` of GET /access-review.")
 
 
 class Demand(rest_api.Body):
-    """Whether people who administer or approve need a second factor."""
+    """Whether people who administer or approve must use MFA."""
 
     demanded: bool
 
 
 @router.get("/access-review", response=dict, summary="Who has which access, and whether it was confirmed this quarter")
 def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """The active people with roles, rights, last sign-in, second factors and tokens. Only for administrators.
+    """Lists active people with their roles, permissions, last sign-in, MFA factors and tokens. Administrators only.
 
-    `people` is one page of them, and `next` leads on; `seal` stands for all.
+    `people` is one page and `next` points to the following page. `seal` is a hash of the whole list.
     """
-    may(rest_api.actor_of(request), ADMINISTER, request.organisation).or_refuse()
-    found, standing = everybody(request.organisation), confirmation.standing(request.organisation)
-    page = rest_api.page_of_list(request, found, render=as_json)
+    may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
+    entries, status = list_access_entries(request.organisation), confirmation.get_review_status(request.organisation)
+    page = rest_api.paginate_list(request, entries, render=as_json)
     return {
-        "quarter": standing.quarter,
-        "confirmed": standing.confirmed,
-        "overdue": standing.overdue or None,
-        "newest": _review(standing.newest) if standing.newest else None,
-        "seal": seal_of(found),
+        "quarter": status.quarter,
+        "confirmed": status.is_confirmed,
+        "overdue": status.overdue_quarter or None,
+        "newest": _serialize_review(status.latest_review) if status.latest_review else None,
+        "seal": compute_digest(entries),
         "people": page["items"],
         "next": page["next"],
     }
@@ -54,30 +54,36 @@ def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> dic
 @router.post("/access-review/confirmations", response={201: dict}, summary="Confirm who has access, for this quarter")
 @rest_api.idempotent
 def create_access_confirmation(request: Request, body: Seen) -> Status:
-    """409 when somebody's access was changed since the list was read. Needs the scope `admin`."""
+    """Returns 409 if any access has changed since the list was read. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    review = confirmation.confirm(request.organisation, seen=body.seal, by=rest_api.person_of(request))
-    return Status(201, _review(review))
+    review = confirmation.confirm(request.organisation, reviewed_digest=body.seal, by=rest_api.require_person(request))
+    return Status(201, _serialize_review(review))
 
 
 @router.get("/access-review/confirmations", response=dict, summary="Every confirmation, with what was confirmed")
 def list_access_confirmations(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first. Only for administrators."""
-    may(rest_api.actor_of(request), ADMINISTER, request.organisation).or_refuse()
-    rows = AccessReview.objects.filter(organisation=request.organisation).select_related("person")
-    return rest_api.page(request, rows, render=lambda review: {**_review(review), "people": review.people})
+    """Oldest first. Administrators only."""
+    may(rest_api.get_actor(request), ADMINISTER, request.organisation).raise_if_denied()
+    reviews = AccessReview.objects.filter(organisation=request.organisation).select_related("person")
+    return rest_api.paginate(
+        request, reviews, render=lambda review: {**_serialize_review(review), "people": review.people}
+    )
 
 
 @router.put("/second-factor", response=dict, summary="Require a second factor of everybody who administers or approves")
 def set_second_factor(request: Request, body: Demand) -> dict[str, Any]:
-    """The person who requires it must have one. Needs the scope `admin`."""
+    """To require MFA, you must have it set up yourself. Requires the `admin` scope."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    organisation = mfa_policy.demand(request.organisation, body.demanded, by=rest_api.person_of(request))
-    since = organisation.second_factor_since
-    return {"demanded": since is not None, "since": since, "waits_for": waits_as_json(organisation)}
+    organisation = mfa_policy.set_required(request.organisation, body.demanded, by=rest_api.require_person(request))
+    required_since = organisation.second_factor_since
+    return {
+        "demanded": required_since is not None,
+        "since": required_since,
+        "waits_for": pending_changes_as_json(organisation),
+    }
 
 
-def _review(review: AccessReview) -> dict[str, Any]:
+def _serialize_review(review: AccessReview) -> dict[str, Any]:
     return {
         "id": str(review.pk),
         "quarter": review.quarter,

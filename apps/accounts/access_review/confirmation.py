@@ -1,4 +1,4 @@
-"""Confirms each quarter who has access, and says when that is overdue and what was changed since."""
+"""Quarterly access review: confirmation, overdue status and changes since the last review."""
 
 from __future__ import annotations
 
@@ -15,79 +15,89 @@ from apps.accounts.events import ACCESS_REVIEWED
 from apps.accounts.models import AccessReview, Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.time_zones import zone_of
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Event
 
-SHOWN = 100
-CHANGES = (
+MAX_LISTED_CHANGES = 100
+ACCESS_EVENT_PREFIXES = (
     *("person.added", "person.deactivated", "person.reactivated", "person.factor_", "person.factors_"),
     *("role.", "group.", "token.", "second_factor."),
 )
 
 
 @dataclass(frozen=True)
-class Standing:
-    """Whether the present quarter is confirmed, and the newest confirmation there is."""
+class ReviewStatus:
+    """The review status of the current quarter, with the latest review."""
 
     quarter: str
-    ends: date  # the last day of the quarter
-    newest: AccessReview | None
-    overdue: str  # the quarter that went by without a confirmation; empty where none did
+    ends_on: date  # the last day of the quarter
+    latest_review: AccessReview | None
+    overdue_quarter: str  # the quarter that ended without a review, or empty
 
     @property
-    def confirmed(self) -> bool:
-        """Whether somebody has confirmed the present quarter."""
-        return self.newest is not None and self.newest.quarter == self.quarter
+    def is_confirmed(self) -> bool:
+        """Whether the current quarter has been reviewed."""
+        return self.latest_review is not None and self.latest_review.quarter == self.quarter
 
 
-def standing(organisation: Organisation) -> Standing:
-    """Return how the review stands today. It is overdue when the last quarter passed without one, nor has this one."""
-    zone = zone_of(organisation)
+def get_review_status(organisation: Organisation) -> ReviewStatus:
+    """Return today's review status. It is overdue if neither the previous nor the current quarter has a review."""
+    zone = get_organisation_time_zone(organisation)
     today = timezone.localdate(timezone=zone)
-    begins = _first_day(today)
-    newest = AccessReview.objects.filter(organisation=organisation).select_related("person").first()
-    before = _name(begins - timedelta(days=1))
-    is_new = organisation.created_at.astimezone(zone).date() >= begins
-    fine = is_new or (newest is not None and newest.quarter in {before, _name(today)})
-    return Standing(
-        _name(today), _first_day(begins + timedelta(days=100)) - timedelta(days=1), newest, "" if fine else before
+    quarter_start = _get_quarter_start(today)
+    latest_review = AccessReview.objects.filter(organisation=organisation).select_related("person").first()
+    previous_quarter = _format_quarter(quarter_start - timedelta(days=1))
+    is_new_organisation = organisation.created_at.astimezone(zone).date() >= quarter_start
+    is_up_to_date = is_new_organisation or (
+        latest_review is not None and latest_review.quarter in {previous_quarter, _format_quarter(today)}
+    )
+    return ReviewStatus(
+        _format_quarter(today),
+        _get_quarter_start(quarter_start + timedelta(days=100)) - timedelta(days=1),
+        latest_review,
+        "" if is_up_to_date else previous_quarter,
     )
 
 
-def changes_since(review: AccessReview) -> list[Event]:
-    """Return what was done since a confirmation to people, roles, factors and tokens, newest first; at most SHOWN."""
-    kinds = Q()
-    for beginning in CHANGES:
-        kinds |= Q(kind__startswith=beginning)
+def list_changes_since(review: AccessReview) -> list[Event]:
+    """Return up to MAX_LISTED_CHANGES events about people, roles, factors and tokens since `review`, latest first."""
+    kind_filter = Q()
+    for prefix in ACCESS_EVENT_PREFIXES:
+        kind_filter |= Q(kind__startswith=prefix)
     events = Event.objects.filter(organisation=review.organisation_id)
-    told = events.filter(subject_kind="accessreview", subject_id=str(review.pk)).values_list("seq", flat=True)
-    return list(events.filter(kinds, seq__gt=told.first() or 0).order_by("-seq")[:SHOWN])
+    review_seqs = events.filter(subject_kind="accessreview", subject_id=str(review.pk)).values_list("seq", flat=True)
+    return list(events.filter(kind_filter, seq__gt=review_seqs.first() or 0).order_by("-seq")[:MAX_LISTED_CHANGES])
 
 
 @transaction.atomic
-def confirm(organisation: Organisation, *, seen: str, by: Any) -> AccessReview:
-    """Confirm who has access, for the present quarter. `seen` is the seal of the list that `by` has looked at."""
-    locked = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
-    may(by, ADMINISTER, locked).or_refuse()
-    found = listing.everybody(locked)
-    if seen != listing.seal_of(found):
-        raise Refused("Somebody's access was changed since you opened the list. Nothing was confirmed; look again.")
+def confirm(organisation: Organisation, *, reviewed_digest: str, by: Any) -> AccessReview:
+    """Confirm the access list for the current quarter.
+
+    `reviewed_digest` is the digest of the list that `by` reviewed. Raises ApplicationError if the list has changed
+    since.
+    """
+    locked_organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
+    may(by, ADMINISTER, locked_organisation).raise_if_denied()
+    entries = listing.list_access_entries(locked_organisation)
+    if reviewed_digest != listing.compute_digest(entries):
+        raise ApplicationError(
+            "Somebody's access was changed since you opened the list. Nothing was confirmed; look again."
+        )
     review = AccessReview.objects.create(
-        organisation=locked,
-        quarter=standing(locked).quarter,
+        organisation=locked_organisation,
+        quarter=get_review_status(locked_organisation).quarter,
         person=by,
-        people=[listing.as_json(one) for one in found],
+        people=[listing.as_json(entry) for entry in entries],
     )
-    record(ACCESS_REVIEWED, review, by=by, quarter=review.quarter, people=len(found), seal=seen)
+    record_event(ACCESS_REVIEWED, review, by=by, quarter=review.quarter, people=len(entries), seal=reviewed_digest)
     return review
 
 
-def _first_day(day: date) -> date:
-    """Return the first day of the quarter."""
+def _get_quarter_start(day: date) -> date:
     return date(day.year, day.month - (day.month - 1) % 3, 1)
 
 
-def _name(day: date) -> str:
+def _format_quarter(day: date) -> str:
     return f"{day.year}-Q{(day.month + 2) // 3}"

@@ -1,4 +1,4 @@
-"""Who has which access now: everybody's roles, rights, last sign-in, second factors and tokens."""
+"""The current access list: each person's roles, permissions, last sign-in, MFA factors and tokens."""
 
 from __future__ import annotations
 
@@ -16,159 +16,179 @@ from allauth.mfa.models import Authenticator
 from django.db.models import Prefetch, QuerySet
 from django.utils import timezone
 
-from apps.accounts.mfa_policy import DECIDING
+from apps.accounts.mfa_policy import PRIVILEGED_PERMISSIONS
 from apps.accounts.models import Grant, Organisation, Person, Role, Token
-from apps.accounts.permission_codes import DEEDS
-from apps.accounts.roles.holders import Holder, holders_in
-from apps.timeline.entries import moment
+from apps.accounts.permission_codes import PERMISSION_LABELS
+from apps.accounts.roles.holders import Holder, list_holders
+from apps.timeline.entries import format_timestamp
 
-LONG_AWAY = timedelta(days=90)
-COLUMNS = (
+INACTIVITY_THRESHOLD = timedelta(days=90)
+CSV_COLUMNS = (
     *("name", "email", "roles", "rights", "rights_in_places"),
     *("last_sign_in", "second_factors", "tokens", "oldest_token", "remarks"),
 )
-FACTORS = {Authenticator.Type.TOTP: "authenticator app", Authenticator.Type.WEBAUTHN: "passkey"}
+FACTOR_LABELS = {Authenticator.Type.TOTP: "authenticator app", Authenticator.Type.WEBAUTHN: "passkey"}
 
 
 @dataclass(frozen=True)
-class Access:
-    """What one person can reach, and by what. `rights` count in the whole organisation, `places` only there."""
+class AccessEntry:
+    """One person's access and credentials. `permissions` apply organisation-wide."""
 
     person: Holder
     roles: tuple[str, ...]
-    rights: frozenset[str]
-    places: tuple[tuple[str, str], ...]  # (place, right)
+    permissions: frozenset[str]
+    places: tuple[tuple[str, str], ...]  # (scope, permission)
     factors: tuple[str, ...]
     tokens: Sequence[Token]
 
     @property
     def pk(self) -> UUID:
-        """What a list of programs goes on from."""
+        """The pagination key for API lists."""
         return self.person.pk
 
     @property
     def last_sign_in(self) -> datetime | None:
-        """When they last signed in, if ever."""
+        """When the person last signed in, if ever."""
         return self.person.last_sign_in
 
     @property
-    def decides(self) -> bool:
-        """Whether they administer or approve anywhere."""
-        return bool(DECIDING & (self.rights | {right for _, right in self.places}))
+    def is_privileged(self) -> bool:
+        """Whether the person can administer or approve in any scope."""
+        return bool(PRIVILEGED_PERMISSIONS & (self.permissions | {permission for _, permission in self.places}))
 
     @cached_property
-    def deeds(self) -> list[str]:
-        """What they may in the whole organisation, in words."""
-        return [DEEDS[right] for right in DEEDS if right in self.rights]
+    def permission_labels(self) -> list[str]:
+        """Labels of the person's organisation-wide permissions."""
+        return [PERMISSION_LABELS[permission] for permission in PERMISSION_LABELS if permission in self.permissions]
 
     @cached_property
     def remarks(self) -> list[str]:
-        """What whoever reviews should look at."""
+        """Findings that the reviewer should check."""
         now = timezone.now()
-        said = []
-        if self.decides and not self.factors:
-            said.append("Decides without a second factor")
-        if self.last_sign_in is not None and now - self.last_sign_in > LONG_AWAY:
-            said.append(f"Away for {(now - self.last_sign_in).days} days")
+        findings = []
+        if self.is_privileged and not self.factors:
+            findings.append("Decides without a second factor")
+        if self.last_sign_in is not None and now - self.last_sign_in > INACTIVITY_THRESHOLD:
+            findings.append(f"Away for {(now - self.last_sign_in).days} days")
         if not self.roles:
-            said.append("Has no role")
-        if any(token.approves_for_ever for token in self.tokens):
-            said.append("Has a token that may approve for ever")
-        return said
+            findings.append("Has no role")
+        if any(token.approves_without_expiry for token in self.tokens):
+            findings.append("Has a token that may approve for ever")
+        return findings
 
 
-def everybody(organisation: Organisation) -> list[Access]:
-    """Return the access of every active person, by name. Five queries, however many people there are."""
-    people, tokens, factors = holders_in(organisation.pk), _tokens_in(organisation), _factors_in(organisation)
+def list_access_entries(organisation: Organisation) -> list[AccessEntry]:
+    """Return the access of every active person, by name. Runs five queries regardless of the number of people."""
+    people, tokens, factors = (
+        list_holders(organisation.pk),
+        _group_tokens_by_person(organisation),
+        _group_factors_by_user(organisation),
+    )
     grants = Grant.objects.select_related("service", "environment__service")
-    rows = Role.objects.filter(organisation=organisation).prefetch_related(Prefetch("grants", grants, "given_in"))
-    roles = list(rows.order_by("name"))
-    held = {frozenset(person.role_ids) for person in people}  # many hold the same
-    given = {keys: _given_by([role for role in roles if role.pk in keys]) for keys in held}
+    role_queryset = Role.objects.filter(organisation=organisation).prefetch_related(
+        Prefetch("grants", grants, "given_in")
+    )
+    roles = list(role_queryset.order_by("name"))
+    role_sets = {frozenset(person.role_ids) for person in people}  # many people share a role set
+    access_by_role_set = {
+        role_ids: _summarise_roles([role for role in roles if role.pk in role_ids]) for role_ids in role_sets
+    }
     return [
-        Access(one, *given[frozenset(one.role_ids)], factors.get(one.user_id, ()), tokens.get(one.pk, ()))
-        for one in people
+        AccessEntry(
+            person,
+            *access_by_role_set[frozenset(person.role_ids)],
+            factors.get(person.user_id, ()),
+            tokens.get(person.pk, ()),
+        )
+        for person in people
     ]
 
 
-def tokens_of_services(organisation: Organisation) -> list[Token]:
-    """Return the tokens that act for nobody, the oldest first."""
-    return list(_living_tokens(organisation).filter(person=None))
+def list_service_tokens(organisation: Organisation) -> list[Token]:
+    """Return the active service tokens, oldest first."""
+    return list(_get_active_tokens(organisation).filter(person=None))
 
 
-def as_json(access: Access) -> dict[str, Any]:
-    """Return one person's access for programs, and as it is kept with a confirmation."""
+def as_json(entry: AccessEntry) -> dict[str, Any]:
+    """Serialize an entry for the API and for the snapshot stored with a review."""
     return {
-        "id": str(access.person.pk),
-        "name": access.person.name,
-        "email": access.person.email,
-        "roles": list(access.roles),
-        "rights": sorted(access.rights),
-        "rights_in_places": [{"place": place, "right": right} for place, right in access.places],
-        "last_sign_in": moment(access.last_sign_in),
-        "second_factors": list(access.factors),
-        "tokens": [_token_as_json(token) for token in access.tokens],
-        "remarks": access.remarks,
+        "id": str(entry.person.pk),
+        "name": entry.person.name,
+        "email": entry.person.email,
+        "roles": list(entry.roles),
+        "rights": sorted(entry.permissions),
+        "rights_in_places": [{"place": scope, "right": permission} for scope, permission in entry.places],
+        "last_sign_in": format_timestamp(entry.last_sign_in),
+        "second_factors": list(entry.factors),
+        "tokens": [_token_as_json(token) for token in entry.tokens],
+        "remarks": entry.remarks,
     }
 
 
-def words_of(access: Access) -> str:
-    """Return the words by which somebody is found in the list."""
-    return " ".join((access.person.name, access.person.email, *access.roles, *access.remarks))
+def get_search_text(entry: AccessEntry) -> str:
+    return " ".join((entry.person.name, entry.person.email, *entry.roles, *entry.remarks))
 
 
-def lines(found: Sequence[Access]) -> Iterator[dict[str, str]]:
-    """Yield the rows of the file."""
-    for one in found:
-        said = as_json(one)
+def iter_csv_rows(entries: Sequence[AccessEntry]) -> Iterator[dict[str, str]]:
+    for entry in entries:
+        payload = as_json(entry)
         yield {
-            **{name: said[name] for name in ("name", "email")},
-            **{name: "; ".join(said[name]) for name in ("roles", "rights", "second_factors", "remarks")},
-            "rights_in_places": "; ".join(f"{right} in {place}" for place, right in one.places),
-            "last_sign_in": said["last_sign_in"] or "",
-            "tokens": str(len(one.tokens)),
-            "oldest_token": moment(one.tokens[0].created_at) or "" if one.tokens else "",
+            **{name: payload[name] for name in ("name", "email")},
+            **{name: "; ".join(payload[name]) for name in ("roles", "rights", "second_factors", "remarks")},
+            "rights_in_places": "; ".join(f"{permission} in {scope}" for scope, permission in entry.places),
+            "last_sign_in": payload["last_sign_in"] or "",
+            "tokens": str(len(entry.tokens)),
+            "oldest_token": format_timestamp(entry.tokens[0].created_at) or "" if entry.tokens else "",
         }
 
 
-def seal_of(found: Sequence[Access]) -> str:
-    """Return a hash of who has which access. It stays the same while people only sign in and use their tokens."""
-    said = [
-        [str(one.person.pk), one.roles, sorted(one.rights), one.places, one.factors, [str(t.pk) for t in one.tokens]]
-        for one in sorted(found, key=lambda one: str(one.person.pk))
+def compute_digest(entries: Sequence[AccessEntry]) -> str:
+    """Return a hash of the access list. Sign-ins and token use do not change it."""
+    snapshot = [
+        [
+            str(entry.person.pk),
+            entry.roles,
+            sorted(entry.permissions),
+            entry.places,
+            entry.factors,
+            [str(token.pk) for token in entry.tokens],
+        ]
+        for entry in sorted(entries, key=lambda entry: str(entry.person.pk))
     ]
-    return hashlib.sha256(json.dumps(said).encode()).hexdigest()
+    return hashlib.sha256(json.dumps(snapshot).encode()).hexdigest()
 
 
-def _given_by(roles: Sequence[Any]) -> tuple[tuple[str, ...], frozenset[str], tuple[tuple[str, str], ...]]:
-    """Return the names of roles, what they may everywhere, and what in places."""
-    places = {(_place(grant), right) for role in roles for grant in role.given_in for right in grant.rights}
-    rights = frozenset(right for role in roles for right in role.rights)
-    return tuple(role.name for role in roles), rights, tuple(sorted(places))
+def _summarise_roles(roles: Sequence[Any]) -> tuple[tuple[str, ...], frozenset[str], tuple[tuple[str, str], ...]]:
+    """Return the roles' names, organisation-wide permissions and scoped permissions."""
+    scoped_permissions = {
+        (_format_scope(grant), permission) for role in roles for grant in role.given_in for permission in grant.rights
+    }
+    permissions = frozenset(permission for role in roles for permission in role.rights)
+    return tuple(role.name for role in roles), permissions, tuple(sorted(scoped_permissions))
 
 
-def _living_tokens(organisation: Organisation) -> QuerySet[Token]:
-    rows = Token.objects.filter(organisation=organisation, revoked_at=None)
-    return rows.exclude(expires_at__lte=timezone.now()).order_by("created_at")
+def _get_active_tokens(organisation: Organisation) -> QuerySet[Token]:
+    unrevoked = Token.objects.filter(organisation=organisation, revoked_at=None)
+    return unrevoked.exclude(expires_at__lte=timezone.now()).order_by("created_at")
 
 
-def _tokens_in(organisation: Organisation) -> Mapping[Any, Sequence[Token]]:
-    found: dict[Any, list[Token]] = defaultdict(list)
-    for token in _living_tokens(organisation):
-        found[token.person_id].append(token)
-    return found
+def _group_tokens_by_person(organisation: Organisation) -> Mapping[Any, Sequence[Token]]:
+    tokens_by_person: dict[Any, list[Token]] = defaultdict(list)
+    for token in _get_active_tokens(organisation):
+        tokens_by_person[token.person_id].append(token)
+    return tokens_by_person
 
 
-def _factors_in(organisation: Organisation) -> Mapping[Any, tuple[str, ...]]:
-    found: dict[Any, set[str]] = defaultdict(set)
+def _group_factors_by_user(organisation: Organisation) -> Mapping[Any, tuple[str, ...]]:
+    factors_by_user: dict[Any, set[str]] = defaultdict(set)
     users = Person.objects.filter(organisation=organisation).values("user")
-    rows = Authenticator.objects.filter(user__in=users, type__in=FACTORS)
-    for user, kind in rows.values_list("user", "type"):
-        found[user].add(FACTORS[kind])
-    return {user: tuple(sorted(names)) for user, names in found.items()}
+    authenticators = Authenticator.objects.filter(user__in=users, type__in=FACTOR_LABELS)
+    for user_id, factor_type in authenticators.values_list("user", "type"):
+        factors_by_user[user_id].add(FACTOR_LABELS[factor_type])
+    return {user_id: tuple(sorted(labels)) for user_id, labels in factors_by_user.items()}
 
 
-def _place(grant: Grant) -> str:
+def _format_scope(grant: Grant) -> str:
     if grant.environment is not None:
         return f"{grant.environment.service.slug} {grant.environment.name}"
     return grant.service.slug if grant.service else ""
@@ -179,7 +199,7 @@ def _token_as_json(token: Token) -> dict[str, Any]:
         "id": str(token.pk),
         "name": token.name,
         "scopes": token.scopes,
-        "created_at": moment(token.created_at),
-        "last_used_at": moment(token.last_used_at),
-        "expires_at": moment(token.expires_at),
+        "created_at": format_timestamp(token.created_at),
+        "last_used_at": format_timestamp(token.last_used_at),
+        "expires_at": format_timestamp(token.expires_at),
     }

@@ -1,5 +1,5 @@
-"""Lists that people bring from elsewhere: a file or pasted cells become rows, and each kind of list says what a row is.
+"""Bulk import: parses a file or pasted cells into rows, which an `Importer` then validates and saves.
 
-A kind is declared beside what it makes, as PEOPLE in `people/people_list.py`. Reading, the preview, the page and the
-answer to programs are here, once for all.
+Each importer is declared next to the objects it creates, such as PEOPLE_IMPORTER in `people/people_import.py`. Parsing,
+the preview, the page and the API response are shared and live here.
 """

@@ -1,4 +1,4 @@
-"""Lists for programs: the same rows, the same reasons, and a dry run."""
+"""Bulk import through the API, with the same validation as the page and a dry run option."""
 
 from __future__ import annotations
 
@@ -7,57 +7,78 @@ from typing import Any, Literal
 from pydantic import Field
 
 from apps.accounts import rest_api
-from apps.accounts.bulk_import.kinds import Asked, Kind
-from apps.accounts.bulk_import.preview import Judged, Preview, bring, look
+from apps.accounts.bulk_import.importer import ImportContext, Importer
+from apps.accounts.bulk_import.preview import CheckedRow, ImportPreview, apply_import, build_preview
 from apps.accounts.requests import Request
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-TYPES = ("text/csv", "text/tab-separated-values", "text/plain", "text/calendar")
-ACCEPTED = {"requestBody": {"required": True, "content": {each: {"schema": {"type": "string"}} for each in TYPES}}}
+CONTENT_TYPES = ("text/csv", "text/tab-separated-values", "text/plain", "text/calendar")
+OPENAPI_REQUEST_BODY = {
+    "requestBody": {
+        "required": True,
+        "content": {content_type: {"schema": {"type": "string"}} for content_type in CONTENT_TYPES},
+    }
+}
 
 
 class Bringing(rest_api.Body):
-    """What holds for the whole list."""
+    """Options that apply to the whole import."""
 
     dry_run: bool = Field(False, description="Only say what the list would make.")
     partly: bool = Field(False, description="Leave out rows that cannot be read; else they refuse the list.")
 
 
 class BringingDays(Bringing):
-    """What holds for a list with days in it."""
+    """Options for an import that contains dates."""
 
     dates: Literal["", "day", "month"] = Field("", description="What comes first in 03/04/2026.")
 
 
-def answer(
-    request: Request, kind: Kind, asked: Bringing, *, scope: str = rest_api.ADMIN, **chosen: Any
+def handle_import(
+    request: Request, importer: Importer, options: Bringing, *, scope: str = rest_api.ADMIN, **extra_options: Any
 ) -> dict[str, Any]:
-    """Return what a list would make, and make it unless that was a dry run. Raises Unacceptable naming each row."""
+    """Return the import preview and, unless it is a dry run, save the new rows.
+
+    Raises InvalidInputError listing every invalid row, unless `partly` is set.
+    """
     rest_api.require_scope(request, scope)
-    kind.may(rest_api.actor_of(request)).or_refuse()
-    if request.content_type not in TYPES:
-        raise Unacceptable("Send the list as text/csv.", code="unreadable_list", field="Content-Type")
-    said = Asked(request.organisation, rest_api.actor_of(request), {**asked.model_dump(), **chosen})
-    preview = look(kind, said, request.body)
-    if asked.dry_run:
-        return _as_json(preview)
-    if preview.wrong and not asked.partly:
-        first = preview.wrong[0]
-        told = f"Line {first.row.line}: {first.wrong} Nothing was added; {len(preview.wrong)} rows cannot be read."
-        raise Unacceptable(told, code="unreadable_rows", errors=[_row(one) for one in preview.wrong])
-    told = bring(preview, said) if preview.new else "Nothing in it is new."
-    return {**_as_json(preview), "told": told}
+    importer.may(rest_api.get_actor(request)).raise_if_denied()
+    if request.content_type not in CONTENT_TYPES:
+        raise InvalidInputError("Send the list as text/csv.", code="unreadable_list", field="Content-Type")
+    context = ImportContext(
+        request.organisation, rest_api.get_actor(request), {**options.model_dump(), **extra_options}
+    )
+    preview = build_preview(importer, context, request.body)
+    if options.dry_run:
+        return _serialize_preview(preview)
+    if preview.invalid_rows and not options.partly:
+        first_invalid = preview.invalid_rows[0]
+        message = (
+            f"Line {first_invalid.row.line_number}: {first_invalid.error} Nothing was added; "
+            f"{len(preview.invalid_rows)} rows cannot be read."
+        )
+        raise InvalidInputError(
+            message,
+            code="unreadable_rows",
+            errors=[_serialize_row(checked_row) for checked_row in preview.invalid_rows],
+        )
+    message = apply_import(preview, context) if preview.new_rows else "Nothing in it is new."
+    return {**_serialize_preview(preview), "told": message}
 
 
-def _as_json(preview: Preview) -> dict[str, Any]:
+def _serialize_preview(preview: ImportPreview) -> dict[str, Any]:
     return {
-        "new": [_row(one) for one in preview.new],
-        "known": [_row(one) for one in preview.known],
-        "unreadable": [_row(one) for one in preview.wrong],
+        "new": [_serialize_row(checked_row) for checked_row in preview.new_rows],
+        "known": [_serialize_row(checked_row) for checked_row in preview.skipped_rows],
+        "unreadable": [_serialize_row(checked_row) for checked_row in preview.invalid_rows],
         "notes": list(preview.notes),
     }
 
 
-def _row(one: Judged) -> dict[str, Any]:
-    said = one.entry.says if one.entry else one.row.text
-    return {"line": one.row.line, "says": said, "because": one.wrong or (one.entry.known if one.entry else "")}
+def _serialize_row(checked_row: CheckedRow) -> dict[str, Any]:
+    summary = checked_row.entry.summary if checked_row.entry else checked_row.row.text
+    return {
+        "line": checked_row.row.line_number,
+        "says": summary,
+        "because": checked_row.error or (checked_row.entry.skip_reason if checked_row.entry else ""),
+    }

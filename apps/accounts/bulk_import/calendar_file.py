@@ -1,4 +1,4 @@
-"""Reads the whole days of a calendar file (RFC 5545), as calendar programs and authorities publish holidays. Pure."""
+"""Parses all-day events from an iCalendar file (RFC 5545), the usual format for published holidays. No I/O."""
 
 from __future__ import annotations
 
@@ -8,86 +8,94 @@ from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
 
 from apps.accounts.bulk_import.table import Row, Table
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.datetimes import day_of
-from apps.accounts.parsing.whitespace import one_line
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.datetimes import parse_date
+from apps.accounts.parsing.whitespace import normalise_whitespace
 
-PROPERTY = re.compile(
+PROPERTY_RE = re.compile(
     r'([A-Za-z0-9-]+)((?:;[A-Za-z0-9-]+=(?:"[^"]*"|[^";:,]*)(?:,(?:"[^"]*"|[^";:,]*))*)*):(.*)', re.DOTALL
 )
-MIDNIGHT = re.compile(r"(?<=\d{8})T000000$")  # how some programs end and begin a whole day
-ESCAPE = re.compile(r"\\(.)", re.DOTALL)
-YEARS = 3  # how far a day that comes every year is written out
-NOT_A_DAY = "It is at a time of the day, not a whole day off."
+MIDNIGHT_RE = re.compile(r"(?<=\d{8})T000000$")  # some applications write all-day events this way
+ESCAPE_RE = re.compile(r"\\(.)", re.DOTALL)
+RECURRENCE_YEARS = 3  # how far yearly events are expanded
+NOT_ALL_DAY_MESSAGE = "It is at a time of the day, not a whole day off."
 
 
 def is_calendar(text: str) -> bool:
-    """Say whether a text is a calendar file."""
+    """Return whether the text is an iCalendar file."""
     return text.lstrip()[:15].upper() == "BEGIN:VCALENDAR"
 
 
-def read_calendar(text: str, today: date) -> Table:
-    """Return a row for each whole day of a calendar: `day`, `until` and `name`. What was called off is left out."""
-    rows = [row for line, event in _events(text) for row in _rows(line, event, today)]
+def parse_calendar(text: str, today: date) -> Table:
+    """Return a row with `day`, `until` and `name` for each all-day event. Cancelled events are skipped."""
+    rows = [row for line_number, event in _iter_events(text) for row in _build_event_rows(line_number, event, today)]
     if not rows:
-        raise Unreadable("The calendar holds no day.")
+        raise ParseError("The calendar holds no day.")
     return Table(tuple(rows))
 
 
-def _events(text: str) -> Iterator[tuple[int, dict[str, tuple[str, str]]]]:
-    """Yield each event with its line: its properties in capitals, as their parameters and their value."""
-    held: dict[str, tuple[str, str]] = {}
-    began = inner = 0
-    for number, line in _unfolded(text):
-        found = PROPERTY.fullmatch(line)
-        name, parameters, value = (found[1].upper(), found[2].upper(), found[3]) if found else ("", "", "")
+def _iter_events(text: str) -> Iterator[tuple[int, dict[str, tuple[str, str]]]]:
+    """Yield (line number, properties) per event. Properties map an uppercase name to (parameters, value)."""
+    properties: dict[str, tuple[str, str]] = {}
+    start_line = nesting_depth = 0
+    for line_number, line in _unfold_lines(text):
+        match = PROPERTY_RE.fullmatch(line)
+        name, parameters, value = (match[1].upper(), match[2].upper(), match[3]) if match else ("", "", "")
         if name == "BEGIN" and value.strip().upper() == "VEVENT":
-            began, held, inner = number, {}, 0
-        elif name == "END" and value.strip().upper() == "VEVENT" and began:
-            yield began, held
-            began = 0
+            start_line, properties, nesting_depth = line_number, {}, 0
+        elif name == "END" and value.strip().upper() == "VEVENT" and start_line:
+            yield start_line, properties
+            start_line = 0
         elif name in ("BEGIN", "END"):
-            inner += 1 if name == "BEGIN" else -1  # an alarm within the event has properties of its own
-        elif began and name and not inner:
-            held.setdefault(name, (parameters, value))
+            nesting_depth += 1 if name == "BEGIN" else -1  # a nested VALARM has separate properties
+        elif start_line and name and not nesting_depth:
+            properties.setdefault(name, (parameters, value))
 
 
-def _unfolded(text: str) -> Iterator[tuple[int, str]]:
-    """Yield whole lines: one that begins with a blank goes on from the one before."""
-    whole, began = "", 1
-    for number, line in enumerate(text.split("\n"), 1):
+def _unfold_lines(text: str) -> Iterator[tuple[int, str]]:
+    """Yield (line number, unfolded line). A line that starts with whitespace continues the previous one."""
+    unfolded_line, start_line = "", 1
+    for line_number, line in enumerate(text.split("\n"), 1):
         if line[:1] in (" ", "\t"):
-            whole += line[1:]
+            unfolded_line += line[1:]
             continue
-        if whole:
-            yield began, whole
-        whole, began = line, number
-    if whole:
-        yield began, whole
+        if unfolded_line:
+            yield start_line, unfolded_line
+        unfolded_line, start_line = line, line_number
+    if unfolded_line:
+        yield start_line, unfolded_line
 
 
-def _rows(line: int, event: dict[str, tuple[str, str]], today: date) -> Sequence[Row]:
-    """Return the row of an event; one that comes every year has a row for each of the next years."""
-    name = one_line(ESCAPE.sub(lambda found: " " if found[1] in "nN" else found[1], event.get("SUMMARY", ("", ""))[1]))
-    start, end = (MIDNIGHT.sub("", event.get(one, ("", ""))[1].strip()) for one in ("DTSTART", "DTEND"))
+def _build_event_rows(line_number: int, event: dict[str, tuple[str, str]], today: date) -> Sequence[Row]:
+    """Return the row for an event, or one row per upcoming year for a yearly event."""
+    name = normalise_whitespace(
+        ESCAPE_RE.sub(lambda match: " " if match[1] in "nN" else match[1], event.get("SUMMARY", ("", ""))[1])
+    )
+    start, end = (
+        MIDNIGHT_RE.sub("", event.get(property_name, ("", ""))[1].strip()) for property_name in ("DTSTART", "DTEND")
+    )
     cells = {"day": start, "until": "", "name": name}
     if event.get("STATUS", ("", ""))[1].strip().upper() == "CANCELLED":
         return ()
     if not re.fullmatch(r"\d{8}", start) or (end and not re.fullmatch(r"\d{8}", end)):
-        return (Row(line, cells, NOT_A_DAY),)
+        return (Row(line_number, cells, NOT_ALL_DAY_MESSAGE),)
     try:
-        first = day_of(start)
-        last = max(first, day_of(end) - timedelta(days=1)) if end else first
-    except Unreadable as problem:
-        return (Row(line, cells, str(problem)),)
+        first_day = parse_date(start)
+        last_day = max(first_day, parse_date(end) - timedelta(days=1)) if end else first_day
+    except ParseError as error:
+        return (Row(line_number, cells, str(error)),)
     if (rule := event.get("RRULE", ("", ""))[1].strip().upper()) == "":
-        return (_days(line, first, last, name),)
+        return (_build_date_range_row(line_number, first_day, last_day, name),)
     if not re.fullmatch(r"FREQ=YEARLY(?:;(?:INTERVAL=1|WKST=\w\w|BYMONTH=\d+|BYMONTHDAY=\d+))*", rule):
-        return (Row(line, cells, "It repeats by a rule that is not read here. List its days one by one."),)
-    years = range(max(today.year, first.year), today.year + YEARS)
-    again = [first.replace(year=year) for year in years if (first.month, first.day) != (2, 29) or isleap(year)]
-    return [_days(line, day, day + (last - first), name) for day in again]
+        return (Row(line_number, cells, "It repeats by a rule that is not read here. List its days one by one."),)
+    years = range(max(today.year, first_day.year), today.year + RECURRENCE_YEARS)
+    occurrences = [
+        first_day.replace(year=year) for year in years if (first_day.month, first_day.day) != (2, 29) or isleap(year)
+    ]
+    return [_build_date_range_row(line_number, day, day + (last_day - first_day), name) for day in occurrences]
 
 
-def _days(line: int, first: date, last: date, name: str) -> Row:
-    return Row(line, {"day": str(first), "until": str(last) if last > first else "", "name": name})
+def _build_date_range_row(line_number: int, first_day: date, last_day: date, name: str) -> Row:
+    return Row(
+        line_number, {"day": str(first_day), "until": str(last_day) if last_day > first_day else "", "name": name}
+    )

@@ -1,4 +1,4 @@
-"""What would be made of a list: what is new, what is known already, and why a row cannot be read."""
+"""Previews and applies an import, classifying each row as new, existing or invalid."""
 
 from __future__ import annotations
 
@@ -10,123 +10,137 @@ from typing import Any
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.bulk_import.calendar_file import is_calendar, read_calendar
-from apps.accounts.bulk_import.kinds import Asked, Entry, Judge, Kind
-from apps.accounts.bulk_import.table import Row, Table, read_table, text_of
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.datetimes import TwoDays, order_in
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.accounts.bulk_import.calendar_file import is_calendar, parse_calendar
+from apps.accounts.bulk_import.importer import ImportContext, ImportEntry, Importer, RowParser
+from apps.accounts.bulk_import.table import Row, Table, decode_content, parse_table
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.datetimes import AmbiguousDateError, infer_date_order
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 
 @dataclass(frozen=True)
-class Judged:
-    """A row, and what it means or why it cannot be read."""
+class CheckedRow:
+    """A row with its parsed entry or its validation error."""
 
     row: Row
-    entry: Entry | None = None
-    wrong: str = ""
+    entry: ImportEntry | None = None
+    error: str = ""
 
 
 @dataclass(frozen=True)
-class Preview:
-    """Every row of a list, judged. `unclear_days`: some of them need to know whether the day or the month is first."""
+class ImportPreview:
+    """All checked rows of an import. `has_ambiguous_dates` means that the day/month order must be specified."""
 
-    kind: Kind
+    importer: Importer
     text: str
-    rows: Sequence[Judged]
+    rows: Sequence[CheckedRow]
     notes: Sequence[str]
-    unclear_days: bool = False
+    has_ambiguous_dates: bool = False
 
     @property
-    def new(self) -> list[Judged]:
-        """Rows of which something is made."""
-        return [one for one in self.rows if one.entry and not one.entry.known]
+    def new_rows(self) -> list[CheckedRow]:
+        """Rows that will create something."""
+        return [checked_row for checked_row in self.rows if checked_row.entry and not checked_row.entry.skip_reason]
 
     @property
-    def known(self) -> list[Judged]:
-        """Rows of which nothing has to be made."""
-        return [one for one in self.rows if one.entry and one.entry.known]
+    def skipped_rows(self) -> list[CheckedRow]:
+        """Rows that need no change."""
+        return [checked_row for checked_row in self.rows if checked_row.entry and checked_row.entry.skip_reason]
 
     @property
-    def wrong(self) -> list[Judged]:
-        """Rows that cannot be read."""
-        return [one for one in self.rows if one.wrong]
+    def invalid_rows(self) -> list[CheckedRow]:
+        """Rows that failed parsing or validation."""
+        return [checked_row for checked_row in self.rows if checked_row.error]
 
     @property
-    def seal(self) -> str:
-        """What tells the text that was judged from another one."""
-        return seal_of(self.text)
+    def digest(self) -> str:
+        """A hash that identifies the previewed text."""
+        return compute_text_digest(self.text)
 
 
-def look(kind: Kind, asked: Asked, data: bytes) -> Preview:
-    """Return what a list would make. Nothing is kept or sent. Raises Forbidden, or Unacceptable for what is no list."""
-    kind.may(asked.by).or_refuse()
-    try:
-        text, note = text_of(data)
-        if not text.strip():
-            raise Unreadable("The list is empty.")
-        table = _table(kind, text)
-        if len(table.rows) > kind.most:
-            raise Unreadable(f"The list has {len(table.rows)} rows, and {kind.most} are read at once. Split it.")
-    except Unreadable as problem:
-        raise Unacceptable(f"{problem} Nothing was changed.", code="unreadable_list", field="text") from None
-    rows, unclear = _all_judged(kind, asked, table)
-    notes = [note, *table.notes]
-    if unclear and (order := order_in(cell for row in table.rows for cell in row.cells.values())):
-        rows, unclear = _all_judged(kind, replace(asked, chosen={**asked.chosen, "dates": order}), table)
-        notes.append(f"In its days the {order} comes first, as some of them show.")
-    return Preview(kind, text, rows, tuple(filter(None, notes)), unclear)
+def build_preview(importer: Importer, context: ImportContext, content: bytes) -> ImportPreview:
+    """Return what an import would create, without saving or sending anything.
 
-
-def bring(preview: Preview, asked: Asked) -> str:
-    """Make what is new and return what follows from it. Raises what the deeds refuse, with how far it came.
-
-    It is done in portions: a long transaction would hold up every vote and every freeze of the organisation.
+    Raises ForbiddenError, or InvalidInputError if the content cannot be parsed as a table.
     """
-    kind, values = preview.kind, [one.entry.value for one in preview.new if one.entry]
-    told = [""]
-    for start in range(0, len(values), kind.at_once):
+    importer.may(context.by).raise_if_denied()
+    try:
+        text, decoding_note = decode_content(content)
+        if not text.strip():
+            raise ParseError("The list is empty.")
+        table = _parse_content(importer, text)
+        if len(table.rows) > importer.max_rows:
+            raise ParseError(
+                f"The list has {len(table.rows)} rows, and {importer.max_rows} are read at once. Split it."
+            )
+    except ParseError as error:
+        raise InvalidInputError(f"{error} Nothing was changed.", code="unreadable_list", field="text") from None
+    rows, has_ambiguous_dates = _check_rows(importer, context, table)
+    notes = [decoding_note, *table.notes]
+    if has_ambiguous_dates and (
+        date_order := infer_date_order(cell for row in table.rows for cell in row.cells.values())
+    ):
+        rows, has_ambiguous_dates = _check_rows(
+            importer, replace(context, options={**context.options, "dates": date_order}), table
+        )
+        notes.append(f"In its days the {date_order} comes first, as some of them show.")
+    return ImportPreview(importer, text, rows, tuple(filter(None, notes)), has_ambiguous_dates)
+
+
+def apply_import(preview: ImportPreview, context: ImportContext) -> str:
+    """Save the new rows and return the follow-up message. An ApplicationError reports how many were saved.
+
+    Rows are saved in batches, because one long transaction would block every vote and freeze in the organisation.
+    """
+    importer, values = (
+        preview.importer,
+        [checked_row.entry.value for checked_row in preview.new_rows if checked_row.entry],
+    )
+    batch_messages = [""]
+    for start in range(0, len(values), importer.batch_size):
         try:
             with transaction.atomic():
-                told.append(kind.keep(asked, values[start : start + kind.at_once]))
-        except Refused as refusal:
+                batch_messages.append(importer.save_rows(context, values[start : start + importer.batch_size]))
+        except ApplicationError as error:
             if not start:
                 raise
-            so_far = f"{start} of {kind.count(len(values))} were added; bring the list again for the others."
-            raise Refused(f"{refusal.message} {so_far}", code=refusal.code, added=start) from refusal
-    return max(told, key=len)  # some portions have more to tell
+            progress_text = (
+                f"{start} of {importer.format_count(len(values))} were added; bring the list again for the others."
+            )
+            raise ApplicationError(f"{error.message} {progress_text}", code=error.code, added=start) from error
+    return max(batch_messages, key=len)  # some batches return a fuller message
 
 
-def seal_of(text: str) -> str:
-    """Return a hash of a text, whichever line ends a browser gives it."""
+def compute_text_digest(text: str) -> str:
+    """Return a hash of the text that ignores the browser's line endings."""
     return hashlib.sha256("\n".join(text.split("\r\n")).strip().encode()).hexdigest()[:16]
 
 
-def _table(kind: Kind, text: str) -> Table:
-    if kind.takes_calendars and is_calendar(text):
-        return read_calendar(text, timezone.localdate())
-    return read_table(text, kind.columns, kind.alone)
+def _parse_content(importer: Importer, text: str) -> Table:
+    if importer.accepts_calendars and is_calendar(text):
+        return parse_calendar(text, timezone.localdate())
+    return parse_table(text, importer.columns, importer.default_columns)
 
 
-def _all_judged(kind: Kind, asked: Asked, table: Table) -> tuple[list[Judged], bool]:
-    """Return every row with its meaning, and whether one holds a day that can be read in two ways."""
-    judge, unclear = kind.judging(asked), False
-    seen: dict[Any, int] = {}
-    rows = []
+def _check_rows(importer: Importer, context: ImportContext, table: Table) -> tuple[list[CheckedRow], bool]:
+    """Return the checked rows, and whether any has a date with an ambiguous day/month order."""
+    parse_row, has_ambiguous_dates = importer.build_row_parser(context), False
+    first_line_by_key: dict[Any, int] = {}
+    checked_rows = []
     for row in table.rows:
         try:
-            rows.append(_judged(row, judge, seen))
-        except (Unreadable, Refused) as problem:
-            unclear = unclear or isinstance(problem, TwoDays)
-            rows.append(Judged(row, wrong=str(problem)))
-    return rows, unclear
+            checked_rows.append(_check_row(row, parse_row, first_line_by_key))
+        except (ParseError, ApplicationError) as error:
+            has_ambiguous_dates = has_ambiguous_dates or isinstance(error, AmbiguousDateError)
+            checked_rows.append(CheckedRow(row, error=str(error)))
+    return checked_rows, has_ambiguous_dates
 
 
-def _judged(row: Row, judge: Judge, seen: dict[Any, int]) -> Judged:
-    if row.wrong:
-        return Judged(row, wrong=row.wrong)
-    entry = judge(row.cells)
-    first = seen.setdefault(entry.key, row.line)
-    if first != row.line and not entry.known:
-        entry = Entry(entry.key, entry.says, known=f"Stands on line {first} already.")
-    return Judged(row, entry)
+def _check_row(row: Row, parse_row: RowParser, first_line_by_key: dict[Any, int]) -> CheckedRow:
+    if row.error:
+        return CheckedRow(row, error=row.error)
+    entry = parse_row(row.cells)
+    first_line = first_line_by_key.setdefault(entry.key, row.line_number)
+    if first_line != row.line_number and not entry.skip_reason:
+        entry = ImportEntry(entry.key, entry.summary, skip_reason=f"Stands on line {first_line} already.")
+    return CheckedRow(row, entry)

@@ -1,4 +1,4 @@
-"""The page on which a list is brought: a file or text, then what it would make, then one press."""
+"""The bulk import page: upload or paste, preview, then confirm."""
 
 from __future__ import annotations
 
@@ -9,74 +9,94 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.bulk_import.forms import ListForm
-from apps.accounts.bulk_import.kinds import Asked, Kind
-from apps.accounts.bulk_import.preview import Preview, bring, look, seal_of
-from apps.accounts.form_posts import blame
-from apps.accounts.reauthentication import require_fresh, take_pending
+from apps.accounts.bulk_import.forms import ImportForm
+from apps.accounts.bulk_import.importer import ImportContext, Importer
+from apps.accounts.bulk_import.preview import ImportPreview, apply_import, build_preview, compute_text_digest
+from apps.accounts.form_posts import add_form_error
+from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_answer
-from apps.timeline.exceptions import Forbidden, Refused
+from apps.accounts.rest_api import csv_response
+from apps.timeline.exceptions import ApplicationError, ForbiddenError
 
-SHOWN = 200  # rows of each group; the text below has them all
+MAX_PREVIEW_ROWS = 200  # per group; the text area shows all rows
 
 
 @require_http_methods(["GET", "POST"])
-def bring_list(request: Request, kind: Kind) -> HttpResponse:
-    """Show the form, or what a list would make; with `deed=keep` make it. `?format=csv` gives what is here."""
-    kind.may(request.person).or_refuse()
-    asked = Asked(request.organisation, request.person)
+def import_page(request: Request, kind: Importer) -> HttpResponse:
+    """Show the import form or preview; `deed=keep` applies the import. `?format=csv` exports the existing data."""
+    kind.may(request.person).raise_if_denied()
+    import_context = ImportContext(request.organisation, request.person)
     if request.GET.get("format") == "csv":
         columns = [column.name for column in kind.columns]
-        return csv_answer(f"{kind.slug}.csv", columns, kind.kept(asked), taken_by=request.person)
-    given: Any = request.POST if request.method == "POST" else take_pending(request, request.path)
-    form = ListForm(kind, request.person, given, request.FILES or None, initial=request.GET.dict())
+        return csv_response(f"{kind.slug}.csv", columns, kind.export_rows(import_context), downloaded_by=request.person)
+    form_data: Any = request.POST if request.method == "POST" else pop_pending_form(request, request.path)
+    form = ImportForm(kind, request.person, form_data, request.FILES or None, initial=request.GET.dict())
     preview = None
     if form.is_valid():
-        asked = Asked(request.organisation, request.person, form.options())
-        preview = _look(kind, asked, form)
-        if preview and request.method == "POST" and _is_meant(request, preview):
-            if kind.asks_who:
-                require_fresh(request, back=request.path)
-            if _bring(request, preview, asked, form):
-                return redirect(kind.back)
-    return _page(request, kind, form, preview)
+        import_context = ImportContext(request.organisation, request.person, form.get_options())
+        preview = _try_build_preview(kind, import_context, form)
+        if preview and request.method == "POST" and _is_confirmed(request, preview):
+            if kind.needs_recent_sign_in:
+                require_recent_sign_in(request, next_url=request.path)
+            if _try_apply_import(request, preview, import_context, form):
+                return redirect(kind.list_url_name)
+    return _render_page(request, kind, form, preview)
 
 
-def _look(kind: Kind, asked: Asked, form: ListForm) -> Preview | None:
-    """Return the preview; what is no list stays in the form with the reason."""
+def _try_build_preview(importer: Importer, import_context: ImportContext, form: ImportForm) -> ImportPreview | None:
+    """Return the preview, or add the parse error to the form and return None."""
     try:
-        return look(kind, asked, form.data_given())
-    except Forbidden:
+        return build_preview(importer, import_context, form.read_content())
+    except ForbiddenError:
         raise
-    except Refused as refusal:
-        blame(form, refusal)
+    except ApplicationError as error:
+        add_form_error(form, error)
         return None
 
 
-def _is_meant(request: Request, preview: Preview) -> bool:
-    """Say whether somebody wants just what the page before has shown: a text that was changed is shown first."""
-    seen = request.POST.get("seen", "")
-    return request.POST.get("deed") == "keep" and bool(preview.new) and seen == seal_of(preview.text)
+def _is_confirmed(request: Request, preview: ImportPreview) -> bool:
+    """Return whether the user confirmed exactly the previewed text. Edited text is previewed again first."""
+    previewed_digest = request.POST.get("seen", "")
+    return (
+        request.POST.get("deed") == "keep"
+        and bool(preview.new_rows)
+        and previewed_digest == compute_text_digest(preview.text)
+    )
 
 
-def _bring(request: Request, preview: Preview, asked: Asked, form: ListForm) -> bool:
+def _try_apply_import(
+    request: Request, preview: ImportPreview, import_context: ImportContext, form: ImportForm
+) -> bool:
     try:
-        told = bring(preview, asked)
-    except Forbidden:
+        follow_up = apply_import(preview, import_context)
+    except ForbiddenError:
         raise
-    except Refused as refusal:
-        form.add_error(None, refusal.message)
+    except ApplicationError as error:
+        form.add_error(None, error.message)
         return False
-    messages.success(request, f"{preview.kind.count(len(preview.new))} added. {told}")
+    messages.success(request, f"{preview.importer.format_count(len(preview.new_rows))} added. {follow_up}")
     return True
 
 
-def _page(request: Request, kind: Kind, form: ListForm, preview: Preview | None) -> HttpResponse:
-    if preview:  # the text of a file goes on with the page, so that its faults can be mended there
+def _render_page(request: Request, importer: Importer, form: ImportForm, preview: ImportPreview | None) -> HttpResponse:
+    if preview:  # put the file's text in the form so that errors can be fixed there
         cast(QueryDict, form.data)["text"] = preview.text
-    rows = preview or Preview(kind, "", (), ())
-    titled = (("Cannot be read", "broken", rows.wrong), ("New", "", rows.new), ("Nothing to do", "", rows.known))
-    groups = [(title, tone, found[:SHOWN], len(found) - SHOWN, len(found)) for title, tone, found in titled if found]
-    context = {"kind": kind, "form": form, "preview": preview, "groups": groups, "adds": kind.count(len(rows.new))}
+    preview_or_empty = preview or ImportPreview(importer, "", (), ())
+    sections = (
+        ("Cannot be read", "broken", preview_or_empty.invalid_rows),
+        ("New", "", preview_or_empty.new_rows),
+        ("Nothing to do", "", preview_or_empty.skipped_rows),
+    )
+    groups = [
+        (title, tone, section_rows[:MAX_PREVIEW_ROWS], len(section_rows) - MAX_PREVIEW_ROWS, len(section_rows))
+        for title, tone, section_rows in sections
+        if section_rows
+    ]
+    context = {
+        "kind": importer,
+        "form": form,
+        "preview": preview,
+        "groups": groups,
+        "adds": importer.format_count(len(preview_or_empty.new_rows)),
+    }
     return render(request, "accounts/list.html", context, status=422 if form.is_bound and form.errors else 200)

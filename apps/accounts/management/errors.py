@@ -1,4 +1,4 @@
-"""Turns refusals into one sentence on stderr and exit status 1, for every command."""
+"""Helpers for management commands. Application errors become a message on stderr and exit status 1."""
 
 from __future__ import annotations
 
@@ -8,30 +8,30 @@ from contextlib import contextmanager
 from django.core.management.base import CommandError
 
 from apps.accounts.models import Organisation
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 
 @contextmanager
-def told_as_sentence() -> Iterator[None]:
-    """Let a refusal end the command with its sentence."""
+def as_command_error() -> Iterator[None]:
+    """Re-raise an ApplicationError as a CommandError with the same message."""
     try:
         yield
-    except Refused as refusal:
-        raise CommandError(refusal.message) from refusal
+    except ApplicationError as error:
+        raise CommandError(error.message) from error
 
 
-def agreed(question: str) -> bool:
-    """Ask whoever typed the command; no answer is a no."""
+def ask_confirmation(prompt: str) -> bool:
+    """Prompt on the terminal and return True only for "yes". End of input counts as no."""
     try:
-        return input(question).strip().lower() == "yes"
+        return input(prompt).strip().lower() == "yes"
     except EOFError:
         return False
 
 
-def organisation_called(slug: str) -> Organisation:
-    """Return the organisation. Raises CommandError when there is none of this name."""
-    found = Organisation.objects.filter(slug=slug.lower()).first()
-    if found is None:
-        known = ", ".join(Organisation.objects.order_by("slug").values_list("slug", flat=True)) or "none yet"
-        raise CommandError(f"There is no organisation {slug}. There are: {known}.")
-    return found
+def get_organisation(slug: str) -> Organisation:
+    """Return the organisation with this slug, or raise CommandError."""
+    organisation = Organisation.objects.filter(slug=slug.lower()).first()
+    if organisation is None:
+        existing_slugs = ", ".join(Organisation.objects.order_by("slug").values_list("slug", flat=True)) or "none yet"
+        raise CommandError(f"There is no organisation {slug}. There are: {existing_slugs}.")
+    return organisation

@@ -3,10 +3,10 @@
 from django.db import migrations, models
 from django.db.models.functions import Lower
 
-from apps.timeline.migration_tables import MakeTables, table
+from apps.timeline.migration_tables import MakeTables, define_table
 
 TABLES = MakeTables(
-    table(
+    define_table(
         "User",
         {
             "password": models.CharField(max_length=128, verbose_name="password"),

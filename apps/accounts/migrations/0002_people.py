@@ -5,12 +5,12 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import migrations, models
 from django.db.models.functions import Lower
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row, table
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_table, define_tenant_table
 
 TABLES = MakeTables(
-    table(
+    define_table(
         "Organisation",
         {
             "slug": models.SlugField(max_length=60, unique=True),
@@ -38,7 +38,7 @@ TABLES = MakeTables(
             ("administer", "manage people, services and connections"),
         ],
     ),
-    row(
+    define_tenant_table(
         "Holiday",
         {
             "day": models.DateField(),
@@ -48,7 +48,7 @@ TABLES = MakeTables(
         ordering=["day"],
         constraints=[models.UniqueConstraint(fields=("organisation", "day"), name="a_day_is_free_or_worked")],
     ),
-    row(
+    define_tenant_table(
         "Person",
         {
             "user": models.ForeignKey(
@@ -66,7 +66,7 @@ TABLES = MakeTables(
             models.UniqueConstraint(fields=("organisation", "user"), name="one_person_per_account"),
         ],
     ),
-    row(
+    define_tenant_table(
         "Role",
         {
             "slug": models.SlugField(max_length=60),
@@ -77,32 +77,32 @@ TABLES = MakeTables(
         },
         constraints=[models.UniqueConstraint(fields=("organisation", "slug"), name="one_role_per_slug")],
     ),
-    row(
+    define_tenant_table(
         "RoleHolding",
         {
-            "role": WithinOrganisation("accounts.role", on_delete=models.CASCADE, related_name="holdings"),
-            "person": WithinOrganisation("accounts.person", on_delete=models.CASCADE, related_name="holdings"),
+            "role": TenantForeignKey("accounts.role", on_delete=models.CASCADE, related_name="holdings"),
+            "person": TenantForeignKey("accounts.person", on_delete=models.CASCADE, related_name="holdings"),
             "source": models.CharField(blank=True, max_length=60),
         },
         constraints=[models.UniqueConstraint(fields=("role", "person"), name="a_role_is_held_once")],
     ),
-    row(
+    define_tenant_table(
         "Substitute",
         {
-            "role": WithinOrganisation("accounts.role", on_delete=models.CASCADE, related_name="substitutes"),
-            "person": WithinOrganisation("accounts.person", on_delete=models.CASCADE, related_name="substitutes_for"),
+            "role": TenantForeignKey("accounts.role", on_delete=models.CASCADE, related_name="substitutes"),
+            "person": TenantForeignKey("accounts.person", on_delete=models.CASCADE, related_name="substitutes_for"),
             "position": models.PositiveSmallIntegerField(default=1),
         },
         ordering=["position"],
         constraints=[models.UniqueConstraint(fields=("role", "person"), name="a_substitute_is_named_once")],
     ),
-    row(
+    define_tenant_table(
         "Rotation",
         {
             "duty": models.CharField(
                 choices=[("primary", "first"), ("secondary", "second"), ("manager", "manager")], max_length=12
             ),
-            "role": WithinOrganisation("accounts.role", null=True, related_name="rotations"),
+            "role": TenantForeignKey("accounts.role", null=True, related_name="rotations"),
             "days": models.PositiveSmallIntegerField(default=7),
             "first_day": models.DateField(),
             "hands_over_at": models.TimeField(),
@@ -113,21 +113,21 @@ TABLES = MakeTables(
             models.CheckConstraint(condition=models.Q(("days__gte", 1)), name="a_turn_lasts_a_day_at_least"),
         ],
     ),
-    row(
+    define_tenant_table(
         "Turn",
         {
-            "rotation": WithinOrganisation("accounts.rotation", on_delete=models.CASCADE, related_name="turns"),
-            "person": WithinOrganisation("accounts.person", on_delete=models.CASCADE, related_name="+"),
+            "rotation": TenantForeignKey("accounts.rotation", on_delete=models.CASCADE, related_name="turns"),
+            "person": TenantForeignKey("accounts.person", on_delete=models.CASCADE, related_name="+"),
             "position": models.PositiveSmallIntegerField(),
         },
         ordering=["position"],
         constraints=[models.UniqueConstraint(fields=("rotation", "position"), name="one_person_per_turn")],
     ),
-    row(
+    define_tenant_table(
         "Cover",
         {
-            "rotation": WithinOrganisation("accounts.rotation", on_delete=models.CASCADE, related_name="covers"),
-            "person": WithinOrganisation("accounts.person", on_delete=models.CASCADE, related_name="+"),
+            "rotation": TenantForeignKey("accounts.rotation", on_delete=models.CASCADE, related_name="covers"),
+            "person": TenantForeignKey("accounts.person", on_delete=models.CASCADE, related_name="+"),
             "starts_at": models.DateTimeField(),
             "ends_at": models.DateTimeField(),
             "reason": models.CharField(blank=True, max_length=200),
@@ -140,21 +140,21 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "GroupMapping",
         {
             "provider": models.SlugField(max_length=60),
             "group": models.CharField(max_length=200),
-            "role": WithinOrganisation("accounts.role", on_delete=models.CASCADE, related_name="group_mappings"),
+            "role": TenantForeignKey("accounts.role", on_delete=models.CASCADE, related_name="group_mappings"),
         },
         constraints=[
             models.UniqueConstraint(fields=("organisation", "provider", "group", "role"), name="a_group_is_mapped_once")
         ],
     ),
-    row(
+    define_tenant_table(
         "Token",
         {
-            "person": WithinOrganisation("accounts.person", null=True, on_delete=models.CASCADE, related_name="tokens"),
+            "person": TenantForeignKey("accounts.person", null=True, on_delete=models.CASCADE, related_name="tokens"),
             "name": models.CharField(max_length=120),
             "prefix": models.CharField(max_length=16, unique=True),
             "secret_hash": models.CharField(max_length=64),
@@ -167,10 +167,10 @@ TABLES = MakeTables(
             "calls_in_window": models.PositiveIntegerField(default=0),
         },
     ),
-    row(
+    define_tenant_table(
         "IdempotentAnswer",
         {
-            "token": WithinOrganisation("accounts.token", on_delete=models.CASCADE, related_name="+"),
+            "token": TenantForeignKey("accounts.token", on_delete=models.CASCADE, related_name="+"),
             "key": models.CharField(max_length=200),
             "request_digest": models.CharField(max_length=64),
             "status": models.PositiveSmallIntegerField(null=True),
@@ -179,7 +179,7 @@ TABLES = MakeTables(
         },
         constraints=[models.UniqueConstraint(fields=("token", "key"), name="one_answer_per_idempotency_key")],
     ),
-    table(
+    define_table(
         "SetUpLink",
         {
             "secret_hash": models.CharField(max_length=64, unique=True),
@@ -207,4 +207,4 @@ class Migration(migrations.Migration):
         ("socialaccount", "0006_alter_socialaccount_extra_data"),
         ("usersessions", "0001_initial"),
     ]
-    operations = [TABLES, RaiseWalls("accounts"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("accounts"), EnableRowLevelSecurity()]

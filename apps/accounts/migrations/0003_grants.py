@@ -3,17 +3,17 @@
 from django.contrib.postgres.fields import ArrayField
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Grant",
         {
-            "role": WithinOrganisation("accounts.role", on_delete=models.CASCADE, related_name="grants"),
-            "service": WithinOrganisation("deployments.service", null=True, on_delete=models.CASCADE, related_name="+"),
-            "environment": WithinOrganisation(
+            "role": TenantForeignKey("accounts.role", on_delete=models.CASCADE, related_name="grants"),
+            "service": TenantForeignKey("deployments.service", null=True, on_delete=models.CASCADE, related_name="+"),
+            "environment": TenantForeignKey(
                 "deployments.environment", null=True, on_delete=models.CASCADE, related_name="+"
             ),
             "rights": ArrayField(models.CharField(max_length=40), default=list),
@@ -33,4 +33,4 @@ TABLES = MakeTables(
 class Migration(migrations.Migration):
     replaces = [("accounts", name) for name in ("0004_places_and_substitutes", "0007_on_call_and_holidays")]
     dependencies = [("accounts", "0002_people"), ("deployments", "0001_tables")]
-    operations = [TABLES, RaiseWalls("accounts"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("accounts"), EnableRowLevelSecurity()]

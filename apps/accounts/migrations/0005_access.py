@@ -2,22 +2,22 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row, table
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_table, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "AccessReview",
         {
             "quarter": models.CharField(max_length=7),
-            "person": WithinOrganisation("accounts.person", related_name="+"),
+            "person": TenantForeignKey("accounts.person", related_name="+"),
             "confirmed_at": models.DateTimeField(auto_now_add=True),
             "people": models.JSONField(default=list),
         },
         ordering=["-confirmed_at"],
     ),
-    table(
+    define_table(
         "FailedSignIn",
         {
             "email": models.EmailField(db_index=True, max_length=254),
@@ -34,6 +34,6 @@ class Migration(migrations.Migration):
     operations = [
         migrations.AddField("organisation", "second_factor_since", models.DateTimeField(blank=True, null=True)),
         TABLES,
-        RaiseWalls("accounts"),
-        RaiseSecondWall(),
+        AddTenantConstraints("accounts"),
+        EnableRowLevelSecurity(),
     ]

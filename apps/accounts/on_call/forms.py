@@ -1,4 +1,4 @@
-"""What people fill in about who is on call."""
+"""Forms for on-call rotations and overrides."""
 
 from __future__ import annotations
 
@@ -8,19 +8,23 @@ from typing import Any, cast
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.local_times import ClockField
+from apps.accounts.local_times import LocalDateTimeField
 from apps.accounts.models import Organisation, Role, Rotation
-from apps.accounts.on_call.schedule import rhythm_of, shift_at
-from apps.accounts.pickers.form_fields import PickOne, let_choose
+from apps.accounts.on_call.schedule import get_shift_at, get_shift_pattern
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
 from apps.accounts.pickers.picker import Picker
 
-ROOM = 3  # how many more people the form has room for
-RHYTHMS = ((7, "every week"), (1, "every day"), (14, "every two weeks"))
-ROLES = {"primary": "on-call-engineer", "secondary": "on-call-engineer", "manager": "engineering-manager"}
+EXTRA_PERSON_FIELDS = 3  # empty fields for adding people
+SHIFT_LENGTH_CHOICES = ((7, "every week"), (1, "every day"), (14, "every two weeks"))
+DEFAULT_ROLE_BY_DUTY = {
+    "primary": "on-call-engineer",
+    "secondary": "on-call-engineer",
+    "manager": "engineering-manager",
+}
 
 
 class RotationForm(forms.Form):
-    """Who takes turns, in which order, and when they hand over."""
+    """The members of a rotation, their order and the handover time."""
 
     role = forms.ModelChoiceField(
         label="Is called when a rule names",
@@ -29,7 +33,7 @@ class RotationForm(forms.Form):
         empty_label="no role",
         help_text="Then only who is on call is woken, not everybody who holds the role.",
     )
-    days = forms.TypedChoiceField(label="They hand over", choices=RHYTHMS, coerce=int)
+    days = forms.TypedChoiceField(label="They hand over", choices=SHIFT_LENGTH_CHOICES, coerce=int)
     hands_over_at = forms.TimeField(
         label="At", initial=time(9), widget=forms.TimeInput({"type": "time"}, format="%H:%M")
     )
@@ -42,53 +46,56 @@ class RotationForm(forms.Form):
     time_zone = forms.CharField(label="Time zone", max_length=64, required=False)
 
     def __init__(
-        self, organisation: Organisation, duty: str, rotation: Rotation | None, people: Picker, data: Any = None
+        self, organisation: Organisation, duty: str, rotation: Rotation | None, people_picker: Picker, data: Any = None
     ) -> None:
-        order: list[Any] = []
+        person_ids: list[Any] = []
         initial: dict[str, Any] = {"time_zone": organisation.time_zone}
         if rotation:
-            names = ("role", "days", "hands_over_at", "time_zone")
-            initial = {name: getattr(rotation, name) for name in names}
-            order, initial["first_day"] = _from_now(rotation)
+            field_names = ("role", "days", "hands_over_at", "time_zone")
+            initial = {name: getattr(rotation, name) for name in field_names}
+            person_ids, initial["first_day"] = _rebase_on_current_shift(rotation)
         roles = Role.objects.filter(organisation=organisation).order_by("name")
         if rotation is None:
-            initial["role"] = next((role for role in roles if role.slug == ROLES[duty]), None)
+            initial["role"] = next((role for role in roles if role.slug == DEFAULT_ROLE_BY_DUTY[duty]), None)
         super().__init__(data, initial=initial, auto_id=f"{duty}_%s")
         cast(forms.ModelChoiceField, self.fields["role"]).queryset = roles
-        days = cast(forms.TypedChoiceField, self.fields["days"])
-        if rotation and rotation.days not in dict(RHYTHMS):
-            days.choices = [*RHYTHMS, (rotation.days, f"every {rotation.days} days")]
-        people.recall(order)
-        for place in range(len(order) + ROOM):
-            name, label = f"person_{place}", f"{place + 1}." if place else "First"
-            turn = order[place] if place < len(order) else None
-            self.fields[name] = PickOne(label=label, required=False, empty="nobody", initial=turn)
-            let_choose(self, **{name: people})
+        days_field = cast(forms.TypedChoiceField, self.fields["days"])
+        if rotation and rotation.days not in dict(SHIFT_LENGTH_CHOICES):
+            days_field.choices = [*SHIFT_LENGTH_CHOICES, (rotation.days, f"every {rotation.days} days")]
+        people_picker.preload(person_ids)
+        for position in range(len(person_ids) + EXTRA_PERSON_FIELDS):
+            name, label = f"person_{position}", f"{position + 1}." if position else "First"
+            person_id = person_ids[position] if position < len(person_ids) else None
+            self.fields[name] = PickerField(label=label, required=False, empty="nobody", initial=person_id)
+            bind_pickers(self, **{name: people_picker})
         self.order_fields([name for name in self.fields if name.startswith("person_")])
 
-    def given(self) -> dict[str, Any]:
-        """Return what the rotation is set to; a person who was chosen twice takes one turn."""
-        given = dict(self.cleaned_data)
-        chosen = [given.pop(name) for name in self.fields if name.startswith("person_")]
-        return {**given, "people": list(dict.fromkeys(person for person in chosen if person))}
+    def get_rotation_fields(self) -> dict[str, Any]:
+        """Return the keyword arguments for `set_rotation`. A person selected twice is listed once."""
+        fields = dict(self.cleaned_data)
+        selected_people = [fields.pop(name) for name in self.fields if name.startswith("person_")]
+        return {**fields, "people": list(dict.fromkeys(person for person in selected_people if person))}
 
 
-def _from_now(rotation: Rotation) -> tuple[list[Any], date]:
-    """Return the order beginning with whose turn it is, and when that began: to save it changes nobody's turn."""
-    people = [turn.person_id for turn in rotation.turns.all()]
-    shift = shift_at(rhythm_of(rotation), timezone.now())
-    first = shift.number % len(people) if people else 0
-    return people[first:] + people[:first], shift.starts_at.date()
+def _rebase_on_current_shift(rotation: Rotation) -> tuple[list[Any], date]:
+    """Return the person IDs starting with the one on call, and the start date of their shift.
+
+    Saving these values unchanged leaves the schedule as it is.
+    """
+    person_ids = [turn.person_id for turn in rotation.turns.all()]
+    shift = get_shift_at(get_shift_pattern(rotation), timezone.now())
+    current_index = shift.number % len(person_ids) if person_ids else 0
+    return person_ids[current_index:] + person_ids[:current_index], shift.starts_at.date()
 
 
-class CoverForm(forms.Form):
-    """Who is on call out of turn, and from when until when."""
+class OverrideForm(forms.Form):
+    """The person and period of an on-call override."""
 
-    person = PickOne(label="Who")
-    starts_at = ClockField(label="From", ahead=True)
-    ends_at = ClockField(label="Until", ahead=True, help_text="Both in your time zone.")
+    person = PickerField(label="Who")
+    starts_at = LocalDateTimeField(label="From", ahead=True)
+    ends_at = LocalDateTimeField(label="Until", ahead=True, help_text="Both in your time zone.")
     reason = forms.CharField(label="Why", max_length=200, required=False)
 
-    def __init__(self, rotation: Rotation, people: Picker, data: Any = None) -> None:
+    def __init__(self, rotation: Rotation, people_picker: Picker, data: Any = None) -> None:
         super().__init__(data, auto_id=f"cover_{rotation.duty}_%s")
-        let_choose(self, person=people)
+        bind_pickers(self, person=people_picker)

@@ -1,4 +1,4 @@
-"""Who is on call now and next, and whom a rule means that names a role. Reads only."""
+"""Read-only on-call schedule: current and upcoming shifts, and whom to notify for a role."""
 
 from __future__ import annotations
 
@@ -13,105 +13,119 @@ from django.utils import timezone
 
 from apps.accounts.models import Cover, Duty, Person, RoleHolding, Rotation, Turn
 
-AHEAD = 4  # how many shifts are shown beforehand
+UPCOMING_SHIFT_COUNT = 4
 
 
 @dataclass(frozen=True)
 class OnCall:
-    """Who answers as `duty`, and until when; `instead_of` is whose turn it would be."""
+    """The person on call in a rotation, and until when. `replaced_person` is set during an override."""
 
     rotation: Rotation
     person: Person
     until: datetime
-    instead_of: Person | None = None
+    replaced_person: Person | None = None
 
     @property
     def duty(self) -> str:
-        """What they are on call as, in a word."""
+        """The label of the on-call position."""
         return str(Duty(self.rotation.duty).label)
 
 
-class Called(NamedTuple):
-    """Whom a role means: those on call for it now, or everybody who holds it where nobody takes turns."""
+class RoleContacts(NamedTuple):
+    """The people to notify for a role: those on call for it, or all its holders if no one is on call."""
 
     people: list[Person]
-    in_turn: bool
+    from_rotation: bool
 
 
-def rotations(organisation_id: Any) -> list[Rotation]:
-    """Return the rotations with their turns and what is covered from now on, the first duty first. Three queries."""
+def list_rotations(organisation_id: Any) -> list[Rotation]:
+    """Return the rotations in duty order, with members and unexpired overrides prefetched. Three queries."""
     turns = Turn.objects.select_related("person")
-    covers = Cover.objects.filter(ends_at__gt=timezone.now()).select_related("person")
-    rows = Rotation.objects.filter(organisation_id=organisation_id).select_related("role")
-    found = rows.prefetch_related(Prefetch("turns", turns, "order"), Prefetch("covers", covers, "covered"))
-    return sorted(found, key=lambda one: Duty.values.index(one.duty))
+    overrides = Cover.objects.filter(ends_at__gt=timezone.now()).select_related("person")
+    queryset = Rotation.objects.filter(organisation_id=organisation_id).select_related("role")
+    prefetched = queryset.prefetch_related(Prefetch("turns", turns, "order"), Prefetch("covers", overrides, "covered"))
+    return sorted(prefetched, key=lambda rotation: Duty.values.index(rotation.duty))
 
 
-def on_call(organisation_id: Any, now: datetime | None = None) -> list[OnCall]:
-    """Return who is on call now, the first to be called first."""
+def list_on_call(organisation_id: Any, now: datetime | None = None) -> list[OnCall]:
+    """Return the people currently on call, in escalation order."""
     now = now or timezone.now()
-    return [found for rotation in rotations(organisation_id) if (found := answering(rotation, now))]
+    return [current for rotation in list_rotations(organisation_id) if (current := get_on_call(rotation, now))]
 
 
-def answering(rotation: Any, now: datetime) -> OnCall | None:
-    """Return who answers in a rotation (from `rotations`), or None where nobody in it is here any more."""
-    shift = shift_at(rhythm_of(rotation), now)
-    usual = whose(rotation, shift)
-    covers = [one for one in rotation.covered if one.starts_at <= now < one.ends_at and one.person.active]
-    if covers:
-        cover = max(covers, key=lambda one: one.created_at)
-        return OnCall(rotation, cover.person, cover.ends_at, usual if usual != cover.person else None)
-    return OnCall(rotation, usual, shift.ends_at) if usual else None
+def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
+    """Return who is on call in a rotation from `list_rotations`, or None if no member is active."""
+    shift = get_shift_at(get_shift_pattern(rotation), now)
+    scheduled_person = get_scheduled_person(rotation, shift)
+    active_overrides = [
+        candidate
+        for candidate in rotation.covered
+        if candidate.starts_at <= now < candidate.ends_at and candidate.person.active
+    ]
+    if active_overrides:
+        override = max(active_overrides, key=lambda candidate: candidate.created_at)
+        return OnCall(
+            rotation,
+            override.person,
+            override.ends_at,
+            scheduled_person if scheduled_person != override.person else None,
+        )
+    return OnCall(rotation, scheduled_person, shift.ends_at) if scheduled_person else None
 
 
-def ahead(rotation: Any, now: datetime) -> list[tuple[Shift, Person]]:
-    """Return the next shifts after the one of now, and whose they are."""
-    rhythm = rhythm_of(rotation)
-    first = shift_at(rhythm, now).number + 1
-    shifts = [numbered(rhythm, number) for number in range(first, first + AHEAD)]
-    return [(shift, person) for shift in shifts if (person := whose(rotation, shift))]
+def list_upcoming_shifts(rotation: Any, now: datetime) -> list[tuple[Shift, Person]]:
+    """Return the shifts after the current one, each with its person."""
+    pattern = get_shift_pattern(rotation)
+    next_number = get_shift_at(pattern, now).number + 1
+    shifts = [get_shift(pattern, number) for number in range(next_number, next_number + UPCOMING_SHIFT_COUNT)]
+    return [(shift, person) for shift in shifts if (person := get_scheduled_person(rotation, shift))]
 
 
-def whose(rotation: Any, shift: Shift) -> Person | None:
-    """Return whose turn a shift is: the next in the order who has not left, or None."""
-    people = [turn.person for turn in rotation.order]
-    after = [people[(shift.number + step) % len(people)] for step in range(len(people))]
-    return next((person for person in after if person.active), None)
+def get_scheduled_person(rotation: Any, shift: Shift) -> Person | None:
+    """Return the person scheduled for a shift, skipping inactive members, or None."""
+    people = [turn.person for turn in rotation.date_order]
+    candidates = [people[(shift.number + offset) % len(people)] for offset in range(len(people))]
+    return next((person for person in candidates if person.active), None)
 
 
-def rhythm_of(rotation: Rotation) -> Rhythm:
-    """Return when the turns of a rotation begin."""
-    return Rhythm(rotation.first_day, rotation.hands_over_at, rotation.days, ZoneInfo(rotation.time_zone))
+def get_shift_pattern(rotation: Rotation) -> ShiftPattern:
+    return ShiftPattern(rotation.first_day, rotation.hands_over_at, rotation.days, ZoneInfo(rotation.time_zone))
 
 
-def called_as(organisation_id: Any, roles: Iterable[str], *, but: Any = None) -> dict[str, Called]:
-    """Return whom a rule means that names these roles (slugs): who is on call for each, else everybody who holds it.
+def get_role_contacts(
+    organisation_id: Any, roles: Iterable[str], *, excluded_person_id: Any = None
+) -> dict[str, RoleContacts]:
+    """Map each role slug to the people on call for it, or to all its holders if no one is on call.
 
-    `but` is the id of a person who cannot help: whoever asked does not answer themself.
+    `excluded_person_id` is skipped among those on call, because requesters cannot respond to their own request.
     """
-    called = {role: Called([], in_turn=True) for role in roles}
-    for one in on_call(organisation_id):
-        found = called.get(one.rotation.role.slug) if one.rotation.role else None
-        if found and one.person.pk != but and one.person not in found.people:
-            found.people.append(one.person)
-    held = RoleHolding.objects.filter(organisation_id=organisation_id, person__active=True)
-    silent = [role for role, found in called.items() if not found.people]
-    called |= {role: Called([], in_turn=False) for role in silent}
-    for holding in held.filter(role__slug__in=silent).select_related("role", "person").order_by("person__name"):
-        called[holding.role.slug].people.append(holding.person)
-    return called
+    contacts_by_role = {role: RoleContacts([], from_rotation=True) for role in roles}
+    for current in list_on_call(organisation_id):
+        contacts = contacts_by_role.get(current.rotation.role.slug) if current.rotation.role else None
+        if contacts and current.person.pk != excluded_person_id and current.person not in contacts.people:
+            contacts.people.append(current.person)
+    assignments = RoleHolding.objects.filter(organisation_id=organisation_id, person__active=True)
+    unstaffed_roles = [role for role, contacts in contacts_by_role.items() if not contacts.people]
+    contacts_by_role |= {role: RoleContacts([], from_rotation=False) for role in unstaffed_roles}
+    for holding in (
+        assignments.filter(role__slug__in=unstaffed_roles).select_related("role", "person").order_by("person__name")
+    ):
+        contacts_by_role[holding.role.slug].people.append(holding.person)
+    return contacts_by_role
 
 
-def in_words(organisation_id: Any, roles: Iterable[str]) -> str:
-    """Name who is on call now for these roles: “Theo Grant and Callum Reid”; empty where nobody takes turns."""
-    called = called_as(organisation_id, roles).values()
-    names = dict.fromkeys(person.name for found in called if found.in_turn for person in found.people)
+def format_on_call_names(organisation_id: Any, roles: Iterable[str]) -> str:
+    """Return who is on call for the roles, such as “Theo Grant and Callum Reid”, or "" if no one is."""
+    role_contacts = get_role_contacts(organisation_id, roles).values()
+    names = dict.fromkeys(
+        person.name for contacts in role_contacts if contacts.from_rotation for person in contacts.people
+    )
     return " and ".join(names)
 
 
 @dataclass(frozen=True)
-class Rhythm:
-    """When turns begin: every `days` days from `first_day` on, at `hands_over_at` in `zone`."""
+class ShiftPattern:
+    """Shifts start every `days` days from `first_day`, at `hands_over_at` in `zone`."""
 
     first_day: date
     hands_over_at: time
@@ -121,25 +135,24 @@ class Rhythm:
 
 @dataclass(frozen=True)
 class Shift:
-    """One turn: its number (0 is the first, earlier ones are negative), and from when until when it lasts."""
+    """One on-call shift. `number` is 0 for the first shift and negative for earlier ones."""
 
     number: int
     starts_at: datetime
     ends_at: datetime
 
 
-def shift_at(rhythm: Rhythm, moment: datetime) -> Shift:
-    """Return the shift that holds `moment`. At the very second of a hand-over it is the new one."""
-    today = numbered(rhythm, (moment.astimezone(rhythm.zone).date() - rhythm.first_day).days // rhythm.days)
-    # Two moments are compared, and not what the clock shows: it may show the hour of the hand-over twice, or never.
-    return today if today.starts_at.timestamp() <= moment.timestamp() else numbered(rhythm, today.number - 1)
+def get_shift_at(pattern: ShiftPattern, timestamp: datetime) -> Shift:
+    """Return the shift that contains `timestamp`. The instant of a handover belongs to the new shift."""
+    shift = get_shift(pattern, (timestamp.astimezone(pattern.zone).date() - pattern.first_day).days // pattern.days)
+    # Compare Unix timestamps, not local times: across a DST change the handover time can be ambiguous or nonexistent.
+    return shift if shift.starts_at.timestamp() <= timestamp.timestamp() else get_shift(pattern, shift.number - 1)
 
 
-def numbered(rhythm: Rhythm, number: int) -> Shift:
-    """Return the shift of this number."""
-    return Shift(number, _hand_over(rhythm, number), _hand_over(rhythm, number + 1))
+def get_shift(pattern: ShiftPattern, number: int) -> Shift:
+    return Shift(number, _get_shift_start(pattern, number), _get_shift_start(pattern, number + 1))
 
 
-def _hand_over(rhythm: Rhythm, number: int) -> datetime:
-    day = rhythm.first_day + timedelta(days=number * rhythm.days)
-    return datetime.combine(day, rhythm.hands_over_at, rhythm.zone)
+def _get_shift_start(pattern: ShiftPattern, number: int) -> datetime:
+    day = pattern.first_day + timedelta(days=number * pattern.days)
+    return datetime.combine(day, pattern.hands_over_at, pattern.zone)

@@ -1,4 +1,4 @@
-"""Who is on call: now, next, and how that is set."""
+"""The on-call page: current and upcoming shifts, rotations and overrides."""
 
 from __future__ import annotations
 
@@ -13,113 +13,118 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.form_posts import refuse_into
-from apps.accounts.local_times import tell_how_taken
+from apps.accounts.form_posts import capture_form_errors
+from apps.accounts.local_times import show_dst_notes
 from apps.accounts.models import Cover, Duty, Rotation
-from apps.accounts.on_call import rotations
-from apps.accounts.on_call import schedule as calls
-from apps.accounts.on_call.forms import CoverForm, RotationForm
+from apps.accounts.on_call import rotations, schedule
+from apps.accounts.on_call.forms import OverrideForm, RotationForm
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.pickers.picker import Picker
-from apps.accounts.pickers.registry import picker
+from apps.accounts.pickers.registry import get_picker
 from apps.accounts.requests import Request
-from apps.timeline.exceptions import Missing
+from apps.timeline.exceptions import NotFoundError
 
 
 @dataclass
-class Line:
-    """One duty as the page shows it: who answers, who is next, what is covered, and the forms that change it."""
+class DutySection:
+    """Template data for one duty: current and upcoming shifts, overrides and the forms that edit them."""
 
     duty: str
     name: str
     rotation: Any
-    now: list[calls.OnCall]
-    ahead: list[Any]
+    current: list[schedule.OnCall]
+    upcoming: list[Any]
     form: RotationForm | None
-    cover_form: CoverForm | None
+    override_form: OverrideForm | None
 
 
 @require_GET
-def on_call(request: Request) -> HttpResponse:
+def on_call_schedule(request: Request) -> HttpResponse:
     """Show who is on call now and next."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    return _page(request)
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    return _render_page(request)
 
 
 @require_POST
 def set_rotation(request: Request, duty: str) -> HttpResponse:
-    """Say who takes turns."""
-    may(request.person, ADMINISTER).or_refuse()
-    _refuse_unknown(duty)
-    people = picker("people-and-invited", request.person)  # turns of who has not accepted yet are left out
-    form = RotationForm(request.organisation, duty, _rotation(request, duty), people, request.POST)
+    """Save the rotation for a duty."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    _require_valid_duty(duty)
+    people_picker = get_picker("people-and-invited", request.person)  # invitees' shifts are skipped until they accept
+    form = RotationForm(request.organisation, duty, _find_rotation(request, duty), people_picker, request.POST)
     if form.is_valid():
-        with refuse_into(form):
-            rotations.set_rotation(request.organisation, by=request.person, duty=duty, **form.given())
+        with capture_form_errors(form):
+            rotations.set_rotation(request.organisation, by=request.person, duty=duty, **form.get_rotation_fields())
             messages.success(request, "It holds from now on.")
             return redirect("accounts:on_call")
-    return _page(request, form=(duty, form))
+    return _render_page(request, form=(duty, form))
 
 
 @require_POST
-def create_cover(request: Request, duty: str) -> HttpResponse:
-    """Put somebody on call out of turn."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    rotation = rest_api.find(Rotation, request, duty=duty)
-    rotations.may_cover(request.person, rotation).or_refuse()
-    form = CoverForm(rotation, picker("people", request.person), request.POST)
+def create_override(request: Request, duty: str) -> HttpResponse:
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    rotation = rest_api.get_or_404(Rotation, request, duty=duty)
+    rotations.may_override(request.person, rotation).raise_if_denied()
+    form = OverrideForm(rotation, get_picker("people", request.person), request.POST)
     if form.is_valid():
-        with refuse_into(form):
-            made = rotations.cover(rotation, by=request.person, **form.cleaned_data)
-            messages.success(request, f"{made.person.name} is on call for that time.")
-            tell_how_taken(request, form)
+        with capture_form_errors(form):
+            override = rotations.create_override(rotation, by=request.person, **form.cleaned_data)
+            messages.success(request, f"{override.person.name} is on call for that time.")
+            show_dst_notes(request, form)
             return redirect("accounts:on_call")
-    return _page(request, cover_form=(duty, form))
+    return _render_page(request, override_form=(duty, form))
 
 
 @require_POST
-def end_cover(request: Request, cover_id: UUID) -> HttpResponse:
-    """Let whoever's turn it is be on call again."""
-    rotations.end_cover(rest_api.find(Cover.objects.select_related("rotation", "person"), request, pk=cover_id),
-                       by=request.person)  # fmt: skip
+def end_override(request: Request, cover_id: UUID) -> HttpResponse:
+    """End an override, so that the regular schedule applies again."""
+    rotations.end_override(
+        rest_api.get_or_404(Cover.objects.select_related("rotation", "person"), request, pk=cover_id), by=request.person
+    )
     messages.success(request, "The override has ended. The on-call schedule applies again.")
     return redirect("accounts:on_call")
 
 
-def _page(
-    request: Request, form: tuple[str, RotationForm] | None = None, cover_form: tuple[str, CoverForm] | None = None
+def _render_page(
+    request: Request,
+    form: tuple[str, RotationForm] | None = None,
+    override_form: tuple[str, OverrideForm] | None = None,
 ) -> HttpResponse:
-    """Show every duty, with a form that was refused in its place."""
-    known = {one.duty: one for one in calls.rotations(request.organisation.pk)}
-    pickers = picker("people-and-invited", request.person), picker("people", request.person)
-    lines = [_line(request, duty, known.get(duty), *pickers) for duty in Duty.values]
-    for line in lines:
-        line.form = form[1] if form and form[0] == line.duty else line.form
-        line.cover_form = cover_form[1] if cover_form and cover_form[0] == line.duty else line.cover_form
-    return render(request, "accounts/on_call.html", {"lines": lines}, status=422 if form or cover_form else 200)
+    """Render all duties, substituting the submitted form if it was invalid."""
+    rotations_by_duty = {rotation.duty: rotation for rotation in schedule.list_rotations(request.organisation.pk)}
+    pickers = get_picker("people-and-invited", request.person), get_picker("people", request.person)
+    sections = [_build_section(request, duty, rotations_by_duty.get(duty), *pickers) for duty in Duty.values]
+    for section in sections:
+        section.form = form[1] if form and form[0] == section.duty else section.form
+        section.override_form = (
+            override_form[1] if override_form and override_form[0] == section.duty else section.override_form
+        )
+    return render(request, "accounts/on_call.html", {"lines": sections}, status=422 if form or override_form else 200)
 
 
-def _line(request: Request, duty: str, rotation: Any, all_people: Picker, members: Picker) -> Line:
+def _build_section(
+    request: Request, duty: str, rotation: Any, all_people_picker: Picker, members_picker: Picker
+) -> DutySection:
     now = timezone.now()
-    answering = calls.answering(rotation, now) if rotation else None
-    changes = may(request.person, ADMINISTER)
-    covers = rotation is not None and rotations.may_cover(request.person, rotation)
-    return Line(
+    current = schedule.get_on_call(rotation, now) if rotation else None
+    can_edit = may(request.person, ADMINISTER)
+    can_override = rotation is not None and rotations.may_override(request.person, rotation)
+    return DutySection(
         duty=duty,
         name=str(Duty(duty).label),
         rotation=rotation,
-        now=[answering] if answering else [],
-        ahead=calls.ahead(rotation, now) if rotation else [],
-        form=RotationForm(request.organisation, duty, rotation, all_people) if changes else None,
-        cover_form=CoverForm(rotation, members) if covers else None,
+        current=[current] if current else [],
+        upcoming=schedule.list_upcoming_shifts(rotation, now) if rotation else [],
+        form=RotationForm(request.organisation, duty, rotation, all_people_picker) if can_edit else None,
+        override_form=OverrideForm(rotation, members_picker) if can_override else None,
     )
 
 
-def _rotation(request: Request, duty: str) -> Rotation | None:
+def _find_rotation(request: Request, duty: str) -> Rotation | None:
     return Rotation.objects.filter(organisation=request.organisation, duty=duty).first()
 
 
-def _refuse_unknown(duty: str) -> None:
+def _require_valid_duty(duty: str) -> None:
     if duty not in Duty.values:
-        raise Missing("There is no such thing here.")
+        raise NotFoundError("There is no such thing here.")

@@ -1,4 +1,4 @@
-"""Which days people work here: weekends and public holidays of a region, and what the organisation says itself."""
+"""An organisation's business days: weekends, regional public holidays and custom exceptions."""
 
 from __future__ import annotations
 
@@ -16,94 +16,96 @@ from apps.accounts.events import WORKING_DAYS_SET
 from apps.accounts.models import Holiday, Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 
-REGION = re.compile(r"([A-Z]{2})(?:-([\w ]{1,40}))?", re.ASCII)
-MOST_DAYS = 300
+REGION_RE = re.compile(r"([A-Z]{2})(?:-([\w ]{1,40}))?", re.ASCII)
+MAX_CUSTOM_DAYS = 300
 SATURDAY = 5
 
 
 @dataclass(frozen=True)
 class DayOff:
-    """A day on which nobody works, and why. `own` where the organisation said so itself."""
+    """A named non-working day. `is_custom` is set if the organisation added it."""
 
     day: date
     name: str
-    own: bool = False
+    is_custom: bool = False
 
 
 @dataclass(frozen=True)
-class Calendar:
-    """The working days of one organisation. `region` is “AU” or “AU-VIC”; empty: Monday to Friday."""
+class BusinessCalendar:
+    """An organisation's working days. `region` is “AU” or “AU-VIC”; empty means Monday to Friday."""
 
     region: str
     closed: dict[date, str]
     worked: frozenset[date]
-    public: Any
+    public_holidays: Any
 
-    def works_on(self, day: date) -> bool:
-        """Say whether people work on a day: what the organisation says itself comes first."""
+    def is_business_day(self, day: date) -> bool:
+        """Return whether `day` is a business day. Custom days take precedence over public holidays."""
         if day in self.worked:
             return True
         if day in self.closed:
             return False
-        return day.weekday() < SATURDAY if self.public is None else bool(self.public.is_working_day(day))
+        return (
+            day.weekday() < SATURDAY if self.public_holidays is None else bool(self.public_holidays.is_working_day(day))
+        )
 
-    def days_off(self, since: date, until: date) -> Iterator[DayOff]:
-        """Yield the days off that are more than a weekend, in their order."""
-        for number in range((until - since).days):
-            day = since + timedelta(days=number)
+    def iter_days_off(self, since: date, until: date) -> Iterator[DayOff]:
+        """Yield the custom and public holidays in date order. Ordinary weekends are omitted."""
+        for offset in range((until - since).days):
+            day = since + timedelta(days=offset)
             if day in self.closed:
-                yield DayOff(day, self.closed[day], own=True)
-            elif self.public is not None and day in self.public and day not in self.worked:
-                yield DayOff(day, str(self.public[day]))
+                yield DayOff(day, self.closed[day], is_custom=True)
+            elif self.public_holidays is not None and day in self.public_holidays and day not in self.worked:
+                yield DayOff(day, str(self.public_holidays[day]))
 
 
-def calendar_of(organisation: Organisation) -> Calendar:
-    """Return the working days of an organisation. One query."""
-    own = list(Holiday.objects.filter(organisation=organisation))
-    return Calendar(
+def get_calendar(organisation: Organisation) -> BusinessCalendar:
+    """Return the organisation's business calendar. One query."""
+    custom_days = list(Holiday.objects.filter(organisation=organisation))
+    return BusinessCalendar(
         region=organisation.holidays_of,
-        closed={one.day: one.name or "Closed" for one in own if not one.worked},
-        worked=frozenset(one.day for one in own if one.worked),
-        public=_public(organisation.holidays_of) if organisation.holidays_of else None,
+        closed={holiday.day: holiday.name or "Closed" for holiday in custom_days if not holiday.worked},
+        worked=frozenset(holiday.day for holiday in custom_days if holiday.worked),
+        public_holidays=_get_public_holidays(organisation.holidays_of) if organisation.holidays_of else None,
     )
 
 
 def business_days_after(organisation: Organisation, since: datetime, days: int) -> datetime:
-    """Return the same time of day on the organisation's clocks, so many working days later. One query."""
-    local = since.astimezone(ZoneInfo(organisation.time_zone))
-    last = after(local.date(), days, calendar_of(organisation).works_on)
-    return local.replace(year=last.year, month=last.month, day=last.day)
+    """Return the same local time of day, `days` business days after `since`. One query."""
+    local_start = since.astimezone(ZoneInfo(organisation.time_zone))
+    due_date = add_business_days(local_start.date(), days, get_calendar(organisation).is_business_day)
+    return local_start.replace(year=due_date.year, month=due_date.month, day=due_date.day)
 
 
-def after(day: date, days: int, works_on: Callable[[date], bool]) -> date:
-    """Return the day on which the last of so many working days after `day` falls."""
+def add_business_days(day: date, days: int, is_business_day: Callable[[date], bool]) -> date:
+    """Return the date that is `days` business days after `day`."""
     while days:
         day += timedelta(days=1)
-        days -= works_on(day)
+        days -= is_business_day(day)
     return day
 
 
 @transaction.atomic
 def set_calendar(
     organisation: Organisation, *, by: Any, region: str, closed: Sequence[tuple[date, str]], worked: Sequence[date]
-) -> Calendar:
-    """Say whose public holidays count, which more days are free, and on which of them people work all the same.
+) -> BusinessCalendar:
+    """Set the holiday region, the additional days off and the days that are worked despite being free.
 
-    The two lists are whole lists. What was due before keeps its time. Raises Forbidden or Unacceptable.
+    Both lists replace the stored ones. Existing due dates do not change. Raises ForbiddenError or InvalidInputError.
     """
-    may(by, ADMINISTER).or_refuse()
+    may(by, ADMINISTER).raise_if_denied()
     region = region.strip()
     if region:
-        _public(region)
-    if len(closed) + len(worked) > MOST_DAYS:
-        raise Unacceptable(f"At most {MOST_DAYS} days can be listed.", field="closed")
+        _get_public_holidays(region)
+    if len(closed) + len(worked) > MAX_CUSTOM_DAYS:
+        raise InvalidInputError(f"At most {MAX_CUSTOM_DAYS} days can be listed.", field="closed")
     if any(len(name) > 120 or not name.isprintable() for _, name in closed):
-        raise Unacceptable("The name of a day is one line of at most 120 characters.", field="closed")
-    if both := {day for day, _ in closed} & set(worked):
-        raise Unacceptable(f"{min(both)} stands in both lists: free, and worked.", field="worked")
+        raise InvalidInputError("The name of a day is one line of at most 120 characters.", field="closed")
+    if conflicting_days := {day for day, _ in closed} & set(worked):
+        raise InvalidInputError(f"{min(conflicting_days)} stands in both lists: free, and worked.", field="worked")
     organisation = Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
     organisation.holidays_of = region
     organisation.save(update_fields=["holidays_of"])
@@ -112,18 +114,22 @@ def set_calendar(
         [Holiday(organisation=organisation, day=day, name=name) for day, name in dict(closed).items()]
         + [Holiday(organisation=organisation, day=day, worked=True) for day in dict.fromkeys(worked)]
     )
-    says = f"the public holidays of {region}" if region else "Monday to Friday"
-    record(WORKING_DAYS_SET, organisation, by=by, says=says, closed=len(dict(closed)), worked=len(set(worked)))
-    return calendar_of(organisation)
+    description = f"the public holidays of {region}" if region else "Monday to Friday"
+    record_event(
+        WORKING_DAYS_SET, organisation, by=by, says=description, closed=len(dict(closed)), worked=len(set(worked))
+    )
+    return get_calendar(organisation)
 
 
-def _public(region: str) -> Any:
-    """Return the public holidays of “AU” or “AU-VIC”, in any year. Raises Unacceptable for an unknown place."""
-    found = REGION.fullmatch(region)
-    known = holidays.list_supported_countries(include_aliases=False)
-    if found is None or found[1] not in known:
-        raise Unacceptable("Write the country with its two letters: AU, GB, US.", field="region")
-    if found[2] and found[2] not in known[found[1]]:
-        parts = ", ".join(f"{found[1]}-{part}" for part in known[found[1]]) or "no parts"
-        raise Unacceptable(f"Of {found[1]} these are known: {parts}.", field="region")
-    return holidays.country_holidays(found[1], subdiv=found[2])
+def _get_public_holidays(region: str) -> Any:
+    """Return the public holidays of “AU” or “AU-VIC” for any year. Raises InvalidInputError for an unknown region."""
+    match = REGION_RE.fullmatch(region)
+    subdivisions_by_country = holidays.list_supported_countries(include_aliases=False)
+    if match is None or match[1] not in subdivisions_by_country:
+        raise InvalidInputError("Write the country with its two letters: AU, GB, US.", field="region")
+    if match[2] and match[2] not in subdivisions_by_country[match[1]]:
+        valid_regions = (
+            ", ".join(f"{match[1]}-{subdivision}" for subdivision in subdivisions_by_country[match[1]]) or "no parts"
+        )
+        raise InvalidInputError(f"Of {match[1]} these are known: {valid_regions}.", field="region")
+    return holidays.country_holidays(match[1], subdiv=match[2])

@@ -1,4 +1,4 @@
-"""REST API of working days."""
+"""REST API for business days."""
 
 from __future__ import annotations
 
@@ -10,25 +10,25 @@ from ninja import Query, Router
 from pydantic import Field
 
 from apps.accounts import rest_api
-from apps.accounts.bulk_import import api as lists
-from apps.accounts.on_call.holiday_list import HOLIDAYS
-from apps.accounts.on_call.working_days import Calendar, calendar_of, set_calendar
+from apps.accounts.bulk_import import api as import_api
+from apps.accounts.on_call.holiday_import import HOLIDAY_IMPORTER
+from apps.accounts.on_call.working_days import BusinessCalendar, get_calendar, set_calendar
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_somewhere
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 
 router = Router(tags=["people"])
 
 
 class Closed(rest_api.Body):
-    """A day on which nobody works."""
+    """A non-working day."""
 
     day: date
     name: str = ""
 
 
 class NewCalendar(rest_api.Body):
-    """Whose public holidays count, and what is different here: whole lists."""
+    """The holiday region and its exceptions. Both lists replace the stored ones."""
 
     region: str = Field("", description="AU, or AU-VIC; empty for Monday to Friday without holidays.")
     closed: list[Closed] = Field(default_factory=list, max_length=300)
@@ -37,36 +37,38 @@ class NewCalendar(rest_api.Body):
 
 @router.get("/business-days", response=dict, summary="Which days are free here in the next year")
 def get_working_days(request: Request) -> dict[str, Any]:
-    """What is due in business days leaves them out."""
-    may_somewhere(request.actor, SEE_INTERNAL).or_refuse()
-    return _as_json(calendar_of(request.organisation))
+    """Deadlines counted in business days skip these days."""
+    may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
+    return _serialize_calendar(get_calendar(request.organisation))
 
 
 @router.put("/business-days", response=dict, summary="Say which days people work")
 def set_working_days(request: Request, body: NewCalendar) -> dict[str, Any]:
-    """Needs the scope `admin`. What was due before keeps its time."""
+    """Requires the `admin` scope. Existing due dates do not change."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    closed = [(one.day, one.name) for one in body.closed]
-    by = rest_api.actor_of(request)
-    return _as_json(set_calendar(request.organisation, by=by, region=body.region, closed=closed, worked=body.worked))
+    closed = [(closed_day.day, closed_day.name) for closed_day in body.closed]
+    by = rest_api.get_actor(request)
+    return _serialize_calendar(
+        set_calendar(request.organisation, by=by, region=body.region, closed=closed, worked=body.worked)
+    )
 
 
 @router.post(
     "/business-days/list",
     response=dict,
-    openapi_extra=lists.ACCEPTED,
+    openapi_extra=import_api.OPENAPI_REQUEST_BODY,
     summary="Bring a list of days off",
 )
-def bring_holidays(request: Request, asked: Query[lists.BringingDays]) -> dict[str, Any]:
-    """A calendar as `text/calendar`, or the columns day, until, name, worked. What is kept already stays."""
-    return lists.answer(request, HOLIDAYS, asked)
+def bring_holidays(request: Request, asked: Query[import_api.BringingDays]) -> dict[str, Any]:
+    """Accepts `text/calendar`, or a table with the columns day, until, name and worked. Existing days are kept."""
+    return import_api.handle_import(request, HOLIDAY_IMPORTER, asked)
 
 
-def _as_json(calendar: Calendar) -> dict[str, Any]:
+def _serialize_calendar(calendar: BusinessCalendar) -> dict[str, Any]:
     today = timezone.localdate()
-    days = calendar.days_off(today, today + timedelta(days=365))
+    days_off = calendar.iter_days_off(today, today + timedelta(days=365))
     return {
         "region": calendar.region,
-        "days_off": [{"day": one.day, "name": one.name, "own": one.own} for one in days],
+        "days_off": [{"day": day_off.day, "name": day_off.name, "own": day_off.is_custom} for day_off in days_off],
         "worked": sorted(calendar.worked),
     }

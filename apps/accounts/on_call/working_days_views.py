@@ -1,4 +1,4 @@
-"""The page of working days: what counts for every promise that is due in business days."""
+"""The working days page. Its calendar applies to every deadline counted in business days."""
 
 from __future__ import annotations
 
@@ -12,21 +12,20 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.form_posts import refuse_into
-from apps.accounts.on_call.working_days import Calendar, calendar_of
-from apps.accounts.on_call.working_days import set_calendar as keep_calendar
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.day_spans import days_in
-from apps.accounts.parsing.name_lists import lines_of
+from apps.accounts.form_posts import capture_form_errors
+from apps.accounts.on_call.working_days import BusinessCalendar, get_calendar, set_calendar
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.date_ranges import parse_date_range
+from apps.accounts.parsing.name_lists import split_lines
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
 
-A_YEAR = timedelta(days=365)
+ONE_YEAR = timedelta(days=365)
 
 
 class CalendarForm(forms.Form):
-    """Whose public holidays count, and what is different here."""
+    """The holiday region and its exceptions."""
 
     region = forms.CharField(
         label="Public holidays of",
@@ -47,58 +46,57 @@ class CalendarForm(forms.Form):
         help_text="Days that are free elsewhere, one on each line: 2026-11-03",
     )
 
-    def __init__(self, calendar: Calendar, data: Any = None) -> None:
+    def __init__(self, calendar: BusinessCalendar, data: Any = None) -> None:
         closed = "\n".join(f"{day} {name}" for day, name in sorted(calendar.closed.items()))
         worked = "\n".join(map(str, sorted(calendar.worked)))
         super().__init__(data, initial={"region": calendar.region, "closed": closed, "worked": worked})
 
     def clean_closed(self) -> list[tuple[date, str]]:
-        """Return each day with its name."""
-        return _days(self.cleaned_data["closed"])
+        """Return (date, name) pairs."""
+        return _parse_days(self.cleaned_data["closed"])
 
     def clean_worked(self) -> list[date]:
-        """Return the days."""
-        return [day for day, _ in _days(self.cleaned_data["worked"])]
+        return [day for day, _ in _parse_days(self.cleaned_data["worked"])]
 
 
 @require_GET
-def holidays(request: Request) -> HttpResponse:
-    """Show the days off of the next year."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    return _page(request, CalendarForm(calendar_of(request.organisation)))
+def holiday_list(request: Request) -> HttpResponse:
+    """Show the days off in the next 12 months."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    return _render_page(request, CalendarForm(get_calendar(request.organisation)))
 
 
 @require_POST
-def set_calendar(request: Request) -> HttpResponse:
-    """Say which days people work."""
-    may(request.person, ADMINISTER).or_refuse()
-    form = CalendarForm(calendar_of(request.organisation), request.POST)
+def update_calendar(request: Request) -> HttpResponse:
+    """Save the organisation's business calendar."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    form = CalendarForm(get_calendar(request.organisation), request.POST)
     if form.is_valid():
-        with refuse_into(form):
-            keep_calendar(request.organisation, by=request.person, **form.cleaned_data)
+        with capture_form_errors(form):
+            set_calendar(request.organisation, by=request.person, **form.cleaned_data)
             messages.success(request, "What is due in business days counts these from now on.")
             return redirect("accounts:holidays")
-    return _page(request, form)
+    return _render_page(request, form)
 
 
-def _page(request: Request, form: CalendarForm) -> HttpResponse:
-    calendar, today = calendar_of(request.organisation), timezone.localdate()
+def _render_page(request: Request, form: CalendarForm) -> HttpResponse:
+    calendar, today = get_calendar(request.organisation), timezone.localdate()
     context = {
         "form": form,
         "calendar": calendar,
-        "days_off": list(calendar.days_off(today, today + A_YEAR)),
+        "days_off": list(calendar.iter_days_off(today, today + ONE_YEAR)),
         "may_administer": may(request.person, ADMINISTER),
     }
     return render(request, "accounts/holidays.html", context, status=422 if form.errors else 200)
 
 
-def _days(text: str) -> list[tuple[date, str]]:
-    """Return each day of each line with its words. Raises ValidationError naming the line that has no day."""
-    found = []
-    for line in lines_of(text):
+def _parse_days(text: str) -> list[tuple[date, str]]:
+    """Return (date, name) for every day on every line. Raises ValidationError for a line without a date."""
+    named_days = []
+    for line in split_lines(text):
         try:
-            days, name = days_in(line)
-        except Unreadable as problem:
-            raise forms.ValidationError(str(problem)) from None
-        found += [(day, name) for day in days]
-    return found
+            days, name = parse_date_range(line)
+        except ParseError as error:
+            raise forms.ValidationError(str(error)) from None
+        named_days += [(day, name) for day in days]
+    return named_days

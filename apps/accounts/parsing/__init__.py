@@ -1,9 +1,9 @@
-"""What people type and programs pass on: lengths of time, days, moments, phone numbers, lists. One reader for each.
+"""Lenient parsers for user input: durations, dates, timestamps, phone numbers and lists.
 
-What has only one meaning is taken, however it is written. Everything else raises Unreadable, whose words say how to
-write it. Nothing here knows a table, a form or a request.
+Any unambiguous format is accepted. Anything else raises ParseError with a hint on the expected format. The parsers are
+independent of models, forms and requests.
 """
 
 
-class Unreadable(ValueError):
-    """A text that cannot be taken. Its message is a sentence for whoever typed it."""
+class ParseError(ValueError):
+    """The text cannot be parsed. The message is user-facing."""

@@ -1,66 +1,78 @@
-"""Lengths of time as people write them: 90, 15m, 1 h, 1h30, 1.5 hours, PT15M."""
+"""Parses durations such as 90, 15m, 1 h, 1h30, 1.5 hours and PT15M."""
 
 from __future__ import annotations
 
 import re
 from fractions import Fraction
 
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.whitespace import one_line, shown
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.whitespace import excerpt, normalise_whitespace
 
-SECONDS = {"seconds": 1, "minutes": 60, "hours": 3600, "days": 86_400, "weeks": 604_800}
-CALLED = {
+SECONDS_PER_UNIT = {"seconds": 1, "minutes": 60, "hours": 3600, "days": 86_400, "weeks": 604_800}
+UNIT_ALIASES = {
     "seconds": ("s", "sec", "secs", "second", "seconds"),
     "minutes": ("m", "min", "mins", "minute", "minutes", "'"),
     "hours": ("h", "hr", "hrs", "hour", "hours"),
     "days": ("d", "day", "days"),
     "weeks": ("w", "wk", "wks", "week", "weeks"),
 }
-UNITS = {word: unit for unit, words in CALLED.items() for word in words}
-IN_WORDS = {"half an hour": "30 min", "an hour and a half": "90 min", "an hour": "1 h", "a day": "1 d", "a week": "1 w"}
-PART = re.compile(r"([0-9]{1,9}(?:[.,][0-9]{1,2})?) ?([a-z']*)\.?(?: ?(?:,|and|&) ?| ?)")
-ISO = re.compile(
+UNIT_BY_ALIAS = {alias: unit for unit, aliases in UNIT_ALIASES.items() for alias in aliases}
+PHRASES = {"half an hour": "30 min", "an hour and a half": "90 min", "an hour": "1 h", "a day": "1 d", "a week": "1 w"}
+COMPONENT_RE = re.compile(r"([0-9]{1,9}(?:[.,][0-9]{1,2})?) ?([a-z']*)\.?(?: ?(?:,|and|&) ?| ?)")
+ISO_8601_RE = re.compile(
     r"p(?:(?P<weeks>\d+)w|(?:(?P<days>\d+)d)?(?:t(?:(?P<hours>\d+)h)?(?:(?P<minutes>\d+)m)?(?:(?P<seconds>\d+)s)?)?)"
 )
-NEXT = {"hours": "minutes", "minutes": "seconds"}  # 1h30 is an hour and thirty minutes
+NEXT_SMALLER_UNIT = {"hours": "minutes", "minutes": "seconds"}  # 1h30 is an hour and thirty minutes
 
 
-def length_in(unit: str, text: str) -> int:
-    """Return how many whole `unit`s ("minutes") a text says; a number alone counts them. Raises Unreadable."""
-    words = one_line(text).casefold()
-    words = IN_WORDS.get(words, words)
-    parts = _iso(words) or _parts(words, unit)
-    if not parts:
-        raise Unreadable(f"“{shown(text)}” is not a length of time. {how_to_write(unit)}")
-    length = sum((number * SECONDS[each] for number, each in parts), Fraction(0)) / SECONDS[unit]
-    if length.denominator != 1:
-        raise Unreadable(f"“{shown(text)}” does not come to whole {unit}. {how_to_write(unit)}")
-    return int(length)
+def parse_duration(unit: str, text: str) -> int:
+    """Return the duration as a whole number of `unit`, such as "minutes". A bare number is in that unit.
+
+    Raises ParseError.
+    """
+    normalised = normalise_whitespace(text).casefold()
+    normalised = PHRASES.get(normalised, normalised)
+    components = _parse_iso_8601(normalised) or _parse_components(normalised, unit)
+    if not components:
+        raise ParseError(f"“{excerpt(text)}” is not a length of time. {format_hint(unit)}")
+    duration = (
+        sum((amount * SECONDS_PER_UNIT[component_unit] for amount, component_unit in components), Fraction(0))
+        / SECONDS_PER_UNIT[unit]
+    )
+    if duration.denominator != 1:
+        raise ParseError(f"“{excerpt(text)}” does not come to whole {unit}. {format_hint(unit)}")
+    return int(duration)
 
 
-def how_to_write(unit: str) -> str:
-    """Say how a length is written where `unit`s are asked for."""
+def format_hint(unit: str) -> str:
+    """Return the hint on how to write a duration in `unit`."""
     example = "90s or 2m" if unit == "seconds" else "15m or 1h30"
     return f"Write the {unit} as a number, like 90, or with a unit, like {example}."
 
 
-def _parts(words: str, unit: str) -> list[tuple[Fraction, str]]:
-    """Return each number with its unit, the largest first; nothing where a part is no such thing."""
-    found: list[tuple[Fraction, str]] = []
-    place = 0
-    while place < len(words):
-        part = PART.match(words, place)
-        if part is None:
+def _parse_components(text: str, default_unit: str) -> list[tuple[Fraction, str]]:
+    """Return (amount, unit) pairs, or [] if a component is invalid or the units are not in descending order."""
+    components: list[tuple[Fraction, str]] = []
+    position = 0
+    while position < len(text):
+        match = COMPONENT_RE.match(text, position)
+        if match is None:
             return []
-        number, word, place = part[1], part[2], part.end()
-        before = found[-1][1] if found else ""
-        means = UNITS.get(word, "") if word else NEXT.get(before, "") if found else unit
-        if not means or (before and SECONDS[means] >= SECONDS[before]):
+        number, unit_alias, position = match[1], match[2], match.end()
+        previous_unit = components[-1][1] if components else ""
+        unit = (
+            UNIT_BY_ALIAS.get(unit_alias, "")
+            if unit_alias
+            else NEXT_SMALLER_UNIT.get(previous_unit, "")
+            if components
+            else default_unit
+        )
+        if not unit or (previous_unit and SECONDS_PER_UNIT[unit] >= SECONDS_PER_UNIT[previous_unit]):
             return []
-        found.append((Fraction(number.replace(",", ".")), means))
-    return found
+        components.append((Fraction(number.replace(",", ".")), unit))
+    return components
 
 
-def _iso(words: str) -> list[tuple[Fraction, str]]:
-    found = ISO.fullmatch(words)
-    return [(Fraction(number), unit) for unit, number in found.groupdict().items() if number] if found else []
+def _parse_iso_8601(text: str) -> list[tuple[Fraction, str]]:
+    match = ISO_8601_RE.fullmatch(text)
+    return [(Fraction(number), unit) for unit, number in match.groupdict().items() if number] if match else []

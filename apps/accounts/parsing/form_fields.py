@@ -1,4 +1,4 @@
-"""Fields of forms for what people type. They are texts to the browser: a field for numbers turns 1h30 into 130."""
+"""Form fields with lenient parsing. They render as text inputs, because a number input turns 1h30 into 130."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from typing import Any
 
 from django import forms
 
-from apps.accounts.parsing import Unreadable, durations
+from apps.accounts.parsing import ParseError, durations
 
 
-class LengthField(forms.IntegerField):
-    """Minutes, or another unit, as a number or as 1h30."""
+class DurationField(forms.IntegerField):
+    """A duration in minutes or another unit, entered as a number or as 1h30."""
 
     widget = forms.TextInput({"autocomplete": "off"})
 
@@ -19,10 +19,10 @@ class LengthField(forms.IntegerField):
         super().__init__(**kwargs)
 
     def to_python(self, value: Any) -> int | None:
-        """Return the whole units."""
+        """Return the duration as a whole number of `unit`."""
         if value in self.empty_values or isinstance(value, int):
             return super().to_python(value)
         try:
-            return durations.length_in(self.unit, str(value))
-        except Unreadable as problem:
-            raise forms.ValidationError(str(problem), code="invalid") from None
+            return durations.parse_duration(self.unit, str(value))
+        except ParseError as error:
+            raise forms.ValidationError(str(error), code="invalid") from None

@@ -1,7 +1,7 @@
-"""Finds accounts that may belong to one person, and lets an administrator say that they are two people.
+"""Detects accounts that may belong to the same person, and lets an administrator mark them as distinct.
 
-Postgres compares them (`perhaps_one_person`): by the mailbox without its suffix and dots, by the name, and by what the
-sign-in service calls them. So votes are counted by the same answer that people read.
+The Postgres function `perhaps_one_person` compares the mailbox (ignoring its suffix and dots), the name and the name
+from the SSO provider. Vote counting uses the same function, so it always matches what is displayed.
 """
 
 from __future__ import annotations
@@ -13,83 +13,108 @@ from uuid import UUID
 from django.conf import settings
 from django.db import connection, transaction
 
-from apps.accounts.dual_control import Loosening, Waiting, agreement_needed
-from apps.accounts.events import TOLD_APART
+from apps.accounts.dual_control import PendingChange, SensitiveChange, request_second_approval
+from apps.accounts.events import MARKED_NOT_DUPLICATE
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-SAME = {"mailbox": "the same mailbox", "name": "the same name"}
-COMMAND = f"The operator of the portal can say it there: {settings.CALLED('portal person apart')}."
-Alike = Mapping[tuple[UUID, UUID], str]  # (one, other), in both orders: what is the same
+MATCH_LABELS = {"mailbox": "the same mailbox", "name": "the same name"}
+COMMAND_HINT_MESSAGE = f"The operator of the portal can say it there: {settings.CALLED('portal person apart')}."
+DuplicatePairs = Mapping[tuple[UUID, UUID], str]  # (person ID, other ID) in both orders: what matches
 
 
-def alike_in(organisation_id: Any) -> Alike:
-    """Return every pair of accounts that may be one person, in both orders, with what is the same. One query."""
+def find_duplicates(organisation_id: Any) -> DuplicatePairs:
+    """Return all suspected duplicate pairs, in both orders, with what matches. One query."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT one, other, same FROM perhaps_one_person(%s)", [organisation_id])
-        return {(one, other): SAME[same] for one, other, same in cursor.fetchall()}
+        return {
+            (person_id, other_id): MATCH_LABELS[match_type] for person_id, other_id, match_type in cursor.fetchall()
+        }
 
 
-def alike_around(person: Person) -> Alike:
-    """Return the same for a person's organisation, read once for each person object."""
+def get_cached_duplicates(person: Person) -> DuplicatePairs:
+    """Return the suspected duplicates in the person's organisation, cached on the instance."""
     if "_alike" not in person.__dict__:
-        person.__dict__["_alike"] = alike_in(person.organisation_id)
-    found: Alike = person.__dict__["_alike"]
-    return found
+        person.__dict__["_alike"] = find_duplicates(person.organisation_id)
+    duplicates: DuplicatePairs = person.__dict__["_alike"]
+    return duplicates
 
 
-def pairs(organisation_id: Any) -> list[tuple[Person, Person, str]]:
-    """Return the active people who may be one person, each pair once, with what is the same."""
-    found = alike_in(organisation_id)
-    here = {one.pk: one for one in Person.objects.filter(pk__in={one for one, _ in found}, active=True)}
-    told = [(here[one], here[other], same) for (one, other), same in found.items() if one in here and other in here]
+def list_active_pairs(organisation_id: Any) -> list[tuple[Person, Person, str]]:
+    """Return each suspected duplicate pair of active people once, with what matches."""
+    duplicates = find_duplicates(organisation_id)
+    active_by_id = {
+        person.pk: person
+        for person in Person.objects.filter(pk__in={person_id for person_id, _ in duplicates}, active=True)
+    }
+    pairs = [
+        (active_by_id[person_id], active_by_id[other_id], match_label)
+        for (person_id, other_id), match_label in duplicates.items()
+        if person_id in active_by_id and other_id in active_by_id
+    ]
     return sorted(
-        (each for each in told if each[0].email < each[1].email), key=lambda each: (each[0].name, each[0].email)
+        (pair for pair in pairs if pair[0].email < pair[1].email), key=lambda pair: (pair[0].name, pair[0].email)
     )
 
 
 @transaction.atomic
-def tell_apart(one: Person, other: Person, *, by: Any) -> Waiting | None:
-    """Say that two accounts belong to two people, so that each of them counts; returns who has to agree to that first.
+def mark_distinct(person: Person, other_person: Person, *, by: Any) -> PendingChange | None:
+    """Mark two accounts as different people, so that both votes count. Return the pending change, if any.
 
-    It takes a second person who is neither of the two. Raises Forbidden, Refused or Unacceptable.
+    A second person, who is neither of the two, must approve. Raises ForbiddenError, ApplicationError or
+    InvalidInputError.
     """
-    may(by, ADMINISTER, one).or_refuse()
-    if one.organisation_id != other.organisation_id:
-        raise Unacceptable("person: there is no such thing here.", code="unknown_reference", field="person")
-    if (one.pk, other.pk) not in alike_in(one.organisation_id):
-        raise Refused(f"{one.email} and {other.email} count as two people already. Nothing was changed.")
-    title = f"Count {one.name} ({one.email}) and {other.name} ({other.email}) as two people"
-    said = {"one": str(one.pk), "other": str(other.pk)}
-    because = "used one of the two accounts"
-    apart = Loosening(
-        "person.apart", one, title, said, frozenset({APPROVE}), involved={str(one.pk): because, str(other.pk): because}
+    may(by, ADMINISTER, person).raise_if_denied()
+    if person.organisation_id != other_person.organisation_id:
+        raise InvalidInputError("person: there is no such thing here.", code="unknown_reference", field="person")
+    if (person.pk, other_person.pk) not in find_duplicates(person.organisation_id):
+        raise ApplicationError(
+            f"{person.email} and {other_person.email} count as two people already. Nothing was changed."
+        )
+    title = f"Count {person.name} ({person.email}) and {other_person.name} ({other_person.email}) as two people"
+    arguments = {"one": str(person.pk), "other": str(other_person.pk)}
+    involvement = "used one of the two accounts"
+    change = SensitiveChange(
+        "person.apart",
+        person,
+        title,
+        arguments,
+        frozenset({APPROVE}),
+        involved_people={str(person.pk): involvement, str(other_person.pk): involvement},
     )
-    if waiting := agreement_needed(apart, by=by):
-        return waiting
+    if pending_change := request_second_approval(change, by=by):
+        return pending_change
     if isinstance(by, Person):
-        raise Refused(f"Somebody else has to confirm that, and nobody else here may. Nothing was changed. {COMMAND}")
-    _tell_apart(one, other, by)
+        raise ApplicationError(
+            f"Somebody else has to confirm that, and nobody else here may. Nothing was changed. {COMMAND_HINT_MESSAGE}"
+        )
+    _save_distinction(person, other_person, by)
     return None
 
 
-def apart_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Count them as two people, as somebody else has agreed."""
-    here = Person.objects.filter(organisation_id=by.organisation_id)
-    one, other = here.get(pk=said["one"]), here.get(pk=said["other"])
-    may(by, ADMINISTER, one).or_refuse()
-    _tell_apart(one, other, by)
+def apply_approved_distinction(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Mark the two accounts as distinct after a second person has approved it."""
+    people = Person.objects.filter(organisation_id=by.organisation_id)
+    person, other_person = people.get(pk=arguments["one"]), people.get(pk=arguments["other"])
+    may(by, ADMINISTER, person).raise_if_denied()
+    _save_distinction(person, other_person, by)
 
 
-def _tell_apart(one: Person, other: Person, by: Any) -> None:
-    Organisation.objects.select_for_update(no_key=True).get(pk=one.organisation_id)
-    for each, its in ((one, other), (other, one)):
-        each.refresh_from_db(fields=["apart_from"])
-        each.apart_from = sorted({*each.apart_from, its.pk})
-        each.save(update_fields=["apart_from"])
-    record(
-        TOLD_APART, one, by=by, name=one.name, email=one.email, other=other.name, other_email=other.email,
-    )  # fmt: skip
+def _save_distinction(person: Person, other_person: Person, by: Any) -> None:
+    Organisation.objects.select_for_update(no_key=True).get(pk=person.organisation_id)
+    for account, counterpart in ((person, other_person), (other_person, person)):
+        account.refresh_from_db(fields=["apart_from"])
+        account.apart_from = sorted({*account.apart_from, counterpart.pk})
+        account.save(update_fields=["apart_from"])
+    record_event(
+        MARKED_NOT_DUPLICATE,
+        person,
+        by=by,
+        name=person.name,
+        email=person.email,
+        other=other_person.name,
+        other_email=other_person.email,
+    )

@@ -1,7 +1,7 @@
-"""Erases a person: their name and address leave every table and page, and the record's chain still verifies.
+"""Erases a person's name and email from every table and page while keeping the audit hash chain valid.
 
-Postgres does it by one function, `erase_person`, which takes nothing but who it is. Here is who may, what stands
-against it, and what belongs to the person alone and is deleted.
+The Postgres function `erase_person` does the erasure and takes only the person's ID. This module checks permissions and
+blockers, and deletes the data that belongs to the person alone.
 """
 
 from __future__ import annotations
@@ -17,39 +17,39 @@ from apps.accounts.events import PERSON_ERASED
 from apps.accounts.models import FailedSignIn, Person, User
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused
-from apps.timeline.isolation.row_security import lowered
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError
+from apps.timeline.isolation.row_security import unrestricted
 
-Hindrance = Callable[[Person], str]
-_hindrances: list[Hindrance] = []
-_forgetting: list[Callable[[Person], None]] = []
-
-
-def hinder_erasure(hindrance: Hindrance) -> None:
-    """Register what says in a sentence why somebody is still needed by name, or ""; called from an app's ready()."""
-    _hindrances.append(hindrance)
+ErasureBlocker = Callable[[Person], str]
+_blockers: list[ErasureBlocker] = []
+_cleanup_hooks: list[Callable[[Person], None]] = []
 
 
-def forget_with_person(forget: Callable[[Person], None]) -> None:
-    """Register what deletes an app's own things of somebody who was erased; called from that app's ready().
+def register_erasure_blocker(blocker: ErasureBlocker) -> None:
+    """Register a callback that returns why a person cannot be erased yet, or "". Call from an app's `ready()`."""
+    _blockers.append(blocker)
 
-    They have the made-up address already, and so has everything that had theirs.
+
+def register_erasure_cleanup(cleanup: Callable[[Person], None]) -> None:
+    """Register a callback that deletes an app's data about an erased person. Call from the app's `ready()`.
+
+    When it runs, the person's email has already been replaced with the placeholder everywhere.
     """
-    _forgetting.append(forget)
+    _cleanup_hooks.append(cleanup)
 
 
-def hindrance_to(person: Person, *, by: Any) -> str:
-    """Return why a person cannot be erased now, and what to do about it; "" when they can be."""
+def get_denial_reason(person: Person, *, by: Any) -> str:
+    """Return why the person cannot be erased now and what to do about it, or "" if they can be."""
     if person.erased_at:
         return f"{person.name} is erased already. Nothing was changed."
     if person.pk == by.pk:
         return "Nobody erases themselves. Nothing was changed. Ask another administrator."
-    return next(filter(None, (hindrance(person) for hindrance in _hindrances)), "")
+    return next(filter(None, (blocker(person) for blocker in _blockers)), "")
 
 
-def erased_here() -> list[UUID]:
-    """Return everybody who was erased from this installation; a new database has no such column yet."""
+def list_erased_ids() -> list[UUID]:
+    """Return the IDs of all erased people in this installation, or [] if the database has no such column yet."""
     table = Person._meta.db_table
     with connection.cursor() as cursor:
         if table not in connection.introspection.table_names(cursor):
@@ -61,38 +61,38 @@ def erased_here() -> list[UUID]:
 
 @transaction.atomic
 def erase(person: Person, *, by: Any) -> Person:
-    """Take a person's name and address out of everything that their organisation has here, for good.
+    """Permanently remove a person's name and email from all of their organisation's data.
 
-    Returns them under the name that stands in its place. Their access ends; their account goes too, unless it belongs
-    to somebody in another organisation. Raises Refused while they are needed by name.
+    Revokes their access and deletes their user, unless it is used in another organisation. Returns the person with the
+    placeholder name. Raises ApplicationError while a blocker applies.
     """
-    person = lifecycle.lock(person)
-    may(by, ADMINISTER, person).or_refuse()
-    if hindrance := hindrance_to(person, by=by):
-        raise Refused(hindrance)
+    person = lifecycle.lock_person(person)
+    may(by, ADMINISTER, person).raise_if_denied()
+    if denial_reason := get_denial_reason(person, by=by):
+        raise ApplicationError(denial_reason)
     if person.active:
-        lifecycle.end_access(person)
-    account = person.user
+        lifecycle.revoke_access(person)
+    user = person.user
     with connection.cursor() as cursor:
-        cursor.execute("SET LOCAL statement_timeout = '15min'")  # it reads every table of a team, perhaps of years
+        cursor.execute("SET LOCAL statement_timeout = '15min'")  # scans every table, possibly years of data
         cursor.execute("SELECT changed, entries, digest FROM erase_person(%s)", [person.pk])
-        changed, entries, digest = cursor.fetchone()
+        changed_count, entries, digest = cursor.fetchone()
     person.refresh_from_db()
-    for theirs in (person.holdings, person.substitutes_for, person.tokens):
-        theirs.all().delete()
-    for forget in _forgetting:
-        forget(person)
-    if account:
-        _forget_account(account)
-    record(PERSON_ERASED, person, by=by, name=person.name, changed=changed, entries=entries, digest=digest)
+    for related_manager in (person.holdings, person.substitutes_for, person.tokens):
+        related_manager.all().delete()
+    for cleanup in _cleanup_hooks:
+        cleanup(person)
+    if user:
+        _delete_unused_user(user)
+    record_event(PERSON_ERASED, person, by=by, name=person.name, changed=changed_count, entries=entries, digest=digest)
     return person
 
 
-def _forget_account(account: User) -> None:
-    """Delete an account that opens nothing any more, with its sessions, passkeys and ties to a sign-in service."""
-    with lowered():
-        if account.is_staff or Person.objects.filter(user=account).exists():
+def _delete_unused_user(user: User) -> None:
+    """Delete a non-staff user with no memberships left, including sessions, passkeys and SSO links."""
+    with unrestricted():
+        if user.is_staff or Person.objects.filter(user=user).exists():
             return
-        sessions.end(account)
-        FailedSignIn.objects.filter(email=account.email).delete()
-        account.delete()
+        sessions.revoke(user)
+        FailedSignIn.objects.filter(email=user.email).delete()
+        user.delete()

@@ -1,4 +1,4 @@
-"""The forms of people, profiles and the first set-up."""
+"""Forms for inviting people and editing a profile."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from typing import Any, cast
 from django import forms
 
 from apps.accounts.models import Organisation, Role
-from apps.accounts.time_zones import ZONES
+from apps.accounts.time_zones import SELECTABLE_ZONES
 
 
 class PersonForm(forms.Form):
-    """Somebody to let in."""
+    """Invites a person."""
 
     email = forms.EmailField(label="Email", help_text="They are invited by mail, and belong here once they accept.")
     name = forms.CharField(label="Name", max_length=200)
@@ -20,16 +20,16 @@ class PersonForm(forms.Form):
     def __init__(self, organisation: Organisation, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         roles = Role.objects.filter(organisation=organisation).order_by("name")
-        offered = [(role.slug, f"{role.name}. {role.duties}") for role in roles]
-        cast(forms.MultipleChoiceField, self.fields["roles"]).choices = offered
+        role_choices = [(role.slug, f"{role.name}. {role.duties}") for role in roles]
+        cast(forms.MultipleChoiceField, self.fields["roles"]).choices = role_choices
 
 
 class DetailsForm(forms.Form):
-    """What people may change about themselves."""
+    """The details that people can change on their own profile."""
 
     name = forms.CharField(label="Name", max_length=200)
     time_zone = forms.ChoiceField(
         label="Time zone",
         required=False,
-        choices=[("", "As the organisation"), ("UTC", "UTC"), *((z, z) for z in ZONES)],
+        choices=[("", "As the organisation"), ("UTC", "UTC"), *((z, z) for z in SELECTABLE_ZONES)],
     )

@@ -1,4 +1,4 @@
-"""The page on which people answer who invites them. It is about the account, whatever organisation it is in."""
+"""Views for accepting and declining invitations. They apply to the user, regardless of the current organisation."""
 
 from __future__ import annotations
 
@@ -12,33 +12,32 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import membership
 from apps.accounts.models import Person
-from apps.accounts.requests import Request, account_of
+from apps.accounts.requests import Request, get_user
 
 
 @never_cache
 @require_GET
 def list_invitations(request: Request) -> HttpResponse:
-    """Show every organisation that asks the account to join."""
+    """List the user's pending invitations."""
     return render(request, "accounts/invitations.html", {"invitations": request.invitations})
 
 
 @require_POST
-def create_acceptance(request: Request, person_id: UUID) -> HttpResponse:
-    """Join the organisation. Whoever is in another one stays there until they change it themselves."""
-    joined = membership.accept(person_id, by=account_of(request))
-    messages.info(request, f"You belong to {joined.organisation.name} now. {_way_there(request, joined)}")
+def accept_invitation(request: Request, person_id: UUID) -> HttpResponse:
+    """Join the organisation. A user who is working in another organisation is not switched automatically."""
+    person = membership.accept(person_id, by=get_user(request))
+    messages.info(request, f"You belong to {person.organisation.name} now. {_format_switch_hint(request, person)}")
     return redirect("/")
 
 
 @require_POST
-def create_refusal(request: Request, person_id: UUID) -> HttpResponse:
-    """Stay out of the organisation."""
-    person = membership.decline(person_id, by=account_of(request))
+def decline_invitation(request: Request, person_id: UUID) -> HttpResponse:
+    person = membership.decline(person_id, by=get_user(request))
     messages.info(request, f"You are not in {person.organisation.name}. Its administrators can ask you again.")
     return redirect("/")
 
 
-def _way_there(request: Request, joined: Person) -> str:
+def _format_switch_hint(request: Request, person: Person) -> str:
     if request.person is None:
         return ""
     return f"You are still in {request.organisation.name}; the menu at your name takes you over."

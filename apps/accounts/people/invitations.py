@@ -1,4 +1,4 @@
-"""Mails a new person how they come in: by a password of their own choice, or by a yes with the account they have."""
+"""Invitation emails, with a link to set a password or to accept with an existing account."""
 
 from __future__ import annotations
 
@@ -21,81 +21,83 @@ from django.utils import timezone
 from apps.accounts.models import Person
 
 log = logging.getLogger("apps.accounts")
-AT_ONCE = 20
-AGAIN_AFTER = timedelta(minutes=10)
+BATCH_SIZE = 20
+RETRY_DELAY = timedelta(minutes=10)
 
 
-def password_link(person: Person) -> str:
-    """Return where this person chooses a password. It works once, for PASSWORD_RESET_TIMEOUT seconds."""
+def build_password_link(person: Person) -> str:
+    """Return a single-use URL for setting a password, valid for PASSWORD_RESET_TIMEOUT seconds."""
     user = person.user
     key = default_token_generator.make_token(user)
     path = reverse("account_reset_password_from_key", kwargs={"uidb36": user_pk_to_url_str(user), "key": key})
     return settings.BASE_URL + path
 
 
-def invite(person: Person) -> bool:
-    """Mail the link to who has still to choose a password or to accept. Return False when the mail could not leave."""
-    if person.user is None or (person.has_password and not person.invited):
+def send_invitation(person: Person) -> bool:
+    """Email the link if the person still has to set a password or accept. Return False if sending failed."""
+    if person.user is None or (person.has_password and not person.is_invited):
         return True
-    known = person.has_password or person.user.last_login is not None
-    link = settings.BASE_URL + reverse("accounts:invitations") if known else password_link(person)
-    context = {"person": person, "organisation": person.organisation, "link": link, "known": known}
-    text = render_to_string("account/email/invitation.txt", context)
+    has_account = person.has_password or person.user.last_login is not None
+    link = settings.BASE_URL + reverse("accounts:invitations") if has_account else build_password_link(person)
+    context = {"person": person, "organisation": person.organisation, "link": link, "known": has_account}
+    body = render_to_string("account/email/invitation.txt", context)
     try:
-        send_mail(f"{person.organisation.name} invites you to Rollback Portal", text, None, [person.email])
+        send_mail(f"{person.organisation.name} invites you to Rollback Portal", body, None, [person.email])
     except (SMTPException, OSError):
         log.exception("The invitation of person %s could not be mailed.", person.pk)
         return False
     return True
 
 
-def invite_and_tell(request: HttpRequest, person: Person) -> None:
-    """Mail the link and say on the next page where it went."""
-    if person.has_password and not person.invited:
+def send_and_report(request: HttpRequest, person: Person) -> None:
+    """Send the invitation and report the outcome as a flash message."""
+    if person.has_password and not person.is_invited:
         messages.info(request, f"{person.name} already has a password and can sign in.")
-    elif invite(person):
-        what = "An invitation" if person.invited else "A link to choose a password"
-        messages.info(request, f"{what} went to {person.email}. {whereabouts()}")
+    elif send_invitation(person):
+        subject = "An invitation" if person.is_invited else "A link to choose a password"
+        messages.info(request, f"{subject} went to {person.email}. {describe_file_backend()}")
     else:
         messages.error(
             request, f"The mail to {person.email} could not be sent. The person is here; send the link again."
         )
 
 
-def invite_after_commit(person: Person) -> None:
-    """Mail the link once the person is really there: nothing outside is touched within the transaction."""
-    transaction.on_commit(lambda: invite(person))
+def send_on_commit(person: Person) -> None:
+    """Send the invitation after the transaction commits, to keep network calls out of it."""
+    transaction.on_commit(lambda: send_invitation(person))
 
 
-def invite_soon(people: Sequence[Person]) -> None:
-    """Let the workers mail these people, one after the other, once they are really there."""
+def enqueue(people: Sequence[Person]) -> None:
+    """Queue invitations for the workers, which send them one by one after the transaction commits."""
     Person.objects.filter(pk__in=[person.pk for person in people]).update(invitation_due_at=timezone.now())
 
 
 def send_due() -> int:
-    """Mail some of the invitations that are due; one that could not leave is tried again. Returns how many left.
+    """Send a batch of due invitations and return how many were handled. Failures are retried.
 
-    A worker that dies in between leaves its people to the next: they get the mail later, or twice.
+    Delivery is at least once: if a worker dies, another picks up its batch after RETRY_DELAY.
     """
     with transaction.atomic():
-        due = Person.objects.filter(invitation_due_at__lte=timezone.now()).order_by("invitation_due_at")
+        due_people = Person.objects.filter(invitation_due_at__lte=timezone.now()).order_by("invitation_due_at")
         people = list(
-            due.select_for_update(of=("self",), skip_locked=True).select_related("user", "organisation")[:AT_ONCE]
+            due_people.select_for_update(of=("self",), skip_locked=True).select_related("user", "organisation")[
+                :BATCH_SIZE
+            ]
         )
-        taken = Person.objects.filter(pk__in=[person.pk for person in people])
-        taken.update(invitation_due_at=timezone.now() + AGAIN_AFTER)
-    sent = [person.pk for person in people if not person.invited or invite(person)]
-    Person.objects.filter(pk__in=sent).update(invitation_due_at=None)
-    return len(sent)
+        claimed_people = Person.objects.filter(pk__in=[person.pk for person in people])
+        claimed_people.update(invitation_due_at=timezone.now() + RETRY_DELAY)
+    sent_ids = [person.pk for person in people if not person.is_invited or send_invitation(person)]
+    Person.objects.filter(pk__in=sent_ids).update(invitation_due_at=None)
+    return len(sent_ids)
 
 
-def mail_is_set_up() -> bool:
-    """Say whether the portal's own mail leaves this machine, so that it can reach somebody."""
+def is_email_configured() -> bool:
+    """Return whether the portal's email backend delivers to real recipients."""
     return not settings.EMAIL_BACKEND.endswith(("filebased.EmailBackend", "console.EmailBackend", "dummy.EmailBackend"))
 
 
-def whereabouts() -> str:
-    """Return where mail goes on an installation that has no mail server yet, as a sentence; else nothing."""
+def describe_file_backend() -> str:
+    """Return a sentence naming the directory that emails are written to if no mail server is set up, else ""."""
     if settings.EMAIL_BACKEND.endswith("filebased.EmailBackend"):
         return f"Mail is not set up here, so it was written to {settings.EMAIL_FILE_PATH}."
     return ""

@@ -1,4 +1,4 @@
-"""What the pages of people and profiles show."""
+"""Template contexts for the people and profile pages."""
 
 from __future__ import annotations
 
@@ -10,110 +10,121 @@ from django.utils import timezone
 
 from apps.accounts import sessions
 from apps.accounts.access_review import confirmation
-from apps.accounts.dual_control import waiting_about
+from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Membership, Person, Role, Token
-from apps.accounts.on_call.schedule import on_call
+from apps.accounts.on_call.schedule import list_on_call
 from apps.accounts.people import duplicate_accounts, erasure
-from apps.accounts.permission_codes import ADMINISTER, DEEDS, SEE_INTERNAL
+from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import ListPage, search, search_among
-from apps.accounts.roles import pages as roles
-from apps.accounts.sign_in import second_factors
+from apps.accounts.rest_api import ListPage, search_list, search_queryset
+from apps.accounts.roles import pages as role_pages
+from apps.accounts.sign_in import mfa
 
-Part = Callable[[Person], dict[str, Any]]
-PROFILE_PARTS: dict[str, Part] = {}  # template → what it shows
-
-
-def add_to_profile(template: str, shows: Part) -> None:
-    """Show a part of another app on one's own profile, and to administrators; called from that app's ready()."""
-    PROFILE_PARTS[template] = shows
+SectionContextBuilder = Callable[[Person], dict[str, Any]]
+PROFILE_SECTIONS: dict[str, SectionContextBuilder] = {}  # template → context builder
 
 
-def people(request: Request) -> dict[str, Any]:
-    """Return every role with its people and what is missing, those without a role, and those who left.
+def register_profile_section(template: str, build_context: SectionContextBuilder) -> None:
+    """Register a profile section, shown to the person and to administrators. Call from an app's `ready()`."""
+    PROFILE_SECTIONS[template] = build_context
 
-    `found` is everybody whom a search finds, whatever they hold.
+
+def build_people_context(request: Request) -> dict[str, Any]:
+    """Return the context of the people page: roles with holders and gaps, people without a role, and former members.
+
+    `found` holds the search results, regardless of role.
     """
     viewer = request.person
-    everybody = Person.objects.filter(organisation=viewer.organisation, erased_at=None).order_by("name", "pk")
-    found = _some(request, everybody.prefetch_related("roles").distinct(), "page")
+    all_people = Person.objects.filter(organisation=viewer.organisation, erased_at=None).order_by("name", "pk")
+    search_results = _search_people(request, all_people.prefetch_related("roles").distinct(), "page")
     context = {
-        "found": found,
-        "on_call": on_call(viewer.organisation_id),
+        "found": search_results,
+        "on_call": list_on_call(viewer.organisation_id),
         "may_administer": may(viewer, ADMINISTER),
-        "review": confirmation.standing(viewer.organisation) if may(viewer, ADMINISTER) else None,
+        "review": confirmation.get_review_status(viewer.organisation) if may(viewer, ADMINISTER) else None,
     }
-    return context if found.sought else {**context, **_by_role(request, everybody)}
+    return context if search_results.query else {**context, **_build_role_sections(request, all_people)}
 
 
-def _by_role(request: Request, everybody: QuerySet[Person]) -> dict[str, Any]:
-    told, invited = roles.overview(request.person), Membership.INVITED
-    without = everybody.filter(active=True, holdings=None)
-    away = everybody.filter(active=False).exclude(membership=invited)
+def _build_role_sections(request: Request, all_people: QuerySet[Person]) -> dict[str, Any]:
+    overview, invited_state = role_pages.build_overview(request.person), Membership.INVITED
+    without_role = all_people.filter(active=True, holdings=None)
+    former_members = all_people.filter(active=False).exclude(membership=invited_state)
     return {
-        "held": search_among(request, told["held"], one="role", many="roles", page="roles_page"),
-        "gaps": search_among(request, told["gaps"], one="gap", many="gaps", page="gaps_page"),
-        "vacant": told["vacant"],
-        "pairs": search_among(
+        "held": search_list(request, overview["held"], singular="role", plural="roles", page_param="roles_page"),
+        "gaps": search_list(request, overview["gaps"], singular="gap", plural="gaps", page_param="gaps_page"),
+        "vacant": overview["vacant"],
+        "pairs": search_list(
             request,
-            duplicate_accounts.pairs(request.person.organisation_id),
-            one="pair",
-            many="pairs",
-            page="pairs_page",
+            duplicate_accounts.list_active_pairs(request.person.organisation_id),
+            singular="pair",
+            plural="pairs",
+            page_param="pairs_page",
         ),
-        "without_role": _some(request, without, "without_page"),
-        "invited": _some(request, everybody.filter(membership=invited).prefetch_related("roles"), "invited_page"),
-        "gone": _some(request, away, "gone_page"),
+        "without_role": _search_people(request, without_role, "without_page"),
+        "invited": _search_people(
+            request, all_people.filter(membership=invited_state).prefetch_related("roles"), "invited_page"
+        ),
+        "gone": _search_people(request, former_members, "gone_page"),
     }
 
 
-def _some(request: Request, rows: QuerySet[Person], page: str) -> ListPage:
-    return search(request, rows, by=("name", "email", "roles__name"), one="person", many="people", page=page)
+def _search_people(request: Request, queryset: QuerySet[Person], page_param: str) -> ListPage:
+    return search_queryset(
+        request,
+        queryset,
+        search_fields=("name", "email", "roles__name"),
+        singular="person",
+        plural="people",
+        page_param=page_param,
+    )
 
 
-def person(shown: Person, viewer: Person) -> dict[str, Any]:
-    """Return one person with the roles they hold and those they could be given."""
-    roles = Role.objects.filter(organisation_id=shown.organisation_id).order_by("name")
-    held = {role.pk for role in shown.roles.all()}
-    accepted = shown.membership == Membership.ACCEPTED
+def build_person_context(person: Person, viewer: Person) -> dict[str, Any]:
+    """Return the context of a person's page, with the roles they hold and those they could be assigned."""
+    roles = Role.objects.filter(organisation_id=person.organisation_id).order_by("name")
+    held_role_ids = {role.pk for role in person.roles.all()}
+    has_accepted = person.membership == Membership.ACCEPTED
     return {
-        "shown": shown,
-        "held": [role for role in roles if role.pk in held],
-        "free": [role for role in roles if role.pk not in held],
-        "deeds": sorted({DEEDS[right] for role in roles if role.pk in held for right in role.rights}),
-        "may_come": shown.active or shown.invited,
-        "accepted": accepted,  # before, their account is none of the viewer's business
-        "has_password": shown.has_password,
-        "factors": second_factors.of(shown.user) if shown.user and accepted else [],
+        "shown": person,
+        "held": [role for role in roles if role.pk in held_role_ids],
+        "free": [role for role in roles if role.pk not in held_role_ids],
+        "deeds": sorted(
+            {PERMISSION_LABELS[permission] for role in roles if role.pk in held_role_ids for permission in role.rights}
+        ),
+        "may_come": person.active or person.is_invited,
+        "accepted": has_accepted,  # the account is private until they accept
+        "has_password": person.has_password,
+        "factors": mfa.list_factors(person.user) if person.user and has_accepted else [],
         "may_call": may(viewer, SEE_INTERNAL),
-        "may_change_contact": viewer.pk == shown.pk or bool(may(viewer, ADMINISTER)),
+        "may_change_contact": viewer.pk == person.pk or bool(may(viewer, ADMINISTER)),
         "may_administer": may(viewer, ADMINISTER),
-        "not_erasable": erasure.hindrance_to(shown, by=viewer) if may(viewer, ADMINISTER) else "",
-        "parts": _parts(shown) if may(viewer, ADMINISTER) else [],
-        "waits": waiting_about(shown),
-        "tokens": _living_tokens(shown) if may(viewer, ADMINISTER) else [],
+        "not_erasable": erasure.get_denial_reason(person, by=viewer) if may(viewer, ADMINISTER) else "",
+        "parts": _build_sections(person) if may(viewer, ADMINISTER) else [],
+        "waits": list_pending_changes(person),
+        "tokens": _list_active_tokens(person) if may(viewer, ADMINISTER) else [],
     }
 
 
-def profile(viewer: Person) -> dict[str, Any]:
-    """Return one's own roles, tokens, second factors and sessions, newest first."""
-    factors = second_factors.of(viewer.user)
+def build_profile_context(viewer: Person) -> dict[str, Any]:
+    """Return the viewer's roles, tokens, MFA factors and sessions, latest first."""
+    factors = mfa.list_factors(viewer.user)
     return {
         "factors": factors,
         "has_app": any(not factor.is_passkey for factor in factors),
-        "codes_left": second_factors.codes_left(viewer.user),
-        "sessions": sessions.of(viewer.user),
+        "codes_left": mfa.count_unused_codes(viewer.user),
+        "sessions": sessions.list_active(viewer.user),
         "roles": list(viewer.roles.order_by("name")),
-        "parts": _parts(viewer),
+        "parts": _build_sections(viewer),
         "tokens": list(Token.objects.filter(person=viewer).order_by("-created_at")),
     }
 
 
-def _living_tokens(shown: Person) -> list[Token]:
-    living = shown.tokens.filter(revoked_at=None).exclude(expires_at__lte=timezone.now())
-    return list(living.order_by("-created_at"))
+def _list_active_tokens(person: Person) -> list[Token]:
+    active_tokens = person.tokens.filter(revoked_at=None).exclude(expires_at__lte=timezone.now())
+    return list(active_tokens.order_by("-created_at"))
 
 
-def _parts(shown: Person) -> list[dict[str, Any]]:
-    return [{"template": template, **shows(shown)} for template, shows in PROFILE_PARTS.items()]
+def _build_sections(person: Person) -> list[dict[str, Any]]:
+    return [{"template": template, **build_context(person)} for template, build_context in PROFILE_SECTIONS.items()]

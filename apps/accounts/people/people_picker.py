@@ -1,4 +1,4 @@
-"""Finds a person by name or address; who is on call is offered first."""
+"""Picker that finds people by name or email and suggests those on call first."""
 
 from __future__ import annotations
 
@@ -7,43 +7,43 @@ from typing import Any
 from django.db.models import Case, Q, QuerySet, Value, When
 
 from apps.accounts.models import Membership, Person
-from apps.accounts.on_call.schedule import on_call
-from apps.accounts.pickers.picker import Rows
+from apps.accounts.on_call.schedule import list_on_call
+from apps.accounts.pickers.picker import QuerySetPicker
 
 
-class People(Rows):
-    """The people of a queryset, for `person` to choose from."""
+class PeoplePicker(QuerySetPicker):
+    """Lets `person` choose from a queryset of people."""
 
-    one = "person"
-    names = (("name",), ("email",))
+    noun = "person"
+    name_fields = (("name",), ("email",))
 
     def __init__(self, rows: QuerySet[Person], person: Any) -> None:
         super().__init__(rows.order_by("name", "email"))
         self.person = person
 
-    def likely_first(self) -> QuerySet[Person]:
-        """Return who is on call before everybody else."""
-        kept = self.person.__dict__  # a page has several such fields, and a request has its own person
-        if "_called" not in kept:
-            kept["_called"] = [found.person.pk for found in on_call(self.person.organisation_id)]
-        called = kept["_called"]
-        return self.rows.order_by(Case(When(pk__in=called, then=Value(0)), default=Value(1)), "name", "email")
+    def order_by_likelihood(self) -> QuerySet[Person]:
+        """Order the people on call first."""
+        cache = self.person.__dict__  # per-request cache; a page can have several pickers
+        if "_called" not in cache:
+            cache["_called"] = [current.person.pk for current in list_on_call(self.person.organisation_id)]
+        on_call_ids = cache["_called"]
+        return self.rows.order_by(Case(When(pk__in=on_call_ids, then=Value(0)), default=Value(1)), "name", "email")
 
-    def note_of(self, row: Person) -> str:
-        """Return the address, which nobody shares."""
+    def get_note(self, row: Person) -> str:
+        """Return the email, which is unique."""
         return row.email
 
 
-def people(person: Any, of: str) -> People:
-    """Return the people who belong to the organisation."""
-    return People(_in(person.organisation_id).filter(active=True), person)
+def active_people_picker(person: Any, context_key: str) -> PeoplePicker:
+    """Return a picker of the organisation's active people."""
+    return PeoplePicker(_get_people(person.organisation_id).filter(active=True), person)
 
 
-def people_and_invited(person: Any, of: str) -> People:
-    """Return those too who are invited and have not accepted yet."""
-    coming = Q(active=True) | Q(membership=Membership.INVITED)
-    return People(_in(person.organisation_id).filter(coming), person)
+def active_or_invited_picker(person: Any, context_key: str) -> PeoplePicker:
+    """Return a picker of active people and those with a pending invitation."""
+    active_or_invited = Q(active=True) | Q(membership=Membership.INVITED)
+    return PeoplePicker(_get_people(person.organisation_id).filter(active_or_invited), person)
 
 
-def _in(organisation_id: Any) -> QuerySet[Person]:
+def _get_people(organisation_id: Any) -> QuerySet[Person]:
     return Person.objects.filter(organisation_id=organisation_id)

@@ -1,4 +1,4 @@
-"""One's own profile: name, time zone, tokens, and the organisation one works in."""
+"""Views for the user's own profile: name, time zone, tokens, sessions and current organisation."""
 
 from __future__ import annotations
 
@@ -16,43 +16,43 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts import lifecycle, rest_api, sessions
 from apps.accounts.access import tokens
 from apps.accounts.access.forms import TokenForm
-from apps.accounts.form_posts import refuse_into
-from apps.accounts.middleware import go_on_in
+from apps.accounts.form_posts import capture_form_errors
+from apps.accounts.middleware import remember_organisation
 from apps.accounts.models import Token
 from apps.accounts.people import pages
 from apps.accounts.people.forms import DetailsForm
-from apps.accounts.reauthentication import require_fresh, take_pending
+from apps.accounts.reauthentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
 
 
 @require_GET
 def show_profile(request: Request) -> HttpResponse:
-    """Show the profile; a token form that waited for the password is as it was left."""
-    pending = take_pending(request, reverse("accounts:create_token"))
-    token_form = TokenForm(initial=_initial(pending)) if pending else TokenForm()
-    return _show(request, token_form=token_form)
+    """Show the profile, restoring a token form that was interrupted by reauthentication."""
+    pending_form = pop_pending_form(request, reverse("accounts:create_token"))
+    token_form = TokenForm(initial=_get_token_form_initial(pending_form)) if pending_form else TokenForm()
+    return _render_profile(request, token_form=token_form)
 
 
 @require_POST
-def create_details(request: Request) -> HttpResponse:
-    """Change name and time zone."""
+def update_details(request: Request) -> HttpResponse:
+    """Change the name and time zone."""
     form = DetailsForm(request.POST)
     if form.is_valid():
-        with refuse_into(form):
+        with capture_form_errors(form):
             lifecycle.change_details(request.person, by=request.person, **form.cleaned_data)
             messages.info(request, "Your details are kept.")
             return redirect("accounts:profile")
-    return _show(request, status=400, details_form=form)
+    return _render_profile(request, status=400, details_form=form)
 
 
 @require_POST
 def create_token(request: Request) -> HttpResponse:
-    """Create a token and show its secret, this once."""
-    require_fresh(request, back=reverse("accounts:profile"))
+    """Create a token and show its secret once."""
+    require_recent_sign_in(request, next_url=reverse("accounts:profile"))
     form = TokenForm(request.POST)
     if form.is_valid():
         days = form.cleaned_data["days"]
-        with refuse_into(form):
+        with capture_form_errors(form):
             token, secret = tokens.create_token(
                 request.organisation,
                 person=request.person,
@@ -61,49 +61,53 @@ def create_token(request: Request) -> HttpResponse:
                 expires_at=timezone.now() + timedelta(days=days) if days else None,
                 by=request.person,
             )
-            return _show(request, status=201, fresh_token=token, secret=secret)
-    return _show(request, status=400, token_form=form)
+            return _render_profile(request, status=201, fresh_token=token, secret=secret)
+    return _render_profile(request, status=400, token_form=form)
 
 
 @require_POST
-def create_revocation(request: Request, token_id: UUID) -> HttpResponse:
-    """End one of one's own tokens."""
-    token = rest_api.find(Token.objects.filter(person=request.person), request, pk=token_id)
+def revoke_token(request: Request, token_id: UUID) -> HttpResponse:
+    """Revoke one of the user's own tokens."""
+    token = rest_api.get_or_404(Token.objects.filter(person=request.person), request, pk=token_id)
     tokens.revoke_token(token, by=request.person)
     messages.info(request, f"The token {token.name} no longer works.")
     return redirect("accounts:profile")
 
 
 @require_POST
-def end_sessions(request: Request) -> HttpResponse:
-    """Sign out everywhere but here."""
-    ended = sessions.end_others(request)
-    messages.info(request, f"Signed out in {ended} other place{'' if ended == 1 else 's'}.")
+def revoke_other_sessions(request: Request) -> HttpResponse:
+    revoked_count = sessions.revoke_others(request)
+    messages.info(request, f"Signed out in {revoked_count} other place{'' if revoked_count == 1 else 's'}.")
     return redirect("accounts:profile")
 
 
 @require_POST
 def switch_organisation(request: Request) -> HttpResponse:
-    """Work in another of one's organisations from now on."""
-    chosen = request.POST.get("organisation")
+    """Switch to another of the user's organisations and rotate the session key."""
+    selected_id = request.POST.get("organisation")
     for organisation in request.organisations:
-        if str(organisation.pk) == chosen:
-            go_on_in(request, organisation.pk)
-            sessions.rename(request)
+        if str(organisation.pk) == selected_id:
+            remember_organisation(request, organisation.pk)
+            sessions.rotate_key(request)
     return redirect("/")
 
 
-def _show(request: Request, *, status: int = 200, **more: Any) -> HttpResponse:
+def _render_profile(request: Request, *, status: int = 200, **extra_context: Any) -> HttpResponse:
     person = request.person
     zone = person.user.time_zone if person.user else ""
-    details = DetailsForm(initial={"name": person.name, "time_zone": zone})
-    context = {"details_form": details, "token_form": TokenForm(), **pages.profile(person), **more}
+    details_form = DetailsForm(initial={"name": person.name, "time_zone": zone})
+    context = {
+        "details_form": details_form,
+        "token_form": TokenForm(),
+        **pages.build_profile_context(person),
+        **extra_context,
+    }
     return render(request, "accounts/profile.html", context, status=status)
 
 
-def _initial(pending: Any) -> dict[str, Any]:
+def _get_token_form_initial(pending_form: Any) -> dict[str, Any]:
     return {
-        "name": pending.get("name", ""),
-        "scopes": pending.getlist("scopes"),
-        "days": pending.get("days", ""),
+        "name": pending_form.get("name", ""),
+        "scopes": pending_form.getlist("scopes"),
+        "days": pending_form.get("days", ""),
     }

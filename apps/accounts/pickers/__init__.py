@@ -1,1 +1,1 @@
-"""Pickers: somebody finds one person, environment or release among hundreds by typing a part of its name."""
+"""Pickers: autocomplete fields for finding one person, environment or release among hundreds."""

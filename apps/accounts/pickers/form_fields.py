@@ -1,4 +1,4 @@
-"""The fields of forms with which people choose one of many, or several people."""
+"""Form fields for selecting one or several choices from a picker."""
 
 from __future__ import annotations
 
@@ -8,30 +8,30 @@ from typing import Any
 from django import forms
 from django.core.exceptions import ValidationError
 
-from apps.accounts.parsing.name_lists import words_of
-from apps.accounts.parsing.whitespace import shown
-from apps.accounts.pickers.picker import SHOWN, Choice, Picker
-from apps.accounts.pickers.widgets import PickerBox, SeveralBox
+from apps.accounts.parsing.name_lists import parse_identifiers
+from apps.accounts.parsing.whitespace import excerpt
+from apps.accounts.pickers.picker import MAX_SUGGESTIONS, Choice, Picker
+from apps.accounts.pickers.widgets import MultiplePickerWidget, PickerWidget
 
-MOST = 100  # as many as are chosen in one field
+MAX_SELECTIONS = 100  # per field
 
 
-class PickOne(forms.Field):
-    """One of what a picker offers: the value of a choice, or its name as somebody types it.
+class PickerField(forms.Field):
+    """Selects one choice from a picker, by its value or by a typed name.
 
-    `empty` is what no choice is called, None where there has to be one. The result is the thing itself, or with
-    `by_value` the text that the form sent for it.
+    `empty` is the label for no selection, or None if one is required. The cleaned value is the chosen object or, with
+    `by_value`, the choice's form value.
     """
 
-    widget = PickerBox
+    widget = PickerWidget
 
-    def __init__(self, *, empty: str | None = None, by_value: bool = False, **more: Any) -> None:
-        super().__init__(**more)
+    def __init__(self, *, empty: str | None = None, by_value: bool = False, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
         self.widget.empty, self.by_value = empty, by_value
 
     @property
     def picker(self) -> Picker:
-        """What is offered."""
+        """The source of the choices."""
         return self.widget.picker
 
     @picker.setter
@@ -39,44 +39,44 @@ class PickOne(forms.Field):
         self.widget.picker = picker
 
     def prepare_value(self, value: Any) -> Any:
-        """Let a form begin with a row as well as with its key."""
+        """Accept a model instance as well as its primary key as the initial value."""
         return getattr(value, "pk", value)
 
     def clean(self, value: Any) -> Any:
-        """Return what is meant. Raises ValidationError, and then the field shows what could have been meant."""
-        given = [one for one in value or [] if one]
-        if not given:
+        """Return the selection. On ValidationError, the widget lists the possible matches."""
+        submitted = [text for text in value or [] if text]
+        if not submitted:
             self.validate(None)
             return "" if self.by_value else None
-        choice = self._meant(given[0], given[1:])
-        return choice.value if self.by_value else choice.thing
+        choice = self._resolve_choice(submitted[0], submitted[1:])
+        return choice.value if self.by_value else choice.instance
 
-    def _meant(self, typed: str, ticked: Iterable[str]) -> Choice:
-        """Return the choice that was typed, or the one that was ticked below a text that can mean several."""
-        found = self.picker.meant(typed)
-        if isinstance(found, Choice):
-            return found
-        if among := [one for one in found if one.value in ticked]:
-            return among[0]
-        self.widget.unclear = found[:SHOWN]
-        raise ValidationError(why_unclear(self.picker, typed, found))
+    def _resolve_choice(self, query: str, checked_values: Iterable[str]) -> Choice:
+        """Return the choice that `query` identifies or, if it is ambiguous, the suggestion that was checked."""
+        matches = self.picker.resolve(query)
+        if isinstance(matches, Choice):
+            return matches
+        if checked_matches := [choice for choice in matches if choice.value in checked_values]:
+            return checked_matches[0]
+        self.widget.ambiguous_matches = matches[:MAX_SUGGESTIONS]
+        raise ValidationError(format_lookup_error(self.picker, query, matches))
 
 
-class PickSeveral(forms.Field):
-    """Several of what a picker offers. What is typed besides the ticks may name more than one, with commas between.
+class MultiplePickerField(forms.Field):
+    """Selects several choices from a picker, by checkboxes or by comma-separated names.
 
-    The result is a list of what `PickOne` returns.
+    The cleaned value is a list of what `PickerField` returns.
     """
 
-    widget = SeveralBox
+    widget = MultiplePickerWidget
 
-    def __init__(self, *, by_value: bool = False, **more: Any) -> None:
-        super().__init__(**more)
+    def __init__(self, *, by_value: bool = False, **kwargs: Any) -> None:
+        super().__init__(**kwargs)
         self.by_value = by_value
 
     @property
     def picker(self) -> Picker:
-        """What is offered."""
+        """The source of the choices."""
         return self.widget.picker
 
     @picker.setter
@@ -84,37 +84,37 @@ class PickSeveral(forms.Field):
         self.widget.picker = picker
 
     def prepare_value(self, value: Any) -> Any:
-        """Let a form begin with rows as well as with their keys."""
-        return [getattr(one, "pk", one) for one in value or []]
+        """Accept model instances as well as their primary keys as initial values."""
+        return [getattr(instance, "pk", instance) for instance in value or []]
 
     def clean(self, value: Any) -> list[Any]:
-        """Return each thing once. Raises ValidationError for the first name that does not tell one of them."""
-        chosen: dict[str, Any] = {}
-        names = [name for typed in value or [] for name in words_of(typed)]
-        if len(names) > MOST:
-            raise ValidationError(f"Choose at most {MOST}, and the others afterwards.")
+        """Return the selections without duplicates. Raises ValidationError for the first unknown or ambiguous name."""
+        selected: dict[str, Any] = {}
+        names = [name for query in value or [] for name in parse_identifiers(query)]
+        if len(names) > MAX_SELECTIONS:
+            raise ValidationError(f"Choose at most {MAX_SELECTIONS}, and the others afterwards.")
         for name in names:
-            found = self.picker.meant(name)
-            if isinstance(found, Choice):
-                chosen[found.value] = found.value if self.by_value else found.thing
-            elif not {one.value for one in found} & set(names):  # else it is ticked which one is meant
-                self.widget.unclear = found[:SHOWN]
-                raise ValidationError(why_unclear(self.picker, name, found))
-        self.validate(chosen)
-        return list(chosen.values())
+            match = self.picker.resolve(name)
+            if isinstance(match, Choice):
+                selected[match.value] = match.value if self.by_value else match.instance
+            elif not {choice.value for choice in match} & set(names):  # else a checkbox resolves the ambiguity
+                self.widget.ambiguous_matches = match[:MAX_SUGGESTIONS]
+                raise ValidationError(format_lookup_error(self.picker, name, match))
+        self.validate(selected)
+        return list(selected.values())
 
 
-def let_choose(form: forms.Form, **pickers: Picker) -> None:
-    """Say what the fields of a form offer."""
+def bind_pickers(form: forms.Form, **pickers: Picker) -> None:
+    """Assign pickers to the form's fields by field name."""
     for name, picker in pickers.items():
         form.fields[name].picker = picker  # type: ignore[attr-defined]
 
 
-def why_unclear(picker: Picker, typed: str, found: list[Choice]) -> str:
-    """Return why a name does not tell which one is meant."""
-    if not found:
-        return f"There is no {picker.one} “{shown(typed)}” that you can choose."
-    if len(found) == 1:
-        return f"There is no {picker.one} “{shown(typed)}”. Do you mean {found[0].text}?"
-    more = " Write more of the name if it is not among these." if len(found) > SHOWN else ""
-    return f"“{shown(typed)}” can mean more than one {picker.one}. Choose which.{more}"
+def format_lookup_error(picker: Picker, query: str, matches: list[Choice]) -> str:
+    """Return the error message for a name that matches no choice exactly, or several."""
+    if not matches:
+        return f"There is no {picker.noun} “{excerpt(query)}” that you can choose."
+    if len(matches) == 1:
+        return f"There is no {picker.noun} “{excerpt(query)}”. Do you mean {matches[0].text}?"
+    hint = " Write more of the name if it is not among these." if len(matches) > MAX_SUGGESTIONS else ""
+    return f"“{excerpt(query)}” can mean more than one {picker.noun}. Choose which.{hint}"

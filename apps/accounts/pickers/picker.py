@@ -1,4 +1,4 @@
-"""What somebody can choose from: all of it while that is little, else the likely ones and whatever they type for."""
+"""Picker classes. A picker lists all choices if there are few, and otherwise offers suggestions and search."""
 
 from __future__ import annotations
 
@@ -12,249 +12,288 @@ from django.core.exceptions import ValidationError
 from django.db.models import Case, CharField, F, Q, QuerySet, Value, When
 from django.db.models.functions import Concat
 
-from apps.accounts.pickers.spelling import RunTogether, run_together, words_of
+from apps.accounts.pickers.normalisation import NormalisedName, normalise_name, split_words
 
-FEW = 15  # so many are read at a glance, and stand in a plain list
-SHOWN = 10  # how many are offered at once where there are more
-LONGEST = 300  # signs of a name; nothing is called by more
+MAX_PLAIN_CHOICES = 15  # up to this many are shown as a plain list
+MAX_SUGGESTIONS = 10  # shown at a time when there are more
+MAX_QUERY_LENGTH = 300  # no name is longer
 
 
 @dataclass(frozen=True)
 class Choice:
-    """One thing to choose: what a form sends, what people read, what tells it from others of that name, and itself.
-
-    `also` are other names of it.
-    """
+    """A selectable option: its form value, display text, disambiguating note, object and alternative names."""
 
     value: str
     text: str
     note: str = ""
-    thing: Any = field(default=None, compare=False)
-    also: tuple[str, ...] = ()
+    instance: Any = field(default=None, compare=False)
+    aliases: tuple[str, ...] = ()
 
 
 class Picker(ABC):
-    """Things of one kind among which one person may choose. Nothing is read before it is needed, and then once."""
+    """The choices of one type that a person may select. They are loaded lazily and cached."""
 
-    one = "choice"  # what each of them is called in a sentence
-    address = ""  # where a browser searches; `registry` writes it
-
-    @property
-    @abstractmethod
-    def few(self) -> list[Choice] | None:
-        """All of them in their usual order, or None where they are many."""
+    noun = "choice"  # singular name used in messages
+    search_url = ""  # set by `registry`
 
     @property
     @abstractmethod
-    def likely(self) -> list[Choice]:
-        """Those that are wanted most often, for somebody who has typed nothing yet."""
+    def plain_choices(self) -> list[Choice] | None:
+        """All choices in their default order, or None if there are too many for a plain list."""
+
+    @property
+    @abstractmethod
+    def suggestions(self) -> list[Choice]:
+        """The most likely choices, shown before anything is typed."""
 
     @property
     def is_empty(self) -> bool:
-        """Whether there is nothing to choose."""
-        return self.few == []
+        """Whether there are no choices."""
+        return self.plain_choices == []
 
-    def meant(self, typed: str) -> Choice | list[Choice]:
-        """Return the choice that has this value or this name, else all that could be meant."""
-        if len(typed) > LONGEST:
+    def resolve(self, query: str) -> Choice | list[Choice]:
+        """Return the one choice with this value or name, or else a list of possible matches."""
+        if len(query) > MAX_QUERY_LENGTH:
             return []
-        if kept := self.valued(typed):
-            return kept
-        called = self.called(typed)
-        return called[0] if len(called) == 1 else called or self.found(typed)
+        if choice := self.get_by_value(query):
+            return choice
+        exact_matches = self.find_by_name(query)
+        return exact_matches[0] if len(exact_matches) == 1 else exact_matches or self.search(query)
 
-    def named(self, typed: str) -> Any:
-        """Return the thing that a value or a name tells for sure, or None."""
-        found = self.meant(typed) if typed else None
-        return found.thing if isinstance(found, Choice) else None
+    def resolve_instance(self, query: str) -> Any:
+        """Return the object that a value or name identifies unambiguously, or None."""
+        match = self.resolve(query) if query else None
+        return match.instance if isinstance(match, Choice) else None
 
-    def recall(self, values: Iterable[Any]) -> None:
-        """Read what a form shows already before it is written."""
+    def preload(self, values: Iterable[Any]) -> None:
+        """Load the choices for a form's current values before rendering."""
         for value in values:
-            self.valued(str(value))
+            self.get_by_value(str(value))
 
     @abstractmethod
-    def found(self, typed: str) -> list[Choice]:
-        """Those that hold every word that was typed, the closest first; one more than is shown where there are more."""
+    def search(self, query: str) -> list[Choice]:
+        """Return the choices containing every query word, best first, plus one extra if there are too many to show."""
 
     @abstractmethod
-    def called(self, typed: str) -> list[Choice]:
-        """Those that are called just so, whatever the spelling."""
+    def find_by_name(self, query: str) -> list[Choice]:
+        """Return the choices with exactly this name, ignoring case, accents and punctuation."""
 
     @abstractmethod
-    def valued(self, value: str) -> Choice | None:
-        """The one that has this value in a form."""
+    def get_by_value(self, value: str) -> Choice | None:
+        """Return the choice with this form value, or None."""
 
 
-class Rows(Picker):
-    """The rows of a queryset, which holds only what the person may choose, in its usual order."""
+class QuerySetPicker(Picker):
+    """A picker over a queryset, which must be ordered and restricted to what the person may choose."""
 
-    key = "pk"  # the column whose value a form sends
-    names: Sequence[Sequence[Any]] = (("name",),)  # the columns that make up a whole name, for each way to say it
-    besides: Sequence[str] = ()  # more columns in which is searched
+    value_field = "pk"  # the column used as the form value
+    name_fields: Sequence[Sequence[Any]] = (("name",),)  # the columns of each form of the name
+    extra_search_fields: Sequence[str] = ()  # searched in addition to the names
 
     def __init__(self, rows: QuerySet[Any]) -> None:
         self.rows = rows
-        self.known: dict[str, Choice | None] = {}
+        self.choice_cache: dict[str, Choice | None] = {}
 
     @cached_property
-    def few(self) -> list[Choice] | None:
-        """All of them, or None. One query."""
-        first = self._read(self.rows[: FEW + 1])
-        return first if len(first) <= FEW else None
+    def plain_choices(self) -> list[Choice] | None:
+        """All choices, or None if there are too many. One query."""
+        choices = self._load_choices(self.rows[: MAX_PLAIN_CHOICES + 1])
+        return choices if len(choices) <= MAX_PLAIN_CHOICES else None
 
     @cached_property
-    def likely(self) -> list[Choice]:
-        """The first of those that `likely_first` returns. One query."""
-        return self._read(self.likely_first()[:SHOWN])
+    def suggestions(self) -> list[Choice]:
+        """The first rows of `order_by_likelihood`. One query."""
+        return self._load_choices(self.order_by_likelihood()[:MAX_SUGGESTIONS])
 
-    def likely_first(self) -> QuerySet[Any]:
-        """Return the rows with the likely ones first."""
+    def order_by_likelihood(self) -> QuerySet[Any]:
+        """Return the rows with the most likely choices first."""
         return self.rows
 
-    def found(self, typed: str) -> list[Choice]:
-        """One query."""
-        words = words_of(typed)
-        columns = dict.fromkeys([part for name in self.names for part in name if isinstance(part, str)])
-        looked = {f"said_{place}": RunTogether(F(one)) for place, one in enumerate([*columns, *self.besides])}
-        rows = self.likely_first().alias(**looked)
-        for word in words:
-            held = Q()
-            for said in looked:
-                held |= Q(**{f"{said}__contains": word})
-            rows = rows.filter(held)
-        first, whole = words[0] if words else "", "".join(words)
-        near = ({"said_0__startswith": whole}, {"said_0__startswith": first}, {"said_0__contains": first})
-        begins = Case(*(When(**one, then=place) for place, one in enumerate(near)), default=len(near))
-        return self._read(rows.order_by(begins, *rows.query.order_by)[: SHOWN + 1])
+    def search(self, query: str) -> list[Choice]:
+        """Search the name fields and extra search fields. One query."""
+        terms = split_words(query)
+        columns = dict.fromkeys(
+            [part for name_parts in self.name_fields for part in name_parts if isinstance(part, str)]
+        )
+        search_aliases = {
+            f"said_{index}": NormalisedName(F(column))
+            for index, column in enumerate([*columns, *self.extra_search_fields])
+        }
+        rows = self.order_by_likelihood().alias(**search_aliases)
+        for term in terms:
+            word_filter = Q()
+            for alias in search_aliases:
+                word_filter |= Q(**{f"{alias}__contains": term})
+            rows = rows.filter(word_filter)
+        first_word, normalised_query = terms[0] if terms else "", "".join(terms)
+        rank_lookups = (
+            {"said_0__startswith": normalised_query},
+            {"said_0__startswith": first_word},
+            {"said_0__contains": first_word},
+        )
+        relevance = Case(
+            *(When(**lookup, then=rank) for rank, lookup in enumerate(rank_lookups)), default=len(rank_lookups)
+        )
+        return self._load_choices(rows.order_by(relevance, *rows.query.order_by)[: MAX_SUGGESTIONS + 1])
 
-    def called(self, typed: str) -> list[Choice]:
-        """One query."""
-        whole = run_together(typed)
-        if not whole:
+    def find_by_name(self, query: str) -> list[Choice]:
+        """Match the whole normalised name. One query."""
+        normalised_query = normalise_name(query)
+        if not normalised_query:
             return []
-        names = {f"name_{place}": RunTogether(_joined(name)) for place, name in enumerate(self.names)}
-        same = Q()
-        for name in names:
-            same |= Q(**{name: whole})
-        return self._read(self.rows.alias(**names).filter(same)[: SHOWN + 1])
+        name_aliases = {
+            f"name_{index}": NormalisedName(_concat_name(name)) for index, name in enumerate(self.name_fields)
+        }
+        name_filter = Q()
+        for name in name_aliases:
+            name_filter |= Q(**{name: normalised_query})
+        return self._load_choices(self.rows.alias(**name_aliases).filter(name_filter)[: MAX_SUGGESTIONS + 1])
 
-    def valued(self, value: str) -> Choice | None:
-        """The id of a row is taken too where a form sends its slug. At most two queries for each value."""
-        if value not in self.known:
-            self.known[value] = self._by(self.key, value) or (None if self.key == "pk" else self._by("pk", value))
-        return self.known[value]
+    def get_by_value(self, value: str) -> Choice | None:
+        """Look up by `value_field`, falling back to the primary key. At most two queries per value."""
+        if value not in self.choice_cache:
+            self.choice_cache[value] = self._get_by_column(self.value_field, value) or (
+                None if self.value_field == "pk" else self._get_by_column("pk", value)
+            )
+        return self.choice_cache[value]
 
-    def recall(self, values: Iterable[Any]) -> None:
-        """One query for all of them, or none."""
-        if wanted := {str(value) for value in values} - self.known.keys():
-            self._read(self.rows.filter(**{f"{self.key}__in": wanted}))
+    def preload(self, values: Iterable[Any]) -> None:
+        """Load all uncached values with at most one query."""
+        if missing_values := {str(value) for value in values} - self.choice_cache.keys():
+            self._load_choices(self.rows.filter(**{f"{self.value_field}__in": missing_values}))
 
-    def text_of(self, row: Any) -> str:
-        """Return what people read."""
+    def get_text(self, row: Any) -> str:
+        """Return the row's display text."""
         return str(row)
 
-    def note_of(self, row: Any) -> str:
-        """Return what tells it from others of that name."""
+    def get_note(self, row: Any) -> str:
+        """Return a note that distinguishes the row from others with the same name."""
         return ""
 
-    def _by(self, column: str, value: str) -> Choice | None:
-        if not value.isprintable():  # Postgres would refuse it, and nothing has such a value
+    def _get_by_column(self, column: str, value: str) -> Choice | None:
+        if not value.isprintable():  # Postgres would reject it, and no row has such a value
             return None
         try:
-            return next(iter(self._read(self.rows.filter(**{column: value})[:1])), None)
-        except (ValueError, ValidationError):  # nothing that could stand in this column, as a name for an id
+            return next(iter(self._load_choices(self.rows.filter(**{column: value})[:1])), None)
+        except (ValueError, ValidationError):  # invalid for this column, such as a name for an ID
             return None
 
-    def _read(self, rows: Iterable[Any]) -> list[Choice]:
-        read = [Choice(str(getattr(row, self.key)), self.text_of(row), self.note_of(row), row) for row in rows]
-        self.known |= {one.value: one for one in read}
-        return read
+    def _load_choices(self, rows: Iterable[Any]) -> list[Choice]:
+        choices = [
+            Choice(str(getattr(row, self.value_field)), self.get_text(row), self.get_note(row), row) for row in rows
+        ]
+        self.choice_cache |= {choice.value: choice for choice in choices}
+        return choices
 
 
-class Listed(Picker):
-    """Choices that are known already, the likely ones first."""
+class StaticPicker(Picker):
+    """A picker over a fixed list of choices, ordered by likelihood."""
 
-    def __init__(self, one: str, choices: Sequence[Choice]) -> None:
-        self.one, self.choices = one, choices
-
-    @property
-    def few(self) -> list[Choice] | None:
-        """All of them, or None."""
-        return list(self.choices) if len(self.choices) <= FEW else None
+    def __init__(self, noun: str, choices: Sequence[Choice]) -> None:
+        self.noun, self.choices = noun, choices
 
     @property
-    def likely(self) -> list[Choice]:
-        """The first ones."""
-        return list(self.choices[:SHOWN])
+    def plain_choices(self) -> list[Choice] | None:
+        """All choices, or None if there are too many."""
+        return list(self.choices) if len(self.choices) <= MAX_PLAIN_CHOICES else None
 
-    def found(self, typed: str) -> list[Choice]:
-        """Those whose text holds every word."""
-        words = words_of(typed)
-        return [one for one in self.choices if all(word in run_together(one.text) for word in words)][: SHOWN + 1]
+    @property
+    def suggestions(self) -> list[Choice]:
+        """The first choices of the list."""
+        return list(self.choices[:MAX_SUGGESTIONS])
 
-    def called(self, typed: str) -> list[Choice]:
-        """Those with that text or another name."""
-        whole = run_together(typed)
-        return [one for one in self.choices if whole in map(run_together, (one.text, *one.also))]
+    def search(self, query: str) -> list[Choice]:
+        """Return the choices whose text contains every query word."""
+        terms = split_words(query)
+        return [choice for choice in self.choices if all(term in normalise_name(choice.text) for term in terms)][
+            : MAX_SUGGESTIONS + 1
+        ]
 
-    def valued(self, value: str) -> Choice | None:
-        """The one with this value."""
-        return next((one for one in self.choices if one.value == value), None)
+    def find_by_name(self, query: str) -> list[Choice]:
+        """Return the choices whose text or alias matches."""
+        normalised_query = normalise_name(query)
+        return [
+            choice for choice in self.choices if normalised_query in map(normalise_name, (choice.text, *choice.aliases))
+        ]
+
+    def get_by_value(self, value: str) -> Choice | None:
+        return next((choice for choice in self.choices if choice.value == value), None)
 
 
-class Several(Picker):
-    """Things of several kinds in one field: some that have a name of their own, and the rows of other pickers.
+class CompositePicker(Picker):
+    """Combines fixed choices and the rows of several pickers in one field.
 
-    The value of a row begins with the word of its kind, as in “service:…”.
+    Each row's value is prefixed with the key of its picker, as in “service:…”.
     """
 
-    def __init__(self, kinds: dict[str, Rows], first: Sequence[Choice] = (), last: Sequence[Choice] = ()) -> None:
-        self.kinds, self.first, self.last = kinds, first, last
-        self.singles = Listed("", [*first, *last])
+    def __init__(
+        self, pickers: dict[str, QuerySetPicker], first: Sequence[Choice] = (), last: Sequence[Choice] = ()
+    ) -> None:
+        self.pickers, self.leading_choices, self.trailing_choices = pickers, first, last
+        self.static_picker = StaticPicker("", [*first, *last])
 
     @cached_property
-    def few(self) -> list[Choice] | None:
-        """All of them, or None where one kind or the sum is many."""
-        parts = [(word, kind.few) for word, kind in self.kinds.items()]
-        rows = [choice for word, few in parts for choice in _of_kind(word, few or [])]
-        whole = [*self.first, *rows, *self.last]
-        return whole if len(whole) <= FEW and all(few is not None for _, few in parts) else None
+    def plain_choices(self) -> list[Choice] | None:
+        """All choices, or None if any one picker or the total has too many."""
+        choices_by_prefix = [(prefix, picker.plain_choices) for prefix, picker in self.pickers.items()]
+        row_choices = [
+            choice for prefix, choices in choices_by_prefix for choice in _prefix_values(prefix, choices or [])
+        ]
+        all_choices = [*self.leading_choices, *row_choices, *self.trailing_choices]
+        return (
+            all_choices
+            if len(all_choices) <= MAX_PLAIN_CHOICES and all(choices is not None for _, choices in choices_by_prefix)
+            else None
+        )
 
     @cached_property
-    def likely(self) -> list[Choice]:
-        """The single ones, then the most likely of each kind."""
-        return self._in_turn(self.singles.likely, {word: kind.likely for word, kind in self.kinds.items()})[:SHOWN]
+    def suggestions(self) -> list[Choice]:
+        """The fixed choices, then the top suggestions of each picker."""
+        return self._interleave(
+            self.static_picker.suggestions, {prefix: picker.suggestions for prefix, picker in self.pickers.items()}
+        )[:MAX_SUGGESTIONS]
 
-    def found(self, typed: str) -> list[Choice]:
-        """One query for each kind."""
-        rows = {word: kind.found(typed) for word, kind in self.kinds.items()}
-        return self._in_turn(self.singles.found(typed), rows)[: SHOWN + 1]
+    def search(self, query: str) -> list[Choice]:
+        """Search all pickers, with one query each."""
+        matches_by_prefix = {prefix: picker.search(query) for prefix, picker in self.pickers.items()}
+        return self._interleave(self.static_picker.search(query), matches_by_prefix)[: MAX_SUGGESTIONS + 1]
 
-    def called(self, typed: str) -> list[Choice]:
-        """One query for each kind."""
-        rows = [one for word, kind in self.kinds.items() for one in _of_kind(word, kind.called(typed))]
-        return self.singles.called(typed) or rows
+    def find_by_name(self, query: str) -> list[Choice]:
+        """Match by name, preferring the fixed choices. One query per picker."""
+        row_choices = [
+            choice
+            for prefix, picker in self.pickers.items()
+            for choice in _prefix_values(prefix, picker.find_by_name(query))
+        ]
+        return self.static_picker.find_by_name(query) or row_choices
 
-    def valued(self, value: str) -> Choice | None:
-        """At most one query."""
-        word, _, rest = value.partition(":")
-        if word in self.kinds and (kept := self.kinds[word].valued(rest)):
-            return _of_kind(word, [kept])[0]
-        return self.singles.valued(value)
+    def get_by_value(self, value: str) -> Choice | None:
+        """Look up a prefixed or fixed value. At most one query."""
+        prefix, _, row_value = value.partition(":")
+        if prefix in self.pickers and (choice := self.pickers[prefix].get_by_value(row_value)):
+            return _prefix_values(prefix, [choice])[0]
+        return self.static_picker.get_by_value(value)
 
-    def _in_turn(self, singles: Sequence[Choice], kinds: dict[str, list[Choice]]) -> list[Choice]:
-        """Return the single ones, then the first of each kind, the second of each kind, and so on."""
-        rows = [_of_kind(word, found) for word, found in kinds.items()]
-        longest = max(map(len, rows), default=0)
-        return [*singles, *(row[place] for place in range(longest) for row in rows if place < len(row))]
+    def _interleave(self, static_choices: Sequence[Choice], choices_by_prefix: dict[str, list[Choice]]) -> list[Choice]:
+        """Return the fixed choices, followed by those of each picker in round-robin order."""
+        choice_lists = [_prefix_values(prefix, choices) for prefix, choices in choices_by_prefix.items()]
+        max_length = max(map(len, choice_lists), default=0)
+        return [
+            *static_choices,
+            *(
+                choice_list[index]
+                for index in range(max_length)
+                for choice_list in choice_lists
+                if index < len(choice_list)
+            ),
+        ]
 
 
-def _of_kind(word: str, found: Iterable[Choice]) -> list[Choice]:
-    return [replace(one, value=f"{word}:{one.value}") for one in found]
+def _prefix_values(prefix: str, choices: Iterable[Choice]) -> list[Choice]:
+    return [replace(choice, value=f"{prefix}:{choice.value}") for choice in choices]
 
 
-def _joined(name: Sequence[Any]) -> Any:
-    """Return the parts of a name as one text; a part is a column, or words as a Value."""
-    parts = [part if isinstance(part, Value) else F(part) for part in name]
-    return Concat(*parts, output_field=CharField()) if len(parts) > 1 else parts[0]
+def _concat_name(name_parts: Sequence[Any]) -> Any:
+    """Return an expression that concatenates the name parts, each a column name or a Value."""
+    expressions = [part if isinstance(part, Value) else F(part) for part in name_parts]
+    return Concat(*expressions, output_field=CharField()) if len(expressions) > 1 else expressions[0]

@@ -1,4 +1,4 @@
-"""Which pickers there are. The app whose things they offer registers them in its `apps.py`."""
+"""The picker registry. Each app registers its pickers in its `apps.py`."""
 
 from __future__ import annotations
 
@@ -9,32 +9,32 @@ from urllib.parse import urlencode
 from django.urls import reverse
 
 from apps.accounts.pickers.picker import Picker
-from apps.timeline.exceptions import Answer, Missing
+from apps.timeline.exceptions import NotFoundError, PermissionResult
 
-Make = Callable[[Any, str], Picker]
-Admit = Callable[[Any], Answer]
-_made: dict[str, tuple[Make, Admit]] = {}
-
-
-def offer_picker(name: str, make: Make, *, to: Admit) -> None:
-    """Register a picker. `make(person, of)` returns what the person may choose from, for the thing that `of` names."""
-    _made[name] = (make, to)
+PickerFactory = Callable[[Any, str], Picker]
+PermissionCheck = Callable[[Any], PermissionResult]
+_registry: dict[str, tuple[PickerFactory, PermissionCheck]] = {}
 
 
-def picker(name: str, person: Any, of: Any = "") -> Picker:
-    """Return what a person may choose from in a form. `of` narrows it, and each picker says how."""
-    return addressed(name, str(of), _made[name][0](person, str(of)))
+def register_picker(name: str, factory: PickerFactory, *, permission_check: PermissionCheck) -> None:
+    """Register a picker. `factory(person, context_key)` returns the person's choices for that context."""
+    _registry[name] = (factory, permission_check)
 
 
-def addressed(name: str, of: str, made: Picker) -> Picker:
-    """Tell a picker the address at which a browser finds the same; for pages that have read its choices already."""
-    made.address = f"{reverse('accounts:picker', args=[name])}?{urlencode({'of': of, 'q': ''})}"
-    return made
+def get_picker(name: str, person: Any, context_key: Any = "") -> Picker:
+    """Return the named picker for a form. Each picker defines how `context_key` narrows its choices."""
+    return with_search_url(name, str(context_key), _registry[name][0](person, str(context_key)))
 
 
-def asked_for(name: str, person: Any, of: str) -> Picker:
-    """Return a picker for a browser that searches. Raises Missing or Forbidden."""
-    if name not in _made:
-        raise Missing("There is no such thing here.")
-    _made[name][1](person).or_refuse()
-    return picker(name, person, of)
+def with_search_url(name: str, context_key: str, picker: Picker) -> Picker:
+    """Set the picker's search URL and return the picker. Use directly when a page has already loaded the choices."""
+    picker.search_url = f"{reverse('accounts:picker', args=[name])}?{urlencode({'of': context_key, 'q': ''})}"
+    return picker
+
+
+def get_authorised_picker(name: str, person: Any, context_key: str) -> Picker:
+    """Return a picker for a search request from the browser. Raises NotFoundError or ForbiddenError."""
+    if name not in _registry:
+        raise NotFoundError("There is no such thing here.")
+    _registry[name][1](person).raise_if_denied()
+    return get_picker(name, person, context_key)

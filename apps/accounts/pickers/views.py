@@ -1,21 +1,23 @@
-"""Answers the field of a form while somebody types."""
+"""The autocomplete endpoint for picker fields."""
 
 from __future__ import annotations
 
 from django.http import HttpResponse, JsonResponse
 from django.views.decorators.http import require_GET
 
-from apps.accounts.pickers.picker import LONGEST, SHOWN
-from apps.accounts.pickers.registry import asked_for
-from apps.accounts.pickers.spelling import legible
+from apps.accounts.pickers.normalisation import sanitise_input
+from apps.accounts.pickers.picker import MAX_QUERY_LENGTH, MAX_SUGGESTIONS
+from apps.accounts.pickers.registry import get_authorised_picker
 from apps.accounts.requests import Request
 
 
 @require_GET
 def search(request: Request, name: str) -> HttpResponse:
-    """Return what fits the words typed so far, as the form would take it from this person."""
-    of, typed = (legible(request.GET.get(part, ""))[:LONGEST] for part in ("of", "q"))
-    asked = asked_for(name, request.person, of)
-    found = asked.found(typed) if typed else asked.likely
-    choices = [{"value": one.value, "text": one.text, "note": one.note} for one in found[:SHOWN]]
-    return JsonResponse({"choices": choices, "more": len(found) > SHOWN})
+    """Return the choices that match the query, limited to those the form would accept from this person."""
+    context_key, query = (sanitise_input(request.GET.get(param, ""))[:MAX_QUERY_LENGTH] for param in ("of", "q"))
+    picker = get_authorised_picker(name, request.person, context_key)
+    matches = picker.search(query) if query else picker.suggestions
+    choices = [
+        {"value": choice.value, "text": choice.text, "note": choice.note} for choice in matches[:MAX_SUGGESTIONS]
+    ]
+    return JsonResponse({"choices": choices, "more": len(matches) > MAX_SUGGESTIONS})

@@ -1,4 +1,4 @@
-"""What a picker looks like: a plain list while there is little to choose from, else a text field that searches."""
+"""Picker widgets: a plain list for few choices, and a search box for many."""
 
 from __future__ import annotations
 
@@ -9,79 +9,87 @@ from django import forms
 from django.template.loader import render_to_string
 from django.utils.safestring import SafeString
 
+from apps.accounts.pickers.normalisation import sanitise_input
 from apps.accounts.pickers.picker import Choice, Picker
-from apps.accounts.pickers.spelling import legible
 
 
-class _Offering:
-    """What both widgets share: the choices are those of the picker, read when the page is written."""
+class _PickerWidgetMixin:
+    """Shared by both widgets. Choices come from the picker and are loaded at render time."""
 
     picker: Picker
-    unclear: Iterable[Choice] = ()
+    ambiguous_matches: Iterable[Choice] = ()
     empty: str | None = None
 
-    def listed(self) -> list[tuple[str, str]]:
-        """Return what a plain list holds."""
-        nothing = [] if self.empty is None else [("", self.empty)]
-        return [*nothing, *((one.value, one.text) for one in self.picker.few or ())]
+    def get_plain_options(self) -> list[tuple[str, str]]:
+        """Return the (value, label) pairs for a plain list."""
+        empty_option = [] if self.empty is None else [("", self.empty)]
+        return [*empty_option, *((choice.value, choice.text) for choice in self.picker.plain_choices or ())]
 
     def value_from_datadict(self, data: Any, files: Any, name: str) -> list[str]:
-        """Return all that was sent: a value or a name, and what was ticked below it."""
-        given = data.getlist(name) if hasattr(data, "getlist") else [data.get(name)]
-        return [text for one in given if (text := legible(str(one or "")))]
+        """Return all submitted values: the value or typed name, and any checked suggestions."""
+        raw_values = data.getlist(name) if hasattr(data, "getlist") else [data.get(name)]
+        return [text for raw_value in raw_values if (text := sanitise_input(str(raw_value or "")))]
 
     def value_omitted_from_data(self, data: Any, files: Any, name: str) -> bool:
-        """Say whether the form did not have the field."""
         return name not in data
 
-    def shown(self, value: Any) -> tuple[list[Choice], str]:
-        """Return the choices that a value names, and what else was typed."""
-        given = [str(one) for one in (value if isinstance(value, list | tuple) else [value]) if one not in (None, "")]
-        kept = [(one, self.picker.valued(one)) for one in given]
-        return [choice for _, choice in kept if choice], ", ".join(one for one, choice in kept if not choice)
+    def resolve_value(self, value: Any) -> tuple[list[Choice], str]:
+        """Split a field value into the choices it identifies and the remaining unmatched text."""
+        texts = [
+            str(text) for text in (value if isinstance(value, list | tuple) else [value]) if text not in (None, "")
+        ]
+        lookups = [(text, self.picker.get_by_value(text)) for text in texts]
+        return [choice for _, choice in lookups if choice], ", ".join(text for text, choice in lookups if not choice)
 
-    def box(self, name: str, attrs: Any, chosen: list[Choice], typed: str, several: bool) -> SafeString:
-        """Return the field in which one types."""
+    def render_search_box(
+        self, name: str, attrs: Any, selected: list[Choice], unmatched_text: str, multiple: bool
+    ) -> SafeString:
         context = {
-            "name": name, "attrs": attrs or {}, "chosen": chosen, "typed": typed, "picker": self.picker,
-            "unclear": self.unclear, "empty": self.empty, "several": several,
-        }  # fmt: skip
+            "name": name,
+            "attrs": attrs or {},
+            "chosen": selected,
+            "typed": unmatched_text,
+            "picker": self.picker,
+            "unclear": self.ambiguous_matches,
+            "empty": self.empty,
+            "several": multiple,
+        }
         return render_to_string("parts/_picker.html", context)
 
 
-class PickerBox(_Offering, forms.Select):
-    """One of few in a plain list, or one of many by typing."""
+class PickerWidget(_PickerWidgetMixin, forms.Select):
+    """Single selection: a select element for few choices, a search box for many."""
 
     def use_required_attribute(self, initial: Any) -> bool:
-        """A text field has to be filled in; a plain list only where it can be empty."""
-        self.choices = self.listed()
-        return self.picker.few is None or super().use_required_attribute(initial)
+        """Always mark a search box as required; mark a select element only if it can be empty."""
+        self.choices = self.get_plain_options()
+        return self.picker.plain_choices is None or super().use_required_attribute(initial)
 
     def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
-        """Return the list or the text field."""
-        chosen, typed = self.shown(value)
-        if self.picker.few is None:
-            return self.box(name, attrs, chosen[:1], "" if chosen else typed, several=False)
-        self.choices = self.listed()
-        return super().render(name, [one.value for one in chosen[:1]], attrs, renderer)
+        """Render the select element or the search box."""
+        selected, unmatched_text = self.resolve_value(value)
+        if self.picker.plain_choices is None:
+            return self.render_search_box(name, attrs, selected[:1], "" if selected else unmatched_text, multiple=False)
+        self.choices = self.get_plain_options()
+        return super().render(name, [choice.value for choice in selected[:1]], attrs, renderer)
 
 
-class SeveralBox(_Offering, forms.CheckboxSelectMultiple):
-    """Boxes to tick for a few, or names to type of many."""
+class MultiplePickerWidget(_PickerWidgetMixin, forms.CheckboxSelectMultiple):
+    """Multiple selection: checkboxes for few choices, a search box for many."""
 
     def render(self, name: str, value: Any, attrs: Any = None, renderer: Any = None) -> SafeString:
-        """Return the boxes or the text field."""
-        chosen, typed = self.shown(value)
-        if self.picker.few is None:
-            self.input_type = "text"  # the page puts one label above it, and no group around boxes
-            return self.box(name, attrs, chosen, typed, several=True)
-        return super().render(name, [one.value for one in chosen], attrs, renderer)
+        """Render the checkboxes or the search box."""
+        selected, unmatched_text = self.resolve_value(value)
+        if self.picker.plain_choices is None:
+            self.input_type = "text"  # so the template renders one label, not a fieldset
+            return self.render_search_box(name, attrs, selected, unmatched_text, multiple=True)
+        return super().render(name, [choice.value for choice in selected], attrs, renderer)
 
     def optgroups(self, name: str, value: Any, attrs: Any = None) -> Any:
-        """Return the boxes, also where a page writes them one by one."""
-        self.choices = self.listed()
+        """Load the choices first, since a template may render the checkboxes individually."""
+        self.choices = self.get_plain_options()
         return super().optgroups(name, value, attrs)
 
     def id_for_label(self, id_: str, index: Any = None) -> str:
-        """Return the id of the text field, which boxes have not."""
-        return id_ if index is None and self.picker.few is None else super().id_for_label(id_, index)
+        """Return the search box's ID. A checkbox group has none."""
+        return id_ if index is None and self.picker.plain_choices is None else super().id_for_label(id_, index)

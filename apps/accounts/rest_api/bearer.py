@@ -1,4 +1,4 @@
-"""Signs a program in by its token: `Authorization: Bearer rb_<prefix>_<secret>`."""
+"""Bearer token authentication for the API: `Authorization: Bearer rb_<prefix>_<secret>`."""
 
 from __future__ import annotations
 
@@ -13,27 +13,27 @@ from apps.accounts import mfa_policy, permission_codes
 from apps.accounts.models import Person, Token
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import tokens
-from apps.accounts.rest_api.problems import Unauthenticated
-from apps.timeline.exceptions import Forbidden, Unacceptable
+from apps.accounts.rest_api.problems import UnauthenticatedError
+from apps.timeline.exceptions import ForbiddenError, InvalidInputError
 from apps.timeline.isolation import row_security
 
 READ, WRITE, APPROVE, ADMIN = "read", "write", "approve", "admin"
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS"}
-SERVICE_RIGHTS = {
+SERVICE_PERMISSIONS_BY_SCOPE = {
     READ: {permission_codes.SEE_INTERNAL},
     WRITE: {
         permission_codes.SEE_INTERNAL,
         permission_codes.DECLARE,
         permission_codes.COMMUNICATE,
-        permission_codes.TICK,
+        permission_codes.CHECK_OFF_ITEMS,
         permission_codes.REGISTER_DEPLOYMENTS,
     },
 }
 
 
 @dataclass(frozen=True)
-class Service:
-    """A program that acts for nobody: it can report, never propose, approve or administer."""
+class ServiceAccount:
+    """The actor of a service token. It can report, but never propose, approve or administer."""
 
     name: str
     organisation_id: UUID
@@ -42,70 +42,80 @@ class Service:
     active: bool = True
 
 
-class Bearer(HttpBearer):
-    """The one way into the API: sessions are not accepted, so no page can make a browser call it."""
+class BearerAuth(HttpBearer):
+    """The API's only authentication method. Sessions are not accepted, which rules out CSRF."""
 
     def __call__(self, request: HttpRequest) -> Token:
-        """Return the token; set `request.token`, `person`, `organisation`, `actor`. Raises 401, 403, 429."""
+        """Authenticate and set `request.token`, `person`, `organisation` and `actor`. Raises 401, 403 or 429 errors."""
         scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not secret.strip():
-            raise Unauthenticated("Send a token: Authorization: Bearer rb_…")
-        found = self.authenticate(request, secret.strip())
-        _refuse_undeclared(request)
-        return found
+            raise UnauthenticatedError("Send a token: Authorization: Bearer rb_…")
+        api_token = self.authenticate(request, secret.strip())
+        _reject_undeclared_parameters(request)
+        return api_token
 
     def authenticate(self, request: HttpRequest, token: str) -> Token:
-        """Look the token up, count the call, and refuse a change with a token that may only read."""
-        found = tokens.find(token, request)
-        if found is None:
-            raise Unauthenticated("This token is not valid. It may have expired or been revoked.")
-        tokens.count(found)
-        asked: Any = request
-        asked.token, asked.person, asked.organisation = found, found.person, found.organisation
-        asked.actor = found.person or _service(found)
-        row_security.raise_for(found.organisation_id)
-        if found.person is not None:
-            mfa_policy.may_go_on(found.person).or_refuse()
-        if request.method not in SAFE_METHODS and not {WRITE, APPROVE, ADMIN} & set(found.scopes):
-            raise _lacks(found, WRITE)
-        return found
+        """Look up the token, apply its rate limit and the MFA policy, and reject writes with a read-only token."""
+        api_token = tokens.authenticate(token, request)
+        if api_token is None:
+            raise UnauthenticatedError("This token is not valid. It may have expired or been revoked.")
+        tokens.count_call(api_token)
+        untyped_request: Any = request
+        untyped_request.token, untyped_request.person, untyped_request.organisation = (
+            api_token,
+            api_token.person,
+            api_token.organisation,
+        )
+        untyped_request.actor = api_token.person or _build_service_account(api_token)
+        row_security.set_tenant(api_token.organisation_id)
+        if api_token.person is not None:
+            mfa_policy.may_proceed(api_token.person).raise_if_denied()
+        if request.method not in SAFE_METHODS and not {WRITE, APPROVE, ADMIN} & set(api_token.scopes):
+            raise _build_missing_scope_error(api_token, WRITE)
+        return api_token
 
 
 def require_scope(request: HttpRequest, *scopes: str) -> None:
-    """Raise Forbidden unless the token has one of `scopes`. Every valid token may read."""
+    """Raise ForbiddenError unless the token has one of `scopes`. Every valid token can read."""
     token = cast(Request, request).token
     if READ not in scopes and not set(scopes) & set(token.scopes):
-        raise _lacks(token, " or ".join(scopes))
+        raise _build_missing_scope_error(token, " or ".join(scopes))
 
 
-def person_of(request: HttpRequest) -> Person:
-    """Return the person the token acts for. Raises Forbidden for a service token."""
+def require_person(request: HttpRequest) -> Person:
+    """Return the token's person. Raises ForbiddenError for a service token."""
     person = cast(Request, request).token.person
     if person is None:
-        raise Forbidden("A service token acts for nobody, so it cannot do this. Use a personal token.")
+        raise ForbiddenError("A service token acts for nobody, so it cannot do this. Use a personal token.")
     return person
 
 
-def actor_of(request: HttpRequest) -> Any:
-    """Return who acts: the token's person, or its Service where a program may do it by itself."""
+def get_actor(request: HttpRequest) -> Any:
+    """Return the token's person, or its ServiceAccount for a service token."""
     return cast(Request, request).actor
 
 
-def _refuse_undeclared(request: HttpRequest) -> None:
-    """Refuse a query parameter that is not declared: a misspelt filter must not widen a list."""
-    declared = cast(Request, request).declared_parameters
+def _reject_undeclared_parameters(request: HttpRequest) -> None:
+    """Reject undeclared query parameters, so that a misspelt filter cannot widen a list."""
+    declared_names = cast(Request, request).declared_parameters
     for name, value in request.GET.items():
-        if name not in declared:
-            raise Unacceptable(f"{name!a}: there is no such parameter here.", field=ascii(name)[1:-1])
+        if name not in declared_names:
+            raise InvalidInputError(f"{name!a}: there is no such parameter here.", field=ascii(name)[1:-1])
         if "\x00" in value:
-            raise Unacceptable(f"{name}: this text cannot be used.", field=name)
+            raise InvalidInputError(f"{name}: this text cannot be used.", field=name)
 
 
-def _service(token: Token) -> Service:
-    granted = {permission_codes.SEE}.union(*(SERVICE_RIGHTS.get(scope, set()) for scope in token.scopes))
-    return Service(token.name, token.organisation_id, frozenset(granted))
+def _build_service_account(token: Token) -> ServiceAccount:
+    permissions = {permission_codes.SEE}.union(
+        *(SERVICE_PERMISSIONS_BY_SCOPE.get(scope, set()) for scope in token.scopes)
+    )
+    return ServiceAccount(token.name, token.organisation_id, frozenset(permissions))
 
 
-def _lacks(token: Token, scopes: str) -> Forbidden:
-    has = ", ".join(token.scopes) or "none"
-    return Forbidden(f"This token lacks the scope {scopes}. It has: {has}.", code="scope_missing", needed=scopes)
+def _build_missing_scope_error(token: Token, required_scopes: str) -> ForbiddenError:
+    token_scopes = ", ".join(token.scopes) or "none"
+    return ForbiddenError(
+        f"This token lacks the scope {required_scopes}. It has: {token_scopes}.",
+        code="scope_missing",
+        needed=required_scopes,
+    )

@@ -1,4 +1,4 @@
-"""Reads the JSON that programs send, strictly: an unknown field, type or word is refused by name."""
+"""Strict parsing of JSON request bodies. Errors name the unknown field, wrong type or invalid value."""
 
 from __future__ import annotations
 
@@ -11,150 +11,160 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
 from pydantic_core import PydanticCustomError, core_schema
 
-from apps.accounts.parsing import Unreadable, datetimes, durations
-from apps.timeline.exceptions import Unacceptable
+from apps.accounts.parsing import ParseError, datetimes, durations
+from apps.timeline.exceptions import InvalidInputError
 
-DEEPEST = 32
-MOST_NODES = 10_000
+MAX_DEPTH = 32
+MAX_NODES = 10_000
 
 
 class Body(BaseModel):
-    """The base of every request body: an unknown field is refused by its name, texts are trimmed."""
+    """Base class of request bodies. Unknown fields are rejected by name and strings are trimmed."""
 
     model_config = ConfigDict(extra="forbid", str_strip_whitespace=True)
 
 
 class Listing(Body):
-    """The query of every list. Subclass it to add filters; whatever is not declared is refused with 422."""
+    """Query parameters of every list. Subclass it to add filters; undeclared parameters are rejected with 422."""
 
     after: str | None = Field(None, description="The cursor `next` of the page before.")
     limit: int = Field(50, ge=1, le=200, description="How many items, 1 to 200.")
 
 
-def _refuse_no_moment(value: datetime) -> datetime:
+def _validate_timestamp(value: datetime) -> datetime:
     if value.tzinfo is None:
         raise PydanticCustomError("zone_missing", "Give the time with its zone, for example 2026-08-18T14:02:00Z.")
-    if not 2000 <= value.year < 2100:  # the ends of the calendar cannot be shown in every zone
+    if not 2000 <= value.year < 2100:  # extreme dates overflow in some time zones
         raise PydanticCustomError("far_away", "Give a time between the years 2000 and 2100.")
     return value
 
 
-def _as_typed(value: Any, read: Any) -> Any:
-    """Take what programs write; a text that is none of it is read as people write it."""
+def _parse_timestamp(value: Any, handler: Any) -> Any:
+    """Parse with Pydantic first, then fall back to the lenient parser for human-written text."""
     try:
-        return read(value)
+        return handler(value)
     except ValueError:
         if not isinstance(value, str) or value.strip().isdecimal():
             raise
     try:
-        return datetimes.moment_of(value)
-    except Unreadable as problem:
-        raise PydanticCustomError("no_moment", "{why}", {"why": str(problem)}) from None
+        return datetimes.parse_timestamp(value)
+    except ParseError as error:
+        raise PydanticCustomError("no_moment", "{why}", {"why": str(error)}) from None
 
 
-def _in_minutes(value: Any) -> Any:
+def _parse_minutes(value: Any) -> Any:
     if not isinstance(value, str):
         return value
     try:
-        return durations.length_in("minutes", value)
-    except Unreadable as problem:
-        raise PydanticCustomError("no_length", "{why}", {"why": str(problem)}) from None
+        return durations.parse_duration("minutes", value)
+    except ParseError as error:
+        raise PydanticCustomError("no_length", "{why}", {"why": str(error)}) from None
 
 
-Moment = Annotated[  # the type of every time in a body
-    datetime, WrapValidator(_as_typed), AfterValidator(_refuse_no_moment)
+Timestamp = Annotated[  # the type of every datetime in a body
+    datetime, WrapValidator(_parse_timestamp), AfterValidator(_validate_timestamp)
 ]
-AS_MINUTES = BeforeValidator(_in_minutes)  # behind the limits of the number, or its description hides them
-Minutes = Annotated[int, AS_MINUTES]  # 90, and also "1h30"
+AS_MINUTES = BeforeValidator(_parse_minutes)  # place after numeric limits, or the schema omits them
+Minutes = Annotated[int, AS_MINUTES]  # accepts 90 and "1h30"
 
 
 class OneOf:
-    """The words that a text may be: `kind: Annotated[str, OneOf(KINDS)]`. The form of the page offers the same list.
+    """Restricts a string to fixed choices: `kind: Annotated[str, OneOf(KINDS)]`.
 
-    The description of the API names them, and so does the refusal. With `any_case`, “Production” is production. A
-    `filter` takes any word: one that is not there fits nothing. So does what is `named`: the function that it is
-    given to knows the organisation's own names.
+    The page's form offers the same list.
+
+    The choices appear in the OpenAPI schema and in the error message. With `any_case`, “Production” matches production.
+    With `filter`, any value is accepted and an unknown one matches nothing. With `named`, any value is accepted too,
+    because the receiving function resolves the organisation's custom names.
     """
 
     def __init__(
-        self, words: Iterable[str], *, any_case: bool = False, filter: bool = False, named: bool = False
+        self, choices: Iterable[str], *, any_case: bool = False, filter: bool = False, named: bool = False
     ) -> None:
-        self.words = tuple(str(word) for word in words)
-        self._any_case, self._filter = any_case, filter or named
+        self.choices = tuple(str(choice) for choice in choices)
+        self._any_case, self._allow_unknown = any_case, filter or named
 
     def __get_pydantic_core_schema__(self, source: Any, handler: Any) -> Any:
-        """Check the text after it was trimmed."""
-        return core_schema.no_info_after_validator_function(self._known, handler(source))
+        """Validate after the string has been trimmed."""
+        return core_schema.no_info_after_validator_function(self._validate, handler(source))
 
     def __get_pydantic_json_schema__(self, schema: Any, handler: Any) -> dict[str, Any]:
-        """Name the words in the description; they are examples where others are taken too."""
-        return {**handler(schema), "examples" if self._filter else "enum": list(self.words)}
+        """List the choices as an enum, or as examples if other values are accepted too."""
+        return {**handler(schema), "examples" if self._allow_unknown else "enum": list(self.choices)}
 
-    def _known(self, given: str) -> str:
-        word = next((one for one in self.words if one.lower() == given.lower()), given) if self._any_case else given
-        if word not in self.words and not self._filter:
-            known = f"{', '.join(self.words[:-1])} or {self.words[-1]}"
-            raise PydanticCustomError("unknown_word", "Give {known}.", {"known": known})
-        return word
+    def _validate(self, text: str) -> str:
+        choice = (
+            next((candidate for candidate in self.choices if candidate.lower() == text.lower()), text)
+            if self._any_case
+            else text
+        )
+        if choice not in self.choices and not self._allow_unknown:
+            valid_choices = f"{', '.join(self.choices[:-1])} or {self.choices[-1]}"
+            raise PydanticCustomError("unknown_word", "Give {known}.", {"known": valid_choices})
+        return choice
 
 
-def read_json(raw: bytes) -> Any:
-    """Return the value in `raw`. Raises Unacceptable for what is not JSON, or cannot be stored."""
+def parse_json(raw: bytes) -> Any:
+    """Parse a JSON body. Raises InvalidInputError if it is malformed, too large or cannot be stored."""
     try:
-        value = json.loads(raw.decode("utf-8"), parse_constant=_refuse_constant, object_pairs_hook=_once_each)
-    except (ValueError, RecursionError) as problem:
-        raise Unacceptable(f"The body is not JSON that we can read: {_why(problem)}.", code="malformed") from problem
-    for count, (path, depth, node) in enumerate(_walk(value)):
-        if depth > DEEPEST or count > MOST_NODES:
-            raise Unacceptable("The body is nested too deeply or has too many parts.", code="malformed")
-        _refuse_unstorable(path, node)
-    return value
+        payload = json.loads(
+            raw.decode("utf-8"), parse_constant=_reject_constant, object_pairs_hook=_reject_duplicate_keys
+        )
+    except (ValueError, RecursionError) as error:
+        raise InvalidInputError(
+            f"The body is not JSON that we can read: {_describe_parse_error(error)}.", code="malformed"
+        ) from error
+    for count, (path, depth, node) in enumerate(_walk_json(payload)):
+        if depth > MAX_DEPTH or count > MAX_NODES:
+            raise InvalidInputError("The body is nested too deeply or has too many parts.", code="malformed")
+        _reject_unstorable(path, node)
+    return payload
 
 
-def is_overgrown(value: Any, max_nodes: int | None = None) -> bool:
-    """Say whether a value is nested more deeply, or has more parts, than anybody means."""
-    limit = max_nodes or MOST_NODES
-    return any(depth > DEEPEST or count > limit for count, (_, depth, _) in enumerate(_walk(value)))
+def exceeds_json_limits(payload: Any, max_nodes: int | None = None) -> bool:
+    """Return whether the payload exceeds MAX_DEPTH or MAX_NODES."""
+    limit = max_nodes or MAX_NODES
+    return any(depth > MAX_DEPTH or count > limit for count, (_, depth, _) in enumerate(_walk_json(payload)))
 
 
-def _why(problem: Exception) -> str:
-    if isinstance(problem, RecursionError):
+def _describe_parse_error(error: Exception) -> str:
+    if isinstance(error, RecursionError):
         return "it is nested too deeply"
-    return "it is not UTF-8" if isinstance(problem, UnicodeDecodeError) else str(problem).rstrip(".")
+    return "it is not UTF-8" if isinstance(error, UnicodeDecodeError) else str(error).rstrip(".")
 
 
-def _refuse_constant(word: str) -> Any:
-    raise ValueError(f"{word} is not a JSON number")
+def _reject_constant(constant: str) -> Any:
+    raise ValueError(f"{constant} is not a JSON number")
 
 
-def _once_each(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    found = dict(pairs)
-    if len(found) < len(pairs):
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    fields = dict(pairs)
+    if len(fields) < len(pairs):
         names = [name for name, _ in pairs]
-        twice = next(name for name in names if names.count(name) > 1)
-        raise ValueError(f"the field {twice!r} is given twice")
-    return found
+        duplicate = next(name for name in names if names.count(name) > 1)
+        raise ValueError(f"the field {duplicate!r} is given twice")
+    return fields
 
 
-def _walk(value: Any) -> Iterator[tuple[str, int, Any]]:
-    waiting: list[tuple[str, int, Any]] = [("", 0, value)]
-    while waiting:
-        path, depth, node = waiting.pop()
+def _walk_json(payload: Any) -> Iterator[tuple[str, int, Any]]:
+    stack: list[tuple[str, int, Any]] = [("", 0, payload)]
+    while stack:
+        path, depth, node = stack.pop()
         yield path, depth, node
         if isinstance(node, dict):
-            waiting.extend((name, depth + 1, name) for name in node)
-            waiting.extend((f"{path}.{name}".lstrip("."), depth + 1, item) for name, item in node.items())
+            stack.extend((name, depth + 1, name) for name in node)
+            stack.extend((f"{path}.{name}".lstrip("."), depth + 1, child) for name, child in node.items())
         elif isinstance(node, list):
-            waiting.extend((f"{path}.{number}".lstrip("."), depth + 1, item) for number, item in enumerate(node))
+            stack.extend((f"{path}.{index}".lstrip("."), depth + 1, child) for index, child in enumerate(node))
 
 
-def _refuse_unstorable(path: str, node: Any) -> None:
+def _reject_unstorable(path: str, node: Any) -> None:
     if isinstance(node, float) and not math.isfinite(node):
-        raise Unacceptable(f"{path}: the number is too large.", field=path)
-    if isinstance(node, str) and not _storable(node):
-        shown = path.replace("\x00", "␀").encode("utf-8", "replace").decode()
-        raise Unacceptable(f"{shown}: the text has characters that cannot be stored.", field=shown)
+        raise InvalidInputError(f"{path}: the number is too large.", field=path)
+    if isinstance(node, str) and not _is_storable(node):
+        safe_path = path.replace("\x00", "␀").encode("utf-8", "replace").decode()
+        raise InvalidInputError(f"{safe_path}: the text has characters that cannot be stored.", field=safe_path)
 
 
-def _storable(text: str) -> bool:
+def _is_storable(text: str) -> bool:
     return "\x00" not in text and not any("\ud800" <= character <= "\udfff" for character in text)

@@ -1,4 +1,4 @@
-"""CSV files that are safe to open: no cell of them is taken for a formula."""
+"""CSV export with protection against formula injection."""
 
 from __future__ import annotations
 
@@ -10,43 +10,43 @@ from typing import Any
 from django.db import transaction
 from django.http import HttpResponse
 
-from apps.accounts.events import FILE_TAKEN
+from apps.accounts.events import FILE_DOWNLOADED
 from apps.accounts.models import Organisation, Person
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 
-FORMULAS = ("=", "+", "-", "@", "\t", "\r", "\n", "|")
+FORMULA_PREFIXES = ("=", "+", "-", "@", "\t", "\r", "\n", "|")
 
 
-def csv_answer(
-    name: str, columns: Sequence[str], rows: Iterable[Mapping[str, str]], *, taken_by: Person | None = None
+def csv_response(
+    filename: str, columns: Sequence[str], rows: Iterable[Mapping[str, str]], *, downloaded_by: Person | None = None
 ) -> HttpResponse:
-    """Return rows as a file called `name`, to be kept. The record tells who took it from a page."""
-    answer = HttpResponse(as_csv(columns, rows), content_type="text/csv; charset=utf-8")
-    answer["Content-Disposition"] = f'attachment; filename="{name}"'
-    if taken_by is not None:
-        tell_taken(name, by=taken_by)
-    return answer
+    """Return the rows as a CSV attachment. With `downloaded_by`, the download is recorded in the audit log."""
+    response = HttpResponse(as_csv(columns, rows), content_type="text/csv; charset=utf-8")
+    response["Content-Disposition"] = f'attachment; filename="{filename}"'
+    if downloaded_by is not None:
+        record_download(filename, by=downloaded_by)
+    return response
 
 
 def as_csv(columns: Sequence[str], rows: Iterable[Mapping[str, str]]) -> str:
-    """Return rows as the text of a file."""
-    text = io.StringIO()
-    writer = csv.DictWriter(text, columns)
+    """Return the rows as CSV text."""
+    buffer = io.StringIO()
+    writer = csv.DictWriter(buffer, columns)
     writer.writeheader()
-    writer.writerows({column: _harmless(value) for column, value in row.items()} for row in rows)
-    return text.getvalue()
+    writer.writerows({column: _escape_cell(value) for column, value in row.items()} for row in rows)
+    return buffer.getvalue()
 
 
 @transaction.atomic
-def tell_taken(name: str, *, by: Any, organisation: Organisation | None = None) -> None:
-    """Record that a person, or a service of `organisation`, took a file of what is kept here."""
-    record(FILE_TAKEN, organisation or by, by=by, name=name)
+def record_download(filename: str, *, by: Any, organisation: Organisation | None = None) -> None:
+    """Record in the audit log that a person, or a service account of `organisation`, downloaded an export."""
+    record_event(FILE_DOWNLOADED, organisation or by, by=by, name=filename)
 
 
-def as_typed(cell: str) -> str:
-    """Return what a cell of such a file was before it was made harmless."""
-    return cell[1:] if cell.startswith("'") and cell[1:].startswith(FORMULAS) else cell
+def unescape_cell(cell: str) -> str:
+    """Undo the formula escaping of an exported cell."""
+    return cell[1:] if cell.startswith("'") and cell[1:].startswith(FORMULA_PREFIXES) else cell
 
 
-def _harmless(value: str) -> str:
-    return f"'{value}" if value.startswith(FORMULAS) else value
+def _escape_cell(value: str) -> str:
+    return f"'{value}" if value.startswith(FORMULA_PREFIXES) else value

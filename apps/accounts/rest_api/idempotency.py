@@ -1,6 +1,6 @@
-"""Repeats get the first answer: `Idempotency-Key` on every POST that creates.
+"""`Idempotency-Key` support for POST requests that create something: a repeat gets the stored response.
 
-The answer is kept in the transaction of the deed, so after a crash either both are there or neither.
+The response is stored in the same transaction as the action, so after a crash either both exist or neither does.
 """
 
 from __future__ import annotations
@@ -20,100 +20,102 @@ from ninja.responses import NinjaJSONEncoder, Status
 
 from apps.accounts.models import IdempotentAnswer, Token
 from apps.accounts.requests import Request
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-HEADER = "Idempotency-Key"
-LONGEST_KEY = 200
+HEADER_NAME = "Idempotency-Key"
+MAX_KEY_LENGTH = 200
 ABANDONED_AFTER = timedelta(seconds=60)  # longer than any request may hold a transaction
 
 
 def idempotent(view: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a ninja view that creates and returns `Status(201, dict)` (or a dict for 200).
+    """Make a ninja view idempotent. The view returns `Status(201, dict)`, or a dict for 200.
 
-    The view runs in one transaction with or without the header. With it: same key and same request → the
-    first answer; another request → 422; the first still under way → 409. A refusal is not kept: the request
-    may be repaired.
+    The view always runs in one transaction. With the header, repeating a request replays the first response, reusing
+    the key for a different request returns 422, and a repeat while the first is in flight returns 409. Errors are not
+    stored, so a corrected request can be retried.
     """
 
-    return _wrapped(view, lambda *args, **kwargs: lambda: view(*args, **kwargs))
+    return _wrap_view(view, lambda *args, **kwargs: lambda: view(*args, **kwargs))
 
 
 def idempotent_after_reading(view: Callable[..., Callable[[], Any]]) -> Callable[..., Any]:
-    """Like `idempotent`, for a view that must ask the outside first: it returns the deed as a function.
+    """Like `idempotent`, for a view that must first read from providers and returns its action as a function.
 
-    The view runs outside any transaction and changes nothing; only the function it returns runs inside one.
+    The view runs outside any transaction and must not write. Only the returned function runs in a transaction.
     """
-    return _wrapped(view, view)
+    return _wrap_view(view, view)
 
 
-def _wrapped(view: Callable[..., Any], deed_of: Callable[..., Callable[[], Any]]) -> Callable[..., Any]:
+def _wrap_view(view: Callable[..., Any], prepare_action: Callable[..., Callable[[], Any]]) -> Callable[..., Any]:
     @functools.wraps(view)
-    def wrapped(request: Request, *args: Any, **kwargs: Any) -> HttpResponse:
-        key = _key(request)
+    def wrapper(request: Request, *args: Any, **kwargs: Any) -> HttpResponse:
+        key = _get_key(request)
         if key is None:
-            deed = deed_of(request, *args, **kwargs)
+            action = prepare_action(request, *args, **kwargs)
             with transaction.atomic():
-                return _answer(deed())
-        row = _claim(request.token, key, _digest(request))
-        if row.status is not None:
-            return _json(row.status, row.body)
+                return _to_response(action())
+        claim = _claim_key(request.token, key, _hash_request(request))
+        if claim.status is not None:
+            return _json_response(claim.status, claim.body)
         try:
-            return _first(row, deed_of(request, *args, **kwargs))
+            return _run_and_store(claim, prepare_action(request, *args, **kwargs))
         except BaseException:
-            IdempotentAnswer.objects.filter(pk=row.pk, status=None).delete()
+            IdempotentAnswer.objects.filter(pk=claim.pk, status=None).delete()
             raise
 
-    wrapped.__signature__ = inspect.signature(view, eval_str=True)  # type: ignore[attr-defined]
-    wrapped.is_idempotent = True  # type: ignore[attr-defined]
-    return wrapped
+    wrapper.__signature__ = inspect.signature(view, eval_str=True)  # type: ignore[attr-defined]
+    wrapper.is_idempotent = True  # type: ignore[attr-defined]
+    return wrapper
 
 
-def _first(row: IdempotentAnswer, deed: Callable[[], Any]) -> HttpResponse:
+def _run_and_store(claim: IdempotentAnswer, action: Callable[[], Any]) -> HttpResponse:
     with transaction.atomic():
-        answer = _answer(deed())
-        kept = IdempotentAnswer.objects.filter(pk=row.pk, status=None)
-        body = getattr(answer, "kept", answer.content.decode())  # what is told only once is not written down
-        if not kept.update(status=answer.status_code, body=body):
-            raise Refused("Another call with this key has overtaken this one. Nothing was done here.", code="in_flight")
-    return answer
+        response = _to_response(action())
+        pending_claim = IdempotentAnswer.objects.filter(pk=claim.pk, status=None)
+        body = getattr(response, "kept", response.content.decode())  # one-time secrets are not stored
+        if not pending_claim.update(status=response.status_code, body=body):
+            raise ApplicationError(
+                "Another call with this key has overtaken this one. Nothing was done here.", code="in_flight"
+            )
+    return response
 
 
-def _claim(token: Token, key: str, digest: str) -> IdempotentAnswer:
-    """Return our own new row, or the finished one of the first call. Raises 409 or 422."""
-    mine = IdempotentAnswer(organisation_id=token.organisation_id, token=token, key=key, request_digest=digest)
-    IdempotentAnswer.objects.bulk_create([mine], ignore_conflicts=True)
-    row = IdempotentAnswer.objects.filter(token=token, key=key).first()
-    if row is None:
-        return _claim(token, key, digest)
-    if row.request_digest != digest:
-        raise Unacceptable(
-            f"This {HEADER} was used for another request. Take a new one.",
+def _claim_key(token: Token, key: str, digest: str) -> IdempotentAnswer:
+    """Return our new claim on the key, or the completed one from the first call. Raises a 409 or 422 error."""
+    new_claim = IdempotentAnswer(organisation_id=token.organisation_id, token=token, key=key, request_digest=digest)
+    IdempotentAnswer.objects.bulk_create([new_claim], ignore_conflicts=True)
+    stored_claim = IdempotentAnswer.objects.filter(token=token, key=key).first()
+    if stored_claim is None:
+        return _claim_key(token, key, digest)
+    if stored_claim.request_digest != digest:
+        raise InvalidInputError(
+            f"This {HEADER_NAME} was used for another request. Take a new one.",
             code="idempotency_key_reused",
-            field=HEADER,
+            field=HEADER_NAME,
         )
-    if row.pk != mine.pk and row.status is None:
-        if row.created_at > timezone.now() - ABANDONED_AFTER:
-            raise Refused("The first call with this key is still under way. Ask again.", code="in_flight")
-        row.delete()
-        return _claim(token, key, digest)
-    return row
+    if stored_claim.pk != new_claim.pk and stored_claim.status is None:
+        if stored_claim.created_at > timezone.now() - ABANDONED_AFTER:
+            raise ApplicationError("The first call with this key is still under way. Ask again.", code="in_flight")
+        stored_claim.delete()
+        return _claim_key(token, key, digest)
+    return stored_claim
 
 
-def _key(request: HttpRequest) -> str | None:
-    key = request.headers.get(HEADER)
+def _get_key(request: HttpRequest) -> str | None:
+    key = request.headers.get(HEADER_NAME)
     if key is None:
         return None
-    if not 1 <= len(key) <= LONGEST_KEY or not (key.isascii() and key.isprintable()):
-        raise Unacceptable(f"{HEADER}: give 1 to {LONGEST_KEY} printable characters.", field=HEADER)
+    if not 1 <= len(key) <= MAX_KEY_LENGTH or not (key.isascii() and key.isprintable()):
+        raise InvalidInputError(f"{HEADER_NAME}: give 1 to {MAX_KEY_LENGTH} printable characters.", field=HEADER_NAME)
     return key
 
 
-def _digest(request: HttpRequest) -> str:
-    target = f"{request.method} {request.get_full_path()}\n".encode()
+def _hash_request(request: HttpRequest) -> str:
+    request_line = f"{request.method} {request.get_full_path()}\n".encode()
     try:
-        return hashlib.sha256(target + request.body).hexdigest()
+        return hashlib.sha256(request_line + request.body).hexdigest()
     except RawPostDataException:
-        digest = hashlib.sha256(target)  # the body was read into files already, and its boundary differs each time
+        digest = hashlib.sha256(request_line)  # multipart: already parsed, and the boundary varies
     for field, files in sorted(request.FILES.lists()):
         for file in files:
             digest.update(f"{field} {file.name} {file.size}\n".encode())
@@ -122,12 +124,14 @@ def _digest(request: HttpRequest) -> str:
     return digest.hexdigest()
 
 
-def _answer(result: Any) -> HttpResponse:
-    if isinstance(result, HttpResponse):
-        return result
-    status, value = (result.status_code, result.value) if isinstance(result, Status) else (200, result)
-    return _json(status, json.dumps(value, cls=NinjaJSONEncoder))
+def _to_response(view_result: Any) -> HttpResponse:
+    if isinstance(view_result, HttpResponse):
+        return view_result
+    status, payload = (
+        (view_result.status_code, view_result.value) if isinstance(view_result, Status) else (200, view_result)
+    )
+    return _json_response(status, json.dumps(payload, cls=NinjaJSONEncoder))
 
 
-def _json(status: int, body: str) -> HttpResponse:
+def _json_response(status: int, body: str) -> HttpResponse:
     return HttpResponse(body, status=status, content_type="application/json")

@@ -1,8 +1,8 @@
-"""Lists that people look through: what they search for, one page of what fits, and how many there are.
+"""Search and pagination for lists on HTML pages.
 
-`search` is for rows in the database, `search_among` for those that were computed, and `leaf` for what is too much to
-count: a history, the newest first. A list that fits on one page has neither a search field nor pages.
-`templates/parts/_search.html`, `_pagination.html` and `_none_fit.html` show them.
+Use `search_queryset` for database rows, `search_list` for computed rows, and `paginate_history` for a history that is
+too large to count. A list that fits on one page shows neither a search field nor pagination. The templates are
+`templates/parts/_search.html`, `_pagination.html` and `_none_fit.html`.
 """
 
 from __future__ import annotations
@@ -16,28 +16,28 @@ from django.core.paginator import Page, Paginator
 from django.db.models import Q, QuerySet
 from django.http import HttpRequest
 
-from apps.accounts.rest_api.paging import slice_of
+from apps.accounts.rest_api.pagination import get_keyset_page
 
-SHOWN = 20
-FIND, AT = "find", "at"
-LONGEST, MOST_WORDS = 100, 8
-BETWEEN_WORDS = re.compile(r"[\s/,;“”\"\x00]+")  # “portal / production” is how pages write an environment
+PAGE_SIZE = 20
+SEARCH_PARAM, ANCHOR_PARAM = "find", "at"
+MAX_QUERY_LENGTH, MAX_QUERY_WORDS = 100, 8
+WORD_SEPARATOR_RE = re.compile(r"[\s/,;“”\"\x00]+")  # pages write environments as “portal / production”
 
 
 @dataclass(frozen=True)
 class ListPage:
-    """One page of a list. `fitting` of `total` rows fit what was `sought`; nobody has counted a history."""
+    """One page of a list. `match_count` of `total` rows match `query`; both counts are None for a history."""
 
     rows: Sequence[Any]
-    one: str = ""
-    many: str = ""
-    sought: str = ""
-    first: int = 1  # the place of the first of these rows
-    fitting: int | None = None
+    singular: str = ""
+    plural: str = ""
+    query: str = ""
+    start_index: int = 1  # 1-based position of the first row
+    match_count: int | None = None
     total: int | None = None
-    back_url: str = ""
-    onward_url: str = ""
-    kept: Sequence[tuple[str, str]] = ()  # what else the address says, which a new search keeps
+    previous_url: str = ""
+    next_url: str = ""
+    preserved_params: Sequence[tuple[str, str]] = ()  # query parameters that a new search keeps
 
     def __iter__(self) -> Any:
         return iter(self.rows)
@@ -45,117 +45,135 @@ class ListPage:
     def __len__(self) -> int:
         return len(self.rows)
 
-    def showing(self, rows: Sequence[Any]) -> ListPage:
-        """Return the same page with each row as it is shown."""
+    def with_rows(self, rows: Sequence[Any]) -> ListPage:
+        """Return a copy of the page with its rows replaced, such as by their display form."""
         return replace(self, rows=rows)
 
     @property
     def is_long(self) -> bool:
-        """Whether there are more than fit on one page, so that people need to search."""
-        return (self.total or 0) > SHOWN
+        """Whether the list exceeds one page and so needs a search field."""
+        return (self.total or 0) > PAGE_SIZE
 
     @property
-    def everything(self) -> str:
-        """Return “312 services”."""
-        return f"{self.total} {self.one if self.total == 1 else self.many}"
+    def total_label(self) -> str:
+        """The total, such as “312 services”."""
+        return f"{self.total} {self.singular if self.total == 1 else self.plural}"
 
     @property
-    def count(self) -> str:
-        """Return “312 services”, or “27 of 312 services” where somebody has searched."""
-        return f"{self.fitting} of {self.everything}" if self.sought else self.everything
+    def count_label(self) -> str:
+        """“312 services”, or “27 of 312 services” for a search."""
+        return f"{self.match_count} of {self.total_label}" if self.query else self.total_label
 
     @property
-    def place(self) -> str:
-        """Return which rows these are: “21–40 of 312”."""
-        last = self.first + len(self.rows) - 1
-        return f"{len(self.rows)} shown" if self.fitting is None else f"{self.first}–{last} of {self.fitting}"
+    def range_label(self) -> str:
+        """The range of rows on this page, such as “21–40 of 312”."""
+        end_index = self.start_index + len(self.rows) - 1
+        return (
+            f"{len(self.rows)} shown"
+            if self.match_count is None
+            else f"{self.start_index}–{end_index} of {self.match_count}"
+        )
 
 
-def search(
-    request: HttpRequest, rows: QuerySet[Any], *, by: Sequence[str], one: str, many: str, page: str = "page"
+def search_queryset(
+    request: HttpRequest,
+    queryset: QuerySet[Any],
+    *,
+    search_fields: Sequence[str],
+    singular: str,
+    plural: str,
+    page_param: str = "page",
 ) -> ListPage:
-    """Return the page of ordered rows that the address asks for; each word sought stands in one of the fields `by`.
+    """Return the requested page of an ordered queryset. Each search word must occur in one of `search_fields`.
 
-    `page` names the parameter that leafs through this list, where there are several: it ends in “page”.
+    If a page has several lists, give each a different `page_param` that ends in “page”.
     """
-    sought, fitting = sought_in(request), rows
-    for word in words_of(sought):
-        fits = Q()
-        for field in by:
-            fits |= Q(**{f"{field}__icontains": word})
-        fitting = fitting.filter(fits)
-    found = Paginator(fitting, SHOWN).get_page(request.GET.get(page))
-    total = rows.order_by().count() if sought else found.paginator.count
-    return _shown(request, found, ListPage((), one, many, sought, total=total), page)
+    query, matches = get_search_query(request), queryset
+    for word in split_query(query):
+        word_filter = Q()
+        for field in search_fields:
+            word_filter |= Q(**{f"{field}__icontains": word})
+        matches = matches.filter(word_filter)
+    page = Paginator(matches, PAGE_SIZE).get_page(request.GET.get(page_param))
+    total = queryset.order_by().count() if query else page.paginator.count
+    return _build_list_page(request, page, ListPage((), singular, plural, query, total=total), page_param)
 
 
-def search_among(
+def search_list(
     request: HttpRequest,
     rows: Sequence[Any],
     *,
-    one: str = "row",
-    many: str = "rows",
-    says: Callable[[Any], str] = str,
-    page: str = "page",
+    singular: str = "row",
+    plural: str = "rows",
+    get_text: Callable[[Any], str] = str,
+    page_param: str = "page",
     key: Callable[[Any], str] | None = None,
 ) -> ListPage:
-    """Return the same for rows that are here already; `says` returns the words of a row.
+    """Like `search_queryset`, for in-memory rows. `get_text` returns the searchable text of a row.
 
-    With a `key` of each row, `?at=KEY` opens the page on which that one stands.
+    With a `key` function, `?at=KEY` opens the page that contains that row.
     """
-    sought = sought_in(request)
-    words = [word.casefold() for word in words_of(sought)]
-    fitting = [row for row in rows if all(word in says(row).casefold() for word in words)] if words else rows
-    led_to = request.GET.get(AT)
-    place = next((number for number, row in enumerate(fitting) if key and led_to and key(row) == led_to), None)
-    asked = request.GET.get(page) if place is None else place // SHOWN + 1
-    found = Paginator(fitting, SHOWN).get_page(asked)
-    return _shown(request, found, ListPage((), one, many, sought, total=len(rows)), page)
+    query = get_search_query(request)
+    terms = [term.casefold() for term in split_query(query)]
+    matches = [row for row in rows if all(term in get_text(row).casefold() for term in terms)] if terms else rows
+    anchor_key = request.GET.get(ANCHOR_PARAM)
+    anchor_index = next(
+        (index for index, row in enumerate(matches) if key and anchor_key and key(row) == anchor_key), None
+    )
+    page_number = request.GET.get(page_param) if anchor_index is None else anchor_index // PAGE_SIZE + 1
+    page = Paginator(matches, PAGE_SIZE).get_page(page_number)
+    return _build_list_page(request, page, ListPage((), singular, plural, query, total=len(rows)), page_param)
 
 
-def leaf(request: HttpRequest, rows: QuerySet[Any], *, order: str, usual: int = 25) -> ListPage:
-    """Return a page of a history: `order` as in `slice_of`, whose cursor leads on."""
-    found, cursor = slice_of(request, rows, order=order, usual=usual)
+def paginate_history(request: HttpRequest, queryset: QuerySet[Any], *, order: str, default_limit: int = 25) -> ListPage:
+    """Return one page of a history using keyset pagination. See `get_keyset_page` for `order`."""
+    page_rows, cursor = get_keyset_page(request, queryset, order=order, default_limit=default_limit)
     return ListPage(
-        found,
-        back_url=same_address(request, after="") if request.GET.get("after") else "",
-        onward_url=same_address(request, after=cursor) if cursor else "",
+        page_rows,
+        previous_url=update_query_string(request, after="") if request.GET.get("after") else "",
+        next_url=update_query_string(request, after=cursor) if cursor else "",
     )
 
 
-def same_address(request: HttpRequest, **changes: Any) -> str:
-    """Return the query of the same page with some of it changed; an empty value takes a parameter away."""
-    given = request.GET.copy()
+def update_query_string(request: HttpRequest, **changes: Any) -> str:
+    """Return the current query string with `changes` applied. An empty value removes the parameter."""
+    params = request.GET.copy()
     for name, value in changes.items():
-        given.pop(name, None)
+        params.pop(name, None)
         if value:
-            given[name] = str(value)
-    return f"?{given.urlencode()}"
+            params[name] = str(value)
+    return f"?{params.urlencode()}"
 
 
-def sought_in(request: HttpRequest) -> str:
-    """Return what somebody typed into the search field, on one line."""
-    return " ".join(request.GET.get(FIND, "").replace("\x00", " ")[:LONGEST].split())
+def get_search_query(request: HttpRequest) -> str:
+    """Return the search query, truncated and with whitespace collapsed."""
+    return " ".join(request.GET.get(SEARCH_PARAM, "").replace("\x00", " ")[:MAX_QUERY_LENGTH].split())
 
 
-def words_of(sought: str) -> list[str]:
-    """Return the words that must all be found."""
-    return [word for word in BETWEEN_WORDS.split(sought) if word][:MOST_WORDS]
+def split_query(query: str) -> list[str]:
+    """Return the search words, all of which must match."""
+    return [word for word in WORD_SEPARATOR_RE.split(query) if word][:MAX_QUERY_WORDS]
 
 
-def _shown(request: HttpRequest, found: Page[Any], told: ListPage, page: str) -> ListPage:
-    last, here = found.paginator.num_pages, found.number
-    kept = [
+def _build_list_page(request: HttpRequest, page: Page[Any], base_page: ListPage, page_param: str) -> ListPage:
+    last_number, current_number = page.paginator.num_pages, page.number
+    preserved_params = [
         (name, str(value))
         for name, value in request.GET.items()
-        if name not in (FIND, AT) and not name.endswith("page")
+        if name not in (SEARCH_PARAM, ANCHOR_PARAM) and not name.endswith("page")
     ]
     return replace(
-        told,
-        kept=kept,
-        rows=list(found),
-        first=found.start_index(),
-        fitting=found.paginator.count,
-        back_url=same_address(request, **{page: here - 1 if here > 2 else "", AT: ""}) if here > 1 else "",
-        onward_url=same_address(request, **{page: here + 1, AT: ""}) if here < last else "",
+        base_page,
+        preserved_params=preserved_params,
+        rows=list(page),
+        start_index=page.start_index(),
+        match_count=page.paginator.count,
+        previous_url=update_query_string(
+            request, **{page_param: current_number - 1 if current_number > 2 else "", ANCHOR_PARAM: ""}
+        )
+        if current_number > 1
+        else "",
+        next_url=update_query_string(request, **{page_param: current_number + 1, ANCHOR_PARAM: ""})
+        if current_number < last_number
+        else "",
     )

@@ -1,4 +1,4 @@
-"""Refusals for programs: application/problem+json with `title`, `status`, `detail`, `code` and more."""
+"""API errors as application/problem+json, with `title`, `status`, `detail`, `code` and extra members."""
 
 from __future__ import annotations
 
@@ -9,33 +9,33 @@ from typing import Any
 from django.core.serializers.json import DjangoJSONEncoder
 from django.http import HttpResponse
 
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 MEDIA_TYPE = "application/problem+json"
 
 
-class Unauthenticated(Refused):
-    """No token, or one that is not valid (HTTP 401)."""
+class UnauthenticatedError(ApplicationError):
+    """The token is missing or invalid (HTTP 401)."""
 
     status = 401
     code = "unauthenticated"
 
 
-class TooLarge(Refused):
-    """The body is larger than we read (HTTP 413)."""
+class BodyTooLargeError(ApplicationError):
+    """The request body exceeds the size limit (HTTP 413)."""
 
     status = 413
     code = "too_large"
 
 
-class Encoded(Refused):
-    """The body is compressed, which we never undo (HTTP 415)."""
+class UnsupportedEncodingError(ApplicationError):
+    """The request body is compressed, which is not supported (HTTP 415)."""
 
     status = 415
     code = "encoded"
 
 
-class TooOften(Refused):
+class RateLimitError(ApplicationError):
     """Too many calls; `retry_after` is in seconds (HTTP 429)."""
 
     status = 429
@@ -45,19 +45,19 @@ class TooOften(Refused):
         super().__init__(message, retry_after=retry_after)
 
 
-def problem(status: int, code: str, detail: str, **extra: Any) -> HttpResponse:
-    """Return a problem document. `extra` goes beside the four standing fields and never replaces them."""
-    said = {**extra, "title": HTTPStatus(status).phrase, "status": status, "detail": detail, "code": code}
-    answer = HttpResponse(json.dumps(said, cls=DjangoJSONEncoder), status=status, content_type=MEDIA_TYPE)
-    answer["Cache-Control"] = "no-store"
-    return answer
+def problem_response(status: int, code: str, detail: str, **extra: Any) -> HttpResponse:
+    """Return a problem+json response. `extra` adds members but cannot override the four standard ones."""
+    payload = {**extra, "title": HTTPStatus(status).phrase, "status": status, "detail": detail, "code": code}
+    response = HttpResponse(json.dumps(payload, cls=DjangoJSONEncoder), status=status, content_type=MEDIA_TYPE)
+    response["Cache-Control"] = "no-store"
+    return response
 
 
-def problem_of(refusal: Refused) -> HttpResponse:
-    """Return the document of a refusal; 401 and 429 carry the header that tells what to do."""
-    answer = problem(refusal.status, refusal.code, refusal.message, **refusal.extra)
-    if refusal.status == 401:
-        answer["WWW-Authenticate"] = "Bearer"
-    if "retry_after" in refusal.extra:
-        answer["Retry-After"] = str(refusal.extra["retry_after"])
-    return answer
+def error_to_problem(error: ApplicationError) -> HttpResponse:
+    """Return the problem+json response for an error, with WWW-Authenticate for 401 and Retry-After for 429."""
+    response = problem_response(error.status, error.code, error.message, **error.extra)
+    if error.status == 401:
+        response["WWW-Authenticate"] = "Bearer"
+    if "retry_after" in error.extra:
+        response["Retry-After"] = str(error.extra["retry_after"])
+    return response

@@ -1,4 +1,4 @@
-"""Finds the rows that a program or a page names. Foreign, hidden and unknown ones all count as missing."""
+"""Looks up rows referenced by a request. Foreign, hidden and nonexistent rows are indistinguishable."""
 
 from __future__ import annotations
 
@@ -9,44 +9,50 @@ from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 
 from apps.accounts.requests import Request
-from apps.accounts.visibility import seen_by
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.accounts.visibility import filter_visible_to
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
-Row = TypeVar("Row", bound=Model)
-NOWHERE = "There is no such thing here."
+ModelT = TypeVar("ModelT", bound=Model)
+NOT_FOUND_MESSAGE = "There is no such thing here."
 
 
-def find(things: type[Row] | QuerySet[Row], request: HttpRequest, **named: Any) -> Row:
-    """Return the row that the path names and whoever asks may see, e.g. `find(Incident, request, pk=id)`.
+def get_or_404(model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, **lookup: Any) -> ModelT:
+    """Return the visible row that the URL refers to, as in `get_or_404(Incident, request, pk=id)`.
 
-    Raises Missing (404), with the same text for a foreign, an unseen, an unknown and an unreadable id.
+    Raises NotFoundError (404) with the same message for a foreign, hidden, unknown or malformed ID.
     """
-    if (row := _lookup(things, viewer_of(request), named)) is None:
-        raise Missing(NOWHERE)
+    if (row := _find_visible(model_or_queryset, get_viewer(request), lookup)) is None:
+        raise NotFoundError(NOT_FOUND_MESSAGE)
     return row
 
 
-def refer(things: type[Row] | QuerySet[Row], request: HttpRequest, field: str, **named: Any) -> Row:
-    """Return the row that the body names in `field`: `refer(Service, request, "service", slug=body.service)`.
+def resolve_reference(
+    model_or_queryset: type[ModelT] | QuerySet[ModelT], request: HttpRequest, field: str, **lookup: Any
+) -> ModelT:
+    """Return the row that a body field refers to: `resolve_reference(Service, request, "service", slug=body.service)`.
 
-    Raises Unacceptable (422 `unknown_reference`), with the same text for a foreign, an unseen and an unknown one.
+    Raises InvalidInputError (422 `unknown_reference`) with the same message for a foreign, hidden or unknown row.
     """
-    if (row := _lookup(things, viewer_of(request), named)) is None:
-        raise Unacceptable(f"{field}: there is no such thing here.", code="unknown_reference", field=field)
+    if (row := _find_visible(model_or_queryset, get_viewer(request), lookup)) is None:
+        raise InvalidInputError(f"{field}: there is no such thing here.", code="unknown_reference", field=field)
     return row
 
 
-def viewer_of(request: HttpRequest) -> Any:
-    """Return whose eyes look: the person of a page, or the person or service of a token."""
+def get_viewer(request: HttpRequest) -> Any:
+    """Return the actor whose visibility applies: the signed-in person, or the token's person or service account."""
     return getattr(request, "actor", None) or cast(Request, request).person
 
 
-def _lookup(things: type[Row] | QuerySet[Row], viewer: Any, named: dict[str, Any]) -> Row | None:
-    if any(isinstance(value, str) and not value.isprintable() for value in named.values()):
+def _find_visible(
+    model_or_queryset: type[ModelT] | QuerySet[ModelT], viewer: Any, lookup: dict[str, Any]
+) -> ModelT | None:
+    if any(isinstance(value, str) and not value.isprintable() for value in lookup.values()):
         return None
-    rows = things if isinstance(things, QuerySet) else things._default_manager.all()
+    queryset = (
+        model_or_queryset if isinstance(model_or_queryset, QuerySet) else model_or_queryset._default_manager.all()
+    )
     try:
-        rows = seen_by(rows.filter(**named), viewer)
-        return rows.get() if "pk" in named else rows.first()  # to order by the way costs Django more than the rest
+        queryset = filter_visible_to(queryset.filter(**lookup), viewer)
+        return queryset.get() if "pk" in lookup else queryset.first()  # get() avoids the ORM's costly ordering
     except (ObjectDoesNotExist, ValidationError, ValueError):
         return None

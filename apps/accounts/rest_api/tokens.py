@@ -1,4 +1,7 @@
-"""Tokens for programs: `rb_<prefix>_<secret>`. Only the SHA-256 of its 256 random bits is kept."""
+"""API token lookup and rate limiting. Tokens are `rb_<prefix>_<secret>`; only the secret's SHA-256 is stored.
+
+The secret has 256 random bits.
+"""
 
 from __future__ import annotations
 
@@ -14,44 +17,47 @@ from django.utils import timezone
 
 from apps.accounts import attempt_counter, rate_limits
 from apps.accounts.models import Token
-from apps.accounts.rest_api.problems import TooOften
+from apps.accounts.rest_api.problems import RateLimitError
 
 SCOPES = ("read", "write", "approve", "admin")
-WINDOW = timedelta(seconds=60)
-CALLS_PER_WINDOW = getattr(settings, "API_CALLS_PER_MINUTE", 3000)
-FAILURES_PER_WINDOW = 100
-GUESSES, GUESSING_WINDOW = 10, timedelta(minutes=15)  # for one token from one address
+RATE_LIMIT_WINDOW = timedelta(seconds=60)
+MAX_CALLS_PER_WINDOW = getattr(settings, "API_CALLS_PER_MINUTE", 3000)
+MAX_FAILURES_PER_WINDOW = 100
+MAX_GUESSES, GUESS_WINDOW = 10, timedelta(minutes=15)  # per token and IP address
 
 
-def new_secret() -> tuple[str, str, str]:
-    """Return (prefix, text that is shown once, hash that is kept)."""
+def generate_secret() -> tuple[str, str, str]:
+    """Return (prefix, full token to show once, hash to store)."""
     prefix, secret = secrets.token_hex(6), secrets.token_hex(32)
-    return prefix, f"rb_{prefix}_{secret}", digest(secret)
+    return prefix, f"rb_{prefix}_{secret}", hash_secret(secret)
 
 
-def digest(secret: str) -> str:
-    """Return the SHA-256 of a secret, 64 hex digits."""
+def hash_secret(secret: str) -> str:
+    """Return the SHA-256 hex digest of a secret."""
     return hashlib.sha256(secret.encode("utf-8", "replace")).hexdigest()
 
 
-def find(text: str, request: HttpRequest) -> Token | None:
-    """Return the valid token that `text` spells, or None. Raises TooOften when one address keeps guessing."""
-    kind, _, rest = text.partition("_")
-    prefix, _, secret = rest.partition("_")
-    token = _with_prefix(prefix) if kind == "rb" and prefix.isalnum() and prefix.isascii() else None
-    guesses = f"wrong-secrets:{prefix}:{rate_limits.address_of(request)}"
-    if token is not None and attempt_counter.counted(guesses) >= GUESSES:
-        raise _too_often(GUESSING_WINDOW, "Too many wrong secrets for this token from here.")
-    if token is not None and hmac.compare_digest(token.secret_hash, digest(secret)):
+def authenticate(raw_token: str, request: HttpRequest) -> Token | None:
+    """Return the valid token matching `raw_token`, or None.
+
+    Raises RateLimitError after repeated failures from an IP.
+    """
+    marker, _, remainder = raw_token.partition("_")
+    prefix, _, secret = remainder.partition("_")
+    token = _find_by_prefix(prefix) if marker == "rb" and prefix.isalnum() and prefix.isascii() else None
+    guess_counter_key = f"wrong-secrets:{prefix}:{rate_limits.get_client_ip(request)}"
+    if token is not None and attempt_counter.get_count(guess_counter_key) >= MAX_GUESSES:
+        raise _build_rate_limit_error(GUESS_WINDOW, "Too many wrong secrets for this token from here.")
+    if token is not None and hmac.compare_digest(token.secret_hash, hash_secret(secret)):
         return token if is_valid(token) else None
     if token is not None:
-        attempt_counter.count(guesses, GUESSING_WINDOW)
+        attempt_counter.increment(guess_counter_key, GUESS_WINDOW)
     _count_failure(request)
     return None
 
 
 def is_valid(token: Token) -> bool:
-    """Return whether a token still acts: not revoked, not expired, and its person still here."""
+    """Return whether the token is neither revoked nor expired, and its owner is still active."""
     now = timezone.now()
     if token.revoked_at is not None or (token.expires_at is not None and token.expires_at <= now):
         return False
@@ -59,36 +65,44 @@ def is_valid(token: Token) -> bool:
     return person is None or (person.active and (person.user is None or person.user.is_active))
 
 
-def count(token: Token) -> None:
-    """Count one call. Raises TooOften when the token has used up its minute."""
+def count_call(token: Token) -> None:
+    """Count a call against the token's per-minute limit. Raises RateLimitError if the limit is reached."""
     now = timezone.now()
-    begun = token.window_started_at
-    if begun is not None and now - WINDOW < begun <= now:  # one from the future was begun by a clock that was wrong
-        if token.calls_in_window >= CALLS_PER_WINDOW:
-            wait = max(1, int((begun + WINDOW - now).total_seconds()) + 1)
-            raise TooOften(f"More than {CALLS_PER_WINDOW} calls in a minute. Try again in {wait} s.", retry_after=wait)
+    window_start = token.window_started_at
+    if (
+        window_start is not None and now - RATE_LIMIT_WINDOW < window_start <= now
+    ):  # a start in the future comes from a wrong clock
+        if token.calls_in_window >= MAX_CALLS_PER_WINDOW:
+            retry_after = max(1, int((window_start + RATE_LIMIT_WINDOW - now).total_seconds()) + 1)
+            raise RateLimitError(
+                f"More than {MAX_CALLS_PER_WINDOW} calls in a minute. Try again in {retry_after} s.",
+                retry_after=retry_after,
+            )
         Token.objects.filter(pk=token.pk).update(calls_in_window=F("calls_in_window") + 1, last_used_at=now)
     else:
-        fresh = Token.objects.filter(Q(window_started_at=begun), pk=token.pk)
-        fresh.update(calls_in_window=1, window_started_at=now, last_used_at=now)
+        unchanged_token = Token.objects.filter(Q(window_started_at=window_start), pk=token.pk)
+        unchanged_token.update(calls_in_window=1, window_started_at=now, last_used_at=now)
 
 
-def _with_prefix(prefix: str) -> Token | None:
+def _find_by_prefix(prefix: str) -> Token | None:
     try:
-        found = Token.objects.select_related("organisation", "person__user").get(prefix=prefix)
+        token = Token.objects.select_related("organisation", "person__user").get(prefix=prefix)
     except Token.DoesNotExist:
         return None
-    if found.person is not None:
-        found.person.organisation = found.organisation  # the same one, as the database makes sure
-    return found
+    if token.person is not None:
+        token.person.organisation = token.organisation  # the database guarantees they match
+    return token
 
 
 def _count_failure(request: HttpRequest) -> None:
-    if attempt_counter.count(f"failed-tokens:{rate_limits.address_of(request)}", WINDOW) > FAILURES_PER_WINDOW:
-        raise _too_often(WINDOW, "Too many calls with tokens that are not valid.")
+    if (
+        attempt_counter.increment(f"failed-tokens:{rate_limits.get_client_ip(request)}", RATE_LIMIT_WINDOW)
+        > MAX_FAILURES_PER_WINDOW
+    ):
+        raise _build_rate_limit_error(RATE_LIMIT_WINDOW, "Too many calls with tokens that are not valid.")
 
 
-def _too_often(window: timedelta, said: str) -> TooOften:
+def _build_rate_limit_error(window: timedelta, reason: str) -> RateLimitError:
     minutes = max(1, int(window.total_seconds()) // 60)
-    wait = f"{minutes} minute{'' if minutes == 1 else 's'}"
-    return TooOften(f"{said} Wait {wait}.", retry_after=int(window.total_seconds()))
+    wait_text = f"{minutes} minute{'' if minutes == 1 else 's'}"
+    return RateLimitError(f"{reason} Wait {wait_text}.", retry_after=int(window.total_seconds()))

@@ -1,4 +1,4 @@
-"""Changes roles: makes and renames them, gives them rights in certain places, and names substitutes."""
+"""Creates and edits roles, their scoped grants and their substitutes."""
 
 from __future__ import annotations
 
@@ -11,214 +11,264 @@ from django.db import IntegrityError, transaction
 from django.utils.text import slugify
 
 from apps.accounts import grants
-from apps.accounts.dual_control import Loosening, agreement_needed
-from apps.accounts.events import ROLE_CHANGED, ROLE_CREATED, ROLE_GRANTED, ROLE_SUBSTITUTED
-from apps.accounts.grants import refuse_raising_oneself
+from apps.accounts.dual_control import SensitiveChange, request_second_approval
+from apps.accounts.events import ROLE_CHANGED, ROLE_CREATED, ROLE_GRANT_CHANGED, ROLE_SUBSTITUTES_CHANGED
+from apps.accounts.grants import reject_self_escalation
 from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleHolding, Substitute
-from apps.accounts.permission_codes import ADMINISTER, DEEDS, EVERY, SCOPED
+from apps.accounts.permission_codes import ADMINISTER, ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.accounts.permissions import may
-from apps.accounts.scopes import ENVIRONMENT, SERVICE, kind_of
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.accounts.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-MOST_SUBSTITUTES = 10
+MAX_SUBSTITUTES = 10
 
 
 @transaction.atomic
 def create_role(
     organisation: Organisation, *, name: str, by: Any, slug: str = "", duties: str = "", rights: Iterable[str] = ()
 ) -> Role:
-    """Return a new role that nobody holds yet. Raises Unacceptable for a slug that is taken or an unknown right."""
-    may(by, ADMINISTER, organisation).or_refuse()
-    _lock(organisation.pk)
+    """Create a role without holders. Raises InvalidInputError for a duplicate slug or an unknown permission."""
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    _lock_organisation(organisation.pk)
     role = Role(organisation=organisation, name=name.strip(), slug=(slug or slugify(name)).lower(), duties=duties)
-    role.rights = _known(rights, EVERY)
-    _check(role)
-    role.group = grants.make_group(role)
+    role.rights = _clean_permissions(rights, ALL_PERMISSIONS)
+    _validate_role(role)
+    role.group = grants.create_group(role)
     try:
         with transaction.atomic():
             role.save()
-    except IntegrityError as taken:
-        raise Unacceptable(f"slug: there is already a role {role.slug}.", field="slug") from taken
-    grants.keep_in_step([role])
-    record(ROLE_CREATED, role, by=by, name=role.name, deeds=_deeds(role.rights))
+    except IntegrityError as error:
+        raise InvalidInputError(f"slug: there is already a role {role.slug}.", field="slug") from error
+    grants.sync_permissions([role])
+    record_event(ROLE_CREATED, role, by=by, name=role.name, deeds=_format_permissions(role.rights))
     return role
 
 
 @transaction.atomic
 def change_role(role: Role, *, name: str, duties: str, rights: Iterable[str], by: Any) -> Role:
-    """Rename a role, say its duties, and set its rights in the whole organisation.
+    """Set a role's name, duties and organisation-wide permissions, effective from each holder's next request.
 
-    They count from the next request of whoever holds it. Raises Refused when nobody would be left to administer.
-    Where somebody else has to agree to what it gains, nothing is changed yet (`controls.waiting_about` tells).
+    Raises ApplicationError if no administrator would remain. If added permissions need a second approval, nothing
+    changes yet; see `dual_control.list_pending_changes`.
     """
-    may(by, ADMINISTER, role).or_refuse()
-    role = _locked(role)
-    gained = _gained(role, set(_known(rights, EVERY)) - set(role.rights))
-    said = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(rights)}
-    wider = Loosening("role.change", role, f"Let {role.name} also {_deeds(gained)}", said, gained)
-    if gained:
-        refuse_raising_oneself(by, role, gained)
-    return role if agreement_needed(wider, by=by) else _change(role, name, duties, rights, by)
+    may(by, ADMINISTER, role).raise_if_denied()
+    role = _lock_role(role)
+    gained_permissions = _get_effective_gain(role, set(_clean_permissions(rights, ALL_PERMISSIONS)) - set(role.rights))
+    arguments = {"role": str(role.pk), "name": name, "duties": duties, "rights": sorted(rights)}
+    change = SensitiveChange(
+        "role.change",
+        role,
+        f"Let {role.name} also {_format_permissions(gained_permissions)}",
+        arguments,
+        gained_permissions,
+    )
+    if gained_permissions:
+        reject_self_escalation(by, role, gained_permissions)
+    return role if request_second_approval(change, by=by) else _apply_change(role, name, duties, rights, by)
 
 
-def change_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Change the role as somebody else has agreed."""
-    role = _locked(_role(by, said))
-    may(by, ADMINISTER, role).or_refuse()
-    _change(role, said["name"], said["duties"], said["rights"], by)
+def apply_approved_change(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Change the role after a second person has approved it."""
+    role = _lock_role(_get_role_from_arguments(by, arguments))
+    may(by, ADMINISTER, role).raise_if_denied()
+    _apply_change(role, arguments["name"], arguments["duties"], arguments["rights"], by)
 
 
-def _change(role: Role, name: str, duties: str, rights: Iterable[str], by: Any) -> Role:
-    before, role.name, role.duties = role.name, name.strip(), duties.strip()
-    had, role.rights = set(role.rights), _known(rights, EVERY)
-    _check(role)
-    gained, lost = set(role.rights) - had, had - set(role.rights)
-    if ADMINISTER in lost:
-        _refuse_without_administrator(role)
+def _apply_change(role: Role, name: str, duties: str, rights: Iterable[str], by: Any) -> Role:
+    old_name, role.name, role.duties = role.name, name.strip(), duties.strip()
+    old_permissions, role.rights = set(role.rights), _clean_permissions(rights, ALL_PERMISSIONS)
+    _validate_role(role)
+    gained_permissions, lost_permissions = set(role.rights) - old_permissions, old_permissions - set(role.rights)
+    if ADMINISTER in lost_permissions:
+        _require_other_admin_role(role)
     role.save(update_fields=["name", "duties", "rights"])
-    grants.keep_in_step([role])
-    record(
-        ROLE_CHANGED, role, by=by, name=role.name, before=before, gained=sorted(gained), lost=sorted(lost),
-        deeds=_deeds(role.rights),
-    )  # fmt: skip
+    grants.sync_permissions([role])
+    record_event(
+        ROLE_CHANGED,
+        role,
+        by=by,
+        name=role.name,
+        before=old_name,
+        gained=sorted(gained_permissions),
+        lost=sorted(lost_permissions),
+        deeds=_format_permissions(role.rights),
+    )
     return role
 
 
 @transaction.atomic
-def grant_in(role: Role, thing: Any, *, rights: Iterable[str], by: Any) -> Grant | None:
-    """Set which rights a role has in one service or one environment (`thing`), beside those it has everywhere.
+def set_grant(role: Role, target: Any, *, rights: Iterable[str], by: Any) -> Grant | None:
+    """Set a role's additional permissions in `target`, a service or an environment.
 
-    No rights take the grant away, and None is returned. Where somebody else has to agree to what it gains, the grant is
-    returned as it is (`controls.waiting_about` tells).
+    An empty list deletes the grant and returns None. If added permissions need a second approval, the grant is returned
+    unchanged; see `dual_control.list_pending_changes`.
     """
-    may(by, ADMINISTER, role).or_refuse()
-    may(by, ADMINISTER, thing).or_refuse()
-    role = _locked(role)
-    place = "service" if kind_of(thing) == SERVICE else "environment"
-    grant = Grant.objects.filter(role=role, **{place: thing}).first()
-    new = set(_known(rights, SCOPED)) - set(grant.rights if grant else ())
-    refuse_raising_oneself(by, role, new)
-    gained = _gained(role, new - set(role.rights))
-    said = {"role": str(role.pk), "place": place, "id": str(thing.pk), "rights": sorted(rights)}
-    wider = Loosening("role.grant", role, f"Let {role.name} also {_deeds(gained)} in {thing}", said, gained)
-    return grant if agreement_needed(wider, by=by) else _grant(role, place, thing, rights, by)
-
-
-def grant_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Set the rights in one place as somebody else has agreed."""
-    role = _locked(_role(by, said))
-    may(by, ADMINISTER, role).or_refuse()
-    there = apps.get_model(SERVICE if said["place"] == "service" else ENVIRONMENT)
-    thing = there.objects.filter(pk=said["id"], organisation_id=by.organisation_id).first()
-    if thing is None:
-        raise Refused("The place is gone. Nothing was changed.")
-    _grant(role, said["place"], thing, said["rights"], by)
-
-
-def _grant(role: Role, place: str, thing: Any, rights: Iterable[str], by: Any) -> Grant | None:
-    grant = Grant.objects.filter(role=role, **{place: thing}).first() or Grant(
-        organisation_id=role.organisation_id, role=role, **{place: thing}
+    may(by, ADMINISTER, role).raise_if_denied()
+    may(by, ADMINISTER, target).raise_if_denied()
+    role = _lock_role(role)
+    scope_field = "service" if get_model_label(target) == SERVICE_LABEL else "environment"
+    grant = Grant.objects.filter(role=role, **{scope_field: target}).first()
+    added_permissions = set(_clean_permissions(rights, SCOPED_PERMISSIONS)) - set(grant.rights if grant else ())
+    reject_self_escalation(by, role, added_permissions)
+    gained_permissions = _get_effective_gain(role, added_permissions - set(role.rights))
+    arguments = {"role": str(role.pk), "place": scope_field, "id": str(target.pk), "rights": sorted(rights)}
+    change = SensitiveChange(
+        "role.grant",
+        role,
+        f"Let {role.name} also {_format_permissions(gained_permissions)} in {target}",
+        arguments,
+        gained_permissions,
     )
-    had, grant.rights = set(grant.rights), _known(rights, SCOPED)
+    return grant if request_second_approval(change, by=by) else _apply_grant(role, scope_field, target, rights, by)
+
+
+def apply_approved_grant(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Set the scoped permissions after a second person has approved them."""
+    role = _lock_role(_get_role_from_arguments(by, arguments))
+    may(by, ADMINISTER, role).raise_if_denied()
+    target_model = apps.get_model(SERVICE_LABEL if arguments["place"] == "service" else ENVIRONMENT_LABEL)
+    target = target_model.objects.filter(pk=arguments["id"], organisation_id=by.organisation_id).first()
+    if target is None:
+        raise ApplicationError("The place is gone. Nothing was changed.")
+    _apply_grant(role, arguments["place"], target, arguments["rights"], by)
+
+
+def _apply_grant(role: Role, scope_field: str, target: Any, rights: Iterable[str], by: Any) -> Grant | None:
+    grant = Grant.objects.filter(role=role, **{scope_field: target}).first() or Grant(
+        organisation_id=role.organisation_id, role=role, **{scope_field: target}
+    )
+    old_permissions, grant.rights = set(grant.rights), _clean_permissions(rights, SCOPED_PERMISSIONS)
     if grant.rights:
         grant.save()
     elif not grant._state.adding:
         grant.delete()
-    grants.keep_in_step([role])
-    record(ROLE_GRANTED, role, by=by, name=role.name, place=str(thing), deeds=_deeds(grant.rights), had=sorted(had))
+    grants.sync_permissions([role])
+    record_event(
+        ROLE_GRANT_CHANGED,
+        role,
+        by=by,
+        name=role.name,
+        place=str(target),
+        deeds=_format_permissions(grant.rights),
+        had=sorted(old_permissions),
+    )
     return grant if grant.rights else None
 
 
 @transaction.atomic
-def name_substitutes(role: Role, people: Sequence[Person], *, by: Any) -> Role:
-    """Name who takes the role's seat when its holders let their time run out, in this order. None empties it.
+def set_substitutes(role: Role, people: Sequence[Person], *, by: Any) -> Role:
+    """Set the ordered substitutes who fill the role's approver slot if its holders do not respond in time.
 
-    Questions that were asked before keep the substitutes they were asked with. Somebody else has to agree to new ones.
+    An empty list removes them all. Existing approval requests keep their original substitutes. Adding a substitute
+    needs a second person's approval.
     """
-    may(by, ADMINISTER, role).or_refuse()
-    role = _locked(role)
-    chosen = list(dict.fromkeys(people))
-    if len(chosen) > MOST_SUBSTITUTES:
-        raise Unacceptable(f"people: name at most {MOST_SUBSTITUTES}.", field="people")
-    for person in chosen:
+    may(by, ADMINISTER, role).raise_if_denied()
+    role = _lock_role(role)
+    substitutes = list(dict.fromkeys(people))
+    if len(substitutes) > MAX_SUBSTITUTES:
+        raise InvalidInputError(f"people: name at most {MAX_SUBSTITUTES}.", field="people")
+    for person in substitutes:
         if person.organisation_id != role.organisation_id or not person.active:
-            raise Unacceptable("people: there is no such thing here.", code="unknown_reference", field="people")
-    had = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
-    if any(person.pk == by.pk and person.pk not in had for person in chosen):
-        refuse_raising_oneself(by, role, set(role.rights), named=True)
-    new = [person.name for person in chosen if person.pk not in had]
-    opens = frozenset(role.rights) if new else frozenset()
-    said = {"role": str(role.pk), "people": [str(person.pk) for person in chosen]}
-    more = Loosening("role.substitutes", role, f"Let {' and '.join(new)} stand in for {role.name}", said, opens)
-    return role if agreement_needed(more, by=by) else _name(role, chosen, by)
+            raise InvalidInputError("people: there is no such thing here.", code="unknown_reference", field="people")
+    existing_ids = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
+    if any(person.pk == by.pk and person.pk not in existing_ids for person in substitutes):
+        reject_self_escalation(by, role, set(role.rights), self_assigning=True)
+    added_names = [person.name for person in substitutes if person.pk not in existing_ids]
+    affected_permissions = frozenset(role.rights) if added_names else frozenset()
+    arguments = {"role": str(role.pk), "people": [str(person.pk) for person in substitutes]}
+    change = SensitiveChange(
+        "role.substitutes",
+        role,
+        f"Let {' and '.join(added_names)} stand in for {role.name}",
+        arguments,
+        affected_permissions,
+    )
+    return role if request_second_approval(change, by=by) else _replace_substitutes(role, substitutes, by)
 
 
-def substitutes_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Name the substitutes to whom somebody else has agreed; whoever has left meanwhile is none."""
-    role = _locked(_role(by, said))
-    may(by, ADMINISTER, role).or_refuse()
-    here = {str(one.pk): one for one in Person.objects.filter(organisation_id=by.organisation_id, active=True)}
-    _name(role, [here[key] for key in said["people"] if key in here], by)
+def apply_approved_substitutes(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Set the approved substitutes, skipping any who have since been deactivated."""
+    role = _lock_role(_get_role_from_arguments(by, arguments))
+    may(by, ADMINISTER, role).raise_if_denied()
+    active_by_id = {
+        str(person.pk): person for person in Person.objects.filter(organisation_id=by.organisation_id, active=True)
+    }
+    _replace_substitutes(
+        role, [active_by_id[person_id] for person_id in arguments["people"] if person_id in active_by_id], by
+    )
 
 
-def _name(role: Role, chosen: Sequence[Person], by: Any) -> Role:
+def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Any) -> Role:
     Substitute.objects.filter(role=role).delete()
     Substitute.objects.bulk_create(
         Substitute(organisation_id=role.organisation_id, role=role, person=person, position=position)
-        for position, person in enumerate(chosen, start=1)
+        for position, person in enumerate(substitutes, start=1)
     )
-    record(ROLE_SUBSTITUTED, role, by=by, name=role.name, people=", ".join(one.name for one in chosen) or "nobody")
+    record_event(
+        ROLE_SUBSTITUTES_CHANGED,
+        role,
+        by=by,
+        name=role.name,
+        people=", ".join(substitute.name for substitute in substitutes) or "nobody",
+    )
     return role
 
 
-def _gained(role: Role, rights: Iterable[str]) -> frozenset[str]:
-    """Return the rights that somebody really gains: nobody does by a role that no person and no group has."""
-    has = (RoleHolding, GroupMapping, Substitute)
-    return frozenset(rights) if any(each.objects.filter(role=role).exists() for each in has) else frozenset()
+def _get_effective_gain(role: Role, rights: Iterable[str]) -> frozenset[str]:
+    """Return the given permissions, or none if the role has no holders, group mappings or substitutes."""
+    referencing_models = (RoleHolding, GroupMapping, Substitute)
+    return (
+        frozenset(rights)
+        if any(model.objects.filter(role=role).exists() for model in referencing_models)
+        else frozenset()
+    )
 
 
-def _role(by: Any, said: Mapping[str, Any]) -> Role:
-    role = Role.objects.filter(pk=said["role"], organisation_id=by.organisation_id).first()
+def _get_role_from_arguments(by: Any, arguments: Mapping[str, Any]) -> Role:
+    role = Role.objects.filter(pk=arguments["role"], organisation_id=by.organisation_id).first()
     if role is None:
-        raise Refused("The role is gone. Nothing was changed.")
+        raise ApplicationError("The role is gone. Nothing was changed.")
     return role
 
 
-def _lock(organisation_id: Any) -> None:
-    """Whoever changes who administers an organisation waits for the other; lifecycle takes the same lock."""
+def _lock_organisation(organisation_id: Any) -> None:
+    """Serialize changes to who administers the organisation. `lifecycle` takes the same lock."""
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation_id)
 
 
-def _locked(role: Role) -> Role:
-    _lock(role.organisation_id)
+def _lock_role(role: Role) -> Role:
+    _lock_organisation(role.organisation_id)
     return Role.objects.select_for_update(of=["self"], no_key=True).select_related("group").get(pk=role.pk)
 
 
-def _known(rights: Iterable[str], allowed: frozenset[str]) -> list[str]:
-    wanted = set(rights)
-    if unknown := sorted(wanted - allowed):
-        where = "" if unknown[0] not in EVERY else " in one place only"
-        raise Unacceptable(f"rights: {unknown[0]!r} cannot be given{where}.", field="rights")
-    return sorted(wanted)
+def _clean_permissions(rights: Iterable[str], allowed: frozenset[str]) -> list[str]:
+    requested_permissions = set(rights)
+    if invalid_permissions := sorted(requested_permissions - allowed):
+        scope_suffix = "" if invalid_permissions[0] not in ALL_PERMISSIONS else " in one place only"
+        raise InvalidInputError(f"rights: {invalid_permissions[0]!r} cannot be given{scope_suffix}.", field="rights")
+    return sorted(requested_permissions)
 
 
-def _refuse_without_administrator(role: Role) -> None:
-    """Refuse to take the right to administer from a role when nobody has it by another one."""
-    others = RoleHolding.objects.filter(
+def _require_other_admin_role(role: Role) -> None:
+    """Raise ApplicationError unless an active person has ADMINISTER through another role."""
+    other_assignments = RoleHolding.objects.filter(
         organisation_id=role.organisation_id, role__rights__contains=[ADMINISTER], person__active=True
     ).exclude(role=role)
-    if not others.exists():
-        raise Refused(f"Nobody would be left to look after people here: {role.name} keeps that right.")
+    if not other_assignments.exists():
+        raise ApplicationError(f"Nobody would be left to look after people here: {role.name} keeps that right.")
 
 
-def _deeds(rights: Iterable[str]) -> str:
-    return "; ".join(DEEDS[right] for right in DEEDS if right in set(rights)) or "nothing"
+def _format_permissions(rights: Iterable[str]) -> str:
+    return (
+        "; ".join(PERMISSION_LABELS[permission] for permission in PERMISSION_LABELS if permission in set(rights))
+        or "nothing"
+    )
 
 
-def _check(role: Role) -> None:
+def _validate_role(role: Role) -> None:
     try:
         role.clean_fields(exclude={"organisation", "group", "rights"})
-    except ValidationError as problem:
-        field, told = next(iter(problem.message_dict.items()))
-        raise Unacceptable(f"{field}: {told[0]}", field=field) from problem
+    except ValidationError as error:
+        field, error_messages = next(iter(error.message_dict.items()))
+        raise InvalidInputError(f"{field}: {error_messages[0]}", field=field) from error

@@ -1,4 +1,4 @@
-"""The forms of roles: what one is and may, what it may in one place, and who stands in."""
+"""Forms for a role's details, scoped permissions and substitutes."""
 
 from __future__ import annotations
 
@@ -7,56 +7,69 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person, Role
-from apps.accounts.permission_codes import DEEDS, SCOPED
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import picker
+from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker
 
-EVERYWHERE = [(right, deed.capitalize()) for right, deed in DEEDS.items()]
-SOMEWHERE = [(right, deed.capitalize()) for right, deed in DEEDS.items() if right in SCOPED]
-STANDING_IN = 3  # how many substitutes the form has room for
+PERMISSION_CHOICES = [(permission, label.capitalize()) for permission, label in PERMISSION_LABELS.items()]
+SCOPED_PERMISSION_CHOICES = [
+    (permission, label.capitalize())
+    for permission, label in PERMISSION_LABELS.items()
+    if permission in SCOPED_PERMISSIONS
+]
+SUBSTITUTE_FIELD_COUNT = 3
 
 
 class RoleForm(forms.Form):
-    """A role: its name, its duties, and what it may in the whole organisation."""
+    """A role's name, duties and organisation-wide permissions."""
 
     name = forms.CharField(label="Name", max_length=120)
     duties = forms.CharField(
-        label="Duties", max_length=2000, required=False, widget=forms.Textarea(attrs={"rows": 2}),
+        label="Duties",
+        max_length=2000,
+        required=False,
+        widget=forms.Textarea(attrs={"rows": 2}),
         help_text="One sentence that everybody understands at 3 a.m.",
-    )  # fmt: skip
+    )
     rights = forms.MultipleChoiceField(
-        label="May, everywhere here", required=False, choices=EVERYWHERE, widget=forms.CheckboxSelectMultiple
+        label="May, everywhere here", required=False, choices=PERMISSION_CHOICES, widget=forms.CheckboxSelectMultiple
     )
 
 
 class GrantForm(forms.Form):
-    """What a role may in one service or one environment only."""
+    """A role's permissions in a single service or environment."""
 
-    place = PickOne(label="Where")
+    place = PickerField(label="Where")
     rights = forms.MultipleChoiceField(
-        label="May there", required=False, choices=SOMEWHERE, widget=forms.CheckboxSelectMultiple,
+        label="May there",
+        required=False,
+        choices=SCOPED_PERMISSION_CHOICES,
+        widget=forms.CheckboxSelectMultiple,
         help_text="Nothing ticked takes back what was given there.",
-    )  # fmt: skip
+    )
 
     def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        let_choose(self, place=picker("places", person))
+        bind_pickers(self, place=get_picker("places", person))
 
 
 class SubstitutesForm(forms.Form):
-    """Who stands in, in order."""
+    """The ordered substitutes of a role."""
 
     def __init__(self, role: Role, person: Person, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        people, named = picker("people", person), list(role.substitutes.values_list("person_id", flat=True))
-        people.recall(named)
-        for number, words in enumerate(("First", "Then", "At last")[:STANDING_IN]):
-            name, initial = f"person_{number}", named[number] if number < len(named) else None
-            self.fields[name] = PickOne(label=words, required=False, empty="Nobody", initial=initial)
-            let_choose(self, **{name: people})
+        people_picker, substitute_ids = (
+            get_picker("people", person),
+            list(role.substitutes.values_list("person_id", flat=True)),
+        )
+        people_picker.preload(substitute_ids)
+        for index, label in enumerate(("First", "Then", "At last")[:SUBSTITUTE_FIELD_COUNT]):
+            name, initial = f"person_{index}", substitute_ids[index] if index < len(substitute_ids) else None
+            self.fields[name] = PickerField(label=label, required=False, empty="Nobody", initial=initial)
+            bind_pickers(self, **{name: people_picker})
 
     @property
-    def chosen(self) -> list[Person]:
-        """The people, in order, without the gaps."""
-        given = [self.cleaned_data[f"person_{number}"] for number in range(STANDING_IN)]
-        return [person for person in given if person]
+    def selected_people(self) -> list[Person]:
+        """The selected people by priority, skipping empty fields."""
+        selections = [self.cleaned_data[f"person_{index}"] for index in range(SUBSTITUTE_FIELD_COUNT)]
+        return [person for person in selections if person]

@@ -1,4 +1,4 @@
-"""Everybody who is active, with the roles they hold, as plain values: a company has hundreds of them."""
+"""Active people with their role IDs, loaded as plain tuples because an organisation can have hundreds."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from apps.accounts.models import Person
 
 
 class Holder(NamedTuple):
-    """An active person, and the keys of the roles that they hold, which may be none."""
+    """An active person and the IDs of their roles, which may be empty."""
 
     pk: UUID
     name: str
@@ -25,13 +25,13 @@ class Holder(NamedTuple):
 
     @property
     def is_reachable(self) -> bool:
-        """Whether they can be called, or have been here at least once."""
+        """Whether the person has a phone number or has signed in at least once."""
         return bool(self.phone) or self.last_sign_in is not None
 
 
-def holders_in(organisation_id: UUID) -> list[Holder]:
-    """Return every active person of an organisation, by name. One query."""
-    rows = Person.objects.filter(organisation_id=organisation_id, active=True).order_by("name", "pk")
-    held = ArrayAgg("holdings__role", filter=Q(holdings__isnull=False), default=[])
-    found = rows.values_list("pk", "name", "email", "phone", "user", "user__last_login").annotate(held=held)
-    return list(map(Holder._make, found))
+def list_holders(organisation_id: UUID) -> list[Holder]:
+    """Return the organisation's active people, ordered by name. One query."""
+    people = Person.objects.filter(organisation_id=organisation_id, active=True).order_by("name", "pk")
+    role_ids = ArrayAgg("holdings__role", filter=Q(holdings__isnull=False), default=[])
+    rows = people.values_list("pk", "name", "email", "phone", "user", "user__last_login").annotate(held=role_ids)
+    return list(map(Holder._make, rows))

@@ -1,4 +1,4 @@
-"""What the pages of people and roles show: who holds what, who stands in, what is missing; and one role."""
+"""Template contexts for roles: holders, substitutes and staffing gaps."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from typing import Any
 
 from django.db.models import Prefetch, QuerySet
 
-from apps.accounts.dual_control import waiting_about
+from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Grant, Organisation, Person, Role, Substitute
-from apps.accounts.permission_codes import ADMINISTER, DEEDS
+from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.accounts.permissions import may
-from apps.accounts.roles.holders import holders_in
-from apps.accounts.roles.unfilled import Held, held_roles, needs_of
-from apps.accounts.visibility import sees
+from apps.accounts.roles.holders import list_holders
+from apps.accounts.roles.staffing import RoleStaffing, assess_staffing, list_requirements
+from apps.accounts.visibility import can_see
 
 
-def roles_of(organisation: Organisation) -> QuerySet[Role]:
-    """Return the roles with their substitutes (`standing_in`) and grants (`given_in`), by name."""
+def get_roles(organisation: Organisation) -> QuerySet[Role]:
+    """Return the roles by name, with substitutes (`standing_in`) and grants (`given_in`) prefetched."""
     substitutes = Substitute.objects.select_related("person__user").order_by("position")
     grants = Grant.objects.select_related("service", "environment__service")
     return (
@@ -29,33 +29,39 @@ def roles_of(organisation: Organisation) -> QuerySet[Role]:
     )
 
 
-def overview(viewer: Person) -> dict[str, Any]:
-    """Return every role that is held or needed, those that are neither, and every gap, in sentences."""
-    found = _every_role(viewer)
+def build_overview(viewer: Person) -> dict[str, Any]:
+    """Return the roles that are held or needed, the vacant ones, and a message for each staffing gap."""
+    all_staffing = _list_role_staffing(viewer)
     return {
-        "held": [one for one in found if one.holders or one.needed],
-        "vacant": [one for one in found if not one.holders and not one.needed],
-        "gaps": [(one.role, gap) for one in found for gap in one.gaps],
+        "held": [staffing for staffing in all_staffing if staffing.holders or staffing.is_needed],
+        "vacant": [staffing for staffing in all_staffing if not staffing.holders and not staffing.is_needed],
+        "gaps": [(staffing.role, gap) for staffing in all_staffing for gap in staffing.gaps],
     }
 
 
-def role(shown: Role, viewer: Person) -> dict[str, Any]:
-    """Return one role: who holds it, who stands in, and what it may, everywhere and in places."""
-    everybody = _every_role(viewer)
-    found = next(one for one in everybody if one.role == shown)
-    places: Any = found.role
+def build_role_context(role: Role, viewer: Person) -> dict[str, Any]:
+    """Return the context of a role's page: holders, substitutes, and organisation-wide and scoped permissions."""
+    all_staffing = _list_role_staffing(viewer)
+    staffing = next(candidate for candidate in all_staffing if candidate.role == role)
+    prefetched_role: Any = staffing.role
     return {
-        "shown": found,
-        "deeds": _deeds(found.role.rights),
-        "places": [(grant, _deeds(grant.rights)) for grant in places.given_in if sees(viewer, grant)],
+        "shown": staffing,
+        "deeds": _get_permission_labels(staffing.role.rights),
+        "places": [
+            (grant, _get_permission_labels(grant.rights))
+            for grant in prefetched_role.given_in
+            if can_see(viewer, grant)
+        ],
         "may_administer": may(viewer, ADMINISTER),
-        "waits": waiting_about(shown),
+        "waits": list_pending_changes(role),
     }
 
 
-def _every_role(viewer: Person) -> list[Held]:
-    return held_roles(roles_of(viewer.organisation), holders_in(viewer.organisation_id), needs_of(viewer))
+def _list_role_staffing(viewer: Person) -> list[RoleStaffing]:
+    return assess_staffing(
+        get_roles(viewer.organisation), list_holders(viewer.organisation_id), list_requirements(viewer)
+    )
 
 
-def _deeds(rights: list[str]) -> list[str]:
-    return [DEEDS[right] for right in DEEDS if right in rights]
+def _get_permission_labels(permissions: list[str]) -> list[str]:
+    return [PERMISSION_LABELS[permission] for permission in PERMISSION_LABELS if permission in permissions]

@@ -1,4 +1,4 @@
-"""Roles: one, a new one, and what administrators change about them. Find, call, show."""
+"""Views for showing, creating and editing roles."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.dual_control import waiting_about
-from apps.accounts.form_posts import refuse_into
+from apps.accounts.dual_control import list_pending_changes
+from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
 from apps.accounts.roles import changes, pages
 from apps.accounts.roles.forms import GrantForm, RoleForm, SubstitutesForm
@@ -24,78 +24,77 @@ from apps.accounts.roles.forms import GrantForm, RoleForm, SubstitutesForm
 
 @require_GET
 def new_role(request: Request) -> HttpResponse:
-    """Show the form that makes a role."""
-    may(request.person, ADMINISTER).or_refuse()
+    """Show the form for a new role."""
+    may(request.person, ADMINISTER).raise_if_denied()
     return render(request, "accounts/new_role.html", {"form": RoleForm()})
 
 
 @require_POST
 def create_role(request: Request) -> HttpResponse:
-    """New role of one's own."""
-    may(request.person, ADMINISTER).or_refuse()
-    require_fresh(request, back=reverse("accounts:new_role"))
+    """Create a custom role."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    require_recent_sign_in(request, next_url=reverse("accounts:new_role"))
     form = RoleForm(request.POST)
     if form.is_valid():
-        with refuse_into(form):
-            made = changes.create_role(request.organisation, by=request.person, **form.cleaned_data)
-            return redirect("accounts:role", made.slug)
+        with capture_form_errors(form):
+            role = changes.create_role(request.organisation, by=request.person, **form.cleaned_data)
+            return redirect("accounts:role", role.slug)
     return render(request, "accounts/new_role.html", {"form": form}, status=422)
 
 
 @require_GET
 def show_role(request: Request, slug: str) -> HttpResponse:
-    """Show one role, who holds it, who stands in, what it may and where."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    return _show(request, rest_api.find(Role, request, slug=slug))
+    """Show a role with its holders, substitutes and permissions."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    return _render_role(request, rest_api.get_or_404(Role, request, slug=slug))
 
 
 @require_POST
-def create_role_change(request: Request, slug: str) -> HttpResponse:
-    """Rename it, say its duties, set what it may everywhere."""
-    role = _to_change(request, slug)
+def update_role(request: Request, slug: str) -> HttpResponse:
+    """Set the role's name, duties and organisation-wide permissions."""
+    role = _get_role_for_update(request, slug)
     form = RoleForm(request.POST, auto_id="role_%s")
     if form.is_valid():
-        with refuse_into(form):
+        with capture_form_errors(form):
             changes.change_role(role, by=request.person, **form.cleaned_data)
-            if not waiting_about(role):
+            if not list_pending_changes(role):
                 messages.success(request, "It counts from the next thing anybody does.")
             return redirect("accounts:role", role.slug)
-    return _show(request, role, status=422, role_form=form)
+    return _render_role(request, role, status=422, role_form=form)
 
 
 @require_POST
-def create_grant(request: Request, slug: str) -> HttpResponse:
-    """Set what it may in one place."""
-    role = _to_change(request, slug)
+def update_grant(request: Request, slug: str) -> HttpResponse:
+    """Set the role's permissions in one scope."""
+    role = _get_role_for_update(request, slug)
     form = GrantForm(request.person, request.POST, auto_id="grant_%s")
     if form.is_valid():
-        with refuse_into(form):
-            changes.grant_in(role, form.cleaned_data["place"], rights=form.cleaned_data["rights"], by=request.person)
+        with capture_form_errors(form):
+            changes.set_grant(role, form.cleaned_data["place"], rights=form.cleaned_data["rights"], by=request.person)
             return redirect("accounts:role", role.slug)
-    return _show(request, role, status=422, grant_form=form)
+    return _render_role(request, role, status=422, grant_form=form)
 
 
 @require_POST
-def create_substitutes(request: Request, slug: str) -> HttpResponse:
-    """Name who stands in."""
-    role = _to_change(request, slug)
+def update_substitutes(request: Request, slug: str) -> HttpResponse:
+    role = _get_role_for_update(request, slug)
     form = SubstitutesForm(role, request.person, request.POST, auto_id="substitutes_%s")
     if form.is_valid():
-        with refuse_into(form):
-            changes.name_substitutes(role, form.chosen, by=request.person)
+        with capture_form_errors(form):
+            changes.set_substitutes(role, form.selected_people, by=request.person)
             return redirect("accounts:role", role.slug)
-    return _show(request, role, status=422, substitutes_form=form)
+    return _render_role(request, role, status=422, substitutes_form=form)
 
 
-def _to_change(request: Request, slug: str) -> Role:
-    may(request.person, ADMINISTER).or_refuse()
-    role = rest_api.find(Role, request, slug=slug)
-    require_fresh(request, back=reverse("accounts:role", args=[role.slug]))
+def _get_role_for_update(request: Request, slug: str) -> Role:
+    may(request.person, ADMINISTER).raise_if_denied()
+    role = rest_api.get_or_404(Role, request, slug=slug)
+    require_recent_sign_in(request, next_url=reverse("accounts:role", args=[role.slug]))
     return role
 
 
-def _show(request: Request, role: Role, *, status: int = 200, **forms: Any) -> HttpResponse:
-    context = pages.role(role, request.person)
+def _render_role(request: Request, role: Role, *, status: int = 200, **bound_forms: Any) -> HttpResponse:
+    context = pages.build_role_context(role, request.person)
     if context["may_administer"]:
         initial = {"name": role.name, "duties": role.duties, "rights": role.rights}
         context |= {
@@ -103,7 +102,11 @@ def _show(request: Request, role: Role, *, status: int = 200, **forms: Any) -> H
             "grant_form": GrantForm(request.person, auto_id="grant_%s"),
             "substitutes_form": SubstitutesForm(role, request.person, auto_id="substitutes_%s"),
         }
-    holders = rest_api.search_among(
-        request, context["shown"].holders, says=lambda one: f"{one.name} {one.email}", one="person", many="people"
+    holders = rest_api.search_list(
+        request,
+        context["shown"].holders,
+        get_text=lambda holder: f"{holder.name} {holder.email}",
+        singular="person",
+        plural="people",
     )
-    return render(request, "accounts/role.html", {**context, "holders": holders, **forms}, status=status)
+    return render(request, "accounts/role.html", {**context, "holders": holders, **bound_forms}, status=status)

@@ -1,4 +1,4 @@
-"""Our answers to allauth: who may sign up, where people go next, and how failed sign-ins are counted."""
+"""The allauth account adapter: sign-up policy, redirects, password changes and sign-in rate limits."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ from django.utils.http import url_has_allowed_host_and_scheme
 
 from apps.accounts import membership, sessions
 from apps.accounts.events import PASSWORD_CHANGED
-from apps.accounts.sessions import people_of
+from apps.accounts.sessions import list_active_people
 from apps.accounts.sign_in import audit
-from apps.timeline.audit_log import record
-from apps.timeline.isolation.row_security import lowered
+from apps.timeline.audit_log import record_event
+from apps.timeline.isolation.row_security import unrestricted
 
 log = logging.getLogger("apps.accounts")
-MAILING = "mailing a link"  # the name of the thread
+EMAIL_THREAD_NAME = "mailing a link"
 
 
 class AccountAdapter(DefaultAccountAdapter):
-    """Accounts are made by an administrator or on the command line."""
+    """Accounts are created only by an administrator or on the command line."""
 
     error_messages = {
         **DefaultAccountAdapter.error_messages,
@@ -39,29 +39,29 @@ class AccountAdapter(DefaultAccountAdapter):
     }
 
     def is_open_for_signup(self, request: HttpRequest) -> bool:
-        """Return False: there is no way to make one's own account."""
+        """Disable self-service sign-up."""
         return False
 
     def is_safe_url(self, url: str) -> bool:
-        """Return whether `url` is a path of ours; every other address is not followed."""
-        return is_own_path(url)
+        """Allow redirects to local paths only."""
+        return is_local_path(url)
 
     def format_email_subject(self, subject: str) -> str:
-        """Return the subject as it is: it says itself where it comes from."""
+        """Add no prefix, because the subject already names the sender."""
         return subject
 
     def get_reset_password_from_key_url(self, key: str) -> str:
-        """Return the link of the mail, on BASE_URL: the Host header of the request is not believed."""
-        uid, _, rest = key.partition("-")
-        path = reverse("account_reset_password_from_key", kwargs={"uidb36": uid, "key": rest})
+        """Build the reset URL from BASE_URL, because the request's Host header is not trusted."""
+        uid, _, token = key.partition("-")
+        path = reverse("account_reset_password_from_key", kwargs={"uidb36": uid, "key": token})
         return settings.BASE_URL + path
 
     def send_password_reset_mail(self, user: Any, email: str, context: dict[str, Any]) -> None:
-        """Mail the link without letting the answer wait: how long it takes must not tell who has an account here."""
-        mailing = contextvars.copy_context()
-        Thread(target=mailing.run, args=(self._mail_link, email, context), name=MAILING).start()
+        """Send the email in a background thread, so that response time does not reveal whether an account exists."""
+        thread_context = contextvars.copy_context()
+        Thread(target=thread_context.run, args=(self._send_reset_email, email, context), name=EMAIL_THREAD_NAME).start()
 
-    def _mail_link(self, email: str, context: dict[str, Any]) -> None:
+    def _send_reset_email(self, email: str, context: dict[str, Any]) -> None:
         try:
             self.send_mail("account/email/password_reset_key", email, context)
         except (SMTPException, OSError):
@@ -71,45 +71,45 @@ class AccountAdapter(DefaultAccountAdapter):
 
     @transaction.atomic
     def set_password(self, user: Any, password: str) -> None:
-        """Keep a new password. What the old one opened ends: sessions, except that of who typed it, and tokens."""
-        first = not user.has_usable_password()
+        """Save a new password, and revoke the user's API tokens and all sessions except the current one."""
+        is_first_password = not user.has_usable_password()
         super().set_password(user, password)
-        if first:
-            membership.accept_first(user)
+        if is_first_password:
+            membership.accept_sole_invitation(user)
         request = context.request
-        sessions.end(user, but=request.session.session_key if request.user == user else None)
-        with lowered():
-            for person in people_of(user):
-                tokens = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
-                also = f" and {tokens} token{'' if tokens == 1 else 's'}" if tokens else ""
-                record(PASSWORD_CHANGED, person, by=person, ended=f"Other sessions{also}")
+        sessions.revoke(user, except_key=request.session.session_key if request.user == user else None)
+        with unrestricted():
+            for person in list_active_people(user):
+                revoked_count = person.tokens.filter(revoked_at=None).update(revoked_at=timezone.now())
+                token_suffix = f" and {revoked_count} token{'' if revoked_count == 1 else 's'}" if revoked_count else ""
+                record_event(PASSWORD_CHANGED, person, by=person, ended=f"Other sessions{token_suffix}")
 
     @transaction.atomic
     def login(self, request: HttpRequest, user: Any) -> None:
-        """Open the session, and record that it was opened."""
+        """Start the session and record the sign-in in the audit log."""
         super().login(request, user)
-        audit.tell_sign_in(request, user)
+        audit.record_sign_in(request, user)
 
     def logout(self, request: HttpRequest) -> None:
-        """Record who leaves, and end the session."""
-        audit.tell_sign_out(request.user)
+        """Record the sign-out in the audit log and end the session."""
+        audit.record_sign_out(request.user)
         super().logout(request)
 
-    def is_reauthentication_required(self, *, app: str, **more: Any) -> bool:
-        """Return False: our own pages ask again by `require_fresh`, before anything of allauth's is called."""
+    def is_reauthentication_required(self, *, app: str, **kwargs: Any) -> bool:
+        """Return False: our views call `require_recent_sign_in` before they call allauth."""
         return False
 
     def _get_login_attempts_cache_key(self, request: HttpRequest, **credentials: Any) -> str:
-        """Count by account and address, so that a stranger's guesses never lock out an approver elsewhere."""
+        """Count per account and IP address, so that an attacker's guesses cannot lock out an approver elsewhere."""
         return f"{self.get_client_ip(request)}:{str(credentials.get('email', '')).lower()}"
 
 
-def is_own_path(url: str) -> bool:
-    """Return whether `url` is a path of ours, which no browser takes for another place."""
+def is_local_path(url: str) -> bool:
+    """Return whether `url` is a local path that no browser would resolve to another host."""
     return bool(url) and url.startswith("/") and url_has_allowed_host_and_scheme(url, allowed_hosts=None)
 
 
-def next_of(request: HttpRequest) -> str:
-    """Return where a person wants to go afterwards; the first page when that is not a path of ours."""
-    wished = request.POST.get("next") or request.GET.get("next", "")
-    return wished if is_own_path(wished) else "/"
+def get_next_url(request: HttpRequest) -> str:
+    """Return the `next` parameter if it is a local path, otherwise "/"."""
+    next_url = request.POST.get("next") or request.GET.get("next", "")
+    return next_url if is_local_path(next_url) else "/"

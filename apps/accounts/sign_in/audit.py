@@ -1,8 +1,7 @@
-"""Tells the record who came in, who went, and how often somebody failed to come in.
+"""Records sign-ins, sign-outs and failed attempts in the audit log.
 
-Who failed is told by a worker. The page itself only keeps what was typed, the same for a known and an unknown address,
-so how long it takes tells nobody who has an account here. For each account the record gets one event in 15 minutes,
-however many tries there are.
+Failures are recorded by a worker. The request only stores the submitted email, whether known or not, so response time
+does not reveal whether an account exists. Each account gets at most one failure event per 15 minutes.
 """
 
 from __future__ import annotations
@@ -20,105 +19,106 @@ from django.utils import timezone
 from apps.accounts import rate_limits, sessions
 from apps.accounts.events import SIGN_IN_FAILED, SIGNED_IN, SIGNED_OUT
 from apps.accounts.models import FailedSignIn, Person
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 
-QUIET = timedelta(minutes=15)
-AT_ONCE = 500  # addresses that one round looks at
+FAILURE_EVENT_INTERVAL = timedelta(minutes=15)
+BATCH_SIZE = 500  # emails per round
 WRONG_PASSWORD, WRONG_FACTOR = "wrong password", "wrong second factor"
-WRONG_PROOF, GONE = "wrong proof when asked again", "deactivated"
-NOT_BELIEVED = "not accepted from the sign-in service"
-WAYS = {"totp": "a code", "recovery_codes": "a recovery code", "webauthn": "a passkey"}
+REAUTHENTICATION_FAILED, DEACTIVATED = "wrong proof when asked again", "deactivated"
+SSO_REJECTED = "not accepted from the sign-in service"
+METHOD_LABELS = {"totp": "a code", "recovery_codes": "a recovery code", "webauthn": "a passkey"}
 
 
-def tell_sign_in(request: HttpRequest, user: Any) -> None:
-    """Record that somebody is in, in each organisation that the account opens; needs a transaction."""
-    browser = sessions.browser_of(request.headers.get("User-Agent", ""))
-    place = rate_limits.address_of(request) or "this machine"
-    told = sessions.tell(SIGNED_IN, user, ways=_ways(request, user), browser=browser, place=place)
-    if not told:
-        keep_failure(request, user.email, GONE)
+def record_sign_in(request: HttpRequest, user: Any) -> None:
+    """Record a sign-in in each organisation where the user is active. Must run in a transaction."""
+    browser = sessions.describe_user_agent(request.headers.get("User-Agent", ""))
+    client_ip = rate_limits.get_client_ip(request) or "this machine"
+    organisation_count = sessions.record_account_event(
+        SIGNED_IN, user, ways=_describe_auth_methods(request, user), browser=browser, place=client_ip
+    )
+    if not organisation_count:
+        queue_failure(request, user.email, DEACTIVATED)
 
 
-def tell_sign_out(user: Any) -> None:
-    """Record that somebody left."""
+def record_sign_out(user: Any) -> None:
     with transaction.atomic():
-        sessions.tell(SIGNED_OUT, user)
+        sessions.record_account_event(SIGNED_OUT, user)
 
 
-def keep_failure(request: HttpRequest, email: str, because: str) -> None:
-    """Keep a try that failed until a worker tells it. The same is done whether there is such an account or not."""
-    came_from = rate_limits.address_of(request)[:60]
-    FailedSignIn.objects.create(email=email.strip().lower()[:254], came_from=came_from, because=because)
+def queue_failure(request: HttpRequest, email: str, reason: str) -> None:
+    """Store a failed attempt for a worker to record. Behaves the same whether or not the account exists."""
+    client_ip = rate_limits.get_client_ip(request)[:60]
+    FailedSignIn.objects.create(email=email.strip().lower()[:254], came_from=client_ip, because=reason)
 
 
-def tell_failures() -> int:
-    """Record the failures of accounts of which nothing was told for a while, and forget those of unknown addresses.
+def record_queued_failures() -> int:
+    """Record queued failures for accounts without a recent failure event, and discard those for unknown emails.
 
-    Every worker calls it every few seconds. Returns how many events there are now.
+    Every worker calls this every few seconds. Returns the number of events recorded.
     """
-    addresses = FailedSignIn.objects.order_by().values_list("email", flat=True).distinct()[:AT_ONCE]
-    return sum(_tell_failures_of(email) for email in list(addresses))
+    emails = FailedSignIn.objects.order_by().values_list("email", flat=True).distinct()[:BATCH_SIZE]
+    return sum(_record_failures_for(email) for email in list(emails))
 
 
 @transaction.atomic
-def _tell_failures_of(email: str) -> int:
-    if not _alone_with(email):
+def _record_failures_for(email: str) -> int:
+    if not _try_lock_email(email):
         return 0
     people = list(Person.objects.filter(user__email=email).order_by("organisation_id"))
-    if people and _told_lately(people):
+    if people and _has_recent_failure_event(people):
         return 0
-    tries = list(FailedSignIn.objects.filter(email=email).order_by("at"))
-    FailedSignIn.objects.filter(pk__in=[one.pk for one in tries]).delete()
-    if not tries:
+    attempts = list(FailedSignIn.objects.filter(email=email).order_by("at"))
+    FailedSignIn.objects.filter(pk__in=[attempt.pk for attempt in attempts]).delete()
+    if not attempts:
         return 0
-    many = len(tries) > 1
+    is_plural = len(attempts) > 1
     for person in people:
-        record(
+        record_event(
             SIGN_IN_FAILED,
             person,
             by=SYSTEM,
             name=person.name,
-            tries=f"{len(tries)} tries" if many else "A try",
-            reasons=_listed(one.because for one in tries),
-            places=_listed(one.came_from or "this machine" for one in tries),
-            count=len(tries),
-            since=tries[0].at,
-            until=tries[-1].at,
+            tries=f"{len(attempts)} tries" if is_plural else "A try",
+            reasons=_join_unique(attempt.because for attempt in attempts),
+            places=_join_unique(attempt.came_from or "this machine" for attempt in attempts),
+            count=len(attempts),
+            since=attempts[0].at,
+            until=attempts[-1].at,
         )
     return len(people)
 
 
-def _told_lately(people: list[Person]) -> bool:
-    rows = Event.objects.filter(
+def _has_recent_failure_event(people: list[Person]) -> bool:
+    failure_events = Event.objects.filter(
         organisation_id__in={person.organisation_id for person in people},
         subject_kind="person",
         subject_id__in=[str(person.pk) for person in people],
         kind=SIGN_IN_FAILED.name,
     )
-    return rows.filter(occurred_at__gt=timezone.now() - QUIET).exists()
+    return failure_events.filter(occurred_at__gt=timezone.now() - FAILURE_EVENT_INTERVAL).exists()
 
 
-def _alone_with(email: str) -> bool:
-    """Return whether no other worker tells of this address at the same moment."""
+def _try_lock_email(email: str) -> bool:
+    """Try to take the advisory lock for this email. Return False if another worker holds it."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_try_advisory_xact_lock(hashtextextended(%s, 0))", [f"failed sign-in:{email}"])
         return bool(cursor.fetchone()[0])
 
 
-def _ways(request: HttpRequest, user: Any) -> str:
-    """Return what the person showed, such as "password and a code"."""
-    shown = []
-    for proof in get_authentication_records(request, user):
-        if proof.get("method") == "socialaccount":
-            shown.append(settings.SINGLE_SIGN_ON.name if settings.SINGLE_SIGN_ON else "a sign-in service")
+def _describe_auth_methods(request: HttpRequest, user: Any) -> str:
+    """Describe how the user authenticated, such as "password and a code"."""
+    labels = []
+    for auth_record in get_authentication_records(request, user):
+        if auth_record.get("method") == "socialaccount":
+            labels.append(settings.SINGLE_SIGN_ON.name if settings.SINGLE_SIGN_ON else "a sign-in service")
         else:
-            shown.append(WAYS.get(str(proof.get("type")), str(proof.get("method"))))
-    return " and ".join(dict.fromkeys(shown)) or "a link"
+            labels.append(METHOD_LABELS.get(str(auth_record.get("type")), str(auth_record.get("method"))))
+    return " and ".join(dict.fromkeys(labels)) or "a link"
 
 
-def _listed(words: Iterable[str], most: int = 5) -> str:
-    """Return each word once, and how many are left out."""
-    found = list(dict.fromkeys(words))
-    more = f" and {len(found) - most} more" if len(found) > most else ""
-    return ", ".join(found[:most]) + more
+def _join_unique(labels: Iterable[str], limit: int = 5) -> str:
+    """Join up to `limit` distinct labels, followed by the number omitted."""
+    unique_labels = list(dict.fromkeys(labels))
+    suffix = f" and {len(unique_labels) - limit} more" if len(unique_labels) > limit else ""
+    return ", ".join(unique_labels[:limit]) + suffix

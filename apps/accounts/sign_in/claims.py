@@ -1,7 +1,7 @@
-"""Reads what sign-in services say in their own ways: whose address it is, in which groups, and when they last asked.
+"""Reads email, group and authentication time claims, allowing for differences between OIDC providers.
 
-OpenID Connect has `email_verified` for the address, but Microsoft Entra ID says `xms_edov` or `verified_primary_email`
-instead, and Authentik always says `false`.
+The standard claim is `email_verified`, but Microsoft Entra ID sends `xms_edov` or `verified_primary_email` instead, and
+Authentik always sends `false`.
 """
 
 from __future__ import annotations
@@ -13,54 +13,64 @@ from typing import Any
 from apps.accounts.roles import directory_groups
 
 Claims = Mapping[str, Any]
-VOUCHING = ("email_verified", "xms_edov", "verified_primary_email")
-YES = (True, "true", "True", "1")  # 1 == True as well
+VERIFICATION_CLAIMS = ("email_verified", "xms_edov", "verified_primary_email")
+TRUE_VALUES = (True, "true", "True", "1")  # also matches 1 == True
 
 
-def address_of(claims: Claims) -> str:
-    """Return the address that the service gives for the person; empty where it gives none."""
-    return str(claims.get("email") or next(iter(_verified_addresses(claims)), "")).strip().lower()
+def get_email(claims: Claims) -> str:
+    """Return the normalised email from the claims, or ""."""
+    return str(claims.get("email") or next(iter(_get_verified_emails(claims)), "")).strip().lower()
 
 
-def is_verified(claims: Claims) -> bool:
-    """Return whether the service says that the address is the person's own."""
-    if claims.get("email_verified") in YES or claims.get("xms_edov") in YES:
+def is_email_verified(claims: Claims) -> bool:
+    """Return whether the provider has verified the email."""
+    if claims.get("email_verified") in TRUE_VALUES or claims.get("xms_edov") in TRUE_VALUES:
         return True
-    return address_of(claims) in _verified_addresses(claims)
+    return get_email(claims) in _get_verified_emails(claims)
 
 
-def together(claims: Claims, more: Claims) -> dict[str, Any]:
-    """Return what a token says with what the service answers besides, which may not vouch for another address."""
-    other = address_of(claims) and address_of(more) != address_of(claims)
-    return {**{name: value for name, value in more.items() if not (other and name in VOUCHING)}, **claims}
+def merge_userinfo(claims: Claims, userinfo: Claims) -> dict[str, Any]:
+    """Merge userinfo into the token's claims, which take precedence.
 
-
-def groups_of(claims: Claims, name: str) -> frozenset[str] | None:
-    """Return the groups that the claim `name` lists; None where there are too many to be listed.
-
-    Microsoft Entra ID leaves them out above 200 and says where else they could be asked for. Others leave the claim out
-    for who is in no group, so without such a hint that is what it means.
+    If userinfo has a different email, its verification claims are dropped.
     """
-    elsewhere = claims.get("_claim_names")
-    too_many = (isinstance(elsewhere, Mapping) and name in elsewhere) or claims.get("hasgroups") in YES
-    return None if name not in claims and too_many else directory_groups.named(claims.get(name))
+    emails_differ = get_email(claims) and get_email(userinfo) != get_email(claims)
+    return {
+        **{name: value for name, value in userinfo.items() if not (emails_differ and name in VERIFICATION_CLAIMS)},
+        **claims,
+    }
 
 
-def says_all(claims: Claims, groups_claim: str) -> bool:
-    """Return whether nothing is left to ask the service for: the address, that it is the person's own, and groups."""
-    told = groups_claim in claims or groups_of(claims, groups_claim) is None
-    return told and bool(address_of(claims)) and is_verified(claims)
+def get_groups(claims: Claims, claim_name: str) -> frozenset[str] | None:
+    """Return the groups in the claim, or None if the provider omitted them because there are too many.
+
+    Microsoft Entra ID omits the claim above 200 groups and adds an overage hint. Other providers omit it for a user
+    with no groups, so a missing claim without that hint means no groups.
+    """
+    distributed_claims = claims.get("_claim_names")
+    has_overage = (isinstance(distributed_claims, Mapping) and claim_name in distributed_claims) or claims.get(
+        "hasgroups"
+    ) in TRUE_VALUES
+    return (
+        None if claim_name not in claims and has_overage else directory_groups.parse_group_claim(claims.get(claim_name))
+    )
 
 
-def asked_at(claims: Claims) -> float | None:
-    """Return when the service last asked the person, in seconds since 1970; None when it does not say."""
-    at = claims.get("auth_time")
-    if isinstance(at, bool) or not isinstance(at, int | float):
+def is_complete(claims: Claims, groups_claim: str) -> bool:
+    """Return whether the claims have a verified email and group information, so that userinfo is not needed."""
+    has_group_info = groups_claim in claims or get_groups(claims, groups_claim) is None
+    return has_group_info and bool(get_email(claims)) and is_email_verified(claims)
+
+
+def get_auth_time(claims: Claims) -> float | None:
+    """Return `auth_time` as a Unix timestamp no later than now, or None if it is missing or not a number."""
+    auth_time = claims.get("auth_time")
+    if isinstance(auth_time, bool) or not isinstance(auth_time, int | float):
         return None
-    return min(float(at), time.time())
+    return min(float(auth_time), time.time())
 
 
-def _verified_addresses(claims: Claims) -> list[str]:
-    listed = claims.get("verified_primary_email")
-    given = [listed] if isinstance(listed, str) else listed if isinstance(listed, list) else []
-    return [address.strip().lower() for address in given if isinstance(address, str) and address.strip()]
+def _get_verified_emails(claims: Claims) -> list[str]:
+    claim = claims.get("verified_primary_email")
+    entries = [claim] if isinstance(claim, str) else claim if isinstance(claim, list) else []
+    return [email.strip().lower() for email in entries if isinstance(email, str) and email.strip()]

@@ -1,4 +1,4 @@
-"""The one-time link by which the first administrator of an empty installation signs in. It lasts 30 minutes."""
+"""The single-use setup link for the first administrator of an empty installation. It is valid for 30 minutes."""
 
 from __future__ import annotations
 
@@ -15,27 +15,29 @@ from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, SetUpLink
 from apps.accounts.standard_roles import ADMINISTRATOR
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Missing, Refused
+from apps.timeline.exceptions import ApplicationError, NotFoundError
 
-VALID_FOR = timedelta(minutes=30)
+LINK_LIFETIME = timedelta(minutes=30)
 
 
 @transaction.atomic
-def make_link() -> str:
-    """Return a fresh address; older ones stop working. Raises Refused when there is an organisation."""
+def create_link() -> str:
+    """Return a new setup URL and invalidate older ones. Raises ApplicationError if an organisation exists."""
     if Organisation.objects.exists():
-        raise Refused("There is already an organisation; its administrator lets people in. No link was made.")
+        raise ApplicationError("There is already an organisation; its administrator lets people in. No link was made.")
     SetUpLink.objects.filter(used_at=None).delete()
     secret = secrets.token_urlsafe(32)
-    SetUpLink.objects.create(secret_hash=_hash(secret), expires_at=timezone.now() + VALID_FOR)
+    SetUpLink.objects.create(secret_hash=_hash_secret(secret), expires_at=timezone.now() + LINK_LIFETIME)
     return settings.BASE_URL + reverse("accounts:set_up", args=[secret])
 
 
-def find_link(secret: str) -> SetUpLink:
-    """Return the link that `secret` opens. Raises Missing when it is unknown, used, old or not needed."""
-    link = SetUpLink.objects.filter(secret_hash=_hash(secret), used_at=None, expires_at__gt=timezone.now()).first()
+def get_valid_link(secret: str) -> SetUpLink:
+    """Return the link for `secret`. Raises NotFoundError if it is unknown, used, expired or no longer needed."""
+    link = SetUpLink.objects.filter(
+        secret_hash=_hash_secret(secret), used_at=None, expires_at__gt=timezone.now()
+    ).first()
     if link is None or Organisation.objects.exists():
-        raise Missing("There is no such thing here.")
+        raise NotFoundError("There is no such thing here.")
     return link
 
 
@@ -43,15 +45,17 @@ def find_link(secret: str) -> SetUpLink:
 def set_up(
     secret: str, *, slug: str, organisation: str, time_zone: str, email: str, name: str, password: str
 ) -> Person:
-    """Use the link: create the organisation and its first administrator, and return them."""
-    link = SetUpLink.objects.select_for_update().get(pk=find_link(secret).pk)
-    find_link(secret)  # again, now that nobody else can use it
-    team = lifecycle.create_organisation(slug, name=organisation, time_zone=time_zone, by=SYSTEM)
-    person = lifecycle.add_person(team, email=email, name=name, roles=[ADMINISTRATOR], password=password, by=SYSTEM)
+    """Consume the link, create the organisation and its first administrator, and return that person."""
+    link = SetUpLink.objects.select_for_update().get(pk=get_valid_link(secret).pk)
+    get_valid_link(secret)  # check again under the row lock
+    new_organisation = lifecycle.create_organisation(slug, name=organisation, time_zone=time_zone, by=SYSTEM)
+    person = lifecycle.add_person(
+        new_organisation, email=email, name=name, roles=[ADMINISTRATOR], password=password, by=SYSTEM
+    )
     link.used_at = timezone.now()
     link.save(update_fields=["used_at"])
     return person
 
 
-def _hash(secret: str) -> str:
+def _hash_secret(secret: str) -> str:
     return hashlib.sha256(secret.encode("utf-8", "replace")).hexdigest()

@@ -1,4 +1,4 @@
-"""The page behind the set-up link."""
+"""The initial setup page, reached through the setup link."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.form_posts import refuse_into
+from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.models import User
 from apps.accounts.sign_in import first_administrator
-from apps.accounts.time_zones import ZONES
+from apps.accounts.time_zones import SELECTABLE_ZONES
 
 
 @login_not_required
@@ -28,17 +28,17 @@ from apps.accounts.time_zones import ZONES
 @require_http_methods(["GET", "POST"])
 def set_up(request: HttpRequest, secret: str) -> HttpResponse:
     """Show the form, or create the first organisation and sign its administrator in."""
-    first_administrator.find_link(secret)
+    first_administrator.get_valid_link(secret)
     form = SetUpForm(request.POST or None)
     if form.is_valid():
-        with refuse_into(form):
+        with capture_form_errors(form):
             first_administrator.set_up(secret, **form.cleaned_data)
             return _sign_in(request, form.cleaned_data["email"], form.cleaned_data["password"])
     return render(request, "accounts/set_up.html", {"form": form}, status=400 if form.is_bound else 200)
 
 
 def _sign_in(request: HttpRequest, email: str, password: str) -> HttpResponse:
-    """Sign in by the same way as everybody, so that it counts as proof of who this is."""
+    """Sign in through the normal login form, so that it counts as recent authentication."""
     logout(request)
     form = LoginForm({"login": email, "password": password}, request=request)
     form.full_clean()
@@ -57,7 +57,7 @@ class SetUpForm(forms.Form):
     )
     time_zone = forms.ChoiceField(
         label="Time zone",
-        choices=[("UTC", "UTC"), *((z, z) for z in ZONES)],
+        choices=[("UTC", "UTC"), *((z, z) for z in SELECTABLE_ZONES)],
         widget=forms.Select({"data-own-time-zone": ""}),
     )
     name = forms.CharField(label="Your name", max_length=200)
@@ -70,14 +70,14 @@ class SetUpForm(forms.Form):
     )
 
     def clean(self) -> dict[str, Any]:
-        """Refuse a password that is easy to guess from what stands beside it."""
-        found = super().clean() or {}
-        if not found.get("slug") and "slug" not in self.errors:
-            found["slug"] = slugify(found.get("organisation", ""))[:60].strip("-") or "team"
-        if password := found.get("password"):
-            person = User(email=found.get("email", ""), name=found.get("name", ""))
+        """Derive a missing slug, and validate the password against the name and email."""
+        cleaned_data = super().clean() or {}
+        if not cleaned_data.get("slug") and "slug" not in self.errors:
+            cleaned_data["slug"] = slugify(cleaned_data.get("organisation", ""))[:60].strip("-") or "team"
+        if password := cleaned_data.get("password"):
+            user = User(email=cleaned_data.get("email", ""), name=cleaned_data.get("name", ""))
             try:
-                validate_password(password, person)
-            except forms.ValidationError as weak:
-                self.add_error("password", weak)
-        return found
+                validate_password(password, user)
+            except forms.ValidationError as error:
+                self.add_error("password", error)
+        return cleaned_data

@@ -1,7 +1,7 @@
-"""Checks what a sign-in service signs: an ID token when somebody comes, a logout token when it has signed them out.
+"""Verifies OIDC ID tokens and back-channel logout tokens.
 
-The rules are those of OpenID Connect Core 1.0, section 3.1.3.7. The signature is checked always, although the
-token came straight from the service: a proxy in between must not be able to name somebody else.
+Validation follows OpenID Connect Core 1.0, section 3.1.3.7. The signature is always checked, even though the token
+comes directly from the provider, so that an intermediate proxy cannot impersonate a user.
 """
 
 from __future__ import annotations
@@ -12,76 +12,86 @@ from typing import Any
 
 import jwt
 
-ALGORITHMS = frozenset({"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"})
-KINDS = frozenset({"RSA", "EC", "OKP"})  # never "oct": a secret that both know signs nothing here
+ALLOWED_ALGORITHMS = frozenset(
+    {"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
+)
+ALLOWED_KEY_TYPES = frozenset({"RSA", "EC", "OKP"})  # never "oct": shared secrets are not accepted
 LEEWAY_SECONDS = 60
-REQUIRED = ["iss", "sub", "aud", "exp", "iat", "nonce"]
-LOGOUT = "http://schemas.openid.net/event/backchannel-logout"
-REQUIRED_OF_LOGOUT = ["iss", "sub", "aud", "exp", "iat", "jti", "events"]
+REQUIRED_ID_CLAIMS = ["iss", "sub", "aud", "exp", "iat", "nonce"]
+LOGOUT_EVENT = "http://schemas.openid.net/event/backchannel-logout"
+REQUIRED_LOGOUT_CLAIMS = ["iss", "sub", "aud", "exp", "iat", "jti", "events"]
 
 
-class NotBelieved(Exception):
-    """The token proves nothing; the text is a sentence for people and holds nothing of the token."""
+class InvalidTokenError(Exception):
+    """The token failed verification. The message is user-facing and contains nothing from the token."""
 
 
-def claims_of(token: str, *, keys: Sequence[dict[str, Any]], issuer: str, client_id: str, nonce: str) -> dict[str, Any]:
-    """Return what an ID token says. Raises NotBelieved unless every rule holds."""
-    claims = _signed(token, keys, issuer, client_id, REQUIRED)
-    if not nonce or not hmac.compare_digest(str(claims["nonce"]).encode(), nonce.encode()):
-        raise NotBelieved("Its answer belongs to another sign-in.")
-    return claims
-
-
-def logout_of(token: str, *, keys: Sequence[dict[str, Any]], issuer: str, client_id: str) -> dict[str, Any]:
-    """Return whom a logout token signs out (OpenID Connect Back-Channel Logout 1.0, section 2.6). Raises NotBelieved.
-
-    One without `sub` is refused, though the standard allows it: people are known here by that name alone.
-    """
-    claims = _signed(token, keys, issuer, client_id, REQUIRED_OF_LOGOUT)
-    events = claims["events"]
-    if "nonce" in claims or not isinstance(events, dict) or not isinstance(events.get(LOGOUT), dict):
-        raise NotBelieved("This is no logout token.")
-    return claims
-
-
-def _signed(
-    token: str, keys: Sequence[dict[str, Any]], issuer: str, client_id: str, required: list[str]
+def verify_id_token(
+    token: str, *, keys: Sequence[dict[str, Any]], issuer: str, client_id: str, nonce: str
 ) -> dict[str, Any]:
-    """Return the claims of a token that the service has signed for this application, and that is still good."""
+    """Return the claims of an ID token. Raises InvalidTokenError if any check fails."""
+    claims = _decode_and_verify(token, keys, issuer, client_id, REQUIRED_ID_CLAIMS)
+    if not nonce or not hmac.compare_digest(str(claims["nonce"]).encode(), nonce.encode()):
+        raise InvalidTokenError("Its answer belongs to another sign-in.")
+    return claims
+
+
+def verify_logout_token(token: str, *, keys: Sequence[dict[str, Any]], issuer: str, client_id: str) -> dict[str, Any]:
+    """Return the claims of a logout token (OpenID Connect Back-Channel Logout 1.0, section 2.6).
+
+    Raises InvalidTokenError. A token without `sub` is rejected although the standard allows it, because users are
+    identified by subject only.
+    """
+    claims = _decode_and_verify(token, keys, issuer, client_id, REQUIRED_LOGOUT_CLAIMS)
+    events = claims["events"]
+    if "nonce" in claims or not isinstance(events, dict) or not isinstance(events.get(LOGOUT_EVENT), dict):
+        raise InvalidTokenError("This is no logout token.")
+    return claims
+
+
+def _decode_and_verify(
+    token: str, keys: Sequence[dict[str, Any]], issuer: str, client_id: str, required_claims: list[str]
+) -> dict[str, Any]:
+    """Return the claims of an unexpired token that the provider signed for this client."""
     try:
         header = jwt.get_unverified_header(token)
         algorithm = str(header.get("alg"))
-        if algorithm not in ALGORITHMS:
-            raise NotBelieved("Its answer is not signed in a way that is accepted here.")
+        if algorithm not in ALLOWED_ALGORITHMS:
+            raise InvalidTokenError("Its answer is not signed in a way that is accepted here.")
         claims = jwt.decode(
             token,
-            _key(keys, header.get("kid"), algorithm),
+            _select_signing_key(keys, header.get("kid"), algorithm),
             algorithms=[algorithm],
             audience=client_id,
             issuer=issuer,
             leeway=LEEWAY_SECONDS,
-            options={"require": required},
+            options={"require": required_claims},
         )
-    except jwt.PyJWTError as problem:
-        raise NotBelieved(_told(problem)) from None
+    except jwt.PyJWTError as error:
+        raise InvalidTokenError(_describe_jwt_error(error)) from None
     if claims.get("azp", client_id) != client_id or (isinstance(claims["aud"], list) and len(claims["aud"]) > 1):
-        raise NotBelieved("Its answer was meant for another application.")
+        raise InvalidTokenError("Its answer was meant for another application.")
     return dict(claims)
 
 
-def _key(keys: Sequence[dict[str, Any]], kid: object, algorithm: str) -> jwt.PyJWK:
-    usable = [key for key in keys if key.get("kty") in KINDS and key.get("use", "sig") == "sig"]
-    fitting = [key for key in usable if key.get("alg", algorithm) == algorithm and (not kid or key.get("kid") == kid)]
-    if len(fitting) != 1:
-        raise NotBelieved("Its answer is signed with a key that it does not publish.")
-    return jwt.PyJWK(fitting[0], algorithm=algorithm)
+def _select_signing_key(keys: Sequence[dict[str, Any]], kid: object, algorithm: str) -> jwt.PyJWK:
+    signing_keys = [key for key in keys if key.get("kty") in ALLOWED_KEY_TYPES and key.get("use", "sig") == "sig"]
+    matching_keys = [
+        key for key in signing_keys if key.get("alg", algorithm) == algorithm and (not kid or key.get("kid") == kid)
+    ]
+    if len(matching_keys) != 1:
+        raise InvalidTokenError("Its answer is signed with a key that it does not publish.")
+    return jwt.PyJWK(matching_keys[0], algorithm=algorithm)
 
 
-def _told(problem: jwt.PyJWTError) -> str:
-    told = {
+def _describe_jwt_error(error: jwt.PyJWTError) -> str:
+    messages_by_type = {
         jwt.ExpiredSignatureError: "Its answer is too old.",
         jwt.InvalidAudienceError: "Its answer was meant for another application.",
         jwt.InvalidIssuerError: "Its answer comes from another service.",
         jwt.InvalidSignatureError: "The signature of its answer is wrong.",
     }
-    return next((words for kind, words in told.items() if isinstance(problem, kind)), "Its answer cannot be read.")
+    return next(
+        (message for error_type, message in messages_by_type.items() if isinstance(error, error_type)),
+        "Its answer cannot be read.",
+    )

@@ -1,4 +1,4 @@
-"""To the sign-in service and back: the button, the proof that is asked for again, and the return."""
+"""SSO views: the redirect to the provider, the callback and back-channel logout."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import reauthentication
-from apps.accounts.sign_in import service_logout, single_sign_on
-from apps.accounts.sign_in.allauth_adapter import next_of
-from apps.accounts.sign_in.id_tokens import NotBelieved
+from apps.accounts.sign_in import backchannel_logout, single_sign_on
+from apps.accounts.sign_in.allauth_adapter import get_next_url
+from apps.accounts.sign_in.id_tokens import InvalidTokenError
 
 LOGIN_STATE_KEY = "provider_login"
 
@@ -35,47 +35,51 @@ LOGIN_STATE_KEY = "provider_login"
 @never_cache
 @require_POST
 @rate_limit(action="login")
-def begin(request: HttpRequest) -> HttpResponse:
-    """Send a person to the service; where somebody is signed in already, it has to ask them again."""
+def start_sign_in(request: HttpRequest) -> HttpResponse:
+    """Redirect to the SSO provider. For a signed-in user, ask the provider to prompt again."""
     if not single_sign_on.is_configured():
         raise Http404
-    asked: dict[str, Any] = {"nonce": secrets.token_urlsafe(32), "begun_at": time.time()}
-    sent = {"nonce": asked["nonce"]}
+    login_state: dict[str, Any] = {"nonce": secrets.token_urlsafe(32), "begun_at": time.time()}
+    auth_params = {"nonce": login_state["nonce"]}
     process = AuthProcess.LOGIN
     if request.user.is_authenticated:
-        again = {"prompt": "login", "max_age": "0"} if single_sign_on.service().asks_again else {}
-        process, sent = AuthProcess.REDIRECT, {**sent, **again}
+        reauth_params = (
+            {"prompt": "login", "max_age": "0"} if single_sign_on.get_config().supports_reauthentication else {}
+        )
+        process, auth_params = AuthProcess.REDIRECT, {**auth_params, **reauth_params}
     provider = get_adapter().get_provider(request, single_sign_on.PROVIDER)
     try:
-        answer = provider.redirect(request, process, next_url=next_of(request), auth_params=sent, **asked)
-    except OAuth2Error as problem:
-        return single_sign_on.refused(request, str(problem))
-    if answer.status_code != 302:
-        return answer
-    return _onward(request, answer["Location"])
+        response = provider.redirect(
+            request, process, next_url=get_next_url(request), auth_params=auth_params, **login_state
+        )
+    except OAuth2Error as error:
+        return single_sign_on.render_rejection(request, str(error))
+    if response.status_code != 302:
+        return response
+    return _render_redirect_page(request, response["Location"])
 
 
 @login_not_required
 @never_cache
 @require_GET
-def come_back(request: HttpRequest) -> HttpResponse:
-    """Take the service's answer."""
+def handle_callback(request: HttpRequest) -> HttpResponse:
+    """Handle the provider's authorisation response."""
     if not single_sign_on.is_configured():
         raise Http404
     issuer = request.GET.get("iss")
-    if issuer is not None and issuer != single_sign_on.service().issuer:  # RFC 9207
-        return single_sign_on.refused(request, "The answer comes from another service.")
-    conversation = single_sign_on.Conversation(request)
-    answer = Return.adapter_view(conversation)(request)
-    if answer.status_code != 302 or not conversation.uid:
-        return answer
-    provider_login = service_logout.describe_login(conversation)
+    if issuer is not None and issuer != single_sign_on.get_config().issuer:  # RFC 9207
+        return single_sign_on.render_rejection(request, "The answer comes from another service.")
+    adapter = single_sign_on.OidcAdapter(request)
+    response = CallbackView.adapter_view(adapter)(request)
+    if response.status_code != 302 or not adapter.uid:
+        return response
+    provider_login = backchannel_logout.describe_login(adapter)
     if request.user.is_authenticated:
         _bind_session(request, provider_login)
     elif pending_login := unstash_login(request, peek=True):
         pending_login.state[LOGIN_STATE_KEY] = provider_login
         stash_login(request, pending_login)
-    return answer
+    return response
 
 
 def complete_login_stage(request: HttpRequest, stage: LoginStage) -> HttpResponse:
@@ -83,69 +87,69 @@ def complete_login_stage(request: HttpRequest, stage: LoginStage) -> HttpRespons
     provider_login = stage.login.state.get(LOGIN_STATE_KEY)
     if provider_login is None:
         return stage.exit()
-    if not service_logout.is_logged_out(provider_login):
+    if not backchannel_logout.is_logged_out(provider_login):
         response = stage.exit()
         if not request.user.is_authenticated:
             return response
         _bind_session(request, provider_login)
         # Save, then check again: a logout that arrived since the first check could not find this session.
         request.session.save()
-        if not service_logout.is_logged_out(provider_login):
+        if not backchannel_logout.is_logged_out(provider_login):
             return response
         get_account_adapter(request).logout(request)
     messages.error(request, "You were signed out at your identity provider. Sign in again.")
     return stage.abort()
 
 
-def _bind_session(request: HttpRequest, provider_login: service_logout.ProviderLogin) -> None:
-    request.session[service_logout.SESSION] = provider_login["sid"]
-    _keep_proof(request, provider_login["auth_time"])
+def _bind_session(request: HttpRequest, provider_login: backchannel_logout.ProviderLogin) -> None:
+    request.session[backchannel_logout.SSO_SESSION_ID_KEY] = provider_login["sid"]
+    _store_authentication(request, provider_login["auth_time"])
 
 
-@csrf_exempt  # the service itself sends this, and signs it
+@csrf_exempt  # sent and signed by the provider
 @login_not_required
 @never_cache
 @require_POST
 @rate_limit(action="login")
-def sign_out(request: HttpRequest) -> HttpResponse:
-    """Sign somebody out because the service did (OpenID Connect Back-Channel Logout)."""
+def handle_backchannel_logout(request: HttpRequest) -> HttpResponse:
+    """Sign a user out at the provider's request (OpenID Connect Back-Channel Logout)."""
     if not single_sign_on.is_configured():
         raise Http404
     try:
-        service_logout.follow(request, request.POST.get("logout_token", ""))
-    except (NotBelieved, OAuth2Error) as reason:
-        return JsonResponse({"error": "invalid_request", "error_description": str(reason)}, status=400)
+        backchannel_logout.handle_logout_token(request, request.POST.get("logout_token", ""))
+    except (InvalidTokenError, OAuth2Error) as error:
+        return JsonResponse({"error": "invalid_request", "error_description": str(error)}, status=400)
     return HttpResponse()
 
 
-def _keep_proof(request: HttpRequest, asked_at: float | None) -> None:
-    """Keep when the service asked. Where it does not say so, or never asks again, offer something that can prove it."""
-    service = single_sign_on.service()
-    if asked_at is not None:
-        reauthentication.remember_service(request, asked_at)
-    is_silent = asked_at is None or not service.asks_again
-    if is_silent or single_sign_on.is_first_time(request.user):
-        reauthentication.remember_named(request)
-    if is_silent and reauthentication.may_begin(request):
+def _store_authentication(request: HttpRequest, auth_time: float | None) -> None:
+    """Store the provider's authentication time. If it sends none or never prompts again, suggest a passkey."""
+    sso_config = single_sign_on.get_config()
+    if auth_time is not None:
+        reauthentication.store_sso_auth_time(request, auth_time)
+    cannot_reauthenticate = auth_time is None or not sso_config.supports_reauthentication
+    if cannot_reauthenticate or single_sign_on.is_recently_linked(request.user):
+        reauthentication.store_sso_identification(request)
+    if cannot_reauthenticate and reauthentication.may_enrol_first_factor(request):
         messages.info(
             request,
-            f"{service.name} does not ask again who you are, and approving needs that. Set up a passkey on your "
+            f"{sso_config.name} does not ask again who you are, and approving needs that. Set up a passkey on your "
             "profile: for 5 minutes after signing in it needs no other proof.",
         )
 
 
-class Return(OAuth2CallbackView):
-    """Allauth's way back, which tells the conversation what was kept when it was begun."""
+class CallbackView(OAuth2CallbackView):
+    """Allauth's callback view, extended to pass the stored login state to the adapter."""
 
-    adapter: single_sign_on.Conversation
+    adapter: single_sign_on.OidcAdapter
 
     def _get_state(self, request: HttpRequest, provider: Any) -> tuple[Any, Any]:
-        state, answer = super()._get_state(request, provider)
-        self.adapter.begun = state or {}
-        return state, answer
+        state, response = super()._get_state(request, provider)
+        self.adapter.login_state = state or {}
+        return state, response
 
 
-def _onward(request: HttpRequest, address: str) -> HttpResponse:
-    """Lead on by a page of our own: a form may only be answered from here (form-action 'self')."""
-    context = {"address": address, "service": settings.SINGLE_SIGN_ON}
+def _render_redirect_page(request: HttpRequest, url: str) -> HttpResponse:
+    """Redirect through an intermediate page, because CSP form-action 'self' blocks a direct external redirect."""
+    context = {"address": url, "service": settings.SINGLE_SIGN_ON}
     return render(request, "socialaccount/onward.html", context)

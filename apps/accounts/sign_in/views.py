@@ -1,4 +1,4 @@
-"""The sign-in page, with the demo's sign-ins as hints."""
+"""Sign-in and reauthentication views. In demo mode, the sign-in page lists the demo accounts."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ from fido2.webauthn import AuthenticationResponse
 
 from apps.accounts import rate_limits, reauthentication
 from apps.accounts.models import Organisation, User
-from apps.accounts.sign_in import audit, second_factors
-from apps.accounts.sign_in.admission import WISHED
-from apps.accounts.sign_in.allauth_adapter import next_of
+from apps.accounts.sign_in import audit, mfa
+from apps.accounts.sign_in.allauth_adapter import get_next_url
+from apps.accounts.sign_in.session_policy import NEXT_URL_SESSION_KEY
 
 
 class SignInForm(LoginForm):
-    """Email and password, without the noise of placeholders."""
+    """Email and password fields without placeholders or help text."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -39,69 +39,71 @@ class SignInForm(LoginForm):
             field.help_text = ""
 
 
-class SignIn(LoginView):
-    """Answers 429 when there were too many tries."""
+class SignInView(LoginView):
+    """The sign-in view. Responds with 429 when rate limited."""
 
     form_class = SignInForm
 
     def form_invalid(self, form: Any) -> HttpResponse:
-        """Show the form again; the status says when it is no use to go on."""
+        """Queue the failure for the audit log and redisplay the form, with status 429 if rate limited."""
         if {"login", "password"} <= form.cleaned_data.keys():
-            audit.keep_failure(self.request, form.cleaned_data["login"], audit.WRONG_PASSWORD)
-        return rate_limits.told(super().form_invalid(form), form)
+            audit.queue_failure(self.request, form.cleaned_data["login"], audit.WRONG_PASSWORD)
+        return rate_limits.apply_rate_limit_status(super().form_invalid(form), form)
 
     def get_context_data(self, **kwargs: Any) -> dict[str, Any]:
-        """Add the sign-ins of a demo, the sign-in service where there is one, and whether anybody can sign in."""
-        shown = super().get_context_data(**kwargs)
+        """Add the demo accounts, the SSO provider, and the setup command if no organisation exists yet."""
+        context = super().get_context_data(**kwargs)
         return {
-            **shown,
-            "demo_sign_ins": demo_sign_ins(),
+            **context,
+            "demo_sign_ins": read_demo_sign_ins(),
             "service": settings.SINGLE_SIGN_ON,
             "not_set_up": "" if Organisation.objects.exists() else settings.CALLED("portal setup-link"),
-            "next": next_of(self.request),
+            "next": get_next_url(self.request),
         }
 
 
-def demo_sign_ins() -> str:
-    """Return the text that the demo left for its visitors, or nothing outside a demo."""
-    listed = settings.DATA_DIR / "demo-sign-ins.txt"
-    return listed.read_text() if settings.MODE == "demo" and listed.exists() else ""
+def read_demo_sign_ins() -> str:
+    """Return the demo's sign-in hints, or "" outside demo mode."""
+    path = settings.DATA_DIR / "demo-sign-ins.txt"
+    return path.read_text() if settings.MODE == "demo" and path.exists() else ""
 
 
-login = SignIn.as_view()
+login = SignInView.as_view()
 
 
 @never_cache
 @sensitive_post_parameters("password", "code", "credential")
 @require_http_methods(["GET", "POST"])
 def reauthenticate(request: HttpRequest) -> HttpResponse:
-    """Ask for the password, a code, a passkey or the sign-in service; lead back to where the person was."""
-    ways = reauthentication.ways_of(request.user)
-    asked = {"password": ReauthenticateForm, "code": CodeForm, "credential": PasskeyForm}
-    given = next((name for name in asked if name in request.POST and name in ways.forms), "")
-    forms: dict[str, Any] = {name: _plain(asked[name](user=request.user)) for name in ways.forms}
-    if given:
-        fields = second_factors.readable(request.POST, AuthenticationResponse)
-        forms[given] = _plain(asked[given](user=request.user, data=fields))
-        if forms[given].is_valid():
-            reauthentication.prove(request, forms[given])
-            return redirect(next_of(request))
-        audit.keep_failure(request, cast(User, request.user).email, audit.WRONG_PROOF)
-    if not ways.forms:
-        request.session[WISHED] = next_of(request)  # whoever sets up a first factor goes on there
+    """Prompt for a password, code, passkey or SSO sign-in, then return to the original page."""
+    methods = reauthentication.get_methods(request.user)
+    form_classes = {"password": ReauthenticateForm, "code": CodeForm, "credential": PasskeyForm}
+    submitted_method = next((name for name in form_classes if name in request.POST and name in methods.form_fields), "")
+    forms: dict[str, Any] = {name: _strip_hints(form_classes[name](user=request.user)) for name in methods.form_fields}
+    if submitted_method:
+        fields = mfa.sanitise_credential(request.POST, AuthenticationResponse)
+        forms[submitted_method] = _strip_hints(form_classes[submitted_method](user=request.user, data=fields))
+        if forms[submitted_method].is_valid():
+            reauthentication.complete_reauthentication(request, forms[submitted_method])
+            return redirect(get_next_url(request))
+        audit.queue_failure(request, cast(User, request.user).email, audit.REAUTHENTICATION_FAILED)
+    if not methods.form_fields:
+        request.session[NEXT_URL_SESSION_KEY] = get_next_url(request)  # return here after first-factor setup
     context = {
-        "ways": ways,
+        "ways": methods,
         "forms": forms,
-        "next": next_of(request),
-        "tried": forms.get(given),
-        "can_begin": reauthentication.may_begin(request),
+        "next": get_next_url(request),
+        "tried": forms.get(submitted_method),
+        "can_begin": reauthentication.may_enrol_first_factor(request),
     }
-    return rate_limits.told(render(request, "account/reauthenticate.html", context), forms.get(given))
+    return rate_limits.apply_rate_limit_status(
+        render(request, "account/reauthenticate.html", context), forms.get(submitted_method)
+    )
 
 
 def set_password(request: HttpRequest) -> HttpResponse:
-    """Choose a first password, for who has only signed in by a service; the service is asked again before."""
-    reauthentication.require_fresh(request, back=request.path)
+    """Let an SSO-only user set a first password, after reauthenticating with the provider."""
+    reauthentication.require_recent_sign_in(request, next_url=request.path)
     return allauth.password_set(request)
 
 
@@ -110,13 +112,13 @@ def set_password(request: HttpRequest) -> HttpResponse:
 @require_POST
 @rate_limit(action="login")
 def passkey_options(request: HttpRequest) -> JsonResponse:
-    """Return what the browser asks a passkey to sign: of this person, of whoever is half way in, or of anybody."""
-    user = request.user if request.user.is_authenticated else second_factors.person_waiting(request)
+    """Return the WebAuthn challenge for the signed-in user, a user at the MFA step, or an anonymous visitor."""
+    user = request.user if request.user.is_authenticated else mfa.get_pending_user(request)
     return JsonResponse(passkeys.begin_authentication(user))
 
 
-def _plain(form: Form) -> Form:
-    """Return the form without placeholders and hints."""
+def _strip_hints(form: Form) -> Form:
+    """Remove placeholders and help text from the form and return it."""
     for field in form.fields.values():
         field.widget.attrs.pop("placeholder", None)
         field.help_text = ""

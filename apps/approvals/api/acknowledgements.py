@@ -1,4 +1,4 @@
-"""REST API to acknowledge what was done without asking."""
+"""REST API for acknowledging actions that were taken without approval."""
 
 from __future__ import annotations
 
@@ -16,37 +16,39 @@ router = Router(tags=["approvals"])
 
 
 class Debts(rest_api.Listing):
-    """Which debts to list."""
+    """Pagination of pending acknowledgements."""
 
 
 @router.get("/debts", response=dict, summary="What was done without asking me, until I have acknowledged it")
 def list_debts(request: HttpRequest, listing: Query[Debts]) -> dict[str, Any]:
-    """Only those of the token's person, the most urgent first."""
-    owed = list(acknowledgements.owed_to(rest_api.person_of(request)))
-    return rest_api.page_of_list(request, owed, render=as_json)
+    """Lists the pending acknowledgements of the token's person, most urgent first."""
+    pending_acknowledgements = list(acknowledgements.get_pending_for_person(rest_api.require_person(request)))
+    return rest_api.paginate_list(request, pending_acknowledgements, render=as_json)
 
 
 @router.post("/debts/{id}/acknowledgement", response={201: dict}, summary="Say that I have read what was done")
 @rest_api.idempotent
 def create_acknowledgement(request: HttpRequest, id: str) -> Status:
-    """Only for oneself; saying it twice changes nothing."""
+    """You can acknowledge only for yourself. Repeating it has no effect."""
     rest_api.require_scope(request, rest_api.WRITE)
-    person = rest_api.person_of(request)
-    debt = acknowledgements.acknowledge(acknowledgements.find_debt(request, person, id), by=person)
-    return Status(201, as_json(Debt.objects.select_related("question", "person").get(pk=debt.pk)))
+    person = rest_api.require_person(request)
+    acknowledgement = acknowledgements.acknowledge(
+        acknowledgements.get_acknowledgement_or_404(request, person, id), by=person
+    )
+    return Status(201, as_json(Debt.objects.select_related("question", "person").get(pk=acknowledgement.pk)))
 
 
-def as_json(debt: Debt) -> dict[str, Any]:
-    """Return a debt: who must have read what, until when."""
+def as_json(acknowledgement: Debt) -> dict[str, Any]:
+    """Serialize an acknowledgement: who must acknowledge what, and by when."""
     return {
-        "id": str(debt.pk),
-        "approval": str(debt.question_id),
-        "title": debt.question.title,
-        "person": debt.person.email,
-        "role": debt.role,
-        "because": debt.because,
-        "owed_at": debt.owed_at,
-        "due_at": debt.due_at,
-        "acknowledged_at": debt.acknowledged_at,
-        "html_url": settings.BASE_URL + debt.question.url,
+        "id": str(acknowledgement.pk),
+        "approval": str(acknowledgement.question_id),
+        "title": acknowledgement.question.title,
+        "person": acknowledgement.person.email,
+        "role": acknowledgement.role,
+        "because": acknowledgement.because,
+        "owed_at": acknowledgement.owed_at,
+        "due_at": acknowledgement.due_at,
+        "acknowledged_at": acknowledgement.acknowledged_at,
+        "html_url": settings.BASE_URL + acknowledgement.question.url,
     }

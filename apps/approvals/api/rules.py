@@ -1,4 +1,4 @@
-"""REST API of approval rules and the authority preview: the same functions as on the pages."""
+"""REST API for approval rules and the approver preview. It uses the same functions as the pages."""
 
 from __future__ import annotations
 
@@ -10,66 +10,66 @@ from ninja import Query, Router, Schema, Status
 from pydantic import Field
 
 from apps.accounts import rest_api
-from apps.accounts.dual_control import waits_as_json
+from apps.accounts.dual_control import pending_changes_as_json
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_somewhere
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.approvals import authority_preview, rule_lifecycle
+from apps.approvals import approver_preview, rule_lifecycle
 from apps.approvals.models import Rule
-from apps.approvals.permissions import role_names
-from apps.approvals.rules.overlaps import overlaps
-from apps.approvals.rules.scopes import Environments
-from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, QUESTIONS, SEVERITIES
-from apps.approvals.rules.wording import says
+from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.descriptions import describe_rule
+from apps.approvals.rules.overlaps import find_overlaps
+from apps.approvals.rules.scopes import EnvironmentModel
+from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, REQUEST_KINDS, SEVERITIES
 
 router = Router(tags=["rules"])
-ROWS = Rule.objects.select_related("organisation", "service", "environment__service")
+RULE_QUERYSET = Rule.objects.select_related("organisation", "service", "environment__service")
 Impact = Literal["restore", "destructive", "data_loss", "externally_visible", "many_users", "privacy"]
 Severity = Annotated[str, rest_api.OneOf(SEVERITIES, any_case=True)]
-Asking = Annotated[str, rest_api.OneOf(QUESTIONS)]
-Kind = Annotated[str, rest_api.OneOf(ENVIRONMENT_KINDS, any_case=True)]
-Words = list[str]
+RequestKind = Annotated[str, rest_api.OneOf(REQUEST_KINDS)]
+EnvironmentKind = Annotated[str, rest_api.OneOf(ENVIRONMENT_KINDS, any_case=True)]
+StringList = list[str]
 
 
 class Rung(rest_api.Body):
-    """Whom to call when a request is still open after so many minutes."""
+    """An escalation level: the roles to notify if a request is still open after this many minutes."""
 
     minutes: rest_api.Minutes
-    roles: Words
+    roles: StringList
 
 
 class NewRule(rest_api.Body):
-    """When a rule holds, and who must approve. An empty condition matches everything."""
+    """A rule's conditions and required approvers. An empty condition matches everything."""
 
     name: str = Field(min_length=1, max_length=200)
     because: str = Field("", max_length=300)
-    kinds: list[Asking] = Field(default=[], max_length=50, description="What is asked.")
+    kinds: list[RequestKind] = Field(default=[], max_length=50, description="What is asked.")
     severities: list[Severity] = Field(default=[], max_length=4)
-    procedures: Words = Field(default=[], max_length=50, description="Slugs of published playbooks.")
-    environment_kinds: list[Kind] = Field(default=[], max_length=50)
+    procedures: StringList = Field(default=[], max_length=50, description="Slugs of published playbooks.")
+    environment_kinds: list[EnvironmentKind] = Field(default=[], max_length=50)
     service: str | None = None
     environment: str | None = Field(None, description="The name of an environment of `service`.")
     impacts: list[Impact] = Field(default=[], max_length=6)
-    all_of: Words = Field(default=[], max_length=50, description="Slugs of roles, one vote each.")
-    any_of: Words = Field(default=[], max_length=50)
+    all_of: StringList = Field(default=[], max_length=50, description="Slugs of roles, one vote each.")
+    any_of: StringList = Field(default=[], max_length=50)
     needed: int = Field(1, description="How many of `any_of`.")
     due_minutes: rest_api.Minutes | None = None
     expires_minutes: rest_api.Minutes | None = None
     ladder: list[Rung] = Field(default=[], max_length=20)
-    told_after: Words = Field(default=[], max_length=50)
+    told_after: StringList = Field(default=[], max_length=50)
     told_within_minutes: rest_api.Minutes = 60
 
 
 class Rules(rest_api.Listing):
-    """Filters of the list of rules."""
+    """Filters for the list of rules."""
 
     active: bool | None = None
 
 
 class Asked(rest_api.Body):
-    """What the preview is about. `service` and `environment` are names, `procedure` a playbook's slug."""
+    """The situation to preview. `service` and `environment` are names; `procedure` is a playbook's slug."""
 
-    kind: Asking = "rollback.start"
+    kind: RequestKind = "rollback.start"
     severity: Severity = "P1"
     procedure: str | None = None
     service: str | None = None
@@ -78,171 +78,188 @@ class Asked(rest_api.Body):
 
 
 class RuleAnswer(Schema):
-    """A rule; `says` is all of it in words."""
+    """An approval rule. `says` is its plain-text description."""
 
     id: str
     name: str
     because: str
     says: str
     active: bool
-    kinds: Words
-    severities: Words
-    procedures: Words
-    environment_kinds: Words
+    kinds: StringList
+    severities: StringList
+    procedures: StringList
+    environment_kinds: StringList
     service: str | None
     environment: str | None
-    impacts: Words
-    all_of: Words
-    any_of: Words
+    impacts: StringList
+    all_of: StringList
+    any_of: StringList
     needed: int
     due_minutes: int | None
     expires_minutes: int | None
     ladder: list[dict[str, Any]]
-    told_after: Words
+    told_after: StringList
     told_within_minutes: int
     disagrees_with: list[dict[str, str]]
     html_url: str
 
 
 class ChangedRule(RuleAnswer):
-    """The rule as it is now, and what of the change waits until one more person has approved."""
+    """The rule's current state, and any part of the change that is waiting for a second approval."""
 
     waits_for: list[dict[str, str]]
 
 
 class Waits(Schema):
-    """What was not done yet, for one more person has to approve."""
+    """Changes that are waiting for a second person's approval."""
 
     waits_for: list[dict[str, str]]
 
 
 @router.get("/rules", response=dict, summary="List approval rules")
 def list_rules(request: Request, listing: Query[Rules]) -> dict[str, Any]:
-    """Oldest first, the retired too; `disagrees_with` names rules that can match at once and answer differently."""
-    may_somewhere(rest_api.actor_of(request), SEE_INTERNAL).or_refuse()
-    rows = ROWS.filter(organisation=request.organisation)
+    """Oldest first, including retired rules.
+
+    `disagrees_with` lists overlapping rules that require different approvers.
+    """
+    may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
+    rules = RULE_QUERYSET.filter(organisation=request.organisation)
     if listing.active is not None:
-        rows = rows.filter(active=listing.active)
-    around = _Around(request)
-    return rest_api.page(request, rows, render=around.as_json)
+        rules = rules.filter(active=listing.active)
+    serializer = _RuleSerializer(request)
+    return rest_api.paginate(request, rules, render=serializer.as_json)
 
 
 @router.post("/rules", response={201: RuleAnswer, 202: Waits}, summary="Make a rule")
 @rest_api.idempotent
 def create_rule(request: Request, body: NewRule) -> Status:
-    """Open requests that the rules now decide otherwise are withdrawn.
+    """Open approval requests whose required approvers change as a result are withdrawn.
 
-    202 where fewer or other people would be asked than before: one more person has to approve first.
+    Returns 202 if the rule leads to fewer or different approvers, which a second person must approve first.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
-    rule = rule_lifecycle.make_rule(request.organisation, by=rest_api.person_of(request), said=body.model_dump())
+    rule = rule_lifecycle.create_rule(
+        request.organisation, by=rest_api.require_person(request), rule_input=body.model_dump()
+    )
     if rule is None:
-        return Status(202, {"waits_for": waits_as_json(request.organisation)})
-    return Status(201, _Around(request).as_json(rule))
+        return Status(202, {"waits_for": pending_changes_as_json(request.organisation)})
+    return Status(201, _RuleSerializer(request).as_json(rule))
 
 
 @router.get("/rules/{id}", response=RuleAnswer, summary="One rule")
 def get_rule(request: Request, id: str) -> dict[str, Any]:
-    """Also a retired one."""
-    may_somewhere(rest_api.actor_of(request), SEE_INTERNAL).or_refuse()
-    return _Around(request).as_json(rest_api.find(ROWS, request, pk=id))
+    """Also returns retired rules."""
+    may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
+    return _RuleSerializer(request).as_json(rest_api.get_or_404(RULE_QUERYSET, request, pk=id))
 
 
 @router.post("/rules/{id}/changes", response={201: ChangedRule}, summary="Change a rule")
 @rest_api.idempotent
 def create_rule_change(request: Request, id: str, body: NewRule) -> Status:
-    """The body is the whole rule as it shall be. What asks fewer or other people waits for one more person."""
+    """The body replaces the whole rule. A change to fewer or different approvers needs a second person's approval."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    rule = rest_api.find(ROWS, request, pk=id)
-    rule = rule_lifecycle.change_rule(rule, by=rest_api.person_of(request), said=body.model_dump())
-    return Status(201, {**_Around(request).as_json(rule), "waits_for": waits_as_json(rule)})
+    rule = rest_api.get_or_404(RULE_QUERYSET, request, pk=id)
+    rule = rule_lifecycle.change_rule(rule, by=rest_api.require_person(request), rule_input=body.model_dump())
+    return Status(201, {**_RuleSerializer(request).as_json(rule), "waits_for": pending_changes_as_json(rule)})
 
 
 @router.post("/rules/{id}/retirement", response={201: ChangedRule}, summary="Retire a rule")
 @rest_api.idempotent
 def create_rule_retirement(request: Request, id: str) -> Status:
-    """It decides nothing any more; where fewer or other people are asked then, one more person has to approve first."""
+    """The rule no longer applies. If that leads to fewer or different approvers, a second person must approve first."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    rule = rule_lifecycle.retire_rule(rest_api.find(ROWS, request, pk=id), by=rest_api.person_of(request))
-    return Status(201, {**_Around(request).as_json(rule), "waits_for": waits_as_json(rule)})
+    rule = rule_lifecycle.retire_rule(
+        rest_api.get_or_404(RULE_QUERYSET, request, pk=id), by=rest_api.require_person(request)
+    )
+    return Status(201, {**_RuleSerializer(request).as_json(rule), "waits_for": pending_changes_as_json(rule)})
 
 
 @router.get(
     "/authority", response=dict, summary="Check approvers: who could approve something, and can they be reached"
 )
 def get_authority(request: Request, asked: Query[Asked]) -> dict[str, Any]:
-    """The rule that would decide and why, each seat with who could sit, and what stands in the way."""
-    may_somewhere(rest_api.actor_of(request), SEE_INTERNAL).or_refuse()
-    here = _environment(request, asked.service or "", asked.environment or "")
-    given = {**asked.model_dump(), "impacts": [asked.impact] if asked.impact else []}
-    shown = authority_preview.preview(
-        request.organisation, authority_preview.read_wanted(request.organisation, given, here)
+    """Returns the deciding rule and the reason, the candidates for each required approval, and any gaps."""
+    may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
+    environment = _resolve_environment(request, asked.service or "", asked.environment or "")
+    params = {**asked.model_dump(), "impacts": [asked.impact] if asked.impact else []}
+    preview = approver_preview.build_preview(
+        request.organisation, approver_preview.parse_query(request.organisation, params, environment)
     )
     return {
-        **shown.ruling.as_plan(),
-        "possible": shown.possible,
-        "considered": [one.name for one in shown.ruling.considered],
-        "seats": [_seat(seat) for seat in shown.seats],
-        "told": [_sitter(one) for one in shown.told_after],
-        "blocks_if_asking": [person.email for person in shown.blocks],
+        **preview.policy_decision.as_plan(),
+        "possible": preview.is_satisfiable,
+        "considered": [rule.name for rule in preview.policy_decision.considered],
+        "seats": [_serialize_slot(slot) for slot in preview.slots],
+        "told": [_serialize_candidate(acknowledger) for acknowledger in preview.acknowledgers],
+        "blocks_if_asking": [person.email for person in preview.blocking_requesters],
     }
 
 
-class _Around:
-    """What one rule's answer needs to know of the others, read once for a whole list."""
+class _RuleSerializer:
+    """Serializes rules, loading role names and rule overlaps once for a whole list."""
 
     def __init__(self, request: Request) -> None:
-        self.names = role_names(request.organisation.pk)
-        self.disagreeing: dict[Any, list[dict[str, str]]] = {}
-        for found in overlaps(list(ROWS.filter(organisation=request.organisation, active=True))):
-            for rule, other in ((found.one, found.other), (found.other, found.one)):
-                told = {"rule": str(other.pk), "name": other.name, "decides": found.winner.name}
-                self.disagreeing.setdefault(rule.pk, []).append(told)
+        self.names_by_role = get_role_names(request.organisation.pk)
+        self.conflicts_by_rule: dict[Any, list[dict[str, str]]] = {}
+        for overlap in find_overlaps(list(RULE_QUERYSET.filter(organisation=request.organisation, active=True))):
+            for rule, other_rule in ((overlap.rule_a, overlap.rule_b), (overlap.rule_b, overlap.rule_a)):
+                conflict = {"rule": str(other_rule.pk), "name": other_rule.name, "decides": overlap.winner.name}
+                self.conflicts_by_rule.setdefault(rule.pk, []).append(conflict)
 
     def as_json(self, rule: Rule) -> dict[str, Any]:
-        """Return what programs see of a rule."""
-        here = rule.environment
-        service = here.service if here else rule.service
-        plain = ("name", "because", "active", "kinds", "severities", "procedures", "environment_kinds", "impacts")
-        clocks = ("due_minutes", "expires_minutes", "ladder", "told_after", "told_within_minutes")
+        environment = rule.environment
+        service = environment.service if environment else rule.service
+        condition_fields = (
+            "name",
+            "because",
+            "active",
+            "kinds",
+            "severities",
+            "procedures",
+            "environment_kinds",
+            "impacts",
+        )
+        timing_fields = ("due_minutes", "expires_minutes", "ladder", "told_after", "told_within_minutes")
         return {
             "id": str(rule.pk),
-            **{name: getattr(rule, name) for name in (*plain, *clocks)},
+            **{name: getattr(rule, name) for name in (*condition_fields, *timing_fields)},
             "all_of": rule.demand.get("all_of", []),
             "any_of": rule.demand.get("any_of", []),
             "needed": rule.demand.get("needed", 1),
             "service": service.slug if service else None,
-            "environment": here.name if here else None,
-            "says": says(rule, self.names),
-            "disagrees_with": self.disagreeing.get(rule.pk, []),
+            "environment": environment.name if environment else None,
+            "says": describe_rule(rule, self.names_by_role),
+            "disagrees_with": self.conflicts_by_rule.get(rule.pk, []),
             "html_url": settings.BASE_URL + reverse("rules:rules") + f"#rule-{rule.pk}",
         }
 
 
-def _environment(request: Request, service: str, name: str) -> Any:
-    if not service and not name:
+def _resolve_environment(request: Request, service_slug: str, environment_name: str) -> Any:
+    if not service_slug and not environment_name:
         return None
-    rows = Environments.objects.select_related("service")
-    return rest_api.refer(rows, request, "environment", service__slug=service, name=name)
+    environments = EnvironmentModel.objects.select_related("service")
+    return rest_api.resolve_reference(
+        environments, request, "environment", service__slug=service_slug, name=environment_name
+    )
 
 
-def _seat(seat: authority_preview.SeatView) -> dict[str, Any]:
+def _serialize_slot(slot: approver_preview.SlotPreview) -> dict[str, Any]:
     return {
-        "position": seat.position,
-        "roles": seat.roles,
-        "people": [_sitter(one) for one in seat.sitters],
-        "substitutes": [_sitter(one) for one in seat.substitutes],
-        "gap": seat.gap,
+        "position": slot.position,
+        "roles": slot.roles,
+        "people": [_serialize_candidate(candidate) for candidate in slot.candidates],
+        "substitutes": [_serialize_candidate(candidate) for candidate in slot.substitutes],
+        "gap": slot.gap,
     }
 
 
-def _sitter(one: authority_preview.Sitter) -> dict[str, Any]:
+def _serialize_candidate(candidate: approver_preview.Candidate) -> dict[str, Any]:
     return {
-        "person": one.person.email,
-        "name": one.person.name,
-        "role": one.role,
-        "phone": one.phone,
-        "last_seen": one.last_seen,
-        "can": one.can,
-        "because": one.because,
+        "person": candidate.person.email,
+        "name": candidate.person.name,
+        "role": candidate.role,
+        "phone": candidate.phone,
+        "last_seen": candidate.last_seen,
+        "can": candidate.can_vote,
+        "because": candidate.denial_reason,
     }

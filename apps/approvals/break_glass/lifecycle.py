@@ -1,7 +1,7 @@
-"""Break-glass: one person may act alone in one environment for 30 minutes, with a reason.
+"""Break-glass: one person may act without approval in one environment for 30 minutes, giving a reason.
 
-Somebody else must review it before the next time. Postgres keeps these rules too: see `break_glass_is_short` and
-`consume_votes`.
+Another person must review each session before the next can start. Postgres enforces the same rules: see
+`break_glass_is_short` and `consume_votes`.
 """
 
 from __future__ import annotations
@@ -12,169 +12,198 @@ from typing import Any
 from django.db import transaction
 from django.db.models import QuerySet
 
-from apps.accounts.dual_control import Loosening, agreement_needed
+from apps.accounts.dual_control import SensitiveChange, request_second_approval
 from apps.accounts.models import Organisation, Person
-from apps.accounts.people.duplicate_accounts import alike_around
+from apps.accounts.people.duplicate_accounts import get_cached_duplicates
 from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_RESTORES, PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals import events
 from apps.approvals.models import BreakGlass, ControlChange
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import YES, Answer, Forbidden, Refused, Unacceptable, no
+from apps.timeline.exceptions import (
+    ALLOWED,
+    ApplicationError,
+    ForbiddenError,
+    InvalidInputError,
+    PermissionResult,
+    deny,
+)
 
-MINUTES = 30
-LONGEST = 2000
-ALLOW = "break_glass.allow"  # the deed, as Postgres knows it too
-ALLOWING = "Allow break-glass: one person may act alone for 30 minutes"
-OFF = "Break-glass is switched off here. An administrator can allow it."
+DURATION_MINUTES = 30
+MAX_TEXT_LENGTH = 2000
+ENABLE_ACTION = "break_glass.allow"  # also referenced in SQL
+ENABLE_TITLE = "Allow break-glass: one person may act alone for 30 minutes"
+DISABLED_MESSAGE = "Break-glass is switched off here. An administrator can allow it."
 
 
 @transaction.atomic
-def allow(organisation: Organisation, *, by: Person, allowed: bool) -> Organisation:
-    """Switch break-glass on or off; switching it off ends what is open at once. Repeating it changes nothing.
+def set_enabled(organisation: Organisation, *, by: Person, allowed: bool) -> Organisation:
+    """Enable or disable break-glass. Disabling ends any open session immediately. Idempotent.
 
-    One more person has to agree that it is allowed (`controls.waiting_about` tells). Who allowed it does not use it.
+    Enabling needs a second person's approval (see `dual_control.list_pending_changes`), and its requester then cannot
+    use break-glass.
     """
-    may(by, ADMINISTER, organisation).or_refuse()
-    organisation = _lock(organisation.pk)
+    may(by, ADMINISTER, organisation).raise_if_denied()
+    organisation = _lock_organisation(organisation.pk)
     if organisation.break_glass_allowed == allowed:
         return organisation
-    wider = Loosening(ALLOW, organisation, ALLOWING, {}, frozenset({APPROVE, APPROVE_RESTORES}))
-    if allowed and agreement_needed(wider, by=by):
+    change = SensitiveChange(ENABLE_ACTION, organisation, ENABLE_TITLE, {}, frozenset({APPROVE, APPROVE_RESTORES}))
+    if allowed and request_second_approval(change, by=by):
         return organisation
-    return _switch(organisation, by=by, allowed=allowed)
+    return _save_enabled(organisation, by=by, allowed=allowed)
 
 
-def allow_agreed(by: Any, said: Mapping[str, Any]) -> None:
-    """Allow it, as somebody else has agreed."""
-    may(by, ADMINISTER, by.organisation).or_refuse()
-    _switch(_lock(by.organisation_id), by=by, allowed=True)
+def apply_approved_enable(by: Any, arguments: Mapping[str, Any]) -> None:
+    """Enable break-glass after a second person has approved it."""
+    may(by, ADMINISTER, by.organisation).raise_if_denied()
+    _save_enabled(_lock_organisation(by.organisation_id), by=by, allowed=True)
 
 
-def _switch(organisation: Organisation, *, by: Any, allowed: bool) -> Organisation:
+def _save_enabled(organisation: Organisation, *, by: Any, allowed: bool) -> Organisation:
     organisation.break_glass_allowed = allowed
     organisation.save(update_fields=["break_glass_allowed"])
-    record(events.BREAK_GLASS_ALLOWED if allowed else events.BREAK_GLASS_FORBIDDEN, organisation, by=by)
+    record_event(events.BREAK_GLASS_ENABLED if allowed else events.BREAK_GLASS_DISABLED, organisation, by=by)
     if not allowed:
         now = database_now()
         BreakGlass.objects.filter(organisation=organisation, reviewed_at=None, ends_at__gt=now).update(ends_at=now)
     return organisation
 
 
-def may_open(person: Person, environment: Any, *, allowed: bool | None = None) -> Answer:
-    """Answer whether a person could open it in an environment now, and why not."""
+def may_open(person: Person, environment: Any, *, allowed: bool | None = None) -> PermissionResult:
+    """Check whether the person could open a break-glass session in the environment now."""
     if not (person.organisation.break_glass_allowed if allowed is None else allowed):
-        return no(OFF)
-    if person.pk == _allowed_by(person.organisation_id):
-        return no("You allowed break-glass here, so somebody else has to use it.")
-    answer = may(person, PROPOSE, environment)
-    if not answer:
-        return answer
-    last = not_reviewed(person.organisation_id).first()
-    if last:
-        return no(
-            f"{last.person.name} used it in {last.environment} and nobody has reviewed that yet. "
+        return deny(DISABLED_MESSAGE)
+    if person.pk == _get_enabler_id(person.organisation_id):
+        return deny("You allowed break-glass here, so somebody else has to use it.")
+    permission = may(person, PROPOSE, environment)
+    if not permission:
+        return permission
+    unreviewed_session = get_unreviewed(person.organisation_id).first()
+    if unreviewed_session:
+        return deny(
+            f"{unreviewed_session.person.name} used it in {unreviewed_session.environment} and nobody has "
+            "reviewed that yet. "
             "It cannot be used again before somebody else has."
         )
-    return YES
+    return ALLOWED
 
 
 @transaction.atomic
-def open_glass(environment: Any, *, by: Person, reason: str, incident: Any = None) -> BreakGlass:
-    """Let `by` act alone in one environment for 30 minutes of the database's clock. Everybody reads it at once.
+def open_session(environment: Any, *, by: Person, reason: str, incident: Any = None) -> BreakGlass:
+    """Open a 30-minute session (database time) for `by` in one environment, and announce it immediately.
 
-    The caller has made sure that the person has just proved who they are, in a browser. Raises Forbidden
-    (no right, switched off, not reviewed yet) or Unacceptable (no reason).
+    The caller must have reauthenticated the person in a browser. Raises ForbiddenError (no permission, disabled, or
+    review outstanding) or InvalidInputError (no reason).
     """
-    reason = _words(reason, "reason", "Say why nobody can be waited for: everybody will read it.")
-    organisation = _lock(by.organisation_id)
-    may(by, PROPOSE, environment).or_refuse()
-    answer = may_open(by, environment, allowed=organisation.break_glass_allowed)
-    if not answer:
-        raise Forbidden(answer.because, code="break_glass_off" if answer.because == OFF else "review_missing")
-    now = database_now()
-    row = BreakGlass.objects.create(
-        organisation=organisation, person=by, environment=environment, incident_id=getattr(incident, "pk", incident),
-        reason=reason, opened_at=now, ends_at=now,
-    )  # fmt: skip
-    row.refresh_from_db()  # Postgres has set the times
-    record(
-        events.BREAK_GLASS_OPENED, row, by=by, incident=row.incident_id, environment=str(environment), reason=reason,
-        until=row.ends_at,
-    )  # fmt: skip
-    return row
-
-
-def open_now(person: Person, environment_id: Any) -> BreakGlass | None:
-    """Return the person's own break-glass for the environment while its time lasts."""
-    mine = BreakGlass.objects.filter(person=person, environment_id=environment_id, reviewed_at=None)
-    return mine.filter(ends_at__gt=database_now()).first()
-
-
-@transaction.atomic
-def review(row: BreakGlass, *, by: Person, text: str) -> BreakGlass:
-    """Close it, with some words about what was done: it ends at once, and may be used again afterwards.
-
-    Raises Forbidden (one's own, or no right to approve there), Refused (reviewed already) or Unacceptable.
-    """
-    row = _locked(row)
-    may_review(by, row).or_refuse()
-    if row.reviewed_at:
-        raise Refused("This has been reviewed already. Nothing was changed.", code="already_reviewed")
-    row.review = _words(text, "review", "Say what was done and whether it was right.")
-    now = database_now()
-    row.reviewed_at, row.reviewed_by, row.ends_at = now, by, min(row.ends_at, now)
-    row.save(update_fields=["reviewed_at", "reviewed_by", "ends_at", "review"])
-    record(
-        events.BREAK_GLASS_REVIEWED, row, by=by, incident=row.incident_id, name=row.person.name,
-        environment=str(row.environment), review=row.review,
-    )  # fmt: skip
-    return row
-
-
-def may_review(person: Person, row: BreakGlass) -> Answer:
-    """Answer whether somebody may review it: another person, who may approve there or administers."""
-    if person.pk == row.person_id:
-        return no("You used it, so someone else must review it.")
-    if same := alike_around(person).get((person.pk, row.person_id)):
-        return no(
-            f"{row.person.name} ({row.person.email}) used it and may be you: {same}. Someone else must review it."
+    reason = _clean_text(reason, "reason", "Say why nobody can be waited for: everybody will read it.")
+    organisation = _lock_organisation(by.organisation_id)
+    may(by, PROPOSE, environment).raise_if_denied()
+    permission = may_open(by, environment, allowed=organisation.break_glass_allowed)
+    if not permission:
+        raise ForbiddenError(
+            permission.reason, code="break_glass_off" if permission.reason == DISABLED_MESSAGE else "review_missing"
         )
-    return YES if may(person, ADMINISTER, row) else may(person, APPROVE, row.environment)
+    now = database_now()
+    session = BreakGlass.objects.create(
+        organisation=organisation,
+        person=by,
+        environment=environment,
+        incident_id=getattr(incident, "pk", incident),
+        reason=reason,
+        opened_at=now,
+        ends_at=now,
+    )
+    session.refresh_from_db()  # Postgres sets the timestamps
+    record_event(
+        events.BREAK_GLASS_OPENED,
+        session,
+        by=by,
+        incident=session.incident_id,
+        environment=str(environment),
+        reason=reason,
+        until=session.ends_at,
+    )
+    return session
 
 
-def not_reviewed(organisation_id: Any) -> QuerySet[BreakGlass]:
-    """Return what still has to be reviewed: at most one row."""
-    return told(organisation_id).filter(reviewed_at=None)
+def get_active_session(person: Person, environment_id: Any) -> BreakGlass | None:
+    """Return the person's unexpired, unreviewed session for the environment, or None."""
+    own_sessions = BreakGlass.objects.filter(person=person, environment_id=environment_id, reviewed_at=None)
+    return own_sessions.filter(ends_at__gt=database_now()).first()
 
 
-def told(organisation_id: Any) -> QuerySet[BreakGlass]:
-    """Return every use with what a page tells of it, the newest first."""
-    rows = BreakGlass.objects.filter(organisation_id=organisation_id).prefetch_related("questions")
-    return rows.select_related("person", "reviewed_by", "environment__service", "incident")
+@transaction.atomic
+def review(session: BreakGlass, *, by: Person, text: str) -> BreakGlass:
+    """Record the review, which ends the session immediately and makes break-glass available again.
+
+    Raises ForbiddenError (own session, or no permission), ApplicationError (already reviewed) or InvalidInputError.
+    """
+    session = _lock_session(session)
+    may_review(by, session).raise_if_denied()
+    if session.reviewed_at:
+        raise ApplicationError("This has been reviewed already. Nothing was changed.", code="already_reviewed")
+    session.review = _clean_text(text, "review", "Say what was done and whether it was right.")
+    now = database_now()
+    session.reviewed_at, session.reviewed_by, session.ends_at = now, by, min(session.ends_at, now)
+    session.save(update_fields=["reviewed_at", "reviewed_by", "ends_at", "review"])
+    record_event(
+        events.BREAK_GLASS_REVIEWED,
+        session,
+        by=by,
+        incident=session.incident_id,
+        name=session.person.name,
+        environment=str(session.environment),
+        review=session.review,
+    )
+    return session
 
 
-def _allowed_by(organisation_id: Any) -> Any:
-    """Return the id of who wanted it allowed, where somebody else could agree. Postgres asks the same."""
-    changes = ControlChange.objects.filter(organisation_id=organisation_id, deed=ALLOW, question__state="granted")
+def may_review(person: Person, session: BreakGlass) -> PermissionResult:
+    """Check that the reviewer is a different person who is an administrator or can approve in the environment."""
+    if person.pk == session.person_id:
+        return deny("You used it, so someone else must review it.")
+    if match_label := get_cached_duplicates(person).get((person.pk, session.person_id)):
+        return deny(
+            f"{session.person.name} ({session.person.email}) used it and may be you: {match_label}. "
+            "Someone else must review it."
+        )
+    return ALLOWED if may(person, ADMINISTER, session) else may(person, APPROVE, session.environment)
+
+
+def get_unreviewed(organisation_id: Any) -> QuerySet[BreakGlass]:
+    """Return the sessions awaiting review. There is at most one."""
+    return get_sessions(organisation_id).filter(reviewed_at=None)
+
+
+def get_sessions(organisation_id: Any) -> QuerySet[BreakGlass]:
+    """Return all sessions, latest first, with the relations that pages display."""
+    sessions = BreakGlass.objects.filter(organisation_id=organisation_id).prefetch_related("questions")
+    return sessions.select_related("person", "reviewed_by", "environment__service", "incident")
+
+
+def _get_enabler_id(organisation_id: Any) -> Any:
+    """Return the ID of the person whose request to enable break-glass was last approved. Postgres checks the same."""
+    changes = ControlChange.objects.filter(
+        organisation_id=organisation_id, deed=ENABLE_ACTION, question__state="granted"
+    )
     return changes.order_by("-question__decided_at").values_list("question__requester_id", flat=True).first()
 
 
-def _lock(organisation_id: Any) -> Organisation:
-    """Let only one switch or opening of an organisation go on at a time."""
+def _lock_organisation(organisation_id: Any) -> Organisation:
+    """Serialize enabling, disabling and opening break-glass within an organisation."""
     return Organisation.objects.select_for_update(no_key=True).get(pk=organisation_id)
 
 
-def _locked(row: BreakGlass) -> BreakGlass:
-    rows: Iterable[BreakGlass] = BreakGlass.objects.select_for_update().filter(pk=row.pk)
-    list(rows)
-    return told(row.organisation_id).get(pk=row.pk)
+def _lock_session(session: BreakGlass) -> BreakGlass:
+    locking_query: Iterable[BreakGlass] = BreakGlass.objects.select_for_update().filter(pk=session.pk)
+    list(locking_query)
+    return get_sessions(session.organisation_id).get(pk=session.pk)
 
 
-def _words(text: str, field: str, missing: str) -> str:
+def _clean_text(text: str, field: str, missing_message: str) -> str:
     if not text.strip():
-        raise Unacceptable(missing, field=field)
-    if len(text.strip()) > LONGEST:
-        raise Unacceptable(f"At most {LONGEST} characters.", field=field)
+        raise InvalidInputError(missing_message, field=field)
+    if len(text.strip()) > MAX_TEXT_LENGTH:
+        raise InvalidInputError(f"At most {MAX_TEXT_LENGTH} characters.", field=field)
     return text.strip()

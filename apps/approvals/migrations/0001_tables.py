@@ -3,12 +3,12 @@
 from django.contrib.postgres.fields import ArrayField
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Question",
         {
             "kind": models.CharField(max_length=40),
@@ -16,13 +16,13 @@ TABLES = MakeTables(
             "url": models.CharField(max_length=300),
             "subject_kind": models.CharField(max_length=40),
             "subject_id": models.CharField(max_length=64),
-            "incident": WithinOrganisation("incidents.incident", null=True, related_name="+"),
-            "service": WithinOrganisation("deployments.service", null=True, related_name="+"),
-            "environment": WithinOrganisation("deployments.environment", null=True, related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", null=True, related_name="+"),
+            "service": TenantForeignKey("deployments.service", null=True, related_name="+"),
+            "environment": TenantForeignKey("deployments.environment", null=True, related_name="+"),
             "right": models.CharField(default="approve", max_length=40),
-            "break_glass": WithinOrganisation("approvals.breakglass", null=True, related_name="questions"),
-            "beforehand": WithinOrganisation("approvals.question", null=True, related_name="counted_for"),
-            "requester": WithinOrganisation("accounts.person", related_name="questions_asked"),
+            "break_glass": TenantForeignKey("approvals.breakglass", null=True, related_name="questions"),
+            "beforehand": TenantForeignKey("approvals.question", null=True, related_name="counted_for"),
+            "requester": TenantForeignKey("accounts.person", related_name="questions_asked"),
             "content_hash": models.CharField(max_length=64),
             "rule": models.JSONField(default=dict),
             "rule_reason": models.CharField(blank=True, max_length=300),
@@ -49,10 +49,10 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Seat",
         {
-            "question": WithinOrganisation("approvals.question", on_delete=models.CASCADE, related_name="seats"),
+            "question": TenantForeignKey("approvals.question", on_delete=models.CASCADE, related_name="seats"),
             "position": models.PositiveSmallIntegerField(),
             "roles": ArrayField(models.CharField(max_length=60)),
             "substitutes": ArrayField(models.UUIDField(), default=list),
@@ -61,12 +61,12 @@ TABLES = MakeTables(
         ordering=["position"],
         constraints=[models.UniqueConstraint(fields=("question", "position"), name="one_seat_per_position")],
     ),
-    row(
+    define_tenant_table(
         "Vote",
         {
-            "question": WithinOrganisation("approvals.question", on_delete=models.CASCADE, related_name="votes"),
-            "seat": WithinOrganisation("approvals.seat", on_delete=models.CASCADE, related_name="votes"),
-            "person": WithinOrganisation("accounts.person", related_name="votes"),
+            "question": TenantForeignKey("approvals.question", on_delete=models.CASCADE, related_name="votes"),
+            "seat": TenantForeignKey("approvals.seat", on_delete=models.CASCADE, related_name="votes"),
+            "person": TenantForeignKey("accounts.person", related_name="votes"),
             "requester_id": models.UUIDField(),
             "content_hash": models.CharField(max_length=64),
             "decision": models.CharField(max_length=8),
@@ -95,7 +95,7 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Rule",
         {
             "name": models.CharField(max_length=200),
@@ -104,8 +104,8 @@ TABLES = MakeTables(
             "severities": ArrayField(models.CharField(max_length=4), default=list),
             "procedures": ArrayField(models.CharField(max_length=80), default=list),
             "environment_kinds": ArrayField(models.CharField(max_length=40), default=list),
-            "service": WithinOrganisation("deployments.service", null=True, on_delete=models.CASCADE, related_name="+"),
-            "environment": WithinOrganisation(
+            "service": TenantForeignKey("deployments.service", null=True, on_delete=models.CASCADE, related_name="+"),
+            "environment": TenantForeignKey(
                 "deployments.environment", null=True, on_delete=models.CASCADE, related_name="+"
             ),
             "impacts": ArrayField(models.CharField(max_length=40), default=list),
@@ -125,10 +125,10 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Rung",
         {
-            "question": WithinOrganisation("approvals.question", on_delete=models.CASCADE, related_name="rungs"),
+            "question": TenantForeignKey("approvals.question", on_delete=models.CASCADE, related_name="rungs"),
             "position": models.PositiveSmallIntegerField(),
             "roles": ArrayField(models.CharField(max_length=60)),
             "at": models.DateTimeField(),
@@ -138,12 +138,12 @@ TABLES = MakeTables(
         indexes=[models.Index(condition=models.Q(("reached_at", None)), fields=["at"], name="rungs_not_reached")],
         constraints=[models.UniqueConstraint(fields=("question", "position"), name="one_rung_per_position")],
     ),
-    row(
+    define_tenant_table(
         "Debt",
         {
-            "question": WithinOrganisation("approvals.question", on_delete=models.CASCADE, related_name="debts"),
-            "incident": WithinOrganisation("incidents.incident", null=True, related_name="+"),
-            "person": WithinOrganisation("accounts.person", related_name="debts"),
+            "question": TenantForeignKey("approvals.question", on_delete=models.CASCADE, related_name="debts"),
+            "incident": TenantForeignKey("incidents.incident", null=True, related_name="+"),
+            "person": TenantForeignKey("accounts.person", related_name="debts"),
             "role": models.CharField(blank=True, max_length=60),
             "because": models.CharField(max_length=300),
             "owed_at": models.DateTimeField(auto_now_add=True),
@@ -159,17 +159,17 @@ TABLES = MakeTables(
         ],
         constraints=[models.UniqueConstraint(fields=("question", "person"), name="a_person_is_told_once")],
     ),
-    row(
+    define_tenant_table(
         "BreakGlass",
         {
-            "person": WithinOrganisation("accounts.person", related_name="+"),
-            "environment": WithinOrganisation("deployments.environment", related_name="+"),
-            "incident": WithinOrganisation("incidents.incident", null=True, related_name="+"),
+            "person": TenantForeignKey("accounts.person", related_name="+"),
+            "environment": TenantForeignKey("deployments.environment", related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", null=True, related_name="+"),
             "reason": models.TextField(),
             "opened_at": models.DateTimeField(),
             "ends_at": models.DateTimeField(),
             "reviewed_at": models.DateTimeField(null=True),
-            "reviewed_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "reviewed_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "review": models.TextField(blank=True),
         },
         ordering=["-opened_at"],
@@ -205,4 +205,4 @@ class Migration(migrations.Migration):
         )
     ]
     dependencies = [("accounts", "0002_people"), ("deployments", "0001_tables"), ("incidents", "0001_tables")]
-    operations = [TABLES, RaiseWalls("approvals"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("approvals"), EnableRowLevelSecurity()]

@@ -2,15 +2,15 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, RaiseWalls
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantOneToOneField
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 CHANGES = MakeTables(
-    row(
+    define_tenant_table(
         "ControlChange",
         {
-            "question": OneWithinOrganisation(
+            "question": TenantOneToOneField(
                 "approvals.question", on_delete=models.CASCADE, related_name="control_change"
             ),
             "deed": models.CharField(max_length=40),
@@ -57,7 +57,7 @@ class Migration(migrations.Migration):
     dependencies = [("approvals", "0003_involved")]
     operations = [
         CHANGES,
-        RaiseWalls("approvals"),
-        RaiseSecondWall("approvals"),
+        AddTenantConstraints("approvals"),
+        EnableRowLevelSecurity("approvals"),
         migrations.RunSQL(RULES, migrations.RunSQL.noop),
     ]

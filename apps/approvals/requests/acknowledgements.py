@@ -1,4 +1,4 @@
-"""Who must still be told what was done without asking them, until each has acknowledged it."""
+"""Pending acknowledgements: the people who must acknowledge an action taken without their approval."""
 
 from __future__ import annotations
 
@@ -11,107 +11,144 @@ from django.db.models import QuerySet
 from django.http import HttpRequest
 
 from apps.accounts.models import Person, RoleHolding
-from apps.accounts.rest_api import find
+from apps.accounts.rest_api import get_or_404
 from apps.approvals import events
 from apps.approvals.models import Debt, Question
-from apps.approvals.rules.seats import listed
-from apps.timeline.audit_log import SYSTEM, record
+from apps.approvals.rules.slots import join_names
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Forbidden
+from apps.timeline.exceptions import ForbiddenError
 
-AT_ONCE = 100
+BATCH_SIZE = 100
 
 
-def owe(question: Question, roles: Sequence[str], *, within_minutes: float, because: str) -> list[Debt]:
-    """Write a debt to every active holder of `roles` except who asked: they must acknowledge it within so many minutes.
+def require_from_roles(
+    approval_request: Question, roles: Sequence[str], *, within_minutes: float, reason: str
+) -> list[Debt]:
+    """Require an acknowledgement within `within_minutes` from each active holder of `roles` but the requester.
 
-    A person who holds several of the roles is told once.
+    A person with several of the roles gets only one.
     """
-    held = RoleHolding.objects.filter(
-        organisation_id=question.organisation_id, role__slug__in=list(roles), person__active=True
+    assignments = RoleHolding.objects.filter(
+        organisation_id=approval_request.organisation_id, role__slug__in=list(roles), person__active=True
     )
-    holders = held.exclude(person_id=question.requester_id).select_related("person", "role")
-    return owe_to(question, holders, within_minutes=within_minutes, because=because)
+    holders = assignments.exclude(person_id=approval_request.requester_id).select_related("person", "role")
+    return require_from_holders(approval_request, holders, within_minutes=within_minutes, reason=reason)
 
 
-def owe_to(
-    question: Question, holders: Iterable[RoleHolding], *, within_minutes: float, because: str
-) -> list[Debt]:  # fmt: skip
-    """Write a debt to each of these people, in the role they hold, and record once who they are."""
-    people = {each.person_id: each for each in sorted(holders, key=lambda one: (one.person.name, one.role.name))}
+def require_from_holders(
+    approval_request: Question, holders: Iterable[RoleHolding], *, within_minutes: float, reason: str
+) -> list[Debt]:
+    """Create one pending acknowledgement per person, and record a single event that lists them."""
+    holders_by_person = {
+        holder.person_id: holder
+        for holder in sorted(holders, key=lambda candidate: (candidate.person.name, candidate.role.name))
+    }
     due_at = database_now() + timedelta(minutes=within_minutes)
-    debts = Debt.objects.bulk_create(
+    acknowledgements = Debt.objects.bulk_create(
         Debt(
-            organisation_id=question.organisation_id, question=question, incident_id=question.incident_id,
-            person=each.person, role=each.role.slug, because=because[:300], due_at=due_at,
+            organisation_id=approval_request.organisation_id,
+            question=approval_request,
+            incident_id=approval_request.incident_id,
+            person=holder.person,
+            role=holder.role.slug,
+            because=reason[:300],
+            due_at=due_at,
         )
-        for each in people.values()
-    )  # fmt: skip
-    if debts:
-        names = listed([debt.person.name for debt in debts], "and")
-        record(
-            events.OWED, question, by=question.requester, incident=question.incident_id, title=question.title,
-            names=names, people=[debt.person_id for debt in debts], until=due_at, because=because, url=question.url,
-        )  # fmt: skip
-    return debts
+        for holder in holders_by_person.values()
+    )
+    if acknowledgements:
+        names = join_names([acknowledgement.person.name for acknowledgement in acknowledgements], "and")
+        record_event(
+            events.ACKNOWLEDGEMENT_REQUIRED,
+            approval_request,
+            by=approval_request.requester,
+            incident=approval_request.incident_id,
+            title=approval_request.title,
+            names=names,
+            people=[acknowledgement.person_id for acknowledgement in acknowledgements],
+            until=due_at,
+            because=reason,
+            url=approval_request.url,
+        )
+    return acknowledgements
 
 
 @transaction.atomic
-def acknowledge(debt: Debt, *, by: Person) -> Debt:
-    """Say that one has read what was done. Only for oneself; saying it twice changes nothing."""
-    debt = Debt.objects.select_for_update(of=["self"]).select_related("question").get(
-        pk=debt.pk, organisation_id=debt.organisation_id
-    )  # fmt: skip
-    if debt.person_id != by.pk:
-        raise Forbidden("Only the person who had to be told can say that they were.")
-    if debt.acknowledged_at:
-        return debt
-    debt.acknowledged_at = database_now()
-    debt.save(update_fields=["acknowledged_at"])
-    record(events.ACKNOWLEDGED, debt.question, by=by, incident=debt.incident_id, title=debt.question.title)
-    return debt
+def acknowledge(acknowledgement: Debt, *, by: Person) -> Debt:
+    """Mark the actor's own acknowledgement as given. Idempotent."""
+    acknowledgement = (
+        Debt.objects.select_for_update(of=["self"])
+        .select_related("question")
+        .get(pk=acknowledgement.pk, organisation_id=acknowledgement.organisation_id)
+    )
+    if acknowledgement.person_id != by.pk:
+        raise ForbiddenError("Only the person who had to be told can say that they were.")
+    if acknowledgement.acknowledged_at:
+        return acknowledgement
+    acknowledgement.acknowledged_at = database_now()
+    acknowledgement.save(update_fields=["acknowledged_at"])
+    record_event(
+        events.ACKNOWLEDGED,
+        acknowledgement.question,
+        by=by,
+        incident=acknowledgement.incident_id,
+        title=acknowledgement.question.title,
+    )
+    return acknowledgement
 
 
-def owed_to(person: Person) -> QuerySet[Debt]:
-    """Return what a person must still acknowledge, the most urgent first."""
-    mine = Debt.objects.filter(person=person, acknowledged_at=None)
-    return mine.select_related("question__requester", "incident", "person").order_by("due_at")
+def get_pending_for_person(person: Person) -> QuerySet[Debt]:
+    """Return the person's pending acknowledgements, most urgent first."""
+    pending_acknowledgements = Debt.objects.filter(person=person, acknowledged_at=None)
+    return pending_acknowledgements.select_related("question__requester", "incident", "person").order_by("due_at")
 
 
-def find_debt(request: HttpRequest, person: Person, pk: Any) -> Debt:
-    """Return a debt that the path names: one's own always, somebody else's where one sees what it is about."""
-    own = next((debt for debt in owed_to(person) if str(debt.pk) == str(pk)), None)
-    return own or find(Debt, request, pk=pk)
+def get_acknowledgement_or_404(request: HttpRequest, person: Person, pk: Any) -> Debt:
+    """Return an acknowledgement by ID. The person's own pending ones are exempt from visibility checks."""
+    own_acknowledgement = next(
+        (acknowledgement for acknowledgement in get_pending_for_person(person) if str(acknowledgement.pk) == str(pk)),
+        None,
+    )
+    return own_acknowledgement or get_or_404(Debt, request, pk=pk)
 
 
-def open_about(incident_id: Any) -> QuerySet[Debt]:
-    """Return who must still be told about an incident's deeds."""
-    open_ones = Debt.objects.filter(incident_id=incident_id, acknowledged_at=None, person__active=True)
-    return open_ones.select_related("person", "question").order_by("due_at", "person__name")
+def get_pending_for_incident(incident_id: Any) -> QuerySet[Debt]:
+    """Return the incident's pending acknowledgements from active people."""
+    pending_acknowledgements = Debt.objects.filter(incident_id=incident_id, acknowledged_at=None, person__active=True)
+    return pending_acknowledgements.select_related("person", "question").order_by("due_at", "person__name")
 
 
-def names_of(debts: Iterable[Debt]) -> list[str]:
-    """Return the names of those who owe it, each person once whatever they must read."""
-    return list({debt.person_id: debt.person.name for debt in debts}.values())
+def list_person_names(acknowledgements: Iterable[Debt]) -> list[str]:
+    """Return the names of the people concerned, each person once."""
+    return list(
+        {acknowledgement.person_id: acknowledgement.person.name for acknowledgement in acknowledgements}.values()
+    )
 
 
-def tell_overdue() -> int:
-    """Tell once of each debt whose time is up; returns how many were told. People who have left owe nothing."""
-    late = Debt.objects.filter(acknowledged_at=None, overdue_recorded_at=None, person__active=True)
-    found = late.filter(due_at__lte=database_now()).values_list("pk", flat=True)[:AT_ONCE]
-    return sum(_tell_overdue(pk) for pk in list(found))
+def record_overdue() -> int:
+    """Record one event per overdue acknowledgement and return the count. Deactivated people are skipped."""
+    unreported = Debt.objects.filter(acknowledged_at=None, overdue_recorded_at=None, person__active=True)
+    overdue_ids = unreported.filter(due_at__lte=database_now()).values_list("pk", flat=True)[:BATCH_SIZE]
+    return sum(_mark_overdue(pk) for pk in list(overdue_ids))
 
 
 @transaction.atomic
-def _tell_overdue(pk: Any) -> int:
-    rows = Debt.objects.select_for_update(skip_locked=True, of=["self"]).select_related("person", "question")
-    debt = rows.filter(pk=pk, acknowledged_at=None, overdue_recorded_at=None).first()
-    if debt is None:
+def _mark_overdue(pk: Any) -> int:
+    queryset = Debt.objects.select_for_update(skip_locked=True, of=["self"]).select_related("person", "question")
+    acknowledgement = queryset.filter(pk=pk, acknowledged_at=None, overdue_recorded_at=None).first()
+    if acknowledgement is None:
         return 0
-    debt.overdue_recorded_at = database_now()
-    debt.save(update_fields=["overdue_recorded_at"])
-    record(
-        events.DEBT_OVERDUE, debt.question, by=SYSTEM, incident=debt.incident_id, title=debt.question.title,
-        name=debt.person.name, person=debt.person_id, url=debt.question.url,
-    )  # fmt: skip
+    acknowledgement.overdue_recorded_at = database_now()
+    acknowledgement.save(update_fields=["overdue_recorded_at"])
+    record_event(
+        events.ACKNOWLEDGEMENT_OVERDUE,
+        acknowledgement.question,
+        by=SYSTEM,
+        incident=acknowledgement.incident_id,
+        title=acknowledgement.question.title,
+        name=acknowledgement.person.name,
+        person=acknowledgement.person_id,
+        url=acknowledgement.question.url,
+    )
     return 1

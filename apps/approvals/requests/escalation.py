@@ -1,4 +1,4 @@
-"""The ladder of a question: whom to call after how many minutes while nobody has decided."""
+"""Escalation of approval requests that stay undecided."""
 
 from __future__ import annotations
 
@@ -8,71 +8,81 @@ from typing import Any
 
 from django.db import transaction
 
-from apps.accounts.on_call.schedule import called_as
+from apps.accounts.on_call.schedule import get_role_contacts
 from apps.approvals import events
 from apps.approvals.models import Question, Rung
-from apps.approvals.permissions import role_names
-from apps.approvals.rules.seats import listed
-from apps.timeline.audit_log import SYSTEM, record
+from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.slots import join_names
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 
-AT_ONCE = 100
+BATCH_SIZE = 100
 
 
-def raise_ladder(question: Question, ladder: Sequence[Mapping[str, Any]], asked_at: datetime) -> None:
-    """Write one rung per entry of `ladder` ({"minutes", "roles"}), counted from when the question was asked."""
-    ordered = sorted(ladder, key=lambda each: each["minutes"])
+def create_levels(
+    approval_request: Question, escalation_policy: Sequence[Mapping[str, Any]], requested_at: datetime
+) -> None:
+    """Create one escalation level per policy entry ({"minutes", "roles"}), timed from `requested_at`."""
+    sorted_levels = sorted(escalation_policy, key=lambda level: level["minutes"])
     Rung.objects.bulk_create(
         Rung(
-            organisation_id=question.organisation_id,
-            question=question,
+            organisation_id=approval_request.organisation_id,
+            question=approval_request,
             position=position,
-            roles=list(each["roles"]),
-            at=asked_at + timedelta(minutes=each["minutes"]),
+            roles=list(level["roles"]),
+            at=requested_at + timedelta(minutes=level["minutes"]),
         )
-        for position, each in enumerate(ordered, start=1)
+        for position, level in enumerate(sorted_levels, start=1)
     )
 
 
-def climb() -> int:
-    """Mark the rungs whose time has come while their question is open, each once; returns how many."""
+def escalate_due() -> int:
+    """Mark each due escalation level of an open request as reached, once, and return the count."""
     now = database_now()
-    due = Rung.objects.filter(question__state="open", question__expires_at__gt=now, at__lte=now, reached_at=None)
-    questions = list(due.order_by("at").values_list("question_id", flat=True)[:AT_ONCE])
-    return sum(_climb(pk, now) for pk in dict.fromkeys(questions))
+    due_levels = Rung.objects.filter(question__state="open", question__expires_at__gt=now, at__lte=now, reached_at=None)
+    request_ids = list(due_levels.order_by("at").values_list("question_id", flat=True)[:BATCH_SIZE])
+    return sum(_escalate_request(request_id, now) for request_id in dict.fromkeys(request_ids))
 
 
 @transaction.atomic
-def _climb(question_id: Any, now: datetime) -> int:
-    question = Question.objects.select_for_update(skip_locked=True).filter(pk=question_id, state="open").first()
-    if question is None:
+def _escalate_request(request_id: Any, now: datetime) -> int:
+    approval_request = Question.objects.select_for_update(skip_locked=True).filter(pk=request_id, state="open").first()
+    if approval_request is None:
         return 0
-    reached = list(question.rungs.filter(at__lte=now, reached_at=None))
-    for rung in reached:
-        rung.reached_at = now
-        rung.save(update_fields=["reached_at"])
-        _record(question, rung)
-    return len(reached)
+    due_levels = list(approval_request.rungs.filter(at__lte=now, reached_at=None))
+    for level in due_levels:
+        level.reached_at = now
+        level.save(update_fields=["reached_at"])
+        _record_escalation(approval_request, level)
+    return len(due_levels)
 
 
-def _record(question: Question, rung: Rung) -> None:
-    """Tell which roles are called, and who they are: what is delivered to them hangs on this event.
+def _record_escalation(approval_request: Question, level: Rung) -> None:
+    """Record the escalated roles and people. This event triggers their notifications.
 
-    Where people take turns for a role, only who is on call now is woken.
+    For a role with an on-call rotation, only the person on call is notified.
     """
-    names, called = (
-        role_names(question.organisation_id),
-        called_as(question.organisation_id, rung.roles, but=question.requester_id),
+    names_by_role, contacts_by_role = (
+        get_role_names(approval_request.organisation_id),
+        get_role_contacts(
+            approval_request.organisation_id, level.roles, excluded_person_id=approval_request.requester_id
+        ),
     )
-    told = [
-        f"{names.get(role, role)} ({listed([each.name for each in found.people], 'and')})"
-        if found.in_turn
-        else names.get(role, role)
-        for role, found in called.items()
+    role_labels = [
+        f"{names_by_role.get(role, role)} ({join_names([person.name for person in contacts.people], 'and')})"
+        if contacts.from_rotation
+        else names_by_role.get(role, role)
+        for role, contacts in contacts_by_role.items()
     ]
-    record(
-        events.RUNG_REACHED, question, by=SYSTEM, incident=question.incident_id, title=question.title,
-        roles=listed(told, "and"), rung=rung.position, url=question.url,
-        minutes=round((rung.at - question.asked_at).total_seconds() / 60),
-        people=sorted({str(person.pk) for found in called.values() for person in found.people}),
-    )  # fmt: skip
+    record_event(
+        events.ESCALATED,
+        approval_request,
+        by=SYSTEM,
+        incident=approval_request.incident_id,
+        title=approval_request.title,
+        roles=join_names(role_labels, "and"),
+        rung=level.position,
+        url=approval_request.url,
+        minutes=round((level.at - approval_request.asked_at).total_seconds() / 60),
+        people=sorted({str(person.pk) for contacts in contacts_by_role.values() for person in contacts.people}),
+    )

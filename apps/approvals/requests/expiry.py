@@ -1,4 +1,4 @@
-"""Reminds people once when a question is overdue, and ends it when its time is up."""
+"""Periodic handling of overdue and expired approval requests."""
 
 from __future__ import annotations
 
@@ -9,55 +9,60 @@ from django.db import transaction
 from apps.approvals import events, permissions, substitutes
 from apps.approvals.models import Question
 from apps.approvals.requests import acknowledgements, escalation, lapsed_votes
-from apps.approvals.requests.handlers import DECIDED, close
-from apps.timeline.audit_log import SYSTEM, record
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 
 
-def close_overdue() -> int:
-    """End every question whose time is up, tell once of whatever is past its due time, and free seats whose votes no
-    longer count. Returns how many changed."""
+def process_deadlines() -> int:
+    """Expire requests, report overdue ones once, withdraw lapsed votes and escalate. Return the number of changes."""
     now = database_now()
-    open_questions = Question.objects.filter(state="open")
-    expired = list(open_questions.filter(expires_at__lte=now).values_list("pk", flat=True)[:100])
-    overdue = open_questions.filter(due_at__lte=now, overdue_recorded_at=None, expires_at__gt=now)
-    late = list(overdue.values_list("pk", flat=True)[:100])
-    changed = sum(_expire(pk) for pk in expired) + sum(_tell_overdue(pk) for pk in late)
-    return changed + lapsed_votes.free_all() + escalation.climb() + acknowledgements.tell_overdue()
+    open_requests = Question.objects.filter(state="open")
+    expired_ids = list(open_requests.filter(expires_at__lte=now).values_list("pk", flat=True)[:100])
+    overdue = open_requests.filter(due_at__lte=now, overdue_recorded_at=None, expires_at__gt=now)
+    overdue_ids = list(overdue.values_list("pk", flat=True)[:100])
+    changed_count = sum(_expire_request(request_id) for request_id in expired_ids) + sum(
+        _mark_overdue(request_id) for request_id in overdue_ids
+    )
+    return changed_count + lapsed_votes.withdraw_all() + escalation.escalate_due() + acknowledgements.record_overdue()
 
 
 @transaction.atomic
-def _expire(pk: Any) -> int:
-    question = Question.objects.select_for_update(skip_locked=True).filter(pk=pk, state="open").first()
-    if question is None:
+def _expire_request(request_id: Any) -> int:
+    approval_request = Question.objects.select_for_update(skip_locked=True).filter(pk=request_id, state="open").first()
+    if approval_request is None:
         return 0
-    close(question, "expired")
-    record(events.EXPIRED, question, by=SYSTEM, incident=question.incident_id, title=question.title)
-    handlers = DECIDED.get(question.kind)
+    close(approval_request, "expired")
+    record_event(
+        events.EXPIRED, approval_request, by=SYSTEM, incident=approval_request.incident_id, title=approval_request.title
+    )
+    handlers = DECISION_HANDLERS.get(approval_request.kind)
     if handlers and handlers.expired:
-        handlers.expired(question)
+        handlers.expired(approval_request)
     return 1
 
 
 @transaction.atomic
-def _tell_overdue(pk: Any) -> int:
-    found = Question.objects.select_for_update(skip_locked=True).filter(pk=pk, state="open", overdue_recorded_at=None)
-    question = found.first()
-    if question is None:
+def _mark_overdue(request_id: Any) -> int:
+    unreported = Question.objects.select_for_update(skip_locked=True).filter(
+        pk=request_id, state="open", overdue_recorded_at=None
+    )
+    approval_request = unreported.first()
+    if approval_request is None:
         return 0
-    question.overdue_recorded_at = database_now()
-    question.save(update_fields=["overdue_recorded_at"])
-    missing = permissions.needed_roles(question)
-    people, words = substitutes.now_standing_in(question)
-    record(
+    approval_request.overdue_recorded_at = database_now()
+    approval_request.save(update_fields=["overdue_recorded_at"])
+    missing_roles = permissions.format_needed_roles(approval_request)
+    substitute_ids, substitute_note = substitutes.describe_available(approval_request)
+    record_event(
         events.OVERDUE,
-        question,
+        approval_request,
         by=SYSTEM,
-        incident=question.incident_id,
-        title=question.title,
-        missing=missing,
-        standing_in=f". {words}" if words else "",
-        substitutes=people,
-        url=question.url,
+        incident=approval_request.incident_id,
+        title=approval_request.title,
+        missing=missing_roles,
+        standing_in=f". {substitute_note}" if substitute_note else "",
+        substitutes=substitute_ids,
+        url=approval_request.url,
     )
     return 1

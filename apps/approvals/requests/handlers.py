@@ -1,4 +1,4 @@
-"""Remembers what to call when a question is decided. Each app registers its own kinds of questions in its `apps.py`."""
+"""Registry of callbacks for decided approval requests. Each app registers its request kinds in its `apps.py`."""
 
 from __future__ import annotations
 
@@ -12,56 +12,56 @@ from apps.timeline.clock import database_now
 
 @dataclass(frozen=True)
 class Fact:
-    """Something that those who answer a question should know: whose words or what, and the words."""
+    """A labelled piece of information shown to approvers."""
 
     label: str
     text: str
 
 
 @dataclass(frozen=True)
-class Decided:
-    """What to call, inside the deciding transaction, when questions of a kind are decided; and what their pages tell.
+class DecisionHandlers:
+    """The callbacks for one request kind. Decision callbacks run inside the deciding transaction.
 
-    `consumes` is off where the deed itself lets Postgres count and consume the votes; `alone` is on where whoever
-    asked may start it alone under break-glass.
+    `consumes_votes` is False if the action itself has Postgres count and consume the votes. `allows_break_glass` is
+    True if the requester may start it under break-glass.
     """
 
     granted: Callable[[Question, Any], None]
     rejected: Callable[[Question, Any], None] | None = None
     expired: Callable[[Question], None] | None = None
     facts: Callable[[Question], Sequence[Fact]] | None = None
-    consumes: bool = True
-    alone: bool = False
+    consumes_votes: bool = True
+    allows_break_glass: bool = False
 
 
-DECIDED: dict[str, Decided] = {}
+DECISION_HANDLERS: dict[str, DecisionHandlers] = {}
 
 
-def when_decided(
+def register_decision_handlers(
     kind: str,
     *,
     granted: Callable[[Question, Any], None],
     rejected: Callable[[Question, Any], None] | None = None,
     expired: Callable[[Question], None] | None = None,
     facts: Callable[[Question], Sequence[Fact]] | None = None,
-    consumes: bool = True,
-    alone: bool = False,
+    consumes_votes: bool = True,
+    allows_break_glass: bool = False,
 ) -> None:
-    """Register what follows when questions of `kind` are granted, rejected or expire, and what is known about one.
+    """Register the callbacks for granted, rejected and expired requests of `kind`, and the source of their facts.
 
-    Called from an app's ready().
+    Call from an app's `ready()`.
     """
-    DECIDED[kind] = Decided(granted, rejected, expired, facts, consumes, alone)
+    DECISION_HANDLERS[kind] = DecisionHandlers(granted, rejected, expired, facts, consumes_votes, allows_break_glass)
 
 
-def facts_of(question: Question) -> Sequence[Fact]:
-    """Return what those who answer should know, as the app that asked tells it."""
-    decided = DECIDED.get(question.kind)
-    return decided.facts(question) if decided and decided.facts else []
+def get_facts(approval_request: Question) -> Sequence[Fact]:
+    """Return the facts that the requesting app provides for approvers."""
+    handlers = DECISION_HANDLERS.get(approval_request.kind)
+    return handlers.facts(approval_request) if handlers and handlers.facts else []
 
 
-def close(question: Question, state: str) -> None:
-    """Give the question its final state. The caller holds its row and records why."""
-    question.state = state
-    question.decided_at = database_now()
-    question.save(update_fields=["state", "decided_at"])
+def close(approval_request: Question, state: str) -> None:
+    """Set the request's final state. The caller must hold its row lock and record the event."""
+    approval_request.state = state
+    approval_request.decided_at = database_now()
+    approval_request.save(update_fields=["state", "decided_at"])

@@ -1,7 +1,7 @@
-"""Frees the seats of people who may not vote any more, and asks those who can fill them.
+"""Withdraws the votes of people who may no longer vote, and notifies those who can fill the slots.
 
-Somebody leaves, loses the role, or the role loses the right. Postgres says whose vote that is, by the same function by
-which it counts.
+A vote lapses when the voter leaves or loses the role, or the role loses the permission. Postgres identifies such votes
+with the same function that it uses for counting.
 """
 
 from __future__ import annotations
@@ -10,18 +10,18 @@ from typing import Any
 
 from django.db import connection, transaction
 
-from apps.accounts import events as people
+from apps.accounts import events as account_events
 from apps.accounts.models import RoleHolding
-from apps.accounts.permission_codes import DEEDS
+from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals import events
 from apps.approvals.models import Question, Vote
-from apps.approvals.permissions import role_names
-from apps.approvals.requests.reminders import ask_again
-from apps.approvals.voters.voters import free_seats
-from apps.timeline.audit_log import SYSTEM, record
+from apps.approvals.permissions import get_role_names
+from apps.approvals.requests.reminders import record_reminder
+from apps.approvals.voters.voters import list_open_slots
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 
-LAPSED = """
+LAPSED_VOTES_SQL = """
 SELECT v.id, v.question_id FROM approvals_question q
   JOIN approvals_seat s ON s.organisation_id = q.organisation_id AND s.question_id = q.id
   JOIN approvals_vote v ON v.organisation_id = q.organisation_id AND v.question_id = q.id AND v.seat_id = s.id
@@ -29,62 +29,78 @@ SELECT v.id, v.question_id FROM approvals_question q
    AND (%(organisation)s::uuid IS NULL OR q.organisation_id = %(organisation)s)
    AND (%(question)s::uuid IS NULL OR q.id = %(question)s)
 """
-AFTER = frozenset(
+TRIGGER_EVENT_KINDS = frozenset(
     kind.name
     for kind in (
-        people.PERSON_DEACTIVATED, people.ROLE_TAKEN, people.ROLE_CHANGED, people.ROLE_GRANTED, people.ROLE_SUBSTITUTED,
+        account_events.PERSON_DEACTIVATED,
+        account_events.ROLE_REVOKED,
+        account_events.ROLE_CHANGED,
+        account_events.ROLE_GRANT_CHANGED,
+        account_events.ROLE_SUBSTITUTES_CHANGED,
     )
-)  # fmt: skip
+)
 
 
-def listen(sender: Any, *, kind: str, organisation_id: Any, **more: Any) -> None:
-    """Free the seats at once when somebody has just left or lost a role."""
-    if kind in AFTER:
-        free_all(organisation_id)
+def on_event_recorded(sender: Any, *, kind: str, organisation_id: Any, **kwargs: Any) -> None:
+    """Withdraw lapsed votes immediately after a deactivation or role change."""
+    if kind in TRIGGER_EVENT_KINDS:
+        withdraw_all(organisation_id)
 
 
-def free_all(organisation_id: Any = None) -> int:
-    """Free every seat whose vote no longer counts, everywhere or in one organisation; returns how many."""
-    return sum(_free(question) for question in {question for _, question in _lapsed(organisation=organisation_id)})
+def withdraw_all(organisation_id: Any = None) -> int:
+    """Withdraw all lapsed votes, optionally in one organisation only, and return the count."""
+    return sum(
+        _lock_and_withdraw(request_id)
+        for request_id in {request_id for _, request_id in _find_lapsed(organisation_id=organisation_id)}
+    )
 
 
 @transaction.atomic
-def _free(question_id: Any) -> int:
-    question = Question.objects.select_for_update().filter(pk=question_id, state="open").first()
-    return free_in(question) if question else 0
+def _lock_and_withdraw(request_id: Any) -> int:
+    approval_request = Question.objects.select_for_update().filter(pk=request_id, state="open").first()
+    return withdraw_lapsed_votes(approval_request) if approval_request else 0
 
 
-def free_in(question: Question) -> int:
-    """Free the seats of an open question whose row the caller holds; returns how many."""
-    found = [vote for vote, _ in _lapsed(question=question.pk)]
-    if not found:
+def withdraw_lapsed_votes(approval_request: Question) -> int:
+    """Withdraw the lapsed votes of an open request and return the count. The caller must hold its row lock."""
+    vote_ids = [vote_id for vote_id, _ in _find_lapsed(request_id=approval_request.pk)]
+    if not vote_ids:
         return 0
-    votes = list(Vote.objects.filter(pk__in=found).select_related("person__user", "seat"))
-    names = role_names(question.organisation_id)
+    votes = list(Vote.objects.filter(pk__in=vote_ids).select_related("person__user", "seat"))
+    names_by_role = get_role_names(approval_request.organisation_id)
     for vote in votes:
-        vote.withdrawn_at, vote.withdrawn_because = database_now(), _because(vote, question, names)
+        vote.withdrawn_at, vote.withdrawn_because = (
+            database_now(),
+            _get_lapse_reason(vote, approval_request, names_by_role),
+        )
         vote.save(update_fields=["withdrawn_at", "withdrawn_because"])
-        record(
-            events.LAPSED, question, by=SYSTEM, incident=question.incident_id, title=question.title,
-            name=vote.person.name, role=names.get(vote.role, vote.role), because=vote.withdrawn_because,
-        )  # fmt: skip
-    ask_again(question, free_seats(question), by=SYSTEM)
+        record_event(
+            events.VOTE_LAPSED,
+            approval_request,
+            by=SYSTEM,
+            incident=approval_request.incident_id,
+            title=approval_request.title,
+            name=vote.person.name,
+            role=names_by_role.get(vote.role, vote.role),
+            because=vote.withdrawn_because,
+        )
+    record_reminder(approval_request, list_open_slots(approval_request), by=SYSTEM)
     return len(votes)
 
 
-def _lapsed(organisation: Any = None, question: Any = None) -> list[tuple[Any, Any]]:
+def _find_lapsed(organisation_id: Any = None, request_id: Any = None) -> list[tuple[Any, Any]]:
     with connection.cursor() as cursor:
-        cursor.execute(LAPSED, {"organisation": organisation, "question": question})
+        cursor.execute(LAPSED_VOTES_SQL, {"organisation": organisation_id, "question": request_id})
         return list(cursor.fetchall())
 
 
-def _because(vote: Vote, question: Question, names: dict[str, str]) -> str:
-    """Say why it no longer counts, as far as that can be told."""
-    person, role = vote.person, names.get(vote.role, vote.role)
+def _get_lapse_reason(vote: Vote, approval_request: Question, names_by_role: dict[str, str]) -> str:
+    """Return the most likely reason why the vote lapsed."""
+    person, role = vote.person, names_by_role.get(vote.role, vote.role)
     if not person.active or person.user is None or not person.user.is_active:
         return f"{person.name} was deactivated"
     if person.pk in vote.seat.substitutes:
         return f"{person.name} no longer stands in for {role}"
     if RoleHolding.objects.filter(person=person, role__slug=vote.role).exists():
-        return f"{role} may no longer {DEEDS[question.right]} here"
+        return f"{role} may no longer {PERMISSION_LABELS[approval_request.right]} here"
     return f"{person.name} no longer has that role"

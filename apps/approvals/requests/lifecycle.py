@@ -1,6 +1,7 @@
-"""Asks people to approve something, and withdraws the question. Knows nothing of what it is about.
+"""Creates and voids approval requests, independently of their subject.
 
-Other apps import from here whatever they need of a question: `vote`, `withdraw_vote`, `when_decided` and their like.
+This module is also the entry point for other apps: it re-exports `vote`, `withdraw_vote`, `register_decision_handlers`
+and related names.
 """
 
 from __future__ import annotations
@@ -18,60 +19,102 @@ from django.urls import reverse
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
 from apps.approvals.models import Question, Seat
-from apps.approvals.permissions import role_names
-from apps.approvals.requests.acknowledgements import owe
-from apps.approvals.requests.escalation import raise_ladder
-from apps.approvals.requests.handlers import DECIDED, Decided, Fact, close, facts_of, when_decided
+from apps.approvals.permissions import get_role_names
+from apps.approvals.requests.acknowledgements import require_from_roles
+from apps.approvals.requests.escalation import create_levels
+from apps.approvals.requests.handlers import (
+    DECISION_HANDLERS,
+    DecisionHandlers,
+    Fact,
+    close,
+    get_facts,
+    register_decision_handlers,
+)
+from apps.approvals.requests.queries import get_open_requests, list_awaiting_vote
 from apps.approvals.requests.vote_withdrawal import withdraw_vote
-from apps.approvals.requests.votes import Stale, vote
-from apps.approvals.requests.waiting import open_in, waiting_for
-from apps.approvals.rules.seats import seats, sentence
-from apps.approvals.substitutes import named_for
-from apps.approvals.voters.voters import holders_of
-from apps.timeline.audit_log import record
+from apps.approvals.requests.votes import StaleRequestError, vote
+from apps.approvals.rules.slots import describe_requirement, expand_slots
+from apps.approvals.substitutes import list_substitute_ids
+from apps.approvals.voters.voters import get_eligible_holdings
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
 from apps.timeline.ids import new_id
 
 __all__ = [
-    "DECIDED", "Decided", "Fact", "Stale", "ask", "close", "digest", "facts_of", "open_in", "role_names", "void",
-    "vote", "waiting_for", "when_decided", "withdraw_vote",
+    "DECISION_HANDLERS",
+    "DecisionHandlers",
+    "Fact",
+    "StaleRequestError",
+    "close",
+    "get_facts",
+    "get_open_requests",
+    "get_role_names",
+    "hash_content",
+    "list_awaiting_vote",
+    "register_decision_handlers",
+    "request_approval",
+    "void",
+    "vote",
+    "withdraw_vote",
 ]  # fmt: skip
 
-EXPIRES_MINUTES = 60
-NOBODY = "Nobody had to approve before."
+DEFAULT_EXPIRES_MINUTES = 60
+NO_APPROVAL_MESSAGE = "Nobody had to approve before."
 
 
-def digest(content: bytes | Mapping[str, Any]) -> str:
-    """Return the SHA-256 of the content, 64 hex digits; a mapping is written canonically first."""
+def hash_content(content: bytes | Mapping[str, Any]) -> str:
+    """Return the SHA-256 hex digest of the content. A mapping is serialized as canonical JSON first."""
     if not isinstance(content, bytes):
         content = json.dumps(content, sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
     return hashlib.sha256(content).hexdigest()
 
 
 @transaction.atomic
-def ask(
-    *, organisation: Organisation, kind: str, title: str, url: str = "", subject: models.Model, requester: Person,
-    content: bytes | Mapping[str, Any], rule: Mapping[str, Any], due_minutes: float | None = None,
-    expires_minutes: float = EXPIRES_MINUTES, incident: Any = None, losses: Sequence[str] = (), confirm: str = "",
-    rule_reason: str = "", service: Any = None, environment: Any = None, right: str = "approve",
-    ladder: Sequence[Mapping[str, Any]] = (), told_after: Sequence[str] = (), told_within_minutes: float = 60,
-    by: Any = None, waits: bool = False, causes: Mapping[str, str] | None = None,
-) -> Question:  # fmt: skip
-    """Open a question about `content` and one seat per vote that `rule` needs (see `rules.seats`).
+def request_approval(
+    *,
+    organisation: Organisation,
+    kind: str,
+    title: str,
+    url: str = "",
+    subject: models.Model,
+    requester: Person,
+    content: bytes | Mapping[str, Any],
+    rule: Mapping[str, Any],
+    due_minutes: float | None = None,
+    expires_minutes: float = DEFAULT_EXPIRES_MINUTES,
+    incident: Any = None,
+    losses: Sequence[str] = (),
+    confirm: str = "",
+    rule_reason: str = "",
+    service: Any = None,
+    environment: Any = None,
+    right: str = "approve",
+    ladder: Sequence[Mapping[str, Any]] = (),
+    told_after: Sequence[str] = (),
+    told_within_minutes: float = 60,
+    by: Any = None,
+    waits: bool = False,
+    causes: Mapping[str, str] | None = None,
+) -> Question:
+    """Create an approval request for `content`, with one slot per vote that `rule` needs (see `rules.slots`).
 
-    `due_minutes` starts the clock that people see; `expires_minutes` ends the question. A voter must have `right` in
-    the `environment`, its service or the whole organisation; without a place only the whole organisation counts.
-    `ladder` is [{"minutes", "roles"}]. A rule that needs nobody is granted at once, without calling a handler, and the
-    holders of `told_after` must acknowledge it within `told_within_minutes`. `by` may ask in the requester's name.
-    Without a `url` it has a page of its own. `waits`: where nobody must approve it stays open all the same, until
-    somebody starts it (`unasked_start`). `causes` say who brought it about, and by what: person id → “reported it”.
+    - `due_minutes` sets the countdown that people see; `expires_minutes` closes the request.
+    - Voters need the permission `right` in `environment`, in its service or organisation-wide. Without a scope, only
+      organisation-wide permissions count.
+    - `ladder` is the escalation policy, [{"minutes", "roles"}].
+    - If the rule needs no approval, the request is granted immediately without calling a handler, and the holders of
+      `told_after` must acknowledge it within `told_within_minutes`. With `waits`, it stays open until a person starts
+      it (see `self_approval`).
+    - `by` is the actor if the request is made on the requester's behalf.
+    - `url` defaults to the request's own page.
+    - `causes` maps the IDs of involved people to their involvement, such as “reported it”.
     """
     now = database_now()
-    needed = seats(rule)
-    key = new_id()
-    url = url or reverse("approvals:question", args=[key])
-    question = Question.objects.create(
-        id=key,
+    slot_roles = expand_slots(rule)
+    request_id = new_id()
+    url = url or reverse("approvals:question", args=[request_id])
+    approval_request = Question.objects.create(
+        id=request_id,
         organisation=organisation,
         kind=kind,
         title=title,
@@ -83,60 +126,93 @@ def ask(
         service_id=environment.service_id if environment else getattr(service, "pk", service),
         right=right,
         requester=requester,
-        involved=[UUID(person) for person in causes or {}],
+        involved=[UUID(person_id) for person_id in causes or {}],
         causes=dict(causes or {}),
-        content_hash=digest(content),
+        content_hash=hash_content(content),
         rule=dict(rule),
         rule_reason=rule_reason,
         losses=list(losses),
         confirm=confirm,
-        state="open" if needed or waits else "granted",
-        due_at=now + timedelta(minutes=due_minutes) if due_minutes and needed else None,
+        state="open" if slot_roles or waits else "granted",
+        due_at=now + timedelta(minutes=due_minutes) if due_minutes and slot_roles else None,
         asked_at=now,
         expires_at=now + timedelta(minutes=expires_minutes),
-        decided_at=None if needed or waits else now,
+        decided_at=None if slot_roles or waits else now,
     )
-    _set_seats(question, needed, now)
-    who = f"({sentence(rule, role_names(organisation.pk))})"
-    record(events.ASKED, question, by=by or requester, incident=incident, title=title, who=who, url=url)
-    _start_clocks(question, now, ladder if needed else (), told_after, told_within_minutes)
-    return question
+    _create_slots(approval_request, slot_roles, now)
+    approvers_text = f"({describe_requirement(rule, get_role_names(organisation.pk))})"
+    record_event(
+        events.APPROVAL_REQUESTED,
+        approval_request,
+        by=by or requester,
+        incident=incident,
+        title=title,
+        who=approvers_text,
+        url=url,
+    )
+    _schedule_follow_ups(approval_request, now, ladder if slot_roles else (), told_after, told_within_minutes)
+    return approval_request
 
 
-def _set_seats(question: Question, needed: Sequence[Sequence[str]], now: datetime) -> None:
-    """Write the seats; those who may stand in are fixed now, from the moment when the time is up.
+def _create_slots(approval_request: Question, slot_roles: Sequence[Sequence[str]], now: datetime) -> None:
+    """Create the approver slots with a snapshot of their substitutes, who may vote from the due time.
 
-    Where nobody else holds the role, as when the only commander asks, there is nobody to wait for: they may at once.
+    If no other person holds the role, such as when the only commander is the requester, substitutes may vote
+    immediately.
     """
-    standing_in = named_for(question, needed) if question.due_at else [[] for _ in needed]
-    held = set(holders_of(question, ()).values_list("role__slug", flat=True)) if any(standing_in) else set()
+    substitutes_per_slot = (
+        list_substitute_ids(approval_request, slot_roles) if approval_request.due_at else [[] for _ in slot_roles]
+    )
+    staffed_roles = (
+        set(get_eligible_holdings(approval_request, ()).values_list("role__slug", flat=True))
+        if any(substitutes_per_slot)
+        else set()
+    )
     Seat.objects.bulk_create(
         Seat(
-            organisation_id=question.organisation_id,
-            question=question,
+            organisation_id=approval_request.organisation_id,
+            question=approval_request,
             position=position,
             roles=list(roles),
-            substitutes=people,
-            substitutes_from=(question.due_at if held.intersection(roles) else now) if people else None,
+            substitutes=substitute_ids,
+            substitutes_from=(approval_request.due_at if staffed_roles.intersection(roles) else now)
+            if substitute_ids
+            else None,
         )
-        for position, (roles, people) in enumerate(zip(needed, standing_in, strict=True), start=1)
+        for position, (roles, substitute_ids) in enumerate(zip(slot_roles, substitutes_per_slot, strict=True), start=1)
     )
 
 
-def _start_clocks(
-    question: Question, now: datetime, ladder: Sequence[Mapping[str, Any]], told_after: Sequence[str], minutes: float
+def _schedule_follow_ups(
+    approval_request: Question,
+    now: datetime,
+    escalation_policy: Sequence[Mapping[str, Any]],
+    acknowledging_roles: Sequence[str],
+    within_minutes: float,
 ) -> None:
-    if question.state == "open":
-        raise_ladder(question, ladder, now)
-    elif told_after:
-        owe(question, told_after, within_minutes=minutes, because=str(question.rule.get("because") or NOBODY))
+    if approval_request.state == "open":
+        create_levels(approval_request, escalation_policy, now)
+    elif acknowledging_roles:
+        require_from_roles(
+            approval_request,
+            acknowledging_roles,
+            within_minutes=within_minutes,
+            reason=str(approval_request.rule.get("because") or NO_APPROVAL_MESSAGE),
+        )
 
 
 @transaction.atomic
-def void(question: Question, *, by: Any, reason: str) -> None:
-    """Take an open question back, with its votes: what it asked about has changed or is no longer wanted."""
-    question = Question.objects.select_for_update().get(pk=question.pk)
-    if question.state != "open":
+def void(approval_request: Question, *, by: Any, reason: str) -> None:
+    """Cancel an open request and its votes, because the subject has changed or is no longer wanted."""
+    approval_request = Question.objects.select_for_update().get(pk=approval_request.pk)
+    if approval_request.state != "open":
         return
-    close(question, "void")
-    record(events.VOIDED, question, by=by, incident=question.incident_id, title=question.title, reason=reason)
+    close(approval_request, "void")
+    record_event(
+        events.VOIDED,
+        approval_request,
+        by=by,
+        incident=approval_request.incident_id,
+        title=approval_request.title,
+        reason=reason,
+    )

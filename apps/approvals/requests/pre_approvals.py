@@ -1,4 +1,4 @@
-"""Answers a question by the votes that people gave beforehand, to a standing agreement. Postgres counts them."""
+"""Grants an approval request using the votes of a pre-approval. Postgres counts them."""
 
 from __future__ import annotations
 
@@ -7,41 +7,49 @@ from django.db.models import prefetch_related_objects
 
 from apps.approvals import events
 from apps.approvals.models import Question
-from apps.approvals.requests.handlers import DECIDED, close
-from apps.approvals.requests.vote_consumption import consume
-from apps.approvals.rules.seats import listed
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.exceptions import Refused
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.vote_consumption import consume_votes
+from apps.approvals.rules.slots import join_names
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.exceptions import ApplicationError
 
 
 @transaction.atomic
-def grant_as_agreed(question: Question, standing: Question) -> None:
-    """Do what an open question asks, because everybody it needs has agreed to `standing` before.
+def grant_from_pre_approval(approval_request: Question, pre_approval: Question) -> None:
+    """Grant an open request, and run its action, because all required approvers have approved `pre_approval`.
 
-    Whoever calls it keeps the row by which Postgres finds that the one covers the other; without it the votes are
-    missing and Refused is raised.
+    The caller must store the row that lets Postgres link the two. Without it the votes do not count and
+    ApplicationError is raised.
     """
-    question = Question.objects.select_for_update().get(pk=question.pk, organisation_id=question.organisation_id)
-    if question.state != "open" or question.votes.exists():
-        raise Refused("People are deciding about it already.", code="decided", state=question.state)
-    question.beforehand = standing
-    question.save(update_fields=["beforehand"])
-    close(question, "granted")
-    names = names_of(standing)
-    record(
-        events.BEFOREHAND, question, by=SYSTEM, incident=question.incident_id, title=question.title, names=names,
-        standing=str(standing.pk), content_hash=question.content_hash,
-    )  # fmt: skip
-    decided = DECIDED[question.kind]
-    if decided.consumes:
-        consume(question)
-    decided.granted(question, SYSTEM)
-
-
-def names_of(question: Question) -> str:
-    """Return who has agreed to a question, as people say it."""
-    prefetch_related_objects([question], "votes__person")  # nothing is read again where a list has done it for all
-    agreed = sorted(
-        (vote for vote in question.votes.all() if vote.decision == "approve"), key=lambda vote: vote.cast_at
+    approval_request = Question.objects.select_for_update().get(
+        pk=approval_request.pk, organisation_id=approval_request.organisation_id
     )
-    return listed([vote.person.name for vote in agreed], "and")
+    if approval_request.state != "open" or approval_request.votes.exists():
+        raise ApplicationError("People are deciding about it already.", code="decided", state=approval_request.state)
+    approval_request.beforehand = pre_approval
+    approval_request.save(update_fields=["beforehand"])
+    close(approval_request, "granted")
+    approver_names = format_approver_names(pre_approval)
+    record_event(
+        events.PRE_APPROVED,
+        approval_request,
+        by=SYSTEM,
+        incident=approval_request.incident_id,
+        title=approval_request.title,
+        names=approver_names,
+        standing=str(pre_approval.pk),
+        content_hash=approval_request.content_hash,
+    )
+    handlers = DECISION_HANDLERS[approval_request.kind]
+    if handlers.consumes_votes:
+        consume_votes(approval_request)
+    handlers.granted(approval_request, SYSTEM)
+
+
+def format_approver_names(approval_request: Question) -> str:
+    """Return the approvers' names as a natural-language list, in voting order."""
+    prefetch_related_objects([approval_request], "votes__person")  # no query if already prefetched
+    approvals = sorted(
+        (vote for vote in approval_request.votes.all() if vote.decision == "approve"), key=lambda vote: vote.cast_at
+    )
+    return join_names([vote.person.name for vote in approvals], "and")

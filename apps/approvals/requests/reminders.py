@@ -1,4 +1,4 @@
-"""Ask again those whose vote is missing: recorded, told through the chat, and at most once a minute."""
+"""Reminds approvers who have not voted. Reminders are audited, sent by chat and limited to one a minute."""
 
 from __future__ import annotations
 
@@ -12,102 +12,122 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.rest_api.problems import TooOften
+from apps.accounts.rest_api.problems import RateLimitError
 from apps.approvals import events
 from apps.approvals.models import Question, Seat
-from apps.approvals.permissions import role_names
-from apps.approvals.rules.seats import listed
-from apps.timeline.audit_log import record
+from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.slots import join_names
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.models import Event
 
-AGAIN_AFTER = timedelta(minutes=1)
-_ways: list[Callable[[Question, int | None], list[str]]] = []
-_looks: list[Callable[..., Unreached | None]] = []
+MIN_REMINDER_INTERVAL = timedelta(minutes=1)
+_channel_providers: list[Callable[[Question, int | None], list[str]]] = []
+_reachability_checks: list[Callable[..., UnreachableApprovers | None]] = []
 
 
 @dataclass(frozen=True)
-class Unreached:
-    """That people who must approve cannot be told: the fact, and whom to call. `nobody`: none of them can be."""
+class UnreachableApprovers:
+    """A warning that required approvers cannot be notified, with advice on whom to call."""
 
     fact: str
     text: str
-    nobody: bool = False
+    all_unreachable: bool = False
 
 
-def offer_ways(ask: Callable[[Question, int | None], list[str]], look: Callable[..., Unreached | None]) -> None:
-    """Register who knows by which ways people are asked again, and who of them cannot be.
+def register_channel_provider(
+    channel_provider: Callable[[Question, int | None], list[str]],
+    reachability_check: Callable[..., UnreachableApprovers | None],
+) -> None:
+    """Register the callbacks that list reminder channels and find unreachable approvers.
 
-    Called once, from an app's ready().
+    Call once, from an app's `ready()`.
     """
-    _ways.append(ask)
-    _looks.append(look)
+    _channel_providers.append(channel_provider)
+    _reachability_checks.append(reachability_check)
 
 
-def ways_to(question: Question, seat: int | None = None) -> list[str]:
-    """Return by which ways people are asked again, or those of one seat; nothing where nobody can be reached."""
-    return [way for ask in _ways for way in ask(question, seat)]
+def list_channels(approval_request: Question, slot_position: int | None = None) -> list[str]:
+    """Return the channels that a reminder would use, optionally for one slot. Empty if no approver is reachable."""
+    return [channel for provider in _channel_providers for channel in provider(approval_request, slot_position)]
 
 
-def unreached(question: Question, needed: Sequence[Sequence[str]] | None = None) -> Unreached | None:
-    """Return who must be called because no message reaches them. `needed`: the seats of what is not asked yet."""
-    return next((found for look in _looks if (found := look(question, needed))), None)
+def find_unreachable(
+    approval_request: Question, slot_roles: Sequence[Sequence[str]] | None = None
+) -> UnreachableApprovers | None:
+    """Return a warning if approvers must be called because no message reaches them.
+
+    Pass `slot_roles` for a request that is not saved yet.
+    """
+    return next((warning for check in _reachability_checks if (warning := check(approval_request, slot_roles))), None)
 
 
 @transaction.atomic
-def remind(question: Question, *, by: Person, seat: int | None = None) -> str:
-    """Ask those who could take the silent seats again, or one seat by its position; returns their roles in words.
+def remind(approval_request: Question, *, by: Person, slot_position: int | None = None) -> str:
+    """Remind the candidates for all open slots, or for one, and return the names of their roles.
 
-    Raises Forbidden, Refused (nobody is missing any more), TooOften within a minute, or Unacceptable.
+    Raises ForbiddenError, ApplicationError (request closed), RateLimitError (within a minute) or InvalidInputError.
     """
-    may(by, SEE_INTERNAL, question).or_refuse()
-    question = Question.objects.select_for_update().get(pk=question.pk, organisation_id=question.organisation_id)
+    may(by, SEE_INTERNAL, approval_request).raise_if_denied()
+    approval_request = Question.objects.select_for_update().get(
+        pk=approval_request.pk, organisation_id=approval_request.organisation_id
+    )
     now = database_now()
-    if question.state != "open" or now >= question.expires_at:
-        raise Refused("This request is closed, so nobody was reminded.", state=question.state)
-    silent = _silent(question, seat)
-    last = max(reminded(question).values(), default=None)
-    if last and now - last < AGAIN_AFTER:
-        wait = int((AGAIN_AFTER - (now - last)).total_seconds()) + 1
-        raise TooOften(f"They were reminded a moment ago. You can remind them again in {wait} s.", retry_after=wait)
-    return ask_again(question, silent, by=by)
+    if approval_request.state != "open" or now >= approval_request.expires_at:
+        raise ApplicationError("This request is closed, so nobody was reminded.", state=approval_request.state)
+    open_slots = _select_open_slots(approval_request, slot_position)
+    last_reminded_at = max(get_reminder_times(approval_request).values(), default=None)
+    if last_reminded_at and now - last_reminded_at < MIN_REMINDER_INTERVAL:
+        retry_after = int((MIN_REMINDER_INTERVAL - (now - last_reminded_at)).total_seconds()) + 1
+        raise RateLimitError(
+            f"They were reminded a moment ago. You can remind them again in {retry_after} s.", retry_after=retry_after
+        )
+    return record_reminder(approval_request, open_slots, by=by)
 
 
-def ask_again(question: Question, silent: Sequence[Seat], *, by: Any) -> str:
-    """Record that whoever could take these seats is asked again, which tells them; returns their roles in words."""
-    missing = _in_words(question, silent)
-    record(
-        events.ASKED_AGAIN, question, by=by, incident=question.incident_id, title=question.title, missing=missing,
-        seats=[each.position for each in silent],
-    )  # fmt: skip
-    return missing
+def record_reminder(approval_request: Question, open_slots: Sequence[Seat], *, by: Any) -> str:
+    """Record the reminder event, which triggers the notifications, and return the names of the roles."""
+    missing_roles = _format_slot_roles(approval_request, open_slots)
+    record_event(
+        events.REMINDER_SENT,
+        approval_request,
+        by=by,
+        incident=approval_request.incident_id,
+        title=approval_request.title,
+        missing=missing_roles,
+        seats=[slot.position for slot in open_slots],
+    )
+    return missing_roles
 
 
-def reminded(question: Question) -> dict[int, datetime]:
-    """Return when each seat, by its position, was last asked again. One query."""
-    told = Event.objects.filter(
-        organisation_id=question.organisation_id, subject_kind="question", subject_id=str(question.pk),
-        kind=events.ASKED_AGAIN.name,
-    )  # fmt: skip
-    asked = told.order_by("occurred_at").values_list("details", "occurred_at")
-    return {position: at for details, at in asked for position in details["seats"]}
+def get_reminder_times(approval_request: Question) -> dict[int, datetime]:
+    """Map each slot position to the time of its last reminder. One query."""
+    reminder_events = Event.objects.filter(
+        organisation_id=approval_request.organisation_id,
+        subject_kind="question",
+        subject_id=str(approval_request.pk),
+        kind=events.REMINDER_SENT.name,
+    )
+    reminders = reminder_events.order_by("occurred_at").values_list("details", "occurred_at")
+    return {position: occurred_at for details, occurred_at in reminders for position in details["seats"]}
 
 
-def _silent(question: Question, position: int | None) -> list[Seat]:
-    """Return the seats without a vote, or the one at `position`."""
-    taken = set(question.votes.values_list("seat_id", flat=True))
-    silent = [seat for seat in question.seats.all() if seat.pk not in taken]
+def _select_open_slots(approval_request: Question, position: int | None) -> list[Seat]:
+    """Return all slots without a vote, or only the one at `position`."""
+    filled_slot_ids = set(approval_request.votes.values_list("seat_id", flat=True))
+    open_slots = [slot for slot in approval_request.seats.all() if slot.pk not in filled_slot_ids]
     if position is None:
-        return silent
-    found = [seat for seat in silent if seat.position == position]
-    if not found:
-        raise Unacceptable("There is no such seat without a vote.", field="seat")
-    return found
+        return open_slots
+    matches = [slot for slot in open_slots if slot.position == position]
+    if not matches:
+        raise InvalidInputError("There is no such seat without a vote.", field="seat")
+    return matches
 
 
-def _in_words(question: Question, silent: Sequence[Seat]) -> str:
-    """Return the roles of the seats, by their names."""
-    names = role_names(question.organisation_id)
-    words = [listed([names.get(role, role) for role in seat.roles], "or") or "anybody" for seat in silent]
-    return listed(list(dict.fromkeys(words)), "and")
+def _format_slot_roles(approval_request: Question, open_slots: Sequence[Seat]) -> str:
+    names_by_role = get_role_names(approval_request.organisation_id)
+    role_labels = [
+        join_names([names_by_role.get(role, role) for role in slot.roles], "or") or "anybody" for slot in open_slots
+    ]
+    return join_names(list(dict.fromkeys(role_labels)), "and")

@@ -1,4 +1,4 @@
-"""Starts what nobody else has to agree to. That is an approval too: whoever starts it accepts what is lost, by name."""
+"""Self-approval of requests that need no other approver. The person who starts one must accept each loss."""
 
 from __future__ import annotations
 
@@ -11,47 +11,56 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals.models import Question
-from apps.approvals.requests.acknowledgements import owe
-from apps.approvals.requests.handlers import DECIDED, close
-from apps.approvals.requests.votes import demand_acceptance, demand_content
+from apps.approvals.requests.acknowledgements import require_from_roles
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.votes import require_acceptance, require_current_content
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Answer, Refused, no
+from apps.timeline.exceptions import ApplicationError, PermissionResult, deny
 
-NOBODY = "No approval needed: everybody who may propose here can start it."
-
-
-def asks_nobody(question: Question) -> bool:
-    """Say whether the question has no seat. No query where seats were prefetched."""
-    return not question.seats.all()
+NO_APPROVAL_MESSAGE = "No approval needed: everybody who may propose here can start it."
 
 
-def may_start(person: Person, question: Question, *, now: datetime) -> Answer:
-    """Answer whether `person` could start what the question asks, without anybody else."""
-    if not asks_nobody(question):
-        return no("Others must approve this.")
-    if question.state != "open" or now >= question.expires_at:
-        return no("This plan has expired. Update it.")
-    return may(person, PROPOSE, question.environment)
+def needs_no_approvers(approval_request: Question) -> bool:
+    """Return whether the request has no approver slots. No query if they were prefetched."""
+    return not approval_request.seats.all()
+
+
+def may_start(person: Person, approval_request: Question, *, now: datetime) -> PermissionResult:
+    """Check whether `person` may start the requested action without other approvers."""
+    if not needs_no_approvers(approval_request):
+        return deny("Others must approve this.")
+    if approval_request.state != "open" or now >= approval_request.expires_at:
+        return deny("This plan has expired. Update it.")
+    return may(person, PROPOSE, approval_request.environment)
 
 
 @transaction.atomic
-def start(question: Question, *, by: Person, content_hash: str, accepts: Sequence[str] = (), confirm: str = "") -> bool:
-    """Do what the question asks; say whether it was done now, for doing it twice changes nothing.
+def start(
+    approval_request: Question, *, by: Person, content_hash: str, accepts: Sequence[str] = (), confirm: str = ""
+) -> bool:
+    """Grant the request and run its action. Idempotent: return False if it was already granted.
 
-    The caller has made sure that the person has just proved who they are, or that their token has the scope `approve`.
-    Raises what a vote raises: Stale, Forbidden, Refused or Unacceptable.
+    The caller must have checked for a recent sign-in or a token with the `approve` scope. Raises the same errors as a
+    vote: StaleRequestError, ForbiddenError, ApplicationError or InvalidInputError.
     """
-    question = Question.objects.select_for_update().get(pk=question.pk, organisation_id=question.organisation_id)
-    may(by, PROPOSE, question.environment).or_refuse()
-    demand_content(question, content_hash)
-    if question.state == "granted" and asks_nobody(question):
+    approval_request = Question.objects.select_for_update().get(
+        pk=approval_request.pk, organisation_id=approval_request.organisation_id
+    )
+    may(by, PROPOSE, approval_request.environment).raise_if_denied()
+    require_current_content(approval_request, content_hash)
+    if approval_request.state == "granted" and needs_no_approvers(approval_request):
         return False
-    if not (answer := may_start(by, question, now=database_now())):
-        raise Refused(answer.because, code="decided", state=question.state)
-    demand_acceptance(question, accepts, confirm)
-    close(question, "granted")
-    rule = question.rule
-    if told := rule.get("told_after"):
-        owe(question, told, within_minutes=rule["told_within_minutes"], because=str(rule["because"]))
-    DECIDED[question.kind].granted(question, by)
+    if not (permission := may_start(by, approval_request, now=database_now())):
+        raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
+    require_acceptance(approval_request, accepts, confirm)
+    close(approval_request, "granted")
+    rule = approval_request.rule
+    if acknowledging_roles := rule.get("told_after"):
+        require_from_roles(
+            approval_request,
+            acknowledging_roles,
+            within_minutes=rule["told_within_minutes"],
+            reason=str(rule["because"]),
+        )
+    DECISION_HANDLERS[approval_request.kind].granted(approval_request, by)
     return True

@@ -1,4 +1,4 @@
-"""Lets Postgres count the votes once more at the moment of the deed, and mark them as used."""
+"""Has Postgres recount the votes at the time of the action and mark them as consumed."""
 
 from __future__ import annotations
 
@@ -8,36 +8,37 @@ from contextlib import contextmanager
 from django.db import DatabaseError, connection, transaction
 
 from apps.approvals.models import Question
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
-REJECTED = "RG010"
+REJECTED_SQLSTATE = "RG010"
 VOTES_MISSING = "RG018"
 
 
-def consume(question: Question) -> None:
-    """Consume the votes that grant `question`, inside the deciding transaction. Raises what `counted_anew` raises."""
-    with counted_anew(question), connection.cursor() as cursor:
+def consume_votes(approval_request: Question) -> None:
+    """Consume the votes that grant the request, inside the deciding transaction. See `translate_vote_errors`."""
+    with translate_vote_errors(approval_request), connection.cursor() as cursor:
         cursor.execute(
-            "SELECT consume_votes(%s, %s, %s)", [question.organisation_id, question.pk, question.content_hash]
+            "SELECT consume_votes(%s, %s, %s)",
+            [approval_request.organisation_id, approval_request.pk, approval_request.content_hash],
         )
 
 
 @contextmanager
-def counted_anew(question: Question) -> Iterator[None]:
-    """Do within what has Postgres count the votes.
+def translate_vote_errors(approval_request: Question) -> Iterator[None]:
+    """Wrap a statement that makes Postgres recount the votes in a savepoint.
 
-    Raises Refused when one of them no longer counts: its person was deactivated or has lost the role since.
+    Raises ApplicationError if a vote no longer counts because the voter was deactivated or lost the role.
     """
     try:
         with transaction.atomic():
             yield
-    except DatabaseError as refused:
-        code = getattr(refused.__cause__, "sqlstate", "")
-        if code not in (REJECTED, VOTES_MISSING):
+    except DatabaseError as error:
+        sqlstate = getattr(error.__cause__, "sqlstate", "")
+        if sqlstate not in (REJECTED_SQLSTATE, VOTES_MISSING):
             raise
-        raise Refused(
+        raise ApplicationError(
             "An earlier approval stopped counting at this very moment: its person left or lost the role. "
             "Your vote was not taken. Vote again; the page then names who else must approve.",
             code="votes_missing",
-            state=question.state,
-        ) from refused
+            state=approval_request.state,
+        ) from error

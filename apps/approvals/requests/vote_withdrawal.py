@@ -1,4 +1,4 @@
-"""Takes back one's own vote, as long as the question is not decided."""
+"""Withdrawal of a person's own vote while the request is undecided."""
 
 from __future__ import annotations
 
@@ -7,47 +7,58 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
 from apps.approvals.models import Question, Vote
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import YES, Answer, Forbidden, Missing, Refused, no
+from apps.timeline.exceptions import ALLOWED, ApplicationError, ForbiddenError, NotFoundError, PermissionResult, deny
 
 
 @transaction.atomic
 def withdraw_vote(vote: Vote, *, by: Person) -> Vote:
-    """Take a vote back until it is used; its person may vote again. Doing it twice changes nothing.
+    """Withdraw an unused vote, so that the person can vote again. Idempotent.
 
-    Raises Forbidden for somebody else's vote, and Refused when the question is decided or over.
+    Raises ForbiddenError for another person's vote, and ApplicationError if the request is closed.
     """
-    question = Question.objects.select_for_update().get(pk=vote.question_id, organisation_id=vote.organisation_id)
-    vote = Vote.ever.get(pk=vote.pk, question=question)
+    approval_request = Question.objects.select_for_update().get(
+        pk=vote.question_id, organisation_id=vote.organisation_id
+    )
+    vote = Vote.ever.get(pk=vote.pk, question=approval_request)
     if vote.person_id != by.pk:
-        raise Forbidden("You can withdraw only your own vote.")
+        raise ForbiddenError("You can withdraw only your own vote.")
     if vote.withdrawn_at:
         return vote
-    answer = may_withdraw(vote, question)
-    if not answer:
-        raise Refused(answer.because, code="decided", state=question.state)
+    permission = may_withdraw(vote, approval_request)
+    if not permission:
+        raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
     vote.withdrawn_at = database_now()
     vote.save(update_fields=["withdrawn_at"])
-    names = permissions.role_names(question.organisation_id)
-    record(
-        events.WITHDRAWN, question, by=by, incident=question.incident_id, title=question.title,
-        role=names.get(vote.role, vote.role), decision=vote.decision, content_hash=vote.content_hash,
-    )  # fmt: skip
+    names_by_role = permissions.get_role_names(approval_request.organisation_id)
+    record_event(
+        events.VOTE_WITHDRAWN,
+        approval_request,
+        by=by,
+        incident=approval_request.incident_id,
+        title=approval_request.title,
+        role=names_by_role.get(vote.role, vote.role),
+        decision=vote.decision,
+        content_hash=vote.content_hash,
+    )
     return vote
 
 
-def may_withdraw(vote: Vote, question: Question) -> Answer:
-    """Answer whether the vote can still be withdrawn: nothing was decided with it."""
-    if question.state == "open" and vote.consumed_at is None:
-        return YES
-    return no(f"This request is already {permissions.WORDS[question.state]}, so the vote stays. Nothing was changed.")
+def may_withdraw(vote: Vote, approval_request: Question) -> PermissionResult:
+    """Check that the request is still open and the vote has not been consumed."""
+    if approval_request.state == "open" and vote.consumed_at is None:
+        return ALLOWED
+    return deny(
+        f"This request is already {permissions.STATE_LABELS[approval_request.state]}, so the vote stays. "
+        "Nothing was changed."
+    )
 
 
-def own_vote(question: Question, person: Person) -> Vote:
-    """Return the person's standing vote, or the one they took back last. Raises Missing when there is none."""
-    votes = Vote.ever.filter(question=question, person=person)
-    found = votes.filter(withdrawn_at=None).first() or votes.order_by("-withdrawn_at").first()
-    if found is None:
-        raise Missing("There is no such thing here.")
-    return found
+def get_own_vote(approval_request: Question, person: Person) -> Vote:
+    """Return the person's active vote, or else their last withdrawn one. Raises NotFoundError if there is none."""
+    votes = Vote.ever.filter(question=approval_request, person=person)
+    vote = votes.filter(withdrawn_at=None).first() or votes.order_by("-withdrawn_at").first()
+    if vote is None:
+        raise NotFoundError("There is no such thing here.")
+    return vote

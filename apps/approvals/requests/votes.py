@@ -1,4 +1,4 @@
-"""Records a vote; the last one that is needed decides the question."""
+"""Casts votes. The last required vote decides the request."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from django.db import models, transaction
 from apps.accounts.models import Person
 from apps.approvals import events, permissions
 from apps.approvals.models import Question, Vote
-from apps.approvals.requests.handlers import DECIDED, close
-from apps.approvals.requests.lapsed_votes import free_in
-from apps.approvals.requests.vote_consumption import consume
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
+from apps.approvals.requests.vote_consumption import consume_votes
 from apps.approvals.rules.vocabulary import DECISIONS
-from apps.approvals.voters.involvement import record_doubts
-from apps.approvals.voters.voters import Seated
-from apps.timeline.audit_log import record
+from apps.approvals.voters.involvement import record_suspected_duplicates
+from apps.approvals.voters.voters import SlotAssignment
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 
 
-class Stale(Refused):
-    """The vote was for other content than what the question is about now."""
+class StaleRequestError(ApplicationError):
+    """The content that was reviewed no longer matches the approval request."""
 
     code = "stale_plan"
 
@@ -38,110 +38,120 @@ def vote(
     accepts: Sequence[str] = (),
     confirm: str = "",
 ) -> Vote:
-    """Cast one vote and, when it decides, do what was asked in the same transaction.
+    """Cast a vote and, if it decides the request, run the handler in the same transaction.
 
-    Raises Stale (other content), Forbidden (with the reason), Refused (too late, decided) or Unacceptable (a loss not
-    accepted, the name not typed). Repeating the same vote answers with the first one.
+    Repeating an identical vote returns the first one. Raises StaleRequestError (content changed), ForbiddenError,
+    ApplicationError (expired or decided) or InvalidInputError (loss not accepted, or name not confirmed).
     """
     question = Question.objects.select_for_update().get(pk=question.pk, organisation_id=question.organisation_id)
-    free_in(question)
+    withdraw_lapsed_votes(question)
     models.prefetch_related_objects([question], "seats", "votes")
-    mine = (by.pk, decision, content_hash)
-    for cast in question.votes.all():
-        if (cast.person_id, cast.decision, cast.content_hash) == mine:
-            return cast
-    seated = _seat(question, by, decision, content_hash, role)
+    vote_key = (by.pk, decision, content_hash)
+    for recorded_vote in question.votes.all():
+        if (recorded_vote.person_id, recorded_vote.decision, recorded_vote.content_hash) == vote_key:
+            return recorded_vote
+    assignment = _assign_slot(question, by, decision, content_hash, role)
     if decision == "approve":
-        demand_acceptance(question, accepts, confirm)
-    cast = Vote(
+        require_acceptance(question, accepts, confirm)
+    recorded_vote = Vote(
         organisation_id=question.organisation_id,
-        seat=seated.seat,
+        seat=assignment.seat,
         person=by,
         requester_id=question.requester_id,
         content_hash=question.content_hash,
         decision=decision,
-        role=seated.role,
+        role=assignment.role,
         note=note.strip(),
         accepts=list(accepts),
         expires_at=question.expires_at,
     )
-    question.votes.add(cast, bulk=False)
-    _record(question, cast, by, standing_in=seated.standing_in)
+    question.votes.add(recorded_vote, bulk=False)
+    _record_vote(question, recorded_vote, by, is_substitute=assignment.is_substitute)
     if decision == "approve":
-        record_doubts(question, cast)
-    _decide(question, by, cast)
-    return cast
+        record_suspected_duplicates(question, recorded_vote)
+    _close_if_decided(question, by, recorded_vote)
+    return recorded_vote
 
 
-def _seat(question: Question, by: Person, decision: str, content_hash: str, role: str) -> Seated:
-    """Return where somebody sits with their vote. Raises what `vote` raises for one that cannot count."""
+def _assign_slot(approval_request: Question, by: Person, decision: str, content_hash: str, role: str) -> SlotAssignment:
+    """Return the slot and role for the vote, or raise one of the errors listed in `vote`."""
     if decision not in DECISIONS:
-        raise Unacceptable("A decision is approve or reject.", field="decision")
-    if by.organisation_id == question.organisation_id:
-        demand_content(question, content_hash)
+        raise InvalidInputError("A decision is approve or reject.", field="decision")
+    if by.organisation_id == approval_request.organisation_id:
+        require_current_content(approval_request, content_hash)
     now = database_now()
-    answer, seated = permissions.seat_or_why(by, question, now=now)
-    if seated and role and not (seated := permissions.seat_for(by, question, role, now=now)):
-        raise Forbidden(f"You cannot vote as {role}. Still needed: {permissions.needed_roles(question)}.")
-    if seated:
-        return seated
-    if question.state != "open" or now >= question.expires_at:
-        raise Refused(answer.because, code="expired" if now >= question.expires_at else "decided", state=question.state)
-    raise Forbidden(answer.because)
+    permission, assignment = permissions.resolve_voter_slot(by, approval_request, now=now)
+    if assignment and role and not (assignment := permissions.find_slot(by, approval_request, role, now=now)):
+        raise ForbiddenError(
+            f"You cannot vote as {role}. Still needed: {permissions.format_needed_roles(approval_request)}."
+        )
+    if assignment:
+        return assignment
+    if approval_request.state != "open" or now >= approval_request.expires_at:
+        raise ApplicationError(
+            permission.reason,
+            code="expired" if now >= approval_request.expires_at else "decided",
+            state=approval_request.state,
+        )
+    raise ForbiddenError(permission.reason)
 
 
-def demand_content(question: Question, content_hash: str) -> None:
-    """Raise Stale unless what was read is what the question is about."""
-    if content_hash != question.content_hash:
-        raise Stale(
+def require_current_content(approval_request: Question, content_hash: str) -> None:
+    """Raise StaleRequestError unless `content_hash` matches the request."""
+    if content_hash != approval_request.content_hash:
+        raise StaleRequestError(
             "The plan changed while you read. Nothing was approved. See the difference, then decide again.",
-            plan_hash=question.content_hash,
-            state=question.state,
+            plan_hash=approval_request.content_hash,
+            state=approval_request.state,
         )
 
 
-def demand_acceptance(question: Question, accepts: Sequence[str], confirm: str) -> None:
-    """Raise Unacceptable unless each named loss was accepted and the service's name typed where that is asked."""
-    missing = [loss for loss in question.losses if loss not in accepts]
-    if missing:
-        raise Unacceptable(
-            f"Your approval was not counted. First accept this loss: {missing[0]}",
+def require_acceptance(approval_request: Question, accepts: Sequence[str], confirm: str) -> None:
+    """Raise InvalidInputError unless every loss was accepted and, if required, the service name was confirmed."""
+    unaccepted_losses = [loss for loss in approval_request.losses if loss not in accepts]
+    if unaccepted_losses:
+        raise InvalidInputError(
+            f"Your approval was not counted. First accept this loss: {unaccepted_losses[0]}",
             field="accepts",
-            required=missing,
-            confirm=question.confirm,
+            required=unaccepted_losses,
+            confirm=approval_request.confirm,
         )
-    if question.confirm and confirm.strip().casefold() != question.confirm.casefold():
-        raise Unacceptable(
-            f"Type the service name, {question.confirm}, to approve.", field="confirm", confirm=question.confirm
+    if approval_request.confirm and confirm.strip().casefold() != approval_request.confirm.casefold():
+        raise InvalidInputError(
+            f"Type the service name, {approval_request.confirm}, to approve.",
+            field="confirm",
+            confirm=approval_request.confirm,
         )
 
 
-def _record(question: Question, cast: Vote, by: Person, *, standing_in: bool) -> None:
-    name = permissions.role_names(question.organisation_id).get(cast.role, cast.role)
-    record(
-        events.APPROVED if cast.decision == "approve" else events.REJECTED,
-        question,
+def _record_vote(approval_request: Question, recorded_vote: Vote, by: Person, *, is_substitute: bool) -> None:
+    role_name = permissions.get_role_names(approval_request.organisation_id).get(recorded_vote.role, recorded_vote.role)
+    record_event(
+        events.APPROVED if recorded_vote.decision == "approve" else events.REJECTED,
+        approval_request,
         by=by,
-        incident=question.incident_id,
-        role=f"substitute for {name}" if standing_in else name,
-        note=f": “{cast.note}”" if cast.note else ".",
-        content_hash=question.content_hash,
+        incident=approval_request.incident_id,
+        role=f"substitute for {role_name}" if is_substitute else role_name,
+        note=f": “{recorded_vote.note}”" if recorded_vote.note else ".",
+        content_hash=approval_request.content_hash,
     )
 
 
-def _decide(question: Question, by: Person, cast: Vote) -> None:
-    handlers = DECIDED.get(question.kind)
-    if cast.decision == "reject":
-        close(question, "rejected")
+def _close_if_decided(approval_request: Question, by: Person, recorded_vote: Vote) -> None:
+    handlers = DECISION_HANDLERS.get(approval_request.kind)
+    if recorded_vote.decision == "reject":
+        close(approval_request, "rejected")
         if handlers and handlers.rejected:
-            handlers.rejected(question, by)
+            handlers.rejected(approval_request, by)
         return
-    taken = question.votes.filter(decision="approve").count()
-    if taken < question.seats.count():
+    approval_count = approval_request.votes.filter(decision="approve").count()
+    if approval_count < approval_request.seats.count():
         return
-    close(question, "granted")
-    record(events.GRANTED, question, by=by, incident=question.incident_id, title=question.title)
-    if handlers is None or handlers.consumes:
-        consume(question)
+    close(approval_request, "granted")
+    record_event(
+        events.GRANTED, approval_request, by=by, incident=approval_request.incident_id, title=approval_request.title
+    )
+    if handlers is None or handlers.consumes_votes:
+        consume_votes(approval_request)
     if handlers:
-        handlers.granted(question, by)
+        handlers.granted(approval_request, by)

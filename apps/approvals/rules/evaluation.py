@@ -1,7 +1,7 @@
-"""Who must agree to a deed, by which rule, and why, in a sentence. Reads the organisation's rules only.
+"""Evaluates an organisation's rules to decide who must approve an action, and why. Read-only.
 
-Every question goes through `rule_for`. What a rule is matched against stands in `Situation`; which of several decides,
-in `strictness`.
+Every approval request goes through `evaluate_policy`. `Situation` defines what rules are matched against, and
+`precedence` selects among several matching rules.
 """
 
 from __future__ import annotations
@@ -17,27 +17,26 @@ from django.db.models import Q
 
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.accounts.permissions import roles_that_may
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import Rule
-from apps.approvals.rules.deciders import takes_part
-from apps.approvals.rules.explanation import because
-from apps.approvals.rules.matching import Situation, candidate_of, matches, places_of
-from apps.approvals.rules.seats import seats
-from apps.approvals.rules.strictness import Candidate, Decision, decide
-from apps.approvals.rules.vocabulary import is_besides
+from apps.approvals.rules.approvers import get_participants
+from apps.approvals.rules.explanation import explain_decision
+from apps.approvals.rules.matching import Situation, get_environment_scopes, rule_matches, to_candidate
+from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, select_rule
+from apps.approvals.rules.slots import expand_slots
+from apps.approvals.rules.vocabulary import is_additive
 
-EXPIRES_MINUTES = 60
-DUE_MINUTES = 5
-BY_ITSELF = "An automatic rollback always needs an approval"
-SECOND_PERSON = "What changes production needs a second person"
+DEFAULT_EXPIRES_MINUTES = 60
+DEFAULT_DUE_MINUTES = 5
+AUTOMATIC_ROLLBACK_POLICY_NAME = "An automatic rollback always needs an approval"
+SECOND_PERSON_POLICY_NAME = "What changes production needs a second person"
 
 
 @dataclass(frozen=True)
-class Own:
-    """What the asking thing says itself, for example a playbook, which makes it a rule of the procedure.
+class SubjectPolicy:
+    """The approval policy declared by the subject itself, such as a playbook. It acts as a procedure-specific rule.
 
-    `fallback`: it counts only where no rule matches. `floor`: it is the least that is ever asked, and a stricter rule
-    of whatever sort decides instead.
+    With `fallback`, it applies only if no rule matches. With `floor`, it is a minimum that any stricter rule overrides.
     """
 
     name: str
@@ -49,18 +48,26 @@ class Own:
     told_after: tuple[str, ...] = ()
     ladder: tuple[Mapping[str, Any], ...] = ()
 
-    def candidate(self) -> Candidate:
-        """Return it as one of the rules to choose from."""
-        return Candidate(
-            name=self.name, demand=self.demand, of_procedure=not self.floor, own=True, fallback=self.fallback,
-            due_minutes=self.due_minutes, expires_minutes=self.expires_minutes, told_after=tuple(self.told_after),
+    def to_candidate(self) -> RuleCandidate:
+        return RuleCandidate(
+            name=self.name,
+            demand=self.demand,
+            is_procedure_specific=not self.floor,
+            is_subject_policy=True,
+            fallback=self.fallback,
+            due_minutes=self.due_minutes,
+            expires_minutes=self.expires_minutes,
+            told_after=tuple(self.told_after),
             ladder=tuple(self.ladder),
-        )  # fmt: skip
+        )
 
 
 @dataclass(frozen=True)
-class Ruling:
-    """Who must agree (`demand` is what `rules.seats` reads), until when, who is told, and why this rule decided."""
+class PolicyDecision:
+    """The outcome of rule evaluation: required approvers, deadlines, acknowledgers and an explanation.
+
+    See `rules.slots.expand_slots` for the format of `demand`.
+    """
 
     demand: Mapping[str, Any]
     due_minutes: int | None
@@ -70,27 +77,27 @@ class Ruling:
     told_within_minutes: int
     right: str
     name: str
-    because: str
+    explanation: str
     situation: Situation
-    own: Own | None = None
-    considered: tuple[Candidate, ...] = ()
+    subject_policy: SubjectPolicy | None = None
+    considered: tuple[RuleCandidate, ...] = ()
 
     def as_plan(self) -> dict[str, Any]:
-        """Return what a plan freezes, so that its hash covers who must agree."""
+        """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
         return {
             **self.demand,
             "due_minutes": self.due_minutes,
             "expires_minutes": self.expires_minutes,
-            "ladder": [dict(rung) for rung in self.ladder],
+            "ladder": [dict(level) for level in self.ladder],
             "told_after": list(self.told_after),
             "told_within_minutes": self.told_within_minutes,
             "right": self.right,
             "name": self.name,
-            "because": self.because,
+            "because": self.explanation,
         }
 
-    def asked(self) -> dict[str, Any]:
-        """Return what `lifecycle.ask` is told of it."""
+    def as_request_kwargs(self) -> dict[str, Any]:
+        """Return the keyword arguments for `lifecycle.request_approval`."""
         return {
             "rule": self.as_rule(),
             "due_minutes": self.due_minutes,
@@ -102,22 +109,25 @@ class Ruling:
         }
 
     @property
-    def nobody(self) -> bool:
-        """Whether it may be done without asking anybody."""
-        return not seats(self.demand)
+    def needs_no_approval(self) -> bool:
+        return not expand_slots(self.demand)
 
     @property
-    def excused_by(self) -> str:
-        """The id of the organisation's rule that says that nobody must agree; empty where none says so."""
-        return next((one.key for one in self.considered if one.excuses), "") if self.nobody else ""
+    def waiving_rule_id(self) -> str:
+        """The ID of the organisation rule that waives approval, or ""."""
+        return (
+            next((candidate.rule_id for candidate in self.considered if candidate.waives_approval), "")
+            if self.needs_no_approval
+            else ""
+        )
 
     def as_rule(self) -> dict[str, Any]:
-        """Return what a question keeps: the plan's words, and what it was decided by, to decide it again."""
-        own = asdict(self.own) if self.own else None
-        return {**self.as_plan(), "decided_by": {"situation": self.situation.as_json(), "own": own}}
+        """Return what a request stores: the plan's terms, plus the inputs needed to evaluate it again."""
+        subject_policy = asdict(self.subject_policy) if self.subject_policy else None
+        return {**self.as_plan(), "decided_by": {"situation": self.situation.as_json(), "own": subject_policy}}
 
 
-def rule_for(
+def evaluate_policy(
     organisation: Any,
     *,
     kind: str,
@@ -125,150 +135,188 @@ def rule_for(
     procedure: str = "",
     environment: Any = None,
     impacts: Iterable[str] = (),
-    otherwise: Own | None = None,
+    otherwise: SubjectPolicy | None = None,
     environments: Sequence[Any] = (),
     right: str = APPROVE,
-) -> Ruling:
-    """Return who must agree to a question of `kind` (one of `kinds.QUESTIONS`) in this situation.
+) -> PolicyDecision:
+    """Return who must approve a request of `kind` (a key of `REQUEST_KINDS`). Two queries.
 
-    `organisation` is an Organisation or its key, `procedure` a playbook's slug, `environment` (or several
-    `environments` at once) where it happens, `impacts` words of `kinds.IMPACTS`; `otherwise` is what the asking thing
-    says itself, and `right` what a voter needs where that decides. Without any rule nobody must agree. Two queries.
+    `organisation` is an Organisation or its ID, `procedure` a playbook slug, and `impacts` are keys of `IMPACTS`. Pass
+    the target as `environment`, or several as `environments`. `right` is the permission that voters need if
+    `subject_policy` decides. If no rule matches, no approval is needed.
     """
-    there = (*environments, *([environment] if environment else []))
-    places = tuple(place for each in there for place in places_of(each))
-    key = getattr(organisation, "pk", organisation)
-    return rule_in(key, Situation(kind, severity, procedure, places, frozenset(impacts), right), otherwise)
+    all_environments = (*environments, *([environment] if environment else []))
+    scopes = tuple(scope for target in all_environments for scope in get_environment_scopes(target))
+    organisation_id = getattr(organisation, "pk", organisation)
+    return evaluate_situation(
+        organisation_id, Situation(kind, severity, procedure, scopes, frozenset(impacts), right), otherwise
+    )
 
 
-def rule_in(organisation_id: Any, situation: Situation, otherwise: Own | None = None) -> Ruling:
-    """Return who must agree in a situation that is put together already. Costs two queries."""
-    return rules_in(organisation_id, [(situation, otherwise)])[0]
+def evaluate_situation(
+    organisation_id: Any, situation: Situation, subject_policy: SubjectPolicy | None = None
+) -> PolicyDecision:
+    """Return who must approve in a prebuilt situation. Two queries."""
+    return evaluate_situations(organisation_id, [(situation, subject_policy)])[0]
 
 
-def somebody_must(place: Any, situation: Situation, otherwise: Own) -> Ruling:
-    """Return who must agree in `place` (an Environment) to what no person begins: somebody, where nobody had to."""
-    ruling = rule_in(place.organisation_id, situation, otherwise)
-    if not ruling.nobody:
-        return ruling
-    roles = sorted(role.slug for role in roles_that_may(place.organisation_id, APPROVE, place))
-    least = Own(BY_ITSELF, {"any_of": roles, "needed": 1}, DUE_MINUTES, floor=True)
-    return rule_in(place.organisation_id, situation, least)
+def evaluate_automatic_action(environment: Any, situation: Situation, subject_policy: SubjectPolicy) -> PolicyDecision:
+    """Return who must approve an automatic action in the environment. At least one approver is always required."""
+    policy_decision = evaluate_situation(environment.organisation_id, situation, subject_policy)
+    if not policy_decision.needs_no_approval:
+        return policy_decision
+    roles = sorted(role.slug for role in list_roles_with_permission(environment.organisation_id, APPROVE, environment))
+    minimum_policy = SubjectPolicy(
+        AUTOMATIC_ROLLBACK_POLICY_NAME, {"any_of": roles, "needed": 1}, DEFAULT_DUE_MINUTES, floor=True
+    )
+    return evaluate_situation(environment.organisation_id, situation, minimum_policy)
 
 
-def rules_in(organisation_id: Any, asked: Sequence[tuple[Situation, Own | None]]) -> list[Ruling]:
-    """Return the same for several situations, each with what its asking thing says itself; two queries for them all."""
-    kinds = {situation.kind for situation, _ in asked}
-    rows = Rule.objects.filter(Q(kinds=[]) | Q(kinds__overlap=list(kinds)), organisation_id=organisation_id)
-    rules, roles = list(rows.filter(active=True)), list(Role.objects.filter(organisation_id=organisation_id))
-    if any(rule.demand.get("alone") for rule in rules) and takes_part(organisation_id).count() > 1:
-        rules = [rule for rule in rules if not rule.demand.get("alone")]  # there is somebody else by now
+def evaluate_situations(
+    organisation_id: Any, cases: Sequence[tuple[Situation, SubjectPolicy | None]]
+) -> list[PolicyDecision]:
+    """Evaluate several (situation, subject policy) pairs with two queries in total."""
+    kinds = {situation.kind for situation, _ in cases}
+    rule_queryset = Rule.objects.filter(Q(kinds=[]) | Q(kinds__overlap=list(kinds)), organisation_id=organisation_id)
+    rules, roles = list(rule_queryset.filter(active=True)), list(Role.objects.filter(organisation_id=organisation_id))
+    if any(rule.demand.get("alone") for rule in rules) and get_participants(organisation_id).count() > 1:
+        rules = [rule for rule in rules if not rule.demand.get("alone")]  # no longer a team of one
     roles.sort(key=lambda role: role.slug)
-    names = {role.slug: role.name for role in roles}
-    approvers = cache(partial(_approvers, organisation_id))
-    return [ruled(situation, own, _decided(rules, roles, situation, own, approvers), names) for situation, own in asked]
+    names_by_role = {role.slug: role.name for role in roles}
+    get_approver_roles = cache(partial(_list_approver_roles, organisation_id))
+    return [
+        build_policy_decision(
+            situation,
+            subject_policy,
+            _select_with_minimums(rules, roles, situation, subject_policy, get_approver_roles),
+            names_by_role,
+        )
+        for situation, subject_policy in cases
+    ]
 
 
-def _decided(
-    rules: Sequence[Rule], roles: Sequence[Role], situation: Situation, otherwise: Own | None,
-    approvers: Callable[[str, str], list[str]],
-) -> Decision | None:  # fmt: skip
-    matching = [candidate_of(row, situation) for row in rules if matches(row, situation)]
-    if otherwise:
-        matching.append(otherwise.candidate())
-    decision = decide(matching)
-    if decision and decision.winner.alone:
-        return decision
-    asked_anyway = decision is not None and decision.winner.asks and not decision.winner.besides
-    if situation.right_of_its_own and not asked_anyway:
-        beside = {role for rule in rules if is_besides(rule.impacts) for role in rule.demand.get("all_of", [])}
-        alone = [role for role in roles if role.slug not in beside]  # whose yes is wanted besides is not enough
-        decision = decide([*matching, _somebody(alone, situation.right_of_its_own)])
-    asks = decision is not None and seats(decision.demand)
-    if situation.changes_production and not asks and not any(one.excuses for one in matching):
-        place = situation.places[0]
-        decision = decide([*matching, _second_person(approvers(place.service, place.environment))])
-    return decision
+def _select_with_minimums(
+    rules: Sequence[Rule],
+    roles: Sequence[Role],
+    situation: Situation,
+    subject_policy: SubjectPolicy | None,
+    get_approver_roles: Callable[[str, str], list[str]],
+) -> RuleSelection | None:
+    candidates = [to_candidate(rule, situation) for rule in rules if rule_matches(rule, situation)]
+    if subject_policy:
+        candidates.append(subject_policy.to_candidate())
+    selection = select_rule(candidates)
+    if selection and selection.winner.is_single_operator:
+        return selection
+    has_primary_approvers = (
+        selection is not None and selection.winner.requires_approval and not selection.winner.is_additive
+    )
+    if situation.elevated_permission and not has_primary_approvers:
+        additive_roles = {role for rule in rules if is_additive(rule.impacts) for role in rule.demand.get("all_of", [])}
+        primary_roles = [
+            role for role in roles if role.slug not in additive_roles
+        ]  # additive approvers alone are not enough
+        selection = select_rule([*candidates, _build_elevated_minimum(primary_roles, situation.elevated_permission)])
+    has_approvers = selection is not None and expand_slots(selection.demand)
+    if (
+        situation.changes_production
+        and not has_approvers
+        and not any(candidate.waives_approval for candidate in candidates)
+    ):
+        scope = situation.places[0]
+        selection = select_rule(
+            [*candidates, _build_second_person_minimum(get_approver_roles(scope.service, scope.environment))]
+        )
+    return selection
 
 
-ALWAYS = {
+MINIMUM_POLICY_NAMES = {
     APPROVE_RESTORES: "A restore in production always needs somebody",
     APPROVE_DESTRUCTION: "What destroys something in production always needs somebody",
 }
 
 
-def _somebody(roles: Sequence[Role], right: str) -> Candidate:
-    """Return the least that is asked about a restore, or what destroys something, in production, where neither a rule
-    nor the playbook asks anybody.
+def _build_elevated_minimum(roles: Sequence[Role], permission: str) -> RuleCandidate:
+    """Return the minimum policy for a restore or destructive action in production that has no other approvers.
 
-    Where no role has the right to approve it, it waits for a CTO: nobody can agree until somebody is given it.
+    If no role has the permission, a CTO is required, so the request is blocked until the permission is granted.
     """
-    may = [role.slug for role in roles if right in role.rights] or ["cto"]
-    return Candidate(ALWAYS[right], {"any_of": may, "needed": 1}, own=True)
+    role_slugs = [role.slug for role in roles if permission in role.rights] or ["cto"]
+    return RuleCandidate(MINIMUM_POLICY_NAMES[permission], {"any_of": role_slugs, "needed": 1}, is_subject_policy=True)
 
 
-def _approvers(organisation_id: Any, service: str, environment: str) -> list[str]:
-    """Return the roles that may approve in a place. One query."""
-    where = SimpleNamespace(service_id=UUID(service), environment_id=UUID(environment))
-    return sorted(role.slug for role in roles_that_may(organisation_id, APPROVE, where))
+def _list_approver_roles(organisation_id: Any, service: str, environment: str) -> list[str]:
+    """Return the slugs of the roles that can approve in the scope. One query."""
+    target = SimpleNamespace(service_id=UUID(service), environment_id=UUID(environment))
+    return sorted(role.slug for role in list_roles_with_permission(organisation_id, APPROVE, target))
 
 
-def _second_person(may: list[str]) -> Candidate:
-    """Return the least that is asked about a start that changes production: somebody who may approve there.
+def _build_second_person_minimum(role_slugs: list[str]) -> RuleCandidate:
+    """Return the minimum policy for starting a production change: one approval from any of `role_slugs`.
 
-    Where nobody may, it waits for a CTO, as a restore does.
+    If there are none, a CTO is required, as for a restore.
     """
-    return Candidate(SECOND_PERSON, {"any_of": may or ["cto"], "needed": 1}, own=True, due_minutes=DUE_MINUTES)
+    return RuleCandidate(
+        SECOND_PERSON_POLICY_NAME,
+        {"any_of": role_slugs or ["cto"], "needed": 1},
+        is_subject_policy=True,
+        due_minutes=DEFAULT_DUE_MINUTES,
+    )
 
 
-def ruled(situation: Situation, otherwise: Own | None, decision: Decision | None, names: Mapping[str, str]) -> Ruling:
-    """Put a decision into a ruling. Pure.
+def build_policy_decision(
+    situation: Situation,
+    subject_policy: SubjectPolicy | None,
+    selection: RuleSelection | None,
+    names_by_role: Mapping[str, str],
+) -> PolicyDecision:
+    """Build the policy decision from a rule selection. No I/O.
 
-    A clock that the deciding rule does not set is the asking thing's own; the ladder is that of the strictest which has
-    one, since calling people loosens nothing.
+    Deadlines that the winning rule leaves unset come from the subject's policy. The escalation policy is that of the
+    strictest rule that has one, because notifying more people weakens nothing.
     """
-    winner = decision.winner if decision else Candidate("No rule", {})
-    usual = otherwise or Own("", {})
+    winner = selection.winner if selection else RuleCandidate("No rule", {})
+    defaults = subject_policy or SubjectPolicy("", {})
     considered = (
         (
             winner,
-            *([decision.kept] if decision.kept else []),
-            *decision.besides,
-            *decision.milder,
-            *decision.not_for_restores,
-            *decision.stepped_back,
+            *([selection.retained] if selection.retained else []),
+            *selection.additive_rules,
+            *selection.less_strict,
+            *selection.insufficient_for_restore,
+            *selection.overridden,
         )
-        if decision
+        if selection
         else ()
     )
-    return Ruling(
-        demand=_plain(decision.demand if decision else {}),
-        due_minutes=winner.due_minutes or usual.due_minutes,
-        expires_minutes=winner.expires_minutes or usual.expires_minutes or EXPIRES_MINUTES,
-        ladder=next((one.ladder for one in considered if one.ladder), ()),
+    return PolicyDecision(
+        demand=_normalise_requirement(selection.demand if selection else {}),
+        due_minutes=winner.due_minutes or defaults.due_minutes,
+        expires_minutes=winner.expires_minutes or defaults.expires_minutes or DEFAULT_EXPIRES_MINUTES,
+        ladder=next((candidate.ladder for candidate in considered if candidate.ladder), ()),
         told_after=winner.told_after,
         told_within_minutes=winner.told_within_minutes,
-        right=right_for(situation, own=winner.own),
+        right=get_vote_permission(situation, decided_by_subject=winner.is_subject_policy),
         name=winner.name,
-        because=because(decision, names),
+        explanation=explain_decision(selection, names_by_role),
         situation=situation,
-        own=otherwise,
+        subject_policy=subject_policy,
         considered=considered,
     )
 
 
-def right_for(situation: Situation, *, own: bool) -> str:
-    """Return the right that a vote needs: one of its own to restore or destroy in production.
+def get_vote_permission(situation: Situation, *, decided_by_subject: bool) -> str:
+    """Return the permission needed to vote. Restores and destructive actions in production need an elevated one.
 
-    What a rule decides needs the right to approve; what the asking thing decides itself (`own`), the right it names.
+    Otherwise it is APPROVE if a rule decided, or the situation's permission if the subject's policy did.
     """
-    return situation.right_of_its_own or (situation.right if own else APPROVE)
+    return situation.elevated_permission or (situation.right if decided_by_subject else APPROVE)
 
 
-def _plain(demand: Mapping[str, Any]) -> dict[str, Any]:
+def _normalise_requirement(requirement: Mapping[str, Any]) -> dict[str, Any]:
     return {
-        "all_of": list(demand.get("all_of", [])),
-        "any_of": list(demand.get("any_of", [])),
-        "needed": int(demand.get("needed", 1)),
-        **({"also": also} if (also := list(demand.get("also", []))) else {}),
+        "all_of": list(requirement.get("all_of", [])),
+        "any_of": list(requirement.get("any_of", [])),
+        "needed": int(requirement.get("needed", 1)),
+        **({"also": extra_groups} if (extra_groups := list(requirement.get("also", []))) else {}),
     }

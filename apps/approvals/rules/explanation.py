@@ -1,51 +1,70 @@
-"""Explains in one sentence why this rule decided, for the page and the plan. Pure."""
+"""Builds the sentence that explains a policy decision on pages and in plans. No I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from apps.approvals.rules.seats import approvers, listed, seats, sentence
-from apps.approvals.rules.strictness import Candidate, Decision, both, rank
+from apps.approvals.rules.precedence import RuleCandidate, RuleSelection, merge_requirements, rank_requirement
+from apps.approvals.rules.slots import describe_requirement, expand_slots, format_approvers, join_names
 
-NOTHING_ASKS = "No approval needed: no rule here asks for it"
-SHOWN = 2  # names of other rules; the page shows them all
-
-
-def because(decision: Decision | None, names: Mapping[str, str]) -> str:
-    """Return who must approve and by which rule, and what it won over. `names` maps a role to its name."""
-    if decision is None:
-        return f"{NOTHING_ASKS}."
-    winner = decision.winner
-    said = [f"{sentence(_together(decision), names)}: {_asks(winner)}"]
-    if decision.kept:
-        said.append(f"“{decision.kept.name}” asks for {approvers(decision.kept.demand, names)} as well")
-    if decision.stepped_back:
-        said.append(f"it overrides {_named(decision.stepped_back)}")
-    if decision.not_for_restores:
-        said.append(f"{_named(decision.not_for_restores)} does not suffice for a restore")
-    said += [f"{approvers(one.demand, names)} as well (“{one.name}”)" for one in decision.besides]
-    others = [one for one in decision.milder if seats(one.demand) != seats(winner.demand)]
-    if milder := [one for one in others if rank(one) < rank(winner)]:
-        said.append(f"it is stricter than {_named(milder)}")
-    if alike := [one for one in others if rank(one) == rank(winner)]:
-        said.append(f"{_named(alike)} {'is' if len(alike) == 1 else 'are'} just as strict")
-    return f"{', and '.join(said)}." if len(said) < 3 else f"{'; '.join(said)}."
+NO_RULE_MESSAGE = "No approval needed: no rule here asks for it"
+MAX_LISTED_RULES = 2  # the page lists them all
 
 
-def _together(decision: Decision) -> Mapping[str, Any]:
-    """Return whom the deciding rule asks, with the people of the one that is kept beside it."""
-    return both(decision.winner.demand, decision.kept.demand) if decision.kept else decision.winner.demand
+def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str, str]) -> str:
+    """Describe who must approve, which rule decided, and which rules it overrode."""
+    if selection is None:
+        return f"{NO_RULE_MESSAGE}."
+    winner = selection.winner
+    clauses = [
+        f"{describe_requirement(_get_combined_requirement(selection), names_by_role)}: {_describe_winner(winner)}"
+    ]
+    if selection.retained:
+        clauses.append(
+            f"“{selection.retained.name}” asks for {format_approvers(selection.retained.demand, names_by_role)} as well"
+        )
+    if selection.overridden:
+        clauses.append(f"it overrides {_format_rule_names(selection.overridden)}")
+    if selection.insufficient_for_restore:
+        clauses.append(f"{_format_rule_names(selection.insufficient_for_restore)} does not suffice for a restore")
+    clauses += [
+        f"{format_approvers(candidate.demand, names_by_role)} as well (“{candidate.name}”)"
+        for candidate in selection.additive_rules
+    ]
+    differing_rules = [
+        candidate
+        for candidate in selection.less_strict
+        if expand_slots(candidate.demand) != expand_slots(winner.demand)
+    ]
+    if weaker_rules := [
+        candidate for candidate in differing_rules if rank_requirement(candidate) < rank_requirement(winner)
+    ]:
+        clauses.append(f"it is stricter than {_format_rule_names(weaker_rules)}")
+    if equal_rules := [
+        candidate for candidate in differing_rules if rank_requirement(candidate) == rank_requirement(winner)
+    ]:
+        clauses.append(f"{_format_rule_names(equal_rules)} {'is' if len(equal_rules) == 1 else 'are'} just as strict")
+    return f"{', and '.join(clauses)}." if len(clauses) < 3 else f"{'; '.join(clauses)}."
 
 
-def _asks(winner: Candidate) -> str:
-    when = f"at {listed(list(winner.severities), 'and')}" if winner.severities else "at any severity"
-    if winner.own:
-        return f"“{winner.name}” {'asks for it' if winner.asks else 'says so'}"
-    return f"“{winner.name}” {'asks for it' if winner.asks else 'says so'} {when}"
+def _get_combined_requirement(selection: RuleSelection) -> Mapping[str, Any]:
+    """Return the winning rule's requirement, merged with that of the retained rule if there is one."""
+    return (
+        merge_requirements(selection.winner.demand, selection.retained.demand)
+        if selection.retained
+        else selection.winner.demand
+    )
 
 
-def _named(others: Sequence[Candidate]) -> str:
-    shown = [f"“{one.name}”" for one in others[:SHOWN]]
-    more = len(others) - len(shown)
-    return listed([*shown, f"{more} more"] if more else shown, "and")
+def _describe_winner(winner: RuleCandidate) -> str:
+    severity_text = f"at {join_names(list(winner.severities), 'and')}" if winner.severities else "at any severity"
+    if winner.is_subject_policy:
+        return f"“{winner.name}” {'asks for it' if winner.requires_approval else 'says so'}"
+    return f"“{winner.name}” {'asks for it' if winner.requires_approval else 'says so'} {severity_text}"
+
+
+def _format_rule_names(candidates: Sequence[RuleCandidate]) -> str:
+    names = [f"“{candidate.name}”" for candidate in candidates[:MAX_LISTED_RULES]]
+    omitted_count = len(candidates) - len(names)
+    return join_names([*names, f"{omitted_count} more"] if omitted_count else names, "and")

@@ -1,4 +1,4 @@
-"""When a rule matches: an empty condition matches everything, several conditions must all hold. Pure."""
+"""Rule matching: all of a rule's conditions must hold, and an empty condition matches everything. No I/O."""
 
 from __future__ import annotations
 
@@ -7,132 +7,144 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
-from apps.approvals.rules.strictness import Candidate
-from apps.approvals.rules.vocabulary import DESTRUCTIVE, ENVIRONMENT_KINDS, OF_THE_PROCEDURE, RESTORE, is_besides
+from apps.approvals.rules.precedence import RuleCandidate
+from apps.approvals.rules.vocabulary import DESTRUCTIVE, ENVIRONMENT_KINDS, PROCEDURE_IMPACTS, RESTORE, is_additive
 
 PRODUCTION = ENVIRONMENT_KINDS[0]
-OTHERS = frozenset(ENVIRONMENT_KINDS[1:])  # a kind with any other name is taken for production
+NON_PRODUCTION_KINDS = frozenset(ENVIRONMENT_KINDS[1:])  # any other kind is treated as production
 
 
 def is_production(kind: str) -> bool:
-    """Say whether an environment of this kind is guarded as production is, however its kind is written."""
-    return kind.strip().lower() not in OTHERS
+    """Return whether this environment kind is protected as production. Unknown kinds are."""
+    return kind.strip().lower() not in NON_PRODUCTION_KINDS
 
 
 @dataclass(frozen=True)
-class Place:
-    """An environment as rules see it; its keys are texts."""
+class EnvironmentScope:
+    """An environment as seen by rule matching, with its IDs as strings."""
 
     environment: str
     service: str
     kind: str
 
     @classmethod
-    def of(cls, environment: Any) -> Place:
-        """Return the place that an Environment is."""
+    def of(cls, environment: Any) -> EnvironmentScope:
         return cls(str(environment.pk), str(environment.service_id), environment.kind)
 
 
-def places_of(environment: Any, *, reaches_production: bool = False) -> tuple[Place, ...]:
-    """Return an Environment as rules see it: as production too, where its kind is not known to be another.
+def get_environment_scopes(environment: Any, *, reaches_production: bool = False) -> tuple[EnvironmentScope, ...]:
+    """Return the scopes to match for an Environment. One of unknown kind also matches as production.
 
-    One that is of another kind and reaches production all the same is nothing but production.
+    An environment that reaches production matches only as production, whatever its kind.
     """
-    place = Place.of(environment)
-    production = replace(place, kind=PRODUCTION)
-    if reaches_production or place == production:
-        return (production,)
-    return (place, production) if is_production(place.kind) else (place,)
+    scope = EnvironmentScope.of(environment)
+    production_scope = replace(scope, kind=PRODUCTION)
+    if reaches_production or scope == production_scope:
+        return (production_scope,)
+    return (scope, production_scope) if is_production(scope.kind) else (scope,)
 
 
 @dataclass(frozen=True)
 class Situation:
-    """What is asked, how bad it is, by which procedure, where, and what it does. Empty: it has none.
+    """The input to rule matching: request kind, severity, procedure, scopes and impacts. Empty means none.
 
-    `changes_production`: one person alone must not begin it, unless a rule of the organisation says so.
+    With `changes_production`, a second person is required unless an organisation rule waives that.
     """
 
     kind: str
     severity: str = ""
     procedure: str = ""
-    places: tuple[Place, ...] = ()
+    places: tuple[EnvironmentScope, ...] = ()
     impacts: frozenset[str] = frozenset()
-    right: str = APPROVE  # what a vote needs, unless production is restored or something there destroyed
+    right: str = APPROVE  # vote permission, unless `elevated_permission` applies
     changes_production: bool = False
 
     @property
-    def right_of_its_own(self) -> str:
-        """The right that a vote needs for what is done to production, or an empty text.
+    def elevated_permission(self) -> str:
+        """The special permission needed to approve a restore or destructive action in production, or "".
 
-        Whoever may approve a restore there may approve what else is destroyed on the way.
+        The permission to approve a restore also covers any other destruction that it involves.
         """
-        if not any(place.kind == PRODUCTION for place in self.places):
+        if not any(scope.kind == PRODUCTION for scope in self.places):
             return ""
         if RESTORE in self.impacts:
             return APPROVE_RESTORES
         return APPROVE_DESTRUCTION if DESTRUCTIVE in self.impacts else ""
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for keeping."""
-        places = [vars(place) for place in self.places]
+        """Serialize the situation for storage."""
+        scopes = [vars(scope) for scope in self.places]
         return {
-            "kind": self.kind, "severity": self.severity, "procedure": self.procedure, "places": places,
-            "impacts": sorted(self.impacts), "right": self.right, "changes_production": self.changes_production,
-        }  # fmt: skip
+            "kind": self.kind,
+            "severity": self.severity,
+            "procedure": self.procedure,
+            "places": scopes,
+            "impacts": sorted(self.impacts),
+            "right": self.right,
+            "changes_production": self.changes_production,
+        }
 
     @classmethod
-    def from_json(cls, kept: Mapping[str, Any]) -> Situation:
-        """Return what `as_json` kept."""
-        places = tuple(Place(**place) for place in kept["places"])
-        impacts = frozenset(kept["impacts"])
-        changes = kept.get("changes_production", False)  # questions of before do not tell
-        return cls(kept["kind"], kept["severity"], kept["procedure"], places, impacts, kept["right"], changes)
+    def from_json(cls, payload: Mapping[str, Any]) -> Situation:
+        """Rebuild a situation from the output of `as_json`."""
+        scopes = tuple(EnvironmentScope(**scope) for scope in payload["places"])
+        impacts = frozenset(payload["impacts"])
+        changes_production = payload.get("changes_production", False)  # missing in older requests
+        return cls(
+            payload["kind"],
+            payload["severity"],
+            payload["procedure"],
+            scopes,
+            impacts,
+            payload["right"],
+            changes_production,
+        )
 
 
-def matches(rule: Any, situation: Situation) -> bool:
-    """Say whether every condition of a Rule holds. One impact of several is enough, and so is one place of several."""
+def rule_matches(rule: Any, situation: Situation) -> bool:
+    """Return whether every condition of the Rule holds. One matching impact or scope of several is enough."""
     return (
-        _one_of(rule.kinds, situation.kind)
-        and _one_of(rule.severities, situation.severity)
-        and _one_of(rule.procedures, situation.procedure)
+        _condition_allows(rule.kinds, situation.kind)
+        and _condition_allows(rule.severities, situation.severity)
+        and _condition_allows(rule.procedures, situation.procedure)
         and (not rule.impacts or not situation.impacts.isdisjoint(rule.impacts))
-        and (not _is_placed(rule) or any(_is_there(rule, place) for place in situation.places))
+        and (not _has_scope_condition(rule) or any(_matches_scope(rule, scope) for scope in situation.places))
     )
 
 
-def candidate_of(rule: Any, situation: Situation) -> Candidate:
-    """Return a Rule that matches, as one to choose from: of the procedure if it names one or what the deed does."""
-    done = situation.impacts & OF_THE_PROCEDURE & set(rule.impacts)
-    return Candidate(
+def to_candidate(rule: Any, situation: Situation) -> RuleCandidate:
+    """Convert a matching Rule to a candidate. It is procedure-specific if it names a procedure or an impact of one."""
+    procedure_impacts = situation.impacts & PROCEDURE_IMPACTS & set(rule.impacts)
+    return RuleCandidate(
         name=rule.name,
         demand=rule.demand,
-        of_procedure=bool(rule.procedures or done),
-        of_severity=bool(rule.severities),
-        of_restore=RESTORE in done,
-        besides=is_besides(rule.impacts),
+        is_procedure_specific=bool(rule.procedures or procedure_impacts),
+        is_severity_specific=bool(rule.severities),
+        is_restore_rule=RESTORE in procedure_impacts,
+        is_additive=is_additive(rule.impacts),
         severities=tuple(rule.severities),
         due_minutes=rule.due_minutes,
         expires_minutes=rule.expires_minutes,
         ladder=tuple(rule.ladder),
         told_after=tuple(rule.told_after),
         told_within_minutes=rule.told_within_minutes,
-        because=rule.because,
-        alone=bool(rule.demand.get("alone")),
-        key=str(rule.pk),
+        reason=rule.because,
+        is_single_operator=bool(rule.demand.get("alone")),
+        rule_id=str(rule.pk),
     )
 
 
-def _one_of(condition: list[str], value: str) -> bool:
+def _condition_allows(condition: list[str], value: str) -> bool:
     return not condition or value in condition
 
 
-def _is_placed(rule: Any) -> bool:
+def _has_scope_condition(rule: Any) -> bool:
     return bool(rule.environment_kinds or rule.service_id or rule.environment_id)
 
 
-def _is_there(rule: Any, place: Place) -> bool:
+def _matches_scope(rule: Any, scope: EnvironmentScope) -> bool:
     return (
-        _one_of(rule.environment_kinds, place.kind)
-        and (not rule.service_id or str(rule.service_id) == place.service)
-        and (not rule.environment_id or str(rule.environment_id) == place.environment)
+        _condition_allows(rule.environment_kinds, scope.kind)
+        and (not rule.service_id or str(rule.service_id) == scope.service)
+        and (not rule.environment_id or str(rule.environment_id) == scope.environment)
     )

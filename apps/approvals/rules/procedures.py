@@ -1,4 +1,4 @@
-"""The playbooks that a rule can be about, as values. The playbooks app registers them in its `apps.py`."""
+"""The playbooks that rules can refer to, as value objects. The playbooks app registers their provider."""
 
 from __future__ import annotations
 
@@ -6,28 +6,28 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from apps.approvals.rules.evaluation import Own
+from apps.approvals.rules.evaluation import SubjectPolicy
 
 
 @dataclass(frozen=True)
 class Procedure:
-    """Something that can be proposed: what it says itself at each severity, and what it does at worst."""
+    """An action that can be proposed, with its built-in approval policy per severity and its worst-case impacts."""
 
     slug: str
     name: str
-    own: Callable[[str], Own]
+    get_policy: Callable[[str], SubjectPolicy]
     impacts: Callable[[], frozenset[str]]
 
 
-Known = Callable[[Any], list[Procedure]]
-_known: list[Known] = []
+ProcedureProvider = Callable[[Any], list[Procedure]]
+_providers: list[ProcedureProvider] = []
 
 
-def procedures_come_from(known: Known) -> None:
-    """Register who knows the procedures of an organisation, given by its key. Called once, from an app's ready()."""
-    _known[:] = [known]
+def register_procedure_provider(provider: ProcedureProvider) -> None:
+    """Register the callback that lists the procedures for an organisation ID. Call once, from `ready()`."""
+    _providers[:] = [provider]
 
 
-def procedures_of(organisation_id: Any) -> list[Procedure]:
-    """Return the procedures that can be proposed in an organisation, by name."""
-    return [procedure for known in _known for procedure in known(organisation_id)]
+def list_procedures(organisation_id: Any) -> list[Procedure]:
+    """Return the procedures that can be proposed in the organisation, ordered by name."""
+    return [procedure for provider in _providers for procedure in provider(organisation_id)]

@@ -1,44 +1,46 @@
-"""The services and environments that rules are about, read from their tables: their app stands above this one."""
+"""Looks up the services and environments that rules refer to, without importing their higher-level app."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from apps.approvals.models import Rule
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-Services: Any = Rule._meta.get_field("service").related_model
-Environments: Any = Rule._meta.get_field("environment").related_model
-
-
-def environments_of(organisation_id: Any) -> list[Any]:
-    """Return an organisation's environments with their services, in the order of their names. One query."""
-    rows = Environments.objects.filter(organisation_id=organisation_id).select_related("service")
-    return list(rows.order_by("service__name", "name"))
+ServiceModel: Any = Rule._meta.get_field("service").related_model
+EnvironmentModel: Any = Rule._meta.get_field("environment").related_model
 
 
-def named(organisation_id: Any, service: str, environment: str) -> dict[str, Any]:
-    """Return {"service", "environment"} by their names; "" means none. An environment is named with its service.
+def list_environments(organisation_id: Any) -> list[Any]:
+    """Return the organisation's environments with their services, ordered by name. One query."""
+    environments = EnvironmentModel.objects.filter(organisation_id=organisation_id).select_related("service")
+    return list(environments.order_by("service__name", "name"))
 
-    Raises Unacceptable (`unknown_reference`), with the same text for a foreign one and none.
+
+def resolve_scope(organisation_id: Any, service_slug: str, environment_name: str) -> dict[str, Any]:
+    """Resolve names to {"service", "environment"}, where "" means none. An environment name needs its service.
+
+    Raises InvalidInputError (`unknown_reference`) with the same message for foreign and unknown names.
     """
-    if not service and not environment:
+    if not service_slug and not environment_name:
         return {"service": None, "environment": None}
-    found = _first(Services, "service", organisation_id=organisation_id, slug=service)
-    if not environment:
-        return {"service": found, "environment": None}
-    here = _first(Environments, "environment", organisation_id=organisation_id, service=found, name=environment)
-    return {"service": None, "environment": here}
+    service = _get_referenced(ServiceModel, "service", organisation_id=organisation_id, slug=service_slug)
+    if not environment_name:
+        return {"service": service, "environment": None}
+    environment = _get_referenced(
+        EnvironmentModel, "environment", organisation_id=organisation_id, service=service, name=environment_name
+    )
+    return {"service": None, "environment": environment}
 
 
-def _first(rows: Any, field: str, **wanted: Any) -> Any:
-    if not all(value.isprintable() for value in wanted.values() if isinstance(value, str)):
-        raise _unknown(field)
-    found = rows.objects.filter(**wanted).first()
-    if found is None:
-        raise _unknown(field)
-    return found
+def _get_referenced(model: Any, field: str, **lookup: Any) -> Any:
+    if not all(value.isprintable() for value in lookup.values() if isinstance(value, str)):
+        raise _unknown_reference_error(field)
+    instance = model.objects.filter(**lookup).first()
+    if instance is None:
+        raise _unknown_reference_error(field)
+    return instance
 
 
-def _unknown(field: str) -> Unacceptable:
-    return Unacceptable(f"{field}: there is no such thing here.", code="unknown_reference", field=field)
+def _unknown_reference_error(field: str) -> InvalidInputError:
+    return InvalidInputError(f"{field}: there is no such thing here.", code="unknown_reference", field=field)

@@ -1,4 +1,4 @@
-"""The rules that every organisation starts with. None of them lets anything happen that would not without it."""
+"""The default rules of every organisation. They only add restrictions and never permit anything."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from django.db import transaction
 from apps.accounts.models import Organisation, Role
 from apps.approvals import events
 from apps.approvals.models import Rule
-from apps.approvals.rules.procedures import procedures_of
-from apps.approvals.rules.validation import read
+from apps.approvals.rules.descriptions import describe_rule
+from apps.approvals.rules.procedures import list_procedures
+from apps.approvals.rules.validation import clean_rule
 from apps.approvals.rules.vocabulary import PRIVACY, RESTORE
-from apps.approvals.rules.wording import says
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 
-RESTORES: Mapping[str, Any] = {  # even at P0, and even where the playbook asks others
+RESTORE_RULE: Mapping[str, Any] = {  # even at P0 or if the playbook names others
     "name": "Restores",
     "because": "A restore loses what was written since the backup.",
     "kinds": ["rollback.start"],
@@ -24,45 +24,64 @@ RESTORES: Mapping[str, Any] = {  # even at P0, and even where the playbook asks 
     "all_of": ["cto"],
     "due_minutes": 15,
 }
-PERSONAL_DATA: Mapping[str, Any] = {  # besides whoever the playbook asks
+PERSONAL_DATA_RULE: Mapping[str, Any] = {  # in addition to the playbook's approvers
     "name": "Personal data and compliance",
     "because": "Somebody who knows the law and the data looks at it before anything is changed.",
     "kinds": ["rollback.start"],
     "impacts": [PRIVACY],
     "all_of": ["security-specialist"],
 }
-EVERYBODY: Sequence[Mapping[str, Any]] = (RESTORES, PERSONAL_DATA)
+DEFAULT_RULES: Sequence[Mapping[str, Any]] = (RESTORE_RULE, PERSONAL_DATA_RULE)
 
 
-def give_rules(organisation: Organisation, rules: Sequence[Mapping[str, Any]] = EVERYBODY) -> list[Rule]:
-    """Write these rules for an organisation that never had one of their names, also not a retired one; return those.
+def create_missing_rules(organisation: Organisation, rules: Sequence[Mapping[str, Any]] = DEFAULT_RULES) -> list[Rule]:
+    """Create and return the rules whose names the organisation has never used, even for a retired rule.
 
-    Safe to repeat: what an administrator changed or retired stays as it is.
+    Idempotent: rules that an administrator changed or retired are left alone.
     """
-    # Hundreds of playbooks take a while to read: only where a rule names one, and before a transaction waits for it.
-    asked = any(said.get("procedures") for said in rules)
-    procedures = {one.slug for one in procedures_of(organisation.pk)} if asked else set()
+    # Loading hundreds of playbooks is slow, so do it only if a rule names one, and before the transaction starts.
+    needs_procedures = any(rule_input.get("procedures") for rule_input in rules)
+    procedure_slugs = {procedure.slug for procedure in list_procedures(organisation.pk)} if needs_procedures else set()
     with transaction.atomic():
-        names = dict(Role.objects.filter(organisation=organisation).values_list("slug", "name"))
-        had = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
-        known = [said for said in rules if set(said.get("procedures", [])) <= procedures and _fits(said, names)]
-        return [_make(organisation, said, names) for said in known if said["name"] not in had]
+        names_by_role = dict(Role.objects.filter(organisation=organisation).values_list("slug", "name"))
+        existing_names = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
+        applicable_rules = [
+            rule_input
+            for rule_input in rules
+            if set(rule_input.get("procedures", [])) <= procedure_slugs
+            and _has_required_roles(rule_input, names_by_role)
+        ]
+        return [
+            _create_default_rule(organisation, rule_input, names_by_role)
+            for rule_input in applicable_rules
+            if rule_input["name"] not in existing_names
+        ]
 
 
-def listen(sender: Any, *, kind: str, organisation_id: Any, **more: Any) -> None:
-    """Give a new organisation its rules. Only a shortcut: `bin/portal prepare` does it for everybody at each start."""
+def on_event_recorded(sender: Any, *, kind: str, organisation_id: Any, **kwargs: Any) -> None:
+    """Create a new organisation's default rules early.
+
+    `bin/portal prepare` does it for all organisations at startup.
+    """
     if kind == "organisation.created":
-        give_rules(Organisation.objects.get(pk=organisation_id))
+        create_missing_rules(Organisation.objects.get(pk=organisation_id))
 
 
-def _make(organisation: Organisation, said: Mapping[str, Any], names: Mapping[str, str]) -> Rule:
-    rule = Rule.objects.create(organisation=organisation, **read(organisation.pk, said, names))
-    record(events.RULE_SHIPPED, rule, by=SYSTEM, name=rule.name, says=says(rule, names))
+def _create_default_rule(
+    organisation: Organisation, rule_input: Mapping[str, Any], names_by_role: Mapping[str, str]
+) -> Rule:
+    rule = Rule.objects.create(organisation=organisation, **clean_rule(organisation.pk, rule_input, names_by_role))
+    record_event(events.DEFAULT_RULE_CREATED, rule, by=SYSTEM, name=rule.name, says=describe_rule(rule, names_by_role))
     return rule
 
 
-def _fits(said: Mapping[str, Any], names: Mapping[str, str]) -> bool:
-    """Whether the organisation still has every role that the rule names: roles are its own data."""
-    rungs = [role for rung in said.get("ladder", []) for role in rung["roles"]]
-    wanted = {*said.get("all_of", []), *said.get("any_of", []), *said.get("told_after", []), *rungs}
-    return wanted <= set(names)
+def _has_required_roles(rule_input: Mapping[str, Any], names_by_role: Mapping[str, str]) -> bool:
+    """Return whether the organisation, which can edit its roles, still has every role that the rule names."""
+    escalation_roles = [role for level in rule_input.get("ladder", []) for role in level["roles"]]
+    required_roles = {
+        *rule_input.get("all_of", []),
+        *rule_input.get("any_of", []),
+        *rule_input.get("told_after", []),
+        *escalation_roles,
+    }
+    return required_roles <= set(names_by_role)

@@ -1,125 +1,139 @@
-"""Checks a rule that somebody has written: every word must be known, every number must make sense."""
+"""Validates rule input: every reference must exist and every number must be in range."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from apps.approvals.rules.procedures import procedures_of
-from apps.approvals.rules.scopes import environments_of, named
-from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, QUESTIONS, SEVERITIES, is_besides
-from apps.timeline.exceptions import Unacceptable
+from apps.approvals.rules.procedures import list_procedures
+from apps.approvals.rules.scopes import list_environments, resolve_scope
+from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, REQUEST_KINDS, SEVERITIES, is_additive
+from apps.timeline.exceptions import InvalidInputError
 
-LONGEST_MINUTES = 7 * 24 * 60
-MOST_VOTES = 20
-MOST_WORDS = 50  # of one list
+MAX_MINUTES = 7 * 24 * 60
+MAX_VOTES = 20
+MAX_LIST_LENGTH = 50
 
 
-def read(organisation_id: Any, said: Mapping[str, Any], roles: Iterable[str]) -> dict[str, Any]:
-    """Return the fields of a Rule. `roles` are the slugs that the organisation has.
+def clean_rule(organisation_id: Any, rule_input: Mapping[str, Any], roles: Iterable[str]) -> dict[str, Any]:
+    """Validate the input and return the fields of a Rule. `roles` are the organisation's role slugs.
 
-    `said` has name, because, kinds, severities, procedures, environment_kinds, service, environment, impacts, all_of,
-    any_of, needed, due_minutes, expires_minutes, ladder, told_after, told_within_minutes; what is absent is empty.
-    Raises Unacceptable, naming the field.
+    `rule_input` can have `name`, `because`, `kinds`, `severities`, `procedures`, `environment_kinds`, `service`,
+    `environment`, `impacts`, `all_of`, `any_of`, `needed`, `due_minutes`, `expires_minutes`, `ladder`, `told_after` and
+    `told_within_minutes`. Missing keys are treated as empty. Raises InvalidInputError naming the field.
     """
-    known = set(roles)
-    procedures = _words(said, "procedures")
+    role_slugs = set(roles)
+    procedures = _clean_string_list(rule_input, "procedures")
     if procedures:
-        _known(procedures, {one.slug for one in procedures_of(organisation_id)}, "procedures", "unknown_reference")
+        _require_known(
+            procedures,
+            {procedure.slug for procedure in list_procedures(organisation_id)},
+            "procedures",
+            "unknown_reference",
+        )
     fields = {
-        "name": _text(said, "name", 200),
-        "because": _text(said, "because", 300, empty=True),
-        "kinds": _known(_words(said, "kinds"), QUESTIONS, "kinds"),
-        "severities": _known(_words(said, "severities"), SEVERITIES, "severities"),
+        "name": _clean_text(rule_input, "name", 200),
+        "because": _clean_text(rule_input, "because", 300, allow_empty=True),
+        "kinds": _require_known(_clean_string_list(rule_input, "kinds"), REQUEST_KINDS, "kinds"),
+        "severities": _require_known(_clean_string_list(rule_input, "severities"), SEVERITIES, "severities"),
         "procedures": procedures,
-        "environment_kinds": _environment_kinds(organisation_id, said),
-        "impacts": _known(_words(said, "impacts"), IMPACTS, "impacts"),
-        "demand": _demand(said, known),
-        "due_minutes": _minutes(said, "due_minutes"),
-        "expires_minutes": _minutes(said, "expires_minutes"),
-        "ladder": _ladder(said, known),
-        "told_after": _roles(said, "told_after", known),
-        "told_within_minutes": _minutes(said, "told_within_minutes") or 60,
-        **named(organisation_id, said.get("service") or "", said.get("environment") or ""),
+        "environment_kinds": _clean_environment_kinds(organisation_id, rule_input),
+        "impacts": _require_known(_clean_string_list(rule_input, "impacts"), IMPACTS, "impacts"),
+        "demand": _clean_requirement(rule_input, role_slugs),
+        "due_minutes": _clean_minutes(rule_input, "due_minutes"),
+        "expires_minutes": _clean_minutes(rule_input, "expires_minutes"),
+        "ladder": _clean_escalation_policy(rule_input, role_slugs),
+        "told_after": _clean_roles(rule_input, "told_after", role_slugs),
+        "told_within_minutes": _clean_minutes(rule_input, "told_within_minutes") or 60,
+        **resolve_scope(organisation_id, rule_input.get("service") or "", rule_input.get("environment") or ""),
     }
-    _refuse_upside_down(fields)
-    if is_besides(fields["impacts"]) and (fields["demand"]["any_of"] or not fields["demand"]["all_of"]):
-        raise Unacceptable(
+    _require_due_before_expiry(fields)
+    if is_additive(fields["impacts"]) and (fields["demand"]["any_of"] or not fields["demand"]["all_of"]):
+        raise InvalidInputError(
             "all_of: this rule adds approvers. List them here and leave “any of” empty.",
             field="all_of",
         )
     return fields
 
 
-def _environment_kinds(organisation_id: Any, said: Mapping[str, Any]) -> list[str]:
-    """Return the kinds that there are; where an earlier version took another word for one, that as well."""
-    words = [word.lower() for word in _words(said, "environment_kinds")]
-    if set(words) <= set(ENVIRONMENT_KINDS):
-        return words
-    return _known(
-        words, {*ENVIRONMENT_KINDS, *(one.kind for one in environments_of(organisation_id))}, "environment_kinds"
+def _clean_environment_kinds(organisation_id: Any, rule_input: Mapping[str, Any]) -> list[str]:
+    """Accept the standard kinds, and any custom kind that an environment has from an earlier version."""
+    kinds = [kind.lower() for kind in _clean_string_list(rule_input, "environment_kinds")]
+    if set(kinds) <= set(ENVIRONMENT_KINDS):
+        return kinds
+    return _require_known(
+        kinds,
+        {*ENVIRONMENT_KINDS, *(environment.kind for environment in list_environments(organisation_id))},
+        "environment_kinds",
     )
 
 
-def _demand(said: Mapping[str, Any], known: set[str]) -> dict[str, Any]:
-    all_of, any_of = _roles(said, "all_of", known), _roles(said, "any_of", known)
-    needed = said.get("needed")
+def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> dict[str, Any]:
+    all_of, any_of = _clean_roles(rule_input, "all_of", role_slugs), _clean_roles(rule_input, "any_of", role_slugs)
+    needed = rule_input.get("needed")
     needed = 1 if needed is None else needed
-    if not 1 <= needed <= MOST_VOTES:
-        raise Unacceptable(f"needed: give a whole number from 1 to {MOST_VOTES}.", field="needed")
+    if not 1 <= needed <= MAX_VOTES:
+        raise InvalidInputError(f"needed: give a whole number from 1 to {MAX_VOTES}.", field="needed")
     if needed > 1 and not any_of:
-        raise Unacceptable("needed: say first out of which roles, in “any of”.", field="needed")
+        raise InvalidInputError("needed: say first out of which roles, in “any of”.", field="needed")
     return {"all_of": all_of, "any_of": any_of, "needed": needed}
 
 
-def _ladder(said: Mapping[str, Any], known: set[str]) -> list[dict[str, Any]]:
-    rungs: list[dict[str, Any]] = [
-        {"minutes": _minutes(rung, "minutes", field="ladder"), "roles": _roles(rung, "roles", known, field="ladder")}
-        for rung in said.get("ladder") or []
+def _clean_escalation_policy(rule_input: Mapping[str, Any], role_slugs: set[str]) -> list[dict[str, Any]]:
+    levels: list[dict[str, Any]] = [
+        {
+            "minutes": _clean_minutes(level, "minutes", field="ladder"),
+            "roles": _clean_roles(level, "roles", role_slugs, field="ladder"),
+        }
+        for level in rule_input.get("ladder") or []
     ]
-    if any(not rung["minutes"] or not rung["roles"] for rung in rungs):
-        raise Unacceptable("ladder: each rung says after how many minutes which roles are called.", field="ladder")
-    times = [rung["minutes"] for rung in rungs]
-    if times != sorted(set(times)) or len(times) > MOST_VOTES:
-        raise Unacceptable("ladder: each rung comes later than the one before it.", field="ladder")
-    return rungs
+    if any(not level["minutes"] or not level["roles"] for level in levels):
+        raise InvalidInputError("ladder: each rung says after how many minutes which roles are called.", field="ladder")
+    delays = [level["minutes"] for level in levels]
+    if delays != sorted(set(delays)) or len(delays) > MAX_VOTES:
+        raise InvalidInputError("ladder: each rung comes later than the one before it.", field="ladder")
+    return levels
 
 
-def _refuse_upside_down(fields: Mapping[str, Any]) -> None:
-    due, ends = fields["due_minutes"], fields["expires_minutes"]
-    if due and ends and due > ends:
-        raise Unacceptable("due_minutes: the vote must be due before the request expires.", field="due_minutes")
+def _require_due_before_expiry(fields: Mapping[str, Any]) -> None:
+    due_minutes, expires_minutes = fields["due_minutes"], fields["expires_minutes"]
+    if due_minutes and expires_minutes and due_minutes > expires_minutes:
+        raise InvalidInputError("due_minutes: the vote must be due before the request expires.", field="due_minutes")
 
 
-def _roles(said: Mapping[str, Any], name: str, known: set[str], *, field: str = "") -> list[str]:
-    return _known(_words(said, name, field=field), known, field or name, "unknown_reference")
+def _clean_roles(rule_input: Mapping[str, Any], name: str, role_slugs: set[str], *, field: str = "") -> list[str]:
+    return _require_known(
+        _clean_string_list(rule_input, name, field=field), role_slugs, field or name, "unknown_reference"
+    )
 
 
-def _known(words: list[str], known: Iterable[str], field: str, code: str = "invalid") -> list[str]:
-    here = set(known)
-    if unknown := [word for word in words if word not in here]:
-        raise Unacceptable(f"{field}: there is no “{unknown[0][:60]}” here.", field=field, code=code)
-    return words
+def _require_known(entries: list[str], valid_entries: Iterable[str], field: str, code: str = "invalid") -> list[str]:
+    valid_set = set(valid_entries)
+    if unknown_entries := [entry for entry in entries if entry not in valid_set]:
+        raise InvalidInputError(f"{field}: there is no “{unknown_entries[0][:60]}” here.", field=field, code=code)
+    return entries
 
 
-def _words(said: Mapping[str, Any], name: str, *, field: str = "") -> list[str]:
-    words = list(dict.fromkeys(word.strip() for word in said.get(name) or []))
-    if len(words) > MOST_WORDS or any(not word or not word.isprintable() or len(word) > 40 for word in words):
-        raise Unacceptable(f"{field or name}: give a few short words.", field=field or name)
-    return words
+def _clean_string_list(rule_input: Mapping[str, Any], name: str, *, field: str = "") -> list[str]:
+    entries = list(dict.fromkeys(entry.strip() for entry in rule_input.get(name) or []))
+    if len(entries) > MAX_LIST_LENGTH or any(
+        not entry or not entry.isprintable() or len(entry) > 40 for entry in entries
+    ):
+        raise InvalidInputError(f"{field or name}: give a few short words.", field=field or name)
+    return entries
 
 
-def _text(said: Mapping[str, Any], name: str, longest: int, *, empty: bool = False) -> str:
-    text = (said.get(name) or "").strip()
-    if not text and not empty:
-        raise Unacceptable(f"{name}: give the rule a name that says what it is for.", field=name)
-    if len(text) > longest or not text.isprintable():
-        raise Unacceptable(f"{name}: give plain text of at most {longest} characters.", field=name)
+def _clean_text(rule_input: Mapping[str, Any], name: str, max_length: int, *, allow_empty: bool = False) -> str:
+    text = (rule_input.get(name) or "").strip()
+    if not text and not allow_empty:
+        raise InvalidInputError(f"{name}: give the rule a name that says what it is for.", field=name)
+    if len(text) > max_length or not text.isprintable():
+        raise InvalidInputError(f"{name}: give plain text of at most {max_length} characters.", field=name)
     return text
 
 
-def _minutes(said: Mapping[str, Any], name: str, *, field: str = "") -> int | None:
-    value = said.get(name)
-    if value is not None and not 1 <= value <= LONGEST_MINUTES:
-        raise Unacceptable(f"{field or name}: give minutes from 1 to {LONGEST_MINUTES}.", field=field or name)
-    return value
+def _clean_minutes(rule_input: Mapping[str, Any], name: str, *, field: str = "") -> int | None:
+    minutes = rule_input.get(name)
+    if minutes is not None and not 1 <= minutes <= MAX_MINUTES:
+        raise InvalidInputError(f"{field or name}: give minutes from 1 to {MAX_MINUTES}.", field=field or name)
+    return minutes

@@ -1,10 +1,10 @@
-"""What people can be asked to agree on, and what an answer may depend on: the words that rules are written in."""
+"""The constants that rules are written in: request kinds, severities, environment kinds and impacts."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-QUESTIONS: dict[str, str] = {
+REQUEST_KINDS: dict[str, str] = {
     "rollback.start": "Start a rollback",
     "rollback.step": "Let a step of a rollback begin",
     "rollback.skip": "Leave a step out",
@@ -22,14 +22,14 @@ QUESTIONS: dict[str, str] = {
 SEVERITIES = ("P0", "P1", "P2", "P3")
 
 
-def severity_code(text: str) -> str:
-    """Return P0 to P3 for a severity in small letters or with a blank in it; an empty text for any other word."""
-    word = "".join(text.split()).replace("-", "").upper()
-    return word if word in SEVERITIES else ""
+def normalise_severity(text: str) -> str:
+    """Return P0 to P3, ignoring case, spaces and hyphens, or "" for anything else."""
+    code = "".join(text.split()).replace("-", "").upper()
+    return code if code in SEVERITIES else ""
 
 
 DECISIONS = ("approve", "reject")
-ENVIRONMENT_KINDS = ("production", "staging", "preview", "development")  # the first is guarded most
+ENVIRONMENT_KINDS = ("production", "staging", "preview", "development")  # the first is the most protected
 
 RESTORE = "restore"
 DESTRUCTIVE = "destructive"
@@ -47,25 +47,25 @@ IMPACTS: dict[str, str] = {
     PRIVACY: "personal data or compliance is at risk",
 }
 
-# What the deed itself does; a rule about it is a rule of the procedure. The others are said of the incident.
-OF_THE_PROCEDURE = frozenset({RESTORE, DESTRUCTIVE, DATA_LOSS})
-OF_THE_INCIDENT = frozenset(IMPACTS) - OF_THE_PROCEDURE
-# These reasons add approvers; they replace nobody.
-BESIDES = frozenset({PRIVACY})
+# Impacts of the action itself, which make a rule procedure-specific. The others describe the incident.
+PROCEDURE_IMPACTS = frozenset({RESTORE, DESTRUCTIVE, DATA_LOSS})
+INCIDENT_IMPACTS = frozenset(IMPACTS) - PROCEDURE_IMPACTS
+# Rules on these impacts add approvers and never replace any.
+ADDITIVE_IMPACTS = frozenset({PRIVACY})
 
 MANY_USERS_PERCENT = 50
 
 
-def impacts_of_incident(
+def get_incident_impacts(
     *, externally_visible: bool | None, affected_users_percent: float | None, privacy_at_risk: bool = False
 ) -> frozenset[str]:
-    """Return the impacts that an incident has by what was declared of it."""
-    many = affected_users_percent is not None and affected_users_percent > MANY_USERS_PERCENT
-    said = {EXTERNALLY_VISIBLE: externally_visible, MANY_USERS: many, PRIVACY: privacy_at_risk}
-    return frozenset(impact for impact, is_so in said.items() if is_so)
+    """Return the impacts that follow from an incident's declared properties."""
+    affects_many_users = affected_users_percent is not None and affected_users_percent > MANY_USERS_PERCENT
+    flags = {EXTERNALLY_VISIBLE: externally_visible, MANY_USERS: affects_many_users, PRIVACY: privacy_at_risk}
+    return frozenset(impact for impact, applies in flags.items() if applies)
 
 
-def is_besides(impacts: Iterable[str]) -> bool:
-    """Say whether a rule with these impacts adds its people to whoever must agree anyway."""
-    named = frozenset(impacts)
-    return bool(named) and named <= BESIDES
+def is_additive(impacts: Iterable[str]) -> bool:
+    """Return whether a rule with these impacts adds its approvers to those already required."""
+    impact_set = frozenset(impacts)
+    return bool(impact_set) and impact_set <= ADDITIVE_IMPACTS

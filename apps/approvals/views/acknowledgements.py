@@ -1,4 +1,4 @@
-"""The page on which people acknowledge what was done without asking them."""
+"""The view for acknowledging an action that was taken without approval."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from apps.approvals.requests import acknowledgements
 
 
 @require_POST
-def create_acknowledgement(request: Request, pk: UUID) -> HttpResponse:
-    """Acknowledge one's own debt."""
-    acknowledgements.acknowledge(acknowledgements.find_debt(request, request.person, pk), by=request.person)
+def acknowledge(request: Request, pk: UUID) -> HttpResponse:
+    """Give one of the user's own pending acknowledgements."""
+    acknowledgements.acknowledge(
+        acknowledgements.get_acknowledgement_or_404(request, request.person, pk), by=request.person
+    )
     return redirect("approvals:questions")

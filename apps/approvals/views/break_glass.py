@@ -1,4 +1,4 @@
-"""Pages of break-glass: every use and its review, whether it is allowed, and starting one's own rollback alone."""
+"""Break-glass pages: session history and reviews, the on/off switch, and starting a rollback without approval."""
 
 from __future__ import annotations
 
@@ -10,95 +10,101 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.dual_control import waiting_about
+from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
-from apps.accounts.reauthentication import is_fresh, require_fresh, take_pending
+from apps.accounts.permissions import may, may_in_any_scope
+from apps.accounts.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
-from apps.accounts.visibility import sees
+from apps.accounts.rest_api import get_or_404
+from apps.accounts.visibility import can_see
+from apps.approvals.break_glass import bypass
 from apps.approvals.break_glass import lifecycle as break_glass
-from apps.approvals.break_glass import start_alone
 from apps.approvals.models import BreakGlass
-from apps.approvals.views.questions import found_question
+from apps.approvals.views.approval_requests import get_approval_request
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
 
 @require_GET
-def uses(request: Request) -> HttpResponse:
-    """Every use, the newest first, with the form of a review; administrators switch it here."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    rows = [row for row in break_glass.told(request.organisation.pk) if sees(request.person, row.environment)]
+def session_list(request: Request) -> HttpResponse:
+    """List all sessions, latest first, with review forms and the administrators' on/off switch."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    sessions = [
+        session
+        for session in break_glass.get_sessions(request.organisation.pk)
+        if can_see(request.person, session.environment)
+    ]
     context = {
-        "lines": [(row, break_glass.may_review(request.person, row)) for row in rows],
+        "lines": [(session, break_glass.may_review(request.person, session)) for session in sessions],
         "allowed": request.organisation.break_glass_allowed,
         "may_administer": may(request.person, ADMINISTER),
-        "minutes": break_glass.MINUTES,
+        "minutes": break_glass.DURATION_MINUTES,
         "now": database_now(),
-        "waits": waiting_about(request.organisation),
+        "waits": list_pending_changes(request.organisation),
     }
     return render(request, "approvals/break_glass.html", context)
 
 
 @require_POST
-def create_permission(request: Request) -> HttpResponse:
-    """Allow break-glass, or switch it off."""
-    here = reverse("approvals:break_glass")
-    may(request.person, ADMINISTER).or_refuse()
-    require_fresh(request, back=here)
-    break_glass.allow(request.organisation, by=request.person, allowed=request.POST.get("allowed") == "yes")
-    return redirect(here)
+def set_enabled(request: Request) -> HttpResponse:
+    """Enable or disable break-glass."""
+    page_url = reverse("approvals:break_glass")
+    may(request.person, ADMINISTER).raise_if_denied()
+    require_recent_sign_in(request, next_url=page_url)
+    break_glass.set_enabled(request.organisation, by=request.person, allowed=request.POST.get("allowed") == "yes")
+    return redirect(page_url)
 
 
 @require_POST
-def create_review(request: Request, pk: UUID) -> HttpResponse:
-    """Review what somebody else did alone."""
-    row = find(BreakGlass.objects.all(), request, pk=pk)
+def review_session(request: Request, pk: UUID) -> HttpResponse:
+    """Review another person's break-glass session."""
+    session = get_or_404(BreakGlass.objects.all(), request, pk=pk)
     try:
-        break_glass.review(row, by=request.person, text=request.POST.get("review", ""))
-    except Unacceptable as missing:
-        messages.error(request, missing.message)
+        break_glass.review(session, by=request.person, text=request.POST.get("review", ""))
+    except InvalidInputError as error:
+        messages.error(request, error.message)
     return redirect("approvals:break_glass")
 
 
 @require_GET
-def alone(request: Request, pk: UUID) -> HttpResponse:
-    """What starting alone means, and the form; what was filled in is kept while the password is asked for."""
-    found = found_question(request, pk)
-    given = take_pending(request, reverse("approvals:create_start", args=[found.pk]))
-    answer = start_alone.may_act_alone(request.person, found, now=database_now())
+def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
+    """Explain starting without approval and show the form, restoring input saved before reauthentication."""
+    approval_request = get_approval_request(request, pk)
+    pending_form = pop_pending_form(request, reverse("approvals:create_start", args=[approval_request.pk]))
+    permission = bypass.may_bypass_approval(request.person, approval_request, now=database_now())
     context = {
-        "question": found,
-        "answer": answer,
-        "open_glass": break_glass.open_now(request.person, found.environment_id) if answer else None,
-        "minutes": break_glass.MINUTES,
-        "fresh": is_fresh(request),
+        "question": approval_request,
+        "answer": permission,
+        "open_glass": break_glass.get_active_session(request.person, approval_request.environment_id)
+        if permission
+        else None,
+        "minutes": break_glass.DURATION_MINUTES,
+        "fresh": has_recent_sign_in(request),
         "given": {
-            "accepts": given.getlist("accepts") if given else [],
-            "confirm": given.get("confirm", "") if given else "",
-            "reason": given.get("reason", "") if given else "",
+            "accepts": pending_form.getlist("accepts") if pending_form else [],
+            "confirm": pending_form.get("confirm", "") if pending_form else "",
+            "reason": pending_form.get("reason", "") if pending_form else "",
         },
     }
     return render(request, "approvals/alone.html", context)
 
 
 @require_POST
-def create_start(request: Request, pk: UUID) -> HttpResponse:
-    """Start it alone: the password is asked for afresh, whatever else is open."""
-    found = found_question(request, pk)
-    here = reverse("approvals:alone", args=[found.pk])
-    require_fresh(request, back=here)
+def start_without_approval(request: Request, pk: UUID) -> HttpResponse:
+    """Start the request under break-glass. A recent sign-in is required even if a session is already open."""
+    approval_request = get_approval_request(request, pk)
+    page_url = reverse("approvals:alone", args=[approval_request.pk])
+    require_recent_sign_in(request, next_url=page_url)
     try:
-        start_alone.start_alone(
-            found,
+        bypass.start_without_approval(
+            approval_request,
             by=request.person,
             content_hash=request.POST.get("content_hash", ""),
             reason=request.POST.get("reason", ""),
             accepts=request.POST.getlist("accepts"),
             confirm=request.POST.get("confirm", ""),
         )
-    except Unacceptable as missing:
-        messages.error(request, missing.message)
-        return redirect(here)
-    return redirect(found.url)
+    except InvalidInputError as error:
+        messages.error(request, error.message)
+        return redirect(page_url)
+    return redirect(approval_request.url)

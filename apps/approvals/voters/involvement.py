@@ -1,7 +1,8 @@
-"""Says whose vote is not enough alone: those who brought about what a signal asks, and accounts that may belong to
-whoever asked or has voted. They agree beside somebody who is neither.
+"""Separation of duties: identifies approvers whose approval is not sufficient by itself.
 
-Postgres counts the same way (`demand_somebody_else`).
+These are people who caused what a signal requests, and accounts that may be duplicates of the requester or of another
+approver. At least one independent approver must approve as well. PostgreSQL enforces the same rule
+(`demand_somebody_else`).
 """
 
 from __future__ import annotations
@@ -12,15 +13,15 @@ from uuid import UUID
 from django.db import connection
 
 from apps.accounts.models import Person
-from apps.accounts.people.duplicate_accounts import SAME, alike_around
+from apps.accounts.people.duplicate_accounts import MATCH_LABELS, get_cached_duplicates
 from apps.approvals import events
 from apps.approvals.models import Question, Vote
-from apps.approvals.rules.seats import listed
-from apps.approvals.voters.voters import free_seats
-from apps.timeline.audit_log import record
+from apps.approvals.rules.slots import join_names
+from apps.approvals.voters.voters import list_open_slots
+from apps.timeline.audit_log import record_event
 
-START = "rollback.start"
-DOUBTS = """
+ROLLBACK_START_KIND = "rollback.start"
+SUSPECTED_DUPLICATES_SQL = """
 SELECT p.one, p.other, p.same FROM approvals_question q, perhaps_one_person(q.organisation_id) p
  WHERE q.organisation_id = %(organisation)s AND q.id = %(question)s AND (
    (p.one = ANY (%(agreed)s) AND (p.other = q.requester_id OR p.other = ANY (%(agreed)s)))
@@ -28,93 +29,134 @@ SELECT p.one, p.other, p.same FROM approvals_question q, perhaps_one_person(q.or
 """
 
 
-def why_not_alone(person: Person, question: Question) -> str:
-    """Say why somebody cannot take the last free seat; empty where they can, or others can still sit."""
-    if len(free_seats(question)) > 1:
+def get_last_slot_denial_reason(person: Person, approval_request: Question) -> str:
+    """Return why `person` cannot fill the last open approver slot.
+
+    Return an empty string if they can, or if more than one slot is open.
+    """
+    if len(list_open_slots(approval_request)) > 1:
         return ""
-    agreed = _agreed(question)
-    alike = alike_around(person)
-    counted = {question.requester_id, person.pk, *agreed}
+    approver_ids = _list_approver_ids(approval_request)
+    duplicate_pairs = get_cached_duplicates(person)
+    participant_ids = {approval_request.requester_id, person.pk, *approver_ids}
 
-    def stands_alone(one: UUID) -> bool:
-        return one not in question.involved and not any((one, other) in alike for other in counted)
+    def is_independent(person_id: UUID) -> bool:
+        return person_id not in approval_request.involved and not any(
+            (person_id, other_id) in duplicate_pairs for other_id in participant_ids
+        )
 
-    if any(stands_alone(one) for one in {person.pk, *agreed}):
+    if any(is_independent(person_id) for person_id in {person.pk, *approver_ids}):
         return ""
-    if person.pk in question.involved:
-        return f"You {question.causes[str(person.pk)]}, so somebody else must approve."
-    return _why_one_person(question, next(other for other in counted if (person.pk, other) in alike), person)
+    if person.pk in approval_request.involved:
+        return f"You {approval_request.causes[str(person.pk)]}, so somebody else must approve."
+    return _format_duplicate_account_reason(
+        approval_request,
+        next(other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs),
+        person,
+    )
 
 
-def _why_one_person(question: Question, other_id: UUID, person: Person) -> str:
-    other = Person.objects.get(pk=other_id, organisation_id=question.organisation_id)
-    did = "asked for this" if other.pk == question.requester_id else "has approved this"
-    same = alike_around(person)[person.pk, other.pk]
+def _format_duplicate_account_reason(approval_request: Question, other_id: UUID, person: Person) -> str:
+    other_person = Person.objects.get(pk=other_id, organisation_id=approval_request.organisation_id)
+    action_text = "asked for this" if other_person.pk == approval_request.requester_id else "has approved this"
+    match_reason = get_cached_duplicates(person)[person.pk, other_person.pk]
     return (
-        f"{other.name} ({other.email}) {did} and may be you: {same}. One more person must approve. "
+        f"{other_person.name} ({other_person.email}) {action_text} and may be you: {match_reason}. "
+        "One more person must approve. "
         "If you are two people, an administrator can say so under People."
     )
 
 
-def told(question: Question) -> list[dict[str, Any]]:
-    """Return whose vote is not enough alone, and why: who brought it about, and accounts that may be one person."""
-    doubts = _doubts(question)
-    keys = {*question.involved, *(key for one, other, _ in doubts for key in (one, other))}
-    if not keys:
+def list_involved_people(approval_request: Question) -> list[dict[str, Any]]:
+    """List the people whose approval is not sufficient by itself, with the reason.
+
+    Those who caused the request come first, followed by suspected duplicate accounts.
+    """
+    duplicates = _list_suspected_duplicates(approval_request)
+    person_ids = {
+        *approval_request.involved,
+        *(person_id for first_id, second_id, _ in duplicates for person_id in (first_id, second_id)),
+    }
+    if not person_ids:
         return []
-    rows = Person.objects.filter(organisation_id=question.organisation_id, pk__in=keys).select_related("user")
-    people = {one.pk: one for one in rows.order_by("name")}
-    brought = [
-        {"person": one.email, "name": one.name, "by": question.causes[str(one.pk)]}
-        for one in people.values()
-        if one.pk in question.involved
+    queryset = Person.objects.filter(
+        organisation_id=approval_request.organisation_id, pk__in=person_ids
+    ).select_related("user")
+    people_by_id = {person.pk: person for person in queryset.order_by("name")}
+    involved = [
+        {"person": person.email, "name": person.name, "by": approval_request.causes[str(person.pk)]}
+        for person in people_by_id.values()
+        if person.pk in approval_request.involved
     ]
-    return brought + [
+    return involved + [
         {
-            "person": people[one].email,
-            "name": people[one].name,
-            "by": f"may be the same person as {people[other].name} ({people[other].email}): {SAME[same]}",
+            "person": people_by_id[first_id].email,
+            "name": people_by_id[first_id].name,
+            "by": (
+                f"may be the same person as {people_by_id[second_id].name} ({people_by_id[second_id].email}): "
+                f"{MATCH_LABELS[match_reason]}"
+            ),
         }
-        for one, other, same in doubts
+        for first_id, second_id, match_reason in duplicates
     ]
 
 
-def in_words(question: Question) -> str:
-    """Return the same as a sentence for those who are asked; empty where nobody but who asked is involved."""
-    known = told(question)
-    others = [one for one in known[: len(question.involved)] if one["person"] != question.requester.email]
-    said = ""
-    if others:
-        who = listed([f"{one['name']} {one['by']}" for one in others], "and")
-        again = f", unless {question.requester.name} plans it again" if question.kind == START else ""
-        said = f"{who}. Somebody else must approve too{again}."
-    if doubts := known[len(question.involved) :]:
-        who = " ".join(f"{one['name']} ({one['person']}) {one['by']}." for one in doubts)
-        said += f" {who}" + (" One more person must approve." if question.state == "open" else "")
-    return said.strip()
+def format_involvement(approval_request: Question) -> str:
+    """Describe the involved people for approvers. Return an empty string if only the requester is involved."""
+    entries = list_involved_people(approval_request)
+    other_entries = [
+        entry
+        for entry in entries[: len(approval_request.involved)]
+        if entry["person"] != approval_request.requester.email
+    ]
+    text = ""
+    if other_entries:
+        names_text = join_names([f"{entry['name']} {entry['by']}" for entry in other_entries], "and")
+        replan_hint = (
+            f", unless {approval_request.requester.name} plans it again"
+            if approval_request.kind == ROLLBACK_START_KIND
+            else ""
+        )
+        text = f"{names_text}. Somebody else must approve too{replan_hint}."
+    if duplicates := entries[len(approval_request.involved) :]:
+        names_text = " ".join(f"{entry['name']} ({entry['person']}) {entry['by']}." for entry in duplicates)
+        text += f" {names_text}" + (" One more person must approve." if approval_request.state == "open" else "")
+    return text.strip()
 
 
-def record_doubts(question: Question, cast: Vote) -> None:
-    """Keep that whoever has just agreed may be somebody who asked or agreed already."""
-    alike = alike_around(cast.person)
-    if not any(one == cast.person_id for one, _ in alike):
+def record_suspected_duplicates(approval_request: Question, vote: Vote) -> None:
+    """Write an audit event if the voter may be the same person as the requester or an earlier approver."""
+    duplicate_pairs = get_cached_duplicates(vote.person)
+    if not any(person_id == vote.person_id for person_id, _ in duplicate_pairs):
         return
-    others = [one for one in {question.requester_id, *_agreed(question)} if (cast.person_id, one) in alike]
-    for other in Person.objects.filter(organisation_id=question.organisation_id, pk__in=others).order_by("email"):
-        record(
-            events.PERHAPS_ONE_PERSON, question, by=cast.person, incident=question.incident_id, title=question.title,
-            email=cast.person.email, other=other.name, other_email=other.email,
-            same=alike[cast.person_id, other.pk],
-        )  # fmt: skip
+    duplicate_ids = [
+        person_id
+        for person_id in {approval_request.requester_id, *_list_approver_ids(approval_request)}
+        if (vote.person_id, person_id) in duplicate_pairs
+    ]
+    for duplicate in Person.objects.filter(
+        organisation_id=approval_request.organisation_id, pk__in=duplicate_ids
+    ).order_by("email"):
+        record_event(
+            events.DUPLICATE_ACCOUNT_SUSPECTED,
+            approval_request,
+            by=vote.person,
+            incident=approval_request.incident_id,
+            title=approval_request.title,
+            email=vote.person.email,
+            other=duplicate.name,
+            other_email=duplicate.email,
+            same=duplicate_pairs[vote.person_id, duplicate.pk],
+        )
 
 
-def _agreed(question: Question) -> list[UUID]:
-    return [vote.person_id for vote in question.votes.all() if vote.decision == "approve"]
+def _list_approver_ids(approval_request: Question) -> list[UUID]:
+    return [vote.person_id for vote in approval_request.votes.all() if vote.decision == "approve"]
 
 
-def _doubts(question: Question) -> list[tuple[UUID, UUID, str]]:
+def _list_suspected_duplicates(approval_request: Question) -> list[tuple[UUID, UUID, str]]:
     with connection.cursor() as cursor:
-        given: dict[str, Any] = {"organisation": question.organisation_id, "question": question.pk}
-        given["agreed"] = _agreed(question)
-        cursor.execute(DOUBTS, given)
+        params: dict[str, Any] = {"organisation": approval_request.organisation_id, "question": approval_request.pk}
+        params["agreed"] = _list_approver_ids(approval_request)
+        cursor.execute(SUSPECTED_DUPLICATES_SQL, params)
         return sorted(cursor.fetchall())

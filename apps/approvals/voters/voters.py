@@ -1,4 +1,4 @@
-"""Finds the roles and seats in which one person could answer a question."""
+"""Resolves the roles and approver slots in which a person can vote on an approval request."""
 
 from __future__ import annotations
 
@@ -15,112 +15,138 @@ from django.db.models.expressions import RawSQL
 from apps.accounts.models import Person, Role, RoleHolding, Substitute
 from apps.approvals.models import Question, Seat
 
-RIGHT = "role__group__groupobjectpermission__permission__codename"
-PLACE = "role__group__groupobjectpermission__object_pk"
+PERMISSION_LOOKUP = "role__group__groupobjectpermission__permission__codename"
+SCOPE_LOOKUP = "role__group__groupobjectpermission__object_pk"
 
-SECOND_ACCOUNTS = """
+DUPLICATE_ACCOUNTS_SQL = """
 SELECT p.other FROM perhaps_one_person(%s) p
  WHERE p.one = %s AND 1 = (SELECT count(*) FROM approvals_seat s WHERE s.question_id = %s)
 """
 
 
-class Seated(NamedTuple):
-    """A free seat, the role in which somebody would take it, and whether they would stand in for its holders."""
+class SlotAssignment(NamedTuple):
+    """An open approver slot, the role in which a voter would fill it, and whether they act as a substitute."""
 
     seat: Seat
     role: str
-    standing_in: bool = False
+    is_substitute: bool = False
 
 
 @dataclass
 class Voter:
-    """A person with every right that each of their roles has anywhere."""
+    """A person together with the permissions that each of their roles has in any scope."""
 
     person: Person
-    held: frozenset[str]
-    rights: frozenset[tuple[str, str, str]]  # role, right, id of the place
+    role_slugs: frozenset[str]
+    grants: frozenset[tuple[str, str, str]]  # (role, permission, scope id)
 
     @cached_property
-    def substitute_for(self) -> frozenset[str]:
-        """The roles that they are a named substitute for. One query, once."""
-        named = Substitute.objects.filter(person=self.person)
-        return frozenset(named.values_list("role__slug", flat=True))
+    def substitute_roles(self) -> frozenset[str]:
+        """The roles for which this person is a designated substitute. One query, cached."""
+        substitutions = Substitute.objects.filter(person=self.person)
+        return frozenset(substitutions.values_list("role__slug", flat=True))
 
-    def roles_in(self, question: Question) -> frozenset[str]:
-        """Return the roles through which they have the question's right where the question is."""
-        places = places_of(question)
-        return frozenset(role for role, right, place in self.rights if right == question.right and place in places)
+    def get_permitted_roles(self, approval_request: Question) -> frozenset[str]:
+        """Return the voter's roles that grant the request's permission in its scope."""
+        scope_ids = get_scope_ids(approval_request)
+        return frozenset(
+            role
+            for role, permission, scope_id in self.grants
+            if permission == approval_request.right and scope_id in scope_ids
+        )
 
-    def could_take(self, question: Question, seat: Seat, now: datetime, role: str = "") -> Seated | None:
-        """Return how they could take this seat at `now`, in `role` if one is given; None when they cannot.
+    def match_slot(
+        self, approval_request: Question, slot: Seat, now: datetime, role: str = ""
+    ) -> SlotAssignment | None:
+        """Return how the voter could fill this slot at `now`, optionally limited to `role`, or None.
 
-        Whoever stands in needs the question's right by a role of their own.
+        A substitute must also have the request's permission through a role that they hold themselves.
         """
-        rightful = self.roles_in(question)
-        fitting = [each for each in seat.roles or sorted(rightful) if each in rightful and role in {"", each}]
-        if fitting:
-            return Seated(seat, fitting[0])
-        if not (rightful and self.is_named(seat) and seat.substitutes_from and now >= seat.substitutes_from):
+        permitted_roles = self.get_permitted_roles(approval_request)
+        matching_roles = [
+            slug for slug in slot.roles or sorted(permitted_roles) if slug in permitted_roles and role in {"", slug}
+        ]
+        if matching_roles:
+            return SlotAssignment(slot, matching_roles[0])
+        if not (
+            permitted_roles and self.is_substitute_for(slot) and slot.substitutes_from and now >= slot.substitutes_from
+        ):
             return None
-        named = [each for each in seat.roles if each in self.substitute_for and role in {"", each}]
-        return Seated(seat, named[0], True) if named else None
+        substituted_roles = [slug for slug in slot.roles if slug in self.substitute_roles and role in {"", slug}]
+        return SlotAssignment(slot, substituted_roles[0], True) if substituted_roles else None
 
-    def is_named(self, seat: Seat) -> bool:
-        """Say whether they were a named substitute for the seat when it was asked, and still are."""
-        return self.person.pk in seat.substitutes and bool(self.substitute_for.intersection(seat.roles))
-
-
-class Nobody(Voter):
-    """Somebody who has left: no role of theirs counts, and they stand in for nobody."""
-
-    substitute_for = frozenset()
+    def is_substitute_for(self, slot: Seat) -> bool:
+        """Return True if the voter was a designated substitute when the slot was created, and still is."""
+        return self.person.pk in slot.substitutes and bool(self.substitute_roles.intersection(slot.roles))
 
 
-def voter(person: Person) -> Voter:
-    """Read what a person could answer as, wherever. One query; nobody without a living account can answer."""
+class InactiveVoter(Voter):
+    """A deactivated person: has no roles and substitutes for no one."""
+
+    substitute_roles = frozenset()
+
+
+def load_voter(person: Person) -> Voter:
+    """Load a person's roles and permissions across all scopes in one query.
+
+    A person without an active account gets an InactiveVoter, who cannot vote.
+    """
     if not person.active or person.user is None or not person.user.is_active:
-        return Nobody(person, frozenset(), frozenset())
-    rows = list(RoleHolding.objects.filter(person=person).values_list("role__slug", RIGHT, PLACE))
+        return InactiveVoter(person, frozenset(), frozenset())
+    rows = list(RoleHolding.objects.filter(person=person).values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP))
     return Voter(
         person,
         frozenset(role for role, _, _ in rows),
-        frozenset((role, right, place) for role, right, place in rows if right is not None),
+        frozenset((role, permission, scope_id) for role, permission, scope_id in rows if permission is not None),
     )
 
 
-def free_seats(question: Question) -> list[Seat]:
-    """Return the seats without a standing vote. No query where seats and votes were prefetched."""
-    taken = {vote.seat_id for vote in question.votes.all()}
-    return [seat for seat in question.seats.all() if seat.pk not in taken]
+def list_open_slots(approval_request: Question) -> list[Seat]:
+    """Return the approver slots without a current vote. No query if slots and votes are prefetched."""
+    filled_slot_ids = {vote.seat_id for vote in approval_request.votes.all()}
+    return [slot for slot in approval_request.seats.all() if slot.pk not in filled_slot_ids]
 
 
-def holders_of(question: Question, roles: Sequence[str]) -> QuerySet[RoleHolding]:
-    """Return who holds one of `roles` with the question's right in its place, without whoever asked; all roles if
-    none are given. Where one vote is needed, it is not of somebody who is involved, nor of a second account of whoever
-    asked."""
-    found = RoleHolding.objects.filter(
-        organisation_id=question.organisation_id, person__active=True, person__user__is_active=True,
-        role__in=rightful_roles(question),
-    ).exclude(person_id=question.requester_id).exclude(
-        person_id__in=RawSQL(  # noqa: S611  # nosec B611 # a constant with its parameters
-            SECOND_ACCOUNTS, [question.organisation_id, question.requester_id, question.pk]
+def get_eligible_holdings(approval_request: Question, roles: Sequence[str]) -> QuerySet[RoleHolding]:
+    """Return the holdings of `roles` (all roles if empty) that grant the request's permission in its scope.
+
+    Excludes the requester. If only one vote is required, also excludes involved people and suspected duplicate accounts
+    of the requester.
+    """
+    holdings = (
+        RoleHolding.objects.filter(
+            organisation_id=approval_request.organisation_id,
+            person__active=True,
+            person__user__is_active=True,
+            role__in=get_roles_with_permission(approval_request),
         )
-    )  # fmt: skip
-    if question.involved and len(question.seats.all()) == 1:
-        found = found.exclude(person__in=question.involved)
-    return found.filter(role__slug__in=list(roles)) if roles else found
-
-
-def rightful_roles(question: Question) -> QuerySet[Role]:
-    """Return the roles that have the question's right in its place, as django-guardian has it."""
-    granted = Q(
-        group__groupobjectpermission__permission__codename=question.right,
-        group__groupobjectpermission__object_pk__in=places_of(question),
+        .exclude(person_id=approval_request.requester_id)
+        .exclude(
+            person_id__in=RawSQL(  # noqa: S611  # nosec B611 # parameterised constant SQL
+                DUPLICATE_ACCOUNTS_SQL,
+                [approval_request.organisation_id, approval_request.requester_id, approval_request.pk],
+            )
+        )
     )
-    return Role.objects.filter(granted, organisation_id=question.organisation_id).distinct()
+    if approval_request.involved and len(approval_request.seats.all()) == 1:
+        holdings = holdings.exclude(person__in=approval_request.involved)
+    return holdings.filter(role__slug__in=list(roles)) if roles else holdings
 
 
-def places_of(question: Question) -> frozenset[str]:
-    """Return the ids of the places in which a right counts for the question: they are never the same by chance."""
-    ids: tuple[UUID | Any, ...] = (question.organisation_id, question.service_id, question.environment_id)
-    return frozenset(str(each) for each in ids if each is not None)
+def get_roles_with_permission(approval_request: Question) -> QuerySet[Role]:
+    """Return the roles to which django-guardian grants the request's permission in its scope."""
+    has_permission = Q(
+        group__groupobjectpermission__permission__codename=approval_request.right,
+        group__groupobjectpermission__object_pk__in=get_scope_ids(approval_request),
+    )
+    return Role.objects.filter(has_permission, organisation_id=approval_request.organisation_id).distinct()
+
+
+def get_scope_ids(approval_request: Question) -> frozenset[str]:
+    """Return the request's organisation, service and environment ids. As UUIDs, they cannot collide."""
+    ids: tuple[UUID | Any, ...] = (
+        approval_request.organisation_id,
+        approval_request.service_id,
+        approval_request.environment_id,
+    )
+    return frozenset(str(scope_id) for scope_id in ids if scope_id is not None)

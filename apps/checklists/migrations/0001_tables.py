@@ -2,15 +2,15 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Checklist",
         {
-            "incident": WithinOrganisation("incidents.incident", related_name="checklists"),
+            "incident": TenantForeignKey("incidents.incident", related_name="checklists"),
             "rollback_id": models.UUIDField(null=True),
             "title": models.CharField(max_length=200),
             "position": models.PositiveSmallIntegerField(default=0),
@@ -18,15 +18,15 @@ TABLES = MakeTables(
         },
         ordering=["position", "created_at"],
     ),
-    row(
+    define_tenant_table(
         "Item",
         {
-            "checklist": WithinOrganisation("checklists.checklist", on_delete=models.CASCADE, related_name="items"),
+            "checklist": TenantForeignKey("checklists.checklist", on_delete=models.CASCADE, related_name="items"),
             "position": models.PositiveSmallIntegerField(),
             "text": models.CharField(max_length=500),
             "hint": models.CharField(blank=True, max_length=500),
             "role": models.CharField(blank=True, max_length=60),
-            "owner": WithinOrganisation("accounts.person", db_index=False, null=True, related_name="+"),
+            "owner": TenantForeignKey("accounts.person", db_index=False, null=True, related_name="+"),
             "due_at": models.DateTimeField(null=True),
             "state": models.CharField(default="open", max_length=16),
         },
@@ -37,11 +37,11 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Tick",
         {
-            "item": WithinOrganisation("checklists.item", on_delete=models.CASCADE, related_name="ticks"),
-            "person": WithinOrganisation("accounts.person", related_name="+"),
+            "item": TenantForeignKey("checklists.item", on_delete=models.CASCADE, related_name="ticks"),
+            "person": TenantForeignKey("accounts.person", related_name="+"),
             "result": models.CharField(max_length=16),
             "note": models.TextField(blank=True),
             "evidence": models.TextField(blank=True),
@@ -62,4 +62,4 @@ class Migration(migrations.Migration):
     initial = True
     replaces = [("checklists", name) for name in ("0001_initial", "0003_fewer_indexes")]
     dependencies = [("accounts", "0002_people"), ("incidents", "0001_tables")]
-    operations = [TABLES, RaiseWalls("checklists"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("checklists"), EnableRowLevelSecurity()]

@@ -2,15 +2,15 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "ProbeRound",
         {
-            "environment": WithinOrganisation(
+            "environment": TenantForeignKey(
                 "deployments.environment", on_delete=models.CASCADE, related_name="probe_rounds"
             ),
             "at": models.DateTimeField(),
@@ -22,12 +22,10 @@ TABLES = MakeTables(
         },
         indexes=[models.Index(fields=["environment", "-at"], name="probe_rounds_newest_first")],
     ),
-    row(
+    define_tenant_table(
         "Probe",
         {
-            "environment": WithinOrganisation(
-                "deployments.environment", on_delete=models.CASCADE, related_name="probes"
-            ),
+            "environment": TenantForeignKey("deployments.environment", on_delete=models.CASCADE, related_name="probes"),
             "next_at": models.DateTimeField(),
             "failing": models.BooleanField(default=False),
         },
@@ -41,4 +39,4 @@ class Migration(migrations.Migration):
     initial = True
     replaces = [("checks", name) for name in ("0001_initial", "0002_probe", "0003_fewer_indexes")]
     dependencies = [("accounts", "0002_people"), ("deployments", "0001_tables")]
-    operations = [TABLES, RaiseWalls("checks"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("checks"), EnableRowLevelSecurity()]

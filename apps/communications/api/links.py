@@ -1,4 +1,4 @@
-"""Links to the status timeline for programs."""
+"""REST API for share links to an incident's status timeline."""
 
 from __future__ import annotations
 
@@ -9,57 +9,60 @@ from ninja import Field, Query, Router, Status
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.communications.models import Link
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.communications.status_page import shared_links
 from apps.incidents.models import Incident
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 
 router = Router(tags=["communications"])
 
 
 class NewLink(rest_api.Body):
-    """Whom the link is for, and when it ends."""
+    """The link's audience and optional expiry."""
 
     audience: Annotated[str, rest_api.OneOf(shared_links.AUDIENCES)]
-    expires_at: rest_api.Moment | None = Field(
+    expires_at: rest_api.Timestamp | None = Field(
         None, description="Without it, the link leads somewhere until it is revoked"
     )
 
 
 @router.get("/incidents/{id}/links", response=dict, summary="Links to the status timeline")
 def list_links(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first, also those that are over; for whoever may make them, for a link is a key."""
-    incident = rest_api.find(Incident, request, pk=id)
-    may_tell(request.actor, incident).or_refuse()
-    return rest_api.page(request, Link.objects.filter(incident=incident), order="created_at", render=as_json)
+    """Oldest first, including expired and revoked links.
+
+    Links grant access, so this requires permission to create them.
+    """
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    may_post_update(request.actor, incident).raise_if_denied()
+    return rest_api.paginate(request, Link.objects.filter(incident=incident), order="created_at", render=as_json)
 
 
 @router.post("/incidents/{id}/links", response={201: dict}, summary="Make a link that needs no account")
 @rest_api.idempotent
 def create_link(request: Request, id: str, body: NewLink) -> Status:
-    """`url` is the page, `<url>/stream` its timeline as server-sent events."""
+    """`url` is the status page; `<url>/stream` serves its timeline as server-sent events."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.find(Incident, request, pk=id)
-    made = shared_links.share(incident, by=request.actor, audience=body.audience, expires_at=body.expires_at)
-    return Status(201, as_json(made))
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    link = shared_links.create_link(incident, by=request.actor, audience=body.audience, expires_at=body.expires_at)
+    return Status(201, as_json(link))
 
 
 @router.delete("/links/{id}", response={204: None}, summary="Revoke a link")
 def delete_link(request: Request, id: str) -> Status:
-    """Its page is gone at once, its streams end within seconds. A second call changes nothing."""
+    """The page becomes unavailable immediately and open streams close within seconds. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
-    shared_links.revoke(rest_api.find(Link, request, pk=id), by=request.actor)
+    shared_links.revoke(rest_api.get_or_404(Link, request, pk=id), by=request.actor)
     return Status(204, None)
 
 
 def as_json(link: Link) -> dict[str, Any]:
-    """Return a link for programs; one that is over has no address any more."""
+    """Serialize a share link. `url` is null once the link has expired or been revoked."""
     return {
         "id": str(link.pk),
         "incident": str(link.incident_id),
         "audience": link.audience,
-        "url": None if link.over else shared_links.address_of(link),
-        "created_at": moment(link.created_at),
-        "expires_at": moment(link.expires_at),
-        "revoked_at": moment(link.revoked_at),
+        "url": None if link.over else shared_links.get_url(link),
+        "created_at": format_timestamp(link.created_at),
+        "expires_at": format_timestamp(link.expires_at),
+        "revoked_at": format_timestamp(link.revoked_at),
     }

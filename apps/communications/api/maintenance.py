@@ -1,4 +1,4 @@
-"""Planned maintenance on the status page, for programs."""
+"""REST API for planned maintenance on the status page."""
 
 from __future__ import annotations
 
@@ -11,100 +11,104 @@ from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import may_somewhere
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
 from apps.approvals.models import Question
 from apps.communications.maintenance import lifecycle
 from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance
 from apps.deployments.models import ReleaseWindow
-from apps.timeline.entries import moment
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.entries import format_timestamp
+from apps.timeline.exceptions import InvalidInputError
 
 router = Router(tags=["communications"])
 
 
 class Work(rest_api.Body):
-    """What customers read, when it is, and what it affects."""
+    """A maintenance announcement: customer-facing text, schedule and affected components."""
 
     title: str = Field("", description="Needed unless a release window gives it")
     text: str = Field("", description="What customers notice")
-    starts_at: rest_api.Moment | None = None
-    ends_at: rest_api.Moment | None = None
+    starts_at: rest_api.Timestamp | None = None
+    ends_at: rest_api.Timestamp | None = None
     parts: list[str] = Field([], max_length=200, description="Names of parts of the status page")
 
 
 class NewWork(Work):
-    """The same; a release window gives whatever is left out."""
+    """A new maintenance announcement. Omitted fields are taken from the release window, if one is given."""
 
     window: str | None = Field(None, description="The id of a release window")
 
 
 @router.get("/maintenance", response=dict, summary="Planned maintenance")
 def list_maintenance(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first, also what is over or was cancelled."""
-    may_somewhere(request.actor, COMMUNICATE).or_refuse()
-    rows = Maintenance.objects.filter(organisation=request.organisation).prefetch_related("parts__component")
-    return rest_api.page(request, rows, order="id", render=as_json)
+    """Oldest first, including completed and cancelled maintenance."""
+    may_in_any_scope(request.actor, COMMUNICATE).raise_if_denied()
+    announcements = Maintenance.objects.filter(organisation=request.organisation).prefetch_related("parts__component")
+    return rest_api.paginate(request, announcements, order="id", render=as_json)
 
 
 @router.post("/maintenance", response={201: dict, 202: dict}, summary="Announce planned maintenance")
 @rest_api.idempotent
 def create_maintenance(request: Request, body: NewWork) -> Status:
-    """On the status page and to its subscribers at once; 202 with `approval` where others must approve first."""
+    """Publishes to the status page and its subscribers immediately, or returns 202 with `approval` if approval is
+    required.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
-    window = rest_api.refer(ReleaseWindow, request, "window", pk=body.window) if body.window else None
-    given = _given(request, body, window)
-    return _answer(lifecycle.announce(request.organisation, given, by=request.actor, window=window), created=True)
+    window = rest_api.resolve_reference(ReleaseWindow, request, "window", pk=body.window) if body.window else None
+    announcement = _build_announcement(request, body, window)
+    return _build_response(
+        lifecycle.announce(request.organisation, announcement, by=request.actor, window=window), created=True
+    )
 
 
 @router.put("/maintenance/{id}", response={200: dict, 202: dict}, summary="Change announced maintenance")
 def put_maintenance(request: Request, id: str, body: Work) -> Status:
-    """Sending the same again changes nothing."""
+    """Replaces the announcement. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
-    found = rest_api.find(Maintenance, request, pk=id)
-    return _answer(lifecycle.change(found, _given(request, body, None), by=request.actor))
+    maintenance = rest_api.get_or_404(Maintenance, request, pk=id)
+    return _build_response(lifecycle.revise(maintenance, _build_announcement(request, body, None), by=request.actor))
 
 
 @router.delete("/maintenance/{id}", response={204: None}, summary="Cancel announced maintenance")
 def delete_maintenance(request: Request, id: str) -> Status:
-    """It stays on the status page as cancelled. A second call changes nothing."""
+    """The maintenance remains on the status page, marked as cancelled. Idempotent."""
     rest_api.require_scope(request, rest_api.WRITE)
-    lifecycle.cancel(rest_api.find(Maintenance, request, pk=id), by=request.actor)
+    lifecycle.cancel(rest_api.get_or_404(Maintenance, request, pk=id), by=request.actor)
     return Status(204, None)
 
 
-def as_json(one: Maintenance) -> dict[str, Any]:
-    """Return planned maintenance for programs."""
-    page = settings.BASE_URL + reverse("communications:public", args=[one.organisation.slug])
+def as_json(maintenance: Maintenance) -> dict[str, Any]:
+    """Serialize planned maintenance."""
+    page_url = settings.BASE_URL + reverse("communications:public", args=[maintenance.organisation.slug])
     return {
-        "id": str(one.pk),
-        "title": one.title,
-        "text": one.text,
-        "state": one.stage(timezone.now()),
-        "starts_at": moment(one.starts_at),
-        "ends_at": moment(one.ends_at),
-        "parts": [part.component.name for part in one.parts.all()],
-        "window": str(one.window_id) if one.window_id else None,
-        "cancelled_at": moment(one.cancelled_at),
-        "html_url": f"{page}#maintenance-{one.pk}",
+        "id": str(maintenance.pk),
+        "title": maintenance.title,
+        "text": maintenance.text,
+        "state": maintenance.stage(timezone.now()),
+        "starts_at": format_timestamp(maintenance.starts_at),
+        "ends_at": format_timestamp(maintenance.ends_at),
+        "parts": [part.component.name for part in maintenance.parts.all()],
+        "window": str(maintenance.window_id) if maintenance.window_id else None,
+        "cancelled_at": format_timestamp(maintenance.cancelled_at),
+        "html_url": f"{page_url}#maintenance-{maintenance.pk}",
     }
 
 
-def _given(request: Request, body: Work, window: ReleaseWindow | None) -> Announcement:
+def _build_announcement(request: Request, body: Work, window: ReleaseWindow | None) -> Announcement:
     starts_at, ends_at = (getattr(body, name) or getattr(window, name, None) for name in ("starts_at", "ends_at"))
     if starts_at is None or ends_at is None:
-        raise Unacceptable("Say when it begins and ends.", field="starts_at" if starts_at is None else "ends_at")
-    rows = Component.objects.filter(organisation=request.organisation)
+        raise InvalidInputError("Say when it begins and ends.", field="starts_at" if starts_at is None else "ends_at")
+    all_components = Component.objects.filter(organisation=request.organisation)
     if window and not body.parts:
-        parts = list(rows.filter(environment=window.environment_id))
+        components = list(all_components.filter(environment=window.environment_id))
     else:
-        parts = [rest_api.refer(rows, request, "parts", name=name) for name in body.parts]
+        components = [rest_api.resolve_reference(all_components, request, "parts", name=name) for name in body.parts]
     title = body.title or (window.name if window else "")
-    return Announcement(title, body.text, starts_at, ends_at, tuple(part.pk for part in parts))
+    return Announcement(title, body.text, starts_at, ends_at, tuple(component.pk for component in components))
 
 
-def _answer(made: Maintenance | Question, *, created: bool = False) -> Status:
-    if isinstance(made, Question):
-        return Status(202, {"approval": str(made.pk), "html_url": settings.BASE_URL + made.url})
-    return Status(201 if created else 200, as_json(made))
+def _build_response(outcome: Maintenance | Question, *, created: bool = False) -> Status:
+    if isinstance(outcome, Question):
+        return Status(202, {"approval": str(outcome.pk), "html_url": settings.BASE_URL + outcome.url})
+    return Status(201 if created else 200, as_json(outcome))

@@ -1,4 +1,4 @@
-"""The status page for everybody, as programs of administrators keep it."""
+"""REST API for administering the public status page."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ router = Router(tags=["communications"])
 
 
 class Page(rest_api.Body):
-    """The whole page: whatever is left out is taken off."""
+    """The complete status page configuration. Anything omitted is removed."""
 
     open: bool = Field(description="Whether everybody may read it")
     words: str = Field("", description="A sentence at its top")
@@ -31,28 +31,38 @@ class Page(rest_api.Body):
 
 @router.get("/status-page", response=dict, summary="The status page for everybody")
 def get_status_page(request: Request) -> dict[str, Any]:
-    """`url` is where everybody reads it, once it is open."""
-    may(request.actor, ADMINISTER).or_refuse()
+    """`url` is the page's public URL, available once the page is open."""
+    may(request.actor, ADMINISTER).raise_if_denied()
     return as_json(request.organisation)
 
 
 @router.put("/status-page", response=dict, summary="Open, close or change the status page")
 def put_status_page(request: Request, body: Page) -> dict[str, Any]:
-    """Sending the same again changes nothing."""
+    """Replaces the configuration. Idempotent."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    names = {rest_api.refer(Environment, request, "parts", pk=one).pk: name for one, name in body.parts.items()}
-    mail = rest_api.refer(Connection, request, "mail", pk=body.mail) if body.mail else None
-    public_page.edit(request.organisation, by=request.actor, open=body.open, words=body.words, names=names, mail=mail)
+    component_names = {
+        rest_api.resolve_reference(Environment, request, "parts", pk=environment_id).pk: name
+        for environment_id, name in body.parts.items()
+    }
+    email_connection = rest_api.resolve_reference(Connection, request, "mail", pk=body.mail) if body.mail else None
+    public_page.configure(
+        request.organisation,
+        by=request.actor,
+        open=body.open,
+        words=body.words,
+        names=component_names,
+        mail=email_connection,
+    )
     return as_json(request.organisation)
 
 
 def as_json(organisation: Organisation) -> dict[str, Any]:
-    """Return the page as it is kept."""
-    page, names = public_page.of_organisation(organisation)
+    """Serialize the organisation's status page configuration."""
+    page, component_names = public_page.get_configuration(organisation)
     return {
         "open": page.open,
         "words": page.words,
-        "parts": {str(environment): name for environment, name in names.items()},
+        "parts": {str(environment_id): name for environment_id, name in component_names.items()},
         "mail": str(page.mail_id) if page.mail_id else None,
         "url": settings.BASE_URL + reverse("communications:public", args=[organisation.slug]),
     }

@@ -1,4 +1,4 @@
-"""Routes, and what became of messages, for programs."""
+"""REST API for notification routes and message delivery status."""
 
 from __future__ import annotations
 
@@ -10,28 +10,30 @@ from apps.accounts import rest_api
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.visibility import seen_by
+from apps.accounts.visibility import filter_visible_to
 from apps.communications.chat import accounts
-from apps.communications.models import Moment, Notice, Route
+from apps.communications.models import Notice, Route, RouteTiming
 from apps.communications.notifications import routes
-from apps.communications.notifications.channels import channels
+from apps.communications.notifications.channels import get_channel_inventory
 from apps.deployments.models import Service
 from apps.incidents.models import Client, Incident
 from apps.providers.models import Connection
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 from apps.timeline.models import Visibility
 
 router = Router(tags=["communications"])
 
 
 class NewRoute(rest_api.Body):
-    """A group of people and the way to them."""
+    """A recipient group and the connection used to notify it."""
 
     name: str
     audience: Annotated[str, rest_api.OneOf(Visibility)] = Field(description="Whose words they hear")
     connection: str = Field(description="The id of a connection that carries messages")
     recipients: list[str] = Field([], description="Addresses, for mails")
-    moment: Annotated[str, rest_api.OneOf(Moment)] = Field("at_once", description="assessed: once the cause is known")
+    moment: Annotated[str, rest_api.OneOf(RouteTiming)] = Field(
+        "at_once", description="assessed: once the cause is known"
+    )
     only_visible: bool = False
     service: str | None = Field(None, description="Only about the service of this slug")
     client: str | None = Field(None, description="Only where this one of GET /clients is marked as affected")
@@ -39,53 +41,55 @@ class NewRoute(rest_api.Body):
 
 @router.get("/routes", response=dict, summary="Notification routes")
 def list_routes(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Those in use, oldest first."""
-    may(request.actor, ADMINISTER).or_refuse()
-    rows = seen_by(Route.objects.filter(retired_at=None), request.actor).select_related("service", "client")
-    return rest_api.page(request, rows, order="id", render=as_json)
+    """Active routes, oldest first."""
+    may(request.actor, ADMINISTER).raise_if_denied()
+    active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.actor).select_related(
+        "service", "client"
+    )
+    return rest_api.paginate(request, active_routes, order="id", render=as_json)
 
 
 @router.post("/routes", response={201: dict}, summary="Let a group hear what is told")
 @rest_api.idempotent
 def create_route(request: Request, body: NewRoute) -> Status:
-    """From the next update on."""
+    """Takes effect from the next update."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    given = body.model_dump(exclude={"connection", "service", "client"})
-    connection = rest_api.refer(Connection, request, "connection", pk=body.connection)
-    service = rest_api.refer(Service, request, "service", slug=body.service) if body.service else None
-    client = rest_api.refer(Client, request, "client", name=body.client) if body.client else None
-    made = routes.make_route(
-        request.organisation, by=request.actor, connection=connection, service=service, client=client, **given
+    fields = body.model_dump(exclude={"connection", "service", "client"})
+    connection = rest_api.resolve_reference(Connection, request, "connection", pk=body.connection)
+    service = rest_api.resolve_reference(Service, request, "service", slug=body.service) if body.service else None
+    client = rest_api.resolve_reference(Client, request, "client", name=body.client) if body.client else None
+    route = routes.create_route(
+        request.organisation, by=request.actor, connection=connection, service=service, client=client, **fields
     )
-    return Status(201, as_json(made))
+    return Status(201, as_json(route))
 
 
 @router.get("/channels", response=dict, summary="Every channel, and what goes there")
 def list_channels(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Read from connections, published playbooks and routes."""
-    may(request.actor, ADMINISTER).or_refuse()
-    return rest_api.page_of_list(request, channels(request.actor), render=vars)
+    """Derived from connections, published playbooks and routes."""
+    may(request.actor, ADMINISTER).raise_if_denied()
+    return rest_api.paginate_list(request, get_channel_inventory(request.actor), render=vars)
 
 
 @router.delete("/routes/{id}", response={204: None}, summary="Stop notifications to a group")
 def delete_route(request: Request, id: str) -> Status:
-    """What waits in the outbox still goes."""
+    """Messages that are already queued are still delivered."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    routes.retire_route(rest_api.find(Route, request, pk=id), by=request.actor)
+    routes.retire_route(rest_api.get_or_404(Route, request, pk=id), by=request.actor)
     return Status(204, None)
 
 
 @router.get("/incidents/{id}/messages", response=dict, summary="What was sent, and whether it arrived")
 def list_messages(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """Oldest first."""
-    incident = rest_api.find(Incident, request, pk=id)
-    may(request.actor, SEE_INTERNAL, incident).or_refuse()
-    rows = Notice.objects.filter(incident=incident).select_related("connection", "route", "person", "device")
-    return rest_api.page(request, rows, order="created_at", render=message_as_json)
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
+    notices = Notice.objects.filter(incident=incident).select_related("connection", "route", "person", "device")
+    return rest_api.paginate(request, notices, order="created_at", render=serialize_notice)
 
 
 def as_json(route: Route) -> dict[str, Any]:
-    """Return a route for programs."""
+    """Serialize a notification route."""
     return {
         "id": str(route.pk),
         "name": route.name,
@@ -99,11 +103,11 @@ def as_json(route: Route) -> dict[str, Any]:
     }
 
 
-def message_as_json(notice: Notice) -> dict[str, Any]:
-    """Return a message of the outbox for programs."""
+def serialize_notice(notice: Notice) -> dict[str, Any]:
+    """Serialize an outbox message and its delivery status."""
     return {
         "id": str(notice.pk),
-        "connection": accounts.way_in_words(notice),
+        "connection": accounts.get_transport_label(notice),
         "person": notice.person.email if notice.person else None,
         "route": notice.route.name if notice.route else None,
         "update": str(notice.update_id) if notice.update_id else None,
@@ -111,7 +115,7 @@ def message_as_json(notice: Notice) -> dict[str, Any]:
         "state": notice.state,
         "attempts": notice.attempts,
         "last_error": notice.last_error,
-        "created_at": moment(notice.created_at),
-        "delivered_at": moment(notice.delivered_at),
-        "opened_at": moment(notice.opened_at),
+        "created_at": format_timestamp(notice.created_at),
+        "delivered_at": format_timestamp(notice.delivered_at),
+        "opened_at": format_timestamp(notice.opened_at),
     }

@@ -1,4 +1,4 @@
-"""Who is mailed, for programs of administrators. Nobody is subscribed by a program: an address agrees for itself."""
+"""REST API for administering subscribers. It cannot create them, because subscribers must opt in themselves."""
 
 from __future__ import annotations
 
@@ -12,35 +12,37 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.communications.models import Subscription
 from apps.communications.subscribers import subscriptions
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 
 router = Router(tags=["communications"])
 
 
 @router.get("/subscribers", response=dict, summary="Status page subscribers")
 def list_subscribers(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """By address; also who has not confirmed yet, and who is paused because mails did not arrive."""
-    may(request.actor, ADMINISTER).or_refuse()
-    return rest_api.page(request, subscriptions.of_organisation(request.organisation), order="address", render=as_json)
+    """Sorted by email address. Includes unconfirmed subscribers and those paused because emails bounced."""
+    may(request.actor, ADMINISTER).raise_if_denied()
+    return rest_api.paginate(
+        request, subscriptions.list_for_organisation(request.organisation), order="address", render=as_json
+    )
 
 
 @router.delete("/subscribers/{id}", response={204: None}, summary="Erase a mail address")
 def delete_subscriber(request: Request, id: str) -> Status:
-    """With everything it had subscribed to."""
+    """Also deletes all other subscriptions of this email address."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    subscriptions.erase(rest_api.find(Subscription, request, pk=id), by=request.actor)
+    subscriptions.erase(rest_api.get_or_404(Subscription, request, pk=id), by=request.actor)
     return Status(204, None)
 
 
 def as_json(subscription: Subscription) -> dict[str, Any]:
-    """Return a subscription for programs."""
+    """Serialize a subscription."""
     return {
         "id": str(subscription.pk),
         "address": subscription.address,
         "incident": str(subscription.incident_id) if subscription.incident_id else None,
-        "parts": [one.component.name for one in subscription.parts.all()],
+        "parts": [selection.component.name for selection in subscription.parts.all()],
         "state": subscription.state,
-        "asked_at": moment(subscription.asked_at),
-        "confirmed_at": moment(subscription.confirmed_at),
+        "asked_at": format_timestamp(subscription.asked_at),
+        "confirmed_at": format_timestamp(subscription.confirmed_at),
         "paused_because": subscription.paused_because,
     }

@@ -1,4 +1,4 @@
-"""Updates for programs."""
+"""REST API for incident status updates."""
 
 from __future__ import annotations
 
@@ -15,35 +15,35 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.approvals.models import Question
 from apps.communications.models import Update, WaitingUpdate
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import subscriptions
-from apps.communications.subscribers.mail_texts import address_of
+from apps.communications.subscribers.email_texts import get_subscription_url
 from apps.communications.updates import approval, corrections, fact_check, lifecycle, unannounced_incidents
-from apps.communications.updates.message_templates import ready_text
+from apps.communications.updates.message_templates import render_template
 from apps.incidents.models import Incident
-from apps.incidents.permissions import sees_inside
+from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
-from apps.timeline.entries import moment
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.entries import format_timestamp
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Visibility
 
 router = Router(tags=["communications"])
 
 
 class Correction(rest_api.Body):
-    """What an update should have said."""
+    """The corrected text of an update."""
 
     text: str
 
 
 class Silence(rest_api.Body):
-    """Why the public need not know."""
+    """The reason for not publishing the incident."""
 
     reason: str
 
 
 class NewUpdate(rest_api.Body):
-    """A text, or the name of a template; a text wins."""
+    """A status update, given as text or as a template name. `text` takes precedence."""
 
     audience: Annotated[str, rest_api.OneOf(Visibility)]
     text: str = ""
@@ -57,81 +57,90 @@ class NewUpdate(rest_api.Body):
 
 @router.get("/incidents/{id}/updates", response=dict, summary="What was said")
 def list_updates(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first; internal ones only for those who see the inside."""
-    incident = rest_api.find(Incident, request, pk=id)
-    rows = Update.objects.filter(incident=incident).select_related("author", "incident")
-    if not sees_inside(request.actor, incident):
-        rows = rows.exclude(audience=Visibility.INTERNAL)
-    return rest_api.page(request, rows, order="id", render=as_json)
+    """Oldest first. Internal updates are included only for callers with internal visibility."""
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    updates = Update.objects.filter(incident=incident).select_related("author", "incident")
+    if not can_see_internal(request.actor, incident):
+        updates = updates.exclude(audience=Visibility.INTERNAL)
+    return rest_api.paginate(request, updates, order="id", render=as_json)
 
 
 @router.post("/incidents/{id}/following", response={201: dict}, summary="Have its updates by mail")
 @rest_api.idempotent
 def create_following(request: Request, id: str) -> Status:
-    """What stakeholders are told goes to the address of the token's person; `url` is the page where they end it."""
+    """Emails stakeholder updates to the token's owner. `url` is the unsubscribe page."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.find(Incident, request, pk=id)
-    held = subscriptions.follow(incident, by=rest_api.person_of(request))
-    return Status(201, {"id": str(held.pk), "address": held.address, "url": address_of(held)})
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    subscription = subscriptions.follow_incident(incident, by=rest_api.require_person(request))
+    return Status(
+        201, {"id": str(subscription.pk), "address": subscription.address, "url": get_subscription_url(subscription)}
+    )
 
 
 @router.get("/incidents/{id}/waiting-updates", response=dict, summary="Status updates waiting for approval")
 def list_waiting(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first; only for those who see the inside. `approval` is the request that others vote on."""
-    incident = rest_api.find(Incident, request, pk=id)
-    may(request.actor, SEE_INTERNAL, incident).or_refuse()
-    return rest_api.page(request, approval.waiting_for(incident), order="created_at", render=waiting_as_json)
+    """Oldest first. Requires internal visibility. `approval` is the id of the approval request."""
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
+    return rest_api.paginate(
+        request, approval.get_pending(incident), order="created_at", render=serialize_pending_update
+    )
 
 
 @router.post("/waiting-updates/{id}/withdrawal", response={200: dict}, summary="Take one's own waiting words back")
 @rest_api.idempotent
 def create_withdrawal(request: Request, id: str) -> Status:
-    """Only while nobody has decided; nothing was told then."""
+    """Possible only while the approval request is undecided. Nothing is published."""
     rest_api.require_scope(request, rest_api.WRITE)
-    kept = rest_api.find(WaitingUpdate, request, pk=id)
-    return Status(200, waiting_as_json(approval.take_back(kept, by=rest_api.person_of(request))))
+    pending_update = rest_api.get_or_404(WaitingUpdate, request, pk=id)
+    return Status(200, serialize_pending_update(approval.withdraw(pending_update, by=rest_api.require_person(request))))
 
 
 @router.post("/incidents/{id}/updates", response={201: dict, 202: dict}, summary="Tell an audience something")
 @rest_api.idempotent_after_reading
 def create_update(request: Request, id: str, body: NewUpdate) -> Callable[[], Status]:
-    """Stakeholders read it on the status page at once; 202 with `approval` where others must approve first."""
+    """Appears on the status page immediately, or returns 202 with `approval` if approval is required."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.find(Incident.objects.told(), request, pk=id)
-    may_tell(request.actor, incident).or_refuse()
+    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    may_post_update(request.actor, incident).raise_if_denied()
     text, channel = body.text, body.channel
     if not text and body.template:
-        ready = ready_text(incident, body.template)
-        if ready.problem:
-            raise Unacceptable(
-                f"{ready.problem} Nothing was told.", field="template", missing=fact_check.gaps(ready.text)
+        template = render_template(incident, body.template)
+        if template.problem:
+            raise InvalidInputError(
+                f"{template.problem} Nothing was told.",
+                field="template",
+                missing=fact_check.find_placeholders(template.text),
             )
-        text, channel = ready.text, ready.channel if channel is None else channel
+        text, channel = template.text, template.channel if channel is None else channel
     if not text:
-        raise Unacceptable("Give a text, or the name of a template.", field="text")
-    return lambda: _told(request, incident, body, text, channel or "")
+        raise InvalidInputError("Give a text, or the name of a template.", field="text")
+    return lambda: _post_update(request, incident, body, text, channel or "")
 
 
 @router.put("/updates/{id}", response={200: dict, 202: dict}, summary="Correct an update")
 def put_update(request: Request, id: str, body: Correction) -> Status:
-    """Pages show it as edited; nobody is mailed again. 202 with `approval` where others must approve first."""
+    """Pages mark the update as edited; no email is resent. Returns 202 with `approval` if approval is required."""
     rest_api.require_scope(request, rest_api.WRITE)
-    held = rest_api.find(Update, request, pk=id)
-    return _answer(corrections.correct(held, by=request.actor, text=body.text), 200)
+    update = rest_api.get_or_404(Update, request, pk=id)
+    return _build_response(corrections.correct_update(update, by=request.actor, text=body.text), 200)
 
 
 @router.post("/incidents/{id}/public-silence", response={201: dict}, summary="Keep an incident from the public")
 @rest_api.idempotent
 def create_public_silence(request: Request, id: str, body: Silence) -> Status:
-    """Nobody is asked any more to tell them. A public update later is still possible."""
+    """Stops the reminders to post a public update. A public update can still be posted later."""
     rest_api.require_scope(request, rest_api.WRITE)
-    kept = unannounced_incidents.keep_from_the_public(
-        rest_api.find(Incident, request, pk=id), by=request.actor, reason=body.reason
+    decision = unannounced_incidents.mark_not_public(
+        rest_api.get_or_404(Incident, request, pk=id), by=request.actor, reason=body.reason
     )
-    return Status(201, {"incident": str(kept.incident_id), "reason": kept.reason, "at": moment(kept.created_at)})
+    return Status(
+        201,
+        {"incident": str(decision.incident_id), "reason": decision.reason, "at": format_timestamp(decision.created_at)},
+    )
 
 
-def _told(request: Request, incident: Incident, body: NewUpdate, text: str, channel: str) -> Status:
+def _post_update(request: Request, incident: Incident, body: NewUpdate, text: str, channel: str) -> Status:
     outcome = lifecycle.post_update(
         incident,
         by=request.actor,
@@ -141,18 +150,18 @@ def _told(request: Request, incident: Incident, body: NewUpdate, text: str, chan
         phase=body.phase,
         channel=channel,
     )
-    return _answer(outcome, 201)
+    return _build_response(outcome, 201)
 
 
-def _answer(outcome: Update | Question, status: int) -> Status:
+def _build_response(outcome: Update | Question, status: int) -> Status:
     if isinstance(outcome, Question):
-        kept = WaitingUpdate.objects.select_related("author", "incident", "question").get(question=outcome)
-        return Status(202, waiting_as_json(kept))
+        pending_update = WaitingUpdate.objects.select_related("author", "incident", "question").get(question=outcome)
+        return Status(202, serialize_pending_update(pending_update))
     return Status(status, as_json(Update.objects.select_related("author", "incident").get(pk=outcome.pk)))
 
 
 def as_json(update: Update) -> dict[str, Any]:
-    """Return an update (with its incident loaded) for the API."""
+    """Serialize an update. Expects its incident to be loaded."""
     return {
         "id": str(update.pk),
         "incident": str(update.incident_id),
@@ -161,27 +170,27 @@ def as_json(update: Update) -> dict[str, Any]:
         "text": update.text,
         "channel": update.channel or None,
         "author": update.author.name if update.author else None,
-        "created_at": moment(update.created_at),
-        "next_update_at": moment(update.next_update_at),
-        "corrected_at": moment(update.corrected_at),
+        "created_at": format_timestamp(update.created_at),
+        "next_update_at": format_timestamp(update.next_update_at),
+        "corrected_at": format_timestamp(update.corrected_at),
         "html_url": settings.BASE_URL + update.incident.status_url,
     }
 
 
-def waiting_as_json(kept: WaitingUpdate) -> dict[str, Any]:
-    """Return words that wait (with their incident, author and question loaded) for the API."""
+def serialize_pending_update(pending_update: WaitingUpdate) -> dict[str, Any]:
+    """Serialize an update that is pending approval. Expects its incident, author and `question` to be loaded."""
     return {
-        "id": str(kept.pk),
-        "incident": str(kept.incident_id),
-        "audience": kept.audience,
-        "phase": kept.phase,
-        "text": kept.text,
-        "author": kept.author.name,
-        "next_update_minutes": kept.next_update_minutes,
-        "corrects": str(kept.corrects_id) if kept.corrects_id else None,
-        "created_at": moment(kept.created_at),
-        "approval": str(kept.question_id),
-        "state": kept.question.state,
-        "expires_at": moment(kept.question.expires_at),
-        "html_url": settings.BASE_URL + reverse("communications:waiting", args=[kept.incident_id]),
+        "id": str(pending_update.pk),
+        "incident": str(pending_update.incident_id),
+        "audience": pending_update.audience,
+        "phase": pending_update.phase,
+        "text": pending_update.text,
+        "author": pending_update.author.name,
+        "next_update_minutes": pending_update.next_update_minutes,
+        "corrects": str(pending_update.corrects_id) if pending_update.corrects_id else None,
+        "created_at": format_timestamp(pending_update.created_at),
+        "approval": str(pending_update.question_id),
+        "state": pending_update.question.state,
+        "expires_at": format_timestamp(pending_update.question.expires_at),
+        "html_url": settings.BASE_URL + reverse("communications:waiting", args=[pending_update.incident_id]),
     }

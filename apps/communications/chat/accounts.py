@@ -1,6 +1,7 @@
-"""Link somebody's account in a chat to them: the chat hands out a ticket, the person confirms it while signed in.
+"""Links chat accounts to people: the chat user receives a link token and confirms it while signed in.
 
-What is pressed with that account then counts as theirs, until they end it, it runs out, or the chat's secret changes.
+The account's button presses are then attributed to that person until it is unlinked, the link expires, or the chat's
+signing secret changes.
 """
 
 from __future__ import annotations
@@ -23,173 +24,206 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
 from apps.communications.models import ChatAccount, Notice
-from apps.communications.outbox.formats import conversing
-from apps.communications.outbox.outbox import put
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import enqueue
 from apps.providers.connections import credentials
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
-from rollback_portal.sdk.capabilities.chat import CallingByMail, Deed, Profile
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from rollback_portal.sdk.capabilities.chat import ChatInteraction, Profile, SupportsMentionByEmail
 from rollback_portal.sdk.contract import ProviderError
 
 SALT = "communications.chat-account"
 SIGNER = signing.TimestampSigner(salt=SALT, sep=".")
-TICKET_LASTS = timedelta(minutes=15)
-LINK_LASTS = timedelta(days=90)
-OLD = "This link has expired or was changed on its way. Press the button in the chat again to get a new one."
-TAKEN = "This account answers for somebody else here already. They can end that on their profile."
-USED = "This link was used already. Press the button in the chat again to get a new one."
+TOKEN_TTL = timedelta(minutes=15)
+LINK_TTL = timedelta(days=90)
+TOKEN_EXPIRED_MESSAGE = (
+    "This link has expired or was changed on its way. Press the button in the chat again to get a new one."  # noqa: S105
+)
+ALREADY_LINKED_MESSAGE = "This account answers for somebody else here already. They can end that on their profile."
+TOKEN_USED_MESSAGE = "This link was used already. Press the button in the chat again to get a new one."  # noqa: S105
 
 
 @dataclass(frozen=True)
-class Ticket:
-    """What a chat says of who pressed there: which account, through which connection. Works once."""
+class LinkToken:
+    """The payload of a single-use link token: the chat account that pressed a button, and its connection."""
 
     connection: Connection
     team: str
     account: str
     name: str
-    number: str
+    nonce: str
 
 
-def signer_of(connection: Connection) -> str:
-    """Return the fingerprint of the secret by which this chat is believed, or an empty text where there is none."""
-    provider = conversing(connection)
+def get_secret_fingerprint(connection: Connection) -> str:
+    """Return the fingerprint of the chat's signing secret, or an empty string if it has none."""
+    provider = get_chat_provider(connection)
     try:
-        secret = provider.signs_by(credentials.access(connection)) if provider else ""
-    except (SealBroken, KeysMissing):
+        secret = provider.get_signing_secret(credentials.load_config(connection)) if provider else ""
+    except (DecryptionError, EncryptionKeysError):
         return ""
     return salted_hmac(SALT, f"{connection.provider}:{secret}", algorithm="sha256").hexdigest() if secret else ""
 
 
-def address_for(connection: Connection, deed: Deed) -> str:
-    """Return the address at which whoever did this can say who they are."""
-    told = [str(connection.pk), deed.team, deed.user, deed.name, secrets.token_hex(16)]
-    return settings.BASE_URL + reverse("communications:link_chat", args=[SIGNER.sign_object(told, compress=True)])
+def build_link_url(connection: Connection, interaction: ChatInteraction) -> str:
+    """Return the signed URL at which the chat user can link their account."""
+    payload = [str(connection.pk), interaction.team, interaction.user, interaction.name, secrets.token_hex(16)]
+    return settings.BASE_URL + reverse("communications:link_chat", args=[SIGNER.sign_object(payload, compress=True)])
 
 
-def read(word: str, organisation_id: UUID) -> Ticket:
-    """Return the ticket that an address holds. Raises Unacceptable, saying what to do."""
+def parse_link_token(signed_token: str, organisation_id: UUID) -> LinkToken:
+    """Verify and decode a signed link token. Raises InvalidInputError with advice for the user."""
     try:
-        connection, team, account, name, number = SIGNER.unsign_object(word, max_age=TICKET_LASTS)
+        connection_id, team, account, name, nonce = SIGNER.unsign_object(signed_token, max_age=TOKEN_TTL)
     except (signing.BadSignature, ValueError):
-        raise Unacceptable(OLD, field="ticket") from None
-    found = Connection.objects.filter(pk=connection, organisation_id=organisation_id).first()
-    if found is None:
-        elsewhere = (
+        raise InvalidInputError(TOKEN_EXPIRED_MESSAGE, field="ticket") from None
+    connection = Connection.objects.filter(pk=connection_id, organisation_id=organisation_id).first()
+    if connection is None:
+        message = (
             "This chat belongs to another organisation than the one you work in now. Change to it, then try again."
         )
-        raise Unacceptable(elsewhere, field="ticket")
-    return Ticket(found, team, account, name, number)
+        raise InvalidInputError(message, field="ticket")
+    return LinkToken(connection, team, account, name, nonce)
 
 
-def profile_of(ticket: Ticket) -> Profile | None:
-    """Return what the chat itself says of whose account it is, or None where it does not say. Asks the chat."""
-    provider = conversing(ticket.connection)
+def fetch_profile(token: LinkToken) -> Profile | None:
+    """Fetch the account's profile from the chat provider. Return None if it is unavailable."""
+    provider = get_chat_provider(token.connection)
     try:
-        return provider.profile(credentials.access(ticket.connection), ticket.account) if provider else None
-    except (ProviderError, SealBroken, KeysMissing):
+        return provider.get_profile(credentials.load_config(token.connection), token.account) if provider else None
+    except (ProviderError, DecryptionError, EncryptionKeysError):
         return None
 
 
 @transaction.atomic
-def link(ticket: Ticket, *, by: Person) -> ChatAccount:
-    """Let an account in a chat answer for `by`. Raises Refused for a ticket that was used and an account of another."""
+def link_account(token: LinkToken, *, by: Person) -> ChatAccount:
+    """Link a chat account to `by` and queue a confirmation message to it.
+
+    Raises ApplicationError if the token was already used or the account is linked to another person.
+    """
     now = database_now()
-    held = ChatAccount.objects.filter(
-        organisation_id=by.organisation_id, signer=signer_of(ticket.connection), account=ticket.account, ended_at=None
+    existing_links = ChatAccount.objects.filter(
+        organisation_id=by.organisation_id,
+        signer=get_secret_fingerprint(token.connection),
+        account=token.account,
+        ended_at=None,
     )
-    for taken in held.select_for_update():  # perhaps under another name of the same place
-        if taken.person_id == by.pk or taken.expires_at <= now:
-            taken.ended_at = now
-            taken.save(update_fields=["ended_at"])
-        elif taken.team != ticket.team:
-            raise Refused(f"{TAKEN} Nothing was changed.")
-    made = ChatAccount(
-        organisation_id=by.organisation_id, person=by, signer=signer_of(ticket.connection), team=ticket.team,
-        account=ticket.account, name=ticket.name or ticket.account, place=ticket.connection.name,
-        ticket=ticket.number, expires_at=now + LINK_LASTS,
-    )  # fmt: skip
+    for existing in existing_links.select_for_update():  # the same workspace may have another id
+        if existing.person_id == by.pk or existing.expires_at <= now:
+            existing.ended_at = now
+            existing.save(update_fields=["ended_at"])
+        elif existing.team != token.team:
+            raise ApplicationError(f"{ALREADY_LINKED_MESSAGE} Nothing was changed.")
+    chat_account = ChatAccount(
+        organisation_id=by.organisation_id,
+        person=by,
+        signer=get_secret_fingerprint(token.connection),
+        team=token.team,
+        account=token.account,
+        name=token.name or token.account,
+        place=token.connection.name,
+        ticket=token.nonce,
+        expires_at=now + LINK_TTL,
+    )
     try:
         with transaction.atomic():
-            made.save(force_insert=True)
-    except IntegrityError as clash:
-        used = "a_ticket_links_once" in str(clash)
-        raise Refused(f"{USED if used else TAKEN} Nothing was changed.") from None
-    record(events.CHAT_LINKED, made, by=by, account=made.name, place=made.place)
+            chat_account.save(force_insert=True)
+    except IntegrityError as error:
+        is_token_used = "a_ticket_links_once" in str(error)
+        raise ApplicationError(
+            f"{TOKEN_USED_MESSAGE if is_token_used else ALREADY_LINKED_MESSAGE} Nothing was changed."
+        ) from None
+    record_event(events.CHAT_LINKED, chat_account, by=by, account=chat_account.name, place=chat_account.place)
     text = f"What you press here counts as {by.name} in the Rollback Portal from now on."
-    put(ticket.connection, f"{text} If that is not you, tell them.", reason=f"linked:{made.pk}", channel=made.account)
-    return made
+    enqueue(
+        token.connection,
+        f"{text} If that is not you, tell them.",
+        reason=f"linked:{chat_account.pk}",
+        channel=chat_account.account,
+    )
+    return chat_account
 
 
 @transaction.atomic
-def end(account: ChatAccount, *, by: Any) -> ChatAccount:
-    """Let an account answer for nobody any more; its person's own deed, or an administrator's. Twice is once."""
+def unlink_account(account: ChatAccount, *, by: Any) -> ChatAccount:
+    """Unlink a chat account. Only its owner or an administrator may do so. Idempotent."""
     account = ChatAccount.objects.select_for_update(of=["self"]).get(pk=account.pk)
     if account.person_id != by.pk and not may(by, ADMINISTER):
-        raise Forbidden("Only its person or an administrator can end this.")
+        raise ForbiddenError("Only its person or an administrator can end this.")
     if account.ended_at is None:
         account.ended_at = database_now()
         account.save(update_fields=["ended_at"])
-        record(events.CHAT_UNLINKED, account, by=by, account=account.name, place=account.place)
+        record_event(events.CHAT_UNLINKED, account, by=by, account=account.name, place=account.place)
     return account
 
 
-def whose(connection: Connection, deed: Deed) -> Person | None:
-    """Return for whom the account answers that did this, or None where nobody has confirmed it."""
-    found = living(connection).filter(team__in=(deed.team, *deed.teams), account=deed.user)
-    newest = found.select_related("person__user").order_by("-linked_at").first()
-    return newest.person if newest else None
+def find_linked_person(connection: Connection, interaction: ChatInteraction) -> Person | None:
+    """Return the person linked to the interaction's chat account, or None if it is not linked."""
+    links = get_active_accounts(connection).filter(
+        team__in=(interaction.team, *interaction.teams), account=interaction.user
+    )
+    latest_link = links.select_related("person__user").order_by("-linked_at").first()
+    return latest_link.person if latest_link else None
 
 
-def known(connection: Connection, people: Iterable[Any]) -> dict[Any, str]:
-    """Return person id → account, for those of these people who can be called in this chat. One query."""
-    wanted = list(people)
-    if not wanted or conversing(connection) is None:
+def get_linked_accounts(connection: Connection, people: Iterable[Any]) -> dict[Any, str]:
+    """Map person ids to their linked accounts in this chat, omitting people without one. One query."""
+    person_ids = list(people)
+    if not person_ids or get_chat_provider(connection) is None:
         return {}
-    return dict(living(connection).filter(person__in=wanted, person__active=True).values_list("person_id", "account"))
+    return dict(
+        get_active_accounts(connection)
+        .filter(person__in=person_ids, person__active=True)
+        .values_list("person_id", "account")
+    )
 
 
-def callable_as(connection: Connection, people: Iterable[Any]) -> dict[Any, str]:
-    """Return person id → what calls them in this chat: an account, or a mail address where the chat knows people by it.
+def get_mention_handles(connection: Connection, people: Iterable[Any]) -> dict[Any, str]:
+    """Map person ids to mention handles: a linked account, or an email if the chat identifies users by email.
 
-    Who can be called there cannot always be written to alone: that takes an account.
+    A handle does not always allow direct messages, which require a linked account.
     """
-    provider = conversing(connection)
-    if not isinstance(provider, CallingByMail):
-        return known(connection, people)
-    rows = Person.objects.filter(pk__in=list(people), organisation_id=connection.organisation_id, active=True)
-    return {one.pk: provider.account_of(one.name, one.email) for one in rows.select_related("user") if one.email}
+    provider = get_chat_provider(connection)
+    if not isinstance(provider, SupportsMentionByEmail):
+        return get_linked_accounts(connection, people)
+    active_people = Person.objects.filter(pk__in=list(people), organisation_id=connection.organisation_id, active=True)
+    return {
+        person.pk: provider.build_mention(person.name, person.email)
+        for person in active_people.select_related("user")
+        if person.email
+    }
 
 
-def way_in_words(notice: Notice) -> str:
-    """Return by what a message goes: the name of the connection or device, or the portal's own mail."""
+def get_transport_label(notice: Notice) -> str:
+    """Return the name of the notice's connection or device, or "Mail" for the portal's email backend."""
     if notice.connection is not None:
         return notice.connection.name
     return notice.device.name if notice.device else "Mail"
 
 
-def told_to(notice: Notice) -> str:
-    """Return where a message goes: the name of the channel, or of the person whom it reaches directly."""
+def get_recipient_label(notice: Notice) -> str:
+    """Return the name of the notice's channel, or of the recipient if it is a direct message."""
     if notice.person is not None:
         return notice.person.name
     if notice.connection is None:
         return ""
     if notice.channel in ("", notice.connection.settings.get("channel")):
         return notice.channel
-    held = ChatAccount.objects.filter(organisation_id=notice.organisation_id, account=notice.channel)
-    return held.order_by("-linked_at").values_list("person__name", flat=True).first() or notice.channel
+    chat_accounts = ChatAccount.objects.filter(organisation_id=notice.organisation_id, account=notice.channel)
+    return chat_accounts.order_by("-linked_at").values_list("person__name", flat=True).first() or notice.channel
 
 
-def on_profile(person: Person) -> dict[str, Any]:
-    """Return the accounts that answer for somebody now, for their profile."""
-    mine = ChatAccount.objects.filter(person=person, ended_at=None, expires_at__gt=database_now())
-    return {"accounts": list(mine)}
+def get_profile_context(person: Person) -> dict[str, Any]:
+    """Return the person's active chat accounts as context for the profile page."""
+    active_accounts = ChatAccount.objects.filter(person=person, ended_at=None, expires_at__gt=database_now())
+    return {"accounts": list(active_accounts)}
 
 
-def living(connection: Connection) -> Any:
-    """Return the accounts that answer for somebody in this chat now."""
-    rows = ChatAccount.objects.filter(organisation_id=connection.organisation_id, signer=signer_of(connection))
-    return rows.exclude(signer="").filter(ended_at=None, expires_at__gt=database_now())
+def get_active_accounts(connection: Connection) -> Any:
+    """Return the accounts in this chat whose link is still valid."""
+    chat_accounts = ChatAccount.objects.filter(
+        organisation_id=connection.organisation_id, signer=get_secret_fingerprint(connection)
+    )
+    return chat_accounts.exclude(signer="").filter(ended_at=None, expires_at__gt=database_now())

@@ -1,6 +1,7 @@
-"""What people press and type in a chat: they answer a question there, judged as on its page, and only where it may.
+"""Handles chat buttons and slash commands. Votes, where allowed in chat, get the same checks as on the web.
 
-All of it happens in the transaction that takes the delivery, so it happens once. Whoever pressed is told in a whisper.
+Everything runs in the transaction that accepts the webhook delivery, so it happens exactly once. The user gets an
+ephemeral reply.
 """
 
 from __future__ import annotations
@@ -15,117 +16,129 @@ from django.urls import reverse
 from apps.accounts import mfa_policy
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
-from apps.approvals.requests.self_approval import asks_nobody
+from apps.approvals.requests.self_approval import needs_no_approvers
 from apps.approvals.rules.matching import is_production
 from apps.communications.chat import accounts
-from apps.communications.outbox.formats import conversing
-from apps.communications.outbox.outbox import put
-from apps.deployments.production.reach import reaches_production
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import enqueue
+from apps.deployments.production.account_usage import reaches_production
 from apps.providers.models import Connection
-from apps.timeline.exceptions import YES, Answer, Refused, no
-from rollback_portal.sdk.capabilities.chat import Button, Deed, Message
+from apps.timeline.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
+from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message
 
 APPROVE, REJECT, READ = "approve", "reject", "read"
-DONE = {APPROVE: "You approved: {title}", REJECT: "You rejected: {title}"}
-STRANGER = "Your vote was not counted: this chat account is not linked to the portal. Link it: {url}"
-GONE = "This request no longer exists. Nothing was counted."
+VOTE_CONFIRMATIONS = {APPROVE: "You approved: {title}", REJECT: "You rejected: {title}"}
+NOT_LINKED_MESSAGE = "Your vote was not counted: this chat account is not linked to the portal. Link it: {url}"
+REQUEST_MISSING_MESSAGE = "This request no longer exists. Nothing was counted."
 
 
-def may_press(question: Question) -> Answer:
-    """Answer whether a question may be answered by a button: never for production, nor where more is to be read."""
-    if _concerns_production(question):
-        return no("Production changes are approved on their own page.")
-    if asks_nobody(question):
-        return no("Nobody has to approve this. Open its page to start it.")
-    if question.losses or question.confirm:
-        return no("Data loss must be accepted on its own page.")
-    return YES
+def may_vote_in_chat(approval_request: Question) -> PermissionResult:
+    """Check whether a request can be voted on by button: never for production or if details need review."""
+    if _affects_production(approval_request):
+        return deny("Production changes are approved on their own page.")
+    if needs_no_approvers(approval_request):
+        return deny("Nobody has to approve this. Open its page to start it.")
+    if approval_request.losses or approval_request.confirm:
+        return deny("Data loss must be accepted on its own page.")
+    return ALLOWED
 
 
-def _concerns_production(question: Question) -> bool:
-    """Say whether it is about production, by whatever name: as it was judged when people were asked."""
-    if question.environment is None:
+def _affects_production(approval_request: Question) -> bool:
+    """Return True if the request affects production under any name, as evaluated when it was created."""
+    if approval_request.environment is None:
         return True
-    decided_by = question.rule.get("decided_by") or {"situation": {"places": []}}
-    if places := decided_by["situation"]["places"]:
-        return any(is_production(place["kind"]) for place in places)
-    return reaches_production(question.environment)
+    decided_by = approval_request.rule.get("decided_by") or {"situation": {"places": []}}
+    if scopes := decided_by["situation"]["places"]:
+        return any(is_production(scope["kind"]) for scope in scopes)
+    return reaches_production(approval_request.environment)
 
 
-def buttons(question: Question) -> tuple[Button, ...]:
-    """Return what stands under a call for votes: the answers where they may be pressed, else the way to its page."""
-    if question.state != "open":
-        return (Button("See the result", READ, url=address_of(question)),)
-    there = Button("Read it first" if may_press(question) else "Open it to vote", READ, url=address_of(question))
-    if not may_press(question):
-        return (there,)
-    value = f"{question.pk}:{question.content_hash}"
+def build_approval_buttons(approval_request: Question) -> tuple[Button, ...]:
+    """Return the buttons for an approval message: vote buttons if allowed, and a link to the request."""
+    if approval_request.state != "open":
+        return (Button("See the result", READ, url=get_request_url(approval_request)),)
+    link_button = Button(
+        "Read it first" if may_vote_in_chat(approval_request) else "Open it to vote",
+        READ,
+        url=get_request_url(approval_request),
+    )
+    if not may_vote_in_chat(approval_request):
+        return (link_button,)
+    button_value = f"{approval_request.pk}:{approval_request.content_hash}"
     return (
-        Button("Approve", APPROVE, value, tone="primary", confirm=f"Approve: {question.title}"),
-        Button("Decline", REJECT, value, tone="danger"),
-        there,
+        Button("Approve", APPROVE, button_value, tone="primary", confirm=f"Approve: {approval_request.title}"),
+        Button("Decline", REJECT, button_value, tone="danger"),
+        link_button,
     )
 
 
-def address_of(question: Question) -> str:
-    """Return the whole address of a question's page."""
-    return question.url if question.url.startswith("http") else settings.BASE_URL + question.url
+def get_request_url(approval_request: Question) -> str:
+    """Return the absolute URL of the approval request's page."""
+    return approval_request.url if approval_request.url.startswith("http") else settings.BASE_URL + approval_request.url
 
 
-def with_way(text: str) -> Message:
-    """Return what one person is told; an address at its end becomes a button, for it may be long."""
-    said, _, address = text.rpartition(" ")
-    if not address.startswith(("https://", "http://")):
+def build_reply(text: str) -> Message:
+    """Build a message to one person, turning a trailing URL into a button because it may be long."""
+    body, _, url = text.rpartition(" ")
+    if not url.startswith(("https://", "http://")):
         return Message(text)
-    return Message(said, buttons=(Button("Open in the portal", READ, url=address),))
+    return Message(body, buttons=(Button("Open in the portal", READ, url=url),))
 
 
-def hear(sender: Any, *, connection: Connection, delivery: str, told: Mapping[str, Any], **_: Any) -> str | None:
-    """Take what somebody did in a chat; returns what a typed command is answered."""
-    provider = conversing(connection)
-    deed = provider.deed_of(told) if provider else None
-    if provider is None or deed is None or not deed.user:
+def handle_webhook(
+    sender: Any, *, connection: Connection, delivery: str, told: Mapping[str, Any], **_: Any
+) -> str | None:
+    """Handle a chat interaction. Return the response body for a slash command, otherwise None."""
+    provider = get_chat_provider(connection)
+    interaction = provider.parse_interaction(told) if provider else None
+    if provider is None or interaction is None or not interaction.user:
         return None
-    if deed.command:
-        return provider.answer_to(with_way(_introduce(connection, deed)))
-    if deed.action in DONE:
-        text = _answer(connection, deed)
-        put(connection, text, reason=f"pressed:{delivery}"[:120], channel=deed.channel, recipients=[deed.user])
+    if interaction.command:
+        return provider.render_command_response(build_reply(_describe_account_link(connection, interaction)))
+    if interaction.action in VOTE_CONFIRMATIONS:
+        text = _cast_vote(connection, interaction)
+        enqueue(
+            connection,
+            text,
+            reason=f"pressed:{delivery}"[:120],
+            channel=interaction.channel,
+            recipients=[interaction.user],
+        )
     return None
 
 
-def _introduce(connection: Connection, deed: Deed) -> str:
-    """Say for whom this account answers, or how it can."""
-    if person := accounts.whose(connection, deed):
-        profile = settings.BASE_URL + reverse("accounts:profile")
-        return f"What you press here counts as {person.name}. You can end that on your profile: {profile}"
-    return f"This chat account is not linked to the portal. Link it: {accounts.address_for(connection, deed)}"
+def _describe_account_link(connection: Connection, interaction: ChatInteraction) -> str:
+    """Return a reply that names the linked person, or explains how to link the account."""
+    if person := accounts.find_linked_person(connection, interaction):
+        profile_url = settings.BASE_URL + reverse("accounts:profile")
+        return f"What you press here counts as {person.name}. You can end that on your profile: {profile_url}"
+    return f"This chat account is not linked to the portal. Link it: {accounts.build_link_url(connection, interaction)}"
 
 
-def _answer(connection: Connection, deed: Deed) -> str:
-    """Cast the vote as on the page, by the same function, and return a sentence for who pressed."""
-    person = accounts.whose(connection, deed)
+def _cast_vote(connection: Connection, interaction: ChatInteraction) -> str:
+    """Cast the vote through the same function as the web view, and return the reply for the user."""
+    person = accounts.find_linked_person(connection, interaction)
     if person is None:
-        return STRANGER.format(url=accounts.address_for(connection, deed))
-    key, _, content_hash = deed.value.partition(":")
-    question = _question(connection, key)
-    if question is None:
-        return GONE
-    if question.state == "open" and not (answer := may_press(question)):
-        return f"{answer.because} Nothing was counted: {address_of(question)}"
+        return NOT_LINKED_MESSAGE.format(url=accounts.build_link_url(connection, interaction))
+    request_id, _, content_hash = interaction.value.partition(":")
+    approval_request = _find_approval_request(connection, request_id)
+    if approval_request is None:
+        return REQUEST_MISSING_MESSAGE
+    if approval_request.state == "open" and not (permission := may_vote_in_chat(approval_request)):
+        return f"{permission.reason} Nothing was counted: {get_request_url(approval_request)}"
     try:
-        mfa_policy.may_go_on(person).or_refuse()
+        mfa_policy.may_proceed(person).raise_if_denied()
         note = f"pressed in {connection.name}"
-        lifecycle.vote(question, by=person, decision=deed.action, content_hash=content_hash, note=note)
-    except Refused as refusal:
-        return f"{refusal.message} {address_of(question)}"
-    return DONE[deed.action].format(title=question.title)
+        lifecycle.vote(approval_request, by=person, decision=interaction.action, content_hash=content_hash, note=note)
+    except ApplicationError as error:
+        return f"{error.message} {get_request_url(approval_request)}"
+    return VOTE_CONFIRMATIONS[interaction.action].format(title=approval_request.title)
 
 
-def _question(connection: Connection, key: str) -> Question | None:
+def _find_approval_request(connection: Connection, request_id: str) -> Question | None:
     try:
-        pk = UUID(key)
+        pk = UUID(request_id)
     except ValueError:
         return None
-    rows = Question.objects.select_related("environment")
-    return rows.filter(pk=pk, organisation_id=connection.organisation_id).first()
+    approval_requests = Question.objects.select_related("environment")
+    return approval_requests.filter(pk=pk, organisation_id=connection.organisation_id).first()

@@ -1,7 +1,7 @@
-"""Keep delivered messages true: whoever reads one later reads how things stand now.
+"""Edits delivered chat messages so that they always show the current state.
 
-Claim (a transaction) → change (none) → settle (only while the claim holds). There is no queue of changes: a message is
-compared with what it should say, so that after an outage it is changed once, to the newest.
+Claim (transaction) → edit (no transaction) → save (only while the lease is held). There is no queue of edits: each
+message is reconciled with its desired content, so after an outage it is edited once, to the latest state.
 """
 
 from __future__ import annotations
@@ -18,121 +18,131 @@ from django.db import transaction
 from django.db.models import Q
 
 from apps.approvals.models import Question
-from apps.approvals.requests.lifecycle import role_names
-from apps.approvals.requests.self_approval import asks_nobody
-from apps.approvals.rules.seats import sentence
-from apps.approvals.voters.voters import free_seats, holders_of
+from apps.approvals.requests.lifecycle import get_role_names
+from apps.approvals.requests.self_approval import needs_no_approvers
+from apps.approvals.rules.slots import describe_requirement
+from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.chat import accounts
-from apps.communications.chat.buttons import buttons
-from apps.communications.models import LivingNotice, Notice, Route, Shows
-from apps.communications.outbox.formats import conversing
+from apps.communications.chat.buttons import build_approval_buttons
+from apps.communications.models import LiveMessageKind, LivingNotice, Notice, Route
+from apps.communications.outbox.formats import get_chat_provider
 from apps.communications.status_words import PHASES
-from apps.communications.time_words import clock
+from apps.communications.time_format import format_local_time
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers.connections import credentials
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.timeline.clock import clock_timestamp, database_now
 from apps.timeline.models import Event, Visibility
 from rollback_portal.sdk.capabilities.chat import Button, Message
-from rollback_portal.sdk.contract import Outcome, OutcomeKind, Sending
+from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
-LEASE = timedelta(seconds=60)
-
-
-AGAIN = timedelta(seconds=30)  # how often it is compared although nobody said that something changed
+LEASE_DURATION = timedelta(seconds=60)
 
 
-CALL_SECONDS = 10.0
+RECHECK_INTERVAL = timedelta(seconds=30)  # fallback for when no event triggers a check
 
 
-AT_ONCE = 10
+TIMEOUT_SECONDS = 10.0
 
 
-BACK_OFF_SECONDS = (2, 5, 15, 60, 120, 300)
+BATCH_SIZE = 10
 
 
-MOST_FAILURES = 20
+BACKOFF_SECONDS = (2, 5, 15, 60, 120, 300)
 
 
-def touch(event: Event) -> int:
-    """Look at once at the messages that show what this event is about."""
-    about = Q(notice__incident=event.incident_id, shows=Shows.INCIDENT) if event.incident_id else Q()
+MAX_FAILURES = 20
+
+
+def schedule_refresh(event: Event) -> int:
+    """Mark the messages that display this event's subject as due for a refresh. Return how many."""
+    subject_filter = Q(notice__incident=event.incident_id, shows=LiveMessageKind.INCIDENT) if event.incident_id else Q()
     if event.subject_kind == "question":
-        about |= Q(notice__question=event.subject_id, shows=Shows.QUESTION)
-    rows = LivingNotice.objects.filter(about, organisation_id=event.organisation_id, notice__state="delivered")
-    return rows.update(look_at=clock_timestamp()) if about else 0
+        subject_filter |= Q(notice__question=event.subject_id, shows=LiveMessageKind.QUESTION)
+    live_notices = LivingNotice.objects.filter(
+        subject_filter, organisation_id=event.organisation_id, notice__state="delivered"
+    )
+    return live_notices.update(look_at=clock_timestamp()) if subject_filter else 0
 
 
-def keep_true() -> int:
-    """Change every message that no longer says how things stand; returns how many were changed. Safe to do twice."""
-    return sum(_keep_true(living) for living in _claim())
+def refresh_due() -> int:
+    """Edit every due message that is out of date, and return how many were edited. Idempotent."""
+    return sum(_refresh_message(live_notice) for live_notice in _claim_due())
 
 
-def fingerprint(message: Message) -> str:
-    """Return by what two messages that say the same are known, wherever they stand."""
+def compute_fingerprint(message: Message) -> str:
+    """Hash a message's content, ignoring its channel and thread."""
     return hashlib.sha256(repr(replace(message, channel="", thread="", broadcast=False)).encode()).hexdigest()
 
 
-def said(notice: Any, message: Message) -> None:
-    """Remember what a message said when it was posted, and look at it again from now on."""
-    rows = LivingNotice.objects.filter(notice=notice)
-    rows.update(said=fingerprint(message), look_at=database_now() + AGAIN)
+def record_posted_content(notice: Any, message: Message) -> None:
+    """Store the fingerprint of a newly posted message and schedule its first recheck."""
+    live_notices = LivingNotice.objects.filter(notice=notice)
+    live_notices.update(said=compute_fingerprint(message), look_at=database_now() + RECHECK_INTERVAL)
 
 
-def _claim() -> list[LivingNotice]:
-    """Take those that are due; a claim is the time at which it runs out."""
+def _claim_due() -> list[LivingNotice]:
+    """Claim due messages by setting `look_at` to the lease expiry, which also identifies the claim."""
     now = database_now()
     with transaction.atomic():
-        rows = LivingNotice.objects.select_for_update(skip_locked=True, of=("self",))
-        rows = rows.filter(look_at__lte=now, notice__state="delivered").select_related("notice__connection")
-        found = list(rows.order_by("look_at")[:AT_ONCE])
-        for living in found:
-            living.look_at = now + LEASE
-            living.save(update_fields=["look_at"])
-    return found
+        due = LivingNotice.objects.select_for_update(skip_locked=True, of=("self",))
+        due = due.filter(look_at__lte=now, notice__state="delivered").select_related("notice__connection")
+        claimed = list(due.order_by("look_at")[:BATCH_SIZE])
+        for live_notice in claimed:
+            live_notice.look_at = now + LEASE_DURATION
+            live_notice.save(update_fields=["look_at"])
+    return claimed
 
 
-def _keep_true(living: LivingNotice) -> bool:
-    message, last = card_of(living.notice, living.shows)
-    if fingerprint(message) == living.said:
-        _settle(living, look_at=None if last else database_now() + AGAIN)
+def _refresh_message(live_notice: LivingNotice) -> bool:
+    message, is_final = build_card(live_notice.notice, live_notice.shows)
+    if compute_fingerprint(message) == live_notice.said:
+        _save_result(live_notice, look_at=None if is_final else database_now() + RECHECK_INTERVAL)
         return False
-    outcome = _change(living, message)
+    outcome = _edit_message(live_notice, message)
     now = database_now()
     if outcome.kind is OutcomeKind.SUCCEEDED:
-        _settle(living, said=fingerprint(message), failures=0, look_at=None if last else now + AGAIN)
+        _save_result(
+            live_notice,
+            said=compute_fingerprint(message),
+            failures=0,
+            look_at=None if is_final else now + RECHECK_INTERVAL,
+        )
         return True
-    hopeless = outcome.kind is OutcomeKind.REJECTED or living.failures >= MOST_FAILURES
-    usual = BACK_OFF_SECONDS[min(living.failures, len(BACK_OFF_SECONDS) - 1)]
-    later = now + timedelta(seconds=max(usual, outcome.retry_after_seconds or 0))
-    _settle(living, failures=living.failures + 1, look_at=None if hopeless else later)
+    should_give_up = outcome.kind is OutcomeKind.REJECTED or live_notice.failures >= MAX_FAILURES
+    backoff_seconds = BACKOFF_SECONDS[min(live_notice.failures, len(BACKOFF_SECONDS) - 1)]
+    retry_at = now + timedelta(seconds=max(backoff_seconds, outcome.retry_after_seconds or 0))
+    _save_result(live_notice, failures=live_notice.failures + 1, look_at=None if should_give_up else retry_at)
     return False
 
 
-def _change(living: LivingNotice, message: Message) -> Outcome:
-    notice = living.notice
-    provider = conversing(notice.connection)
+def _edit_message(live_notice: LivingNotice, message: Message) -> Outcome:
+    notice = live_notice.notice
+    provider = get_chat_provider(notice.connection)
     if provider is None:
         return Outcome(OutcomeKind.REJECTED, f"Messages in {notice.connection.name} cannot be changed.")
-    sending = Sending(str(notice.pk), str(uuid4()), str(notice.pk), notice.reason, CALL_SECONDS)
+    attempt = AttemptContext(str(notice.pk), str(uuid4()), str(notice.pk), notice.reason, TIMEOUT_SECONDS)
     try:
-        access = credentials.access(notice.connection)
-    except (SealBroken, KeysMissing) as broken:
-        return Outcome(OutcomeKind.NOT_SENT, str(broken))
-    there = replace(message, channel=notice.channel)
-    return provider.change(access, notice.external_reference, there, sending)
+        access = credentials.load_config(notice.connection)
+    except (DecryptionError, EncryptionKeysError) as error:
+        return Outcome(OutcomeKind.NOT_SENT, str(error))
+    addressed_message = replace(message, channel=notice.channel)
+    return provider.update_message(access, notice.external_reference, addressed_message, attempt)
 
 
-def _settle(living: LivingNotice, **values: Any) -> None:
-    """Write what came of it. Where something changed meanwhile, or somebody else took over, it is written anew."""
-    rows = LivingNotice.objects.filter(pk=living.pk)
-    if not rows.filter(look_at=living.look_at).update(**values):
-        rows.update(said="", look_at=database_now())
+def _save_result(live_notice: LivingNotice, **fields: Any) -> None:
+    """Save the result if the lease is still held.
+
+    If the subject changed meanwhile or another worker took over, force an immediate refresh instead.
+    """
+    queryset = LivingNotice.objects.filter(pk=live_notice.pk)
+    if not queryset.filter(look_at=live_notice.look_at).update(**fields):
+        queryset.update(said="", look_at=database_now())
 
 
-HEADS = {
+TITLE_BY_STATE = {
     "open": "Waiting for approval",
     "granted": "Approved",
     "rejected": "Rejected",
@@ -141,87 +151,98 @@ HEADS = {
 }
 
 
-VOTED = {"approve": "Approved by", "reject": "Rejected by"}
+VOTE_LABELS = {"approve": "Approved by", "reject": "Rejected by"}
 
 
-def card_of(notice: Notice, shows: str) -> tuple[Message, bool]:
-    """Return what a living message says now, and whether that is the last it will say."""
-    if notice.update_id:  # corrected words, in the place of the first ones
+def build_card(notice: Notice, kind: str) -> tuple[Message, bool]:
+    """Return the current content of a self-updating message, and whether that content is final."""
+    if notice.update_id:  # a correction replaces the original text
         return Message(notice.text, mentions=tuple(notice.mentions)), True
-    if shows == Shows.INCIDENT:
-        incident = Incident.objects.told().select_related("organisation").get(notices=notice)
-        inside = _is_inside(notice.through)
-        said = replace(_inside(incident), mentions=tuple(notice.mentions)) if inside else _outside(incident)
-        return said, incident.state == IncidentState.RESOLVED
-    rows = Question.objects.select_related("organisation", "incident", "environment")
-    question = rows.prefetch_related("seats", "votes__person").get(notices=notice)
-    return _call(question, notice.through), question.state != "open"
+    if kind == LiveMessageKind.INCIDENT:
+        incident = Incident.objects.with_related().select_related("organisation").get(notices=notice)
+        is_internal = _is_internal_chat(notice.required_connection)
+        card = (
+            replace(_build_internal_card(incident), mentions=tuple(notice.mentions))
+            if is_internal
+            else _build_public_card(incident)
+        )
+        return card, incident.state == IncidentState.RESOLVED
+    approval_requests = Question.objects.select_related("organisation", "incident", "environment")
+    approval_request = approval_requests.prefetch_related("seats", "votes__person").get(notices=notice)
+    return _build_approval_card(approval_request, notice.required_connection), approval_request.state != "open"
 
 
-def _call(question: Question, connection: Connection) -> Message:
-    """Return the call for votes: what, who must agree, until when, who has; calls only those who have not."""
-    waits = question.state == "open"
+def _build_approval_card(approval_request: Question, connection: Connection) -> Message:
+    """Build the approval card: subject, required approvers, deadline and votes. Mentions only pending approvers."""
+    is_open = approval_request.state == "open"
     return Message(
-        title="Ready to start" if waits and asks_nobody(question) else HEADS[question.state],
-        text=question.title,
-        facts=tuple(_about(question, waits)),
-        buttons=buttons(question),
-        mentions=tuple(_missing(question, connection)) if waits else (),
+        title="Ready to start"
+        if is_open and needs_no_approvers(approval_request)
+        else TITLE_BY_STATE[approval_request.state],
+        text=approval_request.title,
+        facts=tuple(_iter_approval_facts(approval_request, is_open)),
+        buttons=build_approval_buttons(approval_request),
+        mentions=tuple(_list_pending_approver_handles(approval_request, connection)) if is_open else (),
     )
 
 
-def _about(question: Question, waits: bool) -> Iterator[str]:
-    names = role_names(question.organisation_id)
-    if question.incident:
-        yield f"Incident: {question.incident.severity} {question.incident.title}"
-    if waits:
-        yield f"{sentence(question.rule, names)} by {clock(question.organisation, question.clock_until)}"
-    for vote in question.votes.all():
-        yield f"{VOTED[vote.decision]}: {vote.person.name}, {names.get(vote.role, vote.role)}"
+def _iter_approval_facts(approval_request: Question, is_open: bool) -> Iterator[str]:
+    role_labels = get_role_names(approval_request.organisation_id)
+    if approval_request.incident:
+        yield f"Incident: {approval_request.incident.severity} {approval_request.incident.title}"
+    if is_open:
+        yield (
+            f"{describe_requirement(approval_request.rule, role_labels)} by "
+            f"{format_local_time(approval_request.organisation, approval_request.current_deadline)}"
+        )
+    for vote in approval_request.votes.all():
+        yield f"{VOTE_LABELS[vote.decision]}: {vote.person.name}, {role_labels.get(vote.role, vote.role)}"
 
 
-def _missing(question: Question, connection: Connection) -> list[str]:
-    """Return the accounts of those whose vote is still missing."""
-    roles = sorted({role for seat in free_seats(question) for role in seat.roles})
+def _list_pending_approver_handles(approval_request: Question, connection: Connection) -> list[str]:
+    """Return the mention handles of eligible approvers who have not voted yet."""
+    roles = sorted({role for slot in list_open_slots(approval_request) for role in slot.roles})
     if not roles:
         return []
-    answered = {vote.person_id for vote in question.votes.all()}
-    people = set(holders_of(question, roles).values_list("person_id", flat=True)) - answered
-    return sorted(accounts.callable_as(connection, people).values())
+    voter_ids = {vote.person_id for vote in approval_request.votes.all()}
+    pending_ids = set(get_eligible_holdings(approval_request, roles).values_list("person_id", flat=True)) - voter_ids
+    return sorted(accounts.get_mention_handles(connection, pending_ids).values())
 
 
-def _is_inside(connection: Connection) -> bool:
-    """Say whether only the team reads this chat: no route lets others hear something there."""
-    others = Route.objects.filter(connection=connection, retired_at=None).exclude(audience=Visibility.INTERNAL)
-    return not others.exists()
+def _is_internal_chat(connection: Connection) -> bool:
+    """Return True if only the team reads this chat, meaning that no external route uses it."""
+    external_routes = Route.objects.filter(connection=connection, retired_at=None).exclude(audience=Visibility.INTERNAL)
+    return not external_routes.exists()
 
 
-def _inside(incident: Incident) -> Message:
-    state = IncidentState(incident.state).label
-    place = f"{incident.service.name}, {incident.environment.name}"
+def _build_internal_card(incident: Incident) -> Message:
+    state_label = IncidentState(incident.state).label
+    location = f"{incident.service.name}, {incident.environment.name}"
     return Message(
-        title=f"{incident.reference} {incident.severity}: {state}",
+        title=f"{incident.reference} {incident.severity}: {state_label}",
         text=incident.title,
         facts=(
-            f"Where: {place}",
+            f"Where: {location}",
             f"Led by: {incident.commander.name if incident.commander else 'nobody yet'}",
-            *_times(incident),
+            *_iter_time_facts(incident),
         ),
         buttons=(Button("Open the incident", "open", url=settings.BASE_URL + incident.get_absolute_url()),),
     )
 
 
-def _outside(incident: Incident) -> Message:
-    """Return only what the status page says to everybody."""
+def _build_public_card(incident: Incident) -> Message:
+    """Build an incident card with only the information that is on the public status page."""
     state = IncidentState(incident.state)
     return Message(
-        title=str(state.label), text=f"{incident.title}\n{PHASES[state]}", facts=tuple(_times(incident)),
-    )  # fmt: skip
+        title=str(state.label),
+        text=f"{incident.title}\n{PHASES[state]}",
+        facts=tuple(_iter_time_facts(incident)),
+    )
 
 
-def _times(incident: Incident) -> Iterator[str]:
-    yield f"Since: {clock(incident.organisation, incident.started_at)}"
+def _iter_time_facts(incident: Incident) -> Iterator[str]:
+    yield f"Since: {format_local_time(incident.organisation, incident.started_at)}"
     if incident.resolved_at:
-        yield f"Until: {clock(incident.organisation, incident.resolved_at)}"
+        yield f"Until: {format_local_time(incident.organisation, incident.resolved_at)}"
     elif incident.next_update_at:
-        yield f"Next update: by {clock(incident.organisation, incident.next_update_at)}"
+        yield f"Next update: by {format_local_time(incident.organisation, incident.next_update_at)}"

@@ -1,4 +1,4 @@
-"""Which incident at PagerDuty goes with ours: a person named it, our page opened it, or a rollback says it."""
+"""Resolves the PagerDuty incident for a portal incident: linked manually, opened by our page, or a rollback input."""
 
 from __future__ import annotations
 
@@ -11,82 +11,97 @@ from django.db.models import Q
 
 from apps.communications import events
 from apps.communications.models import Counterpart, Notice, Route
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Unacceptable
-from rollback_portal.sdk.contract import Call, Sending
+from apps.timeline.exceptions import InvalidInputError
+from rollback_portal.sdk.contract import ActionCall, AttemptContext
 
-PAGING = "paging"
-INPUT = "pagerduty_incident"  # what playbooks call it
-REFERENCE = re.compile(r"[A-Za-z0-9_-]{1,64}")
+PAGING_ROLE = "paging"
+PLAYBOOK_INPUT_NAME = "pagerduty_incident"
+REFERENCE_RE = re.compile(r"[A-Za-z0-9_-]{1,64}")
 
 
 @transaction.atomic
-def name_counterpart(incident: Incident, connection: Connection, reference: str, *, by: Any) -> Counterpart:
-    """Say which incident there goes with this one; an address of it will do. What waited for that is sent now.
+def link_external_incident(incident: Incident, connection: Connection, reference: str, *, by: Any) -> Counterpart:
+    """Link an external incident by its id or URL, and make the notices that waited for the link due.
 
-    Raises Forbidden or Unacceptable.
+    Raises ForbiddenError or InvalidInputError.
     """
-    may_tell(by, incident).or_refuse()
-    if connection not in systems_of(incident):
-        raise Unacceptable("That system keeps no incidents of its own about this one.", field="connection")
-    name = reference.strip().rstrip("/").rpartition("/")[2].lstrip("#")
-    if not REFERENCE.fullmatch(name):
-        raise Unacceptable("Give its number or id, such as Q1ABCD2EFGH, or its address.", field="reference")
-    told = {"organisation_id": incident.organisation_id, "reference": name, "named_by_id": by.pk}
-    kept, _ = Counterpart.objects.update_or_create(incident=incident, connection=connection, defaults=told)
-    record(events.COUNTERPART_NAMED, kept, by=by, incident=incident, reference=name, connection=connection.name)
-    late = Notice.objects.filter(incident=incident, connection=connection, state="waiting")
-    late.update(next_attempt_at=database_now())
-    return kept
+    may_post_update(by, incident).raise_if_denied()
+    if connection not in list_paging_connections(incident):
+        raise InvalidInputError("That system keeps no incidents of its own about this one.", field="connection")
+    external_id = reference.strip().rstrip("/").rpartition("/")[2].lstrip("#")
+    if not REFERENCE_RE.fullmatch(external_id):
+        raise InvalidInputError("Give its number or id, such as Q1ABCD2EFGH, or its address.", field="reference")
+    defaults = {"organisation_id": incident.organisation_id, "reference": external_id, "named_by_id": by.pk}
+    external_incident, _ = Counterpart.objects.update_or_create(
+        incident=incident, connection=connection, defaults=defaults
+    )
+    record_event(
+        events.EXTERNAL_INCIDENT_LINKED,
+        external_incident,
+        by=by,
+        incident=incident,
+        reference=external_id,
+        connection=connection.name,
+    )
+    waiting_notices = Notice.objects.filter(incident=incident, connection=connection, state="waiting")
+    waiting_notices.update(next_attempt_at=database_now())
+    return external_incident
 
 
-def reference_of(incident: Incident, connection: Connection) -> str:
-    """Return what the incident is called there, or an empty text where nobody has said."""
-    named = Counterpart.objects.filter(incident=incident, connection=connection)
-    if found := named.values_list("reference", flat=True).first():
-        return found
-    paged = Notice.objects.filter(incident=incident, connection=connection, update=None).exclude(external_reference="")
-    if found := paged.order_by("-created_at").values_list("external_reference", flat=True).first():
-        return found
-    asked = incident.rollbacks.order_by("-proposed_at").values_list("inputs", flat=True)
-    given = (str(inputs.get(INPUT) or "").strip() for inputs in asked[:5])
-    return next((one for one in given if REFERENCE.fullmatch(one)), "")
+def get_reference(incident: Incident, connection: Connection) -> str:
+    """Return the incident's reference in the external system, or an empty string if it is unknown."""
+    linked = Counterpart.objects.filter(incident=incident, connection=connection)
+    if reference := linked.values_list("reference", flat=True).first():
+        return reference
+    pages = Notice.objects.filter(incident=incident, connection=connection, update=None).exclude(external_reference="")
+    if reference := pages.order_by("-created_at").values_list("external_reference", flat=True).first():
+        return reference
+    rollback_inputs = incident.rollbacks.order_by("-proposed_at").values_list("inputs", flat=True)
+    candidates = (str(inputs.get(PLAYBOOK_INPUT_NAME) or "").strip() for inputs in rollback_inputs[:5])
+    return next((candidate for candidate in candidates if REFERENCE_RE.fullmatch(candidate)), "")
 
 
-def opened_by_us(incident: Incident, connection: Connection) -> str:
-    """Return the incident that our own page opened there, or an empty text. Asks PagerDuty, which tells it only later.
+def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:
+    """Return the id of the PagerDuty incident that our page triggered, or an empty string.
 
-    Raises SealBroken or KeysMissing.
+    PagerDuty assigns the id asynchronously, so this queries it and stores the id on the notice. Raises the errors of
+    credential decryption (corrupt ciphertext or missing keys).
     """
-    paged = Notice.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
-    page = paged.order_by("-created_at").first()
+    pages = Notice.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
+    page = pages.order_by("-created_at").first()
     if page is None:
         return ""
-    sending = Sending(str(page.pk), str(uuid4()), str(page.pk), page.reason)
-    trigger = Call("trigger", {"summary": page.text[:200]})
-    seen = registry.provider(connection.provider).observe(credentials.access(connection), trigger, sending)
-    found = str(seen.readings.get("incident") or "")[:64]
-    Notice.objects.filter(pk=page.pk).update(external_reference=found)
-    return found
+    attempt = AttemptContext(str(page.pk), str(uuid4()), str(page.pk), page.reason)
+    trigger = ActionCall("trigger", {"summary": page.text[:200]})
+    observation = registry.get_provider(connection.provider).observe(
+        credentials.load_config(connection), trigger, attempt
+    )
+    reference = str(observation.readings.get("incident") or "")[:64]
+    Notice.objects.filter(pk=page.pk).update(external_reference=reference)
+    return reference
 
 
-def systems_of(incident: Incident) -> list[Connection]:
-    """Return the connections that page people and have to do with this incident."""
+def list_paging_connections(incident: Incident) -> list[Connection]:
+    """Return the paging connections used by an active route or by the incident's environment."""
     routes = Route.objects.filter(organisation_id=incident.organisation_id, retired_at=None)
-    uses = EnvironmentConnection.objects.filter(environment=incident.environment_id, role=PAGING)
-    paging = [one.slug for one in registry.providers() if one.roles == (PAGING,)]
-    rows = Connection.objects.filter(organisation_id=incident.organisation_id, provider__in=paging)
-    used = Q(pk__in=routes.values("connection")) | Q(pk__in=uses.values("connection"))
-    return list(rows.filter(used).order_by("name"))
+    environment_links = EnvironmentConnection.objects.filter(environment=incident.environment_id, role=PAGING_ROLE)
+    paging_slugs = [provider.slug for provider in registry.list_providers() if provider.roles == (PAGING_ROLE,)]
+    connections = Connection.objects.filter(organisation_id=incident.organisation_id, provider__in=paging_slugs)
+    is_in_use = Q(pk__in=routes.values("connection")) | Q(pk__in=environment_links.values("connection"))
+    return list(connections.filter(is_in_use).order_by("name"))
 
 
-def named(incident: Incident) -> list[dict[str, Any]]:
-    """Return each such connection with the name that the incident has there, for its page."""
-    return [{"connection": one, "reference": reference_of(incident, one)} for one in systems_of(incident)]
+def list_references(incident: Incident) -> list[dict[str, Any]]:
+    """Return each paging connection with the incident's reference there, for the incident page."""
+    return [
+        {"connection": connection, "reference": get_reference(incident, connection)}
+        for connection in list_paging_connections(incident)
+    ]

@@ -1,4 +1,4 @@
-"""Words to the team that say `@engineering-lead` call the people of that role where the chat knows how."""
+"""Resolves role mentions such as `@engineering-lead` in internal messages to chat mentions."""
 
 from __future__ import annotations
 
@@ -9,84 +9,97 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.models import Role, RoleHolding
-from apps.accounts.on_call.schedule import on_call
+from apps.accounts.on_call.schedule import list_on_call
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
-from apps.communications.chat.accounts import callable_as
+from apps.communications.chat.accounts import get_mention_handles
 from apps.communications.models import ChatGroup
-from apps.communications.outbox.formats import conversing
+from apps.communications.outbox.formats import get_chat_provider
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
-from rollback_portal.sdk.capabilities.chat import CallingByMail
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
+from rollback_portal.sdk.capabilities.chat import SupportsMentionByEmail
 
-NAMED = re.compile(r"(?<![\w@.])@([a-z][a-z0-9_-]*)")
-GROUP = re.compile(r"S[A-Z0-9]{2,40}\Z")  # Slack's id of a user group
+ROLE_MENTION_RE = re.compile(r"(?<![\w@.])@([a-z][a-z0-9_-]*)")
+GROUP_ID_RE = re.compile(r"S[A-Z0-9]{2,40}\Z")  # Slack user group id
 
 
-def called_in(connection: Connection, text: str) -> list[str]:
-    """Return whom a text calls in this chat: a role's group, else its people on call, else all its people."""
-    slugs = list(dict.fromkeys(NAMED.findall(text)))
-    if not slugs or conversing(connection) is None:
+def resolve_mentions(connection: Connection, text: str) -> list[str]:
+    """Return the chat mentions for the roles in `text`.
+
+    Each role resolves to its chat group, else to its on-call members, else to all its members.
+    """
+    slugs = list(dict.fromkeys(ROLE_MENTION_RE.findall(text)))
+    if not slugs or get_chat_provider(connection) is None:
         return []
-    groups = groups_of(connection)
-    found = [groups[slug] for slug in slugs if slug in groups]
-    people = _people(connection.organisation_id, [slug for slug in slugs if slug not in groups])
-    return [*found, *sorted(callable_as(connection, people).values())]
+    groups = get_groups(connection)
+    group_ids = [groups[slug] for slug in slugs if slug in groups]
+    person_ids = _list_people_to_mention(connection.organisation_id, [slug for slug in slugs if slug not in groups])
+    return [*group_ids, *sorted(get_mention_handles(connection, person_ids).values())]
 
 
-def called_by_step(connection_id: Any, text: str) -> list[str]:
-    """Return the same for a step of a run, which names its connection."""
+def resolve_step_mentions(connection_id: Any, text: str) -> list[str]:
+    """Resolve role mentions for a run step, which refers to its connection by id."""
     connection = Connection.objects.filter(pk=connection_id).first()
-    return called_in(connection, text) if connection else []
+    return resolve_mentions(connection, text) if connection else []
 
 
-def has_groups(connection: Connection) -> bool:
-    """Say whether groups can be called in this chat, and not only people by their mail address."""
-    provider = conversing(connection)
-    return provider is not None and not isinstance(provider, CallingByMail)
+def supports_groups(connection: Connection) -> bool:
+    """Return True if the chat can mention groups, rather than only individuals by email address."""
+    provider = get_chat_provider(connection)
+    return provider is not None and not isinstance(provider, SupportsMentionByEmail)
 
 
-def groups_of(connection: Connection) -> dict[str, str]:
-    """Return role → group, as administrators named them."""
+def get_groups(connection: Connection) -> dict[str, str]:
+    """Return the mapping of role slugs to chat group ids that administrators configured."""
     return dict(ChatGroup.objects.filter(connection=connection).values_list("role", "group"))
 
 
 @transaction.atomic
-def name_groups(connection: Connection, *, by: Any, groups: Mapping[str, str]) -> dict[str, str]:
-    """Say which group of a chat is called for each role; whatever is left out is called by its people.
+def set_groups(connection: Connection, *, by: Any, groups: Mapping[str, str]) -> dict[str, str]:
+    """Replace the mapping of roles to chat groups. Members of omitted roles are mentioned individually.
 
-    Raises Forbidden or Unacceptable.
+    Raises ForbiddenError or InvalidInputError.
     """
-    may(by, ADMINISTER).or_refuse()
-    given = {role: group.strip() for role, group in groups.items() if group.strip()}
+    may(by, ADMINISTER).raise_if_denied()
+    cleaned_groups = {role: group.strip() for role, group in groups.items() if group.strip()}
     roles = set(Role.objects.filter(organisation_id=connection.organisation_id).values_list("slug", flat=True))
-    for role, group in given.items():
+    for role, group in cleaned_groups.items():
         if role not in roles:
-            raise Unacceptable(f"There is no role “{role[:60]}”. Nothing was changed.", field="groups")
-        if not has_groups(connection):
-            raise Unacceptable(f"No groups can be called in {connection.name}. Nothing was changed.", field="groups")
-        if not GROUP.match(group):
-            raise Unacceptable(f"“{group[:40]}” is not the id of a group in a chat, such as S0614TZR7.", field="groups")
+            raise InvalidInputError(f"There is no role “{role[:60]}”. Nothing was changed.", field="groups")
+        if not supports_groups(connection):
+            raise InvalidInputError(
+                f"No groups can be called in {connection.name}. Nothing was changed.", field="groups"
+            )
+        if not GROUP_ID_RE.match(group):
+            raise InvalidInputError(
+                f"“{group[:40]}” is not the id of a group in a chat, such as S0614TZR7.", field="groups"
+            )
     Connection.objects.select_for_update(no_key=True).get(pk=connection.pk)
-    if groups_of(connection) == given:
-        return given
+    if get_groups(connection) == cleaned_groups:
+        return cleaned_groups
     ChatGroup.objects.filter(connection=connection).delete()
     ChatGroup.objects.bulk_create(
         ChatGroup(organisation_id=connection.organisation_id, connection=connection, role=role, group=group)
-        for role, group in given.items()
+        for role, group in cleaned_groups.items()
     )
-    named = ", ".join(f"@{role}" for role in sorted(given)) or "no role"
-    record(events.GROUPS_NAMED, connection, by=by, roles=named, name=connection.name)
-    return given
+    roles_text = ", ".join(f"@{role}" for role in sorted(cleaned_groups)) or "no role"
+    record_event(events.CHAT_GROUPS_SET, connection, by=by, roles=roles_text, name=connection.name)
+    return cleaned_groups
 
 
-def _people(organisation_id: Any, slugs: Iterable[str]) -> list[Any]:
-    """Return who holds these roles; of a role in which somebody is on call only them."""
+def _list_people_to_mention(organisation_id: Any, slugs: Iterable[str]) -> list[Any]:
+    """Return the ids of the roles' holders. If any holders of a role are on call, return only those."""
     holders: dict[str, list[Any]] = {}
-    rows = RoleHolding.objects.filter(organisation_id=organisation_id, role__slug__in=list(slugs), person__active=True)
-    for slug, person in rows.values_list("role__slug", "person"):
-        holders.setdefault(slug, []).append(person)
-    awake = {one.person.pk for one in on_call(organisation_id)} if holders else set()
-    return [one for people in holders.values() for one in ([each for each in people if each in awake] or people)]
+    holdings = RoleHolding.objects.filter(
+        organisation_id=organisation_id, role__slug__in=list(slugs), person__active=True
+    )
+    for slug, person_id in holdings.values_list("role__slug", "person"):
+        holders.setdefault(slug, []).append(person_id)
+    on_call_ids = {duty.person.pk for duty in list_on_call(organisation_id)} if holders else set()
+    return [
+        person_id
+        for holder_ids in holders.values()
+        for person_id in ([holder_id for holder_id in holder_ids if holder_id in on_call_ids] or holder_ids)
+    ]

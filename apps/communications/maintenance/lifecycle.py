@@ -1,4 +1,4 @@
-"""What happens to planned work: it is announced, worded anew, and called off. Each is told to whoever subscribed."""
+"""Maintenance lifecycle: announce, revise and cancel. Subscribers are notified of each change."""
 
 from __future__ import annotations
 
@@ -14,114 +14,130 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may
 from apps.approvals.models import Question
-from apps.approvals.outdated_questions import hold_rules
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import events
 from apps.communications.maintenance import approval
-from apps.communications.maintenance.publishing import Announcement, columns, publish, reword
+from apps.communications.maintenance.publishing import Announcement, get_model_fields, publish, save_revision
 from apps.communications.models import Component, Maintenance
 from apps.deployments.models import ReleaseWindow
-from apps.incidents.plain_text import plain
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.incidents.plain_text import clean_text
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-LONGEST = timedelta(days=14)
-FARTHEST = timedelta(days=366)  # beyond it a year was mistyped
-TEXT_LIMIT = 4000
+MAX_DURATION = timedelta(days=14)
+MAX_START_OFFSET = timedelta(days=366)  # more suggests a mistyped year
+MAX_TEXT_LENGTH = 4000
 
 
 @transaction.atomic
 def announce(
     organisation: Organisation, announcement: Announcement, *, by: Any, window: ReleaseWindow | None = None
 ) -> Maintenance | Question:
-    """Tell everybody of planned work; a release window is published by giving it.
+    """Announce planned maintenance publicly, optionally based on a release window.
 
-    Where others must agree to words to the outside, the question is returned, and nobody reads it before. The same
-    announced twice is one. Raises Forbidden or Unacceptable.
+    If external updates require approval, return the approval request and publish nothing yet. An identical announcement
+    returns the existing maintenance. Raises ForbiddenError or InvalidInputError.
     """
-    hold_rules(organisation.pk)
+    lock_rules_shared(organisation.pk)
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation.pk)
-    given, parts = _checked(organisation, announcement, by=by)
-    if given.ends_at <= timezone.now():
-        raise Unacceptable("This time is over already. Nothing was announced.", field="ends_at")
-    if same := _open(organisation).filter(**columns(given)).first():
-        return same
-    if ruling := approval.ruling_about(parts):
-        return approval.ask(organisation, asdict(given), parts, by=by, ruling=ruling, window=window)
-    return publish(organisation, given, by=by, window=window)
+    cleaned, components = _validate_announcement(organisation, announcement, by=by)
+    if cleaned.ends_at <= timezone.now():
+        raise InvalidInputError("This time is over already. Nothing was announced.", field="ends_at")
+    if existing := _get_uncancelled(organisation).filter(**get_model_fields(cleaned)).first():
+        return existing
+    if policy_decision := approval.get_required_approval(components):
+        return approval.request_approval(
+            organisation, asdict(cleaned), components, by=by, policy_decision=policy_decision, window=window
+        )
+    return publish(organisation, cleaned, by=by, window=window)
 
 
 @transaction.atomic
-def change(maintenance: Maintenance, announcement: Announcement, *, by: Any) -> Maintenance | Question:
-    """Word it anew, or move it. The earlier wording stays in the record; the same again changes nothing.
+def revise(maintenance: Maintenance, announcement: Announcement, *, by: Any) -> Maintenance | Question:
+    """Change the text or schedule. The previous revision stays in the audit log; identical input is a no-op.
 
-    Raises Forbidden, Unacceptable, or Refused for what was called off or is over.
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if the maintenance was cancelled or has ended.
     """
-    hold_rules(maintenance.organisation_id)
+    lock_rules_shared(maintenance.organisation_id)
     maintenance = _lock(maintenance)
-    given, parts = _checked(maintenance.organisation, announcement, by=by)
-    _refuse_ended(maintenance)
-    if wording_of(maintenance) == given:
+    cleaned, components = _validate_announcement(maintenance.organisation, announcement, by=by)
+    _require_not_ended(maintenance)
+    if get_current_announcement(maintenance) == cleaned:
         return maintenance
-    if ruling := approval.ruling_about(parts):
-        return approval.ask(
-            maintenance.organisation, asdict(given), parts, by=by, ruling=ruling, maintenance=maintenance
+    if policy_decision := approval.get_required_approval(components):
+        return approval.request_approval(
+            maintenance.organisation,
+            asdict(cleaned),
+            components,
+            by=by,
+            policy_decision=policy_decision,
+            maintenance=maintenance,
         )
-    return reword(maintenance, given, by=by)
+    return save_revision(maintenance, cleaned, by=by)
 
 
 @transaction.atomic
 def cancel(maintenance: Maintenance, *, by: Any) -> Maintenance:
-    """Call it off; whoever heard of it hears that. Twice changes nothing. Raises Forbidden, or Refused once over."""
+    """Cancel the maintenance; subscribers who were notified of it are notified again. Idempotent.
+
+    Raises ForbiddenError, or ApplicationError if it has already ended.
+    """
     maintenance = _lock(maintenance)
-    _refuse_strangers(by, [part.component for part in maintenance.parts.select_related("component__environment")])
+    _require_permission(by, [part.component for part in maintenance.parts.select_related("component__environment")])
     if maintenance.cancelled_at is None:
-        _refuse_ended(maintenance)
+        _require_not_ended(maintenance)
         maintenance.cancelled_at = timezone.now()
         maintenance.revision += 1
         maintenance.save(update_fields=["cancelled_at", "changed_at", "revision"])
-        record(events.MAINTENANCE_CANCELLED, maintenance, by=by, visibility="public", title=maintenance.title)
+        record_event(events.MAINTENANCE_CANCELLED, maintenance, by=by, visibility="public", title=maintenance.title)
     return maintenance
 
 
-def wording_of(maintenance: Maintenance) -> Announcement:
+def get_current_announcement(maintenance: Maintenance) -> Announcement:
     """Return what is announced now."""
-    parts = tuple(sorted(maintenance.parts.values_list("component_id", flat=True)))
-    return Announcement(maintenance.title, maintenance.text, maintenance.starts_at, maintenance.ends_at, parts)
+    component_ids = tuple(sorted(maintenance.parts.values_list("component_id", flat=True)))
+    return Announcement(maintenance.title, maintenance.text, maintenance.starts_at, maintenance.ends_at, component_ids)
 
 
-def _checked(organisation: Organisation, given: Announcement, *, by: Any) -> tuple[Announcement, list[Component]]:
-    """Return what can be kept, and its parts. Raises Forbidden or Unacceptable."""
-    rows = Component.objects.filter(organisation=organisation, pk__in=given.parts)
-    parts = list(rows.select_related("environment__service"))
-    if not parts or len(parts) != len(set(given.parts)):
-        raise Unacceptable("Say which parts of the status page are affected.", field="parts")
-    _refuse_strangers(by, parts)
-    if abs(given.starts_at - timezone.now()) > FARTHEST:
-        raise Unacceptable("That is more than a year away.", field="starts_at")
-    if not given.starts_at < given.ends_at <= given.starts_at + LONGEST:
-        raise Unacceptable("Maintenance ends after it begins, at most two weeks later.", field="ends_at")
+def _validate_announcement(
+    organisation: Organisation, announcement: Announcement, *, by: Any
+) -> tuple[Announcement, list[Component]]:
+    """Return the normalised announcement and its components. Raises ForbiddenError or InvalidInputError."""
+    queryset = Component.objects.filter(organisation=organisation, pk__in=announcement.parts)
+    components = list(queryset.select_related("environment__service"))
+    if not components or len(components) != len(set(announcement.parts)):
+        raise InvalidInputError("Say which parts of the status page are affected.", field="parts")
+    _require_permission(by, components)
+    if abs(announcement.starts_at - timezone.now()) > MAX_START_OFFSET:
+        raise InvalidInputError("That is more than a year away.", field="starts_at")
+    if not announcement.starts_at < announcement.ends_at <= announcement.starts_at + MAX_DURATION:
+        raise InvalidInputError("Maintenance ends after it begins, at most two weeks later.", field="ends_at")
     return Announcement(
-        title=" ".join(plain(given.title, "title", limit=200).split()),
-        text=plain(given.text, "text", limit=TEXT_LIMIT, required=False),
-        starts_at=given.starts_at, ends_at=given.ends_at, parts=tuple(sorted(part.pk for part in parts)),
-    ), parts  # fmt: skip
+        title=" ".join(clean_text(announcement.title, "title", limit=200).split()),
+        text=clean_text(announcement.text, "text", limit=MAX_TEXT_LENGTH, required=False),
+        starts_at=announcement.starts_at,
+        ends_at=announcement.ends_at,
+        parts=tuple(sorted(component.pk for component in components)),
+    ), components
 
 
-def _refuse_strangers(by: Any, parts: Collection[Component]) -> None:
-    for part in parts:
-        may(by, COMMUNICATE, part.environment).or_refuse()
-    if not parts:
-        may(by, COMMUNICATE).or_refuse()
+def _require_permission(by: Any, components: Collection[Component]) -> None:
+    for component in components:
+        may(by, COMMUNICATE, component.environment).raise_if_denied()
+    if not components:
+        may(by, COMMUNICATE).raise_if_denied()
 
 
-def _refuse_ended(maintenance: Maintenance) -> None:
-    stage = maintenance.stage(timezone.now())
-    if stage in ("cancelled", "over"):
-        word = "was cancelled" if stage == "cancelled" else "is over"
-        raise Refused(f"“{maintenance.title}” {word}. Nothing was changed. Announce it anew.", code=stage)
+def _require_not_ended(maintenance: Maintenance) -> None:
+    state = maintenance.stage(timezone.now())
+    if state in ("cancelled", "over"):
+        state_text = "was cancelled" if state == "cancelled" else "is over"
+        raise ApplicationError(
+            f"“{maintenance.title}” {state_text}. Nothing was changed. Announce it anew.", code=state
+        )
 
 
-def _open(organisation: Organisation) -> Any:
+def _get_uncancelled(organisation: Organisation) -> Any:
     return Maintenance.objects.filter(organisation=organisation, cancelled_at=None)
 
 

@@ -1,4 +1,4 @@
-"""Put planned work before everybody: the row, the parts that it touches, and its place in the record."""
+"""Writes a maintenance announcement: its row, its affected components and its audit event."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from uuid import UUID
 from apps.accounts.models import Organisation
 from apps.communications import events
 from apps.communications.models import Maintenance, MaintenancePart
-from apps.communications.time_words import clock
+from apps.communications.time_format import format_local_time
 from apps.deployments.models import ReleaseWindow
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 
 
 @dataclass(frozen=True)
 class Announcement:
-    """What is announced: the words, from when until when, and the ids of the parts of the status page it touches."""
+    """The content of an announcement: text, start and end, and the ids of the affected components."""
 
     title: str
     text: str
@@ -28,43 +28,59 @@ class Announcement:
 
 
 def publish(
-    organisation: Organisation, given: Announcement, *, by: Any, window: ReleaseWindow | None = None
+    organisation: Organisation, announcement: Announcement, *, by: Any, window: ReleaseWindow | None = None
 ) -> Maintenance:
-    """Put what may be announced onto the status page. The caller has checked it."""
-    made = Maintenance.objects.create(organisation=organisation, author_id=by.pk, window=window, **columns(given))
-    _touch(made, given.parts)
-    record(events.MAINTENANCE_ANNOUNCED, made, by=by, visibility="public", **_told(made, given))
-    return made
-
-
-def reword(maintenance: Maintenance, given: Announcement, *, by: Any) -> Maintenance:
-    """Give an announcement its new wording. The caller has checked it and holds the row."""
-    for name, value in columns(given).items():
-        setattr(maintenance, name, value)
-    maintenance.revision += 1
-    maintenance.save()
-    _touch(maintenance, given.parts)
-    record(events.MAINTENANCE_CHANGED, maintenance, by=by, visibility="public", **_told(maintenance, given))
+    """Publish an announcement on the status page. The caller must have validated it."""
+    maintenance = Maintenance.objects.create(
+        organisation=organisation, author_id=by.pk, window=window, **get_model_fields(announcement)
+    )
+    _set_components(maintenance, announcement.parts)
+    record_event(
+        events.MAINTENANCE_ANNOUNCED,
+        maintenance,
+        by=by,
+        visibility="public",
+        **_build_event_details(maintenance, announcement),
+    )
     return maintenance
 
 
-def columns(given: Announcement) -> dict[str, Any]:
-    """Return the wording as the row keeps it."""
-    return {name: getattr(given, name) for name in ("title", "text", "starts_at", "ends_at")}
+def save_revision(maintenance: Maintenance, announcement: Announcement, *, by: Any) -> Maintenance:
+    """Save a new revision of an announcement. The caller must have validated it and locked the row."""
+    for name, value in get_model_fields(announcement).items():
+        setattr(maintenance, name, value)
+    maintenance.revision += 1
+    maintenance.save()
+    _set_components(maintenance, announcement.parts)
+    record_event(
+        events.MAINTENANCE_CHANGED,
+        maintenance,
+        by=by,
+        visibility="public",
+        **_build_event_details(maintenance, announcement),
+    )
+    return maintenance
 
 
-def _touch(maintenance: Maintenance, parts: Collection[UUID]) -> None:
-    maintenance.parts.exclude(component__in=parts).delete()
-    rows = [
-        MaintenancePart(organisation_id=maintenance.organisation_id, maintenance=maintenance, component_id=one)
-        for one in parts
+def get_model_fields(announcement: Announcement) -> dict[str, Any]:
+    """Return the announcement's values for the Maintenance model's fields."""
+    return {name: getattr(announcement, name) for name in ("title", "text", "starts_at", "ends_at")}
+
+
+def _set_components(maintenance: Maintenance, component_ids: Collection[UUID]) -> None:
+    maintenance.parts.exclude(component__in=component_ids).delete()
+    links = [
+        MaintenancePart(organisation_id=maintenance.organisation_id, maintenance=maintenance, component_id=component_id)
+        for component_id in component_ids
     ]
-    MaintenancePart.objects.bulk_create(rows, ignore_conflicts=True)
+    MaintenancePart.objects.bulk_create(links, ignore_conflicts=True)
 
 
-def _told(maintenance: Maintenance, given: Announcement) -> dict[str, Any]:
+def _build_event_details(maintenance: Maintenance, announcement: Announcement) -> dict[str, Any]:
     organisation = maintenance.organisation
     return {
-        "title": given.title, "text": given.text,
-        "since": clock(organisation, given.starts_at), "until": clock(organisation, given.ends_at),
-    }  # fmt: skip
+        "title": announcement.title,
+        "text": announcement.text,
+        "since": format_local_time(organisation, announcement.starts_at),
+        "until": format_local_time(organisation, announcement.ends_at),
+    }

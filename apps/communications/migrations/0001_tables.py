@@ -3,15 +3,15 @@
 from django.contrib.postgres.fields import ArrayField
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "ChatAccount",
         {
-            "person": WithinOrganisation("accounts.person", on_delete=models.CASCADE, related_name="chat_accounts"),
+            "person": TenantForeignKey("accounts.person", on_delete=models.CASCADE, related_name="chat_accounts"),
             "signer": models.CharField(max_length=64),
             "team": models.CharField(max_length=80),
             "account": models.CharField(max_length=80),
@@ -32,10 +32,10 @@ TABLES = MakeTables(
             models.UniqueConstraint(fields=("organisation", "ticket"), name="a_ticket_links_once"),
         ],
     ),
-    row(
+    define_tenant_table(
         "LivingNotice",
         {
-            "notice": OneWithinOrganisation("communications.notice", on_delete=models.CASCADE, related_name="living"),
+            "notice": TenantOneToOneField("communications.notice", on_delete=models.CASCADE, related_name="living"),
             "shows": models.CharField(max_length=12),
             "said": models.CharField(blank=True, max_length=64),
             "look_at": models.DateTimeField(null=True),
@@ -50,7 +50,7 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Loudness",
         {
             "everybody": ArrayField(models.CharField(max_length=4), default=list),
@@ -58,28 +58,28 @@ TABLES = MakeTables(
         },
         constraints=[models.UniqueConstraint(fields=("organisation",), name="one_loudness_per_organisation")],
     ),
-    row(
+    define_tenant_table(
         "Counterpart",
         {
-            "incident": WithinOrganisation("incidents.incident", related_name="counterparts"),
-            "connection": WithinOrganisation("providers.connection", related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", related_name="counterparts"),
+            "connection": TenantForeignKey("providers.connection", related_name="+"),
             "reference": models.CharField(max_length=64),
-            "named_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "named_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "named_at": models.DateTimeField(auto_now=True),
         },
         constraints=[models.UniqueConstraint(fields=("incident", "connection"), name="one_counterpart_per_system")],
     ),
-    row(
+    define_tenant_table(
         "Update",
         {
-            "incident": WithinOrganisation("incidents.incident", related_name="updates"),
+            "incident": TenantForeignKey("incidents.incident", related_name="updates"),
             "audience": models.CharField(max_length=12),
             "phase": models.CharField(max_length=16),
             "text": models.TextField(),
-            "author": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "author": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "next_update_at": models.DateTimeField(null=True),
-            "question": OneWithinOrganisation("approvals.question", null=True, related_name="+"),
+            "question": TenantOneToOneField("approvals.question", null=True, related_name="+"),
             "routed_at": models.DateTimeField(null=True),
             "mailed_at": models.DateTimeField(null=True),
         },
@@ -95,12 +95,12 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "WaitingUpdate",
         {
-            "incident": WithinOrganisation("incidents.incident", related_name="+"),
-            "question": OneWithinOrganisation("approvals.question", related_name="+"),
-            "author": WithinOrganisation("accounts.person", related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", related_name="+"),
+            "question": TenantOneToOneField("approvals.question", related_name="+"),
+            "author": TenantForeignKey("accounts.person", related_name="+"),
             "audience": models.CharField(max_length=12),
             "phase": models.CharField(max_length=16),
             "text": models.TextField(),
@@ -114,12 +114,12 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Link",
         {
-            "incident": WithinOrganisation("incidents.incident", related_name="links"),
+            "incident": TenantForeignKey("incidents.incident", related_name="links"),
             "audience": models.CharField(max_length=12),
-            "author": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "author": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "expires_at": models.DateTimeField(null=True),
             "revoked_at": models.DateTimeField(null=True),
@@ -131,31 +131,31 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "StatusPage",
         {
             "open": models.BooleanField(default=False),
             "words": models.TextField(blank=True),
-            "mail": WithinOrganisation("providers.connection", null=True, related_name="+"),
+            "mail": TenantForeignKey("providers.connection", null=True, related_name="+"),
             "changed_at": models.DateTimeField(auto_now=True),
         },
         constraints=[models.UniqueConstraint(fields=("organisation",), name="one_status_page_per_organisation")],
     ),
-    row(
+    define_tenant_table(
         "Component",
         {
-            "environment": OneWithinOrganisation("deployments.environment", related_name="+"),
+            "environment": TenantOneToOneField("deployments.environment", related_name="+"),
             "name": models.CharField(max_length=120),
             "position": models.PositiveSmallIntegerField(default=1),
         },
         ordering=["position", "name"],
     ),
-    row(
+    define_tenant_table(
         "Route",
         {
             "name": models.CharField(max_length=120),
             "audience": models.CharField(max_length=12),
-            "connection": WithinOrganisation("providers.connection", related_name="+"),
+            "connection": TenantForeignKey("providers.connection", related_name="+"),
             "recipients": ArrayField(models.CharField(max_length=254), default=list),
             "moment": models.CharField(
                 choices=[
@@ -167,8 +167,8 @@ TABLES = MakeTables(
                 max_length=12,
             ),
             "only_visible": models.BooleanField(default=False),
-            "service": WithinOrganisation("deployments.service", null=True, related_name="+"),
-            "client": WithinOrganisation("incidents.client", null=True, related_name="+"),
+            "service": TenantForeignKey("deployments.service", null=True, related_name="+"),
+            "client": TenantForeignKey("incidents.client", null=True, related_name="+"),
             "retired_at": models.DateTimeField(null=True),
         },
         ordering=["name"],
@@ -182,14 +182,14 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Notice",
         {
-            "connection": WithinOrganisation("providers.connection", related_name="+"),
-            "incident": WithinOrganisation("incidents.incident", null=True, related_name="notices"),
-            "question": WithinOrganisation("approvals.question", null=True, related_name="notices"),
-            "route": WithinOrganisation("communications.route", null=True, related_name="notices"),
-            "update": WithinOrganisation("communications.update", null=True, related_name="notices"),
+            "connection": TenantForeignKey("providers.connection", related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", null=True, related_name="notices"),
+            "question": TenantForeignKey("approvals.question", null=True, related_name="notices"),
+            "route": TenantForeignKey("communications.route", null=True, related_name="notices"),
+            "update": TenantForeignKey("communications.update", null=True, related_name="notices"),
             "recipients": ArrayField(models.CharField(max_length=254), default=list),
             "subscribers": models.PositiveSmallIntegerField(default=0),
             "leaving": ArrayField(models.CharField(max_length=300), default=list),
@@ -223,13 +223,13 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Subscription",
         {
             "address": models.CharField(max_length=254),
-            "incident": WithinOrganisation("incidents.incident", null=True, related_name="subscriptions"),
-            "link": WithinOrganisation("communications.link", null=True, related_name="+"),
-            "person": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", null=True, related_name="subscriptions"),
+            "link": TenantForeignKey("communications.link", null=True, related_name="+"),
+            "person": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "asked_at": models.DateTimeField(),
             "confirmed_at": models.DateTimeField(null=True),
             "paused_at": models.DateTimeField(null=True),
@@ -250,23 +250,21 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "ChosenPart",
         {
-            "subscription": WithinOrganisation(
+            "subscription": TenantForeignKey(
                 "communications.subscription", on_delete=models.CASCADE, related_name="parts"
             ),
-            "component": WithinOrganisation("communications.component", on_delete=models.CASCADE, related_name="+"),
+            "component": TenantForeignKey("communications.component", on_delete=models.CASCADE, related_name="+"),
         },
         constraints=[models.UniqueConstraint(fields=("subscription", "component"), name="a_part_is_chosen_once")],
     ),
-    row(
+    define_tenant_table(
         "Heard",
         {
-            "subscription": WithinOrganisation(
-                "communications.subscription", on_delete=models.CASCADE, related_name="+"
-            ),
-            "incident": WithinOrganisation("incidents.incident", related_name="+"),
+            "subscription": TenantForeignKey("communications.subscription", on_delete=models.CASCADE, related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", related_name="+"),
         },
         constraints=[models.UniqueConstraint(fields=("subscription", "incident"), name="heard_of_it_once")],
     ),
@@ -294,4 +292,4 @@ class Migration(migrations.Migration):
         ("incidents", "0001_tables"),
         ("providers", "0001_tables"),
     ]
-    operations = [TABLES, RaiseWalls("communications"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("communications"), EnableRowLevelSecurity()]

@@ -2,39 +2,39 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "PublicSilence",
         {
-            "incident": OneWithinOrganisation("incidents.incident", related_name="public_silence"),
-            "person": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "incident": TenantOneToOneField("incidents.incident", related_name="public_silence"),
+            "person": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "reason": models.CharField(max_length=300),
             "created_at": models.DateTimeField(auto_now_add=True),
         },
     ),
-    row(
+    define_tenant_table(
         "ChatGroup",
         {
-            "connection": WithinOrganisation("providers.connection", on_delete=models.CASCADE, related_name="+"),
+            "connection": TenantForeignKey("providers.connection", on_delete=models.CASCADE, related_name="+"),
             "role": models.CharField(max_length=60),
             "group": models.CharField(max_length=80),
         },
         ordering=["role"],
         constraints=[models.UniqueConstraint(fields=("connection", "role"), name="one_group_per_role_in_a_chat")],
     ),
-    row(
+    define_tenant_table(
         "Maintenance",
         {
             "title": models.CharField(max_length=200),
             "text": models.TextField(blank=True),
             "starts_at": models.DateTimeField(),
             "ends_at": models.DateTimeField(),
-            "window": WithinOrganisation("deployments.releasewindow", null=True, related_name="+"),
-            "author": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "window": TenantForeignKey("deployments.releasewindow", null=True, related_name="+"),
+            "author": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "changed_at": models.DateTimeField(auto_now=True),
             "cancelled_at": models.DateTimeField(null=True),
@@ -55,24 +55,24 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "MaintenancePart",
         {
-            "maintenance": WithinOrganisation(
+            "maintenance": TenantForeignKey(
                 "communications.maintenance", on_delete=models.CASCADE, related_name="parts"
             ),
-            "component": WithinOrganisation("communications.component", on_delete=models.CASCADE, related_name="+"),
+            "component": TenantForeignKey("communications.component", on_delete=models.CASCADE, related_name="+"),
         },
         constraints=[
             models.UniqueConstraint(fields=("maintenance", "component"), name="maintenance_touches_a_part_once")
         ],
     ),
-    row(
+    define_tenant_table(
         "WaitingMaintenance",
         {
-            "question": OneWithinOrganisation("approvals.question", related_name="+"),
-            "maintenance": WithinOrganisation("communications.maintenance", null=True, related_name="+"),
-            "author": WithinOrganisation("accounts.person", related_name="+"),
+            "question": TenantOneToOneField("approvals.question", related_name="+"),
+            "maintenance": TenantForeignKey("communications.maintenance", null=True, related_name="+"),
+            "author": TenantForeignKey("accounts.person", related_name="+"),
             "given": models.JSONField(),
             "created_at": models.DateTimeField(auto_now_add=True),
         },
@@ -114,9 +114,9 @@ class Migration(migrations.Migration):
         migrations.AddField("update", "corrected_at", models.DateTimeField(null=True)),
         migrations.AddField("update", "channel", models.CharField(blank=True, db_default="", max_length=120)),
         migrations.AddField(
-            "waitingupdate", "corrects", WithinOrganisation("communications.update", null=True, related_name="+")
+            "waitingupdate", "corrects", TenantForeignKey("communications.update", null=True, related_name="+")
         ),
-        RaiseWalls("communications"),
-        RaiseSecondWall("communications"),
+        AddTenantConstraints("communications"),
+        EnableRowLevelSecurity("communications"),
         migrations.RunSQL(RULES, migrations.RunSQL.noop),
     ]

@@ -2,15 +2,15 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Device",
         {
-            "person": WithinOrganisation("accounts.person", on_delete=models.CASCADE, related_name="devices"),
+            "person": TenantForeignKey("accounts.person", on_delete=models.CASCADE, related_name="devices"),
             "name": models.CharField(max_length=120),
             "endpoint": models.CharField(max_length=1000),
             "public_key": models.CharField(max_length=100),
@@ -41,12 +41,10 @@ class Migration(migrations.Migration):
     operations = [
         TABLES,
         migrations.AlterField(
-            "notice", "connection", WithinOrganisation("providers.connection", null=True, related_name="+")
+            "notice", "connection", TenantForeignKey("providers.connection", null=True, related_name="+")
         ),
-        migrations.AddField("notice", "person", WithinOrganisation("accounts.person", null=True, related_name="+")),
-        migrations.AddField(
-            "notice", "device", WithinOrganisation("communications.device", null=True, related_name="+")
-        ),
+        migrations.AddField("notice", "person", TenantForeignKey("accounts.person", null=True, related_name="+")),
+        migrations.AddField("notice", "device", TenantForeignKey("communications.device", null=True, related_name="+")),
         migrations.AddField("notice", "way", models.CharField(blank=True, choices=WAYS, db_default="", max_length=8)),
         migrations.AddField("notice", "rings", models.BooleanField(db_default=False, default=False)),
         migrations.AddField("notice", "leads_to", models.CharField(blank=True, db_default="", max_length=300)),
@@ -81,6 +79,6 @@ class Migration(migrations.Migration):
                 name="notices_of_a_person",
             ),
         ),
-        RaiseWalls("communications"),
-        RaiseSecondWall("communications"),
+        AddTenantConstraints("communications"),
+        EnableRowLevelSecurity("communications"),
     ]

@@ -1,4 +1,4 @@
-"""Every channel that messages leave by, and what goes there: read from connections, playbooks and routes."""
+"""Inventory of notification channels and what is sent to each, derived from connections, playbooks and routes."""
 
 from __future__ import annotations
 
@@ -7,23 +7,27 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import seen_by
+from apps.accounts.visibility import filter_visible_to
 from apps.communications.models import Route
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.playbook import ActionStep, Definition
-from apps.playbooks.library import published_in
+from apps.playbooks.library import list_published
 from apps.providers.models import Connection
 
-CARRIES = {  # what the portal itself sends by a connection of this role
+PURPOSE_BY_ROLE = {  # what the portal itself sends, by connection role
     "chat": "approval requests, reminders and escalations about {place}",
     "mail": "emails to people who must approve or do something about {place}",
 }
-HEARS = {"internal": "everything that is told", "stakeholder": "what stakeholders are told", "public": "public words"}
+PURPOSE_BY_AUDIENCE = {
+    "internal": "everything that is told",
+    "stakeholder": "what stakeholders are told",
+    "public": "public words",
+}
 
 
 @dataclass
 class Channel:
-    """One place where people read: #incidents, a mailing list, a status page."""
+    """A notification destination, such as #incidents, a mailing list or a status page."""
 
     name: str
     by: str
@@ -31,59 +35,66 @@ class Channel:
 
     @property
     def pk(self) -> str:
-        """What a list of programs goes on from."""
+        """The key used as the cursor in API pagination."""
         return f"{self.by}:{self.name}"
 
 
-def channels(person: Person) -> list[Channel]:
-    """Return every channel with what goes there, by name, as far as `person` sees the places they speak of."""
-    found: dict[tuple[str, str], Channel] = {}
-    said = set()
-    for name, by, what in _spoken(person):
-        key = (name.casefold(), by)
-        channel = found.setdefault(key, Channel(name, by))
-        if (key, what) not in said:
-            said.add((key, what))
-            channel.carries.append(what)
-    return sorted(found.values(), key=lambda one: (one.name.lstrip("#").casefold(), one.by))
+def get_channel_inventory(person: Person) -> list[Channel]:
+    """Return the channels and their purposes, sorted by name and limited to the scopes that `person` can see."""
+    channels_by_key: dict[tuple[str, str], Channel] = {}
+    seen_purposes = set()
+    for name, connection_name, purpose in _iter_channel_uses(person):
+        key = (name.casefold(), connection_name)
+        channel = channels_by_key.setdefault(key, Channel(name, connection_name))
+        if (key, purpose) not in seen_purposes:
+            seen_purposes.add((key, purpose))
+            channel.carries.append(purpose)
+    return sorted(channels_by_key.values(), key=lambda channel: (channel.name.lstrip("#").casefold(), channel.by))
 
 
-def _spoken(person: Person) -> Iterator[tuple[str, str, str]]:
-    """Yield (channel, connection, what goes there) for everything that speaks."""
-    rows = seen_by(EnvironmentConnection.objects.filter(role__in=CARRIES), person)
-    where = ("environment__service__name", "environment__name")
-    uses = list(rows.order_by(where[0], "pk").values_list("connection", "role", *where))
-    known = Connection.objects.in_bulk({key for key, *_ in uses})
-    names = {key: name_of_channel(one.settings.get("channel")) or one.name for key, one in known.items()}
+def _iter_channel_uses(person: Person) -> Iterator[tuple[str, str, str]]:
+    """Yield (channel name, connection name, purpose) for every source of messages."""
+    environment_links = filter_visible_to(EnvironmentConnection.objects.filter(role__in=PURPOSE_BY_ROLE), person)
+    scope_fields = ("environment__service__name", "environment__name")
+    uses = list(environment_links.order_by(scope_fields[0], "pk").values_list("connection", "role", *scope_fields))
+    connections_by_id = Connection.objects.in_bulk({connection_id for connection_id, *_ in uses})
+    channel_names = {
+        connection_id: format_channel_name(connection.settings.get("channel")) or connection.name
+        for connection_id, connection in connections_by_id.items()
+    }
     chats = {}
-    for key, role, *place in uses:
-        if connection := known.get(key):  # else it was taken away just now
-            yield names[key], connection.name, CARRIES[role].format(place=" ".join(place))
+    for connection_id, role, *scope_names in uses:
+        if connection := connections_by_id.get(connection_id):  # unless deleted concurrently
+            yield (
+                channel_names[connection_id],
+                connection.name,
+                PURPOSE_BY_ROLE[role].format(place=" ".join(scope_names)),
+            )
             if role == "chat":
-                chats[key] = connection
+                chats[connection_id] = connection
     chat = next(iter(chats.values()), None) if len(chats) == 1 else None
     if chat:
-        usual = name_of_channel(chat.settings.get("channel")) or chat.name
-        for playbook in published_in(person.organisation_id):
-            for name, what in _of_playbook(playbook.definition):
-                yield name or usual, chat.name, what
-    for route in seen_by(Route.objects.filter(retired_at=None), person).select_related("connection"):
-        usual = name_of_channel(route.connection.settings.get("channel")) or route.connection.name
+        default_name = format_channel_name(chat.settings.get("channel")) or chat.name
+        for playbook in list_published(person.organisation_id):
+            for name, purpose in _iter_playbook_channels(playbook.definition):
+                yield name or default_name, chat.name, purpose
+    for route in filter_visible_to(Route.objects.filter(retired_at=None), person).select_related("connection"):
+        default_name = format_channel_name(route.connection.settings.get("channel")) or route.connection.name
         name = ", ".join(route.recipients[:3]) + (" …" if len(route.recipients) > 3 else "")
-        yield name or usual, route.connection.name, f"{HEARS[route.audience]}, for {route.name}"
+        yield name or default_name, route.connection.name, f"{PURPOSE_BY_AUDIENCE[route.audience]}, for {route.name}"
 
 
-def _of_playbook(definition: Definition) -> Iterator[tuple[str, str]]:
-    """Yield (channel, or nothing for the usual one) and what a playbook says there."""
+def _iter_playbook_channels(definition: Definition) -> Iterator[tuple[str, str]]:
+    """Yield (channel name, purpose) for a playbook's messages. An empty name means the default channel."""
     for step in definition.steps:
         if isinstance(step, ActionStep) and step.role == "chat":
-            yield name_of_channel(step.parameters.get("channel")), f"“{step.name}”, of {definition.name}"
+            yield format_channel_name(step.parameters.get("channel")), f"“{step.name}”, of {definition.name}"
     for message in definition.messages:
         if message.channel:
-            yield name_of_channel(message.channel), f"“{message.name}”, of {definition.name}"
+            yield format_channel_name(message.channel), f"“{message.name}”, of {definition.name}"
 
 
-def name_of_channel(given: Any) -> str:
-    """Return how people write the name of a channel: `#incidents`."""
-    name = str(given or "").strip()
+def format_channel_name(raw_name: Any) -> str:
+    """Return a channel name in its display form, such as `#incidents`."""
+    name = str(raw_name or "").strip()
     return name if not name or "{" in name or "@" in name else f"#{name.lstrip('#')}"

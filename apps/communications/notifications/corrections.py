@@ -1,45 +1,54 @@
-"""Tells a correction where the first words went: a chat shows the new ones in place, a pager gets a note.
+"""Propagates corrections: chat messages are edited in place, and paging systems get a note.
 
-Mails stay as they are, and nobody is mailed again for a slip.
+Emails are neither changed nor resent.
 """
 
 from __future__ import annotations
 
 from django.db import transaction
 
-from apps.communications.models import LivingNotice, Notice, Shows
-from apps.communications.outbox.formats import conversing
-from apps.communications.outbox.outbox import CORRECTED, put
+from apps.communications.models import LiveMessageKind, LivingNotice, Notice
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import CORRECTION_PREFIX, enqueue
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event
 
 
 @transaction.atomic
-def put_right_update(event: Event) -> int:
-    """Give each message of a corrected update its new words, also those that still wait. Returns how many."""
-    before, after = event.revises.details["text"] if event.revises else "", event.details["text"]
-    rows = Notice.objects.filter(
+def apply_update_correction(event: Event) -> int:
+    """Replace the text in a corrected update's chat notices and unsent notices. Return how many changed."""
+    old_text, new_text = event.revises.details["text"] if event.revises else "", event.details["text"]
+    queryset = Notice.objects.filter(
         organisation_id=event.organisation_id, update__pk=event.subject_id, connection__isnull=False
     )
-    found = [
+    notices = [
         notice
-        for notice in rows.select_for_update(of=("self",)).select_related("connection")
-        if before and before in notice.text and (notice.state == "waiting" or conversing(notice.through))
+        for notice in queryset.select_for_update(of=("self",)).select_related("connection")
+        if old_text
+        and old_text in notice.text
+        and (notice.state == "waiting" or get_chat_provider(notice.required_connection))
     ]
-    for notice in found:
-        notice.text = notice.text.replace(before, after)
+    for notice in notices:
+        notice.text = notice.text.replace(old_text, new_text)
         notice.save(update_fields=["text"])
         if notice.state != "waiting":
             LivingNotice.objects.update_or_create(
-                organisation_id=notice.organisation_id, notice=notice, shows=Shows.INCIDENT,
+                organisation_id=notice.organisation_id,
+                notice=notice,
+                shows=LiveMessageKind.INCIDENT,
                 defaults={"said": "", "look_at": database_now()},
-            )  # fmt: skip
-    return len(found)
+            )
+    return len(notices)
 
 
-def tell_pagers(event: Event) -> int:
-    """Write on the pages of an incident that its title or severity is another now. Returns how many are new."""
-    rows = Notice.objects.filter(incident=event.incident_id, reason__startswith="alarm:", state="delivered")
-    sent = rows.filter(connection__isnull=False).select_related("connection")
-    pagers = {one.through for one in sent if not conversing(one.through)}
-    return sum(bool(put(one, event.text, reason=f"{CORRECTED}{event.pk}", incident=event.incident)) for one in pagers)
+def notify_pagers_of_change(event: Event) -> int:
+    """Add a note to an incident's pages that its title or severity changed. Return the number queued."""
+    alert_notices = Notice.objects.filter(incident=event.incident_id, reason__startswith="alarm:", state="delivered")
+    sent_notices = alert_notices.filter(connection__isnull=False).select_related("connection")
+    pagers = {
+        notice.required_connection for notice in sent_notices if not get_chat_provider(notice.required_connection)
+    }
+    return sum(
+        bool(enqueue(pager, event.text, reason=f"{CORRECTION_PREFIX}{event.pk}", incident=event.incident))
+        for pager in pagers
+    )

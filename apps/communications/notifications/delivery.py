@@ -1,7 +1,7 @@
-"""Deliver what waits: claim one (a transaction) → send it (none) → settle (a transaction, only while the claim holds).
+"""Outbox delivery: claim (transaction) → send (no transaction) → save the outcome (only if the lease is held).
 
-At least once: before a message that may have been sent is sent again, its marker is looked for; where that cannot be
-read, the message waits a while first. A channel that is down delays nothing but its own messages.
+Delivery is at least once. Before resending a message that may already have been sent, its marker is looked up at the
+provider; if the lookup fails, the resend is delayed first. A channel outage delays only that channel's messages.
 """
 
 from __future__ import annotations
@@ -15,204 +15,251 @@ from django.db.models import Exists, OuterRef, Q
 
 from apps.accounts.models import Person
 from apps.communications import events
-from apps.communications.chat.accounts import told_to, way_in_words
-from apps.communications.models import Notice, Shows, Way
+from apps.communications.chat.accounts import get_recipient_label, get_transport_label
+from apps.communications.models import LiveMessageKind, Notice, PersonalChannel
 from apps.communications.notifications import dispatcher
-from apps.communications.notifications.send_methods import OVER, SendMethod, way_for
-from apps.communications.outbox.formats import conversing
-from apps.communications.outbox.outbox import HEAD
+from apps.communications.notifications.send_methods import REQUEST_CLOSED_MESSAGE, SendMethod, get_send_method
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import THREAD_ROOT_PREFIX
 from apps.communications.subscribers import mailing
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.event_kinds import Kind
-from rollback_portal.sdk.contract import Outcome, OutcomeKind, Seen, Sending
+from apps.timeline.event_kinds import EventKind
+from rollback_portal.sdk.contract import AttemptContext, ObservedState, Outcome, OutcomeKind
 
 logger = logging.getLogger(__name__)
 
-LEASE = timedelta(seconds=30)  # longer than a call may take; how long a message waits whose process died with it
-CALL_SECONDS = 10.0
-BACK_OFF_SECONDS = (2, 5, 15, 60, 120, 300, 600, 900)
-MOST_ATTEMPTS = 12
-MOST_ATTEMPTS_OF_A_HEAD = 200  # it is tried again for each message that waits to stand under it
-REFERENCES = ("ts", "incident", "id")
-LONGEST_ADDRESS = 500
-LOOKS = 6  # after so many tries a message is sent although nobody could see whether it is there already
-# What was told about an incident arrives in the order it was told, also after an outage. The mails of one update to
-# its subscribers do not wait for each other.
-_EARLIER = Notice.objects.filter(
-    organisation_id=OuterRef("organisation_id"), connection=OuterRef("connection"), incident=OuterRef("incident"),
-    update__isnull=False, state__in=["waiting", "sending"], created_at__lt=OuterRef("created_at"),
-).exclude(update=OuterRef("update"), subscribers__gt=0)  # fmt: skip
-# The head of a thread comes before what stands in it.
-_HEAD = Notice.objects.filter(
-    organisation_id=OuterRef("organisation_id"), connection=OuterRef("connection"), incident=OuterRef("incident"),
-    channel=OuterRef("channel"), living__shows=Shows.INCIDENT, state__in=["waiting", "sending"],
-).exclude(pk=OuterRef("pk"))  # fmt: skip
-_BEFORE_ITS_TURN = (Q(update__isnull=False) & Exists(_EARLIER)) | Exists(_HEAD)
+LEASE_DURATION = timedelta(seconds=30)  # exceeds the call timeout; the retry delay after a worker crash
+TIMEOUT_SECONDS = 10.0
+BACKOFF_SECONDS = (2, 5, 15, 60, 120, 300, 600, 900)
+MAX_ATTEMPTS = 12
+MAX_THREAD_ROOT_ATTEMPTS = 200  # retried for each reply waiting on it
+REFERENCE_KEYS = ("ts", "incident", "id")
+MAX_URL_LENGTH = 500
+MAX_LOOKUP_ATTEMPTS = 6  # after this, resend even though the duplicate check still fails
+# An incident's updates are delivered in order, even after an outage. Subscriber emails for the same update do not block
+# each other.
+_EARLIER_UPDATES = Notice.objects.filter(
+    organisation_id=OuterRef("organisation_id"),
+    connection=OuterRef("connection"),
+    incident=OuterRef("incident"),
+    update__isnull=False,
+    state__in=["waiting", "sending"],
+    created_at__lt=OuterRef("created_at"),
+).exclude(update=OuterRef("update"), subscribers__gt=0)
+# A thread's root message is delivered before its replies.
+_PENDING_THREAD_ROOT = Notice.objects.filter(
+    organisation_id=OuterRef("organisation_id"),
+    connection=OuterRef("connection"),
+    incident=OuterRef("incident"),
+    channel=OuterRef("channel"),
+    living__shows=LiveMessageKind.INCIDENT,
+    state__in=["waiting", "sending"],
+).exclude(pk=OuterRef("pk"))
+_IS_BLOCKED = (Q(update__isnull=False) & Exists(_EARLIER_UPDATES)) | Exists(_PENDING_THREAD_ROOT)
 
 
 def deliver_due() -> int:
-    """Put missed messages into the outbox and send what is due; returns how many were delivered. Safe to do twice."""
+    """Queue any missed messages and send those that are due. Return the number delivered. Idempotent."""
     dispatcher.sweep()
     delivered = 0
-    while notice := _claim():  # what was delivered lets those go that waited for their turn
-        delivered += _settle(notice, _send(notice))
+    while notice := _claim_next():  # each delivery can unblock later notices
+        delivered += _save_outcome(notice, _send(notice))
     return delivered
 
 
-def take_back(connection: Connection, name: str, why: str) -> None:
-    """Say of a message that was delivered to a service that it has not reached its person. `name` is the service's."""
-    rows = Notice.objects.filter(connection=connection, external_reference=name)
-    rows.update(state="given_up", last_error=why[:500])
+def mark_undelivered(connection: Connection, external_reference: str, reason: str) -> None:
+    """Mark a notice as failed because the provider accepted it but could not reach the recipient."""
+    notices = Notice.objects.filter(connection=connection, external_reference=external_reference)
+    notices.update(state="given_up", last_error=reason[:500])
 
 
-def give_up(person: Person, why: str) -> None:
-    """Deliver nothing more to somebody."""
-    rows = Notice.objects.filter(person=person, state__in=["waiting", "sending"])
-    rows.update(state="given_up", next_attempt_at=None, last_error=why)
+def cancel_pending_notices(person: Person, reason: str) -> None:
+    """Give up on all undelivered notices to `person`."""
+    notices = Notice.objects.filter(person=person, state__in=["waiting", "sending"])
+    notices.update(state="given_up", next_attempt_at=None, last_error=reason)
 
 
-def _claim() -> Notice | None:
-    """Take one that is due, a crowd's mails last. A claim runs out, so what a process died with is taken again."""
+def _claim_next() -> Notice | None:
+    """Lease the next due notice, subscriber emails last. A crashed worker's lease expires and is reclaimed."""
     now = database_now()
     with transaction.atomic():
-        rows = Notice.objects.select_for_update(skip_locked=True, of=("self",))
-        due = rows.select_related("connection", "question", "device", "person__user", "person__organisation")
-        due = due.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now).exclude(_BEFORE_ITS_TURN)
+        unlocked = Notice.objects.select_for_update(skip_locked=True, of=("self",))
+        due = unlocked.select_related("connection", "question", "device", "person__user", "person__organisation")
+        due = due.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now).exclude(_IS_BLOCKED)
         notice = due.order_by("subscribers", "next_attempt_at", "created_at").first()
         if notice is not None:
-            notice.unsent = notice.unsent and notice.state == "waiting"  # who died while sending may have sent it
+            notice.unsent = notice.unsent and notice.state == "waiting"  # a crashed worker may have sent it
             notice.state = "sending"
             notice.attempts += 1
-            notice.next_attempt_at = now + LEASE
+            notice.next_attempt_at = now + LEASE_DURATION
             notice.save(update_fields=["state", "unsent", "attempts", "next_attempt_at"])
     return notice
 
 
-def _hold(notice: Notice) -> bool:
-    """Make the claim last again from now on; False when somebody else has taken the message over."""
-    mine = Notice.objects.filter(pk=notice.pk, state="sending", attempts=notice.attempts)
-    return bool(mine.update(next_attempt_at=database_now() + LEASE))
+def _renew_lease(notice: Notice) -> bool:
+    """Extend the delivery lease. Return False if another worker has claimed the notice.
+
+    Every claim increments `attempts`, so it serves as a fencing token.
+    """
+    still_ours = Notice.objects.filter(pk=notice.pk, state="sending", attempts=notice.attempts)
+    return bool(still_ours.update(next_attempt_at=database_now() + LEASE_DURATION))
 
 
 def _send(notice: Notice) -> Outcome:
-    """Send once, or find that it was sent before. Never raises for what a provider or a key does.
+    """Send the notice, unless the provider shows that an earlier attempt delivered it.
 
-    Looking through a long channel may take longer than the claim lasts, so it is asked for again before anything goes.
+    Provider and decryption failures are returned as outcomes, not raised. Searching a long channel can outlast the
+    lease, so the lease is renewed before anything is sent.
     """
-    sending = Sending(
-        str(notice.pk), str(uuid4()), str(notice.pk), notice.reason, CALL_SECONDS, permit=lambda: _hold(notice)
+    attempt = AttemptContext(
+        str(notice.pk),
+        str(uuid4()),
+        str(notice.pk),
+        notice.reason,
+        TIMEOUT_SECONDS,
+        permit=lambda: _renew_lease(notice),
     )
     try:
-        way = way_for(notice)
-        if notice.attempts > 1 and way.look and not notice.unsent:
-            seen = way.look(sending)
-            if seen.seen is Seen.DESIRED:
-                page = str(seen.readings.get("page") or "")
-                return Outcome(OutcomeKind.SUCCEEDED, seen.summary, evidence=dict(seen.readings), external_url=page)
-            if seen.seen is Seen.UNREADABLE:
-                return _send_blindly(way, sending, notice, seen.summary)
-        return way.send(sending)
-    except (credentials.SealBroken, credentials.KeysMissing) as broken:
-        return Outcome(OutcomeKind.NOT_SENT, str(broken))
+        method = get_send_method(notice)
+        if notice.attempts > 1 and method.find_existing and not notice.unsent:
+            observation = method.find_existing(attempt)
+            if observation.seen is ObservedState.DESIRED:
+                permalink = str(observation.readings.get("page") or "")
+                return Outcome(
+                    OutcomeKind.SUCCEEDED,
+                    observation.summary,
+                    evidence=dict(observation.readings),
+                    external_url=permalink,
+                )
+            if observation.seen is ObservedState.UNREADABLE:
+                return _resend_unverified(method, attempt, notice, observation.summary)
+        return method.send(attempt)
+    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        return Outcome(OutcomeKind.NOT_SENT, str(error))
 
 
-def _send_blindly(way: SendMethod, sending: Sending, notice: Notice, why: str) -> Outcome:
-    """Wait while it may be readable soon; then rather tell people twice than never, and say so before it is sent."""
-    if notice.attempts <= LOOKS:
-        return Outcome(OutcomeKind.AMBIGUOUS, why)
+def _resend_unverified(method: SendMethod, attempt: AttemptContext, notice: Notice, reason: str) -> Outcome:
+    """Handle a failed duplicate check: retry later, or after MAX_LOOKUP_ATTEMPTS resend anyway.
+
+    A duplicate is preferred to a lost message. The audit event is written before the resend.
+    """
+    if notice.attempts <= MAX_LOOKUP_ATTEMPTS:
+        return Outcome(OutcomeKind.AMBIGUOUS, reason)
     with transaction.atomic():
-        _tell(notice, events.SENT_BLINDLY, why)
-    return way.send(sending)
+        _record_delivery_event(notice, events.NOTICE_RESENT_UNVERIFIED, reason)
+    return method.send(attempt)
 
 
 @transaction.atomic
-def _settle(notice: Notice, outcome: Outcome) -> bool:
-    """Write what came of it. Who lost the claim meanwhile writes only that the message is there: that stays true."""
-    rows = Notice.objects.select_for_update(of=("self",)).select_related("connection", "incident", "person", "device")
-    held = rows.filter(pk=notice.pk, state__in=["waiting", "sending"]).first()
-    mine = held is not None and held.state == "sending" and held.attempts == notice.attempts
-    if held is None or not (mine or outcome.kind is OutcomeKind.SUCCEEDED):
+def _save_outcome(notice: Notice, outcome: Outcome) -> bool:
+    """Save an attempt's outcome, and return True if the notice was delivered.
+
+    A worker that has lost its lease saves only a success, which is valid regardless of who holds the lease.
+    """
+    queryset = Notice.objects.select_for_update(of=("self",)).select_related(
+        "connection", "incident", "person", "device"
+    )
+    locked_notice = queryset.filter(pk=notice.pk, state__in=["waiting", "sending"]).first()
+    holds_lease = (
+        locked_notice is not None and locked_notice.state == "sending" and locked_notice.attempts == notice.attempts
+    )
+    if locked_notice is None or not (holds_lease or outcome.kind is OutcomeKind.SUCCEEDED):
         return False
-    mailing.leave_out(held, outcome)
-    nothing_left = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
-    held.unsent = nothing_left and (notice.attempts == 1 or notice.unsent)
-    held.last_error = "" if outcome.kind is OutcomeKind.SUCCEEDED else outcome.message[:500]
+    mailing.drop_accepted_recipients(locked_notice, outcome)
+    was_not_sent = outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.RETRY_LATER)
+    locked_notice.unsent = was_not_sent and (notice.attempts == 1 or notice.unsent)
+    locked_notice.last_error = "" if outcome.kind is OutcomeKind.SUCCEEDED else outcome.message[:500]
     if outcome.kind is OutcomeKind.SUCCEEDED:
-        held.state, held.delivered_at, held.next_attempt_at = "delivered", database_now(), None
-        held.external_reference, held.external_url = _reference(outcome), _page(outcome)
-        _end(held, outcome, events.DELIVERED)
-    elif _hopeless(held, outcome):
-        held.state, held.next_attempt_at = "given_up", None
-        _end(held, outcome, events.GIVEN_UP)
+        locked_notice.state, locked_notice.delivered_at, locked_notice.next_attempt_at = (
+            "delivered",
+            database_now(),
+            None,
+        )
+        locked_notice.external_reference, locked_notice.external_url = (
+            _get_external_reference(outcome),
+            _get_permalink(outcome),
+        )
+        _record_final_outcome(locked_notice, outcome, events.NOTICE_DELIVERED)
+    elif _should_give_up(locked_notice, outcome):
+        locked_notice.state, locked_notice.next_attempt_at = "given_up", None
+        _record_final_outcome(locked_notice, outcome, events.NOTICE_FAILED)
     else:
-        held.state = "waiting"
-        held.next_attempt_at = database_now() + timedelta(seconds=_wait(held, outcome))
-        _spare_mail_server(held, outcome)
-    held.save()
-    return held.state == "delivered"
+        locked_notice.state = "waiting"
+        locked_notice.next_attempt_at = database_now() + timedelta(seconds=_get_retry_delay(locked_notice, outcome))
+        _defer_other_emails(locked_notice, outcome)
+    locked_notice.save()
+    return locked_notice.state == "delivered"
 
 
-def _spare_mail_server(notice: Notice, outcome: Outcome) -> None:
-    """Let the other mails wait as long: a server that does not answer would hold up every channel, once for each."""
+def _defer_other_emails(notice: Notice, outcome: Outcome) -> None:
+    """Apply the same backoff to the other portal emails.
+
+    Otherwise an unresponsive mail server would block every channel once per email.
+    """
     if notice.connection_id or notice.device_id or outcome.kind is not OutcomeKind.NOT_SENT:
         return
-    mails = Notice.objects.filter(connection=None, way=Way.MAIL, state="waiting").exclude(pk=notice.pk)
-    due = mails.filter(next_attempt_at__lt=notice.next_attempt_at).select_for_update(skip_locked=True)
+    waiting_emails = Notice.objects.filter(connection=None, way=PersonalChannel.MAIL, state="waiting").exclude(
+        pk=notice.pk
+    )
+    due = waiting_emails.filter(next_attempt_at__lt=notice.next_attempt_at).select_for_update(skip_locked=True)
     Notice.objects.filter(pk__in=list(due.values_list("pk", flat=True))).update(
         next_attempt_at=notice.next_attempt_at, last_error=notice.last_error
     )
 
 
-def _end(notice: Notice, outcome: Outcome, what: Kind) -> None:
-    """Tell how it ended. That a crowd was mailed was told at once for all of them; their addresses are told nowhere."""
-    if not notice.subscribers or mailing.settle(notice, outcome):
-        _tell(notice, what, notice.last_error)
+def _record_final_outcome(notice: Notice, outcome: Outcome, event_kind: EventKind) -> None:
+    """Write the audit event for a final outcome.
+
+    Subscriber emails were already logged once as a batch, and their addresses are never logged.
+    """
+    if not notice.subscribers or mailing.finalize_notice(notice, outcome):
+        _record_delivery_event(notice, event_kind, notice.last_error)
 
 
-def _reference(outcome: Outcome) -> str:
-    """Return the provider's own name of the message, by which later ones follow it."""
-    return next((str(outcome.evidence[name])[:200] for name in REFERENCES if outcome.evidence.get(name)), "")
+def _get_external_reference(outcome: Outcome) -> str:
+    """Return the provider's id for the message, which follow-up messages refer to."""
+    return next((str(outcome.evidence[key])[:200] for key in REFERENCE_KEYS if outcome.evidence.get(key)), "")
 
 
-def _page(outcome: Outcome) -> str:
-    """Return the address where the provider shows it, if that can be followed."""
-    address = outcome.external_url
-    return address if address.startswith(("https://", "http://")) and len(address) <= LONGEST_ADDRESS else ""
+def _get_permalink(outcome: Outcome) -> str:
+    """Return the message's URL at the provider, or an empty string if it is not a usable HTTP(S) URL."""
+    url = outcome.external_url
+    return url if url.startswith(("https://", "http://")) and len(url) <= MAX_URL_LENGTH else ""
 
 
-def _hopeless(notice: Notice, outcome: Outcome) -> bool:
-    refused = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
-    most = MOST_ATTEMPTS_OF_A_HEAD if notice.reason.startswith(HEAD) else MOST_ATTEMPTS
-    return refused or notice.attempts >= most
+def _should_give_up(notice: Notice, outcome: Outcome) -> bool:
+    is_permanent = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
+    max_attempts = MAX_THREAD_ROOT_ATTEMPTS if notice.reason.startswith(THREAD_ROOT_PREFIX) else MAX_ATTEMPTS
+    return is_permanent or notice.attempts >= max_attempts
 
 
-def _wait(notice: Notice, outcome: Outcome) -> float:
-    usual = BACK_OFF_SECONDS[min(notice.attempts, len(BACK_OFF_SECONDS)) - 1]
-    return max(usual, outcome.retry_after_seconds or 0)
+def _get_retry_delay(notice: Notice, outcome: Outcome) -> float:
+    backoff_seconds = BACKOFF_SECONDS[min(notice.attempts, len(BACKOFF_SECONDS)) - 1]
+    return max(backoff_seconds, outcome.retry_after_seconds or 0)
 
 
-def _tell(notice: Notice, what: Kind, why: str) -> None:
+def _record_delivery_event(notice: Notice, event_kind: EventKind, reason: str) -> None:
     if notice.connection is None:
-        if what is events.DELIVERED or why == OVER:
-            return  # who was told alone stands beside what they were asked
-    elif notice.recipients and conversing(notice.connection):
-        return  # a whisper is between the portal and one person, and may hold a key that is theirs alone
-    record(
-        what,
+        if event_kind is events.NOTICE_DELIVERED or reason == REQUEST_CLOSED_MESSAGE:
+            return  # personal deliveries are shown with their request
+    elif notice.recipients and get_chat_provider(notice.connection):
+        return  # ephemeral messages are private and may contain a personal token
+    record_event(
+        event_kind,
         notice,
         by=SYSTEM,
         incident=notice.incident_id,
-        channel=_whom(notice),
+        channel=_describe_recipient(notice),
         message=notice.text.split("\n")[0][:200],
-        why=why,
+        why=reason,
         attempts=notice.attempts,
     )
 
 
-def _whom(notice: Notice) -> str:
-    """Return who was told and how: "Slack #incidents", or "Mia Castellano, by Resend,"."""
-    way, told = way_in_words(notice), told_to(notice)
-    return f"{told}, by {way}," if notice.person else " ".join(filter(None, (way, told)))
+def _describe_recipient(notice: Notice) -> str:
+    """Describe the recipient and transport, such as "Slack #incidents" or "Mia Castellano, by Resend,"."""
+    transport, recipient = get_transport_label(notice), get_recipient_label(notice)
+    return f"{recipient}, by {transport}," if notice.person else " ".join(filter(None, (transport, recipient)))

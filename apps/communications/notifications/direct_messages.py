@@ -1,4 +1,4 @@
-"""Reach people when time runs, by every way they have: for votes, for deeds they must read, for promises."""
+"""Time-critical notifications on all of a person's channels: overdue votes, acknowledgements and updates."""
 
 from __future__ import annotations
 
@@ -13,116 +13,145 @@ from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.approvals import events
 from apps.approvals.models import Question
-from apps.communications.chat.accounts import callable_as, known
-from apps.communications.chat.pagerduty_incidents import PAGING
-from apps.communications.models import Notice, Way
-from apps.communications.notifications.personal_messages import Ways, is_urgent, tell
-from apps.communications.notifications.reachability import voters
-from apps.communications.notifications.scoped_channels import connection_of, connections_of
-from apps.communications.outbox.outbox import put
-from apps.communications.time_words import clock
-from apps.deployments.events import WANTED
+from apps.communications.chat.accounts import get_linked_accounts, get_mention_handles
+from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
+from apps.communications.models import Notice, PersonalChannel
+from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.communications.notifications.reachability import get_pending_approvers
+from apps.communications.notifications.scoped_channels import find_connection, list_connections
+from apps.communications.outbox.outbox import enqueue
+from apps.communications.time_format import format_local_time
+from apps.deployments.events import RESERVATION_REQUESTED
 from apps.deployments.models import Occupancy
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event
 
-SOON = timedelta(minutes=3)
-LATE = timedelta(minutes=5)
-WAKING = frozenset({events.OVERDUE.name, events.RUNG_REACHED.name})  # a vote is missing, and the time for it is up
+REMINDER_LEAD_TIME = timedelta(minutes=3)
+OVERDUE_GRACE_PERIOD = timedelta(minutes=5)
+WAKING_EVENT_KINDS = frozenset({events.OVERDUE.name, events.ESCALATED.name})  # an approval is overdue
 
 
-def reach(event: Event) -> int:
-    """Tell of an event by chat, and those whom it names by every way they have. Returns how many are new.
+def notify_of_event(event: Event) -> int:
+    """Post an event in chat and notify the people it names on all their channels. Return the number queued.
 
-    Where nobody has decided in time about a P0 or P1, the pager wakes who is on call: once for each question.
+    If an approval for a P0 or P1 incident escalates, the on-call engineer is paged, once per approval request.
     """
     details, incident = event.details, event.incident
     link = str(details.get("url") or (incident.get_absolute_url() if incident else "/"))
     text = f"{event.text}\n{link if link.startswith('http') else settings.BASE_URL + link}"
-    about: dict[str, Any] = {"reason": f"event:{event.pk}", "incident": incident}
-    subject = _subject(event)
-    named = _named(event, subject)
-    where, organisation = incident or subject, event.organisation_id
+    notice_fields: dict[str, Any] = {"reason": f"event:{event.pk}", "incident": incident}
+    subject = _get_event_subject(event)
+    recipients = _list_recipients(event, subject)
+    scope, organisation_id = incident or subject, event.organisation_id
     urgent = is_urgent(incident)
-    made = sum(call(chat, named, text, **about) for chat in connections_of("chat", where, organisation))
+    queued_count = sum(
+        post_and_mention(chat, recipients, text, **notice_fields)
+        for chat in list_connections("chat", scope, organisation_id)
+    )
     if isinstance(subject, Question):
-        about["question"] = subject
+        notice_fields["question"] = subject
         pager = (
-            connection_of(PAGING, where, organisation) if urgent and event.kind == events.RUNG_REACHED.name else None
+            find_connection(PAGING_ROLE, scope, organisation_id)
+            if urgent and event.kind == events.ESCALATED.name
+            else None
         )
         if pager:
-            made += put(pager, text, subject=event.text[:200], **{**about, "reason": f"called:{subject.pk}"})
-    rings = {person.pk for person in named} if urgent else set()
-    told = Ways(named, where, organisation)
-    wakes = rings if event.kind in WAKING else set()
-    return made + tell(told, event.text, subject=event.text, leads_to=link, rings=rings, wakes=wakes, **about)
+            queued_count += enqueue(
+                pager, text, subject=event.text[:200], **{**notice_fields, "reason": f"called:{subject.pk}"}
+            )
+    ring_ids = {person.pk for person in recipients} if urgent else set()
+    channels = RecipientChannels(recipients, scope, organisation_id)
+    wake_ids = ring_ids if event.kind in WAKING_EVENT_KINDS else set()
+    return queued_count + notify_people(
+        channels, event.text, subject=event.text, leads_to=link, rings=ring_ids, wakes=wake_ids, **notice_fields
+    )
 
 
-def call(chat: Connection, people: Iterable[Person], text: str, *, reason: str, **about: Any) -> int:
-    """Say something in a chat that calls these people, and to each of them alone, where their accounts are known."""
+def post_and_mention(chat: Connection, people: Iterable[Person], text: str, *, reason: str, **fields: Any) -> int:
+    """Queue a chat message that mentions `people`, and a direct message to each one with a linked account."""
     if Notice.objects.filter(connection=chat, reason=reason).exists():
         return 0
-    wanted = [person.pk for person in people if Way.CHAT not in person.ways_off]
-    accounts = known(chat, wanted)
+    person_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.ways_off]
+    accounts = get_linked_accounts(chat, person_ids)
     with transaction.atomic():
-        made = put(chat, text, reason=reason, mentions=sorted(callable_as(chat, wanted).values()), **about)
-        return made + sum(
-            put(chat, text, reason=f"{reason}:{person}", channel=account, person_id=person, way=Way.CHAT, **about)
-            for person, account in accounts.items()
+        queued_count = enqueue(
+            chat, text, reason=reason, mentions=sorted(get_mention_handles(chat, person_ids).values()), **fields
+        )
+        return queued_count + sum(
+            enqueue(
+                chat,
+                text,
+                reason=f"{reason}:{person_id}",
+                channel=account,
+                person_id=person_id,
+                way=PersonalChannel.CHAT,
+                **fields,
+            )
+            for person_id, account in accounts.items()
         )
 
 
-def _subject(event: Event) -> Question | Occupancy | None:
-    """Return the question or the reservation that an event is about."""
-    rows: Any = Occupancy.objects if event.subject_kind == "occupancy" else Question.objects
-    return rows.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
+def _get_event_subject(event: Event) -> Question | Occupancy | None:
+    """Return the approval request or reservation that the event refers to."""
+    manager: Any = Occupancy.objects if event.subject_kind == "occupancy" else Question.objects
+    return manager.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
 
 
-def _named(event: Event, subject: Question | Occupancy | None) -> list[Person]:
-    """Return the people whom an event names, and whose votes are missing when the time for them is up."""
-    named = [*event.details.get("people", []), *event.details.get("substitutes", []), event.details.get("person")]
-    rows = Person.objects.filter(organisation_id=event.organisation_id, pk__in=filter(None, named), active=True)
-    late = voters(subject) if event.kind == events.OVERDUE.name and isinstance(subject, Question) else {}
-    return list(dict.fromkeys([*rows.select_related("user", "organisation"), *late]))
+def _list_recipients(event: Event, subject: Question | Occupancy | None) -> list[Person]:
+    """Return the people that the event names and, for an overdue approval, the approvers who have not voted."""
+    person_ids = [*event.details.get("people", []), *event.details.get("substitutes", []), event.details.get("person")]
+    people = Person.objects.filter(organisation_id=event.organisation_id, pk__in=filter(None, person_ids), active=True)
+    pending_approvers = (
+        get_pending_approvers(subject) if event.kind == events.OVERDUE.name and isinstance(subject, Question) else {}
+    )
+    return list(dict.fromkeys([*people.select_related("user", "organisation"), *pending_approvers]))
 
 
-def remind_of_updates() -> int:
-    """Say in the chat that a promised update is due soon, and again when it is badly late; each once."""
+def send_update_reminders() -> int:
+    """Post a chat reminder when a status update is due soon, and another when it is well overdue; each once."""
     now = database_now()
-    rows = Incident.objects.active().filter(next_update_at__lt=now + SOON).select_related("commander", "organisation")
-    return sum(_remind(incident, now) for incident in rows)
+    incidents = (
+        Incident.objects.active()
+        .filter(next_update_at__lt=now + REMINDER_LEAD_TIME)
+        .select_related("commander", "organisation")
+    )
+    return sum(_send_update_reminder(incident, now) for incident in incidents)
 
 
-def _remind(incident: Incident, now: Any) -> int:
-    due, chat = incident.next_update_at, connection_of("chat", incident, incident.organisation_id)
-    if chat is None or due is None:
+def _send_update_reminder(incident: Incident, now: Any) -> int:
+    due_at, chat = incident.next_update_at, find_connection("chat", incident, incident.organisation_id)
+    if chat is None or due_at is None:
         return 0
-    when = clock(incident.organisation, due)
-    called = next((one.person.name for one in schedule.on_call(incident.organisation_id)), "")
-    nobody = f"There is no incident lead; {called} is on call." if called else "There is no incident lead."
-    who = f"{incident.commander.name} leads." if incident.commander else nobody
+    due_text = format_local_time(incident.organisation, due_at)
+    on_call_name = next((duty.person.name for duty in schedule.list_on_call(incident.organisation_id)), "")
+    no_lead_text = (
+        f"There is no incident lead; {on_call_name} is on call." if on_call_name else "There is no incident lead."
+    )
+    lead_text = f"{incident.commander.name} leads." if incident.commander else no_lead_text
     link = f"{settings.BASE_URL}{incident.get_absolute_url()}#update"
-    if due > now:
-        words, stage = f"Status update for {incident.reference} due at {when}. {who}", "soon"
-    elif now - due > LATE:
-        words = f"The status update for {incident.reference} was due at {when}. Post it now. {who}"
+    if due_at > now:
+        text, stage = f"Status update for {incident.reference} due at {due_text}. {lead_text}", "soon"
+    elif now - due_at > OVERDUE_GRACE_PERIOD:
+        text = f"The status update for {incident.reference} was due at {due_text}. Post it now. {lead_text}"
         stage = "late"
     else:
         return 0
     leads = [incident.commander] if incident.commander else []
-    return call(chat, leads, f"{words}\n{link}", reason=f"{stage}:{incident.pk}:{due:%H%M%S}", incident=incident)
+    return post_and_mention(
+        chat, leads, f"{text}\n{link}", reason=f"{stage}:{incident.pk}:{due_at:%H%M%S}", incident=incident
+    )
 
 
-REACHED: dict[str, Callable[[Event], int]] = {
-    kind.name: reach
+DIRECT_MESSAGE_HANDLERS: dict[str, Callable[[Event], int]] = {
+    kind.name: notify_of_event
     for kind in (
         events.OVERDUE,
-        events.RUNG_REACHED,
-        events.OWED,
-        events.DEBT_OVERDUE,
+        events.ESCALATED,
+        events.ACKNOWLEDGEMENT_REQUIRED,
+        events.ACKNOWLEDGEMENT_OVERDUE,
         events.CONTROL_CHANGED,
-        WANTED,
+        RESERVATION_REQUESTED,
     )
 }

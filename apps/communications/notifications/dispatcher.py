@@ -1,6 +1,7 @@
-"""Whom to tell by which channel when something happens: a row per message, delivered by `delivering`.
+"""Decides whom to notify of an event and on which channel, and queues one outbox row per message.
 
-The signal after the commit is only the fast way; `sweep` finds whatever it missed.
+The `delivery` module sends the rows. The post-commit signal is only the fast path; `sweep` catches anything that it
+misses.
 """
 
 from __future__ import annotations
@@ -17,247 +18,313 @@ from django.db.models.functions import Now
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.approvals import events
-from apps.approvals.events import ASKED, ASKED_AGAIN
+from apps.approvals.events import APPROVAL_REQUESTED, REMINDER_SENT
 from apps.approvals.models import Question
-from apps.approvals.requests.lifecycle import role_names
-from apps.approvals.requests.self_approval import asks_nobody
-from apps.approvals.rules.seats import approvers, listed
-from apps.communications.chat.buttons import address_of
-from apps.communications.chat.live_messages import touch
-from apps.communications.events import POSTED, UPDATE_CORRECTED
-from apps.communications.models import Notice, Shows, Update
-from apps.communications.notifications.channels import name_of_channel
-from apps.communications.notifications.corrections import put_right_update, tell_pagers
-from apps.communications.notifications.direct_messages import REACHED, call, remind_of_updates
-from apps.communications.notifications.personal_messages import Ways, is_urgent, tell
-from apps.communications.notifications.reachability import voters
-from apps.communications.notifications.routes import catch_up, send_along
-from apps.communications.notifications.scoped_channels import connection_of, connections_of
-from apps.communications.outbox.formats import conversing
-from apps.communications.outbox.outbox import begin_thread, called_at, put
-from apps.communications.subscribers.mailing import mail_subscribers
-from apps.communications.time_words import clock
+from apps.approvals.requests.lifecycle import get_role_names
+from apps.approvals.requests.self_approval import needs_no_approvers
+from apps.approvals.rules.slots import format_approvers, join_names
+from apps.communications.chat.buttons import get_request_url
+from apps.communications.chat.live_messages import schedule_refresh
+from apps.communications.events import UPDATE_CORRECTED, UPDATE_POSTED
+from apps.communications.models import LiveMessageKind, Notice, Update
+from apps.communications.notifications.channels import format_channel_name
+from apps.communications.notifications.corrections import apply_update_correction, notify_pagers_of_change
+from apps.communications.notifications.direct_messages import (
+    DIRECT_MESSAGE_HANDLERS,
+    post_and_mention,
+    send_update_reminders,
+)
+from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.communications.notifications.reachability import get_pending_approvers
+from apps.communications.notifications.routes import route_update, send_to_newly_due_routes
+from apps.communications.notifications.scoped_channels import find_connection, list_connections
+from apps.communications.outbox.formats import get_chat_provider
+from apps.communications.outbox.outbox import enqueue, enqueue_thread_root, get_channel_mentions
+from apps.communications.subscribers.mailing import email_subscribers
+from apps.communications.time_format import format_local_time
 from apps.communications.updates import lifecycle
-from apps.communications.updates.auto_rollback_updates import tell_of_automatic_rollbacks
-from apps.communications.updates.closing import say_it_is_over, say_what_is_over
-from apps.communications.updates.playbook_words import hear_promises
+from apps.communications.updates.auto_rollback_updates import announce_automatic_rollbacks
+from apps.communications.updates.playbook_messages import apply_update_deadlines
+from apps.communications.updates.resolution import post_missing_resolutions, post_resolution
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import events as incidents
-from apps.incidents.events import CLIENTS_MARKED, DECLARED, IDENTIFIED, RECOVERY_BEGUN, RESOLVED
+from apps.incidents.events import CLIENTS_MARKED, DECLARED, IDENTIFIED, RECOVERY_STARTED, RESOLVED
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 
-CHAT = "chat"
-NAMED = 5  # more people are counted
-MISSED = timedelta(hours=1)  # how long ago something may have happened for the sweep to tell of it
+CHAT_ROLE = "chat"
+MAX_NAMES_LISTED = 5  # above this, show a count
+SWEEP_WINDOW = timedelta(hours=1)  # the sweep ignores anything older
 
 
-def listen(sender: Any, *, event_id: Any, kind: str, **more: Any) -> None:
-    """Tell of an event that has just been committed; anything that fails here is found again by the sweep."""
-    if kind not in TOLD and kind not in SHOWN:
+def handle_event(sender: Any, *, event_id: Any, kind: str, **kwargs: Any) -> None:
+    """Queue notifications for a newly committed event. The sweep recovers from any failure here."""
+    if kind not in EVENT_HANDLERS and kind not in REFRESH_EVENT_KINDS:
         return
     if event := Event.objects.select_related("incident").filter(pk=event_id).first():
-        touch(event)
-        if kind in TOLD:
-            TOLD[kind](event)
+        schedule_refresh(event)
+        if kind in EVENT_HANDLERS:
+            EVENT_HANDLERS[kind](event)
 
 
 def sweep() -> int:
-    """Tell of whatever waits for people and was not told: a process died, or the signal was lost.
+    """Queue notifications that were missed because a process crashed or a signal was lost.
 
-    Looks at open questions only, so it costs the same however long the record has become.
+    Only open approval requests are scanned, so the cost does not grow with the audit log.
     """
-    waiting = Question.objects.filter(state="open", asked_at__gt=Now() - MISSED)
-    waiting = waiting.select_related("incident", "organisation")
-    told = Notice.objects.filter(question=OuterRef("pk"), reason__startswith="asked:")
-    made = sum(tell_approvers(question) for question in waiting.exclude(Exists(told)).order_by("asked_at"))
-    made += sum(_asked_again(event) for event in _reminders(waiting))
-    made += sum(_begin_thread(incident) for incident in _without_thread())
-    untold = Update.objects.filter(Q(routed_at=None) | Q(mailed_at=None), created_at__gt=Now() - MISSED)
-    made += sum(send_along(update) + mail_subscribers(update) for update in untold.order_by("created_at"))
-    made += hear_promises() + tell_of_automatic_rollbacks() + say_what_is_over() + remind_of_updates()
-    late = Incident.objects.active().filter(next_update_at__lt=Now())
-    return made + sum(lifecycle.tell_overdue(incident) for incident in late)
+    open_requests = Question.objects.filter(state="open", asked_at__gt=Now() - SWEEP_WINDOW)
+    open_requests = open_requests.select_related("incident", "organisation")
+    initial_notices = Notice.objects.filter(question=OuterRef("pk"), reason__startswith="asked:")
+    queued_count = sum(
+        notify_approvers(approval_request)
+        for approval_request in open_requests.exclude(Exists(initial_notices)).order_by("asked_at")
+    )
+    queued_count += sum(_on_reminder_requested(event) for event in _get_reminder_events(open_requests))
+    queued_count += sum(_start_incident_thread(incident) for incident in _get_incidents_without_thread())
+    unsent_updates = Update.objects.filter(Q(routed_at=None) | Q(mailed_at=None), created_at__gt=Now() - SWEEP_WINDOW)
+    queued_count += sum(
+        route_update(update) + email_subscribers(update) for update in unsent_updates.order_by("created_at")
+    )
+    queued_count += (
+        apply_update_deadlines() + announce_automatic_rollbacks() + post_missing_resolutions() + send_update_reminders()
+    )
+    overdue_incidents = Incident.objects.active().filter(next_update_at__lt=Now())
+    return queued_count + sum(lifecycle.record_overdue(incident) for incident in overdue_incidents)
 
 
-def _reminders(waiting: QuerySet[Question]) -> QuerySet[Event]:
-    """The times somebody asked again about these questions."""
-    asked = list(waiting.values_list("organisation_id", "pk"))
+def _get_reminder_events(open_requests: QuerySet[Question]) -> QuerySet[Event]:
+    """Return the reminder events for these approval requests."""
+    request_keys = list(open_requests.values_list("organisation_id", "pk"))
     return Event.objects.filter(
-        kind=ASKED_AGAIN.name, subject_kind="question", organisation_id__in={organisation for organisation, _ in asked},
-        subject_id__in=[str(question) for _, question in asked],
-    ).order_by("pk")  # fmt: skip
+        kind=REMINDER_SENT.name,
+        subject_kind="question",
+        organisation_id__in={organisation_id for organisation_id, _ in request_keys},
+        subject_id__in=[str(request_id) for _, request_id in request_keys],
+    ).order_by("pk")
 
 
-def _without_thread() -> QuerySet[Incident]:
-    """New incidents that no chat has heard of, where one has to."""
-    begun = Notice.objects.filter(incident=OuterRef("pk"), living__shows=Shows.INCIDENT)
-    chat = EnvironmentConnection.objects.filter(environment=OuterRef("environment"), role=CHAT)
-    declared = Incident.objects.active().filter(declared_at__gt=Now() - MISSED)
-    return declared.filter(Exists(chat)).exclude(Exists(begun))
+def _get_incidents_without_thread() -> QuerySet[Incident]:
+    """Return recent incidents that have a chat connection but no thread yet."""
+    thread_roots = Notice.objects.filter(incident=OuterRef("pk"), living__shows=LiveMessageKind.INCIDENT)
+    chat_links = EnvironmentConnection.objects.filter(environment=OuterRef("environment"), role=CHAT_ROLE)
+    recent_incidents = Incident.objects.active().filter(declared_at__gt=Now() - SWEEP_WINDOW)
+    return recent_incidents.filter(Exists(chat_links)).exclude(Exists(thread_roots))
 
 
 @transaction.atomic
-def tell_approvers(question: Question) -> int:
-    """Ask whoever could vote, in the chat of the question's environment and alone: what, by when, and what is lost."""
-    if question.state != "open":
+def notify_approvers(approval_request: Question) -> int:
+    """Notify eligible approvers in the environment's chat and individually: subject, deadline and data loss."""
+    if approval_request.state != "open":
         return 0
-    chats = _chats_of(question)
-    ways = Ways(voters(question), question.incident or question, question.organisation_id)
-    if not chats and not any(ways.of(person) for person in ways.people):
+    chats = _list_request_chats(approval_request)
+    channels = RecipientChannels(
+        get_pending_approvers(approval_request),
+        approval_request.incident or approval_request,
+        approval_request.organisation_id,
+    )
+    if not chats and not any(channels.list_labels(person) for person in channels.people):
         return 0
-    until = clock(question.organisation, question.clock_until)
-    if asks_nobody(question):
-        lines = [f"Ready to start, until {until}: {question.title}"]
+    deadline = format_local_time(approval_request.organisation, approval_request.current_deadline)
+    if needs_no_approvers(approval_request):
+        lines = [f"Ready to start, until {deadline}: {approval_request.title}"]
     else:
-        who = approvers(question.rule, role_names(question.organisation_id))
-        lines = [f"Approve or reject by {until}: {question.title}", f"Approvers: {who}"]
-    if question.losses:
-        more = f", and {len(question.losses) - 1} more" if len(question.losses) > 1 else ""
-        lines.insert(1, f"Lost for good: {question.losses[0].rstrip('.')}{more}")
-    if called := schedule.in_words(
-        question.organisation_id, {role for seat in question.seats.all() for role in seat.roles}
+        approvers_text = format_approvers(approval_request.rule, get_role_names(approval_request.organisation_id))
+        lines = [f"Approve or reject by {deadline}: {approval_request.title}", f"Approvers: {approvers_text}"]
+    if approval_request.losses:
+        more_losses = f", and {len(approval_request.losses) - 1} more" if len(approval_request.losses) > 1 else ""
+        lines.insert(1, f"Lost for good: {approval_request.losses[0].rstrip('.')}{more_losses}")
+    if on_call_text := schedule.format_on_call_names(
+        approval_request.organisation_id, {role for slot in approval_request.seats.all() for role in slot.roles}
     ):
-        lines.append(f"On call now: {called}.")
-    if question.incident:
-        lines.insert(1, f"{question.incident.severity}: {question.incident.title}")
-    text, reason = "\n".join([*lines, address_of(question)]), f"asked:{question.pk}"
-    about: dict[str, Any] = {"reason": reason, "question": question, "incident": question.incident}
-    made = sum(put(chat, text, shows=Shows.QUESTION, **about) for chat in chats)
-    rings = _on_duty(question, ways.people) if is_urgent(question.incident) else set()
-    return made + tell(ways, "\n".join(lines), subject=lines[0], leads_to=question.url, rings=rings, **about)
+        lines.append(f"On call now: {on_call_text}.")
+    if approval_request.incident:
+        lines.insert(1, f"{approval_request.incident.severity}: {approval_request.incident.title}")
+    text, reason = "\n".join([*lines, get_request_url(approval_request)]), f"asked:{approval_request.pk}"
+    notice_fields: dict[str, Any] = {
+        "reason": reason,
+        "question": approval_request,
+        "incident": approval_request.incident,
+    }
+    queued_count = sum(enqueue(chat, text, shows=LiveMessageKind.QUESTION, **notice_fields) for chat in chats)
+    ring_ids = (
+        _get_ring_recipient_ids(approval_request, channels.people) if is_urgent(approval_request.incident) else set()
+    )
+    return queued_count + notify_people(
+        channels, "\n".join(lines), subject=lines[0], leads_to=approval_request.url, rings=ring_ids, **notice_fields
+    )
 
 
-def _on_duty(question: Question, people: Sequence[Person]) -> set[Any]:
-    """Return whose sleep a first request may end: who is on call for the roles, else everybody who could vote."""
-    roles = {role for seat in question.seats.all() for role in seat.roles}
-    called = schedule.called_as(question.organisation_id, roles, but=question.requester_id).values()
-    able = {person.pk for person in people}
-    return {person.pk for found in called for person in found.people if person.pk in able} or able
+def _get_ring_recipient_ids(approval_request: Question, people: Sequence[Person]) -> set[Any]:
+    """Return whose quiet hours a first request overrides: on-call approvers, else all eligible approvers."""
+    roles = {role for slot in approval_request.seats.all() for role in slot.roles}
+    on_call_groups = schedule.get_role_contacts(
+        approval_request.organisation_id, roles, excluded_person_id=approval_request.requester_id
+    ).values()
+    eligible_ids = {person.pk for person in people}
+    return {
+        person.pk for group in on_call_groups for person in group.people if person.pk in eligible_ids
+    } or eligible_ids
 
 
 @transaction.atomic
-def tell_again(question: Question, event: Event) -> int:
-    """Call once more those who are missing, in the chat and alone; a reason per event, so that each is told once."""
+def remind_approvers(approval_request: Question, event: Event) -> int:
+    """Remind pending approvers in chat and individually. The event id is the deduplication key."""
     reason = f"asked-again:{event.pk}"
-    told = Q(reason=reason) | Q(reason__startswith=f"{reason}:")
-    if question.state != "open" or Notice.objects.filter(told, question=question).exists():
+    already_sent = Q(reason=reason) | Q(reason__startswith=f"{reason}:")
+    if approval_request.state != "open" or Notice.objects.filter(already_sent, question=approval_request).exists():
         return 0
-    until = clock(question.organisation, question.clock_until)
+    deadline = format_local_time(approval_request.organisation, approval_request.current_deadline)
     lines = [
-        f"Reminder, vote by {until}: {question.title}",
-        f"{event.details['missing']}: approve or reject by {until}. Reminder from {event.actor_name}.",
+        f"Reminder, vote by {deadline}: {approval_request.title}",
+        f"{event.details['missing']}: approve or reject by {deadline}. Reminder from {event.actor_name}.",
     ]
-    asked = [seat.roles for seat in question.seats.filter(position__in=event.details["seats"])]
-    missing = list(voters(question, asked))
-    about: dict[str, Any] = {
-        "reason": reason, "question": question, "incident": question.incident,
-    }  # fmt: skip
-    text = "\n".join([*lines, address_of(question)])
-    made = sum(call(chat, missing, text, **about) for chat in _chats_of(question))
-    ways = Ways(missing, question.incident or question, question.organisation_id)
-    rings = {person.pk for person in missing} if is_urgent(question.incident) else set()
-    said: dict[str, Any] = {"subject": lines[0], "leads_to": question.url, "rings": rings, "wakes": rings}
-    return made + tell(ways, "\n".join(lines), **said, **about)
-
-
-def ways_to_ask_again(question: Question, seat: int | None) -> list[str]:
-    """Return how those are asked again whose votes are missing, or who could take one seat: in channels, and alone."""
-    named = [(chat.name, name_of_channel(chat.settings.get("channel"))) for chat in _chats_of(question)]
-    asked = None if seat is None else [each.roles for each in question.seats.filter(position=seat)]
-    ways = Ways(voters(question, asked), question.incident or question, question.organisation_id)
-    wakes = is_urgent(question.incident)
-    reached = {
-        person.name: ways.of(person) + [way.value for way in ways.by_telephone(person) if wakes]
-        for person in ways.people
+    slot_roles = [slot.roles for slot in approval_request.seats.filter(position__in=event.details["seats"])]
+    pending_approvers = list(get_pending_approvers(approval_request, slot_roles))
+    notice_fields: dict[str, Any] = {
+        "reason": reason,
+        "question": approval_request,
+        "incident": approval_request.incident,
     }
-    alone = [f"{name} by {listed(found, 'and')}" for name, found in reached.items() if found]
-    if len(alone) > NAMED:
-        alone = [f"{len(alone)} people by mail or notification"]
-    return [" ".join(filter(None, one)) for one in named] + alone
+    text = "\n".join([*lines, get_request_url(approval_request)])
+    queued_count = sum(
+        post_and_mention(chat, pending_approvers, text, **notice_fields)
+        for chat in _list_request_chats(approval_request)
+    )
+    channels = RecipientChannels(
+        pending_approvers, approval_request.incident or approval_request, approval_request.organisation_id
+    )
+    ring_ids = {person.pk for person in pending_approvers} if is_urgent(approval_request.incident) else set()
+    notify_options: dict[str, Any] = {
+        "subject": lines[0],
+        "leads_to": approval_request.url,
+        "rings": ring_ids,
+        "wakes": ring_ids,
+    }
+    return queued_count + notify_people(channels, "\n".join(lines), **notify_options, **notice_fields)
 
 
-def _chats_of(question: Question) -> list[Connection]:
-    return connections_of(CHAT, question.incident or question, question.organisation_id)
+def describe_reminder_channels(question: Question, position: int | None) -> list[str]:
+    """Describe the chats and personal channels that a reminder would use, for all open slots or just one."""
+    chat_labels = [
+        (chat.name, format_channel_name(chat.settings.get("channel"))) for chat in _list_request_chats(question)
+    ]
+    slot_roles = None if position is None else [slot.roles for slot in question.seats.filter(position=position)]
+    channels = RecipientChannels(
+        get_pending_approvers(question, slot_roles), question.incident or question, question.organisation_id
+    )
+    urgent = is_urgent(question.incident)
+    channels_by_name = {
+        person.name: channels.list_labels(person)
+        + [channel.value for channel in channels.list_phone_channels(person) if urgent]
+        for person in channels.people
+    }
+    personal_labels = [
+        f"{name} by {join_names(channel_names, 'and')}"
+        for name, channel_names in channels_by_name.items()
+        if channel_names
+    ]
+    if len(personal_labels) > MAX_NAMES_LISTED:
+        personal_labels = [f"{len(personal_labels)} people by mail or notification"]
+    return [" ".join(filter(None, label_parts)) for label_parts in chat_labels] + personal_labels
 
 
-def chat_of(incident: Incident | None, organisation_id: Any) -> Connection | None:
-    """Return the chat of the incident's environment."""
-    return connection_of(CHAT, incident, organisation_id)
+def _list_request_chats(approval_request: Question) -> list[Connection]:
+    return list_connections(CHAT_ROLE, approval_request.incident or approval_request, approval_request.organisation_id)
 
 
-def _asked(event: Event) -> int:
-    question = _question(event)
-    return tell_approvers(question) if question else 0
+def get_incident_chat(incident: Incident | None, organisation_id: Any) -> Connection | None:
+    """Return the chat connection of the incident's environment."""
+    return find_connection(CHAT_ROLE, incident, organisation_id)
 
 
-def _asked_again(event: Event) -> int:
-    question = _question(event)
-    return tell_again(question, event) if question else 0
+def _on_approval_requested(event: Event) -> int:
+    approval_request = _find_approval_request(event)
+    return notify_approvers(approval_request) if approval_request else 0
 
 
-def _question(event: Event) -> Question | None:
-    rows = Question.objects.select_related("incident", "organisation")
-    return rows.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
+def _on_reminder_requested(event: Event) -> int:
+    approval_request = _find_approval_request(event)
+    return remind_approvers(approval_request, event) if approval_request else 0
 
 
-def _posted(event: Event) -> int:
+def _find_approval_request(event: Event) -> Question | None:
+    approval_requests = Question.objects.select_related("incident", "organisation")
+    return approval_requests.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
+
+
+def _on_update_posted(event: Event) -> int:
     update = Update.objects.filter(pk=event.subject_id, organisation_id=event.organisation_id).first()
-    return send_along(update) if update else 0
+    return route_update(update) if update else 0
 
 
-def _catch_up(event: Event) -> int:
-    return catch_up(event.incident) if event.incident else 0
+def _on_route_conditions_changed(event: Event) -> int:
+    return send_to_newly_due_routes(event.incident) if event.incident else 0
 
 
-def _resolved(event: Event) -> int:
-    return say_it_is_over(event.incident) if event.incident else 0
+def _on_incident_resolved(event: Event) -> int:
+    return post_resolution(event.incident) if event.incident else 0
 
 
-def _declared(event: Event) -> int:
-    return _begin_thread(event.incident) if event.incident else 0
+def _on_incident_declared(event: Event) -> int:
+    return _start_incident_thread(event.incident) if event.incident else 0
 
 
-def _begin_thread(incident: Incident) -> int:
-    chat = chat_of(incident, incident.organisation_id)
-    return begin_thread(chat, incident) if chat and conversing(chat) else 0
+def _start_incident_thread(incident: Incident) -> int:
+    chat = get_incident_chat(incident, incident.organisation_id)
+    return enqueue_thread_root(chat, incident) if chat and get_chat_provider(chat) else 0
 
 
-def _judged(event: Event) -> int:
-    """Tell the pagers, and call the channel where the new severity is one at which it is called."""
-    return tell_pagers(event) + _call_again(event)
+def _on_severity_changed(event: Event) -> int:
+    """Notify the paging systems, and mention the channel if the new severity calls for it."""
+    return notify_pagers_of_change(event) + _mention_channel_for_severity(event)
 
 
-def _call_again(event: Event) -> int:
-    """Call a channel for a worse severity: a message that changes in place calls nobody."""
-    chat = chat_of(event.incident, event.organisation_id)
-    before, after = (called_at(event.details[name], event.organisation_id) for name in ("before", "after"))
-    if chat is None or event.incident is None or event.incident.resolved_at or not after or after == before:
+def _mention_channel_for_severity(event: Event) -> int:
+    """Post a new message to mention the channel after a severity increase, since an edit notifies no one."""
+    chat = get_incident_chat(event.incident, event.organisation_id)
+    old_mentions, new_mentions = (
+        get_channel_mentions(event.details[key], event.organisation_id) for key in ("before", "after")
+    )
+    if (
+        chat is None
+        or event.incident is None
+        or event.incident.resolved_at
+        or not new_mentions
+        or new_mentions == old_mentions
+    ):
         return 0
     text = f"{event.text}\n{settings.BASE_URL}{event.incident.get_absolute_url()}"
-    return put(chat, text, reason=f"event:{event.pk}", mentions=list(after), incident=event.incident)
+    return enqueue(chat, text, reason=f"event:{event.pk}", mentions=list(new_mentions), incident=event.incident)
 
 
-TOLD: dict[str, Callable[[Event], int]] = {
-    DECLARED.name: _declared,
-    incidents.SEVERITY_CHANGED.name: _judged,
-    ASKED.name: _asked,
-    ASKED_AGAIN.name: _asked_again,
-    POSTED.name: _posted,
-    UPDATE_CORRECTED.name: put_right_update,
-    incidents.TITLE_CORRECTED.name: tell_pagers,
-    IDENTIFIED.name: _catch_up,
-    RECOVERY_BEGUN.name: _catch_up,
-    CLIENTS_MARKED.name: _catch_up,
-    RESOLVED.name: _resolved,
-    **REACHED,
+EVENT_HANDLERS: dict[str, Callable[[Event], int]] = {
+    DECLARED.name: _on_incident_declared,
+    incidents.SEVERITY_CHANGED.name: _on_severity_changed,
+    APPROVAL_REQUESTED.name: _on_approval_requested,
+    REMINDER_SENT.name: _on_reminder_requested,
+    UPDATE_POSTED.name: _on_update_posted,
+    UPDATE_CORRECTED.name: apply_update_correction,
+    incidents.TITLE_CORRECTED.name: notify_pagers_of_change,
+    IDENTIFIED.name: _on_route_conditions_changed,
+    RECOVERY_STARTED.name: _on_route_conditions_changed,
+    CLIENTS_MARKED.name: _on_route_conditions_changed,
+    RESOLVED.name: _on_incident_resolved,
+    **DIRECT_MESSAGE_HANDLERS,
 }
-SHOWN = frozenset(  # what living messages show
+REFRESH_EVENT_KINDS = frozenset(  # these change live messages
     kind.name
     for kind in (
-        events.APPROVED, events.REJECTED, events.WITHDRAWN, events.GRANTED, events.EXPIRED,
-        events.VOIDED, incidents.COMMAND_TAKEN, incidents.COMMAND_GIVEN, incidents.RECOVERY_HALTED,
-        incidents.MONITORED, incidents.REOPENED,
+        events.APPROVED,
+        events.REJECTED,
+        events.VOTE_WITHDRAWN,
+        events.GRANTED,
+        events.EXPIRED,
+        events.VOIDED,
+        incidents.COMMAND_TAKEN,
+        incidents.COMMAND_ASSIGNED,
+        incidents.RECOVERY_HALTED,
+        incidents.MONITORING_STARTED,
+        incidents.REOPENED,
     )
-)  # fmt: skip
+)

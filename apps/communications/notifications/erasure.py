@@ -1,4 +1,4 @@
-"""What the portal keeps to reach one person: it goes when they are erased."""
+"""Deletes a person's contact data when the person is erased."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ from apps.communications.notifications import delivery
 from apps.timeline.clock import database_now
 
 
-def forget(person: Person) -> None:
-    """Tell somebody nothing more, and forget every way to them. What they were told stays, without their address."""
+def erase_contact_data(person: Person) -> None:
+    """Cancel a person's pending notices and delete their contact data. Sent notices remain, without addresses."""
     ChatAccount.objects.filter(person=person).delete()
-    theirs = Q(person=person) | Q(address__iexact=person.email)
-    Subscription.objects.filter(theirs, organisation=person.organisation_id).delete()
+    person_filter = Q(person=person) | Q(address__iexact=person.email)
+    Subscription.objects.filter(person_filter, organisation=person.organisation_id).delete()
     for route in Route.objects.filter(organisation=person.organisation_id):
-        left = [address for address in route.recipients if address.lower() != person.email.lower()]
-        if left != route.recipients:
-            route.recipients = left
+        remaining = [email for email in route.recipients if email.lower() != person.email.lower()]
+        if remaining != route.recipients:
+            route.recipients = remaining
             route.save(update_fields=["recipients"])
-    delivery.give_up(person, "They were erased.")
+    delivery.cancel_pending_notices(person, "They were erased.")
     Notice.objects.filter(person=person).update(recipients=[], external_url="")
     Device.objects.filter(person=person).update(
         name="", endpoint="", public_key="", secret="", ended_at=database_now(), ended_because="They were erased."

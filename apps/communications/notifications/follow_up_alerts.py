@@ -1,4 +1,4 @@
-"""Tell the chat that a service is not well any more after a rollback, or that nobody knows."""
+"""Warns in chat when the follow-up checks after a rollback fail or are inconclusive."""
 
 from __future__ import annotations
 
@@ -6,27 +6,33 @@ from django.conf import settings
 from django.db.models.functions import Now
 from django.urls import reverse
 
-from apps.communications.notifications.dispatcher import MISSED, chat_of, put
+from apps.communications.notifications.dispatcher import SWEEP_WINDOW, enqueue, get_incident_chat
 from apps.rollbacks.models import Stage
 from apps.rollbacks.states import StageState
 
-WORDS = {
+WARNING_BY_STATE = {
     StageState.FAILED: "fails its follow-up checks",
     StageState.UNKNOWN: "may have problems: its follow-up checks could not tell",
 }
 
 
-def warn() -> int:
-    """Tell of every stage that has ended badly within the last hour, each once. Returns how many were new."""
-    ended = Stage.objects.filter(state__in=sorted(WORDS), finished_at__gt=Now() - MISSED)
-    return sum(_warn(stage) for stage in ended.select_related("rollback__incident", "rollback__service"))
+def queue_warnings() -> int:
+    """Queue one warning for each stage that ended as failed or unknown in the last hour. Return how many."""
+    failed_stages = Stage.objects.filter(state__in=sorted(WARNING_BY_STATE), finished_at__gt=Now() - SWEEP_WINDOW)
+    return sum(
+        _queue_warning(stage) for stage in failed_stages.select_related("rollback__incident", "rollback__service")
+    )
 
 
-def _warn(stage: Stage) -> int:
+def _queue_warning(stage: Stage) -> int:
     run = stage.rollback
-    chat = chat_of(run.incident, run.organisation_id)
+    chat = get_incident_chat(run.incident, run.organisation_id)
     if chat is None:
         return 0
     link = settings.BASE_URL + reverse("rollbacks:detail", args=[run.pk])
-    lines = [f"{run.service.slug} {WORDS[StageState(stage.state)]} after {run.reference}.", stage.message, link]
-    return put(chat, "\n".join(filter(None, lines)), reason=f"not-well:{stage.pk}", incident=run.incident)
+    lines = [
+        f"{run.service.slug} {WARNING_BY_STATE[StageState(stage.state)]} after {run.reference}.",
+        stage.message,
+        link,
+    ]
+    return enqueue(chat, "\n".join(filter(None, lines)), reason=f"not-well:{stage.pk}", incident=run.incident)

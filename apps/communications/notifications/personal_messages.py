@@ -1,4 +1,4 @@
-"""Tell people alone what is theirs to do, by every way they have: mail, their devices, their accounts in a chat."""
+"""Notifies individuals on all their channels: email, push, phone and linked chat accounts."""
 
 from __future__ import annotations
 
@@ -7,78 +7,109 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Any
 
 from apps.accounts.models import Person
-from apps.accounts.people.invitations import mail_is_set_up
-from apps.communications.chat.accounts import known
-from apps.communications.models import BY_TELEPHONE, Device, Way
-from apps.communications.notifications.scoped_channels import connection_of, connections_of
-from apps.communications.people.messages import put_for
+from apps.accounts.people.invitations import is_email_configured
+from apps.communications.chat.accounts import get_linked_accounts
+from apps.communications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
+from apps.communications.notifications.scoped_channels import find_connection, list_connections
+from apps.communications.people.messages import enqueue_for_person
 from apps.incidents.models import Incident, Severity
 from apps.providers.models import Connection
-from rollback_portal.sdk.shared.phone_numbers import dialled
+from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
 
-URGENT = (Severity.P0, Severity.P1)  # nobody is woken for less
+URGENT_SEVERITIES = (Severity.P0, Severity.P1)  # only these may wake people
 
 
 def is_urgent(incident: Incident | None) -> bool:
-    """Say whether an incident is bad enough to ring in quiet hours, and to page."""
-    return incident is not None and incident.severity in URGENT
+    """Return True if the incident is severe enough to override quiet hours and to page."""
+    return incident is not None and incident.severity in URGENT_SEVERITIES
 
 
-class Ways:
-    """By which ways each of these people can be told about something. Read once for all of them."""
+class RecipientChannels:
+    """The notification channels of a group of people for one subject, loaded in bulk."""
 
-    def __init__(self, people: Iterable[Person], about: Any, organisation_id: Any) -> None:
+    def __init__(self, people: Iterable[Person], subject: Any, organisation_id: Any) -> None:
         self.people = list(people)
-        keys = [person.pk for person in self.people]
-        self.mail: Connection | None = connection_of("mail", about, organisation_id) if keys else None
-        self.by_portal = mail_is_set_up()
-        self.telephone: Connection | None = connection_of("phone", about, organisation_id) if keys else None
+        person_ids = [person.pk for person in self.people]
+        self.email_connection: Connection | None = (
+            find_connection("mail", subject, organisation_id) if person_ids else None
+        )
+        self.has_email_backend = is_email_configured()
+        self.phone_connection: Connection | None = (
+            find_connection("phone", subject, organisation_id) if person_ids else None
+        )
         self.devices: dict[Any, list[Device]] = defaultdict(list)
-        for device in Device.objects.filter(person__in=keys, ended_at=None) if keys else ():
+        for device in Device.objects.filter(person__in=person_ids, ended_at=None) if person_ids else ():
             self.devices[device.person_id].append(device)
-        chats = connections_of("chat", about, organisation_id) if keys else []
-        wanted = [person.pk for person in self.people if Way.CHAT not in person.ways_off]
-        self.chats = [(chat, known(chat, wanted)) for chat in chats]
+        chats = list_connections("chat", subject, organisation_id) if person_ids else []
+        chat_person_ids = [person.pk for person in self.people if PersonalChannel.CHAT not in person.ways_off]
+        self.chats = [(chat, get_linked_accounts(chat, chat_person_ids)) for chat in chats]
 
-    def of(self, person: Person) -> list[str]:
-        """Return the ways to one person in words: "mail", "Chrome on Android", "Slack"."""
-        found = ["mail"] if self.may_mail(person) else []
-        found += [device.name for device in self.devices_of(person)]
-        return found + [chat.name for chat, accounts in self.chats if person.pk in accounts]
+    def list_labels(self, person: Person) -> list[str]:
+        """Return the names of a person's channels, such as "mail", "Chrome on Android" or "Slack"."""
+        labels = ["mail"] if self.can_email(person) else []
+        labels += [device.name for device in self.list_devices(person)]
+        return labels + [chat.name for chat, accounts in self.chats if person.pk in accounts]
 
-    def may_mail(self, person: Person) -> bool:
-        """Say whether a mail can leave for somebody who wants mails."""
-        return bool(person.email and (self.mail or self.by_portal)) and Way.MAIL not in person.ways_off
+    def can_email(self, person: Person) -> bool:
+        """Return True if email can be sent to the person and they have not disabled it."""
+        return (
+            bool(person.email and (self.email_connection or self.has_email_backend))
+            and PersonalChannel.MAIL not in person.ways_off
+        )
 
-    def by_telephone(self, person: Person) -> Sequence[Way]:
-        """Return how somebody can be woken: by a text, by a call. It takes a number with its country."""
-        if self.telephone is None or not dialled(person.phone):
+    def list_phone_channels(self, person: Person) -> Sequence[PersonalChannel]:
+        """Return the person's enabled phone channels (SMS, call). Requires a number with a country code."""
+        if self.phone_connection is None or not normalise_phone_number(person.phone):
             return []
-        return [way for way in BY_TELEPHONE if way not in person.ways_off]
+        return [channel for channel in TELEPHONY_CHANNELS if channel not in person.ways_off]
 
-    def devices_of(self, person: Person) -> Sequence[Device]:
-        """Return the devices of somebody who wants notifications."""
-        return [] if Way.PHONE in person.ways_off else self.devices[person.pk]
+    def list_devices(self, person: Person) -> Sequence[Device]:
+        """Return the person's devices, or none if they have disabled push notifications."""
+        return [] if PersonalChannel.PHONE in person.ways_off else self.devices[person.pk]
 
 
-def tell(
-    ways: Ways, text: str, *, reason: str, subject: str, leads_to: str,
-    rings: Collection[Any] = (), wakes: Collection[Any] = (), **about: Any,
-) -> int:  # fmt: skip
-    """Put a mail and a notification for each of the people into the outbox; returns how many are new.
+def notify_people(
+    channels: RecipientChannels,
+    text: str,
+    *,
+    reason: str,
+    subject: str,
+    leads_to: str,
+    rings: Collection[Any] = (),
+    wakes: Collection[Any] = (),
+    **fields: Any,
+) -> int:
+    """Queue an email and push notifications for each person. Return the number of new notices.
 
-    `rings` are the ids of those whose phones make a sound in their quiet hours as well, `wakes` of those who are texted
-    and called too. Chats are told by `call`.
+    `rings` holds the ids of people whose quiet hours are overridden, and `wakes` those who also get an SMS and a call.
+    Chat messages are queued by `post_and_mention`.
     """
-    said: dict[str, Any] = {"reason": reason, "subject": subject, "leads_to": leads_to, **about}
-    made = 0
-    for person in ways.people:
-        loud = person.pk in rings
-        if ways.may_mail(person):
-            made += put_for(person, text, way=Way.MAIL, rings=loud, connection=ways.mail, **said)
-        for device in ways.devices_of(person):
-            made += put_for(person, text, way=Way.PHONE, rings=loud, device=device, **said)
-        for way in ways.by_telephone(person) if person.pk in wakes else ():
-            number = dialled(person.phone)
-            made += put_for(person, text, way=way, rings=True, connection=ways.telephone, number=number, **said)
-    return made
+    notice_fields: dict[str, Any] = {"reason": reason, "subject": subject, "leads_to": leads_to, **fields}
+    queued_count = 0
+    for person in channels.people:
+        should_ring = person.pk in rings
+        if channels.can_email(person):
+            queued_count += enqueue_for_person(
+                person,
+                text,
+                way=PersonalChannel.MAIL,
+                rings=should_ring,
+                connection=channels.email_connection,
+                **notice_fields,
+            )
+        for device in channels.list_devices(person):
+            queued_count += enqueue_for_person(
+                person, text, way=PersonalChannel.PHONE, rings=should_ring, device=device, **notice_fields
+            )
+        for channel in channels.list_phone_channels(person) if person.pk in wakes else ():
+            number = normalise_phone_number(person.phone)
+            queued_count += enqueue_for_person(
+                person,
+                text,
+                way=channel,
+                rings=True,
+                connection=channels.phone_connection,
+                number=number,
+                **notice_fields,
+            )
+    return queued_count

@@ -1,4 +1,4 @@
-"""Take in what became of texts and calls: a call that nobody answered has reached nobody."""
+"""Handles delivery reports for SMS and calls. An unanswered call counts as undelivered."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from apps.communications.notifications import delivery
 from apps.providers import registry
 from apps.providers.models import Connection
 from apps.timeline.clock import database_now
-from rollback_portal.sdk.capabilities.inbound_events import Tracing
+from rollback_portal.sdk.capabilities.inbound_events import SupportsMessageReceipts
 
 
-def hear(sender: Any, *, connection: Connection, told: dict[str, Any], **more: Any) -> None:
-    """Keep that a text has arrived or a call was answered, or why not."""
-    provider = registry.provider(connection.provider)
-    arrival = provider.arrival(told) if isinstance(provider, Tracing) else None
-    if arrival is None or not arrival.name:
+def handle_webhook(sender: Any, *, connection: Connection, told: dict[str, Any], **kwargs: Any) -> None:
+    """Record that an SMS was delivered or a call was answered, or the reason that it failed."""
+    provider = registry.get_provider(connection.provider)
+    report = provider.arrival(told) if isinstance(provider, SupportsMessageReceipts) else None
+    if report is None or not report.name:
         return
-    if arrival.arrived:
-        rows = Notice.objects.filter(connection=connection, external_reference=arrival.name, shown_at=None)
-        rows.update(shown_at=database_now())
+    if report.arrived:
+        notices = Notice.objects.filter(connection=connection, external_reference=report.name, shown_at=None)
+        notices.update(shown_at=database_now())
     else:
-        delivery.take_back(connection, arrival.name, arrival.why)
+        delivery.mark_undelivered(connection, report.name, report.reason)

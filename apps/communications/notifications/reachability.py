@@ -1,4 +1,4 @@
-"""Says whether those who must approve something can be told of it at all, and whom to call where they cannot."""
+"""Determines whether approvers can be notified, and whom to phone if they cannot."""
 
 from __future__ import annotations
 
@@ -7,102 +7,139 @@ from typing import Any
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question
-from apps.approvals.requests.reminders import Unreached
-from apps.approvals.rules.seats import listed
-from apps.approvals.voters.unfilled_seats import unfilled
-from apps.approvals.voters.voters import free_seats, holders_of
+from apps.approvals.requests.reminders import UnreachableApprovers
+from apps.approvals.rules.slots import join_names
+from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
 from apps.communications.models import Notice
-from apps.communications.notifications.personal_messages import Ways
-from apps.communications.notifications.scoped_channels import connections_of
-from rollback_portal.sdk.shared.phone_numbers import dialled
+from apps.communications.notifications.personal_messages import RecipientChannels
+from apps.communications.notifications.scoped_channels import list_connections
+from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
 
-NO_WAY = "No chat, mail server or phone is set up for this."
-NAMED = 3
-SHOWN = 20
-
-
-def voters(question: Question, needed: Sequence[Sequence[str]] | None = None) -> dict[Person, frozenset[str]]:
-    """Return who could still vote, with their roles. `needed` has the roles of each seat of what is not asked yet."""
-    seats = [seat.roles for seat in free_seats(question)] if needed is None else needed
-    if not seats:
-        return {}
-    roles = [] if any(not each for each in seats) else sorted({role for each in seats for role in each})
-    voted = {vote.person_id for vote in question.votes.all()}
-    held = holders_of(question, roles).exclude(person__in=voted).order_by("person__name")
-    found: dict[Person, frozenset[str]] = {}
-    for holding in held.select_related("role", "person__user", "person__organisation"):
-        found[holding.person] = found.get(holding.person, frozenset()) | {holding.role.slug}
-    return found
+NO_CHANNEL_MESSAGE = "No chat, mail server or phone is set up for this."
+MAX_NAMES_LISTED = 3
+MAX_RECENT_NOTICES = 20
 
 
-def unreached(question: Question, needed: Sequence[Sequence[str]] | None = None) -> Unreached | None:
-    """Return who has to be called because no message can reach them, or None where messages are enough.
+def get_pending_approvers(
+    approval_request: Question, slot_roles: Sequence[Sequence[str]] | None = None
+) -> dict[Person, frozenset[str]]:
+    """Map the people who can still vote to their roles.
 
-    Once something was sent, what became of it counts. Costs two queries where people are asked in a chat.
+    `slot_roles` lists the roles of each slot and overrides the open slots, e.g. for a request not yet created.
     """
-    sent = _sent(question) if needed is None else []
-    arriving = {person for person, state, error in sent if state == "delivered" or not error}
-    about = question.incident or question
-    if None in arriving or (not sent and connections_of("chat", about, question.organisation_id)):
-        return None  # they are asked where everybody reads
-    people = voters(question, needed)
-    if not people:
+    roles_by_slot = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
+    if not roles_by_slot:
+        return {}
+    roles = (
+        []
+        if any(not allowed_roles for allowed_roles in roles_by_slot)
+        else sorted({role for allowed_roles in roles_by_slot for role in allowed_roles})
+    )
+    voter_ids = {vote.person_id for vote in approval_request.votes.all()}
+    holdings = get_eligible_holdings(approval_request, roles).exclude(person__in=voter_ids).order_by("person__name")
+    roles_by_person: dict[Person, frozenset[str]] = {}
+    for holding in holdings.select_related("role", "person__user", "person__organisation"):
+        roles_by_person[holding.person] = roles_by_person.get(holding.person, frozenset()) | {holding.role.slug}
+    return roles_by_person
+
+
+def find_unreachable_approvers(
+    question: Question, slot_roles: Sequence[Sequence[str]] | None = None
+) -> UnreachableApprovers | None:
+    """Return a warning that names the approvers to phone, or None if notifications reach enough of them.
+
+    Once notices have been queued, their delivery status is used. Costs two queries if the request is posted in a chat.
+    """
+    deliveries = _list_deliveries(question) if slot_roles is None else []
+    reached_ids = {person_id for person_id, state, error in deliveries if state == "delivered" or not error}
+    subject = question.incident or question
+    if None in reached_ids or (not deliveries and list_connections("chat", subject, question.organisation_id)):
+        return None  # posted in a shared channel
+    approvers = get_pending_approvers(question, slot_roles)
+    if not approvers:
         return None
-    if sent and not arriving:
-        return Unreached("Nobody was told.", f"No message has arrived: {sent[0][2]} {_call(list(people))}", nobody=True)
-    ways = None if sent else Ways(people, about, question.organisation_id)
-    able = {one: roles for one, roles in people.items() if (ways.of(one) if ways else one.pk in arriving)}
-    if ways and not able:
-        return Unreached("Nobody can be told.", f"{NO_WAY} {_call(list(people))}", nobody=True)
-    seats = [seat.roles for seat in free_seats(question)] if needed is None else needed
-    silent = [seats[at] for at in unfilled([_fitting(able, roles) for roles in seats])]
-    missing = [one for one in people if one not in able and any(_fits(people[one], roles) for roles in silent)]
-    if not missing:
+    if deliveries and not reached_ids:
+        return UnreachableApprovers(
+            "Nobody was told.",
+            f"No message has arrived: {deliveries[0][2]} {_format_call_advice(list(approvers))}",
+            all_unreachable=True,
+        )
+    channels = None if deliveries else RecipientChannels(approvers, subject, question.organisation_id)
+    reachable = {
+        person: roles
+        for person, roles in approvers.items()
+        if (channels.list_labels(person) if channels else person.pk in reached_ids)
+    }
+    if channels and not reachable:
+        return UnreachableApprovers(
+            "Nobody can be told.", f"{NO_CHANNEL_MESSAGE} {_format_call_advice(list(approvers))}", all_unreachable=True
+        )
+    roles_by_slot = [slot.roles for slot in list_open_slots(question)] if slot_roles is None else slot_roles
+    uncovered_slots = [
+        roles_by_slot[index]
+        for index in find_unfillable_slots([_list_matching_ids(reachable, roles) for roles in roles_by_slot])
+    ]
+    unreachable = [
+        person
+        for person in approvers
+        if person not in reachable and any(_has_any_role(approvers[person], roles) for roles in uncovered_slots)
+    ]
+    if not unreachable:
         return None
-    names = listed([one.name for one in missing[:NAMED]], "and")
-    return Unreached(f"No message has reached {names}." if sent else f"{names} cannot be told.", _call(missing))
+    names = join_names([person.name for person in unreachable[:MAX_NAMES_LISTED]], "and")
+    return UnreachableApprovers(
+        f"No message has reached {names}." if deliveries else f"{names} cannot be told.",
+        _format_call_advice(unreachable),
+    )
 
 
-def _sent(question: Question) -> list[tuple[Any, str, str]]:
-    """Return (person or None for a channel, state, what went wrong last) of each message about a question."""
-    return list(Notice.objects.filter(question=question).values_list("person_id", "state", "last_error"))
+def _list_deliveries(approval_request: Question) -> list[tuple[Any, str, str]]:
+    """Return (person id or None for a channel, state, last error) for each notice about the request."""
+    return list(Notice.objects.filter(question=approval_request).values_list("person_id", "state", "last_error"))
 
 
-def _fitting(people: Mapping[Person, frozenset[str]], roles: Sequence[str]) -> list[Any]:
-    return [person.pk for person, held in people.items() if _fits(held, roles)]
+def _list_matching_ids(people: Mapping[Person, frozenset[str]], roles: Sequence[str]) -> list[Any]:
+    return [person.pk for person, held_roles in people.items() if _has_any_role(held_roles, roles)]
 
 
-def _fits(held: frozenset[str], roles: Sequence[str]) -> bool:
-    return not roles or bool(held & set(roles))
+def _has_any_role(held_roles: frozenset[str], roles: Sequence[str]) -> bool:
+    return not roles or bool(held_roles & set(roles))
 
 
-def _call(people: Sequence[Person]) -> str:
-    """Say whom to call, with their numbers where they are kept; those first who have one."""
-    ordered = sorted(people, key=lambda person: not person.phone)[:NAMED]
-    return f"Call {listed([f'{one.name} ({one.phone})' if one.phone else one.name for one in ordered], 'or')}."
+def _format_call_advice(people: Sequence[Person]) -> str:
+    """Suggest whom to phone, listing people with a stored number first."""
+    contacts = sorted(people, key=lambda person: not person.phone)[:MAX_NAMES_LISTED]
+    labels = [f"{person.name} ({person.phone})" if person.phone else person.name for person in contacts]
+    return f"Call {join_names(labels, 'or')}."
 
 
-def told(question: Question) -> dict[str, Any]:
-    """Return who was told of a request and how that went: in channels, each person alone, and who was not told."""
-    rows = Notice.objects.filter(question=question).select_related("connection", "device", "person")
-    sent = list(rows.order_by("created_at"))
-    alone: dict[Person, list[Notice]] = {person: [] for person in voters(question)} if question.state == "open" else {}
-    for notice in sent:
+def get_notification_log(approval_request: Question) -> dict[str, Any]:
+    """Return a request's notices by channel and by person, including approvers who were not notified."""
+    queryset = Notice.objects.filter(question=approval_request).select_related("connection", "device", "person")
+    notices = list(queryset.order_by("created_at"))
+    notices_by_person: dict[Person, list[Notice]] = (
+        {person: [] for person in get_pending_approvers(approval_request)} if approval_request.state == "open" else {}
+    )
+    for notice in notices:
         if notice.person:
-            alone.setdefault(notice.person, []).append(notice)
-    return {"channels": [one for one in sent if one.person is None], "people": list(alone.items())}
-
-
-def of_person(person: Person) -> dict[str, Any]:
-    """Return the ways to somebody wherever something is asked of them, and the last messages to them."""
-    ways = Ways([person], None, person.organisation_id)
-    sent = Notice.objects.filter(person=person).select_related("connection", "device", "person")
+            notices_by_person.setdefault(notice.person, []).append(notice)
     return {
-        "reached_by": ways.of(person),
-        "woken_by": [str(way.label) for way in ways.by_telephone(person)],
-        "calls_leave": ways.telephone is not None,
-        "needs_number": ways.telephone is not None and not dialled(person.phone),
-        "mail_leaves": bool(ways.mail or ways.by_portal),
-        "channels": [chat.name for chat, _ in ways.chats],
-        "sent": sent.order_by("-created_at")[:SHOWN],  # read only where it is shown
+        "channels": [notice for notice in notices if notice.person is None],
+        "people": list(notices_by_person.items()),
+    }
+
+
+def get_person_context(person: Person) -> dict[str, Any]:
+    """Return a person's notification channels across the organisation, and their most recent notices."""
+    channels = RecipientChannels([person], None, person.organisation_id)
+    notices = Notice.objects.filter(person=person).select_related("connection", "device", "person")
+    return {
+        "reached_by": channels.list_labels(person),
+        "woken_by": [str(channel.label) for channel in channels.list_phone_channels(person)],
+        "calls_leave": channels.phone_connection is not None,
+        "needs_number": channels.phone_connection is not None and not normalise_phone_number(person.phone),
+        "mail_leaves": bool(channels.email_connection or channels.has_email_backend),
+        "channels": [chat.name for chat, _ in channels.chats],
+        "sent": notices.order_by("-created_at")[:MAX_RECENT_NOTICES],  # lazy: queried only if rendered
     }

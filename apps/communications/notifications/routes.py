@@ -1,4 +1,4 @@
-"""Who hears what: an update goes along every route of its audience, each message once, in the order it was told."""
+"""Routes status updates to the recipient groups of their audience, once each and in posting order."""
 
 from __future__ import annotations
 
@@ -16,189 +16,241 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
-from apps.communications.chat.role_mentions import called_in
-from apps.communications.models import Moment, Notice, Route, Update
-from apps.communications.notifications.scoped_channels import connection_of
-from apps.communications.outbox.formats import sends_mails, way_of
-from apps.communications.outbox.outbox import put
-from apps.communications.permissions import may_tell
-from apps.communications.time_words import clock
-from apps.communications.updates.playbook_words import entries_opened
-from apps.communications.updates.posting import HEARS, WHOM
+from apps.communications.chat.role_mentions import resolve_mentions
+from apps.communications.models import Notice, Route, RouteTiming, Update
+from apps.communications.notifications.scoped_channels import find_connection
+from apps.communications.outbox.formats import get_call_builder, is_email_provider
+from apps.communications.outbox.outbox import enqueue
+from apps.communications.permissions import may_post_update
+from apps.communications.time_format import format_local_time
+from apps.communications.updates.playbook_messages import list_status_page_entries
+from apps.communications.updates.posting import AUDIENCE_LABELS, VISIBLE_AUDIENCES
 from apps.deployments.models import Service
 from apps.incidents.models import Client, Incident
-from apps.incidents.plain_text import plain
+from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
 from apps.providers import registry
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.models import Visibility
 
-UNASSESSED = (IncidentState.INVESTIGATING,)
+UNASSESSED_STATES = (IncidentState.INVESTIGATING,)
 
 
 @transaction.atomic
-def send_along(update: Update) -> int:
-    """Put an update into the outbox for every route that hears it now; returns how many are new. Done once."""
-    rows = Update.objects.select_for_update(of=("self",), skip_locked=True).filter(pk=update.pk, routed_at=None)
-    found = rows.select_related("incident").first()
-    if found is None:
+def route_update(update: Update) -> int:
+    """Queue an update for every route that is due to receive it. Return the number queued. Runs once per update."""
+    unrouted = Update.objects.select_for_update(of=("self",), skip_locked=True).filter(pk=update.pk, routed_at=None)
+    locked_update = unrouted.select_related("incident").first()
+    if locked_update is None:
         return 0
-    made = sum(_put(route, found) for route in routes_for(found.incident, found.audience) if _now(route, found))
-    Update.objects.filter(pk=found.pk).update(routed_at=database_now())
-    return made + _put_into_channel(found) + _resolve_entries(found)
+    queued_count = sum(
+        _queue_for_route(route, locked_update)
+        for route in list_eligible_routes(locked_update.incident, locked_update.audience)
+        if _should_send_now(route, locked_update)
+    )
+    Update.objects.filter(pk=locked_update.pk).update(routed_at=database_now())
+    return queued_count + _queue_for_channel(locked_update) + _resolve_status_page_entries(locked_update)
 
 
-def send_by_hand(update: Update, route: Route, *, by: Any) -> int:
-    """Tell those behind a route that would not have heard it. Raises Forbidden, or Unacceptable for the inside."""
-    may_tell(by, update.incident).or_refuse()
-    if route not in routes_for(update.incident, update.audience):
-        raise Unacceptable(f"These words were not written for {route.name}. Nothing was sent.", field="route")
-    return _put(route, update)
+def send_manually(update: Update, route: Route, *, by: Any) -> int:
+    """Send an update on a route that would not receive it automatically.
+
+    Raises ForbiddenError, or InvalidInputError if the route may not receive it, such as an internal update.
+    """
+    may_post_update(by, update.incident).raise_if_denied()
+    if route not in list_eligible_routes(update.incident, update.audience):
+        raise InvalidInputError(f"These words were not written for {route.name}. Nothing was sent.", field="route")
+    return _queue_for_route(route, update)
 
 
-def routes_for(incident: Incident, audience: str) -> list[Route]:
-    """Return the routes on which words to this audience can be heard, by name."""
-    hearing = [own for own, heard in HEARS.items() if audience in heard]
-    rows = Route.objects.filter(organisation_id=incident.organisation_id, audience__in=hearing, retired_at=None)
-    rows = rows.filter(Q(service=None) | Q(service_id=incident.service_id)).select_related("connection")
-    rows = rows.filter(Q(client=None) | Q(client__in=incident.affected.exclude(client=None).values("client")))
-    return [route for route in rows if incident.externally_visible or not route.only_visible]
+def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
+    """Return the routes that may receive the incident's updates for this audience, sorted by name."""
+    route_audiences = [
+        route_audience
+        for route_audience, visible_audiences in VISIBLE_AUDIENCES.items()
+        if audience in visible_audiences
+    ]
+    queryset = Route.objects.filter(
+        organisation_id=incident.organisation_id, audience__in=route_audiences, retired_at=None
+    )
+    queryset = queryset.filter(Q(service=None) | Q(service_id=incident.service_id)).select_related("connection")
+    queryset = queryset.filter(Q(client=None) | Q(client__in=incident.affected.exclude(client=None).values("client")))
+    return [route for route in queryset if incident.externally_visible or not route.only_visible]
 
 
-def _now(route: Route, update: Update) -> bool:
-    """Whoever heard the first word hears the last one, whatever the route says."""
+def _should_send_now(route: Route, update: Update) -> bool:
+    """Apply the route's timing. A route that received an earlier update always receives the resolution."""
     if update.phase == IncidentState.RESOLVED:
         return (
-            Notice.objects.filter(route=route, incident=update.incident_id).exists() or route.moment == Moment.AT_ONCE
+            Notice.objects.filter(route=route, incident=update.incident_id).exists()
+            or route.moment == RouteTiming.AT_ONCE
         )
-    if route.moment == Moment.ASSESSED:
-        return update.phase not in UNASSESSED
-    return route.moment == Moment.AT_ONCE
+    if route.moment == RouteTiming.ASSESSED:
+        return update.phase not in UNASSESSED_STATES
+    return route.moment == RouteTiming.AT_ONCE
 
 
-def catch_up(incident: Incident) -> int:
-    """Tell the newest words to those whose time has come: the cause is known, or they were marked as affected.
+def send_to_newly_due_routes(incident: Incident) -> int:
+    """Send the latest external update to routes that have become due. Return the number queued.
 
-    Returns how many messages are new.
+    A route becomes due when the cause is identified or its client is marked as affected.
     """
-    newest = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("-created_at").first()
-    if newest is None:
+    latest_update = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("-created_at").first()
+    if latest_update is None:
         return 0
-    assessed = incident.state not in UNASSESSED
-    waiting = [
-        one
-        for one in routes_for(incident, newest.audience)
-        if (one.moment == Moment.ASSESSED and assessed) or (one.moment == Moment.AT_ONCE and one.client_id)
+    is_assessed = incident.state not in UNASSESSED_STATES
+    due_routes = [
+        route
+        for route in list_eligible_routes(incident, latest_update.audience)
+        if (route.moment == RouteTiming.ASSESSED and is_assessed)
+        or (route.moment == RouteTiming.AT_ONCE and route.client_id)
     ]
-    told = set(Notice.objects.filter(incident=incident, route__in=waiting).values_list("route_id", flat=True))
-    return sum(_put(route, newest) for route in waiting if route.pk not in told)
+    notified_route_ids = set(
+        Notice.objects.filter(incident=incident, route__in=due_routes).values_list("route_id", flat=True)
+    )
+    return sum(_queue_for_route(route, latest_update) for route in due_routes if route.pk not in notified_route_ids)
 
 
-def _put(route: Route, update: Update) -> int:
+def _queue_for_route(route: Route, update: Update) -> int:
     incident = update.incident
     link = f"{settings.BASE_URL}{incident.status_url}" if route.audience == Visibility.INTERNAL else ""
-    text = "\n".join(filter(None, (f"{update.phase_words}: {incident.title}", update.text, _promise(update), link)))
-    return put(
-        route.connection, text, reason=f"update:{update.pk}:{route.pk}", incident=incident, route=route, update=update,
-        subject=f"{update.phase_words}: {incident.title}"[:200], recipients=route.recipients,
-        mentions=called_in(route.connection, update.text) if update.audience == Visibility.INTERNAL else [],
-    )  # fmt: skip
+    text = "\n".join(
+        filter(None, (f"{update.phase_label}: {incident.title}", update.text, _format_next_update(update), link))
+    )
+    return enqueue(
+        route.connection,
+        text,
+        reason=f"update:{update.pk}:{route.pk}",
+        incident=incident,
+        route=route,
+        update=update,
+        subject=f"{update.phase_label}: {incident.title}"[:200],
+        recipients=route.recipients,
+        mentions=resolve_mentions(route.connection, update.text) if update.audience == Visibility.INTERNAL else [],
+    )
 
 
-def _put_into_channel(update: Update) -> int:
-    """Post words to the team in the channel that they name, unless a route has just brought them there."""
-    chat = connection_of("chat", update.incident, update.organisation_id) if update.channel else None
+def _queue_for_channel(update: Update) -> int:
+    """Queue an internal update for the chat channel that it names, unless a route already posts it there."""
+    chat = find_connection("chat", update.incident, update.organisation_id) if update.channel else None
     if chat is None or update.audience != Visibility.INTERNAL:
         return 0
-    usual = str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
-    if usual and Notice.objects.filter(update=update, connection=chat).exists():
+    is_default_channel = str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
+    if is_default_channel and Notice.objects.filter(update=update, connection=chat).exists():
         return 0
-    elsewhere = {} if usual else {"channel": update.channel}
-    return put(
-        chat, update.text, reason=f"update:{update.pk}:channel", incident=update.incident, update=update,
-        mentions=called_in(chat, update.text), **elsewhere,
-    )  # fmt: skip
+    channel_override = {} if is_default_channel else {"channel": update.channel}
+    return enqueue(
+        chat,
+        update.text,
+        reason=f"update:{update.pk}:channel",
+        incident=update.incident,
+        update=update,
+        mentions=resolve_mentions(chat, update.text),
+        **channel_override,
+    )
 
 
-def _resolve_entries(update: Update) -> int:
-    """Write the last word on each entry that a playbook has opened at a public status page."""
+def _resolve_status_page_entries(update: Update) -> int:
+    """Post the resolution to each entry that a playbook opened on an external status page."""
     if update.phase != IncidentState.RESOLVED or update.audience != Visibility.PUBLIC:
         return 0
-    made = 0
-    for entry in entries_opened(update.incident):
-        there = Connection.objects.filter(pk=entry.connection_id, organisation_id=update.organisation_id).first()
-        if there:
-            made += put(
-                there, update.text, reason=f"update:{update.pk}:{entry.reference}"[:120], incident=update.incident,
-                update=update, subject=update.incident.title, channel=entry.reference,
-            )  # fmt: skip
-    return made
+    queued_count = 0
+    for entry in list_status_page_entries(update.incident):
+        connection = Connection.objects.filter(pk=entry.connection_id, organisation_id=update.organisation_id).first()
+        if connection:
+            queued_count += enqueue(
+                connection,
+                update.text,
+                reason=f"update:{update.pk}:{entry.reference}"[:120],
+                incident=update.incident,
+                update=update,
+                subject=update.incident.title,
+                channel=entry.reference,
+            )
+    return queued_count
 
 
-def _promise(update: Update) -> str:
+def _format_next_update(update: Update) -> str:
     if update.next_update_at is None:
         return ""
-    return f"Next update by {clock(update.incident.organisation, update.next_update_at)}."
+    return f"Next update by {format_local_time(update.incident.organisation, update.next_update_at)}."
 
 
-MOST_RECIPIENTS = 100
+MAX_RECIPIENTS = 100
 
 
 @transaction.atomic
-def make_route(
-    organisation: Organisation, *, by: Any, name: str, audience: str, connection: Connection,
-    recipients: Sequence[str] = (), moment: str = Moment.AT_ONCE, only_visible: bool = False,
-    service: Service | None = None, client: Client | None = None,
-) -> Route:  # fmt: skip
-    """Let a group hear what is told to an audience. Raises Forbidden, Unacceptable, or Refused for a name in use."""
-    may(by, ADMINISTER).or_refuse()
+def create_route(
+    organisation: Organisation,
+    *,
+    by: Any,
+    name: str,
+    audience: str,
+    connection: Connection,
+    recipients: Sequence[str] = (),
+    moment: str = RouteTiming.AT_ONCE,
+    only_visible: bool = False,
+    service: Service | None = None,
+    client: Client | None = None,
+) -> Route:
+    """Create a route for an audience's updates.
+
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if the name is in use.
+    """
+    may(by, ADMINISTER).raise_if_denied()
     if audience not in Visibility.values:
-        raise Unacceptable("The audience is internal, stakeholder or public.", field="audience")
-    if moment not in Moment.values:
-        raise Unacceptable(f"The moment is one of {', '.join(Moment.values)}.", field="moment")
-    provider = registry.provider(connection.provider)
-    if way_of(provider) is None:
-        raise Unacceptable(f"{provider.name} cannot receive notifications.", field="connection")
-    addresses = _addresses(recipients)
-    if sends_mails(provider.slug) != bool(addresses):
-        words = "Say to which addresses the mails go." if not addresses else f"{provider.name} sends no mails."
-        raise Unacceptable(words, field="recipients")
+        raise InvalidInputError("The audience is internal, stakeholder or public.", field="audience")
+    if moment not in RouteTiming.values:
+        raise InvalidInputError(f"The moment is one of {', '.join(RouteTiming.values)}.", field="moment")
+    provider = registry.get_provider(connection.provider)
+    if get_call_builder(provider) is None:
+        raise InvalidInputError(f"{provider.name} cannot receive notifications.", field="connection")
+    emails = _clean_emails(recipients)
+    if is_email_provider(provider.slug) != bool(emails):
+        message = "Say to which addresses the mails go." if not emails else f"{provider.name} sends no mails."
+        raise InvalidInputError(message, field="recipients")
     try:
         with transaction.atomic():
             route = Route.objects.create(
-                organisation=organisation, name=plain(name, "name", limit=120), audience=audience, moment=moment,
-                connection=connection, recipients=addresses, only_visible=only_visible, service=service,
+                organisation=organisation,
+                name=clean_text(name, "name", limit=120),
+                audience=audience,
+                moment=moment,
+                connection=connection,
+                recipients=emails,
+                only_visible=only_visible,
+                service=service,
                 client=client,
-            )  # fmt: skip
+            )
     except IntegrityError:
-        raise Refused(f"There is a route called “{name.strip()}” already. Nothing was made.") from None
-    whom = WHOM[Visibility(audience)]
-    record(events.ROUTE_MADE, route, by=by, name=route.name, whom=whom, connection=connection.name)
+        raise ApplicationError(f"There is a route called “{name.strip()}” already. Nothing was made.") from None
+    audience_label = AUDIENCE_LABELS[Visibility(audience)]
+    record_event(events.ROUTE_CREATED, route, by=by, name=route.name, whom=audience_label, connection=connection.name)
     return route
 
 
 @transaction.atomic
 def retire_route(route: Route, *, by: Any) -> Route:
-    """Tell this group nothing more by itself; what waits in the outbox still goes. Twice changes nothing."""
-    may(by, ADMINISTER).or_refuse()
+    """Stop automatic notifications on this route. Queued messages are still delivered. Idempotent."""
+    may(by, ADMINISTER).raise_if_denied()
     route = Route.objects.select_for_update().get(pk=route.pk)
     if route.retired_at is None:
         route.retired_at = timezone.now()
         route.save(update_fields=["retired_at"])
-        record(events.ROUTE_RETIRED, route, by=by, name=route.name)
+        record_event(events.ROUTE_RETIRED, route, by=by, name=route.name)
     return route
 
 
-def _addresses(given: Sequence[str]) -> list[str]:
-    found = list(dict.fromkeys(each.strip() for each in given if each.strip()))
-    if len(found) > MOST_RECIPIENTS:
-        raise Unacceptable(f"One route takes {MOST_RECIPIENTS} addresses. Make another one.", field="recipients")
-    for address in found:
+def _clean_emails(raw_emails: Sequence[str]) -> list[str]:
+    emails = list(dict.fromkeys(raw_email.strip() for raw_email in raw_emails if raw_email.strip()))
+    if len(emails) > MAX_RECIPIENTS:
+        raise InvalidInputError(f"One route takes {MAX_RECIPIENTS} addresses. Make another one.", field="recipients")
+    for email in emails:
         try:
-            validate_email(address)
+            validate_email(email)
         except ValidationError:
-            raise Unacceptable(f"“{address[:80]}” is not a mail address.", field="recipients") from None
-    return found
+            raise InvalidInputError(f"“{email[:80]}” is not a mail address.", field="recipients") from None
+    return emails

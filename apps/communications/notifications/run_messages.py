@@ -1,4 +1,4 @@
-"""What people are told about a run: that it has begun, waits for them, has finished or failed."""
+"""Message texts for a run that has started, needs action, has finished or has failed."""
 
 from __future__ import annotations
 
@@ -8,58 +8,63 @@ from collections.abc import Sequence
 from django.conf import settings
 from django.urls import reverse
 
-from apps.communications.updates.message_templates import ready_texts
+from apps.communications.updates.message_templates import list_templates
 from apps.deployments.models import Pin
-from apps.incidents.health import health
+from apps.incidents.health import get_health
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.progress.pending_cleanup import what_is_on
+from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.states import RollbackState
 from apps.timeline.models import Event, Visibility
 
-STARTED = "rollback started"  # the name of a playbook's own message for that moment
-VISITORS = {"maintenance": "Visitors get the maintenance page until the run goes on."}
+STARTED_TEMPLATE_NAME = "rollback started"  # name of the playbook message to use
+VISITOR_IMPACT = {"maintenance": "Visitors get the maintenance page until the run goes on."}
 
 
-def stopped_text(run: Rollback, stop: Event) -> str:
-    """Return what is needed, what visitors get meanwhile, at which step, and where to decide."""
+def format_stopped_message(run: Rollback, stop_event: Event) -> str:
+    """Format the message for a stopped run: the action needed, visitor impact, the step and a decision link."""
     steps = list(run.steps.prefetch_related("attempts"))
-    step = next(one for one in steps if one.position == stop.details["position"])
-    by_hand = step.kind == "human"
-    at = f"Step {step.position} of {len(steps)}{', by hand' if by_hand else ''}: {step.name}"
-    lines = [f"Action needed: {run.question.title}", *_visitors(run, steps), at]
-    if not by_hand:
-        lines.append(str(stop.details["reason"]))
-    return "\n".join([*lines, f"Decide: {_address('rollbacks:decision', run, step.position)}"])
+    step = next(candidate for candidate in steps if candidate.position == stop_event.details["position"])
+    is_manual = step.kind == "human"
+    step_line = f"Step {step.position} of {len(steps)}{', by hand' if is_manual else ''}: {step.name}"
+    lines = [f"Action needed: {run.question.title}", *_describe_visitor_impact(run, steps), step_line]
+    if not is_manual:
+        lines.append(str(stop_event.details["reason"]))
+    return "\n".join([*lines, f"Decide: {_build_run_url('rollbacks:decision', run, step.position)}"])
 
 
-def _visitors(run: Rollback, steps: Sequence[Step]) -> list[str]:
-    on = what_is_on(run, json.loads(bytes(run.plan.canonical)), steps)
-    if on:
-        return [f"“{one.name}” is on. {VISITORS.get(one.name, '')}".strip() for one in on]
+def _describe_visitor_impact(run: Rollback, steps: Sequence[Step]) -> list[str]:
+    active_switches = list_active_toggles(run, json.loads(bytes(run.plan.canonical)), steps)
+    if active_switches:
+        return [f"“{switch.name}” is on. {VISITOR_IMPACT.get(switch.name, '')}".strip() for switch in active_switches]
     live = run.incident.environment.live
     version = live.version if live else "not known"
     return [f"This run has put up no maintenance page. Live, as far as the portal knows: {version}."]
 
 
-def started_text(run: Rollback) -> str:
-    """Return the playbook's own words for the start, where it has some, below what is done."""
+def format_started_message(run: Rollback) -> str:
+    """Format the start message: the run's title, then the playbook's own text if it has one."""
     lines = [f"Started: {run.question.title}", f"{run.incident.severity} {run.incident.title}"]
-    own = next(
-        (one.text for one in ready_texts(run.incident)
-         if one.name.casefold() == STARTED and one.audience == Visibility.INTERNAL and "[[" not in one.text),
+    playbook_text = next(
+        (
+            template.text
+            for template in list_templates(run.incident)
+            if template.name.casefold() == STARTED_TEMPLATE_NAME
+            and template.audience == Visibility.INTERNAL
+            and "[[" not in template.text
+        ),
         "",
-    )  # fmt: skip
-    return "\n".join([lines[0], own or lines[1], _address("rollbacks:detail", run)])
+    )
+    return "\n".join([lines[0], playbook_text or lines[1], _build_run_url("rollbacks:detail", run)])
 
 
-def ended_text(run: Rollback) -> str:
-    """Return how a run has ended and what follows from it."""
+def format_ended_message(run: Rollback) -> str:
+    """Format the message with a run's outcome and its consequences."""
     if run.state == RollbackState.FAILED:
         lines = [f"Failed: {run.question.title}", f"{run.incident.severity} {run.incident.title}", run.reason]
         live = run.environment.live
-        lines += [f"Live now: {live}." if live else "", _health(run), "Choose what to do next:"]
+        lines += [f"Live now: {live}." if live else "", _describe_health(run), "Choose what to do next:"]
     else:
-        lines = [f"Finished: {run.question.title}", "All required steps and checks passed.", _health(run)]
+        lines = [f"Finished: {run.question.title}", "All required steps and checks passed.", _describe_health(run)]
         if Pin.objects.filter(rollback_id=run.pk, lifted_at=None).exists():
             lines.append(
                 f"New releases are blocked: production stays on {run.target.version} until somebody rolls forward."
@@ -67,10 +72,14 @@ def ended_text(run: Rollback) -> str:
     return "\n".join([*filter(None, lines), settings.BASE_URL + run.incident.get_absolute_url()])
 
 
-def _health(run: Rollback) -> str:
-    """Return the newest number held against its limit, or that there is none."""
-    return f"Measured: {found}." if (found := health(run.environment).text) else "How the service does is not measured."
+def _describe_health(run: Rollback) -> str:
+    """Describe the latest measurement against its threshold, or state that there is none."""
+    return (
+        f"Measured: {measurement_text}."
+        if (measurement_text := get_health(run.environment).text)
+        else "How the service does is not measured."
+    )
 
 
-def _address(name: str, run: Rollback, *more: int) -> str:
-    return settings.BASE_URL + reverse(name, args=[run.pk, *more])
+def _build_run_url(view_name: str, run: Rollback, *args: int) -> str:
+    return settings.BASE_URL + reverse(view_name, args=[run.pk, *args])

@@ -1,14 +1,14 @@
-"""A message to oneself by every way, so that nobody learns at 3 a.m. that one of them leads nowhere."""
+"""Sends a test notification on all of a person's channels, to find broken ones before an incident."""
 
 from __future__ import annotations
 
 from django.db import transaction
 
 from apps.accounts.models import Person
-from apps.approvals.rules.seats import listed
-from apps.communications.models import Way
-from apps.communications.notifications.personal_messages import Ways, tell
-from apps.communications.outbox.outbox import put
+from apps.approvals.rules.slots import join_names
+from apps.communications.models import PersonalChannel
+from apps.communications.notifications.personal_messages import RecipientChannels, notify_people
+from apps.communications.outbox.outbox import enqueue
 from apps.timeline.ids import new_id
 
 SUBJECT = "A trial: this is how you are told"
@@ -16,14 +16,14 @@ TEXT = "You have asked for it yourself in the Rollback Portal. Nothing is wrong.
 
 
 @transaction.atomic
-def send_trial(person: Person) -> str:
-    """Put a trial into the outbox for each way there is to somebody; returns the ways in words, or an empty text.
+def send_test_notification(person: Person) -> str:
+    """Queue a test notification on each of the person's channels. Return their names, or an empty string.
 
-    It makes a sound in quiet hours too: whoever presses the button wants to hear it.
+    It overrides quiet hours, because the person asked for it.
     """
-    ways, reason = Ways([person], None, person.organisation_id), f"trial:{new_id()}"
-    tell(
-        ways,
+    channels, reason = RecipientChannels([person], None, person.organisation_id), f"trial:{new_id()}"
+    notify_people(
+        channels,
         TEXT,
         reason=reason,
         subject=SUBJECT,
@@ -31,7 +31,10 @@ def send_trial(person: Person) -> str:
         rings={person.pk},
         wakes={person.pk},
     )
-    for chat, accounts in ways.chats:
+    for chat, accounts in channels.chats:
         if account := accounts.get(person.pk):
-            put(chat, f"{SUBJECT}. {TEXT}", reason=reason, channel=account, person=person, way=Way.CHAT)
-    return listed([*ways.of(person), *(str(way.label) for way in ways.by_telephone(person))], "and")
+            enqueue(chat, f"{SUBJECT}. {TEXT}", reason=reason, channel=account, person=person, way=PersonalChannel.CHAT)
+    return join_names(
+        [*channels.list_labels(person), *(str(channel.label) for channel in channels.list_phone_channels(person))],
+        "and",
+    )

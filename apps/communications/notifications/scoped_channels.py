@@ -1,31 +1,35 @@
-"""What tells people in a place: the chat, the mail and the pager of an environment, a service or an organisation."""
+"""Finds the chat, email or paging connections for an environment, a service or an organisation."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.accounts.scopes import place_of
+from apps.accounts.scopes import get_scope
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 
 
-def connection_of(role: str, about: Any, organisation_id: Any) -> Connection | None:
-    """Return the first of what has this role where `about` is."""
-    return next(iter(connections_of(role, about, organisation_id)), None)
+def find_connection(role: str, subject: Any, organisation_id: Any) -> Connection | None:
+    """Return the first connection with this role in the scope of `subject`, or None."""
+    return next(iter(list_connections(role, subject, organisation_id)), None)
 
 
-def connections_of(role: str, about: Any, organisation_id: Any) -> list[Connection]:
-    """Return what has this role in the environment of `about`, or in all of its service or organisation.
+def list_connections(role: str, subject: Any, organisation_id: Any) -> list[Connection]:
+    """Return the connections with this role in the environment, service or organisation of `subject`.
 
-    Where nothing has, the organisation's only one does, except for an incident: that is told in its environment only.
+    If there are none and the organisation has exactly one, fall back to it. Incidents have no fallback: they use only
+    their environment's connections.
     """
-    uses, place = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=role), place_of(about)
-    there = uses.filter(environment__service=place.service) if place.service else uses
-    if place.environment:
-        there = uses.filter(environment=place.environment)
-    found = list(Connection.objects.filter(pk__in=there.values("connection")).order_by("pk"))
-    if found or not place or isinstance(about, Incident):
-        return found
-    every = list(Connection.objects.filter(pk__in=uses.values("connection"))[:2])
-    return every if len(every) == 1 else []
+    environment_links, scope = (
+        EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=role),
+        get_scope(subject),
+    )
+    scoped_links = environment_links.filter(environment__service=scope.service) if scope.service else environment_links
+    if scope.environment:
+        scoped_links = environment_links.filter(environment=scope.environment)
+    connections = list(Connection.objects.filter(pk__in=scoped_links.values("connection")).order_by("pk"))
+    if connections or not scope or isinstance(subject, Incident):
+        return connections
+    candidates = list(Connection.objects.filter(pk__in=environment_links.values("connection"))[:2])
+    return candidates if len(candidates) == 1 else []

@@ -1,4 +1,4 @@
-"""How one waiting message goes out: how it is sent, and how to look whether an earlier try has arrived."""
+"""Selects how a notice is sent, and how to check whether an earlier attempt delivered it."""
 
 from __future__ import annotations
 
@@ -9,160 +9,208 @@ from apps.communications.chat import (
     live_messages,
     pagerduty_incidents,
 )
-from apps.communications.chat.buttons import with_way
-from apps.communications.chat.pagerduty_incidents import PAGING
-from apps.communications.models import BY_TELEPHONE, LivingNotice, Notice, Shows, Update
-from apps.communications.outbox.formats import Words, by_telephone, conversing, sends_mails, way_of, way_to_track
-from apps.communications.outbox.outbox import CORRECTED
-from apps.communications.people.portal_mail import mail
-from apps.communications.people.push_service import push
+from apps.communications.chat.buttons import build_reply
+from apps.communications.chat.pagerduty_incidents import PAGING_ROLE
+from apps.communications.models import TELEPHONY_CHANNELS, LiveMessageKind, LivingNotice, Notice, Update
+from apps.communications.outbox.formats import (
+    MessageContent,
+    build_phone_call,
+    get_call_builder,
+    get_chat_provider,
+    get_issue_call_builder,
+    is_email_provider,
+)
+from apps.communications.outbox.outbox import CORRECTION_PREFIX
+from apps.communications.people.portal_email import send_email
+from apps.communications.people.push_service import send_push
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
 from apps.timeline.models import Visibility
-from rollback_portal.sdk.capabilities.chat import Conversing, Message
-from rollback_portal.sdk.contract import Access, IdempotencyClass, Observation, Outcome, OutcomeKind, Provider, Sending
+from rollback_portal.sdk.capabilities.chat import Message, SupportsChat
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    IdempotencyClass,
+    Observation,
+    Outcome,
+    OutcomeKind,
+    Provider,
+)
 
-OVER = "The request was closed before this could be sent."
-MOST_CALLS = 2
-NO_COUNTERPART = "Which incident in {name} goes with this one is not known. Name it on the page of these messages."
+REQUEST_CLOSED_MESSAGE = "The request was closed before this could be sent."
+MAX_PHONE_ATTEMPTS = 2
+NO_EXTERNAL_INCIDENT_MESSAGE = (
+    "Which incident in {name} goes with this one is not known. Name it on the page of these messages."
+)
 
 
 @dataclass(frozen=True)
 class SendMethod:
-    """`look` is None where a second try does no harm. `cannot` says why nothing can be sent at all."""
+    """How to send a notice. `find_existing` looks for an earlier delivery; None if duplicates are harmless."""
 
-    send: Callable[[Sending], Outcome]
-    look: Callable[[Sending], Observation] | None = None
+    send: Callable[[AttemptContext], Outcome]
+    find_existing: Callable[[AttemptContext], Observation] | None = None
 
 
-def way_for(notice: Notice) -> SendMethod:
-    """Return how this message goes out. Raises SealBroken or KeysMissing."""
+def get_send_method(notice: Notice) -> SendMethod:
+    """Return the send method for a notice. Raises if the connection's credentials cannot be decrypted."""
     if notice.connection is None:
-        return _alone(notice)
-    talk = conversing(notice.connection)
-    if talk is not None:
-        return _talking(talk, credentials.access(notice.connection), notice)
+        return _get_builtin_method(notice)
+    chat_provider = get_chat_provider(notice.connection)
+    if chat_provider is not None:
+        return _get_chat_method(chat_provider, credentials.load_config(notice.connection), notice)
     try:
-        provider = registry.provider(notice.connection.provider)
-    except registry.UnknownProvider:
-        return _no_way(f"{notice.connection.name} cannot be told anything.")
-    if notice.way in BY_TELEPHONE:
-        return _telephone(provider, notice)
-    say = way_of(provider) or way_to_track(provider)
-    if say is None:
-        return _no_way(f"{notice.connection.name} cannot be told anything.")
-    paging = provider.roles == (PAGING,)
-    words = _words(notice, _counterpart if paging else _first)
-    if paging and words.phase and not words.thread:
+        provider = registry.get_provider(notice.connection.provider)
+    except registry.UnknownProviderError:
+        return _build_rejecting_method(f"{notice.connection.name} cannot be told anything.")
+    if notice.way in TELEPHONY_CHANNELS:
+        return _get_phone_method(provider, notice)
+    build_call = get_call_builder(provider) or get_issue_call_builder(provider)
+    if build_call is None:
+        return _build_rejecting_method(f"{notice.connection.name} cannot be told anything.")
+    is_paging = provider.roles == (PAGING_ROLE,)
+    content = _build_content(notice, _get_external_incident_reference if is_paging else _get_first_message_reference)
+    if is_paging and content.phase and not content.thread:
         return SendMethod(
-            lambda sending: Outcome(OutcomeKind.NOT_SENT, NO_COUNTERPART.format(name=notice.through.name))
+            lambda attempt: Outcome(
+                OutcomeKind.NOT_SENT, NO_EXTERNAL_INCIDENT_MESSAGE.format(name=notice.required_connection.name)
+            )
         )
-    call, access = say(words), credentials.access(notice.connection)
+    call, access = build_call(content), credentials.load_config(notice.connection)
     if problems := provider.problems(call):
-        return _no_way(problems[0])
-    # A mail that comes twice has one Message-ID, and rather comes twice than late.
-    known_by_key = (
-        sends_mails(provider.slug) or provider.action(call.action).idempotency_class is IdempotencyClass.KEYED
+        return _build_rejecting_method(problems[0])
+    # Duplicate emails share a Message-ID, and a duplicate is better than a delay.
+    is_idempotent = (
+        is_email_provider(provider.slug) or provider.action(call.action).idempotency_class is IdempotencyClass.KEYED
     )
     return SendMethod(
-        lambda sending: provider.apply(access, call, sending),
-        None if known_by_key else lambda sending: provider.observe(access, call, sending),
+        lambda attempt: provider.apply(access, call, attempt),
+        None if is_idempotent else lambda attempt: provider.observe(access, call, attempt),
     )
 
 
-def _telephone(provider: Provider, notice: Notice) -> SendMethod:
-    """Return how somebody is texted or called, unless that has become needless. Rather twice than never."""
-    question, person = notice.question, notice.person
-    if question is not None and (question.state != "open" or question.votes.filter(person=person).exists()):
-        return _no_way(OVER)
-    if notice.attempts > MOST_CALLS and not notice.unsent:
-        return _no_way(f"{notice.through.name} did not say whether it got through, twice. Nobody is called again.")
-    access, report_to = credentials.access(notice.through), webhooks.address_of(notice.through)
-    words = Words(notice.text, notice.subject, recipients=tuple(notice.recipients))
-    call = by_telephone(notice.way, words, report_to if report_to.startswith("https://") else "")
-    return SendMethod(lambda sending: provider.apply(access, call, sending))
+def _get_phone_method(provider: Provider, notice: Notice) -> SendMethod:
+    """Return the method for an SMS or call, unless it is no longer needed. Prefers a duplicate to a miss."""
+    approval_request, person = notice.question, notice.person
+    if approval_request is not None and (
+        approval_request.state != "open" or approval_request.votes.filter(person=person).exists()
+    ):
+        return _build_rejecting_method(REQUEST_CLOSED_MESSAGE)
+    if notice.attempts > MAX_PHONE_ATTEMPTS and not notice.unsent:
+        return _build_rejecting_method(
+            f"{notice.required_connection.name} did not say whether it got through, twice. Nobody is called again."
+        )
+    access, callback_url = (
+        credentials.load_config(notice.required_connection),
+        webhooks.get_webhook_url(notice.required_connection),
+    )
+    content = MessageContent(notice.text, notice.subject, recipients=tuple(notice.recipients))
+    call = build_phone_call(notice.way, content, callback_url if callback_url.startswith("https://") else "")
+    return SendMethod(lambda attempt: provider.apply(access, call, attempt))
 
 
-def _alone(notice: Notice) -> SendMethod:
-    """Return how one person is told without a connection. Mailboxes and devices know a second try by its name."""
+def _get_builtin_method(notice: Notice) -> SendMethod:
+    """Return the method for a notice without a connection: portal email or Web Push.
+
+    Mailboxes and devices deduplicate retries by message id.
+    """
     if notice.question is not None and notice.question.state != "open":
-        return _no_way(OVER)
+        return _build_rejecting_method(REQUEST_CLOSED_MESSAGE)
     device = notice.device
     if device is None:
-        return SendMethod(lambda sending: mail(notice, sending))
+        return SendMethod(lambda attempt: send_email(notice, attempt))
     if device.ended_at:
-        return _no_way(f"{device.name} takes no notifications any more.")
-    return SendMethod(lambda sending: push(notice, device, sending))
+        return _build_rejecting_method(f"{device.name} takes no notifications any more.")
+    return SendMethod(lambda attempt: send_push(notice, device, attempt))
 
 
-def _no_way(why: str) -> SendMethod:
-    return SendMethod(lambda sending: Outcome(OutcomeKind.REJECTED, why))
+def _build_rejecting_method(reason: str) -> SendMethod:
+    return SendMethod(lambda attempt: Outcome(OutcomeKind.REJECTED, reason))
 
 
-def _words(notice: Notice, goes_on: Callable[[Notice, Incident], str]) -> Words:
-    """Return what is said; `goes_on` names what the words of an update go on with there."""
-    if notice.reason.startswith(CORRECTED) and notice.incident:
-        there = goes_on(notice, notice.incident)
-        return Words(notice.text, phase=IncidentState.INVESTIGATING, thread=there, audience=Visibility.INTERNAL)
+def _build_content(notice: Notice, get_thread: Callable[[Notice, Incident], str]) -> MessageContent:
+    """Build the message content. `get_thread` returns the external reference that an update is attached to."""
+    if notice.reason.startswith(CORRECTION_PREFIX) and notice.incident:
+        thread = get_thread(notice, notice.incident)
+        return MessageContent(
+            notice.text, phase=IncidentState.INVESTIGATING, thread=thread, audience=Visibility.INTERNAL
+        )
     if notice.update_id is None:
-        return Words(notice.text, notice.subject, recipients=tuple(notice.recipients), leaving=tuple(notice.leaving))
+        return MessageContent(
+            notice.text, notice.subject, recipients=tuple(notice.recipients), unsubscribe_urls=tuple(notice.leaving)
+        )
     update = Update.objects.select_related("incident").get(pk=notice.update_id)
     incident = update.incident
-    return Words(
-        text=notice.text, subject=notice.subject, title=incident.title, phase=update.phase,
-        thread=goes_on(notice, incident), recipients=tuple(notice.recipients), leaving=tuple(notice.leaving),
+    return MessageContent(
+        text=notice.text,
+        subject=notice.subject,
+        title=incident.title,
+        phase=update.phase,
+        thread=get_thread(notice, incident),
+        recipients=tuple(notice.recipients),
+        unsubscribe_urls=tuple(notice.leaving),
         audience=notice.route.audience if notice.route else update.audience,
-        details={"id": str(notice.pk), "incident": incident.reference, "title": incident.title, "phase": update.phase,
-                 "audience": update.audience, "told_at": update.created_at.isoformat()},
-    )  # fmt: skip
+        details={
+            "id": str(notice.pk),
+            "incident": incident.reference,
+            "title": incident.title,
+            "phase": update.phase,
+            "audience": update.audience,
+            "told_at": update.created_at.isoformat(),
+        },
+    )
 
 
-def _first(notice: Notice, incident: Incident) -> str:
-    """Return the name of the first message about the incident there, or of the entry that this one is meant for."""
+def _get_first_message_reference(notice: Notice, incident: Incident) -> str:
+    """Return the reference of the status page entry that the notice targets, else of the incident's first message."""
     if notice.channel and notice.route_id is None:
         return notice.channel
-    first = Notice.objects.filter(connection=notice.connection, incident=incident, update__isnull=False)
-    first = first.exclude(external_reference="").order_by("created_at")
-    return first.values_list("external_reference", flat=True).first() or ""
+    update_notices = Notice.objects.filter(connection=notice.connection, incident=incident, update__isnull=False)
+    update_notices = update_notices.exclude(external_reference="").order_by("created_at")
+    return update_notices.values_list("external_reference", flat=True).first() or ""
 
 
-def _counterpart(notice: Notice, incident: Incident) -> str:
+def _get_external_incident_reference(notice: Notice, incident: Incident) -> str:
     """Return the name of the incident there that goes with ours."""
-    named = pagerduty_incidents.reference_of(incident, notice.through)
-    return named or pagerduty_incidents.opened_by_us(incident, notice.through)
+    reference = pagerduty_incidents.get_reference(incident, notice.required_connection)
+    return reference or pagerduty_incidents.fetch_triggered_incident(incident, notice.required_connection)
 
 
-def _talking(talk: Conversing, access: Access, notice: Notice) -> SendMethod:
-    """Return how it is said where people talk: to one of them, or in the thread of its incident."""
+def _get_chat_method(chat_provider: SupportsChat, access: ConnectionConfig, notice: Notice) -> SendMethod:
+    """Return the method for a chat: an ephemeral message to one user, or a post in the incident's thread."""
     if notice.recipients:
-        whispered = replace(with_way(notice.text), channel=notice.channel)
-        return SendMethod(lambda sending: talk.whisper(access, notice.recipients[0], whispered, sending))
-    message = _message(notice)
+        ephemeral = replace(build_reply(notice.text), channel=notice.channel)
+        return SendMethod(
+            lambda attempt: chat_provider.post_ephemeral(access, notice.recipients[0], ephemeral, attempt)
+        )
+    message = _build_chat_message(notice)
 
-    def send(sending: Sending) -> Outcome:
-        outcome = talk.say(access, message, sending)
-        if outcome.kind is OutcomeKind.REJECTED and message.thread:  # somebody removed the head of the thread
-            outcome = talk.say(access, replace(message, thread=""), sending)
+    def send(attempt: AttemptContext) -> Outcome:
+        outcome = chat_provider.post_message(access, message, attempt)
+        if outcome.kind is OutcomeKind.REJECTED and message.thread:  # the thread root was deleted
+            outcome = chat_provider.post_message(access, replace(message, thread=""), attempt)
         if outcome.kind is OutcomeKind.SUCCEEDED:
-            live_messages.said(notice, message)
+            live_messages.record_posted_content(notice, message)
         return outcome
 
-    return SendMethod(send, lambda sending: talk.find(access, message, sending))
+    return SendMethod(send, lambda attempt: chat_provider.find_message(access, message, attempt))
 
 
-def _message(notice: Notice) -> Message:
-    shows = LivingNotice.objects.filter(notice=notice).values_list("shows", flat=True).first()
-    plain = Message(notice.text, mentions=tuple(notice.mentions))
-    said = live_messages.card_of(notice, shows)[0] if shows else plain
-    is_head = shows == Shows.INCIDENT and notice.update_id is None
-    thread = "" if is_head or notice.incident_id is None else _thread(notice)
-    return replace(said, channel=notice.channel, thread=thread, broadcast=notice.update_id is None)
+def _build_chat_message(notice: Notice) -> Message:
+    live_kind = LivingNotice.objects.filter(notice=notice).values_list("shows", flat=True).first()
+    plain_message = Message(notice.text, mentions=tuple(notice.mentions))
+    message = live_messages.build_card(notice, live_kind)[0] if live_kind else plain_message
+    is_thread_root = live_kind == LiveMessageKind.INCIDENT and notice.update_id is None
+    thread = "" if is_thread_root or notice.incident_id is None else _get_thread_reference(notice)
+    return replace(message, channel=notice.channel, thread=thread, broadcast=notice.update_id is None)
 
 
-def _thread(notice: Notice) -> str:
-    """Return the name of the head of the incident's thread in this channel, or an empty text where there is none."""
-    heads = Notice.objects.filter(connection=notice.connection, incident=notice.incident_id, channel=notice.channel)
-    heads = heads.filter(living__shows=Shows.INCIDENT, update=None)
-    return heads.values_list("external_reference", flat=True).first() or ""
+def _get_thread_reference(notice: Notice) -> str:
+    """Return the reference of the incident's thread root in this channel, or an empty string."""
+    thread_roots = Notice.objects.filter(
+        connection=notice.connection, incident=notice.incident_id, channel=notice.channel
+    )
+    thread_roots = thread_roots.filter(living__shows=LiveMessageKind.INCIDENT, update=None)
+    return thread_roots.values_list("external_reference", flat=True).first() or ""

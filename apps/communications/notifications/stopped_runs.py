@@ -1,7 +1,7 @@
-"""Call people to a run that waits for a decision: at once, after 5 and 15 minutes, then every 15, by every way.
+"""Notifies people on all channels when a run needs an operator: immediately, after 5 and 15 minutes, then every 15.
 
-Each time is claimed with an event, so that two workers call once. It ends when somebody has asked for a way on, or the
-run goes on.
+Each round is claimed by writing an event, so two workers notify only once. Reminders stop when an operator requests a
+next step or the run continues.
 """
 
 from __future__ import annotations
@@ -16,147 +16,196 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.accounts.on_call import schedule
 from apps.approvals.models import Question
-from apps.approvals.rules.seats import listed
-from apps.communications.models import Moment, Notice
-from apps.communications.notifications.alarms import PAGING
-from apps.communications.notifications.direct_messages import call
-from apps.communications.notifications.personal_messages import Ways, is_urgent, tell
-from apps.communications.notifications.routes import routes_for
-from apps.communications.notifications.run_messages import stopped_text
-from apps.communications.notifications.scoped_channels import connection_of, connections_of
-from apps.communications.outbox.formats import conversing, sends_mails
-from apps.communications.outbox.outbox import put
+from apps.approvals.rules.slots import join_names
+from apps.communications.models import Notice, RouteTiming
+from apps.communications.notifications.alert_paging import PAGING_ROLE
+from apps.communications.notifications.direct_messages import post_and_mention
+from apps.communications.notifications.personal_messages import RecipientChannels, is_urgent, notify_people
+from apps.communications.notifications.routes import list_eligible_routes
+from apps.communications.notifications.run_messages import format_stopped_message
+from apps.communications.notifications.scoped_channels import find_connection, list_connections
+from apps.communications.outbox.formats import get_chat_provider, is_email_provider
+from apps.communications.outbox.outbox import enqueue
 from apps.rollbacks import events
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.approval_rules import roles_that_operate
+from apps.rollbacks.planning.approval_rules import list_operator_roles
 from apps.rollbacks.states import RollbackState
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event, Visibility
 
-FIRST_AGAIN, EVERY = timedelta(minutes=5), timedelta(minutes=15)
-RELATED = ("question", "incident__commander", "incident__environment__live", "organisation", "plan")
-CALLED = (events.PEOPLE_CALLED.name, events.NOBODY_CALLED.name)
-NO_WAY = "No chat, mail or pager is connected here."
+FIRST_REMINDER_DELAY, REMINDER_INTERVAL = timedelta(minutes=5), timedelta(minutes=15)
+RELATED_FIELDS = ("question", "incident__commander", "incident__environment__live", "organisation", "plan")
+NOTIFICATION_EVENT_KINDS = (events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name)
+NO_CHANNEL_MESSAGE = "No chat, mail or pager is connected here."
 
 
-def call_people(now: datetime | None = None) -> int:
-    """Call people to every run that waits for a decision, when it is time. Returns how many runs that were."""
-    waiting = Rollback.objects.filter(state=RollbackState.NEEDS_OPERATOR).select_related(*RELATED)
-    return sum(_call(run, now or database_now()) for run in waiting)
+def notify_operators(now: datetime | None = None) -> int:
+    """Send the notifications that are due for runs that need an operator. Return the number of runs handled."""
+    stopped_runs = Rollback.objects.filter(state=RollbackState.NEEDS_OPERATOR).select_related(*RELATED_FIELDS)
+    return sum(_notify_if_due(run, now or database_now()) for run in stopped_runs)
 
 
-def times_called(waited: timedelta) -> int:
-    """Return which time it is that people are called, from 0, after a run has waited for so long."""
-    return int(waited >= FIRST_AGAIN) + waited // EVERY
+def get_round_number(wait_time: timedelta) -> int:
+    """Return the zero-based notification round for a run that has waited this long."""
+    return int(wait_time >= FIRST_REMINDER_DELAY) + wait_time // REMINDER_INTERVAL
 
 
-def _call(run: Rollback, now: datetime) -> int:
-    stop = _told(run, [events.NEEDS_OPERATOR.name])
-    if stop is None:
+def _notify_if_due(run: Rollback, now: datetime) -> int:
+    stop_event = _get_latest_event(run, [events.NEEDS_OPERATOR.name])
+    if stop_event is None:
         return 0
-    number = times_called(now - stop.occurred_at)
-    key = f"stopped:{stop.pk}:{number}"
-    last = _told(run, CALLED)
-    if last and last.details["key"] == key:
-        return _tell_unheard(run, last)
-    if number and _somebody_is_at_it(run, stop.occurred_at):
+    round_number = get_round_number(now - stop_event.occurred_at)
+    round_key = f"stopped:{stop_event.pk}:{round_number}"
+    last_event = _get_latest_event(run, NOTIFICATION_EVENT_KINDS)
+    if last_event and last_event.details["key"] == round_key:
+        return _report_if_undelivered(run, last_event)
+    if round_number and _has_pending_decision(run, stop_event.occurred_at):
         return 0
-    people = _people(run)
-    text = stopped_text(run, stop)
+    recipients = _list_recipients(run)
+    text = format_stopped_message(run, stop_event)
     with transaction.atomic():
-        if lock(run).state != RollbackState.NEEDS_OPERATOR or _told(run, CALLED) != last:
+        if (
+            lock(run).state != RollbackState.NEEDS_OPERATOR
+            or _get_latest_event(run, NOTIFICATION_EVENT_KINDS) != last_event
+        ):
             return 0
-        _record(run, key, people, _send(run, people, text, key, first=not number))
+        _record_notification(
+            run, round_key, recipients, _queue_notices(run, recipients, text, round_key, is_first=not round_number)
+        )
     return 1
 
 
-def _told(run: Rollback, kinds: Sequence[str]) -> Event | None:
-    rows = Event.objects.filter(organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk))
-    return rows.filter(kind__in=kinds).order_by("-pk").first()
+def _get_latest_event(run: Rollback, kinds: Sequence[str]) -> Event | None:
+    run_events = Event.objects.filter(
+        organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk)
+    )
+    return run_events.filter(kind__in=kinds).order_by("-pk").first()
 
 
-def _somebody_is_at_it(run: Rollback, since: datetime) -> bool:
-    """Say whether somebody has asked others to agree to a way on since the run has stopped."""
-    steps = [str(pk) for pk in run.steps.values_list("pk", flat=True)]
-    asked = Question.objects.filter(
+def _has_pending_decision(run: Rollback, since: datetime) -> bool:
+    """Return True if an approval request for one of the run's steps was opened after the run stopped."""
+    step_ids = [str(pk) for pk in run.steps.values_list("pk", flat=True)]
+    open_requests = Question.objects.filter(
         organisation_id=run.organisation_id,
         subject_kind="step",
-        subject_id__in=steps,
+        subject_id__in=step_ids,
         state="open",
         asked_at__gte=since,
     )
-    return asked.exists()
+    return open_requests.exists()
 
 
-def _people(run: Rollback) -> list[Person]:
-    """Return who leads the incident, who is on call, and everybody who may decide about the run; each once."""
-    operate = Person.objects.filter(
-        organisation_id=run.organisation_id, active=True, holdings__role__slug__in=roles_that_operate(run)
+def _list_recipients(run: Rollback) -> list[Person]:
+    """Return the incident commander, the on-call engineers and everyone who may operate the run, deduplicated."""
+    operators = Person.objects.filter(
+        organisation_id=run.organisation_id, active=True, holdings__role__slug__in=list_operator_roles(run)
     )
-    on_call = [one.person for one in schedule.on_call(run.organisation_id)]
+    on_call = [duty.person for duty in schedule.list_on_call(run.organisation_id)]
     leads = [run.incident.commander] if run.incident.commander else []
-    found = dict.fromkeys([*leads, *on_call, *operate.order_by("name").select_related("user", "organisation")])
-    return list(found)
+    recipients = dict.fromkeys([*leads, *on_call, *operators.order_by("name").select_related("user", "organisation")])
+    return list(recipients)
 
 
-def _send(run: Rollback, people: Sequence[Person], text: str, key: str, *, first: bool) -> list[str]:
-    """Put the message into the outbox for each way, and return their names. A pager repeats by itself."""
-    about: dict[str, Any] = {"reason": key, "incident": run.incident}
-    ways, subject = [], text.splitlines()[0]
-    for chat in connections_of("chat", run.incident, run.organisation_id):
-        call(chat, people, text, **about)
-        ways.append(chat.name)
-    alone = Ways(people, run.incident, run.organisation_id)
-    said, _, link = text.rpartition("\nDecide: ")
-    rings = {person.pk for person in people} if is_urgent(run.incident) else set()
-    leads_to = link.removeprefix(settings.BASE_URL)
-    tell(alone, said, subject=subject, leads_to=leads_to, rings=rings, wakes=rings, **about)
-    ways += [alone.mail.name if alone.mail else "mail"] if any(alone.may_mail(person) for person in people) else []
-    ways += ["notification"] if any(alone.devices_of(person) for person in people) else []
-    ways += ["call"] if any(person.pk in rings and alone.by_telephone(person) for person in people) else []
-    for route in routes_for(run.incident, Visibility.INTERNAL):
-        reads = conversing(route.connection) or sends_mails(route.connection.provider)
-        if reads and route.moment == Moment.AT_ONCE and route.connection.name not in ways:
-            more = {**about, "reason": f"{key}:{route.pk}", "route": route, "recipients": route.recipients}
-            put(route.connection, text, subject=subject, **more)
-            ways.append(route.name)
-    if pager := connection_of(PAGING, run.incident, run.organisation_id):
-        ways.append(pager.name)
-        if first:
-            put(pager, text, subject=subject, **about)
-    return ways
+def _queue_notices(
+    run: Rollback, recipients: Sequence[Person], text: str, round_key: str, *, is_first: bool
+) -> list[str]:
+    """Queue the message on every channel and return the channel names.
+
+    The pager is triggered only in the first round, because it repeats by itself.
+    """
+    notice_fields: dict[str, Any] = {"reason": round_key, "incident": run.incident}
+    channel_names, subject = [], text.splitlines()[0]
+    for chat in list_connections("chat", run.incident, run.organisation_id):
+        post_and_mention(chat, recipients, text, **notice_fields)
+        channel_names.append(chat.name)
+    channels = RecipientChannels(recipients, run.incident, run.organisation_id)
+    body, _, link = text.rpartition("\nDecide: ")
+    ring_ids = {person.pk for person in recipients} if is_urgent(run.incident) else set()
+    link_path = link.removeprefix(settings.BASE_URL)
+    notify_people(channels, body, subject=subject, leads_to=link_path, rings=ring_ids, wakes=ring_ids, **notice_fields)
+    channel_names += (
+        [channels.email_connection.name if channels.email_connection else "mail"]
+        if any(channels.can_email(person) for person in recipients)
+        else []
+    )
+    channel_names += ["notification"] if any(channels.list_devices(person) for person in recipients) else []
+    channel_names += (
+        ["call"] if any(person.pk in ring_ids and channels.list_phone_channels(person) for person in recipients) else []
+    )
+    for route in list_eligible_routes(run.incident, Visibility.INTERNAL):
+        is_chat_or_email = get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
+        if is_chat_or_email and route.moment == RouteTiming.AT_ONCE and route.connection.name not in channel_names:
+            route_fields = {
+                **notice_fields,
+                "reason": f"{round_key}:{route.pk}",
+                "route": route,
+                "recipients": route.recipients,
+            }
+            enqueue(route.connection, text, subject=subject, **route_fields)
+            channel_names.append(route.name)
+    if pager := find_connection(PAGING_ROLE, run.incident, run.organisation_id):
+        channel_names.append(pager.name)
+        if is_first:
+            enqueue(pager, text, subject=subject, **notice_fields)
+    return channel_names
 
 
-def _record(run: Rollback, key: str, people: Sequence[Person], ways: Sequence[str]) -> None:
-    if not ways or not people:
-        _nobody(run, key, people, NO_WAY if not ways else "Nobody here may decide about it.")
+def _record_notification(
+    run: Rollback, round_key: str, recipients: Sequence[Person], channel_names: Sequence[str]
+) -> None:
+    if not channel_names or not recipients:
+        _record_notification_failure(
+            run, round_key, recipients, NO_CHANNEL_MESSAGE if not channel_names else "Nobody here may decide about it."
+        )
         return
-    record(
-        events.PEOPLE_CALLED, run, by=SYSTEM, incident=run.incident_id, key=key, title=run.question.title,
-        people=listed([person.name for person in people], "and"), ways=listed(list(ways), "and"),
-    )  # fmt: skip
+    record_event(
+        events.OPERATORS_NOTIFIED,
+        run,
+        by=SYSTEM,
+        incident=run.incident_id,
+        key=round_key,
+        title=run.question.title,
+        people=join_names([person.name for person in recipients], "and"),
+        ways=join_names(list(channel_names), "and"),
+    )
 
 
-def _nobody(run: Rollback, key: str, people: Sequence[Person], because: str) -> None:
-    whom = f" Call {people[0].name}." if people else ""
-    record(
-        events.NOBODY_CALLED, run, by=SYSTEM, incident=run.incident_id, key=key, title=run.question.title,
-        because=f"{because}{whom}",
-    )  # fmt: skip
+def _record_notification_failure(run: Rollback, round_key: str, recipients: Sequence[Person], reason: str) -> None:
+    call_advice = f" Call {recipients[0].name}." if recipients else ""
+    record_event(
+        events.NO_OPERATOR_NOTIFIED,
+        run,
+        by=SYSTEM,
+        incident=run.incident_id,
+        key=round_key,
+        title=run.question.title,
+        because=f"{reason}{call_advice}",
+    )
 
 
-def _tell_unheard(run: Rollback, last: Event) -> int:
-    """Write once that no message has arrived, where every way has failed so far."""
-    if last.kind == events.NOBODY_CALLED.name:
+def _report_if_undelivered(run: Rollback, last_event: Event) -> int:
+    """Record one event if every notice of the last round has failed so far."""
+    if last_event.kind == events.NO_OPERATOR_NOTIFIED.name:
         return 0
-    sent = list(Notice.objects.filter(organisation_id=run.organisation_id, reason__startswith=last.details["key"]))
-    failing = [one for one in sent if one.state == "given_up" or (one.last_error and one.state != "delivered")]
-    if not sent or len(failing) < len(sent):
+    notices = list(
+        Notice.objects.filter(organisation_id=run.organisation_id, reason__startswith=last_event.details["key"])
+    )
+    failing = [
+        notice
+        for notice in notices
+        if notice.state == "given_up" or (notice.last_error and notice.state != "delivered")
+    ]
+    if not notices or len(failing) < len(notices):
         return 0
     with transaction.atomic():
-        if lock(run).state != RollbackState.NEEDS_OPERATOR or _told(run, CALLED) != last:
+        if (
+            lock(run).state != RollbackState.NEEDS_OPERATOR
+            or _get_latest_event(run, NOTIFICATION_EVENT_KINDS) != last_event
+        ):
             return 0
-        _nobody(run, last.details["key"], _people(run), f"No message has arrived: {failing[0].last_error}")
+        _record_notification_failure(
+            run, last_event.details["key"], _list_recipients(run), f"No message has arrived: {failing[0].last_error}"
+        )
     return 1

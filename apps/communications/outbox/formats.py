@@ -1,4 +1,4 @@
-"""How a message is put to a channel: a message or an answer in its thread, a mail, an entry of a status page. Pure."""
+"""Pure functions that turn a message into a provider call: chat post or reply, email, status page entry."""
 
 from __future__ import annotations
 
@@ -6,15 +6,15 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from apps.communications.models import Way
+from apps.communications.models import PersonalChannel
 from apps.incidents.states import IncidentState
 from apps.providers import registry
 from apps.providers.models import Connection
 from apps.timeline.models import Visibility
-from rollback_portal.sdk.capabilities.chat import Conversing
-from rollback_portal.sdk.contract import Call, Provider
+from rollback_portal.sdk.capabilities.chat import SupportsChat
+from rollback_portal.sdk.contract import ActionCall, Provider
 
-STATUS_WORDS = {  # what Statuspage and Cachet call our phases
+STATUS_BY_PHASE = {  # status names in Statuspage and Cachet
     IncidentState.INVESTIGATING: "investigating",
     IncidentState.IDENTIFIED: "identified",
     IncidentState.ROLLING_BACK: "identified",
@@ -22,12 +22,15 @@ STATUS_WORDS = {  # what Statuspage and Cachet call our phases
     IncidentState.RESOLVED: "resolved",
 }
 
-LONGEST_PAGE = 200  # characters; the rest is read where the link leads
+MAX_PAGE_SUMMARY_LENGTH = 200  # the full text is behind the link
 
 
 @dataclass(frozen=True)
-class Words:
-    """One message. `phase` is how the incident stood; `thread` names what it goes on with there, if anything."""
+class MessageContent:
+    """Provider-independent content of a message.
+
+    `phase` is the incident's phase when it was written. `thread` is the external reference that it follows up, if any.
+    """
 
     text: str
     subject: str = ""
@@ -36,97 +39,106 @@ class Words:
     thread: str = ""
     audience: str = ""
     recipients: tuple[str, ...] = ()
-    leaving: tuple[str, ...] = ()  # for each recipient the address where they end these mails
-    details: Mapping[str, Any] | None = None  # for programs
+    unsubscribe_urls: tuple[str, ...] = ()  # one per recipient
+    details: Mapping[str, Any] | None = None  # for generic HTTP receivers
 
 
-def _chat(words: Words) -> Call:
+def _build_chat_call(words: MessageContent) -> ActionCall:
     if words.thread:
-        return Call("reply", {"thread": words.thread, "text": words.text})
-    return Call("post", {"text": words.text})
+        return ActionCall("reply", {"thread": words.thread, "text": words.text})
+    return ActionCall("post", {"text": words.text})
 
 
-def _mail(words: Words) -> Call:
-    mail = {"to": list(words.recipients), "subject": words.subject or words.title, "text": words.text}
-    return Call("send", {**mail, "unsubscribe": list(words.leaving)} if words.leaving else mail)
+def _build_email_call(words: MessageContent) -> ActionCall:
+    params = {"to": list(words.recipients), "subject": words.subject or words.title, "text": words.text}
+    return ActionCall(
+        "send", {**params, "unsubscribe": list(words.unsubscribe_urls)} if words.unsubscribe_urls else params
+    )
 
 
-def _status(words: Words) -> Call:
-    status = STATUS_WORDS.get(IncidentState(words.phase), "") if words.phase else ""
+def _build_status_page_call(words: MessageContent) -> ActionCall:
+    status = STATUS_BY_PHASE.get(IncidentState(words.phase), "") if words.phase else ""
     if not words.thread:
-        return Call("create", {"name": words.title, "body": words.text, "status": status or "investigating"})
+        return ActionCall("create", {"name": words.title, "body": words.text, "status": status or "investigating"})
     if status == "resolved":
-        return Call("resolve", {"incident": words.thread, "body": words.text})
-    return Call("update", {"incident": words.thread, "body": words.text, "status": status or "investigating"})
+        return ActionCall("resolve", {"incident": words.thread, "body": words.text})
+    return ActionCall("update", {"incident": words.thread, "body": words.text, "status": status or "investigating"})
 
 
-def _paging(words: Words) -> Call:
-    """Wake whoever is on call; an update is written on the incident there instead, and the last one resolves it."""
+def _build_paging_call(words: MessageContent) -> ActionCall:
+    """Trigger a page or, for an update, add it to the external incident. The final internal update resolves it."""
     if not words.phase:
-        return Call("trigger", {"summary": (words.subject or words.title or words.text)[:LONGEST_PAGE]})
+        return ActionCall(
+            "trigger", {"summary": (words.subject or words.title or words.text)[:MAX_PAGE_SUMMARY_LENGTH]}
+        )
     if words.audience != Visibility.INTERNAL:
-        told = {"incident": words.thread, "message": words.text, "subject": words.subject or words.title}
-        return Call("status_update", told)
+        params = {"incident": words.thread, "message": words.text, "subject": words.subject or words.title}
+        return ActionCall("status_update", params)
     if words.phase == IncidentState.RESOLVED:
-        return Call("resolve", {"incident": words.thread, "resolution": words.text})
-    return Call("note", {"incident": words.thread, "content": words.text})
+        return ActionCall("resolve", {"incident": words.thread, "resolution": words.text})
+    return ActionCall("note", {"incident": words.thread, "content": words.text})
 
 
-def by_telephone(way: str, words: Words, report_to: str) -> Call:
-    """Return how one person is texted or called. A call only says what waits: nobody can note an address by ear."""
-    number = words.recipients[0]
-    if way == Way.CALL:
-        text = f"This is the Rollback Portal. {words.subject[:LONGEST_PAGE]}. Please open the portal now."
+def build_phone_call(channel: str, content: MessageContent, callback_url: str) -> ActionCall:
+    """Build the provider call for an SMS or a voice call. A voice call reads only the subject, without the URL."""
+    number = content.recipients[0]
+    if channel == PersonalChannel.CALL:
+        text = f"This is the Rollback Portal. {content.subject[:MAX_PAGE_SUMMARY_LENGTH]}. Please open the portal now."
     else:
-        text = f"{words.subject[:LONGEST_PAGE]}\n{words.text.rsplit(maxsplit=1)[-1]}"
-    told = {"to": [number], "text": text, **({"report_to": report_to} if report_to else {})}
-    return Call(str(way), told, part=number)
+        text = f"{content.subject[:MAX_PAGE_SUMMARY_LENGTH]}\n{content.text.rsplit(maxsplit=1)[-1]}"
+    params = {"to": [number], "text": text, **({"report_to": callback_url} if callback_url else {})}
+    return ActionCall(str(channel), params, part=number)
 
 
-def _program(words: Words) -> Call:
-    return Call("request", {"method": "POST", "path": "/", "json": {**(words.details or {}), "text": words.text}})
+def _build_http_call(words: MessageContent) -> ActionCall:
+    return ActionCall("request", {"method": "POST", "path": "/", "json": {**(words.details or {}), "text": words.text}})
 
 
-def _issue(words: Words) -> Call:
-    return Call("create_issue", {"title": words.subject or words.title, "description": words.text})
+def _build_issue_call(words: MessageContent) -> ActionCall:
+    return ActionCall("create_issue", {"title": words.subject or words.title, "description": words.text})
 
 
-SPOKEN: dict[str, Callable[[Words], Call]] = {"chat": _chat, "mail": _mail, "status": _status, "paging": _paging}
-HTTP, TRACKER = "http", "tracker"
+CALL_BUILDER_BY_ROLE: dict[str, Callable[[MessageContent], ActionCall]] = {
+    "chat": _build_chat_call,
+    "mail": _build_email_call,
+    "status": _build_status_page_call,
+    "paging": _build_paging_call,
+}
+HTTP_PROVIDER, TRACKER_ROLE = "http", "tracker"
 
 
-def conversing(connection: Connection) -> Conversing | None:
-    """Return the provider where people talk through this connection, or None where they do not."""
+def get_chat_provider(connection: Connection) -> SupportsChat | None:
+    """Return the connection's provider if it is an interactive chat, otherwise None."""
     try:
-        provider = registry.provider(connection.provider)
-    except registry.UnknownProvider:
+        provider = registry.get_provider(connection.provider)
+    except registry.UnknownProviderError:
         return None
-    return provider if isinstance(provider, Conversing) else None
+    return provider if isinstance(provider, SupportsChat) else None
 
 
-def way_of(provider: Provider) -> Callable[[Words], Call] | None:
-    """Return how this provider is told something, or None where it cannot be."""
-    if provider.slug == HTTP:
-        return _program
-    return next((SPOKEN[role] for role in provider.roles if role in SPOKEN), None)
+def get_call_builder(provider: Provider) -> Callable[[MessageContent], ActionCall] | None:
+    """Return the function that builds this provider's notification call, or None if it cannot be notified."""
+    if provider.slug == HTTP_PROVIDER:
+        return _build_http_call
+    return next((CALL_BUILDER_BY_ROLE[role] for role in provider.roles if role in CALL_BUILDER_BY_ROLE), None)
 
 
-def sends_mails(slug: str) -> bool:
-    """Say whether this provider mails people; the one for any HTTP address only takes what programs read."""
+def is_email_provider(slug: str) -> bool:
+    """Return True if the provider sends email. The generic HTTP provider never counts as one."""
     try:
-        return slug != HTTP and "mail" in registry.provider(slug).roles
+        return slug != HTTP_PROVIDER and "mail" in registry.get_provider(slug).roles
     except KeyError:
         return False
 
 
-def way_to_track(provider: Provider) -> Callable[[Words], Call] | None:
-    """Return how an issue is made there, or None. No route leads to a tracker: it gets tasks, and no news."""
-    return _issue if TRACKER in provider.roles else None
+def get_issue_call_builder(provider: Provider) -> Callable[[MessageContent], ActionCall] | None:
+    """Return the function that builds a create-issue call, or None. Trackers receive tasks, never routed updates."""
+    return _build_issue_call if TRACKER_ROLE in provider.roles else None
 
 
-def can_be_told(slug: str) -> bool:
-    """Say whether connections to this provider can carry messages."""
+def supports_notifications(slug: str) -> bool:
+    """Return True if connections to this provider can deliver notifications."""
     try:
-        return way_of(registry.provider(slug)) is not None
+        return get_call_builder(registry.get_provider(slug)) is not None
     except KeyError:
         return False

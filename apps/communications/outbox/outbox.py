@@ -1,4 +1,4 @@
-"""Put a message where it waits for its channel: a row per message and reason, delivered by `delivering`."""
+"""Transactional outbox: one row per deduplication key (`reason`) and connection, sent by `delivery`."""
 
 from __future__ import annotations
 
@@ -11,99 +11,119 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.communications import events
-from apps.communications.models import LivingNotice, Loudness, Notice, Shows
-from apps.communications.outbox.formats import conversing
-from apps.deployments.validation import HIDING
+from apps.communications.models import LiveMessageKind, LivingNotice, Loudness, Notice
+from apps.communications.outbox.formats import get_chat_provider
+from apps.deployments.validation import INVISIBLE_CHARS
 from apps.incidents.models import Incident
-from apps.incidents.terms import severity_named
+from apps.incidents.terms import parse_severity
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from rollback_portal.sdk.capabilities.chat import EVERYBODY, PRESENT
+from rollback_portal.sdk.capabilities.chat import MENTION_CHANNEL, MENTION_HERE
 
-HEAD = "incident:"  # how the reason of a thread's head begins
-CORRECTED = "corrected:"  # and that of a word on a page that is already there
-
-
-# Characters that turn text around or hide in it: our pages show them, a mailbox or a chat would obey them.
-UNSEEN = {ord(one): "\n" if one in "\u2028\u2029" else None for one in HIDING}
+THREAD_ROOT_PREFIX = "incident:"  # `reason` prefix of a thread root
+CORRECTION_PREFIX = "corrected:"  # `reason` prefix of a pager note
 
 
-def put(connection: Connection, text: str, *, reason: str, subject: str = "", shows: str = "", **about: Any) -> int:
-    """Put a message into the outbox, once per reason and connection. Returns 1 when it is new.
+# Bidi controls and invisible characters: our pages make them visible, but email and chat clients would apply them.
+STRIP_INVISIBLE_CHARS = {ord(char): "\n" if char in "\u2028\u2029" else None for char in INVISIBLE_CHARS}
 
-    `about`: the incident, question, route or update it belongs to; for mails whom they go to; for chats a channel of
-    its own, who alone sees it (`recipients`) and whom it calls (`mentions`). What `shows` something is changed in place
-    for as long as that changes, where the channel can do so. Where people talk, an incident has one thread. The subject
-    becomes one line: another one would be another header.
+
+def enqueue(
+    connection: Connection, text: str, *, reason: str, subject: str = "", shows: str = "", **fields: Any
+) -> int:
+    """Queue a message, once per `reason` and connection. Return 1 if it is new, otherwise 0.
+
+    `fields` are Notice fields: the related incident, approval request, route or update; email recipients; and for chats
+    a `channel` override, the sole viewer (`recipients`) and `mentions`. With `shows`, the message is edited in place as
+    its subject changes, if the channel supports that.
+
+    In a chat, this also queues the incident's thread root if needed. The subject is collapsed to one line to prevent
+    header injection.
     """
-    incident, alone = about.get("incident"), "channel" in about
+    incident, has_own_channel = fields.get("incident"), "channel" in fields
     if Notice.objects.filter(organisation_id=connection.organisation_id, reason=reason, connection=connection).exists():
         return 0
     with transaction.atomic():
-        if incident is not None and not alone and shows != Shows.INCIDENT and conversing(connection):
-            begin_thread(connection, incident)
-        notice, made = Notice.objects.get_or_create(
+        if (
+            incident is not None
+            and not has_own_channel
+            and shows != LiveMessageKind.INCIDENT
+            and get_chat_provider(connection)
+        ):
+            enqueue_thread_root(connection, incident)
+        notice, created = Notice.objects.get_or_create(
             organisation_id=connection.organisation_id,
             reason=reason,
             connection=connection,
             defaults={
                 "channel": str(connection.settings.get("channel") or "")[:120],
-                **about,
-                "text": text.translate(UNSEEN),
-                "subject": " ".join(subject.translate(UNSEEN).split())[:200],
+                **fields,
+                "text": text.translate(STRIP_INVISIBLE_CHARS),
+                "subject": " ".join(subject.translate(STRIP_INVISIBLE_CHARS).split())[:200],
                 "next_attempt_at": database_now(),
             },
         )
-        if made and shows and conversing(connection):
+        if created and shows and get_chat_provider(connection):
             LivingNotice.objects.create(
                 organisation_id=connection.organisation_id, notice=notice, shows=shows, look_at=database_now()
             )
-    return int(made)
+    return int(created)
 
 
-def begin_thread(connection: Connection, incident: Incident) -> int:
-    """Put the head of the incident's thread into the outbox, once. Returns 1 when it is new.
+def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
+    """Queue the root message of the incident's thread, once. Return 1 if it is new.
 
-    A head that has been waiting since the channel went away is tried again now: something has to follow it.
+    A root that is waiting for a retry is made due immediately, because a reply depends on it.
     """
-    reason = f"{HEAD}{incident.pk}"
+    reason = f"{THREAD_ROOT_PREFIX}{incident.pk}"
     text = f"{incident.reference} {incident.severity} {incident.title}"
-    calls = list(called_at(incident.severity, incident.organisation_id))
-    made = put(connection, text, reason=reason, shows=Shows.INCIDENT, incident=incident, mentions=calls)
-    if not made:
-        late = Notice.objects.filter(connection=connection, reason=reason, state="waiting")
-        late.update(next_attempt_at=database_now())
-    return made
+    mentions = list(get_channel_mentions(incident.severity, incident.organisation_id))
+    created = enqueue(
+        connection, text, reason=reason, shows=LiveMessageKind.INCIDENT, incident=incident, mentions=mentions
+    )
+    if not created:
+        waiting_roots = Notice.objects.filter(connection=connection, reason=reason, state="waiting")
+        waiting_roots.update(next_attempt_at=database_now())
+    return created
 
 
 @transaction.atomic
-def change_loudness(
+def set_mention_policy(
     organisation: Organisation, *, by: Any, everybody: Iterable[str], present: Iterable[str]
 ) -> Loudness:
-    """Say when all in a channel are called, and when only those who are there. Raises Forbidden or Unacceptable."""
-    may(by, ADMINISTER).or_refuse()
-    given = {
-        name: sorted({severity_named(organisation.pk, one) for one in severities})
+    """Set the severities that mention all channel members, and those that mention only active members.
+
+    Raises ForbiddenError or InvalidInputError.
+    """
+    may(by, ADMINISTER).raise_if_denied()
+    severity_lists = {
+        name: sorted({parse_severity(organisation.pk, severity) for severity in severities})
         for name, severities in (("everybody", everybody), ("present", present))
     }
-    kept, _ = Loudness.objects.update_or_create(organisation=organisation, defaults=given)
-    record(events.LOUDNESS_CHANGED, kept, by=by, everybody=_words(kept.everybody), present=_words(kept.present))
-    return kept
+    policy, _ = Loudness.objects.update_or_create(organisation=organisation, defaults=severity_lists)
+    record_event(
+        events.CHANNEL_MENTIONS_CHANGED,
+        policy,
+        by=by,
+        everybody=_format_severities(policy.everybody),
+        present=_format_severities(policy.present),
+    )
+    return policy
 
 
-def loudness_of(organisation_id: Any) -> Loudness:
-    """Return what was said, or that nobody is called."""
+def get_mention_policy(organisation_id: Any) -> Loudness:
+    """Return the organisation's channel mention policy, or an unsaved default that mentions no one."""
     return Loudness.objects.filter(organisation_id=organisation_id).first() or Loudness(organisation_id=organisation_id)
 
 
-def called_at(severity: str, organisation_id: Any) -> tuple[str, ...]:
-    """Return which part of a channel is called at this severity: everybody, those present, or nobody."""
-    said = loudness_of(organisation_id)
-    if severity in said.everybody:
-        return (EVERYBODY,)
-    return (PRESENT,) if severity in said.present else ()
+def get_channel_mentions(severity: str, organisation_id: Any) -> tuple[str, ...]:
+    """Return the channel-wide mention for this severity: all members, active members or none."""
+    policy = get_mention_policy(organisation_id)
+    if severity in policy.everybody:
+        return (MENTION_CHANNEL,)
+    return (MENTION_HERE,) if severity in policy.present else ()
 
 
-def _words(severities: Sequence[str]) -> str:
+def _format_severities(severities: Sequence[str]) -> str:
     return ", ".join(severities) or "none"

@@ -1,4 +1,4 @@
-"""The browsers and phones on which somebody wants notifications: added there by themselves, until one is removed."""
+"""Registers and removes the browsers and phones on which a person receives push notifications."""
 
 from __future__ import annotations
 
@@ -11,70 +11,82 @@ from apps.accounts.models import Person
 from apps.communications import events
 from apps.communications.models import Device
 from apps.communications.people import web_push
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from rollback_portal.sdk.network import egress_policy
 
-MOST = 10
-PORTS = frozenset({443})  # of push services on the internet
-BROKEN = "This browser did not say where notifications go. Nothing was changed. Reload the page and try again."
+MAX_DEVICES = 10
+ALLOWED_PORTS = frozenset({443})  # for public push services
+INVALID_SUBSCRIPTION_MESSAGE = (
+    "This browser did not say where notifications go. Nothing was changed. Reload the page and try again."
+)
 
 
-def living(person: Person) -> list[Device]:
-    """Return the devices that show somebody notifications now."""
+def list_active(person: Person) -> list[Device]:
+    """Return the person's active devices."""
     return list(Device.objects.filter(person=person, ended_at=None))
 
 
-def application_key() -> str:
-    """Return the key by which browsers know this installation."""
-    return web_push.encoded(web_push.point_of(web_push.signing_key(settings.SECRET_KEY)))
+def get_application_server_key() -> str:
+    """Return this installation's VAPID public key."""
+    return web_push.b64url_encode(web_push.get_public_bytes(web_push.derive_signing_key(settings.SECRET_KEY)))
 
 
 @transaction.atomic
-def add(person: Person, *, endpoint: str, public_key: str, secret: str, name: str) -> Device:
-    """Show this person's notifications on a browser from now on, and nobody else's of the organisation.
+def register(person: Person, *, endpoint: str, public_key: str, secret: str, name: str) -> Device:
+    """Register a browser for the person's notifications, replacing any other user of it in the organisation.
 
-    Adding it again renews its keys. Raises Unacceptable or Refused.
+    Registering it again updates its keys. Raises InvalidInputError, or ApplicationError at the device limit.
     """
-    _refuse_what_cannot_be(endpoint, public_key, secret)
+    _validate_push_subscription(endpoint, public_key, secret)
     Person.objects.select_for_update(no_key=True).get(pk=person.pk)
-    there = Device.objects.filter(organisation_id=person.organisation_id, endpoint=endpoint, ended_at=None)
-    there.exclude(person=person).update(ended_at=database_now(), ended_because="Somebody else uses this browser now.")
-    if known := there.first():
-        known.public_key, known.secret = public_key, secret
-        known.save(update_fields=["public_key", "secret"])
-        return known
-    if len(living(person)) >= MOST:
-        raise Refused(f"You have {MOST} devices already. Nothing was changed. Remove one that you no longer use.")
-    made = Device.objects.create(
-        organisation_id=person.organisation_id, person=person, name=name[:120], endpoint=endpoint,
-        public_key=public_key, secret=secret,
-    )  # fmt: skip
-    record(events.DEVICE_ADDED, made, by=person, device=made.name)
-    return made
+    same_endpoint = Device.objects.filter(organisation_id=person.organisation_id, endpoint=endpoint, ended_at=None)
+    same_endpoint.exclude(person=person).update(
+        ended_at=database_now(), ended_because="Somebody else uses this browser now."
+    )
+    if existing := same_endpoint.first():
+        existing.public_key, existing.secret = public_key, secret
+        existing.save(update_fields=["public_key", "secret"])
+        return existing
+    if len(list_active(person)) >= MAX_DEVICES:
+        raise ApplicationError(
+            f"You have {MAX_DEVICES} devices already. Nothing was changed. Remove one that you no longer use."
+        )
+    device = Device.objects.create(
+        organisation_id=person.organisation_id,
+        person=person,
+        name=name[:120],
+        endpoint=endpoint,
+        public_key=public_key,
+        secret=secret,
+    )
+    record_event(events.DEVICE_ADDED, device, by=person, device=device.name)
+    return device
 
 
 @transaction.atomic
-def end(device: Device, *, by: Any, because: str = "") -> None:
-    """Show nothing there any more. Twice is once."""
+def deactivate(device: Device, *, by: Any, reason: str = "") -> None:
+    """Stop sending notifications to the device. Idempotent."""
     device = Device.objects.select_for_update(of=["self"]).select_related("person").get(pk=device.pk)
     if device.ended_at is None:
-        device.ended_at, device.ended_because = database_now(), because[:200]
+        device.ended_at, device.ended_because = database_now(), reason[:200]
         device.save(update_fields=["ended_at", "ended_because"])
-        why = f": {because}" if because else "."
-        record(events.DEVICE_ENDED, device, by=by, device=device.name, name=device.person.name, because=why)
+        reason_suffix = f": {reason}" if reason else "."
+        record_event(
+            events.DEVICE_REMOVED, device, by=by, device=device.name, name=device.person.name, because=reason_suffix
+        )
 
 
-def _refuse_what_cannot_be(endpoint: str, public_key: str, secret: str) -> None:
+def _validate_push_subscription(endpoint: str, public_key: str, secret: str) -> None:
     try:
-        right = len(web_push.decoded(public_key)) == 65 and len(web_push.decoded(secret)) == 16
+        keys_valid = len(web_push.b64url_decode(public_key)) == 65 and len(web_push.b64url_decode(secret)) == 16
         web_push.encrypt(b"", public_key, secret)
-    except ValueError:  # also a point that is not on the curve
-        right = False
-    if not right or not endpoint or len(endpoint) > 1000:
-        raise Unacceptable(BROKEN, field="endpoint")
+    except ValueError:  # includes a point not on the curve
+        keys_valid = False
+    if not keys_valid or not endpoint or len(endpoint) > 1000:
+        raise InvalidInputError(INVALID_SUBSCRIPTION_MESSAGE, field="endpoint")
     try:
-        egress_policy.check_address(endpoint, public_ports=PORTS)
-    except egress_policy.AddressRefused as refused:
-        raise Unacceptable(f"The push service of this browser cannot be used. {refused}", field="endpoint") from None
+        egress_policy.validate_url(endpoint, public_ports=ALLOWED_PORTS)
+    except egress_policy.AddressNotAllowedError as error:
+        raise InvalidInputError(f"The push service of this browser cannot be used. {error}", field="endpoint") from None

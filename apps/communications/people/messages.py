@@ -1,4 +1,4 @@
-"""Messages to one person, and what became of them: taken, shown on their device, opened by them."""
+"""Personal notices and their tracking: delivered, displayed on a device, opened."""
 
 from __future__ import annotations
 
@@ -11,73 +11,89 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.communications.models import Device, Notice, Way
-from apps.communications.outbox.outbox import UNSEEN, put
+from apps.communications.models import Device, Notice, PersonalChannel
+from apps.communications.outbox.outbox import STRIP_INVISIBLE_CHARS, enqueue
 from apps.providers.models import Connection
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Missing
+from apps.timeline.exceptions import NotFoundError
 from apps.timeline.ids import new_id
 
-RECEIPTS = Signer(salt="communications.receipt", sep=".")
+RECEIPT_SIGNER = Signer(salt="communications.receipt", sep=".")
 
 
-def put_for(
-    person: Person, text: str, *, reason: str, subject: str, leads_to: str, way: Way, rings: bool = False,
-    device: Device | None = None, connection: Connection | None = None, number: str = "", **about: Any,
-) -> int:  # fmt: skip
-    """Put a message to one person into the outbox, once per reason and way; returns 1 when it is new.
+def enqueue_for_person(
+    person: Person,
+    text: str,
+    *,
+    reason: str,
+    subject: str,
+    leads_to: str,
+    way: PersonalChannel,
+    rings: bool = False,
+    device: Device | None = None,
+    connection: Connection | None = None,
+    number: str = "",
+    **extra_fields: Any,
+) -> int:
+    """Queue a personal notice, once per `reason` and channel. Return 1 if it is new, otherwise 0.
 
-    Its link goes through the portal, which so learns that they have opened it. Without a `connection` it goes by the
-    portal's own mail, or to a `device`; texts and calls go to a `number`.
+    Its link redirects through the portal, which records that it was opened. Without a `connection` it is sent by the
+    portal's email backend or to `device`; SMS and calls go to `number`.
     """
-    key = new_id()
-    said: dict[str, Any] = {
-        "id": key,
+    notice_id = new_id()
+    notice_fields: dict[str, Any] = {
+        "id": notice_id,
         "person": person,
         "way": way,
         "rings": rings,
         "leads_to": leads_to[:300],
-        **about,
+        **extra_fields,
     }
-    if way is not Way.PHONE:
-        text = f"{text}\n\n{settings.BASE_URL}{reverse('communications:message', args=[key])}"
+    if way is not PersonalChannel.PHONE:
+        text = f"{text}\n\n{settings.BASE_URL}{reverse('communications:message', args=[notice_id])}"
     if connection is not None:
-        said["recipients"] = [number or person.email]
-        once = f"{reason}:{person.pk}" + (f":{way}" if number else "")
-        return put(connection, text, reason=once, subject=subject, **said)
+        notice_fields["recipients"] = [number or person.email]
+        dedupe_key = f"{reason}:{person.pk}" + (f":{way}" if number else "")
+        return enqueue(connection, text, reason=dedupe_key, subject=subject, **notice_fields)
     with transaction.atomic():
-        _, made = Notice.objects.get_or_create(
-            organisation_id=person.organisation_id, reason=reason, person=person, way=way, device=device,
+        _, created = Notice.objects.get_or_create(
+            organisation_id=person.organisation_id,
+            reason=reason,
+            person=person,
+            way=way,
+            device=device,
             connection=None,
             defaults={
-                **said, "text": text.translate(UNSEEN), "subject": " ".join(subject.translate(UNSEEN).split())[:200],
+                **notice_fields,
+                "text": text.translate(STRIP_INVISIBLE_CHARS),
+                "subject": " ".join(subject.translate(STRIP_INVISIBLE_CHARS).split())[:200],
                 "next_attempt_at": database_now(),
             },
-        )  # fmt: skip
-    return int(made)
+        )
+    return int(created)
 
 
-def address_of(notice: Notice) -> str:
-    """Return the whole address by which its person opens what a message is about."""
+def get_tracking_url(notice: Notice) -> str:
+    """Return the absolute URL that marks the notice as opened and redirects to its subject."""
     return settings.BASE_URL + reverse("communications:message", args=[notice.pk])
 
 
-def receipt_of(notice: Notice) -> str:
-    """Return the path at which a device says that it has shown a message."""
-    return reverse("communications:create_receipt", args=[RECEIPTS.sign(notice.pk.hex)])
+def get_receipt_path(notice: Notice) -> str:
+    """Return the signed path to which a device reports that it displayed the notice."""
+    return reverse("communications:create_receipt", args=[RECEIPT_SIGNER.sign(notice.pk.hex)])
 
 
-def opened(notice: Notice, *, by: Person) -> str:
-    """Keep that its person has opened it, the first time; returns where it leads, for whoever came by its link."""
+def mark_opened(notice: Notice, *, by: Person) -> str:
+    """Record the first time that the recipient opens the notice. Return the redirect target for any visitor."""
     if notice.person_id == by.pk:
         Notice.objects.filter(pk=notice.pk, opened_at=None).update(opened_at=database_now())
     return notice.leads_to or "/"
 
 
-def shown(word: str) -> None:
-    """Keep that a device has shown a message. Raises Missing for a word that is not ours."""
+def mark_shown(token: str) -> None:
+    """Record that a device displayed the notice. Raises NotFoundError for an invalid token."""
     try:
-        key = UUID(RECEIPTS.unsign(word))
+        notice_id = UUID(RECEIPT_SIGNER.unsign(token))
     except (BadSignature, ValueError):
-        raise Missing("There is no such message.") from None
-    Notice.objects.filter(pk=key, shown_at=None).update(shown_at=database_now())
+        raise NotFoundError("There is no such message.") from None
+    Notice.objects.filter(pk=notice_id, shown_at=None).update(shown_at=database_now())

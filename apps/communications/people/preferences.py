@@ -1,4 +1,4 @@
-"""How somebody wants to be told what is theirs: which ways, and in which hours their phone makes no sound."""
+"""A person's notification preferences: enabled channels and quiet hours."""
 
 from __future__ import annotations
 
@@ -11,38 +11,46 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.time_zones import known_zones, zone_of
-from apps.communications.models import Way
-from apps.timeline.exceptions import Unacceptable
+from apps.accounts.time_zones import get_organisation_time_zone, get_zone_names
+from apps.communications.models import PersonalChannel
+from apps.timeline.exceptions import InvalidInputError
 
 
 @transaction.atomic
-def choose(person: Person, *, ways: Collection[str], quiet_from: time | None, quiet_until: time | None) -> Person:
-    """Set one's ways and quiet hours. Raises Unacceptable."""
-    if unknown := set(ways) - set(Way.values):
-        raise Unacceptable(f"There is no way called “{sorted(unknown)[0][:20]}”. Nothing was changed.", field="ways")
+def update_preferences(
+    person: Person, *, ways: Collection[str], quiet_from: time | None, quiet_until: time | None
+) -> Person:
+    """Set the person's enabled channels (`ways`) and quiet hours. Raises InvalidInputError."""
+    if unknown := set(ways) - set(PersonalChannel.values):
+        raise InvalidInputError(
+            f"There is no way called “{sorted(unknown)[0][:20]}”. Nothing was changed.", field="ways"
+        )
     if (quiet_from is None) != (quiet_until is None):
-        raise Unacceptable("Give both ends of your quiet hours, or none. Nothing was changed.", field="quiet_until")
+        raise InvalidInputError(
+            "Give both ends of your quiet hours, or none. Nothing was changed.", field="quiet_until"
+        )
     if quiet_from is not None and quiet_from == quiet_until:
-        raise Unacceptable("Quiet hours end at another time than they begin. Nothing was changed.", field="quiet_until")
+        raise InvalidInputError(
+            "Quiet hours end at another time than they begin. Nothing was changed.", field="quiet_until"
+        )
     person = Person.objects.select_for_update(no_key=True, of=["self"]).select_related("user").get(pk=person.pk)
-    person.ways_off = sorted(set(Way.values) - set(ways))
+    person.ways_off = sorted(set(PersonalChannel.values) - set(ways))
     person.quiet_from, person.quiet_until = quiet_from, quiet_until
     person.save(update_fields=["ways_off", "quiet_from", "quiet_until"])
     return person
 
 
-def is_quiet(person: Any, now: datetime | None = None) -> bool:
-    """Say whether it is in somebody's quiet hours now, by the clock where they are."""
+def is_in_quiet_hours(person: Any, now: datetime | None = None) -> bool:
+    """Return True if `now` falls within the person's quiet hours, in their time zone."""
     if person.quiet_from is None or person.quiet_until is None:
         return False
-    clock = timezone.localtime(now or timezone.now(), zone_of_person(person)).time()
+    local_time = timezone.localtime(now or timezone.now(), get_person_timezone(person)).time()
     if person.quiet_from < person.quiet_until:
-        return bool(person.quiet_from <= clock < person.quiet_until)
-    return bool(clock >= person.quiet_from or clock < person.quiet_until)
+        return bool(person.quiet_from <= local_time < person.quiet_until)
+    return bool(local_time >= person.quiet_from or local_time < person.quiet_until)
 
 
-def zone_of_person(person: Person) -> ZoneInfo:
-    """Return the time zone in which somebody lives: their own, or the organisation's."""
-    own = person.user.time_zone if person.user else ""
-    return ZoneInfo(own) if own in known_zones() else zone_of(person.organisation)
+def get_person_timezone(person: Person) -> ZoneInfo:
+    """Return the person's time zone, falling back to the organisation's."""
+    zone_name = person.user.time_zone if person.user else ""
+    return ZoneInfo(zone_name) if zone_name in get_zone_names() else get_organisation_time_zone(person.organisation)

@@ -1,4 +1,4 @@
-"""Hand a notification to the push service of a device's browser, which brings it to the device."""
+"""Sends Web Push notifications through the push service of a device's browser."""
 
 from __future__ import annotations
 
@@ -10,70 +10,77 @@ from django.conf import settings
 
 from apps.communications.models import Device, Notice
 from apps.communications.people import devices, web_push
-from apps.communications.people.messages import address_of, receipt_of
-from apps.communications.people.preferences import is_quiet
+from apps.communications.people.messages import get_receipt_path, get_tracking_url
+from apps.communications.people.preferences import is_in_quiet_hours
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.contract import Outcome, OutcomeKind, Sending
+from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
-KEEPS_SECONDS = 3600  # that the service keeps it for a device that is off; later it would be too late anyway
-LONGEST_TEXT = 600  # characters, of which each may take four bytes
-GONE = "{device} takes no notifications any more. Switch them on again there."
-WAIT = frozenset({408, 425, 429})
+TTL_SECONDS = 3600  # retention for an offline device; any later is too late
+MAX_BODY_LENGTH = 600  # characters, up to four bytes each
+DEVICE_GONE_MESSAGE = "{device} takes no notifications any more. Switch them on again there."
+RETRYABLE_STATUSES = frozenset({408, 425, 429})
 
 
-def push(notice: Notice, device: Device, sending: Sending) -> Outcome:
-    """Send once. A device that its browser no longer knows is ended. Repeated, it takes the first one's place there."""
+def send_push(notice: Notice, device: Device, attempt: AttemptContext) -> Outcome:
+    """Make one delivery attempt. A retry replaces the earlier notification on the device.
+
+    Deactivates the device if the push service reports that its subscription is gone.
+    """
     host = urlsplit(device.endpoint).hostname or ""
-    quiet = not notice.rings and is_quiet(notice.person)
+    is_silent = not notice.rings and is_in_quiet_hours(notice.person)
     headers = {
         "Content-Type": "application/octet-stream",
         "Content-Encoding": "aes128gcm",
-        "Authorization": web_push.signature(device.endpoint, settings.SECRET_KEY, contact=_contact(), now=time()),
-        "TTL": str(KEEPS_SECONDS),
-        "Urgency": "normal" if quiet else "high",
-        "Topic": (notice.question_id or notice.pk).hex,  # takes the place of what the device has not got yet
+        "Authorization": web_push.build_vapid_header(
+            device.endpoint, settings.SECRET_KEY, contact=_get_vapid_contact(), now=time()
+        ),
+        "TTL": str(TTL_SECONDS),
+        "Urgency": "normal" if is_silent else "high",
+        "Topic": (notice.question_id or notice.pk).hex,  # replaces an undelivered message
     }
-    body = web_push.encrypt(_content(notice, quiet), device.public_key, device.secret)
-    request = http_client.Request(host, "POST", device.endpoint, headers, body, secrets=(device.endpoint,), shown="/…")
-    limits = http_client.Limits(sending.deadline_seconds, 16 * 1024, cut=True, public_ports=devices.PORTS)
+    body = web_push.encrypt(_build_payload(notice, is_silent), device.public_key, device.secret)
+    request = http_client.Request(
+        host, "POST", device.endpoint, headers, body, secrets=(device.endpoint,), display_path="/…"
+    )
+    limits = http_client.Limits(attempt.deadline_seconds, 16 * 1024, truncate=True, public_ports=devices.ALLOWED_PORTS)
     try:
-        answer = http_client.send(request, limits, permit=sending.permit)
-    except http_client.NotSent as error:
+        response = http_client.send(request, limits, permit=attempt.permit)
+    except http_client.NotSentError as error:
         return Outcome(OutcomeKind.NOT_SENT, str(error))
-    except http_client.Lost as error:
+    except http_client.ResponseLostError as error:
         return Outcome(OutcomeKind.AMBIGUOUS, str(error))
-    return _ended(answer, device)
+    return _handle_response(response, device)
 
 
-def _ended(answer: http_client.Answer, device: Device) -> Outcome:
-    if answer.ok:
-        return Outcome(OutcomeKind.SUCCEEDED, f"{answer.name} took it.", answer.status)
-    if answer.status in (404, 410):
-        devices.end(device, by=SYSTEM, because="its browser has switched them off.")
-        return Outcome(OutcomeKind.REJECTED, GONE.format(device=device.name), answer.status)
-    said = answer.body.decode("utf-8", "replace")[:200].strip()
-    message = f"{answer.name} answered {answer.status}{f': {said}' if said else ''}."
-    if answer.status in WAIT or answer.status >= 500:
-        after = answer.headers.get("retry-after", "")
-        seconds = float(after) if after.isascii() and after.isdigit() else None
-        return Outcome(OutcomeKind.RETRY_LATER, message, answer.status, seconds)
-    return Outcome(OutcomeKind.REJECTED, f"{message} Switch notifications off and on again there.", answer.status)
+def _handle_response(response: http_client.Response, device: Device) -> Outcome:
+    if response.ok:
+        return Outcome(OutcomeKind.SUCCEEDED, f"{response.name} took it.", response.status)
+    if response.status in (404, 410):
+        devices.deactivate(device, by=SYSTEM, reason="its browser has switched them off.")
+        return Outcome(OutcomeKind.REJECTED, DEVICE_GONE_MESSAGE.format(device=device.name), response.status)
+    error_text = response.body.decode("utf-8", "replace")[:200].strip()
+    message = f"{response.name} answered {response.status}{f': {error_text}' if error_text else ''}."
+    if response.status in RETRYABLE_STATUSES or response.status >= 500:
+        retry_after = response.headers.get("retry-after", "")
+        retry_seconds = float(retry_after) if retry_after.isascii() and retry_after.isdigit() else None
+        return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_seconds)
+    return Outcome(OutcomeKind.REJECTED, f"{message} Switch notifications off and on again there.", response.status)
 
 
-def _content(notice: Notice, quiet: bool) -> bytes:
-    """Return what the service worker shows, and where it says that it has."""
-    said = {
+def _build_payload(notice: Notice, is_silent: bool) -> bytes:
+    """Build the JSON payload for the service worker, including the path for its display receipt."""
+    payload = {
         "title": notice.subject or notice.text.partition("\n")[0],
-        "body": notice.text[:LONGEST_TEXT],
-        "url": address_of(notice),
-        "receipt": receipt_of(notice),
+        "body": notice.text[:MAX_BODY_LENGTH],
+        "url": get_tracking_url(notice),
+        "receipt": get_receipt_path(notice),
         "tag": str(notice.question_id or notice.pk),
-        "silent": quiet,
+        "silent": is_silent,
     }
-    return json.dumps(said, ensure_ascii=False).encode()
+    return json.dumps(payload, ensure_ascii=False).encode()
 
 
-def _contact() -> str:
-    """Return whom a push service can tell that something is wrong: they insist on an address."""
+def _get_vapid_contact() -> str:
+    """Return the operator contact that push services require."""
     return settings.BASE_URL if settings.SECURE else f"mailto:{settings.DEFAULT_FROM_EMAIL}"

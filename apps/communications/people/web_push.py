@@ -1,7 +1,4 @@
-"""What push services ask of a notification: only its device can read it (RFC 8291), and it says who sends (RFC 8292).
-
-Pure.
-"""
+"""Pure functions for Web Push message encryption (RFC 8291) and VAPID authentication (RFC 8292)."""
 
 from __future__ import annotations
 
@@ -17,61 +14,66 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-RECORD = 4096  # bytes of a whole message: push services need not take more
-LONGEST = RECORD - 86 - 17  # of a text: before it stand salt, size and key, behind it the mark of its end and the seal
-LASTS = 12 * 3600  # seconds that a signature counts; services refuse more than a day
+RECORD_SIZE = 4096  # push services need not accept more bytes
+MAX_PLAINTEXT_BYTES = RECORD_SIZE - 86 - 17  # minus header (salt, size, key), delimiter and tag
+TOKEN_TTL_SECONDS = 12 * 3600  # services reject more than a day
 CURVE = ec.SECP256R1()
-ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
+CURVE_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 
 def encrypt(
-    text: bytes, public_key: str, secret: str, *, own: ec.EllipticCurvePrivateKey | None = None, salt: bytes = b""
+    plaintext: bytes,
+    public_key: str,
+    secret: str,
+    *,
+    sender_key: ec.EllipticCurvePrivateKey | None = None,
+    salt: bytes = b"",
 ) -> bytes:
-    """Return what only the browser with this key and secret can read. `own` and `salt` are new for each message."""
-    if len(text) > LONGEST:
-        raise ValueError(f"A notification holds at most {LONGEST} bytes.")
-    own, salt = own or ec.generate_private_key(CURVE), salt or os.urandom(16)
-    theirs, ours = decoded(public_key), point_of(own)
-    shared = own.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(CURVE, theirs))
-    keyed = _derived(shared, decoded(secret), b"WebPush: info\0" + theirs + ours, 32)
-    key = _derived(keyed, salt, b"Content-Encoding: aes128gcm\0", 16)
-    nonce = _derived(keyed, salt, b"Content-Encoding: nonce\0", 12)
-    head = salt + RECORD.to_bytes(4, "big") + bytes([len(ours)]) + ours
-    return head + AESGCM(key).encrypt(nonce, text + b"\x02", None)
+    """Encrypt a payload for the browser's key and auth secret. `sender_key` and `salt` default to fresh values."""
+    if len(plaintext) > MAX_PLAINTEXT_BYTES:
+        raise ValueError(f"A notification holds at most {MAX_PLAINTEXT_BYTES} bytes.")
+    sender_key, salt = sender_key or ec.generate_private_key(CURVE), salt or os.urandom(16)
+    receiver_public, sender_public = b64url_decode(public_key), get_public_bytes(sender_key)
+    shared_secret = sender_key.exchange(ec.ECDH(), ec.EllipticCurvePublicKey.from_encoded_point(CURVE, receiver_public))
+    ikm = _hkdf(shared_secret, b64url_decode(secret), b"WebPush: info\0" + receiver_public + sender_public, 32)
+    content_key = _hkdf(ikm, salt, b"Content-Encoding: aes128gcm\0", 16)
+    nonce = _hkdf(ikm, salt, b"Content-Encoding: nonce\0", 12)
+    header = salt + RECORD_SIZE.to_bytes(4, "big") + bytes([len(sender_public)]) + sender_public
+    return header + AESGCM(content_key).encrypt(nonce, plaintext + b"\x02", None)
 
 
-def signature(endpoint: str, secret: str, *, contact: str, now: float) -> str:
-    """Return the header that tells a push service who sends, and whom to write to if something is wrong."""
-    parts = urlsplit(endpoint)
-    said = {"aud": f"{parts.scheme}://{parts.netloc}", "exp": int(now) + LASTS, "sub": contact}
-    token = jwt.encode(said, signing_key(secret), algorithm="ES256")
-    return f"vapid t={token}, k={encoded(point_of(signing_key(secret)))}"
+def build_vapid_header(endpoint: str, secret: str, *, contact: str, now: float) -> str:
+    """Return the VAPID Authorization header, which identifies the sender and a contact for problems."""
+    url_parts = urlsplit(endpoint)
+    claims = {"aud": f"{url_parts.scheme}://{url_parts.netloc}", "exp": int(now) + TOKEN_TTL_SECONDS, "sub": contact}
+    token = jwt.encode(claims, derive_signing_key(secret), algorithm="ES256")
+    return f"vapid t={token}, k={b64url_encode(get_public_bytes(derive_signing_key(secret)))}"
 
 
 @lru_cache(maxsize=4)
-def signing_key(secret: str) -> ec.EllipticCurvePrivateKey:
-    """Return the key by which browsers know this installation: the same in each of its processes, and never stored.
+def derive_signing_key(secret: str) -> ec.EllipticCurvePrivateKey:
+    """Derive the installation's VAPID key from `secret`, so that all processes share it without storing it.
 
-    Another `secret` makes another key; then devices have to be added anew.
+    Changing `secret` changes the key, and all devices must then be registered again.
     """
-    number = int.from_bytes(_derived(secret.encode(), b"", b"rollback-portal web push", 48), "big")
-    return ec.derive_private_key(number % (ORDER - 1) + 1, CURVE)
+    seed = int.from_bytes(_hkdf(secret.encode(), b"", b"rollback-portal web push", 48), "big")
+    return ec.derive_private_key(seed % (CURVE_ORDER - 1) + 1, CURVE)
 
 
-def point_of(key: ec.EllipticCurvePrivateKey) -> bytes:
-    """Return the public half as browsers write it: 65 bytes."""
+def get_public_bytes(key: ec.EllipticCurvePrivateKey) -> bytes:
+    """Return the public key as a 65-byte uncompressed point, the format that browsers use."""
     return key.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
 
 
-def decoded(text: str) -> bytes:
-    """Return the bytes of a text in base64 for addresses, with or without its padding. Raises ValueError."""
+def b64url_decode(text: str) -> bytes:
+    """Decode URL-safe base64, with or without padding. Raises ValueError."""
     return urlsafe_b64decode(text + "=" * (-len(text) % 4))
 
 
-def encoded(data: bytes) -> str:
-    """Return base64 for addresses, without padding."""
+def b64url_encode(data: bytes) -> str:
+    """Encode as URL-safe base64 without padding."""
     return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def _derived(data: bytes, salt: bytes, info: bytes, length: int) -> bytes:
-    return HKDF(SHA256(), length, salt, info).derive(data)
+def _hkdf(key_material: bytes, salt: bytes, info: bytes, length: int) -> bytes:
+    return HKDF(SHA256(), length, salt, info).derive(key_material)

@@ -1,4 +1,4 @@
-"""The status page as the entries of a feed: each update, each problem that was admitted without words, planned work."""
+"""Feed entries for the status page: updates, incidents that have no update yet, and maintenance."""
 
 from __future__ import annotations
 
@@ -8,43 +8,59 @@ from datetime import datetime
 from uuid import UUID
 
 from apps.communications import status_words
-from apps.communications.maintenance.calendar import in_words
+from apps.communications.maintenance.calendar import format_announcement
 from apps.communications.status_page.public_page import PublicPage
 from apps.incidents.states import IncidentState
 
 
 @dataclass(frozen=True)
-class Entry:
-    """One entry. `anchor` is its place on the page, `told_at` when it was new, `changed_at` when it last changed."""
+class FeedEntry:
+    """A feed entry. `anchor` is its fragment id on the status page."""
 
     key: UUID
     anchor: str
     title: str
     text: str
-    told_at: datetime
+    published_at: datetime
     changed_at: datetime
 
 
-def entries(page: PublicPage) -> list[Entry]:
-    """Return everything that the page tells, newest first."""
-    return sorted([*_of_incidents(page), *_of_maintenance(page)], key=lambda one: one.changed_at, reverse=True)
+def list_entries(page: PublicPage) -> list[FeedEntry]:
+    """Return the page's feed entries, most recently changed first."""
+    return sorted(
+        [*_iter_incident_entries(page), *_iter_maintenance_entries(page)],
+        key=lambda entry: entry.changed_at,
+        reverse=True,
+    )
 
 
-def _of_incidents(page: PublicPage) -> Iterator[Entry]:
-    for told in (*page.now, *page.before):
-        incident = told.incident
-        for one in told.updates:
-            yield Entry(
-                one.pk, f"update-{one.pk}", f"{one.phase_words}: {told.title}", one.text, one.created_at,
-                one.corrected_at or one.created_at,
-            )  # fmt: skip
-        if not told.updates:
-            changed = incident.resolved_at or incident.started_at
-            over = status_words.PHASES[IncidentState.RESOLVED]
-            words = over if incident.resolved_at else status_words.WORDS_FOLLOW
-            yield Entry(incident.pk, f"incident-{incident.pk}", told.title, words, incident.started_at, changed)
+def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
+    for public_incident in (*page.ongoing, *page.past):
+        incident = public_incident.incident
+        for update in public_incident.updates:
+            yield FeedEntry(
+                update.pk,
+                f"update-{update.pk}",
+                f"{update.phase_label}: {public_incident.title}",
+                update.text,
+                update.created_at,
+                update.corrected_at or update.created_at,
+            )
+        if not public_incident.updates:
+            changed_at = incident.resolved_at or incident.started_at
+            resolved_text = status_words.PHASES[IncidentState.RESOLVED]
+            text = resolved_text if incident.resolved_at else status_words.WORDS_FOLLOW
+            yield FeedEntry(
+                incident.pk, f"incident-{incident.pk}", public_incident.title, text, incident.started_at, changed_at
+            )
 
 
-def _of_maintenance(page: PublicPage) -> Iterator[Entry]:
-    for one in (*page.maintenance.under_way, *page.maintenance.ahead, *page.maintenance.past):
-        yield Entry(one.pk, f"maintenance-{one.pk}", *in_words(one), one.created_at, one.changed_at)
+def _iter_maintenance_entries(page: PublicPage) -> Iterator[FeedEntry]:
+    for maintenance in (*page.maintenance.in_progress, *page.maintenance.upcoming, *page.maintenance.past):
+        yield FeedEntry(
+            maintenance.pk,
+            f"maintenance-{maintenance.pk}",
+            *format_announcement(maintenance),
+            maintenance.created_at,
+            maintenance.changed_at,
+        )

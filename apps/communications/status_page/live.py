@@ -1,4 +1,4 @@
-"""How the status page looks in a stream: one rendering for all who watch it, and nothing internal in it."""
+"""Live stream of an incident's status page: rendered once for all viewers, with no internal data."""
 
 from __future__ import annotations
 
@@ -7,46 +7,46 @@ from typing import Any
 from django.template.loader import render_to_string
 from django.utils import timezone
 
-from apps.communications.updates.incident_status import status
+from apps.communications.updates.incident_status import build_status
 from apps.incidents.models import Incident
-from apps.incidents.streams import OUTSIDE
+from apps.incidents.streams import EXTERNAL
 from apps.timeline.models import Event, Visibility
 
 NEWEST_FIRST, OLDEST_FIRST = "status", "status-oldest-first"
-LINK = "link"  # what holds a stream open that a link was followed to
+LINK_ADMISSION = "link"  # admission kind of streams opened by share link
 
 
-def context(incident: Incident, *, oldest_first: bool = False, audience: str = OUTSIDE) -> dict[str, Any]:
-    """Return the context of the fragment; `audience` is OUTSIDE for people of the organisation, else a link's."""
+def build_context(incident: Incident, *, oldest_first: bool = False, audience: str = EXTERNAL) -> dict[str, Any]:
+    """Return the fragment's context. `audience` is OUTSIDE for organisation members, else the link's audience."""
     return {
-        "status": status(incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC),
-        "anonymous": audience != OUTSIDE,
+        "status": build_status(incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC),
+        "anonymous": audience != EXTERNAL,
         "oldest_first": oldest_first,
         "now": timezone.now(),
     }
 
 
-def concerns(event: Event, key: str) -> bool:
-    """Say whether an event changes what outsiders read of the incident `key`."""
+def is_affected_by(event: Event, key: str) -> bool:
+    """Return True if the event changes the incident's external status page."""
     return str(event.incident_id) == key and event.visibility != Visibility.INTERNAL
 
 
-def goes_on(key: str) -> bool:
-    """Say whether the chart moves although nothing happens: until the incident is resolved."""
+def is_ongoing(key: str) -> bool:
+    """Return True until the incident is resolved. Until then, the chart advances even without events."""
     return Incident.objects.filter(pk=key, resolved_at=None).exists()
 
 
-def newest_first(key: str, audience: str) -> str:
-    """Return the status page of the incident `key` as it is now, its newest updates first."""
-    return _status(key, audience, oldest_first=False)
+def render_newest_first(key: str, audience: str) -> str:
+    """Render the incident's current status page with the newest update first."""
+    return _render_status(key, audience, oldest_first=False)
 
 
-def oldest_first(key: str, audience: str) -> str:
-    """Return the status page of the incident `key` as it is now, its oldest updates first."""
-    return _status(key, audience, oldest_first=True)
+def render_oldest_first(key: str, audience: str) -> str:
+    """Render the incident's current status page with the oldest update first."""
+    return _render_status(key, audience, oldest_first=True)
 
 
-def _status(key: str, audience: str, *, oldest_first: bool) -> str:
-    incident = Incident.objects.told().get(pk=key)
-    told = context(incident, oldest_first=oldest_first, audience=audience)
-    return render_to_string("communications/_status_partials.html", told)
+def _render_status(incident_id: str, audience: str, *, oldest_first: bool) -> str:
+    incident = Incident.objects.with_related().get(pk=incident_id)
+    fragment_context = build_context(incident, oldest_first=oldest_first, audience=audience)
+    return render_to_string("communications/_status_partials.html", fragment_context)

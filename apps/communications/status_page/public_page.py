@@ -1,7 +1,7 @@
-"""The status page of an organisation: its parts, what is wrong with them, and what was, as everybody may read it.
+"""The organisation's public status page: components, ongoing and past incidents, and maintenance.
 
-Only what was told to everybody is read here, that customers see an incident, and what the outside probe measures. It
-costs eleven queries, whatever happened; for some seconds all readers share one answer.
+Reads only public updates, whether an incident is customer-visible, and probe measurements. It costs a constant eleven
+queries, and the response is cached for all readers for a few seconds.
 """
 
 from __future__ import annotations
@@ -18,185 +18,210 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.visibility import seen_by
+from apps.accounts.visibility import filter_visible_to
 from apps.communications import events, status_words
-from apps.communications.maintenance.calendar import Calendar, calendar_of
+from apps.communications.maintenance.calendar import MaintenanceCalendar, get_calendar
 from apps.communications.models import Component, Maintenance, StatusPage, Update
-from apps.communications.status_page.parts import SHOWN, WORST_FIRST, Part, parts_of
-from apps.deployments.environment_kinds import elsewhere
+from apps.communications.status_page.components import (
+    HISTORY_PERIOD,
+    WORST_FIRST,
+    ComponentStatus,
+    list_component_statuses,
+)
+from apps.deployments.environment_kinds import non_production_filter
 from apps.deployments.models import Environment
 from apps.incidents.models import Affected, Incident
-from apps.incidents.plain_text import plain
+from apps.incidents.plain_text import clean_text
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
-from apps.timeline.entries import moment
-from apps.timeline.exceptions import Missing
+from apps.timeline.audit_log import record_event
+from apps.timeline.entries import format_timestamp
+from apps.timeline.exceptions import NotFoundError
 from apps.timeline.models import Visibility
 
-MOST_INCIDENTS = 60
+MAX_INCIDENTS = 60
 
 
-WORDS_LIMIT = 1000
+MAX_INTRO_LENGTH = 1000
 
 
 @dataclass(frozen=True)
-class Told:
-    """One incident with the words that were told to everybody, newest first. Without words only the part is named."""
+class PublicIncident:
+    """An incident with its public updates, newest first. Without any, only the component's name is disclosed."""
 
-    part: str
+    component_name: str
     incident: Incident
     updates: Sequence[Update]
 
     @property
-    def touches(self) -> list[str]:
-        """The parts of the service that it touches, once something was told to everybody."""
-        return [one.part.name for one in self.incident.marked] if self.updates else []  # type: ignore[attr-defined]
+    def affected_components(self) -> list[str]:
+        """Names of the affected service components; empty until there is a public update."""
+        return [affected.part.name for affected in self.incident.marked] if self.updates else []  # type: ignore[attr-defined]
 
     @property
     def title(self) -> str:
-        """Its title, once something was told to everybody."""
-        return self.incident.title if self.updates else status_words.PROBLEM_WITH.format(part=self.part)
+        """The incident's title, or a generic one until there is a public update."""
+        return self.incident.title if self.updates else status_words.PROBLEM_WITH.format(part=self.component_name)
 
 
 @dataclass(frozen=True)
 class PublicPage:
-    """Everything on the page."""
+    """The view model of the public status page."""
 
     organisation: Organisation
-    words: str
-    parts: Sequence[Part]
-    now: Sequence[Told]
-    before: Sequence[Told]
-    maintenance: Calendar
+    intro: str
+    components: Sequence[ComponentStatus]
+    ongoing: Sequence[PublicIncident]
+    past: Sequence[PublicIncident]
+    maintenance: MaintenanceCalendar
     start: datetime
     end: datetime
-    mails: bool = False  # whether people can ask for its updates by mail
+    can_subscribe: bool = False  # email subscriptions are available
 
     @property
     def state(self) -> str:
-        """How it stands all in all: the worst of the parts."""
-        return next((state for state in WORST_FIRST if any(part.state == state for part in self.parts)), "unknown")
+        """The overall state, which is that of the worst component."""
+        return next(
+            (state for state in WORST_FIRST if any(component.state == state for component in self.components)),
+            "unknown",
+        )
 
     @property
     def headline(self) -> str:
-        """The same as people read it."""
+        """The display text of the overall state."""
         return status_words.ALL_PARTS[self.state]
 
 
-def opened(slug: str) -> StatusPage:
-    """Return the open page of an organisation. Raises Missing for a closed one as for an unknown organisation."""
-    found = StatusPage.objects.select_related("organisation").filter(organisation__slug=slug, open=True).first()
-    if found is None:
-        raise Missing(status_words.NO_PAGE)
-    return found
-
-
-def public_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
-    """Return what everybody reads."""
-    now = now or timezone.now()
-    rows = Component.objects.filter(organisation_id=page.organisation_id)
-    components = list(rows.select_related("environment__service"))
-    names = {one.environment_id: one.name for one in components}
-    told = [Told(names[one.environment_id], one, one.public_updates) for one in _incidents(page, names, now)]  # type: ignore[attr-defined]
-    works = calendar_of(page.organisation_id, now, since=now - SHOWN)
-    return PublicPage(
-        organisation=page.organisation,
-        words=page.words,
-        parts=parts_of(components, [one.incident for one in told], works.under_way, now),
-        now=[one for one in told if one.incident.resolved_at is None],
-        before=[one for one in told if one.incident.resolved_at],
-        maintenance=works,
-        start=now - SHOWN,
-        end=now,
-        mails=page.mail_id is not None,
-    )
-
-
-def _incidents(page: StatusPage, names: dict[Any, str], now: datetime) -> list[Incident]:
-    words = Update.objects.filter(audience=Visibility.PUBLIC)
-    rows = Incident.objects.filter(organisation_id=page.organisation_id, environment_id__in=list(names))
-    rows = rows.filter(Q(resolved_at=None) | Q(started_at__gte=now - SHOWN))
-    rows = rows.filter(Exists(words.filter(incident=OuterRef("pk"))) | Q(externally_visible=True))
-    rows = rows.prefetch_related(Prefetch("updates", words.order_by("-created_at"), to_attr="public_updates"))
-    marked = Affected.objects.filter(client=None).select_related("part").order_by("part__position", "part__name")
-    rows = rows.prefetch_related(Prefetch("affected", marked, to_attr="marked"))
-    return list(rows.order_by("-started_at")[:MOST_INCIDENTS])
-
-
-def of_organisation(organisation: Organisation) -> tuple[StatusPage, dict[Any, str]]:
-    """Return the page as it is kept, or a closed one, and the names of its parts by environment."""
-    page = StatusPage.objects.filter(organisation=organisation).first() or StatusPage(organisation=organisation)
-    rows = Component.objects.filter(organisation=organisation)
-    return page, {one.environment_id: one.name for one in rows}
-
-
-def environments(person: Person) -> list[Environment]:
-    """Return what somebody can put on the page: the environments in production that they see, by service."""
-    rows = seen_by(Environment.objects.exclude(elsewhere()), person).select_related("service")
-    return list(rows.order_by("service__name", "name").only("organisation", "name", "service__name"))
-
-
-@transaction.atomic
-def edit(
-    organisation: Organisation, *, by: Any, open: bool, words: str, names: dict[Any, str],
-    mail: Connection | None = None,
-) -> StatusPage:  # fmt: skip
-    """Say whether everybody may read the page, which environments stand on it under which names, and who mails it.
-
-    Without `mail` nobody can subscribe. Raises Forbidden or Unacceptable.
-    """
-    may(by, ADMINISTER).or_refuse()
-    words = plain(words, "words", limit=WORDS_LIMIT, required=False)
-    names = {key: plain(name, "name", limit=120) for key, name in names.items()}
-    page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
-    before = page.open
-    page.open, page.words, page.mail = open, words, mail
-    page.save()
-    seen = [place.pk for place in environments(by)]
-    Component.objects.filter(organisation=organisation, environment__in=seen).exclude(environment__in=names).delete()
-    for position, (key, name) in enumerate(names.items(), start=1):
-        Component.objects.update_or_create(
-            organisation=organisation, environment_id=key, defaults={"name": name, "position": position}
-        )
-    happened = events.PAGE_CHANGED if before == open else events.PAGE_OPENED if open else events.PAGE_CLOSED
-    record(happened, page, by=by, parts=", ".join(names.values()) or "nothing")
+def get_open_page(slug: str) -> StatusPage:
+    """Return the organisation's status page. Raises the same NotFoundError if it is closed or does not exist."""
+    page = StatusPage.objects.select_related("organisation").filter(organisation__slug=slug, open=True).first()
+    if page is None:
+        raise NotFoundError(status_words.NO_PAGE)
     return page
 
 
-def as_notice(page: PublicPage, address: str) -> dict[str, Any]:
-    """Return how it stands now, with a sentence that can be shown as it is; `address` is the page's."""
-    working_on = status_words.WORKING_ON.format(title=page.now[0].title) if page.now else ""
+def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
+    """Build the view model of the public status page."""
+    now = now or timezone.now()
+    queryset = Component.objects.filter(organisation_id=page.organisation_id)
+    components = list(queryset.select_related("environment__service"))
+    component_names = {component.environment_id: component.name for component in components}
+    incidents = [
+        PublicIncident(component_names[incident.environment_id], incident, incident.public_updates)  # type: ignore[attr-defined]
+        for incident in _list_public_incidents(page, component_names, now)
+    ]
+    maintenance = get_calendar(page.organisation_id, now, since=now - HISTORY_PERIOD)
+    return PublicPage(
+        organisation=page.organisation,
+        intro=page.words,
+        components=list_component_statuses(
+            components, [entry.incident for entry in incidents], maintenance.in_progress, now
+        ),
+        ongoing=[entry for entry in incidents if entry.incident.resolved_at is None],
+        past=[entry for entry in incidents if entry.incident.resolved_at],
+        maintenance=maintenance,
+        start=now - HISTORY_PERIOD,
+        end=now,
+        can_subscribe=page.mail_id is not None,
+    )
+
+
+def _list_public_incidents(page: StatusPage, component_names: dict[Any, str], now: datetime) -> list[Incident]:
+    public_updates = Update.objects.filter(audience=Visibility.PUBLIC)
+    incidents = Incident.objects.filter(organisation_id=page.organisation_id, environment_id__in=list(component_names))
+    incidents = incidents.filter(Q(resolved_at=None) | Q(started_at__gte=now - HISTORY_PERIOD))
+    incidents = incidents.filter(Exists(public_updates.filter(incident=OuterRef("pk"))) | Q(externally_visible=True))
+    incidents = incidents.prefetch_related(
+        Prefetch("updates", public_updates.order_by("-created_at"), to_attr="public_updates")
+    )
+    affected = Affected.objects.filter(client=None).select_related("part").order_by("part__position", "part__name")
+    incidents = incidents.prefetch_related(Prefetch("affected", affected, to_attr="marked"))
+    return list(incidents.order_by("-started_at")[:MAX_INCIDENTS])
+
+
+def get_configuration(organisation: Organisation) -> tuple[StatusPage, dict[Any, str]]:
+    """Return the stored page (or an unsaved, closed one) and its component names by environment id."""
+    page = StatusPage.objects.filter(organisation=organisation).first() or StatusPage(organisation=organisation)
+    components = Component.objects.filter(organisation=organisation)
+    return page, {component.environment_id: component.name for component in components}
+
+
+def list_eligible_environments(person: Person) -> list[Environment]:
+    """Return the production environments that `person` can see and may add to the page, sorted by service."""
+    visible = filter_visible_to(Environment.objects.exclude(non_production_filter()), person).select_related("service")
+    return list(visible.order_by("service__name", "name").only("organisation", "name", "service__name"))
+
+
+@transaction.atomic
+def configure(
+    organisation: Organisation,
+    *,
+    by: Any,
+    open: bool,
+    words: str,
+    names: dict[Any, str],
+    mail: Connection | None = None,
+) -> StatusPage:
+    """Set whether the page is public, its components and their names, and its email connection.
+
+    Without `mail`, subscriptions are disabled. Raises ForbiddenError or InvalidInputError.
+    """
+    may(by, ADMINISTER).raise_if_denied()
+    words = clean_text(words, "words", limit=MAX_INTRO_LENGTH, required=False)
+    names = {environment_id: clean_text(name, "name", limit=120) for environment_id, name in names.items()}
+    page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
+    was_open = page.open
+    page.open, page.words, page.mail = open, words, mail
+    page.save()
+    visible_ids = [environment.pk for environment in list_eligible_environments(by)]
+    Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(
+        environment__in=names
+    ).delete()
+    for position, (environment_id, name) in enumerate(names.items(), start=1):
+        Component.objects.update_or_create(
+            organisation=organisation, environment_id=environment_id, defaults={"name": name, "position": position}
+        )
+    event_kind = events.PAGE_CHANGED if was_open == open else events.PAGE_OPENED if open else events.PAGE_CLOSED
+    record_event(event_kind, page, by=by, parts=", ".join(names.values()) or "nothing")
+    return page
+
+
+def serialize_banner(page: PublicPage, page_url: str) -> dict[str, Any]:
+    """Serialize the current status, including a sentence that applications can display unchanged."""
+    working_on = status_words.WORKING_ON.format(title=page.ongoing[0].title) if page.ongoing else ""
     return {
         "state": page.state,
         "notice": working_on or f"{page.headline}.",
-        "url": address,
-        "incidents": [_incident(one, address) for one in page.now],
-        "maintenance": [_maintenance(one, address) for one in (*page.maintenance.under_way, *page.maintenance.ahead)],
+        "url": page_url,
+        "incidents": [_serialize_incident(entry, page_url) for entry in page.ongoing],
+        "maintenance": [
+            _serialize_maintenance(maintenance, page_url)
+            for maintenance in (*page.maintenance.in_progress, *page.maintenance.upcoming)
+        ],
     }
 
 
-def _maintenance(one: Maintenance, address: str) -> dict[str, Any]:
+def _serialize_maintenance(maintenance: Maintenance, page_url: str) -> dict[str, Any]:
     return {
-        "id": str(one.pk),
-        "title": one.title,
-        "text": one.text,
-        "starts_at": moment(one.starts_at),
-        "ends_at": moment(one.ends_at),
-        "parts": [part.component.name for part in one.parts.all()],
-        "url": f"{address}#maintenance-{one.pk}",
+        "id": str(maintenance.pk),
+        "title": maintenance.title,
+        "text": maintenance.text,
+        "starts_at": format_timestamp(maintenance.starts_at),
+        "ends_at": format_timestamp(maintenance.ends_at),
+        "parts": [part.component.name for part in maintenance.parts.all()],
+        "url": f"{page_url}#maintenance-{maintenance.pk}",
     }
 
 
-def _incident(one: Told, address: str) -> dict[str, Any]:
-    newest = one.updates[0] if one.updates else None
+def _serialize_incident(entry: PublicIncident, page_url: str) -> dict[str, Any]:
+    latest_update = entry.updates[0] if entry.updates else None
     return {
-        "id": str(one.incident.pk),
-        "title": one.title,
-        "part": one.part,
-        "since": moment(one.incident.started_at),
-        "phase": newest.phase if newest else None,
-        "text": newest.text if newest else None,
-        "told_at": moment(newest.created_at) if newest else None,
-        "next_update_at": moment(one.incident.next_update_at) if newest else None,
-        "url": f"{address}#incident-{one.incident.pk}",
+        "id": str(entry.incident.pk),
+        "title": entry.title,
+        "part": entry.component_name,
+        "since": format_timestamp(entry.incident.started_at),
+        "phase": latest_update.phase if latest_update else None,
+        "text": latest_update.text if latest_update else None,
+        "told_at": format_timestamp(latest_update.created_at) if latest_update else None,
+        "next_update_at": format_timestamp(entry.incident.next_update_at) if latest_update else None,
+        "url": f"{page_url}#incident-{entry.incident.pk}",
     }

@@ -1,4 +1,4 @@
-"""Mails for whoever asks for them: an address is asked first whether it wants any, and it can leave at any time."""
+"""Email subscriptions with double opt-in. Subscribers can unsubscribe at any time."""
 
 from __future__ import annotations
 
@@ -18,176 +18,195 @@ from apps.accounts import attempt_counter
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rest_api import TooOften
+from apps.accounts.rest_api import RateLimitError
 from apps.communications import events
 from apps.communications.models import ChosenPart, Component, Link, StatusPage, Subscription
-from apps.communications.outbox.outbox import put
-from apps.communications.subscribers import mail_texts
-from apps.communications.subscribers.mail_texts import address_of, named
+from apps.communications.outbox.outbox import enqueue
+from apps.communications.subscribers import email_texts
+from apps.communications.subscribers.email_texts import get_subscription_url, parse_subscription_token
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-WITHIN = timedelta(days=1)  # so long an address has to agree
-AGAIN = timedelta(minutes=10)  # who asks once more within them has the mail already
-WINDOW = timedelta(hours=1)
-FROM_ONE_PLACE, OF_ONE_ADDRESS, OF_ALL = 20, 5, 500  # askings in a window; those of all count while nobody agreed
-KEPT_AFTER = timedelta(days=30)  # what was about one incident ends so long after it
-LONGEST_ADDRESS = 254
+CONFIRMATION_TTL = timedelta(days=1)
+RESEND_COOLDOWN = timedelta(minutes=10)  # a repeated request sends no second email
+RATE_LIMIT_WINDOW = timedelta(hours=1)
+MAX_PER_IP, MAX_PER_EMAIL, MAX_UNCONFIRMED = 20, 5, 500  # requests per window
+RETENTION_AFTER_RESOLUTION = timedelta(days=30)  # for single-incident subscriptions
+MAX_EMAIL_LENGTH = 254
 
 
-def mail_of(organisation: Organisation) -> Connection | None:
-    """Return the connection by which subscribers are mailed, or None where nobody can subscribe."""
+def get_email_connection(organisation: Organisation) -> Connection | None:
+    """Return the connection that sends subscriber emails, or None if subscriptions are disabled."""
     page = StatusPage.objects.select_related("mail").filter(organisation=organisation).first()
     return page.mail if page else None
 
 
-def count_from(place: str) -> None:
-    """Count one more asking from a network address. Raises TooOften, before anything is kept."""
-    key = f"subscribing:{hashlib.sha256(place.encode()).hexdigest()}"
-    if attempt_counter.counted(key) >= FROM_ONE_PLACE:
-        raise _too_often(f"{FROM_ONE_PLACE} addresses were entered from here within an hour.")
-    attempt_counter.count(key, WINDOW)
+def enforce_ip_rate_limit(ip_address: str) -> None:
+    """Count a subscription request from an IP address. Over the limit, raises before anything is stored."""
+    key = f"subscribing:{hashlib.sha256(ip_address.encode()).hexdigest()}"
+    if attempt_counter.get_count(key) >= MAX_PER_IP:
+        raise _build_rate_limit_error(f"{MAX_PER_IP} addresses were entered from here within an hour.")
+    attempt_counter.increment(key, RATE_LIMIT_WINDOW)
 
 
 @transaction.atomic
-def ask(
-    organisation: Organisation, address: str, *, parts: Collection[UUID] = (),
-    incident: Incident | None = None, link: Link | None = None,
-) -> Subscription:  # fmt: skip
-    """Mail an address whether it wants to hear of this; until it agrees, nothing else is sent to it.
+def request_subscription(
+    organisation: Organisation,
+    email: str,
+    *,
+    parts: Collection[UUID] = (),
+    incident: Incident | None = None,
+    link: Link | None = None,
+) -> Subscription:
+    """Create a subscription and send its confirmation email. Nothing else is sent until it is confirmed.
 
-    What somebody has agreed to changes only by their own link, so whoever types a known address learns and changes
-    nothing. Raises Unacceptable for what is no address, TooOften, or Refused where nobody can subscribe.
+    A confirmed subscription can be changed only through its own link, so entering another person's address reveals and
+    changes nothing. Raises InvalidInputError for an invalid address, ApplicationError if subscriptions are disabled,
+    and a rate limit error.
     """
-    address, mail, now = _address(address), mail_of(organisation), timezone.now()
-    if mail is None:
-        raise Refused(f"{organisation.name} sends no mails from here. Nothing was kept.")
-    mine = Subscription.objects.filter(organisation=organisation, address=address, incident=incident)
-    if lately := mine.filter(asked_at__gt=now - AGAIN).first():
-        return lately
-    _slow_down(organisation, address)
-    held, _ = Subscription.objects.select_for_update().update_or_create(
-        organisation=organisation, address=address, incident=incident, defaults={"asked_at": now}
+    email, connection, now = _clean_email(email), get_email_connection(organisation), timezone.now()
+    if connection is None:
+        raise ApplicationError(f"{organisation.name} sends no mails from here. Nothing was kept.")
+    existing = Subscription.objects.filter(organisation=organisation, address=email, incident=incident)
+    if recent := existing.filter(asked_at__gt=now - RESEND_COOLDOWN).first():
+        return recent
+    _enforce_rate_limits(organisation, email)
+    subscription, _ = Subscription.objects.select_for_update().update_or_create(
+        organisation=organisation, address=email, incident=incident, defaults={"asked_at": now}
     )
-    if held.confirmed_at is None:
-        held.link = link
-        held.save(update_fields=["link"])
-        _choose(held, parts)
-    subject, text = mail_texts.question(held)
-    reason = f"subscription:{held.pk}:{now:%Y%m%d%H%M%S%f}"
-    put(mail, text, reason=reason, subject=subject, recipients=[address], subscribers=1)
-    return held
+    if subscription.confirmed_at is None:
+        subscription.link = link
+        subscription.save(update_fields=["link"])
+        _set_components(subscription, parts)
+    subject, body = email_texts.build_confirmation_email(subscription)
+    reason = f"subscription:{subscription.pk}:{now:%Y%m%d%H%M%S%f}"
+    enqueue(connection, body, reason=reason, subject=subject, recipients=[email], subscribers=1)
+    return subscription
 
 
 @transaction.atomic
-def follow(incident: Incident, *, by: Person) -> Subscription:
-    """Mail somebody with an account what stakeholders are told of an incident. Doing it twice changes nothing.
+def follow_incident(incident: Incident, *, by: Person) -> Subscription:
+    """Subscribe a signed-in person to an incident's stakeholder updates. Idempotent.
 
-    Their address is known to be theirs, so it is not asked. Raises Refused where no mails are sent.
+    Their email address is already verified, so no confirmation is sent. Raises ApplicationError if subscriptions are
+    disabled.
     """
-    if mail_of(incident.organisation) is None:
-        raise Refused(f"{incident.organisation.name} sends no mails from here. Nothing was kept.")
+    if get_email_connection(incident.organisation) is None:
+        raise ApplicationError(f"{incident.organisation.name} sends no mails from here. Nothing was kept.")
     now = timezone.now()
-    held, _ = Subscription.objects.update_or_create(
-        organisation_id=incident.organisation_id, address=_address(by.email), incident=incident,
+    subscription, _ = Subscription.objects.update_or_create(
+        organisation_id=incident.organisation_id,
+        address=_clean_email(by.email),
+        incident=incident,
         defaults={"person": by, "paused_at": None, "paused_because": ""},
         create_defaults={"person": by, "asked_at": now, "confirmed_at": now},
-    )  # fmt: skip
-    return held if held.confirmed_at else agree(held)
+    )
+    return subscription if subscription.confirmed_at else confirm(subscription)
 
 
 @transaction.atomic
-def agree(subscription: Subscription, parts: Collection[UUID] = ()) -> Subscription:
-    """Note that the address wants to hear, and of which parts. Also ends a pause; doing it twice changes nothing."""
-    held = Subscription.objects.select_for_update(of=("self",)).get(pk=subscription.pk)
-    held.confirmed_at = held.confirmed_at or timezone.now()
-    held.paused_at, held.paused_because = None, ""
-    held.save(update_fields=["confirmed_at", "paused_at", "paused_because"])
-    _choose(held, parts)
-    return held
+def confirm(subscription: Subscription, component_ids: Collection[UUID] = ()) -> Subscription:
+    """Confirm a subscription, set its components and resume it if paused. Idempotent."""
+    locked = Subscription.objects.select_for_update(of=("self",)).get(pk=subscription.pk)
+    locked.confirmed_at = locked.confirmed_at or timezone.now()
+    locked.paused_at, locked.paused_because = None, ""
+    locked.save(update_fields=["confirmed_at", "paused_at", "paused_because"])
+    _set_components(locked, component_ids)
+    return locked
 
 
-def leave(word: str) -> None:
-    """Forget the subscription that a link names. Doing it twice changes nothing; raises Missing for a broken link."""
-    Subscription.objects.filter(pk=named(word)).delete()
+def unsubscribe(token: str) -> None:
+    """Delete the token's subscription. Idempotent. Raises NotFoundError for an invalid token."""
+    Subscription.objects.filter(pk=parse_subscription_token(token)).delete()
 
 
 @transaction.atomic
 def erase(subscription: Subscription, *, by: Any) -> None:
-    """Forget an address with everything it had subscribed to; the record says that, and not which. Raises Forbidden."""
-    may(by, ADMINISTER).or_refuse()
-    rows = Subscription.objects.filter(organisation_id=subscription.organisation_id, address=subscription.address)
-    if rows.delete()[0]:
-        record(events.ERASED, subscription, by=by)
+    """Delete all subscriptions of this email address. The audit event omits the address. Raises ForbiddenError."""
+    may(by, ADMINISTER).raise_if_denied()
+    same_email = Subscription.objects.filter(organisation_id=subscription.organisation_id, address=subscription.address)
+    if same_email.delete()[0]:
+        record_event(events.SUBSCRIBER_ERASED, subscription, by=by)
 
 
-def pause(organisation_id: UUID, addresses: Collection[str], because: str) -> int:
-    """Send no more to addresses that take no mails, until they agree again. Returns how many were not paused yet."""
-    rows = Subscription.objects.filter(organisation_id=organisation_id, paused_at=None)
-    rows = rows.filter(address__in=[address.lower() for address in addresses])
-    return rows.update(paused_at=timezone.now(), paused_because=because[:200])
+def pause(organisation_id: UUID, emails: Collection[str], reason: str) -> int:
+    """Pause undeliverable addresses until they confirm again. Return the number of newly paused subscriptions."""
+    active = Subscription.objects.filter(organisation_id=organisation_id, paused_at=None)
+    active = active.filter(address__in=[email.lower() for email in emails])
+    return active.update(paused_at=timezone.now(), paused_because=reason[:200])
 
 
-def followed_by(person: Person, incident: Incident) -> str:
-    """Return the page where somebody ends the mails that they get about an incident, or an empty text without any."""
-    held = Subscription.objects.filter(person=person, incident=incident, paused_at=None).first()
-    return address_of(held) if held else ""
+def get_unsubscribe_url(person: Person, incident: Incident) -> str:
+    """Return the URL of the person's active subscription to the incident, or an empty string."""
+    subscription = Subscription.objects.filter(person=person, incident=incident, paused_at=None).first()
+    return get_subscription_url(subscription) if subscription else ""
 
 
-def of_organisation(organisation: Organisation) -> QuerySet[Subscription]:
-    """Return everybody who has asked, with what they chose."""
-    rows = Subscription.objects.filter(organisation=organisation).select_related("incident")
-    return rows.prefetch_related("parts__component")
+def list_for_organisation(organisation: Organisation) -> QuerySet[Subscription]:
+    """Return all of the organisation's subscriptions, confirmed or not, with their selected components."""
+    queryset = Subscription.objects.filter(organisation=organisation).select_related("incident")
+    return queryset.prefetch_related("parts__component")
 
 
-def about(subscription: Subscription) -> str:
-    """Return in words what somebody hears of."""
+def describe_topic(subscription: Subscription) -> str:
+    """Describe what a subscription covers: an incident, selected components or everything."""
     if subscription.incident:
         return f"{subscription.incident.reference} {subscription.incident.title}"
-    return ", ".join(one.component.name for one in subscription.parts.all()) or "everything"
+    return ", ".join(selection.component.name for selection in subscription.parts.all()) or "everything"
 
 
-def tidy() -> int:
-    """Forget who never agreed, and who asked about one incident that has long been over. Returns how many."""
+def delete_expired() -> int:
+    """Delete expired unconfirmed subscriptions and those for long-resolved incidents. Return the rows deleted."""
     now = timezone.now()
-    silent = Q(confirmed_at=None, asked_at__lt=now - WITHIN)
-    over = Q(incident__state=IncidentState.RESOLVED, incident__resolved_at__lt=now - KEPT_AFTER)
-    return Subscription.objects.filter(silent | over).delete()[0]
+    never_confirmed = Q(confirmed_at=None, asked_at__lt=now - CONFIRMATION_TTL)
+    long_resolved = Q(
+        incident__state=IncidentState.RESOLVED, incident__resolved_at__lt=now - RETENTION_AFTER_RESOLUTION
+    )
+    return Subscription.objects.filter(never_confirmed | long_resolved).delete()[0]
 
 
-def _address(given: str) -> str:
-    address = given.strip().lower()
+def _clean_email(raw_email: str) -> str:
+    email = raw_email.strip().lower()
     try:
-        EmailValidator(allowlist=())(address)
+        EmailValidator(allowlist=())(email)
     except ValidationError:
-        raise Unacceptable("This is not a whole mail address, such as name@example.com.", field="address") from None
-    if len(address) > LONGEST_ADDRESS or not address.isascii():
-        raise Unacceptable("Mails cannot be sent to this address. Enter another one.", field="address")
-    return address
+        raise InvalidInputError(
+            "This is not a whole mail address, such as name@example.com.", field="address"
+        ) from None
+    if len(email) > MAX_EMAIL_LENGTH or not email.isascii():
+        raise InvalidInputError("Mails cannot be sent to this address. Enter another one.", field="address")
+    return email
 
 
-def _slow_down(organisation: Organisation, address: str) -> None:
-    """Let nobody fill a stranger's mailbox, nor use up the mails that subscribers need."""
-    lately = Subscription.objects.filter(organisation=organisation, asked_at__gt=timezone.now() - WINDOW)
-    if lately.filter(address=address).count() >= OF_ONE_ADDRESS:
-        raise _too_often("This address was entered several times within an hour. Look at the mails that it has.")
-    if lately.filter(confirmed_at=None).count() >= OF_ALL:
-        raise _too_often("Very many people are asking for mails at the moment.")
+def _enforce_rate_limits(organisation: Organisation, email: str) -> None:
+    """Prevent flooding a third party's mailbox and exhausting the email quota that subscribers need."""
+    recent = Subscription.objects.filter(organisation=organisation, asked_at__gt=timezone.now() - RATE_LIMIT_WINDOW)
+    if recent.filter(address=email).count() >= MAX_PER_EMAIL:
+        raise _build_rate_limit_error(
+            "This address was entered several times within an hour. Look at the mails that it has."
+        )
+    if recent.filter(confirmed_at=None).count() >= MAX_UNCONFIRMED:
+        raise _build_rate_limit_error("Very many people are asking for mails at the moment.")
 
 
-def _too_often(why: str) -> TooOften:
-    return TooOften(f"{why} Nothing was sent. Try again in an hour.", retry_after=int(WINDOW.total_seconds()))
+def _build_rate_limit_error(reason: str) -> RateLimitError:
+    return RateLimitError(
+        f"{reason} Nothing was sent. Try again in an hour.", retry_after=int(RATE_LIMIT_WINDOW.total_seconds())
+    )
 
 
-def _choose(held: Subscription, parts: Collection[UUID]) -> None:
-    """Keep the chosen parts. All of them is the same as none: it holds for parts that are added later too."""
-    known = set(Component.objects.filter(organisation_id=held.organisation_id).values_list("pk", flat=True))
-    chosen = known & set(parts)
-    if held.incident_id or chosen == known:
-        chosen = set()
-    held.parts.exclude(component__in=chosen).delete()
-    rows = [ChosenPart(organisation_id=held.organisation_id, subscription=held, component_id=one) for one in chosen]
-    ChosenPart.objects.bulk_create(rows, ignore_conflicts=True)
+def _set_components(subscription: Subscription, component_ids: Collection[UUID]) -> None:
+    """Store the selected components. Selecting all is stored as none, which also covers components added later."""
+    all_ids = set(Component.objects.filter(organisation_id=subscription.organisation_id).values_list("pk", flat=True))
+    selected_ids = all_ids & set(component_ids)
+    if subscription.incident_id or selected_ids == all_ids:
+        selected_ids = set()
+    subscription.parts.exclude(component__in=selected_ids).delete()
+    selections = [
+        ChosenPart(organisation_id=subscription.organisation_id, subscription=subscription, component_id=component_id)
+        for component_id in selected_ids
+    ]
+    ChosenPart.objects.bulk_create(selections, ignore_conflicts=True)

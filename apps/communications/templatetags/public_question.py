@@ -1,4 +1,4 @@
-"""What the page of an incident asks whoever leads it about the public."""
+"""Template tags for the incident page's prompt to inform the public."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 
 register = template.Library()
-register.simple_tag(unannounced_incidents.asks_about, name="public_knows_nothing")
+register.simple_tag(unannounced_incidents.needs_public_decision, name="public_knows_nothing")
 
 
 @register.simple_tag
 def kept_from_public(incident: Incident) -> object:
-    """Return who decided that it is not for the public, and why, or nothing."""
+    """Return the decision not to publish the incident, with its author and reason, or None."""
     return getattr(incident, "public_silence", None)
 
 
 @register.filter
 def words_to_begin_with(incident: Incident) -> str:
-    """Return what stakeholders can be told at once, while nobody has told them anything; else nothing."""
+    """Return default text for the incident's first update, or an empty string if it already has one."""
     return "" if incident.updates.exists() else PHASES.get(IncidentState(incident.state), "")

@@ -1,6 +1,6 @@
-"""Words to the outside that others must agree to first: they wait as they are, letter by letter, and are told then.
+"""Approval of external updates: the text is stored verbatim and published only once it is approved.
 
-Whether anybody must agree says a rule of kind `message.external`; without one nobody is asked.
+A rule of kind `message.external` decides whether approval is required. Without such a rule, it is not.
 """
 
 from __future__ import annotations
@@ -18,134 +18,168 @@ from apps.accounts.models import Person
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.lifecycle import Fact
-from apps.approvals.rules.evaluation import Ruling, rule_for
-from apps.approvals.rules.seats import sentence
+from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
+from apps.approvals.rules.slots import describe_requirement
 from apps.communications import events
 from apps.communications.models import Update, WaitingUpdate
-from apps.communications.updates.posting import WHOM, hold, put_right, tell
+from apps.communications.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
 from apps.incidents.models import Incident
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.timeline.ids import new_id
 from apps.timeline.models import Visibility
 
 KIND = "message.external"
-PRESSED_TWICE = timedelta(seconds=30)
+DEDUPLICATION_WINDOW = timedelta(seconds=30)
 
 
-def ruling_about(incident: Incident, audience: str) -> Ruling | None:
-    """Return who must agree before this audience is told, or None where nobody must.
+def get_required_approval(incident: Incident, audience: str) -> PolicyDecision | None:
+    """Return the policy decision for an update to this audience, or None if it needs no approval.
 
-    The caller holds the rules, from before it locked the incident: whoever changes rules waits for votes.
+    The caller must have locked the rules before locking the incident, because a rule change waits for votes.
     """
     if audience == Visibility.INTERNAL:
         return None
     environment = incident.environment
-    ruling = rule_for(
+    policy_decision = evaluate_policy(
         incident.organisation_id,
         kind=KIND,
         severity=incident.severity,
         environment=environment,
         impacts=incident.impacts,
     )
-    return None if ruling.nobody else ruling
+    return None if policy_decision.needs_no_approval else policy_decision
 
 
-def who_first(incident: Incident) -> dict[str, str]:
-    """Return who must agree first, in words by audience; nothing for an audience that is told at once."""
-    rulings = {audience: ruling_about(incident, audience) for audience in (Visibility.STAKEHOLDER, Visibility.PUBLIC)}
-    names = lifecycle.role_names(incident.organisation_id)
-    return {WHOM[audience]: sentence(found.demand, names) for audience, found in rulings.items() if found}
+def describe_required_approvers(incident: Incident) -> dict[str, str]:
+    """Map audience labels to a description of their required approvers, omitting audiences that need none."""
+    decisions = {
+        audience: get_required_approval(incident, audience) for audience in (Visibility.STAKEHOLDER, Visibility.PUBLIC)
+    }
+    role_labels = lifecycle.get_role_names(incident.organisation_id)
+    return {
+        AUDIENCE_LABELS[audience]: describe_requirement(decision.demand, role_labels)
+        for audience, decision in decisions.items()
+        if decision
+    }
 
 
-def ask(
-    incident: Incident, given: Mapping[str, str], *, by: Any, next_update_minutes: int | None, ruling: Ruling,
+def request_approval(
+    incident: Incident,
+    fields: Mapping[str, str],
+    *,
+    by: Any,
+    next_update_minutes: int | None,
+    policy_decision: PolicyDecision,
     corrects: Update | None = None,
-) -> Question:  # fmt: skip
-    """Keep the words and ask the people of the rule; the same words pressed twice are asked once.
+) -> Question:
+    """Store the update and create an approval request for it. A double submission returns the first request.
 
-    `corrects` is what they take the place of.
-
-    Raises Forbidden for a program without a person: somebody must answer for the words.
+    `corrects` is the update that this one replaces. Raises ForbiddenError if `by` is not a person, because a person
+    must be accountable for the text.
     """
     if not isinstance(by, Person):
-        raise Forbidden("Others must approve this update, so a person must request that. Use a personal token.")
-    waiting = waiting_for(incident).filter(author=by, created_at__gt=Now() - PRESSED_TWICE, **given).first()
-    if waiting:
-        return waiting.question
-    kept = WaitingUpdate(
-        id=new_id(), organisation_id=incident.organisation_id, incident=incident, author=by,
-        next_update_minutes=next_update_minutes, corrects=corrects, **given,
-    )  # fmt: skip
-    whom = WHOM[Visibility(kept.audience)]
-    kept.question = lifecycle.ask(
+        raise ForbiddenError("Others must approve this update, so a person must request that. Use a personal token.")
+    duplicate = get_pending(incident).filter(author=by, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
+    if duplicate:
+        return duplicate.question
+    pending_update = WaitingUpdate(
+        id=new_id(),
+        organisation_id=incident.organisation_id,
+        incident=incident,
+        author=by,
+        next_update_minutes=next_update_minutes,
+        corrects=corrects,
+        **fields,
+    )
+    audience_label = AUDIENCE_LABELS[Visibility(pending_update.audience)]
+    pending_update.question = lifecycle.request_approval(
         organisation=incident.organisation,
         kind=KIND,
-        title=f"{'Correct for' if corrects else 'Tell'} {whom} about {incident.reference}: {kept.text}"[:300],
+        title=(
+            f"{'Correct for' if corrects else 'Tell'} {audience_label} about {incident.reference}: "
+            f"{pending_update.text}"
+        )[:300],
         url=reverse("communications:waiting", args=[incident.pk]),
-        subject=kept,
+        subject=pending_update,
         requester=by,
-        content=kept.content,
+        content=pending_update.content,
         incident=incident,
         environment=incident.environment,
-        rule_reason=ruling.because[:300],
-        **ruling.asked(),
+        rule_reason=policy_decision.explanation[:300],
+        **policy_decision.as_request_kwargs(),
     )
-    kept.save(force_insert=True)
-    record(events.PROPOSED, kept, by=by, incident=incident, whom=whom, text=kept.text, question=str(kept.question.pk))
-    return kept.question
+    pending_update.save(force_insert=True)
+    record_event(
+        events.UPDATE_PROPOSED,
+        pending_update,
+        by=by,
+        incident=incident,
+        whom=audience_label,
+        text=pending_update.text,
+        question=str(pending_update.question.pk),
+    )
+    return pending_update.question
 
 
-def grant(question: Question, by: Any) -> None:
-    """Tell exactly what was agreed on, in its author's name. Raises Refused when it no longer fits."""
-    kept = WaitingUpdate.objects.select_related("author").get(question=question)
-    incident = hold(kept.incident_id, kept.organisation_id)
-    if kept.corrects_id:
-        told = Update.objects.select_for_update(of=("self",)).get(pk=kept.corrects_id)
-        put_right(told, kept.text, by=kept.author, question=question)
+def publish_approved(question: Question, by: Any) -> None:
+    """Publish exactly the approved text, attributed to its author. Raises ApplicationError if it is outdated."""
+    pending_update = WaitingUpdate.objects.select_related("author").get(question=question)
+    incident = lock_incident(pending_update.incident_id, pending_update.organisation_id)
+    if pending_update.corrects_id:
+        original = Update.objects.select_for_update(of=("self",)).get(pk=pending_update.corrects_id)
+        apply_correction(original, pending_update.text, by=pending_update.author, approval_request=question)
         return
-    given = {"audience": kept.audience, "phase": kept.phase, "text": kept.text}
+    fields = {"audience": pending_update.audience, "phase": pending_update.phase, "text": pending_update.text}
     try:
-        tell(incident, given, by=kept.author, next_update_minutes=kept.next_update_minutes, question=question)
-    except Unacceptable as outrun:
-        raise Refused(
-            f"{outrun.message} Nothing was told: take the message back and write it anew.", state=incident.state
-        ) from outrun
+        publish_update(
+            incident,
+            fields,
+            by=pending_update.author,
+            next_update_minutes=pending_update.next_update_minutes,
+            approval_request=question,
+        )
+    except InvalidInputError as error:
+        raise ApplicationError(
+            f"{error.message} Nothing was told: take the message back and write it anew.", state=incident.state
+        ) from error
 
 
 @transaction.atomic
-def take_back(kept: WaitingUpdate, *, by: Any) -> WaitingUpdate:
-    """Take one's own words back before they are told. Raises Forbidden for others', Refused when it is too late."""
-    if kept.author_id != by.pk:
-        raise Forbidden("Only its author can withdraw it. Reject it instead.")
-    question = Question.objects.select_for_update().get(pk=kept.question_id)
-    if question.state != "open":
-        raise Refused("It is decided already, so nothing was withdrawn.", code="decided", state=question.state)
-    lifecycle.void(question, by=by, reason="withdrawn by its author")
-    return WaitingUpdate.objects.select_related("incident", "author", "question").get(pk=kept.pk)
+def withdraw(pending_update: WaitingUpdate, *, by: Any) -> WaitingUpdate:
+    """Withdraw a pending update. Raises ForbiddenError unless `by` wrote it, ApplicationError if it is decided."""
+    if pending_update.author_id != by.pk:
+        raise ForbiddenError("Only its author can withdraw it. Reject it instead.")
+    approval_request = Question.objects.select_for_update().get(pk=pending_update.question_id)
+    if approval_request.state != "open":
+        raise ApplicationError(
+            "It is decided already, so nothing was withdrawn.", code="decided", state=approval_request.state
+        )
+    lifecycle.void(approval_request, by=by, reason="withdrawn by its author")
+    return WaitingUpdate.objects.select_related("incident", "author", "question").get(pk=pending_update.pk)
 
 
-def facts(question: Question) -> list[Fact]:
-    """Return the words themselves, whom they are for, and what is promised with them."""
-    kept = WaitingUpdate.objects.select_related("author", "corrects").get(question=question)
-    minutes = kept.next_update_minutes
-    was = [Fact("Takes the place of", kept.corrects.text)] if kept.corrects else []
+def list_facts(question: Question) -> list[Fact]:
+    """Return the text, the audience and the next update interval for approvers."""
+    pending_update = WaitingUpdate.objects.select_related("author", "corrects").get(question=question)
+    minutes = pending_update.next_update_minutes
+    replaced_facts = [Fact("Takes the place of", pending_update.corrects.text)] if pending_update.corrects else []
     return [
-        Fact("For", WHOM[Visibility(kept.audience)].capitalize()),
-        Fact("The exact words", kept.text),
-        *was,
-        Fact("Phase", kept.phase_words),
+        Fact("For", AUDIENCE_LABELS[Visibility(pending_update.audience)].capitalize()),
+        Fact("The exact words", pending_update.text),
+        *replaced_facts,
+        Fact("Phase", pending_update.phase_label),
         Fact("Promises the next update", f"{minutes} minutes after it is told" if minutes else "no"),
         Fact("If you approve", "It is published at once, on the status page. It cannot be withdrawn then."),
     ]
 
 
-def asked_about(incident: Incident) -> QuerySet[WaitingUpdate]:
-    """Return all words about an incident that others were ever asked about."""
+def get_all_proposed(incident: Incident) -> QuerySet[WaitingUpdate]:
+    """Return all of the incident's updates that were ever submitted for approval."""
     return WaitingUpdate.objects.filter(incident=incident)
 
 
-def waiting_for(incident: Incident) -> QuerySet[WaitingUpdate]:
-    """Return the words about an incident that wait for an answer, oldest first."""
-    rows = WaitingUpdate.objects.filter(incident=incident, question__state="open")
-    return rows.select_related("question", "author", "incident").order_by("created_at")
+def get_pending(incident: Incident) -> QuerySet[WaitingUpdate]:
+    """Return the incident's updates that are pending approval, oldest first."""
+    pending_updates = WaitingUpdate.objects.filter(incident=incident, question__state="open")
+    return pending_updates.select_related("question", "author", "incident").order_by("created_at")

@@ -1,4 +1,4 @@
-"""Stakeholders hear that a rollback has begun by itself: nobody was there who could have told them."""
+"""Posts a stakeholder update when a rollback starts automatically, since no person was there to post one."""
 
 from __future__ import annotations
 
@@ -9,38 +9,42 @@ from django.db.models.functions import Now
 
 from apps.communications.status_words import PHASES
 from apps.communications.updates import approval
-from apps.communications.updates.posting import hold, tell
+from apps.communications.updates.posting import lock_incident, publish_update
 from apps.detection.models import Proposal
 from apps.incidents.states import IncidentState
-from apps.playbooks.library import definition_of
+from apps.playbooks.library import get_definition
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Visibility
 
-MISSED = timedelta(hours=1)
-GOING_BACK = IncidentState.ROLLING_BACK
+SWEEP_WINDOW = timedelta(hours=1)
+ROLLING_BACK = IncidentState.ROLLING_BACK
 
 
-def tell_of_automatic_rollbacks() -> int:
-    """Tell of every rollback of the last hour that began by itself, once; returns how many were news."""
-    begun = Proposal.objects.filter(agreement__isnull=False, proposed_at__gt=Now() - MISSED)
-    begun = begun.filter(rollback__incident__state=GOING_BACK)
-    return sum(_tell(proposal) for proposal in begun.select_related("rollback__requester", "rollback__revision"))
+def announce_automatic_rollbacks() -> int:
+    """Announce each rollback that started automatically in the last hour, once. Return how many were new."""
+    proposals = Proposal.objects.filter(agreement__isnull=False, proposed_at__gt=Now() - SWEEP_WINDOW)
+    proposals = proposals.filter(rollback__incident__state=ROLLING_BACK)
+    return sum(
+        _announce(proposal) for proposal in proposals.select_related("rollback__requester", "rollback__revision")
+    )
 
 
 @transaction.atomic
-def _tell(proposal: Proposal) -> int:
-    """Say it in the portal's name, or ask whoever must agree, in the name of whoever let it begin by itself."""
+def _announce(proposal: Proposal) -> int:
+    """Post the update as the system or, if needed, request approval on behalf of the run's requester."""
     run = proposal.rollback
     assert run.incident_id is not None
-    incident = hold(run.incident_id, run.organisation_id)
-    given = {"audience": str(Visibility.STAKEHOLDER), "phase": str(GOING_BACK), "text": PHASES[GOING_BACK]}
-    since = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gte=proposal.proposed_at)
-    asked = approval.asked_about(incident).filter(created_at__gte=proposal.proposed_at)
-    if incident.state != GOING_BACK or since.exists() or asked.exists():
+    incident = lock_incident(run.incident_id, run.organisation_id)
+    fields = {"audience": str(Visibility.STAKEHOLDER), "phase": str(ROLLING_BACK), "text": PHASES[ROLLING_BACK]}
+    later_updates = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gte=proposal.proposed_at)
+    later_proposals = approval.get_all_proposed(incident).filter(created_at__gte=proposal.proposed_at)
+    if incident.state != ROLLING_BACK or later_updates.exists() or later_proposals.exists():
         return 0
-    minutes = definition_of(run.revision).update_cadence_minutes
-    if ruling := approval.ruling_about(incident, Visibility.STAKEHOLDER):
-        approval.ask(incident, given, by=run.requester, next_update_minutes=minutes, ruling=ruling)
+    minutes = get_definition(run.revision).update_cadence_minutes
+    if policy_decision := approval.get_required_approval(incident, Visibility.STAKEHOLDER):
+        approval.request_approval(
+            incident, fields, by=run.requester, next_update_minutes=minutes, policy_decision=policy_decision
+        )
     else:
-        tell(incident, given, by=SYSTEM, next_update_minutes=minutes)
+        publish_update(incident, fields, by=SYSTEM, next_update_minutes=minutes)
     return 1

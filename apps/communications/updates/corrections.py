@@ -1,4 +1,4 @@
-"""Words that were told are corrected: a slip, a client's name. Pages show the new ones; the record keeps the old."""
+"""Corrects posted updates. Pages show the new text; the audit log keeps the original."""
 
 from __future__ import annotations
 
@@ -7,32 +7,34 @@ from typing import Any
 from django.db import transaction
 
 from apps.approvals.models import Question
-from apps.approvals.outdated_questions import hold_rules
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications.models import Update
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.communications.updates import approval, fact_check
-from apps.communications.updates.posting import hold, put_right
-from apps.incidents.plain_text import plain
+from apps.communications.updates.posting import apply_correction, lock_incident
+from apps.incidents.plain_text import clean_text
 
-TEXT_LIMIT = 4000  # characters
+MAX_TEXT_LENGTH = 4000
 
 
 @transaction.atomic
-def correct(update: Update, *, by: Any, text: str) -> Update | Question:
-    """Give an update other words, also in the chats that show it. Mails stay as they are, and nobody is mailed again.
+def correct_update(update: Update, *, by: Any, text: str) -> Update | Question:
+    """Replace an update's text, including in chats. Emails are neither changed nor resent.
 
-    Where others must agree to words to the outside, they agree to these too, and the question is returned. The same
-    words change nothing. Raises Forbidden or Unacceptable.
+    If external updates require approval, so do their corrections, and the approval request is returned. Identical text
+    is a no-op. Raises ForbiddenError or InvalidInputError.
     """
-    hold_rules(update.organisation_id)
-    incident = hold(update.incident_id, update.organisation_id)
-    may_tell(by, incident).or_refuse()
-    held = Update.objects.select_for_update(of=("self",)).get(pk=update.pk)
-    text = plain(text, "text", limit=TEXT_LIMIT)
-    if text == held.text:
-        return held
-    fact_check.refuse_untrue(incident, held.audience, text)
-    if ruling := approval.ruling_about(incident, held.audience):
-        given = {"audience": held.audience, "phase": held.phase, "text": text}
-        return approval.ask(incident, given, by=by, next_update_minutes=None, ruling=ruling, corrects=held)
-    return put_right(held, text, by=by)
+    lock_rules_shared(update.organisation_id)
+    incident = lock_incident(update.incident_id, update.organisation_id)
+    may_post_update(by, incident).raise_if_denied()
+    locked_update = Update.objects.select_for_update(of=("self",)).get(pk=update.pk)
+    text = clean_text(text, "text", limit=MAX_TEXT_LENGTH)
+    if text == locked_update.text:
+        return locked_update
+    fact_check.validate_text(incident, locked_update.audience, text)
+    if policy_decision := approval.get_required_approval(incident, locked_update.audience):
+        fields = {"audience": locked_update.audience, "phase": locked_update.phase, "text": text}
+        return approval.request_approval(
+            incident, fields, by=by, next_update_minutes=None, policy_decision=policy_decision, corrects=locked_update
+        )
+    return apply_correction(locked_update, text, by=by)

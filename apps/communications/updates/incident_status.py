@@ -1,7 +1,7 @@
-"""What stakeholders read about an incident: plain words, phases, what is affected, what was said. Never the inside.
+"""View model of an incident's stakeholder status page: summary, phases, affected components and updates.
 
-Everything here comes from the incident's public facts, from updates to stakeholders or the public, and from the
-outside probe. Notes, summaries and reasons are not read at all, and no release is named.
+It uses only the incident's public fields, external updates and the external probe. Notes, summaries and reasons are
+never read, and no release is named.
 """
 
 from __future__ import annotations
@@ -17,26 +17,26 @@ from apps.communications.status_words import PHASES
 from apps.deployments.models import Deployment
 from apps.incidents import affected, events
 from apps.incidents.models import Incident
-from apps.incidents.page.chart import Picture, Readings, picture
-from apps.incidents.page.situation import share_in_words, suspects_of
+from apps.incidents.page.chart import ChartData, Readings, build_chart
+from apps.incidents.page.situation import format_error_rate, rank_suspects
 from apps.incidents.states import IncidentState
 from apps.timeline import entries
 from apps.timeline.models import Event, Visibility
 
 S = IncidentState
-BEGUN = {
+START_EVENT_BY_PHASE = {
     S.INVESTIGATING: events.DECLARED.name,
     S.IDENTIFIED: events.IDENTIFIED.name,
-    S.ROLLING_BACK: events.RECOVERY_BEGUN.name,
-    S.MONITORING: events.MONITORED.name,
+    S.ROLLING_BACK: events.RECOVERY_STARTED.name,
+    S.MONITORING: events.MONITORING_STARTED.name,
     S.RESOLVED: events.RESOLVED.name,
 }
-LEAD_IN = timedelta(minutes=2)
+TIMELINE_PADDING = timedelta(minutes=2)
 
 
 @dataclass(frozen=True)
 class Phase:
-    """One of the five phases: `state` is past, current or next; `at` is when it last began, where it did."""
+    """One of the five incident phases. `state` is past, current or next; `at` is when it last began, if it has."""
 
     name: str
     label: str
@@ -45,8 +45,8 @@ class Phase:
 
 
 @dataclass(frozen=True)
-class Affected:
-    """One part of the product, how it does now, and how it did: the names are those of the `impact_bar` tag."""
+class ServiceImpact:
+    """The affected service's current state and history. Field names match the `impact_bar` tag."""
 
     name: str
     state: str
@@ -56,101 +56,106 @@ class Affected:
 
 
 @dataclass(frozen=True)
-class Status:
-    """The whole status page."""
+class IncidentStatus:
+    """Everything shown on an incident's status page."""
 
     incident: Incident
     phases: list[Phase]
-    feels: str
-    says: str
-    affected: Affected
+    impact_text: str
+    phase_text: str
+    affected: ServiceImpact
     parts: list[str]
-    picture: Picture
+    chart: ChartData
     updates: list[Update]
     next_update_at: datetime | None
     overdue: bool
 
     @property
-    def last(self) -> Update | None:
-        """The newest update."""
+    def latest_update(self) -> Update | None:
         return max(self.updates, key=lambda update: update.created_at, default=None)
 
 
-def status(
+def build_status(
     incident: Incident, *, oldest_first: bool = False, public: bool = False, now: datetime | None = None
-) -> Status:
-    """Return the status page of an incident (with its service and environment loaded), as stakeholders read it.
+) -> IncidentStatus:
+    """Build the status page of an incident. Expects its service and environment to be loaded.
 
-    `public`: as everybody does, with the words that were written for everybody only.
+    Includes stakeholder and public updates, or only public ones if `public` is true.
     """
     now = now or timezone.now()
-    began = _began(incident)
-    drawn = picture(incident, _release(incident), now, outside=True)
-    seen, failing = drawn.readings, drawn.failing
-    outside = incident.updates.exclude(audience=Visibility.INTERNAL).select_related("author")
-    outside = outside.filter(audience=Visibility.PUBLIC) if public else outside
-    due = incident.next_update_at if incident.state != S.RESOLVED else None
-    return Status(
+    phase_starts = _get_phase_starts(incident)
+    chart = build_chart(incident, _get_suspect_release(incident), now, external=True)
+    metrics, failing = chart.readings, chart.is_failing
+    external_updates = incident.updates.exclude(audience=Visibility.INTERNAL).select_related("author")
+    external_updates = external_updates.filter(audience=Visibility.PUBLIC) if public else external_updates
+    next_update_at = incident.next_update_at if incident.state != S.RESOLVED else None
+    return IncidentStatus(
         incident=incident,
-        phases=_phases(incident, began),
-        feels=share_in_words(seen.now_percent) if failing and not incident.resolved_at else "",
-        says=PHASES[S(incident.state)],
-        affected=_affected(incident, began, _component(incident, seen, failing), now),
-        parts=affected.touched(incident).parts,
-        picture=drawn,
-        updates=list(outside.order_by("created_at" if oldest_first else "-created_at")),
-        next_update_at=due,
-        overdue=bool(due and due < now),
+        phases=_build_phases(incident, phase_starts),
+        impact_text=format_error_rate(metrics.error_percent) if failing and not incident.resolved_at else "",
+        phase_text=PHASES[S(incident.state)],
+        affected=_build_impact(incident, phase_starts, _get_component_state(incident, metrics, failing), now),
+        parts=affected.get_affected_names(incident).components,
+        chart=chart,
+        updates=list(external_updates.order_by("created_at" if oldest_first else "-created_at")),
+        next_update_at=next_update_at,
+        overdue=bool(next_update_at and next_update_at < now),
     )
 
 
-def _release(incident: Incident) -> Deployment | None:
-    """Return the release whose time is marked in the picture: none before the team knows where it comes from."""
+def _get_suspect_release(incident: Incident) -> Deployment | None:
+    """Return the release to mark on the chart, or None while the cause is still being investigated."""
     if incident.state == S.INVESTIGATING:
         return None
-    return next((one.deployment for one in suspects_of(incident)), None)
+    return next((suspect.deployment for suspect in rank_suspects(incident)), None)
 
 
-def _began(incident: Incident) -> dict[str, datetime]:
-    """Return when each phase last began, by the event that tells it."""
-    told = entries.for_outsiders(Event.objects.filter(incident=incident, kind__in=BEGUN.values()))
-    return {event.kind: event.occurred_at for event in told.order_by("seq")}
+def _get_phase_starts(incident: Incident) -> dict[str, datetime]:
+    """Map each phase's start event kind to the time of its latest occurrence."""
+    phase_events = entries.filter_external(
+        Event.objects.filter(incident=incident, kind__in=START_EVENT_BY_PHASE.values())
+    )
+    return {event.kind: event.occurred_at for event in phase_events.order_by("seq")}
 
 
-def _phases(incident: Incident, began: dict[str, datetime]) -> list[Phase]:
-    order = list(BEGUN)
-    here = order.index(S(incident.state))
-    found = []
-    for place, phase in enumerate(order):
-        state = "current" if place == here else "past" if place < here else "next"
-        if incident.state == S.RESOLVED and place == here:
+def _build_phases(incident: Incident, phase_starts: dict[str, datetime]) -> list[Phase]:
+    order = list(START_EVENT_BY_PHASE)
+    current_index = order.index(S(incident.state))
+    phases = []
+    for index, phase in enumerate(order):
+        state = "current" if index == current_index else "past" if index < current_index else "next"
+        if incident.state == S.RESOLVED and index == current_index:
             state = "past"
-        at = began.get(BEGUN[phase]) if place <= here else None
-        found.append(Phase(phase.value, phase.label, state, at))
-    return found
+        started_at = phase_starts.get(START_EVENT_BY_PHASE[phase]) if index <= current_index else None
+        phases.append(Phase(phase.value, phase.label, state, started_at))
+    return phases
 
 
-def _affected(incident: Incident, began: dict[str, datetime], state: str, now: datetime) -> Affected:
+def _build_impact(incident: Incident, phase_starts: dict[str, datetime], state: str, now: datetime) -> ServiceImpact:
     start = incident.started_at
-    recovering = began.get(events.MONITORED.name) if incident.state in (S.MONITORING, S.RESOLVED) else None
+    recovering_since = (
+        phase_starts.get(events.MONITORING_STARTED.name) if incident.state in (S.MONITORING, S.RESOLVED) else None
+    )
     until = incident.resolved_at or now
-    whole = incident.severity in ("P0", "P1")
-    segments = [{"state": "failing" if whole else "partly", "since": start, "until": recovering or until}]
-    if recovering:
-        segments.append({"state": "partly", "since": recovering, "until": until})
-    return Affected(
+    is_outage = incident.severity in ("P0", "P1")
+    segments = [{"state": "failing" if is_outage else "partly", "since": start, "until": recovering_since or until}]
+    if recovering_since:
+        segments.append({"state": "partly", "since": recovering_since, "until": until})
+    return ServiceImpact(
         name=incident.service.name,
         state=state,
         segments=segments,
         start=start,
-        end=min(now, incident.resolved_at + LEAD_IN) if incident.resolved_at else now,  # nobody knows what comes
+        end=min(now, incident.resolved_at + TIMELINE_PADDING)
+        if incident.resolved_at
+        else now,  # never extend into the future
     )
 
 
-def _component(incident: Incident, seen: Readings, failing: bool) -> str:
+def _get_component_state(incident: Incident, metrics: Readings, failing: bool) -> str:
     if incident.state == S.RESOLVED:
         return "working"
-    known = seen.now_percent is not None and not seen.stale
-    if incident.state == S.MONITORING or (incident.state == S.ROLLING_BACK and known and not failing):
+    is_measured = metrics.error_percent is not None and not metrics.stale
+    if incident.state == S.MONITORING or (incident.state == S.ROLLING_BACK and is_measured and not failing):
         return "recovering"
     return "failing" if incident.severity in ("P0", "P1") else "degraded"

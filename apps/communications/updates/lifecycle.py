@@ -1,4 +1,4 @@
-"""What happens to words: an update is posted for an audience, with a promise when they hear more."""
+"""Status update lifecycle: post an update to an audience and track when the next one is due."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from apps.approvals.models import Question
-from apps.approvals.outdated_questions import hold_rules
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.communications import events
 from apps.communications.models import Update
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.communications.updates import approval, fact_check
-from apps.communications.updates.posting import hold, promise, tell
+from apps.communications.updates.posting import get_next_update_at, lock_incident, publish_update
 from apps.deployments import validation
 from apps.incidents.models import Incident
-from apps.incidents.plain_text import plain
+from apps.incidents.plain_text import clean_text
 from apps.incidents.states import IncidentState
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Event, Visibility
 
-TEXT_LIMIT = 4000  # characters
-CHANNEL_LIMIT = 80
-PRESSED_TWICE = timedelta(seconds=30)
+MAX_TEXT_LENGTH = 4000
+MAX_CHANNEL_LENGTH = 80
+DEDUPLICATION_WINDOW = timedelta(seconds=30)
 
 
 @transaction.atomic
@@ -39,56 +39,61 @@ def post_update(
     phase: str | None = None,
     channel: str = "",
 ) -> Update | Question:
-    """Tell an audience (internal, stakeholder, public) something, and promise the next word in so many minutes.
+    """Post an update to an audience (internal, stakeholder or public), optionally scheduling the next one.
 
-    Words to the outside keep the promise that was open; without a new one none is open. Words to the team leave it as
-    it is, and may name a `channel` of the team's chat where they are posted too. The phase is the incident's own unless
-    given. The same words by the same person within 30 s are one update, so that a double press tells nobody twice.
-    Where a rule says that others must agree to words to the outside, they wait: the question is returned instead.
-    Raises Forbidden or Unacceptable.
+    An external update satisfies the current deadline and replaces or clears it. An internal update leaves the deadline
+    unchanged and may name a chat `channel` to post in as well. `phase` defaults to the incident's state. The same text
+    from the same person within 30 seconds returns the existing update.
+
+    If a rule requires approval, nothing is posted and the approval request is returned. Raises ForbiddenError or
+    InvalidInputError.
     """
-    hold_rules(incident.organisation_id)
-    incident = hold(incident.pk, incident.organisation_id)
-    may_tell(by, incident).or_refuse()
-    given = {
-        "audience": _audience(audience),
-        "text": plain(text, "text", limit=TEXT_LIMIT),
-        "phase": _phase(phase or incident.state),
+    lock_rules_shared(incident.organisation_id)
+    incident = lock_incident(incident.pk, incident.organisation_id)
+    may_post_update(by, incident).raise_if_denied()
+    fields = {
+        "audience": _validate_audience(audience),
+        "text": clean_text(text, "text", limit=MAX_TEXT_LENGTH),
+        "phase": _validate_phase(phase or incident.state),
     }
-    if given["audience"] == Visibility.INTERNAL and channel.strip():
-        given["channel"] = validation.name(channel, "channel", limit=CHANNEL_LIMIT)
-    fact_check.refuse_untrue(incident, given["audience"], given["text"])
-    newest = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - PRESSED_TWICE, **given).first()
-    if newest:
-        return newest
-    promise(incident, next_update_minutes)  # refused before anybody is asked
-    if ruling := approval.ruling_about(incident, audience):
-        return approval.ask(incident, given, by=by, next_update_minutes=next_update_minutes, ruling=ruling)
-    return tell(incident, given, by=by, next_update_minutes=next_update_minutes)
+    if fields["audience"] == Visibility.INTERNAL and channel.strip():
+        fields["channel"] = validation.clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
+    fact_check.validate_text(incident, fields["audience"], fields["text"])
+    duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
+    if duplicate:
+        return duplicate
+    get_next_update_at(incident, next_update_minutes)  # validate before requesting approval
+    if policy_decision := approval.get_required_approval(incident, audience):
+        return approval.request_approval(
+            incident, fields, by=by, next_update_minutes=next_update_minutes, policy_decision=policy_decision
+        )
+    return publish_update(incident, fields, by=by, next_update_minutes=next_update_minutes)
 
 
 @transaction.atomic
-def tell_overdue(incident: Incident) -> bool:
-    """Record once that a promised update has not come. Returns whether it was news."""
-    rows = Incident.objects.select_for_update(no_key=True, skip_locked=True)
-    found = rows.filter(pk=incident.pk, next_update_at__lt=Now()).first()
-    if found is None or found.next_update_at is None:
+def record_overdue(incident: Incident) -> bool:
+    """Record one event when the incident's next update is overdue. Return True if it was recorded now."""
+    unlocked = Incident.objects.select_for_update(no_key=True, skip_locked=True)
+    locked_incident = unlocked.filter(pk=incident.pk, next_update_at__lt=Now()).first()
+    if locked_incident is None or locked_incident.next_update_at is None:
         return False
-    told = Event.objects.filter(incident=found, kind=events.OVERDUE.name, occurred_at__gte=found.next_update_at)
-    if told.exists():
+    overdue_events = Event.objects.filter(
+        incident=locked_incident, kind=events.UPDATE_OVERDUE.name, occurred_at__gte=locked_incident.next_update_at
+    )
+    if overdue_events.exists():
         return False
-    moment = f"{found.next_update_at:%H:%M} UTC"
-    record(events.OVERDUE, found, by=SYSTEM, incident=found, promised=moment)
+    due_text = f"{locked_incident.next_update_at:%H:%M} UTC"
+    record_event(events.UPDATE_OVERDUE, locked_incident, by=SYSTEM, incident=locked_incident, promised=due_text)
     return True
 
 
-def _audience(value: str) -> str:
-    if value not in Visibility.values:
-        raise Unacceptable("The audience is internal, stakeholder or public.", field="audience")
-    return value
+def _validate_audience(audience: str) -> str:
+    if audience not in Visibility.values:
+        raise InvalidInputError("The audience is internal, stakeholder or public.", field="audience")
+    return audience
 
 
-def _phase(value: str) -> str:
-    if value not in IncidentState.values:
-        raise Unacceptable(f"The phase is one of {', '.join(IncidentState.values)}.", field="phase")
-    return value
+def _validate_phase(phase: str) -> str:
+    if phase not in IncidentState.values:
+        raise InvalidInputError(f"The phase is one of {', '.join(IncidentState.values)}.", field="phase")
+    return phase

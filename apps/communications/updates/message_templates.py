@@ -1,4 +1,4 @@
-"""Ready texts: the messages of playbooks, filled with what is known of the incident."""
+"""Message templates from playbooks, filled in with the incident's data."""
 
 from __future__ import annotations
 
@@ -12,104 +12,109 @@ from django.utils import timezone
 from apps.deployments.models import Deployment, EnvironmentConnection
 from apps.incidents import affected
 from apps.incidents.models import Incident
-from apps.incidents.page.chart import measured as seen_from_outside
-from apps.incidents.page.situation import suspects_of, way_back
-from apps.playbooks.definition.placeholders import names_in, substitute
+from apps.incidents.page.chart import get_current_readings as get_probe_metrics
+from apps.incidents.page.situation import find_rollback_target, rank_suspects
+from apps.playbooks.definition.placeholders import iter_names, substitute
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.library import definition_of, read
+from apps.playbooks.library import get_definition, with_definitions
 from apps.playbooks.models import Playbook
 from apps.providers import registry
-from apps.providers.connections.credentials import KeysMissing, SealBroken, access
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError, load_config
 from apps.rollbacks.models import Rollback
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Visibility
-from rollback_portal.sdk.check_support import unreadable
-from rollback_portal.sdk.contract import Call, CheckResult
+from rollback_portal.sdk.check_support import unknown_result
+from rollback_portal.sdk.contract import ActionCall, CheckResult
 
 
 @dataclass(frozen=True)
-class ReadyText:
-    """A message of a playbook, filled. `cadence_minutes` is how often its playbook promises word.
+class MessageTemplate:
+    """A playbook message with its variables filled in. `cadence_minutes` is the playbook's update interval.
 
-    `problem` is why something that it speaks of could not be measured; its name then stands in the text as a gap.
+    `problem` explains why a referenced metric could not be measured; its placeholder then stays in the text.
     """
 
     name: str
     audience: str
     text: str
     cadence_minutes: int | None
-    channel: str = ""  # of the team's chat, where it is for the team
+    channel: str = ""  # chat channel, for internal messages
     problem: str = ""
 
 
-def ready_texts(incident: Incident) -> list[ReadyText]:
-    """Return the messages that fit an incident: of the playbooks of its runs, the newest first, else of all published.
+def list_templates(incident: Incident) -> list[MessageTemplate]:
+    """Return the templates from the playbooks of the incident's runs, newest first, else from all published ones.
 
-    What has to be measured is a gap in them; `ready_text` measures it.
+    Live metrics are left as placeholders; `render_template` fills them in.
     """
     runs = incident.rollbacks.select_related("revision", "target", "previous")
-    newest = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # an earlier one adds no text
-    texts: dict[str, ReadyText] = {}
-    for run in sorted(newest, key=lambda one: one.proposed_at, reverse=True):
-        # Going forward again brings no texts, and takes none of the rollback's away.
-        _add(texts, definition_of(run.revision), _values(incident, run))
-    if not texts:
-        values = _values(incident, None)
-        for definition in _published(incident):
-            _add(texts, definition, values)
-    return list(texts.values())
+    latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # earlier runs add no templates
+    templates: dict[str, MessageTemplate] = {}
+    for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
+        # A roll-forward has no templates and does not hide those of the rollback.
+        _add_templates(templates, get_definition(run.revision), _get_incident_variables(incident, run))
+    if not templates:
+        variables = _get_incident_variables(incident, None)
+        for definition in _iter_published_definitions(incident):
+            _add_templates(templates, definition, variables)
+    return list(templates.values())
 
 
-def _add(texts: dict[str, ReadyText], definition: Definition, values: dict[str, Any]) -> None:
-    """Add the messages of a playbook; of two with the same name the first stays."""
-    values = {**_of_playbook(definition), **values}  # what was filled in for the run wins over its usual value
+def _add_templates(templates: dict[str, MessageTemplate], definition: Definition, variables: dict[str, Any]) -> None:
+    """Add a playbook's messages to `templates`, keeping any existing one with the same name."""
+    variables = {**_get_playbook_variables(definition), **variables}  # run inputs override playbook defaults
     for message in definition.messages:
-        texts.setdefault(
+        templates.setdefault(
             message.name,
-            ReadyText(
-                message.name, message.audience.value, _fill(message.text, values), definition.update_cadence_minutes,
-                _fill(message.channel, values) if message.audience == Visibility.INTERNAL else "",
+            MessageTemplate(
+                message.name,
+                message.audience.value,
+                _fill_variables(message.text, variables),
+                definition.update_cadence_minutes,
+                _fill_variables(message.channel, variables) if message.audience == Visibility.INTERNAL else "",
             ),
-        )  # fmt: skip
+        )
 
 
-def ready_text(incident: Incident, name: str) -> ReadyText:
-    """Return the ready text called `name`, with what is measured now. Raises Unacceptable, naming those there are.
+def render_template(incident: Incident, name: str) -> MessageTemplate:
+    """Return the named template with live metrics filled in. Raises InvalidInputError listing the valid names.
 
-    Call it outside any transaction: it asks providers.
+    Calls providers, so it must not run inside a transaction.
     """
-    texts = ready_texts(incident)
-    for text in texts:
-        if text.name.casefold() == name.strip().casefold():
-            return _measured(text, incident)
-    known = ", ".join(f"“{text.name}”" for text in texts) or "none"
-    raise Unacceptable(f"There is no template of that name here. There are: {known}.", field="template")
+    templates = list_templates(incident)
+    for template in templates:
+        if template.name.casefold() == name.strip().casefold():
+            return _fill_error_rate(template, incident)
+    available_names = ", ".join(f"“{template.name}”" for template in templates) or "none"
+    raise InvalidInputError(f"There is no template of that name here. There are: {available_names}.", field="template")
 
 
-def _measured(text: ReadyText, incident: Incident) -> ReadyText:
-    gap = f"[[{ERROR_RATE}]]"
-    if gap not in text.text:
-        return text
-    found = error_rate(incident)
-    return replace(text, text=text.text.replace(gap, found.words or gap), problem=found.problem)
+def _fill_error_rate(template: MessageTemplate, incident: Incident) -> MessageTemplate:
+    placeholder = f"[[{ERROR_RATE_VARIABLE}]]"
+    if placeholder not in template.text:
+        return template
+    measurement = fetch_error_rate(incident)
+    return replace(
+        template, text=template.text.replace(placeholder, measurement.text or placeholder), problem=measurement.problem
+    )
 
 
-def _published(incident: Incident) -> Iterator[Definition]:
-    rows = Playbook.objects.filter(organisation_id=incident.organisation_id, published__isnull=False)
-    for _, definition in read(rows.order_by("slug")):
-        if definition.fits.is_for(incident.service.slug):
+def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
+    playbooks = Playbook.objects.filter(organisation_id=incident.organisation_id, published__isnull=False)
+    for _, definition in with_definitions(playbooks.order_by("slug")):
+        if definition.fits.includes_service(incident.service.slug):
             yield definition
 
 
-def _values(incident: Incident, rollback: Rollback | None) -> dict[str, Any]:
-    release, target = _releases(incident, rollback)
-    url = settings.BASE_URL
-    values = {
+def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, Any]:
+    release, target = _get_release_and_target(incident, rollback)
+    base_url = settings.BASE_URL
+    variables = {
         "incident.title": incident.title,
         "incident.severity": incident.severity,
         "incident.number": incident.reference,
-        "incident.affected": affected.in_words(incident),
-        "incident.url": url + incident.status_url,
+        "incident.affected": affected.describe_affected(incident),
+        "incident.url": base_url + incident.status_url,
         "service.slug": incident.service.slug,
         "service.name": incident.service.name,
         "environment.name": incident.environment.name,
@@ -118,78 +123,88 @@ def _values(incident: Incident, rollback: Rollback | None) -> dict[str, Any]:
     }
     for prefix, deployment in (("release", release), ("previous", release), ("target", target)):
         if deployment:
-            values |= {f"{prefix}.{name}": getattr(deployment, name) for name in ("version", "reference", "commit")}
+            variables |= {f"{prefix}.{name}": getattr(deployment, name) for name in ("version", "reference", "commit")}
     if rollback:
-        values |= {f"inputs.{name}": value for name, value in rollback.inputs.items()}
-    return values
+        variables |= {f"inputs.{name}": value for name, value in rollback.inputs.items()}
+    return variables
 
 
-def _releases(incident: Incident, rollback: Rollback | None) -> tuple[Deployment | None, Deployment | None]:
+def _get_release_and_target(
+    incident: Incident, rollback: Rollback | None
+) -> tuple[Deployment | None, Deployment | None]:
     if rollback:
         return rollback.previous, rollback.target
-    suspected = suspects_of(incident)
-    release = suspected[0].deployment if suspected else None
-    back = way_back(incident, release)
-    return release, back.deployment if back else None
+    suspects = rank_suspects(incident)
+    release = suspects[0].deployment if suspects else None
+    rollback_target = find_rollback_target(incident, release)
+    return release, rollback_target.deployment if rollback_target else None
 
 
-def _of_playbook(definition: Definition) -> dict[str, Any]:
-    inputs = {f"inputs.{one.name}": one.default for one in definition.inputs if one.default}
+def _get_playbook_variables(definition: Definition) -> dict[str, Any]:
+    inputs = {
+        f"inputs.{playbook_input.name}": playbook_input.default
+        for playbook_input in definition.inputs
+        if playbook_input.default
+    }
     cadence = definition.update_cadence_minutes
     return {"playbook.name": definition.name, "playbook.update_cadence_minutes": cadence, **inputs}
 
 
-def _fill(text: str, values: dict[str, Any]) -> str:
-    """Fill what is known. What is not stays as [[its name]], and nothing is told before somebody has filled it in."""
-    known = {name: values.get(name) or f"[[{name}]]" for name in names_in(text)}
-    return str(substitute(text, known)).strip()
+def _fill_variables(text: str, variables: dict[str, Any]) -> str:
+    """Substitute known variables. Unknown ones become `[[name]]`, which blocks posting until it is filled in."""
+    replacements = {name: variables.get(name) or f"[[{name}]]" for name in iter_names(text)}
+    return str(substitute(text, replacements)).strip()
 
 
-ERROR_RATE = "now.error_rate"
+ERROR_RATE_VARIABLE = "now.error_rate"
 
 
-WATCHING = ("errors", "metrics")  # connection roles
+MONITORING_ROLES = ("errors", "metrics")  # connection roles
 
 
-OF_WHAT = {"error_rate": "%", "failed_sessions": "% of sessions"}  # the checks that tell it, and how it is then said
+UNIT_BY_CHECK = {"error_rate": "%", "failed_sessions": "% of sessions"}  # checks that report an error rate
 
 
-ASKED = {"window_minutes": 5, "above": -1}  # a limit has to be given, and every share is above this one
+CHECK_PARAMETERS = {"window_minutes": 5, "above": -1}  # a threshold is required; any rate exceeds -1
 
 
 @dataclass(frozen=True)
-class Measured:
-    """What was measured, in words; empty where nothing was, and then `problem` says why."""
+class FormattedMeasurement:
+    """A measurement as text. If `text` is empty, `problem` explains why."""
 
-    words: str = ""
+    text: str = ""
     problem: str = ""
 
 
-def error_rate(incident: Incident) -> Measured:
-    """Return the share that fails now. Calls providers: never in a transaction.
+def fetch_error_rate(incident: Incident) -> FormattedMeasurement:
+    """Return the current error rate. Calls providers, so it must not run inside a transaction.
 
-    Where nothing is connected that could tell it, what the portal's own probe has just seen counts.
+    Falls back to the external probe if no connected provider can measure it.
     """
     problems = []
-    uses = incident.environment.connections.filter(role__in=WATCHING).select_related("connection").order_by("role")
-    for use in uses:
-        provider = registry.provider(use.connection.provider)
-        if check := next((one.name for one in provider.checks if one.name in OF_WHAT), ""):
-            told = _asked(use, check)
-            if told.value is not None:
-                return Measured(f"{told.value:.3g} {OF_WHAT[check]}")
-            problems.append(f"{provider.name}: {told.message}")
+    monitoring_links = (
+        incident.environment.connections.filter(role__in=MONITORING_ROLES).select_related("connection").order_by("role")
+    )
+    for link in monitoring_links:
+        provider = registry.get_provider(link.connection.provider)
+        if check := next(
+            (provider_check.name for provider_check in provider.checks if provider_check.name in UNIT_BY_CHECK), ""
+        ):
+            check_result = _run_provider_check(link, check)
+            if check_result.value is not None:
+                return FormattedMeasurement(f"{check_result.value:.3g} {UNIT_BY_CHECK[check]}")
+            problems.append(f"{provider.name}: {check_result.message}")
     if problems:
-        return Measured(problem=f"The error rate cannot be read now. {' '.join(problems)}")
-    probe = seen_from_outside(incident)
-    if probe.now_percent is None or probe.stale:
-        return Measured(problem="The error rate cannot be read: nothing is connected that measures it.")
-    return Measured(f"{probe.now_percent:.3g} %")
+        return FormattedMeasurement(problem=f"The error rate cannot be read now. {' '.join(problems)}")
+    probe_metrics = get_probe_metrics(incident)
+    if probe_metrics.error_percent is None or probe_metrics.stale:
+        return FormattedMeasurement(problem="The error rate cannot be read: nothing is connected that measures it.")
+    return FormattedMeasurement(f"{probe_metrics.error_percent:.3g} %")
 
 
-def _asked(use: EnvironmentConnection, check: str) -> CheckResult:
+def _run_provider_check(link: EnvironmentConnection, check: str) -> CheckResult:
     try:
-        opened = access(use.connection)
-    except (SealBroken, KeysMissing) as broken:
-        return unreadable(str(broken))
-    return registry.provider(use.connection.provider).examine(opened, Call(check, ASKED))
+        config = load_config(link.connection)
+    except (DecryptionError, EncryptionKeysError) as error:
+        return unknown_result(str(error))
+    return registry.get_provider(link.connection.provider).examine(config, ActionCall(check, CHECK_PARAMETERS))

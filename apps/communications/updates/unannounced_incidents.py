@@ -1,4 +1,4 @@
-"""Incidents that the public page does not know of: somebody tells the public, or says that it is not for them."""
+"""Incidents missing from the public status page, which need a public update or a decision not to publish."""
 
 from __future__ import annotations
 
@@ -10,59 +10,59 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from apps.communications import events
 from apps.communications.models import Component, PublicSilence, StatusPage, Update
-from apps.communications.permissions import may_tell
-from apps.communications.updates.posting import hold
+from apps.communications.permissions import may_post_update
+from apps.communications.updates.posting import lock_incident
 from apps.incidents.models import Incident, Severity
-from apps.incidents.plain_text import plain
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused
+from apps.incidents.plain_text import clean_text
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Visibility
 
-SERIOUS = (Severity.P0, Severity.P1, Severity.P2)  # a smaller flaw takes nothing away from a page that says all is well
-REASON_LIMIT = 300
+SERIOUS_SEVERITIES = (Severity.P0, Severity.P1, Severity.P2)  # lower severities do not contradict an all-clear page
+MAX_REASON_LENGTH = 300
 
 
-def unknown_to_the_public(environments: Collection[Any]) -> QuerySet[Incident]:
-    """Return the serious open incidents in these environments of which the page says nothing, and nobody said why."""
-    return _without_words(environments).filter(externally_visible=False, public_silence=None)
+def get_unannounced_incidents(environment_ids: Collection[Any]) -> QuerySet[Incident]:
+    """Return serious open incidents that are neither on the status page nor deliberately unpublished."""
+    return _get_without_public_update(environment_ids).filter(externally_visible=False, public_silence=None)
 
 
-def asks_about(incident: Incident) -> bool:
-    """Say whether whoever leads this has to decide what the public reads: nothing yet, or only that there is a problem.
+def needs_public_decision(incident: Incident) -> bool:
+    """Return True if the incident commander must decide what to publish. Two queries.
 
-    Two queries.
+    That is the case while the status page shows nothing about the incident, or only a generic problem notice.
     """
-    page = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True)
-    shown = Component.objects.filter(environment=incident.environment_id).filter(Exists(page))
-    open_question = Q(public_silence=None) | Q(externally_visible=True)
-    asked = _without_words([incident.environment_id]).filter(open_question, pk=incident.pk)
-    return asked.exists() and shown.exists()
+    open_page = StatusPage.objects.filter(organisation_id=incident.organisation_id, open=True)
+    components = Component.objects.filter(environment=incident.environment_id).filter(Exists(open_page))
+    is_undecided = Q(public_silence=None) | Q(externally_visible=True)
+    undecided = _get_without_public_update([incident.environment_id]).filter(is_undecided, pk=incident.pk)
+    return undecided.exists() and components.exists()
 
 
 @transaction.atomic
-def keep_from_the_public(incident: Incident, *, by: Any, reason: str) -> PublicSilence:
-    """Decide that an incident is not for the public. Words to everybody later are still possible.
+def mark_not_public(incident: Incident, *, by: Any, reason: str) -> PublicSilence:
+    """Record the decision not to publish an incident. A public update can still be posted later.
 
-    Twice changes nothing. Raises Forbidden, Unacceptable, or Refused where the public reads of it already.
+    Idempotent. Raises ForbiddenError, InvalidInputError, or ApplicationError if the incident is already public.
     """
-    incident = hold(incident.pk, incident.organisation_id)
-    may_tell(by, incident).or_refuse()
-    reason = plain(reason, "reason", limit=REASON_LIMIT)
-    if kept := PublicSilence.objects.filter(incident=incident).first():
-        return kept
+    incident = lock_incident(incident.pk, incident.organisation_id)
+    may_post_update(by, incident).raise_if_denied()
+    reason = clean_text(reason, "reason", limit=MAX_REASON_LENGTH)
+    if decision := PublicSilence.objects.filter(incident=incident).first():
+        return decision
     if incident.externally_visible or incident.updates.filter(audience=Visibility.PUBLIC).exists():
-        raise Refused(
+        raise ApplicationError(
             f"The public status page shows {incident.reference} already. Nothing was changed. Post a public update "
             "instead."
         )
-    kept = PublicSilence.objects.create(
+    decision = PublicSilence.objects.create(
         organisation_id=incident.organisation_id, incident=incident, person_id=by.pk, reason=reason
     )
-    record(events.KEPT_FROM_PUBLIC, kept, by=by, incident=incident, reason=reason)
-    return kept
+    record_event(events.INCIDENT_MARKED_PRIVATE, decision, by=by, incident=incident, reason=reason)
+    return decision
 
 
-def _without_words(environments: Collection[Any]) -> QuerySet[Incident]:
-    words = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
-    rows = Incident.objects.active().filter(environment__in=environments, severity__in=SERIOUS)
-    return rows.exclude(Exists(words))
+def _get_without_public_update(environment_ids: Collection[Any]) -> QuerySet[Incident]:
+    public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
+    incidents = Incident.objects.active().filter(environment__in=environment_ids, severity__in=SERIOUS_SEVERITIES)
+    return incidents.exclude(Exists(public_updates))

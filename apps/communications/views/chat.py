@@ -1,4 +1,4 @@
-"""Say whose an account in a chat is, and end that again."""
+"""Views for linking and unlinking chat accounts."""
 
 from __future__ import annotations
 
@@ -12,40 +12,40 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
+from apps.accounts.rest_api import get_or_404
 from apps.communications.chat import accounts
 from apps.communications.models import ChatAccount
 
 
-class MineForm(forms.Form):
-    """What somebody has to say where the chat's own word does not."""
+class ConfirmOwnershipForm(forms.Form):
+    """Confirmation of ownership, required if the chat profile's email does not match the person's."""
 
     mine = forms.BooleanField(label="I pressed the button in the chat myself")
 
 
 @require_http_methods(["GET", "POST"])
-def link_chat(request: Request, word: str) -> HttpResponse:
-    """Ask whether the account that a chat's link names is the reader's, and let it answer for them."""
-    require_fresh(request, back=request.path, keep=False)
-    ticket = accounts.read(word, request.organisation.pk)
-    profile = accounts.profile_of(ticket)
-    certain = bool(profile and profile.email and profile.email.casefold() == request.person.email.casefold())
-    form = MineForm(request.POST if request.method == "POST" else None)
-    if request.method == "POST" and (certain or form.is_valid()):
-        made = accounts.link(ticket, by=request.person)
-        messages.success(request, f"What {made.name} presses in {made.place} counts as yours now.")
+def link_chat_account(request: Request, word: str) -> HttpResponse:
+    """Confirm that the chat account in the token belongs to the user, and link it."""
+    require_recent_sign_in(request, next_url=request.path, save_form=False)
+    token = accounts.parse_link_token(word, request.organisation.pk)
+    profile = accounts.fetch_profile(token)
+    email_matches = bool(profile and profile.email and profile.email.casefold() == request.person.email.casefold())
+    form = ConfirmOwnershipForm(request.POST if request.method == "POST" else None)
+    if request.method == "POST" and (email_matches or form.is_valid()):
+        chat_account = accounts.link_account(token, by=request.person)
+        messages.success(request, f"What {chat_account.name} presses in {chat_account.place} counts as yours now.")
         return redirect(f"{reverse('accounts:profile')}#chat-accounts")
-    context: dict[str, Any] = {"ticket": ticket, "profile": profile, "certain": certain, "form": form}
+    context: dict[str, Any] = {"ticket": token, "profile": profile, "certain": email_matches, "form": form}
     return render(request, "communications/link_chat.html", context, status=422 if form.errors else 200)
 
 
 @require_POST
-def create_end(request: Request, pk: UUID) -> HttpResponse:
-    """Let an account answer for nobody any more: one's own, or as an administrator anybody's."""
-    ended = accounts.end(find(ChatAccount, request, pk=pk), by=request.person)
-    messages.info(request, f"What {ended.name} presses counts as nobody's any more.")
-    own = ended.person_id == request.person.pk
-    page = reverse("accounts:profile") if own else reverse("accounts:person", args=[ended.person_id])
-    return redirect(f"{page}#chat-accounts")
+def unlink_chat_account(request: Request, pk: UUID) -> HttpResponse:
+    """Unlink one of the user's chat accounts. Administrators can unlink any."""
+    chat_account = accounts.unlink_account(get_or_404(ChatAccount, request, pk=pk), by=request.person)
+    messages.info(request, f"What {chat_account.name} presses counts as nobody's any more.")
+    is_own = chat_account.person_id == request.person.pk
+    page_url = reverse("accounts:profile") if is_own else reverse("accounts:person", args=[chat_account.person_id])
+    return redirect(f"{page_url}#chat-accounts")

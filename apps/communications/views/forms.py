@@ -1,4 +1,4 @@
-"""What people fill in to tell others something."""
+"""Forms for updates, share links, routes, the status page and subscriptions."""
 
 from __future__ import annotations
 
@@ -11,35 +11,41 @@ from django import forms
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.parsing.name_lists import addresses_of
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import picker
-from apps.approvals.views.rule_forms import Ticks
-from apps.communications.models import Component, Moment, StatusPage
-from apps.communications.outbox.formats import can_be_told, sends_mails
+from apps.accounts.parsing.name_lists import parse_emails
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker
+from apps.approvals.views.rule_forms import CheckboxListField
+from apps.communications.models import Component, RouteTiming, StatusPage
+from apps.communications.outbox.formats import is_email_provider, supports_notifications
 from apps.deployments.models import Environment
 from apps.incidents.models import Client, Severity
 from apps.incidents.states import IncidentState
 from apps.playbooks.editor.form_fields import ListField
 from apps.providers.models import Connection
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Visibility
 
-AUDIENCES = (
+AUDIENCE_CHOICES = (
     (Visibility.STAKEHOLDER, "Stakeholders: stakeholder page"),
     (Visibility.PUBLIC, "Public: public status page"),
     (Visibility.INTERNAL, "Team: timeline only"),
 )
 
 
-PROMISES = (("15", "in 15 minutes"), ("5", "in 5 minutes"), ("30", "in 30 minutes"), ("60", "in an hour"), ("", "none"))
+NEXT_UPDATE_CHOICES = (
+    ("15", "in 15 minutes"),
+    ("5", "in 5 minutes"),
+    ("30", "in 30 minutes"),
+    ("60", "in an hour"),
+    ("", "none"),
+)
 
 
-LASTING = (("24", "for a day"), ("168", "for a week"), ("1", "for an hour"), ("", "until it is revoked"))
+LINK_EXPIRY_CHOICES = (("24", "for a day"), ("168", "for a week"), ("1", "for an hour"), ("", "until it is revoked"))
 
 
 class LinkForm(forms.Form):
-    """Who the link is for, and how long it leads anywhere."""
+    """A share link's audience and lifetime."""
 
     audience = forms.ChoiceField(
         label="For whom",
@@ -49,18 +55,18 @@ class LinkForm(forms.Form):
         ),
     )
     hours = forms.TypedChoiceField(
-        label="It works", required=False, choices=LASTING, initial="168", coerce=int, empty_value=None
+        label="It works", required=False, choices=LINK_EXPIRY_CHOICES, initial="168", coerce=int, empty_value=None
     )
 
-    def given(self) -> dict[str, Any]:
-        """Return what a link is made with."""
+    def get_link_kwargs(self) -> dict[str, Any]:
+        """Return the keyword arguments for creating the link."""
         hours = self.cleaned_data["hours"]
-        ends = timezone.now() + timedelta(hours=hours) if hours else None
-        return {"audience": self.cleaned_data["audience"], "expires_at": ends}
+        expires_at = timezone.now() + timedelta(hours=hours) if hours else None
+        return {"audience": self.cleaned_data["audience"], "expires_at": expires_at}
 
 
 class RouteForm(forms.Form):
-    """Who hears what, and by which way."""
+    """A notification route: recipients, audience, connection and filters."""
 
     name = forms.CharField(label="Who they are", max_length=120, help_text="For example: agencies.")
     audience = forms.ChoiceField(
@@ -73,46 +79,46 @@ class RouteForm(forms.Form):
     )
     connection = forms.ModelChoiceField(label="By", queryset=Connection.objects.none(), empty_label=None)
     recipients = ListField(label="Addresses", required=False, help_text="For mails: one a line.")
-    moment = forms.ChoiceField(label="When", choices=Moment.choices)
+    moment = forms.ChoiceField(label="When", choices=RouteTiming.choices)
     only_visible = forms.BooleanField(label="Only about incidents that customers see", required=False)
-    service = PickOne(label="Only about", required=False, empty="every service")
+    service = PickerField(label="Only about", required=False, empty="every service")
     client = forms.ModelChoiceField(
         label="Only when it touches", queryset=Client.objects.none(), required=False, empty_label="anybody"
     )
 
     def __init__(self, data: Any, *, person: Person) -> None:
         super().__init__(data)
-        let_choose(self, service=picker("services", person))
-        connections = Connection.objects.kept(person.organisation_id)
-        heard = [one.pk for one in connections if can_be_told(one.provider)]
-        for name, rows in {
-            "connection": Connection.objects.filter(pk__in=heard).order_by("name"),
+        bind_pickers(self, service=get_picker("services", person))
+        connections = Connection.objects.active_in(person.organisation_id)
+        notifiable_ids = [connection.pk for connection in connections if supports_notifications(connection.provider)]
+        for name, queryset in {
+            "connection": Connection.objects.filter(pk__in=notifiable_ids).order_by("name"),
             "client": Client.objects.filter(organisation_id=person.organisation_id, retired=False),
         }.items():
             field = self.fields[name]
             assert isinstance(field, forms.ModelChoiceField)
-            field.queryset = rows
+            field.queryset = queryset
 
     def clean_recipients(self) -> list[str]:
-        """Return the addresses as a list, also a single one, and those of “Ann Lee <ann@example.com>, …”."""
-        given = self.cleaned_data["recipients"]
-        return addresses_of("\n".join(given)) if isinstance(given, list) else [given]
+        """Return the emails as a list. Accepts a single address, and the form “Ann Lee <ann@example.com>, …”."""
+        raw_recipients = self.cleaned_data["recipients"]
+        return parse_emails("\n".join(raw_recipients)) if isinstance(raw_recipients, list) else [raw_recipients]
 
-    def field_of(self, refusal: Refused) -> str | None:
-        """Return the field that a refusal is about, if it is one of these."""
-        name = str(refusal.extra.get("field", ""))
-        return name if name in self.fields else None
+    def get_error_field(self, error: ApplicationError) -> str | None:
+        """Return the form field that an error refers to, or None."""
+        field_name = str(error.extra.get("field", ""))
+        return field_name if field_name in self.fields else None
 
 
-class LoudnessForm(forms.Form):
-    """At which severities a chat's whole channel is called when an incident begins."""
+class ChannelMentionForm(forms.Form):
+    """The severities at which a new incident mentions the whole chat channel."""
 
-    everybody = Ticks("Call everybody in the channel", Severity.choices, "None ticked: never.")
-    present = Ticks("Call who is there just now", Severity.choices, "None ticked: never.")
+    everybody = CheckboxListField("Call everybody in the channel", Severity.choices, "None ticked: never.")
+    present = CheckboxListField("Call who is there just now", Severity.choices, "None ticked: never.")
 
 
 class StatusPageForm(forms.Form):
-    """Whether everybody may read the page, and under which names the environments stand on it."""
+    """Status page settings: whether it is public, and the component name of each environment."""
 
     open = forms.BooleanField(label="Everybody may read it", required=False)
     words = forms.CharField(
@@ -120,39 +126,48 @@ class StatusPageForm(forms.Form):
     )
 
     mail = forms.ModelChoiceField(
-        label="Send emails to subscribers by", queryset=Connection.objects.none(), required=False,
+        label="Send emails to subscribers by",
+        queryset=Connection.objects.none(),
+        required=False,
         empty_label="nobody: people cannot subscribe",
-    )  # fmt: skip
+    )
 
     def __init__(self, data: Any, *, page: StatusPage, places: Iterable[Environment], names: dict[Any, str]) -> None:
         super().__init__(data, initial={"open": page.open, "words": page.words, "mail": page.mail_id})
-        connections = Connection.objects.kept(page.organisation_id)
-        mailing = [one.pk for one in connections if sends_mails(one.provider)]
+        connections = Connection.objects.active_in(page.organisation_id)
+        email_connection_ids = [connection.pk for connection in connections if is_email_provider(connection.provider)]
         field = self.fields["mail"]
         assert isinstance(field, forms.ModelChoiceField)
-        field.queryset = connections.filter(pk__in=mailing)
-        self.names = names
+        field.queryset = connections.filter(pk__in=email_connection_ids)
+        self.component_names = names
         self.places = list(places)
-        for place in self.places:
-            self.fields[f"name_{place.pk}"] = forms.CharField(
-                label=f"{place.service.name}, {place.name}",
+        for environment in self.places:
+            self.fields[f"name_{environment.pk}"] = forms.CharField(
+                label=f"{environment.service.name}, {environment.name}",
                 required=False,
                 max_length=120,
-                initial=names.get(place.pk, "" if names or page.pk is None else place.service.name),
+                initial=names.get(environment.pk, "" if names or page.pk is None else environment.service.name),
                 help_text="What everybody calls it. Empty: it does not stand on the page.",
             )
 
-    def given(self, order: Iterable[Environment]) -> dict[str, Any]:
-        """Return what the page is changed to, its parts in this order. What the form did not show keeps its name."""
-        names = {**self.names, **{place.pk: self.cleaned_data[f"name_{place.pk}"] for place in self.places}}
-        shown = {place.pk: names[place.pk] for place in order if names.get(place.pk, "").strip()}
-        return {**{name: self.cleaned_data[name] for name in ("open", "words", "mail")}, "names": shown}
+    def get_page_kwargs(self, order: Iterable[Environment]) -> dict[str, Any]:
+        """Return the new settings, with components in `order`. Environments not on the form keep their names."""
+        all_names = {
+            **self.component_names,
+            **{environment.pk: self.cleaned_data[f"name_{environment.pk}"] for environment in self.places},
+        }
+        ordered_names = {
+            environment.pk: all_names[environment.pk]
+            for environment in order
+            if all_names.get(environment.pk, "").strip()
+        }
+        return {**{name: self.cleaned_data[name] for name in ("open", "words", "mail")}, "names": ordered_names}
 
 
 class UpdateForm(forms.Form):
-    """A few sentences, for whom, and when they hear more."""
+    """A status update: text, audience, phase and time of the next update."""
 
-    audience = forms.ChoiceField(label="For whom", choices=AUDIENCES)
+    audience = forms.ChoiceField(label="For whom", choices=AUDIENCE_CHOICES)
     text = forms.CharField(
         label="What to tell them",
         max_length=4000,
@@ -163,16 +178,18 @@ class UpdateForm(forms.Form):
         label="Phase", required=False, choices=[("", "as the incident stands"), *IncidentState.choices]
     )
     next_update_minutes = forms.TypedChoiceField(
-        label="Next update", required=False, choices=PROMISES, initial="15", coerce=int, empty_value=None
+        label="Next update", required=False, choices=NEXT_UPDATE_CHOICES, initial="15", coerce=int, empty_value=None
     )
     channel = forms.CharField(
-        label="Chat channel", required=False, max_length=80,
+        label="Chat channel",
+        required=False,
+        max_length=80,
         help_text="Only for the team: it is posted there too. Empty: timeline only.",
-    )  # fmt: skip
+    )
 
 
 class CorrectionForm(forms.Form):
-    """The words as they should have been."""
+    """The corrected text of an update."""
 
     text = forms.CharField(
         label="What it should say",
@@ -182,28 +199,28 @@ class CorrectionForm(forms.Form):
     )
 
 
-class PartsForm(forms.Form):
-    """The parts that somebody wants to hear about; where there is only one, or one incident, nothing is asked."""
+class ComponentSelectionForm(forms.Form):
+    """The components that a subscriber follows. The field is omitted for a single component or incident."""
 
     parts = forms.MultipleChoiceField(
         label="About", required=False, widget=forms.CheckboxSelectMultiple, help_text="None chosen means all of them."
     )
 
     def __init__(self, data: Any, *, components: Sequence[Component], chosen: Sequence[UUID] = ()) -> None:
-        super().__init__(data, initial={"parts": [str(one) for one in chosen]})
+        super().__init__(data, initial={"parts": [str(component_id) for component_id in chosen]})
         field = self.fields["parts"]
         assert isinstance(field, forms.MultipleChoiceField)
-        field.choices = [(str(one.pk), one.name) for one in components]
+        field.choices = [(str(component.pk), component.name) for component in components]
         if len(components) < 2:
             del self.fields["parts"]
 
-    def chosen(self) -> list[UUID]:
-        """Return the ids of the parts."""
-        return [UUID(one) for one in self.cleaned_data.get("parts", [])]
+    def get_selected_ids(self) -> list[UUID]:
+        """Return the ids of the selected components."""
+        return [UUID(component_id) for component_id in self.cleaned_data.get("parts", [])]
 
 
-class AddressForm(PartsForm):
-    """Where to mail, and about what."""
+class SubscribeForm(ComponentSelectionForm):
+    """A subscriber's email address and component selection."""
 
     address = forms.CharField(
         label="Mail address", max_length=254, widget=forms.EmailInput(attrs={"autocomplete": "email"})

@@ -1,4 +1,4 @@
-"""Planned maintenance: announce it on the status page, word it anew, cancel it."""
+"""Views for announcing, editing and cancelling planned maintenance."""
 
 from __future__ import annotations
 
@@ -11,88 +11,101 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.form_posts import blame
+from apps.accounts.form_posts import add_form_error
 from apps.accounts.permission_codes import COMMUNICATE
-from apps.accounts.permissions import may_somewhere
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
-from apps.accounts.visibility import seen_by
+from apps.accounts.rest_api import get_or_404
+from apps.accounts.visibility import filter_visible_to
 from apps.approvals.models import Question
 from apps.communications.maintenance import lifecycle
-from apps.communications.maintenance.calendar import calendar_of
+from apps.communications.maintenance.calendar import get_calendar
 from apps.communications.models import Component, Maintenance, StatusPage
-from apps.communications.status_page.parts import SHOWN
+from apps.communications.status_page.components import HISTORY_PERIOD
 from apps.communications.views.maintenance_forms import MaintenanceForm
 from apps.deployments.models import ReleaseWindow
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 
 @require_http_methods(["GET", "POST"])
-def maintenance(request: Request) -> HttpResponse:
-    """What is planned, and a form to announce more; `?window=` begins from a release window."""
-    may_somewhere(request.person, COMMUNICATE).or_refuse()
-    window = _window(request)
-    form = MaintenanceForm(request.POST or None, parts=_parts(request), window=window)
-    if form.is_valid() and (made := _try(form, lambda given: lifecycle.announce(
-        request.organisation, given, by=request.person, window=window
-    ))):  # fmt: skip
-        return _done(request, made, "Announced. It is on the public status page, and subscribers are mailed.")
+def maintenance_list(request: Request) -> HttpResponse:
+    """List planned maintenance with a form to announce more. `?window=` prefills it from a release window."""
+    may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
+    window = _get_release_window(request)
+    form = MaintenanceForm(request.POST or None, parts=_list_components(request), window=window)
+    if form.is_valid() and (
+        outcome := _submit_form(
+            form,
+            lambda announcement: lifecycle.announce(
+                request.organisation, announcement, by=request.person, window=window
+            ),
+        )
+    ):
+        return _redirect_after_save(
+            request, outcome, "Announced. It is on the public status page, and subscribers are mailed."
+        )
     now = timezone.now()
     context: dict[str, Any] = {
-        "form": form, "calendar": calendar_of(request.organisation.pk, now, since=now - SHOWN),
+        "form": form,
+        "calendar": get_calendar(request.organisation.pk, now, since=now - HISTORY_PERIOD),
         "open": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
-    }  # fmt: skip
+    }
     return render(request, "communications/maintenance.html", context, status=422 if form.errors else 200)
 
 
 @require_http_methods(["GET", "POST"])
 def edit_maintenance(request: Request, pk: UUID) -> HttpResponse:
-    """Word an announcement anew, or move it."""
-    may_somewhere(request.person, COMMUNICATE).or_refuse()
-    found = find(Maintenance, request, pk=pk)
-    form = MaintenanceForm(request.POST or None, parts=_parts(request), maintenance=found)
-    if form.is_valid() and (made := _try(form, lambda given: lifecycle.change(found, given, by=request.person))):
-        return _done(request, made, "Changed. The public status page shows it, and subscribers are mailed.")
-    context = {"form": form, "one": found, "stage": found.stage(timezone.now())}
+    """Edit the text or schedule of a maintenance announcement."""
+    may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
+    maintenance = get_or_404(Maintenance, request, pk=pk)
+    form = MaintenanceForm(request.POST or None, parts=_list_components(request), maintenance=maintenance)
+    if form.is_valid() and (
+        outcome := _submit_form(
+            form, lambda announcement: lifecycle.revise(maintenance, announcement, by=request.person)
+        )
+    ):
+        return _redirect_after_save(
+            request, outcome, "Changed. The public status page shows it, and subscribers are mailed."
+        )
+    context = {"form": form, "one": maintenance, "stage": maintenance.stage(timezone.now())}
     return render(request, "communications/edit_maintenance.html", context, status=422 if form.errors else 200)
 
 
 @require_POST
-def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
-    """Call planned maintenance off."""
-    may_somewhere(request.person, COMMUNICATE).or_refuse()
-    lifecycle.cancel(find(Maintenance, request, pk=pk), by=request.person)
+def cancel_maintenance(request: Request, pk: UUID) -> HttpResponse:
+    may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
+    lifecycle.cancel(get_or_404(Maintenance, request, pk=pk), by=request.person)
     messages.success(request, "Cancelled. The public status page says so, and subscribers are mailed.")
     return redirect("communications:maintenance")
 
 
-def _try(form: MaintenanceForm, act: Any) -> Any:
-    """Do it with what the form says; a refusal stays in the form with everything that was typed."""
+def _submit_form(form: MaintenanceForm, action: Any) -> Any:
+    """Call `action` with the form's announcement. On an ApplicationError, add it to the form and return None."""
     try:
-        return act(form.given())
-    except Refused as refusal:
-        blame(form, refusal)
+        return action(form.to_announcement())
+    except ApplicationError as error:
+        add_form_error(form, error)
         return None
 
 
-def _done(request: Request, made: Maintenance | Question, told: str) -> HttpResponse:
-    if isinstance(made, Question):
+def _redirect_after_save(request: Request, outcome: Maintenance | Question, success_message: str) -> HttpResponse:
+    if isinstance(outcome, Question):
         messages.info(request, "Nothing was published yet: others must approve these words first.")
-        return redirect(made.url)
-    messages.success(request, told)
+        return redirect(outcome.url)
+    messages.success(request, success_message)
     return redirect("communications:maintenance")
 
 
-def _parts(request: Request) -> list[Component]:
+def _list_components(request: Request) -> list[Component]:
     return list(Component.objects.filter(organisation=request.organisation).select_related("environment"))
 
 
-def _window(request: Request) -> ReleaseWindow | None:
-    """Return the release window that the address names, as far as it is seen and still planned."""
-    named = request.GET.get("window", "")
+def _get_release_window(request: Request) -> ReleaseWindow | None:
+    """Return the release window in the query string, if it is visible to the user and not cancelled."""
+    raw_id = request.GET.get("window", "")
     try:
-        key = UUID(named)
+        window_id = UUID(raw_id)
     except ValueError:
         return None
-    rows = ReleaseWindow.objects.filter(pk=key, cancelled_at=None).select_related("environment")
-    return seen_by(rows, request.person).first()
+    windows = ReleaseWindow.objects.filter(pk=window_id, cancelled_at=None).select_related("environment")
+    return filter_visible_to(windows, request.person).first()

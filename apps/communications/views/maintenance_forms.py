@@ -1,4 +1,4 @@
-"""What people fill in to announce planned maintenance."""
+"""The form for announcing planned maintenance."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from uuid import UUID
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.local_times import ClockField
+from apps.accounts.local_times import LocalDateTimeField
 from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance
 from apps.deployments.models import ReleaseWindow
 
-USUAL = timedelta(hours=1)
+DEFAULT_DURATION = timedelta(hours=1)
 
 
 class MaintenanceForm(forms.Form):
-    """Title, words, times, and what is affected."""
+    """A maintenance announcement: title, text, schedule and affected components."""
 
     title = forms.CharField(
         label="Title", max_length=200, help_text="Customers read it. For example: database upgrade."
@@ -27,36 +27,56 @@ class MaintenanceForm(forms.Form):
     text = forms.CharField(
         label="What customers notice", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 3})
     )
-    starts_at = ClockField(label="From", ahead=True)
-    ends_at = ClockField(label="Until", ahead=True, help_text="Both in your time zone. The status page names its own.")
+    starts_at = LocalDateTimeField(label="From", ahead=True)
+    ends_at = LocalDateTimeField(
+        label="Until", ahead=True, help_text="Both in your time zone. The status page names its own."
+    )
     parts = forms.MultipleChoiceField(label="Affected", widget=forms.CheckboxSelectMultiple)
 
     def __init__(
-        self, data: Any, *, parts: Sequence[Component], maintenance: Maintenance | None = None,
+        self,
+        data: Any,
+        *,
+        parts: Sequence[Component],
+        maintenance: Maintenance | None = None,
         window: ReleaseWindow | None = None,
-    ) -> None:  # fmt: skip
-        super().__init__(data, initial=_begin_with(parts, maintenance, window))
+    ) -> None:
+        super().__init__(data, initial=_get_initial(parts, maintenance, window))
         field = self.fields["parts"]
         assert isinstance(field, forms.MultipleChoiceField)
-        field.choices = [(str(one.pk), one.name) for one in parts]
+        field.choices = [(str(component.pk), component.name) for component in parts]
 
-    def given(self) -> Announcement:
-        """Return what is announced."""
-        said = self.cleaned_data
+    def to_announcement(self) -> Announcement:
+        cleaned = self.cleaned_data
         return Announcement(
-            said["title"], said["text"], said["starts_at"], said["ends_at"], tuple(UUID(one) for one in said["parts"])
+            cleaned["title"],
+            cleaned["text"],
+            cleaned["starts_at"],
+            cleaned["ends_at"],
+            tuple(UUID(component_id) for component_id in cleaned["parts"]),
         )
 
 
-def _begin_with(
-    parts: Sequence[Component], maintenance: Maintenance | None, window: ReleaseWindow | None
+def _get_initial(
+    components: Sequence[Component], maintenance: Maintenance | None, window: ReleaseWindow | None
 ) -> dict[str, Any]:
     if maintenance:
-        chosen = [str(one) for one in maintenance.parts.values_list("component_id", flat=True)]
-        shown = {name: getattr(maintenance, name) for name in ("title", "text", "starts_at", "ends_at")}
-        return {**shown, "parts": chosen}
+        selected_ids = [str(component_id) for component_id in maintenance.parts.values_list("component_id", flat=True)]
+        current_values = {name: getattr(maintenance, name) for name in ("title", "text", "starts_at", "ends_at")}
+        return {**current_values, "parts": selected_ids}
     if window:
-        there = [str(one.pk) for one in parts if one.environment_id == window.environment_id]
-        return {"title": window.name, "starts_at": window.starts_at, "ends_at": window.ends_at, "parts": there}
+        window_component_ids = [
+            str(component.pk) for component in components if component.environment_id == window.environment_id
+        ]
+        return {
+            "title": window.name,
+            "starts_at": window.starts_at,
+            "ends_at": window.ends_at,
+            "parts": window_component_ids,
+        }
     start = timezone.localtime(timezone.now() + timedelta(days=1)).replace(minute=0, second=0, microsecond=0)
-    return {"starts_at": start, "ends_at": start + USUAL, "parts": [str(one.pk) for one in parts if len(parts) == 1]}
+    return {
+        "starts_at": start,
+        "ends_at": start + DEFAULT_DURATION,
+        "parts": [str(component.pk) for component in components if len(components) == 1],
+    }

@@ -1,4 +1,4 @@
-"""How somebody is told what is theirs, what they were sent, and whether it has arrived; who was told of a request."""
+"""Views for notification settings, devices, message tracking and an approval request's notification log."""
 
 from __future__ import annotations
 
@@ -18,30 +18,30 @@ from apps.accounts import lifecycle
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
-from apps.accounts.sessions import browser_of
-from apps.approvals.views.questions import found_question
-from apps.communications.models import Device, Notice, Way
+from apps.accounts.rest_api import get_or_404
+from apps.accounts.sessions import describe_user_agent
+from apps.approvals.views.approval_requests import get_approval_request
+from apps.communications.models import Device, Notice, PersonalChannel
 from apps.communications.notifications import reachability
-from apps.communications.notifications.sample_message import send_trial
+from apps.communications.notifications.sample_message import send_test_notification
 from apps.communications.people import devices, preferences
-from apps.communications.people import messages as personal
-from apps.timeline.exceptions import Unacceptable
+from apps.communications.people import messages as personal_notices
+from apps.timeline.exceptions import InvalidInputError
 
-WAYS = [
-    (Way.MAIL.value, "Mail"),
-    (Way.PHONE.value, "Notifications on my devices"),
-    (Way.CHAT.value, "Direct messages in the chat"),
-    (Way.TEXT.value, "Texts, when a vote is missing for a P0 or P1"),
-    (Way.CALL.value, "Calls, when a vote is missing for a P0 or P1"),
+CHANNEL_CHOICES = [
+    (PersonalChannel.MAIL.value, "Mail"),
+    (PersonalChannel.PHONE.value, "Notifications on my devices"),
+    (PersonalChannel.CHAT.value, "Direct messages in the chat"),
+    (PersonalChannel.TEXT.value, "Texts, when a vote is missing for a P0 or P1"),
+    (PersonalChannel.CALL.value, "Calls, when a vote is missing for a P0 or P1"),
 ]
 
 
-class ChoiceForm(forms.Form):
-    """One's ways and quiet hours."""
+class NotificationSettingsForm(forms.Form):
+    """A person's notification channels, phone number and quiet hours."""
 
     ways = forms.MultipleChoiceField(
-        label="Tell me by", choices=WAYS, required=False, widget=forms.CheckboxSelectMultiple
+        label="Tell me by", choices=CHANNEL_CHOICES, required=False, widget=forms.CheckboxSelectMultiple
     )
     phone = forms.CharField(
         label="Phone",
@@ -59,54 +59,56 @@ class ChoiceForm(forms.Form):
 
 
 @require_GET
-def ways(request: Request) -> HttpResponse:
-    """One's ways, devices and quiet hours, and the last messages to oneself."""
-    return _ways(request)
+def notification_settings(request: Request) -> HttpResponse:
+    """Show the user's channels, devices, quiet hours and recent notifications."""
+    return _render_settings(request)
 
 
 @require_POST
-def create_choice(request: Request) -> HttpResponse:
-    """Keep one's ways and quiet hours."""
-    form = ChoiceForm(request.POST)
+def save_notification_settings(request: Request) -> HttpResponse:
+    """Save the user's channels, phone number and quiet hours."""
+    form = NotificationSettingsForm(request.POST)
     if form.is_valid():
         try:
             with transaction.atomic():
                 phone = form.cleaned_data.pop("phone")
-                if "phone" in request.POST:  # programs that know only ways and hours leave it as it is
+                if "phone" in request.POST:  # clients that omit the field leave it unchanged
                     lifecycle.change_contact(request.person, phone=phone, by=request.person)
-                preferences.choose(request.person, **form.cleaned_data)
-        except Unacceptable as wrong:
-            form.add_error(wrong.extra.get("field"), wrong.message)
+                preferences.update_preferences(request.person, **form.cleaned_data)
+        except InvalidInputError as error:
+            form.add_error(error.extra.get("field"), error.message)
         else:
             messages.success(request, "Saved. It counts from now on.")
             return redirect("communications:ways")
-    return _ways(request, form, status=422)
+    return _render_settings(request, form, status=422)
 
 
 @require_POST
-def create_device(request: Request) -> HttpResponse:
-    """Show one's notifications in this browser."""
-    name = browser_of(request.headers.get("User-Agent", ""))
-    given = {part: request.POST.get(part, "") for part in ("endpoint", "public_key", "secret")}
-    made = devices.add(request.person, name=name, **given)
-    messages.success(request, f"{made.name} shows you notifications from now on. Try it.")
+def register_device(request: Request) -> HttpResponse:
+    """Register this browser for the user's push notifications."""
+    browser_name = describe_user_agent(request.headers.get("User-Agent", ""))
+    push_subscription = {
+        field_name: request.POST.get(field_name, "") for field_name in ("endpoint", "public_key", "secret")
+    }
+    device = devices.register(request.person, name=browser_name, **push_subscription)
+    messages.success(request, f"{device.name} shows you notifications from now on. Try it.")
     return redirect("communications:ways")
 
 
 @require_POST
-def create_device_end(request: Request, pk: UUID) -> HttpResponse:
-    """Show nothing on one of one's own devices any more."""
-    device = find(Device.objects.filter(person=request.person), request, pk=pk)
-    devices.end(device, by=request.person)
+def remove_device(request: Request, pk: UUID) -> HttpResponse:
+    """Stop push notifications on one of the user's devices."""
+    device = get_or_404(Device.objects.filter(person=request.person), request, pk=pk)
+    devices.deactivate(device, by=request.person)
     messages.info(request, f"{device.name} shows you no more notifications.")
     return redirect("communications:ways")
 
 
 @require_POST
-def create_trial(request: Request) -> HttpResponse:
-    """Send a message to oneself by every way there is."""
-    if sent := send_trial(request.person):
-        messages.info(request, f"A trial is on its way: {sent}. Its state stands below.")
+def send_test(request: Request) -> HttpResponse:
+    """Send the user a test notification on all their channels."""
+    if channel_names := send_test_notification(request.person):
+        messages.info(request, f"A trial is on its way: {channel_names}. Its state stands below.")
     else:
         messages.error(
             request, "Nothing was sent: there is no way to you yet. Switch on notifications, or ask for mail."
@@ -115,41 +117,43 @@ def create_trial(request: Request) -> HttpResponse:
 
 
 @require_GET
-def message(request: Request, pk: UUID) -> HttpResponse:
-    """Lead to what a message is about."""
-    return redirect(personal.opened(find(Notice.objects.exclude(leads_to=""), request, pk=pk), by=request.person))
+def open_notice(request: Request, pk: UUID) -> HttpResponse:
+    """Mark a notice as opened and redirect to its subject."""
+    return redirect(
+        personal_notices.mark_opened(get_or_404(Notice.objects.exclude(leads_to=""), request, pk=pk), by=request.person)
+    )
 
 
-@csrf_exempt  # a service worker has no token of ours; the signature in the address is the proof
+@csrf_exempt  # service workers have no CSRF token; the signed URL authenticates them
 @login_not_required
 @require_POST
-def create_receipt(request: HttpRequest, word: str) -> HttpResponse:
-    """A device has shown a message."""
-    personal.shown(word)
+def record_receipt(request: HttpRequest, word: str) -> HttpResponse:
+    """Record that a device has displayed a notification."""
+    personal_notices.mark_shown(word)
     return HttpResponse(status=204)
 
 
 @require_GET
-def asked(request: Request, pk: UUID) -> HttpResponse:
-    """Who was told of an approval request: by which way, whether it has arrived, and whether they have opened it."""
-    question = found_question(request, pk)
-    may(request.person, SEE_INTERNAL, question).or_refuse()
-    context = {"question": question, **reachability.told(question)}
+def notification_log(request: Request, pk: UUID) -> HttpResponse:
+    """Show who was notified of an approval request, on which channel, and whether it was delivered and opened."""
+    approval_request = get_approval_request(request, pk)
+    may(request.person, SEE_INTERNAL, approval_request).raise_if_denied()
+    context = {"question": approval_request, **reachability.get_notification_log(approval_request)}
     return render(request, "communications/asked.html", context)
 
 
-def _ways(request: Request, form: ChoiceForm | None = None, status: int = 200) -> HttpResponse:
+def _render_settings(request: Request, form: NotificationSettingsForm | None = None, status: int = 200) -> HttpResponse:
     person = request.person
-    chosen: dict[str, Any] = {
-        "ways": [way for way in Way.values if way not in person.ways_off],
+    initial: dict[str, Any] = {
+        "ways": [channel for channel in PersonalChannel.values if channel not in person.ways_off],
         "phone": person.phone,
         "quiet_from": person.quiet_from,
         "quiet_until": person.quiet_until,
     }
     context = {
-        "form": form or ChoiceForm(initial=chosen),
-        "devices": devices.living(person),
-        "key": devices.application_key(),
-        **reachability.of_person(person),
+        "form": form or NotificationSettingsForm(initial=initial),
+        "devices": devices.list_active(person),
+        "key": devices.get_application_server_key(),
+        **reachability.get_person_context(person),
     }
     return render(request, "communications/ways.html", context, status=status)

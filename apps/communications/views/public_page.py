@@ -1,4 +1,4 @@
-"""The status page that everybody may read, its feed, and where an administrator opens it."""
+"""Views for the public status page, its feeds and its settings."""
 
 from __future__ import annotations
 
@@ -20,118 +20,135 @@ from django.views.decorators.http import condition, require_GET, require_http_me
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import search_among
-from apps.accounts.time_zones import zone_of
-from apps.communications.maintenance.calendar import as_ical
+from apps.accounts.rest_api import search_list
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.communications.maintenance.calendar import render_ical
 from apps.communications.status_page import public_page as public
-from apps.communications.status_page.feed import entries
-from apps.communications.status_page.public_page import as_notice
+from apps.communications.status_page.feed import list_entries
+from apps.communications.status_page.public_page import serialize_banner
 from apps.communications.views.forms import StatusPageForm
 from apps.timeline.models import Event, Visibility
 
-FRESH_SECONDS = 10  # so long a cache may answer for us
-MEASURED_SECONDS = 20  # so long what was measured may stand on the page
-FEED_ENTRIES = 50
-SNIPPET = '<script async src="{}" data-status="{}"></script>'  # for the organisation's own applications
+CACHE_MAX_AGE_SECONDS = 10
+MAX_MEASUREMENT_AGE_SECONDS = 20  # the ETag changes at least this often
+MAX_FEED_ENTRIES = 50
+EMBED_SNIPPET = '<script async src="{}" data-status="{}"></script>'  # for the organisation's applications
 
 
-def _etag(request: HttpRequest, slug: str) -> str:
-    """Change with every event that outsiders may read, with the page itself, and while what is measured may change."""
-    page = public.opened(slug)
-    told = Event.objects.filter(organisation_id=page.organisation_id).exclude(visibility=Visibility.INTERNAL)
-    newest = told.aggregate(newest=Max("seq"))["newest"] or 0
-    return f'"{newest}-{page.changed_at.timestamp():.0f}-{timezone.now().timestamp() // MEASURED_SECONDS:.0f}"'
+def _compute_etag(request: HttpRequest, slug: str) -> str:
+    """Return an ETag that changes with each external event, each settings change and each measurement period."""
+    page = public.get_open_page(slug)
+    external_events = Event.objects.filter(organisation_id=page.organisation_id).exclude(visibility=Visibility.INTERNAL)
+    latest_seq = external_events.aggregate(newest=Max("seq"))["newest"] or 0
+    time_bucket = timezone.now().timestamp() // MAX_MEASUREMENT_AGE_SECONDS
+    return f'"{latest_seq}-{page.changed_at.timestamp():.0f}-{time_bucket:.0f}"'
 
 
 @login_not_required
 @require_GET
-@condition(etag_func=_etag)
+@condition(etag_func=_compute_etag)
 def public_page(request: HttpRequest, slug: str) -> HttpResponse:
-    """The page. The same bytes for everybody, so that any cache can serve a crowd."""
-    opened = public.opened(slug)
-    timezone.activate(zone_of(opened.organisation))
-    context = {"page": public.public_page(opened), "slug": slug, "now": timezone.now()}
-    return _cached(render(request, "communications/public.html", context))
+    """Render the public status page. The response is identical for all visitors, so shared caches can serve it."""
+    status_page = public.get_open_page(slug)
+    timezone.activate(get_organisation_time_zone(status_page.organisation))
+    context = {"page": public.build_page(status_page), "slug": slug, "now": timezone.now()}
+    return _add_cache_headers(render(request, "communications/public.html", context))
 
 
 @login_not_required
 @require_GET
-@condition(etag_func=_etag)
+@condition(etag_func=_compute_etag)
 def public_feed(request: HttpRequest, slug: str) -> HttpResponse:
-    """What the page tells, as an Atom feed."""
-    return _feed(slug, Atom1Feed, "feed.atom", "application/atom+xml; charset=utf-8")
+    """Serve the status page as an Atom feed."""
+    return _render_feed(slug, Atom1Feed, "feed.atom", "application/atom+xml; charset=utf-8")
 
 
 @login_not_required
 @require_GET
-@condition(etag_func=_etag)
+@condition(etag_func=_compute_etag)
 def public_rss(request: HttpRequest, slug: str) -> HttpResponse:
-    """The same as RSS 2.0."""
-    return _feed(slug, Rss201rev2Feed, "feed.rss", "application/rss+xml; charset=utf-8")
+    """Serve the status page as an RSS 2.0 feed."""
+    return _render_feed(slug, Rss201rev2Feed, "feed.rss", "application/rss+xml; charset=utf-8")
 
 
 @login_not_required
 @require_GET
-@condition(etag_func=_etag)
+@condition(etag_func=_compute_etag)
 def public_calendar(request: HttpRequest, slug: str) -> HttpResponse:
-    """Planned maintenance for the readers' own calendars."""
-    page = public.public_page(public.opened(slug))
-    works = page.maintenance
-    text = as_ical(page.organisation.name, [*works.under_way, *works.ahead, *works.past], _address(slug))
-    return _cached(HttpResponse(text, content_type="text/calendar; charset=utf-8"))
+    """Serve planned maintenance as an iCalendar feed."""
+    page = public.build_page(public.get_open_page(slug))
+    maintenance = page.maintenance
+    ical = render_ical(
+        page.organisation.name,
+        [*maintenance.in_progress, *maintenance.upcoming, *maintenance.past],
+        _get_page_url(slug),
+    )
+    return _add_cache_headers(HttpResponse(ical, content_type="text/calendar; charset=utf-8"))
 
 
 @login_not_required
 @require_GET
-@condition(etag_func=_etag)
-def public_notice(request: HttpRequest, slug: str) -> HttpResponse:
-    """What the organisation's own applications show; any page of any origin may read it."""
-    answer = JsonResponse(as_notice(public.public_page(public.opened(slug)), _address(slug)))
-    answer["Access-Control-Allow-Origin"] = "*"
-    return _cached(answer)
+@condition(etag_func=_compute_etag)
+def public_banner(request: HttpRequest, slug: str) -> HttpResponse:
+    """Serve the status as JSON for the banner in the organisation's applications. CORS allows any origin."""
+    response = JsonResponse(serialize_banner(public.build_page(public.get_open_page(slug)), _get_page_url(slug)))
+    response["Access-Control-Allow-Origin"] = "*"
+    return _add_cache_headers(response)
 
 
 @require_http_methods(["GET", "POST"])
 def edit_page(request: Request) -> HttpResponse:
-    """Open or close the page, and choose the parts that stand on it."""
-    may(request.person, ADMINISTER).or_refuse()
-    page, names = public.of_organisation(request.organisation)
-    places = public.environments(request.person)
-    on_the_page_first = sorted(places, key=lambda place: place.pk not in names)
-    parts = search_among(
+    """Open or close the status page and choose its components."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    page, component_names = public.get_configuration(request.organisation)
+    environments = public.list_eligible_environments(request.person)
+    listed_first = sorted(environments, key=lambda environment: environment.pk not in component_names)
+    search_results = search_list(
         request,
-        on_the_page_first,
-        says=lambda place: f"{place} {names.get(place.pk, '')}",
-        one="environment",
-        many="environments",
+        listed_first,
+        get_text=lambda environment: f"{environment} {component_names.get(environment.pk, '')}",
+        singular="environment",
+        plural="environments",
     )
-    asked = [place for place in places if f"name_{place.pk}" in request.POST] if request.POST else parts
-    form = StatusPageForm(request.POST or None, page=page, places=asked, names=names)
+    form_environments = (
+        [environment for environment in environments if f"name_{environment.pk}" in request.POST]
+        if request.POST
+        else search_results
+    )
+    form = StatusPageForm(request.POST or None, page=page, places=form_environments, names=component_names)
     if form.is_valid():
-        made = public.edit(request.organisation, by=request.person, **form.given(places))
-        messages.success(request, "Everybody can read the page now." if made.open else "The page is closed.")
+        saved_page = public.configure(request.organisation, by=request.person, **form.get_page_kwargs(environments))
+        messages.success(request, "Everybody can read the page now." if saved_page.open else "The page is closed.")
         return redirect("communications:edit_public")
     slug = request.organisation.slug
-    context: dict[str, Any] = {"form": form, "page": page, "address": _address(slug), "parts": parts}
-    context["snippet"] = SNIPPET.format(settings.BASE_URL + static("embed/status-notice.js"), slug)
+    context: dict[str, Any] = {"form": form, "page": page, "address": _get_page_url(slug), "parts": search_results}
+    context["snippet"] = EMBED_SNIPPET.format(settings.BASE_URL + static("embed/status-notice.js"), slug)
     return render(request, "communications/edit_public.html", context, status=422 if form.errors else 200)
 
 
-def _feed(slug: str, kind: type[SyndicationFeed], name: str, content_type: str) -> HttpResponse:
-    page, address = public.public_page(public.opened(slug)), _address(slug)
-    feed = kind(title=f"{page.organisation.name} status", link=address, feed_url=f"{address}{name}", description="")
-    for one in entries(page)[:FEED_ENTRIES]:
+def _render_feed(slug: str, feed_class: type[SyndicationFeed], filename: str, content_type: str) -> HttpResponse:
+    page, page_url = public.build_page(public.get_open_page(slug)), _get_page_url(slug)
+    feed = feed_class(
+        title=f"{page.organisation.name} status", link=page_url, feed_url=f"{page_url}{filename}", description=""
+    )
+    for entry in list_entries(page)[:MAX_FEED_ENTRIES]:
         feed.add_item(
-            title=one.title, link=f"{address}#{one.anchor}", description=one.text, unique_id=f"urn:uuid:{one.key}",
-            pubdate=one.told_at, updateddate=one.changed_at,
-        )  # fmt: skip
-    return _cached(HttpResponse(feed.writeString("utf-8"), content_type=content_type))
+            title=entry.title,
+            link=f"{page_url}#{entry.anchor}",
+            description=entry.text,
+            unique_id=f"urn:uuid:{entry.key}",
+            pubdate=entry.published_at,
+            updateddate=entry.changed_at,
+        )
+    return _add_cache_headers(HttpResponse(feed.writeString("utf-8"), content_type=content_type))
 
 
-def _address(slug: str) -> str:
+def _get_page_url(slug: str) -> str:
     return settings.BASE_URL + reverse("communications:public", args=[slug])
 
 
-def _cached(answer: HttpResponse) -> HttpResponse:
-    patch_cache_control(answer, public=True, max_age=FRESH_SECONDS, stale_while_revalidate=60, stale_if_error=3600)
-    return answer
+def _add_cache_headers(response: HttpResponse) -> HttpResponse:
+    patch_cache_control(
+        response, public=True, max_age=CACHE_MAX_AGE_SECONDS, stale_while_revalidate=60, stale_if_error=3600
+    )
+    return response

@@ -1,4 +1,4 @@
-"""Who hears what: the routes of an organisation, and what became of every message about an incident."""
+"""Views for an organisation's notification routes and an incident's delivery log."""
 
 from __future__ import annotations
 
@@ -13,131 +13,163 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find, search, search_among
-from apps.accounts.visibility import seen_by
+from apps.accounts.rest_api import get_or_404, search_list, search_queryset
+from apps.accounts.visibility import filter_visible_to
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
 from apps.communications.models import Route, Update
 from apps.communications.notifications import routes as notification_routes
-from apps.communications.notifications.channels import channels
+from apps.communications.notifications.channels import get_channel_inventory
 from apps.communications.outbox import outbox
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.communications.subscribers import mailing
-from apps.communications.views.forms import LoudnessForm, RouteForm
-from apps.incidents.page.situation import strip
-from apps.incidents.views.lookup import inside_incident
+from apps.communications.views.forms import ChannelMentionForm, RouteForm
+from apps.incidents.page.situation import build_header_context
+from apps.incidents.views.lookup import get_internal_incident
 from apps.providers.models import Connection
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-SHOWN = 100
-ROUTE = ("name", "connection__name", "service__name", "client__name")
+MAX_NOTICES_SHOWN = 100
+ROUTE_SEARCH_FIELDS = ("name", "connection__name", "service__name", "client__name")
 
 
 @require_http_methods(["GET", "POST"])
-def routes(request: Request) -> HttpResponse:
-    """Every route, and a form for another one."""
-    may(request.person, ADMINISTER).or_refuse()
+def route_list(request: Request) -> HttpResponse:
+    """List the routes, with a form to add one."""
+    may(request.person, ADMINISTER).raise_if_denied()
     form = RouteForm(request.POST or None, person=request.person)
     if form.is_valid():
         try:
-            notification_routes.make_route(request.organisation, by=request.person, **form.cleaned_data)
-        except Refused as refusal:
-            form.add_error(form.field_of(refusal), refusal.message)
+            notification_routes.create_route(request.organisation, by=request.person, **form.cleaned_data)
+        except ApplicationError as error:
+            form.add_error(form.get_error_field(error), error.message)
         else:
             messages.success(request, "From the next update on, they hear it.")
             return redirect("communications:routes")
-    rows = seen_by(Route.objects.filter(retired_at=None), request.person)
-    said = outbox.loudness_of(request.organisation.pk)
-    loud = LoudnessForm(initial={"everybody": said.everybody, "present": said.present})
+    active_routes = filter_visible_to(Route.objects.filter(retired_at=None), request.person)
+    mention_policy = outbox.get_mention_policy(request.organisation.pk)
+    mention_form = ChannelMentionForm(
+        initial={"everybody": mention_policy.everybody, "present": mention_policy.present}
+    )
     context = {
         "form": form,
-        "loudness": loud,
-        "channels": search_among(
-            request, channels(request.person), says=lambda one: " ".join((one.name, one.by, *one.carries)),
-            one="channel", many="channels", page="channels_page",
+        "loudness": mention_form,
+        "channels": search_list(
+            request,
+            get_channel_inventory(request.person),
+            get_text=lambda channel: " ".join((channel.name, channel.by, *channel.carries)),
+            singular="channel",
+            plural="channels",
+            page_param="channels_page",
         ),
-        "chats": [(one, role_mentions.groups_of(one)) for one in _chats(request)],
-        "routes": search(
-            request, rows.select_related("connection", "service", "client"), by=ROUTE, one="route", many="routes"
+        "chats": [(chat, role_mentions.get_groups(chat)) for chat in _list_chats_with_groups(request)],
+        "routes": search_queryset(
+            request,
+            active_routes.select_related("connection", "service", "client"),
+            search_fields=ROUTE_SEARCH_FIELDS,
+            singular="route",
+            plural="routes",
         ),
-    }  # fmt: skip
+    }
     return render(request, "communications/routes.html", context, status=422 if form.errors else 200)
 
 
-def _chats(request: Request) -> list[Connection]:
-    rows = Connection.objects.kept(request.organisation)
-    return [one for one in rows if role_mentions.has_groups(one)]
+def _list_chats_with_groups(request: Request) -> list[Connection]:
+    connections = Connection.objects.active_in(request.organisation)
+    return [connection for connection in connections if role_mentions.supports_groups(connection)]
 
 
 @require_POST
-def create_loudness(request: Request) -> HttpResponse:
-    """Say at which severities whole channels are called."""
-    form = LoudnessForm(request.POST)
+def save_mention_policy(request: Request) -> HttpResponse:
+    """Set the severities at which whole channels are mentioned."""
+    form = ChannelMentionForm(request.POST)
     if not form.is_valid():
-        raise Unacceptable("Tick severities of the list only. Nothing was changed.")
-    outbox.change_loudness(request.organisation, by=request.person, **form.cleaned_data)
+        raise InvalidInputError("Tick severities of the list only. Nothing was changed.")
+    outbox.set_mention_policy(request.organisation, by=request.person, **form.cleaned_data)
     messages.success(request, "From the next incident on.")
     return redirect("communications:routes")
 
 
 @require_POST
-def create_groups(request: Request, pk: UUID) -> HttpResponse:
-    """Name the groups of a chat that are called for roles: a line each, as `role group`."""
-    chat = find(Connection, request, pk=pk)
+def save_chat_groups(request: Request, pk: UUID) -> HttpResponse:
+    """Set the chat group for each role. The input has one `role group` pair per line."""
+    chat = get_or_404(Connection, request, pk=pk)
     lines = [line.split(maxsplit=1) for line in request.POST.get("groups", "").splitlines() if line.strip()]
     if any(len(line) != 2 for line in lines):
-        raise Unacceptable("Write a role and the id of its group on each line. Nothing was changed.", field="groups")
-    role_mentions.name_groups(chat, by=request.person, groups={role.lstrip("@"): group for role, group in lines})
+        raise InvalidInputError(
+            "Write a role and the id of its group on each line. Nothing was changed.", field="groups"
+        )
+    role_mentions.set_groups(chat, by=request.person, groups={role.lstrip("@"): group for role, group in lines})
     messages.success(request, "Saved. It counts from the next update to the team on.")
     return redirect("communications:routes")
 
 
 @require_POST
-def create_retirement(request: Request, pk: UUID) -> HttpResponse:
-    """Tell a group nothing more by itself."""
-    notification_routes.retire_route(find(Route, request, pk=pk), by=request.person)
+def retire_route(request: Request, pk: UUID) -> HttpResponse:
+    """Stop automatic notifications on a route."""
+    notification_routes.retire_route(get_or_404(Route, request, pk=pk), by=request.person)
     messages.success(request, "Notifications stopped.")
     return redirect("communications:routes")
 
 
 @require_GET
-def sent(request: Request, pk: UUID) -> HttpResponse:
-    """What was sent about an incident, to whom, and whether it arrived; and who has not heard the newest words."""
-    found = inside_incident(request, pk)
-    notices = found.notices.exclude(reason__startswith=mailing.REASON)  # a crowd's are counted, not listed
+def delivery_log(request: Request, pk: UUID) -> HttpResponse:
+    """Show an incident's notices with their delivery status, and the routes that lack the latest update."""
+    incident = get_internal_incident(request, pk)
+    notices = incident.notices.exclude(reason__startswith=mailing.REASON_PREFIX)  # subscriber emails are only counted
     notices = notices.select_related("connection", "route", "update", "person", "device").order_by("-created_at")
-    shown = [{"notice": one, "by": accounts.way_in_words(one), "to": accounts.told_to(one)} for one in notices[:SHOWN]]
-    newest = found.updates.order_by("-created_at").first()
-    told = {one.route_id for one in notices if newest and one.update_id == newest.pk}
-    silent = (
-        [one for one in notification_routes.routes_for(found, newest.audience) if one.pk not in told] if newest else []
+    notice_rows = [
+        {"notice": notice, "by": accounts.get_transport_label(notice), "to": accounts.get_recipient_label(notice)}
+        for notice in notices[:MAX_NOTICES_SHOWN]
+    ]
+    latest_update = incident.updates.order_by("-created_at").first()
+    notified_route_ids = {
+        notice.route_id for notice in notices if latest_update and notice.update_id == latest_update.pk
+    }
+    unnotified_routes = (
+        [
+            candidate
+            for candidate in notification_routes.list_eligible_routes(incident, latest_update.audience)
+            if candidate.pk not in notified_route_ids
+        ]
+        if latest_update
+        else []
     )
     context: dict[str, Any] = {
-        "incident": found, "shown": shown, "newest": newest, "silent": silent, "strip": strip(found),
-        "may_tell": may_tell(request.person, found), "counterparts": pagerduty_incidents.named(found),
-        "mailed": mailing.how_many(found.pk),
-    }  # fmt: skip
+        "incident": incident,
+        "shown": notice_rows,
+        "newest": latest_update,
+        "silent": unnotified_routes,
+        "strip": build_header_context(incident),
+        "may_tell": may_post_update(request.person, incident),
+        "counterparts": pagerduty_incidents.list_references(incident),
+        "mailed": mailing.count_emails_by_state(incident.pk),
+    }
     return render(request, "communications/sent.html", context)
 
 
 @require_POST
-def create_counterpart(request: Request, pk: UUID) -> HttpResponse:
-    """Say which incident at PagerDuty goes with this one."""
-    found = inside_incident(request, pk)
-    there = find(Connection, request, pk=request.POST.get("connection", ""))
+def link_external_incident(request: Request, pk: UUID) -> HttpResponse:
+    """Link the incident to a PagerDuty incident."""
+    incident = get_internal_incident(request, pk)
+    connection = get_or_404(Connection, request, pk=request.POST.get("connection", ""))
     try:
-        named = pagerduty_incidents.name_counterpart(found, there, request.POST.get("reference", ""), by=request.person)
-    except Unacceptable as wrong:
-        messages.error(request, wrong.message)
+        external_incident = pagerduty_incidents.link_external_incident(
+            incident, connection, request.POST.get("reference", ""), by=request.person
+        )
+    except InvalidInputError as error:
+        messages.error(request, error.message)
     else:
-        messages.success(request, f"What is told from now on goes to {named.reference} in {there.name} too.")
+        messages.success(
+            request, f"What is told from now on goes to {external_incident.reference} in {connection.name} too."
+        )
     return redirect("communications:sent", pk)
 
 
 @require_POST
-def create_sending(request: Request, pk: UUID, one: UUID, route: UUID) -> HttpResponse:
-    """Tell those behind one route an update that they would not have heard."""
-    found = inside_incident(request, pk)
-    update = find(Update.objects.filter(incident=found).select_related("incident"), request, pk=one)
-    notification_routes.send_by_hand(update, find(Route, request, pk=route), by=request.person)
+def send_to_route(request: Request, pk: UUID, one: UUID, route: UUID) -> HttpResponse:
+    """Manually send an update on a route that would not receive it automatically."""
+    incident = get_internal_incident(request, pk)
+    update = get_or_404(Update.objects.filter(incident=incident).select_related("incident"), request, pk=one)
+    notification_routes.send_manually(update, get_or_404(Route, request, pk=route), by=request.person)
     messages.success(request, "It is on its way.")
     return redirect("communications:sent", pk)

@@ -1,4 +1,4 @@
-"""The status timeline behind a link, for whoever holds it; and the page where links are made and revoked."""
+"""Views for the status page behind a share link, and for creating and revoking links."""
 
 from __future__ import annotations
 
@@ -13,109 +13,115 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.time_zones import zone_of
+from apps.accounts.time_zones import get_organisation_time_zone
 from apps.communications.models import Link
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.communications.status_page import live, shared_links
 from apps.communications.subscribers import subscriptions
 from apps.communications.views.forms import LinkForm
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import strip
-from apps.incidents.streams import public_items
-from apps.incidents.views.lookup import inside_incident
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.incidents.page.situation import build_header_context
+from apps.incidents.streams import anonymous_item_stream
+from apps.incidents.views.lookup import get_internal_incident
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 from apps.timeline.live import stream
 
-PAGE = "page"  # ?as=page: the stream of the page itself; programs get the timeline as items
+HTML_STREAM_MODE = "page"  # ?as=page streams HTML fragments; the default is JSON items
 
 
 @login_not_required
 @require_GET
-def link(request: HttpRequest, word: str) -> HttpResponse:
-    """What the audience of a link reads. No account, no cookie, no search engine."""
-    found = shared_links.followed(word)
-    incident = Incident.objects.told().get(pk=found.incident_id)
-    timezone.activate(zone_of(found.organisation))
+def shared_status(request: HttpRequest, word: str) -> HttpResponse:
+    """Render the status page for a link's audience. Needs no account or cookie, and is not indexed."""
+    link = shared_links.resolve_token(word)
+    incident = Incident.objects.with_related().get(pk=link.incident_id)
+    timezone.activate(get_organisation_time_zone(link.organisation))
     oldest_first = request.GET.get("order") == "oldest"
     context = {
-        **live.context(incident, oldest_first=oldest_first, audience=found.audience),
-        "cursor": stream.newest_seq(found.organisation_id),
-        "link": found,
+        **live.build_context(incident, oldest_first=oldest_first, audience=link.audience),
+        "cursor": stream.get_latest_seq(link.organisation_id),
+        "link": link,
         "word": word,
-        "mails": subscriptions.mail_of(found.organisation) is not None,
+        "mails": subscriptions.get_email_connection(link.organisation) is not None,
     }
-    answer = render(request, "communications/link.html", context)
-    return told_to_nobody_else(answer)
+    response = render(request, "communications/link.html", context)
+    return add_privacy_headers(response)
 
 
 @login_not_required
 @require_GET
-def link_stream(request: HttpRequest, word: str) -> StreamingHttpResponse:
-    """Its stream: the timeline as JSON items as in the API, or with `?as=page` the fragments of the page."""
-    found = shared_links.followed_lately(word)
-    if request.GET.get("as") == PAGE:
-        topic = stream.Topic(found.organisation_id, _topic(request), str(found.incident_id), found.audience)
-        answer = stream.fragment_stream(topic, allowed=_admitted)
+def shared_status_stream(request: HttpRequest, word: str) -> StreamingHttpResponse:
+    """Stream the timeline as JSON items, as in the API, or as HTML fragments with `?as=page`."""
+    link = shared_links.resolve_token_cached(word)
+    if request.GET.get("as") == HTML_STREAM_MODE:
+        topic = stream.Topic(link.organisation_id, _get_topic_name(request), str(link.incident_id), link.audience)
+        response = stream.build_fragment_stream(topic, allowed=_always_allow)
     else:
-        after = stream.cursor(request)
-        answer = public_items(found.organisation_id, found.incident_id, found.audience, after, allowed=_admitted)
-    stream.admit(answer, live.LINK, str(found.pk))
-    return answer
+        cursor = stream.get_resume_seq(request)
+        response = anonymous_item_stream(
+            link.organisation_id, link.incident_id, link.audience, cursor, allowed=_always_allow
+        )
+    stream.bind_credential(response, live.LINK_ADMISSION, str(link.pk))
+    return response
 
 
 @login_not_required
 @require_GET
-def link_now(request: HttpRequest, word: str) -> HttpResponse:
-    """The page's fragment by a plain GET."""
-    found = shared_links.followed(word)
-    render_now = stream.RENDERERS[_topic(request)].render
-    assert render_now is not None
-    return told_to_nobody_else(HttpResponse(render_now(str(found.incident_id), found.audience)))
+def shared_status_fragment(request: HttpRequest, word: str) -> HttpResponse:
+    """Return the page's current fragment without streaming."""
+    link = shared_links.resolve_token(word)
+    render_fragment = stream.RENDERERS[_get_topic_name(request)].render
+    assert render_fragment is not None
+    return add_privacy_headers(HttpResponse(render_fragment(str(link.incident_id), link.audience)))
 
 
 @require_http_methods(["GET", "POST"])
-def links(request: Request, pk: UUID) -> HttpResponse:
-    """The links of an incident, and a form for another one."""
-    found = inside_incident(request, pk)
-    may_tell(request.person, found).or_refuse()
+def link_list(request: Request, pk: UUID) -> HttpResponse:
+    """List an incident's share links, with a form to create one."""
+    incident = get_internal_incident(request, pk)
+    may_post_update(request.person, incident).raise_if_denied()
     form = LinkForm(request.POST or None)
     if form.is_valid():
         try:
-            shared_links.share(found, by=request.person, **form.given())
-        except Unacceptable as refusal:
-            form.add_error(None, refusal.message)
+            shared_links.create_link(incident, by=request.person, **form.get_link_kwargs())
+        except InvalidInputError as error:
+            form.add_error(None, error.message)
         else:
             messages.success(request, "The link is ready. Everybody with it can read the status page until it expires.")
-            return redirect("communications:links", found.pk)
-    rows = [{"link": one, "url": shared_links.address_of(one)} for one in found.links.select_related("author")[::-1]]
-    context: dict[str, Any] = {"incident": found, "form": form, "rows": rows, "strip": strip(found)}
+            return redirect("communications:links", incident.pk)
+    rows = [{"link": link, "url": shared_links.get_url(link)} for link in incident.links.select_related("author")[::-1]]
+    context: dict[str, Any] = {
+        "incident": incident,
+        "form": form,
+        "rows": rows,
+        "strip": build_header_context(incident),
+    }
     return render(request, "communications/links.html", context, status=422 if form.errors else 200)
 
 
 @require_POST
-def create_revocation(request: Request, pk: UUID, one: UUID) -> HttpResponse:
-    """Make a link lead nowhere."""
-    found = inside_incident(request, pk)
-    held = Link.objects.filter(incident=found, pk=one).first()
-    if held is None:
-        raise Missing("There is no such thing here.")
-    shared_links.revoke(held, by=request.person)
+def revoke_link(request: Request, pk: UUID, one: UUID) -> HttpResponse:
+    incident = get_internal_incident(request, pk)
+    link = Link.objects.filter(incident=incident, pk=one).first()
+    if link is None:
+        raise NotFoundError("There is no such thing here.")
+    shared_links.revoke(link, by=request.person)
     messages.success(request, "The link leads nowhere any more.")
-    return redirect("communications:links", found.pk)
+    return redirect("communications:links", incident.pk)
 
 
-def _admitted() -> bool:
-    """Leave it to the stream's admission, which asks for all holders of links in one query every two seconds."""
+def _always_allow() -> bool:
+    """Defer to the stream's admission check, which revalidates all links in one query every two seconds."""
     return True
 
 
-def _topic(request: HttpRequest) -> str:
+def _get_topic_name(request: HttpRequest) -> str:
     return live.OLDEST_FIRST if request.GET.get("order") == "oldest" else live.NEWEST_FIRST
 
 
-def told_to_nobody_else(answer: HttpResponse) -> HttpResponse:
-    """The address is the key: it must not travel on as a referrer, into a shared cache or a search engine."""
-    answer["Referrer-Policy"] = "no-referrer"
-    answer["Cache-Control"] = "private, no-cache"
-    answer["X-Robots-Tag"] = "noindex, nofollow"
-    return answer
+def add_privacy_headers(response: HttpResponse) -> HttpResponse:
+    """Keep a secret URL out of Referer headers, shared caches and search engines."""
+    response["Referrer-Policy"] = "no-referrer"
+    response["Cache-Control"] = "private, no-cache"
+    response["X-Robots-Tag"] = "noindex, nofollow"
+    return response

@@ -1,4 +1,4 @@
-"""Who is mailed, for administrators: how many there are, each address, the list as a file, and erasing one."""
+"""Administrator views for subscribers: counts, search, CSV export and erasure."""
 
 from __future__ import annotations
 
@@ -14,26 +14,34 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_answer, find, search
+from apps.accounts.rest_api import csv_response, get_or_404, search_queryset
 from apps.communications.models import Subscription
 from apps.communications.subscribers import subscriptions
 
-COLUMNS = ("address", "about", "state", "asked_at", "confirmed_at", "paused_because")
+CSV_COLUMNS = ("address", "about", "state", "asked_at", "confirmed_at", "paused_because")
 
 
 @require_GET
-def subscribers(request: Request) -> HttpResponse:
-    """Everybody who is mailed, by address; `?find=` narrows them, `?format=csv` gives the list as a file."""
-    may(request.person, ADMINISTER).or_refuse()
-    everybody = subscriptions.of_organisation(request.organisation)
+def subscriber_list(request: Request) -> HttpResponse:
+    """List subscribers by email address. `?find=` filters them and `?format=csv` exports them."""
+    may(request.person, ADMINISTER).raise_if_denied()
+    all_subscriptions = subscriptions.list_for_organisation(request.organisation)
     if request.GET.get("format") == "csv":
-        lines = map(row, everybody.order_by("address"))
-        return csv_answer("subscribers.csv", COLUMNS, lines, taken_by=request.person)
-    found = search(request, everybody.order_by("address", "pk"), by=("address",), one="address", many="addresses")
+        csv_rows = map(build_csv_row, all_subscriptions.order_by("address"))
+        return csv_response("subscribers.csv", CSV_COLUMNS, csv_rows, downloaded_by=request.person)
+    matches = search_queryset(
+        request,
+        all_subscriptions.order_by("address", "pk"),
+        search_fields=("address",),
+        singular="address",
+        plural="addresses",
+    )
     context: dict[str, Any] = {
-        "rows": found.showing([(one, subscriptions.about(one)) for one in found]),
-        "mail": subscriptions.mail_of(request.organisation),
-        "counts": everybody.aggregate(
+        "rows": matches.with_rows(
+            [(subscription, subscriptions.describe_topic(subscription)) for subscription in matches]
+        ),
+        "mail": subscriptions.get_email_connection(request.organisation),
+        "counts": all_subscriptions.aggregate(
             heard=Count("pk", filter=Q(confirmed_at__isnull=False, paused_at=None)),
             waiting=Count("pk", filter=Q(confirmed_at=None)),
             paused=Count("pk", filter=Q(confirmed_at__isnull=False, paused_at__isnull=False)),
@@ -43,21 +51,20 @@ def subscribers(request: Request) -> HttpResponse:
 
 
 @require_POST
-def create_erasure(request: Request, pk: UUID) -> HttpResponse:
-    """Forget an address, with everything it had subscribed to."""
-    subscriptions.erase(find(Subscription, request, pk=pk), by=request.person)
+def erase_subscriber(request: Request, pk: UUID) -> HttpResponse:
+    """Delete an email address and all its subscriptions."""
+    subscriptions.erase(get_or_404(Subscription, request, pk=pk), by=request.person)
     messages.success(request, "The address was erased. It is not mailed any more.")
     return redirect("communications:subscribers")
 
 
-def row(subscription: Subscription) -> dict[str, str]:
-    """Return a line of the list as a file."""
-    asked, agreed = subscription.asked_at, subscription.confirmed_at
+def build_csv_row(subscription: Subscription) -> dict[str, str]:
+    requested_at, confirmed_at = subscription.asked_at, subscription.confirmed_at
     return {
         "address": subscription.address,
-        "about": subscriptions.about(subscription),
+        "about": subscriptions.describe_topic(subscription),
         "state": subscription.state,
-        "asked_at": asked.isoformat(timespec="seconds"),
-        "confirmed_at": agreed.isoformat(timespec="seconds") if agreed else "",
+        "asked_at": requested_at.isoformat(timespec="seconds"),
+        "confirmed_at": confirmed_at.isoformat(timespec="seconds") if confirmed_at else "",
         "paused_because": subscription.paused_because,
     }

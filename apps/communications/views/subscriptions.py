@@ -1,4 +1,4 @@
-"""Where people ask for mails, agree to them, choose what they hear of, and leave. Nobody needs an account for it."""
+"""Public views for subscribing, confirming, choosing components and unsubscribing. No account is required."""
 
 from __future__ import annotations
 
@@ -16,96 +16,107 @@ from apps.accounts.models import Organisation
 from apps.communications.models import Component, Subscription
 from apps.communications.status_page import public_page, shared_links
 from apps.communications.subscribers import subscriptions
-from apps.communications.subscribers.mail_texts import subscription_of
-from apps.communications.views.forms import AddressForm, PartsForm
-from apps.communications.views.shared_links import told_to_nobody_else
-from apps.timeline.exceptions import Missing, Refused
+from apps.communications.subscribers.email_texts import find_subscription
+from apps.communications.views.forms import ComponentSelectionForm, SubscribeForm
+from apps.communications.views.shared_links import add_privacy_headers
+from apps.timeline.exceptions import ApplicationError, NotFoundError
 
 
 @login_not_required
 @require_http_methods(["GET", "POST"])
 def subscribe(request: HttpRequest, slug: str) -> HttpResponse:
-    """Ask for mails about the status page, or about one incident of which it tells (`?incident=`)."""
-    page = public_page.opened(slug)
-    asked = request.GET.get("incident")
-    told = [one.incident for one in public_page.public_page(page).now if one.updates] if asked else []
-    on_it = {str(incident.pk): incident for incident in told}
-    if asked and asked not in on_it:
-        raise Missing("It is over, or does not stand on this page.", says="It is over, or does not stand on this page.")
-    return _ask(request, page.organisation, incident=on_it.get(asked or ""))
+    """Subscribe to the status page, or to one of its ongoing incidents with `?incident=`."""
+    page = public_page.get_open_page(slug)
+    incident_id = request.GET.get("incident")
+    announced = (
+        [entry.incident for entry in public_page.build_page(page).ongoing if entry.updates] if incident_id else []
+    )
+    incidents_by_id = {str(incident.pk): incident for incident in announced}
+    if incident_id and incident_id not in incidents_by_id:
+        raise NotFoundError(
+            "It is over, or does not stand on this page.", says="It is over, or does not stand on this page."
+        )
+    return _handle_subscribe_form(request, page.organisation, incident=incidents_by_id.get(incident_id or ""))
 
 
 @login_not_required
 @require_http_methods(["GET", "POST"])
 def subscribe_by_link(request: HttpRequest, word: str) -> HttpResponse:
-    """Ask for mails about the incident that a link leads to, as its audience reads of it."""
-    link = shared_links.followed(word)
-    return _ask(request, link.organisation, incident=link.incident, link=link)
+    """Subscribe to the updates that a share link's audience sees for its incident."""
+    link = shared_links.resolve_token(word)
+    return _handle_subscribe_form(request, link.organisation, incident=link.incident, link=link)
 
 
-@csrf_exempt  # a mail program that ends the mails with one press has no token of ours (RFC 8058)
+@csrf_exempt  # one-click unsubscribe from an email client has no CSRF token (RFC 8058)
 @login_not_required
 @require_http_methods(["GET", "POST"])
-def subscription(request: HttpRequest, word: str) -> HttpResponse:
-    """What an address hears; a POST ends it. Looking changes nothing: mail programs open links by themselves."""
+def subscription_detail(request: HttpRequest, word: str) -> HttpResponse:
+    """Show a subscription; POST unsubscribes. GET has no side effects, because email clients prefetch links."""
     if request.method == "POST":
-        subscriptions.leave(word)
-    found = subscription_of(word)
-    if found is None:
-        return _private(render(request, "communications/subscription_over.html"))
-    chosen = list(found.parts.values_list("component_id", flat=True))
-    form = PartsForm(None, components=_parts(found), chosen=chosen)
-    context = {"subscription": found, "form": form, "word": word, "kept": "kept" in request.GET}
-    return _private(render(request, "communications/subscription.html", context))
+        subscriptions.unsubscribe(word)
+    subscription = find_subscription(word)
+    if subscription is None:
+        return _make_private(render(request, "communications/subscription_over.html"))
+    selected_ids = list(subscription.parts.values_list("component_id", flat=True))
+    form = ComponentSelectionForm(None, components=_list_selectable_components(subscription), chosen=selected_ids)
+    context = {"subscription": subscription, "form": form, "word": word, "kept": "kept" in request.GET}
+    return _make_private(render(request, "communications/subscription.html", context))
 
 
 @login_not_required
 @require_POST
-def create_agreement(request: HttpRequest, word: str) -> HttpResponse:
-    """Say yes to the mails, and choose what they are about."""
-    found, there = subscription_of(word), reverse("communications:subscription", args=[word])
-    if found is None:
-        return redirect(there)
-    form = PartsForm(request.POST, components=_parts(found))
-    subscriptions.agree(found, form.chosen() if form.is_valid() else ())
-    return redirect(f"{there}?kept")
+def confirm_subscription(request: HttpRequest, word: str) -> HttpResponse:
+    """Confirm a subscription and save its component selection."""
+    subscription, detail_url = find_subscription(word), reverse("communications:subscription", args=[word])
+    if subscription is None:
+        return redirect(detail_url)
+    form = ComponentSelectionForm(request.POST, components=_list_selectable_components(subscription))
+    subscriptions.confirm(subscription, form.get_selected_ids() if form.is_valid() else ())
+    return redirect(f"{detail_url}?kept")
 
 
-def _ask(request: HttpRequest, organisation: Organisation, **about: Any) -> HttpResponse:
-    """Show the form, take it, and say what happens next; a refusal leaves everything that was typed."""
-    components = [] if about["incident"] else list(Component.objects.filter(organisation=organisation))
-    form, status = AddressForm(request.POST or None, components=components), 200
-    context = {"organisation_name": organisation.name, "form": form, "back": _back(organisation, about), **about}
+def _handle_subscribe_form(request: HttpRequest, organisation: Organisation, **target: Any) -> HttpResponse:
+    """Show or process the subscribe form. On an error, redisplay it with the input preserved."""
+    components = [] if target["incident"] else list(Component.objects.filter(organisation=organisation))
+    form, status = SubscribeForm(request.POST or None, components=components), 200
+    context = {
+        "organisation_name": organisation.name,
+        "form": form,
+        "back": _get_return_url(organisation, target),
+        **target,
+    }
     if request.method == "POST" and form.is_valid():
         try:
-            subscriptions.count_from(rate_limits.address_of(request))
-            subscriptions.ask(organisation, form.cleaned_data["address"], parts=form.chosen(), **about)
-        except Refused as refusal:
-            form.add_error("address" if refusal.extra.get("field") else None, refusal.message)
-            status = refusal.status
+            subscriptions.enforce_ip_rate_limit(rate_limits.get_client_ip(request))
+            subscriptions.request_subscription(
+                organisation, form.cleaned_data["address"], parts=form.get_selected_ids(), **target
+            )
+        except ApplicationError as error:
+            form.add_error("address" if error.extra.get("field") else None, error.message)
+            status = error.status
         else:
             context["sent_to"] = form.cleaned_data["address"].strip()
-            return _private(render(request, "communications/subscription_asked.html", context))
+            return _make_private(render(request, "communications/subscription_asked.html", context))
     elif form.errors:
         status = 422
-    context["possible"] = subscriptions.mail_of(organisation) is not None
-    return _private(render(request, "communications/subscribe.html", context, status=status))
+    context["possible"] = subscriptions.get_email_connection(organisation) is not None
+    return _make_private(render(request, "communications/subscribe.html", context, status=status))
 
 
-def _private(answer: HttpResponse) -> HttpResponse:
-    """Keep the address to ourselves; without any referrer a browser would not say where our own forms come from."""
-    answer = told_to_nobody_else(answer)
-    answer["Referrer-Policy"] = "same-origin"
-    return answer
+def _make_private(response: HttpResponse) -> HttpResponse:
+    """Add privacy headers, but allow same-origin referrers so that browsers report the origin of our form posts."""
+    response = add_privacy_headers(response)
+    response["Referrer-Policy"] = "same-origin"
+    return response
 
 
-def _back(organisation: Organisation, about: dict[str, Any]) -> str:
-    """Return the page that somebody came from."""
-    link = about.get("link")
-    return shared_links.address_of(link) if link else reverse("communications:public", args=[organisation.slug])
+def _get_return_url(organisation: Organisation, target: dict[str, Any]) -> str:
+    """Return the URL of the status page that the visitor came from."""
+    link = target.get("link")
+    return shared_links.get_url(link) if link else reverse("communications:public", args=[organisation.slug])
 
 
-def _parts(found: Subscription) -> list[Component]:
-    """Return what there is to choose from; who asked about one incident has chosen."""
-    rows = Component.objects.filter(organisation_id=found.organisation_id)
-    return [] if found.incident_id else list(rows)
+def _list_selectable_components(subscription: Subscription) -> list[Component]:
+    """Return the components to choose from, or none for a single-incident subscription."""
+    components = Component.objects.filter(organisation_id=subscription.organisation_id)
+    return [] if subscription.incident_id else list(components)

@@ -1,4 +1,4 @@
-"""The status page, and telling people: find, call, show."""
+"""Views for an incident's stakeholder status page and for posting status updates."""
 
 from __future__ import annotations
 
@@ -10,175 +10,177 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.form_posts import blame
+from apps.accounts.form_posts import add_form_error
 from apps.accounts.requests import Request
 from apps.approvals.models import Question
 from apps.communications.models import WaitingUpdate
-from apps.communications.permissions import may_tell
+from apps.communications.permissions import may_post_update
 from apps.communications.status_page import live
 from apps.communications.subscribers import subscriptions
 from apps.communications.updates import approval, corrections, lifecycle, unannounced_incidents
-from apps.communications.updates.message_templates import ReadyText, ready_text, ready_texts
-from apps.communications.views.forms import PROMISES, CorrectionForm, UpdateForm
+from apps.communications.updates.message_templates import MessageTemplate, list_templates, render_template
+from apps.communications.views.forms import NEXT_UPDATE_CHOICES, CorrectionForm, UpdateForm
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import strip
-from apps.incidents.permissions import sees_inside
-from apps.incidents.streams import OUTSIDE, still
-from apps.incidents.views.lookup import incident_of, inside_incident
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.incidents.page.situation import build_header_context
+from apps.incidents.permissions import can_see_internal
+from apps.incidents.streams import EXTERNAL, build_access_check
+from apps.incidents.views.lookup import get_incident_or_404, get_internal_incident
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 from apps.timeline.live import stream
 
 
 @require_GET
-def status(request: Request, pk: UUID) -> HttpResponse:
-    """What stakeholders read. The same for everybody, whatever rights they have."""
-    found = incident_of(request, pk)
+def incident_status(request: Request, pk: UUID) -> HttpResponse:
+    """Render the stakeholder status page. Its content does not depend on the viewer's permissions."""
+    incident = get_incident_or_404(request, pk)
     context = {
-        **live.context(found, oldest_first=_oldest_first(request)),
-        "cursor": stream.newest_seq(request.organisation.pk),
-        "inside": sees_inside(request.person, found),
-        "mails": subscriptions.mail_of(request.organisation) is not None,
-        "followed": subscriptions.followed_by(request.person, found),
+        **live.build_context(incident, oldest_first=_is_oldest_first(request)),
+        "cursor": stream.get_latest_seq(request.organisation.pk),
+        "inside": can_see_internal(request.person, incident),
+        "mails": subscriptions.get_email_connection(request.organisation) is not None,
+        "followed": subscriptions.get_unsubscribe_url(request.person, incident),
     }
     return render(request, "communications/status.html", context)
 
 
 @require_POST
-def create_following(request: Request, pk: UUID) -> HttpResponse:
-    """Mail me what stakeholders are told of this."""
-    found = incident_of(request, pk)
-    subscriptions.follow(found, by=request.person)
+def follow_incident(request: Request, pk: UUID) -> HttpResponse:
+    """Subscribe the user to the incident's stakeholder updates by email."""
+    incident = get_incident_or_404(request, pk)
+    subscriptions.follow_incident(incident, by=request.person)
     messages.success(request, f"Every update goes to {request.person.email} as well.")
-    return redirect(found.status_url)
+    return redirect(incident.status_url)
 
 
 @require_GET
 def status_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
-    """The status page's stream."""
-    found = incident_of(request, pk)
-    topic = stream.Topic(request.organisation.pk, _topic(request), str(found.pk), OUTSIDE)
-    return stream.fragment_stream(topic, allowed=still(request.person, OUTSIDE, found))
+    """Stream the status page's fragments as server-sent events."""
+    incident = get_incident_or_404(request, pk)
+    topic = stream.Topic(request.organisation.pk, _get_topic_name(request), str(incident.pk), EXTERNAL)
+    return stream.build_fragment_stream(topic, allowed=build_access_check(request.person, EXTERNAL, incident))
 
 
 @require_GET
-def status_now(request: Request, pk: UUID) -> HttpResponse:
-    """The same fragment by a plain GET."""
-    found = incident_of(request, pk)
-    render_now = stream.RENDERERS[_topic(request)].render
-    assert render_now is not None
-    return HttpResponse(render_now(str(found.pk), OUTSIDE))
+def status_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """Return the status page's current fragment without streaming."""
+    incident = get_incident_or_404(request, pk)
+    render_fragment = stream.RENDERERS[_get_topic_name(request)].render
+    assert render_fragment is not None
+    return HttpResponse(render_fragment(str(incident.pk), EXTERNAL))
 
 
 @require_http_methods(["GET", "POST"])
 def create_update(request: Request, pk: UUID) -> HttpResponse:
-    """Write an update, with ready texts to begin from; post it."""
-    found = inside_incident(request, pk)
-    may_tell(request.person, found).or_refuse()
-    texts = ready_texts(found)
-    chosen = _chosen(request, found, texts)
-    form = UpdateForm(request.POST or None, initial=_begin_with(request, chosen))
+    """Compose and post a status update, optionally starting from a template."""
+    incident = get_internal_incident(request, pk)
+    may_post_update(request.person, incident).raise_if_denied()
+    templates = list_templates(incident)
+    template = _get_selected_template(request, incident, templates)
+    form = UpdateForm(request.POST or None, initial=_get_initial(request, template))
     if form.is_valid():
         try:
-            outcome = lifecycle.post_update(found, by=request.person, **_given(form))
-        except Unacceptable as refusal:
-            blame(form, refusal)
+            outcome = lifecycle.post_update(incident, by=request.person, **_get_update_kwargs(form))
+        except InvalidInputError as error:
+            add_form_error(form, error)
         else:
             if isinstance(outcome, Question):
                 messages.info(request, "Not published yet: others must approve this update first.")
-                return redirect("communications:waiting", found.pk)
+                return redirect("communications:waiting", incident.pk)
             messages.success(request, "It was told.")
-            return redirect(found)
+            return redirect(incident)
     context = {
         "form": form,
-        "incident": found,
-        "texts": texts,
-        "unmeasured": chosen.problem if chosen else "",
-        "strip": strip(found),
-        "others": approval.who_first(found),
-        "kept_back": approval.waiting_for(found).count(),
+        "incident": incident,
+        "texts": templates,
+        "unmeasured": template.problem if template else "",
+        "strip": build_header_context(incident),
+        "others": approval.describe_required_approvers(incident),
+        "kept_back": approval.get_pending(incident).count(),
     }
     return render(request, "communications/update.html", context, status=422 if form.errors else 200)
 
 
 @require_http_methods(["GET", "POST"])
 def edit_update(request: Request, pk: UUID, one: UUID) -> HttpResponse:
-    """Correct words that were told already."""
-    found = inside_incident(request, pk)
-    may_tell(request.person, found).or_refuse()
-    told = found.updates.filter(pk=one).first()
-    if told is None:
-        raise Missing("There is no such thing here.")
-    form = CorrectionForm(request.POST or None, initial={"text": told.text})
+    """Correct the text of a posted update."""
+    incident = get_internal_incident(request, pk)
+    may_post_update(request.person, incident).raise_if_denied()
+    update = incident.updates.filter(pk=one).first()
+    if update is None:
+        raise NotFoundError("There is no such thing here.")
+    form = CorrectionForm(request.POST or None, initial={"text": update.text})
     if form.is_valid():
         try:
-            outcome = corrections.correct(told, by=request.person, text=form.cleaned_data["text"])
-        except Unacceptable as refusal:
-            form.add_error("text", refusal.message)
+            outcome = corrections.correct_update(update, by=request.person, text=form.cleaned_data["text"])
+        except InvalidInputError as error:
+            form.add_error("text", error.message)
         else:
             if isinstance(outcome, Question):
                 messages.info(request, "Nothing was changed yet: others must approve the new words first.")
-                return redirect("communications:waiting", found.pk)
+                return redirect("communications:waiting", incident.pk)
             messages.success(request, "Corrected. Nobody was mailed again.")
-            return redirect(found)
-    context = {"form": form, "incident": found, "told": told, "strip": strip(found)}
+            return redirect(incident)
+    context = {"form": form, "incident": incident, "told": update, "strip": build_header_context(incident)}
     return render(request, "communications/edit_update.html", context, status=422 if form.errors else 200)
 
 
 @require_POST
-def create_public_silence(request: Request, pk: UUID) -> HttpResponse:
-    """Say that an incident is not for the public."""
-    found = inside_incident(request, pk)
-    unannounced_incidents.keep_from_the_public(found, by=request.person, reason=request.POST.get("reason", ""))
+def mark_not_public(request: Request, pk: UUID) -> HttpResponse:
+    """Record the decision not to publish the incident."""
+    incident = get_internal_incident(request, pk)
+    unannounced_incidents.mark_not_public(incident, by=request.person, reason=request.POST.get("reason", ""))
     messages.success(request, "Kept from the public. You can still post a public update later.")
-    return redirect(found)
+    return redirect(incident)
 
 
 @require_GET
-def waiting(request: Request, pk: UUID) -> HttpResponse:
-    """The words about an incident that wait until others agree; their author may take them back."""
-    found = inside_incident(request, pk)
-    context = {"incident": found, "words": approval.waiting_for(found), "strip": strip(found)}
+def pending_updates(request: Request, pk: UUID) -> HttpResponse:
+    """List the incident's updates that are pending approval. Their authors can withdraw them."""
+    incident = get_internal_incident(request, pk)
+    context = {"incident": incident, "words": approval.get_pending(incident), "strip": build_header_context(incident)}
     return render(request, "communications/waiting.html", context)
 
 
 @require_POST
-def create_withdrawal(request: Request, pk: UUID, one: UUID) -> HttpResponse:
-    """Take one's own words back before they are told."""
-    found = inside_incident(request, pk)
-    kept = WaitingUpdate.objects.filter(incident=found, pk=one).first()
-    if kept is None:
-        raise Missing("There is no such thing here.")
-    approval.take_back(kept, by=request.person)
+def withdraw_update(request: Request, pk: UUID, one: UUID) -> HttpResponse:
+    """Withdraw the user's own pending update."""
+    incident = get_internal_incident(request, pk)
+    pending_update = WaitingUpdate.objects.filter(incident=incident, pk=one).first()
+    if pending_update is None:
+        raise NotFoundError("There is no such thing here.")
+    approval.withdraw(pending_update, by=request.person)
     messages.success(request, "Withdrawn. Nothing was published.")
-    return redirect("communications:waiting", found.pk)
+    return redirect("communications:waiting", incident.pk)
 
 
-def _given(form: UpdateForm) -> dict[str, Any]:
+def _get_update_kwargs(form: UpdateForm) -> dict[str, Any]:
     return {**form.cleaned_data, "phase": form.cleaned_data["phase"] or None}
 
 
-def _chosen(request: Request, incident: Incident, texts: list[ReadyText]) -> ReadyText | None:
+def _get_selected_template(
+    request: Request, incident: Incident, templates: list[MessageTemplate]
+) -> MessageTemplate | None:
     name = request.GET.get("template", "")
-    known = request.method == "GET" and any(one.name == name for one in texts)
-    return ready_text(incident, name) if known else None
+    is_selected = request.method == "GET" and any(template.name == name for template in templates)
+    return render_template(incident, name) if is_selected else None
 
 
-def _begin_with(request: Request, chosen: ReadyText | None) -> dict[str, Any]:
-    if chosen is None:
+def _get_initial(request: Request, template: MessageTemplate | None) -> dict[str, Any]:
+    if template is None:
         return {"audience": request.GET.get("audience", "")}
-    minutes = str(chosen.cadence_minutes or "")
-    promised = minutes if minutes in dict(PROMISES) else "15"
+    cadence = str(template.cadence_minutes or "")
+    next_update_minutes = cadence if cadence in dict(NEXT_UPDATE_CHOICES) else "15"
     return {
-        "audience": chosen.audience,
-        "text": chosen.text,
-        "next_update_minutes": promised,
-        "channel": chosen.channel,
+        "audience": template.audience,
+        "text": template.text,
+        "next_update_minutes": next_update_minutes,
+        "channel": template.channel,
     }
 
 
-def _oldest_first(request: Request) -> bool:
+def _is_oldest_first(request: Request) -> bool:
     return request.GET.get("order") == "oldest"
 
 
-def _topic(request: Request) -> str:
-    return live.OLDEST_FIRST if _oldest_first(request) else live.NEWEST_FIRST
+def _get_topic_name(request: Request) -> str:
+    return live.OLDEST_FIRST if _is_oldest_first(request) else live.NEWEST_FIRST

@@ -1,4 +1,4 @@
-"""Services, environments, deployments, the gate and freezes, for programs."""
+"""REST API for services, environments, deployments, the deploy gate and freezes."""
 
 from __future__ import annotations
 
@@ -10,13 +10,12 @@ from pydantic import ConfigDict, Field
 from apps.accounts import rest_api
 from apps.accounts.bulk_import import api as lists
 from apps.accounts.requests import Request
-from apps.accounts.visibility import EVERYTHING, Sight, sight_of, within
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility, get_visibility
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
 from apps.deployments import lifecycle, permissions
-from apps.deployments.api.as_json import deployment_as_json, environment_as_json, service_as_json, with_environments
-from apps.deployments.api.freezes import router as freezes
-from apps.deployments.api.occupancy import router as places
-from apps.deployments.api.redeployments import router as redeployments
+from apps.deployments.api.freezes import router as freeze_router
+from apps.deployments.api.redeployments import router as redeployment_router
+from apps.deployments.api.reservations import router as reservation_router
 from apps.deployments.api.schemas import (
     DeploymentAnswer,
     Deployments,
@@ -25,25 +24,31 @@ from apps.deployments.api.schemas import (
     ServiceAnswer,
     Services,
 )
-from apps.deployments.api.services import router as descriptions
-from apps.deployments.deployment_list import DEPLOYMENTS
-from apps.deployments.lookup import environment_named, place_named, service_named
+from apps.deployments.api.serializers import (
+    prefetch_service_details,
+    serialize_deployment,
+    serialize_environment,
+    serialize_service,
+)
+from apps.deployments.api.services import router as service_router
+from apps.deployments.deployment_import import DEPLOYMENT_IMPORT
+from apps.deployments.lookup import resolve_environment, resolve_scope, resolve_service
 from apps.deployments.models import Deployment, Environment, Service
-from apps.deployments.production import host_watch
+from apps.deployments.production import host_polling
 from apps.deployments.releases import gate
-from apps.deployments.views.service_page import traffic_of
+from apps.deployments.views.service_page import get_traffic_split
 from apps.providers.models import Connection
 
-Kind = Annotated[str, rest_api.OneOf(ENVIRONMENT_KINDS, any_case=True)]
+EnvironmentKind = Annotated[str, rest_api.OneOf(ENVIRONMENT_KINDS, any_case=True)]
 router = Router(tags=["deployments"])
-router.add_router("", descriptions)
-router.add_router("", freezes)
-router.add_router("", places)
-router.add_router("", redeployments)
+router.add_router("", service_router)
+router.add_router("", freeze_router)
+router.add_router("", reservation_router)
+router.add_router("", redeployment_router)
 
 
 class NewService(rest_api.Body):
-    """Something customers use."""
+    """A new customer-facing service."""
 
     slug: str
     name: str
@@ -53,7 +58,7 @@ class NewService(rest_api.Body):
 
 
 class Serving(rest_api.Body):
-    """Where the public address tells which version answers: a header, or a place in the JSON ("a.b")."""
+    """The version endpoint: a path on the public URL, and either a header or a JSON path such as "a.b"."""
 
     model_config = ConfigDict(extra="forbid", str_strip_whitespace=True, populate_by_name=True)
 
@@ -63,19 +68,19 @@ class Serving(rest_api.Body):
 
 
 class NewEnvironment(rest_api.Body):
-    """Where a service runs. `connections` maps roles to ids of connections."""
+    """A new environment. `connections` maps roles to connection ids."""
 
     name: str
-    kind: Kind = ENVIRONMENT_KINDS[0]
+    kind: EnvironmentKind = ENVIRONMENT_KINDS[0]
     public_url: str = ""
     serving: Serving | None = None
     connections: dict[str, str] = Field(default_factory=dict)
 
 
 class EnvironmentChange(rest_api.Body):
-    """What to change; what is left out stays. A role that is null loses its connection."""
+    """A partial update; omitted fields are unchanged. Mapping a role to null removes its connection."""
 
-    kind: Kind | None = Field(
+    kind: EnvironmentKind | None = Field(
         None, description="One more person has to approve before it is anything else than production."
     )
     public_url: str | None = None
@@ -84,14 +89,14 @@ class EnvironmentChange(rest_api.Body):
 
 
 class Verdict(rest_api.Body):
-    """Whether one may go back to a deployment, and why."""
+    """Whether a deployment is a valid rollback target, and the reason."""
 
     good: bool
     reason: str
 
 
 class Migration(rest_api.Body):
-    """One change of a database that came with the release."""
+    """A database migration shipped with the release."""
 
     id: str
     kind: Literal["additive", "destructive"]
@@ -100,14 +105,14 @@ class Migration(rest_api.Body):
 
 
 class NewDeployment(rest_api.Body):
-    """One release: `reference` is the provider's own id of it."""
+    """A release to register. `reference` is its id at the hosting provider."""
 
     service: str
     environment: str
     reference: str
     version: str
     commit: str = ""
-    deployed_at: rest_api.Moment | None = None
+    deployed_at: rest_api.Timestamp | None = None
     good: bool | None = None
     preview_reviewed: bool | None = None
     author: str = ""
@@ -120,14 +125,14 @@ class NewDeployment(rest_api.Body):
 
 
 class DeploymentListing(rest_api.Listing):
-    """Filters of the list of deployments."""
+    """Filters for the deployment list."""
 
     service: str | None = None
     environment: str | None = None
 
 
 class GateQuestion(rest_api.Body):
-    """What a deploy pipeline wants to do."""
+    """The version that a deploy pipeline wants to release, and its target."""
 
     service: str
     environment: str
@@ -137,93 +142,100 @@ class GateQuestion(rest_api.Body):
 
 @router.get("/services", response=Services, summary="List services and their environments")
 def list_services(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """By their slug."""
-    rows = with_environments(Service.objects.visible_to(request.actor), sight_of(request.actor))
-    releases = permissions.releases_seen_by(request.actor)
-    return rest_api.page(request, rows, order="slug", render=lambda service: service_as_json(service, releases))
+    """Sorted by slug."""
+    services = prefetch_service_details(Service.objects.visible_to(request.actor), get_visibility(request.actor))
+    release_visibility = permissions.get_release_visibility(request.actor)
+    return rest_api.paginate(
+        request, services, order="slug", render=lambda service: serialize_service(service, release_visibility)
+    )
 
 
 @router.post("/services", response={201: ServiceAnswer}, summary="Add a service")
 @rest_api.idempotent
 def create_service(request: Request, body: NewService) -> Status:
-    """Needs the scope `admin` and a person who may manage services."""
+    """Requires the `admin` scope and permission to manage services."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    by = rest_api.actor_of(request)
+    by = rest_api.get_actor(request)
     service = lifecycle.create_service(request.organisation, by=by, **body.model_dump())
-    return Status(201, service_as_json(_fresh(service)))
+    return Status(201, serialize_service(_reload_service(service)))
 
 
 @router.post("/services/{slug}/environments", response={201: EnvironmentAnswer}, summary="Add an environment")
 @rest_api.idempotent
 def create_environment(request: Request, slug: str, body: NewEnvironment) -> Status:
-    """Needs the scope `admin`; freezes that are wider than it hold from the start."""
+    """Requires the `admin` scope. Active freezes of a wider scope apply to the new environment immediately."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    service = rest_api.find(Service, request, slug=slug)
+    service = rest_api.get_or_404(Service, request, slug=slug)
     environment = lifecycle.create_environment(
         service,
-        by=rest_api.actor_of(request),
+        by=rest_api.get_actor(request),
         name=body.name,
         kind=body.kind,
         public_url=body.public_url,
-        serving=_serving(body.serving),
-        connections={role: _connection(request, role, key) for role, key in body.connections.items()},
+        serving=_dump_version_endpoint(body.serving),
+        connections={
+            role: _resolve_connection(request, role, connection_id) for role, connection_id in body.connections.items()
+        },
     )
-    return Status(201, _shown(environment))
+    return Status(201, _reload_and_serialize(environment))
 
 
 @router.patch("/services/{slug}/environments/{name}", response=EnvironmentAnswer, summary="Change an environment")
 def change_environment(request: Request, slug: str, name: str, body: EnvironmentChange) -> dict[str, Any]:
-    """Needs the scope `admin`. Plans that were approved keep the connections they named."""
+    """Requires the `admin` scope. Approved plans keep the connections that they named."""
     rest_api.require_scope(request, rest_api.ADMIN)
     environment = lifecycle.change_environment(
-        rest_api.find(Environment, request, service__slug=slug, name=name),
-        by=rest_api.actor_of(request),
+        rest_api.get_or_404(Environment, request, service__slug=slug, name=name),
+        by=rest_api.get_actor(request),
         kind=body.kind,
         public_url=body.public_url,
-        serving=_serving(body.serving),
-        connections={role: _connection(request, role, key) if key else None for role, key in body.connections.items()},
+        serving=_dump_version_endpoint(body.serving),
+        connections={
+            role: _resolve_connection(request, role, connection_id) if connection_id else None
+            for role, connection_id in body.connections.items()
+        },
     )
-    return _shown(environment)
+    return _reload_and_serialize(environment)
 
 
 @router.get("/services/{slug}/environments/{name}/traffic", response=dict, summary="Which colour takes which share")
 def get_traffic(request: Request, slug: str, name: str) -> dict[str, Any]:
-    """`blue` is the older of two deployments, `green` the newer; empty where there is only one."""
-    rows = Environment.objects.select_related("live")
-    environment = rest_api.find(rows, request, service__slug=slug, name=name)
-    permissions.may_see_releases(request.actor, environment).or_refuse()
-    return {"items": [one.as_json() for one in traffic_of(environment)]}
+    """`blue` is the older of two deployments and `green` the newer. Empty if only one serves traffic."""
+    environments = Environment.objects.select_related("live")
+    environment = rest_api.get_or_404(environments, request, service__slug=slug, name=name)
+    permissions.may_see_releases(request.actor, environment).raise_if_denied()
+    return {"items": [share.as_json() for share in get_traffic_split(environment)]}
 
 
 @router.get("/deployments", response=Deployments, summary="List deployments")
 def list_deployments(request: Request, listing: Query[DeploymentListing]) -> dict[str, Any]:
-    """Newest first. Only for those who see the inside, or register deployments."""
-    permissions.may_see_releases(request.actor).or_refuse()
-    rows = Deployment.objects.filter(organisation=request.organisation)
-    rows = within(rows, permissions.releases_seen_by(request.actor))
-    service, environment = place_named(request, listing.service, listing.environment)
-    rows = rows.filter(service=service) if service else rows
-    rows = rows.filter(environment=environment) if environment else rows
-    rows = rows.select_related("service", "environment")
-    return rest_api.page(request, rows, order="-deployed_at", render=deployment_as_json)
+    """Newest first. Requires internal visibility or permission to register deployments."""
+    permissions.may_see_releases(request.actor).raise_if_denied()
+    deployments = Deployment.objects.filter(organisation=request.organisation)
+    deployments = filter_by_visibility(deployments, permissions.get_release_visibility(request.actor))
+    service, environment = resolve_scope(request, listing.service, listing.environment)
+    deployments = deployments.filter(service=service) if service else deployments
+    deployments = deployments.filter(environment=environment) if environment else deployments
+    deployments = deployments.select_related("service", "environment")
+    return rest_api.paginate(request, deployments, order="-deployed_at", render=serialize_deployment)
 
 
 @router.post("/deployments", response={201: DeploymentAnswer}, summary="Register a deployment")
 @rest_api.idempotent
 def create_deployment(request: Request, body: NewDeployment) -> Status:
-    """What was released and what it changed. 409 when the reference is registered already."""
+    """Registers a release and what it changed. Returns 409 if the reference is already registered."""
     rest_api.require_scope(request, rest_api.WRITE)
-    environment = environment_named(request, service_named(request, body.service), body.environment)
-    said = body.model_dump(exclude={"service", "environment", "playbook"})
+    environment = resolve_environment(request, resolve_service(request, body.service), body.environment)
+    fields = body.model_dump(exclude={"service", "environment", "playbook"})
     deployment = lifecycle.register_deployment(
-        environment, by=rest_api.actor_of(request), playbook=body.playbook or "", **said
+        environment, by=rest_api.get_actor(request), playbook=body.playbook or "", **fields
     )
-    deployment.environment = host_watch.look(deployment.environment)
-    return Status(201, deployment_as_json(deployment))
+    deployment.environment = host_polling.poll_now(deployment.environment)
+    return Status(201, serialize_deployment(deployment))
 
 
 class BringingDeployments(lists.BringingDays):
-    """What holds for the whole list."""
+    """Options that apply to the whole import."""
 
     service: str | None = Field(None, description="Where rows name no service")
     environment: str | None = None
@@ -232,57 +244,61 @@ class BringingDeployments(lists.BringingDays):
 @router.post(
     "/deployments/list",
     response=dict,
-    openapi_extra=lists.ACCEPTED,
+    openapi_extra=lists.OPENAPI_REQUEST_BODY,
     summary="Bring a list of deployments",
 )
 def bring_deployments(request: Request, asked: Query[BringingDeployments]) -> dict[str, Any]:
     """Columns: version, deployed_at, reference, service, environment, commit, author, summary, good, flags."""
-    _, place = place_named(request, asked.service, asked.environment)
-    return lists.answer(request, DEPLOYMENTS, asked, scope=rest_api.WRITE, environment=place.pk if place else None)
+    _, environment = resolve_scope(request, asked.service, asked.environment)
+    return lists.handle_import(
+        request, DEPLOYMENT_IMPORT, asked, scope=rest_api.WRITE, environment=environment.pk if environment else None
+    )
 
 
 @router.get("/deployments/{id}", response=DeploymentAnswer, summary="One deployment")
 def get_deployment(request: Request, id: str) -> dict[str, Any]:
-    """What it changed, and whether the host can still serve it."""
-    rows = Deployment.objects.select_related("service", "environment")
-    deployment = rest_api.find(rows, request, pk=id)
-    permissions.may_see_releases(request.actor, deployment).or_refuse()
-    return deployment_as_json(deployment)
+    """Includes what the deployment changed and whether the hosting provider can still serve it."""
+    deployments = Deployment.objects.select_related("service", "environment")
+    deployment = rest_api.get_or_404(deployments, request, pk=id)
+    permissions.may_see_releases(request.actor, deployment).raise_if_denied()
+    return serialize_deployment(deployment)
 
 
 @router.post("/deployments/{id}/verdict", response={201: DeploymentAnswer}, summary="Mark as good or unfit")
 @rest_api.idempotent
 def create_verdict(request: Request, id: str, body: Verdict) -> Status:
-    """Says whether one may go back to it, with the reason."""
+    """Marks the deployment as a valid or invalid rollback target, with a reason."""
     rest_api.require_scope(request, rest_api.WRITE)
-    deployment = rest_api.find(Deployment, request, pk=id)
-    judge = lifecycle.mark_good if body.good else lifecycle.mark_unfit
-    judge(deployment, by=rest_api.person_of(request), reason=body.reason)
+    deployment = rest_api.get_or_404(Deployment, request, pk=id)
+    mark_deployment = lifecycle.mark_good if body.good else lifecycle.mark_unfit
+    mark_deployment(deployment, by=rest_api.require_person(request), reason=body.reason)
     return Status(201, get_deployment(request, id))
 
 
 @router.get("/gate", response=GateAnswer, by_alias=True, summary="May this version go out?")
 def ask_gate(request: Request, asked: Query[GateQuestion]) -> dict[str, Any]:
-    """For deploy pipelines: `pass`, and every reason why not."""
-    service = service_named(request, asked.service)
-    environment = environment_named(request, service, asked.environment)
-    permissions.may_see_releases(request.actor, environment).or_refuse()
-    verdict = gate.gate(service, environment, asked.version, asked.commit)
+    """For deploy pipelines. Returns `pass` and every reason that blocks the release."""
+    service = resolve_service(request, asked.service)
+    environment = resolve_environment(request, service, asked.environment)
+    permissions.may_see_releases(request.actor, environment).raise_if_denied()
+    verdict = gate.evaluate_gate(service, environment, asked.version, asked.commit)
     return {"pass": verdict.passes, "reasons": list(verdict.reasons)}
 
 
-def _fresh(service: Service, sight: Sight = EVERYTHING) -> Any:
-    return with_environments(Service.objects.filter(pk=service.pk), sight).get()
+def _reload_service(service: Service, visibility: Visibility = FULL_VISIBILITY) -> Any:
+    return prefetch_service_details(Service.objects.filter(pk=service.pk), visibility).get()
 
 
-def _shown(environment: Environment) -> dict[str, Any]:
-    service = _fresh(environment.service)
-    return environment_as_json(next(one for one in service.known_environments if one == environment), service)
+def _reload_and_serialize(environment: Environment) -> dict[str, Any]:
+    service = _reload_service(environment.service)
+    return serialize_environment(
+        next(candidate for candidate in service.known_environments if candidate == environment), service
+    )
 
 
-def _serving(body: Serving | None) -> dict[str, str] | None:
+def _dump_version_endpoint(body: Serving | None) -> dict[str, str] | None:
     return body.model_dump(by_alias=True, exclude_none=True) if body else None
 
 
-def _connection(request: Request, role: str, key: str) -> Connection:
-    return rest_api.refer(Connection, request, f"connections.{role}", pk=key)
+def _resolve_connection(request: Request, role: str, connection_id: str) -> Connection:
+    return rest_api.resolve_reference(Connection, request, f"connections.{role}", pk=connection_id)

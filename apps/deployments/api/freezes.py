@@ -1,4 +1,4 @@
-"""Freezes, for programs: one person stops, a second one allows again."""
+"""REST API for freezes. One person can create a freeze; lifting it needs a second person."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from ninja import Query, Router, Status
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.deployments import lifecycle, permissions
-from apps.deployments.api.as_json import freeze_as_json
 from apps.deployments.api.schemas import FreezeAnswer, Freezes
-from apps.deployments.lookup import place_named
+from apps.deployments.api.serializers import serialize_freeze
+from apps.deployments.lookup import resolve_scope
 from apps.deployments.models import Freeze
 
 router = Router(tags=["freezes"])
 
 
 class NewFreeze(rest_api.Body):
-    """What to stop, where, and why."""
+    """What to freeze, its scope and the reason."""
 
     stops: Literal["rollbacks", "deployments"]
     scope: Literal["environment", "service", "organisation", "all"]
@@ -28,54 +28,54 @@ class NewFreeze(rest_api.Body):
 
 
 class FreezeListing(rest_api.Listing):
-    """Filters of the list of freezes."""
+    """Filters for the freeze list."""
 
     active: bool | None = None
 
 
 class Lifting(rest_api.Body):
-    """Why it may be lifted."""
+    """The reason for lifting the freeze."""
 
     reason: str
 
 
 @router.get("/freezes", response=Freezes, summary="List freezes")
 def list_freezes(request: Request, listing: Query[FreezeListing]) -> dict[str, Any]:
-    """Newest first; `?active=true` leaves out the lifted ones."""
-    permissions.may_see_freezes(request.actor).or_refuse()
-    rows = _freezes().filter(organisation=request.organisation)
+    """Newest first. `?active=true` excludes lifted freezes."""
+    permissions.may_see_freezes(request.actor).raise_if_denied()
+    freezes = _get_queryset().filter(organisation=request.organisation)
     if listing.active is not None:
-        rows = rows.filter(lifted_at__isnull=listing.active)
-    return rest_api.page(request, rows, order="-created_at", render=freeze_as_json)
+        freezes = freezes.filter(lifted_at__isnull=listing.active)
+    return rest_api.paginate(request, freezes, order="-created_at", render=serialize_freeze)
 
 
 @router.post("/freezes", response={201: FreezeAnswer}, summary="Stop rollbacks or deployments")
 @rest_api.idempotent
 def create_freeze(request: Request, body: NewFreeze) -> Status:
-    """`rollbacks` is the kill switch and holds from the moment of the answer."""
+    """Freezing `rollbacks` is the kill switch. It is in effect by the time the response is returned."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    service, environment = place_named(request, body.service, body.environment)
+    service, environment = resolve_scope(request, body.service, body.environment)
     freeze = lifecycle.freeze(
         request.organisation,
-        by=rest_api.person_of(request),
+        by=rest_api.require_person(request),
         stops=body.stops,
         scope=body.scope,
         service=service,
         environment=environment,
         reason=body.reason,
     )
-    return Status(201, freeze_as_json(freeze))
+    return Status(201, serialize_freeze(freeze))
 
 
 @router.post("/freezes/{id}/lifting", response={202: FreezeAnswer}, summary="Ask to lift a freeze")
 @rest_api.idempotent
 def create_lifting(request: Request, id: str, body: Lifting) -> Status:
-    """202 with `approval`: a second person answers it, then the freeze ends."""
+    """Returns 202 with `approval`. The freeze is lifted once a second person approves that request."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    freeze = rest_api.find(_freezes(), request, pk=id)
-    lifecycle.ask_to_lift(freeze, by=rest_api.person_of(request), reason=body.reason)
-    return Status(202, freeze_as_json(rest_api.find(_freezes(), request, pk=id)))
+    freeze = rest_api.get_or_404(_get_queryset(), request, pk=id)
+    lifecycle.request_lift(freeze, by=rest_api.require_person(request), reason=body.reason)
+    return Status(202, serialize_freeze(rest_api.get_or_404(_get_queryset(), request, pk=id)))
 
 
-def _freezes() -> Any:
+def _get_queryset() -> Any:
     return Freeze.objects.select_related("service", "environment__service", "created_by", "lifted_by", "question")

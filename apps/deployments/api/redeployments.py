@@ -1,4 +1,4 @@
-"""Deploying again after a rollback, for programs."""
+"""REST API for redeployment after a rollback."""
 
 from __future__ import annotations
 
@@ -14,53 +14,57 @@ from apps.deployments.models import Environment
 from apps.deployments.releases import redeployment
 
 router = Router(tags=["deployments"])
-PATH = "/services/{slug}/environments/{name}/redeployments"
+REDEPLOYMENTS_PATH = "/services/{slug}/environments/{name}/redeployments"
 
 
 class Redeployment(rest_api.Body):
-    """Which version, what broke, and what was done about it."""
+    """The version to redeploy, the root cause, and evidence of the fix."""
 
     version: str
     root_cause: str
     evidence: str
 
 
-@router.get(PATH, response=dict, summary="What was asked about deploying again")
+@router.get(REDEPLOYMENTS_PATH, response=dict, summary="What was asked about deploying again")
 def list_redeployments(request: Request, slug: str, name: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Since the rollback that holds the environment, newest first; empty when none does."""
-    permissions.may_see_freezes(request.actor).or_refuse()
-    environment = _environment(request, slug, name)
-    asked = dict(redeployment.asked_about(environment))
-    return rest_api.page_of_list(request, list(asked), render=lambda question: _as_json(question, asked[question]))
+    """Requests since the rollback that pinned the environment, newest first. Empty if it is not pinned."""
+    permissions.may_see_freezes(request.actor).raise_if_denied()
+    environment = _get_environment(request, slug, name)
+    details_by_request = dict(redeployment.list_requests(environment))
+    return rest_api.paginate_list(
+        request,
+        list(details_by_request),
+        render=lambda question: _serialize_request(question, details_by_request[question]),
+    )
 
 
-@router.post(PATH, response={202: dict}, summary="Ask to deploy again after a rollback")
+@router.post(REDEPLOYMENTS_PATH, response={202: dict}, summary="Ask to deploy again after a rollback")
 @rest_api.idempotent
 def create_redeployment(request: Request, slug: str, name: str, body: Redeployment) -> Status:
-    """202 with `approval`: somebody else answers it; until then `/gate` does not pass the version."""
+    """Returns 202 with `approval`. `/gate` rejects the version until another person approves that request."""
     rest_api.require_scope(request, rest_api.WRITE)
-    question = redeployment.ask_to_redeploy(
-        _environment(request, slug, name),
-        by=rest_api.person_of(request),
+    approval_request = redeployment.request_redeployment(
+        _get_environment(request, slug, name),
+        by=rest_api.require_person(request),
         version=body.version,
         root_cause=body.root_cause,
         evidence=body.evidence,
     )
-    return Status(202, _as_json(question, body.model_dump()))
+    return Status(202, _serialize_request(approval_request, body.model_dump()))
 
 
-def _environment(request: Request, slug: str, name: str) -> Environment:
-    return rest_api.find(Environment.objects.select_related("service"), request, service__slug=slug, name=name)
+def _get_environment(request: Request, slug: str, name: str) -> Environment:
+    return rest_api.get_or_404(Environment.objects.select_related("service"), request, service__slug=slug, name=name)
 
 
-def _as_json(question: Question, told: Any) -> dict[str, Any]:
+def _serialize_request(approval_request: Question, details: Any) -> dict[str, Any]:
     return {
-        "approval": str(question.pk),
-        "version": told["version"],
-        "root_cause": told["root_cause"],
-        "evidence": told["evidence"],
-        "state": question.state,
-        "requester": question.requester.email,
-        "asked_at": question.asked_at,
-        "expires_at": question.expires_at,
+        "approval": str(approval_request.pk),
+        "version": details["version"],
+        "root_cause": details["root_cause"],
+        "evidence": details["evidence"],
+        "state": approval_request.state,
+        "requester": approval_request.requester.email,
+        "asked_at": approval_request.asked_at,
+        "expires_at": approval_request.expires_at,
     }

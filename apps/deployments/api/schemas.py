@@ -1,4 +1,4 @@
-"""The shapes of answers to programs; the OpenAPI document is made from them."""
+"""Response schemas, from which the OpenAPI document is generated."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pydantic import Field
 
 
 class LiveAnswer(Schema):
-    """What is live, and whose word that is."""
+    """The live release and the source that reported it."""
 
     id: str
     reference: str
@@ -33,7 +33,7 @@ class PinAnswer(Schema):
 
 
 class EnvironmentAnswer(Schema):
-    """Where a service runs."""
+    """An environment in which a service runs."""
 
     id: str
     service: str
@@ -53,7 +53,7 @@ class EnvironmentAnswer(Schema):
 
 
 class DependencyAnswer(Schema):
-    """What a service cannot do without; `service` is the slug where it is one from here."""
+    """A dependency of a service. `service` is set to its slug if it is a service in the portal."""
 
     purpose: str
     name: str
@@ -62,7 +62,7 @@ class DependencyAnswer(Schema):
 
 
 class ServiceAnswer(Schema):
-    """Something customers use."""
+    """A customer-facing service."""
 
     id: str
     slug: str
@@ -85,9 +85,10 @@ class Services(Schema):
 
 
 class DeploymentAnswer(Schema):
-    """One release. `usable` says whether the host could still serve it, as of `checked_at`.
+    """A release. `usable` indicates whether the hosting provider could still serve it at `checked_at`.
 
-    `variables` is what it was built with, by name, fingerprint and time of change; null where the host did not tell.
+    `variables` lists its build-time environment variables by name, fingerprint and change time; null if the provider
+    did not report them.
     """
 
     id: str
@@ -122,14 +123,14 @@ class Deployments(Schema):
 
 
 class GateAnswer(Schema):
-    """Whether a version may go out."""
+    """Whether a version may be deployed."""
 
     passes: bool = Field(alias="pass")
     reasons: list[str]
 
 
 class FreezeAnswer(Schema):
-    """What is frozen, and who has to approve before it is lifted."""
+    """A freeze. `approval` is the open request to lift it, if there is one."""
 
     id: str
     stops: str

@@ -1,4 +1,4 @@
-"""One service and what is said of it, for programs."""
+"""REST API for reading and updating a single service."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from pydantic import Field
 
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
-from apps.accounts.visibility import sight_of
+from apps.accounts.visibility import get_visibility
 from apps.deployments import permissions, service_description
-from apps.deployments.api.as_json import service_as_json, with_environments
 from apps.deployments.api.schemas import ServiceAnswer
+from apps.deployments.api.serializers import prefetch_service_details, serialize_service
 from apps.deployments.models import Service
 
 router = Router(tags=["deployments"])
 
 
 class NewDependency(rest_api.Body):
-    """What a service cannot do without: the slug of a service from here, or the name of a foreign one."""
+    """A dependency: the slug of a service in the portal, or the name of an external one."""
 
     purpose: str = Field("", description="What for: database, mail …")
     name: str = ""
@@ -28,7 +28,7 @@ class NewDependency(rest_api.Body):
 
 
 class ServiceChange(rest_api.Body):
-    """What to change; what is left out stays. `parts` and `dependencies` are whole lists, in their order."""
+    """A partial update; omitted fields are unchanged. `parts` and `dependencies` replace the whole ordered lists."""
 
     name: str | None = None
     description: str | None = None
@@ -40,23 +40,35 @@ class ServiceChange(rest_api.Body):
 
 @router.get("/services/{slug}", response=ServiceAnswer, summary="One service")
 def get_service(request: Request, slug: str) -> dict[str, Any]:
-    """With its environments; what is live in each only for those who see the inside, as on its page."""
-    service = rest_api.find(Service, request, slug=slug)
-    shown = with_environments(Service.objects.filter(pk=service.pk), sight_of(request.actor)).get()
-    return service_as_json(shown, permissions.releases_seen_by(request.actor))
+    """Includes the service's environments. As on its page, live releases require internal visibility."""
+    service = rest_api.get_or_404(Service, request, slug=slug)
+    loaded_service = prefetch_service_details(
+        Service.objects.filter(pk=service.pk), get_visibility(request.actor)
+    ).get()
+    return serialize_service(loaded_service, permissions.get_release_visibility(request.actor))
 
 
 @router.patch("/services/{slug}", response=ServiceAnswer, summary="Change what is said of a service")
 def change_service(request: Request, slug: str, body: ServiceChange) -> dict[str, Any]:
-    """Needs the scope `admin`. A part that is named no more stays with the incidents that it was marked in."""
+    """Requires the `admin` scope. A removed component stays attached to the incidents that it was marked in."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    service = rest_api.find(Service, request, slug=slug)
-    needed = None if body.dependencies is None else [_needed(request, one) for one in body.dependencies]
-    given = body.model_dump(exclude={"dependencies"})
-    service_description.change_service(service, by=rest_api.actor_of(request), dependencies=needed, **given)
+    service = rest_api.get_or_404(Service, request, slug=slug)
+    dependency_specs = (
+        None
+        if body.dependencies is None
+        else [_build_dependency_spec(request, dependency) for dependency in body.dependencies]
+    )
+    fields = body.model_dump(exclude={"dependencies"})
+    service_description.change_service(service, by=rest_api.get_actor(request), dependencies=dependency_specs, **fields)
     return get_service(request, slug)
 
 
-def _needed(request: Request, one: NewDependency) -> service_description.Needed:
-    own = rest_api.refer(Service, request, "dependencies.service", slug=one.service) if one.service else None
-    return service_description.Needed(one.purpose, one.name, own, one.status_url)
+def _build_dependency_spec(request: Request, dependency: NewDependency) -> service_description.DependencySpec:
+    internal_service = (
+        rest_api.resolve_reference(Service, request, "dependencies.service", slug=dependency.service)
+        if dependency.service
+        else None
+    )
+    return service_description.DependencySpec(
+        dependency.purpose, dependency.name, internal_service, dependency.status_url
+    )

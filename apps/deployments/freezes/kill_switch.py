@@ -1,7 +1,7 @@
-"""The kill switch itself: one row per environment, always there, that every intent to act locks for reading.
+"""The kill switch: one permanent row per environment, on which every intent to act takes a shared lock.
 
-A freeze locks these rows for writing first and touches nothing but freezes, so no intent can commit after
-it and no cycle of locks can arise.
+A freeze first locks these rows exclusively and touches only freezes, so no intent can commit after it and no deadlock
+can occur.
 """
 
 from __future__ import annotations
@@ -14,50 +14,50 @@ from django.db.models import QuerySet
 from apps.accounts.models import Organisation
 from apps.deployments import events
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.isolation.row_security import lowered
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.isolation.row_security import unrestricted
 
 
-def hold(organisation_id: UUID) -> None:
-    """Let only one freeze, lifting or new environment of an organisation go on at a time: none is missed."""
+def lock_organisation(organisation_id: UUID) -> None:
+    """Lock the organisation to serialize freezing, lifting and environment creation, so none misses another."""
     Organisation.objects.select_for_update(no_key=True).get(pk=organisation_id)
 
 
-def switches_of(freeze: Freeze) -> QuerySet[FreezeSwitch]:
-    """Return the switches that the scope of `freeze` holds."""
-    rows = FreezeSwitch.objects.filter(organisation_id=freeze.organisation_id)
+def get_switches(freeze: Freeze) -> QuerySet[FreezeSwitch]:
+    """Return the switches in the freeze's scope."""
+    switches = FreezeSwitch.objects.filter(organisation_id=freeze.organisation_id)
     if freeze.scope == "environment":
-        return rows.filter(environment=freeze.environment)
-    return rows.filter(environment__service=freeze.service) if freeze.scope == "service" else rows
+        return switches.filter(environment=freeze.environment)
+    return switches.filter(environment__service=freeze.service) if freeze.scope == "service" else switches
 
 
-def set_switches(switches: QuerySet[FreezeSwitch], organisation_id: UUID) -> None:
-    """Set the switches to what the freezes that are left say; they are locked before these are read."""
-    rows = list(switches.select_related("environment").select_for_update(of=("self",)).order_by("pk"))
-    left = list(Freeze.objects.active().filter(organisation_id=organisation_id, stops="rollbacks"))
-    for switch in rows:
-        frozen = any(one.covers(switch.environment) for one in left)
-        if frozen != switch.frozen:
-            switch.frozen = frozen
+def recompute_switches(switches: QuerySet[FreezeSwitch], organisation_id: UUID) -> None:
+    """Recompute the switches from the remaining freezes. The switches are locked before the freezes are read."""
+    locked_switches = list(switches.select_related("environment").select_for_update(of=("self",)).order_by("pk"))
+    active_freezes = list(Freeze.objects.active().filter(organisation_id=organisation_id, stops="rollbacks"))
+    for switch in locked_switches:
+        is_frozen = any(freeze.covers(switch.environment) for freeze in active_freezes)
+        if is_frozen != switch.frozen:
+            switch.frozen = is_frozen
             switch.generation += 1
             switch.save(update_fields=["frozen", "generation"])
 
 
-def begin_under_freezes(environment: Environment) -> FreezeSwitch:
-    """Give a new environment its switch, frozen where a wider freeze holds. Waits for a freeze under way."""
-    hold(environment.organisation_id)
-    _join_freezes_of_all(environment.organisation_id)
-    frozen = Freeze.objects.active().covering(environment).filter(stops="rollbacks").exists()
+def create_switch(environment: Environment) -> FreezeSwitch:
+    """Create a new environment's switch, frozen if a wider freeze applies. Waits for any freeze in progress."""
+    lock_organisation(environment.organisation_id)
+    _join_global_freezes(environment.organisation_id)
+    is_frozen = Freeze.objects.active().covering(environment).filter(stops="rollbacks").exists()
     return FreezeSwitch.objects.create(
         organisation_id=environment.organisation_id,
         environment=environment,
-        frozen=frozen,
-        generation=int(frozen),
+        frozen=is_frozen,
+        generation=int(is_frozen),
     )
 
 
-def scope_in_words(freeze: Freeze) -> str:
-    """Return what a freeze covers, as people say it."""
+def format_scope(freeze: Freeze) -> str:
+    """Return the display name of the freeze's scope."""
     if freeze.scope == "environment":
         return str(freeze.environment)
     if freeze.scope == "service":
@@ -65,16 +65,20 @@ def scope_in_words(freeze: Freeze) -> str:
     return "every service" if freeze.scope == "organisation" else "every organisation"
 
 
-def _join_freezes_of_all(organisation_id: UUID) -> None:
-    """Give an organisation that was founded during a freeze of all organisations its own row of it."""
-    common = Freeze.objects.active().exclude(together=None)
-    own = Freeze.objects.exclude(together=None).filter(organisation_id=organisation_id)  # lifted ones too: over is over
-    joined = set(own.values_list("together", flat=True))
-    with lowered():  # the others' rows of it
-        missing = list(common.exclude(together__in=joined).order_by("together").distinct("together"))
-    for other in missing:
-        mine = Freeze(organisation_id=organisation_id, stops=other.stops, scope="all", reason=other.reason)
-        mine.together = other.together
-        mine.save(force_insert=True)
-        told: dict[str, Any] = {"stops": mine.stops, "scope": scope_in_words(mine), "reason": mine.reason}
-        record(events.FROZEN, mine, by=SYSTEM, **told)
+def _join_global_freezes(organisation_id: UUID) -> None:
+    """Add rows for the active global freezes to an organisation that was created after they started."""
+    global_freezes = Freeze.objects.active().exclude(together=None)
+    own_freezes = Freeze.objects.exclude(together=None).filter(organisation_id=organisation_id)  # includes lifted ones
+    joined_group_ids = set(own_freezes.values_list("together", flat=True))
+    with unrestricted():  # read other tenants' rows
+        missing_freezes = list(
+            global_freezes.exclude(together__in=joined_group_ids).order_by("together").distinct("together")
+        )
+    for global_freeze in missing_freezes:
+        freeze = Freeze(
+            organisation_id=organisation_id, stops=global_freeze.stops, scope="all", reason=global_freeze.reason
+        )
+        freeze.together = global_freeze.together
+        freeze.save(force_insert=True)
+        event_details: dict[str, Any] = {"stops": freeze.stops, "scope": format_scope(freeze), "reason": freeze.reason}
+        record_event(events.FREEZE_CREATED, freeze, by=SYSTEM, **event_details)

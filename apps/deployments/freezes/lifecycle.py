@@ -1,4 +1,4 @@
-"""Stop rollbacks (the kill switch) or deployments (the release freeze), from the moment of the commit."""
+"""Freezes rollbacks (the kill switch) or deployments (a release freeze), effective on commit."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from django.db.models import F
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments import events, permissions, validation
-from apps.deployments.freezes.kill_switch import hold, scope_in_words, switches_of
-from apps.deployments.freezes.shared_accounts import hold_what_is_shared
+from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation
+from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze, Service
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.ids import new_id
-from apps.timeline.isolation.row_security import lowered
+from apps.timeline.isolation.row_security import unrestricted
 
-STOPS = ("rollbacks", "deployments")
+FREEZE_TARGETS = ("rollbacks", "deployments")
 SCOPES = ("environment", "service", "organisation", "all")
 
 
@@ -32,16 +32,16 @@ def freeze(
     environment: Environment | None = None,
     reason: str,
 ) -> Freeze:
-    """Stop rollbacks or deployments at once, in an environment, a service, the organisation or everywhere.
+    """Freeze rollbacks or deployments in an environment, a service, the organisation or all organisations.
 
-    Raises Forbidden or Unacceptable.
+    Takes effect immediately. Raises ForbiddenError or InvalidInputError.
     """
-    _refuse_what_makes_no_sense(stops, scope, service, environment)
-    permissions.may_freeze(by, scope, {"environment": environment, "service": service}.get(scope)).or_refuse()
-    reason = validation.text(reason, "reason", limit=2000)
+    _validate_scope(stops, scope, service, environment)
+    permissions.may_freeze(by, scope, {"environment": environment, "service": service}.get(scope)).raise_if_denied()
+    reason = validation.clean_text(reason, "reason", limit=2000)
     if scope == "all":
         return freeze_all(organisation, by=by, stops=stops, reason=reason)
-    return _freeze_one(
+    return _create_freeze(
         organisation,
         by=by,
         stops=stops,
@@ -53,35 +53,34 @@ def freeze(
 
 
 def freeze_all(organisation: Organisation, *, by: Any, stops: str, reason: str) -> Freeze:
-    """Freeze every organisation, one after the other, and return the row of `organisation`.
+    """Freeze every organisation in turn, and return the freeze of `organisation`.
 
-    Each has a row and an event of its own. After a crash in between some are frozen and some not: do it
-    again.
+    Each gets a separate row and audit event. Not atomic: after a crash, run it again to freeze the rest.
     """
-    together = new_id()
-    made = {}
-    with lowered():  # it is about every organisation
-        for each in Organisation.objects.order_by("pk"):  # always in this order: two of these cannot lock each other
-            actor = by if each == organisation else SYSTEM
-            made[each.pk] = _freeze_one(each, by=actor, stops=stops, scope="all", reason=reason, together=together)
-    return made[organisation.pk]
+    group_id = new_id()
+    freezes_by_organisation = {}
+    with unrestricted():  # spans all tenants
+        for tenant in Organisation.objects.order_by("pk"):  # a fixed order prevents deadlocks
+            actor = by if tenant == organisation else SYSTEM
+            freezes_by_organisation[tenant.pk] = _create_freeze(
+                tenant, by=actor, stops=stops, scope="all", reason=reason, group_id=group_id
+            )
+    return freezes_by_organisation[organisation.pk]
 
 
-def _refuse_what_makes_no_sense(
-    stops: str, scope: str, service: Service | None, environment: Environment | None
-) -> None:
-    if stops not in STOPS:
-        raise Unacceptable("A freeze stops rollbacks or deployments.", field="stops")
+def _validate_scope(stops: str, scope: str, service: Service | None, environment: Environment | None) -> None:
+    if stops not in FREEZE_TARGETS:
+        raise InvalidInputError("A freeze stops rollbacks or deployments.", field="stops")
     if scope not in SCOPES:
-        raise Unacceptable("A scope is environment, service, organisation or all.", field="scope")
+        raise InvalidInputError("A scope is environment, service, organisation or all.", field="scope")
     if scope == "environment" and environment is None:
-        raise Unacceptable("Say which environment.", field="environment")
+        raise InvalidInputError("Say which environment.", field="environment")
     if scope == "service" and service is None:
-        raise Unacceptable("Say which service.", field="service")
+        raise InvalidInputError("Say which service.", field="service")
 
 
 @transaction.atomic
-def _freeze_one(
+def _create_freeze(
     organisation: Organisation,
     *,
     by: Any,
@@ -90,10 +89,10 @@ def _freeze_one(
     reason: str,
     service: Service | None = None,
     environment: Environment | None = None,
-    together: UUID | None = None,
+    group_id: UUID | None = None,
 ) -> Freeze:
-    hold(organisation.pk)
-    made = Freeze(
+    lock_organisation(organisation.pk)
+    new_freeze = Freeze(
         organisation=organisation,
         stops=stops,
         scope=scope,
@@ -101,13 +100,13 @@ def _freeze_one(
         environment=environment,
         reason=reason,
         created_by_id=by.pk,
-        together=together,
+        together=group_id,
     )
     if stops == "rollbacks":
-        list(switches_of(made).select_for_update().order_by("pk"))  # waits for intents under way, stops new ones
-        switches_of(made).update(frozen=True, generation=F("generation") + 1)
-    made.save(force_insert=True)
+        list(get_switches(new_freeze).select_for_update().order_by("pk"))  # waits for open intents, blocks new ones
+        get_switches(new_freeze).update(frozen=True, generation=F("generation") + 1)
+    new_freeze.save(force_insert=True)
     if stops == "rollbacks":
-        hold_what_is_shared(organisation.pk)
-    record(events.FROZEN, made, by=by, stops=stops, scope=scope_in_words(made), reason=reason)
-    return made
+        sync_blocked_connections(organisation.pk)
+    record_event(events.FREEZE_CREATED, new_freeze, by=by, stops=stops, scope=format_scope(new_freeze), reason=reason)
+    return new_freeze

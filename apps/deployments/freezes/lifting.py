@@ -1,4 +1,4 @@
-"""Allow again what a freeze stopped: one person asks, a second one agrees."""
+"""Lifts freezes under the two-person rule: one person requests it and another approves."""
 
 from __future__ import annotations
 
@@ -12,51 +12,55 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import FREEZE
-from apps.accounts.permissions import roles_that_may
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import Question
-from apps.approvals.outdated_questions import hold_rules
+from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.permissions import may_vote
-from apps.approvals.requests import lifecycle as questions
-from apps.approvals.requests.vote_consumption import consume
-from apps.approvals.rules.evaluation import Own, Ruling, rule_in
-from apps.approvals.rules.matching import Place, Situation, places_of
-from apps.approvals.voters.unfilled_seats import refuse_alone
-from apps.approvals.voters.voters import free_seats
+from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests.vote_consumption import consume_votes
+from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
+from apps.approvals.rules.matching import EnvironmentScope, Situation, get_environment_scopes
+from apps.approvals.voters.slot_matching import require_other_approver
+from apps.approvals.voters.voters import list_open_slots
 from apps.deployments import events, permissions, validation
-from apps.deployments.freezes.kill_switch import hold, scope_in_words, set_switches, switches_of
-from apps.deployments.freezes.shared_accounts import hold_what_is_shared
+from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, recompute_switches
+from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Environment, Freeze
-from apps.deployments.production.reach import shared_with, uses_of_production
-from apps.timeline.audit_log import SYSTEM, record
+from apps.deployments.production.account_usage import list_production_uses, match_production_uses
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused
-from apps.timeline.isolation.row_security import lowered
+from apps.timeline.exceptions import ApplicationError
+from apps.timeline.isolation.row_security import unrestricted
 
-LIFT = "freeze.lift"  # the kind of question that lifts a freeze
+LIFT_KIND = "freeze.lift"  # approval request kind
 LIFT_EXPIRES_MINUTES = 24 * 60
 
 
 @transaction.atomic
-def ask_to_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
-    """Ask a second person to allow it again; returns the question that they answer.
+def request_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
+    """Create and return an approval request to lift the freeze.
 
-    Raises Forbidden, Unacceptable, or Refused when it is lifted already, asked already, or nobody else may
-    agree.
+    Raises ForbiddenError, InvalidInputError, or ApplicationError if it is already lifted, a request is already open, or
+    no other person may approve.
     """
-    permissions.may_ask_to_lift(by, freeze).or_refuse()
-    reason = validation.text(reason, "reason", limit=2000)
+    permissions.may_request_lift(by, freeze).raise_if_denied()
+    reason = validation.clean_text(reason, "reason", limit=2000)
     Freeze.objects.select_for_update(no_key=True).get(pk=freeze.pk)
-    freeze = Freeze.objects.select_related("question").get(pk=freeze.pk)  # read once it is locked: it may be new
-    _refuse_if_lifted(freeze)
+    freeze = Freeze.objects.select_related("question").get(pk=freeze.pk)  # reload after locking: it may have changed
+    _require_active(freeze)
     if freeze.question and freeze.question.state == "open" and freeze.question.expires_at > timezone.now():
-        raise Refused("Somebody has asked for this already; it waits for a second person.", code="already_asked")
-    ruling = _ruling(freeze)
-    refuse_alone(freeze.organisation_id, ruling.demand, by=by, advice="give a second person a role that may freeze.")
-    what = scope_in_words(freeze) if permissions.operates_the_installation(by) else _at_home(freeze)
-    freeze.question = questions.ask(
+        raise ApplicationError(
+            "Somebody has asked for this already; it waits for a second person.", code="already_asked"
+        )
+    policy_decision = _get_policy_decision(freeze)
+    require_other_approver(
+        freeze.organisation_id, policy_decision.demand, by=by, advice="give a second person a role that may freeze."
+    )
+    scope_label = format_scope(freeze) if permissions.is_installation_operator(by) else _format_local_scope(freeze)
+    freeze.question = approval_requests.request_approval(
         organisation=by.organisation,
-        kind=LIFT,
-        title=f"Allow {freeze.stops} of {what} again",
+        kind=LIFT_KIND,
+        title=f"Allow {freeze.stops} of {scope_label} again",
         url=reverse("deployments:freezes"),
         subject=freeze,
         requester=by,
@@ -64,38 +68,38 @@ def ask_to_lift(freeze: Freeze, *, by: Person, reason: str) -> Question:
         service=freeze.service,
         environment=freeze.environment,
         rule_reason=reason[:300],
-        **ruling.asked(),
+        **policy_decision.as_request_kwargs(),
     )
     freeze.save(update_fields=["question"])
-    record(events.LIFTING_ASKED, freeze, by=by, reason=reason, stops=freeze.stops, scope=what)
+    record_event(events.FREEZE_LIFT_REQUESTED, freeze, by=by, reason=reason, stops=freeze.stops, scope=scope_label)
     return freeze.question
 
 
 @transaction.atomic
 def lift(freeze: Freeze, *, by: Any) -> Freeze:
-    """Allow it again in its organisation. Asks nobody: called when a second person has agreed.
+    """Lift the freeze in its organisation. Does not check for approval, so call it only after approval.
 
-    Raises Refused when it is lifted.
+    Raises ApplicationError if it is already lifted.
     """
-    hold(freeze.organisation_id)
+    lock_organisation(freeze.organisation_id)
     freeze = (
         Freeze.objects.select_for_update(of=("self",))
         .select_related("environment__service", "service")
         .get(pk=freeze.pk)
     )
-    _refuse_if_lifted(freeze)
+    _require_active(freeze)
     freeze.lifted_at, freeze.lifted_by_id = timezone.now(), by.pk
     freeze.save(update_fields=["lifted_at", "lifted_by"])
     if freeze.stops == "rollbacks":
-        set_switches(switches_of(freeze), freeze.organisation_id)
-        hold_what_is_shared(freeze.organisation_id)
-    told: dict[str, Any] = {"stops": freeze.stops.capitalize(), "scope": _at_home(freeze)}
-    record(events.LIFTED, freeze, by=by, **told)
+        recompute_switches(get_switches(freeze), freeze.organisation_id)
+        sync_blocked_connections(freeze.organisation_id)
+    event_details: dict[str, Any] = {"stops": freeze.stops.capitalize(), "scope": _format_local_scope(freeze)}
+    record_event(events.FREEZE_LIFTED, freeze, by=by, **event_details)
     return freeze
 
 
-class Operator:
-    """Whoever may run commands on this machine. What they do is recorded as theirs, not as a vote of who they name."""
+class CommandLineOperator:
+    """The actor for command-line lifts. The audit log credits the operator, not the approver whom they name."""
 
     pk = None
 
@@ -104,87 +108,92 @@ class Operator:
 
 
 @transaction.atomic
-def lift_as_operator(freeze: Freeze, question: Question, *, asked: Person, named: Person) -> None:
-    """Lift a freeze on the command line, where `named` could agree alone; the question is withdrawn without a vote.
+def lift_as_operator(freeze: Freeze, approval_request: Question, *, requester: Person, approver: Person) -> None:
+    """Lift a freeze from the command line if `approver` could approve it alone. The request is voided, not voted on.
 
-    Raises Forbidden where `named` may not answer it, and Refused where more people have to agree.
+    Raises ForbiddenError if `approver` may not vote, and ApplicationError if more approvals are required.
     """
-    may_vote(named, question, now=database_now()).or_refuse()
-    if len(free_seats(question)) > 1:
-        raise Refused(
+    may_vote(approver, approval_request, now=database_now()).raise_if_denied()
+    if len(list_open_slots(approval_request)) > 1:
+        raise ApplicationError(
             "More than one person has to approve this. Leave out --second, and let them approve in a browser."
         )
-    operator = Operator(asked=asked, named=named)
-    questions.void(question, by=operator, reason="It was lifted on the command line.")
+    operator = CommandLineOperator(asked=requester, named=approver)
+    approval_requests.void(approval_request, by=operator, reason="It was lifted on the command line.")
     lift(freeze, by=operator)
     if freeze.together:
-        transaction.on_commit(partial(lift_together, freeze.together, by=operator))
+        transaction.on_commit(partial(lift_global_freeze, freeze.together, by=operator))
 
 
-def lift_together(together: UUID, *, by: Any = SYSTEM) -> None:
-    """Lift what is left of a freeze of all organisations, for whoever operates the installation. May be repeated."""
-    with lowered():  # the rows of every organisation
-        rows = list(Freeze.objects.active().filter(together=together).order_by("organisation_id"))
-        for row in rows:
+def lift_global_freeze(group_id: UUID, *, by: Any = SYSTEM) -> None:
+    """Lift the remaining rows of a global freeze on behalf of an installation operator. Idempotent."""
+    with unrestricted():  # spans all tenants
+        freezes = list(Freeze.objects.active().filter(together=group_id).order_by("organisation_id"))
+        for freeze in freezes:
             with transaction.atomic():
-                hold(row.organisation_id)
-                if Freeze.objects.active().filter(pk=row.pk).exists():  # people there may have lifted it meanwhile
-                    lift(row, by=by)
+                lock_organisation(freeze.organisation_id)
+                if Freeze.objects.active().filter(pk=freeze.pk).exists():  # may have been lifted concurrently
+                    lift(freeze, by=by)
 
 
-def when_lifting_is_granted(question: Question, by: Any) -> None:
-    """Lift what the question asked about, in the transaction of the deciding vote.
+def on_lift_approved(question: Question, by: Any) -> None:
+    """Lift the freeze in the transaction of the deciding vote.
 
-    Of a freeze of all organisations each lifts its own part, after a look at its own runs. Where an operator of the
-    installation has asked, the others follow after the commit, each by itself; until then they stay frozen. The
-    organisation is held before the voters are: whoever takes a role from one of them holds it first, too.
+    Each organisation lifts its own row of a global freeze, after reviewing its own runs. If an installation operator
+    made the request, the other rows are lifted one by one after the commit and stay frozen until then.
+
+    Lock order: the organisation is locked before the voters, as it is when a role is revoked.
     """
-    hold(question.organisation_id)
-    consume(question)
+    lock_organisation(question.organisation_id)
+    consume_votes(question)
     freeze = Freeze.objects.get(pk=question.subject_id, organisation_id=question.organisation_id)
     if freeze.lifted_at is None:
         lift(freeze, by=by)
-        if freeze.together and permissions.operates_the_installation(question.requester):
-            transaction.on_commit(partial(lift_together, freeze.together))
+        if freeze.together and permissions.is_installation_operator(question.requester):
+            transaction.on_commit(partial(lift_global_freeze, freeze.together))
 
 
-def _at_home(freeze: Freeze) -> str:
-    """Return what an organisation allows again when it lifts a freeze: of one of all organisations its own part."""
-    return "every service" if freeze.scope == "all" else scope_in_words(freeze)
+def _format_local_scope(freeze: Freeze) -> str:
+    """Describe the scope that one organisation lifts. For a global freeze, that is only its own services."""
+    return "every service" if freeze.scope == "all" else format_scope(freeze)
 
 
-def _refuse_if_lifted(freeze: Freeze) -> None:
+def _require_active(freeze: Freeze) -> None:
     if freeze.lifted_at:
-        raise Refused("This freeze is lifted already. Nothing was changed.", code="already_lifted", state="lifted")
+        raise ApplicationError(
+            "This freeze is lifted already. Nothing was changed.", code="already_lifted", state="lifted"
+        )
 
 
-def _ruling(freeze: Freeze) -> Ruling:
-    """Return who must agree: at least one more of those who may freeze.
+def _get_policy_decision(freeze: Freeze) -> PolicyDecision:
+    """Return the required approvers: at least one other person who may freeze.
 
-    A freeze of several environments is a question about each of them, so a rule for one of them matches. What reaches
-    production is a question about production as well.
+    A freeze of several environments is evaluated against each, so a rule for any of them matches. An environment that
+    shares accounts with production is also evaluated as production.
     """
-    roles = [role.slug for role in roles_that_may(freeze.organisation_id, FREEZE, freeze)]
-    one_more = {"any_of": sorted(roles), "needed": 1}
-    own = Own("Two of those who may freeze", one_more, None, LIFT_EXPIRES_MINUTES, floor=True)
-    hold_rules(freeze.organisation_id)
-    return rule_in(freeze.organisation_id, Situation(LIFT, places=_places(freeze), right=FREEZE), own)
+    roles = [role.slug for role in list_roles_with_permission(freeze.organisation_id, FREEZE, freeze)]
+    requirement = {"any_of": sorted(roles), "needed": 1}
+    minimum_rule = SubjectPolicy("Two of those who may freeze", requirement, None, LIFT_EXPIRES_MINUTES, floor=True)
+    lock_rules_shared(freeze.organisation_id)
+    return evaluate_situation(
+        freeze.organisation_id, Situation(LIFT_KIND, places=_list_scopes(freeze), right=FREEZE), minimum_rule
+    )
 
 
-def _places(freeze: Freeze) -> tuple[Place, ...]:
-    production = uses_of_production(freeze.organisation_id)
-    found: dict[Place, None] = {}
-    for environment in _stopped(freeze):
-        found |= dict.fromkeys(places_of(environment))
-        if shared_with(production, environment.connections.all()):
-            found |= dict.fromkeys(places_of(environment, reaches_production=True))
-    return tuple(found)
+def _list_scopes(freeze: Freeze) -> tuple[EnvironmentScope, ...]:
+    production_uses = list_production_uses(freeze.organisation_id)
+    scopes: dict[EnvironmentScope, None] = {}
+    for environment in _list_frozen_environments(freeze):
+        scopes |= dict.fromkeys(get_environment_scopes(environment))
+        if match_production_uses(production_uses, environment.connections.all()):
+            scopes |= dict.fromkeys(get_environment_scopes(environment, reaches_production=True))
+    return tuple(scopes)
 
 
-def _stopped(freeze: Freeze) -> list[Environment]:
-    rows = Environment.objects.filter(organisation_id=freeze.organisation_id)
+def _list_frozen_environments(freeze: Freeze) -> list[Environment]:
+    environments = Environment.objects.filter(organisation_id=freeze.organisation_id)
     if freeze.environment_id:
-        rows = rows.filter(pk=freeze.environment_id)
+        environments = environments.filter(pk=freeze.environment_id)
     elif freeze.service_id:
-        rows = rows.filter(service_id=freeze.service_id)
-    return list(rows.prefetch_related("connections__connection"))
+        environments = environments.filter(service_id=freeze.service_id)
+    return list(environments.prefetch_related("connections__connection"))

@@ -1,7 +1,7 @@
-"""A freeze holds what it is about by whatever name: nothing is sent through a connection that acts on the same.
+"""Extends a freeze to every connection that acts on the same provider accounts, whatever its name.
 
-Whole environments are not held by it: production goes on where it only shares a repository with a staging that is
-frozen, except for the steps that change that repository.
+Only those connections are blocked, not whole environments. If production shares only a repository with a frozen staging
+environment, its runs continue except for the steps that change that repository.
 """
 
 from __future__ import annotations
@@ -11,107 +11,117 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from apps.deployments.freezes.kill_switch import hold, scope_in_words
+from apps.deployments.freezes.kill_switch import format_scope, lock_organisation
 from apps.deployments.models import Environment, EnvironmentConnection, Freeze, FreezeSwitch
-from apps.deployments.production.account_history import remember
-from apps.deployments.production.reach import Use, uses_in
-from apps.providers.connections.target_accounts import accounts_of
+from apps.deployments.production.account_history import record_production_accounts
+from apps.deployments.production.account_usage import AccountUse, list_account_uses
+from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Connection
 
-NARROW = ("environment", "service")  # a wider freeze holds every environment anyway
-RELEASING = ("hosting", "backend")  # by which a release goes out
-NAMES = ("service", "environment__service", "created_by")
+NARROW_SCOPES = ("environment", "service")  # wider freezes cover every environment
+RELEASE_ROLES = ("hosting", "backend")  # roles that deploy a release
+RELATED_FIELDS = ("service", "environment__service", "created_by")
 
 
 @dataclass(frozen=True)
-class SharedHold:
-    """A connection that acts on what `freeze` is about: outside of its scope nothing is sent through it either."""
+class SharedAccountBlock:
+    """A connection that is blocked, even outside the scope of `freeze`, because it acts on a frozen account."""
 
     freeze: Freeze
     connection: Connection
-    frozen: Use
+    frozen_use: AccountUse
 
     @property
-    def because(self) -> str:
-        """Say why, as a sentence."""
-        used = "used once" if self.frozen.once else "uses"
+    def reason(self) -> str:
+        """A sentence that explains the block."""
+        verb = "used once" if self.frozen_use.is_past else "uses"
         return (
-            f"“{self.connection.name}” acts on what {self.frozen.environment} {used}, "
-            f"and {scope_in_words(self.freeze)} is frozen."
+            f"“{self.connection.name}” acts on what {self.frozen_use.environment} {verb}, "
+            f"and {format_scope(self.freeze)} is frozen."
         )
 
 
-def shared_holds(freezes: Iterable[Freeze]) -> list[SharedHold]:
-    """Return what the freezes of one organisation hold outside of their scope. Three queries, or none."""
-    narrow = [freeze for freeze in freezes if freeze.scope in NARROW]
-    if not narrow:
+def find_shared_blocks(freezes: Iterable[Freeze]) -> list[SharedAccountBlock]:
+    """Return the connections that one organisation's freezes block through shared accounts. At most three queries."""
+    narrow_freezes = [freeze for freeze in freezes if freeze.scope in NARROW_SCOPES]
+    if not narrow_freezes:
         return []
-    organisation_id = narrow[0].organisation_id
-    uses, rows = uses_in(organisation_id), Connection.objects.filter(organisation_id=organisation_id).order_by("pk")
-    connections = [(row, accounts_of(row)) for row in rows]
-    found = []
-    for freeze in narrow:
-        frozen = [use for use in uses if use.acts and freeze.covers(use.environment)]
-        found += [
-            SharedHold(freeze, row, same)
-            for row, accounts in connections
-            if (same := next((use for use in frozen if use.acts_on(accounts)), None))
+    organisation_id = narrow_freezes[0].organisation_id
+    uses, queryset = (
+        list_account_uses(organisation_id),
+        Connection.objects.filter(organisation_id=organisation_id).order_by("pk"),
+    )
+    connections = [(connection, get_target_accounts(connection)) for connection in queryset]
+    blocks = []
+    for freeze in narrow_freezes:
+        frozen_uses = [use for use in uses if use.can_change_systems and freeze.covers(use.environment)]
+        blocks += [
+            SharedAccountBlock(freeze, connection, matching_use)
+            for connection, accounts in connections
+            if (matching_use := next((use for use in frozen_uses if use.acts_on(accounts)), None))
         ]
-    return found
+    return blocks
 
 
-def with_reach(freezes: list[Freeze]) -> list[Freeze]:
-    """Return the freezes of one organisation, each knowing what it holds outside of its scope."""
-    holds = shared_holds(freezes)
+def attach_shared_connections(freezes: list[Freeze]) -> list[Freeze]:
+    """Set `shared_connection_ids` on each of one organisation's freezes, and return them."""
+    blocks = find_shared_blocks(freezes)
     for freeze in freezes:
-        freeze.also_holds = frozenset(str(one.connection.pk) for one in holds if one.freeze.pk == freeze.pk)
+        freeze.also_holds = frozenset(str(block.connection.pk) for block in blocks if block.freeze.pk == freeze.pk)
     return freezes
 
 
-def holds_in(environment: Environment, connections: Iterable[Any], stops: str = "rollbacks") -> list[SharedHold]:
-    """Return what holds these connections, given by their ids, in an environment because something else is frozen."""
-    rows = Freeze.objects.active().filter(organisation_id=environment.organisation_id, stops=stops, scope__in=NARROW)
-    known = {str(pk) for pk in connections}
+def find_blocks_in_environment(
+    environment: Environment, connection_ids: Iterable[Any], stops: str = "rollbacks"
+) -> list[SharedAccountBlock]:
+    """Return the blocks on these connections that come from freezes not covering the environment."""
+    freezes = Freeze.objects.active().filter(
+        organisation_id=environment.organisation_id, stops=stops, scope__in=NARROW_SCOPES
+    )
+    requested_ids = {str(pk) for pk in connection_ids}
     return [
-        one
-        for one in shared_holds(rows.select_related(*NAMES).order_by("created_at"))
-        if str(one.connection.pk) in known and not one.freeze.covers(environment)
+        block
+        for block in find_shared_blocks(freezes.select_related(*RELATED_FIELDS).order_by("created_at"))
+        if str(block.connection.pk) in requested_ids and not block.freeze.covers(environment)
     ]
 
 
-def releases_held(environment: Environment) -> list[SharedHold]:
-    """Return why a release must not go out although nothing here is frozen: it would go out there."""
-    uses = EnvironmentConnection.objects.filter(environment=environment, role__in=RELEASING)
-    return holds_in(environment, uses.values_list("connection_id", flat=True), "deployments")
+def find_release_blocks(environment: Environment) -> list[SharedAccountBlock]:
+    """Return the blocks that stop a release here because it would also deploy to a frozen environment."""
+    release_links = EnvironmentConnection.objects.filter(environment=environment, role__in=RELEASE_ROLES)
+    return find_blocks_in_environment(environment, release_links.values_list("connection_id", flat=True), "deployments")
 
 
-def hold_what_is_shared(organisation_id: Any) -> None:
-    """Write into the switches through which connections nothing may be sent now. The caller holds the organisation.
+def sync_blocked_connections(organisation_id: Any) -> None:
+    """Update the blocked connections on each kill switch. The caller must have locked the organisation.
 
-    A plan keeps the connections that it named, so each switch names all of them, whether its environment has them yet.
+    A plan keeps the connections that it named, so each switch lists all blocked connections, whether or not its
+    environment still uses them.
     """
-    active = Freeze.objects.active().filter(organisation_id=organisation_id, stops="rollbacks")
-    holds = shared_holds(active.select_related(*NAMES))
-    other = {}
+    active_freezes = Freeze.objects.active().filter(organisation_id=organisation_id, stops="rollbacks")
+    blocks = find_shared_blocks(active_freezes.select_related(*RELATED_FIELDS))
+    changes = {}
     for switch in FreezeSwitch.objects.filter(organisation_id=organisation_id).select_related("environment"):
-        held = sorted({str(one.connection.pk) for one in holds if not one.freeze.covers(switch.environment)})
-        if held != switch.held:
-            other[switch.pk] = held
-    # Locked for writing, so this waits for intents under way.
-    for switch in FreezeSwitch.objects.filter(pk__in=other).select_for_update().order_by("pk"):
-        switch.held = other[switch.pk]
+        blocked_ids = sorted(
+            {str(block.connection.pk) for block in blocks if not block.freeze.covers(switch.environment)}
+        )
+        if blocked_ids != switch.held:
+            changes[switch.pk] = blocked_ids
+    # The write lock waits for intents in progress.
+    for switch in FreezeSwitch.objects.filter(pk__in=changes).select_for_update().order_by("pk"):
+        switch.held = changes[switch.pk]
         switch.generation += 1
         switch.save(update_fields=["held", "generation"])
 
 
 @contextmanager
-def around_a_change(connection: Connection) -> Iterator[None]:
-    """Stand around a change of where a connection leads: production's place is remembered, and freezes follow."""
-    hold(connection.organisation_id)
-    places = [use.environment for use in connection.uses.select_related("environment")]
-    for place in places:
-        remember(place)
+def track_connection_change(connection: Connection) -> Iterator[None]:
+    """Wrap a change to a connection's target: record production's accounts before and after, and resync freezes."""
+    lock_organisation(connection.organisation_id)
+    environments = [link.environment for link in connection.uses.select_related("environment")]
+    for environment in environments:
+        record_production_accounts(environment)
     yield
-    for place in places:
-        remember(place)
-    hold_what_is_shared(connection.organisation_id)
+    for environment in environments:
+        record_production_accounts(environment)
+    sync_blocked_connections(connection.organisation_id)

@@ -1,4 +1,4 @@
-"""What the freeze commands name: an operator, and what to stop or allow."""
+"""Shared arguments of the freeze commands: the acting person and the scope."""
 
 from __future__ import annotations
 
@@ -8,56 +8,58 @@ from typing import Any
 from django.core.management.base import CommandError, CommandParser
 
 from apps.accounts.models import Person
-from apps.deployments.freezes.lifecycle import STOPS
+from apps.deployments.freezes.lifecycle import FREEZE_TARGETS
 from apps.deployments.models import Environment, Service
 
 
 @dataclass(frozen=True)
-class Place:
-    """A scope, and the service or environment it means."""
+class FreezeScope:
+    """A freeze scope and the service or environment that it refers to."""
 
     scope: str
     service: Service | None = None
     environment: Environment | None = None
 
 
-def add_place(parser: CommandParser) -> None:
-    """Take what both commands need: who, what, where, why."""
+def add_freeze_arguments(parser: CommandParser) -> None:
+    """Add the arguments shared by the freeze and unfreeze commands."""
     parser.add_argument("--user", required=True, metavar="EMAIL", help="who does it; it is recorded")
     parser.add_argument("--organisation", metavar="SLUG", help="needed when the person is in several")
     parser.add_argument("--service", metavar="SLUG", help="only this service")
     parser.add_argument("--environment", metavar="NAME", help="only this environment of the service")
     parser.add_argument("--all", action="store_true", help="every organisation of this installation")
-    parser.add_argument("--stops", choices=STOPS, default="rollbacks", help="rollbacks (default) or deployments")
+    parser.add_argument(
+        "--stops", choices=FREEZE_TARGETS, default="rollbacks", help="rollbacks (default) or deployments"
+    )
     parser.add_argument("--reason", required=True)
 
 
-def person_called(email: str, organisation: str | None) -> Person:
-    """Return the active person of that address. Raises CommandError."""
-    found = Person.objects.filter(email__iexact=email.strip(), active=True).select_related("organisation", "user")
-    people = list(found.filter(organisation__slug=organisation) if organisation else found)
+def get_person_by_email(email: str, organisation_slug: str | None) -> Person:
+    """Return the active person with this email address. Raises CommandError if there is none or several."""
+    matches = Person.objects.filter(email__iexact=email.strip(), active=True).select_related("organisation", "user")
+    people = list(matches.filter(organisation__slug=organisation_slug) if organisation_slug else matches)
     if not people:
         raise CommandError(f"Nobody here has the address {email}. Nothing was changed.")
     if len(people) > 1:
-        known = ", ".join(person.organisation.slug for person in people)
-        raise CommandError(f"{email} is in several organisations: add --organisation, one of {known}.")
+        slugs = ", ".join(person.organisation.slug for person in people)
+        raise CommandError(f"{email} is in several organisations: add --organisation, one of {slugs}.")
     return people[0]
 
 
-def place_called(person: Person, options: dict[str, Any]) -> Place:
-    """Return what the options mean in the person's organisation. Raises CommandError."""
+def resolve_freeze_scope(person: Person, options: dict[str, Any]) -> FreezeScope:
+    """Resolve the options to a scope in the person's organisation. Raises CommandError."""
     if options["all"]:
-        return Place("all")
+        return FreezeScope("all")
     if not options["service"]:
         if options["environment"]:
             raise CommandError("Name the service of the environment too: --service SLUG.")
-        return Place("organisation")
+        return FreezeScope("organisation")
     service = Service.objects.visible_to(person).filter(slug=options["service"]).first()
     if service is None:
         raise CommandError(f"There is no service {options['service']} in {person.organisation.slug}.")
     if not options["environment"]:
-        return Place("service", service)
+        return FreezeScope("service", service)
     environment = service.environments.select_related("service").filter(name=options["environment"]).first()
     if environment is None:
         raise CommandError(f"There is no environment {options['environment']} of {service.slug}.")
-    return Place("environment", service, environment)
+    return FreezeScope("environment", service, environment)

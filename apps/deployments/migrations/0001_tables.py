@@ -3,12 +3,12 @@
 from django.contrib.postgres.fields import ArrayField
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Service",
         {
             "slug": models.SlugField(max_length=60),
@@ -32,10 +32,10 @@ TABLES = MakeTables(
         ],
         constraints=[models.UniqueConstraint(fields=("organisation", "slug"), name="one_service_per_slug")],
     ),
-    row(
+    define_tenant_table(
         "Part",
         {
-            "service": WithinOrganisation("deployments.service", related_name="parts"),
+            "service": TenantForeignKey("deployments.service", related_name="parts"),
             "name": models.CharField(max_length=120),
             "position": models.PositiveSmallIntegerField(default=1),
             "retired": models.BooleanField(default=False),
@@ -43,12 +43,12 @@ TABLES = MakeTables(
         ordering=["position", "name"],
         constraints=[models.UniqueConstraint(fields=("service", "name"), name="one_part_per_name")],
     ),
-    row(
+    define_tenant_table(
         "Dependency",
         {
-            "service": WithinOrganisation("deployments.service", on_delete=models.CASCADE, related_name="dependencies"),
+            "service": TenantForeignKey("deployments.service", on_delete=models.CASCADE, related_name="dependencies"),
             "purpose": models.CharField(blank=True, max_length=60),
-            "own": WithinOrganisation(
+            "own": TenantForeignKey(
                 "deployments.service", null=True, on_delete=models.CASCADE, related_name="dependents"
             ),
             "name": models.CharField(blank=True, max_length=120),
@@ -65,17 +65,17 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Environment",
         {
-            "service": WithinOrganisation("deployments.service", related_name="environments"),
+            "service": TenantForeignKey("deployments.service", related_name="environments"),
             "name": models.SlugField(max_length=60),
             "kind": models.CharField(default="production", max_length=40),
             "public_url": models.URLField(blank=True, max_length=500),
             "serving": models.JSONField(blank=True, default=dict),
             "probe": models.JSONField(blank=True, default=dict),
             "error_limit_percent": models.FloatField(default=1.0),
-            "live": WithinOrganisation("deployments.deployment", null=True, related_name="+"),
+            "live": TenantForeignKey("deployments.deployment", null=True, related_name="+"),
             "live_since": models.DateTimeField(null=True),
             "host_says": models.JSONField(blank=True, default=dict),
             "created_at": models.DateTimeField(auto_now_add=True),
@@ -94,22 +94,22 @@ TABLES = MakeTables(
         ],
         constraints=[models.UniqueConstraint(fields=("service", "name"), name="one_environment_per_name")],
     ),
-    row(
+    define_tenant_table(
         "EnvironmentConnection",
         {
-            "environment": WithinOrganisation(
+            "environment": TenantForeignKey(
                 "deployments.environment", on_delete=models.CASCADE, related_name="connections"
             ),
             "role": models.CharField(max_length=20),
-            "connection": WithinOrganisation("providers.connection", related_name="uses"),
+            "connection": TenantForeignKey("providers.connection", related_name="uses"),
         },
         constraints=[models.UniqueConstraint(fields=("environment", "role"), name="one_connection_per_role")],
     ),
-    row(
+    define_tenant_table(
         "Deployment",
         {
-            "service": WithinOrganisation("deployments.service", related_name="deployments"),
-            "environment": WithinOrganisation("deployments.environment", related_name="deployments"),
+            "service": TenantForeignKey("deployments.service", related_name="deployments"),
+            "environment": TenantForeignKey("deployments.environment", related_name="deployments"),
             "reference": models.CharField(max_length=200),
             "version": models.CharField(max_length=100),
             "commit": models.CharField(blank=True, max_length=64),
@@ -133,11 +133,11 @@ TABLES = MakeTables(
         indexes=[models.Index(fields=["environment", "-deployed_at"], name="deployments_newest_first")],
         constraints=[models.UniqueConstraint(fields=("environment", "reference"), name="one_deployment_per_reference")],
     ),
-    row(
+    define_tenant_table(
         "Pin",
         {
-            "environment": WithinOrganisation("deployments.environment", related_name="pins"),
-            "deployment": WithinOrganisation("deployments.deployment", related_name="+"),
+            "environment": TenantForeignKey("deployments.environment", related_name="pins"),
+            "deployment": TenantForeignKey("deployments.deployment", related_name="+"),
             "rollback_id": models.UUIDField(null=True),
             "since": models.DateTimeField(),
             "lifted_at": models.DateTimeField(null=True),
@@ -148,13 +148,13 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Occupancy",
         {
-            "environment": WithinOrganisation(
+            "environment": TenantForeignKey(
                 "deployments.environment", on_delete=models.CASCADE, related_name="occupancies"
             ),
-            "person": WithinOrganisation("accounts.person", related_name="+"),
+            "person": TenantForeignKey("accounts.person", related_name="+"),
             "reason": models.CharField(max_length=200),
             "since": models.DateTimeField(auto_now_add=True),
             "until": models.DateTimeField(),
@@ -166,14 +166,14 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "ReleaseWindow",
         {
-            "environment": WithinOrganisation("deployments.environment", related_name="windows"),
+            "environment": TenantForeignKey("deployments.environment", related_name="windows"),
             "name": models.CharField(max_length=120),
             "starts_at": models.DateTimeField(),
             "ends_at": models.DateTimeField(),
-            "created_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "created_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "cancelled_at": models.DateTimeField(null=True),
         },
         ordering=["-starts_at"],
@@ -183,10 +183,10 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "FreezeSwitch",
         {
-            "environment": OneWithinOrganisation(
+            "environment": TenantOneToOneField(
                 "deployments.environment", on_delete=models.CASCADE, related_name="freeze_switch"
             ),
             "frozen": models.BooleanField(default=False),
@@ -211,4 +211,4 @@ class Migration(migrations.Migration):
         )
     ]
     dependencies = [("accounts", "0002_people"), ("providers", "0001_tables")]
-    operations = [TABLES, RaiseWalls("deployments"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("deployments"), EnableRowLevelSecurity()]

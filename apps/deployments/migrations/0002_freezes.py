@@ -2,24 +2,24 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Freeze",
         {
             "stops": models.CharField(max_length=12),
             "scope": models.CharField(max_length=12),
-            "service": WithinOrganisation("deployments.service", null=True, related_name="freezes"),
-            "environment": WithinOrganisation("deployments.environment", null=True, related_name="freezes"),
+            "service": TenantForeignKey("deployments.service", null=True, related_name="freezes"),
+            "environment": TenantForeignKey("deployments.environment", null=True, related_name="freezes"),
             "reason": models.TextField(),
-            "created_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "created_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "lifted_at": models.DateTimeField(null=True),
-            "lifted_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
-            "question": WithinOrganisation("approvals.question", null=True, related_name="+"),
+            "lifted_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
+            "question": TenantForeignKey("approvals.question", null=True, related_name="+"),
             "together": models.UUIDField(null=True),
         },
         constraints=[
@@ -43,4 +43,4 @@ CREATE CONSTRAINT TRIGGER freeze_is_recorded AFTER INSERT OR UPDATE ON deploymen
 class Migration(migrations.Migration):
     replaces = [("deployments", name) for name in ("0002_rules", "0009_what_an_organisation_says")]
     dependencies = [("approvals", "0001_tables"), ("deployments", "0001_tables"), ("timeline", "0002_promises")]
-    operations = [TABLES, RaiseWalls("deployments"), RaiseSecondWall(), migrations.RunSQL(RULES)]
+    operations = [TABLES, AddTenantConstraints("deployments"), EnableRowLevelSecurity(), migrations.RunSQL(RULES)]

@@ -2,20 +2,20 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "ProductionPlace",
         {
-            "environment": WithinOrganisation("deployments.environment", on_delete=models.CASCADE, related_name="+"),
-            "connection": WithinOrganisation("providers.connection", related_name="+"),
+            "environment": TenantForeignKey("deployments.environment", on_delete=models.CASCADE, related_name="+"),
+            "connection": TenantForeignKey("providers.connection", related_name="+"),
             "accounts": models.JSONField(),
             "since": models.DateTimeField(auto_now_add=True),
             "released_at": models.DateTimeField(null=True),
-            "released_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "released_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
         },
         constraints=[
             models.UniqueConstraint(fields=("environment", "connection", "accounts"), name="a_place_is_remembered_once")
@@ -31,6 +31,6 @@ class Migration(migrations.Migration):
         migrations.AddField(
             "freezeswitch", "held", models.JSONField(db_default=models.Value([], models.JSONField()), default=list)
         ),
-        RaiseWalls("deployments"),
-        RaiseSecondWall(),
+        AddTenantConstraints("deployments"),
+        EnableRowLevelSecurity(),
     ]

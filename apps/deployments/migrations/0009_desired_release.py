@@ -2,17 +2,17 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
 
 
 class Migration(migrations.Migration):
     dependencies = [("deployments", "0008_uses_of_a_connection")]
     operations = [
         migrations.AddField(
-            "environment", "desired", WithinOrganisation("deployments.Deployment", null=True, related_name="+")
+            "environment", "desired", TenantForeignKey("deployments.Deployment", null=True, related_name="+")
         ),
         migrations.AddField(
             "environment", "stuck_reason", models.CharField(blank=True, db_default="", default="", max_length=500)
         ),
-        RaiseWalls("deployments"),
+        AddTenantConstraints("deployments"),
     ]

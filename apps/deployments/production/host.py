@@ -1,6 +1,6 @@
-"""What the hosting provider says of an environment: asked with a deadline, remembered for a few seconds.
+"""Queries the hosting provider about an environment, with a timeout and a short-lived cache.
 
-A page asks this and goes on without an answer when there is none in time. Reads only.
+Read-only. A page that gets no response in time renders without it.
 """
 
 from __future__ import annotations
@@ -17,145 +17,166 @@ from django.utils import timezone
 from apps.deployments.models import Environment
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from rollback_portal.sdk.capabilities.hosting import (
     HostedDeployment,
     HostedDeployments,
-    Hosting,
-    Live,
-    Pinned,
-    TellingBoth,
+    LiveRelease,
+    ProductionPin,
+    SupportsHosting,
+    SupportsLiveAndPinned,
 )
-from rollback_portal.sdk.contract import Access, ProviderError
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
-PATIENCE_SECONDS = 2.5  # how long a page waits
-REMEMBER_SECONDS = 5.0
+TIMEOUT_SECONDS = 2.5  # how long a page waits
+CACHE_TTL_SECONDS = 5.0
 
 
 @dataclass(frozen=True)
-class HostSays:
-    """One look at the host: `listed` maps every reference to its deployment, `problem` says why it has no answer.
+class HostReport:
+    """The result of one query to the hosting provider.
 
-    `whole`: the host has no older deployments than those listed. What it says held at some time between `asked_at` and
+    `deployments` maps each reference to its deployment, and `problem` explains a failed query. `is_complete` means that
+    the provider has no older deployments than those listed. The data was valid at some time between `requested_at` and
     `at`.
     """
 
     host: str
     at: datetime
-    listed: Mapping[str, HostedDeployment] = field(default_factory=dict)
-    live: Live | None = None
-    pinned: Pinned | None = None
+    deployments: Mapping[str, HostedDeployment] = field(default_factory=dict)
+    live: LiveRelease | None = None
+    pinned: ProductionPin | None = None
     problem: str = ""
-    whole: bool = False
-    asked_at: datetime = field(default_factory=timezone.now)
+    is_complete: bool = False
+    requested_at: datetime = field(default_factory=timezone.now)
 
-    def refuses(self, reference: str) -> bool:
-        """Say whether the host does not offer this deployment for a rollback; of what it serves it never does."""
-        hosted = self.listed.get(reference)
-        serves = self.live is not None and self.live.reference == reference
-        return hosted is not None and hosted.is_candidate is False and not serves
+    def rejects_as_target(self, reference: str) -> bool:
+        """Return True if the provider does not offer this deployment as a rollback target.
 
-    def knows_all_since(self, moment: datetime) -> bool:
-        """Say whether a deployment made at `moment` would have to be in the list."""
-        oldest = min((one.created_at for one in self.listed.values() if one.created_at), default=None)
-        return self.whole or (oldest is not None and oldest <= moment)
+        The live deployment is never offered, so it is not reported as rejected.
+        """
+        hosted = self.deployments.get(reference)
+        is_live = self.live is not None and self.live.reference == reference
+        return hosted is not None and hosted.is_candidate is False and not is_live
+
+    def is_complete_since(self, timestamp: datetime) -> bool:
+        """Return True if a deployment created at `timestamp` would have to be in the list."""
+        oldest = min(
+            (deployment.created_at for deployment in self.deployments.values() if deployment.created_at), default=None
+        )
+        return self.is_complete or (oldest is not None and oldest <= timestamp)
 
 
-def host_of(environment: Environment) -> Connection | None:
-    """Return the connection that serves the environment, when its provider can tell what it serves."""
-    roles = [one for one in environment.connections.all() if one.role == "hosting"]
-    if roles and isinstance(provider(roles[0].connection.provider), Hosting):
-        return roles[0].connection
+def get_hosting_connection(environment: Environment) -> Connection | None:
+    """Return the environment's hosting connection if its provider can report what it serves, else None."""
+    hosting_links = [link for link in environment.connections.all() if link.role == "hosting"]
+    if hosting_links and isinstance(get_provider(hosting_links[0].connection.provider), SupportsHosting):
+        return hosting_links[0].connection
     return None
 
 
-def ask_host(
-    environment: Environment, *, within_seconds: float = PATIENCE_SECONDS, anew: bool = False
-) -> HostSays | None:
-    """Return what the host says now, or None where no connection can tell. Raises nothing when it is away.
+def fetch_host_report(
+    environment: Environment, *, within_seconds: float = TIMEOUT_SECONDS, refresh: bool = False
+) -> HostReport | None:
+    """Return the provider's current report, or None if no connection can supply one.
 
-    `anew`: what it said a few seconds ago is not enough, because something may have changed since.
+    An unreachable provider yields a report with `problem` set, not an exception. `refresh` bypasses the cache.
     """
-    connection = host_of(environment)
+    connection = get_hosting_connection(environment)
     if connection is None:
         return None
-    key = f"{connection.pk}:{connection.version}"
-    if not anew and (known := _remembered.get(key)) and known[0] > time.monotonic():
-        return known[1]
-    name = provider(connection.provider).name
+    cache_key = f"{connection.pk}:{connection.version}"
+    if not refresh and (cached := _cache.get(cache_key)) and cached[0] > time.monotonic():
+        return cached[1]
+    provider_name = get_provider(connection.provider).name
     try:
-        access = credentials.access(connection)
-    except (credentials.SealBroken, credentials.KeysMissing) as error:
-        return HostSays(name, timezone.now(), problem=str(error))
+        access = credentials.load_config(connection)
+    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        return HostReport(provider_name, timezone.now(), problem=str(error))
     try:
-        return _asking(key, connection.provider, access, anew=anew).result(within_seconds)
+        return _get_or_start_fetch(cache_key, connection.provider, access, refresh=refresh).result(within_seconds)
     except TimeoutError:
-        return HostSays(name, timezone.now(), problem=f"{name} did not answer within {within_seconds:g} s.")
+        return HostReport(
+            provider_name, timezone.now(), problem=f"{provider_name} did not answer within {within_seconds:g} s."
+        )
 
 
-def ask_what_is_live(environment: Environment) -> HostSays | None:
-    """Return what the host serves now, without its list of deployments: the short question, for often."""
-    connection = host_of(environment)
+def fetch_live_report(environment: Environment) -> HostReport | None:
+    """Return what the provider serves now, without listing deployments. Cheap enough for frequent polling."""
+    connection = get_hosting_connection(environment)
     if connection is None:
         return None
     try:
-        return _look(connection.provider, credentials.access(connection), listing=False)
-    except (credentials.SealBroken, credentials.KeysMissing) as error:
-        return HostSays(provider(connection.provider).name, timezone.now(), problem=str(error))
+        return _query_provider(connection.provider, credentials.load_config(connection), with_deployments=False)
+    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        return HostReport(get_provider(connection.provider).name, timezone.now(), problem=str(error))
 
 
-def forget() -> None:
-    """Ask again next time, whatever is remembered."""
+def clear_cache() -> None:
     with _lock:
-        _remembered.clear()
+        _cache.clear()
 
 
-_remembered: dict[str, tuple[float, HostSays]] = {}
-_under_way: dict[str, Future[HostSays]] = {}
+_cache: dict[str, tuple[float, HostReport]] = {}
+_in_flight: dict[str, Future[HostReport]] = {}
 _lock = threading.Lock()
 
 
-def _asking(key: str, slug: str, access: Access, *, anew: bool) -> Future[HostSays]:
-    """Return the question under way, or ask in a daemon thread: a host that hangs must not delay a stop."""
+def _get_or_start_fetch(
+    cache_key: str, provider_slug: str, access: ConnectionConfig, *, refresh: bool
+) -> Future[HostReport]:
+    """Return the in-flight query or start one. It runs in a daemon thread, so a hung provider cannot delay shutdown."""
     with _lock:
-        if (under_way := _under_way.get(key)) and not anew:
-            return under_way
-        answer: Future[HostSays] = Future()
-        _under_way[key] = answer
-    threading.Thread(target=_ask, args=(key, slug, access, answer), daemon=True, name="ask host").start()
-    return answer
+        if (pending := _in_flight.get(cache_key)) and not refresh:
+            return pending
+        future: Future[HostReport] = Future()
+        _in_flight[cache_key] = future
+    threading.Thread(
+        target=_run_fetch, args=(cache_key, provider_slug, access, future), daemon=True, name="ask host"
+    ).start()
+    return future
 
 
-def _ask(key: str, slug: str, access: Access, answer: Future[HostSays]) -> None:
+def _run_fetch(key: str, slug: str, access: ConnectionConfig, future: Future[HostReport]) -> None:
     try:
-        said = _look(slug, access)
+        report = _query_provider(slug, access)
     except BaseException as error:
         with _lock:
-            _end(key, answer)
-        answer.set_exception(error)
+            _finish_fetch(key, future)
+        future.set_exception(error)
         return
     with _lock:
-        if _end(key, answer):
-            _remembered[key] = (time.monotonic() + REMEMBER_SECONDS, said)
-    answer.set_result(said)
+        if _finish_fetch(key, future):
+            _cache[key] = (time.monotonic() + CACHE_TTL_SECONDS, report)
+    future.set_result(report)
 
 
-def _end(key: str, answer: Future[HostSays]) -> bool:
-    """Say whether no newer question is under way; the caller holds the lock."""
-    newest = _under_way.get(key) is answer
-    if newest:
-        del _under_way[key]
-    return newest
+def _finish_fetch(cache_key: str, future: Future[HostReport]) -> bool:
+    """Unregister the query and return True, unless a newer one has replaced it. The caller must hold `_lock`."""
+    is_latest = _in_flight.get(cache_key) is future
+    if is_latest:
+        del _in_flight[cache_key]
+    return is_latest
 
 
-def _look(slug: str, access: Access, *, listing: bool = True) -> HostSays:
-    host, asked_at = provider(slug), timezone.now()
-    assert isinstance(host, Hosting)
+def _query_provider(provider_slug: str, access: ConnectionConfig, *, with_deployments: bool = True) -> HostReport:
+    hosting, requested_at = get_provider(provider_slug), timezone.now()
+    assert isinstance(hosting, SupportsHosting)
     try:
-        deployments = host.deployments(access) if listing else HostedDeployments((), whole=False)
-        both = host.live_and_pinned(access) if isinstance(host, TellingBoth) else None
-        live, pinned = both or (host.live(access), host.pinned(access))
+        deployments = hosting.deployments(access) if with_deployments else HostedDeployments((), is_complete=False)
+        live_and_pinned = hosting.live_and_pinned(access) if isinstance(hosting, SupportsLiveAndPinned) else None
+        live, pinned = live_and_pinned or (hosting.live(access), hosting.pinned(access))
     except ProviderError as error:
-        return HostSays(host.name, timezone.now(), problem=str(error))
-    listed = {name: one for one in deployments.found for name in one.references}
-    return HostSays(host.name, timezone.now(), listed, live, pinned, whole=deployments.whole, asked_at=asked_at)
+        return HostReport(hosting.name, timezone.now(), problem=str(error))
+    by_reference = {
+        reference: deployment for deployment in deployments.deployments for reference in deployment.references
+    }
+    return HostReport(
+        hosting.name,
+        timezone.now(),
+        by_reference,
+        live,
+        pinned,
+        is_complete=deployments.is_complete,
+        requested_at=requested_at,
+    )

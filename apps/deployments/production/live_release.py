@@ -1,4 +1,7 @@
-"""What is live, and what a rollback holds: written when somebody saw it, or a pipeline says so and nobody can see."""
+"""Records the live release and rollback pins.
+
+A release counts as live once it is observed or, where nothing can observe it, when a pipeline registers it.
+"""
 
 from __future__ import annotations
 
@@ -12,86 +15,91 @@ from django.utils import timezone
 
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, Pin
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 
-HOST, ADDRESS, RUN, REGISTRATION = "host", "address", "run", "registration"
-CLOCKS_DIFFER = timedelta(minutes=10)  # a pipeline's clock may be behind: what it released just now is the newest
+SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_RUN, SOURCE_REGISTRATION = "host", "address", "run", "registration"
+MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may lag; a release this recent counts as the latest
 
 
 @transaction.atomic
-def went_live(
+def record_went_live(
     environment: Environment, deployment: Deployment, *, by: Any, pinned: bool, rollback: Any = None
 ) -> Environment:
-    """Keep that `deployment` serves the environment now, seen and not merely asked for. Twice says it once.
+    """Record that `deployment` was observed, not merely requested, to serve the environment. Idempotent.
 
-    `pinned` says that the gate lets no other release out from now on; otherwise an open pin ends. `rollback` is the run
-    that did it. No permission is asked: this reports what happened.
+    With `pinned`, the deploy gate blocks other releases from now on; otherwise any open pin is lifted. `rollback` is
+    the run that caused the change. No permission is checked, because this only records a fact.
     """
-    environment = locked(environment)
+    environment = lock_environment(environment)
     if deployment.environment_id != environment.pk:
-        raise Unacceptable(
+        raise InvalidInputError(
             "The deployment belongs to another environment.", code="unknown_reference", field="deployment"
         )
     previous = environment.live
     now = timezone.now()
     replaced = (getattr(rollback, "previous", None) or previous) if rollback else None
-    if pinned and replaced and replaced.pk != deployment.pk:  # going forward pins nothing, and takes nothing back
-        take_back(replaced, deployment, by=by_run(rollback))
+    if pinned and replaced and replaced.pk != deployment.pk:  # a roll-forward neither pins nor marks releases
+        mark_rolled_back(replaced, deployment, by=format_run_label(rollback))
     if rollback and not pinned:
-        _give_back(environment, rollback)
+        _clear_rolled_back_marks(environment, rollback)
     if previous == deployment and replaced and replaced.pk == environment.desired_id:
         previous = replaced  # the target served throughout; the run undid an incomplete rollout
     if previous is None or previous.pk != deployment.pk or rollback is None:
-        incident = getattr(rollback, "incident_id", None)
-        put_live(environment, deployment, since=now, by=RUN)
-        record(
-            events.WENT_LIVE, deployment, by=by, incident=incident, previous=previous or "unknown",
-            **names_of(deployment),
-        )  # fmt: skip
+        incident_id = getattr(rollback, "incident_id", None)
+        set_live(environment, deployment, since=now, source=SOURCE_RUN)
+        record_event(
+            events.WENT_LIVE,
+            deployment,
+            by=by,
+            incident=incident_id,
+            previous=previous or "unknown",
+            **get_event_details(deployment),
+        )
     _set_pin(environment, deployment if pinned else None, by=by, now=now, rollback=rollback)
-    environment.look_at = None  # the host says at once what it makes of it
+    environment.look_at = None  # poll the provider immediately
     environment.save(update_fields=["look_at"])
     return environment
 
 
-def locked(environment: Environment) -> Environment:
-    """Return the environment's row, fresh and locked until the end of the transaction.
+def lock_environment(environment: Environment) -> Environment:
+    """Lock the environment until the end of the transaction, and return a fresh copy.
 
-    Locked first and read then: what is live, joined to the row that is waited for, would be the older one, or none.
+    The lock and the read are separate queries: a join made while waiting for the lock would see a stale or missing live
+    release.
     """
     Environment.objects.select_for_update(no_key=True).get(pk=environment.pk)
     return Environment.objects.select_related("service", "live").get(pk=environment.pk)
 
 
-def open_pin(environment: Environment) -> Pin | None:
-    """Return the pin that holds the environment now, or None."""
+def get_active_pin(environment: Environment) -> Pin | None:
+    """Return the environment's active pin, or None."""
     return environment.pins.filter(lifted_at=None).select_related("deployment").first()
 
 
-def goes_live(environment: Environment, deployed_at: datetime) -> bool:
-    """Say whether a registered deployment counts as live where nobody can see it: not when pinned or older."""
-    if open_pin(environment):
+def should_assume_live(environment: Environment, deployed_at: datetime) -> bool:
+    """Return True if a registered deployment counts as live without observation: not if pinned or older."""
+    if get_active_pin(environment):
         return False
     live = environment.live
-    just_now = timezone.now() - deployed_at < CLOCKS_DIFFER
-    return live is None or just_now or deployed_at >= live.deployed_at
+    is_recent = timezone.now() - deployed_at < MAX_CLOCK_SKEW
+    return live is None or is_recent or deployed_at >= live.deployed_at
 
 
-def why_not_live(environment: Environment) -> str:
-    """Say in half a sentence why a newly registered deployment is not live."""
-    if pin := open_pin(environment):
+def format_not_live_reason(environment: Environment) -> str:
+    """Return a clause for the audit event that explains why a new deployment is not live."""
+    if pin := get_active_pin(environment):
         return f"; it does not go live, because new releases are blocked: production stays on {pin.deployment.version}"
     return f"; {environment.live} stays live, which is newer"
 
 
-def put_live(environment: Environment, deployment: Deployment, *, since: datetime, by: str) -> None:
-    """Keep what is live, and `by` whose word. The caller holds the environment's row and records why.
+def set_live(environment: Environment, deployment: Deployment, *, since: datetime, source: str) -> None:
+    """Set the live release and its source. The caller must lock the environment and write the audit event.
 
-    Whoever puts a release live that was taken back once has decided about it anew.
+    Clears the deployment's rolled-back mark, since putting it live again overrides that decision.
     """
     environment.live, environment.live_since = deployment, since
-    environment.live_by, environment.live_seen_at = by, timezone.now()
+    environment.live_by, environment.live_seen_at = source, timezone.now()
     environment.desired, environment.stuck_reason = None, ""  # the host reports it again if it still applies
     environment.save(update_fields=["live", "live_since", "live_by", "live_seen_at", "desired", "stuck_reason"])
     deployment.served_at, deployment.taken_back_by = deployment.served_at or since, ""
@@ -99,21 +107,23 @@ def put_live(environment: Environment, deployment: Deployment, *, since: datetim
     deployment.save(update_fields=["served_at", "went_live_at", "taken_back_by"])
 
 
-def take_back(previous: Deployment, target: Deployment, *, by: str) -> None:
-    """Write on what was live, and on every release between it and the target, who rolled it back, and when."""
-    between = Q(deployed_at__gt=target.deployed_at, deployed_at__lte=previous.deployed_at)
-    gone = target.environment.deployments.filter(Q(pk=previous.pk) | between, taken_back_by="").exclude(pk=target.pk)
-    when = timezone.now().astimezone(ZoneInfo(target.organisation.time_zone))
-    gone.update(taken_back_by=f"{by} on {when:%-d %b, %H:%M %Z}")
+def mark_rolled_back(previous: Deployment, target: Deployment, *, by: str) -> None:
+    """Mark the previously live release, and all releases between it and the target, as rolled back by `by`."""
+    is_after_target = Q(deployed_at__gt=target.deployed_at, deployed_at__lte=previous.deployed_at)
+    rolled_back = target.environment.deployments.filter(Q(pk=previous.pk) | is_after_target, taken_back_by="").exclude(
+        pk=target.pk
+    )
+    local_now = timezone.now().astimezone(ZoneInfo(target.organisation.time_zone))
+    rolled_back.update(taken_back_by=f"{by} on {local_now:%-d %b, %H:%M %Z}")
 
 
-def by_run(rollback: Any) -> str:
-    """Return how a release says which run took it back."""
+def format_run_label(rollback: Any) -> str:
+    """Return the label that identifies a run in a deployment's `taken_back_by`."""
     return f"{rollback.reference} because of {rollback.incident.reference}"
 
 
-def names_of(deployment: Deployment) -> dict[str, Any]:
-    """Return the names that sentences about a deployment use."""
+def get_event_details(deployment: Deployment) -> dict[str, Any]:
+    """Return the version, service and environment names for audit events about a deployment."""
     environment = deployment.environment
     return {
         "version": deployment.version,
@@ -122,17 +132,17 @@ def names_of(deployment: Deployment) -> dict[str, Any]:
     }
 
 
-def _give_back(environment: Environment, rollback: Any) -> None:
-    """Take the mark off every release that the run had taken back: it was undone."""
-    marked = environment.deployments.filter(taken_back_by__startswith=by_run(rollback))
+def _clear_rolled_back_marks(environment: Environment, rollback: Any) -> None:
+    """Clear the rolled-back mark from every release that the run had marked, because the run was undone."""
+    marked = environment.deployments.filter(taken_back_by__startswith=format_run_label(rollback))
     marked.update(taken_back_by="")
 
 
 def _set_pin(environment: Environment, deployment: Deployment | None, *, by: Any, now: datetime, rollback: Any) -> None:
-    pin = open_pin(environment)
+    pin = get_active_pin(environment)
     if pin and deployment and rollback and pin.rollback_id == rollback.pk and pin.deployment_id == deployment.pk:
         return
-    incident = getattr(rollback, "incident_id", None)
+    incident_id = getattr(rollback, "incident_id", None)
     if pin:
         pin.lifted_at = now
         pin.save(update_fields=["lifted_at"])
@@ -144,6 +154,6 @@ def _set_pin(environment: Environment, deployment: Deployment | None, *, by: Any
             rollback_id=getattr(rollback, "pk", None),
             since=now,
         )
-        record(events.HELD, environment, by=by, incident=incident, **names_of(deployment))
+        record_event(events.RELEASES_GATED, environment, by=by, incident=incident_id, **get_event_details(deployment))
     elif pin:
-        record(events.UNPINNED, environment, by=by, incident=incident, **names_of(pin.deployment))
+        record_event(events.UNPINNED, environment, by=by, incident=incident_id, **get_event_details(pin.deployment))

@@ -1,4 +1,4 @@
-"""What may be said of what serves an environment: which release, whose word that is, and how old. Reads only."""
+"""Read-only status of an environment's live release: which release, from which source, and how fresh."""
 
 from __future__ import annotations
 
@@ -10,67 +10,85 @@ from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import ADDRESS, HOST, REGISTRATION, RUN
-from apps.deployments.production.live_sync import is_named
+from apps.deployments.production.live_release import SOURCE_HOST, SOURCE_PUBLIC_URL, SOURCE_REGISTRATION, SOURCE_RUN
+from apps.deployments.production.live_sync import matches_version
 from apps.timeline.clock import is_recent
 
-CURRENT = timedelta(minutes=1)  # an older word is told with its age, and not as what is so now
-FOLLOWS = timedelta(minutes=1)  # after a change some servers may still answer with the release before
+MAX_CURRENT_AGE = timedelta(minutes=1)  # an older observation is shown with its age, not as current
+PROPAGATION_DELAY = timedelta(minutes=1)  # after a change, some servers may still serve the old release
 
 
 @dataclass(frozen=True)
-class Statement:
-    """`release` serves the environment according to `witness`, who last said so at `seen_at`.
+class LiveStatus:
+    """The release that serves an environment, as last reported by `source` at `seen_at`.
 
-    `is_current`: somebody has seen it within the last minute. `percent` is its share while it gets only a part of the
-    visitors. `doubts` are sentences about what speaks against it, or why nobody can tell.
+    `is_current` means it was observed within the last minute. `percent` is its traffic share during a partial rollout.
+    `warnings` describe conflicting evidence, or why the live release is unknown.
     """
 
     release: Deployment | None
     since: datetime | None
-    witness: str
+    source: str
     seen_at: datetime | None
     is_current: bool
     percent: float | None
-    doubts: tuple[str, ...]
+    warnings: tuple[str, ...]
 
     def as_json(self) -> dict[str, Any]:
-        """Return whose word it is, for programs."""
-        return {"witness": self.witness, "seen_at": self.seen_at, "is_current": self.is_current,
-                "percent": self.percent, "doubts": list(self.doubts)}  # fmt: skip
+        """Serialize the source and freshness of the status for the API."""
+        return {
+            "witness": self.source,
+            "seen_at": self.seen_at,
+            "is_current": self.is_current,
+            "percent": self.percent,
+            "doubts": list(self.warnings),
+        }
 
 
-def state(environment: Environment, now: datetime | None = None) -> Statement:
-    """Return what may be said of an environment whose `live` is read. No query."""
-    now, said, live = now or timezone.now(), environment.host_says, environment.live
-    host = str(said.get("host") or "The host")
-    witnesses = {HOST: host, ADDRESS: "the public address", RUN: "the last rollback", REGISTRATION: "its registration"}
+def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
+    """Return the live status of an environment. Runs no query if `environment.live` is loaded."""
+    now, host_report, live = now or timezone.now(), environment.host_says, environment.live
+    host_name = str(host_report.get("host") or "The host")
+    source_labels = {
+        SOURCE_HOST: host_name,
+        SOURCE_PUBLIC_URL: "the public address",
+        SOURCE_RUN: "the last rollback",
+        SOURCE_REGISTRATION: "its registration",
+    }
     seen_at = environment.live_seen_at
-    shares = said.get("shares") or {}
+    shares = host_report.get("shares") or {}
     percent = shares.get(live.reference) if live else None
-    return Statement(
+    return LiveStatus(
         release=live,
         since=environment.live_since,
-        witness=witnesses.get(environment.live_by, "") if live else "",
+        source=source_labels.get(environment.live_by, "") if live else "",
         seen_at=seen_at,
-        is_current=bool(seen_at and environment.live_by != REGISTRATION and is_recent(seen_at, now, CURRENT)),
+        is_current=bool(
+            seen_at and environment.live_by != SOURCE_REGISTRATION and is_recent(seen_at, now, MAX_CURRENT_AGE)
+        ),
         percent=percent if percent != 100 else None,
-        doubts=tuple(_doubts(environment, host, now)),
+        warnings=tuple(_list_warnings(environment, host_name, now)),
     )
 
 
-def _doubts(environment: Environment, host: str, now: datetime) -> list[str]:
-    said, live = environment.host_says, environment.live
-    found = []
-    if said.get("problem"):
-        found.append(f"{host} could not be asked: {said['problem']}")
-    elif said and not said.get("live") and len(set((said.get("addresses") or {}).values())) > 1:
-        found.append(f"At {host} the public addresses lead to different releases.")
-    elif said and not said.get("live"):
-        found.append(f"{host} does not say what is live.")
-    told = environment.address_says
-    heard_at = parse_datetime(told["at"]) if told.get("version") else None
-    moved = environment.live_since is None or not is_recent(environment.live_since, now, FOLLOWS)
-    if live and heard_at and moved and is_recent(heard_at, now, CURRENT) and not is_named(live, told["version"]):
-        found.append(f"The public address answers with {told['version']}, not with {live.version}.")
-    return found
+def _list_warnings(environment: Environment, host_name: str, now: datetime) -> list[str]:
+    host_report, live = environment.host_says, environment.live
+    warnings = []
+    if host_report.get("problem"):
+        warnings.append(f"{host_name} could not be asked: {host_report['problem']}")
+    elif host_report and not host_report.get("live") and len(set((host_report.get("addresses") or {}).values())) > 1:
+        warnings.append(f"At {host_name} the public addresses lead to different releases.")
+    elif host_report and not host_report.get("live"):
+        warnings.append(f"{host_name} does not say what is live.")
+    url_report = environment.address_says
+    reported_at = parse_datetime(url_report["at"]) if url_report.get("version") else None
+    has_propagated = environment.live_since is None or not is_recent(environment.live_since, now, PROPAGATION_DELAY)
+    if (
+        live
+        and reported_at
+        and has_propagated
+        and is_recent(reported_at, now, MAX_CURRENT_AGE)
+        and not matches_version(live, url_report["version"])
+    ):
+        warnings.append(f"The public address answers with {url_report['version']}, not with {live.version}.")
+    return warnings

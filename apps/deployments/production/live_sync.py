@@ -1,6 +1,6 @@
-"""Keeps which release is live as those tell it who can see it: the host, else the public address.
+"""Syncs an environment's live release from the hosting provider or, failing that, from its public URL.
 
-A registration is only a claim: it counts where neither of them tells (`register_deployment`).
+A registration is only a claim. It counts when neither source reports a release (see `register_deployment`).
 """
 
 from __future__ import annotations
@@ -18,38 +18,38 @@ from django.utils import timezone
 
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, Pin
-from apps.deployments.production.host import HostSays, host_of
+from apps.deployments.production.host import HostReport, get_hosting_connection
 from apps.deployments.production.live_release import (
-    ADDRESS,
-    HOST,
-    by_run,
-    locked,
-    names_of,
-    open_pin,
-    put_live,
-    take_back,
-    went_live,
-)  # fmt: skip
-from apps.deployments.versions import SHORT_COMMIT, is_same, spellings
-from apps.timeline.audit_log import SYSTEM, record
+    SOURCE_HOST,
+    SOURCE_PUBLIC_URL,
+    format_run_label,
+    get_active_pin,
+    get_event_details,
+    lock_environment,
+    mark_rolled_back,
+    record_went_live,
+    set_live,
+)
+from apps.deployments.versions import SHORT_COMMIT_LENGTH, is_same_version, list_spellings
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import is_recent
 from apps.timeline.database_errors import log_database_error
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment, Live
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
 
 logger = logging.getLogger(__name__)
 
-STEADY = timedelta(seconds=5)  # an answer of the public address that comes again sooner is no second one
-TELLS = timedelta(minutes=2)  # a host that answered within this time tells what is live; nobody else is believed
-WRONGLY_AHEAD = timedelta(seconds=30)  # more than the clocks of machines that are looked after differ
-Told = tuple[Environment, str, datetime]  # which version an address told, and when
-VERSION = re.compile(r"v?\d+(?:\.\d+)+[\w.+-]*", re.ASCII)
+MIN_OBSERVATION_INTERVAL = timedelta(seconds=5)  # a faster repeat is not a second observation
+MAX_HOST_REPORT_AGE = timedelta(minutes=2)  # a host report this recent overrides all other sources
+MAX_CLOCK_SKEW = timedelta(seconds=30)  # more than well-maintained clocks drift apart
+VersionReport = tuple[Environment, str, datetime]  # version seen at a public URL, and when
+VERSION_RE = re.compile(r"v?\d+(?:\.\d+)+[\w.+-]*", re.ASCII)
 
 
 @dataclass(frozen=True)
-class Cause:
-    """Why another release is live: the run that did it, where one did, and the incident that it belongs to.
+class ReleaseCause:
+    """Why the live release changed: the run that changed it, if any, and the related incident.
 
-    `builder` is a run that merged, built or started something lately, which may have led to this release.
+    `builder` is a run that recently merged, built or started something that may have produced this release.
     """
 
     rollback: Any = None
@@ -57,44 +57,53 @@ class Cause:
     builder: Any = None
 
 
-_causes: list[Callable[[Environment, Deployment], Cause]] = []
+_cause_resolvers: list[Callable[[Environment, Deployment], ReleaseCause]] = []
 
 
-def offer_cause(ask: Callable[[Environment, Deployment], Cause]) -> None:
-    """Register who knows why a release went live. Called from an app's ready()."""
-    _causes.append(ask)
+def register_cause_resolver(resolver: Callable[[Environment, Deployment], ReleaseCause]) -> None:
+    """Register a callback that explains why a release went live. Call it from `AppConfig.ready()`."""
+    _cause_resolvers.append(resolver)
 
 
 @transaction.atomic
-def believe_host(environment: Environment, said: HostSays) -> Environment:
-    """Keep what the host says is live and whether it holds new releases back. Returns the environment as it is then.
+def apply_host_report(environment: Environment, report: HostReport) -> Environment:
+    """Store the hosting provider's live release and pin state, and return the updated environment.
 
-    An answer to a question that was asked before the last change counts for nothing. Where a wrong clock has dated
-    that change ahead, the question came after it if `environment`, which was read before asking, has it already.
+    Locks the environment row. A report requested before the last change is ignored. If clock skew dated that change in
+    the future, the report counts as later when `environment`, which was loaded before the request, already includes the
+    change.
     """
-    row = locked(environment)
-    surely_after = _is_dated_ahead(row) and row.live_seen_at == environment.live_seen_at
-    if row.live_seen_at and said.asked_at < row.live_seen_at and not surely_after:
-        return row
-    if not said.problem or not row.host_says:
-        usual = said.live.by_hand if said.live and open_pin(row) is None else None
-        row.host_says = as_kept(said) | {"by_hand": row.host_says.get("by_hand") if usual is None else usual}
-    else:  # the last answer stays, with its age, beside why there is no newer one
-        row.host_says = {**row.host_says, "problem": said.problem[:500]}
-    row.save(update_fields=["host_says"])
-    if said.problem or said.live is None:
-        return row
-    was_stuck, moving_to = row.stuck_release, said.live.moving_to
-    desired = release_of(row, moving_to, said.listed.get(moving_to), said.at) if moving_to else None
-    if reference := newest_served(said.live):
-        release = release_of(row, reference, said.listed.get(reference), said.at)
-        if desired is None and release == row.live:
-            row = _record_undone_rollout(row, release, said.host)
-        rolled_back = said.pinned is not None
-        row = _settle(row, release, HOST, said.host, said.at, rolled_back=rolled_back, desired=desired)
-    _save_rollout(row, desired, said.live.stuck_reason, was_stuck)
-    _follow_pin(row, bool(said.pinned), said)
-    return row
+    locked_env = lock_environment(environment)
+    is_after_last_change = _is_seen_in_future(locked_env) and locked_env.live_seen_at == environment.live_seen_at
+    if locked_env.live_seen_at and report.requested_at < locked_env.live_seen_at and not is_after_last_change:
+        return locked_env
+    if not report.problem or not locked_env.host_says:
+        manual_promotion = report.live.by_hand if report.live and get_active_pin(locked_env) is None else None
+        locked_env.host_says = serialize_host_report(report) | {
+            "by_hand": locked_env.host_says.get("by_hand") if manual_promotion is None else manual_promotion
+        }
+    else:  # keep the last report and its age, and add the error
+        locked_env.host_says = {**locked_env.host_says, "problem": report.problem[:500]}
+    locked_env.save(update_fields=["host_says"])
+    if report.problem or report.live is None:
+        return locked_env
+    was_stuck, moving_to = locked_env.stuck_release, report.live.moving_to
+    desired = (
+        get_or_create_release(locked_env, moving_to, report.deployments.get(moving_to), report.at)
+        if moving_to
+        else None
+    )
+    if reference := get_served_reference(report.live):
+        release = get_or_create_release(locked_env, reference, report.deployments.get(reference), report.at)
+        if desired is None and release == locked_env.live:
+            locked_env = _record_undone_rollout(locked_env, release, report.host)
+        rolled_back = report.pinned is not None
+        locked_env = _apply_live_release(
+            locked_env, release, SOURCE_HOST, report.host, report.at, rolled_back=rolled_back, desired=desired
+        )
+    _save_rollout(locked_env, desired, report.live.stuck_reason, was_stuck)
+    _sync_pin(locked_env, bool(report.pinned), report)
+    return locked_env
 
 
 def _save_rollout(
@@ -107,7 +116,14 @@ def _save_rollout(
         environment.save(update_fields=["desired", "stuck_reason"])
     if desired and stuck_reason and desired != was_stuck:
         incident = _cause_of(environment, desired).incident
-        record(events.ROLLOUT_STALLED, desired, by=SYSTEM, incident=incident, reason=stuck_reason, **names_of(desired))
+        record_event(
+            events.ROLLOUT_STALLED,
+            desired,
+            by=SYSTEM,
+            incident=incident,
+            reason=stuck_reason,
+            **get_event_details(desired),
+        )
 
 
 def _record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:
@@ -117,40 +133,49 @@ def _record_undone_rollout(environment: Environment, live: Deployment, host: str
         return environment
     run = _cause_of(environment, desired).rollback
     if run and (run.previous_id, run.target_id) == (desired.pk, live.pk):
-        return went_live(environment, live, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+        return record_went_live(environment, live, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
     if run is None and environment.stuck_upgrade:
-        take_back(desired, live, by=f"somebody at {host}")
+        mark_rolled_back(desired, live, by=f"somebody at {host}")
     return environment
 
 
-def _cause_of(environment: Environment, deployment: Deployment) -> Cause:
-    return next((cause for ask in _causes if (cause := ask(environment, deployment)) != Cause()), Cause())
+def _cause_of(environment: Environment, deployment: Deployment) -> ReleaseCause:
+    return next(
+        (cause for ask in _cause_resolvers if (cause := ask(environment, deployment)) != ReleaseCause()), ReleaseCause()
+    )
 
 
-def _is_dated_ahead(environment: Environment) -> bool:
-    return environment.live_seen_at is not None and environment.live_seen_at > timezone.now() + WRONGLY_AHEAD
+def _is_seen_in_future(environment: Environment) -> bool:
+    return environment.live_seen_at is not None and environment.live_seen_at > timezone.now() + MAX_CLOCK_SKEW
 
 
-def says_the_same(environment: Environment, said: HostSays) -> bool:
-    """Say whether the host said just this before, and nobody has changed since what is live.
+def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
+    """Return True if the report equals the stored one and the live release has not changed since.
 
-    `environment.open_pins` are the pins that hold it. While one does, every answer is looked at closely.
+    `environment.open_pins` must be prefetched. Always returns False while a pin is open, so that every report is
+    processed in full.
     """
-    known = environment.host_says
-    if said.problem or said.live is None or said.pinned or environment.open_pins or environment.live_by != HOST:  # type: ignore[attr-defined]
+    stored_report = environment.host_says
+    if (
+        report.problem
+        or report.live is None
+        or report.pinned
+        or environment.open_pins  # type: ignore[attr-defined]
+        or environment.live_by != SOURCE_HOST
+    ):
         return False
-    if _is_dated_ahead(environment):
+    if _is_seen_in_future(environment):
         return False
-    by_hand = known.get("by_hand") if said.live.by_hand is None else said.live.by_hand
-    return known == as_kept(said) | {"at": known.get("at"), "by_hand": by_hand}
+    manual_promotion = stored_report.get("by_hand") if report.live.by_hand is None else report.live.by_hand
+    return stored_report == serialize_host_report(report) | {"at": stored_report.get("at"), "by_hand": manual_promotion}
 
 
-def seen_again(answers: Mapping[Any, HostSays]) -> None:
-    """Write down, by environment and all with one statement, when the host last said what is known already.
+def refresh_host_timestamps(reports: Mapping[Any, HostReport]) -> None:
+    """Update the last-seen time for unchanged host reports, keyed by environment id, in a single statement.
 
-    What somebody changes just now, or has changed since the host was asked, is left alone.
+    Skips rows that are locked, or that changed after the report was requested.
     """
-    if not answers:
+    if not reports:
         return
     with connection.cursor() as cursor:
         cursor.execute(
@@ -163,43 +188,51 @@ def seen_again(answers: Mapping[Any, HostSays]) -> None:
                SET live_seen_at = said.at, host_says = jsonb_set(e.host_says, '{at}', to_jsonb(said.written))
                FROM said JOIN free USING (id) WHERE e.id = said.id""",
             [
-                list(answers),
-                [said.asked_at for said in answers.values()],
-                [said.at for said in answers.values()],
-                [said.at.isoformat() for said in answers.values()],
-                HOST,
+                list(reports),
+                [report.requested_at for report in reports.values()],
+                [report.at for report in reports.values()],
+                [report.at.isoformat() for report in reports.values()],
+                SOURCE_HOST,
             ],
         )
 
 
-def believe_addresses(told: Sequence[Told]) -> None:
-    """Keep which versions the public addresses tell; what says nothing new is written down with one statement."""
-    same = [(environment, version, at) for environment, version, at in told if _is_known(environment, version)]
-    if same:
-        _heard_again(same)
-    for environment, version, at in told:
-        if not _is_known(environment, version):
+def apply_url_reports(reports: Sequence[VersionReport]) -> None:
+    """Store the versions reported by public URLs. Unchanged reports are written in a single statement."""
+    unchanged = [
+        (environment, version, seen_at)
+        for environment, version, seen_at in reports
+        if _is_url_report_unchanged(environment, version)
+    ]
+    if unchanged:
+        _refresh_url_timestamps(unchanged)
+    for environment, version, seen_at in reports:
+        if not _is_url_report_unchanged(environment, version):
             try:
-                believe_address(environment, version, at)
+                apply_url_report(environment, version, seen_at)
             except DatabaseError as error:  # usually a lock timeout; the next round retries
                 log_database_error(logger, error, f"Saving the version reported by {environment}")
 
 
-def believe_address(environment: Environment, version: str, at: datetime) -> None:
-    """Keep which version the public address tells. It decides what is live only where no host can tell."""
-    known = environment.address_says
-    if known.get("version") != version or not is_recent(datetime.fromisoformat(known["at"]), at, STEADY):
-        _believe_address(environment, version, at)
+def apply_url_report(environment: Environment, version: str, seen_at: datetime) -> None:
+    """Store the version reported by the public URL. It sets the live release only without a hosting provider."""
+    stored_report = environment.address_says
+    if stored_report.get("version") != version or not is_recent(
+        datetime.fromisoformat(stored_report["at"]), seen_at, MIN_OBSERVATION_INTERVAL
+    ):
+        _store_url_report(environment, version, seen_at)
 
 
-def _is_known(environment: Environment, version: str) -> bool:
-    """Say whether the address told this version before, and nothing follows from its doing so again."""
+def _is_url_report_unchanged(environment: Environment, version: str) -> bool:
+    """Return True if the URL reported this version before and the repeat changes nothing."""
     live = environment.live
-    followed = environment.live_by == ADDRESS and live is not None and is_named(live, version)
-    return environment.address_says.get("version") == version and (followed or host_of(environment) is not None)
+    already_applied = environment.live_by == SOURCE_PUBLIC_URL and live is not None and matches_version(live, version)
+    return environment.address_says.get("version") == version and (
+        already_applied or get_hosting_connection(environment) is not None
+    )
 
 
-def _heard_again(told: Sequence[Told]) -> None:
+def _refresh_url_timestamps(reports: Sequence[VersionReport]) -> None:
     with connection.cursor() as cursor:
         cursor.execute(
             """WITH told AS (SELECT * FROM unnest(%s::uuid[], %s::text[], %s::timestamptz[], %s::text[])
@@ -211,77 +244,91 @@ def _heard_again(told: Sequence[Told]) -> None:
                    live_seen_at = CASE WHEN e.live_by = %s THEN told.at ELSE e.live_seen_at END
                FROM told JOIN free USING (id) WHERE e.id = told.id""",
             [
-                [environment.pk for environment, _, _ in told],
-                [version for _, version, _ in told],
-                [at for _, _, at in told],
-                [at.isoformat() for _, _, at in told],
-                ADDRESS,
+                [environment.pk for environment, _, _ in reports],
+                [version for _, version, _ in reports],
+                [seen_at for _, _, seen_at in reports],
+                [seen_at.isoformat() for _, _, seen_at in reports],
+                SOURCE_PUBLIC_URL,
             ],
         )
 
 
 @transaction.atomic
-def _believe_address(environment: Environment, version: str, at: datetime) -> None:
-    known = environment.address_says
-    row = locked(environment)
-    row.address_says = {"version": version, "at": at.isoformat()}
-    row.save(update_fields=["address_says"])
-    if host_of(row) or not version or known.get("version") != version:  # seen twice, it is no slip of one server
+def _store_url_report(environment: Environment, version: str, seen_at: datetime) -> None:
+    previous_report = environment.address_says
+    locked_env = lock_environment(environment)
+    locked_env.address_says = {"version": version, "at": seen_at.isoformat()}
+    locked_env.save(update_fields=["address_says"])
+    if (
+        get_hosting_connection(locked_env) or not version or previous_report.get("version") != version
+    ):  # require two sightings, to rule out one stray server
         return
-    names = Q(version=version) | Q(reference=version)
-    if len(version) >= SHORT_COMMIT:
-        names |= Q(commit__startswith=version)
-    called = list(row.deployments.filter(names)[:2])
-    called = called or list(row.deployments.filter(version__in=spellings(version))[:2])
-    if len(called) < 2:
-        _settle(row, called[0] if called else release_of(row, version, None, at), ADDRESS, "the public address", at)
+    version_filter = Q(version=version) | Q(reference=version)
+    if len(version) >= SHORT_COMMIT_LENGTH:
+        version_filter |= Q(commit__startswith=version)
+    matches = list(locked_env.deployments.filter(version_filter)[:2])
+    matches = matches or list(locked_env.deployments.filter(version__in=list_spellings(version))[:2])
+    if len(matches) < 2:
+        _apply_live_release(
+            locked_env,
+            matches[0] if matches else get_or_create_release(locked_env, version, None, seen_at),
+            SOURCE_PUBLIC_URL,
+            "the public address",
+            seen_at,
+        )
 
 
-def newest_served(live: Live) -> str:
-    """Return the reference of what is served: while a new release gets only a part of the visitors, that one."""
-    coming = [reference for reference, percent in live.shares.items() if percent > 0 and reference != live.reference]
-    return coming[0] if len(coming) == 1 and live.reference else live.reference
+def get_served_reference(live: LiveRelease) -> str:
+    """Return the reference of the served release; during a partial rollout, that of the incoming release."""
+    rolling_out = [
+        reference for reference, percent in live.shares.items() if percent > 0 and reference != live.reference
+    ]
+    return rolling_out[0] if len(rolling_out) == 1 and live.reference else live.reference
 
 
-def is_named(deployment: Deployment, text: str) -> bool:
-    """Say whether a text by which a public address calls its version means this deployment."""
+def matches_version(deployment: Deployment, reported_version: str) -> bool:
+    """Return True if a string reported by a public URL is this deployment's reference, version or commit."""
     return (
-        text == deployment.reference
-        or is_same(text, deployment.version)
-        or bool(deployment.commit and len(text) >= SHORT_COMMIT and deployment.commit.startswith(text))
+        reported_version == deployment.reference
+        or is_same_version(reported_version, deployment.version)
+        or bool(
+            deployment.commit
+            and len(reported_version) >= SHORT_COMMIT_LENGTH
+            and deployment.commit.startswith(reported_version)
+        )
     )
 
 
-def host_tells(environment: Environment) -> bool:
-    """Say whether the host has told lately what is live, so that no registration has to be believed."""
-    said = environment.host_says
-    if not said.get("live") or said.get("problem") or host_of(environment) is None:
+def has_fresh_host_report(environment: Environment) -> bool:
+    """Return True if the hosting provider recently reported the live release, which overrides registrations."""
+    report = environment.host_says
+    if not report.get("live") or report.get("problem") or get_hosting_connection(environment) is None:
         return False
-    return is_recent(datetime.fromisoformat(said["at"]), timezone.now(), TELLS)
+    return is_recent(datetime.fromisoformat(report["at"]), timezone.now(), MAX_HOST_REPORT_AGE)
 
 
-def as_kept(said: HostSays) -> dict[str, Any]:
-    """Return the answer as the environment's row keeps it."""
+def serialize_host_report(report: HostReport) -> dict[str, Any]:
+    """Return the report in the format of `Environment.host_says`."""
     return {
-        "host": said.host,
-        "at": said.at.isoformat(),
-        "live": said.live.reference if said.live else "",
-        "source": said.live.source if said.live else "",
-        "pinned": said.pinned.reference if said.pinned else "",
-        "addresses": dict(said.live.addresses) if said.live else {},
-        "shares": dict(said.live.shares) if said.live else {},
-        "moving_to": said.live.moving_to if said.live else "",
-        "stuck_reason": said.live.stuck_reason if said.live else "",
-        "problem": said.problem[:500],
+        "host": report.host,
+        "at": report.at.isoformat(),
+        "live": report.live.reference if report.live else "",
+        "source": report.live.source if report.live else "",
+        "pinned": report.pinned.reference if report.pinned else "",
+        "addresses": dict(report.live.addresses) if report.live else {},
+        "shares": dict(report.live.shares) if report.live else {},
+        "moving_to": report.live.moving_to if report.live else "",
+        "stuck_reason": report.live.stuck_reason if report.live else "",
+        "problem": report.problem[:500],
     }
 
 
-def _settle(
+def _apply_live_release(
     environment: Environment,
     deployment: Deployment,
     by: str,
-    witness: str,
-    at: datetime,
+    source_name: str,
+    seen_at: datetime,
     *,
     rolled_back: bool = False,
     desired: Deployment | None = None,
@@ -292,94 +339,104 @@ def _settle(
     """
     previous = environment.live
     if previous and previous.pk == deployment.pk:
-        environment.live_by, environment.live_seen_at = by, at
+        environment.live_by, environment.live_seen_at = by, seen_at
         environment.save(update_fields=["live_by", "live_seen_at"])
         return environment
     cause = _cause_of(environment, deployment)
     run = cause.rollback
     if run and run.target_id == deployment.pk:
-        return went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+        return record_went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
     builder = cause.builder
     if builder and builder.kind == "rollback" and previous and previous.pk == builder.previous_id:
-        take_back(previous, deployment, by=by_run(builder))
+        mark_rolled_back(previous, deployment, by=format_run_label(builder))
     elif run is None and not (desired and desired == previous):  # a release that lost its traffic is not yet undone
-        who = f"somebody at {witness}" if by == HOST else "somebody"
-        _judge_by_hand(environment, deployment, who, went_back=rolled_back or deployment.served_at is not None)
-    put_live(environment, deployment, since=at, by=by)
-    told = {"witness": witness, "previous": previous or "unknown", **names_of(deployment)}
+        actor_label = f"somebody at {source_name}" if by == SOURCE_HOST else "somebody"
+        _apply_external_change(
+            environment, deployment, actor_label, went_back=rolled_back or deployment.served_at is not None
+        )
+    set_live(environment, deployment, since=seen_at, source=by)
+    details = {"witness": source_name, "previous": previous or "unknown", **get_event_details(deployment)}
     if builder:
-        told["rollback"] = builder.reference
-    what = events.LIVE_AFTER_RUN if builder else events.SEEN_LIVE
-    record(what, deployment, by=SYSTEM, incident=cause.incident, **told)
+        details["rollback"] = builder.reference
+    event_kind = events.LIVE_AFTER_RUN if builder else events.OBSERVED_LIVE
+    record_event(event_kind, deployment, by=SYSTEM, incident=cause.incident, **details)
     return environment
 
 
-def _judge_by_hand(environment: Environment, deployment: Deployment, who: str, *, went_back: bool) -> None:
-    """Keep what somebody means who changes what is live without the portal.
+def _apply_external_change(
+    environment: Environment, deployment: Deployment, actor_label: str, *, went_back: bool
+) -> None:
+    """Update the rolled-back marks after the live release was changed outside the portal.
 
-    Who goes back to an older release takes the newer ones back, as a rollback does; who then goes forward to one of
-    them gives them all back. A first promotion of something built earlier is no way back.
+    Returning to an older release marks the newer ones as rolled back, as a rollback does. Going forward to one of those
+    clears the mark on all of them. The first promotion of an older build is not a rollback.
     """
     previous = environment.live
     if previous and deployment.deployed_at < previous.deployed_at:
         if went_back:
-            take_back(previous, deployment, by=who)
-    elif mark := deployment.taken_back_by:
-        environment.deployments.filter(taken_back_by=mark).update(taken_back_by="")
+            mark_rolled_back(previous, deployment, by=actor_label)
+    elif rolled_back_by := deployment.taken_back_by:
+        environment.deployments.filter(taken_back_by=rolled_back_by).update(taken_back_by="")
 
 
-def release_of(environment: Environment, reference: str, hosted: HostedDeployment | None, at: datetime) -> Deployment:
-    """Return the release that a witness names; one that nobody has registered is written down as found."""
-    if known := _known(environment, hosted.references if hosted else (reference,)):
-        return known
+def get_or_create_release(
+    environment: Environment, reference: str, hosted: HostedDeployment | None, seen_at: datetime
+) -> Deployment:
+    """Return the deployment with this reference. An unregistered one is created with `found=True`."""
+    if existing := _find_registered(environment, hosted.references if hosted else (reference,)):
+        return existing
     return Deployment.objects.create(
         organisation_id=environment.organisation_id,
         service_id=environment.service_id,
         environment=environment,
         reference=reference[:200],
-        version=_called(reference, hosted)[:100],
+        version=_infer_version(reference, hosted)[:100],
         commit=hosted.commit[:64] if hosted else "",
         author=hosted.author[:200] if hosted else "",
         summary=hosted.message.partition("\n")[0][:300] if hosted else "",
-        deployed_at=(hosted.created_at if hosted else None) or at,
+        deployed_at=(hosted.created_at if hosted else None) or seen_at,
         found=True,
     )
 
 
-def _known(environment: Environment, references: Sequence[str]) -> Deployment | None:
-    """Return the registered release that one of these references names: the live one of several, else the newest."""
-    found = list(environment.deployments.filter(reference__in=references).order_by("-deployed_at", "-pk"))
-    return next((one for one in found if one.pk == environment.live_id), found[0] if found else None)
+def _find_registered(environment: Environment, references: Sequence[str]) -> Deployment | None:
+    """Return the deployment with one of these references, preferring the live one, then the latest."""
+    matches = list(environment.deployments.filter(reference__in=references).order_by("-deployed_at", "-pk"))
+    return next(
+        (deployment for deployment in matches if deployment.pk == environment.live_id), matches[0] if matches else None
+    )
 
 
-def _called(reference: str, hosted: HostedDeployment | None) -> str:
-    """Return what people call a release that nobody has named: its version, the one in its message, else its commit."""
+def _infer_version(reference: str, hosted: HostedDeployment | None) -> str:
+    """Return a label for an unregistered release: its version, the version in its message, or its commit."""
     if hosted and hosted.version:
         return hosted.version
-    if hosted and (version := VERSION.match(hosted.message)):
+    if hosted and (version := VERSION_RE.match(hosted.message)):
         return version[0]
-    return hosted.commit[:SHORT_COMMIT] if hosted and hosted.commit else reference
+    return hosted.commit[:SHORT_COMMIT_LENGTH] if hosted and hosted.commit else reference
 
 
-def _follow_pin(environment: Environment, holds: bool, said: HostSays) -> None:
-    """Keep whether the host holds new releases back, also where somebody rolled back or forward at the host."""
-    pin, live = open_pin(environment), environment.live
-    stands = pin is not None and live is not None and pin.deployment_id == live.pk
-    if pin and stands and pin.holds != holds:
-        before, pin.holds = pin.holds, holds
+def _sync_pin(environment: Environment, holds: bool, report: HostReport) -> None:
+    """Sync whether the hosting provider blocks new releases, including after a rollback or roll-forward there."""
+    pin, live = get_active_pin(environment), environment.live
+    pin_is_live = pin is not None and live is not None and pin.deployment_id == live.pk
+    if pin and pin_is_live and pin.holds != holds:
+        held_before, pin.holds = pin.holds, holds
         pin.save(update_fields=["holds"])
-        if holds or before:
-            _tell_of_pin(environment, pin)
-    elif pin and not stands and (holds or not (live and live.taken_back_by)):  # somebody went back or forward by hand
-        pin.lifted_at = said.at
+        if holds or held_before:
+            _record_pin_event(environment, pin)
+    elif pin and not pin_is_live and (holds or not (live and live.taken_back_by)):  # manual rollback or roll-forward
+        pin.lifted_at = report.at
         pin.save(update_fields=["lifted_at"])
-        record(events.UNPINNED, environment, by=SYSTEM, **names_of(pin.deployment))
+        record_event(events.UNPINNED, environment, by=SYSTEM, **get_event_details(pin.deployment))
         pin = None
     if holds and live and pin is None:
-        since = (said.pinned.since if said.pinned else None) or said.at
-        place = {"organisation_id": environment.organisation_id, "environment": environment}
-        _tell_of_pin(environment, Pin.objects.create(**place, deployment=live, holds=True, since=since))
+        since = (report.pinned.since if report.pinned else None) or report.at
+        scope_fields = {"organisation_id": environment.organisation_id, "environment": environment}
+        _record_pin_event(environment, Pin.objects.create(**scope_fields, deployment=live, holds=True, since=since))
 
 
-def _tell_of_pin(environment: Environment, pin: Pin) -> None:
-    record(events.PINNED if pin.holds else events.UNPINNED, environment, by=SYSTEM, **names_of(pin.deployment))
+def _record_pin_event(environment: Environment, pin: Pin) -> None:
+    record_event(
+        events.PINNED if pin.holds else events.UNPINNED, environment, by=SYSTEM, **get_event_details(pin.deployment)
+    )

@@ -1,4 +1,4 @@
-"""Whose hosts are asked next. Each environment is taken by one worker, so that more workers ask no host more often."""
+"""Schedules hosting provider polls. One worker claims each environment, so more workers add no extra requests."""
 
 from __future__ import annotations
 
@@ -12,60 +12,64 @@ from django.db import DatabaseError, transaction
 from django.db.models import F, Prefetch, Q
 
 from apps.deployments.models import Environment, Pin
-from apps.deployments.production.host import HostSays, host_of
+from apps.deployments.production.host import HostReport, get_hosting_connection
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
-AT_ONCE = 16  # questions to hosts at the same time
-MOST = 200  # environments of one round; the others follow in the next
+MAX_CONCURRENT_POLLS = 16
+BATCH_SIZE = 200  # environments per round; the rest follow
 
 T = TypeVar("T")
 
 
-def take(clock: str, every: timedelta) -> list[Environment]:
-    """Take environments whose time has come by the column `clock`, and move it on; null means as soon as possible."""
+def claim_due(due_field: str, interval: timedelta) -> list[Environment]:
+    """Claim the environments whose `due_field` is past or null, and advance it by `interval`."""
     open_pins = Prefetch("pins", Pin.objects.filter(lifted_at=None), "open_pins")
-    places = Environment.objects.filter(pk__in=_claim(clock, every)).select_related("service")
-    return list(places.prefetch_related("connections__connection", open_pins))
+    environments = Environment.objects.filter(pk__in=_claim_ids(due_field, interval)).select_related("service")
+    return list(environments.prefetch_related("connections__connection", open_pins))
 
 
-def ask_for(
-    places: Sequence[Environment], ask: Callable[[Environment], HostSays | None]
-) -> list[tuple[Environment, HostSays | None]]:
-    """Return what the host says of each environment. Those that share a connection share one question."""
-    sharing: dict[Any, Environment] = {}
-    for place in places:
-        sharing.setdefault(_connection_of(place), place)
-    if not sharing:
+def fetch_reports(
+    environments: Sequence[Environment], fetch: Callable[[Environment], HostReport | None]
+) -> list[tuple[Environment, HostReport | None]]:
+    """Return each environment with its provider's report. Environments sharing a connection share one request."""
+    environment_by_connection: dict[Any, Environment] = {}
+    for environment in environments:
+        environment_by_connection.setdefault(_get_connection_id(environment), environment)
+    if not environment_by_connection:
         return []
-    with ThreadPoolExecutor(min(AT_ONCE, len(sharing)), thread_name_prefix="hosts") as threads:
-        said = dict(zip(sharing, threads.map(ask, sharing.values()), strict=True))
-    return [(place, said[_connection_of(place)]) for place in places]
+    with ThreadPoolExecutor(
+        min(MAX_CONCURRENT_POLLS, len(environment_by_connection)), thread_name_prefix="hosts"
+    ) as executor:
+        reports = dict(
+            zip(environment_by_connection, executor.map(fetch, environment_by_connection.values()), strict=True)
+        )
+    return [(environment, reports[_get_connection_id(environment)]) for environment in environments]
 
 
-def keep_each(answers: Sequence[tuple[Environment, T]], keep: Callable[[Environment, T], Any]) -> None:
-    """Keep one answer after the other; one that the database refuses holds up no other, and is asked for again."""
-    for place, said in answers:
+def save_each(reports: Sequence[tuple[Environment, T]], save: Callable[[Environment, T], Any]) -> None:
+    """Save the reports one by one. A database error is logged and skips only that report, which is polled again."""
+    for environment, report in reports:
         try:
-            keep(place, said)
+            save(environment, report)
         except DatabaseError as error:
-            log_database_error(logger, error, f"Saving the host's state of {place}")
+            log_database_error(logger, error, f"Saving the host's state of {environment}")
 
 
 @transaction.atomic
-def _claim(clock: str, every: timedelta) -> list[Any]:
-    """Hold the rows for two statements only: rollbacks and approvals want them as well."""
+def _claim_ids(due_field: str, interval: timedelta) -> list[Any]:
+    """Claim due rows, locking them for only two statements because rollbacks and approvals need them too."""
     now = database_now()
-    has_come = Q(**{clock: None}) | Q(**{f"{clock}__lte": now})
-    due = Environment.objects.filter(has_come, connections__role="hosting").order_by(F(clock).asc(nulls_first=True))
-    free = due.select_for_update(of=("self",), skip_locked=True, no_key=True)
-    taken = list(free.values_list("pk", flat=True)[:MOST])
-    Environment.objects.filter(pk__in=taken).update(**{clock: now + every})
-    return taken
+    is_due = Q(**{due_field: None}) | Q(**{f"{due_field}__lte": now})
+    due = Environment.objects.filter(is_due, connections__role="hosting").order_by(F(due_field).asc(nulls_first=True))
+    unlocked = due.select_for_update(of=("self",), skip_locked=True, no_key=True)
+    claimed_ids = list(unlocked.values_list("pk", flat=True)[:BATCH_SIZE])
+    Environment.objects.filter(pk__in=claimed_ids).update(**{due_field: now + interval})
+    return claimed_ids
 
 
-def _connection_of(environment: Environment) -> Any:
-    connection = host_of(environment)
+def _get_connection_id(environment: Environment) -> Any:
+    connection = get_hosting_connection(environment)
     return connection.pk if connection else None

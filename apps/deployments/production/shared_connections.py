@@ -1,43 +1,53 @@
-"""Says of connections that they lead to what production uses too, for the pages about connections."""
+"""Warnings on connection pages that a connection acts on the same accounts as production."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.deployments.production.reach import Use, uses_of_production
-from apps.providers.connections.target_accounts import accounts_of
+from apps.deployments.production.account_usage import AccountUse, list_production_uses
+from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Connection
-from rollback_portal.sdk.account_identity.account import ANYTHING, Account
+from rollback_portal.sdk.account_identity.account import WILDCARD_KIND, Account
 
-COUNTS = "What is done through it counts as done in production."
-
-
-def remarks(organisation_id: Any) -> dict[Any, list[str]]:
-    """Return a sentence for each connection that leads to production and is not production's own. Three queries."""
-    production = uses_of_production(organisation_id)
-    own = {use.connection.pk for use in production if not use.once}
-    found = {}
-    for connection in Connection.objects.filter(organisation_id=organisation_id).exclude(pk__in=own):
-        accounts = accounts_of(connection)
-        shared = next((use for use in production if use.acts_on(accounts)), None)
-        if shared:
-            found[connection.pk] = [f"{_where(connection, accounts, shared)} {COUNTS}"]
-    return found
+COUNTS_AS_PRODUCTION_MESSAGE = "What is done through it counts as done in production."
 
 
-def _where(connection: Connection, accounts: tuple[Account, ...], shared: Use) -> str:
-    if shared.connection.pk == connection.pk:
+def get_warnings(organisation_id: Any) -> dict[Any, list[str]]:
+    """Map each non-production connection that shares a production account to a warning. Three queries."""
+    production_uses = list_production_uses(organisation_id)
+    production_connection_ids = {use.connection.pk for use in production_uses if not use.is_past}
+    warnings = {}
+    for connection in Connection.objects.filter(organisation_id=organisation_id).exclude(
+        pk__in=production_connection_ids
+    ):
+        accounts = get_target_accounts(connection)
+        shared_use = next((use for use in production_uses if use.acts_on(accounts)), None)
+        if shared_use:
+            warnings[connection.pk] = [
+                f"{_describe_overlap(connection, accounts, shared_use)} {COUNTS_AS_PRODUCTION_MESSAGE}"
+            ]
+    return warnings
+
+
+def _describe_overlap(connection: Connection, accounts: tuple[Account, ...], shared_use: AccountUse) -> str:
+    if shared_use.connection.pk == connection.pk:
         return "Production used what this leads to, and nobody has released it."
-    name = f"“{shared.connection.name}”"
-    if shared.once:
-        return f"Leads to the same account or project as {name} did when production used it."
-    if all(_is_unsure(one, other) for one in accounts for other in shared.accounts if one.is_same(other)):
+    quoted_name = f"“{shared_use.connection.name}”"
+    if shared_use.is_past:
+        return f"Leads to the same account or project as {quoted_name} did when production used it."
+    if all(
+        _is_uncertain_match(account, production_account)
+        for account in accounts
+        for production_account in shared_use.accounts
+        if account.is_same(production_account)
+    ):
         return (
-            f"May lead to the same account or project as {name}, used in production: one is named by its id, the other "
+            f"May lead to the same account or project as {quoted_name}, used in production: "
+            "one is named by its id, the other "
             "by its name. Check both, then the portal knows."
         )
-    return f"Leads to the same account or project as {name}, used in production."
+    return f"Leads to the same account or project as {quoted_name}, used in production."
 
 
-def _is_unsure(one: Account, other: Account) -> bool:
-    return ANYTHING not in (one.kind, other.kind) and not one.is_comparable(other)
+def _is_uncertain_match(account: Account, other_account: Account) -> bool:
+    return WILDCARD_KIND not in (account.kind, other_account.kind) and not account.is_comparable(other_account)

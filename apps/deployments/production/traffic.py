@@ -1,4 +1,4 @@
-"""Which of two deployments takes which share of the traffic: the older is the blue one, the newer the green. Pure."""
+"""Blue/green traffic split between two deployments: the older is blue, the newer is green. No I/O."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ COLOURS = ("blue", "green")
 
 
 @dataclass(frozen=True)
-class Colour:
-    """One of the two. `percent` is None where only some of the public addresses lead to it: then `addresses` says."""
+class TrafficSlot:
+    """The blue or the green deployment, with its share of the traffic.
+
+    `percent` is None if traffic is split by public URL; `addresses` then lists the URLs that this deployment serves.
+    """
 
     name: str
     deployment: Deployment
@@ -21,7 +24,6 @@ class Colour:
     addresses: tuple[str, ...] = ()
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
         return {
             "colour": self.name,
             "deployment": str(self.deployment.pk),
@@ -31,33 +33,42 @@ class Colour:
         }
 
 
-def colours(live: Deployment | None, newest_first: Sequence[Deployment], said: Mapping[str, Any]) -> list[Colour]:
-    """Return both colours, the older first; empty where there is nothing to switch to, or one of them is not known.
+def get_traffic_slots(
+    live: Deployment | None, newest_first: Sequence[Deployment], host_report: Mapping[str, Any]
+) -> list[TrafficSlot]:
+    """Return the blue and the green slot, or an empty list if there is no standby or either is unregistered.
 
-    `said` is what the host answered, {shares, addresses}; empty where its answer is older than the last change.
+    `host_report` is the hosting provider's `{shares, addresses}`. It is empty if the report predates the last change.
     """
-    known = {row.reference: row for row in newest_first}
-    addresses: Mapping[str, str] = said.get("addresses") or {}
-    shares: dict[str, float | None] = dict(said.get("shares") or {})
-    if not shares and len(set(addresses.values())) > 1:
-        shares = dict.fromkeys(addresses.values())
-    if not shares and live is not None and not said.get("stuck_reason"):  # a stuck release is no standby
-        beside = _standing_by(live, newest_first)
-        shares = {live.reference: 100, beside.reference: 0} if beside else {}
-    if len(shares) != len(COLOURS) or not set(shares) <= set(known):
+    by_reference = {deployment.reference: deployment for deployment in newest_first}
+    reference_by_url: Mapping[str, str] = host_report.get("addresses") or {}
+    shares: dict[str, float | None] = dict(host_report.get("shares") or {})
+    if not shares and len(set(reference_by_url.values())) > 1:
+        shares = dict.fromkeys(reference_by_url.values())
+    if not shares and live is not None and not host_report.get("stuck_reason"):  # a stuck release is no standby
+        standby = _find_standby(live, newest_first)
+        shares = {live.reference: 100, standby.reference: 0} if standby else {}
+    if len(shares) != len(COLOURS) or not set(shares) <= set(by_reference):
         return []
-    pair = sorted((known[reference] for reference in shares), key=lambda row: row.deployed_at)
+    pair = sorted((by_reference[reference] for reference in shares), key=lambda deployment: deployment.deployed_at)
     return [
-        Colour(
-            name, row, shares[row.reference], tuple(sorted(one for one in addresses if addresses[one] == row.reference))
+        TrafficSlot(
+            colour,
+            deployment,
+            shares[deployment.reference],
+            tuple(sorted(url for url in reference_by_url if reference_by_url[url] == deployment.reference)),
         )
-        for name, row in zip(COLOURS, pair, strict=True)
+        for colour, deployment in zip(COLOURS, pair, strict=True)
     ]
 
 
-def _standing_by(live: Deployment, newest_first: Sequence[Deployment]) -> Deployment | None:
-    """Return what could take all traffic at once: a newer release that was taken out, else the one before."""
-    there = [row for row in newest_first if row.usable is not False and row.pk != live.pk]
-    newer = [row for row in there if row.deployed_at > live.deployed_at]
-    older = [row for row in there if row.deployed_at <= live.deployed_at and row.served_at]
+def _find_standby(live: Deployment, newest_first: Sequence[Deployment]) -> Deployment | None:
+    """Return the release that could take all traffic immediately: a newer inactive one, else the previous one."""
+    candidates = [
+        deployment for deployment in newest_first if deployment.usable is not False and deployment.pk != live.pk
+    ]
+    newer = [deployment for deployment in candidates if deployment.deployed_at > live.deployed_at]
+    older = [
+        deployment for deployment in candidates if deployment.deployed_at <= live.deployed_at and deployment.served_at
+    ]
     return next(iter([*newer, *older]), None)

@@ -1,7 +1,8 @@
-"""Keep with which settings each deployment was built, by fingerprint, and from two of them what a release changed.
+"""Stores fingerprints of each deployment's environment variables, and derives what each release changed.
 
-The host is asked ahead of need, never by a page and never in a transaction. Values are not kept: a fingerprint says
-only whether two are the same, under a key that is the portal's and the organisation's own.
+The hosting provider is queried in the background, never from a page or inside a transaction. Values are not stored: a
+fingerprint only shows whether two values are equal, and its key is specific to the portal instance and the
+organisation.
 """
 
 from __future__ import annotations
@@ -18,99 +19,102 @@ from django.conf import settings
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.host import host_of
+from apps.deployments.production.host import get_hosting_connection
 from apps.providers.connections import credentials
-from apps.providers.registry import provider
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.capabilities.variables import Change, Variable, Variables, changes
-from rollback_portal.sdk.contract import Access, ProviderError
+from apps.providers.registry import get_provider
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.capabilities.variables import SupportsVariables, Variable, VariableChange, diff_variables
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
 logger = logging.getLogger(__name__)
 
-AT_ONCE = 3  # deployments per look: each one costs the host some requests
-NEWEST = 20
+BATCH_SIZE = 3  # deployments per poll; each costs several requests
+MAX_RECENT_DEPLOYMENTS = 20
 
 
-def remember_variables(environment: Environment) -> int:
-    """Ask the host about the newest deployments that were not asked about yet; returns how many were. Repeatable.
+def sync_variables(environment: Environment) -> int:
+    """Fetch variable fingerprints for recent deployments that lack them, and return the count. Idempotent.
 
-    What can never be read (a removed deployment, a missing right) is kept as such; what failed is tried the next time.
+    Permanent failures (a deleted deployment, a missing permission) are stored; other failures are retried on the next
+    call.
     """
-    connection = host_of(environment)
-    host = provider(connection.provider) if connection else None
-    if connection is None or not isinstance(host, Variables):
+    connection = get_hosting_connection(environment)
+    host = get_provider(connection.provider) if connection else None
+    if connection is None or not isinstance(host, SupportsVariables):
         return 0
-    newest = list(environment.deployments.order_by("-deployed_at", "-pk")[:NEWEST])
-    mark = _mark_of(fingerprint_key(environment))
-    waiting = [row for row in newest if (row.variables or {}).get("key") != mark][:AT_ONCE]
-    if not waiting:
+    recent = list(environment.deployments.order_by("-deployed_at", "-pk")[:MAX_RECENT_DEPLOYMENTS])
+    key_id = _get_key_id(derive_fingerprint_key(environment))
+    pending = [deployment for deployment in recent if (deployment.variables or {}).get("key") != key_id][:BATCH_SIZE]
+    if not pending:
         return 0
-    asked = 0
+    fetched_count = 0
     try:
-        access = credentials.access(connection)
-        for row in waiting:
-            _ask(host, access, row)
-            asked += 1
-    except (ProviderError, credentials.SealBroken, credentials.KeysMissing) as error:
+        access = credentials.load_config(connection)
+        for deployment in pending:
+            _fetch_and_store(host, access, deployment)
+            fetched_count += 1
+    except (ProviderError, credentials.DecryptionError, credentials.EncryptionKeysError) as error:
         logger.warning("the variables of %s could not be read: %s", environment, error)
-    _tell_changes(newest)
-    return asked
+    _backfill_env_changes(recent)
+    return fetched_count
 
 
-def fingerprint_key(environment: Environment) -> bytes:
-    """Return the secret that keys the fingerprints of one organisation."""
+def derive_fingerprint_key(environment: Environment) -> bytes:
+    """Return the per-organisation HMAC key for fingerprints."""
     return hmac.new(
         settings.SECRET_KEY.encode(), f"variables:{environment.organisation_id}".encode(), "sha256"
     ).digest()
 
 
-def _mark_of(key: bytes) -> str:
-    """Return by which a key is known again: after SECRET_KEY was changed, everything is asked anew."""
+def _get_key_id(key: bytes) -> str:
+    """Return a short identifier of the key, so that fingerprints are refetched after SECRET_KEY is rotated."""
     return hashlib.sha256(key).hexdigest()[:8]
 
 
-def _ask(host: Variables, access: Access, row: Deployment) -> None:
-    key = fingerprint_key(row.environment)
-    kept: dict[str, Any] = {"at": timezone.now().isoformat(), "key": _mark_of(key)}
+def _fetch_and_store(host: SupportsVariables, access: ConnectionConfig, deployment: Deployment) -> None:
+    key = derive_fingerprint_key(deployment.environment)
+    snapshot: dict[str, Any] = {"at": timezone.now().isoformat(), "key": _get_key_id(key)}
     try:
-        kept["seen"] = [_written(one) for one in host.variables(access, key, row.reference)]
-    except Denied as error:
-        kept["problem"] = str(error)[:300]
-    row.variables = kept
-    row.save(update_fields=["variables"])
+        snapshot["seen"] = [
+            _serialize_variable(variable) for variable in host.variables(access, key, deployment.reference)
+        ]
+    except AccessDeniedError as error:
+        snapshot["problem"] = str(error)[:300]
+    deployment.variables = snapshot
+    deployment.save(update_fields=["variables"])
 
 
-def _tell_changes(newest: list[Deployment]) -> None:
-    """Fill in what each release changed against the one before it, where nobody has told it."""
-    for row, before in pairwise(newest):
-        if row.env_changes or not _comparable(row, before):
+def _backfill_env_changes(newest_first: list[Deployment]) -> None:
+    """Fill in `env_changes` from the difference to the previous release, unless it is already set."""
+    for deployment, previous in pairwise(newest_first):
+        if deployment.env_changes or not _are_comparable(deployment, previous):
             continue
-        found = changes(_read(before), _read(row))
-        if found:
-            row.env_changes = [_told(change) for change in found]
-            row.save(update_fields=["env_changes"])
+        variable_changes = diff_variables(_load_variables(previous), _load_variables(deployment))
+        if variable_changes:
+            deployment.env_changes = [_serialize_change(change) for change in variable_changes]
+            deployment.save(update_fields=["env_changes"])
 
 
-def _comparable(row: Deployment, before: Deployment) -> bool:
-    """Say whether both were read, and fingerprinted with the same key."""
-    one, other = row.variables or {}, before.variables or {}
-    return "seen" in one and "seen" in other and one["key"] == other["key"]
+def _are_comparable(deployment: Deployment, previous: Deployment) -> bool:
+    """Return True if both deployments have fingerprints made with the same key."""
+    snapshot, previous_snapshot = deployment.variables or {}, previous.variables or {}
+    return "seen" in snapshot and "seen" in previous_snapshot and snapshot["key"] == previous_snapshot["key"]
 
 
-def _told(change: Change) -> dict[str, str]:
-    told = {"name": change.name, "change": change.kind, "before": change.before, "after": change.after}
-    return {name: text for name, text in told.items() if text}
+def _serialize_change(change: VariableChange) -> dict[str, str]:
+    fields = {"name": change.name, "change": change.kind, "before": change.before, "after": change.after}
+    return {name: text for name, text in fields.items() if text}
 
 
-def _written(variable: Variable) -> dict[str, str]:
-    changed = variable.changed_at.isoformat() if variable.changed_at else ""
-    return {"name": variable.name, "fingerprint": variable.fingerprint, "changed_at": changed}
+def _serialize_variable(variable: Variable) -> dict[str, str]:
+    changed_at = variable.changed_at.isoformat() if variable.changed_at else ""
+    return {"name": variable.name, "fingerprint": variable.fingerprint, "changed_at": changed_at}
 
 
-def _read(row: Deployment) -> list[Variable]:
-    return [_variable(one) for one in (row.variables or {}).get("seen", [])]
+def _load_variables(deployment: Deployment) -> list[Variable]:
+    return [_parse_variable(entry) for entry in (deployment.variables or {}).get("seen", [])]
 
 
-def _variable(kept: Mapping[str, str]) -> Variable:
-    changed = datetime.fromisoformat(kept["changed_at"]) if kept["changed_at"] else None
-    return Variable(kept["name"], kept["fingerprint"], changed)
+def _parse_variable(entry: Mapping[str, str]) -> Variable:
+    changed_at = datetime.fromisoformat(entry["changed_at"]) if entry["changed_at"] else None
+    return Variable(entry["name"], entry["fingerprint"], changed_at)

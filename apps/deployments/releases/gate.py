@@ -1,4 +1,4 @@
-"""Answer a deploy pipeline: may this version go out now? Reads only."""
+"""Read-only deploy gate: lets a pipeline check whether a version may be deployed now."""
 
 from __future__ import annotations
 
@@ -6,59 +6,61 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from apps.deployments.freezes.kill_switch import scope_in_words
-from apps.deployments.freezes.shared_accounts import releases_held
+from apps.deployments.freezes.kill_switch import format_scope
+from apps.deployments.freezes.shared_accounts import find_release_blocks
 from apps.deployments.models import Deployment, Environment, Freeze, Service
-from apps.deployments.plans import has_plan
+from apps.deployments.playbook_lookup import has_rollback_playbook
 from apps.deployments.releases import redeployment
-from apps.deployments.versions import spellings
+from apps.deployments.versions import list_spellings
 
-Check = Callable[[Service, Environment, str, str], list[str]]  # the strings are the version and the commit
-_more: list[Check] = []
+GateCheck = Callable[[Service, Environment, str, str], list[str]]  # the strings are the version and the commit
+_registered_checks: list[GateCheck] = []
 
 
 @dataclass(frozen=True)
-class Verdict:
-    """Whether a release may go out; every reason against it is a sentence."""
+class GateResult:
+    """Whether a release may be deployed, with one sentence for each reason that blocks it."""
 
     passes: bool
     reasons: tuple[str, ...]
 
 
-def gate(service: Service, environment: Environment, version: str, commit: str = "") -> Verdict:
+def evaluate_gate(service: Service, environment: Environment, version: str, commit: str = "") -> GateResult:
     """Say whether `version` may be deployed, with every reason why not. `commit` is empty if unknown."""
-    reasons = tuple(reason for check in (*CHECKS, *_more) for reason in check(service, environment, version, commit))
-    return Verdict(not reasons, reasons)
+    reasons = tuple(
+        reason for check in (*CHECKS, *_registered_checks) for reason in check(service, environment, version, commit)
+    )
+    return GateResult(not reasons, reasons)
 
 
-def offer_check(check: Check) -> None:
-    """Register a check of an app above this one. Called from its ready()."""
-    _more.append(check)
+def register_check(check: GateCheck) -> None:
+    """Register a gate check from a higher-level app. Call it from `AppConfig.ready()`."""
+    _registered_checks.append(check)
 
 
-def releases_are_allowed(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
-    """No freeze stops deployments here."""
-    found = Freeze.objects.active().covering(environment).filter(stops="deployments").order_by("pk")
-    reasons = [_stopped(freeze) for freeze in found.select_related("service", "environment__service")]
-    return [*reasons, *(f"{_stopped(one.freeze)} {one.because}" for one in releases_held(environment))]
+def check_no_freeze(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+    """Block while a deployment freeze applies to the environment."""
+    active_freezes = Freeze.objects.active().covering(environment).filter(stops="deployments").order_by("pk")
+    reasons = [_describe_freeze(freeze) for freeze in active_freezes.select_related("service", "environment__service")]
+    return [*reasons, *(f"{_describe_freeze(hold.freeze)} {hold.reason}" for hold in find_release_blocks(environment))]
 
 
-def _stopped(freeze: Freeze) -> str:
+def _describe_freeze(freeze: Freeze) -> str:
     since = f"{freeze.created_at:%Y-%m-%d %H:%M} UTC"
-    return f"Releases of {scope_in_words(freeze)} are frozen since {since}: {freeze.reason}"
+    return f"Releases of {format_scope(freeze)} are frozen since {since}: {freeze.reason}"
 
 
-def its_root_cause_is_agreed_on(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
-    """After a rollback a version goes out again only with a fresh agreement."""
-    held = redeployment.why_not(environment, version, commit)
-    held = held or redeployment.why_taken_back(environment, version, commit)
-    return [held] if held else []
+def check_redeployment_approved(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+    """Block a deployment after a rollback unless it has a new approval."""
+    reason = redeployment.get_pin_block_reason(environment, version, commit)
+    reason = reason or redeployment.get_rolled_back_reason(environment, version, commit)
+    return [reason] if reason else []
 
 
-def there_is_a_way_back(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
-    """Every release has a plan for going back before it goes out."""
-    deployment = environment.deployments.filter(version__in=spellings(version)).order_by("-deployed_at").first()
-    if has_plan(environment, deployment):
+def check_rollback_plan(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+    """Block a release that has no rollback plan."""
+    deployment = environment.deployments.filter(version__in=list_spellings(version)).order_by("-deployed_at").first()
+    if has_rollback_playbook(environment, deployment):
         return []
     return [
         f"There is no plan for taking {version} of {service.name} back: name a published playbook when the "
@@ -66,23 +68,29 @@ def there_is_a_way_back(service: Service, environment: Environment, version: str
     ]
 
 
-def its_migrations_can_be_undone(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
-    """What a migration destroys can be undone or compensated. A release tells its migrations when it is registered."""
-    called = Deployment.objects.filter(environment__service=service, version__in=spellings(version))
-    known = called.order_by("-deployed_at").first()
-    lost = [one for one in known.migrations if _destroys(one)] if known else []
+def check_migrations_reversible(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+    """Block a release with a destructive migration that can be neither reversed nor compensated.
+
+    Migrations are declared when the release is registered.
+    """
+    matches = Deployment.objects.filter(environment__service=service, version__in=list_spellings(version))
+    deployment = matches.order_by("-deployed_at").first()
+    irreversible = (
+        [migration for migration in deployment.migrations if _is_irreversible(migration)] if deployment else []
+    )
     return [
-        f"The migration {one['id']} of {version} cannot be undone. Register the release again and say under “down” how "
+        f"The migration {migration['id']} of {version} cannot be undone. "
+        "Register the release again and say under “down” how "
         "it is compensated."
-        for one in lost
+        for migration in irreversible
     ]
 
 
-def _destroys(migration: Mapping[str, Any]) -> bool:
-    undone = migration.get("reversible") or str(migration.get("down") or "").strip()
-    return migration.get("kind") == "destructive" and not undone
+def _is_irreversible(migration: Mapping[str, Any]) -> bool:
+    can_undo = migration.get("reversible") or str(migration.get("down") or "").strip()
+    return migration.get("kind") == "destructive" and not can_undo
 
 
-CHECKS: tuple[Check, ...] = (
-    releases_are_allowed, its_root_cause_is_agreed_on, there_is_a_way_back, its_migrations_can_be_undone,
+CHECKS: tuple[GateCheck, ...] = (
+    check_no_freeze, check_redeployment_approved, check_rollback_plan, check_migrations_reversible,
 )  # fmt: skip

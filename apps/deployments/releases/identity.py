@@ -8,16 +8,16 @@ from __future__ import annotations
 import re
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.live_release import open_pin
-from apps.deployments.versions import SHORT_COMMIT, is_same, spellings
+from apps.deployments.production.live_release import get_active_pin
+from apps.deployments.versions import SHORT_COMMIT_LENGTH, is_same_version, list_spellings
 
-COMMIT_SHA = re.compile(rf"[0-9a-fA-F]{{{SHORT_COMMIT},64}}")
+COMMIT_SHA = re.compile(rf"[0-9a-fA-F]{{{SHORT_COMMIT_LENGTH},64}}")
 
 
 def is_same_commit(first: str, second: str) -> bool:
     """Return whether two commit ids are equal, or one abbreviates the other. An empty id matches nothing."""
     shorter, longer = sorted((first.lower(), second.lower()), key=len)
-    return longer.startswith(shorter) if len(shorter) >= SHORT_COMMIT else bool(shorter) and shorter == longer
+    return longer.startswith(shorter) if len(shorter) >= SHORT_COMMIT_LENGTH else bool(shorter) and shorter == longer
 
 
 def is_sha_of(version: str, commit: str) -> bool:
@@ -27,22 +27,22 @@ def is_sha_of(version: str, commit: str) -> bool:
 
 def is_ambiguous(environment: Environment, version: str, commit: str = "") -> bool:
     """Return whether the label stands for more than one commit in this environment, counting `commit`."""
-    releases = environment.deployments.filter(version__in=spellings(version))
+    releases = environment.deployments.filter(version__in=list_spellings(version))
     registered_commits = set(releases.values_list("commit", flat=True))
     known_commits = (registered_commits | {commit}) - {""}
     longest = max(known_commits, key=len, default="")
     if not all(is_same_commit(known, longest) for known in known_commits):
         return True
     # Without commits to compare, a rollback between two releases with this label shows that they differ.
-    pin = open_pin(environment) if "" in registered_commits else None
-    if pin is None or not is_same(pin.deployment.version, version):
+    pin = get_active_pin(environment) if "" in registered_commits else None
+    if pin is None or not is_same_version(pin.deployment.version, version):
         return False
     return releases.exclude(taken_back_by="").exists()
 
 
 def is_release(deployment: Deployment, version: str, commit: str) -> bool:
     """Return whether `version` and `commit` identify this deployment. An ambiguous label alone does not."""
-    if not (is_same(deployment.version, version) or is_sha_of(version, deployment.commit)):
+    if not (is_same_version(deployment.version, version) or is_sha_of(version, deployment.commit)):
         return False
     if commit and deployment.commit:
         return is_same_commit(deployment.commit, commit)
@@ -55,7 +55,7 @@ def find_rolled_back(environment: Environment, version: str, commit: str) -> Dep
     for release in environment.deployments.exclude(taken_back_by=""):
         if commit and release.commit and not is_same_commit(release.commit, commit):
             continue
-        if is_same(release.version, version):
+        if is_same_version(release.version, version):
             return release
         has_same_code = is_same_commit(release.commit, commit) or is_sha_of(version, release.commit)
         # If the same commit is live under another version, it was not the code that was rolled back.

@@ -1,4 +1,4 @@
-"""Where one can go back to: the known-good targets of an environment, and which one a text names."""
+"""Rollback targets: lists an environment's candidates and resolves a target from user input."""
 
 from __future__ import annotations
 
@@ -10,32 +10,32 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.host import HostSays, ask_host
-from apps.deployments.targets.fitness import Asked, Judged, judge
-from apps.deployments.targets.suspects import Suspect, suspected_rollout, suspects
-from apps.deployments.versions import spellings
+from apps.deployments.production.host import HostReport, fetch_host_report
+from apps.deployments.targets.fitness import FitnessContext, FitnessResult, run_fitness_tests
+from apps.deployments.targets.suspects import Suspect, list_suspects, suspected_rollout
+from apps.deployments.versions import list_spellings
 from apps.timeline.clock import is_recent
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-__all__ = ["Suspect", "Target", "known_good", "resolve_target", "suspects"]
+__all__ = ["Suspect", "Target", "list_suspects", "list_targets", "resolve_target"]
 
-SHOWN = 20
-GOOD_TOO = 5  # from before the issue, however many releases came since
-FRESH = timedelta(hours=1)  # a check older than this is told as "not checked lately"
+MAX_RECENT_TARGETS = 20
+MAX_EARLIER_GOOD_TARGETS = 5  # from before the issue, however many came since
+MAX_CHECK_AGE = timedelta(hours=1)  # older checks show as "not checked lately"
 
 
 @dataclass(frozen=True)
 class Target:
-    """A deployment that one might go back to: four tests, its age, and whether the host still has it."""
+    """A candidate rollback target: its four fitness tests, its age, and whether the host can still serve it."""
 
     deployment: Deployment
-    tests: tuple[Judged, ...]
+    tests: tuple[FitnessResult, ...]
     age: timedelta
     is_live: bool
     usable: bool | None
     usable_reason: str
     checked_at: datetime | None
-    page: str = ""  # the provider's own page about it
+    page: str = ""  # URL of its page at the provider
     is_stuck: bool = False
     undoes_rollout: bool = False  # it still serves, and a rollback to it undoes a stuck upgrade
 
@@ -44,39 +44,46 @@ class Target:
         """Marked as good, nothing speaks against it, and a rollback to it would change something."""
         results = {test.name: test.result for test in self.tests}
         is_current = self.is_stuck or (self.is_live and not self.undoes_rollout)
-        spoken_against = is_current or self.usable is False or False in results.values()
-        return results["successful"] is True and not spoken_against
+        disqualified = is_current or self.usable is False or False in results.values()
+        return results["successful"] is True and not disqualified
 
     @property
-    def because(self) -> str:
-        """The first reason why it is not known to be good, or an empty text."""
+    def rejection_reason(self) -> str:
+        """The first reason why it is not known to be good, or ""."""
         if self.is_stuck:
             return "Its rollout is stuck."
         if self.is_live and not self.undoes_rollout:
             return "It is what runs now."
         if self.usable is False:
             return self.usable_reason
-        failed = next((test.why for test in self.tests if test.result is False), "")
-        return failed or ("" if self.known_good else "Nobody has marked it as good.")
+        first_failure = next((test.reason for test in self.tests if test.result is False), "")
+        return first_failure or ("" if self.known_good else "Nobody has marked it as good.")
 
     @property
     def state(self) -> str:
-        """The state of a target mark: usable, unusable, unchecked or unknown."""
-        return state_of(self.usable, self.checked_at)
+        """The indicator state: usable, unusable, unchecked or unknown."""
+        return get_target_state(self.usable, self.checked_at)
 
 
-def known_good(environment: Environment, before: datetime | None = None, *, ask: bool = True) -> list[Target]:
-    """Return the latest deployments, newest first, with the four tests; `target.known_good` is the verdict.
+def list_targets(environment: Environment, before: datetime | None = None, *, query_host: bool = True) -> list[Target]:
+    """Return the latest deployments as candidates, latest first; `target.known_good` is the verdict.
 
-    `before` is when the issue began: the last good ones from before it are always there. With `ask` the hosting
-    provider is asked as well (at most 2.5 s, remembered for 5 s); the stored answers stand in where it does not answer.
+    `before` is when the issue began; the last good deployments before it are always included. With `query_host`, the
+    hosting provider is queried too (2.5 s timeout, cached for 5 s), with the stored results as a fallback.
     """
-    host = ask_host(environment) if ask else None
-    newest = environment.deployments.order_by("-deployed_at", "-pk")
-    wanted = Q(pk__in=newest.values("pk")[:SHOWN])
+    host_report = fetch_host_report(environment) if query_host else None
+    newest_first = environment.deployments.order_by("-deployed_at", "-pk")
+    selection = Q(pk__in=newest_first.values("pk")[:MAX_RECENT_TARGETS])
     if before is not None:
-        wanted |= Q(pk__in=newest.filter(good=True, taken_back_by="", deployed_at__lt=before).values("pk")[:GOOD_TOO])
-    return [_target(row, environment, Asked(before, host)) for row in newest.filter(wanted)]
+        selection |= Q(
+            pk__in=newest_first.filter(good=True, taken_back_by="", deployed_at__lt=before).values("pk")[
+                :MAX_EARLIER_GOOD_TARGETS
+            ]
+        )
+    return [
+        _build_target(deployment, environment, FitnessContext(before, host_report))
+        for deployment in newest_first.filter(selection)
+    ]
 
 
 def resolve_target(
@@ -84,7 +91,7 @@ def resolve_target(
     text: str | None,
     before: datetime | None = None,
     *,
-    ask: bool = True,
+    query_host: bool = True,
     kind: str = "rollback",
 ) -> Deployment:
     """Return the deployment that `text` (an id, the provider's reference or a version) names here.
@@ -95,63 +102,71 @@ def resolve_target(
     never a default.
     """
     if text and text.strip():
-        return _named(environment, text.strip())
+        return _get_by_identifier(environment, text.strip())
     if kind == "forward":
-        raise Unacceptable("Name the release that goes live: a roll-forward has no default.", field="target")
-    for target in known_good(environment, before, ask=ask):
+        raise InvalidInputError("Name the release that goes live: a roll-forward has no default.", field="target")
+    for target in list_targets(environment, before, query_host=query_host):
         if target.known_good:
             return target.deployment
-    raise Unacceptable(
-        f"{why_none(environment)} Name the target, or mark one as good.", code="no_known_good_target", field="target"
+    raise InvalidInputError(
+        f"{explain_no_target(environment)} Name the target, or mark one as good.",
+        code="no_known_good_target",
+        field="target",
     )
 
 
-def why_none(environment: Environment) -> str:
-    """Say that there is no default target, and which release is none because a rollback took it back. One query."""
-    gone = environment.deployments.filter(good=True).exclude(taken_back_by="").order_by("-deployed_at", "-pk").first()
-    because = f" {why_taken_back(gone)}" if gone else ""
-    return f"No earlier deployment is known to be good.{because}"
+def explain_no_target(environment: Environment) -> str:
+    """Explain that there is no default target, naming the latest good release that was rolled back. One query."""
+    rolled_back = (
+        environment.deployments.filter(good=True).exclude(taken_back_by="").order_by("-deployed_at", "-pk").first()
+    )
+    detail = f" {describe_rolled_back(rolled_back)}" if rolled_back else ""
+    return f"No earlier deployment is known to be good.{detail}"
 
 
-def why_taken_back(deployment: Deployment) -> str:
-    """Return the sentence that says which rollback took the deployment back, or an empty text."""
+def describe_rolled_back(deployment: Deployment) -> str:
+    """Return a sentence naming the rollback that reverted the deployment, or ""."""
     by = deployment.taken_back_by
     return f"{deployment.version} was rolled back by {by}." if by else ""
 
 
-def state_of(usable: bool | None, checked_at: datetime | None) -> str:
-    """Return the state of a target mark for what the last look at the host found."""
+def get_target_state(usable: bool | None, checked_at: datetime | None) -> str:
+    """Return the indicator state for the result of the last check at the hosting provider."""
     if checked_at is None:
         return "unknown"
     if usable is False:
         return "unusable"
-    return "usable" if usable and is_recent(checked_at, timezone.now(), FRESH) else "unchecked"
+    return "usable" if usable and is_recent(checked_at, timezone.now(), MAX_CHECK_AGE) else "unchecked"
 
 
-def look_up(deployment: Deployment, host: HostSays | None) -> tuple[bool | None, str]:
-    """Return whether the host can still serve the deployment, and a sentence why. None: it cannot tell."""
-    if host is None:
+def check_availability(deployment: Deployment, host_report: HostReport | None) -> tuple[bool | None, str]:
+    """Return whether the hosting provider can still serve the deployment (None if unknown), and why."""
+    if host_report is None:
         return None, "No hosting connection can tell whether it is still there."
-    if host.problem:
-        return None, host.problem
-    hosted = host.listed.get(deployment.reference)
+    if host_report.problem:
+        return None, host_report.problem
+    hosted = host_report.deployments.get(deployment.reference)
     if hosted:
-        kept = f", which deletes it on {hosted.expires_at:%-d %b %Y}" if hosted.expires_at else ""
-        return (True, f"Ready at {host.host}{kept}.") if hosted.ready else (False, f"{host.host} says it is not ready.")
-    if host.knows_all_since(deployment.deployed_at):
-        return False, f"{host.host} no longer lists it among its ready deployments."
-    return None, f"It is older than what {host.host} lists."
+        expiry_note = f", which deletes it on {hosted.expires_at:%-d %b %Y}" if hosted.expires_at else ""
+        return (
+            (True, f"Ready at {host_report.host}{expiry_note}.")
+            if hosted.ready
+            else (False, f"{host_report.host} says it is not ready.")
+        )
+    if host_report.is_complete_since(deployment.deployed_at):
+        return False, f"{host_report.host} no longer lists it among its ready deployments."
+    return None, f"It is older than what {host_report.host} lists."
 
 
-def _target(deployment: Deployment, environment: Environment, asked: Asked) -> Target:
+def _build_target(deployment: Deployment, environment: Environment, context: FitnessContext) -> Target:
     usable, reason, checked_at = deployment.usable, deployment.usable_reason, deployment.checked_at
-    if asked.host and not asked.host.problem:
-        (usable, reason), checked_at = look_up(deployment, asked.host), asked.host.at
-    hosted = asked.host.listed.get(deployment.reference) if asked.host else None
+    if context.host and not context.host.problem:
+        (usable, reason), checked_at = check_availability(deployment, context.host), context.host.at
+    hosted = context.host.deployments.get(deployment.reference) if context.host else None
     is_live = deployment.pk == environment.live_id
     return Target(
         deployment=deployment,
-        tests=judge(deployment, asked),
+        tests=run_fitness_tests(deployment, context),
         age=timezone.now() - deployment.deployed_at,
         is_live=is_live,
         usable=usable,
@@ -159,32 +174,32 @@ def _target(deployment: Deployment, environment: Environment, asked: Asked) -> T
         checked_at=checked_at,
         page=hosted.page if hosted else "",
         is_stuck=deployment == environment.stuck_release,
-        undoes_rollout=is_live and suspected_rollout(environment, asked.before) is not None,
+        undoes_rollout=is_live and suspected_rollout(environment, context.before) is not None,
     )
 
 
-def _named(environment: Environment, text: str) -> Deployment:
-    rows = Deployment.objects.filter(environment=environment)
+def _get_by_identifier(environment: Environment, text: str) -> Deployment:
+    deployments = Deployment.objects.filter(environment=environment)
     if not text.isprintable():
-        raise _unknown()
-    if found := rows.filter(pk__in=_uuids(text)).first():
-        return found
-    called = list(rows.filter(Q(reference=text) | Q(version=text))[:2])
-    called = called or list(rows.filter(version__in=spellings(text))[:2])
-    if len(called) > 1:
-        raise Unacceptable(
+        raise _unknown_target_error()
+    if by_id := deployments.filter(pk__in=_parse_uuids(text)).first():
+        return by_id
+    matches = list(deployments.filter(Q(reference=text) | Q(version=text))[:2])
+    matches = matches or list(deployments.filter(version__in=list_spellings(text))[:2])
+    if len(matches) > 1:
+        raise InvalidInputError(
             f"More than one deployment here is called {text}. Give its id.", code="ambiguous", field="target"
         )
-    if not called:
-        raise _unknown()
-    return called[0]
+    if not matches:
+        raise _unknown_target_error()
+    return matches[0]
 
 
-def _unknown() -> Unacceptable:
-    return Unacceptable("target: there is no such thing here.", code="unknown_reference", field="target")
+def _unknown_target_error() -> InvalidInputError:
+    return InvalidInputError("target: there is no such thing here.", code="unknown_reference", field="target")
 
 
-def _uuids(text: str) -> list[UUID]:
+def _parse_uuids(text: str) -> list[UUID]:
     try:
         return [UUID(text)]
     except ValueError:

@@ -1,4 +1,4 @@
-"""The four tests that a deployment has to pass before anybody should go back to it. Pure."""
+"""The four fitness tests that a rollback target should pass. No I/O."""
 
 from __future__ import annotations
 
@@ -7,38 +7,38 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from apps.deployments.models import Deployment
-from apps.deployments.production.host import HostSays
+from apps.deployments.production.host import HostReport
 
 
 @dataclass(frozen=True)
-class Judged:
-    """One test: `result` is True (holds), False (does not) or None (nobody knows), `why` a sentence."""
+class FitnessResult:
+    """The outcome of one test: `result` is True (passed), False (failed) or None (unknown)."""
 
     name: str
     title: str
     result: bool | None
-    why: str
+    reason: str
 
     @property
     def state(self) -> str:
-        """The state of a finding mark."""
+        """The state shown by the finding indicator."""
         return "unknown" if self.result is None else "ok" if self.result else "stop"
 
 
 @dataclass(frozen=True)
-class Asked:
-    """What the tests compare with: when the issue began, and what the host said, where either is known."""
+class FitnessContext:
+    """Inputs to the tests, where known: when the issue began, and the hosting provider's report."""
 
     before: datetime | None
-    host: HostSays | None
+    host: HostReport | None
 
 
-def judge(deployment: Deployment, asked: Asked) -> tuple[Judged, ...]:
-    """Return the four tests of a deployment, in the order in which people think of them."""
-    return tuple(Judged(name, title, *test(deployment, asked)) for name, title, test in TESTS)
+def run_fitness_tests(deployment: Deployment, context: FitnessContext) -> tuple[FitnessResult, ...]:
+    """Run the four tests on a deployment and return the results in display order."""
+    return tuple(FitnessResult(name, title, *test(deployment, context)) for name, title, test in FITNESS_TESTS)
 
 
-def _successful(deployment: Deployment, asked: Asked) -> tuple[bool | None, str]:
+def _check_marked_good(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
     if deployment.taken_back_by:
         return False, f"It was rolled back by {deployment.taken_back_by}, and nobody has marked it as known good since."
     if deployment.good is None:
@@ -49,28 +49,28 @@ def _successful(deployment: Deployment, asked: Asked) -> tuple[bool | None, str]
     )
 
 
-def _before_the_issue(deployment: Deployment, asked: Asked) -> tuple[bool | None, str]:
-    if asked.before is None:
+def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
+    if context.before is None:
         return None, "There is no issue to compare with."
-    if deployment.deployed_at < asked.before:
+    if deployment.deployed_at < context.before:
         return True, "It was deployed before the issue started."
     return False, "It was deployed after the issue had started."
 
 
-def _in_production(deployment: Deployment, asked: Asked) -> tuple[bool | None, str]:
-    hosted = asked.host.listed.get(deployment.reference) if asked.host else None
-    if asked.host and asked.host.refuses(deployment.reference):
-        return False, f"{asked.host.host} does not offer it for a rollback."
+def _check_served_production(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
+    hosted = context.host.deployments.get(deployment.reference) if context.host else None
+    if context.host and context.host.rejects_as_target(deployment.reference):
+        return False, f"{context.host.host} does not offer it for a rollback."
     if deployment.served_at:
         return True, "It has served this environment before."
-    if hosted is None or asked.host is None or hosted.served_production is None:
+    if hosted is None or context.host is None or hosted.served_production is None:
         return None, "Nobody saw it serve this environment."
     if hosted.served_production:
-        return True, f"{asked.host.host} says that it has served production."
-    return False, f"{asked.host.host} says that it has never served production."
+        return True, f"{context.host.host} says that it has served production."
+    return False, f"{context.host.host} says that it has never served production."
 
 
-def _preview_reviewed(deployment: Deployment, asked: Asked) -> tuple[bool | None, str]:
+def _check_preview_reviewed(deployment: Deployment, context: FitnessContext) -> tuple[bool | None, str]:
     if deployment.preview_reviewed is None:
         return None, "No review of its preview is on record."
     if deployment.preview_reviewed:
@@ -78,10 +78,10 @@ def _preview_reviewed(deployment: Deployment, asked: Asked) -> tuple[bool | None
     return False, "Its preview was not reviewed."
 
 
-Test = Callable[[Deployment, Asked], tuple[bool | None, str]]
-TESTS: tuple[tuple[str, str, Test], ...] = (
-    ("successful", "Marked as good", _successful),
-    ("before_the_issue", "From before the issue", _before_the_issue),
-    ("in_production", "Has been in production", _in_production),
-    ("preview_reviewed", "Preview reviewed", _preview_reviewed),
+FitnessTest = Callable[[Deployment, FitnessContext], tuple[bool | None, str]]
+FITNESS_TESTS: tuple[tuple[str, str, FitnessTest], ...] = (
+    ("successful", "Marked as good", _check_marked_good),
+    ("before_the_issue", "From before the issue", _check_predates_issue),
+    ("in_production", "Has been in production", _check_served_production),
+    ("preview_reviewed", "Preview reviewed", _check_preview_reviewed),
 )

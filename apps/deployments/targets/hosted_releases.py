@@ -1,4 +1,4 @@
-"""Takes over releases that the host knows and nobody registered, as something to go back to."""
+"""Imports unregistered releases from the hosting provider as rollback targets."""
 
 from __future__ import annotations
 
@@ -12,78 +12,86 @@ from django.utils import timezone
 
 from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.host import HostSays, ask_host
-from apps.deployments.production.live_release import locked, names_of
-from apps.deployments.production.live_sync import release_of
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Unacceptable
+from apps.deployments.production.host import HostReport, fetch_host_report
+from apps.deployments.production.live_release import get_event_details, lock_environment
+from apps.deployments.production.live_sync import get_or_create_release
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import InvalidInputError
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
-SHOWN = 10
-LATELY = timedelta(days=90)
-REASON = "It served production and worked."
+MAX_CANDIDATES = 10
+MAX_RELEASE_AGE = timedelta(days=90)
+MARKED_GOOD_REASON = "It served production and worked."
 
 
 @dataclass(frozen=True)
-class Offer:
-    """What the host has: releases that served production before the live one, newest first, or why it cannot tell."""
+class ImportCandidates:
+    """Releases that served production before the live one, latest first, or why they cannot be listed."""
 
     releases: list[HostedDeployment]
     problem: str = ""
 
 
-def offered(environment: Environment) -> Offer:
-    """Return what could be taken over. Asks the host, for a few seconds at most.
+def list_importable(environment: Environment) -> ImportCandidates:
+    """Return the releases that can be imported. Queries the hosting provider with a timeout of a few seconds.
 
-    What is newer than the live release and served before was taken back there: nobody should be led to it.
+    Releases newer than the live one are excluded: if they served before, they were rolled back at the provider.
     """
-    said = ask_host(environment)
-    if said is None:
-        return Offer([], "No connection can tell what was served here.")
-    if said.problem:
-        return Offer([], said.problem)
-    judged = set(environment.deployments.exclude(good=None).values_list("reference", flat=True))
-    live = said.listed.get(said.live.reference) if said.live else None
+    host_report = fetch_host_report(environment)
+    if host_report is None:
+        return ImportCandidates([], "No connection can tell what was served here.")
+    if host_report.problem:
+        return ImportCandidates([], host_report.problem)
+    rated_references = set(environment.deployments.exclude(good=None).values_list("reference", flat=True))
+    live = host_report.deployments.get(host_report.live.reference) if host_report.live else None
     until = (live.created_at if live else None) or timezone.now()
-    since = timezone.now() - LATELY
-    found = [
-        one
-        for one in dict.fromkeys(said.listed.values())
-        if one is not live
-        and _may_serve_again(one)
-        and since < (one.created_at or since) <= until
-        and judged.isdisjoint(one.references)
+    since = timezone.now() - MAX_RELEASE_AGE
+    candidates = [
+        release
+        for release in dict.fromkeys(host_report.deployments.values())
+        if release is not live
+        and _can_serve_again(release)
+        and since < (release.created_at or since) <= until
+        and rated_references.isdisjoint(release.references)
     ]
-    return Offer(found[:SHOWN])
+    return ImportCandidates(candidates[:MAX_CANDIDATES])
 
 
-def take_over(environment: Environment, references: Collection[str], *, by: Any) -> list[Deployment]:
-    """Mark these releases as good, as the host describes them. Call it outside transactions: the host is asked.
+def import_releases(environment: Environment, references: Collection[str], *, by: Any) -> list[Deployment]:
+    """Import these releases and mark them as good. Calls the hosting provider, so use no transaction.
 
-    Raises Forbidden, or Unacceptable for one that the host does not list.
+    Raises `ForbiddenError`, or `InvalidInputError` for a release that the provider does not list.
     """
-    permissions.may_register(by, environment).or_refuse()
-    said = ask_host(environment)
-    if said is None or said.problem:
-        raise Unacceptable(f"{said.problem if said else 'There is no host to ask.'} Nothing was changed.")
-    if unknown := [one for one in references if one not in said.listed]:
-        raise Unacceptable(f"{said.host} does not list {unknown[0][:100]}. Nothing was changed.", field="releases")
-    return _keep(environment, [said.listed[one] for one in references], said, by)
+    permissions.may_register(by, environment).raise_if_denied()
+    host_report = fetch_host_report(environment)
+    if host_report is None or host_report.problem:
+        raise InvalidInputError(
+            f"{host_report.problem if host_report else 'There is no host to ask.'} Nothing was changed."
+        )
+    if unknown := [reference for reference in references if reference not in host_report.deployments]:
+        raise InvalidInputError(
+            f"{host_report.host} does not list {unknown[0][:100]}. Nothing was changed.", field="releases"
+        )
+    return _store_as_good(
+        environment, [host_report.deployments[reference] for reference in references], host_report, by
+    )
 
 
 @transaction.atomic
-def _keep(environment: Environment, found: list[HostedDeployment], said: HostSays, by: Any) -> list[Deployment]:
-    row = locked(environment)
-    kept = []
-    for one in found:
-        deployment = release_of(row, one.reference, one, said.at)
+def _store_as_good(
+    environment: Environment, releases: list[HostedDeployment], host_report: HostReport, by: Any
+) -> list[Deployment]:
+    locked_env = lock_environment(environment)
+    deployments = []
+    for release in releases:
+        deployment = get_or_create_release(locked_env, release.reference, release, host_report.at)
         deployment.good = True
-        deployment.served_at = deployment.served_at or one.created_at
+        deployment.served_at = deployment.served_at or release.created_at
         deployment.save(update_fields=["good", "served_at"])
-        record(events.MARKED_GOOD, deployment, by=by, reason=REASON, **names_of(deployment))
-        kept.append(deployment)
-    return kept
+        record_event(events.MARKED_GOOD, deployment, by=by, reason=MARKED_GOOD_REASON, **get_event_details(deployment))
+        deployments.append(deployment)
+    return deployments
 
 
-def _may_serve_again(one: HostedDeployment) -> bool:
-    return one.ready and one.served_production is not False and one.is_candidate is not False
+def _can_serve_again(release: HostedDeployment) -> bool:
+    return release.ready and release.served_production is not False and release.is_candidate is not False

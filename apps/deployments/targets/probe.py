@@ -1,4 +1,4 @@
-"""Look at the host ahead of need: can the targets still be served?"""
+"""Background check that the hosting provider can still serve each rollback target."""
 
 from __future__ import annotations
 
@@ -7,56 +7,58 @@ from functools import partial
 
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import poll_schedule
-from apps.deployments.production.host import HostSays, ask_host
-from apps.deployments.production.live_sync import believe_host
-from apps.deployments.production.variable_fingerprints import remember_variables
-from apps.deployments.targets.candidates import SHOWN, look_up
+from apps.deployments.production.host import HostReport, fetch_host_report
+from apps.deployments.production.live_sync import apply_host_report
+from apps.deployments.production.variable_fingerprints import sync_variables
+from apps.deployments.targets.candidates import MAX_RECENT_TARGETS, check_availability
 
-EVERY = timedelta(minutes=5)
-PATIENCE_SECONDS = 20.0
-ASK = partial(ask_host, within_seconds=PATIENCE_SECONDS, anew=True)
+PROBE_INTERVAL = timedelta(minutes=5)
+TIMEOUT_SECONDS = 20.0
+FETCH_HOST_REPORT = partial(fetch_host_report, within_seconds=TIMEOUT_SECONDS, refresh=True)
 
 
-def probe_targets(environment: Environment, *, within_seconds: float = PATIENCE_SECONDS) -> HostSays | None:
-    """Ask the host about every candidate and keep the answers; returns what it said, None without a host.
+def probe_targets(environment: Environment, *, within_seconds: float = TIMEOUT_SECONDS) -> HostReport | None:
+    """Check every candidate at the hosting provider and store the results. Call it outside a transaction.
 
-    An unreachable host changes no verdict: what was found before stays, with its age. Call it outside a
-    transaction.
+    Returns the provider's report, or None if there is no hosting connection. If the provider is unreachable, the
+    previous results and their timestamps are kept.
     """
-    host = ask_host(environment, within_seconds=within_seconds, anew=True)
-    if host is not None:
-        _keep(environment, host)
-    return host
+    host_report = fetch_host_report(environment, within_seconds=within_seconds, refresh=True)
+    if host_report is not None:
+        _store_results(environment, host_report)
+    return host_report
 
 
-def probe_due() -> int:
-    """Probe what nobody has probed for five minutes; returns how many environments. Many workers make one round."""
-    probed = 0
-    while places := poll_schedule.take("targets_at", EVERY):
-        poll_schedule.keep_each(poll_schedule.ask_for(places, ASK), _keep_all)
-        probed += len(places)
-    return probed
+def probe_due_environments() -> int:
+    """Probe environments not probed for five minutes and return the count. Concurrent workers share the work."""
+    probed_count = 0
+    while environments := poll_schedule.claim_due("targets_at", PROBE_INTERVAL):
+        poll_schedule.save_each(
+            poll_schedule.fetch_reports(environments, FETCH_HOST_REPORT), _store_results_and_variables
+        )
+        probed_count += len(environments)
+    return probed_count
 
 
-def _keep_all(environment: Environment, host: HostSays | None) -> None:
-    if host is not None:
-        _keep(environment, host)
-    remember_variables(environment)
+def _store_results_and_variables(environment: Environment, host_report: HostReport | None) -> None:
+    if host_report is not None:
+        _store_results(environment, host_report)
+    sync_variables(environment)
 
 
-def _keep(environment: Environment, host: HostSays) -> None:
-    believe_host(environment, host)
-    if host.problem:
+def _store_results(environment: Environment, host_report: HostReport) -> None:
+    apply_host_report(environment, host_report)
+    if host_report.problem:
         return
-    rows = list(environment.deployments.order_by("-deployed_at", "-pk")[:SHOWN])
-    for row in rows:
-        usable, reason = look_up(row, host)
-        hosted = host.listed.get(row.reference)
-        served_at = row.served_at
+    deployments = list(environment.deployments.order_by("-deployed_at", "-pk")[:MAX_RECENT_TARGETS])
+    for deployment in deployments:
+        usable, reason = check_availability(deployment, host_report)
+        hosted = host_report.deployments.get(deployment.reference)
+        served_at = deployment.served_at
         if served_at is None and hosted and hosted.served_production:
-            served_at = hosted.created_at or row.deployed_at
-        if (usable, reason, served_at) != (row.usable, row.usable_reason, row.served_at):  # seldom
-            row.usable, row.usable_reason, row.served_at = usable, reason, served_at
-            row.save(update_fields=["usable", "usable_reason", "served_at"])
-    # Last, so that an old verdict never looks as if it were new.
-    Deployment.objects.filter(pk__in=[row.pk for row in rows]).update(checked_at=host.at)
+            served_at = hosted.created_at or deployment.deployed_at
+        if (usable, reason, served_at) != (deployment.usable, deployment.usable_reason, deployment.served_at):  # rare
+            deployment.usable, deployment.usable_reason, deployment.served_at = usable, reason, served_at
+            deployment.save(update_fields=["usable", "usable_reason", "served_at"])
+    # Updated last, so that a stale result never appears fresh.
+    Deployment.objects.filter(pk__in=[deployment.pk for deployment in deployments]).update(checked_at=host_report.at)

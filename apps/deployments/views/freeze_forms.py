@@ -1,4 +1,4 @@
-"""Forms about freezes: what to stop and where, and why it may go on."""
+"""Forms for creating and lifting freezes."""
 
 from __future__ import annotations
 
@@ -7,48 +7,48 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import picker
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Freeze, Service
-from apps.providers.views.forms import attempt
+from apps.providers.views.forms import call_with_form_errors
 
-STOPS = [
+FREEZE_TYPE_CHOICES = [
     ("rollbacks", "Rollbacks: nothing more is sent to any provider"),
     ("deployments", "Releases: the gate tells deploy pipelines to wait"),
 ]
 
 
 class FreezeForm(forms.Form):
-    """What to stop, where, and why."""
+    """The type, scope and reason of a new freeze."""
 
-    stops = forms.ChoiceField(label="Stop", choices=STOPS, widget=forms.RadioSelect)
-    where = PickOne(label="Where", initial="organisation")
+    stops = forms.ChoiceField(label="Stop", choices=FREEZE_TYPE_CHOICES, widget=forms.RadioSelect)
+    where = PickerField(label="Where", initial="organisation")
     reason = forms.CharField(max_length=2000, widget=forms.Textarea({"rows": 2}))
 
     def __init__(self, person: Person, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.person = person
-        let_choose(self, where=picker("places-to-freeze", person))
+        bind_pickers(self, where=get_picker("places-to-freeze", person))
 
-    def freeze(self) -> Freeze | None:
-        """Freeze, or return None with the errors in the form."""
-        where = self.cleaned_data["where"]
-        return attempt(
+    def create(self) -> Freeze | None:
+        """Create the freeze, or add the errors to the form and return None."""
+        target = self.cleaned_data["where"]
+        return call_with_form_errors(
             self,
             lambda: lifecycle.freeze(
                 self.person.organisation,
                 by=self.person,
                 stops=self.cleaned_data["stops"],
-                scope=where if isinstance(where, str) else where._meta.model_name,
-                service=where if isinstance(where, Service) else None,
-                environment=where if isinstance(where, Environment) else None,
+                scope=target if isinstance(target, str) else target._meta.model_name,
+                service=target if isinstance(target, Service) else None,
+                environment=target if isinstance(target, Environment) else None,
                 reason=self.cleaned_data["reason"],
             ),
         )
 
 
-class LiftForm(forms.Form):
-    """Why it may go on."""
+class LiftFreezeForm(forms.Form):
+    """The reason for lifting a freeze."""
 
     reason = forms.CharField(max_length=2000)

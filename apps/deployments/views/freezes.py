@@ -1,4 +1,4 @@
-"""Pages about freezes: what is stopped, stop something, ask to lift it."""
+"""Views for listing and creating freezes, and for requesting that one is lifted."""
 
 from __future__ import annotations
 
@@ -9,78 +9,94 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.visibility import sees
+from apps.accounts.visibility import can_see
 from apps.approvals.models import Question
 from apps.approvals.permissions import may_vote
 from apps.deployments import lifecycle, permissions
-from apps.deployments.freezes.held_runs import Held, goes_on_without, held_by, held_in
-from apps.deployments.freezes.kill_switch import scope_in_words
-from apps.deployments.freezes.shared_accounts import with_reach
+from apps.deployments.freezes.blocked_runs import (
+    BlockedWork,
+    filter_blocked_by,
+    list_blockable_work,
+    list_resuming_work,
+)
+from apps.deployments.freezes.kill_switch import format_scope
+from apps.deployments.freezes.shared_accounts import attach_shared_connections
 from apps.deployments.models import Freeze
-from apps.deployments.views.freeze_forms import FreezeForm, LiftForm
+from apps.deployments.views.freeze_forms import FreezeForm, LiftFreezeForm
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Answer, Unacceptable
+from apps.timeline.exceptions import InvalidInputError, PermissionResult
 
-LIFTED_SHOWN = 20
+MAX_LIFTED_FREEZES = 20
 
 
 @dataclass(frozen=True)
-class FreezeLine:
-    """A freeze that holds, and what the reader can do about it."""
+class FreezeRow:
+    """An active freeze, with the actions available to the viewer."""
 
     freeze: Freeze
-    words: str
-    question: Question | None
-    may_answer: Answer | None
-    held: list[Held]
-    going: list[Held]
+    scope_label: str
+    approval_request: Question | None
+    vote_permission: PermissionResult | None
+    held_runs: list[BlockedWork]
+    resuming_runs: list[BlockedWork]
 
 
 @require_http_methods(["GET", "POST"])
-def freezes(request: Request) -> HttpResponse:
-    """Show what is stopped; a POST stops something more."""
-    permissions.may_see_freezes(request.person).or_refuse()
+def freeze_list(request: Request) -> HttpResponse:
+    """List the freezes; a POST creates one."""
+    permissions.may_see_freezes(request.person).raise_if_denied()
     form = FreezeForm(request.person, request.POST or None, initial=request.GET.dict())
-    if form.is_valid() and form.freeze():
+    if form.is_valid() and form.create():
         return redirect("deployments:freezes")
-    rows = Freeze.objects.visible_to(request.person).select_related(
+    visible_freezes = Freeze.objects.visible_to(request.person).select_related(
         "service", "environment__service", "created_by", "lifted_by", "question__requester"
     )
-    active = with_reach(list(rows.active().order_by("-created_at")))
-    everything = (
-        [one for one in held_in(request.organisation.pk) if sees(request.person, one.environment)] if active else []
+    active = attach_shared_connections(list(visible_freezes.active().order_by("-created_at")))
+    held_runs = (
+        [
+            held_run
+            for held_run in list_blockable_work(request.organisation.pk)
+            if can_see(request.person, held_run.environment)
+        ]
+        if active
+        else []
     )
     context = {
         "form": form,
-        "lines": [_line(request, row, everything, active) for row in active],
-        "lifted": rows.exclude(lifted_at=None).order_by("-lifted_at")[:LIFTED_SHOWN],
+        "lines": [_build_row(request, freeze, held_runs, active) for freeze in active],
+        "lifted": visible_freezes.exclude(lifted_at=None).order_by("-lifted_at")[:MAX_LIFTED_FREEZES],
         "may_freeze": permissions.may_freeze_somewhere(request.person),
-        "may_ask": permissions.may_ask_to_lift(request.person),
+        "may_ask": permissions.may_request_lift(request.person),
     }
     return render(request, "deployments/freezes.html", context, status=422 if form.is_bound else 200)
 
 
 @require_POST
-def create_lifting(request: Request, freeze_id: str) -> HttpResponse:
-    """Ask a second person to allow it again."""
-    freeze = _freeze(request, freeze_id)
-    require_fresh(request, back=reverse("deployments:freezes"))
-    form = LiftForm(request.POST)
+def request_lift(request: Request, freeze_id: str) -> HttpResponse:
+    """Request a second person's approval to lift a freeze."""
+    freeze = _get_freeze_or_404(request, freeze_id)
+    require_recent_sign_in(request, next_url=reverse("deployments:freezes"))
+    form = LiftFreezeForm(request.POST)
     if not form.is_valid():
-        raise Unacceptable("Give a reason for lifting it. Nothing was changed.", field="reason")
-    lifecycle.ask_to_lift(freeze, by=request.person, reason=form.cleaned_data["reason"])
+        raise InvalidInputError("Give a reason for lifting it. Nothing was changed.", field="reason")
+    lifecycle.request_lift(freeze, by=request.person, reason=form.cleaned_data["reason"])
     return redirect("deployments:freezes")
 
 
-def _line(request: Request, freeze: Freeze, everything: list[Held], active: list[Freeze]) -> FreezeLine:
-    question = freeze.question if freeze.question and freeze.question.state == "open" else None
-    may_answer = may_vote(request.person, question, now=database_now()) if question else None
-    held, going = held_by(freeze, everything), goes_on_without(freeze, everything, active)
-    return FreezeLine(freeze, scope_in_words(freeze), question, may_answer, held, going)
+def _build_row(
+    request: Request, freeze: Freeze, all_held_runs: list[BlockedWork], active_freezes: list[Freeze]
+) -> FreezeRow:
+    approval_request = freeze.question if freeze.question and freeze.question.state == "open" else None
+    vote_permission = may_vote(request.person, approval_request, now=database_now()) if approval_request else None
+    held_runs, resuming_runs = (
+        filter_blocked_by(freeze, all_held_runs),
+        list_resuming_work(freeze, all_held_runs, active_freezes),
+    )
+    return FreezeRow(freeze, format_scope(freeze), approval_request, vote_permission, held_runs, resuming_runs)
 
 
-def _freeze(request: Request, freeze_id: str) -> Freeze:
-    rows = Freeze.objects.visible_to(request.person).select_related("question")
-    return get_object_or_404(rows, pk=freeze_id)
+def _get_freeze_or_404(request: Request, freeze_id: str) -> Freeze:
+    visible_freezes = Freeze.objects.visible_to(request.person).select_related("question")
+    return get_object_or_404(visible_freezes, pk=freeze_id)

@@ -1,4 +1,4 @@
-"""The page about deploying again after a rollback: what holds releases back, what was asked, and asking."""
+"""The redeployment page: what blocks releases after a rollback, past approval requests, and the request form."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from apps.accounts.requests import Request
 from apps.approvals.models import Question
 from apps.deployments import permissions
 from apps.deployments.models import Environment
-from apps.deployments.production.live_release import open_pin
+from apps.deployments.production.live_release import get_active_pin
 from apps.deployments.releases import redeployment
-from apps.providers.views.forms import attempt
+from apps.providers.views.forms import call_with_form_errors
 
 
 class RedeploymentForm(forms.Form):
-    """Which version, what broke, and what was done about it."""
+    """The version to deploy, the root cause and the fix."""
 
     version = forms.CharField(max_length=100, help_text="A tag or a commit SHA, not a branch name.")
     root_cause = forms.CharField(
@@ -31,25 +31,30 @@ class RedeploymentForm(forms.Form):
         help_text="The fix, and the tests that were added: links, numbers.",
     )
 
-    def ask(self, environment: Environment, by: Person) -> Question | None:
-        """Ask, or return None with the errors in the form."""
-        return attempt(self, lambda: redeployment.ask_to_redeploy(environment, by=by, **self.cleaned_data))
+    def request_approval(self, environment: Environment, by: Person) -> Question | None:
+        """Create the approval request, or add the errors to the form and return None."""
+        return call_with_form_errors(
+            self, lambda: redeployment.request_redeployment(environment, by=by, **self.cleaned_data)
+        )
 
 
 @require_http_methods(["GET", "POST"])
-def redeployments(request: Request, slug: str, name: str) -> HttpResponse:
-    """Show what holds the next release back; a POST asks others to let one version out."""
-    permissions.may_see_freezes(request.person).or_refuse()
-    rows = Environment.objects.visible_to(request.person).select_related("service", "live")
-    environment = get_object_or_404(rows, service__slug=slug, name=name)
+def redeployment_list(request: Request, slug: str, name: str) -> HttpResponse:
+    """Show what blocks the next release; a POST requests approval to deploy one version."""
+    permissions.may_see_freezes(request.person).raise_if_denied()
+    environments = Environment.objects.visible_to(request.person).select_related("service", "live")
+    environment = get_object_or_404(environments, service__slug=slug, name=name)
     form = RedeploymentForm(request.POST or None)
-    if form.is_valid() and form.ask(environment, request.person):
+    if form.is_valid() and form.request_approval(environment, request.person):
         return redirect("deployments:redeployments", slug, name)
     context = {
         "environment": environment,
         "service": environment.service,
-        "pin": open_pin(environment),
-        "asked": [{"question": question, **told} for question, told in redeployment.asked_about(environment)],
+        "pin": get_active_pin(environment),
+        "asked": [
+            {"question": approval_request, **content}
+            for approval_request, content in redeployment.list_requests(environment)
+        ],
         "may_ask": permissions.may_register(request.person, environment),
         "form": form,
     }

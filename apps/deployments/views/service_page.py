@@ -1,4 +1,4 @@
-"""What the page of a service shows: what is live in each environment, what holds it, its history. Reads only."""
+"""Read-only view models for the service page: each environment's live release, blockers and history."""
 
 from __future__ import annotations
 
@@ -10,80 +10,81 @@ from django.db.models import Prefetch
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
-from apps.accounts.scopes import place_of
-from apps.accounts.visibility import EVERYTHING, Sight, within
-from apps.deployments.freezes.shared_accounts import SharedHold, shared_holds
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_shared_blocks
 from apps.deployments.models import Environment, Freeze, Occupancy, Pin, ReleaseWindow, Service
-from apps.deployments.production.live_status import Statement, state
-from apps.deployments.production.reach import Use, shared_with, uses_of_production
-from apps.deployments.production.traffic import Colour, colours
-from apps.deployments.reservations import users_of
-from apps.deployments.targets.candidates import SHOWN, Target, known_good
-from apps.deployments.targets.suspects import changes_of
+from apps.deployments.production.account_usage import AccountUse, list_production_uses, match_production_uses
+from apps.deployments.production.live_status import LiveStatus, get_live_status
+from apps.deployments.production.traffic import TrafficSlot, get_traffic_slots
+from apps.deployments.reservations import get_active_reservations
+from apps.deployments.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets
+from apps.deployments.targets.suspects import describe_changes
 
 
 @dataclass(frozen=True)
-class Line:
-    """One deployment of the history."""
+class HistoryRow:
+    """One deployment in the history."""
 
     target: Target
     changes: str
 
     @property
-    def holding(self) -> int:
-        """How many of the four tests hold, the one about the issue left out where there is none."""
+    def passed_count(self) -> int:
+        """The number of passed fitness tests, excluding the one that needs an issue."""
         return sum(test.result is True for test in self.tests)
 
     @property
     def tests(self) -> list[Any]:
-        """The tests that can be answered without an issue."""
+        """The fitness tests that apply without an issue."""
         return [test for test in self.target.tests if test.name != "before_the_issue"]
 
 
 @dataclass(frozen=True)
-class Shown:
-    """One environment of the page. `said` is what may be said of what is live there.
+class EnvironmentPanel:
+    """One environment on the service page.
 
-    Where its reader may not see releases, none is `named`, and there is nothing but the place and what it stands still
-    for.
+    If the viewer may not see releases, `shows_releases` is False and only the environment and its freezes are shown.
     """
 
     environment: Environment
     pin: Pin | None
     freezes: Sequence[Freeze]
-    lines: Sequence[Line]
-    said: Statement
-    colours: Sequence[Colour] = ()
-    taken: Occupancy | None = None
-    window: ReleaseWindow | None = None  # the one that is open, or the next
-    reaches: Sequence[tuple[str, Use]] = ()  # connections that act on production though it is called otherwise
-    held: Sequence[SharedHold] = ()  # what is frozen elsewhere, and acted on from here
-    named: bool = True
-    measuring: str = ""  # how often it is asked from outside, as whoever asks it says
+    history: Sequence[HistoryRow]
+    live_status: LiveStatus
+    traffic_slots: Sequence[TrafficSlot] = ()
+    reservation: Occupancy | None = None
+    window: ReleaseWindow | None = None  # the open window, or the next
+    production_links: Sequence[tuple[str, AccountUse]] = ()  # non-production connections that act on production
+    shared_holds: Sequence[SharedAccountBlock] = ()  # frozen elsewhere but acted on from here
+    shows_releases: bool = True
+    probe_note: str = ""  # describes how often it is probed
 
     @property
-    def way_back(self) -> Target | None:
-        """The newest target that is known to be good, or None."""
-        return next((line.target for line in self.lines if line.target.known_good), None)
+    def rollback_target(self) -> Target | None:
+        """The latest known-good target, or None."""
+        return next((row.target for row in self.history if row.target.known_good), None)
 
 
-Measuring = Callable[[Sequence[Environment]], Mapping[Any, str]]
-_measuring: list[Measuring] = []
+ProbeNoteProvider = Callable[[Sequence[Environment]], Mapping[Any, str]]
+_probe_note_providers: list[ProbeNoteProvider] = []
 
 
-def offer_measuring(tell: Measuring) -> None:
-    """Register who knows, by environment, how often it is asked from outside. Called from an app's ready()."""
-    _measuring.append(tell)
+def register_probe_note_provider(provider: ProbeNoteProvider) -> None:
+    """Register a callback that describes how often each environment is probed. Call it from `ready()`."""
+    _probe_note_providers.append(provider)
 
 
-def shown_environments(service: Service, sight: Sight = EVERYTHING, releases: Sight = EVERYTHING) -> list[Shown]:
-    """Return what the page shows of each environment in sight, with its releases where those are in sight as well.
+def build_environment_panels(
+    service: Service, visibility: Visibility = FULL_VISIBILITY, release_visibility: Visibility = FULL_VISIBILITY
+) -> list[EnvironmentPanel]:
+    """Return a panel for each visible environment, including its releases if those are visible too.
 
-    Asks nobody outside: the last answers are on record.
+    Uses stored results only and calls no provider.
     """
     pins = Pin.objects.filter(lifted_at=None).select_related("deployment")
-    rows = (
-        within(service.environments.select_related("service", "live"), sight)
+    queryset = (
+        filter_by_visibility(service.environments.select_related("service", "live"), visibility)
         .prefetch_related("connections__connection", Prefetch("pins", pins, "open_pins"))
         .order_by("created_at")
     )
@@ -93,75 +94,111 @@ def shown_environments(service: Service, sight: Sight = EVERYTHING, releases: Si
         .select_related("service", "environment__service", "created_by")
         .order_by("created_at")
     )
-    found, now = list(rows), timezone.now()
-    planned = ReleaseWindow.objects.filter(environment__in=found, cancelled_at=None, ends_at__gt=now)
-    windows = {one.environment_id: one for one in planned}  # newest first, so the next one stays
-    used = users_of(found, now)
-    shown = [
-        _shown(row, freezes, used.get(row.pk), windows.get(row.pk))
-        if releases.holds(place_of(row))
-        else _from_outside(row, freezes)
-        for row in found
+    environments, now = list(queryset), timezone.now()
+    upcoming_windows = ReleaseWindow.objects.filter(environment__in=environments, cancelled_at=None, ends_at__gt=now)
+    windows = {window.environment_id: window for window in upcoming_windows}  # latest first, so the earliest wins
+    reservations = get_active_reservations(environments, now)
+    panels = [
+        _build_panel(environment, freezes, reservations.get(environment.pk), windows.get(environment.pk))
+        if release_visibility.includes(get_scope(environment))
+        else _build_restricted_panel(environment, freezes)
+        for environment in environments
     ]
-    told = {pk: text for tell in _measuring for pk, text in tell(found).items()}
-    shown = [replace(one, measuring=told.get(one.environment.pk, "")) for one in shown]
-    return _with_reach(shown, service.organisation_id, freezes)
+    probe_notes = {pk: text for provider in _probe_note_providers for pk, text in provider(environments).items()}
+    panels = [replace(panel, probe_note=probe_notes.get(panel.environment.pk, "")) for panel in panels]
+    return _add_shared_accounts(panels, service.organisation_id, freezes)
 
 
-def _with_reach(shown: list[Shown], organisation_id: Any, freezes: Sequence[Freeze]) -> list[Shown]:
-    """Add what only the accounts tell. Two queries where something is not called production, three with a freeze."""
-    holds, otherwise = shared_holds(freezes), any(not one.environment.is_production for one in shown)
-    production = uses_of_production(organisation_id) if otherwise else []
-    return [replace(one, reaches=_reached(one.environment, production), held=_held(one, holds)) for one in shown]
+def _add_shared_accounts(
+    panels: list[EnvironmentPanel], organisation_id: Any, freezes: Sequence[Freeze]
+) -> list[EnvironmentPanel]:
+    """Add the production links and freeze holds that arise from shared provider accounts.
+
+    Two queries if any environment is not production, three with a freeze.
+    """
+    holds, has_non_production = (
+        find_shared_blocks(freezes),
+        any(not panel.environment.is_production for panel in panels),
+    )
+    production_uses = list_production_uses(organisation_id) if has_non_production else []
+    return [
+        replace(
+            panel,
+            production_links=_list_production_links(panel.environment, production_uses),
+            shared_holds=_filter_shared_holds(panel, holds),
+        )
+        for panel in panels
+    ]
 
 
-def _reached(environment: Environment, production: Sequence[Use]) -> list[tuple[str, Use]]:
-    """Return by which connections something that is not called production acts on it all the same."""
+def _list_production_links(
+    environment: Environment, production_uses: Sequence[AccountUse]
+) -> list[tuple[str, AccountUse]]:
+    """Return the connections through which a non-production environment acts on production."""
     if environment.is_production:
         return []
-    own = environment.connections.all()
-    names = {row.role: row.connection.name for row in own}
-    return list({names[role]: use for role, use in shared_with(production, own).items()}.items())
+    bindings = environment.connections.all()
+    names = {binding.role: binding.connection.name for binding in bindings}
+    return list({names[role]: use for role, use in match_production_uses(production_uses, bindings).items()}.items())
 
 
-def _held(shown: Shown, holds: Sequence[SharedHold]) -> list[SharedHold]:
-    own = {use.connection_id for use in shown.environment.connections.all()}
-    return [one for one in holds if one.connection.pk in own and not one.freeze.covers(shown.environment)]
+def _filter_shared_holds(panel: EnvironmentPanel, holds: Sequence[SharedAccountBlock]) -> list[SharedAccountBlock]:
+    connection_ids = {binding.connection_id for binding in panel.environment.connections.all()}
+    return [
+        hold for hold in holds if hold.connection.pk in connection_ids and not hold.freeze.covers(panel.environment)
+    ]
 
 
-def traffic_of(environment: Environment) -> list[Colour]:
-    """Return how the traffic of one environment is split, for programs. Asks nobody outside. Two queries."""
+def get_traffic_split(environment: Environment) -> list[TrafficSlot]:
+    """Return an environment's traffic split for the API. Calls no provider. Two queries."""
     environment.open_pins = list(environment.pins.filter(lifted_at=None))  # type: ignore[attr-defined]
-    newest = list(environment.deployments.order_by("-deployed_at", "-pk")[:SHOWN])
-    return colours(environment.live, newest, what_counts(environment))
+    recent_deployments = list(environment.deployments.order_by("-deployed_at", "-pk")[:MAX_RECENT_TARGETS])
+    return get_traffic_slots(environment.live, recent_deployments, get_current_host_report(environment))
 
 
-def _shown(environment: Any, freezes: Sequence[Freeze], taken: Occupancy | None, window: ReleaseWindow | None) -> Shown:
-    targets = known_good(environment, ask=False)
-    return Shown(
+def _build_panel(
+    environment: Any, freezes: Sequence[Freeze], reservation: Occupancy | None, window: ReleaseWindow | None
+) -> EnvironmentPanel:
+    targets = list_targets(environment, query_host=False)
+    return EnvironmentPanel(
         environment=environment,
         pin=environment.open_pins[0] if environment.open_pins else None,
-        freezes=[one for one in freezes if one.covers(environment)],
-        lines=[Line(target, changes_of(target.deployment)) for target in targets],
-        said=state(environment),
-        colours=colours(environment.live, [one.deployment for one in targets], what_counts(environment)),
-        taken=taken,
+        freezes=[freeze for freeze in freezes if freeze.covers(environment)],
+        history=[HistoryRow(target, describe_changes(target.deployment)) for target in targets],
+        live_status=get_live_status(environment),
+        traffic_slots=get_traffic_slots(
+            environment.live, [target.deployment for target in targets], get_current_host_report(environment)
+        ),
+        reservation=reservation,
         window=window,
     )
 
 
-def _from_outside(environment: Any, freezes: Sequence[Freeze]) -> Shown:
-    stopped = [one for one in freezes if one.covers(environment)]
-    return Shown(environment, pin=None, freezes=stopped, lines=(), said=state(environment), named=False)
+def _build_restricted_panel(environment: Any, freezes: Sequence[Freeze]) -> EnvironmentPanel:
+    covering_freezes = [freeze for freeze in freezes if freeze.covers(environment)]
+    return EnvironmentPanel(
+        environment,
+        pin=None,
+        freezes=covering_freezes,
+        history=(),
+        live_status=get_live_status(environment),
+        shows_releases=False,
+    )
 
 
-def what_counts(environment: Any) -> Mapping[str, Any]:
-    """Return what the host answered last; nothing where it failed, or is older than the last change on record here.
+def get_current_host_report(environment: Any) -> Mapping[str, Any]:
+    """Return the last host report, or an empty mapping if it failed or predates the last recorded change.
 
-    `environment.open_pins` are the pins that hold it now.
+    `environment.open_pins` must be prefetched.
     """
-    said = environment.host_says
-    at = parse_datetime(said["at"]) if said else None
-    since = [moment for moment in (environment.live_since, *(pin.since for pin in environment.open_pins)) if moment]
-    counts = at is not None and not said["problem"] and all(at >= moment for moment in since)
-    return said if counts else {}
+    report = environment.host_says
+    reported_at = parse_datetime(report["at"]) if report else None
+    change_times = [
+        timestamp for timestamp in (environment.live_since, *(pin.since for pin in environment.open_pins)) if timestamp
+    ]
+    is_current = (
+        reported_at is not None
+        and not report["problem"]
+        and all(reported_at >= timestamp for timestamp in change_times)
+    )
+    return report if is_current else {}

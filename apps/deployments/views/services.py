@@ -1,4 +1,4 @@
-"""Pages about what runs: services, one service, and the forms that add to it."""
+"""Views for services, their environments and their deployments."""
 
 from __future__ import annotations
 
@@ -11,187 +11,210 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.dual_control import waiting_about
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.dual_control import list_pending_changes
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find, search
-from apps.accounts.visibility import sight_of, within
+from apps.accounts.rest_api import get_or_404, search_queryset
+from apps.accounts.visibility import filter_by_visibility, get_visibility
 from apps.deployments import lifecycle, permissions, service_description
-from apps.deployments.deployment_list import DEPLOYMENTS
+from apps.deployments.deployment_import import DEPLOYMENT_IMPORT
 from apps.deployments.models import Deployment, Environment, Service
-from apps.deployments.overview import in_production, production_of
-from apps.deployments.production import account_history, host_watch
-from apps.deployments.production.host import ask_host
+from apps.deployments.overview import get_production_environments, summarize_environments
+from apps.deployments.production import account_history, host_polling
+from apps.deployments.production.host import fetch_host_report
 from apps.deployments.targets.probe import probe_targets
 from apps.deployments.views.forms import (
-    ChangedEnvironmentForm,
-    ChangedServiceForm,
     DeploymentForm,
+    EditEnvironmentForm,
+    EditServiceForm,
     EnvironmentForm,
     ServiceForm,
     VerdictForm,
 )
-from apps.deployments.views.occupancy_forms import in_a_while
-from apps.deployments.views.service_page import shown_environments
+from apps.deployments.views.reservation_forms import get_default_reservation_end
+from apps.deployments.views.service_page import build_environment_panels
 from apps.providers.models import Connection
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-SERVICE = ("name", "slug")
-PLACE = ("service__name", "service__slug", "name", "public_url", "live__version")
-PATIENCE_SECONDS = 5.0  # for somebody who asked the host by pressing a button
+SERVICE_SEARCH_FIELDS = ("name", "slug")
+ENVIRONMENT_SEARCH_FIELDS = ("service__name", "service__slug", "name", "public_url", "live__version")
+MANUAL_SYNC_TIMEOUT_SECONDS = 5.0  # the user is waiting for the page
 
 
 @require_GET
 def list_services(request: Request) -> HttpResponse:
-    """Show what is in production, and the services that are not."""
-    releases = permissions.releases_seen_by(request.person)
-    rows = within(production_of(request.organisation, sight_of(request.person)), releases)
-    places = search(request, rows, by=PLACE, one="environment", many="environments")
-    others = Service.objects.visible_to(request.person).exclude(pk__in=rows.order_by().values("service"))
+    """List the production environments, and the services that have none."""
+    release_visibility = permissions.get_release_visibility(request.person)
+    environments = filter_by_visibility(
+        get_production_environments(request.organisation, get_visibility(request.person)), release_visibility
+    )
+    environment_page = search_queryset(
+        request, environments, search_fields=ENVIRONMENT_SEARCH_FIELDS, singular="environment", plural="environments"
+    )
+    other_services = Service.objects.visible_to(request.person).exclude(
+        pk__in=environments.order_by().values("service")
+    )
     context = {
-        "lines": places.showing(in_production(rows.filter(pk__in=[one.pk for one in places]))),
-        "releases_seen": permissions.may_see_releases(request.person),
-        "all_releases_seen": releases.everything,
-        "others": search(
-            request, others.order_by("name", "pk"), by=SERVICE, one="service", many="services", page="others_page"
+        "lines": environment_page.with_rows(
+            summarize_environments(environments.filter(pk__in=[environment.pk for environment in environment_page]))
         ),
-        "may_describe": permissions.may_describe(request.person),
-        "may_register": DEPLOYMENTS.may(request.person),
+        "releases_seen": permissions.may_see_releases(request.person),
+        "all_releases_seen": release_visibility.unrestricted,
+        "others": search_queryset(
+            request,
+            other_services.order_by("name", "pk"),
+            search_fields=SERVICE_SEARCH_FIELDS,
+            singular="service",
+            plural="services",
+            page_param="others_page",
+        ),
+        "may_describe": permissions.may_manage_services(request.person),
+        "may_register": DEPLOYMENT_IMPORT.may(request.person),
     }
     return render(request, "deployments/services.html", context)
 
 
 @require_http_methods(["GET", "POST"])
 def create_service(request: Request) -> HttpResponse:
-    """Add a service; its environment comes next."""
-    permissions.may_describe(request.person).or_refuse()
+    """Create a service, then redirect to the form for its first environment."""
+    permissions.may_manage_services(request.person).raise_if_denied()
     form = ServiceForm(request.POST or None)
     if form.is_valid() and (service := form.create(request.organisation, request.person)):
         return redirect("deployments:create_environment", service.slug)
-    return _form(request, "deployments/new_service.html", form)
+    return _render_form(request, "deployments/new_service.html", form)
 
 
 @require_GET
-def show_service(request: Request, slug: str) -> HttpResponse:
-    """Show one service: what is live in each environment, what holds it, its history."""
-    service = _service(request, slug)
+def service_detail(request: Request, slug: str) -> HttpResponse:
+    """Show a service with each environment's live release, blockers and history."""
+    service = _get_service_or_404(request, slug)
     context = {
         "service": service,
-        "parts": service_description.parts_of(service),
-        "dependencies": service_description.dependencies_of(service, request.person),
+        "parts": service_description.list_components(service),
+        "dependencies": service_description.list_dependencies(service, request.person),
         "dependents": Service.objects.visible_to(request.person).filter(dependencies__own=service).distinct(),
-        "shown": shown_environments(service, sight_of(request.person), permissions.releases_seen_by(request.person)),
-        "may_describe": permissions.may_describe(request.person),
+        "shown": build_environment_panels(
+            service, get_visibility(request.person), permissions.get_release_visibility(request.person)
+        ),
+        "may_describe": permissions.may_manage_services(request.person),
         "may_register": permissions.may_register(request.person, service),
         "may_see_inside": permissions.may_see_freezes(request.person),
-        "free_until": in_a_while(),
+        "free_until": get_default_reservation_end(),
     }
     return render(request, "deployments/service.html", context)
 
 
 @require_http_methods(["GET", "POST"])
-def change_service(request: Request, slug: str) -> HttpResponse:
-    """Change what is said of a service."""
-    permissions.may_describe(request.person).or_refuse()
-    service = _service(request, slug)
-    form = ChangedServiceForm(service, request.person, request.POST or None)
-    if form.is_valid() and form.change(service):
+def edit_service(request: Request, slug: str) -> HttpResponse:
+    """Edit a service's details."""
+    permissions.may_manage_services(request.person).raise_if_denied()
+    service = _get_service_or_404(request, slug)
+    form = EditServiceForm(service, request.person, request.POST or None)
+    if form.is_valid() and form.update(service):
         return redirect("deployments:service", slug)
-    return _form(request, "deployments/change_service.html", form, service=service)
+    return _render_form(request, "deployments/change_service.html", form, service=service)
 
 
 @require_http_methods(["GET", "POST"])
 def create_environment(request: Request, slug: str) -> HttpResponse:
     """Add an environment to a service."""
-    permissions.may_describe(request.person).or_refuse()
-    service = _service(request, slug)
+    permissions.may_manage_services(request.person).raise_if_denied()
+    service = _get_service_or_404(request, slug)
     form = EnvironmentForm(request.organisation, request.POST or None)
     if form.is_valid() and form.create(service, request.person):
         return redirect("deployments:service", service.slug)
-    return _form(request, "deployments/new_environment.html", form, service=service)
+    return _render_form(request, "deployments/new_environment.html", form, service=service)
 
 
 @require_http_methods(["GET", "POST"])
-def change_environment(request: Request, slug: str, name: str) -> HttpResponse:
-    """Change the address and the connections of an environment."""
-    permissions.may_describe(request.person).or_refuse()
-    environment = _environment(request, slug, name)
-    form = ChangedEnvironmentForm(environment, request.POST or None)
-    if form.is_valid() and form.change(environment, request.person):
-        for waits in waiting_about(environment):
-            messages.info(request, waits.sentence)
+def edit_environment(request: Request, slug: str, name: str) -> HttpResponse:
+    """Edit an environment's public URL and connections."""
+    permissions.may_manage_services(request.person).raise_if_denied()
+    environment = _get_environment_or_404(request, slug, name)
+    form = EditEnvironmentForm(environment, request.POST or None)
+    if form.is_valid() and form.update(environment, request.person):
+        for pending_change in list_pending_changes(environment):
+            messages.info(request, pending_change.message)
         return redirect("deployments:service", slug)
     context = {"service": environment.service, "environment": environment}
-    return _form(request, "deployments/change_environment.html", form, **context)
+    return _render_form(request, "deployments/change_environment.html", form, **context)
 
 
 @require_http_methods(["GET", "POST"])
 def create_deployment(request: Request, slug: str, name: str) -> HttpResponse:
-    """Register a deployment by hand; what the host has and nobody registered is offered."""
-    environment = _environment(request, slug, name)
-    permissions.may_register(request.person, environment).or_refuse()
+    """Register a deployment manually. Unregistered releases at the hosting provider are suggested."""
+    environment = _get_environment_or_404(request, slug, name)
+    permissions.may_register(request.person, environment).raise_if_denied()
     form = DeploymentForm(request.POST or None, initial=request.GET.dict())
     if form.is_valid() and form.register(environment, request.person):
-        host_watch.look(environment)
+        host_polling.poll_now(environment)
         return redirect("deployments:service", slug)
-    context = {"service": environment.service, "environment": environment, "offered": _offered(environment)}
-    return _form(request, "deployments/new_deployment.html", form, **context)
+    context = {
+        "service": environment.service,
+        "environment": environment,
+        "offered": _list_unregistered_releases(environment),
+    }
+    return _render_form(request, "deployments/new_deployment.html", form, **context)
 
 
 @require_POST
 def create_verdict(request: Request, slug: str, name: str, deployment_id: str) -> HttpResponse:
-    """Mark a deployment as good, or as unfit to go back to."""
-    environment = _environment(request, slug, name)
+    """Mark a deployment as good or as unfit for rollback."""
+    environment = _get_environment_or_404(request, slug, name)
     deployment = get_object_or_404(Deployment, environment=environment, pk=deployment_id)
     form = VerdictForm(request.POST)
     if not form.is_valid():
-        raise Unacceptable("Give a reason. Nothing was changed.", field="reason")
-    judge = lifecycle.mark_good if form.cleaned_data["good"] == "yes" else lifecycle.mark_unfit
-    judge(deployment, by=request.person, reason=form.cleaned_data["reason"])
+        raise InvalidInputError("Give a reason. Nothing was changed.", field="reason")
+    mark_deployment = lifecycle.mark_good if form.cleaned_data["good"] == "yes" else lifecycle.mark_unfit
+    mark_deployment(deployment, by=request.person, reason=form.cleaned_data["reason"])
     return redirect("deployments:service", slug)
 
 
 @require_POST
-def release_place(request: Request, connection_id: UUID) -> HttpResponse:
-    """Say that what a connection acts on is no longer production."""
-    permissions.may_describe(request.person).or_refuse()
-    require_fresh(request, back=reverse("deployments:services"))
-    connection = find(Connection, request, pk=connection_id)
-    released = account_history.release_place(connection, by=request.person)
-    waits = [one.sentence for one in waiting_about(connection)]
-    messages.success(request, f"“{connection.name}” leads to no production any more." if released else " ".join(waits))
+def release_production_accounts(request: Request, connection_id: UUID) -> HttpResponse:
+    """Stop treating a connection's accounts as production."""
+    permissions.may_manage_services(request.person).raise_if_denied()
+    require_recent_sign_in(request, next_url=reverse("deployments:services"))
+    connection = get_or_404(Connection, request, pk=connection_id)
+    released = account_history.release_accounts(connection, by=request.person)
+    pending_messages = [pending_change.message for pending_change in list_pending_changes(connection)]
+    messages.success(
+        request, f"“{connection.name}” leads to no production any more." if released else " ".join(pending_messages)
+    )
     return redirect("deployments:services")
 
 
 @require_POST
-def create_look(request: Request, slug: str, name: str) -> HttpResponse:
-    """Ask the host now whether the targets can still be served."""
-    environment = _environment(request, slug, name)
-    permissions.may_register(request.person, environment).or_refuse()
-    said = probe_targets(environment, within_seconds=PATIENCE_SECONDS)
-    if said and said.problem:
-        messages.warning(request, said.problem)
+def sync_targets(request: Request, slug: str, name: str) -> HttpResponse:
+    """Check now whether the hosting provider can still serve the rollback targets."""
+    environment = _get_environment_or_404(request, slug, name)
+    permissions.may_register(request.person, environment).raise_if_denied()
+    host_report = probe_targets(environment, within_seconds=MANUAL_SYNC_TIMEOUT_SECONDS)
+    if host_report and host_report.problem:
+        messages.warning(request, host_report.problem)
     return redirect("deployments:service", slug)
 
 
-def _service(request: Request, slug: str) -> Service:
+def _get_service_or_404(request: Request, slug: str) -> Service:
     return get_object_or_404(Service.objects.visible_to(request.person), slug=slug)
 
 
-def _environment(request: Request, slug: str, name: str) -> Environment:
-    rows = Environment.objects.visible_to(request.person).select_related("service", "live")
-    return get_object_or_404(rows.prefetch_related("connections__connection"), service__slug=slug, name=name)
+def _get_environment_or_404(request: Request, slug: str, name: str) -> Environment:
+    environments = Environment.objects.visible_to(request.person).select_related("service", "live")
+    return get_object_or_404(environments.prefetch_related("connections__connection"), service__slug=slug, name=name)
 
 
-def _offered(environment: Environment) -> list[Any]:
-    """Return what the host lists and nobody has registered, newest first."""
-    said = ask_host(environment)
-    if said is None:
+def _list_unregistered_releases(environment: Environment) -> list[Any]:
+    """Return the hosting provider's releases that are not registered, latest first."""
+    host_report = fetch_host_report(environment)
+    if host_report is None:
         return []
-    known = set(environment.deployments.values_list("reference", flat=True))
-    return [one for reference, one in said.listed.items() if reference not in known][:10]
+    registered_references = set(environment.deployments.values_list("reference", flat=True))
+    return [
+        release for reference, release in host_report.deployments.items() if reference not in registered_references
+    ][:10]
 
 
-def _form(request: Request, template: str, form: Any, **context: Any) -> HttpResponse:
+def _render_form(request: Request, template: str, form: Any, **context: Any) -> HttpResponse:
     status = 422 if form.is_bound else 200
     return render(request, template, {"form": form, **context}, status=status)

@@ -2,35 +2,35 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "AlertRule",
         {
-            "connection": WithinOrganisation("providers.connection", null=True, related_name="+"),
+            "connection": TenantForeignKey("providers.connection", null=True, related_name="+"),
             "labels": models.JSONField(default=dict),
-            "environment": WithinOrganisation("deployments.environment", related_name="+"),
+            "environment": TenantForeignKey("deployments.environment", related_name="+"),
             "severity": models.CharField(max_length=2),
             "externally_visible": models.BooleanField(default=False),
-            "created_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "created_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "retired_at": models.DateTimeField(null=True),
         },
         ordering=["created_at"],
     ),
-    row(
+    define_tenant_table(
         "Alert",
         {
-            "connection": WithinOrganisation("providers.connection", related_name="+"),
+            "connection": TenantForeignKey("providers.connection", related_name="+"),
             "key": models.CharField(max_length=200),
             "title": models.CharField(max_length=200),
             "labels": models.JSONField(default=dict),
             "url": models.CharField(blank=True, max_length=500),
-            "rule": WithinOrganisation("detection.alertrule", related_name="alerts"),
-            "incident": WithinOrganisation("incidents.incident", related_name="alerts"),
+            "rule": TenantForeignKey("detection.alertrule", related_name="alerts"),
+            "incident": TenantForeignKey("incidents.incident", related_name="alerts"),
             "told_at": models.DateTimeField(auto_now_add=True),
             "ended_at": models.DateTimeField(null=True),
         },
@@ -43,38 +43,38 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Alarm",
         {
-            "incident": OneWithinOrganisation("incidents.incident", related_name="alarm"),
+            "incident": TenantOneToOneField("incidents.incident", related_name="alarm"),
             "told": models.CharField(max_length=500),
             "severity": models.CharField(max_length=2),
             "raised_at": models.DateTimeField(auto_now_add=True),
             "right": models.BooleanField(null=True),
-            "judged_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "judged_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "judged_at": models.DateTimeField(null=True),
         },
         indexes=[models.Index(fields=["organisation", "raised_at"], name="alarms_by_time")],
     ),
-    row(
+    define_tenant_table(
         "UserReport",
         {
-            "environment": WithinOrganisation("deployments.environment", related_name="+"),
-            "incident": WithinOrganisation("incidents.incident", null=True, related_name="user_reports"),
+            "environment": TenantForeignKey("deployments.environment", related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", null=True, related_name="user_reports"),
             "text": models.CharField(blank=True, max_length=500),
             "critical": models.BooleanField(default=False),
-            "taken_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "taken_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "reported_at": models.DateTimeField(auto_now_add=True),
         },
         indexes=[models.Index(fields=["environment", "-reported_at"], name="user_reports_newest_first")],
     ),
-    row(
+    define_tenant_table(
         "Watch",
         {
-            "playbook": WithinOrganisation("playbooks.playbook", related_name="+"),
-            "environment": WithinOrganisation("deployments.environment", related_name="+"),
+            "playbook": TenantForeignKey("playbooks.playbook", related_name="+"),
+            "environment": TenantForeignKey("deployments.environment", related_name="+"),
             "severity": models.CharField(max_length=2),
-            "person": WithinOrganisation("accounts.person", related_name="+"),
+            "person": TenantForeignKey("accounts.person", related_name="+"),
             "began_at": models.DateTimeField(auto_now_add=True),
             "ended_at": models.DateTimeField(null=True),
             "look_at": models.DateTimeField(),
@@ -92,12 +92,12 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "StandingAgreement",
         {
-            "watch": WithinOrganisation("detection.watch", related_name="agreements"),
-            "revision": WithinOrganisation("playbooks.revision", related_name="+"),
-            "question": OneWithinOrganisation("approvals.question", related_name="+"),
+            "watch": TenantForeignKey("detection.watch", related_name="agreements"),
+            "revision": TenantForeignKey("playbooks.revision", related_name="+"),
+            "question": TenantOneToOneField("approvals.question", related_name="+"),
             "every_minutes": models.PositiveIntegerField(),
             "until": models.DateTimeField(),
             "ended_at": models.DateTimeField(null=True),
@@ -111,13 +111,13 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Proposal",
         {
-            "watch": WithinOrganisation("detection.watch", related_name="proposals"),
-            "release": WithinOrganisation("deployments.deployment", related_name="+"),
-            "rollback": OneWithinOrganisation("rollbacks.rollback", related_name="by_signal"),
-            "agreement": WithinOrganisation("detection.standingagreement", null=True, related_name="starts"),
+            "watch": TenantForeignKey("detection.watch", related_name="proposals"),
+            "release": TenantForeignKey("deployments.deployment", related_name="+"),
+            "rollback": TenantOneToOneField("rollbacks.rollback", related_name="by_signal"),
+            "agreement": TenantForeignKey("detection.standingagreement", null=True, related_name="starts"),
             "told": models.CharField(max_length=500),
             "proposed_at": models.DateTimeField(auto_now_add=True),
         },
@@ -147,4 +147,4 @@ class Migration(migrations.Migration):
         ("providers", "0001_tables"),
         ("rollbacks", "0001_tables"),
     ]
-    operations = [TABLES, RaiseWalls("detection"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("detection"), EnableRowLevelSecurity()]

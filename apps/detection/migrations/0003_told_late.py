@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import WithinOrganisation
+from apps.timeline.isolation.foreign_keys import TenantForeignKey
 
 
 class Migration(migrations.Migration):
@@ -10,10 +10,10 @@ class Migration(migrations.Migration):
     operations = [
         migrations.AddField("alert", "began_at", models.DateTimeField(null=True)),
         migrations.AlterField(
-            "alert", "rule", WithinOrganisation("detection.alertrule", null=True, related_name="alerts")
+            "alert", "rule", TenantForeignKey("detection.alertrule", null=True, related_name="alerts")
         ),
         migrations.AlterField(
-            "alert", "incident", WithinOrganisation("incidents.incident", null=True, related_name="alerts")
+            "alert", "incident", TenantForeignKey("incidents.incident", null=True, related_name="alerts")
         ),
         migrations.AddField("watch", "modes", models.JSONField(db_default={}, default=dict)),
         migrations.AddIndex("alert", models.Index(fields=["connection", "key"], name="alerts_by_key")),

@@ -2,17 +2,17 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Drill",
         {
-            "playbook": WithinOrganisation("playbooks.playbook", related_name="drills"),
+            "playbook": TenantForeignKey("playbooks.playbook", related_name="drills"),
             "day": models.DateField(),
-            "leader": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "leader": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "state": models.CharField(
                 choices=[
                     ("planned", "Planned"),
@@ -23,8 +23,8 @@ TABLES = MakeTables(
                 default="planned",
                 max_length=12,
             ),
-            "environment": WithinOrganisation("deployments.environment", null=True, related_name="+"),
-            "incident": OneWithinOrganisation("incidents.incident", null=True, related_name="drill"),
+            "environment": TenantForeignKey("deployments.environment", null=True, related_name="+"),
+            "incident": TenantOneToOneField("incidents.incident", null=True, related_name="drill"),
             "started_at": models.DateTimeField(null=True),
             "ended_at": models.DateTimeField(null=True),
             "outcome": models.CharField(
@@ -59,10 +59,10 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Calendar",
         {
-            "author": WithinOrganisation("accounts.person", related_name="+"),
+            "author": TenantForeignKey("accounts.person", related_name="+"),
             "name": models.CharField(max_length=120),
             "created_at": models.DateTimeField(auto_now_add=True),
             "revoked_at": models.DateTimeField(null=True),
@@ -86,4 +86,4 @@ class Migration(migrations.Migration):
         ("playbooks", "0001_tables"),
         ("timeline", "0002_promises"),
     ]
-    operations = [TABLES, RaiseWalls("drills"), RaiseSecondWall(), migrations.RunSQL(RULES)]
+    operations = [TABLES, AddTenantConstraints("drills"), EnableRowLevelSecurity(), migrations.RunSQL(RULES)]

@@ -1,4 +1,4 @@
-"""What was said of an incident, judged anew by programs: severity, lead, cause, and that it was over."""
+"""API for revising an incident: its severity, lead and cause, and reopening it."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from apps.accounts import rest_api
 from apps.accounts.models import Person
 from apps.accounts.requests import Request
 from apps.incidents import lifecycle
-from apps.incidents.api.as_json import as_json
+from apps.incidents.api.serializers import as_json
 from apps.incidents.models import Incident, Severity
-from apps.incidents.permissions import sees_inside
+from apps.incidents.permissions import can_see_internal
 
 router = Router(tags=["incidents"])
 
 
 class Judgement(rest_api.Body):
-    """How bad it is, or was."""
+    """The incident's new severity."""
 
     severity: Annotated[str, rest_api.OneOf(Severity, named=True)]
     reason: str = ""
@@ -26,20 +26,20 @@ class Judgement(rest_api.Body):
 
 
 class Command(rest_api.Body):
-    """Who leads."""
+    """The new incident lead."""
 
     commander: str | None = Field(None, description="The id of a person; without it that of the token")
 
 
 class Cause(rest_api.Body):
-    """Which release did it, and why you think so."""
+    """The release that caused the incident, and why it is suspected."""
 
     suspect: str | None = Field(None, description="The id of a deployment; null: the cause is known, and is no release")
     reason: str = ""
 
 
 class Reopening(rest_api.Body):
-    """Why it is not over; stays inside."""
+    """Why the incident is reopened. The reason is internal."""
 
     reason: str
 
@@ -47,43 +47,57 @@ class Reopening(rest_api.Body):
 @router.post("/incidents/{id}/severity", response=dict, summary="Change the severity")
 @rest_api.idempotent
 def create_severity(request: Request, id: str, body: Judgement) -> dict[str, Any]:
-    """Also when it is over: the metrics follow."""
-    incident, said = _to_change(request, id), body.model_dump()
-    said["judged_with"] = [rest_api.refer(Person, request, "judged_with", pk=key) for key in body.judged_with]
-    return _told(request, lifecycle.change_severity(incident, by=request.actor, **said))
+    """Also allowed after the incident is resolved; the metrics reflect the change."""
+    incident, fields = _get_incident_for_write(request, id), body.model_dump()
+    fields["judged_with"] = [
+        rest_api.resolve_reference(Person, request, "judged_with", pk=person_id) for person_id in body.judged_with
+    ]
+    return _reload_and_serialize(request, lifecycle.change_severity(incident, by=request.actor, **fields))
 
 
 @router.post("/incidents/{id}/command", response=dict, summary="Say who leads")
 @rest_api.idempotent
 def create_command(request: Request, id: str, body: Command | None = None) -> dict[str, Any]:
-    """Also when it is over."""
-    incident = _to_change(request, id)
-    named = body.commander if body else None
-    to = rest_api.refer(Person, request, "commander", pk=named) if named else rest_api.person_of(request)
-    return _told(request, lifecycle.give_command(incident, by=request.actor, to=to))
+    """Also allowed after the incident is resolved."""
+    incident = _get_incident_for_write(request, id)
+    commander_id = body.commander if body else None
+    commander = (
+        rest_api.resolve_reference(Person, request, "commander", pk=commander_id)
+        if commander_id
+        else rest_api.require_person(request)
+    )
+    return _reload_and_serialize(request, lifecycle.assign_command(incident, by=request.actor, commander=commander))
 
 
 @router.post("/incidents/{id}/cause", response=dict, summary="Name the cause")
 @rest_api.idempotent
 def create_cause(request: Request, id: str, body: Cause) -> dict[str, Any]:
-    """Another release can be named later, also when it is over."""
-    incident = _to_change(request, id)
-    rows = incident.environment.deployments.all()
-    suspect = rest_api.refer(rows, request, "suspect", pk=body.suspect) if body.suspect else None
-    return _told(request, lifecycle.identify(incident, by=request.actor, suspect=suspect, reason=body.reason))
+    """The suspect can be changed later, even after the incident is resolved."""
+    incident = _get_incident_for_write(request, id)
+    deployments = incident.environment.deployments.all()
+    suspect = rest_api.resolve_reference(deployments, request, "suspect", pk=body.suspect) if body.suspect else None
+    return _reload_and_serialize(
+        request, lifecycle.identify(incident, by=request.actor, suspect=suspect, reason=body.reason)
+    )
 
 
 @router.post("/incidents/{id}/reopening", response=dict, summary="Reopen a resolved incident")
 @rest_api.idempotent
 def create_reopening(request: Request, id: str, body: Reopening) -> dict[str, Any]:
-    """It goes on as the same incident, and counts once. 409 while it is open."""
-    return _told(request, lifecycle.reopen(_to_change(request, id), by=request.actor, reason=body.reason))
+    """It continues as the same incident and is counted once. Returns 409 if it is already open."""
+    return _reload_and_serialize(
+        request, lifecycle.reopen(_get_incident_for_write(request, id), by=request.actor, reason=body.reason)
+    )
 
 
-def _to_change(request: Request, key: str) -> Incident:
+def _get_incident_for_write(request: Request, incident_id: str) -> Incident:
     rest_api.require_scope(request, rest_api.WRITE)
-    return rest_api.find(Incident.objects.told(), request, pk=key)
+    return rest_api.get_or_404(Incident.objects.with_related(), request, pk=incident_id)
 
 
-def _told(request: Request, incident: Incident) -> dict[str, Any]:
-    return as_json(Incident.objects.told().get(pk=incident.pk), sees_inside(request.actor, incident), alone=True)
+def _reload_and_serialize(request: Request, incident: Incident) -> dict[str, Any]:
+    return as_json(
+        Incident.objects.with_related().get(pk=incident.pk),
+        can_see_internal(request.actor, incident),
+        include_suspects=True,
+    )

@@ -1,4 +1,4 @@
-"""Notes and their files for programs."""
+"""API for incident notes and their attachments."""
 
 from __future__ import annotations
 
@@ -14,78 +14,87 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.incidents import notes
 from apps.incidents.models import Attachment, Incident, Note
-from apps.incidents.views.notes import as_download, files_of
-from apps.timeline.entries import moment
+from apps.incidents.views.notes import build_download_response, read_uploads
+from apps.timeline.entries import format_timestamp
 
 router = Router(tags=["incidents"])
 
 
 class NewNote(rest_api.Body):
-    """What to write down."""
+    """The text of a note, and optionally the time it refers to."""
 
     text: str
-    occurred_at: rest_api.Moment | None = Field(None, description="When it happened, if not now")
+    occurred_at: rest_api.Timestamp | None = Field(None, description="When it happened, if not now")
 
 
 @router.get("/incidents/{id}/notes", response=dict, summary="Notes, as they read now")
 def list_notes(request: Request, id: str, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first; what they said before is in the timeline."""
-    incident = rest_api.find(Incident, request, pk=id)
-    may(request.actor, SEE_INTERNAL, incident).or_refuse()
-    rows = Note.objects.filter(incident=incident).select_related("author")
-    return rest_api.page(request, rows, order="created_at", render=as_json)
+    """Oldest first. Earlier versions of corrected notes are in the timeline."""
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    may(request.actor, SEE_INTERNAL, incident).raise_if_denied()
+    incident_notes = Note.objects.filter(incident=incident).select_related("author")
+    return rest_api.paginate(request, incident_notes, order="created_at", render=as_json)
 
 
 @router.post("/incidents/{id}/notes", response={201: dict}, summary="Write a note")
 @rest_api.idempotent
 def create_note(request: Request, id: str, body: NewNote) -> Status:
-    """Stays inside. With `occurred_at` it stands among what happened then."""
+    """Notes are internal. With `occurred_at`, the note appears at that time in the timeline."""
     rest_api.require_scope(request, rest_api.WRITE)
-    incident = rest_api.find(Incident, request, pk=id)
-    given = body.model_dump()
-    return Status(201, as_json(notes.note(incident, by=rest_api.person_of(request), **given)))
+    incident = rest_api.get_or_404(Incident, request, pk=id)
+    fields = body.model_dump()
+    return Status(201, as_json(notes.add_note(incident, by=rest_api.require_person(request), **fields)))
 
 
 @router.post("/notes/{id}/corrections", response={201: dict}, summary="Give one's own note other words")
 @rest_api.idempotent
 def create_correction(request: Request, id: str, body: NewNote) -> Status:
-    """What it said before stays in the record."""
+    """The audit log keeps the previous text."""
     rest_api.require_scope(request, rest_api.WRITE)
-    note = rest_api.find(Note, request, pk=id)
-    return Status(201, as_json(notes.correct(note, by=rest_api.person_of(request), **body.model_dump())))
+    note = rest_api.get_or_404(Note, request, pk=id)
+    return Status(201, as_json(notes.correct(note, by=rest_api.require_person(request), **body.model_dump())))
 
 
 @router.post("/notes/{id}/files", response={201: dict}, summary="Add files to one's own note")
 @rest_api.idempotent
-def create_files(request: Request, id: str, files: list[UploadedFile] = File([])) -> Status:  # noqa: B008 # ninja's form
-    """`multipart/form-data`: pictures, videos, text, office files and archives, 10 MB each. All are kept or none."""
+def create_files(request: Request, id: str, files: list[UploadedFile] = File([])) -> Status:  # noqa: B008 # ninja idiom
+    """`multipart/form-data`: images, videos, text, office files and archives, up to 10 MB each.
+
+    Either all files are stored or none.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
-    note = rest_api.find(Note, request, pk=id)
-    notes.attach(note, by=rest_api.person_of(request), files=files_of(list(files)))
+    note = rest_api.get_or_404(Note, request, pk=id)
+    notes.add_files(note, by=rest_api.require_person(request), files=read_uploads(list(files)))
     return Status(201, as_json(Note.objects.select_related("author").get(pk=note.pk)))
 
 
 @router.get("/files/{id}", summary="Download a file")
 def get_file(request: Request, id: str) -> HttpResponse:
-    """The bytes as they were sent."""
-    file = rest_api.find(Attachment, request, pk=id)
-    may(request.actor, SEE_INTERNAL, file.note.incident).or_refuse()
-    return as_download(file)
+    """Returns the file exactly as it was uploaded."""
+    attachment = rest_api.get_or_404(Attachment, request, pk=id)
+    may(request.actor, SEE_INTERNAL, attachment.note.incident).raise_if_denied()
+    return build_download_response(attachment)
 
 
 def as_json(note: Note) -> dict[str, Any]:
-    """Return a note with its files for programs."""
-    files = note.attachments.defer("content")
+    """Serialize a note and its attachments for the API."""
+    attachments = note.attachments.defer("content")
     return {
         "id": str(note.pk),
         "incident": str(note.incident_id),
         "author": note.author.name,
         "text": note.text,
-        "occurred_at": moment(note.occurred_at),
-        "created_at": moment(note.created_at),
+        "occurred_at": format_timestamp(note.occurred_at),
+        "created_at": format_timestamp(note.created_at),
         "corrections": note.corrections,
         "files": [
-            {"id": str(one.pk), "name": one.name, "media_type": one.media_type, "size": one.size, "sha256": one.digest}
-            for one in files
+            {
+                "id": str(attachment.pk),
+                "name": attachment.name,
+                "media_type": attachment.media_type,
+                "size": attachment.size,
+                "sha256": attachment.digest,
+            }
+            for attachment in attachments
         ],
     }

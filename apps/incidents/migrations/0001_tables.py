@@ -2,12 +2,12 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "SeverityMeaning",
         {
             "severity": models.CharField(
@@ -20,13 +20,13 @@ TABLES = MakeTables(
         ordering=["severity"],
         constraints=[models.UniqueConstraint(fields=("organisation", "severity"), name="one_meaning_per_severity")],
     ),
-    row(
+    define_tenant_table(
         "Client",
         {"name": models.CharField(max_length=120), "retired": models.BooleanField(default=False)},
         ordering=["name"],
         constraints=[models.UniqueConstraint(fields=("organisation", "name"), name="one_client_per_name")],
     ),
-    row(
+    define_tenant_table(
         "Incident",
         {
             "number": models.PositiveIntegerField(),
@@ -34,20 +34,20 @@ TABLES = MakeTables(
             "severity": models.CharField(
                 choices=[("P0", "P0"), ("P1", "P1"), ("P2", "P2"), ("P3", "P3")], max_length=2
             ),
-            "service": WithinOrganisation("deployments.service", related_name="incidents"),
-            "environment": WithinOrganisation("deployments.environment", related_name="incidents"),
+            "service": TenantForeignKey("deployments.service", related_name="incidents"),
+            "environment": TenantForeignKey("deployments.environment", related_name="incidents"),
             "summary": models.TextField(blank=True),
             "state": models.CharField(default="investigating", max_length=16),
             "started_at": models.DateTimeField(),
             "declared_at": models.DateTimeField(auto_now_add=True),
             "resolved_at": models.DateTimeField(null=True),
             "closed_at": models.DateTimeField(null=True),
-            "declared_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
-            "commander": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "declared_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
+            "commander": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "externally_visible": models.BooleanField(default=False),
             "affected_users_percent": models.FloatField(null=True),
             "privacy_at_risk": models.BooleanField(db_default=False, default=False),
-            "suspect": WithinOrganisation("deployments.deployment", null=True, related_name="+"),
+            "suspect": TenantForeignKey("deployments.deployment", null=True, related_name="+"),
             "next_update_at": models.DateTimeField(null=True),
             "detected": models.BooleanField(db_default=False, default=False),
         },
@@ -79,12 +79,12 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Affected",
         {
-            "incident": WithinOrganisation("incidents.incident", on_delete=models.CASCADE, related_name="affected"),
-            "part": WithinOrganisation("deployments.part", null=True, related_name="+"),
-            "client": WithinOrganisation("incidents.client", null=True, related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", on_delete=models.CASCADE, related_name="affected"),
+            "part": TenantForeignKey("deployments.part", null=True, related_name="+"),
+            "client": TenantForeignKey("incidents.client", null=True, related_name="+"),
         },
         constraints=[
             models.UniqueConstraint(fields=("incident", "part"), name="a_part_is_marked_once"),
@@ -94,11 +94,11 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Note",
         {
-            "incident": WithinOrganisation("incidents.incident", related_name="notes"),
-            "author": WithinOrganisation("accounts.person", related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", related_name="notes"),
+            "author": TenantForeignKey("accounts.person", related_name="+"),
             "text": models.TextField(),
             "occurred_at": models.DateTimeField(),
             "created_at": models.DateTimeField(auto_now_add=True),
@@ -112,10 +112,10 @@ TABLES = MakeTables(
             )
         ],
     ),
-    row(
+    define_tenant_table(
         "Attachment",
         {
-            "note": WithinOrganisation("incidents.note", related_name="attachments"),
+            "note": TenantForeignKey("incidents.note", related_name="attachments"),
             "name": models.CharField(max_length=150),
             "media_type": models.CharField(max_length=60),
             "size": models.PositiveIntegerField(),
@@ -141,4 +141,4 @@ class Migration(migrations.Migration):
         )
     ]
     dependencies = [("accounts", "0002_people"), ("deployments", "0001_tables")]
-    operations = [TABLES, RaiseWalls("incidents"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("incidents"), EnableRowLevelSecurity()]

@@ -1,6 +1,6 @@
-"""The chart of an incident and the figures beside it: what the outside saw, with the deeds marked in it.
+"""An incident's error rate chart and key readings from the external probe, annotated with events.
 
-Who measures is not known here: the app that does registers itself, and so does every event worth a mark.
+The app that takes the measurements registers itself here, and so does each event kind that gets a marker.
 """
 
 from __future__ import annotations
@@ -17,21 +17,21 @@ from apps.incidents import events
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
 
-LEAD_IN = timedelta(minutes=10)  # how much calm is shown before the trouble
-LONGEST = timedelta(days=7)
-MOST_MARKS = 12
+LEAD_IN = timedelta(minutes=10)  # time shown before the incident began
+MAX_CHART_SPAN = timedelta(days=7)
+MAX_MARKERS = 12
 
 Point = tuple[datetime, float | None]
 
 
 @dataclass(frozen=True)
 class Readings:
-    """What is measured now and was before the release; None where nothing was. Percent of requests and milliseconds."""
+    """The error rate and maximum latency, now and before the release. None where nothing was measured."""
 
-    now_percent: float | None = None
-    before_percent: float | None = None
-    slowest_ms: int | None = None
-    before_slowest_ms: int | None = None
+    error_percent: float | None = None
+    baseline_error_percent: float | None = None
+    max_latency_ms: int | None = None
+    baseline_max_latency_ms: int | None = None
     version: str = ""
     at: datetime | None = None
     stale: bool = True
@@ -39,26 +39,26 @@ class Readings:
 
 
 @dataclass(frozen=True)
-class Measuring:
-    """Who measures an environment: the series of failed percent, and the figures of now and before."""
+class ChartSource:
+    """Provides an environment's error rate series, and its current and baseline readings."""
 
     series: Callable[[Environment, datetime, datetime], list[Point]]
     readings: Callable[[Environment, datetime | None, datetime], Readings]
 
 
 @dataclass(frozen=True)
-class Mark:
-    """How a kind of event is written in the chart. `short` is for phones, `outside` what people outside read."""
+class MarkerStyle:
+    """How an event kind is marked in the chart. `short_label` is for phones, `external_label` for external readers."""
 
     label: str
-    short: str = ""
+    short_label: str = ""
     dotted: bool = False
-    outside: str = ""
+    external_label: str = ""
 
 
 @dataclass(frozen=True)
-class Picture:
-    """Everything the chart needs; the names are those of the `error_chart` tag."""
+class ChartData:
+    """The data for the chart. Field names match the arguments of the `error_chart` tag."""
 
     points: list[Point]
     marks: list[dict[str, Any]]
@@ -67,70 +67,80 @@ class Picture:
     readings: Readings = field(default_factory=Readings)
 
     @property
-    def failing(self) -> bool:
-        """Say whether errors are above the limit now."""
-        return above(self.readings, self.limit)
+    def is_failing(self) -> bool:
+        """True if the current error rate exceeds the threshold."""
+        return exceeds_threshold(self.readings, self.limit)
 
 
-_measuring: list[Measuring] = []
-MARKS: dict[str, Mark] = {events.DECLARED.name: Mark("Declared", outside="Noticed")}
+_chart_sources: list[ChartSource] = []
+MARKER_STYLES: dict[str, MarkerStyle] = {events.DECLARED.name: MarkerStyle("Declared", external_label="Noticed")}
 
 
-def measure_with(measuring: Measuring) -> None:
-    """Register who measures; called once, from that app's ready()."""
-    _measuring[:] = [measuring]
+def register_chart_source(source: ChartSource) -> None:
+    """Register the source of the chart's data. Call it once, from `AppConfig.ready()`."""
+    _chart_sources[:] = [source]
 
 
-def mark(kind: str, label: str, *, short: str = "", dotted: bool = False, outside: str = "") -> None:
-    """Have events of this kind (its name) marked in the chart; called from an app's ready().
+def register_marker(
+    kind: str, label: str, *, short_label: str = "", dotted: bool = False, external_label: str = ""
+) -> None:
+    """Mark events of the named kind in the chart. Call it from `AppConfig.ready()`.
 
-    Without words for the `outside` people there see no mark.
+    External readers see the marker only if it has an `external_label`.
     """
-    MARKS[kind] = Mark(label, short, dotted, outside)
+    MARKER_STYLES[kind] = MarkerStyle(label, short_label, dotted, external_label)
 
 
-def picture(
-    incident: Incident, suspect: Deployment | None = None, now: datetime | None = None, *, outside: bool = False
-) -> Picture:
-    """Return what the outside saw of an incident, with the release, the deeds and the figures. Four queries.
+def build_chart(
+    incident: Incident, suspect: Deployment | None = None, now: datetime | None = None, *, external: bool = False
+) -> ChartData:
+    """Return an incident's chart data, with markers for the release and events. Four queries.
 
-    For people `outside` no release is named, and deeds have plain words.
+    For `external` readers, the release is not named and markers use their external labels.
     """
     now = min(now or timezone.now(), incident.resolved_at or timezone.now())
     live_at = suspect.deployed_at if suspect else None
-    since = max(min(filter(None, (live_at, incident.started_at))) - LEAD_IN, now - LONGEST)
-    place = incident.environment
-    limit = place.error_limit_percent
-    if not _measuring:
-        return Picture([], [], limit, now)
-    points = _measuring[0].series(place, since, now)
-    marks = _marks(incident, suspect, since, outside)
-    return Picture(points, marks, limit, now, _measuring[0].readings(place, live_at, now))
+    since = max(min(filter(None, (live_at, incident.started_at))) - LEAD_IN, now - MAX_CHART_SPAN)
+    environment = incident.environment
+    threshold = environment.error_limit_percent
+    if not _chart_sources:
+        return ChartData([], [], threshold, now)
+    points = _chart_sources[0].series(environment, since, now)
+    markers = _build_markers(incident, suspect, since, external)
+    return ChartData(points, markers, threshold, now, _chart_sources[0].readings(environment, live_at, now))
 
 
-def measured(incident: Incident, now: datetime | None = None) -> Readings:
-    """Return only the figures of now, for whoever draws no chart. Two queries."""
-    if not _measuring:
+def get_current_readings(incident: Incident, now: datetime | None = None) -> Readings:
+    """Return only the current readings, for callers that draw no chart. Two queries."""
+    if not _chart_sources:
         return Readings()
-    return _measuring[0].readings(incident.environment, None, now or timezone.now())
+    return _chart_sources[0].readings(incident.environment, None, now or timezone.now())
 
 
-def above(readings: Readings, limit: float) -> bool:
-    """Say whether errors are above the limit, as far as it was measured lately."""
-    return readings.now_percent is not None and not readings.stale and readings.now_percent > limit
+def exceeds_threshold(readings: Readings, threshold: float) -> bool:
+    """Return True if a fresh reading shows an error rate above the threshold."""
+    return readings.error_percent is not None and not readings.stale and readings.error_percent > threshold
 
 
-def _marks(incident: Incident, suspect: Deployment | None, since: datetime, outside: bool) -> list[dict[str, Any]]:
-    known = {kind: one for kind, one in MARKS.items() if one.outside or not outside}
-    found = Event.objects.of_incident(incident.pk).filter(kind__in=known).order_by("-occurred_at")[:MOST_MARKS]
-    marks: list[dict[str, Any]] = [
-        {"at": event.occurred_at, "dotted": m.dotted, "kind": event.kind}
-        | ({"label": m.outside} if outside else {"label": m.label, "short": m.short or m.label})
-        for event in list(found)[::-1]
-        if (m := known[event.kind])
+def _build_markers(
+    incident: Incident, suspect: Deployment | None, since: datetime, external: bool
+) -> list[dict[str, Any]]:
+    styles = {kind: style for kind, style in MARKER_STYLES.items() if style.external_label or not external}
+    latest_events = (
+        Event.objects.for_incident(incident.pk).filter(kind__in=styles).order_by("-occurred_at")[:MAX_MARKERS]
+    )
+    markers: list[dict[str, Any]] = [
+        {"at": event.occurred_at, "dotted": style.dotted, "kind": event.kind}
+        | (
+            {"label": style.external_label}
+            if external
+            else {"label": style.label, "short": style.short_label or style.label}
+        )
+        for event in list(latest_events)[::-1]
+        if (style := styles[event.kind])
     ]
     if suspect and suspect.deployed_at >= since:
         state = "deployed" if suspect.pk == incident.environment.desired_id else "live"
-        release = {"label": "Updated"} if outside else {"label": suspect.version, "rest": state}
-        marks.insert(0, {"at": suspect.deployed_at, "kind": "deployed", **release})
-    return marks
+        release_label = {"label": "Updated"} if external else {"label": suspect.version, "rest": state}
+        markers.insert(0, {"at": suspect.deployed_at, "kind": "deployed", **release_label})
+    return markers

@@ -1,4 +1,4 @@
-"""The page "Now": what is broken, what runs, what waits for me, what was promised. The same for page and stream."""
+"""Context for the overview page ("Now"): incidents, production health and follow-ups. Shared by page and stream."""
 
 from __future__ import annotations
 
@@ -12,150 +12,175 @@ from django.utils import timezone
 from django.utils.functional import SimpleLazyObject
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import EVERYTHING, Sight, within
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
 from apps.approvals.models import Question
 from apps.deployments.models import Environment
-from apps.deployments.overview import InProduction, in_production, production_of
-from apps.incidents.health import Health, health_of
+from apps.deployments.overview import ProductionSummary, get_production_environments, summarize_environments
+from apps.incidents.health import Health, get_health_by_environment
 from apps.incidents.models import Incident
-from apps.incidents.next_step import Promise, promised
-from apps.incidents.page.situation import Situation, situation
+from apps.incidents.next_step import DueItem, list_due_items
+from apps.incidents.page.situation import Situation, build_situation
 
 T = TypeVar("T")
 
-SHOWN_WHOLE = 3  # so many incidents get their whole card; more at once are listed
-PLACES = 20  # so many environments are listed: of more, those that somebody has to look at first
+MAX_INCIDENT_CARDS = 3  # further active incidents are only listed
+MAX_LISTED_ENVIRONMENTS = 20  # beyond this, those that need attention are listed first
 WORST_FIRST = ("broken", "unmeasured", "in_order")
-RECENT = 5
+MAX_RECENT_INCIDENTS = 5
 
 
 @dataclass(frozen=True)
-class Missing:
-    """What keeps everybody from rolling back at all, and where whoever reads this can change it."""
+class SetupHint:
+    """What prevents any rollback, and where the viewer can fix it."""
 
-    fact: str
+    problem: str
     text: str
     url: str = ""
-    deed: str = ""
+    action_label: str = ""
 
 
-Obstacle = Callable[[UUID, Sequence[Environment]], str]
-_tell_missing: list[Callable[[Person], Missing | None]] = []
-_tell_obstacle: list[Obstacle] = []
+BlockerProvider = Callable[[UUID, Sequence[Environment]], str]
+_setup_hint_providers: list[Callable[[Person], SetupHint | None]] = []
+_blocker_providers: list[BlockerProvider] = []
 
 
-def offer_missing(tell: Callable[[Person], Missing | None], obstacle: Obstacle) -> None:
-    """Register who knows what an organisation still lacks for a first rollback. Called from an app's ready().
+def register_setup_providers(get_hint: Callable[[Person], SetupHint | None], get_blocker: BlockerProvider) -> None:
+    """Register callbacks that report what is missing for a first rollback. Call it from `AppConfig.ready()`.
 
-    `obstacle` says in a few words what stands between everybody and the targets that are there.
+    `get_blocker` returns a short label for why the existing rollback targets cannot be used.
     """
-    _tell_missing.append(tell)
-    _tell_obstacle.append(obstacle)
+    _setup_hint_providers.append(get_hint)
+    _blocker_providers.append(get_blocker)
 
 
-def what_is_missing(person: Person) -> Missing | None:
-    """Return what the person's organisation lacks for a first rollback, as the person can change it."""
-    return next((found for tell in _tell_missing if (found := tell(person))), None)
+def get_setup_hint(person: Person) -> SetupHint | None:
+    """Return what the person's organisation still needs for a first rollback, if anything."""
+    return next((hint for provider in _setup_hint_providers if (hint := provider(person))), None)
 
 
 @dataclass(frozen=True)
-class Now:
-    """Everything the page shows that is not one person's."""
+class Overview:
+    """The contents of the overview page that do not depend on the individual viewer."""
 
     situations: list[Situation]
-    more: list[Incident]
-    places: list[Environment]  # all of production
-    production: list[InProduction]  # what is listed of it
-    promised: list[Promise]
-    recent: list[Incident]
-    health: Mapping[UUID, Health]  # by environment
-    obstacle: str  # why nobody can go back to any target; empty where somebody can, or none is known
-    asked: str  # changes when the open questions do: what waits for one reader is read again only then
+    other_incidents: list[Incident]
+    places: list[Environment]  # all production environments
+    production: list[ProductionSummary]  # the listed ones
+    due_items: list[DueItem]
+    recent_incidents: list[Incident]
+    health: Mapping[UUID, Health]  # by environment id
+    rollback_blocker: str  # why no target can be used; "" if one can, or none is known
+    approvals_digest: str  # changes with the open approval requests, to refresh each viewer's list
 
     @property
-    def services(self) -> list[tuple[InProduction, Health]]:
-        """Each listed line of production with how it does."""
-        return [(line, self.health[line.environment.pk]) for line in self.production]
+    def services(self) -> list[tuple[ProductionSummary, Health]]:
+        """Each listed production environment with its health."""
+        return [(row, self.health[row.environment.pk]) for row in self.production]
 
     @property
-    def broken(self) -> list[tuple[Environment, Health]]:
-        """What breaks a limit now, whether or not somebody has declared an incident."""
-        return [(one, self.health[one.pk]) for one in self.places if self.health[one.pk].state == "broken"]
+    def unhealthy(self) -> list[tuple[Environment, Health]]:
+        """The environments that currently breach a threshold, with or without an incident."""
+        return [
+            (environment, self.health[environment.pk])
+            for environment in self.places
+            if self.health[environment.pk].state == "broken"
+        ]
 
     def count(self, state: str) -> int:
-        """How many environments are in this state."""
+        """Return the number of environments in this health state."""
         return sum(health.state == state for health in self.health.values())
 
     @property
-    def in_order(self) -> int:
-        """How many are measured and in order."""
+    def healthy_count(self) -> int:
         return self.count("in_order")
 
     @property
-    def unmeasured(self) -> int:
-        """Of how many nobody knows how they do."""
+    def unmeasured_count(self) -> int:
         return self.count("unmeasured")
 
 
-def now(organisation_id: UUID, person: Person | None = None, sight: Sight = EVERYTHING) -> Now:
-    """Return what is going on in an organisation, as far as it is in sight.
+def build_overview(
+    organisation_id: UUID, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
+) -> Overview:
+    """Return the visible part of an organisation's overview.
 
-    Next steps are as `person` sees them, or as everybody inside does. Production is read once it is shown: most events
-    concern only other parts of an open page.
+    Next steps are personalised for `person`, or generic if it is None. Production data is loaded lazily, because most
+    events only affect other parts of an open page.
     """
-    incidents = within(Incident.objects.filter(organisation_id=organisation_id).told(), sight)
+    incidents = filter_by_visibility(
+        Incident.objects.filter(organisation_id=organisation_id).with_related(), visibility
+    )
     active = list(incidents.active().order_by("severity", "-declared_at")[:20])
-    places = _once_shown(lambda: list(production_of(organisation_id, sight)))
-    health = _once_shown(lambda: health_of(list(places)))
-    production = _once_shown(lambda: _listed(organisation_id, to_look_at(list(places), health)))
-    return Now(
-        situations=[situation(incident, person) for incident in active[:SHOWN_WHOLE]],
-        more=active[SHOWN_WHOLE:],
-        places=places,
+    environments = _lazy(lambda: list(get_production_environments(organisation_id, visibility)))
+    health = _lazy(lambda: get_health_by_environment(list(environments)))
+    production = _lazy(
+        lambda: _load_production_rows(organisation_id, select_listed_environments(list(environments), health))
+    )
+    return Overview(
+        situations=[build_situation(incident, person) for incident in active[:MAX_INCIDENT_CARDS]],
+        other_incidents=active[MAX_INCIDENT_CARDS:],
+        places=environments,
         production=production,
         health=health,
-        obstacle=_once_shown(lambda: _obstacle(organisation_id, production)),
-        promised=promised(organisation_id, sight),
-        asked=_asked(organisation_id, sight),
-        recent=[] if active else list(incidents.filter(state="resolved").order_by("-resolved_at")[:RECENT]),
+        rollback_blocker=_lazy(lambda: _get_rollback_blocker(organisation_id, production)),
+        due_items=list_due_items(organisation_id, visibility),
+        approvals_digest=_get_approvals_digest(organisation_id, visibility),
+        recent_incidents=[]
+        if active
+        else list(incidents.filter(state="resolved").order_by("-resolved_at")[:MAX_RECENT_INCIDENTS]),
     )
 
 
-def _once_shown(read: Callable[[], T]) -> T:
-    return cast(T, SimpleLazyObject(read))
+def _lazy(load: Callable[[], T]) -> T:
+    return cast(T, SimpleLazyObject(load))
 
 
-def _obstacle(organisation_id: UUID, production: Sequence[InProduction]) -> str:
-    reachable = [line.environment for line in production if line.way_back]
-    return next((why for tell in _tell_obstacle if reachable and (why := tell(organisation_id, reachable))), "")
+def _get_rollback_blocker(organisation_id: UUID, production: Sequence[ProductionSummary]) -> str:
+    with_target = [row.environment for row in production if row.rollback_target]
+    return next(
+        (
+            blocker
+            for provider in _blocker_providers
+            if with_target and (blocker := provider(organisation_id, with_target))
+        ),
+        "",
+    )
 
 
-def to_look_at(places: Sequence[Environment], health: Mapping[UUID, Health]) -> list[UUID]:
-    """Return which environments are listed: all of a few; of many what fails, is not measured, or was released last."""
-    if len(places) <= PLACES:
-        return [one.pk for one in places]
-    newest_first = sorted(places, key=lambda one: one.live_since.timestamp() if one.live_since else 0, reverse=True)
-    worst_first = sorted(newest_first, key=lambda one: WORST_FIRST.index(health[one.pk].state))
-    return [one.pk for one in worst_first[:PLACES]]
+def select_listed_environments(environments: Sequence[Environment], health: Mapping[UUID, Health]) -> list[UUID]:
+    """Return the ids of the environments to list. If there are too many: unhealthy, unmeasured, then latest release."""
+    if len(environments) <= MAX_LISTED_ENVIRONMENTS:
+        return [environment.pk for environment in environments]
+    newest_first = sorted(
+        environments,
+        key=lambda environment: environment.live_since.timestamp() if environment.live_since else 0,
+        reverse=True,
+    )
+    worst_first = sorted(newest_first, key=lambda environment: WORST_FIRST.index(health[environment.pk].state))
+    return [environment.pk for environment in worst_first[:MAX_LISTED_ENVIRONMENTS]]
 
 
-def _listed(organisation_id: UUID, keys: Sequence[UUID]) -> list[InProduction]:
-    lines = in_production(production_of(organisation_id).filter(pk__in=keys))
-    return sorted(lines, key=lambda line: keys.index(line.environment.pk))
+def _load_production_rows(organisation_id: UUID, environment_ids: Sequence[UUID]) -> list[ProductionSummary]:
+    rows = summarize_environments(get_production_environments(organisation_id).filter(pk__in=environment_ids))
+    return sorted(rows, key=lambda row: environment_ids.index(row.environment.pk))
 
 
-def _asked(organisation_id: UUID, sight: Sight) -> str:
-    """Return a text that changes when a question is asked, answered or decided. One query."""
-    questions = within(Question.objects.filter(organisation_id=organisation_id, state="open"), sight)
-    found = questions.aggregate(
+def _get_approvals_digest(organisation_id: UUID, visibility: Visibility) -> str:
+    """Return a string that changes when an approval request is created, voted on or decided. One query."""
+    open_requests = filter_by_visibility(
+        Question.objects.filter(organisation_id=organisation_id, state="open"), visibility
+    )
+    totals = open_requests.aggregate(
         count=Count("pk", distinct=True),
         votes=Count("votes", filter=Q(votes__withdrawn_at=None)),
         newest=Max("asked_at"),
     )
-    newest = found["newest"]
-    return f"{found['count']}-{found['votes']}-{newest.timestamp() if newest else 0:.0f}"
+    latest_at = totals["newest"]
+    return f"{totals['count']}-{totals['votes']}-{latest_at.timestamp() if latest_at else 0:.0f}"
 
 
-def context(organisation_id: Any, person: Person | None = None, sight: Sight = EVERYTHING) -> dict[str, Any]:
-    """Return the context of the fragments of the page."""
-    return {"here": now(UUID(str(organisation_id)), person, sight), "now": timezone.now()}
+def build_context(
+    organisation_id: Any, person: Person | None = None, visibility: Visibility = FULL_VISIBILITY
+) -> dict[str, Any]:
+    """Return the template context for the page's fragments."""
+    return {"here": build_overview(UUID(str(organisation_id)), person, visibility), "now": timezone.now()}

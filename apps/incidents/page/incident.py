@@ -1,4 +1,4 @@
-"""The page of one incident: its situation, rollbacks, checklists and timeline. The same for page and stream."""
+"""Context for an incident's page: summary, rollbacks, checklists and timeline. Shared by page and stream."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import situation
-from apps.incidents.page.timeline import newest
-from apps.incidents.streams import INSIDE
+from apps.incidents.page.situation import build_situation
+from apps.incidents.page.timeline import get_latest_entries
+from apps.incidents.streams import INTERNAL
 
 
-def context(incident: Incident, person: Person | None = None, *, oldest_first: bool = False) -> dict[str, Any]:
-    """Return the context of the fragments of an incident's page."""
-    entries, earlier = newest(incident.pk, INSIDE, oldest_first=oldest_first)
+def build_context(incident: Incident, person: Person | None = None, *, oldest_first: bool = False) -> dict[str, Any]:
+    """Return the template context for the fragments of an incident's page."""
+    entries, has_earlier = get_latest_entries(incident.pk, INTERNAL, oldest_first=oldest_first)
     return {
-        "one": situation(incident, person),
+        "one": build_situation(incident, person),
         "incident": incident,
         "rollbacks": list(
             incident.rollbacks.select_related("question", "requester")
@@ -26,12 +26,12 @@ def context(incident: Incident, person: Person | None = None, *, oldest_first: b
         ),
         "checklists": list(incident.checklists.prefetch_related("items__ticks__person")),
         "entries": entries,
-        "earlier": earlier,
+        "earlier": has_earlier,
         "oldest_first": oldest_first,
         "now": timezone.now(),
     }
 
 
-def read(pk: Any, *, oldest_first: bool = False) -> dict[str, Any]:
-    """Return the same context by the incident's id, as the stream knows it."""
-    return context(Incident.objects.told().get(pk=pk), oldest_first=oldest_first)
+def load_context(incident_id: Any, *, oldest_first: bool = False) -> dict[str, Any]:
+    """Load the incident by id and return its context. Used by the stream."""
+    return build_context(Incident.objects.with_related().get(pk=incident_id), oldest_first=oldest_first)

@@ -1,4 +1,4 @@
-"""How the pages of incidents look in a stream: the same fragments and contexts as the first paint."""
+"""Renders the overview and incident pages for live streams, with the same fragments as the initial page load."""
 
 from __future__ import annotations
 
@@ -7,46 +7,48 @@ from typing import Any
 
 from django.template.loader import render_to_string
 
-from apps.accounts.visibility import sight_from
+from apps.accounts.visibility import parse_visibility_key
 from apps.incidents import streams
 from apps.incidents.page import home, incident
 from apps.timeline.models import Event
 
-ABOUT_PRODUCTION = {"environment", "deployment", "service", "freeze"}
-ABOUT_NOW = ABOUT_PRODUCTION | {"question", "incident", "rollback"}
+PRODUCTION_SUBJECT_KINDS = {"environment", "deployment", "service", "freeze"}
+OVERVIEW_SUBJECT_KINDS = PRODUCTION_SUBJECT_KINDS | {"question", "incident", "rollback"}
 
 
-def concerns_now(event: Event, key: str) -> bool:
-    """Say whether an event changes what the home page shows."""
-    return event.incident_id is not None or event.subject_kind in ABOUT_NOW
+def affects_overview(event: Event, key: str) -> bool:
+    """Return True if the event changes what the overview shows."""
+    return event.incident_id is not None or event.subject_kind in OVERVIEW_SUBJECT_KINDS
 
 
-def now(key: str, audience: str, *, production: bool = True) -> str:
-    """Return the home page of the organisation `key` as it is now, with what is in production unless told."""
-    context = home.context(key, sight=sight_from(audience.removeprefix(streams.INSIDE)))
-    return render_to_string("incidents/_home_partials.html", {**context, "streamed": True, "production": production})
+def render_overview(key: str, audience: str, *, include_production: bool = True) -> str:
+    """Render the overview fragments for the organisation whose id is `key`."""
+    context = home.build_context(key, visibility=parse_visibility_key(audience.removeprefix(streams.INTERNAL)))
+    return render_to_string(
+        "incidents/_home_partials.html", {**context, "streamed": True, "production": include_production}
+    )
 
 
-def changed_now(key: str, audience: str, events: Sequence[Event]) -> str:
-    """Return the parts of the home page that these events can have changed: most do not touch production."""
-    return now(key, audience, production=any(event.subject_kind in ABOUT_PRODUCTION for event in events))
+def render_overview_changes(key: str, audience: str, events: Sequence[Event]) -> str:
+    """Render the overview fragments that these events can affect. Most events do not affect production."""
+    return render_overview(
+        key, audience, include_production=any(event.subject_kind in PRODUCTION_SUBJECT_KINDS for event in events)
+    )
 
 
-def concerns_incident(event: Event, key: str) -> bool:
-    """Say whether an event is one of the incident `key`."""
+def affects_incident(event: Event, key: str) -> bool:
+    """Return True if the event belongs to the incident whose id is `key`."""
     return str(event.incident_id) == key
 
 
-def newest_first(key: str, audience: str) -> str:
-    """Return the page of the incident `key` as it is now, its newest events first."""
-    return _incident(key, oldest_first=False)
+def render_incident_newest_first(key: str, audience: str) -> str:
+    return _render_incident(key, oldest_first=False)
 
 
-def oldest_first(key: str, audience: str) -> str:
-    """Return the page of the incident `key` as it is now, its oldest events first."""
-    return _incident(key, oldest_first=True)
+def render_incident_oldest_first(key: str, audience: str) -> str:
+    return _render_incident(key, oldest_first=True)
 
 
-def _incident(key: str, *, oldest_first: bool) -> str:
-    context: dict[str, Any] = incident.read(key, oldest_first=oldest_first)
+def _render_incident(key: str, *, oldest_first: bool) -> str:
+    context: dict[str, Any] = incident.load_context(key, oldest_first=oldest_first)
     return render_to_string("incidents/_incident_partials.html", {**context, "streamed": True})

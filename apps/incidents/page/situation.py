@@ -1,4 +1,4 @@
-"""What one looks at in the first five seconds: what is broken, since when, which release, which way back, what now."""
+"""An incident at a glance: what is broken, since when, the suspect release, the rollback target and the next step."""
 
 from __future__ import annotations
 
@@ -9,152 +9,161 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.requests.acknowledgements import names_of, open_about
+from apps.approvals.requests.acknowledgements import get_pending_for_incident, list_person_names
 from apps.deployments.models import Deployment, ReleaseWindow
-from apps.deployments.releases.windows import window_of
+from apps.deployments.releases.windows import find_window
 from apps.deployments.targets import candidates
 from apps.deployments.targets.candidates import Suspect, Target
 from apps.incidents import events
-from apps.incidents.affected import Touched, touched
-from apps.incidents.health import health
+from apps.incidents.affected import AffectedNames, get_affected_names
+from apps.incidents.health import get_health
 from apps.incidents.models import Incident
-from apps.incidents.next_step import NextStep, Outlook, Reminder, next_step, outlook, reminders
-from apps.incidents.page.chart import Picture, picture
+from apps.incidents.next_step import NextStep, RecoveryForecast, Reminder, get_forecast, get_next_step, list_reminders
+from apps.incidents.page.chart import ChartData, build_chart
 from apps.incidents.states import IncidentState
 from apps.timeline.models import Event
 
 
 @dataclass(frozen=True)
 class Situation:
-    """Everything the situation card shows. `suspects` are ranked, the likeliest first; `untold` must still be told."""
+    """The contents of the situation card.
+
+    `suspects` are ranked, most likely first. `unacknowledged_names` are the people whose acknowledgement is pending.
+    """
 
     incident: Incident
     suspects: list[Suspect]
-    way_back: Target | None
-    picture: Picture
+    rollback_target: Target | None
+    chart: ChartData
     next: NextStep
-    outlook: Outlook
-    untold: list[str]
+    forecast: RecoveryForecast
+    unacknowledged_names: list[str]
     reminders: list[Reminder]
-    touched: Touched
-    window: ReleaseWindow | None  # in which the suspect went out
-    recovered_at: datetime | None = None  # since when it is measured to be in order again
+    affected: AffectedNames
+    window: ReleaseWindow | None  # the suspect's release window
+    recovered_at: datetime | None = None  # measured as healthy since then
 
     @property
     def suspect(self) -> Suspect | None:
-        """The release that is suspected most."""
+        """The most likely suspect."""
         return self.suspects[0] if self.suspects else None
 
     @property
-    def ends_at(self) -> datetime:
-        """The end of the time to recover."""
-        return recover_by(self.incident)
+    def recovery_deadline(self) -> datetime:
+        """When the recovery time objective (RTO) expires."""
+        return get_recovery_deadline(self.incident)
 
     @property
-    def rail_now(self) -> datetime:
-        """Up to where the time is spent: now, or when it was over."""
-        return min(self.over_at or self.picture.now, self.ends_at)
+    def elapsed_until(self) -> datetime:
+        """The end of the elapsed part of the time bar: now, or when the clock stopped, capped at the deadline."""
+        return min(self.clock_stopped_at or self.chart.now, self.recovery_deadline)
 
     @property
-    def over_at(self) -> datetime | None:
-        """When the clock stopped: the service recovered, or somebody resolved the incident."""
+    def clock_stopped_at(self) -> datetime | None:
+        """When the service recovered or the incident was resolved, or None."""
         return self.recovered_at or self.incident.resolved_at
 
     @property
-    def rail_word(self) -> str:
-        """What that moment is."""
+    def elapsed_label(self) -> str:
+        """The label for `elapsed_until`."""
         return "in order" if self.recovered_at else "resolved" if self.incident.resolved_at else "now"
 
     @property
-    def late(self) -> bool:
-        """Say whether the time to recover has run out."""
-        return (self.over_at or self.picture.now) > self.ends_at
+    def is_past_deadline(self) -> bool:
+        """True if the RTO was exceeded."""
+        return (self.clock_stopped_at or self.chart.now) > self.recovery_deadline
 
     @property
-    def counting(self) -> bool:
-        """Say whether the clock still runs."""
-        return self.over_at is None and not self.late
+    def is_counting_down(self) -> bool:
+        """True while the RTO countdown is running."""
+        return self.clock_stopped_at is None and not self.is_past_deadline
 
     @property
-    def words(self) -> str:
-        """How much fails, in words people say: "About 1 in 3 requests fails"; empty while nothing fails."""
-        return share_in_words(self.picture.readings.now_percent) if self.picture.failing else ""
+    def error_rate_text(self) -> str:
+        """The error rate in plain language, such as "About 1 in 3 requests fails". Empty below the threshold."""
+        return format_error_rate(self.chart.readings.error_percent) if self.chart.is_failing else ""
 
 
-def recover_by(incident: Incident) -> datetime:
-    """Return when the service's time to recover ends, counted from the start of the trouble."""
+def get_recovery_deadline(incident: Incident) -> datetime:
+    """Return when the service's RTO expires, counted from the start of the incident."""
     return incident.started_at + timedelta(minutes=incident.service.rto_minutes)
 
 
-def recovered_at(incident: Incident) -> datetime | None:
-    """Return when the last change was done, where the service is measured to be in order since; else None."""
-    if incident.state != IncidentState.MONITORING or health(incident.environment).state != "in_order":
+def get_recovered_at(incident: Incident) -> datetime | None:
+    """Return when monitoring last began, if the incident is being monitored and the service is healthy; else None."""
+    if incident.state != IncidentState.MONITORING or get_health(incident.environment).state != "in_order":
         return None
-    done = Event.objects.of_incident(incident.pk).filter(kind=events.MONITORED.name).order_by("-seq")
-    return done.values_list("occurred_at", flat=True).first()
+    monitoring_events = (
+        Event.objects.for_incident(incident.pk).filter(kind=events.MONITORING_STARTED.name).order_by("-seq")
+    )
+    return monitoring_events.values_list("occurred_at", flat=True).first()
 
 
-def situation(incident: Incident, person: Person | None = None, now: datetime | None = None) -> Situation:
-    """Return the situation of an incident (from `Incident.objects.told()`), its next step as `person` sees it."""
+def build_situation(incident: Incident, person: Person | None = None, now: datetime | None = None) -> Situation:
+    """Build the situation of an incident loaded with `with_related()`. The next step is personalised for `person`."""
     now = now or timezone.now()
-    suspected = suspects_of(incident)
-    suspect = suspected[0].deployment if suspected else None
-    back = way_back(incident, suspect)
+    suspects = rank_suspects(incident)
+    suspect = suspects[0].deployment if suspects else None
+    rollback_target = find_rollback_target(incident, suspect)
     return Situation(
         incident=incident,
-        suspects=suspected,
-        way_back=back,
-        picture=picture(incident, suspect, now),
-        next=next_step(incident, person, back.deployment if back else None),
-        outlook=outlook(incident),
-        untold=names_of(open_about(incident.pk)),
-        reminders=reminders(incident),
-        touched=touched(incident),
-        window=window_of(suspect),
-        recovered_at=recovered_at(incident),
+        suspects=suspects,
+        rollback_target=rollback_target,
+        chart=build_chart(incident, suspect, now),
+        next=get_next_step(incident, person, rollback_target.deployment if rollback_target else None),
+        forecast=get_forecast(incident),
+        unacknowledged_names=list_person_names(get_pending_for_incident(incident.pk)),
+        reminders=list_reminders(incident),
+        affected=get_affected_names(incident),
+        window=find_window(suspect),
+        recovered_at=get_recovered_at(incident),
     )
 
 
-def suspects_of(incident: Incident) -> list[Suspect]:
-    """Return the suspected releases, the one that somebody named before those that only the clock suspects."""
-    found = candidates.suspects(incident.environment, incident.started_at)
+def rank_suspects(incident: Incident) -> list[Suspect]:
+    """Return the suspected releases. One that a person named comes before those suspected only by timing."""
+    by_timing = candidates.list_suspects(incident.environment, incident.started_at)
     if incident.suspect is None:
-        return found
-    named = next((one for one in found if one.deployment.pk == incident.suspect_id), None)
-    first = named or Suspect(incident.suspect, 0.0, f"Somebody named {incident.suspect.version} as the cause.")
-    return [first, *(one for one in found if one is not named)]
+        return by_timing
+    named_suspect = next((suspect for suspect in by_timing if suspect.deployment.pk == incident.suspect_id), None)
+    top_suspect = named_suspect or Suspect(
+        incident.suspect, 0.0, f"Somebody named {incident.suspect.version} as the cause."
+    )
+    return [top_suspect, *(suspect for suspect in by_timing if suspect is not named_suspect)]
 
 
-def way_back(incident: Incident, suspect: Deployment | None = None) -> Target | None:
-    """Return the newest known-good release that is neither live nor suspected. One query; asks nobody outside."""
-    for target in candidates.known_good(incident.environment, incident.started_at, ask=False):
+def find_rollback_target(incident: Incident, suspect: Deployment | None = None) -> Target | None:
+    """Return the latest known-good release that is neither live nor suspected. One query; calls no provider."""
+    for target in candidates.list_targets(incident.environment, incident.started_at, query_host=False):
         if target.known_good and (suspect is None or target.deployment.pk != suspect.pk):
             return target
     return None
 
 
-def strip(incident: Incident, current: str = "", shown: Situation | None = None) -> dict[str, Any]:
-    """Return the context of `parts/_strip.html` for every page of an incident (its service must be loaded).
+def build_header_context(
+    incident: Incident, current_tab: str = "", loaded_situation: Situation | None = None
+) -> dict[str, Any]:
+    """Return the context for `parts/_strip.html`, the header of all incident pages. The service must be loaded.
 
-    `shown` is its situation, where the page has read it already.
+    Pass `loaded_situation` if the page has already built it.
     """
-    ends_at = recover_by(incident)
-    recovered = shown.recovered_at if shown else recovered_at(incident)
-    counting = incident.resolved_at is None and timezone.now() < ends_at and recovered is None
+    deadline = get_recovery_deadline(incident)
+    recovery_time = loaded_situation.recovered_at if loaded_situation else get_recovered_at(incident)
+    is_counting_down = incident.resolved_at is None and timezone.now() < deadline and recovery_time is None
     return {
         "severity": incident.severity,
         "title": incident.title,
         "since": incident.started_at,
-        "until": ends_at if counting else None,
+        "until": deadline if is_counting_down else None,
         "incident_url": incident.get_absolute_url(),
         "timeline_url": f"{incident.get_absolute_url()}timeline/",
         "status_url": incident.status_url,
-        "current": current,
+        "current": current_tab,
     }
 
 
-def share_in_words(percent: float | None) -> str:
-    """Say a share of failing requests as people do; whole fractions up to one in ten, numbers beyond."""
+def format_error_rate(percent: float | None) -> str:
+    """Format an error rate in plain language: as a fraction down to one in ten, and as a percentage below that."""
     if percent is None or percent <= 0:
         return ""
     if percent >= 95:

@@ -1,4 +1,4 @@
-"""Events as people read them in a timeline: time, icon, who, what. Reads only."""
+"""Converts audit events to timeline entries with a time, icon, actor and text. Read-only."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import Any
 
 from django.db.models import Prefetch, Q
 
-from apps.incidents import events as said
+from apps.incidents import events as incident_events
 from apps.incidents.models import Attachment, Note
-from apps.incidents.streams import INSIDE, events_of
-from apps.timeline.event_kinds import fine_kinds
+from apps.incidents.streams import INTERNAL, get_visible_events
+from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
 
-SHOWN = 40
+PAGE_SIZE = 40
 
 ICONS = (
     ("incident.declared", "flag"),
@@ -45,8 +45,8 @@ ICONS = (
 )
 
 
-# What a reader may want to see alone: the word in the address, its label, and how the kinds of its events begin.
-GROUPS: dict[str, tuple[str, tuple[str, ...]]] = {
+# Timeline filters: URL parameter value → (label, event kind prefixes).
+FILTER_GROUPS: dict[str, tuple[str, tuple[str, ...]]] = {
     "notes": ("Notes", ("incident.noted",)),
     "incident": ("The incident itself", ("incident.",)),
     "signals": ("Signals", ("alert.", "alarm.", "user_report.", "watch.")),
@@ -56,42 +56,47 @@ GROUPS: dict[str, tuple[str, tuple[str, ...]]] = {
     "production": ("Production", ("environment.", "deployment.", "freeze.", "connection.")),
     "checklists": ("Checklists", ("checklist.", "item.")),
 }
-HIDDEN = (said.RECALLED.name, said.CORRECTED.name)  # told by the note itself, in its place and as it reads now
+HIDDEN_KINDS = (
+    incident_events.NOTE_BACKDATED.name,
+    incident_events.NOTE_CORRECTED.name,
+)  # the note itself is shown instead
 
 
 @dataclass(frozen=True)
-class Wanted:
-    """What a reader of the whole timeline wants to see. `group` is a word of GROUPS; `words` must all occur."""
+class TimelineFilter:
+    """Filters for the full timeline. `group` is a key of FILTER_GROUPS; every word of `query` must match."""
 
     group: str = ""
-    words: str = ""
+    query: str = ""
     by_people: bool = False
 
-    def of(self, events: EventQuerySet) -> EventQuerySet:
-        """Leave out what is not wanted."""
-        if self.group in GROUPS:
-            beginnings = (Q(kind__startswith=beginning) for beginning in GROUPS[self.group][1])
-            events = events.filter(next(beginnings) if len(GROUPS[self.group][1]) == 1 else _any(beginnings))
-        for word in self.words.split()[:8]:
-            events = events.filter(text__icontains=word)
+    def apply(self, events: EventQuerySet) -> EventQuerySet:
+        """Return the events that match the filters."""
+        if self.group in FILTER_GROUPS:
+            conditions = (Q(kind__startswith=prefix) for prefix in FILTER_GROUPS[self.group][1])
+            events = events.filter(
+                next(conditions) if len(FILTER_GROUPS[self.group][1]) == 1 else _combine_with_or(conditions)
+            )
+        for term in self.query.split()[:8]:
+            events = events.filter(text__icontains=term)
         return events.filter(actor__isnull=False) if self.by_people else events
 
     @property
-    def notes(self) -> bool:
-        """Whether recalled notes are wanted; those are found by their words later."""
+    def includes_notes(self) -> bool:
+        """True if backdated notes are included. The text search is applied to them separately."""
         return self.group in ("", "notes", "incident")
 
 
-def _any(conditions: Iterable[Q]) -> Q:
-    found = Q()
+def _combine_with_or(conditions: Iterable[Q]) -> Q:
+    combined = Q()
     for condition in conditions:
-        found |= condition
-    return found
+        combined |= condition
+    return combined
 
 
 @dataclass(frozen=True)
 class Entry:
-    """One line; the names are those of `parts/_timeline_entry.html`."""
+    """One timeline entry. Field names match the variables of `parts/_timeline_entry.html`."""
 
     id: str
     seq: int
@@ -101,89 +106,128 @@ class Entry:
     text: str
     note: str
     visibility: str
-    written: Note | None = None  # the note behind it, with its files
+    source_note: Note | None = None  # the note, with its attachments
 
 
-def entry(event: Event) -> Entry:
-    """Return an event as one line; the actor's name is taken out of the sentence where it begins with it."""
-    note = str(event.details.get("note", "")) if event.kind == "incident.noted" else ""
+def build_entry(event: Event) -> Entry:
+    """Convert an event to an entry. A leading actor name is moved from the text to `actor`."""
+    note_text = str(event.details.get("note", "")) if event.kind == "incident.noted" else ""
     text = event.text
-    named = bool(event.actor_name) and text.startswith(f"{event.actor_name} ")
-    if named:
+    starts_with_actor = bool(event.actor_name) and text.startswith(f"{event.actor_name} ")
+    if starts_with_actor:
         text = text[len(event.actor_name) + 1 :]
-    if note:
+    if note_text:
         text = "noted"
     return Entry(
         id=str(event.seq),
         seq=event.seq or 0,
         at=event.occurred_at,
-        icon=next((icon for start, icon in ICONS if event.kind.startswith(start)), "info"),
-        actor=event.actor_name if named else "",
+        icon=next((icon for prefix, icon in ICONS if event.kind.startswith(prefix)), "info"),
+        actor=event.actor_name if starts_with_actor else "",
         text=text,
-        note=note,
+        note=note_text,
         visibility=event.visibility,
     )
 
 
-def newest(incident_id: Any, audience: str, *, oldest_first: bool = False) -> tuple[list[Entry], bool]:
-    """Return the newest entries that matter, in the wanted order, and whether there are earlier ones.
+def get_latest_entries(incident_id: Any, audience: str, *, oldest_first: bool = False) -> tuple[list[Entry], bool]:
+    """Return the latest significant entries in the requested order, and whether there are earlier ones.
 
-    The small moves of the machine are left out; `before` has them all.
+    Fine-grained engine events are omitted; `get_page` includes them.
     """
-    events = events_of(incident_id, audience).exclude(kind__in=[*fine_kinds(), *HIDDEN])
-    found = list(events.order_by("-seq")[: SHOWN + 1])
-    entries = _in_place(incident_id, audience, found[:SHOWN], first=True, last=len(found) <= SHOWN)
-    return (entries[::-1] if oldest_first else entries), len(found) > SHOWN
+    events = get_visible_events(incident_id, audience).exclude(kind__in=[*list_verbose_kinds(), *HIDDEN_KINDS])
+    latest_events = list(events.order_by("-seq")[: PAGE_SIZE + 1])
+    entries = _build_entries(
+        incident_id,
+        audience,
+        latest_events[:PAGE_SIZE],
+        is_first_page=True,
+        is_last_page=len(latest_events) <= PAGE_SIZE,
+    )
+    return (entries[::-1] if oldest_first else entries), len(latest_events) > PAGE_SIZE
 
 
-def before(
-    incident_id: Any, audience: str, seq: int, wanted: Wanted = Wanted()  # frozen
-) -> tuple[list[Entry], int | None]:  # fmt: skip
-    """Return the entries before number `seq` (0: the newest), newest first, and the number to go on with."""
-    events = wanted.of(events_of(incident_id, audience).exclude(kind__in=HIDDEN))
-    found = list((events.filter(seq__lt=seq) if seq else events).order_by("-seq")[: SHOWN + 1])
-    more = found[SHOWN - 1].seq if len(found) > SHOWN else None
-    entries = _in_place(incident_id, audience, found[:SHOWN], first=not seq, last=more is None, wanted=wanted)
-    return entries, more
+def get_page(
+    incident_id: Any,
+    audience: str,
+    before_seq: int,
+    filters: TimelineFilter = TimelineFilter(),  # frozen
+) -> tuple[list[Entry], int | None]:
+    """Return the entries before `before_seq` (0 for the latest), newest first, and the next page's cursor."""
+    events = filters.apply(get_visible_events(incident_id, audience).exclude(kind__in=HIDDEN_KINDS))
+    page_events = list((events.filter(seq__lt=before_seq) if before_seq else events).order_by("-seq")[: PAGE_SIZE + 1])
+    next_cursor = page_events[PAGE_SIZE - 1].seq if len(page_events) > PAGE_SIZE else None
+    entries = _build_entries(
+        incident_id,
+        audience,
+        page_events[:PAGE_SIZE],
+        is_first_page=not before_seq,
+        is_last_page=next_cursor is None,
+        filters=filters,
+    )
+    return entries, next_cursor
 
 
-def _in_place(
-    incident_id: Any, audience: str, events: Sequence[Event], *, first: bool, last: bool, wanted: Wanted | None = None
+def _build_entries(
+    incident_id: Any,
+    audience: str,
+    events: Sequence[Event],
+    *,
+    is_first_page: bool,
+    is_last_page: bool,
+    filters: TimelineFilter | None = None,
 ) -> list[Entry]:
-    """Return the entries of a page, newest first, with notes as they read now, and recalled ones where they belong."""
-    if audience != INSIDE:
-        return [entry(event) for event in events]
-    notes = _notes_of(incident_id, events, first=first, last=last) if wanted is None or wanted.notes else {}
+    """Return a page's entries, newest first, with notes in their current text and backdated ones at their own time."""
+    if audience != INTERNAL:
+        return [build_entry(event) for event in events]
+    notes = (
+        _load_notes(incident_id, events, is_first_page=is_first_page, is_last_page=is_last_page)
+        if filters is None or filters.includes_notes
+        else {}
+    )
     entries = []
     for event in events:
-        written = notes.pop(event.subject_id, None) if event.subject_kind == "note" else None
-        if written is None:
-            entries.append(entry(event))
-        elif written.recalled:
-            notes[event.subject_id] = written
+        source_note = notes.pop(event.subject_id, None) if event.subject_kind == "note" else None
+        if source_note is None:
+            entries.append(build_entry(event))
+        elif source_note.recalled:
+            notes[event.subject_id] = source_note
         else:
-            entries.append(replace(entry(event), note=written.text, written=written))
-    words = wanted.words.casefold().split()[:8] if wanted else []
-    recalled = [each for each in notes.values() if all(word in each.text.casefold() for word in words)]
-    entries += [_recalled(each) for each in recalled]
-    return sorted(entries, key=lambda one: (one.at, one.seq), reverse=True) if recalled else entries
+            entries.append(replace(build_entry(event), note=source_note.text, source_note=source_note))
+    search_terms = filters.query.casefold().split()[:8] if filters else []
+    backdated = [note for note in notes.values() if all(term in note.text.casefold() for term in search_terms)]
+    entries += [_build_backdated_entry(note) for note in backdated]
+    return (
+        sorted(entries, key=lambda timeline_entry: (timeline_entry.at, timeline_entry.seq), reverse=True)
+        if backdated
+        else entries
+    )
 
 
-def _notes_of(incident_id: Any, events: Sequence[Event], *, first: bool, last: bool) -> dict[str, Note]:
-    """Return the notes behind these events, and those that happened between them, by id. Two queries."""
-    keys = [event.subject_id for event in events if event.subject_kind == "note"]
-    between = Q(recalled=True)
-    if events and not first:
-        between &= Q(occurred_at__lt=events[0].occurred_at)
-    if events and not last:
-        between &= Q(occurred_at__gte=events[-1].occurred_at)
-    files = Prefetch("attachments", Attachment.objects.defer("content"))
-    rows = Note.objects.filter(Q(pk__in=keys) | between, incident_id=incident_id)
-    return {str(note.pk): note for note in rows.select_related("author").prefetch_related(files)}
+def _load_notes(
+    incident_id: Any, events: Sequence[Event], *, is_first_page: bool, is_last_page: bool
+) -> dict[str, Note]:
+    """Return the notes of these events, and backdated notes in the same time range, by id. Two queries."""
+    note_ids = [event.subject_id for event in events if event.subject_kind == "note"]
+    backdated_in_range = Q(recalled=True)
+    if events and not is_first_page:
+        backdated_in_range &= Q(occurred_at__lt=events[0].occurred_at)
+    if events and not is_last_page:
+        backdated_in_range &= Q(occurred_at__gte=events[-1].occurred_at)
+    attachments = Prefetch("attachments", Attachment.objects.defer("content"))
+    notes = Note.objects.filter(Q(pk__in=note_ids) | backdated_in_range, incident_id=incident_id)
+    return {str(note.pk): note for note in notes.select_related("author").prefetch_related(attachments)}
 
 
-def _recalled(note: Note) -> Entry:
+def _build_backdated_entry(note: Note) -> Entry:
     return Entry(
-        id=f"note-{note.pk}", seq=0, at=note.occurred_at, icon="message-square", actor=note.author.name,
-        text="added later", note=note.text, visibility="internal", written=note,
-    )  # fmt: skip
+        id=f"note-{note.pk}",
+        seq=0,
+        at=note.occurred_at,
+        icon="message-square",
+        actor=note.author.name,
+        text="added later",
+        note=note.text,
+        visibility="internal",
+        source_note=note,
+    )

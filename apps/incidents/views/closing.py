@@ -1,4 +1,4 @@
-"""What was promised about an incident, and closing it when nothing is left."""
+"""Views for an incident's follow-ups and for closing it."""
 
 from __future__ import annotations
 
@@ -12,27 +12,27 @@ from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.requests import Request
 from apps.incidents import lifecycle
-from apps.incidents.commitments import ledger
-from apps.incidents.page.situation import strip
-from apps.incidents.permissions import may_lead, may_read_the_record
-from apps.incidents.views.lookup import inside_incident
+from apps.incidents.commitments import list_follow_ups
+from apps.incidents.page.situation import build_header_context
+from apps.incidents.permissions import may_lead, may_read_audit_log
+from apps.incidents.views.lookup import get_internal_incident
 
 
 @require_GET
-def promises(request: Request, pk: UUID) -> HttpResponse:
-    """Every promise, open or kept, with its proof."""
-    found, now = inside_incident(request, pk), timezone.now()
-    pledges = ledger(found)
-    rows = [{"pledge": pledge, "late": pledge.late(now)} for pledge in pledges]
-    left = sum(pledge.kept_at is None for pledge in pledges)
-    context = {"incident": found, "rows": rows, "left": left, "strip": strip(found)}
-    context["may_read_record"] = may_read_the_record(request)
-    return render(request, "incidents/promises.html", {**context, "may_lead": may_lead(request.person, found)})
+def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
+    """List an incident's open and completed follow-ups with their evidence."""
+    incident, now = get_internal_incident(request, pk), timezone.now()
+    follow_ups = list_follow_ups(incident)
+    rows = [{"pledge": follow_up, "late": follow_up.is_late(now)} for follow_up in follow_ups]
+    open_count = sum(follow_up.completed_at is None for follow_up in follow_ups)
+    context = {"incident": incident, "rows": rows, "left": open_count, "strip": build_header_context(incident)}
+    context["may_read_record"] = may_read_audit_log(request)
+    return render(request, "incidents/promises.html", {**context, "may_lead": may_lead(request.person, incident)})
 
 
 @require_POST
-def create_closure(request: Request, pk: UUID) -> HttpResponse:
-    """Close it; over open promises only with a reason."""
-    lifecycle.close(inside_incident(request, pk), by=request.person, reason=request.POST.get("reason", ""))
+def close_incident(request: Request, pk: UUID) -> HttpResponse:
+    """Close the incident. A reason is required while follow-ups are open."""
+    lifecycle.close(get_internal_incident(request, pk), by=request.person, reason=request.POST.get("reason", ""))
     messages.success(request, "The incident is closed. Everything about it stays readable.")
     return redirect("incidents:promises", pk)

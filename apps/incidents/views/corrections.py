@@ -1,4 +1,4 @@
-"""Corrections by people: words, severity, lead, cause, and that it was over."""
+"""Views for revising an incident: its details, severity, lead and cause, and reopening it."""
 
 from __future__ import annotations
 
@@ -10,83 +10,85 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.form_posts import refuse_into
-from apps.accounts.local_times import tell_how_taken
+from apps.accounts.form_posts import capture_form_errors
+from apps.accounts.local_times import show_dst_notes
 from apps.accounts.requests import Request
 from apps.incidents import corrections, lifecycle
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import strip
+from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_lead
-from apps.incidents.views.forms import CauseForm, CommandForm, CorrectForm, SeverityForm
-from apps.incidents.views.lookup import inside_incident
+from apps.incidents.views.forms import CauseForm, CommanderForm, EditIncidentForm, SeverityForm
+from apps.incidents.views.lookup import get_internal_incident
 
 
 @require_http_methods(["GET", "POST"])
-def correction(request: Request, pk: UUID) -> HttpResponse:
-    """Say it in other words or numbers, also when it is over."""
-    found = inside_incident(request, pk)
-    may_lead(request.person, found).or_refuse()
-    form = CorrectForm(request.POST or None, incident=found)
+def edit_incident(request: Request, pk: UUID) -> HttpResponse:
+    """Correct an incident's details, even after it is resolved."""
+    incident = get_internal_incident(request, pk)
+    may_lead(request.person, incident).raise_if_denied()
+    form = EditIncidentForm(request.POST or None, incident=incident)
     if form.is_valid():
-        with refuse_into(form):
-            corrections.correct(found, by=request.person, **form.said())
+        with capture_form_errors(form):
+            corrections.correct(incident, by=request.person, **form.get_changed_values())
             messages.success(request, "Corrected. The first words stay in the timeline.")
-            tell_how_taken(request, form)
-            return redirect(found)
-    context = {"incident": found, "form": form, "strip": strip(found)}
+            show_dst_notes(request, form)
+            return redirect(incident)
+    context = {"incident": incident, "form": form, "strip": build_header_context(incident)}
     return render(request, "incidents/correction.html", context, status=422 if form.errors else 200)
 
 
 @require_POST
-def create_severity(request: Request, pk: UUID) -> HttpResponse:
-    """Judge it anew."""
-    found = inside_incident(request, pk)
-    form = SeverityForm(request.POST, incident=found, person=request.person)
+def update_severity(request: Request, pk: UUID) -> HttpResponse:
+    """Change the incident's severity."""
+    incident = get_internal_incident(request, pk)
+    form = SeverityForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return _ask_again(request, found, form, "Change the severity")
-    found = lifecycle.change_severity(found, by=request.person, **form.cleaned_data)
-    messages.success(request, f"The severity is {found.severity} now.")
-    return redirect(found)
+        return _render_invalid_form(request, incident, form, "Change the severity")
+    incident = lifecycle.change_severity(incident, by=request.person, **form.cleaned_data)
+    messages.success(request, f"The severity is {incident.severity} now.")
+    return redirect(incident)
 
 
 @require_POST
-def create_command(request: Request, pk: UUID) -> HttpResponse:
-    """Take command, or say who leads."""
-    found = inside_incident(request, pk)
+def update_commander(request: Request, pk: UUID) -> HttpResponse:
+    """Take command of the incident, or assign another lead."""
+    incident = get_internal_incident(request, pk)
     if "commander" not in request.POST:
-        lifecycle.take_command(found, by=request.person)
+        lifecycle.take_command(incident, by=request.person)
         messages.success(request, "You lead this incident now.")
-        return redirect(found)
-    form = CommandForm(request.POST, incident=found, person=request.person)
+        return redirect(incident)
+    form = CommanderForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return _ask_again(request, found, form, "Change the incident lead")
-    to = form.cleaned_data["commander"]
-    lifecycle.give_command(found, by=request.person, to=to)
-    messages.success(request, f"{to.name} is incident lead.")
-    return redirect(found)
+        return _render_invalid_form(request, incident, form, "Change the incident lead")
+    commander = form.cleaned_data["commander"]
+    lifecycle.assign_command(incident, by=request.person, commander=commander)
+    messages.success(request, f"{commander.name} is incident lead.")
+    return redirect(incident)
 
 
 @require_POST
-def create_cause(request: Request, pk: UUID) -> HttpResponse:
-    """Name the cause."""
-    found = inside_incident(request, pk)
-    form = CauseForm(request.POST, incident=found, person=request.person)
+def update_cause(request: Request, pk: UUID) -> HttpResponse:
+    """Record the cause of the incident."""
+    incident = get_internal_incident(request, pk)
+    form = CauseForm(request.POST, incident=incident, person=request.person)
     if not form.is_valid():
-        return _ask_again(request, found, form, "Name the cause")
-    lifecycle.identify(found, by=request.person, **form.cleaned_data)
+        return _render_invalid_form(request, incident, form, "Name the cause")
+    lifecycle.identify(incident, by=request.person, **form.cleaned_data)
     messages.success(request, "The cause is named.")
-    return redirect(found)
+    return redirect(incident)
 
 
 @require_POST
-def create_reopening(request: Request, pk: UUID) -> HttpResponse:
-    """Say that it is not over after all."""
-    found = lifecycle.reopen(inside_incident(request, pk), by=request.person, reason=request.POST.get("reason", ""))
-    messages.success(request, f"{found.reference} is open again. Tell those who were told that it was over.")
-    return redirect(found)
+def reopen_incident(request: Request, pk: UUID) -> HttpResponse:
+    """Reopen a resolved incident."""
+    incident = lifecycle.reopen(
+        get_internal_incident(request, pk), by=request.person, reason=request.POST.get("reason", "")
+    )
+    messages.success(request, f"{incident.reference} is open again. Tell those who were told that it was over.")
+    return redirect(incident)
 
 
-def _ask_again(request: Request, found: Incident, form: Form, deed: str) -> HttpResponse:
-    """Show a form of the incident's page alone, with what is not clear in it."""
-    context = {"incident": found, "form": form, "deed": deed, "strip": strip(found)}
+def _render_invalid_form(request: Request, incident: Incident, form: Form, action_label: str) -> HttpResponse:
+    """Render one of the incident page's forms on a separate page, with its errors."""
+    context = {"incident": incident, "form": form, "deed": action_label, "strip": build_header_context(incident)}
     return render(request, "incidents/asked_again.html", context, status=422)

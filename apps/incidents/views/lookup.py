@@ -1,4 +1,4 @@
-"""Find what a page is about, in the reader's own organisation; whoever may not see the inside is told so."""
+"""Looks up the incident for a view within the viewer's organisation, with permission checks."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.incidents.models import Incident
-from apps.timeline.exceptions import Missing
+from apps.timeline.exceptions import NotFoundError
 
 
-def incident_of(request: Request, pk: UUID) -> Incident:
-    """Return the incident of a page; the same 404 for a foreign and an unknown one. Raises Missing."""
+def get_incident_or_404(request: Request, pk: UUID) -> Incident:
+    """Return a visible incident. Raises the same `NotFoundError` for an unknown id and another organisation's."""
     try:
-        return Incident.objects.visible_to(request.person).told().get(pk=pk)
+        return Incident.objects.visible_to(request.person).with_related().get(pk=pk)
     except Incident.DoesNotExist:
-        raise Missing("There is no such incident here. It may belong to another organisation.") from None
+        raise NotFoundError("There is no such incident here. It may belong to another organisation.") from None
 
 
-def inside_incident(request: Request, pk: UUID) -> Incident:
-    """Return the incident for somebody who may see the inside. Raises Missing or Forbidden."""
-    found = incident_of(request, pk)
-    may(request.person, SEE_INTERNAL, found).or_refuse()
-    return found
+def get_internal_incident(request: Request, pk: UUID) -> Incident:
+    """Return the incident, requiring internal access to it. Raises `NotFoundError` or `ForbiddenError`."""
+    incident = get_incident_or_404(request, pk)
+    may(request.person, SEE_INTERNAL, incident).raise_if_denied()
+    return incident

@@ -1,4 +1,4 @@
-"""What people fill in about their severities and their clients."""
+"""Forms for an organisation's severity definitions and clients."""
 
 from __future__ import annotations
 
@@ -8,46 +8,46 @@ from django import forms
 from django.db import transaction
 
 from apps.accounts.models import Organisation
-from apps.accounts.parsing.form_fields import LengthField
+from apps.accounts.parsing.form_fields import DurationField
 from apps.deployments.views.forms import NamesField
 from apps.incidents import terms
 from apps.incidents.models import Severity
 
 
 class SeveritiesForm(forms.Form):
-    """For each severity its name, its meaning and the minutes to answer."""
+    """The name, meaning and response time of each severity."""
 
     def __init__(self, organisation: Organisation, data: Any = None) -> None:
         self.organisation = organisation
         initial = {}
-        for one in terms.meanings(organisation.pk):
+        for definition in terms.list_severity_definitions(organisation.pk):
             for name in ("name", "meaning", "respond_minutes"):
-                initial[f"{one.severity}_{name}"] = getattr(one, name)
+                initial[f"{definition.severity}_{name}"] = getattr(definition, name)
         super().__init__(data, initial=initial)
         for severity in Severity.values:
             self.fields[f"{severity}_name"] = forms.CharField(label="Called", max_length=40, required=False)
             self.fields[f"{severity}_meaning"] = forms.CharField(label="It means", max_length=300, required=False)
-            self.fields[f"{severity}_respond_minutes"] = LengthField(
-                label="Minutes to answer", min_value=1, max_value=terms.LONGEST_RESPONSE, required=False
+            self.fields[f"{severity}_respond_minutes"] = DurationField(
+                label="Minutes to answer", min_value=1, max_value=terms.MAX_RESPONSE_MINUTES, required=False
             )
 
     @property
     def rows(self) -> list[tuple[str, list[forms.BoundField]]]:
         """Each severity with its three fields."""
-        names = ("name", "meaning", "respond_minutes")
-        return [(severity, [self[f"{severity}_{name}"] for name in names]) for severity in Severity.values]
+        field_names = ("name", "meaning", "respond_minutes")
+        return [(severity, [self[f"{severity}_{name}"] for name in field_names]) for severity in Severity.values]
 
     @transaction.atomic
-    def define(self, by: Any) -> None:
-        """Keep all four, or none. Raises Forbidden or Unacceptable."""
+    def save(self, by: Any) -> None:
+        """Save all four definitions atomically. Raises `ForbiddenError` or `InvalidInputError`."""
         for severity in Severity.values:
-            names = ("name", "meaning", "respond_minutes")
-            said = {name: self.cleaned_data[f"{severity}_{name}"] for name in names}
-            terms.define_severity(self.organisation, by=by, severity=severity, **said)
+            field_names = ("name", "meaning", "respond_minutes")
+            values = {name: self.cleaned_data[f"{severity}_{name}"] for name in field_names}
+            terms.define_severity(self.organisation, by=by, severity=severity, **values)
 
 
 class ClientsForm(forms.Form):
-    """Whom the organisation serves."""
+    """The organisation's list of clients."""
 
     names = NamesField(
         label="Clients",
@@ -57,6 +57,6 @@ class ClientsForm(forms.Form):
     )
 
     def __init__(self, organisation: Organisation, data: Any = None) -> None:
-        known = terms.clients(organisation.pk)
-        super().__init__(data, initial={"names": known})
-        cast(NamesField, self.fields["names"]).known = {client.name for client in known}
+        current_clients = terms.list_clients(organisation.pk)
+        super().__init__(data, initial={"names": current_clients})
+        cast(NamesField, self.fields["names"]).known = {client.name for client in current_clients}

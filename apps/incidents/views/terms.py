@@ -1,4 +1,4 @@
-"""The page on which an organisation says what its severities mean and whom it serves."""
+"""The settings page for an organisation's severity definitions and clients."""
 
 from __future__ import annotations
 
@@ -7,53 +7,55 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.form_posts import refuse_into
+from apps.accounts.form_posts import capture_form_errors
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
-from apps.incidents import terms as words
+from apps.incidents import terms as incident_terms
 from apps.incidents.views.term_forms import ClientsForm, SeveritiesForm
 
 
 @require_GET
-def terms(request: Request) -> HttpResponse:
+def severities_and_clients(request: Request) -> HttpResponse:
     """Show the severities and the clients."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    return _page(request, SeveritiesForm(request.organisation), ClientsForm(request.organisation))
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    return _render_settings_page(request, SeveritiesForm(request.organisation), ClientsForm(request.organisation))
 
 
 @require_POST
 def define_severities(request: Request) -> HttpResponse:
-    """Write down what each severity means."""
-    may(request.person, ADMINISTER).or_refuse()
+    """Save the severity definitions."""
+    may(request.person, ADMINISTER).raise_if_denied()
     form = SeveritiesForm(request.organisation, request.POST)
     if form.is_valid():
-        with refuse_into(form):
-            form.define(by=request.person)
+        with capture_form_errors(form):
+            form.save(by=request.person)
             messages.success(request, "These words are used for incidents from now on.")
             return redirect("incidents:terms")
-    return _page(request, form, ClientsForm(request.organisation))
+    return _render_settings_page(request, form, ClientsForm(request.organisation))
 
 
 @require_POST
-def name_clients(request: Request) -> HttpResponse:
-    """Name whom the organisation serves."""
-    may(request.person, ADMINISTER).or_refuse()
+def update_clients(request: Request) -> HttpResponse:
+    """Save the list of clients."""
+    may(request.person, ADMINISTER).raise_if_denied()
     form = ClientsForm(request.organisation, request.POST)
     if form.is_valid():
-        with refuse_into(form):
-            words.name_clients(request.organisation, by=request.person, names=form.cleaned_data["names"])
+        with capture_form_errors(form):
+            incident_terms.set_clients(request.organisation, by=request.person, names=form.cleaned_data["names"])
             messages.success(request, "The list of clients is kept.")
             return redirect("incidents:terms")
-    return _page(request, SeveritiesForm(request.organisation), form)
+    return _render_settings_page(request, SeveritiesForm(request.organisation), form)
 
 
-def _page(request: Request, severities: SeveritiesForm, clients: ClientsForm) -> HttpResponse:
+def _render_settings_page(request: Request, severities_form: SeveritiesForm, clients_form: ClientsForm) -> HttpResponse:
     context = {
-        "severities": severities,
-        "clients_form": clients,
-        "meanings": words.meanings(request.organisation.pk),
-        "clients": words.clients(request.organisation.pk),
+        "severities": severities_form,
+        "clients_form": clients_form,
+        "meanings": incident_terms.list_severity_definitions(request.organisation.pk),
+        "clients": incident_terms.list_clients(request.organisation.pk),
         "may_administer": may(request.person, ADMINISTER),
     }
-    return render(request, "incidents/terms.html", context, status=422 if severities.errors or clients.errors else 200)
+    return render(
+        request, "incidents/terms.html", context, status=422 if severities_form.errors or clients_form.errors else 200
+    )

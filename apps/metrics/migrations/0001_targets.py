@@ -2,12 +2,12 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Targets",
         {
             "notice_minutes": models.FloatField(null=True),
@@ -43,4 +43,4 @@ TABLES = MakeTables(
 class Migration(migrations.Migration):
     initial = True
     dependencies = [("accounts", "0002_people")]
-    operations = [TABLES, RaiseWalls("figures"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("figures"), EnableRowLevelSecurity()]

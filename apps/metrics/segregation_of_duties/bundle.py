@@ -1,4 +1,4 @@
-"""Everything about the changes of a period in one file, for an auditor: record, plans, votes, logs and reviews."""
+"""Audit bundle: a zip archive of a period's audit log, plans, votes, run logs and access reviews."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from django.http import HttpResponse
 from apps.accounts.models import AccessReview
 from apps.accounts.rest_api import as_csv
 from apps.approvals.models import Question
-from apps.approvals.question_card import as_json as question_as_json
+from apps.approvals.request_card import as_json as serialize_approval_request
 from apps.metrics.segregation_of_duties import report
-from apps.metrics.selection import Chosen
+from apps.metrics.selection import Selection
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit import export
-from apps.timeline.entries import moment
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.entries import format_timestamp
+from apps.timeline.exceptions import InvalidInputError
 
-LONGEST = timedelta(days=366)
-ABOUT = """{organisation}: changes from {since} to {until}
+MAX_PERIOD = timedelta(days=366)
+README_TEMPLATE = """{organisation}: changes from {since} to {until}
 
 changes.csv, changes.json    each rollback that was started: who proposed it, who approved, who had published the
                              playbook, and who had last changed the rule that decided
@@ -39,81 +39,91 @@ SHA256SUMS                   the files above: sha256sum --check SHA256SUMS
 """
 
 
-def answer(chosen: Chosen) -> HttpResponse:
-    """Return the bundle of a period as a file. Raises Unacceptable for more than a year at once."""
-    if chosen.until - chosen.since >= LONGEST:
-        raise Unacceptable("A bundle holds a year at most. Choose a shorter period.", field="since")
-    return packed_as(name_of(chosen), _files(chosen))
+def build_response(selection: Selection) -> HttpResponse:
+    """Return a period's bundle as a download. Raises `InvalidInputError` if the period exceeds a year."""
+    if selection.until - selection.since >= MAX_PERIOD:
+        raise InvalidInputError("A bundle holds a year at most. Choose a shorter period.", field="since")
+    return build_zip_response(get_filename(selection), _iter_files(selection))
 
 
-def packed_as(called: str, files: Iterable[tuple[str, Iterable[bytes]]]) -> HttpResponse:
-    """Return these files as one, with the SHA-256 of each."""
-    kept = io.BytesIO()
-    with ZipFile(kept, "w", ZIP_DEFLATED) as packed:
-        sums = [f"{_write(packed, name, parts)}  {name}\n" for name, parts in files]
-        packed.writestr("SHA256SUMS", "".join(sums))
-    found = HttpResponse(kept.getvalue(), content_type="application/zip")
-    found["Content-Disposition"] = f'attachment; filename="{called}"'
-    found["Content-Encoding"] = "identity"  # it is compressed already
-    return found
+def build_zip_response(filename: str, files: Iterable[tuple[str, Iterable[bytes]]]) -> HttpResponse:
+    """Return the files as a zip download, with a SHA256SUMS file."""
+    buffer = io.BytesIO()
+    with ZipFile(buffer, "w", ZIP_DEFLATED) as archive:
+        checksums = [f"{_write_entry(archive, name, chunks)}  {name}\n" for name, chunks in files]
+        archive.writestr("SHA256SUMS", "".join(checksums))
+    response = HttpResponse(buffer.getvalue(), content_type="application/zip")
+    response["Content-Disposition"] = f'attachment; filename="{filename}"'
+    response["Content-Encoding"] = "identity"  # already compressed
+    return response
 
 
-def name_of(chosen: Chosen) -> str:
-    """Return what the file is called."""
-    return f"{chosen.organisation.slug}-{chosen.since}-{chosen.until}.zip"
+def get_filename(selection: Selection) -> str:
+    return f"{selection.organisation.slug}-{selection.since}-{selection.until}.zip"
 
 
-def _write(packed: ZipFile, name: str, parts: Iterable[bytes]) -> str:
-    """Write one file piece by piece, and return its SHA-256."""
-    seen = hashlib.sha256()
-    with packed.open(name, "w") as file:
-        for part in parts:
-            seen.update(part)
-            file.write(part)
-    return seen.hexdigest()
+def _write_entry(archive: ZipFile, name: str, chunks: Iterable[bytes]) -> str:
+    """Stream one file into the archive and return its SHA-256."""
+    digest = hashlib.sha256()
+    with archive.open(name, "w") as file:
+        for chunk in chunks:
+            digest.update(chunk)
+            file.write(chunk)
+    return digest.hexdigest()
 
 
-def _files(chosen: Chosen) -> Iterator[tuple[str, Iterable[bytes]]]:
-    changes = report.told(chosen.organisation, report.changes_in(chosen).select_related("plan"))
-    about = ABOUT.format(organisation=chosen.organisation.name, since=chosen.since, until=chosen.until)
-    yield "README.txt", [about.encode()]
-    yield "changes.csv", [as_csv(report.COLUMNS, report.lines(changes)).encode()]
-    yield "changes.json", [as_file([report.as_json(change) for change in changes])]
+def _iter_files(selection: Selection) -> Iterator[tuple[str, Iterable[bytes]]]:
+    changes = report.build_changes(selection.organisation, report.select_rollbacks(selection).select_related("plan"))
+    readme = README_TEMPLATE.format(
+        organisation=selection.organisation.name, since=selection.since, until=selection.until
+    )
+    yield "README.txt", [readme.encode()]
+    yield "changes.csv", [as_csv(report.CSV_COLUMNS, report.iter_csv_rows(changes)).encode()]
+    yield "changes.json", [to_json_bytes([report.as_json(change) for change in changes])]
     for change in changes:
-        yield from files_of(change.rollback)
-    yield "record.jsonl", (line.encode() for line in export.lines(chosen.organisation, *chosen.bounds))
-    yield "access-reviews.json", [as_file(list(_reviews(chosen)))]
+        yield from iter_rollback_files(change.rollback)
+    yield "record.jsonl", (line.encode() for line in export.iter_lines(selection.organisation, *selection.bounds))
+    yield "access-reviews.json", [to_json_bytes(list(_iter_access_reviews(selection)))]
 
 
-def files_of(rollback: Rollback) -> Iterator[tuple[str, Iterable[bytes]]]:
-    """Yield the plan of one change, its votes and its log."""
+def iter_rollback_files(rollback: Rollback) -> Iterator[tuple[str, Iterable[bytes]]]:
+    """Yield the plan, votes and log files of one rollback."""
     folder = f"changes/{rollback.reference}"
     yield f"{folder}/plan.json", [bytes(rollback.plan.canonical)]
-    yield f"{folder}/votes.json", [as_file([question_as_json(one) for one in _questions(rollback)])]
-    yield f"{folder}/log.txt", _log(rollback)
+    yield (
+        f"{folder}/votes.json",
+        [
+            to_json_bytes(
+                [serialize_approval_request(approval_request) for approval_request in _list_approval_requests(rollback)]
+            )
+        ],
+    )
+    yield f"{folder}/log.txt", _iter_log_lines(rollback)
 
 
-def _questions(rollback: Rollback) -> list[Question]:
-    """Return the question about the start, and those about single steps."""
-    steps = rollback.steps.exclude(question=None).values("question")
-    rows = Question.objects.filter(organisation=rollback.organisation_id)
-    about = rows.filter(pk=rollback.question_id) | rows.filter(pk__in=steps)
-    return list(about.select_related("requester").order_by("asked_at"))
+def _list_approval_requests(rollback: Rollback) -> list[Question]:
+    """Return the approval requests for the rollback's start and for its individual steps."""
+    step_request_ids = rollback.steps.exclude(question=None).values("question")
+    queryset = Question.objects.filter(organisation=rollback.organisation_id)
+    matches = queryset.filter(pk=rollback.question_id) | queryset.filter(pk__in=step_request_ids)
+    return list(matches.select_related("requester").order_by("asked_at"))
 
 
-def _log(rollback: Rollback) -> Iterator[bytes]:
+def _iter_log_lines(rollback: Rollback) -> Iterator[bytes]:
     for line in rollback.log_lines.order_by("number").iterator():
-        yield f"{line.number} {moment(line.at)} step {line.position} {line.direction} {line.text}\n".encode()
+        yield f"{line.number} {format_timestamp(line.at)} step {line.position} {line.direction} {line.text}\n".encode()
 
 
-def _reviews(chosen: Chosen) -> Iterator[dict[str, Any]]:
-    first, end = chosen.bounds
-    rows = AccessReview.objects.filter(organisation=chosen.organisation, confirmed_at__gte=first, confirmed_at__lt=end)
-    for review in rows.select_related("person").order_by("confirmed_at"):
-        told = {"quarter": review.quarter, "confirmed_by": review.person.name, "people": review.people}
-        yield {"confirmed_at": review.confirmed_at, **told}
+def _iter_access_reviews(selection: Selection) -> Iterator[dict[str, Any]]:
+    start, end = selection.bounds
+    reviews = AccessReview.objects.filter(
+        organisation=selection.organisation, confirmed_at__gte=start, confirmed_at__lt=end
+    )
+    for review in reviews.select_related("person").order_by("confirmed_at"):
+        details = {"quarter": review.quarter, "confirmed_by": review.person.name, "people": review.people}
+        yield {"confirmed_at": review.confirmed_at, **details}
 
 
-def as_file(said: Any) -> bytes:
-    """Return something as JSON for people and programs."""
-    return (json.dumps(said, ensure_ascii=False, indent=1, cls=DjangoJSONEncoder) + "\n").encode()
+def to_json_bytes(payload: Any) -> bytes:
+    """Encode a value as indented UTF-8 JSON."""
+    return (json.dumps(payload, ensure_ascii=False, indent=1, cls=DjangoJSONEncoder) + "\n").encode()

@@ -1,4 +1,4 @@
-"""Addresses of the changes and the people behind them."""
+"""URLs for the segregation of duties report."""
 
 from django.urls import path
 
@@ -6,6 +6,6 @@ from apps.metrics.segregation_of_duties import views
 
 app_name = "duties"
 urlpatterns = [
-    path("", views.changes, name="changes"),
+    path("", views.change_list, name="changes"),
     path("bundle/", views.create_bundle, name="create_bundle"),
 ]

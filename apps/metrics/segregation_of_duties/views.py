@@ -1,4 +1,4 @@
-"""The page of changes and the people behind them, its files, and the bundle of a period."""
+"""Views for the segregation of duties report, its CSV export and the audit bundle."""
 
 from __future__ import annotations
 
@@ -11,54 +11,54 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_answer, leaf, tell_taken
-from apps.accounts.visibility import EVERYTHING
+from apps.accounts.rest_api import csv_response, paginate_history, record_download
+from apps.accounts.visibility import FULL_VISIBILITY
 from apps.metrics.segregation_of_duties import bundle, report
-from apps.metrics.selection import Chosen, choose
+from apps.metrics.selection import Selection, build_selection
 from apps.timeline import entries
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
 
 class PeriodForm(forms.Form):
-    """From when until when; the last twelve months where nothing is said."""
+    """The start and end dates. The default is the last twelve months."""
 
     since = forms.DateField(label="From", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
     until = forms.DateField(label="Until", required=False, widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
 
 
 @require_GET
-def changes(request: Request) -> HttpResponse:
-    """Each change of a period with who did which part of it, newest first; `?format=csv` gives them as a file."""
-    entries.may_read_everything(request).or_refuse()
-    chosen = _chosen(request, request.GET)
-    rows = report.changes_in(chosen)
+def change_list(request: Request) -> HttpResponse:
+    """List a period's changes and the people involved, latest first; `?format=csv` exports them."""
+    entries.may_read_audit_log(request).raise_if_denied()
+    selection = _parse_selection(request, request.GET)
+    rollbacks = report.select_rollbacks(selection)
     if request.GET.get("format") == "csv":
-        found = report.lines(report.told(request.organisation, rows))
-        return csv_answer("changes.csv", report.COLUMNS, found, taken_by=request.person)
-    page = leaf(request, rows, order="-approved_at", usual=50)
-    days = {"since": chosen.since.isoformat(), "until": chosen.until.isoformat()}
-    period = f"?since={days['since']}&until={days['until']}"
+        csv_rows = report.iter_csv_rows(report.build_changes(request.organisation, rollbacks))
+        return csv_response("changes.csv", report.CSV_COLUMNS, csv_rows, downloaded_by=request.person)
+    page = paginate_history(request, rollbacks, order="-approved_at", default_limit=50)
+    dates = {"since": selection.since.isoformat(), "until": selection.until.isoformat()}
+    query_string = f"?since={dates['since']}&until={dates['until']}"
     context = {
-        "changes": page.showing([*report.told(request.organisation, page.rows)]),
-        "form": PeriodForm(days),
-        "days": days,
-        "file_url": f"{period}&format=csv",
+        "changes": page.with_rows([*report.build_changes(request.organisation, page.rows)]),
+        "form": PeriodForm(dates),
+        "days": dates,
+        "file_url": f"{query_string}&format=csv",
     }
     return render(request, "figures/changes.html", context)
 
 
 @require_POST
 def create_bundle(request: Request) -> HttpResponse:
-    """Pack everything about the changes of a period into one file."""
-    entries.may_read_everything(request).or_refuse()
-    chosen = _chosen(request, request.POST)
-    packed = bundle.answer(chosen)
-    tell_taken(bundle.name_of(chosen), by=request.person)
-    return packed
+    """Download the audit bundle for a period."""
+    entries.may_read_audit_log(request).raise_if_denied()
+    selection = _parse_selection(request, request.POST)
+    response = bundle.build_response(selection)
+    record_download(bundle.get_filename(selection), by=request.person)
+    return response
 
 
-def _chosen(request: Request, given: Mapping[str, Any]) -> Chosen:
-    form = PeriodForm(given)
+def _parse_selection(request: Request, params: Mapping[str, Any]) -> Selection:
+    form = PeriodForm(params)
     if not form.is_valid():
-        raise Unacceptable("Give both days like 2026-10-01. Nothing was written.", field="since")
-    return choose(request.organisation, EVERYTHING, form.cleaned_data)
+        raise InvalidInputError("Give both days like 2026-10-01. Nothing was written.", field="since")
+    return build_selection(request.organisation, FULL_VISIBILITY, form.cleaned_data)

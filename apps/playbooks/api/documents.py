@@ -1,4 +1,4 @@
-"""Imported documents for programs: what became of every line, and the drafts that were made of them."""
+"""API for imported documents: the outcome of every line, and the drafts created from them."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ router = Router(tags=["playbooks"])
 
 @router.get("/playbooks/documents/{id}", summary="One imported document")
 def get_document(request: Request, id: str) -> dict[str, Any]:
-    """Return what became of every line of a document, and the drafts that were made of it."""
-    permissions.may_read(rest_api.actor_of(request)).or_refuse()
-    return document_as_json(rest_api.find(Document, request, pk=id))
+    """Returns the import outcome of every line of a document, and the drafts created from it."""
+    permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
+    return serialize_document(rest_api.get_or_404(Document, request, pk=id))
 
 
 class Correction(rest_api.Body):
-    """Where the block that begins at `line` belongs, as the page names it: step, part, background, when, person …"""
+    """Reassigns the block that starts at `line`. `wish` is the target: step, part, background, when, person …"""
 
     line: int
     wish: str
@@ -33,25 +33,25 @@ class Correction(rest_api.Body):
 @router.post("/playbooks/documents/{id}/corrections", summary="Correct how a document was read")
 @rest_api.idempotent
 def create_document_correction(request: Request, id: str, body: Correction) -> dict[str, Any]:
-    """Put some lines somewhere else, and make the drafts anew. A draft that was changed in the editor since stays."""
+    """Reassigns a block of lines and rebuilds the drafts. A draft that was edited since is never overwritten."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    person = rest_api.person_of(request)
-    permissions.may_edit(person, request.organisation).or_refuse()
-    document = rest_api.find(Document, request, pk=id)
-    return document_as_json(document_import.correct(document, by=person, line=body.line, wish=body.wish))
+    person = rest_api.require_person(request)
+    permissions.may_edit(person, request.organisation).raise_if_denied()
+    document = rest_api.get_or_404(Document, request, pk=id)
+    return serialize_document(document_import.correct(document, by=person, line=body.line, wish=body.wish))
 
 
-def document_as_json(document: Document) -> dict[str, Any]:
-    """Return what programs see of a document. `became` is one of understood, person, decision and kept."""
+def serialize_document(document: Document) -> dict[str, Any]:
+    """Serialize a document for the API. `became` is one of understood, person, decision and kept."""
     drafts = [
         {
             "slug": revision.playbook.slug,
             "revision": revision.number,
             "name": revision.playbook.name,
             "state": revision.state,
-            "html_url": _address("revision", revision.playbook.slug, revision.number),
+            "html_url": _build_html_url("revision", revision.playbook.slug, revision.number),
         }
-        for revision in document_import.drafts_of(document)
+        for revision in document_import.list_drafts(document)
     ]
     return {
         "id": str(document.pk),
@@ -59,11 +59,11 @@ def document_as_json(document: Document) -> dict[str, Any]:
         "drafts": drafts,
         "lines": document.account["lines"],
         "left_out": document.account["left_out"],
-        "counts": document_import.count(document),
+        "counts": document_import.count_line_outcomes(document),
         "created_at": document.created_at,
-        "html_url": _address("document", document.pk),
+        "html_url": _build_html_url("document", document.pk),
     }
 
 
-def _address(page: str, *names: Any) -> str:
-    return settings.BASE_URL + reverse(f"playbooks:{page}", args=names)
+def _build_html_url(url_name: str, *args: Any) -> str:
+    return settings.BASE_URL + reverse(f"playbooks:{url_name}", args=args)

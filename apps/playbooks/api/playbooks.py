@@ -1,4 +1,4 @@
-"""Playbooks for programs: drafted from YAML, JSON or a document, read revision by revision, published."""
+"""Playbooks API: create drafts from YAML, JSON or Markdown, read revisions, and publish them."""
 
 from __future__ import annotations
 
@@ -21,20 +21,20 @@ from apps.playbooks import (
     review,
     upkeep,
 )
-from apps.playbooks.api.documents import document_as_json
+from apps.playbooks.api.documents import serialize_document
 from apps.playbooks.file_format import writer
 from apps.playbooks.file_format.parser import parse_json_text
-from apps.playbooks.linter.linter import report
+from apps.playbooks.linter.linter import build_report
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.publication import Reasons, report_on
-from apps.playbooks.yaml_text.nodes import LARGEST_BYTES
-from apps.playbooks.yaml_text.problems import Invalid
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.playbooks.publication import Justifications, lint_revision
+from apps.playbooks.yaml_text.nodes import MAX_PLAYBOOK_BYTES
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
 router = Router(tags=["playbooks"])
 JSON_TYPES = {"application/json", "text/json"}
 MARKDOWN_TYPES = {"text/markdown", "text/x-markdown"}
-ACCEPTED = {
+OPENAPI_REQUEST_BODY = {
     "requestBody": {
         "required": True,
         "content": {
@@ -47,95 +47,101 @@ ACCEPTED = {
 
 
 class Playbooks(rest_api.Listing):
-    """The query of the list."""
+    """Query parameters for the playbook list."""
 
 
 class Publication(rest_api.Body):
-    """Why the revision is published; `edits` refuses a draft that changed since it was read.
+    """A publication request. If `edits` is given, the request fails when the draft has changed since it was read.
 
-    `reasons` say why warnings may stand, by the `key` or the `code` of the finding. The comment is the reason for all
-    others; with reasons and no comment, each warning needs one.
+    `reasons` justifies linter warnings by the finding's `key` or `code`. The comment justifies all others; with
+    `reasons` and no comment, every warning needs an entry.
     """
 
-    comment: str = Field(default="", max_length=lifecycle.LONGEST_COMMENT)
+    comment: str = Field(default="", max_length=lifecycle.MAX_COMMENT_LENGTH)
     edits: int | None = None
     reasons: dict[str, str] | None = None
 
 
 class Retirement(rest_api.Body):
-    """Why it is no longer offered."""
+    """Why the playbook is retired."""
 
     reason: str
 
 
 @router.get("/playbooks", summary="List playbooks")
 def list_playbooks(request: Request, listing: Query[Playbooks]) -> dict[str, Any]:
-    """Return the organisation's playbooks, oldest first."""
-    permissions.may_read(rest_api.actor_of(request)).or_refuse()
-    rows = Playbook.objects.filter(organisation=request.organisation).select_related("published")
-    found, cursor = rest_api.slice_of(request, rows)
-    drafts = library.newest_drafts(found)
-    return {"items": [playbook_as_json(one, drafts) for one in found], "next": cursor}
+    """Returns the organisation's playbooks, oldest first."""
+    permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
+    playbooks = Playbook.objects.filter(organisation=request.organisation).select_related("published")
+    page_rows, cursor = rest_api.get_keyset_page(request, playbooks)
+    drafts = library.find_latest_drafts(page_rows)
+    return {"items": [serialize_playbook(playbook, drafts) for playbook in page_rows], "next": cursor}
 
 
 @router.post(
-    "/playbooks", response={201: dict}, openapi_extra=ACCEPTED, summary="Draft a revision from YAML, JSON or a document"
+    "/playbooks",
+    response={201: dict},
+    openapi_extra=OPENAPI_REQUEST_BODY,
+    summary="Draft a revision from YAML, JSON or a document",
 )
 @rest_api.idempotent
 def create_draft(request: Request) -> Any:
-    """Keep the body as a new draft revision; the first makes the playbook. 422 names every line to repair.
+    """Stores the body as a new draft revision; the first draft creates the playbook. A 422 lists every invalid line.
 
-    A document in Markdown becomes a draft for each of its procedures: the answer is the first, with `document`.
+    A Markdown document becomes one draft per procedure. The response is the first draft, with a `document` field.
     """
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    person = rest_api.person_of(request)
-    permissions.may_edit(person, request.organisation).or_refuse()  # before anything is said about the text
-    if _kind_of(request) in MARKDOWN_TYPES:
-        document = document_import.bring(request.organisation, by=person, data=_body(request))
-        first = document_import.drafts_of(document)[0]
-        return Status(201, revision_as_json(first) | {"document": document_as_json(document)})
-    revision = lifecycle.draft(request.organisation, by=person, content=_content(request))
-    return Status(201, revision_as_json(revision))
+    person = rest_api.require_person(request)
+    permissions.may_edit(person, request.organisation).raise_if_denied()  # before any validation error is revealed
+    if _get_content_type(request) in MARKDOWN_TYPES:
+        document = document_import.create_from_upload(request.organisation, by=person, data=_read_body(request))
+        first_draft = document_import.list_drafts(document)[0]
+        return Status(201, serialize_revision(first_draft) | {"document": serialize_document(document)})
+    revision = lifecycle.create_draft(request.organisation, by=person, content=_read_body_as_yaml(request))
+    return Status(201, serialize_revision(revision))
 
 
 @router.post(
-    "/playbooks/findings", response={200: dict}, openapi_extra=ACCEPTED, summary="Try a text without saving it"
+    "/playbooks/findings",
+    response={200: dict},
+    openapi_extra=OPENAPI_REQUEST_BODY,
+    summary="Try a text without saving it",
 )
 def create_findings(request: Request) -> Any:
-    """Return what the linter finds in the body, errors first, and whether it could be published. Nothing is saved.
+    """Lints the body and returns the findings, errors first, and whether it can be published. Nothing is saved.
 
-    422 names every line to repair of a text that is no playbook yet.
+    If the body cannot be parsed as a playbook, a 422 lists every invalid line.
     """
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    permissions.may_read(rest_api.actor_of(request)).or_refuse()
-    _, definition = lifecycle.read(_content(request))
-    found = report(definition, library.catalogue_for(request.organisation.pk))
-    return {"findings": [vars(one) for one in found.findings], "publishable": not found.errors}
+    permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
+    _, definition = lifecycle.parse_content(_read_body_as_yaml(request))
+    lint_report = build_report(definition, library.build_catalogue(request.organisation.pk))
+    return {"findings": [vars(finding) for finding in lint_report.findings], "publishable": not lint_report.errors}
 
 
 @router.get("/playbooks/{slug}", summary="One playbook")
 def get_playbook(request: Request, slug: str) -> dict[str, Any]:
-    """Return a playbook with its published revision."""
-    permissions.may_read(rest_api.actor_of(request)).or_refuse()
-    playbook = _playbook(request, slug)
+    """Returns a playbook with the definition of its published revision."""
+    permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
+    playbook = _get_playbook_or_404(request, slug)
     published = playbook.published
-    return playbook_as_json(playbook) | {"definition": _document(published) if published else None}
+    return serialize_playbook(playbook) | {"definition": _serialize_definition(published) if published else None}
 
 
 @router.get("/playbooks/{slug}/revisions/{number}", summary="One revision")
 def get_revision(request: Request, slug: str, number: str) -> Any:
-    """Return a revision: its text, what it says, and what the linter finds.
+    """Returns a revision with its source text, parsed definition and linter findings.
 
-    `Accept: text/markdown` gives it as people follow it on paper, `Accept: application/yaml` only its text.
+    `Accept: text/markdown` returns a printable runbook, and `Accept: application/yaml` only the source text.
     """
-    permissions.may_read(rest_api.actor_of(request)).or_refuse()
-    revision = revision_of(request, slug, number)
-    wanted = request.get_preferred_type(["application/json", "text/markdown", "application/yaml"])
-    if wanted == "text/markdown":
-        return HttpResponse(library.markdown_of(revision), content_type=library.MARKDOWN)
-    if wanted == "application/yaml":
-        return HttpResponse(revision.content, content_type=library.YAML)
-    return revision_as_json(revision)
+    permissions.may_read(rest_api.get_actor(request)).raise_if_denied()
+    revision = get_revision_or_404(request, slug, number)
+    media_type = request.get_preferred_type(["application/json", "text/markdown", "application/yaml"])
+    if media_type == "text/markdown":
+        return HttpResponse(library.render_markdown(revision), content_type=library.MARKDOWN_CONTENT_TYPE)
+    if media_type == "application/yaml":
+        return HttpResponse(revision.content, content_type=library.YAML_CONTENT_TYPE)
+    return serialize_revision(revision)
 
 
 @router.post(
@@ -145,53 +151,61 @@ def get_revision(request: Request, slug: str, number: str) -> Any:
 )
 @rest_api.idempotent
 def create_publication(request: Request, slug: str, number: str, body: Publication | None = None) -> Any:
-    """Make the draft what new plans use; 202 with `approval` where others must approve first.
+    """Publishes the draft for use by new plans. Returns 202 with `approval` if others must approve first.
 
-    409 where it is published already, 422 where errors stop it or a warning has no reason; `findings` names them.
+    Returns 409 if it is already published, and 422 with `findings` if it has errors or an unjustified warning.
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     body = body or Publication()
-    by = rest_api.person_of(request)
+    by = rest_api.require_person(request)
     revision = lifecycle.publish(
-        revision_of(request, slug, number),
+        get_revision_or_404(request, slug, number),
         by=by,
         comment=body.comment or f"Published by a program of {by.name}, without a comment.",
         edits=body.edits,
-        said=Reasons(body.reasons, body.comment) if body.reasons is not None else None,
+        said=Justifications(body.reasons, body.comment) if body.reasons is not None else None,
     )
-    if question := review.open_about(revision).first():
-        return Status(202, {**revision_as_json(revision), "approval": str(question.pk)})
-    return Status(201, revision_as_json(revision))
+    if approval_request := review.get_open_requests(revision).first():
+        return Status(202, {**serialize_revision(revision), "approval": str(approval_request.pk)})
+    return Status(201, serialize_revision(revision))
 
 
 @router.post("/playbooks/{slug}/retirement", response={201: dict}, summary="No longer offer a playbook")
 @rest_api.idempotent
 def create_retirement(request: Request, slug: str, body: Retirement) -> Any:
-    """Runs under way keep it, its revisions stay. 409 where it is retired already."""
+    """Runs in progress are unaffected and its revisions are kept. Returns 409 if it is already retired."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    by = rest_api.person_of(request)
-    return Status(201, playbook_as_json(upkeep.retire(_playbook(request, slug), by=by, reason=body.reason)))
+    by = rest_api.require_person(request)
+    return Status(
+        201, serialize_playbook(upkeep.retire(_get_playbook_or_404(request, slug), by=by, reason=body.reason))
+    )
 
 
 @router.post("/playbooks/{slug}/return", response={201: dict}, summary="Offer a retired playbook again")
 @rest_api.idempotent
 def create_return(request: Request, slug: str) -> Any:
-    """It comes back with the revision that was published."""
+    """The playbook becomes available again with its last published revision."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    return Status(201, playbook_as_json(upkeep.offer_again(_playbook(request, slug), by=rest_api.person_of(request))))
+    return Status(
+        201,
+        serialize_playbook(upkeep.reinstate(_get_playbook_or_404(request, slug), by=rest_api.require_person(request))),
+    )
 
 
 @router.post("/playbooks/{slug}/confirmation", response={201: dict}, summary="Say that a playbook is still right")
 @rest_api.idempotent
 def create_confirmation(request: Request, slug: str) -> Any:
-    """Somebody has read the published revision: the next review is due as the playbook says."""
+    """Records a review of the published revision, and schedules the next one by the playbook's review interval."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    return Status(201, playbook_as_json(upkeep.confirm(_playbook(request, slug), by=rest_api.person_of(request))))
+    return Status(
+        201,
+        serialize_playbook(upkeep.confirm(_get_playbook_or_404(request, slug), by=rest_api.require_person(request))),
+    )
 
 
-def playbook_as_json(playbook: Playbook, drafts: Mapping[Any, Revision] | None = None) -> dict[str, Any]:
-    """Return what programs see of a playbook; `drafts` are those of `newest_drafts`, where several are listed."""
-    draft = (library.newest_drafts([playbook]) if drafts is None else drafts).get(playbook.pk)
+def serialize_playbook(playbook: Playbook, drafts: Mapping[Any, Revision] | None = None) -> dict[str, Any]:
+    """Serialize a playbook for the API. For lists, pass `drafts` from `library.find_latest_drafts`."""
+    draft = (library.find_latest_drafts([playbook]) if drafts is None else drafts).get(playbook.pk)
     return {
         "id": str(playbook.pk),
         "slug": playbook.slug,
@@ -203,15 +217,15 @@ def playbook_as_json(playbook: Playbook, drafts: Mapping[Any, Revision] | None =
         "last_used_at": playbook.last_used_at,
         "last_drilled_at": playbook.last_drilled_at,
         "review_due_at": playbook.review_due_at,
-        "stale": list(upkeep.why_stale(playbook).values()),
+        "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
         "retired_at": playbook.retired_at,
         "retired_because": playbook.retired_because,
-        "html_url": _address("playbook", playbook.slug),
+        "html_url": _build_html_url("playbook", playbook.slug),
     }
 
 
-def revision_as_json(revision: Revision) -> dict[str, Any]:
-    """Return what programs see of a revision; `number` and `revision` are the same."""
+def serialize_revision(revision: Revision) -> dict[str, Any]:
+    """Serialize a revision for the API. `number` and `revision` have the same value."""
     return {
         "id": str(revision.pk),
         "slug": revision.playbook.slug,
@@ -220,8 +234,8 @@ def revision_as_json(revision: Revision) -> dict[str, Any]:
         "state": revision.state,
         "content": revision.content,
         "content_hash": revision.content_hash,
-        "definition": _document(revision),
-        "findings": [vars(finding) for finding in report_on(revision).findings],
+        "definition": _serialize_definition(revision),
+        "findings": [vars(finding) for finding in lint_revision(revision).findings],
         "reasons": revision.reasons,
         "edits": revision.edits,
         "comment": revision.comment,
@@ -229,49 +243,49 @@ def revision_as_json(revision: Revision) -> dict[str, Any]:
         "created_by": revision.created_by.name if revision.created_by else None,
         "published_at": revision.published_at,
         "published_by": revision.published_by.name if revision.published_by else None,
-        "html_url": _address("revision", revision.playbook.slug, revision.number),
+        "html_url": _build_html_url("revision", revision.playbook.slug, revision.number),
     }
 
 
-def _address(page: str, *names: Any) -> str:
-    return settings.BASE_URL + reverse(f"playbooks:{page}", args=names)
+def _build_html_url(url_name: str, *args: Any) -> str:
+    return settings.BASE_URL + reverse(f"playbooks:{url_name}", args=args)
 
 
-def _document(revision: Revision) -> dict[str, Any]:
-    return writer.document(library.definition_of(revision))
+def _serialize_definition(revision: Revision) -> dict[str, Any]:
+    return writer.to_document(library.get_definition(revision))
 
 
-def _playbook(request: Request, slug: str) -> Playbook:
-    return rest_api.find(Playbook.objects.select_related("published"), request, slug=slug)
+def _get_playbook_or_404(request: Request, slug: str) -> Playbook:
+    return rest_api.get_or_404(Playbook.objects.select_related("published"), request, slug=slug)
 
 
-def revision_of(request: Request, slug: str, number: str) -> Revision:
-    """Return the revision that a path names. Raises Missing."""
+def get_revision_or_404(request: Request, slug: str, number: str) -> Revision:
+    """Return the revision identified by the path parameters. Raises `NotFoundError`."""
     if not (number.isascii() and number.isdigit() and len(number) < 10):
-        raise Missing("There is no such thing here.")
-    rows = Revision.objects.select_related("playbook", "created_by", "published_by")
-    return rest_api.find(rows, request, playbook__slug=slug, number=int(number))
+        raise NotFoundError("There is no such thing here.")
+    revisions = Revision.objects.select_related("playbook", "created_by", "published_by")
+    return rest_api.get_or_404(revisions, request, playbook__slug=slug, number=int(number))
 
 
-def _kind_of(request: Request) -> str:
+def _get_content_type(request: Request) -> str:
     return (request.content_type or "").lower()
 
 
-def _body(request: Request) -> bytes:
-    if len(request.body) > LARGEST_BYTES:
-        raise rest_api.TooLarge("A playbook has at most 256 KB. Nothing was saved.")
+def _read_body(request: Request) -> bytes:
+    if len(request.body) > MAX_PLAYBOOK_BYTES:
+        raise rest_api.BodyTooLargeError("A playbook has at most 256 KB. Nothing was saved.")
     return request.body
 
 
-def _content(request: Request) -> str:
-    """Return the body as YAML text, whatever it came as. Raises TooLarge or Unacceptable."""
-    body = _body(request)
-    if _kind_of(request) in JSON_TYPES:
+def _read_body_as_yaml(request: Request) -> str:
+    """Return the body as YAML text, converting it from JSON if needed. Raises if it is too large or invalid."""
+    body = _read_body(request)
+    if _get_content_type(request) in JSON_TYPES:
         try:
             return writer.to_yaml(parse_json_text(body))
-        except Invalid as invalid:
-            raise lifecycle.unacceptable(invalid) from invalid
+        except InvalidPlaybookError as parse_error:
+            raise lifecycle.build_parse_error(parse_error) from parse_error
     try:
         return body.decode("utf-8")
     except UnicodeDecodeError as error:
-        raise Unacceptable("The body is not UTF-8 text. Nothing was saved.", code="malformed") from error
+        raise InvalidInputError("The body is not UTF-8 text. Nothing was saved.", code="malformed") from error

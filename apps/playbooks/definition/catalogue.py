@@ -1,4 +1,4 @@
-"""What the connected providers can do and what an organisation has, as data that the linter and the editor read."""
+"""The providers' actions and checks, and an organisation's roles and playbooks, as data for the linter and editor."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from typing import TypeVar
 
-from apps.deployments.connection_roles import ONLY_READ
+from apps.deployments.connection_roles import READ_ONLY_ROLES
 from apps.playbooks.definition.playbook import Definition
-from apps.providers.registry import providers
+from apps.providers.registry import list_providers
 from rollback_portal.sdk.contract import Action, Check, Provider
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True)
-class Offer:
-    """One provider that has the action a playbook names; `tells_loss` where it says itself what would be lost."""
+class ProviderAction:
+    """One provider's implementation of an action. `previews_loss` is True if it reports what would be lost."""
 
     provider: str
     name: str
@@ -26,20 +26,20 @@ class Offer:
 
 
 @dataclass(frozen=True)
-class Question:
-    """One provider that has the check a playbook names."""
+class ProviderCheck:
+    """One provider's implementation of a check."""
 
     provider: Provider
     check: Check
 
 
 @dataclass(frozen=True)
-class Around:
-    """What an organisation has around a playbook. None is not known, and nothing is found wrong with it.
+class OrganisationContext:
+    """Facts about the organisation that the linter needs. None means unknown, and produces no findings.
 
-    `holders` are the people who can answer in each role, `rights` what each role may somewhere. `playbooks` are all of
-    them by slug, with what they say; None for one that is not offered. `stale` is why this playbook may no longer be
-    true, where it is the published text.
+    `role_holders` are the active people in each role, and `role_permissions` each role's permissions in any scope.
+    `playbooks` maps every slug to its definition, or to None if the playbook is unavailable. `stale_reasons` explain
+    why this playbook may be out of date, if it is the published revision.
     """
 
     holders: Mapping[str, frozenset[str]] | None = None
@@ -50,56 +50,62 @@ class Around:
 
 @dataclass(frozen=True)
 class Catalogue:
-    """Every action and check by connection role, the roles that people can hold here, and what else is here.
+    """All actions and checks by connection role, the organisation's roles, and its other context.
 
-    What is empty is not known, and nothing is found wrong with it.
+    An empty field means unknown, and produces no findings.
     """
 
-    offers_by_use: tuple[tuple[str, tuple[Offer, ...]], ...] = ()
+    offers_by_use: tuple[tuple[str, tuple[ProviderAction, ...]], ...] = ()
     people_roles: frozenset[str] = frozenset()
-    questions_by_use: tuple[tuple[str, tuple[Question, ...]], ...] = ()
-    around: Around = Around()
+    questions_by_use: tuple[tuple[str, tuple[ProviderCheck, ...]], ...] = ()
+    around: OrganisationContext = OrganisationContext()
 
-    def offers(self, use: str) -> tuple[Offer, ...]:
-        """Return the providers that can do `<role>.<action>`."""
-        return self._offers.get(use, ())
+    def get_actions(self, use: str) -> tuple[ProviderAction, ...]:
+        """Return the providers' implementations of `<role>.<action>`."""
+        return self._action_index.get(use, ())
 
-    def questions(self, use: str) -> tuple[Question, ...]:
-        """Return the providers that can be asked the check `<role>.<check>`."""
-        return self._questions.get(use, ())
+    def get_checks(self, use: str) -> tuple[ProviderCheck, ...]:
+        """Return the providers' implementations of `<role>.<check>`."""
+        return self._check_index.get(use, ())
 
-    def uses(self) -> Iterator[str]:
+    def iter_uses(self) -> Iterator[str]:
         """Yield every known `<role>.<action>`."""
         return (use for use, _ in self.offers_by_use)
 
     @cached_property
-    def _offers(self) -> Mapping[str, tuple[Offer, ...]]:
+    def _action_index(self) -> Mapping[str, tuple[ProviderAction, ...]]:
         return dict(self.offers_by_use)
 
     @cached_property
-    def _questions(self) -> Mapping[str, tuple[Question, ...]]:
+    def _check_index(self) -> Mapping[str, tuple[ProviderCheck, ...]]:
         return dict(self.questions_by_use)
 
 
-def catalogue_of(providers: Iterable[Provider]) -> Catalogue:
-    """Return the catalogue of these providers, sorted by use."""
-    found: dict[str, list[Offer]] = {}
-    asked: dict[str, list[Question]] = {}
+def build_provider_catalogue(providers: Iterable[Provider]) -> Catalogue:
+    """Build the catalogue of these providers, sorted by use."""
+    actions: dict[str, list[ProviderAction]] = {}
+    checks: dict[str, list[ProviderCheck]] = {}
     for provider in providers:
         for role in provider.roles:
-            for check in (one for one in provider.checks if provider.offers(role, one)):
-                asked.setdefault(f"{role}.{check.name}", []).append(Question(provider, check))
-            for action in (one for one in provider.actions if role not in ONLY_READ and provider.offers(role, one)):
-                offer = Offer(provider.slug, provider.name, action, type(provider).airlock is not Provider.airlock)
-                found.setdefault(f"{role}.{action.name}", []).append(offer)
-    return Catalogue(_by_use(found), questions_by_use=_by_use(asked))
+            for check in (candidate for candidate in provider.checks if provider.offers(role, candidate)):
+                checks.setdefault(f"{role}.{check.name}", []).append(ProviderCheck(provider, check))
+            for action in (
+                candidate
+                for candidate in provider.actions
+                if role not in READ_ONLY_ROLES and provider.offers(role, candidate)
+            ):
+                provider_action = ProviderAction(
+                    provider.slug, provider.name, action, type(provider).airlock is not Provider.airlock
+                )
+                actions.setdefault(f"{role}.{action.name}", []).append(provider_action)
+    return Catalogue(_freeze_sorted(actions), questions_by_use=_freeze_sorted(checks))
 
 
-def _by_use(found: dict[str, list[T]]) -> tuple[tuple[str, tuple[T, ...]], ...]:
-    return tuple((use, tuple(offers)) for use, offers in sorted(found.items()))
+def _freeze_sorted(by_use: dict[str, list[T]]) -> tuple[tuple[str, tuple[T, ...]], ...]:
+    return tuple((use, tuple(implementations)) for use, implementations in sorted(by_use.items()))
 
 
 @cache
-def installed() -> Catalogue:
-    """Return the catalogue of the providers that this installation has."""
-    return catalogue_of(providers())
+def get_installed_catalogue() -> Catalogue:
+    """Return the cached catalogue of all installed providers."""
+    return build_provider_catalogue(list_providers())

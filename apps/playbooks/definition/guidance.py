@@ -1,4 +1,4 @@
-"""What a playbook says to those who choose, read and keep it, as immutable values. Nothing here is carried out."""
+"""Immutable values for the advisory parts of a playbook. None of them is executed as a step."""
 
 from __future__ import annotations
 
@@ -6,12 +6,19 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from apps.playbooks.definition.vocabulary import Audience, DataLoss, Level, Reach, Way, Wrong
+from apps.playbooks.definition.vocabulary import (
+    Audience,
+    DataLoss,
+    Recommendation,
+    RollbackScope,
+    Symptom,
+    TriggerLevel,
+)
 
 
 @dataclass(frozen=True)
 class Link:
-    """Something to read beside the playbook: another playbook by its slug, an address, or only a title."""
+    """Related reading: another playbook by slug, a URL, or only a title."""
 
     title: str
     url: str = ""
@@ -20,7 +27,7 @@ class Link:
 
 @dataclass(frozen=True)
 class Contact:
-    """Whom to call, and what for. `role` is one of the organisation's; a vendor has none."""
+    """Who to contact, and for what. `role` is one of the organisation's roles; a vendor has none."""
 
     name: str
     role: str = ""
@@ -32,11 +39,11 @@ class Contact:
 
 @dataclass(frozen=True)
 class Recovery:
-    """What the playbook costs and gives, so that it can be compared with others."""
+    """A playbook's cost and effect, for comparing it with others."""
 
     usual_minutes: int | None = None
     downtime_minutes: int | None = None
-    reach: Reach = Reach.APPLICATION
+    reach: RollbackScope = RollbackScope.APPLICATION
     data_loss: DataLoss = DataLoss.NEVER
     impact: str = ""
     best_for: str = ""
@@ -44,32 +51,32 @@ class Recovery:
 
 @dataclass(frozen=True)
 class DecisionRule:
-    """One row of the organisation's decision matrix: an issue, when it counts, and what to do then.
+    """One row of the organisation's decision matrix: an issue, its conditions, and the recommended action.
 
-    Empty `wrong` means whatever is wrong. The shares are of all users in percent: more than `above_percent`, at most
-    `up_to_percent`. `fix_above_minutes` counts where a fix would take longer than that, `no_workaround` only while
-    people cannot do their work another way. `line` is where the rule begins; it is not part of the content.
+    An empty `wrong` matches any symptom. The percentage of affected users must be above `above_percent` and at most
+    `up_to_percent`. `fix_above_minutes` matches if a fix would take longer than that, and `no_workaround` only if there
+    is no workaround. `line` is the source line, and is not part of the content.
     """
 
     issue: str
-    wrong: tuple[Wrong, ...] = ()
+    wrong: tuple[Symptom, ...] = ()
     above_percent: float | int | None = None
     up_to_percent: float | int | None = None
     fix_above_minutes: int | None = None
     no_workaround: bool = False
     severity: str = ""
-    choose: Way = Way.THIS
+    choose: Recommendation = Recommendation.THIS
     respond_minutes: int | None = None
     line: int | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)
 class Trigger:
-    """When to think of this playbook: a sentence, or a signal that is too high.
+    """When to consider this playbook: either descriptive text, or a signal with a threshold.
 
-    `above` is the number itself, `above_usual_percent` how much more than usual. It has to stay so `for_minutes`, or is
-    counted `within_minutes`. `use` is `<connection role>.<check>`, where the number can be read, asked with
-    `parameters`. A check that answers yes or no is too high while it fails.
+    `above` is an absolute threshold; `above_usual_percent` is relative to the baseline. The breach must last
+    `for_minutes`, or is counted over `within_minutes`. `use` is the `<connection role>.<check>` that provides the
+    value, called with `parameters`. A pass/fail check is in breach while it fails.
     """
 
     text: str = ""
@@ -78,14 +85,14 @@ class Trigger:
     above_usual_percent: float | int | None = None
     for_minutes: int | None = None
     within_minutes: int | None = None
-    level: Level | None = None
+    level: TriggerLevel | None = None
     use: str = ""
     parameters: Mapping[str, Any] = field(default_factory=dict, hash=False)
 
 
 @dataclass(frozen=True)
 class Targets:
-    """Within how many minutes the team wants to have noticed, decided, gone back and closed."""
+    """Target times in minutes for detection, decision, rollback and resolution."""
 
     notice_minutes: int | None = None
     decide_minutes: int | None = None
@@ -95,9 +102,9 @@ class Targets:
 
 @dataclass(frozen=True)
 class ChecklistItem:
-    """One thing to tick. Due times count from the end of the run.
+    """One checklist item. Due times are counted from the end of the run.
 
-    `proven_by` names a step of the run: where that has succeeded, nobody has to look again and the item is left out.
+    `proven_by` names a step of the run. If that step succeeded, the item is omitted.
     """
 
     id: str
@@ -110,7 +117,7 @@ class ChecklistItem:
 
 @dataclass(frozen=True)
 class Checklist:
-    """Things to tick `before` the run starts, `during` it or `after` it."""
+    """Items to check off `before`, `during` or `after` the run."""
 
     title: str
     when: str = "after"
@@ -119,7 +126,7 @@ class Checklist:
 
 @dataclass(frozen=True)
 class Message:
-    """A text for people, with placeholders filled when it is sent."""
+    """A message template whose placeholders are filled in when it is sent."""
 
     name: str
     audience: Audience
@@ -129,15 +136,18 @@ class Message:
 
 
 @dataclass(frozen=True)
-class Fits:
-    """For whom a playbook is written; a shipped one is published only there. Empty means for everybody."""
+class Applicability:
+    """The organisations and services that a playbook is written for. Empty means all.
+
+    A built-in playbook is published only where it applies.
+    """
 
     organisations: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
 
-    def is_for(self, service: str) -> bool:
-        """Say whether it names this service, by its slug, or none."""
-        return not self.services or service in self.services
+    def includes_service(self, service_slug: str) -> bool:
+        """Return True if the service is listed, or if no services are listed."""
+        return not self.services or service_slug in self.services
 
 
-EVERYWHERE = Fits()
+UNRESTRICTED = Applicability()

@@ -1,8 +1,8 @@
-"""Fill `{release.version}` and its like into texts. Knows a fixed list of names and never evaluates anything.
+"""Substitutes placeholders such as `{release.version}`. The names are a fixed list, and nothing is evaluated.
 
-`release` is the release that is rolled back, `previous` the deployment that is live before the run, `target`
-the one the run goes to. `{{release.version}}` stands for the text `{release.version}`; other braces are
-themselves.
+`release` is the release being rolled back, `previous` the deployment that is live before the run, and `target` the one
+that the run switches to. `{{release.version}}` escapes to the literal `{release.version}`; other braces are left
+unchanged.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 TEXT, LIST = "text", "list"
-KNOWN: Mapping[str, str] = {
+PLACEHOLDER_TYPES: Mapping[str, str] = {
     "release.version": TEXT,
     "release.reference": TEXT,
     "release.commit": TEXT,
@@ -41,40 +41,40 @@ KNOWN: Mapping[str, str] = {
     "time.now": TEXT,
     "now.error_rate": TEXT,
 }
-MEASURED = frozenset({"now.error_rate"})  # read while somebody writes a message, so no step can have it
-WHEN_SENT = frozenset({"time.now", *MEASURED})  # known only when a message leaves, so never part of a plan
-_BRACES = re.compile(r"\{\{([ \w.\[\]!:-]{1,80})\}\}|\{([ ]{0,8}[\w.\[\]!:-]{1,80}[ ]{0,8})\}")
+MEASURED_PLACEHOLDERS = frozenset({"now.error_rate"})  # read while a message is composed; not for steps
+SEND_TIME_PLACEHOLDERS = frozenset({"time.now", *MEASURED_PLACEHOLDERS})  # known only at send time; never in a plan
+_PLACEHOLDER_RE = re.compile(r"\{\{([ \w.\[\]!:-]{1,80})\}\}|\{([ ]{0,8}[\w.\[\]!:-]{1,80}[ ]{0,8})\}")
 
 
-class Unfilled(Exception):
-    """A placeholder has no value in this situation; `names` lists them in the order of the text."""
+class MissingPlaceholderError(Exception):
+    """Placeholders have no value in this context. `names` lists them in order of appearance."""
 
     def __init__(self, names: Collection[str]) -> None:
         self.names = tuple(names)
-        listed = ", ".join(f"{{{name}}}" for name in self.names)
-        super().__init__(f"There is no value for {listed} here.")
+        joined_names = ", ".join(f"{{{name}}}" for name in self.names)
+        super().__init__(f"There is no value for {joined_names} here.")
 
 
-def names_in(template: str) -> Iterator[str]:
-    """Yield every placeholder name of a text as it is written, known or not."""
-    return (found[2] for found in _BRACES.finditer(template) if found[2] is not None)
+def iter_names(template: str) -> Iterator[str]:
+    """Yield every placeholder name in a string as written, whether or not it is known."""
+    return (match[2] for match in _PLACEHOLDER_RE.finditer(template) if match[2] is not None)
 
 
-def names_in_value(value: Any) -> Iterator[str]:
-    """Yield every placeholder name in the texts of a value made of mappings, lists and scalars."""
+def iter_nested_names(value: Any) -> Iterator[str]:
+    """Yield every placeholder name in the strings of a nested structure of mappings, lists and scalars."""
     if isinstance(value, str):
-        yield from names_in(value)
+        yield from iter_names(value)
     elif isinstance(value, Mapping):
         for child in value.values():
-            yield from names_in_value(child)
+            yield from iter_nested_names(child)
     elif isinstance(value, (list, tuple)):
         for child in value:
-            yield from names_in_value(child)
+            yield from iter_nested_names(child)
 
 
-def why_unknown(name: str, inputs: Collection[str]) -> str:
-    """Return why a placeholder cannot be used, as a sentence, or an empty text where it can."""
-    if name in KNOWN or (name.startswith("inputs.") and name.removeprefix("inputs.") in inputs):
+def get_name_error(name: str, inputs: Collection[str]) -> str:
+    """Return an error message if the placeholder cannot be used, or "" if it can."""
+    if name in PLACEHOLDER_TYPES or (name.startswith("inputs.") and name.removeprefix("inputs.") in inputs):
         return ""
     if name != name.strip():
         return f"Write {{{name.strip()}}} without spaces inside the braces."
@@ -84,43 +84,43 @@ def why_unknown(name: str, inputs: Collection[str]) -> str:
 
 
 def substitute(template: Any, values: Mapping[str, Any]) -> Any:
-    """Return the template with placeholders filled from `values`, keyed by whole names (`release.flags`).
+    """Return the template with its placeholders replaced from `values`, keyed by full name (`release.flags`).
 
-    A text that is one placeholder and nothing else becomes the value itself, so a list stays a list, and is
-    spliced where it stands in a list. Inside a text, lists are joined with ", ". Mappings and lists are
-    filled member by member. A name that is missing or None raises Unfilled.
+    A string that consists of a single placeholder becomes the value itself, so a list stays a list and is spliced into
+    a surrounding list. Within a longer string, lists are joined with ", ". Mappings and lists are processed
+    recursively. Raises `MissingPlaceholderError` for a value that is missing or None.
     """
-    missing = [name for name in names_in_value(template) if values.get(name) is None]
+    missing = [name for name in iter_nested_names(template) if values.get(name) is None]
     if missing:
-        raise Unfilled(tuple(dict.fromkeys(missing)))
+        raise MissingPlaceholderError(tuple(dict.fromkeys(missing)))
     return _fill(template, values)
 
 
 def _fill(template: Any, values: Mapping[str, Any]) -> Any:
     if isinstance(template, str):
-        alone = _BRACES.fullmatch(template)
-        if alone and alone[2] is not None:
-            value = values[alone[2]]
+        full_match = _PLACEHOLDER_RE.fullmatch(template)
+        if full_match and full_match[2] is not None:
+            value = values[full_match[2]]
             return list(value) if isinstance(value, (list, tuple)) else value
-        return _BRACES.sub(lambda found: _text(found, values), template)
+        return _PLACEHOLDER_RE.sub(lambda match: _render_match(match, values), template)
     if isinstance(template, Mapping):
         return {key: _fill(child, values) for key, child in template.items()}
     if isinstance(template, (list, tuple)):
-        return list(_spliced(template, values))
+        return list(_fill_and_splice(template, values))
     return template
 
 
-def _spliced(items: Collection[Any], values: Mapping[str, Any]) -> Iterator[Any]:
-    for item in items:
-        filled = _fill(item, values)
-        if isinstance(item, str) and isinstance(filled, list):
+def _fill_and_splice(elements: Collection[Any], values: Mapping[str, Any]) -> Iterator[Any]:
+    for element in elements:
+        filled = _fill(element, values)
+        if isinstance(element, str) and isinstance(filled, list):
             yield from filled
         else:
             yield filled
 
 
-def _text(found: re.Match[str], values: Mapping[str, Any]) -> str:
-    if found[2] is None:
-        return f"{{{found[1]}}}"
-    value = values[found[2]]
+def _render_match(match: re.Match[str], values: Mapping[str, Any]) -> str:
+    if match[2] is None:
+        return f"{{{match[1]}}}"
+    value = values[match[2]]
     return ", ".join(str(part) for part in value) if isinstance(value, (list, tuple)) else str(value)

@@ -1,7 +1,7 @@
-"""How a plain field of a playbook is declared: once, in `Definition`, with all that files and pages need to know of it.
+"""Declarations for a playbook's simple fields, each made once in `Definition`.
 
-How it is read, its JSON Schema, how it is written, the sentence about a change, and its field in the editor follow from
-the declaration. A field that has parts of its own, or a rule of its own, has its own code in those places.
+Parsing, JSON Schema, serialization, change descriptions and the editor's form field are all derived from the
+declaration. Fields with nested structure or special rules have dedicated code in each of those places.
 """
 
 from __future__ import annotations
@@ -11,17 +11,18 @@ from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 from typing import Any
 
-DECLARED = "plain field"
+METADATA_KEY = "plain field"
 
 
 @dataclass(frozen=True)
 class PlainField:
-    """What is known of one field.
+    """The declaration of one field.
 
-    `kind` is line, text, texts, slug, slugs, whole (a number from `least` to `most`), yes_no, or choice (a word
-    of those that `usual` is one of). `usual` holds where nothing is said.
-    `label` and `hint` stand in the editor, on the page called `page`; where that is empty, the editor names the
-    field itself, because its place matters. `changed` begins the sentence that says that it is different now.
+    `kind` is line, text, texts, slug, slugs, whole (an integer from `minimum` to `maximum`), yes_no, or choice (a
+    member of the enum of `default`).
+
+    `label` and `hint` appear on the editor page named by `page`. If `page` is empty, the editor places the field
+    explicitly because its position matters. `change_label` starts the sentence that describes a change to it.
     """
 
     kind: str
@@ -35,62 +36,67 @@ class PlainField:
 
     @property
     def is_list(self) -> bool:
-        """Say whether it holds several entries, which come and go one by one."""
+        """True if the field holds a list, whose entries are added and removed individually."""
         return self.kind in ("texts", "slugs")
 
 
-def line(label: str, hint: str = "", **more: Any) -> Any:
-    """Declare one line of text."""
-    return _declared(PlainField("line", "", label, hint, **more))
+def line_field(label: str, hint: str = "", **options: Any) -> Any:
+    """Declare a single-line text field."""
+    return _to_dataclass_field(PlainField("line", "", label, hint, **options))
 
 
-def text(label: str, hint: str = "", **more: Any) -> Any:
-    """Declare a text of any length."""
-    return _declared(PlainField("text", "", label, hint, **more))
+def text_field(label: str, hint: str = "", **options: Any) -> Any:
+    """Declare a text field of any length."""
+    return _to_dataclass_field(PlainField("text", "", label, hint, **options))
 
 
-def texts(label: str, hint: str = "", **more: Any) -> Any:
-    """Declare a list of texts."""
-    return _declared(PlainField("texts", (), label, hint, **more))
+def text_list_field(label: str, hint: str = "", **options: Any) -> Any:
+    """Declare a list of strings."""
+    return _to_dataclass_field(PlainField("texts", (), label, hint, **options))
 
 
-def short_name(label: str, hint: str = "", **more: Any) -> Any:
-    """Declare the short name of something."""
-    return _declared(PlainField("slug", "", label, hint, **more))
+def slug_field(label: str, hint: str = "", **options: Any) -> Any:
+    """Declare a slug field."""
+    return _to_dataclass_field(PlainField("slug", "", label, hint, **options))
 
 
-def short_names(label: str, hint: str = "", **more: Any) -> Any:
-    """Declare a list of short names."""
-    return _declared(PlainField("slugs", (), label, hint, **more))
+def slug_list_field(label: str, hint: str = "", **options: Any) -> Any:
+    """Declare a list of slugs."""
+    return _to_dataclass_field(PlainField("slugs", (), label, hint, **options))
 
 
-def whole(label: str, hint: str = "", *, most: int, least: int = 1, **more: Any) -> Any:
-    """Declare a whole number, which may be absent."""
-    return _declared(PlainField("whole", None, label, hint, least=least, most=most, **more))
+def integer_field(label: str, hint: str = "", *, maximum: int, minimum: int = 1, **options: Any) -> Any:
+    """Declare an optional integer field."""
+    return _to_dataclass_field(PlainField("whole", None, label, hint, least=minimum, most=maximum, **options))
 
 
-def yes_no(label: str, hint: str = "", **more: Any) -> Any:
-    """Declare something that is so or not, and usually is not."""
-    return _declared(PlainField("yes_no", False, label, hint, **more))
+def boolean_field(label: str, hint: str = "", **options: Any) -> Any:
+    """Declare a boolean field that defaults to False."""
+    return _to_dataclass_field(PlainField("yes_no", False, label, hint, **options))
 
 
-def choice(usual: StrEnum, label: str, hint: str = "", **more: Any) -> Any:
-    """Declare one word out of those of which `usual` is one."""
-    return _declared(PlainField("choice", usual, label, hint, **more))
+def choice_field(default: StrEnum, label: str, hint: str = "", **options: Any) -> Any:
+    """Declare a choice from the enum that `default` belongs to."""
+    return _to_dataclass_field(PlainField("choice", default, label, hint, **options))
 
 
-def plain_fields_of(definition: Any) -> Mapping[str, PlainField]:
-    """Return the declared fields of a class by their names, in its order."""
+def get_declared_fields(dataclass_type: Any) -> Mapping[str, PlainField]:
+    """Return a dataclass's declared fields by name, in declaration order."""
     return {
-        one.name: _called(one.metadata[DECLARED], one.name) for one in fields(definition) if DECLARED in one.metadata
+        dataclass_field.name: _with_change_label(dataclass_field.metadata[METADATA_KEY], dataclass_field.name)
+        for dataclass_field in fields(dataclass_type)
+        if METADATA_KEY in dataclass_field.metadata
     }
 
 
-def _called(one: PlainField, name: str) -> PlainField:
-    """Return the field with words for a change of it, where the declaration has none."""
-    words = name.replace("_", " ")
-    return replace(one, changed=one.changed or (words.capitalize() if one.is_list else f"The {words}"))
+def _with_change_label(declaration: PlainField, name: str) -> PlainField:
+    """Return the declaration with a `change_label` derived from the field name, unless it has one."""
+    readable_name = name.replace("_", " ")
+    return replace(
+        declaration,
+        changed=declaration.changed or (readable_name.capitalize() if declaration.is_list else f"The {readable_name}"),
+    )
 
 
-def _declared(one: PlainField) -> Any:
-    return field(default=one.usual, metadata={DECLARED: one})
+def _to_dataclass_field(declaration: PlainField) -> Any:
+    return field(default=declaration.usual, metadata={METADATA_KEY: declaration})

@@ -1,7 +1,7 @@
-"""What a playbook says, as immutable values. Knows no files, no database and no provider.
+"""A playbook's definition as immutable values, independent of files, the database and providers.
 
-Every field is left out of the canonical form while it has its default, so that a playbook written today
-keeps its content hash when later versions of this module know more fields.
+Fields with default values are omitted from the canonical form, so that an existing playbook keeps its content hash when
+later versions add fields.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from functools import cached_property
 from typing import Any
 
 from apps.deployments.connection_roles import ROLES
-from apps.playbooks.definition.conditions import CONNECTED, Condition
+from apps.playbooks.definition.conditions import CONNECTED_PREFIX, Condition
 from apps.playbooks.definition.guidance import (
-    EVERYWHERE,
+    UNRESTRICTED,
+    Applicability,
     Checklist,
     ChecklistItem,
     Contact,
     DecisionRule,
-    Fits,
     Link,
     Message,
     Recovery,
@@ -28,32 +28,32 @@ from apps.playbooks.definition.guidance import (
 )
 from apps.playbooks.definition.plain_field import (
     PlainField,
-    choice,
-    line,
-    plain_fields_of,
-    short_name,
-    short_names,
-    text,
-    texts,
-    whole,
-    yes_no,
+    boolean_field,
+    choice_field,
+    get_declared_fields,
+    integer_field,
+    line_field,
+    slug_field,
+    slug_list_field,
+    text_field,
+    text_list_field,
 )
-from apps.playbooks.definition.vocabulary import InputKind, Kind, OnFailure
-from apps.playbooks.yaml_text.nodes import NOWHERE, Places
+from apps.playbooks.definition.vocabulary import InputKind, OnFailure, PlaybookKind
+from apps.playbooks.yaml_text.nodes import EMPTY_SOURCE_MAP, SourceMap
 from rollback_portal.sdk.contract import Risk
 
 CONNECTION_ROLES = tuple(ROLES)
-MESSAGE_ROLES = frozenset({"chat", "paging", "mail", "phone", "status"})  # a message never stops a run
+MESSAGE_ROLES = frozenset({"chat", "paging", "mail", "phone", "status"})  # a message never halts a run
 SEVERITIES = ("P0", "P1", "P2", "P3")
 CHECK_WITHIN_SECONDS = 60
-LONGEST_TARGET_MINUTES = 7 * 24 * 60
-LONGEST_CYCLE_DAYS = 3 * 366
-OTHER_NAMES = {"summary": "description"}  # what may stand in the text under another name
+MAX_TARGET_MINUTES = 7 * 24 * 60
+MAX_INTERVAL_DAYS = 3 * 366
+FIELD_ALIASES = {"summary": "description"}  # field name → alternative key in the source
 
 
 @dataclass(frozen=True)
-class Rung:
-    """Call these roles when a question has been open for so many minutes."""
+class EscalationLevel:
+    """The roles to notify once an approval request has been open for this many minutes."""
 
     minutes: int
     roles: tuple[str, ...]
@@ -61,10 +61,10 @@ class Rung:
 
 @dataclass(frozen=True)
 class Approvals:
-    """Who must agree: one seat for each role of `all_of`, or `needed` people out of the roles of `any_of`.
+    """Who must approve: one person for each role in `all_of`, or `needed` people from the roles in `any_of`.
 
-    An empty `all_of` with an empty `any_of` means that nobody has to vote; `told_after` are then the roles that must
-    be told. After `due_minutes` the question escalates, after `expires_minutes` it is void. `ladder`: whom to call.
+    If both are empty, no approval is needed, and `told_after` lists the roles to notify afterwards. The request
+    escalates after `due_minutes` and expires after `expires_minutes`. `ladder` is the escalation policy.
     """
 
     all_of: tuple[str, ...] = ()
@@ -73,16 +73,16 @@ class Approvals:
     due_minutes: int | None = None
     expires_minutes: int = 60
     told_after: tuple[str, ...] = ()
-    ladder: tuple[Rung, ...] = ()
+    ladder: tuple[EscalationLevel, ...] = ()
 
     @property
-    def nobody(self) -> bool:
-        """Say whether a proposal may start without any vote."""
+    def needs_no_approval(self) -> bool:
+        """True if a proposal may start without any vote."""
         return not self.all_of and not self.any_of
 
     @property
     def roles(self) -> tuple[str, ...]:
-        """Return the slugs of every role that may or must vote."""
+        """The slugs of all roles that may or must vote."""
         return self.all_of or self.any_of
 
 
@@ -91,7 +91,7 @@ DEFAULT_APPROVALS = Approvals(any_of=("incident-commander", "technical-lead"))
 
 @dataclass(frozen=True)
 class Input:
-    """Something the proposer fills in; reached in texts as `{inputs.<name>}`."""
+    """A value that the proposer enters, available in templates as `{inputs.<name>}`."""
 
     name: str
     title: str
@@ -103,7 +103,7 @@ class Input:
 
 @dataclass(frozen=True)
 class Loss:
-    """Something that is gone afterwards; people tick it by its name before they may approve."""
+    """Something that the run destroys. Approvers must acknowledge it by name before they can approve."""
 
     name: str
     text: str
@@ -111,12 +111,14 @@ class Loss:
 
 @dataclass(frozen=True)
 class Check:
-    """A question to a public address, or to a provider that declares it.
+    """An HTTP check against a public URL, or a check that a provider declares.
 
-    `path` is joined to the environment's address, `url` stands alone. Without `status` every 2xx counts. `json` lists
-    members that the answer must contain, at any depth. A provider is asked the check `name` with `parameters`, through
-    the environment's connection of `role`. It must hold within `within_seconds`, and then for `holds_minutes` in a row.
-    `failing_percent` is the share of requests that may fail; plans ask that by themselves, no playbook says it.
+    `path` is relative to the environment's URL; `url` is absolute. Without `status`, any 2xx passes. `json` lists
+    members that the response must contain, at any depth.
+
+    A provider check calls `name` with `parameters` through the environment's connection for `role`. A check must pass
+    within `within_seconds` and then keep passing for `holds_minutes`. `failing_percent` is the tolerated error rate; it
+    is set by the planner and never by a playbook.
     """
 
     path: str = ""
@@ -135,17 +137,17 @@ class Check:
 
     @property
     def use(self) -> str:
-        """Return `<connection role>.<check>` where a provider is asked, else an empty text."""
+        """`<connection role>.<check>` for a provider check, else ""."""
         return f"{self.role}.{self.name}" if self.name else ""
 
 
 @dataclass(frozen=True)
 class Step:
-    """What all steps have. `line` is where it begins in the text, or None; it is not part of the content.
+    """The fields common to all steps. `line` is the source line or None, and is not part of the content.
 
-    `approvals` is who must agree before this step begins, besides those who agreed to the start. All of `only_if` must
-    be true when it is planned, or the step is left out. `if_it_fails` is the slug of the playbook to go on with. What a
-    step `turns_on`, a later one `turns_off`, whatever becomes of the run.
+    `approvals` is an additional approval required before this step starts. The step is omitted from the plan unless all
+    of `only_if` are true at planning time. `if_it_fails` is the slug of the fallback playbook. Whatever a step
+    `turns_on`, a later step `turns_off`, regardless of how the run ends.
     """
 
     name: str
@@ -163,7 +165,7 @@ class Step:
 
 @dataclass(frozen=True)
 class ActionStep(Step):
-    """One use of a provider's action through the environment's connection of that role."""
+    """Runs a provider action through the environment's connection for `role`."""
 
     role: str = ""
     action: str = ""
@@ -171,18 +173,18 @@ class ActionStep(Step):
 
     @property
     def use(self) -> str:
-        """Return `<connection role>.<action>` as it is written in a playbook."""
+        """`<connection role>.<action>`, as written in a playbook."""
         return f"{self.role}.{self.action}"
 
     @property
     def is_message(self) -> bool:
-        """Say whether the step tells people something, which is rendered when sent and never stops a run."""
+        """True if the step sends a message. Messages are rendered at send time and never halt a run."""
         return self.role in MESSAGE_ROLES
 
 
 @dataclass(frozen=True)
 class CheckStep(Step):
-    """Proof that something works, asked again until it holds or its time is over."""
+    """Verifies that something works, retrying until the check passes or times out."""
 
     check: Check = field(default_factory=Check)
 
@@ -204,12 +206,12 @@ class HumanStep(Step):
 
 @dataclass(frozen=True)
 class GateStep(Step):
-    """Nothing is sent: the run waits until the people of its `approvals` have agreed that it goes on."""
+    """An approval gate: sends nothing, and waits until the people in `approvals` have approved."""
 
 
 @dataclass(frozen=True)
 class Stage:
-    """A time after the run in which it is proven again that all is well, counted in minutes from its end."""
+    """A follow-up verification period, in minutes from the end of the run."""
 
     title: str
     from_minutes: int
@@ -220,95 +222,97 @@ class Stage:
 
 @dataclass(frozen=True, kw_only=True)
 class Definition:
-    """A whole playbook; its fields stand in the order in which people read them.
+    """A complete playbook, with its fields in reading order.
 
-    A plain field is declared here and nowhere else: `plain_field.py` says what follows. `approvals_by_severity` holds
-    only the severities that differ from `approvals`. `places` says where each part was read; it is no content.
+    Simple fields are declared only here; see `plain_field.py`. `approvals_by_severity` holds only the severities that
+    differ from `approvals`. `places` holds the source position of each part, and is not part of the content.
     """
 
     version: int = 1
     slug: str
     name: str
-    kind: Kind = choice(  # noqa: RUF009
-        Kind.ROLLBACK,
+    kind: PlaybookKind = choice_field(  # noqa: RUF009
+        PlaybookKind.ROLLBACK,
         "Direction",
         "Back to a known-good release, or forward again after the fix.",
         changed="The direction",
     )
-    summary: str = text("In one or two sentences", "Shown where it is chosen.")
-    background: str = text(
+    summary: str = text_field("In one or two sentences", "Shown where it is chosen.")
+    background: str = text_field(
         "Background", "What one may want to read beside it, in Markdown.", page="about", changed="The background"
     )
-    owner: str = line("Who answers for it", page="about")
-    edition: str = line(
+    owner: str = line_field("Who answers for it", page="about")
+    edition: str = line_field(
         "Your own number of this procedure", "The portal numbers revisions automatically.", page="about"
     )
-    reviewers: tuple[str, ...] = short_names(
+    reviewers: tuple[str, ...] = slug_list_field(
         "Who reads a draft before it is published",
         "One person of each role says yes, or asks for changes.",
         page="about",
     )
-    review_every_days: int | None = whole(
+    review_every_days: int | None = integer_field(
         "Read it again every, in days",
         "After that it is marked as out of date.",
         page="about",
         changed="The days between reviews",
-        most=LONGEST_CYCLE_DAYS,
+        maximum=MAX_INTERVAL_DAYS,
     )
-    drill_every_days: int | None = whole(
+    drill_every_days: int | None = integer_field(
         "Practise it every, in days",
         "Outside production.",
         page="about",
         changed="The days between drills",
-        most=LONGEST_CYCLE_DAYS,
+        maximum=MAX_INTERVAL_DAYS,
     )
-    only_practice: bool = yes_no(
+    only_practice: bool = boolean_field(
         "Only for practice",
         "Never offered nor run in production.",
         page="about",
         changed="Whether it is only for practice",
     )
-    keeps_release: bool = yes_no(
+    keeps_release: bool = boolean_field(
         "The release that is live stays",
         "For settings, data and fixes that are built on the way: nobody has to choose another release.",
         page="about",
         changed="Whether the live release stays",
     )
-    language: str = line("Language of its texts", "A code like en or en-AU.")
-    tags: tuple[str, ...] = short_names("Words to find it by", "One a line, small letters.")
+    language: str = line_field("Language of its texts", "A code like en or en-AU.")
+    tags: tuple[str, ...] = slug_list_field("Words to find it by", "One a line, small letters.")
     links: tuple[Link, ...] = ()
     contacts: tuple[Contact, ...] = ()
-    fits: Fits = EVERYWHERE
+    fits: Applicability = UNRESTRICTED
     recovery: Recovery | None = None
-    when_to_use: tuple[str, ...] = texts("Use it when", "One reason a line.", changed="When to use it")
-    when_not_to_use: tuple[str, ...] = texts("Do not use it when", "One reason a line.", changed="When not to use it")
+    when_to_use: tuple[str, ...] = text_list_field("Use it when", "One reason a line.", changed="When to use it")
+    when_not_to_use: tuple[str, ...] = text_list_field(
+        "Do not use it when", "One reason a line.", changed="When not to use it"
+    )
     triggers: tuple[Trigger, ...] = ()
     decisions: tuple[DecisionRule, ...] = ()
-    safeguards: tuple[str, ...] = texts(
+    safeguards: tuple[str, ...] = text_list_field(
         "What must be true for it to work", "One a line. Those who propose and approve read it."
     )
     targets: Targets | None = None
-    target_minutes: int | None = whole(
-        "It should take at most, in minutes", page="cost", changed="The target in minutes", most=LONGEST_TARGET_MINUTES
+    target_minutes: int | None = integer_field(
+        "It should take at most, in minutes", page="cost", changed="The target in minutes", maximum=MAX_TARGET_MINUTES
     )
-    rto_minutes: int | None = whole(
+    rto_minutes: int | None = integer_field(
         "The service is promised back within, in minutes",
         page="cost",
         changed="The time to recover in minutes",
-        most=LONGEST_TARGET_MINUTES,
+        maximum=MAX_TARGET_MINUTES,
     )
-    update_cadence_minutes: int | None = whole(
+    update_cadence_minutes: int | None = integer_field(
         "Stakeholders hear something every, in minutes",
         page="messages",
         changed="The minutes between updates",
-        most=LONGEST_TARGET_MINUTES,
+        maximum=MAX_TARGET_MINUTES,
     )
     approvals: Approvals = DEFAULT_APPROVALS
     approvals_by_severity: Mapping[str, Approvals] = field(default_factory=dict)
     inputs: tuple[Input, ...] = ()
     losses: tuple[Loss, ...] = ()
     steps: tuple[Step, ...]
-    if_it_fails: str = short_name(
+    if_it_fails: str = slug_field(
         "Then go on with",
         "The playbook that comes next when this one has failed.",
         changed="The playbook to go on with when this one fails",
@@ -316,35 +320,37 @@ class Definition:
     verification: tuple[Stage, ...] = ()
     messages: tuple[Message, ...] = ()
     checklists: tuple[Checklist, ...] = ()
-    records: tuple[str, ...] = texts(
+    records: tuple[str, ...] = text_list_field(
         "Where it has to be written down",
         "One a line; each becomes something to tick.",
         page="afterwards",
         changed="Records to write",
     )
-    places: Places = field(default=NOWHERE, compare=False, repr=False)
+    places: SourceMap = field(default=EMPTY_SOURCE_MAP, compare=False, repr=False)
 
     @cached_property
-    def roles_used(self) -> frozenset[str]:
-        """Return the connection roles an environment needs before this playbook can run there.
+    def required_roles(self) -> frozenset[str]:
+        """The connection roles that an environment needs to run this playbook.
 
-        A step that belongs to the plan only where its connection is there needs none.
+        A step that is conditional on its own connection does not require it.
         """
         steps = (*self.steps, *(check for stage in self.verification for check in stage.checks))
-        used = (
+        step_roles = (
             (step, step.role if isinstance(step, ActionStep) else step.check.role)
             for step in steps
             if isinstance(step, ActionStep | CheckStep)
         )
-        return frozenset(role for step, role in used if role and Condition(CONNECTED + role) not in step.only_if)
+        return frozenset(
+            role for step, role in step_roles if role and Condition(CONNECTED_PREFIX + role) not in step.only_if
+        )
 
     @property
     def all_losses(self) -> tuple[Loss, ...]:
-        """Return the losses of the playbook and of its steps, in that order, each once."""
+        """The losses of the playbook, then those of its steps, without duplicates."""
         return tuple(dict.fromkeys((*self.losses, *(loss for step in self.steps for loss in step.losses))))
 
     def approvals_for(self, severity: str) -> Approvals:
-        """Return who must agree when the incident has this severity (`P0` to `P3`)."""
+        """Return the approval requirements for an incident of this severity (`P0` to `P3`)."""
         return self.approvals_by_severity.get(severity, self.approvals)
 
     def message(self, name: str) -> Message | None:
@@ -352,11 +358,15 @@ class Definition:
         return next((message for message in self.messages if message.name == name), None)
 
 
-def plain_fields() -> Mapping[str, PlainField]:
-    """Return how each plain field of a playbook is declared, in the order in which people read them."""
-    return plain_fields_of(Definition)
+def get_plain_fields() -> Mapping[str, PlainField]:
+    """Return the declarations of a playbook's simple fields, in reading order."""
+    return get_declared_fields(Definition)
 
 
-def in_order(said: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what is said of some fields of a playbook, in the order in which people read them."""
-    return {one.name: said[one.name] for one in fields(Definition) if one.name in said}
+def order_by_field(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the given field values in the order of `Definition`."""
+    return {
+        definition_field.name: values[definition_field.name]
+        for definition_field in fields(Definition)
+        if definition_field.name in values
+    }

@@ -1,17 +1,17 @@
-"""The fixed words that a playbook may choose from."""
+"""The enumerations that playbooks use."""
 
 from enum import StrEnum
 
 
-class Kind(StrEnum):
-    """Which way the playbook goes: back to a known-good deployment, or forward again after the fix."""
+class PlaybookKind(StrEnum):
+    """The playbook's direction: back to a known-good deployment, or forward again after the fix."""
 
     ROLLBACK = "rollback"
     FORWARD = "forward"
 
 
 class OnFailure(StrEnum):
-    """What the run does when a step has failed for good."""
+    """What the run does when a step has failed permanently."""
 
     HALT = "halt"
     CONTINUE = "continue"
@@ -19,7 +19,7 @@ class OnFailure(StrEnum):
 
 
 class Audience(StrEnum):
-    """Who a message is written for."""
+    """The intended readers of a message."""
 
     INTERNAL = "internal"
     STAKEHOLDER = "stakeholder"
@@ -27,7 +27,7 @@ class Audience(StrEnum):
 
 
 class InputKind(StrEnum):
-    """What a person fills in when proposing."""
+    """The type of a value that the proposer enters."""
 
     TEXT = "text"
     LIST = "list"
@@ -37,8 +37,8 @@ class InputKind(StrEnum):
     YES_NO = "yes_no"
 
 
-class Wrong(StrEnum):
-    """What a person sees first when something is broken; decision rules are written for these words."""
+class Symptom(StrEnum):
+    """The first visible symptom of an incident. Decision rules match on these values."""
 
     OUTAGE = "outage"
     SIGN_IN = "sign-in"
@@ -52,16 +52,16 @@ class Wrong(StrEnum):
     SETTINGS = "settings"
 
 
-class Way(StrEnum):
-    """What a decision rule advises: this playbook, a fix that goes forward at once, or one that waits its turn."""
+class Recommendation(StrEnum):
+    """What a decision rule recommends: this playbook, an immediate hotfix, or a fix in a later release."""
 
     THIS = "this"
     HOTFIX = "hotfix"
     LATER = "later"
 
 
-class Reach(StrEnum):
-    """How much a playbook takes back, from the narrowest to the widest."""
+class RollbackScope(StrEnum):
+    """How much a playbook rolls back, from narrowest to widest."""
 
     FEATURE = "feature"
     SETTINGS = "settings"
@@ -70,21 +70,21 @@ class Reach(StrEnum):
 
 
 class DataLoss(StrEnum):
-    """Whether what people wrote since the release is gone afterwards."""
+    """Whether data written since the release is lost."""
 
     NEVER = "never"
     POSSIBLE = "possible"
     ALWAYS = "always"
 
 
-class Level(StrEnum):
-    """How loudly a trigger speaks."""
+class TriggerLevel(StrEnum):
+    """The urgency of a trigger."""
 
     WARNING = "warning"
     CRITICAL = "critical"
 
 
-# What a trigger can be about without saying where it is read: the portal counts it, or a connected provider's check of
-# this name tells it.
-COUNTED_HERE = frozenset({"health_check_failures", "error_rate_percent", "critical_reports", "user_reports"})
-TOLD_BY = {"payment_failure_percent": "payment_failures", "p95_milliseconds": "latency_p95"}
+# Signals that a trigger can use without naming a source: the portal measures them, or a connected provider's check with
+# the mapped name does.
+BUILTIN_SIGNALS = frozenset({"health_check_failures", "error_rate_percent", "critical_reports", "user_reports"})
+CHECK_BY_SIGNAL = {"payment_failure_percent": "payment_failures", "p95_milliseconds": "latency_p95"}

@@ -1,33 +1,38 @@
-"""Whether a new text of a playbook asks fewer or other people than the one that is used now. Pure."""
+"""Detects whether a new playbook revision weakens the approval requirements of the current one. No I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from apps.approvals.rules.strictness import covers
+from apps.approvals.rules.precedence import satisfies
 from apps.approvals.rules.vocabulary import SEVERITIES
-from apps.playbooks.definition.approval_rule import own
+from apps.playbooks.definition.approval_rule import build_rule
 from apps.playbooks.definition.playbook import Approvals, Definition
 
 
-def asks_less(new: Definition, used: Definition | None, approvers: Iterable[str]) -> str:
-    """Say where `new` asks less than `used`, or an empty text. A first text has to ask one of the `approvers`."""
-    anybody = {"any_of": sorted(approvers), "needed": 1}
+def find_weakening(new: Definition, current: Definition | None, approver_roles: Iterable[str]) -> str:
+    """Describe where `new` requires fewer or different approvers than `current`, or return "".
+
+    A first revision must require at least one of `approver_roles`.
+    """
+    any_approver = {"any_of": sorted(approver_roles), "needed": 1}
     for severity in SEVERITIES:
-        before = _demand(used.approvals_for(severity)) if used else anybody
-        if not covers(_demand(new.approvals_for(severity)), before):
+        current_requirement = _get_requirement(current.approvals_for(severity)) if current else any_approver
+        if not satisfies(_get_requirement(new.approvals_for(severity)), current_requirement):
             return f"at {severity} it asks fewer or other people to start it"
-    left = [_demand(step.approvals) for step in new.steps if step.approvals]
-    for step in used.steps if used else ():
+    unmatched = [_get_requirement(step.approvals) for step in new.steps if step.approvals]
+    for step in current.steps if current else ():
         if not step.approvals:
             continue
-        met = next((one for one in left if covers(one, _demand(step.approvals))), None)
-        if met is None:
+        covering = next(
+            (requirement for requirement in unmatched if satisfies(requirement, _get_requirement(step.approvals))), None
+        )
+        if covering is None:
             return "one of its steps asks fewer or other people"
-        left.remove(met)
+        unmatched.remove(covering)
     return ""
 
 
-def _demand(said: Approvals) -> Mapping[str, Any]:
-    return own(said, "").demand
+def _get_requirement(approvals: Approvals) -> Mapping[str, Any]:
+    return build_rule(approvals, "").demand

@@ -1,8 +1,9 @@
-"""Documents for people: a procedure in Markdown becomes drafts, and a playbook becomes Markdown to print.
+"""Markdown import and export: a runbook becomes drafts, and a playbook becomes a printable runbook.
 
-In the order of the story: `source` (bytes to readable text) → `passwords` (secrets masked) → `frames` (front matter and
-HTML) → `blocks` (headings, entries, rows, code) → `procedures` (which sections are the way back) → `sorter` (each block
-gets one of the `places`) → `steps` and `guidance` (places become fields) → `import_document` (a draft for each
-procedure, and `line_report`, which accounts for every line). Whoever corrects a reading gives a block another place.
-The way back is `print_markdown`, whose paper `printed` reads again to exactly the same playbook.
+The import pipeline: `source` (decode bytes) → `passwords` (mask secrets) → `preprocess` (front matter and HTML) →
+`blocks` (headings, list entries, rows, code) → `procedures` (find the rollback sections) → `classifier` (assign each
+block one of the `categories`) → `steps` and `guidance` (convert them to fields) → `import_document` (one draft per
+procedure, and `line_report`, which accounts for every line). A manual correction reassigns a block.
+
+Export is `print_markdown`; `printed` parses its output back into exactly the same playbook.
 """

@@ -1,4 +1,4 @@
-"""A document as blocks: headings, paragraphs, entries of lists, rows of tables and code, each with its own lines."""
+"""Split a Markdown document into blocks (headings, paragraphs, list items, table rows, code) with line ranges."""
 
 from __future__ import annotations
 
@@ -14,226 +14,265 @@ from markdown_it.token import Token
 
 from apps.playbooks.documents.commands import is_command
 
-MOST_COLUMNS = 60
-LABELLED = re.compile(r"^(?:\*\*|__)[^*\n]{3,60}(?:\*\*|__)", re.MULTILINE)
-TYPED = re.compile(r"(?:\s--?\w|\\$|://|\s[./]\S|=\S)(?!.*[.:;,]$)")  # what words after a program's name never have
-MARKER = re.compile(r"^\s*(?:[-*+]|\d{1,9}[.)])(?:[ \t]+|$)")
-QUOTE = re.compile(r"^ {0,3}> ?", re.MULTILINE)
-COMMENT = re.compile(r"^\s*(?:#+(?!!)|--|//|::|REM\b)\s*(?=\S|$)")
-STEP_COMMENT = re.compile(
+MAX_TABLE_COLUMNS = 60
+BOLD_LABEL_RE = re.compile(r"^(?:\*\*|__)[^*\n]{3,60}(?:\*\*|__)", re.MULTILINE)
+COMMAND_ARGUMENTS_RE = re.compile(r"(?:\s--?\w|\\$|://|\s[./]\S|=\S)(?!.*[.:;,]$)")  # syntax that prose lacks
+LIST_MARKER_RE = re.compile(r"^\s*(?:[-*+]|\d{1,9}[.)])(?:[ \t]+|$)")
+BLOCKQUOTE_RE = re.compile(r"^ {0,3}> ?", re.MULTILINE)
+COMMENT_RE = re.compile(r"^\s*(?:#+(?!!)|--|//|::|REM\b)\s*(?=\S|$)")
+STEP_COMMENT_RE = re.compile(
     r"\s*(?:#+|--|//|::)\s*(?:[=*-]+\s*)?(?:step|schritt|étape|etape|paso|passo|stap)\s*\d+\b", re.I
 )
-NUMBERED_COMMENT = re.compile(r"\s*(?:#+|--|//|::)\s*(\d{1,2})[.):]\s+\S")
-NUMBERED_LINE = re.compile(r"\s*(\d{1,2})[.)]\s+\S")
-GOES_ON = re.compile(r"\s*(?:#|--|//)[ \t]{2,}\S")  # a comment that is indented below the one above it
-OTHER_WAY = re.compile(r"\s*(?:#+|--|//|::)\s*(?:or\b|alternativ|option\b|oder\b|ou\b|método\b|method\b)", re.I)
+NUMBERED_COMMENT_RE = re.compile(r"\s*(?:#+|--|//|::)\s*(\d{1,2})[.):]\s+\S")
+NUMBERED_LINE_RE = re.compile(r"\s*(\d{1,2})[.)]\s+\S")
+COMMENT_CONTINUATION_RE = re.compile(r"\s*(?:#|--|//)[ \t]{2,}\S")  # indented continuation line
+ALTERNATIVE_COMMENT_RE = re.compile(
+    r"\s*(?:#+|--|//|::)\s*(?:or\b|alternativ|option\b|oder\b|ou\b|método\b|method\b)", re.I
+)
 
 
-class Kind(StrEnum):
-    """What a block is in the author's Markdown."""
+class BlockKind(StrEnum):
+    """The Markdown element that a block was parsed from."""
 
     HEADING = "heading"
     TEXT = "text"
     ITEM = "item"
     ROW = "row"
-    HEAD = "head"  # the first row of a table
+    HEAD = "head"  # a table's header row
     CODE = "code"
 
 
 @dataclass(frozen=True)
 class Block:
-    """Some lines of the document that say one thing. `text` is the author's Markdown, without a list's marker.
+    """One Markdown element and its line range. `text` is the original Markdown without the list marker.
 
-    `group` is the line where its list, table or code begins: neighbours of one group belong together. `cells` are those
-    of a row, and `heads` what stands above them.
+    `group` is the first line of the enclosing list, table or code block, so siblings share it. For a table row, `cells`
+    holds its cells and `headers` the column headers.
     """
 
-    kind: Kind
-    first: int
-    last: int
+    kind: BlockKind
+    first_line: int
+    last_line: int
     text: str
     level: int = 0
     ordered: bool = False
     group: int = 0
     language: str = ""
     cells: tuple[str, ...] = ()
-    heads: tuple[str, ...] = ()
+    headers: tuple[str, ...] = ()
 
     @property
     def lines(self) -> range:
-        """Return the numbers of its lines."""
-        return range(self.first, self.last + 1)
+        """Return the block's line numbers."""
+        return range(self.first_line, self.last_line + 1)
 
 
-def blocks_of(lines: Sequence[str]) -> list[Block]:
-    """Return the blocks of a document in their order. Words are never interpreted as HTML."""
-    reader = MarkdownIt("commonmark", {"html": False, "maxNesting": 12})
-    reader.disable(["reference", "inline", "html_block"])
-    if all(line.count("|") <= MOST_COLUMNS for line in lines):  # each row is filled up to the width of the widest
-        reader.enable("table")
-    return list(_Walk(reader.parse("\n".join(lines)), lines).blocks())
+def parse_blocks(lines: Sequence[str]) -> list[Block]:
+    """Parse a document into a flat list of blocks. HTML is treated as plain text."""
+    parser = MarkdownIt("commonmark", {"html": False, "maxNesting": 12})
+    parser.disable(["reference", "inline", "html_block"])
+    if all(line.count("|") <= MAX_TABLE_COLUMNS for line in lines):  # the parser pads each row to the widest one
+        parser.enable("table")
+    return list(_TokenWalker(parser.parse("\n".join(lines)), lines).iter_blocks())
 
 
-class _Walk:
-    """Goes once over the tokens; what is nested stays in the text of the block around it."""
+class _TokenWalker:
+    """Converts Markdown tokens to blocks in one pass. Nested content stays in the text of its parent block."""
 
     def __init__(self, tokens: list[Token], lines: Sequence[str]) -> None:
         self.tokens, self.source = tokens, lines
 
-    def blocks(self, at: int = 0, until: int | None = None) -> Iterator[Block]:
-        """Yield the blocks of the tokens from `at` up to `until`."""
-        until = len(self.tokens) if until is None else until
-        while at < until:
-            token, end = self.tokens[at], self._end(at)
+    def iter_blocks(self, index: int = 0, stop: int | None = None) -> Iterator[Block]:
+        """Yield the blocks for the tokens from `index` up to `stop`."""
+        stop = len(self.tokens) if stop is None else stop
+        while index < stop:
+            token, end = self.tokens[index], self._find_closing_index(index)
             if token.type == "heading_open":
-                first, last = _range(token)
-                yield Block(Kind.HEADING, first, last, self.tokens[at + 1].content, level=int(token.tag[1]))
+                first_line, last_line = _get_line_range(token)
+                yield Block(
+                    BlockKind.HEADING, first_line, last_line, self.tokens[index + 1].content, level=int(token.tag[1])
+                )
             elif token.type in ("bullet_list_open", "ordered_list_open"):
-                yield from self._items(at, end)
+                yield from self._iter_list_items(index, end)
             elif token.type == "table_open":
-                yield from self._rows(at, end)
+                yield from self._iter_table_rows(index, end)
             elif token.type in ("fence", "code_block"):
-                yield from code_blocks(token.info.strip().lower(), token.content, *_range(token), token.type == "fence")
+                yield from split_code_block(
+                    token.info.strip().lower(), token.content, *_get_line_range(token), token.type == "fence"
+                )
             elif token.map and token.type != "hr":
-                yield from self._text(Kind.TEXT, *_range(token))
-            at = end + 1
+                yield from self._iter_text_blocks(BlockKind.TEXT, *_get_line_range(token))
+            index = end + 1
 
-    def _end(self, at: int) -> int:
-        """Return the place of the token that closes this one."""
-        if self.tokens[at].nesting != 1:
-            return at
-        level = self.tokens[at].level
-        return next(place for place in range(at + 1, len(self.tokens)) if self.tokens[place].level == level)
+    def _find_closing_index(self, index: int) -> int:
+        """Return the index of the token that closes the token at `index`."""
+        if self.tokens[index].nesting != 1:
+            return index
+        level = self.tokens[index].level
+        return next(
+            candidate for candidate in range(index + 1, len(self.tokens)) if self.tokens[candidate].level == level
+        )
 
-    def _text(self, kind: Kind, first: int, last: int, **more: int) -> Iterator[Block]:
-        while last > first and not self.source[last - 1].strip():
-            last -= 1
-        raw = "\n".join(self.source[first - 1 : last])
-        if kind is Kind.ITEM and (marker := MARKER.match(raw)):
+    def _iter_text_blocks(
+        self, kind: BlockKind, first_line: int, last_line: int, **list_options: int
+    ) -> Iterator[Block]:
+        while last_line > first_line and not self.source[last_line - 1].strip():
+            last_line -= 1
+        raw = "\n".join(self.source[first_line - 1 : last_line])
+        if kind is BlockKind.ITEM and (marker := LIST_MARKER_RE.match(raw)):
             raw = " " * marker.end() + raw[marker.end() :]
-        text = with_fences(textwrap.dedent(QUOTE.sub("", raw)).strip("\n").strip())
-        labelled = text.split("\n") if kind is Kind.TEXT and len(LABELLED.findall(text)) == text.count("\n") + 1 else []
-        if len(labelled) > 1:
-            for at, line in enumerate(labelled):
-                yield Block(kind, first + at, first + at, line.strip())
-        elif kind is Kind.TEXT and text.startswith("```"):
-            yield Block(Kind.CODE, first, last, text, group=first, language="bash")
+        text = fence_commands(textwrap.dedent(BLOCKQUOTE_RE.sub("", raw)).strip("\n").strip())
+        labelled_lines = (
+            text.split("\n")
+            if kind is BlockKind.TEXT and len(BOLD_LABEL_RE.findall(text)) == text.count("\n") + 1
+            else []
+        )
+        if len(labelled_lines) > 1:
+            for offset, line in enumerate(labelled_lines):
+                yield Block(kind, first_line + offset, first_line + offset, line.strip())
+        elif kind is BlockKind.TEXT and text.startswith("```"):
+            yield Block(BlockKind.CODE, first_line, last_line, text, group=first_line, language="bash")
         elif text:
-            yield Block(kind, first, last, text, ordered=bool(more.get("ordered")), group=more.get("group", 0))
+            yield Block(
+                kind,
+                first_line,
+                last_line,
+                text,
+                ordered=bool(list_options.get("ordered")),
+                group=list_options.get("group", 0),
+            )
 
-    def _items(self, at: int, end: int) -> Iterator[Block]:
-        """Yield the entries of a list. A numbered list inside a bullet is a list of its own."""
-        ordered, group = self.tokens[at].type == "ordered_list_open", _range(self.tokens[at])[0]
-        at += 1
-        while at < end:
-            first, last = _range(self.tokens[at])
-            close = self._end(at)
-            inner = None if ordered else self._steps_within(at + 1, close)
-            if inner is None:
-                yield from self._text(Kind.ITEM, first, last, ordered=ordered, group=group)
+    def _iter_list_items(self, index: int, end: int) -> Iterator[Block]:
+        """Yield the items of a list. A numbered list nested in a bullet is treated as a separate list."""
+        ordered, group = self.tokens[index].type == "ordered_list_open", _get_line_range(self.tokens[index])[0]
+        index += 1
+        while index < end:
+            first_line, last_line = _get_line_range(self.tokens[index])
+            item_end = self._find_closing_index(index)
+            nested_index = None if ordered else self._find_nested_steps(index + 1, item_end)
+            if nested_index is None:
+                yield from self._iter_text_blocks(BlockKind.ITEM, first_line, last_line, ordered=ordered, group=group)
             else:
-                begins = _range(self.tokens[inner])[0]
-                if begins > first:
-                    yield from self._text(Kind.ITEM, first, begins - 1, group=group)
-                yield from self.blocks(inner, close)
-            at = close + 1
+                nested_first_line = _get_line_range(self.tokens[nested_index])[0]
+                if nested_first_line > first_line:
+                    yield from self._iter_text_blocks(BlockKind.ITEM, first_line, nested_first_line - 1, group=group)
+                yield from self.iter_blocks(nested_index, item_end)
+            index = item_end + 1
 
-    def _steps_within(self, at: int, end: int) -> int | None:
-        """Return where a numbered list with several entries begins right below a bullet."""
-        while at < end:
-            close = self._end(at)
-            if self.tokens[at].type == "ordered_list_open":
-                level = self.tokens[at].level + 1
-                entries = [one for one in self.tokens[at:close] if one.type == "list_item_open" and one.level == level]
-                return at if len(entries) > 1 else None
-            at = close + 1
+    def _find_nested_steps(self, index: int, end: int) -> int | None:
+        """Return the token index of a numbered list with several items nested directly in a bullet, or None."""
+        while index < end:
+            closing_index = self._find_closing_index(index)
+            if self.tokens[index].type == "ordered_list_open":
+                level = self.tokens[index].level + 1
+                list_items = [
+                    token
+                    for token in self.tokens[index:closing_index]
+                    if token.type == "list_item_open" and token.level == level
+                ]
+                return index if len(list_items) > 1 else None
+            index = closing_index + 1
         return None
 
-    def _rows(self, at: int, end: int) -> Iterator[Block]:
-        heads: tuple[str, ...] = ()
+    def _iter_table_rows(self, index: int, end: int) -> Iterator[Block]:
+        headers: tuple[str, ...] = ()
         cells: list[str] = []
-        group = first = _range(self.tokens[at])[0]
-        for token in self.tokens[at:end]:
+        group = first_line = _get_line_range(self.tokens[index])[0]
+        for token in self.tokens[index:end]:
             if token.type == "tr_open":
-                first, cells = _range(token)[0], []
+                first_line, cells = _get_line_range(token)[0], []
             elif token.type == "inline":
                 cells.append(token.content.strip())
             elif token.type == "tr_close":
-                kind = Kind.ROW if heads else Kind.HEAD
-                last = first if heads else first + 1  # the line of dashes below it is the head's
-                heads = heads or tuple(cells)
+                kind = BlockKind.ROW if headers else BlockKind.HEAD
+                last_line = first_line if headers else first_line + 1  # include the delimiter row
+                headers = headers or tuple(cells)
                 yield Block(
-                    kind, first, last, self.source[first - 1].strip(), group=group, cells=tuple(cells), heads=heads
+                    kind,
+                    first_line,
+                    last_line,
+                    self.source[first_line - 1].strip(),
+                    group=group,
+                    cells=tuple(cells),
+                    headers=headers,
                 )
 
 
-def code_blocks(language: str, content: str, first: int, last: int, fenced: bool) -> Iterator[Block]:
-    """Yield a block of code, or one for each of its steps where comments or plain lines number them."""
+def split_code_block(language: str, content: str, first_line: int, last_line: int, fenced: bool) -> Iterator[Block]:
+    """Yield a code block, or one block per step if comments or plain lines number the steps."""
     lines = content.removesuffix("\n").split("\n")
-    begins = first + 1 if fenced else first
-    starts = _starts(lines)
-    edges = [0, *starts, len(lines)]
-    pieces = [(one, two) for one, two in pairwise(edges) if two > one]
-    for number, (one, two) in enumerate(pieces):
-        inside = lines[one:two]
-        top = first if number == 0 else begins + one
-        bottom = last if number == len(pieces) - 1 else begins + two - 1
-        text = _code_text(language, inside, is_step=one in starts)
+    content_line = first_line + 1 if fenced else first_line
+    step_starts = _find_step_starts(lines)
+    boundaries = [0, *step_starts, len(lines)]
+    ranges = [(start, stop) for start, stop in pairwise(boundaries) if stop > start]
+    for index, (start, stop) in enumerate(ranges):
+        step_lines = lines[start:stop]
+        top = first_line if index == 0 else content_line + start
+        bottom = last_line if index == len(ranges) - 1 else content_line + stop - 1
+        text = _format_code_block(language, step_lines, is_step=start in step_starts)
         if text:
-            kind = Kind.CODE if text.startswith("```") or "\n```" in text else Kind.TEXT
-            yield Block(kind, top, bottom, text, ordered=one in starts, group=first, language=language)
+            kind = BlockKind.CODE if text.startswith("```") or "\n```" in text else BlockKind.TEXT
+            yield Block(kind, top, bottom, text, ordered=start in step_starts, group=first_line, language=language)
 
 
-def _starts(lines: Sequence[str]) -> list[int]:
-    """Return which lines begin a step: “# Step 1: …”, “# 1. …” or “1. …”, counted from 1."""
-    told = [at for at, line in enumerate(lines) if STEP_COMMENT.match(line)]
-    if told and (number := re.search(r"\d+", lines[told[0]])) and int(number[0]) == 1:
-        return told
-    if any(OTHER_WAY.match(line) for line in lines):
+def _find_step_starts(lines: Sequence[str]) -> list[int]:
+    """Return the indexes of lines that start a step (“# Step 1: …”, “# 1. …”, “1. …”), if numbered from 1."""
+    step_comments = [index for index, line in enumerate(lines) if STEP_COMMENT_RE.match(line)]
+    if step_comments and (number := re.search(r"\d+", lines[step_comments[0]])) and int(number[0]) == 1:
+        return step_comments
+    if any(ALTERNATIVE_COMMENT_RE.match(line) for line in lines):
         return []
-    plain = bool(said := [line for line in lines if line.strip()]) and bool(NUMBERED_LINE.match(said[0]))
-    for pattern in (NUMBERED_COMMENT, *([NUMBERED_LINE] if plain else [])):
-        found = [(at, int(number[1])) for at, line in enumerate(lines) if (number := pattern.match(line))]
-        if len(found) > 1 and [number for _, number in found] == list(range(1, len(found) + 1)):
-            return [at for at, _ in found]
+    starts_numbered = bool(nonblank_lines := [line for line in lines if line.strip()]) and bool(
+        NUMBERED_LINE_RE.match(nonblank_lines[0])
+    )
+    for pattern in (NUMBERED_COMMENT_RE, *([NUMBERED_LINE_RE] if starts_numbered else [])):
+        numbered_lines = [
+            (index, int(number[1])) for index, line in enumerate(lines) if (number := pattern.match(line))
+        ]
+        if len(numbered_lines) > 1 and [number for _, number in numbered_lines] == list(
+            range(1, len(numbered_lines) + 1)
+        ):
+            return [index for index, _ in numbered_lines]
     return []
 
 
-def _code_text(language: str, lines: Sequence[str], *, is_step: bool) -> str:
-    """Return the lines as Markdown: a numbered comment is the step's words, and comments alone are no code."""
+def _format_code_block(language: str, lines: Sequence[str], *, is_step: bool) -> str:
+    """Format code lines as Markdown. A numbered comment becomes the step title; comment-only code becomes prose."""
     lines = textwrap.dedent("\n".join(lines)).split("\n")
     title = ""
     if is_step:
-        title, lines = MARKER.sub("", COMMENT.sub("", lines[0], count=1), count=1).strip(), lines[1:]
-        while lines and GOES_ON.match(lines[0]):
-            title, lines = f"{title} {COMMENT.sub('', lines[0], count=1).strip()}", lines[1:]
-    said = [line for line in lines if line.strip()]
-    if said and all(COMMENT.match(line) for line in said) and not lines[0].startswith("#!"):
-        words = "\n".join(COMMENT.sub("", line, count=1) for line in lines).strip("\n")
-        return f"{title}\n\n{words}" if title else words
-    if not said:
+        title, lines = LIST_MARKER_RE.sub("", COMMENT_RE.sub("", lines[0], count=1), count=1).strip(), lines[1:]
+        while lines and COMMENT_CONTINUATION_RE.match(lines[0]):
+            title, lines = f"{title} {COMMENT_RE.sub('', lines[0], count=1).strip()}", lines[1:]
+    nonblank_lines = [line for line in lines if line.strip()]
+    if nonblank_lines and all(COMMENT_RE.match(line) for line in nonblank_lines) and not lines[0].startswith("#!"):
+        prose = "\n".join(COMMENT_RE.sub("", line, count=1) for line in lines).strip("\n")
+        return f"{title}\n\n{prose}" if title else prose
+    if not nonblank_lines:
         return title
     body = "\n".join(lines).strip("\n")
-    fence = "`" * max(3, 1 + max((len(run) for run in re.findall("`+", body)), default=0))
+    fence = "`" * max(3, 1 + max((len(backticks) for backticks in re.findall("`+", body)), default=0))
     code = f"{fence}{re.sub(r'[^a-z0-9+#-].*', '', language)}\n{body}\n{fence}"
     return f"{title}\n\n{code}" if title else code
 
 
-def with_fences(text: str) -> str:
-    """Return a text whose commands stand in fences, also where their author wrote them down like words."""
+def fence_commands(text: str) -> str:
+    """Wrap commands that the author wrote as plain text in code fences."""
     if "```" in text:
         return text
-    found: list[str] = []
-    inside = False
+    output_lines: list[str] = []
+    in_fence = False
     for line in text.split("\n"):
-        typed = bool(is_command(line) and TYPED.search(line)) or (inside and found[-1].rstrip().endswith("\\"))
-        if typed != inside:
-            found.append("```bash" if typed else "```")
-        inside = typed
-        found.append(line)
-    return "\n".join([*found, "```"] if inside else found)
+        is_code = bool(is_command(line) and COMMAND_ARGUMENTS_RE.search(line)) or (
+            in_fence and output_lines[-1].rstrip().endswith("\\")
+        )
+        if is_code != in_fence:
+            output_lines.append("```bash" if is_code else "```")
+        in_fence = is_code
+        output_lines.append(line)
+    return "\n".join([*output_lines, "```"] if in_fence else output_lines)
 
 
-def _range(token: Token) -> tuple[int, int]:
-    first, last = token.map or [0, 1]
-    return first + 1, max(first + 1, last)
+def _get_line_range(token: Token) -> tuple[int, int]:
+    start, end = token.map or [0, 1]
+    return start + 1, max(start + 1, end)

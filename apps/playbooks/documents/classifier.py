@@ -1,188 +1,272 @@
-"""Gives each block of a document its place: structure decides first, and words only name sections."""
+"""Assign a category to each block of a document. Structure takes precedence; keywords only identify sections."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from apps.playbooks.documents.blocks import Block, Kind
-from apps.playbooks.documents.facts import FACT, are_facts
-from apps.playbooks.documents.places import SAID, Place, Placed
+from apps.playbooks.documents.blocks import Block, BlockKind
+from apps.playbooks.documents.categories import TOPIC_CATEGORIES, BlockCategory, ClassifiedBlock
+from apps.playbooks.documents.facts import FACT_RE, has_only_facts
 from apps.playbooks.documents.procedures import (
-    TALKS,
+    GUIDANCE_TOPICS,
     Section,
-    acting_in,
-    acts,
-    are_ways,
-    forward_beside,
+    find_procedures,
+    has_alternatives,
     has_command,
-    is_link_to_itself,
-    is_one_step,
-    numbered_in,
-    procedures,
-    tells,
+    is_actionable,
+    is_instruction,
+    is_single_step,
+    is_toc_entry,
+    list_actionable_subsections,
+    list_forward_subsections,
+    list_numbered_steps,
 )
-from apps.playbooks.documents.step_segmenter import ACTS, BOX, WARNS, Telling, is_lead, is_rule, plain_start, with_leads
-from apps.playbooks.documents.topics import OPTION, SHARED, Topic, topic_of
+from apps.playbooks.documents.step_segmenter import (
+    ACTION_HEADER_RE,
+    CHECKBOX_RE,
+    WARNING_RE,
+    StepSegmenter,
+    get_plain_first_line,
+    is_decision_row,
+    is_lead_in,
+    iter_labelled_blocks,
+)
+from apps.playbooks.documents.topics import OPTION_RE, SHARED_SECTION_RE, Topic, detect_topic
 
 
-def place_blocks(root: Section, corrections: Mapping[int, Place]) -> list[Placed]:
-    """Return every block of a document with its place, in its order, as the reader sees it or somebody corrected it."""
-    headings = {one.at: corrections[one.at] for one in root.walk() if one.heading and one.at in corrections}
-    found = [one for one in procedures(root) if one.at not in headings]
-    found += [one for one in root.walk() if headings.get(one.at) is Place.PROCEDURE]
-    placed = _Sorter({id(one) for one in found or [root]}, headings).section(root, (), within=False)
+def classify_blocks(root: Section, corrections: Mapping[int, BlockCategory]) -> list[ClassifiedBlock]:
+    """Return every block with its category, in document order. `corrections` overrides inferred categories."""
+    section_overrides = {
+        section.heading_line: corrections[section.heading_line]
+        for section in root.walk()
+        if section.heading and section.heading_line in corrections
+    }
+    procedure_sections = [section for section in find_procedures(root) if section.heading_line not in section_overrides]
+    procedure_sections += [
+        section for section in root.walk() if section_overrides.get(section.heading_line) is BlockCategory.PROCEDURE
+    ]
+    classified_blocks = _Classifier(
+        {id(section) for section in procedure_sections or [root]}, section_overrides
+    ).classify_section(root, (), in_procedure=False)
     return [
-        one if one.block.first in headings else replace(one, place=corrections.get(one.block.first, one.place))
-        for one in placed
+        classified
+        if classified.block.first_line in section_overrides
+        else replace(classified, category=corrections.get(classified.block.first_line, classified.category))
+        for classified in classified_blocks
     ]
 
 
-class _Sorter:
-    """Walks the sections once, in the order of the document."""
+class _Classifier:
+    """Classifies the sections in one pass, in document order."""
 
-    def __init__(self, found: set[int], headings: Mapping[int, Place]) -> None:
-        self.procedures, self.begun = found, False
-        self.whole: set[int] = set()  # sections that tell a whole procedure, whose heading is the one around them
-        self.counted: set[int] = set()  # numbered sections that tell a step in words
-        self.headings = headings  # where somebody put a whole section
-        self.summary_is_open = True  # until its first sentences are found; and again at the beginning of each procedure
+    def __init__(self, procedure_ids: set[int], section_overrides: Mapping[int, BlockCategory]) -> None:
+        self.procedure_ids, self.procedure_seen = procedure_ids, False
+        self.procedure_body_ids: set[int] = set()  # sections holding all steps of their parent procedure
+        self.prose_step_ids: set[int] = set()  # numbered sections that are prose steps
+        self.section_overrides = section_overrides  # user corrections
+        self.expects_summary = True  # until a summary is found; reset for each procedure
 
-    def section(self, section: Section, around: tuple[int, ...], *, within: bool) -> Iterator[Placed]:
-        """Yield the blocks of a section and of all below it. `within` says that a procedure goes on here."""
-        around = (*around, section.at)
-        begins, wish = id(section) in self.procedures, self.headings.get(section.at)
-        self.summary_is_open = begins or (self.summary_is_open and not self.begun)
-        self.begun = self.begun or begins
-        if wish in (Place.STEP, Place.PART):
-            yield from self._one_step(section, around, Place(wish))
-        elif wish not in (None, Place.PROCEDURE, Place.HEADING):
-            yield from self._moved(section, around, Place(wish))
-        elif begins or self._leads_to_procedures(section):
-            yield from self._told(section, around, begins=begins)
-        elif id(section) in self.counted:
-            yield from self._one_step(section, around)
-        elif section.topic in TALKS and not acts(section):
-            yield from self._talk(section, around)
-        elif not (within or section.topic in (Topic.PROOF, *TALKS) or SHARED.match(section.title)):
-            moved = Place.OUT if acts(section) else Place.BACKGROUND
-            yield from self._moved(section, around, moved)
-        elif wish is None and is_one_step(section, within=within):
-            yield from self._one_step(section, around)
-        elif acts(section):
-            yield from self._told(section, around, begins=False, within=True)
+    def classify_section(
+        self, section: Section, heading_path: tuple[int, ...], *, in_procedure: bool
+    ) -> Iterator[ClassifiedBlock]:
+        """Yield the classified blocks of a section and its descendants."""
+        heading_path = (*heading_path, section.heading_line)
+        starts_procedure, override = id(section) in self.procedure_ids, self.section_overrides.get(section.heading_line)
+        self.expects_summary = starts_procedure or (self.expects_summary and not self.procedure_seen)
+        self.procedure_seen = self.procedure_seen or starts_procedure
+        if override in (BlockCategory.STEP, BlockCategory.PART):
+            yield from self._classify_single_step(section, heading_path, BlockCategory(override))
+        elif override not in (None, BlockCategory.PROCEDURE, BlockCategory.HEADING):
+            yield from self._classify_section_as(section, heading_path, BlockCategory(override))
+        elif starts_procedure or self._contains_procedure(section):
+            yield from self._classify_procedure(section, heading_path, starts_procedure=starts_procedure)
+        elif id(section) in self.prose_step_ids:
+            yield from self._classify_single_step(section, heading_path)
+        elif section.topic in GUIDANCE_TOPICS and not is_actionable(section):
+            yield from self._classify_guidance(section, heading_path)
+        elif not (
+            in_procedure or section.topic in (Topic.PROOF, *GUIDANCE_TOPICS) or SHARED_SECTION_RE.match(section.title)
+        ):
+            category = BlockCategory.OUT if is_actionable(section) else BlockCategory.BACKGROUND
+            yield from self._classify_section_as(section, heading_path, category)
+        elif override is None and is_single_step(section, in_procedure=in_procedure):
+            yield from self._classify_single_step(section, heading_path)
+        elif is_actionable(section):
+            yield from self._classify_procedure(section, heading_path, starts_procedure=False, in_procedure=True)
         else:
-            yield from self._moved(section, around, Place.BACKGROUND)
+            yield from self._classify_section_as(section, heading_path, BlockCategory.BACKGROUND)
 
-    def _leads_to_procedures(self, section: Section) -> bool:
-        return any(id(one) in self.procedures for one in section.walk())
+    def _contains_procedure(self, section: Section) -> bool:
+        return any(id(subsection) in self.procedure_ids for subsection in section.walk())
 
-    def _told(
-        self, section: Section, around: tuple[int, ...], *, begins: bool, within: bool = False
-    ) -> Iterator[Placed]:
-        """Yield a procedure, a part of one, or what stands around several."""
+    def _classify_procedure(
+        self, section: Section, heading_path: tuple[int, ...], *, starts_procedure: bool, in_procedure: bool = False
+    ) -> Iterator[ClassifiedBlock]:
+        """Classify a procedure, a part of one, or a section that contains several."""
         if section.heading:
-            yield Placed(section.heading, Place.PROCEDURE if begins else Place.HEADING, around, section.title)
-        tell = begins or within or any(tells(block) for block in section.blocks)
-        yield from self._steps(section, around, begins=begins) if tell else self._words(section, around)
-        aside = {id(one) for one in forward_beside(section)}
-        if begins and len(alone := [one for one in acting_in(section) if id(one) not in aside]) == 1:
-            self.whole.add(id(alone[0]))
-        if begins or within:
-            self.counted |= {id(one) for one in numbered_in(section) if not acts(one)}
-        ways = [one for one in section.sections if OPTION.match(one.title)] if are_ways(section) else []
-        for inner in section.sections:
-            if id(inner) in aside and inner.at not in self.headings:
-                yield from self._moved(inner, (*around, inner.at), Place.OUT)
-            elif inner in ways:
-                place = Place.STEP if inner is ways[0] else Place.PART
-                first, *rest = self._one_step(inner, (*around, inner.at), place)
-                yield from (replace(first, name=f"{section.title}: one of these ways"), *rest)
+            yield ClassifiedBlock(
+                section.heading,
+                BlockCategory.PROCEDURE if starts_procedure else BlockCategory.HEADING,
+                heading_path,
+                section.title,
+            )
+        has_steps = starts_procedure or in_procedure or any(is_instruction(block) for block in section.blocks)
+        yield from (
+            self._classify_steps(section, heading_path, starts_procedure=starts_procedure)
+            if has_steps
+            else self._classify_prose(section, heading_path)
+        )
+        forward_ids = {id(subsection) for subsection in list_forward_subsections(section)}
+        if (
+            starts_procedure
+            and len(
+                step_sections := [
+                    subsection
+                    for subsection in list_actionable_subsections(section)
+                    if id(subsection) not in forward_ids
+                ]
+            )
+            == 1
+        ):
+            self.procedure_body_ids.add(id(step_sections[0]))
+        if starts_procedure or in_procedure:
+            self.prose_step_ids |= {
+                id(subsection) for subsection in list_numbered_steps(section) if not is_actionable(subsection)
+            }
+        alternatives = (
+            [subsection for subsection in section.sections if OPTION_RE.match(subsection.title)]
+            if has_alternatives(section)
+            else []
+        )
+        for subsection in section.sections:
+            if id(subsection) in forward_ids and subsection.heading_line not in self.section_overrides:
+                yield from self._classify_section_as(
+                    subsection, (*heading_path, subsection.heading_line), BlockCategory.OUT
+                )
+            elif subsection in alternatives:
+                category = BlockCategory.STEP if subsection is alternatives[0] else BlockCategory.PART
+                heading, *body = self._classify_single_step(
+                    subsection, (*heading_path, subsection.heading_line), category
+                )
+                yield from (replace(heading, name=f"{section.title}: one of these ways"), *body)
             else:
-                yield from self.section(inner, around, within=begins or within)
+                yield from self.classify_section(
+                    subsection, heading_path, in_procedure=starts_procedure or in_procedure
+                )
 
-    def _moved(self, section: Section, around: tuple[int, ...], place: Place) -> Iterator[Placed]:
-        """Yield a whole section at one place."""
-        for inner in section.walk():
-            if inner.heading:
-                heading = place if place in (Place.BACKGROUND, Place.OUT) else Place.HEADING
-                yield Placed(inner.heading, heading, (*around, inner.at), inner.title)
-            for block, under in with_leads(inner):
-                found = self._of_words(block) if place is Place.BACKGROUND else place
-                yield Placed(block, found, (*around, inner.at), under)
+    def _classify_section_as(
+        self, section: Section, heading_path: tuple[int, ...], category: BlockCategory
+    ) -> Iterator[ClassifiedBlock]:
+        """Yield a whole section under one category."""
+        for subsection in section.walk():
+            if subsection.heading:
+                heading_category = (
+                    category if category in (BlockCategory.BACKGROUND, BlockCategory.OUT) else BlockCategory.HEADING
+                )
+                yield ClassifiedBlock(
+                    subsection.heading, heading_category, (*heading_path, subsection.heading_line), subsection.title
+                )
+            for block, label in iter_labelled_blocks(subsection):
+                block_category = self._categorise_prose(block) if category is BlockCategory.BACKGROUND else category
+                yield ClassifiedBlock(block, block_category, (*heading_path, subsection.heading_line), label)
 
-    def _one_step(self, section: Section, around: tuple[int, ...], place: Place = Place.STEP) -> Iterator[Placed]:
+    def _classify_single_step(
+        self, section: Section, heading_path: tuple[int, ...], category: BlockCategory = BlockCategory.STEP
+    ) -> Iterator[ClassifiedBlock]:
         assert section.heading is not None
-        yield Placed(section.heading, place, around, section.title)
-        for inner in section.walk():
-            aside = inner is not section and inner.topic is Topic.BACKGROUND
-            below = (*around, inner.at)
-            if inner is not section and inner.heading:
-                yield Placed(inner.heading, Place.BACKGROUND if aside else Place.PART, below, inner.title)
-            for block in inner.blocks:
-                yield Placed(block, Place.BACKGROUND if aside else Place.PART, below, inner.title)
+        yield ClassifiedBlock(section.heading, category, heading_path, section.title)
+        for subsection in section.walk():
+            is_background = subsection is not section and subsection.topic is Topic.BACKGROUND
+            subsection_path = (*heading_path, subsection.heading_line)
+            if subsection is not section and subsection.heading:
+                yield ClassifiedBlock(
+                    subsection.heading,
+                    BlockCategory.BACKGROUND if is_background else BlockCategory.PART,
+                    subsection_path,
+                    subsection.title,
+                )
+            for block in subsection.blocks:
+                yield ClassifiedBlock(
+                    block,
+                    BlockCategory.BACKGROUND if is_background else BlockCategory.PART,
+                    subsection_path,
+                    subsection.title,
+                )
 
-    def _words(self, section: Section, around: tuple[int, ...]) -> Iterator[Placed]:
-        """Yield what is said outside of every procedure and in no section that says what it is."""
-        for block, under in with_leads(section):
-            yield Placed(block, self._of_words(block), around, under)
+    def _classify_prose(self, section: Section, heading_path: tuple[int, ...]) -> Iterator[ClassifiedBlock]:
+        """Classify text that is outside any procedure and in a section without a topic."""
+        for block, label in iter_labelled_blocks(section):
+            yield ClassifiedBlock(block, self._categorise_prose(block), heading_path, label)
 
-    def _of_words(self, block: Block) -> Place:
-        if is_link_to_itself(block):
-            return Place.OUT
-        if is_rule(block):
-            return Place.RULE if block.kind is Kind.ROW else Place.HEADING
-        if WARNS.match(block.text):
-            return Place.NEEDED
-        if BOX.match(block.text) and block.kind is Kind.ITEM:
-            return Place.AFTER
-        if are_facts(block.text):
-            return Place.SUMMARY
-        said = plain_start(block.text)
-        plain = block.kind is Kind.TEXT and not block.group and not is_lead(block) and not FACT.match(said)
-        if self.summary_is_open and plain:
-            self.summary_is_open = False
-            return Place.SUMMARY
-        return Place.BACKGROUND
+    def _categorise_prose(self, block: Block) -> BlockCategory:
+        if is_toc_entry(block):
+            return BlockCategory.OUT
+        if is_decision_row(block):
+            return BlockCategory.RULE if block.kind is BlockKind.ROW else BlockCategory.HEADING
+        if WARNING_RE.match(block.text):
+            return BlockCategory.NEEDED
+        if CHECKBOX_RE.match(block.text) and block.kind is BlockKind.ITEM:
+            return BlockCategory.AFTER
+        if has_only_facts(block.text):
+            return BlockCategory.SUMMARY
+        first_line = get_plain_first_line(block.text)
+        is_plain_prose = (
+            block.kind is BlockKind.TEXT and not block.group and not is_lead_in(block) and not FACT_RE.match(first_line)
+        )
+        if self.expects_summary and is_plain_prose:
+            self.expects_summary = False
+            return BlockCategory.SUMMARY
+        return BlockCategory.BACKGROUND
 
-    def _talk(self, section: Section, around: tuple[int, ...]) -> Iterator[Placed]:
-        """Yield a section that says something about the procedures, and the ones below it."""
+    def _classify_guidance(self, section: Section, heading_path: tuple[int, ...]) -> Iterator[ClassifiedBlock]:
+        """Classify a guidance section and its subsections."""
         topic = section.topic or Topic.BACKGROUND
         if section.heading:
-            place = Place.BACKGROUND if topic is Topic.BACKGROUND else Place.HEADING
-            yield Placed(section.heading, place, around, section.title)
-        listed = any(block.kind in (Kind.ITEM, Kind.ROW) for block in section.blocks)
-        said = topic
-        for block, under in with_leads(section):
-            if is_lead(block) and topic is not Topic.BACKGROUND and (listed or topic is Topic.MESSAGES):
-                said = Topic.WHEN_NOT if topic_of(block.text) is Topic.WHEN_NOT else topic
-            yield Placed(block, self._of_talk(block, said, listed=listed), around, under)
-        for inner in section.sections:
-            yield from self.section(inner, around, within=False)
+            category = BlockCategory.BACKGROUND if topic is Topic.BACKGROUND else BlockCategory.HEADING
+            yield ClassifiedBlock(section.heading, category, heading_path, section.title)
+        has_list = any(block.kind in (BlockKind.ITEM, BlockKind.ROW) for block in section.blocks)
+        current_topic = topic
+        for block, label in iter_labelled_blocks(section):
+            if is_lead_in(block) and topic is not Topic.BACKGROUND and (has_list or topic is Topic.MESSAGES):
+                current_topic = Topic.WHEN_NOT if detect_topic(block.text) is Topic.WHEN_NOT else topic
+            yield ClassifiedBlock(
+                block, self._categorise_guidance(block, current_topic, has_list=has_list), heading_path, label
+            )
+        for subsection in section.sections:
+            yield from self.classify_section(subsection, heading_path, in_procedure=False)
 
-    def _of_talk(self, block: Block, topic: Topic, *, listed: bool) -> Place:
-        if is_link_to_itself(block) or topic is Topic.BACKGROUND:
-            return self._of_words(block)
-        if is_rule(block):
-            return Place.RULE if block.kind is Kind.ROW else Place.HEADING
-        if block.kind is Kind.HEAD:
-            return Place.HEADING
-        if is_lead(block) and (listed or not FACT.match(plain_start(block.text))):
-            return Place.HEADING
+    def _categorise_guidance(self, block: Block, topic: Topic, *, has_list: bool) -> BlockCategory:
+        if is_toc_entry(block) or topic is Topic.BACKGROUND:
+            return self._categorise_prose(block)
+        if is_decision_row(block):
+            return BlockCategory.RULE if block.kind is BlockKind.ROW else BlockCategory.HEADING
+        if block.kind is BlockKind.HEAD:
+            return BlockCategory.HEADING
+        if is_lead_in(block) and (has_list or not FACT_RE.match(get_plain_first_line(block.text))):
+            return BlockCategory.HEADING
         if topic is Topic.MESSAGES:
-            return Place.MESSAGE if block.kind in (Kind.CODE, Kind.ITEM) or "\n" in block.text else Place.HEADING
+            return (
+                BlockCategory.MESSAGE
+                if block.kind in (BlockKind.CODE, BlockKind.ITEM) or "\n" in block.text
+                else BlockCategory.HEADING
+            )
         if topic is Topic.AFTER and has_command(block):
-            return Place.STEP  # what is typed is done in the run, where it can be copied
-        if topic in (Topic.WHEN, Topic.WHEN_NOT) and any(map(ACTS.search, block.heads)):
-            return Place.BACKGROUND  # a table says of each case what is done then
+            return BlockCategory.STEP  # commands become steps, so they can be copied in the run
+        if topic in (Topic.WHEN, Topic.WHEN_NOT) and any(map(ACTION_HEADER_RE.search, block.headers)):
+            return BlockCategory.BACKGROUND  # a table of cases and their actions
         if topic is Topic.WHEN and block.ordered:
-            return Place.BACKGROUND  # what follows one another is no reason, but what happens then
-        return SAID[topic]
+            return BlockCategory.BACKGROUND  # a numbered list describes actions, not conditions
+        return TOPIC_CATEGORIES[topic]
 
-    def _steps(self, section: Section, around: tuple[int, ...], *, begins: bool) -> Iterator[Placed]:
-        """Yield the blocks of a procedure, or of a part of it, that are no sections of their own."""
-        telling = Telling(section, begins=begins or id(section) in self.whole)
-        for number, (block, under) in enumerate(with_leads(section)):
-            following = section.blocks[number + 1] if number + 1 < len(section.blocks) else None
-            place, name = telling.place(block, following)
-            yield Placed(block, self._of_words(block) if place is None else place, around, under, name)
+    def _classify_steps(
+        self, section: Section, heading_path: tuple[int, ...], *, starts_procedure: bool
+    ) -> Iterator[ClassifiedBlock]:
+        """Classify the blocks directly in a procedure section, excluding its subsections."""
+        segmenter = StepSegmenter(section, starts_procedure=starts_procedure or id(section) in self.procedure_body_ids)
+        for index, (block, label) in enumerate(iter_labelled_blocks(section)):
+            next_block = section.blocks[index + 1] if index + 1 < len(section.blocks) else None
+            category, step_name = segmenter.classify(block, next_block)
+            yield ClassifiedBlock(
+                block, self._categorise_prose(block) if category is None else category, heading_path, label, step_name
+            )

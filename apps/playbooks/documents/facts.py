@@ -1,14 +1,14 @@
-"""Lines such as “**Duration:** 5 minutes”, which say in a few words what a procedure costs and gives."""
+"""Parse “label: value” lines such as “**Duration:** 5 minutes” into a playbook's `recovery` fields."""
 
 from __future__ import annotations
 
 import re
 from typing import Any
 
-from apps.playbooks.documents.measures import minutes_in
+from apps.playbooks.documents.measures import parse_max_minutes
 
-FACT = re.compile(r"^[\W_]{0,20}([^:：*\n]{3,40}?)(?:\*\*|__)?[ \t]{0,3}[:：]\s*(?:\*\*|__)?\s*(\S.*)$")
-NAMES = (
+FACT_RE = re.compile(r"^[\W_]{0,20}([^:：*\n]{3,40}?)(?:\*\*|__)?[ \t]{0,3}[:：]\s*(?:\*\*|__)?\s*(\S.*)$")
+FIELD_LABEL_PATTERNS = (
     (
         "usual_minutes",
         r"(?:usual |estimated )?(?:duration|recovery time|timeline|time (?:needed|required)|time)|dauer"
@@ -20,20 +20,27 @@ NAMES = (
 )
 
 
-def fact_in(line: str) -> dict[str, Any]:
-    """Return the field of `recovery` that a line says; empty where it says none."""
-    found = FACT.match(line.strip())
-    name = next((name for name, words in NAMES if found and re.fullmatch(words, found[1].strip(), re.IGNORECASE)), "")
-    if not found or not name:
+def parse_fact(line: str) -> dict[str, Any]:
+    """Return the `recovery` field that the line sets, or an empty dict."""
+    match = FACT_RE.match(line.strip())
+    name = next(
+        (
+            name
+            for name, pattern in FIELD_LABEL_PATTERNS
+            if match and re.fullmatch(pattern, match[1].strip(), re.IGNORECASE)
+        ),
+        "",
+    )
+    if not match or not name:
         return {}
     if name == "downtime_minutes" and re.match(
-        r"\W*(?:none|no\b|zero|keine|aucun|ningun|nenhum|nessun|geen)", found[2], re.IGNORECASE
+        r"\W*(?:none|no\b|zero|keine|aucun|ningun|nenhum|nessun|geen)", match[2], re.IGNORECASE
     ):
         return {name: 0}
-    value = minutes_in(found[2]) if name.endswith("_minutes") else re.sub(r"[*_`]{1,2}", "", found[2]).strip()
+    value = parse_max_minutes(match[2]) if name.endswith("_minutes") else re.sub(r"[*_`]{1,2}", "", match[2]).strip()
     return {} if value is None else {name: value}
 
 
-def are_facts(text: str) -> bool:
-    """Say whether every line of a text is one."""
-    return all(fact_in(line) for line in text.split("\n"))
+def has_only_facts(text: str) -> bool:
+    """Return True if every line of `text` sets a `recovery` field."""
+    return all(parse_fact(line) for line in text.split("\n"))

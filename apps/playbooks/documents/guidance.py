@@ -1,4 +1,4 @@
-"""What a document says beside the steps: when to use it, who agrees, whom to call, what follows."""
+"""Extract a playbook's guidance from a document: when to use it, approvers, contacts and follow-ups."""
 
 from __future__ import annotations
 
@@ -7,21 +7,27 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from apps.playbooks.documents.blocks import Block, Kind
-from apps.playbooks.documents.facts import fact_in
-from apps.playbooks.documents.measures import due_in, minutes_in, severity_in, share_in, triggers_in
-from apps.playbooks.documents.people import approvals, contact, roles_in
-from apps.playbooks.documents.placeholders import Gaps, literal
-from apps.playbooks.documents.places import Place, Placed
-from apps.playbooks.documents.steps import text_of
-from apps.playbooks.documents.topics import GO_BACK, MARKUP, NO, SYMBOLS, plain_title
+from apps.playbooks.documents.blocks import Block, BlockKind
+from apps.playbooks.documents.categories import BlockCategory, ClassifiedBlock
+from apps.playbooks.documents.facts import parse_fact
+from apps.playbooks.documents.measures import (
+    parse_affected_percent,
+    parse_due_fields,
+    parse_max_minutes,
+    parse_severity,
+    parse_triggers,
+)
+from apps.playbooks.documents.people import find_roles, parse_approvals, parse_contact
+from apps.playbooks.documents.placeholders import BlankConverter, escape_braces
+from apps.playbooks.documents.steps import join_markdown
+from apps.playbooks.documents.topics import LEADING_SYMBOLS_RE, MARKUP_RE, NEGATION_RE, ROLLBACK_RE, clean_title
 
 Fields = dict[str, Any]
-BOX = re.compile(r"^\s*(?:[-*+]\s+)?\[[ xX]\]\s*")
-LONGEST_ITEM = 480
-LONGEST_BACKGROUND = 9_500
-COMMON = frozenset(["immediate", "deployment", "procedure", "option", "switch", "from", "with", "instant", "steps"])
-WRONG = (
+CHECKBOX_RE = re.compile(r"^\s*(?:[-*+]\s+)?\[[ xX]\]\s*")
+MAX_ITEM_LENGTH = 480
+MAX_BACKGROUND_LENGTH = 9_500
+STOP_WORDS = frozenset(["immediate", "deployment", "procedure", "option", "switch", "from", "with", "instant", "steps"])
+SYMPTOM_PATTERNS = (
     ("outage", r"down\b|outage|crash|fails? to start"),
     ("sign-in", r"auth|sign-?in|log-?in"),
     ("payments", r"payment|checkout|\bpay\b"),
@@ -31,7 +37,7 @@ WRONG = (
     ("slow", r"performance|slow|response time"),
     ("appearance", r"ui/ux|appearance|layout|typo"),
 )
-WHENS = (
+CHECKLIST_PHASE_PATTERNS = (
     (
         "before",
         re.compile(
@@ -40,267 +46,312 @@ WHENS = (
     ),
     ("during", re.compile(r"\bduring\b|\bquick\b", re.IGNORECASE)),
 )
-REQUIRES = re.compile(
+REQUIRES_APPROVAL_RE = re.compile(
     r"\b(?:requires?|needs?|only with|must have)\b[^.\n]{0,60}\b(?:approv|consent|sign-?off|authori)", re.IGNORECASE
 )
-LOST = re.compile(r"\b(?:will be|is|are|gets?) (?:permanently )?(?:lost|gone|deleted|overwritten)\b", re.IGNORECASE)
-TEMPLATE = re.compile(r" templates?$", re.IGNORECASE)
-LATER = re.compile(
+DATA_LOSS_RE = re.compile(
+    r"\b(?:will be|is|are|gets?) (?:permanently )?(?:lost|gone|deleted|overwritten)\b", re.IGNORECASE
+)
+TEMPLATE_SUFFIX_RE = re.compile(r" templates?$", re.IGNORECASE)
+DEFER_RE = re.compile(
     r"\b(?:later|next (?:sprint|release|day)|scheduled|backlog|fix it|no action|später|plus tard|después"
     r"|depois|dopo)\b",
     re.I,
 )
-HOTFIX = re.compile(r"hot ?fix|fix forward|forward fix|patch", re.IGNORECASE)
-PROMISE = re.compile(r"(update\w*[^.\n]{0,40}?\b(?:in|every) +)([0-9]{1,4})( minutes?)", re.IGNORECASE)
-SAID = re.compile(r"^([^:\n]{2,80}): *[\"“](.+?)[\"”]\.?$", re.DOTALL)
-SUBJECT = re.compile(r"\ASubject: *([^\n]+)\n+")
-OUTSIDE = re.compile(r"external|agenc|client|customer|user|public|e-?mail", re.IGNORECASE)
-WHAT = {
-    Place.SUMMARY: "What it is about, in a few words.",
-    Place.WHEN: "When to use it.",
-    Place.WHEN_NOT: "When not to use it.",
-    Place.APPROVAL: "Who must approve.",
-    Place.CONTACT: "Whom to call.",
-    Place.NEEDED: "What must be true for it to work.",
-    Place.LOSS: "A loss: whoever approves accepts it by name.",
-    Place.RULE: "A rule for decisions.",
-    Place.MESSAGE: "A message, ready to send.",
-    Place.AFTER: "Something to tick afterwards.",
-    Place.RECORD: "Where it is written down afterwards.",
+HOTFIX_RE = re.compile(r"hot ?fix|fix forward|forward fix|patch", re.IGNORECASE)
+UPDATE_INTERVAL_RE = re.compile(r"(update\w*[^.\n]{0,40}?\b(?:in|every) +)([0-9]{1,4})( minutes?)", re.IGNORECASE)
+QUOTED_MESSAGE_RE = re.compile(r"^([^:\n]{2,80}): *[\"“](.+?)[\"”]\.?$", re.DOTALL)
+SUBJECT_RE = re.compile(r"\ASubject: *([^\n]+)\n+")
+PUBLIC_AUDIENCE_RE = re.compile(r"external|agenc|client|customer|user|public|e-?mail", re.IGNORECASE)
+CATEGORY_DESCRIPTIONS = {
+    BlockCategory.SUMMARY: "What it is about, in a few words.",
+    BlockCategory.WHEN: "When to use it.",
+    BlockCategory.WHEN_NOT: "When not to use it.",
+    BlockCategory.APPROVAL: "Who must approve.",
+    BlockCategory.CONTACT: "Whom to call.",
+    BlockCategory.NEEDED: "What must be true for it to work.",
+    BlockCategory.LOSS: "A loss: whoever approves accepts it by name.",
+    BlockCategory.RULE: "A rule for decisions.",
+    BlockCategory.MESSAGE: "A message, ready to send.",
+    BlockCategory.AFTER: "Something to tick afterwards.",
+    BlockCategory.RECORD: "Where it is written down afterwards.",
 }
 
 
 @dataclass
-class Guidance:
-    """Collects the fields of one draft. What cannot be read surely joins the background as the author's text."""
+class GuidanceExtractor:
+    """Collects the guidance fields of one draft. Ambiguous text is added to the background unchanged."""
 
-    from_zero: bool = False  # the document's severities begin with SEV0
+    severity_from_zero: bool = False  # the document's severities start at SEV0
     name: str = ""
-    names: tuple[str, ...] = ()  # those of all drafts of the document
+    draft_names: tuple[str, ...] = ()  # all drafts in the document
     fields: Fields = field(default_factory=dict)
-    background: list[Placed] = field(default_factory=list)
-    required: list[str] = field(default_factory=list)
-    gaps: Gaps = field(default_factory=Gaps)
-    decide: dict[int, str] = field(default_factory=dict)  # what somebody still has to say about a line
-    elsewhere: set[int] = field(default_factory=set)  # lines that are about another draft
-    said: dict[int, str] = field(default_factory=dict)  # where a line went, if not where its place says
+    background: list[ClassifiedBlock] = field(default_factory=list)
+    required_roles: list[str] = field(default_factory=list)
+    blanks: BlankConverter = field(default_factory=BlankConverter)
+    open_decisions: dict[int, str] = field(default_factory=dict)  # review prompts by line number
+    skipped_lines: set[int] = field(default_factory=set)  # lines about another draft
+    line_notes: dict[int, str] = field(default_factory=dict)  # overrides the category's description
 
-    def read(self, placed: Sequence[Placed]) -> Fields:
-        """Return the fields that these blocks say, in the order of the document."""
-        agreed = [one for one in placed if one.place is Place.APPROVAL]
-        for one in placed:
-            if one.place is Place.BACKGROUND:
-                self.background.append(one)
-            elif one.place is not Place.APPROVAL and one.place in WHAT:
-                getattr(self, f"_{one.place.value}")(one, plain(one.block))
-        if agreed:
-            self._approvals(agreed)
-        if self.required:  # what a procedure says of itself stands, whatever holds for the others
-            self.fields["approvals"] = {"all_of": list(dict.fromkeys(self.required))}
+    def extract(self, blocks: Sequence[ClassifiedBlock]) -> Fields:
+        """Return the playbook fields extracted from `blocks`, in document order.
+
+        Most blocks are dispatched by name to the method `_<category value>`.
+        """
+        approval_blocks = [classified for classified in blocks if classified.category is BlockCategory.APPROVAL]
+        for classified in blocks:
+            if classified.category is BlockCategory.BACKGROUND:
+                self.background.append(classified)
+            elif classified.category is not BlockCategory.APPROVAL and classified.category in CATEGORY_DESCRIPTIONS:
+                getattr(self, f"_{classified.category.value}")(classified, block_to_text(classified.block))
+        if approval_blocks:
+            self._approvals(approval_blocks)
+        if self.required_roles:  # the procedure's own requirement overrides shared ones
+            self.fields["approvals"] = {"all_of": list(dict.fromkeys(self.required_roles))}
         self._close()
         return self.fields
 
-    def _summary(self, one: Placed, text: str) -> None:
-        left = []
-        for line in one.block.text.split("\n"):
-            if fact := fact_in(line):
+    def _summary(self, classified: ClassifiedBlock, text: str) -> None:
+        """Store fact lines in `recovery` and append the remaining lines to the summary."""
+        prose_lines = []
+        for line in classified.block.text.split("\n"):
+            if fact := parse_fact(line):
                 self.fields["recovery"] = fact | self.fields.get("recovery", {})
             else:
-                left.append(line)
-        if not left:
-            self.said[one.block.first] = "What it costs, and what it is for."
+                prose_lines.append(line)
+        if not prose_lines:
+            self.line_notes[classified.block.first_line] = "What it costs, and what it is for."
         else:
-            text = " ".join(filter(None, (self.fields.get("summary"), plain_text("\n".join(left)))))
-            self.fields["summary"] = text[:LONGEST_BACKGROUND]
+            text = " ".join(filter(None, (self.fields.get("summary"), strip_markdown("\n".join(prose_lines)))))
+            self.fields["summary"] = text[:MAX_BACKGROUND_LENGTH]
 
-    def _when(self, one: Placed, text: str) -> None:
-        if measured := triggers_in(text):
-            self._add("triggers", *measured)
-            self.said[one.block.first] = "A trigger with its threshold."
+    def _when(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add a trigger if the text has a threshold, otherwise a `when_to_use` entry."""
+        if triggers := parse_triggers(text):
+            self._add("triggers", *triggers)
+            self.line_notes[classified.block.first_line] = "A trigger with its threshold."
         else:
             self._add("when_to_use", text)
 
-    def _when_not(self, one: Placed, text: str) -> None:
+    def _when_not(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add a `when_not_to_use` entry."""
         self._add("when_not_to_use", text)
 
-    def _needed(self, one: Placed, text: str) -> None:
-        """Take a condition or a warning; what is lost is accepted by name, and who must approve is asked."""
-        for line in map(plain_text, one.block.text.split("\n")):
-            if REQUIRES.search(line):
-                self.required.extend(roles_in(line))
-            if LOST.search(line) and not NO.search(line):
-                self._add("losses", literal(line))
+    def _needed(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add a precondition or warning as a safeguard, and extract any losses and required approvers from it."""
+        for line in map(strip_markdown, classified.block.text.split("\n")):
+            if REQUIRES_APPROVAL_RE.search(line):
+                self.required_roles.extend(find_roles(line))
+            if DATA_LOSS_RE.search(line) and not NEGATION_RE.search(line):
+                self._add("losses", escape_braces(line))
         self._add("safeguards", text)
 
-    def _record(self, one: Placed, text: str) -> None:
+    def _record(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add a `records` entry."""
         self._add("records", text)
 
-    def _loss(self, one: Placed, text: str) -> None:
-        if NO.search(text) or re.fullmatch(
+    def _loss(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add a loss. Negated text such as “none” goes to the background instead."""
+        if NEGATION_RE.search(text) or re.fullmatch(
             r"\W*(?:none|nothing|keiner?|aucune?|ninguna?|nenhuma?|nessuna?|geen|なし|없음)\W*", text, re.I
         ):
-            self._to_background(one)
+            self._to_background(classified)
         else:
-            self._add("losses", literal(text))
+            self._add("losses", escape_braces(text))
 
-    def _after(self, one: Placed, text: str) -> None:
-        title = one.under[:120] or "Afterwards"
-        known = self.fields.setdefault("checklists", [])
-        checklist = next((each for each in known if each["title"] == title), None)
+    def _after(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add an item to the checklist named by the block's label, creating the checklist if needed."""
+        title = classified.label[:120] or "Afterwards"
+        checklists = self.fields.setdefault("checklists", [])
+        checklist = next((candidate for candidate in checklists if candidate["title"] == title), None)
         if checklist is None:
-            when = next((when for when, words in WHENS if words.search(title)), "after")
-            known.append(checklist := {"title": title, "when": when, "items": []})
-        checklist["items"].append({"text": text[:LONGEST_ITEM]} | (due_in(text) or due_in(title)))
+            when = next((when for when, pattern in CHECKLIST_PHASE_PATTERNS if pattern.search(title)), "after")
+            checklists.append(checklist := {"title": title, "when": when, "items": []})
+        checklist["items"].append(
+            {"text": text[:MAX_ITEM_LENGTH]} | (parse_due_fields(text) or parse_due_fields(title))
+        )
 
-    def _contact(self, one: Placed, text: str) -> None:
-        cells = one.block.cells or re.split(r"\s[-–—|]\s|:\s|,\s|\n", text)
-        if found := contact([plain_text(cell).strip() for cell in cells], one.block.heads, one.under):
-            self._add("contacts", found)
+    def _contact(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add a contact or an escalation level. Text that is neither goes to the background."""
+        cells = classified.block.cells or re.split(r"\s[-–—|]\s|:\s|,\s|\n", text)
+        if contact_fields := parse_contact(
+            [strip_markdown(cell).strip() for cell in cells], classified.block.headers, classified.label
+        ):
+            self._add("contacts", contact_fields)
             return
-        if (roles := roles_in(text)) and (minutes := minutes_in(text)):
+        if (roles := find_roles(text)) and (minutes := parse_max_minutes(text)):
             self.fields.setdefault("approvals", {}).setdefault("ladder", []).append(
                 {"minutes": minutes, "roles": roles}
             )
-            self.said[one.block.first] = "Who is called when nobody has decided."
+            self.line_notes[classified.block.first_line] = "Who is called when nobody has decided."
             return
-        self._to_background(one)
-        if re.search(r"\[[^\[\]]+\]|<[^<>]+>", one.block.text):
-            self.decide[one.block.first] = (
+        self._to_background(classified)
+        if re.search(r"\[[^\[\]]+\]|<[^<>]+>", classified.block.text):
+            self.open_decisions[classified.block.first_line] = (
                 "Nobody can be reached here yet: write names, numbers and addresses into the contacts."
             )
 
-    def _approvals(self, said: Sequence[Placed]) -> None:
-        """Read who agrees from all that is said about it; texts that name nobody stay where approvers read them."""
-        found, open_question = approvals([(one.under, plain(one.block)) for one in said])
-        self.fields["approvals"] = found | self.fields.get("approvals", {})
-        for one in said:
-            if not roles_in(one.block.text) or open_question:
-                self._add("safeguards", plain(one.block))
-        if open_question:
-            self.decide[said[0].block.first] = open_question
+    def _approvals(self, blocks: Sequence[ClassifiedBlock]) -> None:
+        """Derive the approval rule from all approval blocks. Text that names no role is kept as a safeguard."""
+        rule, review_prompt = parse_approvals(
+            [(classified.label, block_to_text(classified.block)) for classified in blocks]
+        )
+        self.fields["approvals"] = rule | self.fields.get("approvals", {})
+        for classified in blocks:
+            if not find_roles(classified.block.text) or review_prompt:
+                self._add("safeguards", block_to_text(classified.block))
+        if review_prompt:
+            self.open_decisions[blocks[0].block.first_line] = review_prompt
 
-    def _rule(self, one: Placed, text: str) -> None:
-        """Read a row of a decision matrix; one that does not say what is done stays text."""
-        cells = {head.lower(): plain_text(cell) for head, cell in zip(one.block.heads, one.block.cells, strict=False)}
-        action = _cell(cells, "action|type|do$|decision|response$|rollback|maßnahme|acción|ação|対応|조치")
-        share = _cell(cells, "impact|users|affected")
-        level = _cell(cells, "severity|priority|schwere|gravit|重要度|심각도")
+    def _rule(self, classified: ClassifiedBlock, text: str) -> None:
+        """Parse a decision matrix row. A row without a recognisable action or severity goes to the background."""
+        cells = {
+            header.lower(): strip_markdown(cell)
+            for header, cell in zip(classified.block.headers, classified.block.cells, strict=False)
+        }
+        action = _find_cell(cells, "action|type|do$|decision|response$|rollback|maßnahme|acción|ação|対応|조치")
+        affected_users = _find_cell(cells, "impact|users|affected")
+        level = _find_cell(cells, "severity|priority|schwere|gravit|重要度|심각도")
         issue = (
-            _cell(cells, "^(?!.*severity).*(?:issue|what|problem|symptom|scenario|condition)")
-            or (share and f"{share} affected")
+            _find_cell(cells, "^(?!.*severity).*(?:issue|what|problem|symptom|scenario|condition)")
+            or (affected_users and f"{affected_users} affected")
             or next(iter(cells.values()), "")
         )
-        severity = severity_in(level, from_zero=self.from_zero, is_cell=True)
-        way = "hotfix" if HOTFIX.search(action) else "later" if LATER.search(action) else ""
-        meant = self.names[0] if way and self.names else _closest(action, self.names)
-        if meant and meant != self.name:
-            self.elsewhere.add(one.block.first)
+        severity = parse_severity(level, from_zero=self.severity_from_zero, is_cell=True)
+        choice = "hotfix" if HOTFIX_RE.search(action) else "later" if DEFER_RE.search(action) else ""
+        matched_draft = (
+            self.draft_names[0] if choice and self.draft_names else _match_draft_name(action, self.draft_names)
+        )
+        if matched_draft and matched_draft != self.name:
+            self.skipped_lines.add(classified.block.first_line)
             return
-        way = way or ("this" if meant or (len(self.names) < 2 and GO_BACK.search(action)) else "")
-        if not way or not severity:
-            self._to_background(one)
-            self.decide[one.block.first] = (
+        choice = choice or (
+            "this" if matched_draft or (len(self.draft_names) < 2 and ROLLBACK_RE.search(action)) else ""
+        )
+        if not choice or not severity:
+            self._to_background(classified)
+            self.open_decisions[classified.block.first_line] = (
                 "Which severity is this, and what is done then? Add it to the rules for decisions."
             )
             return
-        reply = _cell(cells, "time|within")
-        minutes = 0 if re.match(r"immediate|at once|sofort", reply, re.IGNORECASE) else minutes_in(reply)
+        response_time = _find_cell(cells, "time|within")
+        minutes = (
+            0
+            if re.match(r"immediate|at once|sofort", response_time, re.IGNORECASE)
+            else parse_max_minutes(response_time)
+        )
         rule: Fields = {
             "issue": issue,
-            "wrong": [name for name, words in WRONG if re.search(words, issue, re.IGNORECASE)],
+            "wrong": [name for name, pattern in SYMPTOM_PATTERNS if re.search(pattern, issue, re.IGNORECASE)],
         }
-        rule |= share_in(share) | {"severity": severity, "choose": way}
+        rule |= parse_affected_percent(affected_users) | {"severity": severity, "choose": choice}
         if minutes is not None:
             rule["respond_minutes"] = minutes
         self._add("decisions", {name: value for name, value in rule.items() if value not in ([], "this")})
 
-    def _message(self, one: Placed, text: str) -> None:
-        """Add a text ready to send; the time of its next update is kept in one place and printed where promised."""
-        name, words = one.under, re.sub(r"\A```[^\n]*\n|\n`{3,}\Z", "", one.block.text)
-        if said := SAID.match(text):
-            name, words = said[1], said[2]
-        elif one.block.kind is not Kind.CODE:
-            self._after(one, text)
-            self.said[one.block.first] = WHAT[Place.AFTER]
+    def _message(self, classified: ClassifiedBlock, text: str) -> None:
+        """Add a message template. Its update interval is stored once and referenced through a placeholder."""
+        name, body = classified.label, re.sub(r"\A```[^\n]*\n|\n`{3,}\Z", "", classified.block.text)
+        if quoted := QUOTED_MESSAGE_RE.match(text):
+            name, body = quoted[1], quoted[2]
+        elif classified.block.kind is not BlockKind.CODE:
+            self._after(classified, text)
+            self.line_notes[classified.block.first_line] = CATEGORY_DESCRIPTIONS[BlockCategory.AFTER]
             return
-        if promise := PROMISE.search(words):
-            self.fields.setdefault("update_cadence_minutes", max(1, int(promise[2])))
-            words = PROMISE.sub(r"\1CADENCE\3", words)
-        subject = SUBJECT.match(words)
-        words = self.gaps.fill(SUBJECT.sub("", words), sent=True)
+        if interval := UPDATE_INTERVAL_RE.search(body):
+            self.fields.setdefault("update_cadence_minutes", max(1, int(interval[2])))
+            body = UPDATE_INTERVAL_RE.sub(r"\1CADENCE\3", body)
+        subject = SUBJECT_RE.match(body)
+        body = self.blanks.to_template(SUBJECT_RE.sub("", body), is_message=True)
         message = {
-            "name": TEMPLATE.sub("", name)[:120] or "Message",
-            "text": words.replace("CADENCE", "{playbook.update_cadence_minutes}"),
+            "name": TEMPLATE_SUFFIX_RE.sub("", name)[:120] or "Message",
+            "text": body.replace("CADENCE", "{playbook.update_cadence_minutes}"),
         }
         if subject:
-            message["subject"] = self.gaps.fill(subject[1], sent=True)[:120]
-        if subject or OUTSIDE.search(name):
+            message["subject"] = self.blanks.to_template(subject[1], is_message=True)[:120]
+        if subject or PUBLIC_AUDIENCE_RE.search(name):
             message["audience"] = "public"
-        known = sum(one["name"].startswith(message["name"]) for one in self.fields.get("messages", []))
-        message["name"] += f" ({known + 1})" if known else ""
+        duplicate_count = sum(
+            classified["name"].startswith(message["name"]) for classified in self.fields.get("messages", [])
+        )
+        message["name"] += f" ({duplicate_count + 1})" if duplicate_count else ""
         self._add("messages", message)
 
-    def _to_background(self, one: Placed) -> None:
-        self.background.append(one)
-        self.said[one.block.first] = "Background, in the author's words."
+    def _to_background(self, classified: ClassifiedBlock) -> None:
+        """Add the block to the background, and note that in the line report."""
+        self.background.append(classified)
+        self.line_notes[classified.block.first_line] = "Background, in the author's words."
 
-    def _add(self, name: str, *values: Any) -> None:
-        known = self.fields.setdefault(name, [])
-        known.extend(value for value in values if value and value not in known)
+    def _add(self, field_name: str, *values: Any) -> None:
+        """Append the non-empty values to a list field, skipping duplicates."""
+        existing = self.fields.setdefault(field_name, [])
+        existing.extend(value for value in values if value and value not in existing)
 
     def _close(self) -> None:
-        """Put the background together, each passage below its heading."""
-        said = [one for one in self.background if one.block.kind is not Kind.HEADING]
-        named = {line for one in said for line in one.around}
-        if passages := [one for one in self.background if one in said or one.block.first in named]:
-            text = text_of(sorted(passages, key=lambda one: one.block.first), is_step=False)
-            self.fields["background"] = text[:LONGEST_BACKGROUND]
-        for one in self.background:
-            if one.block.kind is Kind.HEADING and one.block.first not in named:
-                self.elsewhere.add(one.block.first)  # what stood below it is in another field
-        if self.gaps.inputs:
-            self.fields["inputs"] = self.gaps.inputs
+        """Assemble the background, with each passage under its heading, and add the collected inputs."""
+        content_blocks = [
+            classified for classified in self.background if classified.block.kind is not BlockKind.HEADING
+        ]
+        used_headings = {line for classified in content_blocks for line in classified.heading_path}
+        if passages := [
+            classified
+            for classified in self.background
+            if classified in content_blocks or classified.block.first_line in used_headings
+        ]:
+            text = join_markdown(sorted(passages, key=lambda classified: classified.block.first_line), is_step=False)
+            self.fields["background"] = text[:MAX_BACKGROUND_LENGTH]
+        for classified in self.background:
+            if classified.block.kind is BlockKind.HEADING and classified.block.first_line not in used_headings:
+                self.skipped_lines.add(classified.block.first_line)  # its content went to another field
+        if self.blanks.inputs:
+            self.fields["inputs"] = self.blanks.inputs
 
 
-def _closest(action: str, names: Sequence[str]) -> str:
-    """Return the procedure that an action names by a word of its own; empty where it names none, or two."""
-    wanted = _own_words(action)
-    shared = {name: len(wanted & _own_words(name)) for name in names}
-    most = max(shared.values(), default=0)
-    found = [name for name, count in shared.items() if count == most]
-    return found[0] if most and len(found) == 1 else ""
+def _match_draft_name(action: str, names: Sequence[str]) -> str:
+    """Return the draft name that shares the most keywords with `action`, or an empty string if none or tied."""
+    action_stems = _get_keyword_stems(action)
+    overlap = {name: len(action_stems & _get_keyword_stems(name)) for name in names}
+    best_overlap = max(overlap.values(), default=0)
+    best_names = [name for name, count in overlap.items() if count == best_overlap]
+    return best_names[0] if best_overlap and len(best_names) == 1 else ""
 
 
-def _own_words(text: str) -> set[str]:
-    return {word[:6] for word in re.findall(r"[^\W\d_]{4,}", GO_BACK.sub("", text.lower())) if word not in COMMON}
+def _get_keyword_stems(text: str) -> set[str]:
+    return {
+        word[:6] for word in re.findall(r"[^\W\d_]{4,}", ROLLBACK_RE.sub("", text.lower())) if word not in STOP_WORDS
+    }
 
 
-def plain(block: Block) -> str:
-    """Return what a block says, without marks; a row of a table is told with its heads."""
+def block_to_text(block: Block) -> str:
+    """Return the block as plain text. Table cells are prefixed with their column headers."""
     if block.cells:
-        pairs = zip(block.heads, block.cells, strict=False)
+        pairs = zip(block.headers, block.cells, strict=False)
         return ", ".join(
-            f"{plain_title(head)}: {plain_text(cell)}" if at else plain_text(cell)
-            for at, (head, cell) in enumerate(pairs)
+            f"{clean_title(header)}: {strip_markdown(cell)}" if index else strip_markdown(cell)
+            for index, (header, cell) in enumerate(pairs)
             if cell
         )
-    return plain_text(block.text)
+    return strip_markdown(block.text)
 
 
-def plain_text(text: str) -> str:
-    """Return the words of some Markdown on one line; what is nested in an entry follows it."""
-    lines = [BOX.sub("- " if at else "", line).strip() for at, line in enumerate(text.strip().split("\n"))]
-    words, listed = "", False
+def strip_markdown(text: str) -> str:
+    """Flatten Markdown to one line of plain text. Nested list items follow their parent item."""
+    lines = [
+        CHECKBOX_RE.sub("- " if index else "", line).strip() for index, line in enumerate(text.strip().split("\n"))
+    ]
+    joined, in_list = "", False
     for line in filter(None, lines):
-        nested = re.match(r"(?:[-*+]|\d+[.)])\s+", line)
-        said = SYMBOLS.sub(
-            "", MARKUP.sub(lambda found: found[1] or "", line[nested.end() :] if nested else line)
+        list_marker = re.match(r"(?:[-*+]|\d+[.)])\s+", line)
+        line_text = LEADING_SYMBOLS_RE.sub(
+            "", MARKUP_RE.sub(lambda match: match[1] or "", line[list_marker.end() :] if list_marker else line)
         ).strip()
-        between = (", " if listed else ": ") if nested and words and not words.endswith((":", ".", ",", "?")) else " "
-        listed = listed or bool(nested)
-        words = f"{words}{between}{said}" if words else said
-    return words
+        separator = (
+            (", " if in_list else ": ") if list_marker and joined and not joined.endswith((":", ".", ",", "?")) else " "
+        )
+        in_list = in_list or bool(list_marker)
+        joined = f"{joined}{separator}{line_text}" if joined else line_text
+    return joined
 
 
-def _cell(cells: dict[str, str], words: str) -> str:
-    return next((cell for name, cell in cells.items() if re.search(words, name)), "")
+def _find_cell(cells: dict[str, str], header_pattern: str) -> str:
+    return next((cell for header, cell in cells.items() if re.search(header_pattern, header)), "")

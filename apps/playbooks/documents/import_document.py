@@ -1,6 +1,7 @@
-"""The door of documents: bytes in, one draft for each procedure and the account of every line out.
+"""Entry point of the document importer: turns bytes into one draft per procedure and a per-line report.
 
-A document is blocks with places, and a draft is a plain function of them. What somebody corrects is another place.
+The document is parsed into classified blocks, and each draft is a pure function of them. A user's correction changes a
+block's category.
 """
 
 from __future__ import annotations
@@ -12,312 +13,396 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.documents.blocks import Block, Kind, blocks_of
-from apps.playbooks.documents.classifier import place_blocks
-from apps.playbooks.documents.frames import Unframed, unframe
-from apps.playbooks.documents.guidance import WHAT, Guidance
-from apps.playbooks.documents.line_report import Entry, Ledger
-from apps.playbooks.documents.passwords import without_secrets
-from apps.playbooks.documents.places import Place, Placed
-from apps.playbooks.documents.printed import origin_of, printed_playbook, printed_slug, written_playbook
-from apps.playbooks.documents.procedures import sections_of
-from apps.playbooks.documents.source import Source, Unreadable, read_source
-from apps.playbooks.documents.steps import PERSON, Step, make_step
-from apps.playbooks.documents.topics import GO_BACK, KNOWN, OPTION, Topic, is_general, plain_title
-from apps.playbooks.documents.valid_draft import fit
+from apps.playbooks.documents.blocks import Block, BlockKind, parse_blocks
+from apps.playbooks.documents.categories import BlockCategory, ClassifiedBlock
+from apps.playbooks.documents.classifier import classify_blocks
+from apps.playbooks.documents.guidance import CATEGORY_DESCRIPTIONS, GuidanceExtractor
+from apps.playbooks.documents.line_report import LineEntry, LineReport
+from apps.playbooks.documents.passwords import redact_secrets
+from apps.playbooks.documents.preprocess import PreprocessedDocument, preprocess_document
+from apps.playbooks.documents.printed import (
+    find_origin_lines,
+    find_printed_slug,
+    parse_embedded_playbook,
+    parse_yaml_playbook,
+)
+from apps.playbooks.documents.procedures import build_section_tree
+from apps.playbooks.documents.source import DocumentSource, UnreadableDocumentError, read_source
+from apps.playbooks.documents.steps import MANUAL_CHOICE, DraftStep, build_step
+from apps.playbooks.documents.topics import OPTION_RE, ROLLBACK_RE, TOPIC_PATTERNS, Topic, clean_title, is_generic_title
+from apps.playbooks.documents.valid_draft import build_valid_definition
 
 Fields = dict[str, Any]
-MOST_DRAFTS = 30
-UNNAMED = "Imported procedure"
-NO_SLUG = "imported-procedure"
-HEADING = "A heading: it names what stands below it."
-LEFT_OUT = "Left out: it stays in the document."
-MASKED = "A secret stood here. It was left out: keep it where your team keeps secrets."
-COUNTED = re.compile(
+MAX_DRAFTS = 30
+DEFAULT_NAME = "Imported procedure"
+DEFAULT_SLUG = "imported-procedure"
+HEADING_MESSAGE = "A heading: it names what stands below it."
+OMITTED_MESSAGE = "Left out: it stays in the document."
+SECRET_REDACTED_MESSAGE = "A secret stood here. It was left out: keep it where your team keeps secrets."  # noqa: S105
+OPTION_PREFIX_RE = re.compile(
     r"^(?:procedure|option|method|approach|scenario|strategy|variante?|opción|opção|méthode|szenario|방법|방식|시나리오|方法|方式|シナリオ)\s*#?\w{1,2}\s*[:.–—-]\s*",
     re.I,
 )
-ASIDE = re.compile(r"(?<!\s)\s*\([^()]*\)$")
-HOTFIX = re.compile(r"hot ?fix", re.IGNORECASE)
-PROVES = re.compile(rf"{KNOWN[Topic.PROOF].pattern}|^(?:monitor|watch)", re.IGNORECASE)
-PLAIN_END = re.compile(r" (?:steps|workflow|procedure)$", re.IGNORECASE)
-LATIN = str.maketrans({"ß": "ss", "æ": "ae", "ø": "o", "œ": "oe", "ł": "l", "đ": "d", "þ": "th", "ı": "i"})
-FRONT = {"owner": "owner", "version": "edition", "language": "language", "tags": "tags"}
+TRAILING_PARENTHESIS_RE = re.compile(r"(?<!\s)\s*\([^()]*\)$")
+HOTFIX_RE = re.compile(r"hot ?fix", re.IGNORECASE)
+VERIFICATION_TITLE_RE = re.compile(rf"{TOPIC_PATTERNS[Topic.PROOF].pattern}|^(?:monitor|watch)", re.IGNORECASE)
+GENERIC_SUFFIX_RE = re.compile(r" (?:steps|workflow|procedure)$", re.IGNORECASE)
+ASCII_TRANSLITERATION = str.maketrans(
+    {"ß": "ss", "æ": "ae", "ø": "o", "œ": "oe", "ł": "l", "đ": "d", "þ": "th", "ı": "i"}
+)
+FRONT_MATTER_FIELDS = {"owner": "owner", "version": "edition", "language": "language", "tags": "tags"}
 
 
 @dataclass(frozen=True)
 class Draft:
-    """The playbook of one procedure. `at` is the line of its heading, 0 where it is the whole document."""
+    """The playbook drafted from one procedure. `heading_line` is 0 if the procedure is the whole document."""
 
-    at: int
+    heading_line: int
     definition: Definition
-    steps: tuple[Step, ...] = ()
+    steps: tuple[DraftStep, ...] = ()
 
 
 @dataclass(frozen=True)
-class Imported:
-    """A document that was read: its lines, a draft for each of its procedures, and what became of every line.
+class ImportResult:
+    """An imported document: its source, one draft per procedure, and the per-line report.
 
-    `exact` says that the portal had printed it, and that its one draft is what was printed.
+    `exact` is True if the document contained a complete playbook, which is then the only draft.
     """
 
-    source: Source
-    parts: tuple[Draft, ...]
-    entries: tuple[Entry, ...]
-    left_out: tuple[str, ...] = ()
+    source: DocumentSource
+    procedures: tuple[Draft, ...]
+    entries: tuple[LineEntry, ...]
+    omissions: tuple[str, ...] = ()
     title: str = ""
     exact: bool = False
-    placed: tuple[Placed, ...] = ()
+    classified_blocks: tuple[ClassifiedBlock, ...] = ()
 
     @property
     def drafts(self) -> tuple[Definition, ...]:
-        """Return the playbooks in the order of the document."""
-        return tuple(part.definition for part in self.parts)
+        """Return the playbook definitions in document order."""
+        return tuple(procedure.definition for procedure in self.procedures)
 
 
-def import_document(data: bytes, corrections: Mapping[int, str] | None = None) -> Imported:
-    """Return the drafts of a document. Raises Unreadable, and nothing else, for any bytes.
+def import_document(data: bytes, corrections: Mapping[int, str] | None = None) -> ImportResult:
+    """Return the drafts of a document. For any input, the only exception raised is `UnreadableDocumentError`.
 
-    `corrections` say for the first line of a block where it belongs (`Place`), that a person does the step, or which
-    offer of the portal was taken.
+    `corrections` maps a block's first line to a `BlockCategory`, to `MANUAL_CHOICE`, or to the key of an accepted
+    suggestion.
     """
     source = read_source(data)
-    ledger = Ledger(source.lines)
-    if written := written_playbook(source.lines, ledger):
-        return Imported(source, (Draft(0, written),), ledger.closed(), title=written.name, exact=True)
-    if printed := printed_playbook(source.lines, ledger):
-        definition, gone = printed
-        return Imported(source, (Draft(0, definition),), ledger.closed(), gone, definition.name, exact=True)
-    lines, secrets = without_secrets(source.lines)
-    source = Source(tuple(lines), source.mended)
-    words = unframe(lines)
-    for at in origin_of(source.lines):
-        words.lines[at - 1], words.reasons[at] = "", "Printed by the portal."
-    blocks = blocks_of(words.lines)
-    wishes = dict(corrections or {})
-    chosen = {at: Place(wish) if wish in set(Place) else Place.STEP for at, wish in wishes.items()}
-    placed = place_blocks(sections_of(blocks, words.folds), chosen)
-    reader = _Reader(source.lines, placed, wishes, words, ledger)
-    parts = reader.drafts(_title(blocks))
-    if not parts:
-        raise Unreadable("Nothing in this document tells what to do. Number the steps, or write the commands down.")
-    for at in sorted(secrets):
-        ledger.decide(MASKED, at)
-    for at, reason in words.reasons.items():
-        ledger.kept(reason, at)
-    return Imported(source, parts, ledger.closed(), tuple(reader.left_out), _title(blocks), placed=tuple(placed))
+    report = LineReport(source.lines)
+    if yaml_playbook := parse_yaml_playbook(source.lines, report):
+        return ImportResult(source, (Draft(0, yaml_playbook),), report.finalise(), title=yaml_playbook.name, exact=True)
+    if printed := parse_embedded_playbook(source.lines, report):
+        definition, missing_steps = printed
+        return ImportResult(
+            source, (Draft(0, definition),), report.finalise(), missing_steps, definition.name, exact=True
+        )
+    lines, secret_lines = redact_secrets(source.lines)
+    source = DocumentSource(tuple(lines), source.repaired_lines)
+    document = preprocess_document(lines)
+    for line_number in find_origin_lines(source.lines):
+        document.lines[line_number - 1], document.skip_reasons[line_number] = "", "Printed by the portal."
+    blocks = parse_blocks(document.lines)
+    choices = dict(corrections or {})
+    categories = {
+        line_number: BlockCategory(choice) if choice in set(BlockCategory) else BlockCategory.STEP
+        for line_number, choice in choices.items()
+    }
+    classified_blocks = classify_blocks(build_section_tree(blocks, document.collapsed_ranges), categories)
+    builder = _DraftBuilder(source.lines, classified_blocks, choices, document, report)
+    drafts = builder.build_drafts(_find_title(blocks))
+    if not drafts:
+        raise UnreadableDocumentError(
+            "Nothing in this document tells what to do. Number the steps, or write the commands down."
+        )
+    for line_number in sorted(secret_lines):
+        report.mark_needs_decision(SECRET_REDACTED_MESSAGE, line_number)
+    for line_number, reason in document.skip_reasons.items():
+        report.mark_kept(reason, line_number)
+    return ImportResult(
+        source,
+        drafts,
+        report.finalise(),
+        tuple(builder.omissions),
+        _find_title(blocks),
+        classified_blocks=tuple(classified_blocks),
+    )
 
 
-def _title(blocks: Sequence[Block]) -> str:
-    return next((plain_title(block.text) for block in blocks if block.kind is Kind.HEADING), "")
+def _find_title(blocks: Sequence[Block]) -> str:
+    return next((clean_title(block.text) for block in blocks if block.kind is BlockKind.HEADING), "")
 
 
 @dataclass
-class _Reader:
-    """Makes the drafts of placed blocks, and accounts for each of them."""
+class _DraftBuilder:
+    """Builds drafts from classified blocks and records the outcome of each block in the line report."""
 
     lines: Sequence[str]
-    placed: Sequence[Placed]
-    wishes: Mapping[int, str]
-    words: Unframed
-    ledger: Ledger
-    left_out: list[str] = field(default_factory=list)
-    names: tuple[str, ...] = ()
-    alone: bool = False  # the document has only one procedure
+    classified_blocks: Sequence[ClassifiedBlock]
+    choices: Mapping[int, str]
+    document: PreprocessedDocument
+    report: LineReport
+    omissions: list[str] = field(default_factory=list)
+    draft_names: tuple[str, ...] = ()
+    single_procedure: bool = False  # the document has only one procedure
 
-    def drafts(self, title: str) -> tuple[Draft, ...]:
-        """Return the draft of each procedure that has a step; what stands beside them all is in each."""
-        begins = {one.block.first: one.around for one in self.placed if one.place is Place.PROCEDURE} or {0: (0,)}
-        entries = [(entry, _concerned(entry[0], begins)) for entry in self._entries()]
-        told = [concerned for entry, concerned in entries if entry[0].place is Place.STEP]
-        with_steps = [at for at in begins if {at} in told] or [at for at in begins if any(at in one for one in told)][
-            :1
-        ]
-        self.alone = len(with_steps) == 1
-        names = self._names(with_steps[:MOST_DRAFTS], title)
-        self.names = tuple(names.values())
-        found = []
-        for at, name in names.items():
-            mine = [(entry, len(concerned) > 1) for entry, concerned in entries if at in concerned or self.alone]
-            found.append(self._draft(at, name, mine))
-        self.left_out.extend(
-            f"The procedure at line {at}: at most {MOST_DRAFTS} are read." for at in with_steps[MOST_DRAFTS:]
+    def build_drafts(self, title: str) -> tuple[Draft, ...]:
+        """Return a draft for each procedure that has a step. Shared content is included in every draft."""
+        procedure_paths = {
+            classified.block.first_line: classified.heading_path
+            for classified in self.classified_blocks
+            if classified.category is BlockCategory.PROCEDURE
+        } or {0: (0,)}
+        entries = [(entry, _find_owning_procedures(entry[0], procedure_paths)) for entry in self._iter_entries()]
+        step_owners = [owners for entry, owners in entries if entry[0].category is BlockCategory.STEP]
+        with_steps = [heading_line for heading_line in procedure_paths if {heading_line} in step_owners] or [
+            heading_line
+            for heading_line in procedure_paths
+            if any(heading_line in owner_lines for owner_lines in step_owners)
+        ][:1]
+        self.single_procedure = len(with_steps) == 1
+        names = self._name_procedures(with_steps[:MAX_DRAFTS], title)
+        self.draft_names = tuple(names.values())
+        drafts = []
+        for heading_line, name in names.items():
+            own_entries = [
+                (entry, len(owners) > 1) for entry, owners in entries if heading_line in owners or self.single_procedure
+            ]
+            drafts.append(self._build_draft(heading_line, name, own_entries))
+        self.omissions.extend(
+            f"The procedure at line {heading_line}: at most {MAX_DRAFTS} are read."
+            for heading_line in with_steps[MAX_DRAFTS:]
         )
-        for part in found:
-            self.ledger.draft = part.definition.slug
-            self.ledger.understood("A playbook of its own.", part.at)
-        self.ledger.draft = ""
-        self._account_for_rest()
-        return tuple(found)
+        for draft in drafts:
+            self.report.draft = draft.definition.slug
+            self.report.mark_understood("A playbook of its own.", draft.heading_line)
+        self.report.draft = ""
+        self._report_unused_lines()
+        return tuple(drafts)
 
-    def _names(self, begins: Sequence[int], title: str) -> dict[int, str]:
-        """Return the name of each procedure; two of one name are called by more of their headings."""
-        names = {at: self._name(at, title) for at in begins}
-        for at, name in names.items():
-            if sum(name == other for other in names.values()) > 1 and at:
-                own = self._heading(at)
-                names[at] = f"{name}: {own}" if own != name else f"{name} ({at})"
+    def _name_procedures(self, heading_lines: Sequence[int], title: str) -> dict[int, str]:
+        """Return each procedure's name by heading line. Duplicates are disambiguated by heading or line number."""
+        names = {heading_line: self._name_procedure(heading_line, title) for heading_line in heading_lines}
+        for heading_line, name in names.items():
+            if sum(name == other_name for other_name in names.values()) > 1 and heading_line:
+                heading = self._get_heading(heading_line)
+                names[heading_line] = f"{name}: {heading}" if heading != name else f"{name} ({heading_line})"
         return names
 
-    def _entries(self) -> Iterator[list[Placed]]:
-        """Yield the blocks with those that go with them."""
-        entry: list[Placed] = []
-        for one in self.placed:
-            if one.place is Place.PART and entry:
-                entry.append(one)
+    def _iter_entries(self) -> Iterator[list[ClassifiedBlock]]:
+        """Yield each block grouped with its continuation blocks."""
+        entry: list[ClassifiedBlock] = []
+        for classified in self.classified_blocks:
+            if classified.category is BlockCategory.PART and entry:
+                entry.append(classified)
                 continue
             if entry:
                 yield entry
-            entry = [one]
+            entry = [classified]
         if entry:
             yield entry
 
-    def _heading(self, at: int) -> str:
-        return next(_bare(one.block.text) for one in self.placed if one.block.first == at)
-
-    def _name(self, at: int, title: str) -> str:
-        """Return the name of a procedure: its heading, with the one around it where that alone says too little."""
-        one = next((one for one in self.placed if one.block.first == at and one.place is Place.PROCEDURE), None)
-        if one is None:
-            return title or UNNAMED
-        own = _bare(one.block.text)
-        headings = {each.block.first: _bare(each.block.text) for each in self.placed if each.block.kind is Kind.HEADING}
-        around = [
-            headings[line] for line in one.around[:-1] if line in headings and headings[line].lower() != "details"
-        ]
-        if self.alone and around:
-            if GO_BACK.search(own) and not GO_BACK.search(around[0]):  # “Rollbacks” below “Deployment”
-                return f"{around[-1]}: {own}" if is_general(own) else own
-            return around[0]
-        own = PLAIN_END.sub("", own) if len(own.split()) > 2 or HOTFIX.search(own) else own
-        if not around or HOTFIX.search(own) or (GO_BACK.search(own) and not is_general(own)):
-            return own
-        if is_general(own) and GO_BACK.search(around[-1]):
-            return around[-1]
-        return f"{around[-1]}: {own}" if is_general(own) or OPTION.match(own) or GO_BACK.search(around[-1]) else own
-
-    def _draft(self, at: int, name: str, entries: Sequence[tuple[list[Placed], bool]]) -> Draft:
-        """Make one draft of its blocks; those marked as shared are about other procedures too."""
-        slug = slug_of(name)
-        told = self._in_order([pair for pair in entries if pair[0][0].place is Place.STEP])
-        own = [entry for entry, is_shared in entries if entry[0].place is Place.STEP and not is_shared]
-        if len(own) == 1 and at and own[0][0].block.kind in (Kind.TEXT, Kind.CODE) and not own[0][0].name:
-            title = self._heading(at)
-            if not is_general(title):  # its only step is what the procedure is called
-                own[0][0] = replace(own[0][0], name=title)
-        steps = [make_step(entry, self.wishes.get(entry[0].block.first, "")) for entry in told]
-        flat = [one for entry, _ in entries for one in _said(entry)]
-        shared = {one.block.first for entry, is_shared in entries for one in entry if is_shared and not self.alone}
-        guidance = Guidance(
-            any(re.search(r"\bsev[ -]?0\b", line, re.IGNORECASE) for line in self.lines), name, self.names
+    def _get_heading(self, heading_line: int) -> str:
+        return next(
+            _clean_heading(classified.block.text)
+            for classified in self.classified_blocks
+            if classified.block.first_line == heading_line
         )
-        fields: Fields = {"version": 1, "slug": printed_slug(self.lines) if self.alone else "", "name": name[:120]}
+
+    def _name_procedure(self, heading_line: int, title: str) -> str:
+        """Return a procedure's name: its heading, combined with the parent heading if it is too generic alone."""
+        procedure = next(
+            (
+                procedure
+                for procedure in self.classified_blocks
+                if procedure.block.first_line == heading_line and procedure.category is BlockCategory.PROCEDURE
+            ),
+            None,
+        )
+        if procedure is None:
+            return title or DEFAULT_NAME
+        heading = _clean_heading(procedure.block.text)
+        headings = {
+            classified.block.first_line: _clean_heading(classified.block.text)
+            for classified in self.classified_blocks
+            if classified.block.kind is BlockKind.HEADING
+        }
+        ancestors = [
+            headings[line]
+            for line in procedure.heading_path[:-1]
+            if line in headings and headings[line].lower() != "details"
+        ]
+        if self.single_procedure and ancestors:
+            if ROLLBACK_RE.search(heading) and not ROLLBACK_RE.search(ancestors[0]):  # “Rollbacks” under “Deployment”
+                return f"{ancestors[-1]}: {heading}" if is_generic_title(heading) else heading
+            return ancestors[0]
+        heading = (
+            GENERIC_SUFFIX_RE.sub("", heading) if len(heading.split()) > 2 or HOTFIX_RE.search(heading) else heading
+        )
+        if (
+            not ancestors
+            or HOTFIX_RE.search(heading)
+            or (ROLLBACK_RE.search(heading) and not is_generic_title(heading))
+        ):
+            return heading
+        if is_generic_title(heading) and ROLLBACK_RE.search(ancestors[-1]):
+            return ancestors[-1]
+        return (
+            f"{ancestors[-1]}: {heading}"
+            if is_generic_title(heading) or OPTION_RE.match(heading) or ROLLBACK_RE.search(ancestors[-1])
+            else heading
+        )
+
+    def _build_draft(
+        self, heading_line: int, name: str, entries: Sequence[tuple[list[ClassifiedBlock], bool]]
+    ) -> Draft:
+        """Build one draft from `(entry, is_shared)` pairs. Shared entries also apply to other procedures."""
+        slug = make_slug(name)
+        step_entries = self._order_steps([pair for pair in entries if pair[0][0].category is BlockCategory.STEP])
+        own_steps = [entry for entry, is_shared in entries if entry[0].category is BlockCategory.STEP and not is_shared]
+        if (
+            len(own_steps) == 1
+            and heading_line
+            and own_steps[0][0].block.kind in (BlockKind.TEXT, BlockKind.CODE)
+            and not own_steps[0][0].name
+        ):
+            title = self._get_heading(heading_line)
+            if not is_generic_title(title):  # name the only step after the procedure
+                own_steps[0][0] = replace(own_steps[0][0], name=title)
+        steps = [build_step(entry, self.choices.get(entry[0].block.first_line, "")) for entry in step_entries]
+        guidance_blocks = [classified for entry, _ in entries for classified in _iter_guidance_blocks(entry)]
+        shared_lines = {
+            classified.block.first_line
+            for entry, is_shared in entries
+            for classified in entry
+            if is_shared and not self.single_procedure
+        }
+        guidance = GuidanceExtractor(
+            any(re.search(r"\bsev[ -]?0\b", line, re.IGNORECASE) for line in self.lines), name, self.draft_names
+        )
+        fields: Fields = {
+            "version": 1,
+            "slug": find_printed_slug(self.lines) if self.single_procedure else "",
+            "name": name[:120],
+        }
         fields["slug"] = fields["slug"] or slug
-        if HOTFIX.search(name):
+        if HOTFIX_RE.search(name):
             fields["kind"] = "forward"
-        fields |= self._front() | guidance.read(flat)
-        fields["steps"] = [one for step in steps for one in step.fields]
+        fields |= self._read_front_matter() | guidance.extract(guidance_blocks)
+        fields["steps"] = [step_fields for step in steps for step_fields in step.fields]
         for step in steps:
             fields["inputs"] = fields.get("inputs", {}) | step.inputs
-        if any("losses" in one for one in fields["steps"]):
+        if any("losses" in step_fields for step_fields in fields["steps"]):
             fields["recovery"] = {"reach": "data", "data_loss": "possible"} | fields.get("recovery", {})
-        definition, missing = fit({key: value for key, value in fields.items() if value})
-        self.left_out.extend(f"{definition.name}: {what}" for what in missing)
-        self._account(definition, steps, flat, guidance, shared)
-        return Draft(at, definition, tuple(steps))
+        definition, omissions = build_valid_definition({key: value for key, value in fields.items() if value})
+        self.omissions.extend(f"{definition.name}: {omission}" for omission in omissions)
+        self._report_draft_lines(definition, steps, guidance_blocks, guidance, shared_lines)
+        return Draft(heading_line, definition, tuple(steps))
 
-    def _in_order(self, told: Sequence[tuple[list[Placed], bool]]) -> list[list[Placed]]:
-        """Return the steps in the document's order; what proves several procedures stands behind this one's own."""
-        titles = {one.block.first: one.under for one in self.placed if one.block.kind is Kind.HEADING}
+    def _order_steps(self, step_entries: Sequence[tuple[list[ClassifiedBlock], bool]]) -> list[list[ClassifiedBlock]]:
+        """Return the step entries in document order, with shared verification steps moved to the end."""
+        titles = {
+            classified.block.first_line: classified.label
+            for classified in self.classified_blocks
+            if classified.block.kind is BlockKind.HEADING
+        }
 
-        def proves(pair: tuple[list[Placed], bool]) -> bool:
-            return pair[1] and any(PROVES.search(titles.get(line, "")) for line in pair[0][0].around)
+        def is_shared_verification(pair: tuple[list[ClassifiedBlock], bool]) -> bool:
+            return pair[1] and any(
+                VERIFICATION_TITLE_RE.search(titles.get(line, "")) for line in pair[0][0].heading_path
+            )
 
-        return [entry for entry, _ in sorted(told, key=proves)]
+        return [entry for entry, _ in sorted(step_entries, key=is_shared_verification)]
 
-    def _front(self) -> Fields:
-        """Return what the front matter says; lines that the portal does not know stay in the document."""
-        found: Fields = {}
-        for name, wanted in FRONT.items():
-            node = self.words.front.get(name)
-            value = node.plain() if node is not None else None
-            if isinstance(value, str) and value and wanted != "tags":
-                found[wanted] = value
-            elif isinstance(value, list) and wanted == "tags":
-                found["tags"] = [tag for one in value if (tag := slug_of(str(one))) != NO_SLUG]
-        return found
+    def _read_front_matter(self) -> Fields:
+        """Return the playbook fields set in the front matter. Unknown keys are ignored."""
+        fields: Fields = {}
+        for key, field_name in FRONT_MATTER_FIELDS.items():
+            node = self.document.front_matter.get(key)
+            value = node.to_python() if node is not None else None
+            if isinstance(value, str) and value and field_name != "tags":
+                fields[field_name] = value
+            elif isinstance(value, list) and field_name == "tags":
+                fields["tags"] = [tag for raw_tag in value if (tag := make_slug(str(raw_tag))) != DEFAULT_SLUG]
+        return fields
 
-    def _account(
+    def _report_draft_lines(
         self,
         definition: Definition,
-        steps: Sequence[Step],
-        said: Sequence[Placed],
-        guidance: Guidance,
-        shared: set[int],
+        steps: Sequence[DraftStep],
+        guidance_blocks: Sequence[ClassifiedBlock],
+        guidance: GuidanceExtractor,
+        shared_lines: set[int],
     ) -> None:
-        """Say of each line which step it became, or which field."""
+        """Record in the line report which step or field each line became."""
         position = 1
         for step in steps:
-            first = step.entry[0].block.first
-            self.ledger.draft = "" if self.alone or first in shared else definition.slug
-            where = f"Step {position}" if first not in shared else "A step of several drafts"
-            lines = [line for one in step.entry for line in one.block.lines]
-            if step.by_person:
-                self.ledger.person(f"{where}: a person does it.", *lines)
+            first_line = step.entry[0].block.first_line
+            self.report.draft = "" if self.single_procedure or first_line in shared_lines else definition.slug
+            step_label = f"Step {position}" if first_line not in shared_lines else "A step of several drafts"
+            lines = [line for classified in step.entry for line in classified.block.lines]
+            if step.is_manual:
+                self.report.mark_manual(f"{step_label}: a person does it.", *lines)
             else:
-                what = "checks it" if "check" in step.fields[0] else f"does it ({step.fields[0]['use']})"
-                self.ledger.understood(f"{where}: the portal {what}.", *lines)
+                automation = "checks it" if "check" in step.fields[0] else f"does it ({step.fields[0]['use']})"
+                self.report.mark_understood(f"{step_label}: the portal {automation}.", *lines)
             position += len(step.fields)
-        for one in said:
-            first = one.block.first
-            if first in guidance.elsewhere:
+        for classified in guidance_blocks:
+            first_line = classified.block.first_line
+            if first_line in guidance.skipped_lines:
                 continue
-            self.ledger.draft = "" if self.alone or first in shared else definition.slug
-            if first in guidance.decide:
-                self.ledger.decide(guidance.decide[first], *one.block.lines)
-            elif first in guidance.said or one.place in WHAT:
-                self.ledger.understood(guidance.said.get(first) or WHAT[one.place], *one.block.lines)
-            elif one.place is Place.BACKGROUND:
-                self.ledger.kept("Background, in the author's words.", *one.block.lines)
-        self.ledger.draft = ""
+            self.report.draft = "" if self.single_procedure or first_line in shared_lines else definition.slug
+            if first_line in guidance.open_decisions:
+                self.report.mark_needs_decision(guidance.open_decisions[first_line], *classified.block.lines)
+            elif first_line in guidance.line_notes or classified.category in CATEGORY_DESCRIPTIONS:
+                self.report.mark_understood(
+                    guidance.line_notes.get(first_line) or CATEGORY_DESCRIPTIONS[classified.category],
+                    *classified.block.lines,
+                )
+            elif classified.category is BlockCategory.BACKGROUND:
+                self.report.mark_kept("Background, in the author's words.", *classified.block.lines)
+        self.report.draft = ""
 
-    def _account_for_rest(self) -> None:
-        """Name what is in no draft: headings whose words say what stands below them, and what was left out."""
-        for entry in self._entries():
-            for one in entry:
-                is_heading = one.place is Place.HEADING or one.block.kind is Kind.HEADING
-                words = HEADING if is_heading and entry[0].place is not Place.OUT else LEFT_OUT
-                self.ledger.kept(words, *one.block.lines)
+    def _report_unused_lines(self) -> None:
+        """Record the lines that are in no draft: structural headings and omitted blocks."""
+        for entry in self._iter_entries():
+            for classified in entry:
+                is_heading = classified.category is BlockCategory.HEADING or classified.block.kind is BlockKind.HEADING
+                message = (
+                    HEADING_MESSAGE if is_heading and entry[0].category is not BlockCategory.OUT else OMITTED_MESSAGE
+                )
+                self.report.mark_kept(message, *classified.block.lines)
 
 
-def _bare(heading: str) -> str:
-    """Return a heading without its number as an option, and without the parenthesis at its end."""
-    title = plain_title(heading)
-    return COUNTED.sub("", ASIDE.sub("", title)) or title
+def _clean_heading(heading: str) -> str:
+    """Strip the option number and any trailing parenthesis from a heading."""
+    title = clean_title(heading)
+    return OPTION_PREFIX_RE.sub("", TRAILING_PARENTHESIS_RE.sub("", title)) or title
 
 
-def _concerned(one: Placed, begins: Mapping[int, Sequence[int]]) -> set[int]:
-    """Return where the procedures begin that a block is about: the one around it, else those in the nearest section."""
-    for line in reversed(one.around):
-        if line in begins:
+def _find_owning_procedures(classified: ClassifiedBlock, procedure_paths: Mapping[int, Sequence[int]]) -> set[int]:
+    """Return the heading lines of the block's enclosing procedure, or else of those in the nearest section."""
+    for line in reversed(classified.heading_path):
+        if line in procedure_paths:
             return {line}
-        if near := {at for at, around in begins.items() if line in around}:
-            return near
-    return set(begins)
+        if nearby := {heading_line for heading_line, path in procedure_paths.items() if line in path}:
+            return nearby
+    return set(procedure_paths)
 
 
-def _said(entry: list[Placed]) -> Iterator[Placed]:
-    """Yield the blocks of an entry that is no step, those that go with the first at the same place."""
-    if entry[0].place not in (Place.STEP, Place.PROCEDURE, Place.HEADING, Place.OUT):
-        for one in entry:
-            yield Placed(one.block, entry[0].place, one.around, entry[0].under)
+def _iter_guidance_blocks(entry: list[ClassifiedBlock]) -> Iterator[ClassifiedBlock]:
+    """Yield the blocks of a guidance entry, giving continuation blocks the category of the first block."""
+    if entry[0].category not in (BlockCategory.STEP, BlockCategory.PROCEDURE, BlockCategory.HEADING, BlockCategory.OUT):
+        for classified in entry:
+            yield ClassifiedBlock(classified.block, entry[0].category, classified.heading_path, entry[0].label)
 
 
-def slug_of(name: str) -> str:
-    """Return a slug of Latin letters without their accents; other scripts have none of their own."""
-    plain = unicodedata.normalize("NFKD", name.lower().translate(LATIN))
-    plain = "".join(letter for letter in plain if not unicodedata.combining(letter))
-    return re.sub(r"[^a-z0-9]+", "-", plain).strip("-")[:60].strip("-") or NO_SLUG
+def make_slug(name: str) -> str:
+    """Return an ASCII slug with accents stripped. Names in non-Latin scripts get `DEFAULT_SLUG`."""
+    unaccented = unicodedata.normalize("NFKD", name.lower().translate(ASCII_TRANSLITERATION))
+    unaccented = "".join(letter for letter in unaccented if not unicodedata.combining(letter))
+    return re.sub(r"[^a-z0-9]+", "-", unaccented).strip("-")[:60].strip("-") or DEFAULT_SLUG
 
 
-__all__ = ["PERSON", "Draft", "Imported", "import_document"]
+__all__ = ["MANUAL_CHOICE", "Draft", "ImportResult", "import_document"]

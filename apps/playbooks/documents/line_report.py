@@ -1,4 +1,4 @@
-"""The account of a document: what became of every line, so that nobody has to believe that nothing was lost."""
+"""The per-line import report, which lets the user verify that no line of the document was lost."""
 
 from __future__ import annotations
 
@@ -7,65 +7,68 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
-LAYOUT = "Layout."  # stored with each import and compared when it is displayed, so the wording must not change
-IS_LAYOUT = re.compile(r"[\s|:+=*_-]+|\s*(?:>\s*)?(?:```|~~~)[\w -]*")
+LAYOUT_MESSAGE = "Layout."  # stored with each import and compared when it is displayed, so the wording must not change
+LAYOUT_LINE_RE = re.compile(r"[\s|:+=*_-]+|\s*(?:>\s*)?(?:```|~~~)[\w -]*")
 
 
-class Became(StrEnum):
-    """What became of a line."""
+class LineOutcome(StrEnum):
+    """How the importer handled a line."""
 
-    UNDERSTOOD = "understood"  # a field, an action or a check of a draft
-    PERSON = "person"  # a step that a person does
-    DECISION = "decision"  # somebody has to decide
-    KEPT = "kept"  # background, headings and frames: they stay in the document beside the draft
+    UNDERSTOOD = "understood"  # a field, action or check in a draft
+    PERSON = "person"  # a manual step
+    DECISION = "decision"  # needs a user decision
+    KEPT = "kept"  # background, headings and wrappers: kept in the source document only
 
 
 @dataclass(frozen=True)
-class Entry:
-    """What became of one line. `draft` is the slug of the draft it went into; empty where it concerns all of them."""
+class LineEntry:
+    """The outcome of one line. `draft` is the slug of the draft that uses it, or empty if it applies to all."""
 
     line: int
-    became: Became
+    became: LineOutcome
     text: str
     draft: str = ""
 
 
-class Ledger:
-    """Notes entries while a document is read. The first word on a line stands, unless a decision is asked for."""
+class LineReport:
+    """Collects line outcomes during an import. The first outcome for a line wins, unless a decision is needed."""
 
     def __init__(self, lines: Iterable[str]) -> None:
         self.lines = tuple(lines)
-        self.entries: dict[int, Entry] = {}
+        self.entries: dict[int, LineEntry] = {}
         self.draft = ""
 
-    def note(self, became: Became, text: str, *places: int) -> None:
-        """Say what became of these lines. A decision is never hidden by another word."""
-        for line in filter(None, places):  # what the reader added itself stands on no line
-            known = self.entries.get(line)
-            if known is None or (became is Became.DECISION and known.became is not Became.DECISION):
-                self.entries[line] = Entry(line, became, text, self.draft)
+    def record(self, outcome: LineOutcome, text: str, *line_numbers: int) -> None:
+        """Record an outcome for these lines. `DECISION` overrides other outcomes and is never overwritten."""
+        for line in filter(None, line_numbers):  # generated content has line number 0
+            existing = self.entries.get(line)
+            if existing is None or (outcome is LineOutcome.DECISION and existing.became is not LineOutcome.DECISION):
+                self.entries[line] = LineEntry(line, outcome, text, self.draft)
 
-    def understood(self, text: str, *places: int) -> None:
-        """These lines are a field, an action or a check."""
-        self.note(Became.UNDERSTOOD, text, *places)
+    def mark_understood(self, text: str, *line_numbers: int) -> None:
+        """Record that these lines became a field, action or check."""
+        self.record(LineOutcome.UNDERSTOOD, text, *line_numbers)
 
-    def person(self, text: str, *places: int) -> None:
-        """These lines are something that a person does."""
-        self.note(Became.PERSON, text, *places)
+    def mark_manual(self, text: str, *line_numbers: int) -> None:
+        """Record that these lines became a manual step."""
+        self.record(LineOutcome.PERSON, text, *line_numbers)
 
-    def decide(self, text: str, *places: int) -> None:
-        """Somebody has to decide about these lines."""
-        self.note(Became.DECISION, text, *places)
+    def mark_needs_decision(self, text: str, *line_numbers: int) -> None:
+        self.record(LineOutcome.DECISION, text, *line_numbers)
 
-    def kept(self, text: str, *places: int) -> None:
-        """These lines stay in the document."""
-        self.note(Became.KEPT, text, *places)
+    def mark_kept(self, text: str, *line_numbers: int) -> None:
+        """Record that these lines are kept in the source document."""
+        self.record(LineOutcome.KEPT, text, *line_numbers)
 
-    def closed(self) -> tuple[Entry, ...]:
-        """Return an entry for every line that says something; what nobody took needs a decision."""
-        for at, line in enumerate(self.lines, start=1):
-            if at not in self.entries and IS_LAYOUT.fullmatch(line):
-                self.kept(LAYOUT, at)
-            elif at not in self.entries:
-                self.decide("Nothing here takes this up. Put it where it belongs, or leave it out.", at)
-        return tuple(self.entries[at] for at in sorted(self.entries) if self.lines[at - 1].strip())
+    def finalise(self) -> tuple[LineEntry, ...]:
+        """Return an entry for every non-blank line. Unhandled lines other than layout need a decision."""
+        for line_number, line in enumerate(self.lines, start=1):
+            if line_number not in self.entries and LAYOUT_LINE_RE.fullmatch(line):
+                self.mark_kept(LAYOUT_MESSAGE, line_number)
+            elif line_number not in self.entries:
+                self.mark_needs_decision(
+                    "Nothing here takes this up. Put it where it belongs, or leave it out.", line_number
+                )
+        return tuple(
+            self.entries[line_number] for line_number in sorted(self.entries) if self.lines[line_number - 1].strip()
+        )

@@ -1,4 +1,4 @@
-"""What to type or click while the portal cannot be reached: one line for each action that it would do."""
+"""Manual fallback instructions for each automated action, for use while the portal is unavailable."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-# `{parameter}` is what the step gives. What stands in backquotes is typed as it is.
-DEEDS: Mapping[str, str] = {
+# `{parameter}` is replaced with the step's parameter. Text in backticks is typed verbatim.
+MANUAL_INSTRUCTIONS: Mapping[str, str] = {
     "hosting.rollback": "Type `vercel rollback {deployment}`. Or in Vercel: the project → Deployments → {deployment} → "
     "“…” → Instant Rollback → confirm. "
     "In Kubernetes: kubectl rollout undo deployment/NAME --to-revision={deployment}. "
@@ -101,8 +101,8 @@ DEEDS: Mapping[str, str] = {
     "errors.deploy": "Nothing to do: Sentry is told about the deploy of {version} later.",
     "metrics.event": "Nothing to do: the event is written later.",
 }
-# The same deed through another role that the same provider fills.
-SAME = {
+# The same action, reached through another role of the same provider.
+ACTION_ALIASES = {
     "database.pause": "backend.pause",
     "database.unpause": "backend.unpause",
     "database.redeploy": "backend.redeploy",
@@ -112,31 +112,34 @@ SAME = {
     "metrics.flags_off": "flags.flags_off",
     "metrics.flags_on": "flags.flags_on",
 }
-UNSAID = {"channel": "the team's channel", "page": "the maintenance page", "time": "the chosen moment"}
-HOLE = re.compile(r"\{([a-z_]+)\}")
-REQUESTS = ("request", "send", "set")
+PARAMETER_FALLBACKS = {"channel": "the team's channel", "page": "the maintenance page", "time": "the chosen moment"}
+PARAMETER_RE = re.compile(r"\{([a-z_]+)\}")
+HTTP_ACTIONS = ("request", "send", "set")
 
 
-def by_hand(use: str, parameters: Mapping[str, Any], *, verb: str = "Do") -> str:
+def format_manual_instruction(use: str, parameters: Mapping[str, Any], *, verb: str = "Do") -> str:
     """Return manual instructions for the action or check `use`. Placeholders in `parameters` are already rendered.
 
     `verb` begins the generic sentence that is used when there are no specific instructions.
     """
-    given = {name: _text(value) for name, value in parameters.items()}
-    if use.partition(".")[2] in REQUESTS and "path" in given:
-        body = f" with `{given['json']}`" if "json" in given else ""
-        call = f"{given.get('method', 'POST')} {given['path']}"
-        return f"Send `{call}`{body} to the system behind “{use.partition('.')[0]}”."
-    known = DEEDS.get(SAME.get(use, use))
-    if known is None:
-        listed = ", ".join(f"{name}: {value}" for name, value in given.items())
-        return f"{verb} what `{use}` does{f' ({listed})' if listed else ''}."
-    return HOLE.sub(lambda hole: given.get(hole[1]) or UNSAID.get(hole[1], f"the {hole[1].replace('_', ' ')}"), known)
+    formatted = {name: _format_parameter(value) for name, value in parameters.items()}
+    if use.partition(".")[2] in HTTP_ACTIONS and "path" in formatted:
+        body = f" with `{formatted['json']}`" if "json" in formatted else ""
+        request_line = f"{formatted.get('method', 'POST')} {formatted['path']}"
+        return f"Send `{request_line}`{body} to the system behind “{use.partition('.')[0]}”."
+    template = MANUAL_INSTRUCTIONS.get(ACTION_ALIASES.get(use, use))
+    if template is None:
+        parameter_list = ", ".join(f"{name}: {value}" for name, value in formatted.items())
+        return f"{verb} what `{use}` does{f' ({parameter_list})' if parameter_list else ''}."
+    return PARAMETER_RE.sub(
+        lambda match: formatted.get(match[1]) or PARAMETER_FALLBACKS.get(match[1], f"the {match[1].replace('_', ' ')}"),
+        template,
+    )
 
 
-def _text(value: Any) -> str:
+def _format_parameter(value: Any) -> str:
     if isinstance(value, str):
         return value
     if isinstance(value, (list, tuple)):
-        return ", ".join(_text(one) for one in value)
+        return ", ".join(_format_parameter(element) for element in value)
     return json.dumps(value, ensure_ascii=False, default=dict)

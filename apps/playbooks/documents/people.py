@@ -1,4 +1,4 @@
-"""Who must agree and whom to call, as a document says it. What is not sure is not decided here."""
+"""Extract approvers and contacts from a document. Ambiguous cases are left for the user to decide."""
 
 from __future__ import annotations
 
@@ -6,155 +6,173 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from apps.playbooks.documents.measures import minutes_in, severity_in
-from apps.playbooks.documents.topics import IF, NO
+from apps.playbooks.documents.measures import parse_max_minutes, parse_severity
+from apps.playbooks.documents.topics import CONDITIONAL_RE, NEGATION_RE
 
 Fields = dict[str, Any]
-BEFORE = (
+ROLE_AREA_PATTERN = (
     r"technical|tech|engineering|eng|client success|customer success|product|team|incident|security"
     r"|reliability|on-?call|human|support"
     r"|operations|ops|release|data|database|platform|project|governance|service|shift|duty|quality|qa"
     r"|devops|site reliability|change|it"
 )
-AFTER = (
+ROLE_TITLE_PATTERN = (
     r"lead|leader|manager|engineer|partner|specialist|commander|owner|director|liaison|officer"
     r"|coordinator|administrator|admin|dba"
 )
-ROLE = re.compile(
-    rf"\b(?:(?:{BEFORE})[ -](?:{AFTER})|founder|c[teiso]o|ciso|dba|vp engineering|head of engineering)s?\b",
+ROLE_RE = re.compile(
+    (
+        rf"\b(?:(?:{ROLE_AREA_PATTERN})[ -](?:{ROLE_TITLE_PATTERN})|founder|c[teiso]o|ciso|dba|vp engineering|head of "
+        r"engineering)s?\b"
+    ),
     re.IGNORECASE,
 )
-# A role that only this team knows, such as “payments lead”.
-OWN_ROLE = re.compile(
-    rf"\b(?!(?:the|an?|our|your|their|this|that|one|any|each|every|both|and|or|by|from)\b)[a-z]{{2,20}} (?:{AFTER})\b",
+# A team-specific role, such as “payments lead”.
+CUSTOM_ROLE_RE = re.compile(
+    (
+        rf"\b(?!(?:the|an?|our|your|their|this|that|one|any|each|every|both|and|or|by|from)\b)[a-z]{{2,20}} "
+        rf"(?:{ROLE_TITLE_PATTERN})\b"
+    ),
     re.IGNORECASE,
 )
-SHORT = {"eng": "engineering", "tech": "technical", "oncall": "on-call", "ops": "operations"}
-ALL = re.compile(
+ABBREVIATIONS = {"eng": "engineering", "tech": "technical", "oncall": "on-call", "ops": "operations"}
+ALL_OF_RE = re.compile(
     r"\bboth\b|\ball\b|\beach\b|\bevery\b|\band\b|\+|&|\bmust\b|\bbeide\b|\balle\b|\bund\b|\bet\b|\btous\b|\by\b|\btodos\b",
     re.I,
 )
-ONE = re.compile(
+ANY_OF_RE = re.compile(
     r"\bany(?:one)?\b|\beither\b|\bone of\b|\bor\b|\bcan\b|\bmay\b|\boder\b|\bdarf\b|\bou\b|\bpeut\b"
     r"|\bpuede\b|\bpode\b",
     re.I,
 )
-FREELY = re.compile(r"\b(?:no|without(?: any)?) approval", re.IGNORECASE)
-ASKS = re.compile(r"approv|consult|authori[sz]|agree", re.IGNORECASE)
-CRITERIA = re.compile(r"\b(?:if|when) (?:the )?(?:rollback )?criteria (?:are |is )?met\b", re.IGNORECASE)
-PRINTED = re.compile(
+NO_APPROVAL_RE = re.compile(r"\b(?:no|without(?: any)?) approval", re.IGNORECASE)
+APPROVAL_RE = re.compile(r"approv|consult|authori[sz]|agree", re.IGNORECASE)
+CRITERIA_MET_RE = re.compile(r"\b(?:if|when) (?:the )?(?:rollback )?criteria (?:are |is )?met\b", re.IGNORECASE)
+PRINTED_RULE_RE = re.compile(
     r"(?:At (P[0-3]): )?(?:(Nobody has to (?:approve|agree))|([\w +-]{2,300}) must (?:approve|agree)|"
     r"([0-9]{1,2}) of these: ([\w, -]{2,300}?))"
     r"(?:, within ([0-9]{1,5}) minutes)?\.(?: Tell ([\w +-]{2,300}) afterwards\.)?"
 )
-EMAIL = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@[\w-]{1,63}(?:\.[\w-]{1,63}){1,10}")
-PHONE = re.compile(r"(?<![\w.])(?:\+|\()?[0-9][0-9 ()./-]{4,24}[0-9](?![\w])")
-URL = re.compile(r"https?://[^\s<>()\"|]+")
-REACHES = re.compile(
+EMAIL_RE = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@[\w-]{1,63}(?:\.[\w-]{1,63}){1,10}")
+PHONE_RE = re.compile(r"(?<![\w.])(?:\+|\()?[0-9][0-9 ()./-]{4,24}[0-9](?![\w])")
+URL_RE = re.compile(r"https?://[^\s<>()\"|]+")
+CONTACT_URL_RE = re.compile(
     r"slack|teams\.|pagerduty|opsgenie|zoom|meet\.|discord|support|status|telegram|whatsapp", re.IGNORECASE
 )
-LABEL = re.compile(
+CONTACT_LABEL_RE = re.compile(
     r"(?:name|who|role|phone|tel(?:ephone)?|e-?mail|contact|rolle|telefon|nom|nombre|téléphone|teléfono)", re.IGNORECASE
 )
 
 
-def roles_in(text: str) -> list[str]:
-    """Return the slugs of the roles that a text names, in its order, each once."""
-    return list(dict.fromkeys(slug_of_role(found[0]) for found in ROLE.finditer(text)))
+def find_roles(text: str) -> list[str]:
+    """Return the unique slugs of the roles named in `text`, by first appearance."""
+    return list(dict.fromkeys(slugify_role(match[0]) for match in ROLE_RE.finditer(text)))
 
 
-def slug_of_role(name: str) -> str:
-    """Return the slug of one role: “Eng Lead” is `engineering-lead`."""
-    words = re.split(r"[\s-]+", name.lower().rstrip("s")) if "-call" not in name.lower() else name.lower().split()
-    return "-".join(SHORT.get(word, word) for word in words)
+def slugify_role(name: str) -> str:
+    """Return a role's slug: “Eng Lead” becomes `engineering-lead`."""
+    tokens = re.split(r"[\s-]+", name.lower().rstrip("s")) if "-call" not in name.lower() else name.lower().split()
+    return "-".join(ABBREVIATIONS.get(token, token) for token in tokens)
 
 
-def approvals(said: Sequence[tuple[str, str]]) -> tuple[Fields, str]:
-    """Return who must agree, and what is still to be decided. `said` are texts, each with what stands above it."""
-    rule, question = _approvals(said)
-    known = roles_in("\n".join(text for _, text in said))
-    named = [found[0] for _, text in said for found in OWN_ROLE.finditer(text)]
-    if rule and not question and (others := [name for name in named if slug_of_role(name) not in known]):
-        return rule, f"“{others[0]}” is no role that is known here. Set who must approve."
-    return rule, question
+def parse_approvals(passages: Sequence[tuple[str, str]]) -> tuple[Fields, str]:
+    """Return the approval rule for `(label, text)` pairs, and a review prompt if the rule is uncertain."""
+    rule, review_prompt = _infer_approval_rule(passages)
+    known_roles = find_roles("\n".join(text for _, text in passages))
+    custom_roles = [match[0] for _, text in passages for match in CUSTOM_ROLE_RE.finditer(text)]
+    if (
+        rule
+        and not review_prompt
+        and (unknown_roles := [name for name in custom_roles if slugify_role(name) not in known_roles])
+    ):
+        return rule, f"“{unknown_roles[0]}” is no role that is known here. Set who must approve."
+    return rule, review_prompt
 
 
-def _approvals(said: Sequence[tuple[str, str]]) -> tuple[Fields, str]:
-    printed = [found for _, text in said if (found := PRINTED.fullmatch(text))]
-    if printed:
+def _infer_approval_rule(passages: Sequence[tuple[str, str]]) -> tuple[Fields, str]:
+    printed_rules = [match for _, text in passages if (match := PRINTED_RULE_RE.fullmatch(text))]
+    if printed_rules:
         rules: Fields = {}
-        for found in printed:
-            rule = _printed_rule(found)
-            rules |= {"by_severity": rules.get("by_severity", {}) | {found[1]: rule}} if found[1] else rule
+        for match in printed_rules:
+            rule = _parse_printed_rule(match)
+            rules |= {"by_severity": rules.get("by_severity", {}) | {match[1]: rule}} if match[1] else rule
         return rules, ""
-    if levels := _by_severity(said):
+    if severity_rules := _parse_severity_rules(passages):
         return {
-            "by_severity": levels
+            "by_severity": severity_rules
         }, "Who approves at the severities that are not named? The draft asks as usual there."
-    naming = [pair for pair in said if roles_in(pair[1])]
-    said = [pair for pair in naming if ASKS.search(pair[1])] or naming or said
-    whole = CRITERIA.sub("", "\n".join([*dict.fromkeys(under for under, _ in said), *(text for _, text in said)]))
-    roles = roles_in("\n".join(text for _, text in said))
+    role_passages = [pair for pair in passages if find_roles(pair[1])]
+    passages = [pair for pair in role_passages if APPROVAL_RE.search(pair[1])] or role_passages or passages
+    full_text = CRITERIA_MET_RE.sub(
+        "", "\n".join([*dict.fromkeys(label for label, _ in passages), *(text for _, text in passages)])
+    )
+    roles = find_roles("\n".join(text for _, text in passages))
     if not roles:
         return {}, "Set who must approve: no role of this is known here."
-    due = minutes_in(whole)
-    more = {"due_minutes": due} if due else {}
-    if NO.search(whole) or IF.search(whole):
-        return {"all_of": roles[:1]} | more if len(roles) == 1 else {"any_of": roles} | more, (
+    due_minutes = parse_max_minutes(full_text)
+    deadline = {"due_minutes": due_minutes} if due_minutes else {}
+    if NEGATION_RE.search(full_text) or CONDITIONAL_RE.search(full_text):
+        return {"all_of": roles[:1]} | deadline if len(roles) == 1 else {"any_of": roles} | deadline, (
             "This depends on the case. Set who must approve, for each severity if need be."
         )
-    if len(roles) == 1 or (ALL.search(whole) and not ONE.search(whole)):
-        return {"all_of": roles} | more, ""
-    if ONE.search(whole) and not re.search(r"\bboth\b|\ball of\b|\bmust\b", whole, re.IGNORECASE):
-        return {"any_of": roles} | more, ""
-    return {"all_of": roles} | more, "Must all of them agree, or is one enough? The draft asks all."
+    if len(roles) == 1 or (ALL_OF_RE.search(full_text) and not ANY_OF_RE.search(full_text)):
+        return {"all_of": roles} | deadline, ""
+    if ANY_OF_RE.search(full_text) and not re.search(r"\bboth\b|\ball of\b|\bmust\b", full_text, re.IGNORECASE):
+        return {"any_of": roles} | deadline, ""
+    return {"all_of": roles} | deadline, "Must all of them agree, or is one enough? The draft asks all."
 
 
-def _by_severity(said: Sequence[tuple[str, str]]) -> Fields:
-    """Return who must agree at which severity, where the words above the roles name one and nothing else."""
-    found: Fields = {}
-    for under, text in said:
-        severity, roles = severity_in(under), roles_in(text)
-        if severity and roles and FREELY.search(under):
-            found.setdefault(severity, {"all_of": []}).setdefault("told_after", []).extend(roles)
-        elif severity and roles and ASKS.search(under):
-            found.setdefault(severity, {"all_of": []})["all_of"].extend(roles)
-    return found
+def _parse_severity_rules(passages: Sequence[tuple[str, str]]) -> Fields:
+    """Return approval rules by severity, for passages whose label names a severity."""
+    rules: Fields = {}
+    for label, text in passages:
+        severity, roles = parse_severity(label), find_roles(text)
+        if severity and roles and NO_APPROVAL_RE.search(label):
+            rules.setdefault(severity, {"all_of": []}).setdefault("told_after", []).extend(roles)
+        elif severity and roles and APPROVAL_RE.search(label):
+            rules.setdefault(severity, {"all_of": []})["all_of"].extend(roles)
+    return rules
 
 
-def _printed_rule(found: re.Match[str]) -> Fields:
-    """Return a rule as the portal prints it: “At P1: CTO must approve, within 10 minutes. Tell Founder afterwards.”."""
-    _, nobody, every, needed, some, due, told = found.groups()
-    rule: Fields = {"all_of": []} if nobody else {"all_of": _slugs(every)} if every else {"any_of": _slugs(some)}
+def _parse_printed_rule(match: re.Match[str]) -> Fields:
+    """Parse the portal's print format, such as “At P1: CTO must approve, within 10 minutes.”"""
+    _, no_approval, all_of, needed, any_of, due_minutes, notified_roles = match.groups()
+    rule: Fields = (
+        {"all_of": []}
+        if no_approval
+        else {"all_of": _split_role_slugs(all_of)}
+        if all_of
+        else {"any_of": _split_role_slugs(any_of)}
+    )
     return (
         rule
         | ({"needed": int(needed)} if needed and int(needed) > 1 else {})
-        | ({"due_minutes": int(due)} if due else {})
-        | ({"told_after": _slugs(told)} if told else {})
+        | ({"due_minutes": int(due_minutes)} if due_minutes else {})
+        | ({"told_after": _split_role_slugs(notified_roles)} if notified_roles else {})
     )
 
 
-def _slugs(names: str) -> list[str]:
+def _split_role_slugs(names: str) -> list[str]:
     return ["-".join(name.lower().split()) for name in re.split(r" \+ |, ", names)]
 
 
-def contact(cells: Sequence[str], heads: Sequence[str], under: str) -> Fields | None:
-    """Return whom to call from the parts of an entry or the cells of a row; None where nobody can be reached by it."""
-    whole = " | ".join(cells)
-    email, url = EMAIL.search(whole), URL.search(whole)
-    phone = PHONE.search(URL.sub(" ", EMAIL.sub(" ", whole)))
-    if not (email or phone or (url and REACHES.search(url[0]))):
+def parse_contact(cells: Sequence[str], headers: Sequence[str], label: str) -> Fields | None:
+    """Return a contact from a list item or table row, or None if it has no email, phone number or contact URL."""
+    full_text = " | ".join(cells)
+    email, url = EMAIL_RE.search(full_text), URL_RE.search(full_text)
+    phone = PHONE_RE.search(URL_RE.sub(" ", EMAIL_RE.sub(" ", full_text)))
+    if not (email or phone or (url and CONTACT_URL_RE.search(url[0]))):
         return None
-    rest = [URL.sub("", EMAIL.sub("", PHONE.sub("", cell))).strip(" :–—-,;()[]") for cell in cells]
-    rest = [cell for cell in rest if cell and not LABEL.fullmatch(cell)]
-    name = rest[0] if rest else under or "Somebody"
-    role = roles_in(whole) or roles_in(under)
-    found = {
+    other_cells = [URL_RE.sub("", EMAIL_RE.sub("", PHONE_RE.sub("", cell))).strip(" :–—-,;()[]") for cell in cells]
+    other_cells = [cell for cell in other_cells if cell and not CONTACT_LABEL_RE.fullmatch(cell)]
+    name = other_cells[0] if other_cells else label or "Somebody"
+    roles = find_roles(full_text) or find_roles(label)
+    fields = {
         "name": name[:120],
-        "role": role[0] if role else "",
-        "reason": ", ".join(rest[1:])[:120],
+        "role": roles[0] if roles else "",
+        "reason": ", ".join(other_cells[1:])[:120],
         "phone": phone[0].strip() if phone else "",
         "email": email[0] if email else "",
         "url": url[0].rstrip(".,;") if url else "",
     }
-    return {key: value for key, value in found.items() if value}
+    return {key: value for key, value in fields.items() if value}

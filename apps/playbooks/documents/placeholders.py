@@ -1,4 +1,4 @@
-"""Gaps that people fill in by hand, such as `<deployment-id>`, `[ETA]` or `vX.Y.Z`, become placeholders."""
+"""Convert fill-in blanks such as `<deployment-id>`, `[ETA]` or `vX.Y.Z` to template placeholders."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import re
 from dataclasses import dataclass, field
 from typing import Any
 
-from apps.playbooks.file_format.parse_people import INPUT_NAME
+from apps.playbooks.file_format.parse_people import INPUT_NAME_RE
 
-GAP = re.compile(
+BLANK_RE = re.compile(
     r"<([A-Za-z][\w /%,.'?()-]{0,90})>|\[([A-Za-z][\w /%-]{0,60})\](?!\()|\{([A-Za-z][\w-]{0,60})\}|\b(vX\.Y\.Z)\b"
 )
-UNFILLED = re.compile(r"\[[A-Z][^\]\n]{1,80}\](?!\()|<[A-Z][A-Z _-]{2,60}>")  # what an author meant to write later
-LABEL = re.compile(r"(?:^|\n|[.!?] +)([A-Z][\w -]{1,40})(?:: *@?| )$")
-SEVERITIES = re.compile(r"\[?\bP0/P1(?:/P2)?(?:/P3)?\b\]?")
-BRACES = re.compile(r"\{([ ]{0,8}[\w.\[\]!:-]{1,80}[ ]{0,8})\}")
-# What stands on paper for a placeholder, so that a person can fill it in.
-WORDS = {
+UNFILLED_RE = re.compile(r"\[[A-Z][^\]\n]{1,80}\](?!\()|<[A-Z][A-Z _-]{2,60}>")  # text left for the author to fill in
+PRECEDING_LABEL_RE = re.compile(r"(?:^|\n|[.!?] +)([A-Z][\w -]{1,40})(?:: *@?| )$")
+SEVERITY_CHOICE_RE = re.compile(r"\[?\bP0/P1(?:/P2)?(?:/P3)?\b\]?")
+BRACES_RE = re.compile(r"\{([ ]{0,8}[\w.\[\]!:-]{1,80}[ ]{0,8})\}")
+# The label printed for each placeholder, so that a reader can fill it in manually.
+PLACEHOLDER_LABELS = {
     "release.version": "version taken back",
     "release.reference": "deployment taken back",
     "release.commit": "commit taken back",
@@ -43,8 +43,8 @@ WORDS = {
     "time.now": "time now",
     "now.error_rate": "error rate now",
 }
-KNOWN = (
-    *((re.escape(words), name) for name, words in WORDS.items()),
+PLACEHOLDER_PATTERNS = (
+    *((re.escape(label), name) for name, label in PLACEHOLDER_LABELS.items()),
     (r"prev(ious)?[- ]deployment|deployment[- ](id|url)|[\w-]+-deployment-url", "target.reference"),
     (r"vX\.Y\.Z", "release.version"),
     (r"version", "target.version"),
@@ -55,61 +55,71 @@ KNOWN = (
     (r"environment", "environment.name"),
     (r"timestamp|now", "time.now"),
 )
-KINDS = ((r"date|time\b|timestamp|scheduled", "time"),)
-VAGUE = re.compile(r"x%?|date/time|time|name|summary|text|value", re.IGNORECASE)
+INPUT_KIND_PATTERNS = ((r"date|time\b|timestamp|scheduled", "time"),)
+GENERIC_LABEL_RE = re.compile(r"x%?|date/time|time|name|summary|text|value", re.IGNORECASE)
 
 
 @dataclass
-class Gaps:
-    """Fills texts with placeholders, and remembers what the proposer has to be asked (`inputs`)."""
+class BlankConverter:
+    """Replaces blanks with placeholders and collects the `inputs` that the proposer must supply."""
 
     inputs: dict[str, dict[str, Any]] = field(default_factory=dict)
 
-    def fill(self, text: str, *, sent: bool = False, needed: bool = False) -> str:
-        """Return a text as a template: its gaps are placeholders, its other braces stay what they are.
+    def to_template(self, text: str, *, is_message: bool = False, required: bool = False) -> str:
+        """Return `text` as a template: blanks become placeholders and other braces are escaped.
 
-        `sent` is for messages, where the moment of sending is known; `needed` is for what no step can do without.
+        Set `is_message` if the send time is known at render time. Set `required` to make new inputs mandatory.
         """
-        text = SEVERITIES.sub("[severity]", text)
+        text = SEVERITY_CHOICE_RE.sub("[severity]", text)
         parts, end = [], 0
-        for gap in GAP.finditer(text):
-            parts.append(literal(text[end : gap.start()]))
-            parts.append(f"{{{self._placeholder(gap, text[: gap.start()], sent, needed)}}}")
-            end = gap.end()
-        return "".join(parts) + literal(text[end:])
+        for blank in BLANK_RE.finditer(text):
+            parts.append(escape_braces(text[end : blank.start()]))
+            parts.append(f"{{{self._resolve_placeholder(blank, text[: blank.start()], is_message, required)}}}")
+            end = blank.end()
+        return "".join(parts) + escape_braces(text[end:])
 
-    def fill_known(self, text: str) -> str:
-        """Return a text for a person who does something: what the portal knows is filled in, the rest stays."""
+    def convert_known(self, text: str) -> str:
+        """Convert only the target and release blanks in manual instructions; other blanks stay literal."""
         parts, end = [], 0
-        for gap in GAP.finditer(text):
-            word = next(filter(None, gap.groups()))
-            known = next((name for words, name in KNOWN if re.fullmatch(words, word, re.IGNORECASE)), "")
-            parts.append(literal(text[end : gap.start()]))
-            parts.append(f"{{{known}}}" if known.startswith(("target.", "release.")) else literal(gap[0]))
-            end = gap.end()
-        return "".join(parts) + literal(text[end:])
+        for blank in BLANK_RE.finditer(text):
+            blank_text = next(filter(None, blank.groups()))
+            placeholder = next(
+                (name for pattern, name in PLACEHOLDER_PATTERNS if re.fullmatch(pattern, blank_text, re.IGNORECASE)), ""
+            )
+            parts.append(escape_braces(text[end : blank.start()]))
+            parts.append(
+                f"{{{placeholder}}}" if placeholder.startswith(("target.", "release.")) else escape_braces(blank[0])
+            )
+            end = blank.end()
+        return "".join(parts) + escape_braces(text[end:])
 
-    def ask(self, name: str, title: str, **more: Any) -> str:
-        """Return the placeholder of something that the proposer fills in."""
-        self.inputs.setdefault(name, {"title": title[:120], **more})
+    def add_input(self, name: str, title: str, **options: Any) -> str:
+        """Declare an input for the proposer and return its placeholder."""
+        self.inputs.setdefault(name, {"title": title[:120], **options})
         return f"{{inputs.{name}}}"
 
-    def _placeholder(self, gap: re.Match[str], before: str, sent: bool, needed: bool) -> str:
-        word = next(filter(None, gap.groups()))
-        known = next((name for words, name in KNOWN if re.fullmatch(words, word, re.IGNORECASE)), "")
-        if sent and word.lower() == "time" and before.rstrip().lower().endswith(" at"):
-            known = "time.now"
-        if known and (known != "time.now" or sent):
-            return known
-        label = LABEL.search(before)
-        title = label[1] if label and VAGUE.fullmatch(word) else word.replace("_", " ").replace("-", " ")
+    def _resolve_placeholder(self, blank: re.Match[str], preceding_text: str, is_message: bool, required: bool) -> str:
+        blank_text = next(filter(None, blank.groups()))
+        placeholder = next(
+            (name for pattern, name in PLACEHOLDER_PATTERNS if re.fullmatch(pattern, blank_text, re.IGNORECASE)), ""
+        )
+        if is_message and blank_text.lower() == "time" and preceding_text.rstrip().lower().endswith(" at"):
+            placeholder = "time.now"
+        if placeholder and (placeholder != "time.now" or is_message):
+            return placeholder
+        label = PRECEDING_LABEL_RE.search(preceding_text)
+        title = (
+            label[1]
+            if label and GENERIC_LABEL_RE.fullmatch(blank_text)
+            else blank_text.replace("_", " ").replace("-", " ")
+        )
         name = re.sub(r"[^a-z0-9]+", "_", title.lower()).strip("_")[:40].strip("_")
-        name = name if INPUT_NAME.fullmatch(name) else "value"
-        kind = next((kind for words, kind in KINDS if re.search(words, title, re.IGNORECASE)), "")
-        more = ({"kind": kind} if kind else {}) | ({"required": True} if needed else {})
-        return self.ask(name, title[:1].upper() + title[1:], **more).strip("{}")
+        name = name if INPUT_NAME_RE.fullmatch(name) else "value"
+        kind = next((kind for pattern, kind in INPUT_KIND_PATTERNS if re.search(pattern, title, re.IGNORECASE)), "")
+        options = ({"kind": kind} if kind else {}) | ({"required": True} if required else {})
+        return self.add_input(name, title[:1].upper() + title[1:], **options).strip("{}")
 
 
-def literal(text: str) -> str:
-    """Return a text whose braces mean themselves in a template."""
-    return BRACES.sub(r"{{\1}}", text)
+def escape_braces(text: str) -> str:
+    """Escape braces so that they are not read as placeholders."""
+    return BRACES_RE.sub(r"{{\1}}", text)

@@ -1,4 +1,4 @@
-"""A printed playbook as pieces that a template can show: the same words as in the file, and nothing as raw HTML."""
+"""Convert a printed playbook's Markdown to elements that a template can render without raw HTML."""
 
 from __future__ import annotations
 
@@ -7,102 +7,115 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from apps.playbooks.documents.commands import is_command
-from apps.playbooks.documents.outline import TASK, Block, Code, Item, Paragraph, Table, outline, plain
+from apps.playbooks.documents.outline import (
+    CHECKBOX_RE,
+    Block,
+    Code,
+    ListItem,
+    Paragraph,
+    Table,
+    parse_outline,
+    strip_formatting,
+)
 
-FENCE = re.compile(r"\s*(?:```|~~~)")
-PIECES = re.compile(
+FENCE_RE = re.compile(r"\s*(?:```|~~~)")
+INLINE_MARKUP_RE = re.compile(
     r"\*\*(?P<strong>[^*\n]+)\*\*|`(?P<code>[^`\n]+)`|\[(?P<link>[^\[\]\n]+)\]\((?P<url>https?://[^\s()]+)\)"
 )
 
 
 @dataclass(frozen=True)
-class Run:
-    """Some words of one kind: `strong`, `code`, `link` or nothing."""
+class TextSpan:
+    """A span of inline text. `kind` is `strong`, `code`, `link` or empty."""
 
     text: str
     kind: str = ""
     url: str = ""
 
     @property
-    def is_typed(self) -> bool:
-        """Say whether it is a command, which people want to copy."""
+    def is_copyable_command(self) -> bool:
+        """Return True if the span is a command that readers may want to copy."""
         return self.kind == "code" and is_command(self.text) and " " in self.text
 
 
 @dataclass(frozen=True)
-class Entry:
-    """One entry of a list; `box` is for a tick, `parts` are nested in it."""
+class ListEntry:
+    """A list item. `box` is True if it has a checkbox; `parts` is its nested content."""
 
-    runs: tuple[Run, ...]
+    runs: tuple[TextSpan, ...]
     box: bool = False
-    parts: tuple[Part, ...] = ()
+    parts: tuple[PageElement, ...] = ()
 
 
 @dataclass(frozen=True)
-class Part:
-    """A heading (`h2`, `h3`), a paragraph (`p`), a `list`, numbered `steps`, `code`, or a `table`."""
+class PageElement:
+    """A heading (`h2`, `h3`), paragraph (`p`), `list`, numbered `steps`, `code` block or `table`."""
 
     kind: str
-    runs: tuple[Run, ...] = ()
-    entries: tuple[Entry, ...] = ()
+    runs: tuple[TextSpan, ...] = ()
+    entries: tuple[ListEntry, ...] = ()
     rows: tuple[tuple[str, ...], ...] = ()
-    lines: tuple[tuple[Run, ...], ...] = field(default=())
+    lines: tuple[tuple[TextSpan, ...], ...] = field(default=())
 
 
-def parts_of(markdown: str) -> list[Part]:
-    """Return a printed playbook piece by piece, without its title and without the playbook for machines."""
-    root = outline(markdown.partition("\n<details>")[0].split("\n"))
-    found: list[Part] = []
+def parse_printed_playbook(markdown: str) -> list[PageElement]:
+    """Return the elements of a printed playbook, without its title and embedded YAML."""
+    root = parse_outline(markdown.partition("\n<details>")[0].split("\n"))
+    elements: list[PageElement] = []
     for section in root.walk():
         if section.level > 1:
-            found.append(Part(f"h{min(section.level, 3)}", runs_of(section.title)))
-        found.extend(_part(block) for block in section.blocks)
-    return found
+            elements.append(PageElement(f"h{min(section.level, 3)}", parse_spans(section.title)))
+        elements.extend(_build_element(block) for block in section.blocks)
+    return elements
 
 
-def passages_of(markdown: str) -> list[Part]:
-    """Return what somebody is told to do, piece by piece; headings in it are paragraphs."""
-    root = outline(markdown.split("\n"))
-    found = []
+def parse_instructions(markdown: str) -> list[PageElement]:
+    """Return the elements of a manual step's instructions. Headings become bold paragraphs."""
+    root = parse_outline(markdown.split("\n"))
+    elements = []
     for section in root.walk():
         if section.title:
-            found.append(Part("p", lines=((Run(section.title, "strong"),),)))
-        found.extend(_part(block) for block in section.blocks)
-    return found
+            elements.append(PageElement("p", lines=((TextSpan(section.title, "strong"),),)))
+        elements.extend(_build_element(block) for block in section.blocks)
+    return elements
 
 
-def in_plain_lines(markdown: str) -> str:
-    """Return what somebody is told to do as plain lines: commands without their fences, words without marks."""
-    lines = [line for line in markdown.split("\n") if line.strip() and not FENCE.match(line)]
-    return "\n".join(plain(line).replace("`", "") for line in lines)
+def instructions_to_text(markdown: str) -> str:
+    """Return instructions as plain text, without code fences or inline markup."""
+    lines = [line for line in markdown.split("\n") if line.strip() and not FENCE_RE.match(line)]
+    return "\n".join(strip_formatting(line).replace("`", "") for line in lines)
 
 
-def runs_of(text: str) -> tuple[Run, ...]:
-    """Return a line as runs of plain, strong and typed words and links."""
-    return tuple(run for run in _runs(text) if run.text)
+def parse_spans(text: str) -> tuple[TextSpan, ...]:
+    """Split a line into plain, bold, code and link spans."""
+    return tuple(span for span in _iter_spans(text) if span.text)
 
 
-def _runs(text: str) -> Iterator[Run]:
+def _iter_spans(text: str) -> Iterator[TextSpan]:
     end = 0
-    for found in PIECES.finditer(text):
-        yield Run(text[end : found.start()])
-        kind = next(name for name in ("strong", "code", "link") if found[name])
-        yield Run(found[kind], kind, found["url"] or "")
-        end = found.end()
-    yield Run(text[end:])
+    for match in INLINE_MARKUP_RE.finditer(text):
+        yield TextSpan(text[end : match.start()])
+        kind = next(name for name in ("strong", "code", "link") if match[name])
+        yield TextSpan(match[kind], kind, match["url"] or "")
+        end = match.end()
+    yield TextSpan(text[end:])
 
 
-def _part(block: Block) -> Part:
+def _build_element(block: Block) -> PageElement:
     if isinstance(block, Paragraph):
-        return Part("p", lines=tuple(runs_of(line.text) for line in block.lines))
+        return PageElement("p", lines=tuple(parse_spans(line.text) for line in block.lines))
     if isinstance(block, Code):
-        return Part("code", runs=(Run("\n".join(line.text for line in block.lines)),))
+        return PageElement("code", runs=(TextSpan("\n".join(line.text for line in block.lines)),))
     if isinstance(block, Table):
-        return Part("table", rows=tuple(tuple(cell.text for cell in row) for row in block.rows))
-    return Part("steps" if block.ordered else "list", entries=tuple(map(_entry, block.items)))
+        return PageElement("table", rows=tuple(tuple(cell.text for cell in row) for row in block.rows))
+    return PageElement("steps" if block.ordered else "list", entries=tuple(map(_build_list_entry, block.items)))
 
 
-def _entry(item: Item) -> Entry:
+def _build_list_entry(item: ListItem) -> ListEntry:
     text = " ".join(line.text for line in item.lines)
-    box = bool(TASK.match(text))
-    return Entry(runs_of(TASK.sub("", text, count=1)), box, tuple(_part(block) for block in item.blocks))
+    has_checkbox = bool(CHECKBOX_RE.match(text))
+    return ListEntry(
+        parse_spans(CHECKBOX_RE.sub("", text, count=1)),
+        has_checkbox,
+        tuple(_build_element(block) for block in item.blocks),
+    )

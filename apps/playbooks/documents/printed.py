@@ -1,4 +1,4 @@
-"""Read a document that the portal printed: the playbook at its end counts, and changed words above it are named."""
+"""Re-import a document printed by the portal. The embedded YAML is authoritative; edits above it are flagged."""
 
 from __future__ import annotations
 
@@ -6,74 +6,82 @@ import re
 from collections.abc import Sequence
 
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.documents.line_report import Ledger
-from apps.playbooks.documents.print_markdown import SOURCE, to_markdown
-from apps.playbooks.documents.source import Unreadable
+from apps.playbooks.documents.line_report import LineReport
+from apps.playbooks.documents.print_markdown import SOURCE_FENCE_INFO, to_markdown
+from apps.playbooks.documents.source import UnreadableDocumentError
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.yaml_text.problems import Invalid
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 
-BLOCK = re.compile(rf"^ {{0,3}}(`{{3,}}){re.escape(SOURCE)}[ \t]*\n(.*?)^ {{0,3}}\1[ \t]*$", re.MULTILINE | re.DOTALL)
-ORIGIN = re.compile(r"^Playbook `([a-z0-9_-]{1,60})`(?:, (.+))?\. Its content has the hash$", re.MULTILINE)
+EMBEDDED_YAML_RE = re.compile(
+    rf"^ {{0,3}}(`{{3,}}){re.escape(SOURCE_FENCE_INFO)}[ \t]*\n(.*?)^ {{0,3}}\1[ \t]*$", re.MULTILINE | re.DOTALL
+)
+ORIGIN_RE = re.compile(r"^Playbook `([a-z0-9_-]{1,60})`(?:, (.+))?\. Its content has the hash$", re.MULTILINE)
 
 
-def printed_playbook(lines: tuple[str, ...], ledger: Ledger) -> tuple[Definition, tuple[str, ...]] | None:
-    """Return the playbook that a printed document ends with, and the steps that its paper lacks; None without one.
+def parse_embedded_playbook(lines: tuple[str, ...], report: LineReport) -> tuple[Definition, tuple[str, ...]] | None:
+    """Return the embedded playbook and a message for each step missing from the prose, or None if none is embedded.
 
-    Raises Unreadable where somebody damaged it.
+    Raises `UnreadableDocumentError` if the embedded YAML is invalid.
     """
     text = "\n".join(lines)
-    block = BLOCK.search(text)
-    if block is None:
+    match = EMBEDDED_YAML_RE.search(text)
+    if match is None:
         return None
-    first = text.count("\n", 0, block.start()) + 1
+    first_line = text.count("\n", 0, match.start()) + 1
     try:
-        definition = parse("\n" * first + block[2])
-    except Invalid as invalid:
-        raise Unreadable(f"The playbook at the end of this document was damaged: {invalid.problems[0]}") from invalid
-    last = first + block[0].count("\n")
-    ledger.understood("The playbook itself, exactly as it was.", *range(first, last + 1))
-    return definition, _compare(lines, definition, text, ledger)
+        definition = parse("\n" * first_line + match[2])
+    except InvalidPlaybookError as error:
+        raise UnreadableDocumentError(
+            f"The playbook at the end of this document was damaged: {error.problems[0]}"
+        ) from error
+    last_line = first_line + match[0].count("\n")
+    report.mark_understood("The playbook itself, exactly as it was.", *range(first_line, last_line + 1))
+    return definition, _report_edits(lines, definition, text, report)
 
 
-def written_playbook(lines: tuple[str, ...], ledger: Ledger) -> Definition | None:
-    """Return the playbook where the document is one in YAML, as the editor writes it, or None where it is none.
+def parse_yaml_playbook(lines: tuple[str, ...], report: LineReport) -> Definition | None:
+    """Return the playbook if the whole document is playbook YAML, otherwise None.
 
-    Raises Unreadable with the first thing to repair.
+    Raises `UnreadableDocumentError` with the first validation problem.
     """
     text = "\n".join(lines)
-    if not all(re.search(rf"^{name}:", text, re.MULTILINE) for name in ("version", "slug", "steps")) or BLOCK.search(
-        text
-    ):
+    if not all(
+        re.search(rf"^{name}:", text, re.MULTILINE) for name in ("version", "slug", "steps")
+    ) or EMBEDDED_YAML_RE.search(text):
         return None
     try:
         definition = parse(text)
-    except Invalid as invalid:
-        raise Unreadable(f"This is a playbook in YAML, not ready yet: {invalid.problems[0]}") from invalid
-    ledger.understood("The playbook itself, exactly as it was.", *range(1, len(lines) + 1))
+    except InvalidPlaybookError as error:
+        raise UnreadableDocumentError(f"This is a playbook in YAML, not ready yet: {error.problems[0]}") from error
+    report.mark_understood("The playbook itself, exactly as it was.", *range(1, len(lines) + 1))
     return definition
 
 
-def printed_slug(lines: Sequence[str]) -> str:
-    """Return the slug that a printed document names at its end; empty where it was not printed."""
-    found = ORIGIN.search("\n".join(lines))
-    return found[1] if found else ""
+def find_printed_slug(lines: Sequence[str]) -> str:
+    """Return the slug in a printed document's footer, or an empty string if there is none."""
+    match = ORIGIN_RE.search("\n".join(lines))
+    return match[1] if match else ""
 
 
-def origin_of(lines: tuple[str, ...]) -> range:
-    """Return the lines at the end of a printed document that name its playbook and its hash."""
-    first = next((at for at, line in enumerate(lines, start=1) if ORIGIN.fullmatch(line)), 0)
-    return range(first, first + 2) if first else range(0)
+def find_origin_lines(lines: tuple[str, ...]) -> range:
+    """Return the numbers of the footer lines that give a printed playbook's slug and hash."""
+    first_line = next((line_number for line_number, line in enumerate(lines, start=1) if ORIGIN_RE.fullmatch(line)), 0)
+    return range(first_line, first_line + 2) if first_line else range(0)
 
 
-def _compare(lines: tuple[str, ...], definition: Definition, text: str, ledger: Ledger) -> tuple[str, ...]:
-    """Say of each line above the playbook whether it still says the same, and return the steps that are gone."""
-    origin = ORIGIN.search(text)
-    printed = {line.strip() for line in to_markdown(definition, origin=(origin[2] or "") if origin else "").split("\n")}
-    for at, line in enumerate(lines, start=1):
-        if line.strip() in printed:
-            ledger.understood("Printed from the playbook at the end.", at)
+def _report_edits(lines: tuple[str, ...], definition: Definition, text: str, report: LineReport) -> tuple[str, ...]:
+    """Record whether each line still matches the embedded playbook, and return a message per missing step."""
+    origin = ORIGIN_RE.search(text)
+    expected_lines = {
+        line.strip() for line in to_markdown(definition, origin=(origin[2] or "") if origin else "").split("\n")
+    }
+    for line_number, line in enumerate(lines, start=1):
+        if line.strip() in expected_lines:
+            report.mark_understood("Printed from the playbook at the end.", line_number)
         else:
-            ledger.decide("Changed since it was printed. The playbook at the end counts: change it there.", at)
+            report.mark_needs_decision(
+                "Changed since it was printed. The playbook at the end counts: change it there.", line_number
+            )
     return tuple(
         f"Step {position}, “{step.name}”, is gone from the paper. "
         "The playbook at the end counts: it still has the step."

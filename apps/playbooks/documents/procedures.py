@@ -1,4 +1,7 @@
-"""Which sections of a document are procedures: one playbook is made of each. Structure decides, words only help."""
+"""Find the sections of a document that are procedures; each becomes one playbook.
+
+Document structure takes precedence over keywords.
+"""
 
 from __future__ import annotations
 
@@ -7,56 +10,60 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
-from apps.playbooks.documents.blocks import Block, Kind
-from apps.playbooks.documents.commands import is_command, typed_in
+from apps.playbooks.documents.blocks import Block, BlockKind
+from apps.playbooks.documents.commands import find_inline_commands, is_command
 from apps.playbooks.documents.topics import (
-    CASES,
-    FORWARD,
-    GO_BACK,
-    NUMBER,
-    OPTION,
-    PHASE,
-    POST,
-    SHARED,
-    STEP,
-    TROUBLE,
+    FORWARD_CHANGE_RE,
+    NUMBER_PREFIX_RE,
+    OPTION_RE,
+    PHASE_RE,
+    POST_PREFIX_RE,
+    ROLLBACK_RE,
+    SCENARIO_GROUP_RE,
+    SHARED_SECTION_RE,
+    STEP_PREFIX_RE,
+    SYMPTOM_RE,
     Topic,
-    plain_title,
-    topic_of,
+    clean_title,
+    detect_topic,
 )
 
-STEP_COLUMN = re.compile(  # the head of a column that holds steps
+STEP_COLUMN_RE = re.compile(  # header of a column of steps
     r"^(?:step|steps|#|no\.?|nr\.?|task|action|activity|schritt|aktion|aufgabe|étape|paso|acción|passo|ação|stap|actie"
     r"|azione|passaggio|手順|作業|단계|작업)s?$",
     re.IGNORECASE,
 )
-SHELLS = frozenset(
+SHELL_LANGUAGES = frozenset(
     """
     bash sh shell zsh console terminal shell-session powershell ps1 pwsh cmd bat batch sql psql mysql fish ksh cli redis
     mongodb hcl-cli sh-session
     """.split()  # noqa: SIM905 - a long list reads best as words
 ) | {"bash session"}
-BACK_OR_INCIDENT = re.compile(rf"{GO_BACK.pattern}|incident response|emergency|outage|failure", re.IGNORECASE)
-WRONG = re.compile(  # an example of what nobody should type
+ROLLBACK_OR_INCIDENT_RE = re.compile(
+    rf"{ROLLBACK_RE.pattern}|incident response|emergency|outage|failure", re.IGNORECASE
+)
+BAD_EXAMPLE_RE = re.compile(  # an example of what not to run
     r"^[ \t]*(?:#|--|//)+\s*(?:\W\s*)?(?:bad|wrong|do not|don['’]?t|instead of|falsch|incorrect\w*|mauvais"
     r"|mal)\b[^\n:(]{0,20}[:(]",
     re.IGNORECASE | re.MULTILINE,
 )
-TALKS = frozenset(
+GUIDANCE_TOPICS = frozenset(
     set(Topic) - {Topic.STEPS, Topic.PROOF}
-)  # what such a section says is no step, whatever it looks like
-MAY_ACT = frozenset({Topic.NEEDED, Topic.AFTER, Topic.APPROVAL, Topic.CONTACTS})  # with commands in it they are steps
+)  # content under these topics is never a step, whatever its form
+STEP_CAPABLE_TOPICS = frozenset(
+    {Topic.NEEDED, Topic.AFTER, Topic.APPROVAL, Topic.CONTACTS}
+)  # steps if they contain commands
 
-MOST_OF_ONE_STEP = 3
+MAX_BLOCKS_PER_STEP = 3
 
 
-# Sections that are about something else than the one around them. Other words there only name a part of it.
-STRONG = frozenset({Topic.BACKGROUND, Topic.WHEN_NOT, Topic.APPROVAL, Topic.CONTACTS, Topic.STEPS})
+# Topics that override the parent section's topic. Any other topic in a subsection is ignored.
+OVERRIDING_TOPICS = frozenset({Topic.BACKGROUND, Topic.WHEN_NOT, Topic.APPROVAL, Topic.CONTACTS, Topic.STEPS})
 
 
 @dataclass
 class Section:
-    """A heading with all up to the next one of its level. The document itself is the one without a heading."""
+    """A heading and its content up to the next heading of the same level. The root section has no heading."""
 
     heading: Block | None = None
     topic: Topic | None = None
@@ -65,241 +72,302 @@ class Section:
 
     @property
     def title(self) -> str:
-        """Return the words of its heading."""
-        return plain_title(self.heading.text) if self.heading else ""
+        """Return the heading as plain text."""
+        return clean_title(self.heading.text) if self.heading else ""
 
     @property
-    def at(self) -> int:
-        """Return the line of its heading, 0 for the document itself."""
-        return self.heading.first if self.heading else 0
+    def heading_line(self) -> int:
+        """Return the heading's line number, or 0 for the root section."""
+        return self.heading.first_line if self.heading else 0
 
     def walk(self) -> Iterator[Section]:
-        """Yield this section and all below it, in the order of the document."""
+        """Yield this section and its descendants in document order."""
         yield self
         for section in self.sections:
             yield from section.walk()
 
 
-def sections_of(blocks: Sequence[Block], folds: Sequence[tuple[int, int]] = ()) -> Section:
-    """Return the tree of the blocks, each section with what it is about. What is folded away ends with its fold."""
+def build_section_tree(blocks: Sequence[Block], collapsed_ranges: Sequence[tuple[int, int]] = ()) -> Section:
+    """Build the section tree and assign topics. A collapsed section ends with its `<details>` element."""
     root = Section()
     path: list[tuple[int, int, Section]] = [(0, 1 << 30, root)]  # level, last line, section
     for block in blocks:
-        while path[-1][1] < block.first or (block.kind is Kind.HEADING and path[-1][0] >= block.level):
+        while path[-1][1] < block.first_line or (block.kind is BlockKind.HEADING and path[-1][0] >= block.level):
             path.pop()
         parent = path[-1][2]
-        if block.kind is not Kind.HEADING:
+        if block.kind is not BlockKind.HEADING:
             parent.blocks.append(block)
             continue
         section = Section(block)
         parent.sections.append(section)
-        last = next((end for begin, end in folds if begin <= block.first <= end and block.level == 6), 1 << 30)
-        path.append((block.level, last, section))
-    title = root.sections[0] if len(root.sections) == 1 else None  # it names the whole document, not what is below it
-    for section in title.sections if title else root.sections:
-        _name(section, title or root)
+        last_line = next(
+            (end for begin, end in collapsed_ranges if begin <= block.first_line <= end and block.level == 6), 1 << 30
+        )
+        path.append((block.level, last_line, section))
+    title_section = root.sections[0] if len(root.sections) == 1 else None  # a lone title sets no topic
+    for section in title_section.sections if title_section else root.sections:
+        _assign_topics(section, title_section or root)
     return root
 
 
-def _name(section: Section, parent: Section) -> None:
-    """Find out what a section and all below it are about."""
-    section.topic = _topic(section, parent)
-    for inner in section.sections:
-        _name(inner, section)
+def _assign_topics(section: Section, parent: Section) -> None:
+    """Set the topic of a section and its descendants."""
+    section.topic = _infer_topic(section, parent)
+    for subsection in section.sections:
+        _assign_topics(subsection, section)
 
 
-def _topic(section: Section, parent: Section) -> Topic | None:
-    """Return what a section is about: its own words, within those of the section around it."""
+def _infer_topic(section: Section, parent: Section) -> Topic | None:
+    """Return a section's topic, based on its heading and its parent's topic."""
     assert section.heading is not None
-    own = topic_of(section.heading.text)
+    own_topic = detect_topic(section.heading.text)
     if parent.topic in (None, Topic.STEPS, Topic.PROOF):
-        return own
+        return own_topic
     if parent.topic is Topic.BACKGROUND:
         return Topic.BACKGROUND
-    return own if own in STRONG else parent.topic
+    return own_topic if own_topic in OVERRIDING_TOPICS else parent.topic
 
 
-def tells(block: Block) -> bool:
-    """Say whether a block tells what to do by its form: a numbered entry, a command, or the row of a table of steps."""
-    if block.kind is Kind.CODE:
-        if WRONG.search(block.text):
+def is_instruction(block: Block) -> bool:
+    """Return True if the block has the form of an instruction: a numbered item, command or step table row."""
+    if block.kind is BlockKind.CODE:
+        if BAD_EXAMPLE_RE.search(block.text):
             return False
-        return block.ordered or block.language in SHELLS or any(map(is_command, block.text.split("\n")[1:-1]))
-    if block.kind is Kind.ROW:
-        return is_step_table(block.heads)
-    typed = "```" in block.text and any(map(is_command, block.text.split("\n")))
-    return (block.ordered or typed) and not is_link_to_itself(block)
+        return block.ordered or block.language in SHELL_LANGUAGES or any(map(is_command, block.text.split("\n")[1:-1]))
+    if block.kind is BlockKind.ROW:
+        return is_step_table(block.headers)
+    contains_command = "```" in block.text and any(map(is_command, block.text.split("\n")))
+    return (block.ordered or contains_command) and not is_toc_entry(block)
 
 
-def is_step_table(heads: Sequence[str]) -> bool:
-    """Say whether a table lists steps: its first column is called so, or counts them."""
-    return any(STEP_COLUMN.match(plain_title(head) or head.strip()) for head in heads[:1]) and not any(
+def is_step_table(headers: Sequence[str]) -> bool:
+    """Return True if the first column header denotes steps or step numbers."""
+    return any(STEP_COLUMN_RE.match(clean_title(header) or header.strip()) for header in headers[:1]) and not any(
         re.search(
             r"severity|issue|symptom|problem|scenario|impact|alert|alarm|meaning|cause|アラーム|意味|症状|原因|알람|증상",
-            head,
+            header,
             re.IGNORECASE,
         )
-        for head in heads
+        for header in headers
     )
 
 
-def is_link_to_itself(block: Block) -> bool:
-    """Say whether an entry only leads to another place of the document, as in a table of contents."""
+def is_toc_entry(block: Block) -> bool:
+    """Return True if the block only links to anchors in the same document, as in a table of contents."""
     return bool(re.fullmatch(r"(?:\s*(?:(?:[-*+]|\d+[.)])\s*)?\[[^\]\n]*\]\(#[^)\n]*\))+\s*", block.text))
 
 
-def acts(section: Section) -> bool:
-    """Say whether something is to be done in a section or below it."""
-    if section.topic in TALKS:
-        return section.topic in MAY_ACT and any(map(_is_typed, section.blocks))
-    own = any(tells(block) for block in section.blocks) or is_told_in_words(section)
-    own = own or (section.topic is Topic.STEPS and any(one.blocks for one in section.walk()))
-    return own or any(acts(inner) for inner in section.sections)
+def is_actionable(section: Section) -> bool:
+    """Return True if the section or a descendant contains steps to perform."""
+    if section.topic in GUIDANCE_TOPICS:
+        return section.topic in STEP_CAPABLE_TOPICS and any(map(_is_command_block, section.blocks))
+    has_steps = any(is_instruction(block) for block in section.blocks) or is_prose_rollback(section)
+    has_steps = has_steps or (section.topic is Topic.STEPS and any(descendant.blocks for descendant in section.walk()))
+    return has_steps or any(is_actionable(subsection) for subsection in section.sections)
 
 
-def _is_typed(block: Block) -> bool:
-    return block.kind is Kind.CODE and tells(block)
+def _is_command_block(block: Block) -> bool:
+    return block.kind is BlockKind.CODE and is_instruction(block)
 
 
-def is_told_in_words(section: Section) -> bool:
-    """Say whether a section names a way back, and its sentences hold the commands."""
-    return bool(GO_BACK.search(section.title)) and any(typed_in(block.text) for block in section.blocks)
+def is_prose_rollback(section: Section) -> bool:
+    """Return True if the title names a rollback and the section's prose contains inline commands."""
+    return bool(ROLLBACK_RE.search(section.title)) and any(find_inline_commands(block.text) for block in section.blocks)
 
 
 def has_command(block: Block) -> bool:
-    """Say whether something to type stands in a block that tells what to do."""
-    return tells(block) and ("```" in block.text or bool(typed_in(block.text)))
+    """Return True if the block is an instruction that contains a command."""
+    return is_instruction(block) and ("```" in block.text or bool(find_inline_commands(block.text)))
 
 
-def is_one_step(section: Section, *, within: bool) -> bool:
-    """Say whether a part of a procedure is a single step, named by its heading."""
+def is_single_step(section: Section, *, in_procedure: bool) -> bool:
+    """Return True if a subsection of a procedure is a single step, named by its heading."""
     if is_numbered_step(section):
         return True
-    if not acts(section):
-        named = section.topic is Topic.PROOF or (within and bool(PHASE.match(section.title)))
-        return named and any(inner.blocks for inner in section.walk() if inner.topic is not Topic.BACKGROUND)
-    own = [block for block in section.blocks if tells(block)]
-    entries = [block for block in own if block.kind is not Kind.CODE or block.ordered]
-    short = len(entries) < 2 and len(own) <= MOST_OF_ONE_STEP
-    return short and (are_ways(section) or not any(acts(inner) for inner in section.sections))
+    if not is_actionable(section):
+        is_named_step = section.topic is Topic.PROOF or (in_procedure and bool(PHASE_RE.match(section.title)))
+        return is_named_step and any(
+            descendant.blocks for descendant in section.walk() if descendant.topic is not Topic.BACKGROUND
+        )
+    instructions = [block for block in section.blocks if is_instruction(block)]
+    entries = [block for block in instructions if block.kind is not BlockKind.CODE or block.ordered]
+    is_short = len(entries) < 2 and len(instructions) <= MAX_BLOCKS_PER_STEP
+    return is_short and (
+        has_alternatives(section) or not any(is_actionable(descendant) for descendant in section.sections)
+    )
 
 
-def procedures(root: Section) -> list[Section]:
-    """Return the sections that are procedures, in the order of the document; empty where nothing is told to do."""
-    found = _procedures(root) if acts(root) else []
-    return found or _told_in_words(root)
+def find_procedures(root: Section) -> list[Section]:
+    """Return the sections that are procedures, in document order. Empty if the document has no steps."""
+    sections = _split_into_procedures(root) if is_actionable(root) else []
+    return sections or _find_prose_procedures(root)
 
 
-def _procedures(section: Section) -> list[Section]:
-    aside = {id(one) for one in forward_beside(section)}
-    acting = [one for one in acting_in(section) if id(one) not in aside]
-    if are_apart(section, acting):
-        own = [one for one in acting if not SHARED.match(one.title)] or acting
-        return [inner for one in own for inner in _procedures(one)]
-    if len(acting) == 1 and not any(map(tells, section.blocks)):
-        inner = _procedures(acting[0])
-        proven = any(one.topic is Topic.PROOF and acts(one) for one in section.sections)
-        return inner if len(inner) > 1 or acting[0].topic is Topic.STEPS or not proven else [section]
-    if sum(map(is_numbered_step, acting)) > 1:  # what is no step among them may be a way back of its own
-        others = [one for one in acting if not is_numbered_step(one) and _names_a_way_back(one)]
-        return [section, *(inner for one in others for inner in _procedures(one))]
+def _split_into_procedures(section: Section) -> list[Section]:
+    forward_ids = {id(subsection) for subsection in list_forward_subsections(section)}
+    actionable = [
+        subsection for subsection in list_actionable_subsections(section) if id(subsection) not in forward_ids
+    ]
+    if are_separate_procedures(section, actionable):
+        specific = [
+            subsection for subsection in actionable if not SHARED_SECTION_RE.match(subsection.title)
+        ] or actionable
+        return [nested for subsection in specific for nested in _split_into_procedures(subsection)]
+    if len(actionable) == 1 and not any(map(is_instruction, section.blocks)):
+        nested = _split_into_procedures(actionable[0])
+        has_verification = any(
+            subsection.topic is Topic.PROOF and is_actionable(subsection) for subsection in section.sections
+        )
+        return nested if len(nested) > 1 or actionable[0].topic is Topic.STEPS or not has_verification else [section]
+    if sum(map(is_numbered_step, actionable)) > 1:  # a sibling that is not a step may be a separate rollback
+        rollback_sections = [
+            subsection
+            for subsection in actionable
+            if not is_numbered_step(subsection) and _has_rollback_title(subsection)
+        ]
+        return [section, *(nested for subsection in rollback_sections for nested in _split_into_procedures(subsection))]
     return [section]
 
 
-def acting_in(section: Section) -> list[Section]:
-    """Return the sections right below this one that tell steps, without those that only verify them."""
-    return [one for one in section.sections if acts(one) and one.topic not in (Topic.PROOF, *MAY_ACT)]
-
-
-def forward_beside(section: Section) -> list[Section]:
-    """Return the sections that tell how to go forward, such as a deployment, beside others that tell the way back.
-
-    Behind the way back a numbered “3. Deployment” is a part of it: something is deployed there too.
-    """
-    acting = acting_in(section)
-    backwards = [at for at, one in enumerate(acting) if _tells_a_way_back(one)]
-    if not backwards or sum(map(is_numbered_step, acting)) > 1:
-        return []
+def list_actionable_subsections(section: Section) -> list[Section]:
+    """Return the direct subsections that contain steps, excluding those that only verify."""
     return [
-        one
-        for at, one in enumerate(acting)
-        if FORWARD.search(one.title) and at not in backwards and (at < backwards[0] or not _is_numbered(one))
+        subsection
+        for subsection in section.sections
+        if is_actionable(subsection) and subsection.topic not in (Topic.PROOF, *STEP_CAPABLE_TOPICS)
     ]
 
 
-def _tells_a_way_back(section: Section) -> bool:
-    return any(BACK_OR_INCIDENT.search(one.title) for one in section.walk() if one.topic not in TALKS)
+def list_forward_subsections(section: Section) -> list[Section]:
+    """Return the subsections that describe a forward change, such as a deployment, next to a rollback.
+
+    A numbered section such as “3. Deployment” that follows the rollback is part of it, because a rollback also deploys.
+    """
+    actionable = list_actionable_subsections(section)
+    rollback_indexes = [index for index, subsection in enumerate(actionable) if _describes_rollback(subsection)]
+    if not rollback_indexes or sum(map(is_numbered_step, actionable)) > 1:
+        return []
+    return [
+        subsection
+        for index, subsection in enumerate(actionable)
+        if FORWARD_CHANGE_RE.search(subsection.title)
+        and index not in rollback_indexes
+        and (index < rollback_indexes[0] or not _is_numbered(subsection))
+    ]
+
+
+def _describes_rollback(section: Section) -> bool:
+    return any(
+        ROLLBACK_OR_INCIDENT_RE.search(descendant.title)
+        for descendant in section.walk()
+        if descendant.topic not in GUIDANCE_TOPICS
+    )
 
 
 def _is_numbered(section: Section) -> bool:
-    return bool(section.heading and NUMBER.match(section.heading.text))
+    return bool(section.heading and NUMBER_PREFIX_RE.match(section.heading.text))
 
 
-def _names_a_way_back(section: Section) -> bool:
-    title = POST.sub("", section.title)
-    return bool(GO_BACK.search(title)) and not PHASE.match(title)
+def _has_rollback_title(section: Section) -> bool:
+    title = POST_PREFIX_RE.sub("", section.title)
+    return bool(ROLLBACK_RE.search(title)) and not PHASE_RE.match(title)
 
 
 def is_numbered_step(section: Section) -> bool:
-    """Say whether a heading calls itself a step: “Step 2”, “Schritt 2”."""
-    return bool(section.heading and STEP.match(section.heading.text))
+    """Return True if the heading is explicitly a step, such as “Step 2” or “Schritt 2”."""
+    return bool(section.heading and STEP_PREFIX_RE.match(section.heading.text))
 
 
-def are_ways(section: Section) -> bool:
-    """Say whether a section has short ways to do the same, such as “Option 1” and “Option 2” with a command each."""
-    ways = [one for one in section.sections if OPTION.match(one.title) and acts(one)]
-    return len(ways) > 1 and not any(GO_BACK.search(one.title) or _deeds(one) > 1 for one in ways)
+def has_alternatives(section: Section) -> bool:
+    """Return True if the section offers short alternatives, such as “Option 1” and “Option 2” with one command each."""
+    options = [
+        subsection for subsection in section.sections if OPTION_RE.match(subsection.title) and is_actionable(subsection)
+    ]
+    return len(options) > 1 and not any(
+        ROLLBACK_RE.search(subsection.title) or _count_instructions(subsection) > 1 for subsection in options
+    )
 
 
-def _deeds(section: Section) -> int:
-    return sum(tells(block) for one in section.walk() for block in one.blocks)
+def _count_instructions(section: Section) -> int:
+    return sum(is_instruction(block) for descendant in section.walk() for block in descendant.blocks)
 
 
-def are_apart(around: Section, sections: Sequence[Section]) -> bool:
-    """Say whether neighbours are procedures of their own, and not the parts of one."""
-    if len(sections) < 2 or sum(map(is_numbered_step, sections)) > 1 or are_ways(around):
+def are_separate_procedures(parent: Section, sections: Sequence[Section]) -> bool:
+    """Return True if the sibling sections are separate procedures rather than parts of one."""
+    if len(sections) < 2 or sum(map(is_numbered_step, sections)) > 1 or has_alternatives(parent):
         return False
-    options = [one for one in sections if OPTION.match(one.title)]
-    if CASES.search(around.title) or (options and all(one in options or GO_BACK.search(one.title) for one in sections)):
+    options = [section for section in sections if OPTION_RE.match(section.title)]
+    if SCENARIO_GROUP_RE.search(parent.title) or (
+        options and all(section in options or ROLLBACK_RE.search(section.title) for section in sections)
+    ):
         return True
-    ways_back = sum(map(_names_a_way_back, sections))
-    if ways_back > 1 and (ways_back * 2 > len(sections) or not all(map(_is_numbered, sections))):
-        return True  # “3. Revert the commit” and “5. Push the revert” among other numbers are parts of one
-    if sum(bool(TROUBLE.search(one.title)) for one in sections) > 1:
+    rollback_count = sum(map(_has_rollback_title, sections))
+    if rollback_count > 1 and (rollback_count * 2 > len(sections) or not all(map(_is_numbered, sections))):
+        return True  # by contrast, “3. Revert the commit” and “5. Push the revert” are steps of one
+    if sum(bool(SYMPTOM_RE.search(section.title)) for section in sections) > 1:
         return True
-    inner = Counter(name for one in sections for name in set(_names_within(one)))
-    return any(count > 1 for count in inner.values())
+    title_counts = Counter(name for section in sections for name in set(_iter_procedure_markers(section)))
+    return any(count > 1 for count in title_counts.values())
 
 
-def _names_within(section: Section) -> Iterator[str]:
-    """Yield the headings and leading words below a section that only a whole procedure has: its symptoms, its steps."""
-    names = [below.title for below in section.sections]
-    names += [plain_title(block.text) for block in section.blocks if block.kind is Kind.TEXT and len(block.text) < 60]
-    for name in names:
-        if topic_of(name) in (Topic.WHEN, Topic.STEPS) or GO_BACK.search(name):
-            yield name.lower()
+def _iter_procedure_markers(section: Section) -> Iterator[str]:
+    """Yield the subheadings and lead-ins that indicate a complete procedure, such as symptoms or steps."""
+    titles = [subsection.title for subsection in section.sections]
+    titles += [
+        clean_title(block.text) for block in section.blocks if block.kind is BlockKind.TEXT and len(block.text) < 60
+    ]
+    for title in titles:
+        if detect_topic(title) in (Topic.WHEN, Topic.STEPS) or ROLLBACK_RE.search(title):
+            yield title.lower()
 
 
-def numbered_in(section: Section) -> list[Section]:
-    """Return the numbered sections below this one that say something, where they are its steps."""
-    found = [one for one in section.sections if _is_numbered(one) and any(inner.blocks for inner in one.walk())]
-    acting = [one for one in found if acts(one)]
-    unnamed = [one for one in found if one.topic in (None, Topic.PROOF, Topic.AFTER) or one in acting]
-    enough = len(acting) * 2 >= len(found) if any(map(acts, section.sections)) else len(unnamed) * 2 > len(found)
-    return unnamed if enough else []
+def list_numbered_steps(section: Section) -> list[Section]:
+    """Return the non-empty numbered subsections if they are the section's steps, otherwise an empty list."""
+    numbered = [
+        subsection
+        for subsection in section.sections
+        if _is_numbered(subsection) and any(descendant.blocks for descendant in subsection.walk())
+    ]
+    actionable = [subsection for subsection in numbered if is_actionable(subsection)]
+    steps = [
+        subsection
+        for subsection in numbered
+        if subsection.topic in (None, Topic.PROOF, Topic.AFTER) or subsection in actionable
+    ]
+    are_steps = (
+        len(actionable) * 2 >= len(numbered)
+        if any(map(is_actionable, section.sections))
+        else len(steps) * 2 > len(numbered)
+    )
+    return steps if are_steps else []
 
 
-def _told_in_words(root: Section) -> list[Section]:
-    """Return the sections that tell the way back without numbers or commands; else the first others."""
+def _find_prose_procedures(root: Section) -> list[Section]:
+    """Find rollback sections without numbered steps or command blocks, or else the first likely section."""
     for section in root.walk():
-        if len(numbered_in(section)) > 1:
+        if len(list_numbered_steps(section)) > 1:
             return [section]
-    able = [one for one in root.walk() if one.topic not in TALKS and one.blocks]
-    typed = [one for one in able if any(typed_in(block.text) for block in one.blocks)]
-    back = [one for one in able if GO_BACK.search(one.title) or one.topic is Topic.STEPS]
-    lists = [one for one in back if any(block.kind is Kind.ITEM for block in one.blocks)]
-    both = [one for one in back if one in typed]
-    for found in (both, lists, typed[:1], [one for one in able if any(b.kind is Kind.ITEM for b in one.blocks)][:1]):
-        if found:
-            return [one for one in found if not any(one is not other and other in one.walk() for other in found)]
+    eligible = [candidate for candidate in root.walk() if candidate.topic not in GUIDANCE_TOPICS and candidate.blocks]
+    with_commands = [
+        candidate for candidate in eligible if any(find_inline_commands(block.text) for block in candidate.blocks)
+    ]
+    rollbacks = [
+        candidate for candidate in eligible if ROLLBACK_RE.search(candidate.title) or candidate.topic is Topic.STEPS
+    ]
+    rollback_lists = [
+        candidate for candidate in rollbacks if any(block.kind is BlockKind.ITEM for block in candidate.blocks)
+    ]
+    rollback_commands = [candidate for candidate in rollbacks if candidate in with_commands]
+    for candidates in (
+        rollback_commands,
+        rollback_lists,
+        with_commands[:1],
+        [candidate for candidate in eligible if any(block.kind is BlockKind.ITEM for block in candidate.blocks)][:1],
+    ):
+        if candidates:
+            return [
+                candidate
+                for candidate in candidates
+                if not any(candidate is not other and other in candidate.walk() for other in candidates)
+            ]
     return []

@@ -1,4 +1,4 @@
-"""Bytes that somebody sends as a document become readable text, or a sentence that says why not."""
+"""Decode an uploaded document to text lines and repair mojibake, or reject it with a reason."""
 
 from __future__ import annotations
 
@@ -8,56 +8,61 @@ import unicodedata
 from dataclasses import dataclass
 from functools import cache
 
-from apps.playbooks.yaml_text.nodes import UNREADABLE
+from apps.playbooks.yaml_text.nodes import INVISIBLE_CHARACTER_RE
 
-LARGEST_BYTES = 256 * 1024
-MOST_LINES = 5_000
-SPACES = re.compile("[\u00a0\u2000-\u200a\u202f\u205f\u3000]")  # as web pages and some keyboards write a space
-BINARY = re.compile("[\x00-\x08\x0e-\x1a\x1c-\x1f]")
-MARKS = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"))
-# What a tick, an arrow or an emoji begins with in UTF-8, and how many more bytes it has. Letters of other alphabets
-# begin otherwise: a broken one is rare, and a right “É” beside a quotation mark must stay what it is.
-LONG = ((0xE2, 2), (0xEF, 2), (0xF0, 3))
-SHORT = (0xC2, 0xC3)  # accented Latin letters; mended only where something longer proves how the text was broken
-PLAUSIBLE = frozenset({"So", "Sm", "Sc", "Sk", "Po", "Pd", "Pi", "Pf", "Ps", "Pe", "Mn"})
+MAX_DOCUMENT_BYTES = 256 * 1024
+MAX_LINES = 5_000
+UNICODE_SPACE_RE = re.compile("[\u00a0\u2000-\u200a\u202f\u205f\u3000]")  # from web pages and some keyboards
+CONTROL_CHARACTER_RE = re.compile("[\x00-\x08\x0e-\x1a\x1c-\x1f]")
+BYTE_ORDER_MARKS = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"))
+# UTF-8 lead bytes of check marks, arrows and emoji, with their number of continuation bytes. Lead bytes of other
+# alphabets are excluded: they are rarely garbled, and a valid “É” next to a quotation mark must not change.
+SYMBOL_LEAD_BYTES = ((0xE2, 2), (0xEF, 2), (0xF0, 3))
+LATIN_LEAD_BYTES = (0xC2, 0xC3)  # accented letters; repaired only if a garbled symbol confirms the encoding
+SYMBOL_CATEGORIES = frozenset({"So", "Sm", "Sc", "Sk", "Po", "Pd", "Pi", "Pf", "Ps", "Pe", "Mn"})
 
 
-class Unreadable(Exception):
-    """The bytes are no document; the text says why, as a sentence."""
+class UnreadableDocumentError(Exception):
+    """The input cannot be imported. The message is a user-facing sentence that gives the reason."""
 
 
 @dataclass(frozen=True)
-class Source:
-    """The lines of a document, numbered from 1 by their place, and those that had broken or invisible characters."""
+class DocumentSource:
+    """A document's lines, and the 1-based numbers of those that had garbled or invisible characters."""
 
     lines: tuple[str, ...]
-    mended: frozenset[int] = frozenset()
+    repaired_lines: frozenset[int] = frozenset()
 
 
-def read_source(data: bytes) -> Source:
-    """Return the readable lines of a document. Raises Unreadable, and nothing else, for any bytes."""
-    if len(data) > LARGEST_BYTES:
-        raise Unreadable("A document has at most 256 KB. Split it, or leave pictures out.")
-    text = SPACES.sub(" ", _decoded(data).replace("\r\n", "\n").replace("\r", "\n"))
+def read_source(data: bytes) -> DocumentSource:
+    """Return the cleaned lines of a document. The only exception raised is `UnreadableDocumentError`."""
+    if len(data) > MAX_DOCUMENT_BYTES:
+        raise UnreadableDocumentError("A document has at most 256 KB. Split it, or leave pictures out.")
+    text = UNICODE_SPACE_RE.sub(" ", _decode(data).replace("\r\n", "\n").replace("\r", "\n"))
     text = text.replace("\x0c", " ").replace("\x0b", " ")
     if not text.strip():
-        raise Unreadable("The document is empty.")
-    if "\x00" in text or len(BINARY.findall(text)) * 100 > len(text):  # one stray control character is no picture
-        raise Unreadable("This is not a text. Save the document as Markdown or plain text first.")
-    whole = UNREADABLE.sub("", mend(text))
-    before, after = text.split("\n"), whole.split("\n")
-    if len(after) > MOST_LINES:
-        raise Unreadable(f"The document has {len(after)} lines; {MOST_LINES} are allowed. Split it.")
-    pairs = enumerate(zip(before, after, strict=True), start=1)  # mending joins characters, never lines
-    return Source(tuple(after), frozenset(at for at, (was, now) in pairs if was != now))
+        raise UnreadableDocumentError("The document is empty.")
+    if "\x00" in text or len(CONTROL_CHARACTER_RE.findall(text)) * 100 > len(text):  # tolerate stray control characters
+        raise UnreadableDocumentError("This is not a text. Save the document as Markdown or plain text first.")
+    repaired = INVISIBLE_CHARACTER_RE.sub("", repair_mojibake(text))
+    original_lines, repaired_lines = text.split("\n"), repaired.split("\n")
+    if len(repaired_lines) > MAX_LINES:
+        raise UnreadableDocumentError(
+            f"The document has {len(repaired_lines)} lines; {MAX_LINES} are allowed. Split it."
+        )
+    pairs = enumerate(zip(original_lines, repaired_lines, strict=True), start=1)  # repair keeps the line count
+    return DocumentSource(
+        tuple(repaired_lines),
+        frozenset(line_number for line_number, (original, cleaned) in pairs if original != cleaned),
+    )
 
 
-def _decoded(data: bytes) -> str:
-    """Return the text of the bytes by their mark, as UTF-8, or as the older Windows encoding."""
-    for mark, encoding in MARKS:
-        if data.startswith(mark):
-            return data.removeprefix(mark).decode(encoding, "replace")
-    if b"\x00" in data[:400] and data[:400].count(b"\x00") * 3 > len(data[:400]):  # UTF-16 that lost its mark
+def _decode(data: bytes) -> str:
+    """Decode using the byte order mark if present, otherwise as UTF-8 with a fallback to Windows-1252."""
+    for bom, encoding in BYTE_ORDER_MARKS:
+        if data.startswith(bom):
+            return data.removeprefix(bom).decode(encoding, "replace")
+    if b"\x00" in data[:400] and data[:400].count(b"\x00") * 3 > len(data[:400]):  # UTF-16 without a BOM
         return data.decode("utf-16-be" if data[:1] == b"\x00" else "utf-16-le", "replace")
     try:
         return data.decode("utf-8")
@@ -65,32 +70,34 @@ def _decoded(data: bytes) -> str:
         return data.decode("cp1252", "replace")
 
 
-def mend(text: str) -> str:
-    """Put text right whose UTF-8 was once read as Mac Roman or Windows-1252: “‚úÖ” and “âœ…” are both “✅” again.
+def repair_mojibake(text: str) -> str:
+    """Repair UTF-8 that was decoded as Mac Roman or Windows-1252: “‚úÖ” and “âœ…” both become “✅”.
 
-    What was right stays as it is.
+    Correct text is left unchanged.
     """
-    return _mend(_mend(text, "mac_roman"), "cp1252")
+    return _repair_encoding(_repair_encoding(text, "mac_roman"), "cp1252")
 
 
-def _mend(text: str, encoding: str) -> str:
-    long, short = _patterns(encoding)
-    mended = long.sub(lambda found: _symbol(found[0], encoding), text)
-    if mended == text:
+def _repair_encoding(text: str, encoding: str) -> str:
+    symbol_pattern, letter_pattern = _compile_mojibake_patterns(encoding)
+    repaired = symbol_pattern.sub(lambda match: _repair_symbol(match[0], encoding), text)
+    if repaired == text:
         return text
-    return short.sub(lambda found: _letter(found[0], encoding), mended)
+    return letter_pattern.sub(lambda match: _repair_letter(match[0], encoding), repaired)
 
 
 @cache
-def _patterns(encoding: str) -> tuple[re.Pattern[str], re.Pattern[str]]:
-    rest = "[" + "".join(re.escape(_character(byte, encoding)) for byte in range(0x80, 0xC0)) + "]"
-    long = "|".join(f"{re.escape(_character(lead, encoding))}{rest}{{{more}}}" for lead, more in LONG)
-    short = "[" + "".join(_character(lead, encoding) for lead in SHORT) + "]" + rest
-    return re.compile(long), re.compile(short)
+def _compile_mojibake_patterns(encoding: str) -> tuple[re.Pattern[str], re.Pattern[str]]:
+    continuation = "[" + "".join(re.escape(_decode_byte(byte, encoding)) for byte in range(0x80, 0xC0)) + "]"
+    symbol_pattern = "|".join(
+        f"{re.escape(_decode_byte(lead, encoding))}{continuation}{{{count}}}" for lead, count in SYMBOL_LEAD_BYTES
+    )
+    letter_pattern = "[" + "".join(_decode_byte(lead, encoding) for lead in LATIN_LEAD_BYTES) + "]" + continuation
+    return re.compile(symbol_pattern), re.compile(letter_pattern)
 
 
-def _character(byte: int, encoding: str) -> str:
-    """Return what the byte was taken for; what Windows leaves open was read as Latin-1."""
+def _decode_byte(byte: int, encoding: str) -> str:
+    """Decode one byte. Bytes that Windows-1252 leaves undefined are decoded as Latin-1."""
     try:
         return bytes([byte]).decode(encoding)
     except UnicodeDecodeError:
@@ -98,20 +105,20 @@ def _character(byte: int, encoding: str) -> str:
 
 
 @cache
-def _bytes(encoding: str) -> dict[str, int]:
-    return {_character(byte, encoding): byte for byte in range(0x80, 0x100)}
+def _get_byte_table(encoding: str) -> dict[str, int]:
+    return {_decode_byte(byte, encoding): byte for byte in range(0x80, 0x100)}
 
 
-def _read_again(broken: str, encoding: str) -> str:
-    known = _bytes(encoding)
-    return bytes(known[character] for character in broken).decode("utf-8", "replace")
+def _redecode_as_utf8(garbled: str, encoding: str) -> str:
+    byte_table = _get_byte_table(encoding)
+    return bytes(byte_table[character] for character in garbled).decode("utf-8", "replace")
 
 
-def _symbol(broken: str, encoding: str) -> str:
-    found = _read_again(broken, encoding)
-    return found if len(found) == 1 and unicodedata.category(found) in PLAUSIBLE else broken
+def _repair_symbol(garbled: str, encoding: str) -> str:
+    decoded = _redecode_as_utf8(garbled, encoding)
+    return decoded if len(decoded) == 1 and unicodedata.category(decoded) in SYMBOL_CATEGORIES else garbled
 
 
-def _letter(broken: str, encoding: str) -> str:
-    found = _read_again(broken, encoding)
-    return found if len(found) == 1 and found != "\ufffd" else broken
+def _repair_letter(garbled: str, encoding: str) -> str:
+    decoded = _redecode_as_utf8(garbled, encoding)
+    return decoded if len(decoded) == 1 and decoded != "\ufffd" else garbled

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from apps.playbooks.documents.commands import SPAN, is_command
+from apps.playbooks.documents.commands import INLINE_CODE_RE, is_command
 from apps.playbooks.documents.restore_commands import PROMPT, is_read_only, is_restore_command, logical_lines
-from apps.playbooks.documents.topics import IF, NO
+from apps.playbooks.documents.topics import CONDITIONAL_RE, NEGATION_RE
 
 QUOTED = re.compile(r"^(?:message|slack|nachricht)\b.*$|“[^”\n]*”", re.IGNORECASE | re.MULTILINE)  # message text
 PODS = re.compile(r"kubectl\s+delete\s+pods?\b", re.IGNORECASE)
@@ -63,8 +63,10 @@ def assess(text: str) -> Assessment:
     statements = [line for line in commands if not is_read_only(line)]
     # Comments explain commands that cannot be judged, but do not make a dump or a listing destructive.
     comments = [line for line in commands if line.lstrip().startswith("#")] if statements else []
-    sentences = [SPAN.sub(_unless_read_only, line) for line in prose + comments if not NO.search(line)]
-    unconditional = [line for line in sentences if not IF.search(line)]
+    sentences = [
+        INLINE_CODE_RE.sub(_unless_read_only, line) for line in prose + comments if not NEGATION_RE.search(line)
+    ]
+    unconditional = [line for line in sentences if not CONDITIONAL_RE.search(line)]
     restores = (
         any(map(is_restore_command, commands))
         or any(is_restore_command(command) for line in prose for command in _commands_in_prose(line))
@@ -90,7 +92,7 @@ def _commands_in_block(body: str, *, language: str, intro: str) -> list[str]:
 
 def _commands_in_prose(line: str) -> Iterator[str]:
     """Yield the inline code that is not prohibited, or the line itself if it has shell syntax without backticks."""
-    for span in SPAN.finditer(line):
+    for span in INLINE_CODE_RE.finditer(line):
         if " " in span[1].strip() and not PROHIBITION.search(line[: span.start()]):
             yield span[1]
     syntax = None if "`" in line else SHELL_SYNTAX.search(line)

@@ -1,4 +1,4 @@
-"""One step of a document: the author's own words for a person, or one command that the portal knows as a whole."""
+"""Build a draft step from document blocks: a manual step, or an automated one if its command is recognised."""
 
 from __future__ import annotations
 
@@ -7,219 +7,253 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from apps.playbooks.documents.blocks import OTHER_WAY, Block, Kind
-from apps.playbooks.documents.commands import Offer, is_command, known, offers
-from apps.playbooks.documents.placeholders import literal
-from apps.playbooks.documents.places import Placed
+from apps.playbooks.documents.blocks import ALTERNATIVE_COMMENT_RE, Block, BlockKind
+from apps.playbooks.documents.categories import ClassifiedBlock
+from apps.playbooks.documents.commands import Suggestion, is_command, match_command, suggest_automations
+from apps.playbooks.documents.placeholders import escape_braces
 from apps.playbooks.documents.step_risk import assess
-from apps.playbooks.documents.step_segmenter import FORBIDS
-from apps.playbooks.documents.topics import GO_BACK, IF, MARKUP, NO, STEP, SYMBOLS, Topic, plain_title, topic_of
+from apps.playbooks.documents.step_segmenter import PROHIBITION_RE
+from apps.playbooks.documents.topics import (
+    CONDITIONAL_RE,
+    LEADING_SYMBOLS_RE,
+    MARKUP_RE,
+    NEGATION_RE,
+    ROLLBACK_RE,
+    STEP_PREFIX_RE,
+    Topic,
+    clean_title,
+    detect_topic,
+)
 
 Fields = dict[str, Any]
-LONGEST_NAME = 120
-LONGEST_TEXT = 9_000
-PERSON = "person"  # the wish that a person does it, whatever the portal could do
-FENCE = re.compile(r"^(`{3,}(?!`)|~{3,}(?!~))[^\n]*\n(.*?)\n\1[ \t]*$", re.MULTILINE | re.DOTALL)
-ALONE = re.compile(
+MAX_NAME_LENGTH = 120
+MAX_TEXT_LENGTH = 9_000
+MANUAL_CHOICE = "person"  # the correction that forces a step to stay manual
+FENCED_CODE_RE = re.compile(r"^(`{3,}(?!`)|~{3,}(?!~))[^\n]*\n(.*?)\n\1[ \t]*$", re.MULTILINE | re.DOTALL)
+SINGLE_COMMAND_RE = re.compile(
     r"(?:(?P<title>(?:\*\*|__)[^*\n`]+(?:\*\*|__)|[^`\n.:;]{3,60})[:.]?\s+|(?:run|type|execute|enter|use|do)\s+)?`(?P<command>[^`\n]+)`[.:]?",
     re.I,
 )
-RUN = re.compile(r"(?:run|type|execute|enter|use|do|via|with)\b[\w ]{0,20}", re.IGNORECASE)
-LOOKS = re.compile(
+RUN_VERB_RE = re.compile(r"(?:run|type|execute|enter|use|do|via|with)\b[\w ]{0,20}", re.IGNORECASE)
+CHECK_TITLE_RE = re.compile(
     r"verif|check|health|look|test|smoke|open|see\b|start ?page|prüf|vérif|comprob|確認|확인", re.IGNORECASE
 )
-MORE = re.compile(r",|;|\band\b|\bthen\b|\bund\b|\bdann\b|\bet\b|\bpuis\b|\by\b|\be\b", re.IGNORECASE)
+CONJUNCTION_RE = re.compile(r",|;|\band\b|\bthen\b|\bund\b|\bdann\b|\bet\b|\bpuis\b|\by\b|\be\b", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
-class Step:
-    """One step of a draft with what the portal could do instead, and the blocks that it was made of."""
+class DraftStep:
+    """A draft step, the blocks that it was built from, and any suggested automations."""
 
     fields: tuple[Fields, ...]
-    entry: tuple[Placed, ...]
+    entry: tuple[ClassifiedBlock, ...]
     inputs: Fields = field(default_factory=dict)
-    offers: tuple[Offer, ...] = ()
-    taken: str = ""
+    suggestions: tuple[Suggestion, ...] = ()
+    automation_key: str = ""
 
     @property
-    def by_person(self) -> bool:
-        """Say whether a person does it."""
+    def is_manual(self) -> bool:
         return "human" in self.fields[0]
 
 
-def make_step(entry: Sequence[Placed], wish: str = "") -> Step:
-    """Return the step that these blocks tell. `wish` is what somebody chose: a person, or the key of an offer."""
-    title, text = _title(entry), text_of(entry)
-    name = title or name_of(text)
-    possible = offers(f"{name}\n{text}") if not FORBIDS.match(name) else []
-    chosen = next((offer for offer in possible if offer.key == wish), None)
-    if chosen is not None:
-        steps = tuple({"name": name} | fields for fields in chosen.steps)
-        return Step(steps, tuple(entry), dict(chosen.inputs), tuple(possible), chosen.key)
-    title, command = ("", "") if wish == PERSON else _only_command(name, text, entry)
-    if command and (done := known(command)):
-        use = str(done.get("use", "check"))
-        return Step(({"name": title or name} | done,), tuple(entry), offers=tuple(possible), taken=use)
-    return Step(tuple(_by_person(name, _without_name(name, text))), tuple(entry), offers=tuple(possible))
+def build_step(entry: Sequence[ClassifiedBlock], choice: str = "") -> DraftStep:
+    """Build a step from its blocks. `choice` is the user's correction: `MANUAL_CHOICE` or a suggestion key."""
+    title, text = _get_explicit_title(entry), join_markdown(entry)
+    name = title or derive_step_name(text)
+    suggestions = suggest_automations(f"{name}\n{text}") if not PROHIBITION_RE.match(name) else []
+    accepted = next((suggestion for suggestion in suggestions if suggestion.key == choice), None)
+    if accepted is not None:
+        steps = tuple({"name": name} | fields for fields in accepted.steps)
+        return DraftStep(steps, tuple(entry), dict(accepted.inputs), tuple(suggestions), accepted.key)
+    title, command = ("", "") if choice == MANUAL_CHOICE else _extract_sole_command(name, text, entry)
+    if command and (automated_step := match_command(command)):
+        use = str(automated_step.get("use", "check"))
+        return DraftStep(
+            ({"name": title or name} | automated_step,),
+            tuple(entry),
+            suggestions=tuple(suggestions),
+            automation_key=use,
+        )
+    return DraftStep(
+        tuple(_build_manual_steps(name, _strip_leading_name(name, text))), tuple(entry), suggestions=tuple(suggestions)
+    )
 
 
-def _title(entry: Sequence[Placed]) -> str:
-    """Return the heading that names the step, or what stands above it where its own words are only a case of it."""
-    first = entry[0]
-    if first.name:
-        return cut(plain_title(first.name))
-    return cut(plain_title(first.block.text)) if first.block.kind is Kind.HEADING else ""
+def _get_explicit_title(entry: Sequence[ClassifiedBlock]) -> str:
+    """Return the step name assigned by the classifier, or the entry's heading, or an empty string."""
+    first_block = entry[0]
+    if first_block.name:
+        return truncate_name(clean_title(first_block.name))
+    return truncate_name(clean_title(first_block.block.text)) if first_block.block.kind is BlockKind.HEADING else ""
 
 
-def _without_name(name: str, text: str) -> str:
-    """Return the text without its first line where that is the name and more follows."""
-    first, rest = text.partition("\n\n")[0], ""
-    if "\n" in first and not re.match(r"\s*(?:[-*+]|\d+[.)])\s", first.split("\n")[1]):
-        first, rest = first, text[len(first) :]
+def _strip_leading_name(name: str, text: str) -> str:
+    """Remove the first line if it repeats the step name and more text follows."""
+    opening, remainder = text.partition("\n\n")[0], ""
+    if "\n" in opening and not re.match(r"\s*(?:[-*+]|\d+[.)])\s", opening.split("\n")[1]):
+        opening, remainder = opening, text[len(opening) :]
     else:
-        first, _, rest = text.partition("\n")
-    text = rest.strip("\n") if rest.strip() and "`" not in first and _plain(first) == name else text
-    return re.sub(r"\A(?:[-*+]|1[.)]) (?=[^\n]+\Z)", "", text)  # a list of one is a sentence
+        opening, _, remainder = text.partition("\n")
+    text = remainder.strip("\n") if remainder.strip() and "`" not in opening and _clean_title(opening) == name else text
+    return re.sub(r"\A(?:[-*+]|1[.)]) (?=[^\n]+\Z)", "", text)  # unwrap a single-item list
 
 
-def text_of(entry: Sequence[Placed], *, is_step: bool = True) -> str:
-    """Return the author's Markdown of some blocks: lists and tables stay what they are, headings become strong words.
+def join_markdown(entry: Sequence[ClassifiedBlock], *, is_step: bool = True) -> str:
+    """Join blocks into Markdown. Lists and tables are preserved, and headings become bold text.
 
-    The first block of a step is its own words: its heading is left out, for that is the name.
+    A step's leading heading is omitted because it becomes the step name.
     """
     text = ""
-    last, number = None, 0
-    for at, one in enumerate(entry):
-        block, first = one.block, at == 0 and is_step
-        if first and block.kind is Kind.HEADING and len(block.text) <= LONGEST_NAME:
-            continue  # it is the name, whole
-        if first and block.cells:
-            text, last = _told_row(block), block
+    previous, item_number = None, 0
+    for index, classified in enumerate(entry):
+        block, starts_step = classified.block, index == 0 and is_step
+        if starts_step and block.kind is BlockKind.HEADING and len(block.text) <= MAX_NAME_LENGTH:
+            continue  # used in full as the name
+        if starts_step and block.cells:
+            text, previous = _format_step_row(block), block
             continue
-        if block.cells and not any(each.block.kind is Kind.HEAD and each.block.group == block.group for each in entry):
-            said = "- " + ", ".join(
-                f"{head}: {cell}" for head, cell in zip(block.heads, block.cells, strict=False) if cell
+        if block.cells and not any(
+            sibling.block.kind is BlockKind.HEAD and sibling.block.group == block.group for sibling in entry
+        ):
+            markdown = "- " + ", ".join(
+                f"{header}: {cell}" for header, cell in zip(block.headers, block.cells, strict=False) if cell
             )
         else:
-            said = block.text
-        said = f"**{re.sub(r'[*_]{2}', '', block.text).strip()}**" if block.kind is Kind.HEADING else said
-        same = (
-            last is not None
-            and (at > 1 or not is_step)
-            and 0 != block.group == last.group
-            and block.kind is not Kind.CODE
+            markdown = block.text
+        markdown = f"**{re.sub(r'[*_]{2}', '', block.text).strip()}**" if block.kind is BlockKind.HEADING else markdown
+        same_group = (
+            previous is not None
+            and (index > 1 or not is_step)
+            and 0 != block.group == previous.group
+            and block.kind is not BlockKind.CODE
         )
-        number = number + 1 if same else 1
-        if block.kind is Kind.ITEM and not first:
-            marker = f"{number}. " if block.ordered and block.group != entry[0].block.group else "- "
-            said = marker + said.replace("\n", "\n" + " " * len(marker))
-        text += ("" if not text else "\n" if same else "\n\n") + said
-        last = block
+        item_number = item_number + 1 if same_group else 1
+        if block.kind is BlockKind.ITEM and not starts_step:
+            marker = f"{item_number}. " if block.ordered and block.group != entry[0].block.group else "- "
+            markdown = marker + markdown.replace("\n", "\n" + " " * len(marker))
+        text += ("" if not text else "\n" if same_group else "\n\n") + markdown
+        previous = block
     return text
 
 
-def _told_row(block: Block) -> str:
-    """Return the row of a table of steps: what is done, and below it what the other columns say."""
-    pairs = [(head, cell) for head, cell in zip(block.heads, block.cells, strict=False) if cell]
+def _format_step_row(block: Block) -> str:
+    """Format a step table row as the action, followed by a paragraph with the other columns."""
+    pairs = [(header, cell) for header, cell in zip(block.headers, block.cells, strict=False) if cell]
     pairs = (
         [pair for pair in pairs if not re.fullmatch(r"\W*\d+\W*", pair[1]) or pair is pairs[-1]]
         if len(pairs) > 1
         else pairs
     )
-    deed, *rest = pairs or [("", block.text)]
-    return "\n\n".join([deed[1], *([", ".join(f"{head}: {cell}" for head, cell in rest)] if rest else [])])
+    action, *details = pairs or [("", block.text)]
+    return "\n\n".join([action[1], *([", ".join(f"{header}: {cell}" for header, cell in details)] if details else [])])
 
 
-def name_of(text: str) -> str:
-    """Return a name for a step of these words: its first line, or what is typed first."""
-    line = _first_words(text)
+def derive_step_name(text: str) -> str:
+    """Derive a step name from the first paragraph of `text`, or from its first command."""
+    line = _get_first_paragraph(text)
     if not re.match(r"`{3,}|~{3,}", line):
-        return cut(_plain(line)) or "Read this"
-    body = FENCE.search(text)
-    typed = [one.strip() for one in (body[2] if body else "").split("\n") if one.strip()]
-    commands = [one for one in typed if not re.match(r"#|--\s|//|::|REM\b", one)]
-    first = re.sub(r"^\$ +|\\$", "", (commands or typed or ["Read this"])[0])
-    if any(OTHER_WAY.match(one) for one in typed):
-        return cut(f"One of these ways: {first}")
-    more = sum(map(is_command, commands[1:]))
-    return cut(first, LONGEST_NAME - 22) + (f" and {more} more command{'s' if more > 1 else ''}" if more else "")
+        return truncate_name(_clean_title(line)) or "Read this"
+    code = FENCED_CODE_RE.search(text)
+    code_lines = [code_line.strip() for code_line in (code[2] if code else "").split("\n") if code_line.strip()]
+    commands = [code_line for code_line in code_lines if not re.match(r"#|--\s|//|::|REM\b", code_line)]
+    first_command = re.sub(r"^\$ +|\\$", "", (commands or code_lines or ["Read this"])[0])
+    if any(ALTERNATIVE_COMMENT_RE.match(code_line) for code_line in code_lines):
+        return truncate_name(f"One of these ways: {first_command}")
+    extra_count = sum(map(is_command, commands[1:]))
+    return truncate_name(first_command, MAX_NAME_LENGTH - 22) + (
+        f" and {extra_count} more command{'s' if extra_count > 1 else ''}" if extra_count else ""
+    )
 
 
-def _first_words(text: str) -> str:
-    """Return the first paragraph on one line, up to a list or commands within it."""
-    found: list[str] = []
+def _get_first_paragraph(text: str) -> str:
+    """Return the first paragraph as one line, stopping at any list or code fence."""
+    lines: list[str] = []
     for line in text.strip().split("\n"):
-        if not line.strip() or (found and re.match(r"\s*(?:[-*+]|\d+[.)])\s|\s*```", line)):
+        if not line.strip() or (lines and re.match(r"\s*(?:[-*+]|\d+[.)])\s|\s*```", line)):
             break
-        found.append(line.strip())
-        if found[0].startswith("```"):
+        lines.append(line.strip())
+        if lines[0].startswith("```"):
             break
-    return " ".join(found)
+    return " ".join(lines)
 
 
-def _plain(line: str) -> str:
+def _clean_title(line: str) -> str:
     line = re.sub(r"^\[[ xX]\]\s+", "", line.strip())
-    line = MARKUP.sub(lambda found: found[1] or "", line.strip())
-    return STEP.sub("", SYMBOLS.sub("", line)).strip(" :–—-").removesuffix(".") or line.strip()
+    line = MARKUP_RE.sub(lambda match: match[1] or "", line.strip())
+    return STEP_PREFIX_RE.sub("", LEADING_SYMBOLS_RE.sub("", line)).strip(" :–—-").removesuffix(".") or line.strip()
 
 
-def cut(text: str, longest: int = LONGEST_NAME) -> str:
-    """Return a text that fits into a name: its first sentence, or as many words as there is room for."""
+def truncate_name(text: str, max_length: int = MAX_NAME_LENGTH) -> str:
+    """Shorten `text` to fit a name, at the end of its first sentence or else at a word boundary."""
     text = " ".join(text.split())
-    if len(text) <= longest:
+    if len(text) <= max_length:
         return text
-    sentence = re.match(rf".{{20,{longest - 1}}}?[.:;!?。](?=\s|$)", text)
+    sentence = re.match(rf".{{20,{max_length - 1}}}?[.:;!?。](?=\s|$)", text)
     if sentence:
         return sentence[0].rstrip(".:;")
-    return text[: longest - 1].rsplit(" ", 1)[0].rstrip(" ,;:–-") + "…"
+    return text[: max_length - 1].rsplit(" ", 1)[0].rstrip(" ,;:–-") + "…"
 
 
-def _only_command(name: str, text: str, entry: Sequence[Placed]) -> tuple[str, str]:
-    """Return the command that is the whole step, with its title: no ban, no condition, nothing else to do."""
-    around = "\n".join((name, entry[0].under, text))
-    if NO.search(around) or IF.search(around):
+def _extract_sole_command(name: str, text: str, entry: Sequence[ClassifiedBlock]) -> tuple[str, str]:
+    """Return `(title, command)` if the step is one recognised command with no negation, condition or other work.
+
+    Otherwise return two empty strings.
+    """
+    context = "\n".join((name, entry[0].label, text))
+    if NEGATION_RE.search(context) or CONDITIONAL_RE.search(context):
         return "", ""
-    title, rest = name if entry[0].block.kind is Kind.HEADING else "", text
-    if code := FENCE.search(text):
-        before, rest = text[: code.start()].strip(), code[2].strip()
-        if text[code.end() :].strip() or "\n" in before or (title and before):
+    title, command = name if entry[0].block.kind is BlockKind.HEADING else "", text
+    if code := FENCED_CODE_RE.search(text):
+        preceding_text, command = text[: code.start()].strip(), code[2].strip()
+        if text[code.end() :].strip() or "\n" in preceding_text or (title and preceding_text):
             return "", ""
-        title = title or before
-    elif (alone := ALONE.fullmatch(text)) is not None:
-        title, rest = alone["title"] or title, alone["command"]
+        title = title or preceding_text
+    elif (inline_match := SINGLE_COMMAND_RE.fullmatch(text)) is not None:
+        title, command = inline_match["title"] or title, inline_match["command"]
     else:
         return "", ""
-    done = known(rest) if "\n" not in rest else None
-    fits = LOOKS if done and "check" in done else GO_BACK
-    title = _plain(title)
-    if RUN.fullmatch(title):
+    automated_step = match_command(command) if "\n" not in command else None
+    title_pattern = CHECK_TITLE_RE if automated_step and "check" in automated_step else ROLLBACK_RE
+    title = _clean_title(title)
+    if RUN_VERB_RE.fullmatch(title):
         title = ""
-    return (title, rest) if done and (not title or (fits.search(title) and not MORE.search(title))) else ("", "")
+    return (
+        (title, command)
+        if automated_step and (not title or (title_pattern.search(title) and not CONJUNCTION_RE.search(title)))
+        else ("", "")
+    )
 
 
-def _by_person(name: str, text: str) -> list[Fields]:
-    """Return what a person does, in the author's words; a text that is too long for one step goes on in the next."""
-    found: list[Fields] = []
-    for part in _parts(text or name):
-        step: Fields = {"name": name if not found else cut(f"{name} (continued)"), "human": literal(part)}
-        if topic_of(name) is Topic.PROOF:
+def _build_manual_steps(name: str, text: str) -> list[Fields]:
+    """Build manual steps from the original text. Text that is too long for one step continues in the next."""
+    steps: list[Fields] = []
+    for chunk in _split_long_text(text or name):
+        step: Fields = {
+            "name": name if not steps else truncate_name(f"{name} (continued)"),
+            "human": escape_braces(chunk),
+        }
+        if detect_topic(name) is Topic.PROOF:
             step["evidence"] = True
-        assessment = assess(part)
+        assessment = assess(chunk)
         if assessment.destructive:
             step["risk"] = "destructive"
         if assessment.restores:
             step["restores"] = True
         if assessment.loses_data:
-            step["losses"] = [literal(f"What “{name}” deletes or overwrites.")]
-        found.append(step)
-    return found
+            step["losses"] = [escape_braces(f"What “{name}” deletes or overwrites.")]
+        steps.append(step)
+    return steps
 
 
-def _parts(text: str) -> list[str]:
-    """Cut a long text between paragraphs."""
-    parts = [""]
+def _split_long_text(text: str) -> list[str]:
+    """Split text into chunks of at most `MAX_TEXT_LENGTH`, at paragraph boundaries where possible."""
+    chunks = [""]
     for paragraph in re.split(r"\n\n(?=\S)", text):
-        if parts[-1] and len(parts[-1]) + len(paragraph) > LONGEST_TEXT:
-            parts.append("")
-        parts[-1] = f"{parts[-1]}\n\n{paragraph}" if parts[-1] else paragraph
-    return [part[at : at + LONGEST_TEXT] for part in parts for at in range(0, max(len(part), 1), LONGEST_TEXT)]
+        if chunks[-1] and len(chunks[-1]) + len(paragraph) > MAX_TEXT_LENGTH:
+            chunks.append("")
+        chunks[-1] = f"{chunks[-1]}\n\n{paragraph}" if chunks[-1] else paragraph
+    return [
+        chunk[offset : offset + MAX_TEXT_LENGTH]
+        for chunk in chunks
+        for offset in range(0, max(len(chunk), 1), MAX_TEXT_LENGTH)
+    ]

@@ -1,6 +1,6 @@
-"""The words by which headings say what a section is about, in nine languages. They decide nothing else.
+"""Keyword patterns, in nine languages, that infer a section's topic from its heading.
 
-Structure comes first: a section whose heading is in no list keeps its place by what stands in it.
+Structure takes precedence: a section whose heading matches no pattern is classified by its content.
 """
 
 from __future__ import annotations
@@ -10,13 +10,13 @@ import unicodedata
 from enum import StrEnum
 
 
-def _words(text: str) -> re.Pattern[str]:
-    """Return a pattern that is written over several lines; spaces within a line count."""
-    return re.compile("".join(map(str.strip, text.splitlines())), re.IGNORECASE)
+def _compile_multiline(pattern: str) -> re.Pattern[str]:
+    """Compile a pattern written over several lines. Indentation is stripped; spaces within a line are kept."""
+    return re.compile("".join(map(str.strip, pattern.splitlines())), re.IGNORECASE)
 
 
 class Topic(StrEnum):
-    """What a section is about."""
+    """The subject of a section."""
 
     WHEN_NOT = "when not to use it"
     WHEN = "when to use it"
@@ -32,8 +32,8 @@ class Topic(StrEnum):
     STEPS = "steps"
 
 
-# A line for each language or two: English, German, French, Spanish to Italian, Dutch, Japanese, Korean.
-WORDS: dict[Topic, str] = {
+# Patterns are grouped by language: English, German, French, Spanish, Portuguese, Italian, Dutch, Japanese, Korean.
+TOPIC_KEYWORDS: dict[Topic, str] = {
     Topic.BACKGROUND: r"""
         ^(?:overview|background|purpose|scope|introduction|intro|summary|context|objectives?|goals?|about|description)\b
         |table of contents|^contents$|^toc$|^references?$|^related|^(?:further |additional |external 
@@ -122,7 +122,7 @@ WORDS: dict[Topic, str] = {
         |^pasos|procedimiento|instrucciones|^cómo|passos|etapas|procedimento|instruções|passaggi|procedura|istruzioni|stappen|werkwijze
         |手順|方法|作業|対応|절차|단계|방법|순서""",
 }
-GO_BACK = _words(
+ROLLBACK_RE = _compile_multiline(
     r"""
     roll(?:ing|ed|s)?[ -]?(?:it )?back|rollbacks?|revert|restor|recover|\bundo|back(?:ing)?[ -]?out|fa(?:ll
     |il)[ -]?back|downgrad|\bback\b
@@ -131,7 +131,7 @@ GO_BACK = _words(
     |volver|deshac|reversión|recupera|voltar|desfaz|reversão|reverter|ripristin|tornare|terug|herstel
     |ロールバック|切り?戻|戻[すしる]|復元|復旧|롤백|되돌|복원|복구|원복"""
 )
-FORWARD = _words(
+FORWARD_CHANGE_RE = _compile_multiline(
     r"""
     ^(?!.*(?:\bold|previous|\blast|earlier|known|stable|\bgood\b|fail|error|broken|stuck|down\b|roto|rota
     |fehl))(?:how to |the |our |first )?
@@ -139,21 +139,21 @@ FORWARD = _words(
     |back-?ups?|bereitstellung|veröffentlichung|sicherung|déploiement|sauvegarde|despliegue|respaldo|implantação|distribuzione)\b
     |^(?:one-time|initial)\b.*\bset-?up|^(?!.*(?:前|再|戻)).*(?:デプロイ|リリース|バックアップ)$|^(?!.*(?:이전|재배포|롤백|복)).*(?:배포|백업)$"""
 )
-# Several ways or cases below one heading: each is a procedure of its own.
-CASES = _words(
+# A heading that groups several scenarios or methods, each of which is a separate procedure.
+SCENARIO_GROUP_RE = _compile_multiline(
     r"""
     \b(?:scenarios|cases|incidents|situations|methods|options|procedures|playbooks|runbooks|alerts|szenarien|verfahren|möglichkeiten|störungen
     |scénarios|méthodes|procédures|incidents|escenarios|métodos|opciones|procedimientos|incidentes|cenários|opções|procedimentos|scenari|metodi
     |opzioni|scenario's|methoden)\b|シナリオ|ケース別|障害別|アラーム別|시나리오|장애별"""
 )
-SHARED = _words(
+SHARED_SECTION_RE = _compile_multiline(
     r"""
     ^(?:monitor(?:ing)?|version identification|identif\w+|verify|verification|check|watch|notify|communicate
     |inform|prepare|preparation|document (?:the|what|all)|validat(?:e|ion)
     |test(?:ing)?|überwach\w*|prüf\w*|vérif\w*|verific\w*)\b"""
 )
-# A section that is one part of a way back, such as “Prepare the rollback”, though it names the way back.
-PHASE = _words(
+# One phase of a rollback, such as “Prepare the rollback”, even though its heading mentions the rollback.
+PHASE_RE = _compile_multiline(
     r"""
     ^(?:push|merge|pull\b|tag\b|prepar|before|plan\b|decid|determin|identif|find|locat|assess|detect|diagnos|investigat|notif|communicat|announc|tell|inform|start|stop
     |initiat|perform|execut|run\b|do\b|carry|begin|complet|finish|verif|check|confirm|test|monitor|watch|post|after|follow|document|clean|approv
@@ -161,13 +161,13 @@ PHASE = _words(
     |switch|update|restart|drain)
     |vorbereit|prüf|kontroll|durchführ|vérif|prépar|exécut|verific|prepara|ejecut|execut|esegu|uitvoer|voorbereid|確認|準備|実施|実行|확인|준비|실행"""
 )
-TROUBLE = re.compile(
+SYMPTOM_RE = re.compile(
     r"\b(?:down|fail(?:s|ed|ing|ures?)?|errors?|high|slow|full|outage|not (?:responding|working|starting"
     r"|available)|unavailable|crash\w*|stuck|leak"
     r"|lost|corrupt\w*|expired|unreachable|degrad\w*|spikes?|exhaust\w*|timeouts?|breach)\b",
     re.IGNORECASE,
 )
-OPTION = _words(
+OPTION_RE = _compile_multiline(
     r"""
     ^(?:option|method|approach|alternative|way|scenario|strategy|procedure|case|variant|runbook|playbook|option|méthode|escenario|opción|método
     |cenário|opção|scenario|opzione|metodo|optie|variante|szenario|möglichkeit|方法|方式|シナリオ|パターン|案|방법|방식|시나리오|옵션)\s*(?:#\s*)?[0-9a-z１-９]{1,2}\b
@@ -175,27 +175,29 @@ OPTION = _words(
     |über |per )
     |^(?:à la main|manuellement|avec |via )|^(?:a mano|con |manualmente)|^(?:手動|自動)"""
 )
-STEP = re.compile(
+STEP_PREFIX_RE = re.compile(
     r"^\W*(?:(?:step|phase|stage|schritt|étape|etape|paso|passo|fase|stap|passaggio|ステップ|手順|단계)\s*#?\s*[0-9０-９]{1,2}[a-z]?\b"
     r"|第?[0-9０-９]{1,2}\s*(?:단계|ステップ|段階))\s*[:.)–—-]*\s*",
     re.IGNORECASE,
 )
-NUMBER = re.compile(r"^\(?(?:[0-9]{1,2}(?:\.[0-9]{1,2})*|[a-z])(?:[.):]+\s+|\s+(?=[^\W\d]))(?=\S)", re.IGNORECASE)
-SYMBOLS = re.compile(
+NUMBER_PREFIX_RE = re.compile(
+    r"^\(?(?:[0-9]{1,2}(?:\.[0-9]{1,2})*|[a-z])(?:[.):]+\s+|\s+(?=[^\W\d]))(?=\S)", re.IGNORECASE
+)
+LEADING_SYMBOLS_RE = re.compile(
     r"^(?:[\u2190-\u21ff\u2300-\u23ff\u2460-\u27bf\u2b00-\u2bff\U0001f000-\U0001faff][\ufe0f\u20e3]?\s*)+"
 )
-MARKUP = re.compile(
+MARKUP_RE = re.compile(
     r"\*\*|__|`|(?<!\w)[*_](?=\S)|(?<=\S)[*_](?!\w)|!?\[([^\]\n]{0,300})\]\([^()\n]{0,2000}\)|\{#[\w-]+\}|\s#+$"
 )
-NO = re.compile(
+NEGATION_RE = re.compile(
     r"\b(?:not|don['’]?t|doesn['’]?t|never|no|without|avoid|instead|nicht|kein\w*|nie|niemals|ohne|pas|jamais|ne|sans|nunca|sin|não|nao|sem|non|mai|senza"
     r"|niet|geen|nooit|zonder|fix(?:ing)? forward|forward fix|roll(?:ing)? forward)\b|(?:しない|せず|禁止|不要|避け"
     r"|ではなく|なし)"
     r"|(?:하지|않|금지|없이|마세요|말 ?것)|[¡!]?\bno\b",
     re.IGNORECASE,
 )
-# A “no” that is about going back, as in “Don't roll back for …”; not the one of “at once, without approval”.
-NOT_BACK = _words(
+# A negation of the rollback itself, as in “Don't roll back for …”. Does not match “immediately, without approval”.
+NO_ROLLBACK_RE = _compile_multiline(
     r"""
     (?:\b(?:not|never|no|don['’]?t|avoid|nicht|nie|kein\w*|pas|jamais|non|nunca|não|niet|geen)\b|n['’]t\b)[^.\n]{0,24}?
     (?:roll|revert|restor|undo|\bback\b|\buse\b|zurück|verwend|benutz|retour|revenir|annul|utilis|volver|usar|voltar|tornare|ripristin|terug|gebruik)
@@ -204,47 +206,47 @@ NOT_BACK = _words(
     |consider (?:a )?hot ?fix
     |(?:ロールバック|切り戻)[^。\n]{0,8}(?:しない|不要|べきでない)|(?:롤백|되돌)[^.\n]{0,8}(?:않|금지|말)"""
 )
-IF = re.compile(
+CONDITIONAL_RE = re.compile(
     r"\b(?:if|unless|when|whenever|in case|only|otherwise|else|should (?:the|this|it)|depending|where"
     r"|for (?:a|an|the)\b[^.]{2,60}:$|optional(?:ly)?"
     r"|wenn|falls|sofern|nur|sonst|si|sauf|sinon|cuando|solo|sólo|se|caso|quando|somente|apenas|solo|altrimenti|als|indien|alleen|anders)\b"
     r"|(?:場合|もし|なら|のみ)|(?:경우|만약|라면|때만)",
     re.IGNORECASE,
 )
-CHOICE = re.compile(r"\bor\b|\bvs\.?\b|\bversus\b|\boder\b|\bou\b|[?？]", re.IGNORECASE)  # “Roll back, or fix forward?”
-FAILS = re.compile(r"\bfail(?:ure|ures|ing|ed|s)\b|\boutage\b|\bbroken\b", re.IGNORECASE)
-POST = re.compile(r"(?:post|after)[- ](?:the |an? )?\w+", re.IGNORECASE)
-LONGEST_TITLE = 400  # of a longer one only the beginning says what the section is about
-KNOWN = {topic: _words(words) for topic, words in WORDS.items()}
+CHOICE_RE = re.compile(r"\bor\b|\bvs\.?\b|\bversus\b|\boder\b|\bou\b|[?？]", re.IGNORECASE)  # “Revert or fix?”
+FAILURE_RE = re.compile(r"\bfail(?:ure|ures|ing|ed|s)\b|\boutage\b|\bbroken\b", re.IGNORECASE)
+POST_PREFIX_RE = re.compile(r"(?:post|after)[- ](?:the |an? )?\w+", re.IGNORECASE)
+MAX_TITLE_LENGTH = 400  # longer headings are truncated before matching
+TOPIC_PATTERNS = {topic: _compile_multiline(keywords) for topic, keywords in TOPIC_KEYWORDS.items()}
 
 
-def plain_title(text: str) -> str:
-    """Return a heading's words without marks, symbols and numbers at its beginning."""
-    text = unicodedata.normalize("NFKC", text[:LONGEST_TITLE])
-    text = MARKUP.sub(lambda found: found[1] or "", text).strip()
-    text = SYMBOLS.sub("", text).strip()
-    return NUMBER.sub("", STEP.sub("", text)).strip(" :–—-") or text.strip(" :") or text
+def clean_title(text: str) -> str:
+    """Strip Markdown markup, leading symbols and numbering from a heading."""
+    text = unicodedata.normalize("NFKC", text[:MAX_TITLE_LENGTH])
+    text = MARKUP_RE.sub(lambda match: match[1] or "", text).strip()
+    text = LEADING_SYMBOLS_RE.sub("", text).strip()
+    return NUMBER_PREFIX_RE.sub("", STEP_PREFIX_RE.sub("", text)).strip(" :–—-") or text.strip(" :") or text
 
 
-def is_general(title: str) -> bool:
-    """Say whether a heading only says “Rollback steps”, and not of what."""
-    title = KNOWN[Topic.STEPS].sub("", GO_BACK.sub("", title))
-    rest = re.sub(
+def is_generic_title(title: str) -> bool:
+    """Return True if a heading is generic, such as “Rollback steps”, and does not name its subject."""
+    title = TOPIC_PATTERNS[Topic.STEPS].sub("", ROLLBACK_RE.sub("", title))
+    remainder = re.sub(
         r"\b(?:immediate|instant|gradual|manual|automatic|emergency|quick|full|the|a|an|to|of|for|and|how|do|it|this)\b",
         "",
         title,
         flags=re.IGNORECASE,
     )
-    return not re.search(r"[^\W\d_]{2}", rest)
+    return not re.search(r"[^\W\d_]{2}", remainder)
 
 
-def topic_of(title: str) -> Topic | None:
-    """Return what a heading says that its section is about, or None where no word of it is known."""
-    title = plain_title(title)
-    if NOT_BACK.search(title) and not CHOICE.search(title):
+def detect_topic(title: str) -> Topic | None:
+    """Return the topic that a heading indicates, or None if no keyword matches."""
+    title = clean_title(title)
+    if NO_ROLLBACK_RE.search(title) and not CHOICE_RE.search(title):
         return Topic.WHEN_NOT
-    if (after := POST.match(title)) and GO_BACK.search(title[after.end() :]):
-        return None  # “Post-incident restore” is the way back, “Post-rollback actions” come after it
-    found = next((topic for topic, words in KNOWN.items() if words.search(title)), None)
-    other = found is Topic.PROOF and (FORWARD.search(title) or FAILS.search(title))
-    return None if other else found  # “Deploy and verify” deploys, and “Verification failure” is a case
+    if (post_prefix := POST_PREFIX_RE.match(title)) and ROLLBACK_RE.search(title[post_prefix.end() :]):
+        return None  # “Post-incident restore” is a rollback; “Post-rollback actions” follow one
+    detected = next((topic for topic, pattern in TOPIC_PATTERNS.items() if pattern.search(title)), None)
+    is_false_match = detected is Topic.PROOF and (FORWARD_CHANGE_RE.search(title) or FAILURE_RE.search(title))
+    return None if is_false_match else detected  # e.g. “Deploy and verify”, “Verification failure”

@@ -1,4 +1,7 @@
-"""Make a playbook out of what was read: what cannot be kept as it is is left out by name, and never stops the rest."""
+"""Build a valid playbook from extracted fields.
+
+Invalid parts are dropped and reported instead of failing the import.
+"""
 
 from __future__ import annotations
 
@@ -6,85 +9,89 @@ import re
 from typing import Any
 
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.documents.placeholders import literal
-from apps.playbooks.file_format.fields import MOST_ENTRIES
+from apps.playbooks.documents.placeholders import escape_braces
+from apps.playbooks.file_format.fields import MAX_ENTRIES
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.file_format.writer import to_yaml
-from apps.playbooks.yaml_text.nodes import LARGEST_BYTES, UNREADABLE
-from apps.playbooks.yaml_text.problems import Invalid, Problem
+from apps.playbooks.yaml_text.nodes import INVISIBLE_CHARACTER_RE, MAX_PLAYBOOK_BYTES
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
 Fields = dict[str, Any]
-PLACE = re.compile(r"([a-z_]+)(?:\[([0-9]+)\])?")
-FOLLOW = {"name": "Follow the document", "human": "Do what the document tells, and say here when it is done."}
-NEEDED = ("version", "slug", "name", "steps")
-UNNAMED = {"slug": "imported-procedure", "name": "Imported procedure"}
-MOST_TRIES = 60
+FIELD_PATH_RE = re.compile(r"([a-z_]+)(?:\[([0-9]+)\])?")
+FALLBACK_STEP = {"name": "Follow the document", "human": "Do what the document tells, and say here when it is done."}
+REQUIRED_FIELDS = ("version", "slug", "name", "steps")
+FALLBACK_IDENTITY = {"slug": "imported-procedure", "name": "Imported procedure"}
+MAX_ATTEMPTS = 60
 
 
-def fit(fields: Fields) -> tuple[Definition, tuple[str, ...]]:
-    """Return the playbook of these fields, and a sentence for everything that had to be left out of it."""
-    fields = _readable(fields)
-    left_out: list[str] = []
-    for _ in range(MOST_TRIES):
-        _shorten(fields, left_out)
+def build_valid_definition(fields: Fields) -> tuple[Definition, tuple[str, ...]]:
+    """Return a valid definition for `fields`, and a message for each part that had to be dropped."""
+    fields = _strip_invisible(fields)
+    omissions: list[str] = []
+    for _ in range(MAX_ATTEMPTS):
+        _truncate_lists(fields, omissions)
         try:
             definition = parse_json(fields)
-        except Invalid as invalid:
-            _leave_out(fields, invalid.problems, left_out)
+        except InvalidPlaybookError as error:
+            _drop_invalid_fields(fields, error.problems, omissions)
             continue
-        if len(to_yaml(definition).encode()) <= LARGEST_BYTES:
-            return definition, tuple(left_out)
-        _leave_out(fields, (Problem("is too long"),), left_out)
-    return parse_json({name: fields[name] for name in NEEDED[:3]} | {"steps": [FOLLOW]}), (
-        *left_out,
+        if len(to_yaml(definition).encode()) <= MAX_PLAYBOOK_BYTES:
+            return definition, tuple(omissions)
+        _drop_invalid_fields(fields, (Problem("is too long"),), omissions)
+    return parse_json({name: fields[name] for name in REQUIRED_FIELDS[:3]} | {"steps": [FALLBACK_STEP]}), (
+        *omissions,
         "all of its steps",
     )
 
 
-def _readable(value: Any) -> Any:
-    """Return the value without characters that nobody sees."""
+def _strip_invisible(value: Any) -> Any:
+    """Remove invisible characters from all strings in `value`."""
     if isinstance(value, str):
-        return UNREADABLE.sub("", value)
+        return INVISIBLE_CHARACTER_RE.sub("", value)
     if isinstance(value, dict):
-        return {name: _readable(child) for name, child in value.items()}
-    return [_readable(child) for child in value] if isinstance(value, (list, tuple)) else value
+        return {name: _strip_invisible(child) for name, child in value.items()}
+    return [_strip_invisible(child) for child in value] if isinstance(value, (list, tuple)) else value
 
 
-def _shorten(fields: Fields, left_out: list[str]) -> None:
+def _truncate_lists(fields: Fields, omissions: list[str]) -> None:
     for name, value in fields.items():
-        if isinstance(value, list) and len(value) > MOST_ENTRIES:
-            left_out.append(f"{len(value) - MOST_ENTRIES} entries of “{name}”")
-            fields[name] = value[:MOST_ENTRIES]
+        if isinstance(value, list) and len(value) > MAX_ENTRIES:
+            omissions.append(f"{len(value) - MAX_ENTRIES} entries of “{name}”")
+            fields[name] = value[:MAX_ENTRIES]
 
 
-def _leave_out(fields: Fields, problems: tuple[Problem, ...], left_out: list[str]) -> None:
-    """Take out the entries that the problems name, the last first; a step becomes something a person does."""
-    places = {
-        (found[1], int(found[2]) if found[2] else -1): one for one in problems if (found := PLACE.match(one.path))
+def _drop_invalid_fields(fields: Fields, problems: tuple[Problem, ...], omissions: list[str]) -> None:
+    """Remove the entries that `problems` refer to, last first. An invalid step becomes a manual step."""
+    problems_by_field = {
+        (match[1], int(match[2]) if match[2] else -1): problem
+        for problem in problems
+        if (match := FIELD_PATH_RE.match(problem.path))
     }
-    if not places:
-        longest = max(
-            (name for name in fields if name not in NEEDED), key=lambda name: len(str(fields[name])), default=""
+    if not problems_by_field:
+        largest_field = max(
+            (name for name in fields if name not in REQUIRED_FIELDS),
+            key=lambda name: len(str(fields[name])),
+            default="",
         )
-        places = {(longest or "steps", -1): problems[0]}
-    for (name, at), problem in sorted(places.items(), reverse=True):
+        problems_by_field = {(largest_field or "steps", -1): problems[0]}
+    for (name, index), problem in sorted(problems_by_field.items(), reverse=True):
         value = fields.get(name)
-        if name in UNNAMED:
-            fields[name] = UNNAMED[name]
+        if name in FALLBACK_IDENTITY:
+            fields[name] = FALLBACK_IDENTITY[name]
         elif name == "steps":
-            fields["steps"] = _by_hand(value, at)
-        elif isinstance(value, list) and 0 <= at < len(value):
-            del value[at]
+            fields["steps"] = _make_step_manual(value, index)
+        elif isinstance(value, list) and 0 <= index < len(value):
+            del value[index]
         else:
             fields.pop(name, None)
-        left_out.append(f"{problem.path[:80] or name}: {problem.message}")
+        omissions.append(f"{problem.path[:80] or name}: {problem.message}")
 
 
-def _by_hand(steps: Any, at: int) -> list[Fields]:
-    """Return the steps with one of them as words; or a single one where that cannot help."""
-    if not isinstance(steps, list) or not 0 <= at < len(steps) or steps[at].keys() == {"name", "human"}:
-        return [FOLLOW]
-    step = steps[at]
-    name = " ".join(str(step.get("name", "")).split())[:120] or FOLLOW["name"]
-    steps[at] = {"name": name, "human": literal(str(step.get("human") or name))[:5_000]}
+def _make_step_manual(steps: Any, index: int) -> list[Fields]:
+    """Replace the step at `index` with a manual step. If that cannot help, return only the fallback step."""
+    if not isinstance(steps, list) or not 0 <= index < len(steps) or steps[index].keys() == {"name", "human"}:
+        return [FALLBACK_STEP]
+    step = steps[index]
+    name = " ".join(str(step.get("name", "")).split())[:120] or FALLBACK_STEP["name"]
+    steps[index] = {"name": name, "human": escape_braces(str(step.get("human") or name))[:5_000]}
     return steps

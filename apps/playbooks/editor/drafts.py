@@ -1,4 +1,4 @@
-"""What the editor does with a text: save it as a draft, publish it, and say what there is to correct."""
+"""Editor operations on a playbook's YAML: preview, save as a draft, and publish."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.editor import sections
-from apps.playbooks.editor.sections import Part
-from apps.playbooks.file_format.difference import Difference, difference
+from apps.playbooks.editor.sections import EditorSection
+from apps.playbooks.file_format.difference import Difference, diff_playbooks
 from apps.playbooks.file_format.parser import parse
-from apps.playbooks.linter.linter import Report, report
+from apps.playbooks.linter.linter import LintReport, build_report
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.publication import Reasons, ReasonsMissing
-from apps.playbooks.yaml_text.problems import Invalid, Problem
-from apps.timeline.exceptions import Refused
+from apps.playbooks.publication import Justifications, JustificationsMissingError
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
+from apps.timeline.exceptions import ApplicationError
 
-EMPTY = """\
+STARTER_PLAYBOOK = """\
 version: 1
 slug: my-rollback
 name: My rollback
@@ -38,60 +38,60 @@ steps:
 
 @dataclass(frozen=True)
 class Preview:
-    """What can be said of a text: that it is no playbook yet, or what is found in it and changed."""
+    """The result of validating editor text: either parse problems, or the lint report and the diff."""
 
     problems: tuple[Problem, ...] = ()
     definition: Definition | None = None
-    report: Report = field(default_factory=lambda: Report((), 0))
+    report: LintReport = field(default_factory=lambda: LintReport((), 0))
     difference: Difference | None = None
     compared_with: int | None = None
 
     @property
-    def stops(self) -> int:
-        """Return how many things stop publication."""
+    def blocker_count(self) -> int:
+        """Return the number of errors that block publication."""
         return len(self.problems) or len(self.report.errors)
 
 
-def preview(content: str, published: Revision | None, catalogue: Catalogue) -> Preview:
-    """Return what the side of the editor shows for a text; nothing is saved."""
+def build_preview(content: str, published: Revision | None, catalogue: Catalogue) -> Preview:
+    """Parse, lint and diff `content` for the editor's side panel. Nothing is saved."""
     content = content.replace("\r\n", "\n")
     try:
         definition = parse(content)
-    except Invalid as invalid:
-        return Preview(problems=invalid.problems)
-    changed = None
+    except InvalidPlaybookError as error:
+        return Preview(problems=error.problems)
+    diff = None
     if published is not None:
-        old = library.definition_of(published)
-        changed = difference(old, definition, old_text=published.content, new_text=content)
-    return Preview((), definition, report(definition, catalogue), changed, published.number if published else None)
+        published_definition = library.get_definition(published)
+        diff = diff_playbooks(published_definition, definition, old_text=published.content, new_text=content)
+    return Preview((), definition, build_report(definition, catalogue), diff, published.number if published else None)
 
 
-def starting_text(playbook: Playbook) -> tuple[str, Revision | None]:
-    """Return the text the editor opens with, and the draft it belongs to, if there is one."""
-    draft = library.newest_draft(playbook)
+def get_editor_content(playbook: Playbook) -> tuple[str, Revision | None]:
+    """Return the text that the editor opens with, and the draft it comes from, if any."""
+    draft = library.find_latest_draft(playbook)
     if draft is not None:
         return draft.content, draft
-    return (playbook.published.content if playbook.published else EMPTY), None
+    return (playbook.published.content if playbook.published else STARTER_PLAYBOOK), None
 
 
-def seen_in(playbook: Playbook, draft: Revision | None) -> dict[str, int | None]:
-    """Return what `save` compares: the revision the editor opens with and, of a draft, how often it was changed."""
-    shown = draft or playbook.published
-    return {"number": shown.number if shown else None, "edits": draft.edits if draft else None}
+def get_version_fields(playbook: Playbook, draft: Revision | None) -> dict[str, int | None]:
+    """Return the optimistic locking fields for `save`: the revision number and, for a draft, its edit count."""
+    revision = draft or playbook.published
+    return {"number": revision.number if revision else None, "edits": draft.edits if draft else None}
 
 
 @transaction.atomic
 def save(playbook: Playbook, *, by: Any, content: str, number: int | None, edits: int | None) -> Revision:
-    """Save the editor's text over the draft the writer saw, or as a new draft of the published revision they saw.
+    """Save `content` to the current draft, or as a new draft based on the published revision.
 
-    `number` and `edits` are from `seen_in`. Raises Refused with the difference when somebody else saved or published in
-    between; what lifecycle raises besides.
+    `number` and `edits` come from `get_version_fields` and provide optimistic locking. Raises `ApplicationError`, with
+    the diff, if another user saved or published in the meantime. Errors from `lifecycle` propagate.
     """
-    draft = library.newest_draft(playbook)
+    draft = library.find_latest_draft(playbook)
     if draft is None and edits is None:
-        return _first_draft(playbook, by=by, content=content, number=number)
+        return _create_first_draft(playbook, by=by, content=content, number=number)
     if draft is None or draft.number != number:
-        raise _another_draft(playbook, draft, content)
+        raise _build_draft_conflict(playbook, draft, content)
     return lifecycle.revise(draft, by=by, content=content, edits=edits if edits is not None else -1)
 
 
@@ -99,76 +99,80 @@ def save(playbook: Playbook, *, by: Any, content: str, number: int | None, edits
 def save_and_publish(
     playbook: Playbook, *, by: Any, content: str, number: int | None, edits: int | None, comment: str
 ) -> Revision:
-    """Save the text and publish exactly it; neither happens where one of them is refused.
+    """Save and publish `content` atomically: if either is rejected, neither happens.
 
-    Where only reasons for warnings are missing it is saved and stays a draft: they are given on its page.
+    If only justifications for warnings are missing, it is saved as a draft; they are entered on the revision's page.
     """
     revision = save(playbook, by=by, content=content, number=number, edits=edits)
     try:
         with transaction.atomic():
-            return lifecycle.publish(revision, by=by, comment=comment, said=Reasons())
-    except ReasonsMissing:
+            return lifecycle.publish(revision, by=by, comment=comment, said=Justifications())
+    except JustificationsMissingError:
         return revision
 
 
 @transaction.atomic
-def save_part(playbook: Playbook, part: Part, *, by: Any, said: Mapping[str, Any], seen: str) -> Revision:
-    """Save what one page of the editor says; what others changed elsewhere meanwhile stays.
+def save_section(
+    playbook: Playbook, section: EditorSection, *, by: Any, values: Mapping[str, Any], expected_digest: str
+) -> Revision:
+    """Save one editor section, keeping concurrent changes to other sections.
 
-    `seen` is the digest of the part as the writer saw it. Raises Refused with the difference where somebody changed the
-    same part, and Unacceptable with the problems.
+    `expected_digest` is the section's digest when the form was loaded. Raises `ApplicationError`, with the diff, if the
+    same section changed since, and `InvalidInputError` if the result is invalid.
     """
-    content, draft = starting_text(playbook)
-    text = sections.put(part, content, said)
-    if sections.digest(part, content) != seen:
-        raise _same_part_changed(part, content, text)
-    return save(playbook, by=by, content=text, **seen_in(playbook, draft))
+    content, draft = get_editor_content(playbook)
+    new_content = sections.apply_values(section, content, values)
+    if sections.compute_digest(section, content) != expected_digest:
+        raise _build_section_conflict(section, content, new_content)
+    return save(playbook, by=by, content=new_content, **get_version_fields(playbook, draft))
 
 
 def create(organisation: Organisation, *, by: Any, content: str) -> Revision:
-    """Save the text of a new playbook. Raises Refused where the slug is taken."""
-    _, definition = lifecycle.read(content)
+    """Save a new playbook as a draft. Raises `ApplicationError` if the slug is taken."""
+    _, definition = lifecycle.parse_content(content)
     if library.exists(organisation.pk, definition.slug):
-        raise Refused(f"There is already a playbook called “{definition.slug}”. Edit it, or take another slug.")
-    return lifecycle.draft(organisation, by=by, content=content)
+        raise ApplicationError(
+            f"There is already a playbook called “{definition.slug}”. Edit it, or take another slug."
+        )
+    return lifecycle.create_draft(organisation, by=by, content=content)
 
 
-def _first_draft(playbook: Playbook, *, by: Any, content: str, number: int | None) -> Revision:
-    _, definition = lifecycle.read(content)
+def _create_first_draft(playbook: Playbook, *, by: Any, content: str, number: int | None) -> Revision:
+    _, definition = lifecycle.parse_content(content)
     if definition.slug != playbook.slug:
-        raise lifecycle.other_slug(playbook)
-    made = lifecycle.draft(playbook.organisation, by=by, content=content)  # it holds the playbook from here on
-    if (made.based_on.number if made.based_on else None) != number:
-        raise _another_draft(playbook, None, content)
-    return made
+        raise lifecycle.build_slug_mismatch_error(playbook)
+    draft = lifecycle.create_draft(playbook.organisation, by=by, content=content)  # locks the playbook
+    if (draft.based_on.number if draft.based_on else None) != number:
+        raise _build_draft_conflict(playbook, None, content)
+    return draft
 
 
-def _same_part_changed(part: Part, theirs: str, mine: str) -> Refused:
+def _build_section_conflict(section: EditorSection, their_content: str, our_content: str) -> ApplicationError:
     try:
-        told = difference(parse(theirs), parse(mine)).sentences
-    except Invalid:
-        told = ()
-    return Refused(
-        f"Somebody changed “{part.title}” while you were writing. Your text is not saved, but still here. "
+        changes = diff_playbooks(parse(their_content), parse(our_content)).sentences
+    except InvalidPlaybookError:
+        changes = ()
+    return ApplicationError(
+        f"Somebody changed “{section.title}” while you were writing. Your text is not saved, but still here. "
         "Compare both, then save again.",
         code="changed_meanwhile",
-        difference=list(told),
+        difference=list(changes),
     )
 
 
-def _another_draft(playbook: Playbook, draft: Revision | None, content: str) -> Refused:
-    """Say that the ground moved: somebody began, published or discarded a draft."""
+def _build_draft_conflict(playbook: Playbook, draft: Revision | None, content: str) -> ApplicationError:
+    """Return the conflict error for a draft that another user started, published or discarded."""
     if draft is None:
-        return Refused(
+        return ApplicationError(
             "What you began from was published anew or discarded meanwhile. Your text was not saved. "
             "See the difference to what is published, then save it as a new draft.",
             code="changed_meanwhile",
         )
-    _, definition = lifecycle.read(content)
-    told = difference(library.definition_of(draft), definition).sentences
-    return Refused(
+    _, definition = lifecycle.parse_content(content)
+    changes = diff_playbooks(library.get_definition(draft), definition).sentences
+    return ApplicationError(
         f"Somebody else began revision {draft.number} meanwhile. Your text was not saved. "
         "See the difference, then save over it.",
         code="changed_meanwhile",
-        difference=list(told),
+        difference=list(changes),
     )

@@ -1,4 +1,4 @@
-"""Set single fields inside the text of a playbook; every line that does not belong to them stays as it was."""
+"""Update individual fields in a playbook's YAML while leaving all other lines untouched."""
 
 from __future__ import annotations
 
@@ -15,166 +15,170 @@ from ruamel.yaml.scalarstring import DoubleQuotedScalarString, LiteralScalarStri
 
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.yaml_text import reader
-from apps.playbooks.yaml_text.writer import emit, is_plain
+from apps.playbooks.yaml_text.writer import emit, is_plain_scalar
 
-FIRST_ENTRY = re.compile(r"^( *)- ", re.MULTILINE)
+LIST_ITEM_RE = re.compile(r"^( *)- ", re.MULTILINE)
 
 
 @dataclass(frozen=True)
-class Section:
-    """The lines of one field, from 0; `end` is the first line behind them."""
+class LineRange:
+    """The zero-based line range of one field. `end` is exclusive."""
 
     start: int
     end: int
 
 
 def set_fields(content: str, fields: Mapping[str, Any]) -> str:
-    """Return the text with these fields of the playbook set; None or something empty removes one.
+    """Return `content` with the given top-level fields set. None or an empty value removes a field.
 
-    `content` must be readable as YAML. A text that is one long mapping in braces is written anew.
+    `content` must be valid YAML. A document that is a single flow mapping is re-emitted in full.
     """
     for name, value in fields.items():
-        said = reader.read(content).plain()
-        if said.get(name) != (value or None):
-            content = _set(content, said, name, value)
+        document = reader.parse_yaml(content).to_python()
+        if document.get(name) != (value or None):
+            content = _set_field(content, document, name, value)
     return content
 
 
-def sections(content: str) -> dict[str, Section] | None:
-    """Return where each field stands, or None where fields share their lines."""
-    root = reader.read(content)
+def find_field_ranges(content: str) -> dict[str, LineRange] | None:
+    """Return the line range of each top-level field, or None if fields share lines."""
+    root = reader.parse_yaml(content)
     if not isinstance(root.value, dict):
         return None
     lines = content.split("\n")
     starts = {name: (node.key_line or 0) - 1 for name, node in root.value.items()}
-    own = len(set(starts.values())) == len(starts)
-    if not own or any(lines[at][:1] in {" ", "{", "?", ""} for at in starts.values()):
+    on_separate_lines = len(set(starts.values())) == len(starts)
+    if not on_separate_lines or any(lines[index][:1] in {" ", "{", "?", ""} for index in starts.values()):
         return None
-    order = sorted(starts.values())
-    ends = dict(zip(order, [*order[1:], len(lines)], strict=True))
-    return {name: Section(start, _without_gap(lines, start, ends[start])) for name, start in starts.items()}
+    sorted_starts = sorted(starts.values())
+    ends = dict(zip(sorted_starts, [*sorted_starts[1:], len(lines)], strict=True))
+    return {
+        name: LineRange(start, _trim_trailing_comments(lines, start, ends[start])) for name, start in starts.items()
+    }
 
 
-def _without_gap(lines: list[str], start: int, end: int) -> int:
-    """Leave blank lines and comments that stand before the next field to that field."""
+def _trim_trailing_comments(lines: list[str], start: int, end: int) -> int:
+    """Return `end` moved up past blank lines and comments, which belong to the next field."""
     while end > start + 1 and (not lines[end - 1].strip() or lines[end - 1].startswith("#")):
         end -= 1
     return end
 
 
-def _set(content: str, said: dict[str, Any], name: str, value: Any) -> str:
-    found = sections(content)
-    if found is None:
-        whole = {**said, name: value}
-        return emit({key: one for key, one in whole.items() if one not in (None, "", [], {})})
+def _set_field(content: str, document: dict[str, Any], name: str, value: Any) -> str:
+    ranges = find_field_ranges(content)
+    if ranges is None:
+        updated = {**document, name: value}
+        return emit({key: field_value for key, field_value in updated.items() if field_value not in (None, "", [], {})})
     lines = content.split("\n")
-    if name not in found:
-        at = _place_of(name, found)
-        return "\n".join([*lines[:at], *_emitted(name, value), *lines[at:]])
-    place = found[name]
-    old = "\n".join(lines[place.start : place.end]) + "\n"
-    new = _emitted(name, value) if value not in (None, "", [], {}) else []
-    if new and (merged := _merged(old, name, value)):
-        new = merged
-    return "\n".join([*lines[: place.start], *new, *lines[place.end :]])
+    if name not in ranges:
+        index = _find_insert_line(name, ranges)
+        return "\n".join([*lines[:index], *_emit_field(name, value), *lines[index:]])
+    field_range = ranges[name]
+    old_text = "\n".join(lines[field_range.start : field_range.end]) + "\n"
+    new_lines = _emit_field(name, value) if value not in (None, "", [], {}) else []
+    if new_lines and (merged := _merge_field(old_text, name, value)):
+        new_lines = merged
+    return "\n".join([*lines[: field_range.start], *new_lines, *lines[field_range.end :]])
 
 
-def _place_of(name: str, found: Mapping[str, Section]) -> int:
-    """Return before which line a new field belongs: behind the last one that is usually written before it."""
+def _find_insert_line(name: str, ranges: Mapping[str, LineRange]) -> int:
+    """Return the line at which to insert a new field: after the last field that precedes it in the schema."""
     order = list(json_schema()["properties"])
-    before = [found[one].end for one in order[: order.index(name)] if one in found]
-    return max(before[-1:] or [min(place.start for place in found.values())])
+    preceding_ends = [ranges[field_name].end for field_name in order[: order.index(name)] if field_name in ranges]
+    return max(preceding_ends[-1:] or [min(field_range.start for field_range in ranges.values())])
 
 
-def _emitted(name: str, value: Any) -> list[str]:
+def _emit_field(name: str, value: Any) -> list[str]:
     return emit({name: value}).removesuffix("\n").split("\n")
 
 
-def _merged(old: str, name: str, value: Any) -> list[str]:
-    """Return the field's lines with the new value put into the old text, or nothing where that does not work out."""
+def _merge_field(old_text: str, name: str, value: Any) -> list[str]:
+    """Return the field's lines with `value` merged into the existing YAML, or an empty list if that fails."""
     yaml = YAML(typ="rt", pure=True)
     yaml.preserve_quotes, yaml.width = True, 1_000_000
-    offset = len(first[1]) if (first := FIRST_ENTRY.search(old)) else 2
+    offset = len(first_item[1]) if (first_item := LIST_ITEM_RE.search(old_text)) else 2
     yaml.indent(mapping=2, sequence=offset + 2, offset=offset)
-    written = StringIO()
+    buffer = StringIO()
     try:
-        whole = yaml.load(old)
-        whole[name] = merge(whole[name], value)
-        yaml.dump(whole, written)
+        document = yaml.load(old_text)
+        document[name] = merge(document[name], value)
+        yaml.dump(document, buffer)
     except YAMLError:
         return []
-    text = written.getvalue()
-    same = reader.read(text).plain() == {name: value}
-    return text.rstrip("\n").split("\n") if same else []
+    text = buffer.getvalue()
+    round_trips = reader.parse_yaml(text).to_python() == {name: value}
+    return text.rstrip("\n").split("\n") if round_trips else []
 
 
 def merge(old: Any, new: Any) -> Any:
-    """Return the new value made of the old nodes where they say the same, so that their comments stay."""
+    """Return `new`, reusing the unchanged nodes of `old` so that their comments are preserved."""
     if old == new and type(old) is not bool:
         return old
     if isinstance(old, CommentedMap) and isinstance(new, dict):
         for name in [name for name in old if name not in new]:
             del old[name]
         for name, value in new.items():
-            old[name] = merge(old[name], value) if name in old else written(value)
+            old[name] = merge(old[name], value) if name in old else to_yaml_value(value)
         return old
     if isinstance(old, CommentedSeq) and isinstance(new, list):
-        return _merged_list(old, new)
-    return written(new)
+        return _merge_list(old, new)
+    return to_yaml_value(new)
 
 
-def written(value: Any) -> Any:
-    """Return a new value as it is written: long texts as blocks, others in quotes only where they need them."""
+def to_yaml_value(value: Any) -> Any:
+    """Apply YAML styles to a new value: multi-line text as a block, other strings quoted only if necessary."""
     if isinstance(value, dict):
-        return {name: written(child) for name, child in value.items()}
+        return {name: to_yaml_value(child) for name, child in value.items()}
     if isinstance(value, list):
-        return [written(child) for child in value]
-    if not isinstance(value, str) or is_plain(value):
+        return [to_yaml_value(child) for child in value]
+    if not isinstance(value, str) or is_plain_scalar(value):
         return value
-    clean = "\n" in value and all(line == line.rstrip() for line in value.split("\n")) and not value[0].isspace()
-    return LiteralScalarString(value) if clean else DoubleQuotedScalarString(value)
+    fits_literal_block = (
+        "\n" in value and all(line == line.rstrip() for line in value.split("\n")) and not value[0].isspace()
+    )
+    return LiteralScalarString(value) if fits_literal_block else DoubleQuotedScalarString(value)
 
 
-def _merged_list(old: CommentedSeq, new: list[Any]) -> CommentedSeq:
-    """Take over entries that are still there, and change in its place what only changed."""
-    left = list(range(len(old)))
+def _merge_list(old: CommentedSeq, new: list[Any]) -> CommentedSeq:
+    """Merge lists by reusing equal entries and updating changed entries in place."""
+    unmatched = list(range(len(old)))
     origins: list[int | None] = []
     for value in new:
-        same = next((at for at in left if old[at] == value), None)
-        origins.append(same)
-        if same is not None:
-            left.remove(same)
-    made = CommentedSeq()
-    for at, (value, origin) in enumerate(zip(new, origins, strict=True)):
-        if origin is None and at in left:
-            left.remove(at)
-            origin = at
-        made.append(written(value) if origin is None else merge(old[origin], value))
+        match_index = next((index for index in unmatched if old[index] == value), None)
+        origins.append(match_index)
+        if match_index is not None:
+            unmatched.remove(match_index)
+    merged = CommentedSeq()
+    for index, (value, origin) in enumerate(zip(new, origins, strict=True)):
+        if origin is None and index in unmatched:
+            unmatched.remove(index)
+            origin = index
+        merged.append(to_yaml_value(value) if origin is None else merge(old[origin], value))
         if origin is not None and origin in old.ca.items:
-            made.ca.items[at] = old.ca.items[origin]
-    made.ca.comment = old.ca.comment
+            merged.ca.items[index] = old.ca.items[origin]
+    merged.ca.comment = old.ca.comment
     if old.fa.flow_style():
-        made.fa.set_flow_style()
-    return made
+        merged.fa.set_flow_style()
+    return merged
 
 
-def change_step(content: str, position: int, fields: dict[str, Any]) -> str:
-    """Return the text with the fields of step `position` (from 1) set; None removes a field.
+def update_step(content: str, position: int, fields: dict[str, Any]) -> str:
+    """Return `content` with `fields` set on the step at `position` (1-based). None removes a field.
 
-    Mappings are merged field by field. `content` must be a text that `parse` accepts.
+    Mappings are merged recursively. `content` must be a valid playbook.
     """
-    steps = reader.read(content).plain()["steps"]
-    steps[position - 1] = _with(steps[position - 1], fields)
+    steps = reader.parse_yaml(content).to_python()["steps"]
+    steps[position - 1] = _deep_update(steps[position - 1], fields)
     return set_fields(content, {"steps": steps})
 
 
-def _with(old: dict[str, Any], fields: dict[str, Any]) -> dict[str, Any]:
-    new = dict(old)
+def _deep_update(original: dict[str, Any], fields: dict[str, Any]) -> dict[str, Any]:
+    updated = dict(original)
     for name, value in fields.items():
         if value is None:
-            new.pop(name, None)
+            updated.pop(name, None)
         elif isinstance(value, dict):
-            new[name] = _with(new[name] if isinstance(new.get(name), dict) else {}, value)
+            updated[name] = _deep_update(updated[name] if isinstance(updated.get(name), dict) else {}, value)
         else:
-            new[name] = value.replace("\r\n", "\n") if isinstance(value, str) else value
-    return new
+            updated[name] = value.replace("\r\n", "\n") if isinstance(value, str) else value
+    return updated

@@ -1,4 +1,4 @@
-"""The form field for each shape that is filled in at once."""
+"""Build the Django form field for each non-nested `FieldSpec`."""
 
 from __future__ import annotations
 
@@ -9,47 +9,47 @@ from typing import Any
 
 from django import forms
 
-from apps.accounts.parsing.form_fields import LengthField
-from apps.playbooks.definition.conditions import FACTS, VALUED, Condition
+from apps.accounts.parsing.form_fields import DurationField
+from apps.playbooks.definition.conditions import COMPARISON_FACTS, FACT_DESCRIPTIONS, Condition
 from apps.playbooks.definition.playbook import SEVERITIES
-from apps.playbooks.editor.form_shapes import Shape
-from apps.playbooks.editor.labels import choice_word
+from apps.playbooks.editor.field_specs import FieldSpec
+from apps.playbooks.editor.labels import get_choice_label
 from apps.providers.views.forms import LinesField, NumberField
 
 Choices = list[tuple[str, str]]
 
 
-CONDITIONS: Choices = [
-    (str(one), one.in_words())
-    for fact in FACTS
-    for one in (
+CONDITION_CHOICES: Choices = [
+    (str(condition), condition.describe())
+    for fact in FACT_DESCRIPTIONS
+    for condition in (
         [Condition(fact, severity) for severity in SEVERITIES]
-        if fact in VALUED
+        if fact in COMPARISON_FACTS
         else [Condition(fact), Condition(fact, negated=True)]
     )
 ]
 
 
 @dataclass(frozen=True)
-class Offered:
-    """What can be chosen here: roles of people, other playbooks, and what connections can be asked; (value, words)."""
+class AvailableChoices:
+    """The `(value, label)` choices available in the editor: roles, other playbooks and provider checks."""
 
     roles: Choices = field(default_factory=list)
     playbooks: Choices = field(default_factory=list)
-    questions: Choices = field(default_factory=list)
+    checks: Choices = field(default_factory=list)
 
 
-class Kept(forms.CharField):
-    """What has no field of its own and goes along unseen, as JSON."""
+class HiddenJSONField(forms.CharField):
+    """Round-trips a value that has no form control as JSON in a hidden input."""
 
     widget = forms.HiddenInput
 
     def prepare_value(self, value: Any) -> Any:
-        """Show the value as JSON."""
+        """Serialize the value as JSON."""
         return value if value is None or isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
     def clean(self, value: Any) -> Any:
-        """Return the value again. Whoever changed it on the way gets an error."""
+        """Parse the JSON. Raises `ValidationError` if it is malformed."""
         text = super().clean(value)
         try:
             return json.loads(text) if text else None
@@ -57,100 +57,117 @@ class Kept(forms.CharField):
             raise forms.ValidationError("This cannot be read any more. Edit it in the text.") from None
 
 
-def field_for(shape: Shape, value: Any, offered: Offered) -> forms.Field:
-    """Return the field of a shape, filled with what the playbook says."""
-    shared = {"label": shape.title, "help_text": shape.hint, "required": False, "initial": value}
-    return MAKERS[shape.kind](shape, shared, offered)
+def build_field(spec: FieldSpec, value: Any, available: AvailableChoices) -> forms.Field:
+    """Return the form field for `spec`, with `value` as its initial value."""
+    field_kwargs = {"label": spec.title, "help_text": spec.hint, "required": False, "initial": value}
+    return FIELD_BUILDERS[spec.kind](spec, field_kwargs, available)
 
 
-def _line(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    return forms.CharField(max_length=int(shape.most or 0) or None, **shared)
+def _build_line_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+    return forms.CharField(max_length=int(spec.most or 0) or None, **field_kwargs)
 
 
-def _text(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    if isinstance(shared["initial"], list):  # what is filled in already, where several texts are asked for
-        shared["initial"] = "\n".join(map(str, shared["initial"]))
-    return forms.CharField(widget=forms.Textarea(attrs={"rows": 2}), strip=False, **shared)
+def _build_text_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+    if isinstance(field_kwargs["initial"], list):  # the default of a list input
+        field_kwargs["initial"] = "\n".join(map(str, field_kwargs["initial"]))
+    return forms.CharField(widget=forms.Textarea(attrs={"rows": 2}), strip=False, **field_kwargs)
 
 
-def _whole(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    limits = {"min_value": shape.least, "max_value": shape.most}
-    shared |= {name: int(one) for name, one in limits.items() if one is not None}
-    unit = shape.name.rpartition("_")[2]
-    return LengthField(unit=unit, **shared) if unit in ("minutes", "seconds") else forms.IntegerField(**shared)
+def _build_integer_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+    limits = {"min_value": spec.least, "max_value": spec.most}
+    field_kwargs |= {name: int(limit) for name, limit in limits.items() if limit is not None}
+    unit = spec.name.rpartition("_")[2]
+    return (
+        DurationField(unit=unit, **field_kwargs)
+        if unit in ("minutes", "seconds")
+        else forms.IntegerField(**field_kwargs)
+    )
 
 
-def _lines(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    shared["initial"] = [" ".join(str(line).split()) for line in shared["initial"] or ()]
-    return LinesField(widget=forms.Textarea(attrs={"rows": 3}), **shared)
+def _build_lines_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+    field_kwargs["initial"] = [" ".join(str(line).split()) for line in field_kwargs["initial"] or ()]
+    return LinesField(widget=forms.Textarea(attrs={"rows": 3}), **field_kwargs)
 
 
-def _choice(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    words = [(word, choice_word(word)) for word in shape.words]
-    shared["initial"] = shared["initial"] or shape.usual
-    return forms.ChoiceField(choices=words if shape.usual else [("", "Not said"), *words], **shared)
+def _build_choice_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+    choices = [(option, get_choice_label(option)) for option in spec.words]
+    field_kwargs["initial"] = field_kwargs["initial"] or spec.usual
+    return forms.ChoiceField(choices=choices if spec.usual else [("", "Not said"), *choices], **field_kwargs)
 
 
-def _choices(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    words = [(word, choice_word(word)) for word in shape.words]
-    return forms.MultipleChoiceField(choices=words, widget=forms.CheckboxSelectMultiple, **shared)
+def _build_multiple_choice_field(
+    spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices
+) -> forms.Field:
+    choices = [(option, get_choice_label(option)) for option in spec.words]
+    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **field_kwargs)
 
 
-def _roles(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    choices = with_said(offered.roles, shared["initial"] or ())
-    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **shared)
+def _build_roles_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+    choices = with_current_values(available.roles, field_kwargs["initial"] or ())
+    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **field_kwargs)
 
 
-def _one_of(choices: Callable[[Offered], Choices]) -> Callable[..., forms.Field]:
-    def made(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-        said = [shared["initial"]] if shared["initial"] else []
-        return forms.ChoiceField(choices=[("", "None"), *with_said(choices(offered), said)], **shared)
+def _make_select_builder(get_choices: Callable[[AvailableChoices], Choices]) -> Callable[..., forms.Field]:
+    def build(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+        current = [field_kwargs["initial"]] if field_kwargs["initial"] else []
+        return forms.ChoiceField(
+            choices=[("", "None"), *with_current_values(get_choices(available), current)], **field_kwargs
+        )
 
-    return made
-
-
-def _conditions(shape: Shape, shared: dict[str, Any], offered: Offered) -> forms.Field:
-    said = shared["initial"] or []
-    shared["initial"] = [said] if isinstance(said, str) else said
-    choices = with_said(CONDITIONS, shared["initial"])
-    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **shared)
+    return build
 
 
-def with_said(choices: Choices, said: Any) -> Choices:
-    """Return the choices, and behind them what the playbook says although it cannot be chosen here."""
-    known = {value for value, _ in choices}
-    return [*choices, *((str(one), f"{one} (not known here)") for one in said if str(one) not in known)]
+def _build_conditions_field(spec: FieldSpec, field_kwargs: dict[str, Any], available: AvailableChoices) -> forms.Field:
+    initial = field_kwargs["initial"] or []
+    field_kwargs["initial"] = [initial] if isinstance(initial, str) else initial
+    choices = with_current_values(CONDITION_CHOICES, field_kwargs["initial"])
+    return forms.MultipleChoiceField(choices=choices, widget=forms.CheckboxSelectMultiple, **field_kwargs)
 
 
-MAKERS: Mapping[str, Callable[..., forms.Field]] = {
-    "line": _line,
-    "text": _text,
-    "whole": _whole,
-    "number": lambda shape, shared, offered: NumberField(min_value=shape.least, max_value=shape.most, **shared),
-    "yes_no": lambda shape, shared, offered: forms.BooleanField(**shared),
-    "lines": _lines,
-    "choice": _choice,
-    "choices": _choices,
-    "roles": _roles,
-    "conditions": _conditions,
-    "role": _one_of(lambda offered: offered.roles),
-    "playbook": _one_of(lambda offered: offered.playbooks),
-    "question": _one_of(lambda offered: offered.questions),
-    "free": lambda shape, shared, offered: Kept(**shared),
+def with_current_values(choices: Choices, current_values: Any) -> Choices:
+    """Return `choices`, followed by any current values that are not among them."""
+    valid_values = {value for value, _ in choices}
+    return [
+        *choices,
+        *(
+            (str(current), f"{current} (not known here)")
+            for current in current_values
+            if str(current) not in valid_values
+        ),
+    ]
+
+
+FIELD_BUILDERS: Mapping[str, Callable[..., forms.Field]] = {
+    "line": _build_line_field,
+    "text": _build_text_field,
+    "whole": _build_integer_field,
+    "number": lambda spec, field_kwargs, available: NumberField(
+        min_value=spec.least, max_value=spec.most, **field_kwargs
+    ),
+    "yes_no": lambda spec, field_kwargs, available: forms.BooleanField(**field_kwargs),
+    "lines": _build_lines_field,
+    "choice": _build_choice_field,
+    "choices": _build_multiple_choice_field,
+    "roles": _build_roles_field,
+    "conditions": _build_conditions_field,
+    "role": _make_select_builder(lambda available: available.roles),
+    "playbook": _make_select_builder(lambda available: available.playbooks),
+    "question": _make_select_builder(lambda available: available.checks),
+    "free": lambda spec, field_kwargs, available: HiddenJSONField(**field_kwargs),
 }
 
 
 class ListField(forms.CharField):
-    """Texts, one a line. A single placeholder stays a single text: it becomes a list when it is filled."""
+    """A list of strings, one per line. A lone placeholder stays a string, because it expands to a list."""
 
     widget = forms.Textarea
 
     def prepare_value(self, value: Any) -> Any:
-        """Show a list as lines."""
+        """Join a list into lines."""
         return "\n".join(value) if isinstance(value, (list, tuple)) else value
 
     def clean(self, value: Any) -> Any:
-        """Return a text for one placeholder, else the lines as a list."""
+        """Return a lone placeholder as a string, otherwise the non-blank lines as a list."""
         lines = [line.strip() for line in super().clean(value).splitlines() if line.strip()]
-        alone = len(lines) == 1 and lines[0].startswith("{") and lines[0].endswith("}")
-        return lines[0] if alone else lines
+        is_placeholder = len(lines) == 1 and lines[0].startswith("{") and lines[0].endswith("}")
+        return lines[0] if is_placeholder else lines

@@ -1,4 +1,4 @@
-"""What people type in the editor."""
+"""Forms for the playbook editor, document import and publication."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from typing import Any
 
 from django import forms
 
-from apps.playbooks.documents.source import LARGEST_BYTES
-from apps.playbooks.lifecycle import LONGEST_COMMENT
+from apps.playbooks.documents.source import MAX_DOCUMENT_BYTES
+from apps.playbooks.lifecycle import MAX_COMMENT_LENGTH
 from apps.playbooks.linter.findings import Finding
-from apps.playbooks.linter.linter import Report
-from apps.playbooks.publication import LONGEST_REASON, Kept, Reasons
+from apps.playbooks.linter.linter import LintReport
+from apps.playbooks.publication import MAX_REASON_LENGTH, Justifications, StoredJustification
 
 
 class DraftForm(forms.Form):
-    """The whole playbook as text, and which revision the writer saw.
+    """The whole playbook as YAML, with the optimistic locking fields `number` and `edits`.
 
-    `edits` counts changes of a draft; it is empty where the writer began from the published revision.
+    `edits` is the draft's edit count; it is empty if the author started from the published revision.
     """
 
     content = forms.CharField(
@@ -30,7 +30,7 @@ class DraftForm(forms.Form):
     comment = forms.CharField(
         label="What changed and why",
         required=False,
-        max_length=LONGEST_COMMENT,
+        max_length=MAX_COMMENT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
         help_text="Needed to publish. People read it at night.",
     )
@@ -39,7 +39,7 @@ class DraftForm(forms.Form):
 
 
 class DocumentForm(forms.Form):
-    """A document, as a file or pasted."""
+    """A document to import, uploaded or pasted."""
 
     file = forms.FileField(
         label="A file",
@@ -56,17 +56,17 @@ class DocumentForm(forms.Form):
     )
 
     def clean(self) -> dict[str, Any]:
-        """One of both is needed; what is too large is not read at all."""
-        given = super().clean() or {}
-        file = given.get("file")
-        if file is None and not (given.get("text") or "").strip():
+        """Require a file or text, and reject an oversized file without reading it."""
+        cleaned_data = super().clean() or {}
+        file = cleaned_data.get("file")
+        if file is None and not (cleaned_data.get("text") or "").strip():
             raise forms.ValidationError("Choose a file, or paste the text of the document.")
-        if file is not None and file.size > LARGEST_BYTES:
+        if file is not None and file.size > MAX_DOCUMENT_BYTES:
             raise forms.ValidationError(f"“{file.name[:80]}” is larger than 256 KB. Nothing was saved. Split it.")
-        return given
+        return cleaned_data
 
-    def document(self) -> dict[str, Any]:
-        """Return the bytes that were sent, and the name of their file."""
+    def get_document(self) -> dict[str, Any]:
+        """Return the submitted bytes and the file name."""
         file = self.cleaned_data.get("file")
         if file is None:
             return {"data": self.cleaned_data["text"].encode(), "name": ""}
@@ -74,49 +74,64 @@ class DocumentForm(forms.Form):
 
 
 class CorrectionForm(forms.Form):
-    """A button beside some lines of a document: `12 step` puts what begins at line 12 into the draft as a step."""
+    """An import correction: `12 step` reclassifies the block that starts at line 12 as a step."""
 
     wish = forms.RegexField(r"^[0-9]{1,5} [a-z_.]{1,60}$")
 
-    def correction(self) -> dict[str, Any]:
-        """Return the line and what is wished of it. Call it when the form is valid."""
-        line, _, wish = self.cleaned_data["wish"].partition(" ")
-        return {"line": int(line), "wish": wish}
+    def get_correction(self) -> dict[str, Any]:
+        """Return the line number and the chosen correction. The form must be valid."""
+        line, _, choice = self.cleaned_data["wish"].partition(" ")
+        return {"line": int(line), "wish": choice}
 
 
 class PublicationForm(forms.Form):
-    """A comment, one reason for all warnings that have none yet, and one for each of them."""
+    """A publication comment and justifications for new warnings, either shared or one per warning."""
 
     comment = forms.CharField(
         label="What changed and why",
-        max_length=LONGEST_COMMENT,
+        max_length=MAX_COMMENT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
         help_text="People read it at night.",
     )
     edits = forms.IntegerField(required=False, min_value=0, max_value=10**6, widget=forms.HiddenInput)
 
     def __init__(
-        self, data: Mapping[str, Any] | None = None, *, found: Report, earlier: Mapping[str, Kept], **more: Any
+        self,
+        data: Mapping[str, Any] | None = None,
+        *,
+        lint_report: LintReport,
+        earlier_reasons: Mapping[str, StoredJustification],
+        **kwargs: Any,
     ) -> None:
-        super().__init__(data, **more)
-        self.stops = found.errors
-        self.settled = [(finding, earlier[finding.key]) for finding in found.warnings if finding.key in earlier]
-        self.open_findings = [finding for finding in found.warnings if finding.key not in earlier]
+        super().__init__(data, **kwargs)
+        self.blocking_errors = lint_report.errors
+        self.justified_findings = [
+            (finding, earlier_reasons[finding.key])
+            for finding in lint_report.warnings
+            if finding.key in earlier_reasons
+        ]
+        self.open_findings = [finding for finding in lint_report.warnings if finding.key not in earlier_reasons]
         if len(self.open_findings) == 1:
-            self.fields["reason"] = _reason("Why this may stand", required=True)
+            self.fields["reason"] = _build_reason_field("Why this may stand", required=True)
         elif self.open_findings:
-            self.fields["reason"] = _reason("One reason for all that have none of their own", required=False)
-            self.fields |= {one.key: _reason("Why this may stand", required=False) for one in self.open_findings}
+            self.fields["reason"] = _build_reason_field(
+                "One reason for all that have none of their own", required=False
+            )
+            self.fields |= {
+                finding.key: _build_reason_field("Why this may stand", required=False) for finding in self.open_findings
+            }
 
-    def asked(self) -> Iterator[tuple[Finding, forms.BoundField]]:
-        """Yield each finding with the field for its reason."""
-        return ((one, self[one.key if one.key in self.fields else "reason"]) for one in self.open_findings)
+    def iter_reason_fields(self) -> Iterator[tuple[Finding, forms.BoundField]]:
+        """Yield each open finding with the field for its justification."""
+        return (
+            (finding, self[finding.key if finding.key in self.fields else "reason"]) for finding in self.open_findings
+        )
 
-    def said(self) -> Reasons:
-        """Return the reasons that were given. Call it when the form is valid."""
-        each = {one.key: self.cleaned_data.get(one.key, "") for one in self.open_findings}
-        return Reasons(each, self.cleaned_data.get("reason", ""))
+    def get_reasons(self) -> Justifications:
+        """Return the submitted justifications. The form must be valid."""
+        by_finding = {finding.key: self.cleaned_data.get(finding.key, "") for finding in self.open_findings}
+        return Justifications(by_finding, self.cleaned_data.get("reason", ""))
 
 
-def _reason(label: str, *, required: bool) -> forms.CharField:
-    return forms.CharField(label=label, required=required, max_length=LONGEST_REASON)
+def _build_reason_field(label: str, *, required: bool) -> forms.CharField:
+    return forms.CharField(label=label, required=required, max_length=MAX_REASON_LENGTH)

@@ -1,16 +1,15 @@
-"""What each field of a playbook is called on pages and in schema hints, and what to write into it.
+"""Labels and help texts for playbook fields, used on pages and in schema hints.
 
-Plain fields of the playbook itself bring their words along: `playbook.Definition` declares them.
-
-A name means the same wherever it stands; where it does not, the longer name (`checklists.title`) has its own words.
+Plain top-level fields declare theirs in `playbook.Definition`. Keys are field names; a qualified key such as
+`checklists.title` overrides the bare name.
 """
 
 from __future__ import annotations
 
-from apps.playbooks.definition.playbook import plain_fields
+from apps.playbooks.definition.playbook import get_plain_fields
 from apps.playbooks.definition.vocabulary import OnFailure
 
-WORDS: dict[str, tuple[str, str]] = {
+FIELD_LABELS: dict[str, tuple[str, str]] = {
     "name": ("Name", ""),
     "links": ("What to read beside it", ""),
     "contacts": ("Whom to call", ""),
@@ -111,7 +110,7 @@ WORDS: dict[str, tuple[str, str]] = {
 }
 
 
-CHOICES: dict[str, str] = {
+CHOICE_LABELS: dict[str, str] = {
     "rollback": "Back", "forward": "Forward again", "feature": "One feature", "settings": "Settings",
     "application": "The application", "data": "Data", "never": "Never", "possible": "Possibly", "always": "Always",
     "this": "This playbook", "hotfix": "A fix at once", "later": "A fix later", "sign-in": "Signing in",
@@ -121,23 +120,23 @@ CHOICES: dict[str, str] = {
 }  # fmt: skip
 
 
-def words_for(path: str) -> tuple[str, str]:
-    """Return label and hint of a field by its path without numbers, such as `checklists.items.text`."""
-    parts, plain = path.split("."), plain_fields()
-    for known in (".".join(parts[-2:]), parts[-1]):
-        if known in WORDS:
-            return WORDS[known]
-    if parts[-1] in plain:
-        return plain[parts[-1]].label, plain[parts[-1]].hint
+def get_label_and_hint(path: str) -> tuple[str, str]:
+    """Return the label and hint for a field path without indexes, such as `checklists.items.text`."""
+    parts, plain_specs = path.split("."), get_plain_fields()
+    for key in (".".join(parts[-2:]), parts[-1]):
+        if key in FIELD_LABELS:
+            return FIELD_LABELS[key]
+    if parts[-1] in plain_specs:
+        return plain_specs[parts[-1]].label, plain_specs[parts[-1]].hint
     return parts[-1].replace("_", " ").capitalize(), ""
 
 
-def choice_word(word: str) -> str:
-    """Return one of the fixed words of a playbook as people read it."""
-    return CHOICES.get(word, word if word[:1].isupper() else word.replace("_", " ").capitalize())
+def get_choice_label(choice: str) -> str:
+    """Return the display label of a playbook enum value."""
+    return CHOICE_LABELS.get(choice, choice if choice[:1].isupper() else choice.replace("_", " ").capitalize())
 
 
-REACTIONS = {
+ON_FAILURE_LABELS = {
     OnFailure.HALT: "Stop and ask",
     OnFailure.CONTINUE: "Go on",
     OnFailure.COMPENSATE: "Undo completed steps",

@@ -1,4 +1,4 @@
-"""What a new step can do here: what the connections offer, in words, and what needs none."""
+"""The step types that can be added in the editor: built-in ones, and those that connections provide."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from typing import Any
 
 from apps.deployments.connection_roles import ROLES
 from apps.deployments.models import EnvironmentConnection
-from apps.playbooks.definition.catalogue import installed
-from apps.playbooks.shipped import shipped
+from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.shipped import load_built_in
 from apps.playbooks.yaml_text import reader
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-WITHOUT_CONNECTION: dict[str, tuple[str, dict[str, Any]]] = {
+BUILT_IN_STEPS: dict[str, tuple[str, dict[str, Any]]] = {
     "human": (
         "Something a person does",
         {"name": "Look at it yourself", "human": "Say what to do and what to look for."},
@@ -23,52 +23,52 @@ WITHOUT_CONNECTION: dict[str, tuple[str, dict[str, Any]]] = {
         {"name": "It may go on", "approvals": {"all_of": ["technical-lead"], "due_minutes": 10}},
     ),
 }
-Group = tuple[str, list[tuple[str, str]]]
+ChoiceGroup = tuple[str, list[tuple[str, str]]]
 
 
-def offered_steps(organisation_id: Any) -> list[Group]:
-    """Return (heading, [(what, words)]) of every step that can be added, what needs no connection first."""
-    alone = [(what, words) for what, (words, _) in WITHOUT_CONNECTION.items()]
-    return [("Without a connection", alone), *_connected(organisation_id)]
+def list_step_choices(organisation_id: Any) -> list[ChoiceGroup]:
+    """Return `(heading, [(step_type, label)])` groups of the available steps, built-in steps first."""
+    built_in = [(step_type, label) for step_type, (label, _) in BUILT_IN_STEPS.items()]
+    return [("Without a connection", built_in), *_iter_connected_choices(organisation_id)]
 
 
-def new_step(what: str) -> dict[str, Any]:
-    """Return a step that does `what`, filled in as shipped playbooks do it. Raises Unacceptable for anything else."""
-    if what in WITHOUT_CONNECTION:
-        return dict(WITHOUT_CONNECTION[what][1])
-    kind, _, use = what.partition(":")
-    if kind == "use" and (offers := installed().offers(use)):
-        return {"name": offers[0].action.title, "use": use} | _as_shipped("use", use)
-    if kind == "ask" and (questions := installed().questions(use)):
-        return {"name": questions[0].check.title, "check": {"use": use, **_as_shipped("check", use)}}
-    raise Unacceptable("Choose what the step does. Nothing was added.", field="what")
+def build_new_step(step_type: str) -> dict[str, Any]:
+    """Return a new step, prefilled from the shipped playbooks. Raises `InvalidInputError` for an unknown type."""
+    if step_type in BUILT_IN_STEPS:
+        return dict(BUILT_IN_STEPS[step_type][1])
+    kind, _, use = step_type.partition(":")
+    if kind == "use" and (offers := get_installed_catalogue().get_actions(use)):
+        return {"name": offers[0].action.title, "use": use} | _get_example_parameters("use", use)
+    if kind == "ask" and (checks := get_installed_catalogue().get_checks(use)):
+        return {"name": checks[0].check.title, "check": {"use": use, **_get_example_parameters("check", use)}}
+    raise InvalidInputError("Choose what the step does. Nothing was added.", field="what")
 
 
-def _connected(organisation_id: Any) -> Iterator[Group]:
-    uses = EnvironmentConnection.objects.filter(organisation_id=organisation_id).order_by()
-    connected = set(uses.values_list("role", "connection__provider").distinct())
+def _iter_connected_choices(organisation_id: Any) -> Iterator[ChoiceGroup]:
+    connections = EnvironmentConnection.objects.filter(organisation_id=organisation_id).order_by()
+    connected = set(connections.values_list("role", "connection__provider").distinct())
     for role, heading in ROLES.items():
-        found = {
+        choices = {
             f"use:{use}": offer.action.title
-            for use, offers in installed().offers_by_use
+            for use, offers in get_installed_catalogue().offers_by_use
             for offer in offers
             if use.startswith(f"{role}.") and (role, offer.provider) in connected
         }
-        found |= {
-            f"ask:{use}": f"Check: {question.check.title}"
-            for use, questions in installed().questions_by_use
-            for question in questions
-            if use.startswith(f"{role}.") and (role, question.provider.slug) in connected
+        choices |= {
+            f"ask:{use}": f"Check: {provider_check.check.title}"
+            for use, checks in get_installed_catalogue().questions_by_use
+            for provider_check in checks
+            if use.startswith(f"{role}.") and (role, provider_check.provider.slug) in connected
         }
-        if found:
-            yield heading[:1].upper() + heading[1:], list(found.items())
+        if choices:
+            yield heading[:1].upper() + heading[1:], list(choices.items())
 
 
-def _as_shipped(kind: str, use: str) -> dict[str, Any]:
-    """Return the parameters that a shipped playbook gives to the same action or check: a good beginning."""
-    for one in shipped():
-        for step in reader.read(one.text).plain()["steps"]:
-            inner = step if kind == "use" else step.get("check") or {}
-            if inner.get("use") == use and inner.get("with"):
-                return {"with": inner["with"]}
+def _get_example_parameters(kind: str, use: str) -> dict[str, Any]:
+    """Return the parameters that a shipped playbook uses for the same action or check, as a starting point."""
+    for shipped_playbook in load_built_in():
+        for step in reader.parse_yaml(shipped_playbook.text).to_python()["steps"]:
+            usage = step if kind == "use" else step.get("check") or {}
+            if usage.get("use") == use and usage.get("with"):
+                return {"with": usage["with"]}
     return {}

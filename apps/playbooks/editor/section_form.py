@@ -1,6 +1,6 @@
-"""The form of one part of a playbook, grown from the shapes of its fields: groups, and lists whose rows come and go.
+"""The form for one editor section, built from field specs, with groups and variable-length row lists.
 
-Its fields are flat and named by their place (`contacts-0-name`); `layout` is the tree that the page shows.
+Form fields are flat and named by path (`contacts-0-name`); `layout` is the tree that the page renders.
 """
 
 from __future__ import annotations
@@ -14,197 +14,221 @@ from django import forms
 from django.http import QueryDict
 
 from apps.playbooks.definition.playbook import SEVERITIES
-from apps.playbooks.editor.form_fields import Offered, field_for, with_said
-from apps.playbooks.editor.form_shapes import Shape, input_of, says
+from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
+from apps.playbooks.editor.form_fields import AvailableChoices, build_field, with_current_values
 from apps.playbooks.yaml_text.problems import Problem
 
-RULES = {"all": "One of each role", "any": "Some of these roles", "nobody": "Nobody"}
-SAID_ANYWAY = frozenset({"choice", "yes_no", "choices"})  # these say something before anybody fills them in
+APPROVAL_MODES = {"all": "One of each role", "any": "Some of these roles", "nobody": "Nobody"}
+ALWAYS_SET_KINDS = frozenset({"choice", "yes_no", "choices"})  # these have a value even when untouched
 
 
 @dataclass
-class Place:
-    """One field of the page: `control` where it is filled in at once, else its `parts` or its `rows`."""
+class LayoutNode:
+    """A node in the form layout: a leaf with a bound field in `control`, or a container of `children` or `rows`."""
 
-    shape: Shape
+    spec: FieldSpec
     name: str
     path: str = ""
     control: Any = None
-    parts: list[Place] = field(default_factory=list)
-    rows: list[Place] = field(default_factory=list)
+    children: list[LayoutNode] = field(default_factory=list)
+    rows: list[LayoutNode] = field(default_factory=list)
 
     @property
-    def is_said(self) -> bool:
-        """Say whether anything under it is filled in, so that the page shows it open."""
+    def is_filled(self) -> bool:
+        """Return True if any field under this node has a value, so that the page shows it expanded."""
         if self.control is not None:
-            return self.shape.kind not in SAID_ANYWAY and says(self.control.value())
-        return any(one.is_said for one in (*self.parts, *self.rows))
+            return self.spec.kind not in ALWAYS_SET_KINDS and has_value(self.control.value())
+        return any(child.is_filled for child in (*self.children, *self.rows))
 
 
-class GrownForm(forms.Form):
-    """A form whose fields grow from shapes. `more` and `less` name a list that gets a row, and a row that goes."""
+class DynamicForm(forms.Form):
+    """A form built from field specs. The posted `more` names a list to add a row to, and `less` a row to remove."""
 
-    def __init__(self, data: QueryDict | None, offered: Offered, **more: Any) -> None:
-        """Begin without fields; `grow` adds them."""
+    def __init__(self, data: QueryDict | None, available: AvailableChoices, **kwargs: Any) -> None:
+        """Start without dynamic fields; `add_fields` adds them."""
         self.more, self.less = (data.get("more", ""), data.get("less", "")) if data else ("", "")
-        super().__init__(data, **more)
-        self.offered = offered
-        self.layout: list[Place] = []
-        self.rules: list[str] = []  # where it asks who must agree
+        super().__init__(data, **kwargs)
+        self.available = available
+        self.layout: list[LayoutNode] = []
+        self.rule_prefixes: list[str] = []  # prefixes of the approval rules
 
-    def grow(self, shapes: Iterable[Shape], said: Mapping[str, Any]) -> None:
-        """Add these fields: as they were sent, or else as the playbook says."""
-        self.layout += [self._place(shape, said.get(shape.name), shape.name) for shape in shapes]
+    def add_fields(self, specs: Iterable[FieldSpec], values: Mapping[str, Any]) -> None:
+        """Add fields for `specs`. An unbound form takes its initial data from `values`."""
+        self.layout += [self._build_node(spec, values.get(spec.name), spec.name) for spec in specs]
 
     @property
-    def rearranged(self) -> bool:
-        """Say whether somebody only asked for a row more or less; nothing is saved then."""
+    def is_row_change(self) -> bool:
+        """Return True if the request only adds or removes a row, in which case nothing is saved."""
         return bool(self.more or self.less)
 
-    def began_from(self, seen: Mapping[str, Any]) -> None:
-        """Let what was typed count as written over what is there now: `seen` are the hidden fields that say so."""
+    def rebase(self, version_fields: Mapping[str, Any]) -> None:
+        """Replace the hidden optimistic locking fields, so that resubmitting overwrites the current version."""
         data = self.data.copy() if isinstance(self.data, QueryDict) else QueryDict(mutable=True)
-        data.update({name: "" if value is None else str(value) for name, value in seen.items()})
-        for name in seen:
+        data.update({name: "" if value is None else str(value) for name, value in version_fields.items()})
+        for name in version_fields:
             data.setlist(name, data.getlist(name)[-1:])
         self.data = data
 
-    def no_rule(self, shape: Shape) -> str:
-        """Return what holds where a rule is not written."""
-        return "As otherwise" if shape.name in SEVERITIES else "One incident commander or technical lead"
+    def get_default_rule_label(self, spec: FieldSpec) -> str:
+        """Return the label for leaving an approval rule unset."""
+        return "As otherwise" if spec.name in SEVERITIES else "One incident commander or technical lead"
 
     def clean(self) -> dict[str, Any]:
-        """Roles are asked for where some must agree: none at all would mean that nobody has to."""
-        said = super().clean() or self.cleaned_data
-        for name in self.rules:
-            if said.get(f"{name}-who") in ("all", "any") and said.get(f"{name}-voters") == []:
-                self.add_error(f"{name}-voters", "Choose the roles, or say above that nobody must approve.")
-        return said
+        """Require roles if approval is required, because an empty list would mean that no approval is needed."""
+        cleaned_data = super().clean() or self.cleaned_data
+        for prefix in self.rule_prefixes:
+            if cleaned_data.get(f"{prefix}-who") in ("all", "any") and cleaned_data.get(f"{prefix}-voters") == []:
+                self.add_error(f"{prefix}-voters", "Choose the roles, or say above that nobody must approve.")
+        return cleaned_data
 
-    def said(self) -> dict[str, Any]:
-        """Return the part's fields as a playbook says them; call it on a valid form."""
-        return {place.shape.name: self._value(place, place.shape.name) for place in self.layout}
+    def to_playbook_fields(self) -> dict[str, Any]:
+        """Return the cleaned data as playbook fields. The form must be valid."""
+        return {node.spec.name: self._get_node_value(node, node.spec.name) for node in self.layout}
 
-    def blame(self, problems: tuple[Problem, ...]) -> None:
-        """Put each problem at the field that it is about, or above the form where it is about something else."""
-        places = dict(_places(self.layout))
+    def add_problems(self, problems: tuple[Problem, ...]) -> None:
+        """Attach each problem to the nearest form field, or to the form as a non-field error."""
+        field_by_path = dict(_map_paths_to_fields(self.layout))
         for problem in problems:
             path = problem.path
-            while path and path not in places:
+            while path and path not in field_by_path:
                 path = re.sub(r"(\.[^.\[\]]*|\[\d+\]|^[^.\[\]]+)$", "", path)
-            line = f"Line {problem.line}: " if problem.line and not path else ""
-            self.add_error(places.get(path), f"{line}{problem.message}")
+            line_prefix = f"Line {problem.line}: " if problem.line and not path else ""
+            self.add_error(field_by_path.get(path), f"{line_prefix}{problem.message}")
 
-    def _place(self, shape: Shape, said: Any, name: str) -> Place:
-        if shape.kind == "rule":
-            return Place(shape, name, parts=self._rule(shape, said or {}, name, bool(said)))
-        if shape.kind == "group":
-            said = said if isinstance(said, dict) else {shape.short: said} if said else {}
-            return Place(
-                shape, name, parts=[self._place(one, said.get(one.name), f"{name}-{one.name}") for one in shape.fields]
+    def _build_node(self, spec: FieldSpec, value: Any, name: str) -> LayoutNode:
+        if spec.kind == "rule":
+            return LayoutNode(spec, name, children=self._build_rule_nodes(spec, value or {}, name, bool(value)))
+        if spec.kind == "group":
+            value = value if isinstance(value, dict) else {spec.short: value} if value else {}
+            return LayoutNode(
+                spec,
+                name,
+                children=[
+                    self._build_node(member, value.get(member.name), f"{name}-{member.name}") for member in spec.fields
+                ],
             )
-        if shape.kind in ("rows", "named"):
-            return Place(shape, name, rows=self._rows(shape, said, name))
-        self.fields[name] = field_for(shape, said, self.offered)
-        return Place(shape, name, control=self[name])
+        if spec.kind in ("rows", "named"):
+            return LayoutNode(spec, name, rows=self._build_row_nodes(spec, value, name))
+        self.fields[name] = build_field(spec, value, self.available)
+        return LayoutNode(spec, name, control=self[name])
 
-    def _rule(self, shape: Shape, said: dict[str, Any], name: str, given: bool) -> list[Place]:
-        """Ask who must agree in one choice, instead of by two fields of which only one may be there."""
-        who = "any" if said.get("any_of") else "all" if said.get("all_of") else "nobody" if "all_of" in said else ""
-        voters = said.get("any_of") or said.get("all_of") or []
-        self.rules.append(name)
+    def _build_rule_nodes(self, spec: FieldSpec, rule: dict[str, Any], name: str, is_set: bool) -> list[LayoutNode]:
+        """Build an approval rule as a mode and a role list, instead of the mutually exclusive `all_of` and `any_of`."""
+        mode = "any" if rule.get("any_of") else "all" if rule.get("all_of") else "nobody" if "all_of" in rule else ""
+        voters = rule.get("any_of") or rule.get("all_of") or []
+        self.rule_prefixes.append(name)
         self.fields[f"{name}-who"] = forms.ChoiceField(
-            label="Who must approve", required=False, choices=[("", self.no_rule(shape)), *RULES.items()], initial=who
+            label="Who must approve",
+            required=False,
+            choices=[("", self.get_default_rule_label(spec)), *APPROVAL_MODES.items()],
+            initial=mode,
         )
         self.fields[f"{name}-voters"] = forms.MultipleChoiceField(
-            label="Roles", required=False, initial=voters, widget=forms.CheckboxSelectMultiple,
-            choices=with_said(self.offered.roles, voters),
-        )  # fmt: skip
-        own = [
-            Place(Shape(one, "line", ""), f"{name}-{one}", control=self[f"{name}-{one}"]) for one in ("who", "voters")
+            label="Roles",
+            required=False,
+            initial=voters,
+            widget=forms.CheckboxSelectMultiple,
+            choices=with_current_values(self.available.roles, voters),
+        )
+        mode_nodes = [
+            LayoutNode(FieldSpec(suffix, "line", ""), f"{name}-{suffix}", control=self[f"{name}-{suffix}"])
+            for suffix in ("who", "voters")
         ]
-        rest = [one for one in shape.fields if one.name not in ("all_of", "any_of")]
-        return [*own, *(self._place(one, said.get(one.name), f"{name}-{one.name}") for one in rest)]
+        other_specs = [member for member in spec.fields if member.name not in ("all_of", "any_of")]
+        return [
+            *mode_nodes,
+            *(self._build_node(member, rule.get(member.name), f"{name}-{member.name}") for member in other_specs),
+        ]
 
-    def _rows(self, shape: Shape, said: Any, name: str) -> list[Place]:
-        values = _row_values(shape, said)
-        numbers = list(range(len(values)))
+    def _build_row_nodes(self, spec: FieldSpec, value: Any, name: str) -> list[LayoutNode]:
+        row_values = _get_row_values(spec, value)
+        indexes = list(range(len(row_values)))
         if self.is_bound:
-            sent = re.compile(rf"{re.escape(name)}-(\d{{1,4}})-")
-            numbers = sorted({int(found[1]) for one in self.data if (found := sent.match(one))})
-            numbers = [one for one in numbers if f"{name}-{one}" != self.less]
+            row_pattern = re.compile(rf"{re.escape(name)}-(\d{{1,4}})-")
+            indexes = sorted({int(match[1]) for key in self.data if (match := row_pattern.match(key))})
+            indexes = [index for index in indexes if f"{name}-{index}" != self.less]
             if self.more == name:
-                numbers.append(max(numbers, default=-1) + 1)
-        row = Shape(shape.name, "group", shape.title, fields=shape.fields, short=shape.short)
-        return [self._place(row, values[one] if one < len(values) else None, f"{name}-{one}") for one in numbers]
+                indexes.append(max(indexes, default=-1) + 1)
+        row_spec = FieldSpec(spec.name, "group", spec.title, fields=spec.fields, short=spec.short)
+        return [
+            self._build_node(row_spec, row_values[index] if index < len(row_values) else None, f"{name}-{index}")
+            for index in indexes
+        ]
 
-    def _value(self, place: Place, path: str) -> Any:
-        place.path = path
-        if place.shape.kind == "rule":
-            return self._rule_value(place, path)
-        if place.shape.kind == "group":
-            found = {one.shape.name: self._value(one, f"{path}.{one.shape.name}") for one in place.parts}
-            return {name: value for name, value in found.items() if says(value)} or None
-        if place.shape.kind in ("rows", "named"):
-            return self._rows_value(place, path)
-        value = self.cleaned_data.get(place.name)
+    def _get_node_value(self, node: LayoutNode, path: str) -> Any:
+        node.path = path
+        if node.spec.kind == "rule":
+            return self._get_rule_value(node, path)
+        if node.spec.kind == "group":
+            members = {
+                child.spec.name: self._get_node_value(child, f"{path}.{child.spec.name}") for child in node.children
+            }
+            return {name: value for name, value in members.items() if has_value(value)} or None
+        if node.spec.kind in ("rows", "named"):
+            return self._get_rows_value(node, path)
+        value = self.cleaned_data.get(node.name)
         return value.replace("\r\n", "\n") if isinstance(value, str) else value
 
-    def _rows_value(self, place: Place, path: str) -> Any:
-        found: list[Any] = []
-        named: dict[str, Any] = {}
-        for row in place.rows:
-            if not row.is_said:
+    def _get_rows_value(self, node: LayoutNode, path: str) -> Any:
+        rows: list[Any] = []
+        named_rows: dict[str, Any] = {}
+        for row in node.rows:
+            if not row.is_filled:
                 continue
-            if place.shape.kind == "named":
-                name = str(self.cleaned_data.get(f"{row.name}-name") or f"input_{len(named) + 1}")
-                value = self._value(row, f"{path}.{name}") or {}
-                named[name] = input_of(value)
+            if node.spec.kind == "named":
+                name = str(self.cleaned_data.get(f"{row.name}-name") or f"input_{len(named_rows) + 1}")
+                value = self._get_node_value(row, f"{path}.{name}") or {}
+                named_rows[name] = row_to_input(value)
                 continue
-            value = self._value(row, f"{path}[{len(found)}]")
+            value = self._get_node_value(row, f"{path}[{len(rows)}]")
             if value:
-                alone = place.shape.short and value.keys() == {place.shape.short}
-                found.append(value[place.shape.short] if alone else value)
-        return named or found or None
+                use_shorthand = node.spec.short and value.keys() == {node.spec.short}
+                rows.append(value[node.spec.short] if use_shorthand else value)
+        return named_rows or rows or None
 
-    def _rule_value(self, place: Place, path: str) -> dict[str, Any] | None:
-        who, voters = self.cleaned_data.get(f"{place.name}-who"), self.cleaned_data.get(f"{place.name}-voters") or []
-        rest = [one for one in place.parts if one.shape.name not in ("who", "voters")]
-        found = {one.shape.name: self._value(one, f"{path}.{one.shape.name}") for one in rest}
-        found = {name: value for name, value in found.items() if value not in (None, "", [], {})}
-        if who == "any":
-            return {"any_of": voters, **found}
-        found.pop("needed", None)
-        if who in ("all", "nobody"):
-            return {"all_of": voters if who == "all" else [], **found}
-        return found or None
+    def _get_rule_value(self, node: LayoutNode, path: str) -> dict[str, Any] | None:
+        mode, voters = self.cleaned_data.get(f"{node.name}-who"), self.cleaned_data.get(f"{node.name}-voters") or []
+        option_nodes = [child for child in node.children if child.spec.name not in ("who", "voters")]
+        options = {child.spec.name: self._get_node_value(child, f"{path}.{child.spec.name}") for child in option_nodes}
+        options = {name: value for name, value in options.items() if value not in (None, "", [], {})}
+        if mode == "any":
+            return {"any_of": voters, **options}
+        options.pop("needed", None)
+        if mode in ("all", "nobody"):
+            return {"all_of": voters if mode == "all" else [], **options}
+        return options or None
 
 
-class PartForm(GrownForm):
-    """One part of a draft. `seen` says what the writer began from."""
+class SectionForm(DynamicForm):
+    """The form for one section of a draft. `seen` holds the section's digest for optimistic locking."""
 
     seen = forms.CharField(required=False, max_length=64, widget=forms.HiddenInput)
 
     def __init__(
-        self, shapes: Iterable[Shape], said: Mapping[str, Any], offered: Offered, data: Any = None, **more: Any
+        self,
+        specs: Iterable[FieldSpec],
+        values: Mapping[str, Any],
+        available: AvailableChoices,
+        data: Any = None,
+        **kwargs: Any,
     ) -> None:
-        """Lay out every field of the part."""
-        super().__init__(data, offered, **more)
-        self.grow(shapes, said)
+        """Build the fields of the section."""
+        super().__init__(data, available, **kwargs)
+        self.add_fields(specs, values)
 
 
-def _row_values(shape: Shape, said: Any) -> list[Any]:
-    if shape.kind == "named":
-        return [{"name": name, **(one or {})} for name, one in (said or {}).items()]
-    return [one if isinstance(one, dict) or not shape.short else {shape.short: one} for one in said or ()]
+def _get_row_values(spec: FieldSpec, value: Any) -> list[Any]:
+    if spec.kind == "named":
+        return [{"name": name, **(row or {})} for name, row in (value or {}).items()]
+    return [row if isinstance(row, dict) or not spec.short else {spec.short: row} for row in value or ()]
 
 
-def _places(layout: list[Place]) -> list[tuple[str, str]]:
-    """Return the form field for each path of the playbook; a group stands for its first field."""
-    found = []
-    for place in layout:
-        inner = _places([*place.parts, *place.rows])
-        if place.path and (place.control is not None or inner):
-            found.append((place.path, place.name if place.control is not None else inner[0][1]))
-        found += inner
-    return found
+def _map_paths_to_fields(layout: list[LayoutNode]) -> list[tuple[str, str]]:
+    """Return `(playbook path, form field name)` pairs. A container maps to its first field."""
+    pairs = []
+    for node in layout:
+        nested_pairs = _map_paths_to_fields([*node.children, *node.rows])
+        if node.path and (node.control is not None or nested_pairs):
+            pairs.append((node.path, node.name if node.control is not None else nested_pairs[0][1]))
+        pairs += nested_pairs
+    return pairs

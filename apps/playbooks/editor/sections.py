@@ -1,4 +1,4 @@
-"""The pages of the editor: which fields of a playbook are filled in together, and what can be chosen in them."""
+"""The editor's sections: which playbook fields are edited together, and the choices available in them."""
 
 from __future__ import annotations
 
@@ -8,96 +8,111 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from apps.approvals.permissions import role_names
+from apps.approvals.permissions import get_role_names
 from apps.playbooks import library
-from apps.playbooks.definition.catalogue import installed
-from apps.playbooks.definition.playbook import OTHER_NAMES, plain_fields
+from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.playbook import FIELD_ALIASES, get_plain_fields
 from apps.playbooks.editor.edit_text import set_fields
-from apps.playbooks.editor.form_fields import Offered
-from apps.playbooks.editor.form_shapes import Shape, settled, shapes
+from apps.playbooks.editor.field_specs import FieldSpec, get_playbook_specs, preserve_notation
+from apps.playbooks.editor.form_fields import AvailableChoices
 from apps.playbooks.yaml_text import reader
 
-DECLARED = "…"  # where the plain fields stand that `playbook.Definition` declares for the page
+PLAIN_FIELDS_MARKER = "…"  # position of the plain fields that `playbook.Definition` assigns to the section
 
 
 @dataclass(frozen=True)
-class Part:
-    """One page of the editor with the fields of the playbook that stand on it."""
+class EditorSection:
+    """One page of the editor and the playbook fields on it."""
 
     slug: str
     title: str
     lead: str
-    named: tuple[str, ...]
+    explicit_fields: tuple[str, ...]
 
     @property
     def fields(self) -> tuple[str, ...]:
-        """Return the names of its fields in their order: the named ones, and those that say that they belong here."""
-        declared = [name for name, one in plain_fields().items() if one.page == self.slug]
-        at = self.named.index(DECLARED) if DECLARED in self.named else len(self.named)
-        return (*self.named[:at], *declared, *self.named[at + 1 :])
+        """Return the ordered field names: the explicit fields and the plain fields assigned to this section."""
+        declared = [name for name, plain_field in get_plain_fields().items() if plain_field.page == self.slug]
+        marker_index = (
+            self.explicit_fields.index(PLAIN_FIELDS_MARKER)
+            if PLAIN_FIELDS_MARKER in self.explicit_fields
+            else len(self.explicit_fields)
+        )
+        return (*self.explicit_fields[:marker_index], *declared, *self.explicit_fields[marker_index + 1 :])
 
     @property
-    def shapes(self) -> list[Shape]:
-        """Return how its fields are filled in."""
-        return [shapes()[name] for name in self.fields]
+    def specs(self) -> list[FieldSpec]:
+        """Return the spec of each field."""
+        return [get_playbook_specs()[name] for name in self.fields]
 
 
-PARTS = (
-    Part(
+SECTIONS = (
+    EditorSection(
         "about", "About it", "Who answers for it, who reads it, and whom to call.",
-        ("name", "summary", "kind", DECLARED, "contacts", "links", "tags", "language", "fits"),
+        ("name", "summary", "kind", PLAIN_FIELDS_MARKER, "contacts", "links", "tags", "language", "fits"),
     ),
-    Part(
+    EditorSection(
         "use", "When to use it", "What people read before they propose it, and what they fill in.",
         ("when_to_use", "when_not_to_use", "triggers", "decisions", "safeguards", "inputs"),
     ),
-    Part("agreement", "Who must approve", "Before anything is sent, and who is told.", ("approvals",)),
-    Part(
+    EditorSection("agreement", "Who must approve", "Before anything is sent, and who is told.", ("approvals",)),
+    EditorSection(
         "cost", "What it costs", "What people compare it by, and how long it may take.",
-        ("recovery", "losses", "targets", DECLARED),
+        ("recovery", "losses", "targets", PLAIN_FIELDS_MARKER),
     ),
-    Part(
+    EditorSection(
         "afterwards", "Afterwards", "Follow-up checks, checklists, and what to do when it fails.",
-        ("verification", "checklists", DECLARED, "if_it_fails"),
+        ("verification", "checklists", PLAIN_FIELDS_MARKER, "if_it_fails"),
     ),
-    Part(
-        "messages", "Messages", "What people are told, and how often.", ("messages", DECLARED),
+    EditorSection(
+        "messages", "Messages", "What people are told, and how often.", ("messages", PLAIN_FIELDS_MARKER),
     ),
 )  # fmt: skip
-BY_SLUG = {part.slug: part for part in PARTS}
+SECTIONS_BY_SLUG = {section.slug: section for section in SECTIONS}
 
 
-def said_in(part: Part, content: str) -> dict[str, Any]:
-    """Return what a text says in the fields of a part."""
-    said = reader.read(content).plain()
-    return {name: said.get(_name_in(said, name)) for name in part.fields}
+def read_values(section: EditorSection, content: str) -> dict[str, Any]:
+    """Return the values of a section's fields in `content`."""
+    document = reader.parse_yaml(content).to_python()
+    return {name: document.get(_resolve_field_alias(document, name)) for name in section.fields}
 
 
-def digest(part: Part, content: str) -> str:
-    """Return a short text that changes when anything in the part does, and stays when others change the rest."""
-    return digest_of(said_in(part, content))
+def compute_digest(section: EditorSection, content: str) -> str:
+    """Return a hash of the section's fields, which changes to other sections do not affect."""
+    return hash_value(read_values(section, content))
 
 
-def digest_of(said: Any) -> str:
-    """Return a short text for a value of a playbook."""
-    return hashlib.sha256(json.dumps(said, sort_keys=True).encode()).hexdigest()[:32]
+def hash_value(value: Any) -> str:
+    """Return a short, stable hash of a playbook value."""
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]
 
 
-def put(part: Part, content: str, new: Mapping[str, Any]) -> str:
-    """Return the text with what the form of a part says, and nothing else changed."""
-    said, old = reader.read(content).plain(), said_in(part, content)
-    changed = {name: settled(shapes()[name], old[name], new[name]) for name in part.fields}
-    return set_fields(content, {_name_in(said, name): value for name, value in changed.items()})
+def apply_values(section: EditorSection, content: str, new_values: Mapping[str, Any]) -> str:
+    """Return `content` with the section's fields updated and everything else unchanged."""
+    document, old_values = reader.parse_yaml(content).to_python(), read_values(section, content)
+    updates = {
+        name: preserve_notation(get_playbook_specs()[name], old_values[name], new_values[name])
+        for name in section.fields
+    }
+    return set_fields(content, {_resolve_field_alias(document, name): value for name, value in updates.items()})
 
 
-def offered_in(organisation_id: Any, *, besides: str = "") -> Offered:
-    """Return what can be chosen in the organisation; a playbook never goes on with itself."""
-    questions = [(use, f"{', '.join(dict.fromkeys(one.provider.name for one in asked))}: {asked[0].check.title}")
-                 for use, asked in installed().questions_by_use]  # fmt: skip
-    playbooks = library.of_organisation(organisation_id).exclude(slug=besides).values_list("slug", "name")
-    return Offered(list(role_names(organisation_id).items()), list(playbooks), questions)
+def get_available_choices(organisation_id: Any, *, exclude_slug: str = "") -> AvailableChoices:
+    """Return the organisation's editor choices. `exclude_slug` stops a playbook from falling back to itself."""
+    checks = [
+        (
+            use,
+            (
+                f"{', '.join(dict.fromkeys(provider_check.provider.name for provider_check in provider_checks))}: "
+                f"{provider_checks[0].check.title}"
+            ),
+        )
+        for use, provider_checks in get_installed_catalogue().questions_by_use
+    ]
+    playbooks = library.get_playbooks(organisation_id).exclude(slug=exclude_slug).values_list("slug", "name")
+    return AvailableChoices(list(get_role_names(organisation_id).items()), list(playbooks), checks)
 
 
-def _name_in(said: Mapping[str, Any], name: str) -> str:
-    other = OTHER_NAMES.get(name, "")
-    return other if other in said else name
+def _resolve_field_alias(document: Mapping[str, Any], name: str) -> str:
+    alias = FIELD_ALIASES.get(name, "")
+    return alias if alias in document else name

@@ -1,4 +1,4 @@
-"""What people do with the order of steps: add, move, repeat, remove and take back. Each saves the draft at once."""
+"""Editor actions on the step list: add, move, duplicate, remove and restore. Each saves the draft immediately."""
 
 from __future__ import annotations
 
@@ -8,88 +8,114 @@ from typing import Any
 from django.db import transaction
 
 from apps.playbooks.editor import drafts, step_order
-from apps.playbooks.editor.edit_text import change_step
-from apps.playbooks.editor.new_steps import new_step
-from apps.playbooks.editor.sections import digest_of
+from apps.playbooks.editor.edit_text import update_step
+from apps.playbooks.editor.new_steps import build_new_step
+from apps.playbooks.editor.sections import hash_value
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text import reader
-from apps.timeline.exceptions import Missing, Refused
+from apps.timeline.exceptions import ApplicationError, NotFoundError
 
-MOVES = {"up": -1, "down": 1}
-
-
-def digest_of_steps(content: str) -> str:
-    """Return a short text that changes when a step, or their order, does."""
-    return digest_of(reader.read(content).plain()["steps"])
+MOVE_OFFSETS = {"up": -1, "down": 1}
 
 
-def add(playbook: Playbook, what: str, *, by: Any, seen: str) -> int:
-    """Add a step that does `what` (see `new_steps`) behind the last one; return its position."""
-    lines = step_order.lines_of(new_step(what))
-    return _change(playbook, by=by, seen=seen, change=lambda text: step_order.insert(text, _count(text) + 1, lines))
+def compute_steps_digest(content: str) -> str:
+    """Return a hash of the steps and their order, for optimistic locking."""
+    return hash_value(reader.parse_yaml(content).to_python()["steps"])
 
 
-def move(playbook: Playbook, position: int, to: str, *, by: Any, seen: str) -> int:
-    """Move a step `up`, `down` or to a place by its number; return where it is then. At the ends it stays."""
-    content, _ = drafts.starting_text(playbook)
-    wanted = position + MOVES.get(to, 0) if to in MOVES else int(to) if to.isdecimal() and len(to) < 4 else position
-    place = min(max(wanted, 1), _count(content))
-    _change(playbook, by=by, seen=seen, position=position, change=lambda text: step_order.move(text, position, place))
-    return place
+def add(playbook: Playbook, step_type: str, *, by: Any, seen: str) -> int:
+    """Append a step of the given type (see `new_steps`) and return its position."""
+    lines = step_order.render_step(build_new_step(step_type))
+    return _apply_change(
+        playbook,
+        by=by,
+        expected_digest=seen,
+        change=lambda text: step_order.insert(text, _count_steps(text) + 1, lines),
+    )
 
 
-def repeat(playbook: Playbook, position: int, *, by: Any, seen: str) -> int:
-    """Put a copy of a step behind it, under a name of its own; return where the copy is."""
+def move(playbook: Playbook, position: int, destination: str, *, by: Any, seen: str) -> int:
+    """Move a step `up`, `down` or to a numbered position, clamped to the list. Return its new position."""
+    content, _ = drafts.get_editor_content(playbook)
+    requested_position = (
+        position + MOVE_OFFSETS.get(destination, 0)
+        if destination in MOVE_OFFSETS
+        else int(destination)
+        if destination.isdecimal() and len(destination) < 4
+        else position
+    )
+    new_position = min(max(requested_position, 1), _count_steps(content))
+    _apply_change(
+        playbook,
+        by=by,
+        expected_digest=seen,
+        position=position,
+        change=lambda text: step_order.move(text, position, new_position),
+    )
+    return new_position
+
+
+def duplicate(playbook: Playbook, position: int, *, by: Any, seen: str) -> int:
+    """Insert a copy of a step after it, with a unique name. Return the copy's position."""
 
     def change(text: str) -> str:
-        names = [step["name"] for step in reader.read(text).plain()["steps"]]
+        names = [step["name"] for step in reader.parse_yaml(text).to_python()["steps"]]
         name, number = f"{names[position - 1]}, again", 2
         while name in names:
             name, number = f"{names[position - 1]}, again {number}", number + 1
-        return change_step(step_order.repeat(text, position), position + 1, {"name": name})
+        return update_step(step_order.duplicate(text, position), position + 1, {"name": name})
 
-    _change(playbook, by=by, seen=seen, position=position, change=change)
+    _apply_change(playbook, by=by, expected_digest=seen, position=position, change=change)
     return position + 1
 
 
 def remove(playbook: Playbook, position: int, *, by: Any, seen: str) -> str:
-    """Remove a step; return its lines, with which `put_back` undoes it. The last one stays: a playbook has steps."""
-    content, _ = drafts.starting_text(playbook)
-    if _count(content) < 2:
-        raise Refused("A playbook needs at least one step. Add another one first, then remove this one.")
+    """Remove a step and return its YAML lines for `restore`. Raises `ApplicationError` for the only step."""
+    content, _ = drafts.get_editor_content(playbook)
+    if _count_steps(content) < 2:
+        raise ApplicationError("A playbook needs at least one step. Add another one first, then remove this one.")
     removed: list[str] = []
 
     def change(text: str) -> str:
-        rest, lines = step_order.remove(text, position)
+        new_text, lines = step_order.remove(text, position)
         removed.append(lines)
-        return rest
+        return new_text
 
-    _change(playbook, by=by, seen=seen, position=position, change=change)
+    _apply_change(playbook, by=by, expected_digest=seen, position=position, change=change)
     return removed[0]
 
 
-def put_back(playbook: Playbook, position: int, lines: str, *, by: Any) -> int:
-    """Put a removed step back where it was, whatever happened to the others since; return its position."""
-    content, _ = drafts.starting_text(playbook)
-    place = min(position, _count(content) + 1)
-    _change(playbook, by=by, seen=None, change=lambda text: step_order.insert(text, place, lines))
-    return place
+def restore(playbook: Playbook, position: int, lines: str, *, by: Any) -> int:
+    """Reinsert a removed step at its old position, regardless of later changes. Return its position."""
+    content, _ = drafts.get_editor_content(playbook)
+    new_position = min(position, _count_steps(content) + 1)
+    _apply_change(
+        playbook, by=by, expected_digest=None, change=lambda text: step_order.insert(text, new_position, lines)
+    )
+    return new_position
 
 
 @transaction.atomic
-def _change(
-    playbook: Playbook, *, by: Any, seen: str | None, change: Callable[[str], str], position: int | None = None
+def _apply_change(
+    playbook: Playbook,
+    *,
+    by: Any,
+    expected_digest: str | None,
+    change: Callable[[str], str],
+    position: int | None = None,
 ) -> int:
-    """Save the changed text; return how many steps it has. Refuses an order that is not the one that was seen."""
-    content, draft = drafts.starting_text(playbook)
-    if seen is not None and seen != digest_of_steps(content):
-        raise Refused("Somebody changed the steps meanwhile, so nothing was changed. Look at them, then do it again.")
-    if position is not None and not 1 <= position <= _count(content):
-        raise Missing("This playbook has no such step.")
-    text = change(content)
-    drafts.save(playbook, by=by, content=text, **drafts.seen_in(playbook, draft))
-    return _count(text)
+    """Apply `change`, save the draft and return the step count. Rejects a stale `expected_digest`."""
+    content, draft = drafts.get_editor_content(playbook)
+    if expected_digest is not None and expected_digest != compute_steps_digest(content):
+        raise ApplicationError(
+            "Somebody changed the steps meanwhile, so nothing was changed. Look at them, then do it again."
+        )
+    if position is not None and not 1 <= position <= _count_steps(content):
+        raise NotFoundError("This playbook has no such step.")
+    new_content = change(content)
+    drafts.save(playbook, by=by, content=new_content, **drafts.get_version_fields(playbook, draft))
+    return _count_steps(new_content)
 
 
-def _count(content: str) -> int:
-    return len(reader.read(content).plain()["steps"])
+def _count_steps(content: str) -> int:
+    return len(reader.parse_yaml(content).to_python()["steps"])

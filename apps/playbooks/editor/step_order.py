@@ -1,4 +1,4 @@
-"""Move, add, repeat and remove steps in the text of a playbook. Steps are moved as lines, with their comments."""
+"""Move, insert, duplicate and remove steps in a playbook's YAML. Steps move as lines, with their comments."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
-from apps.playbooks.editor.edit_text import sections
+from apps.playbooks.editor.edit_text import find_field_ranges
 from apps.playbooks.yaml_text import reader
 from apps.playbooks.yaml_text.writer import emit
 
-DASH = re.compile(r" *-(?: |$)")
+LIST_DASH_RE = re.compile(r" *-(?: |$)")
 
 
 @dataclass
-class Steps:
-    """The text in three parts: what stands before the steps, each step's own lines, and what stands behind them.
+class SplitPlaybook:
+    """A playbook's YAML split into the lines before the steps, each step's lines, and the lines after them.
 
-    `gaps` are the blank lines in front of each step; they stay where they are when steps change places.
+    `gaps` holds the blank lines before each step; they stay in place when steps are reordered.
     """
 
     before: list[str]
@@ -26,113 +26,114 @@ class Steps:
     gaps: list[list[str]]
     after: list[str]
 
-    def text(self) -> str:
-        """Return the text again."""
+    def to_text(self) -> str:
         lines = [line for gap, step in zip(self.gaps, self.steps, strict=True) for line in (*gap, *step)]
         return "\n".join([*self.before, *lines, *self.after])
 
 
-def move(content: str, position: int, to: int) -> str:
-    """Return the text with step `position` (from 1) at place `to`. Neither may be outside."""
-    split = _split(content)
-    split.steps.insert(to - 1, split.steps.pop(position - 1))
-    return split.text()
+def move(content: str, position: int, new_position: int) -> str:
+    """Move the step at `position` to `new_position`. Both are 1-based and must be in range."""
+    split = _split_playbook(content)
+    split.steps.insert(new_position - 1, split.steps.pop(position - 1))
+    return split.to_text()
 
 
 def remove(content: str, position: int) -> tuple[str, str]:
-    """Return the text without a step, and the step's own lines, which `insert` puts back."""
-    split = _split(content)
+    """Return the YAML without the step, and the step's lines, which `insert` can restore."""
+    split = _split_playbook(content)
     removed = split.steps.pop(position - 1)
     split.gaps.pop(position - 1)
-    return split.text(), "\n".join(removed)
+    return split.to_text(), "\n".join(removed)
 
 
 def insert(content: str, position: int, lines: str) -> str:
-    """Return the text with a step, given as its own lines, at a place; behind the last one at most."""
-    split = _split(content)
+    """Insert a step's YAML lines at `position`, or at the end if `position` is beyond it."""
+    split = _split_playbook(content)
     position = min(position, len(split.steps) + 1)
-    indent = _indent(split.steps[0]) if split.steps else 2
-    own = lines.split("\n")
-    shift = indent - _indent(own)
-    split.steps.insert(position - 1, [_shifted(line, shift) for line in own])
+    indent = _get_dash_indent(split.steps[0]) if split.steps else 2
+    step_lines = lines.split("\n")
+    shift = indent - _get_dash_indent(step_lines)
+    split.steps.insert(position - 1, [_shift_indent(line, shift) for line in step_lines])
     split.gaps.insert(position - 1, [])
-    return split.text()
+    return split.to_text()
 
 
-def repeat(content: str, position: int) -> str:
-    """Return the text with a copy of a step behind it."""
-    return insert(content, position + 1, "\n".join(_split(content).steps[position - 1]))
+def duplicate(content: str, position: int) -> str:
+    """Insert a copy of a step directly after it."""
+    return insert(content, position + 1, "\n".join(_split_playbook(content).steps[position - 1]))
 
 
-def lines_of(step: dict[str, Any]) -> str:
-    """Return the lines of a new step, for `insert`."""
+def render_step(step: dict[str, Any]) -> str:
+    """Return the YAML lines of a new step, for `insert`."""
     return emit({"steps": [step]}).removesuffix("\n").partition("\n")[2]
 
 
-def _split(content: str) -> Steps:
-    found = _steps_apart(content)
-    if found is None:  # steps in brackets share their lines: write them one below the other first
-        found = _steps_apart(_written_apart(content))
-    assert found is not None
-    return found
+def _split_playbook(content: str) -> SplitPlaybook:
+    split = _split_block_steps(content)
+    if split is None:  # flow-style steps share lines, so convert them to block style first
+        split = _split_block_steps(_convert_to_block_style(content))
+    assert split is not None
+    return split
 
 
-def _steps_apart(content: str) -> Steps | None:
-    places, lines = sections(content), content.split("\n")
-    nodes = reader.read(content).value["steps"].value  # type: ignore[call-overload,index,union-attr]
-    if places is None or not isinstance(nodes, list):
+def _split_block_steps(content: str) -> SplitPlaybook | None:
+    ranges, lines = find_field_ranges(content), content.split("\n")
+    nodes = reader.parse_yaml(content).value["steps"].value  # type: ignore[call-overload,index,union-attr]
+    if ranges is None or not isinstance(nodes, list):
         return None
-    place = places["steps"]
-    starts = [_dash_above(lines, (node.line or 1) - 1, place.start) for node in nodes]
+    steps_range = ranges["steps"]
+    starts = [_find_dash_line(lines, (node.line or 1) - 1, steps_range.start) for node in nodes]
     if None in starts or len(set(starts)) != len(starts):
         return None
-    firsts = [_with_comments(lines, start or 0, place.start) for start in starts]
-    bounds = [*firsts, place.end]
+    first_lines = [_find_comment_start(lines, start or 0, steps_range.start) for start in starts]
+    bounds = [*first_lines, steps_range.end]
     steps, gaps = [], []
     gap: list[str] = []
     for start, end in pairwise(bounds):
-        own = lines[start:end]
-        blank = len(own)
-        while blank and not own[blank - 1].strip():
-            blank -= 1
-        steps.append(own[:blank])
+        step_lines = lines[start:end]
+        content_end = len(step_lines)
+        while content_end and not step_lines[content_end - 1].strip():
+            content_end -= 1
+        steps.append(step_lines[:content_end])
         gaps.append(gap)
-        gap = own[blank:]
-    return Steps(lines[: firsts[0]], steps, gaps, [*gap, *lines[place.end :]])
+        gap = step_lines[content_end:]
+    return SplitPlaybook(lines[: first_lines[0]], steps, gaps, [*gap, *lines[steps_range.end :]])
 
 
-def _dash_above(lines: list[str], at: int, first: int) -> int | None:
-    """Return the line with the step's dash: its own, or one above where the dash stands alone."""
-    while at > first:
-        if DASH.match(lines[at]):
-            return at
-        at -= 1
+def _find_dash_line(lines: list[str], index: int, lower_bound: int) -> int | None:
+    """Return the index of the step's list dash, which is on its first line or alone on a line above."""
+    while index > lower_bound:
+        if LIST_DASH_RE.match(lines[index]):
+            return index
+        index -= 1
     return None
 
 
-def _with_comments(lines: list[str], at: int, first: int) -> int:
-    """Return the first line of the comments above a step; what is indented deeper belongs to the step before it."""
-    indent = _indent(lines[at:])
-    while at - 1 > first and lines[at - 1].lstrip().startswith("#") and lines[at - 1].index("#") <= indent:
-        at -= 1
-    return at
+def _find_comment_start(lines: list[str], index: int, lower_bound: int) -> int:
+    """Return the first line of the comments above a step. Deeper-indented comments belong to the previous step."""
+    indent = _get_dash_indent(lines[index:])
+    while (
+        index - 1 > lower_bound and lines[index - 1].lstrip().startswith("#") and lines[index - 1].index("#") <= indent
+    ):
+        index -= 1
+    return index
 
 
-def _written_apart(content: str) -> str:
-    places, said = sections(content), reader.read(content).plain()
-    if places is None:
-        return emit(said)
-    place, lines = places["steps"], content.split("\n")
-    steps = emit({"steps": said["steps"]}).removesuffix("\n").split("\n")
-    return "\n".join([*lines[: place.start], *steps, *lines[place.end :]])
+def _convert_to_block_style(content: str) -> str:
+    ranges, document = find_field_ranges(content), reader.parse_yaml(content).to_python()
+    if ranges is None:
+        return emit(document)
+    steps_range, lines = ranges["steps"], content.split("\n")
+    steps = emit({"steps": document["steps"]}).removesuffix("\n").split("\n")
+    return "\n".join([*lines[: steps_range.start], *steps, *lines[steps_range.end :]])
 
 
-def _indent(lines: list[str]) -> int:
-    first = next(line for line in lines if DASH.match(line))
-    return len(first) - len(first.lstrip(" "))
+def _get_dash_indent(lines: list[str]) -> int:
+    dash_line = next(line for line in lines if LIST_DASH_RE.match(line))
+    return len(dash_line) - len(dash_line.lstrip(" "))
 
 
-def _shifted(line: str, by: int) -> str:
-    if by >= 0 or not line.strip():
-        return " " * by + line if line.strip() else line
-    return line[-by:]
+def _shift_indent(line: str, offset: int) -> str:
+    if offset >= 0 or not line.strip():
+        return " " * offset + line if line.strip() else line
+    return line[-offset:]

@@ -1,4 +1,4 @@
-"""Keep what somebody is typing until they save it. It is theirs alone and changes no draft, so the record is silent."""
+"""Autosave of unsaved editor input. It is private to the user and changes no draft, so it is not audit-logged."""
 
 from __future__ import annotations
 
@@ -10,42 +10,46 @@ from django.http import QueryDict
 from apps.accounts.models import Person
 from apps.playbooks.models import Playbook, Unsaved
 
-NOT_TYPED = frozenset({"csrfmiddlewaretoken", "form_organisation", "deed", "more", "less"})
+CONTROL_FIELDS = frozenset({"csrfmiddlewaretoken", "form_organisation", "deed", "more", "less"})
 
 
-def keep(playbook: Playbook | None, place: str, typed: Mapping[str, Any], *, by: Person) -> Unsaved:
-    """Keep the fields of one page as they were sent. The newest replaces what was kept before."""
-    lists = typed.lists() if isinstance(typed, QueryDict) else ((name, [one]) for name, one in typed.items())
-    fields = {name: _storable(values) for name, values in lists if name not in NOT_TYPED}
-    kept, _ = Unsaved.objects.update_or_create(
-        organisation_id=by.organisation_id, playbook=playbook, person=by, place=place, defaults={"fields": fields}
+def store(playbook: Playbook | None, page: str, form_data: Mapping[str, Any], *, by: Person) -> Unsaved:
+    """Store the submitted fields of one editor page, replacing any earlier autosave."""
+    lists = (
+        form_data.lists()
+        if isinstance(form_data, QueryDict)
+        else ((name, [value]) for name, value in form_data.items())
     )
-    return kept
+    fields = {name: _strip_nul(values) for name, values in lists if name not in CONTROL_FIELDS}
+    autosave, _ = Unsaved.objects.update_or_create(
+        organisation_id=by.organisation_id, playbook=playbook, person=by, place=page, defaults={"fields": fields}
+    )
+    return autosave
 
 
-def left(playbook: Playbook | None, place: str, *, by: Person) -> Unsaved | None:
-    """Return what the person typed into a page and did not save, or None."""
-    return Unsaved.objects.filter(playbook=playbook, place=place, person=by).first()
+def find(playbook: Playbook | None, page: str, *, by: Person) -> Unsaved | None:
+    """Return the person's autosave for a page, or None."""
+    return Unsaved.objects.filter(playbook=playbook, place=page, person=by).first()
 
 
-def forget(playbook: Playbook | None, place: str, *, by: Person) -> None:
-    """Drop what was kept: it is saved now, or not wanted."""
-    Unsaved.objects.filter(playbook=playbook, place=place, person=by).delete()
+def discard(playbook: Playbook | None, page: str, *, by: Person) -> None:
+    """Delete the autosave for a page, once it is saved or no longer wanted."""
+    Unsaved.objects.filter(playbook=playbook, place=page, person=by).delete()
 
 
-def forget_all(person: Person) -> None:
-    """Drop everything that somebody typed and did not save."""
+def discard_all(person: Person) -> None:
+    """Delete all of a person's autosaves."""
     Unsaved.objects.filter(person=person).delete()
 
 
-def as_sent(kept: Unsaved) -> QueryDict:
-    """Return the kept fields as a form reads them."""
+def to_query_dict(autosave: Unsaved) -> QueryDict:
+    """Return the autosaved fields as form data."""
     data = QueryDict(mutable=True)
-    for name, values in kept.fields.items():
+    for name, values in autosave.fields.items():
         data.setlist(name, values)
     return data
 
 
-def _storable(values: list[str]) -> list[str]:
-    """Leave out the one character that no text in the database can hold; saving names it with its line."""
+def _strip_nul(values: list[str]) -> list[str]:
+    """Remove NUL characters, which the database cannot store. An explicit save reports them with their line."""
     return [value.replace("\x00", "") for value in values]

@@ -1,4 +1,4 @@
-"""What changed between two playbooks: sentences first, then the lines of their texts."""
+"""Diff two playbooks, as a list of readable changes and as a line diff."""
 
 from __future__ import annotations
 
@@ -10,24 +10,24 @@ from typing import Any
 from apps.playbooks.definition import playbook
 from apps.playbooks.definition.playbook import Approvals, Definition
 from apps.playbooks.file_format import difference_steps
-from apps.playbooks.file_format.difference_steps import sentence, shown
-from apps.playbooks.file_format.writer import document, to_yaml
+from apps.playbooks.file_format.difference_steps import format_change, format_value
+from apps.playbooks.file_format.writer import to_document, to_yaml
 
 CONTEXT_LINES = 3
-LISTS = {"triggers": "Triggers", "losses": "Losses", "links": "Links"}
-NAMED = {
+LIST_FIELD_LABELS = {"triggers": "Triggers", "losses": "Losses", "links": "Links"}
+KEYED_LIST_FIELDS = {
     "messages": ("message", "name"),
     "checklists": ("checklist", "title"),
     "contacts": ("contact", "name"),
     "decisions": ("decision rule", "issue"),
     "verification": ("stage of verification", "title"),
 }
-MAPPINGS = {"recovery": "What it costs and gives", "targets": "The targets"}
+MAPPING_FIELD_LABELS = {"recovery": "What it costs and gives", "targets": "The targets"}
 
 
 @dataclass(frozen=True)
-class Line:
-    """One line of both texts. `kind` is " " (both), "-" (old), "+" (new) or "…" (lines left out)."""
+class DiffLine:
+    """One line of a diff. `kind` is " " (unchanged), "-" (removed), "+" (added) or "…" (lines omitted)."""
 
     kind: str
     old_number: int | None
@@ -37,103 +37,112 @@ class Line:
 
 @dataclass(frozen=True)
 class Difference:
-    """Sentences for people and lines for those who want to see every letter."""
+    """A playbook diff: a readable sentence per change, and the exact line diff."""
 
     sentences: tuple[str, ...]
-    lines: tuple[Line, ...]
+    lines: tuple[DiffLine, ...]
 
     @property
     def is_empty(self) -> bool:
-        """Say whether nothing changed in content or form."""
+        """Return True if neither the content nor the formatting changed."""
         return not self.sentences and all(line.kind in " …" for line in self.lines)
 
 
-def difference(
+def diff_playbooks(
     old: Definition, new: Definition, *, old_text: str | None = None, new_text: str | None = None
 ) -> Difference:
-    """Return how `new` differs from `old`. Without texts, the lines are those of the exported YAML."""
-    lines = compare_lines(
+    """Return the changes from `old` to `new`. If no texts are given, the exported YAML is compared."""
+    lines = diff_lines(
         old_text if old_text is not None else to_yaml(old), new_text if new_text is not None else to_yaml(new)
     )
-    return Difference(tuple(_sentences(old, new)), tuple(lines))
+    return Difference(tuple(_describe_changes(old, new)), tuple(lines))
 
 
-def compare_lines(old_text: str, new_text: str) -> Iterator[Line]:
-    """Yield changed lines with three lines around them; what is left out between is one line of kind "…"."""
+def diff_lines(old_text: str, new_text: str) -> Iterator[DiffLine]:
+    """Yield changed lines with three lines of context. Each omitted stretch is one line of kind "…"."""
     old, new = old_text.splitlines(), new_text.splitlines()
     matcher = SequenceMatcher(None, old, new, autojunk=False)
     for index, group in enumerate(matcher.get_grouped_opcodes(CONTEXT_LINES)):
         if index or group[0][1] or group[0][3]:
-            yield Line("…", None, None, "")
+            yield DiffLine("…", None, None, "")
         for tag, old_from, old_to, new_from, new_to in group:
             if tag == "equal":
-                for at in range(old_to - old_from):
-                    yield Line(" ", old_from + at + 1, new_from + at + 1, old[old_from + at])
+                for line_index in range(old_to - old_from):
+                    yield DiffLine(
+                        " ", old_from + line_index + 1, new_from + line_index + 1, old[old_from + line_index]
+                    )
                 continue
-            yield from (Line("-", at + 1, None, old[at]) for at in range(old_from, old_to))
-            yield from (Line("+", None, at + 1, new[at]) for at in range(new_from, new_to))
+            yield from (DiffLine("-", line_index + 1, None, old[line_index]) for line_index in range(old_from, old_to))
+            yield from (DiffLine("+", None, line_index + 1, new[line_index]) for line_index in range(new_from, new_to))
 
 
-def _sentences(old: Definition, new: Definition) -> Iterator[str]:
-    yield from _approval_sentences(old, new)
-    yield from difference_steps.sentences(old, new)
-    before, after = document(old), document(new)
-    plain = playbook.plain_fields()
-    single = {"name": "The name"} | {name: one.changed for name, one in plain.items() if not one.is_list}
-    for field, words in single.items():
+def _describe_changes(old: Definition, new: Definition) -> Iterator[str]:
+    yield from _describe_approval_changes(old, new)
+    yield from difference_steps.describe_changes(old, new)
+    before, after = to_document(old), to_document(new)
+    plain_specs = playbook.get_plain_fields()
+    scalar_labels = {"name": "The name"} | {
+        name: plain_field.changed for name, plain_field in plain_specs.items() if not plain_field.is_list
+    }
+    for field, label in scalar_labels.items():
         if before.get(field) != after.get(field):
-            yield sentence(words, before.get(field), after.get(field))
-    lists = LISTS | {name: one.changed for name, one in plain.items() if one.is_list}
-    for field, words in playbook.in_order(lists).items():
-        yield from _list_sentences(words, before.get(field, []), after.get(field, []))
-    yield from _mapping_sentences("input", before.get("inputs", {}), after.get("inputs", {}))
-    for field, (noun, key) in NAMED.items():
-        yield from _mapping_sentences(
+            yield format_change(label, before.get(field), after.get(field))
+    list_labels = LIST_FIELD_LABELS | {
+        name: plain_field.changed for name, plain_field in plain_specs.items() if plain_field.is_list
+    }
+    for field, label in playbook.order_by_field(list_labels).items():
+        yield from _describe_list_changes(label, before.get(field, []), after.get(field, []))
+    yield from _describe_keyed_changes("input", before.get("inputs", {}), after.get("inputs", {}))
+    for field, (noun, key) in KEYED_LIST_FIELDS.items():
+        yield from _describe_keyed_changes(
             noun,
-            {one[key]: one for one in before.get(field, [])},
-            {one[key]: one for one in after.get(field, [])},
+            {entry[key]: entry for entry in before.get(field, [])},
+            {entry[key]: entry for entry in after.get(field, [])},
         )
-    for field, words in MAPPINGS.items():
-        yield from _field_sentences(words, before.get(field, {}), after.get(field, {}))
+    for field, label in MAPPING_FIELD_LABELS.items():
+        yield from _describe_field_changes(label, before.get(field, {}), after.get(field, {}))
     if before.get("fits") != after.get("fits"):
         yield "Where it is published by default changed."
     if before["slug"] != after["slug"]:
-        yield sentence("The slug", before["slug"], after["slug"])
+        yield format_change("The slug", before["slug"], after["slug"])
 
 
-def _approval_sentences(old: Definition, new: Definition) -> Iterator[str]:
-    yield from _rule_sentences("", old.approvals, new.approvals)
+def _describe_approval_changes(old: Definition, new: Definition) -> Iterator[str]:
+    yield from _describe_rule_changes("", old.approvals, new.approvals)
     for severity in sorted({*old.approvals_by_severity, *new.approvals_by_severity}):
         before, after = old.approvals_for(severity), new.approvals_for(severity)
         if (before, after) != (old.approvals, new.approvals):
-            yield from _rule_sentences(f"At {severity}: ", before, after)
+            yield from _describe_rule_changes(f"At {severity}: ", before, after)
 
 
-def _rule_sentences(where: str, old: Approvals, new: Approvals) -> Iterator[str]:
+def _describe_rule_changes(prefix: str, old: Approvals, new: Approvals) -> Iterator[str]:
     if (old.all_of, old.any_of, old.needed) != (new.all_of, new.any_of, new.needed):
-        yield f"{where}{_how_many(old, new)}: it was {who_agrees(old)}, now {who_agrees(new)}."
+        yield (
+            f"{prefix}{_summarise_approver_change(old, new)}: it was {format_approvers(old)}, "
+            f"now {format_approvers(new)}."
+        )
     if old.due_minutes != new.due_minutes:
-        yield where + sentence("The time to approve in minutes", old.due_minutes, new.due_minutes)
+        yield prefix + format_change("The time to approve in minutes", old.due_minutes, new.due_minutes)
     if old.expires_minutes != new.expires_minutes:
-        yield where + sentence("The minutes until the request expires", old.expires_minutes, new.expires_minutes)
+        yield prefix + format_change("The minutes until the request expires", old.expires_minutes, new.expires_minutes)
     if old.told_after != new.told_after:
-        yield where + sentence("Others are told afterwards", list(old.told_after), list(new.told_after))
+        yield prefix + format_change("Others are told afterwards", list(old.told_after), list(new.told_after))
     if old.ladder != new.ladder:
-        yield f"{where}Others are called while nobody has decided."
+        yield f"{prefix}Others are called while nobody has decided."
 
 
-def _how_many(old: Approvals, new: Approvals) -> str:
-    """Say in a few words how who must agree has changed."""
-    gone, come = set(old.all_of) - set(new.all_of), set(new.all_of) - set(old.all_of)
-    if old.any_of or new.any_of or bool(gone) == bool(come):
+def _summarise_approver_change(old: Approvals, new: Approvals) -> str:
+    """Summarise how the set of required approvers changed."""
+    removed, added = set(old.all_of) - set(new.all_of), set(new.all_of) - set(old.all_of)
+    if old.any_of or new.any_of or bool(removed) == bool(added):
         return "Other people must approve"
-    count = len(gone or come)
-    return f"{'One role' if count == 1 else f'{count} roles'} {'fewer' if gone else 'more'} must approve"
+    count = len(removed or added)
+    return f"{'One role' if count == 1 else f'{count} roles'} {'fewer' if removed else 'more'} must approve"
 
 
-def who_agrees(rule: Approvals) -> str:
-    """Return a rule in words: `founder and client-success-lead`, `2 of cto, founder, owner`, or `nobody`."""
-    if rule.nobody:
+def format_approvers(rule: Approvals) -> str:
+    """Format a rule's approvers: `founder and client-success-lead`, `2 of cto, founder, owner` or `nobody`."""
+    if rule.needs_no_approval:
         return "nobody"
     if rule.all_of:
         return " and ".join(rule.all_of)
@@ -142,20 +151,20 @@ def who_agrees(rule: Approvals) -> str:
     return f"{rule.needed} of {', '.join(rule.any_of)}"
 
 
-def _list_sentences(words: str, old: list[Any], new: list[Any]) -> Iterator[str]:
-    yield from (f"{words}: removed {shown(entry)}." for entry in old if entry not in new)
-    yield from (f"{words}: added {shown(entry)}." for entry in new if entry not in old)
+def _describe_list_changes(label: str, old: list[Any], new: list[Any]) -> Iterator[str]:
+    yield from (f"{label}: removed {format_value(entry)}." for entry in old if entry not in new)
+    yield from (f"{label}: added {format_value(entry)}." for entry in new if entry not in old)
     if old != new and sorted(map(repr, old)) == sorted(map(repr, new)):
-        yield f"{words}: the order changed."
+        yield f"{label}: the order changed."
 
 
-def _field_sentences(words: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
+def _describe_field_changes(label: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
     for name in dict.fromkeys([*old, *new]):
         if old.get(name) != new.get(name):
-            yield sentence(f"{words}, {name.replace('_', ' ')}", old.get(name), new.get(name))
+            yield format_change(f"{label}, {name.replace('_', ' ')}", old.get(name), new.get(name))
 
 
-def _mapping_sentences(noun: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
+def _describe_keyed_changes(noun: str, old: dict[str, Any], new: dict[str, Any]) -> Iterator[str]:
     yield from (f"The {noun} “{name}” is gone." for name in old if name not in new)
     yield from (f"There is a new {noun}, “{name}”." for name in new if name not in old)
     yield from (f"The {noun} “{name}” changed." for name in old if name in new and old[name] != new[name])

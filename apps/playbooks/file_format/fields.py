@@ -1,4 +1,4 @@
-"""Read one mapping field by field, collecting what is wrong instead of stopping at the first thing."""
+"""Read typed fields from a YAML mapping, collecting every validation problem instead of stopping at the first."""
 
 from __future__ import annotations
 
@@ -9,41 +9,41 @@ from difflib import get_close_matches
 from enum import StrEnum
 from typing import Any, TypeVar
 
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.durations import length_in
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.durations import parse_duration
 from apps.playbooks.definition import placeholders
 from apps.playbooks.yaml_text.nodes import Node
 from apps.playbooks.yaml_text.problems import Problem
 
-SLUG = re.compile(r"[a-z0-9][a-z0-9_-]*")
-WHOLE = re.compile(r"[0-9]{1,15}")
-UNITS = frozenset({"minutes", "seconds"})
-LONGEST_NAME = 120
-LONGEST_TEXT = 10_000
-MOST_ENTRIES = 200
-MOST_PARAMETERS = 50
+SLUG_RE = re.compile(r"[a-z0-9][a-z0-9_-]*")
+INTEGER_RE = re.compile(r"[0-9]{1,15}")
+DURATION_UNITS = frozenset({"minutes", "seconds"})
+MAX_NAME_LENGTH = 120
+MAX_TEXT_LENGTH = 10_000
+MAX_ENTRIES = 200
+MAX_PARAMETERS = 50
 Choice = TypeVar("Choice", bound=StrEnum)
 
 
 @dataclass
-class Reading:
-    """What is shared while one playbook is read: the problems so far and the inputs its texts may use."""
+class ParseContext:
+    """State shared while parsing one playbook: the problems so far, and the input names that templates may use."""
 
     problems: list[Problem] = field(default_factory=list)
     inputs: frozenset[str] = frozenset()
 
     def report(self, node: Node, message: str) -> None:
-        """Note a problem at the place of `node`."""
-        self.problems.append(node.problem(message))
+        """Record a problem at the location of `node`."""
+        self.problems.append(node.make_problem(message))
 
     def check_template(self, node: Node) -> None:
-        """Report unknown placeholders in every text under `node`."""
+        """Report unknown placeholders in every string under `node`."""
         if isinstance(node.value, dict):
             self._check_templates(node.value.values())
         elif isinstance(node.value, list):
             self._check_templates(node.value)
         elif isinstance(node.value, str):
-            reasons = (placeholders.why_unknown(name, self.inputs) for name in placeholders.names_in(node.value))
+            reasons = (placeholders.get_name_error(name, self.inputs) for name in placeholders.iter_names(node.value))
             for reason in dict.fromkeys(filter(None, reasons)):
                 self.report(node, reason)
 
@@ -52,167 +52,175 @@ class Reading:
             self.check_template(node)
 
 
-class Fields:
-    """The fields of one mapping. Ask for each, then call `finish`, which reports those nobody asked for."""
+class FieldReader:
+    """Reads the fields of one mapping. Read each field, then call `finish` to report unknown ones."""
 
-    def __init__(self, node: Node, reading: Reading, what: str) -> None:
-        self.node, self.reading, self.what = node, reading, what
-        self.found: dict[str, Node] = node.value if isinstance(node.value, dict) else {}
+    def __init__(self, node: Node, context: ParseContext, subject: str) -> None:
+        self.node, self.context, self.subject = node, context, subject
+        self.nodes: dict[str, Node] = node.value if isinstance(node.value, dict) else {}
         self.is_mapping = isinstance(node.value, dict)
-        self.asked: list[str] = []
+        self.requested: list[str] = []
         if not self.is_mapping:
-            reading.report(node, f"{what} must be a mapping of fields to values.")
+            context.report(node, f"{subject} must be a mapping of fields to values.")
 
     def get(self, name: str, *, required: bool = False) -> Node | None:
-        """Return the field's node, or None where it is absent or empty."""
-        self.asked.append(name)
-        node = self.found.get(name)
+        """Return the field's node, or None if it is absent or null."""
+        self.requested.append(name)
+        node = self.nodes.get(name)
         if node is None or node.value is None:
             if required and self.is_mapping:
-                self.reading.report(node or self.node, f"{self.what} needs “{name}”.")
+                self.context.report(node or self.node, f"{self.subject} needs “{name}”.")
             return None
         return node
 
-    def text(self, name: str, *, required: bool = False, longest: int = LONGEST_NAME, template: bool = False) -> str:
-        """Return a text; empty where absent. Whole numbers count. Up to LONGEST_NAME it must be one line."""
+    def read_text(
+        self, name: str, *, required: bool = False, max_length: int = MAX_NAME_LENGTH, template: bool = False
+    ) -> str:
+        """Return a string, or "" if absent. Integers are accepted. Fields up to `MAX_NAME_LENGTH` must be one line."""
         node = self.get(name, required=required)
         if node is None:
             return ""
-        return text_of(node, self.reading, name, longest=longest, template=template)
+        return parse_text(node, self.context, name, max_length=max_length, template=template)
 
-    def slug(self, name: str, *, required: bool = False) -> str:
-        """Return a text of small letters, digits, “-” and “_”."""
+    def read_slug(self, name: str, *, required: bool = False) -> str:
+        """Return a slug of lowercase letters, digits, “-” and “_”, or "" if absent."""
         node = self.get(name, required=required)
-        return slug_of(node, self.reading, name) if node else ""
+        return parse_slug(node, self.context, name) if node else ""
 
-    def whole(self, name: str, least: int, most: int) -> int | None:
-        """Return a whole number between the limits, or None where absent."""
+    def read_integer(self, name: str, minimum: int, maximum: int) -> int | None:
+        """Return an integer within the inclusive bounds, or None if absent or invalid."""
         node = self.get(name)
         if node is None:
             return None
         unit = name.rpartition("_")[2]
-        value = _whole(node.value, unit)
-        if value is None or not least <= value <= most:
-            of = f" of {unit}, or a length like 15m or 1h30, of" if unit in UNITS else ""
-            self.reading.report(node, f"“{name}” must be a whole number{of} from {least} to {most}.")
+        value = _parse_integer(node.value, unit)
+        if value is None or not minimum <= value <= maximum:
+            unit_hint = f" of {unit}, or a length like 15m or 1h30, of" if unit in DURATION_UNITS else ""
+            self.context.report(node, f"“{name}” must be a whole number{unit_hint} from {minimum} to {maximum}.")
             return None
         return value
 
-    def number(self, name: str) -> float | int | None:
-        """Return a number of any sign, or None where absent."""
+    def read_number(self, name: str) -> float | int | None:
+        """Return a number of any sign, or None if absent."""
         node = self.get(name)
         if node is None:
             return None
         if isinstance(node.value, bool) or not isinstance(node.value, (int, float)):
-            self.reading.report(node, f"“{name}” must be a number.")
+            self.context.report(node, f"“{name}” must be a number.")
             return None
         return node.value
 
-    def mapping(self, name: str) -> dict[str, Any]:
-        """Return names with plain values; empty where absent."""
+    def read_mapping(self, name: str) -> dict[str, Any]:
+        """Return a mapping as plain Python values, or an empty dict if absent."""
         node = self.get(name)
         if node is None:
             return {}
-        if not isinstance(node.value, dict) or len(node.value) > MOST_PARAMETERS:
-            self.reading.report(node, f"“{name}” must be a mapping of at most {MOST_PARAMETERS} parameters.")
+        if not isinstance(node.value, dict) or len(node.value) > MAX_PARAMETERS:
+            self.context.report(node, f"“{name}” must be a mapping of at most {MAX_PARAMETERS} parameters.")
             return {}
-        return dict(node.plain())
+        return dict(node.to_python())
 
-    def yes(self, name: str) -> bool:
-        """Return whether the field is true; false where absent."""
+    def read_boolean(self, name: str) -> bool:
+        """Return the field's boolean value, or False if absent."""
         node = self.get(name)
         if node is not None and not isinstance(node.value, bool):
-            self.reading.report(node, f"“{name}” must be true or false.")
+            self.context.report(node, f"“{name}” must be true or false.")
             return False
         return bool(node and node.value)
 
-    def choice(self, name: str, choices: type[Choice], default: Choice) -> Choice:
-        """Return one of the words of `choices`."""
+    def read_choice(self, name: str, choices: type[Choice], default: Choice) -> Choice:
+        """Return a member of the enum `choices`, or `default` if absent or invalid."""
         node = self.get(name)
         if node is None:
             return default
-        words = [str(word) for word in choices]
-        if not isinstance(node.value, str) or node.value not in words:
-            self.reading.report(node, f"“{name}” must be one of: {', '.join(words)}.")
+        allowed = [str(member) for member in choices]
+        if not isinstance(node.value, str) or node.value not in allowed:
+            self.context.report(node, f"“{name}” must be one of: {', '.join(allowed)}.")
             return default
         return choices(node.value)
 
-    def choices(self, name: str, choices: type[Choice]) -> tuple[Choice, ...]:
-        """Return a list of words of `choices`, without repetitions."""
-        words = {str(word): word for word in choices}
-        found: list[Choice] = []
-        for node in self.entries(name):
-            if isinstance(node.value, str) and node.value in words:
-                found.append(words[node.value])
+    def read_choices(self, name: str, choices: type[Choice]) -> tuple[Choice, ...]:
+        """Return a list of members of the enum `choices`, without duplicates."""
+        members = {str(member): member for member in choices}
+        selected: list[Choice] = []
+        for node in self.read_list(name):
+            if isinstance(node.value, str) and node.value in members:
+                selected.append(members[node.value])
             else:
-                self.reading.report(node, f"“{name}” may hold: {', '.join(words)}.")
-        return tuple(dict.fromkeys(found))
+                self.context.report(node, f"“{name}” may hold: {', '.join(members)}.")
+        return tuple(dict.fromkeys(selected))
 
-    def entries(self, name: str, *, required: bool = False) -> list[Node]:
-        """Return the nodes of a list; empty where absent."""
+    def read_list(self, name: str, *, required: bool = False) -> list[Node]:
+        """Return the nodes of a list, or an empty list if absent."""
         node = self.get(name, required=required)
         if node is None:
             return []
         if not isinstance(node.value, list):
-            self.reading.report(node, f"“{name}” must be a list.")
+            self.context.report(node, f"“{name}” must be a list.")
             return []
-        if len(node.value) > MOST_ENTRIES:
-            self.reading.report(node, f"“{name}” has {len(node.value)} entries; {MOST_ENTRIES} are allowed.")
+        if len(node.value) > MAX_ENTRIES:
+            self.context.report(node, f"“{name}” has {len(node.value)} entries; {MAX_ENTRIES} are allowed.")
             return []
         return node.value
 
-    def texts(self, name: str, *, longest: int = LONGEST_TEXT) -> tuple[str, ...]:
-        """Return a list of texts."""
-        return tuple(text_of(node, self.reading, name, longest=longest) for node in self.entries(name))
+    def read_texts(self, name: str, *, max_length: int = MAX_TEXT_LENGTH) -> tuple[str, ...]:
+        """Return a list of strings."""
+        return tuple(parse_text(node, self.context, name, max_length=max_length) for node in self.read_list(name))
 
-    def slugs(self, name: str) -> tuple[str, ...]:
-        """Return a list of slugs without repetitions."""
-        found = (slug_of(node, self.reading, name) for node in self.entries(name))
-        return tuple(dict.fromkeys(filter(None, found)))
+    def read_slugs(self, name: str) -> tuple[str, ...]:
+        """Return a list of slugs without duplicates."""
+        slugs = (parse_slug(node, self.context, name) for node in self.read_list(name))
+        return tuple(dict.fromkeys(filter(None, slugs)))
 
-    def finish(self, also: Collection[str] = ()) -> None:
-        """Report every field nobody asked for, with the nearest known name."""
-        known = [*self.asked, *also]
-        for name, node in self.found.items():
-            if name not in known:
-                near = get_close_matches(name[:60], known, 1)
-                hint = f" Did you mean “{near[0]}”?" if near else ""
-                message = f"{self.what} has no field “{name[:60]}”.{hint}"
-                self.reading.problems.append(Problem(message, node.path, node.key_line, None))
+    def finish(self, also_allowed: Collection[str] = ()) -> None:
+        """Report every field that was not read, suggesting the closest known name."""
+        known_names = [*self.requested, *also_allowed]
+        for name, node in self.nodes.items():
+            if name not in known_names:
+                close_matches = get_close_matches(name[:60], known_names, 1)
+                hint = f" Did you mean “{close_matches[0]}”?" if close_matches else ""
+                message = f"{self.subject} has no field “{name[:60]}”.{hint}"
+                self.context.problems.append(Problem(message, node.path, node.key_line, None))
 
 
-def _whole(value: Any, unit: str) -> int | None:
-    """Return a whole number, also one in quotes, or the length of time that a text says; else nothing."""
+def _parse_integer(value: Any, unit: str) -> int | None:
+    """Return an integer, quoted integer or duration string as an int, otherwise None."""
     if isinstance(value, str):
         try:
-            return length_in(unit, value) if unit in UNITS else int(value) if WHOLE.fullmatch(value) else None
-        except Unreadable:
+            return (
+                parse_duration(unit, value)
+                if unit in DURATION_UNITS
+                else int(value)
+                if INTEGER_RE.fullmatch(value)
+                else None
+            )
+        except ParseError:
             return None
     return value if isinstance(value, int) and not isinstance(value, bool) else None
 
 
-def text_of(node: Node, reading: Reading, name: str, *, longest: int, template: bool = False) -> str:
-    """Return a node's text, reporting what is not one, is empty or is too long."""
+def parse_text(node: Node, context: ParseContext, name: str, *, max_length: int, template: bool = False) -> str:
+    """Return a node's string. Reports a problem if it is not a string, is empty or is too long."""
     if isinstance(node.value, (list, dict, bool, float)) or node.value is None:
         hint = " Put the number in quotes." if isinstance(node.value, float) else ""
-        reading.report(node, f"“{name}” must be a text.{hint}")
+        context.report(node, f"“{name}” must be a text.{hint}")
         return ""
-    text = node.written or str(node.value)
+    text = node.raw_text or str(node.value)
     if not text.strip():
-        reading.report(node, f"“{name}” must not be empty.")
-    if longest <= LONGEST_NAME and "\n" in text:
-        reading.report(node, f"“{name}” must be one line.")
-    if len(text) > longest:
-        reading.report(node, f"“{name}” has {len(text)} characters; {longest} are allowed.")
+        context.report(node, f"“{name}” must not be empty.")
+    if max_length <= MAX_NAME_LENGTH and "\n" in text:
+        context.report(node, f"“{name}” must be one line.")
+    if len(text) > max_length:
+        context.report(node, f"“{name}” has {len(text)} characters; {max_length} are allowed.")
     if template:
-        reading.check_template(node)
+        context.check_template(node)
     return text
 
 
-def slug_of(node: Node, reading: Reading, name: str) -> str:
-    """Return a node's slug, reporting what is not one."""
+def parse_slug(node: Node, context: ParseContext, name: str) -> str:
+    """Return a node's slug. Reports a problem and returns "" if it is invalid."""
     text = str(node.value) if isinstance(node.value, (str, int)) and not isinstance(node.value, bool) else ""
-    if len(text) > 60 or not SLUG.fullmatch(text):
-        reading.report(node, f"“{name}” must be small letters, digits, “-” and “_”, at most 60 characters.")
+    if len(text) > 60 or not SLUG_RE.fullmatch(text):
+        context.report(node, f"“{name}” must be small letters, digits, “-” and “_”, at most 60 characters.")
         return ""
     return text

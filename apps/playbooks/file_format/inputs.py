@@ -1,4 +1,4 @@
-"""Check what a proposer filled in against what the playbook asks for."""
+"""Validate a proposer's input values against the inputs that the playbook declares."""
 
 from __future__ import annotations
 
@@ -11,119 +11,123 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.accounts.parsing import Unreadable
-from apps.accounts.parsing.datetimes import moment_of
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.datetimes import parse_timestamp
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
-from apps.playbooks.file_format.fields import LONGEST_TEXT
-from apps.playbooks.yaml_text.nodes import why_not_scalar
-from apps.playbooks.yaml_text.problems import Invalid, Problem
+from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH
+from apps.playbooks.yaml_text.nodes import get_scalar_error
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
-MOST_LIST_ENTRIES = 500
-TYPED = frozenset({InputKind.NUMBER, InputKind.TIME, InputKind.YES_NO})
-NUMBER = re.compile(r"-?[0-9]{1,15}(\.[0-9]{1,9})?")
-DECIMAL_COMMA = re.compile(r"-?[0-9]+,[0-9]{1,2}")  # with three digits it may be a thousand
-PAGE_OF_REQUEST = r"https?://\S+/(?:pulls?|merge_requests|issues)/"
-REQUEST = re.compile(rf"(?:[#!]|{PAGE_OF_REQUEST})([0-9]{{1,12}})(?:[/?#]\S*)?")
+MAX_LIST_ENTRIES = 500
+TYPED_KINDS = frozenset({InputKind.NUMBER, InputKind.TIME, InputKind.YES_NO})
+NUMBER_RE = re.compile(r"-?[0-9]{1,15}(\.[0-9]{1,9})?")
+DECIMAL_COMMA_RE = re.compile(r"-?[0-9]+,[0-9]{1,2}")  # three digits could mean thousands
+PULL_REQUEST_URL_PATTERN = r"https?://\S+/(?:pulls?|merge_requests|issues)/"
+PULL_REQUEST_REFERENCE_RE = re.compile(rf"(?:[#!]|{PULL_REQUEST_URL_PATTERN})([0-9]{{1,12}})(?:[/?#]\S*)?")
 
 
-def fill_inputs(definition: Definition, given: Mapping[str, Any]) -> dict[str, str | list[str]]:
-    """Return a value for every input of the playbook: what was given, else its default, else nothing.
+def resolve_inputs(definition: Definition, submitted: Mapping[str, Any]) -> dict[str, str | list[str]]:
+    """Return a value for every declared input: the submitted value, else the default, else empty.
 
-    What somebody has emptied stays empty. A time without a zone is one of the zone that is active: the person's own in
-    the browser, UTC for programs.
+    An explicitly cleared value stays empty. A naive time is interpreted in the active time zone: the user's in the
+    browser, UTC for API clients.
 
-    Raises Invalid for a name the playbook does not ask for, a missing required input and a value of the wrong
-    kind; the problems' paths are `inputs.<name>`.
+    Raises a validation error for an undeclared name, a missing required input or a value of the wrong type. Problem
+    paths are `inputs.<name>`.
     """
-    asked = {entry.name: entry for entry in definition.inputs}
+    declared = {declaration.name: declaration for declaration in definition.inputs}
     problems = [
         Problem("The playbook does not ask for this.", f"inputs.{str(name)[:60]}")
-        for name in given
-        if name not in asked
+        for name in submitted
+        if name not in declared
     ]
-    filled: dict[str, str | list[str]] = {}
-    for name, entry in asked.items():
-        value, reason = _value(entry, given.get(name))
-        filled[name] = value
+    resolved: dict[str, str | list[str]] = {}
+    for name, declaration in declared.items():
+        value, reason = _resolve_value(declaration, submitted.get(name))
+        resolved[name] = value
         if reason:
             problems.append(Problem(reason, f"inputs.{name}"))
     if problems:
-        raise Invalid(problems)
-    return filled
+        raise InvalidPlaybookError(problems)
+    return resolved
 
 
-def meant(definition: Definition, inputs: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what placeholders stand for: what is a number as one, so that an action can take it."""
-    numbers = {entry.name for entry in definition.inputs if entry.kind is InputKind.NUMBER}
-    return {name: _number(value) if name in numbers and value else value for name, value in inputs.items()}
+def to_placeholder_values(definition: Definition, inputs: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the inputs as placeholder values, converting numeric inputs to numbers for use in actions."""
+    numeric_names = {declaration.name for declaration in definition.inputs if declaration.kind is InputKind.NUMBER}
+    return {name: _parse_number(value) if name in numeric_names and value else value for name, value in inputs.items()}
 
 
-def why_not_usual(entry: Input) -> str:
-    """Return why what stands in an input at first cannot be used as it is, or an empty text."""
-    return "" if entry.default is None else _value(entry, None)[1]
+def get_default_error(declaration: Input) -> str:
+    """Return the reason why an input's default is invalid, or an empty string."""
+    return "" if declaration.default is None else _resolve_value(declaration, None)[1]
 
 
-def _number(text: str) -> int | float:
+def _parse_number(text: str) -> int | float:
     return float(text) if "." in text else int(text)
 
 
-def _value(entry: Input, given: Any) -> tuple[str | list[str], str]:
-    """Return the value to use and why it cannot be used, or an empty text."""
-    is_list = entry.kind is InputKind.LIST
-    if given is None or (given == "" and entry.kind is InputKind.CHOICE):
-        given = entry.default
-    if given is None or given in ("", [], ()):
-        return ([] if is_list else ""), (f"{entry.title} is needed." if entry.required else "")
+def _resolve_value(declaration: Input, raw_value: Any) -> tuple[str | list[str], str]:
+    """Return the value to use and an error message, which is empty if the value is valid."""
+    is_list = declaration.kind is InputKind.LIST
+    if raw_value is None or (raw_value == "" and declaration.kind is InputKind.CHOICE):
+        raw_value = declaration.default
+    if raw_value is None or raw_value in ("", [], ()):
+        return ([] if is_list else ""), (f"{declaration.title} is needed." if declaration.required else "")
     if is_list:
-        return _list(given)
-    given = _plain(entry.kind, given)
-    if not isinstance(given, str):
+        return _validate_list(raw_value)
+    raw_value = _coerce_to_text(declaration.kind, raw_value)
+    if not isinstance(raw_value, str):
         return "", "This must be a text."
-    if entry.kind is InputKind.CHOICE and given not in entry.choices:
-        return "", f"This must be one of: {', '.join(entry.choices)}."
-    return _typed(entry.kind, given.strip()) if entry.kind in TYPED else (given, _why_not_text(given))
+    if declaration.kind is InputKind.CHOICE and raw_value not in declaration.choices:
+        return "", f"This must be one of: {', '.join(declaration.choices)}."
+    return (
+        _normalise_typed_value(declaration.kind, raw_value.strip())
+        if declaration.kind in TYPED_KINDS
+        else (raw_value, _get_text_error(raw_value))
+    )
 
 
-def _plain(kind: InputKind, given: Any) -> Any:
-    """Return a number or a yes that a program gives as such as the text that a form gives."""
-    if kind is InputKind.YES_NO and isinstance(given, bool):
-        return "yes" if given else "no"
-    if kind is InputKind.NUMBER and isinstance(given, int | float) and not isinstance(given, bool):
-        return f"{Decimal(repr(given)):f}" if isfinite(given) else ""
-    return given
+def _coerce_to_text(kind: InputKind, raw_value: Any) -> Any:
+    """Convert a JSON number or boolean from an API client to the string that a form would submit."""
+    if kind is InputKind.YES_NO and isinstance(raw_value, bool):
+        return "yes" if raw_value else "no"
+    if kind is InputKind.NUMBER and isinstance(raw_value, int | float) and not isinstance(raw_value, bool):
+        return f"{Decimal(repr(raw_value)):f}" if isfinite(raw_value) else ""
+    return raw_value
 
 
-def _typed(kind: InputKind, given: str) -> tuple[str, str]:
-    """Return a number, a time in UTC, yes or no as the one text that stands for it, and why it is none."""
+def _normalise_typed_value(kind: InputKind, text: str) -> tuple[str, str]:
+    """Return the canonical string for a number, UTC time or yes/no value, and an error message if invalid."""
     if kind is InputKind.YES_NO:
-        return given.lower(), "" if given.lower() in ("yes", "no") else "This must be yes or no."
+        return text.lower(), "" if text.lower() in ("yes", "no") else "This must be yes or no."
     if kind is InputKind.NUMBER:
-        if named := REQUEST.fullmatch(given):
-            return named[1], ""
-        if DECIMAL_COMMA.fullmatch(given):
-            given = given.replace(",", ".")
-        return given, "" if NUMBER.fullmatch(given) else "This must be a number, for example 12.5."
+        if reference := PULL_REQUEST_REFERENCE_RE.fullmatch(text):
+            return reference[1], ""
+        if DECIMAL_COMMA_RE.fullmatch(text):
+            text = text.replace(",", ".")
+        return text, "" if NUMBER_RE.fullmatch(text) else "This must be a number, for example 12.5."
     try:
-        moment = moment_of(given)
-        moment = moment.replace(tzinfo=moment.tzinfo or timezone.get_current_timezone()).astimezone(UTC)
-    except Unreadable as problem:
-        return given, str(problem)
+        timestamp = parse_timestamp(text)
+        timestamp = timestamp.replace(tzinfo=timestamp.tzinfo or timezone.get_current_timezone()).astimezone(UTC)
+    except ParseError as error:
+        return text, str(error)
     except OverflowError:
-        return given, "This must be a time like 2026-01-31T14:05:00Z."
-    return moment.isoformat().replace("+00:00", "Z"), ""
+        return text, "This must be a time like 2026-01-31T14:05:00Z."
+    return timestamp.isoformat().replace("+00:00", "Z"), ""
 
 
-def _list(given: Any) -> tuple[list[str], str]:
-    if not isinstance(given, (list, tuple)) or not all(isinstance(item, str) for item in given):
+def _validate_list(raw_value: Any) -> tuple[list[str], str]:
+    if not isinstance(raw_value, (list, tuple)) or not all(isinstance(item, str) for item in raw_value):
         return [], "This must be a list of texts."
-    if len(given) > MOST_LIST_ENTRIES:
-        return [], f"This list has {len(given)} entries; {MOST_LIST_ENTRIES} are allowed."
-    return list(given), next(filter(None, map(_why_not_text, given)), "")
+    if len(raw_value) > MAX_LIST_ENTRIES:
+        return [], f"This list has {len(raw_value)} entries; {MAX_LIST_ENTRIES} are allowed."
+    return list(raw_value), next(filter(None, map(_get_text_error, raw_value)), "")
 
 
-def _why_not_text(text: str) -> str:
-    if len(text) > LONGEST_TEXT:
-        return f"This has {len(text)} characters; {LONGEST_TEXT} are allowed."
-    reason = why_not_scalar(text)
+def _get_text_error(text: str) -> str:
+    if len(text) > MAX_TEXT_LENGTH:
+        return f"This has {len(text)} characters; {MAX_TEXT_LENGTH} are allowed."
+    reason = get_scalar_error(text)
     return f"This {reason}." if reason else ""

@@ -1,160 +1,163 @@
-"""Read what a playbook says to those who choose, read and keep it: links, contacts, triggers, decision rules."""
+"""Parse a playbook's guidance fields: links, contacts, recovery, targets, triggers and decision rules."""
 
 from __future__ import annotations
 
 import re
 
-from apps.approvals.rules.vocabulary import severity_code
+from apps.approvals.rules.vocabulary import normalise_severity
 from apps.playbooks.definition.guidance import Contact, DecisionRule, Link, Recovery, Targets, Trigger
-from apps.playbooks.definition.playbook import LONGEST_TARGET_MINUTES, SEVERITIES
-from apps.playbooks.definition.vocabulary import DataLoss, Level, Reach, Way, Wrong
-from apps.playbooks.file_format.fields import LONGEST_TEXT, Fields, Reading, text_of
-from apps.playbooks.file_format.parse_steps import USE, is_web_address
+from apps.playbooks.definition.playbook import MAX_TARGET_MINUTES, SEVERITIES
+from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope, Symptom, TriggerLevel
+from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
+from apps.playbooks.file_format.parse_steps import USE_RE, is_http_url
 from apps.playbooks.yaml_text.nodes import Node
 
-EMAIL = re.compile(r"[^\s@<>,;]+@[^\s@<>,;]+")
-WORDS_OF_LANGUAGE = re.compile(r"[a-z]{2,3}(-[A-Za-z0-9]{2,8})*")
+EMAIL_RE = re.compile(r"[^\s@<>,;]+@[^\s@<>,;]+")
+LANGUAGE_TAG_RE = re.compile(r"[a-z]{2,3}(-[A-Za-z0-9]{2,8})*")
 
 
-def links(fields: Fields) -> tuple[Link, ...]:
-    """Return what to read beside the playbook: a title, or `{title, url}`, or `{title, playbook}`."""
-    return tuple(_link(node, fields.reading) for node in fields.entries("links"))
+def parse_links(fields: FieldReader) -> tuple[Link, ...]:
+    """Parse the related links. Each is a title, `{title, url}` or `{title, playbook}`."""
+    return tuple(_parse_link(node, fields.context) for node in fields.read_list("links"))
 
 
-def _link(node: Node, reading: Reading) -> Link:
+def _parse_link(node: Node, context: ParseContext) -> Link:
     if not isinstance(node.value, dict):
-        return Link(title=text_of(node, reading, "links", longest=LONGEST_TEXT))
-    fields = Fields(node, reading, "A link")
+        return Link(title=parse_text(node, context, "links", max_length=MAX_TEXT_LENGTH))
+    fields = FieldReader(node, context, "A link")
     link = Link(
-        title=fields.text("title", required=True), url=web_address(fields, "url"), playbook=fields.slug("playbook")
+        title=fields.read_text("title", required=True),
+        url=parse_url(fields, "url"),
+        playbook=fields.read_slug("playbook"),
     )
     fields.finish()
     if link.url and link.playbook:
-        reading.report(node, "A link leads to a “url” or to a “playbook”, not to both.")
+        context.report(node, "A link leads to a “url” or to a “playbook”, not to both.")
     return link
 
 
-def web_address(fields: Fields, name: str) -> str:
-    """Return a whole address that begins with https:// or http://; empty where absent."""
-    url = fields.text(name, longest=2_000)
-    if url and not is_web_address(url):
-        fields.reading.report(fields.found[name], f"“{name}” must be a whole address that begins with https://.")
+def parse_url(fields: FieldReader, name: str) -> str:
+    """Return an absolute http(s) URL, or an empty string if absent."""
+    url = fields.read_text(name, max_length=2_000)
+    if url and not is_http_url(url):
+        fields.context.report(fields.nodes[name], f"“{name}” must be a whole address that begins with https://.")
     return url
 
 
-def contacts(fields: Fields) -> tuple[Contact, ...]:
-    """Return whom to call."""
-    return tuple(_contact(node, fields.reading) for node in fields.entries("contacts"))
+def parse_contacts(fields: FieldReader) -> tuple[Contact, ...]:
+    return tuple(_parse_contact(node, fields.context) for node in fields.read_list("contacts"))
 
 
-def _contact(node: Node, reading: Reading) -> Contact:
-    fields = Fields(node, reading, "A contact")
+def _parse_contact(node: Node, context: ParseContext) -> Contact:
+    fields = FieldReader(node, context, "A contact")
     contact = Contact(
-        name=fields.text("name", required=True),
-        role=fields.slug("role"),
-        reason=fields.text("reason"),
-        phone=fields.text("phone"),
-        email=fields.text("email"),
-        url=web_address(fields, "url"),
+        name=fields.read_text("name", required=True),
+        role=fields.read_slug("role"),
+        reason=fields.read_text("reason"),
+        phone=fields.read_text("phone"),
+        email=fields.read_text("email"),
+        url=parse_url(fields, "url"),
     )
     fields.finish()
-    if contact.email and not EMAIL.fullmatch(contact.email):
-        reading.report(fields.found["email"], "“email” must be one address, for example ops@example.com.")
+    if contact.email and not EMAIL_RE.fullmatch(contact.email):
+        context.report(fields.nodes["email"], "“email” must be one address, for example ops@example.com.")
     return contact
 
 
-def language(fields: Fields) -> str:
-    """Return the language the texts are written in, as `en` or `en-AU`."""
-    first, mark, rest = fields.text("language").replace("_", "-").partition("-")
-    language = f"{first.lower()}{mark}{rest}"
-    if language and not WORDS_OF_LANGUAGE.fullmatch(language):
-        fields.reading.report(fields.found["language"], "“language” must be a code like en or en-AU.")
+def parse_language(fields: FieldReader) -> str:
+    """Return the playbook's language tag, such as `en` or `en-AU`."""
+    primary, separator, subtags = fields.read_text("language").replace("_", "-").partition("-")
+    language = f"{primary.lower()}{separator}{subtags}"
+    if language and not LANGUAGE_TAG_RE.fullmatch(language):
+        fields.context.report(fields.nodes["language"], "“language” must be a code like en or en-AU.")
     return language
 
 
-def recovery(fields: Fields) -> Recovery | None:
-    """Return what the playbook costs and gives, or None where it does not say."""
+def parse_recovery(fields: FieldReader) -> Recovery | None:
+    """Return the recovery profile (duration, downtime, data loss, impact), or None if absent."""
     node = fields.get("recovery")
     if node is None:
         return None
-    inner = Fields(node, fields.reading, "“recovery”")
-    found = Recovery(
-        usual_minutes=inner.whole("usual_minutes", 0, LONGEST_TARGET_MINUTES),
-        downtime_minutes=inner.whole("downtime_minutes", 0, LONGEST_TARGET_MINUTES),
-        reach=inner.choice("reach", Reach, Reach.APPLICATION),
-        data_loss=inner.choice("data_loss", DataLoss, DataLoss.NEVER),
-        impact=inner.text("impact", longest=LONGEST_TEXT),
-        best_for=inner.text("best_for", longest=LONGEST_TEXT),
+    recovery_fields = FieldReader(node, fields.context, "“recovery”")
+    recovery = Recovery(
+        usual_minutes=recovery_fields.read_integer("usual_minutes", 0, MAX_TARGET_MINUTES),
+        downtime_minutes=recovery_fields.read_integer("downtime_minutes", 0, MAX_TARGET_MINUTES),
+        reach=recovery_fields.read_choice("reach", RollbackScope, RollbackScope.APPLICATION),
+        data_loss=recovery_fields.read_choice("data_loss", DataLoss, DataLoss.NEVER),
+        impact=recovery_fields.read_text("impact", max_length=MAX_TEXT_LENGTH),
+        best_for=recovery_fields.read_text("best_for", max_length=MAX_TEXT_LENGTH),
     )
-    inner.finish()
-    return found
+    recovery_fields.finish()
+    return recovery
 
 
-def targets(fields: Fields) -> Targets | None:
-    """Return within how many minutes the team wants to have noticed, decided, gone back and closed."""
+def parse_targets(fields: FieldReader) -> Targets | None:
+    """Return the target times to detect, decide, recover and close, or None if none are set."""
     node = fields.get("targets")
     if node is None:
         return None
-    inner = Fields(node, fields.reading, "“targets”")
-    found = Targets(**{name: inner.whole(name, 1, LONGEST_TARGET_MINUTES) for name in Targets.__dataclass_fields__})
-    inner.finish()
-    return found if found != Targets() else None
+    target_fields = FieldReader(node, fields.context, "“targets”")
+    targets = Targets(
+        **{name: target_fields.read_integer(name, 1, MAX_TARGET_MINUTES) for name in Targets.__dataclass_fields__}
+    )
+    target_fields.finish()
+    return targets if targets != Targets() else None
 
 
-def triggers(fields: Fields) -> tuple[Trigger, ...]:
-    """Return when to think of the playbook: sentences, or signals that are too high."""
-    return tuple(_trigger(node, fields.reading) for node in fields.entries("triggers"))
+def parse_triggers(fields: FieldReader) -> tuple[Trigger, ...]:
+    """Parse the triggers that suggest this playbook: sentences, or thresholds on signals."""
+    return tuple(_parse_trigger(node, fields.context) for node in fields.read_list("triggers"))
 
 
-def _trigger(node: Node, reading: Reading) -> Trigger:
+def _parse_trigger(node: Node, context: ParseContext) -> Trigger:
     if not isinstance(node.value, dict):
-        return Trigger(text=text_of(node, reading, "triggers", longest=LONGEST_TEXT))
-    fields = Fields(node, reading, "A trigger")
+        return Trigger(text=parse_text(node, context, "triggers", max_length=MAX_TEXT_LENGTH))
+    fields = FieldReader(node, context, "A trigger")
     trigger = Trigger(
-        text=fields.text("text", longest=LONGEST_TEXT),
-        signal=fields.text("signal"),
-        above=fields.number("above"),
-        above_usual_percent=fields.number("above_usual_percent"),
-        for_minutes=fields.whole("for_minutes", 0, LONGEST_TARGET_MINUTES),
-        within_minutes=fields.whole("within_minutes", 1, LONGEST_TARGET_MINUTES),
-        level=fields.choice("level", Level, Level.CRITICAL) if "level" in fields.found else None,
-        use=fields.text("use"),
-        parameters=fields.mapping("with"),
+        text=fields.read_text("text", max_length=MAX_TEXT_LENGTH),
+        signal=fields.read_text("signal"),
+        above=fields.read_number("above"),
+        above_usual_percent=fields.read_number("above_usual_percent"),
+        for_minutes=fields.read_integer("for_minutes", 0, MAX_TARGET_MINUTES),
+        within_minutes=fields.read_integer("within_minutes", 1, MAX_TARGET_MINUTES),
+        level=fields.read_choice("level", TriggerLevel, TriggerLevel.CRITICAL) if "level" in fields.nodes else None,
+        use=fields.read_text("use"),
+        parameters=fields.read_mapping("with"),
     )
     fields.finish()
-    if trigger.use and not USE.fullmatch(trigger.use):
-        reading.report(fields.found["use"], "“use” must be <connection role>.<check>, for example errors.error_rate.")
+    if trigger.use and not USE_RE.fullmatch(trigger.use):
+        context.report(fields.nodes["use"], "“use” must be <connection role>.<check>, for example errors.error_rate.")
     if not trigger.text and not trigger.signal and fields.is_mapping:
-        reading.report(node, "A trigger needs “text” or “signal”.")
+        context.report(node, "A trigger needs “text” or “signal”.")
     return trigger
 
 
-def decisions(fields: Fields) -> tuple[DecisionRule, ...]:
-    """Return this playbook's rows of the organisation's decision matrix."""
-    return tuple(_decision(node, fields.reading) for node in fields.entries("decisions"))
+def parse_decisions(fields: FieldReader) -> tuple[DecisionRule, ...]:
+    """Parse this playbook's rows of the organisation's decision matrix."""
+    return tuple(_parse_decision(node, fields.context) for node in fields.read_list("decisions"))
 
 
-def _decision(node: Node, reading: Reading) -> DecisionRule:
-    fields = Fields(node, reading, "A decision rule")
+def _parse_decision(node: Node, context: ParseContext) -> DecisionRule:
+    fields = FieldReader(node, context, "A decision rule")
     rule = DecisionRule(
-        issue=fields.text("issue", required=True, longest=LONGEST_TEXT),
-        wrong=fields.choices("wrong", Wrong),
-        above_percent=fields.number("above_percent"),
-        up_to_percent=fields.number("up_to_percent"),
-        fix_above_minutes=fields.whole("fix_above_minutes", 1, LONGEST_TARGET_MINUTES),
-        no_workaround=fields.yes("no_workaround"),
-        severity=severity_code(fields.text("severity")) or fields.text("severity"),
-        choose=fields.choice("choose", Way, Way.THIS),
-        respond_minutes=fields.whole("respond_minutes", 0, LONGEST_TARGET_MINUTES),
+        issue=fields.read_text("issue", required=True, max_length=MAX_TEXT_LENGTH),
+        wrong=fields.read_choices("wrong", Symptom),
+        above_percent=fields.read_number("above_percent"),
+        up_to_percent=fields.read_number("up_to_percent"),
+        fix_above_minutes=fields.read_integer("fix_above_minutes", 1, MAX_TARGET_MINUTES),
+        no_workaround=fields.read_boolean("no_workaround"),
+        severity=normalise_severity(fields.read_text("severity")) or fields.read_text("severity"),
+        choose=fields.read_choice("choose", Recommendation, Recommendation.THIS),
+        respond_minutes=fields.read_integer("respond_minutes", 0, MAX_TARGET_MINUTES),
         line=node.line,
     )
     fields.finish()
     if rule.severity and rule.severity not in SEVERITIES:
-        reading.report(fields.found["severity"], f"“severity” must be one of: {', '.join(SEVERITIES)}.")
+        context.report(fields.nodes["severity"], f"“severity” must be one of: {', '.join(SEVERITIES)}.")
     for name in ("above_percent", "up_to_percent"):
-        share = getattr(rule, name)
-        if share is not None and not 0 <= share <= 100:
-            reading.report(fields.found[name], f"“{name}” is a share of the users, from 0 to 100.")
+        percent = getattr(rule, name)
+        if percent is not None and not 0 <= percent <= 100:
+            context.report(fields.nodes[name], f"“{name}” is a share of the users, from 0 to 100.")
     if None not in (rule.above_percent, rule.up_to_percent) and (rule.above_percent or 0) >= (rule.up_to_percent or 0):
-        reading.report(node, "“above_percent” must be less than “up_to_percent”, or no share ever fits.")
+        context.report(node, "“above_percent” must be less than “up_to_percent”, or no share ever fits.")
     return rule

@@ -1,4 +1,4 @@
-"""Read what concerns people: what they fill in, what they are told and what they tick."""
+"""Parse the user-facing parts of a playbook: inputs, messages, checklists and verification stages."""
 
 from __future__ import annotations
 
@@ -6,170 +6,180 @@ import re
 
 from apps.playbooks.definition.playbook import Checklist, ChecklistItem, CheckStep, Input, Message, Stage
 from apps.playbooks.definition.vocabulary import Audience, InputKind
-from apps.playbooks.file_format.fields import LONGEST_TEXT, Fields, Reading, text_of
-from apps.playbooks.file_format.parse_steps import name_from, step
+from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
+from apps.playbooks.file_format.parse_steps import derive_slug, parse_step
 from apps.playbooks.yaml_text.nodes import Node
 
-INPUT_NAME = re.compile(r"[a-z][a-z0-9_]{0,39}")
+INPUT_NAME_RE = re.compile(r"[a-z][a-z0-9_]{0,39}")
 
 
-LONGEST_ITEM = 500
+MAX_ITEM_LENGTH = 500
 
 
-WHENS = ("before", "during", "after")
+CHECKLIST_PHASES = ("before", "during", "after")
 
 
-def inputs(fields: Fields) -> tuple[Input, ...]:
-    """Return what the proposer fills in, in the order of the text."""
+def parse_inputs(fields: FieldReader) -> tuple[Input, ...]:
+    """Parse the inputs that the proposer supplies, in document order."""
     node = fields.get("inputs")
     if node is None:
         return ()
     if not isinstance(node.value, dict) or len(node.value) > 50:
-        fields.reading.report(node, "“inputs” must be a mapping of at most 50 names to what is asked.")
+        fields.context.report(node, "“inputs” must be a mapping of at most 50 names to what is asked.")
         return ()
-    return tuple(_input(name, child, fields.reading) for name, child in node.value.items())
+    return tuple(_parse_input(name, child, fields.context) for name, child in node.value.items())
 
 
-def _input(name: str, node: Node, reading: Reading) -> Input:
-    fields = Fields(node, reading, f"Input “{name[:40]}”")
-    if not INPUT_NAME.fullmatch(name):
-        reading.report(node, "An input's name must be small letters, digits and underscores, at most 40 characters.")
-    kind = fields.choice("kind", InputKind, InputKind.TEXT)
-    choices = fields.texts("choices", longest=200)
-    entry = Input(
+def _parse_input(name: str, node: Node, context: ParseContext) -> Input:
+    fields = FieldReader(node, context, f"Input “{name[:40]}”")
+    if not INPUT_NAME_RE.fullmatch(name):
+        context.report(node, "An input's name must be small letters, digits and underscores, at most 40 characters.")
+    kind = fields.read_choice("kind", InputKind, InputKind.TEXT)
+    choices = fields.read_texts("choices", max_length=200)
+    declaration = Input(
         name=name,
-        title=fields.text("title") or name,
+        title=fields.read_text("title") or name,
         kind=kind,
-        required=fields.yes("required"),
-        default=_default(fields, kind, choices),
+        required=fields.read_boolean("required"),
+        default=_parse_default(fields, kind, choices),
         choices=tuple(dict.fromkeys(choices)),
     )
     if (kind is InputKind.CHOICE) != bool(choices):
-        reading.report(node, "“choices” must be given for kind choice, and only for it.")
+        context.report(node, "“choices” must be given for kind choice, and only for it.")
     fields.finish()
-    return entry
+    return declaration
 
 
-def _default(fields: Fields, kind: InputKind, choices: tuple[str, ...]) -> str | tuple[str, ...] | None:
+def _parse_default(fields: FieldReader, kind: InputKind, choices: tuple[str, ...]) -> str | tuple[str, ...] | None:
     node = fields.get("default")
     if node is None:
         return None
     if kind is InputKind.LIST:
-        return fields.texts("default", longest=2_000)
-    text = text_of(node, fields.reading, "default", longest=LONGEST_TEXT)
+        return fields.read_texts("default", max_length=2_000)
+    text = parse_text(node, fields.context, "default", max_length=MAX_TEXT_LENGTH)
     if kind is InputKind.CHOICE and text not in choices:
-        fields.reading.report(node, "“default” must be one of the choices.")
+        fields.context.report(node, "“default” must be one of the choices.")
     return text
 
 
-def messages(fields: Fields) -> tuple[Message, ...]:
-    """Return the message templates; their names are used once."""
-    found: dict[str, Message] = {}
-    for node in fields.entries("messages"):
-        message = _message(node, fields.reading)
-        if message.name in found and message.name:
-            fields.reading.report(node, f"There is already a message called “{message.name}”.")
-        found[message.name] = message
-    return tuple(found.values())
+def parse_messages(fields: FieldReader) -> tuple[Message, ...]:
+    """Parse the message templates, whose names must be unique."""
+    by_name: dict[str, Message] = {}
+    for node in fields.read_list("messages"):
+        message = _parse_message(node, fields.context)
+        if message.name in by_name and message.name:
+            fields.context.report(node, f"There is already a message called “{message.name}”.")
+        by_name[message.name] = message
+    return tuple(by_name.values())
 
 
-def _message(node: Node, reading: Reading) -> Message:
-    fields = Fields(node, reading, "A message")
+def _parse_message(node: Node, context: ParseContext) -> Message:
+    fields = FieldReader(node, context, "A message")
     message = Message(
-        name=fields.text("name", required=True),
-        audience=fields.choice("audience", Audience, Audience.INTERNAL),
-        text=fields.text("text", required=True, longest=LONGEST_TEXT, template=True),
-        channel=fields.text("channel"),
-        subject=fields.text("subject", template=True),
+        name=fields.read_text("name", required=True),
+        audience=fields.read_choice("audience", Audience, Audience.INTERNAL),
+        text=fields.read_text("text", required=True, max_length=MAX_TEXT_LENGTH, template=True),
+        channel=fields.read_text("channel"),
+        subject=fields.read_text("subject", template=True),
     )
     fields.finish()
     return message
 
 
-def checklists(fields: Fields, used: set[str]) -> tuple[Checklist, ...]:
-    """Return the checklists; the ids of their items are unique in the playbook, and added to `used`."""
-    return tuple(_checklist(node, fields.reading, used) for node in fields.entries("checklists"))
+def parse_checklists(fields: FieldReader, used_ids: set[str]) -> tuple[Checklist, ...]:
+    """Parse the checklists. Item IDs must be unique in the playbook and are added to `used_ids`."""
+    return tuple(_parse_checklist(node, fields.context, used_ids) for node in fields.read_list("checklists"))
 
 
-def _checklist(node: Node, reading: Reading, used: set[str]) -> Checklist:
-    fields = Fields(node, reading, "A checklist")
-    when = fields.text("when") or "after"
-    if when not in WHENS:
-        reading.report(fields.found["when"], f"“when” must be one of: {', '.join(WHENS)}.")
+def _parse_checklist(node: Node, context: ParseContext, used_ids: set[str]) -> Checklist:
+    fields = FieldReader(node, context, "A checklist")
+    when = fields.read_text("when") or "after"
+    if when not in CHECKLIST_PHASES:
+        context.report(fields.nodes["when"], f"“when” must be one of: {', '.join(CHECKLIST_PHASES)}.")
     checklist = Checklist(
-        title=fields.text("title", required=True),
+        title=fields.read_text("title", required=True),
         when=when,
-        items=tuple(item(one, reading, used) for one in fields.entries("items", required=True)),
+        items=tuple(
+            parse_checklist_item(item_node, context, used_ids) for item_node in fields.read_list("items", required=True)
+        ),
     )
     fields.finish()
     return checklist
 
 
-def item(node: Node, reading: Reading, used: set[str]) -> ChecklistItem:
-    """Return one thing to tick: a sentence, or a mapping with role and due time. Its id is added to `used`."""
+def parse_checklist_item(node: Node, context: ParseContext, used_ids: set[str]) -> ChecklistItem:
+    """Parse an item, either a string or a mapping with a role and deadline. Adds its ID to `used_ids`."""
     if not isinstance(node.value, dict):
-        text = text_of(node, reading, "items", longest=LONGEST_ITEM)
-        return ChecklistItem(id=_free_id(name_from(text), used), text=text)
-    fields = Fields(node, reading, "A checklist item")
-    text = fields.text("text", required=True, longest=LONGEST_ITEM)
-    given = fields.slug("id")
-    if given in used:
-        reading.report(node, f"There is already an item with the id “{given}”.")
-    found = ChecklistItem(
-        id=_free_id(given or name_from(text), used),
+        text = parse_text(node, context, "items", max_length=MAX_ITEM_LENGTH)
+        return ChecklistItem(id=_reserve_unique_id(derive_slug(text), used_ids), text=text)
+    fields = FieldReader(node, context, "A checklist item")
+    text = fields.read_text("text", required=True, max_length=MAX_ITEM_LENGTH)
+    explicit_id = fields.read_slug("id")
+    if explicit_id in used_ids:
+        context.report(node, f"There is already an item with the id “{explicit_id}”.")
+    item = ChecklistItem(
+        id=_reserve_unique_id(explicit_id or derive_slug(text), used_ids),
         text=text,
-        role=fields.slug("role"),
-        due_minutes=fields.whole("due_minutes", 1, 90 * 24 * 60),
-        due_business_days=fields.whole("due_business_days", 1, 90),
-        proven_by=fields.text("proven_by"),
+        role=fields.read_slug("role"),
+        due_minutes=fields.read_integer("due_minutes", 1, 90 * 24 * 60),
+        due_business_days=fields.read_integer("due_business_days", 1, 90),
+        proven_by=fields.read_text("proven_by"),
     )
     fields.finish()
-    if found.due_minutes and found.due_business_days:
-        reading.report(node, "Write “due_minutes” or “due_business_days”, not both.")
-    return found
+    if item.due_minutes and item.due_business_days:
+        context.report(node, "Write “due_minutes” or “due_business_days”, not both.")
+    return item
 
 
-def _free_id(wanted: str, used: set[str]) -> str:
-    """Return `wanted`, or with a number behind it where it is taken, and remember it."""
-    chosen, number = wanted, 2
-    while chosen in used:
-        chosen, number = f"{wanted[:56]}-{number}", number + 1
-    used.add(chosen)
-    return chosen
+def _reserve_unique_id(base_id: str, used_ids: set[str]) -> str:
+    """Return `base_id`, with a numeric suffix if it is taken, and add the result to `used_ids`."""
+    unique_id, number = base_id, 2
+    while unique_id in used_ids:
+        unique_id, number = f"{base_id[:56]}-{number}", number + 1
+    used_ids.add(unique_id)
+    return unique_id
 
 
-LATEST_MINUTES = 30 * 24 * 60
+MAX_STAGE_MINUTES = 30 * 24 * 60
 
 
-def verification(fields: Fields, used_ids: set[str]) -> tuple[Stage, ...]:
-    """Return the stages in their order; `used_ids` are the ids of checklist items that are taken."""
-    return tuple(_stage(node, fields.reading, used_ids) for node in fields.entries("verification"))
+def parse_verification(fields: FieldReader, used_ids: set[str]) -> tuple[Stage, ...]:
+    """Parse the verification stages. `used_ids` holds the checklist item IDs that are already taken."""
+    return tuple(_parse_stage(node, fields.context, used_ids) for node in fields.read_list("verification"))
 
 
-def _stage(node: Node, reading: Reading, used_ids: set[str]) -> Stage:
-    fields = Fields(node, reading, "A stage")
-    begins = fields.whole("from_minutes", 0, LATEST_MINUTES) or 0
-    ends = fields.whole("until_minutes", 1, LATEST_MINUTES)
+def _parse_stage(node: Node, context: ParseContext, used_ids: set[str]) -> Stage:
+    fields = FieldReader(node, context, "A stage")
+    from_minutes = fields.read_integer("from_minutes", 0, MAX_STAGE_MINUTES) or 0
+    until_minutes = fields.read_integer("until_minutes", 1, MAX_STAGE_MINUTES)
     stage = Stage(
-        title=fields.text("title", required=True),
-        from_minutes=begins,
-        until_minutes=ends or begins + 1,
-        checks=tuple(filter(None, (_check(one, at, reading) for at, one in enumerate(fields.entries("checks"), 1)))),
-        items=tuple(item(one, reading, used_ids) for one in fields.entries("items")),
+        title=fields.read_text("title", required=True),
+        from_minutes=from_minutes,
+        until_minutes=until_minutes or from_minutes + 1,
+        checks=tuple(
+            filter(
+                None,
+                (
+                    _parse_stage_check(check_node, position, context)
+                    for position, check_node in enumerate(fields.read_list("checks"), 1)
+                ),
+            )
+        ),
+        items=tuple(parse_checklist_item(item_node, context, used_ids) for item_node in fields.read_list("items")),
     )
     fields.finish()
-    if fields.is_mapping and "until_minutes" not in fields.found:
-        reading.report(node, "A stage needs “until_minutes”, counted from the end of the run.")
-    elif ends is not None and ends <= begins:
-        reading.report(node, "A stage ends after it begins: “until_minutes” must be more than “from_minutes”.")
+    if fields.is_mapping and "until_minutes" not in fields.nodes:
+        context.report(node, "A stage needs “until_minutes”, counted from the end of the run.")
+    elif until_minutes is not None and until_minutes <= from_minutes:
+        context.report(node, "A stage ends after it begins: “until_minutes” must be more than “from_minutes”.")
     if fields.is_mapping and not stage.checks and not stage.items:
-        reading.report(node, "A stage needs “checks”, which the portal asks, or “items”, which people tick.")
+        context.report(node, "A stage needs “checks”, which the portal asks, or “items”, which people tick.")
     return stage
 
 
-def _check(node: Node, at: int, reading: Reading) -> CheckStep | None:
-    found = step(node, at, reading)
-    if isinstance(found, CheckStep):
-        return found
-    reading.report(node, "A stage only looks: each of its checks has a “name” and a “check”.")
+def _parse_stage_check(node: Node, position: int, context: ParseContext) -> CheckStep | None:
+    parsed_step = parse_step(node, position, context)
+    if isinstance(parsed_step, CheckStep):
+        return parsed_step
+    context.report(node, "A stage only looks: each of its checks has a “name” and a “check”.")
     return None

@@ -1,4 +1,4 @@
-"""Read the steps of a playbook: actions, checks, what people do and where they agree, with the losses they name."""
+"""Parse a playbook's steps (actions, checks, manual steps and approval gates) and their declared losses."""
 
 from __future__ import annotations
 
@@ -22,224 +22,240 @@ from apps.playbooks.definition.playbook import (
 )
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.file_format import parse_approvals
-from apps.playbooks.file_format.fields import LONGEST_TEXT, MOST_PARAMETERS, Fields, Reading, text_of
+from apps.playbooks.file_format.fields import MAX_PARAMETERS, MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
 from apps.playbooks.yaml_text.nodes import Node
 from rollback_portal.sdk.contract import Risk
 
-USE = re.compile(r"([a-z_]{1,40})\.([a-z][a-z0-9_]{0,59})")
-KINDS = ("use", "check", "human")
-PLACES = ("path", "url", "use")  # what a check asks, one of them
-LONGEST_STEP_SECONDS = 24 * 60 * 60
-HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}")
+USE_RE = re.compile(r"([a-z_]{1,40})\.([a-z][a-z0-9_]{0,59})")
+STEP_KINDS = ("use", "check", "human")
+CHECK_TARGET_FIELDS = ("path", "url", "use")  # a check sets exactly one
+MAX_STEP_SECONDS = 24 * 60 * 60
+HEADER_NAME_RE = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,100}")
 
 
-def steps(fields: Fields) -> tuple[Step, ...]:
-    """Return the steps in their order; a playbook needs at least one."""
-    nodes = fields.entries("steps", required=True)
-    empty = fields.found.get("steps")
-    if empty is not None and empty.value == []:
-        fields.reading.report(empty, "A playbook needs at least one step.")
-    return tuple(step(node, at, fields.reading) for at, node in enumerate(nodes, start=1))
+def parse_step_list(fields: FieldReader) -> tuple[Step, ...]:
+    """Parse the steps. A playbook needs at least one."""
+    nodes = fields.read_list("steps", required=True)
+    steps_node = fields.nodes.get("steps")
+    if steps_node is not None and steps_node.value == []:
+        fields.context.report(steps_node, "A playbook needs at least one step.")
+    return tuple(parse_step(node, position, fields.context) for position, node in enumerate(nodes, start=1))
 
 
-def losses(fields: Fields) -> tuple[Loss, ...]:
-    """Return the losses a mapping names: each a sentence, or `{name, text}`."""
-    return tuple(_loss(node, fields.reading) for node in fields.entries("losses"))
+def parse_losses(fields: FieldReader) -> tuple[Loss, ...]:
+    """Parse the `losses` field. Each loss is a string or `{name, text}`."""
+    return tuple(_parse_loss(node, fields.context) for node in fields.read_list("losses"))
 
 
-def _loss(node: Node, reading: Reading) -> Loss:
+def _parse_loss(node: Node, context: ParseContext) -> Loss:
     if not isinstance(node.value, dict):
-        text = text_of(node, reading, "losses", longest=LONGEST_TEXT, template=True)
-        return Loss(name=name_from(text), text=text)
-    fields = Fields(node, reading, "A loss")
-    text = fields.text("text", required=True, longest=LONGEST_TEXT, template=True)
-    loss = Loss(name=fields.slug("name") or name_from(text), text=text)
+        text = parse_text(node, context, "losses", max_length=MAX_TEXT_LENGTH, template=True)
+        return Loss(name=derive_slug(text), text=text)
+    fields = FieldReader(node, context, "A loss")
+    text = fields.read_text("text", required=True, max_length=MAX_TEXT_LENGTH, template=True)
+    loss = Loss(name=fields.read_slug("name") or derive_slug(text), text=text)
     fields.finish()
     return loss
 
 
-def name_from(text: str) -> str:
-    """Return a slug made of a sentence, for what has no name of its own."""
+def derive_slug(text: str) -> str:
+    """Derive a slug from a sentence, for an entry without an explicit name."""
     return re.sub(r"[^a-z0-9]+", "-", text[:200].lower()).strip("-")[:60].strip("-") or "unnamed"
 
 
-def step(node: Node, position: int, reading: Reading) -> Step:
-    """Return one step of any kind; `position` counts from 1 and is for the words of a problem."""
-    fields = Fields(node, reading, f"Step {position}")
-    kinds = [kind for kind in KINDS if kind in fields.found]
-    is_gate = not kinds and fields.found.get("approvals") is not None
+def parse_step(node: Node, position: int, context: ParseContext) -> Step:
+    """Parse a step of any kind. `position` is 1-based and is used in error messages."""
+    fields = FieldReader(node, context, f"Step {position}")
+    kinds = [kind for kind in STEP_KINDS if kind in fields.nodes]
+    is_gate = not kinds and fields.nodes.get("approvals") is not None
     if fields.is_mapping and len(kinds) != 1 and not is_gate:
         message = f"Step {position} needs exactly one of “use”, “check” or “human”, or “approvals” alone."
-        reading.report(node, message)
-    read = {"use": _action, "check": _check_step, "human": _human}[kinds[0]] if kinds else _gate if is_gate else _human
-    found = read(fields, _common(fields, kinds))
-    fields.finish(also=(*KINDS, "with") if len(kinds) != 1 and not is_gate else ())
-    return found
+        context.report(node, message)
+    parse_kind = (
+        {"use": _parse_action_step, "check": _parse_check_step, "human": _parse_manual_step}[kinds[0]]
+        if kinds
+        else _parse_gate_step
+        if is_gate
+        else _parse_manual_step
+    )
+    step = parse_kind(fields, _parse_common_fields(fields, kinds))
+    fields.finish(also_allowed=(*STEP_KINDS, "with") if len(kinds) != 1 and not is_gate else ())
+    return step
 
 
-def _gate(fields: Fields, common: dict[str, Any]) -> Step:
+def _parse_gate_step(fields: FieldReader, common: dict[str, Any]) -> Step:
     return GateStep(**common)
 
 
-def _common(fields: Fields, kinds: list[str]) -> dict[str, Any]:
-    use = fields.found.get("use")
-    tells = use is not None and str(use.value).partition(".")[0] in MESSAGE_ROLES and "use" in kinds
+def _parse_common_fields(fields: FieldReader, kinds: list[str]) -> dict[str, Any]:
+    use = fields.nodes.get("use")
+    is_message = use is not None and str(use.value).partition(".")[0] in MESSAGE_ROLES and "use" in kinds
     return {
-        "name": fields.text("name", required=True),
-        "on_failure": fields.choice("on_failure", OnFailure, OnFailure.CONTINUE if tells else OnFailure.HALT),
-        "usual_seconds": fields.whole("usual_seconds", 0, LONGEST_STEP_SECONDS),
-        "gives_up_seconds": fields.whole("gives_up_seconds", 1, LONGEST_STEP_SECONDS),
-        "losses": losses(fields),
-        "approvals": parse_approvals.of_step(fields),
-        "only_if": _only_if(fields),
-        "if_it_fails": fields.slug("if_it_fails"),
-        "turns_on": fields.slug("turns_on"),
-        "turns_off": fields.slug("turns_off"),
+        "name": fields.read_text("name", required=True),
+        "on_failure": fields.read_choice("on_failure", OnFailure, OnFailure.CONTINUE if is_message else OnFailure.HALT),
+        "usual_seconds": fields.read_integer("usual_seconds", 0, MAX_STEP_SECONDS),
+        "gives_up_seconds": fields.read_integer("gives_up_seconds", 1, MAX_STEP_SECONDS),
+        "losses": parse_losses(fields),
+        "approvals": parse_approvals.parse_step_rule(fields),
+        "only_if": _parse_conditions(fields),
+        "if_it_fails": fields.read_slug("if_it_fails"),
+        "turns_on": fields.read_slug("turns_on"),
+        "turns_off": fields.read_slug("turns_off"),
         "line": fields.node.line,
     }
 
 
-def _only_if(fields: Fields) -> tuple[Condition, ...]:
-    """Return the conditions of a step: one text, or a list of them that must all be true."""
+def _parse_conditions(fields: FieldReader) -> tuple[Condition, ...]:
+    """Parse `only_if`: one condition, or a list of conditions that must all hold."""
     node = fields.get("only_if")
     if node is None:
         return ()
-    nodes = fields.entries("only_if") if isinstance(node.value, list) else [node]
-    found = []
-    for one in nodes:
-        said = parse_condition(text_of(one, fields.reading, "only_if", longest=200), fields.reading.inputs)
-        if isinstance(said, Condition):
-            found.append(said)
+    nodes = fields.read_list("only_if") if isinstance(node.value, list) else [node]
+    conditions = []
+    for condition_node in nodes:
+        condition_or_error = parse_condition(
+            parse_text(condition_node, fields.context, "only_if", max_length=200), fields.context.inputs
+        )
+        if isinstance(condition_or_error, Condition):
+            conditions.append(condition_or_error)
         else:
-            fields.reading.report(one, said)
-    return tuple(found)
+            fields.context.report(condition_node, condition_or_error)
+    return tuple(conditions)
 
 
-def _action(fields: Fields, common: dict[str, Any]) -> Step:
-    role, action = _use(fields, "<connection role>.<action>, for example hosting.rollback")
-    return ActionStep(**common, role=role, action=action, parameters=_parameters(fields))
+def _parse_action_step(fields: FieldReader, common: dict[str, Any]) -> Step:
+    role, action = _parse_use(fields, "<connection role>.<action>, for example hosting.rollback")
+    return ActionStep(**common, role=role, action=action, parameters=_parse_parameters(fields))
 
 
-def _use(fields: Fields, form: str) -> tuple[str, str]:
-    """Return the role and what is used of it; both empty where `use` is not of the `form` that is said."""
+def _parse_use(fields: FieldReader, expected_format: str) -> tuple[str, str]:
+    """Split `use` into the connection role and the action or check name. Both are empty if it is malformed."""
     use = fields.get("use", required=True)
-    found = USE.fullmatch(use.value) if use is not None and isinstance(use.value, str) else None
-    if use is not None and found is None:
-        fields.reading.report(use, f"“use” must be {form}.")
-    elif use is not None and found is not None and found[1] not in CONNECTION_ROLES:
-        known = ", ".join(CONNECTION_ROLES)
-        fields.reading.report(use, f"“{found[1]}” is not a connection role. Known are: {known}.")
-    return (found[1], found[2]) if found else ("", "")
+    match = USE_RE.fullmatch(use.value) if use is not None and isinstance(use.value, str) else None
+    if use is not None and match is None:
+        fields.context.report(use, f"“use” must be {expected_format}.")
+    elif use is not None and match is not None and match[1] not in CONNECTION_ROLES:
+        known_roles = ", ".join(CONNECTION_ROLES)
+        fields.context.report(use, f"“{match[1]}” is not a connection role. Known are: {known_roles}.")
+    return (match[1], match[2]) if match else ("", "")
 
 
-def _parameters(fields: Fields) -> dict[str, Any]:
-    given = fields.mapping("with")
-    if given:
-        fields.reading.check_template(fields.found["with"])
-    return given
+def _parse_parameters(fields: FieldReader) -> dict[str, Any]:
+    parameters = fields.read_mapping("with")
+    if parameters:
+        fields.context.check_template(fields.nodes["with"])
+    return parameters
 
 
-def _check_step(fields: Fields, common: dict[str, Any]) -> Step:
+def _parse_check_step(fields: FieldReader, common: dict[str, Any]) -> Step:
     node = fields.get("check", required=True)
-    return CheckStep(**common, check=_check(node, fields.reading) if node is not None else Check())
+    return CheckStep(**common, check=_parse_check(node, fields.context) if node is not None else Check())
 
 
-def _check(node: Node, reading: Reading) -> Check:
-    fields = Fields(node, reading, "A check")
-    within = fields.whole("within_seconds", 1, LONGEST_STEP_SECONDS) or CHECK_WITHIN_SECONDS
-    holds = fields.whole("holds_minutes", 1, LONGEST_STEP_SECONDS // 60) or 0
-    asked = _asked(fields) if "use" in fields.found else _looked_at(fields)
-    check = replace(asked, within_seconds=within, holds_minutes=holds)
+def _parse_check(node: Node, context: ParseContext) -> Check:
+    fields = FieldReader(node, context, "A check")
+    within_seconds = fields.read_integer("within_seconds", 1, MAX_STEP_SECONDS) or CHECK_WITHIN_SECONDS
+    holds_minutes = fields.read_integer("holds_minutes", 1, MAX_STEP_SECONDS // 60) or 0
+    base_check = _parse_provider_check(fields) if "use" in fields.nodes else _parse_http_check(fields)
+    check = replace(base_check, within_seconds=within_seconds, holds_minutes=holds_minutes)
     fields.finish()
-    if fields.is_mapping and sum(place in fields.found for place in PLACES) != 1:
-        reading.report(node, "A check needs exactly one of “path” or “url” (an address) or “use” (a provider's check).")
+    if fields.is_mapping and sum(target_field in fields.nodes for target_field in CHECK_TARGET_FIELDS) != 1:
+        context.report(node, "A check needs exactly one of “path” or “url” (an address) or “use” (a provider's check).")
     return check
 
 
-def _asked(fields: Fields) -> Check:
-    role, name = _use(fields, "<connection role>.<check>, for example metrics.error_rate")
-    return Check(role=role, name=name, parameters=_parameters(fields))
+def _parse_provider_check(fields: FieldReader) -> Check:
+    role, name = _parse_use(fields, "<connection role>.<check>, for example metrics.error_rate")
+    return Check(role=role, name=name, parameters=_parse_parameters(fields))
 
 
-def _looked_at(fields: Fields) -> Check:
+def _parse_http_check(fields: FieldReader) -> Check:
     return Check(
-        path=_path(fields),
-        url=_url(fields),
-        method=_method(fields),
-        status=fields.whole("status", 100, 599),
-        contains=fields.text("contains", longest=LONGEST_TEXT, template=True),
-        header=_header(fields),
-        json=_json(fields),
+        path=_parse_path(fields),
+        url=_parse_url(fields),
+        method=_parse_method(fields),
+        status=fields.read_integer("status", 100, 599),
+        contains=fields.read_text("contains", max_length=MAX_TEXT_LENGTH, template=True),
+        header=_parse_expected_headers(fields),
+        json=_parse_expected_json(fields),
     )
 
 
-def _path(fields: Fields) -> str:
-    path = fields.text("path", longest=2_000, template=True)
-    if path and (not path.startswith("/") or path.startswith("//") or "\\" in path or any(c.isspace() for c in path)):
-        fields.reading.report(fields.found["path"], "“path” must begin with one / and hold no spaces.")
+def _parse_path(fields: FieldReader) -> str:
+    path = fields.read_text("path", max_length=2_000, template=True)
+    if path and (
+        not path.startswith("/")
+        or path.startswith("//")
+        or "\\" in path
+        or any(character.isspace() for character in path)
+    ):
+        fields.context.report(fields.nodes["path"], "“path” must begin with one / and hold no spaces.")
     return path
 
 
-def _url(fields: Fields) -> str:
-    url = fields.text("url", longest=2_000, template=True)
-    if url and not is_web_address(url):
+def _parse_url(fields: FieldReader) -> str:
+    url = fields.read_text("url", max_length=2_000, template=True)
+    if url and not is_http_url(url):
         message = "“url” must be a whole address that begins with https:// or http://, without a password."
-        fields.reading.report(fields.found["url"], message)
+        fields.context.report(fields.nodes["url"], message)
     return url
 
 
-def is_web_address(url: str) -> bool:
-    """Say whether a text is a whole http address without spaces or a password."""
+def is_http_url(url: str) -> bool:
+    """Return True for an absolute http(s) URL without whitespace, backslashes or credentials."""
     try:
         parts = urlsplit(url)
     except ValueError:
         return False
-    plain = not any(character.isspace() or character == "\\" for character in url)
-    return plain and parts.scheme in ("http", "https") and bool(parts.netloc) and "@" not in parts.netloc
+    has_valid_characters = not any(character.isspace() or character == "\\" for character in url)
+    return has_valid_characters and parts.scheme in ("http", "https") and bool(parts.netloc) and "@" not in parts.netloc
 
 
-def _method(fields: Fields) -> str:
-    method = fields.text("method")
+def _parse_method(fields: FieldReader) -> str:
+    method = fields.read_text("method")
     if method and method not in ("GET", "HEAD"):
-        fields.reading.report(fields.found["method"], "A check only looks: “method” must be GET or HEAD.")
+        fields.context.report(fields.nodes["method"], "A check only looks: “method” must be GET or HEAD.")
     return method or "GET"
 
 
-def _header(fields: Fields) -> dict[str, str]:
+def _parse_expected_headers(fields: FieldReader) -> dict[str, str]:
     node = fields.get("header")
     if node is None:
         return {}
-    if not isinstance(node.value, dict) or len(node.value) > MOST_PARAMETERS:
-        fields.reading.report(node, "“header” must be a mapping of header names to the values they must have.")
+    if not isinstance(node.value, dict) or len(node.value) > MAX_PARAMETERS:
+        fields.context.report(node, "“header” must be a mapping of header names to the values they must have.")
         return {}
     for name, child in node.value.items():
-        if not HEADER_NAME.fullmatch(name):
-            fields.reading.report(child, f"“{name[:60]}” is not a header name.")
+        if not HEADER_NAME_RE.fullmatch(name):
+            fields.context.report(child, f"“{name[:60]}” is not a header name.")
     return {
-        name: text_of(child, fields.reading, name, longest=2_000, template=True) for name, child in node.value.items()
+        name: parse_text(child, fields.context, name, max_length=2_000, template=True)
+        for name, child in node.value.items()
     }
 
 
-def _json(fields: Fields) -> dict[str, Any] | None:
+def _parse_expected_json(fields: FieldReader) -> dict[str, Any] | None:
     node = fields.get("json")
     if node is None:
         return None
     if not isinstance(node.value, dict):
-        fields.reading.report(node, "“json” must be a mapping of members the answer must contain.")
+        fields.context.report(node, "“json” must be a mapping of members the answer must contain.")
         return None
-    fields.reading.check_template(node)
-    return dict(node.plain())
+    fields.context.check_template(node)
+    return dict(node.to_python())
 
 
-def _human(fields: Fields, common: dict[str, Any]) -> Step:
-    stated = "human" in fields.found
-    instructions = fields.text("human", required=True, longest=LONGEST_TEXT, template=True) if stated else ""
+def _parse_manual_step(fields: FieldReader, common: dict[str, Any]) -> Step:
+    has_instructions = "human" in fields.nodes
+    instructions = (
+        fields.read_text("human", required=True, max_length=MAX_TEXT_LENGTH, template=True) if has_instructions else ""
+    )
     return HumanStep(
         **common,
         instructions=instructions,
-        evidence=fields.yes("evidence"),
-        risk=fields.choice("risk", Risk, Risk.SAFE),
-        restores=fields.yes("restores"),
-        changes=fields.text("changes", longest=LONGEST_TEXT),
-        expect=fields.text("expect", longest=LONGEST_TEXT),
+        evidence=fields.read_boolean("evidence"),
+        risk=fields.read_choice("risk", Risk, Risk.SAFE),
+        restores=fields.read_boolean("restores"),
+        changes=fields.read_text("changes", max_length=MAX_TEXT_LENGTH),
+        expect=fields.read_text("expect", max_length=MAX_TEXT_LENGTH),
     )

@@ -1,4 +1,4 @@
-"""The door of playbooks: text or decoded JSON in, a Definition out, or every problem with its line."""
+"""The playbook parser: turns YAML or JSON into a `Definition`, or reports all problems with their lines."""
 
 from __future__ import annotations
 
@@ -7,125 +7,129 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from apps.playbooks.definition import playbook
-from apps.playbooks.definition.guidance import Fits
+from apps.playbooks.definition.guidance import Applicability
 from apps.playbooks.definition.plain_field import PlainField
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format import parse_approvals, parse_guidance, parse_people, parse_steps
-from apps.playbooks.file_format.fields import LONGEST_TEXT, Fields, Reading, text_of
+from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
 from apps.playbooks.yaml_text import reader
-from apps.playbooks.yaml_text.nodes import Node, from_python, places_of
-from apps.playbooks.yaml_text.problems import Invalid, Problem
+from apps.playbooks.yaml_text.nodes import Node, build_source_map, from_python
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
-# How a plain field of each kind is read.
-READERS: Mapping[str, Callable[[Fields, str, PlainField], Any]] = {
-    "line": lambda fields, name, one: fields.text(name),
-    "text": lambda fields, name, one: fields.text(name, longest=LONGEST_TEXT),
-    "texts": lambda fields, name, one: fields.texts(name),
-    "slug": lambda fields, name, one: fields.slug(name),
-    "slugs": lambda fields, name, one: fields.slugs(name),
-    "whole": lambda fields, name, one: fields.whole(name, one.least, one.most),
-    "yes_no": lambda fields, name, one: fields.yes(name),
-    "choice": lambda fields, name, one: fields.choice(name, type(one.usual), one.usual),
+# The reader for each kind of plain field.
+PLAIN_FIELD_READERS: Mapping[str, Callable[[FieldReader, str, PlainField], Any]] = {
+    "line": lambda fields, name, spec: fields.read_text(name),
+    "text": lambda fields, name, spec: fields.read_text(name, max_length=MAX_TEXT_LENGTH),
+    "texts": lambda fields, name, spec: fields.read_texts(name),
+    "slug": lambda fields, name, spec: fields.read_slug(name),
+    "slugs": lambda fields, name, spec: fields.read_slugs(name),
+    "whole": lambda fields, name, spec: fields.read_integer(name, spec.least, spec.most),
+    "yes_no": lambda fields, name, spec: fields.read_boolean(name),
+    "choice": lambda fields, name, spec: fields.read_choice(name, type(spec.usual), spec.usual),
 }
 
 
 def parse(text: str) -> Definition:
-    """Return the playbook of a YAML (or JSON) text. Raises Invalid, and nothing else, for any text."""
-    return _definition(reader.read(text))
+    """Parse a playbook from YAML or JSON text. For any input, only a playbook validation error is raised."""
+    return _parse_definition(reader.parse_yaml(text))
 
 
 def parse_json(document: Any) -> Definition:
-    """Return the playbook of decoded JSON. Raises Invalid, and nothing else; its problems have no lines."""
-    return _definition(from_python(document))
+    """Parse a playbook from decoded JSON. Only a playbook validation error is raised, without line numbers."""
+    return _parse_definition(from_python(document))
 
 
 def parse_json_text(text: str | bytes) -> Definition:
-    """Return the playbook of a JSON text. Raises Invalid, also for repeated fields."""
+    """Parse a playbook from JSON text. Malformed JSON and duplicate keys also raise a validation error."""
     try:
-        document = json.loads(text, object_pairs_hook=_without_repetition)
-    except Invalid:
+        document = json.loads(text, object_pairs_hook=_reject_duplicate_keys)
+    except InvalidPlaybookError:
         raise
-    except (ValueError, RecursionError) as error:  # JSONDecodeError and undecodable bytes are ValueErrors
+    except (ValueError, RecursionError) as error:  # JSON and Unicode decode errors are ValueErrors
         line, column = getattr(error, "lineno", None), getattr(error, "colno", None)
-        raise Invalid([Problem("This is not readable as JSON.", "", line, column)]) from error
+        raise InvalidPlaybookError([Problem("This is not readable as JSON.", "", line, column)]) from error
     return parse_json(document)
 
 
-def _without_repetition(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    found: dict[str, Any] = {}
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    mapping: dict[str, Any] = {}
     for name, value in pairs:
-        if name in found:
-            raise Invalid([Problem(f"“{name[:60]}” is written twice in one object.")])
-        found[name] = value
-    return found
+        if name in mapping:
+            raise InvalidPlaybookError([Problem(f"“{name[:60]}” is written twice in one object.")])
+        mapping[name] = value
+    return mapping
 
 
-def _definition(root: Node) -> Definition:
-    reading = Reading()
-    fields = Fields(root, reading, "A playbook")
-    _version(fields)
-    inputs = parse_people.inputs(fields)
-    reading.inputs = frozenset(entry.name for entry in inputs)
+def _parse_definition(root: Node) -> Definition:
+    context = ParseContext()
+    fields = FieldReader(root, context, "A playbook")
+    _validate_version(fields)
+    inputs = parse_people.parse_inputs(fields)
+    context.inputs = frozenset(declaration.name for declaration in inputs)
     used_ids: set[str] = set()
-    approvals, by_severity = parse_approvals.approvals(fields)
+    approvals, by_severity = parse_approvals.parse_playbook_rules(fields)
     definition = playbook.Definition(
-        slug=fields.slug("slug", required=True),
-        name=fields.text("name", required=True),
-        **_plain_fields(fields),
-        links=parse_guidance.links(fields),
-        contacts=parse_guidance.contacts(fields),
-        fits=_fits(fields),
-        recovery=parse_guidance.recovery(fields),
-        triggers=parse_guidance.triggers(fields),
-        decisions=parse_guidance.decisions(fields),
-        targets=parse_guidance.targets(fields),
+        slug=fields.read_slug("slug", required=True),
+        name=fields.read_text("name", required=True),
+        **_parse_plain_fields(fields),
+        links=parse_guidance.parse_links(fields),
+        contacts=parse_guidance.parse_contacts(fields),
+        fits=_parse_fits(fields),
+        recovery=parse_guidance.parse_recovery(fields),
+        triggers=parse_guidance.parse_triggers(fields),
+        decisions=parse_guidance.parse_decisions(fields),
+        targets=parse_guidance.parse_targets(fields),
         approvals=approvals,
         approvals_by_severity=by_severity,
         inputs=inputs,
-        losses=parse_steps.losses(fields),
-        steps=parse_steps.steps(fields),
-        messages=parse_people.messages(fields),
-        checklists=parse_people.checklists(fields, used_ids),
-        verification=parse_people.verification(fields, used_ids),
-        places=places_of(root),
+        losses=parse_steps.parse_losses(fields),
+        steps=parse_steps.parse_step_list(fields),
+        messages=parse_people.parse_messages(fields),
+        checklists=parse_people.parse_checklists(fields, used_ids),
+        verification=parse_people.parse_verification(fields, used_ids),
+        places=build_source_map(root),
     )
     fields.finish()
-    if reading.problems:
-        raise Invalid(reading.problems)
+    if context.problems:
+        raise InvalidPlaybookError(context.problems)
     return definition
 
 
-def _plain_fields(fields: Fields) -> dict[str, Any]:
-    """Read every field that is declared as plain; two of them have a rule of their own."""
-    own = {"summary": _summary, "language": parse_guidance.language}
+def _parse_plain_fields(fields: FieldReader) -> dict[str, Any]:
+    """Parse all fields declared as plain. `summary` and `language` have custom parsers."""
+    custom_parsers = {"summary": _parse_summary, "language": parse_guidance.parse_language}
     return {
-        name: own[name](fields) if name in own else READERS[one.kind](fields, name, one)
-        for name, one in playbook.plain_fields().items()
+        name: custom_parsers[name](fields)
+        if name in custom_parsers
+        else PLAIN_FIELD_READERS[plain_field.kind](fields, name, plain_field)
+        for name, plain_field in playbook.get_plain_fields().items()
     }
 
 
-def _version(fields: Fields) -> None:
+def _validate_version(fields: FieldReader) -> None:
     node = fields.get("version", required=True)
     if node is not None and (isinstance(node.value, bool) or node.value not in (1, "1")):
-        fields.reading.report(node, "“version” must be 1; other versions are not known yet.")
+        fields.context.report(node, "“version” must be 1; other versions are not known yet.")
 
 
-def _summary(fields: Fields) -> str:
-    """Read `summary`, or `description`, which means the same."""
-    summary = fields.text("summary", longest=LONGEST_TEXT)
-    other = fields.get("description")
-    if other is not None and summary:
-        fields.reading.report(other, "Write “summary” or “description”, not both: they mean the same.")
-    elif other is not None:
-        summary = text_of(other, fields.reading, "description", longest=LONGEST_TEXT)
+def _parse_summary(fields: FieldReader) -> str:
+    """Parse `summary`, or its alias `description`."""
+    summary = fields.read_text("summary", max_length=MAX_TEXT_LENGTH)
+    description = fields.get("description")
+    if description is not None and summary:
+        fields.context.report(description, "Write “summary” or “description”, not both: they mean the same.")
+    elif description is not None:
+        summary = parse_text(description, fields.context, "description", max_length=MAX_TEXT_LENGTH)
     return summary
 
 
-def _fits(fields: Fields) -> Fits:
+def _parse_fits(fields: FieldReader) -> Applicability:
     node = fields.get("fits")
     if node is None:
-        return Fits()
-    inner = Fields(node, fields.reading, "“fits”")
-    fits = Fits(organisations=inner.slugs("organisations"), services=inner.slugs("services"))
-    inner.finish()
-    return fits
+        return Applicability()
+    fits_fields = FieldReader(node, fields.context, "“fits”")
+    applicability = Applicability(
+        organisations=fits_fields.read_slugs("organisations"), services=fits_fields.read_slugs("services")
+    )
+    fits_fields.finish()
+    return applicability

@@ -1,4 +1,4 @@
-"""The form of a playbook as JSON Schema (draft 2020-12), for editors and pipelines."""
+"""The playbook format as JSON Schema (draft 2020-12), for editors and CI pipelines."""
 
 from __future__ import annotations
 
@@ -9,297 +9,353 @@ from typing import Any
 from apps.playbooks.definition import playbook
 from apps.playbooks.definition.guidance import Targets
 from apps.playbooks.definition.plain_field import PlainField
-from apps.playbooks.definition.playbook import CONNECTION_ROLES, LONGEST_TARGET_MINUTES, SEVERITIES
+from apps.playbooks.definition.playbook import CONNECTION_ROLES, MAX_TARGET_MINUTES, SEVERITIES
 from apps.playbooks.definition.vocabulary import (
     Audience,
     DataLoss,
     InputKind,
-    Level,
     OnFailure,
-    Reach,
-    Way,
-    Wrong,
+    Recommendation,
+    RollbackScope,
+    Symptom,
+    TriggerLevel,
 )
-from apps.playbooks.file_format.fields import LONGEST_NAME, LONGEST_TEXT, MOST_ENTRIES, MOST_PARAMETERS, UNITS
-from apps.playbooks.file_format.parse_approvals import LONGEST_WAIT_MINUTES
-from apps.playbooks.file_format.parse_people import LATEST_MINUTES, LONGEST_ITEM, WHENS
-from apps.playbooks.file_format.parse_steps import LONGEST_STEP_SECONDS
+from apps.playbooks.file_format.fields import (
+    DURATION_UNITS,
+    MAX_ENTRIES,
+    MAX_NAME_LENGTH,
+    MAX_PARAMETERS,
+    MAX_TEXT_LENGTH,
+)
+from apps.playbooks.file_format.parse_approvals import MAX_WAIT_MINUTES
+from apps.playbooks.file_format.parse_people import CHECKLIST_PHASES, MAX_ITEM_LENGTH, MAX_STAGE_MINUTES
+from apps.playbooks.file_format.parse_steps import MAX_STEP_SECONDS
 from rollback_portal.sdk.contract import Risk
 
 Schema = dict[str, Any]
-NAME: Schema = {"type": ["string", "integer"], "minLength": 1, "maxLength": LONGEST_NAME}
-TEXT: Schema = {"type": ["string", "integer"], "minLength": 1, "maxLength": LONGEST_TEXT}
-SLUG: Schema = {"type": ["string", "integer"], "pattern": "^[a-z0-9][a-z0-9_-]*$", "maxLength": 60}
-ADDRESS: Schema = {"type": "string", "pattern": r"^https?://[^\s\\/?#@]+[^\s\\]*$"}
-LENGTH: Schema = {"type": "string", "pattern": "^[0-9][0-9., ]*[A-Za-z].*$"}
-SHARE: Schema = {"type": "number", "minimum": 0, "maximum": 100}
-USE: Schema = {"type": "string", "pattern": f"^({'|'.join(CONNECTION_ROLES)})\\.[a-z][a-z0-9_]{{0,59}}$"}
+NAME_SCHEMA: Schema = {"type": ["string", "integer"], "minLength": 1, "maxLength": MAX_NAME_LENGTH}
+TEXT_SCHEMA: Schema = {"type": ["string", "integer"], "minLength": 1, "maxLength": MAX_TEXT_LENGTH}
+SLUG_SCHEMA: Schema = {"type": ["string", "integer"], "pattern": "^[a-z0-9][a-z0-9_-]*$", "maxLength": 60}
+URL_SCHEMA: Schema = {"type": "string", "pattern": r"^https?://[^\s\\/?#@]+[^\s\\]*$"}
+DURATION_SCHEMA: Schema = {"type": "string", "pattern": "^[0-9][0-9., ]*[A-Za-z].*$"}
+PERCENT_SCHEMA: Schema = {"type": "number", "minimum": 0, "maximum": 100}
+USE_SCHEMA: Schema = {"type": "string", "pattern": f"^({'|'.join(CONNECTION_ROLES)})\\.[a-z][a-z0-9_]{{0,59}}$"}
 
 
-# What a plain field of each kind may hold.
-PLAIN: Mapping[str, Callable[[PlainField], Schema]] = {
-    "line": lambda one: NAME,
-    "text": lambda one: TEXT,
-    "texts": lambda one: _list(TEXT),
-    "slug": lambda one: SLUG,
-    "slugs": lambda one: _list(SLUG),
-    "whole": lambda one: _whole(one.least, one.most),
-    "yes_no": lambda one: {"type": "boolean"},
-    "choice": lambda one: _words(type(one.usual), one.usual),
+# The schema for each kind of plain field.
+PLAIN_FIELD_SCHEMAS: Mapping[str, Callable[[PlainField], Schema]] = {
+    "line": lambda spec: NAME_SCHEMA,
+    "text": lambda spec: TEXT_SCHEMA,
+    "texts": lambda spec: _array_schema(TEXT_SCHEMA),
+    "slug": lambda spec: SLUG_SCHEMA,
+    "slugs": lambda spec: _array_schema(SLUG_SCHEMA),
+    "whole": lambda spec: _integer_schema(spec.least, spec.most),
+    "yes_no": lambda spec: {"type": "boolean"},
+    "choice": lambda spec: _enum_schema(type(spec.usual), spec.usual),
 }
 
 
 def json_schema() -> Schema:
-    """Return the schema that every playbook of version 1 meets. Placeholders are checked when it is read."""
+    """Return the schema of a version 1 playbook. Placeholders are validated by the parser, not the schema."""
     fields: Schema = {}
-    plain = {name: PLAIN[one.kind](one) for name, one in playbook.plain_fields().items()}
-    for name, field in playbook.in_order(plain | _special_fields()).items():
-        fields |= {name: field} | ({playbook.OTHER_NAMES[name]: field} if name in playbook.OTHER_NAMES else {})
+    plain_schemas = {
+        name: PLAIN_FIELD_SCHEMAS[plain_field.kind](plain_field)
+        for name, plain_field in playbook.get_plain_fields().items()
+    }
+    for name, field in playbook.order_by_field(plain_schemas | _special_field_schemas()).items():
+        fields |= {name: field} | ({playbook.FIELD_ALIASES[name]: field} if name in playbook.FIELD_ALIASES else {})
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Playbook, version 1",
-        **_record(fields, "version", "slug", "name", "steps"),
+        **_object_schema(fields, "version", "slug", "name", "steps"),
     }
 
 
-def _special_fields() -> Schema:
-    """Return the fields that have parts or a rule of their own; `playbook.Definition` declares the others."""
+def _special_field_schemas() -> Schema:
+    """Return the schemas of nested and custom fields. `playbook.Definition` declares the plain ones."""
     return {
         "version": {"enum": [1, "1"]},
-        "slug": SLUG,
-        "name": NAME,
-        "links": _list({"anyOf": [TEXT, _record({"title": NAME, "url": ADDRESS, "playbook": SLUG}, "title")]}),
-        "contacts": _list(_contact()),
-        "fits": _record({"organisations": _list(SLUG), "services": _list(SLUG)}),
-        "recovery": _recovery(),
-        "triggers": _list({"anyOf": [TEXT, _trigger()]}),
-        "decisions": _list(_decision()),
-        "targets": _record({name: _whole(1, LONGEST_TARGET_MINUTES) for name in Targets.__dataclass_fields__}),
-        "approvals": _approvals(),
-        "inputs": _map(_input(), "^[a-z][a-z0-9_]{0,39}$"),
-        "losses": _list(_loss()),
-        "steps": {**_list(_step()), "minItems": 1},
-        "verification": _list(_stage()),
-        "messages": _list(_message()),
-        "checklists": _list(_checklist()),
+        "slug": SLUG_SCHEMA,
+        "name": NAME_SCHEMA,
+        "links": _array_schema(
+            {
+                "anyOf": [
+                    TEXT_SCHEMA,
+                    _object_schema({"title": NAME_SCHEMA, "url": URL_SCHEMA, "playbook": SLUG_SCHEMA}, "title"),
+                ]
+            }
+        ),
+        "contacts": _array_schema(_contact_schema()),
+        "fits": _object_schema({"organisations": _array_schema(SLUG_SCHEMA), "services": _array_schema(SLUG_SCHEMA)}),
+        "recovery": _recovery_schema(),
+        "triggers": _array_schema({"anyOf": [TEXT_SCHEMA, _trigger_schema()]}),
+        "decisions": _array_schema(_decision_schema()),
+        "targets": _object_schema(
+            {name: _integer_schema(1, MAX_TARGET_MINUTES) for name in Targets.__dataclass_fields__}
+        ),
+        "approvals": _approvals_schema(),
+        "inputs": _map_schema(_input_schema(), "^[a-z][a-z0-9_]{0,39}$"),
+        "losses": _array_schema(_loss_schema()),
+        "steps": {**_array_schema(_step_schema()), "minItems": 1},
+        "verification": _array_schema(_stage_schema()),
+        "messages": _array_schema(_message_schema()),
+        "checklists": _array_schema(_checklist_schema()),
     }
 
 
-def _record(properties: Schema, *required: str) -> Schema:
-    """Return a mapping that knows only these fields; a field may also be empty, which means absent."""
-    loose = {
-        name: one if name in required else {"anyOf": [one, {"type": "null"}]}
-        for name, one in ((name, _or_length(name, one)) for name, one in properties.items())
+def _object_schema(properties: Schema, *required: str) -> Schema:
+    """Return an object schema without additional properties. Optional fields may be null, meaning absent."""
+    nullable_properties = {
+        name: schema if name in required else {"anyOf": [schema, {"type": "null"}]}
+        for name, schema in ((name, _allow_duration_string(name, schema)) for name, schema in properties.items())
     }
-    return {"type": "object", "properties": loose, "additionalProperties": False, "required": list(required)}
+    return {
+        "type": "object",
+        "properties": nullable_properties,
+        "additionalProperties": False,
+        "required": list(required),
+    }
 
 
-def _or_length(name: str, one: Schema) -> Schema:
-    """Let a number of minutes or seconds also be written as 15m or 1h30."""
-    return {"anyOf": [one, LENGTH]} if name.rpartition("_")[2] in UNITS else one
+def _allow_duration_string(name: str, schema: Schema) -> Schema:
+    """Allow a minutes or seconds field to be written as a duration such as 15m or 1h30."""
+    return {"anyOf": [schema, DURATION_SCHEMA]} if name.rpartition("_")[2] in DURATION_UNITS else schema
 
 
-def _list(items: Schema) -> Schema:
-    return {"type": "array", "items": items, "maxItems": MOST_ENTRIES}
+def _array_schema(items: Schema) -> Schema:
+    return {"type": "array", "items": items, "maxItems": MAX_ENTRIES}
 
 
-def _map(values: Schema, names: str) -> Schema:
-    return {"type": "object", "additionalProperties": values, "propertyNames": {"pattern": names}}
+def _map_schema(values: Schema, key_pattern: str) -> Schema:
+    return {"type": "object", "additionalProperties": values, "propertyNames": {"pattern": key_pattern}}
 
 
-def _whole(least: int, most: int) -> Schema:
-    return {"type": "integer", "minimum": least, "maximum": most}
+def _integer_schema(minimum: int, maximum: int) -> Schema:
+    return {"type": "integer", "minimum": minimum, "maximum": maximum}
 
 
-def _words(words: type[StrEnum], usual: StrEnum | None = None) -> Schema:
-    return {"enum": [str(word) for word in words]} | ({"default": str(usual)} if usual else {})
+def _enum_schema(enum_type: type[StrEnum], default: StrEnum | None = None) -> Schema:
+    return {"enum": [str(member) for member in enum_type]} | ({"default": str(default)} if default else {})
 
 
-def _trigger() -> Schema:
+def _trigger_schema() -> Schema:
     fields = {
-        "text": TEXT,
-        "signal": NAME,
+        "text": TEXT_SCHEMA,
+        "signal": NAME_SCHEMA,
         "above": {"type": "number"},
         "above_usual_percent": {"type": "number"},
-        "for_minutes": _whole(0, LONGEST_TARGET_MINUTES),
-        "within_minutes": _whole(1, LONGEST_TARGET_MINUTES),
-        "level": _words(Level),
-        "use": USE,
-        "with": {"type": "object", "maxProperties": MOST_PARAMETERS},
+        "for_minutes": _integer_schema(0, MAX_TARGET_MINUTES),
+        "within_minutes": _integer_schema(1, MAX_TARGET_MINUTES),
+        "level": _enum_schema(TriggerLevel),
+        "use": USE_SCHEMA,
+        "with": {"type": "object", "maxProperties": MAX_PARAMETERS},
     }
-    return {**_record(fields), "anyOf": [{"required": ["text"]}, {"required": ["signal"]}]}
+    return {**_object_schema(fields), "anyOf": [{"required": ["text"]}, {"required": ["signal"]}]}
 
 
-def _contact() -> Schema:
-    fields = {"name": NAME, "role": SLUG, "reason": NAME, "phone": NAME, "email": NAME, "url": ADDRESS}
-    return _record(fields, "name")
-
-
-def _recovery() -> Schema:
+def _contact_schema() -> Schema:
     fields = {
-        "usual_minutes": _whole(0, LONGEST_TARGET_MINUTES),
-        "downtime_minutes": _whole(0, LONGEST_TARGET_MINUTES),
-        "reach": _words(Reach, Reach.APPLICATION),
-        "data_loss": _words(DataLoss, DataLoss.NEVER),
-        "impact": TEXT,
-        "best_for": TEXT,
+        "name": NAME_SCHEMA,
+        "role": SLUG_SCHEMA,
+        "reason": NAME_SCHEMA,
+        "phone": NAME_SCHEMA,
+        "email": NAME_SCHEMA,
+        "url": URL_SCHEMA,
     }
-    return _record(fields)
+    return _object_schema(fields, "name")
 
 
-def _decision() -> Schema:
+def _recovery_schema() -> Schema:
     fields = {
-        "issue": TEXT,
-        "wrong": _list(_words(Wrong)),
-        "above_percent": SHARE,
-        "up_to_percent": SHARE,
-        "fix_above_minutes": _whole(1, LONGEST_TARGET_MINUTES),
+        "usual_minutes": _integer_schema(0, MAX_TARGET_MINUTES),
+        "downtime_minutes": _integer_schema(0, MAX_TARGET_MINUTES),
+        "reach": _enum_schema(RollbackScope, RollbackScope.APPLICATION),
+        "data_loss": _enum_schema(DataLoss, DataLoss.NEVER),
+        "impact": TEXT_SCHEMA,
+        "best_for": TEXT_SCHEMA,
+    }
+    return _object_schema(fields)
+
+
+def _decision_schema() -> Schema:
+    fields = {
+        "issue": TEXT_SCHEMA,
+        "wrong": _array_schema(_enum_schema(Symptom)),
+        "above_percent": PERCENT_SCHEMA,
+        "up_to_percent": PERCENT_SCHEMA,
+        "fix_above_minutes": _integer_schema(1, MAX_TARGET_MINUTES),
         "no_workaround": {"type": "boolean"},
         "severity": {"enum": list(SEVERITIES)},
-        "choose": _words(Way, Way.THIS),
-        "respond_minutes": _whole(0, LONGEST_TARGET_MINUTES),
+        "choose": _enum_schema(Recommendation, Recommendation.THIS),
+        "respond_minutes": _integer_schema(0, MAX_TARGET_MINUTES),
     }
-    return _record(fields, "issue")
+    return _object_schema(fields, "issue")
 
 
-def _rule() -> Schema:
-    rung = _record(
-        {"minutes": _whole(1, LONGEST_WAIT_MINUTES), "roles": {**_list(SLUG), "minItems": 1}}, "minutes", "roles"
+def _approval_rule_properties() -> Schema:
+    escalation_level = _object_schema(
+        {"minutes": _integer_schema(1, MAX_WAIT_MINUTES), "roles": {**_array_schema(SLUG_SCHEMA), "minItems": 1}},
+        "minutes",
+        "roles",
     )
     return {
-        "all_of": _list(SLUG),
-        "any_of": {**_list(SLUG), "minItems": 1},
-        "needed": _whole(1, 20),
-        "due_minutes": _whole(1, LONGEST_WAIT_MINUTES),
-        "expires_minutes": _whole(1, LONGEST_WAIT_MINUTES),
-        "told_after": _list(SLUG),
-        "ladder": _list(rung),
+        "all_of": _array_schema(SLUG_SCHEMA),
+        "any_of": {**_array_schema(SLUG_SCHEMA), "minItems": 1},
+        "needed": _integer_schema(1, 20),
+        "due_minutes": _integer_schema(1, MAX_WAIT_MINUTES),
+        "expires_minutes": _integer_schema(1, MAX_WAIT_MINUTES),
+        "told_after": _array_schema(SLUG_SCHEMA),
+        "ladder": _array_schema(escalation_level),
     }
 
 
-ONE_RULE: Schema = {"not": {"required": ["all_of", "any_of"]}, "dependentRequired": {"needed": ["any_of"]}}
+APPROVAL_RULE_CONSTRAINTS: Schema = {
+    "not": {"required": ["all_of", "any_of"]},
+    "dependentRequired": {"needed": ["any_of"]},
+}
 
 
-def _approvals() -> Schema:
-    by_severity = _record({severity: {**_record(_rule()), **ONE_RULE} for severity in SEVERITIES})
-    return {**_record({**_rule(), "by_severity": by_severity}), **ONE_RULE}
+def _approvals_schema() -> Schema:
+    by_severity = _object_schema(
+        {
+            severity: {**_object_schema(_approval_rule_properties()), **APPROVAL_RULE_CONSTRAINTS}
+            for severity in SEVERITIES
+        }
+    )
+    return {**_object_schema({**_approval_rule_properties(), "by_severity": by_severity}), **APPROVAL_RULE_CONSTRAINTS}
 
 
-def _step_approvals() -> Schema:
-    """Somebody must be named, otherwise a step would ask nobody."""
-    somebody = {**_rule(), "all_of": {**_list(SLUG), "minItems": 1}}
-    named = {"anyOf": [{"required": ["all_of"]}, {"required": ["any_of"]}]}
-    return {**_record(somebody), **ONE_RULE, **named}
+def _step_approvals_schema() -> Schema:
+    """Return the schema of a step's approval rule, which must name at least one role."""
+    properties = {**_approval_rule_properties(), "all_of": {**_array_schema(SLUG_SCHEMA), "minItems": 1}}
+    requires_roles = {"anyOf": [{"required": ["all_of"]}, {"required": ["any_of"]}]}
+    return {**_object_schema(properties), **APPROVAL_RULE_CONSTRAINTS, **requires_roles}
 
 
-def _input() -> Schema:
+def _input_schema() -> Schema:
     fields = {
-        "title": NAME,
-        "kind": _words(InputKind, InputKind.TEXT),
+        "title": NAME_SCHEMA,
+        "kind": _enum_schema(InputKind, InputKind.TEXT),
         "required": {"type": "boolean"},
-        "default": {"anyOf": [TEXT, _list(TEXT)]},
-        "choices": _list(TEXT),
+        "default": {"anyOf": [TEXT_SCHEMA, _array_schema(TEXT_SCHEMA)]},
+        "choices": _array_schema(TEXT_SCHEMA),
     }
-    return _record(fields)
+    return _object_schema(fields)
 
 
-def _loss() -> Schema:
-    return {"anyOf": [TEXT, _record({"name": SLUG, "text": TEXT}, "text")]}
+def _loss_schema() -> Schema:
+    return {"anyOf": [TEXT_SCHEMA, _object_schema({"name": SLUG_SCHEMA, "text": TEXT_SCHEMA}, "text")]}
 
 
-def _step() -> Schema:
+def _step_schema() -> Schema:
     common = {
-        "name": NAME,
-        "on_failure": _words(OnFailure),
-        "usual_seconds": _whole(0, LONGEST_STEP_SECONDS),
-        "gives_up_seconds": _whole(1, LONGEST_STEP_SECONDS),
-        "losses": _list(_loss()),
-        "approvals": _step_approvals(),
-        "only_if": {"anyOf": [TEXT, _list(TEXT)]},
-        "if_it_fails": SLUG,
-        "turns_on": SLUG,
-        "turns_off": SLUG,
+        "name": NAME_SCHEMA,
+        "on_failure": _enum_schema(OnFailure),
+        "usual_seconds": _integer_schema(0, MAX_STEP_SECONDS),
+        "gives_up_seconds": _integer_schema(1, MAX_STEP_SECONDS),
+        "losses": _array_schema(_loss_schema()),
+        "approvals": _step_approvals_schema(),
+        "only_if": {"anyOf": [TEXT_SCHEMA, _array_schema(TEXT_SCHEMA)]},
+        "if_it_fails": SLUG_SCHEMA,
+        "turns_on": SLUG_SCHEMA,
+        "turns_off": SLUG_SCHEMA,
     }
     human = {
-        "human": TEXT,
+        "human": TEXT_SCHEMA,
         "evidence": {"type": "boolean"},
-        "risk": _words(Risk, Risk.SAFE),
+        "risk": _enum_schema(Risk, Risk.SAFE),
         "restores": {"type": "boolean"},
-        "changes": TEXT,
-        "expect": TEXT,
+        "changes": TEXT_SCHEMA,
+        "expect": TEXT_SCHEMA,
     }
-    parameters = {"type": "object", "maxProperties": MOST_PARAMETERS}
+    parameters = {"type": "object", "maxProperties": MAX_PARAMETERS}
     return {
         "oneOf": [
-            _record({**common, "use": USE, "with": parameters}, "name", "use"),
-            _record({**common, "check": {"oneOf": [_check(), _asked(parameters)]}}, "name", "check"),
-            _record({**common, **human}, "name", "human"),
-            _record(common, "name", "approvals"),
+            _object_schema({**common, "use": USE_SCHEMA, "with": parameters}, "name", "use"),
+            _object_schema(
+                {**common, "check": {"oneOf": [_http_check_schema(), _provider_check_schema(parameters)]}},
+                "name",
+                "check",
+            ),
+            _object_schema({**common, **human}, "name", "human"),
+            _object_schema(common, "name", "approvals"),
         ]
     }
 
 
-def _check() -> Schema:
+def _http_check_schema() -> Schema:
     fields = {
         "path": {"type": "string", "pattern": r"^/(?!/)[^\s\\]*$"},
-        "url": ADDRESS,
+        "url": URL_SCHEMA,
         "method": {"enum": ["GET", "HEAD"], "default": "GET"},
-        "status": _whole(100, 599),
-        "contains": TEXT,
-        "header": {"type": "object", "maxProperties": MOST_PARAMETERS},
+        "status": _integer_schema(100, 599),
+        "contains": TEXT_SCHEMA,
+        "header": {"type": "object", "maxProperties": MAX_PARAMETERS},
         "json": {"type": "object"},
-        **_clocks_of_check(),
+        **_check_timing_properties(),
     }
-    return {**_record(fields), "oneOf": [{"required": ["path"]}, {"required": ["url"]}]}
+    return {**_object_schema(fields), "oneOf": [{"required": ["path"]}, {"required": ["url"]}]}
 
 
-def _asked(parameters: Schema) -> Schema:
-    """A check that a provider declares."""
-    return _record({"use": USE, "with": parameters, **_clocks_of_check()}, "use")
+def _provider_check_schema(parameters: Schema) -> Schema:
+    return _object_schema({"use": USE_SCHEMA, "with": parameters, **_check_timing_properties()}, "use")
 
 
-def _clocks_of_check() -> Schema:
-    longest = LONGEST_STEP_SECONDS
-    return {"within_seconds": _whole(1, longest), "holds_minutes": _whole(1, longest // 60)}
+def _check_timing_properties() -> Schema:
+    max_seconds = MAX_STEP_SECONDS
+    return {"within_seconds": _integer_schema(1, max_seconds), "holds_minutes": _integer_schema(1, max_seconds // 60)}
 
 
-def _stage() -> Schema:
-    check = _record({"name": NAME, "check": {"oneOf": [_check(), _asked({"type": "object"})]}}, "name", "check")
+def _stage_schema() -> Schema:
+    check = _object_schema(
+        {"name": NAME_SCHEMA, "check": {"oneOf": [_http_check_schema(), _provider_check_schema({"type": "object"})]}},
+        "name",
+        "check",
+    )
     fields = {
-        "title": NAME,
-        "from_minutes": _whole(0, LATEST_MINUTES),
-        "until_minutes": _whole(1, LATEST_MINUTES),
-        "checks": _list(check),
-        "items": _items(),
+        "title": NAME_SCHEMA,
+        "from_minutes": _integer_schema(0, MAX_STAGE_MINUTES),
+        "until_minutes": _integer_schema(1, MAX_STAGE_MINUTES),
+        "checks": _array_schema(check),
+        "items": _checklist_items_schema(),
     }
-    return {**_record(fields, "title", "until_minutes"), "anyOf": [{"required": ["checks"]}, {"required": ["items"]}]}
+    return {
+        **_object_schema(fields, "title", "until_minutes"),
+        "anyOf": [{"required": ["checks"]}, {"required": ["items"]}],
+    }
 
 
-def _message() -> Schema:
+def _message_schema() -> Schema:
     fields = {
-        "name": NAME,
-        "audience": _words(Audience, Audience.INTERNAL),
-        "channel": NAME,
-        "subject": NAME,
-        "text": TEXT,
+        "name": NAME_SCHEMA,
+        "audience": _enum_schema(Audience, Audience.INTERNAL),
+        "channel": NAME_SCHEMA,
+        "subject": NAME_SCHEMA,
+        "text": TEXT_SCHEMA,
     }
-    return _record(fields, "name", "text")
+    return _object_schema(fields, "name", "text")
 
 
-def _checklist() -> Schema:
-    return _record(
-        {"title": NAME, "when": {"enum": list(WHENS), "default": "after"}, "items": _items()}, "title", "items"
+def _checklist_schema() -> Schema:
+    return _object_schema(
+        {
+            "title": NAME_SCHEMA,
+            "when": {"enum": list(CHECKLIST_PHASES), "default": "after"},
+            "items": _checklist_items_schema(),
+        },
+        "title",
+        "items",
     )
 
 
-def _items() -> Schema:
-    short = {**TEXT, "maxLength": LONGEST_ITEM}
+def _checklist_items_schema() -> Schema:
+    item_text = {**TEXT_SCHEMA, "maxLength": MAX_ITEM_LENGTH}
     item = {
-        "id": SLUG,
-        "text": short,
-        "role": SLUG,
-        "due_minutes": _whole(1, 90 * 24 * 60),
-        "due_business_days": _whole(1, 90),
-        "proven_by": NAME,
+        "id": SLUG_SCHEMA,
+        "text": item_text,
+        "role": SLUG_SCHEMA,
+        "due_minutes": _integer_schema(1, 90 * 24 * 60),
+        "due_business_days": _integer_schema(1, 90),
+        "proven_by": NAME_SCHEMA,
     }
-    return _list({"anyOf": [short, _record(item, "text")]})
+    return _array_schema({"anyOf": [item_text, _object_schema(item, "text")]})

@@ -1,6 +1,6 @@
-"""Write a playbook down: as a plain document, as canonical bytes with their hash, and as YAML for people.
+"""Serialize a playbook as a plain document, as canonical bytes with their hash, or as readable YAML.
 
-Reading any of the three gives back an equal Definition.
+Parsing any of the three yields an equal `Definition`.
 """
 
 from __future__ import annotations
@@ -26,87 +26,93 @@ from apps.playbooks.definition.playbook import (
     Stage,
     Step,
 )
-from apps.playbooks.definition.vocabulary import DataLoss, InputKind, OnFailure, Way
+from apps.playbooks.definition.vocabulary import DataLoss, InputKind, OnFailure, Recommendation
 from apps.playbooks.yaml_text import writer
 from rollback_portal.sdk.contract import Risk
 
 Document = dict[str, Any]
 
 
-def canonical(definition: Definition) -> bytes:
-    """Return the one byte sequence that stands for this content: JSON, sorted, nothing superfluous."""
-    text = json.dumps(document(definition), ensure_ascii=False, sort_keys=True, separators=(",", ":"), allow_nan=False)
+def to_canonical_bytes(definition: Definition) -> bytes:
+    """Return the canonical serialization: compact JSON with sorted keys and no default values."""
+    text = json.dumps(
+        to_document(definition), ensure_ascii=False, sort_keys=True, separators=(",", ":"), allow_nan=False
+    )
     return text.encode()
 
 
 def content_hash(definition: Definition) -> str:
     """Return the SHA-256 of the canonical bytes as 64 lowercase hex digits."""
-    return hashlib.sha256(canonical(definition)).hexdigest()
+    return hashlib.sha256(to_canonical_bytes(definition)).hexdigest()
 
 
 def to_yaml(definition: Definition) -> str:
-    """Return the playbook as YAML in the order people read it. Comments of an earlier text are not kept."""
-    return writer.emit(document(definition))
+    """Return the playbook as YAML in reading order. Comments from the original text are not preserved."""
+    return writer.emit(to_document(definition))
 
 
-def document(definition: Definition) -> Document:
-    """Return the playbook as mappings, lists and scalars, without what equals its default."""
-    plain = {name: _unless(getattr(definition, name), one.usual) for name, one in playbook.plain_fields().items()}
-    return playbook.in_order(_without_empty(plain | _special_fields(definition)))
+def to_document(definition: Definition) -> Document:
+    """Return the playbook as dicts, lists and scalars, omitting default values."""
+    plain_values = {
+        name: _omit_default(getattr(definition, name), plain_field.usual)
+        for name, plain_field in playbook.get_plain_fields().items()
+    }
+    return playbook.order_by_field(_omit_empty(plain_values | _serialize_special_fields(definition)))
 
 
-def _special_fields(definition: Definition) -> Document:
-    """Return the fields that have parts or a rule of their own; `playbook.Definition` declares the others."""
+def _serialize_special_fields(definition: Definition) -> Document:
+    """Serialize the nested and custom fields. `playbook.Definition` declares the plain ones."""
     return {
         "version": definition.version,
         "slug": definition.slug,
         "name": definition.name,
-        "links": [_link(link) for link in definition.links],
-        "contacts": [_without_empty(vars(contact)) for contact in definition.contacts],
-        "fits": _without_empty({"organisations": definition.fits.organisations, "services": definition.fits.services}),
-        "recovery": _recovery(definition.recovery),
-        "triggers": [_trigger(trigger) for trigger in definition.triggers],
-        "decisions": [_decision(rule) for rule in definition.decisions],
-        "targets": _without_empty(vars(definition.targets)) if definition.targets else None,
-        "approvals": _approvals(definition),
-        "inputs": {entry.name: _input(entry) for entry in definition.inputs},
-        "losses": _losses(definition.losses),
-        "steps": [step_document(step) for step in definition.steps],
-        "verification": [_stage(stage) for stage in definition.verification],
-        "messages": [_without_empty(vars(message)) for message in definition.messages],
+        "links": [_serialize_link(link) for link in definition.links],
+        "contacts": [_omit_empty(vars(contact)) for contact in definition.contacts],
+        "fits": _omit_empty({"organisations": definition.fits.organisations, "services": definition.fits.services}),
+        "recovery": _serialize_recovery(definition.recovery),
+        "triggers": [_serialize_trigger(trigger) for trigger in definition.triggers],
+        "decisions": [_serialize_decision(rule) for rule in definition.decisions],
+        "targets": _omit_empty(vars(definition.targets)) if definition.targets else None,
+        "approvals": _serialize_approvals(definition),
+        "inputs": {declaration.name: _serialize_input(declaration) for declaration in definition.inputs},
+        "losses": _serialize_losses(definition.losses),
+        "steps": [serialize_step(step) for step in definition.steps],
+        "verification": [_serialize_stage(stage) for stage in definition.verification],
+        "messages": [_omit_empty(vars(message)) for message in definition.messages],
         "checklists": [
-            {"title": one.title} | _without_empty({"when": _unless(one.when, "after")}) | {"items": _items(one.items)}
-            for one in definition.checklists
+            {"title": checklist.title}
+            | _omit_empty({"when": _omit_default(checklist.when, "after")})
+            | {"items": _serialize_items(checklist.items)}
+            for checklist in definition.checklists
         ],
     }
 
 
-def step_document(step: Step) -> Document:
-    """Return one step as it is written in a playbook."""
-    what: Document = {"name": step.name}
-    usual_reaction = OnFailure.HALT
+def serialize_step(step: Step) -> Document:
+    fields: Document = {"name": step.name}
+    default_on_failure = OnFailure.HALT
     if isinstance(step, ActionStep):
-        what |= {"use": step.use} | _without_empty({"with": _plain(step.parameters)})
-        usual_reaction = OnFailure.CONTINUE if step.is_message else OnFailure.HALT
+        fields |= {"use": step.use} | _omit_empty({"with": _to_builtin_types(step.parameters)})
+        default_on_failure = OnFailure.CONTINUE if step.is_message else OnFailure.HALT
     elif isinstance(step, CheckStep):
-        what["check"] = _check(step.check)
+        fields["check"] = _serialize_check(step.check)
     elif isinstance(step, HumanStep):
-        what |= {"human": step.instructions} | _without_empty(
+        fields |= {"human": step.instructions} | _omit_empty(
             {
                 "evidence": step.evidence or None,
-                "risk": _unless(step.risk, Risk.SAFE),
+                "risk": _omit_default(step.risk, Risk.SAFE),
                 "restores": step.restores or None,
                 "changes": step.changes,
                 "expect": step.expect,
             }
         )
-    return what | _without_empty(
+    return fields | _omit_empty(
         {
-            "losses": _losses(step.losses),
-            "on_failure": _unless(step.on_failure, usual_reaction),
+            "losses": _serialize_losses(step.losses),
+            "on_failure": _omit_default(step.on_failure, default_on_failure),
             "usual_seconds": step.usual_seconds,
             "gives_up_seconds": step.gives_up_seconds,
-            "approvals": _rule(step.approvals, Approvals()) if step.approvals else None,
+            "approvals": _serialize_rule(step.approvals, Approvals()) if step.approvals else None,
             "only_if": [str(condition) for condition in step.only_if],
             "if_it_fails": step.if_it_fails,
             "turns_on": step.turns_on,
@@ -115,120 +121,126 @@ def step_document(step: Step) -> Document:
     )
 
 
-def _check(check: Check) -> Document:
-    found = _without_empty(
+def _serialize_check(check: Check) -> Document:
+    fields = _omit_empty(
         {
             "path": check.path,
             "url": check.url,
-            "method": _unless(check.method, "GET"),
+            "method": _omit_default(check.method, "GET"),
             "status": check.status,
             "contains": check.contains,
             "header": dict(check.header),
             "use": check.use,
-            "with": _plain(check.parameters),
-            "within_seconds": _unless(check.within_seconds, CHECK_WITHIN_SECONDS),
+            "with": _to_builtin_types(check.parameters),
+            "within_seconds": _omit_default(check.within_seconds, CHECK_WITHIN_SECONDS),
             "holds_minutes": check.holds_minutes or None,
         }
     )
-    return found if check.json is None else found | {"json": _plain(check.json)}
+    return fields if check.json is None else fields | {"json": _to_builtin_types(check.json)}
 
 
-def _approvals(definition: Definition) -> Document:
+def _serialize_approvals(definition: Definition) -> Document:
     rule = definition.approvals
-    different = {
-        severity: _rule(one, rule) for severity, one in definition.approvals_by_severity.items() if one != rule
+    overrides = {
+        severity: _serialize_rule(override, rule)
+        for severity, override in definition.approvals_by_severity.items()
+        if override != rule
     }
-    return _rule(rule, DEFAULT_APPROVALS) | _without_empty({"by_severity": different})
+    return _serialize_rule(rule, DEFAULT_APPROVALS) | _omit_empty({"by_severity": overrides})
 
 
-def _rule(rule: Approvals, otherwise: Approvals) -> Document:
-    found: Document = {}
-    if (rule.all_of, rule.any_of, rule.needed) != (otherwise.all_of, otherwise.any_of, otherwise.needed):
-        found = {"any_of": list(rule.any_of)} if rule.any_of else {"all_of": list(rule.all_of)}
+def _serialize_rule(rule: Approvals, defaults: Approvals) -> Document:
+    fields: Document = {}
+    if (rule.all_of, rule.any_of, rule.needed) != (defaults.all_of, defaults.any_of, defaults.needed):
+        fields = {"any_of": list(rule.any_of)} if rule.any_of else {"all_of": list(rule.all_of)}
         if rule.any_of and rule.needed != 1:
-            found["needed"] = rule.needed
-    if rule.due_minutes != otherwise.due_minutes:
-        found["due_minutes"] = rule.due_minutes
-    if rule.expires_minutes != otherwise.expires_minutes:
-        found["expires_minutes"] = rule.expires_minutes
-    if rule.told_after != otherwise.told_after:
-        found["told_after"] = list(rule.told_after)
-    if rule.ladder != otherwise.ladder:
-        found["ladder"] = [{"minutes": rung.minutes, "roles": list(rung.roles)} for rung in rule.ladder]
-    return found
+            fields["needed"] = rule.needed
+    if rule.due_minutes != defaults.due_minutes:
+        fields["due_minutes"] = rule.due_minutes
+    if rule.expires_minutes != defaults.expires_minutes:
+        fields["expires_minutes"] = rule.expires_minutes
+    if rule.told_after != defaults.told_after:
+        fields["told_after"] = list(rule.told_after)
+    if rule.ladder != defaults.ladder:
+        fields["ladder"] = [{"minutes": level.minutes, "roles": list(level.roles)} for level in rule.ladder]
+    return fields
 
 
-def _trigger(trigger: Trigger) -> str | Document:
-    named = {"with" if name == "parameters" else name: value for name, value in vars(trigger).items()}
-    said = _without_empty({**named, "with": _plain(trigger.parameters)})
-    return trigger.text if said.keys() == {"text"} else said
+def _serialize_trigger(trigger: Trigger) -> str | Document:
+    attributes = {"with" if name == "parameters" else name: value for name, value in vars(trigger).items()}
+    fields = _omit_empty({**attributes, "with": _to_builtin_types(trigger.parameters)})
+    return trigger.text if fields.keys() == {"text"} else fields
 
 
-def _link(link: Link) -> str | Document:
-    said = _without_empty(vars(link))
-    return link.title if said.keys() == {"title"} else said
+def _serialize_link(link: Link) -> str | Document:
+    fields = _omit_empty(vars(link))
+    return link.title if fields.keys() == {"title"} else fields
 
 
-def _recovery(recovery: Recovery | None) -> Document | None:
+def _serialize_recovery(recovery: Recovery | None) -> Document | None:
     if recovery is None:
         return None
-    reach = {"reach": str(recovery.reach)}  # always said, so that a mapping without another field stays one
-    return reach | _without_empty({**vars(recovery), "data_loss": _unless(recovery.data_loss, DataLoss.NEVER)})
+    reach = {"reach": str(recovery.reach)}  # always written, so the mapping is never empty
+    return reach | _omit_empty({**vars(recovery), "data_loss": _omit_default(recovery.data_loss, DataLoss.NEVER)})
 
 
-def _decision(rule: DecisionRule) -> Document:
-    said = {**vars(rule), "choose": _unless(rule.choose, Way.THIS), "no_workaround": rule.no_workaround or None}
-    return _without_empty({name: value for name, value in said.items() if name != "line"})
+def _serialize_decision(rule: DecisionRule) -> Document:
+    fields = {
+        **vars(rule),
+        "choose": _omit_default(rule.choose, Recommendation.THIS),
+        "no_workaround": rule.no_workaround or None,
+    }
+    return _omit_empty({name: value for name, value in fields.items() if name != "line"})
 
 
-def _stage(stage: Stage) -> Document:
-    return {"title": stage.title} | _without_empty(
+def _serialize_stage(stage: Stage) -> Document:
+    return {"title": stage.title} | _omit_empty(
         {
             "from_minutes": stage.from_minutes or None,
             "until_minutes": stage.until_minutes,
-            "checks": [step_document(check) for check in stage.checks],
-            "items": _items(stage.items),
+            "checks": [serialize_step(check) for check in stage.checks],
+            "items": _serialize_items(stage.items),
         }
     )
 
 
-def _input(entry: Input) -> Document:
-    return {"title": entry.title} | _without_empty(
+def _serialize_input(declaration: Input) -> Document:
+    return {"title": declaration.title} | _omit_empty(
         {
-            "kind": _unless(entry.kind, InputKind.TEXT),
-            "required": entry.required or None,
-            "default": entry.default,
-            "choices": entry.choices,
+            "kind": _omit_default(declaration.kind, InputKind.TEXT),
+            "required": declaration.required or None,
+            "default": declaration.default,
+            "choices": declaration.choices,
         }
     )
 
 
-def _losses(losses: tuple[Loss, ...]) -> list[Document]:
+def _serialize_losses(losses: tuple[Loss, ...]) -> list[Document]:
     return [{"name": loss.name, "text": loss.text} for loss in losses]
 
 
-def _items(items: tuple[ChecklistItem, ...]) -> list[Document]:
-    return [_without_empty(vars(item)) for item in items]
+def _serialize_items(items: tuple[ChecklistItem, ...]) -> list[Document]:
+    return [_omit_empty(vars(item)) for item in items]
 
 
-def _unless(value: Any, usual: Any) -> Any:
-    return None if value == usual else value
+def _omit_default(value: Any, default: Any) -> Any:
+    return None if value == default else value
 
 
-def _without_empty(fields: Mapping[str, Any]) -> Document:
-    """Return the fields that say something, with tuples as lists and words as plain texts."""
+def _omit_empty(fields: Mapping[str, Any]) -> Document:
+    """Drop empty values, and convert tuples to lists and enum members to strings."""
     return {
-        name: _plain(value)
+        name: _to_builtin_types(value)
         for name, value in fields.items()
         if value is not None and value != "" and value != () and value != [] and value != {}
     }
 
 
-def _plain(value: Any) -> Any:
+def _to_builtin_types(value: Any) -> Any:
     if isinstance(value, str):
         return str(value)
     if isinstance(value, Mapping):
-        return {str(name): _plain(child) for name, child in value.items()}
+        return {str(name): _to_builtin_types(child) for name, child in value.items()}
     if isinstance(value, (list, tuple)):
-        return [_plain(child) for child in value]
+        return [_to_builtin_types(child) for child in value]
     return value

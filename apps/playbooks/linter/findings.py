@@ -1,4 +1,4 @@
-"""One thing the linter found, with the place and the words for it."""
+"""A linter finding, with its location and message."""
 
 from __future__ import annotations
 
@@ -9,21 +9,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from apps.playbooks.yaml_text.nodes import Places
+from apps.playbooks.yaml_text.nodes import SourceMap
 
 ERROR, WARNING = "error", "warning"
-STEP = re.compile(r"steps\[(\d+)\]")
-PART = re.compile(r"[^.\[\]]+")
-POSITION = re.compile(r"\bstep \d+", re.IGNORECASE)
+STEP_PATH_RE = re.compile(r"steps\[(\d+)\]")
+PATH_SEGMENT_RE = re.compile(r"[^.\[\]]+")
+STEP_NUMBER_RE = re.compile(r"\bstep \d+", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
 class Finding:
-    """`message` is the bold sentence, `advice` what to do.
+    """One linter error or warning. `message` states the problem and `advice` how to fix it.
 
-    `path` is the part of the playbook it is about, such as `steps[2].with.prefix`. `line` and `column` are of the text
-    and count from 1, as `step` does. `key` stays the same while the part and what is wrong with it do, wherever it
-    moves; reasons are kept by it.
+    `path` locates it in the playbook, such as `steps[2].with.prefix`. `line`, `column` and `step` are 1-based. `key` is
+    a fingerprint of the problem and the affected content that survives reordering; justifications are stored under it.
     """
 
     level: str
@@ -37,35 +36,35 @@ class Finding:
     key: str = ""
 
     def __str__(self) -> str:
-        place = f"line {self.line}: " if self.line is not None else ""
-        return f"{self.level}: {place}{self.message} {self.advice}".rstrip()
+        location = f"line {self.line}: " if self.line is not None else ""
+        return f"{self.level}: {location}{self.message} {self.advice}".rstrip()
 
-    def located(self, places: Places, document: Mapping[str, Any]) -> Finding:
-        """Return it with its step, its place in the text and its key; `document` is the playbook written down."""
-        line, column = places.of(self.path)
-        step = STEP.match(self.path)
-        about = [self.code, POSITION.sub("step", self.message), part_of(document, self.path)]
-        key = hashlib.sha256(json.dumps(about, sort_keys=True).encode()).hexdigest()[:16]
-        return replace(self, step=int(step[1]) + 1 if step else None, line=line, column=column, key=key)
+    def with_location(self, source_map: SourceMap, document: Mapping[str, Any]) -> Finding:
+        """Return a copy with its step, line, column and key set. `document` is the serialized playbook."""
+        line, column = source_map.locate(self.path)
+        step_match = STEP_PATH_RE.match(self.path)
+        fingerprint = [self.code, STEP_NUMBER_RE.sub("step", self.message), resolve_path(document, self.path)]
+        key = hashlib.sha256(json.dumps(fingerprint, sort_keys=True).encode()).hexdigest()[:16]
+        return replace(self, step=int(step_match[1]) + 1 if step_match else None, line=line, column=column, key=key)
 
 
-def part_of(document: Any, path: str) -> Any:
-    """Return the part of a playbook that a path leads to, or the last one on the way that is written down."""
-    for name in PART.findall(path):
-        if isinstance(document, list) and name.isdecimal() and int(name) < len(document):
-            document = document[int(name)]
-        elif isinstance(document, dict) and name in document:
-            document = document[name]
+def resolve_path(document: Any, path: str) -> Any:
+    """Return the value at `path`, or at its deepest ancestor that exists."""
+    for segment in PATH_SEGMENT_RE.findall(path):
+        if isinstance(document, list) and segment.isdecimal() and int(segment) < len(document):
+            document = document[int(segment)]
+        elif isinstance(document, dict) and segment in document:
+            document = document[segment]
         else:
             break
     return document
 
 
 def error(code: str, path: str, message: str, advice: str = "") -> Finding:
-    """Return something that stops publication."""
+    """Return a finding that blocks publication."""
     return Finding(ERROR, code, message, advice, path)
 
 
 def warning(code: str, path: str, message: str, advice: str = "") -> Finding:
-    """Return something to consider; whoever publishes with it says why it may stand."""
+    """Return a finding that needs a justification before publication."""
     return Finding(WARNING, code, message, advice, path)

@@ -1,4 +1,4 @@
-"""Rules about what comes later: what people look for after a run, where they go on, and when they read it again."""
+"""Lint rules for follow-up work: post-run verification, fallback playbooks and periodic reviews."""
 
 from __future__ import annotations
 
@@ -7,90 +7,98 @@ from collections.abc import Iterator
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep
-from apps.playbooks.file_format.parse_people import LONGEST_ITEM
-from apps.playbooks.linter.approvals import items_of
-from apps.playbooks.linter.destructive_steps import restores
+from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
+from apps.playbooks.linter.approvals import iter_checklist_items
+from apps.playbooks.linter.destructive_steps import is_data_restore
 from apps.playbooks.linter.findings import Finding, warning
 
-WRITTEN = r"(?:orders?|transactions?|payments?|purchases?|bookings?|subscriptions?|records?|rows?|sign-?ups?|uploads?)"
-RECENT = re.compile(
-    rf"\b(?:recent|latest|newest|today['’]s)\s+(?:\w+\s+)?{WRITTEN}\b"
-    rf"|\b{WRITTEN}\s+(?:of|from|in)\s+(?:the\s+last\s+(?:\w+\s+)?(?:minutes?|hours?|day)|today)\b",
+USER_DATA_PATTERN = (
+    r"(?:orders?|transactions?|payments?|purchases?|bookings?|subscriptions?|records?|rows?|sign-?ups?|uploads?)"
+)
+RECENT_DATA_RE = re.compile(
+    rf"\b(?:recent|latest|newest|today['’]s)\s+(?:\w+\s+)?{USER_DATA_PATTERN}\b"
+    rf"|\b{USER_DATA_PATTERN}\s+(?:of|from|in)\s+(?:the\s+last\s+(?:\w+\s+)?(?:minutes?|hours?|day)|today)\b",
     re.IGNORECASE,
 )
-RELATIVE = re.compile(
+RESTORE_POINT_RE = re.compile(
     r"\b(?:before|until|up to|as of|restore[ds]? (?:point|time|to)|backup|snapshot|lost)\b", re.IGNORECASE
 )
 
 
-def nothing_is_looked_for_that_a_restore_removed(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """After a restore, people look for what was there at the restore point, not for what came after it."""
-    first = next((at for at, step in enumerate(definition.steps) if restores(step, catalogue)), None)
-    if first is None:
+def check_verification_after_restore(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if verification after a restore expects data written later than the restore point."""
+    restore_index = next(
+        (index for index, step in enumerate(definition.steps) if is_data_restore(step, catalogue)), None
+    )
+    if restore_index is None:
         return
-    for path, text in _looked_for(definition, first):
-        found = RECENT.search(text)
-        if found and not RELATIVE.search(text):
-            message = f"After the restore of step {first + 1}, “{found[0]}” may rightly be missing."
+    for path, text in _iter_verification_texts(definition, restore_index):
+        match = RECENT_DATA_RE.search(text)
+        if match and not RESTORE_POINT_RE.search(text):
+            message = f"After the restore of step {restore_index + 1}, “{match[0]}” may rightly be missing."
             advice = "Look for what was written before the restore point, and say so."
             yield warning("looks_past_the_restore", path, message, advice)
 
 
-def _looked_for(definition: Definition, after: int) -> Iterator[tuple[str, str]]:
-    """Yield what is looked at behind a step, with its path."""
-    for at, step in enumerate(definition.steps[after + 1 :], start=after + 1):
+def _iter_verification_texts(definition: Definition, after_index: int) -> Iterator[tuple[str, str]]:
+    """Yield the path and text of each check, manual step and checklist item that follows a step."""
+    for index, step in enumerate(definition.steps[after_index + 1 :], start=after_index + 1):
         if isinstance(step, CheckStep | HumanStep):
-            yield f"steps[{at}]", f"{step.name}. {getattr(step, 'instructions', '')}"
-    for at, stage in enumerate(definition.verification):
-        yield from ((f"verification[{at}].checks[{number}]", one.name) for number, one in enumerate(stage.checks))
-    yield from ((path, item.text) for path, item in items_of(definition))
+            yield f"steps[{index}]", f"{step.name}. {getattr(step, 'instructions', '')}"
+    for index, stage in enumerate(definition.verification):
+        yield from (
+            (f"verification[{index}].checks[{check_index}]", check_step.name)
+            for check_index, check_step in enumerate(stage.checks)
+        )
+    yield from ((path, item.text) for path, item in iter_checklist_items(definition))
 
 
-def playbooks_to_go_on_with_exist(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Whoever is sent to another playbook at night finds it, published."""
-    known = catalogue.around.playbooks
-    for path, slug in _named(definition):
+def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if a fallback or linked playbook is missing or unpublished, or the playbook falls back to itself."""
+    playbooks = catalogue.around.playbooks
+    for path, slug in _iter_playbook_references(definition):
         if slug == definition.slug:
             message = "When this playbook has failed, it sends people to itself."
             yield warning("leads_nowhere", path, message, "Name the playbook that helps then.")
-        elif known is not None and known.get(slug) is None:
+        elif playbooks is not None and playbooks.get(slug) is None:
             message = (
-                f"The playbook “{slug}” is {'not offered: nothing of it is in use' if slug in known else 'not here'}."
+                f"The playbook “{slug}” is "
+                f"{'not offered: nothing of it is in use' if slug in playbooks else 'not here'}."
             )
-            advice = "Publish it first." if slug in known else "Correct the name, or write that playbook."
+            advice = "Publish it first." if slug in playbooks else "Correct the name, or write that playbook."
             yield warning("leads_nowhere", path, message, advice)
 
 
-def what_proves_an_item_is_there(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """An item that a step of the run replaces names that step as it is called."""
-    checks = {step.name for step in definition.steps if isinstance(step, CheckStep | ActionStep)}
-    for path, item in items_of(definition):
-        if item.proven_by and item.proven_by not in checks:
+def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if a checklist item's `proven_by` does not name an action or check step."""
+    step_names = {step.name for step in definition.steps if isinstance(step, CheckStep | ActionStep)}
+    for path, item in iter_checklist_items(definition):
+        if item.proven_by and item.proven_by not in step_names:
             message = f"“{item.text}” is said to be proven by “{item.proven_by}”, and no step of the run is called so."
             yield warning("leads_nowhere", path, message, "Write the name of the step exactly as it stands there.")
 
 
-def what_is_written_down_fits_a_line(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Where a run has to be written down is ticked in a list, whose lines are short."""
-    for at, text in enumerate(definition.records):
-        if len(text) > LONGEST_ITEM:
-            message = f"This has {len(text)} characters; people will read the first {LONGEST_ITEM} of them."
-            yield warning("cut_short", f"records[{at}]", message, "Say in a sentence where to write it down.")
+def check_record_lengths(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if a `records` entry is too long for the checklist item that it becomes."""
+    for index, text in enumerate(definition.records):
+        if len(text) > MAX_ITEM_LENGTH:
+            message = f"This has {len(text)} characters; people will read the first {MAX_ITEM_LENGTH} of them."
+            yield warning("cut_short", f"records[{index}]", message, "Say in a sentence where to write it down.")
 
 
-def _named(definition: Definition) -> Iterator[tuple[str, str]]:
-    """Yield the slug of every playbook that this one leads to when it fails or is read, with its path."""
+def _iter_playbook_references(definition: Definition) -> Iterator[tuple[str, str]]:
+    """Yield the path and slug of every fallback and linked playbook."""
     if definition.if_it_fails:
         yield "if_it_fails", definition.if_it_fails
-    for at, step in enumerate(definition.steps):
+    for index, step in enumerate(definition.steps):
         if step.if_it_fails:
-            yield f"steps[{at}].if_it_fails", step.if_it_fails
-    for at, link in enumerate(definition.links):
+            yield f"steps[{index}].if_it_fails", step.if_it_fails
+    for index, link in enumerate(definition.links):
         if link.playbook and link.playbook != definition.slug:
-            yield f"links[{at}]", link.playbook
+            yield f"links[{index}]", link.playbook
 
 
-def it_is_fresh(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """What is in use has been read and practised as often as it says itself."""
+def check_review_and_drill_due(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if a published playbook is overdue for the review or drill that it declares."""
     for field, sentence in catalogue.around.stale:
         yield warning("stale", field, sentence, "Read it, and say that it is still right or correct it.")

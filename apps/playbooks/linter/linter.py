@@ -1,6 +1,6 @@
-"""What a readable playbook would still do wrong: errors stop its publication, warnings need a reason.
+"""Lint a parsed playbook. Errors block publication, and warnings need a justification.
 
-`RULES` is the table of contents. Each rule is named for the good state and yields what breaks it.
+`RULES` lists every rule. Each rule yields a finding per violation.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.writer import document
+from apps.playbooks.file_format.writer import to_document
 from apps.playbooks.linter import (
     approvals,
     check_step_rules,
@@ -27,100 +27,100 @@ from apps.playbooks.linter.findings import ERROR, Finding
 Rule = Callable[[Definition, Catalogue], Iterator[Finding]]
 
 RULES: tuple[Rule, ...] = (
-    steps.actions_exist,
-    messages.what_stands_there_at_first_can_be_used,
-    steps.parameters_exist,
-    steps.nothing_deletes_everything,
-    steps.destructive_steps_name_their_loss,
-    steps.messages_never_stop_a_run,
-    steps.failed_checks_stop_a_run,
-    steps.compensation_has_an_inverse,
-    steps.plans_hold_no_moving_values,
-    steps.steps_have_names_of_their_own,
-    destructive_steps.destruction_is_agreed_to,
-    destructive_steps.data_is_saved_before_it_is_replaced,
-    destructive_steps.the_way_back_is_proven,
-    destructive_steps.history_is_not_rewritten,
-    destructive_steps.going_back_is_a_rollback,
-    steps.what_is_on_goes_off,
-    steps.what_goes_off_was_on,
-    steps.what_is_on_goes_off_under_the_same_conditions,
-    steps.visitors_are_let_in_again,
-    check_step_rules.checks_exist,
-    check_step_rules.checks_can_be_answered,
-    check_step_rules.counts_are_compared_within_the_run,
-    check_step_rules.addresses_may_be_asked,
-    triggers.signals_can_be_read,
-    triggers.somebody_measures_it,
-    triggers.windows_are_as_fine_as_the_source,
-    triggers.a_warning_comes_first,
-    messages.no_placeholder_is_left_over,
-    messages.double_braces_are_meant,
-    approvals.somebody_must_agree,
-    approvals.roles_exist,
-    approvals.seats_can_be_filled,
-    approvals.voters_may_approve_it,
-    approvals.those_to_tell_are_there,
-    approvals.reviewers_are_different_people,
-    approvals.votes_are_due_before_they_expire,
-    times.the_target_can_be_met,
-    times.the_target_is_within_the_rto,
-    times.triggers_speak_in_time,
-    times.people_may_decide_in_time,
-    times.there_is_time_to_go_back,
-    times.there_is_time_to_watch,
-    times.stages_follow_each_other,
-    times.there_is_time_to_measure,
-    messages.the_next_update_has_a_timer,
-    messages.what_is_promised_for_later_is_on_a_list,
-    messages.no_message_denies_a_loss,
-    messages.nothing_is_called_over_before_it_is_proven,
-    triggers.one_case_has_one_severity,
-    triggers.no_limit_is_pointless,
-    follow_up_rules.nothing_is_looked_for_that_a_restore_removed,
-    follow_up_rules.playbooks_to_go_on_with_exist,
-    follow_up_rules.what_proves_an_item_is_there,
-    follow_up_rules.what_is_written_down_fits_a_line,
-    follow_up_rules.it_is_fresh,
-    other_playbooks.a_signal_has_one_limit,
-    other_playbooks.the_same_deed_needs_the_same_people,
-    other_playbooks.updates_come_as_often,
-    other_playbooks.a_duty_has_one_deadline,
+    steps.check_actions_exist,
+    messages.check_input_defaults,
+    steps.check_action_parameters,
+    steps.check_prefix_not_wildcard,
+    steps.check_losses_declared,
+    steps.check_messages_non_blocking,
+    steps.check_failed_checks_halt,
+    steps.check_compensation_possible,
+    steps.check_no_volatile_placeholders,
+    steps.check_step_names_unique,
+    destructive_steps.check_destructive_steps_approved,
+    destructive_steps.check_backup_before_overwrite,
+    destructive_steps.check_rollback_verified,
+    destructive_steps.check_no_force_push,
+    destructive_steps.check_no_promote_in_rollback,
+    steps.check_toggles_turned_off,
+    steps.check_toggles_turned_on,
+    steps.check_toggle_conditions,
+    steps.check_site_reopened,
+    check_step_rules.check_provider_checks_exist,
+    check_step_rules.check_provider_parameters,
+    check_step_rules.check_row_count_position,
+    check_step_rules.check_urls_allowed,
+    triggers.check_signal_sources,
+    triggers.check_signals_measured,
+    triggers.check_window_resolution,
+    triggers.check_warning_below_critical,
+    messages.check_unfilled_blanks,
+    messages.check_double_braces,
+    approvals.check_approval_required,
+    approvals.check_roles_exist,
+    approvals.check_approver_slots_fillable,
+    approvals.check_approver_permissions,
+    approvals.check_notified_roles_have_holders,
+    approvals.check_reviewers_distinct,
+    approvals.check_escalation_before_expiry,
+    times.check_target_feasible,
+    times.check_target_within_rto,
+    times.check_detection_target,
+    times.check_decision_target,
+    times.check_recovery_target,
+    times.check_close_target,
+    times.check_stages_contiguous,
+    times.check_stage_covers_window,
+    messages.check_update_cadence,
+    messages.check_commitments_have_follow_up,
+    messages.check_data_loss_claims,
+    messages.check_resolution_after_verification,
+    triggers.check_decision_conflicts,
+    triggers.check_redundant_thresholds,
+    follow_up_rules.check_verification_after_restore,
+    follow_up_rules.check_referenced_playbooks,
+    follow_up_rules.check_proven_by_references,
+    follow_up_rules.check_record_lengths,
+    follow_up_rules.check_review_and_drill_due,
+    other_playbooks.check_thresholds_consistent,
+    other_playbooks.check_approvals_consistent,
+    other_playbooks.check_cadence_consistent,
+    other_playbooks.check_deadlines_consistent,
 )
 
 
 @dataclass(frozen=True)
-class Report:
-    """The findings, errors first, and how many rules found nothing."""
+class LintReport:
+    """The findings, errors first, and the number of rules that passed."""
 
     findings: tuple[Finding, ...]
-    rules_held: int
+    rules_passed: int
 
     @property
     def errors(self) -> tuple[Finding, ...]:
-        """Return the findings that stop publication."""
+        """Return the findings that block publication."""
         return tuple(finding for finding in self.findings if finding.level == ERROR)
 
     @property
     def warnings(self) -> tuple[Finding, ...]:
-        """Return the findings to consider."""
+        """Return the findings that need a justification."""
         return tuple(finding for finding in self.findings if finding.level != ERROR)
 
 
-def report(definition: Definition, catalogue: Catalogue) -> Report:
-    """Return what every rule says about the playbook."""
-    found: list[Finding] = []
-    held = 0
+def build_report(definition: Definition, catalogue: Catalogue) -> LintReport:
+    """Run every rule against the playbook."""
+    findings: list[Finding] = []
+    passed_count = 0
     for rule in RULES:
-        broken = list(rule(definition, catalogue))
-        held += not broken
-        found.extend(broken)
-    whole = document(definition) if found else {}
-    found = [finding.located(definition.places, whole) for finding in found]
-    found.sort(key=lambda finding: (finding.level != ERROR, finding.line or 0, finding.column or 0))
-    return Report(tuple(found), held)
+        violations = list(rule(definition, catalogue))
+        passed_count += not violations
+        findings.extend(violations)
+    serialized = to_document(definition) if findings else {}
+    findings = [finding.with_location(definition.places, serialized) for finding in findings]
+    findings.sort(key=lambda finding: (finding.level != ERROR, finding.line or 0, finding.column or 0))
+    return LintReport(tuple(findings), passed_count)
 
 
 def lint(definition: Definition, catalogue: Catalogue) -> list[Finding]:
     """Return the findings of all rules, errors first."""
-    return list(report(definition, catalogue).findings)
+    return list(build_report(definition, catalogue).findings)

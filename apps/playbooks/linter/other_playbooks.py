@@ -1,6 +1,6 @@
-"""Rules about playbooks side by side: two that an organisation has published do not tell people different things.
+"""Lint rules for consistency between an organisation's published playbooks.
 
-Only those are compared that go the same way and can be used for the same service.
+Only playbooks of the same kind that can apply to the same service are compared.
 """
 
 from __future__ import annotations
@@ -19,81 +19,92 @@ from apps.playbooks.definition.playbook import (
     ChecklistItem,
     Definition,
 )
-from apps.playbooks.definition.vocabulary import Reach
-from apps.playbooks.linter.approvals import items_of
+from apps.playbooks.definition.vocabulary import RollbackScope
+from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.linter.findings import Finding, warning
-from apps.playbooks.matrix.matrix import overlap
+from apps.playbooks.matrix.matrix import rules_overlap
 from rollback_portal.sdk.contract import Risk
 
-DUTIES = {
+FOLLOW_UP_TASK_PATTERNS = {
     "the incident review": re.compile(r"\b(?:post-?\s?mortem|incident review|retrospective)\b", re.IGNORECASE),
     "the incident summary": re.compile(r"\b(?:post-)?incident (?:summary|report)\b", re.IGNORECASE),
     "the root cause": re.compile(r"\broot[- ]cause analysis\b|\bfind the root cause\b|\bRCA\b", re.IGNORECASE),
 }
-PREPARES = re.compile(r"(?:schedule|plan|invite|prepare|read|link|follow)\b", re.IGNORECASE)
+PREPARATION_VERB_RE = re.compile(r"(?:schedule|plan|invite|prepare|read|link|follow)\b", re.IGNORECASE)
 
 
-def neighbours(definition: Definition, catalogue: Catalogue) -> Iterator[Definition]:
-    """Yield the other published playbooks that people would have to choose from in the same place."""
-    here = set(definition.fits.services)
-    for slug, other in (catalogue.around.playbooks or {}).items():
-        if other is None or slug == definition.slug or other.kind is not definition.kind:
+def iter_peer_playbooks(definition: Definition, catalogue: Catalogue) -> Iterator[Definition]:
+    """Yield the other published playbooks of the same kind whose services overlap with this one's."""
+    services = set(definition.fits.services)
+    for slug, peer in (catalogue.around.playbooks or {}).items():
+        if peer is None or slug == definition.slug or peer.kind is not definition.kind:
             continue
-        if not here or not other.fits.services or here.intersection(other.fits.services):
-            yield other
+        if not services or not peer.fits.services or services.intersection(peer.fits.services):
+            yield peer
 
 
-def a_signal_has_one_limit(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """What is too much is the same number, for as long, in every playbook that goes back as far."""
-    limits: dict[str, list[tuple[Trigger, str]]] = {}
-    for other in neighbours(definition, catalogue):
-        if definition.triggers and _reach(other) is _reach(definition):
-            for one in other.triggers:
-                limits.setdefault(_signal(one), []).append((one, other.name))
-    for at, trigger in enumerate(definition.triggers):
-        same = limits.get(_signal(trigger), [])
-        for found, name in (one for one in same if _disagree(trigger, one[0])):
-            message = f"Here it counts {_limit(trigger)}; for “{name}” it counts {_limit(found)}."
+def check_thresholds_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if a peer playbook with the same reach uses a different threshold or window for a signal."""
+    peer_triggers: dict[str, list[tuple[Trigger, str]]] = {}
+    for peer in iter_peer_playbooks(definition, catalogue):
+        if definition.triggers and _get_reach(peer) is _get_reach(definition):
+            for peer_trigger in peer.triggers:
+                peer_triggers.setdefault(_normalise_signal(peer_trigger), []).append((peer_trigger, peer.name))
+    for index, trigger in enumerate(definition.triggers):
+        candidates = peer_triggers.get(_normalise_signal(trigger), [])
+        for conflicting, name in (candidate for candidate in candidates if _thresholds_conflict(trigger, candidate[0])):
+            message = (
+                f"Here it counts {_format_threshold(trigger)}; for “{name}” it counts {_format_threshold(conflicting)}."
+            )
             advice = "Agree on one limit, or say by “level” which of them only warns."
-            yield warning("limits_disagree", f"triggers[{at}]", message, advice)
+            yield warning("limits_disagree", f"triggers[{index}]", message, advice)
             break
 
 
-def _reach(definition: Definition) -> Reach:
-    return definition.recovery.reach if definition.recovery else Reach.APPLICATION
+def _get_reach(definition: Definition) -> RollbackScope:
+    return definition.recovery.reach if definition.recovery else RollbackScope.APPLICATION
 
 
-def _disagree(one: Trigger, other: Trigger) -> bool:
-    """Say whether two triggers of one signal and level count from another number, or for another time."""
-    same = one.signal != "" and one.level == other.level
-    by_number = one.above is not None and other.above is not None
-    by_usual = one.above_usual_percent is not None and other.above_usual_percent is not None
-    return same and (by_number or by_usual) and _limit(one) != _limit(other)
+def _thresholds_conflict(trigger: Trigger, other: Trigger) -> bool:
+    """Return True if two triggers of the same signal and level differ in threshold or window."""
+    comparable = trigger.signal != "" and trigger.level == other.level
+    both_absolute = trigger.above is not None and other.above is not None
+    both_relative = trigger.above_usual_percent is not None and other.above_usual_percent is not None
+    return comparable and (both_absolute or both_relative) and _format_threshold(trigger) != _format_threshold(other)
 
 
-def _signal(trigger: Trigger) -> str:
+def _normalise_signal(trigger: Trigger) -> str:
     return re.sub(r"[\W_]+", "_", trigger.signal.casefold())
 
 
-def _limit(trigger: Trigger) -> str:
-    """Return when a trigger counts: "above 5 for 10 min"."""
-    limit = f"above {trigger.above:g}" if trigger.above is not None else f"{trigger.above_usual_percent} % above usual"
-    lasting = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
-    return limit + lasting + (f" within {trigger.within_minutes} min" if trigger.within_minutes else "")
+def _format_threshold(trigger: Trigger) -> str:
+    """Format a trigger's threshold and window: "above 5 for 10 min"."""
+    threshold = (
+        f"above {trigger.above:g}" if trigger.above is not None else f"{trigger.above_usual_percent} % above usual"
+    )
+    duration = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
+    return threshold + duration + (f" within {trigger.within_minutes} min" if trigger.within_minutes else "")
 
 
-def the_same_deed_needs_the_same_people(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Nobody gets round an approval by choosing the playbook beside it."""
-    for other in neighbours(definition, catalogue):
-        if _is_silent(definition) or _is_silent(other):
+def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if an approval could be bypassed by choosing a peer playbook with the same actions or case."""
+    for peer in iter_peer_playbooks(definition, catalogue):
+        if _uses_default_approvals(definition) or _uses_default_approvals(peer):
             continue
-        same_deed = _deeds(definition, catalogue) == _deeds(other, catalogue) != set()
+        same_actions = _get_risky_actions(definition, catalogue) == _get_risky_actions(peer, catalogue) != set()
         for severity in SEVERITIES:
-            mine, theirs = definition.approvals_for(severity), other.approvals_for(severity)
-            case = _same_case(definition, other, severity) if mine.nobody != theirs.nobody else None
-            if case or (same_deed and _seats(mine) != _seats(theirs)):
-                why = f"When it is “{case.issue}”" if case else "For the same steps"
-                message = f"{why} at {severity}, {_who(mine)} here, and {_who(theirs)} for “{other.name}”."
+            own_rule, peer_rule = definition.approvals_for(severity), peer.approvals_for(severity)
+            shared_case = (
+                _find_shared_case(definition, peer, severity)
+                if own_rule.needs_no_approval != peer_rule.needs_no_approval
+                else None
+            )
+            if shared_case or (same_actions and _get_approver_key(own_rule) != _get_approver_key(peer_rule)):
+                context = f"When it is “{shared_case.issue}”" if shared_case else "For the same steps"
+                message = (
+                    f"{context} at {severity}, {_format_approvers(own_rule)} here, "
+                    f"and {_format_approvers(peer_rule)} for “{peer.name}”."
+                )
                 advice = "Ask the same people in both, or retire one of them."
                 path = (
                     f"approvals.by_severity.{severity}" if severity in definition.approvals_by_severity else "approvals"
@@ -102,74 +113,87 @@ def the_same_deed_needs_the_same_people(definition: Definition, catalogue: Catal
                 break
 
 
-def _is_silent(definition: Definition) -> bool:
-    """Say whether a playbook asks whoever is asked anyway, as a general one does beside those of a team."""
-    return _seats(definition.approvals) == _seats(DEFAULT_APPROVALS) and not definition.approvals_by_severity
-
-
-def _deeds(definition: Definition, catalogue: Catalogue) -> set[str]:
-    """Return what a playbook changes."""
-    acting = {step.use for step in definition.steps if isinstance(step, ActionStep) and not step.is_message}
-    return {use for use in acting if any(offer.action.risk is not Risk.SAFE for offer in catalogue.offers(use))}
-
-
-def _same_case(definition: Definition, other: Definition, severity: str) -> DecisionRule | None:
-    """Return the rule of this playbook for a case that the other one is chosen for as well, at that severity."""
-    mine = [rule for rule in definition.decisions if rule.severity == severity and rule.choose == "this"]
-    theirs = [rule for rule in other.decisions if rule.severity == severity and rule.choose == "this"]
-    return next(
-        (one for one in mine if any(set(one.wrong) & set(row.wrong) and overlap(one, row) for row in theirs)), None
+def _uses_default_approvals(definition: Definition) -> bool:
+    """Return True if the playbook has only the default approval rule, as generic playbooks do."""
+    return (
+        _get_approver_key(definition.approvals) == _get_approver_key(DEFAULT_APPROVALS)
+        and not definition.approvals_by_severity
     )
 
 
-def _seats(rule: Approvals) -> tuple[frozenset[str], frozenset[str], int]:
+def _get_risky_actions(definition: Definition, catalogue: Catalogue) -> set[str]:
+    """Return the playbook's actions that are neither messages nor safe."""
+    uses = {step.use for step in definition.steps if isinstance(step, ActionStep) and not step.is_message}
+    return {use for use in uses if any(offer.action.risk is not Risk.SAFE for offer in catalogue.get_actions(use))}
+
+
+def _find_shared_case(definition: Definition, peer: Definition, severity: str) -> DecisionRule | None:
+    """Return a decision rule of this playbook whose case also selects `peer` at that severity, or None."""
+    own_rules = [rule for rule in definition.decisions if rule.severity == severity and rule.choose == "this"]
+    peer_rules = [rule for rule in peer.decisions if rule.severity == severity and rule.choose == "this"]
+    return next(
+        (
+            own_rule
+            for own_rule in own_rules
+            if any(
+                set(own_rule.wrong) & set(peer_rule.wrong) and rules_overlap(own_rule, peer_rule)
+                for peer_rule in peer_rules
+            )
+        ),
+        None,
+    )
+
+
+def _get_approver_key(rule: Approvals) -> tuple[frozenset[str], frozenset[str], int]:
     return frozenset(rule.all_of), frozenset(rule.any_of), rule.needed
 
 
-def _who(rule: Approvals) -> str:
-    if rule.nobody:
+def _format_approvers(rule: Approvals) -> str:
+    if rule.needs_no_approval:
         return "nobody has to approve"
-    needed = "" if rule.all_of or rule.needed == 1 else f"{rule.needed} of "
-    return f"{needed}{(' and ' if rule.all_of else ' or ').join(rule.roles)} must approve"
+    quorum = "" if rule.all_of or rule.needed == 1 else f"{rule.needed} of "
+    return f"{quorum}{(' and ' if rule.all_of else ' or ').join(rule.roles)} must approve"
 
 
-def updates_come_as_often(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """People who follow an incident hear something as often, whichever playbook is used."""
-    mine = definition.update_cadence_minutes
-    for other in neighbours(definition, catalogue):
-        theirs = other.update_cadence_minutes
-        if mine and theirs and mine != theirs:
-            message = f"Updates come every {mine} min here, and every {theirs} min for “{other.name}”."
+def check_cadence_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if a peer playbook has a different update cadence."""
+    cadence = definition.update_cadence_minutes
+    for peer in iter_peer_playbooks(definition, catalogue):
+        peer_cadence = peer.update_cadence_minutes
+        if cadence and peer_cadence and cadence != peer_cadence:
+            message = f"Updates come every {cadence} min here, and every {peer_cadence} min for “{peer.name}”."
             yield warning("cadences_disagree", "update_cadence_minutes", message, "Promise the same in both.")
             return
 
 
-def a_duty_has_one_deadline(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """The same task afterwards is due at the same time, here and in the playbooks beside it."""
-    known: dict[str, tuple[str, str]] = {}
-    for other in neighbours(definition, catalogue):
-        for _, item in items_of(other):
-            if (due := _due(item)) and (duty := _duty(item.text)):
-                known.setdefault(duty, (due, f"for “{other.name}”"))
-    for path, item in items_of(definition):
-        duty, due = _duty(item.text), _due(item)
-        if duty and due:
-            theirs, where = known.setdefault(duty, (due, "above"))
-            if theirs != due:
-                message = f"{duty[:1].upper()}{duty[1:]} is due within {due} here, and within {theirs} {where}."
+def check_deadlines_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if the same follow-up task has different deadlines in this playbook or in its peers."""
+    deadlines: dict[str, tuple[str, str]] = {}
+    for peer in iter_peer_playbooks(definition, catalogue):
+        for _, item in iter_checklist_items(peer):
+            if (deadline := _format_deadline(item)) and (task := _identify_task(item.text)):
+                deadlines.setdefault(task, (deadline, f"for “{peer.name}”"))
+    for path, item in iter_checklist_items(definition):
+        task, deadline = _identify_task(item.text), _format_deadline(item)
+        if task and deadline:
+            known_deadline, source = deadlines.setdefault(task, (deadline, "above"))
+            if known_deadline != deadline:
+                message = (
+                    f"{task[:1].upper()}{task[1:]} is due within {deadline} here, and within {known_deadline} {source}."
+                )
                 yield warning("deadlines_disagree", path, message, "Agree on one, or say what is different about them.")
 
 
-@lru_cache(maxsize=4096)  # it is asked of every playbook's items with each key that an author presses
-def _duty(text: str) -> str:
-    """Return the name of a well-known duty, or an empty text."""
-    if PREPARES.match(text):
+@lru_cache(maxsize=4096)  # runs for every playbook's items on each keystroke in the editor
+def _identify_task(text: str) -> str:
+    """Return the name of the standard follow-up task that `text` describes, or ""."""
+    if PREPARATION_VERB_RE.match(text):
         return ""
-    return next((name for name, words in DUTIES.items() if words.search(text)), "")
+    return next((name for name, pattern in FOLLOW_UP_TASK_PATTERNS.items() if pattern.search(text)), "")
 
 
-def _due(item: ChecklistItem) -> str:
-    """Return the deadline of an item in words, or an empty text."""
+def _format_deadline(item: ChecklistItem) -> str:
+    """Return the item's deadline as text, or "" if it has none."""
     if item.due_business_days:
         return f"{item.due_business_days} business day{'s' if item.due_business_days > 1 else ''}"
     minutes = item.due_minutes or 0

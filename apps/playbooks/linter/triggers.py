@@ -1,4 +1,4 @@
-"""Rules about triggers: whether the number can be read where they say, as finely as they want it."""
+"""Lint rules for triggers and decision rules: signal sources, resolution and conflicting thresholds."""
 
 from __future__ import annotations
 
@@ -8,97 +8,124 @@ from itertools import combinations
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.guidance import DecisionRule, Trigger
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.vocabulary import COUNTED_HERE, TOLD_BY
+from apps.playbooks.definition.vocabulary import BUILTIN_SIGNALS, CHECK_BY_SIGNAL
 from apps.playbooks.linter.findings import Finding, error, warning
-from apps.playbooks.matrix.matrix import contradict, is_within
+from apps.playbooks.matrix.matrix import is_subset, rules_conflict
 
 
-def signals_can_be_read(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """A source that a trigger names exists, and tells a number where there is a limit for one."""
-    known = {use for use, _ in catalogue.questions_by_use}
-    for at, trigger in enumerate(definition.triggers):
-        questions = catalogue.questions(trigger.use)
-        asks = trigger.above is None and trigger.above_usual_percent is None  # whether it fails, and not how much
-        if trigger.use and known and not any(question.check.measures or asks for question in questions):
-            wrong = "answers yes or no, and no number" if questions else "is a check that no provider answers"
-            measuring = [use for use, asked in catalogue.questions_by_use if any(one.check.measures for one in asked)]
-            message = f"The signal cannot be read: {trigger.use} {wrong}."
-            yield error("unknown_signal", f"triggers[{at}].use", message, f"Numbers come from: {', '.join(measuring)}.")
+def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Report a trigger whose source does not exist, or returns no number although a threshold is set."""
+    known_uses = {use for use, _ in catalogue.questions_by_use}
+    for index, trigger in enumerate(definition.triggers):
+        provider_checks = catalogue.get_checks(trigger.use)
+        is_boolean = trigger.above is None and trigger.above_usual_percent is None  # pass or fail only
+        if (
+            trigger.use
+            and known_uses
+            and not any(provider_check.check.is_metric or is_boolean for provider_check in provider_checks)
+        ):
+            problem = "answers yes or no, and no number" if provider_checks else "is a check that no provider answers"
+            numeric_uses = [
+                use
+                for use, candidates in catalogue.questions_by_use
+                if any(candidate.check.is_metric for candidate in candidates)
+            ]
+            message = f"The signal cannot be read: {trigger.use} {problem}."
+            yield error(
+                "unknown_signal", f"triggers[{index}].use", message, f"Numbers come from: {', '.join(numeric_uses)}."
+            )
 
 
-def somebody_measures_it(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """A number with a limit is measured somewhere; else it only looks as if something watched it."""
-    for at, trigger in enumerate(definition.triggers):
-        limit = trigger.above if trigger.above_usual_percent is None else trigger.above_usual_percent
-        if limit is None or not trigger.signal or trigger.use or trigger.signal in {*COUNTED_HERE, *TOLD_BY}:
+def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn about a threshold on a signal that nothing measures, because it only appears to be monitored."""
+    for index, trigger in enumerate(definition.triggers):
+        threshold = trigger.above if trigger.above_usual_percent is None else trigger.above_usual_percent
+        if (
+            threshold is None
+            or not trigger.signal
+            or trigger.use
+            or trigger.signal in {*BUILTIN_SIGNALS, *CHECK_BY_SIGNAL}
+        ):
             continue
         message = f"Nothing measures “{trigger.signal.replace('_', ' ')}”, so it starts nothing."
         advice = "Say with “use” and “with” where the number is read, or write a sentence for people."
-        yield warning("unmeasured_signal", f"triggers[{at}].signal", message, advice)
+        yield warning("unmeasured_signal", f"triggers[{index}].signal", message, advice)
 
 
-def windows_are_as_fine_as_the_source(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """No trigger counts in minutes what its source tells by the hour."""
-    for at, trigger in enumerate(definition.triggers):
-        window = min((one for one in (trigger.for_minutes, trigger.within_minutes) if one), default=None)
-        finest = [one for one in catalogue.questions(trigger.use) if one.check.measures]
-        if window is None or not finest:
+def check_window_resolution(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Report a trigger window that is shorter than its source's resolution."""
+    for index, trigger in enumerate(definition.triggers):
+        window = min(
+            (window_minutes for window_minutes in (trigger.for_minutes, trigger.within_minutes) if window_minutes),
+            default=None,
+        )
+        numeric_checks = [
+            provider_check for provider_check in catalogue.get_checks(trigger.use) if provider_check.check.is_metric
+        ]
+        if window is None or not numeric_checks:
             continue
-        best = min(finest, key=lambda question: question.check.resolution_seconds)
-        minutes = best.check.resolution_seconds / 60
-        if window < minutes:
-            message = f"{best.provider.name} tells this only for {minutes:g} min and more; {window} min cannot be seen."
-            yield error("source_too_coarse", f"triggers[{at}]", message, "Choose a longer window or another source.")
+        finest = min(numeric_checks, key=lambda question: question.check.resolution_seconds)
+        resolution_minutes = finest.check.resolution_seconds / 60
+        if window < resolution_minutes:
+            message = (
+                f"{finest.provider.name} tells this only for {resolution_minutes:g} min and more; "
+                f"{window} min cannot be seen."
+            )
+            yield error("source_too_coarse", f"triggers[{index}]", message, "Choose a longer window or another source.")
 
 
-def a_warning_comes_first(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """Of two limits for one signal the critical one is the higher."""
-    limits: dict[tuple[str, str], dict[str, tuple[int, float]]] = {}
-    for at, trigger in enumerate(definition.triggers):
-        for measure in ("above", "above_usual_percent"):
-            limit = getattr(trigger, measure)
-            if trigger.level and limit is not None:
-                limits.setdefault((trigger.signal, measure), {})[trigger.level] = (at, limit)
-    for levels in limits.values():
+def check_warning_below_critical(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn unless a signal's warning threshold is lower than its critical threshold."""
+    thresholds: dict[tuple[str, str], dict[str, tuple[int, float]]] = {}
+    for index, trigger in enumerate(definition.triggers):
+        for field_name in ("above", "above_usual_percent"):
+            threshold = getattr(trigger, field_name)
+            if trigger.level and threshold is not None:
+                thresholds.setdefault((trigger.signal, field_name), {})[trigger.level] = (index, threshold)
+    for levels in thresholds.values():
         if len(levels) == 2 and levels["warning"][1] >= levels["critical"][1]:
-            at, limit = levels["warning"]
-            message = f"The warning at {limit:g} comes no earlier than the critical level at {levels['critical'][1]:g}."
-            yield warning("warns_too_late", f"triggers[{at}]", message, "Give the warning the lower number.")
+            index, threshold = levels["warning"]
+            message = (
+                f"The warning at {threshold:g} comes no earlier than the critical level at {levels['critical'][1]:g}."
+            )
+            yield warning("warns_too_late", f"triggers[{index}]", message, "Give the warning the lower number.")
 
 
-def one_case_has_one_severity(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """No two decision rules fit the same case and call it differently bad, here or in another playbook."""
-    others = [one for slug, one in (catalogue.around.playbooks or {}).items() if one and slug != definition.slug]
-    beside = [(rule, f" of “{other.name}”") for other in others for rule in other.decisions]
-    for at, rule in enumerate(definition.decisions):
-        rows = [*((one, "") for one in definition.decisions[:at]), *beside]
-        if found := next((row for row in rows if contradict(rule, row[0])), None):
-            other, where = found
-            message = f"“{rule.issue}” is {rule.severity} here, and “{other.issue}”{where} is {other.severity}."
-            advice = f"{_why(rule, other)} Tell them apart by what is wrong, or by the share of users."
-            yield warning("decisions_disagree", f"decisions[{at}]", message, advice)
+def check_decision_conflicts(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if two decision rules, here or in another playbook, give the same case different severities."""
+    peers = [peer for slug, peer in (catalogue.around.playbooks or {}).items() if peer and slug != definition.slug]
+    peer_rules = [(rule, f" of “{other.name}”") for other in peers for rule in other.decisions]
+    for index, rule in enumerate(definition.decisions):
+        candidates = [*((earlier_rule, "") for earlier_rule in definition.decisions[:index]), *peer_rules]
+        if conflict := next((candidate for candidate in candidates if rules_conflict(rule, candidate[0])), None):
+            other, source = conflict
+            message = f"“{rule.issue}” is {rule.severity} here, and “{other.issue}”{source} is {other.severity}."
+            advice = f"{_explain_conflict(rule, other)} Tell them apart by what is wrong, or by the share of users."
+            yield warning("decisions_disagree", f"decisions[{index}]", message, advice)
 
 
-def _why(one: DecisionRule, other: DecisionRule) -> str:
-    """Say what comes of it when two rows contradict each other: the stricter counts."""
-    milder, stricter = sorted((one, other), key=lambda rule: rule.severity, reverse=True)
-    if is_within(milder, stricter):
+def _explain_conflict(first_rule: DecisionRule, second_rule: DecisionRule) -> str:
+    """Explain the effect of two conflicting rules, of which the stricter one wins."""
+    milder, stricter = sorted((first_rule, second_rule), key=lambda rule: rule.severity, reverse=True)
+    if is_subset(milder, stricter):
         return f"Whatever fits “{milder.issue}” fits the stricter one too, so it never decides."
     return "Both fit the same case."
 
 
-def no_limit_is_pointless(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
-    """No trigger waits for more, and for longer, than another one of the same signal and level."""
-    for (_, one), (at, other) in combinations(enumerate(definition.triggers), 2):
-        if one.signal != other.signal or not one.signal or one.level != other.level:
+def check_redundant_thresholds(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Warn if one trigger always fires before another with the same signal and level."""
+    for (_, trigger), (index, later_trigger) in combinations(enumerate(definition.triggers), 2):
+        if trigger.signal != later_trigger.signal or not trigger.signal or trigger.level != later_trigger.level:
             continue
-        if _speaks_first(one, other) or _speaks_first(other, one):
-            message = f"Two limits for “{one.signal.replace('_', ' ')}” disagree: one always speaks before the other."
-            yield warning("limits_disagree", f"triggers[{at}]", message, "Keep one, or give them a different level.")
+        if _always_fires_first(trigger, later_trigger) or _always_fires_first(later_trigger, trigger):
+            message = (
+                f"Two limits for “{trigger.signal.replace('_', ' ')}” disagree: one always speaks before the other."
+            )
+            yield warning("limits_disagree", f"triggers[{index}]", message, "Keep one, or give them a different level.")
 
 
-def _speaks_first(one: Trigger, other: Trigger) -> bool:
-    """Say whether `one` is true whenever `other` is, both being of the same kind."""
-    if one.above is None or other.above is None or one.within_minutes != other.within_minutes:
+def _always_fires_first(trigger: Trigger, other: Trigger) -> bool:
+    """Return True if `trigger` fires whenever `other` does. Both must have the same signal and level."""
+    if trigger.above is None or other.above is None or trigger.within_minutes != other.within_minutes:
         return False
-    return one.above <= other.above and (one.for_minutes or 0) <= (other.for_minutes or 0)
+    return trigger.above <= other.above and (trigger.for_minutes or 0) <= (other.for_minutes or 0)

@@ -1,6 +1,6 @@
-"""The organisation's decision matrix: the rows of all its playbooks, which of them fit, and which contradict. Pure.
+"""The organisation's decision matrix: pure functions that match its rows to an incident and find conflicts.
 
-There is no other store: a row is one of the `decisions` of a published playbook, and is edited there.
+The matrix is not stored separately. Each row is a `decisions` entry of a published playbook and is edited there.
 """
 
 from __future__ import annotations
@@ -11,27 +11,27 @@ from itertools import combinations
 
 from apps.playbooks.definition.guidance import DecisionRule
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.vocabulary import Way, Wrong
+from apps.playbooks.definition.vocabulary import Recommendation, Symptom
 
-USUAL_SHARES = (1.0, 10.0, 50.0)  # where no rule speaks of shares
+DEFAULT_PERCENT_BOUNDARIES = (1.0, 10.0, 50.0)  # used if no rule has a percentage
 
 
 @dataclass(frozen=True)
-class Answers:
-    """What somebody says of a trouble. None means that nobody knows.
+class Symptoms:
+    """What is known about an incident. None means unknown.
 
-    `percent` is the share of the users who feel it, `fix_minutes` within how long a fix is live.
+    `percent` is the percentage of affected users, and `fix_minutes` the estimated time until a fix is live.
     """
 
-    wrong: Wrong | None = None
+    wrong: Symptom | None = None
     percent: float | None = None
     fix_minutes: int | None = None
     workaround: bool = False
 
 
 @dataclass(frozen=True)
-class Row:
-    """One row of the matrix, and the playbook that it is written in."""
+class MatrixRow:
+    """One decision rule and the playbook that defines it."""
 
     rule: DecisionRule
     slug: str
@@ -39,194 +39,207 @@ class Row:
 
     @property
     def pk(self) -> str:
-        """The row's place on the page of the matrix, and its name for programs."""
+        """The row's anchor on the matrix page, and its ID in the API."""
         return f"{self.slug}-{self.rule.line}"
 
 
 @dataclass(frozen=True)
-class Clash:
-    """Two rows that answer the same case and call it differently bad; `one` is the stricter, which counts."""
+class RowConflict:
+    """Two rows that give the same case different severities. The stricter one wins."""
 
-    one: Row
-    other: Row
+    stricter: MatrixRow
+    milder: MatrixRow
 
 
 @dataclass(frozen=True)
-class Judgement:
-    """How bad the matrix calls it. `fitting` are all rows that fit, the strictest first; the first of them decides.
+class Assessment:
+    """The result of evaluating the matrix. `matching_rows` is sorted strictest first, and the first one decides.
 
-    `ways` are what the rows advise that decide or speak of no severity. `unasked` counts the rows that ask for a share
-    of the users while nobody has said one. `overruled` are stricter rows to which a row that fits is the exception.
+    `recommendations` come from the rows with the deciding severity or with none. `undetermined_count` counts rows that
+    need the percentage of affected users while it is unknown. `overruled` holds stricter rows to which a matching row
+    is an exception.
     """
 
-    fitting: tuple[Row, ...] = ()
-    ways: frozenset[Way] = frozenset()
-    clashes: tuple[Clash, ...] = ()
-    unasked: int = 0
-    overruled: tuple[Row, ...] = ()
+    matching_rows: tuple[MatrixRow, ...] = ()
+    recommendations: frozenset[Recommendation] = frozenset()
+    conflicts: tuple[RowConflict, ...] = ()
+    undetermined_count: int = 0
+    overruled: tuple[MatrixRow, ...] = ()
 
     @property
-    def row(self) -> Row | None:
-        """The row that decides how bad it is, or None where none does."""
-        return next((row for row in self.fitting if row.rule.severity), None)
+    def deciding_row(self) -> MatrixRow | None:
+        """The row that determines the severity, or None."""
+        return next((row for row in self.matching_rows if row.rule.severity), None)
 
     @property
     def severity(self) -> str:
-        """How bad it is, or an empty text where the matrix does not say."""
-        return self.row.rule.severity if self.row else ""
+        """The resulting severity, or an empty string if no row sets one."""
+        return self.deciding_row.rule.severity if self.deciding_row else ""
 
     @property
     def respond_minutes(self) -> int | None:
-        """Within how long somebody begins: the shortest that the rows of this severity ask for."""
-        said = [row.rule.respond_minutes for row in self.fitting if row.rule.severity == self.severity]
-        return min((minutes for minutes in said if minutes is not None), default=None)
+        """The shortest response time among the matching rows of the resulting severity."""
+        response_times = [row.rule.respond_minutes for row in self.matching_rows if row.rule.severity == self.severity]
+        return min((minutes for minutes in response_times if minutes is not None), default=None)
 
     @property
     def playbooks(self) -> frozenset[str]:
-        """The slugs of the playbooks that the rows which count choose."""
-        return frozenset(row.slug for row in self.fitting if row.rule.choose == Way.THIS and counts(row, self.severity))
+        """The slugs of the playbooks that the applicable rows recommend."""
+        return frozenset(
+            row.slug
+            for row in self.matching_rows
+            if row.rule.choose == Recommendation.THIS and applies_at_severity(row, self.severity)
+        )
 
 
-def rows_of(definitions: Iterable[Definition]) -> tuple[Row, ...]:
-    """Return the whole matrix, the strictest rows first and otherwise in the order of the playbooks."""
-    rows = (Row(rule, one.slug, one.name) for one in definitions for rule in one.decisions)
-    return tuple(sorted(rows, key=_strictness))
+def build_matrix(definitions: Iterable[Definition]) -> tuple[MatrixRow, ...]:
+    """Return all rows, strictest first and otherwise in playbook order."""
+    rows = (
+        MatrixRow(rule, definition.slug, definition.name) for definition in definitions for rule in definition.decisions
+    )
+    return tuple(sorted(rows, key=_strictness_key))
 
 
-def judge(matrix: Sequence[Row], answers: Answers) -> Judgement:
-    """Return what the matrix says of a trouble.
+def assess(matrix: Sequence[MatrixRow], symptoms: Symptoms) -> Assessment:
+    """Evaluate the matrix for the given symptoms.
 
-    A row gives way to its milder exceptions. Where the rest contradict each other the strictest severity counts.
+    A row yields to its milder exceptions. If the remaining rows conflict, the strictest severity wins.
     """
-    found = sorted((row for row in matrix if fits(row.rule, answers)), key=_strictness)
-    overruled = tuple(row for row in found if any(_gives_way(row.rule, other.rule) for other in found))
-    fitting = tuple(row for row in found if row not in overruled)
-    severity = next((row.rule.severity for row in fitting if row.rule.severity), "")
-    strictest = [row for row in fitting if row.rule.severity == severity]
-    milder = [row for row in fitting if row.rule.severity > severity] if severity else []
-    return Judgement(
-        fitting=fitting,
-        ways=frozenset(row.rule.choose for row in fitting if counts(row, severity)),
-        clashes=tuple(Clash(strictest[0], row) for row in milder if _is_said(strictest[0].rule, row.rule)),
-        unasked=sum(_asks_for_share(row.rule) for row in matrix) if answers.percent is None else 0,
+    matches = sorted((row for row in matrix if rule_matches(row.rule, symptoms)), key=_strictness_key)
+    overruled = tuple(row for row in matches if any(_is_overruled_by(row.rule, other.rule) for other in matches))
+    matching_rows = tuple(row for row in matches if row not in overruled)
+    severity = next((row.rule.severity for row in matching_rows if row.rule.severity), "")
+    strictest = [row for row in matching_rows if row.rule.severity == severity]
+    milder = [row for row in matching_rows if row.rule.severity > severity] if severity else []
+    return Assessment(
+        matching_rows=matching_rows,
+        recommendations=frozenset(row.rule.choose for row in matching_rows if applies_at_severity(row, severity)),
+        conflicts=tuple(
+            RowConflict(strictest[0], row) for row in milder if _is_reportable_conflict(strictest[0].rule, row.rule)
+        ),
+        undetermined_count=sum(_has_percent_range(row.rule) for row in matrix) if symptoms.percent is None else 0,
         overruled=overruled,
     )
 
 
-def fits(rule: DecisionRule, answers: Answers) -> bool:
-    """Say whether a rule is about such a trouble. Who does not know when a fix comes has none in sight."""
-    if rule.wrong and answers.wrong not in rule.wrong:
+def rule_matches(rule: DecisionRule, symptoms: Symptoms) -> bool:
+    """Return True if the rule matches the symptoms. An unknown time to fix counts as no fix in sight."""
+    if rule.wrong and symptoms.wrong not in rule.wrong:
         return False
-    if _asks_for_share(rule) and (answers.percent is None or not _holds(rule, answers.percent)):
+    if _has_percent_range(rule) and (symptoms.percent is None or not _covers_percent(rule, symptoms.percent)):
         return False
-    if rule.fix_above_minutes and answers.fix_minutes is not None and answers.fix_minutes <= rule.fix_above_minutes:
+    if rule.fix_above_minutes and symptoms.fix_minutes is not None and symptoms.fix_minutes <= rule.fix_above_minutes:
         return False
-    return not (rule.no_workaround and answers.workaround)
+    return not (rule.no_workaround and symptoms.workaround)
 
 
-def clashes(matrix: Sequence[Row]) -> list[Clash]:
-    """Return every pair of rows that answer the same case and call it differently bad."""
-    found = []
+def find_conflicts(matrix: Sequence[MatrixRow]) -> list[RowConflict]:
+    """Return every pair of rows that give the same case different severities."""
+    conflicts = []
     for pair in combinations(matrix, 2):
-        one, other = sorted(pair, key=_strictness)
-        if contradict(one.rule, other.rule):
-            found.append(Clash(one, other))
-    return found
+        stricter, milder = sorted(pair, key=_strictness_key)
+        if rules_conflict(stricter.rule, milder.rule):
+            conflicts.append(RowConflict(stricter, milder))
+    return conflicts
 
 
-def counts(row: Row, severity: str) -> bool:
-    """Say whether a fitting row has a say in what is done: it is of the severity that counts, or speaks of none."""
+def applies_at_severity(row: MatrixRow, severity: str) -> bool:
+    """Return True if a matching row affects the recommendation: it has the deciding severity, or none."""
     return row.rule.severity in (severity, "")
 
 
-def shares(matrix: Iterable[Row]) -> tuple[float, ...]:
-    """Return the shares at which the matrix changes its mind, lowest first, and 100 at the end.
+def get_percent_boundaries(matrix: Iterable[MatrixRow]) -> tuple[float, ...]:
+    """Return the affected-user percentages at which the outcome changes, ascending and ending with 100.
 
-    Every share between two of them is judged alike, so people need not know it more exactly.
+    All values between two boundaries are assessed alike, so users need no more precise estimate.
     """
     limits = {limit for row in matrix for limit in (row.rule.above_percent, row.rule.up_to_percent)}
-    inner = sorted(float(limit) for limit in limits if limit is not None and 0 < limit < 100)
-    return (*(inner or USUAL_SHARES), 100.0)
+    boundaries = sorted(float(limit) for limit in limits if limit is not None and 0 < limit < 100)
+    return (*(boundaries or DEFAULT_PERCENT_BOUNDARIES), 100.0)
 
 
-def _strictness(row: Row) -> tuple[str, bool]:
-    """Severities are ordered by their names; who names none comes last, who says what is wrong before who does not."""
+def _strictness_key(row: MatrixRow) -> tuple[str, bool]:
+    """Sort by severity, with rows without one last. Rows that name symptoms precede those that do not."""
     return row.rule.severity or "P9", not row.rule.wrong
 
 
-def _gives_way(rule: DecisionRule, other: DecisionRule) -> bool:
-    """Say whether `other` is a milder exception to a rule."""
+def _is_overruled_by(rule: DecisionRule, other: DecisionRule) -> bool:
+    """Return True if `other` is a milder exception to `rule`."""
     return bool(rule.severity) and rule.severity < other.severity and is_exception(other, rule)
 
 
-def _asks_for_share(rule: DecisionRule) -> bool:
+def _has_percent_range(rule: DecisionRule) -> bool:
     return rule.above_percent is not None or rule.up_to_percent is not None
 
 
-def _holds(rule: DecisionRule, percent: float) -> bool:
-    above, up_to = share_of(rule)
+def _covers_percent(rule: DecisionRule, percent: float) -> bool:
+    above, up_to = get_percent_range(rule)
     return above < percent <= up_to or (percent == 0 and rule.above_percent is None)
 
 
-def _is_said(decides: DecisionRule, milder: DecisionRule) -> bool:
-    """Say whether people are told of a milder row: it contradicts the one that decides, or is about less than that."""
-    return overlap(decides, milder) or (bool(milder.wrong) and not decides.wrong)
+def _is_reportable_conflict(deciding: DecisionRule, milder: DecisionRule) -> bool:
+    """Return True if a milder rule overlaps the deciding rule, or is more specific about the symptom."""
+    return rules_overlap(deciding, milder) or (bool(milder.wrong) and not deciding.wrong)
 
 
-def contradict(one: DecisionRule, other: DecisionRule) -> bool:
-    """Say whether two rows call the same case differently bad, and neither is the exception to the other.
+def rules_conflict(rule: DecisionRule, other: DecisionRule) -> bool:
+    """Return True if two rules give the same case different severities and neither is an exception to the other.
 
-    A milder row that a stricter one swallows whole would never decide: that is a contradiction as well.
+    A milder rule that a stricter one fully covers could never decide, so that is a conflict too.
     """
-    if not (one.severity and other.severity) or one.severity == other.severity:
+    if not (rule.severity and other.severity) or rule.severity == other.severity:
         return False
-    milder, stricter = sorted((one, other), key=lambda rule: rule.severity, reverse=True)
-    if is_within(milder, stricter):
+    milder, stricter = sorted((rule, other), key=lambda rule: rule.severity, reverse=True)
+    if is_subset(milder, stricter):
         return not is_exception(milder, stricter)
-    return overlap(one, other)
+    return rules_overlap(rule, other)
 
 
-def is_exception(one: DecisionRule, other: DecisionRule) -> bool:
-    """Say whether `one` is a narrower case of `other`: about fewer things that are wrong, or stops at fewer users.
+def is_exception(rule: DecisionRule, other: DecisionRule) -> bool:
+    """Return True if `rule` is a narrower case of `other`, with fewer symptoms or a lower upper percentage.
 
-    More users, a longer way to a fix and the lack of a workaround never make a trouble milder. A row that is narrower
-    by such a condition is therefore no exception.
+    More affected users, a longer time to fix or a missing workaround never make an incident milder, so a rule that is
+    narrower in those ways is not an exception.
     """
-    if (one.fix_above_minutes, one.no_workaround) != (other.fix_above_minutes, other.no_workaround):
+    if (rule.fix_above_minutes, rule.no_workaround) != (other.fix_above_minutes, other.no_workaround):
         return False
-    return is_within(one, other) and not is_within(other, one) and share_of(one)[0] == share_of(other)[0]
-
-
-def is_within(one: DecisionRule, other: DecisionRule) -> bool:
-    """Say whether every trouble that fits `one` fits `other` too."""
-    (low, high), (floor, top) = share_of(one), share_of(other)
     return (
-        (not other.wrong or (bool(one.wrong) and set(one.wrong) <= set(other.wrong)))
-        and (low >= floor and high <= top)
-        and (other.fix_above_minutes or 0) <= (one.fix_above_minutes or 0)
-        and (one.no_workaround or not other.no_workaround)
+        is_subset(rule, other)
+        and not is_subset(other, rule)
+        and get_percent_range(rule)[0] == get_percent_range(other)[0]
     )
 
 
-def overlap(one: DecisionRule, other: DecisionRule) -> bool:
-    """Say whether two rows answer the same case, and neither is a narrower case of the other.
+def is_subset(rule: DecisionRule, other: DecisionRule) -> bool:
+    """Return True if every incident that matches `rule` also matches `other`."""
+    (low, high), (other_low, other_high) = get_percent_range(rule), get_percent_range(other)
+    return (
+        (not other.wrong or (bool(rule.wrong) and set(rule.wrong) <= set(other.wrong)))
+        and (low >= other_low and high <= other_high)
+        and (other.fix_above_minutes or 0) <= (rule.fix_above_minutes or 0)
+        and (rule.no_workaround or not other.no_workaround)
+    )
 
-    A row for fewer things that are wrong, or for a share of the users within the other's, is such a case.
+
+def rules_overlap(rule: DecisionRule, other: DecisionRule) -> bool:
+    """Return True if two rules match a common case and neither is strictly narrower than the other.
+
+    A rule is narrower if its symptoms and its percentage range both lie within the other's.
     """
-    if (one.fix_above_minutes is None) != (other.fix_above_minutes is None):
+    if (rule.fix_above_minutes is None) != (other.fix_above_minutes is None):
         return False
-    wrongs, others = set(one.wrong), set(other.wrong)
-    meet = (not wrongs and not others) or bool(wrongs & others)
-    (low, high), (floor, top) = share_of(one), share_of(other)
-    if not meet or max(low, floor) >= min(high, top):
+    own_symptoms, other_symptoms = set(rule.wrong), set(other.wrong)
+    symptoms_intersect = (not own_symptoms and not other_symptoms) or bool(own_symptoms & other_symptoms)
+    (low, high), (other_low, other_high) = get_percent_range(rule), get_percent_range(other)
+    if not symptoms_intersect or max(low, other_low) >= min(high, other_high):
         return False
-    same = wrongs == others and (low, high) == (floor, top)
-    narrower = wrongs <= others and low >= floor and high <= top
-    wider = others <= wrongs and floor >= low and top <= high
-    return same or not (narrower or wider)
+    identical = own_symptoms == other_symptoms and (low, high) == (other_low, other_high)
+    narrower = own_symptoms <= other_symptoms and low >= other_low and high <= other_high
+    wider = other_symptoms <= own_symptoms and other_low >= low and other_high <= high
+    return identical or not (narrower or wider)
 
 
-def share_of(rule: DecisionRule) -> tuple[float, float]:
-    """Return the share of the users that a row is about: more than the first, at most the second."""
+def get_percent_range(rule: DecisionRule) -> tuple[float, float]:
+    """Return the rule's range of affected users as `(exclusive lower bound, inclusive upper bound)`."""
     above = rule.above_percent if rule.above_percent is not None else 0
     return above, rule.up_to_percent if rule.up_to_percent is not None else 100

@@ -2,24 +2,24 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Playbook",
         {
             "slug": models.SlugField(max_length=100),
             "name": models.CharField(max_length=200),
             "kind": models.CharField(default="rollback", max_length=12),
-            "published": WithinOrganisation("playbooks.revision", null=True, related_name="+"),
+            "published": TenantForeignKey("playbooks.revision", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "last_used_at": models.DateTimeField(null=True),
             "last_drilled_at": models.DateTimeField(null=True),
             "review_due_at": models.DateTimeField(null=True),
             "retired_at": models.DateTimeField(null=True),
-            "retired_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "retired_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "retired_because": models.TextField(blank=True, db_default="", default=""),
         },
         constraints=[
@@ -34,20 +34,20 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Document",
         {
             "name": models.CharField(max_length=200),
             "original": models.BinaryField(),
             "account": models.JSONField(),
-            "created_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "created_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
         },
     ),
-    row(
+    define_tenant_table(
         "Revision",
         {
-            "playbook": WithinOrganisation("playbooks.playbook", related_name="revisions"),
+            "playbook": TenantForeignKey("playbooks.playbook", related_name="revisions"),
             "number": models.PositiveIntegerField(),
             "state": models.CharField(default="draft", max_length=12),
             "content": models.TextField(),
@@ -55,12 +55,12 @@ TABLES = MakeTables(
             "edits": models.PositiveIntegerField(default=0),
             "comment": models.TextField(blank=True),
             "reasons": models.JSONField(db_default=models.Value([], models.JSONField()), default=list),
-            "based_on": WithinOrganisation("playbooks.revision", null=True, related_name="+"),
-            "document": WithinOrganisation("playbooks.document", null=True, related_name="revisions"),
-            "created_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "based_on": TenantForeignKey("playbooks.revision", null=True, related_name="+"),
+            "document": TenantForeignKey("playbooks.document", null=True, related_name="revisions"),
+            "created_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "changed_at": models.DateTimeField(auto_now=True),
-            "published_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "published_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "published_at": models.DateTimeField(null=True),
         },
         ordering=["-number"],
@@ -79,11 +79,11 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Unsaved",
         {
-            "playbook": WithinOrganisation("playbooks.playbook", null=True, on_delete=models.CASCADE, related_name="+"),
-            "person": WithinOrganisation("accounts.person", on_delete=models.CASCADE, related_name="+"),
+            "playbook": TenantForeignKey("playbooks.playbook", null=True, on_delete=models.CASCADE, related_name="+"),
+            "person": TenantForeignKey("accounts.person", on_delete=models.CASCADE, related_name="+"),
             "place": models.CharField(max_length=60),
             "fields": models.JSONField(),
             "kept_at": models.DateTimeField(auto_now=True),
@@ -110,4 +110,4 @@ class Migration(migrations.Migration):
         )
     ]
     dependencies = [("accounts", "0002_people")]
-    operations = [TABLES, RaiseWalls("playbooks"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("playbooks"), EnableRowLevelSecurity()]

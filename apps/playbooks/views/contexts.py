@@ -1,4 +1,4 @@
-"""What each page of playbooks shows. Reads only."""
+"""Template contexts for the playbook pages. These functions do not write to the database."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from apps.accounts.rest_api import ListPage
 from apps.playbooks import library, permissions, upkeep
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.forms import DraftForm, PublicationForm
-from apps.playbooks.editor.new_steps import offered_steps
-from apps.playbooks.editor.section_form import PartForm
-from apps.playbooks.editor.sections import PARTS, Part
-from apps.playbooks.editor.step_actions import digest_of_steps
+from apps.playbooks.editor.new_steps import list_step_choices
+from apps.playbooks.editor.section_form import SectionForm
+from apps.playbooks.editor.sections import SECTIONS, EditorSection
+from apps.playbooks.editor.step_actions import compute_steps_digest
 from apps.playbooks.editor.step_form import StepForm
-from apps.playbooks.file_format.difference import difference
+from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.models import Playbook, Revision
-from apps.playbooks.review import asked_for_changes, needs_review, open_about
-from apps.playbooks.views import as_rows
-from apps.timeline.exceptions import Refused
+from apps.playbooks.review import find_rejecting_vote, get_open_requests, needs_review
+from apps.playbooks.views import presenters
+from apps.timeline.exceptions import ApplicationError
 
-LIVE = {
+LIVE_PREVIEW_ATTRS = {
     "hx-trigger": "input changed delay:400ms",
     "hx-target": "#preview",
     "hx-swap": "outerHTML",
@@ -31,208 +31,215 @@ LIVE = {
 }
 
 
-def overview(playbooks: ListPage, person: Person) -> dict[str, Any]:
-    """Return a page of the list of playbooks."""
-    drafts, names = library.newest_drafts(playbooks), role_names(person.organisation_id)
-    rows = [_overview_row(one, drafts.get(one.pk), names) for one in playbooks]
-    return {"playbooks": playbooks.showing(rows), "may_edit": permissions.may_edit(person)}
+def build_list_context(playbooks: ListPage, person: Person) -> dict[str, Any]:
+    drafts, role_labels = library.find_latest_drafts(playbooks), get_role_names(person.organisation_id)
+    rows = [_build_list_row(playbook, drafts.get(playbook.pk), role_labels) for playbook in playbooks]
+    return {"playbooks": playbooks.with_rows(rows), "may_edit": permissions.may_edit(person)}
 
 
-def _overview_row(one: Playbook, draft: Revision | None, names: dict[str, str]) -> dict[str, Any]:
-    shown = one.published or draft
-    definition = library.definition_of(shown) if shown else None
+def _build_list_row(playbook: Playbook, draft: Revision | None, role_labels: dict[str, str]) -> dict[str, Any]:
+    revision = playbook.published or draft
+    definition = library.get_definition(revision) if revision else None
     return {
-        "playbook": one,
+        "playbook": playbook,
         "draft": draft,
         "definition": definition,
-        "stale": list(upkeep.why_stale(one).values()),
-        "who": as_rows.rules_of(definition, names)[0]["who"] if definition else "",
+        "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
+        "who": presenters.build_approval_rows(definition, role_labels)[0]["who"] if definition else "",
     }
 
 
-def playbook(found: Playbook, shown: Revision | None, person: Person) -> dict[str, Any]:
-    """Return the page of a playbook: what it does, who agrees, when it starts, its revisions."""
+def build_detail_context(playbook: Playbook, revision: Revision | None, person: Person) -> dict[str, Any]:
+    """Return the context of a playbook's page: its steps, approvals, triggers and revisions."""
     return {
-        "playbook": found,
-        "shown": shown,
-        "draft": library.newest_draft(found),
-        "revisions": found.revisions.select_related("created_by", "published_by").defer("content"),
+        "playbook": playbook,
+        "shown": revision,
+        "draft": library.find_latest_draft(playbook),
+        "revisions": playbook.revisions.select_related("created_by", "published_by").defer("content"),
         "may_edit": permissions.may_edit(person),
         "may_publish": permissions.may_publish(person),
-        "stale": list(upkeep.why_stale(found).values()),
-        **(_contents(found, shown) if shown else {}),
+        "stale": list(upkeep.list_current_stale_reasons(playbook).values()),
+        **(_build_definition_context(playbook, revision) if revision else {}),
     }
 
 
-def revision(
-    found: Playbook, shown: Revision, person: Person, form: PublicationForm, refusal: Refused | None = None
+def build_revision_context(
+    playbook: Playbook, revision: Revision, person: Person, form: PublicationForm, error: ApplicationError | None = None
 ) -> dict[str, Any]:
-    """Return the page of one revision with its text, what it changed, and what there is to say to publish it."""
-    before = found.revisions.filter(number__lt=shown.number, state="published").first()
-    changed = None
-    if before is not None:
-        definitions = library.definition_of(before), library.definition_of(shown)
-        changed = difference(*definitions, old_text=before.content, new_text=shown.content)
+    """Return the context of a revision's page: its content, its diff and the publication form."""
+    previous = playbook.revisions.filter(number__lt=revision.number, state="published").first()
+    diff = None
+    if previous is not None:
+        definitions = library.get_definition(previous), library.get_definition(revision)
+        diff = diff_playbooks(*definitions, old_text=previous.content, new_text=revision.content)
     return {
-        "playbook": found,
-        "shown": shown,
-        "before": before,
-        "changed": _changes(changed),
+        "playbook": playbook,
+        "shown": revision,
+        "before": previous,
+        "changed": _build_diff_context(diff),
         "form": form,
-        "refusal": refusal,
-        "reasons": [{**one, "at": datetime.fromisoformat(one["at"])} for one in shown.reasons],
+        "refusal": error,
+        "reasons": [{**reason, "at": datetime.fromisoformat(reason["at"])} for reason in revision.reasons],
         "may_edit": permissions.may_edit(person),
         "may_publish": permissions.may_publish(person),
-        "is_live": found.published_id == shown.pk,
-        "needs_review": shown.state != "published" and needs_review(shown.content, found, by=person),
-        "question": open_about(shown).select_related("requester").first(),
-        "sent_back": asked_for_changes(shown) if shown.state == "draft" else None,
-        **_contents(found, shown),
+        "is_live": playbook.published_id == revision.pk,
+        "needs_review": revision.state != "published" and needs_review(revision.content, playbook, by=person),
+        "question": get_open_requests(revision).select_related("requester").first(),
+        "sent_back": find_rejecting_vote(revision) if revision.state == "draft" else None,
+        **_build_definition_context(playbook, revision),
     }
 
 
-def editor(
-    found: Playbook | None, form: DraftForm, content: str, person: Person, refusal: Refused | None
+def build_editor_context(
+    playbook: Playbook | None, form: DraftForm, content: str, person: Person, error: ApplicationError | None
 ) -> dict[str, Any]:
-    """Return the editor with the writer's text and everything that speaks about it."""
+    """Return the context of the YAML editor, including the preview of `content`."""
     number = form["number"].value()
-    address = reverse("playbooks:preview", args=[found.slug]) if found else reverse("playbooks:preview_new")
-    form.fields["content"].widget.attrs |= LIVE | {"hx-post": address}
+    preview_url = reverse("playbooks:preview", args=[playbook.slug]) if playbook else reverse("playbooks:preview_new")
+    form.fields["content"].widget.attrs |= LIVE_PREVIEW_ATTRS | {"hx-post": preview_url}
     return {
-        "playbook": found,
-        "parts": PARTS,
+        "playbook": playbook,
+        "parts": SECTIONS,
         "here": "text",
         "form": form,
-        "draft": library.newest_draft(found) if found and number else None,
-        "refusal": refusal,
-        "keep_url": address,
-        "refused_difference": as_rows.sentences_of(refusal.extra.get("difference", ())) if refusal else [],
-        "action": reverse("playbooks:draft", args=[found.slug]) if found else reverse("playbooks:create"),
-        **preview(found, content, person),
+        "draft": library.find_latest_draft(playbook) if playbook and number else None,
+        "refusal": error,
+        "keep_url": preview_url,
+        "refused_difference": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
+        "action": reverse("playbooks:draft", args=[playbook.slug]) if playbook else reverse("playbooks:create"),
+        **build_preview_context(playbook, content, person),
     }
 
 
-def step(
-    found: Playbook,
+def build_step_context(
+    playbook: Playbook,
     form: StepForm,
     content: str,
     position: int,
     person: Person,
-    seen: dict[str, Any],
-    refusal: Refused | None = None,
-    kept: Any = None,
-    typed: str = "",
+    version_fields: dict[str, Any],
+    error: ApplicationError | None = None,
+    autosave: Any = None,
+    unsaved_content: str = "",
 ) -> dict[str, Any]:
-    """Return the page of one step: the list of steps, its form, and what the side of the editor says."""
-    if refusal and refusal.code == "changed_meanwhile":
-        form.began_from(seen)
+    """Return the context of the step editor: the step list, the form and the preview."""
+    if error and error.code == "changed_meanwhile":
+        form.rebase(version_fields)
     return {
         "form": form,
         "position": position,
-        "arranged": digest_of_steps(content),
-        "offered": offered_steps(found.organisation_id),
-        **_editor_page(found, typed or content, "steps", person, refusal, kept),
+        "arranged": compute_steps_digest(content),
+        "offered": list_step_choices(playbook.organisation_id),
+        **_build_editor_layout_context(playbook, unsaved_content or content, "steps", person, error, autosave),
     }
 
 
-def part(
-    found: Playbook,
-    page: Part,
-    form: PartForm,
+def build_section_context(
+    playbook: Playbook,
+    section: EditorSection,
+    form: SectionForm,
     person: Person,
-    refusal: Refused | None = None,
-    kept: Any = None,
-    typed: str = "",
+    error: ApplicationError | None = None,
+    autosave: Any = None,
+    unsaved_content: str = "",
 ) -> dict[str, Any]:
-    """Return the page of one part: its fields, and what the side of the editor says of the draft."""
-    content, _ = drafts.starting_text(found)
-    return {"part": page, "form": form, **_editor_page(found, typed or content, page.slug, person, refusal, kept)}
-
-
-def around(found: Playbook, here: str, person: Person) -> dict[str, Any]:
-    """Return the head of the editor for a page that belongs to another app."""
-    return _editor_page(found, drafts.starting_text(found)[0], here, person, None, None)
-
-
-def _editor_page(
-    found: Playbook, content: str, here: str, person: Person, refusal: Refused | None, kept: Any
-) -> dict[str, Any]:
-    """Return what every page of the editor shows around its form."""
+    """Return the context of a section editor: the form and the preview."""
+    content, _ = drafts.get_editor_content(playbook)
     return {
-        "parts": PARTS,
-        "here": here,
-        "refusal": refusal,
-        "refused_difference": as_rows.sentences_of(refusal.extra.get("difference", ())) if refusal else [],
-        "kept": kept,
-        "draft": library.newest_draft(found),
+        "part": section,
+        "form": form,
+        **_build_editor_layout_context(playbook, unsaved_content or content, section.slug, person, error, autosave),
+    }
+
+
+def build_editor_header_context(playbook: Playbook, active_tab: str, person: Person) -> dict[str, Any]:
+    """Return the editor's header context for a page that belongs to another app."""
+    return _build_editor_layout_context(
+        playbook, drafts.get_editor_content(playbook)[0], active_tab, person, None, None
+    )
+
+
+def _build_editor_layout_context(
+    playbook: Playbook, content: str, active_tab: str, person: Person, error: ApplicationError | None, autosave: Any
+) -> dict[str, Any]:
+    """Return the context that all editor pages share."""
+    return {
+        "parts": SECTIONS,
+        "here": active_tab,
+        "refusal": error,
+        "refused_difference": presenters.build_change_rows(error.extra.get("difference", ())) if error else [],
+        "kept": autosave,
+        "draft": library.find_latest_draft(playbook),
         "only_save": True,
-        **preview(found, content, person),
+        **build_preview_context(playbook, content, person),
     }
 
 
-def preview(found: Playbook | None, content: str, person: Person) -> dict[str, Any]:
-    """Return the live side of the editor: findings, steps, difference to what is published."""
-    catalogue = library.catalogue_for(person.organisation_id)
-    shown = drafts.preview(content, found.published if found else None, catalogue)
-    findings = [_leading(finding, found) for finding in as_rows.findings_of(shown)]
+def build_preview_context(playbook: Playbook | None, content: str, person: Person) -> dict[str, Any]:
+    """Return the context of the live preview: findings, steps and the diff to the published revision."""
+    catalogue = library.build_catalogue(person.organisation_id)
+    preview = drafts.build_preview(content, playbook.published if playbook else None, catalogue)
+    findings = [_add_line_link(finding, playbook) for finding in presenters.build_finding_rows(preview)]
     return {
-        "playbook": found,
-        "preview": shown,
+        "playbook": playbook,
+        "preview": preview,
         "findings": findings,
-        "steps": _marked(as_rows.rows_of(shown.definition, role_names(person.organisation_id)), findings)
-        if shown.definition
+        "steps": _add_step_states(
+            presenters.build_step_rows(preview.definition, get_role_names(person.organisation_id)), findings
+        )
+        if preview.definition
         else [],
-        "changed": _changes(shown.difference),
-        "next_number": _next_number(found),
-        "may_publish": permissions.may_publish(person) if found else None,
-        "needs_review": bool(found and shown.definition and needs_review(content, found, by=person)),
+        "changed": _build_diff_context(preview.difference),
+        "next_number": _get_next_revision_number(playbook),
+        "may_publish": permissions.may_publish(person) if playbook else None,
+        "needs_review": bool(playbook and preview.definition and needs_review(content, playbook, by=person)),
     }
 
 
-def _leading(finding: dict[str, Any], found: Playbook | None) -> dict[str, Any]:
-    """Add to a finding where its line can be corrected."""
+def _add_line_link(finding: dict[str, Any], playbook: Playbook | None) -> dict[str, Any]:
+    """Add a link to the finding's line in the editor."""
     if not finding["line"]:
         return finding
-    page = reverse("playbooks:draft", args=[found.slug]) if found else ""
-    return {**finding, "url": f"{page}#line-{finding['line']}", "link": "Show the line"}
+    editor_url = reverse("playbooks:draft", args=[playbook.slug]) if playbook else ""
+    return {**finding, "url": f"{editor_url}#line-{finding['line']}", "link": "Show the line"}
 
 
-def _marked(steps: list[dict[str, Any]], findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Add the worst finding to each step that has one."""
-    worst = {one.get("step"): one["state"] for one in reversed(findings)}  # those that stop come first
-    return [{**step, "state": worst.get(step["position"], "")} for step in steps]
+def _add_step_states(steps: list[dict[str, Any]], findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Mark each step with the level of its worst finding."""
+    worst_by_step = {finding.get("step"): finding["state"] for finding in reversed(findings)}  # errors sort first
+    return [{**step, "state": worst_by_step.get(step["position"], "")} for step in steps]
 
 
-def role_names(organisation_id: Any) -> dict[str, str]:
+def get_role_names(organisation_id: Any) -> dict[str, str]:
     """Return the names of the organisation's roles by slug."""
     return dict(Role.objects.filter(organisation_id=organisation_id).values_list("slug", "name"))
 
 
-def _contents(found: Playbook, shown: Revision) -> dict[str, Any]:
-    definition = library.definition_of(shown)
-    names = role_names(found.organisation_id)
-    steps = as_rows.rows_of(definition, names)
+def _build_definition_context(playbook: Playbook, revision: Revision) -> dict[str, Any]:
+    definition = library.get_definition(revision)
+    role_labels = get_role_names(playbook.organisation_id)
+    steps = presenters.build_step_rows(definition, role_labels)
     return {
         "definition": definition,
         "steps": steps,
         "usual_seconds": sum(step["usual"] or 0 for step in steps),
-        "rules": as_rows.rules_of(definition, names),
-        "triggers": [as_rows.trigger_words(trigger) for trigger in definition.triggers],
+        "rules": presenters.build_approval_rows(definition, role_labels),
+        "triggers": [presenters.describe_trigger(trigger) for trigger in definition.triggers],
     }
 
 
-def _changes(changed: Any) -> dict[str, Any] | None:
-    if changed is None:
+def _build_diff_context(diff: Any) -> dict[str, Any] | None:
+    if diff is None:
         return None
-    sentences, lines = as_rows.sentences_of(changed.sentences), as_rows.lines_of(changed)
-    return {"sentences": sentences, "lines": lines, "is_empty": changed.is_empty}
+    sentences, lines = presenters.build_change_rows(diff.sentences), presenters.build_diff_rows(diff)
+    return {"sentences": sentences, "lines": lines, "is_empty": diff.is_empty}
 
 
-def _next_number(found: Playbook | None) -> int:
-    if found is None:
+def _get_next_revision_number(playbook: Playbook | None) -> int:
+    if playbook is None:
         return 1
-    draft = library.newest_draft(found)
+    draft = library.find_latest_draft(playbook)
     if draft is not None:
         return draft.number
-    newest = found.revisions.order_by("-number").first()
-    return newest.number + 1 if newest else 1
+    latest = playbook.revisions.order_by("-number").first()
+    return latest.number + 1 if latest else 1

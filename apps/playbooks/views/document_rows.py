@@ -1,4 +1,4 @@
-"""An imported document beside its draft, row by row: what stands there, what became of it, what it could be."""
+"""Rows of the import review page: the source lines, their outcome and the available corrections."""
 
 from __future__ import annotations
 
@@ -6,113 +6,141 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from apps.playbooks import document_import
-from apps.playbooks.documents.blocks import Kind
-from apps.playbooks.documents.commands import Offer
-from apps.playbooks.documents.import_document import Imported
-from apps.playbooks.documents.line_report import LAYOUT, Became
-from apps.playbooks.documents.places import Place, Placed
+from apps.playbooks.documents.blocks import BlockKind
+from apps.playbooks.documents.categories import BlockCategory, ClassifiedBlock
+from apps.playbooks.documents.commands import Suggestion
+from apps.playbooks.documents.import_document import ImportResult
+from apps.playbooks.documents.line_report import LAYOUT_MESSAGE, LineOutcome
 from apps.playbooks.documents.source import read_source
-from apps.playbooks.documents.steps import PERSON, Step
+from apps.playbooks.documents.steps import MANUAL_CHOICE, DraftStep
 from apps.playbooks.models import Document, Revision
 
-CHOICES = (
-    (Place.STEP, "A step of its own"),
-    (Place.PART, "Part of what stands above"),
-    (Place.BACKGROUND, "No step: background"),
-    (Place.WHEN, "When to use it"),
-    (Place.WHEN_NOT, "When not to use it"),
-    (Place.NEEDED, "Must be true first"),
-    (Place.AFTER, "To tick afterwards"),
-    (Place.OUT, "Leave it out"),
+CATEGORY_CHOICES = (
+    (BlockCategory.STEP, "A step of its own"),
+    (BlockCategory.PART, "Part of what stands above"),
+    (BlockCategory.BACKGROUND, "No step: background"),
+    (BlockCategory.WHEN, "When to use it"),
+    (BlockCategory.WHEN_NOT, "When not to use it"),
+    (BlockCategory.NEEDED, "Must be true first"),
+    (BlockCategory.AFTER, "To tick afterwards"),
+    (BlockCategory.OUT, "Leave it out"),
 )
-OF_HEADINGS = (
-    (Place.PROCEDURE, "A playbook of its own begins here"),
-    (Place.HEADING, "Only a heading: the steps stand below it"),
+HEADING_CHOICES = (
+    (BlockCategory.PROCEDURE, "A playbook of its own begins here"),
+    (BlockCategory.HEADING, "Only a heading: the steps stand below it"),
 )
 
 
 @dataclass(frozen=True)
-class Row:
-    """Some lines of the document and what became of them.
+class DocumentRow:
+    """Consecutive document lines and their import outcome.
 
-    `at` is the block's first line, where somebody can correct it, else 0; `choices` are the places it could have.
-    `name`, `position`, `offers` and `taken` belong to a step.
+    `block_line` is the first line of a correctable block, otherwise 0; `choices` are its alternative categories.
+    `name`, `position`, `suggestions` and `automation_key` are set for steps only.
     """
 
     lines: tuple[tuple[int, str], ...]
-    became: Became
+    outcome: LineOutcome
     text: str
     draft: Revision | None = None
-    at: int = 0
-    place: str = ""
+    block_line: int = 0
+    category: str = ""
     choices: tuple[tuple[str, str], ...] = ()
     name: str = ""
     position: int = 0
-    offers: tuple[Offer, ...] = ()
-    taken: str = ""
+    suggestions: tuple[Suggestion, ...] = ()
+    automation_key: str = ""
 
     @property
     def is_step(self) -> bool:
-        """Say whether a step of the draft begins here."""
+        """Return True if a draft step starts at this row."""
         return bool(self.name)
 
 
-def rows_of(document: Document, *, editable: bool) -> list[Row]:
-    """Return the document with what became of it; with choices where it is `editable` and can be read again."""
-    drafts = {revision.playbook.slug: revision for revision in document_import.drafts_of(document)}
+def build_document_rows(document: Document, *, editable: bool) -> list[DocumentRow]:
+    """Return the review rows of a document. Corrections are offered if it is `editable` and can be re-imported."""
+    drafts = {revision.playbook.slug: revision for revision in document_import.list_drafts(document)}
     entries = {entry["line"]: entry for entry in document.account["lines"]}
     if not document_import.is_correctable(document):
-        return _told(list(read_source(bytes(document.original)).lines), entries, drafts)
-    found = document_import.read_again(document)
-    if found.exact:
-        return _told(found.source.lines, entries, drafts)
-    steps = {step.entry[0].block.first: (position, step) for position, step in _steps(found)}
-    blocks = {one.block.first: one for one in found.placed}
-    rows = _told(found.source.lines, entries, drafts, begins=set(blocks))
-    return [_with_choices(row, blocks.get(row.lines[0][0]), steps, editable=editable) for row in rows]
+        return _group_lines(list(read_source(bytes(document.original)).lines), entries, drafts)
+    imported = document_import.reparse(document)
+    if imported.exact:
+        return _group_lines(imported.source.lines, entries, drafts)
+    steps = {step.entry[0].block.first_line: (position, step) for position, step in _enumerate_steps(imported)}
+    blocks = {classified.block.first_line: classified for classified in imported.classified_blocks}
+    rows = _group_lines(imported.source.lines, entries, drafts, block_starts=set(blocks))
+    return [_add_corrections(row, blocks.get(row.lines[0][0]), steps, editable=editable) for row in rows]
 
 
-def _steps(found: Imported) -> Iterator[tuple[int, Step]]:
-    for part in found.parts:
+def _enumerate_steps(imported: ImportResult) -> Iterator[tuple[int, DraftStep]]:
+    for draft in imported.procedures:
         position = 1
-        for step in part.steps:
+        for step in draft.steps:
             yield position, step
             position += len(step.fields)
 
 
-def _told(
+def _group_lines(
     lines: Sequence[str],
     entries: Mapping[int, dict[str, str]],
     drafts: Mapping[str, Revision],
-    begins: set[int] | None = None,
-) -> list[Row]:
-    """Return the lines with their accounts; neighbours that became the same are together, up to the next block."""
-    rows: list[Row] = []
-    for at, entry in entries.items():
-        row = Row(((at, lines[at - 1]),), Became(entry["became"]), entry["text"], drafts.get(entry["draft"]))
-        last = rows[-1] if rows else None
-        if last is not None and entry["text"] == LAYOUT:
-            rows[-1] = replace(last, lines=(*last.lines, *row.lines))
+    block_starts: set[int] | None = None,
+) -> list[DocumentRow]:
+    """Group consecutive lines with the same outcome into rows. A new block always starts a new row."""
+    rows: list[DocumentRow] = []
+    for line_number, entry in entries.items():
+        row = DocumentRow(
+            ((line_number, lines[line_number - 1]),),
+            LineOutcome(entry["became"]),
+            entry["text"],
+            drafts.get(entry["draft"]),
+        )
+        previous = rows[-1] if rows else None
+        if previous is not None and entry["text"] == LAYOUT_MESSAGE:
+            rows[-1] = replace(previous, lines=(*previous.lines, *row.lines))
             continue
-        same = last is not None and (last.became, last.text, last.draft) == (row.became, row.text, row.draft)
-        if last is not None and same and (begins is None or at not in begins):
-            rows[-1] = replace(last, lines=(*last.lines, *row.lines))
+        same_outcome = previous is not None and (previous.outcome, previous.text, previous.draft) == (
+            row.outcome,
+            row.text,
+            row.draft,
+        )
+        if previous is not None and same_outcome and (block_starts is None or line_number not in block_starts):
+            rows[-1] = replace(previous, lines=(*previous.lines, *row.lines))
         else:
             rows.append(row)
     return rows
 
 
-def _with_choices(row: Row, one: Placed | None, steps: Mapping[int, tuple[int, Step]], *, editable: bool) -> Row:
-    """Add to a row the step that begins there, and where somebody could put it instead."""
-    if one is None:
+def _add_corrections(
+    row: DocumentRow, classified: ClassifiedBlock | None, steps: Mapping[int, tuple[int, DraftStep]], *, editable: bool
+) -> DocumentRow:
+    """Add the step that starts at this row, if any, and the categories that it can be moved to."""
+    if classified is None:
         return row
-    if told := steps.get(one.block.first):
-        position, step = told
-        row = replace(row, position=position, name=step.fields[0]["name"], taken="" if step.by_person else step.taken)
-        row = replace(row, offers=tuple(offer for offer in step.offers if offer.key != row.taken) if editable else ())
-    places = (*OF_HEADINGS, *CHOICES) if one.block.kind is Kind.HEADING else CHOICES
-    choices = tuple((str(place), words) for place, words in places if place is not one.place)
-    return replace(row, at=one.block.first, place=str(one.place), choices=choices if editable else ())
+    if numbered_step := steps.get(classified.block.first_line):
+        position, step = numbered_step
+        row = replace(
+            row,
+            position=position,
+            name=step.fields[0]["name"],
+            automation_key="" if step.is_manual else step.automation_key,
+        )
+        row = replace(
+            row,
+            suggestions=tuple(suggestion for suggestion in step.suggestions if suggestion.key != row.automation_key)
+            if editable
+            else (),
+        )
+    categories = (
+        (*HEADING_CHOICES, *CATEGORY_CHOICES) if classified.block.kind is BlockKind.HEADING else CATEGORY_CHOICES
+    )
+    choices = tuple((str(category), label) for category, label in categories if category is not classified.category)
+    return replace(
+        row,
+        block_line=classified.block.first_line,
+        category=str(classified.category),
+        choices=choices if editable else (),
+    )
 
 
-__all__ = ["PERSON", "Row", "rows_of"]
+__all__ = ["MANUAL_CHOICE", "DocumentRow", "build_document_rows"]

@@ -1,4 +1,4 @@
-"""Pages of imported documents: bring one in, and read what became of every line of it."""
+"""Views for importing a document, reviewing the result, and exporting a revision."""
 
 from __future__ import annotations
 
@@ -13,114 +13,128 @@ from django.utils.text import slugify
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
+from apps.accounts.rest_api import get_or_404
 from apps.playbooks import document_import, permissions
-from apps.playbooks.documents.line_report import Became
-from apps.playbooks.documents.print_page import parts_of
+from apps.playbooks.documents.line_report import LineOutcome
+from apps.playbooks.documents.print_page import parse_printed_playbook
 from apps.playbooks.editor.forms import CorrectionForm, DocumentForm
-from apps.playbooks.library import MARKDOWN, YAML, markdown_of
+from apps.playbooks.library import MARKDOWN_CONTENT_TYPE, YAML_CONTENT_TYPE, render_markdown
 from apps.playbooks.models import Document, Revision
-from apps.playbooks.views.document_rows import rows_of
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.playbooks.views.document_rows import build_document_rows
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
 
 @require_GET
 def new_document(request: Request) -> HttpResponse:
-    """Show where a document is chosen or pasted."""
-    permissions.may_edit(request.person).or_refuse()
+    """Show the form for uploading or pasting a document."""
+    permissions.may_edit(request.person).raise_if_denied()
     return render(request, "playbooks/new_document.html", {"form": DocumentForm()})
 
 
 @require_POST
 def create_document(request: Request) -> HttpResponse:
-    """Draft the procedures of a document, and show what became of it."""
-    permissions.may_edit(request.person).or_refuse()
+    """Import a document as drafts and redirect to its review page."""
+    permissions.may_edit(request.person).raise_if_denied()
     form = DocumentForm(request.POST, request.FILES)
     if not form.is_valid():
         return render(request, "playbooks/new_document.html", {"form": form}, status=422)
     try:
-        made = document_import.bring(request.organisation, by=request.person, **form.document())
-    except Refused as refusal:
-        if refusal.status != 422:
+        document = document_import.create_from_upload(request.organisation, by=request.person, **form.get_document())
+    except ApplicationError as error:
+        if error.status != 422:
             raise
-        form.add_error(None, refusal.message)
-        return render(request, "playbooks/new_document.html", {"form": form}, status=refusal.status)
-    messages.success(request, f"{made.name} was read. Nothing is published yet.")
-    return redirect("playbooks:document", made.pk)
+        form.add_error(None, error.message)
+        return render(request, "playbooks/new_document.html", {"form": form}, status=error.status)
+    messages.success(request, f"{document.name} was read. Nothing is published yet.")
+    return redirect("playbooks:document", document.pk)
 
 
 @require_GET
-def document(request: Request, id: UUID) -> HttpResponse:
-    """Show the document beside its drafts, all of it or one kind of lines."""
-    permissions.may_read(request.person).or_refuse()
-    found = find(Document.objects.select_related("created_by"), request, pk=id)
-    return render(request, "playbooks/document.html", _contents(found, request.GET.get("show", ""), request.person))
+def document_detail(request: Request, id: UUID) -> HttpResponse:
+    """Show the document next to its drafts, optionally filtered by line outcome."""
+    permissions.may_read(request.person).raise_if_denied()
+    document = get_or_404(Document.objects.select_related("created_by"), request, pk=id)
+    return render(
+        request,
+        "playbooks/document.html",
+        _build_document_context(document, request.GET.get("show", ""), request.person),
+    )
 
 
 @require_POST
 def create_correction(request: Request, id: UUID) -> HttpResponse:
-    """Put some lines of a document somewhere else in its drafts, and come back to them."""
-    permissions.may_edit(request.person).or_refuse()
-    found = find(Document, request, pk=id)
+    """Reclassify a block of the document and redirect back to its line."""
+    permissions.may_edit(request.person).raise_if_denied()
+    document = get_or_404(Document, request, pk=id)
     form = CorrectionForm(request.POST)
     if not form.is_valid():
-        raise Unacceptable("Press one of the buttons beside a line. Nothing was changed.", field="wish")
-    document_import.correct(found, by=request.person, **form.correction())
-    return redirect(f"{reverse('playbooks:document', args=[id])}#line-{form.correction()['line']}")
+        raise InvalidInputError("Press one of the buttons beside a line. Nothing was changed.", field="wish")
+    document_import.correct(document, by=request.person, **form.get_correction())
+    return redirect(f"{reverse('playbooks:document', args=[id])}#line-{form.get_correction()['line']}")
 
 
 @require_GET
-def original(request: Request, id: UUID) -> HttpResponse:
-    """Give the document back byte for byte."""
-    permissions.may_read(request.person).or_refuse()
-    found = find(Document, request, pk=id)
-    name = slugify(found.name) or "document"
+def download_original(request: Request, id: UUID) -> HttpResponse:
+    """Return the uploaded document byte for byte."""
+    permissions.may_read(request.person).raise_if_denied()
+    document = get_or_404(Document, request, pk=id)
+    name = slugify(document.name) or "document"
     headers = {"Content-Disposition": f'attachment; filename="{name}.md"'}
-    return HttpResponse(bytes(found.original), content_type="text/markdown", headers=headers)
+    return HttpResponse(bytes(document.original), content_type="text/markdown", headers=headers)
 
 
-def _contents(found: Document, show: str, person: Any) -> dict[str, Any]:
-    counts = document_import.count(found)
-    shown = show if show in set(Became) else ""
-    may_edit = permissions.may_edit(person, found)
-    rows = rows_of(found, editable=bool(may_edit))
+def _build_document_context(document: Document, requested_filter: str, person: Any) -> dict[str, Any]:
+    counts = document_import.count_line_outcomes(document)
+    outcome_filter = requested_filter if requested_filter in set(LineOutcome) else ""
+    may_edit = permissions.may_edit(person, document)
+    rows = build_document_rows(document, editable=bool(may_edit))
     return {
-        "document": found,
-        "drafts": document_import.drafts_of(found),
-        "rows": [row for row in rows if shown in ("", row.became)],
+        "document": document,
+        "drafts": document_import.list_drafts(document),
+        "rows": [row for row in rows if outcome_filter in ("", row.outcome)],
         "steps": sum(row.is_step for row in rows),
-        "shown": shown,
+        "shown": outcome_filter,
         "counts": counts,
         "total": sum(counts.values()),
         "may_edit": may_edit,
-        "correctable": document_import.is_correctable(found),
+        "correctable": document_import.is_correctable(document),
     }
 
 
 @require_GET
-def paper(request: Request, slug: str, number: int) -> HttpResponse:
-    """Show a revision as it is printed."""
-    revision = _find(request, slug, number)
-    context = {"revision": revision, "playbook": revision.playbook, "parts": parts_of(markdown_of(revision))}
+def print_view(request: Request, slug: str, number: int) -> HttpResponse:
+    """Show the printable version of a revision."""
+    revision = _get_revision(request, slug, number)
+    context = {
+        "revision": revision,
+        "playbook": revision.playbook,
+        "parts": parse_printed_playbook(render_markdown(revision)),
+    }
     return render(request, "playbooks/paper.html", context)
 
 
 @require_GET
-def markdown(request: Request, slug: str, number: int) -> HttpResponse:
-    """Give a revision as Markdown, to be kept where it is found when the portal is down."""
-    return _file(markdown_of(_find(request, slug, number)), f"{slug}-{number}.md", MARKDOWN)
+def download_markdown(request: Request, slug: str, number: int) -> HttpResponse:
+    """Download a revision as Markdown, for use while the portal is down."""
+    return _build_download_response(
+        render_markdown(_get_revision(request, slug, number)), f"{slug}-{number}.md", MARKDOWN_CONTENT_TYPE
+    )
 
 
 @require_GET
-def yaml(request: Request, slug: str, number: int) -> HttpResponse:
-    """Give the text of a revision as it was written; sent back, it has the same hash."""
-    return _file(_find(request, slug, number).content, f"{slug}-{number}.yaml", YAML)
+def download_yaml(request: Request, slug: str, number: int) -> HttpResponse:
+    """Download a revision's original YAML. Uploading it again gives the same hash."""
+    return _build_download_response(
+        _get_revision(request, slug, number).content, f"{slug}-{number}.yaml", YAML_CONTENT_TYPE
+    )
 
 
-def _find(request: Request, slug: str, number: int) -> Revision:
-    permissions.may_read(request.person).or_refuse()
-    return find(Revision.objects.select_related("playbook"), request, playbook__slug=slug, number=number)
+def _get_revision(request: Request, slug: str, number: int) -> Revision:
+    permissions.may_read(request.person).raise_if_denied()
+    return get_or_404(Revision.objects.select_related("playbook"), request, playbook__slug=slug, number=number)
 
 
-def _file(text: str, name: str, kind: str) -> HttpResponse:
-    return HttpResponse(text, content_type=kind, headers={"Content-Disposition": f'attachment; filename="{name}"'})
+def _build_download_response(text: str, filename: str, content_type: str) -> HttpResponse:
+    return HttpResponse(
+        text, content_type=content_type, headers={"Content-Disposition": f'attachment; filename="{filename}"'}
+    )

@@ -1,4 +1,4 @@
-"""The decision matrix on one page, and for programs: every row of every published playbook, and who must agree."""
+"""The decision matrix page: the decision rules of all published playbooks, with their approvers."""
 
 from __future__ import annotations
 
@@ -9,27 +9,27 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import search_among
+from apps.accounts.rest_api import search_list
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import SEVERITIES
-from apps.playbooks.library import matrix_of
-from apps.playbooks.matrix_overview import contradictions, lines_of, words_of
+from apps.playbooks.library import get_decision_matrix
+from apps.playbooks.matrix_overview import build_lines, get_conflicts_by_row, get_search_text
 
 
 @require_GET
-def matrix(request: Request) -> HttpResponse:
-    """Show the matrix by severity, the strictest rows first."""
-    permissions.may_read(request.person).or_refuse()
-    rows = matrix_of(request.organisation.pk)
-    against = contradictions(rows)
-    found = search_among(request, rows, says=words_of, one="row", many="rows", key=lambda row: row.pk)
-    lines = found.showing(lines_of(request.organisation, found.rows, against))
+def decision_matrix(request: Request) -> HttpResponse:
+    """Show the matrix grouped by severity, strictest first."""
+    permissions.may_read(request.person).raise_if_denied()
+    rows = get_decision_matrix(request.organisation.pk)
+    conflicts = get_conflicts_by_row(rows)
+    page = search_list(request, rows, get_text=get_search_text, singular="row", plural="rows", key=lambda row: row.pk)
+    lines = page.with_rows(build_lines(request.organisation, page.rows, conflicts))
     groups = [
         (severity, [line for line in lines if line.row.rule.severity == severity]) for severity in (*SEVERITIES, "")
     ]
     context: dict[str, Any] = {
         "groups": [group for group in groups if group[1]],
-        "clashing": bool(against),
+        "clashing": bool(conflicts),
     }
     context |= {"lines": lines, "may_edit": permissions.may_edit(request.person)}
     return render(request, "playbooks/matrix.html", context)

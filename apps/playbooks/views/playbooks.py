@@ -1,4 +1,4 @@
-"""Pages of playbooks: the list, one playbook, its revisions, and the editor, which needs no JavaScript."""
+"""Playbook views: list, detail, revision actions and the YAML editor, which works without JavaScript."""
 
 from __future__ import annotations
 
@@ -13,179 +13,194 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find, search
+from apps.accounts.rest_api import get_or_404, search_queryset
 from apps.playbooks import library, lifecycle, permissions
 from apps.playbooks.editor import drafts, unsaved
 from apps.playbooks.editor.forms import DraftForm
 from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.models import Playbook, Revision, Unsaved
-from apps.playbooks.review import open_about
+from apps.playbooks.review import get_open_requests
 from apps.playbooks.views import contexts
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
-DRAFT = "saved as a draft"
-WORDS = ("name", "slug", "published__content")
-ROWS = Playbook.objects.select_related("organisation", "published__published_by", "published__created_by", "retired_by")
+SAVED_AS_DRAFT = "saved as a draft"
+SEARCH_FIELDS = ("name", "slug", "published__content")
+PLAYBOOK_QUERYSET = Playbook.objects.select_related(
+    "organisation", "published__published_by", "published__created_by", "retired_by"
+)
 
 
 @require_GET
 def list_playbooks(request: Request) -> HttpResponse:
-    """Show every playbook with what is published and what is being written."""
-    permissions.may_read(request.person).or_refuse()
-    rows = library.of_organisation(request.organisation.pk)
-    found = search(request, rows, by=WORDS, one="playbook", many="playbooks")
-    return render(request, "playbooks/list.html", contexts.overview(found, request.person))
+    """List the playbooks with their published revision and current draft."""
+    permissions.may_read(request.person).raise_if_denied()
+    playbooks = library.get_playbooks(request.organisation.pk)
+    page = search_queryset(request, playbooks, search_fields=SEARCH_FIELDS, singular="playbook", plural="playbooks")
+    return render(request, "playbooks/list.html", contexts.build_list_context(page, request.person))
 
 
 @require_GET
-def playbook(request: Request, slug: str) -> HttpResponse:
-    """Show what the published revision does, or the draft where nothing is published yet."""
-    permissions.may_read(request.person).or_refuse()
-    found = find(ROWS.all(), request, slug=slug)
-    shown = found.published or library.newest_draft(found)
-    return render(request, "playbooks/playbook.html", contexts.playbook(found, shown, request.person))
+def playbook_detail(request: Request, slug: str) -> HttpResponse:
+    """Show the published revision, or the latest draft if none is published."""
+    permissions.may_read(request.person).raise_if_denied()
+    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    revision = playbook.published or library.find_latest_draft(playbook)
+    return render(request, "playbooks/playbook.html", contexts.build_detail_context(playbook, revision, request.person))
 
 
 @require_GET
 def new_playbook(request: Request) -> HttpResponse:
-    """Show the editor with the smallest useful playbook."""
-    permissions.may_edit(request.person).or_refuse()
-    return _opened(request, None, {"content": drafts.EMPTY})
+    """Open the editor with a minimal starter playbook."""
+    permissions.may_edit(request.person).raise_if_denied()
+    return _open_editor(request, None, {"content": drafts.STARTER_PLAYBOOK})
 
 
 @require_POST
 def create_playbook(request: Request) -> HttpResponse:
-    """Keep the text as the first draft of a new playbook."""
-    permissions.may_edit(request.person).or_refuse()
+    """Save the submitted YAML as the first draft of a new playbook."""
+    permissions.may_edit(request.person).raise_if_denied()
     form = DraftForm(request.POST)
     content = request.POST.get("content", "")
     if not form.is_valid():
-        return _editor(request, None, form, content, status=422)
+        return _render_editor(request, None, form, content, status=422)
     try:
-        made = drafts.create(request.organisation, by=request.person, content=content)
-    except Refused as refusal:
-        return _refused(request, None, form, content, refusal)
-    return saved(request, made)
+        revision = drafts.create(request.organisation, by=request.person, content=content)
+    except ApplicationError as error:
+        return _render_save_error(request, None, form, content, error)
+    return redirect_after_save(request, revision)
 
 
 @require_http_methods(["GET", "POST"])
 def edit_draft(request: Request, slug: str) -> HttpResponse:
-    """Show the editor with the newest draft; a POST saves it, and publishes it where that was asked."""
-    permissions.may_edit(request.person).or_refuse()
-    found = find(ROWS.all(), request, slug=slug)
+    """Show the editor with the latest draft. A POST saves it, and also publishes it if requested."""
+    permissions.may_edit(request.person).raise_if_denied()
+    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
     if request.POST.get("deed") == "forget":
-        unsaved.forget(found, "text", by=request.person)
+        unsaved.discard(playbook, "text", by=request.person)
         return redirect("playbooks:draft", slug)
     if request.method == "POST":
-        return _save(request, found)
-    content, draft = drafts.starting_text(found)
-    return _opened(request, found, {"content": content, **drafts.seen_in(found, draft)})
+        return _handle_save(request, playbook)
+    content, draft = drafts.get_editor_content(playbook)
+    return _open_editor(request, playbook, {"content": content, **drafts.get_version_fields(playbook, draft)})
 
 
 @require_POST
-def preview(request: Request, slug: str = "") -> HttpResponse:
-    """Return what the linter thinks of the text in the editor, and keep it for the writer; no draft is changed."""
-    permissions.may_edit(request.person).or_refuse()
-    found = find(ROWS.all(), request, slug=slug) if slug else None
-    kept = unsaved.keep(found, "text", request.POST, by=request.person)
-    context = contexts.preview(found, request.POST.get("content", ""), request.person)
-    return render(request, "playbooks/_preview.html", {**context, "kept": kept})
+def preview_draft(request: Request, slug: str = "") -> HttpResponse:
+    """Render the live preview for the editor's text and autosave it. No draft is changed."""
+    permissions.may_edit(request.person).raise_if_denied()
+    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug) if slug else None
+    autosave = unsaved.store(playbook, "text", request.POST, by=request.person)
+    context = contexts.build_preview_context(playbook, request.POST.get("content", ""), request.person)
+    return render(request, "playbooks/_preview.html", {**context, "kept": autosave})
 
 
 @require_POST
-def create_restoration(request: Request, slug: str, number: int) -> HttpResponse:
-    """Take an earlier revision up again as a draft, and go on in the editor."""
-    again = lifecycle.restore(_find_revision(request, slug, number), by=request.person)
-    messages.success(request, f"Revision {number} is draft {again.number} now. Nothing is published yet.")
+def restore_revision(request: Request, slug: str, number: int) -> HttpResponse:
+    """Copy an earlier revision to a new draft and open it in the editor."""
+    draft = lifecycle.restore(_get_revision(request, slug, number), by=request.person)
+    messages.success(request, f"Revision {number} is draft {draft.number} now. Nothing is published yet.")
     return redirect("playbooks:draft", slug)
 
 
 @require_POST
-def create_disposal(request: Request, slug: str, number: int) -> HttpResponse:
-    """Throw a draft away."""
-    lifecycle.discard(_find_revision(request, slug, number), by=request.person)
+def discard_draft(request: Request, slug: str, number: int) -> HttpResponse:
+    lifecycle.discard(_get_revision(request, slug, number), by=request.person)
     messages.success(request, f"The draft of revision {number} was discarded. What is published stays as it is.")
     return redirect("playbooks:playbook", slug)
 
 
 @login_not_required
 @require_GET
-def schema(request: Request) -> HttpResponse:
-    """Give editors and pipelines the form of a playbook."""
+def playbook_schema(request: Request) -> HttpResponse:
+    """Return the playbook JSON Schema for editors and CI pipelines. No login is required."""
     return JsonResponse(json_schema(), content_type="application/schema+json")
 
 
-def _find_revision(request: Request, slug: str, number: int) -> Revision:
-    rows = Revision.objects.select_related("playbook__organisation", "playbook__published")
-    return find(rows, request, playbook__slug=slug, number=number)
+def _get_revision(request: Request, slug: str, number: int) -> Revision:
+    revisions = Revision.objects.select_related("playbook__organisation", "playbook__published")
+    return get_or_404(revisions, request, playbook__slug=slug, number=number)
 
 
-def _opened(request: Request, found: Playbook | None, initial: dict[str, Any]) -> HttpResponse:
-    """Show the editor with what the writer left unsaved, or else with the text as it stands."""
-    kept = unsaved.left(found, "text", by=request.person)
-    initial |= unsaved.as_sent(kept).dict() if kept else {}
-    return _editor(request, found, DraftForm(initial=initial), str(initial["content"]), kept=kept)
+def _open_editor(request: Request, playbook: Playbook | None, initial: dict[str, Any]) -> HttpResponse:
+    """Render the editor with the user's autosave if there is one, otherwise with `initial`."""
+    autosave = unsaved.find(playbook, "text", by=request.person)
+    initial |= unsaved.to_query_dict(autosave).dict() if autosave else {}
+    return _render_editor(request, playbook, DraftForm(initial=initial), str(initial["content"]), autosave=autosave)
 
 
-def _save(request: Request, found: Playbook) -> HttpResponse:
+def _handle_save(request: Request, playbook: Playbook) -> HttpResponse:
     form = DraftForm(request.POST)
     content = request.POST.get("content", "")
     if not form.is_valid():
-        return _editor(request, found, form, content, status=422)
-    seen = {"number": form.cleaned_data["number"], "edits": form.cleaned_data["edits"]}
+        return _render_editor(request, playbook, form, content, status=422)
+    version_fields = {"number": form.cleaned_data["number"], "edits": form.cleaned_data["edits"]}
     try:
         if request.POST.get("deed") == "publish":
             comment = form.cleaned_data["comment"]
-            made = drafts.save_and_publish(found, by=request.person, content=content, comment=comment, **seen)
-            return _to_explain(request, made, comment) if _what(made) == DRAFT else saved(request, made)
-        made = drafts.save(found, by=request.person, content=content, **seen)
-    except Refused as refusal:
-        return _refused(request, found, form, content, refusal)
-    return saved(request, made)
+            revision = drafts.save_and_publish(
+                playbook, by=request.person, content=content, comment=comment, **version_fields
+            )
+            return (
+                _redirect_to_justification(request, revision, comment)
+                if _describe_outcome(revision) == SAVED_AS_DRAFT
+                else redirect_after_save(request, revision)
+            )
+        revision = drafts.save(playbook, by=request.person, content=content, **version_fields)
+    except ApplicationError as error:
+        return _render_save_error(request, playbook, form, content, error)
+    return redirect_after_save(request, revision)
 
 
-def _to_explain(request: Request, made: Revision, comment: str) -> HttpResponse:
-    """Lead to where the reasons for warnings are given; the comment goes along."""
-    messages.info(request, f"Revision {made.number} is {DRAFT}. Say why its findings may stand, and it is published.")
-    page = reverse("playbooks:revision", args=[made.playbook.slug, made.number])
-    return redirect(f"{page}?{urlencode({'comment': comment})}#publish")
+def _redirect_to_justification(request: Request, revision: Revision, comment: str) -> HttpResponse:
+    """Redirect to the revision page, where warnings are justified, and carry the comment over."""
+    messages.info(
+        request, f"Revision {revision.number} is {SAVED_AS_DRAFT}. Say why its findings may stand, and it is published."
+    )
+    revision_url = reverse("playbooks:revision", args=[revision.playbook.slug, revision.number])
+    return redirect(f"{revision_url}?{urlencode({'comment': comment})}#publish")
 
 
-def _refused(request: Request, found: Playbook | None, form: DraftForm, content: str, refusal: Refused) -> HttpResponse:
-    """Show the writer's own text again with the reason, ready to be saved over what is there now."""
-    if refusal.status in (403, 404):
-        raise refusal
-    if refusal.code == "changed_meanwhile" and found is not None:
-        now = drafts.seen_in(found, library.newest_draft(found))
-        form = DraftForm({**request.POST.dict(), **now})
-    return _editor(request, found, form, content, refusal=refusal, status=refusal.status)
+def _render_save_error(
+    request: Request, playbook: Playbook | None, form: DraftForm, content: str, error: ApplicationError
+) -> HttpResponse:
+    """Re-render the user's text with the error. After a conflict, resubmitting overwrites the current draft."""
+    if error.status in (403, 404):
+        raise error
+    if error.code == "changed_meanwhile" and playbook is not None:
+        current_version = drafts.get_version_fields(playbook, library.find_latest_draft(playbook))
+        form = DraftForm({**request.POST.dict(), **current_version})
+    return _render_editor(request, playbook, form, content, error=error, status=error.status)
 
 
-def _editor(
+def _render_editor(
     request: Request,
-    found: Playbook | None,
+    playbook: Playbook | None,
     form: DraftForm,
     content: str,
     *,
-    refusal: Refused | None = None,
+    error: ApplicationError | None = None,
     status: int = 200,
-    kept: Unsaved | None = None,
+    autosave: Unsaved | None = None,
 ) -> HttpResponse:
-    context: dict[str, Any] = contexts.editor(found, form, content, request.person, refusal)
-    return render(request, "playbooks/draft.html", {**context, "kept": kept}, status=status)
+    context: dict[str, Any] = contexts.build_editor_context(playbook, form, content, request.person, error)
+    return render(request, "playbooks/draft.html", {**context, "kept": autosave}, status=status)
 
 
-def saved(request: Request, made: Revision) -> HttpResponse:
-    """Say what became of a revision, and go on where it is."""
-    what = _what(made)
-    for typed_for in (None, made.playbook):  # a new one was typed before it had a row of its own
-        unsaved.forget(typed_for, "text", by=request.person)
-    messages.success(request, f"Revision {made.number} of {made.playbook.name} is {what}.")
-    return redirect("playbooks:playbook" if what == "published" else "playbooks:draft", made.playbook.slug)
+def redirect_after_save(request: Request, revision: Revision) -> HttpResponse:
+    """Clear the autosave, flash the outcome, and redirect to the playbook or back to the editor."""
+    outcome = _describe_outcome(revision)
+    for playbook in (None, revision.playbook):  # a new playbook is autosaved under None
+        unsaved.discard(playbook, "text", by=request.person)
+    messages.success(request, f"Revision {revision.number} of {revision.playbook.name} is {outcome}.")
+    return redirect("playbooks:playbook" if outcome == "published" else "playbooks:draft", revision.playbook.slug)
 
 
-def _what(made: Revision) -> str:
-    """Say what became of a revision; it may have to wait for others who agree."""
-    if made.state == "published":
+def _describe_outcome(revision: Revision) -> str:
+    """Describe the revision's state after saving: published, awaiting approval or saved as a draft."""
+    if revision.state == "published":
         return "published"
-    return "asked about: it is published when everybody needed has approved" if open_about(made).exists() else DRAFT
+    return (
+        "asked about: it is published when everybody needed has approved"
+        if get_open_requests(revision).exists()
+        else SAVED_AS_DRAFT
+    )

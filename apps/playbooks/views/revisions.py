@@ -1,4 +1,4 @@
-"""The page of one revision: read it, and publish it with a comment and a reason for each warning."""
+"""Views to read and publish a revision, and to confirm, retire or reinstate a playbook."""
 
 from __future__ import annotations
 
@@ -10,81 +10,94 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
+from apps.accounts.rest_api import get_or_404
 from apps.playbooks import lifecycle, permissions, publication, upkeep
 from apps.playbooks.editor.forms import PublicationForm
-from apps.playbooks.linter.linter import Report
+from apps.playbooks.linter.linter import LintReport
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts
-from apps.playbooks.views.playbooks import ROWS, saved
-from apps.timeline.exceptions import Unacceptable
+from apps.playbooks.views.playbooks import PLAYBOOK_QUERYSET, redirect_after_save
+from apps.timeline.exceptions import InvalidInputError
 
 
 @require_GET
-def revision(request: Request, slug: str, number: int) -> HttpResponse:
-    """Show one revision, and how it differs from the one before."""
-    permissions.may_read(request.person).or_refuse()
-    shown = _find(request, slug, number)
-    typed = {"edits": shown.edits, "comment": request.GET.get("comment", "")}
-    return _page(request, shown, _form(shown, initial=typed))
+def revision_detail(request: Request, slug: str, number: int) -> HttpResponse:
+    """Show a revision and its diff to the previous published one."""
+    permissions.may_read(request.person).raise_if_denied()
+    revision = _get_revision(request, slug, number)
+    initial = {"edits": revision.edits, "comment": request.GET.get("comment", "")}
+    return _render_revision(request, revision, _build_publication_form(revision, initial=initial))
 
 
 @require_POST
-def create_publication(request: Request, slug: str, number: int) -> HttpResponse:
-    """Publish a draft as it was read; what was typed stays where something is missing."""
-    shown = _find(request, slug, number)
-    permissions.may_publish(request.person, shown).or_refuse()
-    form = _form(shown, request.POST)
+def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
+    """Publish a draft, unless it changed after it was loaded. On a validation error, the form keeps its input."""
+    revision = _get_revision(request, slug, number)
+    permissions.may_publish(request.person, revision).raise_if_denied()
+    form = _build_publication_form(revision, request.POST)
     if not form.is_valid():
-        return _page(request, shown, form, status=422)
-    said = {"comment": form.cleaned_data["comment"], "edits": form.cleaned_data["edits"], "said": form.said()}
+        return _render_revision(request, revision, form, status=422)
+    publish_kwargs = {
+        "comment": form.cleaned_data["comment"],
+        "edits": form.cleaned_data["edits"],
+        "said": form.get_reasons(),
+    }
     try:
-        made = lifecycle.publish(shown, by=request.person, **said)
-    except Unacceptable as refusal:
-        return _page(request, shown, form, refusal, status=422)
-    return saved(request, made)
+        published = lifecycle.publish(revision, by=request.person, **publish_kwargs)
+    except InvalidInputError as error:
+        return _render_revision(request, revision, form, error, status=422)
+    return redirect_after_save(request, published)
 
 
-def _find(request: Request, slug: str, number: int) -> Revision:
-    playbook = find(ROWS.all(), request, slug=slug)
-    shown = find(playbook.revisions.select_related("created_by", "published_by"), request, number=number)
-    shown.playbook = playbook
-    return shown
+def _get_revision(request: Request, slug: str, number: int) -> Revision:
+    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    revision = get_or_404(playbook.revisions.select_related("created_by", "published_by"), request, number=number)
+    revision.playbook = playbook
+    return revision
 
 
-def _form(shown: Revision, data: Any = None, **more: Any) -> PublicationForm:
-    """Return what there is to fill in before a draft is published; a published revision asks for nothing."""
-    found = publication.report_on(shown) if shown.state == "draft" else Report((), 0)
-    return PublicationForm(data, found=found, earlier=publication.known(shown.playbook), **more)
+def _build_publication_form(revision: Revision, data: Any = None, **kwargs: Any) -> PublicationForm:
+    """Return the publication form. Only a draft is linted, so a published revision needs no justifications."""
+    lint_report = publication.lint_revision(revision) if revision.state == "draft" else LintReport((), 0)
+    return PublicationForm(
+        data,
+        lint_report=lint_report,
+        earlier_reasons=publication.get_previous_justifications(revision.playbook),
+        **kwargs,
+    )
 
 
-def _page(
-    request: Request, shown: Revision, form: PublicationForm, refusal: Unacceptable | None = None, status: int = 200
+def _render_revision(
+    request: Request,
+    revision: Revision,
+    form: PublicationForm,
+    error: InvalidInputError | None = None,
+    status: int = 200,
 ) -> HttpResponse:
-    context = contexts.revision(shown.playbook, shown, request.person, form, refusal)
+    context = contexts.build_revision_context(revision.playbook, revision, request.person, form, error)
     return render(request, "playbooks/revision.html", context, status=status)
 
 
 @require_POST
-def create_confirmation(request: Request, slug: str) -> HttpResponse:
-    """Keep that somebody has read the published revision and found it right."""
-    found = upkeep.confirm(find(Playbook.objects.all(), request, slug=slug), by=request.person)
-    messages.success(request, f"{found.name} counts as read today.")
+def confirm_review(request: Request, slug: str) -> HttpResponse:
+    """Record that the user has reviewed the published revision and found it correct."""
+    playbook = upkeep.confirm(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person)
+    messages.success(request, f"{playbook.name} counts as read today.")
     return redirect("playbooks:playbook", slug)
 
 
 @require_POST
-def create_retirement(request: Request, slug: str) -> HttpResponse:
-    """No longer offer the playbook."""
+def retire_playbook(request: Request, slug: str) -> HttpResponse:
+    """Retire the playbook, so that it is no longer offered for new runs."""
     reason = request.POST.get("reason", "")
-    found = upkeep.retire(find(Playbook.objects.all(), request, slug=slug), by=request.person, reason=reason)
-    messages.success(request, f"{found.name} is no longer offered. Runs under way keep it.")
+    playbook = upkeep.retire(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person, reason=reason)
+    messages.success(request, f"{playbook.name} is no longer offered. Runs under way keep it.")
     return redirect("playbooks:playbook", slug)
 
 
 @require_POST
-def create_return(request: Request, slug: str) -> HttpResponse:
-    """Offer the playbook again."""
-    found = upkeep.offer_again(find(Playbook.objects.all(), request, slug=slug), by=request.person)
-    messages.success(request, f"{found.name} is offered again.")
+def reinstate_playbook(request: Request, slug: str) -> HttpResponse:
+    """Make a retired playbook available again."""
+    playbook = upkeep.reinstate(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person)
+    messages.success(request, f"{playbook.name} is offered again.")
     return redirect("playbooks:playbook", slug)

@@ -1,4 +1,4 @@
-"""One part of a draft as a form, for those who would rather not read YAML."""
+"""Edit one section of a draft as a form instead of YAML."""
 
 from __future__ import annotations
 
@@ -10,81 +10,114 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
+from apps.accounts.rest_api import get_or_404
 from apps.playbooks import permissions
 from apps.playbooks.editor import drafts, sections, unsaved
-from apps.playbooks.editor.section_form import PartForm
-from apps.playbooks.editor.sections import Part
+from apps.playbooks.editor.section_form import SectionForm
+from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.models import Playbook, Unsaved
 from apps.playbooks.views import contexts
 from apps.playbooks.yaml_text.problems import Problem
-from apps.timeline.exceptions import Missing, Refused
+from apps.timeline.exceptions import ApplicationError, NotFoundError
 
-ROWS = Playbook.objects.select_related("organisation", "published")
+PLAYBOOK_QUERYSET = Playbook.objects.select_related("organisation", "published")
 
 
 @require_http_methods(["GET", "POST"])
-def edit_part(request: Request, slug: str, part: str) -> HttpResponse:
-    """Show the fields of a part, with what the person left unsaved. A POST saves them, or keeps them for later."""
-    permissions.may_edit(request.person).or_refuse()
-    found, page = find(ROWS.all(), request, slug=slug), sections.BY_SLUG.get(part)
-    if page is None:
-        raise Missing("The editor has no such page.")
-    place, deed = f"parts/{part}", request.POST.get("deed", "")
-    if deed == "forget":
-        unsaved.forget(found, place, by=request.person)
+def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
+    """Show a section's form with any autosaved input. A POST saves, autosaves or discards the input."""
+    permissions.may_edit(request.person).raise_if_denied()
+    playbook, section = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug), sections.SECTIONS_BY_SLUG.get(part)
+    if section is None:
+        raise NotFoundError("The editor has no such page.")
+    autosave_key, action = f"parts/{part}", request.POST.get("deed", "")
+    if action == "forget":
+        unsaved.discard(playbook, autosave_key, by=request.person)
         return redirect("playbooks:part", slug, part)
     if request.method == "GET":
-        kept = unsaved.left(found, place, by=request.person)
-        return _page(request, found, page, _form(found, page, unsaved.as_sent(kept) if kept else None), kept=kept)
-    form, kept = _form(found, page, request.POST), unsaved.keep(found, place, request.POST, by=request.person)
-    if deed == "keep":
-        return _read_along(request, found, page, form, kept)
-    if form.rearranged or not form.is_valid():
-        return _page(request, found, page, form, status=200 if form.rearranged else 422)
+        autosave = unsaved.find(playbook, autosave_key, by=request.person)
+        return _render_section(
+            request,
+            playbook,
+            section,
+            _build_form(playbook, section, unsaved.to_query_dict(autosave) if autosave else None),
+            autosave=autosave,
+        )
+    form, autosave = (
+        _build_form(playbook, section, request.POST),
+        unsaved.store(playbook, autosave_key, request.POST, by=request.person),
+    )
+    if action == "keep":
+        return _render_preview(request, playbook, section, form, autosave)
+    if form.is_row_change or not form.is_valid():
+        return _render_section(request, playbook, section, form, status=200 if form.is_row_change else 422)
     try:
-        drafts.save_part(found, page, by=request.person, said=form.said(), seen=form.cleaned_data["seen"])
-    except Refused as refusal:
-        return _refused(request, found, page, form, refusal)
-    unsaved.forget(found, place, by=request.person)
-    messages.success(request, f"“{page.title}” is saved in the draft.")
+        drafts.save_section(
+            playbook,
+            section,
+            by=request.person,
+            values=form.to_playbook_fields(),
+            expected_digest=form.cleaned_data["seen"],
+        )
+    except ApplicationError as error:
+        return _render_save_error(request, playbook, section, form, error)
+    unsaved.discard(playbook, autosave_key, by=request.person)
+    messages.success(request, f"“{section.title}” is saved in the draft.")
     return redirect("playbooks:part", slug, part)
 
 
-def _form(found: Playbook, page: Part, data: QueryDict | None) -> PartForm:
-    content, _ = drafts.starting_text(found)
-    offered = sections.offered_in(found.organisation_id, besides=found.slug)
-    return PartForm(
-        page.shapes, sections.said_in(page, content), offered, data, initial={"seen": sections.digest(page, content)}
+def _build_form(playbook: Playbook, section: EditorSection, data: QueryDict | None) -> SectionForm:
+    content, _ = drafts.get_editor_content(playbook)
+    available = sections.get_available_choices(playbook.organisation_id, exclude_slug=playbook.slug)
+    return SectionForm(
+        section.specs,
+        sections.read_values(section, content),
+        available,
+        data,
+        initial={"seen": sections.compute_digest(section, content)},
     )
 
 
-def _read_along(request: Request, found: Playbook, page: Part, form: PartForm, kept: Unsaved) -> HttpResponse:
-    """Return the side of the editor for what is typed now."""
-    context = {**contexts.preview(found, _typed(found, page, form), request.person), "kept": kept, "only_save": True}
+def _render_preview(
+    request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, autosave: Unsaved
+) -> HttpResponse:
+    """Render the live preview for the current form input."""
+    context = {
+        **contexts.build_preview_context(playbook, _apply_form_input(playbook, section, form), request.person),
+        "kept": autosave,
+        "only_save": True,
+    }
     return render(request, "playbooks/_preview.html", context)
 
 
-def _typed(found: Playbook, page: Part, form: PartForm) -> str:
-    """Return the draft's text with what is typed now, as far as it can be read."""
-    content, _ = drafts.starting_text(found)
-    return sections.put(page, content, form.said()) if form.is_bound and form.is_valid() else content
+def _apply_form_input(playbook: Playbook, section: EditorSection, form: SectionForm) -> str:
+    """Return the draft's YAML with the form input applied, or unchanged if the form is unbound or invalid."""
+    content, _ = drafts.get_editor_content(playbook)
+    return (
+        sections.apply_values(section, content, form.to_playbook_fields())
+        if form.is_bound and form.is_valid()
+        else content
+    )
 
 
-def _refused(request: Request, found: Playbook, page: Part, form: PartForm, refusal: Refused) -> HttpResponse:
-    """Show what was typed again, each problem at its field; over somebody else's change it can be saved now."""
-    if refusal.status in (403, 404):
-        raise refusal
-    if refusal.code == "changed_meanwhile":
-        content, _ = drafts.starting_text(found)
-        form.began_from({"seen": sections.digest(page, content)})
-    problems = refusal.extra.get("problems", ())
-    form.blame(tuple(Problem(**problem) for problem in problems))
-    return _page(request, found, page, form, refusal=None if problems else refusal, status=refusal.status)
-
-
-def _page(
-    request: Request, found: Playbook, page: Part, form: PartForm, *, status: int = 200, **more: Any
+def _render_save_error(
+    request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, error: ApplicationError
 ) -> HttpResponse:
-    context = contexts.part(found, page, form, request.person, typed=_typed(found, page, form), **more)
+    """Re-render the form with each problem at its field. After a conflict, resubmitting overwrites the other change."""
+    if error.status in (403, 404):
+        raise error
+    if error.code == "changed_meanwhile":
+        content, _ = drafts.get_editor_content(playbook)
+        form.rebase({"seen": sections.compute_digest(section, content)})
+    problems = error.extra.get("problems", ())
+    form.add_problems(tuple(Problem(**problem) for problem in problems))
+    return _render_section(request, playbook, section, form, error=None if problems else error, status=error.status)
+
+
+def _render_section(
+    request: Request, playbook: Playbook, section: EditorSection, form: SectionForm, *, status: int = 200, **kwargs: Any
+) -> HttpResponse:
+    context = contexts.build_section_context(
+        playbook, section, form, request.person, unsaved_content=_apply_form_input(playbook, section, form), **kwargs
+    )
     return render(request, "playbooks/part.html", context, status=status)

@@ -1,4 +1,4 @@
-"""The steps of a draft: one as a form, and their order. Every deed works without JavaScript."""
+"""Views to edit a draft's steps and their order. Every action works without JavaScript."""
 
 from __future__ import annotations
 
@@ -11,168 +11,206 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
+from apps.accounts.rest_api import get_or_404
 from apps.playbooks import permissions
-from apps.playbooks.definition.catalogue import installed
+from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.editor import drafts, sections, step_actions, unsaved
-from apps.playbooks.editor.edit_text import change_step
+from apps.playbooks.editor.edit_text import update_step
 from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook, Unsaved
 from apps.playbooks.views import contexts
 from apps.playbooks.yaml_text import reader
-from apps.timeline.exceptions import Missing, Refused
+from apps.timeline.exceptions import ApplicationError, NotFoundError
 
-ROWS = Playbook.objects.select_related("organisation", "published")
+PLAYBOOK_QUERYSET = Playbook.objects.select_related("organisation", "published")
 
 
 @require_http_methods(["GET", "POST"])
 def edit_step(request: Request, slug: str, position: int) -> HttpResponse:
-    """Show a step's fields, with what the person left unsaved. A POST saves them, or keeps them for later."""
-    permissions.may_edit(request.person).or_refuse()
-    found = find(ROWS.all(), request, slug=slug)
-    content, draft = drafts.starting_text(found)
-    names = [step.name for step in parse(content).steps]
-    position = _moved_to(names, position, request.POST.get("called", ""))
-    place, deed = _place(content, position), request.POST.get("deed", "")
-    seen = {**drafts.seen_in(found, draft), "called": names[position - 1]}
-    if deed == "forget":
-        unsaved.forget(found, place, by=request.person)
+    """Show a step's form with any autosaved input. A POST saves, autosaves or discards the input."""
+    permissions.may_edit(request.person).raise_if_denied()
+    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    content, draft = drafts.get_editor_content(playbook)
+    step_names = [step.name for step in parse(content).steps]
+    position = _find_current_position(step_names, position, request.POST.get("called", ""))
+    autosave_key, action = _get_autosave_key(content, position), request.POST.get("deed", "")
+    version_fields = {**drafts.get_version_fields(playbook, draft), "called": step_names[position - 1]}
+    if action == "forget":
+        unsaved.discard(playbook, autosave_key, by=request.person)
         return redirect("playbooks:step", slug, position)
     if request.method == "GET":
-        kept = unsaved.left(found, place, by=request.person)
-        form = _form(found, content, position, unsaved.as_sent(kept) if kept else None, seen)
-        return _page(request, found, form, content, position, seen, kept=kept)
-    form, kept = _form(found, content, position, request.POST, seen), None
-    if deed == "keep" or form.rearranged:
-        kept = unsaved.keep(found, place, request.POST, by=request.person)
-    if deed == "keep":
-        return _read_along(request, found, form, content, position, kept)
-    if form.rearranged or not form.is_valid():
-        return _page(request, found, form, content, position, seen, status=200 if form.rearranged else 422)
+        autosave = unsaved.find(playbook, autosave_key, by=request.person)
+        form = _build_form(
+            playbook, content, position, unsaved.to_query_dict(autosave) if autosave else None, version_fields
+        )
+        return _render_step(request, playbook, form, content, position, version_fields, autosave=autosave)
+    form, autosave = _build_form(playbook, content, position, request.POST, version_fields), None
+    if action == "keep" or form.is_row_change:
+        autosave = unsaved.store(playbook, autosave_key, request.POST, by=request.person)
+    if action == "keep":
+        return _render_preview(request, playbook, form, content, position, autosave)
+    if form.is_row_change or not form.is_valid():
+        return _render_step(
+            request, playbook, form, content, position, version_fields, status=200 if form.is_row_change else 422
+        )
     try:
-        _save(request, found, change_step(content, position, form.changes()), form)
-    except Refused as refusal:
-        return _page(request, found, form, content, position, seen, refusal=refusal, status=refusal.status)
-    unsaved.forget(found, place, by=request.person)
+        _save_draft(request, playbook, update_step(content, position, form.get_changes()), form)
+    except ApplicationError as error:
+        return _render_step(
+            request, playbook, form, content, position, version_fields, error=error, status=error.status
+        )
+    unsaved.discard(playbook, autosave_key, by=request.person)
     return redirect("playbooks:step", slug, position)
 
 
 @require_POST
-def create_step(request: Request, slug: str) -> HttpResponse:
-    """Add a step and open it."""
-    return _arrange(request, slug, lambda found, **more: step_actions.add(found, request.POST.get("what", ""), **more))
+def add_step(request: Request, slug: str) -> HttpResponse:
+    """Add a step and open it in the editor."""
+    return _run_step_action(
+        request, slug, lambda playbook, **kwargs: step_actions.add(playbook, request.POST.get("what", ""), **kwargs)
+    )
 
 
 @require_POST
-def create_place(request: Request, slug: str, position: int) -> HttpResponse:
-    """Move a step up, down or to a place; the button that was pressed has the focus again."""
-    to = request.POST.get("to", "")
-    return _arrange(request, slug, lambda found, **more: step_actions.move(found, position, to, **more), pressed=to)
+def move_step(request: Request, slug: str, position: int) -> HttpResponse:
+    """Move a step up, down or to a position, and return the focus to the button that was pressed."""
+    destination = request.POST.get("to", "")
+    return _run_step_action(
+        request,
+        slug,
+        lambda playbook, **kwargs: step_actions.move(playbook, position, destination, **kwargs),
+        pressed=destination,
+    )
 
 
 @require_POST
-def create_copy(request: Request, slug: str, position: int) -> HttpResponse:
-    """Repeat a step, and open the copy."""
-    return _arrange(request, slug, lambda found, **more: step_actions.repeat(found, position, **more))
+def duplicate_step(request: Request, slug: str, position: int) -> HttpResponse:
+    """Duplicate a step and open the copy."""
+    return _run_step_action(
+        request, slug, lambda playbook, **kwargs: step_actions.duplicate(playbook, position, **kwargs)
+    )
 
 
 @require_POST
-def create_removal(request: Request, slug: str, position: int) -> HttpResponse:
-    """Remove a step; the next page offers it back."""
+def remove_step(request: Request, slug: str, position: int) -> HttpResponse:
+    """Remove a step, and store it in the session so that the next page can offer to undo."""
 
-    def remove(found: Playbook, **more: Any) -> int:
-        name = parse(drafts.starting_text(found)[0]).steps[position - 1 : position]
-        lines = step_actions.remove(found, position, **more)
-        request.session["removed_step"] = {"playbook": slug, "at": position, "lines": lines, "name": name[0].name}
+    def remove(playbook: Playbook, **kwargs: Any) -> int:
+        matching_steps = parse(drafts.get_editor_content(playbook)[0]).steps[position - 1 : position]
+        lines = step_actions.remove(playbook, position, **kwargs)
+        request.session["removed_step"] = {
+            "playbook": slug,
+            "at": position,
+            "lines": lines,
+            "name": matching_steps[0].name,
+        }
         return max(position - 1, 1)
 
-    return _arrange(request, slug, remove)
+    return _run_step_action(request, slug, remove)
 
 
 @require_POST
-def create_return(request: Request, slug: str) -> HttpResponse:
-    """Put the step back that was removed last."""
+def restore_step(request: Request, slug: str) -> HttpResponse:
+    """Restore the most recently removed step."""
     removed = request.session.get("removed_step") or {}
 
-    def put_back(found: Playbook, *, by: Any, seen: str) -> int:
+    def restore(playbook: Playbook, *, by: Any, seen: str) -> int:
         if removed.get("playbook") != slug:
-            raise Refused("No step of this playbook was removed lately, so there is none to put back.")
-        place = step_actions.put_back(found, removed["at"], removed["lines"], by=by)
+            raise ApplicationError("No step of this playbook was removed lately, so there is none to put back.")
+        position = step_actions.restore(playbook, removed["at"], removed["lines"], by=by)
         del request.session["removed_step"]
-        return place
-
-    return _arrange(request, slug, put_back)
-
-
-def _arrange(request: Request, slug: str, deed: Callable[..., int], pressed: str = "") -> HttpResponse:
-    permissions.may_edit(request.person).or_refuse()
-    found = find(ROWS.all(), request, slug=slug)
-    try:
-        place = deed(found, by=request.person, seen=request.POST.get("seen", ""))
-    except Refused as refusal:
-        if refusal.status in (403, 404):
-            raise
-        messages.error(request, refusal.message)
-        return redirect("playbooks:step", slug, 1)
-    answer = redirect("playbooks:step", slug, place)
-    if pressed:
-        answer["Location"] += f"?pressed={'down' if pressed == 'down' else 'up'}"
-    return answer
-
-
-def _moved_to(names: list[str], position: int, called: str) -> int:
-    """Return where the step is now that stood at `position` when its form was opened, under the name that it had."""
-    if not called or names[position - 1 : position] == [called]:
         return position
-    if called not in names:
-        raise Refused(
-            f"Somebody removed or renamed the step “{called}” while you were writing. Nothing was saved. "
+
+    return _run_step_action(request, slug, restore)
+
+
+def _run_step_action(request: Request, slug: str, action: Callable[..., int], pressed: str = "") -> HttpResponse:
+    permissions.may_edit(request.person).raise_if_denied()
+    playbook = get_or_404(PLAYBOOK_QUERYSET.all(), request, slug=slug)
+    try:
+        position = action(playbook, by=request.person, seen=request.POST.get("seen", ""))
+    except ApplicationError as error:
+        if error.status in (403, 404):
+            raise
+        messages.error(request, error.message)
+        return redirect("playbooks:step", slug, 1)
+    response = redirect("playbooks:step", slug, position)
+    if pressed:
+        response["Location"] += f"?pressed={'down' if pressed == 'down' else 'up'}"
+    return response
+
+
+def _find_current_position(step_names: list[str], position: int, original_name: str) -> int:
+    """Return the current position of the step that was called `original_name` when its form was opened."""
+    if not original_name or step_names[position - 1 : position] == [original_name]:
+        return position
+    if original_name not in step_names:
+        raise ApplicationError(
+            f"Somebody removed or renamed the step “{original_name}” while you were writing. Nothing was saved. "
             "Go back to copy what you typed, then open the step that it belongs to."
         )
-    return names.index(called) + 1
+    return step_names.index(original_name) + 1
 
 
-def _place(content: str, position: int) -> str:
-    """Return under which name typed fields are kept: by what the step says, so that they follow it when it moves."""
-    steps = reader.read(content).plain()["steps"]
+def _get_autosave_key(content: str, position: int) -> str:
+    """Return the step's autosave key. It is a hash of the step's content, so it survives reordering."""
+    steps = reader.parse_yaml(content).to_python()["steps"]
     if not 1 <= position <= len(steps):
-        raise Missing("This playbook has no such step.")
-    return f"steps/{sections.digest_of(steps[position - 1])}"
+        raise NotFoundError("This playbook has no such step.")
+    return f"steps/{sections.hash_value(steps[position - 1])}"
 
 
-def _form(found: Playbook, content: str, position: int, data: QueryDict | None, seen: dict[str, Any]) -> StepForm:
-    step, said = parse(content).steps[position - 1], reader.read(content).plain()["steps"][position - 1]
-    offered = sections.offered_in(found.organisation_id, besides=found.slug)
-    return StepForm(step, said, installed(), offered, data, initial=seen)
+def _build_form(
+    playbook: Playbook, content: str, position: int, data: QueryDict | None, version_fields: dict[str, Any]
+) -> StepForm:
+    step, step_document = (
+        parse(content).steps[position - 1],
+        reader.parse_yaml(content).to_python()["steps"][position - 1],
+    )
+    available = sections.get_available_choices(playbook.organisation_id, exclude_slug=playbook.slug)
+    return StepForm(step, step_document, get_installed_catalogue(), available, data, initial=version_fields)
 
 
-def _read_along(
-    request: Request, found: Playbook, form: StepForm, content: str, position: int, kept: Unsaved | None
+def _render_preview(
+    request: Request, playbook: Playbook, form: StepForm, content: str, position: int, autosave: Unsaved | None
 ) -> HttpResponse:
-    """Return the side of the editor for what is typed now."""
-    text = _typed(form, content, position)
-    context = {**contexts.preview(found, text, request.person), "kept": kept, "only_save": True}
+    """Render the live preview for the current form input."""
+    unsaved_content = _apply_form_input(form, content, position)
+    context = {
+        **contexts.build_preview_context(playbook, unsaved_content, request.person),
+        "kept": autosave,
+        "only_save": True,
+    }
     return render(request, "playbooks/_preview.html", context)
 
 
-def _typed(form: StepForm, content: str, position: int) -> str:
-    """Return the draft's text with what is typed now, as far as it can be read."""
-    return change_step(content, position, form.changes()) if form.is_bound and form.is_valid() else content
+def _apply_form_input(form: StepForm, content: str, position: int) -> str:
+    """Return the draft's YAML with the form input applied, or unchanged if the form is unbound or invalid."""
+    return update_step(content, position, form.get_changes()) if form.is_bound and form.is_valid() else content
 
 
-def _page(
-    request: Request, found: Playbook, form: StepForm, content: str, position: int, seen: dict[str, Any],
-    *, status: int = 200, **more: Any,
-) -> HttpResponse:  # fmt: skip
-    typed = _typed(form, content, position)
-    context = contexts.step(found, form, content, position, request.person, seen, typed=typed, **more)
+def _render_step(
+    request: Request,
+    playbook: Playbook,
+    form: StepForm,
+    content: str,
+    position: int,
+    version_fields: dict[str, Any],
+    *,
+    status: int = 200,
+    **kwargs: Any,
+) -> HttpResponse:
+    unsaved_content = _apply_form_input(form, content, position)
+    context = contexts.build_step_context(
+        playbook, form, content, position, request.person, version_fields, unsaved_content=unsaved_content, **kwargs
+    )
     removed = request.session.get("removed_step") or {}
-    context["removed"] = removed if removed.get("playbook") == found.slug else None
+    context["removed"] = removed if removed.get("playbook") == playbook.slug else None
     context["pressed"] = request.GET.get("pressed", "")
     return render(request, "playbooks/step.html", context, status=status)
 
 
-def _save(request: Request, found: Playbook, content: str, form: StepForm) -> None:
+def _save_draft(request: Request, playbook: Playbook, content: str, form: StepForm) -> None:
     number, edits = form.cleaned_data["number"], form.cleaned_data["edits"]
-    drafts.save(found, by=request.person, content=content, number=number, edits=edits)
+    drafts.save(playbook, by=request.person, content=content, number=number, edits=edits)

@@ -1,4 +1,4 @@
-"""A value with the place it was read from. Where a playbook did not come as text, places are None."""
+"""Parsed values with their source positions. Positions are None if the playbook did not come from text."""
 
 from __future__ import annotations
 
@@ -8,28 +8,28 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from apps.playbooks.yaml_text.problems import Invalid, Problem
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
 
-LARGEST_BYTES = 256 * 1024
-
-
-DEEPEST = 32
+MAX_PLAYBOOK_BYTES = 256 * 1024
 
 
-MOST_VALUES = 50_000
+MAX_DEPTH = 32
 
 
-LARGEST_NUMBER = 10**15
+MAX_VALUES = 50_000
 
 
-LONGEST_FIELD_NAME = 120
+MAX_NUMBER = 10**15
 
 
-LONGEST_PATH = 300
+MAX_FIELD_NAME_LENGTH = 120
 
 
-# Control characters, line breaks that editors do not show, and marks that reorder what a reader sees.
-UNREADABLE = re.compile(
+MAX_PATH_LENGTH = 300
+
+
+# Control characters, invisible line separators and bidirectional overrides.
+INVISIBLE_CHARACTER_RE = re.compile(
     "[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069\ud800-\udfff\ufeff\ufffe\uffff]"
 )
 
@@ -39,148 +39,155 @@ Scalar: TypeAlias = bool | int | float | str | None
 
 @dataclass(frozen=True)
 class Node:
-    """One value of the document; `key_line` is where its field name stands, `written` a number as somebody typed it."""
+    """One value in the document. `key_line` is the line of its key, and `raw_text` a number's original spelling."""
 
     value: Scalar | list[Node] | dict[str, Node]
     path: str
     line: int | None = None
     column: int | None = None
     key_line: int | None = None
-    written: str = field(default="", compare=False)
+    raw_text: str = field(default="", compare=False)
 
-    def problem(self, message: str) -> Problem:
-        """Return a problem that points here."""
+    def make_problem(self, message: str) -> Problem:
+        """Return a problem located at this node."""
         return Problem(message, self.path, self.line, self.column)
 
-    def plain(self) -> Any:
-        """Return the value without places, as dictionaries, lists and scalars."""
+    def to_python(self) -> Any:
+        """Return the value as plain dicts, lists and scalars."""
         if isinstance(self.value, dict):
-            return {key: child.plain() for key, child in self.value.items()}
+            return {key: child.to_python() for key, child in self.value.items()}
         if isinstance(self.value, list):
-            return [child.plain() for child in self.value]
+            return [child.to_python() for child in self.value]
         return self.value
 
 
-def under(path: str, name: str | int) -> str:
+def join_path(path: str, name: str | int) -> str:
     """Return the path of a field or list entry, such as `steps[0].with.flags`."""
     if isinstance(name, int):
-        return f"{path}[{name}]"[:LONGEST_PATH]
-    return (f"{path}.{name}" if path else name)[:LONGEST_PATH]
+        return f"{path}[{name}]"[:MAX_PATH_LENGTH]
+    return (f"{path}.{name}" if path else name)[:MAX_PATH_LENGTH]
 
 
-def why_not_scalar(value: Scalar) -> str:
-    """Return why a single value cannot be kept, or an empty text."""
+def get_scalar_error(value: Scalar) -> str:
+    """Return the reason why a scalar is not allowed, or an empty string."""
     if isinstance(value, str):
-        found = UNREADABLE.search(value)
-        return f"contains the unreadable character U+{ord(found[0]):04X}; remove it" if found else ""
+        match = INVISIBLE_CHARACTER_RE.search(value)
+        return f"contains the unreadable character U+{ord(match[0]):04X}; remove it" if match else ""
     if isinstance(value, float) and not math.isfinite(value):
         return "is not a number; write a finite one"
-    if isinstance(value, (int, float)) and abs(value) > LARGEST_NUMBER:
+    if isinstance(value, (int, float)) and abs(value) > MAX_NUMBER:
         return "is too large a number; put it in quotes if it is a text"
     return ""
 
 
-def why_not_field_name(name: str) -> str:
-    """Return why a text cannot name a field, or an empty text."""
-    if len(name) > LONGEST_FIELD_NAME:
-        return f"is longer than {LONGEST_FIELD_NAME} characters"
-    return why_not_scalar(name)
+def get_field_name_error(name: str) -> str:
+    """Return the reason why a string is not a valid field name, or an empty string."""
+    if len(name) > MAX_FIELD_NAME_LENGTH:
+        return f"is longer than {MAX_FIELD_NAME_LENGTH} characters"
+    return get_scalar_error(name)
 
 
 def from_python(value: Any) -> Node:
-    """Return the nodes of decoded JSON. Raises Invalid for what JSON does not have, and beyond the limits."""
-    return _Converter().convert(value, "", 1)
+    """Convert decoded JSON to nodes. Raises a validation error for non-JSON types or if a size limit is exceeded."""
+    return _NodeConverter().convert(value, "", 1)
 
 
-class _Converter:
-    """Counts while it converts, so that a huge or endless object stops early."""
+class _NodeConverter:
+    """Enforces limits while converting, so that a huge or cyclic object fails early."""
 
     def __init__(self) -> None:
-        self.values = 0
-        self.characters = 0
+        self.value_count = 0
+        self.character_count = 0
 
     def convert(self, value: Any, path: str, depth: int) -> Node:
-        self._count(value, path, depth)
+        self._enforce_limits(value, path, depth)
         if isinstance(value, dict):
             return Node(
-                {self._key(key, path): self._member(key, child, path, depth) for key, child in value.items()},
+                {
+                    self._validate_key(key, path): self._convert_member(key, child, path, depth)
+                    for key, child in value.items()
+                },
                 path,
             )
         if isinstance(value, (list, tuple)):
-            return Node([self.convert(child, under(path, at), depth + 1) for at, child in enumerate(value)], path)
+            return Node(
+                [self.convert(child, join_path(path, index), depth + 1) for index, child in enumerate(value)], path
+            )
         if isinstance(value, str):
             value = value.replace("\r\n", "\n")
         if value is not None and not isinstance(value, (bool, int, float, str)):
-            raise Invalid([Problem("is not a text, number, list or mapping", path)])
-        if reason := why_not_scalar(value):
-            raise Invalid([Problem(reason, path)])
+            raise InvalidPlaybookError([Problem("is not a text, number, list or mapping", path)])
+        if reason := get_scalar_error(value):
+            raise InvalidPlaybookError([Problem(reason, path)])
         return Node(value, path)
 
-    def _member(self, key: Any, child: Any, path: str, depth: int) -> Node:
-        return self.convert(child, under(path, str(key)[:LONGEST_FIELD_NAME]), depth + 1)
+    def _convert_member(self, key: Any, child: Any, path: str, depth: int) -> Node:
+        return self.convert(child, join_path(path, str(key)[:MAX_FIELD_NAME_LENGTH]), depth + 1)
 
-    def _key(self, key: Any, path: str) -> str:
-        if not isinstance(key, str) or why_not_field_name(key):
-            raise Invalid([Problem("has a field whose name is not a short plain text", path)])
+    def _validate_key(self, key: Any, path: str) -> str:
+        if not isinstance(key, str) or get_field_name_error(key):
+            raise InvalidPlaybookError([Problem("has a field whose name is not a short plain text", path)])
         return key
 
-    def _count(self, value: Any, path: str, depth: int) -> None:
-        self.values += 1
-        self.characters += len(value) if isinstance(value, (str, dict)) else 0
-        if depth > DEEPEST:
-            raise Invalid([Problem(f"is nested deeper than {DEEPEST} levels", path[:200])])
-        if self.values > MOST_VALUES or self.characters > LARGEST_BYTES:
-            raise Invalid([Problem("The playbook is larger than 256 KB. Split it, or move long texts elsewhere.")])
+    def _enforce_limits(self, value: Any, path: str, depth: int) -> None:
+        self.value_count += 1
+        self.character_count += len(value) if isinstance(value, (str, dict)) else 0
+        if depth > MAX_DEPTH:
+            raise InvalidPlaybookError([Problem(f"is nested deeper than {MAX_DEPTH} levels", path[:200])])
+        if self.value_count > MAX_VALUES or self.character_count > MAX_PLAYBOOK_BYTES:
+            raise InvalidPlaybookError(
+                [Problem("The playbook is larger than 256 KB. Split it, or move long texts elsewhere.")]
+            )
 
 
-Place = tuple[int, int]  # line and column, both from 1
+SourcePosition = tuple[int, int]  # 1-based line and column
 
 
-LAST_PART = re.compile(r"(\.[^.\[\]]*|\[\d+\]|^[^.\[\]]+)$")
+LAST_SEGMENT_RE = re.compile(r"(\.[^.\[\]]*|\[\d+\]|^[^.\[\]]+)$")
 
 
-SAME = {"description": "summary"}  # fields with two names, and the one that a definition knows
+FIELD_ALIASES = {"description": "summary"}  # maps an alias to its canonical field name
 
 
-class Places:
-    """Lines and columns by path, such as `steps[2].with.flags`; empty where no text was read."""
+class SourceMap:
+    """Maps paths such as `steps[2].with.flags` to lines and columns. Empty if there was no source text."""
 
-    def __init__(self, known: Mapping[str, Place] | None = None) -> None:
-        self.known = known or {}
+    def __init__(self, positions: Mapping[str, SourcePosition] | None = None) -> None:
+        self.positions = positions or {}
 
-    def of(self, path: str) -> tuple[int | None, int | None]:
-        """Return line and column of a part, or of the nearest one around it that is written down."""
-        while path not in self.known and path:
-            path = parent(path)
-        return self.known.get(path, (None, None))
-
-
-NOWHERE = Places()
+    def locate(self, path: str) -> tuple[int | None, int | None]:
+        """Return the line and column of `path`, or of its nearest ancestor in the source."""
+        while path not in self.positions and path:
+            path = get_parent_path(path)
+        return self.positions.get(path, (None, None))
 
 
-def parent(path: str) -> str:
-    """Return the path of what a part belongs to; of a part that is no more than odd characters, the whole."""
-    shorter = LAST_PART.sub("", path)
+EMPTY_SOURCE_MAP = SourceMap()
+
+
+def get_parent_path(path: str) -> str:
+    """Return the parent of `path`. A malformed path has the root as its parent."""
+    shorter = LAST_SEGMENT_RE.sub("", path)
     return shorter if shorter != path else ""
 
 
-def places_of(root: Node) -> Places:
-    """Return where everything under `root` was read from."""
+def build_source_map(root: Node) -> SourceMap:
+    """Return the source position of every node under `root`."""
     if root.line is None:
-        return NOWHERE
-    return Places(dict(_walk(root)))
+        return EMPTY_SOURCE_MAP
+    return SourceMap(dict(_iter_positions(root)))
 
 
-def _walk(node: Node, indent: int = 1) -> Iterator[tuple[str, Place]]:
-    """Yield the place of each part. A block that begins below its field name stands where the name does."""
+def _iter_positions(node: Node, indent: int = 1) -> Iterator[tuple[str, SourcePosition]]:
+    """Yield the path and position of each node. A block that starts below its key gets the key's position."""
     line, column = node.line or 1, node.column or 1
-    here = (node.key_line, indent) if node.key_line and node.key_line != line else (line, column)
-    yield node.path, here
+    position = (node.key_line, indent) if node.key_line and node.key_line != line else (line, column)
+    yield node.path, position
     if isinstance(node.value, dict):
         for name, child in node.value.items():
-            yield from _walk(child, column)
-            if not node.path and name in SAME:
-                yield SAME[name], (child.key_line or line, column)
+            yield from _iter_positions(child, column)
+            if not node.path and name in FIELD_ALIASES:
+                yield FIELD_ALIASES[name], (child.key_line or line, column)
     elif isinstance(node.value, list):
         for child in node.value:
-            yield from _walk(child, column)
+            yield from _iter_positions(child, column)

@@ -1,36 +1,36 @@
-"""Playbooks as they are pasted: between the fences of a document, and with the blanks of a wiki.
+"""Clean up pasted playbooks: remove Markdown code fences and the Unicode spaces that wikis insert.
 
-Every line stays where it was, so that a problem names the line that people see.
+Line numbers are preserved, so that problems refer to the lines that the user sees.
 """
 
 from __future__ import annotations
 
 import re
 
-FENCE = re.compile(r"(```+|~~~+)[ \t]*[\w./+-]*[ \t]*")
-BLANK = "\u00a0\u2000-\u200a\u202f\u205f\u3000"
-HAS_BLANK = re.compile(f"[{BLANK}]")
-# Blanks that hold the document together: before the first word, behind a dash, around the colon of a name, before a
-# comment. Those within the texts of people stay.
-NAME = r"""(?:[\w.-]+|"[^"\n]*"|'[^'\n]*')"""
-MARGIN = re.compile(f"^(?:[ {BLANK}]|-[ {BLANK}])+", re.MULTILINE)
-AFTER_NAME = re.compile(f"((?:^|[{{,])[ -]*{NAME})[{BLANK} ]*:[{BLANK} ]+", re.MULTILINE)
-BETWEEN = re.compile(f"([{{\\[,])[ ]*[{BLANK}][{BLANK} ]*")
-COMMENT = re.compile(f"[{BLANK}]+(?=#)")
+FENCE_RE = re.compile(r"(```+|~~~+)[ \t]*[\w./+-]*[ \t]*")
+UNICODE_SPACES = "\u00a0\u2000-\u200a\u202f\u205f\u3000"
+UNICODE_SPACE_RE = re.compile(f"[{UNICODE_SPACES}]")
+# Only structural spaces are replaced: indentation, after a list dash, around a key's colon and before a comment. Spaces
+# inside values are kept.
+KEY_PATTERN = r"""(?:[\w.-]+|"[^"\n]*"|'[^'\n]*')"""
+INDENT_RE = re.compile(f"^(?:[ {UNICODE_SPACES}]|-[ {UNICODE_SPACES}])+", re.MULTILINE)
+KEY_SEPARATOR_RE = re.compile(f"((?:^|[{{,])[ -]*{KEY_PATTERN})[{UNICODE_SPACES} ]*:[{UNICODE_SPACES} ]+", re.MULTILINE)
+FLOW_SEPARATOR_RE = re.compile(f"([{{\\[,])[ ]*[{UNICODE_SPACES}][{UNICODE_SPACES} ]*")
+BEFORE_COMMENT_RE = re.compile(f"[{UNICODE_SPACES}]+(?=#)")
 
 
-def without_fences(text: str) -> str:
-    """Return what stands between two fences as the document, where the text has exactly these two; else the text."""
+def strip_code_fences(text: str) -> str:
+    """Return the fenced content if `text` has exactly one fenced block, otherwise `text` unchanged."""
     lines = text.split("\n")
-    fences = [number for number, line in enumerate(lines) if FENCE.fullmatch(line)]
+    fences = [index for index, line in enumerate(lines) if FENCE_RE.fullmatch(line)]
     if len(fences) != 2 or any(line.strip() and not line.startswith("#") for line in lines[: fences[0]]):
         return text
     end = fences[1]
-    return "\n".join("" if number <= fences[0] or number >= end else line for number, line in enumerate(lines))
+    return "\n".join("" if index <= fences[0] or index >= end else line for index, line in enumerate(lines))
 
 
-def with_plain_blanks(text: str) -> str:
-    """Return the text with plain blanks where YAML needs them."""
-    text = MARGIN.sub(lambda found: HAS_BLANK.sub(" ", found[0]), text)
-    text = AFTER_NAME.sub(r"\1: ", BETWEEN.sub(r"\1 ", text))
-    return COMMENT.sub(" ", text)
+def normalise_spaces(text: str) -> str:
+    """Replace Unicode spaces with ASCII spaces wherever YAML syntax requires them."""
+    text = INDENT_RE.sub(lambda match: UNICODE_SPACE_RE.sub(" ", match[0]), text)
+    text = KEY_SEPARATOR_RE.sub(r"\1: ", FLOW_SEPARATOR_RE.sub(r"\1 ", text))
+    return BEFORE_COMMENT_RE.sub(" ", text)

@@ -1,16 +1,16 @@
-"""What is wrong with a text that should be a playbook, each with the line where a person can repair it."""
+"""Validation problems in a playbook, each with its source line."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-MOST_PROBLEMS = 50
+MAX_PROBLEMS = 50
 
 
 @dataclass(frozen=True)
 class Problem:
-    """One thing to repair. `line` and `column` count from 1; they are None where no text was read."""
+    """One validation problem. `line` and `column` are 1-based, or None if there was no source text."""
 
     message: str
     path: str = ""
@@ -18,14 +18,16 @@ class Problem:
     column: int | None = None
 
     def __str__(self) -> str:
-        place = f"line {self.line}: " if self.line is not None else ""
+        location = f"line {self.line}: " if self.line is not None else ""
         field = f"{self.path}: " if self.path else ""
-        return f"{place}{field}{self.message}"
+        return f"{location}{field}{self.message}"
 
 
-class Invalid(Exception):
-    """The text is not a playbook; `problems` says everything that was found, in the order of the text."""
+class InvalidPlaybookError(Exception):
+    """The input is not a valid playbook. `problems` holds up to `MAX_PROBLEMS` problems, in source order."""
 
     def __init__(self, problems: Sequence[Problem]) -> None:
-        self.problems = tuple(sorted(problems, key=lambda found: (found.line or 0, found.column or 0)))[:MOST_PROBLEMS]
+        self.problems = tuple(sorted(problems, key=lambda problem: (problem.line or 0, problem.column or 0)))[
+            :MAX_PROBLEMS
+        ]
         super().__init__("\n".join(str(problem) for problem in self.problems))

@@ -3,22 +3,22 @@
 from django.contrib.postgres.fields import ArrayField
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Postmortem",
         {
-            "incident": OneWithinOrganisation("incidents.incident", related_name="postmortem"),
+            "incident": TenantOneToOneField("incidents.incident", related_name="postmortem"),
             "state": models.CharField(
                 choices=[("draft", "Draft"), ("reviewed", "Reviewed"), ("published", "Published")],
                 default="draft",
                 max_length=12,
             ),
             "begun_at": models.DateTimeField(auto_now_add=True),
-            "reviewer": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "reviewer": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "reviewed_at": models.DateTimeField(null=True),
             "published_at": models.DateTimeField(null=True),
         },
@@ -33,12 +33,12 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Wording",
         {
-            "postmortem": WithinOrganisation("postmortems.postmortem", db_index=False, related_name="wordings"),
+            "postmortem": TenantForeignKey("postmortems.postmortem", db_index=False, related_name="wordings"),
             "number": models.PositiveIntegerField(),
-            "author": WithinOrganisation("accounts.person", related_name="+"),
+            "author": TenantForeignKey("accounts.person", related_name="+"),
             "written_at": models.DateTimeField(auto_now_add=True),
             "summary": models.TextField(blank=True),
             "impact": models.TextField(blank=True),
@@ -63,4 +63,4 @@ CREATE CONSTRAINT TRIGGER postmortem_is_recorded AFTER INSERT OR UPDATE ON postm
 class Migration(migrations.Migration):
     initial = True
     dependencies = [("accounts", "0002_people"), ("incidents", "0001_tables"), ("timeline", "0002_promises")]
-    operations = [TABLES, RaiseWalls("postmortems"), RaiseSecondWall(), migrations.RunSQL(RULES)]
+    operations = [TABLES, AddTenantConstraints("postmortems"), EnableRowLevelSecurity(), migrations.RunSQL(RULES)]

@@ -1,4 +1,4 @@
-"""Providers and connections, for programs. Credentials go in and never come out."""
+"""REST API for providers and connections. Credentials are write-only."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from pydantic import Field
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.providers import permissions, registry
-from apps.providers.api.declared import Providers, provider_as_json
-from apps.providers.connections import ask_check, lifecycle, webhooks
-from apps.providers.connections.changes import remarks_in
+from apps.providers.api.provider_schemas import Providers, provider_as_json
+from apps.providers.connections import lifecycle, manual_checks, webhooks
+from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
 from rollback_portal.sdk.results import CheckResult
 
@@ -24,7 +24,7 @@ router = Router(tags=["connections"])
 
 
 class NewConnection(rest_api.Body):
-    """One account at a provider. Its names of settings and credentials are those of GET /providers."""
+    """An account at a provider. GET /providers lists the valid setting and credential names."""
 
     name: str
     provider: str
@@ -34,7 +34,7 @@ class NewConnection(rest_api.Body):
 
 
 class ConnectionChange(rest_api.Body):
-    """What is left out stays. `settings` are all of them."""
+    """Omitted fields are unchanged. `settings` replaces all settings."""
 
     name: str | None = None
     base_url: str | None = None
@@ -42,13 +42,13 @@ class ConnectionChange(rest_api.Body):
 
 
 class NewCredentials(rest_api.Body):
-    """All credentials of the connection; the old ones are gone."""
+    """The complete set of credentials, which replaces the existing ones."""
 
     credentials: dict[str, Any]
 
 
 class FindingAnswer(Schema):
-    """One answer of the check. `level` is ok, warning or error."""
+    """One finding of a connection check. `level` is ok, warning or error."""
 
     level: str
     message: str
@@ -56,7 +56,7 @@ class FindingAnswer(Schema):
 
 
 class CheckAnswer(Schema):
-    """Can we sign in, may we act, what is missing. `ok` is null while nobody has checked."""
+    """The result of checking authentication, permissions and setup. `ok` is null until the first check."""
 
     ok: bool | None
     findings: list[FindingAnswer]
@@ -64,21 +64,21 @@ class CheckAnswer(Schema):
 
 
 class NewExamination(rest_api.Body):
-    """A check of the connection's provider and what it takes, as GET /providers lists them."""
+    """A provider check and its parameters, as listed by GET /providers."""
 
     check: str
     parameters: dict[str, Any] = Field(default_factory=dict)
 
 
 class ReadingAnswer(Schema):
-    """One line of what was read. `mark` is done, failed or unknown."""
+    """One line of a check's output. `mark` is done, failed or unknown."""
 
     mark: str
     text: str
 
 
 class ExaminationAnswer(Schema):
-    """What a check found. `holds` is null where the provider could not be read, so that nothing is known."""
+    """The result of a provider check. `holds` is null if the provider could not be read."""
 
     holds: bool | None
     message: str
@@ -114,85 +114,90 @@ class Connections(Schema):
 
 @router.get("/providers", response=Providers, by_alias=True, summary="List what can be connected")
 def list_providers(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Settings, credentials and actions of every provider."""
-    return rest_api.page_of_list(request, registry.providers(), render=provider_as_json, key="slug")
+    """Returns the settings, credentials and actions of every provider."""
+    return rest_api.paginate_list(request, registry.list_providers(), render=provider_as_json, key="slug")
 
 
 @router.get("/connections", response=Connections, summary="List the connections of the organisation")
 def list_connections(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
-    """Oldest first."""
-    permissions.may_see(request.actor).or_refuse()
-    rows = Connection.objects.kept(request.organisation)
-    known = remarks_in(request.organisation.pk)
-    return rest_api.page(request, rows, render=lambda one: connection_as_json(one, known))
+    """Ordered oldest first."""
+    permissions.may_see(request.actor).raise_if_denied()
+    connections = Connection.objects.active_in(request.organisation)
+    remarks = collect_remarks(request.organisation.pk)
+    return rest_api.paginate(request, connections, render=lambda connection: connection_as_json(connection, remarks))
 
 
 @router.post("/connections", response={201: ConnectionAnswer}, summary="Connect an account at a provider")
 @rest_api.idempotent
 def create_connection(request: Request, body: NewConnection) -> Status:
-    """Needs the scope `admin` and a person who may manage connections. Does not call the provider."""
+    """Requires the `admin` scope and permission to manage connections. Does not call the provider."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    by = rest_api.actor_of(request)
+    by = rest_api.get_actor(request)
     connection = lifecycle.connect(request.organisation, by=by, **body.model_dump())
     return Status(201, connection_as_json(connection))
 
 
 @router.get("/connections/{id}", response=ConnectionAnswer, summary="One connection")
 def get_connection(request: Request, id: str) -> dict[str, Any]:
-    """The answers of its last check are part of it."""
-    permissions.may_see(request.actor).or_refuse()
-    return connection_as_json(rest_api.find(Connection.objects.filter(removed_at=None), request, pk=id))
+    """Includes the findings of the latest connection check."""
+    permissions.may_see(request.actor).raise_if_denied()
+    return connection_as_json(rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id))
 
 
 @router.patch("/connections/{id}", response=ConnectionAnswer, summary="Change a connection")
 def change_connection(request: Request, id: str, body: ConnectionChange) -> dict[str, Any]:
-    """Its name, address and settings. Where it leads elsewhere, check it again; approved plans ask again."""
+    """Updates the name, URL or settings.
+
+    If the connection now points to a different target, check it again; approved plans need a new approval.
+    """
     rest_api.require_scope(request, rest_api.ADMIN)
-    connection = rest_api.find(Connection.objects.filter(removed_at=None), request, pk=id)
-    given = body.model_dump(exclude_none=True)
-    return connection_as_json(lifecycle.change(connection, by=rest_api.actor_of(request), **given))
+    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    changes = body.model_dump(exclude_none=True)
+    return connection_as_json(lifecycle.update(connection, by=rest_api.get_actor(request), **changes))
 
 
 @router.delete("/connections/{id}", response={204: None}, summary="Remove a connection")
 def delete_connection(request: Request, id: str) -> Status:
-    """Erases its credentials. 409 `in_use` while an environment uses it."""
+    """Erases the credentials. Returns 409 `in_use` while an environment uses the connection."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    connection = rest_api.find(Connection.objects.filter(removed_at=None), request, pk=id)
-    lifecycle.remove(connection, by=rest_api.actor_of(request))
+    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    lifecycle.remove(connection, by=rest_api.get_actor(request))
     return Status(204, None)
 
 
 @router.post("/connections/{id}/checks", response=CheckAnswer, summary="Check a connection now")
 def create_check(request: Request, id: str) -> dict[str, Any]:
-    """Signs in and looks at every right that the actions need; changes nothing at the provider."""
+    """Authenticates and verifies every permission that the actions need. Changes nothing at the provider."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    connection = rest_api.find(Connection.objects.filter(removed_at=None), request, pk=id)
-    return check_as_json(lifecycle.check(connection, by=rest_api.actor_of(request)))
+    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    return check_as_json(lifecycle.check(connection, by=rest_api.get_actor(request)))
 
 
 @router.post("/connections/{id}/examinations", response=ExaminationAnswer, summary="Ask a provider's check now")
 def create_examination(request: Request, id: str, body: NewExamination) -> dict[str, Any]:
-    """The same question that a step of a playbook asks; changes nothing. Who asked what is recorded."""
+    """Runs the same read-only check as a playbook step. The caller and the check are audit-logged."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    connection = rest_api.find(Connection.objects.filter(removed_at=None), request, pk=id)
-    result = ask_check.examine(connection, by=rest_api.actor_of(request), check=body.check, parameters=body.parameters)
-    return _result_as_json(result, registry.provider(connection.provider).declared_check(body.check).unit)
+    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    result = manual_checks.run_check(
+        connection, by=rest_api.get_actor(request), check=body.check, parameters=body.parameters
+    )
+    return _check_result_as_json(result, registry.get_provider(connection.provider).declared_check(body.check).unit)
 
 
 @router.post("/connections/{id}/credentials", response={201: ConnectionAnswer}, summary="Replace credentials")
 @rest_api.idempotent
 def create_credentials(request: Request, id: str, body: NewCredentials) -> Status:
-    """Needs the scope `admin`. Findings of the old ones no longer count: check again."""
+    """Requires the `admin` scope. Earlier findings no longer apply, so check the connection again."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    connection = rest_api.find(Connection.objects.filter(removed_at=None), request, pk=id)
-    by = rest_api.actor_of(request)
-    replaced = lifecycle.replace_credentials(connection, by=by, credentials=body.credentials)
-    return Status(201, connection_as_json(replaced))
+    connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
+    by = rest_api.get_actor(request)
+    updated_connection = lifecycle.replace_credentials(connection, by=by, credentials=body.credentials)
+    return Status(201, connection_as_json(updated_connection))
 
 
 def connection_as_json(connection: Connection, remarks: Mapping[Any, list[str]] | None = None) -> dict[str, Any]:
-    """Return what programs see of a connection: never its credentials. `remarks` are those of the organisation."""
-    known = remarks_in(connection.organisation_id) if remarks is None else remarks
+    """Serialize a connection without its credentials. `remarks` are the organisation's, by connection ID."""
+    remarks_by_id = collect_remarks(connection.organisation_id) if remarks is None else remarks
     return {
         "id": str(connection.pk),
         "name": connection.name,
@@ -202,12 +207,12 @@ def connection_as_json(connection: Connection, remarks: Mapping[Any, list[str]] 
         "check": check_as_json(connection),
         "created_at": connection.created_at,
         "html_url": settings.BASE_URL + reverse("providers:connection", args=[connection.pk]),
-        "hook_url": webhooks.address_of(connection),
-        "remarks": known.get(connection.pk, []),
+        "hook_url": webhooks.get_webhook_url(connection),
+        "remarks": remarks_by_id.get(connection.pk, []),
     }
 
 
-def _result_as_json(result: CheckResult, unit: str) -> dict[str, Any]:
+def _check_result_as_json(result: CheckResult, unit: str) -> dict[str, Any]:
     return {
         "holds": result.holds,
         "message": result.message,
@@ -221,7 +226,7 @@ def _result_as_json(result: CheckResult, unit: str) -> dict[str, Any]:
 
 
 def check_as_json(connection: Connection) -> dict[str, Any]:
-    """Return what the last check found."""
+    """Serialize the result of the latest connection check."""
     return {
         "ok": connection.check_ok,
         "findings": connection.findings,

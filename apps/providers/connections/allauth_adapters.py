@@ -1,7 +1,7 @@
-"""What allauth needs of the outside and of our keys: requests to a sign-in service, and sealed secrets of apps.
+"""allauth adapters: HTTP requests to the SSO provider, and encryption of MFA secrets.
 
-Every request goes through the one HTTP module, so that OUTBOUND_ALLOW holds for a sign-in service as well: no
-private address, no redirect, at most ten seconds and 256 KB.
+All requests use the shared HTTP client, so OUTBOUND_ALLOW also applies to the SSO provider: no private addresses, no
+redirects, at most ten seconds and 256 KB.
 """
 
 from __future__ import annotations
@@ -21,38 +21,37 @@ from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
 LIMITS = http_client.Limits(total_seconds=10, max_bytes=262_144)
-SEALED_FOR = "second factor"
+MFA_ENCRYPTION_CONTEXT = "second factor"
 
 
-class Answered:
-    """An answer with the few names that allauth reads of one."""
+class RequestsResponse:
+    """The subset of the `requests.Response` interface that allauth uses."""
 
-    def __init__(self, answer: http_client.Answer) -> None:
-        self.status_code, self.headers, self.content = answer.status, answer.headers, answer.body
-        self.json, self._name = answer.json, answer.name
+    def __init__(self, response: http_client.Response) -> None:
+        self.status_code, self.headers, self.content = response.status, response.headers, response.body
+        self.json, self._name = response.json, response.name
 
     @property
     def text(self) -> str:
-        """Return the body as text."""
         return self.content.decode("utf-8", "replace")
 
     def raise_for_status(self) -> None:
-        """Raise OAuth2Error unless the answer is 2xx."""
+        """Raise OAuth2Error unless the status is 2xx."""
         if not 200 <= self.status_code < 300:
             raise OAuth2Error(f"{self._name} answered {self.status_code}.")
 
 
-class Session:
-    """What allauth calls a session of requests; each request stands alone here."""
+class RequestsSession:
+    """A stateless replacement for the `requests.Session` that allauth expects."""
 
-    def __enter__(self) -> Session:
+    def __enter__(self) -> RequestsSession:
         return self
 
-    def __exit__(self, *error: object) -> None:
-        """Nothing is kept open."""
+    def __exit__(self, *exc_info: object) -> None:
+        """There is nothing to close."""
 
-    def get(self, url: str, headers: Mapping[str, str] | None = None) -> Answered:
-        """Read an address. Raises OAuth2Error when no answer came."""
+    def get(self, url: str, headers: Mapping[str, str] | None = None) -> RequestsResponse:
+        """Send a GET request. Raises OAuth2Error if no response arrives."""
         return self._send("GET", url, dict(headers or {}))
 
     def request(
@@ -63,33 +62,36 @@ class Session:
         data: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
         auth: Any = None,
-    ) -> Answered:
-        """Send a form, with the client's name and secret in the header where `auth` says so."""
-        sent = {"Content-Type": "application/x-www-form-urlencoded", **(headers or {})}
+    ) -> RequestsResponse:
+        """Send a form-encoded request, with HTTP Basic client authentication if `auth` is given."""
+        request_headers = {"Content-Type": "application/x-www-form-urlencoded", **(headers or {})}
         if auth is not None:
-            pair = f"{auth.username}:{auth.password}".encode()
-            sent["Authorization"] = "Basic " + base64.b64encode(pair).decode()
-        return self._send(method, f"{url}?{urlencode(params)}" if params else url, sent, urlencode(data or {}).encode())
+            client_credentials = f"{auth.username}:{auth.password}".encode()
+            request_headers["Authorization"] = "Basic " + base64.b64encode(client_credentials).decode()
+        return self._send(
+            method, f"{url}?{urlencode(params)}" if params else url, request_headers, urlencode(data or {}).encode()
+        )
 
-    def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> Answered:
-        hidden = (single_sign_on.service().client_secret,)
-        request = http_client.Request("The sign-in service", method, url, headers, body, hidden, shown="sign-in")
+    def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> RequestsResponse:
+        secrets = (single_sign_on.get_config().client_secret,)
+        request = http_client.Request(
+            "The sign-in service", method, url, headers, body, secrets, display_path="sign-in"
+        )
         try:
-            return Answered(http_client.send(request, LIMITS))
+            return RequestsResponse(http_client.send(request, LIMITS))
         except ProviderError as error:
             raise OAuth2Error(str(error)) from error
 
 
-class SingleSignOnAdapter(single_sign_on.Adapter):
-    """Our rules of single sign-on, over our own HTTP module."""
+class SingleSignOnAdapter(single_sign_on.SocialAccountAdapter):
+    """The portal's SSO adapter, using the shared HTTP client."""
 
-    def get_requests_session(self) -> Session:
-        """Return what sends allauth's requests."""
-        return Session()
+    def get_requests_session(self) -> RequestsSession:
+        return RequestsSession()
 
 
 class SecondFactorAdapter(DefaultMFAAdapter):
-    """Keeps the secrets of authenticator apps sealed, and speaks in sentences."""
+    """MFA adapter that encrypts authenticator secrets and customises error messages."""
 
     error_messages = {
         **DefaultMFAAdapter.error_messages,
@@ -97,18 +99,17 @@ class SecondFactorAdapter(DefaultMFAAdapter):
     }
 
     def encrypt(self, text: str) -> str:
-        """Return the text sealed with the newest key of ENCRYPTION_KEYS."""
-        return credentials.seal(text, SEALED_FOR)
+        """Encrypt with the newest key in ENCRYPTION_KEYS."""
+        return credentials.encrypt(text, MFA_ENCRYPTION_CONTEXT)
 
     def decrypt(self, encrypted_text: str) -> str:
-        """Return what was sealed."""
-        return str(credentials.open_sealed(encrypted_text, SEALED_FOR))
+        return str(credentials.decrypt(encrypted_text, MFA_ENCRYPTION_CONTEXT))
 
     def generate_authenticator_name(self, user: Any, type: Any) -> str:
-        """Return what a passkey is called until its owner calls it otherwise."""
+        """Return the default name of a new passkey."""
         number = Authenticator.objects.filter(user=user, type=type).count() + 1
         return "Passkey" if number == 1 else f"Passkey {number}"
 
     def get_public_key_credential_rp_entity(self) -> dict[str, str]:
-        """Bind passkeys to the host of BASE_URL: the Host header of the request is not believed."""
-        return {"id": single_sign_on.own_host(), "name": "Rollback Portal"}
+        """Bind passkeys to the host of BASE_URL, because the request's Host header is not trusted."""
+        return {"id": single_sign_on.get_portal_host(), "name": "Rollback Portal"}

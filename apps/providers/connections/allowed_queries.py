@@ -1,4 +1,7 @@
-"""What the playbooks of an organisation ask databases in words of their own. The playbooks app registers them."""
+"""Allowlist of the database queries in an organisation's published playbooks.
+
+The playbooks app registers the source of these queries.
+"""
 
 from __future__ import annotations
 
@@ -7,26 +10,28 @@ from typing import Any
 
 from apps.providers import permissions
 from apps.timeline.isolation.foreign_keys import OrganisationRow
-from rollback_portal.sdk.contract import Call, Provider
+from rollback_portal.sdk.contract import ActionCall, Provider
 
-Known = Callable[[Any], Iterable[str]]
-_known: list[Known] = []
-
-
-def questions_come_from(known: Known) -> None:
-    """Register who knows the texts of an organisation's published playbooks. Called once, from an app's ready()."""
-    _known[:] = [known]
+QuerySource = Callable[[Any], Iterable[str]]
+_query_sources: list[QuerySource] = []
 
 
-def why_not_asked(owner: OrganisationRow, provider: Provider, call: Call, *, by: Any) -> str:
-    """Return why a call is not put to a database of the owner's organisation by hand, or an empty text.
+def register_query_source(source: QuerySource) -> None:
+    """Register the function that lists an organisation's published queries. Call it once, from ready()."""
+    _query_sources[:] = [source]
 
-    By words of their own somebody could read every row, so they are those of a published playbook, and `by` needs the
-    right to ask.
+
+def get_query_denial_reason(owner: OrganisationRow, provider: Provider, call: ActionCall, *, by: Any) -> str:
+    """Return why a manual query may not run in the owner's organisation, or an empty string.
+
+    An arbitrary query could read every row, so it must appear in a published playbook and `by` needs the query
+    permission.
     """
-    asked = {question.strip() for question in provider.questions(call)}
-    if asked and not permissions.may_ask(by, owner):
+    queries = {query.strip() for query in provider.questions(call)}
+    if queries and not permissions.may_ask(by, owner):
         return "You do not have permission to query databases by hand, so the database was not asked."
-    if not asked or asked <= {text.strip() for known in _known for text in known(owner.organisation_id)}:
+    if not queries or queries <= {
+        published_query.strip() for source in _query_sources for published_query in source(owner.organisation_id)
+    }:
         return ""
     return "No published playbook asks this, so the database was not asked. Publish the playbook that does."

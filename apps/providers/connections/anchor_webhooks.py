@@ -1,4 +1,4 @@
-"""Posts anchors of the record to the addresses in ANCHOR_WEBHOOKS, under the same rules as every other request."""
+"""Posts audit log anchors to the URLs in ANCHOR_WEBHOOKS, subject to the usual egress policy."""
 
 from __future__ import annotations
 
@@ -8,25 +8,25 @@ from apps.timeline.anchors import webhooks
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
 
-LIMITS = http_client.Limits(total_seconds=10, max_bytes=65536, cut=True)
+LIMITS = http_client.Limits(total_seconds=10, max_bytes=65536, truncate=True)
 
 
-def hand_on_anchors() -> int:
-    """Send every webhook the anchors that it has not taken yet; returns how many were taken."""
-    return webhooks.hand_on(_post)
+def deliver_anchors() -> int:
+    """Send each webhook its pending anchors and return the number accepted."""
+    return webhooks.deliver_pending(_post_anchor)
 
 
-def _post(url: str, line: bytes) -> None:
-    """Post one anchor. Raises NotTaken unless the answer is 2xx; the sentence names the host alone."""
+def _post_anchor(url: str, body: bytes) -> None:
+    """Post one anchor. Raises unless the response is 2xx; the error names only the host, not the full URL."""
     parts = urlsplit(url)
     name = f"Webhook {parts.hostname}"
-    secrets = tuple(word for word in (parts.path, parts.query) if len(word) > 1)
+    secrets = tuple(url_part for url_part in (parts.path, parts.query) if len(url_part) > 1)
     headers = {"Content-Type": "application/json"}
     try:
-        answer = http_client.send(
-            http_client.Request(name, "POST", url, headers, line, secrets, shown="anchor"), LIMITS
+        response = http_client.send(
+            http_client.Request(name, "POST", url, headers, body, secrets, display_path="anchor"), LIMITS
         )
     except ProviderError as error:
-        raise webhooks.NotTaken(str(error)) from None
-    if not answer.ok:
-        raise webhooks.NotTaken(f"{name} answered {answer.status}.")
+        raise webhooks.DeliveryError(str(error)) from None
+    if not response.ok:
+        raise webhooks.DeliveryError(f"{name} answered {response.status}.")

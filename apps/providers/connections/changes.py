@@ -1,6 +1,6 @@
-"""Lets other apps look before and after something changes where a connection leads, and say what they know of it.
+"""Hooks that let other apps react to changes of a connection's target and add remarks about it.
 
-What it leads to can change with its credentials, and with what a check is told of it.
+The target can also change with new credentials or with the findings of a connection check.
 """
 
 from __future__ import annotations
@@ -11,35 +11,35 @@ from typing import Any
 
 from apps.providers.models import Connection
 
-Around = Callable[[Connection], AbstractContextManager[None]]
-Remarks = Callable[[Any], Mapping[Any, Sequence[str]]]
-_around: list[Around] = []
-_remarks: list[Remarks] = []
+ChangeHook = Callable[[Connection], AbstractContextManager[None]]
+RemarkSource = Callable[[Any], Mapping[Any, Sequence[str]]]
+_change_hooks: list[ChangeHook] = []
+_remark_sources: list[RemarkSource] = []
 
 
-def offer_around(look: Around) -> None:
-    """Register who has something to do before and after. Called from an app's ready()."""
-    _around.append(look)
+def register_change_hook(hook: ChangeHook) -> None:
+    """Register a context manager that wraps every change. Call it from an app's ready()."""
+    _change_hooks.append(hook)
 
 
-def offer_remarks(ask: Remarks) -> None:
-    """Register who knows sentences about connections, by their id, given an organisation's id."""
-    _remarks.append(ask)
+def register_remark_source(source: RemarkSource) -> None:
+    """Register a function that takes an organisation ID and returns remarks by connection ID."""
+    _remark_sources.append(source)
 
 
 @contextmanager
-def around_a_change(connection: Connection) -> Iterator[None]:
-    """Stand around a change, in its transaction; enter it before the connection's row is locked."""
-    with ExitStack() as entered:
-        for look in _around:
-            entered.enter_context(look(connection))
+def run_change_hooks(connection: Connection) -> Iterator[None]:
+    """Wrap a change in the registered hooks. Enter it inside the transaction, before locking the row."""
+    with ExitStack() as stack:
+        for hook in _change_hooks:
+            stack.enter_context(hook(connection))
         yield
 
 
-def remarks_in(organisation_id: Any) -> dict[Any, list[str]]:
-    """Return what is to be said of the connections of an organisation, by their id."""
-    found: dict[Any, list[str]] = {}
-    for ask in _remarks:
-        for key, sentences in ask(organisation_id).items():
-            found.setdefault(key, []).extend(sentences)
-    return found
+def collect_remarks(organisation_id: Any) -> dict[Any, list[str]]:
+    """Return the remarks about an organisation's connections, by connection ID."""
+    remarks: dict[Any, list[str]] = {}
+    for source in _remark_sources:
+        for connection_id, messages in source(organisation_id).items():
+            remarks.setdefault(connection_id, []).extend(messages)
+    return remarks

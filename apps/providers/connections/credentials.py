@@ -1,8 +1,6 @@
-"""Seal credentials so that a copy of the database alone is useless, and a sealed text fits only the row it
-was made for.
+"""Encryption of credentials at rest: a database dump alone is useless, and a ciphertext fits only its row.
 
-The context (for example "connection:42") lies inside what is encrypted, because Fernet knows no associated
-data.
+The context (such as "connection:42") is part of the plaintext, because Fernet does not support associated data.
 """
 
 from __future__ import annotations
@@ -16,117 +14,121 @@ from django.conf import settings
 from django.utils.crypto import salted_hmac
 
 from apps.providers.models import Connection
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.contract import ConnectionConfig
 
-NEWEST, OLDER, LOST = "newest", "older", "lost"  # which key opens a sealed text; `lost`: none that there is
-
-
-class SealBroken(Exception):
-    """A sealed text cannot be opened, or belongs to another row; the text is a sentence for people."""
+NEWEST_KEY, OLDER_KEY, LOST_KEY = "newest", "older", "lost"  # which key decrypts a token; `lost`: none
 
 
-class KeysMissing(Exception):
-    """ENCRYPTION_KEYS is empty or wrong; the text is a sentence for people."""
+class DecryptionError(Exception):
+    """A token cannot be decrypted or belongs to another row. The message is shown to users."""
 
 
-def seal(value: Any, context: str) -> str:
-    """Return `value` (anything JSON can hold) sealed with the newest key, bound to `context`. Raises
-    KeysMissing.
-    """
-    plain = json.dumps({"context": context, "value": value}, separators=(",", ":"), ensure_ascii=False)
-    return _ring().encrypt(plain.encode()).decode()
+class EncryptionKeysError(Exception):
+    """ENCRYPTION_KEYS is empty or invalid. The message is shown to users."""
 
 
-def open_sealed(token: str, context: str) -> Any:
-    """Return what was sealed for `context`. Raises SealBroken or KeysMissing."""
+def encrypt(value: Any, context: str) -> str:
+    """Encrypt a JSON-serializable value with the newest key, bound to `context`. Raises EncryptionKeysError."""
+    plaintext = json.dumps({"context": context, "value": value}, separators=(",", ":"), ensure_ascii=False)
+    return _get_key_ring().encrypt(plaintext.encode()).decode()
+
+
+def decrypt(token: str, context: str) -> Any:
+    """Decrypt a token that was encrypted for `context`. Raises DecryptionError or EncryptionKeysError."""
     try:
-        opened = json.loads(_ring().decrypt(token.encode()))
+        envelope = json.loads(_get_key_ring().decrypt(token.encode()))
     except (InvalidToken, ValueError):
-        raise SealBroken(
+        raise DecryptionError(
             "The stored credentials cannot be opened: none of the keys in ENCRYPTION_KEYS fits. "
             "Put the old key back, or enter the credentials again."
         ) from None
-    if opened["context"] != context:
-        raise SealBroken("The stored credentials belong to another connection. Enter the credentials again.")
-    return opened["value"]
+    if envelope["context"] != context:
+        raise DecryptionError("The stored credentials belong to another connection. Enter the credentials again.")
+    return envelope["value"]
 
 
 def rotate(token: str) -> str:
-    """Return the sealed text sealed again with the newest key; its context stays. Raises SealBroken or
-    KeysMissing.
+    """Re-encrypt a token with the newest key, keeping its context.
+
+    Raises DecryptionError or EncryptionKeysError.
     """
     try:
-        return _ring().rotate(token.encode()).decode()
+        return _get_key_ring().rotate(token.encode()).decode()
     except InvalidToken:
-        raise SealBroken("The stored credentials cannot be opened: none of the keys in ENCRYPTION_KEYS fits.") from None
+        raise DecryptionError(
+            "The stored credentials cannot be opened: none of the keys in ENCRYPTION_KEYS fits."
+        ) from None
 
 
-def key_of(token: str, context: str = "") -> str:
-    """Return whether the `newest` key opens a sealed text, an `older` one, or none that there is (`lost`).
+def get_key_status(token: str, context: str = "") -> str:
+    """Return which key decrypts the token: `newest`, `older` or none (`lost`).
 
-    With a `context`, a text that was sealed for another one is lost as well.
+    If `context` is given, a token that was encrypted for another context is also `lost`.
     """
-    for number, key in enumerate(_keys()):
+    for index, key in enumerate(_load_keys()):
         with contextlib.suppress(InvalidToken):
-            opened = json.loads(key.decrypt(token.encode()))
-            if context and opened["context"] != context:
-                return LOST
-            return OLDER if number else NEWEST
-    return LOST
+            envelope = json.loads(key.decrypt(token.encode()))
+            if context and envelope["context"] != context:
+                return LOST_KEY
+            return OLDER_KEY if index else NEWEST_KEY
+    return LOST_KEY
 
 
-def fingerprints() -> list[str]:
-    """Return by what each key is known again, the newest first. Nobody finds a key by it."""
-    return [salted_hmac("known keys", "", secret=key, algorithm="sha256").hexdigest() for key in _texts()]
+def list_key_fingerprints() -> list[str]:
+    """Return a non-reversible fingerprint of each key, newest first."""
+    return [salted_hmac("known keys", "", secret=key, algorithm="sha256").hexdigest() for key in _get_key_strings()]
 
 
-def looks_sealed(value: Any) -> bool:
-    """Return whether a value is a text as `seal` makes them: the version, and four bytes of time that are 0."""
+def looks_encrypted(value: Any) -> bool:
+    """Return True if the value starts like a Fernet token: the version byte, then zero timestamp bytes."""
     return isinstance(value, str) and value.startswith("gAAAA")
 
 
-def _ring() -> MultiFernet:
-    return MultiFernet(_keys())
+def _get_key_ring() -> MultiFernet:
+    return MultiFernet(_load_keys())
 
 
-def _keys() -> list[Fernet]:
-    """Return the keys, the newest first; read each time, so that new keys need no more than a new setting."""
-    keys = _texts()
+def _load_keys() -> list[Fernet]:
+    """Return the keys, newest first. Not cached, so a settings change takes effect immediately."""
+    keys = _get_key_strings()
     if not keys:
-        raise KeysMissing("ENCRYPTION_KEYS is not set, so credentials can be neither stored nor used.")
+        raise EncryptionKeysError("ENCRYPTION_KEYS is not set, so credentials can be neither stored nor used.")
     try:
         return [Fernet(key) for key in keys]
     except ValueError:
-        raise KeysMissing(
+        raise EncryptionKeysError(
             "ENCRYPTION_KEYS holds a text that is not a key. Make one with: "
             "python -c 'from cryptography.fernet import Fernet; print(Fernet.generate_key().decode())'"
         ) from None
 
 
-def _texts() -> list[str]:
-    given = settings.ENCRYPTION_KEYS
-    keys = [key.strip().rstrip("=") for key in (given.split(",") if isinstance(given, str) else given)]
-    return [key + "=" * (-len(key) % 4) for key in keys if key]  # `cut -d=` and the like lose the end of a key
+def _get_key_strings() -> list[str]:
+    configured_keys = settings.ENCRYPTION_KEYS
+    keys = [
+        key.strip().rstrip("=")
+        for key in (configured_keys.split(",") if isinstance(configured_keys, str) else configured_keys)
+    ]
+    return [key + "=" * (-len(key) % 4) for key in keys if key]  # restore padding lost to `cut -d=` and the like
 
 
-def context_of(connection: Connection) -> str:
-    """Return what the seal of this connection is bound to, so that a sealed text fits no other row."""
+def get_encryption_context(connection: Connection) -> str:
+    """Return the context that binds a ciphertext to this connection's row."""
     return f"connection:{connection.pk}"
 
 
-def names_of_credentials(connection: Connection) -> frozenset[str]:
-    """Return which credentials are stored; none where they cannot be opened, so that all have to be entered again."""
+def get_credential_names(connection: Connection) -> frozenset[str]:
+    """Return the names of the stored credentials. Empty if decryption fails, so all must be re-entered."""
     try:
-        return frozenset(access(connection).credentials)
-    except (SealBroken, KeysMissing):
+        return frozenset(load_config(connection).credentials)
+    except (DecryptionError, EncryptionKeysError):
         return frozenset()
 
 
-def access(connection: Connection) -> Access:
-    """Return how to reach the account: its address, settings and opened credentials.
+def load_config(connection: Connection) -> ConnectionConfig:
+    """Return the connection's URL, settings and decrypted credentials.
 
-    Raises sealing.SealBroken or sealing.KeysMissing, both with a sentence for people.
+    Raises DecryptionError or EncryptionKeysError, both with a user-facing message.
     """
-    sealed = connection.sealed_credentials
-    opened = open_sealed(sealed, context_of(connection)) if sealed else {}
-    return Access(connection.base_url, connection.settings, opened, connection.name)
+    ciphertext = connection.sealed_credentials
+    decrypted = decrypt(ciphertext, get_encryption_context(connection)) if ciphertext else {}
+    return ConnectionConfig(connection.base_url, connection.settings, decrypted, connection.name)

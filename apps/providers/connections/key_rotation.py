@@ -1,8 +1,7 @@
-"""Seals everything that is stored with the newest key, so that an older one can be taken out of ENCRYPTION_KEYS.
+"""Re-encrypts stored secrets with the newest key, so that older keys can be removed from ENCRYPTION_KEYS.
 
-Credentials of connections and the secrets of authenticator apps and recovery codes are all that is sealed. Each
-organisation's connections, and each account's secret, are one transaction: what was done stays done, and a repetition
-goes on with the rest.
+Only connection credentials, authenticator app secrets and recovery codes are encrypted. Each organisation's
+connections, and each authenticator, use one transaction, so an interrupted rotation can be resumed.
 """
 
 from __future__ import annotations
@@ -16,105 +15,107 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation
 from apps.providers.connections import credentials
-from apps.providers.connections.credentials import LOST, NEWEST, OLDER
-from apps.providers.events import CREDENTIALS_RESEALED
+from apps.providers.connections.credentials import LOST_KEY, NEWEST_KEY, OLDER_KEY
+from apps.providers.events import CREDENTIALS_REENCRYPTED
 from apps.providers.models import Connection
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 
-SEALED = Authenticator.objects.exclude(type=Authenticator.Type.WEBAUTHN)  # a passkey has nothing secret here
+ENCRYPTED_AUTHENTICATORS = Authenticator.objects.exclude(type=Authenticator.Type.WEBAUTHN)  # passkeys store no secret
 
 
 @dataclass
-class Standing:
-    """How many sealed things there are by the key that opens them; `lost` names those that none opens."""
+class KeyUsage:
+    """Counts of encrypted secrets by the key that decrypts them. `lost` names those that no key decrypts."""
 
-    newest: int = 0
-    older: int = 0
+    current_count: int = 0
+    outdated_count: int = 0
     lost: list[str] = field(default_factory=list)
 
-    def add(self, key: str, name: str) -> None:
-        """Count one thing."""
-        if key == LOST:
-            self.lost.append(name)
-        elif key == OLDER:
-            self.older += 1
+    def add(self, key_status: str, label: str) -> None:
+        """Count one secret."""
+        if key_status == LOST_KEY:
+            self.lost.append(label)
+        elif key_status == OLDER_KEY:
+            self.outdated_count += 1
         else:
-            self.newest += 1
+            self.current_count += 1
 
 
-def standing() -> Standing:
-    """Open everything that is sealed once, and return what still needs an older key. Reads only. Raises KeysMissing."""
-    found = Standing()
-    for connection in _connections():
-        sealed, context = connection.sealed_credentials, credentials.context_of(connection)
-        found.add(credentials.key_of(sealed, context), _named(connection))
-    for factor in SEALED.select_related("user").order_by("pk"):
-        found.add(_key_of_all(_sealed_in(factor.data)), _named_factor(factor))
-    return found
+def get_key_usage() -> KeyUsage:
+    """Decrypt every secret to find which still need an older key. Read-only; raises EncryptionKeysError."""
+    usage = KeyUsage()
+    for connection in _get_encrypted_connections():
+        ciphertext, context = connection.sealed_credentials, credentials.get_encryption_context(connection)
+        usage.add(credentials.get_key_status(ciphertext, context), _describe_connection(connection))
+    for authenticator in ENCRYPTED_AUTHENTICATORS.select_related("user").order_by("pk"):
+        usage.add(_get_worst_key_status(_iter_tokens(authenticator.data)), _describe_authenticator(authenticator))
+    return usage
 
 
-def reseal() -> int:
-    """Seal with the newest key whatever an older one had sealed, and return how much that was.
+def reencrypt_all() -> int:
+    """Re-encrypt everything that uses an older key and return the count.
 
-    What no key opens is left as it is; `standing` names it. Raises KeysMissing.
+    Secrets that no key decrypts are left unchanged; `get_key_usage` lists them.
     """
     organisations = Organisation.objects.order_by("slug")
-    factors = SEALED.order_by("pk").values_list("pk", flat=True)
-    return sum(_reseal_connections(each) for each in organisations) + sum(_reseal_factor(pk) for pk in list(factors))
+    authenticator_ids = ENCRYPTED_AUTHENTICATORS.order_by("pk").values_list("pk", flat=True)
+    return sum(_reencrypt_connections(organisation) for organisation in organisations) + sum(
+        _reencrypt_authenticator(pk) for pk in list(authenticator_ids)
+    )
 
 
 @transaction.atomic
-def _reseal_connections(organisation: Organisation) -> int:
-    """Leave `Connection.version` alone: what was approved with these credentials stays approved."""
-    rows = _connections().filter(organisation=organisation).select_for_update(of=["self"], no_key=True)
-    older = [row for row in rows if credentials.key_of(row.sealed_credentials) == OLDER]
-    for connection in older:
+def _reencrypt_connections(organisation: Organisation) -> int:
+    """Does not bump `Connection.version`, so existing approvals stay valid."""
+    rows = _get_encrypted_connections().filter(organisation=organisation).select_for_update(of=["self"], no_key=True)
+    outdated = [row for row in rows if credentials.get_key_status(row.sealed_credentials) == OLDER_KEY]
+    for connection in outdated:
         connection.sealed_credentials = credentials.rotate(connection.sealed_credentials)
         connection.save(update_fields=["sealed_credentials"])
-    if older:
-        record(CREDENTIALS_RESEALED, organisation, by=SYSTEM, count=len(older))
-    return len(older)
+    if outdated:
+        record_event(CREDENTIALS_REENCRYPTED, organisation, by=SYSTEM, count=len(outdated))
+    return len(outdated)
 
 
 @transaction.atomic
-def _reseal_factor(key: Any) -> int:
-    factor = SEALED.select_for_update().filter(pk=key).first()
-    if factor is None or _key_of_all(_sealed_in(factor.data)) != OLDER:
+def _reencrypt_authenticator(authenticator_id: Any) -> int:
+    authenticator = ENCRYPTED_AUTHENTICATORS.select_for_update().filter(pk=authenticator_id).first()
+    if authenticator is None or _get_worst_key_status(_iter_tokens(authenticator.data)) != OLDER_KEY:
         return 0
-    factor.data = _resealed(factor.data)
-    factor.save(update_fields=["data"])
+    authenticator.data = _rotate_tokens(authenticator.data)
+    authenticator.save(update_fields=["data"])
     return 1
 
 
-def _connections() -> Any:
+def _get_encrypted_connections() -> Any:
     return Connection.objects.exclude(sealed_credentials="").select_related("organisation").order_by("pk")
 
 
-def _sealed_in(value: Any) -> Iterator[str]:
-    """Yield every sealed text within the data of an authenticator."""
+def _iter_tokens(value: Any) -> Iterator[str]:
+    """Yield every encrypted token in an authenticator's data."""
     if isinstance(value, dict | list):
-        for part in value.values() if isinstance(value, dict) else value:
-            yield from _sealed_in(part)
-    elif credentials.looks_sealed(value):
+        for child in value.values() if isinstance(value, dict) else value:
+            yield from _iter_tokens(child)
+    elif credentials.looks_encrypted(value):
         yield value
 
 
-def _resealed(value: Any) -> Any:
+def _rotate_tokens(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _resealed(part) for name, part in value.items()}
+        return {name: _rotate_tokens(child) for name, child in value.items()}
     if isinstance(value, list):
-        return [_resealed(part) for part in value]
-    return credentials.rotate(value) if credentials.looks_sealed(value) else value
+        return [_rotate_tokens(child) for child in value]
+    return credentials.rotate(value) if credentials.looks_encrypted(value) else value
 
 
-def _key_of_all(tokens: Iterable[str]) -> str:
-    keys = {credentials.key_of(token) for token in tokens}
-    return next((key for key in (LOST, OLDER) if key in keys), NEWEST)
+def _get_worst_key_status(tokens: Iterable[str]) -> str:
+    statuses = {credentials.get_key_status(token) for token in tokens}
+    return next((status for status in (LOST_KEY, OLDER_KEY) if status in statuses), NEWEST_KEY)
 
 
-def _named(connection: Connection) -> str:
+def _describe_connection(connection: Connection) -> str:
     return f"the connection “{connection.name}” of {connection.organisation.name}"
 
 
-def _named_factor(factor: Authenticator) -> str:
-    return f"the {factor.get_type_display().lower()} of {factor.user}"
+def _describe_authenticator(authenticator: Authenticator) -> str:
+    return f"the {authenticator.get_type_display().lower()} of {authenticator.user}"

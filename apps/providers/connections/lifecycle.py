@@ -1,4 +1,7 @@
-"""The life of a connection: connected, checked, its credentials replaced. They are never read back."""
+"""Connection lifecycle: create, check, update, replace credentials and remove.
+
+Credentials are never returned to users.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,18 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.providers import events, permissions
 from apps.providers.connections import validate
-from apps.providers.connections.changes import around_a_change
-from apps.providers.connections.credentials import KeysMissing, SealBroken, access, context_of, seal
+from apps.providers.connections.changes import run_change_hooks
+from apps.providers.connections.credentials import (
+    DecryptionError,
+    EncryptionKeysError,
+    encrypt,
+    get_encryption_context,
+    load_config,
+)
 from apps.providers.models import Connection
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
-from rollback_portal.sdk.contract import Access, Finding, Provider, ProviderError
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, Provider, ProviderError
 
 
 @transaction.atomic
@@ -30,29 +39,31 @@ def connect(
     settings: Mapping[str, Any] | None = None,
     credentials: Mapping[str, Any] | None = None,
 ) -> Connection:
-    """Store one account at a provider, its credentials sealed. Does not call the provider: `check` does.
+    """Create a connection with encrypted credentials. Does not call the provider; `check` does.
 
-    Raises Forbidden, Unacceptable (naming the field) or Refused when the name is taken.
+    Raises ForbiddenError, InvalidInputError (naming the field), or ApplicationError if the name is taken.
     """
-    permissions.may_connect(by).or_refuse()
-    wanted = validate.known_provider(provider)
+    permissions.may_connect(by).raise_if_denied()
+    adapter = validate.require_provider(provider)
     connection = Connection(
         organisation=organisation,
         created_by_id=by.pk,
-        provider=wanted.slug,
-        name=validate.checked_name(name),
-        base_url=_address(wanted, base_url),
-        settings=validate.checked_fields(wanted.settings, settings or {}, "settings"),
+        provider=adapter.slug,
+        name=validate.clean_name(name),
+        base_url=_validate_base_url(adapter, base_url),
+        settings=validate.clean_fields(adapter.settings, settings or {}, "settings"),
     )
-    entered = validate.checked_fields(wanted.credentials, credentials or {}, "credentials")
-    validate.refuse_shared_account(wanted, Access(connection.base_url, connection.settings, entered))
-    connection.sealed_credentials = _sealed(connection, entered)
+    clean_credentials = validate.clean_fields(adapter.credentials, credentials or {}, "credentials")
+    validate.reject_shared_account(
+        adapter, ConnectionConfig(connection.base_url, connection.settings, clean_credentials)
+    )
+    connection.sealed_credentials = _encrypt_credentials(connection, clean_credentials)
     _insert(connection)
-    record(
+    record_event(
         events.CREATED,
         connection,
         by=by,
-        provider=wanted.name,
+        provider=adapter.name,
         name=connection.name,
         base_url=connection.base_url,
     )
@@ -60,30 +71,30 @@ def connect(
 
 
 def check(connection: Connection, *, by: Any) -> Connection:
-    """Ask the provider whether we may sign in and act, and keep its findings; changes nothing outside.
+    """Run the provider's read-only connection check and store the findings.
 
-    Not one transaction, because the provider is called in the middle. Raises Forbidden, or Refused when the
-    credentials were replaced meanwhile.
+    Not atomic, because it calls the provider. Raises ForbiddenError, or ApplicationError if the credentials were
+    replaced in the meantime.
     """
-    permissions.may_check(by, connection).or_refuse()
+    permissions.may_check(by, connection).raise_if_denied()
     connection = Connection.objects.get(pk=connection.pk)
-    return _keep_findings(connection, _ask(connection), by)
+    return _save_findings_with_hooks(connection, _run_provider_check(connection), by)
 
 
 @transaction.atomic
 def replace_credentials(
-    connection: Connection, *, by: Person, credentials: Mapping[str, Any], kept: Collection[str] = ()
+    connection: Connection, *, by: Person, credentials: Mapping[str, Any], retained_names: Collection[str] = ()
 ) -> Connection:
-    """Seal new credentials in place of the old ones; the findings of the old ones no longer count.
+    """Encrypt and store new credentials, and clear the findings of the last check.
 
-    `kept` names the old ones that stay. Raises Forbidden or Unacceptable (naming the field).
+    `retained_names` lists existing credentials to keep. Raises ForbiddenError or InvalidInputError (naming the field).
     """
-    with around_a_change(connection):
-        return _replaced(connection, by, credentials, kept)
+    with run_change_hooks(connection):
+        return _store_credentials(connection, by, credentials, retained_names)
 
 
 @transaction.atomic
-def change(
+def update(
     connection: Connection,
     *,
     by: Any,
@@ -91,50 +102,51 @@ def change(
     base_url: str | None = None,
     settings: Mapping[str, Any] | None = None,
 ) -> Connection:
-    """Change what is given and leave the rest. Raises Forbidden, Unacceptable (naming the field) or Refused.
+    """Update the given fields. Raises ForbiddenError, InvalidInputError or ApplicationError.
 
-    Where it leads elsewhere, its findings no longer count, and plans that were approved with it ask again.
+    Changing the URL or settings clears the findings and bumps the version, so approved plans need a new approval.
     """
-    with around_a_change(connection):
+    with run_change_hooks(connection):
         connection = Connection.objects.select_for_update().get(pk=connection.pk)
-        permissions.may_connect(by).or_refuse()
-        wanted = validate.known_provider(connection.provider)
-        before = (connection.base_url, connection.settings)
-        renamed = connection.name if name is None else validate.checked_name(name)
+        permissions.may_connect(by).raise_if_denied()
+        adapter = validate.require_provider(connection.provider)
+        old_target = (connection.base_url, connection.settings)
+        new_name = connection.name if name is None else validate.clean_name(name)
         if base_url is not None:
-            connection.base_url = _address(wanted, base_url)
+            connection.base_url = _validate_base_url(adapter, base_url)
         if settings is not None:
-            connection.settings = validate.checked_fields(wanted.settings, settings, "settings")
-        changes = [f"it is called “{renamed}” now"] if renamed != connection.name else []
-        connection.name = renamed
-        if before != (connection.base_url, connection.settings):
-            if wanted.signs_in_as_portal(Access(connection.base_url, connection.settings, {})):
-                validate.refuse_shared_account(wanted, access(connection))
+            connection.settings = validate.clean_fields(adapter.settings, settings, "settings")
+        changes = [f"it is called “{new_name}” now"] if new_name != connection.name else []
+        connection.name = new_name
+        if old_target != (connection.base_url, connection.settings):
+            if adapter.signs_in_as_portal(ConnectionConfig(connection.base_url, connection.settings, {})):
+                validate.reject_shared_account(adapter, load_config(connection))
             changes.append("where it leads")
             connection.version += 1
             connection.checked_at, connection.check_ok, connection.findings = None, None, []
         if changes:
             _save(connection)
-            record(events.CHANGED, connection, by=by, name=connection.name, changes=" and ".join(changes))
+            record_event(events.CHANGED, connection, by=by, name=connection.name, changes=" and ".join(changes))
     return connection
 
 
 @transaction.atomic
 def remove(connection: Connection, *, by: Any) -> None:
-    """Erase its credentials and take it off every list; what was sent through it stays on record.
+    """Soft-delete the connection and erase its credentials. The history of what it sent is kept.
 
-    Raises Forbidden, or Refused while an environment uses it.
+    Raises ForbiddenError, or ApplicationError while an environment uses it.
     """
-    with around_a_change(connection):
+    with run_change_hooks(connection):
         connection = Connection.objects.select_for_update().get(pk=connection.pk)
-        permissions.may_connect(by).or_refuse()
-        if use := connection.uses.select_related("environment__service").order_by("role").first():
-            raise Refused(
-                f"{use.environment} uses “{connection.name}” for {use.role}. Choose another connection there first. "
+        permissions.may_connect(by).raise_if_denied()
+        if usage := connection.uses.select_related("environment__service").order_by("role").first():
+            raise ApplicationError(
+                f"{usage.environment} uses “{connection.name}” for {usage.role}. "
+                "Choose another connection there first. "
                 "Nothing was changed.",
                 code="in_use",
             )
-        record(events.REMOVED, connection, by=by, name=connection.name)
+        record_event(events.REMOVED, connection, by=by, name=connection.name)
         now = timezone.now()
         connection.name = f"{connection.name[:80]} (removed {now:%Y-%m-%d %H:%M:%S})"
         connection.sealed_credentials, connection.removed_at = "", now
@@ -142,35 +154,39 @@ def remove(connection: Connection, *, by: Any) -> None:
         connection.save()
 
 
-def _replaced(connection: Connection, by: Person, credentials: Mapping[str, Any], kept: Collection[str]) -> Connection:
+def _store_credentials(
+    connection: Connection, by: Person, credentials: Mapping[str, Any], retained_names: Collection[str]
+) -> Connection:
     connection = Connection.objects.select_for_update().get(pk=connection.pk)
-    permissions.may_connect(by).or_refuse()
-    wanted = validate.known_provider(connection.provider)
-    old = access(connection).credentials if kept else {}
-    given = {**{name: old[name] for name in kept if name in old}, **credentials}
-    checked = validate.checked_fields(wanted.credentials, given, "credentials")
-    validate.refuse_shared_account(wanted, Access(connection.base_url, connection.settings, checked))
-    connection.sealed_credentials = _sealed(connection, checked)
+    permissions.may_connect(by).raise_if_denied()
+    adapter = validate.require_provider(connection.provider)
+    old_credentials = load_config(connection).credentials if retained_names else {}
+    merged = {**{name: old_credentials[name] for name in retained_names if name in old_credentials}, **credentials}
+    clean_credentials = validate.clean_fields(adapter.credentials, merged, "credentials")
+    validate.reject_shared_account(
+        adapter, ConnectionConfig(connection.base_url, connection.settings, clean_credentials)
+    )
+    connection.sealed_credentials = _encrypt_credentials(connection, clean_credentials)
     connection.version += 1
     connection.checked_at, connection.check_ok, connection.findings = None, None, []
     connection.save()
-    record(events.CREDENTIALS_REPLACED, connection, by=by, name=connection.name, version=connection.version)
+    record_event(events.CREDENTIALS_REPLACED, connection, by=by, name=connection.name, version=connection.version)
     return connection
 
 
-def _address(wanted: Provider, base_url: str) -> str:
-    checked = validate.checked_base_url(base_url, wanted.address_schemes)
-    needed = wanted.address_schemes and wanted.address_required and not wanted.default_base_url
-    if needed and not checked:
-        raise Unacceptable("This provider has no address of its own: give one.", field="base_url")
-    return checked
+def _validate_base_url(adapter: Provider, base_url: str) -> str:
+    clean_url = validate.clean_base_url(base_url, adapter.address_schemes)
+    is_required = adapter.address_schemes and adapter.address_required and not adapter.default_base_url
+    if is_required and not clean_url:
+        raise InvalidInputError("This provider has no address of its own: give one.", field="base_url")
+    return clean_url
 
 
-def _sealed(connection: Connection, credentials: Mapping[str, Any]) -> str:
+def _encrypt_credentials(connection: Connection, credentials: Mapping[str, Any]) -> str:
     try:
-        return seal(dict(credentials), context_of(connection))
-    except KeysMissing as error:
-        raise Refused(f"{error} Nothing was saved.", code="keys_missing")
+        return encrypt(dict(credentials), get_encryption_context(connection))
+    except EncryptionKeysError as error:
+        raise ApplicationError(f"{error} Nothing was saved.", code="keys_missing")
 
 
 def _insert(connection: Connection) -> None:
@@ -182,42 +198,46 @@ def _save(connection: Connection, *, force_insert: bool = False) -> None:
         with transaction.atomic():
             connection.save(force_insert=force_insert)
     except IntegrityError:
-        raise Refused(f"There is already a connection called “{connection.name}”. Choose another name.", field="name")
+        raise ApplicationError(
+            f"There is already a connection called “{connection.name}”. Choose another name.", field="name"
+        )
 
 
-def _ask(connection: Connection) -> list[Finding]:
+def _run_provider_check(connection: Connection) -> list[Finding]:
     try:
-        return validate.known_provider(connection.provider).check(access(connection))
-    except (ProviderError, SealBroken, KeysMissing) as error:
+        return validate.require_provider(connection.provider).check(load_config(connection))
+    except (ProviderError, DecryptionError, EncryptionKeysError) as error:
         return [Finding("error", str(error), "connection")]
 
 
 @transaction.atomic
-def _keep_findings(connection: Connection, findings: list[Finding], by: Person) -> Connection:
-    with around_a_change(connection):  # the service may have told another name of what it leads to
-        return _kept(connection, findings, by)
+def _save_findings_with_hooks(connection: Connection, findings: list[Finding], by: Person) -> Connection:
+    with run_change_hooks(connection):  # the provider may have reported a new name for the target
+        return _save_findings(connection, findings, by)
 
 
-def _kept(connection: Connection, findings: list[Finding], by: Person) -> Connection:
-    fresh = Connection.objects.select_for_update().get(pk=connection.pk)
-    if fresh.version != connection.version:
-        raise Refused("The credentials were replaced while they were being checked. Check again.")
-    fresh.findings = [_as_json(finding) for finding in findings]
-    fresh.check_ok = not any(finding.level == "error" for finding in findings)
-    fresh.checked_at = timezone.now()
-    fresh.save(update_fields=["findings", "check_ok", "checked_at"])
-    record(events.CHECKED, fresh, by=by, name=fresh.name, result=_result(findings))
-    return fresh
+def _save_findings(connection: Connection, findings: list[Finding], by: Person) -> Connection:
+    locked_connection = Connection.objects.select_for_update().get(pk=connection.pk)
+    if locked_connection.version != connection.version:
+        raise ApplicationError("The credentials were replaced while they were being checked. Check again.")
+    locked_connection.findings = [_finding_as_json(finding) for finding in findings]
+    locked_connection.check_ok = not any(finding.level == "error" for finding in findings)
+    locked_connection.checked_at = timezone.now()
+    locked_connection.save(update_fields=["findings", "check_ok", "checked_at"])
+    record_event(
+        events.CHECKED, locked_connection, by=by, name=locked_connection.name, result=_summarize_findings(findings)
+    )
+    return locked_connection
 
 
-def _as_json(finding: Finding) -> dict[str, Any]:
-    said = {"level": finding.level, "message": finding.message, "code": finding.code}
-    return {**said, "names": dict(finding.names)} if finding.names else said
+def _finding_as_json(finding: Finding) -> dict[str, Any]:
+    fields = {"level": finding.level, "message": finding.message, "code": finding.code}
+    return {**fields, "names": dict(finding.names)} if finding.names else fields
 
 
-def _result(findings: list[Finding]) -> str:
-    wrong = [finding.message for finding in findings if finding.level == "error"]
-    if wrong:
-        return f"it cannot be used ({wrong[0].rstrip('.')})"
-    warnings = sum(finding.level == "warning" for finding in findings)
-    return "it can be used" + (f", with {warnings} to look at" if warnings else "")
+def _summarize_findings(findings: list[Finding]) -> str:
+    errors = [finding.message for finding in findings if finding.level == "error"]
+    if errors:
+        return f"it cannot be used ({errors[0].rstrip('.')})"
+    warning_count = sum(finding.level == "warning" for finding in findings)
+    return "it can be used" + (f", with {warning_count} to look at" if warning_count else "")

@@ -1,4 +1,4 @@
-"""Hold a line open for every connection that is set up for one, and take in what comes over it."""
+"""Keeps a socket open for every connection configured for one, and processes the events it receives."""
 
 from __future__ import annotations
 
@@ -12,101 +12,110 @@ from django.db import DatabaseError, connections
 
 from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.timeline.database_errors import log_database_error
-from rollback_portal.sdk.capabilities.inbound_events import Going, Listening
+from rollback_portal.sdk.capabilities.inbound_events import ShouldContinue, SupportsSocketEvents
 from rollback_portal.sdk.contract import ProviderError
 
 logger = logging.getLogger(__name__)
 
-LOOK_SECONDS = 10.0  # until a new connection, or new credentials of an old one, are noticed
-FIRST_WAIT_SECONDS, LONGEST_WAIT_SECONDS = 1.0, 60.0
+POLL_INTERVAL_SECONDS = 10.0  # delay until new connections or credentials are noticed
+MIN_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 1.0, 60.0
 
 
-def keep_lines(stop: threading.Event) -> None:
-    """Hold the lines until `stop` is set. Several processes may do this: what comes twice counts once."""
-    holders: dict[UUID, threading.Thread] = {}
-    while not stop.is_set():
-        for pk in _candidates():
-            if pk not in holders or not holders[pk].is_alive():
-                holders[pk] = threading.Thread(target=_hold, args=(pk, stop), daemon=True, name=f"line-{pk}")
-                holders[pk].start()
+def run_listeners(stop_event: threading.Event) -> None:
+    """Run one listener thread per connection until `stop_event` is set.
+
+    Safe to run in several processes, because deliveries are deduplicated.
+    """
+    threads: dict[UUID, threading.Thread] = {}
+    while not stop_event.is_set():
+        for pk in _list_socket_connection_ids():
+            if pk not in threads or not threads[pk].is_alive():
+                threads[pk] = threading.Thread(
+                    target=_listen_with_backoff, args=(pk, stop_event), daemon=True, name=f"line-{pk}"
+                )
+                threads[pk].start()
         connections.close_all()
-        stop.wait(LOOK_SECONDS)
-    for holder in holders.values():
-        holder.join()
+        stop_event.wait(POLL_INTERVAL_SECONDS)
+    for thread in threads.values():
+        thread.join()
 
 
-def _candidates() -> list[UUID]:
-    """Return the connections whose line is to be held: set up for one. None while Postgres cannot be asked."""
-    slugs = [provider.slug for provider in registry.providers() if isinstance(provider, Listening)]
+def _list_socket_connection_ids() -> list[UUID]:
+    """Return the IDs of connections configured for a socket, or an empty list if Postgres is unavailable."""
+    slugs = [provider.slug for provider in registry.list_providers() if isinstance(provider, SupportsSocketEvents)]
     try:
-        return [each.pk for each in Connection.objects.filter(provider__in=slugs, removed_at=None) if _has_line(each)]
+        return [
+            connection.pk
+            for connection in Connection.objects.filter(provider__in=slugs, removed_at=None)
+            if _is_socket_configured(connection)
+        ]
     except DatabaseError as error:
         log_database_error(logger, error, "Listing the connections to listen on")
         return []
 
 
-def _has_line(connection: Connection) -> bool:
-    provider: Any = registry.provider(connection.provider)
+def _is_socket_configured(connection: Connection) -> bool:
+    provider: Any = registry.get_provider(connection.provider)
     try:
-        return bool(provider.has_line(credentials.access(connection)))
-    except (SealBroken, KeysMissing) as error:
+        return bool(provider.has_line(credentials.load_config(connection)))
+    except (DecryptionError, EncryptionKeysError) as error:
         logger.warning("Whether the connection %s has a line cannot be told: %s", connection.pk, error)
         return False
 
 
-def _hold(pk: UUID, stop: threading.Event) -> None:
-    """Hold one connection's line until it is not wanted any more; after trouble wait longer each time."""
-    wait = FIRST_WAIT_SECONDS
+def _listen_with_backoff(pk: UUID, stop_event: threading.Event) -> None:
+    """Keep a connection's socket open while it is needed, reconnecting with exponential backoff."""
+    backoff = MIN_BACKOFF_SECONDS
     try:
-        while not stop.is_set():
-            started = time.monotonic()
+        while not stop_event.is_set():
+            started_at = time.monotonic()
             try:
-                if not _held_once(pk, stop):
+                if not _listen_once(pk, stop_event):
                     return
-            except (ProviderError, SealBroken, KeysMissing) as error:
+            except (ProviderError, DecryptionError, EncryptionKeysError) as error:
                 logger.warning("The line of the connection %s: %s", pk, error)
-            if time.monotonic() - started > LONGEST_WAIT_SECONDS:
-                wait = FIRST_WAIT_SECONDS
-            stop.wait(wait)
-            wait = min(2 * wait, LONGEST_WAIT_SECONDS)
+            if time.monotonic() - started_at > MAX_BACKOFF_SECONDS:
+                backoff = MIN_BACKOFF_SECONDS
+            stop_event.wait(backoff)
+            backoff = min(2 * backoff, MAX_BACKOFF_SECONDS)
     finally:
         connections.close_all()
 
 
-def _held_once(pk: UUID, stop: threading.Event) -> bool:
-    """Hold the line once, until it ends. False where there is none to hold."""
+def _listen_once(pk: UUID, stop_event: threading.Event) -> bool:
+    """Listen until the socket closes. Return False if the connection no longer needs one."""
     connection = Connection.objects.filter(pk=pk).first()
     if connection is None:
         return False
-    provider: Any = registry.provider(connection.provider)
-    access = credentials.access(connection)
+    provider: Any = registry.get_provider(connection.provider)
+    access = credentials.load_config(connection)
     if not provider.has_line(access):
         return False
 
-    def take(body: bytes) -> str | None:
+    def handle_delivery(body: bytes) -> str | None:
         try:
-            return webhooks.receive_over_line(connection, body).reply
-        except webhooks.Unreadable:
+            return webhooks.receive_from_socket(connection, body).reply
+        except webhooks.InvalidPayloadError:
             logger.warning("What came over the line of the connection %s cannot be read; its bytes were kept.", pk)
             return None
 
-    provider.listen(access, take, _going(connection, stop))
+    provider.listen(access, handle_delivery, _build_continue_check(connection, stop_event))
     return True
 
 
-def _going(connection: Connection, stop: threading.Event) -> Going:
-    """Return whether to go on: nobody has stopped us, and the credentials are still the same ones."""
-    looked = time.monotonic()
-    same = True
+def _build_continue_check(connection: Connection, stop_event: threading.Event) -> ShouldContinue:
+    """Return a callback that is True until shutdown or until the connection's version changes."""
+    checked_at = time.monotonic()
+    is_unchanged = True
 
-    def going() -> bool:
-        nonlocal looked, same
-        if time.monotonic() - looked > LOOK_SECONDS:
-            looked = time.monotonic()
-            same = Connection.objects.filter(pk=connection.pk, version=connection.version).exists()
-        return same and not stop.is_set()
+    def should_continue() -> bool:
+        nonlocal checked_at, is_unchanged
+        if time.monotonic() - checked_at > POLL_INTERVAL_SECONDS:
+            checked_at = time.monotonic()
+            is_unchanged = Connection.objects.filter(pk=connection.pk, version=connection.version).exists()
+        return is_unchanged and not stop_event.is_set()
 
-    return going
+    return should_continue

@@ -1,4 +1,4 @@
-"""What a connection acts on, out of its settings, its credentials where only they say it, and what a check was told."""
+"""Identifies the accounts a connection acts on, from its settings, credentials and latest check."""
 
 from __future__ import annotations
 
@@ -10,36 +10,40 @@ from apps.accounts.models import Person
 from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from rollback_portal.sdk.account_identity.account import ANYTHING, Account
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.account_identity.account import WILDCARD_KIND, Account
+from rollback_portal.sdk.contract import ConnectionConfig
 
 logger = logging.getLogger(__name__)
 
 
-def accounts_of(connection: Connection) -> tuple[Account, ...]:
-    """Return the accounts, projects or databases that a connection acts on. Asks nobody outside.
+def get_target_accounts(connection: Connection) -> tuple[Account, ...]:
+    """Return the accounts, projects or databases that a connection acts on. Makes no network calls.
 
-    Where only the service can tell (a project by its id, or by its name), the last check has told.
+    Names that only the provider knows, such as a project's ID or name, come from the latest check.
     """
-    provider = registry.provider(connection.provider)
-    access = Access(connection.base_url, connection.settings, {}, connection.name)
+    provider = registry.get_provider(connection.provider)
+    access = ConnectionConfig(connection.base_url, connection.settings, {}, connection.name)
     if provider.account_in_credentials:
-        with suppress(credentials.SealBroken, credentials.KeysMissing):  # nobody can act with them either
-            access = credentials.access(connection)
+        with suppress(
+            credentials.DecryptionError, credentials.EncryptionKeysError
+        ):  # the credentials are unusable for actions too
+            access = credentials.load_config(connection)
     try:
-        first, *others = provider.accounts(access) or (None,)
-    except Exception:  # a freeze asks this, and must hold whatever somebody has entered
+        primary, *others = provider.accounts(access) or (None,)
+    except Exception:  # freezes rely on this and must hold for any user input
         logger.exception("What the connection %s acts on cannot be told: all under its address counts.", connection.pk)
-        return (Account.of(ANYTHING, connection.base_url or provider.default_base_url),)
-    if first is None:
+        return (Account.from_names(WILDCARD_KIND, connection.base_url or provider.default_base_url),)
+    if primary is None:
         return ()
-    told = {sort: name for finding in connection.findings for sort, name in finding.get("names", {}).items()}
-    return (first.also_called(told), *others)
+    reported_names = {
+        name_kind: name for finding in connection.findings for name_kind, name in finding.get("names", {}).items()
+    }
+    return (primary.with_names(reported_names), *others)
 
 
-def signed_in_as(person: Person) -> str:
-    """Say which connection acts under somebody's address, and what to do about it; empty where none does."""
-    for connection in Connection.objects.kept(person.organisation_id):
+def get_email_in_use_message(person: Person) -> str:
+    """Return an error message if a connection uses the person's email, otherwise an empty string."""
+    for connection in Connection.objects.active_in(person.organisation_id):
         if person.email.lower() in json.dumps(connection.settings, ensure_ascii=False).lower():
             return (
                 f"The connection “{connection.name}” works with the address {person.email}. Nothing was changed. Give "

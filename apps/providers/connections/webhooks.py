@@ -1,7 +1,7 @@
-"""Take in what providers send by themselves: signed, kept as bytes before it is read, and counted once.
+"""Inbound webhook processing: verify the signature, store the raw body, then process it exactly once.
 
-A delivery is taken in two transactions. The first keeps its bytes, the second writes down that this delivery was taken,
-and does everything that follows. In between its provider may be asked for more. After a crash there it is sent again.
+Two transactions are used. The first stores the raw body; the second marks the delivery as processed and applies all its
+effects. The provider may be queried for details in between. After a crash at that point, the provider redelivers.
 """
 
 from __future__ import annotations
@@ -13,198 +13,215 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
-from functools import cache as remembered
+from functools import cache as memoize
 from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.db import connection as database
+from django.db import connection as db_connection
 from django.db import transaction
 from django.dispatch import Signal
 from django.urls import reverse
 
 from apps.accounts import attempt_counter, rest_api
-from apps.accounts.rest_api import TooOften
+from apps.accounts.rest_api import RateLimitError
 from apps.providers import events, registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection, Receipt
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.ids import new_id
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, Hook
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
 logger = logging.getLogger(__name__)
 
-# connection=…, delivery=… (its id), event=… (its kind), told=… (what it says, an object): sent in the transaction that
-# takes the delivery, once for each. Whoever receives it must be quick: some senders wait for three seconds only.
-# A receiver may return a text: what the sender is answered, where the sender shows answers to people.
+# Arguments: connection, delivery (its ID), event (its type) and told (the payload). Sent once per delivery, inside the
+# transaction that records it. Receivers must be fast, because some senders time out after three seconds. A receiver may
+# return a string to use as the reply, for senders that show replies to users.
 hook_received = Signal()
 WINDOW_SECONDS = 60
-DELIVERIES_PER_WINDOW = 18_000  # 300 each second, half as many again as must always be taken
-LONGEST_TEXT = 200  # characters of an id or a kind of event
-NOBODYS = Hook("X-Signature", "sha256", (), ())  # what an unknown provider is measured by
-TAKE = """
+MAX_DELIVERIES_PER_WINDOW = 18_000  # 300 per second, 1.5 times the required throughput
+MAX_LABEL_LENGTH = 200  # for a delivery ID or event type
+FALLBACK_SCHEME = WebhookScheme("X-Signature", "sha256", (), ())  # used for unknown providers
+INSERT_DELIVERY_SQL = """
 INSERT INTO providers_delivery (id, organisation_id, connection_id, delivery_id, event, taken_at)
 VALUES (%s, %s, %s, %s, %s, clock_timestamp())
 ON CONFLICT (organisation_id, connection_id, delivery_id) DO NOTHING
 """
 
 
-class Unsigned(Exception):
-    """Nobody we know has signed this; whether there is such an address at all is not said."""
+class InvalidSignatureError(Exception):
+    """The signature is invalid or the URL is unknown. The two cases are deliberately indistinguishable."""
 
 
-class Unreadable(Exception):
-    """It is signed, and it is not an object."""
+class InvalidPayloadError(Exception):
+    """The signature is valid, but the body is not a JSON object."""
 
 
 @dataclass(frozen=True)
-class Taken:
-    """How a delivery was taken in: whether it is a new one, and what its sender wants back (None: it does not mind)."""
+class DeliveryResult:
+    """Whether a delivery was new, and the reply that its sender expects (None if any will do)."""
 
-    new: bool
+    is_new: bool
     reply: str | None = None
 
 
-def receive(slug: str, source: str, headers: Mapping[str, str], body: bytes) -> Taken:
-    """Take in one delivery of the provider `slug` for the connection `source`.
+def receive(slug: str, connection_id: str, headers: Mapping[str, str], body: bytes) -> DeliveryResult:
+    """Process one webhook delivery from the provider `slug`.
 
-    Raises Unsigned and TooOften before anything is kept, Unreadable after the bytes were.
+    Signature and rate limit errors are raised before anything is stored; InvalidPayloadError after the raw body is.
     """
-    if (hook := _hook_of(slug)) and hook.is_courtesy(body):
-        return Taken(new=False, reply="")
-    connection, hook = _signer(slug, source, headers, body)
-    _count(connection)
-    keep(connection, body)
-    told = hook.completed(_read(hook, headers, body), lambda: credentials.access(connection))
-    return _take(connection, hook, headers, body, told)
+    if (scheme := _get_scheme(slug)) and scheme.is_courtesy(body):
+        return DeliveryResult(is_new=False, reply="")
+    connection, scheme = _authenticate(slug, connection_id, headers, body)
+    _enforce_rate_limit(connection)
+    store_raw_body(connection, body)
+    payload = scheme.completed(_parse_payload(scheme, headers, body), lambda: credentials.load_config(connection))
+    return _process_delivery(connection, scheme, headers, body, payload)
 
 
-def receive_over_line(connection: Connection, body: bytes) -> Taken:
-    """Take in one delivery that came over a line which we opened ourselves, so that it needs no signature.
+def receive_from_socket(connection: Connection, body: bytes) -> DeliveryResult:
+    """Process a delivery from a socket that the portal opened, which needs no signature.
 
-    Raises TooOften and Unreadable as `receive` does. A delivery that came signed as well counts once.
+    Raises the same rate limit and payload errors as `receive`. A delivery that also arrives by webhook counts once.
     """
-    hook = _hook_of(connection.provider) or NOBODYS
-    _count(connection)
-    keep(connection, body)
-    return _take(connection, hook, {}, body, _read(hook, {}, body))
+    scheme = _get_scheme(connection.provider) or FALLBACK_SCHEME
+    _enforce_rate_limit(connection)
+    store_raw_body(connection, body)
+    return _process_delivery(connection, scheme, {}, body, _parse_payload(scheme, {}, body))
 
 
 def get_body_limit(slug: str) -> int:
     """Return the size in bytes of the largest delivery that the provider may send."""
-    return (_hook_of(slug) or NOBODYS).max_body_bytes or settings.DATA_UPLOAD_MAX_MEMORY_SIZE
+    return (_get_scheme(slug) or FALLBACK_SCHEME).max_body_bytes or settings.DATA_UPLOAD_MAX_MEMORY_SIZE
 
 
-def connection_exists(slug: str, source: str) -> bool:
+def connection_exists(slug: str, connection_id: str) -> bool:
     """Return whether a webhook URL belongs to a connection."""
-    return _connection(slug, source) is not None
+    return _find_connection(slug, connection_id) is not None
 
 
-def _count(connection: Connection) -> None:
-    """Count one delivery of this minute, in Postgres; one connection that floods us holds up no other."""
+def _enforce_rate_limit(connection: Connection) -> None:
+    """Count the delivery in Postgres. The limit is per connection, so one flood does not block the others."""
     now = time.time()
     key = f"deliveries:{connection.pk}:{int(now // WINDOW_SECONDS)}"
-    deliveries = attempt_counter.count(key, timedelta(seconds=2 * WINDOW_SECONDS))
-    if deliveries > DELIVERIES_PER_WINDOW:
-        wait = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
-        raise TooOften(
-            f"More than {DELIVERIES_PER_WINDOW} deliveries in a minute. Send again in {wait} s.", retry_after=wait
+    delivery_count = attempt_counter.increment(key, timedelta(seconds=2 * WINDOW_SECONDS))
+    if delivery_count > MAX_DELIVERIES_PER_WINDOW:
+        retry_after = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
+        raise RateLimitError(
+            f"More than {MAX_DELIVERIES_PER_WINDOW} deliveries in a minute. Send again in {retry_after} s.",
+            retry_after=retry_after,
         )
 
 
-def keep(connection: Connection, body: bytes) -> None:
-    """Keep the bytes of a signed delivery; the same bytes are kept once."""
-    kept = Receipt(
-        organisation_id=connection.organisation_id, connection=connection, fingerprint=_fingerprint(body), body=body
+def store_raw_body(connection: Connection, body: bytes) -> None:
+    """Store the body of a verified delivery. Identical bodies are stored once."""
+    receipt = Receipt(
+        organisation_id=connection.organisation_id, connection=connection, fingerprint=_hash_body(body), body=body
     )
-    Receipt.objects.bulk_create([kept], ignore_conflicts=True)
+    Receipt.objects.bulk_create([receipt], ignore_conflicts=True)
 
 
-def address_of(connection: Connection) -> str:
-    """Return where the provider of this connection can send to, or an empty text when it sends nothing by itself."""
-    return "" if _hook_of(connection.provider) is None else _address(connection.provider, str(connection.pk))
+def get_webhook_url(connection: Connection) -> str:
+    """Return the connection's webhook URL, or an empty string if its provider sends no webhooks."""
+    return (
+        "" if _get_scheme(connection.provider) is None else _build_webhook_url(connection.provider, str(connection.pk))
+    )
 
 
-def _address(slug: str, source: str) -> str:
-    return settings.BASE_URL + reverse("providers:hook", args=[slug, source])
+def _build_webhook_url(slug: str, connection_id: str) -> str:
+    return settings.BASE_URL + reverse("providers:hook", args=[slug, connection_id])
 
 
-def _signer(slug: str, source: str, headers: Mapping[str, str], body: bytes) -> tuple[Connection, Hook]:
-    """Return whose delivery it is. Whatever is wrong, the same is done and the same is raised."""
-    hook, connection = _hook_of(slug), _connection(slug, source)
-    known = (hook or NOBODYS).at(_address(slug, source))
-    signed = known.accepts(headers, body, _secret(connection, known.secret), time.time())
-    if not signed or hook is None or connection is None:
-        raise Unsigned
-    return connection, hook
+def _authenticate(
+    slug: str, connection_id: str, headers: Mapping[str, str], body: bytes
+) -> tuple[Connection, WebhookScheme]:
+    """Return the connection and its scheme. Every failure does the same work and raises the same error."""
+    scheme, connection = _get_scheme(slug), _find_connection(slug, connection_id)
+    bound_scheme = (scheme or FALLBACK_SCHEME).at(_build_webhook_url(slug, connection_id))
+    is_authentic = bound_scheme.accepts(
+        headers, body, _get_webhook_secret(connection, bound_scheme.secret), time.time()
+    )
+    if not is_authentic or scheme is None or connection is None:
+        raise InvalidSignatureError
+    return connection, scheme
 
 
-def _hook_of(slug: str) -> Hook | None:
+def _get_scheme(slug: str) -> WebhookScheme | None:
     try:
-        return registry.provider(slug).hook
-    except registry.UnknownProvider:
+        return registry.get_provider(slug).hook
+    except registry.UnknownProviderError:
         return None
 
 
-def _connection(slug: str, source: str) -> Connection | None:
+def _find_connection(slug: str, connection_id: str) -> Connection | None:
     try:
-        return Connection.objects.filter(pk=UUID(source), provider=slug, removed_at=None).first()
+        return Connection.objects.filter(pk=UUID(connection_id), provider=slug, removed_at=None).first()
     except ValueError:
         return None
 
 
-def _secret(connection: Connection | None, name: str) -> str:
-    """Return the secret of the connection's webhook; one that nobody knows where there is none."""
+def _get_webhook_secret(connection: Connection | None, credential_name: str) -> str:
+    """Return the connection's webhook secret, or a random one if there is none."""
     try:
-        opened = (
-            credentials.access(connection).credentials if connection else credentials.open_sealed(_decoy(), "decoy")
+        decrypted = (
+            credentials.load_config(connection).credentials
+            if connection
+            else credentials.decrypt(_get_decoy_token(), "decoy")
         )
-    except (credentials.SealBroken, credentials.KeysMissing) as broken:
-        logger.warning("A webhook could not be verified: %s", broken)
-        opened = {}
-    return opened.get(name) or secrets.token_hex(32)
+    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        logger.warning("A webhook could not be verified: %s", error)
+        decrypted = {}
+    return decrypted.get(credential_name) or secrets.token_hex(32)
 
 
-@remembered
-def _decoy() -> str:
-    """Seal a secret that nobody knows, so that an unknown address takes as long as a wrong signature."""
-    return credentials.seal({WEBHOOK_SECRET.name: secrets.token_hex(32)}, "decoy")
+@memoize
+def _get_decoy_token() -> str:
+    """Encrypt a random secret, so that an unknown URL takes as long to reject as a bad signature."""
+    return credentials.encrypt({WEBHOOK_SECRET.name: secrets.token_hex(32)}, "decoy")
 
 
 @transaction.atomic
-def _take(
-    connection: Connection, hook: Hook, headers: Mapping[str, str], body: bytes, told: Mapping[str, Any]
-) -> Taken:
-    delivery = _text(hook.identity_of(headers, told)) or f"sha256:{_fingerprint(body)}"
-    event = _text(hook.event_of(headers, told)) or "something"
-    with database.cursor() as cursor:
-        cursor.execute(TAKE, [new_id(), connection.organisation_id, connection.pk, delivery, event])
+def _process_delivery(
+    connection: Connection, scheme: WebhookScheme, headers: Mapping[str, str], body: bytes, payload: Mapping[str, Any]
+) -> DeliveryResult:
+    delivery_id = _clean_label(scheme.identity_of(headers, payload)) or f"sha256:{_hash_body(body)}"
+    event = _clean_label(scheme.event_of(headers, payload)) or "something"
+    with db_connection.cursor() as cursor:
+        cursor.execute(INSERT_DELIVERY_SQL, [new_id(), connection.organisation_id, connection.pk, delivery_id, event])
         if cursor.rowcount == 0:
-            return Taken(new=False, reply=hook.reply(told))
-    provider = registry.provider(connection.provider).name
-    record(
-        events.RECEIVED, connection, by=SYSTEM, name=connection.name, provider=provider, event=event, delivery=delivery
+            return DeliveryResult(is_new=False, reply=scheme.reply(payload))
+    provider_name = registry.get_provider(connection.provider).name
+    record_event(
+        events.WEBHOOK_RECEIVED,
+        connection,
+        by=SYSTEM,
+        name=connection.name,
+        provider=provider_name,
+        event=event,
+        delivery=delivery_id,
     )
-    heard = hook_received.send(Connection, connection=connection, delivery=delivery, event=event, told=told)
-    answers = [answer for _, answer in heard if isinstance(answer, str)]
-    return Taken(new=True, reply=answers[0] if answers else hook.reply(told))
+    receiver_results = hook_received.send(
+        Connection, connection=connection, delivery=delivery_id, event=event, told=payload
+    )
+    replies = [reply for _, reply in receiver_results if isinstance(reply, str)]
+    return DeliveryResult(is_new=True, reply=replies[0] if replies else scheme.reply(payload))
 
 
-def _read(hook: Hook, headers: Mapping[str, str], body: bytes) -> dict[str, Any]:
+def _parse_payload(scheme: WebhookScheme, headers: Mapping[str, str], body: bytes) -> dict[str, Any]:
     try:
-        told = hook.read(headers, body)
+        payload = scheme.read(headers, body)
     except (ValueError, RecursionError):
-        raise Unreadable from None
-    if not isinstance(told, dict) or rest_api.is_overgrown(told, hook.max_json_nodes):
-        raise Unreadable
-    return told
+        raise InvalidPayloadError from None
+    if not isinstance(payload, dict) or rest_api.exceeds_json_limits(payload, scheme.max_json_nodes):
+        raise InvalidPayloadError
+    return payload
 
 
-def _text(told: Any) -> str:
-    """Return it as it is, or an empty text for anything that is no plain text of a sensible length."""
-    plain = isinstance(told, str) and told.isprintable() and len(told) <= LONGEST_TEXT
-    return told.strip() if plain else ""
+def _clean_label(value: Any) -> str:
+    """Return the stripped value, or an empty string unless it is printable text within the length limit."""
+    is_valid = isinstance(value, str) and value.isprintable() and len(value) <= MAX_LABEL_LENGTH
+    return value.strip() if is_valid else ""
 
 
-def _fingerprint(body: bytes) -> str:
+def _hash_body(body: bytes) -> str:
     return hashlib.sha256(body).hexdigest()

@@ -2,12 +2,12 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Connection",
         {
             "name": models.CharField(max_length=120),
@@ -16,7 +16,7 @@ TABLES = MakeTables(
             "settings": models.JSONField(default=dict),
             "sealed_credentials": models.TextField(blank=True),
             "version": models.PositiveIntegerField(default=1),
-            "created_by": WithinOrganisation("accounts.person", null=True, related_name="+"),
+            "created_by": TenantForeignKey("accounts.person", null=True, related_name="+"),
             "created_at": models.DateTimeField(auto_now_add=True),
             "checked_at": models.DateTimeField(null=True),
             "check_ok": models.BooleanField(null=True),
@@ -24,10 +24,10 @@ TABLES = MakeTables(
         },
         constraints=[models.UniqueConstraint(fields=("organisation", "name"), name="one_connection_per_name")],
     ),
-    row(
+    define_tenant_table(
         "Receipt",
         {
-            "connection": WithinOrganisation("providers.connection", related_name="receipts"),
+            "connection": TenantForeignKey("providers.connection", related_name="receipts"),
             "fingerprint": models.CharField(max_length=64),
             "body": models.BinaryField(),
             "kept_at": models.DateTimeField(auto_now_add=True),
@@ -36,10 +36,10 @@ TABLES = MakeTables(
             models.UniqueConstraint(fields=("organisation", "connection", "fingerprint"), name="bytes_are_kept_once")
         ],
     ),
-    row(
+    define_tenant_table(
         "Delivery",
         {
-            "connection": WithinOrganisation("providers.connection", related_name="deliveries"),
+            "connection": TenantForeignKey("providers.connection", related_name="deliveries"),
             "delivery_id": models.CharField(max_length=200),
             "event": models.CharField(max_length=200),
             "taken_at": models.DateTimeField(auto_now_add=True),
@@ -57,4 +57,4 @@ class Migration(migrations.Migration):
     initial = True
     replaces = [("providers", name) for name in ("0001_initial", "0002_hooks", "0003_fewer_indexes")]
     dependencies = [("accounts", "0002_people")]
-    operations = [TABLES, RaiseWalls("providers"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("providers"), EnableRowLevelSecurity()]

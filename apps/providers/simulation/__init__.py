@@ -1,10 +1,9 @@
-"""A house of simulators: every provider answered on this machine, with state that survives and trouble on
-demand.
+"""Local simulators of all providers, with persistent state and fault injection.
 
-`python -m apps.providers.simulation --port N` serves them; `run()` starts them for a test. What the control
-door can do stands in `control`, what can go wrong in `faults`, a provider's habits in its own simulator.
+`python -m apps.providers.simulation --port N` serves them, and `run()` starts them for a test. See `control` for the
+control API, `faults` for the fault types, and each simulator for its settings.
 """
 
-from .running import Simulators, SimulatorsDown, run
+from .process import SimulatorProcessError, Simulators, run
 
-__all__ = ["Simulators", "SimulatorsDown", "run"]
+__all__ = ["SimulatorProcessError", "Simulators", "run"]

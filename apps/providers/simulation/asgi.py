@@ -1,4 +1,4 @@
-"""The front door: an ASGI app that finds the provider of a call, journals it, applies faults and answers."""
+"""ASGI app that routes a request to its simulator, journals it, injects faults and sends the response."""
 
 import asyncio
 import json
@@ -9,70 +9,70 @@ from typing import Any
 from urllib.parse import parse_qs
 
 from . import wire
-from .control import Control
-from .faults import AFTER, SPOILT, Fault, Faults
-from .messages import Malformed, Refused, Request, Response
-from .world import Refusal, Simulator, World
+from .control import ControlApi
+from .faults import AFTER_EFFECT_KINDS, CORRUPT_RESPONSE_KINDS, Fault, FaultInjector
+from .messages import HttpError, MalformedRequestError, Request, Response
+from .world import ErrorDetails, Simulator, World
 
 SECRET_HEADERS = frozenset({"authorization", "cookie", "proxy-authorization"})
-REMEMBERED_REQUESTS = 2000
-log = logging.getLogger(__name__)
+MAX_RECENT_REQUESTS = 2000
+logger = logging.getLogger(__name__)
 
 
-class Front:
-    """The ASGI app. `ports` maps a listening port to the one provider served at its root."""
+class SimulatorApp:
+    """The ASGI app. `ports` maps a dedicated listening port to the provider served at its root."""
 
     def __init__(self, world: World, ports: dict[int, str]) -> None:
         self.world = world
         self.ports = ports
-        self.faults = Faults()
-        self.requests: deque[dict[str, Any]] = deque(maxlen=REMEMBERED_REQUESTS)
-        self.control = Control(self)
+        self.faults = FaultInjector()
+        self.recent_requests: deque[dict[str, Any]] = deque(maxlen=MAX_RECENT_REQUESTS)
+        self.control = ControlApi(self)
 
     async def __call__(self, scope: dict[str, Any], receive: wire.Receive, send: wire.Send) -> None:
-        """One call from the socket to the answer."""
+        """Handle one HTTP request."""
         if scope["type"] != "http":
             return
-        body = await wire.whole_body(receive)
+        body = await wire.read_body(receive)
         if body is None:
             return
-        request = _request(scope, body)
+        request = _build_request(scope, body)
         slug = self.ports.get((scope.get("server") or ("", 0))[1], "")
         if not slug:
-            prefix, request.path = _without_prefix(request.path)
-            request.address += f"/{prefix}"
+            prefix, request.path = _split_slug(request.path)
+            request.base_url += f"/{prefix}"
             slug = prefix.partition(".")[0]  # `/http.staging` is a second base URL for the simulator at `/http`
-        head = request.method == "HEAD"
+        is_head = request.method == "HEAD"
         if slug in self.world.simulators:
             await self._serve(self.world.simulators[slug], request, receive, send)
         else:
-            await wire.send_whole(send, self.control.answer(slug, request), head=head)
+            await wire.send_response(send, self.control.handle(slug, request), headers_only=is_head)
 
-    def called(self, slug: str, request: Request) -> Response:
-        """The provider's answer to a call that came over a line of its own, journalled like any other."""
+    def handle_direct_request(self, slug: str, request: Request) -> Response:
+        """Handle and journal a provider request that arrived on a dedicated connection, outside ASGI."""
         simulator = self.world.simulators[slug]
-        entry = self._journalled(slug, request, None) if self._mutates(simulator, request) else None
-        response = self._handled(simulator, request, entry)
-        if entry is not None:
-            self.world.storage.answered(entry, response.status, "answered")
+        journal_id = self._journal_request(slug, request, None) if self._is_mutating(simulator, request) else None
+        response = self._execute_and_commit(simulator, request, journal_id)
+        if journal_id is not None:
+            self.world.storage.record_response(journal_id, response.status, "answered")
         return response
 
     async def _serve(self, simulator: Simulator, request: Request, receive: wire.Receive, send: wire.Send) -> None:
-        request.sent_path = request.path
-        request.path = simulator.path(request.path)
-        mutates = self._mutates(simulator, request)
-        fault = self.faults.next_for(simulator.slug, request, mutates)
-        entry = self._journalled(simulator.slug, request, fault) if mutates else None
-        status, ending = await self._answered(simulator, request, entry, fault, receive, send)
-        self._remember(simulator.slug, request, status, ending, mutates)
-        if entry is not None:
-            self.world.storage.answered(entry, status, ending)
+        request.original_path = request.path
+        request.path = simulator.normalise_path(request.path)
+        mutates = self._is_mutating(simulator, request)
+        fault = self.faults.consume_fault(simulator.slug, request, mutates)
+        journal_id = self._journal_request(simulator.slug, request, fault) if mutates else None
+        status, outcome = await self._respond(simulator, request, journal_id, fault, receive, send)
+        self._record_recent_request(simulator.slug, request, status, outcome, mutates)
+        if journal_id is not None:
+            self.world.storage.record_response(journal_id, status, outcome)
 
-    async def _answered(
+    async def _respond(
         self,
         simulator: Simulator,
         request: Request,
-        entry: int | None,
+        journal_id: int | None,
         fault: Fault | None,
         receive: wire.Receive,
         send: wire.Send,
@@ -81,96 +81,105 @@ class Front:
         if fault and kind == "hang_before":
             await wire.hang(receive, fault.seconds)
         if fault and kind == "delay":
-            await asyncio.sleep(fault.seconds)  # and then it happens, even when the client has left
+            await asyncio.sleep(fault.seconds)  # then proceed, even if the client has disconnected
         if kind in ("hang_before", "reset_before"):
-            wire.reset(send)
+            wire.reset_connection(send)
             return None, kind
         if fault and kind in ("status", "redirect"):
-            response = self._instead(simulator, request, fault)
+            response = self._build_fault_response(simulator, request, fault)
         else:
-            response = self._handled(simulator, request, entry)
-            await asyncio.sleep((self.world.settings(simulator.slug)["latency_ms"] + response.late_ms) / 1000)
-        if fault and kind in AFTER:
-            return await self._after(simulator, request, fault, receive, send)
-        if fault and kind in SPOILT:
-            await wire.spoil(send, response, fault)
+            response = self._execute_and_commit(simulator, request, journal_id)
+            await asyncio.sleep((self.world.settings(simulator.slug)["latency_ms"] + response.delay_ms) / 1000)
+        if fault and kind in AFTER_EFFECT_KINDS:
+            return await self._fail_after_effect(simulator, request, fault, receive, send)
+        if fault and kind in CORRUPT_RESPONSE_KINDS:
+            await wire.send_corrupted(send, response, fault)
             return response.status, kind
-        await wire.send_whole(send, response, head=request.method == "HEAD")
+        await wire.send_response(send, response, headers_only=request.method == "HEAD")
         return response.status, kind or "answered"
 
-    async def _after(
+    async def _fail_after_effect(
         self, simulator: Simulator, request: Request, fault: Fault, receive: wire.Receive, send: wire.Send
     ) -> tuple[int | None, str]:
         if fault.kind == "hang_after":
             await wire.hang(receive, fault.seconds)
         if fault.kind != "status_after":
-            wire.reset(send)
+            wire.reset_connection(send)
             return None, fault.kind
-        await wire.send_whole(send, self._instead(simulator, request, fault))
+        await wire.send_response(send, self._build_fault_response(simulator, request, fault))
         return fault.status, fault.kind
 
-    def _instead(self, simulator: Simulator, request: Request, fault: Fault) -> Response:
-        """What the script wants said in place of the provider's answer, in the provider's shape."""
+    def _build_fault_response(self, simulator: Simulator, request: Request, fault: Fault) -> Response:
+        """Build the response that a fault rule substitutes, by default in the provider's error format."""
         if fault.kind == "redirect":
             return Response(307, b"", {"location": fault.location})
         if fault.body:
             return Response(fault.status, fault.body.encode(), {"content-type": "application/json"})
-        refusal = Refusal(fault.status, "Scripted by the control door.", fault.retry_after)
-        return simulator.finish(self.world, request, simulator.refuse(refusal))
+        refusal = ErrorDetails(fault.status, "Scripted by the control door.", fault.retry_after)
+        return simulator.finalize_response(self.world, request, simulator.error_response(refusal))
 
-    def _handled(self, simulator: Simulator, request: Request, entry: int | None) -> Response:
-        """The provider's own answer, its effect committed before it is given."""
+    def _execute_and_commit(self, simulator: Simulator, request: Request, journal_id: int | None) -> Response:
+        """Run the handler and commit its effects before returning the response. Reads may get stale state."""
         slug = simulator.slug
-        strict = entry is not None and self.world.settings(slug)["require_attempt_id"]
-        if strict and not request.headers.get("x-attempt-id"):
-            return simulator.refuse(Refusal(428, "This simulator is set to refuse changes without X-Attempt-Id."))
-        past = self.faults.past_for(slug, request) if entry is None else None
-        if past is not None:
-            with self.world.looking_back(slug, past):
-                return self._called(simulator, request)
-        before = self.world.copy(slug) if entry is not None and self.faults.waiting_for_effect(slug) else None
-        response = self._called(simulator, request)
+        requires_attempt_id = journal_id is not None and self.world.settings(slug)["require_attempt_id"]
+        if requires_attempt_id and not request.headers.get("x-attempt-id"):
+            return simulator.error_response(
+                ErrorDetails(428, "This simulator is set to refuse changes without X-Attempt-Id.")
+            )
+        stale_state = self.faults.get_stale_state(slug, request) if journal_id is None else None
+        if stale_state is not None:
+            with self.world.use_stale_state(slug, stale_state):
+                return self._call_handler(simulator, request)
+        previous_state = (
+            self.world.copy_state(slug) if journal_id is not None and self.faults.needs_stale_state(slug) else None
+        )
+        response = self._call_handler(simulator, request)
         if request.effects:
-            self.world.keep(slug, entry=entry, effects=request.effects)
-            if before is not None:
-                self.faults.remember(slug, before, request)
+            self.world.save(slug, journal_id=journal_id, effects=request.effects)
+            if previous_state is not None:
+                self.faults.capture_stale_state(slug, previous_state, request)
         return response
 
-    def _called(self, simulator: Simulator, request: Request) -> Response:
-        """The provider's answer; what it did not understand it refuses in its own words."""
+    def _call_handler(self, simulator: Simulator, request: Request) -> Response:
+        """Authorise and route the request, converting exceptions to errors in the provider's format.
+
+        An unexpected exception is logged, and the state is reloaded to discard its partial changes.
+        """
         try:
-            response = simulator.guard(self.world, request) or self._routed(simulator, request)
-        except Refused as refused:
-            response = refused.response
-        except Malformed as error:
-            response = simulator.refuse(Refusal(400, f"Invalid JSON: {error}"))
+            response = simulator.authorize(self.world, request) or self._dispatch(simulator, request)
+        except HttpError as rejection:
+            response = rejection.response
+        except MalformedRequestError as error:
+            response = simulator.error_response(ErrorDetails(400, f"Invalid JSON: {error}"))
         except Exception:
-            log.exception("The simulator of %s broke on %s %s.", simulator.slug, request.method, request.path)
-            self.world.restore()
+            logger.exception("The simulator of %s broke on %s %s.", simulator.slug, request.method, request.path)
+            self.world.reload()
             request.effects.clear()
-            response = simulator.refuse(Refusal(500, "The simulator itself broke; its log says why."))
-        return simulator.finish(self.world, request, response)
+            response = simulator.error_response(ErrorDetails(500, "The simulator itself broke; its log says why."))
+        return simulator.finalize_response(self.world, request, response)
 
-    def _routed(self, simulator: Simulator, request: Request) -> Response:
-        found = simulator.routes.find(request.method, request.path)
-        if found:
-            return found[0].handler(self.world, request, **found[1])
-        known = simulator.routes.knows(request.path)
-        return simulator.refuse(Refusal(405, "Method not allowed") if known else Refusal(404, "Not Found"))
+    def _dispatch(self, simulator: Simulator, request: Request) -> Response:
+        route_match = simulator.routes.find(request.method, request.path)
+        if route_match:
+            return route_match[0].handler(self.world, request, **route_match[1])
+        path_exists = simulator.routes.has_path(request.path)
+        return simulator.error_response(
+            ErrorDetails(405, "Method not allowed") if path_exists else ErrorDetails(404, "Not Found")
+        )
 
-    def _mutates(self, simulator: Simulator, request: Request) -> bool:
+    def _is_mutating(self, simulator: Simulator, request: Request) -> bool:
         if simulator.mutates is not None:
             return simulator.mutates(request)
-        found = simulator.routes.find(request.method, request.path)
-        return found[0].mutates if found else request.method not in ("GET", "HEAD", "OPTIONS")
+        route_match = simulator.routes.find(request.method, request.path)
+        return route_match[0].mutates if route_match else request.method not in ("GET", "HEAD", "OPTIONS")
 
-    def _journalled(self, slug: str, request: Request, fault: Fault | None) -> int:
-        return self.world.storage.received(
+    def _journal_request(self, slug: str, request: Request, fault: Fault | None) -> int:
+        return self.world.storage.record_request(
             slug=slug,
             method=request.method,
-            path=request.sent_path,
+            path=request.original_path,
             query=json.dumps(request.query),
-            headers=json.dumps(_shown_headers(request)),
+            headers=json.dumps(_redact_headers(request)),
             digest=request.digest,
             body=request.body.decode("utf-8", "replace"),
             attempt_id=request.headers.get("x-attempt-id", ""),
@@ -178,33 +187,37 @@ class Front:
             received_at=time.time(),
         )
 
-    def _remember(self, slug: str, request: Request, status: int | None, ending: str, mutates: bool) -> None:
-        self.requests.append(
+    def _record_recent_request(
+        self, slug: str, request: Request, status: int | None, outcome: str, mutates: bool
+    ) -> None:
+        self.recent_requests.append(
             {
                 "at": time.time(),
                 "slug": slug,
                 "method": request.method,
-                "path": request.sent_path,
+                "path": request.original_path,
                 "query": request.query,
                 "mutates": mutates,
                 "status": status,
-                "ending": ending,
+                "ending": outcome,
             }
         )
 
 
-def _request(scope: dict[str, Any], body: bytes) -> Request:
+def _build_request(scope: dict[str, Any], body: bytes) -> Request:
     headers = {name.decode("latin-1").lower(): value.decode("latin-1") for name, value in scope["headers"]}
     host = headers.get("host") or ":".join(str(part) for part in scope.get("server") or ("127.0.0.1", 0))
     query = parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True)
-    raw = scope.get("raw_path") or scope["path"].encode()
-    return Request(scope["method"], raw.decode("latin-1").partition("?")[0], query, headers, body, f"http://{host}")
+    raw_path = scope.get("raw_path") or scope["path"].encode()
+    return Request(
+        scope["method"], raw_path.decode("latin-1").partition("?")[0], query, headers, body, f"http://{host}"
+    )
 
 
-def _without_prefix(path: str) -> tuple[str, str]:
-    slug, _, rest = path.lstrip("/").partition("/")
-    return slug, f"/{rest}"
+def _split_slug(path: str) -> tuple[str, str]:
+    slug, _, remainder = path.lstrip("/").partition("/")
+    return slug, f"/{remainder}"
 
 
-def _shown_headers(request: Request) -> dict[str, str]:
+def _redact_headers(request: Request) -> dict[str, str]:
     return {name: "•••" if name in SECRET_HEADERS else value for name, value in request.headers.items()}

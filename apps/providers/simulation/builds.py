@@ -1,8 +1,7 @@
-"""What comes out when a commit of a simulated repository is built, or its own script runs.
+"""Links the GitHub simulator to Vercel builds and to the Supabase database.
 
-It connects GitHub with Vercel and with the database, as in reality.
-
-A release is the changes that are in its code. What is reverted is gone from the build, and with it what it broke.
+A build is defined by the set of changes in its commit. Reverting a change removes it from the build, together with the
+failure that it caused.
 """
 
 from typing import Any
@@ -12,48 +11,64 @@ from .world import World
 Record = dict[str, Any]
 
 
-def commit_of(world: World, project: Record, branch: str) -> tuple[Record, str] | None:
-    """The repository of a Vercel project and the newest commit of a branch; None where there is none."""
-    every = world.state("github")["repositories"].values()
-    repository = next((one for one in every if one["name"] == project["name"]), None)
+def find_branch_head(world: World, project: Record, branch: str) -> tuple[Record, str] | None:
+    """Return a Vercel project's repository and the branch's head SHA, or None if either is missing."""
+    repositories = world.state("github")["repositories"].values()
+    repository = next((candidate for candidate in repositories if candidate["name"] == project["name"]), None)
     sha = repository["refs"].get(f"heads/{branch}") if repository else None
     return (repository, sha) if repository and sha else None
 
 
-def built(world: World, project: Record, repository: Record, sha: str) -> Record:
-    """Version, commit, author, message and whether it is broken: the newest release in the code, and what was fixed."""
+def describe_build(world: World, project: Record, repository: Record, sha: str) -> Record:
+    """Return a build's version, commit, author, message and `broken` flag.
+
+    The version is that of the latest release in the commit. The build is broken if it includes a broken release and no
+    fix.
+    """
     commit = repository["commits"][sha]
     changes = set(repository["trees"][commit["tree"]])
-    every = [one for one in world.state("vercel")["deployments"].values() if one["project"] == project["id"]]
-    within = sorted((one for one in every if one["version"] in changes), key=lambda one: one["created"])
-    own = changes - {one["version"] for one in within}
-    version = within[-1]["version"] if within else "v0.0.0"
+    deployments = [
+        deployment
+        for deployment in world.state("vercel")["deployments"].values()
+        if deployment["project"] == project["id"]
+    ]
+    included_releases = sorted(
+        (deployment for deployment in deployments if deployment["version"] in changes),
+        key=lambda deployment: deployment["created"],
+    )
+    extra_changes = changes - {deployment["version"] for deployment in included_releases}
+    version = included_releases[-1]["version"] if included_releases else "v0.0.0"
     return {
-        "version": f"{version}+{sha[:7]}" if own else version,
+        "version": f"{version}+{sha[:7]}" if extra_changes else version,
         "commit": sha,
         "author": commit["author"]["name"],
         "message": commit["message"].splitlines()[0],
-        "broken": any(one["broken"] for one in within) and not any("fix" in one.lower() for one in own),
+        "broken": any(deployment["broken"] for deployment in included_releases)
+        and not any("fix" in change.lower() for change in extra_changes),
     }
 
 
-def build_pushed(world: World, repository: Record, sha: str) -> None:
-    """Have Vercel build a commit of production's branch; it goes live unless production was rolled back."""
-    every = world.state("vercel")["projects"].values()
-    project = next((one for one in every if one["name"] == repository["name"]), None)
+def trigger_production_build(world: World, repository: Record, sha: str) -> None:
+    """Start a Vercel build of a production branch commit. It goes live unless production was rolled back."""
+    projects = world.state("vercel")["projects"].values()
+    project = next((candidate for candidate in projects if candidate["name"] == repository["name"]), None)
     if project is None:
         return
-    seconds = world.settings("vercel")["build_seconds"]
-    order = {"project": project["id"], "build_seconds": seconds, **built(world, project, repository, sha)}
-    world.simulators["vercel"].controls["push"](world, order)
-    world.keep("vercel")
+    build_seconds = world.settings("vercel")["build_seconds"]
+    params = {
+        "project": project["id"],
+        "build_seconds": build_seconds,
+        **describe_build(world, project, repository, sha),
+    }
+    world.simulators["vercel"].control_actions["push"](world, params)
+    world.save("vercel")
 
 
-def take_migration_back(world: World, repository: Record, migration: str) -> None:
-    """Have the team's own script take a migration out of the database of the same project at Supabase."""
-    every = world.state("supabase")["projects"].values()
-    for project in (one for one in every if one["name"] == repository["name"]):
+def revert_migration(world: World, repository: Record, migration: str) -> None:
+    """Simulate the team's script reverting a migration in the matching Supabase project."""
+    projects = world.state("supabase")["projects"].values()
+    for project in (candidate for candidate in projects if candidate["name"] == repository["name"]):
         project["history"] = [
             {**entry, "migration": ""} if entry.get("migration") == migration else entry for entry in project["history"]
         ]
-    world.keep("supabase")
+    world.save("supabase")

@@ -1,148 +1,149 @@
-"""The control door of the simulators: what tests and demo scenarios may ask of the world itself.
+"""Control API of the simulators, for tests and demo scenarios.
 
-All under `/_control` of the main port, JSON in and out (POST needs `Content-Type: application/json`):
+All routes are under `/_control` on the main port and use JSON. POST requires `Content-Type: application/json`.
 
-`GET /_control/journal?slug=&after=&limit=`  every mutating request: received, effect, answered
-`GET /_control/requests?slug=`               the last 2000 requests of this process, reads included
-`GET /_control/state/<slug>`                 the provider's state as stored
-`GET /_control/describe?slug=`               the starting world, as `--describe` prints it, or one provider of it
-`POST /_control/reset`                       first states, empty journal, no faults, clock as on the wall
-`POST /_control/clock {"advance_seconds"}`   jobs and delayed appearances come due without waiting
-`GET|POST|DELETE /_control/faults?mark=`     the script of trouble: one line, or `{"faults": [line, …]}`
-`POST /_control/settings/<slug> {...}`       habits: delays, plan, oddities; answers all of them
-`POST /_control/do/<slug>/<deed> {...}`      what happens at the provider by other hands
+- `GET /journal?slug=&after=&limit=`: every mutating request, with its effects and response.
+- `GET /requests?slug=`: this process's last 2000 requests, including reads.
+- `GET /state/<slug>`: a provider's stored state.
+- `GET /describe?slug=`: the `--describe` output, optionally for one provider.
+- `POST /reset`: restore the initial state and the real clock, and clear the journal and faults.
+- `POST /clock {"advance_seconds"}`: advance the clock, so that jobs and delayed events become due.
+- `GET|POST|DELETE /faults?mark=`: fault rules. POST one rule or `{"faults": [rule, …]}`.
+- `POST /settings/<slug> {...}`: update settings (delays, plan, quirks) and return all of them.
+- `POST /do/<slug>/<action> {...}`: run a control action, which simulates a third-party change.
 
-Settings every provider has: `latency_ms`, `require_attempt_id` (refuse changes without `X-Attempt-Id`, 428).
-Settings and deeds of one provider stand in its simulator's docstring. A fault line: `{"kind", "slug"?,
-"method"?, "path"? (regex), "mark"? (regex), "reads"?, "times"?, "skip"?, "status"?, "retry_after"?,
-"seconds"?, "location"?, "flapping"?, "body"?}`.
+Every provider has the settings `latency_ms` and `require_attempt_id` (respond 428 to writes without `X-Attempt-Id`).
+Each simulator's docstring lists its other settings and its control actions.
+
+A fault rule: `{"kind", "slug"?, "method"?, "path"? (regex), "mark"? (regex), "reads"?, "times"?, "skip"?, "status"?,
+"retry_after"?, "seconds"?, "location"?, "flapping"?, "body"?}`.
 """
 
 from typing import TYPE_CHECKING, Any
 
 from . import index
-from .faults import UnknownFault
-from .messages import Malformed, Request, Response, answer, page
+from .faults import UnknownFaultError
+from .messages import MalformedRequestError, Request, Response, html_response, json_response
 from .routing import Routes
 
 if TYPE_CHECKING:
-    from .asgi import Front
+    from .asgi import SimulatorApp
 
 ROUTES = Routes()
 
 
-class Control:
-    """Answers what is asked under `/_control` and the index page."""
+class ControlApi:
+    """Serves `/_control` and the index page."""
 
-    def __init__(self, front: "Front") -> None:
-        self.front = front
+    def __init__(self, app: "SimulatorApp") -> None:
+        self.app = app
 
-    def answer(self, slug: str, request: Request) -> Response:
-        """The answer to a call that is no provider's."""
+    def handle(self, slug: str, request: Request) -> Response:
+        """Handle a request that is not addressed to a provider."""
         if slug == "":
-            return page(index.html(self.front.world))
+            return html_response(index.render_index(self.app.world))
         if slug != "_control":
-            return answer(404, {"error": f"No simulator is called {slug!r}."})
-        posts = request.method == "POST"
-        if posts and not request.headers.get("content-type", "").startswith("application/json"):
-            return answer(415, {"error": "Send JSON with Content-Type: application/json."})
-        found = ROUTES.find(request.method, request.path)
-        if found is None:
-            return answer(404, {"error": "The control door has no such address."})
+            return json_response(404, {"error": f"No simulator is called {slug!r}."})
+        is_post = request.method == "POST"
+        if is_post and not request.headers.get("content-type", "").startswith("application/json"):
+            return json_response(415, {"error": "Send JSON with Content-Type: application/json."})
+        route_match = ROUTES.find(request.method, request.path)
+        if route_match is None:
+            return json_response(404, {"error": "The control door has no such address."})
         try:
-            return answer(200, found[0].handler(self.front, request, **found[1]))
-        except (Malformed, UnknownFault, LookupError, ValueError, TypeError) as error:
-            return answer(422, {"error": str(error)})
+            return json_response(200, route_match[0].handler(self.app, request, **route_match[1]))
+        except (MalformedRequestError, UnknownFaultError, LookupError, ValueError, TypeError) as error:
+            return json_response(422, {"error": str(error)})
 
 
 @ROUTES.add("GET", "/journal")
-def journal(front: "Front", request: Request) -> Any:
-    """Every mutating request, oldest first."""
-    return front.world.storage.journal(
-        slug=request.first("slug"),
-        after=request.number("after", 0),
-        limit=request.number("limit", 1000),
+def get_journal(app: "SimulatorApp", request: Request) -> Any:
+    """Return the mutating requests, oldest first."""
+    return app.world.storage.list_journal(
+        slug=request.query_param("slug"),
+        after=request.int_query_param("after", 0),
+        limit=request.int_query_param("limit", 1000),
     )
 
 
 @ROUTES.add("GET", "/requests")
-def requests(front: "Front", request: Request) -> Any:
-    """The last requests of this process, reads included."""
-    slug = request.first("slug")
-    return [entry for entry in front.requests if slug in ("", entry["slug"])]
+def list_recent_requests(app: "SimulatorApp", request: Request) -> Any:
+    """Return this process's latest requests, including reads."""
+    slug = request.query_param("slug")
+    return [entry for entry in app.recent_requests if slug in ("", entry["slug"])]
 
 
 @ROUTES.add("GET", "/state/{slug}")
-def state(front: "Front", request: Request, slug: str) -> Any:
-    """A provider's state."""
-    return front.world.state(slug)
+def get_state(app: "SimulatorApp", request: Request, slug: str) -> Any:
+    return app.world.state(slug)
 
 
 @ROUTES.add("GET", "/describe")
-def describe(front: "Front", request: Request) -> Any:
-    """The starting world."""
-    return index.described(front.world, request.address.removesuffix("/_control"), request.first("slug") or None)
+def describe_world(app: "SimulatorApp", request: Request) -> Any:
+    """Return the simulators' connection details and objects."""
+    return index.describe_simulators(
+        app.world, request.base_url.removesuffix("/_control"), request.query_param("slug") or None
+    )
 
 
 @ROUTES.add("POST", "/reset")
-def reset(front: "Front", request: Request) -> Any:
-    """Everything as at the first start."""
-    front.faults.clear()
-    front.requests.clear()
-    front.world.reset()
+def reset_world(app: "SimulatorApp", request: Request) -> Any:
+    """Restore the initial state, and clear the faults and the request history."""
+    app.faults.clear()
+    app.recent_requests.clear()
+    app.world.reset()
     return {"reset": True}
 
 
 @ROUTES.add("POST", "/clock")
-def clock(front: "Front", request: Request) -> Any:
-    """Pushes the clock."""
-    front.world.advance(float(request.object()["advance_seconds"]))
-    return {"now": front.world.now()}
+def advance_clock(app: "SimulatorApp", request: Request) -> Any:
+    app.world.advance(float(request.json_object()["advance_seconds"]))
+    return {"now": app.world.now()}
 
 
 @ROUTES.add("GET", "/faults")
-def faults(front: "Front", request: Request) -> Any:
-    """The script with its counters."""
-    mark = request.first("mark")
-    return [fault.shown() for fault in front.faults.lines if mark in fault.mark]
+def list_faults(app: "SimulatorApp", request: Request) -> Any:
+    """Return the fault rules with their counters."""
+    mark = request.query_param("mark")
+    return [fault.shown() for fault in app.faults.rules if mark in fault.mark]
 
 
 @ROUTES.add("POST", "/faults")
-def script(front: "Front", request: Request) -> Any:
-    """Appends lines to the script."""
-    body = request.object()
-    for line in body.get("faults", [body]):
-        front.faults.add(line)
-    return [fault.shown() for fault in front.faults.lines]
+def add_faults(app: "SimulatorApp", request: Request) -> Any:
+    """Append one or more fault rules and return all rules."""
+    body = request.json_object()
+    for rule in body.get("faults", [body]):
+        app.faults.add(rule)
+    return [fault.shown() for fault in app.faults.rules]
 
 
 @ROUTES.add("DELETE", "/faults")
-def no_faults(front: "Front", request: Request) -> Any:
-    """Forgets the script, or the lines of one mark; returns those with their counters."""
-    mark = request.first("mark")
-    gone = [fault.shown() for fault in front.faults.lines if mark in fault.mark]
-    front.faults.clear(mark)
-    return gone if mark else []
+def clear_faults(app: "SimulatorApp", request: Request) -> Any:
+    """Remove all fault rules, or only those matching `mark`, which are then returned with their counters."""
+    mark = request.query_param("mark")
+    removed_rules = [fault.shown() for fault in app.faults.rules if mark in fault.mark]
+    app.faults.clear(mark)
+    return removed_rules if mark else []
 
 
 @ROUTES.add("POST", "/settings/{slug}")
-def settings(front: "Front", request: Request, slug: str) -> Any:
-    """Changes a provider's habits; a name it does not know is refused."""
-    known = front.world.settings(slug)
-    asked = request.object()
-    if unknown := set(asked) - set(known):
-        raise ValueError(f"{slug} has no setting {sorted(unknown)}; it has {sorted(known)}.")
-    known.update(asked)
-    front.world.keep(slug)
-    return known
+def update_settings(app: "SimulatorApp", request: Request, slug: str) -> Any:
+    """Update a provider's settings. Unknown names are rejected."""
+    settings = app.world.settings(slug)
+    updates = request.json_object()
+    if unknown_names := set(updates) - set(settings):
+        raise ValueError(f"{slug} has no setting {sorted(unknown_names)}; it has {sorted(settings)}.")
+    settings.update(updates)
+    app.world.save(slug)
+    return settings
 
 
 @ROUTES.add("POST", "/do/{slug}/{deed}")
-def do(front: "Front", request: Request, slug: str, deed: str) -> Any:
-    """Something happens at the provider by other hands."""
-    deeds = front.world.simulators[slug].controls
-    if deed not in deeds:
-        raise ValueError(f"{slug} knows no deed {deed!r}; it knows {sorted(deeds)}.")
-    done = deeds[deed](front.world, request.object())
-    front.world.keep(slug)
-    return done
+def run_control_action(app: "SimulatorApp", request: Request, slug: str, deed: str) -> Any:
+    """Run a control action and persist the provider's state."""
+    actions = app.world.simulators[slug].control_actions
+    if deed not in actions:
+        raise ValueError(f"{slug} knows no deed {deed!r}; it knows {sorted(actions)}.")
+    payload = actions[deed](app.world, request.json_object())
+    app.world.save(slug)
+    return payload

@@ -1,4 +1,4 @@
-"""Scripted trouble: what shall go wrong with the next requests that match, and how often."""
+"""Fault injection rules: which requests fail, how, and how many times."""
 
 import re
 import time
@@ -7,26 +7,31 @@ from typing import Any
 
 from .messages import Request
 
-BEFORE = frozenset({"status", "hang_before", "reset_before", "redirect"})  # nothing is changed
-AFTER = frozenset({"status_after", "hang_after", "reset_after"})  # changed, and the answer is lost or a lie
-SPOILT = frozenset({"truncate", "html", "not_json", "error_body", "wrong_id", "drip", "big", "gzip_bomb"})
-OTHER = frozenset({"delay", "stale"})
-KINDS = BEFORE | AFTER | SPOILT | OTHER
+BEFORE_EFFECT_KINDS = frozenset({"status", "hang_before", "reset_before", "redirect"})  # nothing is applied
+AFTER_EFFECT_KINDS = frozenset(
+    {"status_after", "hang_after", "reset_after"}
+)  # applied, but the response is lost or wrong
+CORRUPT_RESPONSE_KINDS = frozenset(
+    {"truncate", "html", "not_json", "error_body", "wrong_id", "drip", "big", "gzip_bomb"}
+)
+OTHER_KINDS = frozenset({"delay", "stale"})
+FAULT_KINDS = BEFORE_EFFECT_KINDS | AFTER_EFFECT_KINDS | CORRUPT_RESPONSE_KINDS | OTHER_KINDS
 
 
-class UnknownFault(ValueError):
-    """The script names something this simulator cannot do."""
+class UnknownFaultError(ValueError):
+    """A fault rule has an unknown kind or field."""
 
 
 @dataclass
 class Fault:
-    """One line of a script; times in seconds.
+    """One fault injection rule. Durations are in seconds.
 
-    `kind` is one of `KINDS`. `times` matching requests are hit after `skip` were let through. Without
-    `method`, `path` (a regular expression, searched in the path), `mark` (one searched in path, Authorization
-    and body together) and `reads` a fault hits requests that would change something; with `reads: true` it hits
-    only reads, with `reads: null` both. `stale` hits the reads of the `seconds` that follow the next effect; a
-    `flapping` one only every other of them.
+    `kind` is one of `FAULT_KINDS`. The first `skip` matching requests pass, then the next `times` are hit. `path` is a
+    regex searched in the path; `mark` is a regex searched in the path, Authorization header and body together. By
+    default a rule matches only writes; `reads: true` matches only reads, and `reads: null` both.
+
+    A `stale` rule serves the previous state to reads for `seconds` after the next write, or to every other read if it
+    is `flapping`.
     """
 
     kind: str
@@ -40,7 +45,7 @@ class Fault:
     status: int = 500
     retry_after: str | None = None
     seconds: float = 3600
-    location: str = "http://127.0.0.1:9/elsewhere"  # nobody answers there
+    location: str = "http://127.0.0.1:9/elsewhere"  # nothing listens there
     flapping: bool = False
     body: str = ""
     hits: int = 0
@@ -49,56 +54,61 @@ class Fault:
     past_since: float = 0.0
 
     @classmethod
-    def of(cls, script: dict[str, Any]) -> "Fault":
-        """Reads one line of a script; raises `UnknownFault` for an unknown kind or field."""
-        unknown = set(script) - ({f.name for f in fields(cls)} - {"hits", "seen", "past", "past_since"})
-        if unknown or script.get("kind") not in KINDS:
-            raise UnknownFault(f"Unknown: {sorted(unknown) or script.get('kind')}. Kinds: {', '.join(sorted(KINDS))}.")
-        if isinstance(script.get("retry_after"), int | float):
-            script = {**script, "retry_after": str(script["retry_after"])}
-        return cls(**script)
+    def of(cls, rule: dict[str, Any]) -> "Fault":
+        """Parse a rule. Raises UnknownFaultError for an unknown kind or field."""
+        unknown_fields = set(rule) - (
+            {rule_field.name for rule_field in fields(cls)} - {"hits", "seen", "past", "past_since"}
+        )
+        if unknown_fields or rule.get("kind") not in FAULT_KINDS:
+            raise UnknownFaultError(
+                f"Unknown: {sorted(unknown_fields) or rule.get('kind')}. Kinds: {', '.join(sorted(FAULT_KINDS))}."
+            )
+        if isinstance(rule.get("retry_after"), int | float):
+            rule = {**rule, "retry_after": str(rule["retry_after"])}
+        return cls(**rule)
 
     def fits(self, slug: str, request: Request, mutates: bool) -> bool:
-        """Whether this request is one the line speaks of."""
         return (
             self.slug in ("", slug)
             and self.method in ("", request.method)
-            and bool(re.search(self.path, request.sent_path))
-            and self.concerns(request)
+            and bool(re.search(self.path, request.original_path))
+            and self.matches_mark(request)
             and (self.reads is None or self.reads != mutates)
         )
 
-    def concerns(self, request: Request) -> bool:
-        """Whether the request carries the line's mark."""
+    def matches_mark(self, request: Request) -> bool:
+        """Return True if the rule has no `mark`, or the request contains it."""
         if not self.mark:
             return True
-        sent = f"{request.sent_path}\n{request.headers.get('authorization', '')}\n"
-        return bool(re.search(self.mark, sent + request.body.decode("utf-8", "replace")))
+        path_and_auth = f"{request.original_path}\n{request.headers.get('authorization', '')}\n"
+        return bool(re.search(self.mark, path_and_auth + request.body.decode("utf-8", "replace")))
 
     def shown(self) -> dict[str, Any]:
-        """The line and its counters, for the control door."""
-        return {one.name: getattr(self, one.name) for one in fields(self)} | {"past": self.past is not None}
+        """Serialize the rule and its counters for the control API."""
+        return {rule_field.name: getattr(self, rule_field.name) for rule_field in fields(self)} | {
+            "past": self.past is not None
+        }
 
 
-class Faults:
-    """The script: lines in order, each used up after its `times`."""
+class FaultInjector:
+    """An ordered list of fault rules. Each is exhausted after `times` hits."""
 
     def __init__(self) -> None:
-        self.lines: list[Fault] = []
+        self.rules: list[Fault] = []
 
-    def add(self, script: dict[str, Any]) -> Fault:
-        """Appends one line."""
-        fault = Fault.of(script)
-        self.lines.append(fault)
+    def add(self, rule: dict[str, Any]) -> Fault:
+        """Parse and append a rule."""
+        fault = Fault.of(rule)
+        self.rules.append(fault)
         return fault
 
     def clear(self, mark: str = "") -> None:
-        """Forgets the whole script, or only the lines whose mark holds `mark`."""
-        self.lines = [line for line in self.lines if mark and mark not in line.mark]
+        """Remove all rules, or only those whose mark contains `mark`."""
+        self.rules = [fault for fault in self.rules if mark and mark not in fault.mark]
 
-    def next_for(self, slug: str, request: Request, mutates: bool) -> Fault | None:
-        """The line that hits this request, counted as used; None when it goes through unharmed."""
-        for fault in self.lines:
+    def consume_fault(self, slug: str, request: Request, mutates: bool) -> Fault | None:
+        """Return the first rule that hits this request and count the hit, or None."""
+        for fault in self.rules:
             if fault.kind == "stale" or fault.hits >= fault.times or not fault.fits(slug, request, mutates):
                 continue
             fault.seen += 1
@@ -107,18 +117,23 @@ class Faults:
                 return fault
         return None
 
-    def remember(self, slug: str, past: dict[str, Any], request: Request) -> None:
-        """An effect has happened: stale lines that wait for one like it keep the state before it."""
-        for fault in self.lines:
-            if fault.kind == "stale" and fault.past is None and fault.slug in ("", slug) and fault.concerns(request):
-                fault.slug, fault.past, fault.past_since = slug, past, time.monotonic()
+    def capture_stale_state(self, slug: str, previous_state: dict[str, Any], request: Request) -> None:
+        """After a write, store the previous state in each matching `stale` rule that has none yet."""
+        for fault in self.rules:
+            if (
+                fault.kind == "stale"
+                and fault.past is None
+                and fault.slug in ("", slug)
+                and fault.matches_mark(request)
+            ):
+                fault.slug, fault.past, fault.past_since = slug, previous_state, time.monotonic()
 
-    def past_for(self, slug: str, request: Request) -> dict[str, Any] | None:
-        """The old state this read shall see, or None for the truth; flapping lines alternate."""
-        for fault in self.lines:
+    def get_stale_state(self, slug: str, request: Request) -> dict[str, Any] | None:
+        """Return the stale state to serve to this read, or None for the current state. Flapping rules alternate."""
+        for fault in self.rules:
             if fault.kind != "stale" or fault.past is None or fault.slug != slug or fault.hits >= fault.times:
                 continue
-            if not re.search(fault.path, request.sent_path) or not fault.concerns(request):
+            if not re.search(fault.path, request.original_path) or not fault.matches_mark(request):
                 continue
             if time.monotonic() - fault.past_since > fault.seconds:
                 continue
@@ -127,6 +142,6 @@ class Faults:
                 return fault.past
         return None
 
-    def waiting_for_effect(self, slug: str) -> bool:
-        """Whether a stale line still needs the state before the next effect."""
-        return any(f.kind == "stale" and f.past is None and f.slug in ("", slug) for f in self.lines)
+    def needs_stale_state(self, slug: str) -> bool:
+        """Return True if a `stale` rule needs a copy of the state from before the next write."""
+        return any(fault.kind == "stale" and fault.past is None and fault.slug in ("", slug) for fault in self.rules)

@@ -1,6 +1,6 @@
-"""Commits and trees of a simulated repository: a tree is a set of changes, a commit a tree with parents.
+"""Minimal Git model for simulated repositories: a tree is a set of changes, a commit is a tree with parents.
 
-A repository is a dict with `commits`, `trees`, `refs` (`heads/main`, `tags/v1`) and `tags` (annotated ones).
+A repository is a dict with `commits`, `trees`, `refs` (`heads/main`, `tags/v1`) and `tags` (annotated tags).
 """
 
 import hashlib
@@ -8,87 +8,98 @@ import json
 from typing import Any
 
 Repository = dict[str, Any]
-BOT = {"name": "rollback-portal", "email": "rollback-portal@users.noreply.example"}
+BOT_AUTHOR = {"name": "rollback-portal", "email": "rollback-portal@users.noreply.example"}
 
 
-def sha_of(*parts: Any) -> str:
-    """A SHA-1 that depends on nothing but the parts."""
+def compute_sha(*parts: Any) -> str:
+    """Return a deterministic SHA-1 of the parts."""
     return hashlib.sha1(json.dumps(parts).encode(), usedforsecurity=False).hexdigest()
 
 
-def tree(repository: Repository, changes: list[str]) -> str:
-    """The id of the tree with these changes; kept, so that a commit may be made of it."""
-    unique = sorted(set(changes))
-    sha = sha_of("tree", unique)
-    repository["trees"][sha] = unique
+def write_tree(repository: Repository, changes: list[str]) -> str:
+    """Store a tree with these changes and return its SHA."""
+    unique_changes = sorted(set(changes))
+    sha = compute_sha("tree", unique_changes)
+    repository["trees"][sha] = unique_changes
     return sha
 
 
-def commit(
+def write_commit(
     repository: Repository,
     *,
     tree_sha: str,
     parents: list[str],
     message: str,
-    at: float,
+    timestamp: float,
     author: dict[str, str] | None = None,
     sha: str = "",
 ) -> str:
-    """Keeps a commit and returns its id."""
-    who = author or BOT
-    sha = sha or sha_of("commit", tree_sha, parents, message, at, who)
-    made = {"sha": sha, "tree": tree_sha, "parents": parents, "message": message, "at": at, "author": who}
-    repository["commits"][sha] = made
+    """Store a commit and return its SHA."""
+    commit_author = author or BOT_AUTHOR
+    sha = sha or compute_sha("commit", tree_sha, parents, message, timestamp, commit_author)
+    commit_record = {
+        "sha": sha,
+        "tree": tree_sha,
+        "parents": parents,
+        "message": message,
+        "at": timestamp,
+        "author": commit_author,
+    }
+    repository["commits"][sha] = commit_record
     return sha
 
 
-def changes_of(repository: Repository, sha: str) -> set[str]:
-    """The changes in a commit's tree."""
+def get_changes(repository: Repository, sha: str) -> set[str]:
+    """Return the changes in a commit's tree."""
     return set(repository["trees"][repository["commits"][sha]["tree"]])
 
 
-def ancestors(repository: Repository, sha: str) -> list[str]:
-    """A commit and everything that it comes from, newest first."""
-    found, waiting = {}, [sha]
-    while waiting:
-        one = waiting.pop()
-        if one not in found:
-            found[one] = repository["commits"][one]["at"]
-            waiting.extend(repository["commits"][one]["parents"])
-    return sorted(found, key=lambda each: found[each], reverse=True)
+def list_ancestors(repository: Repository, sha: str) -> list[str]:
+    """Return the SHAs of a commit and all its ancestors, newest first."""
+    time_by_sha, stack = {}, [sha]
+    while stack:
+        current_sha = stack.pop()
+        if current_sha not in time_by_sha:
+            time_by_sha[current_sha] = repository["commits"][current_sha]["at"]
+            stack.extend(repository["commits"][current_sha]["parents"])
+    return sorted(time_by_sha, key=lambda ancestor_sha: time_by_sha[ancestor_sha], reverse=True)
 
 
-def merge_base(repository: Repository, one: str, other: str) -> str:
-    """The newest commit that both come from, or an empty text."""
-    theirs = set(ancestors(repository, other))
-    return next((each for each in ancestors(repository, one) if each in theirs), "")
+def find_merge_base(repository: Repository, sha: str, other_sha: str) -> str:
+    """Return the latest common ancestor of two commits, or ""."""
+    other_ancestors = set(list_ancestors(repository, other_sha))
+    return next(
+        (ancestor_sha for ancestor_sha in list_ancestors(repository, sha) if ancestor_sha in other_ancestors), ""
+    )
 
 
-def merged(repository: Repository, base: str, head: str) -> str:
-    """The tree that merging `head` into `base` gives."""
-    before = changes_of(repository, merge_base(repository, base, head))
-    ours, theirs = changes_of(repository, base), changes_of(repository, head)
-    return tree(repository, sorted((ours | (theirs - before)) - (before - theirs)))
+def write_merge_tree(repository: Repository, base: str, head: str) -> str:
+    """Store the tree that results from merging `head` into `base`, and return its SHA."""
+    common_changes = get_changes(repository, find_merge_base(repository, base, head))
+    base_changes, head_changes = get_changes(repository, base), get_changes(repository, head)
+    return write_tree(
+        repository, sorted((base_changes | (head_changes - common_changes)) - (common_changes - head_changes))
+    )
 
 
-def reverted(repository: Repository, base: str, commit_sha: str) -> str:
-    """The tree of `base` without what a commit has brought to its first parent."""
+def write_revert_tree(repository: Repository, base: str, commit_sha: str) -> str:
+    """Store the tree of `base` minus the changes that a commit added to its first parent; return its SHA."""
     parent = repository["commits"][commit_sha]["parents"][0]
-    brought = changes_of(repository, commit_sha) - changes_of(repository, parent)
-    return tree(repository, sorted(changes_of(repository, base) - brought))
+    introduced_changes = get_changes(repository, commit_sha) - get_changes(repository, parent)
+    return write_tree(repository, sorted(get_changes(repository, base) - introduced_changes))
 
 
-def resolve(repository: Repository, name: str) -> str:
-    """The commit that a branch, tag or (short) SHA names, or an empty text."""
-    for kind in ("heads", "tags"):
-        if (found := repository["refs"].get(f"{kind}/{name.removeprefix(f'refs/{kind}/')}")) is not None:
-            return peeled(repository, found)
-    fitting = [sha for sha in repository["commits"] if sha.startswith(name)] if len(name) >= 4 else []
-    return fitting[0] if len(fitting) == 1 else ""
+def resolve_ref(repository: Repository, name: str) -> str:
+    """Resolve a branch, tag or abbreviated SHA to a commit SHA, or ""."""
+    for namespace in ("heads", "tags"):
+        if (ref_sha := repository["refs"].get(f"{namespace}/{name.removeprefix(f'refs/{namespace}/')}")) is not None:
+            return peel_tag(repository, ref_sha)
+    matches = [sha for sha in repository["commits"] if sha.startswith(name)] if len(name) >= 4 else []
+    return matches[0] if len(matches) == 1 else ""
 
 
-def peeled(repository: Repository, sha: str) -> str:
-    """The commit behind an annotated tag, or the commit itself."""
+def peel_tag(repository: Repository, sha: str) -> str:
+    """Follow annotated tags to their commit. A commit SHA is returned unchanged."""
     while sha in repository["tags"]:
         sha = repository["tags"][sha]["object"]
     return sha

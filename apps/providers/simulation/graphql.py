@@ -1,6 +1,6 @@
-"""Answers GraphQL requests in simulators as a real server does: what the service's schema does not have is refused.
+"""GraphQL execution for simulators. Like a real server, it validates queries against the provider's schema.
 
-A value to select from is a dict, whose callables are fields with arguments, a list, or a scalar.
+A resolvable value is a scalar, a list or a dict. Callables in a dict are fields that take arguments.
 """
 
 from collections.abc import Mapping
@@ -20,64 +20,66 @@ from graphql import (
 )
 
 
-class Problem(Exception):
-    """An error of one field, as it stands in `errors`."""
+class FieldError(Exception):
+    """A resolver error, reported as an entry in `errors`."""
 
-    def __init__(self, message: str, **more: Any) -> None:
+    def __init__(self, message: str, **extra_fields: Any) -> None:
         super().__init__(message)
-        self.error = {"message": message, **more}
+        self.error = {"message": message, **extra_fields}
 
 
-class Unreadable(Exception):
-    """A document that is none, or asks for what the schema does not have."""
+class InvalidQueryError(Exception):
+    """The document cannot be parsed or does not validate against the schema."""
 
 
 @cache
-def schema_of(simulator: str) -> GraphQLSchema:
-    """Return the schema beside a simulator's module; give its `__file__`."""
-    return build_schema((Path(simulator).parent / "schema.graphql").read_text())
+def load_schema(module_file: str) -> GraphQLSchema:
+    """Load `schema.graphql` from the directory of a simulator module, given its `__file__`."""
+    return build_schema((Path(module_file).parent / "schema.graphql").read_text())
 
 
-def answered(body: Mapping[str, Any], schema: GraphQLSchema, roots: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-    """`{"data", "errors"?}` for a request's body; `roots` has a value to select from for query and for mutation.
+def execute_request(
+    body: Mapping[str, Any], schema: GraphQLSchema, roots: Mapping[str, Mapping[str, Any]]
+) -> dict[str, Any]:
+    """Execute a request body and return `{"data", "errors"?}`. Raises InvalidQueryError.
 
-    Raises `Unreadable`.
+    `roots` holds the root values for "query" and "mutation".
     """
     try:
         document = parse(str(body.get("query") or ""))
     except GraphQLError as error:
-        raise Unreadable(error.message) from None
-    if problems := validate(schema, document):
-        raise Unreadable(problems[0].message)
+        raise InvalidQueryError(error.message) from None
+    if validation_errors := validate(schema, document):
+        raise InvalidQueryError(validation_errors[0].message)
     result = execute_sync(
         schema,
         document,
-        root_value=roots[kind_of(body)],
+        root_value=roots[get_operation_type(body)],
         variable_values=body.get("variables") or {},
         operation_name=body.get("operationName") or None,
-        field_resolver=_field,
+        field_resolver=_resolve_field,
     )
-    errors = [_told(error) for error in result.errors or []]
+    errors = [_format_error(error) for error in result.errors or []]
     if result.data is None and errors and "path" not in errors[0]:
-        raise Unreadable(errors[0]["message"])  # a variable of the wrong kind: nothing was carried out
+        raise InvalidQueryError(errors[0]["message"])  # invalid variable type: nothing was executed
     return {"data": result.data, **({"errors": errors} if errors else {})}
 
 
-def kind_of(body: Mapping[str, Any]) -> str:
-    """query or mutation, `query` also for what cannot be read."""
+def get_operation_type(body: Mapping[str, Any]) -> str:
+    """Return "query" or "mutation". An unparseable document counts as a query."""
     try:
-        found = get_operation_ast(parse(str(body.get("query") or "")), body.get("operationName") or None)
+        operation = get_operation_ast(parse(str(body.get("query") or "")), body.get("operationName") or None)
     except GraphQLError:
         return "query"
-    return "mutation" if found and found.operation is OperationType.MUTATION else "query"
+    return "mutation" if operation and operation.operation is OperationType.MUTATION else "query"
 
 
-def _field(source: Any, info: Any, **arguments: Any) -> Any:
-    found = source.get(info.field_name)
-    return found(arguments) if callable(found) else found
+def _resolve_field(source: Any, info: Any, **arguments: Any) -> Any:
+    field_value = source.get(info.field_name)
+    return field_value(arguments) if callable(field_value) else field_value
 
 
-def _told(error: GraphQLError) -> dict[str, Any]:
-    """One entry of `errors`; a simulator's own problem keeps its words."""
-    own = error.original_error
-    return {**error.formatted, **(own.error if isinstance(own, Problem) else {})}
+def _format_error(error: GraphQLError) -> dict[str, Any]:
+    """Format an entry of `errors`, including a FieldError's extra fields."""
+    original_error = error.original_error
+    return {**error.formatted, **(original_error.error if isinstance(original_error, FieldError) else {})}

@@ -1,4 +1,4 @@
-"""What a person sees first at the simulators' address, and the world described for `POST /connections`."""
+"""The simulators' index page, and their connection details in the format of `POST /connections`."""
 
 from html import escape
 from typing import Any
@@ -13,30 +13,37 @@ STYLE = (
 )
 
 
-def document(title: str, body: str, *, refresh_seconds: int = 0) -> str:
-    """A small HTML page around ready-made markup; `title` is escaped here."""
-    refresh = f'<meta http-equiv="refresh" content="{refresh_seconds}">' if refresh_seconds else ""
+def render_document(title: str, body: str, *, refresh_seconds: int = 0) -> str:
+    """Wrap trusted `body` markup in a minimal HTML page. Only `title` is escaped."""
+    refresh_tag = f'<meta http-equiv="refresh" content="{refresh_seconds}">' if refresh_seconds else ""
     return (
-        f'<!doctype html><html lang="en"><head><meta charset="utf-8"><title>{escape(title)}</title>{refresh}'
+        f'<!doctype html><html lang="en"><head><meta charset="utf-8"><title>{escape(title)}</title>{refresh_tag}'
         f'<meta name="viewport" content="width=device-width,initial-scale=1">{STYLE}</head>'
         f"<body>{body}</body></html>"
     )
 
 
-def html(world: World) -> str:
-    """The index: the customers' sites, their channels, the journal."""
-    sites = "".join(f'<li><a href="/site/{o.slug}/">{escape(o.name)}: the public site</a></li>' for o in ORGANISATIONS)
-    channels = "".join(
-        f'<li><a href="/slack/view/{o.slug}/{name}">{escape(o.name)} #{name}</a></li>'
-        for o in ORGANISATIONS
-        for name in o.channels
+def render_index(world: World) -> str:
+    """Render the index page with links to the sites, channels, incidents and journal."""
+    sites = "".join(
+        f'<li><a href="/site/{organisation.slug}/">{escape(organisation.name)}: the public site</a></li>'
+        for organisation in ORGANISATIONS
     )
-    channels += "".join(f'<li><a href="/teams/view/{o.slug}">{escape(o.name)} in Teams</a></li>' for o in ORGANISATIONS)
+    channels = "".join(
+        f'<li><a href="/slack/view/{organisation.slug}/{channel}">{escape(organisation.name)} #{channel}</a></li>'
+        for organisation in ORGANISATIONS
+        for channel in organisation.channels
+    )
+    channels += "".join(
+        f'<li><a href="/teams/view/{organisation.slug}">{escape(organisation.name)} in Teams</a></li>'
+        for organisation in ORGANISATIONS
+    )
     incidents = "".join(
-        f'<li><a href="/pagerduty/view/{o.slug}/incidents">{escape(o.name)}: incidents</a></li>' for o in ORGANISATIONS
+        f'<li><a href="/pagerduty/view/{organisation.slug}/incidents">{escape(organisation.name)}: incidents</a></li>'
+        for organisation in ORGANISATIONS
     )
     slugs = ", ".join(f"<code>/{slug}/</code>" for slug in world.simulators)
-    return document(
+    return render_document(
         "Provider simulators",
         "<h1>Provider simulators</h1>"
         f"<p>They stand in for {slugs}. Nothing here reaches the real services.</p>"
@@ -47,15 +54,15 @@ def html(world: World) -> str:
     )
 
 
-def described(world: World, address: str, only: str | None = None) -> dict[str, Any]:
-    """`{slug: {base_url, settings, credentials, objects}}` with the keys `POST /connections` takes."""
-    found = {
-        slug: {"base_url": f"{address}/{slug}", **simulator.describe(world.state(slug))}
+def describe_simulators(world: World, base_url: str, only_slug: str | None = None) -> dict[str, Any]:
+    """Return `{slug: {base_url, settings, credentials, objects}}` with the keys of `POST /connections`."""
+    descriptions = {
+        slug: {"base_url": f"{base_url}/{slug}", **simulator.describe(world.state(slug))}
         for slug, simulator in world.simulators.items()
-        if only in (None, slug)
+        if only_slug in (None, slug)
     }
-    for slug, account in found.items():
-        if name := world.simulators[slug].besides:
-            for one in (account, *account["organisations"].values()):
-                one["settings"][name] = account["base_url"]
-    return found
+    for slug, description in descriptions.items():
+        if url_setting := world.simulators[slug].secondary_url_setting:
+            for connection in (description, *description["organisations"].values()):
+                connection["settings"][url_setting] = description["base_url"]
+    return descriptions

@@ -1,4 +1,4 @@
-"""What a simulator reads and answers: one request, one response, nothing about sockets."""
+"""Transport-independent request and response types for the simulators."""
 
 import hashlib
 import json
@@ -6,15 +6,15 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import parse_qs
 
-JSON = "application/json; charset=utf-8"
+JSON_CONTENT_TYPE = "application/json; charset=utf-8"
 
 
-class Malformed(ValueError):
-    """The body is not what its content type promises."""
+class MalformedRequestError(ValueError):
+    """The request body or a query parameter cannot be parsed."""
 
 
-class Refused(Exception):
-    """A request that account, plan or state do not allow; carries the provider's answer."""
+class HttpError(Exception):
+    """Raised by a handler to reject a request. Carries the provider's error response."""
 
     def __init__(self, response: "Response") -> None:
         super().__init__(response.status)
@@ -23,57 +23,57 @@ class Refused(Exception):
 
 @dataclass
 class Request:
-    """One call as it arrived, with the path relative to the provider's own root."""
+    """An incoming request. `path` is relative to the provider's root."""
 
     method: str
     path: str
     query: dict[str, list[str]]
     headers: dict[str, str]
     body: bytes
-    address: str = ""
-    sent_path: str = ""  # as it came, before the provider's own reading of it
+    base_url: str = ""
+    original_path: str = ""  # before the simulator normalises it
     effects: list[dict[str, Any]] = field(default_factory=list)
 
     def json(self) -> Any:
-        """The body as JSON (an empty body is `{}`); raises `Malformed`."""
+        """Parse the body as JSON; an empty body is `{}`. Raises MalformedRequestError."""
         if not self.body.strip():
             return {}
         try:
             return json.loads(self.body)
         except (ValueError, RecursionError) as error:
-            raise Malformed(str(error)) from error
+            raise MalformedRequestError(str(error)) from error
 
-    def object(self) -> dict[str, Any]:
-        """The body as a JSON object; raises `Malformed` for any other JSON."""
-        data = self.json()
-        if not isinstance(data, dict):
-            raise Malformed("The body must be a JSON object.")
-        return data
+    def json_object(self) -> dict[str, Any]:
+        """Parse the body as a JSON object. Raises MalformedRequestError for anything else."""
+        payload = self.json()
+        if not isinstance(payload, dict):
+            raise MalformedRequestError("The body must be a JSON object.")
+        return payload
 
     def form(self) -> dict[str, str]:
-        """The body as form fields, the last of equal names winning."""
+        """Parse the body as form fields. For a repeated name, the last value wins."""
         fields = parse_qs(self.body.decode("utf-8", "replace"), keep_blank_values=True)
         return {name: values[-1] for name, values in fields.items()}
 
-    def first(self, name: str, default: str = "") -> str:
-        """The first value of a query field, or the default."""
+    def query_param(self, name: str, default: str = "") -> str:
+        """Return the first value of a query parameter, or the default."""
         return self.query.get(name, [default])[0]
 
-    def number(self, name: str, default: int) -> int:
-        """A query field as a whole number, the default when absent or empty; raises `Malformed`."""
-        text = self.first(name)
+    def int_query_param(self, name: str, default: int) -> int:
+        """Return a query parameter as an int, or the default if it is empty. Raises MalformedRequestError."""
+        text = self.query_param(name)
         try:
             return int(text) if text else default
         except ValueError:
-            raise Malformed(f"{name} must be a whole number.") from None
+            raise MalformedRequestError(f"{name} must be a whole number.") from None
 
-    def bearer(self) -> str:
-        """The token of `Authorization: Bearer …`, or an empty string."""
+    def bearer_token(self) -> str:
+        """Return the token from `Authorization: Bearer …`, or ""."""
         scheme, _, token = self.headers.get("authorization", "").partition(" ")
         return token.strip() if scheme.lower() == "bearer" else ""
 
-    def effect(self, kind: str, **details: Any) -> None:
-        """Says that this request has changed the provider; what is said goes into the journal."""
+    def record_effect(self, kind: str, **details: Any) -> None:
+        """Record a state change. This journals it and causes the state to be committed."""
         self.effects.append({"kind": kind, **details})
 
     @property
@@ -84,26 +84,25 @@ class Request:
 
 @dataclass
 class Response:
-    """What the provider says, before any scripted fault spoils it."""
+    """A provider's response, before any fault is injected."""
 
     status: int
     body: bytes = b""
     headers: dict[str, str] = field(default_factory=dict)
-    late_ms: int = 0  # how much later than usual it is given
+    delay_ms: int = 0  # added to the normal latency
 
 
-def answer(status: int, data: Any, **headers: str) -> Response:
-    """A JSON answer; `retry_after="1"` becomes the header `retry-after`."""
-    named = {name.replace("_", "-"): value for name, value in headers.items()}
-    return Response(status, json.dumps(data).encode(), {"content-type": JSON, **named})
+def json_response(status: int, payload: Any, **headers: str) -> Response:
+    """Build a JSON response. Underscores in header names become hyphens (`retry_after` → `retry-after`)."""
+    http_headers = {name.replace("_", "-"): value for name, value in headers.items()}
+    return Response(status, json.dumps(payload).encode(), {"content-type": JSON_CONTENT_TYPE, **http_headers})
 
 
-def empty(status: int) -> Response:
-    """An answer without a body."""
+def empty_response(status: int) -> Response:
     return Response(status)
 
 
-def page(html: str, status: int = 200, **headers: str) -> Response:
-    """An HTML page; header names as in `answer`."""
-    named = {name.replace("_", "-"): value for name, value in headers.items()}
-    return Response(status, html.encode(), {"content-type": "text/html; charset=utf-8", **named})
+def html_response(html: str, status: int = 200, **headers: str) -> Response:
+    """Build an HTML response. Underscores in header names become hyphens."""
+    http_headers = {name.replace("_", "-"): value for name, value in headers.items()}
+    return Response(status, html.encode(), {"content-type": "text/html; charset=utf-8", **http_headers})

@@ -13,7 +13,7 @@ DAY = 24 * 60 * MINUTE
 
 @dataclass(frozen=True)
 class Release:
-    """One production deployment; `age` in seconds since it went live."""
+    """One production deployment. `age` is the number of seconds since it went live."""
 
     version: str
     deployment: str
@@ -23,27 +23,27 @@ class Release:
     message: str
     broken: bool = False
     state: str = "PROMOTED"  # or STAGED, ERROR, PREVIEW
-    migration: str = ""  # what it ran in the database
+    migration: str = ""  # the migration that it ran
 
 
 @dataclass(frozen=True)
 class Organisation:
-    """A customer and what it has at the providers."""
+    """A customer and its resources at the providers."""
 
     slug: str
     name: str
     team: str
     project: str
     project_name: str
-    addresses: tuple[str, ...]
+    domains: tuple[str, ...]
     releases: tuple[Release, ...]  # oldest first; the last promoted one is live
     flags: dict[str, bool] = field(default_factory=dict)
     channels: tuple[str, ...] = ("incidents",)
-    members: tuple[str, ...] = ()  # who is in the chat besides the authors of the releases
+    members: tuple[str, ...] = ()  # chat members other than release authors
 
     @property
-    def key(self) -> str:
-        """The slug as it stands in ids: upper case, letters only."""
+    def id_fragment(self) -> str:
+        """The slug as used in ids: upper case, letters only."""
         return "".join(letter for letter in self.slug.upper() if letter.isalpha())
 
 
@@ -53,7 +53,7 @@ MOTION_MAVERICKS = Organisation(
     team="team_motion",
     project="prj_portal",
     project_name="portal",
-    addresses=(
+    domains=(
         "portal.motion-mavericks.example",
         "share.motion-mavericks.example",
         "api.motion-mavericks.example",
@@ -116,7 +116,7 @@ PARTPULSE = Organisation(
     team="team_partpulse",
     project="prj_partpulse",
     project_name="partpulse",
-    addresses=("partpulse.example",),
+    domains=("partpulse.example",),
     releases=(
         Release("v1.1.0", "dpl_Pp1aZq7R", "1d9e0b4", "Elliot Varga", 38 * DAY, "Job cards as PDF"),
         Release("v1.1.1", "dpl_Pp2bYw8S", "f2267cd", "Elliot Varga", 21 * DAY, "Fix password reset mail"),
@@ -131,7 +131,7 @@ DERRIMUT = Organisation(
     team="team_derrimut",
     project="prj_derrimut",
     project_name="derrimut-platform",
-    addresses=("derrimut.example", "www.derrimut.example"),
+    domains=("derrimut.example", "www.derrimut.example"),
     releases=(
         Release("v3.4.0", "dpl_Dr1kLm2N", "6be1f09", "Aisha Rahman", 30 * DAY, "Trainer booking calendar"),
         Release("v3.4.2", "dpl_Dr2jKn3P", "0c7d8e5", "Marco Bellini", 12 * DAY, "Fix membership renewals"),
@@ -147,7 +147,7 @@ PULSE = Organisation(
     team="team_pulse",
     project="prj_pulse",
     project_name="pulse-messages",
-    addresses=("app.pulse.example", "api.pulse.example"),
+    domains=("app.pulse.example", "api.pulse.example"),
     releases=(
         Release("v1.2.2", "dpl_Pu1vBn5M", "9e0f3d7", "Sam Iyer", 18 * DAY, "Thread view"),
         Release(
@@ -167,24 +167,24 @@ PULSE = Organisation(
 ORGANISATIONS = (MOTION_MAVERICKS, PARTPULSE, DERRIMUT, PULSE)
 
 
-def organisation(slug: str) -> Organisation:
-    """The organisation with this slug; raises LookupError."""
+def get_organisation(slug: str) -> Organisation:
+    """Return the demo organisation with this slug. Raises LookupError."""
     for candidate in ORGANISATIONS:
         if candidate.slug == slug:
             return candidate
     raise LookupError(f"No organisation {slug!r} in the demo world.")
 
 
-def ordered(order: Mapping[str, Any]) -> Organisation:
-    """The organisation that the deed `join` describes: {organisation, versions (the last is live), flags?}.
+def organisation_from_params(params: Mapping[str, Any]) -> Organisation:
+    """Build an organisation from the `join` control action's {organisation, versions, flags?}.
 
-    Only letters of that slug tell it apart in ids, so two that join must differ in those.
+    The last version is live. Ids use only the slug's letters, so slugs must differ in their letters.
     """
-    slug = str(order["organisation"])
-    versions = [str(version) for version in order["versions"]]
+    slug = str(params["organisation"])
+    versions = [str(version) for version in params["versions"]]
     releases = tuple(
-        Release(version, f"dpl_{slug}{number}", f"{number:07x}", "Tom Okafor", (len(versions) - number) * DAY, version)
-        for number, version in enumerate(versions)
+        Release(version, f"dpl_{slug}{index}", f"{index:07x}", "Tom Okafor", (len(versions) - index) * DAY, version)
+        for index, version in enumerate(versions)
     )
     return Organisation(
         slug=slug,
@@ -192,7 +192,7 @@ def ordered(order: Mapping[str, Any]) -> Organisation:
         team=f"team_{slug}",
         project=f"prj_{slug}",
         project_name=slug,
-        addresses=(f"{slug}.example", f"api.{slug}.example"),
+        domains=(f"{slug}.example", f"api.{slug}.example"),
         releases=releases,
-        flags={str(key): bool(on) for key, on in (order.get("flags") or {}).items()},
+        flags={str(flag_key): bool(enabled) for flag_key, enabled in (params.get("flags") or {}).items()},
     )

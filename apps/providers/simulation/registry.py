@@ -8,10 +8,10 @@ from apps.providers import adapters
 from .world import Simulator
 
 _CANDIDATES = {slug: f"{adapters.__name__}.{slug}.simulator" for slug in adapters.discover_slugs()}
-BUILT_IN = {slug: module for slug, module in _CANDIDATES.items() if find_spec(module)}
-BUILT_IN["site"] = "apps.providers.site.simulator"
+SIMULATOR_MODULES = {slug: module for slug, module in _CANDIDATES.items() if find_spec(module)}
+SIMULATOR_MODULES["site"] = "apps.providers.site.simulator"
 
 
-def simulators() -> dict[str, Simulator]:
-    """Every simulator by slug, in the order they are announced."""
-    return {slug: import_module(path).SIMULATOR for slug, path in BUILT_IN.items()}
+def load_simulators() -> dict[str, Simulator]:
+    """Import and return all simulators by slug, in registry order."""
+    return {slug: import_module(module_path).SIMULATOR for slug, module_path in SIMULATOR_MODULES.items()}

@@ -1,4 +1,4 @@
-"""A small router: method and path pattern to a handler, and whether that handler may change anything."""
+"""Minimal router: maps a method and path pattern to a handler, and records whether it mutates state."""
 
 import re
 from collections.abc import Callable
@@ -9,12 +9,12 @@ from urllib.parse import unquote
 from .messages import Response
 
 Handler = Callable[..., Response]
-READING = frozenset({"GET", "HEAD", "OPTIONS"})
+SAFE_METHODS = frozenset({"GET", "HEAD", "OPTIONS"})
 
 
 @dataclass(frozen=True)
 class Route:
-    """One row of a provider's table of addresses."""
+    """One entry in a simulator's routing table."""
 
     method: str
     pattern: re.Pattern[str]
@@ -23,46 +23,46 @@ class Route:
 
 
 class Routes:
-    """The table; the first row that fits wins, `{name}` stands for one part of the path."""
+    """A routing table. The first match wins, and `{name}` matches one path segment."""
 
     def __init__(self) -> None:
-        self._rows: list[Route] = []
+        self._routes: list[Route] = []
 
     def add(self, method: str, *paths: str, mutates: bool | None = None) -> Callable[[Handler], Handler]:
-        """Registers a handler; what is not GET mutates unless said otherwise."""
-        changes = method not in READING if mutates is None else mutates
+        """Return a decorator that registers a handler. Unsafe methods count as mutating by default."""
+        is_mutating = method not in SAFE_METHODS if mutates is None else mutates
 
         def register(handler: Handler) -> Handler:
             for path in paths:
-                self._rows.append(Route(method, _compiled(path), handler, changes))
+                self._routes.append(Route(method, _compile_path(path), handler, is_mutating))
             return handler
 
         return register
 
     def find(self, method: str, path: str) -> tuple[Route, dict[str, str]] | None:
-        """The row for a call with the names in its path, or None; HEAD is served by GET."""
-        wanted = "GET" if method == "HEAD" else method
-        for row in self._rows:
-            if row.method == wanted and (match := row.pattern.fullmatch(path)):
-                return row, {name: unquote(value) for name, value in match.groupdict().items()}
+        """Return the matching route and its path parameters, or None. HEAD uses the GET route."""
+        route_method = "GET" if method == "HEAD" else method
+        for route in self._routes:
+            if route.method == route_method and (match := route.pattern.fullmatch(path)):
+                return route, {name: unquote(value) for name, value in match.groupdict().items()}
         return None
 
-    def knows(self, path: str) -> bool:
-        """Whether any method is served at this path (405 instead of 404)."""
-        return any(row.pattern.fullmatch(path) for row in self._rows)
+    def has_path(self, path: str) -> bool:
+        """Return True if any method is routed at this path, to distinguish 405 from 404."""
+        return any(route.pattern.fullmatch(path) for route in self._routes)
 
-    def merge(self, *others: "Routes") -> "Routes":
-        """Takes over the rows of other tables; returns itself."""
-        for other in others:
-            self._rows.extend(other._rows)
+    def merge(self, *tables: "Routes") -> "Routes":
+        """Append the routes of other tables and return self."""
+        for table in tables:
+            self._routes.extend(table._routes)
         return self
 
 
-def _compiled(path: str) -> re.Pattern[str]:
-    named: list[Any] = re.split(r"\{(\w+)(:path)?\}", path)
+def _compile_path(path: str) -> re.Pattern[str]:
+    parts: list[Any] = re.split(r"\{(\w+)(:path)?\}", path)
     pattern = ""
-    for index in range(0, len(named), 3):
-        pattern += re.escape(named[index])
-        if index + 1 < len(named):
-            pattern += f"(?P<{named[index + 1]}>{'.+' if named[index + 2] else '[^/]+'})"
+    for index in range(0, len(parts), 3):
+        pattern += re.escape(parts[index])
+        if index + 1 < len(parts):
+            pattern += f"(?P<{parts[index + 1]}>{'.+' if parts[index + 2] else '[^/]+'})"
     return re.compile(pattern)

@@ -1,4 +1,4 @@
-"""Keeps states and journal in one SQLite file, on the disk before anybody is answered."""
+"""SQLite storage for simulator state and the request journal, synced to disk before each response."""
 
 import json
 import sqlite3
@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-TABLES = """
+SCHEMA_SQL = """
 create table if not exists meta (name text primary key, value text not null);
 create table if not exists state (slug text primary key, body text not null);
 create table if not exists journal (
@@ -16,11 +16,11 @@ create table if not exists journal (
     received_at real not null, effect_at real, effects text, answered_at real, status integer, ending text
 );
 """
-KEPT_BODY = 8192  # characters of a body that the journal shows; the digest covers all of it
+MAX_JOURNAL_BODY_LENGTH = 8192  # the digest still covers the whole body
 
 
 class Storage:
-    """One file in the data directory; in memory when no directory is given."""
+    """One SQLite file in the data directory, or an in-memory database if there is none."""
 
     def __init__(self, directory: Path | None) -> None:
         if directory:
@@ -29,11 +29,11 @@ class Storage:
         self._db.row_factory = sqlite3.Row
         self._db.execute("pragma journal_mode = wal")
         self._db.execute("pragma synchronous = full")
-        self._db.executescript(TABLES)
+        self._db.executescript(SCHEMA_SQL)
         self._db.commit()
 
     def meta(self, name: str, value: str | None = None) -> str | None:
-        """Reads a named value, or writes it when one is given."""
+        """Return a metadata value, first writing it if `value` is given."""
         if value is not None:
             with self._db:
                 self._db.execute("insert or replace into meta values (?, ?)", (name, value))
@@ -41,60 +41,65 @@ class Storage:
         row = self._db.execute("select value from meta where name = ?", (name,)).fetchone()
         return row["value"] if row else None
 
-    def states(self) -> dict[str, Any]:
-        """Every stored state by slug."""
+    def load_states(self) -> dict[str, Any]:
+        """Return all stored states by slug."""
         rows = self._db.execute("select slug, body from state").fetchall()
         return {row["slug"]: json.loads(row["body"]) for row in rows}
 
-    def keep(self, states: dict[str, Any], entry: int | None = None, effects: list[Any] | None = None) -> None:
-        """Commits states, and with them the effect of the journal entry that caused them."""
+    def save_states(
+        self, states: dict[str, Any], journal_id: int | None = None, effects: list[Any] | None = None
+    ) -> None:
+        """Save states, and the effects of the journal entry that caused them, in one transaction."""
         with self._db:
             for slug, state in states.items():
                 self._db.execute("insert or replace into state values (?, ?)", (slug, json.dumps(state)))
-            if entry is not None:
+            if journal_id is not None:
                 self._db.execute(
                     "update journal set effect_at = ?, effects = ? where id = ?",
-                    (time.time(), json.dumps(effects or []), entry),
+                    (time.time(), json.dumps(effects or []), journal_id),
                 )
 
-    def received(self, **facts: Any) -> int:
-        """Commits that a mutating request has arrived; returns the entry's id."""
-        facts["body"] = facts["body"][:KEPT_BODY]
-        names = ", ".join(facts)
-        marks = ", ".join("?" for _ in facts)
+    def record_request(self, **fields: Any) -> int:
+        """Insert a journal entry for a mutating request and return its id."""
+        fields["body"] = fields["body"][:MAX_JOURNAL_BODY_LENGTH]
+        columns = ", ".join(fields)
+        placeholders = ", ".join("?" for _ in fields)
         with self._db:
-            cursor = self._db.execute(f"insert into journal ({names}) values ({marks})", tuple(facts.values()))  # nosec B608 # names of a dataclass
+            cursor = self._db.execute(
+                f"insert into journal ({columns}) values ({placeholders})", tuple(fields.values())
+            )  # nosec B608 # column names come from code
         return int(cursor.lastrowid or 0)
 
-    def answered(self, entry: int, status: int | None, ending: str) -> None:
-        """Commits how the request ended: `answered`, or how the line was broken."""
+    def record_response(self, journal_id: int, status: int | None, outcome: str) -> None:
+        """Record how a request ended: `answered`, or the kind of injected fault."""
         with self._db:
             self._db.execute(
                 "update journal set answered_at = ?, status = ?, ending = ? where id = ?",
-                (time.time(), status, ending, entry),
+                (time.time(), status, outcome, journal_id),
             )
 
-    def journal(self, *, slug: str = "", after: int = 0, limit: int = 1000) -> list[dict[str, Any]]:
-        """The entries after an id, oldest first; `slug` narrows them to one provider."""
+    def list_journal(self, *, slug: str = "", after: int = 0, limit: int = 1000) -> list[dict[str, Any]]:
+        """Return the journal entries after an id, oldest first, optionally for one provider."""
         rows = self._db.execute(
             "select * from journal where id > ? and (? = '' or slug = ?) order by id limit ?",
             (after, slug, slug, limit),
         ).fetchall()
-        return [_readable(row) for row in rows]
+        return [_parse_journal_row(row) for row in rows]
 
-    def forget(self) -> None:
-        """Empties states and journal; ids of later entries go on rising."""
+    def clear(self) -> None:
+        """Delete all states and journal entries. Journal ids are not reused."""
         with self._db:
             self._db.execute("delete from state")
             self._db.execute("delete from journal")
 
     def close(self) -> None:
-        """Closes the file."""
         self._db.close()
 
 
-def _readable(row: sqlite3.Row) -> dict[str, Any]:
-    entry = dict(row)
-    for name in ("query", "headers", "effects"):
-        entry[name] = json.loads(entry[name]) if entry[name] else ([] if name == "effects" else {})
-    return entry
+def _parse_journal_row(row: sqlite3.Row) -> dict[str, Any]:
+    journal_entry = dict(row)
+    for column in ("query", "headers", "effects"):
+        journal_entry[column] = (
+            json.loads(journal_entry[column]) if journal_entry[column] else ([] if column == "effects" else {})
+        )
+    return journal_entry

@@ -1,7 +1,7 @@
-"""Which deployment answers at which address: the one truth that hosting and the customers' sites share.
+"""Alias routing state, shared by the hosting simulator and the simulated sites.
 
-A project's addresses point to deployments. A move is a job: it is pending, then moves one address after the
-other, then ends. Everything is derived from the clock, so a restart in the middle of a job changes nothing.
+A project's aliases point to deployments. Reassigning them is a job that starts pending, moves one alias at a time and
+then finishes. Progress is derived from the clock, so a restart during a job has no effect.
 """
 
 import re
@@ -10,12 +10,12 @@ from typing import Any
 
 from .world import World
 
-PENDING_SHARE = 0.1  # of the propagation time, before the first address may move
+PENDING_FRACTION = 0.1  # of the propagation time, before any alias moves
 Project = dict[str, Any]
 
 
-def settle(project: Project, now_ms: int) -> None:
-    """Carries out every move of the project's job that has come due."""
+def apply_due_moves(project: Project, now_ms: int) -> None:
+    """Apply the alias moves of the project's job that are due."""
     job = project.get("job")
     if not job:
         return
@@ -24,12 +24,12 @@ def settle(project: Project, now_ms: int) -> None:
             if move["fails"]:
                 move["status"] = "failed"
                 continue
-            point(project, move["alias"], job["toDeploymentId"], move["at"])
+            assign_alias(project, move["alias"], job["toDeploymentId"], move["at"])
             move["status"] = "completed"
 
 
 def finish_builds(state: dict[str, Any], now_ms: int) -> None:
-    """Deployments whose build has ended become ready; production ones go live on a project not pinned."""
+    """Mark finished builds as READY. Production builds go live unless the project is pinned."""
     for deployment in state["deployments"].values():
         ready_at = deployment.get("ready_at")
         if deployment["state"] in ("QUEUED", "BUILDING") and ready_at is not None and ready_at <= now_ms:
@@ -39,115 +39,119 @@ def finish_builds(state: dict[str, Any], now_ms: int) -> None:
 
 
 def go_live(project: Project, deployment: dict[str, Any], at_ms: int) -> None:
-    """Assigns the production addresses to a new deployment; on a pinned project it only stays STAGED."""
+    """Point the production aliases at a new deployment. On a pinned project it stays STAGED."""
     if project["pinned"] or not project["autoAssignCustomDomains"] or deployment.get("stays_staged"):
         deployment["substate"] = "STAGED"
         return
     deployment.update(substate="PROMOTED", promoted_at=at_ms)
     for alias in project["aliases"]:
-        point(project, alias, deployment["id"], at_ms)
+        assign_alias(project, alias, deployment["id"], at_ms)
 
 
 def start_job(
     project: Project,
     kind: str,
-    target: str,
+    deployment_id: str,
     *,
     now_ms: int,
     seconds: float,
-    failing: Iterable[str] = (),
-    ends: bool,
+    failing_aliases: Iterable[str] = (),
+    completes: bool,
 ) -> None:
-    """Begins to move every address to `target` within `seconds`; the last one never when `ends` is false."""
-    addresses = list(project["aliases"])
+    """Start moving all aliases to the deployment over `seconds`. Unless `completes`, the last never moves."""
+    aliases = list(project["aliases"])
     moves = []
-    for number, alias in enumerate(addresses, start=1):
-        last = number == len(addresses)
-        at = now_ms + int(seconds * 1000 * number / len(addresses))
-        fails = alias in failing
-        moves.append({"alias": alias, "at": None if last and not ends else at, "fails": fails, "status": "pending"})
+    for number, alias in enumerate(aliases, start=1):
+        is_last = number == len(aliases)
+        due_ms = now_ms + int(seconds * 1000 * number / len(aliases))
+        fails = alias in failing_aliases
+        moves.append(
+            {"alias": alias, "at": None if is_last and not completes else due_ms, "fails": fails, "status": "pending"}
+        )
     project["job"] = {
         "type": kind,
-        "fromDeploymentId": current(project),
-        "toDeploymentId": target,
+        "fromDeploymentId": get_current_deployment_id(project),
+        "toDeploymentId": deployment_id,
         "requestedAt": now_ms,
-        "pending_until": now_ms + int(seconds * 1000 * PENDING_SHARE),
+        "pending_until": now_ms + int(seconds * 1000 * PENDING_FRACTION),
         "moves": moves,
         "skipped": False,
     }
-    settle(project, now_ms)
+    apply_due_moves(project, now_ms)
 
 
-def end_job(project: Project, now_ms: int) -> None:
-    """Lets everything that the project's job has still to do come due now."""
+def complete_job(project: Project, now_ms: int) -> None:
+    """Apply all pending moves of the project's job immediately."""
     for move in project["job"]["moves"]:
         if move["status"] == "pending":
             move["at"] = now_ms
-    settle(project, now_ms)
+    apply_due_moves(project, now_ms)
 
 
-def status(job: dict[str, Any], now_ms: int) -> str:
-    """pending, in-progress, succeeded, failed or skipped."""
+def get_job_status(job: dict[str, Any], now_ms: int) -> str:
+    """Return pending, in-progress, succeeded, failed or skipped."""
     if job["skipped"]:
         return "skipped"
-    states = {move["status"] for move in job["moves"]}
-    if "pending" in states:
+    move_statuses = {move["status"] for move in job["moves"]}
+    if "pending" in move_statuses:
         return "pending" if now_ms < job["pending_until"] else "in-progress"
-    return "failed" if "failed" in states else "succeeded"
+    return "failed" if "failed" in move_statuses else "succeeded"
 
 
-def running(project: Project, now_ms: int) -> bool:
-    """Whether a job is still moving addresses."""
+def has_running_job(project: Project, now_ms: int) -> bool:
+    """Return True if a job is still moving aliases."""
     job = project.get("job")
-    return job is not None and status(job, now_ms) in ("pending", "in-progress")
+    return job is not None and get_job_status(job, now_ms) in ("pending", "in-progress")
 
 
-def point(project: Project, alias: str, deployment: str, at_ms: int) -> str | None:
-    """Points one address to a deployment; returns what it pointed to before."""
+def assign_alias(project: Project, alias: str, deployment_id: str, at_ms: int) -> str | None:
+    """Point an alias at a deployment and return the previous deployment id."""
     record = project["aliases"].setdefault(alias, {"deployment": None, "before": None, "moved_at": 0, "uid": alias})
-    old: str | None = record["deployment"]
-    if old != deployment:
-        record.update(deployment=deployment, before=old, moved_at=at_ms)
-    return old
+    previous_id: str | None = record["deployment"]
+    if previous_id != deployment_id:
+        record.update(deployment=deployment_id, before=previous_id, moved_at=at_ms)
+    return previous_id
 
 
-def current(project: Project) -> str | None:
-    """The deployment at the project's first production address."""
+def get_current_deployment_id(project: Project) -> str | None:
+    """Return the id of the deployment behind the project's first production alias."""
     for record in project["aliases"].values():
-        deployment: str | None = record["deployment"]
-        return deployment
+        deployment_id: str | None = record["deployment"]
+        return deployment_id
     return None
 
 
-def converged(project: Project) -> str | None:
-    """The deployment at every production address, or None while they differ."""
-    found = {record["deployment"] for record in project["aliases"].values()}
-    return found.pop() if len(found) == 1 else None
+def get_converged_deployment_id(project: Project) -> str | None:
+    """Return the id of the deployment behind all production aliases, or None if they differ."""
+    deployment_ids = {record["deployment"] for record in project["aliases"].values()}
+    return deployment_ids.pop() if len(deployment_ids) == 1 else None
 
 
-def redirected(project: Project, path: str) -> tuple[int, str] | None:
-    """Where the project's live routing rules send a visitor of `path` (status, destination), or None."""
-    live = next((version for version in project["routes"] if version["isLive"]), None)
-    for rule in live["rules"] if live else ():
+def find_redirect(project: Project, path: str) -> tuple[int, str] | None:
+    """Return (status, destination) if a live routing rule redirects `path`, otherwise None."""
+    live_version = next((version for version in project["routes"] if version["isLive"]), None)
+    for rule in live_version["rules"] if live_version else ():
         route = rule["route"]
         if rule["enabled"] and 300 <= (route.get("status") or 0) < 400 and re.search(route["src"], path):
             return int(route["status"]), str(route["dest"])
     return None
 
 
-def serving(world: World, project_id: str, position: int) -> dict[str, Any]:
-    """The deployment that visitors of the project's address number `position` get at this moment.
+def get_served_deployment(world: World, project_id: str, alias_index: int) -> dict[str, Any]:
+    """Return the deployment that visitors to this alias currently get.
 
-    The edge follows an address a little later than the API says so (`edge_delay_seconds`).
+    The edge lags behind the API by `edge_delay_seconds`.
     """
     state = world.state("vercel")
     project = state["projects"][project_id]
-    now = world.now_ms()
-    finish_builds(state, now)
-    settle(project, now)
-    records = list(project["aliases"].values())
-    record = records[min(position, len(records) - 1)]
-    arrived = record["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000 <= now
-    served = record["deployment"] if arrived or not record["before"] else record["before"]  # a clock may go back
-    deployment: dict[str, Any] = state["deployments"][served]
+    now_ms = world.now_ms()
+    finish_builds(state, now_ms)
+    apply_due_moves(project, now_ms)
+    aliases = list(project["aliases"].values())
+    alias = aliases[min(alias_index, len(aliases) - 1)]
+    has_propagated = alias["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000 <= now_ms
+    deployment_id = (
+        alias["deployment"] if has_propagated or not alias["before"] else alias["before"]
+    )  # clock may go back
+    deployment: dict[str, Any] = state["deployments"][deployment_id]
     return deployment

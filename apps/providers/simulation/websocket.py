@@ -1,8 +1,8 @@
-"""A WebSocket as simulators speak it: text both ways, RFC 6455 as far as providers use it. Uvicorn hands the line over.
+"""Minimal WebSocket server (RFC 6455, text frames only) for the simulators, as a uvicorn protocol class.
 
-A simulator that has a `link` says who may open one and what is said first. Open links are in `world.links`. What comes
-in over them goes to the simulator's `talk`; where it has none, into `world.heard`, oldest first. Nothing of it outlives
-the process.
+A simulator's `accept_websocket` hook authorises a connection and supplies its greeting. Open connections are in
+`world.websockets`. Incoming messages go to the simulator's `on_websocket_message` hook or, without one, to
+`world.websocket_messages`, oldest first. None of this is persisted.
 """
 
 import asyncio
@@ -16,135 +16,141 @@ from urllib.parse import parse_qs
 
 from .messages import Request, Response
 
-GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
-TEXT, CLOSE, PING, PONG = 1, 8, 9, 10
-LONGEST_HEAD = 16_384  # bytes
+HANDSHAKE_GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
+OPCODE_TEXT, OPCODE_CLOSE, OPCODE_PING, OPCODE_PONG = 1, 8, 9, 10
+MAX_HANDSHAKE_BYTES = 16_384
 
 
-class Link(asyncio.Protocol):
-    """One line; uvicorn makes it when a request wants to become a WebSocket, and gives it the request's bytes."""
+class WebSocketConnection(asyncio.Protocol):
+    """One WebSocket connection. Uvicorn creates it for an upgrade request and passes it the request's bytes."""
 
     def __init__(self, config: Any, server_state: Any, app_state: Any) -> None:
-        self.front = config.loaded_app
-        self.name = ""  # whose line it is, as the simulator says
+        self.app = config.loaded_app
+        self.name = ""  # the owner, set by the simulator
         self.slug = ""
-        self.memory: dict[str, Any] = {}  # what the simulator remembers of the line
+        self.session: dict[str, Any] = {}  # the simulator's per-connection state
         self._timer: asyncio.TimerHandle | None = None
-        self._lines = server_state.connections
+        self._server_connections = server_state.connections
         self._buffer = b""
-        self._open = False
+        self._is_open = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Remembers the line."""
+        """Register the connection with the server."""
         self._transport: Any = transport
-        self._lines.add(self)
+        self._server_connections.add(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Forgets the line."""
+        """Cancel the timer and deregister the connection."""
         if self._timer:
             self._timer.cancel()
-        self._lines.discard(self)
-        if self in self.front.world.links:
-            self.front.world.links.remove(self)
+        self._server_connections.discard(self)
+        if self in self.app.world.links:
+            self.app.world.links.remove(self)
 
     def data_received(self, data: bytes) -> None:
-        """Shakes hands first, then takes frames."""
+        """Complete the handshake, then process frames."""
         self._buffer += data
-        if not self._open and not self._shake_hands():
+        if not self._is_open and not self._handshake():
             return
-        while (frame := self._frame()) is not None:
-            self._take(*frame)
+        while (frame := self._read_frame()) is not None:
+            self._handle_frame(*frame)
 
     def shutdown(self) -> None:
-        """Ends the line because the simulators end."""
+        """Close with 1001 (going away) when the server shuts down."""
         self.close(1001)
 
     def send(self, text: str) -> None:
-        """Says something."""
-        self._write(TEXT, text.encode())
+        """Send a text frame."""
+        self._write_frame(OPCODE_TEXT, text.encode())
 
-    def ask(self, request: Request) -> Response:
-        """Has a call that came over the line answered, and journalled, as if it had come over HTTP."""
-        return self.front.called(self.slug, request)
+    def dispatch_request(self, request: Request) -> Response:
+        """Handle and journal a request received on this connection as if it had arrived over HTTP."""
+        return self.app.called(self.slug, request)
 
-    def every(self, seconds: float, told: Callable[[], None]) -> None:
-        """Calls `told` again and again until the line ends."""
+    def call_periodically(self, seconds: float, callback: Callable[[], None]) -> None:
+        """Call `callback` every `seconds` until the connection closes."""
 
-        def again() -> None:
-            told()
-            self.every(seconds, told)
+        def run_and_reschedule() -> None:
+            callback()
+            self.call_periodically(seconds, callback)
 
-        self._timer = asyncio.get_running_loop().call_later(seconds, again)
+        self._timer = asyncio.get_running_loop().call_later(seconds, run_and_reschedule)
 
     def close(self, code: int = 1000) -> None:
-        """Says goodbye and ends the line."""
-        self._write(CLOSE, struct.pack("!H", code))
+        """Send a close frame and close the transport."""
+        self._write_frame(OPCODE_CLOSE, struct.pack("!H", code))
         self._transport.close()
 
-    def _shake_hands(self) -> bool:
-        start, end, rest = self._buffer.partition(b"\r\n\r\n")
-        if not end:
-            if len(start) > LONGEST_HEAD:
+    def _handshake(self) -> bool:
+        request_head, separator, remainder = self._buffer.partition(b"\r\n\r\n")
+        if not separator:
+            if len(request_head) > MAX_HANDSHAKE_BYTES:
                 self._transport.close()
             return False
-        self._buffer = rest
-        request = self._request(start.decode("latin-1"))
-        simulator = self.front.world.simulators.get(self.slug)
-        welcome = simulator.link(self.front.world, request) if simulator and simulator.link else None
+        self._buffer = remainder
+        request = self._parse_request(request_head.decode("latin-1"))
+        simulator = self.app.world.simulators.get(self.slug)
+        welcome = simulator.link(self.app.world, request) if simulator and simulator.link else None
         if welcome is None:
             self._transport.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
             self._transport.close()
             return False
         key = request.headers.get("sec-websocket-key", "").encode()
-        accept = base64.b64encode(hashlib.sha1(key + GUID, usedforsecurity=False).digest()).decode()
-        head = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
-        self._transport.write(f"{head}Sec-WebSocket-Accept: {accept}\r\n\r\n".encode())
-        self._open, self.name = True, welcome["name"]
-        self.front.world.links.append(self)
+        accept = base64.b64encode(hashlib.sha1(key + HANDSHAKE_GUID, usedforsecurity=False).digest()).decode()
+        response_head = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+        self._transport.write(f"{response_head}Sec-WebSocket-Accept: {accept}\r\n\r\n".encode())
+        self._is_open, self.name = True, welcome["name"]
+        self.app.world.links.append(self)
         if welcome["hello"]:
             self.send(json.dumps(welcome["hello"]))
         return True
 
-    def _request(self, head: str) -> Request:
-        first, *lines = head.split("\r\n")
-        target = first.split(" ")[1]
-        headers = {name.strip().lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
+    def _parse_request(self, head: str) -> Request:
+        request_line, *header_lines = head.split("\r\n")
+        target = request_line.split(" ")[1]
+        headers = {
+            name.strip().lower(): value.strip() for name, _, value in (line.partition(":") for line in header_lines)
+        }
         path, _, query = target.partition("?")
-        self.slug = self.front.ports.get(self._transport.get_extra_info("sockname")[1], "")
+        self.slug = self.app.ports.get(self._transport.get_extra_info("sockname")[1], "")
         if not self.slug:
-            self.slug, _, rest = path.lstrip("/").partition("/")
-            path = f"/{rest}"
+            self.slug, _, remainder = path.lstrip("/").partition("/")
+            path = f"/{remainder}"
         return Request("GET", path, parse_qs(query), headers, b"")
 
-    def _frame(self) -> tuple[int, bytes] | None:
-        """The next whole frame, unmasked; None while more bytes are needed."""
+    def _read_frame(self) -> tuple[int, bytes] | None:
+        """Return the next complete frame's opcode and unmasked payload, or None if more bytes are needed."""
         if len(self._buffer) < 2:
             return None
-        opcode, masked, length, at = self._buffer[0] & 15, self._buffer[1] >> 7, self._buffer[1] & 127, 2
+        opcode, masked, length, offset = self._buffer[0] & 15, self._buffer[1] >> 7, self._buffer[1] & 127, 2
         if length > 125:
-            size = 2 if length == 126 else 8
-            length, at = int.from_bytes(self._buffer[2 : 2 + size], "big"), 2 + size
-        end = at + 4 * masked + length
+            length_bytes = 2 if length == 126 else 8
+            length, offset = int.from_bytes(self._buffer[2 : 2 + length_bytes], "big"), 2 + length_bytes
+        end = offset + 4 * masked + length
         if len(self._buffer) < end:
             return None
-        mask, data = self._buffer[at : at + 4 * masked], self._buffer[at + 4 * masked : end]
+        mask, payload = self._buffer[offset : offset + 4 * masked], self._buffer[offset + 4 * masked : end]
         self._buffer = self._buffer[end:]
-        return opcode, bytes(byte ^ mask[n % 4] for n, byte in enumerate(data)) if masked else data
+        return opcode, bytes(byte ^ mask[index % 4] for index, byte in enumerate(payload)) if masked else payload
 
-    def _take(self, opcode: int, data: bytes) -> None:
-        if opcode == PING:
-            self._write(PONG, data)
-        elif opcode == CLOSE:
+    def _handle_frame(self, opcode: int, payload: bytes) -> None:
+        if opcode == OPCODE_PING:
+            self._write_frame(OPCODE_PONG, payload)
+        elif opcode == OPCODE_CLOSE:
             self.close()
-        elif opcode == TEXT and (talk := self.front.world.simulators[self.slug].talk):
-            talk(self.front.world, self, json.loads(data))
-        elif opcode == TEXT:
-            self.front.world.heard.append({"slug": self.slug, "name": self.name, "said": json.loads(data)})
+        elif opcode == OPCODE_TEXT and (on_message := self.app.world.simulators[self.slug].on_websocket_message):
+            on_message(self.app.world, self, json.loads(payload))
+        elif opcode == OPCODE_TEXT:
+            self.app.world.websocket_messages.append(
+                {"slug": self.slug, "name": self.name, "said": json.loads(payload)}
+            )
 
-    def _write(self, opcode: int, data: bytes) -> None:
-        length = len(data)
+    def _write_frame(self, opcode: int, payload: bytes) -> None:
+        length = len(payload)
         if length < 126:
-            size = bytes([length])
+            length_bytes = bytes([length])
         else:
-            size = b"\x7e" + struct.pack("!H", length) if length < 65_536 else b"\x7f" + struct.pack("!Q", length)
-        self._transport.write(bytes([0x80 | opcode]) + size + data)
+            length_bytes = (
+                b"\x7e" + struct.pack("!H", length) if length < 65_536 else b"\x7f" + struct.pack("!Q", length)
+            )
+        self._transport.write(bytes([0x80 | opcode]) + length_bytes + payload)

@@ -1,4 +1,4 @@
-"""The state all simulators share, their clock, and what one simulator is made of. Knows no provider."""
+"""Shared simulator state and clock, and the definition of a simulator. Provider-independent."""
 
 import json
 import time
@@ -13,14 +13,14 @@ from .storage import Storage
 State = dict[str, Any]
 
 
-def habits(**own: Any) -> State:
-    """The settings of a simulator: its own, and those that all have."""
-    return {"require_attempt_id": False, "latency_ms": 0, **own}
+def default_settings(**specific_settings: Any) -> State:
+    """Return a simulator's own settings merged with the settings that all simulators have."""
+    return {"require_attempt_id": False, "latency_ms": 0, **specific_settings}
 
 
 @dataclass(frozen=True)
-class Refusal:
-    """What a provider says when it does not serve a call: its own shape of error."""
+class ErrorDetails:
+    """A provider-independent error, which each simulator renders in its own format."""
 
     status: int
     message: str
@@ -29,113 +29,113 @@ class Refusal:
 
 @dataclass(frozen=True)
 class Simulator:
-    """One provider: its addresses, its starting state and its habits."""
+    """One provider's simulator: its routes, initial state and hooks."""
 
     slug: str
     routes: Routes
-    start: Callable[[float], State]  # epoch in seconds → state
+    build_initial_state: Callable[[float], State]  # epoch in seconds → state
     describe: Callable[[State], dict[str, Any]]  # → settings, credentials, objects
-    refuse: Callable[[Refusal], Response]
-    controls: dict[str, Callable[["World", dict[str, Any]], Any]] = field(default_factory=dict)
-    path: Callable[[str], str] = lambda path: path
-    guard: Callable[["World", Request], Response | None] = lambda world, request: None
-    mutates: Callable[[Request], bool] | None = None  # where method and path do not tell
-    finish: Callable[["World", Request, Response], Response] = lambda world, request, response: response
-    link: Callable[["World", Request], State | None] | None = None  # who may open a WebSocket: {name, hello}, or None
-    talk: Callable[["World", Any, State], None] | None = None  # takes what is said over it
-    besides: str = ""  # the setting that names the address of another system that it simulates as well
+    error_response: Callable[[ErrorDetails], Response]
+    control_actions: dict[str, Callable[["World", dict[str, Any]], Any]] = field(default_factory=dict)
+    normalise_path: Callable[[str], str] = lambda path: path
+    authorize: Callable[["World", Request], Response | None] = lambda world, request: None
+    mutates: Callable[[Request], bool] | None = None  # if method and path are not enough
+    finalize_response: Callable[["World", Request, Response], Response] = lambda world, request, response: response
+    accept_websocket: Callable[["World", Request], State | None] | None = None  # → {name, hello}, or None to reject
+    on_websocket_message: Callable[["World", Any, State], None] | None = None
+    secondary_url_setting: str = ""  # the setting that holds the URL of a second system that it also simulates
 
 
-class States(dict[str, State]):
-    """The states by slug. One that is not there yet is started, and kept, when somebody first asks for it."""
+class LazyStates(dict[str, State]):
+    """States by slug. A missing state is seeded and saved on first access."""
 
     def __init__(self, world: "World") -> None:
-        super().__init__(world.storage.states())
+        super().__init__(world.storage.load_states())
         self._world = world
 
     def __missing__(self, slug: str) -> State:
-        started = self[slug] = self._world.simulators[slug].start(self._world.started_at)
-        self._world.storage.keep({slug: started})
-        return started
+        initial_state = self[slug] = self._world.simulators[slug].build_initial_state(self._world.started_at)
+        self._world.storage.save_states({slug: initial_state})
+        return initial_state
 
 
 class World:
-    """Every provider's state by slug, with one clock that tests may push forward."""
+    """All providers' states by slug, with a shared clock that tests can advance."""
 
     def __init__(self, simulators: dict[str, Simulator], storage: Storage) -> None:
         self.simulators = simulators
         self.storage = storage
-        self._past: dict[str, State] = {}
-        self.links: list[Any] = []  # open WebSockets
-        self.heard: list[State] = []  # what came in over them
+        self._stale_states: dict[str, State] = {}
+        self.websockets: list[Any] = []  # open connections
+        self.websocket_messages: list[State] = []  # received, oldest first
         self._load()
 
     def _load(self) -> None:
-        started = self.storage.meta("started_at") or self.storage.meta("started_at", repr(time.time()))
-        self.started_at = float(started or 0)
-        self._ahead = float(self.storage.meta("ahead_seconds") or 0)
-        self._states = States(self)
+        started_at = self.storage.meta("started_at") or self.storage.meta("started_at", repr(time.time()))
+        self.started_at = float(started_at or 0)
+        self._clock_offset = float(self.storage.meta("ahead_seconds") or 0)
+        self._states = LazyStates(self)
 
     def now(self) -> float:
-        """Seconds since 1970, as this world sees it."""
-        return time.time() + self._ahead
+        """Return the simulated time in epoch seconds."""
+        return time.time() + self._clock_offset
 
     def now_ms(self) -> int:
-        """Milliseconds since 1970, as this world sees it."""
+        """Return the simulated time in epoch milliseconds."""
         return int(self.now() * 1000)
 
     def advance(self, seconds: float) -> None:
-        """Pushes the clock forward; jobs and delayed appearances come due at once."""
-        self._ahead += seconds
-        self.storage.meta("ahead_seconds", repr(self._ahead))
+        """Advance the clock, so that pending jobs and delayed events become due."""
+        self._clock_offset += seconds
+        self.storage.meta("ahead_seconds", repr(self._clock_offset))
 
     def state(self, slug: str) -> State:
-        """The living state of a provider; a handler may change it and must say so with `request.effect`."""
-        return self._past.get(slug) or self._states[slug]
+        """Return a provider's mutable state. A handler that changes it must call `request.record_effect`."""
+        return self._stale_states.get(slug) or self._states[slug]
 
     def settings(self, slug: str) -> State:
-        """What the control door has set for a provider (delays, plan, oddities)."""
+        """Return a provider's settings (delays, plan, quirks), which the control API can change."""
         settings: State = self._states[slug]["simulation"]
         return settings
 
-    def copy(self, slug: str) -> State:
-        """A deep copy of a state, for a past that must not move."""
-        copied: State = json.loads(json.dumps(self._states[slug]))
-        return copied
+    def copy_state(self, slug: str) -> State:
+        """Return a deep copy of a provider's state."""
+        state_copy: State = json.loads(json.dumps(self._states[slug]))
+        return state_copy
 
-    def put(self, slug: str, state: State) -> None:
-        """Replaces a state without keeping it."""
+    def set_state(self, slug: str, state: State) -> None:
+        """Replace a provider's state in memory, without saving it."""
         self._states[slug] = state
 
-    def keep(self, *slugs: str, entry: int | None = None, effects: list[Any] | None = None) -> None:
-        """Commits the named states, and the journal entry's effect with them."""
-        self.storage.keep({slug: self._states[slug] for slug in slugs}, entry, effects)
+    def save(self, *slugs: str, journal_id: int | None = None, effects: list[Any] | None = None) -> None:
+        """Save the named states and the journal entry's effects in one transaction."""
+        self.storage.save_states({slug: self._states[slug] for slug in slugs}, journal_id, effects)
 
-    def looking_back(self, slug: str, past: State) -> "Past":
-        """While the returned context lasts, readers of `slug` see `past`."""
-        return Past(self, slug, past)
+    def use_stale_state(self, slug: str, stale_state: State) -> "StaleStateContext":
+        """Return a context manager within which readers of `slug` see `stale_state`."""
+        return StaleStateContext(self, slug, stale_state)
 
-    def restore(self) -> None:
-        """Goes back to what is on the disk, after a handler broke in the middle of a change."""
-        self._states = States(self)
+    def reload(self) -> None:
+        """Discard unsaved changes by reloading from storage, after a handler failed partway through."""
+        self._states = LazyStates(self)
 
     def reset(self) -> None:
-        """Starts over: first states, empty journal, clock as on the wall."""
-        self.storage.forget()
-        self.heard.clear()
+        """Restore the initial states and the real clock, and clear the journal."""
+        self.storage.clear()
+        self.websocket_messages.clear()
         self.storage.meta("started_at", repr(time.time()))
         self.storage.meta("ahead_seconds", "0")
         self._load()
 
 
-class Past:
-    """A view of the world in which one provider still shows an earlier state."""
+class StaleStateContext:
+    """Context manager that makes one provider return an earlier state."""
 
-    def __init__(self, world: World, slug: str, past: State) -> None:
-        self._world, self._slug, self._state = world, slug, past
+    def __init__(self, world: World, slug: str, stale_state: State) -> None:
+        self._world, self._slug, self._state = world, slug, stale_state
 
     def __enter__(self) -> None:
-        self._world._past[self._slug] = self._state
+        self._world._stale_states[self._slug] = self._state
 
     def __exit__(self, *_: object) -> None:
-        self._world._past.pop(self._slug, None)
+        self._world._stale_states.pop(self._slug, None)

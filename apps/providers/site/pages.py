@@ -1,51 +1,51 @@
-"""The HTML of the customers' sites: the page for people and a shared page."""
+"""HTML for the simulated customer sites: the home page and the share page."""
 
 from html import escape
 
-from ..simulation.index import document
+from ..simulation.index import render_document
 from ..simulation.world import World
-from .visitor_state import Visit, link_opens, visit
+from .visitor_state import Visit, can_open_link, resolve_visit
 
-SHOWN_LINKS = 9
+SAMPLE_LINK_COUNT = 9
 REFRESH_SECONDS = 3
 
 
-def home(world: World, seen: Visit) -> str:
-    """Which version answers at which address, and a sample of share links."""
-    organisation = seen.organisation
+def render_home(world: World, current_visit: Visit) -> str:
+    """Render the version served at each domain, and a sample of share links."""
+    organisation = current_visit.organisation
     rows = ""
-    for position, address in enumerate(organisation.addresses):
-        there = visit(world, organisation.slug, position)
-        if there:
-            rows += f"<tr><td>{escape(address)}<td><b>{escape(there.version)}</b>"
-            rows += f"<td><code>{there.deployment}</code>"
+    for alias_index, domain in enumerate(organisation.domains):
+        domain_visit = resolve_visit(world, organisation.slug, alias_index)
+        if domain_visit:
+            rows += f"<tr><td>{escape(domain)}<td><b>{escape(domain_visit.version)}</b>"
+            rows += f"<td><code>{domain_visit.deployment}</code>"
     body = (
-        f'<h1 data-version="{escape(seen.version)}">{escape(organisation.name)}</h1>'
-        f"<p>The public site, as a customer sees it. It is served by <b>{escape(seen.version)}</b>.</p>"
-        f"<table><tr><th>Address<th>Version<th>Deployment{rows}</table>{_links(world, seen)}"
+        f'<h1 data-version="{escape(current_visit.version)}">{escape(organisation.name)}</h1>'
+        f"<p>The public site, as a customer sees it. It is served by <b>{escape(current_visit.version)}</b>.</p>"
+        f"<table><tr><th>Address<th>Version<th>Deployment{rows}</table>{_render_share_links(world, current_visit)}"
     )
-    return document(f"{organisation.name}", body, refresh_seconds=REFRESH_SECONDS)
+    return render_document(f"{organisation.name}", body, refresh_seconds=REFRESH_SECONDS)
 
 
-def share(seen: Visit, link: str, opens: bool) -> str:
-    """A shared page, or what a client sees in its place."""
+def render_share(current_visit: Visit, link: str, opens: bool) -> str:
+    """Render a share page, or its error page."""
     if opens:
-        text = f"<h1>Shared with you</h1><p>Link {escape(link)} opens. Served by {escape(seen.version)}.</p>"
+        body = f"<h1>Shared with you</h1><p>Link {escape(link)} opens. Served by {escape(current_visit.version)}.</p>"
     else:
-        text = "<h1>This link cannot be opened</h1>"
-        text += f"<p>Something went wrong (500). Served by {escape(seen.version)}.</p>"
-    return document("Shared page", text)
+        body = "<h1>This link cannot be opened</h1>"
+        body += f"<p>Something went wrong (500). Served by {escape(current_visit.version)}.</p>"
+    return render_document("Shared page", body)
 
 
-def _links(world: World, seen: Visit) -> str:
-    there = visit(world, seen.organisation.slug, 1)
-    if len(seen.organisation.addresses) < 3 or there is None:
+def _render_share_links(world: World, current_visit: Visit) -> str:
+    share_visit = resolve_visit(world, current_visit.organisation.slug, 1)
+    if len(current_visit.organisation.domains) < 3 or share_visit is None:
         return ""
-    links = [f"{number:05d}" for number in range(SHOWN_LINKS)]
-    open_ones = [link for link in links if link_opens(world, there, link)]
-    items = "".join(
-        f'<li><a href="share/{link}">Share link {link}</a> {"opens" if link in open_ones else "<b>fails</b>"}</li>'
+    links = [f"{number:05d}" for number in range(SAMPLE_LINK_COUNT)]
+    working_links = [link for link in links if can_open_link(world, share_visit, link)]
+    list_html = "".join(
+        f'<li><a href="share/{link}">Share link {link}</a> {"opens" if link in working_links else "<b>fails</b>"}</li>'
         for link in links
     )
-    summary = f"{len(open_ones)} of {SHOWN_LINKS} share links open"
-    return f'<h2 data-open-links="{len(open_ones)}">{summary}</h2><ul>{items}</ul>'
+    summary = f"{len(working_links)} of {SAMPLE_LINK_COUNT} share links open"
+    return f'<h2 data-open-links="{len(working_links)}">{summary}</h2><ul>{list_html}</ul>'

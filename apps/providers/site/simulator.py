@@ -1,80 +1,82 @@
-"""The customers' public sites, as visitors and probes see them: what is served follows hosting, flags and
-cache.
+"""Simulates the customers' public sites for visitors and probes, following hosting, flags and the cache.
 
-`/<organisation>/` is a page for people. For the portal of Motion Mavericks, three addresses stand as path
-prefixes and move one after the other: `portal` (everything else), `share` (`/share/…`) and `api` (`/api/…`,
-`/notifications/…`). Every answer carries `x-deployment-id` and `x-version`. While the broken release serves
-an address, `/api/health` is 500 and about 1 in 3 share links fails (about 1 in 4 with its flags off); after
-the rollback the share pages that the broken release left in the cache still fail until they are cleared.
-`/share/probe` opens another link each time. A live redirect among the hosting project's routing rules comes first.
+`/<organisation>/` is an HTML page. For Motion Mavericks' portal, path prefixes represent three domains that move one
+after another: `portal` (everything else), `share` (`/share/…`) and `api` (`/api/…`, `/notifications/…`). Every response
+has `x-deployment-id` and `x-version` headers.
 
-Settings: `latency_ms` (15), `slow_ms` (320: added to share links while a broken release serves). Deeds that change
-what monitoring counts here (see `simulation.measuring`): `rise` {organisation, percent, p95_ms?, since_minutes?},
-`fall` {organisation}, `silence` {organisation, since_minutes?}, `speak` {organisation}.
+While the broken release serves a domain, `/api/health` returns 500 and about 1 in 3 share links fails (about 1 in 4
+with its flags off). After the rollback, share pages that the broken release cached keep failing until they are cleared.
+`/share/probe` opens a different link on each request. A live redirect in the hosting project's routing rules takes
+precedence.
+
+Settings: `latency_ms` (15), `slow_ms` (320: added to share links while a broken release is live).
+
+Control actions that change the site's metrics (see `simulation.site_metrics`): `rise` {organisation, percent, p95_ms?,
+since_minutes?}, `fall` {organisation}, `silence` {organisation, since_minutes?}, `speak` {organisation}.
 """
 
 from collections.abc import Callable
 from typing import Any
 
-from ..simulation import measuring, traffic
-from ..simulation.messages import Request, Response, answer, page
+from ..simulation import site_metrics, traffic
+from ..simulation.messages import Request, Response, html_response, json_response
 from ..simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS
 from ..simulation.routing import Routes
-from ..simulation.world import Refusal, Simulator, State, World, habits
+from ..simulation.world import ErrorDetails, Simulator, State, World, default_settings
 from . import pages
-from .visitor_state import Visit, link_opens, visit
+from .visitor_state import Visit, can_open_link, resolve_visit
 
 ROUTES = Routes()
-Answering = Callable[..., Response]  # world, request, visit and the names in the path
-SMOKE = ("/projects/demo", "/milestones/demo", "/assets/demo/playback", "/share/demo", "/notifications/test")
-SAMPLE = 100  # links behind `/share/errors`; their share of failures is exact
+SiteHandler = Callable[..., Response]  # (world, request, visit, **path_params)
+SMOKE_PATHS = ("/projects/demo", "/milestones/demo", "/assets/demo/playback", "/share/demo", "/notifications/test")
+ERROR_SAMPLE_SIZE = 100  # links checked by `/share/errors`; gives an exact rate
 
 
-def start(epoch: float) -> State:
-    """Nothing of its own: what the site shows is what hosting, flags and cache say."""
-    return {"simulation": habits(latency_ms=15, slow_ms=320), "probes": 0}
+def build_initial_state(epoch: float) -> State:
+    """Seed only the settings and probe counter. Content is derived from hosting, flags and the cache."""
+    return {"simulation": default_settings(latency_ms=15, slow_ms=320), "probes": 0}
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Public addresses to check, relative to the base address."""
-    each = {}
-    for o in ORGANISATIONS:
-        smoke = SMOKE if o is MOTION_MAVERICKS else ("/",)
-        each[o.slug] = {
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return the paths to check for each organisation, relative to the base URL."""
+    by_organisation = {}
+    for organisation in ORGANISATIONS:
+        smoke_paths = SMOKE_PATHS if organisation is MOTION_MAVERICKS else ("/",)
+        by_organisation[organisation.slug] = {
             "settings": {},
             "credentials": {},
             "objects": {
-                "path": f"/{o.slug}",
+                "path": f"/{organisation.slug}",
                 "serving": {"path": "/api/health", "header": "x-deployment-id", "json": "deployment"},
                 "health": "/api/health",
-                "smoke": list(smoke),
-                "addresses": dict(zip(o.addresses, ("/", "/share/demo", "/api/health"), strict=False)),
+                "smoke": list(smoke_paths),
+                "addresses": dict(zip(organisation.domains, ("/", "/share/demo", "/api/health"), strict=False)),
             },
         }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """A plain error page in JSON."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"error": refusal.message}, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build a plain JSON error response."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"error": refusal.message}, **headers)
 
 
-def served(*paths: str, position: int) -> Callable[[Answering], Answering]:
-    """Serves paths below `/{organisation}` from the project's address number `position`."""
+def site_route(*paths: str, alias_index: int) -> Callable[[SiteHandler], SiteHandler]:
+    """Return a decorator that serves the paths under `/{organisation}` from the project's given alias."""
 
-    def register(handler: Answering) -> Answering:
-        def serve(world: World, request: Request, organisation: str, **named: str) -> Response:
-            seen = visit(world, organisation, position)
-            if seen is None:
-                return answer(404, {"error": "No such site"})
-            if away := sent_away(world, request, seen):
-                return away
-            if seen.paused:
-                response = page("<h1>This deployment is temporarily paused</h1>", 503)
+    def register(handler: SiteHandler) -> SiteHandler:
+        def serve(world: World, request: Request, organisation: str, **path_params: str) -> Response:
+            current_visit = resolve_visit(world, organisation, alias_index)
+            if current_visit is None:
+                return json_response(404, {"error": "No such site"})
+            if redirect := get_redirect_response(world, request, current_visit):
+                return redirect
+            if current_visit.paused:
+                response = html_response("<h1>This deployment is temporarily paused</h1>", 503)
             else:
-                response = handler(world, request, seen, **named)
-            response.headers.update({"x-deployment-id": seen.deployment, "x-version": seen.version})
+                response = handler(world, request, current_visit, **path_params)
+            response.headers.update({"x-deployment-id": current_visit.deployment, "x-version": current_visit.version})
             return response
 
         for method in ("GET", "POST", "PUT"):
@@ -84,102 +86,114 @@ def served(*paths: str, position: int) -> Callable[[Answering], Answering]:
     return register
 
 
-def sent_away(world: World, request: Request, seen: Visit) -> Response | None:
-    """The redirect of a routing rule of the hosting project, or None where no rule holds the visitor back."""
-    inner = request.path.removeprefix(f"/{seen.organisation.slug}") or "/"
-    found = traffic.redirected(world.state("vercel")["projects"][seen.organisation.project], inner)
-    if found is None:
+def get_redirect_response(world: World, request: Request, current_visit: Visit) -> Response | None:
+    """Return the redirect from a matching routing rule of the hosting project, or None."""
+    site_path = request.path.removeprefix(f"/{current_visit.organisation.slug}") or "/"
+    redirect = traffic.find_redirect(world.state("vercel")["projects"][current_visit.organisation.project], site_path)
+    if redirect is None:
         return None
-    status, to = found
-    base = request.sent_path.removesuffix(inner).rstrip("/")
-    return page("", status, location=f"{base}{to}" if to.startswith("/") else to)
+    status, destination = redirect
+    site_prefix = request.original_path.removesuffix(site_path).rstrip("/")
+    return html_response(
+        "", status, location=f"{site_prefix}{destination}" if destination.startswith("/") else destination
+    )
 
 
-@served("", "/", position=0)
+@site_route("", "/", alias_index=0)
 def home(world: World, request: Request, seen: Visit) -> Response:
-    """The page for people: which version serves, and whether share links open."""
-    return page(pages.home(world, seen))
+    """Render the home page: the served version and the state of the share links."""
+    return html_response(pages.render_home(world, seen))
 
 
-@served("/api/health", "/health", position=2)
+@site_route("/api/health", "/health", alias_index=2)
 def health(world: World, request: Request, seen: Visit) -> Response:
-    """200 while a good release serves, 500 while a broken one does."""
-    facts = {"version": seen.version, "deployment": seen.deployment, "commit": seen.commit}
+    """Return 200 while a good release is live, and 500 while a broken one is."""
+    release_fields = {"version": seen.version, "deployment": seen.deployment, "commit": seen.commit}
     if seen.broken:
-        return answer(500, {"status": "failing", "failing": ["share"], **facts})
-    return answer(200, {"status": "ok", **facts})
+        return json_response(500, {"status": "failing", "failing": ["share"], **release_fields})
+    return json_response(200, {"status": "ok", **release_fields})
 
 
-@served("/maintenance.html", position=0)
-def maintenance(world: World, request: Request, seen: Visit) -> Response:
-    """The page that visitors see while maintenance is on."""
-    return page("<h1>Back soon</h1><p>We are working on it.</p>")
+@site_route("/maintenance.html", alias_index=0)
+def maintenance_page(world: World, request: Request, seen: Visit) -> Response:
+    return html_response("<h1>Back soon</h1><p>We are working on it.</p>")
 
 
-@served("/projects/{name}", position=0)
-def project(world: World, request: Request, seen: Visit, name: str) -> Response:
-    """A project as agencies see it."""
-    return answer(200, {"project": name, "milestones": 4, "version": seen.version})
+@site_route("/projects/{name}", alias_index=0)
+def get_project(world: World, request: Request, seen: Visit, name: str) -> Response:
+    return json_response(200, {"project": name, "milestones": 4, "version": seen.version})
 
 
-@served("/milestones/{name}", position=0)
-def milestone(world: World, request: Request, seen: Visit, name: str) -> Response:
-    """A milestone is updated."""
-    return answer(200, {"milestone": name, "updated": True, "version": seen.version})
+@site_route("/milestones/{name}", alias_index=0)
+def update_milestone(world: World, request: Request, seen: Visit, name: str) -> Response:
+    return json_response(200, {"milestone": name, "updated": True, "version": seen.version})
 
 
-@served("/assets/{name}/playback", position=0)
-def playback(world: World, request: Request, seen: Visit, name: str) -> Response:
-    """An asset can be played."""
-    return answer(200, {"asset": name, "playback": "ready", "version": seen.version})
+@site_route("/assets/{name}/playback", alias_index=0)
+def get_asset_playback(world: World, request: Request, seen: Visit, name: str) -> Response:
+    return json_response(200, {"asset": name, "playback": "ready", "version": seen.version})
 
 
-@served("/notifications/test", position=2)
-def notification(world: World, request: Request, seen: Visit) -> Response:
-    """A test notice goes out."""
-    return answer(200, {"notification": "queued", "duplicates": 0, "version": seen.version})
+@site_route("/notifications/test", alias_index=2)
+def send_test_notification(world: World, request: Request, seen: Visit) -> Response:
+    return json_response(200, {"notification": "queued", "duplicates": 0, "version": seen.version})
 
 
-@served("/share/errors", position=1)
-def share_errors(world: World, request: Request, seen: Visit) -> Response:
-    """How many of a fixed sample of links do not open."""
-    failed = sum(not link_opens(world, seen, f"{number:05d}") for number in range(SAMPLE))
-    return answer(200, {"opened": SAMPLE, "failed": failed, "error_rate": failed / SAMPLE, "version": seen.version})
+@site_route("/share/errors", alias_index=1)
+def get_share_error_rate(world: World, request: Request, seen: Visit) -> Response:
+    """Return the error rate over a fixed sample of share links."""
+    failure_count = sum(not can_open_link(world, seen, f"{number:05d}") for number in range(ERROR_SAMPLE_SIZE))
+    return json_response(
+        200,
+        {
+            "opened": ERROR_SAMPLE_SIZE,
+            "failed": failure_count,
+            "error_rate": failure_count / ERROR_SAMPLE_SIZE,
+            "version": seen.version,
+        },
+    )
 
 
-@served("/share/probe", position=1)
-def probe(world: World, request: Request, seen: Visit) -> Response:
-    """The next of all links, so that a probe every few seconds sees the share that fails."""
+@site_route("/share/probe", alias_index=1)
+def probe_next_share_link(world: World, request: Request, seen: Visit) -> Response:
+    """Open the next link in rotation, so that a periodic probe samples the overall error rate."""
     state = world.state("site")
     state["probes"] += 1
-    return _opened(world, request, seen, f"{state['probes'] % 1284:05d}")
+    return _build_share_response(world, request, seen, f"{state['probes'] % 1284:05d}")
 
 
-@served("/share/{link}", position=1)
-def share(world: World, request: Request, seen: Visit, link: str) -> Response:
-    """A page an agency shares with its client."""
-    return _opened(world, request, seen, link)
+@site_route("/share/{link}", alias_index=1)
+def open_share_link(world: World, request: Request, seen: Visit, link: str) -> Response:
+    """Serve a page that an agency has shared with its client."""
+    return _build_share_response(world, request, seen, link)
 
 
-def _opened(world: World, request: Request, seen: Visit, link: str) -> Response:
-    opens = link_opens(world, seen, link)
+def _build_share_response(world: World, request: Request, current_visit: Visit, link: str) -> Response:
+    opens = can_open_link(world, current_visit, link)
     status = 200 if opens else 500
     if "text/html" in request.headers.get("accept", ""):
-        response = page(pages.share(seen, link, opens), status)
+        response = html_response(pages.render_share(current_visit, link, opens), status)
     elif opens:
-        response = answer(200, {"share": link, "opens": True, "version": seen.version})
+        response = json_response(200, {"share": link, "opens": True, "version": current_visit.version})
     else:
         error = "The link's signature could not be read."
-        response = answer(500, {"share": link, "error": error, "version": seen.version})
-    response.late_ms = world.settings("site")["slow_ms"] if seen.broken else 0
+        response = json_response(500, {"share": link, "error": error, "version": current_visit.version})
+    response.delay_ms = world.settings("site")["slow_ms"] if current_visit.broken else 0
     return response
 
 
-def join(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: a site for a customer that has joined at the hosting provider."""
-    world.state("site").setdefault("joined", {})[order["organisation"]] = order
+def add_site(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: add a site for an organisation that was added to the hosting simulator."""
+    world.state("site").setdefault("joined", {})[params["organisation"]] = params
     serving = {"path": "/health", "header": "x-deployment-id"}
-    return {"objects": {"path": f"/{order['organisation']}", "serving": serving}}
+    return {"objects": {"path": f"/{params['organisation']}", "serving": serving}}
 
 
-SIMULATOR = Simulator("site", ROUTES, start, describe, refuse, controls={"join": join, **measuring.DEEDS})
+SIMULATOR = Simulator(
+    "site",
+    ROUTES,
+    build_initial_state,
+    describe_connections,
+    error_response,
+    control_actions={"join": add_site, **site_metrics.CONTROL_ACTIONS},
+)

@@ -1,24 +1,22 @@
-"""What a visitor gets at this moment, out of what hosting serves, which flags are on and what the cache
-holds.
-"""
+"""Derives what a visitor currently gets from the served deployment, the feature flags and the cache."""
 
 import zlib
 from dataclasses import dataclass
 from typing import Any
 
 from ..simulation import traffic
-from ..simulation.organisations import ORGANISATIONS, Organisation, ordered
+from ..simulation.organisations import ORGANISATIONS, Organisation, organisation_from_params
 from ..simulation.world import World
 
-FAILING_PERCENT = 34  # of share links while the broken release serves with its flags on
-FAILING_PERCENT_FLAGS_OFF = 25  # the release has changed the signature even where its flags are off
+FAILING_PERCENT_FLAGS_ON = 34  # of share links, while the broken release is live
+FAILING_PERCENT_FLAGS_OFF = 25  # the release changed the signature even with its flags off
 RELEASE_FLAGS = ("new-share-links", "share-signing-v2")
-DEMO_LINK = 7  # the position of the link called `demo`: it fails while the broken release serves
+DEMO_LINK_BUCKET = 7  # the `demo` link fails while the broken release is live
 
 
 @dataclass(frozen=True)
 class Visit:
-    """One visit to one address of a site."""
+    """The deployment that serves one visit to one of a site's domains."""
 
     organisation: Organisation
     deployment: str
@@ -28,12 +26,12 @@ class Visit:
     paused: bool
 
 
-def visit(world: World, slug: str, position: int) -> Visit | None:
-    """Who answers at address number `position` of an organisation's project; None for an unknown one."""
-    organisation = _organisation(world, slug)
+def resolve_visit(world: World, slug: str, alias_index: int) -> Visit | None:
+    """Return what serves the alias of the organisation's project, or None for an unknown organisation."""
+    organisation = _find_organisation(world, slug)
     if organisation is None:
         return None
-    deployment = traffic.serving(world, organisation.project, position)
+    deployment = traffic.get_served_deployment(world, organisation.project, alias_index)
     return Visit(
         organisation,
         deployment["id"],
@@ -44,31 +42,33 @@ def visit(world: World, slug: str, position: int) -> Visit | None:
     )
 
 
-def _organisation(world: World, slug: str) -> Organisation | None:
-    joined = world.state("site").get("joined", {})
-    if slug in joined:
-        return ordered(joined[slug])
+def _find_organisation(world: World, slug: str) -> Organisation | None:
+    added_organisations = world.state("site").get("joined", {})
+    if slug in added_organisations:
+        return organisation_from_params(added_organisations[slug])
     return next((organisation for organisation in ORGANISATIONS if organisation.slug == slug), None)
 
 
-def link_opens(world: World, seen: Visit, link: str) -> bool:
-    """Whether a share link opens; the same link gives the same answer as long as nothing changes."""
-    place = _place(link)
-    if seen.broken:
-        return place >= (FAILING_PERCENT if _flags_on(world, seen) else FAILING_PERCENT_FLAGS_OFF)
-    cached = world.state("upstash")["databases"][seen.organisation.slug].get(f"share:{link}")
-    return bool(cached != "signed-with-key-2")
+def can_open_link(world: World, current_visit: Visit, link: str) -> bool:
+    """Return True if a share link works. The result is deterministic for a given link and state."""
+    bucket = _get_link_bucket(link)
+    if current_visit.broken:
+        return bucket >= (
+            FAILING_PERCENT_FLAGS_ON if _has_release_flags_on(world, current_visit) else FAILING_PERCENT_FLAGS_OFF
+        )
+    cached_page = world.state("upstash")["databases"][current_visit.organisation.slug].get(f"share:{link}")
+    return bool(cached_page != "signed-with-key-2")
 
 
-def _place(link: str) -> int:
-    """Where a link stands, 0 to 99: spread evenly over consecutive numbers."""
+def _get_link_bucket(link: str) -> int:
+    """Map a link to a bucket from 0 to 99, spreading consecutive numbers evenly."""
     if link == "demo":
-        return DEMO_LINK
+        return DEMO_LINK_BUCKET
     digits = link.rpartition("-")[2]
     return (int(digits) * 37 if digits.isdecimal() else zlib.crc32(link.encode())) % 100
 
 
-def _flags_on(world: World, seen: Visit) -> bool:
-    flags: dict[str, Any] = world.state("launchdarkly")["accounts"][seen.organisation.slug]["flags"]
-    places = [flags[name]["environments"]["production"] for name in RELEASE_FLAGS if name in flags]
-    return any(place["on"] for place in places)
+def _has_release_flags_on(world: World, current_visit: Visit) -> bool:
+    flags: dict[str, Any] = world.state("launchdarkly")["accounts"][current_visit.organisation.slug]["flags"]
+    production_configs = [flags[name]["environments"]["production"] for name in RELEASE_FLAGS if name in flags]
+    return any(config["on"] for config in production_configs)

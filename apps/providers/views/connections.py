@@ -1,4 +1,4 @@
-"""Pages about connections: what is connected, connect something, check it, replace its credentials."""
+"""Views for listing, creating, checking, editing and removing connections."""
 
 from __future__ import annotations
 
@@ -12,27 +12,36 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import search
-from apps.accounts.visibility import seen_by
+from apps.accounts.rest_api import search_queryset
+from apps.accounts.visibility import filter_visible_to
 from apps.providers import permissions, registry
 from apps.providers.connections import lifecycle, webhooks
-from apps.providers.connections.changes import remarks_in
+from apps.providers.connections.changes import collect_remarks
 from apps.providers.models import Connection
-from apps.providers.views.forms import ChangedConnectionForm, ConnectionForm, ExaminationForm, ReplacementForm, forms_of
+from apps.providers.views.forms import (
+    CheckForm,
+    ConnectionForm,
+    EditConnectionForm,
+    ReplaceCredentialsForm,
+    build_check_forms,
+)
 from rollback_portal.sdk.contract import Provider
 
-USE = ("environment__service__name", "environment__name", "role")
+USAGE_SEARCH_FIELDS = ("environment__service__name", "environment__name", "role")
 
 
 @require_GET
 def list_connections(request: Request) -> HttpResponse:
-    """Show every connection of the organisation and what its last check found."""
-    permissions.may_see(request.person).or_refuse()
-    remarks = remarks_in(request.organisation.pk)
+    """List the organisation's connections with the findings of their latest check."""
+    permissions.may_see(request.person).raise_if_denied()
+    remarks = collect_remarks(request.organisation.pk)
     context = {
-        "connections": [(one, provider_of(one), remarks.get(one.pk)) for one in visible(request).order_by("name")],
+        "connections": [
+            (connection, get_provider(connection), remarks.get(connection.pk))
+            for connection in visible_connections(request).order_by("name")
+        ],
         "may_connect": permissions.may_connect(request.person),
     }
     return render(request, "providers/list.html", context)
@@ -40,163 +49,171 @@ def list_connections(request: Request) -> HttpResponse:
 
 @require_GET
 def choose_provider(request: Request) -> HttpResponse:
-    """Let an administrator choose what to connect; `?q=` leaves what has these words."""
-    permissions.may_connect(request.person).or_refuse()
-    wanted = request.GET.get("q", "").strip()[:100]
-    return render(request, "providers/choose.html", {"shelves": shelves(wanted), "wanted": wanted})
+    """Let an administrator choose a provider to connect. `?q=` filters by keywords."""
+    permissions.may_connect(request.person).raise_if_denied()
+    query = request.GET.get("q", "").strip()[:100]
+    return render(request, "providers/choose.html", {"shelves": group_providers(query), "wanted": query})
 
 
 @require_http_methods(["GET", "POST"])
 def create_connection(request: Request, slug: str) -> HttpResponse:
-    """Take what the provider needs, keep it, check it at once, and show what the check found."""
-    permissions.may_connect(request.person).or_refuse()
-    provider = _provider_called(slug)
-    require_fresh(request, back=request.path, keep=False)
+    """Create a connection, check it immediately and redirect to the findings."""
+    permissions.may_connect(request.person).raise_if_denied()
+    provider = _get_provider_or_404(slug)
+    require_recent_sign_in(request, next_url=request.path, save_form=False)
     form = ConnectionForm(provider, request.POST or None)
-    if form.is_valid() and (made := form.connect(request.organisation, request.person)):
-        lifecycle.check(made, by=request.person)
-        return redirect("providers:connection", made.pk)
+    if form.is_valid() and (connection := form.connect(request.organisation, request.person)):
+        lifecycle.check(connection, by=request.person)
+        return redirect("providers:connection", connection.pk)
     status = 422 if form.is_bound else 200
     return render(request, "providers/new.html", {"form": form, "provider": provider}, status=status)
 
 
 @require_GET
 def show_connection(request: Request, connection_id: str) -> HttpResponse:
-    """Show one connection, what its last check found, and where it is used."""
-    permissions.may_see(request.person).or_refuse()
-    connection = get_object_or_404(visible(request), pk=connection_id)
-    return render(request, "providers/connection.html", about(request, connection, ReplacementForm(connection)))
+    """Show a connection, the findings of its latest check and where it is used."""
+    permissions.may_see(request.person).raise_if_denied()
+    connection = get_object_or_404(visible_connections(request), pk=connection_id)
+    return render(
+        request,
+        "providers/connection.html",
+        build_detail_context(request, connection, ReplaceCredentialsForm(connection)),
+    )
 
 
 @require_POST
-def create_check(request: Request, connection_id: str) -> HttpResponse:
-    """Ask the provider now."""
-    connection = get_object_or_404(visible(request), pk=connection_id)
+def check_connection(request: Request, connection_id: str) -> HttpResponse:
+    """Run the connection check now."""
+    connection = get_object_or_404(visible_connections(request), pk=connection_id)
     lifecycle.check(connection, by=request.person)
     return redirect("providers:connection", connection.pk)
 
 
 @require_POST
 def replace_credentials(request: Request, connection_id: str) -> HttpResponse:
-    """Take new credentials, keep those that were not entered anew, and check them at once."""
-    permissions.may_connect(request.person).or_refuse()
-    connection = get_object_or_404(visible(request), pk=connection_id)
-    require_fresh(request, back=reverse("providers:connection", args=[connection.pk]), keep=False)
-    form = ReplacementForm(connection, request.POST)
+    """Replace the entered credentials, keep the others, and check the connection immediately."""
+    permissions.may_connect(request.person).raise_if_denied()
+    connection = get_object_or_404(visible_connections(request), pk=connection_id)
+    require_recent_sign_in(request, next_url=reverse("providers:connection", args=[connection.pk]), save_form=False)
+    form = ReplaceCredentialsForm(connection, request.POST)
     if form.is_valid() and form.replace(request.person):
         lifecycle.check(connection, by=request.person)
         messages.success(request, "The new credentials are in use.")
         return redirect("providers:connection", connection.pk)
-    return render(request, "providers/connection.html", about(request, connection, form), status=422)
+    return render(request, "providers/connection.html", build_detail_context(request, connection, form), status=422)
 
 
 @require_http_methods(["GET", "POST"])
-def change_connection(request: Request, connection_id: str) -> HttpResponse:
-    """Change its name, address and settings, and check it again."""
-    permissions.may_connect(request.person).or_refuse()
-    connection = get_object_or_404(visible(request), pk=connection_id)
+def edit_connection(request: Request, connection_id: str) -> HttpResponse:
+    """Update a connection's name, URL and settings, and recheck it if needed."""
+    permissions.may_connect(request.person).raise_if_denied()
+    connection = get_object_or_404(visible_connections(request), pk=connection_id)
     if request.method == "POST":
-        require_fresh(request, back=request.path)
-    form = ChangedConnectionForm(connection, request.POST or None)
-    if form.is_valid() and (changed := form.change(connection, request.person)):
-        if changed.checked_at is None:
-            lifecycle.check(changed, by=request.person)
+        require_recent_sign_in(request, next_url=request.path)
+    form = EditConnectionForm(connection, request.POST or None)
+    if form.is_valid() and (updated_connection := form.change(connection, request.person)):
+        if updated_connection.checked_at is None:
+            lifecycle.check(updated_connection, by=request.person)
         return redirect("providers:connection", connection.pk)
     status = 422 if form.is_bound else 200
     return render(request, "providers/change.html", {"form": form, "connection": connection}, status=status)
 
 
 @require_POST
-def create_removal(request: Request, connection_id: str) -> HttpResponse:
-    """Erase its credentials and take it off every list."""
-    permissions.may_connect(request.person).or_refuse()
-    connection = get_object_or_404(visible(request), pk=connection_id)
-    require_fresh(request, back=reverse("providers:connection", args=[connection.pk]))
+def remove_connection(request: Request, connection_id: str) -> HttpResponse:
+    """Erase a connection's credentials and hide it from all lists."""
+    permissions.may_connect(request.person).raise_if_denied()
+    connection = get_object_or_404(visible_connections(request), pk=connection_id)
+    require_recent_sign_in(request, next_url=reverse("providers:connection", args=[connection.pk]))
     lifecycle.remove(connection, by=request.person)
     messages.success(request, f"“{connection.name}” is removed. Revoke its token at the provider as well.")
     return redirect("providers:connections")
 
 
-def about(
-    request: Request, connection: Connection, form: ReplacementForm, asked: ExaminationForm | None = None
+def build_detail_context(
+    request: Request, connection: Connection, form: ReplaceCredentialsForm, submitted_form: CheckForm | None = None
 ) -> dict[str, Any]:
-    """Return what the page of a connection shows; `asked` is the check that was asked just now."""
-    uses = seen_by(connection.uses.select_related("environment__service"), request.person)
+    """Build the connection page's context. `submitted_form` is the form of the check that was just run."""
+    uses = filter_visible_to(connection.uses.select_related("environment__service"), request.person)
     uses = uses.order_by("role", "environment__service__name", "environment__name", "pk")
     return {
         "connection": connection,
-        "provider": provider_of(connection),
-        "entered": _entered(connection),
-        "uses": search(request, uses, by=USE, one="environment", many="environments"),
-        "remarks": remarks_in(connection.organisation_id).get(connection.pk, []),
-        "hook_url": webhooks.address_of(connection),
+        "provider": get_provider(connection),
+        "entered": _list_labelled_settings(connection),
+        "uses": search_queryset(
+            request, uses, search_fields=USAGE_SEARCH_FIELDS, singular="environment", plural="environments"
+        ),
+        "remarks": collect_remarks(connection.organisation_id).get(connection.pk, []),
+        "hook_url": webhooks.get_webhook_url(connection),
         "form": form,
-        "questions": forms_of(provider_of(connection), asked),
+        "questions": build_check_forms(get_provider(connection), submitted_form),
         "may_connect": permissions.may_connect(request.person),
         "may_check": permissions.may_check(request.person, connection),
         "may_ask": permissions.may_ask(request.person, connection),
     }
 
 
-def _entered(connection: Connection) -> list[tuple[str, Any]]:
-    """Return each setting that was entered, under the label of its form."""
-    labels = {field.name: field.label for field in provider_of(connection).settings}
+def _list_labelled_settings(connection: Connection) -> list[tuple[str, Any]]:
+    """Return the connection's settings as (form label, value) pairs."""
+    labels = {field.name: field.label for field in get_provider(connection).settings}
     return [(labels.get(name, name), value) for name, value in connection.settings.items()]
 
 
-def visible(request: Request) -> QuerySet[Connection]:
-    """Return the connections of the organisation that the person works in."""
-    return Connection.objects.kept(request.organisation)
+def visible_connections(request: Request) -> QuerySet[Connection]:
+    """Return the connections of the request's organisation."""
+    return Connection.objects.active_in(request.organisation)
 
 
-def provider_of(connection: Connection) -> Provider:
-    """Return the provider of a connection."""
-    return registry.provider(connection.provider)
+def get_provider(connection: Connection) -> Provider:
+    return registry.get_provider(connection.provider)
 
 
-def _provider_called(slug: str) -> Provider:
+def _get_provider_or_404(slug: str) -> Provider:
     try:
-        return registry.provider(slug)
-    except registry.UnknownProvider:
+        return registry.get_provider(slug)
+    except registry.UnknownProviderError:
         raise Http404 from None
 
 
-ANYTHING = "Anything else"
+OTHER_CATEGORY = "Anything else"
 
 
-MANY = 3  # whoever fills more roles than this is for no one thing
+MAX_SPECIALISED_ROLES = 3  # a provider with more roles is general-purpose
 
 
-TITLES = {"flags": "Feature flags", "status": "Status page", "identity": "Users and sign-in"}
+CATEGORY_TITLES = {"flags": "Feature flags", "status": "Status page", "identity": "Users and sign-in"}
 
 
 @dataclass(frozen=True)
-class Shelf:
-    """Providers of one kind, under a heading."""
+class ProviderCategory:
+    """A group of providers under one heading."""
 
     title: str
     providers: tuple[Provider, ...]
 
 
-def shelves(wanted: str = "") -> list[Shelf]:
-    """Return what can be connected, by what it is for; with `wanted` only what has each of its words somewhere."""
-    words = wanted.casefold().split()
-    found: dict[str, list[Provider]] = {}
-    for provider in registry.providers():
-        if all(word in _said(provider) for word in words):
-            found.setdefault(_title(provider), []).append(provider)
-    anything = found.pop(ANYTHING, [])
-    ordered = [Shelf(title, tuple(sorted(them, key=lambda one: one.name))) for title, them in found.items()]
-    return [*ordered, Shelf(ANYTHING, tuple(anything))] if anything else ordered
+def group_providers(query: str = "") -> list[ProviderCategory]:
+    """Group the available providers by purpose, keeping only those that match every term in `query`."""
+    terms = query.casefold().split()
+    providers_by_title: dict[str, list[Provider]] = {}
+    for provider in registry.list_providers():
+        if all(term in _get_search_text(provider) for term in terms):
+            providers_by_title.setdefault(_get_category_title(provider), []).append(provider)
+    other_providers = providers_by_title.pop(OTHER_CATEGORY, [])
+    categories = [
+        ProviderCategory(title, tuple(sorted(providers, key=lambda member: member.name)))
+        for title, providers in providers_by_title.items()
+    ]
+    return [*categories, ProviderCategory(OTHER_CATEGORY, tuple(other_providers))] if other_providers else categories
 
 
-def _title(provider: Provider) -> str:
-    if len(provider.roles) > MANY:
-        return ANYTHING
-    role = provider.roles[0] if provider.roles else ANYTHING
-    return TITLES.get(role, role.capitalize())
+def _get_category_title(provider: Provider) -> str:
+    if len(provider.roles) > MAX_SPECIALISED_ROLES:
+        return OTHER_CATEGORY
+    role = provider.roles[0] if provider.roles else OTHER_CATEGORY
+    return CATEGORY_TITLES.get(role, role.capitalize())
 
 
-def _said(provider: Provider) -> str:
+def _get_search_text(provider: Provider) -> str:
     titles = [action.title for action in provider.actions] + [check.title for check in provider.checks]
     return " ".join([provider.slug, provider.name, *provider.roles, *titles]).casefold()

@@ -1,4 +1,4 @@
-"""Forms for connections, made from what a provider declares; what a verb refuses becomes a field's error."""
+"""Connection forms, generated from a provider's declared fields. Service errors become field errors."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from typing import Any, TypeVar
 
 from django import forms
 
-from apps.accounts.form_posts import blame
+from apps.accounts.form_posts import add_form_error
 from apps.accounts.models import Organisation, Person
 from apps.providers import registry
 from apps.providers.connections import credentials, lifecycle
-from apps.providers.connections.ask_check import examine
+from apps.providers.connections.manual_checks import run_check
 from apps.providers.models import Connection
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from rollback_portal.sdk.contract import Provider
 from rollback_portal.sdk.declarations import Check, Field, Parameter
 from rollback_portal.sdk.results import CheckResult
@@ -22,90 +22,107 @@ from rollback_portal.sdk.results import CheckResult
 T = TypeVar("T")
 
 
-GROUPS = ("credentials", "remove")
+CREDENTIAL_FIELD_PREFIXES = ("credentials", "remove")
 
 
-def attempt(form: forms.BaseForm, deed: Callable[[], T]) -> T | None:
-    """Run a verb for a valid form. What it refuses is shown at its field; a missing right stays a refusal."""
+def call_with_form_errors(form: forms.BaseForm, action: Callable[[], T]) -> T | None:
+    """Run `action` and return its result, or add its ApplicationError to the form and return None.
+
+    ForbiddenError propagates.
+    """
     try:
-        return deed()
-    except Forbidden:
+        return action()
+    except ForbiddenError:
         raise
-    except Refused as refused:
-        blame(form, refused)
+    except ApplicationError as error:
+        add_form_error(form, error)
         return None
 
 
 class CredentialsForm(forms.Form):
-    """The credentials that a provider wants. They are never shown again, not even in a form with an error."""
+    """A provider's credential fields. Their values are never rendered, even when the form has errors."""
 
     def __init__(self, provider: Provider, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.provider = provider
-        for declared in provider.credentials:
-            self.fields[f"credentials_{declared.name}"] = _field(declared, secret=True)
+        for field_spec in provider.credentials:
+            self.fields[f"credentials_{field_spec.name}"] = _build_connection_field(field_spec, secret=True)
 
-    def given(self, group: str, declared: Iterable[Field]) -> dict[str, Any]:
-        """Return what was entered for the fields of `group`, under the names that the provider knows."""
-        found = {field.name: self.cleaned_data.get(f"{group}_{field.name}") for field in declared}
-        return {name: value for name, value in found.items() if value not in (None, "")}
+    def get_entered_values(self, prefix: str, field_specs: Iterable[Field]) -> dict[str, Any]:
+        """Return the non-empty values of the fields with `prefix`, keyed by the provider's field names."""
+        values_by_name = {field.name: self.cleaned_data.get(f"{prefix}_{field.name}") for field in field_specs}
+        return {name: value for name, value in values_by_name.items() if value not in (None, "")}
 
 
-class ReplacementForm(CredentialsForm):
-    """New credentials for a connection. What is left empty stays as it is; what it can do without can be removed."""
+class ReplaceCredentialsForm(CredentialsForm):
+    """Replaces a connection's credentials. Empty fields are unchanged; optional ones can be removed."""
 
     def __init__(self, connection: Connection, *args: Any, **kwargs: Any) -> None:
-        super().__init__(registry.provider(connection.provider), *args, **kwargs)
+        super().__init__(registry.get_provider(connection.provider), *args, **kwargs)
         self.connection = connection
-        self.stored = credentials.names_of_credentials(connection)
-        for declared in self.provider.credentials:
-            if declared.name not in self.stored:
+        self.stored_names = credentials.get_credential_names(connection)
+        for field_spec in self.provider.credentials:
+            if field_spec.name not in self.stored_names:
                 continue
-            self.fields[f"credentials_{declared.name}"].required = False
-            if not declared.required:
-                self.fields[f"remove_{declared.name}"] = forms.BooleanField(
-                    label=f"Remove the old one: {declared.label}", required=False
+            self.fields[f"credentials_{field_spec.name}"].required = False
+            if not field_spec.required:
+                self.fields[f"remove_{field_spec.name}"] = forms.BooleanField(
+                    label=f"Remove the old one: {field_spec.label}", required=False
                 )
-        self.order_fields([f"{group}_{one.name}" for one in self.provider.credentials for group in GROUPS])
+        self.order_fields(
+            [
+                f"{prefix}_{credential.name}"
+                for credential in self.provider.credentials
+                for prefix in CREDENTIAL_FIELD_PREFIXES
+            ]
+        )
 
     def clean(self) -> None:
-        """Refuse a form that would change nothing."""
-        removed = any(self.cleaned_data.get(f"remove_{name}") for name in self.stored)
-        if self.stored and not self.errors and not removed and not self.given("credentials", self.provider.credentials):
+        """Reject a submission that would change nothing."""
+        has_removals = any(self.cleaned_data.get(f"remove_{name}") for name in self.stored_names)
+        if (
+            self.stored_names
+            and not self.errors
+            and not has_removals
+            and not self.get_entered_values("credentials", self.provider.credentials)
+        ):
             raise forms.ValidationError("Nothing was entered, so nothing was changed.")
 
     def replace(self, by: Person) -> Connection | None:
-        """Replace the credentials, or return None with the errors in the form."""
-        given = self.given("credentials", self.provider.credentials)
-        kept = {name for name in self.stored if not self.cleaned_data.get(f"remove_{name}")}
-        return attempt(
-            self, lambda: lifecycle.replace_credentials(self.connection, by=by, credentials=given, kept=kept)
+        """Replace the credentials. On failure, add the errors to the form and return None."""
+        new_credentials = self.get_entered_values("credentials", self.provider.credentials)
+        retained_names = {name for name in self.stored_names if not self.cleaned_data.get(f"remove_{name}")}
+        return call_with_form_errors(
+            self,
+            lambda: lifecycle.replace_credentials(
+                self.connection, by=by, credentials=new_credentials, retained_names=retained_names
+            ),
         )
 
 
 class ConnectionForm(CredentialsForm):
-    """Everything about a new connection to one provider."""
+    """Creates a connection to a provider."""
 
     name = forms.CharField(max_length=120, help_text="How people here call it, for example “Vercel portal”.")
     field_order = ("name",)
 
     def __init__(self, provider: Provider, *args: Any, **kwargs: Any) -> None:
         super().__init__(provider, *args, **kwargs)
-        for declared in provider.settings:
-            self.fields[f"settings_{declared.name}"] = _field(declared)
+        for field_spec in provider.settings:
+            self.fields[f"settings_{field_spec.name}"] = _build_connection_field(field_spec)
         if provider.address_schemes:
             self.fields["base_url"] = forms.CharField(
                 label="Address",
                 required=provider.address_required and not provider.default_base_url,
                 max_length=500,
-                help_text=_about_address(provider),
+                help_text=_get_url_help_text(provider),
             )
-        settings = [f"settings_{declared.name}" for declared in provider.settings]
-        self.order_fields(["name", *settings, *self.fields])
+        setting_fields = [f"settings_{field_spec.name}" for field_spec in provider.settings]
+        self.order_fields(["name", *setting_fields, *self.fields])
 
     def connect(self, organisation: Organisation, by: Person) -> Connection | None:
-        """Make the connection, or return None with the errors in the form."""
-        return attempt(
+        """Create the connection. On failure, add the errors to the form and return None."""
+        return call_with_form_errors(
             self,
             lambda: lifecycle.connect(
                 organisation,
@@ -113,42 +130,45 @@ class ConnectionForm(CredentialsForm):
                 provider=self.provider.slug,
                 name=self.cleaned_data["name"],
                 base_url=self.cleaned_data.get("base_url", ""),
-                settings=self.given("settings", self.provider.settings),
-                credentials=self.given("credentials", self.provider.credentials),
+                settings=self.get_entered_values("settings", self.provider.settings),
+                credentials=self.get_entered_values("credentials", self.provider.credentials),
             ),
         )
 
 
-def _about_address(provider: Provider) -> str:
+def _get_url_help_text(provider: Provider) -> str:
     if provider.default_base_url:
         return f"Leave empty for {provider.default_base_url}."
     return f"Such as {provider.address_example}." if provider.address_example else ""
 
 
-class ChangedConnectionForm(ConnectionForm):
-    """What may change of a connection; its credentials are replaced apart."""
+class EditConnectionForm(ConnectionForm):
+    """Edits a connection's name, URL and settings. Credentials are replaced separately."""
 
     def __init__(self, connection: Connection, data: Any = None) -> None:
-        provider = registry.provider(connection.provider)
+        provider = registry.get_provider(connection.provider)
         initial = {f"settings_{name}": value for name, value in connection.settings.items()}
         initial |= {"name": connection.name, "base_url": connection.base_url}
         super().__init__(provider, data, initial=initial)
-        for declared in provider.credentials:
-            del self.fields[f"credentials_{declared.name}"]
+        for field_spec in provider.credentials:
+            del self.fields[f"credentials_{field_spec.name}"]
 
     def change(self, connection: Connection, by: Person) -> Connection | None:
-        """Change it, or return None with the errors in the form."""
-        given = {"name": self.cleaned_data["name"], "settings": self.given("settings", self.provider.settings)}
+        """Update the connection. On failure, add the errors to the form and return None."""
+        changes = {
+            "name": self.cleaned_data["name"],
+            "settings": self.get_entered_values("settings", self.provider.settings),
+        }
         if "base_url" in self.fields:
-            given["base_url"] = self.cleaned_data["base_url"]
-        return attempt(self, lambda: lifecycle.change(connection, by=by, **given))
+            changes["base_url"] = self.cleaned_data["base_url"]
+        return call_with_form_errors(self, lambda: lifecycle.update(connection, by=by, **changes))
 
 
 class HeadersField(forms.CharField):
-    """An object of names and texts, written as JSON."""
+    """A JSON object of header names and values."""
 
     def to_python(self, value: Any) -> Any:
-        """Return the object, or None for an empty text."""
+        """Parse the JSON, or return None for empty input."""
         text = super().to_python(value)
         if not text:
             return None
@@ -158,90 +178,93 @@ class HeadersField(forms.CharField):
             raise forms.ValidationError("This is not JSON. Write it like {“Authorization”: “Bearer …”}.")
 
 
-class HiddenLines(forms.Textarea):
-    """Lines of a credential: never written back into a page, not even after an error."""
+class SecretTextarea(forms.Textarea):
+    """Textarea for a multi-line credential. Its value is never rendered, even after an error."""
 
     def format_value(self, value: Any) -> str:
-        """Return nothing, whatever was entered."""
+        """Always render an empty value."""
         return ""
 
 
-def _field(declared: Field, *, secret: bool = False) -> forms.Field:
-    attributes = {"placeholder": declared.placeholder, "autocomplete": "off", "spellcheck": "false"}
-    shared: dict[str, Any] = {
-        "label": declared.label,
-        "required": declared.required,
-        "help_text": declared.help,
+def _build_connection_field(field_spec: Field, *, secret: bool = False) -> forms.Field:
+    attributes = {"placeholder": field_spec.placeholder, "autocomplete": "off", "spellcheck": "false"}
+    field_kwargs: dict[str, Any] = {
+        "label": field_spec.label,
+        "required": field_spec.required,
+        "help_text": field_spec.help,
     }
-    if declared.kind == "choice":
-        nothing = ("", "Choose" if declared.required else "Not said")
-        return forms.ChoiceField(**shared, choices=[nothing, *((one, one) for one in declared.choices)])
-    kind = HeadersField if declared.kind == "json" else forms.CharField
-    return kind(**shared, widget=_widget(declared.kind, attributes, secret=secret))
+    if field_spec.kind == "choice":
+        blank_choice = ("", "Choose" if field_spec.required else "Not said")
+        return forms.ChoiceField(
+            **field_kwargs, choices=[blank_choice, *((choice, choice) for choice in field_spec.choices)]
+        )
+    field_class = HeadersField if field_spec.kind == "json" else forms.CharField
+    return field_class(**field_kwargs, widget=_build_widget(field_spec.kind, attributes, secret=secret))
 
 
-def _widget(kind: str, attributes: dict[str, str], *, secret: bool) -> forms.Widget:
+def _build_widget(kind: str, attributes: dict[str, str], *, secret: bool) -> forms.Widget:
     if kind in ("lines", "json") and not (secret and kind == "json"):
-        lines = HiddenLines if secret else forms.Textarea
-        return lines({**attributes, "rows": "4"})
-    if secret:  # "new-password" keeps browsers from filling in the person's own
+        textarea_class = SecretTextarea if secret else forms.Textarea
+        return textarea_class({**attributes, "rows": "4"})
+    if secret:  # "new-password" stops browsers autofilling the user's password
         return forms.PasswordInput({**attributes, "autocomplete": "new-password"})
     if kind == "number":
         return forms.NumberInput({**attributes, "step": "any"})
-    plain = {"email": forms.EmailInput, "url": forms.URLInput}
-    return plain.get(kind, forms.TextInput)(attributes)
+    input_classes = {"email": forms.EmailInput, "url": forms.URLInput}
+    return input_classes.get(kind, forms.TextInput)(attributes)
 
 
-class ExaminationForm(forms.Form):
-    """What one check takes. `result` is what it found, once it was asked."""
+class CheckForm(forms.Form):
+    """The parameters of one provider check. `result` is set once the check has run."""
 
     def __init__(self, check: Check, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.prefix, self.check = check.name, check
         self.result: CheckResult | None = None
-        for parameter in check.takes():
-            self.fields[parameter.name] = field_of(parameter)
+        for parameter in check.list_parameters():
+            self.fields[parameter.name] = build_parameter_field(parameter)
 
-    def ask(self, connection: Connection, by: Person) -> CheckResult | None:
-        """Ask the provider, or return None with the errors in the form."""
+    def run_check(self, connection: Connection, by: Person) -> CheckResult | None:
+        """Run the check. On failure, add the errors to the form and return None."""
         if not self.is_valid():
             return None
-        given = {name: value for name, value in self.cleaned_data.items() if value not in (None, "")}
-        self.result = attempt(self, lambda: examine(connection, by=by, check=self.check.name, parameters=given))
+        parameters = {name: value for name, value in self.cleaned_data.items() if value not in (None, "")}
+        self.result = call_with_form_errors(
+            self, lambda: run_check(connection, by=by, check=self.check.name, parameters=parameters)
+        )
         return self.result
 
 
-def forms_of(provider: Provider, asked: ExaminationForm | None = None) -> list[ExaminationForm]:
-    """Return the forms of all checks; `asked` stands in the place of its own."""
+def build_check_forms(provider: Provider, submitted_form: CheckForm | None = None) -> list[CheckForm]:
+    """Return a form for each of the provider's checks, using `submitted_form` for its check."""
     return [
-        asked if asked is not None and asked.check.name == check.name else ExaminationForm(check)
+        submitted_form if submitted_form is not None and submitted_form.check.name == check.name else CheckForm(check)
         for check in provider.checks
     ]
 
 
-def asked_form(provider: Provider, posted: Any) -> ExaminationForm:
-    """Return the form of the check that was posted. Raises Unacceptable for one that the provider does not have."""
-    name = str(posted.get("check", ""))
+def bind_check_form(provider: Provider, post_data: Any) -> CheckForm:
+    """Return the bound form of the posted check. Raises InvalidInputError if the check is unknown."""
+    name = str(post_data.get("check", ""))
     try:
-        return ExaminationForm(provider.declared_check(name), posted)
+        return CheckForm(provider.declared_check(name), post_data)
     except KeyError:
-        raise Unacceptable(f"{provider.name} has no check of that name.", field="check") from None
+        raise InvalidInputError(f"{provider.name} has no check of that name.", field="check") from None
 
 
-YES_NO = (("", "Not said"), ("true", "Yes"), ("false", "No"))
+YES_NO_CHOICES = (("", "Not said"), ("true", "Yes"), ("false", "No"))
 
 
 class NumberField(forms.FloatField):
-    """A number; a whole one stays whole."""
+    """A float field that returns whole numbers as ints."""
 
     def clean(self, value: Any) -> Any:
-        """Return an int where nothing is lost by it."""
-        found = super().clean(value)
-        return int(found) if isinstance(found, float) and found.is_integer() else found
+        number = super().clean(value)
+        return int(number) if isinstance(number, float) and number.is_integer() else number
 
 
 class LinesField(forms.CharField):
-    """Texts, one a line."""
+    """A list of strings, one per line."""
 
     widget = forms.Textarea
 
@@ -250,17 +273,17 @@ class LinesField(forms.CharField):
         return "\n".join(value) if isinstance(value, (list, tuple)) else value
 
     def clean(self, value: Any) -> Any:
-        """Return the lines that say something, or None."""
+        """Return the stripped non-blank lines, or None if there are none."""
         return [line.strip() for line in super().clean(value).splitlines() if line.strip()] or None
 
 
 class JsonField(forms.CharField):
-    """Any value, written as JSON."""
+    """Any JSON value."""
 
     widget = forms.Textarea
 
     def to_python(self, value: Any) -> Any:
-        """Return the value, or None for an empty text."""
+        """Parse the JSON, or return None for empty input."""
         text = super().to_python(value)
         if not text:
             return None
@@ -270,25 +293,29 @@ class JsonField(forms.CharField):
             raise forms.ValidationError("This is not JSON. Write it like {“name”: “value”}.")
 
 
-def field_of(parameter: Parameter, initial: Any = None) -> forms.Field:
-    """Return the field in which `parameter` is entered; what is left empty becomes None or an empty text."""
-    shared: dict[str, Any] = {
+def build_parameter_field(parameter: Parameter, initial: Any = None) -> forms.Field:
+    """Return the form field for `parameter`. Empty input cleans to None or an empty string."""
+    field_kwargs: dict[str, Any] = {
         "label": parameter.title,
         "required": parameter.required,
         "help_text": parameter.help,
         "initial": initial,
     }
     if parameter.kind == "number":
-        return NumberField(**shared, widget=forms.NumberInput(attrs={"step": "any"}))
+        return NumberField(**field_kwargs, widget=forms.NumberInput(attrs={"step": "any"}))
     if parameter.kind == "yes_no":
-        shared["initial"] = "" if initial is None else str(bool(initial)).lower()
-        return forms.TypedChoiceField(**shared, choices=YES_NO, coerce=lambda text: text == "true", empty_value=None)
+        field_kwargs["initial"] = "" if initial is None else str(bool(initial)).lower()
+        return forms.TypedChoiceField(
+            **field_kwargs, choices=YES_NO_CHOICES, coerce=lambda text: text == "true", empty_value=None
+        )
     if parameter.kind == "choice":
-        return forms.ChoiceField(**shared, choices=[("", "Choose"), *((one, one) for one in parameter.choices)])
+        return forms.ChoiceField(
+            **field_kwargs, choices=[("", "Choose"), *((choice, choice) for choice in parameter.choices)]
+        )
     if parameter.kind == "list":
-        return LinesField(**shared, widget=forms.Textarea(attrs={"rows": 3}))
+        return LinesField(**field_kwargs, widget=forms.Textarea(attrs={"rows": 3}))
     if parameter.kind == "json":
-        return JsonField(**shared, widget=forms.Textarea(attrs={"rows": 3}))
+        return JsonField(**field_kwargs, widget=forms.Textarea(attrs={"rows": 3}))
     if parameter.kind == "time":
-        shared["widget"] = forms.TextInput(attrs={"placeholder": "2026-03-01T02:15:00Z"})
-    return forms.CharField(**shared)
+        field_kwargs["widget"] = forms.TextInput(attrs={"placeholder": "2026-03-01T02:15:00Z"})
+    return forms.CharField(**field_kwargs)

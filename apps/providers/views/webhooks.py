@@ -1,4 +1,4 @@
-"""The one door that providers knock at by themselves; what proves who they are is the signature."""
+"""The inbound webhook endpoint for providers. Requests are authenticated by their signature."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.middleware import lost_race
-from apps.accounts.rest_api import problem
+from apps.accounts.middleware import translate_write_conflict
+from apps.accounts.rest_api import problem_response
 from apps.providers.connections import webhooks
 
 RETRY_AFTER_SECONDS = 5
@@ -28,7 +28,7 @@ def get_request_limit(request: HttpRequest) -> int | None:
         match = resolve(request.path_info)
     except Resolver404:
         return None
-    if match.func is not receive_hook:
+    if match.func is not receive_webhook:
         return None
     provider, source = match.kwargs["provider"], match.kwargs["source"]
     return webhooks.get_body_limit(provider) if webhooks.connection_exists(provider, source) else None
@@ -37,36 +37,36 @@ def get_request_limit(request: HttpRequest) -> int | None:
 @login_not_required
 @csrf_exempt
 @require_POST
-def receive_hook(request: HttpRequest, provider: str, source: str) -> HttpResponse:
-    """Take one delivery. A second time it is answered the same way and does nothing."""
+def receive_webhook(request: HttpRequest, provider: str, source: str) -> HttpResponse:
+    """Accept a webhook delivery. Idempotent: a duplicate is acknowledged and has no effect."""
     limit = webhooks.get_body_limit(provider)
     body = request.read(limit + 1)
     # The body for an unknown source is truncated earlier. Content-Length gives it the same response as a known one.
     content_length = request.headers.get("Content-Length", "")
     if len(body) > limit or (content_length.isdecimal() and int(content_length) > limit):
-        return problem(413, "too_large", f"A delivery has at most {limit} bytes.")
+        return problem_response(413, "too_large", f"A delivery has at most {limit} bytes.")
     if request.headers.get("Content-Encoding", "identity").lower() != "identity":
-        return problem(415, "encoded", "Send the body as it is, without Content-Encoding.")
+        return problem_response(415, "encoded", "Send the body as it is, without Content-Encoding.")
     try:
-        taken = webhooks.receive(provider, source, request.headers, body)
-    except webhooks.Unsigned:
-        return problem(401, "unauthenticated", "There is no valid signature for this address.")
-    except rest_api.TooOften as flood:
+        receipt = webhooks.receive(provider, source, request.headers, body)
+    except webhooks.InvalidSignatureError:
+        return problem_response(401, "unauthenticated", "There is no valid signature for this address.")
+    except rest_api.RateLimitError as flood:
         return _retry_later(flood.code, flood.message, flood.extra["retry_after"])
     except DatabaseError as error:
-        if lost_race(error) is None:
+        if translate_write_conflict(error) is None:
             raise
         return _retry_later("busy", "The delivery conflicted with another change. Send it again.", RETRY_AFTER_SECONDS)
-    except webhooks.Unreadable:
-        return problem(
+    except webhooks.InvalidPayloadError:
+        return problem_response(
             422, "invalid", "The body is not an object, or it has too many values. It was stored but not processed."
         )
-    reply = json.dumps({"taken": taken.new}) if taken.reply is None else taken.reply
+    reply = json.dumps({"taken": receipt.is_new}) if receipt.reply is None else receipt.reply
     return HttpResponse(reply, content_type="application/json" if reply else "text/plain")
 
 
 def _retry_later(code: str, detail: str, seconds: int) -> HttpResponse:
     """Return a 503, because Alertmanager does not retry after a 4xx."""
-    response = problem(503, code, detail, retry_after=seconds)
+    response = problem_response(503, code, detail, retry_after=seconds)
     response["Retry-After"] = str(seconds)
     return response

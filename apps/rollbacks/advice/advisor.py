@@ -1,4 +1,4 @@
-"""What should we do? Reads what an incident and its playbooks know, and weighs the ways out."""
+"""Recommends a recovery option for an incident, based on its data and the published playbooks."""
 
 from __future__ import annotations
 
@@ -10,32 +10,37 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.approvals.requests.lifecycle import role_names
-from apps.approvals.rules.evaluation import Ruling
-from apps.approvals.rules.seats import sentence
+from apps.approvals.requests.lifecycle import get_role_names
+from apps.approvals.rules.evaluation import PolicyDecision
+from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.rules.vocabulary import DATA_LOSS
 from apps.deployments.connection_roles import ROLES
 from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
-from apps.incidents.page.chart import above, measured
-from apps.incidents.page.situation import recover_by, suspects_of, way_back
-from apps.playbooks.definition.approval_rule import impacts_of
-from apps.playbooks.definition.catalogue import installed
-from apps.playbooks.definition.drill_dates import runs_in
+from apps.incidents.page.chart import exceeds_threshold, get_current_readings
+from apps.incidents.page.situation import find_rollback_target, get_recovery_deadline, rank_suspects
+from apps.playbooks.definition.approval_rule import get_playbook_impacts
+from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.drill_dates import can_run_in
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.definition.vocabulary import DataLoss, Kind, Reach, Wrong
-from apps.playbooks.library import Published, published_in
-from apps.playbooks.matrix.matrix import Answers, Judgement, Row, judge, rows_of
+from apps.playbooks.definition.vocabulary import DataLoss, PlaybookKind, RollbackScope, Symptom
+from apps.playbooks.library import PublishedPlaybook, list_published
+from apps.playbooks.matrix.matrix import Assessment, MatrixRow, Symptoms, assess, build_matrix
 from apps.rollbacks import events
-from apps.rollbacks.advice.ranking import Advice, Offer, WayOut, weigh
-from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, narrowed, taken_back
-from apps.rollbacks.planning.approval_rules import DUE_MINUTES, expected_each
-from apps.rollbacks.planning.schema_fit import Verdict, migrated_since, would_change_the_database
-from apps.rollbacks.progress.forecast import have_taken, would_take
+from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
+from apps.rollbacks.planning.applicable_steps import (
+    RevertedChanges,
+    build_condition_facts,
+    filter_steps,
+    get_reverted_changes,
+)
+from apps.rollbacks.planning.approval_rules import DUE_MINUTES, predict_start_policies
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, list_migrations_since, predict_database_steps
+from apps.rollbacks.progress.forecast import estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
 
-NEARLY_ALL = 95  # percent of requests that fail: then it is an outage
-LOST = {
+OUTAGE_ERROR_PERCENT = 95  # this error rate counts as an outage
+DATA_LOSS_MESSAGES = {
     DataLoss.NEVER: "",
     DataLoss.POSSIBLE: "What was written since may be lost",
     DataLoss.ALWAYS: "What was written since is lost",
@@ -43,169 +48,212 @@ LOST = {
 
 
 @dataclass(frozen=True)
-class Advised:
-    """The whole answer. `unfit`: playbooks that the matrix chooses, with the connections that are missing here."""
+class IncidentAdvice:
+    """The full assessment of an incident, with the ranked recovery options.
+
+    `unusable_playbooks` lists playbooks that the decision matrix selects, each with the connections it lacks here.
+    """
 
     incident: Incident
-    answers: Answers
-    matrix: tuple[Row, ...]
-    judged: Judgement
+    answers: Symptoms
+    matrix: tuple[MatrixRow, ...]
+    judgement: Assessment
     advice: Advice
-    ends_at: datetime
+    recovery_deadline: datetime
     now: datetime
     suspect: Deployment | None
     target: Deployment | None
-    unfit: tuple[tuple[str, str], ...]
+    unusable_playbooks: tuple[tuple[str, str], ...]
 
 
-def advise(incident: Incident, answers: Answers, now: datetime | None = None) -> Advised:
-    """Return what to do about an incident (from `Incident.objects.told()`) whose trouble is as the answers say."""
-    now, ends_at = now or timezone.now(), recover_by(incident)
-    published = published_in(incident.organisation_id)
-    definitions = [one.definition for one in published]
-    matrix = rows_of(definitions)
-    judged = judge(matrix, answers)
-    suspects = suspects_of(incident)
+def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None = None) -> IncidentAdvice:
+    """Rank the recovery options for an incident, given the triage answers.
+
+    The incident should be loaded with its related objects, as for the incident page.
+    """
+    now, deadline = now or timezone.now(), get_recovery_deadline(incident)
+    published = list_published(incident.organisation_id)
+    definitions = [playbook.definition for playbook in published]
+    matrix = build_matrix(definitions)
+    judgement = assess(matrix, answers)
+    suspects = rank_suspects(incident)
     suspect = suspects[0].deployment if suspects else None
-    target = way_back(incident, suspect)
-    connected = incident.environment.connected_roles
-    here = [one for one in published if runs_in(one.definition, incident.environment.kind)]
-    possible = [one for one in here if one.definition.roles_used <= connected]
-    fitting = [one for one in possible if one.definition.fits.is_for(incident.service.slug)] or possible
-    back = _rollbacks(incident, target.deployment, fitting) if target else []
-    return Advised(
+    target = find_rollback_target(incident, suspect)
+    connected_roles = incident.environment.connected_roles
+    applicable = [playbook for playbook in published if can_run_in(playbook.definition, incident.environment.kind)]
+    runnable = [playbook for playbook in applicable if playbook.definition.required_roles <= connected_roles]
+    matching = [
+        playbook for playbook in runnable if playbook.definition.fits.includes_service(incident.service.slug)
+    ] or runnable
+    rollback_offers = _build_rollback_offers(incident, target.deployment, matching) if target else []
+    return IncidentAdvice(
         incident=incident,
         answers=answers,
         matrix=matrix,
-        judged=judged,
-        advice=weigh(judged, [*back, _hotfix(answers, fitting), _later()], now=now, ends_at=ends_at),
-        ends_at=ends_at,
+        judgement=judgement,
+        advice=rank_options(
+            judgement,
+            [*rollback_offers, _build_hotfix_offer(answers, matching), _build_deferral_offer()],
+            now=now,
+            deadline=deadline,
+        ),
+        recovery_deadline=deadline,
         now=now,
         suspect=suspect,
         target=target.deployment if target else None,
-        unfit=tuple(
-            (one.name, ", ".join(ROLES[role] for role in sorted(one.roles_used - connected)))
-            for one in definitions
-            if one.slug in judged.playbooks and not one.roles_used <= connected
+        unusable_playbooks=tuple(
+            (definition.name, ", ".join(ROLES[role] for role in sorted(definition.required_roles - connected_roles)))
+            for definition in definitions
+            if definition.slug in judgement.playbooks and not definition.required_roles <= connected_roles
         ),
     )
 
 
-def known_answers(incident: Incident) -> Answers:
-    """Return what is known without asking: what was answered last, else what was declared and what is measured."""
-    last = Event.objects.of_incident(incident.pk).filter(kind=events.CHOSEN.name).order_by("-seq").first()
-    if last is not None:
-        return answers_from(last.details["answers"])
-    seen = measured(incident)
-    failing = seen.now_percent if above(seen, incident.environment.error_limit_percent) else None
-    wrong = None if failing is None else Wrong.OUTAGE if failing >= NEARLY_ALL else Wrong.ERRORS
-    felt = incident.affected_users_percent
-    return Answers(wrong, failing if felt is None else felt)
+def get_default_answers(incident: Incident) -> Symptoms:
+    """Return the triage answers of the last decision, or derive them from the incident and its measurements."""
+    last_decision = (
+        Event.objects.for_incident(incident.pk).filter(kind=events.RECOVERY_OPTION_CHOSEN.name).order_by("-seq").first()
+    )
+    if last_decision is not None:
+        return parse_answers(last_decision.details["answers"])
+    readings = get_current_readings(incident)
+    error_percent = (
+        readings.error_percent if exceeds_threshold(readings, incident.environment.error_limit_percent) else None
+    )
+    symptom = (
+        None if error_percent is None else Symptom.OUTAGE if error_percent >= OUTAGE_ERROR_PERCENT else Symptom.ERRORS
+    )
+    affected_percent = incident.affected_users_percent
+    return Symptoms(symptom, error_percent if affected_percent is None else affected_percent)
 
 
-def answers_from(kept: Mapping[str, Any]) -> Answers:
-    """Return the answers that an event keeps."""
-    return Answers(Wrong(kept["wrong"]) if kept["wrong"] else None, kept["percent"], kept["fix"], kept["workaround"])
+def parse_answers(stored: Mapping[str, Any]) -> Symptoms:
+    """Parse the triage answers stored in an audit event."""
+    return Symptoms(
+        Symptom(stored["wrong"]) if stored["wrong"] else None, stored["percent"], stored["fix"], stored["workaround"]
+    )
 
 
-def _rollbacks(incident: Incident, target: Deployment, fitting: list[Published]) -> list[Offer]:
-    taken, names = have_taken(incident.environment_id), role_names(incident.organisation_id)
+def _build_rollback_offers(
+    incident: Incident, target: Deployment, playbooks: list[PublishedPlaybook]
+) -> list[RecoveryOffer]:
+    past_durations, role_labels = get_past_durations(incident.environment_id), get_role_names(incident.organisation_id)
     source = incident.environment.rollback_source(target)
-    fit = Verdict(target.version, migrated_since(target, source))
-    back = [one for one in fitting if one.definition.kind == Kind.ROLLBACK]
-    gone = taken_back(source, target)
-    asked = [(one.definition, one.number, _usual_inputs(one.definition)) for one in back]
-    rulings = expected_each(incident, asked, gone)
+    schema_verdict = SchemaVerdict(target.version, list_migrations_since(target, source))
+    rollback_playbooks = [playbook for playbook in playbooks if playbook.definition.kind == PlaybookKind.ROLLBACK]
+    reverted = get_reverted_changes(source, target)
+    candidates = [
+        (playbook.definition, playbook.number, _get_default_inputs(playbook.definition))
+        for playbook in rollback_playbooks
+    ]
+    policy_decisions = predict_start_policies(incident, candidates, reverted)
     return [
-        _rollback(incident, one.definition, ruling, taken, names, fit, gone)
-        for one, ruling in zip(back, rulings, strict=True)
+        _build_rollback_offer(
+            incident, playbook.definition, policy_decision, past_durations, role_labels, schema_verdict, reverted
+        )
+        for playbook, policy_decision in zip(rollback_playbooks, policy_decisions, strict=True)
     ]
 
 
-def _usual_inputs(definition: Definition) -> dict[str, Any]:
-    return {one.name: one.default for one in definition.inputs}
+def _get_default_inputs(definition: Definition) -> dict[str, Any]:
+    return {input_spec.name: input_spec.default for input_spec in definition.inputs}
 
 
-def _rollback(
-    incident: Incident, definition: Definition, ruling: Ruling, taken: Mapping[str, tuple[timedelta, int]],
-    names: Mapping[str, str], fit: Verdict, gone: TakenBack,
-) -> Offer:  # fmt: skip
-    live, since = incident.environment.live, [vars(one) for one in fit.migrations]
-    definition = narrowed(definition, facts_of(incident, live, _usual_inputs(definition), since, gone))
-    said = definition.recovery
-    minutes, basis = _minutes(definition, taken)
-    data_loss = said.data_loss if said else _loss_of(definition)
-    unfit = replace(fit, steps=would_change_the_database(definition)).loss
-    named = [*(loss.text for loss in definition.all_losses), *gone.losses]
-    losses = [*filter(None, [unfit]), *named]
-    return Offer(
-        way=WayOut.ROLLBACK,
+def _build_rollback_offer(
+    incident: Incident,
+    definition: Definition,
+    policy_decision: PolicyDecision,
+    past_durations: Mapping[str, tuple[timedelta, int]],
+    role_labels: Mapping[str, str],
+    schema_verdict: SchemaVerdict,
+    reverted: RevertedChanges,
+) -> RecoveryOffer:
+    live, migrations = incident.environment.live, [vars(migration) for migration in schema_verdict.migrations]
+    definition = filter_steps(
+        definition, build_condition_facts(incident, live, _get_default_inputs(definition), migrations, reverted)
+    )
+    recovery = definition.recovery
+    minutes, basis = _estimate_minutes(definition, past_durations)
+    data_loss = recovery.data_loss if recovery else _infer_data_loss(definition)
+    schema_loss = replace(schema_verdict, steps=predict_database_steps(definition)).loss
+    declared_losses = [*(loss.text for loss in definition.all_losses), *reverted.losses]
+    losses = [*filter(None, [schema_loss]), *declared_losses]
+    return RecoveryOffer(
+        way=RecoveryStrategy.ROLLBACK,
         name=definition.name,
         playbook=definition.slug,
-        agree_minutes=0 if ruling.nobody else ruling.due_minutes or DUE_MINUTES,
+        agree_minutes=0 if policy_decision.needs_no_approval else policy_decision.due_minutes or DUE_MINUTES,
         run_minutes=minutes,
-        reach=said.reach if said else _reach_of(definition),
+        reach=recovery.reach if recovery else _infer_reach(definition),
         data_loss=data_loss,
-        lost=_in_short(losses) or LOST[data_loss],
-        who=sentence(ruling.demand, names),
-        impact=said.impact if said else definition.summary,
-        best_for=said.best_for if said else "",
-        downtime_minutes=said.downtime_minutes if said else None,
-        basis=basis,
+        lost=_summarise_losses(losses) or DATA_LOSS_MESSAGES[data_loss],
+        who=describe_requirement(policy_decision.demand, role_labels),
+        impact=recovery.impact if recovery else definition.summary,
+        best_for=recovery.best_for if recovery else "",
+        downtime_minutes=recovery.downtime_minutes if recovery else None,
+        estimate_source=basis,
     )
 
 
-def _minutes(definition: Definition, taken: Mapping[str, tuple[timedelta, int]]) -> tuple[int, str]:
-    """Return how long the run takes, and who says so: earlier runs before the playbook, and that before its steps."""
-    if definition.slug in taken:
-        usual, runs = taken[definition.slug]
-        return _whole(usual), f"as the last {runs} runs here" if runs > 1 else "as the last run here"
+def _estimate_minutes(definition: Definition, past_durations: Mapping[str, tuple[timedelta, int]]) -> tuple[int, str]:
+    """Return the estimated run time and its source: past runs, else the playbook's estimate, else its steps."""
+    if definition.slug in past_durations:
+        typical_duration, run_count = past_durations[definition.slug]
+        return _ceil_minutes(
+            typical_duration
+        ), f"as the last {run_count} runs here" if run_count > 1 else "as the last run here"
     if definition.recovery and definition.recovery.usual_minutes is not None:
         return definition.recovery.usual_minutes, "as the playbook says"
-    return _whole(would_take(definition)), "by the usual times of its steps"
+    return _ceil_minutes(estimate_playbook_duration(definition)), "by the usual times of its steps"
 
 
-def _whole(time: timedelta) -> int:
-    return max(1, ceil(time.total_seconds() / 60))
+def _ceil_minutes(duration: timedelta) -> int:
+    return max(1, ceil(duration.total_seconds() / 60))
 
 
-def _in_short(losses: list[str]) -> str:
-    """Return the first sentence of the first loss, and how many more there are; the plan has them all."""
-    more = f", and {len(losses) - 1} more" if len(losses) > 1 else ""
-    return losses[0].partition(". ")[0].rstrip(".") + more if losses else ""
+def _summarise_losses(losses: list[str]) -> str:
+    """Return the first sentence of the first loss and the number of others. The plan lists them all."""
+    suffix = f", and {len(losses) - 1} more" if len(losses) > 1 else ""
+    return losses[0].partition(". ")[0].rstrip(".") + suffix if losses else ""
 
 
-def _loss_of(definition: Definition) -> DataLoss:
-    """Return what a playbook that does not say it may lose, by what its steps do."""
-    return DataLoss.POSSIBLE if DATA_LOSS in impacts_of(definition, installed()) else DataLoss.NEVER
+def _infer_data_loss(definition: Definition) -> DataLoss:
+    """Infer the data loss risk from the steps, for a playbook that does not declare it."""
+    return (
+        DataLoss.POSSIBLE
+        if DATA_LOSS in get_playbook_impacts(definition, get_installed_catalogue())
+        else DataLoss.NEVER
+    )
 
 
-def _reach_of(definition: Definition) -> Reach:
-    """Return how much a playbook that does not say it takes back, by what it changes."""
-    used = definition.roles_used
-    if used & {"database", "backend"}:
-        return Reach.DATA
-    return Reach.APPLICATION if used & {"hosting", "code"} else Reach.FEATURE
+def _infer_reach(definition: Definition) -> RollbackScope:
+    """Infer how much is rolled back from the roles used, for a playbook that does not declare it."""
+    roles = definition.required_roles
+    if roles & {"database", "backend"}:
+        return RollbackScope.DATA
+    return RollbackScope.APPLICATION if roles & {"hosting", "code"} else RollbackScope.FEATURE
 
 
-def _hotfix(answers: Answers, fitting: list[Published]) -> Offer:
-    """Return the fix, with the forward playbook that says most about how it goes out."""
-    forward = [one.definition for one in fitting if one.definition.kind == Kind.FORWARD]
-    thorough = max(forward, key=lambda one: len(one.steps), default=None)
-    return Offer(
-        way=WayOut.HOTFIX,
+def _build_hotfix_offer(answers: Symptoms, playbooks: list[PublishedPlaybook]) -> RecoveryOffer:
+    """Build the hotfix option, using the roll-forward playbook with the most steps."""
+    forward_definitions = [
+        playbook.definition for playbook in playbooks if playbook.definition.kind == PlaybookKind.FORWARD
+    ]
+    most_detailed = max(forward_definitions, key=lambda definition: len(definition.steps), default=None)
+    return RecoveryOffer(
+        way=RecoveryStrategy.HOTFIX,
         name="Fix it and roll forward",
-        playbook=thorough.slug if thorough else "",
+        playbook=most_detailed.slug if most_detailed else "",
         run_minutes=answers.fix_minutes,
         impact="What is broken stays broken until the fix is live.",
         best_for="A small cause that is understood.",
-        basis="as you say",
+        estimate_source="as you say",
     )
 
 
-def _later() -> Offer:
-    return Offer(
-        way=WayOut.LATER,
+def _build_deferral_offer() -> RecoveryOffer:
+    return RecoveryOffer(
+        way=RecoveryStrategy.LATER,
         name="Leave it for a usual release",
         impact="What is broken stays broken until then.",
         best_for="A flaw that people can live with.",

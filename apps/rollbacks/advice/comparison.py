@@ -1,6 +1,6 @@
-"""Compares the ways out of an incident: this plan, an older target, a part of it, going forward, doing nothing.
+"""Compares a plan with its alternatives: an older target, flags only, rolling forward, or doing nothing.
 
-Every figure comes from the plan, the playbook or a measurement. What is not known is shown as not known.
+Every number comes from the plan, the playbook or a measurement. Unknown values are shown as unknown.
 """
 
 from __future__ import annotations
@@ -11,133 +11,156 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from apps.deployments.models import Deployment
-from apps.deployments.targets.candidates import known_good
-from apps.incidents.page.chart import Picture
+from apps.deployments.targets.candidates import list_targets
+from apps.incidents.page.chart import ChartData
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.title import title_of_run
-from apps.rollbacks.planning.wording import is_final
+from apps.rollbacks.planning.formatting import is_irreversible
+from apps.rollbacks.planning.title import build_run_title
 
-NOBODY = "nobody can say"
+UNKNOWN_LABEL = "nobody can say"
 
 
 @dataclass(frozen=True)
-class Way:
-    """One way out. `healthy_at` is when it would be over if begun now; without it `healthy` says why nobody knows."""
+class Alternative:
+    """One row of the comparison.
+
+    `healthy_at` is the expected recovery time if started now. If it is None, `recovery_note` explains why.
+    """
 
     name: str
-    lost: str
+    data_loss: str
     undo: str
-    stays: str
-    healthy: str = ""
+    remaining_impact: str
+    recovery_note: str = ""
     healthy_at: datetime | None = None
-    takes: timedelta | None = None
-    this: bool = False
+    duration: timedelta | None = None
+    is_current_plan: bool = False
 
 
-def ways_out(
-    rollback: Rollback, plan: Mapping[str, Any], seen: Picture, takes: timedelta, healthy_at: datetime | None, *,
-    moves: bool,
-) -> list[Way]:  # fmt: skip
-    """Return the ways out while people decide, this plan first; none for going forward again. One query.
+def list_alternatives(
+    rollback: Rollback,
+    plan: Mapping[str, Any],
+    snapshot: ChartData,
+    duration: timedelta,
+    healthy_at: datetime | None,
+    *,
+    changes_release: bool,
+) -> list[Alternative]:
+    """Return the options to compare, this plan first. Empty for a roll-forward or once approved. One query.
 
-    `moves`: the plan puts its target live.
+    `changes_release` is True if the plan makes its target live.
     """
     if rollback.kind != "rollback" or rollback.approved_at is not None:
         return []
-    found = [_this(rollback, plan, takes, healthy_at, moves=moves)]
-    if flags := _flags_only(plan):
-        found.append(flags)
-    if moves and (older := _older(rollback)):
-        found.append(_further(rollback, older, plan, takes, healthy_at))
-    return [*found, _forward(rollback, seen), _nothing(seen)]
+    alternatives = [_describe_current_plan(rollback, plan, duration, healthy_at, changes_release=changes_release)]
+    if flags_only := _describe_flags_only(plan):
+        alternatives.append(flags_only)
+    if changes_release and (older_target := _find_older_target(rollback)):
+        alternatives.append(_describe_older_target(rollback, older_target, plan, duration, healthy_at))
+    return [*alternatives, _describe_roll_forward(rollback, snapshot), _describe_no_action(snapshot)]
 
 
-def _this(
-    rollback: Rollback, plan: Mapping[str, Any], takes: timedelta, healthy_at: datetime | None, *, moves: bool
-) -> Way:
-    return Way(
-        name=title_of_run(rollback, plan).whole,
-        lost=_lost(plan),
-        undo=_undo(rollback, plan) if moves else "See each step",
-        stays="What fails now, until the run has ended",
-        healthy=NOBODY,
+def _describe_current_plan(
+    rollback: Rollback,
+    plan: Mapping[str, Any],
+    duration: timedelta,
+    healthy_at: datetime | None,
+    *,
+    changes_release: bool,
+) -> Alternative:
+    return Alternative(
+        name=build_run_title(rollback, plan).full,
+        data_loss=_format_losses(plan),
+        undo=_format_undo(rollback, plan) if changes_release else "See each step",
+        remaining_impact="What fails now, until the run has ended",
+        recovery_note=UNKNOWN_LABEL,
         healthy_at=healthy_at,
-        takes=takes,
-        this=True,
+        duration=duration,
+        is_current_plan=True,
     )
 
 
-def _flags_only(plan: Mapping[str, Any]) -> Way | None:
-    """Return the way of only turning the release's flags off, where the plan does that and more."""
-    acting = [step for step in plan["steps"] if step["kind"] == "action"]
-    steps = [step for step in acting if step.get("role") == "flags" and not is_final(step)]
-    more = any(step.get("serves_traffic") for step in plan["steps"])
-    if not steps or not more:
+def _describe_flags_only(plan: Mapping[str, Any]) -> Alternative | None:
+    """Return the option of only turning off the release's flags, if the plan does that and more."""
+    action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
+    flag_steps = [step for step in action_steps if step.get("role") == "flags" and not is_irreversible(step)]
+    switches_traffic = any(step.get("serves_traffic") for step in plan["steps"])
+    if not flag_steps or not switches_traffic:
         return None
-    count = sum(len(step.get("parts", [])) for step in steps)
-    return Way(
-        name=f"Only turn off {count} flag{'' if count == 1 else 's'} of the release",
-        lost="None",
+    flag_count = sum(len(step.get("parts", [])) for step in flag_steps)
+    return Alternative(
+        name=f"Only turn off {flag_count} flag{'' if flag_count == 1 else 's'} of the release",
+        data_loss="None",
         undo="Turn them on again",
-        stays="What the release changed outside its flags",
-        healthy="not checked",
-        takes=timedelta(seconds=sum(step["usual_seconds"] for step in steps)),
+        remaining_impact="What the release changed outside its flags",
+        recovery_note="not checked",
+        duration=timedelta(seconds=sum(step["usual_seconds"] for step in flag_steps)),
     )
 
 
-def _further(
-    rollback: Rollback, older: Deployment, plan: Mapping[str, Any], takes: timedelta, healthy_at: datetime | None
-) -> Way:
-    return Way(
-        name=f"Roll back further, to {older.version}",
-        lost=f"The same, and what {rollback.target.version} changed goes too",
-        undo=_undo(rollback, plan),
-        stays="What fails now, until that run has ended",
-        healthy="later: it needs its own plan and approval",
-        takes=takes,
+def _describe_older_target(
+    rollback: Rollback,
+    older_target: Deployment,
+    plan: Mapping[str, Any],
+    duration: timedelta,
+    healthy_at: datetime | None,
+) -> Alternative:
+    return Alternative(
+        name=f"Roll back further, to {older_target.version}",
+        data_loss=f"The same, and what {rollback.target.version} changed goes too",
+        undo=_format_undo(rollback, plan),
+        remaining_impact="What fails now, until that run has ended",
+        recovery_note="later: it needs its own plan and approval",
+        duration=duration,
     )
 
 
-def _forward(rollback: Rollback, seen: Picture) -> Way:
-    live = rollback.previous.version if rollback.previous else "what is live"
-    return Way(
-        name=f"Fix {live} and roll forward",
-        lost="None",
+def _describe_roll_forward(rollback: Rollback, snapshot: ChartData) -> Alternative:
+    live_version = rollback.previous.version if rollback.previous else "what is live"
+    return Alternative(
+        name=f"Fix {live_version} and roll forward",
+        data_loss="None",
         undo="As any release",
-        stays=_failing(seen),
-        healthy=NOBODY,
+        remaining_impact=_format_ongoing_impact(snapshot),
+        recovery_note=UNKNOWN_LABEL,
     )
 
 
-def _nothing(seen: Picture) -> Way:
-    return Way(name="Do nothing", lost="None", undo="Nothing to undo", stays=_failing(seen), healthy=NOBODY)
+def _describe_no_action(snapshot: ChartData) -> Alternative:
+    return Alternative(
+        name="Do nothing",
+        data_loss="None",
+        undo="Nothing to undo",
+        remaining_impact=_format_ongoing_impact(snapshot),
+        recovery_note=UNKNOWN_LABEL,
+    )
 
 
-def _failing(seen: Picture) -> str:
-    if not seen.failing or seen.readings.now_percent is None:
+def _format_ongoing_impact(snapshot: ChartData) -> str:
+    if not snapshot.is_failing or snapshot.readings.error_percent is None:
         return "What fails now keeps failing"
-    return f"About {seen.readings.now_percent:.0f} % of requests keep failing"
+    return f"About {snapshot.readings.error_percent:.0f} % of requests keep failing"
 
 
-def _lost(plan: Mapping[str, Any]) -> str:
+def _format_losses(plan: Mapping[str, Any]) -> str:
     losses = plan["losses"]
     if not losses:
         return "None"
     return losses[0] if len(losses) == 1 else f"{losses[0].rstrip('.')}, and {len(losses) - 1} more"
 
 
-def _undo(rollback: Rollback, plan: Mapping[str, Any]) -> str:
-    final = next((step["position"] for step in plan["steps"] if is_final(step)), None)
-    live = rollback.previous.version if rollback.previous else "the newer version"
-    if final is None:
-        return f"Roll forward to {live}"
-    return f"Before step {final}: cancel. Later: roll forward to {live}; lost data stays lost"
+def _format_undo(rollback: Rollback, plan: Mapping[str, Any]) -> str:
+    irreversible_position = next((step["position"] for step in plan["steps"] if is_irreversible(step)), None)
+    live_version = rollback.previous.version if rollback.previous else "the newer version"
+    if irreversible_position is None:
+        return f"Roll forward to {live_version}"
+    return f"Before step {irreversible_position}: cancel. Later: roll forward to {live_version}; lost data stays lost"
 
 
-def _older(rollback: Rollback) -> Deployment | None:
-    """Return the newest known-good deployment from before the target, as far as is stored; asks no host."""
-    before = rollback.target.deployed_at
-    for target in known_good(rollback.environment, rollback.incident.started_at, ask=False):
-        if target.known_good and target.deployment.deployed_at < before:
+def _find_older_target(rollback: Rollback) -> Deployment | None:
+    """Return the latest known-good deployment before the target. Uses stored data only, with no provider calls."""
+    target_deployed_at = rollback.target.deployed_at
+    for target in list_targets(rollback.environment, rollback.incident.started_at, query_host=False):
+        if target.known_good and target.deployment.deployed_at < target_deployed_at:
             return target.deployment
     return None

@@ -1,4 +1,4 @@
-"""Records which way out was chosen: the answers, the options as they stood, the choice and its reason."""
+"""Records the chosen recovery option in the audit log, with the triage answers, the options and the reason."""
 
 from __future__ import annotations
 
@@ -8,56 +8,61 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.incidents.models import Incident
-from apps.playbooks.matrix.matrix import Answers
+from apps.playbooks.matrix.matrix import Symptoms
 from apps.rollbacks import events
-from apps.rollbacks.advice.advisor import Advised
-from apps.rollbacks.advice.ranking import Option, option_of
+from apps.rollbacks.advice.advisor import IncidentAdvice
+from apps.rollbacks.advice.ranking import RankedOption, find_option
 from apps.rollbacks.permissions import may_propose
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.models import Event
 
-LONGEST_REASON = 1000
+MAX_REASON_LENGTH = 1000
 
 
 @transaction.atomic
-def choose(advised: Advised, *, by: Person, way: str, playbook: str = "", reason: str = "") -> Event:
-    """Record what somebody decides to do, also against the advice: then they say why. It proposes and starts nothing.
+def record_choice(
+    assessment: IncidentAdvice, *, by: Person, strategy: str, playbook: str = "", reason: str = ""
+) -> Event:
+    """Record the chosen option. Overriding the recommendation needs a reason. Proposes and starts nothing.
 
-    Raises Forbidden, Refused (resolved meanwhile) or Unacceptable (no such way out, no reason).
+    Raises `ForbiddenError`, `ApplicationError` (incident resolved) or `InvalidInputError` (unknown option, missing
+    reason).
     """
-    incident = Incident.objects.select_for_update(no_key=True).get(pk=advised.incident.pk)
-    may_propose(by, advised.incident.environment).or_refuse()
+    incident = Incident.objects.select_for_update(no_key=True).get(pk=assessment.incident.pk)
+    may_propose(by, assessment.incident.environment).raise_if_denied()
     if incident.resolved_at:
-        raise Refused(f"{incident.reference} is resolved, so there is nothing to decide.", state=incident.state)
-    chosen, first = option_of(advised.advice.options, way, playbook), advised.advice.first
-    if chosen is None:
-        raise Unacceptable(
+        raise ApplicationError(
+            f"{incident.reference} is resolved, so there is nothing to decide.", state=incident.state
+        )
+    selected, recommended = find_option(assessment.advice.options, strategy, playbook), assessment.advice.recommended
+    if selected is None:
+        raise InvalidInputError(
             "This option is not offered here now. Nothing was recorded. Reload and choose again.", field="way"
         )
-    reason = " ".join(reason.split())[:LONGEST_REASON]
-    if chosen is not first and not reason:
-        raise Unacceptable(f"“{first.offer.name}” is advised. Say in a few words why not.", field="reason")
-    return record(
-        events.CHOSEN,
+    reason = " ".join(reason.split())[:MAX_REASON_LENGTH]
+    if selected is not recommended and not reason:
+        raise InvalidInputError(f"“{recommended.offer.name}” is advised. Say in a few words why not.", field="reason")
+    return record_event(
+        events.RECOVERY_OPTION_CHOSEN,
         incident,
         by=by,
         incident=incident,
-        name=chosen.offer.name,
-        against="" if chosen is first else f", where “{first.offer.name}” was advised",
-        reason=reason or advised.advice.because,
-        way=chosen.offer.way,
-        playbook=chosen.offer.playbook,
-        as_advised=chosen is first,
-        advice=advised.advice.because,
-        answers=kept(advised.answers),
-        severity={"now": incident.severity, "by_the_matrix": advised.judged.severity},
-        options=[option_as_json(one) for one in advised.advice.options],
+        name=selected.offer.name,
+        against="" if selected is recommended else f", where “{recommended.offer.name}” was advised",
+        reason=reason or assessment.advice.reason,
+        way=selected.offer.way,
+        playbook=selected.offer.playbook,
+        as_advised=selected is recommended,
+        advice=assessment.advice.reason,
+        answers=serialize_answers(assessment.answers),
+        severity={"now": incident.severity, "by_the_matrix": assessment.judgement.severity},
+        options=[option_as_json(option) for option in assessment.advice.options],
     )
 
 
-def kept(answers: Answers) -> dict[str, Any]:
-    """Return answers as the record keeps them; `advising.answers_from` reads them."""
+def serialize_answers(answers: Symptoms) -> dict[str, Any]:
+    """Serialize triage answers for the audit log. `advisor.parse_answers` is the inverse."""
     return {
         "wrong": answers.wrong or "",
         "percent": answers.percent,
@@ -66,8 +71,8 @@ def kept(answers: Answers) -> dict[str, Any]:
     }
 
 
-def option_as_json(option: Option) -> dict[str, Any]:
-    """Return one way out as programs and the record read it."""
+def option_as_json(option: RankedOption) -> dict[str, Any]:
+    """Serialize a recovery option for the API and the audit log."""
     offer = option.offer
     return {
         "way": offer.way,
@@ -77,7 +82,7 @@ def option_as_json(option: Option) -> dict[str, Any]:
         "run_minutes": offer.run_minutes,
         "finish_at": option.finish_at.isoformat() if option.finish_at else None,
         "in_time": option.in_time,
-        "by_the_matrix": option.named,
+        "by_the_matrix": option.matrix_selected,
         "reach": offer.reach,
         "data_loss": offer.data_loss,
         "lost": offer.lost,

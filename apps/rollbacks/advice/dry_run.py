@@ -1,4 +1,4 @@
-"""Try a playbook out on an incident, past or present: the plan it would make, and what really happened. Only reads."""
+"""Read-only dry run of a playbook against a past or open incident, compared with what actually happened."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.db import connections
 
 from apps.accounts.models import Person
-from apps.accounts.visibility import sees
-from apps.approvals.permissions import role_names
-from apps.approvals.rules.seats import sentence
+from apps.accounts.visibility import can_see
+from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.slots import describe_requirement
 from apps.checks.http import run_check
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.targets import candidates
@@ -24,134 +24,166 @@ from apps.incidents.models import Incident
 from apps.playbooks import permissions
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
-from apps.playbooks.library import definition_of
+from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.providers.connections.allowed_queries import why_not_asked
-from apps.providers.connections.ask_check import record_question
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.allowed_queries import get_query_denial_reason
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
+from apps.providers.connections.manual_checks import record_check_request
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.planning.builder import Wish, plan
-from apps.rollbacks.planning.wording import by_whom, plan_row
-from apps.rollbacks.progress.steps import called_by_version
-from apps.rollbacks.proposals import checked
-from apps.rollbacks.verification.provider_checks import is_by_provider
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.rollbacks.planning.builder import ProposalInput, build_plan
+from apps.rollbacks.planning.formatting import build_plan_row, get_executor_name
+from apps.rollbacks.progress.steps import replace_references
+from apps.rollbacks.proposals import validate_inputs
+from apps.rollbacks.verification.provider_checks import is_provider_check
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 from apps.timeline.ids import new_id
-from rollback_portal.sdk.contract import Observation, Seen
+from rollback_portal.sdk.contract import Observation, ObservedState
 
-SHOWN = 20
+MAX_INCIDENTS = 20
 
 
-SAMPLES = {InputKind.NUMBER: "1", InputKind.YES_NO: "no"}
+SAMPLE_INPUTS = {InputKind.NUMBER: "1", InputKind.YES_NO: "no"}
 
 
 @dataclass(frozen=True)
-class Trial:
-    """What a playbook would do. `refusal` says why there is no plan; each row says what its step finds now and does."""
+class DryRun:
+    """The result of a dry run.
+
+    `error` explains why no plan could be built. Each row holds a step's current observations and predicted action.
+    """
 
     incident: Incident
     previous: Deployment | None
     target: Deployment | None = None
-    refusal: str = ""
+    error: str = ""
     plan: Mapping[str, Any] = field(default_factory=dict)
     rows: list[dict[str, Any]] = field(default_factory=list)
     findings: list[Mapping[str, str]] = field(default_factory=list)
-    who: str = ""
-    because: str = ""
-    takes: timedelta = timedelta()
-    really: Rollback | None = None
+    approvers: str = ""
+    approval_reason: str = ""
+    estimated_duration: timedelta = timedelta()
+    actual_run: Rollback | None = None
 
     @property
-    def took(self) -> timedelta | None:
-        """Return how long the rollback of that day took, from its approval to its end."""
-        run = self.really
+    def actual_duration(self) -> timedelta | None:
+        """The duration of the actual rollback, from approval to end."""
+        run = self.actual_run
         return run.finished_at - run.approved_at if run and run.finished_at and run.approved_at else None
 
     @property
-    def agreed_after(self) -> timedelta | None:
-        """Return how long people took to agree on the day."""
-        return self.really.approved_at - self.really.proposed_at if self.really and self.really.approved_at else None
+    def time_to_approval(self) -> timedelta | None:
+        """The time that the actual rollback waited for approval."""
+        return (
+            self.actual_run.approved_at - self.actual_run.proposed_at
+            if self.actual_run and self.actual_run.approved_at
+            else None
+        )
 
 
-def incidents_for(person: Person) -> list[Incident]:
-    """Return the newest incidents that somebody can try a playbook on."""
-    rows = Incident.objects.visible_to(person).select_related("service", "environment__service", "environment__live")
-    return list(rows.order_by("-declared_at")[:SHOWN])
+def list_recent_incidents(person: Person) -> list[Incident]:
+    """Return the latest incidents that the person can use for a dry run."""
+    incidents = Incident.objects.visible_to(person).select_related(
+        "service", "environment__service", "environment__live"
+    )
+    return list(incidents.order_by("-declared_at")[:MAX_INCIDENTS])
 
 
-def try_out(revision: Revision, incident: Incident, *, by: Person) -> Trial:
-    """Plan as if it had been proposed then; providers are read as they are now. Call it outside a transaction.
+def simulate(revision: Revision, incident: Incident, *, by: Person) -> DryRun:
+    """Plan as if proposed during the incident, using current provider state. Call outside a transaction.
 
-    Nothing is proposed or sent. What databases are asked is recorded. Raises Forbidden or Missing.
+    Nothing is proposed or changed. Database queries are recorded in the audit log. Raises `ForbiddenError` or
+    `NotFoundError`.
     """
-    permissions.may_edit(by, revision).or_refuse()
-    if not sees(by, incident):
-        raise Missing("There is no such thing here.")
-    definition = definition_of(revision)
-    really = _of_the_day(incident, str(definition.kind))
-    previous = really.previous if really else _live_at(incident)
+    permissions.may_edit(by, revision).raise_if_denied()
+    if not can_see(by, incident):
+        raise NotFoundError("There is no such thing here.")
+    definition = get_definition(revision)
+    actual_run = _find_actual_run(incident, str(definition.kind))
+    previous = actual_run.previous if actual_run else _get_live_deployment(incident)
     try:
-        target = really.target if really else _way_back(incident, previous)
-        inputs = checked(definition, _samples(definition, incident))
-        wish = Wish(incident, incident.environment, target, previous, revision, definition, inputs, by, new_id())
-        wish = replace(wish, tried_out=revision.pk != revision.playbook.published_id)
-        draft = plan(wish)
-    except Unacceptable as refusal:
-        return Trial(incident, previous, refusal=refusal.message, really=really)
-    names = role_names(incident.organisation_id)
-    foreseen = foresee(incident.environment, draft.steps, draft.seen, wish=wish)
-    rows = [{**plan_row(said, names), "foreseen": foreseen[said["position"]]} for said in draft.steps]
-    return Trial(
-        incident, previous, target, "", json.loads(draft.canonical), rows,
-        list(draft.findings), sentence(draft.ruling.demand, names), draft.ruling.because,
-        timedelta(seconds=sum(said["usual_seconds"] for said in draft.steps)), really,
-    )  # fmt: skip
+        target = actual_run.target if actual_run else _get_rollback_target(incident, previous)
+        inputs = validate_inputs(definition, _build_sample_inputs(definition, incident))
+        proposal_input = ProposalInput(
+            incident, incident.environment, target, previous, revision, definition, inputs, by, new_id()
+        )
+        proposal_input = replace(proposal_input, is_dry_run=revision.pk != revision.playbook.published_id)
+        draft = build_plan(proposal_input)
+    except InvalidInputError as error:
+        return DryRun(incident, previous, error=error.message, actual_run=actual_run)
+    role_labels = get_role_names(incident.organisation_id)
+    predictions = predict_steps(incident.environment, draft.steps, draft.observations, proposal_input=proposal_input)
+    rows = [{**build_plan_row(spec, role_labels), "foreseen": predictions[spec["position"]]} for spec in draft.steps]
+    return DryRun(
+        incident,
+        previous,
+        target,
+        "",
+        json.loads(draft.canonical),
+        rows,
+        list(draft.findings),
+        describe_requirement(draft.policy_decision.demand, role_labels),
+        draft.policy_decision.explanation,
+        timedelta(seconds=sum(spec["usual_seconds"] for spec in draft.steps)),
+        actual_run,
+    )
 
 
-def _of_the_day(incident: Incident, kind: str) -> Rollback | None:
-    rows = Rollback.objects.filter(incident=incident, kind=kind).select_related("previous", "target")
-    return rows.order_by("-proposed_at").first()
+def _find_actual_run(incident: Incident, kind: str) -> Rollback | None:
+    runs = Rollback.objects.filter(incident=incident, kind=kind).select_related("previous", "target")
+    return runs.order_by("-proposed_at").first()
 
 
-def _live_at(incident: Incident) -> Deployment | None:
+def _get_live_deployment(incident: Incident) -> Deployment | None:
     """Return what was live when the incident was declared; of one that is open, what a rollback would replace."""
     if incident.resolved_at is None:
         return incident.environment.rollback_source()
-    rows = incident.environment.deployments.filter(deployed_at__lte=incident.declared_at)
-    return rows.order_by("-deployed_at").first()
+    deployments = incident.environment.deployments.filter(deployed_at__lte=incident.declared_at)
+    return deployments.order_by("-deployed_at").first()
 
 
-def _way_back(incident: Incident, previous: Deployment | None) -> Deployment:
+def _get_rollback_target(incident: Incident, previous: Deployment | None) -> Deployment:
     if incident.resolved_at is None or previous is None:
         return candidates.resolve_target(incident.environment, None, before=incident.started_at)
-    rows = incident.environment.deployments.filter(deployed_at__lt=previous.deployed_at, good=True, taken_back_by="")
-    if (found := rows.order_by("-deployed_at").first()) is None:
-        raise Unacceptable("No release from before that day is marked as good, so there was nothing to go back to.")
-    return found
+    good_deployments = incident.environment.deployments.filter(
+        deployed_at__lt=previous.deployed_at, good=True, taken_back_by=""
+    )
+    if (target := good_deployments.order_by("-deployed_at").first()) is None:
+        raise InvalidInputError(
+            "No release from before that day is marked as good, so there was nothing to go back to."
+        )
+    return target
 
 
-def _samples(definition: Definition, incident: Incident) -> dict[str, Any]:
-    """Return what a proposer could have filled in where the playbook says nothing itself."""
-    return {entry.name: _sample(entry, incident) for entry in definition.inputs if entry.default is None}
+def _build_sample_inputs(definition: Definition, incident: Incident) -> dict[str, Any]:
+    """Return sample values for the inputs that have no default."""
+    return {
+        input_spec.name: _get_sample_value(input_spec, incident)
+        for input_spec in definition.inputs
+        if input_spec.default is None
+    }
 
 
-def _sample(entry: Input, incident: Incident) -> Any:
-    if entry.kind is InputKind.LIST:
-        return [entry.title]
-    if entry.kind is InputKind.TIME:
+def _get_sample_value(input_spec: Input, incident: Incident) -> Any:
+    if input_spec.kind is InputKind.LIST:
+        return [input_spec.title]
+    if input_spec.kind is InputKind.TIME:
         return incident.started_at.isoformat()
-    return entry.choices[0] if entry.choices else SAMPLES.get(entry.kind, entry.title)
+    return input_spec.choices[0] if input_spec.choices else SAMPLE_INPUTS.get(input_spec.kind, input_spec.title)
 
 
-ASKED_AT_ONCE = 6
+MAX_CONCURRENT_CHECKS = 6
 
 
-MARKS = {Seen.DESIRED: "passed", Seen.OTHER: "pending", Seen.UNREADABLE: "unknown"}
+OBSERVATION_MARKS = {
+    ObservedState.DESIRED: "passed",
+    ObservedState.OTHER: "pending",
+    ObservedState.UNREADABLE: "unknown",
+}
 
 
-ANSWERS = {
+CHECK_PREDICTIONS = {
     True: ("passed", "It would pass as things stand."),
     False: ("failed", "It would not pass now; the steps before it are there to change that."),
     None: ("unknown", "Nobody can tell now whether it would pass; it is asked again until its time is over."),
@@ -159,116 +191,137 @@ ANSWERS = {
 
 
 @dataclass(frozen=True)
-class Foreseen:
-    """What a step finds now, each line with its mark (passed, pending, failed, unknown), and what it would then do."""
+class StepPrediction:
+    """A step's current observations, each marked passed, pending, failed or unknown, and what it would do."""
 
-    now: tuple[tuple[str, str], ...] = ()
-    would: str = ""
+    observations: tuple[tuple[str, str], ...] = ()
+    expected_action: str = ""
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs."""
-        return {"now": [{"state": mark, "text": text} for mark, text in self.now], "would": self.would}
+        return {
+            "now": [{"state": mark, "text": text} for mark, text in self.observations],
+            "would": self.expected_action,
+        }
 
 
-def foresee(
+def predict_steps(
     environment: Environment,
     steps: Sequence[Mapping[str, Any]],
-    seen: Mapping[int, Sequence[tuple[str, Observation]]],
+    observations: Mapping[int, Sequence[tuple[str, Observation]]],
     *,
-    wish: Wish,
-) -> dict[int, Foreseen]:
-    """Return it for each position. `seen` is what providers answered while the plan was made; checks are asked here.
+    proposal_input: ProposalInput,
+) -> dict[int, StepPrediction]:
+    """Return a prediction for each step position. Call outside a transaction.
 
-    Call it outside any transaction.
+    `observations` were collected from providers during planning; checks are run here, concurrently.
     """
-    asked = dict(_questions(environment, steps, wish))
-    with ThreadPoolExecutor(ASKED_AT_ONCE, thread_name_prefix="foreseeing") as pool:
-        answers = dict(zip(asked, pool.map(_answered, asked.values()), strict=True))
-    found = {
-        said["position"]: answers.get(said["position"]) or _acting(said, seen.get(said["position"], ()))
-        for said in steps
+    checks = dict(_iter_checks(environment, steps, proposal_input))
+    with ThreadPoolExecutor(MAX_CONCURRENT_CHECKS, thread_name_prefix="foreseeing") as pool:
+        check_predictions = dict(zip(checks, pool.map(_run_in_thread, checks.values()), strict=True))
+    predictions = {
+        spec["position"]: check_predictions.get(spec["position"])
+        or _predict_action(spec, observations.get(spec["position"], ()))
+        for spec in steps
     }
     return {
-        position: replace(one, now=tuple((mark, called_by_version(text, environment)) for mark, text in one.now))
-        for position, one in found.items()
+        position: replace(
+            prediction,
+            observations=tuple((mark, replace_references(text, environment)) for mark, text in prediction.observations),
+        )
+        for position, prediction in predictions.items()
     }
 
 
-def _questions(
-    environment: Environment, steps: Sequence[Mapping[str, Any]], wish: Wish
-) -> Iterator[tuple[int, Callable[[], Foreseen]]]:
-    for said in steps:
-        if said["kind"] != "check":
+def _iter_checks(
+    environment: Environment, steps: Sequence[Mapping[str, Any]], proposal_input: ProposalInput
+) -> Iterator[tuple[int, Callable[[], StepPrediction]]]:
+    for spec in steps:
+        if spec["kind"] != "check":
             continue
-        planned = PlannedStep(said)
-        if planned.counts:
-            yield said["position"], _compares
-        elif is_by_provider(planned):
-            yield said["position"], _by_provider(environment, planned, wish)
+        planned_step = PlannedStep(spec)
+        if planned_step.compares_row_counts:
+            yield spec["position"], _predict_row_count_check
+        elif is_provider_check(planned_step):
+            yield spec["position"], _prepare_provider_check(environment, planned_step, proposal_input)
         else:
-            yield said["position"], partial(_by_address, environment, said["check"])
+            yield spec["position"], partial(_predict_url_check, environment, spec["check"])
 
 
-def _compares() -> Foreseen:
-    return Foreseen((), "Rows would be counted before the first change, and compared here.")
+def _predict_row_count_check() -> StepPrediction:
+    return StepPrediction((), "Rows would be counted before the first change, and compared here.")
 
 
-def _by_address(environment: Environment, check: Mapping[str, Any]) -> Foreseen:
+def _predict_url_check(environment: Environment, check: Mapping[str, Any]) -> StepPrediction:
     result = run_check(environment, check)
-    return _passing(None if result.unreadable else result.ok, result.message)
+    return _predict_check(None if result.unreadable else result.ok, result.message)
 
 
-def _by_provider(environment: Environment, planned: PlannedStep, wish: Wish) -> Callable[[], Foreseen]:
-    """Open the connection here, where our own database may be asked, and return the question itself."""
-    if wish.tried_out and (reason := why_not_asked(environment, planned.provider, planned.question, by=wish.requester)):
-        return partial(_passing, None, reason)
+def _prepare_provider_check(
+    environment: Environment, planned_step: PlannedStep, proposal_input: ProposalInput
+) -> Callable[[], StepPrediction]:
+    """Load the connection in the calling thread, which may use the database, and return the check as a callable."""
+    if proposal_input.is_dry_run and (
+        reason := get_query_denial_reason(
+            environment, planned_step.provider, planned_step.check_call, by=proposal_input.requester
+        )
+    ):
+        return partial(_predict_check, None, reason)
     try:
-        access = planned.access_to_read(environment)
+        access = planned_step.get_read_access(environment)
     except ObjectDoesNotExist:
-        return partial(_passing, None, f"The connection to {by_whom(planned.said)} is gone.")
-    except (SealBroken, KeysMissing) as broken:
-        return partial(_passing, None, str(broken))
-    if planned.provider.questions(planned.question):
-        asked = Connection.objects.get(pk=planned.said["connection"]["id"], organisation_id=environment.organisation_id)
-        record_question(asked, by=wish.requester, provider=planned.provider, call=planned.question)
+        return partial(_predict_check, None, f"The connection to {get_executor_name(planned_step.spec)} is gone.")
+    except (DecryptionError, EncryptionKeysError) as error:
+        return partial(_predict_check, None, str(error))
+    if planned_step.provider.questions(planned_step.check_call):
+        connection = Connection.objects.get(
+            pk=planned_step.spec["connection"]["id"], organisation_id=environment.organisation_id
+        )
+        record_check_request(
+            connection, by=proposal_input.requester, provider=planned_step.provider, call=planned_step.check_call
+        )
 
-    def ask() -> Foreseen:
-        told = planned.provider.examine(access, planned.question)
-        return _passing(told.holds, told.message)
+    def run_provider_check() -> StepPrediction:
+        check_result = planned_step.provider.examine(access, planned_step.check_call)
+        return _predict_check(check_result.holds, check_result.message)
 
-    return ask
-
-
-def _passing(holds: bool | None, message: str) -> Foreseen:
-    mark, would = ANSWERS[holds]
-    return Foreseen(((mark, message),), would)
+    return run_provider_check
 
 
-def _answered(ask: Callable[[], Foreseen]) -> Foreseen:
+def _predict_check(passes: bool | None, message: str) -> StepPrediction:
+    mark, expected_action = CHECK_PREDICTIONS[passes]
+    return StepPrediction(((mark, message),), expected_action)
+
+
+def _run_in_thread(check: Callable[[], StepPrediction]) -> StepPrediction:
     try:
-        return ask()
+        return check()
     finally:
         connections.close_all()
 
 
-def _acting(said: Mapping[str, Any], seen: Sequence[tuple[str, Observation]]) -> Foreseen:
-    if said["kind"] == "human":
-        return Foreseen((), "The run would wait until somebody has done it.")
-    if said["kind"] == "gate":
-        return Foreseen((), "The run would wait until its people have approved.")
-    now = tuple((MARKS[one.seen], f"{part}: {one.summary}" if part and part not in one.summary else one.summary)
-                for part, one in seen)  # fmt: skip
-    if said.get("rendered_when_sent"):
-        return Foreseen((), f"{by_whom(said)} would be sent the message above.")
-    return Foreseen(now, _sending(said, [one.seen for _, one in seen]))
+def _predict_action(spec: Mapping[str, Any], observations: Sequence[tuple[str, Observation]]) -> StepPrediction:
+    if spec["kind"] == "human":
+        return StepPrediction((), "The run would wait until somebody has done it.")
+    if spec["kind"] == "gate":
+        return StepPrediction((), "The run would wait until its people have approved.")
+    lines = tuple(
+        (
+            OBSERVATION_MARKS[observation.seen],
+            f"{part}: {observation.summary}" if part and part not in observation.summary else observation.summary,
+        )
+        for part, observation in observations
+    )
+    if spec.get("rendered_when_sent"):
+        return StepPrediction((), f"{get_executor_name(spec)} would be sent the message above.")
+    return StepPrediction(lines, _describe_requests(spec, [observation.seen for _, observation in observations]))
 
 
-def _sending(said: Mapping[str, Any], seen: Sequence[Seen]) -> str:
-    """Say what would be sent: only what is not as wanted already."""
-    name, left = by_whom(said), sum(one is not Seen.DESIRED for one in seen)
-    if not left:
-        return f"Nothing would be sent: {'it is as wanted already' if seen else 'there is nothing to change'}."
-    if Seen.UNREADABLE in seen and said["idempotency_class"] != "D":
-        return f"{name} would be asked again first; while it cannot be read, nothing is sent."
-    requests = "one request" if left == 1 else f"{left} requests, one after the other"
-    return f"{name} would get {requests}, and be watched until the effect is seen."
+def _describe_requests(spec: Mapping[str, Any], states: Sequence[ObservedState]) -> str:
+    """Describe the requests that would be sent. Parts already in the desired state need none."""
+    provider_name, pending_count = get_executor_name(spec), sum(state is not ObservedState.DESIRED for state in states)
+    if not pending_count:
+        return f"Nothing would be sent: {'it is as wanted already' if states else 'there is nothing to change'}."
+    if ObservedState.UNREADABLE in states and spec["idempotency_class"] != "D":
+        return f"{provider_name} would be asked again first; while it cannot be read, nothing is sent."
+    requests_label = "one request" if pending_count == 1 else f"{pending_count} requests, one after the other"
+    return f"{provider_name} would get {requests_label}, and be watched until the effect is seen."

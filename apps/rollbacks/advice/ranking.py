@@ -1,6 +1,6 @@
-"""Ranks the ways out of an incident, and gives the reason for the first in a sentence. Pure.
+"""Ranks an incident's recovery options and explains the recommendation. Pure functions.
 
-The time to recover counts most, then the organisation's decision matrix, then our own estimate.
+The recovery time objective (RTO) takes priority, then the organisation's decision matrix, then our estimate.
 """
 
 from __future__ import annotations
@@ -11,170 +11,209 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from math import inf
 
-from apps.playbooks.definition.vocabulary import DataLoss, Reach, Way
-from apps.playbooks.matrix.matrix import Judgement
-from apps.playbooks.matrix.wording import REACHED, minutes_words
+from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope
+from apps.playbooks.matrix.matrix import Assessment
+from apps.playbooks.matrix.wording import REACH_LABELS, format_minutes
 
 
-class WayOut(StrEnum):
-    """What can be done about a release that has gone wrong."""
+class RecoveryStrategy(StrEnum):
+    """The ways to handle a bad release."""
 
     ROLLBACK = "rollback"
     HOTFIX = "hotfix"
     LATER = "later"
 
 
-OF_THE_MATRIX = {Way.THIS: WayOut.ROLLBACK, Way.HOTFIX: WayOut.HOTFIX, Way.LATER: WayOut.LATER}
-MOST_ROLLBACKS = 8  # as many as somebody in a hurry compares
-REACHES, LOSSES = list(Reach), list(DataLoss)  # from narrow to wide, from nothing to everything
+STRATEGY_BY_MATRIX_ACTION = {
+    Recommendation.THIS: RecoveryStrategy.ROLLBACK,
+    Recommendation.HOTFIX: RecoveryStrategy.HOTFIX,
+    Recommendation.LATER: RecoveryStrategy.LATER,
+}
+MAX_ROLLBACK_OPTIONS = 8  # few enough to compare in a hurry
+REACH_ORDER, DATA_LOSS_ORDER = list(RollbackScope), list(DataLoss)  # both from least to most
 
 
 @dataclass(frozen=True)
-class Offer:
-    """One way out as it would go if begun now; a rollback has a playbook.
+class RecoveryOffer:
+    """A recovery option as it would run if started now. A rollback has a playbook.
 
-    `run_minutes` counts from the moment people have agreed; without it nobody can say how long it takes. `lost` is what
-    is gone afterwards, `basis` where the minutes come from.
+    `run_minutes` counts from approval and is None if unknown. `estimate_source` names where that estimate comes from.
     """
 
-    way: WayOut
+    way: RecoveryStrategy
     name: str
     playbook: str = ""
     agree_minutes: int = 0
     run_minutes: int | None = None
-    reach: Reach = Reach.FEATURE
+    reach: RollbackScope = RollbackScope.FEATURE
     data_loss: DataLoss = DataLoss.NEVER
     lost: str = ""
     who: str = ""
     impact: str = ""
     best_for: str = ""
     downtime_minutes: int | None = None
-    basis: str = ""
+    estimate_source: str = ""
 
     @property
-    def takes_back(self) -> str:
-        """How much goes back, in words."""
-        return REACHED[self.reach]
+    def reach_label(self) -> str:
+        """A description of how much is rolled back."""
+        return REACH_LABELS[self.reach]
 
     @property
     def minutes(self) -> int | None:
-        """How long it takes from now until all is well; None where nobody can say."""
+        """Minutes from now until recovery, including approval. None if unknown."""
         return None if self.run_minutes is None else self.agree_minutes + self.run_minutes
 
 
 @dataclass(frozen=True)
-class Option:
-    """An offer against the clock. `named`: the matrix chooses it. `in_time` is None where nobody can say."""
+class RankedOption:
+    """An offer evaluated against the recovery deadline and the decision matrix. `in_time` is None if unknown."""
 
-    offer: Offer
+    offer: RecoveryOffer
     finish_at: datetime | None
     in_time: bool | None
-    named: bool
+    matrix_selected: bool
 
 
 @dataclass(frozen=True)
 class Advice:
-    """The ways out, the advised one first, and why it is advised."""
+    """The ranked options, the recommended one first, and the reason for the recommendation."""
 
-    options: tuple[Option, ...]
-    because: str
+    options: tuple[RankedOption, ...]
+    reason: str
 
     @property
-    def first(self) -> Option:
-        """What is advised."""
+    def recommended(self) -> RankedOption:
         return self.options[0]
 
     @property
-    def compared(self) -> tuple[Option, ...]:
-        """The options for people to read: each way out, but of many playbooks only the best."""
-        backs = [one.offer.playbook for one in self.options if one.offer.way == WayOut.ROLLBACK]
-        beyond = set(backs[MOST_ROLLBACKS:])
-        return tuple(one for one in self.options if one.offer.playbook not in beyond)
+    def displayed_options(self) -> tuple[RankedOption, ...]:
+        """The options to display, limited to the best `MAX_ROLLBACK_OPTIONS` rollback playbooks."""
+        rollback_slugs = [
+            option.offer.playbook for option in self.options if option.offer.way == RecoveryStrategy.ROLLBACK
+        ]
+        hidden_slugs = set(rollback_slugs[MAX_ROLLBACK_OPTIONS:])
+        return tuple(option for option in self.options if option.offer.playbook not in hidden_slugs)
 
 
-def weigh(judged: Judgement, offers: Iterable[Offer], *, now: datetime, ends_at: datetime) -> Advice:
-    """Return the ways out in their order. `ends_at` is the end of the time to recover; one offer is a hotfix."""
-    options = sorted((_against_the_clock(offer, judged, now, ends_at) for offer in offers), key=_rank)
-    back = next((one for one in options if one.offer.way == WayOut.ROLLBACK), None)
-    fix = next(one for one in options if one.offer.way == WayOut.HOTFIX)
-    later = next((one for one in options if one.offer.way == WayOut.LATER), None)
-    first = later if later and judged.ways == {Way.LATER} else _back_or_fix(judged, back, fix)
-    rest = [one for one in options if one is not first]
-    return Advice((first, *rest), _because(first, back, fix, judged, round((ends_at - now).total_seconds() / 60)))
+def rank_options(
+    judgement: Assessment, offers: Iterable[RecoveryOffer], *, now: datetime, deadline: datetime
+) -> Advice:
+    """Rank the offers against `deadline`, the end of the RTO. `offers` must include a hotfix."""
+    options = sorted((_evaluate_offer(offer, judgement, now, deadline) for offer in offers), key=_sort_key)
+    rollback = next((option for option in options if option.offer.way == RecoveryStrategy.ROLLBACK), None)
+    hotfix = next(option for option in options if option.offer.way == RecoveryStrategy.HOTFIX)
+    deferral = next((option for option in options if option.offer.way == RecoveryStrategy.LATER), None)
+    recommended = (
+        deferral
+        if deferral and judgement.recommendations == {Recommendation.LATER}
+        else _choose_rollback_or_hotfix(judgement, rollback, hotfix)
+    )
+    other_options = [option for option in options if option is not recommended]
+    return Advice(
+        (recommended, *other_options),
+        _explain_recommendation(recommended, rollback, hotfix, judgement, round((deadline - now).total_seconds() / 60)),
+    )
 
 
-def _against_the_clock(offer: Offer, judged: Judgement, now: datetime, ends_at: datetime) -> Option:
+def _evaluate_offer(offer: RecoveryOffer, judgement: Assessment, now: datetime, deadline: datetime) -> RankedOption:
     finish_at = None if offer.minutes is None else now + timedelta(minutes=offer.minutes)
-    if offer.way == WayOut.ROLLBACK:
-        named = offer.playbook in judged.playbooks
+    if offer.way == RecoveryStrategy.ROLLBACK:
+        matrix_selected = offer.playbook in judgement.playbooks
     else:
-        named = offer.way in {OF_THE_MATRIX[way] for way in judged.ways}
-    return Option(offer, finish_at, None if finish_at is None else finish_at <= ends_at, named)
+        matrix_selected = offer.way in {
+            STRATEGY_BY_MATRIX_ACTION[matrix_action] for matrix_action in judgement.recommendations
+        }
+    return RankedOption(offer, finish_at, None if finish_at is None else finish_at <= deadline, matrix_selected)
 
 
-def _rank(option: Option) -> tuple[object, ...]:
-    """What the matrix names, then what surely loses nothing, is in time, is quick, takes back little, loses little."""
+def _sort_key(option: RankedOption) -> tuple[object, ...]:
+    """Prefer, in order: matrix choice, no certain data loss, in time, faster, narrower reach, less data loss."""
     offer = option.offer
     return (
-        not option.named,
+        not option.matrix_selected,
         offer.data_loss == DataLoss.ALWAYS,
         not option.in_time,
         inf if offer.minutes is None else offer.minutes,
-        REACHES.index(offer.reach),
-        LOSSES.index(offer.data_loss),
+        REACH_ORDER.index(offer.reach),
+        DATA_LOSS_ORDER.index(offer.data_loss),
         offer.name,
     )
 
 
-def _back_or_fix(judged: Judgement, back: Option | None, fix: Option) -> Option:
-    """Return the rollback or the hotfix: as the matrix says where it says one of them, else the quicker.
+def _choose_rollback_or_hotfix(
+    judgement: Assessment, rollback: RankedOption | None, hotfix: RankedOption
+) -> RankedOption:
+    """Follow the matrix if it names exactly one of the two, otherwise choose the faster.
 
-    Where only one of them is in time it is that one, whatever the matrix says. A fix that nobody has in sight is none.
+    If only one meets the deadline, it wins regardless of the matrix. A hotfix without an estimate never beats a
+    rollback.
     """
-    if back is None:
-        return fix
-    if fix.offer.minutes is None:
-        return back
-    if bool(back.in_time) != bool(fix.in_time):
-        return back if back.in_time else fix
-    if judged.ways == {Way.THIS}:
-        return back
-    if judged.ways == {Way.HOTFIX} or back.offer.data_loss == DataLoss.ALWAYS or back.offer.minutes is None:
-        return fix
-    return fix if fix.offer.minutes <= back.offer.minutes else back
+    if rollback is None:
+        return hotfix
+    if hotfix.offer.minutes is None:
+        return rollback
+    if bool(rollback.in_time) != bool(hotfix.in_time):
+        return rollback if rollback.in_time else hotfix
+    if judgement.recommendations == {Recommendation.THIS}:
+        return rollback
+    if (
+        judgement.recommendations == {Recommendation.HOTFIX}
+        or rollback.offer.data_loss == DataLoss.ALWAYS
+        or rollback.offer.minutes is None
+    ):
+        return hotfix
+    return hotfix if hotfix.offer.minutes <= rollback.offer.minutes else rollback
 
 
-def _because(first: Option, back: Option | None, fix: Option, judged: Judgement, left: int) -> str:
-    """Return the figures that decide, after what the matrix says where they alone do not tell why."""
-    fix_words = "no fix is in sight" if fix.offer.minutes is None else f"a fix takes {minutes_words(fix.offer.minutes)}"
-    clock = f"ends in {minutes_words(left)}" if left > 0 else f"ended {minutes_words(-left)} ago"
-    figures = f"{fix_words}, {_takes(back, fix)}; the time to recover {clock}."
-    return _matrix_words(first, back, fix, judged) + figures[:1].upper() + figures[1:]
+def _explain_recommendation(
+    recommended: RankedOption,
+    rollback: RankedOption | None,
+    hotfix: RankedOption,
+    judgement: Assessment,
+    minutes_left: int,
+) -> str:
+    """Return the deciding time estimates, preceded by the matrix's choice if they alone do not explain it."""
+    hotfix_text = (
+        "no fix is in sight" if hotfix.offer.minutes is None else f"a fix takes {format_minutes(hotfix.offer.minutes)}"
+    )
+    deadline_text = (
+        f"ends in {format_minutes(minutes_left)}" if minutes_left > 0 else f"ended {format_minutes(-minutes_left)} ago"
+    )
+    timing_text = f"{hotfix_text}, {_format_rollback_duration(rollback, hotfix)}; the time to recover {deadline_text}."
+    return _format_matrix_reason(recommended, rollback, hotfix, judgement) + timing_text[:1].upper() + timing_text[1:]
 
 
-def _takes(back: Option | None, fix: Option) -> str:
-    if back is None:
+def _format_rollback_duration(rollback: RankedOption | None, hotfix: RankedOption) -> str:
+    if rollback is None:
         return "and no playbook can roll it back here"
-    if back.offer.minutes is None:
+    if rollback.offer.minutes is None:
         return "and nobody can say how long the rollback takes"
-    return f"the rollback {'takes ' if fix.offer.minutes is None else ''}{minutes_words(back.offer.minutes)}"
+    return f"the rollback {'takes ' if hotfix.offer.minutes is None else ''}{format_minutes(rollback.offer.minutes)}"
 
 
-def _matrix_words(first: Option, back: Option | None, fix: Option, judged: Judgement) -> str:
-    way = first.offer.way
-    if way == WayOut.LATER:
+def _format_matrix_reason(
+    recommended: RankedOption, rollback: RankedOption | None, hotfix: RankedOption, judgement: Assessment
+) -> str:
+    strategy = recommended.offer.way
+    if strategy == RecoveryStrategy.LATER:
         return "Your matrix lets it wait for a usual release. "
-    if back is None or fix.offer.minutes is None or back.offer.minutes is None:
+    if rollback is None or hotfix.offer.minutes is None or rollback.offer.minutes is None:
         return ""
-    quicker = WayOut.HOTFIX if fix.offer.minutes <= back.offer.minutes else WayOut.ROLLBACK
-    if way == quicker or not judged.ways:
+    faster_strategy = (
+        RecoveryStrategy.HOTFIX if hotfix.offer.minutes <= rollback.offer.minutes else RecoveryStrategy.ROLLBACK
+    )
+    if strategy == faster_strategy or not judgement.recommendations:
         return ""
-    if first.named:
-        return f"Your matrix asks for a {way} here. "
+    if recommended.matrix_selected:
+        return f"Your matrix asks for a {strategy} here. "
     return ""
 
 
-def option_of(options: Sequence[Option], way: str, playbook: str = "") -> Option | None:
-    """Return the option that somebody names; None where it is not among them. Only rollbacks differ by playbook."""
-    alike = (one for one in options if one.offer.way == way)
-    return next((one for one in alike if way != WayOut.ROLLBACK or one.offer.playbook == playbook), None)
+def find_option(options: Sequence[RankedOption], strategy: str, playbook: str = "") -> RankedOption | None:
+    """Return the option with this strategy, or None. `playbook` is compared only for rollbacks."""
+    matches = (option for option in options if option.offer.way == strategy)
+    return next(
+        (option for option in matches if strategy != RecoveryStrategy.ROLLBACK or option.offer.playbook == playbook),
+        None,
+    )

@@ -1,4 +1,4 @@
-"""REST API of the advice: the options in an incident, in their order, and recording the choice."""
+"""REST API for recovery advice: an incident's ranked options, and recording the decision."""
 
 from __future__ import annotations
 
@@ -14,68 +14,78 @@ from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.incidents.models import Incident
 from apps.playbooks.api.matrix import Told
-from apps.playbooks.matrix.matrix import Row
+from apps.playbooks.matrix.matrix import MatrixRow
 from apps.rollbacks.advice import decision_record
-from apps.rollbacks.advice.advisor import Advised, advise, known_answers
-from apps.rollbacks.advice.ranking import WayOut
-from apps.timeline.entries import item, moment
+from apps.rollbacks.advice.advisor import IncidentAdvice, assess_incident, get_default_answers
+from apps.rollbacks.advice.ranking import RecoveryStrategy
+from apps.timeline.entries import format_timestamp, serialize_event
 
 router = Router(tags=["incidents"])
 
 
 class NewDecision(Told):
-    """What is decided, by the same answers as the advice was asked for."""
+    """The chosen option, with the same triage answers that were used to request the advice."""
 
-    way: Annotated[str, rest_api.OneOf(WayOut)]
+    way: Annotated[str, rest_api.OneOf(RecoveryStrategy)]
     playbook: str = Field("", description="Slug of the playbook, for a rollback.")
-    reason: str = Field("", max_length=decision_record.LONGEST_REASON, description="Needed against the advice.")
+    reason: str = Field("", max_length=decision_record.MAX_REASON_LENGTH, description="Needed against the advice.")
 
 
 @router.get("/incidents/{id}/advice", response=dict, summary="What to do about an incident, and why")
 def get_advice(request: Request, id: str, told: Query[Told]) -> dict[str, Any]:
-    """The severity by the decision matrix, and the options in their order; the first is advised. Changes nothing."""
-    return as_json(_advised(request, id, told))
+    """Returns the severity from the decision matrix and the ranked options, the recommended one first. Read-only."""
+    return as_json(_assess(request, id, told))
 
 
 @router.post("/incidents/{id}/decisions", response={201: dict}, summary="Record what is decided, and why")
 @rest_api.idempotent
 def create_decision(request: Request, id: str, body: NewDecision) -> Status:
-    """Keeps the answers and the options as they stand. It proposes nothing: `POST /incidents/{id}/rollbacks` does."""
+    """Records the decision with the answers and current options.
+
+    To propose a rollback, use `POST /incidents/{id}/rollbacks`.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
-    person = rest_api.person_of(request)
-    advised = _advised(request, id, body)
+    person = rest_api.require_person(request)
+    assessment = _assess(request, id, body)
     return Status(
-        201, item(decision_record.choose(advised, by=person, way=body.way, playbook=body.playbook, reason=body.reason))
+        201,
+        serialize_event(
+            decision_record.record_choice(
+                assessment, by=person, strategy=body.way, playbook=body.playbook, reason=body.reason
+            )
+        ),
     )
 
 
-def as_json(advised: Advised) -> dict[str, Any]:
-    """Return the advice as programs read it."""
-    judged = advised.judged
-    page = reverse("rollbacks:advice", args=[advised.incident.pk])
+def as_json(assessment: IncidentAdvice) -> dict[str, Any]:
+    """Serialize the assessment for the API."""
+    judgement = assessment.judgement
+    page_path = reverse("rollbacks:advice", args=[assessment.incident.pk])
     return {
-        "answers": decision_record.kept(advised.answers),
+        "answers": decision_record.serialize_answers(assessment.answers),
         "severity": {
-            "now": advised.incident.severity,
-            "by_the_matrix": judged.severity or None,
-            "rule": _row(judged.row) if judged.row else None,
-            "respond_minutes": judged.respond_minutes,
-            "clashes": [_row(clash.other) for clash in judged.clashes],
-            "exception_to": [_row(row) for row in judged.overruled],
+            "now": assessment.incident.severity,
+            "by_the_matrix": judgement.severity or None,
+            "rule": _serialize_matrix_row(judgement.deciding_row) if judgement.deciding_row else None,
+            "respond_minutes": judgement.respond_minutes,
+            "clashes": [_serialize_matrix_row(clash.milder) for clash in judgement.conflicts],
+            "exception_to": [_serialize_matrix_row(row) for row in judgement.overruled],
         },
-        "because": advised.advice.because,
-        "recover_by": moment(advised.ends_at),
-        "target": {"id": str(advised.target.pk), "version": advised.target.version} if advised.target else None,
-        "options": [decision_record.option_as_json(option) for option in advised.advice.options],
-        "html_url": settings.BASE_URL + page,
+        "because": assessment.advice.reason,
+        "recover_by": format_timestamp(assessment.recovery_deadline),
+        "target": {"id": str(assessment.target.pk), "version": assessment.target.version}
+        if assessment.target
+        else None,
+        "options": [decision_record.option_as_json(option) for option in assessment.advice.options],
+        "html_url": settings.BASE_URL + page_path,
     }
 
 
-def _row(row: Row) -> dict[str, Any]:
+def _serialize_matrix_row(row: MatrixRow) -> dict[str, Any]:
     return {"issue": row.rule.issue, "severity": row.rule.severity, "playbook": row.slug, "line": row.rule.line}
 
 
-def _advised(request: Request, id: str, told: Told) -> Advised:
-    incident = rest_api.find(Incident.objects.told(), request, pk=id)
-    may(rest_api.actor_of(request), SEE_INTERNAL, incident).or_refuse()
-    return advise(incident, told.over(known_answers(incident)))
+def _assess(request: Request, id: str, triage_params: Told) -> IncidentAdvice:
+    incident = rest_api.get_or_404(Incident.objects.with_related(), request, pk=id)
+    may(rest_api.get_actor(request), SEE_INTERNAL, incident).raise_if_denied()
+    return assess_incident(incident, triage_params.merge_into(get_default_answers(incident)))

@@ -1,4 +1,4 @@
-"""REST API that tries a revision of a playbook out on an incident."""
+"""REST API for dry runs of a playbook revision against an incident."""
 
 from __future__ import annotations
 
@@ -9,44 +9,49 @@ from ninja import Field, Query, Router
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.incidents.models import Incident
-from apps.playbooks.api.playbooks import revision_of
+from apps.playbooks.api.playbooks import get_revision_or_404
 from apps.rollbacks.advice import dry_run
-from apps.rollbacks.advice.dry_run import Trial
+from apps.rollbacks.advice.dry_run import DryRun
 
 router = Router(tags=["playbooks"])
 
 
 class TriedOn(rest_api.Body):
-    """The incident it is tried out on."""
+    """The incident to use for the dry run."""
 
     incident: str = Field("", description="Id of an incident, past or open; needed.")
 
 
 @router.get("/playbooks/{slug}/revisions/{number}/trial", response=dict, summary="What a revision would have done")
-def get_trial(request: Request, slug: str, number: str, on: Query[TriedOn]) -> dict[str, Any]:
-    """The plan for an incident, past or present, beside what really happened. Providers are read; nothing is sent."""
-    by = rest_api.person_of(request)
-    revision = revision_of(request, slug, number)
-    rows = Incident.objects.select_related("environment__service", "environment__live", "service")
-    return _as_json(dry_run.try_out(revision, rest_api.refer(rows, request, "incident", pk=on.incident), by=by))
+def get_trial(request: Request, slug: str, number: str, query: Query[TriedOn]) -> dict[str, Any]:
+    """Returns the plan for a past or open incident, with what actually happened.
+
+    Reads from providers; changes nothing.
+    """
+    by = rest_api.require_person(request)
+    revision = get_revision_or_404(request, slug, number)
+    incidents = Incident.objects.select_related("environment__service", "environment__live", "service")
+    return _serialize_dry_run(
+        dry_run.simulate(revision, rest_api.resolve_reference(incidents, request, "incident", pk=query.incident), by=by)
+    )
 
 
-def _as_json(trial: Trial) -> dict[str, Any]:
+def _serialize_dry_run(simulation: DryRun) -> dict[str, Any]:
     return {
-        "refusal": trial.refusal,
-        "previous": trial.previous.version if trial.previous else None,
-        "target": trial.target.version if trial.target else None,
-        "plan": trial.plan or None,
-        "who_must_agree": trial.who,
-        "usual_seconds": trial.takes.total_seconds(),
-        "findings": trial.findings,
+        "refusal": simulation.error,
+        "previous": simulation.previous.version if simulation.previous else None,
+        "target": simulation.target.version if simulation.target else None,
+        "plan": simulation.plan or None,
+        "who_must_agree": simulation.approvers,
+        "usual_seconds": simulation.estimated_duration.total_seconds(),
+        "findings": simulation.findings,
         "steps": [
-            {"position": row["position"], "name": row["name"], **row["foreseen"].as_json()} for row in trial.rows
+            {"position": row["position"], "name": row["name"], **row["foreseen"].as_json()} for row in simulation.rows
         ],
-        "really": trial.really
+        "really": simulation.actual_run
         and {
-            "rollback": str(trial.really.pk),
-            "state": trial.really.state,
-            "seconds": trial.took.total_seconds() if trial.took else None,
+            "rollback": str(simulation.actual_run.pk),
+            "state": simulation.actual_run.state,
+            "seconds": simulation.actual_duration.total_seconds() if simulation.actual_duration else None,
         },
     }

@@ -1,4 +1,4 @@
-"""REST API of rollbacks: propose, read, plan again, vote, steer, and the log."""
+"""REST API for rollbacks: propose, read, replan, vote, pause, resume, cancel, and the rollback log."""
 
 from __future__ import annotations
 
@@ -10,32 +10,41 @@ from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may, may_somewhere
+from apps.accounts.permissions import may, may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.visibility import inside_of, within
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.approvals.rules.vocabulary import DECISIONS
-from apps.deployments.production import host_watch
+from apps.deployments.production import host_polling
 from apps.incidents.models import Incident
-from apps.playbooks.library import definition_of
+from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
 from apps.rollbacks import lifecycle, paused_runs, proposals
-from apps.rollbacks.api.as_json import as_json, in_list, log_file, log_row, logged
+from apps.rollbacks.api.serializers import (
+    as_json,
+    build_log_csv_response,
+    get_log_queryset,
+    serialize_log_row,
+    serialize_summary,
+)
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning import offered_backups
+from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.states import RollbackState
-from apps.timeline.entries import moment
-from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from apps.timeline.entries import format_timestamp
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 
 router = Router(tags=["rollbacks"])
-TOLD = (  # what the JSON of a rollback reads besides it
+SERIALIZER_RELATIONS = (  # related objects that `as_json` reads
     *("service", "environment", "target", "previous", "requester"),
     *("question", "plan", "revision__playbook", "incident"),
 )
 
 
 class NewRollback(rest_api.Body):
-    """What to run, and to where. Without a target: the newest known-good deployment from before the incident."""
+    """The playbook to run and its target.
+
+    The default target is the latest known-good deployment before the incident.
+    """
 
     playbook: str = Field(description="Slug of a published playbook")
     target: str | None = Field(None, description="Deployment id, reference or version")
@@ -46,7 +55,7 @@ class NewRollback(rest_api.Body):
 
 
 class NewVote(rest_api.Body):
-    """One person's answer to a plan."""
+    """One person's vote on a plan."""
 
     decision: Annotated[str, rest_api.OneOf(DECISIONS)]
     plan_hash: str
@@ -57,13 +66,13 @@ class NewVote(rest_api.Body):
 
 
 class Reason(rest_api.Body):
-    """Why; it goes into the record."""
+    """The reason for the action, which is recorded in the audit log."""
 
     reason: str = Field("", max_length=1000)
 
 
 class Rollbacks(rest_api.Listing):
-    """Which rollbacks to list, newest first."""
+    """Filters for the list of rollbacks, latest first."""
 
     state: Annotated[str, rest_api.OneOf(RollbackState, filter=True)] | None = None
     service: str | None = None
@@ -71,13 +80,13 @@ class Rollbacks(rest_api.Listing):
 
 
 class OfPlaybook(rest_api.Body):
-    """The playbook that restores."""
+    """The playbook that restores the backup."""
 
     playbook: str = Field("", description="Slug of a published playbook; needed.")
 
 
 class LogFormat(rest_api.Listing):
-    """How to write the log: json or csv."""
+    """The output format of the log: json or csv."""
 
     format: str = "json"
 
@@ -85,90 +94,99 @@ class LogFormat(rest_api.Listing):
 @router.post("/incidents/{id}/rollbacks", response={201: dict}, summary="Propose a rollback")
 @rest_api.idempotent_after_reading
 def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[], Status]:
-    """The providers are read first, then the plan is frozen and the people who must approve are asked.
+    """Reads provider state, stores the plan and requests approval.
 
-    Where nobody else must approve, it starts at once. That is an approval: where production changes or data is lost, it
-    needs the scope `approve` too, and `accepts` and `confirm` as a vote does. Without them nothing is proposed.
+    If no other approver is required, the run starts immediately. This counts as an approval: if it changes production
+    or loses data, it also needs the `approve` scope, and `accepts` and `confirm` as for a vote. Without them, nothing
+    is proposed.
     """
     rest_api.require_scope(request, rest_api.WRITE)
-    person = rest_api.person_of(request)
-    incident = rest_api.find(Incident.objects.select_related("environment__service"), request, pk=id)
-    playbook = rest_api.refer(Playbook, request, "playbook", slug=body.playbook)
-    revision = published(playbook)
-    incident.environment = host_watch.look(incident.environment)
-    target = proposals.target_of(incident, revision, body.target)
-    wish, draft = proposals.prepare(
+    person = rest_api.require_person(request)
+    incident = rest_api.get_or_404(Incident.objects.select_related("environment__service"), request, pk=id)
+    playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=body.playbook)
+    revision = require_published_revision(playbook)
+    incident.environment = host_polling.poll_now(incident.environment)
+    target = proposals.select_target(incident, revision, body.target)
+    proposal_input, draft = proposals.prepare(
         incident, by=person, revision=revision, target=target, inputs=body.inputs, reason=body.reason
     )
 
-    def deed() -> Status:
-        rollback = proposals.propose(wish, draft)
-        if draft.ruling.nobody and rollback.state == RollbackState.AWAITING_APPROVAL:
-            _start(request, rollback, body)
-        return Status(201, as_json(fresh(rollback)))
+    def commit() -> Status:
+        rollback = proposals.propose(proposal_input, draft)
+        if draft.policy_decision.needs_no_approval and rollback.state == RollbackState.AWAITING_APPROVAL:
+            _start_self_approved(request, rollback, body)
+        return Status(201, as_json(reload_rollback(rollback)))
 
-    return deed
+    return commit
 
 
 @router.get("/incidents/{id}/backups", response=dict, summary="Backups that a playbook can restore")
-def get_backups(request: Request, id: str, asked: Query[OfPlaybook]) -> dict[str, Any]:
-    """By the input that takes one, newest first, as far as the provider lists them. It is asked now."""
-    incident = rest_api.find(Incident.objects.select_related("environment"), request, pk=id)
-    may_propose(request.actor, incident.environment).or_refuse()
-    playbook = rest_api.refer(Playbook, request, "playbook", slug=asked.playbook)
-    found = offered_backups.offered(incident.environment, definition_of(published(playbook)))
-    rows = {name: [{**vars(one), "made_at": moment(one.made_at)} for one in backups] for name, backups in found.items()}
-    return {"inputs": rows}
+def get_backups(request: Request, id: str, query: Query[OfPlaybook]) -> dict[str, Any]:
+    """Lists backups for each input that takes one, latest first. The list is fetched live from the provider."""
+    incident = rest_api.get_or_404(Incident.objects.select_related("environment"), request, pk=id)
+    may_propose(request.actor, incident.environment).raise_if_denied()
+    playbook = rest_api.resolve_reference(Playbook, request, "playbook", slug=query.playbook)
+    backups_by_input = backup_choices.fetch_backups(
+        incident.environment, get_definition(require_published_revision(playbook))
+    )
+    serialized = {
+        name: [{**vars(backup), "made_at": format_timestamp(backup.made_at)} for backup in backups]
+        for name, backups in backups_by_input.items()
+    }
+    return {"inputs": serialized}
 
 
 @router.get("/rollbacks", response=dict, summary="List rollbacks, newest first")
 def list_rollbacks(request: Request, listing: Query[Rollbacks]) -> dict[str, Any]:
-    """Filters combine. Only for those who see the inside, as its page."""
-    may_somewhere(request.actor, SEE_INTERNAL).or_refuse()
-    rows = within(Rollback.objects.visible_to(request.actor), inside_of(request.actor))
-    rows = rows.select_related("service", "environment", "target")
+    """Filters are combined with AND. Requires permission to view internal details, like the corresponding page."""
+    may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
+    rollbacks = filter_by_visibility(Rollback.objects.visible_to(request.actor), get_internal_visibility(request.actor))
+    rollbacks = rollbacks.select_related("service", "environment", "target")
     if listing.state:
-        rows = rows.filter(state=listing.state)
+        rollbacks = rollbacks.filter(state=listing.state)
     if listing.service:
-        rows = rows.filter(service__slug=listing.service)
+        rollbacks = rollbacks.filter(service__slug=listing.service)
     if listing.incident:
-        rows = rows.filter(incident=rest_api.refer(Incident, request, "incident", pk=listing.incident))
-    return rest_api.page(request, rows, order="-proposed_at", render=in_list)
+        rollbacks = rollbacks.filter(
+            incident=rest_api.resolve_reference(Incident, request, "incident", pk=listing.incident)
+        )
+    return rest_api.paginate(request, rollbacks, order="-proposed_at", render=serialize_summary)
 
 
 @router.get("/rollbacks/{id}", response=dict, summary="One rollback with its steps and attempts")
 def get_rollback(request: Request, id: str) -> dict[str, Any]:
-    """The same 404 for a foreign and an unknown id."""
-    return as_json(find_inside(request, id))
+    """Returns 404 both for an unknown ID and for one that belongs to another organisation."""
+    return as_json(find_internal_rollback(request, id))
 
 
 @router.get("/rollbacks/{id}/plan", summary="The plan's exact bytes")
 def get_plan(request: Request, id: str) -> HttpResponse:
     """`plan_hash` is the SHA-256 of these bytes."""
-    return HttpResponse(bytes(find_inside(request, id).plan.canonical), content_type="application/json")
+    return HttpResponse(bytes(find_internal_rollback(request, id).plan.canonical), content_type="application/json")
 
 
 @router.post("/rollbacks/{id}/plans", response={201: dict}, summary="Update the plan after a change")
 @rest_api.idempotent_after_reading
 def create_plan(request: Request, id: str) -> Callable[[], Status]:
-    """Makes a new approval request; earlier votes are cleared.
+    """Creates a new approval request and clears earlier votes.
 
-    A run whose approval expired while it was paused, before anything was sent, is cancelled: the answer is a new one.
+    If the approval expired while the run was paused and nothing had been sent, the run is cancelled and the response is
+    a new run.
     """
     rest_api.require_scope(request, rest_api.WRITE)
-    person = rest_api.person_of(request)
-    rollback = find(request, id)
-    wish, draft = proposals.prepare_again(rollback, by=person)
-    return lambda: Status(201, as_json(fresh(proposals.plan_again(rollback, wish, draft))))
+    person = rest_api.require_person(request)
+    rollback = find_rollback(request, id)
+    proposal_input, draft = proposals.prepare_replan(rollback, by=person)
+    return lambda: Status(201, as_json(reload_rollback(proposals.replan(rollback, proposal_input, draft))))
 
 
 @router.post("/rollbacks/{id}/approvals", response={201: dict}, summary="Approve or reject a plan")
 @rest_api.idempotent
 def create_approval(request: Request, id: str, body: NewVote) -> Status:
-    """The voter is the token's person; the last needed vote starts the run. Where nobody has to, approving does."""
+    """Votes as the token's owner. The last required vote starts the run; if none is required, approving starts it."""
     rest_api.require_scope(request, rest_api.APPROVE)
-    person = rest_api.person_of(request)
-    rollback = rest_api.find(Rollback, request, pk=id)
+    person = rest_api.require_person(request)
+    rollback = rest_api.get_or_404(Rollback, request, pk=id)
     lifecycle.vote(
         rollback,
         by=person,
@@ -179,100 +197,122 @@ def create_approval(request: Request, id: str, body: NewVote) -> Status:
         accepts=body.accepts,
         confirm=body.confirm,
     )
-    return Status(201, as_json(fresh(rollback)))
+    return Status(201, as_json(reload_rollback(rollback)))
 
 
 @router.post("/rollbacks/{id}/pause", response={201: dict}, summary="Pause before the next step")
 @rest_api.idempotent
 def create_pause(request: Request, id: str, body: Reason) -> Status:
-    """What is under way is left to finish."""
-    return _steer(request, id, body, lifecycle.pause)
+    """A request that is already in flight is allowed to finish."""
+    return _apply_control_action(request, id, body, lifecycle.pause)
 
 
 @router.post("/rollbacks/{id}/resume", response={201: dict}, summary="Resume a paused rollback")
 @rest_api.idempotent
 def create_resumption(request: Request, id: str, body: Reason) -> Status:
-    """The next step is looked at afresh first.
+    """The next step's target is checked again first.
 
-    After a pause that was longer than the approval lasts it stays paused, and `approval` is the request that one
-    more person must approve. Where nothing was sent in that time, it answers 409 `agreement_over`: plan again.
+    If the pause outlasted the approval's validity period, the run stays paused and `approval` is a request that one
+    more person must approve. If nothing had been sent by then, the response is 409 `agreement_over`: update the plan.
     """
-    rollback = lifecycle.resume(steered(request, id), by=rest_api.person_of(request), reason=body.reason)
-    asked = paused_runs.asked_about(rollback).first()
-    return Status(201, {**as_json(fresh(rollback)), **({"approval": str(asked.pk)} if asked else {})})
+    rollback = lifecycle.resume(
+        find_rollback_for_write(request, id), by=rest_api.require_person(request), reason=body.reason
+    )
+    approval_request = paused_runs.get_open_resume_requests(rollback).first()
+    return Status(
+        201,
+        {**as_json(reload_rollback(rollback)), **({"approval": str(approval_request.pk)} if approval_request else {})},
+    )
 
 
 @router.post("/rollbacks/{id}/cancellation", response={201: dict}, summary="Cancel: send nothing new")
 @rest_api.idempotent
 def create_cancellation(request: Request, id: str, body: Reason) -> Status:
-    """What was applied stays, and is named."""
-    return _steer(request, id, body, lifecycle.cancel)
+    """Changes that were already applied are kept and reported."""
+    return _apply_control_action(request, id, body, lifecycle.cancel)
 
 
 @router.get("/rollback-log", summary="The rollback log: date, environment, reason, method, duration …")
 def get_rollback_log(request: Request, listing: Query[LogFormat]) -> Any:
-    """Newest first; CSV cells that a spreadsheet would run as a formula are quoted."""
-    may_somewhere(request.actor, SEE_INTERNAL).or_refuse()
-    rows = logged(within(Rollback.objects.visible_to(request.actor), inside_of(request.actor)))
+    """Latest first. CSV cells that a spreadsheet would evaluate as a formula are escaped."""
+    may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
+    rollbacks = get_log_queryset(
+        filter_by_visibility(Rollback.objects.visible_to(request.actor), get_internal_visibility(request.actor))
+    )
     if listing.format == "csv":
-        return log_file(rows)
+        return build_log_csv_response(rollbacks)
     if listing.format != "json":
-        raise Unacceptable("The format is json or csv.", field="format")
-    return rest_api.page(request, rows, order="-proposed_at", render=log_row)
+        raise InvalidInputError("The format is json or csv.", field="format")
+    return rest_api.paginate(request, rollbacks, order="-proposed_at", render=serialize_log_row)
 
 
-def published(playbook: Playbook) -> Revision:
-    """Return the revision that new plans use. Raises Refused when there is none, or the playbook is retired."""
+def require_published_revision(playbook: Playbook) -> Revision:
+    """Return the revision for new plans. Raises `ApplicationError` if there is none or the playbook is retired."""
     if playbook.published is None:
-        raise Refused(f"{playbook.name} has no published revision. Publish one first.", code="not_published")
+        raise ApplicationError(f"{playbook.name} has no published revision. Publish one first.", code="not_published")
     if playbook.retired_at:
-        raise Refused(f"{playbook.name} is retired: {playbook.retired_because} Choose another one.", code="retired")
+        raise ApplicationError(
+            f"{playbook.name} is retired: {playbook.retired_because} Choose another one.", code="retired"
+        )
     return playbook.published
 
 
-def find(request: Request, id: str) -> Rollback:
-    """Return the rollback with what its JSON reads. Raises Missing for a foreign or unknown id alike."""
-    return rest_api.find(Rollback.objects.select_related(*TOLD), request, pk=id)
+def find_rollback(request: Request, id: str) -> Rollback:
+    """Load a rollback with its related objects. Raises `NotFoundError` for an unknown or another tenant's ID."""
+    return rest_api.get_or_404(Rollback.objects.select_related(*SERIALIZER_RELATIONS), request, pk=id)
 
 
-def find_inside(request: Request, id: str) -> Rollback:
-    """Return the rollback for somebody who may read its plan, as its page asks. Raises Missing or Forbidden."""
-    rollback = find(request, id)
-    may(request.actor, SEE_INTERNAL, rollback).or_refuse()
+def find_internal_rollback(request: Request, id: str) -> Rollback:
+    """Load a rollback for an actor who may view internal details. Raises `NotFoundError` or `ForbiddenError`."""
+    rollback = find_rollback(request, id)
+    may(request.actor, SEE_INTERNAL, rollback).raise_if_denied()
     return rollback
 
 
-def fresh(rollback: Rollback) -> Rollback:
-    """Return the rollback as it is now, with what its JSON reads."""
-    return Rollback.objects.select_related(*TOLD).get(pk=rollback.pk)
+def reload_rollback(rollback: Rollback) -> Rollback:
+    """Reload the rollback with the related objects that `as_json` reads."""
+    return Rollback.objects.select_related(*SERIALIZER_RELATIONS).get(pk=rollback.pk)
 
 
-def steered(request: Request, id: str) -> Rollback:
-    """Return the rollback for a deed, which reads it anew. Raises Forbidden for a token without the scope."""
+def find_rollback_for_write(request: Request, id: str) -> Rollback:
+    """Load a rollback for an action that locks and reloads it. Raises `ForbiddenError` without the write scope."""
     rest_api.require_scope(request, rest_api.WRITE)
-    return rest_api.find(Rollback, request, pk=id)
+    return rest_api.get_or_404(Rollback, request, pk=id)
 
 
-def _start(request: Request, rollback: Rollback, body: NewRollback) -> None:
-    """Start what nobody else must approve. Raises what a vote does, with all that is missing; then nothing is kept."""
-    why = f"{rollback.question.rule['because']} So to propose it is to start it"
+def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback) -> None:
+    """Start a run that needs no other approver.
+
+    Raises the same errors as a vote, listing everything that is missing. The proposal is then not saved.
+    """
+    explanation = f"{rollback.question.rule['because']} So to propose it is to start it"
     if rest_api.APPROVE not in request.token.scopes:
-        raise Forbidden(
-            f"{why}, and that needs a token with the scope approve. Nothing was proposed. Use such a token, or propose "
+        raise ForbiddenError(
+            f"{explanation}, and that needs a token with the scope approve. Nothing was proposed. "
+            "Use such a token, or propose "
             "it in the browser.",
-            code="scope_missing", needed=rest_api.APPROVE,
-        )  # fmt: skip
+            code="scope_missing",
+            needed=rest_api.APPROVE,
+        )
     try:
         lifecycle.vote(
-            rollback, by=rest_api.person_of(request), decision="approve", plan_hash=rollback.plan_hash,
-            accepts=body.accepts, confirm=body.confirm,
-        )  # fmt: skip
-    except Unacceptable as missing:
-        told = {"code": "loss_not_accepted", "losses": missing.extra["required"]} if "required" in missing.extra else {}
-        raise Unacceptable(f"{why}. {missing.message} Nothing was proposed.", **{**missing.extra, **told}) from missing
+            rollback,
+            by=rest_api.require_person(request),
+            decision="approve",
+            plan_hash=rollback.plan_hash,
+            accepts=body.accepts,
+            confirm=body.confirm,
+        )
+    except InvalidInputError as error:
+        loss_details = (
+            {"code": "loss_not_accepted", "losses": error.extra["required"]} if "required" in error.extra else {}
+        )
+        raise InvalidInputError(
+            f"{explanation}. {error.message} Nothing was proposed.", **{**error.extra, **loss_details}
+        ) from error
 
 
-def _steer(request: Request, id: str, body: Reason, verb: Callable[..., Rollback]) -> Status:
-    rollback = steered(request, id)
-    verb(rollback, by=rest_api.person_of(request), reason=body.reason)
-    return Status(201, as_json(fresh(rollback)))
+def _apply_control_action(request: Request, id: str, body: Reason, action: Callable[..., Rollback]) -> Status:
+    rollback = find_rollback_for_write(request, id)
+    action(rollback, by=rest_api.require_person(request), reason=body.reason)
+    return Status(201, as_json(reload_rollback(rollback)))

@@ -1,6 +1,6 @@
-"""Lets an approved run begin when it is its turn: it ends a run that only watches, and waits for any other.
+"""Admission of approved runs: a run supersedes one that is only monitoring, and waits for any other.
 
-What has waited begins only if production is as it was planned for, and while its agreement lasts.
+A run that has waited starts only if production is unchanged since planning and its approval is still valid.
 """
 
 from __future__ import annotations
@@ -8,54 +8,60 @@ from __future__ import annotations
 from apps.incidents import lifecycle as incidents
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import run_end
-from apps.rollbacks.engine.run_end import title
-from apps.rollbacks.environment_queue import ahead_of, left_to_do, only_watches
-from apps.rollbacks.lease.lease import take_away
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.engine.run_end import get_title
+from apps.rollbacks.environment_queue import is_only_monitoring, list_remaining_steps, list_runs_ahead
+from apps.rollbacks.lease.lease import revoke
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.wording import in_words, sentence
+from apps.rollbacks.planning.formatting import as_sentence, format_duration
 from apps.rollbacks.states import RollbackState, StepState
-from apps.rollbacks.transitions import move, move_step
+from apps.rollbacks.transitions import transition_run, transition_step
 from apps.rollbacks.verification import hold_time
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event
 
-WAITING = (events.WAITS_FOR_TURN.name, events.TURN_HAS_COME.name)
+QUEUE_EVENT_KINDS = (events.QUEUED.name, events.DEQUEUED.name)
 
 
-def take(held: HeldRun) -> bool:
-    """Say whether the run may begin now. A run that waited in vain is ended."""
-    run = held.rollback
-    ahead = ahead_of(run)
-    if not all(map(only_watches, ahead)):
+def try_admit(leased_run: LeasedRun) -> bool:
+    """Return True if this queued run may start.
+
+    Side effects: supersedes earlier runs that are only monitoring, and cancels this run if its plan went stale or its
+    approval expired while it waited.
+    """
+    run = leased_run.rollback
+    earlier_runs = list_runs_ahead(run)
+    if not all(map(is_only_monitoring, earlier_runs)):
         return False
-    for other in ahead:
-        with held.fenced():
-            if not _supersede(other, run):
+    for earlier_run in earlier_runs:
+        with leased_run.fenced():
+            if not _supersede(earlier_run, run):
                 return False
-    return not _has_waited(run) or _begin_late(held)
+    return not _was_waiting(run) or _start_or_cancel_after_wait(leased_run)
 
 
-def _has_waited(run: Rollback) -> bool:
-    told = Event.objects.filter(
-        organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk), kind__in=WAITING
+def _was_waiting(run: Rollback) -> bool:
+    queue_events = Event.objects.filter(
+        organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk), kind__in=QUEUE_EVENT_KINDS
     )
-    return told.order_by("-pk").values_list("kind", flat=True).first() == events.WAITS_FOR_TURN.name
+    return queue_events.order_by("-pk").values_list("kind", flat=True).first() == events.QUEUED.name
 
 
-def _begin_late(held: HeldRun) -> bool:
-    with held.as_decided() as run:
-        if why := _why_in_vain(run):
-            move(run, RollbackState.CANCELLED, reason=why)
-            record(events.CANCELLED, run, by=SYSTEM, incident=run.incident_id, title=title(run), summary=why)
+def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:
+    with leased_run.fenced_if_unchanged() as run:
+        if reason := _get_cancellation_reason(run):
+            transition_run(run, RollbackState.CANCELLED, reason=reason)
+            record_event(
+                events.CANCELLED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), summary=reason
+            )
             return False
-        record(events.TURN_HAS_COME, run, by=SYSTEM, incident=run.incident_id, title=title(run))
+        record_event(events.DEQUEUED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
         lifecycle.begin(run, SYSTEM)
     return True
 
 
-def _why_in_vain(run: Rollback) -> str:
+def _get_cancellation_reason(run: Rollback) -> str:
     if lifecycle.is_stale(run):
         return "Production has changed while it waited. Nothing was changed by this run. Propose it again."
     if database_now() >= run.question.expires_at:
@@ -63,38 +69,48 @@ def _why_in_vain(run: Rollback) -> str:
     return ""
 
 
-def _supersede(other: Rollback, run: Rollback) -> bool:
-    """End a run that only watches, with what it has seen so far; False where it has gone on meanwhile.
+def _supersede(earlier_run: Rollback, run: Rollback) -> bool:
+    """End a run that is only monitoring and record its progress. Return False if its state has changed.
 
-    Its fence moves on, so a worker that advances it at this moment writes nothing more.
+    Its fencing token is incremented, so a worker that is advancing it can no longer write.
     """
-    other = lifecycle.lock(other)
-    if not only_watches(other):
+    earlier_run = lifecycle.lock(earlier_run)
+    if not is_only_monitoring(earlier_run):
         return False
-    take_away(other)
-    left = left_to_do(other)
-    seen = _seen(left[0])
-    for step in left:
-        move_step(
-            step, StepState.SKIPPED, message=f"{run.reference} began first. {seen if step is left[0] else ''}".strip()
+    revoke(earlier_run)
+    remaining_steps = list_remaining_steps(earlier_run)
+    hold_summary = _describe_hold_progress(remaining_steps[0])
+    for step in remaining_steps:
+        transition_step(
+            step,
+            StepState.SKIPPED,
+            message=f"{run.reference} began first. {hold_summary if step is remaining_steps[0] else ''}".strip(),
         )
-    move(
-        other, RollbackState.SUPERSEDED, reason=f"Its changes were made. {run.reference} began while it watched. {seen}"
+    transition_run(
+        earlier_run,
+        RollbackState.SUPERSEDED,
+        reason=f"Its changes were made. {run.reference} began while it watched. {hold_summary}",
     )
-    record(
-        events.SUPERSEDED, other, by=SYSTEM, incident=other.incident_id, title=title(other), next=run.reference,
-        seen=seen,
-    )  # fmt: skip
-    run_end.follow_up(other)
-    if other.kind == "rollback" and other.incident_id != run.incident_id:
-        incidents.monitor(other.incident, by=SYSTEM)
+    record_event(
+        events.SUPERSEDED,
+        earlier_run,
+        by=SYSTEM,
+        incident=earlier_run.incident_id,
+        title=get_title(earlier_run),
+        next=run.reference,
+        seen=hold_summary,
+    )
+    run_end.apply_follow_up(earlier_run)
+    if earlier_run.kind == "rollback" and earlier_run.incident_id != run.incident_id:
+        incidents.start_monitoring(earlier_run.incident, by=SYSTEM)
     return True
 
 
-def _seen(watch: Step) -> str:
-    """Say for how long it was seen to hold, and what was read last."""
-    holding = hold_time.read(watch.holding)
-    assert holding
-    held = f"“{watch.name}” had held for {in_words(holding.held)} of {in_words(holding.needed)}."
-    newest = " ".join(str(line["text"]) for line in watch.proof)
-    return f"{held} {sentence(newest)}".strip()
+def _describe_hold_progress(step: Step) -> str:
+    progress = hold_time.parse_progress(step.holding)
+    assert progress
+    summary = (
+        f"“{step.name}” had held for {format_duration(progress.passed_for)} of {format_duration(progress.required)}."
+    )
+    latest_readings = " ".join(str(line["text"]) for line in step.proof)
+    return f"{summary} {as_sentence(latest_readings)}".strip()

@@ -1,31 +1,38 @@
-"""Stops a run before it acts, or proves something, with credentials that nobody has approved."""
+"""Stops a run before it acts or runs a check with credentials that have not been approved."""
 
 from __future__ import annotations
 
-from apps.deployments.connection_roles import ONLY_TELL
-from apps.rollbacks.engine.decisions import AskPerson, Decision, Prove, PutBack, Send
-from apps.rollbacks.lease.leased_run import HeldRun
-from apps.rollbacks.planning.approved_plan import CredentialsReplaced
-from apps.rollbacks.planning.production_reach import FREE
-from apps.rollbacks.planning.replaced_credentials import new_credentials
+from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.rollbacks.engine.decisions import AskOperator, Decision, Send, Undo, Verify
+from apps.rollbacks.lease.leased_run import LeasedRun
+from apps.rollbacks.planning.approved_plan import CredentialsReplacedError
+from apps.rollbacks.planning.production_reach import GENERIC_HTTP_PROVIDER
+from apps.rollbacks.planning.replaced_credentials import find_replacement
 
 
-def checked(held: HeldRun, decision: Decision) -> Decision:
-    """Return what to do, or a question in its place where its credentials were replaced since the plan was made.
+def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
+    """Return the decision, or `AskOperator` if the step's credentials were replaced after planning.
 
-    What only tells people goes out with the new ones. Those that a worker has opened as approved stay good to it.
+    Notification-only steps use the new credentials. Credentials that this worker already decrypted while they were
+    approved remain valid for it.
     """
-    if not isinstance(decision, Send | PutBack | Prove):
+    if not isinstance(decision, Send | Undo | Verify):
         return decision
-    planned = held.planned[decision.position]
-    if "connection" not in planned.said or (planned.said["role"] in ONLY_TELL and planned.said["provider"] != FREE):
+    planned_step = leased_run.planned_steps[decision.position]
+    if "connection" not in planned_step.spec or (
+        planned_step.spec["role"] in NOTIFICATION_ROLES and planned_step.spec["provider"] != GENERIC_HTTP_PROVIDER
+    ):
         return decision
-    if isinstance(decision, Prove) and planned.kind != "check":  # to look whether it worked changes nothing
+    if isinstance(decision, Verify) and planned_step.kind != "check":  # verification is read-only
         return decision
     try:
-        held.demand_approved(planned)
-    except CredentialsReplaced as replaced:
-        new = new_credentials(held.rollback, decision.position)
-        what = new.question if new else f"The credentials of “{replaced}” were replaced. Nothing was sent with them."
-        return AskPerson(decision.position, what)
+        leased_run.require_approved_access(planned_step)
+    except CredentialsReplacedError as error:
+        replacement = find_replacement(leased_run.rollback, decision.position)
+        reason = (
+            replacement.operator_message
+            if replacement
+            else f"The credentials of “{error}” were replaced. Nothing was sent with them."
+        )
+        return AskOperator(decision.position, reason)
     return decision

@@ -1,7 +1,7 @@
-"""Sends one change to a provider and records it: one attempt at one part of one step.
+"""Sends one change to a provider and records it: one attempt for one part of one step.
 
-The attempt is committed before the provider is called, and a trigger checks then that it may be sent (freeze, fence,
-state, order). No transaction is open during the call.
+The attempt is committed as a write-ahead intent before the provider is called. A trigger checks at that point that it
+may be sent (freeze, fencing token, state, step order). No transaction is open during the call.
 """
 
 from __future__ import annotations
@@ -18,42 +18,47 @@ from django.conf import settings
 from django.db import DatabaseError, InterfaceError, OperationalError, connection
 
 from apps.rollbacks import events
-from apps.rollbacks.engine.running_call import Permission, followed
-from apps.rollbacks.engine.scheduler import backoff
+from apps.rollbacks.engine.running_call import SendPermit, supervise_call
+from apps.rollbacks.engine.scheduler import get_backoff
 from apps.rollbacks.lease import spool
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.lease import LeaseLost
-from apps.rollbacks.lease.leased_run import HeldRun
-from apps.rollbacks.lease.optimistic_writes import CLOCKS_APART
+from apps.rollbacks.lease.lease import LeaseLostError
+from apps.rollbacks.lease.leased_run import LeasedRun
+from apps.rollbacks.lease.optimistic_writes import MAX_WRITE_DELAY_SECONDS
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approved_plan import PlannedStep, idempotency_key, request_digest, sending
-from apps.rollbacks.planning.provider_state import judge
+from apps.rollbacks.planning.approved_plan import (
+    PlannedStep,
+    build_attempt_context,
+    build_idempotency_key,
+    hash_request,
+)
+from apps.rollbacks.planning.provider_state import review_destructive_call
 from apps.rollbacks.states import AttemptState, StepState
-from apps.rollbacks.transitions import move_attempt, move_step
+from apps.rollbacks.transitions import transition_attempt, transition_step
 from apps.timeline.audit.batch import insert, update
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
-from rollback_portal.sdk.contract import Call, Observation, Outcome, OutcomeKind, Risk, Seen
+from rollback_portal.sdk.contract import ActionCall, Observation, ObservedState, Outcome, OutcomeKind, Risk
 
 
-def why_not_now(held: HeldRun, position: int, part: str, journal: Journal) -> str:
-    """Return why an approved destructive part must not be sent after all, or an empty text."""
-    planned = held.planned[position]
-    if planned.said.get("risk") != Risk.DESTRUCTIVE:
+def get_destructive_blocker(leased_run: LeasedRun, position: int, part: str, journal: Journal) -> str:
+    """Return the reason why an approved destructive part must no longer be sent, or ""."""
+    planned_step = leased_run.planned_steps[position]
+    if planned_step.spec.get("risk") != Risk.DESTRUCTIVE:
         return ""
-    held.heart.phase(settings.ENGINE_CALL_SECONDS + 10)
-    access = held.access(planned)
-    with journal.listening():
-        refusals = judge(planned.provider, access, planned.call(part)).refusals
-    return " ".join([*refusals, "Nothing was sent."]) if refusals else ""
+    leased_run.heartbeat.start_phase(settings.ENGINE_CALL_SECONDS + 10)
+    access = leased_run.get_access(planned_step)
+    with journal.capture():
+        blockers = review_destructive_call(planned_step.provider, access, planned_step.build_call(part)).blockers
+    return " ".join([*blockers, "Nothing was sent."]) if blockers else ""
 
 
 logger = logging.getLogger(__name__)
 
 
-ENDINGS = {
+ATTEMPT_STATE_BY_OUTCOME = {
     OutcomeKind.SUCCEEDED: AttemptState.SUCCEEDED,
     OutcomeKind.REJECTED: AttemptState.REJECTED,
     OutcomeKind.RETRY_LATER: AttemptState.REJECTED,
@@ -62,224 +67,281 @@ ENDINGS = {
 }
 
 
-REFUSAL = "refusal"  # in an attempt's evidence: what was answered to a request that may have been needless
+REJECTION_KEY = "refusal"  # evidence key for the rejection of a possibly redundant request
 
 
-class Frozen(Exception):
-    """The kill switch is on: no intent may be written here now."""
+class FrozenError(Exception):
+    """A freeze is active, so no intent may be written."""
 
 
-class Gone(Exception):
-    """The gate refused the intent because the run has moved on: read again."""
+class RunStateChangedError(Exception):
+    """The intent was not written, typically because the run's state has changed. Reload and decide again."""
 
 
-class Drifted(Exception):
-    """The outside is not as the plan was made for; the text is a sentence for people."""
+class DriftError(Exception):
+    """The provider's state differs from what the plan expects. The message is shown to users."""
 
 
-class CannotTell(Exception):
-    """The intent's commit ended without an answer and Postgres cannot be asked: stop, the row will tell."""
+class CommitUnknownError(Exception):
+    """The connection failed while committing the intent and Postgres is unreachable. Recovery uses the stored row."""
 
 
-def look_then_send(held: HeldRun, position: int, part: str) -> None:
-    """Observe, compare with the plan, and only then make the attempt.
+def observe_and_send(leased_run: LeasedRun, position: int, part: str) -> None:
+    """Observe the provider, compare its state with the plan, and only then make the attempt.
 
-    Raises Drifted when the outside is neither what the plan was made for nor what it wants, or when the airlock of
-    something destructive is shut by now, besides what `attempt_once` raises.
+    Raises `DriftError` if the state is neither the expected nor the desired one, or if a destructive step's
+    preconditions no longer hold. Also propagates errors from `send_attempt`.
     """
-    planned, journal = held.planned[position], Journal()
-    seen = observe(held, planned, part, "apply", journal)
+    planned_step, journal = leased_run.planned_steps[position], Journal()
+    observation = observe(leased_run, planned_step, part, "apply", journal)
     failpoint("observed")
-    if seen.seen is Seen.DESIRED:
-        _already(held, position, part, seen.summary, journal)
+    if observation.seen is ObservedState.DESIRED:
+        _record_already_satisfied(leased_run, position, part, observation.summary, journal)
         return
-    expected = planned.expected(part)
-    if expected is not None and seen.identity and dict(seen.identity) != dict(expected) and not seen.under_way:
-        what = "This is not what the plan was made for"
-        stop = f"{what}: {seen.summary} Nothing was sent. Cancel and propose a new rollback, or review the step."
+    expected_identity = planned_step.get_expected_identity(part)
+    if (
+        expected_identity is not None
+        and observation.identity
+        and dict(observation.identity) != dict(expected_identity)
+        and not observation.in_progress
+    ):
+        prefix = "This is not what the plan was made for"
+        stop_reason = (
+            f"{prefix}: {observation.summary} Nothing was sent. Cancel and propose a new rollback, or review the step."
+        )
     else:
-        stop = why_not_now(held, position, part, journal)
-    if stop:
-        with held.as_decided():
-            held.write_lines(journal, position)
-        raise Drifted(stop)
-    attempt_once(held, position, part, "apply", seen, journal)
+        stop_reason = get_destructive_blocker(leased_run, position, part, journal)
+    if stop_reason:
+        with leased_run.fenced_if_unchanged():
+            leased_run.write_log_lines(journal, position)
+        raise DriftError(stop_reason)
+    send_attempt(leased_run, position, part, "apply", observation, journal)
 
 
-def attempt_once(
-    held: HeldRun, position: int, part: str, kind: str, seen: Observation | None = None, looked: Journal | None = None
+def send_attempt(
+    leased_run: LeasedRun,
+    position: int,
+    part: str,
+    kind: str,
+    observation: Observation | None = None,
+    observation_journal: Journal | None = None,
 ) -> None:
-    """Write the intent, make the one call, write its result. `kind` is apply or compensate.
+    """Commit the intent, make one provider call and record its outcome. `kind` is "apply" or "compensate".
 
-    `seen` and `looked` are what was observed before, and the lines of that look. Raises Frozen, Gone or CannotTell
-    before anything is sent, LeaseLost when another worker has taken over.
+    `observation` and `observation_journal` are the result and log lines of the preceding observation. Raises
+    `FrozenError`, `RunStateChangedError` or `CommitUnknownError` before anything is sent, and `LeaseLostError` if
+    another worker has taken over.
     """
-    planned = held.planned[position]
-    call = planned.call(part) if kind == "apply" else planned.inverse(part)
+    planned_step = leased_run.planned_steps[position]
+    call = planned_step.build_call(part) if kind == "apply" else planned_step.build_undo_call(part)
     assert call is not None
-    access = held.access(planned)  # opened first: what cannot be reached must not leave an intent behind
-    seconds = planned.call_seconds(kind)
-    held.heart.phase(seconds + 10)
-    held.heart.secure(settings.ENGINE_CALL_SECONDS + 5)  # a longer call is held by heartbeats
-    intended = time.monotonic()
-    attempt = _intend(held, position, part, kind, call, seen, looked or Journal())
+    access = leased_run.get_access(planned_step)  # first, so that a failure here leaves no intent behind
+    call_seconds = planned_step.get_call_timeout(kind)
+    leased_run.heartbeat.start_phase(call_seconds + 10)
+    leased_run.heartbeat.ensure_lease(settings.ENGINE_CALL_SECONDS + 5)  # heartbeats cover longer calls
+    intent_time = time.monotonic()
+    attempt = _commit_intent(leased_run, position, part, kind, call, observation, observation_journal or Journal())
     failpoint("intent_committed")
-    permit = Permission(
-        held.lease, held.rollback, held.heart, intended, closes="turns_off" in planned.said,
-        through=planned.changes_through,
-    )  # fmt: skip
+    permit = SendPermit(
+        leased_run.lease,
+        leased_run.rollback,
+        leased_run.heartbeat,
+        intent_time,
+        is_cleanup="turns_off" in planned_step.spec,
+        through=planned_step.mutating_connection_id,
+    )
     journal = Journal()
     failpoint("before_send")
-    with followed(held, position, seconds) as course, journal.listening():
-        who = sending(
-            held.rollback, planned, part, kind, attempt.pk, tries=held.tries(position, kind, part),
-            deadline_seconds=seconds, permit=permit, course=course,
-        )  # fmt: skip
-        outcome = doubted(planned.provider.apply(access, call, who), held.tries(position, kind, part))
+    with supervise_call(leased_run, position, call_seconds) as progress, journal.capture():
+        attempt_context = build_attempt_context(
+            leased_run.rollback,
+            planned_step,
+            part,
+            kind,
+            attempt.pk,
+            earlier_attempts=leased_run.get_attempts(position, kind, part),
+            deadline_seconds=call_seconds,
+            permit=permit,
+            progress=progress,
+        )
+        outcome = reclassify_rejection(
+            planned_step.provider.apply(access, call, attempt_context), leased_run.get_attempts(position, kind, part)
+        )
     failpoint("answered")
-    _write_down(held, attempt, outcome, journal)
+    _record_outcome(leased_run, attempt, outcome, journal)
     failpoint("outcome_committed")
 
 
-def doubted(outcome: Outcome, tries: Sequence[Attempt]) -> Outcome:
-    """Take a refusal for unclear where an earlier try may have worked: it may be refused because it is done already."""
-    refused = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
-    if not refused or not any(
-        one.state in {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT} for one in tries
+def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) -> Outcome:
+    """Treat a rejection as ambiguous if an earlier attempt may have succeeded and so caused the rejection."""
+    rejected = outcome.kind is OutcomeKind.REJECTED and not outcome.retryable
+    if not rejected or not any(
+        attempt.state in {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT} for attempt in earlier_attempts
     ):
         return outcome
     message = "It was refused, and an earlier request had no clear answer. So it is looked at once more."
     return replace(
-        outcome, kind=OutcomeKind.AMBIGUOUS, message=message, evidence={**outcome.evidence, REFUSAL: outcome.message}
+        outcome,
+        kind=OutcomeKind.AMBIGUOUS,
+        message=message,
+        evidence={**outcome.evidence, REJECTION_KEY: outcome.message},
     )
 
 
-def _already(held: HeldRun, position: int, part: str, summary: str, journal: Journal) -> None:
-    with held.fenced() as run:
-        step = held.steps[position]
-        found = step.baseline.get("already", [])
-        step.baseline = {**step.baseline, "already": [*found, part]}
+def _record_already_satisfied(leased_run: LeasedRun, position: int, part: str, summary: str, journal: Journal) -> None:
+    with leased_run.fenced() as run:
+        step = leased_run.steps[position]
+        satisfied_parts = step.baseline.get("already", [])
+        step.baseline = {**step.baseline, "already": [*satisfied_parts, part]}
         step.save(update_fields=["baseline"])
-        held.write_lines(journal, position)
-        record(events.ALREADY, run, by=SYSTEM, incident=run.incident_id, position=position, message=summary)
+        leased_run.write_log_lines(journal, position)
+        record_event(
+            events.STEP_ALREADY_SATISFIED, run, by=SYSTEM, incident=run.incident_id, position=position, message=summary
+        )
 
 
-def _intend(
-    held: HeldRun, position: int, part: str, kind: str, call: Call, seen: Observation | None, looked: Journal
+def _commit_intent(
+    leased_run: LeasedRun,
+    position: int,
+    part: str,
+    kind: str,
+    call: ActionCall,
+    seen: Observation | None,
+    observation_journal: Journal,
 ) -> Attempt:
-    """Commit the intent. The gate (migration 0002) decides whether it may be."""
-    step, made = held.steps[position], held.tries(position, kind, part)
+    """Commit the attempt as an intent. A trigger (migration 0002) decides whether it may be sent."""
+    step, earlier_attempts = leased_run.steps[position], leased_run.get_attempts(position, kind, part)
     attempt = Attempt(
-        organisation_id=held.rollback.organisation_id,
-        rollback=held.rollback,
+        organisation_id=leased_run.rollback.organisation_id,
+        rollback=leased_run.rollback,
         step=step,
         position=position,
         kind=kind,
         part=part,
-        number=made[-1].number + 1 if made else 1,
-        fence=held.lease.fence,
-        owner=held.lease.owner,
-        idempotency_key=idempotency_key(held.rollback, position, part, kind),
-        request_digest=request_digest(call),
+        number=earlier_attempts[-1].number + 1 if earlier_attempts else 1,
+        fence=leased_run.lease.fence,
+        owner=leased_run.lease.owner,
+        idempotency_key=build_idempotency_key(leased_run.rollback, position, part, kind),
+        request_digest=hash_request(call),
         baseline=dict(seen.identity) if seen else {},
-        evidence={"before": dict(seen.readings)} if seen and held.planned[position].action.keeps_copy else {},
+        evidence={"before": dict(seen.readings)}
+        if seen and leased_run.planned_steps[position].action.keeps_copy
+        else {},
     )
 
-    def deed(run: Rollback) -> None:
+    def write_intent(run: Rollback) -> None:
         attempt.intended_at = database_now()
-        within = settings.ENGINE_SEND_WITHIN_SECONDS + held.planned[position].call_seconds(kind) + CLOCKS_APART
-        attempt.send_before = attempt.intended_at + timedelta(seconds=within)
-        held.write_lines(looked, position)
+        send_window_seconds = (
+            settings.ENGINE_SEND_WITHIN_SECONDS
+            + leased_run.planned_steps[position].get_call_timeout(kind)
+            + MAX_WRITE_DELAY_SECONDS
+        )
+        attempt.send_before = attempt.intended_at + timedelta(seconds=send_window_seconds)
+        leased_run.write_log_lines(observation_journal, position)
         insert(attempt)
-        record(
-            events.ATTEMPT_INTENDED, run, by=SYSTEM, incident=run.incident_id, position=position,
-            name=f"{step.name}, {part}" if part else step.name, provider=held.planned[position].provider.name,
+        record_event(
+            events.ATTEMPT_INTENDED,
+            run,
+            by=SYSTEM,
+            incident=run.incident_id,
+            position=position,
+            name=f"{step.name}, {part}" if part else step.name,
+            provider=leased_run.planned_steps[position].provider.name,
             number=attempt.number,
-        )  # fmt: skip
+        )
         failpoint("before_intent_commit")
 
     try:
-        held.write(deed)
-    except (OperationalError, InterfaceError) as lost:
-        log_database_error(logger, lost, f"Committing attempt {attempt.pk}")
-        _ask_whether_committed(attempt.pk, lost)
-    except DatabaseError as refused:
-        _explain(refused)
-    held.attempts.append(attempt)
+        leased_run.write(write_intent)
+    except (OperationalError, InterfaceError) as connection_error:
+        log_database_error(logger, connection_error, f"Committing attempt {attempt.pk}")
+        _require_committed(attempt.pk, connection_error)
+    except DatabaseError as error:
+        _raise_for_sqlstate(error)
+    leased_run.attempts.append(attempt)
     return attempt
 
 
-def _explain(refused: DatabaseError) -> None:
-    code = getattr(refused.__cause__, "sqlstate", "") or ""
-    if code in {"RG001", "RG002"}:
-        raise (Frozen if code == "RG001" else LeaseLost) from refused
-    if code in {"RG003", "RG004"}:
-        raise Gone from refused
-    if code in {"RG009", "RG018"}:
-        raise Drifted("This step has not been approved. Nothing was sent.") from refused
-    raise refused
+def _raise_for_sqlstate(error: DatabaseError) -> None:
+    """Translate an error raised by the intent trigger into the engine's exception. Always raises."""
+    sqlstate = getattr(error.__cause__, "sqlstate", "") or ""
+    if sqlstate in {"RG001", "RG002"}:
+        raise (FrozenError if sqlstate == "RG001" else LeaseLostError) from error
+    if sqlstate in {"RG003", "RG004"}:
+        raise RunStateChangedError from error
+    if sqlstate in {"RG009", "RG018"}:
+        raise DriftError("This step has not been approved. Nothing was sent.") from error
+    raise error
 
 
-def _ask_whether_committed(attempt_id: UUID, lost: Exception) -> None:
-    """An error at COMMIT does not say that nothing was committed: ask for the row by its id."""
+def _require_committed(attempt_id: UUID, connection_error: Exception) -> None:
+    """Look up the attempt on a new connection, because an error at COMMIT does not prove a rollback."""
     connection.close()
     try:
         if Attempt.objects.filter(pk=attempt_id).exists():
             return
     except DatabaseError as error:
         log_database_error(logger, error, f"Looking up attempt {attempt_id}")
-        raise CannotTell from lost
-    raise Gone from lost
+        raise CommitUnknownError from connection_error
+    raise RunStateChangedError from connection_error
 
 
-def _write_down(held: HeldRun, attempt: Attempt, outcome: Outcome, journal: Journal) -> None:
-    """Write how the call ended, and where the step stands with it."""
+def _record_outcome(leased_run: LeasedRun, attempt: Attempt, outcome: Outcome, journal: Journal) -> None:
+    """Record the call's outcome and update the step."""
     failpoint("before_outcome_commit")
-    known = {"outcome": outcome.kind, "message": outcome.message, "status": outcome.status}
+    spool_payload = {"outcome": outcome.kind, "message": outcome.message, "status": outcome.status}
 
-    def deed(run: Rollback) -> None:
-        # The very row that is held: it may have been read again since the intent was written.
-        row = next(one for one in held.attempts if one.pk == attempt.pk)
-        step = held.steps[row.position]
-        close_attempt(run, step, row, outcome)
-        held.write_lines(journal, row.position)
-        if row.kind == "apply" and held.is_applied(row.position):
-            move_step(step, StepState.VERIFYING)  # told by the event that the last part was accepted
+    def write_outcome(run: Rollback) -> None:
+        # Use the cached instance: the attempts may have been reloaded since the intent was written.
+        current_attempt = next(candidate for candidate in leased_run.attempts if candidate.pk == attempt.pk)
+        step = leased_run.steps[current_attempt.position]
+        close_attempt(run, step, current_attempt, outcome)
+        leased_run.write_log_lines(journal, current_attempt.position)
+        if current_attempt.kind == "apply" and leased_run.is_applied(current_attempt.position):
+            transition_step(step, StepState.VERIFYING)  # the last part's event covers this transition
         else:
             update(step, ("lamps",))
 
-    held.write(deed, later=True, lost=lambda: spool.keep(attempt.pk, known))
+    leased_run.write(write_outcome, deferred=True, on_lost=lambda: spool.save_result(attempt.pk, spool_payload))
 
 
 def close_attempt(run: Rollback, step: Step, attempt: Attempt, outcome: Outcome) -> None:
-    """Write how a call ended, and when the next attempt may follow. The caller holds the fenced transaction."""
+    """Record the call's outcome and the time of the next retry. Call inside the fenced transaction."""
     now = database_now()
     attempt.status = outcome.status
     attempt.retryable = outcome.retryable or outcome.kind in {OutcomeKind.RETRY_LATER, OutcomeKind.NOT_SENT}
     attempt.needs_operator = outcome.needs_operator
-    before = {name: said for name, said in attempt.evidence.items() if name == "before"}
-    attempt.evidence = {**_plain(asdict(outcome)), **before}
+    prior_readings = {name: entry for name, entry in attempt.evidence.items() if name == "before"}
+    attempt.evidence = {**_select_evidence_fields(asdict(outcome)), **prior_readings}
     attempt.sent_at = None if outcome.kind is OutcomeKind.NOT_SENT else attempt.intended_at
-    wait = timedelta(seconds=outcome.retry_after_seconds) if outcome.retry_after_seconds else backoff(attempt.number)
-    attempt.retry_at = now + wait if attempt.retryable else None
-    move_attempt(attempt, ENDINGS[outcome.kind], message=outcome.message)
-    _light_lamps(step, attempt, outcome)
+    retry_delay = (
+        timedelta(seconds=outcome.retry_after_seconds) if outcome.retry_after_seconds else get_backoff(attempt.number)
+    )
+    attempt.retry_at = now + retry_delay if attempt.retryable else None
+    transition_attempt(attempt, ATTEMPT_STATE_BY_OUTCOME[outcome.kind], message=outcome.message)
+    _update_indicators(step, attempt, outcome)
     if attempt.sent_at:
-        note_first_call(run, attempt)
-    record(
-        events.ATTEMPT_ENDED, run, by=SYSTEM, incident=run.incident_id, position=attempt.position,
-        message=outcome.message, outcome=outcome.kind, number=attempt.number,
-    )  # fmt: skip
+        record_first_call(run, attempt)
+    record_event(
+        events.ATTEMPT_ENDED,
+        run,
+        by=SYSTEM,
+        incident=run.incident_id,
+        position=attempt.position,
+        message=outcome.message,
+        outcome=outcome.kind,
+        number=attempt.number,
+    )
 
 
-def note_first_call(run: Rollback, attempt: Attempt) -> None:
-    """Keep when the run's first request went out, or may have."""
+def record_first_call(run: Rollback, attempt: Attempt) -> None:
+    """Store when the run's first request was sent, or may have been."""
     if run.first_call_at is None:
         run.first_call_at = attempt.intended_at
         update(run, ("first_call_at",))
 
 
-LAMP_STATES = {
+INDICATOR_STATES = {
     OutcomeKind.SUCCEEDED: ("done", "done"),
     OutcomeKind.REJECTED: ("done", "failed"),
     OutcomeKind.RETRY_LATER: ("done", "running"),
@@ -288,9 +350,9 @@ LAMP_STATES = {
 }
 
 
-def _light_lamps(step: Step, attempt: Attempt, outcome: Outcome) -> None:
+def _update_indicators(step: Step, attempt: Attempt, outcome: Outcome) -> None:
     now = database_now().isoformat()
-    requested, accepted = LAMP_STATES[outcome.kind]
+    requested, accepted = INDICATOR_STATES[outcome.kind]
     step.lamps = {
         **step.lamps,
         "requested": {"state": requested, "at": now, "text": "sent" if attempt.sent_at else "not sent"},
@@ -298,17 +360,23 @@ def _light_lamps(step: Step, attempt: Attempt, outcome: Outcome) -> None:
     }
 
 
-def _plain(value: dict[str, Any]) -> dict[str, Any]:
-    return {key: item for key, item in value.items() if key in {"message", "status", "external_url", "evidence"}}
+def _select_evidence_fields(outcome_fields: dict[str, Any]) -> dict[str, Any]:
+    return {
+        key: field_value
+        for key, field_value in outcome_fields.items()
+        if key in {"message", "status", "external_url", "evidence"}
+    }
 
 
-def observe(held: HeldRun, planned: PlannedStep, part: str, kind: str, journal: Journal) -> Observation:
-    """Read what a part is about, outside any transaction."""
-    call = planned.call(part) if kind == "apply" else planned.inverse(part)
+def observe(leased_run: LeasedRun, planned_step: PlannedStep, part: str, kind: str, journal: Journal) -> Observation:
+    """Read the provider's current state for one part. Call outside a transaction."""
+    call = planned_step.build_call(part) if kind == "apply" else planned_step.build_undo_call(part)
     assert call is not None
-    tries = held.tries(planned.position, kind, part)
-    who = sending(held.rollback, planned, part, kind, "observation", tries=tries)
-    with journal.listening():
-        seen = planned.provider.observe(held.access(planned), call, who)
-    journal.note(f"{planned.provider.name}: {seen.summary}")
-    return seen
+    earlier_attempts = leased_run.get_attempts(planned_step.position, kind, part)
+    attempt_context = build_attempt_context(
+        leased_run.rollback, planned_step, part, kind, "observation", earlier_attempts=earlier_attempts
+    )
+    with journal.capture():
+        observation = planned_step.provider.observe(leased_run.get_access(planned_step), call, attempt_context)
+    journal.add_line(f"{planned_step.provider.name}: {observation.summary}")
+    return observation

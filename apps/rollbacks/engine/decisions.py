@@ -1,4 +1,4 @@
-"""The possible decisions of the scheduler about a rollback: each value names the one next thing to do."""
+"""The decisions that the scheduler can return. Each names the single next action for a run."""
 
 from __future__ import annotations
 
@@ -8,35 +8,35 @@ from datetime import datetime
 
 @dataclass(frozen=True)
 class Reconcile:
-    """An attempt without a clear end must be cleared up before anything else."""
+    """Resolve an attempt with an unknown outcome before doing anything else."""
 
     position: int
 
 
 @dataclass(frozen=True)
-class Begin:
+class BeginStep:
     """Start a step."""
 
     position: int
 
 
 @dataclass(frozen=True)
-class CountBefore:
-    """The first change comes next, and a later check compares counts with those from before it: count now."""
+class CountBaselineRows:
+    """Count rows before the first change, as the baseline for a later check."""
 
     position: int
 
 
 @dataclass(frozen=True)
-class AskAgreement:
-    """It is a step's turn, and people must agree before it begins: ask them."""
+class RequestApproval:
+    """Request the approval that the next step needs before it starts."""
 
     position: int
 
 
 @dataclass(frozen=True)
 class PassGate:
-    """A gate's people have agreed: it is done, and the run goes on."""
+    """Complete an approved gate step and continue."""
 
     position: int
 
@@ -50,31 +50,31 @@ class Send:
 
 
 @dataclass(frozen=True)
-class Prove:
-    """Everything of the step was accepted, or it is a check: look whether it holds."""
+class Verify:
+    """Verify a step whose requests were all accepted, or run a check."""
 
     position: int
 
 
 @dataclass(frozen=True)
 class Fail:
-    """The step has failed for good."""
+    """Mark the step as permanently failed."""
 
     position: int
     message: str
 
 
 @dataclass(frozen=True)
-class AskPerson:
-    """Only a person can say how to go on."""
+class AskOperator:
+    """Stop and wait for an operator's decision."""
 
     position: int
     reason: str
 
 
 @dataclass(frozen=True)
-class PutBack:
-    """Undo what a step did."""
+class Undo:
+    """Undo one part of a step."""
 
     position: int
     part: str
@@ -82,19 +82,19 @@ class PutBack:
 
 @dataclass(frozen=True)
 class StartCompensation:
-    """A step failed and the plan says to undo completed steps."""
+    """Start undoing completed steps, as the plan requires after this failure."""
 
 
 @dataclass(frozen=True)
-class ProveUndone:
-    """The undoing of a step was accepted: look whether it shows."""
+class VerifyUndo:
+    """Verify that an accepted undo has taken effect."""
 
     position: int
 
 
 @dataclass(frozen=True)
 class Finish:
-    """The run is over, or rests, in this state."""
+    """Move the run to this final or paused state."""
 
     state: str
     reason: str = ""
@@ -108,24 +108,24 @@ class Wait:
 
 
 @dataclass(frozen=True)
-class Rest:
-    """Nothing to do until somebody wakes the run."""
+class Idle:
+    """Nothing to do until the run is woken."""
 
 
 Decision = (
     Reconcile
-    | Begin
-    | CountBefore
-    | AskAgreement
+    | BeginStep
+    | CountBaselineRows
+    | RequestApproval
     | PassGate
     | Send
-    | Prove
+    | Verify
     | Fail
-    | AskPerson
-    | PutBack
+    | AskOperator
+    | Undo
     | StartCompensation
-    | ProveUndone
+    | VerifyUndo
     | Finish
     | Wait
-    | Rest
+    | Idle
 )

@@ -1,4 +1,4 @@
-"""Looks again at what a finished run has changed, and records where it is different now."""
+"""Drift detection: observes what a recently finished run changed and records any later difference."""
 
 from __future__ import annotations
 
@@ -10,73 +10,86 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from apps.accounts import attempt_counter
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Attempt, Rollback
-from apps.rollbacks.planning.approved_plan import PlannedStep, sending, steps_of
-from apps.rollbacks.states import EFFECTIVE, FINAL
-from apps.timeline.audit_log import SYSTEM, record
+from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
+from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
-from rollback_portal.sdk.contract import IdempotencyClass, Observation, ProviderError, Seen
+from rollback_portal.sdk.contract import IdempotencyClass, Observation, ObservedState, ProviderError
 
 logger = logging.getLogger(__name__)
 
-WATCHED_FOR = timedelta(minutes=10)
-LOOKED_AT_EVERY = timedelta(seconds=25)  # a little shorter than between two rounds of one worker
+WATCH_PERIOD = timedelta(minutes=10)
+MIN_POLL_INTERVAL = timedelta(seconds=25)  # just below one worker's task interval
 RELATED = ("plan", "incident", "environment", "target", "service", "organisation")
 
 
-def watch_finished() -> int:
-    """Look at every run that ended in the last ten minutes, unless another worker has just looked.
+def check_finished_runs() -> int:
+    """Check every run that ended in the last ten minutes, unless another worker has just checked it.
 
-    Returns how many changes were told.
+    Returns the number of drift events recorded.
     """
-    ended = Rollback.objects.filter(state__in=sorted(FINAL), finished_at__gt=Now() - WATCHED_FOR)
-    rows = ended.filter(first_call_at__isnull=False).last_there().select_related(*RELATED)
-    return sum(_watch(one) for one in rows if attempt_counter.is_first(f"finished-run:{one.pk}", LOOKED_AT_EVERY))
-
-
-def _watch(rollback: Rollback) -> int:
-    changed = Attempt.objects.filter(
-        rollback=rollback, kind="apply", state__in=sorted(EFFECTIVE), step__compensated=False
+    recently_finished = Rollback.objects.filter(state__in=sorted(FINAL_STATES), finished_at__gt=Now() - WATCH_PERIOD)
+    runs = recently_finished.filter(first_call_at__isnull=False).latest_per_environment().select_related(*RELATED)
+    return sum(
+        _check_run(run) for run in runs if attempt_counter.claim_first(f"finished-run:{run.pk}", MIN_POLL_INTERVAL)
     )
-    planned, told = steps_of(rollback), 0
-    for position, part in changed.values_list("position", "part"):
-        step = planned[position]
-        # Only a state that lasts can be compared later: a message is an event that is over, and what was turned on for
-        # the time of the run is off again.
-        if step.action.idempotency_class is not IdempotencyClass.ABSOLUTE or "turns_on" in step.said:
+
+
+def _check_run(rollback: Rollback) -> int:
+    applied_attempts = Attempt.objects.filter(
+        rollback=rollback, kind="apply", state__in=sorted(APPLIED_STATES), step__compensated=False
+    )
+    planned_steps, drift_count = load_planned_steps(rollback), 0
+    for position, part in applied_attempts.values_list("position", "part"):
+        step = planned_steps[position]
+        # Only lasting state can be compared later. A message is a one-off event, and a toggle that was turned on for
+        # the duration of the run is off again.
+        if step.action.idempotency_class is not IdempotencyClass.ABSOLUTE or "turns_on" in step.spec:
             continue
-        seen = _look(rollback, step, part)
-        if seen and seen.seen is Seen.OTHER and not seen.under_way:
-            told += _tell(rollback, position, part, seen.summary)
-    return told
+        observation = _observe_part(rollback, step, part)
+        if observation and observation.seen is ObservedState.OTHER and not observation.in_progress:
+            drift_count += _record_drift(rollback, position, part, observation.summary)
+    return drift_count
 
 
-def _look(rollback: Rollback, step: PlannedStep, part: str) -> Observation | None:
-    tries = Attempt.objects.filter(rollback=rollback, position=step.position, kind="apply", part=part)
-    who = sending(rollback, step, part, "apply", "observation", tries=tries.order_by("number"))
+def _observe_part(rollback: Rollback, step: PlannedStep, part: str) -> Observation | None:
+    attempts = Attempt.objects.filter(rollback=rollback, position=step.position, kind="apply", part=part)
+    attempt_context = build_attempt_context(
+        rollback, step, part, "apply", "observation", earlier_attempts=attempts.order_by("number")
+    )
     try:
-        return step.provider.observe(step.access_to_read(rollback), step.call(part), who)
-    except (ProviderError, SealBroken, KeysMissing, ObjectDoesNotExist) as unreadable:
-        logger.info("%s cannot be looked at after its end: %s", rollback.reference, unreadable)
+        return step.provider.observe(step.get_read_access(rollback), step.build_call(part), attempt_context)
+    except (ProviderError, DecryptionError, EncryptionKeysError, ObjectDoesNotExist) as error:
+        logger.info("%s cannot be looked at after its end: %s", rollback.reference, error)
         return None
 
 
 @transaction.atomic
-def _tell(rollback: Rollback, position: int, part: str, summary: str) -> int:
-    """Record it once for each part; the row's lock keeps two workers from telling it twice."""
+def _record_drift(rollback: Rollback, position: int, part: str, summary: str) -> int:
+    """Record drift once per part and return 1 if recorded. The row lock prevents duplicates between workers."""
     lock(rollback)
-    known = Event.objects.filter(
-        organisation_id=rollback.organisation_id, kind=events.DRIFTED.name, subject_id=str(rollback.pk),
-        details__position=position, details__part=part,
-    )  # fmt: skip
-    if known.exists():
+    existing_events = Event.objects.filter(
+        organisation_id=rollback.organisation_id,
+        kind=events.DRIFTED.name,
+        subject_id=str(rollback.pk),
+        details__position=position,
+        details__part=part,
+    )
+    if existing_events.exists():
         return 0
-    record(
-        events.DRIFTED, rollback, by=SYSTEM, incident=rollback.incident_id, title=run_end.title(rollback),
-        position=position, part=part, message=summary,
-    )  # fmt: skip
+    record_event(
+        events.DRIFTED,
+        rollback,
+        by=SYSTEM,
+        incident=rollback.incident_id,
+        title=run_end.get_title(rollback),
+        position=position,
+        part=part,
+        message=summary,
+    )
     return 1

@@ -1,8 +1,8 @@
-"""Refuses to work with other keys than those that this database is used with.
+"""Rejects a process whose keys differ from those that this database is used with.
 
-Each machine can make keys of its own, and everything then looks well. But people are signed out from page to page, and
-credentials that were entered at one machine cannot be opened at the other. So the database keeps fingerprints of the
-keys, never the keys, and whoever comes with others is told what to bring.
+Each machine can generate separate keys and appear healthy, but users would be signed out between requests, and
+credentials entered on one machine could not be decrypted on another. The database therefore stores key fingerprints,
+never the keys, and a mismatch raises an error that explains what to copy.
 """
 
 from __future__ import annotations
@@ -17,95 +17,98 @@ from apps.providers.connections import credentials
 from apps.rollbacks.models import KnownKeys
 
 
-class OtherKeys(Exception):
-    """This process has other keys than the database is used with; the text is for people."""
+class KeyMismatchError(Exception):
+    """This process's keys differ from the database's. The message is shown to the operator."""
 
 
 @dataclass(frozen=True)
-class Keys:
-    """What must be equal in every process: two secrets by their fingerprints, and the name that cookies carry."""
+class KeyFingerprints:
+    """What every process must share: the fingerprints of two secrets, and the instance name used in cookies."""
 
     secret_key: str
-    encryption_keys: list[str]  # the newest first
+    encryption_keys: list[str]  # latest first
     instance: str
 
 
-def make_known(*, cookies: bool = False) -> str:
-    """Compare our keys with the known ones, and return the name that cookies carry. Raises OtherKeys.
+def register_keys(*, check_instance: bool = False) -> str:
+    """Check the local keys against the stored ones and return the instance name. Raises `KeyMismatchError`.
 
-    Who comes first decides. A new key that was put before a known one becomes known. `cookies`: that name as well.
+    The first process to call this stores its keys. A new encryption key listed before a known one is added.
+    `check_instance` also compares the instance name.
     """
-    ours = _ours()
-    known, _ = KnownKeys.objects.get_or_create(pk=1, defaults=asdict(ours))
-    _compare(ours, known, cookies=cookies)
-    newest = ours.encryption_keys[:1]
-    if newest and newest[0] not in known.encryption_keys:
-        before = KnownKeys.objects.filter(pk=1, encryption_keys=known.encryption_keys)
-        before.update(encryption_keys=[*newest, *known.encryption_keys])
-    return str(known.instance)
+    local = _get_local_fingerprints()
+    stored, _ = KnownKeys.objects.get_or_create(pk=1, defaults=asdict(local))
+    _require_match(local, stored, check_instance=check_instance)
+    latest = local.encryption_keys[:1]
+    if latest and latest[0] not in stored.encryption_keys:
+        unchanged_row = KnownKeys.objects.filter(pk=1, encryption_keys=stored.encryption_keys)
+        unchanged_row.update(encryption_keys=[*latest, *stored.encryption_keys])
+    return str(stored.instance)
 
 
-def demand(*, cookies: bool = False, using: str = "default") -> None:
-    """Compare our keys with the known ones, where there are any, and write nothing. Raises OtherKeys."""
-    if known := KnownKeys.objects.using(using).filter(pk=1).first():
-        _compare(_ours(), known, cookies=cookies)
+def require_matching_keys(*, check_instance: bool = False, using: str = "default") -> None:
+    """Check the local keys against the stored ones, if any, without writing. Raises `KeyMismatchError`."""
+    if stored := KnownKeys.objects.using(using).filter(pk=1).first():
+        _require_match(_get_local_fingerprints(), stored, check_instance=check_instance)
 
 
-def _compare(ours: Keys, known: KnownKeys, *, cookies: bool) -> None:
-    if other := differing(ours, Keys(known.secret_key, known.encryption_keys, known.instance)):
-        raise OtherKeys(_sentence(other))
-    if cookies and ours.instance != known.instance:
-        raise OtherKeys(
-            f"PORTAL_INSTANCE is {ours.instance} here and {known.instance} at the others that use this database, so "
-            f"people would be signed out from page to page. Start with PORTAL_INSTANCE={known.instance}."
+def _require_match(local: KeyFingerprints, stored: KnownKeys, *, check_instance: bool) -> None:
+    if mismatches := list_mismatches(
+        local, KeyFingerprints(stored.secret_key, stored.encryption_keys, stored.instance)
+    ):
+        raise KeyMismatchError(_format_mismatch(mismatches))
+    if check_instance and local.instance != stored.instance:
+        raise KeyMismatchError(
+            f"PORTAL_INSTANCE is {local.instance} here and {stored.instance} at the others that use this database, so "
+            f"people would be signed out from page to page. Start with PORTAL_INSTANCE={stored.instance}."
         )
 
 
-def renew() -> None:
-    """Let the keys of this process be the known ones, because somebody has changed them on purpose."""
+def accept_new_keys() -> None:
+    """Replace the stored fingerprints with this process's, after a deliberate key change."""
     try:
-        make_known()
-    except OtherKeys:
-        KnownKeys.objects.filter(pk=1).update(**asdict(_ours()))
+        register_keys()
+    except KeyMismatchError:
+        KnownKeys.objects.filter(pk=1).update(**asdict(_get_local_fingerprints()))
 
 
-def known_name() -> str:
-    """Return the name that the cookies of this database carry; ours where it knows none yet."""
+def get_instance_name() -> str:
+    """Return the stored instance name used in cookies, or the configured one if none is stored."""
     has_table = KnownKeys._meta.db_table in connection.introspection.table_names()
-    known = KnownKeys.objects.first() if has_table else None
-    return str(known.instance if known else settings.INSTANCE)
+    stored = KnownKeys.objects.first() if has_table else None
+    return str(stored.instance if stored else settings.INSTANCE)
 
 
-def rename(instance: str) -> None:
-    """Let cookies carry another name, because the database has come from elsewhere."""
+def set_instance_name(instance: str) -> None:
+    """Change the instance name used in cookies, for a database copied from another instance."""
     KnownKeys.objects.update(instance=instance)
 
 
-def differing(ours: Keys, known: Keys) -> list[str]:
-    """Return the variables that keep a process from working beside those that the database knows. Pure.
+def list_mismatches(local: KeyFingerprints, stored: KeyFingerprints) -> list[str]:
+    """Return the environment variables whose keys conflict with the stored ones. Pure function.
 
-    Whoever has the key that seals today can open what the others seal, whatever older ones they have.
+    A process that has the active encryption key can decrypt what the others encrypt, whatever older keys they have.
     """
-    sealing = known.encryption_keys[:1]
+    active_key = stored.encryption_keys[:1]
     return [
-        *(["SECRET_KEY"] if ours.secret_key != known.secret_key else []),
-        *(["ENCRYPTION_KEYS"] if not set(sealing) <= set(ours.encryption_keys) else []),
+        *(["SECRET_KEY"] if local.secret_key != stored.secret_key else []),
+        *(["ENCRYPTION_KEYS"] if not set(active_key) <= set(local.encryption_keys) else []),
     ]
 
 
-def _ours() -> Keys:
-    secret = salted_hmac("known keys", "", secret=settings.SECRET_KEY, algorithm="sha256").hexdigest()
-    return Keys(secret, credentials.fingerprints(), settings.INSTANCE)
+def _get_local_fingerprints() -> KeyFingerprints:
+    secret_fingerprint = salted_hmac("known keys", "", secret=settings.SECRET_KEY, algorithm="sha256").hexdigest()
+    return KeyFingerprints(secret_fingerprint, credentials.list_key_fingerprints(), settings.INSTANCE)
 
 
-def _sentence(other: list[str]) -> str:
-    harm = {
+def _format_mismatch(mismatches: list[str]) -> str:
+    consequences = {
         "SECRET_KEY": "people would be signed out from page to page",
         "ENCRYPTION_KEYS": "stored credentials could not be opened",
     }
-    follows = " and ".join(harm[name] for name in other)
+    consequence_text = " and ".join(consequences[name] for name in mismatches)
     return (
-        f"This database is used with another {' and other '.join(other)}: {follows}. "
+        f"This database is used with another {' and other '.join(mismatches)}: {consequence_text}. "
         "Bring them over from the machine that was there first: copy `keys` in its data directory to "
         f"{settings.DATA_DIR / 'keys'}, or set the same variables. If they were changed on purpose, run "
         f"`{settings.CALLED('portal prepare --new-keys')}` once, and bring them to every other machine."

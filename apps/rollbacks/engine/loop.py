@@ -1,8 +1,7 @@
-"""Advances a rollback as far as possible now: take the lease, decide, do one thing, repeat.
+"""Advances a run as far as currently possible: acquire the lease, decide, execute one decision, repeat.
 
-`advance` is the main function of the engine. Hints, the workers' poll and recovery after a crash all call it; twice
-does no harm. Where a run must wait, it gives the lease back and sets the time to come again; it never sleeps while
-it holds a lease.
+`advance` is the engine's entry point. Hints, worker polling and crash recovery all call it, and it is idempotent. When
+a run must wait, it releases the lease and sets the next wake time; it never sleeps while holding a lease.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from uuid import UUID
 from django.conf import settings
 from django.db import DatabaseError, DataError, connection
 
-from apps.providers.connections.credentials import SealBroken
+from apps.providers.connections.credentials import DecryptionError
 from apps.rollbacks.engine import (
     admission,
     approved_credentials,
@@ -29,204 +28,206 @@ from apps.rollbacks.engine import (
     verifier,
 )
 from apps.rollbacks.engine.decisions import (
-    AskAgreement,
-    AskPerson,
-    Begin,
-    CountBefore,
+    AskOperator,
+    BeginStep,
+    CountBaselineRows,
     Decision,
     Fail,
     Finish,
+    Idle,
     PassGate,
-    Prove,
-    ProveUndone,
-    PutBack,
     Reconcile,
-    Rest,
+    RequestApproval,
     Send,
     StartCompensation,
+    Undo,
+    Verify,
+    VerifyUndo,
     Wait,
 )
-from apps.rollbacks.engine.scheduler import decide, go_on_without
+from apps.rollbacks.engine.scheduler import decide, fail_if_optional
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLost, acquire, fenced, release
-from apps.rollbacks.lease.leased_run import HeldRun
-from apps.rollbacks.lease.optimistic_writes import LookAgain
+from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLostError, acquire, fenced, release
+from apps.rollbacks.lease.leased_run import LeasedRun
+from apps.rollbacks.lease.optimistic_writes import StaleStateError
 from apps.rollbacks.models import Attempt
-from apps.rollbacks.states import OPEN, RollbackState
+from apps.rollbacks.states import OPEN_ATTEMPT_STATES, RollbackState
 from apps.rollbacks.verification import row_counts
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 from rollback_portal.sdk.contract import ProviderError
 
 logger = logging.getLogger(__name__)
 
 
-AT_ONCE = 0.0
+NO_DELAY = 0.0
 
 
-FROZEN_SECONDS = 2.0
+FREEZE_POLL_SECONDS = 2.0
 
 
-TROUBLE_SECONDS = 5.0
+ERROR_RETRY_SECONDS = 5.0
 
 
-TURN_SECONDS = 2.0  # until a run that waits for another one looks whether that has ended
+QUEUE_POLL_SECONDS = 2.0  # poll interval while waiting for another run to end
 
 
-MOVED_SECONDS = 0.2
+CONFLICT_RETRY_SECONDS = 0.2
 
 
-this_process_ends = threading.Event()  # then another worker goes on after the step
+shutting_down = threading.Event()  # another worker resumes the run
 
 
-class Stop(Exception):
-    """Give the lease back. `wake_in` is in seconds; None: only somebody's deed wakes the run."""
+class StopAdvancing(Exception):
+    """Control flow: release the lease. `wake_in` is in seconds; None means that only a user action wakes the run."""
 
     def __init__(self, wake_in: float | None) -> None:
         self.wake_in = wake_in
 
 
 def advance(rollback_id: UUID) -> bool:
-    """Do whatever can be done now for this rollback. Returns False when somebody else is at it or nothing is to do.
+    """Do all work that is currently possible for this run. Return False if its lease cannot be acquired.
 
-    Never raises for what the outside or another worker does; the row says how it stands.
+    Provider failures and races with other workers never raise; the run's row reflects the result.
     """
     lease = acquire(rollback_id)
     if lease is None:
         return False
     failpoint("leased")
-    wake_in: float | None = TROUBLE_SECONDS
+    wake_in: float | None = ERROR_RETRY_SECONDS
     try:
-        with Heartbeat(lease) as heart, HeldRun(lease, heart) as held:
-            while not this_process_ends.is_set():
-                with suppress(LookAgain):
-                    _one_thing(held)
-            wake_in = AT_ONCE
-    except Stop as stop:
+        with Heartbeat(lease) as heartbeat, LeasedRun(lease, heartbeat) as leased_run:
+            while not shutting_down.is_set():
+                with suppress(StaleStateError):
+                    _advance_once(leased_run)
+            wake_in = NO_DELAY
+    except StopAdvancing as stop:
         wake_in = stop.wake_in
-    except (LeaseLost, attempts.CannotTell):
+    except (LeaseLostError, attempts.CommitUnknownError):
         return True
-    except LookAgain:
-        wake_in = AT_ONCE
-    except Refused as moved:
-        # A person moved the run between our look and our write: look again, with nothing of the old look kept.
-        logger.info("%s moved on while it was advanced: %s", rollback_id, moved)
-        wake_in = MOVED_SECONDS
-    except Exception as unforeseen:
-        # What Postgres cannot store it would refuse for ever; everything else goes on where the row stands.
-        if isinstance(unforeseen, DatabaseError) and not isinstance(unforeseen, DataError):
-            log_database_error(logger, unforeseen, f"Advancing rollback {rollback_id}")
+    except StaleStateError:
+        wake_in = NO_DELAY
+    except ApplicationError as conflict:
+        # A user changed the run between our read and our write. Retry without any cached state.
+        logger.info("%s moved on while it was advanced: %s", rollback_id, conflict)
+        wake_in = CONFLICT_RETRY_SECONDS
+    except Exception as error:
+        # A DataError would recur on every retry. After other database errors, recovery resumes from the stored state.
+        if isinstance(error, DatabaseError) and not isinstance(error, DataError):
+            log_database_error(logger, error, f"Advancing rollback {rollback_id}")
             connection.close()
             return True
-        if is_shortage(unforeseen):
-            connection.close()  # a question to Postgres may have been cut short
-            logger.warning("%s waits %s s: this machine is exhausted (%s).", rollback_id, TROUBLE_SECONDS, unforeseen)
+        if is_resource_exhaustion(error):
+            connection.close()  # a query may have been interrupted
+            logger.warning("%s waits %s s: this machine is exhausted (%s).", rollback_id, ERROR_RETRY_SECONDS, error)
         else:
             logger.exception("Advancing %s met something unforeseen; a person is asked.", rollback_id)
             try:
-                wake_in = _ask_about(lease, unforeseen)
-            except LeaseLost:
+                wake_in = _escalate_internal_error(lease, error)
+            except LeaseLostError:
                 return True
     release(lease, wake_in)
     failpoint("released")
     return True
 
 
-def _ask_about(lease: Lease, unforeseen: Exception) -> float | None:
-    """Never stuck silently: say on the page that the portal itself failed. Returns when to look again, in seconds.
+def _escalate_internal_error(lease: Lease, error: Exception) -> float | None:
+    """Show an internal error on the run so that it is never stuck silently. Return the retry delay in seconds.
 
-    Only a run that waits for a person rests. An attempt that is still open is cleared up first, so such a run is looked
-    at again even then; and one that has not begun yet has no step to ask about, so it is tried again.
+    Returns None only if the run now waits for an operator and has no open attempt to reconcile. A run that has not
+    started has no step to escalate, so it is retried.
     """
-    what = str(unforeseen) if isinstance(unforeseen, ProviderError | SealBroken) else type(unforeseen).__name__
+    error_text = str(error) if isinstance(error, ProviderError | DecryptionError) else type(error).__name__
     with fenced(lease) as run:
         if run.state in {RollbackState.RUNNING, RollbackState.CANCELLING}:
-            reason = f"The portal could not continue: {what}. The run is stopped until somebody decides."
-            run_end.put_question(run, run_end.step_to_ask_about(run), reason)
-        rests = run.state == RollbackState.NEEDS_OPERATOR
-    is_open = Attempt.objects.filter(rollback=lease.rollback_id, state__in=sorted(OPEN)).exists()
-    return None if rests and not is_open else TROUBLE_SECONDS
+            reason = f"The portal could not continue: {error_text}. The run is stopped until somebody decides."
+            run_end.mark_needs_operator(run, run_end.get_current_step(run), reason)
+        needs_operator = run.state == RollbackState.NEEDS_OPERATOR
+    has_open_attempt = Attempt.objects.filter(
+        rollback=lease.rollback_id, state__in=sorted(OPEN_ATTEMPT_STATES)
+    ).exists()
+    return None if needs_operator and not has_open_attempt else ERROR_RETRY_SECONDS
 
 
-def _one_thing(held: HeldRun) -> None:
-    held.heart.phase(settings.ENGINE_CALL_SECONDS + 10)
-    now = held.look()
-    run = held.rollback
+def _advance_once(leased_run: LeasedRun) -> None:
+    leased_run.heartbeat.start_phase(settings.ENGINE_CALL_SECONDS + 10)
+    now = leased_run.refresh()
+    run = leased_run.rollback
     if run.state == RollbackState.QUEUED and not run.cancel_requested:
-        if not admission.take(held):
-            raise Stop(TURN_SECONDS)
+        if not admission.try_admit(leased_run):
+            raise StopAdvancing(QUEUE_POLL_SECONDS)
         if not run.pause_requested:
-            step_start.begin_run(held)
+            step_start.begin_run(leased_run)
             return
-    _carry_out(decide(held.view(), now), held)
+    _execute_decision(decide(leased_run.snapshot(), now), leased_run)
 
 
-def _carry_out(decision: Decision, held: HeldRun) -> None:
-    match approved_credentials.checked(held, decision):
+def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
+    match approved_credentials.guard_decision(leased_run, decision):
         case Reconcile(position):
-            _go_on(reconciler.reconcile(held, position))
-        case Begin(position):
-            step_start.begin_step(held, position)
-        case CountBefore(position):
-            row_counts.count_before(held, position)
-        case AskAgreement(position):
-            step_approvals.ask_people(held, position)
+            _stop_if_delayed(reconciler.reconcile(leased_run, position))
+        case BeginStep(position):
+            step_start.begin_step(leased_run, position)
+        case CountBaselineRows(position):
+            row_counts.take_baseline(leased_run, position)
+        case RequestApproval(position):
+            step_approvals.request_approval(leased_run, position)
         case PassGate(position):
-            step_start.pass_gate(held, position)
+            step_start.pass_gate(leased_run, position)
         case Send(position, part):
-            _guarded(held, position, part, "apply")
-        case Prove(position):
-            held.heart.phase(60)
-            _go_on(verifier.prove(held, position))
+            _send_part(leased_run, position, part, "apply")
+        case Verify(position):
+            leased_run.heartbeat.start_phase(60)
+            _stop_if_delayed(verifier.verify(leased_run, position))
         case Fail(position, message):
-            verifier.fail(held, position, message)
-        case AskPerson(position, reason):
-            run_end.ask_person(held, position, reason)
-            raise Stop(None)
-        case PutBack(position, part):
-            _guarded(held, position, part, "compensate")
-        case ProveUndone(position):
-            held.heart.phase(60)
-            _go_on(undo.prove(held, position))
+            verifier.fail_step(leased_run, position, message)
+        case AskOperator(position, reason):
+            run_end.ask_operator(leased_run, position, reason)
+            raise StopAdvancing(None)
+        case Undo(position, part):
+            _send_part(leased_run, position, part, "compensate")
+        case VerifyUndo(position):
+            leased_run.heartbeat.start_phase(60)
+            _stop_if_delayed(undo.verify(leased_run, position))
         case StartCompensation():
-            run_end.start_compensation(held)
+            run_end.start_compensation(leased_run)
         case Finish(state, reason):
-            run_end.finish(held, state, reason)
-            raise Stop(None)
+            run_end.finish(leased_run, state, reason)
+            raise StopAdvancing(None)
         case Wait(until):
-            raise Stop(max(0.2, (until - database_now()).total_seconds()))
-        case Rest():
-            raise Stop(None)
+            raise StopAdvancing(max(0.2, (until - database_now()).total_seconds()))
+        case Idle():
+            raise StopAdvancing(None)
 
 
-def _go_on(seconds: float) -> None:
-    if seconds > AT_ONCE:
-        raise Stop(seconds)
+def _stop_if_delayed(delay_seconds: float) -> None:
+    if delay_seconds > NO_DELAY:
+        raise StopAdvancing(delay_seconds)
 
 
-def _guarded(held: HeldRun, position: int, part: str, kind: str) -> None:
+def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> None:
     try:
         if kind == "apply":
-            attempts.look_then_send(held, position, part)
+            attempts.observe_and_send(leased_run, position, part)
         else:
-            attempts.attempt_once(held, position, part, kind)
-    except attempts.Drifted as drift:
-        _carry_out(go_on_without(held.steps[position], AskPerson(position, str(drift))), held)
-    except attempts.Frozen:
-        run_end.hold_for_freeze(held)
-        raise Stop(FROZEN_SECONDS)
-    except attempts.Gone:
-        return  # a pause, a cancellation: the next look at the rows decides
+            attempts.send_attempt(leased_run, position, part, kind)
+    except attempts.DriftError as drift:
+        _execute_decision(fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift))), leased_run)
+    except attempts.FrozenError:
+        run_end.record_blocked_by_freeze(leased_run)
+        raise StopAdvancing(FREEZE_POLL_SECONDS)
+    except attempts.RunStateChangedError:
+        return  # paused or cancelled; the next read decides
 
 
-PASSING = {
+RESOURCE_ERRNOS = {
     errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EAGAIN, errno.ENOBUFS, errno.ENOSPC, errno.EDQUOT, errno.EFBIG
 }  # fmt: skip
 
 
-def is_shortage(error: BaseException) -> bool:
-    """Say whether an error only means that there are no handles, threads, memory or disk left at the moment."""
+def is_resource_exhaustion(error: BaseException) -> bool:
+    """Return True if the error is a temporary lack of file descriptors, threads, memory or disk space."""
     if isinstance(error, OSError):
-        return error.errno in PASSING
+        return error.errno in RESOURCE_ERRNOS
     return isinstance(error, MemoryError) or (isinstance(error, RuntimeError) and "start new thread" in str(error))

@@ -1,7 +1,7 @@
-"""Stops everything when the database turns out to be an older copy: a restored backup, or a standby that took over.
+"""Halts all runs if the database turns out to be an older copy: a restored backup or a promoted standby.
 
-What was sent after that copy was made is missing from it. So rollbacks are frozen everywhere, and every run under way
-becomes a question for a person.
+Requests sent after the copy was made are missing from it. Rollbacks are therefore frozen everywhere, and every run in
+progress is escalated to an operator.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ from apps.timeline.audit_log import SYSTEM
 
 logger = logging.getLogger(__name__)
 
-REASON = (
+RESTORE_MESSAGE = (
     "The database was restored or taken over ({before} → {now}), so it may not know of everything that was sent. "
     "Compare the providers and the anchors with what stands here, then allow rollbacks again."
 )
-BEHIND = " behind its anchors "
-GROUND = """SELECT (SELECT system_identifier FROM pg_control_system())::text
+ANCHOR_GAP_SEPARATOR = " behind its anchors "
+CLUSTER_IDENTITY_SQL = """SELECT (SELECT system_identifier FROM pg_control_system())::text
                    || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8)"""
 # A file-level snapshot keeps the system id and the timeline, but has another start time. A recreated database has
 # another OID. In both cases only the anchors can show that data is missing.
-SERVER_IDENTITY = f"""SELECT ({GROUND}), pg_postmaster_start_time(), oid
+SERVER_IDENTITY = f"""SELECT ({CLUSTER_IDENTITY_SQL}), pg_postmaster_start_time(), oid
                         FROM pg_database WHERE datname = current_database()"""  # nosec B608 # constants only
 
 
@@ -76,73 +76,76 @@ class ConnectionGuard:
         with self._lock:  # other threads wait here until the freeze is committed
             if identity != self._verified_identity:
                 self._verified_identity = None
-                if not hold_after_restore():
+                if not halt_if_restored():
                     return False
                 self._verified_identity = identity
         return True
 
 
-def hold_after_restore() -> bool:
-    """Compare what the database stands on with what it last stood on, and hold everything if it is an older copy.
+def halt_if_restored() -> bool:
+    """Compare the database's identity with the stored one, and halt all runs if it is an older copy.
 
-    Returns False while the anchors cannot be read. Then the cluster and its timeline alone were compared: a broken disk
-    stops no rollback, and the next call compares the rest.
-    Safe to repeat and to do at the same time: what was begun and not finished is done again by the next worker.
+    Returns False if the anchors cannot be read. Only the cluster and its timeline are compared then, so that a broken
+    disk blocks no rollback; the next call checks the anchors.
+
+    Idempotent and safe to run concurrently: the next worker repeats an interrupted call.
     """
-    cluster = _cluster()
-    ground, _ = Ground.objects.get_or_create(pk=1, defaults={"stands_on": cluster})
-    before, _, known_behind = ground.stands_on.partition(BEHIND)
+    cluster = _get_cluster_identity()
+    stored, _ = Ground.objects.get_or_create(pk=1, defaults={"stands_on": cluster})
+    previous_cluster, _, known_gap = stored.stands_on.partition(ANCHOR_GAP_SEPARATOR)
     try:
-        behind, is_compared = _behind(), True
-    except OSError:  # the chore that writes anchors says so in the log, and doctor does
-        behind, is_compared = known_behind if cluster == before else "", False
-    now = cluster + (BEHIND + behind if behind else "")
-    if now != ground.stands_on:
-        if behind or cluster != before:
-            _hold(REASON.format(before=ground.stands_on, now=now))
-        Ground.objects.filter(pk=1, stands_on=ground.stands_on).update(stands_on=now)
-    return is_compared
+        anchor_gap, anchors_checked = _hash_missing_anchors(), True
+    except OSError:  # reported by the anchor task's log and by doctor
+        anchor_gap, anchors_checked = known_gap if cluster == previous_cluster else "", False
+    identity = cluster + (ANCHOR_GAP_SEPARATOR + anchor_gap if anchor_gap else "")
+    if identity != stored.stands_on:
+        if anchor_gap or cluster != previous_cluster:
+            _halt_all_runs(RESTORE_MESSAGE.format(before=stored.stands_on, now=identity))
+        Ground.objects.filter(pk=1, stands_on=stored.stands_on).update(stands_on=identity)
+    return anchors_checked
 
 
-def hold_as_copy(of: str) -> None:
-    """Hold everything in a database that is known to be a copy, which a worker might not tell from the original."""
-    if not Freeze.objects.active().filter(reason__startswith=REASON.partition("(")[0]).exists():
-        Ground.objects.update_or_create(pk=1, defaults={"stands_on": of})
-        hold_after_restore()
+def halt_as_copy(source: str) -> None:
+    """Halt all runs in a database known to be a copy, which a worker might not distinguish from the original."""
+    if not Freeze.objects.active().filter(reason__startswith=RESTORE_MESSAGE.partition("(")[0]).exists():
+        Ground.objects.update_or_create(pk=1, defaults={"stands_on": source})
+        halt_if_restored()
 
 
-def _cluster() -> str:
-    """The cluster's identity, and its timeline, which grows with each recovery."""
+def _get_cluster_identity() -> str:
+    """Return the cluster's system identifier and its timeline ID, which increases with each recovery."""
     with connection.cursor() as cursor:
-        cursor.execute(GROUND)
+        cursor.execute(CLUSTER_IDENTITY_SQL)
         return str(cursor.fetchone()[0])
 
 
-def _behind() -> str:
-    """A short text for the anchors that the database does not have, empty when it has all. Raises OSError."""
-    newest = sorted(writer.newest_anchors().items())
-    missing = "".join(f" {organisation}:{a.seq}" for organisation, a in newest if not writer.lies_on_chain(a))
+def _hash_missing_anchors() -> str:
+    """Return a short digest of the anchors missing from the database, or "" if none are. Raises OSError."""
+    latest_anchors = sorted(writer.read_latest_anchors().items())
+    missing = "".join(
+        f" {organisation}:{anchor.seq}" for organisation, anchor in latest_anchors if not writer.matches_chain(anchor)
+    )
     return hashlib.sha256(missing.encode()).hexdigest()[:12] if missing else ""
 
 
-def _hold(reason: str) -> None:
+def _halt_all_runs(reason: str) -> None:
     logger.error(reason)
-    # Looked up first: whatever people resume once they have seen the freeze is not asked about again.
-    under_way = list(Rollback.objects.filter(state__in=[RollbackState.RUNNING, RollbackState.CANCELLING]))
-    _freeze(reason)
-    for rollback in under_way:
-        _ask(rollback, reason)
+    # Query before freezing, so that a run resumed in response to the freeze is not escalated again.
+    running_runs = list(Rollback.objects.filter(state__in=[RollbackState.RUNNING, RollbackState.CANCELLING]))
+    _freeze_all_organisations(reason)
+    for rollback in running_runs:
+        _escalate_run(rollback, reason)
 
 
-def _freeze(reason: str) -> None:
-    done = Freeze.objects.active().filter(reason=reason).values("organisation_id")
-    anybody = Organisation.objects.exclude(pk__in=done).order_by("pk").first()
-    if anybody:
-        freeze_all(anybody, by=SYSTEM, stops="rollbacks", reason=reason)
+def _freeze_all_organisations(reason: str) -> None:
+    frozen_ids = Freeze.objects.active().filter(reason=reason).values("organisation_id")
+    organisation = Organisation.objects.exclude(pk__in=frozen_ids).order_by("pk").first()
+    if organisation:
+        freeze_all(organisation, by=SYSTEM, stops="rollbacks", reason=reason)
 
 
 @transaction.atomic
-def _ask(rollback: Rollback, reason: str) -> None:
+def _escalate_run(rollback: Rollback, reason: str) -> None:
     rollback = lock(rollback)
     if rollback.state in {RollbackState.RUNNING, RollbackState.CANCELLING}:
-        run_end.put_question(rollback, run_end.step_to_ask_about(rollback), reason)
+        run_end.mark_needs_operator(rollback, run_end.get_current_step(rollback), reason)

@@ -1,169 +1,185 @@
-"""Ends or halts a run: finished, held by a freeze, putting back what it changed, or with a question for a person."""
+"""Ends or halts a run: finished, blocked by a freeze, compensating, or waiting for an operator."""
 
 from __future__ import annotations
 
 import json
 
 from apps.deployments.models import FreezeSwitch
-from apps.deployments.production.host import host_of
+from apps.deployments.production.host import get_hosting_connection
 from apps.incidents import lifecycle as incidents
 from apps.rollbacks import checklists, events
 from apps.rollbacks.changes import describe_failure, get_changes, summarize
-from apps.rollbacks.effects import standing_of
+from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.frozen_elsewhere import held_steps
-from apps.rollbacks.states import EFFECTIVE, FINAL, RollbackState, StepState
-from apps.rollbacks.transitions import move, move_step
+from apps.rollbacks.planning.shared_freezes import list_frozen_steps
+from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES, RollbackState, StepState
+from apps.rollbacks.transitions import transition_run, transition_step
 from apps.rollbacks.verification import follow_up_checks
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 
 
-def title(rollback: Rollback) -> str:
-    """Return what a run does, as people were asked about it: "Roll back portal to v2.30.4"."""
+def get_title(rollback: Rollback) -> str:
+    """Return the title of the run's approval request, such as "Roll back portal to v2.30.4"."""
     return rollback.question.title
 
 
-def ask_person(held: HeldRun, position: int, reason: str) -> None:
-    """Stop with a question that only a person can answer. Nothing more is sent meanwhile."""
-    with held.as_decided() as run:
-        put_question(run, held.steps[position], reason)
+def ask_operator(leased_run: LeasedRun, position: int, reason: str) -> None:
+    """Stop the run for an operator's decision. Nothing is sent until then."""
+    with leased_run.fenced_if_unchanged() as run:
+        mark_needs_operator(run, leased_run.steps[position], reason)
 
 
-def put_question(run: Rollback, step: Step, reason: str) -> None:
-    """Write that only a person can say how a step goes on. The caller holds the fenced transaction."""
+def mark_needs_operator(run: Rollback, step: Step, reason: str) -> None:
+    """Move the run to `needs_operator` at this step. Call inside the fenced transaction."""
     if step.state in {StepState.RUNNING, StepState.VERIFYING} and step.kind != "human":
-        move_step(step, StepState.UNKNOWN, message=reason)
-    move(run, RollbackState.NEEDS_OPERATOR, reason=reason)
-    record(
-        events.NEEDS_OPERATOR, run, by=SYSTEM, incident=run.incident_id, title=title(run), reason=reason,
+        transition_step(step, StepState.UNKNOWN, message=reason)
+    transition_run(run, RollbackState.NEEDS_OPERATOR, reason=reason)
+    record_event(
+        events.NEEDS_OPERATOR,
+        run,
+        by=SYSTEM,
+        incident=run.incident_id,
+        title=get_title(run),
+        reason=reason,
         position=step.position,
-    )  # fmt: skip
+    )
 
 
-def step_to_ask_about(run: Rollback) -> Step:
-    """Return the step at which a run stops that cannot go on by itself: the first that is not over, else the last."""
+def get_current_step(run: Rollback) -> Step:
+    """Return the step at which a blocked run stops: the first unfinished one, or else the last."""
     steps = list(run.steps.all())
-    return next((step for step in steps if not step.is_over), steps[-1])
+    return next((step for step in steps if not step.is_finished), steps[-1])
 
 
-def hold_for_freeze(held: HeldRun) -> None:
-    """Say once that a freeze holds the run; it goes on by itself when the freeze is lifted."""
-    with held.fenced() as run:
-        newest = Event.objects.filter(
+def record_blocked_by_freeze(leased_run: LeasedRun) -> None:
+    """Record once that a freeze blocks the run. The run resumes automatically when the freeze is lifted."""
+    with leased_run.fenced() as run:
+        run_events = Event.objects.filter(
             organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk)
         ).order_by("-id")
-        said = {events.WAITS_FROZEN.name, events.WAITS_FROZEN_ELSEWHERE.name}
-        if (last := newest.first()) is not None and last.kind in said:
+        freeze_kinds = {events.BLOCKED_BY_FREEZE.name, events.BLOCKED_BY_SHARED_FREEZE.name}
+        if (last_event := run_events.first()) is not None and last_event.kind in freeze_kinds:
             return
-        switch = FreezeSwitch.objects.get(environment_id=run.environment_id)
-        if not switch.frozen and (elsewhere := held_steps(run, held.steps.values(), switch)):
-            reason = " ".join(one.because for one in elsewhere)
-            record(
-                events.WAITS_FROZEN_ELSEWHERE, run, by=SYSTEM, incident=run.incident_id, title=title(run), reason=reason
+        freeze_switch = FreezeSwitch.objects.get(environment_id=run.environment_id)
+        if not freeze_switch.frozen and (
+            frozen_steps := list_frozen_steps(run, leased_run.steps.values(), freeze_switch)
+        ):
+            reason = " ".join(frozen_step.reason for frozen_step in frozen_steps)
+            record_event(
+                events.BLOCKED_BY_SHARED_FREEZE,
+                run,
+                by=SYSTEM,
+                incident=run.incident_id,
+                title=get_title(run),
+                reason=reason,
             )
         else:
-            record(events.WAITS_FROZEN, run, by=SYSTEM, incident=run.incident_id, title=title(run))
+            record_event(events.BLOCKED_BY_FREEZE, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
 
 
-def start_compensation(held: HeldRun) -> None:
-    """From here on the run only undoes what it changed, last step first."""
-    with held.fenced() as run:
+def start_compensation(leased_run: LeasedRun) -> None:
+    """Switch the run to undoing its changes, last step first."""
+    with leased_run.fenced() as run:
         run.compensating = True
         run.save(update_fields=["compensating"])
-        record(events.COMPENSATING, run, by=SYSTEM, incident=run.incident_id, title=title(run))
+        record_event(events.COMPENSATING, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
 
 
-def finish(held: HeldRun, state: str, reason: str) -> None:
-    """Give the run its final or resting state, and say so to everything that follows from it."""
-    with held.as_decided() as run:
-        done = ""
+def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
+    """Move the run to a final or paused state and apply the side effects: events, checklists, incident state."""
+    with leased_run.fenced_if_unchanged() as run:
+        effect_summary = ""
         if state in {RollbackState.CANCELLED, RollbackState.FAILED}:
             steps = list(run.steps.prefetch_related("attempts"))
             changes = get_changes(steps, json.loads(bytes(run.plan.canonical)))
-            done = f"{summarize(changes)} {what_was_done(steps)}".strip()
+            effect_summary = f"{summarize(changes)} {describe_effects(steps)}".strip()
             if state == RollbackState.FAILED:
                 reason = describe_failure(steps, changes) or reason
         if state == RollbackState.CANCELLED:
-            reason = reason or _why(run)
+            reason = reason or _get_cancellation_reason(run)
             if run.state != RollbackState.CANCELLING:
-                move(run, RollbackState.CANCELLING)
-        reason = f"{reason} {done}".strip()
-        if state in FINAL:
-            _close_steps(held)
-        move(run, state, reason=reason)
+                transition_run(run, RollbackState.CANCELLING)
+        reason = f"{reason} {effect_summary}".strip()
+        if state in FINAL_STATES:
+            _close_running_steps(leased_run)
+        transition_run(run, state, reason=reason)
         if state in {RollbackState.SUCCEEDED, RollbackState.FAILED}:
-            checklists.keep_use(run)
+            checklists.record_playbook_use(run)
         if state == RollbackState.PAUSED:
-            record(events.PAUSED, run, by=SYSTEM, incident=run.incident_id, title=title(run), reason="")
+            record_event(events.PAUSED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), reason="")
         elif state == RollbackState.SUCCEEDED:
-            _succeeded(run)
+            _handle_success(run)
         elif state == RollbackState.CANCELLED:
-            record(events.CANCELLED, run, by=SYSTEM, incident=run.incident_id, title=title(run), summary=done)
-            _halted(run, reason)
+            record_event(
+                events.CANCELLED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), summary=effect_summary
+            )
+            _handle_halt(run, reason)
         else:
-            record(events.FAILED, run, by=SYSTEM, incident=run.incident_id, title=title(run), reason=reason)
-            _halted(run, reason)
+            record_event(events.FAILED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run), reason=reason)
+            _handle_halt(run, reason)
     failpoint("finished")
 
 
-def _close_steps(held: HeldRun) -> None:
-    """Let no step of a run that is over look as if it still ran: what had no effect waits as before it began."""
-    for step in held.steps.values():
+def _close_running_steps(leased_run: LeasedRun) -> None:
+    """Fail a running step that had some effect; return one that had none to pending."""
+    for step in leased_run.steps.values():
         if step.state != StepState.RUNNING:
             continue
-        if any(one.position == step.position and one.state in EFFECTIVE for one in held.attempts):
-            move_step(step, StepState.FAILED, message="The run ended before all of it was done.")
+        if any(
+            attempt.position == step.position and attempt.state in APPLIED_STATES for attempt in leased_run.attempts
+        ):
+            transition_step(step, StepState.FAILED, message="The run ended before all of it was done.")
         else:
-            move_step(step, StepState.PENDING, message="The run ended before it was done.")
+            transition_step(step, StepState.PENDING, message="The run ended before it was done.")
 
 
-def _succeeded(run: Rollback) -> None:
-    record(events.SUCCEEDED, run, by=SYSTEM, incident=run.incident_id, title=title(run))
-    follow_up(run)
-    follow_up_checks.open_stages(run, json.loads(bytes(run.plan.canonical)).get("verification", []))
+def _handle_success(run: Rollback) -> None:
+    record_event(events.SUCCEEDED, run, by=SYSTEM, incident=run.incident_id, title=get_title(run))
+    apply_follow_up(run)
+    follow_up_checks.create_stages(run, json.loads(bytes(run.plan.canonical)).get("verification", []))
     if run.kind == "rollback":
-        incidents.monitor(run.incident, by=SYSTEM)
+        incidents.start_monitoring(run.incident, by=SYSTEM)
 
 
-def follow_up(run: Rollback) -> None:
-    """Write what follows from a run whose changes are made: what is live now, and what people have to do."""
-    if puts_its_target_live(run):
-        served_release.tell_moved(run)
+def apply_follow_up(run: Rollback) -> None:
+    """After the run's changes are made, record the live release and open the follow-up checklists."""
+    if makes_target_live(run):
+        served_release.record_target_live(run)
     checklists.open_checklists(run, "after")
-    checklists.ask_to_write_down(run)
+    checklists.open_documentation_checklist(run)
 
 
-def puts_its_target_live(run: Rollback) -> bool:
-    """Whether the target serves once the run has succeeded: flags, caches and databases leave the release as it was.
+def makes_target_live(run: Rollback) -> bool:
+    """Return True if the target is live once the run succeeds. Flag, cache and database steps do not change it.
 
-    Where the host tells what it serves, only what was proven at the public address counts: a new build, an older
-    backend and a person's look put no target live. Elsewhere whatever could have done it counts.
+    If the hosting provider reports the live release, only steps verified at the public URL count; a new build, an older
+    backend or a manual check does not. Otherwise, any step that could change the release counts.
     """
     steps = json.loads(bytes(run.plan.canonical))["steps"]
     if run.kind != "rollback" or any(step.get("serves_traffic") for step in steps):
         return True
-    if host_of(run.environment):
+    if get_hosting_connection(run.environment):
         return False
     return any(step["kind"] == "human" or step.get("changes_release", step["kind"] == "action") for step in steps)
 
 
-def _halted(run: Rollback, reason: str) -> None:
+def _handle_halt(run: Rollback, reason: str) -> None:
     if run.steps.filter(started_at__isnull=False).exists():
-        checklists.ask_to_write_down(run)
+        checklists.open_documentation_checklist(run)
     if run.kind == "rollback":
         incidents.halt_recovery(run.incident, reason=reason, by=SYSTEM)
 
 
-def what_was_done(steps: list[Step]) -> str:
-    """Say what has become of the plan: "Done: steps 1, 2. Unclear: step 4. Not done: steps 5–7."."""
-    return " ".join(f"{what.capitalize()}: {which}." for what, which, _ in standing_of(steps).facts)
+def describe_effects(steps: list[Step]) -> str:
+    """Summarise the run's effects: "Done: steps 1, 2. Unclear: step 4. Not done: steps 5–7."."""
+    return " ".join(f"{label.capitalize()}: {steps_text}." for label, steps_text, _ in summarise_effects(steps).facts)
 
 
-def _why(run: Rollback) -> str:
-    """What the person who cancelled gave as the reason, as a sentence."""
-    said = Rollback.objects.values_list("reason", flat=True).get(pk=run.pk)
-    return said if not said or said.endswith((".", "!", "?")) else f"{said}."
+def _get_cancellation_reason(run: Rollback) -> str:
+    """Return the reason given for the cancellation, as a sentence."""
+    reason = Rollback.objects.values_list("reason", flat=True).get(pk=run.pk)
+    return reason if not reason or reason.endswith((".", "!", "?")) else f"{reason}."

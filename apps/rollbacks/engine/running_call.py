@@ -1,6 +1,6 @@
-"""Watches a call that may take minutes: shows its progress, and tells it to end when it must.
+"""Supervises a long-running provider call: reports its progress and signals when it must abort.
 
-Both happen with each heartbeat of the lease, so a long call costs no thread of its own.
+Both happen on the lease heartbeat, so a long call needs no extra thread.
 """
 
 from __future__ import annotations
@@ -17,114 +17,125 @@ from django.db.models import Q
 from apps.deployments.models import FreezeSwitch
 from apps.rollbacks import events
 from apps.rollbacks.lease.lease import Heartbeat, Lease, fenced
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback
-from apps.timeline.audit_log import SYSTEM, record
-from rollback_portal.sdk.contract import Course
+from apps.timeline.audit_log import SYSTEM, record_event
+from rollback_portal.sdk.contract import CallProgress
 
-LINES_SHOWN = 3
-
-
-CANCELLED = "Its rollback was cancelled."
+MAX_PROGRESS_LINES = 3
 
 
-LOST = "This worker no longer holds its rollback."
+CANCELLED_MESSAGE = "Its rollback was cancelled."
 
 
-class FollowedCall(Course):
-    """The course of one call. `tell` and `why_end` are for its adapter, `beat` for the heart.
+LEASE_LOST_MESSAGE = "This worker no longer holds its rollback."
 
-    What `closes` is done for a cancelled run as well, so that a cancellation does not end it.
+
+class SupervisedCall(CallProgress):
+    """Tracks one call. The adapter reports progress and polls for an abort; the heartbeat calls `on_heartbeat`.
+
+    A cleanup step (`is_cleanup`) also runs for a cancelled run, so cancellation does not abort it.
     """
 
-    def __init__(self, lease: Lease, heart: Heartbeat, position: int, *, closes: bool) -> None:
-        self.lease, self.heart, self.position, self.closes = lease, heart, position, closes
-        self._newest: deque[str] = deque(maxlen=LINES_SHOWN)
-        self._has_news = self._cancelled = self._over = False
-        self._writing = threading.Lock()
+    def __init__(self, lease: Lease, heartbeat: Heartbeat, position: int, *, is_cleanup: bool) -> None:
+        self.lease, self.heartbeat, self.position, self.is_cleanup = lease, heartbeat, position, is_cleanup
+        self._latest_lines: deque[str] = deque(maxlen=MAX_PROGRESS_LINES)
+        self._dirty = self._cancelled = self._closed = False
+        self._write_lock = threading.Lock()
 
-    def tell(self, line: str) -> None:
-        """Keep a line, unless it is the newest already."""
-        if line and (not self._newest or self._newest[-1] != line):
-            self._newest.append(line)
-            self._has_news = True
+    def report(self, line: str) -> None:
+        """Store a progress line, unless it repeats the latest one."""
+        if line and (not self._latest_lines or self._latest_lines[-1] != line):
+            self._latest_lines.append(line)
+            self._dirty = True
 
-    def why_end(self) -> str:
-        """Say that it was cancelled, or that the lease runs out: whoever takes over relies on the end of this call."""
+    def get_stop_reason(self) -> str:
+        """Return why the call must abort (cancelled, or lease expiring), or "". A takeover relies on it ending."""
         if self._cancelled:
-            return CANCELLED
-        return "" if self.heart.covers(settings.ENGINE_LEASE_SECONDS / 6) else LOST
+            return CANCELLED_MESSAGE
+        return "" if self.heartbeat.covers(settings.ENGINE_LEASE_SECONDS / 6) else LEASE_LOST_MESSAGE
 
-    def beat(self) -> None:
-        """Read whether somebody has cancelled the run, and write the newest lines."""
-        with self._writing:
-            if self._over:
+    def on_heartbeat(self) -> None:
+        """Check for a cancellation and save the latest progress lines."""
+        with self._write_lock:
+            if self._closed:
                 return
-            cancelled = Rollback.objects.filter(pk=self.lease.rollback_id, cancel_requested=True)
-            self._cancelled = not self.closes and cancelled.exists()
-            if self._has_news:
-                self._has_news = False
-                self._write(list(self._newest))
+            cancelled_run = Rollback.objects.filter(pk=self.lease.rollback_id, cancel_requested=True)
+            self._cancelled = not self.is_cleanup and cancelled_run.exists()
+            if self._dirty:
+                self._dirty = False
+                self._save_progress(list(self._latest_lines))
 
-    def end(self) -> None:
-        """Write nothing more: what follows is the engine's."""
-        with self._writing:
-            self._over = True
+    def close(self) -> None:
+        """Stop writing progress. The engine makes all later writes."""
+        with self._write_lock:
+            self._closed = True
 
-    def _write(self, lines: list[str]) -> None:
+    def _save_progress(self, lines: list[str]) -> None:
         with fenced(self.lease) as run:
             run.steps.filter(position=self.position).update(proof=[{"mark": "running", "text": line} for line in lines])
-            record(
-                events.STEP_REPORTED, run, by=SYSTEM, incident=run.incident_id, position=self.position,
+            record_event(
+                events.STEP_REPORTED,
+                run,
+                by=SYSTEM,
+                incident=run.incident_id,
+                position=self.position,
                 message=lines[-1],
-            )  # fmt: skip
+            )
 
 
 @contextmanager
-def followed(held: HeldRun, position: int, seconds: float) -> Iterator[Course]:
-    """Lend the course of a call that may take `seconds`; nobody follows one that is as short as any other."""
-    if seconds <= settings.ENGINE_CALL_SECONDS:
-        yield Course()
+def supervise_call(leased_run: LeasedRun, position: int, call_seconds: float) -> Iterator[CallProgress]:
+    """Yield a progress tracker for a call. A call within the default time limit is not supervised."""
+    if call_seconds <= settings.ENGINE_CALL_SECONDS:
+        yield CallProgress()
         return
-    closes = "turns_off" in held.planned[position].said
-    course = FollowedCall(held.lease, held.heart, position, closes=closes)
-    held.heart.also = course.beat
+    is_cleanup = "turns_off" in leased_run.planned_steps[position].spec
+    progress = SupervisedCall(leased_run.lease, leased_run.heartbeat, position, is_cleanup=is_cleanup)
+    leased_run.heartbeat.on_beat = progress.on_heartbeat
     try:
-        yield course
+        yield progress
     finally:
-        held.heart.also = None
-        course.end()
+        leased_run.heartbeat.on_beat = None
+        progress.close()
 
 
-class Permission:
-    """Asked right before every mutating request: is it still allowed?
+class SendPermit:
+    """A callable that is checked right before each mutating request, and returns whether it may still be sent.
 
-    It is good for a second, so that nothing is first sent later than that after a freeze, a cancellation or a takeover.
-    `through` is the connection that changes something, by its id, since a freeze may hold that alone.
+    A confirmation is cached for a second, so no request starts later than that after a freeze, a cancellation or a
+    takeover. `connection_id` identifies the connection that makes the change, because a freeze can apply to it alone.
     """
 
     def __init__(
-        self, lease: Lease, rollback: Rollback, heart: Heartbeat, since: float, *, closes: bool, through: str
+        self,
+        lease: Lease,
+        rollback: Rollback,
+        heartbeat: Heartbeat,
+        confirmed_at: float,
+        *,
+        is_cleanup: bool,
+        through: str,
     ) -> None:
-        self.lease, self.rollback, self.heart = lease, rollback, heart
-        self.confirmed, self.closes, self.through = since, closes, through
+        self.lease, self.rollback, self.heartbeat = lease, rollback, heartbeat
+        self.confirmed_at, self.is_cleanup, self.connection_id = confirmed_at, is_cleanup, through
 
     def __call__(self) -> bool:
-        if not self.heart.covers(settings.ENGINE_LEASE_SECONDS / 6):
+        if not self.heartbeat.covers(settings.ENGINE_LEASE_SECONDS / 6):
             return False
         now = time.monotonic()
-        if now - self.confirmed <= settings.ENGINE_SEND_WITHIN_SECONDS:
+        if now - self.confirmed_at <= settings.ENGINE_SEND_WITHIN_SECONDS:
             return True
-        if not self._still_stands():
+        if not self._is_still_allowed():
             return False
-        self.confirmed = now
+        self.confirmed_at = now
         return True
 
-    def _still_stands(self) -> bool:
-        states = ["running", "cancelling"] if self.closes else ["running"]
-        run = Rollback.objects.filter(pk=self.rollback.pk, fence=self.lease.fence, state__in=states)
-        stopped = Q(frozen=True)
-        if self.through:
-            stopped |= Q(held__contains=[self.through])
-        frozen = FreezeSwitch.objects.filter(stopped, environment_id=self.rollback.environment_id)
-        return run.exists() and not frozen.exists()
+    def _is_still_allowed(self) -> bool:
+        states = ["running", "cancelling"] if self.is_cleanup else ["running"]
+        leased_runs = Rollback.objects.filter(pk=self.rollback.pk, fence=self.lease.fence, state__in=states)
+        is_blocked = Q(frozen=True)
+        if self.connection_id:
+            is_blocked |= Q(held__contains=[self.connection_id])
+        active_freezes = FreezeSwitch.objects.filter(is_blocked, environment_id=self.rollback.environment_id)
+        return leased_runs.exists() and not active_freezes.exists()

@@ -1,4 +1,4 @@
-"""Decides what to do next with a rollback. Pure: the rows as values and the time go in, one decision comes out."""
+"""Decides a run's next action. Pure functions: a snapshot of the run and the time in, one decision out."""
 
 from __future__ import annotations
 
@@ -7,32 +7,32 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from apps.rollbacks.engine.decisions import (
-    AskAgreement,
-    AskPerson,
-    Begin,
-    CountBefore,
+    AskOperator,
+    BeginStep,
+    CountBaselineRows,
     Decision,
     Fail,
     Finish,
+    Idle,
     PassGate,
-    Prove,
-    ProveUndone,
-    PutBack,
     Reconcile,
-    Rest,
+    RequestApproval,
     Send,
     StartCompensation,
+    Undo,
+    Verify,
+    VerifyUndo,
     Wait,
 )
-from apps.rollbacks.lease.snapshot import AttemptView, RunView, StepView
+from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
 from apps.rollbacks.states import (
-    EFFECTIVE,
-    FINAL,
-    MAY_HAVE_WORKED,
-    OPEN,
-    Agreement,
+    APPLIED_STATES,
+    FINAL_STATES,
+    OPEN_ATTEMPT_STATES,
+    POSSIBLY_APPLIED_STATES,
     AttemptState,
     RollbackState,
+    StepApprovalState,
     StepState,
 )
 
@@ -43,230 +43,251 @@ if TYPE_CHECKING:
 BACKOFF_SECONDS = (1.0, 2.0, 4.0, 8.0, 16.0)
 
 
-def decide(run: RunView, now: datetime) -> Decision:
-    """Return the one next thing to do. `now` is the database's clock."""
+def decide(run: RunSnapshot, now: datetime) -> Decision:
+    """Return the run's next action. `now` is the database time."""
     for step in run.steps:
         for attempts in (*step.attempts.values(), *step.put_back.values()):
-            if any(attempt.state in OPEN for attempt in attempts):
+            if any(attempt.state in OPEN_ATTEMPT_STATES for attempt in attempts):
                 return Reconcile(step.position)
-    if run.state == RollbackState.NEEDS_OPERATOR or run.state in FINAL:
-        return Rest()
+    if run.state == RollbackState.NEEDS_OPERATOR or run.state in FINAL_STATES:
+        return Idle()
     if run.cancel_requested:
-        return _cancelling(run, now)
+        return _decide_cancellation(run, now)
     if run.pause_requested or run.state == RollbackState.PAUSED:
-        return _pausing(run, now)
+        return _decide_pause(run, now)
     if run.compensating:
-        return _put_back(run, now)
-    return _forward(run, now)
+        return _decide_compensation(run, now)
+    return _decide_next_step(run, now)
 
 
-def go_on_without(step: StepView | Step, decision: Decision) -> Decision:
-    """Go on without a step that may fail, where any other would be a question for a person."""
-    if step.on_failure == "continue" and isinstance(decision, AskPerson):
+def fail_if_optional(step: StepSnapshot | Step, decision: Decision) -> Decision:
+    """Replace an operator escalation with a failure if the plan continues when this step fails."""
+    if step.on_failure == "continue" and isinstance(decision, AskOperator):
         return Fail(step.position, decision.reason)
     return decision
 
 
-def _pausing(run: RunView, now: datetime) -> Decision:
+def _decide_pause(run: RunSnapshot, now: datetime) -> Decision:
     if run.state == RollbackState.PAUSED:
-        return Rest()
-    done = Finish(RollbackState.SUCCEEDED)
-    if not run.compensating and _forward(run, now) == done:  # nothing is left that could wait
-        return done
+        return Idle()
+    success = Finish(RollbackState.SUCCEEDED)
+    if not run.compensating and _decide_next_step(run, now) == success:  # nothing is left to pause
+        return success
     for step in run.steps:
         if step.state == StepState.VERIFYING and not step.interruptible:
-            return Prove(step.position)
+            return Verify(step.position)
     return Finish(RollbackState.PAUSED)
 
 
-def _cancelling(run: RunView, now: datetime) -> Decision:
+def _decide_cancellation(run: RunSnapshot, now: datetime) -> Decision:
     for step in run.steps:
-        if step.state == StepState.VERIFYING or _is_applied(step, now):
-            return Prove(step.position)
-        if run.compensating and _is_going_back(step, now):
-            return ProveUndone(step.position)
-    return _end(run, now, Finish(RollbackState.CANCELLED))
+        if step.state == StepState.VERIFYING or _awaits_verification(step, now):
+            return Verify(step.position)
+        if run.compensating and _is_undo_pending(step, now):
+            return VerifyUndo(step.position)
+    return _finish_after_cleanup(run, now, Finish(RollbackState.CANCELLED))
 
 
-def _is_going_back(step: StepView, now: datetime) -> bool:
-    """Say whether the undoing of a step was accepted and may still show."""
-    asked = [part for part in step.parts if _has_effect(step.attempts.get(part, ()))]
-    accepted = bool(asked) and all(_has_effect(step.put_back.get(part, ())) for part in asked)
+def _is_undo_pending(step: StepSnapshot, now: datetime) -> bool:
+    """Return True if the step's undo was accepted and may still take effect."""
+    applied_parts = [part for part in step.parts if _has_effect(step.attempts.get(part, ()))]
+    accepted = bool(applied_parts) and all(_has_effect(step.put_back.get(part, ())) for part in applied_parts)
     return accepted and not step.compensated and (step.undo_until is None or now < step.undo_until)
 
 
-def _is_applied(step: StepView, now: datetime) -> bool:
-    """Say whether everything of a step was accepted that nobody has looked at yet."""
-    sent = any(attempt.state in EFFECTIVE for attempts in step.attempts.values() for attempt in attempts)
-    return step.state == StepState.RUNNING and sent and isinstance(_next_part(step, now), Prove)
+def _awaits_verification(step: StepSnapshot, now: datetime) -> bool:
+    """Return True if all parts of a running step were accepted but not yet verified."""
+    any_applied = any(attempt.state in APPLIED_STATES for attempts in step.attempts.values() for attempt in attempts)
+    return step.state == StepState.RUNNING and any_applied and isinstance(_decide_next_part(step, now), Verify)
 
 
-def _forward(run: RunView, now: datetime) -> Decision:
+def _decide_next_step(run: RunSnapshot, now: datetime) -> Decision:
     for step in run.steps:
         if step.state in (StepState.SUCCEEDED, StepState.SKIPPED):
             continue
         if step.state == StepState.FAILED:
             if step.on_failure == "continue":
                 continue
-            if step.on_failure == "compensate" and any(_to_put_back(other) for other in run.steps):
+            if step.on_failure == "compensate" and any(_needs_undo(candidate) for candidate in run.steps):
                 return StartCompensation()
-            return _end(run, now, Finish(RollbackState.FAILED, step.message))
-        return _counted_first(run, step, _with_step(step, now))
-    return _end(run, now, Finish(RollbackState.SUCCEEDED))
+            return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, step.message))
+        return _count_rows_first(run, step, _decide_for_step(step, now))
+    return _finish_after_cleanup(run, now, Finish(RollbackState.SUCCEEDED))
 
 
-def _counted_first(run: RunView, step: StepView, decision: Decision) -> Decision:
-    """Let nothing begin that may change something before everything is counted that is compared later."""
-    if isinstance(decision, Begin) and (step.kind != "check" or step.to_count):
-        counting = next((one.position for one in run.steps if one.to_count and one.state == StepState.PENDING), None)
-        return decision if counting is None else CountBefore(counting)
+def _count_rows_first(run: RunSnapshot, step: StepSnapshot, decision: Decision) -> Decision:
+    """Take all baseline row counts before starting any step that may change something."""
+    if isinstance(decision, BeginStep) and (step.kind != "check" or step.to_count):
+        count_position = next(
+            (
+                candidate.position
+                for candidate in run.steps
+                if candidate.to_count and candidate.state == StepState.PENDING
+            ),
+            None,
+        )
+        return decision if count_position is None else CountBaselineRows(count_position)
     return decision
 
 
-def _end(run: RunView, now: datetime, finish: Finish) -> Decision:
-    """End the run, but only once everything that it has turned on is off again."""
-    step = next_to_turn_off(run.steps)
+def _finish_after_cleanup(run: RunSnapshot, now: datetime, finish: Finish) -> Decision:
+    """End the run, but only after every toggle that it turned on is off again."""
+    step = find_next_cleanup_step(run.steps)
     if step is None:
         return finish
     if step.state == StepState.FAILED:
-        return AskPerson(step.position, f"“{step.turns_off}” is still on. {step.message}".strip())
-    return _with_step(step, now)
+        return AskOperator(step.position, f"“{step.turns_off}” is still on. {step.message}".strip())
+    return _decide_for_step(step, now)
 
 
-def _with_step(step: StepView, now: datetime) -> Decision:
-    """Return what is next for a step whose turn it is and that is not over."""
+def _decide_for_step(step: StepSnapshot, now: datetime) -> Decision:
+    """Return the next action for the current, unfinished step."""
     if step.state == StepState.PENDING:
-        return _beginning(step)
+        return _decide_step_start(step)
     if step.state == StepState.UNKNOWN:
-        return AskPerson(step.position, step.message)
+        return AskOperator(step.position, step.message)
     if step.uncounted:
-        return _compare_by_hand(step)
+        return _request_manual_comparison(step)
     if step.state == StepState.VERIFYING or step.kind == "check":
-        return Prove(step.position)
+        return Verify(step.position)
     if step.kind == "human":
-        return AskPerson(step.position, f"Do step {step.position} by hand: {step.name}")
-    return _next_part(step, now)
+        return AskOperator(step.position, f"Do step {step.position} by hand: {step.name}")
+    return _decide_next_part(step, now)
 
 
-def _compare_by_hand(step: StepView) -> Decision:
-    """Without counts from before nothing can be proven, however often it is asked."""
+def _request_manual_comparison(step: StepSnapshot) -> Decision:
+    """Escalate a row count check that has no baseline, since retrying cannot help."""
     reason = f"The rows could not be counted before the run: {step.uncounted} Compare them by hand."
-    return go_on_without(step, AskPerson(step.position, reason))
+    return fail_if_optional(step, AskOperator(step.position, reason))
 
 
-def _beginning(step: StepView) -> Decision:
-    if step.agreement == Agreement.NEEDED:
-        return AskAgreement(step.position)
-    if step.agreement == Agreement.ASKED:
-        return Rest()
-    if step.agreement == Agreement.REFUSED:
-        return AskPerson(step.position, step.message)
-    return PassGate(step.position) if step.kind == "gate" else Begin(step.position)
+def _decide_step_start(step: StepSnapshot) -> Decision:
+    if step.agreement == StepApprovalState.NEEDED:
+        return RequestApproval(step.position)
+    if step.agreement == StepApprovalState.ASKED:
+        return Idle()
+    if step.agreement == StepApprovalState.REFUSED:
+        return AskOperator(step.position, step.message)
+    return PassGate(step.position) if step.kind == "gate" else BeginStep(step.position)
 
 
-def _next_part(step: StepView, now: datetime) -> Decision:
+def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
     for part in step.parts:
-        if part in step.already or any(a.state in EFFECTIVE for a in step.attempts.get(part, ())):
+        if part in step.already or any(attempt.state in APPLIED_STATES for attempt in step.attempts.get(part, ())):
             continue
         attempts = step.attempts.get(part, ())
-        decision = go_on_without(step, _attempt(step, attempts, now, Send(step.position, part)))
-        again = bool(attempts) and attempts[-1].number > step.allowed_after
-        if again and step.tried_until and now >= step.tried_until:
+        decision = fail_if_optional(step, _decide_attempt(step, attempts, now, Send(step.position, part)))
+        is_retry = bool(attempts) and attempts[-1].number > step.allowed_after
+        if is_retry and step.tried_until and now >= step.tried_until:
             return Fail(step.position, attempts[-1].message)
         return decision
-    return Prove(step.position)
+    return Verify(step.position)
 
 
-def _attempt(step: StepView, attempts: Sequence[AttemptView], now: datetime, again: Send | PutBack) -> Decision:
-    last = attempts[-1] if attempts else None
-    if last is None or last.number <= step.allowed_after:
-        return again
-    if (last.state == AttemptState.CONFLICT and not last.retryable) or last.needs_operator:
-        return AskPerson(step.position, last.message)
-    if last.state in {AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED} and not last.retryable:
-        return Fail(step.position, last.message)
-    tries = last.number - step.allowed_after
-    if tries >= step.max_attempts:
-        return AskPerson(step.position, f"{last.message} It was tried {tries} times. The portal does not try again.")
-    if last.retry_at and now < last.retry_at:
-        return Wait(last.retry_at)
-    return again
+def _decide_attempt(
+    step: StepSnapshot, attempts: Sequence[AttemptSnapshot], now: datetime, send: Send | Undo
+) -> Decision:
+    last_attempt = attempts[-1] if attempts else None
+    if last_attempt is None or last_attempt.number <= step.allowed_after:
+        return send
+    if (last_attempt.state == AttemptState.CONFLICT and not last_attempt.retryable) or last_attempt.needs_operator:
+        return AskOperator(step.position, last_attempt.message)
+    if (
+        last_attempt.state in {AttemptState.REJECTED, AttemptState.RECONCILED_NOT_APPLIED}
+        and not last_attempt.retryable
+    ):
+        return Fail(step.position, last_attempt.message)
+    attempt_count = last_attempt.number - step.allowed_after
+    if attempt_count >= step.max_attempts:
+        return AskOperator(
+            step.position, f"{last_attempt.message} It was tried {attempt_count} times. The portal does not try again."
+        )
+    if last_attempt.retry_at and now < last_attempt.retry_at:
+        return Wait(last_attempt.retry_at)
+    return send
 
 
-def _to_put_back(step: StepView) -> bool:
-    done = any(_has_effect(attempts) for attempts in step.attempts.values())
-    return step.can_be_put_back and done and not step.compensated
+def _needs_undo(step: StepSnapshot) -> bool:
+    applied = any(_has_effect(attempts) for attempts in step.attempts.values())
+    return step.can_be_put_back and applied and not step.compensated
 
 
-def _has_effect(attempts: Sequence[AttemptView]) -> bool:
-    return any(attempt.state in EFFECTIVE for attempt in attempts)
+def _has_effect(attempts: Sequence[AttemptSnapshot]) -> bool:
+    return any(attempt.state in APPLIED_STATES for attempt in attempts)
 
 
-def _put_back(run: RunView, now: datetime) -> Decision:
+def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
     for step in sorted(run.steps, key=lambda step: -step.position):
-        if not _to_put_back(step):
+        if not _needs_undo(step):
             continue
         for part in step.parts:
             attempts = step.put_back.get(part, ())
             if not _has_effect(step.attempts.get(part, ())) or _has_effect(attempts):
                 continue
-            decision = _attempt(step, attempts, now, PutBack(step.position, part))
-            return AskPerson(step.position, decision.message) if isinstance(decision, Fail) else decision
-        return ProveUndone(step.position)
-    failed = next(
+            decision = _decide_attempt(step, attempts, now, Undo(step.position, part))
+            return AskOperator(step.position, decision.message) if isinstance(decision, Fail) else decision
+        return VerifyUndo(step.position)
+    failed_step = next(
         (step for step in run.steps if step.state == StepState.FAILED and step.on_failure == "compensate"),
         None,
     )
-    refused = next((step for step in run.steps if step.agreement == Agreement.REFUSED), None)
-    reason = failed or refused
-    return _end(run, now, Finish(RollbackState.FAILED, reason.message if reason else ""))
+    rejected_step = next((step for step in run.steps if step.agreement == StepApprovalState.REFUSED), None)
+    cause = failed_step or rejected_step
+    return _finish_after_cleanup(run, now, Finish(RollbackState.FAILED, cause.message if cause else ""))
 
 
-def backoff(number: int) -> timedelta:
-    """Return how long to wait after attempt `number` before the next."""
-    return timedelta(seconds=BACKOFF_SECONDS[min(number, len(BACKOFF_SECONDS)) - 1])
+def get_backoff(attempt_number: int) -> timedelta:
+    """Return the exponential backoff delay after this attempt."""
+    return timedelta(seconds=BACKOFF_SECONDS[min(attempt_number, len(BACKOFF_SECONDS)) - 1])
 
 
-OVER = frozenset({StepState.SUCCEEDED, StepState.SKIPPED})
+DONE_STEP_STATES = frozenset({StepState.SUCCEEDED, StepState.SKIPPED})
 
 
-DONE_BY_HAND = frozenset({StepState.RUNNING, StepState.UNKNOWN, StepState.FAILED})  # nobody can tell how far
+STARTED_MANUAL_STATES = frozenset({StepState.RUNNING, StepState.UNKNOWN, StepState.FAILED})  # may be partly done
 
 
-def still_on(steps: Sequence[StepView]) -> list[StepView]:
-    """Return the steps that have turned something on, or may have, which no later step has turned off."""
-    return [step for step in steps if _may_be_on(step) and not _is_off(step, steps)]
+def list_active_toggles(steps: Sequence[StepSnapshot]) -> list[StepSnapshot]:
+    """Return the steps that turned a toggle on, or may have, and that no later step has turned off."""
+    return [step for step in steps if _may_be_on(step) and not _is_turned_off(step, steps)]
 
 
-def next_to_turn_off(steps: Sequence[StepView]) -> StepView | None:
-    """Return the step that turns off again what is on, the first of the plan, or None where nothing is on."""
-    closing = [step for on in still_on(steps) for step in turning_off(on, steps)[:1]]
-    return min(closing, key=lambda step: step.position, default=None)
+def find_next_cleanup_step(steps: Sequence[StepSnapshot]) -> StepSnapshot | None:
+    """Return the first step in the plan that turns off an active toggle, or None if none is active."""
+    cleanup_steps = [
+        step for toggle_step in list_active_toggles(steps) for step in list_cleanup_steps(toggle_step, steps)[:1]
+    ]
+    return min(cleanup_steps, key=lambda step: step.position, default=None)
 
 
-def turning_off(on: StepView, steps: Sequence[StepView]) -> list[StepView]:
-    """Return the steps that could still turn off what a step has turned on."""
-    return [step for step in steps if _closes(step, on) and step.state not in OVER]
+def list_cleanup_steps(toggle_step: StepSnapshot, steps: Sequence[StepSnapshot]) -> list[StepSnapshot]:
+    """Return the remaining steps that can turn off what `toggle_step` turned on."""
+    return [step for step in steps if _is_cleanup_for(step, toggle_step) and step.state not in DONE_STEP_STATES]
 
 
-def is_needed(closing: StepView, steps: Sequence[StepView]) -> bool:
-    """Say whether what a step turns off is on, or may still be turned on before its turn comes."""
+def is_cleanup_needed(cleanup_step: StepSnapshot, steps: Sequence[StepSnapshot]) -> bool:
+    """Return True if the toggle that this step turns off is on, or may be turned on before the step runs."""
     return any(
-        _closes(closing, on) and not _is_off(on, steps) and (_may_be_on(on) or on.state not in OVER) for on in steps
+        _is_cleanup_for(cleanup_step, toggle_step)
+        and not _is_turned_off(toggle_step, steps)
+        and (_may_be_on(toggle_step) or toggle_step.state not in DONE_STEP_STATES)
+        for toggle_step in steps
     )
 
 
-def _may_be_on(step: StepView) -> bool:
+def _may_be_on(step: StepSnapshot) -> bool:
     if not step.turns_on or step.compensated:
         return False
-    if step.state == StepState.SUCCEEDED or (step.kind == "human" and step.state in DONE_BY_HAND):
+    if step.state == StepState.SUCCEEDED or (step.kind == "human" and step.state in STARTED_MANUAL_STATES):
         return True
-    return any(attempt.state in MAY_HAVE_WORKED for attempts in step.attempts.values() for attempt in attempts)
+    return any(attempt.state in POSSIBLY_APPLIED_STATES for attempts in step.attempts.values() for attempt in attempts)
 
 
-def _is_off(on: StepView, steps: Sequence[StepView]) -> bool:
-    return any(_closes(step, on) and step.state == StepState.SUCCEEDED for step in steps)
+def _is_turned_off(toggle_step: StepSnapshot, steps: Sequence[StepSnapshot]) -> bool:
+    return any(_is_cleanup_for(step, toggle_step) and step.state == StepState.SUCCEEDED for step in steps)
 
 
-def _closes(step: StepView, on: StepView) -> bool:
-    return bool(on.turns_on) and step.turns_off == on.turns_on and step.position > on.position
+def _is_cleanup_for(step: StepSnapshot, toggle_step: StepSnapshot) -> bool:
+    return (
+        bool(toggle_step.turns_on) and step.turns_off == toggle_step.turns_on and step.position > toggle_step.position
+    )

@@ -1,4 +1,4 @@
-"""Tells which release visitors get as soon as a run has seen it, and not when the run ends."""
+"""Records the live release as soon as a run verifies it, rather than when the run ends."""
 
 from __future__ import annotations
 
@@ -10,20 +10,24 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 
 
-def tell_moved(run: Rollback) -> None:
-    """Write once that the run's target is live. The caller holds the fenced transaction."""
-    if not _is_told(run):
-        lifecycle.went_live(run.environment, run.target, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+def record_target_live(run: Rollback) -> None:
+    """Record once that the run's target is live. Call inside the fenced transaction."""
+    if not _is_recorded(run):
+        lifecycle.record_went_live(run.environment, run.target, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
 
 
-def tell_moved_back(run: Rollback, deployment: Deployment) -> None:
-    """Write that a release is live again, because the run has undone what it did. The caller holds the transaction."""
-    lifecycle.went_live(run.environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
+def record_restored_release(run: Rollback, deployment: Deployment) -> None:
+    """Record that a release is live again because the run undid its change. Call inside a transaction."""
+    lifecycle.record_went_live(run.environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
 
 
-def _is_told(run: Rollback) -> bool:
-    told = Event.objects.filter(
-        organisation_id=run.organisation_id, kind=WENT_LIVE.name, subject_kind="deployment",
-        subject_id=str(run.target_id), incident_id=run.incident_id, occurred_at__gte=run.approved_at,
-    )  # fmt: skip
-    return told.exists()
+def _is_recorded(run: Rollback) -> bool:
+    went_live_events = Event.objects.filter(
+        organisation_id=run.organisation_id,
+        kind=WENT_LIVE.name,
+        subject_kind="deployment",
+        subject_id=str(run.target_id),
+        incident_id=run.incident_id,
+        occurred_at__gte=run.approved_at,
+    )
+    return went_live_events.exists()

@@ -1,7 +1,7 @@
-"""Which settings differ from one machine to another: each worker tells fingerprints of its own, and doctor compares.
+"""Detects settings that differ between machines. Each worker reports fingerprints, and `doctor` compares them.
 
-Nothing stops for them. But a mail would carry another address, and a step would reach its provider from one machine and
-not from the other.
+A mismatch blocks nothing, but emails could contain a different URL, or a provider could be reachable from only one
+machine.
 """
 
 from __future__ import annotations
@@ -13,23 +13,27 @@ from django.utils.crypto import salted_hmac
 
 from apps.rollbacks.models import Worker
 
-SHARED = (
+SHARED_SETTINGS = (
     *("BASE_URL", "EMAIL_URL", "OUTBOUND_ALLOW", "HTTPS_PROXY", "SQL_SCRIPTS", "KEEP_DAYS", "ANCHOR_KEYS"),
     *("ENGINE_LEASE_SECONDS", "ENGINE_HEARTBEAT_SECONDS", "ENGINE_CALL_SECONDS"),
 )
 
 
 @cache
-def fingerprints() -> dict[str, str]:
-    """Return by which the value of each setting is known again; some are secret."""
-    return {name: salted_hmac(name, os.environ.get(name, "").strip()).hexdigest()[:12] for name in SHARED}
+def get_fingerprints() -> dict[str, str]:
+    """Return a fingerprint of each setting's value, since some values are secret."""
+    return {name: salted_hmac(name, os.environ.get(name, "").strip()).hexdigest()[:12] for name in SHARED_SETTINGS}
 
 
-def differing(workers: list[Worker]) -> dict[str, list[str]]:
-    """Return each machine with the settings that are others there than here; older workers tell none."""
-    found = {}
+def find_mismatches(workers: list[Worker]) -> dict[str, list[str]]:
+    """Map each machine to the settings that differ from the local ones. Older workers report none."""
+    mismatches = {}
     for worker in workers:
-        told = worker.details.get("settings", {})
-        if names := [name for name, ours in fingerprints().items() if told.get(name, ours) != ours]:
-            found[worker.owner.partition("|")[0]] = names
-    return found
+        reported = worker.details.get("settings", {})
+        if names := [
+            name
+            for name, local_fingerprint in get_fingerprints().items()
+            if reported.get(name, local_fingerprint) != local_fingerprint
+        ]:
+            mismatches[worker.owner.partition("|")[0]] = names
+    return mismatches

@@ -1,6 +1,6 @@
-"""Asks people for approval right before a step that needs it; the run waits until they have agreed.
+"""Requests approval right before a step that needs it. The run waits until it is granted.
 
-Postgres makes sure that nothing of the step is sent before (`migrations/0002_promises.py`).
+Postgres enforces that nothing is sent for the step before then (`migrations/0002_promises.py`).
 """
 
 from __future__ import annotations
@@ -14,154 +14,190 @@ from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.lifecycle import Fact
 from apps.rollbacks import events, wake
-from apps.rollbacks.effects import ranges, standing_of
+from apps.rollbacks.effects import format_ranges, summarise_effects
 from apps.rollbacks.engine import run_end
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approval_rules import kind_of
-from apps.rollbacks.planning.approved_plan import steps_of
-from apps.rollbacks.planning.wording import by_whom, detail, is_final, losses_of, sentence
-from apps.rollbacks.states import ACTIVE, Agreement, RollbackState, StepState
-from apps.rollbacks.step_questions import OVER
+from apps.rollbacks.planning.approval_rules import get_approval_kind
+from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.planning.formatting import (
+    as_sentence,
+    describe_step,
+    get_executor_name,
+    is_irreversible,
+    list_step_losses,
+)
+from apps.rollbacks.states import ACTIVE_STATES, RollbackState, StepApprovalState, StepState
+from apps.rollbacks.step_requests import ENDING_RUN_STATES
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
-REFUSED = frozenset({"rejected", "expired", "void"})
+UNGRANTED_STATES = frozenset({"rejected", "expired", "void"})
 
 
-def ask_people(held: HeldRun, position: int) -> None:
-    """Ask the people of a step whose turn has come, once; unless the run was stopped at this very moment."""
-    with held.fenced() as run:
-        step = held.steps[position]
+def request_approval(leased_run: LeasedRun, position: int) -> None:
+    """Request approval for the current step, once. Does nothing if the run was stopped concurrently."""
+    with leased_run.fenced() as run:
+        step = leased_run.steps[position]
         stopped = run.state != RollbackState.RUNNING or run.pause_requested or run.cancel_requested
-        if stopped or step.agreement != Agreement.NEEDED:
+        if stopped or step.agreement != StepApprovalState.NEEDED:
             return
-        step.question = _ask(run, step, held.planned[position].said)
-        step.agreement = Agreement.ASKED
+        step.question = _create_request(run, step, leased_run.planned_steps[position].spec)
+        step.agreement = StepApprovalState.ASKED
         update(step, ("agreement", "question"))
-        record(
-            events.AGREEMENT_ASKED, run, by=SYSTEM, incident=run.incident_id, position=position, name=step.name,
+        record_event(
+            events.STEP_APPROVAL_REQUESTED,
+            run,
+            by=SYSTEM,
+            incident=run.incident_id,
+            position=position,
+            name=step.name,
             question=str(step.question.pk),
-        )  # fmt: skip
+        )
 
 
 def grant(question: Question, by: Any) -> None:
-    """Let the step begin: everybody whom the plan names has agreed. Raises Refused when the run has moved on."""
-    rollback, step = _locked(question)
-    if rollback.state in OVER or step.state != StepState.PENDING or step.question_id != question.pk:
-        raise Refused(
+    """Allow the step to start now that it is approved. Raises `ApplicationError` if the run has moved on."""
+    rollback, step = _lock_run_and_get_step(question)
+    if rollback.state in ENDING_RUN_STATES or step.state != StepState.PENDING or step.question_id != question.pk:
+        raise ApplicationError(
             f"{rollback.reference} has gone on without this question. Nothing was changed; read it again.",
             state=rollback.state,
         )
-    step.agreement, step.message = Agreement.GRANTED, ""
+    step.agreement, step.message = StepApprovalState.GRANTED, ""
     step.save(update_fields=["agreement", "message"])
-    record(
-        events.AGREED, rollback, by=by, incident=rollback.incident_id, position=step.position, name=step.name,
+    record_event(
+        events.STEP_APPROVED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=step.position,
+        name=step.name,
         question=str(question.pk),
-    )  # fmt: skip
-    _wake(rollback)
+    )
+    _wake_now(rollback)
 
 
 def reject(question: Question, by: Any) -> None:
-    """Stop before the step: somebody said no, so a person says how to go on."""
+    """Stop before the step because an approver rejected it. An operator decides how to continue."""
     note = question.votes.filter(decision="reject").values_list("note", flat=True).first() or ""
-    _refuse(question, by, f"{by.name} says no: “{note}”" if note else f"{by.name} says no.")
+    _mark_not_approved(question, by, f"{by.name} says no: “{note}”" if note else f"{by.name} says no.")
 
 
 def expire(question: Question) -> None:
-    """Stop before the step: its people have not answered in time."""
-    _refuse(question, SYSTEM, "Nobody decided in time.")
+    """Stop before the step because its approval request expired."""
+    _mark_not_approved(question, SYSTEM, "Nobody decided in time.")
 
 
-def refuse_taken_back() -> int:
-    """Stop the runs whose question about a step was withdrawn by something else than the run. Safe to repeat."""
-    active = sorted(ACTIVE - OVER)
-    rows = Step.objects.filter(agreement=Agreement.ASKED, state=StepState.PENDING, rollback__state__in=active)
-    lost = list(rows.filter(question__state__in=sorted(REFUSED)).select_related("question"))
-    for step in lost:
-        assert step.question is not None  # it was found by its question's state
+def stop_withdrawn_steps() -> int:
+    """Stop runs whose step approval request was closed from outside the run. Idempotent; returns the count."""
+    active_states = sorted(ACTIVE_STATES - ENDING_RUN_STATES)
+    waiting_steps = Step.objects.filter(
+        agreement=StepApprovalState.ASKED, state=StepState.PENDING, rollback__state__in=active_states
+    )
+    withdrawn_steps = list(
+        waiting_steps.filter(question__state__in=sorted(UNGRANTED_STATES)).select_related("question")
+    )
+    for step in withdrawn_steps:
+        assert step.question is not None  # filtered by the request's state
         with transaction.atomic():
-            _refuse(step.question, SYSTEM, "The request was withdrawn.")
-    return len(lost)
+            _mark_not_approved(step.question, SYSTEM, "The request was withdrawn.")
+    return len(withdrawn_steps)
 
 
-def facts(question: Question) -> list[Fact]:
-    """Return what those who agree to a step should know: what it does, what stands already, what a no means."""
+def get_approval_facts(question: Question) -> list[Fact]:
+    """Return the facts shown to approvers: what the step does, what is done, and what each decision leads to."""
     step = Step.objects.select_related("rollback__plan").get(pk=question.subject_id)
     steps = list(step.rollback.steps.prefetch_related("attempts"))
-    said = steps_of(step.rollback)[step.position].said
-    done = ranges(standing_of(steps).applied)
-    found = [] if step.kind == "gate" else [Fact("What it does", f"{by_whom(said)}: {detail(said)}")]
-    if undo := said.get("undo"):
-        found.append(Fact("Undo", undo))
-    before = [one for one in steps if one.kind == "action" and one.state == StepState.SUCCEEDED]
-    made = max(before, key=lambda one: one.position, default=None)  # such as the build that would go live
+    spec = load_planned_steps(step.rollback)[step.position].spec
+    applied_range = format_ranges(summarise_effects(steps).applied)
+    action_facts = (
+        [] if step.kind == "gate" else [Fact("What it does", f"{get_executor_name(spec)}: {describe_step(spec)}")]
+    )
+    if undo := spec.get("undo"):
+        action_facts.append(Fact("Undo", undo))
+    completed_actions = [
+        candidate for candidate in steps if candidate.kind == "action" and candidate.state == StepState.SUCCEEDED
+    ]
+    last_action = max(
+        completed_actions, key=lambda candidate: candidate.position, default=None
+    )  # such as the build that would go live
     return [
-        *found,
-        Fact("Done so far", f"Step{'' if done.isdigit() else 's'} {done}" if done else "Nothing"),
-        *([Fact("Last result", made.message)] if made and made.message else []),
+        *action_facts,
+        Fact(
+            "Done so far",
+            f"Step{'' if applied_range.isdigit() else 's'} {applied_range}" if applied_range else "Nothing",
+        ),
+        *([Fact("Last result", last_action.message)] if last_action and last_action.message else []),
         Fact("If you approve", "The run continues at once."),
         Fact("If you reject", "This step sends nothing. Somebody decides what happens next."),
-    ]  # fmt: skip
+    ]
 
 
-def _ask(run: Rollback, step: Step, said: Any) -> Question:
-    demand = said["approvals"]
-    return lifecycle.ask(
+def _create_request(run: Rollback, step: Step, spec: Any) -> Question:
+    requirement = spec["approvals"]
+    return lifecycle.request_approval(
         organisation=run.organisation,
-        kind=kind_of(step.kind),
+        kind=get_approval_kind(step.kind),
         title=f"{run.reference}, step {step.position}: {step.name}"[:300],
         url=reverse("rollbacks:detail", args=[run.pk]),
         subject=step,
         requester=run.requester,
-        content=_content(run, step.position),
-        rule=demand,
-        due_minutes=demand["due_minutes"],
-        expires_minutes=demand["expires_minutes"],
-        ladder=demand["ladder"],
-        right=demand["right"],
+        content=_get_request_content(run, step.position),
+        rule=requirement,
+        due_minutes=requirement["due_minutes"],
+        expires_minutes=requirement["expires_minutes"],
+        ladder=requirement["ladder"],
+        right=requirement["right"],
         incident=run.incident,
         environment=run.environment,
-        losses=losses_of(said),
-        confirm=run.service.slug if is_final(said) else "",
-        rule_reason=demand["because"][:300],
+        losses=list_step_losses(spec),
+        confirm=run.service.slug if is_irreversible(spec) else "",
+        rule_reason=requirement["because"][:300],
     )
 
 
-def _content(run: Rollback, position: int) -> bytes:
-    """Return the content as Postgres will compare it: the run, the plan's hash, the position, the step's digest."""
+def _get_request_content(run: Rollback, position: int) -> bytes:
+    """Return the content that Postgres will compare: the run, plan hash, position and step digest."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT step_content(%s, %s, %s)", [run.organisation_id, run.pk, position])
         return str(cursor.fetchone()[0]).encode()
 
 
-def _locked(question: Question) -> tuple[Rollback, Step]:
-    step = Step.objects.select_related("rollback").get(pk=question.subject_id, organisation_id=question.organisation_id)
+def _lock_run_and_get_step(approval_request: Question) -> tuple[Rollback, Step]:
+    step = Step.objects.select_related("rollback").get(
+        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
+    )
     rollback = lock(step.rollback)
     return rollback, Step.objects.get(pk=step.pk)
 
 
-def _refuse(question: Question, by: Any, why: str) -> None:
-    rollback, step = _locked(question)
-    current = step.agreement == Agreement.ASKED and step.question_id == question.pk
-    if not current or step.state != StepState.PENDING or rollback.state in OVER:
+def _mark_not_approved(approval_request: Question, by: Any, explanation: str) -> None:
+    rollback, step = _lock_run_and_get_step(approval_request)
+    is_current_request = step.agreement == StepApprovalState.ASKED and step.question_id == approval_request.pk
+    if not is_current_request or step.state != StepState.PENDING or rollback.state in ENDING_RUN_STATES:
         return
-    reason = f"Step {step.position} was not approved. {sentence(why)}"
-    step.agreement, step.message = Agreement.REFUSED, reason
+    reason = f"Step {step.position} was not approved. {as_sentence(explanation)}"
+    step.agreement, step.message = StepApprovalState.REFUSED, reason
     step.save(update_fields=["agreement", "message"])
-    record(
-        events.NOT_AGREED, rollback, by=by, incident=rollback.incident_id, position=step.position, name=step.name,
+    record_event(
+        events.STEP_NOT_APPROVED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=step.position,
+        name=step.name,
         reason=reason,
-    )  # fmt: skip
+    )
     if rollback.state == RollbackState.RUNNING:
-        run_end.put_question(rollback, step, reason)
-    _wake(rollback)
+        run_end.mark_needs_operator(rollback, step, reason)
+    _wake_now(rollback)
 
 
-def _wake(rollback: Rollback) -> None:
+def _wake_now(rollback: Rollback) -> None:
     rollback.wake_at = database_now()
     rollback.save(update_fields=["wake_at"])
-    wake.wake(rollback)
+    wake.wake_on_commit(rollback)

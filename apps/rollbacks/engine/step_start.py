@@ -1,74 +1,84 @@
-"""Begins a run and each of its steps. What follows at once is written in the same transaction."""
+"""Starts a run and its steps. Transitions that follow immediately are written in the same transaction."""
 
 from __future__ import annotations
 
-from apps.approvals.rules.seats import listed
+from apps.approvals.rules.slots import join_names
 from apps.rollbacks import events
 from apps.rollbacks.engine import run_end
-from apps.rollbacks.engine.decisions import Begin
+from apps.rollbacks.engine.decisions import BeginStep
 from apps.rollbacks.engine.scheduler import decide
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
-from apps.rollbacks.transitions import move, move_step
-from apps.timeline.audit_log import SYSTEM, record
+from apps.rollbacks.transitions import transition_run, transition_step
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 
 
-def begin_run(held: HeldRun) -> None:
-    """Let the run begin, and its first step with it; unless somebody has cancelled it at this very moment."""
-    title = run_end.title(held.rollback)
+def begin_run(leased_run: LeasedRun) -> None:
+    """Start the run and its first step, unless it was cancelled concurrently."""
+    title = run_end.get_title(leased_run.rollback)
 
-    def deed(run: Rollback) -> None:
+    def write_start(run: Rollback) -> None:
         if run.state != RollbackState.QUEUED:
             return
-        move(run, RollbackState.RUNNING)
-        record(events.BEGUN, run, by=SYSTEM, incident=run.incident_id, title=title)
-        begin_next(held)
+        transition_run(run, RollbackState.RUNNING)
+        record_event(events.RUN_STARTED, run, by=SYSTEM, incident=run.incident_id, title=title)
+        begin_next_step(leased_run)
 
-    held.write(deed, later=True)
-
-
-def begin_step(held: HeldRun, position: int) -> None:
-    """Begin one step."""
-    with held.fenced() as run:
-        _begin(run, held.steps[position])
+    leased_run.write(write_start, deferred=True)
 
 
-def begin_next(held: HeldRun) -> None:
-    """Begin the step that comes now, if the plan says that one begins. The caller holds the fenced transaction."""
-    decision = decide(held.view(), database_now())
-    if isinstance(decision, Begin):
-        _begin(held.rollback, held.steps[decision.position])
+def begin_step(leased_run: LeasedRun, position: int) -> None:
+    """Start the step at `position` in a fenced transaction."""
+    with leased_run.fenced() as run:
+        _mark_started(run, leased_run.steps[position])
 
 
-def pass_gate(held: HeldRun, position: int) -> None:
-    """Write that a gate's people have agreed, and begin what comes next."""
-    with held.fenced() as run:
-        step = held.steps[position]
+def begin_next_step(leased_run: LeasedRun) -> None:
+    """Start the next step if that is the scheduler's decision. Call inside the fenced transaction."""
+    decision = decide(leased_run.snapshot(), database_now())
+    if isinstance(decision, BeginStep):
+        _mark_started(leased_run.rollback, leased_run.steps[decision.position])
+
+
+def pass_gate(leased_run: LeasedRun, position: int) -> None:
+    """Complete an approved gate step and start the next step."""
+    with leased_run.fenced() as run:
+        step = leased_run.steps[position]
         if step.state != StepState.PENDING:
             return
-        _begin(run, step)
-        message = _who_agreed(step)
-        move_step(step, StepState.SUCCEEDED, message=message)
-        record(
-            events.STEP_SUCCEEDED, run, by=SYSTEM, incident=run.incident_id, position=position, name=step.name,
+        _mark_started(run, step)
+        message = _describe_approvers(step)
+        transition_step(step, StepState.SUCCEEDED, message=message)
+        record_event(
+            events.STEP_SUCCEEDED,
+            run,
+            by=SYSTEM,
+            incident=run.incident_id,
+            position=position,
+            name=step.name,
             message=message,
-        )  # fmt: skip
-        begin_next(held)
+        )
+        begin_next_step(leased_run)
 
 
-def _who_agreed(step: Step) -> str:
-    """Say who let it pass: the people who voted, or whoever acted alone under break-glass."""
+def _describe_approvers(step: Step) -> str:
+    """Name the gate's approvers, or the person who passed it under break-glass."""
     assert step.question is not None
-    agreed = step.question.votes.filter(decision="approve").select_related("person").order_by("cast_at")
-    names = listed([vote.person.name for vote in agreed], "and")
+    approving_votes = step.question.votes.filter(decision="approve").select_related("person").order_by("cast_at")
+    names = join_names([vote.person.name for vote in approving_votes], "and")
     return f"{names} approved." if names else f"{step.question.requester.name} let it pass alone, under break-glass."
 
 
-def _begin(run: Rollback, step: Step) -> None:
-    move_step(step, StepState.RUNNING)
-    record(
-        events.STEP_STARTED, run, by=SYSTEM, incident=run.incident_id, position=step.position, name=step.name,
+def _mark_started(run: Rollback, step: Step) -> None:
+    transition_step(step, StepState.RUNNING)
+    record_event(
+        events.STEP_STARTED,
+        run,
+        by=SYSTEM,
+        incident=run.incident_id,
+        position=step.position,
+        name=step.name,
         provider=step.provider,
-    )  # fmt: skip
+    )

@@ -1,4 +1,4 @@
-"""Checks whether a step that goes back is really undone: a provider's yes to the inverse request proves nothing yet."""
+"""Verifies that a compensated step is really undone. A provider accepting the inverse request is not proof."""
 
 from __future__ import annotations
 
@@ -8,95 +8,118 @@ from datetime import timedelta
 from apps.deployments.models import Deployment
 from apps.rollbacks import events
 from apps.rollbacks.engine import run_end, served_release
-from apps.rollbacks.engine.verifier import LOOK_AGAIN_SECONDS, at_public_address, together
+from apps.rollbacks.engine.verifier import POLL_SECONDS, merge_verifications, verify_at_public_url
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approved_plan import PlannedStep, sending
-from apps.rollbacks.planning.wording import by_whom, sentence
-from apps.rollbacks.states import EFFECTIVE
-from apps.timeline.audit_log import SYSTEM, record
+from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
+from apps.rollbacks.planning.formatting import as_sentence, get_executor_name
+from apps.rollbacks.states import APPLIED_STATES
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from rollback_portal.sdk.contract import Call, Proof, Verification
+from rollback_portal.sdk.contract import ActionCall, Verification, VerificationStatus
 
-LEAST_SECONDS = 60.0  # what takes effect at once gets so long as well
+MIN_UNDO_TIMEOUT_SECONDS = 60.0  # also for instant actions
 
 
-def prove(held: HeldRun, position: int) -> float:
-    """Look once whether a step is undone. Returns in how many seconds to go on, 0 for at once.
+def verify(leased_run: LeasedRun, position: int) -> float:
+    """Check once whether a step is undone. Return the delay in seconds until the next poll, 0 for none.
 
-    What does not show in time is a question for a person. Where the run is being cancelled nobody is asked again: its
-    end names the step.
+    An undo that is not verified in time is escalated to an operator. If the run is being cancelled, the step is named
+    in its final summary instead.
     """
-    planned, journal = held.planned[position], Journal()
-    calls = _accepted(held, planned)
-    found = _look(held, planned, calls, journal)
-    with held.as_decided() as run:
-        step, now = held.steps[position], database_now()
-        held.write_lines(journal, position)
-        if found.proof is Proof.SATISFIED:
-            _mark(run, step, found)
-            if again := next((one for call in calls.values() if (one := _served_again(run, planned, call))), None):
-                served_release.tell_moved_back(run, again)
+    planned_step, journal = leased_run.planned_steps[position], Journal()
+    calls = _get_accepted_undo_calls(leased_run, planned_step)
+    verification = _verify_calls(leased_run, planned_step, calls, journal)
+    with leased_run.fenced_if_unchanged() as run:
+        step, now = leased_run.steps[position], database_now()
+        leased_run.write_log_lines(journal, position)
+        if verification.proof is VerificationStatus.SATISFIED:
+            _mark_compensated(run, step, verification)
+            if restored_release := next(
+                (
+                    deployment
+                    for call in calls.values()
+                    if (deployment := _find_restored_release(run, planned_step, call))
+                ),
+                None,
+            ):
+                served_release.record_restored_release(run, restored_release)
             return 0.0
         if step.undo_until is None:
-            longest = max(planned.provider.action(call.action).gives_up_seconds for call in calls.values())
-            step.undo_until = now + timedelta(seconds=max(longest, LEAST_SECONDS))
-            record(events.UNDO_ACCEPTED, run, by=SYSTEM, incident=run.incident_id, position=position, name=step.name)
-        left = (step.undo_until - now).total_seconds()
-        if found.proof is Proof.VIOLATED or left <= 0:
+            timeout_seconds = max(planned_step.provider.action(call.action).gives_up_seconds for call in calls.values())
+            step.undo_until = now + timedelta(seconds=max(timeout_seconds, MIN_UNDO_TIMEOUT_SECONDS))
+            record_event(
+                events.UNDO_ACCEPTED, run, by=SYSTEM, incident=run.incident_id, position=position, name=step.name
+            )
+        seconds_left = (step.undo_until - now).total_seconds()
+        if verification.proof is VerificationStatus.VIOLATED or seconds_left <= 0:
             step.undo_until = now
             if not run.cancel_requested:
-                run_end.put_question(run, step, _unseen(planned, found))
-            left = 0.0
+                run_end.mark_needs_operator(run, step, _describe_unverified_undo(planned_step, verification))
+            seconds_left = 0.0
         step.save(update_fields=["undo_until"])
-        return min(left, LOOK_AGAIN_SECONDS)
+        return min(seconds_left, POLL_SECONDS)
 
 
-def _accepted(held: HeldRun, planned: PlannedStep) -> dict[str, Call]:
-    """Return the calls that put the step back, by the part whose effect they undo."""
-    calls = {part: planned.inverse(part) for part in planned.parts}
+def _get_accepted_undo_calls(leased_run: LeasedRun, planned_step: PlannedStep) -> dict[str, ActionCall]:
+    """Return the step's accepted inverse calls, keyed by part."""
+    calls = {part: planned_step.build_undo_call(part) for part in planned_step.parts}
     return {
         part: call
         for part, call in calls.items()
-        if call and any(one.state in EFFECTIVE for one in held.tries(planned.position, "compensate", part))
+        if call
+        and any(
+            attempt.state in APPLIED_STATES
+            for attempt in leased_run.get_attempts(planned_step.position, "compensate", part)
+        )
     }
 
 
-def _look(held: HeldRun, planned: PlannedStep, calls: Mapping[str, Call], journal: Journal) -> Verification:
-    """Ask the provider about each part and, where traffic moves back, the public address itself."""
-    access, found = held.access(planned), []
+def _verify_calls(
+    leased_run: LeasedRun, planned_step: PlannedStep, calls: Mapping[str, ActionCall], journal: Journal
+) -> Verification:
+    """Verify each part with the provider and, if traffic is switched back, at the public URL."""
+    access, verifications = leased_run.get_access(planned_step), []
     for part, call in calls.items():
-        tries = held.tries(planned.position, "compensate", part)
-        who = sending(held.rollback, planned, part, "compensate", "verification", tries=tries)
-        with journal.listening():
-            found.append(planned.provider.verify(access, call, who))
-        journal.note(f"{planned.provider.name}: {found[-1].message}")
-        served = _served_again(held.rollback, planned, call)
-        if served and held.rollback.environment.has_version_check:
-            found.append(at_public_address(held.rollback, served, journal))
-    return together(found)
+        attempts = leased_run.get_attempts(planned_step.position, "compensate", part)
+        attempt_context = build_attempt_context(
+            leased_run.rollback, planned_step, part, "compensate", "verification", earlier_attempts=attempts
+        )
+        with journal.capture():
+            verifications.append(planned_step.provider.verify(access, call, attempt_context))
+        journal.add_line(f"{planned_step.provider.name}: {verifications[-1].message}")
+        restored_release = _find_restored_release(leased_run.rollback, planned_step, call)
+        if restored_release and leased_run.rollback.environment.has_version_check:
+            verifications.append(verify_at_public_url(leased_run.rollback, restored_release, journal))
+    return merge_verifications(verifications)
 
 
-def _served_again(run: Rollback, planned: PlannedStep, call: Call) -> Deployment | None:
-    """Return the release that visitors get again, where the step had moved them and the portal knows it."""
-    if not planned.provider.action(call.action).serves_traffic:
+def _find_restored_release(run: Rollback, planned_step: PlannedStep, call: ActionCall) -> Deployment | None:
+    """Return the release that the undo makes live again, if the step switched traffic and the release is known."""
+    if not planned_step.provider.action(call.action).serves_traffic:
         return None
     return run.environment.deployments.filter(reference=str(call.parameters.get("deployment", ""))).first()
 
 
-def _mark(run: Rollback, step: Step, found: Verification) -> None:
+def _mark_compensated(run: Rollback, step: Step, verification: Verification) -> None:
     step.compensated = True
     step.save(update_fields=["compensated"])
-    record(
-        events.COMPENSATED, run, by=SYSTEM, incident=run.incident_id, position=step.position, name=step.name,
-        message=found.message,
-    )  # fmt: skip
+    record_event(
+        events.COMPENSATED,
+        run,
+        by=SYSTEM,
+        incident=run.incident_id,
+        position=step.position,
+        name=step.name,
+        message=verification.message,
+    )
 
 
-def _unseen(planned: PlannedStep, found: Verification) -> str:
-    """Say what is known: it was accepted, and production is still as the step had left it, or cannot be read."""
+def _describe_unverified_undo(planned_step: PlannedStep, verification: Verification) -> str:
+    """Explain that the undo was accepted, but production is unchanged or cannot be read."""
     return (
-        f"{by_whom(planned.said)} accepted to undo step {planned.position}, but the change back is not seen. "
-        f"{sentence(found.message)} Undo it by hand, then let the portal look again; or cancel, and it stays."
+        f"{get_executor_name(planned_step.spec)} accepted to undo step {planned_step.position}, "
+        "but the change back is not seen. "
+        f"{as_sentence(verification.message)} Undo it by hand, then let the portal look again; or cancel, and it stays."
     )

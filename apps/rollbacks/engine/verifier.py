@@ -1,4 +1,4 @@
-"""Checks whether a change has taken effect: asks the provider, the public address, or what the step's check names."""
+"""Verifies that a change took effect, using the provider, the public URL or the step's check."""
 
 from __future__ import annotations
 
@@ -6,217 +6,287 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
-from apps.checks.served_version import serves
+from apps.checks.served_version import check_serving
 from apps.deployments.models import Deployment
 from apps.rollbacks import events
 from apps.rollbacks.engine import served_release
-from apps.rollbacks.engine.step_start import begin_next
+from apps.rollbacks.engine.step_start import begin_next_step
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approved_plan import PlannedStep, sending
-from apps.rollbacks.planning.wording import in_words
+from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
+from apps.rollbacks.planning.formatting import format_duration
 from apps.rollbacks.states import StepState
-from apps.rollbacks.transitions import move_step
-from apps.rollbacks.verification import earlier_errors, hold_time, measured_window, provider_checks, row_counts
+from apps.rollbacks.transitions import transition_step
+from apps.rollbacks.verification import error_baseline, hold_time, measured_window, provider_checks, row_counts
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
-from rollback_portal.sdk.contract import Proof, Verification
+from rollback_portal.sdk.contract import Verification, VerificationStatus
 
-LOOK_AGAIN_SECONDS = 1.5
-HOLDS = {Proof.SATISFIED: True, Proof.NOT_YET: None, Proof.VIOLATED: False}
-EXAMINE_SECONDS = 120  # a provider may have to be asked several times for one figure
+POLL_SECONDS = 1.5
+PASSING_BY_STATUS = {
+    VerificationStatus.SATISFIED: True,
+    VerificationStatus.NOT_YET: None,
+    VerificationStatus.VIOLATED: False,
+}
+PROVIDER_CHECK_SECONDS = 120  # one metric may take several provider requests
 
 
-def prove(held: HeldRun, position: int) -> float:
-    """Look once; the step succeeds, fails, waits or becomes a question. Returns in how many seconds to look again."""
-    planned, step = held.planned[position], held.steps[position]
+def verify(leased_run: LeasedRun, position: int) -> float:
+    """Verify once: the step succeeds, fails, waits or is escalated. Return the seconds until the next poll."""
+    planned_step, step = leased_run.planned_steps[position], leased_run.steps[position]
     if step.kind == "action" and step.state == StepState.RUNNING:
-        _accept(held, position)
+        _mark_verifying(leased_run, position)
     journal = Journal()
-    found = _check(held, planned, journal) if step.kind == "check" else _effect(held, planned, journal)
-    if found.proof is Proof.SATISFIED and planned.said.get("serves_traffic"):
-        with held.fenced() as run:
-            served_release.tell_moved(run)
-            return _write_down(held, run, position, found, journal)
-    return held.write(lambda run: _write_down(held, run, position, found, journal), later=True)
+    verification = (
+        _run_check_step(leased_run, planned_step, journal)
+        if step.kind == "check"
+        else _verify_action(leased_run, planned_step, journal)
+    )
+    if verification.proof is VerificationStatus.SATISFIED and planned_step.spec.get("serves_traffic"):
+        with leased_run.fenced() as run:
+            served_release.record_target_live(run)
+            return _record_verification(leased_run, run, position, verification, journal)
+    return leased_run.write(
+        lambda run: _record_verification(leased_run, run, position, verification, journal), deferred=True
+    )
 
 
-def _write_down(held: HeldRun, run: Rollback, position: int, found: Verification, journal: Journal) -> float:
-    """Write what was seen, and with it what follows at once. Returns in how many seconds to look again."""
-    step = held.steps[position]
-    news = _show(step, found, held.planned[position])
-    held.write_lines(journal, position)
-    if needed := held.planned[position].said.get("holds_seconds"):
-        again = _hold(held, run, step, found, needed)
-        if again is not None:
-            return again
-    if found.proof is Proof.SATISFIED:
-        move_step(step, StepState.SUCCEEDED, message=found.message)
-        _tell(events.STEP_SUCCEEDED, run, step)
-        begin_next(held)
+def _record_verification(
+    leased_run: LeasedRun, run: Rollback, position: int, verification: Verification, journal: Journal
+) -> float:
+    """Record the verification and any resulting transition. Return the seconds until the next poll."""
+    step = leased_run.steps[position]
+    has_progress = _apply_readings(step, verification, leased_run.planned_steps[position])
+    leased_run.write_log_lines(journal, position)
+    if hold_seconds := leased_run.planned_steps[position].spec.get("holds_seconds"):
+        poll_seconds = _update_hold_progress(leased_run, run, step, verification, hold_seconds)
+        if poll_seconds is not None:
+            return poll_seconds
+    if verification.proof is VerificationStatus.SATISFIED:
+        transition_step(step, StepState.SUCCEEDED, message=verification.message)
+        _record_step_result(events.STEP_SUCCEEDED, run, step)
+        begin_next_step(leased_run)
         failpoint("verified")
         return 0.0
-    if found.proof is Proof.VIOLATED and (step.kind == "action" or found.counts):  # lost rows do not come back
-        _fail(run, step, found.message)
+    if verification.proof is VerificationStatus.VIOLATED and (
+        step.kind == "action" or verification.counts
+    ):  # lost rows do not come back
+        _mark_failed(run, step, verification.message)
         return 0.0
-    left = _seconds_left(step, _begins_at(held, position))
-    if left <= 0:
-        _give_up(run, step, found.message)
+    seconds_left = _get_seconds_left(step, _get_timeout_start(leased_run, position))
+    if seconds_left <= 0:
+        _handle_timeout(run, step, verification.message)
         return 0.0
     update(step, ("lamps", "proof"))
-    if news:
-        record(events.SERVING, run, by=SYSTEM, incident=run.incident_id, position=position, message=found.message)
-    return min(_again_seconds(held, position), left)  # the last look is at the end of its time, not after it
+    if has_progress:
+        record_event(
+            events.STEP_OBSERVED,
+            run,
+            by=SYSTEM,
+            incident=run.incident_id,
+            position=position,
+            message=verification.message,
+        )
+    return min(_get_poll_interval(leased_run, position), seconds_left)  # the last poll is at the deadline
 
 
-def _again_seconds(held: HeldRun, position: int) -> float:
-    planned = held.planned[position]
-    if provider_checks.is_by_provider(planned):
-        return provider_checks.again_seconds(planned)
-    makes_many = "failing_percent" in planned.said.get("check", {})  # and a site in trouble needs no more load
-    return provider_checks.EXAMINE_AGAIN_SECONDS if makes_many else LOOK_AGAIN_SECONDS
+def _get_poll_interval(leased_run: LeasedRun, position: int) -> float:
+    planned_step = leased_run.planned_steps[position]
+    if provider_checks.is_provider_check(planned_step):
+        return provider_checks.get_poll_seconds(planned_step)
+    sends_many_requests = "failing_percent" in planned_step.spec.get("check", {})  # avoid loading a failing site
+    return provider_checks.MIN_POLL_SECONDS if sends_many_requests else POLL_SECONDS
 
 
-def _hold(held: HeldRun, run: Rollback, step: Step, found: Verification, needed: float) -> float | None:
-    """Count how long a check has held in a row. Returns in how many seconds to look again; None once it was enough."""
-    before = hold_time.read(step.holding)
-    now = hold_time.look(before, HOLDS[found.proof], database_now(), timedelta(seconds=needed))
-    step.holding = now.as_row()
+def _update_hold_progress(
+    leased_run: LeasedRun, run: Rollback, step: Step, verification: Verification, hold_seconds: float
+) -> float | None:
+    """Track how long a check has passed continuously. Return the seconds until the next poll, or None when done."""
+    previous = hold_time.parse_progress(step.holding)
+    progress = hold_time.apply_poll(
+        previous, PASSING_BY_STATUS[verification.proof], database_now(), timedelta(seconds=hold_seconds)
+    )
+    step.holding = progress.as_row()
     update(step, ("proof", "holding"))
-    if now.is_over:
+    if progress.is_complete:
         return None
-    began = _begins_at(held, step.position) or step.started_at or now.looked_at
-    if now.cannot_be_reached(began, timedelta(seconds=step.gives_up_seconds)):
-        _fail(run, step, f"It did not hold for {in_words(now.needed)} without a break. {found.message}")
+    started_at = _get_timeout_start(leased_run, step.position) or step.started_at or progress.polled_at
+    if progress.will_time_out(started_at, timedelta(seconds=step.gives_up_seconds)):
+        _mark_failed(
+            run,
+            step,
+            f"It did not hold for {format_duration(progress.required)} without a break. {verification.message}",
+        )
         return 0.0
-    if now.since and not (before and before.since):
-        _say(events.HOLDS, run, step, needed=in_words(now.needed), message=found.message)
-    if before and before.since and not now.since:
-        _say(events.HOLDS_NO_LONGER, run, step, held=in_words(before.held), message=found.message)
-    return now.again_seconds if now.since else _again_seconds(held, step.position)
+    if progress.passing_since and not (previous and previous.passing_since):
+        _record_step_event(
+            events.HOLD_STARTED, run, step, needed=format_duration(progress.required), message=verification.message
+        )
+    if previous and previous.passing_since and not progress.passing_since:
+        _record_step_event(
+            events.HOLD_INTERRUPTED, run, step, held=format_duration(previous.passed_for), message=verification.message
+        )
+    return progress.next_poll_seconds if progress.passing_since else _get_poll_interval(leased_run, step.position)
 
 
-def fail(held: HeldRun, position: int, message: str) -> None:
-    """Write that a step has failed for good."""
-    with held.fenced() as run:
-        _fail(run, held.steps[position], message)
+def fail_step(leased_run: LeasedRun, position: int, message: str) -> None:
+    """Mark the step as permanently failed."""
+    with leased_run.fenced() as run:
+        _mark_failed(run, leased_run.steps[position], message)
 
 
-def _accept(held: HeldRun, position: int) -> None:
-    with held.fenced() as run:
-        step = held.steps[position]
-        move_step(step, StepState.VERIFYING)
-        record(events.VERIFYING, run, by=SYSTEM, incident=run.incident_id, position=step.position)
+def _mark_verifying(leased_run: LeasedRun, position: int) -> None:
+    with leased_run.fenced() as run:
+        step = leased_run.steps[position]
+        transition_step(step, StepState.VERIFYING)
+        record_event(events.STEP_ACCEPTED, run, by=SYSTEM, incident=run.incident_id, position=step.position)
 
 
-def _effect(held: HeldRun, planned: PlannedStep, journal: Journal) -> Verification:
-    """Ask the provider about every part and, where traffic moves, the public address itself."""
-    found = [_part(held, planned, part, journal) for part in planned.parts]
-    if planned.action.serves_traffic and held.rollback.environment.has_version_check:
-        found.append(at_public_address(held.rollback, held.rollback.target, journal))
-    return together(found)
+def _verify_action(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
+    """Verify each part with the provider and, if the action switches traffic, at the public URL."""
+    verifications = [_verify_part(leased_run, planned_step, part, journal) for part in planned_step.parts]
+    if planned_step.action.serves_traffic and leased_run.rollback.environment.has_version_check:
+        verifications.append(verify_at_public_url(leased_run.rollback, leased_run.rollback.target, journal))
+    return merge_verifications(verifications)
 
 
-def at_public_address(rollback: Rollback, deployment: Deployment, journal: Journal) -> Verification:
-    """Ask the public address itself whether a deployment answers there."""
-    with journal.listening():
-        seen = serves(rollback.environment, deployment)
-    journal.note(f"public address: {seen.text}")
-    proof = Proof.SATISFIED if seen.proof == "satisfied" else Proof.NOT_YET
-    mark = "done" if proof is Proof.SATISFIED else "running"
-    return Verification(proof, seen.text, ((mark, f"{rollback.environment.public_url} {seen.text}"),))
+def verify_at_public_url(rollback: Rollback, deployment: Deployment, journal: Journal) -> Verification:
+    """Check whether the public URL serves this deployment."""
+    with journal.capture():
+        serving_result = check_serving(rollback.environment, deployment)
+    journal.add_line(f"public address: {serving_result.text}")
+    status = VerificationStatus.SATISFIED if serving_result.proof == "satisfied" else VerificationStatus.NOT_YET
+    mark = "done" if status is VerificationStatus.SATISFIED else "running"
+    return Verification(
+        status, serving_result.text, ((mark, f"{rollback.environment.public_url} {serving_result.text}"),)
+    )
 
 
-def _part(held: HeldRun, planned: PlannedStep, part: str, journal: Journal) -> Verification:
-    tries = held.tries(planned.position, "apply", part)
-    who = sending(held.rollback, planned, part, "apply", "verification", tries=tries)
-    with journal.listening():
-        return planned.provider.verify(held.access(planned), planned.call(part), who)
+def _verify_part(leased_run: LeasedRun, planned_step: PlannedStep, part: str, journal: Journal) -> Verification:
+    attempts = leased_run.get_attempts(planned_step.position, "apply", part)
+    attempt_context = build_attempt_context(
+        leased_run.rollback, planned_step, part, "apply", "verification", earlier_attempts=attempts
+    )
+    with journal.capture():
+        return planned_step.provider.verify(
+            leased_run.get_access(planned_step), planned_step.build_call(part), attempt_context
+        )
 
 
-def together(found: Sequence[Verification]) -> Verification:
-    """Return what several looks prove together: no more than the worst of them."""
-    if not found:
-        return Verification(Proof.SATISFIED, "There was nothing to change.")
-    order = [Proof.VIOLATED, Proof.NOT_YET, Proof.SATISFIED]
-    worst = min(found, key=lambda one: order.index(one.proof))
-    readings = tuple(reading for one in found for reading in (one.readings or (_reading(one),)))
-    said = dict.fromkeys(one.message for one in found if one.proof is worst.proof)
-    return Verification(worst.proof, " ".join(said), readings)
+def merge_verifications(verifications: Sequence[Verification]) -> Verification:
+    """Combine per-part results. The worst status wins; all readings are kept."""
+    if not verifications:
+        return Verification(VerificationStatus.SATISFIED, "There was nothing to change.")
+    worst_first = [VerificationStatus.VIOLATED, VerificationStatus.NOT_YET, VerificationStatus.SATISFIED]
+    worst = min(verifications, key=lambda verification: worst_first.index(verification.proof))
+    readings = tuple(
+        reading
+        for verification in verifications
+        for reading in (verification.readings or (_get_default_reading(verification),))
+    )
+    messages = dict.fromkeys(
+        verification.message for verification in verifications if verification.proof is worst.proof
+    )
+    return Verification(worst.proof, " ".join(messages), readings)
 
 
-def _reading(one: Verification) -> tuple[str, str]:
-    marks = {Proof.SATISFIED: "done", Proof.NOT_YET: "running", Proof.VIOLATED: "failed"}
-    return marks[one.proof], one.message
+def _get_default_reading(verification: Verification) -> tuple[str, str]:
+    marks = {
+        VerificationStatus.SATISFIED: "done",
+        VerificationStatus.NOT_YET: "running",
+        VerificationStatus.VIOLATED: "failed",
+    }
+    return marks[verification.proof], verification.message
 
 
-def _check(held: HeldRun, planned: PlannedStep, journal: Journal) -> Verification:
-    if provider_checks.is_by_provider(planned):
-        access = held.access(planned)
-        held.heart.phase(EXAMINE_SECONDS)
-        with journal.listening():
-            since = measured_window.changed_at(held.planned, held.steps.values())
-            told = provider_checks.examine(planned, access, held.steps[planned.position].baseline, since)
-        journal.note(f"{planned.provider.name}: {told.message}")
-        return provider_checks.as_proof(told)
-    with journal.listening():
-        result = earlier_errors.look(held.rollback, planned.said["check"])
-    journal.note(result.message)
-    proof = Proof.SATISFIED if result.ok else Proof.VIOLATED
-    return Verification(proof, result.message, result.readings)
+def _run_check_step(leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal) -> Verification:
+    if provider_checks.is_provider_check(planned_step):
+        access = leased_run.get_access(planned_step)
+        leased_run.heartbeat.start_phase(PROVIDER_CHECK_SECONDS)
+        with journal.capture():
+            changed_at = measured_window.get_last_change_at(leased_run.planned_steps, leased_run.steps.values())
+            provider_result = provider_checks.run_provider_check(
+                planned_step, access, leased_run.steps[planned_step.position].baseline, changed_at
+            )
+        journal.add_line(f"{planned_step.provider.name}: {provider_result.message}")
+        return provider_checks.to_verification(provider_result)
+    with journal.capture():
+        url_result = error_baseline.run_url_check(leased_run.rollback, planned_step.spec["check"])
+    journal.add_line(url_result.message)
+    status = VerificationStatus.SATISFIED if url_result.ok else VerificationStatus.VIOLATED
+    return Verification(status, url_result.message, url_result.readings)
 
 
-def _show(step: Step, found: Verification, planned: PlannedStep) -> bool:
-    """Put the proof on the step; True when it says something new."""
-    proof: list[dict[str, Any]] = [{"mark": mark, "text": text} for mark, text in found.readings]
-    states = {Proof.SATISFIED: "done", Proof.NOT_YET: "running", Proof.VIOLATED: "failed"}
-    before = [line["text"] for line in step.proof if line["mark"] == "done"]
-    after = [line["text"] for line in proof if line["mark"] == "done"]
-    step.proof = proof
-    if found.counts:
-        step.baseline = row_counts.kept(step.baseline, found.counts, planned.said["check"]["parameters"])
+def _apply_readings(step: Step, verification: Verification, planned_step: PlannedStep) -> bool:
+    """Copy the readings onto the step without saving. Return True if more of them pass than before."""
+    readings: list[dict[str, Any]] = [{"mark": mark, "text": text} for mark, text in verification.readings]
+    indicator_states = {
+        VerificationStatus.SATISFIED: "done",
+        VerificationStatus.NOT_YET: "running",
+        VerificationStatus.VIOLATED: "failed",
+    }
+    passed_before = [line["text"] for line in step.proof if line["mark"] == "done"]
+    passed_now = [line["text"] for line in readings if line["mark"] == "done"]
+    step.proof = readings
+    if verification.counts:
+        step.baseline = row_counts.add_comparison(
+            step.baseline, verification.counts, planned_step.spec["check"]["parameters"]
+        )
     if step.kind == "action":
-        seen = {"state": states[found.proof], "text": found.message, "at": database_now().isoformat()}
-        step.lamps = {**step.lamps, "serving": seen}
-    return len(after) > len(before)
+        indicator = {
+            "state": indicator_states[verification.proof],
+            "text": verification.message,
+            "at": database_now().isoformat(),
+        }
+        step.lamps = {**step.lamps, "serving": indicator}
+    return len(passed_now) > len(passed_before)
 
 
-def _begins_at(held: HeldRun, position: int) -> datetime | None:
-    """Return from when on a check's time counts, where its number can be told only some minutes after the change."""
-    planned = held.planned[position]
-    if not provider_checks.is_by_provider(planned) or not measured_window.measures(planned):
+def _get_timeout_start(leased_run: LeasedRun, position: int) -> datetime | None:
+    """Return when a check's timeout starts if its metric lags the change by some minutes, otherwise None."""
+    planned_step = leased_run.planned_steps[position]
+    if not provider_checks.is_provider_check(planned_step) or not measured_window.is_windowed(planned_step):
         return None
-    changed_at = measured_window.changed_at(held.planned, held.steps.values())
-    return measured_window.tells_from(planned, changed_at) if changed_at else None
+    changed_at = measured_window.get_last_change_at(leased_run.planned_steps, leased_run.steps.values())
+    return measured_window.get_first_reading_at(planned_step, changed_at) if changed_at else None
 
 
-def _seconds_left(step: Step, begins_at: datetime | None) -> float:
-    """Return how long the effect may still take to show; not more than 0 when the time is over."""
-    since = begins_at or step.applied_at or step.started_at or database_now()
+def _get_seconds_left(step: Step, timeout_start: datetime | None) -> float:
+    """Return the seconds until verification times out. Zero or negative once it has."""
+    since = timeout_start or step.applied_at or step.started_at or database_now()
     return (since + timedelta(seconds=step.gives_up_seconds) - database_now()).total_seconds()
 
 
-def _give_up(run: Rollback, step: Step, message: str) -> None:
-    """A check that never held has failed; an accepted call that never showed its effect is a question for a person."""
+def _handle_timeout(run: Rollback, step: Step, message: str) -> None:
+    """Fail a check or optional step that timed out. Mark any other unverified action as unknown, for an operator."""
     if step.kind == "check" or step.on_failure == "continue":
-        _fail(run, step, message)
+        _mark_failed(run, step, message)
         return
-    move_step(step, StepState.UNKNOWN, message=f"It was accepted, but its effect was not seen in time. {message}")
-    _tell(events.SERVING, run, step)
+    transition_step(step, StepState.UNKNOWN, message=f"It was accepted, but its effect was not seen in time. {message}")
+    _record_step_result(events.STEP_OBSERVED, run, step)
 
 
-def _fail(run: Rollback, step: Step, message: str) -> None:
-    move_step(step, StepState.FAILED, message=message)
-    _tell(events.STEP_CONTINUED if step.on_failure == "continue" else events.STEP_FAILED, run, step)
+def _mark_failed(run: Rollback, step: Step, message: str) -> None:
+    transition_step(step, StepState.FAILED, message=message)
+    _record_step_result(events.STEP_CONTINUED if step.on_failure == "continue" else events.STEP_FAILED, run, step)
 
 
-def _tell(what: Any, run: Rollback, step: Step) -> None:
-    compared = step.baseline.get("compared")
-    _say(what, run, step, message=step.message, state=step.state, **({"counts": compared} if compared else {}))
+def _record_step_result(event_kind: Any, run: Rollback, step: Step) -> None:
+    compared_counts = step.baseline.get("compared")
+    _record_step_event(
+        event_kind,
+        run,
+        step,
+        message=step.message,
+        state=step.state,
+        **({"counts": compared_counts} if compared_counts else {}),
+    )
 
 
-def _say(what: Any, run: Rollback, step: Step, **more: Any) -> None:
-    record(what, run, by=SYSTEM, incident=run.incident_id, position=step.position, name=step.name, **more)
+def _record_step_event(event_kind: Any, run: Rollback, step: Step, **details: Any) -> None:
+    record_event(
+        event_kind, run, by=SYSTEM, incident=run.incident_id, position=step.position, name=step.name, **details
+    )

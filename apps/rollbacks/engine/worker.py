@@ -32,126 +32,127 @@ from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
-AT_ONCE = 8
-BEAT_SECONDS = 4
-FRESH_SECONDS = 15
+MAX_CONCURRENT_RUNS = 8
+HEARTBEAT_SECONDS = 4
+MAX_HEARTBEAT_AGE_SECONDS = 15
 
 
-def due() -> list[UUID]:
-    """Return the rollbacks that somebody should advance now, the longest waiting first."""
-    free = Q(lease_expires_at=None) | Q(lease_expires_at__lt=Now())
-    lapsed = Q(lease_expires_at__lt=Now())
-    waiting = Rollback.objects.active().filter(free).filter(Q(wake_at__lte=Now()) | lapsed)
-    return list(waiting.order_by("wake_at").values_list("pk", flat=True)[:100])
+def list_due_run_ids() -> list[UUID]:
+    """Return the IDs of up to 100 runs that are due, the longest waiting first."""
+    is_unleased = Q(lease_expires_at=None) | Q(lease_expires_at__lt=Now())
+    lease_expired = Q(lease_expires_at__lt=Now())
+    due_runs = Rollback.objects.active().filter(is_unleased).filter(Q(wake_at__lte=Now()) | lease_expired)
+    return list(due_runs.order_by("wake_at").values_list("pk", flat=True)[:100])
 
 
 def advance_due() -> int:
-    """Advance everything that is due, one after the other. Returns how many were really advanced."""
-    lease.free_the_dead()
-    return sum(loop.advance(rollback_id) for rollback_id in due())
+    """Advance all due runs sequentially and return how many were advanced."""
+    lease.release_dead_owners()
+    return sum(loop.advance(rollback_id) for rollback_id in list_due_run_ids())
 
 
-def beat() -> None:
-    """Write that this process is alive, and with which settings."""
+def write_heartbeat() -> None:
+    """Record that this process is alive, with its settings fingerprints."""
     now = database_now()
-    told = {"beat_at": now, "schema_epoch": SCHEMA_EPOCH, "details": {"settings": shared_settings.fingerprints()}}
-    Worker.objects.update_or_create(owner=lease.owner(), defaults=told, create_defaults={"started_at": now, **told})
+    fields = {"beat_at": now, "schema_epoch": SCHEMA_EPOCH, "details": {"settings": shared_settings.get_fingerprints()}}
+    Worker.objects.update_or_create(
+        owner=lease.get_owner_id(), defaults=fields, create_defaults={"started_at": now, **fields}
+    )
     with transaction.atomic():
         Worker.objects.filter(beat_at__lt=Now() - timedelta(days=1)).delete()
     if settings.WORKER_BEAT_FILE:
-        with contextlib.suppress(OSError):  # a health check then calls this worker ill, and its rollbacks go on
+        with contextlib.suppress(OSError):  # the health check fails, but runs continue
             Path(settings.WORKER_BEAT_FILE).touch()
 
 
-def alive() -> QuerySet[Worker]:
-    """Return the worker processes that have beaten lately."""
-    lately = timedelta(seconds=FRESH_SECONDS)
-    return Worker.objects.filter(beat_at__gt=Now() - lately, beat_at__lt=Now() + lately)
+def get_live_workers() -> QuerySet[Worker]:
+    """Return the workers with a recent heartbeat."""
+    max_age = timedelta(seconds=MAX_HEARTBEAT_AGE_SECONDS)
+    return Worker.objects.filter(beat_at__gt=Now() - max_age, beat_at__lt=Now() + max_age)
 
 
-def workers_alive() -> int:
-    """Return how many worker processes have beaten lately."""
-    return alive().count()
+def count_live_workers() -> int:
+    return get_live_workers().count()
 
 
-class Poll:
-    """The loop of one worker process. `start` returns at once; `stop` waits for what is under way."""
+class Poller:
+    """The polling loop of one worker process. `start` does not block; `stop` waits for work in progress."""
 
     def __init__(self) -> None:
         self.stopping = threading.Event()
-        self.threads = ThreadPoolExecutor(AT_ONCE, thread_name_prefix="poll")
-        self.busy: set[UUID] = set()
+        self.executor = ThreadPoolExecutor(MAX_CONCURRENT_RUNS, thread_name_prefix="poll")
+        self.busy_run_ids: set[UUID] = set()
         self.lock = threading.Lock()
-        self.standing = False
+        self.database_verified = False
         self.connection_guard = restore_guard.ConnectionGuard()
-        self.beats_at = 0.0
-        self.loops = [threading.Thread(target=self._run, name="poll", daemon=True)]
-        self.loops += [
+        self.next_heartbeat_at = 0.0
+        self.loop_threads = [threading.Thread(target=self._poll_loop, name="poll", daemon=True)]
+        self.loop_threads += [
             threading.Thread(target=self._run_periodic_task, args=[task], name=task.name, daemon=True)
             for task in PERIODIC_TASKS
         ]
 
     def start(self) -> None:
-        """Begin polling."""
+        """Start the polling thread and the periodic task threads."""
         connection_created.connect(self.connection_guard.verify)
-        RUNNING.append(self)
-        for each in self.loops:
-            each.start()
+        ACTIVE_POLLERS.append(self)
+        for thread in self.loop_threads:
+            thread.start()
 
     def stop(self) -> None:
-        """Take no new work, and wait for what is under way."""
+        """Stop taking new work and wait for work in progress."""
         self.stopping.set()
-        RUNNING.remove(self)
-        self.threads.shutdown(wait=True, cancel_futures=True)
+        ACTIVE_POLLERS.remove(self)
+        self.executor.shutdown(wait=True, cancel_futures=True)
         connection_created.disconnect(self.connection_guard.verify)
 
-    def _run(self) -> None:
+    def _poll_loop(self) -> None:
         while not self.stopping.is_set():
-            began = time.monotonic()
+            started_at = time.monotonic()
             try:
-                if not self.standing:
-                    known_keys.make_known()
-                if time.monotonic() >= self.beats_at:
-                    beat()
-                    self.beats_at = time.monotonic() + BEAT_SECONDS
-                self._stand()
-                lease.free_the_dead()
-                for rollback_id in due():
-                    self._advance(rollback_id)
+                if not self.database_verified:
+                    known_keys.register_keys()
+                if time.monotonic() >= self.next_heartbeat_at:
+                    write_heartbeat()
+                    self.next_heartbeat_at = time.monotonic() + HEARTBEAT_SECONDS
+                self._verify_database()
+                lease.release_dead_owners()
+                for rollback_id in list_due_run_ids():
+                    self._submit_run(rollback_id)
             except DatabaseError as error:
-                self.standing = False
+                self.database_verified = False
                 log_database_error(logger, error, "Polling for due rollbacks")
-            except known_keys.OtherKeys as other:
-                logger.critical("%s This worker ends.", other)
+            except known_keys.KeyMismatchError as mismatch:
+                logger.critical("%s This worker ends.", mismatch)
                 os.kill(os.getpid(), signal.SIGTERM)
                 return
-            except Exception:  # without its poll a worker would seem to live and do nothing
+            except Exception:  # otherwise the worker would look alive but do nothing
                 logger.exception("The poll met something unforeseen; it goes on.")
             finally:
                 connections.close_all()
-            self.stopping.wait(max(0.05, settings.ENGINE_POLL_SECONDS - (time.monotonic() - began)))
+            self.stopping.wait(max(0.05, settings.ENGINE_POLL_SECONDS - (time.monotonic() - started_at)))
 
-    def _stand(self) -> None:
-        """Before anything is advanced, and whenever Postgres was away: is it still the database we know?
+    def _verify_database(self) -> None:
+        """Check for a database restore before advancing anything, and again after each Postgres outage.
 
-        While the anchors cannot be read it is asked every time; the poll goes on, and hints are left to it.
+        While the anchors are unreadable the check repeats on every poll. Polling continues, and hints are ignored.
         """
-        if not self.standing:
-            self.standing = restore_guard.hold_after_restore()
+        if not self.database_verified:
+            self.database_verified = restore_guard.halt_if_restored()
 
-    def _advance(self, rollback_id: UUID) -> None:
+    def _submit_run(self, rollback_id: UUID) -> None:
         with self.lock:
-            if rollback_id in self.busy:
+            if rollback_id in self.busy_run_ids:
                 return
-            self.busy.add(rollback_id)
+            self.busy_run_ids.add(rollback_id)
         try:
-            self.threads.submit(self._advance_one, rollback_id)
-        except RuntimeError as exhausted:  # no thread can be started: it stays due
-            logger.warning("%s waits: %s.", rollback_id, exhausted)
+            self.executor.submit(self._advance_run, rollback_id)
+        except RuntimeError as error:  # cannot start a thread; the run stays due
+            logger.warning("%s waits: %s.", rollback_id, error)
             with self.lock:
-                self.busy.discard(rollback_id)
+                self.busy_run_ids.discard(rollback_id)
 
-    def _advance_one(self, rollback_id: UUID) -> None:
+    def _advance_run(self, rollback_id: UUID) -> None:
         try:
             loop.advance(rollback_id)
         except DatabaseError as error:
@@ -160,7 +161,7 @@ class Poll:
             logger.exception("%s could not be taken up; the poll tries again.", rollback_id)
         finally:
             with self.lock:
-                self.busy.discard(rollback_id)
+                self.busy_run_ids.discard(rollback_id)
             connections.close_all()
 
     def _run_periodic_task(self, task: PeriodicTask) -> None:
@@ -176,16 +177,16 @@ class Poll:
             self.stopping.wait(task.interval_seconds)
 
 
-RUNNING: list[Poll] = []
+ACTIVE_POLLERS: list[Poller] = []
 
 
-def is_standing() -> bool:
-    """Say whether the polls of this process know the database they work on."""
-    return all(poll.standing for poll in RUNNING)
+def is_database_verified() -> bool:
+    """Return True if every poller in this process has completed its database restore check."""
+    return all(poller.database_verified for poller in ACTIVE_POLLERS)
 
 
 def stop_all() -> None:
-    """Stop every poll of this process, which is about to end."""
-    loop.this_process_ends.set()
-    for poll in list(RUNNING):
-        poll.stop()
+    """Stop all pollers of this process before it exits."""
+    loop.shutting_down.set()
+    for poller in list(ACTIVE_POLLERS):
+        poller.stop()

@@ -1,10 +1,10 @@
-"""What is known of a step that waits for a decision, and what its provider says at this moment. Reads only."""
+"""Read-only diagnosis of a step that awaits a decision: known facts and live provider readings."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from concurrent.futures import TimeoutError as TooLate
+from concurrent.futures import TimeoutError as FutureTimeoutError
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -14,30 +14,30 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.utils import timezone
 
 from apps.providers import registry
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approved_plan import PlannedStep, sending, steps_of
-from apps.rollbacks.planning.wording import by_whom
-from apps.rollbacks.progress.steps import in_versions, proofs_of
-from apps.rollbacks.verification import earlier_errors
-from apps.rollbacks.verification.measured_window import changed_at
-from apps.rollbacks.verification.provider_checks import examine, is_by_provider
-from rollback_portal.sdk.contract import CheckResult, Observation, Seen
+from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
+from apps.rollbacks.planning.formatting import get_executor_name
+from apps.rollbacks.progress.steps import format_with_versions, list_readings
+from apps.rollbacks.verification import error_baseline
+from apps.rollbacks.verification.measured_window import get_last_change_at
+from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
+from rollback_portal.sdk.contract import CheckResult, Observation, ObservedState
 
 T = TypeVar("T")
-ANSWER_WITHIN_SECONDS = 5.0
-SHOWN = 5
-MEANINGS = {
-    Seen.DESIRED: ("passed", "as wanted"),
-    Seen.OTHER: ("unknown", "not as wanted"),
-    Seen.UNREADABLE: ("unknown", "cannot be told"),
+READING_TIMEOUT_SECONDS = 5.0
+MAX_READINGS = 5
+OBSERVATION_LABELS = {
+    ObservedState.DESIRED: ("passed", "as wanted"),
+    ObservedState.OTHER: ("unknown", "not as wanted"),
+    ObservedState.UNREADABLE: ("unknown", "cannot be told"),
 }
-ANSWERS = {
+CHECK_LABELS = {
     True: ("passed", "as wanted"),
     False: ("failed", "not as wanted"),
     None: ("unknown", "cannot be told"),
 }
-ATTEMPTS = {
+ATTEMPT_LABELS = {
     "succeeded": ("passed", "was accepted"),
     "reconciled_applied": ("passed", "was seen to have worked"),
     "rejected": ("failed", "was refused"),
@@ -50,8 +50,8 @@ ATTEMPTS = {
 
 
 @dataclass(frozen=True)
-class Line:
-    """A fact with its mark: passed, failed, unknown or running."""
+class Finding:
+    """A fact about a step, marked passed, failed, unknown or running."""
 
     mark: str
     text: str
@@ -60,144 +60,181 @@ class Line:
 
 @dataclass(frozen=True)
 class Reading:
-    """What the provider said at an instant, and what that means."""
+    """The provider's state at one point in time, with its interpretation."""
 
     at: datetime
     text: str
     mark: str
-    means: str
-    fresh: bool = False
+    meaning: str
+    is_live: bool = False
 
 
-def known(rollback: Rollback, step: Step) -> list[Line]:
-    """Return what is known and what is not, in the order in which it happened."""
-    lines = [_before(rollback, step)]
+def list_findings(rollback: Rollback, step: Step) -> list[Finding]:
+    """Return what is known and unknown about the step, in chronological order."""
+    findings = [_describe_earlier_steps(rollback, step)]
     attempts = list(step.attempts.all())
-    lines += [_attempt(attempt, rollback) for attempt in attempts]
+    findings += [_describe_attempt(attempt, rollback) for attempt in attempts]
     if not attempts:
-        lines.append(Line("passed", "Nothing has been sent for this step."))
-    elif _sent_once(attempts):
-        lines.append(Line("passed", "Nothing was sent a second time."))
+        findings.append(Finding("passed", "Nothing has been sent for this step."))
+    elif _has_no_resends(attempts):
+        findings.append(Finding("passed", "Nothing was sent a second time."))
     if step.message and step.message not in {attempt.message for attempt in attempts}:
-        lines.append(Line("unknown", in_versions(step.message, rollback)))
-    lines += [Line(proof["state"], f"{proof['fact']} {proof['text']}".strip()) for proof in proofs_of(step, rollback)]
-    return lines
-
-
-def snapshot(rollback: Rollback, step: Step) -> list[str]:
-    """Look now, and return what was seen as sentences that can be kept. Call it outside any transaction."""
-    name = provider_name(step)
-    return [f"{reading.at:%H:%M:%S} UTC, {name}: {reading.text}" for reading in now(rollback, step)]
-
-
-def earlier(rollback: Rollback, step: Step) -> list[Reading]:
-    """Return the latest readings that the run itself has made, oldest first. Asks nobody."""
-    found = [
-        _reading(datetime.fromisoformat(look["at"]), Seen(look["seen"]), look["summary"], attempt.part, rollback)
-        for attempt in step.attempts.all()
-        for look in attempt.evidence.get("looks", [])
+        findings.append(Finding("unknown", format_with_versions(step.message, rollback)))
+    findings += [
+        Finding(verification_line["state"], f"{verification_line['fact']} {verification_line['text']}".strip())
+        for verification_line in list_readings(step, rollback)
     ]
-    return sorted(found, key=lambda reading: reading.at)[-SHOWN:]
+    return findings
 
 
-def now(rollback: Rollback, step: Step) -> list[Reading]:
-    """Ask the provider, or the checked address, what it says now. Call it outside any transaction."""
-    plan = steps_of(rollback)
-    planned = plan[step.position]
-    if step.kind == "check" and not is_by_provider(planned):
-        return [_checked(rollback, planned)]
+def capture_evidence(rollback: Rollback, step: Step) -> list[str]:
+    """Take live readings and return them as text to store. Call outside a transaction."""
+    name = get_source_name(step)
+    return [f"{reading.at:%H:%M:%S} UTC, {name}: {reading.text}" for reading in fetch_readings(rollback, step)]
+
+
+def list_stored_readings(rollback: Rollback, step: Step) -> list[Reading]:
+    """Return the latest readings that the run itself took, oldest first. Makes no provider calls."""
+    readings = [
+        _build_reading(
+            datetime.fromisoformat(observation["at"]),
+            ObservedState(observation["seen"]),
+            observation["summary"],
+            attempt.part,
+            rollback,
+        )
+        for attempt in step.attempts.all()
+        for observation in attempt.evidence.get("looks", [])
+    ]
+    return sorted(readings, key=lambda reading: reading.at)[-MAX_READINGS:]
+
+
+def fetch_readings(rollback: Rollback, step: Step) -> list[Reading]:
+    """Read the current state from the provider or the checked URL. Call outside a transaction."""
+    planned_steps = load_planned_steps(rollback)
+    planned_step = planned_steps[step.position]
+    if step.kind == "check" and not is_provider_check(planned_step):
+        return [_read_url_check(rollback, planned_step)]
     if step.kind not in {"action", "check"}:
         return []
     try:
-        access = planned.access_to_read(rollback)
+        access = planned_step.get_read_access(rollback)
     except ObjectDoesNotExist:
-        return [_unreadable(f"The connection to {by_whom(planned.said)} is gone.")]
-    except (SealBroken, KeysMissing) as broken:
-        return [_unreadable(str(broken))]
+        return [_build_unreadable_reading(f"The connection to {get_executor_name(planned_step.spec)} is gone.")]
+    except (DecryptionError, EncryptionKeysError) as error:
+        return [_build_unreadable_reading(str(error))]
     if step.kind == "check":
-        since = changed_at(plan, rollback.steps.all())
-        ask, show = partial(examine, planned, access, step.baseline, since), partial(_examined, rollback)
-        return _in_time([(ask, show)], by_whom(planned.said))
-    asked = [
-        (
-            partial(planned.provider.observe, access, planned.call(part), _who(rollback, planned, part, step)),
-            partial(_observed, rollback, part),
+        since = get_last_change_at(planned_steps, rollback.steps.all())
+        fetch, to_reading = (
+            partial(run_provider_check, planned_step, access, step.baseline, since),
+            partial(_convert_check_result, rollback),
         )
-        for part in planned.parts
+        return _fetch_with_timeout([(fetch, to_reading)], get_executor_name(planned_step.spec))
+    jobs = [
+        (
+            partial(
+                planned_step.provider.observe,
+                access,
+                planned_step.build_call(part),
+                _build_read_context(rollback, planned_step, part, step),
+            ),
+            partial(_convert_observation, rollback, part),
+        )
+        for part in planned_step.parts
     ]
-    return _in_time(asked, by_whom(planned.said))
+    return _fetch_with_timeout(jobs, get_executor_name(planned_step.spec))
 
 
-def _observed(rollback: Rollback, part: str, seen: Observation) -> Reading:
-    return _reading(timezone.now(), seen.seen, seen.summary, part, rollback, fresh=True)
+def _convert_observation(rollback: Rollback, part: str, seen: Observation) -> Reading:
+    return _build_reading(timezone.now(), seen.seen, seen.summary, part, rollback, is_live=True)
 
 
-def _examined(rollback: Rollback, result: CheckResult) -> Reading:
-    mark, means = ANSWERS[result.holds]
-    return Reading(timezone.now(), in_versions(result.message, rollback), mark, means, fresh=True)
+def _convert_check_result(rollback: Rollback, check_result: CheckResult) -> Reading:
+    mark, meaning = CHECK_LABELS[check_result.holds]
+    return Reading(timezone.now(), format_with_versions(check_result.message, rollback), mark, meaning, is_live=True)
 
 
-def _in_time(asked: Sequence[tuple[Callable[[], T], Callable[[T], Reading]]], name: str) -> list[Reading]:
-    """Ask everything at once; whoever is late is said to be late, and nobody waits for the rest."""
-    pool = ThreadPoolExecutor(max(1, len(asked)), thread_name_prefix="looking")
-    futures = [(pool.submit(ask), show) for ask, show in asked]
-    until = timezone.now().timestamp() + ANSWER_WITHIN_SECONDS
-    found = []
-    for future, show in futures:
+def _fetch_with_timeout(
+    jobs: Sequence[tuple[Callable[[], T], Callable[[T], Reading]]], source_name: str
+) -> list[Reading]:
+    """Run all fetches concurrently. One that misses the shared deadline is reported as timed out and abandoned."""
+    pool = ThreadPoolExecutor(max(1, len(jobs)), thread_name_prefix="looking")
+    futures = [(pool.submit(fetch), to_reading) for fetch, to_reading in jobs]
+    deadline = timezone.now().timestamp() + READING_TIMEOUT_SECONDS
+    readings = []
+    for future, to_reading in futures:
         try:
-            found.append(show(future.result(max(0.0, until - timezone.now().timestamp()))))
-        except TooLate:
-            found.append(_unreadable(f"{name} did not answer within {ANSWER_WITHIN_SECONDS:.0f} s."))
+            readings.append(to_reading(future.result(max(0.0, deadline - timezone.now().timestamp()))))
+        except FutureTimeoutError:
+            readings.append(
+                _build_unreadable_reading(f"{source_name} did not answer within {READING_TIMEOUT_SECONDS:.0f} s.")
+            )
     pool.shutdown(wait=False, cancel_futures=True)
-    return found
+    return readings
 
 
-def _who(rollback: Rollback, planned: PlannedStep, part: str, step: Step) -> Any:
-    tries = [one for one in step.attempts.all() if (one.kind, one.part) == ("apply", part)]
-    return sending(rollback, planned, part, "apply", "look", tries=tries, deadline_seconds=ANSWER_WITHIN_SECONDS)
-
-
-def _checked(rollback: Rollback, planned: PlannedStep) -> Reading:
-    result = earlier_errors.look(rollback, planned.said["check"])
-    mark, means = ("passed", "as wanted") if result.ok else ("failed", "not as wanted")
-    return Reading(timezone.now(), result.message, mark, means, fresh=True)
-
-
-def _reading(at: datetime, seen: Seen, summary: str, part: str, rollback: Rollback, *, fresh: bool = False) -> Reading:
-    mark, means = MEANINGS[seen]
-    text = in_versions(summary, rollback)
-    return Reading(at, f"{part}: {text}" if part and part not in text else text, mark, means, fresh)
-
-
-def _unreadable(text: str) -> Reading:
-    return Reading(timezone.now(), text, "unknown", "cannot be told", fresh=True)
-
-
-def _before(rollback: Rollback, step: Step) -> Line:
-    done = [one.position for one in rollback.steps.all() if one.position < step.position and one.state == "succeeded"]
-    if not done:
-        return Line("passed", "No step before it has changed anything.")
-    text = (
-        f"Step {done[0]} is done and checked."
-        if len(done) == 1
-        else f"Steps {done[0]} to {done[-1]} are done and checked."
+def _build_read_context(rollback: Rollback, planned_step: PlannedStep, part: str, step: Step) -> Any:
+    attempts = [attempt for attempt in step.attempts.all() if (attempt.kind, attempt.part) == ("apply", part)]
+    return build_attempt_context(
+        rollback,
+        planned_step,
+        part,
+        "apply",
+        "look",
+        earlier_attempts=attempts,
+        deadline_seconds=READING_TIMEOUT_SECONDS,
     )
-    return Line("passed", text)
 
 
-def _attempt(attempt: Attempt, rollback: Rollback) -> Line:
-    mark, became = ATTEMPTS.get(attempt.state, ("unknown", attempt.get_state_display().lower()))
-    name = f"Request {attempt.number}{f' for {attempt.part}' if attempt.part else ''}"
-    return Line(mark, f"{name} {became}. {in_versions(attempt.message, rollback)}".strip(), attempt.intended_at)
+def _read_url_check(rollback: Rollback, planned_step: PlannedStep) -> Reading:
+    check_result = error_baseline.run_url_check(rollback, planned_step.spec["check"])
+    mark, meaning = ("passed", "as wanted") if check_result.ok else ("failed", "not as wanted")
+    return Reading(timezone.now(), check_result.message, mark, meaning, is_live=True)
 
 
-def _sent_once(attempts: list[Attempt]) -> bool:
-    sent = [attempt.part for attempt in attempts if attempt.state != "not_sent"]
-    return bool(sent) and len(sent) == len(set(sent))
+def _build_reading(
+    observed_at: datetime, state: ObservedState, summary: str, part: str, rollback: Rollback, *, is_live: bool = False
+) -> Reading:
+    mark, meaning = OBSERVATION_LABELS[state]
+    text = format_with_versions(summary, rollback)
+    return Reading(observed_at, f"{part}: {text}" if part and part not in text else text, mark, meaning, is_live)
 
 
-def provider_name(step: Step) -> str:
-    """Return whom a step asks, for the heading of its readings."""
+def _build_unreadable_reading(text: str) -> Reading:
+    return Reading(timezone.now(), text, "unknown", "cannot be told", is_live=True)
+
+
+def _describe_earlier_steps(rollback: Rollback, step: Step) -> Finding:
+    done_positions = [
+        earlier_step.position
+        for earlier_step in rollback.steps.all()
+        if earlier_step.position < step.position and earlier_step.state == "succeeded"
+    ]
+    if not done_positions:
+        return Finding("passed", "No step before it has changed anything.")
+    text = (
+        f"Step {done_positions[0]} is done and checked."
+        if len(done_positions) == 1
+        else f"Steps {done_positions[0]} to {done_positions[-1]} are done and checked."
+    )
+    return Finding("passed", text)
+
+
+def _describe_attempt(attempt: Attempt, rollback: Rollback) -> Finding:
+    mark, outcome_text = ATTEMPT_LABELS.get(attempt.state, ("unknown", attempt.get_state_display().lower()))
+    label = f"Request {attempt.number}{f' for {attempt.part}' if attempt.part else ''}"
+    return Finding(
+        mark, f"{label} {outcome_text}. {format_with_versions(attempt.message, rollback)}".strip(), attempt.intended_at
+    )
+
+
+def _has_no_resends(attempts: list[Attempt]) -> bool:
+    sent_parts = [attempt.part for attempt in attempts if attempt.state != "not_sent"]
+    return bool(sent_parts) and len(sent_parts) == len(set(sent_parts))
+
+
+def get_source_name(step: Step) -> str:
+    """Return the name of the provider or URL that the step reads, for the heading of its readings."""
     if step.provider:
-        return registry.provider(step.provider).name
+        return registry.get_provider(step.provider).name
     return "the public address" if step.kind == "check" else ""

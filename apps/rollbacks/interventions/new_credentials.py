@@ -1,56 +1,65 @@
-"""Lets a run go on with credentials that were replaced since its plan was made, by one press of who may approve."""
+"""Lets an approver accept credentials that were replaced after planning, so that the run can continue."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from apps.accounts.models import Person
-from apps.rollbacks import events, step_questions
-from apps.rollbacks.interventions.results import allow_again, go_on
+from apps.rollbacks import events, step_requests
+from apps.rollbacks.interventions.results import reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.replaced_credentials import new_credentials
+from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.states import RollbackState, StepState
-from apps.timeline.audit_log import record
+from apps.timeline.audit_log import record_event
 
-RIGHT = "The new credentials are right."
+DEFAULT_REASON = "The new credentials are right."
 
 
-def accept(rollback: Rollback, position: int, *, by: Person, reason: str, asked: Any) -> Step | None:
-    """Accept the credentials that a stopped step would act with, where nobody has. Raises Forbidden.
+def accept(rollback: Rollback, position: int, *, by: Person, reason: str, open_requests: Any) -> Step | None:
+    """Accept a stopped step's replaced credentials, if they are not yet accepted. Raises `ForbiddenError`.
 
-    They count for the rest of the run, until they are replaced again. Returns the step where nothing else was asked
-    about it: then it goes on, and `asked`, the open questions about it, are withdrawn.
+    They stay valid for the rest of the run, until they are replaced again. If they were the step's only blocker, it
+    resumes, `open_requests` are withdrawn and the step is returned.
     """
     rollback = lock(rollback)
-    if rollback.state != RollbackState.NEEDS_OPERATOR or (new := new_credentials(rollback, position)) is None:
+    if rollback.state != RollbackState.NEEDS_OPERATOR or (replacement := find_replacement(rollback, position)) is None:
         return None
-    new.may_accept(by, rollback).or_refuse()
-    alone = asks_nothing_else(rollback, position)
-    rollback.accepted_versions = {**rollback.accepted_versions, str(new.connection.pk): new.connection.version}
+    replacement.may_accept(by, rollback).raise_if_denied()
+    only_blocker = is_only_blocker(rollback, position)
+    rollback.accepted_versions = {
+        **rollback.accepted_versions,
+        str(replacement.connection.pk): replacement.connection.version,
+    }
     rollback.save(update_fields=["accepted_versions"])
-    record(
-        events.CREDENTIALS_ACCEPTED, rollback, by=by, incident=rollback.incident_id, position=position,
-        name=new.connection.name, version=new.connection.version, reason=reason.strip() or RIGHT,
-    )  # fmt: skip
-    return _go_on(rollback, position, by, asked) if alone else None
+    record_event(
+        events.CREDENTIALS_ACCEPTED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=position,
+        name=replacement.connection.name,
+        version=replacement.connection.version,
+        reason=reason.strip() or DEFAULT_REASON,
+    )
+    return _resume_step(rollback, position, by, open_requests) if only_blocker else None
 
 
-def asks_nothing_else(rollback: Rollback, position: int) -> bool:
-    """Say whether a step has stopped for new credentials alone: nothing was sent that a person has not looked at."""
+def is_only_blocker(rollback: Rollback, position: int) -> bool:
+    """Return True if the step stopped only for new credentials, with no attempt that still needs review."""
     step = rollback.steps.filter(position=position).first()
     if step is None or rollback.state != RollbackState.NEEDS_OPERATOR or step.state != StepState.UNKNOWN:
         return False
-    return new_credentials(rollback, position) is not None and not _tried(step)
+    return find_replacement(rollback, position) is not None and not _has_unreviewed_attempts(step)
 
 
-def _go_on(rollback: Rollback, position: int, by: Person, asked: Any) -> Step:
+def _resume_step(rollback: Rollback, position: int, by: Person, open_requests: Any) -> Step:
     step = Step.objects.get(rollback=rollback, position=position)
-    allow_again(step)
-    step_questions.withdraw(asked, by=by, reason=f"step {position} goes on with the new credentials")
-    go_on(rollback)
+    reset_for_retry(step)
+    step_requests.withdraw(open_requests, by=by, reason=f"step {position} goes on with the new credentials")
+    resume_run(rollback)
     return step
 
 
-def _tried(step: Step) -> bool:
+def _has_unreviewed_attempts(step: Step) -> bool:
     return step.attempts.filter(number__gt=step.allowed_after).exists()

@@ -1,4 +1,4 @@
-"""Lists what a person can do about a stuck step, the harmless first, and says why the rest is forbidden."""
+"""Lists an operator's options for a stuck step, safest first, with a reason for each disabled one."""
 
 from __future__ import annotations
 
@@ -9,32 +9,43 @@ from typing import Any
 
 from apps.accounts.models import Person, RoleHolding
 from apps.accounts.permission_codes import OPERATE
-from apps.approvals.requests.lifecycle import role_names
-from apps.approvals.rules.seats import approvers, sentence
+from apps.approvals.requests.lifecycle import get_role_names
+from apps.approvals.rules.slots import describe_requirement, format_approvers
 from apps.providers import registry
 from apps.rollbacks import permissions
-from apps.rollbacks.effects import Standing, ranges, standing_of
-from apps.rollbacks.interventions.new_credentials import asks_nothing_else
-from apps.rollbacks.interventions.requests import may_repeat_unseen
-from apps.rollbacks.interventions.results import was_refused, what_goes_back
-from apps.rollbacks.interventions.resume_point import goes_back_next, waits_for_a_word
+from apps.rollbacks.effects import EffectSummary, format_ranges, summarise_effects
+from apps.rollbacks.interventions.new_credentials import is_only_blocker
+from apps.rollbacks.interventions.requests import retry_may_duplicate
+from apps.rollbacks.interventions.results import is_approval_denied, list_undoable_positions
+from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approval_rules import WHO_DECIDES, as_at_the_start, one_more, roles_that_operate, rule_now
-from apps.rollbacks.planning.approved_plan import steps_of
-from apps.rollbacks.planning.replaced_credentials import NewCredentials, new_credentials
-from apps.rollbacks.progress.pending_cleanup import is_past, marked, what_is_on, what_it_must_turn_off
-from apps.rollbacks.states import FINAL, UNDER_WAY
-from apps.rollbacks.step_questions import ADOPT, RETRY, SKIP
+from apps.rollbacks.planning.approval_rules import (
+    TWO_OPERATORS_RULE_NAME,
+    evaluate_for_run,
+    get_second_operator_rule,
+    get_start_rule,
+    list_operator_roles,
+)
+from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.planning.replaced_credentials import CredentialReplacement, find_replacement
+from apps.rollbacks.progress.pending_cleanup import (
+    annotate_cleanup,
+    get_required_cleanup,
+    is_abandoned,
+    list_active_toggles,
+)
+from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES
+from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
 
-STUCK = {"unknown", "failed"}
+STUCK_STATES = {"unknown", "failed"}
 
 
-ALONE = "Nobody else here may approve. Give a second person a role that may decide."
+NO_SECOND_APPROVER_MESSAGE = "Nobody else here may approve. Give a second person a role that may decide."
 
 
 @dataclass(frozen=True)
-class Choice:
-    """One way on: what happens and what stays, who decides, and why it is off. `only_reads` changes nothing."""
+class StepOption:
+    """One operator option: its effect, who must approve it and, if it is disabled, why."""
 
     name: str
     title: str
@@ -42,226 +53,308 @@ class Choice:
     who: str
     why_not: str = ""
     evidence: bool = False
-    only_reads: bool = False
+    read_only: bool = False
     icon: str = "check"
 
 
-def choices_of(rollback: Rollback, step: Step, person: Person) -> list[Choice]:
-    """Return the ways on for a step; forbidden ones are there too, at the end."""
-    may = permissions.may_operate(person, rollback)
-    not_now = "" if may else may.because
-    if not not_now and not needs_decision(rollback, step) and not holds_on(rollback, step):
-        not_now = f"Step {step.position} is {step.get_state_display().lower()}, so there is nothing to decide."
-    if holds_on(rollback, step):
-        found = [_leave_out(rollback, step, not_now)]
-    elif waits_for_a_word(rollback, step):
-        found = _for_stopped(rollback, step, not_now)
-    elif was_refused(step):
-        found = _for_refused(rollback, step, not_now)
+def list_options(rollback: Rollback, step: Step, person: Person) -> list[StepOption]:
+    """Return the options for a step, with the disabled ones last."""
+    permission = permissions.may_operate(person, rollback)
+    denial_reason = "" if permission else permission.reason
+    if not denial_reason and not needs_decision(rollback, step) and not is_in_hold_period(rollback, step):
+        denial_reason = f"Step {step.position} is {step.get_state_display().lower()}, so there is nothing to decide."
+    if is_in_hold_period(rollback, step):
+        choices = [_build_skip_option(rollback, step, denial_reason)]
+    elif awaits_resume(rollback, step):
+        choices = _list_resume_options(rollback, step, denial_reason)
+    elif is_approval_denied(step):
+        choices = _list_unapproved_step_options(rollback, step, denial_reason)
     else:
-        found = _for_people(rollback, step, not_now) if step.kind == "human" else _for_calls(rollback, step, not_now)
-    if new := new_credentials(rollback, step.position) if rollback.state == "needs_operator" else None:
-        found = [_with_new_credentials(rollback, step, person, new), *(one for one in found if one.name != "retry")]
-    found.append(_cancel(rollback, step, not_now))
-    return sorted(found, key=lambda choice: bool(choice.why_not))
+        choices = (
+            _list_manual_step_options(rollback, step, denial_reason)
+            if step.kind == "human"
+            else _list_automated_step_options(rollback, step, denial_reason)
+        )
+    if replacement := find_replacement(rollback, step.position) if rollback.state == "needs_operator" else None:
+        choices = [
+            _build_credentials_option(rollback, step, person, replacement),
+            *(choice for choice in choices if choice.name != "retry"),
+        ]
+    choices.append(_build_cancel_option(rollback, step, denial_reason))
+    return sorted(choices, key=lambda choice: bool(choice.why_not))
 
 
-def _with_new_credentials(rollback: Rollback, step: Step, person: Person, new: NewCredentials) -> Choice:
-    """Accepting them goes on with the step as well; where something else is undecided, that needs its own right."""
-    may, operates = new.may_accept(person, rollback), permissions.may_operate(person, rollback)
-    if may and not operates and not asks_nothing_else(rollback, step.position):
-        may = operates
-    return Choice(
-        "retry", "Continue with the new credentials",
-        f"The run goes on with step {step.position}, and acts by “{new.connection.name}” as it is now.",
-        "Somebody who may approve and did not replace them", "" if may else may.because, icon="play",
-    )  # fmt: skip
+def _build_credentials_option(
+    rollback: Rollback, step: Step, person: Person, replacement: CredentialReplacement
+) -> StepOption:
+    """Build the option to accept new credentials and resume. Any other blocker also needs the operate permission."""
+    permission, operate_permission = replacement.may_accept(person, rollback), permissions.may_operate(person, rollback)
+    if permission and not operate_permission and not is_only_blocker(rollback, step.position):
+        permission = operate_permission
+    return StepOption(
+        "retry",
+        "Continue with the new credentials",
+        f"The run goes on with step {step.position}, and acts by “{replacement.connection.name}” as it is now.",
+        "Somebody who may approve and did not replace them",
+        "" if permission else permission.reason,
+        icon="play",
+    )
 
 
 def needs_decision(rollback: Rollback, step: Step) -> bool:
-    """Say whether a person can decide about the step now."""
-    if waits_for_a_word(rollback, step):
+    """Return True if an operator can make a decision about the step now."""
+    if awaits_resume(rollback, step):
         return True
-    if rollback.state in FINAL or rollback.state == "awaiting_approval" or is_past(rollback, step):
+    if rollback.state in FINAL_STATES or rollback.state == "awaiting_approval" or is_abandoned(rollback, step):
         return False
-    return step.state in STUCK or was_refused(step) or (step.kind == "human" and step.state == "running")
+    return step.state in STUCK_STATES or is_approval_denied(step) or (step.kind == "human" and step.state == "running")
 
 
-def holds_on(rollback: Rollback, step: Step) -> bool:
-    """Say whether the step is a check that must go on holding: it goes on by itself, or is left early with a reason."""
+def is_in_hold_period(rollback: Rollback, step: Step) -> bool:
+    """Return True if the step is a check in its hold period. It completes automatically, or can be skipped."""
     return rollback.state == "running" and step.state == "running" and bool(step.holding)
 
 
-def who_decides(rollback: Rollback) -> list[tuple[str, str]]:
-    """Return (name, role) of everybody who may decide about steps. Three queries."""
-    names = role_names(rollback.organisation_id)
-    held = RoleHolding.objects.filter(
-        organisation_id=rollback.organisation_id, role__slug__in=roles_that_operate(rollback), person__active=True
+def list_operators(rollback: Rollback) -> list[tuple[str, str]]:
+    """Return (name, roles) for each person who may make decisions about steps. Three queries."""
+    role_labels = get_role_names(rollback.organisation_id)
+    holdings = RoleHolding.objects.filter(
+        organisation_id=rollback.organisation_id, role__slug__in=list_operator_roles(rollback), person__active=True
     )
-    found: dict[str, list[str]] = {}
-    for name, role in held.order_by("person__name").values_list("person__name", "role__slug"):
-        found.setdefault(name, []).append(names.get(role, role))
-    return [(name, ", ".join(roles)) for name, roles in found.items()]
+    roles_by_person: dict[str, list[str]] = {}
+    for name, role in holdings.order_by("person__name").values_list("person__name", "role__slug"):
+        roles_by_person.setdefault(name, []).append(role_labels.get(role, role))
+    return [(name, ", ".join(roles)) for name, roles in roles_by_person.items()]
 
 
-def _for_calls(rollback: Rollback, step: Step, not_now: str) -> list[Choice]:
-    provider = registry.provider(step.provider).name if step.provider else "the address"
-    deciders = len(who_decides(rollback))
-    adopting, adopting_alone = _second_person(rollback, step, ADOPT, deciders)
+def _list_automated_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
+    provider_name = registry.get_provider(step.provider).name if step.provider else "the address"
+    operator_count = len(list_operators(rollback))
+    adoption_approvers, adoption_denial = _describe_second_approver(rollback, step, ADOPT_KIND, operator_count)
     return [
-        Choice(
-            "look", f"Ask {provider} again", "Reads once more what it says now. Changes nothing and decides nothing.",
-            "You alone · a few seconds", only_reads=True, icon="refresh-cw",
+        StepOption(
+            "look",
+            f"Ask {provider_name} again",
+            "Reads once more what it says now. Changes nothing and decides nothing.",
+            "You alone · a few seconds",
+            read_only=True,
+            icon="refresh-cw",
         ),
-        _once_more(rollback, step, provider, deciders, not_now),
-        Choice(
-            "adoption", f"Mark step {step.position} as done",
+        _build_retry_option(rollback, step, provider_name, operator_count, denial_reason),
+        StepOption(
+            "adoption",
+            f"Mark step {step.position} as done",
             "The run continues with the next step. The audit log says “not verified”, and keeps what the portal reads "
             "at that moment.",
-            adopting, not_now or adopting_alone, evidence=True,
+            adoption_approvers,
+            denial_reason or adoption_denial,
+            evidence=True,
         ),
-        _leave_out(rollback, step, not_now),
-    ]  # fmt: skip
+        _build_skip_option(rollback, step, denial_reason),
+    ]
 
 
-def _second_person(rollback: Rollback, step: Step, kind: str, deciders: int) -> tuple[str, str]:
-    """Return who must agree besides who asks, and why nobody could: by the rule that would decide now."""
-    own = one_more(rollback)
-    ruling = rule_now(rollback, kind, own=own, right=OPERATE, position=step.position)
-    if ruling.name != own.name:
-        return f"{sentence(ruling.demand, role_names(rollback.organisation_id))}: “{ruling.name}” asks for it", ""
-    return f"You, and one more of the {deciders} people who can decide", ALONE if deciders < 2 else ""
+def _describe_second_approver(rollback: Rollback, step: Step, kind: str, operator_count: int) -> tuple[str, str]:
+    """Return who must approve in addition to the requester under the current rules, and any denial reason."""
+    default_rule = get_second_operator_rule(rollback)
+    policy_decision = evaluate_for_run(
+        rollback, kind, default_rule=default_rule, permission_code=OPERATE, position=step.position
+    )
+    if policy_decision.name != default_rule.name:
+        return (
+            (
+                f"{describe_requirement(policy_decision.demand, get_role_names(rollback.organisation_id))}: "
+                f"“{policy_decision.name}” asks for it"
+            ),
+            "",
+        )
+    return (
+        f"You, and one more of the {operator_count} people who can decide",
+        NO_SECOND_APPROVER_MESSAGE if operator_count < 2 else "",
+    )
 
 
-def _once_more(rollback: Rollback, step: Step, provider: str, deciders: int, not_now: str) -> Choice:
-    unseen = may_repeat_unseen(rollback, step)
-    text = again_words(rollback, step, provider, unseen=unseen)
-    if unseen:
-        who, alone = _second_person(rollback, step, RETRY, deciders)
-        return Choice("retry", f"Resend step {step.position} (may run twice)", text, who, not_now or alone, icon="play")
-    return Choice("retry", f"Continue with step {step.position}", text, "You alone", not_now, icon="play")
+def _build_retry_option(
+    rollback: Rollback, step: Step, provider_name: str, operator_count: int, denial_reason: str
+) -> StepOption:
+    may_duplicate = retry_may_duplicate(rollback, step)
+    text = describe_retry(rollback, step, provider_name, may_duplicate=may_duplicate)
+    if may_duplicate:
+        approvers_text, approver_denial = _describe_second_approver(rollback, step, RETRY_KIND, operator_count)
+        return StepOption(
+            "retry",
+            f"Resend step {step.position} (may run twice)",
+            text,
+            approvers_text,
+            denial_reason or approver_denial,
+            icon="play",
+        )
+    return StepOption("retry", f"Continue with step {step.position}", text, "You alone", denial_reason, icon="play")
 
 
-def again_words(rollback: Rollback, step: Step, provider: str, *, unseen: bool) -> str:
-    """Say what trying again sends, and why that is safe or not: by how far it came, and its class in the plan."""
+def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_duplicate: bool) -> str:
+    """Explain what a retry sends and whether it is safe, based on the step's progress and idempotency class."""
     if step.kind == "check":
-        who = provider if step.provider else "The address"
-        return f"{who} is asked again until it answers as wanted or the time is over. Reads only."
-    if unseen:
+        source = provider_name if step.provider else "The address"
+        return f"{source} is asked again until it answers as wanted or the time is over. Reads only."
+    if may_duplicate:
         return (
             "The same request is sent once more, and nobody can see whether the first one worked. "
             "If it did, its effect happens twice."
         )
     if step.applied_at:
         return (
-            f"{provider} has accepted it, so nothing more is sent: it is read again until the change shows or "
+            f"{provider_name} has accepted it, so nothing more is sent: it is read again until the change shows or "
             "the time is over. If somebody else has undone it, cancel and propose a new rollback."
         )
-    said = steps_of(rollback)[step.position].said
-    if said.get("idempotency_class") == "D":
-        return f"Nothing has reached {provider} yet, so this is the first time that it is sent."
-    look = f"{provider} is read first. If it is as wanted, nothing is sent and the run goes on; "
-    return f"{look}only if nothing was changed is the same request sent once more. {SAFE[said['idempotency_class']]}"
+    spec = load_planned_steps(rollback)[step.position].spec
+    if spec.get("idempotency_class") == "D":
+        return f"Nothing has reached {provider_name} yet, so this is the first time that it is sent."
+    prefix = f"{provider_name} is read first. If it is as wanted, nothing is sent and the run goes on; "
+    return (
+        f"{prefix}only if nothing was changed is the same request sent once more. "
+        f"{RETRY_SAFETY_MESSAGES[spec['idempotency_class']]}"
+    )
 
 
-SAFE = {
+RETRY_SAFETY_MESSAGES = {
     "A": "That is safe: it names the state that is wanted, and asking twice for a state changes nothing.",
     "B": "That is safe: it carries the same key, and requests with one key count once.",
     "C": "That is safe: what it makes carries our mark, which is searched for before anything is sent.",
 }
 
 
-def _leave_out(rollback: Rollback, step: Step, not_now: str) -> Choice:
-    own, right = as_at_the_start(rollback)
-    ruling = rule_now(rollback, SKIP, own=own, right=right)
-    who = approvers(ruling.demand, role_names(rollback.organisation_id))
-    if name := what_it_must_turn_off(rollback, step):
-        not_now = not_now or f"It turns “{name}” off again. If it is off already, say that the step has happened."
-    return Choice(
-        "skip", f"Skip step {step.position}",
+def _build_skip_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
+    start_rule, permission_code = get_start_rule(rollback)
+    policy_decision = evaluate_for_run(rollback, SKIP_KIND, default_rule=start_rule, permission_code=permission_code)
+    approvers_text = format_approvers(policy_decision.demand, get_role_names(rollback.organisation_id))
+    if toggle_name := get_required_cleanup(rollback, step):
+        denial_reason = (
+            denial_reason
+            or f"It turns “{toggle_name}” off again. If it is off already, say that the step has happened."
+        )
+    return StepOption(
+        "skip",
+        f"Skip step {step.position}",
         f"“{step.name}” will not be done, and the run continues. This changes the approved plan, so it needs the same "
         "approval again.",
-        "One more who can decide" if ruling.name == WHO_DECIDES else who, not_now, icon="arrow-right",
-    )  # fmt: skip
+        "One more who can decide" if policy_decision.name == TWO_OPERATORS_RULE_NAME else approvers_text,
+        denial_reason,
+        icon="arrow-right",
+    )
 
 
-def _for_people(rollback: Rollback, step: Step, not_now: str) -> list[Choice]:
+def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     return [
-        Choice(
-            "adoption", f"Mark step {step.position} as done", "The run continues with the next step.",
-            "You alone", not_now, evidence=True,
+        StepOption(
+            "adoption",
+            f"Mark step {step.position} as done",
+            "The run continues with the next step.",
+            "You alone",
+            denial_reason,
+            evidence=True,
         ),
-        _leave_out(rollback, step, not_now),
-    ]  # fmt: skip
+        _build_skip_option(rollback, step, denial_reason),
+    ]
 
 
-def _for_stopped(rollback: Rollback, step: Step, not_now: str) -> list[Choice]:
-    if goes_back_next(rollback, step) and step.undo_until:
+def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
+    if is_next_to_undo(rollback, step) and step.undo_until:
         title = f"Check again whether step {step.position} is undone"
         text = "Nothing more is sent: the request was accepted. Once the change back is seen, the run continues."
-    elif goes_back_next(rollback, step):
+    elif is_next_to_undo(rollback, step):
         title = f"Try again to undo step {step.position}"
         text = "The same request is sent once more. Then the steps before it are undone, and the run ends as failed."
     else:
         title = "Continue"
         text = "The run continues where it stopped. The portal checks the next step before it sends anything."
-    found = [Choice("retry", title, text, "You alone", not_now, icon="play")]
-    return [*found, _leave_out(rollback, step, not_now)] if step.state == "pending" and step.kind != "gate" else found
-
-
-def _for_refused(rollback: Rollback, step: Step, not_now: str) -> list[Choice]:
-    back = what_goes_back(rollback)
-    steps = f"Step {ranges(back[::-1])} is" if len(back) == 1 else f"Steps {ranges(back[::-1])} are"
-    found = [
-        Choice(
-            "retry", f"Ask the people of step {step.position} again",
-            "A new approval request. Nothing is sent until they approve.", "You alone", not_now,
-            icon="users",
-        ),
-        Choice(
-            "compensation", "Undo completed steps",
-            f"{steps} undone, last first, as the approved plan says. Then the run ends as failed." if back
-            else "Undoes what the steps before it changed.",
-            "You alone", not_now or ("" if back else "No completed step can be undone by this plan."),
-            icon="rotate-ccw",
-        ),
-    ]  # fmt: skip
-    return found if step.kind == "gate" else [*found, _leave_out(rollback, step, not_now)]
-
-
-def _cancel(rollback: Rollback, step: Step, not_now: str) -> Choice:
-    steps = list(rollback.steps.prefetch_related("attempts"))
-    on = what_is_on(rollback, json.loads(bytes(rollback.plan.canonical)), steps)
-    rows = marked(({"position": one.position, "state": one.state, "by_hand": one.kind == "human"} for one in steps), on)
-    text = what_cancelling_does(rows, standing_of(steps))
-    proof = " The portal will not check the service afterwards."
-    return Choice(
-        "cancellation", "Cancel rollback", text[:1].upper() + text[1:] + proof, "You alone", not_now, icon="ban"
+    choices = [StepOption("retry", title, text, "You alone", denial_reason, icon="play")]
+    return (
+        [*choices, _build_skip_option(rollback, step, denial_reason)]
+        if step.state == "pending" and step.kind != "gate"
+        else choices
     )
 
 
-def what_cancelling_does(steps: Sequence[Mapping[str, Any]], standing: Standing) -> str:
-    """Say which steps would stay done, finish first and not be done; a person's own step ends at once."""
-    current = {step["position"] for step in steps if step["state"] in UNDER_WAY and not step.get("by_hand")}
-    current |= {flight.position for flight in standing.in_flight}
-    ended = [step["position"] for step in steps if step.get("ends")]
-    done = [position for position in standing.applied if position not in current]
-    unclear = [position for position in (*standing.unclear, *standing.partly) if position not in current]
-    left = [position for position in standing.not_applied if position not in current]
-    closing = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
-    left = [position for position in left if position not in closing]
-    parts = [
-        f"{_steps(ended)} is ended" if ended else f"{_steps(sorted(current))} finishes first" if current else "",
-        f"{_steps(done)} {'stays' if len(done) == 1 else 'stay'} done" if done else "",
-        f"{_steps(sorted(unclear))} {'stays' if len(unclear) == 1 else 'stay'} unclear" if unclear else "",
-        f"{_steps(left)} will not be done" if left else "",
-        *(f"step {at} still turns “{name}” off" for at, name in closing.items() if at not in current),
+def _list_unapproved_step_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
+    undoable_positions = list_undoable_positions(rollback)
+    steps_text = (
+        f"Step {format_ranges(undoable_positions[::-1])} is"
+        if len(undoable_positions) == 1
+        else f"Steps {format_ranges(undoable_positions[::-1])} are"
+    )
+    choices = [
+        StepOption(
+            "retry",
+            f"Ask the people of step {step.position} again",
+            "A new approval request. Nothing is sent until they approve.",
+            "You alone",
+            denial_reason,
+            icon="users",
+        ),
+        StepOption(
+            "compensation",
+            "Undo completed steps",
+            f"{steps_text} undone, last first, as the approved plan says. Then the run ends as failed."
+            if undoable_positions
+            else "Undoes what the steps before it changed.",
+            "You alone",
+            denial_reason or ("" if undoable_positions else "No completed step can be undone by this plan."),
+            icon="rotate-ccw",
+        ),
     ]
-    return f"{', '.join(filter(None, parts)) or 'nothing more is sent'}."
+    return choices if step.kind == "gate" else [*choices, _build_skip_option(rollback, step, denial_reason)]
 
 
-def _steps(positions: list[int]) -> str:
-    """Write positions in a row as a range: "steps 3 to 10"."""
+def _build_cancel_option(rollback: Rollback, step: Step, denial_reason: str) -> StepOption:
+    steps = list(rollback.steps.prefetch_related("attempts"))
+    active_toggles = list_active_toggles(rollback, json.loads(bytes(rollback.plan.canonical)), steps)
+    rows = annotate_cleanup(
+        (
+            {"position": run_step.position, "state": run_step.state, "by_hand": run_step.kind == "human"}
+            for run_step in steps
+        ),
+        active_toggles,
+    )
+    text = describe_cancellation(rows, summarise_effects(steps))
+    warning = " The portal will not check the service afterwards."
+    return StepOption(
+        "cancellation", "Cancel rollback", text[:1].upper() + text[1:] + warning, "You alone", denial_reason, icon="ban"
+    )
+
+
+def describe_cancellation(steps: Sequence[Mapping[str, Any]], summary: EffectSummary) -> str:
+    """Describe which steps stay done, finish first or never run. A manual step ends immediately."""
+    current = {
+        step["position"] for step in steps if step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")
+    }
+    current |= {request.position for request in summary.in_flight}
+    aborted = [step["position"] for step in steps if step.get("ends")]
+    done = [position for position in summary.applied if position not in current]
+    unclear = [position for position in (*summary.unclear, *summary.partly) if position not in current]
+    not_started = [position for position in summary.not_applied if position not in current]
+    cleanup_toggles = {step["position"]: step["turns_off"] for step in steps if step.get("turns_off")}
+    not_started = [position for position in not_started if position not in cleanup_toggles]
+    clauses = [
+        f"{_format_steps(aborted)} is ended"
+        if aborted
+        else f"{_format_steps(sorted(current))} finishes first"
+        if current
+        else "",
+        f"{_format_steps(done)} {'stays' if len(done) == 1 else 'stay'} done" if done else "",
+        f"{_format_steps(sorted(unclear))} {'stays' if len(unclear) == 1 else 'stay'} unclear" if unclear else "",
+        f"{_format_steps(not_started)} will not be done" if not_started else "",
+        *(
+            f"step {position} still turns “{name}” off"
+            for position, name in cleanup_toggles.items()
+            if position not in current
+        ),
+    ]
+    return f"{', '.join(filter(None, clauses)) or 'nothing more is sent'}."
+
+
+def _format_steps(positions: list[int]) -> str:
+    """Format positions, with consecutive ones as a range: "steps 3 to 10"."""
     if len(positions) == 1:
         return f"step {positions[0]}"
     if positions == list(range(positions[0], positions[-1] + 1)):

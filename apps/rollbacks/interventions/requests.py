@@ -1,6 +1,6 @@
-"""What people can ask for when a step is stuck: try it again, leave it out, take it as done, or do it themselves.
+"""Operator requests for a stuck step: retry it, skip it, mark it as done, or complete it manually.
 
-Some of it needs the approval of others; what happens then is in `results.py`.
+Some need approval; `results.py` applies those once they are granted.
 """
 
 from __future__ import annotations
@@ -15,164 +15,229 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import OPERATE
 from apps.approvals.models import Question
 from apps.approvals.requests import lifecycle
-from apps.approvals.rules.evaluation import Ruling
-from apps.approvals.voters.unfilled_seats import refuse_alone
-from apps.rollbacks import events, step_questions
+from apps.approvals.rules.evaluation import PolicyDecision
+from apps.approvals.voters.slot_matching import require_other_approver
+from apps.rollbacks import events, step_requests
 from apps.rollbacks.interventions import new_credentials, results, resume_point
-from apps.rollbacks.interventions.results import allow_again, go_on, refuse_to_leave_out
+from apps.rollbacks.interventions.results import require_skippable, reset_for_retry, resume_run
 from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approval_rules import as_at_the_start, one_more, rule_about
-from apps.rollbacks.planning.approved_plan import steps_of
-from apps.rollbacks.planning.wording import sentence
-from apps.rollbacks.progress.pending_cleanup import is_past
-from apps.rollbacks.states import FINAL, OPEN, Agreement, AttemptState, RollbackState, StepState
-from apps.rollbacks.step_questions import ADOPT, RETRY, SKIP
-from apps.rollbacks.transitions import move_step
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused, Unacceptable
+from apps.rollbacks.planning.approval_rules import get_second_operator_rule, get_start_rule, lock_and_evaluate
+from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.planning.formatting import as_sentence
+from apps.rollbacks.progress.pending_cleanup import is_abandoned
+from apps.rollbacks.states import (
+    FINAL_STATES,
+    OPEN_ATTEMPT_STATES,
+    AttemptState,
+    RollbackState,
+    StepApprovalState,
+    StepState,
+)
+from apps.rollbacks.step_requests import ADOPT_KIND, RETRY_KIND, SKIP_KIND
+from apps.rollbacks.transitions import transition_step
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
 
-SECOND_PERSON = "give a second person a role that may decide."
+SECOND_APPROVER_HINT = "give a second person a role that may decide."
 
 
 @transaction.atomic
 def retry(rollback: Rollback, position: int, *, by: Person, reason: str) -> Question | Step:
-    """Allow another attempt of a step that waits for a decision. The outside is looked at again before that.
-    A step that its people have refused is put to them once more.
+    """Allow another attempt for a step that awaits a decision. The provider's state is observed first.
 
-    Where nobody can see whether an earlier request worked, a second person must agree to send it again. Otherwise open
-    questions about the step are withdrawn: it goes on without them. Raises Refused while an attempt is unclear.
-    Whoever lets it go on accepts credentials that were replaced since the plan was made.
+    If the step's approval was rejected, it is requested again. If an earlier request's effect cannot be verified, a
+    second person must approve the resend. Otherwise the step resumes and its open approval requests are withdrawn.
+
+    Retrying also accepts credentials that were replaced after planning. Raises `ApplicationError` while an attempt is
+    still being reconciled.
     """
-    asked = step_questions.hold(rollback, position)
-    if gone_on := new_credentials.accept(rollback, position, by=by, reason=reason, asked=asked):
-        return gone_on
-    if Step.objects.filter(rollback=rollback, position=position, agreement=Agreement.REFUSED).exists():
-        return results.ask_again(rollback, position, by=by, reason=reason)
-    if resume_point.waits_at(rollback, position):
-        return resume_point.go_on_from(rollback, position, by=by, reason=reason)
-    rollback, step = _stuck(rollback, position, by, reason)
-    if may_repeat_unseen(rollback, step):
+    open_requests = step_requests.lock_open_requests(rollback, position)
+    if resumed_step := new_credentials.accept(rollback, position, by=by, reason=reason, open_requests=open_requests):
+        return resumed_step
+    if Step.objects.filter(rollback=rollback, position=position, agreement=StepApprovalState.REFUSED).exists():
+        return results.request_approval_again(rollback, position, by=by, reason=reason)
+    if resume_point.awaits_resume_at(rollback, position):
+        return resume_point.resume_from(rollback, position, by=by, reason=reason)
+    rollback, step = _lock_stuck_step(rollback, position, by, reason)
+    if retry_may_duplicate(rollback, step):
         title = f"Send step {position} again: {step.name}"
-        ruling = rule_about(rollback, RETRY, own=one_more(rollback), right=OPERATE, position=position)
-        question = _ask(RETRY, rollback, step, by, title, ruling, reason=reason)
-        record(
-            events.REPEAT_ASKED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason,
-            question=str(question.pk),
-        )  # fmt: skip
-        return question
-    allow_again(step)
-    record(events.RETRIED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason)
-    step_questions.withdraw(asked, by=by, reason=f"step {position} is tried again")
-    go_on(rollback)
+        policy_decision = lock_and_evaluate(
+            rollback,
+            RETRY_KIND,
+            default_rule=get_second_operator_rule(rollback),
+            permission_code=OPERATE,
+            position=position,
+        )
+        approval_request = _request_approval(RETRY_KIND, rollback, step, by, title, policy_decision, reason=reason)
+        record_event(
+            events.RESEND_REQUESTED,
+            rollback,
+            by=by,
+            incident=rollback.incident_id,
+            position=position,
+            reason=reason,
+            question=str(approval_request.pk),
+        )
+        return approval_request
+    reset_for_retry(step)
+    record_event(
+        events.RETRY_REQUESTED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason
+    )
+    step_requests.withdraw(open_requests, by=by, reason=f"step {position} is tried again")
+    resume_run(rollback)
     return step
 
 
 @transaction.atomic
-def ask_to_skip(rollback: Rollback, position: int, *, by: Person, reason: str) -> Question:
-    """Ask to leave a step out. That changes what was approved, so the same people must agree again."""
-    rollback, step = _stuck(rollback, position, by, reason, also={StepState.PENDING, StepState.RUNNING})
-    refuse_to_leave_out(rollback, step)
-    own, right = as_at_the_start(rollback)
-    ruling = rule_about(rollback, SKIP, own=own, right=right)
+def request_skip(rollback: Rollback, position: int, *, by: Person, reason: str) -> Question:
+    """Request approval to skip a step. This changes the approved plan, so the start's approval rule applies."""
+    rollback, step = _lock_stuck_step(
+        rollback, position, by, reason, extra_states={StepState.PENDING, StepState.RUNNING}
+    )
+    require_skippable(rollback, step)
+    start_rule, permission_code = get_start_rule(rollback)
+    policy_decision = lock_and_evaluate(rollback, SKIP_KIND, default_rule=start_rule, permission_code=permission_code)
     title = f"Skip step {position}: {step.name}"
-    question = _ask(SKIP, rollback, step, by, title, ruling, reason=reason)
-    record(
-        events.SKIP_ASKED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason,
-        question=str(question.pk),
-    )  # fmt: skip
-    return question
+    approval_request = _request_approval(SKIP_KIND, rollback, step, by, title, policy_decision, reason=reason)
+    record_event(
+        events.SKIP_REQUESTED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=position,
+        reason=reason,
+        question=str(approval_request.pk),
+    )
+    return approval_request
 
 
 @transaction.atomic
-def ask_to_adopt(
-    rollback: Rollback, position: int, *, by: Person, reason: str, evidence: str, seen: Sequence[str] = ()
+def request_adoption(
+    rollback: Rollback, position: int, *, by: Person, reason: str, evidence: str, observations: Sequence[str] = ()
 ) -> Question | Step:
-    """Say that a step has happened. For a step of ours a second person must agree; a person's own step is just done.
+    """Mark a step as done. An automated step needs a second approver; a manual step is completed immediately.
 
-    `seen` is what the provider says at this moment (see `looking.snapshot`); it is kept with the evidence.
+    `observations` is the provider's current state (see `diagnosis.capture_evidence`), stored with the evidence.
     """
-    rollback, step = _stuck(rollback, position, by, reason, also={StepState.RUNNING})
+    rollback, step = _lock_stuck_step(rollback, position, by, reason, extra_states={StepState.RUNNING})
     if not evidence.strip():
-        raise Unacceptable("Say how you know: a link, a number, what you saw.", field="evidence")
+        raise InvalidInputError("Say how you know: a link, a number, what you saw.", field="evidence")
     if step.kind == "human":
-        return _do(rollback, step, by, reason, evidence)
+        return _complete_manual_step(rollback, step, by, reason, evidence)
     title = f"Step {position} has happened: {step.name}"
-    kept = list(seen)
-    ruling = rule_about(rollback, ADOPT, own=one_more(rollback), right=OPERATE, position=position)
-    question = _ask(ADOPT, rollback, step, by, title, ruling, reason=reason, evidence=evidence, seen=kept)
-    record(
-        events.ADOPTION_ASKED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason,
-        evidence=evidence, seen=kept, question=str(question.pk),
-    )  # fmt: skip
-    return question
+    stored_observations = list(observations)
+    policy_decision = lock_and_evaluate(
+        rollback,
+        ADOPT_KIND,
+        default_rule=get_second_operator_rule(rollback),
+        permission_code=OPERATE,
+        position=position,
+    )
+    approval_request = _request_approval(
+        ADOPT_KIND,
+        rollback,
+        step,
+        by,
+        title,
+        policy_decision,
+        reason=reason,
+        evidence=evidence,
+        seen=stored_observations,
+    )
+    record_event(
+        events.ADOPTION_REQUESTED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=position,
+        reason=reason,
+        evidence=evidence,
+        seen=stored_observations,
+        question=str(approval_request.pk),
+    )
+    return approval_request
 
 
-def may_repeat_unseen(rollback: Rollback, step: Step) -> bool:
-    """Say whether trying again may do the step's effect a second time without anybody seeing it (class D).
+def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
+    """Return True if a retry could repeat the step's effect undetectably (idempotency class D).
 
-    What the provider has accepted is never sent again, only looked at.
+    A request that the provider has accepted is never resent, only verified.
     """
-    if step.kind != "action" or step.applied_at or steps_of(rollback)[step.position].said["idempotency_class"] != "D":
+    if (
+        step.kind != "action"
+        or step.applied_at
+        or load_planned_steps(rollback)[step.position].spec["idempotency_class"] != "D"
+    ):
         return False
     return any(attempt.state != AttemptState.NOT_SENT for attempt in step.attempts.all())
 
 
-def _do(rollback: Rollback, step: Step, by: Person, reason: str, evidence: str) -> Step:
-    asked = step_questions.open_about([step.pk])
-    move_step(step, StepState.SUCCEEDED, message=f"{sentence(reason)} {evidence}".strip())
-    record(
-        events.HUMAN_DONE, rollback, by=by, incident=rollback.incident_id, position=step.position, name=step.name,
-        reason=sentence(reason), evidence=evidence,
-    )  # fmt: skip
-    step_questions.withdraw(asked, by=by, reason=f"step {step.position} is done")
-    go_on(rollback)
+def _complete_manual_step(rollback: Rollback, step: Step, by: Person, reason: str, evidence: str) -> Step:
+    open_requests = step_requests.get_open_requests([step.pk])
+    transition_step(step, StepState.SUCCEEDED, message=f"{as_sentence(reason)} {evidence}".strip())
+    record_event(
+        events.MANUAL_STEP_COMPLETED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=step.position,
+        name=step.name,
+        reason=as_sentence(reason),
+        evidence=evidence,
+    )
+    step_requests.withdraw(open_requests, by=by, reason=f"step {step.position} is done")
+    resume_run(rollback)
     return step
 
 
-def _stuck(
-    rollback: Rollback, position: int, by: Person, reason: str, also: frozenset[str] | set[str] = frozenset()
+def _lock_stuck_step(
+    rollback: Rollback, position: int, by: Person, reason: str, extra_states: frozenset[str] | set[str] = frozenset()
 ) -> tuple[Rollback, Step]:
     rollback, step = lock_step(rollback, position, by=by, reason=reason)
-    if rollback.state in FINAL | {RollbackState.AWAITING_APPROVAL, RollbackState.CANCELLING}:
-        raise Refused(f"{rollback.reference} is {rollback.get_state_display().lower()}.", state=rollback.state)
-    if step.state not in {StepState.UNKNOWN, StepState.FAILED, *also}:
-        raise Refused(
+    if rollback.state in FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.CANCELLING}:
+        raise ApplicationError(f"{rollback.reference} is {rollback.get_state_display().lower()}.", state=rollback.state)
+    if step.state not in {StepState.UNKNOWN, StepState.FAILED, *extra_states}:
+        raise ApplicationError(
             f"Step {position} is {step.get_state_display().lower()}, so there is nothing to decide.",
             state=step.state,
         )
-    if is_past(rollback, step):
-        raise Refused(
+    if is_abandoned(rollback, step):
+        raise ApplicationError(
             f"{rollback.reference} is ending: what it has changed or turned on still goes back, nothing more. "
             "Propose a new rollback to try again.",
             state=rollback.state,
         )
-    if Attempt.objects.filter(rollback=rollback, state__in=sorted(OPEN)).exists():
-        raise Refused("A request is still being cleared up. Wait until it is, then decide.", state=rollback.state)
+    if Attempt.objects.filter(rollback=rollback, state__in=sorted(OPEN_ATTEMPT_STATES)).exists():
+        raise ApplicationError(
+            "A request is still being cleared up. Wait until it is, then decide.", state=rollback.state
+        )
     return rollback, step
 
 
-def _ask(kind: str, rollback: Rollback, step: Step, by: Person, title: str, ruling: Ruling, **told: Any) -> Question:
-    already = step_questions.open_about([step.pk]).filter(kind=kind).first()
-    if already:
-        raise Refused(
-            f"{already.requester.name} has asked for this already; it waits for an answer.",
+def _request_approval(
+    kind: str, rollback: Rollback, step: Step, by: Person, title: str, policy_decision: PolicyDecision, **details: Any
+) -> Question:
+    existing_request = step_requests.get_open_requests([step.pk]).filter(kind=kind).first()
+    if existing_request:
+        raise ApplicationError(
+            f"{existing_request.requester.name} has asked for this already; it waits for an answer.",
             code="already_asked",
-            approval=str(already.pk),
+            approval=str(existing_request.pk),
             state=rollback.state,
         )
-    refuse_alone(rollback.organisation_id, ruling.demand, by=by, advice=SECOND_PERSON)
-    about = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
-    return lifecycle.ask(
+    require_other_approver(rollback.organisation_id, policy_decision.demand, by=by, advice=SECOND_APPROVER_HINT)
+    base_content = {"kind": kind, "rollback": str(rollback.pk), "plan": rollback.plan_hash, "position": step.position}
+    return lifecycle.request_approval(
         organisation=rollback.organisation,
         kind=kind,
         title=title[:300],
         url=reverse("rollbacks:detail", args=[rollback.pk]),
         subject=step,
         requester=by,
-        content={**about, **told},
+        content={**base_content, **details},
         incident=rollback.incident,
         environment=rollback.environment,
-        **ruling.asked(),
-        rule_reason=sentence(told["reason"])[:300],
+        **policy_decision.as_request_kwargs(),
+        rule_reason=as_sentence(details["reason"])[:300],
     )

@@ -1,4 +1,4 @@
-"""Carries out what was asked for a stuck step once others have approved it: leave out, take as done, send again."""
+"""Applies operator requests for a stuck step once they are approved: skip, mark as done, or resend."""
 
 from __future__ import annotations
 
@@ -12,193 +12,230 @@ from apps.approvals.requests.lifecycle import Fact
 from apps.rollbacks import events, wake
 from apps.rollbacks.lifecycle import lock, lock_step
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approved_plan import steps_of
-from apps.rollbacks.planning.wording import sentence
-from apps.rollbacks.progress.pending_cleanup import what_it_must_turn_off
-from apps.rollbacks.progress.steps import in_versions
-from apps.rollbacks.states import EFFECTIVE, OPEN, Agreement, RollbackState, StepState
-from apps.rollbacks.step_questions import OVER
-from apps.rollbacks.transitions import move, move_step
-from apps.timeline.audit_log import record
+from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.planning.formatting import as_sentence
+from apps.rollbacks.progress.pending_cleanup import get_required_cleanup
+from apps.rollbacks.progress.steps import format_with_versions
+from apps.rollbacks.states import APPLIED_STATES, OPEN_ATTEMPT_STATES, RollbackState, StepApprovalState, StepState
+from apps.rollbacks.step_requests import ENDING_RUN_STATES
+from apps.rollbacks.transitions import transition_run, transition_step
+from apps.timeline.audit_log import record_event
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 from apps.timeline.models import Event
 
-ASKED = (events.SKIP_ASKED.name, events.ADOPTION_ASKED.name, events.REPEAT_ASKED.name)
+REQUEST_EVENT_KINDS = (events.SKIP_REQUESTED.name, events.ADOPTION_REQUESTED.name, events.RESEND_REQUESTED.name)
 
 
-STUCK = frozenset({StepState.UNKNOWN, StepState.FAILED})
+STUCK_STATES = frozenset({StepState.UNKNOWN, StepState.FAILED})
 
 
 def skip(question: Question, by: Any) -> None:
-    """Leave the step out: the people who approved the plan have agreed to it."""
-    rollback, step, told = _of(question, STUCK | {StepState.PENDING, StepState.RUNNING})
-    refuse_to_leave_out(rollback, step)
-    reason = sentence(told["reason"])
-    move_step(step, StepState.SKIPPED, message=reason)
-    record(
-        events.SKIPPED, rollback, by=by, incident=rollback.incident_id, position=step.position, name=step.name,
+    """Skip the step once the request is approved."""
+    rollback, step, details = _lock_request_subject(question, STUCK_STATES | {StepState.PENDING, StepState.RUNNING})
+    require_skippable(rollback, step)
+    reason = as_sentence(details["reason"])
+    transition_step(step, StepState.SKIPPED, message=reason)
+    record_event(
+        events.SKIPPED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=step.position,
+        name=step.name,
         reason=reason,
-    )  # fmt: skip
-    go_on(rollback)
+    )
+    resume_run(rollback)
 
 
 def adopt(question: Question, by: Any) -> None:
-    """Take the step as done, on the word of two people. It is recorded as an attestation, not as a success we saw."""
-    rollback, step, told = _of(question, STUCK)
-    word = f"{sentence(told['reason'])} Evidence: {sentence(told['evidence'])}"
-    move_step(step, StepState.SUCCEEDED, message=f"Taken as done on people's word: {word}")
-    record(
-        events.ADOPTED, rollback, by=by, incident=rollback.incident_id, position=step.position, name=step.name,
-        reason=word, seen=told.get("seen", []),
-    )  # fmt: skip
-    go_on(rollback)
+    """Mark the step as done. This is recorded as an attestation by two people, not as a verified success."""
+    rollback, step, details = _lock_request_subject(question, STUCK_STATES)
+    attestation = f"{as_sentence(details['reason'])} Evidence: {as_sentence(details['evidence'])}"
+    transition_step(step, StepState.SUCCEEDED, message=f"Taken as done on people's word: {attestation}")
+    record_event(
+        events.ADOPTED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=step.position,
+        name=step.name,
+        reason=attestation,
+        seen=details.get("seen", []),
+    )
+    resume_run(rollback)
 
 
-def send_again(question: Question, by: Any) -> None:
-    """Allow one more series of attempts of a step whose effect nobody can see: two people take the risk."""
-    rollback, step, told = _of(question, STUCK)
-    allow_again(step)
-    record(
-        events.REPEAT_AGREED, rollback, by=by, incident=rollback.incident_id, position=step.position,
-        reason=sentence(told["reason"]),
-    )  # fmt: skip
-    go_on(rollback)
+def resend(question: Question, by: Any) -> None:
+    """Allow a new series of attempts for a step with an unverifiable effect. Two people have accepted the risk."""
+    rollback, step, details = _lock_request_subject(question, STUCK_STATES)
+    reset_for_retry(step)
+    record_event(
+        events.RESEND_APPROVED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=step.position,
+        reason=as_sentence(details["reason"]),
+    )
+    resume_run(rollback)
 
 
-def facts(question: Question) -> list[Fact]:
-    """Return what those who are asked about a step should know: why, how somebody knows, what the provider said."""
-    told = _told(question)
+def get_approval_facts(question: Question) -> list[Fact]:
+    """Return the facts shown to approvers: the reason, the evidence and the provider's readings."""
+    details = _get_request_details(question)
     step = Step.objects.select_related("rollback__environment").filter(pk=question.subject_id).first()
-    found = [Fact("Why", sentence(told["reason"]))] if told.get("reason") else []
-    if told.get("evidence"):
-        found.append(Fact("Evidence", sentence(told["evidence"])))
-    found += [Fact("The portal read then", line) for line in told.get("seen", [])]
+    request_facts = [Fact("Why", as_sentence(details["reason"]))] if details.get("reason") else []
+    if details.get("evidence"):
+        request_facts.append(Fact("Evidence", as_sentence(details["evidence"])))
+    request_facts += [Fact("The portal read then", line) for line in details.get("seen", [])]
     if step and step.message:
-        found.append(Fact("What stopped it", in_versions(step.message, step.rollback)))
-    return [*found, Fact("What follows", FOLLOWS[question.kind])]
+        request_facts.append(Fact("What stopped it", format_with_versions(step.message, step.rollback)))
+    return [*request_facts, Fact("What follows", CONSEQUENCE_MESSAGES[question.kind])]
 
 
-FOLLOWS = {
+CONSEQUENCE_MESSAGES = {
     "rollback.skip": "The run continues without the step. What it should have changed stays as it is.",
     "rollback.adopt": "The run continues with the next step. The audit log says “not verified”.",
     "rollback.retry": "The same request is sent once more. If an earlier one did work, its effect happens twice.",
 }
 
 
-def refuse_to_leave_out(rollback: Rollback, step: Step) -> None:
-    """Refuse for a gate, a request under way, and what must not stay on. Raises Refused."""
+def require_skippable(rollback: Rollback, step: Step) -> None:
+    """Raise `ApplicationError` for a gate, a step in progress, or a cleanup step that is still needed."""
     if step.kind == "gate":
-        raise Refused("An approval step cannot be skipped. Request its approval again.", code="gate")
+        raise ApplicationError("An approval step cannot be skipped. Request its approval again.", code="gate")
     if step.state == StepState.RUNNING and step.kind != "human" and not step.holding:
-        raise Refused(f"Step {step.position} is under way. Nothing was changed; let it end.", state=step.state)
-    if name := what_it_must_turn_off(rollback, step):
-        raise Refused(
-            f"Step {step.position} turns “{name}” off again, so it cannot be skipped. If it is off already, say that "
+        raise ApplicationError(f"Step {step.position} is under way. Nothing was changed; let it end.", state=step.state)
+    if toggle_name := get_required_cleanup(rollback, step):
+        raise ApplicationError(
+            f"Step {step.position} turns “{toggle_name}” off again, so it cannot be skipped. "
+            "If it is off already, say that "
             "the step has happened, and how you know.",
-            code="still_on", state=rollback.state,
-        )  # fmt: skip
+            code="still_on",
+            state=rollback.state,
+        )
 
 
-def allow_again(step: Step) -> None:
-    """Let the step run once more."""
-    allow_attempts(step)
-    if step.kind == "check":  # its time begins anew, and what it must hold is counted anew
+def reset_for_retry(step: Step) -> None:
+    """Reset the step's attempt budget and move it back to running."""
+    reset_attempt_budget(step)
+    if step.kind == "check":  # restart its timeout and hold period
         step.started_at, step.holding = None, None
         step.save(update_fields=["started_at", "holding"])
     if step.state != StepState.RUNNING:
-        move_step(step, StepState.RUNNING, message="")
+        transition_step(step, StepState.RUNNING, message="")
 
 
-def allow_attempts(step: Step) -> None:
-    """Count attempts anew, from those that a person has looked at."""
-    newest = step.attempts.order_by("-number").first()
-    step.allowed_after = newest.number if newest else 0
+def reset_attempt_budget(step: Step) -> None:
+    """Mark the existing attempts as reviewed, so that they no longer count towards `max_attempts`."""
+    latest_attempt = step.attempts.order_by("-number").first()
+    step.allowed_after = latest_attempt.number if latest_attempt else 0
     step.save(update_fields=["allowed_after"])
 
 
-def go_on(rollback: Rollback) -> None:
-    """Wake the run, and let it run again where it waited for a person."""
+def resume_run(rollback: Rollback) -> None:
+    """Wake the run, and resume it if it was waiting for an operator."""
     rollback.wake_at = database_now()
     rollback.save(update_fields=["wake_at"])
     if rollback.state == RollbackState.NEEDS_OPERATOR:
-        move(rollback, RollbackState.CANCELLING if rollback.cancel_requested else RollbackState.RUNNING)
-    wake.wake(rollback)
+        transition_run(rollback, RollbackState.CANCELLING if rollback.cancel_requested else RollbackState.RUNNING)
+    wake.wake_on_commit(rollback)
 
 
-def _of(question: Question, states: frozenset[str]) -> tuple[Rollback, Step, dict[str, Any]]:
-    """Return the run, locked, its step and what was told; Raises Refused when the step has moved on since."""
-    step = Step.objects.select_related("rollback").get(pk=question.subject_id, organisation_id=question.organisation_id)
+def _lock_request_subject(
+    approval_request: Question, allowed_states: frozenset[str]
+) -> tuple[Rollback, Step, dict[str, Any]]:
+    """Return the locked run, its step and the request details. Raises `ApplicationError` if either has moved on."""
+    step = Step.objects.select_related("rollback").get(
+        pk=approval_request.subject_id, organisation_id=approval_request.organisation_id
+    )
     rollback = lock(step.rollback)
-    if rollback.state in OVER:
-        raise Refused(f"{rollback.reference} is {rollback.get_state_display().lower()} already.", state=rollback.state)
+    if rollback.state in ENDING_RUN_STATES:
+        raise ApplicationError(
+            f"{rollback.reference} is {rollback.get_state_display().lower()} already.", state=rollback.state
+        )
     step = Step.objects.get(pk=step.pk)
-    under_way = Attempt.objects.filter(rollback=rollback, state__in=sorted(OPEN)).exists()
-    if step.state not in states or under_way:
-        now = "being cleared up" if under_way else step.get_state_display().lower()
-        raise Refused(f"Step {step.position} is {now} by now. Nothing was changed; read it again.", state=step.state)
-    return rollback, step, _told(question)
+    has_open_attempt = Attempt.objects.filter(rollback=rollback, state__in=sorted(OPEN_ATTEMPT_STATES)).exists()
+    if step.state not in allowed_states or has_open_attempt:
+        state_label = "being cleared up" if has_open_attempt else step.get_state_display().lower()
+        raise ApplicationError(
+            f"Step {step.position} is {state_label} by now. Nothing was changed; read it again.", state=step.state
+        )
+    return rollback, step, _get_request_details(approval_request)
 
 
-def _told(question: Question) -> dict[str, Any]:
-    """Return what was written down when the question was asked."""
-    asked = Event.objects.filter(
-        organisation_id=question.organisation_id, subject_kind="rollback", kind__in=ASKED,
-        details__question=str(question.pk),
-    ).first()  # fmt: skip
-    return dict(asked.details) if asked else {"reason": question.rule_reason, "evidence": ""}
+def _get_request_details(approval_request: Question) -> dict[str, Any]:
+    """Return the details that were recorded in the audit log when approval was requested."""
+    event = Event.objects.filter(
+        organisation_id=approval_request.organisation_id,
+        subject_kind="rollback",
+        kind__in=REQUEST_EVENT_KINDS,
+        details__question=str(approval_request.pk),
+    ).first()
+    return dict(event.details) if event else {"reason": approval_request.rule_reason, "evidence": ""}
 
 
-def was_refused(step: Step) -> bool:
-    """Say whether the step waits because its people have not agreed."""
-    return step.state == StepState.PENDING and step.agreement == Agreement.REFUSED
+def is_approval_denied(step: Step) -> bool:
+    """Return True if the step is pending because its approval was not granted."""
+    return step.state == StepState.PENDING and step.agreement == StepApprovalState.REFUSED
 
 
 @transaction.atomic
-def ask_again(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
-    """Let the engine ask the step's people once more, with a question and votes of its own. Raises Refused."""
-    rollback, step = _refused(rollback, position, by, reason)
-    step.agreement, step.message = Agreement.NEEDED, ""
+def request_approval_again(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
+    """Have the engine create a new approval request for the step. Raises `ApplicationError`."""
+    rollback, step = _lock_unapproved_step(rollback, position, by, reason)
+    step.agreement, step.message = StepApprovalState.NEEDED, ""
     step.save(update_fields=["agreement", "message"])
-    record(
-        events.PEOPLE_ASKED_AGAIN, rollback, by=by, incident=rollback.incident_id, position=position,
+    record_event(
+        events.STEP_APPROVAL_REQUESTED_AGAIN,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=position,
         reason=reason.strip(),
-    )  # fmt: skip
-    go_on(rollback)
+    )
+    resume_run(rollback)
     return step
 
 
 @transaction.atomic
-def put_back(rollback: Rollback, position: int, *, by: Person, reason: str) -> Rollback:
-    """Give the run up: what the plan can undo is undone, last step first, and the run ends as failed.
+def undo_completed_steps(rollback: Rollback, position: int, *, by: Person, reason: str) -> Rollback:
+    """Abandon the run: undo what the plan can undo, last step first, and end as failed.
 
-    Raises Refused where nothing was done that can be undone.
+    Raises `ApplicationError` if no completed step can be undone.
     """
-    rollback, _ = _refused(rollback, position, by, reason)
-    if not what_goes_back(rollback):
-        raise Refused("No completed step can be undone by this plan. Cancel instead.", state=rollback.state)
+    rollback, _ = _lock_unapproved_step(rollback, position, by, reason)
+    if not list_undoable_positions(rollback):
+        raise ApplicationError("No completed step can be undone by this plan. Cancel instead.", state=rollback.state)
     rollback.compensating = True
     rollback.save(update_fields=["compensating"])
-    record(
-        events.PUTTING_BACK_ASKED, rollback, by=by, incident=rollback.incident_id, position=position,
+    record_event(
+        events.UNDO_REQUESTED,
+        rollback,
+        by=by,
+        incident=rollback.incident_id,
+        position=position,
         reason=reason.strip(),
-    )  # fmt: skip
-    go_on(rollback)
+    )
+    resume_run(rollback)
     return rollback
 
 
-def what_goes_back(rollback: Rollback) -> list[int]:
-    """Return the positions of the steps that had an effect which the approved plan can undo, last first."""
-    planned = steps_of(rollback)
-    done = rollback.steps.filter(compensated=False, attempts__kind="apply", attempts__state__in=sorted(EFFECTIVE))
-    positions = done.order_by("-position").values_list("position", flat=True).distinct()
-    return [position for position in positions if planned[position].said.get("compensation")]
+def list_undoable_positions(rollback: Rollback) -> list[int]:
+    """Return the positions of applied steps that the approved plan can undo, last first."""
+    planned_steps = load_planned_steps(rollback)
+    applied_steps = rollback.steps.filter(
+        compensated=False, attempts__kind="apply", attempts__state__in=sorted(APPLIED_STATES)
+    )
+    positions = applied_steps.order_by("-position").values_list("position", flat=True).distinct()
+    return [position for position in positions if planned_steps[position].spec.get("compensation")]
 
 
-def _refused(rollback: Rollback, position: int, by: Person, reason: str) -> tuple[Rollback, Step]:
+def _lock_unapproved_step(rollback: Rollback, position: int, by: Person, reason: str) -> tuple[Rollback, Step]:
     rollback, step = lock_step(rollback, position, by=by, reason=reason)
-    if rollback.state != RollbackState.NEEDS_OPERATOR or not was_refused(step):
-        raise Refused(
+    if rollback.state != RollbackState.NEEDS_OPERATOR or not is_approval_denied(step):
+        raise ApplicationError(
             f"Step {position} of {rollback.reference} does not wait for this decision now. Nothing was changed.",
             state=rollback.state,
         )

@@ -1,7 +1,7 @@
-"""Finds the step that a run is at, and says whether the run only waits there for a person to let it go on.
+"""Finds a run's current step and determines whether the run only needs an operator to resume it.
 
-That is so where nothing about the step itself is undecided: the portal was interrupted before it began, or what it
-changed could not be undone.
+That is the case when the step itself needs no decision: the portal was interrupted before it started, or its change
+could not be undone.
 """
 
 from __future__ import annotations
@@ -13,60 +13,76 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.rollbacks import events
-from apps.rollbacks.interventions.results import STUCK, allow_attempts, go_on, was_refused, what_goes_back
+from apps.rollbacks.interventions.results import (
+    STUCK_STATES,
+    is_approval_denied,
+    list_undoable_positions,
+    reset_attempt_budget,
+    resume_run,
+)
 from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.progress.pending_cleanup import On, turning_off, what_is_on
+from apps.rollbacks.progress.pending_cleanup import ActiveToggle, list_active_toggles, map_cleanup_steps
 from apps.rollbacks.states import RollbackState
-from apps.timeline.audit_log import record
-from apps.timeline.exceptions import Refused
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError
 
 
-def step_in_question(rollback: Rollback, steps: Sequence[Step], on: Sequence[On]) -> Step | None:
-    """Return the step that a run is at: what goes back or is turned off at its end, else the first that is not over.
+def find_current_step(rollback: Rollback, steps: Sequence[Step], active_toggles: Sequence[ActiveToggle]) -> Step | None:
+    """Return the step being undone or cleaned up, or else the first unfinished step.
 
-    The steps come with their attempts. A run that waits for a person always has one.
+    The steps' attempts should be prefetched. Never returns None for a run that needs an operator.
     """
-    back = what_goes_back(rollback)[:1] if rollback.compensating else []
-    closing = turning_off(on)
-    ending = [step for step in steps if step.position in closing and step.state != "pending" and not step.is_done]
-    at = [*(step for step in steps if step.position in back), *ending, *(step for step in steps if not step.is_over)]
-    return next(iter(at), steps[-1] if rollback.state == RollbackState.NEEDS_OPERATOR else None)
+    next_undo = list_undoable_positions(rollback)[:1] if rollback.compensating else []
+    cleanup_positions = map_cleanup_steps(active_toggles)
+    cleanup_steps = [
+        step for step in steps if step.position in cleanup_positions and step.state != "pending" and not step.is_done
+    ]
+    candidates = [
+        *(step for step in steps if step.position in next_undo),
+        *cleanup_steps,
+        *(step for step in steps if not step.is_finished),
+    ]
+    return next(iter(candidates), steps[-1] if rollback.state == RollbackState.NEEDS_OPERATOR else None)
 
 
-def waits_for_a_word(rollback: Rollback, step: Step) -> bool:
-    """Say whether the run goes on as soon as somebody says so, because nothing is undecided about the step itself."""
-    undecided = step.state in STUCK or step.state == "running" or was_refused(step)
-    if rollback.state != RollbackState.NEEDS_OPERATOR or (undecided and not rollback.compensating):
+def awaits_resume(rollback: Rollback, step: Step) -> bool:
+    """Return True if the run only needs an operator to resume it, and the step itself needs no decision."""
+    step_needs_decision = step.state in STUCK_STATES or step.state == "running" or is_approval_denied(step)
+    if rollback.state != RollbackState.NEEDS_OPERATOR or (step_needs_decision and not rollback.compensating):
         return False
     steps = list(rollback.steps.prefetch_related("attempts"))
-    at = step_in_question(rollback, steps, what_is_on(rollback, json.loads(bytes(rollback.plan.canonical)), steps))
-    return at == step and (not undecided or goes_back_next(rollback, step))
+    current_step = find_current_step(
+        rollback, steps, list_active_toggles(rollback, json.loads(bytes(rollback.plan.canonical)), steps)
+    )
+    return current_step == step and (not step_needs_decision or is_next_to_undo(rollback, step))
 
 
-def waits_at(rollback: Rollback, position: int) -> bool:
-    """Say whether the run waits for a word at this position."""
+def awaits_resume_at(rollback: Rollback, position: int) -> bool:
+    """Return True if `awaits_resume` holds for the step at this position."""
     step = rollback.steps.filter(position=position).first()
-    return step is not None and waits_for_a_word(rollback, step)
+    return step is not None and awaits_resume(rollback, step)
 
 
-def goes_back_next(rollback: Rollback, step: Step) -> bool:
-    """Say whether the run is giving up, and what this step changed goes back next."""
-    return rollback.compensating and what_goes_back(rollback)[:1] == [step.position]
+def is_next_to_undo(rollback: Rollback, step: Step) -> bool:
+    """Return True if the run is compensating and this step is undone next."""
+    return rollback.compensating and list_undoable_positions(rollback)[:1] == [step.position]
 
 
 @transaction.atomic
-def go_on_from(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
-    """Let the run go on where it stopped. Raises Refused when it does not wait there any more."""
+def resume_from(rollback: Rollback, position: int, *, by: Person, reason: str) -> Step:
+    """Resume the run where it stopped. Raises `ApplicationError` if it no longer waits at this step."""
     rollback, step = lock_step(rollback, position, by=by, reason=reason)
-    if not waits_for_a_word(rollback, step):
-        raise Refused(
+    if not awaits_resume(rollback, step):
+        raise ApplicationError(
             f"{rollback.reference} does not wait at step {position} any more. Nothing was changed; read it again.",
             state=rollback.state,
         )
-    allow_attempts(step)
-    step.undo_until = None  # whether it is undone is looked at again, for as long as before
+    reset_attempt_budget(step)
+    step.undo_until = None  # restart undo verification with its full timeout
     step.save(update_fields=["undo_until"])
-    record(events.RETRIED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason)
-    go_on(rollback)
+    record_event(
+        events.RETRY_REQUESTED, rollback, by=by, incident=rollback.incident_id, position=position, reason=reason
+    )
+    resume_run(rollback)
     return step

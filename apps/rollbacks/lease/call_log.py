@@ -1,4 +1,4 @@
-"""The log of one call to a provider: collected in memory during the call, written to the run with its result."""
+"""The log of one provider call: buffered in memory during the call and saved with its result."""
 
 from __future__ import annotations
 
@@ -10,37 +10,40 @@ from apps.rollbacks.models import LogLine, Rollback
 from apps.timeline.audit.batch import insert
 from rollback_portal.sdk import http_client
 
-Line = tuple[datetime, str, str]
-MARKS = ("→", "←", "✕")
+JournalLine = tuple[datetime, str, str]
+DIRECTION_MARKERS = ("→", "←", "✕")
 
 
 class Journal:
-    """Lines of one phase, without secrets: the HTTP module has redacted them already."""
+    """Buffers the log lines of one phase. The HTTP client has already redacted secrets."""
 
     def __init__(self) -> None:
-        self.lines: list[Line] = []
+        self.lines: list[JournalLine] = []
 
-    def note(self, text: str) -> None:
-        """Add a line; a leading arrow becomes its direction."""
-        direction = text[0] if text.startswith(MARKS) else ""
+    def add_line(self, text: str) -> None:
+        """Add a line. A leading marker becomes its direction."""
+        direction = text[0] if text.startswith(DIRECTION_MARKERS) else ""
         self.lines.append((datetime.now(UTC), direction, text[2:] if direction else text))
 
     @contextmanager
-    def listening(self) -> Iterator[Callable[[str], None]]:
-        """Collect every exchange with the outside in the block."""
-        with http_client.listening(self.note):
-            yield self.note
+    def capture(self) -> Iterator[Callable[[str], None]]:
+        """Capture all provider requests and responses made in the block."""
+        with http_client.log_exchanges_to(self.add_line):
+            yield self.add_line
 
-    def write(self, rollback: Rollback, position: int, numbers: Iterator[int]) -> None:
-        """Write the lines with the next of the run's numbers; the caller holds the rollback's row, so none lacks."""
-        for at, direction, text in self.lines:
+    def write(self, rollback: Rollback, position: int, line_numbers: Iterator[int]) -> None:
+        """Save the lines with the run's next line numbers.
+
+        The caller holds the run's row lock, so there are no gaps.
+        """
+        for logged_at, direction, text in self.lines:
             insert(
                 LogLine(
                     organisation_id=rollback.organisation_id,
                     rollback=rollback,
-                    number=next(numbers),
+                    number=next(line_numbers),
                     position=position,
-                    at=at,
+                    at=logged_at,
                     direction=direction,
                     text=text[:2000],
                 )

@@ -1,6 +1,7 @@
-"""Named places where a test may kill the process, to try a crash between any two steps of the engine.
+"""Failpoints: named locations where a test can kill the process, to simulate a crash between engine steps.
 
-`FAILPOINT=intent_committed:2` ends the process at the second visit of that place. Without the variable nothing happens.
+`FAILPOINT=intent_committed:2` kills the process on the second hit of that failpoint. Without the variable they do
+nothing.
 """
 
 from __future__ import annotations
@@ -8,7 +9,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 
-NAMES = (
+FAILPOINT_NAMES = (
     "leased",
     "observed",
     "before_intent_commit",
@@ -22,16 +23,16 @@ NAMES = (
     "finished",
     "released",
 )
-_visits: Counter[str] = Counter()
+_hit_counts: Counter[str] = Counter()
 
 
 def failpoint(name: str) -> None:
-    """Die here, at once and without cleaning up, when the environment says so."""
-    wanted = os.environ.get("FAILPOINT", "")
-    if not wanted:
+    """Exit immediately, without cleanup, if `FAILPOINT` selects this hit."""
+    setting = os.environ.get("FAILPOINT", "")
+    if not setting:
         return
-    place, _, count = wanted.partition(":")
-    if place == name:
-        _visits[name] += 1
-        if _visits[name] == int(count or 1):
+    target_name, _, target_hit = setting.partition(":")
+    if target_name == name:
+        _hit_counts[name] += 1
+        if _hit_counts[name] == int(target_hit or 1):
             os._exit(137)

@@ -1,7 +1,7 @@
-"""Decides which worker advances a rollback: a lease in the rollback's row, numbered by a fence.
+"""Leases that determine which worker advances a run. A lease is stored in the run's row with a fencing token.
 
-A worker may believe in its lease after it has lost it, so the lease proves nothing. The fence does: it grows with every
-new lease, and Postgres refuses what is written with an older one (migration 0002).
+A worker may not notice that it has lost its lease, so the lease alone guarantees nothing. The fencing token does: it
+increases with every new lease, and Postgres rejects writes made with an older one (migration 0002).
 """
 
 from __future__ import annotations
@@ -26,21 +26,21 @@ from django.db.models import F, Func, TextField, Value
 from django.db.models.functions import Now
 
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.states import ACTIVE
-from apps.timeline.audit.batch import committed_together
-from apps.timeline.clock import clock_timestamp, standing_at
+from apps.rollbacks.states import ACTIVE_STATES
+from apps.timeline.audit.batch import atomic_batch
+from apps.timeline.clock import clock_timestamp, frozen_at
 from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
 
-class LeaseLost(Exception):
-    """Somebody else advances this rollback now: stop, and write nothing more."""
+class LeaseLostError(Exception):
+    """Another worker now holds the lease. Stop and write nothing more."""
 
 
 @dataclass(frozen=True)
 class Lease:
-    """The right to advance one rollback. `until` is on this process's monotonic clock and errs on the early side."""
+    """The exclusive claim to advance one run. `fence` is its fencing token."""
 
     rollback_id: UUID
     organisation_id: UUID
@@ -49,63 +49,72 @@ class Lease:
 
 
 @cache
-def owner() -> str:
-    """Return what identifies this process for ever: host, boot, pid namespace, pid and start time."""
-    return "|".join((socket.gethostname(), _boot_id(), _namespace(), str(os.getpid()), start_time(os.getpid())))
+def get_owner_id() -> str:
+    """Return a permanently unique ID for this process: host, boot ID, PID namespace, PID and start time."""
+    return "|".join(
+        (
+            socket.gethostname(),
+            _read_boot_id(),
+            _read_pid_namespace(),
+            str(os.getpid()),
+            get_process_start_time(os.getpid()),
+        )
+    )
 
 
-os.register_at_fork(after_in_child=lambda: owner.cache_clear())
+os.register_at_fork(after_in_child=lambda: get_owner_id.cache_clear())
 
 
-def _boot_id() -> str:
+def _read_boot_id() -> str:
     path = Path("/proc/sys/kernel/random/boot_id")
     return path.read_text().strip() if path.exists() else "unknown-boot"
 
 
-def _namespace() -> str:
+def _read_pid_namespace() -> str:
     try:
         return os.readlink("/proc/self/ns/pid")
     except OSError:
         return "unknown-namespace"
 
 
-def start_time(pid: int) -> str:
-    """Return the start time of a process in clock ticks since boot, or an empty text when there is none."""
-    return _of_process(pid)[1]
+def get_process_start_time(pid: int) -> str:
+    """Return a process's start time in clock ticks since boot, or "" if it does not exist."""
+    return _read_process_stat(pid)[1]
 
 
-def _of_process(pid: int) -> tuple[str, str]:
-    """The state letter and the start time that the kernel tells of a process; empty when there is none (proc(5))."""
+def _read_process_stat(pid: int) -> tuple[str, str]:
+    """Return a process's state letter and start time from proc(5), or empty strings if it is gone."""
     try:
-        facts = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        return ("", "") if facts[0] in "ZX" else (facts[0], facts[19])
+        stat_fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        return ("", "") if stat_fields[0] in "ZX" else (stat_fields[0], stat_fields[19])
     except (OSError, IndexError):
         return "", ""
 
 
-def _lived_here(other: str) -> bool:
-    mine, theirs = owner().split("|"), other.split("|")
-    known = len(theirs) == 5 and "unknown" not in theirs[1] and "unknown" not in theirs[2]
-    return known and theirs[:3] == mine[:3]
+def _is_local_owner(owner_id: str) -> bool:
+    local_parts, owner_parts = get_owner_id().split("|"), owner_id.split("|")
+    is_complete = len(owner_parts) == 5 and "unknown" not in owner_parts[1] and "unknown" not in owner_parts[2]
+    return is_complete and owner_parts[:3] == local_parts[:3]
 
 
-def is_proved_dead(other: str) -> bool:
-    """Say whether the owner `other` lived on this host, boot and namespace and is certainly gone."""
-    if not _lived_here(other):
+def is_confirmed_dead(owner_id: str) -> bool:
+    """Return True if the owner ran in this host, boot and PID namespace and has definitely exited."""
+    if not _is_local_owner(owner_id):
         return False
-    _, _, _, pid, started = other.split("|")
-    return start_time(int(pid)) != started
+    _, _, _, pid, started_ticks = owner_id.split("|")
+    return get_process_start_time(int(pid)) != started_ticks
 
 
-def end_if_stopped(other: str) -> bool:
-    """End the process of an owner that is stopped on this host (SIGSTOP), and say whether it was.
+def kill_if_suspended(owner_id: str) -> bool:
+    """SIGKILL a previous lease owner if it is a suspended (SIGSTOP) process on this host.
 
-    It could be woken between its last check and its request, and then send what somebody else is clearing up.
+    If it resumed after its last lease check, it could send a request that the new owner is already reconciling. Return
+    True if the process was suspended and is now gone.
     """
-    if not other or other == owner() or not _lived_here(other):
+    if not owner_id or owner_id == get_owner_id() or not _is_local_owner(owner_id):
         return False
-    _, _, _, pid, started = other.split("|")
-    if _of_process(int(pid)) not in {("T", started), ("t", started)}:
+    _, _, _, pid, started_ticks = owner_id.split("|")
+    if _read_process_stat(int(pid)) not in {("T", started_ticks), ("t", started_ticks)}:
         return False
     try:
         os.kill(int(pid), signal.SIGKILL)
@@ -119,27 +128,28 @@ def end_if_stopped(other: str) -> bool:
 
 
 def acquire(rollback_id: UUID) -> Lease | None:
-    """Take the lease in one statement, with a new fence; None when somebody holds it or there is nothing to advance.
+    """Atomically take the lease with a new fencing token. Return None if it is held or the run is not active.
 
-    None as well when the database is of another schema epoch than this code: newer code has to take it.
+    Also returns None if the database's schema epoch differs from this code's. Kills a suspended previous owner on this
+    host.
     """
     try:
-        row = _take(rollback_id)
-    except DatabaseError as refused:
-        if getattr(refused.__cause__, "sqlstate", "") != "RG014":
+        row = _claim_row(rollback_id)
+    except DatabaseError as error:
+        if getattr(error.__cause__, "sqlstate", "") != "RG014":
             raise
-        _tell_of_the_epoch()
+        _log_epoch_mismatch()
         return None
     if row is None:
         return None
-    organisation_id, fence, before = row
-    end_if_stopped(before)
-    return Lease(rollback_id, organisation_id, fence, owner())
+    organisation_id, fence, previous_owner = row
+    kill_if_suspended(previous_owner)
+    return Lease(rollback_id, organisation_id, fence, get_owner_id())
 
 
 @cache
-def _tell_of_the_epoch() -> None:
-    """Once for each process: the poll asks every second."""
+def _log_epoch_mismatch() -> None:
+    """Log the mismatch once per process, since polling retries every second."""
     logger.error(
         "This worker's code is of schema epoch %s and the database is of another. It takes no rollback. Restart it "
         "with the code that the database was migrated for.",
@@ -147,7 +157,7 @@ def _tell_of_the_epoch() -> None:
     )
 
 
-def _take(rollback_id: UUID) -> tuple[UUID, int, str] | None:
+def _claim_row(rollback_id: UUID) -> tuple[UUID, int, str] | None:
     with connection.cursor() as cursor:
         cursor.execute(
             # The CTE locks the row and keeps its previous owner; RETURNING old.* would need PostgreSQL 18.
@@ -161,13 +171,13 @@ def _take(rollback_id: UUID) -> tuple[UUID, int, str] | None:
                       lease_expires_at = clock_timestamp() + make_interval(secs => %s)
                  FROM previous WHERE rollbacks_rollback.id = previous.id
             RETURNING organisation_id, fence, previous.lease_owner""",
-            [rollback_id, sorted(ACTIVE), owner(), SCHEMA_EPOCH, settings.ENGINE_LEASE_SECONDS],
+            [rollback_id, sorted(ACTIVE_STATES), get_owner_id(), SCHEMA_EPOCH, settings.ENGINE_LEASE_SECONDS],
         )
         return cursor.fetchone()
 
 
 def renew(lease: Lease) -> bool:
-    """Make the lease last again; False when the fence has moved on."""
+    """Extend the lease. Return False if the fencing token has changed."""
     with connection.cursor() as cursor:
         cursor.execute(
             """UPDATE rollbacks_rollback SET lease_expires_at = clock_timestamp() + make_interval(secs => %s)
@@ -178,9 +188,9 @@ def renew(lease: Lease) -> bool:
 
 
 def release(lease: Lease, wake_in_seconds: float | None) -> None:
-    """Give the lease back. `wake_in_seconds` says when the rollback is due again; None: only when somebody wakes it.
+    """Release the lease and schedule the run in `wake_in_seconds`. With None, it waits until it is woken.
 
-    Whoever woke it while the lease was held is not forgotten: the earlier moment counts (LEAST leaves out NULL).
+    A wake-up requested while the lease was held is preserved: the earlier time wins (LEAST ignores NULL).
     """
     with connection.cursor() as cursor:
         cursor.execute(
@@ -192,91 +202,91 @@ def release(lease: Lease, wake_in_seconds: float | None) -> None:
         )
 
 
-def take_away(rollback: Rollback) -> None:
-    """End the lease of a run that is over: whoever advances it at this moment writes and sends nothing more."""
+def revoke(rollback: Rollback) -> None:
+    """Revoke an ended run's lease by incrementing the fencing token, so that its worker cannot write or send."""
     Rollback.objects.filter(pk=rollback.pk).update(
         fence=F("fence") + 1, lease_epoch=SCHEMA_EPOCH, lease_owner="", lease_expires_at=None, wake_at=None
     )
 
 
-def free_the_dead() -> int:
-    """End the leases of owners that are proved dead, so that their runs go on at once. Returns how many."""
-    held = Rollback.objects.active().exclude(lease_owner="").values_list("pk", "lease_owner")
-    freed = 0
-    for rollback_id, other in held:
-        if is_proved_dead(other):
-            freed += Rollback.objects.filter(pk=rollback_id, lease_owner=other).update(
+def release_dead_owners() -> int:
+    """Release the leases of owners confirmed dead, so that their runs resume immediately. Return the count."""
+    leases = Rollback.objects.active().exclude(lease_owner="").values_list("pk", "lease_owner")
+    released_count = 0
+    for rollback_id, owner_id in leases:
+        if is_confirmed_dead(owner_id):
+            released_count += Rollback.objects.filter(pk=rollback_id, lease_owner=owner_id).update(
                 lease_expires_at=None, lease_owner="", wake_at=Now()
             )
-    return freed
+    return released_count
 
 
 @contextmanager
 def fenced(lease: Lease) -> Iterator[Rollback]:
-    """A transaction that may write for this lease: the row is locked and the fence compared, or LeaseLost."""
-    said = Func(
+    """Open a transaction that locks the run's row and checks the fencing token. Raises `LeaseLostError`."""
+    set_fence = Func(
         Value("app.fence"), Value(str(lease.fence)), Value(True), function="set_config", output_field=TextField()
     )
-    rows = Rollback.objects.select_for_update(no_key=True).annotate(said_fence=said, now=clock_timestamp())
-    with committed_together():
-        rollback = rows.get(pk=lease.rollback_id)
+    locked_runs = Rollback.objects.select_for_update(no_key=True).annotate(said_fence=set_fence, now=clock_timestamp())
+    with atomic_batch():
+        rollback = locked_runs.get(pk=lease.rollback_id)
         if rollback.fence != lease.fence:
-            raise LeaseLost
-        with standing_at(rollback.now):
+            raise LeaseLostError
+        with frozen_at(rollback.now):
             yield rollback
 
 
 class Heartbeat:
-    """Renews a lease from a thread, but only while the work shows progress: each phase has its own deadline.
+    """Renews a lease from a thread, but only while the work makes progress: each phase has a deadline.
 
-    `also` is done with each beat, while there is something to do.
+    `on_beat`, if set, is called after each renewal.
     """
 
     def __init__(self, lease: Lease) -> None:
         self.lease = lease
         self.deadline = time.monotonic() + settings.ENGINE_CALL_SECONDS
         self.lease_until = time.monotonic() + settings.ENGINE_LEASE_SECONDS
-        self.also: Callable[[], None] | None = None
-        self.stop = threading.Event()
-        self.thread = threading.Thread(target=self._beat, name=f"heartbeat-{lease.rollback_id}", daemon=True)
+        self.on_beat: Callable[[], None] | None = None
+        self.stop_event = threading.Event()
+        self.thread = threading.Thread(target=self._renew_loop, name=f"heartbeat-{lease.rollback_id}", daemon=True)
 
     def __enter__(self) -> Heartbeat:
         self.thread.start()
         return self
 
     def __exit__(self, *_: Any) -> None:
-        self.stop.set()
+        self.stop_event.set()
         self.thread.join(5)
 
-    def phase(self, seconds: float) -> None:
-        """Promise that the next phase takes no longer than `seconds`."""
+    def start_phase(self, seconds: float) -> None:
+        """Set the deadline of the next phase. Renewal stops if it takes longer than `seconds`."""
         self.deadline = time.monotonic() + seconds
 
-    def secure(self, seconds: float) -> None:
-        """Make sure that the lease lasts for `seconds`, or for most of its length. Raises LeaseLost."""
+    def ensure_lease(self, seconds: float) -> None:
+        """Renew the lease unless it covers `seconds`, or most of its full duration. Raises `LeaseLostError`."""
         if self.covers(min(seconds, settings.ENGINE_LEASE_SECONDS * 5 / 6)):
             return
-        begun = time.monotonic()
+        started_at = time.monotonic()
         if not renew(self.lease):
-            raise LeaseLost
-        self.lease_until = begun + settings.ENGINE_LEASE_SECONDS
+            raise LeaseLostError
+        self.lease_until = started_at + settings.ENGINE_LEASE_SECONDS
 
     def covers(self, seconds: float) -> bool:
-        """Say whether the lease certainly lasts for `seconds` more."""
+        """Return True if the lease is certain to last another `seconds`."""
         return time.monotonic() + seconds < self.lease_until
 
-    def _beat(self) -> None:
-        while not self.stop.wait(settings.ENGINE_HEARTBEAT_SECONDS):
-            begun = time.monotonic()
-            if begun > self.deadline:
+    def _renew_loop(self) -> None:
+        while not self.stop_event.wait(settings.ENGINE_HEARTBEAT_SECONDS):
+            started_at = time.monotonic()
+            if started_at > self.deadline:
                 return
             try:
                 if not renew(self.lease):
                     return
-                self.lease_until = begun + settings.ENGINE_LEASE_SECONDS
-                if also := self.also:
-                    also()
-            except LeaseLost:
+                self.lease_until = started_at + settings.ENGINE_LEASE_SECONDS
+                if callback := self.on_beat:
+                    callback()
+            except LeaseLostError:
                 return
             except DatabaseError as error:  # the lease expires by itself if this keeps failing
                 log_database_error(logger, error, f"The heartbeat of rollback {self.lease.rollback_id}")
@@ -284,5 +294,5 @@ class Heartbeat:
                 connection.close()
 
 
-# Raised, together with the row in the database, by every migration after which older code must take no run.
+# Increment this, and the matching database row, in every migration after which older code must not take runs.
 SCHEMA_EPOCH = 4

@@ -1,8 +1,8 @@
-"""One rollback in memory while this worker holds its lease: the approved plan, the steps and their attempts.
+"""The in-memory state of a run while this worker holds its lease: the approved plan, steps and attempts.
 
-Only the holder of the newest fence writes steps and attempts, so the rows are read once and kept up to date by what is
-written. People's decisions are the exception: Postgres counts them (`decisions` in `migrations/0002_promises.py`), and
-when the count has changed the rows are read again.
+Only the holder of the latest fencing token writes steps and attempts, so they are read once and kept current by its
+writes. Operator decisions are the exception: Postgres counts them (`decisions` in `migrations/0002_promises.py`), and
+the rows are reloaded when the count changes.
 """
 
 from __future__ import annotations
@@ -17,32 +17,32 @@ from typing import Any, NoReturn
 from django.db import DatabaseError, connection
 
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLost
+from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLostError
 from apps.rollbacks.lease.optimistic_writes import (
-    CHANGING,
-    CLOCKS_APART,
-    KNOWN,
-    LOCK,
-    READ,
-    Asks,
-    Clock,
-    Deed,
-    LookAgain,
-    Lost,
+    LOCK_SQL,
+    MAX_WRITE_DELAY_SECONDS,
+    MUTABLE_FIELDS,
+    PRECONDITION_SQL,
+    READ_SQL,
+    DatabaseClock,
+    LostWriteHandler,
+    StaleStateError,
     T,
-    give_up,
-    is_stale,
+    UnexpectedQueryError,
+    WriteOperation,
+    abandon_connection,
+    is_stale_write,
 )
-from apps.rollbacks.lease.snapshot import RunView, StepView, view_of
+from apps.rollbacks.lease.snapshot import RunSnapshot, StepSnapshot, build_snapshot
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.planning.approved_plan import PlannedStep, steps_of
-from apps.rollbacks.states import EFFECTIVE, StepState
-from apps.timeline.audit.batch import Batch, collected, committed_together
-from apps.timeline.audit.pipeline import Post
-from apps.timeline.clock import standing_at
-from rollback_portal.sdk.contract import Access
+from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
+from apps.rollbacks.states import APPLIED_STATES, StepState
+from apps.timeline.audit.batch import Batch, atomic_batch, collect
+from apps.timeline.audit.pipeline import TransactionPipeline
+from apps.timeline.clock import frozen_at
+from rollback_portal.sdk.contract import ConnectionConfig
 
-OVER = frozenset({StepState.SUCCEEDED, StepState.SKIPPED})
+DONE_STEP_STATES = frozenset({StepState.SUCCEEDED, StepState.SKIPPED})
 RELATED = (
     "plan",
     "incident",
@@ -50,233 +50,246 @@ RELATED = (
     "target",
     "environment",
     "question",
-)  # what every run needs from its beginning to its end
+)  # needed throughout every run
 
 
-class HeldRun:
-    """What one `advance` knows. The plan never changes while a run goes, so it is read once.
+class LeasedRun:
+    """The state of one `advance` call. The plan is immutable during a run, so it is read once.
 
-    Inside `with held:` it writes without asking first, and awaits the answer when it has to.
+    As a context manager it enables optimistic writes, and waits for their results only when necessary.
     """
 
-    def __init__(self, lease: Lease, heart: Heartbeat) -> None:
-        self.lease, self.heart = lease, heart
+    def __init__(self, lease: Lease, heartbeat: Heartbeat) -> None:
+        self.lease, self.heartbeat = lease, heartbeat
         self.rollback = Rollback.objects.select_related(*RELATED).get(pk=lease.rollback_id)
-        self.planned: dict[int, PlannedStep] = steps_of(self.rollback)
+        self.planned_steps: dict[int, PlannedStep] = load_planned_steps(self.rollback)
         self.steps: dict[int, Step] = {}
         self.attempts: list[Attempt] = []
-        self._over: dict[int, StepView] = {}
-        self._read_at: int | None = None  # the number of decisions when steps and attempts were read
-        self._just_written: datetime | None = None  # when we last wrote, if nothing was waited for since
-        self._lines: Iterator[int] = count(1)  # the numbers of the log's next lines
-        self._opened: dict[str, Access] = {}
-        self._approved: set[str] = set()  # those of the opened whose credentials people have approved
-        self._clock = Clock()
-        self._post, self._entered = Post(), ExitStack()
-        self._unwritten: list[tuple[Deed[Any], Lost | None]] = []
-        self._asks_first, self._only_collects = True, False
+        self._finished_views: dict[int, StepSnapshot] = {}
+        self._loaded_version: int | None = None  # `decisions` when the rows were loaded
+        self._last_write_at: datetime | None = None  # cleared by the next read
+        self._line_numbers: Iterator[int] = count(1)  # next log line numbers
+        self._connection_configs: dict[str, ConnectionConfig] = {}
+        self._approved_connection_ids: set[str] = set()  # configs with approved credentials
+        self._clock = DatabaseClock()
+        self._pipeline, self._exit_stack = TransactionPipeline(), ExitStack()
+        self._failed_writes: list[tuple[WriteOperation[Any], LostWriteHandler | None]] = []
+        self._pessimistic, self._collecting = True, False
 
-    def __enter__(self) -> HeldRun:
-        self._entered.enter_context(connection.execute_wrapper(self._before_a_question))
-        self._asks_first = False
+    def __enter__(self) -> LeasedRun:
+        self._exit_stack.enter_context(connection.execute_wrapper(self._intercept_query))
+        self._pessimistic = False
         return self
 
     def __exit__(self, *_: object) -> None:
-        with self._entered:
-            self.settle()
+        with self._exit_stack:
+            self.flush()
 
-    def look(self) -> datetime:
-        """Read what may have changed and return the database's time. Raises LeaseLost when the fence has moved on.
+    def refresh(self) -> datetime:
+        """Reload mutable state and return the database time. Raises `LeaseLostError` if the fencing token changed.
 
-        What was written a moment ago was read under the same lock, so it is not read again.
+        The read is skipped right after a write, which already checked the row under the same lock.
         """
-        if self._just_written:
-            moment, self._just_written = self._just_written, None
-            return moment
-        self.settle()
-        asked_at = time.monotonic()
+        if self._last_write_at:
+            written_at, self._last_write_at = self._last_write_at, None
+            return written_at
+        self.flush()
+        sent_at = time.monotonic()
         with connection.cursor() as cursor:
-            cursor.execute(READ, [self.lease.rollback_id])
-            return self._take_over(cursor.fetchone(), asked_at)
+            cursor.execute(READ_SQL, [self.lease.rollback_id])
+            return self._apply_row(cursor.fetchone(), sent_at)
 
     @contextmanager
     def fenced(self) -> Iterator[Rollback]:
-        """A transaction that may write for the lease: the row is locked and the fence compared, or LeaseLost.
+        """Open a transaction that locks the run's row and checks the fencing token. Raises `LeaseLostError`.
 
-        `steps` and `attempts` are as they are in this transaction; write to these very objects. What is written with
-        `timeline.writing` goes to Postgres together at the end.
+        `steps` and `attempts` are current within it; write to those same instances. Batched writes are sent to Postgres
+        together at the end.
         """
-        self.settle()
-        self._just_written = None
+        self.flush()
+        self._last_write_at = None
         try:
-            with committed_together():
-                asked_at = time.monotonic()
-                now = self._take_over(self._lock(), asked_at)
-                with standing_at(now):
+            with atomic_batch():
+                sent_at = time.monotonic()
+                now = self._apply_row(self._lock_row(), sent_at)
+                with frozen_at(now):
                     yield self.rollback
         except BaseException:
-            self._forget()
+            self._invalidate_cache()
             raise
-        self._just_written = now
+        self._last_write_at = now
 
     @contextmanager
-    def as_decided(self) -> Iterator[Rollback]:
-        """Like `fenced`, for what is right only while nobody has decided anything since the last look, or LookAgain."""
-        known = self._row()
+    def fenced_if_unchanged(self) -> Iterator[Rollback]:
+        """Like `fenced`, but raise `StaleStateError` if the run's row has changed since it was last read."""
+        expected_row = self._get_mutable_values()
         with self.fenced() as run:
-            if self._row() != known:
-                raise LookAgain
+            if self._get_mutable_values() != expected_row:
+                raise StaleStateError
             yield run
 
-    def write(self, deed: Deed[T], *, later: bool = False, lost: Lost | None = None) -> T:
-        """Do a deed that only writes, and send it whole, together with what it takes for granted.
+    def write(
+        self, operation: WriteOperation[T], *, deferred: bool = False, on_lost: LostWriteHandler | None = None
+    ) -> T:
+        """Run a write-only operation optimistically, sending its statements as one batch with their preconditions.
 
-        `deed` may be done twice: when the rows are not as they are known, or when it asks something, it is done again
-        in `fenced`. With `later` the answer is not awaited: if it was refused, nothing that is sent after it is
-        executed, and it is done again by `settle`. Without it, the answers to all that was sent before are awaited as
-        well. `lost` is called when it cannot be known to be written.
+        `operation` may run twice: it is repeated in `fenced` if the rows have changed or it issues a query.
+
+        With `deferred`, the result is not awaited. If the batch is rejected, nothing sent after it is executed, and
+        `flush` handles the failure. Without `deferred`, all earlier batches are awaited too. `on_lost` is called if the
+        write cannot be confirmed.
         """
-        if self._asks_first or not self._clock.is_known or connection.in_atomic_block:
-            return self._ask(deed, lost)
-        now, row = self._clock.now(), self._row()
+        if self._pessimistic or not self._clock.is_synchronised or connection.in_atomic_block:
+            return self._write_locked(operation, on_lost)
+        now, expected_row = self._clock.now(), self._get_mutable_values()
         try:
-            done, batch = self._collect(deed, now)
-        except Asks:
-            return self._ask(deed, lost)
-        if later:
-            self._send(now, row, batch, lambda: self._unwritten.append((deed, lost)))
-            return done
-        self._send(now, row, batch, self._forget)
+            return_value, batch = self._collect_batch(operation, now)
+        except UnexpectedQueryError:
+            return self._write_locked(operation, on_lost)
+        if deferred:
+            self._send_batch(now, expected_row, batch, lambda: self._failed_writes.append((operation, on_lost)))
+            return return_value
+        self._send_batch(now, expected_row, batch, self._invalidate_cache)
         try:
-            self._post.settle()
+            self._pipeline.flush()
         except DatabaseError as error:
-            if self._unwritten:  # what was sent before was refused, so this was not executed
-                self._write_again(error)
-            if not is_stale(error):
+            if self._failed_writes:  # an earlier batch failed, so this one did not run
+                self._recover_failed_writes(error)
+            if not is_stale_write(error):
                 raise
-            return self._ask(deed, lost)
-        return done
+            return self._write_locked(operation, on_lost)
+        return return_value
 
-    def _collect(self, deed: Deed[T], now: datetime) -> tuple[T, Batch]:
-        self._only_collects = True
+    def _collect_batch(self, operation: WriteOperation[T], now: datetime) -> tuple[T, Batch]:
+        self._collecting = True
         try:
-            with collected() as batch, standing_at(now):
-                return deed(self.rollback), batch
+            with collect() as batch, frozen_at(now):
+                return operation(self.rollback), batch
         except BaseException:
-            self._forget()
+            self._invalidate_cache()
             raise
         finally:
-            self._only_collects = False
+            self._collecting = False
 
-    def _send(self, now: datetime, row: list[Any], batch: Batch, failed: Callable[[], None]) -> None:
-        if self._post.trouble:
-            self.settle()
-        first = KNOWN, [self.lease.rollback_id, *row, str(self.lease.fence), now, CLOCKS_APART]
-        asked_at = time.monotonic()
-        self._post.send(first, batch, lambda answer: self._clock.told(answer[0], asked_at), failed)
-        self._just_written = now
+    def _send_batch(self, now: datetime, expected_row: list[Any], batch: Batch, on_failure: Callable[[], None]) -> None:
+        if self._pipeline.error:
+            self.flush()
+        precondition = (
+            PRECONDITION_SQL,
+            [self.lease.rollback_id, *expected_row, str(self.lease.fence), now, MAX_WRITE_DELAY_SECONDS],
+        )
+        sent_at = time.monotonic()
+        self._pipeline.send(
+            precondition, batch, lambda result_row: self._clock.add_sample(result_row[0], sent_at), on_failure
+        )
+        self._last_write_at = now
 
-    def _row(self) -> list[Any]:
-        return [getattr(self.rollback, name) for name in CHANGING]
+    def _get_mutable_values(self) -> list[Any]:
+        return [getattr(self.rollback, name) for name in MUTABLE_FIELDS]
 
-    def settle(self) -> None:
-        """Wait until all that was sent is written. Raises LookAgain when some of it was not as it was known."""
+    def flush(self) -> None:
+        """Wait for all pending writes. Raises `StaleStateError` if any of their preconditions failed."""
         try:
-            self._post.settle()
+            self._pipeline.flush()
         except DatabaseError as error:
-            self._write_again(error)
+            self._recover_failed_writes(error)
 
-    def _write_again(self, error: DatabaseError) -> NoReturn:
-        """Save what must not be lost of the deeds that were refused. Raises LookAgain, or the error itself."""
-        self._forget()
-        unwritten, self._unwritten = self._unwritten, []
-        for deed, lost in unwritten:
-            if lost and is_stale(error):
-                self._ask(deed, lost)
-            elif lost:
-                give_up(lost)
-        if is_stale(error):
-            raise LookAgain from error
+    def _recover_failed_writes(self, error: DatabaseError) -> NoReturn:
+        """Retry or spool the failed writes that must not be lost. Raises `StaleStateError` or the original error."""
+        self._invalidate_cache()
+        failed_writes, self._failed_writes = self._failed_writes, []
+        for operation, on_lost in failed_writes:
+            if on_lost and is_stale_write(error):
+                self._write_locked(operation, on_lost)
+            elif on_lost:
+                abandon_connection(on_lost)
+        if is_stale_write(error):
+            raise StaleStateError from error
         raise error
 
-    def _ask(self, deed: Deed[T], lost: Lost | None) -> T:
+    def _write_locked(self, operation: WriteOperation[T], on_lost: LostWriteHandler | None) -> T:
         try:
             with self.fenced() as run:
-                return deed(run)
-        except (LeaseLost, DatabaseError):
-            if lost:
-                give_up(lost)
+                return operation(run)
+        except (LeaseLostError, DatabaseError):
+            if on_lost:
+                abandon_connection(on_lost)
             raise
 
-    def _before_a_question(self, execute: Callable[..., Any], *asked: Any) -> Any:
-        if self._only_collects:
-            raise Asks
-        self._post.wait()
-        return execute(*asked)
+    def _intercept_query(self, execute: Callable[..., Any], *args: Any) -> Any:
+        if self._collecting:
+            raise UnexpectedQueryError
+        self._pipeline.wait()
+        return execute(*args)
 
-    def _forget(self) -> None:
-        """What we hold may be ahead of the rows."""
-        self._read_at = self._just_written = None
-        self._clock = Clock()
+    def _invalidate_cache(self) -> None:
+        """Discard cached state, which may be ahead of the database."""
+        self._loaded_version = self._last_write_at = None
+        self._clock = DatabaseClock()
 
-    def _lock(self) -> tuple[Any, ...]:
-        # In a pipeline, for BEGIN then needs no round trip of its own.
+    def _lock_row(self) -> tuple[Any, ...]:
+        # Pipeline mode saves a separate round trip for BEGIN.
         with connection.cursor() as cursor, connection.wrap_database_errors, connection.connection.pipeline():
-            cursor.execute(LOCK, [str(self.lease.fence), self.lease.rollback_id])
+            cursor.execute(LOCK_SQL, [str(self.lease.fence), self.lease.rollback_id])
             return cursor.fetchone()[:-1]
 
-    def write_lines(self, journal: Journal, position: int) -> None:
-        """Write what was collected about a step, inside a fenced transaction."""
+    def write_log_lines(self, journal: Journal, position: int) -> None:
+        """Save a step's buffered log lines. Call inside a fenced transaction."""
         if journal.lines:
-            journal.write(self.rollback, position, self._lines)
+            journal.write(self.rollback, position, self._line_numbers)
 
-    def view(self) -> RunView:
-        """Return what is known as the value that the scheduler decides by. Steps that are over are looked at once."""
-        if self.rollback.compensating:  # then a step that is over may be undone
-            self._over = {}
-        steps = [step for position, step in self.steps.items() if position not in self._over]
-        attempts = [attempt for attempt in self.attempts if attempt.position not in self._over]
-        run = view_of(self.rollback, self.planned, steps, attempts, self._over)
-        self._over = {step.position: step for step in run.steps if step.state in OVER}
-        return run
+    def snapshot(self) -> RunSnapshot:
+        """Return an immutable snapshot for the scheduler. Snapshots of finished steps are cached."""
+        if self.rollback.compensating:  # a finished step may now be undone
+            self._finished_views = {}
+        steps = [step for position, step in self.steps.items() if position not in self._finished_views]
+        attempts = [attempt for attempt in self.attempts if attempt.position not in self._finished_views]
+        run_snapshot = build_snapshot(self.rollback, self.planned_steps, steps, attempts, self._finished_views)
+        self._finished_views = {step.position: step for step in run_snapshot.steps if step.state in DONE_STEP_STATES}
+        return run_snapshot
 
-    def access(self, planned: PlannedStep) -> Access:
-        """Return how to reach what a step acts on, opened once. Raises what `PlannedStep.access_to_read` raises."""
-        connection_id = planned.said["connection"]["id"]
-        if connection_id not in self._opened:
-            self._opened[connection_id] = planned.access_to_read(self.rollback)
-        return self._opened[connection_id]
+    def get_access(self, planned_step: PlannedStep) -> ConnectionConfig:
+        """Return the step's connection config, cached. Propagates errors from `PlannedStep.get_read_access`."""
+        connection_id = planned_step.spec["connection"]["id"]
+        if connection_id not in self._connection_configs:
+            self._connection_configs[connection_id] = planned_step.get_read_access(self.rollback)
+        return self._connection_configs[connection_id]
 
-    def demand_approved(self, planned: PlannedStep) -> None:
-        """Have what a step acts on opened as it was approved. Raises what `PlannedStep.access` raises."""
-        connection_id = planned.said["connection"]["id"]
-        if connection_id not in self._approved:
-            self._opened[connection_id] = planned.access(self.rollback)
-            self._approved.add(connection_id)
+    def require_approved_access(self, planned_step: PlannedStep) -> None:
+        """Load the step's connection config with approved credentials. Propagates `get_approved_access` errors."""
+        connection_id = planned_step.spec["connection"]["id"]
+        if connection_id not in self._approved_connection_ids:
+            self._connection_configs[connection_id] = planned_step.get_approved_access(self.rollback)
+            self._approved_connection_ids.add(connection_id)
 
     def is_applied(self, position: int) -> bool:
-        """Say whether every part of a step has had its effect, or needed none."""
-        already = self.steps[position].baseline.get("already", [])
+        """Return True if every part of the step was applied or needed no change."""
+        satisfied_parts = self.steps[position].baseline.get("already", [])
         return all(
-            part in already or any(one.state in EFFECTIVE for one in self.tries(position, "apply", part))
-            for part in self.planned[position].parts
+            part in satisfied_parts
+            or any(attempt.state in APPLIED_STATES for attempt in self.get_attempts(position, "apply", part))
+            for part in self.planned_steps[position].parts
         )
 
-    def tries(self, position: int, kind: str, part: str) -> list[Attempt]:
+    def get_attempts(self, position: int, kind: str, part: str) -> list[Attempt]:
         """Return the attempts of one part of one step, oldest first."""
-        return [one for one in self.attempts if (one.position, one.kind, one.part) == (position, kind, part)]
+        return [
+            attempt
+            for attempt in self.attempts
+            if (attempt.position, attempt.kind, attempt.part) == (position, kind, part)
+        ]
 
-    def _take_over(self, row: tuple[Any, ...], asked_at: float) -> datetime:
-        now, newest_line, *values = row
-        self._clock.told(now, asked_at)
-        for name, value in zip(CHANGING, values, strict=True):
+    def _apply_row(self, row: tuple[Any, ...], sent_at: float) -> datetime:
+        now, last_line_number, *values = row
+        self._clock.add_sample(now, sent_at)
+        for name, value in zip(MUTABLE_FIELDS, values, strict=True):
             setattr(self.rollback, name, value)
         if self.rollback.fence != self.lease.fence:
-            raise LeaseLost
-        self._lines = count((newest_line or 0) + 1)
-        if self._read_at != self.rollback.decisions:
+            raise LeaseLostError
+        self._line_numbers = count((last_line_number or 0) + 1)
+        if self._loaded_version != self.rollback.decisions:
             self.steps = {step.position: step for step in Step.objects.filter(rollback_id=self.rollback.pk)}
             self.attempts = list(Attempt.objects.filter(rollback_id=self.rollback.pk).order_by("number"))
-            self._over = {}
-            self._read_at = self.rollback.decisions
+            self._finished_views = {}
+            self._loaded_version = self.rollback.decisions
         return now

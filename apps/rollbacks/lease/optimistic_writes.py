@@ -1,6 +1,6 @@
-"""Optimistic writes: the lease's holder writes without reading first, and Postgres refuses where a row has changed.
+"""Optimistic writes: the lease holder writes without reading first, and Postgres rejects stale writes.
 
-Here are the refusals that mean “read again”, and the database's time as it can be reckoned without asking.
+This module has the precondition SQL, the errors that mean "reload", and a local estimate of the database clock.
 """
 
 from __future__ import annotations
@@ -16,42 +16,42 @@ from django.db import DatabaseError, connection
 from apps.rollbacks.models import Rollback
 
 T = TypeVar("T")
-Deed = Callable[[Rollback], T]
-Lost = Callable[[], object]
+WriteOperation = Callable[[Rollback], T]
+LostWriteHandler = Callable[[], object]
 
-# What others may change while we hold the lease.
-CHANGING = ("state", "fence", "pause_requested", "cancel_requested", "compensating", "first_call_at", "decisions")
-COLUMNS = ", ".join(CHANGING)
-NEWEST_LINE = "(SELECT max(line.number) FROM rollbacks_logline line WHERE line.rollback_id = rollbacks_rollback.id)"
-READ = f"SELECT clock_timestamp(), {NEWEST_LINE}, {COLUMNS} FROM rollbacks_rollback WHERE id = %s"  # nosec B608 # only names of ours are put in
-LOCK = f"""SELECT clock_timestamp(), {NEWEST_LINE}, {COLUMNS}, set_config('app.fence', %s, true)
+# Fields that others may change while we hold the lease.
+MUTABLE_FIELDS = ("state", "fence", "pause_requested", "cancel_requested", "compensating", "first_call_at", "decisions")
+MUTABLE_COLUMNS = ", ".join(MUTABLE_FIELDS)
+LAST_LINE_SQL = "(SELECT max(line.number) FROM rollbacks_logline line WHERE line.rollback_id = rollbacks_rollback.id)"
+READ_SQL = f"SELECT clock_timestamp(), {LAST_LINE_SQL}, {MUTABLE_COLUMNS} FROM rollbacks_rollback WHERE id = %s"  # nosec B608 # only names of ours are put in
+LOCK_SQL = f"""SELECT clock_timestamp(), {LAST_LINE_SQL}, {MUTABLE_COLUMNS}, set_config('app.fence', %s, true)
              FROM rollbacks_rollback WHERE id = %s FOR NO KEY UPDATE"""  # nosec B608 # only names of ours are put in
-# Locks the row like LOCK, and refuses (RG020) when the row or the time is not what we take it for.
-KNOWN = f"""WITH run AS (
+# Locks the row like LOCK_SQL, and raises RG020 if the row or the time differs from what we expect.
+PRECONDITION_SQL = f"""WITH run AS (
     SELECT FROM rollbacks_rollback
-     WHERE id = %s AND {" AND ".join(f"{name} IS NOT DISTINCT FROM %s" for name in CHANGING)} FOR NO KEY UPDATE
+     WHERE id = %s AND {" AND ".join(f"{name} IS NOT DISTINCT FROM %s" for name in MUTABLE_FIELDS)} FOR NO KEY UPDATE
   )
   SELECT clock_timestamp(), set_config('app.fence', %s, true), set_config('app.chain_at_once', 'on', true),
          demand_as_known(EXISTS (SELECT FROM run) AND extract(epoch FROM clock_timestamp() - %s) BETWEEN 0 AND %s)"""  # nosec B608 # only names of ours are put in
-CLOCKS_APART = 0.2  # seconds that a write may take to reach Postgres
-WELL_KNOWN = 0.02  # seconds between which the time lies when it is written without asking
-NOT_AS_KNOWN = "RG020"
-NEWER_LINES = "one_log_line_per_number"  # violated where a transaction that was taken for lost has written lines
+MAX_WRITE_DELAY_SECONDS = 0.2  # for a write to reach Postgres
+MAX_CLOCK_ERROR_SECONDS = 0.02  # tolerance of an estimated timestamp
+STALE_SQLSTATE = "RG020"
+LOG_LINE_CONSTRAINT = "one_log_line_per_number"  # violated if a write presumed lost did commit
 
 
-class LookAgain(Exception):
-    """What was sent without asking was refused, for the rows are not as they were known: decide anew."""
+class StaleStateError(Exception):
+    """A write was rejected because the rows have changed since they were read. Reload and decide again."""
 
 
-class Asks(Exception):
-    """A deed that was to write only wants to ask Postgres something."""
+class UnexpectedQueryError(Exception):
+    """A write-only operation tried to run a query."""
 
 
-class Clock:
-    """The database's time, reckoned by our own clock from what Postgres told; never ahead of it.
+class DatabaseClock:
+    """Estimates the database time from the local monotonic clock. The estimate is never ahead.
 
-    Postgres reads its clock somewhere between question and answer, so every answer says between which two moments our
-    own clock's zero lies. What is reckoned is the earlier one.
+    Postgres reads its clock between request and response, so each response gives bounds for the offset between the two
+    clocks. The estimate uses the lower bound.
     """
 
     def __init__(self) -> None:
@@ -59,34 +59,34 @@ class Clock:
         self._latest: datetime | None = None
 
     @property
-    def is_known(self) -> bool:
-        """Say whether the time is known well enough to be written without asking."""
+    def is_synchronised(self) -> bool:
+        """Whether the estimate is precise enough to write without reading the database time."""
         if self._earliest is None or self._latest is None:
             return False
-        return (self._latest - self._earliest).total_seconds() <= WELL_KNOWN
+        return (self._latest - self._earliest).total_seconds() <= MAX_CLOCK_ERROR_SECONDS
 
     def now(self) -> datetime:
-        """Return the time. Nobody relies on it alone: Postgres compares it when it is written."""
+        """Return the estimated database time. Postgres validates it when it is written."""
         assert self._earliest
         return self._earliest + timedelta(seconds=time.monotonic())
 
-    def told(self, moment: datetime, asked_at: float) -> None:
-        """Take the time from an answer that has just come. `asked_at` is the time.monotonic() of the question."""
-        earliest = moment - timedelta(seconds=time.monotonic())
-        latest = moment - timedelta(seconds=asked_at)
+    def add_sample(self, database_time: datetime, sent_at: float) -> None:
+        """Narrow the bounds with a response that just arrived. `sent_at` is the query's `time.monotonic()`."""
+        earliest = database_time - timedelta(seconds=time.monotonic())
+        latest = database_time - timedelta(seconds=sent_at)
         self._earliest = max(self._earliest, earliest) if self._earliest else earliest
         self._latest = min(self._latest, latest) if self._latest else latest
 
 
-def is_stale(error: DatabaseError) -> bool:
-    """Say whether Postgres refused because something is not as it was known."""
+def is_stale_write(error: DatabaseError) -> bool:
+    """Return True if Postgres rejected a write because the cached state was stale."""
     cause = error.__cause__
     if not isinstance(cause, psycopg.Error):
         return False
-    return cause.sqlstate == NOT_AS_KNOWN or cause.diag.constraint_name == NEWER_LINES
+    return cause.sqlstate == STALE_SQLSTATE or cause.diag.constraint_name == LOG_LINE_CONSTRAINT
 
 
-def give_up(lost: Lost) -> None:
-    """Part from a connection of which nobody knows what it has written."""
+def abandon_connection(on_lost: LostWriteHandler) -> None:
+    """Close a connection whose writes are in an unknown state, then call `on_lost`."""
     connection.close()
-    lost()
+    on_lost()

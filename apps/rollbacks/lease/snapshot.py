@@ -1,4 +1,4 @@
-"""Turns the rows of a rollback into plain values, from which `engine/scheduler.py` decides what to do next."""
+"""Converts a run's rows into immutable values, from which `engine/scheduler.py` decides the next action."""
 
 from __future__ import annotations
 
@@ -10,35 +10,43 @@ from typing import TYPE_CHECKING
 
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.states import Agreement
+from apps.rollbacks.states import StepApprovalState
 
 if TYPE_CHECKING:
     from apps.rollbacks.models import Step
 
 
-def view_of(
-    rollback: Rollback, planned: dict[int, PlannedStep], steps: Iterable[Step], attempts: Iterable[Attempt],
-    known: Mapping[int, StepView],
-) -> RunView:  # fmt: skip
-    """Return the rollback as a value, from its steps and their attempts in order of number; `known` are other steps."""
-    made: dict[tuple[int, str], dict[str, list[AttemptView]]] = defaultdict(lambda: defaultdict(list))
+def build_snapshot(
+    rollback: Rollback,
+    planned_steps: dict[int, PlannedStep],
+    steps: Iterable[Step],
+    attempts: Iterable[Attempt],
+    cached_steps: Mapping[int, StepSnapshot],
+) -> RunSnapshot:
+    """Build a run's snapshot from its steps and their attempts, ordered by number, plus `cached_steps`."""
+    attempts_by_step: dict[tuple[int, str], dict[str, list[AttemptSnapshot]]] = defaultdict(lambda: defaultdict(list))
     for attempt in attempts:
-        made[attempt.position, attempt.kind][attempt.part].append(_attempt(attempt))
-    seen = [
-        _step(step, planned[step.position], made[step.position, "apply"], made[step.position, "compensate"])
+        attempts_by_step[attempt.position, attempt.kind][attempt.part].append(_snapshot_attempt(attempt))
+    step_snapshots = [
+        _snapshot_step(
+            step,
+            planned_steps[step.position],
+            attempts_by_step[step.position, "apply"],
+            attempts_by_step[step.position, "compensate"],
+        )
         for step in steps
     ]
-    return RunView(
+    return RunSnapshot(
         state=rollback.state,
         pause_requested=rollback.pause_requested,
         cancel_requested=rollback.cancel_requested,
         compensating=rollback.compensating,
-        steps=sorted([*known.values(), *seen], key=lambda step: step.position),
+        steps=sorted([*cached_steps.values(), *step_snapshots], key=lambda step: step.position),
     )
 
 
-def _attempt(attempt: Attempt) -> AttemptView:
-    return AttemptView(
+def _snapshot_attempt(attempt: Attempt) -> AttemptSnapshot:
+    return AttemptSnapshot(
         attempt.number,
         attempt.state,
         attempt.retryable,
@@ -48,48 +56,48 @@ def _attempt(attempt: Attempt) -> AttemptView:
     )
 
 
-def _step(
+def _snapshot_step(
     step: Step,
-    planned: PlannedStep,
-    applied: dict[str, list[AttemptView]],
-    put_back: dict[str, list[AttemptView]],
-) -> StepView:
-    return StepView(
+    planned_step: PlannedStep,
+    apply_attempts: dict[str, list[AttemptSnapshot]],
+    undo_attempts: dict[str, list[AttemptSnapshot]],
+) -> StepSnapshot:
+    return StepSnapshot(
         position=step.position,
         kind=step.kind,
         state=step.state,
         on_failure=step.on_failure,
         name=step.name,
-        parts=planned.parts,
+        parts=planned_step.parts,
         already=frozenset(step.baseline.get("already", [])),
-        attempts=applied,
-        put_back=put_back,
+        attempts=apply_attempts,
+        put_back=undo_attempts,
         max_attempts=step.max_attempts,
         allowed_after=step.allowed_after,
-        can_be_put_back=bool(planned.said.get("compensation")),
+        can_be_put_back=bool(planned_step.spec.get("compensation")),
         compensated=step.compensated,
         undo_until=step.undo_until,
         message=step.message,
         agreement=step.agreement,
-        interruptible=planned.said.get("interruptible", True),
-        turns_on=planned.said.get("turns_on", ""),
-        turns_off=planned.said.get("turns_off", ""),
-        to_count=planned.counts and not step.baseline,
+        interruptible=planned_step.spec.get("interruptible", True),
+        turns_on=planned_step.spec.get("turns_on", ""),
+        turns_off=planned_step.spec.get("turns_off", ""),
+        to_count=planned_step.compares_row_counts and not step.baseline,
         uncounted=step.baseline.get("uncounted", ""),
-        tried_until=_tried_until(step),
+        tried_until=_get_retry_deadline(step),
     )
 
 
-def _tried_until(step: Step) -> datetime | None:
-    """Return when a step that the run can do without has used up its time: a chat that is down holds up nothing."""
+def _get_retry_deadline(step: Step) -> datetime | None:
+    """Return when an optional step stops retrying, so that a chat outage, for example, does not block the run."""
     if step.on_failure != "continue" or step.started_at is None:
         return None
     return step.started_at + timedelta(seconds=step.gives_up_seconds)
 
 
 @dataclass(frozen=True)
-class AttemptView:
-    """One attempt as the decision needs it. `retry_at` is when a next one may be made."""
+class AttemptSnapshot:
+    """The scheduler's view of an attempt. `retry_at` is the earliest time for the next one."""
 
     number: int
     state: str
@@ -100,14 +108,16 @@ class AttemptView:
 
 
 @dataclass(frozen=True)
-class StepView:
-    """One step as the decision needs it. `parts` are applied one by one; `already` were found as wanted.
+class StepSnapshot:
+    """The scheduler's view of a step.
 
-    `allowed_after` is the number of the newest attempt when a person asked for another one. `agreement` is how it
-    stands with the people who must agree before it begins. What is not `interruptible` runs at the provider to its end.
-    `turns_on` and `turns_off` name what the step switches, see `toggles`. A check that compares counts is `to_count`
-    until they were taken; `uncounted` is why they could not be. What the run can do without is not tried again after
-    `tried_until`. Whose undoing was accepted must be seen to be undone before `undo_until`.
+    - `parts` are applied one by one; `satisfied_parts` were already in the desired state.
+    - `allowed_after` is the number of the latest attempt when an operator requested a retry.
+    - A step that is not `interruptible` runs to completion at the provider.
+    - `turns_on` and `turns_off` name the toggle that the step switches.
+    - A row count check has `needs_baseline` until rows are counted; `baseline_error` is why that failed.
+    - An optional step is not retried after `retry_deadline`.
+    - An accepted undo must be verified before `undo_until`.
     """
 
     position: int
@@ -117,15 +127,15 @@ class StepView:
     name: str = ""
     parts: Sequence[str] = ("",)
     already: frozenset[str] = frozenset()
-    attempts: Mapping[str, Sequence[AttemptView]] = field(default_factory=dict)
-    put_back: Mapping[str, Sequence[AttemptView]] = field(default_factory=dict)
+    attempts: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
+    put_back: Mapping[str, Sequence[AttemptSnapshot]] = field(default_factory=dict)
     max_attempts: int = 5
     allowed_after: int = 0
     can_be_put_back: bool = False
     compensated: bool = False
     undo_until: datetime | None = None
     message: str = ""
-    agreement: str = Agreement.NONE
+    agreement: str = StepApprovalState.NONE
     interruptible: bool = True
     turns_on: str = ""
     turns_off: str = ""
@@ -135,11 +145,11 @@ class StepView:
 
 
 @dataclass(frozen=True)
-class RunView:
-    """A whole rollback as the decision needs it."""
+class RunSnapshot:
+    """The scheduler's view of a run."""
 
     state: str
-    steps: Sequence[StepView]
+    steps: Sequence[StepSnapshot]
     pause_requested: bool = False
     cancel_requested: bool = False
     compensating: bool = False

@@ -1,4 +1,4 @@
-"""Keeps results on disk that could not be written because Postgres was away, and adds them to their attempts later."""
+"""Spools attempt results to disk while Postgres is unavailable, and imports them as evidence later."""
 
 from __future__ import annotations
 
@@ -18,46 +18,49 @@ from apps.timeline.database_errors import log_database_error
 logger = logging.getLogger(__name__)
 
 
-def folder() -> Path:
-    """Return the spool's folder, made when first needed."""
+def get_spool_dir() -> Path:
+    """Return the spool directory, creating it if needed."""
     path = Path(settings.DATA_DIR) / "spool"
     path.mkdir(parents=True, exist_ok=True)
     return path
 
 
-def keep(attempt_id: UUID, result: dict[str, Any]) -> Path:
-    """Write the result of an attempt to disk and wait until it is really there."""
-    path = folder() / f"{attempt_id}.json"
-    part = path.with_suffix(".part")
-    with part.open("w") as file:
-        json.dump(result, file)
+def save_result(attempt_id: UUID, attempt_result: dict[str, Any]) -> Path:
+    """Write an attempt's result to disk atomically, with fsync."""
+    path = get_spool_dir() / f"{attempt_id}.json"
+    temp_path = path.with_suffix(".part")
+    with temp_path.open("w") as file:
+        json.dump(attempt_result, file)
         file.flush()
         os.fsync(file.fileno())
-    part.rename(path)
+    temp_path.rename(path)
     return path
 
 
-def bring_in() -> int:
-    """Turn every spooled result into evidence of its attempt. Returns how many; stops when Postgres is still away."""
-    brought = 0
-    for path in sorted(folder().glob("*.json")):
+def import_results() -> int:
+    """Store each spooled result as attempt evidence and delete its file. Return the count.
+
+    Stops early if Postgres is still unavailable.
+    """
+    imported_count = 0
+    for path in sorted(get_spool_dir().glob("*.json")):
         try:
-            result = json.loads(path.read_text())
+            attempt_result = json.loads(path.read_text())
         except FileNotFoundError:
-            continue  # another worker of this machine was quicker
+            continue  # another local worker imported it
         try:
             attempt = Attempt.objects.filter(pk=path.stem).first()
             if attempt:
                 AttemptEvidence.objects.create(
                     organisation_id=attempt.organisation_id,
                     attempt=attempt,
-                    outcome=result["outcome"],
-                    message=result["message"],
-                    details=result,
+                    outcome=attempt_result["outcome"],
+                    message=attempt_result["message"],
+                    details=attempt_result,
                 )
         except DatabaseError as error:
             log_database_error(logger, error, f"Storing the spooled result {path.name}")
-            return brought
+            return imported_count
         path.unlink(missing_ok=True)
-        brought += 1
-    return brought
+        imported_count += 1
+    return imported_count

@@ -2,12 +2,12 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row, table
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_table, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Plan",
         {
             "canonical": models.BinaryField(),
@@ -23,22 +23,22 @@ TABLES = MakeTables(
         },
         constraints=[models.UniqueConstraint(fields=("organisation", "id", "hash"), name="a_plan_is_its_hash")],
     ),
-    row(
+    define_tenant_table(
         "Rollback",
         {
             "number": models.PositiveIntegerField(),
             "kind": models.CharField(default="rollback", max_length=12),
-            "incident": WithinOrganisation("incidents.incident", related_name="rollbacks"),
-            "service": WithinOrganisation("deployments.service", related_name="rollbacks"),
-            "environment": WithinOrganisation("deployments.environment", related_name="rollbacks"),
-            "revision": WithinOrganisation("playbooks.revision", related_name="rollbacks"),
-            "target": WithinOrganisation("deployments.deployment", related_name="+"),
-            "previous": WithinOrganisation("deployments.deployment", null=True, related_name="+"),
+            "incident": TenantForeignKey("incidents.incident", related_name="rollbacks"),
+            "service": TenantForeignKey("deployments.service", related_name="rollbacks"),
+            "environment": TenantForeignKey("deployments.environment", related_name="rollbacks"),
+            "revision": TenantForeignKey("playbooks.revision", related_name="rollbacks"),
+            "target": TenantForeignKey("deployments.deployment", related_name="+"),
+            "previous": TenantForeignKey("deployments.deployment", null=True, related_name="+"),
             "inputs": models.JSONField(default=dict),
-            "requester": WithinOrganisation("accounts.person", related_name="+"),
-            "plan": WithinOrganisation("rollbacks.plan", related_name="rollbacks"),
+            "requester": TenantForeignKey("accounts.person", related_name="+"),
+            "plan": TenantForeignKey("rollbacks.plan", related_name="rollbacks"),
             "plan_hash": models.CharField(max_length=64),
-            "question": WithinOrganisation("approvals.question", related_name="+"),
+            "question": TenantForeignKey("approvals.question", related_name="+"),
             "state": models.CharField(
                 choices=[
                     ("awaiting_approval", "Waiting for approval"),
@@ -109,10 +109,10 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Step",
         {
-            "rollback": WithinOrganisation("rollbacks.rollback", db_index=False, related_name="steps"),
+            "rollback": TenantForeignKey("rollbacks.rollback", db_index=False, related_name="steps"),
             "position": models.PositiveSmallIntegerField(),
             "name": models.CharField(max_length=200),
             "kind": models.CharField(max_length=12),
@@ -158,7 +158,7 @@ TABLES = MakeTables(
                 default="",
                 max_length=8,
             ),
-            "question": WithinOrganisation("approvals.question", null=True, related_name="+"),
+            "question": TenantForeignKey("approvals.question", null=True, related_name="+"),
         },
         ordering=["position"],
         constraints=[
@@ -171,10 +171,10 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Stage",
         {
-            "rollback": WithinOrganisation("rollbacks.rollback", db_index=False, related_name="stages"),
+            "rollback": TenantForeignKey("rollbacks.rollback", db_index=False, related_name="stages"),
             "position": models.PositiveSmallIntegerField(),
             "title": models.CharField(max_length=200),
             "checks": models.JSONField(default=list),
@@ -207,11 +207,11 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "Attempt",
         {
-            "rollback": WithinOrganisation("rollbacks.rollback", related_name="attempts"),
-            "step": WithinOrganisation("rollbacks.step", db_index=False, related_name="attempts"),
+            "rollback": TenantForeignKey("rollbacks.rollback", related_name="attempts"),
+            "step": TenantForeignKey("rollbacks.step", db_index=False, related_name="attempts"),
             "position": models.PositiveSmallIntegerField(),
             "kind": models.CharField(default="apply", max_length=12),
             "part": models.CharField(blank=True, max_length=200),
@@ -261,20 +261,20 @@ TABLES = MakeTables(
             ),
         ],
     ),
-    row(
+    define_tenant_table(
         "AttemptEvidence",
         {
-            "attempt": WithinOrganisation("rollbacks.attempt", related_name="late_evidence"),
+            "attempt": TenantForeignKey("rollbacks.attempt", related_name="late_evidence"),
             "at": models.DateTimeField(auto_now_add=True),
             "outcome": models.CharField(max_length=16),
             "message": models.TextField(blank=True),
             "details": models.JSONField(default=dict),
         },
     ),
-    row(
+    define_tenant_table(
         "LogLine",
         {
-            "rollback": WithinOrganisation("rollbacks.rollback", db_index=False, related_name="log_lines"),
+            "rollback": TenantForeignKey("rollbacks.rollback", db_index=False, related_name="log_lines"),
             "number": models.PositiveIntegerField(),
             "position": models.PositiveSmallIntegerField(),
             "at": models.DateTimeField(),
@@ -284,7 +284,7 @@ TABLES = MakeTables(
         ordering=["number"],
         constraints=[models.UniqueConstraint(fields=("rollback", "number"), name="one_log_line_per_number")],
     ),
-    table(
+    define_table(
         "Worker",
         {
             "owner": models.CharField(max_length=200, unique=True),
@@ -294,7 +294,7 @@ TABLES = MakeTables(
             "details": models.JSONField(default=dict),
         },
     ),
-    table(
+    define_table(
         "Ground",
         {
             "id": models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID"),
@@ -328,4 +328,4 @@ class Migration(migrations.Migration):
         ("incidents", "0001_tables"),
         ("playbooks", "0001_tables"),
     ]
-    operations = [TABLES, RaiseWalls("rollbacks"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("rollbacks"), EnableRowLevelSecurity()]

@@ -26,9 +26,12 @@ CREATE TRIGGER step_is_agreed_on BEFORE UPDATE OF state, agreement ON rollbacks_
 def _vouched_for(model: str) -> migrations.AlterField:
     """Drop the key to the organisation: the composite key to the rollback holds it."""
     organisation = models.ForeignKey(
-        "accounts.organisation", db_constraint=False, db_index=False, on_delete=django.db.models.deletion.PROTECT,
+        "accounts.organisation",
+        db_constraint=False,
+        db_index=False,
+        on_delete=django.db.models.deletion.PROTECT,
         related_name="+",
-    )  # fmt: skip
+    )
     return migrations.AlterField(model_name=model, name="organisation", field=organisation)
 
 

@@ -2,15 +2,15 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "RowCount",
         {
-            "environment": WithinOrganisation("deployments.environment", on_delete=models.CASCADE, related_name="+"),
+            "environment": TenantForeignKey("deployments.environment", on_delete=models.CASCADE, related_name="+"),
             "question": models.CharField(max_length=120),
             "counts": models.JSONField(null=True),
             "counted_at": models.DateTimeField(),
@@ -23,4 +23,4 @@ TABLES = MakeTables(
 
 class Migration(migrations.Migration):
     dependencies = [("deployments", "0004_reach"), ("rollbacks", "0007_turns")]
-    operations = [TABLES, RaiseWalls("rollbacks"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("rollbacks"), EnableRowLevelSecurity()]

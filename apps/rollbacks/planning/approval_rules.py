@@ -1,4 +1,4 @@
-"""Finds out who must approve a run or a step, and withdraws the question when the incident's judgement changes that."""
+"""Determines who must approve a run or a step, and withdraws requests that an incident's reassessment outdates."""
 
 from __future__ import annotations
 
@@ -9,229 +9,289 @@ from typing import Any
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, OPERATE
-from apps.accounts.permissions import roles_that_may
+from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.models import Question, Rule
-from apps.approvals.outdated_questions import deciding, hold_rules
-from apps.approvals.requests import answerable, lifecycle
-from apps.approvals.rules.evaluation import Own, Ruling, rule_in, rules_in
-from apps.approvals.rules.matching import Situation, places_of
-from apps.approvals.rules.seats import seats
-from apps.approvals.rules.vocabulary import OF_THE_INCIDENT
+from apps.approvals.outdated_requests import get_effective_terms, lock_rules_shared
+from apps.approvals.requests import lifecycle, satisfiability
+from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation, evaluate_situations
+from apps.approvals.rules.matching import Situation, get_environment_scopes
+from apps.approvals.rules.slots import expand_slots
+from apps.approvals.rules.vocabulary import INCIDENT_IMPACTS
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
-from apps.playbooks.definition.approval_rule import impacts_of, impacts_of_steps, own, own_rule
-from apps.playbooks.definition.catalogue import installed
+from apps.playbooks.definition.approval_rule import (
+    build_playbook_rule,
+    build_rule,
+    get_playbook_impacts,
+    get_step_impacts,
+)
+from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Definition, Step
-from apps.playbooks.library import definition_of
+from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, narrowed, taken_back
-from apps.rollbacks.planning.production_reach import changes, roles_in_production, will_change
-from apps.rollbacks.planning.wording import is_final, losses_of
+from apps.rollbacks.planning.applicable_steps import (
+    RevertedChanges,
+    build_condition_facts,
+    filter_steps,
+    get_reverted_changes,
+)
+from apps.rollbacks.planning.formatting import is_irreversible, list_step_losses
+from apps.rollbacks.planning.production_reach import get_production_roles, has_changing_step, would_change
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
 
 DUE_MINUTES = 5
 
 
-WHO_DECIDES = "Two of those who decide about steps"
+TWO_OPERATORS_RULE_NAME = "Two of those who decide about steps"
 
 
-def rule_about(
-    rollback: Rollback, kind: str, *, own: Own | None = None, right: str = APPROVE, position: int | None = None
-) -> Ruling:
-    """Return who must agree to a question of `kind` about a run, or about its step at `position`.
+def lock_and_evaluate(
+    rollback: Rollback,
+    kind: str,
+    *,
+    default_rule: SubjectPolicy | None = None,
+    permission_code: str = APPROVE,
+    position: int | None = None,
+) -> PolicyDecision:
+    """Return who must approve a request of `kind` about the run, or about its step at `position`.
 
-    What a step does counts for a question about the step; what the whole plan does, for one about the run. `right` is
-    what a voter needs where `own` decides. Holds the rules until the transaction ends.
+    A request about a step uses that step's impacts; one about the run uses the whole plan's. `permission_code` is what
+    a voter needs if `default_rule` applies. Locks the rules until the transaction ends.
     """
-    hold_rules(rollback.organisation_id)
-    return rule_now(rollback, kind, own=own, right=right, position=position)
+    lock_rules_shared(rollback.organisation_id)
+    return evaluate_for_run(
+        rollback, kind, default_rule=default_rule, permission_code=permission_code, position=position
+    )
 
 
-def rule_now(
-    rollback: Rollback, kind: str, *, own: Own | None = None, right: str = APPROVE, position: int | None = None
-) -> Ruling:
-    """Return the same for a page, which asks nothing and holds nothing."""
+def evaluate_for_run(
+    rollback: Rollback,
+    kind: str,
+    *,
+    default_rule: SubjectPolicy | None = None,
+    permission_code: str = APPROVE,
+    position: int | None = None,
+) -> PolicyDecision:
+    """Like `lock_and_evaluate`, but without locking the rules. For display only."""
     plan = json.loads(bytes(rollback.plan.canonical))
     incident = rollback.incident
     situation = Situation(
         kind=kind,
         severity=incident.severity,
         procedure=plan["playbook"]["slug"],
-        places=places_of(rollback.environment, reaches_production="production" in plan),
-        impacts=incident.impacts | _done(plan, position),
-        right=right,
+        places=get_environment_scopes(rollback.environment, reaches_production="production" in plan),
+        impacts=incident.impacts | _get_plan_impacts(plan, position),
+        right=permission_code,
     )
-    return rule_in(rollback.organisation_id, situation, own)
+    return evaluate_situation(rollback.organisation_id, situation, default_rule)
 
 
-def expected(
-    incident: Incident, definition: Definition, revision: int, inputs: Mapping[str, Any], gone: TakenBack | None = None
-) -> Ruling:
-    """Return who will probably have to agree to a start, before the plan is made and the providers are read.
-
-    `gone` is what goes back, as soon as the target is known.
-    """
-    return expected_each(incident, [(definition, revision, inputs)], gone)[0]
-
-
-def expected_each(
-    incident: Incident, asked: Sequence[tuple[Definition, int, Mapping[str, Any]]], gone: TakenBack | None = None
-) -> list[Ruling]:
-    """Return the same for several playbooks, each with its revision and inputs; two queries for them all."""
-    gone = gone or taken_back(incident.environment.rollback_source())
-    reached = roles_in_production(incident.environment)
-    return rules_in(incident.organisation_id, [_start(incident, gone, reached, *one) for one in asked])
-
-
-def _start(
-    incident: Incident, gone: TakenBack, reached: frozenset[str], definition: Definition, revision: int,
+def predict_start_policy(
+    incident: Incident,
+    definition: Definition,
+    revision: int,
     inputs: Mapping[str, Any],
-) -> tuple[Situation, Own]:  # fmt: skip
-    definition = narrowed(definition, facts_of(incident, incident.environment.rollback_source(), inputs, gone=gone))
-    lost = gone.losses if definition.kind == "rollback" else ()
-    in_production = will_change(definition, installed(), reached)
+    reverted: RevertedChanges | None = None,
+) -> PolicyDecision:
+    """Predict who must approve the start, before planning and without calling providers.
+
+    `reverted` holds the changes being reverted, once the target is known.
+    """
+    return predict_start_policies(incident, [(definition, revision, inputs)], reverted)[0]
+
+
+def predict_start_policies(
+    incident: Incident,
+    candidates: Sequence[tuple[Definition, int, Mapping[str, Any]]],
+    reverted: RevertedChanges | None = None,
+) -> list[PolicyDecision]:
+    """Predict the start policy for several (definition, revision, inputs) tuples. Two queries in total."""
+    reverted = reverted or get_reverted_changes(incident.environment.rollback_source())
+    production_roles = get_production_roles(incident.environment)
+    return evaluate_situations(
+        incident.organisation_id,
+        [_build_start_situation(incident, reverted, production_roles, *candidate) for candidate in candidates],
+    )
+
+
+def _build_start_situation(
+    incident: Incident,
+    reverted: RevertedChanges,
+    production_roles: frozenset[str],
+    definition: Definition,
+    revision: int,
+    inputs: Mapping[str, Any],
+) -> tuple[Situation, SubjectPolicy]:
+    definition = filter_steps(
+        definition, build_condition_facts(incident, incident.environment.rollback_source(), inputs, reverted=reverted)
+    )
+    losses = reverted.losses if definition.kind == "rollback" else ()
+    in_production = would_change(definition, get_installed_catalogue(), production_roles)
     situation = Situation(
         kind="rollback.start",
         severity=incident.severity,
         procedure=definition.slug,
-        places=places_of(incident.environment, reaches_production=in_production),
-        impacts=incident.impacts | impacts_of(definition, installed()) | impacts_of_steps([], lost),
+        places=get_environment_scopes(incident.environment, reaches_production=in_production),
+        impacts=incident.impacts
+        | get_playbook_impacts(definition, get_installed_catalogue())
+        | get_step_impacts([], losses),
         changes_production=in_production,
     )
-    return situation, own_rule(definition, revision, incident.severity)
+    return situation, build_playbook_rule(definition, revision, incident.severity)
 
 
-def one_more(rollback: Rollback) -> Own:
-    """Return the least that is asked: one more of those who may decide must agree."""
-    return Own(WHO_DECIDES, {"any_of": roles_that_operate(rollback), "needed": 1}, DUE_MINUTES, floor=True)
+def get_second_operator_rule(rollback: Rollback) -> SubjectPolicy:
+    """Return the minimum rule: one more operator must approve."""
+    return SubjectPolicy(
+        TWO_OPERATORS_RULE_NAME, {"any_of": list_operator_roles(rollback), "needed": 1}, DUE_MINUTES, floor=True
+    )
 
 
-def as_at_the_start(rollback: Rollback) -> tuple[Own, str]:
-    """Return the rule that the start was agreed by, and the right it needed; one more person where it needed nobody."""
-    question = rollback.question
-    kept = {name: question.rule.get(name) for name in ("all_of", "any_of", "needed") if question.rule.get(name)}
-    if not (kept.get("all_of") or kept.get("any_of")):
-        return one_more(rollback), OPERATE
-    return Own(question.rule.get("name", "The rule of the start"), kept, DUE_MINUTES), question.right
+def get_start_rule(rollback: Rollback) -> tuple[SubjectPolicy, str]:
+    """Return the start's approval rule and permission, or the second operator rule if it needed no approver."""
+    approval_request = rollback.question
+    requirement = {
+        name: approval_request.rule.get(name)
+        for name in ("all_of", "any_of", "needed")
+        if approval_request.rule.get(name)
+    }
+    if not (requirement.get("all_of") or requirement.get("any_of")):
+        return get_second_operator_rule(rollback), OPERATE
+    return SubjectPolicy(
+        approval_request.rule.get("name", "The rule of the start"), requirement, DUE_MINUTES
+    ), approval_request.right
 
 
-def roles_that_operate(rollback: Rollback) -> list[str]:
-    """Return the roles whose holders may decide about steps, in the place of the run."""
-    return sorted(role.slug for role in roles_that_may(rollback.organisation_id, OPERATE, rollback))
+def list_operator_roles(rollback: Rollback) -> list[str]:
+    """Return the slugs of the roles that may make decisions about steps in the run's scope."""
+    return sorted(role.slug for role in list_roles_with_permission(rollback.organisation_id, OPERATE, rollback))
 
 
-def _done(plan: Mapping[str, Any], position: int | None) -> frozenset[str]:
+def _get_plan_impacts(plan: Mapping[str, Any], position: int | None) -> frozenset[str]:
     if position is None:
-        return impacts_of_steps(plan["steps"], plan["losses"])
+        return get_step_impacts(plan["steps"], plan["losses"])
     steps = [step for step in plan["steps"] if step["position"] == position]
-    lost = [loss for step in steps for loss in losses_of(step)]
-    return impacts_of_steps(steps, lost)
+    losses = [loss for step in steps for loss in list_step_losses(step)]
+    return get_step_impacts(steps, losses)
 
 
-STEP, GATE = "rollback.step", "hotfix.gate"  # the kinds of question; a gate is a step that does nothing else
+STEP_KIND, GATE_KIND = "rollback.step", "hotfix.gate"  # a gate is a step that only needs approval
 
 
-KINDS = (STEP, GATE)
+STEP_APPROVAL_KINDS = (STEP_KIND, GATE_KIND)
 
 
-def kind_of(step_kind: str) -> str:
-    """Return the kind of question that is asked about a step of this kind."""
-    return GATE if step_kind == "gate" else STEP
+def get_approval_kind(step_kind: str) -> str:
+    return GATE_KIND if step_kind == "gate" else STEP_KIND
 
 
-def name_people(
-    definition: Definition, steps: Sequence[dict[str, Any]], *, environment: Environment, incident: Incident,
-    reached: frozenset[str],
-) -> None:  # fmt: skip
-    """Write into each planned step that needs it who must agree before it begins.
+def assign_step_approvers(
+    definition: Definition,
+    steps: Sequence[dict[str, Any]],
+    *,
+    environment: Environment,
+    incident: Incident,
+    production_roles: frozenset[str],
+) -> None:
+    """Add the required approvals to each planned step that needs them.
 
-    A step needs it where the playbook names people for it, and where it destroys something and a rule of the
-    organisation is about steps. `reached` are the roles that act on production. Costs one query, and two more for each
-    such step.
+    A step needs approval if the playbook names approvers for it, or if it is destructive and the organisation has a
+    rule for steps. `production_roles` are the connection roles that act on production. One query, plus two per such
+    step.
     """
     organisation_id = environment.organisation_id
-    rules = Rule.objects.filter(organisation_id=organisation_id, active=True, kinds__contains=[STEP])
-    about_steps = {str(pk) for pk in rules.values_list("pk", flat=True)}
-    for step, said in zip(definition.steps, steps, strict=True):
-        if step.approvals is None and not (about_steps and is_final(said)):
+    rules = Rule.objects.filter(organisation_id=organisation_id, active=True, kinds__contains=[STEP_KIND])
+    step_rule_ids = {str(pk) for pk in rules.values_list("pk", flat=True)}
+    for step, spec in zip(definition.steps, steps, strict=True):
+        if step.approvals is None and not (step_rule_ids and is_irreversible(spec)):
             continue
         situation = Situation(
-            kind=kind_of(said["kind"]),
+            kind=get_approval_kind(spec["kind"]),
             severity=incident.severity,
             procedure=definition.slug,
-            places=places_of(environment, reaches_production=changes([said], reached)),
-            impacts=incident.impacts | impacts_of_steps([said], losses_of(said)),
+            places=get_environment_scopes(environment, reaches_production=has_changing_step([spec], production_roles)),
+            impacts=incident.impacts | get_step_impacts([spec], list_step_losses(spec)),
         )
-        ruling = rule_in(organisation_id, situation, _own(step, said["position"]))
-        if step.approvals or _is_about_steps(ruling, about_steps):
-            said["approvals"] = ruling.as_plan()
+        policy_decision = evaluate_situation(organisation_id, situation, _get_step_rule(step, spec["position"]))
+        if step.approvals or _matches_step_rule(policy_decision, step_rule_ids):
+            spec["approvals"] = policy_decision.as_plan()
 
 
-def why_never_granted(
-    environment: Environment, requester: Person, ruling: Ruling, steps: Sequence[Mapping[str, Any]]
-) -> tuple[str, str]:  # fmt: skip
-    """Return why nobody could ever agree to the start, and why nobody could to a step; empty where somebody could."""
+def get_approval_blockers(
+    environment: Environment, requester: Person, policy_decision: PolicyDecision, steps: Sequence[Mapping[str, Any]]
+) -> tuple[str, str]:
+    """Return why the start could never be approved and why a step could not. Each is "" if it can be."""
 
-    def about(demand: Mapping[str, Any], right: str) -> str:
-        asked = Question(
-            organisation_id=environment.organisation_id, requester=requester, environment=environment,
-            service_id=environment.service_id, right=right,
-        )  # fmt: skip
-        needed = seats(demand)
-        return answerable.why_never_granted(asked, needed) if needed else ""
+    def get_blocker(requirement: Mapping[str, Any], permission_code: str) -> str:
+        approval_request = Question(
+            organisation_id=environment.organisation_id,
+            requester=requester,
+            environment=environment,
+            service_id=environment.service_id,
+            right=permission_code,
+        )
+        approver_slots = expand_slots(requirement)
+        return satisfiability.get_unsatisfiable_reason(approval_request, approver_slots) if approver_slots else ""
 
-    of_steps = (
-        f"Step {said['position']}, {said['name']}: {because}"
-        for said in steps
-        if (demand := said.get("approvals")) and (because := about(demand, demand["right"]))
+    step_blockers = (
+        f"Step {spec['position']}, {spec['name']}: {reason}"
+        for spec in steps
+        if (requirement := spec.get("approvals")) and (reason := get_blocker(requirement, requirement["right"]))
     )
-    return about(ruling.demand, ruling.right), next(of_steps, "")
+    return get_blocker(policy_decision.demand, policy_decision.right), next(step_blockers, "")
 
 
-def _own(step: Step, position: int) -> Own | None:
-    return own(step.approvals, f"step {position} of the playbook") if step.approvals else None
+def _get_step_rule(step: Step, position: int) -> SubjectPolicy | None:
+    return build_rule(step.approvals, f"step {position} of the playbook") if step.approvals else None
 
 
-def _is_about_steps(ruling: Ruling, about_steps: set[str]) -> bool:
-    """A rule about everything is met by the start already; only one about steps asks once more."""
-    return not ruling.nobody and any(one.key in about_steps for one in ruling.considered)
+def _matches_step_rule(policy_decision: PolicyDecision, step_rule_ids: set[str]) -> bool:
+    """Return True if a step-specific rule requires approval. A general rule is already satisfied by the start."""
+    return not policy_decision.needs_no_approval and any(
+        rule.rule_id in step_rule_ids for rule in policy_decision.considered
+    )
 
 
-def why_outdated(rollback: Rollback) -> str:
-    """Say that the incident is judged otherwise and others must agree now; empty where nothing has changed by it."""
-    asked, incident = rollback.question.rule, rollback.incident
-    decided_by = asked.get("decided_by")
-    if decided_by is None or not _judged_otherwise(decided_by["situation"], incident):
+def get_outdated_reason(rollback: Rollback) -> str:
+    """Explain that the incident was reassessed and needs different approvers, or return ""."""
+    stored_rule, incident = rollback.question.rule, rollback.incident
+    decided_by = stored_rule.get("decided_by")
+    if decided_by is None or not _was_reassessed(decided_by["situation"], incident):
         return ""
-    own = own_rule(definition_of(rollback.revision), rollback.revision.number, incident.severity)
-    done = _done(json.loads(bytes(rollback.plan.canonical)), None)
-    then = Situation.from_json(decided_by["situation"])
-    now = replace(then, severity=incident.severity, impacts=incident.impacts | done)
-    if deciding(rule_in(rollback.organisation_id, now, own).as_plan()) == deciding(asked):
+    default_rule = build_playbook_rule(get_definition(rollback.revision), rollback.revision.number, incident.severity)
+    plan_impacts = _get_plan_impacts(json.loads(bytes(rollback.plan.canonical)), None)
+    old_situation = Situation.from_json(decided_by["situation"])
+    new_situation = replace(old_situation, severity=incident.severity, impacts=incident.impacts | plan_impacts)
+    if get_effective_terms(
+        evaluate_situation(rollback.organisation_id, new_situation, default_rule).as_plan()
+    ) == get_effective_terms(stored_rule):
         return ""
-    how = incident.severity if decided_by["situation"]["severity"] != incident.severity else "judged otherwise"
-    return f"{incident.reference} is {how} now, so who must approve has changed"
+    change_text = incident.severity if decided_by["situation"]["severity"] != incident.severity else "judged otherwise"
+    return f"{incident.reference} is {change_text} now, so who must approve has changed"
 
 
-def _judged_otherwise(then: Mapping[str, Any], incident: Incident) -> bool:
-    """Say whether what rules can look at has changed: how bad it is, who feels it, whether personal data is at risk."""
-    return then["severity"] != incident.severity or OF_THE_INCIDENT & set(then["impacts"]) != incident.impacts
+def _was_reassessed(old_situation: Mapping[str, Any], incident: Incident) -> bool:
+    """Return True if a rule input has changed: the severity, who is affected, or the risk to personal data."""
+    return (
+        old_situation["severity"] != incident.severity
+        or INCIDENT_IMPACTS & set(old_situation["impacts"]) != incident.impacts
+    )
 
 
-def refuse_outdated(rollback: Rollback) -> None:
-    """Raise Stale where the incident is judged otherwise than when people were asked."""
-    if because := why_outdated(rollback):
-        raise lifecycle.Stale(
-            f"{because}. Your vote was not counted. Update the plan; then vote again.", plan_hash=rollback.plan_hash
+def require_current_policy(rollback: Rollback) -> None:
+    """Reject the vote as stale if the incident's reassessment has changed the required approvers."""
+    if reason := get_outdated_reason(rollback):
+        raise lifecycle.StaleRequestError(
+            f"{reason}. Your vote was not counted. Update the plan; then vote again.", plan_hash=rollback.plan_hash
         )
 
 
 def withdraw_outdated() -> int:
-    """Take back every open question whose incident is judged otherwise now. Returns how many. Safe to repeat."""
-    waiting = Rollback.objects.filter(state=RollbackState.AWAITING_APPROVAL, question__state="open")
-    rows = waiting.select_related("plan", "incident", "environment", "revision", "question")
-    outdated = [(rollback, because) for rollback in rows if (because := why_outdated(rollback))]
-    for rollback, because in outdated:
-        lifecycle.void(rollback.question, by=SYSTEM, reason=f"{because}; update the plan")
+    """Withdraw open approval requests outdated by an incident's reassessment. Idempotent; returns the count."""
+    awaiting_approval = Rollback.objects.filter(state=RollbackState.AWAITING_APPROVAL, question__state="open")
+    rollbacks = awaiting_approval.select_related("plan", "incident", "environment", "revision", "question")
+    outdated = [(rollback, reason) for rollback in rollbacks if (reason := get_outdated_reason(rollback))]
+    for rollback, reason in outdated:
+        lifecycle.void(rollback.question, by=SYSTEM, reason=f"{reason}; update the plan")
     return len(outdated)

@@ -1,4 +1,4 @@
-"""The approved plan as values. Everything the engine sends is read from here, so nothing unapproved can be sent."""
+"""Typed access to the approved plan. The engine reads all it sends from here, so nothing unapproved is sent."""
 
 from __future__ import annotations
 
@@ -17,163 +17,182 @@ from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.rollbacks.models import Attempt, Rollback
-from apps.rollbacks.planning.production_reach import SWITCHES
-from apps.rollbacks.states import WITHOUT_EFFECT
+from apps.rollbacks.planning.production_reach import FLAG_ACTIONS
+from apps.rollbacks.states import NO_EFFECT_STATES
 from apps.timeline.isolation.foreign_keys import OrganisationRow
-from rollback_portal.sdk.contract import Access, Action, Call, Provider, Risk, Sending
+from rollback_portal.sdk.contract import Action, ActionCall, AttemptContext, ConnectionConfig, Provider, Risk
 
-CALLS = "calls"  # the parameter of a message that says whom it calls
-_callers: list[Callable[[Any, str], Sequence[str]]] = []
-
-
-def offer_calls(ask: Callable[[Any, str], Sequence[str]]) -> None:
-    """Register who knows the accounts that “@role” in a text calls through a connection. Called from ready()."""
-    _callers.append(ask)
+MENTIONS_PARAMETER = "calls"  # lists the accounts to mention
+_mention_resolvers: list[Callable[[Any, str], Sequence[str]]] = []
 
 
-class CredentialsReplaced(Exception):
-    """The credentials of a connection are not those that the plan was approved with; the text is its name."""
+def register_mention_resolver(resolver: Callable[[Any, str], Sequence[str]]) -> None:
+    """Register a function that resolves "@role" in a text to a connection's accounts. Call from `ready()`."""
+    _mention_resolvers.append(resolver)
+
+
+class CredentialsReplacedError(Exception):
+    """A connection's credentials differ from those approved with the plan. The message is the connection's name."""
 
 
 @dataclass(frozen=True)
 class PlannedStep:
-    """One step of the plan. `said` is its entry in the canonical plan."""
+    """One step of the plan. `spec` is its entry in the canonical plan."""
 
-    said: Mapping[str, Any]
+    spec: Mapping[str, Any]
 
     @property
     def position(self) -> int:
-        return self.said["position"]
+        return self.spec["position"]
 
     @property
     def kind(self) -> str:
-        return self.said["kind"]
+        return self.spec["kind"]
 
     @property
     def parts(self) -> list[str]:
-        """The parts that are applied one by one; one unnamed part when the action has none."""
-        return self.said.get("parts", [""])
+        """The parts that are applied one by one, or a single unnamed part if the action has none."""
+        return self.spec.get("parts", [""])
 
     @property
     def provider(self) -> Provider:
-        return registry.provider(self.said["provider"])
+        return registry.get_provider(self.spec["provider"])
 
     @property
     def action(self) -> Action:
-        return self.provider.action(self.said["action"])
+        return self.provider.action(self.spec["action"])
 
     @property
-    def counts(self) -> bool:
-        """Whether it is a check that compares rows with those from before the run."""
-        return bool(self.said.get("check", {}).get("counts"))
+    def compares_row_counts(self) -> bool:
+        """Whether this is a check that compares row counts with a baseline from before the run."""
+        return bool(self.spec.get("check", {}).get("counts"))
 
     @property
-    def changes_through(self) -> str:
-        """The id of the connection by which it changes something that runs; empty where it only tells or prepares."""
-        if self.kind != "action" or (self.said["risk"] == Risk.SAFE and self.said["action"] not in SWITCHES):
+    def mutating_connection_id(self) -> str:
+        """The ID of the connection through which the step changes a live system, or "" if it changes none."""
+        if self.kind != "action" or (self.spec["risk"] == Risk.SAFE and self.spec["action"] not in FLAG_ACTIONS):
             return ""
-        return str(self.said["connection"]["id"])
+        return str(self.spec["connection"]["id"])
 
-    def call_seconds(self, kind: str = "apply") -> float:
-        """Return how long one call of the step may take; putting back takes no longer than any other."""
-        longest = float(self.said.get("call_seconds", 0)) if kind == "apply" else 0.0
-        return max(longest, settings.ENGINE_CALL_SECONDS)
+    def get_call_timeout(self, kind: str = "apply") -> float:
+        """Return the time limit of one call in seconds. An undo always uses the default limit."""
+        declared_seconds = float(self.spec.get("call_seconds", 0)) if kind == "apply" else 0.0
+        return max(declared_seconds, settings.ENGINE_CALL_SECONDS)
 
-    def call(self, part: str) -> Call:
-        """Return the approved call of a part; a message is filled here, when it is about to be sent."""
-        parameters = self.said["parameters"]
-        if self.said.get("rendered_when_sent"):
-            parameters = substitute(parameters, {**self.said["values"], "time.now": f"{timezone.now():%H:%M} UTC"})
-            parameters = self._calling(parameters)
-        return Call(self.said["action"], parameters, part)
+    def build_call(self, part: str) -> ActionCall:
+        """Return the approved call for a part. A message template is rendered here, just before it is sent."""
+        parameters = self.spec["parameters"]
+        if self.spec.get("rendered_when_sent"):
+            parameters = substitute(parameters, {**self.spec["values"], "time.now": f"{timezone.now():%H:%M} UTC"})
+            parameters = self._add_mentions(parameters)
+        return ActionCall(self.spec["action"], parameters, part)
 
-    def _calling(self, parameters: dict[str, Any]) -> dict[str, Any]:
-        """Add whom the playbook's own words call by their role, where the action can call people.
+    def _add_mentions(self, parameters: dict[str, Any]) -> dict[str, Any]:
+        """Add the accounts that the template mentions by role, if the action supports mentions.
 
-        What is filled into them calls nobody: a title may have been written by anybody.
+        Only the template is scanned. Substituted values, such as an incident title, are untrusted and mention no one.
         """
-        text = str(self.said["parameters"].get("text", ""))
-        if "@" not in text or all(one.name != CALLS for one in self.action.parameters):
+        text = str(self.spec["parameters"].get("text", ""))
+        if "@" not in text or all(parameter.name != MENTIONS_PARAMETER for parameter in self.action.parameters):
             return parameters
-        called = [one for ask in _callers for one in ask(self.said["connection"]["id"], text)]
-        return {**parameters, CALLS: [*(parameters.get(CALLS) or []), *called]} if called else parameters
+        mentions = [
+            account for resolver in _mention_resolvers for account in resolver(self.spec["connection"]["id"], text)
+        ]
+        return (
+            {**parameters, MENTIONS_PARAMETER: [*(parameters.get(MENTIONS_PARAMETER) or []), *mentions]}
+            if mentions
+            else parameters
+        )
 
-    def inverse(self, part: str) -> Call | None:
-        """Return the approved call that puts a part back, or None."""
-        planned = self.said.get("compensation", {}).get(part)
-        return Call(planned["action"], planned["parameters"], planned["part"]) if planned else None
+    def build_undo_call(self, part: str) -> ActionCall | None:
+        """Return the approved call that undoes a part, or None."""
+        compensation = self.spec.get("compensation", {}).get(part)
+        return (
+            ActionCall(compensation["action"], compensation["parameters"], compensation["part"])
+            if compensation
+            else None
+        )
 
-    def expected(self, part: str) -> Mapping[str, Any] | None:
-        """Return the identity seen when the plan was made, or None when it could not be read then."""
-        return self.said.get("baseline", {}).get(part)
+    def get_expected_identity(self, part: str) -> Mapping[str, Any] | None:
+        """Return the identity observed during planning, or None if it was unreadable then."""
+        return self.spec.get("baseline", {}).get(part)
 
     @property
-    def question(self) -> Call:
-        """What a check that a provider answers asks it."""
-        return Call(self.said["check"]["name"], self.said["check"]["parameters"])
+    def check_call(self) -> ActionCall:
+        """The call that a provider check makes."""
+        return ActionCall(self.spec["check"]["name"], self.spec["check"]["parameters"])
 
-    def access(self, rollback: Rollback) -> Access:
-        """Open the connection with the credentials that were approved, or accepted since.
+    def get_approved_access(self, rollback: Rollback) -> ConnectionConfig:
+        """Return the connection config if its credentials were approved with the plan or accepted since.
 
-        Raises CredentialsReplaced where they are others, and what `access_to_read` raises.
+        Raises `CredentialsReplacedError` otherwise, and propagates the same errors as `get_read_access`.
         """
-        connection, planned = self._connection(rollback), self.said["connection"]
-        if connection.version not in (planned["version"], rollback.accepted_versions.get(planned["id"])):
-            raise CredentialsReplaced(connection.name)
-        return credentials.access(connection)
+        connection, connection_spec = self._get_connection(rollback), self.spec["connection"]
+        if connection.version not in (
+            connection_spec["version"],
+            rollback.accepted_versions.get(connection_spec["id"]),
+        ):
+            raise CredentialsReplacedError(connection.name)
+        return credentials.load_config(connection)
 
-    def access_to_read(self, owner: OrganisationRow) -> Access:
-        """Open the connection of the owner's organisation as it is now, to look only.
+    def get_read_access(self, owner: OrganisationRow) -> ConnectionConfig:
+        """Return the current connection config in the owner's organisation, for read-only use.
 
-        Raises Connection.DoesNotExist when it is gone.
+        Raises `Connection.DoesNotExist` if the connection was deleted.
         """
-        return credentials.access(self._connection(owner))
+        return credentials.load_config(self._get_connection(owner))
 
-    def _connection(self, owner: OrganisationRow) -> Connection:
-        return Connection.objects.get(pk=self.said["connection"]["id"], organisation_id=owner.organisation_id)
+    def _get_connection(self, owner: OrganisationRow) -> Connection:
+        return Connection.objects.get(pk=self.spec["connection"]["id"], organisation_id=owner.organisation_id)
 
 
-def steps_of(rollback: Rollback) -> dict[int, PlannedStep]:
-    """Return the steps of a rollback's plan by their position."""
+def load_planned_steps(rollback: Rollback) -> dict[int, PlannedStep]:
+    """Return the steps of a run's plan, keyed by position."""
     plan = json.loads(bytes(rollback.plan.canonical))
-    return {said["position"]: PlannedStep(said) for said in plan["steps"]}
+    return {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}
 
 
-def idempotency_key(rollback: Rollback, position: int, part: str, kind: str) -> str:
-    """Return the key that is the same for every attempt of one part of one step, and for nothing else."""
+def build_idempotency_key(rollback: Rollback, position: int, part: str, kind: str) -> str:
+    """Return a key that is stable across all attempts of one part of one step, and unique to it."""
     text = "|".join((str(rollback.organisation_id), str(rollback.pk), str(position), part, kind, rollback.plan_hash))
     return hashlib.sha256(text.encode()).hexdigest()
 
 
-def request_digest(call: Call) -> str:
-    """Return the digest of what a call asks for, over canonical parameters."""
-    said = {"action": call.action, "parameters": call.parameters, "part": call.part}
-    return hashlib.sha256(json.dumps(said, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
+def hash_request(call: ActionCall) -> str:
+    """Return the SHA-256 digest of the call's canonical JSON."""
+    payload = {"action": call.action, "parameters": call.parameters, "part": call.part}
+    return hashlib.sha256(json.dumps(payload, sort_keys=True, separators=(",", ":")).encode()).hexdigest()
 
 
-def sending(
-    rollback: Rollback, planned: PlannedStep, part: str, kind: str, attempt_id: UUID | str, *,
-    tries: Iterable[Attempt], **more: Any,
-) -> Sending:  # fmt: skip
-    """Return what identifies an attempt to the provider. The marker is the same for all attempts of a part.
+def build_attempt_context(
+    rollback: Rollback,
+    planned_step: PlannedStep,
+    part: str,
+    kind: str,
+    attempt_id: UUID | str,
+    *,
+    earlier_attempts: Iterable[Attempt],
+    **extra_fields: Any,
+) -> AttemptContext:
+    """Build the context that identifies an attempt to the provider. All attempts of a part share one marker.
 
-    `tries` are the attempts of this part so far, oldest first.
+    `earlier_attempts` are this part's attempts so far, oldest first.
     """
-    key = idempotency_key(rollback, planned.position, part, kind)
+    key = build_idempotency_key(rollback, planned_step.position, part, kind)
     title = rollback.incident.title
-    return Sending(
+    return AttemptContext(
         idempotency_key=key,
         attempt_id=str(attempt_id),
         marker=f"rollback-portal:{key[:24]}",
-        reason=f"{rollback.incident.reference}, {rollback.reference} step {planned.position}: {title}"[:250],
+        reason=f"{rollback.incident.reference}, {rollback.reference} step {planned_step.position}: {title}"[:250],
         run=hashlib.sha256(rollback.pk.bytes).hexdigest()[:12],
-        run_began=rollback.approved_at,
-        before=_seen_before(tries),
-        **more,
+        run_started_at=rollback.approved_at,
+        baseline_readings=_get_prior_readings(earlier_attempts),
+        **extra_fields,
     )
 
 
-def _seen_before(tries: Iterable[Attempt]) -> Mapping[str, Any] | None:
-    """Return what was read before the first attempt that may have done something; None where there was none."""
-    first = next((one for one in tries if one.state not in WITHOUT_EFFECT), None)
-    return None if first is None else first.evidence.get("before", {})
+def _get_prior_readings(attempts: Iterable[Attempt]) -> Mapping[str, Any] | None:
+    """Return the readings from before the first attempt that may have had an effect, or None if there was none."""
+    first_effective = next((attempt for attempt in attempts if attempt.state not in NO_EFFECT_STATES), None)
+    return None if first_effective is None else first_effective.evidence.get("before", {})

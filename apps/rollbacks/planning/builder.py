@@ -1,6 +1,6 @@
-"""Builds the plan of a rollback and writes it as canonical bytes: what people approve is exactly what is sent.
+"""Builds a rollback's plan and serializes it to canonical bytes, so that exactly what is approved is sent.
 
-Reads providers, so call it outside any transaction. Changes nothing.
+Read-only, but it calls providers, so it must run outside a transaction.
 """
 
 from __future__ import annotations
@@ -16,40 +16,52 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.rules.evaluation import Ruling, rule_in, somebody_must
-from apps.approvals.rules.matching import Situation, places_of
+from apps.approvals.rules.evaluation import PolicyDecision, evaluate_automatic_action, evaluate_situation
+from apps.approvals.rules.matching import Situation, get_environment_scopes
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import affected
 from apps.incidents.models import Incident
-from apps.playbooks.definition.approval_rule import impacts_of_steps, own_rule
+from apps.playbooks.definition.approval_rule import build_playbook_rule, get_step_impacts
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.file_format.inputs import meant
+from apps.playbooks.file_format.inputs import to_placeholder_values
 from apps.playbooks.models import Revision
-from apps.providers.connections.allowed_queries import why_not_asked
+from apps.providers.connections.allowed_queries import get_query_denial_reason
 from apps.rollbacks.planning import applicable_steps
-from apps.rollbacks.planning.applicable_steps import LeftOut, TakenBack, taken_back
-from apps.rollbacks.planning.approval_rules import name_people
-from apps.rollbacks.planning.error_limit import with_limits
-from apps.rollbacks.planning.production_reach import changes, refuse_practice, roles_in_production, why_production
-from apps.rollbacks.planning.provider_state import Reading, look
+from apps.rollbacks.planning.applicable_steps import OmittedStep, RevertedChanges, get_reverted_changes
+from apps.rollbacks.planning.approval_rules import assign_step_approvers
+from apps.rollbacks.planning.error_limit import add_error_rate_checks
+from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.production_reach import (
+    explain_production_impact,
+    get_production_roles,
+    has_changing_step,
+    reject_drill_playbook,
+)
+from apps.rollbacks.planning.provider_state import PartReading, observe_all
 from apps.rollbacks.planning.public_url import skip_url_checks, skipped_check_warnings
-from apps.rollbacks.planning.schema_fit import Fit, Migrated, Verdict, database_steps, migrated_since, with_issue
-from apps.rollbacks.planning.steps import filled, plan_stages, plan_step
-from apps.rollbacks.planning.target_check import refuse_gone, warnings_about
-from apps.rollbacks.planning.wording import losses_of
-from apps.timeline.exceptions import Unacceptable
+from apps.rollbacks.planning.schema_compatibility import (
+    AppliedMigration,
+    Compatibility,
+    SchemaVerdict,
+    add_tracking_issue_step,
+    find_database_steps,
+    list_migrations_since,
+)
+from apps.rollbacks.planning.steps import plan_stages, plan_step, render_placeholders
+from apps.rollbacks.planning.target_check import list_target_warnings, require_available_target
+from apps.timeline.exceptions import InvalidInputError
 from rollback_portal.sdk.contract import Observation, Risk
 
-FORMAT = 1
+PLAN_FORMAT_VERSION = 1
 
 
 @dataclass(frozen=True)
-class Wish:
-    """What somebody proposes: which way, from what to what, by which revision of which playbook.
+class ProposalInput:
+    """The input of a proposal: the current and target releases, the playbook revision and its inputs.
 
-    `by_itself`: a signal proposes it in the requester's name, so somebody must agree, whatever the rules say.
-    `tried_out`: nobody proposes it, and a database is asked only what a published playbook asks. `reason` says why a
-    target is chosen that a rollback took back.
+    - `automatic`: a signal proposes it on the requester's behalf, so approval is required regardless of the rules.
+    - `is_dry_run`: nothing is proposed, and only database queries from published playbooks may run.
+    - `reason`: justifies choosing a target that was previously rolled back.
     """
 
     incident: Incident
@@ -61,171 +73,222 @@ class Wish:
     inputs: Mapping[str, Any]
     requester: Person
     rollback_id: UUID
-    by_itself: bool = False
-    tried_out: bool = False
+    automatic: bool = False
+    is_dry_run: bool = False
     reason: str = ""
 
 
 @dataclass(frozen=True)
-class Draft:
-    """A finished plan before it is stored.
+class PlanDraft:
+    """A complete plan that has not been stored yet.
 
-    `findings` are about it, {level, text}, and `seen` is what was read for each position, part by part; neither belongs
-    to what is approved.
+    `findings` are {level, text} notes about it, and `observations` are the provider readings per position and part.
+    Neither is part of the approved content.
     """
 
     canonical: bytes
-    ruling: Ruling
+    policy_decision: PolicyDecision
     losses: Sequence[str]
     confirm: str
     steps: Sequence[Mapping[str, Any]]
     findings: Sequence[Mapping[str, str]]
-    seen: Mapping[int, Sequence[tuple[str, Observation]]] = field(default_factory=dict)
+    observations: Mapping[int, Sequence[tuple[str, Observation]]] = field(default_factory=dict)
 
 
-def plan(wish: Wish) -> Draft:
-    """Return the plan for a wish. Raises Refused or Unacceptable when it cannot be planned at all."""
-    since = migrated_since(wish.target, wish.previous) if wish.definition.kind == "rollback" else ()
-    gone = taken_back(wish.previous, wish.target)
-    wish, left_out = _fitted(wish, since, gone)
-    definition, skipped_checks = skip_url_checks(wish.definition, wish.environment)
-    wish = replace(wish, definition=definition)
-    values = placeholder_values(wish)
-    readings: list[Reading] = []
+def build_plan(proposal_input: ProposalInput) -> PlanDraft:
+    """Build the plan for a proposal. Raises `ApplicationError` or `InvalidInputError` if that is impossible."""
+    migrations_since = (
+        list_migrations_since(proposal_input.target, proposal_input.previous)
+        if proposal_input.definition.kind == "rollback"
+        else ()
+    )
+    reverted = get_reverted_changes(proposal_input.previous, proposal_input.target)
+    proposal_input, omitted = _tailor_definition(proposal_input, migrations_since, reverted)
+    definition, skipped_checks = skip_url_checks(proposal_input.definition, proposal_input.environment)
+    proposal_input = replace(proposal_input, definition=definition)
+    values = build_placeholder_values(proposal_input)
+    readings: list[PartReading] = []
     steps = [
-        plan_step(wish.environment, step, position, values, readings)
-        for position, step in enumerate(wish.definition.steps, start=1)
+        plan_step(proposal_input.environment, step, position, values, readings)
+        for position, step in enumerate(proposal_input.definition.steps, start=1)
     ]
-    for reading in readings if wish.tried_out else ():
-        reading.unasked = why_not_asked(wish.environment, reading.provider, reading.call, by=wish.requester)
-    if not wish.tried_out:
-        refuse_gone(wish.environment, wish.target, str(wish.definition.kind), steps)
-    findings = [*warnings_about(wish.environment, wish.target, str(wish.definition.kind), wish.reason), *look(readings)]
-    _refuse(readings)
+    for reading in readings if proposal_input.is_dry_run else ():
+        reading.skip_reason = get_query_denial_reason(
+            proposal_input.environment, reading.provider, reading.call, by=proposal_input.requester
+        )
+    if not proposal_input.is_dry_run:
+        require_available_target(
+            proposal_input.environment, proposal_input.target, str(proposal_input.definition.kind), steps
+        )
+    findings = [
+        *list_target_warnings(
+            proposal_input.environment,
+            proposal_input.target,
+            str(proposal_input.definition.kind),
+            proposal_input.reason,
+        ),
+        *observe_all(readings),
+    ]
+    _require_feasible(readings)
     moves_traffic = any(step.get("serves_traffic") for step in steps)
-    for warning in skipped_check_warnings(wish.environment, skipped_checks, moves_traffic=moves_traffic):
+    for warning in skipped_check_warnings(proposal_input.environment, skipped_checks, moves_traffic=moves_traffic):
         findings.append({"level": "warning", "text": warning})
-    reached = roles_in_production(wish.environment)
-    in_production = changes(steps, reached)
+    production_roles = get_production_roles(proposal_input.environment)
+    in_production = has_changing_step(steps, production_roles)
     if in_production:
-        refuse_practice(wish.definition, wish.environment)
-        findings += [{"level": "warning", "text": text} for text in why_production(wish.environment, steps)]
-    name_people(wish.definition, steps, environment=wish.environment, incident=wish.incident, reached=reached)
-    applicable_steps.refuse_lasting(steps)
-    verdict = Verdict(wish.target.version, since, database_steps(steps))
-    losses = [*_losses(wish, gone, steps, values), *filter(None, [verdict.loss])]
-    risky = bool(losses) or any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
-    confirm = wish.environment.service.slug if risky else ""
-    ruling = _ruling(wish, steps, losses, in_production)
+        reject_drill_playbook(proposal_input.definition, proposal_input.environment)
+        findings += [
+            {"level": "warning", "text": text} for text in explain_production_impact(proposal_input.environment, steps)
+        ]
+    assign_step_approvers(
+        proposal_input.definition,
+        steps,
+        environment=proposal_input.environment,
+        incident=proposal_input.incident,
+        production_roles=production_roles,
+    )
+    applicable_steps.validate_toggles(steps)
+    schema_verdict = SchemaVerdict(proposal_input.target.version, migrations_since, find_database_steps(steps))
+    losses = [*_collect_losses(proposal_input, reverted, steps, values), *filter(None, [schema_verdict.loss])]
+    needs_confirmation = bool(losses) or any(step.get("risk") == Risk.DESTRUCTIVE for step in steps)
+    confirm = proposal_input.environment.service.slug if needs_confirmation else ""
+    policy_decision = _evaluate_start_policy(proposal_input, steps, losses, in_production)
     document = {
-        **_heading(wish),
-        "approvals": ruling.as_plan(),
+        **_build_header(proposal_input),
+        "approvals": policy_decision.as_plan(),
         "losses": losses,
         "confirm": confirm,
-        **({"production": {"excused_by": ruling.excused_by}} if in_production else {}),  # Postgres holds it to that
+        **(
+            {"production": {"excused_by": policy_decision.waiving_rule_id}} if in_production else {}
+        ),  # enforced by Postgres
         "steps": steps,
-        "stays": _what_stays(wish, gone, readings, verdict),
-        **({"schema": verdict.as_json()} if since else {}),
-        **applicable_steps.as_plan([*left_out, *skipped_checks]),
-        **plan_stages(wish.environment, wish.definition.verification, values),
-        **({"if_it_fails": wish.definition.if_it_fails} if wish.definition.if_it_fails else {}),
+        "stays": _list_unreverted(proposal_input, reverted, readings, schema_verdict),
+        **({"schema": schema_verdict.as_json()} if migrations_since else {}),
+        **applicable_steps.serialize_omitted([*omitted, *skipped_checks]),
+        **plan_stages(proposal_input.environment, proposal_input.definition.verification, values),
+        **({"if_it_fails": proposal_input.definition.if_it_fails} if proposal_input.definition.if_it_fails else {}),
     }
-    return Draft(canonical(document), ruling, losses, confirm, steps, findings, _seen(readings))
+    return PlanDraft(
+        to_canonical_json(document), policy_decision, losses, confirm, steps, findings, _group_observations(readings)
+    )
 
 
-def _seen(readings: Sequence[Reading]) -> dict[int, list[tuple[str, Observation]]]:
-    found: dict[int, list[tuple[str, Observation]]] = defaultdict(list)
+def _group_observations(readings: Sequence[PartReading]) -> dict[int, list[tuple[str, Observation]]]:
+    by_position: dict[int, list[tuple[str, Observation]]] = defaultdict(list)
     for reading in readings:
-        if reading.seen:
-            found[reading.said["position"]].append((reading.call.part, reading.seen))
-    return found
+        if reading.observation:
+            by_position[reading.spec["position"]].append((reading.call.part, reading.observation))
+    return by_position
 
 
-def _fitted(wish: Wish, since: Sequence[Migrated], gone: TakenBack) -> tuple[Wish, list[LeftOut]]:
-    """Return the wish with the steps that belong to it; nothing of the others is read or filled in."""
-    migrations = [vars(one) for one in since] if wish.definition.kind == "rollback" else None
-    facts = applicable_steps.facts_of(wish.incident, wish.previous, wish.inputs, migrations, gone)
-    definition, left_out = applicable_steps.fitted(wish.definition, facts)
-    applicable_steps.refuse_idle(wish.definition, definition.steps, left_out)
-    definition = with_issue(with_limits(definition, wish.environment), wish.environment, since)
-    return replace(wish, definition=definition), left_out
+def _tailor_definition(
+    proposal_input: ProposalInput, migrations_since: Sequence[AppliedMigration], reverted: RevertedChanges
+) -> tuple[ProposalInput, list[OmittedStep]]:
+    """Return the proposal with only its applicable steps. Omitted steps are neither observed nor rendered."""
+    migrations = (
+        [vars(migration) for migration in migrations_since] if proposal_input.definition.kind == "rollback" else None
+    )
+    facts = applicable_steps.build_condition_facts(
+        proposal_input.incident, proposal_input.previous, proposal_input.inputs, migrations, reverted
+    )
+    definition, omitted = applicable_steps.select_steps(proposal_input.definition, facts)
+    applicable_steps.require_effective_plan(proposal_input.definition, definition.steps, omitted)
+    definition = add_tracking_issue_step(
+        add_error_rate_checks(definition, proposal_input.environment), proposal_input.environment, migrations_since
+    )
+    return replace(proposal_input, definition=definition), omitted
 
 
-def _refuse(readings: Sequence[Reading]) -> None:
-    """Refuse a plan of which a provider says that a step of it cannot be done, or that its loss cannot be told."""
+def _require_feasible(readings: Sequence[PartReading]) -> None:
+    """Raise `InvalidInputError` if a provider reports that a step is impossible or its data loss is unknown."""
     for reading in readings:
-        if reading.refusals:
-            raise Unacceptable(f"Step {reading.said['position']}: {' '.join(reading.refusals)}", field="playbook")
+        if reading.blockers:
+            raise InvalidInputError(f"Step {reading.spec['position']}: {' '.join(reading.blockers)}", field="playbook")
 
 
-def _ruling(wish: Wish, steps: Sequence[Mapping[str, Any]], losses: Sequence[str], in_production: bool) -> Ruling:
-    """Return who must agree to the start: by severity, procedure, place, and what the plan and the incident touch."""
-    incident, definition, organisation = wish.incident, wish.definition, wish.requester.organisation_id
+def _evaluate_start_policy(
+    proposal_input: ProposalInput, steps: Sequence[Mapping[str, Any]], losses: Sequence[str], in_production: bool
+) -> PolicyDecision:
+    """Determine who must approve the start, by severity, playbook, scope and the plan's and incident's impacts."""
+    incident, definition, organisation = (
+        proposal_input.incident,
+        proposal_input.definition,
+        proposal_input.requester.organisation_id,
+    )
     situation = Situation(
         kind="rollback.start",
         severity=incident.severity,
         procedure=definition.slug,
-        places=places_of(wish.environment, reaches_production=in_production),
-        impacts=incident.impacts | impacts_of_steps(steps, losses),
-        changes_production=in_production and not wish.by_itself,  # what begins by itself always needs somebody
+        places=get_environment_scopes(proposal_input.environment, reaches_production=in_production),
+        impacts=incident.impacts | get_step_impacts(steps, losses),
+        changes_production=in_production and not proposal_input.automatic,  # automatic runs always need approval
     )
-    own = own_rule(definition, wish.revision.number, incident.severity)
-    return somebody_must(wish.environment, situation, own) if wish.by_itself else rule_in(organisation, situation, own)
+    default_rule = build_playbook_rule(definition, proposal_input.revision.number, incident.severity)
+    return (
+        evaluate_automatic_action(proposal_input.environment, situation, default_rule)
+        if proposal_input.automatic
+        else evaluate_situation(organisation, situation, default_rule)
+    )
 
 
-def canonical(document: Mapping[str, Any]) -> bytes:
-    """Return the one way to write a document: sorted keys, no spaces, UTF-8 (in the manner of RFC 8785)."""
+def to_canonical_json(document: Mapping[str, Any]) -> bytes:
+    """Serialize deterministically: sorted keys, no whitespace, UTF-8 (similar to RFC 8785)."""
     return json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
 
 
-def placeholder_values(wish: Wish) -> dict[str, Any]:
-    """Return every value that a playbook's texts may name. `release` and `previous` are what is live now."""
-    live, target, incident = wish.previous, wish.target, wish.incident
+def build_placeholder_values(proposal_input: ProposalInput) -> dict[str, Any]:
+    """Return all values available to a playbook's placeholders. `release` and `previous` are the live release."""
+    live, target, incident = proposal_input.previous, proposal_input.target, proposal_input.incident
     values: dict[str, Any] = {
         "incident.title": incident.title,
         "incident.severity": incident.severity,
         "incident.number": incident.reference,
         "incident.summary": incident.summary,
-        "incident.affected": affected.in_words(incident),
+        "incident.affected": affected.describe_affected(incident),
         "incident.url": settings.BASE_URL + incident.get_absolute_url(),
-        "service.slug": wish.environment.service.slug,
-        "service.name": wish.environment.service.name,
-        "environment.name": wish.environment.name,
-        "environment.url": wish.environment.public_url,
-        "organisation.name": wish.requester.organisation.name,
-        "rollback.requester": wish.requester.name,
-        "rollback.url": settings.BASE_URL + reverse("rollbacks:detail", args=[wish.rollback_id]),
-        "playbook.name": wish.definition.name,
-        "playbook.update_cadence_minutes": wish.definition.update_cadence_minutes,
+        "service.slug": proposal_input.environment.service.slug,
+        "service.name": proposal_input.environment.service.name,
+        "environment.name": proposal_input.environment.name,
+        "environment.url": proposal_input.environment.public_url,
+        "organisation.name": proposal_input.requester.organisation.name,
+        "rollback.requester": proposal_input.requester.name,
+        "rollback.url": settings.BASE_URL + reverse("rollbacks:detail", args=[proposal_input.rollback_id]),
+        "playbook.name": proposal_input.definition.name,
+        "playbook.update_cadence_minutes": proposal_input.definition.update_cadence_minutes,
     }
     for prefix, deployment in (("release", live), ("previous", live), ("target", target)):
         for name in ("reference", "version", "commit", "flags"):
             values[f"{prefix}.{name}"] = getattr(deployment, name) if deployment else None
-    values.update({f"inputs.{name}": value for name, value in meant(wish.definition, wish.inputs).items()})
+    values.update(
+        {
+            f"inputs.{name}": value
+            for name, value in to_placeholder_values(proposal_input.definition, proposal_input.inputs).items()
+        }
+    )
     return values
 
 
-def _heading(wish: Wish) -> dict[str, Any]:
+def _build_header(proposal_input: ProposalInput) -> dict[str, Any]:
     return {
-        "format": FORMAT,
-        "kind": str(wish.definition.kind),
-        "organisation": str(wish.environment.organisation_id),
-        "service": {"id": str(wish.environment.service_id), "slug": wish.environment.service.slug},
-        "environment": {"id": str(wish.environment.pk), "name": wish.environment.name},
-        "incident": {"id": str(wish.incident.pk), "severity": wish.incident.severity},
-        "requester": str(wish.requester.pk),
+        "format": PLAN_FORMAT_VERSION,
+        "kind": str(proposal_input.definition.kind),
+        "organisation": str(proposal_input.environment.organisation_id),
+        "service": {"id": str(proposal_input.environment.service_id), "slug": proposal_input.environment.service.slug},
+        "environment": {"id": str(proposal_input.environment.pk), "name": proposal_input.environment.name},
+        "incident": {"id": str(proposal_input.incident.pk), "severity": proposal_input.incident.severity},
+        "requester": str(proposal_input.requester.pk),
         "playbook": {
-            "slug": wish.definition.slug,
-            "revision": wish.revision.number,
-            "content_hash": wish.revision.content_hash,
+            "slug": proposal_input.definition.slug,
+            "revision": proposal_input.revision.number,
+            "content_hash": proposal_input.revision.content_hash,
         },
-        "target": _deployment(wish.target),
-        "previous": _deployment(wish.previous) if wish.previous else None,
-        **({"chosen_because": wish.reason} if wish.target.taken_back_by else {}),
+        "target": _serialize_deployment(proposal_input.target),
+        "previous": _serialize_deployment(proposal_input.previous) if proposal_input.previous else None,
+        **({"chosen_because": proposal_input.reason} if proposal_input.target.taken_back_by else {}),
     }
 
 
-def _deployment(deployment: Deployment) -> dict[str, str]:
+def _serialize_deployment(deployment: Deployment) -> dict[str, str]:
     return {
         "id": str(deployment.pk),
         "reference": deployment.reference,
@@ -234,33 +297,47 @@ def _deployment(deployment: Deployment) -> dict[str, str]:
     }
 
 
-def _losses(wish: Wish, gone: TakenBack, steps: Sequence[Mapping[str, Any]], values: Mapping[str, Any]) -> list[str]:
-    named = [filled(loss.text, values, 0) for loss in wish.definition.all_losses]
-    named += [loss for step in steps for loss in losses_of(step)]
-    if wish.definition.kind == "rollback":
-        named += gone.losses
-    return list(dict.fromkeys(named))
+def _collect_losses(
+    proposal_input: ProposalInput,
+    reverted: RevertedChanges,
+    steps: Sequence[Mapping[str, Any]],
+    values: Mapping[str, Any],
+) -> list[str]:
+    losses = [render_placeholders(loss.text, values, 0) for loss in proposal_input.definition.all_losses]
+    losses += [loss for step in steps for loss in list_step_losses(step)]
+    if proposal_input.definition.kind == "rollback":
+        losses += reverted.losses
+    return list(dict.fromkeys(losses))
 
 
-def _what_stays(wish: Wish, gone: TakenBack, readings: Sequence[Reading], verdict: Verdict) -> list[str]:
-    """Say what does not go back, out of what the releases changed and what the providers know of themselves."""
-    stays: list[str] = []
-    if wish.definition.kind == "rollback":
-        stays += [_migration(one) for one in verdict.migrations if one.fit == Fit.SAFE or not verdict.is_met]
-        stays += [
-            f"The setting {_name(change)} stays as it is now; its old value is not restored"
-            for change in gone.env_changes
+def _list_unreverted(
+    proposal_input: ProposalInput,
+    reverted: RevertedChanges,
+    readings: Sequence[PartReading],
+    schema_verdict: SchemaVerdict,
+) -> list[str]:
+    """List what the plan does not revert, based on the releases' changes and what the providers declare."""
+    notes: list[str] = []
+    if proposal_input.definition.kind == "rollback":
+        notes += [
+            _describe_kept_migration(migration)
+            for migration in schema_verdict.migrations
+            if migration.fit == Compatibility.SAFE or not schema_verdict.is_satisfied
+        ]
+        notes += [
+            f"The setting {_get_setting_name(change)} stays as it is now; its old value is not restored"
+            for change in reverted.env_changes
         ]
     for reading in readings:
-        stays += reading.provider.what_stays_for(reading.access, reading.call)
-    return list(dict.fromkeys(stays))
+        notes += reading.provider.what_stays_for(reading.access, reading.call)
+    return list(dict.fromkeys(notes))
 
 
-def _migration(migrated: Migrated) -> str:
-    if migrated.fit == Fit.SAFE:
-        return f"The database stays on migration {migrated.id}, which only adds"
-    return f"The database stays on migration {migrated.id}, which older code may not fit"
+def _describe_kept_migration(migration: AppliedMigration) -> str:
+    if migration.fit == Compatibility.SAFE:
+        return f"The database stays on migration {migration.id}, which only adds"
+    return f"The database stays on migration {migration.id}, which older code may not fit"
 
 
-def _name(change: Any) -> str:
+def _get_setting_name(change: Any) -> str:
     return str(change.get("name") or change.get("key") or change) if isinstance(change, Mapping) else str(change)

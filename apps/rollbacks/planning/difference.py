@@ -1,4 +1,4 @@
-"""What is different between two plans: sentences first, then the lines of their readable form."""
+"""Compares two plans: a summary in sentences, followed by a line diff of their JSON."""
 
 from __future__ import annotations
 
@@ -10,62 +10,66 @@ from typing import Any
 from apps.rollbacks.models import Plan
 
 
-def difference(before: Plan | None, after: Plan) -> dict[str, Any]:
-    """Return {sentences, lines} for `parts/_difference.html`; without `before` there is nothing to compare with."""
+def compare_plans(before: Plan | None, after: Plan) -> dict[str, Any]:
+    """Return {sentences, lines} for `parts/_difference.html`. Without `before`, only a notice is returned."""
     if before is None:
         return {
             "sentences": [{"fact": "The plan that you read is not kept here.", "text": "Read the new one."}],
             "lines": [],
         }
-    old, new = json.loads(bytes(before.canonical)), json.loads(bytes(after.canonical))
-    sentences = list(_sentences(old, new)) or [
+    old_plan, new_plan = json.loads(bytes(before.canonical)), json.loads(bytes(after.canonical))
+    sentences = list(_summarise_changes(old_plan, new_plan)) or [
         {
             "fact": "The steps are the same.",
             "text": "What was seen at the providers, or production itself, has changed.",
         }
     ]
-    return {"sentences": sentences, "lines": list(_lines(old, new))}
+    return {"sentences": sentences, "lines": list(_iter_diff_lines(old_plan, new_plan))}
 
 
-def _sentences(old: dict[str, Any], new: dict[str, Any]) -> Iterator[dict[str, str]]:
-    for name, word in (("target", "Goes to"), ("previous", "Comes from")):
-        before, now = (plan[name] or {} for plan in (old, new))
-        if before.get("reference") != now.get("reference"):
+def _summarise_changes(old_plan: dict[str, Any], new_plan: dict[str, Any]) -> Iterator[dict[str, str]]:
+    for name, label in (("target", "Goes to"), ("previous", "Comes from")):
+        old_release, new_release = (plan[name] or {} for plan in (old_plan, new_plan))
+        if old_release.get("reference") != new_release.get("reference"):
             yield {
-                "fact": f"{word} {now.get('version', 'nothing')}",
-                "text": f"before: {before.get('version', 'nothing')}",
+                "fact": f"{label} {new_release.get('version', 'nothing')}",
+                "text": f"before: {old_release.get('version', 'nothing')}",
             }
-    steps_before, steps_now = ({step["position"]: step for step in plan["steps"]} for plan in (old, new))
-    for position in sorted({*steps_before, *steps_now}):
-        yield from _step(position, steps_before.get(position), steps_now.get(position))
-    if old["losses"] != new["losses"]:
+    old_steps, new_steps = ({step["position"]: step for step in plan["steps"]} for plan in (old_plan, new_plan))
+    for position in sorted({*old_steps, *new_steps}):
+        yield from _describe_step_change(position, old_steps.get(position), new_steps.get(position))
+    if old_plan["losses"] != new_plan["losses"]:
         yield {
             "fact": "What is lost has changed.",
-            "text": "; ".join(new["losses"]) or "Nothing is lost any more.",
+            "text": "; ".join(new_plan["losses"]) or "Nothing is lost any more.",
         }
-    if old["approvals"] != new["approvals"]:
+    if old_plan["approvals"] != new_plan["approvals"]:
         yield {"fact": "Who must approve has changed.", "text": ""}
 
 
-def _step(position: int, before: dict[str, Any] | None, now: dict[str, Any] | None) -> Iterator[dict[str, str]]:
-    if before is None and now is not None:
-        yield {"fact": f"Step {position} is new:", "text": now["name"]}
-    elif now is None and before is not None:
-        yield {"fact": f"Step {position} is gone:", "text": before["name"]}
-    elif before != now and before and now:
-        names = [name for name in sorted({*before, *now}) if before.get(name) != now.get(name)]
-        what = "what was seen at the provider" if names == ["baseline"] else ", ".join(names)
-        yield {"fact": f"Step {position} has changed:", "text": f"{now['name']} ({what})"}
+def _describe_step_change(
+    position: int, old_step: dict[str, Any] | None, new_step: dict[str, Any] | None
+) -> Iterator[dict[str, str]]:
+    if old_step is None and new_step is not None:
+        yield {"fact": f"Step {position} is new:", "text": new_step["name"]}
+    elif new_step is None and old_step is not None:
+        yield {"fact": f"Step {position} is gone:", "text": old_step["name"]}
+    elif old_step != new_step and old_step and new_step:
+        changed_keys = [name for name in sorted({*old_step, *new_step}) if old_step.get(name) != new_step.get(name)]
+        change_text = "what was seen at the provider" if changed_keys == ["baseline"] else ", ".join(changed_keys)
+        yield {"fact": f"Step {position} has changed:", "text": f"{new_step['name']} ({change_text})"}
 
 
-def _lines(old: dict[str, Any], new: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    before, now = (json.dumps(plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines() for plan in (old, new))
-    number = 0
-    for line in difflib.unified_diff(before, now, lineterm="", n=2):
+def _iter_diff_lines(old_plan: dict[str, Any], new_plan: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    old_lines, new_lines = (
+        json.dumps(plan, indent=1, sort_keys=True, ensure_ascii=False).splitlines() for plan in (old_plan, new_plan)
+    )
+    line_number = 0
+    for line in difflib.unified_diff(old_lines, new_lines, lineterm="", n=2):
         if line.startswith(("---", "+++")):
             continue
         if line.startswith("@@"):
-            number = int(line.split("+")[1].split(",")[0].split(" ")[0]) - 1
+            line_number = int(line.split("+")[1].split(",")[0].split(" ")[0]) - 1
             continue
-        number += line[0] != "-"
-        yield {"sign": line[0], "number": number if line[0] != "-" else "", "text": line[1:]}
+        line_number += line[0] != "-"
+        yield {"sign": line[0], "number": line_number if line[0] != "-" else "", "text": line[1:]}

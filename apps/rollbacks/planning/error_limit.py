@@ -1,6 +1,6 @@
-"""Holds every run that changes what visitors get to the limits that the organisation has set for the place.
+"""Adds the environment's error rate threshold as a check to every run that changes what visitors receive.
 
-A run whose steps are all done beside failing requests has not succeeded, whatever its playbook checks.
+A run has not succeeded while requests are failing, whatever its playbook checks.
 """
 
 from __future__ import annotations
@@ -8,83 +8,93 @@ from __future__ import annotations
 from dataclasses import replace
 
 from apps.deployments.models import Environment
-from apps.playbooks.definition.catalogue import installed
+from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import Check, CheckStep, Definition, HumanStep, Stage, Step
-from apps.rollbacks.planning.production_reach import changing
+from apps.rollbacks.planning.production_reach import list_changing_steps
 
-WITHIN_SECONDS = 120  # new instances start slowly, and the first answers may fail
-HOLDS_SECONDS = 10  # a single round of requests may miss what fails seldom
-WATCHED_MINUTES = 15
-MEASURED_OVER_MINUTES = 5
-RATE, SOURCES = "error_rate", ("metrics", "errors")
+CHECK_TIMEOUT_SECONDS = 120  # new instances start slowly and may fail at first
+MIN_HOLD_SECONDS = 10  # one round of requests may miss rare failures
+MONITORING_MINUTES = 15
+METRIC_WINDOW_MINUTES = 5
+ERROR_RATE_CHECK, METRIC_ROLES = "error_rate", ("metrics", "errors")
 
 
-def with_limits(definition: Definition, environment: Environment) -> Definition:
-    """Return the playbook with a proof that no more requests fail than may, in the run and in the time after it.
+def add_error_rate_checks(definition: Definition, environment: Environment) -> Definition:
+    """Return the playbook with an error rate check added to the run and to its follow-up checks.
 
-    The proof comes right after the last change, before anybody is told that it is over. A check of the address that the
-    playbook has there asks it too, so that its steps keep their numbers; else the proof is a step of its own. Where the
-    outside probe has never measured, there is none, and nothing is said about health.
+    The check comes right after the last change, before any notification of recovery. If the playbook has a URL check
+    there, the threshold is added to it so that step numbers stay the same; otherwise a new step is inserted. Nothing is
+    added if the external probe has never measured this environment.
     """
-    changes = changing(definition, installed())
-    last = max((at for at, step in enumerate(definition.steps) if step in changes or _by_hand(step)), default=None)
-    if last is None or not environment.probe_rounds.exists():
+    changing_steps = list_changing_steps(definition, get_installed_catalogue())
+    last_change = max(
+        (index for index, step in enumerate(definition.steps) if step in changing_steps or _is_manual_change(step)),
+        default=None,
+    )
+    if last_change is None or not environment.probe_rounds.exists():
         return definition
-    end = last + 1
-    while end < len(definition.steps) and isinstance(definition.steps[end], CheckStep):
-        end += 1
-    steps, proof = list(definition.steps), _proof(environment)
-    asked = [at for at in range(last + 1, end) if _asks_the_address(steps[at])]
-    if asked:
-        steps[asked[-1]] = _with_limit(steps[asked[-1]], environment)
+    insert_index = last_change + 1
+    while insert_index < len(definition.steps) and isinstance(definition.steps[insert_index], CheckStep):
+        insert_index += 1
+    steps, check_step = list(definition.steps), _build_error_rate_check(environment)
+    url_check_indexes = [index for index in range(last_change + 1, insert_index) if _is_url_check(steps[index])]
+    if url_check_indexes:
+        steps[url_check_indexes[-1]] = _add_threshold(steps[url_check_indexes[-1]], environment)
     else:
-        steps.insert(end, proof)
-    return replace(definition, steps=tuple(steps), verification=_watched(definition, environment, proof))
+        steps.insert(insert_index, check_step)
+    return replace(
+        definition, steps=tuple(steps), verification=_add_follow_up_checks(definition, environment, check_step)
+    )
 
 
-def _asks_the_address(step: Step) -> bool:
+def _is_url_check(step: Step) -> bool:
     return isinstance(step, CheckStep) and bool(step.check.path)
 
 
-def _with_limit(step: Step, environment: Environment) -> Step:
+def _add_threshold(step: Step, environment: Environment) -> Step:
     assert isinstance(step, CheckStep)
     return replace(step, check=replace(step.check, failing_percent=environment.error_limit_percent))
 
 
-def _by_hand(step: Step) -> bool:
+def _is_manual_change(step: Step) -> bool:
     return isinstance(step, HumanStep) and bool(step.changes)
 
 
-def _proof(environment: Environment) -> CheckStep:
-    limit = environment.error_limit_percent
-    name = f"No more than {limit:g} % of requests fail"
-    return CheckStep(name=name, check=Check(failing_percent=limit, within_seconds=WITHIN_SECONDS))
+def _build_error_rate_check(environment: Environment) -> CheckStep:
+    threshold = environment.error_limit_percent
+    name = f"No more than {threshold:g} % of requests fail"
+    return CheckStep(name=name, check=Check(failing_percent=threshold, within_seconds=CHECK_TIMEOUT_SECONDS))
 
 
-def _watched(definition: Definition, environment: Environment, proof: CheckStep) -> tuple[Stage, ...]:
-    """Add the limit to what is asked after the run; where the playbook asks nothing then, watch it for a while."""
+def _add_follow_up_checks(definition: Definition, environment: Environment, check_step: CheckStep) -> tuple[Stage, ...]:
+    """Add the check to the follow-up stages, or add a default stage if the playbook has no follow-up checks."""
     if any(stage.checks for stage in definition.verification):
         return tuple(
-            replace(stage, checks=(*stage.checks, proof)) if stage.checks else stage
+            replace(stage, checks=(*stage.checks, check_step)) if stage.checks else stage
             for stage in definition.verification
         )
-    watch = Stage(f"The first {WATCHED_MINUTES} minutes", 0, WATCHED_MINUTES, (proof, *_sources(environment)))
-    return (watch, *definition.verification)
+    default_stage = Stage(
+        f"The first {MONITORING_MINUTES} minutes",
+        0,
+        MONITORING_MINUTES,
+        (check_step, *_build_metric_checks(environment)),
+    )
+    return (default_stage, *definition.verification)
 
 
-def _sources(environment: Environment) -> list[CheckStep]:
-    """Return the same question to every connected source that counts the requests of real visitors."""
-    limit = environment.error_limit_percent
-    uses = environment.connections.filter(role__in=SOURCES).select_related("connection")
-    asked = {"window_minutes": MEASURED_OVER_MINUTES, "below": limit or 0.01}
+def _build_metric_checks(environment: Environment) -> list[CheckStep]:
+    """Build the same check for each connected provider that measures real user traffic."""
+    threshold = environment.error_limit_percent
+    role_bindings = environment.connections.filter(role__in=METRIC_ROLES).select_related("connection")
+    parameters = {"window_minutes": METRIC_WINDOW_MINUTES, "below": threshold or 0.01}
     return [
         CheckStep(
-            name=f"{use.connection.name} counts fewer than {limit:g} % failed requests",
-            check=Check(role=use.role, name=RATE, parameters=asked),
+            name=f"{binding.connection.name} counts fewer than {threshold:g} % failed requests",
+            check=Check(role=binding.role, name=ERROR_RATE_CHECK, parameters=parameters),
         )
-        for use in uses
+        for binding in role_bindings
         if any(
-            question.provider.slug == use.connection.provider
-            for question in installed().questions(f"{use.role}.{RATE}")
+            provider_check.provider.slug == binding.connection.provider
+            for provider_check in get_installed_catalogue().get_checks(f"{binding.role}.{ERROR_RATE_CHECK}")
         )
     ]

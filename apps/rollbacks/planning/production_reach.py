@@ -1,4 +1,4 @@
-"""Whether a run changes production, judged by what it reaches and not by what its environment is called."""
+"""Determines whether a run changes production from the accounts it acts on, not from its environment's name."""
 
 from __future__ import annotations
 
@@ -6,80 +6,86 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from apps.approvals.rules.matching import is_production
-from apps.approvals.rules.seats import listed
-from apps.deployments.connection_roles import ONLY_TELL, ROLES
+from apps.approvals.rules.slots import join_names
+from apps.deployments.connection_roles import NOTIFICATION_ROLES, ROLES
 from apps.deployments.models import Environment
-from apps.deployments.production.reach import reached_by
+from apps.deployments.production.account_usage import get_roles_reaching_production
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, Definition
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 from rollback_portal.sdk.contract import Risk
 
-SWITCHES = frozenset({"flags_off", "flags_on"})  # safe to do, and yet customers see something else then
-FREE = "http"  # the provider whose requests can change anything, in whatever role it is connected
+FLAG_ACTIONS = frozenset({"flags_off", "flags_on"})  # low risk, but visible to customers
+GENERIC_HTTP_PROVIDER = "http"  # can change anything, whatever its role
 
 
-def roles_in_production(environment: Environment) -> frozenset[str]:
-    """Return the roles through which a run in this environment acts on production.
+def get_production_roles(environment: Environment) -> frozenset[str]:
+    """Return the connection roles through which a run in this environment acts on production.
 
-    In production itself these are all. Elsewhere it is whatever acts on an account or project that a production
-    environment of the organisation uses as well, or once did, by the same connection or by another one.
+    In production, that is all of them. Elsewhere, it is each role that acts on an account or project that one of the
+    organisation's production environments uses or has used, through any connection.
     """
-    return frozenset(ROLES) if is_production(environment.kind) else frozenset(reached_by(environment))
+    return (
+        frozenset(ROLES) if is_production(environment.kind) else frozenset(get_roles_reaching_production(environment))
+    )
 
 
-def changes(steps: Iterable[Mapping[str, Any]], roles: frozenset[str]) -> bool:
-    """Say whether planned steps change something through one of these roles."""
+def has_changing_step(steps: Iterable[Mapping[str, Any]], roles: frozenset[str]) -> bool:
+    """Return True if a planned step makes a change through one of these roles."""
     return any(
-        step["role"] in roles and _changes(step["role"], step["provider"], step["action"], step["risk"])
+        step["role"] in roles and _is_changing_action(step["role"], step["provider"], step["action"], step["risk"])
         for step in steps
         if step["kind"] == "action"
     )
 
 
-def refuse_practice(definition: Definition, environment: Environment) -> None:
-    """Refuse what is only for practice, for it would change production under another name. Raises Refused."""
+def reject_drill_playbook(definition: Definition, environment: Environment) -> None:
+    """Raise `ApplicationError` for a drill-only playbook. Called when the plan would change production."""
     if definition.only_practice:
-        raise Refused(
+        raise ApplicationError(
             f"“{definition.name}” is only for practice, and in {environment} it would change what production uses as "
             "well. Nothing was done. Connect an account or project of its own first."
         )
 
 
-def why_production(environment: Environment, steps: Iterable[Mapping[str, Any]]) -> list[str]:
-    """Say which planned steps change production although their environment is called otherwise."""
-    found: dict[str, list[int]] = {}
-    for role, use in ({} if is_production(environment.kind) else reached_by(environment)).items():
-        changed = [step["position"] for step in steps if changes([step], frozenset({role}))]
-        found.setdefault(f"what {use.environment} {'used once' if use.once else 'uses'}", []).extend(changed)
+def explain_production_impact(environment: Environment, steps: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Explain which planned steps change production although their environment is not a production one."""
+    positions_by_resource: dict[str, list[int]] = {}
+    for role, production_use in (
+        {} if is_production(environment.kind) else get_roles_reaching_production(environment)
+    ).items():
+        changing_positions = [step["position"] for step in steps if has_changing_step([step], frozenset({role}))]
+        positions_by_resource.setdefault(
+            f"what {production_use.environment} {'used once' if production_use.is_past else 'uses'}", []
+        ).extend(changing_positions)
     return [
-        f"Step{'s' * (len(positions) > 1)} {listed(sorted(map(str, positions)), 'and')} in {environment} "
-        f"change{'s' * (len(positions) == 1)} {what}. So this counts as a change to production."
-        for what, positions in found.items()
+        f"Step{'s' * (len(positions) > 1)} {join_names(sorted(map(str, positions)), 'and')} in {environment} "
+        f"change{'s' * (len(positions) == 1)} {resource}. So this counts as a change to production."
+        for resource, positions in positions_by_resource.items()
         if positions
     ]
 
 
-def will_change(definition: Definition, catalogue: Catalogue, roles: frozenset[str]) -> bool:
-    """Say the same of a playbook before it is planned: by the worst that its steps can do."""
-    return any(step.role in roles for step in changing(definition, catalogue))
+def would_change(definition: Definition, catalogue: Catalogue, roles: frozenset[str]) -> bool:
+    """Like `has_changing_step`, but for an unplanned playbook, assuming the worst case for each step."""
+    return any(step.role in roles for step in list_changing_steps(definition, catalogue))
 
 
-def changing(definition: Definition, catalogue: Catalogue) -> list[ActionStep]:
-    """Return the steps of a playbook that can change something that runs, wherever it runs."""
+def list_changing_steps(definition: Definition, catalogue: Catalogue) -> list[ActionStep]:
+    """Return the playbook's steps that can change a live system in any environment."""
     return [
         step
         for step in definition.steps
         if isinstance(step, ActionStep)
         and any(
-            _changes(step.role, offer.provider, offer.action.name, offer.action.risk)
-            for offer in catalogue.offers(step.use)
+            _is_changing_action(step.role, offer.provider, offer.action.name, offer.action.risk)
+            for offer in catalogue.get_actions(step.use)
         )
     ]
 
 
-def _changes(role: str, provider: str, action: str, risk: str) -> bool:
-    """What is safe keeps a copy or prepares something; but a flag that is turned off changes what customers see."""
-    if role in ONLY_TELL and provider != FREE:
+def _is_changing_action(role: str, provider: str, action: str, risk: str) -> bool:
+    """A safe action only copies or prepares, except for flag switches, which change what customers see."""
+    if role in NOTIFICATION_ROLES and provider != GENERIC_HTTP_PROVIDER:
         return False
-    return risk != Risk.SAFE or role == "flags" or action in SWITCHES
+    return risk != Risk.SAFE or role == "flags" or action in FLAG_ACTIONS

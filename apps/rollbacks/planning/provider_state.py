@@ -1,4 +1,4 @@
-"""Reads the present state of everything that a plan would change, in parallel. Changes nothing."""
+"""Observes, in parallel, the current state of everything that a plan would change. Read-only."""
 
 from __future__ import annotations
 
@@ -12,141 +12,149 @@ from typing import Any
 from django.db import connections
 
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Airlock,
-    Call,
+    ActionCall,
+    ConnectionConfig,
+    DestructivePreview,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Provider,
     ProviderError,
     Risk,
-    Seen,
 )
 
-READ_AT_ONCE = 6
+MAX_CONCURRENT_READS = 6
 
 
 @dataclass
-class Reading:
-    """One part of one step to look at while planning."""
+class PartReading:
+    """One part of one step to observe during planning, and the results."""
 
-    said: dict[str, Any]
+    spec: dict[str, Any]
     provider: Provider
-    access: Access
-    call: Call
+    access: ConnectionConfig
+    call: ActionCall
     findings: list[dict[str, str]] = field(default_factory=list)
-    refusals: Sequence[str] = ()
-    seen: Observation | None = None
-    unasked: str = ""  # why it is not read now
+    blockers: Sequence[str] = ()
+    observation: Observation | None = None
+    skip_reason: str = ""  # why it is not read now
 
 
-def look(readings: Sequence[Reading]) -> list[dict[str, str]]:
-    """Observe every part at once; what could not be read is a finding, and is read again when its step begins."""
-    with ThreadPoolExecutor(READ_AT_ONCE, thread_name_prefix="planning") as pool:
-        list(pool.map(_read, readings))
+def observe_all(readings: Sequence[PartReading]) -> list[dict[str, str]]:
+    """Observe all parts concurrently and return the findings.
+
+    An unreadable part yields a warning, and is read again when its step starts.
+    """
+    with ThreadPoolExecutor(MAX_CONCURRENT_READS, thread_name_prefix="planning") as pool:
+        list(pool.map(_read_part, readings))
     return [finding for reading in readings for finding in reading.findings]
 
 
-def _read(reading: Reading) -> None:
+def _read_part(reading: PartReading) -> None:
     action = reading.provider.action(reading.call.action)
     try:
         if action.risk is Risk.DESTRUCTIVE:
-            _pass_airlock(reading)
-        reading.seen = seen = _settle(reading) or _seen(reading)
+            _add_destructive_preview(reading)
+        reading.observation = observation = _resolve_parameters(reading) or _observe(reading)
     finally:
         connections.close_all()
-    _keep(reading, action, seen)
+    _store_observation(reading, action, observation)
 
 
-def _settle(reading: Reading) -> Observation | None:
-    """Write into the step what it leaves to the provider. Returns why it cannot be told, if so."""
-    if reading.unasked:
+def _resolve_parameters(reading: PartReading) -> Observation | None:
+    """Add the parameters that the provider resolves to the step. Return an unreadable observation on failure."""
+    if reading.skip_reason:
         return None
     try:
-        settled = reading.provider.settle(reading.access, reading.call)
+        resolved = reading.provider.settle(reading.access, reading.call)
     except ProviderError as error:
-        return Observation(Seen.UNREADABLE, str(error))
-    position = reading.said["position"]
-    reading.findings += [{"level": level, "text": f"Step {position}: {text}"} for level, text in settled.told]
-    reading.refusals = (*reading.refusals, *settled.refusals)
-    if settled.losses:
-        reading.said.setdefault("losses", []).extend(settled.losses)
-    if settled.parameters:
-        reading.said["parameters"] = parameters = {**reading.call.parameters, **settled.parameters}
+        return Observation(ObservedState.UNREADABLE, str(error))
+    position = reading.spec["position"]
+    reading.findings += [{"level": level, "text": f"Step {position}: {text}"} for level, text in resolved.notes]
+    reading.blockers = (*reading.blockers, *resolved.refusals)
+    if resolved.losses:
+        reading.spec.setdefault("losses", []).extend(resolved.losses)
+    if resolved.parameters:
+        reading.spec["parameters"] = parameters = {**reading.call.parameters, **resolved.parameters}
         reading.call = replace(reading.call, parameters=parameters)
     return None
 
 
-def _seen(reading: Reading) -> Observation:
-    if reading.unasked:
-        return Observation(Seen.UNREADABLE, reading.unasked)
+def _observe(reading: PartReading) -> Observation:
+    if reading.skip_reason:
+        return Observation(ObservedState.UNREADABLE, reading.skip_reason)
     return reading.provider.observe(reading.access, reading.call)
 
 
-def _pass_airlock(reading: Reading) -> None:
-    judged = judge(reading.provider, reading.access, reading.call)
-    reading.refusals = judged.refusals
-    if judged.airlock:
-        reading.said["airlock"][reading.call.part] = as_planned(judged.airlock)
+def _add_destructive_preview(reading: PartReading) -> None:
+    review = review_destructive_call(reading.provider, reading.access, reading.call)
+    reading.blockers = review.blockers
+    if review.preview:
+        reading.spec["airlock"][reading.call.part] = serialize_preview(review.preview)
 
 
-def _keep(reading: Reading, action: Action, seen: Observation) -> None:
-    """Write what was seen into the step of the plan."""
-    said, part = reading.said, reading.call.part
-    if seen.seen is Seen.UNREADABLE:
+def _store_observation(reading: PartReading, action: Action, observation: Observation) -> None:
+    """Write the observed baseline and the compensating call into the step's plan entry."""
+    spec, part = reading.spec, reading.call.part
+    if observation.seen is ObservedState.UNREADABLE:
         if action.idempotency_class is not IdempotencyClass.UNREPEATABLE:
-            reading.findings.append({"level": "warning", "text": f"Step {said['position']}: {seen.summary}"})
+            reading.findings.append({"level": "warning", "text": f"Step {spec['position']}: {observation.summary}"})
         return
-    if said.get("turns_off"):
-        return  # what it finds then is the run's own doing, and turning it on again would undo nothing
-    said["baseline"][part] = dict(seen.identity)
-    if seen.seen is Seen.DESIRED:
+    if spec.get("turns_off"):
+        return  # the run itself sets this state, and turning it on again is no undo
+    spec["baseline"][part] = dict(observation.identity)
+    if observation.seen is ObservedState.DESIRED:
         reading.findings.append(
-            {"level": "ok", "text": f"Step {said['position']} has nothing to do now: {seen.summary}"}
+            {"level": "ok", "text": f"Step {spec['position']} has nothing to do now: {observation.summary}"}
         )
-    if inverse := reading.provider.inverse_of(reading.call, seen):
-        said["compensation"][part] = {
-            "action": inverse.action, "parameters": dict(inverse.parameters), "part": inverse.part,
-        }  # fmt: skip
+    if inverse := reading.provider.inverse_of(reading.call, observation):
+        spec["compensation"][part] = {
+            "action": inverse.action,
+            "parameters": dict(inverse.parameters),
+            "part": inverse.part,
+        }
 
 
 logger = logging.getLogger(__name__)
 
 
-UNTOLD = "It cannot be told what would be lost, so nothing is let out."
+UNKNOWN_LOSS_MESSAGE = "It cannot be told what would be lost, so nothing is let out."
 
 
 @dataclass(frozen=True)
-class Judged:
-    """What a provider told of one destructive call, and the sentences that forbid it."""
+class DestructiveReview:
+    """The provider's preview of a destructive call, and the reasons that block it."""
 
-    airlock: Airlock | None
-    refusals: Sequence[str] = ()
+    preview: DestructivePreview | None
+    blockers: Sequence[str] = ()
 
 
-def judge(provider: Provider, access: Access, call: Call) -> Judged:
-    """Ask the provider what a call would lose and whether it can be done. Whatever it cannot tell is a refusal."""
+def review_destructive_call(provider: Provider, access: ConnectionConfig, call: ActionCall) -> DestructiveReview:
+    """Ask the provider what a call would lose and whether it is possible. Fails closed: any error blocks it."""
     try:
-        found = provider.airlock(access, call)
+        preview = provider.airlock(access, call)
     except ProviderError as error:
-        return Judged(None, (f"{error} {UNTOLD}",))
+        return DestructiveReview(None, (f"{error} {UNKNOWN_LOSS_MESSAGE}",))
     except Exception as error:
         logger.exception("%s: what %s loses could not be told, by our own fault", provider.slug, call.action)
-        unread = f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__}). {UNTOLD}"
-        return Judged(None, (unread,))
-    return Judged(found, tuple(found.refusals) if found else ())
+        message = (
+            f"{provider.name} gave an answer that the portal cannot read ({type(error).__name__}). "
+            f"{UNKNOWN_LOSS_MESSAGE}"
+        )
+        return DestructiveReview(None, (message,))
+    return DestructiveReview(preview, tuple(preview.refusals) if preview else ())
 
 
-def as_planned(airlock: Airlock) -> dict[str, Any]:
-    """Return what people agree to, as it stands in the plan. Times are in UTC."""
+def serialize_preview(preview: DestructivePreview) -> dict[str, Any]:
+    """Serialize the preview that approvers accept as part of the plan. Times are in UTC."""
     return {
-        "loses": airlock.loses,
-        "safety_copy": airlock.safety_copy,
-        "lost_from": _in_utc(airlock.lost_from),
-        "lost_until": _in_utc(airlock.lost_until),
+        "loses": preview.loses,
+        "safety_copy": preview.safety_copy,
+        "lost_from": _format_utc(preview.lost_from),
+        "lost_until": _format_utc(preview.lost_until),
     }
 
 
-def _in_utc(moment: datetime | None) -> str | None:
-    return moment.astimezone(UTC).isoformat(timespec="seconds") if moment else None
+def _format_utc(timestamp: datetime | None) -> str | None:
+    return timestamp.astimezone(UTC).isoformat(timespec="seconds") if timestamp else None

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from apps.deployments.models import Environment
-from apps.playbooks.definition.placeholders import names_in_value
+from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import CheckStep, Definition, Step
-from apps.rollbacks.planning.applicable_steps import LeftOut
-from apps.timeline.exceptions import Unacceptable
+from apps.rollbacks.planning.applicable_steps import OmittedStep
+from apps.timeline.exceptions import InvalidInputError
 
 
-def skip_url_checks(definition: Definition, environment: Environment) -> tuple[Definition, list[LeftOut]]:
+def skip_url_checks(definition: Definition, environment: Environment) -> tuple[Definition, list[OmittedStep]]:
     """Return the playbook without the checks and follow-up checks that cannot run, and the skipped checks.
 
     Raises Unacceptable if that would drop an approval or leave no step.
@@ -25,7 +25,7 @@ def skip_url_checks(definition: Definition, environment: Environment) -> tuple[D
     for check in skipped:
         if check.approvals or not steps:
             obstacle = "it requires an approval" if check.approvals else "the playbook has no other step that can run"
-            raise Unacceptable(
+            raise InvalidInputError(
                 f"“{check.name}” cannot run because {reason}, and it cannot be skipped because {obstacle}. "
                 "Enter a public URL, or choose another playbook.",
                 code="public_url_required",
@@ -35,10 +35,10 @@ def skip_url_checks(definition: Definition, environment: Environment) -> tuple[D
         replace(stage, checks=tuple(check for check in stage.checks if not _needs_public_url(check)))
         for stage in definition.verification
     )
-    return replace(definition, steps=steps, verification=stages), [LeftOut(check.name, reason) for check in skipped]
+    return replace(definition, steps=steps, verification=stages), [OmittedStep(check.name, reason) for check in skipped]
 
 
-def skipped_check_warnings(environment: Environment, skipped: list[LeftOut], *, moves_traffic: bool) -> list[str]:
+def skipped_check_warnings(environment: Environment, skipped: list[OmittedStep], *, moves_traffic: bool) -> list[str]:
     """Return a warning for each skipped check, and for the served version if it would have been verified."""
     warnings = [f"“{check.name}” is skipped and proves nothing: {check.because}." for check in dict.fromkeys(skipped)]
     if moves_traffic and environment.serving and not environment.public_url:
@@ -50,4 +50,4 @@ def _needs_public_url(step: Step) -> bool:
     if not isinstance(step, CheckStep):
         return False
     check = step.check
-    return not (check.use or check.url) or "environment.url" in names_in_value([check.url, check.parameters])
+    return not (check.use or check.url) or "environment.url" in iter_nested_names([check.url, check.parameters])

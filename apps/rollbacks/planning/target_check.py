@@ -1,4 +1,4 @@
-"""Asks the host about a plan's target before anybody is asked to approve it. Call it outside transactions."""
+"""Checks a plan's target with the hosting provider before approval is requested. Call outside a transaction."""
 
 from __future__ import annotations
 
@@ -9,54 +9,66 @@ from typing import Any
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production.host import ask_host
-from apps.deployments.production.live_status import state
+from apps.deployments.production.host import fetch_host_report
+from apps.deployments.production.live_status import get_live_status
 from apps.deployments.targets import candidates
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 
-SOON = timedelta(days=7)  # a target that is deleted within this time is no place to stay
+EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
 
 
-def refuse_gone(environment: Environment, target: Deployment, kind: str, steps: Sequence[Mapping[str, Any]]) -> None:
-    """Raise Unacceptable where the plan would go back to a release that its host cannot serve any more.
+def require_available_target(
+    environment: Environment, target: Deployment, kind: str, steps: Sequence[Mapping[str, Any]]
+) -> None:
+    """Raise `InvalidInputError` if the hosting provider can no longer serve the rollback target.
 
-    What one goes forward to may still be built.
+    A roll-forward is exempt, because its target may still be built.
     """
     if kind != "rollback" or not any(step.get("serves_traffic") for step in steps):
         return
-    usable, why = candidates.look_up(target, ask_host(environment))
+    usable, reason = candidates.check_availability(target, fetch_host_report(environment))
     if usable is False:
-        raise Unacceptable(
-            f"{target.version} cannot be served any more. {why} Nobody was asked and nothing was changed. "
+        raise InvalidInputError(
+            f"{target.version} cannot be served any more. {reason} Nobody was asked and nothing was changed. "
             "Choose another release.",
             field="target",
             code="target_gone",
         )
 
 
-def refuse_unexplained(target: Deployment, reason: str) -> None:
-    """Raise Unacceptable where a release that was rolled back is chosen without a word why."""
+def require_reason_if_rolled_back(target: Deployment, reason: str) -> None:
+    """Raise `InvalidInputError` if a previously rolled back release is chosen without a reason."""
     if target.taken_back_by and not reason:
-        raise Unacceptable(
-            f"{candidates.why_taken_back(target)} Nobody was asked. Say why it is right now, or choose another one.",
+        raise InvalidInputError(
+            (
+                f"{candidates.describe_rolled_back(target)} Nobody was asked. Say why it is right now, "
+                "or choose another one."
+            ),
             field="reason",
             code="taken_back",
         )
 
 
-def warnings_about(environment: Environment, target: Deployment, kind: str, reason: str) -> list[dict[str, str]]:
-    """Return what those who approve should know of the target, and of what is live."""
-    taken_back = candidates.why_taken_back(target)
-    told = [f"{taken_back} It is chosen all the same: {reason}" if taken_back and reason else taken_back]
-    host = ask_host(environment)
-    hosted = host.listed.get(target.reference) if host else None
-    if host and hosted and hosted.served_production is False and kind == "rollback":
-        told.append(f"{host.host} says that {target.version} has never served production.")
-    if host and host.refuses(target.reference) and kind == "rollback":
-        told.append(f"{host.host} does not offer {target.version} for a rollback and may refuse it.")
-    if host and hosted and hosted.expires_at and hosted.expires_at - timezone.now() < SOON:
-        told.append(f"{host.host} deletes {target.version} on {hosted.expires_at:%-d %b at %H:%M} UTC.")
+def list_target_warnings(environment: Environment, target: Deployment, kind: str, reason: str) -> list[dict[str, str]]:
+    """Return warnings for approvers about the target and the live release."""
+    rollback_notice = candidates.describe_rolled_back(target)
+    warnings = [
+        f"{rollback_notice} It is chosen all the same: {reason}" if rollback_notice and reason else rollback_notice
+    ]
+    hosting = fetch_host_report(environment)
+    hosted_release = hosting.deployments.get(target.reference) if hosting else None
+    if hosting and hosted_release and hosted_release.served_production is False and kind == "rollback":
+        warnings.append(f"{hosting.host} says that {target.version} has never served production.")
+    if hosting and hosting.rejects_as_target(target.reference) and kind == "rollback":
+        warnings.append(f"{hosting.host} does not offer {target.version} for a rollback and may refuse it.")
+    if (
+        hosting
+        and hosted_release
+        and hosted_release.expires_at
+        and hosted_release.expires_at - timezone.now() < EXPIRY_WARNING_WINDOW
+    ):
+        warnings.append(f"{hosting.host} deletes {target.version} on {hosted_release.expires_at:%-d %b at %H:%M} UTC.")
     if stuck := environment.stuck_release:
-        told.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
-    told += [f"What is live is in doubt. {doubt}" for doubt in state(environment).doubts]
-    return [{"level": "warning", "text": text} for text in told if text]
+        warnings.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
+    warnings += [f"What is live is in doubt. {doubt}" for doubt in get_live_status(environment).warnings]
+    return [{"level": "warning", "text": text} for text in warnings if text]

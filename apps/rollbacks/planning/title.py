@@ -1,6 +1,6 @@
-"""Names a plan after what it does, to what, and to which value: "Roll back portal to v2.30.4".
+"""Builds a plan's title from its action, object and value: "Roll back portal to v2.30.4".
 
-A plan that does several things is named after the gravest: data, then the release, a variable, code, another
+A plan with several effects is named after the most serious: data, then the release, a variable, code, another
 deployment, flags, the cache.
 """
 
@@ -13,124 +13,135 @@ from dataclasses import dataclass
 from datetime import datetime, tzinfo
 from typing import Any
 
-from apps.accounts.time_zones import zone_of
-from apps.deployments.versions import SHORT_COMMIT
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.deployments.versions import SHORT_COMMIT_LENGTH
 from apps.rollbacks.models import Rollback
 
 Steps = Sequence[Mapping[str, Any]]
 
-DATA = frozenset({"database", "backend"})  # connection roles behind which the data lies
-SWITCHED = {"flags_off": "off", "flags_on": "on"}
+DATA_ROLES = frozenset({"database", "backend"})  # roles that store data
+FLAG_STATE_BY_ACTION = {"flags_off": "off", "flags_on": "on"}
 
 
 @dataclass(frozen=True)
 class Title:
-    """`whole` names the run everywhere; `short` follows a verb on a button: "Approve" "rollback to v2.30.4"."""
+    """`full` names the run everywhere; `short` follows a verb on a button: "Approve" "rollback to v2.30.4"."""
 
-    whole: str
+    full: str
     short: str
 
 
-def title_of(plan: Mapping[str, Any], playbook: str, zone: tzinfo) -> Title:
-    """Return the title of a plan. `playbook` is the name of its playbook; times are told in `zone`."""
+def build_title(plan: Mapping[str, Any], playbook_name: str, zone: tzinfo) -> Title:
+    """Return a plan's title, with times formatted in `zone`."""
     service = plan["service"]["slug"]
-    acting = [step for step in plan["steps"] if step["kind"] == "action"]
+    action_steps = [step for step in plan["steps"] if step["kind"] == "action"]
     return (
-        _data(service, acting, zone)
-        or _release(service, plan)
-        or _variable(service, acting, plan["target"])
-        or _code(service, acting)
-        or _deployment(service, acting, playbook)
-        or _flags(service, acting)
-        or _cache(service, acting)
-        or Title(f"{playbook} on {service}", playbook)
+        _build_data_title(service, action_steps, zone)
+        or _build_release_title(service, plan)
+        or _build_variable_title(service, action_steps, plan["target"])
+        or _build_code_title(service, action_steps)
+        or _build_deployment_title(service, action_steps, playbook_name)
+        or _build_flags_title(service, action_steps)
+        or _build_cache_title(service, action_steps)
+        or Title(f"{playbook_name} on {service}", playbook_name)
     )
 
 
-def title_of_run(rollback: Rollback, plan: Mapping[str, Any]) -> Title:
-    """Return the title of a run from its plan, also for one whose stored title is in the words of its time."""
-    return title_of(plan, rollback.revision.playbook.name, zone_of(rollback.organisation))
+def build_run_title(rollback: Rollback, plan: Mapping[str, Any]) -> Title:
+    """Build a run's title from its plan, since its stored title may use older wording."""
+    return build_title(plan, rollback.revision.playbook.name, get_organisation_time_zone(rollback.organisation))
 
 
 def overwrites_data(step: Mapping[str, Any]) -> bool:
-    """Say whether a step of a plan puts other data in the place of today's."""
-    return step["kind"] == "action" and step["role"] in DATA and step["risk"] == "destructive"
+    """Return True if the plan step replaces current data."""
+    return step["kind"] == "action" and step["role"] in DATA_ROLES and step["risk"] == "destructive"
 
 
-def _data(service: str, steps: Steps, zone: tzinfo) -> Title | None:
-    """Return to which time data is restored; what else overwrites data is named after its step."""
-    overwriting = [step for step in steps if overwrites_data(step)]
-    for step in overwriting:
-        for told in step["airlock"].values():
-            if told["lost_from"]:
-                when = _time(datetime.fromisoformat(told["lost_from"]).astimezone(zone))
-                return Title(f"Restore {service} data to {when}", f"restore to {when}")
-    return Title(f"Change {service} data: {overwriting[0]['name']}", "the data change") if overwriting else None
+def _build_data_title(service: str, steps: Steps, zone: tzinfo) -> Title | None:
+    """Name a restore after its point in time, and any other data overwrite after its step."""
+    destructive_steps = [step for step in steps if overwrites_data(step)]
+    for step in destructive_steps:
+        for preview in step["airlock"].values():
+            if preview["lost_from"]:
+                restore_time = _format_time(datetime.fromisoformat(preview["lost_from"]).astimezone(zone))
+                return Title(f"Restore {service} data to {restore_time}", f"restore to {restore_time}")
+    return (
+        Title(f"Change {service} data: {destructive_steps[0]['name']}", "the data change")
+        if destructive_steps
+        else None
+    )
 
 
-def _release(service: str, plan: Mapping[str, Any]) -> Title | None:
-    """Return which version goes live, where a step puts it there or tells people to."""
+def _build_release_title(service: str, plan: Mapping[str, Any]) -> Title | None:
+    """Name the version that goes live, if an automated or manual step deploys it."""
     target = plan["target"]
-    if not any(step.get("serves_traffic") or (_may_release(step) and _names(step, target)) for step in plan["steps"]):
+    if not any(
+        step.get("serves_traffic") or (_can_change_release(step) and _mentions_target(step, target))
+        for step in plan["steps"]
+    ):
         return None
     if plan["kind"] == "forward":
         return Title(f"Roll {service} forward to {target['version']}", f"roll-forward to {target['version']}")
     return Title(f"Roll back {service} to {target['version']}", f"rollback to {target['version']}")
 
 
-def _variable(service: str, steps: Steps, target: Mapping[str, str]) -> Title | None:
+def _build_variable_title(service: str, steps: Steps, target: Mapping[str, str]) -> Title | None:
     for step in steps:
         if step["action"] == "put_variable_back":
             name = step["parameters"]["variable"]
-            value = f"its value in {target['version']}" if _names(step, target) else "its former value"
+            value = f"its value in {target['version']}" if _mentions_target(step, target) else "its former value"
             return Title(f"Set {name} of {service} back to {value}", f"reset of {name}")
     return None
 
 
-def _code(service: str, steps: Steps) -> Title | None:
+def _build_code_title(service: str, steps: Steps) -> Title | None:
     for step in steps:
-        given = step["parameters"]
+        parameters = step["parameters"]
         if step["action"] == "reset_branch":
-            return Title(f"Reset the code of {service} to {given['commit'][:12]}", f"reset to {given['commit'][:12]}")
-        if pull_request := given.get("reverts") or given.get("pull_request"):
+            return Title(
+                f"Reset the code of {service} to {parameters['commit'][:12]}", f"reset to {parameters['commit'][:12]}"
+            )
+        if pull_request := parameters.get("reverts") or parameters.get("pull_request"):
             number = (re.findall(r"\d+", str(pull_request)) or [pull_request])[-1]
             return Title(f"Revert #{number} on {service}", f"revert of #{number}")
     return None
 
 
-def _deployment(service: str, steps: Steps, playbook: str) -> Title | None:
-    """Return the playbook's own name where something is deployed that is not the target: no lesser effect names it."""
-    return Title(f"{playbook} on {service}", playbook) if any(map(_may_release, steps)) else None
+def _build_deployment_title(service: str, steps: Steps, playbook_name: str) -> Title | None:
+    """Use the playbook's name if something other than the target is deployed, rather than a lesser effect."""
+    return Title(f"{playbook_name} on {service}", playbook_name) if any(map(_can_change_release, steps)) else None
 
 
-def _flags(service: str, steps: Steps) -> Title | None:
+def _build_flags_title(service: str, steps: Steps) -> Title | None:
     for step in steps:
-        if step["action"] in SWITCHED and (flags := step["parts"]):
-            what = f"flag {flags[0]}" if len(flags) == 1 else f"{len(flags)} flags"
-            to = SWITCHED[step["action"]]
-            return Title(f"Turn {to} {what} of {service}", f"switch-{to} of {what}")
+        if step["action"] in FLAG_STATE_BY_ACTION and (flags := step["parts"]):
+            flags_text = f"flag {flags[0]}" if len(flags) == 1 else f"{len(flags)} flags"
+            flag_state = FLAG_STATE_BY_ACTION[step["action"]]
+            return Title(f"Turn {flag_state} {flags_text} of {service}", f"switch-{flag_state} of {flags_text}")
     return None
 
 
-def _cache(service: str, steps: Steps) -> Title | None:
-    found = any(step["action"] in {"delete_prefix", "flush"} for step in steps)
-    return Title(f"Clear the cache of {service}", "clearing of the cache") if found else None
+def _build_cache_title(service: str, steps: Steps) -> Title | None:
+    clears_cache = any(step["action"] in {"delete_prefix", "flush"} for step in steps)
+    return Title(f"Clear the cache of {service}", "clearing of the cache") if clears_cache else None
 
 
-def _time(local: datetime) -> str:
-    name = f"{local:%Z}"  # a zone without letters is a number of hours
-    return f"{local.day} {local:%b %Y, %H:%M} {'UTC' if name[:1] in '+-' else ''}{name}"
+def _format_time(local_time: datetime) -> str:
+    zone_name = f"{local_time:%Z}"  # a zone without an abbreviation is an offset
+    return f"{local_time.day} {local_time:%b %Y, %H:%M} {'UTC' if zone_name[:1] in '+-' else ''}{zone_name}"
 
 
-def _may_release(step: Mapping[str, Any]) -> bool:
+def _can_change_release(step: Mapping[str, Any]) -> bool:
     return step["kind"] == "human" or bool(step.get("changes_release"))
 
 
-def _names(step: Mapping[str, Any], target: Mapping[str, str]) -> bool:
-    """Say whether a step names the release to which the plan goes."""
-    said = json.dumps([step.get("parameters"), step.get("instructions")], ensure_ascii=False)
-    names = [target[name] for name in ("reference", "version", "commit")]
-    if any(name and re.search(rf"(?<![\w.-]){re.escape(name)}(?![\w-]|\.\d)", said) for name in names):
+def _mentions_target(step: Mapping[str, Any], target: Mapping[str, str]) -> bool:
+    """Return True if the step refers to the target by reference, version or commit."""
+    step_text = json.dumps([step.get("parameters"), step.get("instructions")], ensure_ascii=False)
+    identifiers = [target[name] for name in ("reference", "version", "commit")]
+    if any(name and re.search(rf"(?<![\w.-]){re.escape(name)}(?![\w-]|\.\d)", step_text) for name in identifiers):
         return True
-    commit = target["commit"][:SHORT_COMMIT].lower()  # people shorten it as they like
-    return len(commit) == SHORT_COMMIT and bool(re.search(rf"\b{re.escape(commit)}[0-9a-f]*\b", said.lower()))
+    commit = target["commit"][:SHORT_COMMIT_LENGTH].lower()  # abbreviations vary in length
+    return len(commit) == SHORT_COMMIT_LENGTH and bool(
+        re.search(rf"\b{re.escape(commit)}[0-9a-f]*\b", step_text.lower())
+    )

@@ -1,4 +1,4 @@
-"""When a run is likely to be over: from the usual times of its steps, what is left of them, and earlier runs."""
+"""Estimates when a run will end, from its steps' typical durations, its progress and past runs."""
 
 from __future__ import annotations
 
@@ -8,82 +8,85 @@ from datetime import datetime, timedelta
 from statistics import median
 from typing import Any
 
-from apps.playbooks.definition.catalogue import installed
+from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import CheckStep, Definition, GateStep, HumanStep
-from apps.playbooks.library import definition_of
-from apps.playbooks.linter.times import usual_seconds
+from apps.playbooks.library import get_definition
+from apps.playbooks.linter.times import get_typical_seconds
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.steps import CHECK_USUAL_SECONDS, HUMAN_USUAL_SECONDS
-from apps.rollbacks.states import FINAL, UNDER_WAY
+from apps.rollbacks.planning.steps import DEFAULT_CHECK_SECONDS, DEFAULT_MANUAL_SECONDS
+from apps.rollbacks.states import FINAL_STATES, STEP_IN_PROGRESS_STATES
 
-RESTING = frozenset({"paused", "needs_operator", "cancelling"})
-
-
-REMEMBERED = 50  # so many runs of an environment tell how long its playbooks take
+STALLED_STATES = frozenset({"paused", "needs_operator", "cancelling"})
 
 
-def healthy_at(rollback: Rollback, steps: Iterable[Step], now: datetime, *, held: str) -> datetime | None:
-    """Return when the run is likely to be over, or when it was; None when nobody can say or it failed.
+MAX_HISTORY_RUNS = 50  # past runs used per environment
 
-    `held` is what `held_by` says.
+
+def estimate_recovery_at(rollback: Rollback, steps: Iterable[Step], now: datetime, *, blocker: str) -> datetime | None:
+    """Return the run's expected or actual end time, or None if it is unknown or the run did not succeed.
+
+    `blocker` is the result of `describe_blocker`.
     """
-    if rollback.state in FINAL:
+    if rollback.state in FINAL_STATES:
         return rollback.finished_at if rollback.state == "succeeded" else None
     steps = list(steps)
-    if rollback.state in RESTING or held or waiting_step(steps):
+    if rollback.state in STALLED_STATES or blocker or find_step_awaiting_approval(steps):
         return None
-    left = 0.0
+    seconds_left = 0.0
     for step in steps:
         if step.state == "pending":
-            left += step.usual_seconds
-        elif step.state in UNDER_WAY and step.started_at:
-            left += max(0.0, step.usual_seconds - (now - step.started_at).total_seconds())
-    return now + timedelta(seconds=left)
+            seconds_left += step.usual_seconds
+        elif step.state in STEP_IN_PROGRESS_STATES and step.started_at:
+            seconds_left += max(0.0, step.usual_seconds - (now - step.started_at).total_seconds())
+    return now + timedelta(seconds=seconds_left)
 
 
-def held_by(steps: Iterable[Step], *, frozen: bool, workers: int) -> str:
-    """Say what holds a run for nobody knows how long: no worker, or a freeze before a request; empty where nothing."""
-    if not workers:
+def describe_blocker(steps: Iterable[Step], *, frozen: bool, worker_count: int) -> str:
+    """Describe what blocks the run indefinitely (no worker, or a freeze before a request), or return ""."""
+    if not worker_count:
         return "The background worker is not running. The run cannot continue."
     if frozen and any(step.kind == "action" and step.state in {"pending", "running"} for step in steps):
         return "It waits until rollbacks are allowed again."
     return ""
 
 
-def waiting_step(steps: Iterable[Step]) -> Step | None:
-    """Return the step whose people are asked now, or None."""
+def find_step_awaiting_approval(steps: Iterable[Step]) -> Step | None:
     return next((step for step in steps if step.state == "pending" and step.agreement == "asked"), None)
 
 
-def target_at(rollback: Rollback) -> datetime | None:
-    """Return when the playbook wants the service back, counted from the start of the trouble."""
-    minutes = definition_of(rollback.revision).target_minutes
+def get_recovery_target_at(rollback: Rollback) -> datetime | None:
+    """Return the playbook's target time for recovery, counted from the start of the incident."""
+    minutes = get_definition(rollback.revision).target_minutes
     return rollback.incident.started_at + timedelta(minutes=minutes) if minutes else None
 
 
-def takes(steps: Iterable[Step]) -> timedelta:
-    """Return how long all steps usually take together."""
+def estimate_duration(steps: Iterable[Step]) -> timedelta:
+    """Return the sum of the steps' typical durations."""
     return timedelta(seconds=sum(step.usual_seconds for step in steps))
 
 
-def would_take(definition: Definition) -> timedelta:
-    """Return how long a playbook's steps would usually take, before anything is planned."""
+def estimate_playbook_duration(definition: Definition) -> timedelta:
+    """Return the typical total duration of a playbook's steps, before planning."""
     seconds = 0.0
     for step in definition.steps:
         if isinstance(step, HumanStep | GateStep):
-            seconds += step.usual_seconds or HUMAN_USUAL_SECONDS
+            seconds += step.usual_seconds or DEFAULT_MANUAL_SECONDS
         elif isinstance(step, CheckStep):
-            seconds += step.usual_seconds or min(CHECK_USUAL_SECONDS, step.check.within_seconds)
+            seconds += step.usual_seconds or min(DEFAULT_CHECK_SECONDS, step.check.within_seconds)
         else:
-            seconds += usual_seconds(step, installed())
+            seconds += get_typical_seconds(step, get_installed_catalogue())
     return timedelta(seconds=seconds)
 
 
-def have_taken(environment_id: Any) -> dict[str, tuple[timedelta, int]]:
-    """Return how long runs that succeeded in an environment took, by playbook: the median, and of how many."""
-    rows = Rollback.objects.filter(environment_id=environment_id, state="succeeded", approved_at__isnull=False)
-    times: dict[str, list[float]] = defaultdict(list)
-    for run in rows.select_related("revision__playbook").order_by("-proposed_at")[:REMEMBERED]:
+def get_past_durations(environment_id: Any) -> dict[str, tuple[timedelta, int]]:
+    """Map each playbook to the median duration and the count of its recent successful runs in the environment."""
+    successful_runs = Rollback.objects.filter(
+        environment_id=environment_id, state="succeeded", approved_at__isnull=False
+    )
+    seconds_by_playbook: dict[str, list[float]] = defaultdict(list)
+    for run in successful_runs.select_related("revision__playbook").order_by("-proposed_at")[:MAX_HISTORY_RUNS]:
         if run.approved_at and run.finished_at:
-            times[run.revision.playbook.slug].append((run.finished_at - run.approved_at).total_seconds())
-    return {slug: (timedelta(seconds=median(taken)), len(taken)) for slug, taken in times.items()}
+            seconds_by_playbook[run.revision.playbook.slug].append((run.finished_at - run.approved_at).total_seconds())
+    return {
+        slug: (timedelta(seconds=median(durations)), len(durations)) for slug, durations in seconds_by_playbook.items()
+    }

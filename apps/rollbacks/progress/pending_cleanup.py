@@ -1,4 +1,4 @@
-"""Lists what a run has switched on and not yet off again: since when, and which step switches it off."""
+"""Lists the toggles that a run has turned on and not yet off, with the step that will turn each off."""
 
 from __future__ import annotations
 
@@ -8,17 +8,17 @@ from datetime import datetime
 from typing import Any
 
 from apps.rollbacks.engine import scheduler
-from apps.rollbacks.lease.snapshot import StepView, view_of
+from apps.rollbacks.lease.snapshot import StepSnapshot, build_snapshot
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approved_plan import PlannedStep, steps_of
+from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.states import StepState
 
 
 @dataclass(frozen=True)
-class On:
-    """Something that is on now; while its step is under way or unclear nobody is `sure`.
+class ActiveToggle:
+    """A toggle that is on. `confirmed` is False while its step is in progress or its outcome is unknown.
 
-    `position` turned it on, `off_position` turns it off whatever happens.
+    Step `position` turned it on; step `off_position` turns it off however the run ends.
     """
 
     name: str
@@ -29,66 +29,85 @@ class On:
     off_name: str
 
     def as_json(self) -> dict[str, Any]:
-        """Return it the way programs read it."""
         return asdict(self)
 
 
-def what_is_on(rollback: Rollback, plan: Mapping[str, Any], steps: Sequence[Step]) -> list[On]:
-    """Return what is on. The steps come with their attempts; nothing more is read."""
-    views, rows = _views(rollback, plan, steps), {step.position: step for step in steps}
-    found = []
-    for on in scheduler.still_on(views):
-        row, closing = rows[on.position], next(iter(scheduler.turning_off(on, views)), None)
-        if closing:
-            since = row.finished_at or row.applied_at or row.started_at
-            sure = row.state == StepState.SUCCEEDED
-            found.append(On(on.turns_on, sure, since, on.position, closing.position, closing.name))
-    return found
+def list_active_toggles(rollback: Rollback, plan: Mapping[str, Any], steps: Sequence[Step]) -> list[ActiveToggle]:
+    """Return the run's active toggles. Runs no queries if the steps' attempts are prefetched."""
+    snapshots, steps_by_position = _snapshot_if_toggled(rollback, plan, steps), {step.position: step for step in steps}
+    toggles = []
+    for toggle_step in scheduler.list_active_toggles(snapshots):
+        step_row, cleanup_step = (
+            steps_by_position[toggle_step.position],
+            next(iter(scheduler.list_cleanup_steps(toggle_step, snapshots)), None),
+        )
+        if cleanup_step:
+            since = step_row.finished_at or step_row.applied_at or step_row.started_at
+            confirmed = step_row.state == StepState.SUCCEEDED
+            toggles.append(
+                ActiveToggle(
+                    toggle_step.turns_on,
+                    confirmed,
+                    since,
+                    toggle_step.position,
+                    cleanup_step.position,
+                    cleanup_step.name,
+                )
+            )
+    return toggles
 
 
-def marked(rows: Iterable[Mapping[str, Any]], on: Iterable[On]) -> list[dict[str, Any]]:
-    """Return rows of steps, each with the name of what it turns off even if the run is cancelled now."""
-    closing = turning_off(on)
-    return [{**row, "turns_off": closing.get(row["position"], "")} for row in rows]
+def annotate_cleanup(rows: Iterable[Mapping[str, Any]], active_toggles: Iterable[ActiveToggle]) -> list[dict[str, Any]]:
+    """Add `turns_off` to each step row: the toggle that it turns off even if the run is cancelled now."""
+    toggles_by_position = map_cleanup_steps(active_toggles)
+    return [{**row, "turns_off": toggles_by_position.get(row["position"], "")} for row in rows]
 
 
-def is_past(rollback: Rollback, step: Step) -> bool:
-    """Say whether the run is ending: the step is over, and only what was changed or turned on still goes back."""
-    closing = [place for place, planned in steps_of(rollback).items() if "turns_off" in planned.said]
-    if step.position in closing:
+def is_abandoned(rollback: Rollback, step: Step) -> bool:
+    """Return True if the run is ending without this step, and only undo or cleanup steps still run."""
+    cleanup_positions = [
+        position for position, planned_step in load_planned_steps(rollback).items() if "turns_off" in planned_step.spec
+    ]
+    if step.position in cleanup_positions:
         return False
     if rollback.compensating:
         return True
-    if not closing:
+    if not cleanup_positions:
         return False
     failed = step.state == "failed" and step.on_failure != "continue"
-    later = rollback.steps.filter(position__in=closing, position__gt=step.position).exclude(state="pending")
-    return rollback.cancel_requested or (failed and later.exists())
+    started_cleanups = rollback.steps.filter(position__in=cleanup_positions, position__gt=step.position).exclude(
+        state="pending"
+    )
+    return rollback.cancel_requested or (failed and started_cleanups.exists())
 
 
-def turning_off(on: Iterable[On]) -> dict[int, str]:
-    """Return the steps that turn something off even if the run is cancelled now, each with the name of it."""
-    return {one.off_position: one.name for one in on}
+def map_cleanup_steps(active_toggles: Iterable[ActiveToggle]) -> dict[int, str]:
+    """Map the position of each step that runs even after a cancellation to the toggle that it turns off."""
+    return {toggle.off_position: toggle.name for toggle in active_toggles}
 
 
-def what_it_must_turn_off(rollback: Rollback, step: Step) -> str:
-    """Return what a step has to turn off again, or may have to; empty where it may be left out. Three queries."""
-    planned = steps_of(rollback)
-    name = str(planned[step.position].said.get("turns_off", ""))
-    if not name:
+def get_required_cleanup(rollback: Rollback, step: Step) -> str:
+    """Return the toggle that this step may still have to turn off, or "" if it can be skipped. Three queries."""
+    planned_steps = load_planned_steps(rollback)
+    toggle_name = str(planned_steps[step.position].spec.get("turns_off", ""))
+    if not toggle_name:
         return ""
     steps = list(rollback.steps.prefetch_related("attempts"))
-    views = _view(rollback, planned, steps)
-    closing = next(view for view in views if view.position == step.position)
-    return name if scheduler.is_needed(closing, views) else ""
+    snapshots = _snapshot_steps(rollback, planned_steps, steps)
+    cleanup_step = next(snapshot for snapshot in snapshots if snapshot.position == step.position)
+    return toggle_name if scheduler.is_cleanup_needed(cleanup_step, snapshots) else ""
 
 
-def _views(rollback: Rollback, plan: Mapping[str, Any], steps: Sequence[Step]) -> Sequence[StepView]:
-    if not any("turns_on" in said for said in plan["steps"]):
+def _snapshot_if_toggled(rollback: Rollback, plan: Mapping[str, Any], steps: Sequence[Step]) -> Sequence[StepSnapshot]:
+    if not any("turns_on" in spec for spec in plan["steps"]):
         return ()
-    return _view(rollback, {said["position"]: PlannedStep(said) for said in plan["steps"]}, steps)
+    return _snapshot_steps(rollback, {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}, steps)
 
 
-def _view(rollback: Rollback, planned: dict[int, PlannedStep], steps: Sequence[Step]) -> Sequence[StepView]:
-    attempts = sorted((one for step in steps for one in step.attempts.all()), key=lambda one: one.number)
-    return view_of(rollback, planned, steps, attempts, {}).steps
+def _snapshot_steps(
+    rollback: Rollback, planned_steps: dict[int, PlannedStep], steps: Sequence[Step]
+) -> Sequence[StepSnapshot]:
+    attempts = sorted(
+        (attempt for step in steps for attempt in step.attempts.all()), key=lambda attempt: attempt.number
+    )
+    return build_snapshot(rollback, planned_steps, steps, attempts, {}).steps

@@ -1,4 +1,4 @@
-"""The stages after a run as people and programs read them: what has been seen, what comes next, and when."""
+"""Serializes follow-up stages for pages and the API: the latest results and the time of the next check."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Any
 from apps.rollbacks.models import Rollback, Stage
 from apps.rollbacks.states import StageState
 
-GOES_ON = frozenset({StageState.WAITING, StageState.ASKING})
-MARKS = {
+PENDING_STAGE_STATES = frozenset({StageState.WAITING, StageState.ASKING})
+STAGE_MARKS = {
     StageState.WAITING: "running",
     StageState.ASKING: "running",
     StageState.PASSED: "passed",
@@ -19,47 +19,50 @@ MARKS = {
 }
 
 
-NOT_ASKED = {"mark": "running", "text": "not asked yet", "at": None}
+NOT_CHECKED_YET = {"mark": "running", "text": "not asked yet", "at": None}
 
 
-def stages_of(rollback: Rollback) -> list[dict[str, Any]]:
+def list_stage_rows(rollback: Rollback) -> list[dict[str, Any]]:
     """Return a row for each stage. One query, none before the run has succeeded."""
-    return [row_of(stage) for stage in rollback.stages.all()] if rollback.state == "succeeded" else []
+    return [build_stage_row(stage) for stage in rollback.stages.all()] if rollback.state == "succeeded" else []
 
 
-def row_of(stage: Stage) -> dict[str, Any]:
-    """Return a stage as `rollbacks/_stages.html` reads it."""
+def build_stage_row(stage: Stage) -> dict[str, Any]:
+    """Return the stage's context for `rollbacks/_stages.html`."""
     return {
         "title": stage.title,
         "state": stage.state,
-        "mark": MARKS[StageState(stage.state)],
+        "mark": STAGE_MARKS[StageState(stage.state)],
         "word": "Inconclusive" if stage.state == StageState.UNKNOWN else stage.get_state_display(),
         "begins_at": stage.begins_at,
         "ends_at": stage.ends_at,
         "message": stage.message,
-        "next_at": _next_at(stage),
-        "checks": _checks(stage),
+        "next_at": _get_next_check_at(stage),
+        "checks": _list_check_results(stage),
     }
 
 
 def as_json(stage: Stage) -> dict[str, Any]:
-    """Return a stage the way programs read it."""
-    row = row_of(stage)
-    kept = ("title", "state", "message", "begins_at", "ends_at", "next_at", "checks")
-    return {name: row[name] for name in kept}
+    """Serialize a stage for the API."""
+    row = build_stage_row(stage)
+    public_keys = ("title", "state", "message", "begins_at", "ends_at", "next_at", "checks")
+    return {name: row[name] for name in public_keys}
 
 
-def _next_at(stage: Stage) -> datetime | None:
-    return stage.wake_at if stage.state in GOES_ON else None
+def _get_next_check_at(stage: Stage) -> datetime | None:
+    return stage.wake_at if stage.state in PENDING_STAGE_STATES else None
 
 
-def _checks(stage: Stage) -> list[dict[str, Any]]:
-    """Return each check with its newest word, or that nobody has asked yet."""
+def _list_check_results(stage: Stage) -> list[dict[str, Any]]:
+    """Return each check with its latest result, or a placeholder if it has not run yet."""
     return [
-        {"name": said["name"], **(_seen(stage.seen[said["name"]]) if said["name"] in stage.seen else NOT_ASKED)}
-        for said in stage.checks
+        {
+            "name": spec["name"],
+            **(_parse_result(stage.seen[spec["name"]]) if spec["name"] in stage.seen else NOT_CHECKED_YET),
+        }
+        for spec in stage.checks
     ]
 
 
-def _seen(row: dict[str, Any]) -> dict[str, Any]:
-    return {"mark": row["mark"], "text": row["text"], "at": datetime.fromisoformat(row["at"])}
+def _parse_result(stored: dict[str, Any]) -> dict[str, Any]:
+    return {"mark": stored["mark"], "text": stored["text"], "at": datetime.fromisoformat(stored["at"])}

@@ -1,4 +1,4 @@
-"""The steps of a run as its page shows them: state, times, attempts, lamps, proofs and log."""
+"""Builds the step rows of the run page: state, timings, attempts, status indicators, readings and log."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ from django.urls import reverse
 
 from apps.deployments.models import Environment
 from apps.providers import registry
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks.changes import has_run
-from apps.rollbacks.effects import results_of, said_of
+from apps.rollbacks.effects import describe_uninterruptible_step, list_part_results
 from apps.rollbacks.models import Attempt, LogLine, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.planning.wording import by_whom, detail, who_first
-from apps.rollbacks.states import ACTIVE, FINAL, UNDER_WAY, Agreement, AttemptState
+from apps.rollbacks.planning.formatting import describe_step, format_step_approvers, get_executor_name
+from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, STEP_IN_PROGRESS_STATES, AttemptState, StepApprovalState
 from apps.rollbacks.verification import hold_time, row_counts
 
-LOG_LINES = 40
-KNOWN = 50  # so many releases are called by their version
-PROOF_MARKS = {"done": "passed", "running": "running", "failed": "failed"}
-LAMPS = {
+MAX_LOG_LINES = 40
+MAX_VERSION_LOOKUPS = 50  # recent releases shown by version
+READING_MARKS = {"done": "passed", "running": "running", "failed": "failed"}
+INDICATOR_STATES = {
     "done": "lit",
     "running": "under_way",
     "unknown": "cannot_tell",
@@ -35,242 +35,278 @@ LAMPS = {
 }
 RESPONSE_TITLES = {"failed": "Not accepted", "unknown": "Unconfirmed"}
 DIRECTIONS = {"→": "sent", "←": "answered"}
-IN_TROUBLE = frozenset({"failed", "unknown"})
-OPEN = UNDER_WAY | IN_TROUBLE
+FAILED_STATES = frozenset({"failed", "unknown"})
+EXPANDED_STATES = STEP_IN_PROGRESS_STATES | FAILED_STATES
 
 
-def rows_of(
-    rollback: Rollback, steps: list[Step], plan: Mapping[str, Any], names: Mapping[str, str]
+def build_step_rows(
+    rollback: Rollback, steps: list[Step], plan: Mapping[str, Any], role_labels: Mapping[str, str]
 ) -> list[dict[str, Any]]:
-    """Return a row for each step (with its attempts prefetched); the names are those of `parts/_step_row.html`.
-
-    `names` are of roles.
-    """
-    logs = _logs(rollback)
+    """Return the `parts/_step_row.html` context for each step. The steps' attempts should be prefetched."""
+    logs = _load_logs(rollback)
     return [
-        {**_row(rollback, step, said, logs[step.position]), **_agreement(rollback, step, said, names)}
-        for step, said in zip(steps, plan["steps"], strict=True)
+        {
+            **_build_row(rollback, step, spec, logs[step.position]),
+            **_build_approval_fields(rollback, step, spec, role_labels),
+        }
+        for step, spec in zip(steps, plan["steps"], strict=True)
     ]
 
 
-def outline_of(rollback: Rollback, steps: list[Step], plan: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return of each row only how its step stands, and what cancelling does to it. Nothing more is read."""
-    return [_outline(rollback, step, said) for step, said in zip(steps, plan["steps"], strict=True)]
+def build_step_outlines(rollback: Rollback, steps: list[Step], plan: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return only each step's state and how cancelling affects it. Runs no queries."""
+    return [_build_outline(rollback, step, spec) for step, spec in zip(steps, plan["steps"], strict=True)]
 
 
-def in_versions(text: str, rollback: Rollback) -> str:
-    """Return a provider's sentence with versions where it named its own ids of our deployments. One query, once."""
-    return called_by_version(text, rollback.environment)
+def format_with_versions(text: str, rollback: Rollback) -> str:
+    """Replace the provider's deployment IDs in a message with versions. One query, cached."""
+    return replace_references(text, rollback.environment)
 
 
-def called_by_version(text: str, environment: Environment) -> str:
-    """Return the same for the deployments of an environment."""
+def replace_references(text: str, environment: Environment) -> str:
+    """Replace references to the environment's recent deployments with their versions."""
     if "_versions" not in environment.__dict__:
-        known = environment.deployments.order_by("-deployed_at").values_list("reference", "version")[:KNOWN]
-        environment.__dict__["_versions"] = [(reference, version) for reference, version in known if len(reference) > 5]
+        recent_deployments = environment.deployments.order_by("-deployed_at").values_list("reference", "version")[
+            :MAX_VERSION_LOOKUPS
+        ]
+        environment.__dict__["_versions"] = [
+            (reference, version) for reference, version in recent_deployments if len(reference) > 5
+        ]
     for reference, version in environment.__dict__["_versions"]:
         text = text.replace(reference, version)
     return text
 
 
-def lamps_of(step: Step, rollback: Rollback) -> list[dict[str, Any]] | None:
-    """Return the three lamps of a step that asks a provider for something, or None while nothing was asked."""
+def build_indicators(step: Step, rollback: Rollback) -> list[dict[str, Any]] | None:
+    """Return an action step's three status indicators, or None if nothing was requested yet."""
     if step.kind != "action" or not step.lamps:
         return None
-    last = "Serving" if step.role == "hosting" else "Effective"
+    final_label = "Serving" if step.role == "hosting" else "Effective"
     response = RESPONSE_TITLES.get(step.lamps.get("accepted", {}).get("state"), "Accepted")
-    names = (("Requested", "requested"), (response, "accepted"), (last, "serving"))
-    return [_lamp(step, rollback, name, key) for name, key in names]
+    labels = (("Requested", "requested"), (response, "accepted"), (final_label, "serving"))
+    return [_build_indicator(step, rollback, name, key) for name, key in labels]
 
 
-def proofs_of(step: Step, rollback: Rollback) -> list[dict[str, str]]:
-    """Return what was seen at each place, as a mark and a sentence."""
-    return [_proof(line["mark"], in_versions(line["text"], rollback)) for line in step.proof]
+def list_readings(step: Step, rollback: Rollback) -> list[dict[str, str]]:
+    """Return the verification reading for each location, as a mark and text."""
+    return [_parse_reading(line["mark"], format_with_versions(line["text"], rollback)) for line in step.proof]
 
 
-def served(step: Step | None) -> tuple[int, int]:
-    """Return at how many of how many places the effect of a step has been seen."""
-    lines = step.proof if step else []
-    return sum(line["mark"] == "done" for line in lines), len(lines)
+def count_verified(step: Step | None) -> tuple[int, int]:
+    """Return (verified, total) for the locations at which the step's effect is checked."""
+    readings = step.proof if step else []
+    return sum(reading["mark"] == "done" for reading in readings), len(readings)
 
 
-def support_of(step: Step) -> str:
-    """Return where its vendor helps, once a step has failed or nobody can tell how it stands."""
-    return registry.provider(step.provider).support if step.provider and step.state in IN_TROUBLE else ""
+def get_support_url(step: Step) -> str:
+    """Return the provider's support link if the step failed or its outcome is unknown."""
+    return registry.get_provider(step.provider).support if step.provider and step.state in FAILED_STATES else ""
 
 
-def _outline(rollback: Rollback, step: Step, said: Mapping[str, Any]) -> dict[str, Any]:
+def _build_outline(rollback: Rollback, step: Step, spec: Mapping[str, Any]) -> dict[str, Any]:
     row = {"position": step.position, "title": step.name, "state": step.state, "by_hand": step.kind == "human"}
-    if step.state not in UNDER_WAY or rollback.state in FINAL:
+    if step.state not in STEP_IN_PROGRESS_STATES or rollback.state in FINAL_STATES:
         return {**row, "runs_on": ""}
-    return {**row, "runs_on": said_of(step, said), **(_long_call(step, said) or _limits(step))}
+    return {
+        **row,
+        "runs_on": describe_uninterruptible_step(step, spec),
+        **(_build_long_call_fields(step, spec) or _build_timeout_fields(step)),
+    }
 
 
-def _row(rollback: Rollback, step: Step, said: Mapping[str, Any], log: list[dict[str, Any]]) -> dict[str, Any]:
-    moving = step.state in UNDER_WAY and rollback.state not in FINAL
-    counts = row_counts.shown(step.baseline) if step.kind == "check" else []
-    used = (step.finished_at - step.started_at).total_seconds() if step.started_at and step.finished_at else None
+def _build_row(rollback: Rollback, step: Step, spec: Mapping[str, Any], log: list[dict[str, Any]]) -> dict[str, Any]:
+    in_progress = step.state in STEP_IN_PROGRESS_STATES and rollback.state not in FINAL_STATES
+    counts = row_counts.build_table_rows(step.baseline) if step.kind == "check" else []
+    elapsed_seconds = (
+        (step.finished_at - step.started_at).total_seconds() if step.started_at and step.finished_at else None
+    )
     row = {
-        "line": _line(rollback, step, said),
-        "to_do": said["instructions"] if step.kind == "human" and step.state in OPEN else "",
-        "used": used,
+        "line": _format_summary(rollback, step, spec),
+        "to_do": spec["instructions"] if step.kind == "human" and step.state in EXPANDED_STATES else "",
+        "used": elapsed_seconds,
         "usual": step.usual_seconds,
         "limit": step.gives_up_seconds,
-        "since": step.started_at if moving and rollback.state in ACTIVE else None,
-        "open": step.state in OPEN,
-        "lamps": lamps_of(step, rollback),
-        "proofs": [] if counts else proofs_of(step, rollback) or results_of(step, said),
+        "since": step.started_at if in_progress and rollback.state in ACTIVE_STATES else None,
+        "open": step.state in EXPANDED_STATES,
+        "lamps": build_indicators(step, rollback),
+        "proofs": [] if counts else list_readings(step, rollback) or list_part_results(step, spec),
         "counts": counts,
         "log": log,
         "log_label": f"What was sent and answered in step {step.position}",
-        "support": support_of(step),
+        "support": get_support_url(step),
     }
-    if step.state == "pending" and rollback.state in FINAL:
+    if step.state == "pending" and rollback.state in FINAL_STATES:
         row["word"] = "Not finished" if has_run(step) else "Not run"
-    if moving and (holds := hold_time.read(step.holding)):
-        early = reverse("rollbacks:decision", args=[rollback.pk, step.position])
-        row["holds"] = {"since": holds.since, "until": holds.done_at, "needed": holds.needed, "early": early}
-    return {**row, **_outline(rollback, step, said), **(_link(rollback, said) if step.state in OPEN else {})}
+    if in_progress and (hold_progress := hold_time.parse_progress(step.holding)):
+        decision_url = reverse("rollbacks:decision", args=[rollback.pk, step.position])
+        row["holds"] = {
+            "since": hold_progress.passing_since,
+            "until": hold_progress.completes_at,
+            "needed": hold_progress.required,
+            "early": decision_url,
+        }
+    return {
+        **row,
+        **_build_outline(rollback, step, spec),
+        **(_build_provider_link(rollback, spec) if step.state in EXPANDED_STATES else {}),
+    }
 
 
-def _agreement(rollback: Rollback, step: Step, said: Mapping[str, Any], names: Mapping[str, str]) -> dict[str, str]:
-    """Say of a step that has not begun whom it waits for, or that they have not agreed."""
-    if step.state != "pending" or rollback.state in FINAL or not (who := who_first(said, names)):
+def _build_approval_fields(
+    rollback: Rollback, step: Step, spec: Mapping[str, Any], role_labels: Mapping[str, str]
+) -> dict[str, str]:
+    """Describe the approval status of a step that has not started."""
+    if (
+        step.state != "pending"
+        or rollback.state in FINAL_STATES
+        or not (approvers := format_step_approvers(spec, role_labels))
+    ):
         return {}
     lines = {
-        Agreement.NEEDED: f"{who} must approve before it begins",
-        Agreement.ASKED: f"waiting for {who}",
-        Agreement.GRANTED: f"{who} approved",
-        Agreement.REFUSED: step.message,
+        StepApprovalState.NEEDED: f"{approvers} must approve before it begins",
+        StepApprovalState.ASKED: f"waiting for {approvers}",
+        StepApprovalState.GRANTED: f"{approvers} approved",
+        StepApprovalState.REFUSED: step.message,
     }
-    words = {Agreement.ASKED: "Waiting for approval", Agreement.REFUSED: "Rejected"}
-    agreement = Agreement(step.agreement)
-    return {"line": f"{by_whom(said)} · {lines[agreement]}", "word": words.get(agreement, "")}
+    state_labels = {StepApprovalState.ASKED: "Waiting for approval", StepApprovalState.REFUSED: "Rejected"}
+    approval_state = StepApprovalState(step.agreement)
+    return {
+        "line": f"{get_executor_name(spec)} · {lines[approval_state]}",
+        "word": state_labels.get(approval_state, ""),
+    }
 
 
-def _line(rollback: Rollback, step: Step, said: Mapping[str, Any]) -> str:
-    parts = [by_whom(said)]
-    named = [part for part in said.get("parts", []) if part]
-    if named:
-        parts.append(", ".join(named))
-    if attempt := _attempt_words(list(step.attempts.all()), step):
-        parts.append(attempt)
+def _format_summary(rollback: Rollback, step: Step, spec: Mapping[str, Any]) -> str:
+    segments = [get_executor_name(spec)]
+    named_parts = [part for part in spec.get("parts", []) if part]
+    if named_parts:
+        segments.append(", ".join(named_parts))
+    if attempt_text := _format_attempts(list(step.attempts.all()), step):
+        segments.append(attempt_text)
     if step.compensated:
-        parts.append("undone")
+        segments.append("undone")
     elif step.undo_until:
-        parts.append("asked to undo, not seen yet")
+        segments.append("asked to undo, not seen yet")
     if step.state == "pending":
-        parts.append(in_versions(detail(said), rollback))
+        segments.append(format_with_versions(describe_step(spec), rollback))
     elif step.state == "running" and step.kind == "human":
-        parts.append(said.get("expect", ""))
-    elif step.message and step.state not in UNDER_WAY:
-        parts.append(in_versions(step.message, rollback))
-    return " · ".join(filter(None, parts))
+        segments.append(spec.get("expect", ""))
+    elif step.message and step.state not in STEP_IN_PROGRESS_STATES:
+        segments.append(format_with_versions(step.message, rollback))
+    return " · ".join(filter(None, segments))
 
 
-def _attempt_words(attempts: list[Attempt], step: Step) -> str:
-    """Name the newest attempt where it was not the only one, or where it is still open."""
-    applied = [attempt for attempt in attempts if attempt.kind == "apply"]
-    if not applied:
+def _format_attempts(attempts: list[Attempt], step: Step) -> str:
+    """Describe the latest attempt if it was a retry or the step is still in progress."""
+    apply_attempts = [attempt for attempt in attempts if attempt.kind == "apply"]
+    if not apply_attempts:
         return ""
-    newest = max(applied, key=lambda attempt: (attempt.intended_at, attempt.number))
-    if newest.number > 1:
-        first = next(one for one in applied if one.part == newest.part and one.number == 1)
-        return f"attempt {newest.number}; the first: {first.get_state_display().lower()}"
-    if step.state in UNDER_WAY:
-        return f"attempt 1 of {step.max_attempts}, {newest.get_state_display().lower()}"
+    latest = max(apply_attempts, key=lambda attempt: (attempt.intended_at, attempt.number))
+    if latest.number > 1:
+        first_attempt = next(
+            candidate for candidate in apply_attempts if candidate.part == latest.part and candidate.number == 1
+        )
+        return f"attempt {latest.number}; the first: {first_attempt.get_state_display().lower()}"
+    if step.state in STEP_IN_PROGRESS_STATES:
+        return f"attempt 1 of {step.max_attempts}, {latest.get_state_display().lower()}"
     return ""
 
 
-def _lamp(step: Step, rollback: Rollback, name: str, key: str) -> dict[str, Any]:
-    lamp = step.lamps.get(key, {})
-    state = lamp.get("state", "waiting")
-    lit = state == "done"
+def _build_indicator(step: Step, rollback: Rollback, name: str, key: str) -> dict[str, Any]:
+    indicator = step.lamps.get(key, {})
+    state = indicator.get("state", "waiting")
+    is_done = state == "done"
     return {
         "name": name,
-        "state": LAMPS.get(state, "not_yet"),
-        "text": _lit_words(step, key) if lit else _unlit_words(step, rollback, key, lamp),
-        "at": datetime.fromisoformat(lamp["at"]) if lit and lamp.get("at") else None,
+        "state": INDICATOR_STATES.get(state, "not_yet"),
+        "text": _format_done_indicator(step, key)
+        if is_done
+        else _format_pending_indicator(step, rollback, key, indicator),
+        "at": datetime.fromisoformat(indicator["at"]) if is_done and indicator.get("at") else None,
     }
 
 
-def _lit_words(step: Step, key: str) -> str:
-    done, places = served(step)
-    where = f"at all {places} places," if key == "serving" and done == places > 1 else ""
-    provider = registry.provider(step.provider).name
-    return {"requested": "sent", "accepted": f"{provider} said yes", "serving": where or "seen"}[key]
+def _format_done_indicator(step: Step, key: str) -> str:
+    verified, total = count_verified(step)
+    locations_text = f"at all {total} places," if key == "serving" and verified == total > 1 else ""
+    provider = registry.get_provider(step.provider).name
+    return {"requested": "sent", "accepted": f"{provider} said yes", "serving": locations_text or "seen"}[key]
 
 
-def _unlit_words(step: Step, rollback: Rollback, key: str, lamp: Mapping[str, Any]) -> str:
-    """Say in a few words why a lamp is not lit; the whole sentence stands in the row itself."""
-    done, places = served(step)
-    if key == "serving" and places > 1:
-        return f"{done} of {places} places so far"
-    provider = registry.provider(step.provider).name
-    if key == "accepted" and lamp.get("state") == "failed":
+def _format_pending_indicator(step: Step, rollback: Rollback, key: str, indicator: Mapping[str, Any]) -> str:
+    """Explain briefly why an indicator is not done. The row shows the full message."""
+    verified, total = count_verified(step)
+    if key == "serving" and total > 1:
+        return f"{verified} of {total} places so far"
+    provider = registry.get_provider(step.provider).name
+    if key == "accepted" and indicator.get("state") == "failed":
         return f"{provider} refused"
-    if key == "accepted" and lamp.get("state") == "unknown":
+    if key == "accepted" and indicator.get("state") == "unknown":
         return f"no clear answer from {provider}"
-    return in_versions(lamp.get("text", "") or ("not reached" if rollback.state in FINAL else "not yet"), rollback)
+    return format_with_versions(
+        indicator.get("text", "") or ("not reached" if rollback.state in FINAL_STATES else "not yet"), rollback
+    )
 
 
-def _proof(mark: str, text: str) -> dict[str, str]:
-    """Take the place out of a sentence about it: `share.example → v2.30.4`, or `https://… still answers v2.31.0`."""
-    place, arrow, rest = text.partition(" → ")
+def _parse_reading(mark: str, text: str) -> dict[str, str]:
+    """Split the location from a reading: `share.example → v2.30.4`, or `https://… still answers v2.31.0`."""
+    location, arrow, description = text.partition(" → ")
     if arrow:
-        rest = f"serves {rest}" if mark == "done" else f"still {rest}"
+        description = f"serves {description}" if mark == "done" else f"still {description}"
     elif text.startswith("http"):
-        place, _, rest = text.partition(" ")
-    return {"state": PROOF_MARKS.get(mark, mark), "fact": place, "text": rest}
+        location, _, description = text.partition(" ")
+    return {"state": READING_MARKS.get(mark, mark), "fact": location, "text": description}
 
 
-def _limits(step: Step) -> dict[str, Any]:
-    """Say when a step under way gives up, and what happens then."""
+def _build_timeout_fields(step: Step) -> dict[str, Any]:
+    """Describe when a step in progress times out, and what happens then."""
     since = step.applied_at or step.started_at
     if since is None or not step.gives_up_seconds:
         return {}
-    then = "and has then failed." if step.kind == "check" else "and asks you. Nothing is sent twice."
-    return {"gives_up": then, "gives_up_at": since + timedelta(seconds=step.gives_up_seconds)}
+    consequence = "and has then failed." if step.kind == "check" else "and asks you. Nothing is sent twice."
+    return {"gives_up": consequence, "gives_up_at": since + timedelta(seconds=step.gives_up_seconds)}
 
 
-def _long_call(step: Step, said: Mapping[str, Any]) -> dict[str, Any]:
-    """Say of a call under way that may take minutes how long it may take, and what cancelling does to it."""
-    flying = next((attempt for attempt in step.attempts.all() if attempt.state == AttemptState.IN_FLIGHT), None)
-    if flying is None or not said.get("call_seconds"):
+def _build_long_call_fields(step: Step, spec: Mapping[str, Any]) -> dict[str, Any]:
+    """Describe the time limit of a long-running call in flight, and how cancelling affects it."""
+    in_flight = next((attempt for attempt in step.attempts.all() if attempt.state == AttemptState.IN_FLIGHT), None)
+    if in_flight is None or not spec.get("call_seconds"):
         return {}
-    how = PlannedStep(said).action.when_cancelled
+    cancel_effect = PlannedStep(spec).action.when_cancelled
     return {
-        "since": flying.intended_at,
-        "most": said["call_seconds"],
-        "limit": said["call_seconds"],
-        **({"runs_on": how, "ends": True} if how else {}),
+        "since": in_flight.intended_at,
+        "most": spec["call_seconds"],
+        "limit": spec["call_seconds"],
+        **({"runs_on": cancel_effect, "ends": True} if cancel_effect else {}),
         "gives_up": "and is ended then. A person looks before anything is repeated.",
-        "gives_up_at": flying.send_before,
+        "gives_up_at": in_flight.send_before,
     }
 
 
-def _link(rollback: Rollback, said: Mapping[str, Any]) -> dict[str, str]:
-    """Return the provider's own page about what a step changes, where it has one."""
-    if said["kind"] != "action":
+def _build_provider_link(rollback: Rollback, spec: Mapping[str, Any]) -> dict[str, str]:
+    """Return a link to the provider's page for the resource that the step changes, if it has one."""
+    if spec["kind"] != "action":
         return {}
-    planned = PlannedStep(said)
+    planned_step = PlannedStep(spec)
     try:
-        access = planned.access_to_read(rollback)
-    except (ObjectDoesNotExist, SealBroken, KeysMissing):
-        return {}  # the run itself says what is wrong with the connection
-    url = planned.provider.link(access, planned.call(planned.parts[0] if planned.parts else ""))
-    return {"url": url, "link": f"Open in {planned.provider.name}"} if url.startswith("https://") else {}
+        access = planned_step.get_read_access(rollback)
+    except (ObjectDoesNotExist, DecryptionError, EncryptionKeysError):
+        return {}  # the run already reports the connection problem
+    url = planned_step.provider.link(
+        access, planned_step.build_call(planned_step.parts[0] if planned_step.parts else "")
+    )
+    return {"url": url, "link": f"Open in {planned_step.provider.name}"} if url.startswith("https://") else {}
 
 
-def _logs(rollback: Rollback) -> dict[int, list[dict[str, Any]]]:
-    """Return the newest lines of every step, oldest first. One query, none before the run was approved."""
+def _load_logs(rollback: Rollback) -> dict[int, list[dict[str, Any]]]:
+    """Return each step's latest log lines, oldest first. One query, or none before the run is approved."""
     if rollback.approved_at is None:
         return defaultdict(list)
-    newest = Window(RowNumber(), partition_by=[F("position")], order_by=F("number").desc())
-    lines = LogLine.objects.filter(rollback=rollback).annotate(age=newest).filter(age__lte=LOG_LINES)
+    recency_rank = Window(RowNumber(), partition_by=[F("position")], order_by=F("number").desc())
+    lines = LogLine.objects.filter(rollback=rollback).annotate(age=recency_rank).filter(age__lte=MAX_LOG_LINES)
     logs: dict[int, list[dict[str, Any]]] = defaultdict(list)
     for line in lines.order_by("number"):
         direction = DIRECTIONS.get(line.direction, "")
-        shown = line.text if direction or not line.direction else f"{line.direction} {line.text}"
-        logs[line.position].append({"number": line.number, "at": line.at, "direction": direction, "text": shown})
+        text = line.text if direction or not line.direction else f"{line.direction} {line.text}"
+        logs[line.position].append({"number": line.number, "at": line.at, "direction": direction, "text": text})
     return logs

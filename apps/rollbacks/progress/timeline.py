@@ -1,6 +1,6 @@
-"""Picks the events of a run that people need: who approved, what was sent, what is done. The rest is folded.
+"""Selects the events shown on the run page: approvals, requests and results. The others are hidden.
 
-Nothing is lost by it: the incident's own timeline, the audit and the API keep every event.
+The incident timeline, the audit log and the API still include every event.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from typing import Any
 
 from django.db.models import Q
 
-from apps.incidents.page.timeline import entry
+from apps.incidents.page.timeline import build_entry
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.progress.steps import in_versions
+from apps.rollbacks.progress.steps import format_with_versions
 from apps.timeline.models import Event
 
-SHOWN = 14
-READ = 120
-AROUND = (
+MAX_ENTRIES = 14
+MAX_EVENTS_READ = 120
+CONTEXT_KINDS = (
     "incident.declared",
     "incident.noted",
     "incident.resolved",
@@ -36,36 +36,36 @@ AROUND = (
     "freeze.made",
     "freeze.lifted",
 )
-VOTES = (
+APPROVAL_KINDS = (
     "question.approved", "question.rejected", "question.overdue", "question.expired", "question.vote_withdrawn",
     "question.vote_lapsed", "question.rung_reached", "debt.owed", "break_glass.used",
 )  # fmt: skip
-FOLDED = (
+HIDDEN_KINDS = (
     events.STEP_STARTED.name,
     events.ATTEMPT_INTENDED.name,
-    events.VERIFYING.name,
-    events.ALREADY.name,
-    events.STAGE_SEEN.name,
+    events.STEP_ACCEPTED.name,
+    events.STEP_ALREADY_SATISFIED.name,
+    events.STAGE_OBSERVED.name,
     events.REJECTED.name,
     events.EXPIRED.name,
 )
-ON_THE_WAY = (events.ATTEMPT_ENDED.name, events.SERVING.name)  # shown until the step is over
-OVER = (
+INTERIM_KINDS = (events.ATTEMPT_ENDED.name, events.STEP_OBSERVED.name)  # shown until the step ends
+STEP_END_KINDS = (
     events.STEP_SUCCEEDED.name,
     events.STEP_FAILED.name,
     events.STEP_CONTINUED.name,
     events.SKIPPED.name,
     events.ADOPTED.name,
-    events.HUMAN_DONE.name,
+    events.MANUAL_STEP_COMPLETED.name,
 )
-MARKS = {
+STATE_BY_KIND = {
     events.STEP_SUCCEEDED.name: ("succeeded", "step"),
-    events.HUMAN_DONE.name: ("succeeded", "step"),
+    events.MANUAL_STEP_COMPLETED.name: ("succeeded", "step"),
     events.ADOPTED.name: ("succeeded", "step"),
     events.STEP_FAILED.name: ("failed", "step"),
     events.STEP_CONTINUED.name: ("failed", "step"),
     events.SKIPPED.name: ("skipped", "step"),
-    events.SERVING.name: ("verifying", "step"),
+    events.STEP_OBSERVED.name: ("verifying", "step"),
     events.NEEDS_OPERATOR.name: ("needs_operator", "rollback"),
     events.SUCCEEDED.name: ("succeeded", "rollback"),
     events.FAILED.name: ("failed", "rollback"),
@@ -78,12 +78,12 @@ MARKS = {
 }
 
 
-STANDING = re.compile(r"(?:Done|Applied): (?!.*(?:Done|Applied): ).*")  # "Applied" in events of earlier versions
+EFFECT_SUMMARY_RE = re.compile(r"(?:Done|Applied): (?!.*(?:Done|Applied): ).*")  # older versions wrote "Applied"
 
 
 @dataclass(frozen=True)
-class Happening:
-    """One line; the names are those of `parts/_timeline_entry.html`."""
+class RunTimelineEntry:
+    """One timeline entry. The field names match `parts/_timeline_entry.html`."""
 
     id: str
     at: datetime
@@ -95,64 +95,75 @@ class Happening:
     note: str = ""
 
 
-def of_run(rollback: Rollback, plan: Mapping[str, Any]) -> list[Happening]:
-    """Return the newest lines about a run, newest first. One query."""
-    kinds = {said["position"]: said["kind"] for said in plan["steps"]}
-    newest = list(_events(rollback).order_by("-seq")[:READ])
-    over = {event.details.get("position") for event in newest if event.kind in OVER}
-    shown = [event for event in newest if not _is_folded(event, over)]
-    lines = [replace(line, text=in_versions(line.text, rollback)) for line in _lines(shown, kinds)]
-    return [line for line, newer in zip(lines, [None, *lines], strict=False) if not _says_the_same(line, newer)][:SHOWN]
+def list_run_entries(rollback: Rollback, plan: Mapping[str, Any]) -> list[RunTimelineEntry]:
+    """Return the run's most recent timeline entries, latest first. One query."""
+    step_kinds = {spec["position"]: spec["kind"] for spec in plan["steps"]}
+    latest_events = list(_query_events(rollback).order_by("-seq")[:MAX_EVENTS_READ])
+    finished_positions = {event.details.get("position") for event in latest_events if event.kind in STEP_END_KINDS}
+    visible_events = [event for event in latest_events if not _is_hidden(event, finished_positions)]
+    lines = [
+        replace(line, text=format_with_versions(line.text, rollback))
+        for line in _iter_entries(visible_events, step_kinds)
+    ]
+    return [line for line, newer in zip(lines, [None, *lines], strict=False) if not _is_duplicate(line, newer)][
+        :MAX_ENTRIES
+    ]
 
 
-def _says_the_same(line: Happening, newer: Happening | None) -> bool:
-    """Say whether a line only repeats the one above it, as looks at a provider do."""
+def _is_duplicate(line: RunTimelineEntry, newer: RunTimelineEntry | None) -> bool:
+    """Return True if an entry only repeats the one above it, as provider polls do."""
     return newer is not None and (line.actor, line.text, line.note) == (newer.actor, newer.text, newer.note)
 
 
-def _events(rollback: Rollback) -> Any:
-    """The run's own events, its votes, and what happened to the service meanwhile."""
-    own = Q(subject_kind="rollback", subject_id=str(rollback.pk)) & ~Q(kind__in=FOLDED)
-    votes = Q(kind__in=VOTES, subject_id=str(rollback.question_id))
-    around = Q(kind__in=AROUND)
-    return Event.objects.of_incident(rollback.incident_id).filter(own | votes | around, seq__isnull=False)
+def _query_events(rollback: Rollback) -> Any:
+    """Return the run's events, its approval events and concurrent events of the service."""
+    is_run_event = Q(subject_kind="rollback", subject_id=str(rollback.pk)) & ~Q(kind__in=HIDDEN_KINDS)
+    is_approval_event = Q(kind__in=APPROVAL_KINDS, subject_id=str(rollback.question_id))
+    is_context_event = Q(kind__in=CONTEXT_KINDS)
+    return Event.objects.for_incident(rollback.incident_id).filter(
+        is_run_event | is_approval_event | is_context_event, seq__isnull=False
+    )
 
 
-def _is_folded(event: Event, over: set[Any]) -> bool:
-    return event.kind in ON_THE_WAY and event.details.get("position") in over
+def _is_hidden(event: Event, finished_positions: set[Any]) -> bool:
+    return event.kind in INTERIM_KINDS and event.details.get("position") in finished_positions
 
 
-def _lines(shown: Iterable[Event], kinds: Mapping[int, str]) -> Iterable[Happening]:
-    """One line for each event; checks that passed one after the other share a line."""
-    passed: list[Event] = []
-    for event in shown:
-        if _is_check(event, kinds):
-            passed.append(event)
+def _iter_entries(visible_events: Iterable[Event], step_kinds: Mapping[int, str]) -> Iterable[RunTimelineEntry]:
+    """Yield an entry per event. Consecutive passed checks are merged into one."""
+    passed_checks: list[Event] = []
+    for event in visible_events:
+        if _is_passed_check(event, step_kinds):
+            passed_checks.append(event)
             continue
-        yield from _passed(passed)
-        passed = []
-        yield _line(event)
-    yield from _passed(passed)
+        yield from _merge_passed_checks(passed_checks)
+        passed_checks = []
+        yield _build_entry(event)
+    yield from _merge_passed_checks(passed_checks)
 
 
-def _is_check(event: Event, kinds: Mapping[int, str]) -> bool:
-    return event.kind == events.STEP_SUCCEEDED.name and kinds.get(event.details.get("position", 0)) == "check"
+def _is_passed_check(event: Event, step_kinds: Mapping[int, str]) -> bool:
+    return event.kind == events.STEP_SUCCEEDED.name and step_kinds.get(event.details.get("position", 0)) == "check"
 
 
-def _passed(checks: list[Event]) -> Iterable[Happening]:
+def _merge_passed_checks(checks: list[Event]) -> Iterable[RunTimelineEntry]:
     if len(checks) < 2:
-        yield from map(_line, checks)
+        yield from map(_build_entry, checks)
         return
-    newest, oldest = checks[0], checks[-1]
+    latest, oldest = checks[0], checks[-1]
     names = ", ".join(str(event.details["name"]) for event in reversed(checks))
-    text = f"Steps {oldest.details['position']} to {newest.details['position']} are done: {names}."
-    yield Happening(str(newest.seq), newest.occurred_at, text, state="succeeded", of="step")
+    text = f"Steps {oldest.details['position']} to {latest.details['position']} are done: {names}."
+    yield RunTimelineEntry(str(latest.seq), latest.occurred_at, text, state="succeeded", of="step")
 
 
-def _line(event: Event) -> Happening:
-    told = entry(event)
-    text = told.text.strip()
-    if event.kind == events.FAILED.name and (standing := STANDING.search(text)):  # why is in the step's own line
-        text = f"Run failed. {standing[0]}"
-    state, of = MARKS.get(event.kind, ("", ""))
-    return Happening(told.id, told.at, text, told.icon, state, of, told.actor, told.note)
+def _build_entry(event: Event) -> RunTimelineEntry:
+    base_entry = build_entry(event)
+    text = base_entry.text.strip()
+    if event.kind == events.FAILED.name and (
+        summary_match := EFFECT_SUMMARY_RE.search(text)
+    ):  # the step's entry has the cause
+        text = f"Run failed. {summary_match[0]}"
+    state, subject_kind = STATE_BY_KIND.get(event.kind, ("", ""))
+    return RunTimelineEntry(
+        base_entry.id, base_entry.at, text, base_entry.icon, state, subject_kind, base_entry.actor, base_entry.note
+    )

@@ -1,7 +1,7 @@
-"""Checks after a run that all is still well, in the stages that its plan names.
+"""Runs follow-up checks after a run, in the stages that its plan defines.
 
-A check that fails is told at once. What could not be read at the end of a stage counts as unknown, not as passed. Any
-worker may do it: `ask_due` is periodic work (see `apps.py`).
+A failure is reported immediately. A check that is unreadable at the end of a stage counts as unknown, not as passed.
+Any worker can run them: `run_due_checks` is a periodic task (see `apps.py`).
 """
 
 from __future__ import annotations
@@ -15,26 +15,26 @@ from uuid import UUID
 from django.core.exceptions import ObjectDoesNotExist
 from django.db import transaction
 
-from apps.playbooks.library import definition_of
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.playbooks.library import get_definition
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import checklists, events
 from apps.rollbacks.models import Rollback, Stage
-from apps.rollbacks.planning.approved_plan import PlannedStep, steps_of
+from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
 from apps.rollbacks.states import StageState
-from apps.rollbacks.transitions import move_stage
-from apps.rollbacks.verification import earlier_errors
-from apps.rollbacks.verification.measured_window import changed_at
-from apps.rollbacks.verification.provider_checks import examine, is_by_provider
-from apps.timeline.audit_log import SYSTEM, record
+from apps.rollbacks.transitions import transition_stage
+from apps.rollbacks.verification import error_baseline
+from apps.rollbacks.verification.measured_window import get_last_change_at
+from apps.rollbacks.verification.provider_checks import is_provider_check, run_provider_check
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.clock import database_now
 
-AT_ONCE = 20
+BATCH_SIZE = 20
 
 
-CLAIMED_FOR = timedelta(minutes=3)  # a worker that dies while it asks loses the stage to another one after that
+CLAIM_DURATION = timedelta(minutes=3)  # then another worker can take over
 
 
-TOLD = {
+EVENT_BY_STAGE_STATE = {
     StageState.PASSED: events.STAGE_PASSED,
     StageState.FAILED: events.STAGE_FAILED,
     StageState.UNKNOWN: events.STAGE_UNKNOWN,
@@ -42,184 +42,217 @@ TOLD = {
 }
 
 
-def open_stages(run: Rollback, planned: Sequence[Mapping[str, Any]]) -> None:
-    """Write down when the stages of a run that has just succeeded begin and end, and open what people tick in them."""
+def create_stages(run: Rollback, stage_specs: Sequence[Mapping[str, Any]]) -> None:
+    """Schedule the follow-up stages of a run that just succeeded, and open their checklists."""
     now = database_now()
-    for position, said in enumerate(planned, start=1):
-        begins_at = now + timedelta(minutes=said["from_minutes"])
+    for position, spec in enumerate(stage_specs, start=1):
+        begins_at = now + timedelta(minutes=spec["from_minutes"])
         Stage.objects.create(
-            organisation_id=run.organisation_id, rollback=run, position=position, title=said["title"],
-            checks=said["checks"], begins_at=begins_at, ends_at=now + timedelta(minutes=said["until_minutes"]),
+            organisation_id=run.organisation_id,
+            rollback=run,
+            position=position,
+            title=spec["title"],
+            checks=spec["checks"],
+            begins_at=begins_at,
+            ends_at=now + timedelta(minutes=spec["until_minutes"]),
             wake_at=begins_at,
-        )  # fmt: skip
-    for stage in definition_of(run.revision).verification:
+        )
+    for stage in get_definition(run.revision).verification:
         if stage.items:
             ends_at = now + timedelta(minutes=stage.until_minutes)
             items = [
-                {**item, "due_at": item["due_at"] or ends_at} for item in checklists.items_of(run, stage.items, now)
+                {**checklist_item, "due_at": checklist_item["due_at"] or ends_at}
+                for checklist_item in checklists.build_items(run, stage.items, now)
             ]
-            checklists.open_list(run, stage.title, items)
+            checklists.open_checklist(run, stage.title, items)
 
 
-def ask_due() -> int:
-    """Ask whatever is due in the stages of finished runs. Returns how many were asked. Safe to do twice at once."""
-    due = Stage.objects.filter(state__in=[StageState.WAITING, StageState.ASKING], wake_at__lte=database_now())
-    return sum(_ask(pk) for pk in list(due.order_by("wake_at").values_list("pk", flat=True)[:AT_ONCE]))
+def run_due_checks() -> int:
+    """Run the checks of all due stages and return the number of stages. Safe to run concurrently."""
+    due_stages = Stage.objects.filter(state__in=[StageState.WAITING, StageState.ASKING], wake_at__lte=database_now())
+    return sum(
+        _check_stage(stage_id)
+        for stage_id in list(due_stages.order_by("wake_at").values_list("pk", flat=True)[:BATCH_SIZE])
+    )
 
 
-def _ask(pk: UUID) -> bool:
-    stage = _claim(pk)
+def _check_stage(stage_id: UUID) -> bool:
+    stage = _claim_stage(stage_id)
     if stage is None:
         return False
     run = stage.rollback
-    since = changed_at(steps_of(run), run.steps.all())
-    looks = [] if run.is_followed else [_look(run, PlannedStep(said), since) for said in stage.checks]
-    _settle(stage, looks)
+    last_change_at = get_last_change_at(load_planned_steps(run), run.steps.all())
+    samples = (
+        [] if run.has_successor else [_sample_check(run, PlannedStep(spec), last_change_at) for spec in stage.checks]
+    )
+    _save_samples(stage, samples)
     return True
 
 
 @transaction.atomic
-def _claim(pk: UUID) -> Stage | None:
-    """Take a due stage for some minutes; None where another worker has it."""
+def _claim_stage(stage_id: UUID) -> Stage | None:
+    """Claim a due stage for `CLAIM_DURATION`. Return None if another worker has it."""
     now = database_now()
-    stage = Stage.objects.select_for_update(skip_locked=True, of=["self"]).filter(pk=pk, wake_at__lte=now).first()
+    stage = Stage.objects.select_for_update(skip_locked=True, of=["self"]).filter(pk=stage_id, wake_at__lte=now).first()
     if stage is None or stage.state not in {StageState.WAITING, StageState.ASKING}:
         return None
-    move_stage(stage, StageState.ASKING, wake_at=now + CLAIMED_FOR)
+    transition_stage(stage, StageState.ASKING, wake_at=now + CLAIM_DURATION)
     return Stage.objects.select_related(
         "rollback__environment", "rollback__incident", "rollback__service", "rollback__target", "rollback__plan"
-    ).get(pk=pk)  # fmt: skip
+    ).get(pk=stage_id)
 
 
-def _look(rollback: Rollback, planned: PlannedStep, since: datetime | None) -> Look:
-    """Ask once, outside any transaction, about the time after the run's newest change."""
-    said = planned.said
-    name, within = str(said["name"]), timedelta(seconds=said["gives_up_seconds"] - said.get("holds_seconds", 0))
-    if not is_by_provider(planned):
-        result = earlier_errors.look(rollback, said["check"])
-        return Look(name, result.ok, result.message, within)
+def _sample_check(rollback: Rollback, planned_step: PlannedStep, since: datetime | None) -> CheckSample:
+    """Run one check over the period since the run's last change. Call outside a transaction."""
+    spec = planned_step.spec
+    name, grace_period = str(spec["name"]), timedelta(seconds=spec["gives_up_seconds"] - spec.get("holds_seconds", 0))
+    if not is_provider_check(planned_step):
+        url_result = error_baseline.run_url_check(rollback, spec["check"])
+        return CheckSample(name, url_result.ok, url_result.message, grace_period)
     try:
-        told = examine(planned, planned.access_to_read(rollback), {}, since)
+        provider_result = run_provider_check(planned_step, planned_step.get_read_access(rollback), {}, since)
     except ObjectDoesNotExist:
-        return Look(name, None, "The connection that it is asked through is gone.", within)
-    except (SealBroken, KeysMissing) as broken:
-        return Look(name, None, str(broken), within)
-    return Look(name, told.holds, told.message, within)
+        return CheckSample(name, None, "The connection that it is asked through is gone.", grace_period)
+    except (DecryptionError, EncryptionKeysError) as error:
+        return CheckSample(name, None, str(error), grace_period)
+    return CheckSample(name, provider_result.holds, provider_result.message, grace_period)
 
 
 @transaction.atomic
-def _settle(claimed: Stage, looks: Sequence[Look]) -> None:
-    """Write what was seen, unless another worker has taken the stage over meanwhile."""
-    stage = Stage.objects.select_for_update(of=["self"]).get(pk=claimed.pk)
-    if stage.wake_at != claimed.wake_at or stage.state != StageState.ASKING:
+def _save_samples(claimed_stage: Stage, samples: Sequence[CheckSample]) -> None:
+    """Store the results, unless another worker has claimed the stage in the meantime."""
+    stage = Stage.objects.select_for_update(of=["self"]).get(pk=claimed_stage.pk)
+    if stage.wake_at != claimed_stage.wake_at or stage.state != StageState.ASKING:
         return
     now = database_now()
-    if not looks:
-        _end(claimed.rollback, stage, StageState.SUPERSEDED, "")
+    if not samples:
+        _finish_stage(claimed_stage.rollback, stage, StageState.SUPERSEDED, "")
         return
-    before = {name: Seen.of(row) for name, row in stage.seen.items()}
-    judged = judge(looks, before, now, stage.begins_at, stage.ends_at)
-    stage.seen = {name: seen.as_row() for name, seen in judged.seen.items()}
-    for name, seen in judged.seen.items():
-        if name not in before or before[name].mark != seen.mark:
-            _say(events.STAGE_SEEN, claimed.rollback, stage, name=name, message=seen.text, mark=seen.mark)
-    if judged.state == StageState.ASKING:
-        move_stage(stage, StageState.ASKING, wake_at=judged.again_at)
+    previous = {name: CheckStatus.from_row(row) for name, row in stage.seen.items()}
+    evaluation = evaluate_stage(samples, previous, now, stage.begins_at, stage.ends_at)
+    stage.seen = {name: status.as_row() for name, status in evaluation.statuses.items()}
+    for name, status in evaluation.statuses.items():
+        if name not in previous or previous[name].mark != status.mark:
+            _record_stage_event(
+                events.STAGE_OBSERVED, claimed_stage.rollback, stage, name=name, message=status.text, mark=status.mark
+            )
+    if evaluation.state == StageState.ASKING:
+        transition_stage(stage, StageState.ASKING, wake_at=evaluation.next_check_at)
     else:
-        _end(claimed.rollback, stage, judged.state, judged.message)
+        _finish_stage(claimed_stage.rollback, stage, evaluation.state, evaluation.message)
 
 
-def _end(run: Rollback, stage: Stage, state: str, message: str) -> None:
-    move_stage(stage, state, message=message)
-    _say(TOLD[StageState(state)], run, stage, message=message)
+def _finish_stage(run: Rollback, stage: Stage, state: str, message: str) -> None:
+    transition_stage(stage, state, message=message)
+    _record_stage_event(EVENT_BY_STAGE_STATE[StageState(state)], run, stage, message=message)
 
 
-def _say(what: Any, run: Rollback, stage: Stage, **more: Any) -> None:
-    record(what, run, by=SYSTEM, incident=run.incident_id, title=run.question.title, stage=stage.title, **more)
+def _record_stage_event(event_kind: Any, run: Rollback, stage: Stage, **details: Any) -> None:
+    record_event(
+        event_kind, run, by=SYSTEM, incident=run.incident_id, title=run.question.title, stage=stage.title, **details
+    )
 
 
-LOOKS = 20  # spread over a stage
+POLLS_PER_STAGE = 20  # evenly spaced
 
 
-SOONEST, LATEST = timedelta(seconds=15), timedelta(minutes=10)
+MIN_POLL_INTERVAL, MAX_POLL_INTERVAL = timedelta(seconds=15), timedelta(minutes=10)
 
 
-IN_DOUBT = timedelta(seconds=10)  # until the next look while something does not hold, or cannot be read
+RECHECK_INTERVAL = timedelta(seconds=10)  # while a check is failing or unreadable
 
 
-MARKS = {True: "passed", False: "failed", None: "unknown"}
+CHECK_MARKS = {True: "passed", False: "failed", None: "unknown"}
 
 
 @dataclass(frozen=True)
-class Look:
-    """What one check said just now; None: its source could not be read. `within` is for how long it may not hold."""
+class CheckSample:
+    """One result of a check. `passed` is None if its source was unreadable. It may fail for `grace_period`."""
 
     name: str
-    holds: bool | None
+    passed: bool | None
     text: str
-    within: timedelta
+    grace_period: timedelta
 
 
 @dataclass(frozen=True)
-class Seen:
-    """The newest word of one check, and since when it has not held."""
+class CheckStatus:
+    """The latest result of a check, and since when it has been failing."""
 
     mark: str
     text: str
-    at: datetime
-    not_since: datetime | None = None
+    checked_at: datetime
+    failing_since: datetime | None = None
 
     @classmethod
-    def of(cls, row: Mapping[str, Any]) -> Seen:
-        """Read it from the stage's row."""
-        since = row["not_since"]
-        at = datetime.fromisoformat(row["at"])
-        return cls(row["mark"], row["text"], at, datetime.fromisoformat(since) if since else None)
+    def from_row(cls, row: Mapping[str, Any]) -> CheckStatus:
+        """Deserialize an entry of `Stage.seen`."""
+        failing_since = row["not_since"]
+        checked_at = datetime.fromisoformat(row["at"])
+        return cls(
+            row["mark"], row["text"], checked_at, datetime.fromisoformat(failing_since) if failing_since else None
+        )
 
     def as_row(self) -> dict[str, Any]:
-        """Return it as the stage's row keeps it."""
-        since = self.not_since.isoformat() if self.not_since else None
-        return {"mark": self.mark, "text": self.text, "at": self.at.isoformat(), "not_since": since}
+        """Serialize as an entry of `Stage.seen`."""
+        failing_since = self.failing_since.isoformat() if self.failing_since else None
+        return {"mark": self.mark, "text": self.text, "at": self.checked_at.isoformat(), "not_since": failing_since}
 
 
 @dataclass(frozen=True)
-class Judged:
-    """What has become of a stage by these looks; `again_at` is when to look again while it lasts."""
+class StageEvaluation:
+    """A stage's state after a round of checks. `next_check_at` is set while the stage continues."""
 
     state: str
-    seen: Mapping[str, Seen]
+    statuses: Mapping[str, CheckStatus]
     message: str = ""
-    again_at: datetime | None = None
+    next_check_at: datetime | None = None
 
 
-def judge(
-    looks: Sequence[Look], before: Mapping[str, Seen], now: datetime, begins_at: datetime, ends_at: datetime
-) -> Judged:
-    """Return how the stage stands: failed as soon as a check has not held for its time, passed only if all hold at
-    its end, and unknown where one of them cannot be read then.
+def evaluate_stage(
+    samples: Sequence[CheckSample],
+    previous: Mapping[str, CheckStatus],
+    now: datetime,
+    begins_at: datetime,
+    ends_at: datetime,
+) -> StageEvaluation:
+    """Return the stage's state after these samples.
+
+    It fails as soon as a check has failed for its whole grace period. It passes only if all checks pass at its end, and
+    is unknown if one is unreadable then.
     """
-    seen = {look.name: _seen(look, before.get(look.name), now) for look in looks}
-    gone = [look for look in looks if (since := seen[look.name].not_since) and now - since >= look.within]
-    if gone:
-        return Judged(StageState.FAILED, seen, _words(gone))
-    failing = [look for look in looks if look.holds is False]
+    statuses = {sample.name: _update_status(sample, previous.get(sample.name), now) for sample in samples}
+    timed_out = [
+        sample
+        for sample in samples
+        if (failing_since := statuses[sample.name].failing_since) and now - failing_since >= sample.grace_period
+    ]
+    if timed_out:
+        return StageEvaluation(StageState.FAILED, statuses, _format_samples(timed_out))
+    failing = [sample for sample in samples if sample.passed is False]
     if failing or now < ends_at:
-        all_hold = all(look.holds for look in looks)
-        every = min(max((ends_at - begins_at) / LOOKS, SOONEST), LATEST) if all_hold else IN_DOUBT
-        again_at = now + every
-        return Judged(StageState.ASKING, seen, again_at=again_at if failing else min(again_at, ends_at))
-    unread = [look for look in looks if look.holds is None]
-    if unread:
-        return Judged(StageState.UNKNOWN, seen, _words(unread))
-    return Judged(StageState.PASSED, seen)
+        all_passing = all(sample.passed for sample in samples)
+        interval = (
+            min(max((ends_at - begins_at) / POLLS_PER_STAGE, MIN_POLL_INTERVAL), MAX_POLL_INTERVAL)
+            if all_passing
+            else RECHECK_INTERVAL
+        )
+        next_check_at = now + interval
+        return StageEvaluation(
+            StageState.ASKING, statuses, next_check_at=next_check_at if failing else min(next_check_at, ends_at)
+        )
+    unreadable = [sample for sample in samples if sample.passed is None]
+    if unreadable:
+        return StageEvaluation(StageState.UNKNOWN, statuses, _format_samples(unreadable))
+    return StageEvaluation(StageState.PASSED, statuses)
 
 
-def _seen(look: Look, before: Seen | None, now: datetime) -> Seen:
-    """What cannot be read neither ends nor begins the time in which a check does not hold."""
-    earlier = before.not_since if before else None
-    since = {True: None, None: earlier, False: earlier or now}[look.holds]
-    return Seen(MARKS[look.holds], look.text, now, since)
+def _update_status(sample: CheckSample, previous: CheckStatus | None, now: datetime) -> CheckStatus:
+    """An unreadable result neither starts nor ends a failing period."""
+    previous_failing_since = previous.failing_since if previous else None
+    failing_since = {True: None, None: previous_failing_since, False: previous_failing_since or now}[sample.passed]
+    return CheckStatus(CHECK_MARKS[sample.passed], sample.text, now, failing_since)
 
 
-def _words(looks: Sequence[Look]) -> str:
-    return " ".join(f"{look.name}: {look.text}" for look in looks)
+def _format_samples(samples: Sequence[CheckSample]) -> str:
+    return " ".join(f"{sample.name}: {sample.text}" for sample in samples)

@@ -1,7 +1,7 @@
-"""Measures for how long a check has held without a break, how long it still must, and when that is out of reach. Pure.
+"""Tracks how long a check has passed continuously, and whether it can still reach its hold time. Pure functions.
 
-A look that fails begins the count anew. While the source cannot be read nothing counts; while nobody looked (a pause,
-a freeze, no worker) neither the count nor the step's own time goes on.
+A failed poll resets the count. Time does not count while the source is unreadable. While no polling happens (a pause, a
+freeze, no worker), both the count and the step's timeout are suspended.
 """
 
 from __future__ import annotations
@@ -11,83 +11,85 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-LOOKS = 30  # spread over the time that it must hold
+POLLS_PER_HOLD = 30  # evenly spaced over the hold time
 
 
-SHORTEST_SECONDS, LONGEST_SECONDS = 2.0, 30.0
+MIN_POLL_SECONDS, MAX_POLL_SECONDS = 2.0, 30.0
 
 
-LATE_SECONDS = 60.0  # a look so much later than it was due: nobody was looking
+MAX_POLL_DELAY_SECONDS = 60.0  # a later poll means that polling had stopped
 
 
 @dataclass(frozen=True)
-class Holding:
-    """How a check stands that must hold for `needed` in a row. `lost` is the time in which nobody looked."""
+class HoldProgress:
+    """The progress of a check that must pass continuously for `required`. `unobserved` is time without polling."""
 
-    needed: timedelta
-    looked_at: datetime
-    since: datetime | None = None
-    lost: timedelta = timedelta()
-
-    @property
-    def held(self) -> timedelta:
-        """How long it has been seen to hold without a break."""
-        return self.looked_at - self.since if self.since else timedelta()
+    required: timedelta
+    polled_at: datetime
+    passing_since: datetime | None = None
+    unobserved: timedelta = timedelta()
 
     @property
-    def is_over(self) -> bool:
-        """Whether it has held for long enough."""
-        return self.since is not None and self.held >= self.needed
+    def passed_for(self) -> timedelta:
+        """How long the check has passed without interruption."""
+        return self.polled_at - self.passing_since if self.passing_since else timedelta()
 
     @property
-    def done_at(self) -> datetime | None:
-        """When it will have held for long enough, if it goes on."""
-        return self.since + self.needed if self.since else None
+    def is_complete(self) -> bool:
+        """Whether the check has passed for the required time."""
+        return self.passing_since is not None and self.passed_for >= self.required
 
     @property
-    def again_seconds(self) -> float:
-        """After how many seconds to look again: spread over the whole, the last look at its very end."""
-        every = min(max(self.needed.total_seconds() / LOOKS, SHORTEST_SECONDS), LONGEST_SECONDS)
-        left = (self.needed - self.held).total_seconds()
-        return max(0.05, min(every, left)) if self.since else every
+    def completes_at(self) -> datetime | None:
+        """When the hold time will be reached if the check keeps passing."""
+        return self.passing_since + self.required if self.passing_since else None
 
-    def cannot_be_reached(self, started_at: datetime, gives_up: timedelta) -> bool:
-        """Say whether the step's time ends before it could have held for long enough."""
-        slack = timedelta(seconds=self.again_seconds)
-        return (self.done_at or self.looked_at + self.needed) > started_at + gives_up + self.lost + slack
+    @property
+    def next_poll_seconds(self) -> float:
+        """The delay until the next poll. Polls are evenly spaced, with the last at the end of the hold time."""
+        interval = min(max(self.required.total_seconds() / POLLS_PER_HOLD, MIN_POLL_SECONDS), MAX_POLL_SECONDS)
+        seconds_left = (self.required - self.passed_for).total_seconds()
+        return max(0.05, min(interval, seconds_left)) if self.passing_since else interval
+
+    def will_time_out(self, started_at: datetime, timeout: timedelta) -> bool:
+        """Return True if the step will time out before the hold time can be reached."""
+        slack = timedelta(seconds=self.next_poll_seconds)
+        return (self.completes_at or self.polled_at + self.required) > started_at + timeout + self.unobserved + slack
 
     def as_row(self) -> dict[str, Any]:
-        """Return it as the step's row keeps it."""
+        """Serialize for `Step.holding`."""
         return {
-            "needed_seconds": self.needed.total_seconds(),
-            "looked_at": self.looked_at.isoformat(),
-            "since": self.since.isoformat() if self.since else None,
-            "lost_seconds": self.lost.total_seconds(),
+            "needed_seconds": self.required.total_seconds(),
+            "looked_at": self.polled_at.isoformat(),
+            "since": self.passing_since.isoformat() if self.passing_since else None,
+            "lost_seconds": self.unobserved.total_seconds(),
         }
 
 
-def read(row: Mapping[str, Any] | None) -> Holding | None:
-    """Return what a step's row keeps, or None where nobody has looked yet."""
-    if not row:
+def parse_progress(stored: Mapping[str, Any] | None) -> HoldProgress | None:
+    """Deserialize `Step.holding`. Return None before the first poll."""
+    if not stored:
         return None
-    return Holding(
-        timedelta(seconds=row["needed_seconds"]),
-        datetime.fromisoformat(row["looked_at"]),
-        datetime.fromisoformat(row["since"]) if row["since"] else None,
-        timedelta(seconds=row["lost_seconds"]),
+    return HoldProgress(
+        timedelta(seconds=stored["needed_seconds"]),
+        datetime.fromisoformat(stored["looked_at"]),
+        datetime.fromisoformat(stored["since"]) if stored["since"] else None,
+        timedelta(seconds=stored["lost_seconds"]),
     )
 
 
-def look(before: Holding | None, holds: bool | None, now: datetime, needed: timedelta) -> Holding:
-    """Return how it stands after one more look; None is a source that could not be read."""
-    if before is None:
-        return Holding(needed, now, now if holds else None)
-    passed = now - before.looked_at
-    in_time = 0 <= passed.total_seconds() <= LATE_SECONDS + before.again_seconds  # less: the clock was set back
-    unseen = timedelta() if in_time else passed
-    after = replace(before, looked_at=now, lost=before.lost + unseen)
-    if holds is False:
-        return replace(after, since=None)
-    if before.since is None:
-        return replace(after, since=now if holds else None)
-    return replace(after, since=before.since + (passed if holds is None else unseen))
+def apply_poll(previous: HoldProgress | None, passing: bool | None, now: datetime, required: timedelta) -> HoldProgress:
+    """Return the progress after one more poll. `passing` is None if the source was unreadable."""
+    if previous is None:
+        return HoldProgress(required, now, now if passing else None)
+    elapsed = now - previous.polled_at
+    on_schedule = (
+        0 <= elapsed.total_seconds() <= MAX_POLL_DELAY_SECONDS + previous.next_poll_seconds
+    )  # negative if the clock was set back
+    gap = timedelta() if on_schedule else elapsed
+    updated = replace(previous, polled_at=now, unobserved=previous.unobserved + gap)
+    if passing is False:
+        return replace(updated, passing_since=None)
+    if previous.passing_since is None:
+        return replace(updated, passing_since=now if passing else None)
+    return replace(updated, passing_since=previous.passing_since + (elapsed if passing is None else gap))

@@ -1,7 +1,7 @@
-"""Keeps what was before a change out of every number that shall prove it, whatever window the playbook names.
+"""Restricts metric checks to data from after the change, whatever window the playbook specifies.
 
-A share or a time is read over the shorter window that has passed since; a count needs the whole one, for a shorter one
-would always look better. Until there is enough, nothing is known.
+A rate or latency is read over the shorter window that has elapsed since. A count needs the full window, because a
+shorter one would always look better. Until there is enough data, the result is unknown.
 """
 
 from __future__ import annotations
@@ -13,59 +13,67 @@ from datetime import datetime, timedelta
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.states import StepState
-from rollback_portal.sdk.check_support import unreadable
-from rollback_portal.sdk.contract import Access, Call, CheckResult
+from rollback_portal.sdk.check_support import unknown_result
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
 
-NEWEST = "points"  # the unit of what is told of the newest build within the window, however long that takes to come
-SLACK = timedelta(seconds=2)
-
-
-def changed_at(planned: Mapping[int, PlannedStep], steps: Iterable[Step]) -> datetime | None:
-    """Return when the newest change of a run was seen to have taken effect; None where it has changed nothing."""
-    done = [step for step in steps if step.finished_at and step.state != StepState.SKIPPED]
-    by_itself = [step.finished_at for step in done if planned[step.position].changes_through]
-    by_hand = [step.finished_at for step in done if step.kind == "human"]
-    return max(filter(None, by_itself or by_hand), default=None)
+LATEST_BUILD_UNIT = "points"  # scores of the latest build in the window, however late it arrives
+CLOCK_TOLERANCE = timedelta(seconds=2)
 
 
-def measures(planned: PlannedStep) -> bool:
-    """Say whether a provider's check tells a number over a window."""
-    return "window_minutes" in planned.question.parameters
+def get_last_change_at(planned_steps: Mapping[int, PlannedStep], steps: Iterable[Step]) -> datetime | None:
+    """Return when the run's last change was verified, or None if it has changed nothing."""
+    finished_steps = [step for step in steps if step.finished_at and step.state != StepState.SKIPPED]
+    automated_times = [
+        step.finished_at for step in finished_steps if planned_steps[step.position].mutating_connection_id
+    ]
+    manual_times = [step.finished_at for step in finished_steps if step.kind == "human"]
+    return max(filter(None, automated_times or manual_times), default=None)
 
 
-def tells_from(planned: PlannedStep, since: datetime) -> datetime:
-    """Return from when on the number can be told at all; the time of a check begins only then."""
-    return since + timedelta(minutes=_least(planned) + 1)
+def is_windowed(planned_step: PlannedStep) -> bool:
+    """Return True if the provider check measures a metric over a time window."""
+    return "window_minutes" in planned_step.check_call.parameters
 
 
-def examine_since(planned: PlannedStep, access: Access, since: datetime, now: datetime) -> CheckResult:
-    """Ask a measuring check over the part of its window that lies after `since`; never raises."""
-    passed = math.floor((now - since).total_seconds() / 60)
-    window = min(float(planned.question.parameters["window_minutes"]), float(passed))
+def get_first_reading_at(planned_step: PlannedStep, since: datetime) -> datetime:
+    """Return when the metric first becomes available. The check's timeout starts only then."""
+    return since + timedelta(minutes=_get_min_window(planned_step) + 1)
+
+
+def examine_since(planned_step: PlannedStep, access: ConnectionConfig, since: datetime, now: datetime) -> CheckResult:
+    """Run a metric check over the part of its window that is after `since`. Never raises."""
+    elapsed_minutes = math.floor((now - since).total_seconds() / 60)
+    window_minutes = min(float(planned_step.check_call.parameters["window_minutes"]), float(elapsed_minutes))
     for _ in range(2):
-        if window < _least(planned):
+        if window_minutes < _get_min_window(planned_step):
             break
-        told = _ask(planned, access, window)
-        before = _minutes_before(told, window, since, now) if planned.said["check"]["unit"] != NEWEST else 0.0
-        if told.value is None or before <= 0:
-            return told
-        window -= math.ceil(before)
-    return unreadable(f"Only what is measured after the change at {since:%H:%M} UTC counts. That is not enough yet.")
+        check_result = _query_window(planned_step, access, window_minutes)
+        overlap_minutes = (
+            _get_overlap_minutes(check_result, window_minutes, since, now)
+            if planned_step.spec["check"]["unit"] != LATEST_BUILD_UNIT
+            else 0.0
+        )
+        if check_result.value is None or overlap_minutes <= 0:
+            return check_result
+        window_minutes -= math.ceil(overlap_minutes)
+    return unknown_result(
+        f"Only what is measured after the change at {since:%H:%M} UTC counts. That is not enough yet."
+    )
 
 
-def _least(planned: PlannedStep) -> float:
-    declared = planned.provider.declared_check(planned.question.action)
-    return declared.least_minutes(float(planned.question.parameters["window_minutes"]))
+def _get_min_window(planned_step: PlannedStep) -> float:
+    declaration = planned_step.provider.declared_check(planned_step.check_call.action)
+    return declaration.get_min_window_minutes(float(planned_step.check_call.parameters["window_minutes"]))
 
 
-def _ask(planned: PlannedStep, access: Access, window: float) -> CheckResult:
-    question = planned.question
-    whole = window == question.parameters["window_minutes"]
-    parameters = question.parameters if whole else {**question.parameters, "window_minutes": window}
-    return planned.provider.examine(access, Call(question.action, parameters))
+def _query_window(planned_step: PlannedStep, access: ConnectionConfig, window_minutes: float) -> CheckResult:
+    call = planned_step.check_call
+    is_full_window = window_minutes == call.parameters["window_minutes"]
+    parameters = call.parameters if is_full_window else {**call.parameters, "window_minutes": window_minutes}
+    return planned_step.provider.examine(access, ActionCall(call.action, parameters))
 
 
-def _minutes_before(told: CheckResult, window: float, since: datetime, now: datetime) -> float:
-    """Return how far the number reaches back before the change: sources round, and lag behind."""
-    real = timedelta(seconds=told.window_seconds or window * 60)
-    return (since - SLACK - ((told.as_of or now) - real)).total_seconds() / 60
+def _get_overlap_minutes(check_result: CheckResult, window_minutes: float, since: datetime, now: datetime) -> float:
+    """Return how far the measurement extends to before the change, since sources round and lag."""
+    actual_window = timedelta(seconds=check_result.window_seconds or window_minutes * 60)
+    return (since - CLOCK_TOLERANCE - ((check_result.as_of or now) - actual_window)).total_seconds() / 60

@@ -1,4 +1,4 @@
-"""Asks a provider whether a check of the approved plan holds now."""
+"""Runs the checks of an approved plan that a provider evaluates."""
 
 from __future__ import annotations
 
@@ -10,39 +10,47 @@ from django.utils import timezone
 
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import measured_window, row_counts
-from rollback_portal.sdk.contract import Access, CheckResult, Proof, Verification
+from rollback_portal.sdk.contract import CheckResult, ConnectionConfig, Verification, VerificationStatus
 
-EXAMINE_AGAIN_SECONDS = 5.0
-LONGEST_EXAMINE_AGAIN_SECONDS = 30.0
-LOOKS_A_WINDOW = 30  # a figure over five minutes hardly moves in a second, and sources limit how often they are asked
-
-
-def is_by_provider(planned: PlannedStep) -> bool:
-    """Say whether a step of the plan is a check that a provider answers."""
-    return planned.kind == "check" and bool(planned.said.get("provider"))
+MIN_POLL_SECONDS = 5.0
+MAX_POLL_SECONDS = 30.0
+POLLS_PER_WINDOW = 30  # a five-minute metric changes slowly, and sources have rate limits
 
 
-def examine(
-    planned: PlannedStep, access: Access, before: Mapping[str, Any], since: datetime | None = None
+def is_provider_check(planned_step: PlannedStep) -> bool:
+    return planned_step.kind == "check" and bool(planned_step.spec.get("provider"))
+
+
+def run_provider_check(
+    planned_step: PlannedStep, access: ConnectionConfig, before: Mapping[str, Any], since: datetime | None = None
 ) -> CheckResult:
-    """Ask once; never raises. Counts are compared with those in `before`, and of measurements only what was after
-    `since` counts, when the run's newest change took effect. Call it outside any transaction.
+    """Run the check once. Never raises. Call outside a transaction.
+
+    Row counts are compared with `baseline`. Metrics use only data after `since`, the time of the run's last change.
     """
-    if since and measured_window.measures(planned):
-        return measured_window.examine_since(planned, access, since, timezone.now())
-    told = planned.provider.examine(access, planned.question)
-    return row_counts.compare(told, before, planned.question.parameters) if planned.counts else told
+    if since and measured_window.is_windowed(planned_step):
+        return measured_window.examine_since(planned_step, access, since, timezone.now())
+    check_result = planned_step.provider.examine(access, planned_step.check_call)
+    return (
+        row_counts.compare(check_result, before, planned_step.check_call.parameters)
+        if planned_step.compares_row_counts
+        else check_result
+    )
 
 
-def as_proof(result: CheckResult) -> Verification:
-    """Return what a check found as a proof. What cannot be read is not known, which is no failure yet."""
-    proofs = {True: Proof.SATISFIED, None: Proof.NOT_YET, False: Proof.VIOLATED}
-    return Verification(proofs[result.holds], result.message, result.readings, result.counts)
+def to_verification(check_result: CheckResult) -> Verification:
+    """Convert a check result to a verification. An unreadable result is pending, not failed."""
+    statuses = {
+        True: VerificationStatus.SATISFIED,
+        None: VerificationStatus.NOT_YET,
+        False: VerificationStatus.VIOLATED,
+    }
+    return Verification(statuses[check_result.holds], check_result.message, check_result.readings, check_result.counts)
 
 
-def again_seconds(planned: PlannedStep) -> float:
-    """Return after how many seconds it is worth asking again."""
-    window = planned.said["check"]["parameters"].get("window_minutes")
-    if not isinstance(window, int | float):
-        return EXAMINE_AGAIN_SECONDS
-    return min(max(window * 60 / LOOKS_A_WINDOW, EXAMINE_AGAIN_SECONDS), LONGEST_EXAMINE_AGAIN_SECONDS)
+def get_poll_seconds(planned_step: PlannedStep) -> float:
+    """Return the poll interval, scaled to the check's window."""
+    window_minutes = planned_step.spec["check"]["parameters"].get("window_minutes")
+    if not isinstance(window_minutes, int | float):
+        return MIN_POLL_SECONDS
+    return min(max(window_minutes * 60 / POLLS_PER_WINDOW, MIN_POLL_SECONDS), MAX_POLL_SECONDS)

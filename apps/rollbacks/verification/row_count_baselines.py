@@ -1,7 +1,7 @@
-"""Knows how many rows there were before a release: from the database's own history, or counted from time to time.
+"""Provides row counts from before a release, using the database's history or periodic counts.
 
-What is counted is what the published playbooks compare. Between two counts the database rests at least twenty times as
-long as the last one took.
+It counts what the published playbooks compare. The interval between two counts is at least twenty times the duration of
+the last one.
 
 Claim (a short transaction) → count (no transaction) → store.
 """
@@ -16,124 +16,143 @@ from typing import Any
 from django.db import connection, transaction
 
 from apps.deployments.models import EnvironmentConnection
-from apps.playbooks.definition.placeholders import names_in_value
+from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import Check, CheckStep
-from apps.playbooks.library import published_in
+from apps.playbooks.library import list_published
 from apps.providers import registry
 from apps.providers.connections import credentials
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback, RowCount
-from apps.rollbacks.planning.approved_plan import PlannedStep, request_digest
+from apps.rollbacks.planning.approved_plan import PlannedStep, hash_request
 from apps.timeline.clock import database_now
-from rollback_portal.sdk.capabilities.backups import History
-from rollback_portal.sdk.check_support import unreadable
-from rollback_portal.sdk.contract import Access, Call, CheckResult
-from rollback_portal.sdk.declarations import COMPARING
+from rollback_portal.sdk.capabilities.backups import SupportsHistoricalCounts
+from rollback_portal.sdk.check_support import unknown_result
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
+from rollback_portal.sdk.declarations import ROW_COUNT_PARAMETERS
 
-EVERY = timedelta(minutes=15)
-RESTS_TIMES = 20  # as long as the last count took
-MIGRATES_WITHIN = timedelta(minutes=5)  # so long before a release goes live its migrations may have run
-LIMITS = frozenset(parameter.name for parameter in COMPARING)
+COUNT_INTERVAL = timedelta(minutes=15)
+COOLDOWN_FACTOR = 20  # times the last count's duration
+MIGRATION_LEAD_TIME = timedelta(minutes=5)  # migrations may run this long before a release is live
+THRESHOLD_PARAMETERS = frozenset(parameter.name for parameter in ROW_COUNT_PARAMETERS)
 
 
 @dataclass(frozen=True)
-class Counted:
-    """What stood in the database at a time before a release."""
+class ReleaseBaseline:
+    """The row counts at a point in time before a release."""
 
     counts: Mapping[str, int]
     at: str
     release: str
 
 
-def before_release(run: Rollback, planned: PlannedStep, access: Access) -> Counted | None:
-    """Return what was there before the release that the run takes back; None where nobody knows.
+def get_release_baseline(run: Rollback, planned_step: PlannedStep, access: ConnectionConfig) -> ReleaseBaseline | None:
+    """Return the row counts from before the release being rolled back, or None if they are unknown.
 
-    A database that keeps its history is asked; else it is the newest of our own counts. Call it in no transaction.
+    Uses the database's history if it has one, otherwise the latest stored count. Call outside a transaction.
     """
     release = run.previous
     if release is None:
         return None
-    if isinstance(planned.provider, History):
-        at = release.deployed_at - MIGRATES_WITHIN
-        told = planned.provider.counted_at(access, planned.question, at)
-        if told and told.counts:
-            return Counted(told.counts, at.isoformat(timespec="seconds"), release.version)
-    question = _question(planned.said["connection"]["id"], planned.question)
-    rows = RowCount.objects.filter(environment_id=run.environment_id, question=question, counts__isnull=False)
-    found = rows.filter(counted_at__lt=release.deployed_at).order_by("-counted_at").first()
-    if found is None or found.counts is None:
+    if isinstance(planned_step.provider, SupportsHistoricalCounts):
+        baseline_at = release.deployed_at - MIGRATION_LEAD_TIME
+        check_result = planned_step.provider.counted_at(access, planned_step.check_call, baseline_at)
+        if check_result and check_result.counts:
+            return ReleaseBaseline(check_result.counts, baseline_at.isoformat(timespec="seconds"), release.version)
+    query_key = _build_query_key(planned_step.spec["connection"]["id"], planned_step.check_call)
+    row_counts = RowCount.objects.filter(environment_id=run.environment_id, question=query_key, counts__isnull=False)
+    latest_count = row_counts.filter(counted_at__lt=release.deployed_at).order_by("-counted_at").first()
+    if latest_count is None or latest_count.counts is None:
         return None
-    return Counted(found.counts, found.counted_at.isoformat(timespec="seconds"), release.version)
+    return ReleaseBaseline(latest_count.counts, latest_count.counted_at.isoformat(timespec="seconds"), release.version)
 
 
-def count_due() -> int:
-    """Count what is due in every production environment; return how many counts were tried."""
-    due = [claimed for use, calls in _compared() for call in calls if (claimed := _claim(use, call))]
-    for row, used, call in due:
-        _count(row, used, call)
-    return len(due)
+def run_due_counts() -> int:
+    """Run the counts that are due in all production environments, and return how many were attempted."""
+    claims = [
+        claim for binding, calls in _iter_count_targets() for call in calls if (claim := _claim_count(binding, call))
+    ]
+    for row, db_connection, call in claims:
+        _count_and_store(row, db_connection, call)
+    return len(claims)
 
 
-def _compared() -> Iterator[tuple[EnvironmentConnection, list[Call]]]:
-    """Yield the connections of production that can count, each with what the playbooks compare through it."""
-    counting = {one.slug: {check.name for check in one.checks if check.counts} for one in registry.providers()}
-    able = [slug for slug, names in counting.items() if names]
-    uses = EnvironmentConnection.objects.filter(connection__provider__in=able)
-    asked: dict[Any, list[Check]] = {}
-    for use in uses.select_related("environment", "connection"):
-        if not use.environment.is_production:
+def _iter_count_targets() -> Iterator[tuple[EnvironmentConnection, list[ActionCall]]]:
+    """Yield each production connection that can count rows, with the calls that playbooks make through it."""
+    count_checks_by_provider = {
+        provider.slug: {check.name for check in provider.checks if check.counts}
+        for provider in registry.list_providers()
+    }
+    counting_providers = [slug for slug, names in count_checks_by_provider.items() if names]
+    bindings = EnvironmentConnection.objects.filter(connection__provider__in=counting_providers)
+    checks_by_organisation: dict[Any, list[Check]] = {}
+    for binding in bindings.select_related("environment", "connection"):
+        if not binding.environment.is_production:
             continue
-        organisation = use.organisation_id
-        if organisation not in asked:
-            asked[organisation] = list(_checks(organisation))
-        names = counting[use.connection.provider]
-        yield use, _calls(one for one in asked[organisation] if one.role == use.role and one.name in names)
+        organisation_id = binding.organisation_id
+        if organisation_id not in checks_by_organisation:
+            checks_by_organisation[organisation_id] = list(_iter_provider_checks(organisation_id))
+        names = count_checks_by_provider[binding.connection.provider]
+        yield (
+            binding,
+            _build_unique_calls(
+                playbook_check
+                for playbook_check in checks_by_organisation[organisation_id]
+                if playbook_check.role == binding.role and playbook_check.name in names
+            ),
+        )
 
 
-def _checks(organisation_id: Any) -> Iterator[Check]:
-    for one in published_in(organisation_id):
-        yield from (step.check for step in one.definition.steps if isinstance(step, CheckStep) and step.check.use)
+def _iter_provider_checks(organisation_id: Any) -> Iterator[Check]:
+    for playbook in list_published(organisation_id):
+        yield from (step.check for step in playbook.definition.steps if isinstance(step, CheckStep) and step.check.use)
 
 
-def _calls(checks: Iterable[Check]) -> list[Call]:
-    """Return each question once. One with placeholders can be asked only in a run."""
-    asked = [Call(one.name, dict(one.parameters)) for one in checks if not list(names_in_value(one.parameters))]
-    return list({_question("", call): call for call in asked}.values())
+def _build_unique_calls(checks: Iterable[Check]) -> list[ActionCall]:
+    """Return each distinct call once. Checks with placeholders are skipped, as they need a run's values."""
+    calls = [
+        ActionCall(check.name, dict(check.parameters))
+        for check in checks
+        if not list(iter_nested_names(check.parameters))
+    ]
+    return list({_build_query_key("", call): call for call in calls}.values())
 
 
-def _question(connection_id: str, call: Call) -> str:
-    """Return the same text for the same question to the same database, whatever its limits are."""
-    plain = {name: value for name, value in call.parameters.items() if name not in LIMITS}
-    return f"{connection_id}:{request_digest(Call(call.action, plain))}"
+def _build_query_key(connection_id: str, call: ActionCall) -> str:
+    """Return a key that identifies a query on a database, ignoring its thresholds."""
+    query_parameters = {name: value for name, value in call.parameters.items() if name not in THRESHOLD_PARAMETERS}
+    return f"{connection_id}:{hash_request(ActionCall(call.action, query_parameters))}"
 
 
-def _claim(use: EnvironmentConnection, call: Call) -> tuple[RowCount, Connection, Call] | None:
-    """Write that it is counted now, unless it was not long ago: one process makes the count."""
-    question, now = _question(str(use.connection_id), call), database_now()
+def _claim_count(binding: EnvironmentConnection, call: ActionCall) -> tuple[RowCount, Connection, ActionCall] | None:
+    """Claim the next count unless one is recent. An advisory lock ensures that only one process counts."""
+    query_key, now = _build_query_key(str(binding.connection_id), call), database_now()
     with transaction.atomic():
         with connection.cursor() as cursor:
-            cursor.execute("SELECT pg_advisory_xact_lock(hashtext('row-count'), hashtext(%s))", [question])
-        mine = RowCount.objects.filter(environment_id=use.environment_id, question=question)
-        if mine.filter(next_at__gt=now).exists():
+            cursor.execute("SELECT pg_advisory_xact_lock(hashtext('row-count'), hashtext(%s))", [query_key])
+        previous_counts = RowCount.objects.filter(environment_id=binding.environment_id, question=query_key)
+        if previous_counts.filter(next_at__gt=now).exists():
             return None
         row = RowCount.objects.create(
-            organisation_id=use.organisation_id, environment_id=use.environment_id, question=question,
-            counted_at=now, next_at=now + EVERY,
-        )  # fmt: skip
-    return row, use.connection, call
+            organisation_id=binding.organisation_id,
+            environment_id=binding.environment_id,
+            question=query_key,
+            counted_at=now,
+            next_at=now + COUNT_INTERVAL,
+        )
+    return row, binding.connection, call
 
 
-def _count(row: RowCount, used: Connection, call: Call) -> None:
-    told, now = _ask(used, call), database_now()
-    row.counts = dict(told.counts) or None
-    row.next_at = now + max(EVERY, RESTS_TIMES * (now - row.counted_at))
+def _count_and_store(row: RowCount, db_connection: Connection, call: ActionCall) -> None:
+    check_result, now = _run_count(db_connection, call), database_now()
+    row.counts = dict(check_result.counts) or None
+    row.next_at = now + max(COUNT_INTERVAL, COOLDOWN_FACTOR * (now - row.counted_at))
     row.counted_at = now
     row.save(update_fields=["counts", "counted_at", "next_at"])
 
 
-def _ask(used: Connection, call: Call) -> CheckResult:
+def _run_count(db_connection: Connection, call: ActionCall) -> CheckResult:
     try:
-        return registry.provider(used.provider).examine(credentials.access(used), call)
-    except (SealBroken, KeysMissing) as broken:
-        return unreadable(str(broken))
+        return registry.get_provider(db_connection.provider).examine(credentials.load_config(db_connection), call)
+    except (DecryptionError, EncryptionKeysError) as error:
+        return unknown_result(str(error))

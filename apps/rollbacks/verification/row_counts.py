@@ -15,190 +15,215 @@ from typing import Any
 
 from django.core.exceptions import ObjectDoesNotExist
 
-from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.providers.connections.credentials import DecryptionError, EncryptionKeysError
 from apps.rollbacks import events
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.leased_run import HeldRun
+from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import row_count_baselines
-from apps.rollbacks.verification.row_count_baselines import Counted
+from apps.rollbacks.verification.row_count_baselines import ReleaseBaseline
 from apps.timeline.audit.batch import update
-from apps.timeline.audit_log import SYSTEM, record
-from rollback_portal.sdk.check_support import unreadable
+from apps.timeline.audit_log import SYSTEM, record_event
+from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.contract import CheckResult
 
-COUNT_SECONDS = 30
+COUNT_TIMEOUT_SECONDS = 30
 
 
-def count_before(held: HeldRun, position: int) -> None:
-    """Ask once, and keep what was counted, or why it was not, with the check that will compare."""
-    held.heart.phase(COUNT_SECONDS)
+def take_baseline(leased_run: LeasedRun, position: int) -> None:
+    """Count once, and store the counts or the error on the check step that will compare them."""
+    leased_run.heartbeat.start_phase(COUNT_TIMEOUT_SECONDS)
     journal = Journal()
-    planned = held.planned[position]
-    told, earlier = _asked(held, planned, journal)
-    held.write(lambda run: _keep(held, run, position, told, earlier, journal))
+    planned_step = leased_run.planned_steps[position]
+    check_result, release_baseline = _fetch_counts(leased_run, planned_step, journal)
+    leased_run.write(lambda run: _save_baseline(leased_run, run, position, check_result, release_baseline, journal))
 
 
-def _asked(held: HeldRun, planned: PlannedStep, journal: Journal) -> tuple[CheckResult, Counted | None]:
-    """Return what is there now, and what was there before the release."""
-    earlier = None
+def _fetch_counts(
+    leased_run: LeasedRun, planned_step: PlannedStep, journal: Journal
+) -> tuple[CheckResult, ReleaseBaseline | None]:
+    """Return the current counts and those from before the release."""
+    release_baseline = None
     try:
-        with journal.listening():
-            access = held.access(planned)
-            told = planned.provider.examine(access, planned.question)
-            earlier = row_count_baselines.before_release(held.rollback, planned, access)
+        with journal.capture():
+            access = leased_run.get_access(planned_step)
+            check_result = planned_step.provider.examine(access, planned_step.check_call)
+            release_baseline = row_count_baselines.get_release_baseline(leased_run.rollback, planned_step, access)
     except ObjectDoesNotExist:
-        told = unreadable("The connection that counts is gone.")
-    except (SealBroken, KeysMissing) as broken:
-        told = unreadable(str(broken))
-    journal.note(f"before the first change: {told.message}")
-    return told, earlier
+        check_result = unknown_result("The connection that counts is gone.")
+    except (DecryptionError, EncryptionKeysError) as error:
+        check_result = unknown_result(str(error))
+    journal.add_line(f"before the first change: {check_result.message}")
+    return check_result, release_baseline
 
 
-def _keep(
-    held: HeldRun, run: Rollback, position: int, told: CheckResult, earlier: Counted | None, journal: Journal
-) -> None:  # fmt: skip
-    step = held.steps[position]
-    said: dict[str, Any] = {"incident": run.incident_id, "position": position, "message": told.message}
-    if told.counts:
-        step.baseline = {"before": dict(told.counts), **({"released": vars(earlier)} if earlier else {})}
-        record(events.COUNTED, run, by=SYSTEM, counts=dict(told.counts), **said)
+def _save_baseline(
+    leased_run: LeasedRun,
+    run: Rollback,
+    position: int,
+    check_result: CheckResult,
+    release_baseline: ReleaseBaseline | None,
+    journal: Journal,
+) -> None:
+    step = leased_run.steps[position]
+    event_fields: dict[str, Any] = {"incident": run.incident_id, "position": position, "message": check_result.message}
+    if check_result.counts:
+        step.baseline = {
+            "before": dict(check_result.counts),
+            **({"released": vars(release_baseline)} if release_baseline else {}),
+        }
+        record_event(events.ROWS_COUNTED, run, by=SYSTEM, counts=dict(check_result.counts), **event_fields)
     else:
-        step.baseline = {"uncounted": told.message}
-        record(events.NOT_COUNTED, run, by=SYSTEM, **said)
+        step.baseline = {"uncounted": check_result.message}
+        record_event(events.ROWS_NOT_COUNTED, run, by=SYSTEM, **event_fields)
     update(step, ("baseline",))
-    held.write_lines(journal, position)
+    leased_run.write_log_lines(journal, position)
 
 
 @dataclass(frozen=True)
-class Count:
-    """One count before and after; `after` is None until it was counted again. The limits are numbers of rows.
+class CountComparison:
+    """A row count before and after the run. `after` is None until the recount. The limits are in rows.
 
-    `released` is the one from before the release, None where nothing was counted then.
+    `before_release` is None if nothing was counted before the release.
     """
 
     name: str
     before: int
     after: int | None = None
-    may_lose: float = 0
-    may_gain: float | None = None
-    released: int | None = None
+    max_lost: float = 0
+    max_gained: float | None = None
+    before_release: int | None = None
 
     @property
     def difference(self) -> int | None:
-        """How many rows more there are now; less than 0 where some are missing."""
+        """The change in the number of rows. Negative if rows are missing."""
         return None if self.after is None else self.after - self.before
 
     @property
     def lost(self) -> int:
-        """How many rows are missing."""
+        """The number of missing rows."""
         return max(0, -(self.difference or 0))
 
     @property
     def lost_since_release(self) -> int | None:
-        """How many rows are missing against the time before the release; None where that is not known."""
-        return None if self.after is None or self.released is None else max(0, self.released - self.after)
+        """The number of rows missing since before the release, or None if unknown."""
+        return None if self.after is None or self.before_release is None else max(0, self.before_release - self.after)
 
     @property
-    def is_within(self) -> bool:
-        """Whether no more are missing, and no more are new, than may be."""
+    def is_within_limits(self) -> bool:
+        """Whether the numbers of missing and new rows are within their limits."""
         gained, lost = max(0, self.difference or 0), max(self.lost, self.lost_since_release or 0)
-        return lost <= self.may_lose and (self.may_gain is None or gained <= self.may_gain)
+        return lost <= self.max_lost and (self.max_gained is None or gained <= self.max_gained)
 
     @property
-    def problem(self) -> str:
-        """What is wrong with it, as a sentence; empty while nothing is."""
-        if self.is_within:
+    def violation(self) -> str:
+        """A sentence describing the exceeded limit, or ""."""
+        if self.is_within_limits:
             return ""
-        since = self.lost_since_release or 0
-        if since > max(self.lost, self.may_lose):
-            rows = "1 row is" if since == 1 else f"{since:,} rows are"
-            return f"{self.name}: {rows} missing since before the release ({self.released:,} then, {self.after:,} now)."
-        what, limit = ("missing", self.may_lose) if self.lost else ("new", self.may_gain or 0)
-        rows, changed = f"{abs(self.difference or 0):,}", f"{self.before:,} before the run, {self.after:,} now"
-        allowed = f"; up to {limit:g} may be" if limit else ""
-        return f"{self.name}: {rows} {'row is' if rows == '1' else 'rows are'} {what} ({changed}{allowed})."
+        lost_since_release = self.lost_since_release or 0
+        if lost_since_release > max(self.lost, self.max_lost):
+            rows_text = "1 row is" if lost_since_release == 1 else f"{lost_since_release:,} rows are"
+            return (
+                f"{self.name}: {rows_text} missing since before the release ({self.before_release:,} then, "
+                f"{self.after:,} now)."
+            )
+        direction, limit = ("missing", self.max_lost) if self.lost else ("new", self.max_gained or 0)
+        rows_text, change_text = f"{abs(self.difference or 0):,}", f"{self.before:,} before the run, {self.after:,} now"
+        limit_text = f"; up to {limit:g} may be" if limit else ""
+        return (
+            f"{self.name}: {rows_text} {'row is' if rows_text == '1' else 'rows are'} {direction} "
+            f"({change_text}{limit_text})."
+        )
 
     def as_json(self) -> dict[str, Any]:
-        """Return it for programs and for the record."""
+        """Serialize for the API and the audit log."""
         return {
             "name": self.name,
             "before": self.before,
             "after": self.after,
             "difference": self.difference,
             "lost": self.lost,
-            "before_release": self.released,
+            "before_release": self.before_release,
             "lost_since_release": self.lost_since_release,
-            "within_limits": self.is_within,
+            "within_limits": self.is_within_limits,
         }
 
 
-def compare(found: CheckResult, row: Mapping[str, Any], parameters: Mapping[str, Any]) -> CheckResult:
-    """Return what was counted now as a comparison with what a step's row keeps. What cannot be compared is unknown."""
-    if found.holds is None:
-        return found
-    counts = _counts(row, found.counts, parameters)
+def compare(check_result: CheckResult, baseline: Mapping[str, Any], parameters: Mapping[str, Any]) -> CheckResult:
+    """Compare current counts with a step's baseline. The result is unknown if they cannot be compared."""
+    if check_result.holds is None:
+        return check_result
+    counts = _build_comparisons(baseline, check_result.counts, parameters)
     if not counts:
-        return unreadable("Nothing was counted before the run, so there is nothing to compare with.")
-    wrong = [count.problem for count in counts if not count.is_within]
-    text = f"{' '.join(wrong) if wrong else _all_well(counts)} {compared_with(row)}"
-    lines = tuple(("done" if count.is_within else "failed", _in_short(count)) for count in counts)
-    return replace(found, holds=not wrong, message=text, readings=lines)
+        return unknown_result("Nothing was counted before the run, so there is nothing to compare with.")
+    violations = [count.violation for count in counts if not count.is_within_limits]
+    text = f"{' '.join(violations) if violations else _format_success(counts)} {describe_baseline(baseline)}"
+    lines = tuple(("done" if count.is_within_limits else "failed", _format_count(count)) for count in counts)
+    return replace(check_result, holds=not violations, message=text, readings=lines)
 
 
-def compared_with(row: Mapping[str, Any]) -> str:
-    """Say, as a sentence, with which time the counts of a step's row are compared."""
-    if earlier := row.get("released"):
-        at = datetime.fromisoformat(earlier["at"])
+def describe_baseline(baseline: Mapping[str, Any]) -> str:
+    """Return a sentence stating which points in time the counts are compared with."""
+    if release_baseline := baseline.get("released"):
+        counted_at = datetime.fromisoformat(release_baseline["at"])
         return (
-            f"Compared with {at:%Y-%m-%d %H:%M} UTC, before {earlier['release']}, and with right before the rollback."
+            f"Compared with {counted_at:%Y-%m-%d %H:%M} UTC, before {release_baseline['release']}, "
+            "and with right before the rollback."
         )
     return "Compared with right before the rollback, not with before the release: nothing was counted then."
 
 
-def kept(row: Mapping[str, Any], after: Mapping[str, int], parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what a step's row keeps once it was counted again."""
-    return {**row, "compared": [count.as_json() for count in _counts(row, after, parameters)]}
+def add_comparison(
+    baseline: Mapping[str, Any], after: Mapping[str, int], parameters: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the step's baseline with the results of the recount added."""
+    return {**baseline, "compared": [count.as_json() for count in _build_comparisons(baseline, after, parameters)]}
 
 
-def told(row: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return the counts that a step's row keeps: compared, or so far only those from before."""
-    return row.get("compared") or [count.as_json() for count in _counts(row, {}, {})]
+def serialize_counts(baseline: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return a step's stored comparison, or only its initial counts if there was no recount yet."""
+    return baseline.get("compared") or [count.as_json() for count in _build_comparisons(baseline, {}, {})]
 
 
-def shown(row: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Return them as lines of a table, with the numbers as people write them; a dash is not counted yet."""
+def build_table_rows(baseline: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Format the counts as table rows. A dash means not counted yet."""
     return [
         {
-            "name": one["name"],
-            "state": "" if one["after"] is None else "passed" if one["within_limits"] else "failed",
-            "before": f"{one['before']:,}",
-            "after": "–" if one["after"] is None else f"{one['after']:,}",
-            "difference": f"{one['difference']:+,}" if one["difference"] else "–" if one["after"] is None else "0",
-            "lost": "–" if one["after"] is None else f"{max(one['lost'], one.get('lost_since_release') or 0):,}",
-            "released": "" if one.get("before_release") is None else f"{one['before_release']:,}",
+            "name": count["name"],
+            "state": "" if count["after"] is None else "passed" if count["within_limits"] else "failed",
+            "before": f"{count['before']:,}",
+            "after": "–" if count["after"] is None else f"{count['after']:,}",
+            "difference": f"{count['difference']:+,}"
+            if count["difference"]
+            else "–"
+            if count["after"] is None
+            else "0",
+            "lost": "–" if count["after"] is None else f"{max(count['lost'], count.get('lost_since_release') or 0):,}",
+            "released": "" if count.get("before_release") is None else f"{count['before_release']:,}",
         }
-        for one in told(row)
+        for count in serialize_counts(baseline)
     ]
 
 
-def _counts(row: Mapping[str, Any], after: Mapping[str, int], parameters: Mapping[str, Any]) -> list[Count]:
+def _build_comparisons(
+    baseline: Mapping[str, Any], after: Mapping[str, int], parameters: Mapping[str, Any]
+) -> list[CountComparison]:
     limits = parameters.get("may_lose") or 0, parameters.get("may_gain")
-    released = row.get("released", {}).get("counts", {})
+    release_counts = baseline.get("released", {}).get("counts", {})
     return [
-        Count(name, count, after.get(name), *limits, released.get(name))
-        for name, count in row.get("before", {}).items()
+        CountComparison(name, count, after.get(name), *limits, release_counts.get(name))
+        for name, count in baseline.get("before", {}).items()
     ]
 
 
-def _all_well(counts: Sequence[Count]) -> str:
-    missing = any(count.lost for count in counts)
-    missing = missing or any(count.lost_since_release for count in counts)
-    said = "No more rows are missing than may be" if missing else "No rows are missing"
-    return f"{said}: {', '.join(map(_in_short, counts))}."
+def _format_success(counts: Sequence[CountComparison]) -> str:
+    any_missing = any(count.lost for count in counts)
+    any_missing = any_missing or any(count.lost_since_release for count in counts)
+    summary = "No more rows are missing than may be" if any_missing else "No rows are missing"
+    return f"{summary}: {', '.join(map(_format_count, counts))}."
 
 
-def _in_short(count: Count) -> str:
-    changed = f" ({count.difference:+,})" if count.difference else ""
-    return f"{count.name} {count.after:,}{changed}"
+def _format_count(count: CountComparison) -> str:
+    change_text = f" ({count.difference:+,})" if count.difference else ""
+    return f"{count.name} {count.after:,}{change_text}"

@@ -1,34 +1,35 @@
-"""Pages of rollbacks: find, call, show."""
+"""Views for rollback pages. They look up objects, call the domain layer and render the result."""
 
 from apps.rollbacks.views.actions import (
-    changes,
     create_approval,
     create_cancellation,
     create_pause,
     create_plan,
     create_resumption,
+    plan_changes,
 )
-from apps.rollbacks.views.advice import advice, create_choice, judged, weighed
-from apps.rollbacks.views.dry_run import trial
+from apps.rollbacks.views.advice import advice_fragment, advice_page, create_choice, severity_suggestion
+from apps.rollbacks.views.dry_run import dry_run_page
 from apps.rollbacks.views.pages import (
-    ballot,
-    deeds,
-    plan,
-    progress,
-    rollback,
+    actions_fragment,
+    ballot_fragment,
+    health_fragment,
+    plan_json,
+    progress_fragments,
+    rollback_detail,
+    rollback_list,
     rollback_log,
     rollback_stream,
-    rollbacks,
-    seen,
-    workers,
+    worker_status_fragment,
 )
-from apps.rollbacks.views.proposal import forward, new_rollback
-from apps.rollbacks.views.step import create_decision, decision, readings
+from apps.rollbacks.views.proposal import new_rollback, roll_forward
+from apps.rollbacks.views.step import create_decision, readings_fragment, step_decision
 
 __all__ = [
-    "advice",
-    "ballot",
-    "changes",
+    "actions_fragment",
+    "advice_fragment",
+    "advice_page",
+    "ballot_fragment",
     "create_approval",
     "create_cancellation",
     "create_choice",
@@ -36,20 +37,19 @@ __all__ = [
     "create_pause",
     "create_plan",
     "create_resumption",
-    "decision",
-    "deeds",
-    "forward",
-    "judged",
+    "dry_run_page",
+    "health_fragment",
     "new_rollback",
-    "plan",
-    "progress",
-    "readings",
-    "rollback",
+    "plan_changes",
+    "plan_json",
+    "progress_fragments",
+    "readings_fragment",
+    "roll_forward",
+    "rollback_detail",
+    "rollback_list",
     "rollback_log",
     "rollback_stream",
-    "rollbacks",
-    "seen",
-    "trial",
-    "weighed",
-    "workers",
+    "severity_suggestion",
+    "step_decision",
+    "worker_status_fragment",
 ]

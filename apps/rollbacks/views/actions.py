@@ -1,4 +1,4 @@
-"""What people do on the page of a rollback. Each is a POST and works without JavaScript."""
+"""Views for user actions on the rollback page. Each action is a POST and works without JavaScript."""
 
 from __future__ import annotations
 
@@ -13,118 +13,132 @@ from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.accounts.sign_in.password_with_form import take_password
-from apps.approvals.requests.lifecycle import Stale
-from apps.incidents.page.situation import strip
+from apps.accounts.sign_in.inline_reauthentication import verify_inline_password
+from apps.approvals.requests.lifecycle import StaleRequestError
+from apps.incidents.page.situation import build_header_context
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Plan, Rollback
-from apps.rollbacks.planning.difference import difference
-from apps.rollbacks.views.viewer_context import found, own_page
-from apps.timeline.exceptions import Unacceptable
+from apps.rollbacks.planning.difference import compare_plans
+from apps.rollbacks.views.viewer_context import build_viewer_context, get_rollback_or_404
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.live import stream
 
 
 @sensitive_post_parameters("password")
 @require_POST
 def create_approval(request: Request, pk: UUID) -> HttpResponse:
-    """Approve or reject the plan that was read; a changed plan answers 409 and shows the difference."""
-    one = found(request, pk)
+    """Approve or reject the plan that the user viewed. If it has changed, respond with 409 and a diff."""
+    rollback = get_rollback_or_404(request, pk)
     decision, note = request.POST.get("decision", "approve"), request.POST.get("note", "").strip()
     if decision == "reject" and not note:
-        said = "Say why you reject it: write a word to the others, then reject again. Nothing was decided."
-        return _again(request, one, said, "note")
-    if wrong := take_password(request):
-        return _again(request, one, f"{wrong} Nothing was decided.", "password")
-    require_fresh(request, back=one_url(one))
-    read = request.POST.get("plan_hash", "")
+        error_message = "Say why you reject it: write a word to the others, then reject again. Nothing was decided."
+        return _render_with_error(request, rollback, error_message, "note")
+    if password_error := verify_inline_password(request):
+        return _render_with_error(request, rollback, f"{password_error} Nothing was decided.", "password")
+    require_recent_sign_in(request, next_url=get_detail_url(rollback))
+    viewed_hash = request.POST.get("plan_hash", "")
     try:
         lifecycle.vote(
-            one, by=request.person, decision=decision, plan_hash=read, note=note,
-            accepts=request.POST.getlist("accepts"), confirm=request.POST.get("confirm", ""),
-        )  # fmt: skip
-    except Stale:
-        return _changed(request, one, read)
-    except Unacceptable as missing:
-        return _again(request, one, f"{missing.message} Nothing was approved.", str(missing.extra.get("field", "")))
-    return redirect(one_url(one))
+            rollback,
+            by=request.person,
+            decision=decision,
+            plan_hash=viewed_hash,
+            note=note,
+            accepts=request.POST.getlist("accepts"),
+            confirm=request.POST.get("confirm", ""),
+        )
+    except StaleRequestError:
+        return _render_changes(request, rollback, viewed_hash)
+    except InvalidInputError as error:
+        return _render_with_error(
+            request, rollback, f"{error.message} Nothing was approved.", str(error.extra.get("field", ""))
+        )
+    return redirect(get_detail_url(rollback))
 
 
-def _again(request: Request, one: Rollback, said: str, field: str) -> HttpResponse:
-    """Show the page again with what is missing, and with everything that was filled in."""
-    messages.error(request, said)
-    context = own_page(request, found(request, one.pk), request.POST)
-    context = {**context, "missing": field, "cursor": stream.newest_seq(one.organisation_id)}
+def _render_with_error(request: Request, rollback: Rollback, error_message: str, field: str) -> HttpResponse:
+    """Render the page again with the error and the submitted values."""
+    messages.error(request, error_message)
+    context = build_viewer_context(request, get_rollback_or_404(request, rollback.pk), request.POST)
+    context = {**context, "missing": field, "cursor": stream.get_latest_seq(rollback.organisation_id)}
     return render(request, "rollbacks/detail.html", context, status=422)
 
 
 @require_GET
-def changes(request: Request, pk: UUID) -> HttpResponse:
-    """What is different between a plan that somebody read and the plan as it is now."""
-    return _changed(request, found(request, pk), request.GET.get("read", ""), status=200)
+def plan_changes(request: Request, pk: UUID) -> HttpResponse:
+    """Show the difference between the plan that the user viewed and the current one."""
+    return _render_changes(request, get_rollback_or_404(request, pk), request.GET.get("read", ""), status=200)
 
 
-def _changed(request: Request, one: Rollback, read: str, *, status: int = 409) -> HttpResponse:
-    """Show what is different between the plan that was read and the plan, or production, as it is."""
-    one = found(request, one.pk)
-    same = read == one.plan_hash
-    before = Plan.objects.filter(organisation=one.organisation, hash=read).first()
-    shown = _production(one) if same else difference(before, one.plan)
-    context = {"rollback": one, "read": read, "same": same, "strip": strip(one.incident), **shown}
+def _render_changes(request: Request, rollback: Rollback, viewed_hash: str, *, status: int = 409) -> HttpResponse:
+    """Show how the plan, or production, has changed since the user viewed the plan."""
+    rollback = get_rollback_or_404(request, rollback.pk)
+    is_same_plan = viewed_hash == rollback.plan_hash
+    viewed_plan = Plan.objects.filter(organisation=rollback.organisation, hash=viewed_hash).first()
+    diff = _describe_production_change(rollback) if is_same_plan else compare_plans(viewed_plan, rollback.plan)
+    context = {
+        "rollback": rollback,
+        "read": viewed_hash,
+        "same": is_same_plan,
+        "strip": build_header_context(rollback.incident),
+        **diff,
+    }
     return render(request, "rollbacks/changed.html", context, status=status)
 
 
-def _production(one: Rollback) -> dict[str, Any]:
-    live, planned = one.environment.live, one.previous
+def _describe_production_change(rollback: Rollback) -> dict[str, Any]:
+    live, planned_live = rollback.environment.live, rollback.previous
     fact = f"Live now is {live.version if live else 'nothing that is registered'}."
-    if desired := one.environment.desired:
+    if desired := rollback.environment.desired:
         fact += f" The rollout of {desired.version} is incomplete."
     text = (
-        f"The plan was made to replace {planned.version}." if planned else "The plan was made while nothing was live."
+        f"The plan was made to replace {planned_live.version}."
+        if planned_live
+        else "The plan was made while nothing was live."
     )
     return {"sentences": [{"fact": fact, "text": text}], "lines": []}
 
 
 @require_POST
 def create_plan(request: Request, pk: UUID) -> HttpResponse:
-    """Plan again, from the same wish."""
-    one = found(request, pk)
-    wish, draft = proposals.prepare_again(one, by=request.person)
-    again = proposals.plan_again(one, wish, draft)
+    """Replan the rollback with the same inputs."""
+    rollback = get_rollback_or_404(request, pk)
+    proposal_input, draft = proposals.prepare_replan(rollback, by=request.person)
+    replanned = proposals.replan(rollback, proposal_input, draft)
     messages.success(request, "Plan updated. Earlier votes were cleared.")
-    return redirect(one_url(again))
+    return redirect(get_detail_url(replanned))
 
 
 @require_POST
 def create_pause(request: Request, pk: UUID) -> HttpResponse:
     """Pause before the next request."""
-    return _steer(request, pk, lifecycle.pause)
+    return _apply_control_action(request, pk, lifecycle.pause)
 
 
 @require_POST
 def create_resumption(request: Request, pk: UUID) -> HttpResponse:
-    """Go on, or ask one more person first where it was paused for long."""
-    one = found(request, pk)
-    if lifecycle.resume(one, by=request.person, reason=request.POST.get("reason", "")).pause_requested:
+    """Resume the run, or request one more approval after a long pause."""
+    rollback = get_rollback_or_404(request, pk)
+    if lifecycle.resume(rollback, by=request.person, reason=request.POST.get("reason", "")).pause_requested:
         messages.info(
             request, "After this long pause, one more person must approve before it continues. Approval was requested."
         )
-    return redirect(one_url(one))
+    return redirect(get_detail_url(rollback))
 
 
 @require_POST
 def create_cancellation(request: Request, pk: UUID) -> HttpResponse:
-    """Cancel: nothing new is sent."""
-    return _steer(request, pk, lifecycle.cancel)
+    """Cancel the run, so that nothing new is sent."""
+    return _apply_control_action(request, pk, lifecycle.cancel)
 
 
-def _steer(request: Request, pk: UUID, verb: Callable[..., Any]) -> HttpResponse:
-    one = found(request, pk)
-    verb(one, by=request.person, reason=request.POST.get("reason", ""))
-    return redirect(one_url(one))
+def _apply_control_action(request: Request, pk: UUID, action: Callable[..., Any]) -> HttpResponse:
+    rollback = get_rollback_or_404(request, pk)
+    action(rollback, by=request.person, reason=request.POST.get("reason", ""))
+    return redirect(get_detail_url(rollback))
 
 
-def one_url(one: Rollback) -> str:
-    """Return the address of a rollback's page."""
-    return reverse("rollbacks:detail", args=[one.pk])
+def get_detail_url(rollback: Rollback) -> str:
+    return reverse("rollbacks:detail", args=[rollback.pk])

@@ -1,4 +1,4 @@
-"""What should we do? A few questions, the ways out in their order, and the choice with its reason."""
+"""Views for recovery advice: the triage questions, the ranked options, and recording the choice."""
 
 from __future__ import annotations
 
@@ -15,77 +15,83 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.requests import Request
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import strip
+from apps.incidents.page.situation import build_header_context
 from apps.incidents.permissions import may_declare, may_lead
-from apps.incidents.views.lookup import inside_incident
-from apps.playbooks.library import matrix_of
+from apps.incidents.views.lookup import get_internal_incident
+from apps.playbooks.library import get_decision_matrix
 from apps.rollbacks.advice import decision_record
-from apps.rollbacks.advice.advisor import Advised, advise, known_answers
-from apps.rollbacks.advice.questions import QuestionsForm, judged_while_declared
-from apps.rollbacks.advice.ranking import WayOut
+from apps.rollbacks.advice.advisor import IncidentAdvice, assess_incident, get_default_answers
+from apps.rollbacks.advice.ranking import RecoveryStrategy
+from apps.rollbacks.advice.triage_form import TriageForm, get_declaration_context
 from apps.rollbacks.permissions import may_propose
 
 
 @require_GET
-def advice(request: Request, incident: UUID) -> HttpResponse:
-    """The questions and what follows from them, on a page of their own."""
-    found = inside_incident(request, incident)
-    return render(request, "rollbacks/advice.html", {**_context(request, found), "strip": strip(found), "own": True})
+def advice_page(request: Request, incident: UUID) -> HttpResponse:
+    """The triage form and the resulting advice, as a standalone page."""
+    visible_incident = get_internal_incident(request, incident)
+    return render(
+        request,
+        "rollbacks/advice.html",
+        {**_build_context(request, visible_incident), "strip": build_header_context(visible_incident), "own": True},
+    )
 
 
 @require_GET
-def weighed(request: Request, incident: UUID) -> HttpResponse:
-    """The same as a part of the incident's page, and again after each answer."""
-    return render(request, "rollbacks/_advice.html", _context(request, inside_incident(request, incident)))
+def advice_fragment(request: Request, incident: UUID) -> HttpResponse:
+    """The advice as a fragment of the incident page, reloaded after each answer."""
+    return render(request, "rollbacks/_advice.html", _build_context(request, get_internal_incident(request, incident)))
 
 
 @require_GET
-def judged(request: Request) -> HttpResponse:
-    """How bad the matrix calls a trouble that is only being declared: a proposal beside the field."""
-    may_declare(request.person).or_refuse()
-    return render(request, "rollbacks/_judged.html", judged_while_declared(request.organisation.pk, request.GET))
+def severity_suggestion(request: Request) -> HttpResponse:
+    """The decision matrix's suggested severity for an incident being declared, shown next to the field."""
+    may_declare(request.person).raise_if_denied()
+    return render(request, "rollbacks/_judged.html", get_declaration_context(request.organisation.pk, request.GET))
 
 
 @require_POST
 def create_choice(request: Request, incident: UUID) -> HttpResponse:
-    """Record what is decided, and open its proposal."""
-    found = inside_incident(request, incident)
-    given = request.POST
-    advised = advise(found, _form(found, given).answers)
-    way, playbook = given.get("way", ""), given.get("playbook", "")
-    decision_record.choose(advised, by=request.person, way=way, playbook=playbook, reason=given.get("reason", ""))
+    """Record the decision and redirect to its proposal form."""
+    visible_incident = get_internal_incident(request, incident)
+    params = request.POST
+    assessment = assess_incident(visible_incident, _build_form(visible_incident, params).answers)
+    strategy, playbook = params.get("way", ""), params.get("playbook", "")
+    decision_record.record_choice(
+        assessment, by=request.person, strategy=strategy, playbook=playbook, reason=params.get("reason", "")
+    )
     messages.success(request, "What you decided is in the incident's timeline, with its reason.")
-    return redirect(_onward(advised, way, playbook))
+    return redirect(_get_next_url(assessment, strategy, playbook))
 
 
-def _form(incident: Incident, given: QueryDict) -> QuestionsForm:
-    return QuestionsForm(given, matrix=matrix_of(incident.organisation_id), known=known_answers(incident))
+def _build_form(incident: Incident, params: QueryDict) -> TriageForm:
+    return TriageForm(params, matrix=get_decision_matrix(incident.organisation_id), known=get_default_answers(incident))
 
 
-def _context(request: Request, incident: Incident) -> dict[str, Any]:
-    form = _form(incident, request.GET)
+def _build_context(request: Request, incident: Incident) -> dict[str, Any]:
+    form = _build_form(incident, request.GET)
     return {
         "incident": incident,
         "form": form,
-        "advised": advise(incident, form.answers),
+        "advised": assess_incident(incident, form.answers),
         "may_propose": may_propose(request.person, incident.environment),
         "may_lead": may_lead(request.person, incident),
         "own": request.GET.get("own") == "1",
     }
 
 
-def _onward(advised: Advised, way: str, playbook: str) -> str:
-    """Return where the choice is carried out. A fix is proposed once its release is known; until then it is built."""
-    if way == WayOut.ROLLBACK:
+def _get_next_url(assessment: IncidentAdvice, strategy: str, playbook: str) -> str:
+    """Return the URL for acting on the choice. A hotfix can be proposed only once its release is registered."""
+    if strategy == RecoveryStrategy.ROLLBACK:
         kind = "rollback"
-    elif way == WayOut.HOTFIX and _has_newer(advised.incident.environment):
+    elif strategy == RecoveryStrategy.HOTFIX and _has_newer_deployment(assessment.incident.environment):
         kind = "forward"
     else:
-        return advised.incident.get_absolute_url()
-    asked = {"incident": advised.incident.pk, "kind": kind, "playbook": playbook}
-    return f"{reverse('rollbacks:new')}?{urlencode(asked)}"
+        return assessment.incident.get_absolute_url()
+    query_params = {"incident": assessment.incident.pk, "kind": kind, "playbook": playbook}
+    return f"{reverse('rollbacks:new')}?{urlencode(query_params)}"
 
 
-def _has_newer(environment: Environment) -> bool:
+def _has_newer_deployment(environment: Environment) -> bool:
     live = environment.rollback_source()
     return live is not None and environment.deployments.filter(deployed_at__gt=live.deployed_at).exists()

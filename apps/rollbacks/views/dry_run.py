@@ -1,4 +1,4 @@
-"""Try a draft out before it is published: on an incident of the past, or on one that is open."""
+"""View for a dry run of a playbook draft against a past or open incident."""
 
 from __future__ import annotations
 
@@ -9,37 +9,39 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import find
+from apps.accounts.rest_api import get_or_404
 from apps.playbooks import permissions
-from apps.playbooks.library import newest_draft
+from apps.playbooks.library import find_latest_draft
 from apps.playbooks.models import Playbook
-from apps.playbooks.views.contexts import around
+from apps.playbooks.views.contexts import build_editor_header_context
 from apps.rollbacks.advice import dry_run
-from apps.timeline.exceptions import Missing
+from apps.timeline.exceptions import NotFoundError
 
 
 @require_GET
-def trial(request: Request, slug: str) -> HttpResponse:
-    """Show what the newest text would have done in the chosen incident. Providers are read, nothing is sent."""
-    permissions.may_edit(request.person).or_refuse()
-    playbook = find(Playbook.objects.select_related("organisation", "published"), request, slug=slug)
-    revision = newest_draft(playbook) or playbook.published
+def dry_run_page(request: Request, slug: str) -> HttpResponse:
+    """Show what the latest revision would have done in the selected incident. Reads providers; changes nothing."""
+    permissions.may_edit(request.person).raise_if_denied()
+    playbook = get_or_404(Playbook.objects.select_related("organisation", "published"), request, slug=slug)
+    revision = find_latest_draft(playbook) or playbook.published
     if revision is None:
-        raise Missing("There is no text to try out yet.")
-    incidents = dry_run.incidents_for(request.person)
-    chosen = next((one for one in incidents if one.pk == _uuid(request.GET.get("incident", ""))), None)
-    found = dry_run.try_out(revision, chosen, by=request.person) if chosen else None
+        raise NotFoundError("There is no text to try out yet.")
+    incidents = dry_run.list_recent_incidents(request.person)
+    selected_incident = next(
+        (incident for incident in incidents if incident.pk == _parse_uuid(request.GET.get("incident", ""))), None
+    )
+    simulation = dry_run.simulate(revision, selected_incident, by=request.person) if selected_incident else None
     context = {
         "revision": revision,
         "incidents": incidents,
-        "chosen": chosen,
-        "trial": found,
-        **around(playbook, "try", request.person),
+        "chosen": selected_incident,
+        "trial": simulation,
+        **build_editor_header_context(playbook, "try", request.person),
     }
     return render(request, "rollbacks/trial.html", context)
 
 
-def _uuid(text: str) -> UUID | None:
+def _parse_uuid(text: str) -> UUID | None:
     try:
         return UUID(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""Forms of rollbacks: which ones to list."""
+"""The filter form of the rollback list."""
 
 from __future__ import annotations
 
@@ -7,44 +7,44 @@ from typing import Any
 from django import forms
 from django.db.models import Q, QuerySet
 
-from apps.accounts.pickers.form_fields import PickOne, let_choose
-from apps.accounts.pickers.registry import picker
+from apps.accounts.pickers.form_fields import PickerField, bind_pickers
+from apps.accounts.pickers.registry import get_picker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 
 
 class FilterForm(forms.Form):
-    """Narrow the list of rollbacks. An unknown value narrows nothing."""
+    """Filters the rollback list. If a value is invalid, no filter is applied."""
 
     q = forms.CharField(label="Search", required=False, max_length=100)
     state = forms.ChoiceField(label="State", required=False)
-    service = PickOne(label="Service", required=False, empty="Any service", by_value=True)
+    service = PickerField(label="Service", required=False, empty="Any service", by_value=True)
 
     def __init__(self, *args: Any, person: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.fields["state"].choices = [("", "Any state"), *RollbackState.choices]  # type: ignore[attr-defined]
-        let_choose(self, service=picker("services", person))
+        bind_pickers(self, service=get_picker("services", person))
         self.fields["q"].widget.attrs["type"] = "search"
 
     @property
-    def filtered(self) -> bool:
-        """Say whether anything narrows the list."""
+    def is_filtered(self) -> bool:
+        """Whether any filter is set."""
         return self.is_valid() and any(self.cleaned_data.values())
 
-    def apply(self, rows: QuerySet[Rollback]) -> QuerySet[Rollback]:
-        """Return the rows that fit."""
+    def apply(self, rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
+        """Return the rollbacks that match the filters."""
         if not self.is_valid():
-            return rows
-        given = self.cleaned_data
-        if given["state"]:
-            rows = rows.filter(state=given["state"])
-        if given["service"]:
-            rows = rows.filter(service__slug=given["service"])
-        if text := given["q"]:
-            found = (
-                Q(incident__title__icontains=text)
-                | Q(target__version__icontains=text)
-                | Q(service__slug__icontains=text)
+            return rollbacks
+        filters = self.cleaned_data
+        if filters["state"]:
+            rollbacks = rollbacks.filter(state=filters["state"])
+        if filters["service"]:
+            rollbacks = rollbacks.filter(service__slug=filters["service"])
+        if search_text := filters["q"]:
+            matches_search = (
+                Q(incident__title__icontains=search_text)
+                | Q(target__version__icontains=search_text)
+                | Q(service__slug__icontains=search_text)
             )
-            rows = rows.filter(found)
-        return rows
+            rollbacks = rollbacks.filter(matches_search)
+        return rollbacks

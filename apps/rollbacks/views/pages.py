@@ -1,4 +1,4 @@
-"""What people look at: lists, a rollback's page and its live parts, a decision, the log."""
+"""Read-only views: the rollback list, the run page and its live fragments, and the rollback log."""
 
 from __future__ import annotations
 
@@ -10,115 +10,141 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may_somewhere
+from apps.accounts.permissions import may_in_any_scope
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import leaf, tell_taken
-from apps.accounts.visibility import inside_of, within
+from apps.accounts.rest_api import paginate_history, record_download
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
 from apps.incidents import streams
-from apps.rollbacks.api.as_json import log_file, log_row, logged, whole_log
-from apps.rollbacks.engine.worker import workers_alive
+from apps.rollbacks.api.serializers import build_log_csv_response, get_log_queryset, iter_log_rows, serialize_log_row
+from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.views import run_page
 from apps.rollbacks.views.forms import FilterForm
-from apps.rollbacks.views.viewer_context import found, found_alone, own_deeds, own_page
+from apps.rollbacks.views.viewer_context import (
+    build_actions_context,
+    build_viewer_context,
+    get_minimal_rollback_or_404,
+    get_rollback_or_404,
+)
 from apps.timeline.live import stream
 
 
 @require_GET
-def rollbacks(request: Request) -> HttpResponse:
-    """Every rollback, newest first, with filters."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
+def rollback_list(request: Request) -> HttpResponse:
+    """List rollbacks, latest first, with filters."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     form = FilterForm(request.GET, person=request.person)
-    rows = within(form.apply(Rollback.objects.visible_to(request.person)), inside_of(request.person))
-    rows = rows.select_related("service", "environment", "question", "incident", "requester")
-    context = {"rollbacks": leaf(request, rows, order="-proposed_at"), "form": form, "filtered": form.filtered}
+    runs = filter_by_visibility(
+        form.apply(Rollback.objects.visible_to(request.person)), get_internal_visibility(request.person)
+    )
+    runs = runs.select_related("service", "environment", "question", "incident", "requester")
+    context = {
+        "rollbacks": paginate_history(request, runs, order="-proposed_at"),
+        "form": form,
+        "filtered": form.is_filtered,
+    }
     return render(request, "rollbacks/list.html", context)
 
 
 @require_GET
-def rollback(request: Request, pk: UUID) -> HttpResponse:
-    """The one page of a rollback: the plan to agree on, then the run, then what it came to."""
-    one = found(request, pk)
-    cursor = stream.newest_seq(request.organisation.pk)
-    return render(request, "rollbacks/detail.html", {**own_page(request, one), "cursor": cursor})
+def rollback_detail(request: Request, pk: UUID) -> HttpResponse:
+    """The rollback page, which shows the plan for approval, then the run's progress, then its result."""
+    run = get_rollback_or_404(request, pk)
+    cursor = stream.get_latest_seq(request.organisation.pk)
+    return render(request, "rollbacks/detail.html", {**build_viewer_context(request, run), "cursor": cursor})
 
 
 @require_GET
 def rollback_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
-    """The page's stream."""
-    return streams.page_stream(request, "rollback", found_alone(request, pk))
+    """Stream live updates for the rollback page."""
+    return streams.page_stream(request, "rollback", get_minimal_rollback_or_404(request, pk))
 
 
 @require_GET
-def progress(request: Request, pk: UUID) -> HttpResponse:
-    """The same fragments by a plain GET."""
-    return streams.poll(request, "rollback", found_alone(request, pk))
+def progress_fragments(request: Request, pk: UUID) -> HttpResponse:
+    """Return the stream's fragments for clients that poll."""
+    return streams.poll(request, "rollback", get_minimal_rollback_or_404(request, pk))
 
 
 @require_GET
-def ballot(request: Request, pk: UUID) -> HttpResponse:
-    """The reader's own part of the approval card, read again when something changed.
+def ballot_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """The viewer's part of the approval card, reloaded after each change.
 
-    The page names the plan that its reader has before them: where another one stands now, it offers no vote.
+    The request includes the hash of the displayed plan. If the plan has changed since, voting is disabled.
     """
-    one = found(request, pk)
-    context = own_page(request, one)
-    read = request.GET.get("plan_hash", "")
-    if read and read != one.plan_hash:
-        changed = {"may": False, "asker": False, "changed": read, "because": "The plan changed while you read."}
-        context["ballot"] = {**context["ballot"], **changed}
+    run = get_rollback_or_404(request, pk)
+    context = build_viewer_context(request, run)
+    viewed_hash = request.GET.get("plan_hash", "")
+    if viewed_hash and viewed_hash != run.plan_hash:
+        stale_ballot = {
+            "may": False,
+            "asker": False,
+            "changed": viewed_hash,
+            "because": "The plan changed while you read.",
+        }
+        context["ballot"] = {**context["ballot"], **stale_ballot}
     return render(request, "rollbacks/_ballot_again.html", context)
 
 
 @require_GET
-def workers(request: Request, pk: UUID) -> HttpResponse:
-    """Whether a worker is alive; with what follows for the reader's vote when that has changed since they looked."""
-    found_alone(request, pk)
-    if request.GET.get("were") == str(int(workers_alive() > 0)):
+def worker_status_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """Worker availability and its effect on the viewer's ballot. Responds with 204 if it has not changed."""
+    get_minimal_rollback_or_404(request, pk)
+    if request.GET.get("were") == str(int(count_live_workers() > 0)):
         return HttpResponse(status=204)
-    return render(request, "rollbacks/_workers_again.html", own_page(request, found(request, pk)))
+    return render(
+        request, "rollbacks/_workers_again.html", build_viewer_context(request, get_rollback_or_404(request, pk))
+    )
 
 
 @require_GET
-def deeds(request: Request, pk: UUID) -> HttpResponse:
-    """What the reader may do to the run, read again when something changed."""
-    one = found_alone(request, pk)
-    voted_on = one.state == "awaiting_approval"  # the bar of a phone has the ballot then
-    context = own_page(request, found(request, pk)) if voted_on else own_deeds(request.person, one)
+def actions_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """The actions available to the viewer, reloaded after each change."""
+    run = get_minimal_rollback_or_404(request, pk)
+    awaiting_approval = run.state == "awaiting_approval"  # the mobile bar then shows the ballot
+    context = (
+        build_viewer_context(request, get_rollback_or_404(request, pk))
+        if awaiting_approval
+        else build_actions_context(request.person, run)
+    )
     return render(request, "rollbacks/_deeds_again.html", context)
 
 
 @require_GET
-def seen(request: Request, pk: UUID) -> HttpResponse:
-    """What is seen from outside, and the time that is spent.
+def health_fragment(request: Request, pk: UUID) -> HttpResponse:
+    """External probe results and elapsed time.
 
-    Where the run has moved on meanwhile, the page's stream tells everything.
+    Responds with 204 if the run's state has changed, since the stream then updates the whole page.
     """
-    one = found(request, pk)
-    if request.GET.get("state") != one.state:
+    run = get_rollback_or_404(request, pk)
+    if request.GET.get("state") != run.state:
         return HttpResponse(status=204)
-    return render(request, "rollbacks/_seen_again.html", run_page.context(one))
+    return render(request, "rollbacks/_seen_again.html", run_page.build_shared_context(run))
 
 
 @require_GET
-def plan(request: Request, pk: UUID) -> HttpResponse:
-    """The exact canonical bytes, as people approve them."""
-    one = found_alone(request, pk)
-    answer = HttpResponse(bytes(one.plan.canonical), content_type="application/json")
-    answer["Content-Disposition"] = f'inline; filename="plan-{one.plan_hash[:12]}.json"'
-    return answer
+def plan_json(request: Request, pk: UUID) -> HttpResponse:
+    """Return the exact canonical bytes that approvers vote on."""
+    run = get_minimal_rollback_or_404(request, pk)
+    response = HttpResponse(bytes(run.plan.canonical), content_type="application/json")
+    response["Content-Disposition"] = f'inline; filename="plan-{run.plan_hash[:12]}.json"'
+    return response
 
 
 @require_GET
 def rollback_log(request: Request) -> HttpResponse:
-    """The rollback log, with a CSV and a JSON file of the same rows."""
-    may_somewhere(request.person, SEE_INTERNAL).or_refuse()
-    rows = logged(within(Rollback.objects.visible_to(request.person), inside_of(request.person)))
+    """The rollback log, as a page or as a CSV or JSON export."""
+    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+    runs = get_log_queryset(
+        filter_by_visibility(Rollback.objects.visible_to(request.person), get_internal_visibility(request.person))
+    )
     if request.GET.get("format") == "csv":
-        return log_file(rows, taken_by=request.person)
+        return build_log_csv_response(runs, exported_by=request.person)
     if request.GET.get("format") == "json":
-        tell_taken("rollback-log.json", by=request.person)
-        written = json.dumps(list(whole_log(rows)), ensure_ascii=False, indent=1)
-        return HttpResponse(written, content_type="application/json")
-    page = leaf(request, rows, order="-proposed_at", usual=50)
-    return render(request, "rollbacks/log.html", {"rows": page.showing([(one, log_row(one)) for one in page])})
+        record_download("rollback-log.json", by=request.person)
+        payload = json.dumps(list(iter_log_rows(runs)), ensure_ascii=False, indent=1)
+        return HttpResponse(payload, content_type="application/json")
+    page = paginate_history(request, runs, order="-proposed_at", default_limit=50)
+    return render(
+        request, "rollbacks/log.html", {"rows": page.with_rows([(run, serialize_log_row(run)) for run in page])}
+    )

@@ -1,4 +1,4 @@
-"""Propose a rollback, or going forward again: choose playbook and target, fill in what it asks, and see the plan."""
+"""Views for proposing a rollback or roll-forward: select the playbook and target, fill in inputs, view the plan."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.requests import Request
 from apps.approvals.models import Question
-from apps.approvals.requests.lifecycle import role_names
-from apps.approvals.requests.reminders import unreached
-from apps.approvals.rules.seats import seats, sentence
+from apps.approvals.requests.lifecycle import get_role_names
+from apps.approvals.requests.reminders import find_unreachable
+from apps.approvals.rules.slots import describe_requirement, expand_slots
 from apps.deployments import reservations
 from apps.deployments.models import Environment, Occupancy
-from apps.deployments.production import host_watch
-from apps.deployments.releases.windows import window_of
+from apps.deployments.production import host_polling
+from apps.deployments.releases.windows import find_window
 from apps.deployments.targets import candidates
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import strip
+from apps.incidents.page.situation import build_header_context
 from apps.playbooks import upkeep
 from apps.playbooks.definition.playbook import Definition, Input, Step
 from apps.playbooks.definition.vocabulary import InputKind
@@ -31,71 +31,82 @@ from apps.playbooks.models import Playbook
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning import offered_backups
-from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, fitted, outlook, taken_back
-from apps.rollbacks.planning.approval_rules import expected
-from apps.rollbacks.planning.schema_fit import Migrated, Verdict, migrated_since_each, would_change_the_database
-from apps.rollbacks.progress.ahead import ahead
-from apps.rollbacks.states import FINAL
-from apps.rollbacks.views.fitting_playbooks import PlaybookForm, fitting, unfit
-from apps.timeline.exceptions import Missing, Refused, Unacceptable
+from apps.rollbacks.planning import backup_choices
+from apps.rollbacks.planning.applicable_steps import (
+    RevertedChanges,
+    build_condition_facts,
+    get_reverted_changes,
+    preview_steps,
+    select_steps,
+)
+from apps.rollbacks.planning.approval_rules import predict_start_policy
+from apps.rollbacks.planning.schema_compatibility import (
+    AppliedMigration,
+    SchemaVerdict,
+    map_migrations_since,
+    predict_database_steps,
+)
+from apps.rollbacks.progress.queue_position import find_run_ahead
+from apps.rollbacks.states import FINAL_STATES
+from apps.rollbacks.views.playbook_picker import PlaybookForm, list_available, list_unavailable
+from apps.timeline.exceptions import ApplicationError, InvalidInputError, NotFoundError
 
 
 @require_http_methods(["GET", "POST"])
 def new_rollback(request: Request) -> HttpResponse:
-    """The proposal's form; choosing a playbook reloads it with what that playbook asks for."""
-    incident = _incident(request)
-    may_propose(request.person, incident.environment).or_refuse()
+    """The proposal form. Selecting a playbook reloads it with that playbook's inputs."""
+    incident = _get_incident(request)
+    may_propose(request.person, incident.environment).raise_if_denied()
     kind = request.GET.get("kind") or request.POST.get("kind") or "rollback"
-    playbooks = fitting(incident, kind)
-    asked = request.POST.get("playbook") or request.GET.get("playbook") or ""
-    choice = PlaybookForm(incident, kind, playbooks, asked)
-    chosen = choice.chosen(playbooks)
-    if request.method == "POST" and not (chosen and chosen[0].slug == request.POST.get("playbook")):
+    playbooks = list_available(incident, kind)
+    requested_slug = request.POST.get("playbook") or request.GET.get("playbook") or ""
+    playbook_form = PlaybookForm(incident, kind, playbooks, requested_slug)
+    selected = playbook_form.get_selected(playbooks)
+    if request.method == "POST" and not (selected and selected[0].slug == request.POST.get("playbook")):
         messages.error(request, "That playbook is not offered here any more. Nothing was proposed. Choose another one.")
-    elif request.method == "POST" and chosen:
+    elif request.method == "POST" and selected:
         try:
-            return _propose(request, incident, chosen)
-        except (Unacceptable, Refused) as refusal:
-            messages.error(request, refusal.message)
+            return _submit_proposal(request, incident, selected)
+        except (InvalidInputError, ApplicationError) as error:
+            messages.error(request, error.message)
     status = 422 if request.method == "POST" else 200
-    context = {**_context(request, incident, chosen), "choice": choice}
+    context = {**_build_context(request, incident, selected), "choice": playbook_form}
     return render(request, "rollbacks/new.html", context, status=status)
 
 
 @require_GET
-def forward(request: Request, environment: UUID) -> HttpResponse:
-    """Go forward again after a rollback: the same form, with the playbooks that go forward."""
-    last = (
+def roll_forward(request: Request, environment: UUID) -> HttpResponse:
+    """Redirect to the proposal form for a roll-forward after the environment's last rollback."""
+    last_rollback = (
         Rollback.objects.visible_to(request.person)
         .filter(environment_id=environment, kind="rollback")
         .order_by("-proposed_at")
         .first()
     )
-    if last is None:
-        raise Missing("There is no such thing here.")
-    return redirect(f"/rollbacks/new/?incident={last.incident_id}&kind=forward")
+    if last_rollback is None:
+        raise NotFoundError("There is no such thing here.")
+    return redirect(f"/rollbacks/new/?incident={last_rollback.incident_id}&kind=forward")
 
 
-def _incident(request: Request) -> Incident:
-    given = request.POST.get("incident") or request.GET.get("incident") or ""
+def _get_incident(request: Request) -> Incident:
+    incident_id = request.POST.get("incident") or request.GET.get("incident") or ""
     try:
-        found = Incident.objects.visible_to(request.person).filter(pk=UUID(given))
+        incidents = Incident.objects.visible_to(request.person).filter(pk=UUID(incident_id))
     except ValueError:
-        raise Missing("Choose the incident first.")
-    incident = found.select_related("service", "environment__service", "environment__live").first()
+        raise NotFoundError("Choose the incident first.")
+    incident = incidents.select_related("service", "environment__service", "environment__live").first()
     if incident is None:
-        raise Missing("There is no such thing here.")
+        raise NotFoundError("There is no such thing here.")
     return incident
 
 
-def _propose(request: Request, incident: Incident, chosen: tuple[Playbook, Definition]) -> HttpResponse:
-    playbook, definition = chosen
-    incident.environment = host_watch.look(incident.environment)
-    inputs = _filled_in(definition, request)
+def _submit_proposal(request: Request, incident: Incident, selected: tuple[Playbook, Definition]) -> HttpResponse:
+    playbook, definition = selected
+    incident.environment = host_polling.poll_now(incident.environment)
+    inputs = _read_inputs(definition, request)
     assert playbook.published is not None
-    target = proposals.target_of(incident, playbook.published, request.POST.get("target"))
-    wish, draft = proposals.prepare(
+    target = proposals.select_target(incident, playbook.published, request.POST.get("target"))
+    proposal_input, draft = proposals.prepare(
         incident,
         by=request.person,
         revision=playbook.published,
@@ -103,142 +114,181 @@ def _propose(request: Request, incident: Incident, chosen: tuple[Playbook, Defin
         inputs=inputs,
         reason=request.POST.get("reason", ""),
     )
-    rollback = proposals.propose_once(wish, draft)
+    rollback = proposals.propose_deduplicated(proposal_input, draft)
     return redirect("rollbacks:detail", rollback.pk)
 
 
-def _context(request: Request, incident: Incident, chosen: tuple[Playbook, Definition] | None) -> dict[str, Any]:
-    kind = str(chosen[1].kind) if chosen else request.GET.get("kind", "rollback")
-    known = candidates.known_good(incident.environment, incident.started_at if kind == "rollback" else None)
-    keeps_release = chosen is not None and chosen[1].keeps_release
+def _build_context(
+    request: Request, incident: Incident, selected: tuple[Playbook, Definition] | None
+) -> dict[str, Any]:
+    kind = str(selected[1].kind) if selected else request.GET.get("kind", "rollback")
+    all_targets = candidates.list_targets(incident.environment, incident.started_at if kind == "rollback" else None)
+    keeps_release = selected is not None and selected[1].keeps_release
     environment = incident.environment
     can_undo_rollout = kind == "rollback" and environment.desired_id not in (None, environment.live_id)
-    offered = [] if keeps_release else [target for target in known if can_undo_rollout or not target.is_live]
-    wanted = request.POST.get("target") or _best(offered, incident, kind)
-    target = next((one.deployment for one in offered if str(one.deployment.pk) == wanted), None)
+    targets = [] if keeps_release else [target for target in all_targets if can_undo_rollout or not target.is_live]
+    target_id = request.POST.get("target") or _get_default_target_id(targets, incident, kind)
+    target = next((candidate.deployment for candidate in targets if str(candidate.deployment.pk) == target_id), None)
     source = environment.rollback_source(target) if kind == "rollback" and not keeps_release else environment.live
-    gone = taken_back(source, target)
-    fits = {}
-    if chosen and kind == "rollback":
-        fits = _fits(offered, incident, chosen[1], _filled_in(chosen[1], request))
+    reverted = get_reverted_changes(source, target)
+    schema_verdicts = {}
+    if selected and kind == "rollback":
+        schema_verdicts = _assess_schema_compatibility(
+            targets, incident, selected[1], _read_inputs(selected[1], request)
+        )
     return {
         "incident": incident,
-        "strip": strip(incident),
+        "strip": build_header_context(incident),
         "kind": kind,
-        "unfit": unfit(incident, kind),
-        "chosen": chosen,
-        "stale": upkeep.why_stale(chosen[0]) if chosen else [],
-        "targets": [(target, fits.get(str(target.deployment.pk))) for target in offered],
-        "wanted": wanted,
-        "taken_back": [one.deployment.version for one in offered if one.deployment.taken_back_by],
+        "unfit": list_unavailable(incident, kind),
+        "chosen": selected,
+        "stale": upkeep.list_current_stale_reasons(selected[0]) if selected else [],
+        "targets": [(target, schema_verdicts.get(str(target.deployment.pk))) for target in targets],
+        "wanted": target_id,
+        "taken_back": [candidate.deployment.version for candidate in targets if candidate.deployment.taken_back_by],
         "reason": request.POST.get("reason", ""),
-        "schema": fits.get(wanted),
-        "steps": _steps(chosen[1], incident, request, fits.get(wanted), gone) if chosen else [],
-        "inputs": _inputs(incident, chosen[1], request) if chosen else [],
+        "schema": schema_verdicts.get(target_id),
+        "steps": _preview_steps(selected[1], incident, request, schema_verdicts.get(target_id), reverted)
+        if selected
+        else [],
+        "inputs": _build_input_fields(incident, selected[1], request) if selected else [],
         "zone": timezone.get_current_timezone_name(),
-        "agreement": _agreement(*chosen, incident, request, gone) if chosen else None,
-        "other": _other(incident),
-        "ahead": ahead(Rollback(environment=incident.environment), timezone.now()),
-        "window": window_of(environment.live) if kind == "rollback" else None,
-        "taken": _in_the_way(chosen[1], incident, request) if chosen else [],
+        "agreement": _preview_approval(*selected, incident, request, reverted) if selected else None,
+        "other": _find_unfinished_run(incident),
+        "ahead": find_run_ahead(Rollback(environment=incident.environment), timezone.now()),
+        "window": find_window(environment.live) if kind == "rollback" else None,
+        "taken": _list_conflicting_reservations(selected[1], incident, request) if selected else [],
     }
 
 
-def _steps(
-    definition: Definition, incident: Incident, request: Request, fit: Verdict | None, gone: TakenBack
+def _preview_steps(
+    definition: Definition,
+    incident: Incident,
+    request: Request,
+    schema_verdict: SchemaVerdict | None,
+    reverted: RevertedChanges,
 ) -> list[tuple[Step, str]]:
-    """Return the steps, each with why it would be left out by what is known and filled in so far."""
-    inputs = _filled_in(definition, request)
-    return outlook(definition, _facts(incident, inputs, fit.migrations if fit else None, gone))
+    """Return each step with the reason why it would be omitted, given the inputs so far."""
+    inputs = _read_inputs(definition, request)
+    return preview_steps(
+        definition, _build_facts(incident, inputs, schema_verdict.migrations if schema_verdict else None, reverted)
+    )
 
 
-def _facts(
-    incident: Incident, inputs: dict[str, Any], since: Sequence[Migrated] | None, gone: TakenBack | None = None
+def _build_facts(
+    incident: Incident,
+    inputs: dict[str, Any],
+    applied_migrations: Sequence[AppliedMigration] | None,
+    reverted: RevertedChanges | None = None,
 ) -> dict[str, Any]:
-    migrations = None if since is None else [vars(one) for one in since]
-    return facts_of(incident, incident.environment.rollback_source(), inputs, migrations, gone)
+    migrations = None if applied_migrations is None else [vars(migration) for migration in applied_migrations]
+    return build_condition_facts(incident, incident.environment.rollback_source(), inputs, migrations, reverted)
 
 
-def _fits(
-    offered: list[candidates.Target], incident: Incident, definition: Definition, inputs: dict[str, Any]
-) -> dict[str, Verdict]:
-    """Return for each target whether its code fits today's database, as far as this playbook can make it fit."""
-    found = {}
-    migrated = migrated_since_each([target.deployment for target in offered], incident.environment.rollback_source())
-    for target in offered:
-        since = migrated[target.deployment.pk]
-        belonging, _ = fitted(definition, _facts(incident, inputs, since))
-        verdict = Verdict(target.deployment.version, since, would_change_the_database(belonging))
-        found[str(target.deployment.pk)] = verdict
-    return found
+def _assess_schema_compatibility(
+    targets: list[candidates.Target], incident: Incident, definition: Definition, inputs: dict[str, Any]
+) -> dict[str, SchemaVerdict]:
+    """Return a schema verdict for each target, taking the playbook's database steps into account."""
+    verdicts = {}
+    migrations_by_target = map_migrations_since(
+        [target.deployment for target in targets], incident.environment.rollback_source()
+    )
+    for target in targets:
+        migrations = migrations_by_target[target.deployment.pk]
+        applicable, _ = select_steps(definition, _build_facts(incident, inputs, migrations))
+        verdict = SchemaVerdict(target.deployment.version, migrations, predict_database_steps(applicable))
+        verdicts[str(target.deployment.pk)] = verdict
+    return verdicts
 
 
-def _best(offered: list[candidates.Target], incident: Incident, kind: str) -> str:
-    """Return the target to preset: the newest known-good one, or going forward the newest that was not taken back."""
+def _get_default_target_id(targets: list[candidates.Target], incident: Incident, kind: str) -> str:
+    """Return the latest known-good target or, for a roll-forward, the latest that was not rolled back."""
     live = incident.environment.live
-    for target in offered:
-        newer = live is None or target.deployment.deployed_at > live.deployed_at
-        fit = target.deployment.good is not False and not target.deployment.taken_back_by and not target.is_stuck
-        if target.known_good if kind == "rollback" else newer and fit:
+    for target in targets:
+        is_newer = live is None or target.deployment.deployed_at > live.deployed_at
+        is_eligible = (
+            target.deployment.good is not False and not target.deployment.taken_back_by and not target.is_stuck
+        )
+        if target.known_good if kind == "rollback" else is_newer and is_eligible:
             return str(target.deployment.pk)
     return ""
 
 
-def _agreement(
-    playbook: Playbook, definition: Definition, incident: Incident, request: Request, gone: TakenBack
+def _preview_approval(
+    playbook: Playbook, definition: Definition, incident: Incident, request: Request, reverted: RevertedChanges
 ) -> dict[str, Any]:
-    """Return who will have to agree at this severity, by which rule, and within how many minutes."""
-    inputs = _filled_in(definition, request)
-    ruling = expected(incident, definition, playbook.published.number if playbook.published else 0, inputs, gone)
-    asked = Question(
-        organisation_id=incident.organisation_id, requester=request.person, environment=incident.environment,
-        service_id=incident.service_id, right=ruling.right, incident=incident,
-    )  # fmt: skip
+    """Return who will have to approve at this severity, under which rule, and within how many minutes."""
+    inputs = _read_inputs(definition, request)
+    policy_decision = predict_start_policy(
+        incident, definition, playbook.published.number if playbook.published else 0, inputs, reverted
+    )
+    approval_request = Question(
+        organisation_id=incident.organisation_id,
+        requester=request.person,
+        environment=incident.environment,
+        service_id=incident.service_id,
+        right=policy_decision.right,
+        incident=incident,
+    )
     return {
-        "nobody": ruling.nobody,
-        "unreached": None if ruling.nobody else unreached(asked, seats(ruling.demand)),
-        "who": sentence(ruling.demand, role_names(incident.organisation_id)),
-        "because": ruling.because.partition(": ")[2],  # who stands beside it
-        "due": ruling.due_minutes,
-        "ends": ruling.expires_minutes,
+        "nobody": policy_decision.needs_no_approval,
+        "unreached": None
+        if policy_decision.needs_no_approval
+        else find_unreachable(approval_request, expand_slots(policy_decision.demand)),
+        "who": describe_requirement(policy_decision.demand, get_role_names(incident.organisation_id)),
+        "because": policy_decision.explanation.partition(": ")[2],  # approvers are shown separately
+        "due": policy_decision.due_minutes,
+        "ends": policy_decision.expires_minutes,
     }
 
 
-def _in_the_way(definition: Definition, incident: Incident, request: Request) -> list[Occupancy]:
-    """Return who else uses an environment that this needs: the incident's own, and those that a step names."""
-    words = {word for step in definition.steps for word in step.name.casefold().split()}
-    places = Environment.objects.visible_to(request.person).filter(service_id=incident.service_id)
-    needed = [one for one in places if one.pk == incident.environment_id or {one.name, one.kind} & words]
-    return [one for one in reservations.users_of(needed).values() if one.person_id != request.person.pk]
-
-
-def _other(incident: Incident) -> Rollback | None:
-    """Return a rollback of the same environment that is not over yet, so that nobody asks twice by mistake."""
-    rows = Rollback.objects.filter(environment_id=incident.environment_id).exclude(state__in=sorted(FINAL))
-    return rows.select_related("question").order_by("-proposed_at").first()
-
-
-def _inputs(incident: Incident, definition: Definition, request: Request) -> list[dict[str, Any]]:
-    backups = offered_backups.offered(incident.environment, definition)
+def _list_conflicting_reservations(definition: Definition, incident: Incident, request: Request) -> list[Occupancy]:
+    """Return other people's reservations of the incident's environment, or of one named in a step."""
+    step_name_words = {word for step in definition.steps for word in step.name.casefold().split()}
+    environments = Environment.objects.visible_to(request.person).filter(service_id=incident.service_id)
+    required_environments = [
+        environment
+        for environment in environments
+        if environment.pk == incident.environment_id or {environment.name, environment.kind} & step_name_words
+    ]
     return [
-        {"wanted": one, "value": _text_of(one, request), "backups": backups.get(one.name, [])}
-        for one in definition.inputs
+        reservation
+        for reservation in reservations.get_active_reservations(required_environments).values()
+        if reservation.person_id != request.person.pk
     ]
 
 
-def _filled_in(definition: Definition, request: Request) -> dict[str, Any]:
-    """Return what stands in the form; a list is written with commas."""
-    texts = {wanted.name: _text_of(wanted, request) for wanted in definition.inputs}
-    lists = {wanted.name for wanted in definition.inputs if wanted.kind == InputKind.LIST}
-    return {name: _parts(text) if name in lists else text for name, text in texts.items()}
+def _find_unfinished_run(incident: Incident) -> Rollback | None:
+    """Return an unfinished run in the same environment, to warn against a duplicate proposal."""
+    runs = Rollback.objects.filter(environment_id=incident.environment_id).exclude(state__in=sorted(FINAL_STATES))
+    return runs.select_related("question").order_by("-proposed_at").first()
 
 
-def _text_of(wanted: Input, request: Request) -> str:
-    """Return what was sent for an input, else what the link to the form fills in, else the playbook's default."""
-    name = f"input-{wanted.name}"
-    default = ", ".join(wanted.default) if isinstance(wanted.default, tuple) else wanted.default or ""
-    return request.POST.get(name, request.GET.get(name, default))
+def _build_input_fields(incident: Incident, definition: Definition, request: Request) -> list[dict[str, Any]]:
+    backups = backup_choices.fetch_backups(incident.environment, definition)
+    return [
+        {
+            "wanted": input_spec,
+            "value": _get_input_text(input_spec, request),
+            "backups": backups.get(input_spec.name, []),
+        }
+        for input_spec in definition.inputs
+    ]
 
 
-def _parts(text: str) -> list[str]:
+def _read_inputs(definition: Definition, request: Request) -> dict[str, Any]:
+    """Return the form's input values. Lists are comma-separated."""
+    raw_values = {input_spec.name: _get_input_text(input_spec, request) for input_spec in definition.inputs}
+    list_input_names = {input_spec.name for input_spec in definition.inputs if input_spec.kind == InputKind.LIST}
+    return {name: _split_commas(text) if name in list_input_names else text for name, text in raw_values.items()}
+
+
+def _get_input_text(input_spec: Input, request: Request) -> str:
+    """Return an input's value from the POST data, else the query string, else the playbook's default."""
+    field_name = f"input-{input_spec.name}"
+    default = ", ".join(input_spec.default) if isinstance(input_spec.default, tuple) else input_spec.default or ""
+    return request.POST.get(field_name, request.GET.get(field_name, default))
+
+
+def _split_commas(text: str) -> list[str]:
     return [part.strip() for part in text.split(",") if part.strip()]

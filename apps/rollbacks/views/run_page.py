@@ -1,4 +1,4 @@
-"""What everybody sees on the page of a rollback: the same for the first paint, the stream and the plain GET."""
+"""The rollback page context shared by all viewers, used for the initial render, the stream and polling."""
 
 from __future__ import annotations
 
@@ -12,129 +12,160 @@ from django.template.loader import render_to_string
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.approvals.control_changes import changed_lately
+from apps.approvals.control_changes import describe_recent_changes
 from apps.approvals.models import Question
-from apps.approvals.question_card import SEATED, card
+from apps.approvals.request_card import CARD_PREFETCHES, build_card
 from apps.deployments.models import Freeze, Pin
-from apps.deployments.releases.windows import window_of
-from apps.incidents.page.chart import Picture, picture
-from apps.incidents.page.situation import recover_by, recovered_at
+from apps.deployments.releases.windows import find_window
+from apps.incidents.page.chart import ChartData, build_chart
+from apps.incidents.page.situation import get_recovered_at, get_recovery_deadline
 from apps.rollbacks import events
-from apps.rollbacks.advice.comparison import ways_out
-from apps.rollbacks.advice.next_playbook import go_on_with
+from apps.rollbacks.advice.comparison import list_alternatives
+from apps.rollbacks.advice.fallback_playbook import find_fallback
 from apps.rollbacks.changes import Change, Effect, describe_failure, get_changes, group_by_effect, summarize
-from apps.rollbacks.effects import standing_of, waits_for
-from apps.rollbacks.engine.run_end import puts_its_target_live
-from apps.rollbacks.engine.worker import workers_alive
-from apps.rollbacks.interventions.resume_point import step_in_question
+from apps.rollbacks.effects import get_uninterruptible_notice, summarise_effects
+from apps.rollbacks.engine.run_end import makes_target_live
+from apps.rollbacks.engine.worker import count_live_workers
+from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning import schema_fit, wording
-from apps.rollbacks.planning.frozen_elsewhere import held_steps
-from apps.rollbacks.progress.ahead import ahead
-from apps.rollbacks.progress.forecast import healthy_at, held_by, takes, target_at, waiting_step
-from apps.rollbacks.progress.pending_cleanup import marked, what_is_on
-from apps.rollbacks.progress.stages import stages_of
-from apps.rollbacks.progress.steps import in_versions, rows_of, served
-from apps.rollbacks.progress.timeline import of_run
-from apps.rollbacks.states import ACTIVE, FINAL, OPEN, UNDER_WAY
+from apps.rollbacks.planning import formatting, schema_compatibility
+from apps.rollbacks.planning.shared_freezes import list_frozen_steps
+from apps.rollbacks.progress.forecast import (
+    describe_blocker,
+    estimate_duration,
+    estimate_recovery_at,
+    find_step_awaiting_approval,
+    get_recovery_target_at,
+)
+from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
+from apps.rollbacks.progress.queue_position import find_run_ahead
+from apps.rollbacks.progress.stages import list_stage_rows
+from apps.rollbacks.progress.steps import build_step_rows, count_verified, format_with_versions
+from apps.rollbacks.progress.timeline import list_run_entries
+from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, OPEN_ATTEMPT_STATES, STEP_IN_PROGRESS_STATES
 from apps.timeline.live import stream
 from apps.timeline.models import Event
 
-DONE = frozenset({"succeeded", "skipped"})
-ASKED_ABOUT = frozenset({"pending", "running", "verifying", "unknown", "failed"})
+DONE_STEP_STATES = frozenset({"succeeded", "skipped"})
+UNFINISHED_STEP_STATES = frozenset({"pending", "running", "verifying", "unknown", "failed"})
 
 
-def told(rows: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Return these rollbacks with everything that their pages read beside them."""
-    return rows.select_related(
-        "organisation", "incident__service", "incident__environment__service", "incident__organisation", "service",
-        "environment__service", "environment__freeze_switch", "target", "previous", "requester", "question__requester",
-        "plan", "revision__playbook",
-    ).prefetch_related(*(f"question__{name}" for name in SEATED))  # fmt: skip
+def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Preload the related objects that the rollback page reads."""
+    return rollbacks.select_related(
+        "organisation",
+        "incident__service",
+        "incident__environment__service",
+        "incident__organisation",
+        "service",
+        "environment__service",
+        "environment__freeze_switch",
+        "target",
+        "previous",
+        "requester",
+        "question__requester",
+        "plan",
+        "revision__playbook",
+    ).prefetch_related(*(f"question__{name}" for name in CARD_PREFETCHES))
 
 
-def context(rollback: Rollback) -> dict[str, Any]:
-    """Return what the page shows everybody who sees the inside."""
+def build_shared_context(rollback: Rollback) -> dict[str, Any]:
+    """Return the context for all viewers who may see internal details."""
     now = timezone.now()
     plan = json.loads(bytes(rollback.plan.canonical))
     steps = list(rollback.steps.prefetch_related("attempts"))
     suspect = rollback.previous if rollback.kind == "rollback" else None
-    asked = card(rollback.question)
-    seen = picture(rollback.incident, suspect, now)
-    on = what_is_on(rollback, plan, steps)
-    moves, moving = puts_its_target_live(rollback), _moving(steps, plan)
-    stays = not moves and not any(_may_release(said) for said in plan["steps"])
-    freezes, workers = _freezes(rollback), workers_alive()
-    elsewhere = [] if rollback.state in FINAL else held_steps(rollback, steps, rollback.environment.freeze_switch)
-    held = held_by(steps, frozen=bool(freezes or elsewhere), workers=workers)
-    healthy = healthy_at(rollback, steps, now, held=held)
+    approval_card = build_card(rollback.question)
+    health = build_chart(rollback.incident, suspect, now)
+    active_toggles = list_active_toggles(rollback, plan, steps)
+    changes_release, traffic_steps = makes_target_live(rollback), _list_traffic_steps(steps, plan)
+    keeps_release = not changes_release and not any(_can_change_release(spec) for spec in plan["steps"])
+    freezes, worker_count = _list_freezes(rollback), count_live_workers()
+    frozen_steps = (
+        [] if rollback.state in FINAL_STATES else list_frozen_steps(rollback, steps, rollback.environment.freeze_switch)
+    )
+    blocker = describe_blocker(steps, frozen=bool(freezes or frozen_steps), worker_count=worker_count)
+    recovery_at = estimate_recovery_at(rollback, steps, now, blocker=blocker)
     changes = get_changes(steps, plan)
     return {
         "rollback": rollback,
         "incident": rollback.incident,
         "plan": plan,
-        "picture": seen,
-        "window": window_of(suspect),
+        "picture": health,
+        "window": find_window(suspect),
         "before_start": rollback.approved_at is None,
-        "under_way": rollback.state in ACTIVE,
-        "over": rollback.state in FINAL,
-        "steps": marked(rows_of(rollback, steps, plan, asked["names"]), on),
-        "on_now": on,
-        "standing": standing_of(steps),
-        "waits_for": waits_for(steps, plan),
-        "nobody_called": _nobody_called(rollback),
-        "ahead": ahead(rollback, now),
-        "step_now": step_in_question(rollback, steps, on),
-        "done": sum(step.state in DONE for step in steps),
+        "under_way": rollback.state in ACTIVE_STATES,
+        "over": rollback.state in FINAL_STATES,
+        "steps": annotate_cleanup(build_step_rows(rollback, steps, plan, approval_card["names"]), active_toggles),
+        "on_now": active_toggles,
+        "standing": summarise_effects(steps),
+        "waits_for": get_uninterruptible_notice(steps, plan),
+        "nobody_called": _get_notification_failure(rollback),
+        "ahead": find_run_ahead(rollback, now),
+        "step_now": find_current_step(rollback, steps, active_toggles),
+        "done": sum(step.state in DONE_STEP_STATES for step in steps),
         **_changes_context(rollback, changes),
-        "stages": stages_of(rollback),
-        "go_on": go_on_with(rollback, plan, steps),
+        "stages": list_stage_rows(rollback),
+        "go_on": find_fallback(rollback, plan, steps),
         "title": rollback.question.title,
-        "lead": _failure(rollback, steps, changes) or _lead(rollback, steps, moving, seen, held),
-        "served": _served(moving),
-        "pin": _pins(rollback),
+        "lead": _failure(rollback, steps, changes)
+        or _format_status_summary(rollback, steps, traffic_steps, health, blocker),
+        "served": _get_rollout_progress(traffic_steps),
+        "pin": _get_active_pin(rollback),
         "freezes": freezes,
-        "frozen_elsewhere": elsewhere,
-        "workers": workers,
+        "frozen_elsewhere": frozen_steps,
+        "workers": worker_count,
         "forward_url": reverse("rollbacks:forward", args=[rollback.environment_id]),
-        "entries": of_run(rollback, plan),
-        "card": asked,
-        "loosened": changed_lately(rollback.organisation_id) if rollback.question.state == "open" else [],
-        "questions": _other_questions(rollback, steps),
+        "entries": list_run_entries(rollback, plan),
+        "card": approval_card,
+        "loosened": describe_recent_changes(rollback.organisation_id) if rollback.question.state == "open" else [],
+        "questions": _list_step_approval_cards(rollback, steps),
         "checklists": rollback.incident.checklists.prefetch_related("items__ticks__person"),
         "now": now,
-        **_of_the_plan(rollback, plan, steps, asked["names"], moves=moves),
-        "ways": ways_out(rollback, plan, seen, takes(steps), healthy, moves=moves),
-        "release_stays": stays,
+        **_build_plan_context(rollback, plan, steps, approval_card["names"], changes_release=changes_release),
+        "ways": list_alternatives(
+            rollback, plan, health, estimate_duration(steps), recovery_at, changes_release=changes_release
+        ),
+        "release_stays": keeps_release,
         "source": {
-            **wording.box(rollback.previous, _from(rollback, moves=moves, stays=stays)),
-            **(_failing(seen) if rollback.approved_at is None else {}),
+            **formatting.build_version_box(
+                rollback.previous,
+                _get_source_label(rollback, changes_release=changes_release, keeps_release=keeps_release),
+            ),
+            **(_build_error_note(health) if rollback.approved_at is None else {}),
         },
-        "healthy_at": healthy,
-        **_rail(rollback, now),
+        "healthy_at": recovery_at,
+        **_build_rto_context(rollback, now),
     }
 
 
-def _of_the_plan(
-    rollback: Rollback, plan: Mapping[str, Any], steps: list[Step], names: Mapping[str, str], *, moves: bool
+def _build_plan_context(
+    rollback: Rollback,
+    plan: Mapping[str, Any],
+    steps: list[Step],
+    role_labels: Mapping[str, str],
+    *,
+    changes_release: bool,
 ) -> dict[str, Any]:
     return {
-        "plan_rows": [wording.plan_row(said, names) for said in plan["steps"]],
-        "goal": wording.box(rollback.target, "To", goal=True) if moves else None,
-        "cells": wording.cells(plan, rollback),
-        "schema": schema_fit.told_by(plan),
-        "airlocks": wording.airlocks(plan),
-        "way_out": wording.way_out(plan),
-        "plan_stages": wording.stages(plan),
-        "takes": takes(steps),
-        "findings": [{**found, "level": FINDINGS.get(found["level"], "unknown")} for found in rollback.plan.findings],
+        "plan_rows": [formatting.build_plan_row(spec, role_labels) for spec in plan["steps"]],
+        "goal": formatting.build_version_box(rollback.target, "To", is_target=True) if changes_release else None,
+        "cells": formatting.build_impact_cells(plan, rollback),
+        "schema": schema_compatibility.get_plan_verdict(plan),
+        "airlocks": formatting.list_destructive_previews(plan),
+        "way_out": formatting.list_exit_options(plan),
+        "plan_stages": formatting.build_stage_rows(plan),
+        "takes": estimate_duration(steps),
+        "findings": [
+            {**finding, "level": FINDING_MARKS.get(finding["level"], "unknown")} for finding in rollback.plan.findings
+        ],
         "stale": rollback.state == "awaiting_approval" and rollback.is_stale_in(rollback.environment),
     }
 
 
-def _from(rollback: Rollback, *, moves: bool, stays: bool) -> str:
-    if not moves:
-        return "Stays live" if stays else "Live when this was planned"
+def _get_source_label(rollback: Rollback, *, changes_release: bool, keeps_release: bool) -> str:
+    if not changes_release:
+        return "Stays live" if keeps_release else "Live when this was planned"
     if rollback.approved_at is not None:
         return "From"
     environment = rollback.environment
@@ -143,89 +174,101 @@ def _from(rollback: Rollback, *, moves: bool, stays: bool) -> str:
     return "From, live now"
 
 
-def _failing(seen: Picture) -> dict[str, str]:
-    """Return the note on the version that is live, while it is seen to fail."""
-    if not seen.failing:
+def _build_error_note(health: ChartData) -> dict[str, str]:
+    """Return a note for the live version while its requests are failing."""
+    if not health.is_failing:
         return {}
-    return {"note": f"{seen.readings.now_percent:.0f} % of requests fail", "note_tone": "broken"}
+    return {"note": f"{health.readings.error_percent:.0f} % of requests fail", "note_tone": "broken"}
 
 
-FINDINGS = {"ok": "ok", "warning": "warn", "error": "stop"}
+FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
 
 
-def _rail(rollback: Rollback, now: datetime) -> dict[str, Any]:
-    """Return the hour to recover: spent until when, where it ends, and by when the playbook wants it over."""
-    recovered = recovered_at(rollback.incident)
-    ends_at, over_at = recover_by(rollback.incident), recovered or rollback.incident.resolved_at
+def _build_rto_context(rollback: Rollback, now: datetime) -> dict[str, Any]:
+    """Return the RTO progress bar's context: elapsed time, the deadline and the playbook's target."""
+    recovery_at = get_recovered_at(rollback.incident)
+    deadline, ended_at = get_recovery_deadline(rollback.incident), recovery_at or rollback.incident.resolved_at
     marks = [{"at": rollback.approved_at, "label": "approved"}] if rollback.approved_at else []
     return {
-        "ends_at": ends_at,
-        "rail_now": min(over_at or now, ends_at),
-        "rail_word": "in order" if recovered else "resolved" if over_at else "now",
-        "counting": over_at is None and now < ends_at,
+        "ends_at": deadline,
+        "rail_now": min(ended_at or now, deadline),
+        "rail_word": "in order" if recovery_at else "resolved" if ended_at else "now",
+        "counting": ended_at is None and now < deadline,
         "rail_marks": marks,
-        "target_at": target_at(rollback),
+        "target_at": get_recovery_target_at(rollback),
     }
 
 
-def concerns(event: Event, key: str) -> bool:
-    """Say whether an event changes the page of the rollback `key`: anything of its incident does, and any stop."""
+def is_relevant_event(event: Event, key: str) -> bool:
+    """Return True if the event affects this rollback's page: any event of its incident, or any freeze."""
     if event.subject_kind == "freeze":
         return True
-    return event.incident_id is not None and _incident_of(key) == str(event.incident_id)
+    return event.incident_id is not None and _get_incident_id(key) == str(event.incident_id)
 
 
-def fragments(key: str, audience: str) -> str:
-    """Return the partials of the page, for the stream and the poll."""
-    # The number is read first: what is shown is then never older than what each reader's own part is read again for.
-    seen = stream.newest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
-    rollback = told(Rollback.objects.all()).get(pk=key)
-    return render_to_string("rollbacks/_partials.html", {**context(rollback), "seen": seen})
+def render_fragments(key: str, audience: str) -> str:
+    """Render the page's partials for the stream and for polling."""
+    # Read the sequence number first, so that the content is never older than the cursor that triggers each viewer's
+    # reload.
+    cursor = stream.get_latest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
+    rollback = with_page_relations(Rollback.objects.all()).get(pk=key)
+    return render_to_string("rollbacks/_partials.html", {**build_shared_context(rollback), "seen": cursor})
 
 
-_incidents: dict[str, str] = {}
+_incident_id_cache: dict[str, str] = {}
 
 
-def _incident_of(key: str) -> str:
-    """A rollback never changes its incident, so it is asked for once."""
-    if key not in _incidents:
-        _incidents[key] = str(Rollback.objects.values_list("incident_id", flat=True).get(pk=key))
-    return _incidents[key]
+def _get_incident_id(rollback_id: str) -> str:
+    """Cached, because a rollback's incident never changes."""
+    if rollback_id not in _incident_id_cache:
+        _incident_id_cache[rollback_id] = str(
+            Rollback.objects.values_list("incident_id", flat=True).get(pk=rollback_id)
+        )
+    return _incident_id_cache[rollback_id]
 
 
-def _other_questions(rollback: Rollback, steps: list[Step]) -> list[dict[str, Any]]:
-    """Skip and adopt ask questions of their own; they stand beside the plan's while their step waits."""
-    waiting = [str(step.pk) for step in steps if step.state in ASKED_ABOUT]
-    if rollback.state in FINAL or rollback.approved_at is None or not waiting:
+def _list_step_approval_cards(rollback: Rollback, steps: list[Step]) -> list[dict[str, Any]]:
+    """Return cards for open requests about unfinished steps, such as skipping one or marking it as done."""
+    step_ids = [str(step.pk) for step in steps if step.state in UNFINISHED_STEP_STATES]
+    if rollback.state in FINAL_STATES or rollback.approved_at is None or not step_ids:
         return []
-    found = Question.objects.filter(
-        organisation_id=rollback.organisation_id, subject_kind="step", subject_id__in=waiting, state="open"
+    approval_requests = Question.objects.filter(
+        organisation_id=rollback.organisation_id, subject_kind="step", subject_id__in=step_ids, state="open"
     )
-    return [card(question) for question in found.select_related("requester").prefetch_related(*SEATED)]
+    return [
+        build_card(approval_request)
+        for approval_request in approval_requests.select_related("requester").prefetch_related(*CARD_PREFETCHES)
+    ]
 
 
-def _nobody_called(rollback: Rollback) -> str:
-    """Return why nobody was told that the run waits for a decision, or an empty text. One query while it waits."""
+def _get_notification_failure(rollback: Rollback) -> str:
+    """Return why no operator was notified of the pending decision, or "". One query while the run waits."""
     if rollback.state != "needs_operator":
         return ""
-    told = Event.objects.filter(
-        organisation_id=rollback.organisation_id, subject_kind="rollback", subject_id=str(rollback.pk),
-        kind__in=[events.PEOPLE_CALLED.name, events.NOBODY_CALLED.name],
-    ).order_by("-pk")  # fmt: skip
-    newest = told.first()
-    return str(newest.details["because"]) if newest and newest.kind == events.NOBODY_CALLED.name else ""
+    notification_events = Event.objects.filter(
+        organisation_id=rollback.organisation_id,
+        subject_kind="rollback",
+        subject_id=str(rollback.pk),
+        kind__in=[events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name],
+    ).order_by("-pk")
+    latest_event = notification_events.first()
+    return (
+        str(latest_event.details["because"])
+        if latest_event and latest_event.kind == events.NO_OPERATOR_NOTIFIED.name
+        else ""
+    )
 
 
-def _freezes(rollback: Rollback) -> list[Freeze]:
-    """Return the stops that hold the rollback, or would once it is approved. One query, none when it is over."""
-    if rollback.state in FINAL:
+def _list_freezes(rollback: Rollback) -> list[Freeze]:
+    """Return the freezes that block the run, or would after approval. One query, or none once it has ended."""
+    if rollback.state in FINAL_STATES:
         return []
-    holding = Freeze.objects.active().covering(rollback.environment).filter(stops="rollbacks")
-    return list(holding.select_related("created_by", "service").order_by("created_at"))
+    active_freezes = Freeze.objects.active().covering(rollback.environment).filter(stops="rollbacks")
+    return list(active_freezes.select_related("created_by", "service").order_by("created_at"))
 
 
-def _pins(rollback: Rollback) -> Pin | None:
-    """Return what still holds production after this very rollback, or None."""
+def _get_active_pin(rollback: Rollback) -> Pin | None:
+    """Return the production pin created by this rollback if it is still active, or None."""
     if rollback.state != "succeeded" or rollback.kind != "rollback":
         return None
     return Pin.objects.filter(environment_id=rollback.environment_id, rollback_id=rollback.pk, lifted_at=None).first()
@@ -247,70 +290,84 @@ def _changes_context(rollback: Rollback, changes: list[Change]) -> dict[str, Any
     }
 
 
-def _lead(rollback: Rollback, steps: list[Step], moving: list[Step], seen: Picture, held: str) -> str:
-    """Return one or two sentences: what is being done, and whether it shows."""
+def _format_status_summary(
+    rollback: Rollback, steps: list[Step], traffic_steps: list[Step], health: ChartData, blocker: str
+) -> str:
+    """Return one or two sentences on what the run is doing and whether it is having an effect."""
     if rollback.state == "succeeded":
-        return f"All required steps are done. {_measured(seen)}"
+        return f"All required steps are done. {_describe_error_rate(health)}"
     if rollback.state == "cancelled":
         return "No more steps will run. The list shows which steps took effect."
     if rollback.state not in {"queued", "running"}:
-        return in_versions(rollback.reason, rollback)
-    if waiting := waiting_step(steps):
-        return f"Step {waiting.position} waits for approval: {waiting.name}."
-    current = next((step for step in steps if step.state in UNDER_WAY), None)
-    if held and not (current and _at_work(current)):
-        return held
-    doing = f"{current.name}." if current else "The next step begins."
-    return " ".join(filter(None, (_serving_words(rollback, current, moving) or doing, _falling(seen))))
+        return format_with_versions(rollback.reason, rollback)
+    if waiting_step_row := find_step_awaiting_approval(steps):
+        return f"Step {waiting_step_row.position} waits for approval: {waiting_step_row.name}."
+    current_step = next((step for step in steps if step.state in STEP_IN_PROGRESS_STATES), None)
+    if blocker and not (current_step and _is_progressing(current_step)):
+        return blocker
+    activity = f"{current_step.name}." if current_step else "The next step begins."
+    return " ".join(
+        filter(
+            None, (_describe_rollout(rollback, current_step, traffic_steps) or activity, _describe_error_trend(health))
+        )
+    )
 
 
-def _measured(seen: Picture) -> str:
-    """Say how the service does now, for steps that are done prove nothing about it."""
-    if seen.readings.now_percent is None or seen.readings.stale:
+def _describe_error_rate(health: ChartData) -> str:
+    """Describe the service's current error rate, since completed steps do not prove that it is healthy."""
+    if health.readings.error_percent is None or health.readings.stale:
         return "Whether requests succeed is not measured: look for yourself."
-    share = f"{seen.readings.now_percent:.3g} % of requests fail now (limit {seen.limit:g} %)."
-    return f"But {share}" if seen.failing else share
+    rate_text = f"{health.readings.error_percent:.3g} % of requests fail now (limit {health.limit:g} %)."
+    return f"But {rate_text}" if health.is_failing else rate_text
 
 
-def _at_work(step: Step) -> bool:
-    """Say whether something happens in a step that has begun: a freeze may hold it before its next request."""
-    sending = step.kind == "action" and step.state == "running"
-    return not sending or any(attempt.state in OPEN for attempt in step.attempts.all())
+def _is_progressing(step: Step) -> bool:
+    """Return True if a started step is active. A freeze can block it before its next request."""
+    is_sending = step.kind == "action" and step.state == "running"
+    return not is_sending or any(attempt.state in OPEN_ATTEMPT_STATES for attempt in step.attempts.all())
 
 
-def _serving_words(rollback: Rollback, current: Step | None, moving: list[Step]) -> str:
-    """Say how many places serve the target already, while that is what the run waits for."""
-    done, places = served(current)
-    if current not in moving or not done:
+def _describe_rollout(rollback: Rollback, current_step: Step | None, traffic_steps: list[Step]) -> str:
+    """Describe how many locations already serve the target, while the run waits for that."""
+    verified, total = count_verified(current_step)
+    if current_step not in traffic_steps or not verified:
         return ""
-    return f"{done} of {places} places already serve {rollback.target.version}."
+    return f"{verified} of {total} places already serve {rollback.target.version}."
 
 
-def _falling(seen: Picture) -> str:
-    """Say that errors fall, once they are half of the worst that was seen: a few requests more or less are chance."""
-    now, worst = seen.readings.now_percent, max((value or 0.0 for _, value in seen.points), default=0.0)
-    if now is None or seen.readings.stale or worst <= seen.limit or now > worst / 2:
+def _describe_error_trend(health: ChartData) -> str:
+    """Report falling errors once the rate is at most half its peak. Smaller changes may be noise."""
+    current_percent, peak_percent = (
+        health.readings.error_percent,
+        max((percent or 0.0 for _, percent in health.points), default=0.0),
+    )
+    if (
+        current_percent is None
+        or health.readings.stale
+        or peak_percent <= health.limit
+        or current_percent > peak_percent / 2
+    ):
         return ""
-    if now <= seen.limit:
-        return f"Errors are below the limit again: {now:.1f} %, from {worst:.1f} %."
-    return f"Errors are falling: {now:.1f} %, from {worst:.1f} %."
+    if current_percent <= health.limit:
+        return f"Errors are below the limit again: {current_percent:.1f} %, from {peak_percent:.1f} %."
+    return f"Errors are falling: {current_percent:.1f} %, from {peak_percent:.1f} %."
 
 
-def _served(moving: list[Step]) -> dict[str, int] | None:
-    """Return at how many places the target is served, once a step that moves traffic has begun."""
-    begun = next((step for step in moving if step.proof), None)
-    if begun is None:
+def _get_rollout_progress(traffic_steps: list[Step]) -> dict[str, int] | None:
+    """Return how many locations serve the target, once a step that switches traffic has readings."""
+    started_step = next((step for step in traffic_steps if step.proof), None)
+    if started_step is None:
         return None
-    done, places = served(begun)
-    return {"done": done, "places": places}
+    verified, total = count_verified(started_step)
+    return {"done": verified, "places": total}
 
 
-def _moving(steps: list[Step], plan: Mapping[str, Any]) -> list[Step]:
-    """Return the steps that move traffic to the target; the hosting does other things as well."""
-    positions = {said["position"] for said in plan["steps"] if said.get("serves_traffic")}
+def _list_traffic_steps(steps: list[Step], plan: Mapping[str, Any]) -> list[Step]:
+    """Return the steps that switch traffic to the target. Not every hosting step does."""
+    positions = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
     return [step for step in steps if step.position in positions]
 
 
-def _may_release(said: Mapping[str, Any]) -> bool:
-    """Say whether another release may be live after a step of the plan: a build, or whatever a person does."""
-    return said["kind"] == "human" or bool(said.get("changes_release"))
+def _can_change_release(spec: Mapping[str, Any]) -> bool:
+    """Return True if a different release may be live after this step, as with a build or any manual step."""
+    return spec["kind"] == "human" or bool(spec.get("changes_release"))

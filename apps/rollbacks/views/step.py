@@ -1,4 +1,4 @@
-"""The page of a step that is stuck: what is known, what the provider says now, and the choice of what to do."""
+"""Views for a stuck step: its diagnosis, live provider readings and the operator's options."""
 
 from __future__ import annotations
 
@@ -13,128 +13,134 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.reauthentication import require_fresh
+from apps.accounts.reauthentication import require_recent_sign_in
 from apps.accounts.requests import Request
-from apps.incidents.page.chart import picture
-from apps.incidents.page.situation import recover_by, strip
-from apps.rollbacks import lifecycle, step_questions
-from apps.rollbacks.advice.next_playbook import go_on_with
-from apps.rollbacks.effects import standing_of
+from apps.incidents.page.chart import build_chart
+from apps.incidents.page.situation import build_header_context, get_recovery_deadline
+from apps.rollbacks import lifecycle, step_requests
+from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.effects import summarise_effects
 from apps.rollbacks.interventions import diagnosis, requests, results
-from apps.rollbacks.interventions.options import choices_of, holds_on, needs_decision, who_decides
-from apps.rollbacks.interventions.resume_point import goes_back_next, waits_for_a_word
+from apps.rollbacks.interventions.options import is_in_hold_period, list_operators, list_options, needs_decision
+from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.approved_plan import steps_of
-from apps.rollbacks.planning.replaced_credentials import new_credentials
-from apps.rollbacks.progress.pending_cleanup import marked, what_is_on
-from apps.rollbacks.progress.steps import in_versions, lamps_of, support_of
-from apps.rollbacks.views.viewer_context import cancel_dialog, deeds_of, found
-from apps.timeline.exceptions import Missing, Unacceptable
+from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.planning.replaced_credentials import find_replacement
+from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
+from apps.rollbacks.progress.steps import build_indicators, format_with_versions, get_support_url
+from apps.rollbacks.views.viewer_context import build_cancel_dialog, get_available_actions, get_rollback_or_404
+from apps.timeline.exceptions import InvalidInputError, NotFoundError
 
-CHOICES = {"look", "retry", "adoption", "skip", "compensation", "cancellation"}
-
-
-@require_GET
-def decision(request: Request, pk: UUID, position: int) -> HttpResponse:
-    """What is known of a step that waits for a decision, what is not, what the provider says now, and the choices."""
-    one = found(request, pk)
-    return _page(request, one, _step(one, position))
+OPTION_NAMES = {"look", "retry", "adoption", "skip", "compensation", "cancellation"}
 
 
 @require_GET
-def readings(request: Request, pk: UUID, position: int) -> HttpResponse:
-    """What the provider says now, read once more. Reading changes nothing."""
-    one = found(request, pk)
-    step = _step(one, position)
-    return render(request, "rollbacks/_readings.html", _readings(one, step))
+def step_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
+    """Show the diagnosis, live readings and options for a step that awaits a decision."""
+    rollback = get_rollback_or_404(request, pk)
+    return _render_page(request, rollback, _get_step(rollback, position))
+
+
+@require_GET
+def readings_fragment(request: Request, pk: UUID, position: int) -> HttpResponse:
+    """Fetch the provider's current state again. Read-only."""
+    rollback = get_rollback_or_404(request, pk)
+    step = _get_step(rollback, position)
+    return render(request, "rollbacks/_readings.html", _build_readings_context(rollback, step))
 
 
 @require_POST
 def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
-    """Do what was chosen. Looking again changes nothing; what is missing is said beside what was typed."""
-    one = found(request, pk)
-    chosen = request.POST.get("choice", "")
-    if chosen not in CHOICES - {"look"}:
-        return redirect("rollbacks:decision", one.pk, position)
-    if chosen == "retry" and new_credentials(one, position):  # to accept them is to approve
-        require_fresh(request, back=reverse("rollbacks:decision", args=[one.pk, position]))
+    """Apply the selected option. Invalid input renders the form again with the error and the submitted values."""
+    rollback = get_rollback_or_404(request, pk)
+    selected = request.POST.get("choice", "")
+    if selected not in OPTION_NAMES - {"look"}:
+        return redirect("rollbacks:decision", rollback.pk, position)
+    if selected == "retry" and find_replacement(rollback, position):  # accepting them is an approval
+        require_recent_sign_in(request, next_url=reverse("rollbacks:decision", args=[rollback.pk, position]))
     evidence, reason = request.POST.get("evidence", ""), request.POST.get("reason", "")
-    seen = diagnosis.snapshot(one, _step(one, position)) if chosen == "adoption" and evidence and reason else []
-    deeds: dict[str, Callable[[], Any]] = {
-        "retry": lambda: requests.retry(one, position, by=request.person, reason=reason),
-        "skip": lambda: requests.ask_to_skip(one, position, by=request.person, reason=reason),
-        "adoption": lambda: requests.ask_to_adopt(
-            one, position, by=request.person, reason=reason, evidence=evidence, seen=seen
+    observations = (
+        diagnosis.capture_evidence(rollback, _get_step(rollback, position))
+        if selected == "adoption" and evidence and reason
+        else []
+    )
+    actions: dict[str, Callable[[], Any]] = {
+        "retry": lambda: requests.retry(rollback, position, by=request.person, reason=reason),
+        "skip": lambda: requests.request_skip(rollback, position, by=request.person, reason=reason),
+        "adoption": lambda: requests.request_adoption(
+            rollback, position, by=request.person, reason=reason, evidence=evidence, observations=observations
         ),
-        "compensation": lambda: results.put_back(one, position, by=request.person, reason=reason),
-        "cancellation": lambda: lifecycle.cancel(one, by=request.person, reason=reason),
+        "compensation": lambda: results.undo_completed_steps(rollback, position, by=request.person, reason=reason),
+        "cancellation": lambda: lifecycle.cancel(rollback, by=request.person, reason=reason),
     }
     try:
-        deeds[chosen]()
-    except Unacceptable as missing:
-        return _page(request, one, _step(one, position), missing)
-    return redirect("rollbacks:detail", one.pk)
+        actions[selected]()
+    except InvalidInputError as error:
+        return _render_page(request, rollback, _get_step(rollback, position), error)
+    return redirect("rollbacks:detail", rollback.pk)
 
 
-def _page(request: Request, one: Rollback, step: Step, missing: Unacceptable | None = None) -> HttpResponse:
-    choices = choices_of(one, step, request.person)
-    given = {name: request.POST.get(name, "") for name in ("choice", "reason", "evidence")}
-    first = next((choice.name for choice in choices if not choice.why_not), "")
-    steps = list(one.steps.prefetch_related("attempts"))
-    plan = json.loads(bytes(one.plan.canonical))
-    rows = marked(
-        ({"position": each.position, "state": each.state, "title": each.name} for each in steps),
-        what_is_on(one, plan, steps),
+def _render_page(
+    request: Request, rollback: Rollback, step: Step, error: InvalidInputError | None = None
+) -> HttpResponse:
+    choices = list_options(rollback, step, request.person)
+    submitted = {name: request.POST.get(name, "") for name in ("choice", "reason", "evidence")}
+    default_choice = next((choice.name for choice in choices if not choice.why_not), "")
+    steps = list(rollback.steps.prefetch_related("attempts"))
+    plan = json.loads(bytes(rollback.plan.canonical))
+    rows = annotate_cleanup(
+        ({"position": run_step.position, "state": run_step.state, "title": run_step.name} for run_step in steps),
+        list_active_toggles(rollback, plan, steps),
     )
-    standing = standing_of(steps)
+    summary = summarise_effects(steps)
     context = {
-        "rollback": one,
-        "incident": one.incident,
+        "rollback": rollback,
+        "incident": rollback.incident,
         "step": step,
         "steps": steps,
-        "title": _title(one, step),
-        "lead": in_versions(_lead(one, step), one),
-        "waits": needs_decision(one, step),
-        "holds_on": holds_on(one, step),
-        "standing": standing,
-        "asked": step_questions.open_about([step.pk]).select_related("requester"),
-        "known": diagnosis.known(one, step),
-        **_readings(one, step),
-        "planned": steps_of(one)[step.position].said,
-        "go_on": go_on_with(one, plan, steps),
-        "lamps": lamps_of(step, one),
-        "support": support_of(step),
+        "title": _get_title(rollback, step),
+        "lead": format_with_versions(_get_summary(rollback, step), rollback),
+        "waits": needs_decision(rollback, step),
+        "holds_on": is_in_hold_period(rollback, step),
+        "standing": summary,
+        "asked": step_requests.get_open_requests([step.pk]).select_related("requester"),
+        "known": diagnosis.list_findings(rollback, step),
+        **_build_readings_context(rollback, step),
+        "planned": load_planned_steps(rollback)[step.position].spec,
+        "go_on": find_fallback(rollback, plan, steps),
+        "lamps": build_indicators(step, rollback),
+        "support": get_support_url(step),
         "choices": choices,
-        "chosen": given["choice"] or first,
-        "given": given,
-        "missing": missing,
-        "who": who_decides(one),
-        "picture": picture(one.incident, one.previous),
-        "ends_at": recover_by(one.incident),
-        "strip": strip(one.incident),
-        "can": deeds_of(one, request.person, rows, standing),
-        "cancel": cancel_dialog(one, rows, standing),
+        "chosen": submitted["choice"] or default_choice,
+        "given": submitted,
+        "missing": error,
+        "who": list_operators(rollback),
+        "picture": build_chart(rollback.incident, rollback.previous),
+        "ends_at": get_recovery_deadline(rollback.incident),
+        "strip": build_header_context(rollback.incident),
+        "can": get_available_actions(rollback, request.person, rows, summary),
+        "cancel": build_cancel_dialog(rollback, rows, summary),
     }
-    return render(request, "rollbacks/decision.html", context, status=422 if missing else 200)
+    return render(request, "rollbacks/decision.html", context, status=422 if error else 200)
 
 
-def _readings(one: Rollback, step: Step) -> dict[str, Any]:
-    """Return what was read before and what is read now, outside any transaction."""
+def _build_readings_context(rollback: Rollback, step: Step) -> dict[str, Any]:
+    """Return the stored and live readings. Call outside a transaction."""
     return {
-        "rollback": one,
+        "rollback": rollback,
         "step": step,
-        "provider": diagnosis.provider_name(step),
-        "readings": [*diagnosis.earlier(one, step), *diagnosis.now(one, step)],
+        "provider": diagnosis.get_source_name(step),
+        "readings": [*diagnosis.list_stored_readings(rollback, step), *diagnosis.fetch_readings(rollback, step)],
         "looked_at": timezone.now(),
     }
 
 
-def _title(one: Rollback, step: Step) -> str:
-    if waits_for_a_word(one, step):
-        return f"Step {step.position} could not be undone" if goes_back_next(one, step) else "The run has stopped"
+def _get_title(rollback: Rollback, step: Step) -> str:
+    if awaits_resume(rollback, step):
+        return f"Step {step.position} could not be undone" if is_next_to_undo(rollback, step) else "The run has stopped"
     if step.kind == "human":
         return step.name
-    if results.was_refused(step):
+    if results.is_approval_denied(step):
         return f"Step {step.position} was not approved"
     if step.state == "unknown" and not any(attempt.sent_at for attempt in step.attempts.all()):
         return f"Step {step.position} waits for a decision"
@@ -144,16 +150,16 @@ def _title(one: Rollback, step: Step) -> str:
     }.get(step.state, step.name)
 
 
-def _lead(one: Rollback, step: Step) -> str:
-    """Return the first sentence about why it waits; for a refused step the one after what its heading says."""
-    said = "" if waits_for_a_word(one, step) else step.message
-    if results.was_refused(step):
-        said = step.message.partition(". ")[2]
-    return (said or one.reason).split(". ")[0].rstrip(".") + "."
+def _get_summary(rollback: Rollback, step: Step) -> str:
+    """Return the first sentence of the reason for waiting. For an unapproved step, skip the one in the heading."""
+    message = "" if awaits_resume(rollback, step) else step.message
+    if results.is_approval_denied(step):
+        message = step.message.partition(". ")[2]
+    return (message or rollback.reason).split(". ")[0].rstrip(".") + "."
 
 
-def _step(one: Rollback, position: int) -> Step:
-    step = one.steps.prefetch_related("attempts").filter(position=position).first()
+def _get_step(rollback: Rollback, position: int) -> Step:
+    step = rollback.steps.prefetch_related("attempts").filter(position=position).first()
     if step is None:
-        raise Missing("There is no such step.")
+        raise NotFoundError("There is no such step.")
     return step

@@ -1,4 +1,4 @@
-"""What one reader may do on the page of a rollback. It is rendered for them alone, never into a shared fragment."""
+"""Per-user context for the rollback page. It must never be rendered into a shared fragment."""
 
 from __future__ import annotations
 
@@ -15,175 +15,193 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.reauthentication import is_fresh, take_pending, ways_of
+from apps.accounts.reauthentication import get_methods, has_recent_sign_in, pop_pending_form
 from apps.accounts.requests import Request
 from apps.approvals import permissions as approvals
 from apps.approvals.requests import self_approval
-from apps.approvals.rules.seats import listed
+from apps.approvals.rules.slots import join_names
 from apps.approvals.single_operator import may_work_alone
-from apps.incidents.page.situation import strip
+from apps.incidents.page.situation import build_header_context
 from apps.rollbacks import paused_runs, permissions
-from apps.rollbacks.effects import Standing, standing_of
-from apps.rollbacks.interventions.options import what_cancelling_does
-from apps.rollbacks.interventions.resume_point import step_in_question
+from apps.rollbacks.effects import EffectSummary, summarise_effects
+from apps.rollbacks.interventions.options import describe_cancellation
+from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.title import title_of_run
-from apps.rollbacks.progress.pending_cleanup import marked, what_is_on
-from apps.rollbacks.progress.steps import outline_of
-from apps.rollbacks.states import ACTIVE, UNDER_WAY
-from apps.rollbacks.views.run_page import context, told
+from apps.rollbacks.planning.title import build_run_title
+from apps.rollbacks.progress.pending_cleanup import annotate_cleanup, list_active_toggles
+from apps.rollbacks.progress.steps import build_step_outlines
+from apps.rollbacks.states import ACTIVE_STATES, STEP_IN_PROGRESS_STATES
+from apps.rollbacks.views.run_page import build_shared_context, with_page_relations
 from apps.timeline.clock import database_now
-from apps.timeline.exceptions import Missing
+from apps.timeline.exceptions import NotFoundError
 
-NOTHING_SENT = "Nothing has been sent, so nothing changes."
-RAN_OUT = "The approval expired during the pause. Nothing was sent."
-ONE_MORE_IS_ASKED = "After this long pause, one more person must approve before it continues."
+NOTHING_SENT_MESSAGE = "Nothing has been sent, so nothing changes."
+APPROVAL_EXPIRED_MESSAGE = "The approval expired during the pause. Nothing was sent."
+RESUME_APPROVAL_MESSAGE = "After this long pause, one more person must approve before it continues."
 
 
-def ballot_of(rollback: Rollback, request: Request, card: Mapping[str, Any], plan: Mapping[str, Any]) -> dict[str, Any]:
-    """Return whether and as what the reader may vote, or why not. `card` is the one that everybody sees."""
-    person, question, now = request.person, rollback.question, timezone.now()
-    answer, seated = approvals.seat_or_why(person, question, now=now)
-    if unasked := self_approval.asks_nobody(question):
-        answer = self_approval.may_start(person, question, now=now)
-    seats = len(question.seats.all())
-    agreed = sum(vote.decision == "approve" for vote in question.votes.all())
-    may = bool(answer) and rollback.state == "awaiting_approval"
-    voted = question.state == "open" and any(vote.person_id == person.pk for vote in question.votes.all())
-    fresh, names = is_fresh(request), card["names"]
+def build_ballot(
+    rollback: Rollback, request: Request, card: Mapping[str, Any], plan: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return whether and in which role the viewer may vote, or why not. `card` is the shared approval card."""
+    person, approval_request, now = request.person, rollback.question, timezone.now()
+    permission, approver_slot = approvals.resolve_voter_slot(person, approval_request, now=now)
+    if needs_no_approver := self_approval.needs_no_approvers(approval_request):
+        permission = self_approval.may_start(person, approval_request, now=now)
+    required_count = len(approval_request.seats.all())
+    approval_count = sum(vote.decision == "approve" for vote in approval_request.votes.all())
+    can_vote = bool(permission) and rollback.state == "awaiting_approval"
+    has_voted = approval_request.state == "open" and any(
+        vote.person_id == person.pk for vote in approval_request.votes.all()
+    )
+    recently_authenticated, role_labels = has_recent_sign_in(request), card["names"]
     return {
-        "may": may,
-        "because": _missing(card) if voted else answer.because,
+        "may": can_vote,
+        "because": _describe_pending_approvers(card) if has_voted else permission.reason,
         "asker": person.pk == rollback.requester_id and rollback.state == "awaiting_approval",
-        "unasked": unasked,
-        "role": names.get(seated[1], seated[1]) if seated else "",
-        "number": agreed + 1,
-        "needed": seats,
-        "last": agreed + 1 == seats,
-        "fresh": fresh,
-        "ways": ways_of(request.user) if may and not fresh else None,
-        "asks": may and bool(question.confirm or not fresh),
-        "deed": title_of_run(rollback, plan).short,
-        "voted": voted,
+        "unasked": needs_no_approver,
+        "role": role_labels.get(approver_slot[1], approver_slot[1]) if approver_slot else "",
+        "number": approval_count + 1,
+        "needed": required_count,
+        "last": approval_count + 1 == required_count,
+        "fresh": recently_authenticated,
+        "ways": get_methods(request.user) if can_vote and not recently_authenticated else None,
+        "asks": can_vote and bool(approval_request.confirm or not recently_authenticated),
+        "deed": build_run_title(rollback, plan).short,
+        "voted": has_voted,
         "alone": person.organisation.break_glass_allowed,
-        "may_work_alone": person.pk == rollback.requester_id and question.state == "open" and may_work_alone(person),
+        "may_work_alone": person.pk == rollback.requester_id
+        and approval_request.state == "open"
+        and may_work_alone(person),
     }
 
 
-def _missing(card: Mapping[str, Any]) -> str:
-    """Say to somebody who has approved how many have, and who is missing."""
-    who = [f"{row['name']} ({row['role']})" for row in card["rows"] if row["state"] == "waiting"]
-    return f"You approved. {card['agreed']} of {card['needed']}; still missing: {listed(who, 'and')}."
+def _describe_pending_approvers(card: Mapping[str, Any]) -> str:
+    """Describe the vote count and the outstanding approvers, for a viewer who has already approved."""
+    pending_approvers = [f"{row['name']} ({row['role']})" for row in card["rows"] if row["state"] == "waiting"]
+    return f"You approved. {card['agreed']} of {card['needed']}; still missing: {join_names(pending_approvers, 'and')}."
 
 
-def deeds_of(
-    rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], standing: Standing
+def get_available_actions(
+    rollback: Rollback, person: Person, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
 ) -> dict[str, Any]:
-    """Return which of pause, resume and cancel the reader may do now, and why none where none."""
-    may = permissions.may_operate(person, rollback)
-    if not may:
-        return {"because": may.because if rollback.state in ACTIVE else ""}
-    cancel = permissions.can_cancel(rollback)
-    over = rollback.pause_requested and paused_runs.is_over(rollback, database_now())
-    waits = rollback.pause_requested and paused_runs.asked_about(rollback).exists()
+    """Return whether the viewer may pause, resume or cancel now, with a reason if not."""
+    permission = permissions.may_operate(person, rollback)
+    if not permission:
+        return {"because": permission.reason if rollback.state in ACTIVE_STATES else ""}
+    cancel_permission = permissions.can_cancel(rollback)
+    approval_expired = rollback.pause_requested and paused_runs.is_approval_expired(rollback, database_now())
+    awaits_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
     return {
         "pause": bool(permissions.can_pause(rollback)),
-        "resume": bool(permissions.can_resume(rollback)) and not over and not waits,
-        "again": over and bool(permissions.may_propose(person, rollback)),
-        "held": RAN_OUT if over else ONE_MORE_IS_ASKED if waits else "",
-        "cancel": bool(cancel),
-        "because": "" if cancel or rollback.state not in ACTIVE else cancel.because,
-        "words": f"Cancel now: {what_cancelling_does(steps, standing)}{_runs_on(steps)}"
-        if cancel and rollback.state in ACTIVE
+        "resume": bool(permissions.can_resume(rollback)) and not approval_expired and not awaits_approval,
+        "again": approval_expired and bool(permissions.may_propose(person, rollback)),
+        "held": APPROVAL_EXPIRED_MESSAGE if approval_expired else RESUME_APPROVAL_MESSAGE if awaits_approval else "",
+        "cancel": bool(cancel_permission),
+        "because": "" if cancel_permission or rollback.state not in ACTIVE_STATES else cancel_permission.reason,
+        "words": f"Cancel now: {describe_cancellation(steps, summary)}{_format_uninterruptible_steps(steps)}"
+        if cancel_permission and rollback.state in ACTIVE_STATES
         else "",
     }
 
 
-def _runs_on(steps: Sequence[Mapping[str, Any]]) -> str:
-    """Say which step cannot be stopped any more, or how it is, behind another sentence."""
+def _format_uninterruptible_steps(steps: Sequence[Mapping[str, Any]]) -> str:
+    """Return a suffix that names the steps that cannot be interrupted, or how they would be stopped."""
     return "".join(f" Step {step['position']}: {step['runs_on']}" for step in steps if step.get("runs_on"))
 
 
-def cancel_dialog(rollback: Rollback, steps: Sequence[Mapping[str, Any]], standing: Standing) -> dict[str, Any]:
-    """Return what the cancel dialog says: what stays, what is not done, what is open."""
-    waiting = rollback.state == "awaiting_approval"
-    points = [{"state": step["state"], "text": f"{_kept(step, standing)}: {step['title']}"} for step in steps]
+def build_cancel_dialog(
+    rollback: Rollback, steps: Sequence[Mapping[str, Any]], summary: EffectSummary
+) -> dict[str, Any]:
+    """Return the cancel dialog's context, with what would happen to each step."""
+    awaiting_approval = rollback.state == "awaiting_approval"
+    points = [
+        {"state": step["state"], "text": f"{_get_cancel_outcome_label(step, summary)}: {step['title']}"}
+        for step in steps
+    ]
     return {
         "url": reverse("rollbacks:create_cancellation", args=[rollback.pk]),
-        "title": "Withdraw the request?" if waiting else "Cancel the rollback?",
-        "lead": NOTHING_SENT if waiting else f"Nothing new is sent.{_runs_on(steps)} So it would stand:",
-        "points": [] if waiting else points,
-        "keep": "Keep it" if waiting else "Keep it running",
+        "title": "Withdraw the request?" if awaiting_approval else "Cancel the rollback?",
+        "lead": NOTHING_SENT_MESSAGE
+        if awaiting_approval
+        else f"Nothing new is sent.{_format_uninterruptible_steps(steps)} So it would stand:",
+        "points": [] if awaiting_approval else points,
+        "keep": "Keep it" if awaiting_approval else "Keep it running",
     }
 
 
-def _kept(step: Mapping[str, Any], standing: Standing) -> str:
+def _get_cancel_outcome_label(step: Mapping[str, Any], summary: EffectSummary) -> str:
     position = step["position"]
     if step.get("turns_off"):
         return "Still done"
     if step.get("ends"):
         return "Is ended"
-    if any(flight.position == position for flight in standing.in_flight) or (
-        step["state"] in UNDER_WAY and not step.get("by_hand")
+    if any(request.position == position for request in summary.in_flight) or (
+        step["state"] in STEP_IN_PROGRESS_STATES and not step.get("by_hand")
     ):
         return "Finishes first"
-    words = {
-        "Stays": standing.applied, "Partly done": standing.partly, "Skipped": standing.skipped,
-        "Undo not seen": standing.undo_unseen, "Undone": standing.put_back,
-        "Will not be done": standing.not_applied,
-    }  # fmt: skip
-    return next((word for word, positions in words.items() if position in positions), "Unclear")
+    positions_by_label = {
+        "Stays": summary.applied,
+        "Partly done": summary.partly,
+        "Skipped": summary.skipped,
+        "Undo not seen": summary.undo_unseen,
+        "Undone": summary.put_back,
+        "Will not be done": summary.not_applied,
+    }
+    return next((label for label, positions in positions_by_label.items() if position in positions), "Unclear")
 
 
-def found(request: Request, pk: UUID) -> Rollback:
-    """Return the rollback with what its page reads. Raises Missing for a foreign or unknown one, or Forbidden."""
-    return _found(request, pk, told(Rollback.objects.visible_to(request.person)))
+def get_rollback_or_404(request: Request, pk: UUID) -> Rollback:
+    """Load a rollback with everything that its page needs. Raises `NotFoundError` or `ForbiddenError`."""
+    return _get_permitted_rollback(request, pk, with_page_relations(Rollback.objects.visible_to(request.person)))
 
 
-def found_alone(request: Request, pk: UUID) -> Rollback:
-    """Return it as `found` does, for what an open page asks again and again: with its plan and environment only."""
-    return _found(request, pk, Rollback.objects.visible_to(request.person).select_related("plan", "environment"))
+def get_minimal_rollback_or_404(request: Request, pk: UUID) -> Rollback:
+    """Like `get_rollback_or_404`, but with only the plan and environment, for frequently polled views."""
+    return _get_permitted_rollback(
+        request, pk, Rollback.objects.visible_to(request.person).select_related("plan", "environment")
+    )
 
 
-def _found(request: Request, pk: UUID, among: QuerySet[Rollback]) -> Rollback:
+def _get_permitted_rollback(request: Request, pk: UUID, queryset: QuerySet[Rollback]) -> Rollback:
     try:
-        one = among.get(pk=pk)
+        rollback = queryset.get(pk=pk)
     except Rollback.DoesNotExist:
-        raise Missing("There is no such thing here.") from None
-    may(request.person, SEE_INTERNAL, one).or_refuse()
-    return one
+        raise NotFoundError("There is no such thing here.") from None
+    may(request.person, SEE_INTERNAL, rollback).raise_if_denied()
+    return rollback
 
 
-def own_deeds(person: Person, one: Rollback) -> dict[str, Any]:
-    """Return what the buttons of an approved run need. Every reader asks after every event, so nothing else is read."""
-    plan, steps = json.loads(bytes(one.plan.canonical)), list(one.steps.prefetch_related("attempts"))
-    on, standing = what_is_on(one, plan, steps), standing_of(steps)
-    rows = marked(outline_of(one, steps, plan), on)
+def build_actions_context(person: Person, rollback: Rollback) -> dict[str, Any]:
+    """Return the context for an approved run's buttons. Kept minimal: every viewer reloads it after every event."""
+    plan, steps = json.loads(bytes(rollback.plan.canonical)), list(rollback.steps.prefetch_related("attempts"))
+    active_toggles, summary = list_active_toggles(rollback, plan, steps), summarise_effects(steps)
+    rows = annotate_cleanup(build_step_outlines(rollback, steps, plan), active_toggles)
     return {
-        "rollback": one,
-        "standing": standing,
-        "step_now": step_in_question(one, steps, on),
-        "cancel": cancel_dialog(one, rows, standing),
-        "can": deeds_of(one, person, rows, standing),
+        "rollback": rollback,
+        "standing": summary,
+        "step_now": find_current_step(rollback, steps, active_toggles),
+        "cancel": build_cancel_dialog(rollback, rows, summary),
+        "can": get_available_actions(rollback, person, rows, summary),
     }
 
 
-def own_page(request: Request, one: Rollback, given: QueryDict | None = None) -> dict[str, Any]:
-    """Return what everybody sees and what only this reader does; `given` is what they have filled in already."""
-    shared = context(one)
-    given = given or take_pending(request, reverse("rollbacks:create_approval", args=[one.pk]))
-    shown = strip(one.incident)
+def build_viewer_context(request: Request, rollback: Rollback, submitted: QueryDict | None = None) -> dict[str, Any]:
+    """Return the shared page context plus the viewer's. `submitted` holds the form values entered so far."""
+    shared_context = build_shared_context(rollback)
+    submitted = submitted or pop_pending_form(request, reverse("rollbacks:create_approval", args=[rollback.pk]))
+    incident_strip = build_header_context(rollback.incident)
     return {
-        **shared,
-        "cancel": cancel_dialog(one, shared["steps"], shared["standing"]),
-        "ballot": ballot_of(one, request, shared["card"], shared["plan"]),
-        "can": deeds_of(one, request.person, shared["steps"], shared["standing"]),
+        **shared_context,
+        "cancel": build_cancel_dialog(rollback, shared_context["steps"], shared_context["standing"]),
+        "ballot": build_ballot(rollback, request, shared_context["card"], shared_context["plan"]),
+        "can": get_available_actions(rollback, request.person, shared_context["steps"], shared_context["standing"]),
         "given": {
-            "accepts": given.getlist("accepts") if given else [],
-            "confirm": given.get("confirm", "") if given else "",
-            "note": given.get("note", "") if given else "",
+            "accepts": submitted.getlist("accepts") if submitted else [],
+            "confirm": submitted.get("confirm", "") if submitted else "",
+            "note": submitted.get("note", "") if submitted else "",
         },
-        "strip": shown,
-        "strip_until": shown["until"],
-        "timeline_url": shown["timeline_url"],
+        "strip": incident_strip,
+        "strip_until": incident_strip["until"],
+        "timeline_url": incident_strip["timeline_url"],
     }

@@ -1,8 +1,8 @@
-"""Anchors as lines of a file outside the database: how one is written, read, and found wanting.
+"""Writes, reads and validates anchors, which are lines in a file outside the database.
 
-An anchor says "at this time the chain of this organisation had this hash at this number". A line is JSON with sorted
-keys and no blanks; the signature is over the same line without it, `previous` is the SHA-256 of the line by which the
-same organisation was anchored before.
+An anchor attests that an organisation's chain had a given hash at a given sequence number and time. Each line is JSON
+with sorted keys and no whitespace. The signature covers the line without its `signature` field, and `previous` is the
+SHA-256 of the organisation's previous anchor line.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
-from apps.timeline.anchors.signatures import Key
+from apps.timeline.anchors.signatures import SigningKey
 
-PATIENCE_SECONDS = 2.0
-FIELDS = {"at": str, "hash": str, "key": str, "organisation": str, "seq": int, "signature": str, "slug": str}
+LOCK_TIMEOUT_SECONDS = 2.0
+FIELD_TYPES = {"at": str, "hash": str, "key": str, "organisation": str, "seq": int, "signature": str, "slug": str}
 
 
 @dataclass(frozen=True)
@@ -40,84 +40,86 @@ class Anchor:
 
 
 @dataclass
-class Anchors:
-    """A file of anchors: by organisation in their order, and a sentence for each line that cannot be relied on."""
+class AnchorFile:
+    """A parsed anchor file: each organisation's anchors in order, and an error for each invalid line."""
 
     path: Path
-    found: bool
-    of: dict[str, list[Anchor]] = field(default_factory=lambda: defaultdict(list))
-    flaws: list[str] = field(default_factory=list)
-    lines: int = 0
+    exists: bool
+    by_organisation: dict[str, list[Anchor]] = field(default_factory=lambda: defaultdict(list))
+    errors: list[str] = field(default_factory=list)
+    line_count: int = 0
 
 
-def written(said: dict[str, object], key: Key) -> bytes:
-    """Return the line for what is said, signed, without its end."""
-    text = {**said, "key": key.name}
-    return _canonical({**text, "signature": key.sign(_canonical(text))})
+def build_signed_line(payload: dict[str, object], key: SigningKey) -> bytes:
+    """Return the signed line for a payload, without a trailing newline."""
+    unsigned = {**payload, "key": key.name}
+    return _to_canonical_json({**unsigned, "signature": key.sign(_to_canonical_json(unsigned))})
 
 
-def understood(line: bytes, number: int = 0) -> Anchor:
-    """Return the anchor of a line. Raises ValueError for a line that is none."""
-    said = json.loads(line)
-    if not isinstance(said, dict) or set(said) != {*FIELDS, "previous"}:
+def parse_anchor(line: bytes, line_number: int = 0) -> Anchor:
+    """Parse a line. Raises ValueError if it is not an anchor."""
+    payload = json.loads(line)
+    if not isinstance(payload, dict) or set(payload) != {*FIELD_TYPES, "previous"}:
         raise ValueError("not an anchor")
-    if any(type(said[name]) is not kind for name, kind in FIELDS.items()):
+    if any(type(payload[name]) is not expected_type for name, expected_type in FIELD_TYPES.items()):
         raise ValueError("not an anchor")
-    text = _canonical({name: value for name, value in said.items() if name != "signature"})
-    return Anchor(**said, digest=hashlib.sha256(line).hexdigest(), signed_text=text, line=number)
+    signed_text = _to_canonical_json({name: value for name, value in payload.items() if name != "signature"})
+    return Anchor(**payload, digest=hashlib.sha256(line).hexdigest(), signed_text=signed_text, line=line_number)
 
 
-def read(path: Path, keys: list[Key]) -> Anchors:
-    """Return every anchor of a file, each line checked against the one before it and against the keys."""
+def read_anchors(path: Path, keys: list[SigningKey]) -> AnchorFile:
+    """Read all anchors in a file, validating each line against its predecessor and the keys."""
     try:
         with path.open("rb") as file:
-            _let_finish(file)
-            found = Anchors(path, found=True)
-            for number, line in enumerate(file, 1):
-                _take(found, line, number, {key.name: key for key in keys})
-            return found
+            _wait_for_writer(file)
+            anchor_file = AnchorFile(path, exists=True)
+            for line_number, line in enumerate(file, 1):
+                _add_line(anchor_file, line, line_number, {key.name: key for key in keys})
+            return anchor_file
     except FileNotFoundError:
-        return Anchors(path, found=False)
+        return AnchorFile(path, exists=False)
     except OSError as error:
-        return Anchors(path, found=True, flaws=[f"The anchors in {path} cannot be read ({error.strerror})."])
+        return AnchorFile(path, exists=True, errors=[f"The anchors in {path} cannot be read ({error.strerror})."])
 
 
-def _let_finish(file: IO[bytes]) -> None:
-    """Wait while a line is being written; a worker that was frozen over it is not waited for."""
-    give_up_at = time.monotonic() + PATIENCE_SECONDS
-    while time.monotonic() < give_up_at:
+def _wait_for_writer(file: IO[bytes]) -> None:
+    """Wait for a write in progress, but time out if the writer is suspended while holding the lock."""
+    deadline = time.monotonic() + LOCK_TIMEOUT_SECONDS
+    while time.monotonic() < deadline:
         try:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
         except BlockingIOError:
-            time.sleep(0.05)  # flock has no waiting with a limit
+            time.sleep(0.05)  # flock has no timeout
         else:
             return
 
 
-def _take(found: Anchors, line: bytes, number: int, keys: dict[str, Key]) -> None:
-    found.lines = number
+def _add_line(anchor_file: AnchorFile, line: bytes, line_number: int, keys: dict[str, SigningKey]) -> None:
+    anchor_file.line_count = line_number
     try:
-        anchor = understood(line.removesuffix(b"\n"), number)
+        anchor = parse_anchor(line.removesuffix(b"\n"), line_number)
     except (ValueError, RecursionError):
-        found.flaws.append(f"Line {number} of the anchors in {found.path} cannot be read as an anchor.")
+        anchor_file.errors.append(
+            f"Line {line_number} of the anchors in {anchor_file.path} cannot be read as an anchor."
+        )
         return
-    before = found.of[anchor.organisation]
-    if flaw := _flaw(anchor, before[-1] if before else None, keys):
-        found.flaws.append(f"Line {number} of the anchors in {found.path} {flaw}")
-    before.append(anchor)
+    earlier_anchors = anchor_file.by_organisation[anchor.organisation]
+    if error := _find_error(anchor, earlier_anchors[-1] if earlier_anchors else None, keys):
+        anchor_file.errors.append(f"Line {line_number} of the anchors in {anchor_file.path} {error}")
+    earlier_anchors.append(anchor)
 
 
-def _flaw(anchor: Anchor, before: Anchor | None, keys: dict[str, Key]) -> str:
+def _find_error(anchor: Anchor, previous: Anchor | None, keys: dict[str, SigningKey]) -> str:
     if anchor.key not in keys:
         return f"is signed by a key that is not here ({anchor.key}); give it in ANCHOR_KEYS after the newest."
-    if not keys[anchor.key].signed(anchor.signed_text, anchor.signature):
+    if not keys[anchor.key].verify(anchor.signed_text, anchor.signature):
         return "has a signature that does not fit: it was changed, or written by somebody without the key."
-    if anchor.previous != (before.digest if before else None):
+    if anchor.previous != (previous.digest if previous else None):
         return f"does not follow the line before it of {anchor.slug}: lines between them are missing or were changed."
-    if before and anchor.seq <= before.seq:
-        return f"names number {anchor.seq}, which is not beyond the {before.seq} of the line before it."
+    if previous and anchor.seq <= previous.seq:
+        return f"names number {anchor.seq}, which is not beyond the {previous.seq} of the line before it."
     return ""
 
 
-def _canonical(said: dict[str, object]) -> bytes:
-    return json.dumps(said, sort_keys=True, separators=(",", ":")).encode()
+def _to_canonical_json(payload: dict[str, object]) -> bytes:
+    return json.dumps(payload, sort_keys=True, separators=(",", ":")).encode()

@@ -1,4 +1,4 @@
-"""Signs anchors with a key that the database never sees, and says whose signature one is (Ed25519, RFC 8032)."""
+"""Signs and verifies anchors with Ed25519 (RFC 8032) keys that are never stored in the database."""
 
 from __future__ import annotations
 
@@ -16,83 +16,83 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from django.conf import settings
 
 
-class KeyUnusable(Exception):
-    """There is no key to sign with; the text is a sentence for the operator."""
+class SigningKeyError(Exception):
+    """No usable signing key is available. The message is shown to the operator."""
 
 
 @dataclass(frozen=True)
-class Key:
-    """A key to sign with; `public` is the base64 of its 32 public bytes, `name` a short name that follows from them."""
+class SigningKey:
+    """A signing key. `public` is its 32-byte public key in base64; `name` is a short ID derived from it."""
 
     private: Ed25519PrivateKey
     public: str
     name: str
 
-    def sign(self, said: bytes) -> str:
+    def sign(self, message: bytes) -> str:
         """Return the signature in base64."""
-        return base64.b64encode(self.private.sign(said)).decode()
+        return base64.b64encode(self.private.sign(message)).decode()
 
-    def signed(self, said: bytes, signature: str) -> bool:
-        """Say whether this key made the signature."""
+    def verify(self, message: bytes, signature: str) -> bool:
+        """Return True if the signature is valid for this key."""
         try:
-            self.private.public_key().verify(base64.b64decode(signature, validate=True), said)
+            self.private.public_key().verify(base64.b64decode(signature, validate=True), message)
         except (InvalidSignature, binascii.Error):
             return False
         return True
 
 
-def keys() -> list[Key]:
-    """Return the installation's keys, the newest first: ANCHOR_KEYS, else the key file. Empty while there is none.
+def load_keys() -> list[SigningKey]:
+    """Return the installation's keys, latest first, from ANCHOR_KEYS or else the key file. May be empty.
 
-    Raises KeyUnusable when what is there is no key.
+    Raises `SigningKeyError` if a key is malformed or unreadable.
     """
-    words = settings.ANCHOR_KEYS or _words_of(settings.ANCHOR_KEY_FILE)
-    return [_key(word) for word in words]
+    encoded_keys = settings.ANCHOR_KEYS or _read_key_file(settings.ANCHOR_KEY_FILE)
+    return [_parse_key(encoded_key) for encoded_key in encoded_keys]
 
 
-def newest_key() -> Key:
-    """Return the key that signs now, making the key file (mode 0600) when there is none. Raises KeyUnusable."""
-    if found := keys():
-        return found[0]
-    _make(settings.ANCHOR_KEY_FILE)
-    return keys()[0]
+def get_active_key() -> SigningKey:
+    """Return the current signing key, creating the key file (mode 0600) if needed. Raises `SigningKeyError`."""
+    if existing_keys := load_keys():
+        return existing_keys[0]
+    _create_key_file(settings.ANCHOR_KEY_FILE)
+    return load_keys()[0]
 
 
-def _words_of(path: Path) -> list[str]:
+def _read_key_file(path: Path) -> list[str]:
     try:
         return path.read_text().split()
     except FileNotFoundError:
         return []
     except (OSError, UnicodeDecodeError) as error:
-        raise KeyUnusable(f"The key of the anchors in {path} cannot be read ({error}).") from None
+        raise SigningKeyError(f"The key of the anchors in {path} cannot be read ({error}).") from None
 
 
-def _key(word: str) -> Key:
+def _parse_key(encoded_key: str) -> SigningKey:
     try:
-        private = Ed25519PrivateKey.from_private_bytes(base64.b64decode(word, validate=True))
+        private = Ed25519PrivateKey.from_private_bytes(base64.b64decode(encoded_key, validate=True))
     except (ValueError, binascii.Error):
-        raise KeyUnusable(
+        raise SigningKeyError(
             "A key of the anchors is not the base64 of 32 bytes. Correct ANCHOR_KEYS, or put the file "
             f"{settings.ANCHOR_KEY_FILE} back from your copy."
         ) from None
-    raw = private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
-    return Key(private, base64.b64encode(raw).decode(), hashlib.sha256(raw).hexdigest()[:16])
+    public_bytes = private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
+    return SigningKey(private, base64.b64encode(public_bytes).decode(), hashlib.sha256(public_bytes).hexdigest()[:16])
 
 
-def _make(path: Path) -> None:
-    """Write a new key so that it is whole or absent, and so that of two who make one at once only the first wins."""
-    draft = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
+def _create_key_file(path: Path) -> None:
+    """Write a new key atomically. If two processes race, the first one's key is used."""
+    temp_path = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        with os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+        with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
             file.write(base64.b64encode(secrets.token_bytes(32)).decode() + "\n")
             file.flush()
             os.fsync(file.fileno())
         if not path.exists():
-            os.link(draft, path)
+            os.link(temp_path, path)
     except FileExistsError:
-        return  # another worker was first: theirs is the key
+        return  # another worker created the key first
     except OSError as error:
-        raise KeyUnusable(f"The key of the anchors cannot be written to {path} ({error.strerror}).") from None
+        raise SigningKeyError(f"The key of the anchors cannot be written to {path} ({error.strerror}).") from None
     finally:
-        draft.unlink(missing_ok=True)
+        temp_path.unlink(missing_ok=True)

@@ -1,7 +1,7 @@
-"""Hands every anchor on to the configured webhooks: in order, at least once, and again after a failure.
+"""Delivers anchors to the configured webhooks: in order, at least once, with retries after a failure.
 
-How far each one is stands in a file beside the anchors, so that nothing is lost with a worker. Who posts is not known
-here: the one HTTP module lives above the timeline.
+Each webhook's progress is stored in a file next to the anchors, so it survives the loss of a worker. The caller
+supplies the `post` function because the HTTP module is in a layer above the timeline.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ from urllib.parse import urlsplit
 from django.conf import settings
 from django.utils import timezone
 
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 
 logger = logging.getLogger(__name__)
 
-AT_ONE_TICK = 200  # anchors; the rest goes at the next
-Post = Callable[[str, bytes], None]
+MAX_ANCHORS_PER_TICK = 200  # the rest waits for the next tick
+PostFunction = Callable[[str, bytes], None]
 
 
-class NotTaken(Exception):
-    """A webhook did not take an anchor; the text is a sentence."""
+class DeliveryError(Exception):
+    """A webhook did not accept an anchor. The message is a complete sentence."""
 
 
 @dataclass
-class Standing:
-    """How far a webhook is: everything before `offset` was taken, `digest` is of the last line that was."""
+class DeliveryState:
+    """A webhook's progress: everything before `offset` was delivered; `digest` hashes the last such line."""
 
     host: str
     offset: int = 0
@@ -44,94 +44,94 @@ class Standing:
     since: str = ""
 
 
-def hand_on(post: Post) -> int:
-    """Send what each webhook has not taken yet, line by line; `post(url, line)` raises NotTaken.
+def deliver_pending(post: PostFunction) -> int:
+    """Send each webhook its undelivered anchors, line by line, and return the number delivered.
 
-    Returns how many lines were taken. A webhook that another worker serves now is left to that one.
+    `post(url, line)` raises DeliveryError on failure. A webhook locked by another worker is skipped.
     """
-    return sum(_serve(url, post) for url in settings.ANCHOR_WEBHOOKS)
+    return sum(_lock_and_deliver(url, post) for url in settings.ANCHOR_WEBHOOKS)
 
 
-def standing_of(url: str) -> Standing:
-    """Return how far a webhook is."""
-    fresh = Standing(urlsplit(url).hostname or "?")
+def load_state(url: str) -> DeliveryState:
+    """Return a webhook's delivery state, or the initial state if its file is missing or invalid."""
+    initial = DeliveryState(urlsplit(url).hostname or "?")
     try:
-        return Standing(**{**asdict(fresh), **json.loads(_place(url).read_text())})
+        return DeliveryState(**{**asdict(initial), **json.loads(_get_state_path(url).read_text())})
     except (FileNotFoundError, ValueError, TypeError):
-        return fresh
+        return initial
 
 
-def waiting_for(url: str) -> int:
-    """Return how many bytes of anchors a webhook has not taken yet."""
+def count_pending_bytes(url: str) -> int:
+    """Return how many bytes of anchors have not yet been delivered to a webhook."""
     try:
-        return max(0, settings.ANCHOR_FILE.stat().st_size - standing_of(url).offset)
+        return max(0, settings.ANCHOR_FILE.stat().st_size - load_state(url).offset)
     except FileNotFoundError:
         return 0
 
 
-def _place(url: str) -> Path:
-    """The name says nothing of the address, which may hold a secret."""
+def _get_state_path(url: str) -> Path:
+    """Return the path of the state file. The name is a hash because the URL may contain a secret."""
     return settings.ANCHOR_FOLDER / f"webhook-{hashlib.sha256(url.encode()).hexdigest()[:16]}.json"
 
 
-def _serve(url: str, post: Post) -> int:
+def _lock_and_deliver(url: str, post: PostFunction) -> int:
     if not settings.ANCHOR_FILE.exists():
         return 0
     settings.ANCHOR_FOLDER.mkdir(parents=True, exist_ok=True)
-    with _place(url).with_suffix(".lock").open("a") as lock:
+    with _get_state_path(url).with_suffix(".lock").open("a") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             return 0
-        return _send(url, standing_of(url), post)
+        return _deliver(url, load_state(url), post)
 
 
-def _send(url: str, standing: Standing, post: Post) -> int:
-    """Post line after line; what was taken is written down before the next is sent."""
-    taken = 0
-    for line in _lines(standing):
+def _deliver(url: str, state: DeliveryState, post: PostFunction) -> int:
+    """Post pending lines in order, saving progress after each one."""
+    delivered = 0
+    for line in _read_pending_lines(state):
         try:
             post(url, line)
-        except NotTaken as refusal:
-            _stumble(url, standing, str(refusal))
-            return taken
-        standing.offset += len(line) + 1
-        standing.digest = hashlib.sha256(line).hexdigest()
-        standing.taken_at, standing.trouble, standing.since = moment(timezone.now()) or "", "", ""
-        _keep(url, standing)
-        taken += 1
-    return taken
+        except DeliveryError as error:
+            _record_failure(url, state, str(error))
+            return delivered
+        state.offset += len(line) + 1
+        state.digest = hashlib.sha256(line).hexdigest()
+        state.taken_at, state.trouble, state.since = format_timestamp(timezone.now()) or "", "", ""
+        _save_state(url, state)
+        delivered += 1
+    return delivered
 
 
-def _stumble(url: str, standing: Standing, sentence: str) -> None:
-    if standing.trouble != sentence:
-        logger.warning("An anchor could not be handed on. %s It is tried again.", sentence)
-    standing.trouble, standing.since = sentence, standing.since or moment(timezone.now()) or ""
-    _keep(url, standing)
+def _record_failure(url: str, state: DeliveryState, message: str) -> None:
+    if state.trouble != message:
+        logger.warning("An anchor could not be handed on. %s It is tried again.", message)
+    state.trouble, state.since = message, state.since or format_timestamp(timezone.now()) or ""
+    _save_state(url, state)
 
 
-def _lines(standing: Standing) -> list[bytes]:
-    """Return what comes next; from the beginning when the file is another one than before."""
+def _read_pending_lines(state: DeliveryState) -> list[bytes]:
+    """Return the next complete lines. Resets `state.offset` to 0 if the anchor file was replaced."""
     with settings.ANCHOR_FILE.open("rb") as file:
-        if standing.offset and not _is_where_it_was(file, standing):
-            standing.offset = 0
-        file.seek(standing.offset)
-        found = [file.readline() for _ in range(AT_ONE_TICK)]
-    return [line[:-1] for line in found if line.endswith(b"\n")]
+        if state.offset and not _matches_saved_offset(file, state):
+            state.offset = 0
+        file.seek(state.offset)
+        lines = [file.readline() for _ in range(MAX_ANCHORS_PER_TICK)]
+    return [line[:-1] for line in lines if line.endswith(b"\n")]
 
 
-def _is_where_it_was(file: Any, standing: Standing) -> bool:
-    start = max(0, standing.offset - 65536)
+def _matches_saved_offset(file: Any, state: DeliveryState) -> bool:
+    start = max(0, state.offset - 65536)
     file.seek(start)
-    before = file.read(standing.offset - start)
-    last = before.removesuffix(b"\n").rpartition(b"\n")[2]
-    return before.endswith(b"\n") and hashlib.sha256(last).hexdigest() == standing.digest
+    preceding = file.read(state.offset - start)
+    last_line = preceding.removesuffix(b"\n").rpartition(b"\n")[2]
+    return preceding.endswith(b"\n") and hashlib.sha256(last_line).hexdigest() == state.digest
 
 
-def _keep(url: str, standing: Standing) -> None:
-    draft = _place(url).with_suffix(".part")
-    with draft.open("w") as file:
-        json.dump(asdict(standing), file)
+def _save_state(url: str, state: DeliveryState) -> None:
+    temp_path = _get_state_path(url).with_suffix(".part")
+    with temp_path.open("w") as file:
+        json.dump(asdict(state), file)
         file.flush()
         os.fsync(file.fileno())
-    draft.replace(_place(url))
+    temp_path.replace(_get_state_path(url))

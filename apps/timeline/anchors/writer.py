@@ -1,7 +1,7 @@
-"""Writes anchors of the record to a file outside the database, so that not even who owns the database can rewrite it.
+"""Writes audit log anchors to a file outside the database, out of reach of the database owner.
 
-A superuser of Postgres can rewrite a chain so that it recomputes. What they did is found as far as the chain was
-anchored, and the record is anchored at least once a minute: the window of exposure is 60 seconds.
+A Postgres superuser can rewrite a hash chain so that it still verifies. Such tampering is detected up to the latest
+anchor, and the log is anchored at least once a minute, so the window of exposure is 60 seconds.
 """
 
 from __future__ import annotations
@@ -20,197 +20,206 @@ from django.conf import settings
 
 from apps.timeline.anchors import lines
 from apps.timeline.anchors.lines import Anchor
-from apps.timeline.anchors.signatures import Key, KeyUnusable, newest_key
+from apps.timeline.anchors.signatures import SigningKey, SigningKeyError, get_active_key
 from apps.timeline.clock import database_now
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 from apps.timeline.models import Event, Head
 
 logger = logging.getLogger(__name__)
 
 TICK_SECONDS = 5
-AFTER_SECONDS = 60 - TICK_SECONDS  # with the tick, nothing waits longer than a minute
+ANCHOR_INTERVAL_SECONDS = 60 - TICK_SECONDS  # plus one tick: at most a minute
 
 
 @dataclass
-class Newest:
-    """The newest anchor of each organisation in a file that was read up to `offset`; `place` says which file."""
+class AnchorIndex:
+    """Each organisation's latest anchor, read up to `offset` from the file `file_id` (device, inode)."""
 
-    place: tuple[int, int]
+    file_id: tuple[int, int]
     offset: int = 0
-    of: dict[str, Anchor] = field(default_factory=dict)
+    by_organisation: dict[str, Anchor] = field(default_factory=dict)
 
 
-_newest: dict[Path, Newest] = {}
-_told: set[tuple[str, int, int]] = set()
+_index_cache: dict[Path, AnchorIndex] = {}
+_reported_mismatches: set[tuple[str, int, int]] = set()
 
 
-def anchor_due(at_once: Collection[str] = ()) -> int:
-    """Anchor every chain that has moved and was not anchored for a minute, or has news of a kind in `at_once`.
+def write_due_anchors(urgent_kinds: Collection[str] = ()) -> int:
+    """Anchor each chain that has grown and was last anchored a minute ago, or has an event in `urgent_kinds`.
 
-    Returns how many anchors were written: none while another worker is at it. Every worker may call it at any time.
+    Return the number of anchors written: 0 while another worker holds the file lock. Safe to call from any worker at
+    any time.
     """
     path = settings.ANCHOR_FILE
     try:
-        key = newest_key()
-        with _held(path) as file:
-            if file is None:
+        key = get_active_key()
+        with _open_locked(path) as fd:
+            if fd is None:
                 return 0
-            found, now = _read_on(path, file), database_now()
-            lines = [line for head in _heads() if (line := _due(head, found, now, key, at_once))]
-            _append(path, file, lines)
+            index, now = _refresh_index(path, fd), database_now()
+            lines = [
+                line
+                for head in _list_chain_heads()
+                if (line := _build_anchor_if_due(head, index, now, key, urgent_kinds))
+            ]
+            _append_lines(path, fd, lines)
             return len(lines)
-    except (OSError, KeyUnusable) as trouble:
-        logger.error("The record could not be anchored: %s. It is tried again in %s s.", trouble, TICK_SECONDS)
+    except (OSError, SigningKeyError) as error:
+        logger.error("The record could not be anchored: %s. It is tried again in %s s.", error, TICK_SECONDS)
         return 0
 
 
-def _heads() -> list[dict[str, Any]]:
-    found: Any = Head.objects.filter(seq__gt=0).order_by("organisation_id")
-    return list(found.values("organisation_id", "organisation__slug", "seq", "hash"))
+def _list_chain_heads() -> list[dict[str, Any]]:
+    heads: Any = Head.objects.filter(seq__gt=0).order_by("organisation_id")
+    return list(heads.values("organisation_id", "organisation__slug", "seq", "hash"))
 
 
-def _due(head: dict[str, Any], found: Newest, now: datetime, key: Key, at_once: Collection[str]) -> bytes | None:
-    """Return the line for a head, or None when it need not be anchored now."""
-    before = found.of.get(str(head["organisation_id"]))
-    link = bytes(head["hash"]).hex()
-    if before:
-        if (head["seq"], link) == (before.seq, before.hash) or not _waited(before, now, at_once):
+def _build_anchor_if_due(
+    head: dict[str, Any], index: AnchorIndex, now: datetime, key: SigningKey, urgent_kinds: Collection[str]
+) -> bytes | None:
+    """Return the signed anchor line for a chain head, or None if no anchor is due."""
+    last_anchor = index.by_organisation.get(str(head["organisation_id"]))
+    head_hash = bytes(head["hash"]).hex()
+    if last_anchor:
+        if (head["seq"], head_hash) == (last_anchor.seq, last_anchor.hash) or not _is_due(
+            last_anchor, now, urgent_kinds
+        ):
             return None
-        _look_back(head, before)
-        if head["seq"] <= before.seq:
+        _log_if_rewritten(head, last_anchor)
+        if head["seq"] <= last_anchor.seq:
             return None
-    said = {
+    payload = {
         "organisation": str(head["organisation_id"]),
         "slug": head["organisation__slug"],
         "seq": head["seq"],
-        "hash": link,
-        "at": moment(now),
-        "previous": before.digest if before else None,
+        "hash": head_hash,
+        "at": format_timestamp(now),
+        "previous": last_anchor.digest if last_anchor else None,
     }
-    return lines.written(said, key)
+    return lines.build_signed_line(payload, key)
 
 
-def _waited(before: Anchor, now: datetime, at_once: Collection[str]) -> bool:
-    if abs((now - datetime.fromisoformat(before.at)).total_seconds()) >= AFTER_SECONDS:
+def _is_due(last_anchor: Anchor, now: datetime, urgent_kinds: Collection[str]) -> bool:
+    if abs((now - datetime.fromisoformat(last_anchor.at)).total_seconds()) >= ANCHOR_INTERVAL_SECONDS:
         return True
-    news = Event.objects.filter(organisation_id=before.organisation, seq__gt=before.seq)
-    return news.filter(kind__in=at_once).exists()
+    new_events = Event.objects.filter(organisation_id=last_anchor.organisation, seq__gt=last_anchor.seq)
+    return new_events.filter(kind__in=urgent_kinds).exists()
 
 
-def _look_back(head: dict[str, Any], before: Anchor) -> None:
-    """Say aloud, once, when the chain no longer holds what was anchored last; the evidence stays in the file."""
-    seen = (before.organisation, before.seq, head["seq"])
-    if lies_on_chain(before) or seen in _told:
+def _log_if_rewritten(head: dict[str, Any], last_anchor: Anchor) -> None:
+    """Log an error, once, if the chain no longer contains its last anchor. The evidence stays in the file."""
+    mismatch = (last_anchor.organisation, last_anchor.seq, head["seq"])
+    if matches_chain(last_anchor) or mismatch in _reported_mismatches:
         return
-    _told.add(seen)
+    _reported_mismatches.add(mismatch)
     logger.error(
         "The record of %s does not hold number %s as it was anchored at %s: it was rewritten, or restored from an "
         "older copy. Run %s.",
-        *(before.slug, before.seq, before.at, settings.CALLED("portal audit verify")),
+        *(last_anchor.slug, last_anchor.seq, last_anchor.at, settings.CALLED("portal audit verify")),
     )
 
 
-def newest_anchors() -> dict[str, Anchor]:
-    """Return the newest anchor of each organisation by its id; none while there is no file. Raises OSError."""
-    found: dict[str, Anchor] = {}
+def read_latest_anchors() -> dict[str, Anchor]:
+    """Return the latest anchor per organisation id; empty if there is no file yet. Raises OSError."""
+    anchors: dict[str, Anchor] = {}
     with contextlib.suppress(FileNotFoundError), settings.ANCHOR_FILE.open("rb") as file:
         for line in file:
-            with contextlib.suppress(ValueError):  # `audit verify` names it
-                anchor = lines.understood(line.removesuffix(b"\n"))
-                found[anchor.organisation] = anchor
-    return found
+            with contextlib.suppress(ValueError):  # `audit verify` reports it
+                anchor = lines.parse_anchor(line.removesuffix(b"\n"))
+                anchors[anchor.organisation] = anchor
+    return anchors
 
 
-def waiting_since() -> datetime | None:
-    """Return when the oldest event was recorded that no anchor covers yet, None when all are. Raises OSError."""
-    newest = newest_anchors()
+def find_oldest_unanchored_at() -> datetime | None:
+    """Return when the oldest unanchored event was recorded, or None if all are anchored. Raises OSError."""
+    latest_anchors = read_latest_anchors()
     oldest = None
     for organisation_id, seq in Head.objects.values_list("organisation_id", "seq"):
-        before = newest.get(str(organisation_id))
-        anchored = before.seq if before else 0
-        if anchored < seq:
-            event = Event.objects.filter(organisation_id=organisation_id).after(anchored)[:1].get()
+        last_anchor = latest_anchors.get(str(organisation_id))
+        anchored_seq = last_anchor.seq if last_anchor else 0
+        if anchored_seq < seq:
+            event = Event.objects.filter(organisation_id=organisation_id).after(anchored_seq)[:1].get()
             oldest = min(filter(None, (oldest, event.recorded_at)))
     return oldest
 
 
-def lies_on_chain(anchor: Anchor) -> bool:
-    """Say whether the record holds the anchored number with the anchored hash."""
-    links = Event.objects.filter(organisation_id=anchor.organisation, seq=anchor.seq).values_list("hash", flat=True)
-    return any(bytes(link or b"").hex() == anchor.hash for link in links)
+def matches_chain(anchor: Anchor) -> bool:
+    """Return True if the audit log contains the anchor's sequence number with the anchor's hash."""
+    hashes = Event.objects.filter(organisation_id=anchor.organisation, seq=anchor.seq).values_list("hash", flat=True)
+    return any(bytes(event_hash or b"").hex() == anchor.hash for event_hash in hashes)
 
 
 @contextlib.contextmanager
-def _held(path: Path) -> Iterator[int | None]:
-    """Open the file for appending and hold it alone; None when another worker holds it."""
+def _open_locked(path: Path) -> Iterator[int | None]:
+    """Yield an append-mode descriptor under an exclusive lock, or None if another worker holds the lock."""
     if path.parent == settings.ANCHOR_FOLDER:
-        path.parent.mkdir(parents=True, exist_ok=True)  # a mount of the operator's is never made up
-    file = os.open(path, os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
+        path.parent.mkdir(parents=True, exist_ok=True)  # never create an operator's mount point
+    fd = os.open(path, os.O_RDWR | os.O_APPEND | os.O_CREAT, 0o644)
     try:
-        yield file if _locked(file) else None
+        yield fd if _try_lock(fd) else None
     finally:
-        os.close(file)
+        os.close(fd)
 
 
-def _locked(file: int) -> bool:
+def _try_lock(fd: int) -> bool:
     try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         return False
     return True
 
 
-def _read_on(path: Path, file: int) -> Newest:
-    """Return the newest anchors, reading only what was added since this process looked last."""
-    status = os.fstat(file)
-    place = (status.st_dev, status.st_ino)
-    found = _newest.get(path)
-    if found is None or found.place != place or status.st_size < found.offset:
-        found = _newest[path] = Newest(place)
-    while part := _lines_at(file, found.offset):
-        for line in part.splitlines(keepends=True):
-            found.offset += len(line)
-            with contextlib.suppress(ValueError):  # `audit verify` names it
-                anchor = lines.understood(line.removesuffix(b"\n"))
-                found.of[anchor.organisation] = anchor
-    if os.fstat(file).st_size > found.offset:
-        _mend(file, found)
-    return found
+def _refresh_index(path: Path, fd: int) -> AnchorIndex:
+    """Return the anchor index, reading only what was appended since this process last read the file."""
+    stat = os.fstat(fd)
+    file_id = (stat.st_dev, stat.st_ino)
+    index = _index_cache.get(path)
+    if index is None or index.file_id != file_id or stat.st_size < index.offset:
+        index = _index_cache[path] = AnchorIndex(file_id)
+    while chunk := _read_complete_lines(fd, index.offset):
+        for line in chunk.splitlines(keepends=True):
+            index.offset += len(line)
+            with contextlib.suppress(ValueError):  # `audit verify` reports it
+                anchor = lines.parse_anchor(line.removesuffix(b"\n"))
+                index.by_organisation[anchor.organisation] = anchor
+    if os.fstat(fd).st_size > index.offset:
+        _truncate_partial_line(fd, index)
+    return index
 
 
-def _lines_at(file: int, offset: int, size: int = 1 << 20) -> bytes:
-    """Return the whole lines that begin at `offset`, about `size` bytes of them, or nothing."""
-    part = os.pread(file, size, offset)
-    if b"\n" not in part and len(part) == size:
-        return _lines_at(file, offset, size * 8)
-    return part[: part.rfind(b"\n") + 1]
+def _read_complete_lines(fd: int, offset: int, size: int = 1 << 20) -> bytes:
+    """Return about `size` bytes of complete lines starting at `offset`; empty if there are none."""
+    chunk = os.pread(fd, size, offset)
+    if b"\n" not in chunk and len(chunk) == size:
+        return _read_complete_lines(fd, offset, size * 8)
+    return chunk[: chunk.rfind(b"\n") + 1]
 
 
-def _mend(file: int, found: Newest) -> None:
-    """Take away the beginning of a line that a full disk or a power cut left behind; nobody was told of it."""
+def _truncate_partial_line(fd: int, index: AnchorIndex) -> None:
+    """Remove a partial line left by a full disk or a power cut. It was never published."""
     try:
-        os.ftruncate(file, found.offset)
-    except PermissionError:  # the file may only grow: the fragment stays, as a line of its own
-        os.write(file, b"\n")
-        found.offset = os.fstat(file).st_size
+        os.ftruncate(fd, index.offset)
+    except PermissionError:  # append-only file: end the fragment as a separate line
+        os.write(fd, b"\n")
+        index.offset = os.fstat(fd).st_size
 
 
-def _append(path: Path, file: int, lines: list[bytes]) -> None:
+def _append_lines(path: Path, fd: int, lines: list[bytes]) -> None:
     if not lines:
         return
-    first = os.fstat(file).st_size == 0
-    text = b"".join(line + b"\n" for line in lines)
-    if os.write(file, text) != len(text):
+    is_new_file = os.fstat(fd).st_size == 0
+    content = b"".join(line + b"\n" for line in lines)
+    if os.write(fd, content) != len(content):
         raise OSError("the disk took only a part of it")
-    os.fsync(file)
-    if first:
-        _keep_name(path)
+    os.fsync(fd)
+    if is_new_file:
+        _fsync_directory(path)
 
 
-def _keep_name(path: Path) -> None:
-    """Make sure that a new file is found again after a power cut."""
-    folder = os.open(path.parent, os.O_RDONLY)
+def _fsync_directory(path: Path) -> None:
+    """Flush the parent directory so that a newly created file survives a power cut."""
+    directory_fd = os.open(path.parent, os.O_RDONLY)
     try:
-        os.fsync(folder)
+        os.fsync(directory_fd)
     finally:
-        os.close(folder)
+        os.close(directory_fd)

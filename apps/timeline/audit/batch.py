@@ -1,4 +1,4 @@
-"""Rows that one transaction writes together at its end, in the order of their telling; `posting` sends them whole."""
+"""Buffers a transaction's writes and executes them in order at its end. `pipeline` sends a batch whole."""
 
 from __future__ import annotations
 
@@ -17,81 +17,81 @@ Statement = tuple[str, list[Any]]
 
 @dataclass
 class Batch:
-    """What a block has held back: rows, then rows that come last, then what is to be done after the commit."""
+    """Buffered writes: rows, rows that must be written last, and callbacks to run after the commit."""
 
-    rows: list[tuple[Insertion | str, list[Any]]] = field(default_factory=list)
-    last: list[tuple[Insertion | str, list[Any]]] = field(default_factory=list)
-    after: list[Callable[[], object]] = field(default_factory=list)
+    rows: list[tuple[InsertTemplate | str, list[Any]]] = field(default_factory=list)
+    final_rows: list[tuple[InsertTemplate | str, list[Any]]] = field(default_factory=list)
+    on_commit: list[Callable[[], object]] = field(default_factory=list)
 
-    def statements(self) -> Iterator[Statement]:
-        """Yield what is to be executed; neighbours that are new rows of the same kind go in one statement."""
-        for what, group in groupby([*self.rows, *self.last], key=lambda one: one[0]):
+    def iter_statements(self) -> Iterator[Statement]:
+        """Yield the SQL statements, merging consecutive inserts into the same table."""
+        for operation, group in groupby([*self.rows, *self.final_rows], key=lambda row: row[0]):
             values = [values for _, values in group]
-            if isinstance(what, Insertion):
-                yield what.text(len(values)), [value for row in values for value in row]
+            if isinstance(operation, InsertTemplate):
+                yield operation.get_sql(len(values)), [value for row in values for value in row]
             else:
-                yield from ((what, each) for each in values)
+                yield from ((operation, row_values) for row_values in values)
 
 
-_open: ContextVar[Batch | None] = ContextVar("open", default=None)
+_current_batch: ContextVar[Batch | None] = ContextVar("open", default=None)
 
 
 @contextmanager
-def collected() -> Iterator[Batch]:
-    """Hold back what `insert`, `update` and `after_commit` are given in the block; nothing is written here."""
+def collect() -> Iterator[Batch]:
+    """Buffer the block's `insert`, `update` and `after_commit` calls in a Batch without writing anything."""
     batch = Batch()
-    token = _open.set(batch)
+    token = _current_batch.set(batch)
     try:
         yield batch
     finally:
-        _open.reset(token)
+        _current_batch.reset(token)
 
 
 @contextmanager
-def committed_together() -> Iterator[None]:
-    """A transaction that holds back what `insert` and `update` are given until its end.
+def atomic_batch() -> Iterator[None]:
+    """Open a transaction that defers `insert` and `update` calls until its end.
 
-    Whatever else the block asks of Postgres does not see these rows yet. After an exception nothing is written.
+    Queries inside the block do not see the deferred rows. Nothing is written if the block raises.
     """
-    # One after the other: what is refused in a pipeline leaves a connection that cannot be rolled back at once.
+    # Not pipelined: an error in a pipeline leaves a connection that cannot be rolled back immediately.
     with transaction.atomic():
-        with collected() as batch:
+        with collect() as batch:
             yield
-        for deed in batch.after:
-            transaction.on_commit(deed)
-        for sql, values in batch.statements():
+        for callback in batch.on_commit:
+            transaction.on_commit(callback)
+        for sql, values in batch.iter_statements():
             _execute(sql, values)
 
 
-def is_open() -> bool:
-    """Say whether what is written now belongs to a transaction."""
-    return connection.in_atomic_block or _open.get() is not None
+def in_transaction() -> bool:
+    """Return True inside an atomic block or a batch."""
+    return connection.in_atomic_block or _current_batch.get() is not None
 
 
-def after_commit(deed: Callable[[], object]) -> None:
-    """Do something once the transaction has been committed, and nothing if it is not."""
-    if (batch := _open.get()) is None:
-        transaction.on_commit(deed)
+def after_commit(callback: Callable[[], object]) -> None:
+    """Run `callback` after the transaction commits; never if it rolls back."""
+    if (batch := _current_batch.get()) is None:
+        transaction.on_commit(callback)
     else:
-        batch.after.append(deed)
+        batch.on_commit.append(callback)
 
 
 def insert(row: models.Model, *, last: bool = False) -> None:
-    """Write a new row: now, or with the others of the block; `last` rows come after all others."""
-    insertion = _insertion(type(row))
-    values = [_value(row, column, add=True) for column in insertion.columns]
+    """Insert a row now, or add it to the current batch. Rows with `last` are written after all others."""
+    insertion = _get_insert_template(type(row))
+    values = [_get_db_value(row, column, add=True) for column in insertion.columns]
     row._state.adding = False
-    if (batch := _open.get()) is None:
-        _execute(insertion.text(1), values)
+    if (batch := _current_batch.get()) is None:
+        _execute(insertion.get_sql(1), values)
     else:
-        (batch.last if last else batch.rows).append((insertion, values))
+        (batch.final_rows if last else batch.rows).append((insertion, values))
 
 
-def update(row: models.Model, names: tuple[str, ...]) -> None:
-    """Write the named fields of a row that exists: now, or with the others of the block."""
-    sql, columns = _change(type(row), names)
-    values = [*(_value(row, column, add=False) for column in columns), row.pk]
-    if (batch := _open.get()) is None:
+def update(row: models.Model, field_names: tuple[str, ...]) -> None:
+    """Update the given fields of an existing row now, or add the update to the current batch."""
+    sql, columns = _build_update(type(row), field_names)
+    values = [*(_get_db_value(row, column, add=False) for column in columns), row.pk]
+    if (batch := _current_batch.get()) is None:
         _execute(sql, values)
     else:
         batch.rows.append((sql, values))
@@ -104,60 +104,64 @@ def _execute(sql: str, values: list[Any]) -> None:
 
 @dataclass(frozen=True)
 class Column:
-    """A field as it is written; `plain` means that psycopg takes its value as it is."""
+    """A column to write. `is_plain` means that psycopg accepts the attribute value without conversion."""
 
     name: str
     attribute: str
     field: Any
-    plain: bool
+    is_plain: bool
 
 
-PLAIN = (
+PLAIN_FIELD_TYPES = (
     models.BooleanField, models.CharField, models.DateTimeField, models.FloatField, models.ForeignKey,
     models.IntegerField, models.TextField, models.UUIDField,
 )  # fmt: skip
 
 
-def _column(field: Any) -> Column:
-    fills_itself = getattr(field, "auto_now", False) or getattr(field, "auto_now_add", False)
-    return Column(field.column, field.attname, field, isinstance(field, PLAIN) and not fills_itself)
+def _build_column(field: Any) -> Column:
+    is_auto_timestamp = getattr(field, "auto_now", False) or getattr(field, "auto_now_add", False)
+    return Column(field.column, field.attname, field, isinstance(field, PLAIN_FIELD_TYPES) and not is_auto_timestamp)
 
 
 def _is_filled_by_postgres(field: Any) -> bool:
-    """Say whether a trigger gives the column its value, such as an event's number; a key is given by us."""
+    """Return True if a trigger sets the column, as for an event's sequence number. Primary keys are set by us."""
     return not field.editable and field.null
 
 
-def _value(row: models.Model, column: Column, *, add: bool) -> Any:
-    if column.plain:
+def _get_db_value(row: models.Model, column: Column, *, add: bool) -> Any:
+    if column.is_plain:
         return getattr(row, column.attribute)
     return column.field.get_db_prep_save(column.field.pre_save(row, add), connections[DEFAULT_DB_ALIAS])
 
 
-class Insertion:
-    """How new rows of one model are written."""
+class InsertTemplate:
+    """The INSERT statement for one model."""
 
     def __init__(self, model: type[models.Model]) -> None:
-        self.columns = [_column(each) for each in model._meta.local_concrete_fields if not _is_filled_by_postgres(each)]
+        self.columns = [
+            _build_column(model_field)
+            for model_field in model._meta.local_concrete_fields
+            if not _is_filled_by_postgres(model_field)
+        ]
         names = ", ".join(f'"{column.name}"' for column in self.columns)
-        self._text = f'INSERT INTO "{model._meta.db_table}" ({names}) VALUES '  # nosec B608 # only names of ours are put in
-        self._marks = f"({', '.join('%s' for _ in self.columns)})"
-        self._texts: dict[int, str] = {}
+        self._sql_prefix = f'INSERT INTO "{model._meta.db_table}" ({names}) VALUES '  # nosec B608 # only our own identifiers
+        self._placeholders = f"({', '.join('%s' for _ in self.columns)})"
+        self._sql_cache: dict[int, str] = {}
 
-    def text(self, count: int) -> str:
-        """Return the statement for so many rows; the same object each time."""
-        if count not in self._texts:
-            self._texts[count] = self._text + ", ".join([self._marks] * count)
-        return self._texts[count]
-
-
-@cache
-def _insertion(model: type[models.Model]) -> Insertion:
-    return Insertion(model)
+    def get_sql(self, row_count: int) -> str:
+        """Return the SQL for inserting `row_count` rows; the same string object on every call."""
+        if row_count not in self._sql_cache:
+            self._sql_cache[row_count] = self._sql_prefix + ", ".join([self._placeholders] * row_count)
+        return self._sql_cache[row_count]
 
 
 @cache
-def _change(model: type[models.Model], names: tuple[str, ...]) -> tuple[str, list[Column]]:
-    columns = [_column(model._meta.get_field(name)) for name in names]
-    changes = ", ".join(f'"{column.name}" = %s' for column in columns)
-    return f'UPDATE "{model._meta.db_table}" SET {changes} WHERE "{model._meta.pk.column}" = %s', columns  # nosec B608 # only names of ours are put in
+def _get_insert_template(model: type[models.Model]) -> InsertTemplate:
+    return InsertTemplate(model)
+
+
+@cache
+def _build_update(model: type[models.Model], field_names: tuple[str, ...]) -> tuple[str, list[Column]]:
+    columns = [_build_column(model._meta.get_field(name)) for name in field_names]
+    assignments = ", ".join(f'"{column.name}" = %s' for column in columns)
+    return f'UPDATE "{model._meta.db_table}" SET {assignments} WHERE "{model._meta.pk.column}" = %s', columns  # nosec B608 # only our own identifiers

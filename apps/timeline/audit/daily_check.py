@@ -1,4 +1,4 @@
-"""Verifies every chain with its anchors, on demand and once a day, and keeps the newest answer for `doctor`."""
+"""Verifies all hash chains against their anchors, on demand and daily, and stores the report for `doctor`."""
 
 from __future__ import annotations
 
@@ -16,99 +16,104 @@ from django.conf import settings
 from django.utils import timezone
 
 from apps.timeline.anchors import lines, signatures
-from apps.timeline.audit.verifier import Fault, erased_in, erasures, verify
+from apps.timeline.audit.verifier import ChainFault, count_erasures, summarize_erasures, verify_chain
 from apps.timeline.clock import is_recent
-from apps.timeline.entries import moment
+from apps.timeline.entries import format_timestamp
 from apps.timeline.models import Head
 
 logger = logging.getLogger(__name__)
 
-EVERY = timedelta(days=1)
-Organisations: Any = Head._meta.get_field("organisation").related_model  # teams are an app above
+CHECK_INTERVAL = timedelta(days=1)
+OrganisationModel: Any = Head._meta.get_field("organisation").related_model  # accounts is a higher layer
 
 
 @dataclass
-class Verdict:
-    """What verifying found: how much was read, and a sentence for everything that is not whole."""
+class VerificationReport:
+    """The outcome of a verification: counts of what was read and a message for each fault."""
 
     records: int = 0
-    erased: int = 0  # of them, those from which somebody's name was erased
+    erased: int = 0  # entries from which a name was erased
     anchors: int = 0
     at: str = ""
     seconds: float = 0.0
     faults: list[str] = field(default_factory=list)
-    broken: list[str] = field(default_factory=list)  # the organisations that the faults are of
+    broken: list[str] = field(default_factory=list)  # ids of organisations with faults
 
     def of(self, organisation: Any) -> dict[str, Any]:
-        """Return what people of one organisation are told: when, and whether theirs is whole."""
+        """Return what an organisation's members see: when the check ran and whether their log is intact."""
         return {"at": datetime.fromisoformat(self.at), "whole": str(organisation.pk) not in self.broken}
 
 
-def verify_everything() -> Verdict:
-    """Recompute the chain of every organisation and compare it with its anchors. Raises KeyUnusable."""
-    began = time.monotonic()
-    found = lines.read(settings.ANCHOR_FILE, signatures.keys())
-    verdict = Verdict(anchors=found.lines, at=moment(timezone.now()) or "")
-    here = list(Organisations.objects.order_by("pk").values_list("pk", flat=True))
-    for organisation_id in here:
-        checked, fault = verify(organisation_id, found.of.get(str(organisation_id), ()))
-        verdict.records += checked
-        verdict.erased += erased_in(organisation_id).records if erasures(organisation_id) else 0
+def verify_all() -> VerificationReport:
+    """Recompute every organisation's hash chain and compare it with its anchors.
+
+    Raises if the anchor signing key is unusable.
+    """
+    started_at = time.monotonic()
+    anchors = lines.read_anchors(settings.ANCHOR_FILE, signatures.load_keys())
+    report = VerificationReport(anchors=anchors.line_count, at=format_timestamp(timezone.now()) or "")
+    organisation_ids = list(OrganisationModel.objects.order_by("pk").values_list("pk", flat=True))
+    for organisation_id in organisation_ids:
+        checked_count, fault = verify_chain(organisation_id, anchors.by_organisation.get(str(organisation_id), ()))
+        report.records += checked_count
+        report.erased += summarize_erasures(organisation_id).records if count_erasures(organisation_id) else 0
         if fault:
-            verdict.faults.append(_broken(fault, checked))
-            verdict.broken.append(str(organisation_id))
-    for gone in sorted(set(found.of) - set(map(str, here))):
-        line = found.of[gone][0].line
-        verdict.faults.append(f"The organisation {gone} was anchored (line {line} of the anchors) and is not here.")
-    verdict.faults += found.flaws[:1]  # those that follow are often its consequences
-    verdict.seconds = round(time.monotonic() - began, 1)
-    return verdict
+            report.faults.append(_format_fault(fault, checked_count))
+            report.broken.append(str(organisation_id))
+    for missing_id in sorted(set(anchors.by_organisation) - set(map(str, organisation_ids))):
+        line_number = anchors.by_organisation[missing_id][0].line
+        report.faults.append(
+            f"The organisation {missing_id} was anchored (line {line_number} of the anchors) and is not here."
+        )
+    report.faults += anchors.errors[:1]  # later ones often follow from the first
+    report.seconds = round(time.monotonic() - started_at, 1)
+    return report
 
 
-def check_daily() -> Verdict | None:
-    """Verify everything once a day, by whichever worker comes first; None when it is not time."""
+def run_if_due() -> VerificationReport | None:
+    """Verify everything once a day, in whichever worker takes the lock. Return None if not due or locked."""
     settings.ANCHOR_FOLDER.mkdir(parents=True, exist_ok=True)
-    with _place().with_suffix(".lock").open("a") as lock:
+    with _get_report_path().with_suffix(".lock").open("a") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             return None
-        before = newest()
-        if before and is_recent(datetime.fromisoformat(before.at), timezone.now(), EVERY):
+        last_report = load_latest_report()
+        if last_report and is_recent(datetime.fromisoformat(last_report.at), timezone.now(), CHECK_INTERVAL):
             return None
-        return _check()
+        return _verify_and_save()
 
 
-def newest() -> Verdict | None:
-    """Return what the newest self-check found, None while there was none."""
+def load_latest_report() -> VerificationReport | None:
+    """Return the report of the latest daily check, or None if there has been none."""
     try:
-        return Verdict(**json.loads(_place().read_text()))
+        return VerificationReport(**json.loads(_get_report_path().read_text()))
     except (FileNotFoundError, ValueError, TypeError):
         return None
 
 
-def _check() -> Verdict:
+def _verify_and_save() -> VerificationReport:
     try:
-        verdict = verify_everything()
-    except signatures.KeyUnusable as trouble:
-        verdict = Verdict(at=moment(timezone.now()) or "", faults=[str(trouble)])
-    for sentence in verdict.faults:
-        logger.error("The daily check of the record: %s", sentence)
-    draft = _place().with_suffix(".part")
-    with draft.open("w") as file:
-        json.dump(asdict(verdict), file)
+        report = verify_all()
+    except signatures.SigningKeyError as error:
+        report = VerificationReport(at=format_timestamp(timezone.now()) or "", faults=[str(error)])
+    for message in report.faults:
+        logger.error("The daily check of the record: %s", message)
+    temp_path = _get_report_path().with_suffix(".part")
+    with temp_path.open("w") as file:
+        json.dump(asdict(report), file)
         file.flush()
         os.fsync(file.fileno())
-    draft.replace(_place())
-    return verdict
+    temp_path.replace(_get_report_path())
+    return report
 
 
-def _place() -> Path:
+def _get_report_path() -> Path:
     return settings.ANCHOR_FOLDER / "self-check.json"
 
 
-def _broken(fault: Fault, checked: int) -> str:
+def _format_fault(fault: ChainFault, checked_count: int) -> str:
     return (
-        f"The record of organisation {fault.organisation_id} is broken at number {fault.seq}: {fault.what} "
-        f"The {checked} before it are whole. Keep the database as it is and compare it with a backup."
+        f"The record of organisation {fault.organisation_id} is broken at number {fault.seq}: {fault.message} "
+        f"The {checked_count} before it are whole. Keep the database as it is and compare it with a backup."
     )

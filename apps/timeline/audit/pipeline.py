@@ -1,6 +1,7 @@
-"""Transactions that are sent to Postgres whole, from BEGIN to COMMIT, and whose answers are awaited later, in order.
+"""Sends whole transactions, BEGIN to COMMIT, in Postgres pipeline mode and collects the results later.
 
-What is sent after one that fails is not executed. Nothing else may be asked by this connection before `wait`.
+Results arrive in order, and nothing after a failed transaction is executed. The connection must not run other queries
+before `wait` is called.
 """
 
 from __future__ import annotations
@@ -18,72 +19,74 @@ from apps.timeline.audit.batch import Batch, Statement
 
 
 @dataclass
-class Sent:
-    """A transaction under way: the cursors of its first statement and of its COMMIT, and who is told of its end."""
+class PendingTransaction:
+    """An in-flight transaction: the cursors of its first statement and its COMMIT, and its callbacks."""
 
-    first: psycopg.Cursor[Any]
-    commit: psycopg.Cursor[Any]
-    after: Sequence[Callable[[], object]]
-    answered: Callable[[Any], None]
-    failed: Callable[[], None]
+    first_cursor: psycopg.Cursor[Any]
+    commit_cursor: psycopg.Cursor[Any]
+    on_commit: Sequence[Callable[[], object]]
+    on_success: Callable[[Any], None]
+    on_failure: Callable[[], None]
 
     @property
     def is_committed(self) -> bool:
-        """Say whether Postgres has confirmed it."""
-        return self.commit.statusmessage == "COMMIT"
+        """Whether Postgres has confirmed the commit."""
+        return self.commit_cursor.statusmessage == "COMMIT"
 
 
-class Post:
-    """What this thread has sent by Django's connection and has not heard of yet."""
+class TransactionPipeline:
+    """The transactions that this thread has sent on Django's connection and not yet seen the results of."""
 
     def __init__(self) -> None:
         self._pipeline: AbstractContextManager[Any] | None = None
-        self._sent: list[Sent] = []
-        self.trouble: Exception | None = None  # what became of the first that failed; `settle` raises it
+        self._pending: list[PendingTransaction] = []
+        self.error: Exception | None = None  # the first failure; raised by `flush`
 
     def send(
         self,
-        first: Statement,
+        first_statement: Statement,
         batch: Batch,
-        answered: Callable[[Any], None],
-        failed: Callable[[], None],
+        on_success: Callable[[Any], None],
+        on_failure: Callable[[], None],
     ) -> None:
-        """Send a transaction that begins with `first` and go on at once; not while there is `trouble`.
+        """Send a transaction that starts with `first_statement` without waiting. Do not call while `error` is set.
 
-        `answered` will be given the row that `first` returns, once all is committed; `failed` is called when it is not.
+        After the commit, `on_success` receives the row returned by `first_statement`. Otherwise `on_failure` is called.
         """
         try:
-            line = self._line()
-            sent = Sent(line.cursor(), line.cursor(), batch.after, answered, failed)
-            self._sent.append(sent)
-            sent.commit.execute("BEGIN")
-            sent.first.execute(*first)
-            with line.cursor() as cursor:
-                for sql, values in batch.statements():
+            pg_connection = self._enter_pipeline()
+            pending = PendingTransaction(
+                pg_connection.cursor(), pg_connection.cursor(), batch.on_commit, on_success, on_failure
+            )
+            self._pending.append(pending)
+            pending.commit_cursor.execute("BEGIN")
+            pending.first_cursor.execute(*first_statement)
+            with pg_connection.cursor() as cursor:
+                for sql, values in batch.iter_statements():
                     cursor.execute(sql, values)
-            sent.commit.execute("COMMIT")
+            pending.commit_cursor.execute("COMMIT")
         except (psycopg.Error, DatabaseError) as error:
-            if not any(each.failed is failed for each in self._sent):
-                failed()
-            self._end(_cause(error))
+            if not any(queued.on_failure is on_failure for queued in self._pending):
+                on_failure()
+            self._exit_pipeline(_get_root_cause(error))
             return
-        if line.pgconn.flush():  # more than the socket takes now: a COMMIT must not be left behind
+        if pg_connection.pgconn.flush():  # socket buffer full: the COMMIT must not stay unsent
             self.wait()
 
     def wait(self) -> None:
-        """Wait for the answers to all that was sent, if anything was. Trouble is kept for `settle`."""
+        """Wait for all pending results. An error is stored for `flush` instead of being raised."""
         if self._pipeline:
-            self._end(None)
+            self._exit_pipeline(None)
 
-    def settle(self) -> None:
-        """Wait for all answers. Raises what Postgres says of the first transaction that failed."""
+    def flush(self) -> None:
+        """Wait for all pending results and raise the database error of the first failed transaction."""
         self.wait()
-        trouble, self.trouble = self.trouble, None
-        if trouble:
+        error, self.error = self.error, None
+        if error:
             with connection.wrap_database_errors:
-                raise trouble
+                raise error
 
-    def _line(self) -> Any:
+    def _enter_pipeline(self) -> Any:
         if self._pipeline is None:
             connection.ensure_connection()
             pipeline = connection.connection.pipeline()
@@ -91,35 +94,35 @@ class Post:
             self._pipeline = pipeline
         return connection.connection
 
-    def _end(self, trouble: Exception | None) -> None:
-        """Leave the pipeline, which waits for every answer, and the connection without a transaction."""
+    def _exit_pipeline(self, failure: Exception | None) -> None:
+        """Leave pipeline mode, which waits for all results, roll back after a failure and run the callbacks."""
         pipeline, self._pipeline = self._pipeline, None
         try:
             if pipeline:
                 pipeline.__exit__(None, None, None)
         except psycopg.Error as error:
-            trouble = trouble or _cause(error)
-        if not trouble and not all(each.is_committed for each in self._sent):
-            trouble = psycopg.OperationalError("A transaction was not committed.")
-        if trouble:
+            failure = failure or _get_root_cause(error)
+        if not failure and not all(pending.is_committed for pending in self._pending):
+            failure = psycopg.OperationalError("A transaction was not committed.")
+        if failure:
             with suppress(psycopg.Error, DatabaseError):
                 connection.rollback()
-        self.trouble = trouble
-        self._tell()
+        self.error = failure
+        self._run_callbacks()
 
-    def _tell(self) -> None:
-        sent, self._sent = self._sent, []
-        for each in sent:
-            if each.is_committed:
-                each.answered(each.first.fetchone())
-                for deed in each.after:
-                    deed()
+    def _run_callbacks(self) -> None:
+        transactions, self._pending = self._pending, []
+        for pending in transactions:
+            if pending.is_committed:
+                pending.on_success(pending.first_cursor.fetchone())
+                for callback in pending.on_commit:
+                    callback()
             else:
-                each.failed()
+                pending.on_failure()
 
 
-def _cause(error: BaseException) -> Exception:
-    """Return the first of a row of errors: the others only say that they came after it."""
+def _get_root_cause(error: BaseException) -> Exception:
+    """Return the error that started a chain of PipelineAborted errors."""
     while isinstance(error, psycopg.errors.PipelineAborted) and isinstance(error.__context__, psycopg.Error):
         error = error.__context__
     assert isinstance(error, Exception)

@@ -1,4 +1,4 @@
-"""Recompute the record's chains: every number, every body, every link, every anchor. Reads only."""
+"""Read-only verification of the audit log's hash chains: sequence numbers, bodies, links and anchors."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from django.db import connection
 from apps.timeline.anchors.lines import Anchor
 from apps.timeline.models import Event, Head
 
-PAGE = 5000
-# One page of the chain. The database says whether the columns still say what was hashed; where they do not, we look.
-ROWS = """
+PAGE_SIZE = 5000
+# One page of the chain. Postgres checks that the columns match the hashed body; Python inspects only mismatches.
+CHAIN_PAGE_SQL = """
 SELECT seq, body, actor_name, (extract(epoch FROM recorded_at) * 1000000)::bigint, previous_hash, hash,
   CASE WHEN body IS JSON OBJECT THEN body::jsonb - 'salt' - 'erased' = jsonb_build_object('id', id, 'kind', kind,
     'text', text, 'details', details, 'visibility', visibility, 'actor', actor_id, 'actor_name', actor_name,
@@ -26,8 +26,8 @@ SELECT seq, body, actor_name, (extract(epoch FROM recorded_at) * 1000000)::bigin
   CASE WHEN body IS JSON OBJECT THEN body::jsonb ? 'erased' ELSE false END
 FROM timeline_event WHERE organisation_id = %s AND seq > %s AND seq <= %s ORDER BY seq LIMIT %s
 """
-# What is left of the entries from which somebody was erased, and what the newest erasure said of them, at one moment.
-ERASED = """
+# The digest of all erased entries and the digest stored by the latest erasure, read in one snapshot.
+ERASURE_DIGEST_SQL = """
 SELECT count(*), min(seq), encode(sha256(coalesce(string_agg(
     previous_hash || hash || sha256(convert_to(body, 'UTF8')), ''::bytea ORDER BY seq), ''::bytea)), 'hex'),
   (SELECT details ->> 'digest' FROM timeline_event
@@ -35,167 +35,178 @@ SELECT count(*), min(seq), encode(sha256(coalesce(string_agg(
 FROM timeline_event WHERE organisation_id = %s
   AND CASE WHEN body LIKE '%%"erased": true%%' AND body IS JSON OBJECT THEN body::jsonb ? 'erased' END
 """
-NOT_AS_LEFT = "From here on, a record from which a name was erased does not say what was left of it then."
-STRAY = "SELECT count(*) FILTER (WHERE seq <= %s), max(seq), count(*) - count(seq) FROM timeline_event"
+ERASURE_MISMATCH_MESSAGE = "From here on, a record from which a name was erased does not say what was left of it then."
+SEQ_STATS_SQL = "SELECT count(*) FILTER (WHERE seq <= %s), max(seq), count(*) - count(seq) FROM timeline_event"
 
 
 @dataclass(frozen=True)
-class Fault:
-    """The first bad record of a chain, and what is wrong with it."""
+class ChainFault:
+    """The first invalid entry of a chain and what is wrong with it."""
 
     organisation_id: Any
     seq: int
-    what: str
+    message: str
 
 
-class Row(NamedTuple):
-    """One record as it is hashed: `at` in microseconds since 1970; `same` while its columns say what was hashed.
+class ChainEntry(NamedTuple):
+    """An audit log entry as it is hashed. `columns_match` is true if its columns equal the hashed body.
 
-    Of an `erased` one, from which a name was taken out, the hash stays and can no longer be recomputed.
+    An `erased` entry had a name removed: it keeps its original hash, which can no longer be recomputed.
     """
 
     seq: int
     body: str | None
     actor: str
-    at: int | None
-    previous: bytes | None
+    recorded_micros: int | None
+    previous_hash: bytes | None
     hash: bytes | None
-    same: bool | None
+    columns_match: bool | None
     erased: bool
 
 
-class Erased(NamedTuple):
-    """The records from which a name was erased: how many, the first one, and whether all say what was left of them."""
+class ErasureSummary(NamedTuple):
+    """The erased entries of a chain: their count, the first one, and whether they match the stored digest."""
 
     records: int
-    first: int
-    as_left: bool
+    first_seq: int
+    digest_matches: bool
 
 
-def genesis(organisation_id: Any) -> bytes:
-    """Return the link before the first record of an organisation."""
+def compute_genesis_hash(organisation_id: Any) -> bytes:
+    """Return the hash that precedes an organisation's first entry."""
     return hashlib.sha256(str(organisation_id).encode()).digest()
 
 
-def link_of(previous: bytes, seq: int, body: str, actor_name: str, at: int) -> bytes:
-    """Return the hash that a record must carry: SHA-256 over link before, number, the body's hash, actor, time."""
+def compute_entry_hash(previous_hash: bytes, seq: int, body: str, actor_name: str, recorded_micros: int) -> bytes:
+    """Return the SHA-256 of the previous hash, sequence number, body hash, actor and timestamp."""
     return hashlib.sha256(
-        previous
+        previous_hash
         + seq.to_bytes(8, "big")
         + hashlib.sha256(body.encode()).digest()
         + actor_name.encode()
-        + at.to_bytes(8, "big", signed=True)
+        + recorded_micros.to_bytes(8, "big", signed=True)
     ).digest()
 
 
-def microseconds(moment: datetime) -> int:
-    """Return whole microseconds since 1970, without the rounding of floats."""
-    past = moment.astimezone(UTC) - datetime(1970, 1, 1, tzinfo=UTC)
-    return (past.days * 86_400 + past.seconds) * 1_000_000 + past.microseconds
+def to_microseconds(timestamp: datetime) -> int:
+    """Return whole microseconds since the Unix epoch, without floating-point rounding."""
+    since_epoch = timestamp.astimezone(UTC) - datetime(1970, 1, 1, tzinfo=UTC)
+    return (since_epoch.days * 86_400 + since_epoch.seconds) * 1_000_000 + since_epoch.microseconds
 
 
-def rows(organisation_id: Any, last: int, after: int = 0) -> Iterator[Row]:
-    """Yield the records of an organisation beyond `after` up to `last`, in their order and in constant memory."""
+def iter_entries(organisation_id: Any, last_seq: int, after_seq: int = 0) -> Iterator[ChainEntry]:
+    """Yield an organisation's entries in (`after_seq`, `last_seq`] in order, using keyset pagination."""
     with connection.cursor() as cursor:
         while True:
-            cursor.execute(ROWS, [organisation_id, after, last, PAGE])
+            cursor.execute(CHAIN_PAGE_SQL, [organisation_id, after_seq, last_seq, PAGE_SIZE])
             if not (page := cursor.fetchall()):
                 return
-            yield from map(Row._make, page)
-            after = page[-1][0]
+            yield from map(ChainEntry._make, page)
+            after_seq = page[-1][0]
 
 
-def verify(organisation_id: Any, anchored: Iterable[Anchor] = ()) -> tuple[int, Fault | None]:
-    """Return how many records of an organisation were checked, and the first fault or None.
+def verify_chain(organisation_id: Any, anchors: Iterable[Anchor] = ()) -> tuple[int, ChainFault | None]:
+    """Return the number of an organisation's entries checked, and the first fault or None.
 
-    What is recorded meanwhile is left for the next time. `anchored` has to be read before this is called.
+    Entries recorded during verification are left for the next run. `anchors` must be read before this call.
     """
     head = Head.objects.filter(organisation_id=organisation_id).first()
-    last = head.seq if head else 0
-    by_seq: dict[int, list[Anchor]] = defaultdict(list)
-    for anchor in anchored:
-        by_seq[anchor.seq].append(anchor)
-    previous, checked, proven, erased = genesis(organisation_id), 0, 0, False
-    for row in rows(organisation_id, last):
-        fault = _fault(row, previous, checked + 1) or _unlike(by_seq.get(row.seq, ()), row, proven)
-        fault = fault or ("" if row.same else _differs(organisation_id, row.seq))
+    last_seq = head.seq if head else 0
+    anchors_by_seq: dict[int, list[Anchor]] = defaultdict(list)
+    for anchor in anchors:
+        anchors_by_seq[anchor.seq].append(anchor)
+    previous_hash, checked_count, last_anchored_seq, has_erasures = compute_genesis_hash(organisation_id), 0, 0, False
+    for row in iter_entries(organisation_id, last_seq):
+        fault = _find_link_fault(row, previous_hash, checked_count + 1) or _find_anchor_mismatch(
+            anchors_by_seq.get(row.seq, ()), row, last_anchored_seq
+        )
+        fault = fault or ("" if row.columns_match else _describe_column_mismatch(organisation_id, row.seq))
         if fault:
-            return checked, Fault(organisation_id, checked + 1, fault)
-        proven = row.seq if row.seq in by_seq else proven
-        previous, checked, erased = bytes(row.hash or b""), checked + 1, erased or row.erased
-    if end := _end(organisation_id, head, checked, previous) or _beyond(by_seq, checked):
-        return checked, Fault(organisation_id, checked + 1, end)
-    if erased and not (left := erased_in(organisation_id)).as_left:
-        return left.first - 1, Fault(organisation_id, left.first, NOT_AS_LEFT)
-    return checked, None
+            return checked_count, ChainFault(organisation_id, checked_count + 1, fault)
+        last_anchored_seq = row.seq if row.seq in anchors_by_seq else last_anchored_seq
+        previous_hash, checked_count, has_erasures = (
+            bytes(row.hash or b""),
+            checked_count + 1,
+            has_erasures or row.erased,
+        )
+    if tail_fault := _find_tail_fault(organisation_id, head, checked_count, previous_hash) or _find_anchor_past_end(
+        anchors_by_seq, checked_count
+    ):
+        return checked_count, ChainFault(organisation_id, checked_count + 1, tail_fault)
+    if has_erasures and not (summary := summarize_erasures(organisation_id)).digest_matches:
+        return summary.first_seq - 1, ChainFault(organisation_id, summary.first_seq, ERASURE_MISMATCH_MESSAGE)
+    return checked_count, None
 
 
-def erasures(organisation_id: Any) -> int:
-    """Return how many people were erased from an organisation."""
-    found = Event.objects.filter(organisation_id=organisation_id, subject_kind="person", kind="person.erased")
-    return found.count()
+def count_erasures(organisation_id: Any) -> int:
+    """Return how many people have been erased from an organisation."""
+    events = Event.objects.filter(organisation_id=organisation_id, subject_kind="person", kind="person.erased")
+    return events.count()
 
 
-def erased_in(organisation_id: Any) -> Erased:
-    """Look at the records of an organisation from which a name was erased."""
+def summarize_erasures(organisation_id: Any) -> ErasureSummary:
+    """Count an organisation's erased entries and check them against the digest of the latest erasure."""
     with connection.cursor() as cursor:
-        cursor.execute(ERASED, [organisation_id, organisation_id])
-        count, first, digest, said = cursor.fetchone()
-    return Erased(count, first or 0, not count or digest == said)
+        cursor.execute(ERASURE_DIGEST_SQL, [organisation_id, organisation_id])
+        count, first_seq, digest, stored_digest = cursor.fetchone()
+    return ErasureSummary(count, first_seq or 0, not count or digest == stored_digest)
 
 
-def _fault(row: Row, previous: bytes, expected: int) -> str:
-    if row.seq != expected:
-        return f"Number {expected} is missing; the next is {row.seq}."
-    if row.previous != previous:
+def _find_link_fault(row: ChainEntry, previous_hash: bytes, expected_seq: int) -> str:
+    if row.seq != expected_seq:
+        return f"Number {expected_seq} is missing; the next is {row.seq}."
+    if row.previous_hash != previous_hash:
         return "It does not follow the record before it."
     if row.erased and row.hash:
-        return ""  # what it says is looked at with all of them, in `erased_in`
-    if row.at is None or link_of(previous, expected, row.body or "", row.actor, row.at) != row.hash:
+        return ""  # content is checked in `summarize_erasures`
+    if (
+        row.recorded_micros is None
+        or compute_entry_hash(previous_hash, expected_seq, row.body or "", row.actor, row.recorded_micros) != row.hash
+    ):
         return "Its hash does not fit its content."
     return ""
 
 
-def _unlike(anchors: Iterable[Anchor], row: Row, proven: int) -> str:
+def _find_anchor_mismatch(anchors: Iterable[Anchor], row: ChainEntry, last_anchored_seq: int) -> str:
     for anchor in anchors:
         if anchor.hash != bytes(row.hash or b"").hex():
             return (
                 f"It is not what was anchored at {anchor.at} (line {anchor.line} of the anchors): something after "
-                f"number {proven} was rewritten."
+                f"number {last_anchored_seq} was rewritten."
             )
     return ""
 
 
-def _end(organisation_id: Any, head: Head | None, checked: int, link: bytes) -> str:
-    """Say what is wrong with the end of a chain: it ends where the head says, and nothing stands beside it."""
-    if head and (head.seq != checked or bytes(head.hash) != link):
+def _find_tail_fault(organisation_id: Any, head: Head | None, checked_count: int, last_hash: bytes) -> str:
+    """Describe a chain that does not end at its head or has stray entries; empty if it is sound."""
+    if head and (head.seq != checked_count or bytes(head.hash) != last_hash):
         return "The newest records are missing: the head names another end."
     with connection.cursor() as cursor:
-        cursor.execute(f"{STRAY} WHERE organisation_id = %s", [checked, organisation_id])
-        count, newest, unnumbered = cursor.fetchone()
+        cursor.execute(f"{SEQ_STATS_SQL} WHERE organisation_id = %s", [checked_count, organisation_id])
+        count, max_seq, unnumbered = cursor.fetchone()
     if unnumbered:
         return f"{unnumbered} records have no number: they were written past the chain."
-    if count != checked:
+    if count != checked_count:
         return "A number was given twice."
-    now = Head.objects.filter(organisation_id=organisation_id).values_list("seq", flat=True).first() or 0
-    return "There are records beyond the end that the head names." if (newest or 0) > now else ""
+    current_head_seq = Head.objects.filter(organisation_id=organisation_id).values_list("seq", flat=True).first() or 0
+    return "There are records beyond the end that the head names." if (max_seq or 0) > current_head_seq else ""
 
 
-def _beyond(by_seq: dict[int, list[Anchor]], checked: int) -> str:
-    if not (missing := [seq for seq in by_seq if seq > checked]):
+def _find_anchor_past_end(anchors_by_seq: dict[int, list[Anchor]], checked_count: int) -> str:
+    if not (missing_seqs := [seq for seq in anchors_by_seq if seq > checked_count]):
         return ""
-    anchor = by_seq[min(missing)][0]
+    anchor = anchors_by_seq[min(missing_seqs)][0]
     return (
         f"The newest records are missing: number {anchor.seq} was anchored at {anchor.at} "
         f"(line {anchor.line} of the anchors)."
     )
 
 
-def _differs(organisation_id: Any, seq: int) -> str:
-    """The body is what was hashed; the columns must still say the same."""
+def _describe_column_mismatch(organisation_id: Any, seq: int) -> str:
+    """Name the columns of an entry that differ from its hashed body; empty if none does."""
     event = Event.objects.get(organisation_id=organisation_id, seq=seq)
-    said = json.loads(event.body or "{}")
-    shown = {
+    hashed_body = json.loads(event.body or "{}")
+    columns = {
         "id": str(event.pk),
         "kind": event.kind,
         "text": event.text,
@@ -207,7 +218,7 @@ def _differs(organisation_id: Any, seq: int) -> str:
         "subject_id": event.subject_id,
         "incident": str(event.incident_id) if event.incident_id else None,
         "revises": str(event.revises_id) if event.revises_id else None,
-        "occurred_at": microseconds(event.occurred_at),
+        "occurred_at": to_microseconds(event.occurred_at),
     }
-    different = [name for name, value in shown.items() if said.get(name) != value]
-    return f"What it shows differs from what was recorded: {', '.join(different)}." if different else ""
+    mismatched = [name for name, value in columns.items() if hashed_body.get(name) != value]
+    return f"What it shows differs from what was recorded: {', '.join(mismatched)}." if mismatched else ""

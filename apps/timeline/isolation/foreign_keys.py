@@ -1,7 +1,7 @@
-"""The walls between organisations: every row names its organisation, and no reference can cross to another one.
+"""Tenant isolation by composite foreign keys: no row can reference a row of another organisation.
 
-Django refuses foreign keys to composite keys, so the field keeps Django's single-column view of a reference and the
-migration operation `RaiseWalls` writes the composite constraint in SQL.
+Django does not support foreign keys to composite keys, so the fields remain single-column references in Django and the
+migration operation `AddTenantConstraints` creates the composite constraints in SQL.
 """
 
 from __future__ import annotations
@@ -17,31 +17,31 @@ from django.utils.functional import cached_property
 from apps.timeline.ids import new_id
 
 
-class SameColumn(models.ForeignKey):
-    """A reference that names its column by the same object each time, as Django's other fields do.
+class CachedColumnForeignKey(models.ForeignKey):
+    """A foreign key that returns the same `Col` object every time, as Django's other fields do.
 
-    What a query is ordered by is compared with each column that it reads, and the first comparison of a column costs a
-    tenth of a millisecond: half of what a vote took.
+    Django compares each ordering expression with every selected column, and the first comparison of a `Col` costs 0.1
+    ms. That used to be half the time of a vote.
     """
 
     def get_col(self, alias: str, output_field: models.Field | None = None) -> Col:
-        """Return the column of the table that stands in the query as `alias`."""
+        """Return the column for the table aliased as `alias`."""
         if output_field is None and alias == self.model._meta.db_table:
-            return self._same
+            return self._cached_column
         return super().get_col(alias, output_field)
 
     @cached_property
-    def _same(self) -> Col:
+    def _cached_column(self) -> Col:
         return super().get_col(self.model._meta.db_table)
 
     def deconstruct(self) -> Any:
-        """For migrations it is what it is for the database: an ordinary reference."""
+        """Deconstruct as a plain ForeignKey, which is all it is to the database."""
         name, path, args, kwargs = super().deconstruct()
-        return name, "django.db.models.ForeignKey" if type(self) is SameColumn else path, args, kwargs
+        return name, "django.db.models.ForeignKey" if type(self) is CachedColumnForeignKey else path, args, kwargs
 
 
-class WithinOrganisation(SameColumn):
-    """A reference to a row of the same organisation. The database enforces it by (organisation_id, column)."""
+class TenantForeignKey(CachedColumnForeignKey):
+    """A foreign key to a row of the same organisation, enforced on (organisation_id, column)."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         kwargs.setdefault("db_constraint", False)
@@ -49,8 +49,8 @@ class WithinOrganisation(SameColumn):
         super().__init__(*args, **kwargs)
 
 
-class OneWithinOrganisation(SameColumn, models.OneToOneField):
-    """The same reference where there is at most one such row: one switch for each environment."""
+class TenantOneToOneField(CachedColumnForeignKey, models.OneToOneField):
+    """The one-to-one variant of `TenantForeignKey`, for example one switch per environment."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         kwargs.setdefault("db_constraint", False)
@@ -59,24 +59,26 @@ class OneWithinOrganisation(SameColumn, models.OneToOneField):
 
 
 class OrganisationRow(models.Model):
-    """What every row of the product has: an id of its own and the organisation it belongs to."""
+    """Abstract base of all tenant-scoped models: a UUID primary key and the owning organisation."""
 
     id = models.UUIDField(primary_key=True, default=new_id, editable=False)
-    # The wall's own index begins with the organisation, so another one would only cost.
-    organisation = SameColumn("accounts.Organisation", on_delete=models.PROTECT, related_name="+", db_index=False)
+    # The unique index on (organisation_id, id) already starts with this column, so a second index is redundant.
+    organisation = CachedColumnForeignKey(
+        "accounts.Organisation", on_delete=models.PROTECT, related_name="+", db_index=False
+    )
 
     class Meta:
         abstract = True
 
 
 class FrequentRow(OrganisationRow):
-    """A row of which each step of a run writes some. What it belongs to vouches for the organisation.
+    """Abstract base of rows written by every step of a run. The parent row guarantees the organisation.
 
-    A key of its own to the organisation would be checked each time without being able to fail, and lock one row that
-    everybody else locks as well.
+    There is no foreign key constraint to the organisation: the check could never fail, and it would lock a row that all
+    other writers lock too.
     """
 
-    organisation = SameColumn(
+    organisation = CachedColumnForeignKey(
         "accounts.Organisation", on_delete=models.PROTECT, related_name="+", db_index=False, db_constraint=False
     )
 
@@ -84,10 +86,10 @@ class FrequentRow(OrganisationRow):
         abstract = True
 
 
-class RaiseWalls(Operation):
-    """Give every table of these apps UNIQUE (organisation_id, id) and every reference its composite foreign key.
+class AddTenantConstraints(Operation):
+    """Add UNIQUE (organisation_id, id) to these apps' tables and a composite foreign key to each reference.
 
-    Safe to repeat: a later migration that adds a table or a reference adds this operation again.
+    Idempotent: a later migration that adds a table or a reference includes this operation again.
     """
 
     reversible = True
@@ -100,52 +102,57 @@ class RaiseWalls(Operation):
         return (self.__class__.__qualname__, list(self.app_labels), {})
 
     def state_forwards(self, app_label: str, state: Any) -> None:
-        """The walls exist only in the database."""
+        """Do nothing: the constraints exist only in the database."""
 
     def database_forwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
     ) -> None:
-        rows = [model for label in self.app_labels for model in _rows(label, to_state)]
-        for model in rows:
+        tenant_models = [model for label in self.app_labels for model in _list_tenant_models(label, to_state)]
+        for model in tenant_models:
             table = model._meta.db_table
-            _add(schema_editor, table, f"{table}_wall", "UNIQUE (organisation_id, id)")
-        for model in rows:
+            _add_constraint_if_missing(schema_editor, table, f"{table}_wall", "UNIQUE (organisation_id, id)")
+        for model in tenant_models:
             for field in model._meta.local_fields:
-                if isinstance(field, WithinOrganisation | OneWithinOrganisation):
-                    _add(schema_editor, model._meta.db_table, _name(model, field), _reference(field))
+                if isinstance(field, TenantForeignKey | TenantOneToOneField):
+                    _add_constraint_if_missing(
+                        schema_editor,
+                        model._meta.db_table,
+                        _build_constraint_name(model, field),
+                        _build_foreign_key_sql(field),
+                    )
 
     def database_backwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
     ) -> None:
-        """Nothing to take back: the tables that carry the walls are dropped by their own migrations."""
+        """Do nothing: the constraints are dropped with their tables."""
 
     def describe(self) -> str:
         return "Raise the walls between organisations"
 
 
-def _rows(app_label: str, state: Any) -> list[type[models.Model]]:
-    return [m for m in state.apps.get_app_config(app_label).get_models() if _is_row(m)]
+def _list_tenant_models(app_label: str, state: Any) -> list[type[models.Model]]:
+    return [model for model in state.apps.get_app_config(app_label).get_models() if _is_tenant_model(model)]
 
 
-def _is_row(model: type[models.Model]) -> bool:
+def _is_tenant_model(model: type[models.Model]) -> bool:
     names = {field.name for field in model._meta.local_fields}
     return {"id", "organisation"} <= names
 
 
-def _name(model: type[models.Model], field: models.Field) -> str:
+def _build_constraint_name(model: type[models.Model], field: models.Field) -> str:
     return f"{model._meta.db_table}_{field.name}_wall"[:63]
 
 
-def _reference(field: models.ForeignKey) -> str:
-    other = field.remote_field.model._meta.db_table
-    return f'FOREIGN KEY (organisation_id, "{field.column}") REFERENCES "{other}" (organisation_id, id)'
+def _build_foreign_key_sql(field: models.ForeignKey) -> str:
+    target_table = field.remote_field.model._meta.db_table
+    return f'FOREIGN KEY (organisation_id, "{field.column}") REFERENCES "{target_table}" (organisation_id, id)'
 
 
-def _add(schema_editor: BaseDatabaseSchemaEditor, table: str, name: str, definition: str) -> None:
+def _add_constraint_if_missing(schema_editor: BaseDatabaseSchemaEditor, table: str, name: str, definition: str) -> None:
     schema_editor.execute(
         f"""DO $$ BEGIN
               IF NOT EXISTS (SELECT 1 FROM pg_constraint
                              WHERE conname = '{name}' AND conrelid = '"{table}"'::regclass) THEN
                 ALTER TABLE "{table}" ADD CONSTRAINT "{name}" {definition};
-              END IF; END $$"""  # nosec B608 # only names of ours are put in
+              END IF; END $$"""  # nosec B608 # only our own identifiers
     )

@@ -1,9 +1,9 @@
-"""The second wall: Postgres shows and takes only rows of the organisation that a request was let in for.
+"""Postgres row-level security: a request reads and writes only the rows of its organisation.
 
-The first wall are the composite keys; queries name their organisation themselves. This one stands behind a query that
-forgot to. It is raised for the time of one request of a signed-in person or program. Workers, commands and the hub work
-for every organisation and stand outside of it. It does not bind the owner of the tables (migrations, backups): where
-the application itself owns them, `doctor` says so.
+This is defence in depth behind the composite foreign keys, for queries that forget to filter by organisation. It is
+active for the duration of one request by a signed-in person or API client. Workers, management commands and the hub
+serve all organisations and are not restricted. Nor is the table owner (migrations, backups); `doctor` warns if the
+application owns the tables.
 """
 
 from __future__ import annotations
@@ -23,123 +23,125 @@ from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
-SETTING = "app.organisation"
-POLICY = "organisation_wall"
-# One expression for reading and writing; an empty setting is no wall. Its outer words are for the planner, which
-# expects nearly everything to be “not null”. Of the comparison alone it would expect one row in two hundred, and of
-# COALESCE half the rows of each joined table; then it joins and sorts whole tables for the first page of a list.
-OURS = f"COALESCE(organisation_id = NULLIF(current_setting('{SETTING}', true), '')::uuid, true)"
-WITHIN = f"NULLIF({OURS}, false) IS NOT NULL"
-UNWALLED = f"""
+TENANT_SETTING = "app.organisation"
+POLICY_NAME = "organisation_wall"
+# One expression for reads and writes; an empty setting means unrestricted. The outer IS NOT NULL is for the planner,
+# which assumes that nearly every row passes it. It would estimate one row in 200 for the bare comparison and half the
+# rows of each joined table for COALESCE, and would then join and sort whole tables for the first page of a list.
+TENANT_MATCH_SQL = f"COALESCE(organisation_id = NULLIF(current_setting('{TENANT_SETTING}', true), '')::uuid, true)"
+POLICY_SQL = f"NULLIF({TENANT_MATCH_SQL}, false) IS NOT NULL"
+UNPROTECTED_TABLES_SQL = f"""
 SELECT c.table_name::text FROM information_schema.columns c JOIN information_schema.tables t
     USING (table_schema, table_name)
  WHERE c.table_schema = 'public' AND t.table_type = 'BASE TABLE' AND c.column_name = 'organisation_id'
    AND c.is_nullable = 'NO' AND c.data_type = 'uuid'
    AND NOT EXISTS (SELECT 1 FROM pg_policies p WHERE p.schemaname = 'public' AND p.tablename = c.table_name
-                      AND p.policyname = '{POLICY}')
+                      AND p.policyname = '{POLICY_NAME}')
  ORDER BY 1
-"""  # nosec B608 # only names of ours are put in
+"""  # nosec B608 # only our own identifiers
 
 
-def raise_for(organisation_id: UUID) -> None:
-    """Let this connection see and write rows of this organisation only, until `lower`."""
-    _set(str(organisation_id))
+def set_tenant(organisation_id: UUID) -> None:
+    """Restrict this connection to the rows of one organisation until `clear_tenant` is called."""
+    _apply_setting(str(organisation_id))
 
 
-def lower() -> None:
-    """Let this connection see every organisation again, if it did not. Costs nothing where no wall was raised.
+def clear_tenant() -> None:
+    """Lift the restriction from this connection. Runs no query if no tenant is set.
 
-    A connection that Postgres has left meanwhile is closed: what was answered stays answered.
+    If Postgres has dropped the connection, it is closed without raising, so the response is unaffected.
     """
-    if not _walled():
+    if not _get_current_tenant():
         return
     try:
-        _set("")
+        _apply_setting("")
     except DatabaseError as error:
         log_database_error(logger, error, "Resetting row-level security")
         connection.close()
 
 
 @contextmanager
-def lowered() -> Iterator[None]:
-    """Let a deed that is about every organisation through, such as freezing everything, and raise the wall again."""
-    link, before = connection.connection, _walled()
-    lower()
+def unrestricted() -> Iterator[None]:
+    """Lift the restriction for a cross-organisation action, such as a global freeze, then restore it."""
+    pg_connection, previous_tenant = connection.connection, _get_current_tenant()
+    clear_tenant()
     try:
         yield
     finally:
-        if before and link is connection.connection and not link.closed:
-            _raise_again(link, before)
+        if previous_tenant and pg_connection is connection.connection and not pg_connection.closed:
+            _restore_tenant(pg_connection, previous_tenant)
 
 
-def take_down(link: Any) -> None:
-    """Clear a psycopg connection that goes back to the pool: whoever takes it next may work for everybody."""
+def reset_pooled_connection(link: Any) -> None:
+    """Clear the tenant of a psycopg connection that returns to the pool; its next user may be unrestricted."""
     if vars(link).get("walled"):
-        link.execute(f"RESET {SETTING}")
+        link.execute(f"RESET {TENANT_SETTING}")
         link.commit()
         link.walled = ""
 
 
-def _raise_again(link: Any, before: str) -> None:
-    """A failed transaction takes no more statements; its rollback puts back what held before the wall was lowered."""
-    if link.info.transaction_status == TransactionStatus.INERROR:
-        link.walled = before
+def _restore_tenant(pg_connection: Any, previous_tenant: str) -> None:
+    """Set the tenant again. A failed transaction accepts no statements, but its rollback restores the setting."""
+    if pg_connection.info.transaction_status == TransactionStatus.INERROR:
+        pg_connection.walled = previous_tenant
     else:
-        _set(before)
+        _apply_setting(previous_tenant)
 
 
-def _walled() -> str:
-    """Return the organisation that the connection in use is walled to, or an empty text."""
-    link = connection.connection
-    return str(vars(link).get("walled", "")) if link is not None else ""
+def _get_current_tenant() -> str:
+    """Return the organisation id that the current connection is restricted to, or an empty string."""
+    pg_connection = connection.connection
+    return str(vars(pg_connection).get("walled", "")) if pg_connection is not None else ""
 
 
-def _set(value: str) -> None:
-    """Set it beside Django's own bookkeeping: it is no query of the page's, and it is true for the session."""
+def _apply_setting(tenant_id: str) -> None:
+    """Set the tenant for the session, bypassing Django's cursor so that it is not counted as a page query."""
     connection.ensure_connection()
-    link = connection.connection
+    pg_connection = connection.connection
     with connection.wrap_database_errors:
-        link.execute(f"SELECT set_config('{SETTING}', %s, false)", [value])
-    link.walled = value
+        pg_connection.execute(f"SELECT set_config('{TENANT_SETTING}', %s, false)", [tenant_id])
+    pg_connection.walled = tenant_id
 
 
-class RaiseSecondWall(Operation):
-    """Give every table that names an organisation its policy. Safe to repeat: add it where a table is added."""
+class EnableRowLevelSecurity(Operation):
+    """Add the policy to every tenant-scoped table. Idempotent: include it in each migration that adds a table."""
 
     reversible = True
     reduces_to_sql = True
 
     def state_forwards(self, app_label: str, state: Any) -> None:
-        """The wall exists only in the database."""
+        """Do nothing: the policies exist only in the database."""
 
     def database_forwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
     ) -> None:
         with schema_editor.connection.cursor() as cursor:
-            cursor.execute(UNWALLED)
+            cursor.execute(UNPROTECTED_TABLES_SQL)
             tables = [name for (name,) in cursor.fetchall()]
         for table in tables:
             schema_editor.execute(f'ALTER TABLE "{table}" ENABLE ROW LEVEL SECURITY')
-            schema_editor.execute(f'CREATE POLICY {POLICY} ON "{table}" USING ({WITHIN}) WITH CHECK ({WITHIN})')
+            schema_editor.execute(
+                f'CREATE POLICY {POLICY_NAME} ON "{table}" USING ({POLICY_SQL}) WITH CHECK ({POLICY_SQL})'
+            )
 
     def database_backwards(
         self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: Any, to_state: Any
     ) -> None:
-        for table in _walled_tables(schema_editor):
-            schema_editor.execute(f'DROP POLICY {POLICY} ON "{table}"')
+        for table in _list_protected_tables(schema_editor):
+            schema_editor.execute(f'DROP POLICY {POLICY_NAME} ON "{table}"')
             schema_editor.execute(f'ALTER TABLE "{table}" DISABLE ROW LEVEL SECURITY')
 
     def describe(self) -> str:
         return "Raise the second wall between organisations"
 
 
-def reword(_: Any, schema_editor: BaseDatabaseSchemaEditor) -> None:
-    """Give every policy that stands the words of today's `WITHIN`; for RunPython. They always mean the same."""
-    for table in _walled_tables(schema_editor):
-        schema_editor.execute(f'ALTER POLICY {POLICY} ON "{table}" USING ({WITHIN}) WITH CHECK ({WITHIN})')
+def update_policies(_: Any, schema_editor: BaseDatabaseSchemaEditor) -> None:
+    """Rewrite existing policies with the current, equivalent `POLICY_SQL`. For use with RunPython."""
+    for table in _list_protected_tables(schema_editor):
+        schema_editor.execute(f'ALTER POLICY {POLICY_NAME} ON "{table}" USING ({POLICY_SQL}) WITH CHECK ({POLICY_SQL})')
 
 
-def _walled_tables(schema_editor: BaseDatabaseSchemaEditor) -> list[str]:
+def _list_protected_tables(schema_editor: BaseDatabaseSchemaEditor) -> list[str]:
     with schema_editor.connection.cursor() as cursor:
-        cursor.execute("SELECT tablename::text FROM pg_policies WHERE policyname = %s", [POLICY])
+        cursor.execute("SELECT tablename::text FROM pg_policies WHERE policyname = %s", [POLICY_NAME])
         return [name for (name,) in cursor.fetchall()]

@@ -1,4 +1,4 @@
-"""One rendering of a topic, cut into its parts: who has most of it already is sent only what is different."""
+"""A rendered topic split into partials, so that each viewer is sent only the partials that changed."""
 
 from __future__ import annotations
 
@@ -6,22 +6,22 @@ import re
 from collections.abc import Mapping
 from hashlib import sha256
 
-PART = re.compile(r"(<hx-partial [^>]*>).*?</hx-partial>", re.DOTALL)
+PARTIAL_RE = re.compile(r"(<hx-partial [^>]*>).*?</hx-partial>", re.DOTALL)
 
-Marks = Mapping[str, bytes]  # of each part, by which it is known again
+PartDigests = Mapping[str, bytes]  # SHA-256 of each part, by part name
 
 
 class Fragment:
-    """What a page shows of its topic at one time, for everybody who watches it. Without parts it is one whole."""
+    """One rendering of a topic, shared by all its viewers. HTML without partials counts as a single part."""
 
     def __init__(self, html: str) -> None:
-        self.parts = {found[1]: found[0] for found in PART.finditer(html)} or {"": html}
-        self.marks: Marks = {name: sha256(part.encode()).digest() for name, part in self.parts.items()}
-        self.texts: dict[tuple[str, ...], str] = {}
+        self.parts = {match[1]: match[0] for match in PARTIAL_RE.finditer(html)} or {"": html}
+        self.digests: PartDigests = {name: sha256(part.encode()).digest() for name, part in self.parts.items()}
+        self.diff_cache: dict[tuple[str, ...], str] = {}
 
-    def unlike(self, known: Marks) -> str:
-        """Return the parts that are not as somebody knows them; an empty text where all are."""
-        names = tuple(name for name, mark in self.marks.items() if known.get(name) != mark)
-        if names not in self.texts:  # most viewers know the same, and share one text
-            self.texts[names] = "".join(self.parts[name] for name in names)
-        return self.texts[names]
+    def diff(self, known_digests: PartDigests) -> str:
+        """Return the HTML of the parts whose digest differs from `known_digests`; empty if none does."""
+        changed_names = tuple(name for name, digest in self.digests.items() if known_digests.get(name) != digest)
+        if changed_names not in self.diff_cache:  # most viewers need the same diff
+            self.diff_cache[changed_names] = "".join(self.parts[name] for name in changed_names)
+        return self.diff_cache[changed_names]

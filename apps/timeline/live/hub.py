@@ -1,7 +1,7 @@
-"""One hub per web process: reads new events once per ring, renders each topic once, and queues for all what is new.
+"""One hub per web process: reads new events once, renders each topic once and fans out to all viewers.
 
-The doorbell is LISTEN/NOTIFY and carries only an organisation's id; the events table is the truth. A viewer whose
-queue is full is dropped and resumes by id.
+LISTEN/NOTIFY is only a wake-up signal carrying an organisation id; the events table is the source of truth. A viewer
+whose queue is full is disconnected and resumes from its last event id.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TypeVar
 from uuid import UUID
 
@@ -22,29 +23,37 @@ from django.conf import settings
 from django.db import close_old_connections, connection, connections
 
 from apps.timeline.database_errors import log_database_error
-from apps.timeline.live.fragment import Fragment, Marks
-from apps.timeline.live.topics import PAGE_EVENTS, Topic, events_after, frames_for, newest_seq, rendered, repainted
+from apps.timeline.live.fragment import Fragment, PartDigests
+from apps.timeline.live.topics import (
+    EVENT_PAGE_SIZE,
+    Topic,
+    build_frames,
+    get_latest_seq,
+    list_events_after,
+    render_fragment,
+    render_if_time_dependent,
+)
 
 logger = logging.getLogger(__name__)
 T = TypeVar("T")
 
-SAFETY_POLL_SECONDS = 20.0
+FALLBACK_POLL_SECONDS = 20.0
 COALESCE_SECONDS = 0.25
-REPAINT_SECONDS = 30.0
-SHARED_SECONDS = 1.0
-QUEUE_FRAMES = 64
-ADMISSION_SECONDS = 2.0
-# Kinds of event after which every viewer is asked again.
-WITHDRAWALS = ("person.", "role.", "token.", "link.", "grant.", "group.")
+REFRESH_SECONDS = 30.0
+RENDER_CACHE_SECONDS = 1.0
+MAX_QUEUED_FRAMES = 64
+CREDENTIAL_CHECK_SECONDS = 2.0
+# Event kind prefixes that trigger a new permission check for every viewer.
+ACCESS_EVENT_PREFIXES = ("person.", "role.", "token.", "link.", "grant.", "group.")
 
-# What a stream was opened with (a session, a token) → which of many such keys still open anything. All viewers of a
-# process are asked in one query; an app registers its own in its ready().
-ADMISSIONS: dict[str, Callable[[set[str]], set[str]]] = {}
+# Credential kind (session, token) → function that returns the keys that are still valid. All viewers of a process are
+# checked in one query. Apps register their validators in ready().
+CREDENTIAL_VALIDATORS: dict[str, Callable[[set[str]], set[str]]] = {}
 
 
 @dataclass
-class Admission:
-    """What a stream was opened with; empty where nothing but rights decides."""
+class StreamCredential:
+    """The session or token that opened a stream. Empty if only permissions apply."""
 
     kind: str = ""
     key: str = ""
@@ -52,39 +61,41 @@ class Admission:
 
 @dataclass(eq=False)
 class Viewer:
-    """One open stream."""
+    """One open stream and its queue of frames."""
 
     topic: Topic
-    admission: Admission = field(default_factory=Admission)
-    frames: asyncio.Queue[tuple[int | None, str] | None] = field(default_factory=lambda: asyncio.Queue(QUEUE_FRAMES))
-    ask_again: asyncio.Event = field(default_factory=asyncio.Event)
-    known: Marks = field(default_factory=dict)  # the parts that this viewer has once everything queued has arrived
+    credential: StreamCredential = field(default_factory=StreamCredential)
+    frames: asyncio.Queue[tuple[int | None, str] | None] = field(
+        default_factory=lambda: asyncio.Queue(MAX_QUEUED_FRAMES)
+    )
+    recheck_permission: asyncio.Event = field(default_factory=asyncio.Event)
+    known_digests: PartDigests = field(default_factory=dict)  # the client's parts once the queue has drained
 
-    def begin_with(self, fragment: Fragment) -> str:
-        """Return the whole fragment, to be sent first. What was queued meanwhile comes after it."""
-        self.known = {**fragment.marks, **self.known}
-        return fragment.unlike({})
+    def build_initial_html(self, fragment: Fragment) -> str:
+        """Return the complete fragment, to be sent before any frames that were queued in the meantime."""
+        self.known_digests = {**fragment.digests, **self.known_digests}
+        return fragment.diff({})
 
-    def show(self, seq: int | None, fragment: Fragment) -> None:
-        """Queue those parts of a fragment that have changed for this viewer; nothing where none has."""
-        if changed := fragment.unlike(self.known):
-            self.known = {**self.known, **fragment.marks}
-            self.offer(seq, changed)
+    def enqueue_changes(self, seq: int | None, fragment: Fragment) -> None:
+        """Queue the parts of a fragment that have changed for this viewer, if any."""
+        if changed_html := fragment.diff(self.known_digests):
+            self.known_digests = {**self.known_digests, **fragment.digests}
+            self.enqueue(seq, changed_html)
 
-    def offer(self, seq: int | None, frame: str) -> None:
-        """Queue a frame, without a number where nothing happened; who cannot keep up is ended and will resume by id."""
+    def enqueue(self, seq: int | None, frame: str) -> None:
+        """Queue a frame (`seq` is None for a refresh). If the queue is full, close the stream; it resumes by id."""
         try:
             self.frames.put_nowait((seq, frame))
         except asyncio.QueueFull:
-            self.end()
+            self.close()
 
-    def doubt(self) -> None:
-        """Ask this viewer again, at once, whether they may watch."""
-        self.ask_again.set()
-        self.offer(0, "")  # older than everything, so it is never shown: it only wakes the stream
+    def request_permission_check(self) -> None:
+        """Make the stream check the viewer's permission again immediately."""
+        self.recheck_permission.set()
+        self.enqueue(0, "")  # seq 0 is never sent; it only wakes the stream
 
-    def end(self) -> None:
-        """Close this stream after what is queued."""
+    def close(self) -> None:
+        """Close this stream after the queued frames."""
         with contextlib.suppress(asyncio.QueueFull):
             while self.frames.full():
                 self.frames.get_nowait()
@@ -92,157 +103,162 @@ class Viewer:
 
 
 class Hub:
-    """Reads once, renders once, sends to all. Lives in one event loop."""
+    """Reads and renders once for all viewers. Bound to one event loop."""
 
     def __init__(self) -> None:
         self.viewers: dict[UUID, set[Viewer]] = defaultdict(set)
-        self.seen: dict[UUID, int] = {}
-        self.rung: set[UUID] = set()
-        self.shown: dict[Topic, tuple[int, float, Fragment]] = {}
-        self.showing: dict[tuple[Topic, int], asyncio.Task[Fragment]] = {}
-        self.bell = asyncio.Event()
-        self.painted = time.monotonic()
-        self.ending = False
-        self.threads = ThreadPoolExecutor(3, thread_name_prefix="hub")
-        self.tasks = [asyncio.create_task(work()) for work in (self._listen, self._pump, self._dismiss)]
+        self.last_seq: dict[UUID, int] = {}
+        self.pending_organisations: set[UUID] = set()
+        self.render_cache: dict[Topic, tuple[int, float, Fragment]] = {}
+        self.render_tasks: dict[tuple[Topic, int], asyncio.Task[Fragment]] = {}
+        self.wakeup = asyncio.Event()
+        self.refreshed_at = time.monotonic()
+        self.is_closing = False
+        self.executor = ThreadPoolExecutor(3, thread_name_prefix="hub")
+        self.tasks = [
+            asyncio.create_task(run_loop())
+            for run_loop in (self._listen, self._dispatch_loop, self._close_unauthenticated_streams)
+        ]
 
-    async def read(self, work: Callable[[], T]) -> T:
-        """Run synchronous reading in one of the hub's few threads; its database connection goes back afterwards."""
-        return await asyncio.get_running_loop().run_in_executor(self.threads, _with_connection, work)
+    async def run_in_thread(self, func: Callable[[], T]) -> T:
+        """Run a synchronous read in the hub's thread pool and release its database connection afterwards."""
+        return await asyncio.get_running_loop().run_in_executor(self.executor, _call_with_connection, func)
 
-    async def join(self, viewer: Viewer) -> int:
-        """Start watching; returns the number of the newest event that a fresh rendering will include."""
+    async def subscribe(self, viewer: Viewer) -> int:
+        """Add a viewer and return the sequence number of the latest event that a fresh rendering includes."""
         organisation_id = viewer.topic.organisation_id
-        if organisation_id not in self.seen:
-            newest = await self.read(lambda: newest_seq(organisation_id))
-            self.seen.setdefault(organisation_id, newest)
+        if organisation_id not in self.last_seq:
+            latest_seq = await self.run_in_thread(lambda: get_latest_seq(organisation_id))
+            self.last_seq.setdefault(organisation_id, latest_seq)
         self.viewers[organisation_id].add(viewer)
-        if self.ending:
-            viewer.end()
-        return self.seen[organisation_id]  # whatever is newer comes as a frame of its own
+        if self.is_closing:
+            viewer.close()
+        return self.last_seq[organisation_id]  # newer events arrive as separate frames
 
-    async def show(self, topic: Topic, seq: int) -> Fragment:
-        """Return the topic as it is now; many who come at once, as after a restart, share one rendering."""
-        kept = self.shown.get(topic)
-        if kept and kept[0] == seq and time.monotonic() - kept[1] < SHARED_SECONDS:
-            return kept[2]
-        if (topic, seq) not in self.showing:
-            task = self.showing[topic, seq] = asyncio.create_task(self._render(topic, seq))
-            task.add_done_callback(lambda _: self.showing.pop((topic, seq), None))
-        return await asyncio.shield(self.showing[topic, seq])
+    async def get_fragment(self, topic: Topic, seq: int) -> Fragment:
+        """Return the topic's current fragment. Concurrent callers, as after a restart, share one rendering."""
+        cached = self.render_cache.get(topic)
+        if cached and cached[0] == seq and time.monotonic() - cached[1] < RENDER_CACHE_SECONDS:
+            return cached[2]
+        if (topic, seq) not in self.render_tasks:
+            task = self.render_tasks[topic, seq] = asyncio.create_task(self._render(topic, seq))
+            task.add_done_callback(lambda _: self.render_tasks.pop((topic, seq), None))
+        return await asyncio.shield(self.render_tasks[topic, seq])
 
     async def _render(self, topic: Topic, seq: int) -> Fragment:
-        fragment = await self.read(lambda: rendered(topic))
-        self.shown[topic] = (seq, time.monotonic(), fragment)
+        fragment = await self.run_in_thread(lambda: render_fragment(topic))
+        self.render_cache[topic] = (seq, time.monotonic(), fragment)
         return fragment
 
-    def leave(self, viewer: Viewer) -> None:
-        """Stop watching."""
-        watching = self.viewers[viewer.topic.organisation_id]
-        watching.discard(viewer)
-        if not watching:
+    def unsubscribe(self, viewer: Viewer) -> None:
+        """Remove a viewer and drop cached state that no other viewer needs."""
+        viewers = self.viewers[viewer.topic.organisation_id]
+        viewers.discard(viewer)
+        if not viewers:
             del self.viewers[viewer.topic.organisation_id]
-            self.seen.pop(viewer.topic.organisation_id, None)
-        if not any(other.topic == viewer.topic for other in watching):
-            self.shown.pop(viewer.topic, None)
+            self.last_seq.pop(viewer.topic.organisation_id, None)
+        if not any(other_viewer.topic == viewer.topic for other_viewer in viewers):
+            self.render_cache.pop(viewer.topic, None)
 
-    def end(self) -> None:
-        """End every stream after what is queued, and whichever still comes after its first frame."""
-        self.ending = True
+    def close(self) -> None:
+        """Close every stream after its queued frames. Streams opened later close after their first frame."""
+        self.is_closing = True
         for viewers in self.viewers.values():
             for viewer in viewers:
-                viewer.end()
+                viewer.close()
 
-    def ring(self, organisation_id: UUID) -> None:
-        """Note that an organisation has something new."""
-        self.rung.add(organisation_id)
-        self.bell.set()
+    def wake(self, organisation_id: UUID) -> None:
+        """Signal that an organisation has new events."""
+        self.pending_organisations.add(organisation_id)
+        self.wakeup.set()
 
     async def _listen(self) -> None:
         while True:
             try:
-                async with await _doorbell() as line:
-                    await line.execute("LISTEN timeline")
+                async with await _open_listen_connection() as listen_connection:
+                    await listen_connection.execute("LISTEN timeline")
                     for organisation_id in list(self.viewers):
-                        self.ring(organisation_id)  # whatever happened while nobody listened
-                    async for notice in line.notifies():
-                        self.ring(UUID(notice.payload))
+                        self.wake(organisation_id)  # catch up on missed notifications
+                    async for notification in listen_connection.notifies():
+                        self.wake(UUID(notification.payload))
             except (psycopg.Error, OSError, ValueError) as error:  # streams fall back to polling meanwhile
                 log_database_error(logger, error, "Listening for new events")
                 await asyncio.sleep(1)
 
-    async def _pump(self) -> None:
+    async def _dispatch_loop(self) -> None:
         while True:
-            until_repaint = max(0.0, self.painted + REPAINT_SECONDS - time.monotonic())
+            until_refresh = max(0.0, self.refreshed_at + REFRESH_SECONDS - time.monotonic())
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self.bell.wait(), min(SAFETY_POLL_SECONDS, until_repaint))
-            self.bell.clear()
-            rung, self.rung = self.rung or set(self.viewers), set()
-            for organisation_id in rung & set(self.viewers):
+                await asyncio.wait_for(self.wakeup.wait(), min(FALLBACK_POLL_SECONDS, until_refresh))
+            self.wakeup.clear()
+            pending, self.pending_organisations = self.pending_organisations or set(self.viewers), set()
+            for organisation_id in pending & set(self.viewers):
                 try:
-                    await self._spread(organisation_id)
+                    await self._broadcast_new_events(organisation_id)
                 except Exception:
                     logger.exception("Could not read what is new; the next ring tries again.")
-            if time.monotonic() - self.painted >= REPAINT_SECONDS:
-                await self._repaint()
+            if time.monotonic() - self.refreshed_at >= REFRESH_SECONDS:
+                await self._refresh_topics()
             await asyncio.sleep(COALESCE_SECONDS)
 
-    async def _dismiss(self) -> None:
-        """End the streams whose session or token is no more; nobody tells of a sign-out or of an expiry."""
+    async def _close_unauthenticated_streams(self) -> None:
+        """Poll for streams whose session or token is gone and close them; sign-out and expiry emit no event."""
         while True:
-            await asyncio.sleep(ADMISSION_SECONDS)
+            await asyncio.sleep(CREDENTIAL_CHECK_SECONDS)
             try:
-                for kind, still in ADMISSIONS.items():
-                    watching = [each for viewers in self.viewers.values() for each in viewers]
-                    held = [viewer for viewer in watching if viewer.admission.kind == kind]
-                    keys = {viewer.admission.key for viewer in held}
-                    valid = await self.read(lambda still=still, keys=keys: still(keys)) if keys else keys  # type: ignore[misc]
-                    for viewer in held:
-                        if viewer.admission.key not in valid:
-                            viewer.end()
+                for kind, filter_valid in CREDENTIAL_VALIDATORS.items():
+                    all_viewers = [viewer for viewers in self.viewers.values() for viewer in viewers]
+                    viewers_of_kind = [viewer for viewer in all_viewers if viewer.credential.kind == kind]
+                    keys = {viewer.credential.key for viewer in viewers_of_kind}
+                    valid_keys = await self.run_in_thread(partial(filter_valid, keys)) if keys else keys
+                    for viewer in viewers_of_kind:
+                        if viewer.credential.key not in valid_keys:
+                            viewer.close()
             except Exception:
-                logger.exception("Could not ask who may still watch; asked again in %s s.", ADMISSION_SECONDS)
+                logger.exception("Could not ask who may still watch; asked again in %s s.", CREDENTIAL_CHECK_SECONDS)
 
-    async def _spread(self, organisation_id: UUID) -> None:
-        news = await self.read(lambda: events_after(organisation_id, self.seen.get(organisation_id, 0)))
-        if not news:
+    async def _broadcast_new_events(self, organisation_id: UUID) -> None:
+        events = await self.run_in_thread(
+            lambda: list_events_after(organisation_id, self.last_seq.get(organisation_id, 0))
+        )
+        if not events:
             return
-        self.seen[organisation_id] = news[-1].seq or 0
-        if len(news) == PAGE_EVENTS:
-            self.ring(organisation_id)
-        if any(event.kind.startswith(WITHDRAWALS) for event in news):
+        self.last_seq[organisation_id] = events[-1].seq or 0
+        if len(events) == EVENT_PAGE_SIZE:
+            self.wake(organisation_id)
+        if any(event.kind.startswith(ACCESS_EVENT_PREFIXES) for event in events):
             for viewer in self.viewers[organisation_id]:
-                viewer.doubt()
-        for topic, viewers in _by_topic(self.viewers[organisation_id]).items():
-            for seq, frame in await self.read(lambda topic=topic: frames_for(topic, news)):  # type: ignore[misc]
+                viewer.request_permission_check()
+        for topic, viewers in _group_by_topic(self.viewers[organisation_id]).items():
+            for seq, frame in await self.run_in_thread(lambda topic=topic: build_frames(topic, events)):  # type: ignore[misc]
                 for viewer in viewers:
-                    viewer.show(seq, frame) if isinstance(frame, Fragment) else viewer.offer(seq, frame)
+                    viewer.enqueue_changes(seq, frame) if isinstance(frame, Fragment) else viewer.enqueue(seq, frame)
 
-    async def _repaint(self) -> None:
-        """Show again what changes by itself. The pump does it, so that nothing older can follow something newer."""
-        self.painted = time.monotonic()
-        for topic, viewers in _by_topic(each for some in self.viewers.values() for each in some).items():
+    async def _refresh_topics(self) -> None:
+        """Re-render time-dependent topics. Runs in the dispatch loop, so an older frame never follows a newer one."""
+        self.refreshed_at = time.monotonic()
+        for topic, viewers in _group_by_topic(viewer for group in self.viewers.values() for viewer in group).items():
             try:
-                fragment = await self.read(lambda topic=topic: repainted(topic))  # type: ignore[misc]
+                fragment = await self.run_in_thread(lambda topic=topic: render_if_time_dependent(topic))  # type: ignore[misc]
             except Exception:
-                logger.exception("Could not show a page anew; it is tried again in %s s.", REPAINT_SECONDS)
+                logger.exception("Could not show a page anew; it is tried again in %s s.", REFRESH_SECONDS)
                 continue
             if fragment:
                 for viewer in viewers:
-                    viewer.show(None, fragment)
+                    viewer.enqueue_changes(None, fragment)
 
 
-def _by_topic(viewers: Iterable[Viewer]) -> dict[Topic, list[Viewer]]:
-    watching: dict[Topic, list[Viewer]] = defaultdict(list)
+def _group_by_topic(viewers: Iterable[Viewer]) -> dict[Topic, list[Viewer]]:
+    groups: dict[Topic, list[Viewer]] = defaultdict(list)
     for viewer in viewers:
-        watching[viewer.topic].append(viewer)
-    return watching
+        groups[viewer.topic].append(viewer)
+    return groups
 
 
-def _with_connection(work: Callable[[], T]) -> T:
+def _call_with_connection(func: Callable[[], T]) -> T:
     close_old_connections()
     try:
-        return work()
+        return func()
     finally:
         connections.close_all()
 
@@ -250,22 +266,22 @@ def _with_connection(work: Callable[[], T]) -> T:
 _hubs: dict[asyncio.AbstractEventLoop, Hub] = {}
 
 
-def hub() -> Hub:
-    """Return the hub of the running event loop, started when first needed."""
+def get_hub() -> Hub:
+    """Return the hub of the running event loop, starting it on first use."""
     loop = asyncio.get_running_loop()
     if loop not in _hubs:
         _hubs[loop] = Hub()
     return _hubs[loop]
 
 
-def end_streams() -> None:
-    """End every stream of this process in good order: its pages and programs go on elsewhere, where they were."""
-    for each in _hubs.values():
-        each.end()
+def close_all_streams() -> None:
+    """Close this process's streams gracefully; clients reconnect elsewhere and resume where they left off."""
+    for loop_hub in _hubs.values():
+        loop_hub.close()
 
 
-async def _doorbell() -> psycopg.AsyncConnection:
-    """Open a connection to listen on. One that listens and is read by nobody would hold up the whole server."""
+async def _open_listen_connection() -> psycopg.AsyncConnection:
+    """Open a dedicated LISTEN connection. A listening connection that is never read would block the server."""
     return await psycopg.AsyncConnection.connect(
         settings.DATABASE_URL, dbname=connection.settings_dict["NAME"], autocommit=True, connect_timeout=5
     )

@@ -1,7 +1,6 @@
-"""The live view's answers: server-sent frames out of the hub, for pages (fragments) and for programs (events).
+"""Server-sent event responses fed by the hub: HTML fragments for pages and single events for API clients.
 
-Nothing here knows what a topic looks like: an app registers its renderer in its ready(). Only this module may build a
-streaming answer.
+Topics are rendered by the renderers that apps register in ready(). Only this module may build a streaming response.
 """
 
 from __future__ import annotations
@@ -17,143 +16,146 @@ from django.db import connections
 from django.http import HttpRequest, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from apps.timeline.live.hub import ADMISSIONS, Admission, Viewer, hub
-from apps.timeline.live.topics import PAGE_EVENTS, RENDERERS, Topic, newest_seq, register
+from apps.timeline.live.hub import CREDENTIAL_VALIDATORS, StreamCredential, Viewer, get_hub
+from apps.timeline.live.topics import EVENT_PAGE_SIZE, RENDERERS, Topic, get_latest_seq, register
 from apps.timeline.models import Event
 
 __all__ = [
-    "ADMISSIONS",
-    "PAGE_EVENTS",
+    "CREDENTIAL_VALIDATORS",
+    "EVENT_PAGE_SIZE",
     "RENDERERS",
-    "Admission",
+    "StreamCredential",
     "Topic",
     "as_json",
-    "cursor",
-    "fragment_stream",
-    "frame",
-    "item_stream",
-    "newest_seq",
+    "build_event_stream",
+    "build_fragment_stream",
+    "format_frame",
+    "get_latest_seq",
+    "get_resume_seq",
     "register",
 ]
 
 HEARTBEAT_SECONDS = 4.0
-PERMISSION_SECONDS = 60.0
+PERMISSION_CHECK_SECONDS = 60.0
 PADDING = ":" + " " * 2048 + "\n"
 
 
-def frame(data: str, *, seq: int | None = None, name: str = "") -> str:
-    """Write one server-sent event. Every line of the data gets its own prefix; carriage returns are normalised."""
+def format_frame(data: str, *, seq: int | None = None, name: str = "") -> str:
+    """Format one server-sent event. Each data line gets its own prefix; carriage returns are normalised."""
     lines = data.replace("\r\n", "\n").replace("\r", "\n").split("\n")
-    head = (f"event: {name}\n" if name else "") + (f"id: {seq}\n" if seq is not None else "")
-    return head + "".join(f"data: {line}\n" for line in lines) + "\n"
+    header = (f"event: {name}\n" if name else "") + (f"id: {seq}\n" if seq is not None else "")
+    return header + "".join(f"data: {line}\n" for line in lines) + "\n"
 
 
-HEARTBEAT = frame("{}", name="hb")
+HEARTBEAT_FRAME = format_frame("{}", name="hb")
 
 
-async def _fragments(
-    topic: Topic, allowed: Callable[[], bool], admission: Admission | None = None
+async def _stream_fragments(
+    topic: Topic, allowed: Callable[[], bool], credential: StreamCredential | None = None
 ) -> AsyncIterator[str]:
-    """A full fresh fragment first, then those of its parts that have changed, whenever some have."""
-    viewer, live = Viewer(topic, admission or Admission()), hub()
-    newest = await live.join(viewer)
+    """Yield the complete fragment first, then its changed parts as they change."""
+    viewer, live_hub = Viewer(topic, credential or StreamCredential()), get_hub()
+    latest_seq = await live_hub.subscribe(viewer)
     try:
         yield PADDING + "retry: 1500\n\n"
-        yield frame(viewer.begin_with(await live.show(topic, newest)), seq=newest)
-        async for text in _frames(viewer, newest, allowed):
+        yield format_frame(viewer.build_initial_html(await live_hub.get_fragment(topic, latest_seq)), seq=latest_seq)
+        async for text in _stream_queued_frames(viewer, latest_seq, allowed):
             yield text
     finally:
-        live.leave(viewer)
+        live_hub.unsubscribe(viewer)
 
 
-async def _items(
+async def _stream_events(
     topic: Topic,
     after: int,
     allowed: Callable[[], bool],
-    past: Callable[[int], list[Event]],
-    admission: Admission | None = None,
+    load_page: Callable[[int], list[Event]],
+    credential: StreamCredential | None = None,
 ) -> AsyncIterator[str]:
-    """Every event once, in order: first those after `after`, then the new ones."""
-    viewer, live = Viewer(topic, admission or Admission()), hub()
-    await live.join(viewer)
-    each = RENDERERS[topic.name].each
-    assert each is not None
+    """Yield every event once, in order: the backlog after `after`, then live events."""
+    viewer, live_hub = Viewer(topic, credential or StreamCredential()), get_hub()
+    await live_hub.subscribe(viewer)
+    serialize_event = RENDERERS[topic.name].serialize_event
+    assert serialize_event is not None
     try:
         yield PADDING + "retry: 1500\n\n"
-        while page := await live.read(partial(_told, past, each, after)):
+        while page := await live_hub.run_in_thread(partial(_serialize_page, load_page, serialize_event, after)):
             for seq, text in page:
-                yield frame(text, seq=seq)
+                yield format_frame(text, seq=seq)
                 after = seq
-        async for text in _frames(viewer, after, allowed):
+        async for text in _stream_queued_frames(viewer, after, allowed):
             yield text
     finally:
-        live.leave(viewer)
+        live_hub.unsubscribe(viewer)
 
 
-def _told(past: Callable[[int], list[Event]], each: Callable[[Event], str], after: int) -> list[tuple[int, str]]:
-    return [(event.seq or 0, each(event)) for event in past(after)]
+def _serialize_page(
+    load_page: Callable[[int], list[Event]], serialize_event: Callable[[Event], str], after: int
+) -> list[tuple[int, str]]:
+    return [(event.seq or 0, serialize_event(event)) for event in load_page(after)]
 
 
-async def _frames(viewer: Viewer, after: int, allowed: Callable[[], bool]) -> AsyncIterator[str]:
-    asked = time.monotonic()
+async def _stream_queued_frames(viewer: Viewer, after: int, allowed: Callable[[], bool]) -> AsyncIterator[str]:
+    checked_at = time.monotonic()
     while True:
-        if viewer.ask_again.is_set() or time.monotonic() - asked > PERMISSION_SECONDS:
-            viewer.ask_again.clear()
-            asked = time.monotonic()
-            if not await hub().read(allowed):
+        if viewer.recheck_permission.is_set() or time.monotonic() - checked_at > PERMISSION_CHECK_SECONDS:
+            viewer.recheck_permission.clear()
+            checked_at = time.monotonic()
+            if not await get_hub().run_in_thread(allowed):
                 return
         try:
             queued = await asyncio.wait_for(viewer.frames.get(), HEARTBEAT_SECONDS)
         except TimeoutError:
-            yield HEARTBEAT
+            yield HEARTBEAT_FRAME
             continue
         if queued is None:
             return
         seq, text = queued
         if seq is None or seq > after:
             after = after if seq is None else seq
-            yield frame(text, seq=seq)
+            yield format_frame(text, seq=seq)
 
 
-def fragment_stream(topic: Topic, *, allowed: Callable[[], bool]) -> StreamingHttpResponse:
-    """Return the stream of a page. `allowed()` is asked again every minute and after every withdrawal of a right."""
-    admission = Admission()
-    return _response(_fragments(topic, allowed, admission), admission)
+def build_fragment_stream(topic: Topic, *, allowed: Callable[[], bool]) -> StreamingHttpResponse:
+    """Return a page's stream. `allowed()` is checked again every minute and after every access change."""
+    credential = StreamCredential()
+    return _build_response(_stream_fragments(topic, allowed, credential), credential)
 
 
-def item_stream(
-    topic: Topic, *, after: int, allowed: Callable[[], bool], past: Callable[[int], list[Event]]
+def build_event_stream(
+    topic: Topic, *, after: int, allowed: Callable[[], bool], load_page: Callable[[int], list[Event]]
 ) -> StreamingHttpResponse:
-    """Return the stream of single events for a program, beginning after `after`; `past(seq)` reads a page of them."""
-    admission = Admission()
-    return _response(_items(topic, after, allowed, past, admission), admission)
+    """Return an API client's event stream, starting after `after`. `load_page(seq)` reads a page of backlog."""
+    credential = StreamCredential()
+    return _build_response(_stream_events(topic, after, allowed, load_page, credential), credential)
 
 
-def cursor(request: HttpRequest) -> int:
-    """Return where a client wants to go on: the larger of Last-Event-ID and ?after=, 0 when neither is a number."""
-    given = (request.headers.get("Last-Event-ID", ""), request.GET.get("after", ""))
-    return max((int(text) for text in given if text.isdecimal() and len(text) < 19), default=0)
+def get_resume_seq(request: HttpRequest) -> int:
+    """Return the resume position: the larger of Last-Event-ID and ?after=, or 0 if neither is a number."""
+    candidates = (request.headers.get("Last-Event-ID", ""), request.GET.get("after", ""))
+    return max((int(text) for text in candidates if text.isdecimal() and len(text) < 19), default=0)
 
 
-def as_json(item: dict[str, Any]) -> str:
-    """Write an item on one line."""
-    return json.dumps(item, ensure_ascii=False, separators=(",", ":"))
+def as_json(payload: dict[str, Any]) -> str:
+    """Serialize a payload as single-line JSON."""
+    return json.dumps(payload, ensure_ascii=False, separators=(",", ":"))
 
 
-def admit(answer: HttpResponseBase, kind: str, key: str) -> None:
-    """Bind a stream to what it was opened with: it ends within ADMISSION_SECONDS of that. Other answers stay as they
-    are.
+def bind_credential(response: HttpResponseBase, kind: str, key: str) -> None:
+    """Bind a stream to its session or token. Other responses are left unchanged.
+
+    The stream closes within CREDENTIAL_CHECK_SECONDS of the credential becoming invalid.
     """
-    admission = getattr(answer, "admission", None)
-    if isinstance(admission, Admission):
-        admission.kind, admission.key = kind, key
+    credential = getattr(response, "admission", None)
+    if isinstance(credential, StreamCredential):
+        credential.kind, credential.key = kind, key
 
 
-def _response(frames: AsyncIterator[str], admission: Admission) -> StreamingHttpResponse:
-    connections.close_all()  # the view's connection must not wait for the stream's end
-    answer = StreamingHttpResponse(frames, content_type="text/event-stream; charset=utf-8")
-    answer.admission = admission  # type: ignore[attr-defined]
-    answer["Cache-Control"] = "no-cache, no-store, no-transform"
-    answer["X-Accel-Buffering"] = "no"
-    answer["Content-Encoding"] = "identity"
-    return answer
+def _build_response(frames: AsyncIterator[str], credential: StreamCredential) -> StreamingHttpResponse:
+    connections.close_all()  # do not hold the view's connection while streaming
+    response = StreamingHttpResponse(frames, content_type="text/event-stream; charset=utf-8")
+    response.admission = credential  # type: ignore[attr-defined]
+    response["Cache-Control"] = "no-cache, no-store, no-transform"
+    response["X-Accel-Buffering"] = "no"
+    response["Content-Encoding"] = "identity"
+    return response

@@ -1,4 +1,4 @@
-"""What a live page can watch: topics, how apps render them, and reading what is new about them."""
+"""Topics that live pages subscribe to, their renderer registry, and queries for new events."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from uuid import UUID
 from apps.timeline.live.fragment import Fragment
 from apps.timeline.models import Event
 
-PAGE_EVENTS = 500
+EVENT_PAGE_SIZE = 500
 
 
 @dataclass(frozen=True)
 class Topic:
-    """What a page watches: the renderer's name, the thing's id, and the audience that shares one rendering."""
+    """What a page subscribes to: a renderer name, an object id and the audience that shares one rendering."""
 
     organisation_id: UUID
     name: str
@@ -25,13 +25,13 @@ class Topic:
 
 @dataclass(frozen=True)
 class Renderer:
-    """How an app shows its topic: does an event concern it, and what does it look like now."""
+    """An app's callbacks for deciding whether an event concerns its topic and for rendering it."""
 
     concerns: Callable[[Event, str], bool]
     render: Callable[[str, str], str] | None = None
-    each: Callable[[Event], str] | None = None
-    moves: Callable[[str], bool] | None = None
-    changed: Callable[[str, str, Sequence[Event]], str] | None = None
+    serialize_event: Callable[[Event], str] | None = None
+    needs_refresh: Callable[[str], bool] | None = None
+    render_changes: Callable[[str, str, Sequence[Event]], str] | None = None
 
 
 RENDERERS: dict[str, Renderer] = {}
@@ -42,54 +42,54 @@ def register(
     *,
     concerns: Callable[[Event, str], bool],
     render: Callable[[str, str], str] | None = None,
-    each: Callable[[Event], str] | None = None,
-    moves: Callable[[str], bool] | None = None,
-    changed: Callable[[str, str, Sequence[Event]], str] | None = None,
+    serialize_event: Callable[[Event], str] | None = None,
+    needs_refresh: Callable[[str], bool] | None = None,
+    render_changes: Callable[[str, str, Sequence[Event]], str] | None = None,
 ) -> None:
-    """Register a topic: `render(key, audience)` returns the fragment as it is now, or `each(event)` one frame.
+    """Register a topic: `render(key, audience)` returns its fragment, or `serialize_event(event)` one frame.
 
-    While `moves(key)` holds, the fragment is shown anew every half minute although nothing happened: it has numbers.
-    `changed(key, audience, events)` returns only the parts that these events can have changed, where others cost much.
+    While `needs_refresh(key)` is true, the fragment is re-rendered every 30 seconds even without events, because it
+    shows changing numbers. `render_changes(key, audience, events)` renders only the parts that the events can affect,
+    for topics that are expensive to render in full.
     """
-    RENDERERS[name] = Renderer(concerns, render, each, moves, changed)
+    RENDERERS[name] = Renderer(concerns, render, serialize_event, needs_refresh, render_changes)
 
 
-def newest_seq(organisation_id: Any) -> int:
-    """Return the number of the newest event of an organisation, 0 when there is none."""
-    found = (
+def get_latest_seq(organisation_id: Any) -> int:
+    """Return the sequence number of an organisation's latest event, or 0 if it has none."""
+    sequence_numbers = (
         Event.objects.filter(organisation_id=organisation_id, seq__isnull=False)
         .order_by("-seq")
         .values_list("seq", flat=True)
     )
-    return found.first() or 0
+    return sequence_numbers.first() or 0
 
 
-def events_after(organisation_id: UUID, seq: int) -> list[Event]:
-    """Return at most PAGE_EVENTS events newer than `seq`, oldest first."""
-    return list(Event.objects.filter(organisation_id=organisation_id).after(seq)[:PAGE_EVENTS])
+def list_events_after(organisation_id: UUID, seq: int) -> list[Event]:
+    """Return up to EVENT_PAGE_SIZE events after `seq`, oldest first."""
+    return list(Event.objects.filter(organisation_id=organisation_id).after(seq)[:EVENT_PAGE_SIZE])
 
 
-def frames_for(topic: Topic, news: list[Event]) -> list[tuple[int, str | Fragment]]:
-    """Return the frames that `news` mean for a topic: one fresh fragment, or one frame per event."""
+def build_frames(topic: Topic, events: list[Event]) -> list[tuple[int, str | Fragment]]:
+    """Return the frames that new events produce for a topic: one fragment, or one frame per event."""
     renderer = RENDERERS[topic.name]
-    concerning = [event for event in news if renderer.concerns(event, topic.key)]
-    if not concerning:
+    relevant_events = [event for event in events if renderer.concerns(event, topic.key)]
+    if not relevant_events:
         return []
-    if renderer.each:
-        return [(event.seq or 0, renderer.each(event)) for event in concerning]
-    if renderer.changed:
-        return [(news[-1].seq or 0, Fragment(renderer.changed(topic.key, topic.audience, concerning)))]
-    return [(news[-1].seq or 0, rendered(topic))]
+    if renderer.serialize_event:
+        return [(event.seq or 0, renderer.serialize_event(event)) for event in relevant_events]
+    if renderer.render_changes:
+        return [(events[-1].seq or 0, Fragment(renderer.render_changes(topic.key, topic.audience, relevant_events)))]
+    return [(events[-1].seq or 0, render_fragment(topic))]
 
 
-def repainted(topic: Topic) -> Fragment | None:
-    """Return the fragment of a topic that changes by itself now, and None for every other."""
-    moves = RENDERERS[topic.name].moves
-    return rendered(topic) if moves and moves(topic.key) else None
+def render_if_time_dependent(topic: Topic) -> Fragment | None:
+    """Return the topic's fragment if it currently needs periodic refreshing, otherwise None."""
+    needs_refresh = RENDERERS[topic.name].needs_refresh
+    return render_fragment(topic) if needs_refresh and needs_refresh(topic.key) else None
 
 
-def rendered(topic: Topic) -> Fragment:
-    """Return the fragment of a topic as it is now."""
+def render_fragment(topic: Topic) -> Fragment:
     render = RENDERERS[topic.name].render
     assert render is not None
     return Fragment(render(topic.key, topic.audience))

@@ -2,12 +2,12 @@
 
 from django.db import migrations, models
 
-from apps.timeline.isolation.foreign_keys import RaiseWalls, WithinOrganisation
-from apps.timeline.isolation.row_security import RaiseSecondWall
-from apps.timeline.migration_tables import MakeTables, row, table
+from apps.timeline.isolation.foreign_keys import AddTenantConstraints, TenantForeignKey
+from apps.timeline.isolation.row_security import EnableRowLevelSecurity
+from apps.timeline.migration_tables import MakeTables, define_table, define_tenant_table
 
 TABLES = MakeTables(
-    row(
+    define_tenant_table(
         "Event",
         {
             "seq": models.BigIntegerField(editable=False, null=True),
@@ -19,12 +19,12 @@ TABLES = MakeTables(
                 default="internal",
                 max_length=12,
             ),
-            "actor": WithinOrganisation("accounts.person", db_index=False, null=True, related_name="+"),
+            "actor": TenantForeignKey("accounts.person", db_index=False, null=True, related_name="+"),
             "actor_name": models.CharField(max_length=200),
             "subject_kind": models.CharField(max_length=40),
             "subject_id": models.CharField(max_length=64),
-            "incident": WithinOrganisation("incidents.incident", db_index=False, null=True, related_name="events"),
-            "revises": WithinOrganisation("timeline.event", db_index=False, null=True, related_name="revisions"),
+            "incident": TenantForeignKey("incidents.incident", db_index=False, null=True, related_name="events"),
+            "revises": TenantForeignKey("timeline.event", db_index=False, null=True, related_name="revisions"),
             "occurred_at": models.DateTimeField(),
             "recorded_at": models.DateTimeField(editable=False, null=True),
             "transaction": models.BigIntegerField(editable=False, null=True),
@@ -44,7 +44,7 @@ TABLES = MakeTables(
         ],
         constraints=[models.UniqueConstraint(fields=("organisation", "seq"), name="one_event_per_number")],
     ),
-    table(
+    define_table(
         "Head",
         {
             "organisation": models.OneToOneField(
@@ -70,4 +70,4 @@ class Migration(migrations.Migration):
         )
     ]
     dependencies = [("accounts", "0002_people"), ("incidents", "0001_tables")]
-    operations = [TABLES, RaiseWalls("timeline"), RaiseSecondWall()]
+    operations = [TABLES, AddTenantConstraints("timeline"), EnableRowLevelSecurity()]

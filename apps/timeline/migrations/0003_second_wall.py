@@ -2,9 +2,9 @@
 
 from django.db import migrations
 
-from apps.timeline.isolation.row_security import reword
+from apps.timeline.isolation.row_security import update_policies
 
 
 class Migration(migrations.Migration):
     dependencies = [("timeline", "0002_promises")]
-    operations = [migrations.RunPython(reword, migrations.RunPython.noop)]
+    operations = [migrations.RunPython(update_policies, migrations.RunPython.noop)]

@@ -21,9 +21,12 @@ END $$;
 """
 # An event is chained to the head of its organisation, which has a key to the organisation itself.
 ORGANISATION = models.ForeignKey(
-    "accounts.organisation", db_constraint=False, db_index=False, on_delete=django.db.models.deletion.PROTECT,
+    "accounts.organisation",
+    db_constraint=False,
+    db_index=False,
+    on_delete=django.db.models.deletion.PROTECT,
     related_name="+",
-)  # fmt: skip
+)
 
 
 class Migration(migrations.Migration):

@@ -2,10 +2,10 @@
 
 from django.db import migrations
 
-from apps.timeline.isolation.row_security import reword
+from apps.timeline.isolation.row_security import update_policies
 
 
 class Migration(migrations.Migration):
     atomic = False  # one table at a time, so that a version that still runs is not locked out of all at once
     dependencies = [("timeline", "0005_erased_names")]
-    operations = [migrations.RunPython(reword, migrations.RunPython.noop)]
+    operations = [migrations.RunPython(update_policies, migrations.RunPython.noop)]

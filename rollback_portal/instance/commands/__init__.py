@@ -1,1 +1,1 @@
-"""The commands in bin/, one module each, and what only they need."""
+"""The commands in bin/, one module each, and their helpers."""

@@ -1,4 +1,4 @@
-"""Runs one command in the terminal of whoever called us, and leaves Ctrl-C to it."""
+"""Runs a command in the caller's terminal and lets it handle Ctrl-C."""
 
 import signal
 import subprocess
@@ -8,22 +8,24 @@ from types import FrameType
 from rollback_portal.instance import processes
 from rollback_portal.instance.data_dir import ROOT
 
-PASSED_ON = (signal.SIGTERM, signal.SIGHUP)
+FORWARDED_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
 
 
-def foreground(command: Sequence[str], env: Mapping[str, str]) -> int:
-    """Run the command to its end; returns its exit code (128 + the signal's number when one ended it)."""
-    process = subprocess.Popen(command, cwd=ROOT, env=dict(env), preexec_fn=processes.dying_with_us(signal.SIGTERM))
+def run_in_foreground(command: Sequence[str], env: Mapping[str, str]) -> int:
+    """Run the command to completion and return its exit code (128 + the signal number if it was killed)."""
+    process = subprocess.Popen(
+        command, cwd=ROOT, env=dict(env), preexec_fn=processes.build_parent_death_hook(signal.SIGTERM)
+    )
 
-    def pass_on(number: int, _frame: FrameType | None) -> None:
+    def forward_signal(number: int, _frame: FrameType | None) -> None:
         process.send_signal(number)
 
-    # The terminal sends Ctrl-C to the command as well: what it means there is the command's to say.
-    before = {signal.SIGINT: signal.signal(signal.SIGINT, lambda *_: None)}
-    before |= {number: signal.signal(number, pass_on) for number in PASSED_ON}
+    # The terminal also sends Ctrl-C to the command, which decides how to handle it.
+    previous_handlers = {signal.SIGINT: signal.signal(signal.SIGINT, lambda *_: None)}
+    previous_handlers |= {signum: signal.signal(signum, forward_signal) for signum in FORWARDED_SIGNALS}
     try:
         code = process.wait()
     finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
+        for signum, handler in previous_handlers.items():
+            signal.signal(signum, handler)
     return code if code >= 0 else 128 - code

@@ -1,4 +1,4 @@
-"""The Postgres cluster that each run of the tests begins with a copy of: kept until a migration changes."""
+"""A cached, migrated Postgres cluster that every test run copies. Rebuilt when a migration changes."""
 
 import fcntl
 import os
@@ -11,17 +11,17 @@ from pathlib import Path
 
 from rollback_portal.instance import children, environment, preparation, privileges
 from rollback_portal.instance import keys as secret_keys
-from rollback_portal.instance.children import Child
-from rollback_portal.instance.data_dir import ROOT, Places
-from rollback_portal.instance.databases.servers import Servers, remove_sockets
-from rollback_portal.instance.environment import Door
+from rollback_portal.instance.children import ChildSpec
+from rollback_portal.instance.data_dir import ROOT, DataDir
+from rollback_portal.instance.databases.servers import DatabaseServers, delete_socket_dir
+from rollback_portal.instance.environment import ListenAddress
 from rollback_portal.instance.supervisor import Supervisor
-from rollback_portal.instance.terminal import Trouble, step
+from rollback_portal.instance.terminal import LauncherError, timed_step
 
-KEPT = ROOT / ".data-test" / "clusters"
-AT_MOST = 3  # clusters that stay: branches that one goes back and forth between
-# What the migrated tables follow from; the migrations take their tools from the timeline.
-READS = (
+CACHE_DIR = ROOT / ".data-test" / "clusters"
+MAX_CACHED_CLUSTERS = 3  # enough for switching between branches
+# The files that determine the migrated schema. Migrations import their helpers from the timeline app.
+SCHEMA_INPUT_PATTERNS = (
     "apps/*/migrations/*.py",
     "apps/timeline/**/*.py",
     "tests/template.py",
@@ -29,71 +29,77 @@ READS = (
     "programs.lock",
     "requirements.lock",
 )
-MIGRATE = (children.PYTHON, "-m", "tests.template")
+MIGRATE_COMMAND = (children.PYTHON, "-m", "tests.template")
 
 
-def move_in(places: Places) -> dict[str, str]:
-    """Put a copy of the kept cluster into the data directory, making the cluster if need be; returns its secrets."""
-    kept = KEPT / preparation.fingerprint([], reads=READS)[:16]
-    KEPT.mkdir(parents=True, exist_ok=True)
-    with _held(fcntl.LOCK_SH):
-        if kept.exists():
-            return _copied(kept, places)
-    with _held(fcntl.LOCK_EX):
-        if not kept.exists():  # else another run has made it meanwhile
-            _make(kept)
-        return _copied(kept, places)
+def copy_into(data_dir: DataDir) -> dict[str, str]:
+    """Copy the cached cluster into the data directory, building it first if needed, and return its secrets."""
+    cached_cluster = CACHE_DIR / preparation.compute_fingerprint([], patterns=SCHEMA_INPUT_PATTERNS)[:16]
+    CACHE_DIR.mkdir(parents=True, exist_ok=True)
+    with _lock_cache(fcntl.LOCK_SH):
+        if cached_cluster.exists():
+            return _copy_cached_cluster(cached_cluster, data_dir)
+    with _lock_cache(fcntl.LOCK_EX):
+        if not cached_cluster.exists():  # another run may have built it meanwhile
+            _build_cached_cluster(cached_cluster)
+        return _copy_cached_cluster(cached_cluster, data_dir)
 
 
 @contextmanager
-def _held(how: int) -> Iterator[None]:
-    with (KEPT / "lock").open("w") as lock:
-        fcntl.flock(lock, how)
+def _lock_cache(lock_mode: int) -> Iterator[None]:
+    with (CACHE_DIR / "lock").open("w") as lock_file:
+        fcntl.flock(lock_file, lock_mode)
         yield
 
 
-def _copied(kept: Path, places: Places) -> dict[str, str]:
-    kept.touch()  # the longest unused one goes first
-    house = privileges.housing(places.databases, privileges.runner(places.databases))
-    _copy(kept / "postgres", house / "postgres")
-    shutil.copy(kept / "keys", places.keys)
-    return secret_keys.keys(places.keys, databases=places.databases)
+def _copy_cached_cluster(cached_cluster: Path, data_dir: DataDir) -> dict[str, str]:
+    cached_cluster.touch()  # for least-recently-used eviction
+    database_dir = privileges.ensure_database_dir(data_dir.databases, privileges.get_database_user(data_dir.databases))
+    _copy_tree(cached_cluster / "postgres", database_dir / "postgres")
+    shutil.copy(cached_cluster / "keys", data_dir.keys)
+    return secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
 
 
-def _make(kept: Path) -> None:
-    """Migrate a new cluster and keep it whole or not at all: what a killed run leaves is a draft."""
-    for draft in KEPT.glob("draft-*"):
-        shutil.rmtree(draft)
-    for old in sorted(KEPT.glob("[0-9a-f]*/"), key=lambda each: each.stat().st_mtime)[: 1 - AT_MOST]:
-        shutil.rmtree(old)
-    draft = Path(tempfile.mkdtemp(prefix="draft-", dir=KEPT))
-    places = Places(Path(tempfile.mkdtemp(prefix="rollback-portal-test-")))
-    places.data.chmod(0o711)  # as root, the databases' user passes through
+def _build_cached_cluster(cached_cluster: Path) -> None:
+    """Migrate a new cluster and add it to the cache atomically. A killed run leaves only a draft directory."""
+    for staging_dir in CACHE_DIR.glob("draft-*"):
+        shutil.rmtree(staging_dir)
+    for stale_cluster in sorted(CACHE_DIR.glob("[0-9a-f]*/"), key=lambda cluster: cluster.stat().st_mtime)[
+        : 1 - MAX_CACHED_CLUSTERS
+    ]:
+        shutil.rmtree(stale_cluster)
+    staging_dir = Path(tempfile.mkdtemp(prefix="draft-", dir=CACHE_DIR))
+    data_dir = DataDir(Path(tempfile.mkdtemp(prefix="rollback-portal-test-")))
+    data_dir.root.chmod(0o711)  # under root, the database user must traverse it
     try:
-        with step("Migrating a database for the tests, which is kept"):
-            places.make()
-            with places.held("test"):
-                _migrate(places)
-            _copy(places.databases.resolve() / "postgres", draft / "postgres")
-            shutil.copy(places.keys, draft / "keys")
-            draft.rename(kept)
+        with timed_step("Migrating a database for the tests, which is kept"):
+            data_dir.create()
+            with data_dir.locked("test"):
+                _migrate(data_dir)
+            _copy_tree(data_dir.databases.resolve() / "postgres", staging_dir / "postgres")
+            shutil.copy(data_dir.keys, staging_dir / "keys")
+            staging_dir.rename(cached_cluster)
     finally:
-        remove_sockets(places)
-        places.empty()
-        shutil.rmtree(places.data)
+        delete_socket_dir(data_dir)
+        data_dir.delete_contents()
+        shutil.rmtree(data_dir.root)
 
 
-def _migrate(places: Places) -> None:
-    secrets = secret_keys.keys(places.keys, databases=places.databases)
-    databases = Servers(places, secrets, throwaway=True)
-    with Supervisor(places) as supervisor:
+def _migrate(data_dir: DataDir) -> None:
+    secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
+    databases = DatabaseServers(data_dir, secrets, throwaway=True)
+    with Supervisor(data_dir) as supervisor:
         databases.start(supervisor)
-        described = environment.surroundings(places, Door("127.0.0.1", 8000, "up"), secrets)
-        supervisor.run_once(Child("prepare", MIGRATE, {**os.environ, **described, **databases.addresses()}))
+        instance_env = environment.build_instance_env(data_dir, ListenAddress("127.0.0.1", 8000, "up"), secrets)
+        supervisor.run_once(
+            ChildSpec("prepare", MIGRATE_COMMAND, {**os.environ, **instance_env, **databases.get_urls()})
+        )
 
 
-def _copy(source: Path, target: Path) -> None:
-    """Copy a folder with its owners, by reference where the disk can."""
-    done = subprocess.run(["/bin/cp", "-a", str(source), str(target)], capture_output=True, text=True)
-    if done.returncode:
-        raise Trouble(f"the tests' database could not be copied. No test was run.\n{done.stderr.strip()[-600:]}")
+def _copy_tree(source: Path, target: Path) -> None:
+    """Copy a directory, preserving ownership, with reflinks if the filesystem supports them."""
+    process = subprocess.run(["/bin/cp", "-a", str(source), str(target)], capture_output=True, text=True)
+    if process.returncode:
+        raise LauncherError(
+            f"the tests' database could not be copied. No test was run.\n{process.stderr.strip()[-600:]}"
+        )

@@ -1,186 +1,197 @@
-"""From the command to an open door and back: the one story that bin/demo and bin/up tell."""
+"""The startup and shutdown sequence shared by bin/demo and bin/up."""
 
 import os
 import time
 from pathlib import Path
 
-from rollback_portal.instance import children, environment, kind, ports, preparation, processes, readiness
+from rollback_portal.instance import children, environment, ports, preparation, processes, readiness, run_mode
 from rollback_portal.instance import keys as secret_keys
 from rollback_portal.instance.commands.options import Options
-from rollback_portal.instance.data_dir import Places
-from rollback_portal.instance.databases import given_servers, servers
-from rollback_portal.instance.databases.servers import Servers
-from rollback_portal.instance.environment import Door
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.databases import external_servers, servers
+from rollback_portal.instance.databases.servers import DatabaseServers
+from rollback_portal.instance.environment import ListenAddress
 from rollback_portal.instance.supervisor import Supervisor
-from rollback_portal.instance.terminal import Stopped, Trouble, give_up, say, step, telling_shortages
+from rollback_portal.instance.terminal import (
+    LauncherError,
+    StopRequestedError,
+    exit_with_error,
+    print_message,
+    timed_step,
+    translate_resource_errors,
+)
 
-READY_WITHIN = 90.0  # seconds until web and worker must answer
-SIMULATORS_WITHIN = 30.0
-# What a caller may have set for the product; bin/portal, called from another shell, has to know it too.
-READ = {
-    *("DATABASE_URL", environment.OWNERS_ONLY, "REDIS_URL", "SECRET_KEY", "ENCRYPTION_KEYS", "ALLOWED_HOSTS"),
+READY_TIMEOUT_SECONDS = 90.0  # for the web server and a worker
+SIMULATORS_TIMEOUT_SECONDS = 30.0
+# Variables that the caller may set for the product. They are saved for bin/portal, which runs in another shell.
+PRODUCT_VARIABLES = {
+    *("DATABASE_URL", environment.OWNER_URL_VARIABLE, "REDIS_URL", "SECRET_KEY", "ENCRYPTION_KEYS", "ALLOWED_HOSTS"),
     *("BASE_URL", "OUTBOUND_ALLOW", "DEFAULT_FROM_EMAIL", "BEHIND_PROXY", "SSL_REDIRECT", "LOG_LEVEL", "DEBUG"),
     *("LOG_FORMAT", "METRICS_TOKEN", "KEEP_DAYS"),
     *("SQL_SCRIPTS", "COMMANDS_FILE", "ADVISORIES_URL", "SESSION_MINUTES", "SESSION_IDLE_MINUTES"),
     *("HTTPS_PROXY", "NO_PROXY", "SSL_CERT_FILE"),
 }
-READ_BY_FAMILY = ("PORTAL_", "ENGINE_", "EMAIL_", "ANCHOR_", "OIDC_", "KUBERNETES_SERVICE_", "UVICORN_")
+PRODUCT_VARIABLE_PREFIXES = ("PORTAL_", "ENGINE_", "EMAIL_", "ANCHOR_", "OIDC_", "KUBERNETES_SERVICE_", "UVICORN_")
 
 
 def run(options: Options) -> None:
-    """Run an instance until it is told to stop. Exits 1 with a sentence when it cannot be started."""
-    places = Places(options.data)
+    """Run an instance until it receives a stop signal. Exits with status 1 and a message if it cannot start."""
+    data_dir = DataDir(options.data_path)
     try:
-        places.make()
-        with telling_shortages(places.data), places.held(options.mode):
-            kind.demand(places, options.mode)
-            _begin_anew(places, options)
-            ports.check_free(options.host, options.port)
-            for name in given_servers.names():
-                given_servers.check(name)
-            _live(places, options)
-    except Trouble as trouble:
-        give_up(options.mode, trouble)
+        data_dir.create()
+        with translate_resource_errors(data_dir.root), data_dir.locked(options.mode):
+            run_mode.require_mode(data_dir, options.mode)
+            _clean_up_previous_run(data_dir, options)
+            ports.require_free(options.host, options.port)
+            for name in external_servers.list_configured():
+                external_servers.require_reachable(name)
+            _run_until_stopped(data_dir, options)
+    except LauncherError as error:
+        exit_with_error(options.mode, error)
 
 
-def _begin_anew(places: Places, options: Options) -> None:
-    if left := processes.end_orphans(places.run):
-        say(f"Ended what a killed start had left running: {', '.join(left)}.")
-    servers.remove_sockets(places)
-    places.environment.unlink(missing_ok=True)
+def _clean_up_previous_run(data_dir: DataDir, options: Options) -> None:
+    if orphans := processes.kill_orphans(data_dir.run):
+        print_message(f"Ended what a killed start had left running: {', '.join(orphans)}.")
+    servers.delete_socket_dir(data_dir)
+    data_dir.environment.unlink(missing_ok=True)
     if not options.fresh:
         return
     if os.environ.get("DATABASE_URL"):
-        raise Trouble("--fresh empties only databases kept by us, and DATABASE_URL is set. Nothing was deleted.")
-    places.empty()
-    places.make()
+        raise LauncherError("--fresh empties only databases kept by us, and DATABASE_URL is set. Nothing was deleted.")
+    data_dir.delete_contents()
+    data_dir.create()
 
 
-def _live(places: Places, options: Options) -> None:
-    say(f"Rollback Portal ({options.mode}), data in {places.data}")
-    asked_to_stop_at: float | None = None
+def _run_until_stopped(data_dir: DataDir, options: Options) -> None:
+    print_message(f"Rollback Portal ({options.mode}), data in {data_dir.root}")
+    stop_requested_at: float | None = None
     try:
-        with Supervisor(places) as supervisor:
+        with Supervisor(data_dir) as supervisor:
             try:
-                Start(places, options, supervisor).whole()
-                supervisor.watch()
-            except Stopped:
+                Startup(data_dir, options, supervisor).run()
+                supervisor.supervise()
+            except StopRequestedError:
                 pass
             finally:
-                asked_to_stop_at = time.monotonic()
-                say("\nStopping …")
+                stop_requested_at = time.monotonic()
+                print_message("\nStopping …")
     finally:
-        places.environment.unlink(missing_ok=True)
-        servers.remove_sockets(places)
-    say(f"Stopped in {time.monotonic() - asked_to_stop_at:.1f} s. The data is kept in {places.whereabouts}.")
+        data_dir.environment.unlink(missing_ok=True)
+        servers.delete_socket_dir(data_dir)
+    print_message(
+        f"Stopped in {time.monotonic() - stop_requested_at:.1f} s. The data is kept in {data_dir.location_description}."
+    )
 
 
-class Start:
-    """One start, step by step."""
+class Startup:
+    """The steps of starting one instance."""
 
-    def __init__(self, places: Places, options: Options, supervisor: Supervisor) -> None:
-        self._places, self._options, self._supervisor = places, options, supervisor
-        self._began = time.monotonic()
-        self._door = Door(options.host, options.port, options.mode)
-        self._demo = options.mode == "demo"
-        secrets = secret_keys.keys(places.keys, databases=places.databases)
-        self._servers = Servers(places, secrets)
-        self._env = {**os.environ, **environment.surroundings(places, self._door, secrets)}
+    def __init__(self, data_dir: DataDir, options: Options, supervisor: Supervisor) -> None:
+        self._data_dir, self._options, self._supervisor = data_dir, options, supervisor
+        self._started_at = time.monotonic()
+        self._listen_address = ListenAddress(options.host, options.port, options.mode)
+        self._is_demo = options.mode == "demo"
+        secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
+        self._servers = DatabaseServers(data_dir, secrets)
+        self._env = {**os.environ, **environment.build_instance_env(data_dir, self._listen_address, secrets)}
 
-    def whole(self) -> None:
-        """Start everything, in the order in which one thing needs another, and say how to get in."""
-        if self._demo:
+    def run(self) -> None:
+        """Start everything in dependency order, then print how to sign in."""
+        if self._is_demo:
             self._start_simulators()
-        for name in given_servers.names():
-            say(f"  Using the server that {name} names")
-        if names := self._servers.own:
-            self._servers.fetch()
-            with step(f"Starting {' and '.join(names)}"):
+        for name in external_servers.list_configured():
+            print_message(f"  Using the server that {name} names")
+        if names := self._servers.embedded_names:
+            self._servers.ensure_binaries()
+            with timed_step(f"Starting {' and '.join(names)}"):
                 self._servers.start(self._supervisor)
-        self._env |= self._servers.addresses()
-        if self._demo:
-            self._learn_simulators()
-        self._prepare()
-        environment.keep_door(self._places.door, self._door)
-        environment.keep(self._places.environment, _ours(self._env))
-        link = self._open_the_door()
-        self._tell(link)
+        self._env |= self._servers.get_urls()
+        if self._is_demo:
+            self._wait_for_simulators()
+        self._prepare_database()
+        environment.save_listen_address(self._data_dir.listen_address, self._listen_address)
+        environment.save(self._data_dir.environment, _select_product_env(self._env))
+        setup_url = self._start_web_and_workers()
+        self._print_ready_message(setup_url)
 
     def _start_simulators(self) -> None:
-        port = ports.for_simulators(self._places.simulators / "port", self._options.port)
+        port = ports.choose_simulator_port(self._data_dir.simulators / "port", self._options.port)
         self._env["PORTAL_SIMULATORS_URL"] = f"http://127.0.0.1:{port}"
-        self._supervisor.start(children.simulators(self._places, port, self._env))
+        self._supervisor.start(children.build_simulators(self._data_dir, port, self._env))
 
-    def _learn_simulators(self) -> None:
-        """Wait for the simulators' addresses: outbound calls may go there and to no other private place."""
-        told = self._places.run / "simulators.txt"
-        with step("Starting the simulated providers"):
+    def _wait_for_simulators(self) -> None:
+        """Wait for the simulators' URLs and add their hosts, and no other private ones, to OUTBOUND_ALLOW."""
+        urls_file = self._data_dir.run / "simulators.txt"
+        with timed_step("Starting the simulated providers"):
             self._supervisor.wait_for(
                 "the simulators",
-                lambda: told.exists() and told.stat().st_size > 0,
-                within=SIMULATORS_WITHIN,
-                needs=("simulators",),
+                lambda: urls_file.exists() and urls_file.stat().st_size > 0,
+                timeout=SIMULATORS_TIMEOUT_SECONDS,
+                required_children=("simulators",),
             )
-        given_servers = [entry for entry in [os.environ.get("OUTBOUND_ALLOW", "")] if entry]
-        self._env["OUTBOUND_ALLOW"] = ",".join([*given_servers, *_hosts_and_ports(told)])
+        configured_hosts = [entry for entry in [os.environ.get("OUTBOUND_ALLOW", "")] if entry]
+        self._env["OUTBOUND_ALLOW"] = ",".join([*configured_hosts, *_parse_simulator_hosts(urls_file)])
 
-    def _prepare(self) -> None:
-        wanted = self._servers.fingerprint(self._env)
-        if wanted and preparation.is_done(self._places.prepared, wanted):
+    def _prepare_database(self) -> None:
+        fingerprint = self._servers.compute_fingerprint(self._env)
+        if fingerprint and preparation.is_up_to_date(self._data_dir.prepared, fingerprint):
             return
-        what = "Preparing the database and the demo's world" if self._demo else "Preparing the database"
-        alone, told = self._servers.own_database, self._places.run / "prepared.txt"
-        with step(what):
-            self._supervisor.run_once(children.prepare(self._env, demo=self._demo, alone=alone, told=told))
-        if not alone:  # browsers go from one machine to another, and their cookies have one name
-            self._env["PORTAL_INSTANCE"] = environment.kept(told)["PORTAL_INSTANCE"]
-        if wanted:
-            preparation.remember(self._places.prepared, wanted)
+        description = "Preparing the database and the demo's world" if self._is_demo else "Preparing the database"
+        single_node, output_path = self._servers.embeds_database, self._data_dir.run / "prepared.txt"
+        with timed_step(description):
+            self._supervisor.run_once(
+                children.build_prepare(self._env, demo=self._is_demo, single_node=single_node, stdout_path=output_path)
+            )
+        if not single_node:  # browsers move between machines, so the cookie names must match
+            self._env["PORTAL_INSTANCE"] = environment.load(output_path)["PORTAL_INSTANCE"]
+        if fingerprint:
+            preparation.save_fingerprint(self._data_dir.prepared, fingerprint)
 
-    def _open_the_door(self) -> str:
-        link = children.setup_link(self._places, self._env)
-        asks_for_link = not self._demo and not self._places.was_set_up.exists()
-        with step("Starting web and worker"):
-            self._supervisor.start(children.web(self._door, self._env))
+    def _start_web_and_workers(self) -> str:
+        setup_link_child = children.build_setup_link(self._data_dir, self._env)
+        needs_setup = not self._is_demo and not self._data_dir.was_set_up.exists()
+        with timed_step("Starting web and worker"):
+            self._supervisor.start(children.build_web(self._listen_address, self._env))
             for number in range(1, self._options.workers + 1):
-                self._supervisor.start(children.worker(number, self._env))
-            if asks_for_link:
-                self._supervisor.start(link)
-                self._supervisor.finish(link)
+                self._supervisor.start(children.build_worker(number, self._env))
+            if needs_setup:
+                self._supervisor.start(setup_link_child)
+                self._supervisor.wait_for_exit(setup_link_child)
             self._supervisor.wait_for(
                 "The product",
-                lambda: readiness.is_ready(self._door),
-                within=READY_WITHIN,
-                needs=("web", "worker"),
+                lambda: readiness.is_ready(self._listen_address),
+                timeout=READY_TIMEOUT_SECONDS,
+                required_children=("web", "worker"),
             )
-        return _first_line(link.output) if asks_for_link else ""
+        return _read_first_line(setup_link_child.output) if needs_setup else ""
 
-    def _tell(self, link: str) -> None:
-        print(f"\nReady after {time.monotonic() - self._began:.1f} s: {self._env['BASE_URL']}\n", flush=True)
-        if self._demo and self._places.sign_ins.exists():
-            print(self._places.sign_ins.read_text(), flush=True)
-        elif link:
-            print(f"Set it up here; the link works once:\n  {link}\n", flush=True)
-        elif not self._demo:
-            self._places.was_set_up.touch()
-        say(f"Ctrl-C stops it. Logs are in {self._places.log}.")
-
-
-def _hosts_and_ports(told: Path) -> list[str]:
-    """Return `host:port` of every address in the simulators' lines (slug, prefix address, root address)."""
-    addresses = [address for line in told.read_text().splitlines() for address in line.split("\t")[1:]]
-    return sorted({address.split("://", 1)[-1].split("/", 1)[0] for address in addresses})
+    def _print_ready_message(self, setup_url: str) -> None:
+        print(f"\nReady after {time.monotonic() - self._started_at:.1f} s: {self._env['BASE_URL']}\n", flush=True)
+        if self._is_demo and self._data_dir.sign_ins.exists():
+            print(self._data_dir.sign_ins.read_text(), flush=True)
+        elif setup_url:
+            print(f"Set it up here; the link works once:\n  {setup_url}\n", flush=True)
+        elif not self._is_demo:
+            self._data_dir.was_set_up.touch()
+        print_message(f"Ctrl-C stops it. Logs are in {self._data_dir.log}.")
 
 
-def _ours(env: dict[str, str]) -> dict[str, str]:
-    """Return what of the environment the product reads, or is not the caller's own."""
+def _parse_simulator_hosts(urls_file: Path) -> list[str]:
+    """Return the `host:port` of every URL in the simulators' output (slug, prefix URL and root URL per line)."""
+    urls = [url for line in urls_file.read_text().splitlines() for url in line.split("\t")[1:]]
+    return sorted({url.split("://", 1)[-1].split("/", 1)[0] for url in urls})
+
+
+def _select_product_env(env: dict[str, str]) -> dict[str, str]:
+    """Return the variables that the product reads or that the launcher has set."""
     return {
         name: value
         for name, value in env.items()
-        if os.environ.get(name) != value or name in READ or name.startswith(READ_BY_FAMILY)
+        if os.environ.get(name) != value or name in PRODUCT_VARIABLES or name.startswith(PRODUCT_VARIABLE_PREFIXES)
     }
 
 
-def _first_line(path: Path | None) -> str:
+def _read_first_line(path: Path | None) -> str:
     lines = path.read_text().split() if path and path.exists() else []
     return lines[0] if lines else ""

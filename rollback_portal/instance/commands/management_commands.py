@@ -1,4 +1,4 @@
-"""Which management commands there are, found without Django, which would take seconds to say it."""
+"""Discovers management commands on disk, without the seconds that it takes to load Django."""
 
 import difflib
 import sysconfig
@@ -8,21 +8,21 @@ from pathlib import Path
 from rollback_portal.distribution import PACKAGE, ROOT
 
 
-def is_there(name: str) -> bool:
-    """Return whether the product, Django or a package of theirs has this command."""
-    return any(True for _ in _files(name))
+def exists(name: str) -> bool:
+    """Return True if the product, Django or an installed package provides this command."""
+    return any(True for _ in _find_command_files(name))
 
 
-def alike(name: str, others: Iterable[str]) -> list[str]:
-    """Return what somebody may have meant who typed `name`: a command, or one of the `others`."""
-    known = {path.stem for path in _files("[a-z]*")}
-    return difflib.get_close_matches(name, sorted(known | set(others)), n=2)
+def suggest(name: str, extra_names: Iterable[str]) -> list[str]:
+    """Return the closest matches for a mistyped `name` among the commands and `extra_names`."""
+    command_names = {path.stem for path in _find_command_files("[a-z]*")}
+    return difflib.get_close_matches(name, sorted(command_names | set(extra_names)), n=2)
 
 
-def _files(name: str) -> Iterator[Path]:
-    file = f"management/commands/{name}.py"
-    yield from PACKAGE.glob(file)
-    yield from (ROOT / "apps").glob(f"*/{file}")
-    packages = Path(sysconfig.get_path("purelib"))
-    yield from packages.glob(f"*/{file}")
-    yield from packages.glob(f"*/*/{file}")
+def _find_command_files(name: str) -> Iterator[Path]:
+    pattern = f"management/commands/{name}.py"
+    yield from PACKAGE.glob(pattern)
+    yield from (ROOT / "apps").glob(f"*/{pattern}")
+    site_packages = Path(sysconfig.get_path("purelib"))
+    yield from site_packages.glob(f"*/{pattern}")
+    yield from site_packages.glob(f"*/*/{pattern}")

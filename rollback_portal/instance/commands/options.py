@@ -1,75 +1,79 @@
-"""What can be said on the command lines of bin/demo and bin/up."""
+"""Command-line options of bin/demo and bin/up."""
 
 import argparse
 import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from rollback_portal.distribution import called, usual_data
-from rollback_portal.instance import kind
-from rollback_portal.instance.data_dir import MARK, Places
+from rollback_portal.distribution import format_command, get_default_data_dirs
+from rollback_portal.instance import run_mode
+from rollback_portal.instance.data_dir import MARKER_FILE, DataDir
 
 
 @dataclass(frozen=True)
 class Options:
-    """What was asked for."""
+    """The parsed options."""
 
     mode: str
     host: str
     port: int
-    data: Path
+    data_path: Path
     workers: int
     fresh: bool
 
 
 def parse(mode: str, arguments: list[str]) -> Options:
-    """Return the options of `bin/<mode>`. Ends with a sentence on what is not understood."""
-    about = {
+    """Parse the options of `bin/<mode>`. Exits with a usage message if they are invalid."""
+    descriptions = {
         "demo": "Start a demonstration: four organisations, simulated providers and a bad release.",
         "up": "Start the product, empty. The first start prints a set-up link for the first administrator.",
     }
-    parser = argparse.ArgumentParser(prog=called(mode), description=about[mode], epilog="Ctrl-C stops it.")
-    parser.add_argument("--port", type=_port, default=8000, help="where the pages are (8000)")
+    parser = argparse.ArgumentParser(
+        prog=format_command(mode), description=descriptions[mode], epilog="Ctrl-C stops it."
+    )
+    parser.add_argument("--port", type=_parse_port, default=8000, help="where the pages are (8000)")
     parser.add_argument("--host", default="127.0.0.1", help="0.0.0.0 lets other machines in (127.0.0.1)")
-    usual = dict(zip(("up", "demo"), usual_data(), strict=True))[mode]
-    parser.add_argument("--data-dir", type=Path, help=f"where everything is kept ({usual}, or PORTAL_DATA_DIR)")
-    parser.add_argument("--workers", type=_count, default=1, help="worker processes (1)")
+    default_dir = dict(zip(("up", "demo"), get_default_data_dirs(), strict=True))[mode]
+    parser.add_argument("--data-dir", type=Path, help=f"where everything is kept ({default_dir}, or PORTAL_DATA_DIR)")
+    parser.add_argument("--workers", type=_parse_worker_count, default=1, help="worker processes (1)")
     if mode == "demo":
         parser.add_argument("--fresh", action="store_true", help="delete the data directory's contents first")
-    found = parser.parse_args(arguments)
-    data = data_directory(found.data_dir, mode)
-    return Options(mode, found.host, found.port, data, found.workers, getattr(found, "fresh", False))
+    args = parser.parse_args(arguments)
+    data_path = resolve_data_dir(args.data_dir, mode)
+    return Options(mode, args.host, args.port, data_path, args.workers, getattr(args, "fresh", False))
 
 
-def data_directory(given: Path | None, mode: str = "") -> Path:
-    """Return the data directory; what is relative is so to where the command was typed.
+def resolve_data_dir(option_path: Path | None, mode: str = "") -> Path:
+    """Return the data directory, resolving a relative path against the caller's working directory.
 
-    `mode` is `demo`, `up`, or nothing for a command that works on whichever there is. Links are followed: under a
-    second name an instance would be taken for a copy of itself.
+    `mode` is `demo`, `up`, or empty for a command that works on either. Symlinks are resolved, because under a second
+    path an instance would be mistaken for a copy of itself.
     """
-    said = given or (Path(os.environ["PORTAL_DATA_DIR"]) if os.environ.get("PORTAL_DATA_DIR") else None)
-    if said is None:
-        return _usual(mode, *usual_data()).resolve()
-    return (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / said.expanduser()).resolve()
+    configured_path = option_path or (
+        Path(os.environ["PORTAL_DATA_DIR"]) if os.environ.get("PORTAL_DATA_DIR") else None
+    )
+    if configured_path is None:
+        return _get_default_dir(mode, *get_default_data_dirs()).resolve()
+    return (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / configured_path.expanduser()).resolve()
 
 
-def _usual(mode: str, installation: Path, demo: Path) -> Path:
-    """Return where an instance is kept that nobody gave a place. Demonstrations were in the installation's once."""
-    there = kind.kind_of(Places(installation))
+def _get_default_dir(mode: str, installation: Path, demo: Path) -> Path:
+    """Return the default data directory. Older versions kept the demo in the installation's directory."""
+    existing_mode = run_mode.detect_mode(DataDir(installation))
     if mode == "demo":
-        return installation if there == kind.DEMO else demo
-    if mode == "" and not there and (demo / MARK).exists():
+        return installation if existing_mode == run_mode.DEMO else demo
+    if mode == "" and not existing_mode and (demo / MARKER_FILE).exists():
         return demo
     return installation
 
 
-def _port(text: str) -> int:
+def _parse_port(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 65535:
         raise argparse.ArgumentTypeError(f"{text} is not a port: give a number from 1 to 65535")
     return int(text)
 
 
-def _count(text: str) -> int:
+def _parse_worker_count(text: str) -> int:
     if not text.isdecimal() or not 1 <= int(text) <= 64:
         raise argparse.ArgumentTypeError(f"{text} is not a number of workers: give 1 to 64")
     return int(text)

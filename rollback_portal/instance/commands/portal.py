@@ -1,4 +1,4 @@
-"""bin/portal: the management command line against one instance, running or stopped."""
+"""bin/portal: runs management commands against an instance, whether it is running or stopped."""
 
 import os
 import sys
@@ -8,21 +8,26 @@ from pathlib import Path
 from typing import NoReturn
 
 from rollback_portal.client import command_line
-from rollback_portal.distribution import VERSION, called
-from rollback_portal.instance import children, environment, kind, preparation, processes, restoring
+from rollback_portal.distribution import VERSION, format_command
+from rollback_portal.instance import children, environment, preparation, processes, restore, run_mode
 from rollback_portal.instance import keys as secret_keys
 from rollback_portal.instance.commands import management_commands
-from rollback_portal.instance.commands.foreground import foreground
-from rollback_portal.instance.commands.options import data_directory
-from rollback_portal.instance.data_dir import MARK, ROOT, InUse, Places
-from rollback_portal.instance.databases import given_servers, servers
-from rollback_portal.instance.databases.servers import Servers
+from rollback_portal.instance.commands.foreground import run_in_foreground
+from rollback_portal.instance.commands.options import resolve_data_dir
+from rollback_portal.instance.data_dir import MARKER_FILE, ROOT, DataDir, DataDirInUseError
+from rollback_portal.instance.databases import external_servers, servers
+from rollback_portal.instance.databases.servers import DatabaseServers
 from rollback_portal.instance.supervisor import Supervisor
-from rollback_portal.instance.terminal import Stopped, Trouble, give_up, telling_shortages
+from rollback_portal.instance.terminal import (
+    LauncherError,
+    StopRequestedError,
+    exit_with_error,
+    translate_resource_errors,
+)
 
-SIMULATORS = (children.PYTHON, "-m", "apps.providers.simulation")
-MANAGE = (children.PYTHON, "manage.py")
-UNPREPARED = {
+SIMULATORS_COMMAND = (children.PYTHON, "-m", "apps.providers.simulation")
+MANAGE_COMMAND = (children.PYTHON, "manage.py")
+COMMANDS_WITHOUT_PREPARE = {
     "help",
     "check",
     "prepare",
@@ -33,141 +38,148 @@ UNPREPARED = {
     "collectstatic",
     "restore",
 }
-# What may be the first command in a new data directory. Every other one would only find a mistyped one empty.
-BEGINNING = UNPREPARED | {"organisation", "setup-link"}
-ASKS_POSTGRES_ITSELF = {"dbshell", "backup", "restore"}  # by its own programs
-# Help needs no database, and the fault campaign makes its own; settings are read without any instance.
-OF_NO_INSTANCE = {"SECRET_KEY": "of-no-instance", "DATABASE_URL": "postgresql://localhost/none"}
-OPEN_WITHIN = 90.0  # seconds that an instance which is just starting is waited for
+# Commands that may create a new data directory. For any other, a missing directory is probably a typo.
+BOOTSTRAP_COMMANDS = COMMANDS_WITHOUT_PREPARE | {"organisation", "setup-link"}
+COMMANDS_USING_PG_TOOLS = {"dbshell", "backup", "restore"}
+# Placeholder settings for help, which needs no database, and for the fault campaign, which creates one.
+PLACEHOLDER_ENV = {"SECRET_KEY": "of-no-instance", "DATABASE_URL": "postgresql://localhost/none"}
+STARTUP_WAIT_SECONDS = 90.0  # for an instance that is still starting
 
 
 def main(arguments: list[str]) -> int:
-    """Run the command; returns its exit code."""
+    """Run the command and return its exit code."""
     if arguments == ["--version"]:
         print(f"Rollback Portal {VERSION}")
         return 0
     if arguments and arguments[0] in command_line.COMMANDS:
         return command_line.main(arguments)
     if arguments[:1] == ["simulators"]:
-        _become((*SIMULATORS, *arguments[1:]), dict(os.environ))
-    data, rest = _split(arguments)
-    if rest[:1] == ["faults"] or _asks_for_help(rest):
-        _become((*MANAGE, *rest), {**os.environ, **OF_NO_INSTANCE})
-    if rest[0] == "restore" and "--aside" in rest:
-        return restoring.try_aside([word for word in rest if word != "--aside"], _with_stopped_instance)
-    places = Places(data_directory(data))
+        _exec((*SIMULATORS_COMMAND, *arguments[1:]), dict(os.environ))
+    data_path, command_args = _extract_data_dir_option(arguments)
+    if command_args[:1] == ["faults"] or _is_help_request(command_args):
+        _exec((*MANAGE_COMMAND, *command_args), {**os.environ, **PLACEHOLDER_ENV})
+    if command_args[0] == "restore" and "--aside" in command_args:
+        return restore.run_trial_restore(
+            [argument for argument in command_args if argument != "--aside"], _run_on_stopped_instance
+        )
+    data_dir = DataDir(resolve_data_dir(data_path))
     try:
-        _demand_command(rest[0])
-        if rest[0] not in BEGINNING:
-            _demand_instance(places)
-        places.make()
+        _require_known_command(command_args[0])
+        if command_args[0] not in BOOTSTRAP_COMMANDS:
+            _require_instance(data_dir)
+        data_dir.create()
         try:
-            with telling_shortages(places.data), places.held("portal"):
-                return _with_stopped_instance(places, rest)
-        except InUse as in_use:
-            called_from = os.environ.get("PORTAL_CALLED_FROM", ".")  # ours, not where the instance was started
-            env = {**os.environ, **_of_running_instance(places, in_use), "PORTAL_CALLED_FROM": called_from}
-            if rest[0] in ASKS_POSTGRES_ITSELF:
-                env["PATH"] = Servers(places, {}).path_of_programs()
-            _become((*MANAGE, *rest), env)
-    except Trouble as trouble:
-        give_up("portal", trouble)
-    except Stopped:
+            with translate_resource_errors(data_dir.root), data_dir.locked("portal"):
+                return _run_on_stopped_instance(data_dir, command_args)
+        except DataDirInUseError as in_use_error:
+            called_from = os.environ.get("PORTAL_CALLED_FROM", ".")  # this caller's directory, not the instance's
+            env = {**os.environ, **_wait_for_instance_env(data_dir, in_use_error), "PORTAL_CALLED_FROM": called_from}
+            if command_args[0] in COMMANDS_USING_PG_TOOLS:
+                env["PATH"] = DatabaseServers(data_dir, {}).build_search_path()
+            _exec((*MANAGE_COMMAND, *command_args), env)
+    except LauncherError as error:
+        exit_with_error("portal", error)
+    except StopRequestedError:
         return 130
 
 
-def _split(arguments: list[str]) -> tuple[Path | None, list[str]]:
-    """Take --data-dir out of the arguments, wherever it stands."""
-    data, rest, words = None, [], iter(arguments)
-    for word in words:
-        if word == "--data-dir":
-            data = Path(next(words, ""))
-        elif word.startswith("--data-dir="):
-            data = Path(word.partition("=")[2])
+def _extract_data_dir_option(arguments: list[str]) -> tuple[Path | None, list[str]]:
+    """Remove --data-dir from any position and return its value and the other arguments."""
+    data_path, command_args, remaining = None, [], iter(arguments)
+    for argument in remaining:
+        if argument == "--data-dir":
+            data_path = Path(next(remaining, ""))
+        elif argument.startswith("--data-dir="):
+            data_path = Path(argument.partition("=")[2])
         else:
-            rest.append(word)
-    return data, rest
+            command_args.append(argument)
+    return data_path, command_args
 
 
-def _asks_for_help(arguments: list[str]) -> bool:
-    """Return whether nothing but an explanation is wanted; what follows `--` is meant for another program."""
-    own = arguments[: arguments.index("--")] if "--" in arguments else arguments
-    return not own or own[0] == "help" or bool({"--help", "-h"} & set(own))
+def _is_help_request(arguments: list[str]) -> bool:
+    """Return True if only help is requested. Arguments after `--` belong to another program."""
+    own_arguments = arguments[: arguments.index("--")] if "--" in arguments else arguments
+    return not own_arguments or own_arguments[0] == "help" or bool({"--help", "-h"} & set(own_arguments))
 
 
-def _demand_command(name: str) -> None:
-    """Raise Trouble for a word that is no command, before anything is started for it."""
-    if name.startswith("-") or management_commands.is_there(name):
+def _require_known_command(name: str) -> None:
+    """Raise LauncherError for an unknown command, before any server is started."""
+    if name.startswith("-") or management_commands.exists(name):
         return
-    meant = " or ".join(management_commands.alike(name, [*command_line.COMMANDS, "simulators"]))
-    advice = f"Did you mean {meant}?" if meant else f"`{called('portal help')}` lists what there is."
-    raise Trouble(f"there is no command “{name}”. {advice}")
+    suggestions = " or ".join(management_commands.suggest(name, [*command_line.COMMANDS, "simulators"]))
+    advice = (
+        f"Did you mean {suggestions}?" if suggestions else f"`{format_command('portal help')}` lists what there is."
+    )
+    raise LauncherError(f"there is no command “{name}”. {advice}")
 
 
-def _demand_instance(places: Places) -> None:
-    """Raise Trouble where nothing was ever started, unless the caller's own database is meant."""
-    if (places.data / MARK).exists() or os.environ.get("DATABASE_URL"):
+def _require_instance(data_dir: DataDir) -> None:
+    """Raise LauncherError if the directory holds no instance and DATABASE_URL is not set."""
+    if (data_dir.root / MARKER_FILE).exists() or os.environ.get("DATABASE_URL"):
         return
-    raise Trouble(
-        f"there is no instance in {places.data}, and none was made. Correct --data-dir (or PORTAL_DATA_DIR), or start "
-        f"one there first: {called('up')} --data-dir '{places.data}'."
+    raise LauncherError(
+        f"there is no instance in {data_dir.root}, and none was made. Correct --data-dir (or PORTAL_DATA_DIR), "
+        "or start "
+        f"one there first: {format_command('up')} --data-dir '{data_dir.root}'."
     )
 
 
-def _of_running_instance(places: Places, in_use: InUse) -> dict[str, str]:
-    """Return the environment of the instance that holds the directory, waiting while it is still starting."""
-    give_up_at = time.monotonic() + OPEN_WITHIN
-    while time.monotonic() < give_up_at:
-        if places.environment.exists():
-            return environment.kept(places.environment)
-        time.sleep(0.1)  # another command writes the file
-    raise in_use
+def _wait_for_instance_env(data_dir: DataDir, in_use_error: DataDirInUseError) -> dict[str, str]:
+    """Return the environment of the running instance, waiting if it is still starting."""
+    deadline = time.monotonic() + STARTUP_WAIT_SECONDS
+    while time.monotonic() < deadline:
+        if data_dir.environment.exists():
+            return environment.load(data_dir.environment)
+        time.sleep(0.1)  # another process writes the file
+    raise in_use_error
 
 
-def _with_stopped_instance(places: Places, arguments: list[str]) -> int:
-    processes.end_orphans(places.run)
-    servers.remove_sockets(places)
-    places.environment.unlink(missing_ok=True)
+def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
+    processes.kill_orphans(data_dir.run)
+    servers.delete_socket_dir(data_dir)
+    data_dir.environment.unlink(missing_ok=True)
     if arguments[0] == "restore":
-        restoring.bring_secrets(places, arguments)
-    secrets = secret_keys.keys(places.keys, databases=places.databases)
-    databases = Servers(places, secrets)
+        restore.import_secrets(data_dir, arguments)
+    secrets = secret_keys.load_or_create(data_dir.keys, databases=data_dir.databases)
+    databases = DatabaseServers(data_dir, secrets)
     try:
-        with Supervisor(places) as supervisor:
-            if not databases.own_database:
-                given_servers.check("DATABASE_URL")
+        with Supervisor(data_dir) as supervisor:
+            if not databases.embeds_database:
+                external_servers.require_reachable("DATABASE_URL")
             databases.start(supervisor, broker=False)
-            env = {**os.environ, **_surroundings(places, secrets), **databases.addresses()}
-            if arguments[0] in ASKS_POSTGRES_ITSELF:
-                env["PATH"] = databases.path_of_programs()
-            if arguments[0] not in UNPREPARED and not arguments[0].startswith("-"):
-                _prepare(places, databases, supervisor, env)
-            return foreground((*MANAGE, *arguments), env)
+            env = {**os.environ, **_build_env(data_dir, secrets), **databases.get_urls()}
+            if arguments[0] in COMMANDS_USING_PG_TOOLS:
+                env["PATH"] = databases.build_search_path()
+            if arguments[0] not in COMMANDS_WITHOUT_PREPARE and not arguments[0].startswith("-"):
+                _prepare_database(data_dir, databases, supervisor, env)
+            return run_in_foreground((*MANAGE_COMMAND, *arguments), env)
     finally:
-        servers.remove_sockets(places)
+        servers.delete_socket_dir(data_dir)
 
 
-def _surroundings(places: Places, secrets: dict[str, str]) -> dict[str, str]:
-    door = environment.kept_door(places.door)
-    door = replace(door, mode=kind.kind_of(places) or door.mode)
-    found = environment.surroundings(places, door, secrets)
-    port = places.simulators / "port"
-    if door.mode == "demo" and port.exists():
-        found["PORTAL_SIMULATORS_URL"] = f"http://127.0.0.1:{port.read_text().strip()}"
-    return found
+def _build_env(data_dir: DataDir, secrets: dict[str, str]) -> dict[str, str]:
+    listen_address = environment.load_listen_address(data_dir.listen_address)
+    listen_address = replace(listen_address, mode=run_mode.detect_mode(data_dir) or listen_address.mode)
+    env = environment.build_instance_env(data_dir, listen_address, secrets)
+    port_file = data_dir.simulators / "port"
+    if listen_address.mode == "demo" and port_file.exists():
+        env["PORTAL_SIMULATORS_URL"] = f"http://127.0.0.1:{port_file.read_text().strip()}"
+    return env
 
 
-def _prepare(places: Places, databases: Servers, supervisor: Supervisor, env: dict[str, str]) -> None:
-    """Bring the tables up to date. A demo's world needs its simulators, so it is left to the next start."""
-    wanted = databases.fingerprint(env)
-    if wanted and preparation.is_done(places.prepared, wanted):
+def _prepare_database(
+    data_dir: DataDir, databases: DatabaseServers, supervisor: Supervisor, env: dict[str, str]
+) -> None:
+    """Bring the schema up to date. Demo data needs the simulators, so it is left to the next start."""
+    fingerprint = databases.compute_fingerprint(env)
+    if fingerprint and preparation.is_up_to_date(data_dir.prepared, fingerprint):
         return
-    supervisor.run_once(children.prepare(env, demo=False, alone=databases.own_database))
-    if wanted and env["PORTAL_MODE"] != "demo":
-        preparation.remember(places.prepared, wanted)
+    supervisor.run_once(children.build_prepare(env, demo=False, single_node=databases.embeds_database))
+    if fingerprint and env["PORTAL_MODE"] != "demo":
+        preparation.save_fingerprint(data_dir.prepared, fingerprint)
 
 
-def _become(command: tuple[str, ...], env: dict[str, str]) -> NoReturn:
+def _exec(command: tuple[str, ...], env: dict[str, str]) -> NoReturn:
     os.chdir(ROOT)
     os.execve(command[0], command, env)  # noqa: S606
 

@@ -1,4 +1,4 @@
-"""bin/test: all tests, or those of the paths given, on an embedded Postgres and Valkey that end with the run."""
+"""bin/test: runs all tests, or the given paths, against a temporary embedded Postgres and Valkey."""
 
 import os
 import shutil
@@ -9,19 +9,19 @@ from pathlib import Path
 
 from rollback_portal.instance import children, environment, processes
 from rollback_portal.instance.commands import kept_cluster
-from rollback_portal.instance.commands.browser import chromium
-from rollback_portal.instance.commands.foreground import foreground
-from rollback_portal.instance.data_dir import MARK, ROOT, InUse, Places
+from rollback_portal.instance.commands.browser import ensure_chromium
+from rollback_portal.instance.commands.foreground import run_in_foreground
+from rollback_portal.instance.data_dir import MARKER_FILE, ROOT, DataDir, DataDirInUseError
 from rollback_portal.instance.databases import servers
-from rollback_portal.instance.databases.servers import Servers
-from rollback_portal.instance.environment import Door
+from rollback_portal.instance.databases.servers import DatabaseServers
+from rollback_portal.instance.environment import ListenAddress
 from rollback_portal.instance.supervisor import Supervisor
-from rollback_portal.instance.terminal import Stopped, Trouble, give_up
+from rollback_portal.instance.terminal import LauncherError, StopRequestedError, exit_with_error
 
-PREFIX = "rollback-portal-test-"
-LEFT_OVER_AFTER = 60.0  # seconds; younger folders may belong to a run that is just starting
-# What the caller's shell says of some instance has no say in the tests.
-NOT_OURS = (
+TEMP_DIR_PREFIX = "rollback-portal-test-"
+STALE_AFTER_SECONDS = 60.0  # newer directories may belong to a run that is starting
+# Variables from the caller's shell that must not affect the tests.
+EXCLUDED_VARIABLES = (
     "DATABASE_URL",
     "DATABASE_OWNER_URL",
     "REDIS_URL",
@@ -36,78 +36,78 @@ NOT_OURS = (
     "https_proxy",
     "PORTAL_DATA_DIR",
     "PORTAL_SIMULATORS_URL",
-    "PYTHONDONTWRITEBYTECODE",  # hundreds of processes import the same files: each is compiled once
+    "PYTHONDONTWRITEBYTECODE",  # hundreds of processes share the bytecode
 )
-PYTEST = (children.PYTHON, "-m", "pytest")
+PYTEST_COMMAND = (children.PYTHON, "-m", "pytest")
 
 
 def main(arguments: list[str]) -> int:
-    """Run pytest with the arguments; returns its exit code."""
-    for name in NOT_OURS:
+    """Run pytest with the arguments and return its exit code."""
+    for name in EXCLUDED_VARIABLES:
         os.environ.pop(name, None)
-    _remove_left_overs()
-    folder = Path(tempfile.mkdtemp(prefix=PREFIX))
-    folder.chmod(0o711)  # as root, the databases' user passes through
-    places = Places(folder)
+    _delete_stale_dirs()
+    temp_dir = Path(tempfile.mkdtemp(prefix=TEMP_DIR_PREFIX))
+    temp_dir.chmod(0o711)  # under root, the database user must traverse it
+    data_dir = DataDir(temp_dir)
     try:
-        browser = "" if "--quick" in arguments else chromium()  # tests/quick.py runs no browser test
-        places.make()
-        with places.held("test"):
-            return _with_servers(places, browser, arguments)
-    except Trouble as trouble:
-        give_up("test", trouble)
-    except Stopped:
+        chromium_path = "" if "--quick" in arguments else ensure_chromium()  # tests/quick.py runs no browser test
+        data_dir.create()
+        with data_dir.locked("test"):
+            return _run_with_servers(data_dir, chromium_path, arguments)
+    except LauncherError as error:
+        exit_with_error("test", error)
+    except StopRequestedError:
         return 130
     finally:
-        _remove(places)
+        _delete_data_dir(data_dir)
 
 
-def _with_servers(places: Places, browser: str, arguments: list[str]) -> int:
-    secrets = kept_cluster.move_in(places)
-    databases = Servers(places, secrets, throwaway=True)
-    with Supervisor(places) as supervisor:
+def _run_with_servers(data_dir: DataDir, chromium_path: str, arguments: list[str]) -> int:
+    secrets = kept_cluster.copy_into(data_dir)
+    databases = DatabaseServers(data_dir, secrets, throwaway=True)
+    with Supervisor(data_dir) as supervisor:
         databases.start(supervisor)
-        described = environment.surroundings(places, Door("127.0.0.1", 8000, "up"), secrets)
-        env = {**os.environ, **described, **databases.addresses(), "CHROMIUM": browser}
-        return foreground((*PYTEST, *_in_parallel(arguments), *arguments), env)
+        instance_env = environment.build_instance_env(data_dir, ListenAddress("127.0.0.1", 8000, "up"), secrets)
+        env = {**os.environ, **instance_env, **databases.get_urls(), "CHROMIUM": chromium_path}
+        return run_in_foreground((*PYTEST_COMMAND, *_get_xdist_options(arguments), *arguments), env)
 
 
-def _in_parallel(arguments: list[str]) -> tuple[str, ...]:
-    """Use every core for all tests, but for those of some paths one process, which answers sooner.
+def _get_xdist_options(arguments: list[str]) -> tuple[str, ...]:
+    """Return the `-n` option for a full run. Explicit paths run in one process, which finishes sooner.
 
-    Two cores have work for three processes, as one of them often waits for a browser or a server. The caller may say
-    how many, or debug.
+    Uses three processes per two cores, because one is often waiting for a browser or server. Returns nothing if the
+    caller passes `-n` or a debugger option.
     """
-    said = any(word.startswith(("-n", "--numprocesses", "--pdb", "--trace")) for word in arguments)
-    said = said or any((ROOT / word.partition("::")[0]).exists() for word in arguments)
+    skip_default = any(argument.startswith(("-n", "--numprocesses", "--pdb", "--trace")) for argument in arguments)
+    skip_default = skip_default or any((ROOT / argument.partition("::")[0]).exists() for argument in arguments)
     cores = os.cpu_count() or 1
-    return () if said else ("-n", str(cores + cores // 2))
+    return () if skip_default else ("-n", str(cores + cores // 2))
 
 
-def _remove_left_overs() -> None:
-    """Remove what runs that were killed have left in the temporary folder."""
-    for folder in Path(tempfile.gettempdir()).glob(f"{PREFIX}*"):
+def _delete_stale_dirs() -> None:
+    """Delete the temporary directories of killed runs, and kill their orphaned processes."""
+    for temp_dir in Path(tempfile.gettempdir()).glob(f"{TEMP_DIR_PREFIX}*"):
         try:
-            status = folder.stat()
-            if status.st_uid != os.geteuid() or time.time() - status.st_mtime < LEFT_OVER_AFTER:
+            stat = temp_dir.stat()
+            if stat.st_uid != os.geteuid() or time.time() - stat.st_mtime < STALE_AFTER_SECONDS:
                 continue
-            places = Places(folder)
-            if not (folder / MARK).exists():
-                _remove(places)
+            data_dir = DataDir(temp_dir)
+            if not (temp_dir / MARKER_FILE).exists():
+                _delete_data_dir(data_dir)
                 continue
-            with places.held("test"):
-                processes.end_orphans(places.run)
-                _remove(places)
-        except (OSError, InUse):
-            continue  # somebody else's, or in use
+            with data_dir.locked("test"):
+                processes.kill_orphans(data_dir.run)
+                _delete_data_dir(data_dir)
+        except (OSError, DataDirInUseError):
+            continue  # another user's, or in use
 
 
-def _remove(places: Places) -> None:
-    if places.run.exists():
-        servers.remove_sockets(places)
-    if places.data.exists():
-        places.empty()
-    shutil.rmtree(places.data, ignore_errors=True)
+def _delete_data_dir(data_dir: DataDir) -> None:
+    if data_dir.run.exists():
+        servers.delete_socket_dir(data_dir)
+    if data_dir.root.exists():
+        data_dir.delete_contents()
+    shutil.rmtree(data_dir.root, ignore_errors=True)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""bin/up: the product, empty, for its first administrator."""
+"""bin/up: starts the product without demo data, ready for its first administrator."""
 
 import sys
 

@@ -1,1 +1,1 @@
-"""The servers that keep an instance's data: embedded Postgres and Valkey, or those that the caller names."""
+"""An instance's data stores: embedded Postgres and Valkey, or external servers."""

@@ -1,4 +1,4 @@
-"""The embedded Postgres: makes the cluster with its two roles, and says how it is run. No TCP."""
+"""The embedded Postgres: creates the cluster with its two roles and builds its command line. No TCP."""
 
 import shutil
 import socket
@@ -6,126 +6,139 @@ import subprocess
 from pathlib import Path
 
 from rollback_portal.instance import processes
-from rollback_portal.instance.privileges import Runner, room
-from rollback_portal.instance.terminal import Trouble
+from rollback_portal.instance.privileges import DatabaseUser, make_private_dir
+from rollback_portal.instance.terminal import LauncherError
 
-DATABASE, OWNER, APPLICATION = "portal", "portal_owner", "portal"
-SOCKET = ".s.PGSQL.5432"
-# Nobody signs in as the superuser: what needs one is done in single-user mode, as below.
-ACCESS = "local all portal_owner,portal scram-sha-256\n"
-# The builtin provider: an index stays sorted when the system's C library changes.
-LOCALE = ("--encoding=UTF8", "--locale-provider=builtin", "--builtin-locale=C.UTF-8", "--locale=C")
+DATABASE, OWNER_ROLE, APPLICATION_ROLE = "portal", "portal_owner", "portal"
+SOCKET_NAME = ".s.PGSQL.5432"
+# The superuser cannot log in. Superuser work is done in single-user mode, as in `create_cluster`.
+PG_HBA = "local all portal_owner,portal scram-sha-256\n"
+# With the builtin provider, indexes stay correctly sorted when the system's C library changes.
+LOCALE_OPTIONS = ("--encoding=UTF8", "--locale-provider=builtin", "--builtin-locale=C.UTF-8", "--locale=C")
 SETTINGS = {
     "listen_addresses": "",
     "unix_socket_permissions": "0700",
     "max_connections": "100",
     "shared_buffers": "48MB",
-    # Files of its own: what a user has in /dev/shm, systemd deletes when they log out (RemoveIPC), and nobody gets in.
+    # Avoid /dev/shm: systemd deletes a user's files there at logout (RemoveIPC), after which all connections fail.
     "dynamic_shared_memory_type": "mmap",
     "maintenance_work_mem": "32MB",
     "max_wal_size": "256MB",
-    "io_method": "sync",  # no extra processes for reading ahead: the data fits in memory
+    "io_method": "sync",  # no read-ahead workers: the data fits in memory
     "autovacuum_max_workers": "2",
     "max_worker_processes": "4",
     "timezone": "UTC",
     "log_timezone": "UTC",
     "log_checkpoints": "off",
-    # A commit is a promise. These are the defaults, and named so that nobody turns them off in passing.
+    # Commits must be durable. These are the defaults, listed so that they are not turned off by accident.
     "fsync": "on",
     "full_page_writes": "on",
     "synchronous_commit": "on",
 }
-# For clusters that live as long as one run of the tests.
-THROWAWAY = {"fsync": "off", "full_page_writes": "off", "synchronous_commit": "off", "max_connections": "200"}
-PLAIN = {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "TZ": "UTC"}  # the server gets none of the secrets around us
+# For clusters that exist for a single test run.
+THROWAWAY_SETTINGS = {"fsync": "off", "full_page_writes": "off", "synchronous_commit": "off", "max_connections": "200"}
+MINIMAL_ENV = {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "TZ": "UTC"}  # keeps our secrets from the server
 
 
-def make_cluster(
-    programs: Path,
+def create_cluster(
+    bin_dir: Path,
     cluster: Path,
-    who: Runner,
+    user: DatabaseUser,
     secrets: dict[str, str],
     *,
     for_tests: bool = False,
 ) -> None:
-    """Make the cluster with its database and roles, unless it is there. An interrupted attempt leaves none.
+    """Create the cluster with its database and roles, unless it exists. An interrupted attempt leaves none.
 
-    `programs` is the folder with `initdb` and `postgres`.
-    Tests make databases of their own, and empty them without asking the rules that forbid it.
+    `bin_dir` contains `initdb` and `postgres`. With `for_tests`, the roles may create databases and the application
+    role may bypass triggers to empty them.
     """
     if cluster.exists():
         return
-    draft = cluster.with_name("postgres.new")
-    shutil.rmtree(draft, ignore_errors=True)
-    room(draft, who)
-    _run(
-        who,
-        [str(programs / "initdb"), "-D", str(draft), "-U", "postgres", "--auth=reject", *LOCALE],
+    staging_dir = cluster.with_name("postgres.new")
+    shutil.rmtree(staging_dir, ignore_errors=True)
+    make_private_dir(staging_dir, user)
+    _run_as(
+        user,
+        [str(bin_dir / "initdb"), "-D", str(staging_dir), "-U", "postgres", "--auth=reject", *LOCALE_OPTIONS],
     )
-    (draft / "pg_hba.conf").write_text(ACCESS)
-    power = "CREATEDB" if for_tests else "NOCREATEDB"
+    (staging_dir / "pg_hba.conf").write_text(PG_HBA)
+    createdb_option = "CREATEDB" if for_tests else "NOCREATEDB"
     statements = (
-        f"CREATE ROLE {OWNER} LOGIN {power} PASSWORD '{secrets['DATABASE_OWNER_PASSWORD']}'",
-        f"CREATE ROLE {APPLICATION} LOGIN {power} PASSWORD '{secrets['DATABASE_PASSWORD']}'",
-        f"CREATE DATABASE {DATABASE} OWNER {OWNER}",
+        f"CREATE ROLE {OWNER_ROLE} LOGIN {createdb_option} PASSWORD '{secrets['DATABASE_OWNER_PASSWORD']}'",
+        f"CREATE ROLE {APPLICATION_ROLE} LOGIN {createdb_option} PASSWORD '{secrets['DATABASE_PASSWORD']}'",
+        f"CREATE DATABASE {DATABASE} OWNER {OWNER_ROLE}",
         f"REVOKE ALL ON DATABASE {DATABASE} FROM PUBLIC",
-        f"GRANT CONNECT ON DATABASE {DATABASE} TO {APPLICATION}",
-        *((f"GRANT SET ON PARAMETER session_replication_role TO {APPLICATION}",) if for_tests else ()),
+        f"GRANT CONNECT ON DATABASE {DATABASE} TO {APPLICATION_ROLE}",
+        *((f"GRANT SET ON PARAMETER session_replication_role TO {APPLICATION_ROLE}",) if for_tests else ()),
     )
-    alone = [str(programs / "postgres"), "--single", "-D", str(draft), "-c", "exit_on_error=on", "postgres"]
-    _run(who, alone, say="".join(f"{statement}\n" for statement in statements))
-    draft.replace(cluster)
+    single_user_command = [
+        str(bin_dir / "postgres"),
+        "--single",
+        "-D",
+        str(staging_dir),
+        "-c",
+        "exit_on_error=on",
+        "postgres",
+    ]
+    _run_as(user, single_user_command, stdin_text="".join(f"{statement}\n" for statement in statements))
+    staging_dir.replace(cluster)
 
 
-def command(programs: Path, cluster: Path, sockets: Path, *, throwaway: bool = False) -> tuple[str, ...]:
-    """Return the command line of the server. `throwaway` trades safety for speed, for tests only."""
-    settings = {**SETTINGS, **(THROWAWAY if throwaway else {})}
+def build_command(bin_dir: Path, cluster: Path, socket_dir: Path, *, throwaway: bool = False) -> tuple[str, ...]:
+    """Return the server's command line. `throwaway` trades durability for speed and is for tests only."""
+    settings = {**SETTINGS, **(THROWAWAY_SETTINGS if throwaway else {})}
     options = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
-    return (str(programs / "postgres"), "-D", str(cluster), "-k", str(sockets), *options)
+    return (str(bin_dir / "postgres"), "-D", str(cluster), "-k", str(socket_dir), *options)
 
 
 def clear_stale_lock(cluster: Path) -> None:
-    """Delete the lock file of a killed server when Postgres would take it for a living one's.
+    """Delete a killed server's postmaster.pid if Postgres would mistake it for a live server's.
 
-    Postgres only sees whether the number is in use: by now it may be another program's, or that of a dead
-    process which nobody has collected. What the killed server left at work is ended first, so that no two
-    servers ever write to one cluster.
+    Postgres only checks whether the PID exists, but it may have been reused or belong to a zombie. The old server's
+    remaining processes are killed first, so that two servers never write to one cluster.
     """
-    lock = cluster / "postmaster.pid"
+    lock_file = cluster / "postmaster.pid"
     try:
-        pid, serves = lock.read_text().splitlines()[:2]
-        holder = int(pid)
+        pid_text, served_cluster = lock_file.read_text().splitlines()[:2]
+        holder_pid = int(pid_text)
     except (OSError, ValueError):
         return
-    if processes.birth(holder) and processes.name_of(holder) == "postgres" and not _is_another(Path(serves), cluster):
-        return  # a server that we did not start: Postgres refuses, and says so
-    processes.end_those_working_in(cluster)
-    if processes.number_in_use(holder):
-        lock.unlink()
+    if (
+        processes.get_start_token(holder_pid)
+        and processes.get_name(holder_pid) == "postgres"
+        and not _is_other_cluster(Path(served_cluster), cluster)
+    ):
+        return  # a server that we did not start; Postgres reports it
+    processes.kill_by_working_directory(cluster)
+    if processes.pid_exists(holder_pid):
+        lock_file.unlink()
 
 
-def _is_another(serves: Path, cluster: Path) -> bool:
-    """Return whether the server that wrote the lock serves another cluster, of which this one is a copy."""
+def _is_other_cluster(served_cluster: Path, cluster: Path) -> bool:
+    """Return True if the lock's server runs on another cluster, of which this one is a copy."""
     try:
-        return not serves.samefile(cluster)
-    except OSError:  # it was there before it was moved here
+        return not served_cluster.samefile(cluster)
+    except OSError:  # the cluster was moved from there
         return False
 
 
-def answers(cluster: Path, sockets: Path) -> bool:
-    """Return whether the server takes connections: it says so in its lock file, and the socket accepts."""
+def is_ready(cluster: Path, socket_dir: Path) -> bool:
+    """Return True if postmaster.pid reports "ready" and the socket accepts connections."""
     try:
-        told = (cluster / "postmaster.pid").read_text().splitlines()
+        lock_lines = (cluster / "postmaster.pid").read_text().splitlines()
     except OSError:
         return False
-    if len(told) < 8 or told[7].strip() != "ready":
+    if len(lock_lines) < 8 or lock_lines[7].strip() != "ready":
         return False
-    with socket.socket(socket.AF_UNIX) as line:
-        return line.connect_ex(str(sockets / SOCKET)) == 0
+    with socket.socket(socket.AF_UNIX) as unix_socket:
+        return unix_socket.connect_ex(str(socket_dir / SOCKET_NAME)) == 0
 
 
-def _run(who: Runner, arguments: list[str], say: str = "") -> None:
-    done = subprocess.run(arguments, input=say, capture_output=True, text=True, cwd="/", env=PLAIN, **who.popen())
-    if done.returncode:
-        told = (done.stderr or done.stdout).strip()[-600:]
-        raise Trouble(f"the database could not be made; nothing of it was kept.\n{told}")
+def _run_as(user: DatabaseUser, arguments: list[str], stdin_text: str = "") -> None:
+    process = subprocess.run(
+        arguments, input=stdin_text, capture_output=True, text=True, cwd="/", env=MINIMAL_ENV, **user.get_popen_kwargs()
+    )
+    if process.returncode:
+        output = (process.stderr or process.stdout).strip()[-600:]
+        raise LauncherError(f"the database could not be made; nothing of it was kept.\n{output}")

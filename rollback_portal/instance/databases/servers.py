@@ -1,4 +1,4 @@
-"""The databases of an instance: embedded ones, or the caller's own by their addresses."""
+"""Manages an instance's databases: embedded servers, or external ones given by URL."""
 
 import os
 import re
@@ -7,112 +7,126 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from rollback_portal.instance import children, environment, ownership, preparation, privileges, programs
-from rollback_portal.instance.data_dir import Places
+from rollback_portal.instance import binaries, children, environment, ownership, preparation, privileges
+from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import postgres, valkey
-from rollback_portal.instance.privileges import Runner
+from rollback_portal.instance.privileges import DatabaseUser
 from rollback_portal.instance.supervisor import Supervisor
 
-LONGEST_SOCKET_FOLDER = 70  # bytes; the name of a socket may have 103 on macOS
-POSTGRES_WITHIN = 120.0  # seconds: after a crash it first recovers
-VALKEY_WITHIN = 60.0
+MAX_SOCKET_DIR_BYTES = 70  # a socket path may have 103 bytes on macOS
+POSTGRES_TIMEOUT_SECONDS = 120.0  # allows for crash recovery
+VALKEY_TIMEOUT_SECONDS = 60.0
 
 
-class Servers:
-    """Starts what is not given in the environment, and says where everything answers."""
+class DatabaseServers:
+    """Starts the servers that the environment does not provide, and reports the URLs of all of them."""
 
-    def __init__(self, places: Places, secrets: dict[str, str], *, throwaway: bool = False) -> None:
-        self._places, self._secrets, self._throwaway = places, secrets, throwaway
-        self.own_database = not os.environ.get("DATABASE_URL")
-        self.own_broker = not os.environ.get("REDIS_URL")
-        self._who = privileges.runner(places.databases) if self.own_database or self.own_broker else Runner()
-        self._sockets: Path | None = None
+    def __init__(self, data_dir: DataDir, secrets: dict[str, str], *, throwaway: bool = False) -> None:
+        self._data_dir, self._secrets, self._throwaway = data_dir, secrets, throwaway
+        self.embeds_database = not os.environ.get("DATABASE_URL")
+        self.embeds_broker = not os.environ.get("REDIS_URL")
+        self._user = (
+            privileges.get_database_user(data_dir.databases)
+            if self.embeds_database or self.embeds_broker
+            else DatabaseUser()
+        )
+        self._socket_dir: Path | None = None
 
     @property
-    def own(self) -> list[str]:
-        """The servers that we run ourselves, by their names for people."""
-        return ["Postgres"] * self.own_database + ["Valkey"] * self.own_broker
+    def embedded_names(self) -> list[str]:
+        """The display names of the embedded servers."""
+        return ["Postgres"] * self.embeds_database + ["Valkey"] * self.embeds_broker
 
-    def fetch(self) -> Path:
-        """Return the folder of the embedded servers' programs, fetching them the first time. Raises Trouble."""
-        return programs.databases(privileges.housing(self._places.databases, self._who), self._who)
+    def ensure_binaries(self) -> Path:
+        """Return the embedded servers' bin directory, downloading it on first use. Raises LauncherError."""
+        return binaries.ensure_database_binaries(
+            privileges.ensure_database_dir(self._data_dir.databases, self._user), self._user
+        )
 
-    def path_of_programs(self) -> str:
-        """Return a PATH by which commands find the `psql` and `pg_dump` that belong to the Postgres of today."""
-        own = self.fetch() if (self._places.databases / "postgres").exists() else programs.client()
-        return os.pathsep.join([*([str(own)] if own else []), *os.get_exec_path()])
+    def build_search_path(self) -> str:
+        """Return a PATH that starts with the `psql` and `pg_dump` of the current Postgres version."""
+        bin_dir = (
+            self.ensure_binaries()
+            if (self._data_dir.databases / "postgres").exists()
+            else binaries.find_client_binaries()
+        )
+        return os.pathsep.join([*([str(bin_dir)] if bin_dir else []), *os.get_exec_path()])
 
     def start(self, supervisor: Supervisor, *, broker: bool = True) -> None:
-        """Start the embedded servers and wait until they answer; `broker` False leaves Valkey out."""
-        if not self.own_database and not self.own_broker:
+        """Start the embedded servers and wait until they are ready. `broker=False` skips Valkey."""
+        if not self.embeds_database and not self.embeds_broker:
             return
-        house = privileges.housing(self._places.databases, self._who)
-        binaries = self.fetch()
-        sockets = self._sockets = self._socket_folder()
-        needed = []
-        if self.own_broker and broker:
-            self._start_valkey(supervisor, binaries, house, sockets)
-            needed.append(("valkey", lambda: valkey.answers(sockets), VALKEY_WITHIN))
-        if self.own_database:
-            cluster = self._start_postgres(supervisor, binaries, house, sockets)
-            needed.append(("postgres", lambda: postgres.answers(cluster, sockets), POSTGRES_WITHIN))
-        for name, ready, within in needed:
-            supervisor.wait_for(name, ready, within=within, needs=(name,))
+        database_dir = privileges.ensure_database_dir(self._data_dir.databases, self._user)
+        bin_dir = self.ensure_binaries()
+        socket_dir = self._socket_dir = self._create_socket_dir()
+        readiness_checks = []
+        if self.embeds_broker and broker:
+            self._start_valkey(supervisor, bin_dir, database_dir, socket_dir)
+            readiness_checks.append(("valkey", lambda: valkey.is_ready(socket_dir), VALKEY_TIMEOUT_SECONDS))
+        if self.embeds_database:
+            cluster = self._start_postgres(supervisor, bin_dir, database_dir, socket_dir)
+            readiness_checks.append(
+                ("postgres", lambda: postgres.is_ready(cluster, socket_dir), POSTGRES_TIMEOUT_SECONDS)
+            )
+        for name, is_ready, timeout in readiness_checks:
+            supervisor.wait_for(name, is_ready, timeout=timeout, required_children=(name,))
 
-    def _start_postgres(self, supervisor: Supervisor, binaries: Path, house: Path, sockets: Path) -> Path:
-        cluster = house / "postgres"
-        postgres.make_cluster(binaries, cluster, self._who, self._secrets, for_tests=self._throwaway)
+    def _start_postgres(self, supervisor: Supervisor, bin_dir: Path, database_dir: Path, socket_dir: Path) -> Path:
+        cluster = database_dir / "postgres"
+        postgres.create_cluster(bin_dir, cluster, self._user, self._secrets, for_tests=self._throwaway)
         postgres.clear_stale_lock(cluster)
-        command = postgres.command(binaries, cluster, sockets, throwaway=self._throwaway)
-        supervisor.start(children.postgres(command, postgres.PLAIN, self._who, sockets))
+        command = postgres.build_command(bin_dir, cluster, socket_dir, throwaway=self._throwaway)
+        supervisor.start(children.build_postgres(command, postgres.MINIMAL_ENV, self._user, socket_dir))
         return cluster
 
-    def _start_valkey(self, supervisor: Supervisor, binaries: Path, house: Path, sockets: Path) -> None:
-        folder = house / "valkey"
-        privileges.room(folder, self._who)
-        command = valkey.command(binaries, folder, sockets)
-        supervisor.start(children.valkey(command, postgres.PLAIN, self._who, sockets))
+    def _start_valkey(self, supervisor: Supervisor, bin_dir: Path, database_dir: Path, socket_dir: Path) -> None:
+        valkey_dir = database_dir / "valkey"
+        privileges.make_private_dir(valkey_dir, self._user)
+        command = valkey.build_command(bin_dir, valkey_dir, socket_dir)
+        supervisor.start(children.build_valkey(command, postgres.MINIMAL_ENV, self._user, socket_dir))
 
-    def addresses(self) -> dict[str, str]:
-        """Return DATABASE_URL, DATABASE_OWNER_URL and REDIS_URL as far as there are such."""
-        names = ("DATABASE_URL", environment.OWNERS_ONLY, "REDIS_URL")
-        found = {name: os.environ[name] for name in names if os.environ.get(name)}
-        if self._sockets and self.own_database:
-            found |= environment.database_addresses(self._sockets, self._secrets)
-        if self._sockets and self.own_broker:
-            found |= environment.valkey_address(self._sockets)
-        return found
+    def get_urls(self) -> dict[str, str]:
+        """Return whichever of DATABASE_URL, DATABASE_OWNER_URL and REDIS_URL are available."""
+        names = ("DATABASE_URL", environment.OWNER_URL_VARIABLE, "REDIS_URL")
+        urls = {name: os.environ[name] for name in names if os.environ.get(name)}
+        if self._socket_dir and self.embeds_database:
+            urls |= environment.build_database_urls(self._socket_dir, self._secrets)
+        if self._socket_dir and self.embeds_broker:
+            urls |= environment.build_valkey_url(self._socket_dir)
+        return urls
 
-    def fingerprint(self, env: Mapping[str, str]) -> str | None:
-        """Return what the database has to be prepared for, or None when it is not ours to know."""
-        if not self.own_database:
+    def compute_fingerprint(self, env: Mapping[str, str]) -> str | None:
+        """Return the fingerprint that the database must be prepared for, or None for an external database."""
+        if not self.embeds_database:
             return None
-        control = self._places.databases / "postgres" / "global" / "pg_control"
-        identity = control.read_bytes()[:8].hex()  # the cluster's own identifier
+        control_file = self._data_dir.databases / "postgres" / "global" / "pg_control"
+        cluster_id = control_file.read_bytes()[:8].hex()  # the cluster's system identifier
         names = ("PORTAL_MODE", "PORTAL_INSTANCE", "PORTAL_SIMULATORS_URL", "SECRET_KEY", "ENCRYPTION_KEYS")
-        return preparation.fingerprint([identity, *(env.get(name, "") for name in names)])
+        return preparation.compute_fingerprint([cluster_id, *(env.get(name, "") for name in names)])
 
-    def _socket_folder(self) -> Path:
-        """Make a folder with a short and plain name: sockets have little room for theirs."""
-        note = self._places.run / "sockets"
-        remove_sockets(self._places)
-        folder = Path(tempfile.mkdtemp(prefix="portal-", dir=_short_place(self._who)))
-        note.write_text(f"{folder}\n{ownership.mark(self._places.run)}\n")
-        privileges.room(folder, self._who)
-        return folder
-
-
-def remove_sockets(places: Places) -> None:
-    """Remove the folder of sockets that this instance used last. The one that a copy names is the original's."""
-    note = places.run / "sockets"
-    folder, _, mark = note.read_text().strip().partition("\n") if note.exists() else ("", "", "")
-    if Path(folder).name.startswith("portal-") and ownership.is_own(places.run, mark):
-        shutil.rmtree(folder, ignore_errors=True)
-    note.unlink(missing_ok=True)
+    def _create_socket_dir(self) -> Path:
+        """Create a directory with a short, simple path, because socket paths are limited in length."""
+        marker_file = self._data_dir.run / "sockets"
+        delete_socket_dir(self._data_dir)
+        socket_dir = Path(tempfile.mkdtemp(prefix="portal-", dir=_choose_temp_dir(self._user)))
+        marker_file.write_text(f"{socket_dir}\n{ownership.get_directory_id(self._data_dir.run)}\n")
+        privileges.make_private_dir(socket_dir, self._user)
+        return socket_dir
 
 
-def _short_place(who: Runner) -> str:
-    usual = tempfile.gettempdir()
-    plain = re.fullmatch(r"[\w./-]+", usual) and len(usual.encode()) <= LONGEST_SOCKET_FOLDER
-    # The folder that is made in it has a random name and is ours alone.
-    return usual if plain and who.reaches(Path(usual)) else "/tmp"  # noqa: S108  # nosec B108 # ours alone, see above
+def delete_socket_dir(data_dir: DataDir) -> None:
+    """Delete this instance's last socket directory. In a copied data directory it is the original's and stays."""
+    marker_file = data_dir.run / "sockets"
+    socket_dir, _, directory_id = (
+        marker_file.read_text().strip().partition("\n") if marker_file.exists() else ("", "", "")
+    )
+    if Path(socket_dir).name.startswith("portal-") and ownership.was_written_here(data_dir.run, directory_id):
+        shutil.rmtree(socket_dir, ignore_errors=True)
+    marker_file.unlink(missing_ok=True)
+
+
+def _choose_temp_dir(user: DatabaseUser) -> str:
+    default_dir = tempfile.gettempdir()
+    is_suitable = re.fullmatch(r"[\w./-]+", default_dir) and len(default_dir.encode()) <= MAX_SOCKET_DIR_BYTES
+    # The directory created inside it has a random name and is private.
+    return default_dir if is_suitable and user.can_reach(Path(default_dir)) else "/tmp"  # noqa: S108  # nosec B108 # private, see above

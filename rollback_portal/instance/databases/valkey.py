@@ -1,34 +1,34 @@
-"""The embedded Valkey: wakes workers up. What it forgets is found again in Postgres. Socket only, no TCP."""
+"""The embedded Valkey, on a Unix socket only. It just wakes workers; lost messages are recovered from Postgres."""
 
 import socket
 from pathlib import Path
 
-SOCKET = "valkey.sock"
+SOCKET_NAME = "valkey.sock"
 
 
-def command(programs: Path, folder: Path, sockets: Path) -> tuple[str, ...]:
-    """Return the command line of the server, which keeps its log of writes in `folder`."""
+def build_command(bin_dir: Path, valkey_dir: Path, socket_dir: Path) -> tuple[str, ...]:
+    """Return the server's command line. Its append-only file is stored in `valkey_dir`."""
     settings = {
         "port": "0",
-        "unixsocket": str(sockets / SOCKET),
+        "unixsocket": str(socket_dir / SOCKET_NAME),
         "unixsocketperm": "700",
-        "dir": str(folder),
+        "dir": str(valkey_dir),
         "appendonly": "yes",
         "save": "",
-        "maxmemory-policy": "noeviction",  # what Celery has queued must never be thrown out
+        "maxmemory-policy": "noeviction",  # Celery's queues must never be evicted
         "daemonize": "no",
     }
     options = (part for name, value in settings.items() for part in (f"--{name}", value))
-    return (str(programs / "valkey-server"), *options)
+    return (str(bin_dir / "valkey-server"), *options)
 
 
-def answers(sockets: Path) -> bool:
-    """Return whether the server has read its data and answers."""
-    with socket.socket(socket.AF_UNIX) as line:
-        line.settimeout(1)
+def is_ready(socket_dir: Path) -> bool:
+    """Return True if the server has loaded its data and responds to PING."""
+    with socket.socket(socket.AF_UNIX) as unix_socket:
+        unix_socket.settimeout(1)
         try:
-            line.connect(str(sockets / SOCKET))
-            line.sendall(b"PING\r\n")
-            return line.recv(16).startswith(b"+PONG")
+            unix_socket.connect(str(socket_dir / SOCKET_NAME))
+            unix_socket.sendall(b"PING\r\n")
+            return unix_socket.recv(16).startswith(b"+PONG")
         except OSError:
             return False

@@ -1,4 +1,4 @@
-"""`doctor`: look whether this installation is sound."""
+"""`doctor`: run the installation's health checks."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from typing import Any
 
 from django.core.management.base import BaseCommand
 
-from rollback_portal.dependency_audit import audit
-from rollback_portal.doctor import ERROR, examine, worker
+from rollback_portal.dependency_audit import audit_packages
+from rollback_portal.doctor import ERROR, check_workers, run_checks
 
 
 class Command(BaseCommand):
-    """Exit 0 unless something is wrong; warnings are printed and do not fail.
+    """Exit 0 unless a check reports an error. Warnings are printed but do not fail.
 
-    With --audit: 1 where a package has a known flaw, 3 where not everything could be audited.
+    With --audit: exit 1 if a package has a known vulnerability, or 3 if the audit was incomplete.
     """
 
     help = "Look whether database, roles, migrations, worker, broker and settings are sound."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         """Add the options. Django adds --skip-checks only to commands that run system checks."""
@@ -28,16 +28,15 @@ class Command(BaseCommand):
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Print what was found."""
         if options["audit"]:
             self._audit()
-        findings = [worker()] if options["worker"] else list(examine())
+        findings = [check_workers()] if options["worker"] else list(run_checks())
         for finding in findings:
             self.stdout.write(f"{finding.level:8} {finding.text}")
         sys.exit(any(finding.level == ERROR for finding in findings))
 
     def _audit(self) -> None:
-        told = audit()
-        for finding in told.findings:
+        report = audit_packages()
+        for finding in report.findings:
             self.stdout.write(f"{finding.level:8} {finding.text}")
-        sys.exit(told.ends_with)
+        sys.exit(report.exit_code)

@@ -1,4 +1,4 @@
-"""Make the database ready for this version: tables, rights, shipped playbooks and rules."""
+"""`prepare`: set up the database for this version: schema, grants, bundled playbooks and rules."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from django.db import connections
 from django.db.migrations.loader import MigrationLoader
 
 from apps.accounts.models import Organisation
-from apps.approvals.rules.standard_rules import give_rules
+from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import people
-from apps.playbooks.shipped import publish_shipped
+from apps.playbooks.shipped import publish_applicable
 from apps.rollbacks.engine import known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys
-from rollback_portal.database_rights import grant
+from rollback_portal.database_grants import grant_privileges
 from rollback_portal.database_version import require_supported_version
-from rollback_portal.direct_database import open_line, why_pooled
+from rollback_portal.pooler_check import detect_pooler, open_raw_connection
 
 
 class Command(BaseCommand):
-    """`prepare [--demo] [--new-keys] [--alone]`: safe to repeat, also while an older version is running."""
+    """`prepare [--demo] [--new-keys] [--alone]`. Idempotent, and safe while an older version is running."""
 
     help = "Migrate with the owner's role, give the application's role its rights, hand out playbooks and rules."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         """Add the options. Django adds --skip-checks only to commands that run system checks."""
@@ -42,31 +42,31 @@ class Command(BaseCommand):
         parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Do it all, in this order."""
-        owner = "owner" if "owner" in settings.DATABASES else "default"
-        alone, new_keys = options["alone"], options["alone"] or options["new_keys"]
-        demand_direct()
-        require_supported_version(owner)
-        with one_after_another(owner):
-            demand_known_version(owner)
-            demand_the_same_kind(owner, demo=options["demo"])
-            demand_known_keys(owner, new=new_keys)
-            self._prepare(owner, demo=options["demo"], new_keys=new_keys, alone=alone)
+        """Check the preconditions and prepare the database, under an advisory lock."""
+        owner_alias = "owner" if "owner" in settings.DATABASES else "default"
+        single_node, new_keys = options["alone"], options["alone"] or options["new_keys"]
+        require_direct_connection()
+        require_supported_version(owner_alias)
+        with hold_prepare_lock(owner_alias):
+            demand_known_version(owner_alias)
+            require_matching_mode(owner_alias, demo=options["demo"])
+            require_known_keys(owner_alias, keys_changed=new_keys)
+            self._prepare(owner_alias, demo=options["demo"], new_keys=new_keys, single_node=single_node)
 
-    def _prepare(self, owner: str, *, demo: bool, new_keys: bool, alone: bool) -> None:
-        call_command("migrate", database=owner, interactive=False, verbosity=0)
-        call_command("createcachetable", database=owner, verbosity=0)
-        if owner == "owner":
-            grant(owner)
-        if alone and known_keys.known_name() != settings.INSTANCE:
-            restore_guard.hold_as_copy("another data directory")  # the original may have gone on, or still be running
-            known_keys.rename(settings.INSTANCE)
+    def _prepare(self, owner_alias: str, *, demo: bool, new_keys: bool, single_node: bool) -> None:
+        call_command("migrate", database=owner_alias, interactive=False, verbosity=0)
+        call_command("createcachetable", database=owner_alias, verbosity=0)
+        if owner_alias == "owner":
+            grant_privileges(owner_alias)
+        if single_node and known_keys.get_instance_name() != settings.INSTANCE:
+            restore_guard.halt_as_copy("another data directory")  # the original may be ahead, or still running
+            known_keys.set_instance_name(settings.INSTANCE)
         if new_keys:
-            known_keys.renew()
-        self.stdout.write(f"PORTAL_INSTANCE={known_keys.make_known()}")  # a second machine takes the name over
+            known_keys.accept_new_keys()
+        self.stdout.write(f"PORTAL_INSTANCE={known_keys.register_keys()}")  # a second machine adopts this name
         for organisation in Organisation.objects.all():
-            publish_shipped(organisation)
-            give_rules(organisation)
+            publish_applicable(organisation)
+            create_missing_rules(organisation)
         if demo:
             from apps.demo.seed import seed
 
@@ -74,54 +74,54 @@ class Command(BaseCommand):
 
 
 @contextmanager
-def one_after_another(owner: str) -> Iterator[None]:
-    """Wait while another machine prepares the same database: both may have been started at the same moment."""
-    with closing(open_line(owner)) as line:
-        line.execute("SET statement_timeout = 0")
-        line.execute("SET lock_timeout = 0")
-        line.execute("SELECT pg_advisory_lock(hashtext('prepare'))")
+def hold_prepare_lock(owner_alias: str) -> Iterator[None]:
+    """Hold an advisory lock, so that machines that start simultaneously prepare the database in turn."""
+    with closing(open_raw_connection(owner_alias)) as lock_connection:
+        lock_connection.execute("SET statement_timeout = 0")
+        lock_connection.execute("SET lock_timeout = 0")
+        lock_connection.execute("SELECT pg_advisory_lock(hashtext('prepare'))")
         yield
 
 
-def demand_direct() -> None:
-    """Refuse the address of a pooler: behind one, a page of one organisation could lack rows or show too many."""
+def require_direct_connection() -> None:
+    """Reject a connection pooler, behind which row-level security could hide rows or expose other tenants'."""
     for alias, variable in (("default", "DATABASE_URL"), ("owner", "DATABASE_OWNER_URL")):
-        if alias in settings.DATABASES and (because := why_pooled(alias)):
-            raise CommandError(f"{variable} cannot be used. {because} Nothing was changed.")
+        if alias in settings.DATABASES and (reason := detect_pooler(alias)):
+            raise CommandError(f"{variable} cannot be used. {reason} Nothing was changed.")
 
 
-def demand_the_same_kind(owner: str, *, demo: bool) -> None:
-    """Refuse to open a demonstration as an installation, or to make one beside what people have set up."""
-    if demo and people.is_installation(owner):
+def require_matching_mode(owner_alias: str, *, demo: bool) -> None:
+    """Refuse to use a demo database as a real installation, or to add demo data to a real one."""
+    if demo and people.is_installation(owner_alias):
         raise CommandError(
             "This database holds an installation, which a demonstration would open to everybody. Nothing was changed. "
             "Give the demonstration a database of its own."
         )
-    if not demo and settings.MODE != "demo" and people.is_demo(owner):
+    if not demo and settings.MODE != "demo" and people.is_demo(owner_alias):
         raise CommandError(
             "This database holds a demonstration: everybody who has seen its sign-in page could open what you add. "
             "Nothing was changed. Give the product a database of its own, or run `retire-demo` first."
         )
 
 
-def demand_known_keys(owner: str, *, new: bool) -> None:
-    """Refuse a machine whose keys are not those that the database is used with.
+def require_known_keys(owner_alias: str, *, keys_changed: bool) -> None:
+    """Reject a machine whose keys differ from those registered in the database.
 
-    The owner reads them: after an interrupted preparation the application may have no right to yet.
+    Reads as the owner role, because after an interrupted run the application role may have no privileges yet.
     """
-    if not new and KnownKeys._meta.db_table in connections[owner].introspection.table_names():
+    if not keys_changed and KnownKeys._meta.db_table in connections[owner_alias].introspection.table_names():
         try:
-            known_keys.demand(using=owner)
-        except known_keys.OtherKeys as other:
-            raise CommandError(f"{other} Nothing was changed.") from None
+            known_keys.require_matching_keys(using=owner_alias)
+        except known_keys.KeyMismatchError as error:
+            raise CommandError(f"{error} Nothing was changed.") from None
 
 
-def demand_known_version(owner: str) -> None:
-    """Refuse a database that was left half-way through the migrations which those of today replace.
+def demand_known_version(owner_alias: str) -> None:
+    """Reject a database that has applied only some of the migrations that a squashed migration replaces.
 
-    Of an app's two, each replaces early ones and late ones, so that one of them always shows it.
+    Each of an app's two squashed migrations replaces both early and late ones, so one of them always detects this.
     """
-    loader = MigrationLoader(connections[owner], replace_migrations=False)
+    loader = MigrationLoader(connections[owner_alias], replace_migrations=False)
     for migration in loader.replacements.values():
         if len({replaced in loader.applied_migrations for replaced in migration.replaces}) > 1:
             raise CommandError(

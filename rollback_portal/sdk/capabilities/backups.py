@@ -1,4 +1,4 @@
-"""What a provider can tell of the past: which backups there are, and how many rows there were at a time."""
+"""Optional provider capabilities for historical data: listing backups and counting rows at a past time."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import Access, Call, CheckResult
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
 
 
 @dataclass(frozen=True)
 class Backup:
-    """One backup that can be restored. `reference` is what the action takes; `holds` is what is in it, where known."""
+    """A restorable backup. `reference` is the restore action's parameter; `holds` describes the contents, if known."""
 
     reference: str
     made_at: datetime
@@ -20,16 +20,16 @@ class Backup:
 
 
 @runtime_checkable
-class Backups(Protocol):
-    """Optional ability; ask with `isinstance(provider, Backups)`. Reads only."""
+class SupportsBackups(Protocol):
+    """Optional read-only capability to list backups. Test for it with `isinstance`."""
 
-    def backups(self, access: Access) -> Sequence[Backup]:
-        """Return the backups that the provider names, newest first. Raises ProviderError."""
+    def backups(self, access: ConnectionConfig) -> Sequence[Backup]:
+        """Return the provider's backups, newest first. Raises `ProviderError`."""
 
 
 @runtime_checkable
-class History(Protocol):
-    """Optional ability of a provider that counts rows: to count them as they were. Reads only."""
+class SupportsHistoricalCounts(Protocol):
+    """Optional read-only capability to count rows as of a past time."""
 
-    def counted_at(self, access: Access, call: Call, at: datetime) -> CheckResult | None:
-        """Return what a check with `counts` would have told at that time; None where no history is kept."""
+    def counted_at(self, access: ConnectionConfig, call: ActionCall, as_of: datetime) -> CheckResult | None:
+        """Return the result that a row count check would have had at that time, or None if there is no history."""

@@ -1,6 +1,6 @@
-"""What a provider can also do where people talk: buttons that people press, calls to people, messages that change.
+"""Optional chat capability of a provider: interactive buttons, mentions and editable messages.
 
-Playbooks and programs cannot reach this: a button that votes, and a call to everybody, come from the portal alone.
+Playbooks and API clients cannot use it: only the portal itself sends voting buttons and channel-wide mentions.
 """
 
 from __future__ import annotations
@@ -9,31 +9,31 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import Access, Observation, Outcome, Sending
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, Outcome
 
-EVERYBODY, PRESENT = "channel", "here"  # who can be called besides single people: all in the channel, or who is there
-MOST_MENTIONS = 20
+MENTION_CHANNEL, MENTION_HERE = "channel", "here"  # group mentions: all members, or those who are online
+MAX_MENTIONS = 20
 
 
 @dataclass(frozen=True)
 class Button:
-    """A button under a message: it leads to `url`, or tells us `action` and `value`, which anybody may read."""
+    """A message button. It opens `url`, or sends `action` and `value` to the portal; neither is confidential."""
 
     text: str
     action: str
     value: str = ""
     url: str = ""
     tone: str = ""  # primary or danger
-    confirm: str = ""  # what is asked once more before it counts
+    confirm: str = ""  # text of a confirmation dialog
 
 
 @dataclass(frozen=True)
 class Message:
-    """What is said. `text`, `title` and `facts` are shown as they are: nothing in them calls anybody.
+    """A chat message. `text`, `title` and `facts` are shown verbatim and never trigger mentions.
 
-    `mentions` are accounts of people, groups, EVERYBODY or PRESENT. `channel` is a channel, or an account for a direct
-    message; empty is the connection's own channel. An answer in a `thread` can be shown in the channel too
-    (`broadcast`).
+    `mentions` holds user accounts, groups, `MENTION_CHANNEL` or `MENTION_HERE`. `channel` is a channel, or an account
+    for a direct message; if empty, the connection's channel is used. `broadcast` also shows a `thread` reply in the
+    channel.
     """
 
     text: str
@@ -47,11 +47,11 @@ class Message:
 
 
 @dataclass(frozen=True)
-class Deed:
-    """What somebody did there: pressed the button `action` with its `value`, or typed a command with these `words`.
+class ChatInteraction:
+    """A user interaction: a button press (`action`, `value`) or a command (`command`, `arguments`).
 
-    Only `team`, `user` and what the provider itself says of them can be believed. `teams` are other names by which the
-    provider calls the same place.
+    Only `team`, `user` and what the provider itself reports about them can be trusted. `teams` holds the provider's
+    other IDs for the same workspace.
     """
 
     team: str
@@ -61,50 +61,50 @@ class Deed:
     action: str = ""
     value: str = ""
     command: str = ""
-    words: str = ""
+    arguments: str = ""
     teams: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class Profile:
-    """Whose account it is, as the provider says; the address may be unknown."""
+    """The owner of a chat account, as reported by the provider. The email may be unknown."""
 
     name: str
     email: str = ""
 
 
 @runtime_checkable
-class CallingByMail(Protocol):
-    """Optional ability of a chat in which a mail address is enough to call somebody: no account has to be confirmed."""
+class SupportsMentionByEmail(Protocol):
+    """Optional capability of a chat in which an email is enough for a mention, without a confirmed account."""
 
-    def account_of(self, name: str, email: str) -> str:
-        """Return what `Message.mentions` takes for the person with this name and address."""
+    def build_mention(self, name: str, email: str) -> str:
+        """Return the `Message.mentions` entry for the person with this name and email."""
 
 
 @runtime_checkable
-class Conversing(Protocol):
-    """Optional ability; ask with `isinstance(provider, Conversing)`. Nothing here raises for what the provider does."""
+class SupportsChat(Protocol):
+    """Optional chat capability; test for it with `isinstance`. Provider failures are returned unless noted."""
 
-    def say(self, access: Access, message: Message, sending: Sending) -> Outcome:
-        """Post a message with the marker of `sending`; its name and channel stand in the outcome's evidence."""
+    def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
+        """Post a message with the attempt's marker. Its ID and channel are in the outcome's evidence."""
 
-    def find(self, access: Access, message: Message, sending: Sending) -> Observation:
-        """Say whether the message with this marker is there, so that it is never posted twice."""
+    def find_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Observation:
+        """Look for the message with the attempt's marker, so that it is never posted twice."""
 
-    def change(self, access: Access, name: str, message: Message, sending: Sending) -> Outcome:
-        """Make the message called `name` say this instead. Repeating it changes nothing more."""
+    def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Replace the content of the message identified by `name`. Idempotent."""
 
-    def whisper(self, access: Access, user: str, message: Message, sending: Sending) -> Outcome:
-        """Show a message to one person only, in the channel where they are."""
+    def post_ephemeral(self, access: ConnectionConfig, user: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Show a message to one user only, in the channel that they are in."""
 
-    def profile(self, access: Access, user: str) -> Profile:
-        """Return whose account this is. Raises ProviderError where it cannot be read."""
+    def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
+        """Return the profile of an account. Raises `ProviderError` if it cannot be read."""
 
-    def deed_of(self, told: Mapping[str, Any]) -> Deed | None:
-        """Return what a delivery says that somebody did, or None where it says nothing of the kind."""
+    def parse_interaction(self, payload: Mapping[str, Any]) -> ChatInteraction | None:
+        """Return the user interaction in a webhook payload, or None if there is none."""
 
-    def answer_to(self, message: Message) -> str:
-        """Return the body that answers a command at once, for the eyes of who typed it."""
+    def render_command_response(self, message: Message) -> str:
+        """Return the body of the immediate response to a command, visible only to the user who typed it."""
 
-    def signs_by(self, access: Access) -> str:
-        """Return the secret by which deliveries of this connection are believed, or an empty text."""
+    def get_signing_secret(self, access: ConnectionConfig) -> str:
+        """Return the secret that verifies this connection's webhook deliveries, or ""."""

@@ -1,4 +1,4 @@
-"""What a provider that knows its own accounts can tell: the places that a token reaches, so that nobody types them."""
+"""Optional discovery capability: list the resources a token can access, so that users need not type them."""
 
 from __future__ import annotations
 
@@ -6,32 +6,32 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.contract import ConnectionConfig
 
-MOST_PLACES = 200
+MAX_DISCOVERED_RESOURCES = 200
 
 
 @dataclass(frozen=True)
-class Place:
-    """One thing that a connection can be made to, with the settings it needs.
+class DiscoveredResource:
+    """A resource that a connection can target, with the connection settings that select it.
 
-    `address` is the public one, where it has one. `belongs_to` tells two places of one name apart.
+    `url` is its public URL, if any. `qualifier` distinguishes resources with the same name.
     """
 
     name: str
     settings: Mapping[str, str] = field(default_factory=dict)
-    address: str = ""
-    belongs_to: str = ""
+    url: str = ""
+    qualifier: str = ""
 
     @property
     def key(self) -> str:
-        """What a form calls it: nothing but its settings."""
+        """The form value that identifies the resource, derived only from its settings."""
         return " ".join(f"{name}={value}" for name, value in sorted(self.settings.items()))
 
 
 @runtime_checkable
-class Discovering(Protocol):
-    """Optional ability; ask with `isinstance(provider, Discovering)`."""
+class SupportsDiscovery(Protocol):
+    """Optional capability. Test for it with `isinstance(provider, SupportsDiscovery)`."""
 
-    def places(self, access: Access) -> Sequence[Place]:
-        """Return what the token of `access` reaches; its settings are empty. Raises ProviderError."""
+    def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+        """List the resources that the token can access. `access.settings` is empty. Raises ProviderError."""

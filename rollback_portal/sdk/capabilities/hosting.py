@@ -1,6 +1,4 @@
-"""What a provider that serves releases can also tell: its deployments, what is live, and whether production
-is pinned.
-"""
+"""Hosting capability: list deployments, and report the live release and whether production is pinned."""
 
 from __future__ import annotations
 
@@ -9,17 +7,18 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.contract import ConnectionConfig
 
 
 @dataclass(frozen=True)
 class HostedDeployment:
-    """One deployment as the provider lists it. `served_production`: it has had production traffic; None where the
-    provider does not remember that.
+    """A deployment as the hosting provider lists it.
 
-    `is_candidate` says whether the provider itself offers it for a rollback, None where it does not say. It is
-    deleted at `expires_at`. `version` is what people call it, where the provider knows it. `aliases` are other
-    references that mean the same deployment.
+    - `served_production`: whether it has had production traffic; None if the provider does not track that.
+    - `is_candidate`: whether the provider offers it as a rollback target; None if unknown.
+    - `expires_at`: when the provider deletes it.
+    - `version`: the human-readable name, if the provider has one.
+    - `aliases`: other references to the same deployment.
     """
 
     reference: str
@@ -39,20 +38,20 @@ class HostedDeployment:
 
     @property
     def references(self) -> tuple[str, ...]:
-        """Every reference that means it, the one to keep first."""
+        """All references to this deployment, the canonical one first."""
         return (self.reference, *self.aliases)
 
 
 @dataclass(frozen=True)
 class HostedDeployments:
-    """Production deployments that were built, newest first. `whole`: the provider has no older ones."""
+    """Built production deployments, newest first. `is_complete` means the provider has no older ones."""
 
-    found: tuple[HostedDeployment, ...]
-    whole: bool
+    deployments: tuple[HostedDeployment, ...]
+    is_complete: bool
 
 
 @dataclass(frozen=True)
-class Live:
+class LiveRelease:
     """Which deployment production serves: `reference` is empty while the addresses disagree or nothing is
     known.
 
@@ -74,8 +73,8 @@ class Live:
 
 
 @dataclass(frozen=True)
-class Pinned:
-    """Production was rolled back and no longer follows new releases until somebody promotes one."""
+class ProductionPin:
+    """Production was rolled back and ignores new releases until one is promoted."""
 
     reference: str
     since: datetime | None
@@ -83,24 +82,22 @@ class Pinned:
 
 
 @runtime_checkable
-class Hosting(Protocol):
-    """Optional ability; ask with `isinstance(provider, Hosting)`. All three only read and raise
-    ProviderError.
-    """
+class SupportsHosting(Protocol):
+    """Optional capability, detected with `isinstance`. All methods are read-only and raise ProviderError."""
 
-    def deployments(self, access: Access) -> HostedDeployments:
-        """Return the newest production deployments that were built."""
+    def deployments(self, access: ConnectionConfig) -> HostedDeployments:
+        """Return the latest built production deployments."""
 
-    def live(self, access: Access) -> Live:
-        """Return what production serves now."""
+    def live(self, access: ConnectionConfig) -> LiveRelease:
+        """Return the release that production currently serves."""
 
-    def pinned(self, access: Access) -> Pinned | None:
-        """Return how production is pinned, or None."""
+    def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
+        """Return the production pin, or None if production is not pinned."""
 
 
 @runtime_checkable
-class TellingBoth(Protocol):
-    """Optional beside `Hosting`, for a provider whose one answer says what is live and whether it is pinned."""
+class SupportsLiveAndPinned(Protocol):
+    """Optional addition to `SupportsHosting` if one response holds both the live release and the pin."""
 
-    def live_and_pinned(self, access: Access) -> tuple[Live, Pinned | None]:
-        """Return what `live` and `pinned` would, for fewer requests. Raises ProviderError."""
+    def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
+        """Return the results of `live` and `pinned` with fewer requests. Raises ProviderError."""

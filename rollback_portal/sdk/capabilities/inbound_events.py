@@ -1,5 +1,7 @@
-"""What a provider can also tell us by itself: over a line which we open, for installations that nobody can reach, and
-which addresses take no mails."""
+"""Capabilities for inbound events: socket connections, delivery receipts and undeliverable emails.
+
+The portal opens the socket itself, so it works on installations that are not reachable from outside.
+"""
 
 from __future__ import annotations
 
@@ -7,47 +9,49 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.contract import ConnectionConfig
 
-# Keeps and counts one delivery, and returns what people are answered, if anything; what it raises means: not taken.
-Take = Callable[[bytes], str | None]
-Going = Callable[[], bool]  # whether to go on
+# Stores and counts one delivery and returns the reply to the user, if any. Raising means it was not accepted.
+DeliveryHandler = Callable[[bytes], str | None]
+ShouldContinue = Callable[[], bool]  # False stops listening
 
 
 @runtime_checkable
-class Listening(Protocol):
-    """Optional ability; ask with `isinstance(provider, Listening)`."""
+class SupportsSocketEvents(Protocol):
+    """Optional capability, detected with `isinstance`: receive events over an outbound socket."""
 
-    def has_line(self, access: Access) -> bool:
+    def has_line(self, access: ConnectionConfig) -> bool:
         """Say whether this connection is set up for it."""
 
-    def listen(self, access: Access, take: Take, going: Going) -> None:
-        """Hold one line open until it ends or `going` says no more; acknowledge only what was taken.
+    def listen(
+        self, access: ConnectionConfig, handle_delivery: DeliveryHandler, should_continue: ShouldContinue
+    ) -> None:
+        """Keep one socket open until it closes or `should_continue` returns False.
 
-        Raises ProviderError where the line cannot be had or breaks.
+        Acknowledges only accepted deliveries. Raises ProviderError if the socket cannot be opened or breaks.
         """
 
 
 @dataclass(frozen=True)
-class Arrival:
-    """What became of one message, by the provider's name of it; `why` is a sentence where it has not arrived."""
+class MessageReceipt:
+    """The delivery status of a message, by the provider's ID. `reason` explains a failed delivery."""
 
     name: str
     arrived: bool
-    why: str = ""
+    reason: str = ""
 
 
 @runtime_checkable
-class Tracing(Protocol):
-    """Optional ability: it reports of each message whether it has arrived."""
+class SupportsMessageReceipts(Protocol):
+    """Optional capability: the provider reports whether each message was delivered."""
 
-    def arrival(self, told: Mapping[str, Any]) -> Arrival | None:
-        """Return what a delivery says about one of our messages, or None while nobody knows."""
+    def arrival(self, payload: Mapping[str, Any]) -> MessageReceipt | None:
+        """Return the delivery status in a webhook payload, or None while it is not known yet."""
 
 
 @runtime_checkable
-class Reporting(Protocol):
-    """Optional ability; ask with `isinstance(provider, Reporting)`."""
+class SupportsBounceReports(Protocol):
+    """Optional capability, detected with `isinstance`: the provider reports undeliverable emails."""
 
-    def undeliverable(self, event: str, told: Mapping[str, Any]) -> Sequence[str]:
-        """Return the addresses, in lower case, that a delivery of this kind says to mail no more."""
+    def undeliverable(self, event: str, payload: Mapping[str, Any]) -> Sequence[str]:
+        """Return the email addresses, in lower case, that this event reports as no longer to be contacted."""

@@ -1,7 +1,7 @@
-"""What a provider that keeps settings for releases can also tell: their names, when they changed, never their values.
+"""Environment variables capability: their names and change times, never their values.
 
-A value is told only as a keyed fingerprint, so that two looks can be compared and nobody can guess a short secret from
-what is kept.
+Values are exposed only as keyed fingerprints, so snapshots can be compared but a short secret cannot be brute-forced
+from what is stored.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.contract import ConnectionConfig
 
 FINGERPRINT_DIGITS = 16
 ADDED, REMOVED, CHANGED = "added", "removed", "changed"
@@ -21,10 +21,10 @@ ADDED, REMOVED, CHANGED = "added", "removed", "changed"
 
 @dataclass(frozen=True)
 class Variable:
-    """One setting as it is, or as a deployment was built with it.
+    """An environment variable, either current or as a deployment was built with it.
 
-    `fingerprint` is empty where the provider does not tell the value. `changed_at` is its last change; None where that
-    is not known, or where it was changed after the deployment was built.
+    `fingerprint` is empty if the provider does not reveal the value. `changed_at` is None if the time is unknown or the
+    variable changed after the deployment was built.
     """
 
     name: str
@@ -33,54 +33,57 @@ class Variable:
 
     @property
     def readable(self) -> bool:
-        """Whether the provider tells the value, so that it can be put back."""
+        """Whether the provider reveals the value, so that it can be restored."""
         return bool(self.fingerprint)
 
 
 @dataclass(frozen=True)
-class Change:
-    """How one setting differs between two looks: `kind` is added, removed or changed."""
+class VariableChange:
+    """How one variable differs between two snapshots. `kind` is added, removed or changed."""
 
     name: str
     kind: str
-    before: str = ""  # fingerprints; empty where there is none
+    before: str = ""  # fingerprints; empty if unavailable
     after: str = ""
     changed_at: datetime | None = None
 
 
 @runtime_checkable
-class Variables(Protocol):
-    """Optional ability; ask with `isinstance(provider, Variables)`. Only reads; raises ProviderError."""
+class SupportsVariables(Protocol):
+    """Optional capability, detected with `isinstance`. Read-only; raises ProviderError."""
 
-    def variables(self, access: Access, key: bytes, deployment: str = "") -> Sequence[Variable]:
-        """Return production's settings now, or those that `deployment` was built with, in the order of their names.
+    def variables(self, access: ConnectionConfig, key: bytes, deployment: str = "") -> Sequence[Variable]:
+        """Return the current production variables, or those `deployment` was built with, sorted by name.
 
-        `key` keys the fingerprints: only looks with the same key can be compared.
+        `key` is the HMAC key for fingerprints; only snapshots with the same key are comparable.
         """
 
 
-def fingerprint(key: bytes, name: str, value: str) -> str:
-    """Return a short keyed digest of a value, 16 lowercase hex digits; the same value elsewhere gives another one."""
-    told = f"{len(name)}:{name}:{value}".encode("utf-8", "surrogatepass")
-    return hmac.new(key, told, hashlib.sha256).hexdigest()[:FINGERPRINT_DIGITS]
+def compute_fingerprint(key: bytes, name: str, value: str) -> str:
+    """Return an HMAC of the name and value as 16 lowercase hex digits."""
+    message = f"{len(name)}:{name}:{value}".encode("utf-8", "surrogatepass")
+    return hmac.new(key, message, hashlib.sha256).hexdigest()[:FINGERPRINT_DIGITS]
 
 
-def changes(before: Sequence[Variable], after: Sequence[Variable]) -> list[Change]:
-    """Return what differs between two looks, by name. Where a value cannot be read, the times of change decide."""
-    old, new = {one.name: one for one in before}, {one.name: one for one in after}
-    found = []
-    for name in sorted(old | new):
-        was, now = old.get(name), new.get(name)
-        if was is None and now is not None:
-            found.append(Change(name, ADDED, "", now.fingerprint, now.changed_at))
-        elif now is None and was is not None:
-            found.append(Change(name, REMOVED, was.fingerprint, ""))
-        elif was and now and _differ(was, now):
-            found.append(Change(name, CHANGED, was.fingerprint, now.fingerprint, now.changed_at))
-    return found
+def diff_variables(before: Sequence[Variable], after: Sequence[Variable]) -> list[VariableChange]:
+    """Return the differences between two snapshots by name. Unreadable values are compared by change time."""
+    old_by_name, new_by_name = (
+        {variable.name: variable for variable in before},
+        {variable.name: variable for variable in after},
+    )
+    differences = []
+    for name in sorted(old_by_name | new_by_name):
+        old, new = old_by_name.get(name), new_by_name.get(name)
+        if old is None and new is not None:
+            differences.append(VariableChange(name, ADDED, "", new.fingerprint, new.changed_at))
+        elif new is None and old is not None:
+            differences.append(VariableChange(name, REMOVED, old.fingerprint, ""))
+        elif old and new and _has_changed(old, new):
+            differences.append(VariableChange(name, CHANGED, old.fingerprint, new.fingerprint, new.changed_at))
+    return differences
 
 
-def _differ(was: Variable, now: Variable) -> bool:
-    if was.readable and now.readable:
-        return was.fingerprint != now.fingerprint
-    return was.changed_at is None or was.changed_at != now.changed_at
+def _has_changed(old: Variable, new: Variable) -> bool:
+    if old.readable and new.readable:
+        return old.fingerprint != new.fingerprint
+    return old.changed_at is None or old.changed_at != new.changed_at

@@ -1,6 +1,4 @@
-"""Whose certificates are believed: the public authorities, those that the operator adds with SSL_CERT_FILE, or the one
-that a connection brings for its own server.
-"""
+"""TLS trust configuration: the public CAs plus SSL_CERT_FILE, or a connection's own CA certificate."""
 
 from __future__ import annotations
 
@@ -12,63 +10,71 @@ import ssl
 
 import certifi
 
-HEAD, END = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"
+PEM_HEADER, PEM_FOOTER = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"
 
 
-class NoCertificate(ValueError):
-    """A text that was given as a certificate holds none; the text is a sentence for people."""
+class InvalidCertificateError(ValueError):
+    """The text contains no usable certificate. The message is user-facing."""
 
 
-def trusting(authority: str = "") -> ssl.SSLContext:
-    """Return a context that checks certificates and names. Raises OSError for what cannot be read.
+def create_ssl_context(ca_pem: str = "") -> ssl.SSLContext:
+    """Return an SSL context that verifies certificates and hostnames. Raises OSError for an unreadable CA.
 
-    A company's own authority is needed besides the public ones: the same portal speaks to both. A server that comes
-    with an `authority` of its own (PEM) is believed by that one alone.
+    SSL_CERT_FILE adds to the public CAs, because the portal connects to both internal and public hosts. If `ca_pem` is
+    given, it is the only trusted CA.
     """
-    if authority:
-        context = ssl.create_default_context(cadata=authority)
-        # Clusters sign for themselves without the key identifiers that Python insists on since 3.13. RFC 5280 lets a
-        # root leave them out.
+    if ca_pem:
+        context = ssl.create_default_context(cadata=ca_pem)
+        # Self-signed cluster CAs lack the key identifiers that Python requires since 3.13. RFC 5280 allows a root
+        # certificate to omit them.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         return context
     context = ssl.create_default_context(cafile=certifi.where())
-    if own := os.environ.get("SSL_CERT_FILE", ""):
-        context.load_verify_locations(cafile=own)
+    if extra_ca_file := os.environ.get("SSL_CERT_FILE", ""):
+        context.load_verify_locations(cafile=extra_ca_file)
     return context
 
 
-def authority_in(text: str) -> str:
-    """Return the certificates in a text as PEM. Raises NoCertificate.
+def extract_ca_pem(text: str) -> str:
+    """Return the certificates in `text` as PEM. Raises InvalidCertificateError.
 
-    Taken are a PEM file, also on one line as a form field leaves it, base64 of one, and a kubeconfig file that has it.
+    Accepts PEM (also collapsed to one line by a form field), base64-encoded PEM, or a kubeconfig file.
     """
     text = text.strip().strip("\"'").replace("\\n", "\n")
-    if named := set(re.findall(r"certificate-authority-data\W+([A-Za-z0-9+/=]+)", text)):
-        if len(named) > 1:
-            raise NoCertificate("This kubeconfig file names several clusters. Copy the certificate of one of them.")
-        text = named.pop()
-    if HEAD not in text:
-        text = _decoded(text)
-    bodies = re.findall(f"{HEAD}(.*?){END}", text, re.DOTALL)
-    found = []
+    if kubeconfig_cas := set(re.findall(r"certificate-authority-data\W+([A-Za-z0-9+/=]+)", text)):
+        if len(kubeconfig_cas) > 1:
+            raise InvalidCertificateError(
+                "This kubeconfig file names several clusters. Copy the certificate of one of them."
+            )
+        text = kubeconfig_cas.pop()
+    if PEM_HEADER not in text:
+        text = _decode_base64_certificate(text)
+    bodies = re.findall(f"{PEM_HEADER}(.*?){PEM_FOOTER}", text, re.DOTALL)
+    pem_certificates = []
     for body in bodies:
         try:
-            found.append(ssl.DER_cert_to_PEM_cert(base64.b64decode("".join(body.split()), validate=True)))
-            ssl.create_default_context(cadata=found[-1])
+            pem_certificates.append(ssl.DER_cert_to_PEM_cert(base64.b64decode("".join(body.split()), validate=True)))
+            ssl.create_default_context(cadata=pem_certificates[-1])
         except (binascii.Error, ssl.SSLError):
-            raise NoCertificate("The certificate is damaged or not whole. Copy it again from BEGIN to END.") from None
-    if not found:
-        raise NoCertificate(
+            raise InvalidCertificateError(
+                "The certificate is damaged or not whole. Copy it again from BEGIN to END."
+            ) from None
+    if not pem_certificates:
+        raise InvalidCertificateError(
             "The text given as certificate holds none. It is the cluster's ca.crt, which begins with "
             "BEGIN CERTIFICATE, or certificate-authority-data from a kubeconfig file."
         )
-    return "".join(found)
+    return "".join(pem_certificates)
 
 
-def _decoded(text: str) -> str:
-    """Return what base64 stands for: a PEM file, or one certificate without its frame."""
+def _decode_base64_certificate(text: str) -> str:
+    """Decode a base64 PEM file or DER certificate to PEM. Return "" for invalid base64."""
     try:
-        raw = base64.b64decode("".join(text.split()), validate=True)
+        decoded_bytes = base64.b64decode("".join(text.split()), validate=True)
     except (binascii.Error, ValueError):
         return ""
-    return raw.decode("ascii", "replace") if raw.startswith(b"-----") else ssl.DER_cert_to_PEM_cert(raw)
+    return (
+        decoded_bytes.decode("ascii", "replace")
+        if decoded_bytes.startswith(b"-----")
+        else ssl.DER_cert_to_PEM_cert(decoded_bytes)
+    )

@@ -1,9 +1,8 @@
-"""Decide which addresses the portal may connect to, before a name is stored and again when a connection is
-opened.
+"""SSRF protection: which hosts the portal may connect to, checked on save and again on every connect.
 
-A name is resolved once and the connection goes to an address that was looked at. Private addresses are
-refused unless the operator opened them with OUTBOUND_ALLOW. The networks are those of
-RFC 6890 and the IANA special-purpose registries.
+A host name is resolved once and the connection uses one of the validated IP addresses. Private addresses are rejected
+unless the operator lists them in OUTBOUND_ALLOW. The non-public networks come from RFC 6890 and the IANA
+special-purpose registries.
 """
 
 from __future__ import annotations
@@ -19,109 +18,110 @@ from dataclasses import dataclass
 from functools import lru_cache
 from urllib.parse import urlsplit
 
-Address = ipaddress.IPv4Address | ipaddress.IPv6Address
-Network = ipaddress.IPv4Network | ipaddress.IPv6Network
-Lookup = Callable[[str, float], Sequence[Address]]
+IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
+IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
+DnsLookup = Callable[[str, float], Sequence[IPAddress]]
 
-LOOKUP_SECONDS = 6.0  # a resolver turns to the next name server after 5 seconds
-KNOWN_LOOKUP_SECONDS = 1.0  # for a name that was found before
-REMEMBERED_SECONDS, MOST_REMEMBERED = 3600.0, 1000
+DNS_TIMEOUT_SECONDS = 6.0  # a resolver tries the next name server after 5 seconds
+CACHED_DNS_TIMEOUT_SECONDS = 1.0  # for a name with a cached result
+DNS_CACHE_SECONDS, MAX_DNS_CACHE_SIZE = 3600.0, 1000
 PUBLIC_V6 = ipaddress.ip_network("2000::/3")
-NOT_PUBLIC = tuple(
-    ipaddress.ip_network(text)
-    for text in (
+NON_PUBLIC_NETWORKS = tuple(
+    ipaddress.ip_network(cidr)
+    for cidr in (
         *("0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12"),
         *("192.0.0.0/24", "192.0.2.0/24", "192.31.196.0/24", "192.52.193.0/24", "192.88.99.0/24"),
         *("192.168.0.0/16", "192.175.48.0/24", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24"),
         *("224.0.0.0/4", "240.0.0.0/4"),
-        # Teredo, ORCHID and benchmarking, documentation, 6to4: all can carry or stand for another address.
+        # Teredo, ORCHID and benchmarking, documentation, 6to4: all can embed or represent another address.
         *("2001::/23", "2001:db8::/32", "2002::/16", "2620:4f:8000::/48", "3fff::/20"),
     )
 )
-PORTS = {"http": 80, "https": 443, "postgresql": 5432, "smtp": 587, "smtps": 465}  # where an address names none
-_LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
-_NUMBER_LIKE = re.compile(r"(0x[0-9a-f]*|[0-9]+)\Z")
+DEFAULT_PORTS = {"http": 80, "https": 443, "postgresql": 5432, "smtp": 587, "smtps": 465}  # by URL scheme
+_HOST_LABEL_RE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
+_NUMERIC_LABEL_RE = re.compile(r"(0x[0-9a-f]*|[0-9]+)\Z")
 
 
-class AddressRefused(Exception):
-    """The address may not be used; the text is a sentence for people."""
+class AddressNotAllowedError(Exception):
+    """The URL or host is not allowed. The message is shown to users."""
 
 
-class AddressUnknown(Exception):
-    """The name could not be resolved; the text is a sentence for people."""
+class UnknownHostError(Exception):
+    """The host name could not be resolved. The message is shown to users."""
 
 
-def system_lookup(host: str, seconds: float) -> Sequence[Address]:
-    """Ask the system's resolver for all addresses of `host` for at most `seconds`. Raises AddressUnknown.
+def system_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
+    """Resolve `host` with the system resolver, waiting at most `seconds`. Raises UnknownHostError.
 
-    While the name servers do not answer, the last answer counts for an hour; a plain no ends that.
+    While the name servers are unresponsive, the last result is used for up to an hour. It is not used after a
+    definitive negative response.
     """
-    known, at = _remembered.get(host, ([], 0.0))
-    known = known if time.monotonic() - at < REMEMBERED_SECONDS else []
-    found: list[Address] = []
-    failed: list[OSError | UnicodeError] = []
+    cached, cached_at = _dns_cache.get(host, ([], 0.0))
+    cached = cached if time.monotonic() - cached_at < DNS_CACHE_SECONDS else []
+    addresses: list[IPAddress] = []
+    errors: list[OSError | UnicodeError] = []
 
-    def ask() -> None:
+    def run_lookup() -> None:
         try:
-            rows = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+            records = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
         except (OSError, UnicodeError) as error:
-            failed.append(error)
+            errors.append(error)
         else:
-            found.extend(dict.fromkeys(ipaddress.ip_address(str(row[4][0]).split("%")[0]) for row in rows))
-            _remember(host, found)
+            addresses.extend(dict.fromkeys(ipaddress.ip_address(str(record[4][0]).split("%")[0]) for record in records))
+            _cache_addresses(host, addresses)
 
-    # getaddrinfo knows no time-out, so it gets a thread that may be left behind.
-    thread = threading.Thread(target=ask, daemon=True, name="resolve")
+    # getaddrinfo has no timeout, so it runs in a daemon thread that can be abandoned.
+    thread = threading.Thread(target=run_lookup, daemon=True, name="resolve")
     thread.start()
-    thread.join(min(seconds, KNOWN_LOOKUP_SECONDS) if known else seconds)
-    if found:
-        return found
-    if known and all(getattr(error, "errno", None) == socket.EAI_AGAIN for error in failed):
-        return known
-    why = failed[0] if failed else f"no answer within {seconds:g} seconds"
-    raise AddressUnknown(f"The name {host} could not be resolved ({why}).")
+    thread.join(min(seconds, CACHED_DNS_TIMEOUT_SECONDS) if cached else seconds)
+    if addresses:
+        return addresses
+    if cached and all(getattr(error, "errno", None) == socket.EAI_AGAIN for error in errors):
+        return cached
+    reason = errors[0] if errors else f"no answer within {seconds:g} seconds"
+    raise UnknownHostError(f"The name {host} could not be resolved ({reason}).")
 
 
-_remembered: dict[str, tuple[list[Address], float]] = {}
+_dns_cache: dict[str, tuple[list[IPAddress], float]] = {}
 
 
-def _remember(host: str, addresses: list[Address]) -> None:
-    if len(_remembered) >= MOST_REMEMBERED:
-        _remembered.clear()
-    _remembered[host] = (list(addresses), time.monotonic())
+def _cache_addresses(host: str, addresses: list[IPAddress]) -> None:
+    if len(_dns_cache) >= MAX_DNS_CACHE_SIZE:
+        _dns_cache.clear()
+    _dns_cache[host] = (list(addresses), time.monotonic())
 
 
 @dataclass(frozen=True)
-class Policy:
-    """What the operator opened: `endpoints` as (host, port), `networks` with every port."""
+class EgressPolicy:
+    """The operator's allowlist: `endpoints` as (host, port) pairs, and `networks` on any port."""
 
     endpoints: tuple[tuple[str, int], ...] = ()
-    networks: tuple[Network, ...] = ()
-    lookup: Lookup = system_lookup
+    networks: tuple[IPNetwork, ...] = ()
+    lookup: DnsLookup = system_lookup
 
-    def opens(self, address: Address, port: int) -> bool:
-        """Say whether the operator opened this address and port on purpose."""
+    def allows(self, address: IPAddress, port: int) -> bool:
+        """Return True if the operator explicitly allowed this IP address and port."""
         if any(address in network for network in self.networks):
             return True
-        return any(opened == port and address in self._addresses(host) for host, opened in self.endpoints)
+        return any(
+            allowed_port == port and address in self._resolve_host(host) for host, allowed_port in self.endpoints
+        )
 
-    def _addresses(self, host: str) -> Sequence[Address]:
+    def _resolve_host(self, host: str) -> Sequence[IPAddress]:
         try:
-            return [_literal(host) or ipaddress.ip_address(host)]
-        except (AddressRefused, ValueError):
+            return [_parse_ip_literal(host) or ipaddress.ip_address(host)]
+        except (AddressNotAllowedError, ValueError):
             pass
         try:
-            return self.lookup(host, LOOKUP_SECONDS)
-        except AddressUnknown:
-            return []  # an entry that names nothing opens nothing
+            return self.lookup(host, DNS_TIMEOUT_SECONDS)
+        except UnknownHostError:
+            return []  # an unresolvable entry allows nothing
 
 
-def policy_from(text: str) -> Policy:
-    """Read an OUTBOUND_ALLOW text: `host:port` and CIDR entries, comma separated. Raises ValueError for
-    another.
-    """
+def parse_policy(allowlist: str) -> EgressPolicy:
+    """Parse OUTBOUND_ALLOW: comma-separated `host:port` and CIDR entries. Raises ValueError otherwise."""
     endpoints, networks = [], []
-    for entry in filter(None, (part.strip() for part in text.split(","))):
+    for entry in filter(None, (part.strip() for part in allowlist.split(","))):
         if "/" in entry:
             networks.append(ipaddress.ip_network(entry, strict=False))
             continue
@@ -129,33 +129,33 @@ def policy_from(text: str) -> Policy:
         if not colon or not host or not port.isdecimal() or not 0 < int(port) < 65536:
             raise ValueError(f"OUTBOUND_ALLOW has the entry “{entry}”; write host:port or a network like 10.0.0.0/8.")
         endpoints.append((host.strip("[]").lower(), int(port)))
-    return Policy(tuple(endpoints), tuple(networks))
+    return EgressPolicy(tuple(endpoints), tuple(networks))
 
 
-_policy_from = lru_cache(maxsize=16)(policy_from)
+_parse_policy_cached = lru_cache(maxsize=16)(parse_policy)
 
 
-def policy_from_environment() -> Policy:
-    """Return the policy that OUTBOUND_ALLOW describes now."""
-    return _policy_from(os.environ.get("OUTBOUND_ALLOW", ""))
+def get_environment_policy() -> EgressPolicy:
+    """Return the policy for the current value of OUTBOUND_ALLOW."""
+    return _parse_policy_cached(os.environ.get("OUTBOUND_ALLOW", ""))
 
 
-def check_address(
+def validate_url(
     url: str,
-    allow: Policy | None = None,
+    allow: EgressPolicy | None = None,
     *,
     public_ports: frozenset[int] | None = None,
     schemes: Sequence[str] = ("https", "http"),
 ) -> None:
-    """Refuse an address that a person typed, or return. `public_ports` limits the ports of public addresses.
+    """Raise AddressNotAllowedError if a user-supplied URL may not be used.
 
-    A name that does not resolve now is let through: it is looked at again when it is used.
-    Raises AddressRefused.
+    `public_ports` restricts the ports of public addresses. A name that does not resolve now is accepted, because it is
+    checked again on use.
     """
-    host, port = split_address(url, schemes)
+    host, port = parse_host_and_port(url, schemes)
     try:
         resolve(host, port, allow=allow, public_ports=public_ports)
-    except AddressUnknown:
+    except UnknownHostError:
         return
 
 
@@ -163,93 +163,95 @@ def resolve(
     host: str,
     port: int,
     *,
-    allow: Policy | None = None,
+    allow: EgressPolicy | None = None,
     public_ports: frozenset[int] | None = None,
-    known_elsewhere: bool = False,
-) -> list[Address]:
-    """Return the addresses of `host` that may be connected to on `port`, in the resolver's order.
+    resolved_by_proxy: bool = False,
+) -> list[IPAddress]:
+    """Return the IP addresses of `host` that may be connected to on `port`, in resolver order.
 
-    Addresses that the operator opened win; without one of them every address has to be public. With `known_elsewhere`
-    a name that does not resolve here has none: a proxy looks it up. Raises AddressRefused or AddressUnknown.
+    Allowlisted addresses take precedence; if there are none, every address must be public. With `resolved_by_proxy`, a
+    name that does not resolve locally returns an empty list. Raises AddressNotAllowedError or UnknownHostError.
     """
-    allow = allow or policy_from_environment()
-    host = checked_host(host)
-    literal = _literal(host)
+    allow = allow or get_environment_policy()
+    host = normalize_host(host)
+    ip_literal = _parse_ip_literal(host)
     try:
-        addresses = [literal] if literal else list(allow.lookup(host, LOOKUP_SECONDS))
-    except AddressUnknown:
-        if not known_elsewhere:
+        addresses = [ip_literal] if ip_literal else list(allow.lookup(host, DNS_TIMEOUT_SECONDS))
+    except UnknownHostError:
+        if not resolved_by_proxy:
             raise
         addresses = []
-    opened = [address for address in addresses if allow.opens(address, port)]
-    if opened:
-        return opened
-    if not (addresses or known_elsewhere) or not all(is_public(address) for address in addresses):
-        raise AddressRefused(
+    allowlisted = [address for address in addresses if allow.allows(address, port)]
+    if allowlisted:
+        return allowlisted
+    if not (addresses or resolved_by_proxy) or not all(is_public(address) for address in addresses):
+        raise AddressNotAllowedError(
             f"Address not allowed: {host} is not on the public internet. The operator of this installation "
             f"can open it with OUTBOUND_ALLOW={host}:{port}."
         )
     if public_ports is not None and port not in public_ports:
-        raise AddressRefused(f"Address not allowed: port {port} may not be used here.")
+        raise AddressNotAllowedError(f"Address not allowed: port {port} may not be used here.")
     return addresses
 
 
-def is_public(address: Address) -> bool:
-    """Say whether an address belongs to the public internet and cannot stand for another one."""
+def is_public(address: IPAddress) -> bool:
+    """Return True if the IP address is on the public internet and cannot embed another address."""
     if address.version == 6 and address not in PUBLIC_V6:
         return False  # also mapped, compatible, NAT64, unique local, link local, multicast
-    return not any(address in network for network in NOT_PUBLIC if network.version == address.version)
+    return not any(address in network for network in NON_PUBLIC_NETWORKS if network.version == address.version)
 
 
-def split_address(url: str, schemes: Sequence[str] = ("https", "http")) -> tuple[str, int]:
-    """Return host and port of an address with one of the `schemes`. Raises AddressRefused for anything unusual."""
+def parse_host_and_port(url: str, schemes: Sequence[str] = ("https", "http")) -> tuple[str, int]:
+    """Return the host and port of a URL. Raises AddressNotAllowedError for other schemes or unusual syntax."""
     if not url.isascii() or re.search(r"[\x00-\x20\x7f\\]", url):
-        raise AddressRefused("Address not allowed: it may hold only plain ASCII characters, no spaces and no “\\”.")
+        raise AddressNotAllowedError(
+            "Address not allowed: it may hold only plain ASCII characters, no spaces and no “\\”."
+        )
     if "#" in url:
-        raise AddressRefused("Address not allowed: leave out the part from “#” on.")
+        raise AddressNotAllowedError("Address not allowed: leave out the part from “#” on.")
     try:
         parts = urlsplit(url)
         port = parts.port
     except ValueError:
-        raise AddressRefused("Address not allowed: it is not a complete web address.") from None
+        raise AddressNotAllowedError("Address not allowed: it is not a complete web address.") from None
     if parts.scheme not in schemes or not url.lower().startswith(f"{parts.scheme}://"):
-        beginnings = " or ".join(f"{scheme}://" for scheme in schemes)
-        raise AddressRefused(f"Address not allowed: it must begin with {beginnings}.")
+        allowed_prefixes = " or ".join(f"{scheme}://" for scheme in schemes)
+        raise AddressNotAllowedError(f"Address not allowed: it must begin with {allowed_prefixes}.")
     if "@" in parts.netloc:
-        raise AddressRefused("Address not allowed: it may not carry a user name or password.")
+        raise AddressNotAllowedError("Address not allowed: it may not carry a user name or password.")
     if port == 0:
-        raise AddressRefused("Address not allowed: 0 is not a port.")
-    return checked_host(parts.hostname or ""), port or PORTS[parts.scheme]
+        raise AddressNotAllowedError("Address not allowed: 0 is not a port.")
+    return normalize_host(parts.hostname or ""), port or DEFAULT_PORTS[parts.scheme]
 
 
-def checked_host(host: str) -> str:
-    """Return `host` in lower case when it is a plain host name or IP address. Raises AddressRefused."""
+def normalize_host(host: str) -> str:
+    """Return `host` in lower case. Raises AddressNotAllowedError unless it is a plain host name or IP."""
     host = host.lower()
-    if ":" in host or _literal(host):
+    if ":" in host or _parse_ip_literal(host):
         return host
     labels = host.split(".")
-    if len(host) > 253 or not all(_LABEL.match(label) for label in labels):
-        raise AddressRefused(
+    if len(host) > 253 or not all(_HOST_LABEL_RE.match(label) for label in labels):
+        raise AddressNotAllowedError(
             "Address not allowed: the host name may hold only letters, digits and hyphens between dots "
             "(write an international name in its xn-- form)."
         )
-    if _NUMBER_LIKE.match(labels[-1]):
-        raise AddressRefused("Address not allowed: write an IP address as four plain decimal numbers.")
+    if _NUMERIC_LABEL_RE.match(labels[-1]):
+        raise AddressNotAllowedError("Address not allowed: write an IP address as four plain decimal numbers.")
     return host
 
 
-def _literal(host: str) -> Address | None:
-    """Return the address that `host` spells, or None for a name."""
+def _parse_ip_literal(host: str) -> IPAddress | None:
+    """Return `host` as an IP address, or None if it is a host name."""
     if ":" in host:
         try:
-            return ipaddress.IPv6Address(host) if "%" not in host else _no_zone()
+            return ipaddress.IPv6Address(host) if "%" not in host else _reject_zone_id()
         except ValueError:
-            raise AddressRefused("Address not allowed: it is not a valid IPv6 address.") from None
+            raise AddressNotAllowedError("Address not allowed: it is not a valid IPv6 address.") from None
     try:
         return ipaddress.IPv4Address(host)
     except ValueError:
         return None
 
 
-def _no_zone() -> Address:
-    raise AddressRefused("Address not allowed: an IPv6 address may not name a network interface.")
+def _reject_zone_id() -> IPAddress:
+    raise AddressNotAllowedError("Address not allowed: an IPv6 address may not name a network interface.")

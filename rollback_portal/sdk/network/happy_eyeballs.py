@@ -1,6 +1,6 @@
-"""Connect to whichever address of a name answers first, so that a dead one costs a moment and not the connection.
+"""Happy Eyeballs (RFC 8305): races connections to a host's IP addresses, so that a dead one only adds delay.
 
-Source: RFC 8305 (Happy Eyeballs): the next address is tried after 250 ms, and both families take turns.
+The next address is tried after 250 ms, alternating between IPv4 and IPv6.
 """
 
 from __future__ import annotations
@@ -14,76 +14,78 @@ from queue import Empty, SimpleQueue
 
 import httpcore
 
-HEAD_START_SECONDS = 0.25
+ATTEMPT_DELAY_SECONDS = 0.25
 Address = IPv4Address | IPv6Address
 Dial = Callable[[Address], httpcore.NetworkStream]
 
 
-def first(dial: Dial, addresses: Sequence[Address], seconds: float) -> httpcore.NetworkStream:
-    """Return the first connection that stands; later ones are closed. Raises what the last failed one raised."""
+def connect_first(dial: Dial, addresses: Sequence[Address], timeout_seconds: float) -> httpcore.NetworkStream:
+    """Return the first connection established and close the rest. If all fail, raise the last error."""
     if len(addresses) == 1:
         return dial(addresses[0])
-    until, waiting = time.monotonic() + seconds, by_turns(addresses)
-    runners = _Runners(dial)
+    deadline, untried_addresses = time.monotonic() + timeout_seconds, interleave_families(addresses)
+    attempts = _ConnectionAttempts(dial)
     error: Exception = httpcore.ConnectTimeout("no address answered in time")
-    while (waiting or runners.under_way) and (left := until - time.monotonic()) > 0:
-        if waiting:
-            runners.start(waiting.pop(0))
-        ended = runners.next_end(min(left, HEAD_START_SECONDS) if waiting else left)
-        if isinstance(ended, Exception):
-            error = ended
-        elif ended:
-            runners.close()
-            return ended
-    runners.close()
+    while (untried_addresses or attempts.pending_count) and (seconds_remaining := deadline - time.monotonic()) > 0:
+        if untried_addresses:
+            attempts.start(untried_addresses.pop(0))
+        stream_or_error = attempts.wait_for_result(
+            min(seconds_remaining, ATTEMPT_DELAY_SECONDS) if untried_addresses else seconds_remaining
+        )
+        if isinstance(stream_or_error, Exception):
+            error = stream_or_error
+        elif stream_or_error:
+            attempts.close()
+            return stream_or_error
+    attempts.close()
     raise error
 
 
-def by_turns(addresses: Sequence[Address]) -> list[Address]:
-    """Return the addresses with the families taking turns, beginning with that of the first."""
-    ours = [one for one in addresses if one.version == addresses[0].version]
-    others = [one for one in addresses if one.version != addresses[0].version]
-    return [one for pair in itertools.zip_longest(ours, others) for one in pair if one]
+def interleave_families(addresses: Sequence[Address]) -> list[Address]:
+    """Interleave IPv4 and IPv6 addresses, starting with the family of the first address."""
+    first_family = [address for address in addresses if address.version == addresses[0].version]
+    other_family = [address for address in addresses if address.version != addresses[0].version]
+    return [address for pair in itertools.zip_longest(first_family, other_family) for address in pair if address]
 
 
-class _Runners:
-    """The attempts that are under way, each in a thread of its own."""
+class _ConnectionAttempts:
+    """Concurrent connection attempts, one thread each."""
 
     def __init__(self, dial: Dial) -> None:
-        self.dial, self.under_way, self.over = dial, 0, False
-        self.ends: SimpleQueue[httpcore.NetworkStream | Exception] = SimpleQueue()
+        self.dial, self.pending_count, self.closed = dial, 0, False
+        self.results: SimpleQueue[httpcore.NetworkStream | Exception] = SimpleQueue()
         self.lock = threading.Lock()
 
     def start(self, address: Address) -> None:
-        """Begin to connect to one more address."""
-        self.under_way += 1
-        threading.Thread(target=self._run, args=(address,), daemon=True, name="connect").start()
+        """Start connecting to the address in a background thread."""
+        self.pending_count += 1
+        threading.Thread(target=self._connect, args=(address,), daemon=True, name="connect").start()
 
-    def next_end(self, seconds: float) -> httpcore.NetworkStream | Exception | None:
-        """Return how the next attempt ended, or None when none has ended in this time."""
+    def wait_for_result(self, timeout_seconds: float) -> httpcore.NetworkStream | Exception | None:
+        """Return the next attempt's stream or exception, or None on timeout."""
         try:
-            ended = self.ends.get(timeout=seconds)
+            stream_or_error = self.results.get(timeout=timeout_seconds)
         except Empty:
             return None
-        self.under_way -= 1
-        return ended
+        self.pending_count -= 1
+        return stream_or_error
 
     def close(self) -> None:
-        """Close what has been or will be connected by attempts that nobody waits for any more."""
+        """Close all unclaimed connections, including those that complete later."""
         with self.lock:
-            self.over = True
-        while not self.ends.empty():
-            if not isinstance(ended := self.ends.get(), Exception):
-                ended.close()
+            self.closed = True
+        while not self.results.empty():
+            if not isinstance(stream_or_error := self.results.get(), Exception):
+                stream_or_error.close()
 
-    def _run(self, address: Address) -> None:
+    def _connect(self, address: Address) -> None:
         try:
-            ended: httpcore.NetworkStream | Exception = self.dial(address)
+            stream_or_error: httpcore.NetworkStream | Exception = self.dial(address)
         except Exception as error:
-            ended = error
+            stream_or_error = error
         with self.lock:
-            if not self.over:
-                self.ends.put(ended)
+            if not self.closed:
+                self.results.put(stream_or_error)
                 return
-        if not isinstance(ended, Exception):
-            ended.close()
+        if not isinstance(stream_or_error, Exception):
+            stream_or_error.close()

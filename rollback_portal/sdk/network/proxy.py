@@ -1,7 +1,7 @@
-"""Reach the outside through a company's proxy: it is asked for a tunnel (CONNECT), in which everything else is as ever.
+"""Outbound connections through an HTTP CONNECT proxy (RFC 9110, 9.3.6).
 
-So TLS still checks the certificate of whom we want to reach, and a request that the proxy refuses was not sent.
-Source: RFC 9110, 9.3.6; the variables are those of curl.
+TLS inside the tunnel still verifies the target's certificate, and a request that the proxy rejects was never sent. The
+environment variables follow curl's conventions.
 """
 
 from __future__ import annotations
@@ -16,67 +16,67 @@ import httpcore
 
 from rollback_portal.sdk.network import certificates
 
-LONGEST_ANSWER = 16_384
-PORTS = {"http": 8080, "https": 443}
+MAX_RESPONSE_BYTES = 16_384
+DEFAULT_PORTS = {"http": 8080, "https": 443}
 
 
 @dataclass(frozen=True)
 class Proxy:
-    """Where the proxy is, whether it is spoken to in TLS, and how we sign in there."""
+    """A proxy's host and port, whether it uses TLS, and its base64 Basic credentials."""
 
     host: str
     port: int
     tls: bool = False
-    sign_in: str = ""
+    basic_auth: str = ""
 
     @property
     def name(self) -> str:
-        """What sentences call it; the password is not in it."""
+        """A label for error messages, without the credentials."""
         return f"the proxy {self.host}:{self.port}"
 
 
-def towards(host: str, port: int) -> Proxy | None:
-    """Return the proxy that HTTPS_PROXY names, or None where NO_PROXY leaves the host out.
+def get_proxy_for(host: str, port: int) -> Proxy | None:
+    """Return the proxy from HTTPS_PROXY, or None if it is unset or NO_PROXY excludes the host.
 
-    Raises httpcore.ConnectError for a text that names none.
+    Raises httpcore.ConnectError if HTTPS_PROXY is malformed.
     """
-    address = getproxies_environment().get("https", "")
-    if not address or proxy_bypass(f"{host}:{port}"):
+    proxy_url = getproxies_environment().get("https", "")
+    if not proxy_url or proxy_bypass(f"{host}:{port}"):
         return None
-    parts = urlsplit(address if "://" in address else f"http://{address}")
+    url_parts = urlsplit(proxy_url if "://" in proxy_url else f"http://{proxy_url}")
     try:
-        found, at = parts.hostname, parts.port
+        proxy_host, proxy_port = url_parts.hostname, url_parts.port
     except ValueError:
-        found, at = None, None
-    if parts.scheme not in PORTS or not found:
+        proxy_host, proxy_port = None, None
+    if url_parts.scheme not in DEFAULT_PORTS or not proxy_host:
         raise httpcore.ConnectError("HTTPS_PROXY must be an address such as http://proxy.example:3128")
-    plain = f"{unquote(parts.username or '')}:{unquote(parts.password or '')}"
-    sign_in = base64.b64encode(plain.encode()).decode() if parts.username else ""
-    return Proxy(found, at or PORTS[parts.scheme], parts.scheme == "https", sign_in)
+    credentials = f"{unquote(url_parts.username or '')}:{unquote(url_parts.password or '')}"
+    basic_auth = base64.b64encode(credentials.encode()).decode() if url_parts.username else ""
+    return Proxy(proxy_host, proxy_port or DEFAULT_PORTS[url_parts.scheme], url_parts.scheme == "https", basic_auth)
 
 
-def tunnel(
-    stream: httpcore.NetworkStream, proxy: Proxy, host: str, port: int, left: Callable[[], float]
+def open_tunnel(
+    stream: httpcore.NetworkStream, proxy: Proxy, host: str, port: int, seconds_remaining: Callable[[], float]
 ) -> httpcore.NetworkStream:
-    """Return the connection to `host` that the proxy makes. `left` tells the seconds that remain.
+    """Open a CONNECT tunnel to `host` and return its stream.
 
-    Raises httpcore.ConnectError where the proxy does not make one.
+    Raises httpcore.ConnectError if the proxy rejects the request or sends an invalid response.
     """
     if proxy.tls:
-        stream = stream.start_tls(certificates.trusting(), proxy.host, left())
+        stream = stream.start_tls(certificates.create_ssl_context(), proxy.host, seconds_remaining())
     target = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     lines = [f"CONNECT {target} HTTP/1.1", f"Host: {target}"]
-    lines += [f"Proxy-Authorization: Basic {proxy.sign_in}"] if proxy.sign_in else []
-    stream.write(("\r\n".join(lines) + "\r\n\r\n").encode(), left())
-    answer = b""
-    while not answer.endswith(b"\r\n\r\n"):
-        # Byte by byte: what follows the head belongs to whom we want to reach.
-        piece = stream.read(1, left())
-        answer += piece
-        if not piece or len(answer) > LONGEST_ANSWER:
+    lines += [f"Proxy-Authorization: Basic {proxy.basic_auth}"] if proxy.basic_auth else []
+    stream.write(("\r\n".join(lines) + "\r\n\r\n").encode(), seconds_remaining())
+    response_head = b""
+    while not response_head.endswith(b"\r\n\r\n"):
+        # Read one byte at a time: anything after the headers belongs to the tunnelled connection.
+        byte = stream.read(1, seconds_remaining())
+        response_head += byte
+        if not byte or len(response_head) > MAX_RESPONSE_BYTES:
             stream.close()
             raise httpcore.ConnectError(f"{proxy.name} did not answer as a proxy does")
-    status = answer.split(b"\r\n")[0].decode("ascii", "replace").partition(" ")[2]
+    status = response_head.split(b"\r\n")[0].decode("ascii", "replace").partition(" ")[2]
     if not status.startswith("2"):
         stream.close()
         advice = "; HTTPS_PROXY needs its user name and password" if status.startswith("407") else ""

@@ -1,4 +1,4 @@
-"""Open a connection that stays open, to addresses that the guard lets through, for the protocols that are not HTTP."""
+"""Open long-lived sockets for non-HTTP protocols, subject to the egress policy."""
 
 from __future__ import annotations
 
@@ -8,37 +8,41 @@ import time
 import httpcore
 
 from rollback_portal.sdk.contract import always_permitted
-from rollback_portal.sdk.http_client import NotSent
+from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.network import certificates, egress_policy, transport
 
-DIAL_SECONDS = 10.0
+CONNECT_TIMEOUT_SECONDS = 10.0
 
 
-def dial(address: str, name: str) -> socket.socket:
-    """Return a connection to a ws:// or wss:// address, with TLS for wss; `name` is for sentences. Raises NotSent."""
-    secure = address.startswith("wss://")
-    if not secure and not address.startswith("ws://"):
-        raise NotSent(f"{name} named an address that is no WebSocket. Nothing was sent.")
+def open_websocket_socket(url: str, provider_name: str) -> socket.socket:
+    """Open a socket to a ws:// or wss:// URL, with TLS for wss. Raises `NotSentError`."""
+    secure = url.startswith("wss://")
+    if not secure and not url.startswith("ws://"):
+        raise NotSentError(f"{provider_name} named an address that is no WebSocket. Nothing was sent.")
     try:
-        host, port = egress_policy.split_address(f"http{address.removeprefix('ws')}")
-    except egress_policy.AddressRefused as refused:
-        raise NotSent(f"{name} was not called: {refused}") from None
-    return connected(host, port, name, secure=secure)
+        host, port = egress_policy.parse_host_and_port(f"http{url.removeprefix('ws')}")
+    except egress_policy.AddressNotAllowedError as error:
+        raise NotSentError(f"{provider_name} was not called: {error}") from None
+    return open_socket(host, port, provider_name, secure=secure)
 
 
-def connected(host: str, port: int, name: str, *, secure: bool, seconds: float = DIAL_SECONDS) -> socket.socket:
-    """Return a connection to a host, with TLS from its first byte where it is `secure`. Raises NotSent."""
-    exchange = transport.Exchange(time.monotonic() + seconds, always_permitted)
-    token = transport.current.set(exchange)
+def open_socket(
+    host: str, port: int, provider_name: str, *, secure: bool, timeout: float = CONNECT_TIMEOUT_SECONDS
+) -> socket.socket:
+    """Open a socket to a host, with implicit TLS if `secure`. Raises `NotSentError`."""
+    exchange = transport.Exchange(time.monotonic() + timeout, always_permitted)
+    token = transport.current_exchange.set(exchange)
     try:
-        stream = transport.GuardedBackend().connect_tcp(host, port, seconds)
+        stream = transport.GuardedBackend().connect_tcp(host, port, timeout)
         if secure:
-            stream = stream.start_tls(certificates.trusting(), host, seconds)
-    except (egress_policy.AddressRefused, egress_policy.AddressUnknown) as refused:
-        raise NotSent(f"{name} was not called: {refused}") from None
+            stream = stream.start_tls(certificates.create_ssl_context(), host, timeout)
+    except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError) as policy_error:
+        raise NotSentError(f"{provider_name} was not called: {policy_error}") from None
     except (httpcore.NetworkError, httpcore.TimeoutException, OSError) as error:
-        raise NotSent(f"{name} could not be reached at {host}:{port} ({error or type(error).__name__}).") from None
+        raise NotSentError(
+            f"{provider_name} could not be reached at {host}:{port} ({error or type(error).__name__})."
+        ) from None
     finally:
-        transport.current.reset(token)
-    found: socket.socket = stream.get_extra_info("socket")
-    return found
+        transport.current_exchange.reset(token)
+    sock: socket.socket = stream.get_extra_info("socket")
+    return sock

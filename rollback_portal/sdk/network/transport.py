@@ -1,9 +1,8 @@
-"""Open connections to looked-at addresses only, and know for each exchange whether a byte has left and how
-long it may last.
+"""Network transport that connects only to vetted IP addresses, enforces a deadline and tracks whether data was sent.
 
-Resolving, guarding and the overall deadline live below HTTP, so that no redirect, slow drip or second lookup
-can get around them. `httpcore` asks this backend for every connection; TLS still checks the certificate for
-the name.
+DNS resolution, the SSRF guard and the overall deadline sit below HTTP, so that redirects, slow responses and DNS
+rebinding cannot bypass them. `httpcore` uses this backend for every connection; TLS still verifies the certificate
+against the hostname.
 """
 
 from __future__ import annotations
@@ -23,37 +22,35 @@ from rollback_portal.sdk.network import egress_policy, happy_eyeballs, proxy
 logger = logging.getLogger(__name__)
 
 
-class Withdrawn(Exception):
-    """Whoever started the exchange no longer permits it, and nothing has been sent."""
+class PermitWithdrawnError(Exception):
+    """The caller revoked permission for the request before anything was sent."""
 
 
 @dataclass
 class Exchange:
-    """One request and its answer: until when it may last (monotonic), what guards it, and whether it has
-    begun.
-    """
+    """The state of one request and response: its monotonic deadline, its guards, and whether sending has begun."""
 
-    until: float
+    deadline: float
     permit: Callable[[], bool]
-    policy: egress_policy.Policy | None = None
+    policy: egress_policy.EgressPolicy | None = None
     public_ports: frozenset[int] | None = None
     sent: bool = False
 
-    def remaining(self, at_most: float | None, error: type[httpcore.TimeoutException]) -> float:
-        """Return the seconds that one operation may take. Raises `error` when the exchange is over."""
-        left = self.until - time.monotonic()
-        if left <= 0:
-            raise error("the exchange took too long")
-        return left if at_most is None else min(at_most, left)
+    def get_timeout(self, max_seconds: float | None, timeout_error: type[httpcore.TimeoutException]) -> float:
+        """Return the timeout for one operation. Raises `timeout_error` if the deadline has passed."""
+        seconds_left = self.deadline - time.monotonic()
+        if seconds_left <= 0:
+            raise timeout_error("the exchange took too long")
+        return seconds_left if max_seconds is None else min(max_seconds, seconds_left)
 
-    def begin(self) -> None:
-        """Ask for permission before the first byte of the request. Raises Withdrawn."""
+    def begin_sending(self) -> None:
+        """Check `permit` before the first byte of the request. Raises `PermitWithdrawnError`."""
         if not self.sent:
-            if not self._permitted():
-                raise Withdrawn
+            if not self._is_permitted():
+                raise PermitWithdrawnError
             self.sent = True
 
-    def _permitted(self) -> bool:
+    def _is_permitted(self) -> bool:
         try:
             return self.permit()
         except Exception:
@@ -61,24 +58,24 @@ class Exchange:
             return False
 
 
-current: ContextVar[Exchange] = ContextVar("exchange")
+current_exchange: ContextVar[Exchange] = ContextVar("exchange")
 
 
 class GuardedStream(httpcore.NetworkStream):
-    """A connection that obeys the deadline of the exchange it is used for."""
+    """A network stream that enforces the current exchange's deadline."""
 
     def __init__(self, stream: httpcore.NetworkStream) -> None:
         self.stream = stream
 
     def read(self, max_bytes: int, timeout: float | None = None) -> bytes:
-        """Read what is there, at most until the exchange is over."""
-        return self.stream.read(max_bytes, current.get().remaining(timeout, httpcore.ReadTimeout))
+        """Read available bytes within the exchange's deadline."""
+        return self.stream.read(max_bytes, current_exchange.get().get_timeout(timeout, httpcore.ReadTimeout))
 
     def write(self, buffer: bytes, timeout: float | None = None) -> None:
-        """Write; the first byte needs the permission."""
-        exchange = current.get()
-        seconds = exchange.remaining(timeout, httpcore.WriteTimeout)
-        exchange.begin()
+        """Write within the deadline. The first write checks the exchange's permit."""
+        exchange = current_exchange.get()
+        seconds = exchange.get_timeout(timeout, httpcore.WriteTimeout)
+        exchange.begin_sending()
         self.stream.write(buffer, seconds)
 
     def close(self) -> None:
@@ -88,17 +85,17 @@ class GuardedStream(httpcore.NetworkStream):
     def start_tls(
         self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
     ) -> httpcore.NetworkStream:
-        """Begin TLS for the name that was asked for, not for the address that was dialled."""
-        seconds = current.get().remaining(timeout, httpcore.ConnectTimeout)
+        """Start TLS, verifying the requested hostname rather than the IP address."""
+        seconds = current_exchange.get().get_timeout(timeout, httpcore.ConnectTimeout)
         return GuardedStream(self.stream.start_tls(ssl_context, server_hostname, seconds))
 
     def get_extra_info(self, info: str) -> Any:
-        """Pass on what httpcore wants to know about the socket."""
+        """Delegate to the wrapped stream."""
         return self.stream.get_extra_info(info)
 
 
 class GuardedBackend(httpcore.NetworkBackend):
-    """Dial only addresses that the outbound guard lets through."""
+    """A network backend that connects only to IP addresses allowed by the egress policy."""
 
     def __init__(self) -> None:
         self.backend = httpcore.SyncBackend()
@@ -111,38 +108,45 @@ class GuardedBackend(httpcore.NetworkBackend):
         local_address: str | None = None,
         socket_options: Iterable[Any] | None = None,
     ) -> httpcore.NetworkStream:
-        """Resolve once, then take the address that answers first. Raises AddressRefused or AddressUnknown.
+        """Resolve the host once and connect to the first IP address that responds.
 
-        Through a proxy only names are sent that lead, as far as it can be told here, to the public internet. What the
-        operator has opened is in the own network and reached directly.
+        The proxy is used only for hosts that, as far as can be determined locally, are public. Private addresses that
+        the operator has allowed are reached directly. Raises the egress policy's error if the host is blocked or cannot
+        be resolved.
         """
-        exchange, through = current.get(), proxy.towards(host, port)
+        exchange, proxy_server = current_exchange.get(), proxy.get_proxy_for(host, port)
         addresses = egress_policy.resolve(
-            host, port, allow=exchange.policy, public_ports=exchange.public_ports, known_elsewhere=through is not None
+            host,
+            port,
+            allow=exchange.policy,
+            public_ports=exchange.public_ports,
+            resolved_by_proxy=proxy_server is not None,
         )
-        if through and all(egress_policy.is_public(address) for address in addresses):
-            near = egress_policy.system_lookup(through.host, egress_policy.LOOKUP_SECONDS)
+        if proxy_server and all(egress_policy.is_public(address) for address in addresses):
+            dial_addresses = egress_policy.system_lookup(proxy_server.host, egress_policy.DNS_TIMEOUT_SECONDS)
         else:
-            near, through = addresses, None
-        until = time.monotonic() + exchange.remaining(timeout, httpcore.ConnectTimeout)
+            dial_addresses, proxy_server = addresses, None
+        deadline = time.monotonic() + exchange.get_timeout(timeout, httpcore.ConnectTimeout)
 
-        def left() -> float:
-            return max(until - time.monotonic(), 0.01)
+        def seconds_left() -> float:
+            return max(deadline - time.monotonic(), 0.01)
 
-        def dial(address: egress_policy.Address) -> httpcore.NetworkStream:
-            at = through.port if through else port
-            return self.backend.connect_tcp(str(address), at, left(), local_address, socket_options)
+        def dial(address: egress_policy.IPAddress) -> httpcore.NetworkStream:
+            dial_port = proxy_server.port if proxy_server else port
+            return self.backend.connect_tcp(str(address), dial_port, seconds_left(), local_address, socket_options)
 
-        stream = happy_eyeballs.first(dial, near, left())
-        return GuardedStream(proxy.tunnel(stream, through, host, port, left) if through else stream)
+        stream = happy_eyeballs.connect_first(dial, dial_addresses, seconds_left())
+        return GuardedStream(
+            proxy.open_tunnel(stream, proxy_server, host, port, seconds_left) if proxy_server else stream
+        )
 
 
-def guarded_pool(context: ssl.SSLContext, *, kept_alive: int) -> httpcore.ConnectionPool:
-    """Return a pool of guarded HTTP/1.1 connections, `kept_alive` of which may wait for the next request."""
+def create_guarded_pool(ssl_context: ssl.SSLContext, *, max_keepalive: int) -> httpcore.ConnectionPool:
+    """Return a pool of guarded HTTP/1.1 connections that keeps up to `max_keepalive` idle connections."""
     return httpcore.ConnectionPool(
-        ssl_context=context,
+        ssl_context=ssl_context,
         max_connections=50,
-        max_keepalive_connections=kept_alive,
+        max_keepalive_connections=max_keepalive,
         keepalive_expiry=10.0,
         network_backend=GuardedBackend(),
     )

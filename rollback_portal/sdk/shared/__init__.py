@@ -1,1 +1,1 @@
-"""What adapters of one kind share: status pages, databases that can be restored. Each adapter may import it."""
+"""Code shared by adapters of the same category, such as status pages or databases. Any adapter may import it."""

@@ -1,4 +1,4 @@
-"""What a deed at a host of code or in a tracker is made of: a look, a change, and how reads before it may fail."""
+"""Action handlers for code hosts and issue trackers, and error handling for reads that precede a write."""
 
 from __future__ import annotations
 
@@ -6,34 +6,48 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, ProviderError, Sending, Verification
-from rollback_portal.sdk.http_client import NotSent
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    Outcome,
+    ProviderError,
+    Verification,
+)
+from rollback_portal.sdk.http_client import NotSentError
 
-Looks = Callable[[Access, Call, Sending | None], Observation]
-Changes = Callable[[Access, Call, Sending], Outcome]
-Judges = Callable[[Access, Call, Sending, Observation], Verification]
+ObserveFunction = Callable[[ConnectionConfig, ActionCall, AttemptContext | None], Observation]
+ApplyFunction = Callable[[ConnectionConfig, ActionCall, AttemptContext], Outcome]
+VerifyFunction = Callable[[ConnectionConfig, ActionCall, AttemptContext, Observation], Verification]
 T = TypeVar("T")
 
 
-class Unready(Exception):
-    """What has to be known before the change could not be read just now; nothing was sent."""
+class PrerequisiteReadError(Exception):
+    """A read that must precede the write failed temporarily. The write was not sent."""
 
 
 @dataclass(frozen=True)
-class Deed:
-    """How one action is looked at, made, and (where a look alone does not say it) proven."""
+class ActionHandler:
+    """The functions that observe, apply and optionally verify one action.
 
-    observe: Looks
-    apply: Changes
-    verify: Judges | None = None
+    `verify` is needed only if the observation alone cannot confirm the effect.
+    """
+
+    observe: ObserveFunction
+    apply: ApplyFunction
+    verify: VerifyFunction | None = None
 
 
-def prepared(read: Callable[[], T]) -> T:
-    """Return what has to be read before a change. Raises Unready for what may pass, Denied or NotSent for the rest."""
+def read_prerequisite(read: Callable[[], T]) -> T:
+    """Call `read` before a write, converting transient errors to PrerequisiteReadError.
+
+    AccessDeniedError and NotSentError propagate unchanged.
+    """
     try:
         return read()
-    except (NotSent, Denied):
+    except (NotSentError, AccessDeniedError):
         raise
     except ProviderError as error:
-        raise Unready(f"{error} Nothing was sent.") from error
+        raise PrerequisiteReadError(f"{error} Nothing was sent.") from error

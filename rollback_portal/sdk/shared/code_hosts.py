@@ -1,4 +1,4 @@
-"""What hosts of code share: the actions and checks that playbooks name, so that one works with each of them."""
+"""Actions and checks common to all code hosts, so that a playbook works with any of them."""
 
 from __future__ import annotations
 
@@ -6,42 +6,61 @@ from dataclasses import dataclass, replace
 
 from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Parameter, Reversibility, Risk
 
-CODE = "code"
-STATES = ("error", "failure", "inactive", "in_progress", "queued", "pending", "success")
-OWN_BRANCH = Parameter("branch", "Branch", required=False, help="The connection's branch when empty.")
-COMMIT = Parameter("commit", "Commit", required=False, help="Its SHA: the newest one of the branch when empty.")
+CODE_ROLE = "code"
+DEPLOYMENT_STATES = ("error", "failure", "inactive", "in_progress", "queued", "pending", "success")
+OPTIONAL_BRANCH_PARAMETER = Parameter("branch", "Branch", required=False, help="The connection's branch when empty.")
+OPTIONAL_COMMIT_PARAMETER = Parameter(
+    "commit", "Commit", required=False, help="Its SHA: the newest one of the branch when empty."
+)
 
 
 @dataclass(frozen=True)
-class Words:
-    """How one host calls itself and a proposed change, and what `workflow`, a run's inputs and a freeze are there."""
+class CodeHostTerms:
+    """A code host's name, its term for a pull request, and its help texts for the shared parameters."""
 
     name: str
-    request: str  # a proposed change: pull request
-    workflow: str
-    inputs: str
-    marker_input: str
-    longest_text: str
+    request_noun: str  # such as "pull request"
+    workflow_help: str
+    inputs_help: str
+    marker_input_help: str
+    text_limit_help: str
 
 
-def actions(words: Words) -> tuple[Action, ...]:
-    """Return what every host of code can do."""
-    return (*_of_branches(words), *_of_requests(words), *_of_runs(words), *_of_freezes())
-
-
-def checks(words: Words) -> tuple[Check, Check, Check]:
-    """Return what every host of code can be asked: about a workflow's run, a commit and a deployment."""
-    workflow = Parameter("workflow", "Workflow", help=words.workflow)
-    environment = Parameter("environment", "Environment", help=f"As {words.name} calls it, such as production.")
-    deployed = Parameter("commit", "Commit", required=False, help="Its SHA: whatever was deployed last when empty.")
+def build_code_host_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
+    """Return the actions that every code host supports."""
     return (
-        Check("workflow_run", "A workflow run ended well", (workflow, OWN_BRANCH, COMMIT), roles=(CODE,)),
-        Check("commit_status", "All checks of a commit passed", (OWN_BRANCH, COMMIT), roles=(CODE,)),
-        Check("deployment", "A deployment succeeded", (environment, deployed), roles=(CODE,)),
+        *_build_branch_actions(terms),
+        *_build_pull_request_actions(terms),
+        *_build_workflow_actions(terms),
+        *_build_freeze_actions(),
     )
 
 
-def _create_branch(words: Words) -> Action:
+def build_code_host_checks(terms: CodeHostTerms) -> tuple[Check, Check, Check]:
+    """Return the checks that every code host supports: workflow run, commit status and deployment."""
+    workflow = Parameter("workflow", "Workflow", help=terms.workflow_help)
+    environment = Parameter("environment", "Environment", help=f"As {terms.name} calls it, such as production.")
+    deployed_commit = Parameter(
+        "commit", "Commit", required=False, help="Its SHA: whatever was deployed last when empty."
+    )
+    return (
+        Check(
+            "workflow_run",
+            "A workflow run ended well",
+            (workflow, OPTIONAL_BRANCH_PARAMETER, OPTIONAL_COMMIT_PARAMETER),
+            roles=(CODE_ROLE,),
+        ),
+        Check(
+            "commit_status",
+            "All checks of a commit passed",
+            (OPTIONAL_BRANCH_PARAMETER, OPTIONAL_COMMIT_PARAMETER),
+            roles=(CODE_ROLE,),
+        ),
+        Check("deployment", "A deployment succeeded", (environment, deployed_commit), roles=(CODE_ROLE,)),
+    )
+
+
+def _build_create_branch_action(terms: CodeHostTerms) -> Action:
     return Action(
         name="create_branch",
         title="Branch from a tag",
@@ -51,28 +70,30 @@ def _create_branch(words: Words) -> Action:
         ),
         risk=Risk.SAFE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
-        undo=f"Delete the branch in {words.name} when nothing on it is needed.",
+        undo=f"Delete the branch in {terms.name} when nothing on it is needed.",
         usual_seconds=2,
         gives_up_seconds=60,
-        roles=(CODE,),
+        roles=(CODE_ROLE,),
     )
 
 
-def _of_branches(words: Words) -> tuple[Action, ...]:
-    create = _create_branch(words)
+def _build_branch_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
+    create = _build_create_branch_action(terms)
     keep = replace(
         create,
         name="keep_branch",
         title="Keep a branch as it is now",
-        parameters=(OWN_BRANCH,),
-        undo=f"Delete the kept branch in {words.name} once nobody needs it.",
+        parameters=(OPTIONAL_BRANCH_PARAMETER,),
+        undo=f"Delete the kept branch in {terms.name} once nobody needs it.",
     )
     restore = replace(
         create,
         name="restore_branch",
         title="Make a branch with the state of an earlier commit",
         parameters=(
-            Parameter("branch", "New branch", help=f"Such as rollback/to-v1.2.3; open a {words.request} for it next."),
+            Parameter(
+                "branch", "New branch", help=f"Such as rollback/to-v1.2.3; open a {terms.request_noun} for it next."
+            ),
             Parameter("commit", "Commit or tag", help="Whose files it shall have: everything after it is taken back."),
         ),
         usual_seconds=4,
@@ -80,7 +101,7 @@ def _of_branches(words: Words) -> tuple[Action, ...]:
     reset = Action(
         name="reset_branch",
         title="Set a branch back by force",
-        parameters=(Parameter("commit", "Commit or tag", help="Where the branch shall be."), OWN_BRANCH),
+        parameters=(Parameter("commit", "Commit or tag", help="Where the branch shall be."), OPTIONAL_BRANCH_PARAMETER),
         risk=Risk.DESTRUCTIVE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
         undo="Set the branch to the commit of the kept branch by force.",
@@ -89,36 +110,36 @@ def _of_branches(words: Words) -> tuple[Action, ...]:
         lost="The commits of the branch after the chosen one; only the kept branch still has them.",
         interruptible=False,
         changes_release=True,
-        roles=(CODE,),
+        roles=(CODE_ROLE,),
     )
     return create, restore, keep, reset
 
 
-def _of_requests(words: Words) -> tuple[Action, ...]:
-    one, title = words.request, words.request.capitalize()
-    opened = replace(
-        _create_branch(words),
+def _build_pull_request_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
+    noun, title = terms.request_noun, terms.request_noun.capitalize()
+    open_action = replace(
+        _build_create_branch_action(terms),
         name="open_pull_request",
-        title=f"Open a {one}",
+        title=f"Open a {noun}",
         parameters=(
             Parameter("branch", "Branch", help="Which is to be merged into the connection's branch."),
             Parameter("title", "Title"),
             Parameter("text", "Text", required=False),
         ),
         idempotency_class=IdempotencyClass.FINDABLE,
-        undo=f"Close the {one} in {words.name}.",
+        undo=f"Close the {noun} in {terms.name}.",
         settle_seconds=3,
     )
-    reverted = replace(
-        opened,
+    revert_action = replace(
+        open_action,
         name="revert_pull_request",
-        title=f"Open a {one} that reverts another",
+        title=f"Open a {noun} that reverts another",
         parameters=(Parameter("pull_request", title, kind="number", help="Number of the merged one."),),
         usual_seconds=5,
     )
-    merged = Action(
+    merge_action = Action(
         name="merge_pull_request",
-        title=f"Merge a {one}",
+        title=f"Merge a {noun}",
         parameters=(
             Parameter("pull_request", title, kind="number", required=False, help="Its number, or one of these:"),
             Parameter("branch", "Branch", required=False, help="The branch that it comes from."),
@@ -129,24 +150,24 @@ def _of_requests(words: Words) -> tuple[Action, ...]:
         ),
         risk=Risk.DISRUPTIVE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
-        undo=f"Revert the {one} by another one.",
+        undo=f"Revert the {noun} by another one.",
         usual_seconds=4,
         gives_up_seconds=3600,  # a merge queue runs its checks first
         changes_release=True,
-        roles=(CODE,),
+        roles=(CODE_ROLE,),
     )
-    return reverted, opened, merged
+    return revert_action, open_action, merge_action
 
 
-def _of_runs(words: Words) -> tuple[Action, ...]:
-    marked = Action(
+def _build_workflow_actions(terms: CodeHostTerms) -> tuple[Action, ...]:
+    dispatch = Action(
         name="dispatch_workflow",
         title="Run a workflow and follow it",
         parameters=(
-            Parameter("workflow", "Workflow", help=words.workflow),
-            Parameter("inputs", "Inputs", kind="json", required=False, help=words.inputs),
+            Parameter("workflow", "Workflow", help=terms.workflow_help),
+            Parameter("inputs", "Inputs", kind="json", required=False, help=terms.inputs_help),
             Parameter("ref", "Branch or tag", required=False, help="The connection's branch when empty."),
-            Parameter("marker_input", "Input for our marker", required=False, help=words.marker_input),
+            Parameter("marker_input", "Input for our marker", required=False, help=terms.marker_input_help),
         ),
         risk=Risk.DISRUPTIVE,
         idempotency_class=IdempotencyClass.FINDABLE,
@@ -155,36 +176,36 @@ def _of_runs(words: Words) -> tuple[Action, ...]:
         gives_up_seconds=3600,
         settle_seconds=10,
         changes_release=True,
-        roles=(CODE,),
+        roles=(CODE_ROLE,),
     )
-    unmarked = replace(
-        marked,
+    dispatch_unmarked = replace(
+        dispatch,
         name="dispatch_unmarked",
         title="Run a workflow that does not know our marker",
-        parameters=marked.parameters[:3],
+        parameters=dispatch.parameters[:3],
         idempotency_class=IdempotencyClass.UNREPEATABLE,
         max_attempts=1,
     )
-    status = replace(
-        _create_branch(words),
+    deployment_status = replace(
+        _build_create_branch_action(terms),
         name="deployment_status",
         title="Set the status of a deployment",
         parameters=(
-            Parameter("environment", "Environment", help=f"As {words.name} calls it, such as production."),
-            Parameter("state", "State", kind="choice", choices=STATES),
+            Parameter("environment", "Environment", help=f"As {terms.name} calls it, such as production."),
+            Parameter("state", "State", kind="choice", choices=DEPLOYMENT_STATES),
             Parameter("commit", "Commit", required=False, help="Its SHA: whatever was deployed last when empty."),
-            Parameter("text", "Text", required=False, help=words.longest_text),
+            Parameter("text", "Text", required=False, help=terms.text_limit_help),
         ),
         undo="Set the former state.",
     )
-    return marked, unmarked, status
+    return dispatch, dispatch_unmarked, deployment_status
 
 
-def _of_freezes() -> tuple[Action, ...]:
+def _build_freeze_actions() -> tuple[Action, ...]:
     freeze = Action(
         name="freeze",
         title="Freeze a branch",
-        parameters=(OWN_BRANCH,),
+        parameters=(OPTIONAL_BRANCH_PARAMETER,),
         risk=Risk.DISRUPTIVE,
         idempotency_class=IdempotencyClass.ABSOLUTE,
         undo="Lift the freeze.",
@@ -192,7 +213,7 @@ def _of_freezes() -> tuple[Action, ...]:
         gives_up_seconds=60,
         inverse="lift_freeze",
         reversibility=Reversibility.AUTOMATIC,
-        roles=(CODE,),
+        roles=(CODE_ROLE,),
     )
     lift = replace(
         freeze,

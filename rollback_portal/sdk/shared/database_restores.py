@@ -1,39 +1,46 @@
-"""What the adapters that restore databases share: reading before anything is sent, and lengths of time in words."""
+"""Helpers for adapters that restore databases: prerequisite reads and duration formatting."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import TypeVar
 
-from rollback_portal.sdk.api_client import Denied
+from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
-from rollback_portal.sdk.http_client import NotSent
+from rollback_portal.sdk.http_client import NotSentError
 
-Found = TypeVar("Found")
+T = TypeVar("T")
 
 
-class NotNow(Exception):
-    """What must be known before anything is sent says no, or could not be read; carries the outcome."""
+class RestoreNotReadyError(Exception):
+    """A restore's precondition is not met or could not be read. Nothing was sent; `outcome` is the result."""
 
     def __init__(self, outcome: Outcome) -> None:
         super().__init__()
         self.outcome = outcome
 
 
-def beforehand(read: Callable[[], Found]) -> Found:
-    """Return what `read` reads before anything is sent. Raises NotNow where asking again may help."""
+def read_restore_prerequisite(read: Callable[[], T]) -> T:
+    """Call `read` before a restore, converting transient errors to a retryable RestoreNotReadyError."""
     try:
         return read()
-    except (NotSent, Denied):
+    except (NotSentError, AccessDeniedError):
         raise
     except ProviderError as error:
-        raise NotNow(Outcome(OutcomeKind.RETRY_LATER, f"{error} Nothing was sent.", retryable=True)) from None
+        raise RestoreNotReadyError(
+            Outcome(OutcomeKind.RETRY_LATER, f"{error} Nothing was sent.", retryable=True)
+        ) from None
 
 
-def span(seconds: float) -> str:
-    """Return a length of time in its two largest units."""
-    left = max(int(seconds), 0)
-    parts = [(left // 86400, "d"), (left // 3600 % 24, "h"), (left // 60 % 60, "min"), (left % 60, "s")]
+def format_compact_duration(seconds: float) -> str:
+    """Format a duration in its two largest units, such as "2 h 5 min"."""
+    total_seconds = max(int(seconds), 0)
+    parts = [
+        (total_seconds // 86400, "d"),
+        (total_seconds // 3600 % 24, "h"),
+        (total_seconds // 60 % 60, "min"),
+        (total_seconds % 60, "s"),
+    ]
     while len(parts) > 1 and not parts[0][0]:
         parts.pop(0)
-    return " ".join(f"{number} {unit}" for number, unit in parts[:2] if number) or "0 s"
+    return " ".join(f"{amount} {unit}" for amount, unit in parts[:2] if amount) or "0 s"

@@ -1,4 +1,4 @@
-"""What the adapters that mail people share: what a mail is made of, and which addresses and words it may have."""
+"""Shared code for email adapters: action parameters, address validation and unsubscribe headers."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from django.core.exceptions import ValidationError
 from django.core.validators import EmailValidator
 
 from rollback_portal.sdk.contract import Parameter
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.outcomes import sanitise_text
 
-MOST_ADDRESSES = 100
-LONGEST_SUBJECT = 255  # characters; a longer one is cut by most readers
-CONTROL = re.compile(r"[\x00-\x1f\x7f\x85\u2028\u2029]")
-WEB_ADDRESS = re.compile(r"https?://[!-;=?-~]+")  # no blanks, no angle brackets: it stands in a header
-PARAMETERS = (
+MAX_EMAIL_RECIPIENTS = 100
+MAX_EMAIL_SUBJECT_LENGTH = 255  # most email clients truncate longer ones
+CONTROL_CHARACTER_RE = re.compile(r"[\x00-\x1f\x7f\x85\u2028\u2029]")
+UNSUBSCRIBE_URL_RE = re.compile(r"https?://[!-;=?-~]+")  # header-safe: no spaces or angle brackets
+EMAIL_PARAMETERS = (
     Parameter("to", "To", kind="list", help="At most 100 addresses; each gets a mail of its own."),
     Parameter("subject", "Subject"),
     Parameter("text", "Text"),
@@ -33,86 +33,92 @@ PARAMETERS = (
 )
 
 
-def problems(parameters: Mapping[str, Any]) -> Sequence[str]:
-    """Name broken addresses, and refuse what would begin another header."""
-    leaving = parameters.get("unsubscribe") or ()
-    return _misaddressed(parameters["to"]) + _unsayable(parameters["subject"]) + _inescapable(parameters["to"], leaving)
+def validate_email_parameters(parameters: Mapping[str, Any]) -> Sequence[str]:
+    """Return errors for invalid recipients, subject or unsubscribe URLs. Prevents header injection."""
+    unsubscribe_urls = parameters.get("unsubscribe") or ()
+    return (
+        _validate_recipients(parameters["to"])
+        + _validate_subject(parameters["subject"])
+        + _validate_unsubscribe_urls(parameters["to"], unsubscribe_urls)
+    )
 
 
-def unique(addresses: Sequence[str]) -> list[str]:
-    """Return the addresses in their order, each once: who is named twice gets one mail."""
-    found: dict[str, str] = {}
-    for address in addresses:
-        found.setdefault(bare_one(address) or address, address.strip())
-    return list(found.values())
+def deduplicate_recipients(recipients: Sequence[str]) -> list[str]:
+    """Return the recipients in order without duplicates, so that each gets one email."""
+    by_email: dict[str, str] = {}
+    for recipient in recipients:
+        by_email.setdefault(normalise_email(recipient) or recipient, recipient.strip())
+    return list(by_email.values())
 
 
-def bare(addresses: Any) -> list[str]:
-    """Return those of the addresses that are some, without names and in lower case."""
-    given = addresses if isinstance(addresses, list) else []
-    return [found for one in given if isinstance(one, str) and (found := bare_one(one))]
+def normalise_emails(recipients: Any) -> list[str]:
+    """Return the valid addresses in lower case, without display names."""
+    candidates = recipients if isinstance(recipients, list) else []
+    return [email for candidate in candidates if isinstance(candidate, str) and (email := normalise_email(candidate))]
 
 
-def domain_of(sender: str) -> str:
-    """Return the domain of a sender such as “Ops <ops@harbour.example>” in lower case, or an empty text."""
-    return (bare_one(sender) or "").rpartition("@")[2]
+def get_sender_domain(sender: str) -> str:
+    """Return the lower-case domain of a sender such as “Ops <ops@harbour.example>”, or "" if it is invalid."""
+    return (normalise_email(sender) or "").rpartition("@")[2]
 
 
-def bare_one(address: str) -> str | None:
-    """Return the bare address in lower case, or None for anything but exactly one address that can be mailed to."""
-    found = parsed(address)
-    return str(found.addr_spec).lower() if found else None
+def normalise_email(text: str) -> str | None:
+    """Return the address in lower case without its display name, or None unless it is exactly one valid address."""
+    mailbox = parse_email_address(text)
+    return str(mailbox.addr_spec).lower() if mailbox else None
 
 
-def parsed(address: str) -> EmailAddress | None:
-    """Return name and address, or None for anything but exactly one address that can be mailed to."""
-    if CONTROL.search(address):  # a line break would begin another header
+def parse_email_address(text: str) -> EmailAddress | None:
+    """Parse a display name and address. Return None unless `text` is exactly one valid address."""
+    if CONTROL_CHARACTER_RE.search(text):  # prevents header injection
         return None
     try:
-        (found,) = parse_address_list([address])
-        EmailValidator(allowlist=())(found.addr_spec)  # not even localhost
+        (mailbox,) = parse_address_list([text])
+        EmailValidator(allowlist=())(mailbox.addr_spec)  # rejects localhost too
     except (AnymailInvalidAddress, ValidationError, ValueError):
         return None
-    return found
+    return mailbox
 
 
-def leaving_by(addresses: Sequence[str], pages: Sequence[str] | None) -> dict[str, str]:
-    """Return address → the page at which that one leaves, as they were given."""
-    return {to.strip(): page for to, page in zip(addresses, pages or (), strict=False)}
+def map_unsubscribe_urls(recipients: Sequence[str], urls: Sequence[str] | None) -> dict[str, str]:
+    """Map each recipient to the unsubscribe URL at the same position."""
+    return {recipient.strip(): url for recipient, url in zip(recipients, urls or (), strict=False)}
 
 
-def one_click(page: str) -> dict[str, str]:
-    """Let mail programs offer a button that ends the mails, with one POST where the page has https (RFC 8058)."""
-    by_post = {"List-Unsubscribe-Post": "List-Unsubscribe=One-Click"} if page.startswith("https://") else {}
-    return {"List-Unsubscribe": f"<{page}>", **by_post}
+def build_unsubscribe_headers(url: str) -> dict[str, str]:
+    """Return the List-Unsubscribe headers, with one-click unsubscribe (RFC 8058) if the URL is HTTPS."""
+    one_click_header = {"List-Unsubscribe-Post": "List-Unsubscribe=One-Click"} if url.startswith("https://") else {}
+    return {"List-Unsubscribe": f"<{url}>", **one_click_header}
 
 
-def foot(page: str) -> str:
-    """Return what stands below a text, so that whoever has no such button can leave too."""
-    return f"\n\n-- \nChange or end these mails:\n{page}\n"
+def build_unsubscribe_footer(url: str) -> str:
+    """Return a plain-text footer with the unsubscribe URL, for clients without an unsubscribe button."""
+    return f"\n\n-- \nChange or end these mails:\n{url}\n"
 
 
-def _misaddressed(addresses: Sequence[str]) -> list[str]:
-    if not addresses:
+def _validate_recipients(recipients: Sequence[str]) -> list[str]:
+    if not recipients:
         return ["“to” names nobody."]
-    broken = [quoted(address) or "an empty one" for address in addresses if parsed(address) is None]
-    found = [f"“{address}” is not a mail address." for address in broken]
-    if len(unique(addresses)) > MOST_ADDRESSES:
-        found.append(f"“to” names more than {MOST_ADDRESSES} addresses, the most that are mailed at once.")
-    return found
+    invalid = [
+        sanitise_text(recipient) or "an empty one" for recipient in recipients if parse_email_address(recipient) is None
+    ]
+    errors = [f"“{recipient}” is not a mail address." for recipient in invalid]
+    if len(deduplicate_recipients(recipients)) > MAX_EMAIL_RECIPIENTS:
+        errors.append(f"“to” names more than {MAX_EMAIL_RECIPIENTS} addresses, the most that are mailed at once.")
+    return errors
 
 
-def _inescapable(addresses: Sequence[str], leaving: Sequence[str]) -> list[str]:
-    if leaving and len(leaving) != len(addresses):
+def _validate_unsubscribe_urls(recipients: Sequence[str], urls: Sequence[str]) -> list[str]:
+    if urls and len(urls) != len(recipients):
         return ["“unsubscribe” needs one web address for each address of “to”."]
-    if all(WEB_ADDRESS.fullmatch(one) for one in leaving):
+    if all(UNSUBSCRIBE_URL_RE.fullmatch(url) for url in urls):
         return []
     return ["“unsubscribe” holds something that is no web address."]
 
 
-def _unsayable(subject: str) -> list[str]:
-    if CONTROL.search(subject):
+def _validate_subject(subject: str) -> list[str]:
+    if CONTROL_CHARACTER_RE.search(subject):
         return ["“subject” has a line break or another control character, which a mail's header may not have."]
-    if len(subject) > LONGEST_SUBJECT:
-        return [f"“subject” is longer than {LONGEST_SUBJECT} characters."]
+    if len(subject) > MAX_EMAIL_SUBJECT_LENGTH:
+        return [f"“subject” is longer than {MAX_EMAIL_SUBJECT_LENGTH} characters."]
     return []

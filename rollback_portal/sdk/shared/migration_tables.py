@@ -1,4 +1,4 @@
-"""Whether a database holds a migration, by the tables in which the usual tools keep what they have run."""
+"""Check whether a migration is applied, by reading the history tables of common migration tools."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ from typing import Any
 
 from psycopg import sql
 
-from rollback_portal.sdk.check_support import unreadable
+from rollback_portal.sdk.check_support import unknown_result
 from rollback_portal.sdk.declarations import Check, Parameter
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.results import CheckResult
 
-Row = Mapping[str, Any]
-Ask = Callable[[str], Sequence[Row]]  # runs one reading query and returns its rows
+QueryRow = Mapping[str, Any]
+QueryFunction = Callable[[str], Sequence[QueryRow]]  # runs a read-only query
 
-NAMES = {  # under which names a row of each table is known
+MIGRATION_NAME_FORMATS = {  # by history table
     "schema_migrations": ("{version}", "{name}", "{version}_{name}"),  # Rails, Supabase, golang-migrate and others
     "_prisma_migrations": ("{migration_name}",),
     "django_migrations": ("{name}", "{app}.{name}"),
@@ -25,75 +25,94 @@ NAMES = {  # under which names a row of each table is known
     "knex_migrations": ("{name}",),
     "__drizzle_migrations": ("{created_at}", "{hash}"),
 }
-OF_SUPABASE = ("auth", "realtime", "_realtime", "_analytics", "storage")  # its own services keep theirs there
-TABLES = sql.SQL(
+SUPABASE_INTERNAL_SCHEMAS = ("auth", "realtime", "_realtime", "_analytics", "storage")  # have their own migrations
+MIGRATION_TABLES_QUERY = sql.SQL(
     "SELECT table_schema, table_name FROM information_schema.tables"
     " WHERE table_name IN ({}) AND table_schema NOT IN ({}) ORDER BY 1, 2"
-).format(*(sql.SQL(", ").join(map(sql.Literal, names)) for names in (NAMES, OF_SUPABASE)))
-ROWS = sql.SQL(  # without the columns that hold whole scripts
+).format(
+    *(sql.SQL(", ").join(map(sql.Literal, names)) for names in (MIGRATION_NAME_FORMATS, SUPABASE_INTERNAL_SCHEMAS))
+)
+MIGRATION_ROWS_QUERY = sql.SQL(  # omits columns that hold whole scripts
     "SELECT {} AS found_in, to_jsonb(kept) - ARRAY['statements', 'rollback', 'logs'] AS held FROM {} kept"
 )
 
-MIGRATION = Parameter("migration", "Migration", help="As the database names it: 20250118_split_view, shop.0003_carts.")
-APPLIED = Check("migration_applied", "The database holds a migration", (MIGRATION,))
-TAKEN_BACK = Check(
+MIGRATION_PARAMETER = Parameter(
+    "migration", "Migration", help="As the database names it: 20250118_split_view, shop.0003_carts."
+)
+MIGRATION_APPLIED_CHECK = Check("migration_applied", "The database holds a migration", (MIGRATION_PARAMETER,))
+MIGRATION_REVERTED_CHECK = Check(
     "migration_taken_back",
     "The database no longer holds a migration",
     (
-        MIGRATION,
+        MIGRATION_PARAMETER,
         Parameter(
-            "newest", "Newest revision afterwards", required=False,
+            "newest",
+            "Newest revision afterwards",
+            required=False,
             help="Only for Alembic, whose table names no other one.",
         ),
     ),
-)  # fmt: skip
-CHECKS = (APPLIED, TAKEN_BACK)
+)
+MIGRATION_CHECKS = (MIGRATION_APPLIED_CHECK, MIGRATION_REVERTED_CHECK)
 
 
-def examine(ask: Ask, name: str, given: Mapping[str, Any]) -> CheckResult:
-    """Answer one of `CHECKS`. Raises whatever `ask` raises."""
-    tables = [(str(row["table_schema"]), str(row["table_name"])) for row in ask(TABLES.as_string(None))]
+def run_migration_check(run_query: QueryFunction, check_name: str, params: Mapping[str, Any]) -> CheckResult:
+    """Run one of `MIGRATION_CHECKS`. Exceptions from `run_query` propagate."""
+    tables = [
+        (str(row["table_schema"]), str(row["table_name"])) for row in run_query(MIGRATION_TABLES_QUERY.as_string(None))
+    ]
     if not tables:
-        return unreadable(f"The database has none of these tables, or its role may not read them: {', '.join(NAMES)}.")
-    held = is_held(ask(_rows_of(tables)), str(given["migration"]).strip(), str(given.get("newest") or "").strip())
-    where = ", ".join(f"{schema}.{table}" for schema, table in tables)
-    migration = quoted(str(given["migration"]))
-    if held is None:
-        return unreadable(
-            f"{where} names only the newest revision, so whether {migration} was taken back is not known. Name in "
+        return unknown_result(
+            "The database has none of these tables, or its role may not read them: "
+            f"{', '.join(MIGRATION_NAME_FORMATS)}."
+        )
+    applied = is_migration_applied(
+        run_query(_build_rows_query(tables)), str(params["migration"]).strip(), str(params.get("newest") or "").strip()
+    )
+    table_names = ", ".join(f"{schema}.{table}" for schema, table in tables)
+    migration = sanitise_text(str(params["migration"]))
+    if applied is None:
+        return unknown_result(
+            f"{table_names} names only the newest revision, so whether {migration} was taken back is not known. "
+            "Name in "
             "“newest” the revision that is the newest afterwards."
         )
-    text = f"{where} {'holds' if held else 'does not hold'} {migration}."
-    holds = held is (name == APPLIED.name)
-    return CheckResult(holds, text, (("done" if holds else "failed", text),), as_of=datetime.now(UTC))
+    message = f"{table_names} {'holds' if applied else 'does not hold'} {migration}."
+    passed = applied is (check_name == MIGRATION_APPLIED_CHECK.name)
+    return CheckResult(passed, message, (("done" if passed else "failed", message),), as_of=datetime.now(UTC))
 
 
-def is_held(rows: Sequence[Row], migration: str, newest: str = "") -> bool | None:
-    """Say whether a migration is in the rows of such tables; None where they cannot tell. Pure."""
-    told = [(str(row["found_in"]), row["held"]) for row in rows]
-    if any(_is_it(table, held, migration) for table, held in told):
+def is_migration_applied(rows: Sequence[QueryRow], migration: str, head_revision: str = "") -> bool | None:
+    """Return whether the history rows contain the migration, or None if they are inconclusive.
+
+    Alembic stores only its head, so absence is conclusive only if that equals `head_revision`.
+    """
+    records = [(str(row["found_in"]), row["held"]) for row in rows]
+    if any(_row_matches(table, record, migration) for table, record in records):
         return True
-    revisions = {str(held.get("version_num")) for table, held in told if table == "alembic_version"}
-    return None if revisions and newest not in revisions else False
+    revisions = {str(record.get("version_num")) for table, record in records if table == "alembic_version"}
+    return None if revisions and head_revision not in revisions else False
 
 
-def _is_it(table: str, held: Row, migration: str) -> bool:
-    if held.get("rolled_back_at"):  # Prisma keeps the row
+def _row_matches(table: str, record: QueryRow, migration: str) -> bool:
+    if record.get("rolled_back_at"):  # Prisma keeps rolled-back rows
         return False
-    version = str(held.get("version"))
-    if "dirty" in held and version.isdigit() and (asked := migration.partition("_")[0]).isdigit():
-        return int(version) >= int(asked)  # golang-migrate keeps one row, the newest
-    names = {form.format_map(defaultdict(str, held)) for form in NAMES[table]}
-    return any(_same(name.removesuffix(".js").removesuffix(".ts"), migration) for name in names if name)
+    version = str(record.get("version"))
+    if "dirty" in record and version.isdigit() and (migration_number := migration.partition("_")[0]).isdigit():
+        return int(version) >= int(migration_number)  # golang-migrate stores only the latest
+    names = {name_format.format_map(defaultdict(str, record)) for name_format in MIGRATION_NAME_FORMATS[table]}
+    return any(_is_same_migration(name.removesuffix(".js").removesuffix(".ts"), migration) for name in names if name)
 
 
-def _same(name: str, asked: str) -> bool:
-    """Say whether both are one migration; either may be written with its number alone."""
-    if name.isdigit() or asked.isdigit():
-        return name.partition("_")[0] == asked.partition("_")[0]
-    return name == asked
+def _is_same_migration(name: str, requested: str) -> bool:
+    """Compare two migration names. Either may be just the numeric prefix."""
+    if name.isdigit() or requested.isdigit():
+        return name.partition("_")[0] == requested.partition("_")[0]
+    return name == requested
 
 
-def _rows_of(tables: Sequence[tuple[str, str]]) -> str:
-    each = [ROWS.format(sql.Literal(table), sql.Identifier(schema, table)) for schema, table in tables]
-    return sql.SQL(" UNION ALL ").join(each).as_string(None)
+def _build_rows_query(tables: Sequence[tuple[str, str]]) -> str:
+    selects = [
+        MIGRATION_ROWS_QUERY.format(sql.Literal(table), sql.Identifier(schema, table)) for schema, table in tables
+    ]
+    return sql.SQL(" UNION ALL ").join(selects).as_string(None)

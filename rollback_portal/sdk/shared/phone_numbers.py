@@ -1,17 +1,17 @@
-"""Read telephone numbers as people write them, and write them as networks take them (E.164)."""
+"""Normalise phone numbers to E.164."""
 
 from __future__ import annotations
 
 import re
 
-LOOKS = "Write it with its country, such as +49 170 1234567."
-_TRUNK = re.compile(r"\(0\)")  # +49 (0)170: the zero is dialled only inside the country
-_BETWEEN = re.compile(r"[\s().\-/\u00a0\u2010-\u2015]+")
-_NUMBER = re.compile(r"\+[1-9][0-9]{6,14}")
+PHONE_NUMBER_FORMAT_HINT = "Write it with its country, such as +49 170 1234567."
+_TRUNK_PREFIX_RE = re.compile(r"\(0\)")  # as in +49 (0)170; domestic calls only
+_SEPARATOR_RE = re.compile(r"[\s().\-/\u00a0\u2010-\u2015]+")
+_E164_RE = re.compile(r"\+[1-9][0-9]{6,14}")
 
 
-def dialled(text: str) -> str:
-    """Return a number as +491701234567, or an empty text where its country is missing or it is no number."""
-    plain = _BETWEEN.sub("", _TRUNK.sub("", text.strip()))
-    plain = f"+{plain[2:]}" if plain.startswith("00") else plain
-    return plain if _NUMBER.fullmatch(plain) else ""
+def normalise_phone_number(text: str) -> str:
+    """Return the number in E.164 form (+491701234567), or "" if it is invalid or has no country code."""
+    number = _SEPARATOR_RE.sub("", _TRUNK_PREFIX_RE.sub("", text.strip()))
+    number = f"+{number[2:]}" if number.startswith("00") else number
+    return number if _E164_RE.fullmatch(number) else ""

@@ -1,17 +1,17 @@
-"""What the adapters of status pages share: what a call may not say, what undoes it, and reading before a change."""
+"""Shared code for status page adapters: parameter validation, inverse calls and prerequisite reads."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, TypeVar
 
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Call, Observation, Provider, ProviderError
-from rollback_portal.sdk.http_client import NotSent
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ActionCall, Observation, Provider, ProviderError
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.outcomes import sanitise_text
 
-LONGEST = {"name": 255, "body": 25_000}  # characters
-Found = TypeVar("Found")
+MAX_STATUS_PAGE_TEXT_LENGTHS = {"name": 255, "body": 25_000}  # characters
+T = TypeVar("T")
 
 
 class StatusPageProvider(Provider):
@@ -19,46 +19,48 @@ class StatusPageProvider(Provider):
 
     component_states: Collection[str] = ()
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what a status page would not take, besides what every provider checks."""
-        return super().problems(call) or _misworded(call.parameters, self.component_states)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of text lengths and component states."""
+        return super().problems(call) or _validate_parameters(call.parameters, self.component_states)
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that gives the component its former status again."""
-        before = baseline.identity.get("status")
-        known = before in self.component_states
-        if call.action != "component_status" or not known or before == call.parameters["status"]:
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the component's previous status, or None."""
+        previous_status = baseline.identity.get("status")
+        is_known = previous_status in self.component_states
+        if call.action != "component_status" or not is_known or previous_status == call.parameters["status"]:
             return None
-        return Call("component_status", {**call.parameters, "status": before})
+        return ActionCall("component_status", {**call.parameters, "status": previous_status})
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Warn that notifications already sent to subscribers cannot be recalled."""
         return ("What the status page told its subscribers has been told.",)
 
 
-def beforehand(read: Callable[[], Found]) -> Found:
-    """Return what a change has to know before it is made. Raises NotSent where that cannot be read just now.
+def read_status_page_prerequisite(read: Callable[[], T]) -> T:
+    """Call `read` before a write, converting transient errors to NotSentError.
 
-    What the page definitively denies stays Denied: the change is then refused and not tried again.
+    AccessDeniedError propagates, so the write is rejected and not retried.
     """
     try:
         return read()
-    except (Denied, NotSent):
+    except (AccessDeniedError, NotSentError):
         raise
     except ProviderError as error:
-        raise NotSent(f"{error} Nothing was changed.") from None
+        raise NotSentError(f"{error} Nothing was changed.") from None
 
 
-def _misworded(parameters: Mapping[str, Any], states: Collection[str]) -> Sequence[str]:
-    """Return which texts are too long, and which components are no map of states."""
-    found = []
-    for name, longest in LONGEST.items():
-        if len(parameters.get(name) or "") > longest:
-            found.append(f"“{name}” is longer than {longest} characters.")
+def _validate_parameters(parameters: Mapping[str, Any], states: Collection[str]) -> Sequence[str]:
+    """Return errors for texts that are too long and for an invalid `components` mapping."""
+    errors = []
+    for name, max_length in MAX_STATUS_PAGE_TEXT_LENGTHS.items():
+        if len(parameters.get(name) or "") > max_length:
+            errors.append(f"“{name}” is longer than {max_length} characters.")
     components = parameters.get("components")
     if components is not None and not isinstance(components, dict):
-        return [*found, "“components” must map names to states."]
+        return [*errors, "“components” must map names to states."]
     for name, state in (components or {}).items():
         if state not in states:
-            found.append(f"“{quoted(name)}” cannot be “{quoted(state)}”, only one of: {', '.join(states)}.")
-    return found
+            errors.append(
+                f"“{sanitise_text(name)}” cannot be “{sanitise_text(state)}”, only one of: {', '.join(states)}."
+            )
+    return errors

@@ -1,4 +1,4 @@
-"""What trackers share: the actions and the check that playbooks name, and how an issue stands that is a task here."""
+"""Actions, checks and status tracking common to all issue trackers."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Protocol, runtime_checkable
 
-from rollback_portal.sdk.contract import Access, Call, Observation, Seen
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Observation, ObservedState
 from rollback_portal.sdk.declarations import Action, Check, IdempotencyClass, Parameter, Reversibility, Risk
 
-TRACKER = "tracker"
-SET_STATUS = "set_status"
-PRIORITIES = ("none", "urgent", "high", "medium", "low")
+TRACKER_ROLE = "tracker"
+SET_ISSUE_STATUS_ACTION = "set_status"
+ISSUE_PRIORITIES = ("none", "urgent", "high", "medium", "low")
 
 
 @dataclass(frozen=True)
-class Words:
-    """How one tracker calls things: itself, its issues, the people in them, their statuses and how text is written."""
+class TrackerHelpTexts:
+    """A tracker's name and its help texts for the shared action parameters."""
 
     name: str
     issue: str
@@ -28,28 +28,32 @@ class Words:
     text: str = "In Markdown."
 
 
-def actions(
-    words: Words, repeats: IdempotencyClass, roles: tuple[str, ...] = (), settle_seconds: float = 2.0
+def build_tracker_actions(
+    help_texts: TrackerHelpTexts,
+    idempotency_class: IdempotencyClass,
+    roles: tuple[str, ...] = (),
+    settle_seconds: float = 2.0,
 ) -> tuple[Action, ...]:
-    """Return what every tracker can do, so that a playbook works with each. `repeats` is the class of what is made.
+    """Return the actions that every tracker supports, so that a playbook works with any of them.
 
-    `settle_seconds` is how long something that was made may take until it is found.
+    `idempotency_class` applies to the actions that create something. `settle_seconds` is how long a new object may take
+    to become searchable.
     """
-    issue = Parameter("issue", "Issue", help=words.issue)
+    issue = Parameter("issue", "Issue", help=help_texts.issue)
     create = Action(
         name="create_issue",
         title="Make an issue",
         parameters=(
             Parameter("title", "Title"),
-            Parameter("description", "Description", required=False, help=words.text),
-            Parameter("priority", "Priority", kind="choice", required=False, choices=PRIORITIES),
-            Parameter("status", "Status", required=False, help=words.first_status),
-            Parameter("labels", "Labels", kind="list", required=False, help=words.labels),
-            Parameter("assignee", "Assignee", required=False, help=words.assignee),
+            Parameter("description", "Description", required=False, help=help_texts.text),
+            Parameter("priority", "Priority", kind="choice", required=False, choices=ISSUE_PRIORITIES),
+            Parameter("status", "Status", required=False, help=help_texts.first_status),
+            Parameter("labels", "Labels", kind="list", required=False, help=help_texts.labels),
+            Parameter("assignee", "Assignee", required=False, help=help_texts.assignee),
         ),
         risk=Risk.SAFE,
-        idempotency_class=repeats,
-        undo=f"Cancel the issue in {words.name}.",
+        idempotency_class=idempotency_class,
+        undo=f"Cancel the issue in {help_texts.name}.",
         usual_seconds=1,
         gives_up_seconds=60,
         settle_seconds=settle_seconds,
@@ -59,60 +63,62 @@ def actions(
         create,
         name="comment",
         title="Comment on an issue",
-        parameters=(issue, Parameter("body", "Text", help=words.text)),
-        undo=f"Delete the comment in {words.name}; people may have been notified.",
+        parameters=(issue, Parameter("body", "Text", help=help_texts.text)),
+        undo=f"Delete the comment in {help_texts.name}; people may have been notified.",
     )
     link = replace(
         create,
         name="link",
         title="Link an issue to an address",
         parameters=(issue, Parameter("url", "Address"), Parameter("title", "Title")),
-        undo=f"Delete the link in {words.name}.",
+        undo=f"Delete the link in {help_texts.name}.",
     )
-    status = replace(
+    set_status = replace(
         create,
-        name=SET_STATUS,
+        name=SET_ISSUE_STATUS_ACTION,
         title="Change the status of an issue",
-        parameters=(issue, Parameter("status", "Status", help=words.status)),
+        parameters=(issue, Parameter("status", "Status", help=help_texts.status)),
         idempotency_class=IdempotencyClass.ABSOLUTE,
         undo="Set the former status.",
-        inverse=SET_STATUS,
+        inverse=SET_ISSUE_STATUS_ACTION,
         reversibility=Reversibility.AUTOMATIC,
     )
-    return create, comment, link, status
+    return create, comment, link, set_status
 
 
-def issue_status(words: Words, roles: tuple[str, ...] = ()) -> Check:
-    """Return the check that proves that work which has to come first is done."""
-    parameters = (Parameter("issue", "Issue", help=words.issue), Parameter("status", "Status", help=words.status))
+def build_issue_status_check(help_texts: TrackerHelpTexts, roles: tuple[str, ...] = ()) -> Check:
+    """Return the check that an issue has a given status, used to confirm that prerequisite work is done."""
+    parameters = (
+        Parameter("issue", "Issue", help=help_texts.issue),
+        Parameter("status", "Status", help=help_texts.status),
+    )
     return Check("issue_status", "An issue has a status", parameters, roles=roles)
 
 
-def former_status(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that puts the status back that an issue had, or None for what leaves no status."""
-    before = baseline.identity.get("status")
-    if call.action != SET_STATUS or baseline.seen is not Seen.OTHER or not before:
+def build_issue_status_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that restores an issue's previous status, or None if the call did not change it."""
+    previous_status = baseline.identity.get("status")
+    if call.action != SET_ISSUE_STATUS_ACTION or baseline.seen is not ObservedState.OTHER or not previous_status:
         return None
-    return Call(SET_STATUS, {**call.parameters, "status": before})
+    return ActionCall(SET_ISSUE_STATUS_ACTION, {**call.parameters, "status": previous_status})
 
 
-def what_stays(call: Call, name: str) -> Sequence[str]:
-    """Say what undoing a rollback does not take back in the tracker called `name`."""
-    if call.action == SET_STATUS:
+def describe_lasting_tracker_effects(call: ActionCall, tracker_name: str) -> Sequence[str]:
+    """Return warnings about effects that remain in the tracker after a rollback is undone."""
+    if call.action == SET_ISSUE_STATUS_ACTION:
         return ("The history of the issue shows both changes.",)
-    return (f"What was written in {name} stays there; people may have been notified.",)
+    return (f"What was written in {tracker_name} stays there; people may have been notified.",)
 
 
-def is_web_address(url: Any) -> bool:
-    """Say whether an issue can lead to it."""
+def is_http_url(url: Any) -> bool:
     return str(url).startswith(("https://", "http://"))
 
 
 @dataclass(frozen=True)
-class Standing:
-    """How an issue stands. `name` is its own in the whole tracker, `status` what people read there.
+class IssueStatus:
+    """The status of an issue. `name` is its unique key in the tracker and `status` the display name.
 
-    `done` is whether it was closed because the work is done, and not dropped. `closed_at` may be unknown.
+    `done` is True if the issue was closed as completed, not cancelled. `closed_at` is None if unknown.
     """
 
     name: str
@@ -123,14 +129,14 @@ class Standing:
 
 
 @runtime_checkable
-class Tracking(Protocol):
-    """Optional ability, as `isinstance(provider, Tracking)` tells: to say when the issue of a task was closed."""
+class SupportsIssueTracking(Protocol):
+    """Optional capability: report when the issue linked to a task was closed. Test for it with `isinstance`."""
 
-    def issue_at(self, access: Access, page: str) -> str:
-        """Return the name of the issue whose page this is, or an empty text for any other address."""
+    def issue_at(self, access: ConnectionConfig, url: str) -> str:
+        """Return the issue key for an issue URL, or "" for any other URL."""
 
-    def standing(self, access: Access, name: str) -> Standing:
-        """Return how an issue stands now. Raises ProviderError."""
+    def standing(self, access: ConnectionConfig, name: str) -> IssueStatus:
+        """Fetch an issue's current status. Raises ProviderError."""
 
-    def standings_told(self, access: Access, told: Mapping[str, Any]) -> Sequence[Standing]:
-        """Return what a signed delivery says of issues; most say nothing of the kind. Asks nobody."""
+    def standings_told(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+        """Return the issue statuses in a verified webhook payload, usually none. Sends no request."""

@@ -1,16 +1,27 @@
-"""Provider endpoints that are not ours: small HTTP servers that speak only what the providers' own pages document.
+"""Independent fake providers: small HTTP servers that implement only the providers' documented behaviour.
 
-They know nothing of the product and share no code with it or with its simulators. Each keeps a journal of every
-request, and can be told to misbehave once or for ever.
+They share no code with the product or its simulators. Each keeps a journal of all requests and supports injected
+faults, once or repeatedly.
 """
 
-from tests.acceptance.foreign.hook import Hook
-from tests.acceptance.foreign.launchdarkly import LaunchDarkly
-from tests.acceptance.foreign.pagerduty import PagerDuty
-from tests.acceptance.foreign.serving import Entry, Fault, Foreign
-from tests.acceptance.foreign.site import Site
-from tests.acceptance.foreign.slack import Slack
-from tests.acceptance.foreign.upstash import Upstash
-from tests.acceptance.foreign.vercel import Vercel
+from tests.acceptance.foreign.hook import FakeHook
+from tests.acceptance.foreign.launchdarkly import FakeLaunchDarkly
+from tests.acceptance.foreign.pagerduty import FakePagerDuty
+from tests.acceptance.foreign.server import FakeProvider, Fault, JournalEntry
+from tests.acceptance.foreign.site import FakeSite
+from tests.acceptance.foreign.slack import FakeSlack
+from tests.acceptance.foreign.upstash import FakeUpstash
+from tests.acceptance.foreign.vercel import FakeVercel
 
-__all__ = ["Entry", "Fault", "Foreign", "Hook", "LaunchDarkly", "PagerDuty", "Site", "Slack", "Upstash", "Vercel"]
+__all__ = [
+    "FakeHook",
+    "FakeLaunchDarkly",
+    "FakePagerDuty",
+    "FakeProvider",
+    "FakeSite",
+    "FakeSlack",
+    "FakeUpstash",
+    "FakeVercel",
+    "Fault",
+    "JournalEntry",
+]

@@ -1,22 +1,22 @@
-"""Somebody's own HTTP endpoint, of which nothing can be observed: it does what it is told, each time it is told."""
+"""A customer's HTTP endpoint with no observable state and no idempotency: every request takes effect."""
 
 from __future__ import annotations
 
 import socket
 
-from tests.acceptance.foreign.serving import Answer, Entry, Foreign
+from tests.acceptance.foreign.server import FakeProvider, FakeResponse, JournalEntry
 
 
-class Hook(Foreign):
-    """Takes any write with the right header."""
+class FakeHook(FakeProvider):
+    """Accepts any write that has the right token header."""
 
-    def __init__(self, line: socket.socket, *, token: str, prefix: str = "") -> None:
+    def __init__(self, bound_socket: socket.socket, *, token: str, prefix: str = "") -> None:
         self.token = token
-        super().__init__(line, prefix)
+        super().__init__(bound_socket, prefix)
 
-    def answer(self, entry: Entry) -> Answer:
+    def respond(self, entry: JournalEntry) -> FakeResponse:
         if entry.headers.get("x-hook-token") != self.token:
-            return Answer(401, {"error": "who are you"})
+            return FakeResponse(401, {"error": "who are you"})
         if entry.method != "GET":
             entry.effect = f"{entry.method} {entry.path} {entry.body}"
-        return Answer(200, {"ok": True})
+        return FakeResponse(200, {"ok": True})

@@ -1,4 +1,4 @@
-"""LaunchDarkly as its OpenAPI tells: read a flag, change it by a semantic patch. Strict about both headers."""
+"""Fake LaunchDarkly, following its OpenAPI document: flag reads and semantic patches, with strict headers."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ import re
 import socket
 from typing import Any
 
-from tests.acceptance.foreign.serving import Answer, Entry, Foreign
+from tests.acceptance.foreign.server import FakeProvider, FakeResponse, JournalEntry
 
-FLAG = re.compile(r"^/api/v2/flags/([^/]+)/([^/]+)$")
+FLAG_PATH_RE = re.compile(r"^/api/v2/flags/([^/]+)/([^/]+)$")
 
 
-class LaunchDarkly(Foreign):
-    """One project with one environment. `variant`: full, or minimal (flags alone, nothing to list)."""
+class FakeLaunchDarkly(FakeProvider):
+    """One project with one environment. `variant` is full, or minimal (single flags only, no list endpoints)."""
 
     def __init__(
         self,
-        line: socket.socket,
+        bound_socket: socket.socket,
         flags: dict[str, bool],
         *,
         token: str,
@@ -29,57 +29,57 @@ class LaunchDarkly(Foreign):
         self.project, self.environment, self.variant = project, environment, variant
         self.versions = dict.fromkeys(flags, 1)
         self.needs_approval = False
-        super().__init__(line, prefix)
+        super().__init__(bound_socket, prefix)
 
-    def answer(self, entry: Entry) -> Answer:
+    def respond(self, entry: JournalEntry) -> FakeResponse:
         if entry.headers.get("authorization") != self.token:
-            return _error(401, "unauthorized", "Invalid access token")
-        if (found := FLAG.match(entry.path)) and found[1] == self.project:
-            if found[2] not in self.flags:
-                return _error(404, "not_found", f"Unknown feature flag key {found[2]}")
+            return _error_response(401, "unauthorized", "Invalid access token")
+        if (match := FLAG_PATH_RE.match(entry.path)) and match[1] == self.project:
+            if match[2] not in self.flags:
+                return _error_response(404, "not_found", f"Unknown feature flag key {match[2]}")
             if entry.method == "GET":
-                return Answer(200, self._flag(found[2]))
+                return FakeResponse(200, self._serialize_flag(match[2]))
             if entry.method == "PATCH":
-                return self._patch(entry, found[2])
+                return self._patch_flag(entry, match[2])
         if entry.method == "GET" and self.variant == "full":
-            return self._more(entry.path)
-        return _error(404, "not_found", "Unknown resource")
+            return self._handle_optional_endpoint(entry.path)
+        return _error_response(404, "not_found", "Unknown resource")
 
-    def _more(self, path: str) -> Answer:
+    def _handle_optional_endpoint(self, path: str) -> FakeResponse:
         if path == "/api/v2/caller-identity":
-            return Answer(200, {"tokenName": "rollbacks", "tokenKind": "service", "accountId": "a1"})
+            return FakeResponse(200, {"tokenName": "rollbacks", "tokenKind": "service", "accountId": "a1"})
         if path == f"/api/v2/projects/{self.project}":
-            return Answer(200, {"key": self.project, "name": "Portal"})
+            return FakeResponse(200, {"key": self.project, "name": "Portal"})
         if path == f"/api/v2/projects/{self.project}/environments/{self.environment}":
             approval = {"required": self.needs_approval}
-            return Answer(200, {"key": self.environment, "name": "Production", "approvalSettings": approval})
+            return FakeResponse(200, {"key": self.environment, "name": "Production", "approvalSettings": approval})
         if path == f"/api/v2/flags/{self.project}":
-            rows = [self._flag(key) for key in self.flags]
-            return Answer(200, {"items": rows, "totalCount": len(rows), "_links": {"self": {"href": path}}})
-        return _error(404, "not_found", "Unknown resource")
+            flags = [self._serialize_flag(key) for key in self.flags]
+            return FakeResponse(200, {"items": flags, "totalCount": len(flags), "_links": {"self": {"href": path}}})
+        return _error_response(404, "not_found", "Unknown resource")
 
-    def _patch(self, entry: Entry, key: str) -> Answer:
+    def _patch_flag(self, entry: JournalEntry, key: str) -> FakeResponse:
         if "domain-model=launchdarkly.semanticpatch" not in entry.headers.get("content-type", "").replace(" ", ""):
-            return _error(400, "invalid_request", "json patch must be an array")
+            return _error_response(400, "invalid_request", "json patch must be an array")
         body = entry.body if isinstance(entry.body, dict) else {}
         if body.get("environmentKey") != self.environment:
-            return _error(400, "invalid_request", "environmentKey is required")
+            return _error_response(400, "invalid_request", "environmentKey is required")
         if self.needs_approval:
-            return _error(405, "method_not_allowed", "Flag updates require approval: updateOn")
-        wanted = {"turnFlagOff": False, "turnFlagOn": True}
+            return _error_response(405, "method_not_allowed", "Flag updates require approval: updateOn")
+        state_by_instruction = {"turnFlagOff": False, "turnFlagOn": True}
         for instruction in body.get("instructions") or [{}]:
-            if instruction.get("kind") not in wanted:
-                return _error(400, "invalid_request", "unknown instruction kind")
-            self._turn(entry, key, wanted[instruction["kind"]])
-        return Answer(200, self._flag(key))
+            if instruction.get("kind") not in state_by_instruction:
+                return _error_response(400, "invalid_request", "unknown instruction kind")
+            self._set_flag(entry, key, state_by_instruction[instruction["kind"]])
+        return FakeResponse(200, self._serialize_flag(key))
 
-    def _turn(self, entry: Entry, key: str, on: bool) -> None:
+    def _set_flag(self, entry: JournalEntry, key: str, on: bool) -> None:
         if self.flags[key] != on:
             self.flags[key] = on
             self.versions[key] += 1
             entry.effect = f"{key} {'on' if on else 'off'}"
 
-    def _flag(self, key: str) -> dict[str, Any]:
+    def _serialize_flag(self, key: str) -> dict[str, Any]:
         return {
             "key": key,
             "name": key.replace("-", " "),
@@ -102,5 +102,5 @@ class LaunchDarkly(Foreign):
         }
 
 
-def _error(status: int, code: str, message: str) -> Answer:
-    return Answer(status, {"code": code, "message": message})
+def _error_response(status: int, code: str, message: str) -> FakeResponse:
+    return FakeResponse(status, {"code": code, "message": message})

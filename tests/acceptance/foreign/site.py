@@ -1,31 +1,38 @@
-"""The customer's public address: what it answers follows the deployment that the hosting provider serves."""
+"""A customer's fake public site, whose responses follow the deployment that the hosting provider serves."""
 
 from __future__ import annotations
 
 import socket
 from collections.abc import Callable
 
-from tests.acceptance.foreign.serving import Answer, Entry, Foreign
+from tests.acceptance.foreign.server import FakeProvider, FakeResponse, JournalEntry
 
 
-class Site(Foreign):
-    """Answers errors from `bad` deployments. Tells its version in a header and in the JSON of /api/health."""
+class FakeSite(FakeProvider):
+    """Returns errors for `bad_deployments`. Reports its version in a header and in the JSON of /api/health."""
 
     def __init__(
-        self, line: socket.socket, serving: Callable[[], str], versions: dict[str, str], bad: set[str], prefix: str = ""
+        self,
+        bound_socket: socket.socket,
+        get_live_deployment: Callable[[], str],
+        versions: dict[str, str],
+        bad_deployments: set[str],
+        prefix: str = "",
     ) -> None:
-        self.serving, self.versions, self.bad = serving, versions, bad
-        super().__init__(line, prefix)
+        self.get_live_deployment, self.versions, self.bad_deployments = get_live_deployment, versions, bad_deployments
+        super().__init__(bound_socket, prefix)
 
-    def answer(self, entry: Entry) -> Answer:
-        live = self.serving()
-        headers = {"X-App-Version": self.versions.get(live, live), "X-Deployment": live}
+    def respond(self, entry: JournalEntry) -> FakeResponse:
+        deployment_id = self.get_live_deployment()
+        headers = {"X-App-Version": self.versions.get(deployment_id, deployment_id), "X-Deployment": deployment_id}
         if entry.method not in {"GET", "HEAD"}:
-            return Answer(405, {"error": "read only"}, headers)
+            return FakeResponse(405, {"error": "read only"}, headers)
         if entry.path == "/api/version":
-            return Answer(200, {"build": {"version": self.versions.get(live, live)}}, headers)
-        if live in self.bad:
-            return Answer(500, {"status": "error", "version": self.versions[live]}, headers)
+            return FakeResponse(200, {"build": {"version": self.versions.get(deployment_id, deployment_id)}}, headers)
+        if deployment_id in self.bad_deployments:
+            return FakeResponse(500, {"status": "error", "version": self.versions[deployment_id]}, headers)
         if entry.path == "/api/health":
-            return Answer(200, {"status": "ok", "version": self.versions.get(live, live)}, headers)
-        return Answer(200, b"<h1>Portal</h1>", {"Content-Type": "text/html", **headers})
+            return FakeResponse(
+                200, {"status": "ok", "version": self.versions.get(deployment_id, deployment_id)}, headers
+            )
+        return FakeResponse(200, b"<h1>Portal</h1>", {"Content-Type": "text/html", **headers})

@@ -1,6 +1,6 @@
-"""Slack's Web API: who am I, post and change a message, read a channel. Failures are 200 with ok: false, as documented.
+"""Fake Slack Web API: auth, posting, updating and history. Errors are 200 with ok: false, as documented.
 
-A step posts plain text. What the portal tells by itself is made of blocks, and is no change that anybody approved.
+Playbook steps post plain text. The portal's own notifications use blocks and do not count as effects.
 """
 
 from __future__ import annotations
@@ -10,95 +10,97 @@ import socket
 import time
 from typing import Any
 
-from tests.acceptance.foreign.serving import Answer, Entry, Foreign
+from tests.acceptance.foreign.server import FakeProvider, FakeResponse, JournalEntry
 
 CHANNEL = {"id": "C0FOREIGN", "name": "incidents", "is_archived": False, "is_private": False, "is_member": True}
 
 
-class Slack(Foreign):
-    """One workspace with one channel. `variant`: full, or blind (the history may not be read)."""
+class FakeSlack(FakeProvider):
+    """One workspace with one channel. `variant` is full, or blind (no permission to read the history)."""
 
-    def __init__(self, line: socket.socket, *, token: str, prefix: str = "", variant: str = "full") -> None:
+    def __init__(self, bound_socket: socket.socket, *, token: str, prefix: str = "", variant: str = "full") -> None:
         self.token, self.variant, self.messages = token, variant, list[dict[str, Any]]()
-        self.told: list[str] = []  # every message that the portal posted by itself, whole
-        super().__init__(line, prefix)
+        self.notifications: list[str] = []  # the portal's own messages, as JSON
+        super().__init__(bound_socket, prefix)
 
     @property
     def texts(self) -> list[str]:
-        """Every message that is there."""
+        """The text of every message in the channel."""
         with self.lock:
             return [str(message["text"]) for message in self.messages]
 
-    def is_write(self, entry: Entry) -> bool:
+    def is_write(self, entry: JournalEntry) -> bool:
         return entry.path == "/api/chat.postMessage" and "blocks" not in (entry.body or {})
 
-    def answer(self, entry: Entry) -> Answer:
+    def respond(self, entry: JournalEntry) -> FakeResponse:
         method = entry.path.removeprefix("/api/")
         if entry.headers.get("authorization") != f"Bearer {self.token}":
-            return _no("invalid_auth")
-        given = entry.body if isinstance(entry.body, dict) else {}
-        given |= {name: values[0] for name, values in entry.query.items()}
-        run = {
-            "auth.test": self._me,
-            "chat.postMessage": self._post,
-            "chat.update": self._update,
-            "conversations.history": self._history,
-            "conversations.list": self._channels,
-            "conversations.info": self._channel,
+            return _error_response("invalid_auth")
+        params = entry.body if isinstance(entry.body, dict) else {}
+        params |= {name: values[0] for name, values in entry.query.items()}
+        handler = {
+            "auth.test": self._auth_test,
+            "chat.postMessage": self._post_message,
+            "chat.update": self._update_message,
+            "conversations.history": self._get_history,
+            "conversations.list": self._list_channels,
+            "conversations.info": self._get_channel,
         }.get(method)
-        return run(entry, given) if run else _no("unknown_method")
+        return handler(entry, params) if handler else _error_response("unknown_method")
 
-    def _me(self, entry: Entry, _: dict[str, Any]) -> Answer:
-        return _yes(url="https://foreign.slack.com/", team="Foreign", user="rollbacks", team_id="T1", user_id="U1")
+    def _auth_test(self, entry: JournalEntry, _: dict[str, Any]) -> FakeResponse:
+        return _ok_response(
+            url="https://foreign.slack.com/", team="Foreign", user="rollbacks", team_id="T1", user_id="U1"
+        )
 
-    def _channel(self, entry: Entry, given: dict[str, Any]) -> Answer:
-        return _yes(channel=CHANNEL) if _is_ours(given) else _no("channel_not_found")
+    def _get_channel(self, entry: JournalEntry, params: dict[str, Any]) -> FakeResponse:
+        return _ok_response(channel=CHANNEL) if _is_known_channel(params) else _error_response("channel_not_found")
 
-    def _channels(self, entry: Entry, _: dict[str, Any]) -> Answer:
-        return _yes(channels=[CHANNEL], response_metadata={"next_cursor": ""})
+    def _list_channels(self, entry: JournalEntry, _: dict[str, Any]) -> FakeResponse:
+        return _ok_response(channels=[CHANNEL], response_metadata={"next_cursor": ""})
 
-    def _history(self, entry: Entry, given: dict[str, Any]) -> Answer:
+    def _get_history(self, entry: JournalEntry, params: dict[str, Any]) -> FakeResponse:
         if self.variant == "blind":
-            return _no("missing_scope", needed="channels:history", provided="chat:write")
-        if given.get("channel") != CHANNEL["id"]:
-            return _no("channel_not_found")
-        oldest = float(given.get("oldest") or 0)
-        found = [message for message in reversed(self.messages) if float(message["ts"]) > oldest]
-        if str(given.get("include_all_metadata")).lower() not in {"true", "1"}:
-            found = [{key: value for key, value in one.items() if key != "metadata"} for one in found]
-        return _yes(messages=found, has_more=False)
+            return _error_response("missing_scope", needed="channels:history", provided="chat:write")
+        if params.get("channel") != CHANNEL["id"]:
+            return _error_response("channel_not_found")
+        oldest = float(params.get("oldest") or 0)
+        messages = [message for message in reversed(self.messages) if float(message["ts"]) > oldest]
+        if str(params.get("include_all_metadata")).lower() not in {"true", "1"}:
+            messages = [{key: value for key, value in message.items() if key != "metadata"} for message in messages]
+        return _ok_response(messages=messages, has_more=False)
 
-    def _post(self, entry: Entry, given: dict[str, Any]) -> Answer:
-        if not _is_ours(given):
-            return _no("channel_not_found")
-        if not (given.get("text") or given.get("blocks")):
-            return _no("no_text")
-        stamp = f"{time.time():.6f}"
-        message = {"type": "message", "user": "U1", "bot_id": "B1", "ts": stamp, "text": given.get("text", "")}
-        if metadata := given.get("metadata"):
+    def _post_message(self, entry: JournalEntry, params: dict[str, Any]) -> FakeResponse:
+        if not _is_known_channel(params):
+            return _error_response("channel_not_found")
+        if not (params.get("text") or params.get("blocks")):
+            return _error_response("no_text")
+        timestamp = f"{time.time():.6f}"
+        message = {"type": "message", "user": "U1", "bot_id": "B1", "ts": timestamp, "text": params.get("text", "")}
+        if metadata := params.get("metadata"):
             message["metadata"] = json.loads(metadata) if isinstance(metadata, str) else metadata
         self.messages.append(message)
         if self.is_write(entry):
-            entry.effect = f"posted {given.get('text', '')}"
+            entry.effect = f"posted {params.get('text', '')}"
         else:
-            self.told.append(json.dumps(given, ensure_ascii=False))
-        return _yes(channel=CHANNEL["id"], ts=stamp, message=message)
+            self.notifications.append(json.dumps(params, ensure_ascii=False))
+        return _ok_response(channel=CHANNEL["id"], ts=timestamp, message=message)
 
-    def _update(self, entry: Entry, given: dict[str, Any]) -> Answer:
+    def _update_message(self, entry: JournalEntry, params: dict[str, Any]) -> FakeResponse:
         for message in self.messages:
-            if message["ts"] == given.get("ts") and _is_ours(given):
-                message["text"] = given.get("text", "")
-                return _yes(channel=CHANNEL["id"], ts=message["ts"], text=message["text"], message=message)
-        return _no("message_not_found")
+            if message["ts"] == params.get("ts") and _is_known_channel(params):
+                message["text"] = params.get("text", "")
+                return _ok_response(channel=CHANNEL["id"], ts=message["ts"], text=message["text"], message=message)
+        return _error_response("message_not_found")
 
 
-def _is_ours(given: dict[str, Any]) -> bool:
-    return str(given.get("channel", "")).lstrip("#") in {CHANNEL["id"], CHANNEL["name"]}
+def _is_known_channel(params: dict[str, Any]) -> bool:
+    return str(params.get("channel", "")).lstrip("#") in {CHANNEL["id"], CHANNEL["name"]}
 
 
-def _yes(**more: Any) -> Answer:
-    return Answer(200, {"ok": True, **more})
+def _ok_response(**fields: Any) -> FakeResponse:
+    return FakeResponse(200, {"ok": True, **fields})
 
 
-def _no(error: str, **more: Any) -> Answer:
-    return Answer(200, {"ok": False, "error": error, **more})
+def _error_response(error: str, **fields: Any) -> FakeResponse:
+    return FakeResponse(200, {"ok": False, "error": error, **fields})

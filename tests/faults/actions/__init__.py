@@ -1,4 +1,4 @@
-"""What may be done to the parts of the product, and how often each: one module per kind of part."""
+"""Fault actions and their weights, with one module per kind of component."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from tests.faults.actions import broker, crowds, database, lines, processes, sho
 if TYPE_CHECKING:
     from tests.faults.injecting import Injector
 
-Deed = Callable[["Injector"], None]
+FaultAction = Callable[["Injector"], None]
 
-# What is drawn, and how often.
-DEEDS: dict[Deed, float] = {
+# Relative probability of each action.
+ACTION_WEIGHTS: dict[FaultAction, float] = {
     processes.kill_worker: 10, processes.freeze_worker: 6, processes.skew_clock: 2, processes.kill_web: 1,
     broker.flush_broker: 2, broker.kill_broker: 2, broker.freeze_broker: 2, broker.cut_broker_clients: 2,
     broker.slow_broker: 1,
@@ -27,4 +27,6 @@ DEEDS: dict[Deed, float] = {
     versions.upgrade: 1,
 }  # fmt: skip
 if sys.platform != "linux":
-    DEEDS = {deed: often for deed, often in DEEDS.items() if deed not in shortages.BY_THE_KERNEL}
+    ACTION_WEIGHTS = {
+        action: weight for action, weight in ACTION_WEIGHTS.items() if action not in shortages.LINUX_ONLY_ACTIONS
+    }

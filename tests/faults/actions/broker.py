@@ -11,40 +11,40 @@ if TYPE_CHECKING:
     from tests.faults.injecting import Injector
 
 
-def _broker(injector: Injector) -> redis.Redis:
-    return redis.Redis.from_url(injector.rig.databases.addresses()["REDIS_URL"], socket_timeout=2)
+def _connect(injector: Injector) -> redis.Redis:
+    return redis.Redis.from_url(injector.rig.databases.get_direct_urls()["REDIS_URL"], socket_timeout=2)
 
 
 def flush_broker(injector: Injector) -> None:
     """F6."""
-    _tell_broker(injector, "FLUSHALL")
+    _run_broker_command(injector, "FLUSHALL")
 
 
 def cut_broker_clients(injector: Injector) -> None:
     """F6."""
-    _tell_broker(injector, "CLIENT", "KILL", "TYPE", "normal")
+    _run_broker_command(injector, "CLIENT", "KILL", "TYPE", "normal")
 
 
 def slow_broker(injector: Injector) -> None:
     """F6."""
-    _tell_broker(injector, "DEBUG", "SLEEP", "1")
+    _run_broker_command(injector, "DEBUG", "SLEEP", "1")
 
 
-def _tell_broker(injector: Injector, *words: str) -> None:
+def _run_broker_command(injector: Injector, *command: str) -> None:
     if "broker" in injector.busy:
         return
     try:
-        _broker(injector).execute_command(*words)
+        _connect(injector).execute_command(*command)
     except redis.exceptions.TimeoutError:
         return
     except redis.exceptions.ConnectionError:
-        if words[0] != "CLIENT":  # which may end the very line that asked for it
+        if command[0] != "CLIENT":  # CLIENT KILL may close this connection too
             return
-    injector.tally.fault("F6", " ".join(words))
+    injector.tally.record_fault("F6", " ".join(command))
 
 
 def kill_broker(injector: Injector) -> None:
-    """F6: gone for a while."""
+    """F6: kill the broker and restart it after a delay."""
     if "broker" in injector.busy:
         return
     valkey = injector.rig.databases.valkey
@@ -53,7 +53,7 @@ def kill_broker(injector: Injector) -> None:
 
 
 def freeze_broker(injector: Injector) -> None:
-    """F6: there, and says nothing."""
+    """F6: suspend the broker with SIGSTOP for a while."""
     if "broker" in injector.busy:
         return
     injector.rig.databases.valkey.signal(signal.SIGSTOP)

@@ -1,4 +1,4 @@
-"""Crowds of programs before the web process: slow ones, ones that never read, and all of them at once (F17)."""
+"""Client load on the web process: slow senders, clients that never read and reconnection storms (F17)."""
 
 from __future__ import annotations
 
@@ -9,41 +9,45 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from tests.faults.injecting import Injector
 
-SLOW, DEAF, STORMING = 60, 60, 120
+SLOW_CLIENTS, NON_READING_CLIENTS, STORM_CLIENTS = 60, 60, 120
 
 
 def slow_clients(injector: Injector) -> None:
-    """F17: some never finish their question, others ask for a stream and read nothing of it."""
-    asked = [_question(injector)[:-20]] * SLOW + [_question(injector)] * DEAF
-    _crowd(injector, asked, "slow clients", injector.rng.uniform(2.0, 8.0))
+    """F17: some clients never finish their request; others open a stream and never read it."""
+    requests = [_build_stream_request(injector)[:-20]] * SLOW_CLIENTS + [
+        _build_stream_request(injector)
+    ] * NON_READING_CLIENTS
+    _open_connections(injector, requests, "slow clients", injector.rng.uniform(2.0, 8.0))
 
 
 def storm(injector: Injector) -> None:
-    """F17: everybody who watches comes back at the same moment."""
+    """F17: all viewers reconnect simultaneously."""
     injector.rig.links.reset("viewers")
-    _crowd(injector, [_question(injector)] * STORMING, "streams at once", injector.rng.uniform(0.5, 2.0))
+    _open_connections(
+        injector, [_build_stream_request(injector)] * STORM_CLIENTS, "streams at once", injector.rng.uniform(0.5, 2.0)
+    )
 
 
-def _question(injector: Injector) -> bytes:
+def _build_stream_request(injector: Injector) -> bytes:
     slot = injector.rng.choice(injector.rig.slots)
     token = injector.rig.people[slot.organisation]["commander"].token
     head = f"GET /api/v1/incidents/{slot.incident}/stream HTTP/1.1\r\nHost: 127.0.0.1\r\n"
     return f"{head}Authorization: Bearer {token}\r\nAccept: text/event-stream\r\n\r\n".encode()
 
 
-def _crowd(injector: Injector, asked: list[bytes], what: str, seconds: float) -> None:
+def _open_connections(injector: Injector, requests: list[bytes], description: str, seconds: float) -> None:
     if "crowd" in injector.busy:
         return
-    lines = []
-    for question in asked:
-        with contextlib.suppress(OSError):  # the web process is away just now
-            line = socket.create_connection(("127.0.0.1", injector.rig.port), timeout=0.2)
-            lines.append(line)
-            line.sendall(question)
+    sockets = []
+    for request in requests:
+        with contextlib.suppress(OSError):  # web is down
+            sock = socket.create_connection(("127.0.0.1", injector.rig.port), timeout=0.2)
+            sockets.append(sock)
+            sock.sendall(request)
 
-    def leave() -> None:
-        for line in lines:
-            line.close()
+    def close_all() -> None:
+        for sock in sockets:
+            sock.close()
 
-    if lines:
-        injector.heal_after("crowd", seconds, "F17", f"{what}: {len(lines)}", leave, hits=False)
+    if sockets:
+        injector.heal_after("crowd", seconds, "F17", f"{description}: {len(sockets)}", close_all, hits=False)

@@ -1,4 +1,4 @@
-"""Faults of the database: connections are ended, commits lose their answer, the server restarts (F7, F8)."""
+"""Database faults: terminated connections, lost commit acknowledgements and restarts (F7, F8)."""
 
 from __future__ import annotations
 
@@ -15,34 +15,36 @@ if TYPE_CHECKING:
 
 
 def end_backends(injector: Injector) -> None:
-    """F7: one connection of the application, or every one."""
-    held, most = injector.held("postgres"), injector.rng.choice((1, 1, 2, 100))
-    ending = """SELECT count(pg_terminate_backend(pid)) FROM (SELECT pid FROM pg_stat_activity
+    """F7: terminate one, two or all of the application's connections."""
+    leased_runs, limit = injector.list_leased_runs("postgres"), injector.rng.choice((1, 1, 2, 100))
+    terminate_sql = """SELECT count(pg_terminate_backend(pid)) FROM (SELECT pid FROM pg_stat_activity
         WHERE usename = current_user AND pid <> pg_backend_pid() ORDER BY random() LIMIT %s) AS found"""
     try:
-        with injector.rig.database() as connection:
-            row = connection.execute(ending, [most]).fetchone()
+        with injector.rig.connect_database() as connection:
+            row = connection.execute(terminate_sql, [limit]).fetchone()
     except psycopg.Error:
-        return  # it is away just now
+        return  # Postgres is down
     if row and row[0]:
-        injector.tally.fault("F7", f"{row[0]} backends ended", affected=held)
+        injector.tally.record_fault("F7", f"{row[0]} backends ended", affected=leased_runs)
 
 
 def at_commit(injector: Injector) -> None:
-    """F7: the next commits of a link lose their answer, or their backend."""
+    """F7: the next commits on a link lose their acknowledgement or their backend."""
     link = injector.rng.choice((*PG_LINKS, *PG_LINKS[:2]))
     count_commits(injector, link)
-    how = injector.rng.choices(("cut", "end", "end-first"), (5, 3, 2), k=injector.rng.choice((1, 1, 2)))
-    injector.rig.links.at_commit(link, how)
+    modes = injector.rng.choices(("cut", "end", "end-first"), (5, 3, 2), k=injector.rng.choice((1, 1, 2)))
+    injector.rig.links.at_commit(link, modes)
 
 
 def count_commits(injector: Injector, link: str) -> None:
-    """Disarm a link, and count the commits that met what was ordered for them."""
-    met = injector.rig.links.at_commit(link, [])
-    if met > injector.commits[link]:
-        held = injector.held(link.removesuffix("-pg")) if link != "web-pg" else []
-        injector.tally.fault("F7", f"{link} at COMMIT", times=met - injector.commits[link], affected=held)
-        injector.commits[link] = met
+    """Disarm a link and count the commits that it intercepted."""
+    intercepted = injector.rig.links.at_commit(link, [])
+    if intercepted > injector.commits[link]:
+        leased_runs = injector.list_leased_runs(link.removesuffix("-pg")) if link != "web-pg" else []
+        injector.tally.record_fault(
+            "F7", f"{link} at COMMIT", times=intercepted - injector.commits[link], affected=leased_runs
+        )
+        injector.commits[link] = intercepted
 
 
 def restart_postgres(injector: Injector) -> None:
@@ -51,13 +53,13 @@ def restart_postgres(injector: Injector) -> None:
 
 
 def crash_postgres(injector: Injector) -> None:
-    """F8: it has to recover."""
+    """F8: immediate shutdown, which forces crash recovery."""
     _restart(injector, signal.SIGQUIT, "restarted at once")
 
 
-def _restart(injector: Injector, how: signal.Signals, what: str) -> None:
-    began, held = time.time(), injector.held("postgres")
-    injector.rig.databases.postgres.stop(how)
+def _restart(injector: Injector, signum: signal.Signals, description: str) -> None:
+    started_at, leased_runs = time.time(), injector.list_leased_runs("postgres")
+    injector.rig.databases.postgres.stop(signum)
     injector.rig.databases.postgres.start()
     injector.rig.databases.postgres.wait()
-    injector.tally.fault("F8", f"Postgres {what}", began=began, affected=held)
+    injector.tally.record_fault("F8", f"Postgres {description}", began=started_at, affected=leased_runs)

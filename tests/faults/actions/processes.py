@@ -1,4 +1,4 @@
-"""Faults of processes: they are killed or frozen, or live in another time (F1, F3, F4, F14)."""
+"""Process faults: kills, suspension and clock skew (F1, F3, F4, F14)."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ if TYPE_CHECKING:
 def kill_worker(injector: Injector) -> None:
     """F1."""
     name = injector.rng.choice(WORKERS)
-    held = injector.held(name)
+    leased_runs = injector.list_leased_runs(name)
     injector.rig.kill(name)
-    injector.tally.fault("F1", name, affected=held)
+    injector.tally.record_fault("F1", name, affected=leased_runs)
 
 
 def freeze_worker(injector: Injector) -> None:
-    """F3: a zombie wakes up after its lease has run out."""
+    """F3: suspend a worker, which may resume after its lease has expired."""
     name = injector.rng.choice(WORKERS)
     if name in injector.busy:
         return
@@ -31,17 +31,17 @@ def freeze_worker(injector: Injector) -> None:
 
 
 def skew_clock(injector: Injector) -> None:
-    """F14: the worker (or the web process) comes back in another time."""
+    """F14: restart a worker or the web process with a skewed clock."""
     name = injector.rng.choice((*WORKERS, *WORKERS, "web"))
     if name in injector.busy:
         return
     ahead, rate = injector.rng.choice(((5, 1), (-5, 1), (3600, 1), (-3600, 1), (0, 10)))
     injector.rig.kill(name)
     injector.rig.start(name, clock={"ahead": float(ahead), "rate": float(rate)})
-    injector.tally.fault("F14", f"{name} {ahead:+d} s, {rate} times as fast")
+    injector.tally.record_fault("F14", f"{name} {ahead:+d} s, {rate} times as fast")
 
 
 def kill_web(injector: Injector) -> None:
     """F4."""
     injector.rig.kill("web")
-    injector.tally.fault("F4", "web killed")
+    injector.tally.record_fault("F4", "web killed")

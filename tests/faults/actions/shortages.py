@@ -1,6 +1,6 @@
-"""Shortages: a disk that takes nothing more, or slowly; no handles, no memory, no processor (F15, F16).
+"""Resource exhaustion: full or slow disk, file descriptors, memory and CPU (F15, F16).
 
-The kernel refuses what a process asks for, as limits of that process: nothing outside of the rig runs short.
+Implemented with per-process resource limits, so nothing outside the rig is affected.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ SLOW_COMMIT = "commit_delay = {delay}\ncommit_siblings = 0\n"
 
 def full_disk(injector: Injector) -> None:
     """F15: a process can write to no file: not to its log, the spool of results, or the anchors."""
-    _limited(injector, "F15", "the disk takes nothing from", resource.RLIMIT_FSIZE, lambda _: 0)
+    _limit_temporarily(injector, "F15", "the disk takes nothing from", resource.RLIMIT_FSIZE, lambda _: 0)
 
 
 def full_disk_of_postgres(injector: Injector) -> None:
@@ -31,11 +31,11 @@ def full_disk_of_postgres(injector: Injector) -> None:
     if "disk" in injector.busy:
         return
     postgres = injector.rig.databases.postgres
-    postgres.limit_files("0:")
+    postgres.limit_file_size("0:")
 
     def make_room() -> None:
-        postgres.limit_files("unlimited:")
-        postgres.come_back()
+        postgres.limit_file_size("unlimited:")
+        postgres.ensure_running()
 
     seconds = injector.rng.uniform(0.3, 2.0)
     injector.heal_after("disk", seconds, "F15", "the disk takes nothing from Postgres", make_room)
@@ -48,69 +48,77 @@ def slow_disk(injector: Injector) -> None:
     databases = injector.rig.databases
     databases.configure(SLOW_COMMIT.format(delay=injector.rng.choice((10_000, 50_000, 100_000))))
     seconds = injector.rng.uniform(1.0, 6.0)
-    what = "commits wait for the disk"
-    injector.heal_after("slow disk", seconds, "F16", what, lambda: databases.configure(""), hits=False)
+    description = "commits wait for the disk"
+    injector.heal_after("slow disk", seconds, "F16", description, lambda: databases.configure(""), hits=False)
 
 
 def no_handles(injector: Injector) -> None:
-    """F16: a process may open hardly anything more."""
+    """F16: leave a process almost no free file descriptors."""
     spare = injector.rng.choice((0, 1, 3))
-    _limited(injector, "F16", "no handles for", resource.RLIMIT_NOFILE, lambda pid: _handles(pid) + spare)
+    _limit_temporarily(
+        injector, "F16", "no handles for", resource.RLIMIT_NOFILE, lambda pid: _get_fd_ceiling(pid) + spare
+    )
 
 
 def no_memory(injector: Injector) -> None:
     """F16: a process gets hardly any more memory."""
     spare = injector.rng.choice((0, 1 << 20, 8 << 20))
-    _limited(injector, "F16", "no memory for", resource.RLIMIT_AS, lambda pid: _memory(pid) + spare)
+    _limit_temporarily(
+        injector, "F16", "no memory for", resource.RLIMIT_AS, lambda pid: _get_virtual_memory(pid) + spare
+    )
 
 
 def busy_machine(injector: Injector) -> None:
-    """F16: others take the processors for themselves."""
+    """F16: start CPU-bound processes."""
     if "processors" in injector.busy:
         return
     call = {"function": "tests.faults.victim:burn", "arguments": {"seconds": 30.0}}
     result = str(injector.rig.folder / "burnt.json")
     hogs = [injector.rig.zygote.fork("call", f"hog-{number}", **call, result=result) for number in (1, 2)]
 
-    def end() -> None:
+    def kill_hogs() -> None:
         for hog in hogs:
             hog.kill()
 
-    injector.heal_after("processors", injector.rng.uniform(1.0, 3.0), "F16", "the processors are busy", end, hits=False)
+    injector.heal_after(
+        "processors", injector.rng.uniform(1.0, 3.0), "F16", "the processors are busy", kill_hogs, hits=False
+    )
 
 
-def _limited(injector: Injector, kind: str, what: str, limit: int, value: Callable[[int], int]) -> None:
-    """Set a limit of one process for a while. A process that does not bear it dies, and comes back without it."""
+def _limit_temporarily(
+    injector: Injector, kind: str, description: str, limit: int, get_limit: Callable[[int], int]
+) -> None:
+    """Lower one process's resource limit for a while. If it dies, it restarts without the limit."""
     name = injector.rng.choice(PROCESSES)
     key = f"{name}'s limit"
     child = injector.rig.children[name]
     if key in injector.busy or not child.alive:
         return
     with contextlib.suppress(OSError):  # it has just ended
-        _limit(child.pid, limit, value(child.pid))
+        _set_soft_limit(child.pid, limit, get_limit(child.pid))
     seconds = injector.rng.uniform(0.5, 4.0)
 
     def lift() -> None:
         if child.alive:
-            _limit(child.pid, limit, UNLIMITED)
+            _set_soft_limit(child.pid, limit, UNLIMITED)
 
-    injector.heal_after(key, seconds, kind, f"{what} {name}", lift, hits=name in WORKERS)
+    injector.heal_after(key, seconds, kind, f"{description} {name}", lift, hits=name in WORKERS)
 
 
-def _limit(pid: int, limit: int, value: int) -> None:
-    """Set how much a process may have; its upper limit stays, so that it can be lifted again."""
+def _set_soft_limit(pid: int, limit: int, value: int) -> None:
+    """Set the soft limit only, so that it can be raised again."""
     with contextlib.suppress(ProcessLookupError):
-        _, most = resource.prlimit(pid, limit)
-        resource.prlimit(pid, limit, (most if value == UNLIMITED else value, most))
+        _, hard_limit = resource.prlimit(pid, limit)
+        resource.prlimit(pid, limit, (hard_limit if value == UNLIMITED else value, hard_limit))
 
 
-def _handles(pid: int) -> int:
-    """Return the number after the highest handle of a process; 0 when it has just ended and holds none."""
+def _get_fd_ceiling(pid: int) -> int:
+    """Return the process's highest file descriptor plus one, or 0 if it has just exited."""
     return max((int(path.name) + 1 for path in Path(f"/proc/{pid}/fd").iterdir()), default=0)
 
 
-def _memory(pid: int) -> int:
+def _get_virtual_memory(pid: int) -> int:
     return int(Path(f"/proc/{pid}/statm").read_text().split()[0]) * resource.getpagesize()
 
 
-BY_THE_KERNEL = (full_disk, full_disk_of_postgres, no_handles, no_memory)  # limits of running processes: Linux only
+LINUX_ONLY_ACTIONS = (full_disk, full_disk_of_postgres, no_handles, no_memory)  # need prlimit

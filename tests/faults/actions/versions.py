@@ -1,4 +1,4 @@
-"""Another version of the product is put in place while runs are under way (F19)."""
+"""A rolling upgrade while runs are in progress (F19)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.faults.rig import WORKERS
 if TYPE_CHECKING:
     from tests.faults.injecting import Injector
 
-# What a migration does that raises the epoch: a lock on the table of runs, another column, another meaning.
+# Simulates a migration that raises the epoch: it locks the runs table and adds a column.
 MIGRATION = """
 SET LOCAL lock_timeout = '300ms';
 ALTER TABLE rollbacks_rollback DROP COLUMN IF EXISTS of_epoch_{before};
@@ -21,24 +21,24 @@ CREATE OR REPLACE FUNCTION rollbacks_schema_epoch() RETURNS integer LANGUAGE sql
 
 
 def upgrade(injector: Injector) -> None:
-    """F19: the database is migrated first; each worker runs old code until it is replaced, one after the other."""
+    """F19: migrate the database, then replace the workers one at a time; each runs old code until then."""
     rig = injector.rig
     if "upgrade" in injector.busy:
         return
-    before = max(rig.epochs.values())
+    old_epoch = max(rig.epochs.values())
     try:
-        with psycopg.connect(rig.databases.addresses()["DATABASE_OWNER_URL"]) as connection:
-            connection.execute(MIGRATION.format(before=before, epoch=before + 1))
+        with psycopg.connect(rig.databases.get_direct_urls()["DATABASE_OWNER_URL"]) as connection:
+            connection.execute(MIGRATION.format(before=old_epoch, epoch=old_epoch + 1))
     except psycopg.Error:
-        return  # the table is not free, or the server is away: a migration is then tried again later
+        return  # lock timeout or server down; the migration is retried later
     names = injector.rng.sample(WORKERS, len(WORKERS))
-    first = injector.rng.uniform(0.2, 2.0)
+    first_delay = injector.rng.uniform(0.2, 2.0)
 
-    def replace(name: str) -> None:
-        rig.epochs[name] = before + 1
-        rig.kill(name)  # what is dead or killed is started by the supervisor, from now on with the new code
+    def replace_worker(name: str) -> None:
+        rig.epochs[name] = old_epoch + 1
+        rig.kill(name)  # the supervisor restarts it with the new code
 
-    injector.later(first, lambda: replace(names[0]))
-    what = f"epoch {before + 1}, and old code for {first:.1f} s"
-    seconds = first + injector.rng.uniform(0.2, 3.0)
-    injector.heal_after("upgrade", seconds, "F19", what, lambda: replace(names[1]), hits=False)
+    injector.schedule(first_delay, lambda: replace_worker(names[0]))
+    description = f"epoch {old_epoch + 1}, and old code for {first_delay:.1f} s"
+    seconds = first_delay + injector.rng.uniform(0.2, 3.0)
+    injector.heal_after("upgrade", seconds, "F19", description, lambda: replace_worker(names[1]), hits=False)

@@ -1,1 +1,1 @@
-"""The checks V1 to V17: each is a small pure function over the evidence."""
+"""The invariant checks V1 to V18, each a pure function of the evidence."""

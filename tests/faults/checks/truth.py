@@ -1,4 +1,4 @@
-"""What the screen says: the end of a run is the end on the outside, and what was applied is what is listed."""
+"""Displayed outcomes: a run's final state and step summary match what happened at the providers."""
 
 from __future__ import annotations
 
@@ -6,103 +6,103 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from tests.faults.evidence import Entry, Evidence, Violation
+from tests.faults.evidence import Evidence, JournalEntry, Violation
 from tests.faults.rows import Rollback, Step
 
-LISTED = re.compile(
+STEP_SUMMARY_RE = re.compile(
     r"(done|partly done|unclear|being checked|skipped|asked to undo, but not seen to be undone|undone|not done): "
     r"([^.]*)\.",
     re.I,
 )
-FINAL = {"succeeded", "failed", "cancelled", "rejected", "expired", "superseded"}
-OFF_ON = {"flags_off": False, "flags_on": True}
+FINAL_STATES = {"succeeded", "failed", "cancelled", "rejected", "expired", "superseded"}
+FLAG_STATE_BY_ACTION = {"flags_off": False, "flags_on": True}
 
 
 def v7_the_screen_is_true(evidence: Evidence) -> Iterator[Violation]:
-    """Hold: succeeded means that the outside is as planned; failed and cancelled list what the journal shows."""
+    """V7: success means provider state matches the plan; failure and cancellation summaries match the journal."""
     for rollback in evidence.rollbacks.values():
-        yield from _really_undone(evidence, rollback)
+        yield from _check_compensations(evidence, rollback)
         if rollback.state in {"succeeded", "superseded"}:
-            yield from _really_done(evidence, rollback)
+            yield from _check_succeeded_steps(evidence, rollback)
         elif rollback.state in {"failed", "cancelled"} and rollback.approved_at:
-            yield from _really_listed(evidence, rollback)
-    for rollback in _newest_of_each_environment(evidence):
-        yield from _really_so(evidence, rollback)
-    for key, seen in evidence.sightings_of.items():
-        yield from _really_over(evidence, key, [sighting.state for sighting in seen])
+            yield from _check_step_summary(evidence, rollback)
+    for rollback in _list_latest_successful_runs(evidence):
+        yield from _check_provider_state(evidence, rollback)
+    for key, snapshots in evidence.sightings_of.items():
+        yield from _check_final_state(evidence, key, [snapshot.state for snapshot in snapshots])
 
 
-def _really_over(evidence: Evidence, key: str, states: list[str]) -> Iterator[Violation]:
-    """A run that was once seen at its end has not left it, and is still there."""
-    end = next((number for number, state in enumerate(states) if state in FINAL), None)
+def _check_final_state(evidence: Evidence, key: str, states: list[str]) -> Iterator[Violation]:
+    """Check that the run still exists and never left a final state."""
+    end = next((number for number, state in enumerate(states) if state in FINAL_STATES), None)
     if key not in evidence.rollbacks:
         yield Violation("V7", key, f"It was seen as {states[-1]}, and the database does not know it.")
     elif end is not None:
-        left = [state for state in (*states[end:], evidence.rollbacks[key].state) if state != states[end]]
-        if left:
-            yield Violation("V7", key, f"It was seen as {states[end]}, and later as {left[0]}.")
+        later_states = [state for state in (*states[end:], evidence.rollbacks[key].state) if state != states[end]]
+        if later_states:
+            yield Violation("V7", key, f"It was seen as {states[end]}, and later as {later_states[0]}.")
 
 
-def _really_undone(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
-    """What is said to be put back was put back before that was said."""
-    undoing = [one for one in evidence.attempts_of.get(rollback.id, []) if one.kind == "compensate"]
+def _check_compensations(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
+    """Check that a step was reverted before it was reported as reverted."""
+    compensations = [attempt for attempt in evidence.attempts_of.get(rollback.id, []) if attempt.kind == "compensate"]
     for event in evidence.events_of.get(rollback.id, []):
         if event.kind != "rollback.step_put_back":
             continue
-        sent = [one for one in undoing if one.position == event.details.get("position")]
-        effects = [entry for one in sent for entry in evidence.entries_of.get(one.id, []) if entry.effects]
+        sent = [attempt for attempt in compensations if attempt.position == event.details.get("position")]
+        effects = [entry for attempt in sent for entry in evidence.entries_of.get(attempt.id, []) if entry.effects]
         late = [entry for entry in effects if (entry.effect_at or 0) > event.committed_at + evidence.limits.slack]
         if not sent or late:
-            what = f"Step {event.details.get('position')} was said to be put back before it was."
-            yield Violation("V7", rollback.id, what)
+            message = f"Step {event.details.get('position')} was said to be put back before it was."
+            yield Violation("V7", rollback.id, message)
 
 
-def _effects(evidence: Evidence, rollback: Rollback) -> dict[tuple[int, str], list[Entry]]:
-    found: dict[tuple[int, str], list[Entry]] = {}
+def _group_effects(evidence: Evidence, rollback: Rollback) -> dict[tuple[int, str], list[JournalEntry]]:
+    effects_by_part: dict[tuple[int, str], list[JournalEntry]] = {}
     for attempt in evidence.attempts_of.get(rollback.id, []):
         entries = [entry for entry in evidence.entries_of.get(attempt.id, []) if entry.effects]
         if attempt.kind == "apply" and entries:
-            found.setdefault((attempt.position, attempt.part), []).extend(entries)
-    return found
+            effects_by_part.setdefault((attempt.position, attempt.part), []).extend(entries)
+    return effects_by_part
 
 
-def _really_done(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
-    """Every part of every finished action took effect, or was found as wanted, or stands on people's word."""
-    effects = _effects(evidence, rollback)
+def _check_succeeded_steps(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
+    """Check that each part of a finished action took effect, was already applied or was confirmed manually."""
+    effects = _group_effects(evidence, rollback)
     for step in evidence.steps_of.get(rollback.id, []):
         if step.state not in {"succeeded", "skipped"} and not (
             step.state == "failed" and step.on_failure == "continue"
         ):
             yield Violation("V7", rollback.id, f"It succeeded while step {step.position} is {step.state}.")
-        if step.state == "succeeded" and not _adopted(evidence, rollback, step):
-            for part in _without_effect(evidence, rollback, step, effects):
-                what = f"Step {step.position} {part} is shown as done, and nothing happened on the outside."
-                yield Violation("V7", rollback.id, what)
+        if step.state == "succeeded" and not _is_adopted(evidence, rollback, step):
+            for part in _list_parts_without_effect(evidence, rollback, step, effects):
+                message = f"Step {step.position} {part} is shown as done, and nothing happened on the outside."
+                yield Violation("V7", rollback.id, message)
 
 
-def _without_effect(
-    evidence: Evidence, rollback: Rollback, step: Step, effects: Mapping[tuple[int, str], list[Entry]]
+def _list_parts_without_effect(
+    evidence: Evidence, rollback: Rollback, step: Step, effects: Mapping[tuple[int, str], list[JournalEntry]]
 ) -> Iterator[str]:
-    said = rollback.planned.get(step.position, {})
-    for part in said.get("parts", [""]) if step.kind == "action" else ():
-        empty = said["action"] in {"flags_off", "flags_on", "delete_prefix"} and not part
+    planned_step = rollback.planned.get(step.position, {})
+    for part in planned_step.get("parts", [""]) if step.kind == "action" else ():
+        empty = planned_step["action"] in {"flags_off", "flags_on", "delete_prefix"} and not part
         if empty or part in step.already or (step.position, part) in effects:
             continue
-        if not _answered_without_change(evidence, rollback, step.position, part):
+        if not _succeeded_without_change(evidence, rollback, step.position, part):
             yield part
 
 
-def _answered_without_change(evidence: Evidence, rollback: Rollback, position: int, part: str) -> bool:
-    """An absolute state that came about meanwhile is accepted without an effect: the outside said yes."""
+def _succeeded_without_change(evidence: Evidence, rollback: Rollback, position: int, part: str) -> bool:
+    """Return whether the provider accepted the request without a change because the state already matched."""
     return any(
-        entry.is_clear and entry.status is not None and entry.status < 300
+        entry.is_definite and entry.status is not None and entry.status < 300
         for attempt in evidence.attempts_of.get(rollback.id, [])
         if (attempt.position, attempt.part) == (position, part)
         for entry in evidence.entries_of.get(attempt.id, [])
     )
 
 
-def _adopted(evidence: Evidence, rollback: Rollback, step: Step) -> bool:
+def _is_adopted(evidence: Evidence, rollback: Rollback, step: Step) -> bool:
     return any(
         event.kind in {"rollback.step_adopted", "rollback.step_done_by_person"}
         and event.details.get("position") == step.position
@@ -110,29 +110,33 @@ def _adopted(evidence: Evidence, rollback: Rollback, step: Step) -> bool:
     )
 
 
-def _really_listed(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
-    listed = {name.lower(): _numbers(numbers) for name, numbers in LISTED.findall(rollback.reason)}
-    effects = _effects(evidence, rollback)
-    happened = {position for (position, _), entries in effects.items() if not all(one.is_a_lie for one in entries)}
-    if "done" not in listed:
+def _check_step_summary(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
+    positions_by_status = {
+        name.lower(): _parse_positions(numbers) for name, numbers in STEP_SUMMARY_RE.findall(rollback.reason)
+    }
+    effects = _group_effects(evidence, rollback)
+    happened = {
+        position for (position, _), entries in effects.items() if not all(entry.is_false_failure for entry in entries)
+    }
+    if "done" not in positions_by_status:
         yield Violation("V7", rollback.id, f"It {rollback.state} without saying what was done.")
         return
-    for position in sorted(happened & listed.get("not done", set())):
+    for position in sorted(happened & positions_by_status.get("not done", set())):
         yield Violation("V7", rollback.id, f"Step {position} is listed as not done, and it took effect.")
     for step in evidence.steps_of.get(rollback.id, []):
-        if step.position in listed["done"] and not _adopted(evidence, rollback, step):
-            for part in _without_effect(evidence, rollback, step, effects):
-                what = f"Step {step.position} {part} is listed as done, and nothing happened on the outside."
-                yield Violation("V7", rollback.id, what)
+        if step.position in positions_by_status["done"] and not _is_adopted(evidence, rollback, step):
+            for part in _list_parts_without_effect(evidence, rollback, step, effects):
+                message = f"Step {step.position} {part} is listed as done, and nothing happened on the outside."
+                yield Violation("V7", rollback.id, message)
 
 
-def _numbers(text: str) -> set[int]:
+def _parse_positions(text: str) -> set[int]:
     spans = [(int(first), int(last or first)) for first, last in re.findall(r"(\d+)(?:–(\d+))?", text)]
     return {number for first, last in spans for number in range(first, last + 1)}
 
 
-def _newest_of_each_environment(evidence: Evidence) -> list[Rollback]:
-    """The last run during which each environment was touched, by it or a stranger, if it succeeded."""
+def _list_latest_successful_runs(evidence: Evidence) -> list[Rollback]:
+    """Return, per environment, the last run during which it changed (even externally), if that run succeeded."""
     touched = {
         run.id: attempts[-1].intended_at
         for run in evidence.rollbacks.values()
@@ -140,39 +144,45 @@ def _newest_of_each_environment(evidence: Evidence) -> list[Rollback]:
     }
     for key in evidence.moved - touched.keys():
         touched[key] = evidence.rollbacks[key].proposed_at
-    newest: dict[str, Rollback] = {}
+    latest_runs: dict[str, Rollback] = {}
     for rollback in (evidence.rollbacks[key] for key in sorted(touched, key=lambda key: touched[key])):
-        newest[rollback.environment] = rollback
-    return [rollback for rollback in newest.values() if rollback.state == "succeeded"]
+        latest_runs[rollback.environment] = rollback
+    return [rollback for rollback in latest_runs.values() if rollback.state == "succeeded"]
 
 
-def _really_so(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
-    """Compare the outside with what the plan wanted: hosting by its addresses, flags by their last change."""
+def _check_provider_state(evidence: Evidence, rollback: Rollback) -> Iterator[Violation]:
+    """Compare provider state with the plan: hosting by its aliases, flags by their last change."""
     for step in evidence.steps_of.get(rollback.id, []):
-        said = rollback.planned.get(step.position, {})
-        if step.state != "succeeded" or _adopted(evidence, rollback, step):
+        planned_step = rollback.planned.get(step.position, {})
+        if step.state != "succeeded" or _is_adopted(evidence, rollback, step):
             continue
-        if rollback.id not in evidence.moved and said.get("provider") == "vercel" and said.get("serves_traffic"):
-            wanted = said["parameters"]["deployment"]
-            others = sorted(_served(evidence, said) - {wanted})
+        if (
+            rollback.id not in evidence.moved
+            and planned_step.get("provider") == "vercel"
+            and planned_step.get("serves_traffic")
+        ):
+            target = planned_step["parameters"]["deployment"]
+            others = sorted(_get_served_deployments(evidence, planned_step) - {target})
             if others:
-                yield Violation("V7", rollback.id, f"It succeeded, and {', '.join(others)} is served, not {wanted}.")
-        for flag, on in _flags(evidence, rollback, step, said):
-            if on is not OFF_ON[said["action"]]:
+                yield Violation("V7", rollback.id, f"It succeeded, and {', '.join(others)} is served, not {target}.")
+        for flag, on in _iter_flag_states(evidence, rollback, step, planned_step):
+            if on is not FLAG_STATE_BY_ACTION[planned_step["action"]]:
                 yield Violation("V7", rollback.id, f"It succeeded, and the flag {flag} is {'on' if on else 'off'}.")
 
 
-def _served(evidence: Evidence, said: Mapping[str, Any]) -> set[str]:
-    project = evidence.connections.get(said["connection"]["id"], {}).get("project_id", "")
-    record = evidence.states.get("vercel", {}).get("projects", {}).get(project, {})
-    return {str(alias["deployment"]) for alias in record.get("aliases", {}).values() if alias.get("production", True)}
+def _get_served_deployments(evidence: Evidence, planned_step: Mapping[str, Any]) -> set[str]:
+    project = evidence.connections.get(planned_step["connection"]["id"], {}).get("project_id", "")
+    project_state = evidence.states.get("vercel", {}).get("projects", {}).get(project, {})
+    return {
+        str(alias["deployment"]) for alias in project_state.get("aliases", {}).values() if alias.get("production", True)
+    }
 
 
-def _flags(
-    evidence: Evidence, rollback: Rollback, step: Step, said: Mapping[str, Any]
+def _iter_flag_states(
+    evidence: Evidence, rollback: Rollback, step: Step, planned_step: Mapping[str, Any]
 ) -> Iterator[tuple[str, bool | None]]:
-    if said.get("action") in OFF_ON:
-        for (position, part), entries in _effects(evidence, rollback).items():
+    if planned_step.get("action") in FLAG_STATE_BY_ACTION:
+        for (position, part), entries in _group_effects(evidence, rollback).items():
             last = entries[-1].effects[-1]
             if position == step.position and last["kind"] == "flag":
                 yield part, last["on"]

@@ -1,4 +1,4 @@
-"""What code takes a run: only code that knows what its rows mean now."""
+"""Schema epochs: only code that supports the current epoch leases a run."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from tests.faults.evidence import Evidence, Violation
 
 
 def v16_only_current_code(evidence: Evidence) -> Iterator[Violation]:
-    """Hold: after a migration that gives rows another meaning, no older code takes a run that it has not had before."""
-    for rollback, seen in evidence.sightings_of.items():
-        for before, after in pairwise(seen):
+    """V16: after a migration raises the schema epoch, older code acquires no new lease."""
+    for rollback, snapshots in evidence.sightings_of.items():
+        for before, after in pairwise(snapshots):
             if before.wanted is not None and after.fence > before.fence and after.code < before.wanted:
-                what = f"Code of epoch {after.code} took it after the database was of epoch {before.wanted}."
-                yield Violation("V16", rollback, what)
+                message = f"Code of epoch {after.code} took it after the database was of epoch {before.wanted}."
+                yield Violation("V16", rollback, message)

@@ -1,70 +1,73 @@
-"""What those who watch are shown: everything of the record, once, in order, over however many lines."""
+"""Stream viewers receive every event exactly once and in order, across reconnections."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tests.faults.evidence import Evidence, Frame, Viewing, Violation
+from tests.faults.evidence import Evidence, Frame, ViewerSession, Violation
 
-NAMED = 5  # numbers that a sentence names
+MAX_LISTED = 5  # sequence numbers per message
 
 
 def v11_viewers_end_with_the_truth(evidence: Evidence) -> Iterator[Violation]:
-    """Hold: numbers only rise, a full fragment is the page, and whoever watches ends with what the rows say."""
-    yield from _fragments(evidence)
-    for viewing in evidence.viewings:
-        yield from _in_order(viewing)
-        yield from _as_recorded(evidence, viewing)
+    """V11: sequence numbers increase, a full fragment equals the page, and viewers end at the database state."""
+    yield from _check_fragments(evidence)
+    for session in evidence.viewings:
+        yield from _check_order(session)
+        yield from _check_completeness(evidence, session)
     for rollback_id, numbers in evidence.log_lines.items():
         if list(numbers) != list(range(1, len(numbers) + 1)):
             yield Violation("V11", rollback_id, "The numbers of its log lines have a gap or a double.")
 
 
-def _fragments(evidence: Evidence) -> Iterator[Violation]:
-    newest: dict[tuple[str, int], int] = {}
-    last: dict[tuple[str, str], Frame] = {}
+def _check_fragments(evidence: Evidence) -> Iterator[Violation]:
+    last_ids: dict[tuple[str, int], int] = {}
+    last_frames: dict[tuple[str, str], Frame] = {}
     for frame in evidence.frames:
-        before = newest.get((frame.viewer, frame.connection))
-        if before is not None and frame.id <= before:
-            yield Violation("V11", frame.viewer, f"Number {frame.id} came after {before}.")
-        newest[(frame.viewer, frame.connection)] = frame.id
+        previous_seq = last_ids.get((frame.viewer, frame.connection))
+        if previous_seq is not None and frame.id <= previous_seq:
+            yield Violation("V11", frame.viewer, f"Number {frame.id} came after {previous_seq}.")
+        last_ids[(frame.viewer, frame.connection)] = frame.id
         if frame.full and frame.page and frame.full != frame.page:
             yield Violation("V11", frame.viewer, f"The fragment at number {frame.id} is not what the page shows.")
         if frame.rollback:
-            last[(frame.viewer, frame.rollback)] = frame
-    for (viewer, rollback_id), frame in last.items():
+            last_frames[(frame.viewer, frame.rollback)] = frame
+    for (viewer, rollback_id), frame in last_frames.items():
         rollback = evidence.rollbacks.get(rollback_id)
         if rollback and frame.state != rollback.state:
             yield Violation("V11", viewer, f"It ended with {frame.state}, and {rollback_id} is {rollback.state}.")
 
 
-def _in_order(viewing: Viewing) -> Iterator[Violation]:
-    """Whoever says after a break what they have seen is shown what comes then, and nothing of it again."""
-    before = 0
-    for shown in viewing.shown:
-        if shown.seq <= before:
-            what = f"Number {shown.seq} came after {before}, over its line {shown.connection}."
-            yield Violation("V11", viewing.viewer, what)
-        before = max(before, shown.seq)
+def _check_order(session: ViewerSession) -> Iterator[Violation]:
+    """Check that a viewer resuming after a disconnect receives no duplicate or reordered event."""
+    previous_seq = 0
+    for received in session.shown:
+        if received.seq <= previous_seq:
+            message = f"Number {received.seq} came after {previous_seq}, over its line {received.connection}."
+            yield Violation("V11", session.viewer, message)
+        previous_seq = max(previous_seq, received.seq)
 
 
-def _as_recorded(evidence: Evidence, viewing: Viewing) -> Iterator[Violation]:
-    """What was shown is in the record, and all of the record up to the end was shown."""
-    told = {event.seq: event for event in evidence.events if event.incident == viewing.incident}
-    for shown in viewing.shown:
-        event = told.get(shown.seq)
-        if event is None or (event.kind, event.subject) != (shown.kind, shown.subject):
-            what = f"It was shown {shown.kind} as number {shown.seq}, and the record has {event and event.kind} there."
-            yield Violation("V11", viewing.viewer, what)
-    seen = {shown.seq for shown in viewing.shown}
-    due = viewing.left_at - evidence.limits.shown_seconds
-    newest = max(seen, default=0)
+def _check_completeness(evidence: Evidence, session: ViewerSession) -> Iterator[Violation]:
+    """Check that each received event is in the audit log and that no due event was missed."""
+    events_by_seq = {event.seq: event for event in evidence.events if event.incident == session.incident}
+    for received in session.shown:
+        event = events_by_seq.get(received.seq)
+        if event is None or (event.kind, event.subject) != (received.kind, received.subject):
+            message = (
+                f"It was shown {received.kind} as number {received.seq}, "
+                f"and the record has {event and event.kind} there."
+            )
+            yield Violation("V11", session.viewer, message)
+    received_seqs = {received.seq for received in session.shown}
+    due = session.left_at - evidence.limits.shown_seconds
+    last_seq = max(received_seqs, default=0)
     missing = sorted(
         number or 0
-        for number, event in told.items()
-        if number not in seen and ((number or 0) < newest or event.committed_at < due)
+        for number, event in events_by_seq.items()
+        if number not in received_seqs and ((number or 0) < last_seq or event.committed_at < due)
     )
     if missing:
-        named = ", ".join(map(str, missing[:NAMED]))
-        what = f"{len(missing)} events never reached it: number {named}{' …' if missing[NAMED:] else ''}."
-        yield Violation("V11", viewing.viewer, what)
+        listed_seqs = ", ".join(map(str, missing[:MAX_LISTED]))
+        message = f"{len(missing)} events never reached it: number {listed_seqs}{' …' if missing[MAX_LISTED:] else ''}."
+        yield Violation("V11", session.viewer, message)

@@ -1,1 +1,1 @@
-"""Tests of documents for people: read, accounted for, and printed."""
+"""Tests of importing, annotating and printing prose runbooks."""

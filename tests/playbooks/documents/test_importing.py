@@ -8,12 +8,12 @@ from functools import cache
 import pytest
 
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, GateStep, HumanStep
-from apps.playbooks.documents.import_document import Imported, import_document
-from apps.playbooks.documents.line_report import Became
+from apps.playbooks.documents.import_document import ImportResult, import_document
+from apps.playbooks.documents.line_report import LineOutcome
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_yaml
 from rollback_portal.sdk.contract import Risk
-from tests.playbooks.examples import SMALLEST
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.seeds import SEEDS
 
 PROCEDURES = {
@@ -40,12 +40,12 @@ PROCEDURES = {
         "blue-green-deployment-rollback",
     ],
 }
-# Every step that is not a person's: whole commands with nothing beside them. All others are offered at most.
-TAKEN = {
+# Only steps that consist of a complete command are automated. For others, automation is at most suggested.
+AUTOMATED_STEPS = {
     "motion-mavericks-release-rollback": {"Roll back the app": "hosting.rollback"},
     "blue-green-deployment-rollback": {"Check health": "check https://app.pulse.example.com/health"},
 }
-DESTROYING = {
+DESTRUCTIVE_STEPS = {
     "motion-mavericks-release-rollback": ["Schema: Undo or compensate any migration that ran"],
     "database-migration-rollback": ["Undo It (have a colleague watch)"],
     "database-rollback": ["As a last resort, restore the latest backup as chapter 15-04 describes", "Undo the newest"],
@@ -53,119 +53,126 @@ DESTROYING = {
     "emergency-rollback-script": ["Emergency Rollback Script"],
     "database-restore-from-backup": ["Start the restore"],
 }
-GUIDANCE = re.compile(r"a person does it|background|a heading|afterwards|when |must be true", re.IGNORECASE)
+GUIDANCE_RE = re.compile(r"a person does it|background|a heading|afterwards|when |must be true", re.IGNORECASE)
 
 
 @cache
-def imported(name: str) -> Imported:
-    """Return one of the five documents, read once."""
+def import_seed(name: str) -> ImportResult:
+    """Import one of the five seed documents (cached)."""
     return import_document(SEEDS[name].read_bytes())
 
 
-def draft(name: str, slug: str) -> Definition:
-    """Return one draft of a document."""
-    return next(one for one in imported(name).drafts if one.slug == slug)
+def get_draft(name: str, slug: str) -> Definition:
+    return next(definition for definition in import_seed(name).drafts if definition.slug == slug)
 
 
-def deeds(definition: Definition) -> list[str]:
-    """Return what each step is: an action, a check, something a person does or agrees to."""
-    words = {HumanStep: "person", GateStep: "gate"}
+def describe_steps(definition: Definition) -> list[str]:
+    """Return a label for each step: its action, its check, "person" or "gate"."""
+    labels = {HumanStep: "person", GateStep: "gate"}
     return [
-        step.use if isinstance(step, ActionStep) else f"check {step.check.use or step.check.path or step.check.url}"
-        if isinstance(step, CheckStep) else words[type(step)]
+        step.use
+        if isinstance(step, ActionStep)
+        else f"check {step.check.use or step.check.path or step.check.url}"
+        if isinstance(step, CheckStep)
+        else labels[type(step)]
         for step in definition.steps
-    ]  # fmt: skip
+    ]
 
 
-def test_a_picture_within_the_text_stays_in_the_document() -> None:
-    picture = f"[one]: <data:image/png;base64,{'iVBO' * 9_000}>"
-    found = import_document(f"# Rollback\n1. Open the shop\n\n![][one]\n\n{picture}".encode())
-    assert [step.name for step in found.drafts[0].steps] == ["Open the shop"]
-    assert found.entries[-1].text.startswith("Longer than 4,000 characters")
+def test_inline_image_is_left_out_of_draft() -> None:
+    image = f"[one]: <data:image/png;base64,{'iVBO' * 9_000}>"
+    import_result = import_document(f"# Rollback\n1. Open the shop\n\n![][one]\n\n{image}".encode())
+    assert [step.name for step in import_result.drafts[0].steps] == ["Open the shop"]
+    assert import_result.entries[-1].text.startswith("Longer than 4,000 characters")
 
 
 @pytest.mark.parametrize("name", SEEDS)
-def test_each_procedure_becomes_a_draft_that_reads_back(name: str) -> None:
-    found = imported(name)
-    assert [one.slug for one in found.drafts] == PROCEDURES[name]
-    assert found.left_out == ()
-    for one in found.drafts:
-        assert parse(to_yaml(one)) == one
+def test_each_procedure_becomes_draft_that_round_trips(name: str) -> None:
+    import_result = import_seed(name)
+    assert [definition.slug for definition in import_result.drafts] == PROCEDURES[name]
+    assert import_result.omissions == ()
+    for definition in import_result.drafts:
+        assert parse(to_yaml(definition)) == definition
 
 
 @pytest.mark.parametrize("name", SEEDS)
 def test_every_line_is_accounted_for(name: str) -> None:
-    found = imported(name)
-    said = {at for at, line in enumerate(found.source.lines, start=1) if line.strip()}
-    assert [entry.line for entry in found.entries] == sorted(said)
-    assert [entry.line for entry in found.entries if entry.text.startswith("Nothing here takes this up")] == []
+    import_result = import_seed(name)
+    non_blank_lines = {number for number, line in enumerate(import_result.source.lines, start=1) if line.strip()}
+    assert [entry.line for entry in import_result.entries] == sorted(non_blank_lines)
+    assert [entry.line for entry in import_result.entries if entry.text.startswith("Nothing here takes this up")] == []
 
 
 @pytest.mark.parametrize("name", SEEDS)
-def test_the_words_of_a_step_stand_in_the_draft(name: str) -> None:
-    found = imported(name)
-    texts = {one.slug: re.sub(r"\W+", " ", to_yaml(one)) for one in found.drafts}
-    everything = " ".join(texts.values())
-    lost = [
+def test_step_text_is_preserved_in_draft(name: str) -> None:
+    import_result = import_seed(name)
+    texts = {definition.slug: re.sub(r"\W+", " ", to_yaml(definition)) for definition in import_result.drafts}
+    all_text = " ".join(texts.values())
+    lost_words = [
         (entry.line, entry.text, word)
-        for entry in found.entries
-        if GUIDANCE.search(entry.text) and "heading" not in entry.text
-        for word in re.findall(r"[A-Za-z]{5,}", found.source.lines[entry.line - 1])
-        if word not in texts.get(entry.draft, everything) and word.lower() not in ("bash", "warning", "step")
+        for entry in import_result.entries
+        if GUIDANCE_RE.search(entry.text) and "heading" not in entry.text
+        for word in re.findall(r"[A-Za-z]{5,}", import_result.source.lines[entry.line - 1])
+        if word not in texts.get(entry.draft, all_text) and word.lower() not in ("bash", "warning", "step")
     ]
-    assert lost == []
+    assert lost_words == []
 
 
-def test_only_whole_commands_are_taken_and_what_destroys_is_marked() -> None:
-    taken: dict[str, dict[str, str]] = {}
-    destroying: dict[str, list[str]] = {}
-    for one in (draft for name in SEEDS for draft in imported(name).drafts):
-        for step, deed in zip(one.steps, deeds(one), strict=True):
-            if deed != "person":
-                taken.setdefault(one.slug, {})[step.name] = deed
+def test_only_complete_commands_are_automated_and_destructive_steps_are_marked() -> None:
+    automated: dict[str, dict[str, str]] = {}
+    destructive: dict[str, list[str]] = {}
+    for definition in (draft for name in SEEDS for draft in import_seed(name).drafts):
+        for step, label in zip(definition.steps, describe_steps(definition), strict=True):
+            if label != "person":
+                automated.setdefault(definition.slug, {})[step.name] = label
             if isinstance(step, HumanStep) and step.risk is Risk.DESTRUCTIVE:
-                destroying.setdefault(one.slug, []).append(step.name)
-    assert taken == TAKEN
-    assert destroying == DESTROYING
+                destructive.setdefault(definition.slug, []).append(step.name)
+    assert automated == AUTOMATED_STEPS
+    assert destructive == DESTRUCTIVE_STEPS
 
 
-def test_who_must_agree_is_read_by_severity_and_by_procedure() -> None:
-    release = draft("motion-mavericks-release-rollback", PROCEDURES["motion-mavericks-release-rollback"][0])
+def test_approvals_are_imported_per_severity_and_procedure() -> None:
+    release = get_draft("motion-mavericks-release-rollback", PROCEDURES["motion-mavericks-release-rollback"][0])
     assert (release.approvals.all_of, release.approvals.due_minutes) == (("founder", "client-success-lead"), 5)
     for slug in ("vercel-deployment-rollback", "convex-backend-rollback", "environment-variable-rollback"):
-        one = draft("derrimut", slug)
-        assert one.approvals_for("P0").nobody
-        assert one.approvals_for("P0").told_after == ("engineering-lead", "cto", "on-call-engineer")
-        assert one.approvals_for("P1").all_of == ("engineering-lead",)
-    restore = draft("derrimut", "database-restore-from-backup")
+        definition = get_draft("derrimut", slug)
+        assert definition.approvals_for("P0").needs_no_approval
+        assert definition.approvals_for("P0").told_after == ("engineering-lead", "cto", "on-call-engineer")
+        assert definition.approvals_for("P1").all_of == ("engineering-lead",)
+    restore = get_draft("derrimut", "database-restore-from-backup")
     assert {restore.approvals_for(severity).all_of for severity in ("P0", "P1", "P2")} == {("cto",)}
 
 
 def test_gaps_in_messages_become_placeholders() -> None:
-    alert = draft("derrimut", "vercel-deployment-rollback").message("Slack Message")
+    alert = get_draft("derrimut", "vercel-deployment-rollback").message("Slack Message")
     assert alert is not None
     assert "Severity: {incident.severity}\nReturning to: {target.reference}" in alert.text
     assert "every {playbook.update_cadence_minutes} minutes" in alert.text
-    mail = draft("pulse-messages", "vercel-instant-rollback").message("Email to Users")
-    assert mail is not None
-    assert (mail.audience, mail.subject) == ("public", "Pulse is working again")
+    email = get_draft("pulse-messages", "vercel-instant-rollback").message("Email to Users")
+    assert email is not None
+    assert (email.audience, email.subject) == ("public", "Pulse is working again")
 
 
-def test_the_decision_matrix_is_dealt_out_to_the_procedures_it_names() -> None:
-    rules = {one.slug: [rule.issue for rule in one.decisions] for one in imported("pulse-messages").drafts}
+def test_decision_rules_are_assigned_to_their_procedures() -> None:
+    rules = {
+        definition.slug: [rule.issue for rule in definition.decisions]
+        for definition in import_seed("pulse-messages").drafts
+    }
     assert rules["blue-green-deployment-rollback"] == ["> 50% users affected"]
     assert len(rules["feature-flag-rollback"]) == 3
-    assert [rule.wrong for rule in draft("derrimut", "database-restore-from-backup").decisions] == [("data",)]
+    assert [rule.wrong for rule in get_draft("derrimut", "database-restore-from-backup").decisions] == [("data",)]
 
 
-def test_a_playbook_copied_from_a_web_page_is_read_and_keeps_its_phone_numbers() -> None:
-    copied = SMALLEST.replace("slug: ", "slug:\u00a0") + "contacts: [{name: Sam, phone: 0151234567}]\n"
-    found = import_document(f"```yaml\n{copied}```\n".encode())
-    assert found.drafts[0].contacts[0].phone == "0151234567"
-    assert found.drafts[0].steps == parse(SMALLEST).steps
+def test_playbook_pasted_from_web_page_keeps_phone_numbers() -> None:
+    pasted_text = MINIMAL_PLAYBOOK.replace("slug: ", "slug:\u00a0") + "contacts: [{name: Sam, phone: 0151234567}]\n"
+    import_result = import_document(f"```yaml\n{pasted_text}```\n".encode())
+    assert import_result.drafts[0].contacts[0].phone == "0151234567"
+    assert import_result.drafts[0].steps == parse(MINIMAL_PLAYBOOK).steps
 
 
-def test_an_approver_whose_role_is_not_known_here_is_asked_about() -> None:
+def test_unknown_approver_role_is_flagged_for_decision() -> None:
     text = "# Rollback\n\n## Who needs to approve\nThe CTO and the payments lead approve.\n\n## Steps\n1. Go back\n"
-    (entry,) = (one for one in import_document(text.encode()).entries if one.became is Became.DECISION)
+    (entry,) = (
+        line_entry for line_entry in import_document(text.encode()).entries if line_entry.became is LineOutcome.DECISION
+    )
     assert entry.text == "“payments lead” is no role that is known here. Set who must approve."

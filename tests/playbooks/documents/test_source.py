@@ -1,47 +1,47 @@
-"""Bytes of any kind become readable lines, or a sentence; what was broken is mended, what was right stays."""
+"""Decoding uploaded bytes into lines: mojibake is repaired, valid text is untouched, and non-text is rejected."""
 
 import pytest
 
-from apps.playbooks.documents.source import Unreadable, mend, read_source
+from apps.playbooks.documents.source import UnreadableDocumentError, read_source, repair_mojibake
 from tests.playbooks.seeds import SEEDS
 
-RIGHT = [
+VALID_TEXTS = [
     "✅ Complete → done ⚠️ 🚨 🔧 – ’ “quoted” • ≤ 1 h",
     "„Übung“ und «café…» – Spaß“, l’été, SÃO PAULO, Ångström, ‚Äpfel‘, „Öl“",
     "Ελληνικά, русский, 日本語, العربية, naïve façade, ½ × 3 = 1½, 20 °C, §11, ©",
 ]
 
 
-def broken(text: str, encoding: str) -> str:
-    """Return a text as it looks when its UTF-8 was read as another encoding; what is open there is Latin-1."""
-    found = []
+def to_mojibake(text: str, encoding: str) -> str:
+    """Decode the text's UTF-8 bytes as `encoding`, falling back to Latin-1 for undefined bytes."""
+    characters = []
     for byte in text.encode():
         try:
-            found.append(bytes([byte]).decode(encoding))
+            characters.append(bytes([byte]).decode(encoding))
         except UnicodeDecodeError:
-            found.append(chr(byte))
-    return "".join(found)
+            characters.append(chr(byte))
+    return "".join(characters)
 
 
-@pytest.mark.parametrize("text", RIGHT)
-def test_what_is_right_is_not_touched(text: str) -> None:
-    assert mend(text) == text
+@pytest.mark.parametrize("text", VALID_TEXTS)
+def test_valid_text_is_unchanged(text: str) -> None:
+    assert repair_mojibake(text) == text
 
 
 @pytest.mark.parametrize("encoding", ["mac_roman", "cp1252"])
 @pytest.mark.parametrize("text", ["✅ done → next", "⚠️ careful", "🚨 and 🔧", "“quoted” – l’été, café ✓"])
-def test_symbols_that_were_read_wrongly_are_right_again(text: str, encoding: str) -> None:
-    assert broken(text, encoding) != text
-    assert mend(broken(text, encoding)) == text
+def test_mojibake_is_repaired(text: str, encoding: str) -> None:
+    assert to_mojibake(text, encoding) != text
+    assert repair_mojibake(to_mojibake(text, encoding)) == text
 
 
-def test_the_two_broken_documents_are_mended_and_the_others_are_not_touched() -> None:
+def test_only_the_two_seeds_with_mojibake_are_repaired() -> None:
     for name, path in SEEDS.items():
         source = read_source(path.read_bytes())
-        assert len(source.mended) == {"derrimut": 38, "pulse-messages": 2}.get(name, 0)
+        assert len(source.repaired_lines) == {"derrimut": 38, "pulse-messages": 2}.get(name, 0)
         text = "\n".join(source.lines)
-        assert not any(sign in text for sign in ("‚úÖ", "‚ö†", "‚Üí", "\uf8ff", "â†’", "ðŸ"))
-        if not source.mended:
+        assert not any(sequence in text for sequence in ("‚úÖ", "‚ö†", "‚Üí", "\uf8ff", "â†’", "ðŸ"))
+        if not source.repaired_lines:
             assert text.encode() == path.read_bytes()
 
 
@@ -50,12 +50,12 @@ def test_every_unicode_encoding_is_read(encoding: str) -> None:
     assert read_source("# Zurück\r\n\r\n1. Los\r".encode(encoding)).lines == ("# Zurück", "", "1. Los", "")
 
 
-def test_an_old_windows_document_is_read() -> None:
+def test_cp1252_document_is_decoded() -> None:
     assert read_source("# Zurück – jetzt".encode("cp1252")).lines == ("# Zurück – jetzt",)
 
 
 @pytest.mark.parametrize(
-    ("data", "reason"),
+    ("content", "reason"),
     [
         (b"", "empty"),
         (b" \r\n\t", "empty"),
@@ -64,6 +64,6 @@ def test_an_old_windows_document_is_read() -> None:
         (b"a\n" * 6_000, "5000 are allowed"),
     ],
 )
-def test_what_is_no_document_is_refused_with_a_reason(data: bytes, reason: str) -> None:
-    with pytest.raises(Unreadable, match=reason):
-        read_source(data)
+def test_unreadable_content_is_rejected_with_reason(content: bytes, reason: str) -> None:
+    with pytest.raises(UnreadableDocumentError, match=reason):
+        read_source(content)

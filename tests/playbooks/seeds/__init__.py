@@ -11,7 +11,7 @@ FOLDER = Path(__file__).parent
 SEEDS = {path.stem.split("-", 1)[1]: path for path in sorted(FOLDER.glob("*.txt"))}
 
 
-def demands() -> dict[str, str]:
-    """Return what each id demands, in the order of the procedures."""
+def load_requirements() -> dict[str, str]:
+    """Map each requirement ID to its text, in the order of the procedures."""
     with (FOLDER / "demands.tsv").open(encoding="utf-8", newline="") as lines:
         return {row["id"]: row["demand"] for row in csv.DictReader(lines, delimiter="\t", quoting=csv.QUOTE_NONE)}

@@ -1,1 +1,1 @@
-"""Kubernetes, tried on Kubernetes: its own API server and controllers; only the machines that run pods are played."""
+"""Kubernetes adapter tests against a real API server and controllers; only the kubelet is faked."""

@@ -1,4 +1,4 @@
-"""Plays the machines of a cluster: tells of each pod what became of it, as a kubelet would."""
+"""A fake kubelet that reports pod status without running containers."""
 
 from __future__ import annotations
 
@@ -9,55 +9,56 @@ from typing import Any
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-from tests.providers.cluster.control_plane import ADMIN, Cluster
+from tests.providers.cluster.control_plane import ADMIN_TOKEN, Cluster
 
-MERGE = "application/merge-patch+json"
+MERGE_PATCH = "application/merge-patch+json"
 
 
 class Kubelet:
-    """Runs every pod, but those whose image is in `broken`: {image: (reason, message)}."""
+    """Marks every pod ready unless its image is in `broken`: {image: (reason, message)}."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.broken = cluster, dict[str, tuple[str, str]]()
-        self.over = False
+        self.stopped = False
         threading.Thread(target=self._watch, daemon=True, name="kubelet").start()
 
     def close(self) -> None:
-        """Run no more pods."""
-        self.over = True
+        """Stop reporting pod status."""
+        self.stopped = True
 
     def _watch(self) -> None:
-        """Begin anew whenever the API server ends the watch, as every client has to."""
-        headers = {"Authorization": f"Bearer {ADMIN}"}
+        """Watch pods, reconnecting whenever the API server closes the watch."""
+        headers = {"Authorization": f"Bearer {ADMIN_TOKEN}"}
         request = Request(f"{self.cluster.address}/api/v1/pods?watch=true", headers=headers)
-        while not self.over:
+        while not self.stopped:
             with contextlib.suppress(OSError), urlopen(request, context=self.cluster.context) as events:
                 for line in events:
-                    said = json.loads(line)
-                    if said["type"] in ("ADDED", "MODIFIED"):
-                        self._run(said["object"])
+                    event = json.loads(line)
+                    if event["type"] in ("ADDED", "MODIFIED"):
+                        self._report_status(event["object"])
 
-    def _run(self, pod: dict[str, Any]) -> None:
+    def _report_status(self, pod: dict[str, Any]) -> None:
         if pod.get("status", {}).get("containerStatuses") or pod["metadata"].get("deletionTimestamp"):
             return
-        wrong = {one["image"]: self.broken.get(one["image"]) for one in pod["spec"]["containers"]}
-        ready = "False" if any(wrong.values()) else "True"
+        failures = {container["image"]: self.broken.get(container["image"]) for container in pod["spec"]["containers"]}
+        ready = "False" if any(failures.values()) else "True"
         status = {
             "phase": "Running",
             "conditions": [{"type": kind, "status": ready} for kind in ("Ready", "ContainersReady")],
             "containerStatuses": [
-                _container(one["name"], one["image"], wrong[one["image"]]) for one in pod["spec"]["containers"]
+                _build_container_status(container["name"], container["image"], failures[container["image"]])
+                for container in pod["spec"]["containers"]
             ],
         }
         path = f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods/{pod['metadata']['name']}/status"
         try:
-            self.cluster.ask("PATCH", path, {"status": status}, MERGE)
+            self.cluster.request("PATCH", path, {"status": status}, MERGE_PATCH)
         except HTTPError as error:
-            if error.code not in (404, 409):  # it was taken away or changed meanwhile
+            if error.code not in (404, 409):  # deleted or changed concurrently
                 raise
 
 
-def _container(name: str, image: str, wrong: tuple[str, str] | None) -> dict[str, Any]:
+def _build_container_status(name: str, image: str, failure: tuple[str, str] | None) -> dict[str, Any]:
     started = {"startedAt": "2026-01-01T00:00:00Z"}
-    state = {"waiting": {"reason": wrong[0], "message": wrong[1]}} if wrong else {"running": started}
-    return {"name": name, "image": image, "imageID": "", "ready": not wrong, "restartCount": 0, "state": state}
+    state = {"waiting": {"reason": failure[0], "message": failure[1]}} if failure else {"running": started}
+    return {"name": name, "image": image, "imageID": "", "ready": not failure, "restartCount": 0, "state": state}

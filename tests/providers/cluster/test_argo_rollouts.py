@@ -1,6 +1,6 @@
-"""Argo Rollouts: a release that reaches people in steps is aborted, and the earlier template put back.
+"""Argo Rollouts: a progressive release is aborted and the earlier template restored.
 
-Its own kind of object is in the real API server; what its controller would make and write, the test does.
+The custom resource is in the real API server; the tests fake its controller.
 """
 
 from __future__ import annotations
@@ -9,157 +9,187 @@ import hashlib
 from dataclasses import replace
 from typing import Any
 
-from rollback_portal.sdk.contract import Call, OutcomeKind, Proof, Seen
-from tests.providers.cluster.conftest import BAD, GOOD, Shop, workload
-from tests.providers.cluster.kubelet import MERGE
+from rollback_portal.sdk.contract import ActionCall, ObservedState, OutcomeKind, VerificationStatus
+from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop, build_workload
+from tests.providers.cluster.kubelet import MERGE_PATCH
 
-NUMBER, HASH = "rollout.argoproj.io/revision", "rollouts-pod-template-hash"
+REVISION_ANNOTATION, HASH_LABEL = "rollout.argoproj.io/revision", "rollouts-pod-template-hash"
 
 
-class Controller:
-    """Plays the controller of Argo Rollouts for one Rollout, `rollout/web`."""
+class FakeRolloutController:
+    """Fakes the Argo Rollouts controller for `rollout/web`."""
 
     def __init__(self, shop: Shop, **spec: Any) -> None:
         self.cluster, self.namespace = shop.cluster, shop.namespace
-        self.home = f"/apis/argoproj.io/v1alpha1/namespaces/{shop.namespace}/rollouts"
-        self.sets = f"/apis/apps/v1/namespaces/{shop.namespace}/replicasets"
-        made = workload("Rollout", GOOD, 2)
-        made["spec"] = {**made["spec"], **spec}
+        self.rollouts_path = f"/apis/argoproj.io/v1alpha1/namespaces/{shop.namespace}/rollouts"
+        self.replica_sets_path = f"/apis/apps/v1/namespaces/{shop.namespace}/replicasets"
+        manifest = build_workload("Rollout", GOOD_IMAGE, 2)
+        manifest["spec"] = {**manifest["spec"], **spec}
         if "workloadRef" in spec:
-            del made["spec"]["template"], made["spec"]["selector"]
-        self.cluster.ask("POST", self.home, {**made, "apiVersion": "argoproj.io/v1alpha1"})
+            del manifest["spec"]["template"], manifest["spec"]["selector"]
+        self.cluster.request("POST", self.rollouts_path, {**manifest, "apiVersion": "argoproj.io/v1alpha1"})
         shop.access = replace(shop.access, settings={**shop.access.settings, "workload": "rollout/web"})
-        self.notice()
+        self.reconcile()
 
-    def read(self) -> dict[str, Any]:
-        """Return the Rollout."""
-        found: dict[str, Any] = self.cluster.ask("GET", f"{self.home}/web")
-        return found
+    def get_rollout(self) -> dict[str, Any]:
+        rollout: dict[str, Any] = self.cluster.request("GET", f"{self.rollouts_path}/web")
+        return rollout
 
     def release(self, image: str, share: int = 100) -> None:
-        """Set the Rollout to an image, and bring it to a share of the people."""
+        """Set the Rollout's image and route `share` percent of traffic to it."""
         container = {"name": "web", "image": image}
         template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [container]}}
-        self.cluster.ask("PATCH", f"{self.home}/web", {"spec": {"template": template}}, MERGE)
-        self.notice(share)
+        self.cluster.request("PATCH", f"{self.rollouts_path}/web", {"spec": {"template": template}}, MERGE_PATCH)
+        self.reconcile(share)
 
-    def notice(self, share: int = 100) -> None:
-        """Do what the controller does when it sees a change: find or make the ReplicaSet, and tell how far it is."""
-        found = self.read()
-        status, holder = found.get("status", {}), found
-        if named := found["spec"].get("workloadRef"):
-            path = f"/apis/apps/v1/namespaces/{self.namespace}/deployments/{named['name']}"
-            holder = self.cluster.ask("GET", path)
-        now = self._replica_set(found, holder["spec"]["template"])
-        stable = now if share == 100 else status["stableRS"]
+    def reconcile(self, share: int = 100) -> None:
+        """Find or create the ReplicaSet and update the Rollout's status, as the controller would."""
+        rollout = self.get_rollout()
+        status, template_owner = rollout.get("status", {}), rollout
+        if workload_ref := rollout["spec"].get("workloadRef"):
+            path = f"/apis/apps/v1/namespaces/{self.namespace}/deployments/{workload_ref['name']}"
+            template_owner = self.cluster.request("GET", path)
+        current_hash = self._ensure_replica_set(rollout, template_owner["spec"]["template"])
+        stable_hash = current_hash if share == 100 else status["stableRS"]
         weights = {
-            "canary": {"weight": share % 100, "podTemplateHash": now},
-            "stable": {"weight": 100 - share % 100, "podTemplateHash": stable},
+            "canary": {"weight": share % 100, "podTemplateHash": current_hash},
+            "stable": {"weight": 100 - share % 100, "podTemplateHash": stable_hash},
         }
-        told = {
-            "observedGeneration": str(found["metadata"]["generation"]), "currentPodHash": now, "stableRS": stable,
-            "workloadObservedGeneration": str(holder["metadata"]["generation"]), "canary": {"weights": weights},
-            "replicas": 2, "updatedReplicas": 2, "availableReplicas": 2, "abort": None, "promoteFull": None,
-            "phase": "Healthy" if share == 100 else "Paused", "message": None if share == 100 else "CanaryPauseStep",
-        }  # fmt: skip
-        self.cluster.ask("PATCH", f"{self.home}/web/status", {"status": told}, MERGE)
+        new_status = {
+            "observedGeneration": str(rollout["metadata"]["generation"]),
+            "currentPodHash": current_hash,
+            "stableRS": stable_hash,
+            "workloadObservedGeneration": str(template_owner["metadata"]["generation"]),
+            "canary": {"weights": weights},
+            "replicas": 2,
+            "updatedReplicas": 2,
+            "availableReplicas": 2,
+            "abort": None,
+            "promoteFull": None,
+            "phase": "Healthy" if share == 100 else "Paused",
+            "message": None if share == 100 else "CanaryPauseStep",
+        }
+        self.cluster.request("PATCH", f"{self.rollouts_path}/web/status", {"status": new_status}, MERGE_PATCH)
 
-    def _replica_set(self, found: dict[str, Any], template: dict[str, Any]) -> str:
-        """Return the hash of the ReplicaSet with the template's image, which has the newest number afterwards."""
-        mark = hashlib.sha256(template["spec"]["containers"][0]["image"].encode()).hexdigest()[:9]
-        notes = {one["metadata"]["name"]: one["metadata"]["annotations"] for one in self._replica_sets()}
-        numbers = {name: int(own[NUMBER]) for name, own in notes.items() if NUMBER in own}  # others are a Deployment's
-        name, newest = f"web-{mark}", max(numbers.values(), default=0)
-        if name not in numbers:
-            labels = {"app": "web", HASH: mark}
-            owner = {"apiVersion": found["apiVersion"], "kind": "Rollout", "name": "web", "controller": True}
+    def _ensure_replica_set(self, rollout: dict[str, Any], template: dict[str, Any]) -> str:
+        """Create or renumber the template's ReplicaSet as the latest revision, and return its hash."""
+        pod_hash = hashlib.sha256(template["spec"]["containers"][0]["image"].encode()).hexdigest()[:9]
+        annotations_by_name = {
+            replica_set["metadata"]["name"]: replica_set["metadata"]["annotations"]
+            for replica_set in self._list_replica_sets()
+        }
+        revisions = {
+            name: int(annotations[REVISION_ANNOTATION])
+            for name, annotations in annotations_by_name.items()
+            if REVISION_ANNOTATION in annotations
+        }  # others are a Deployment's
+        name, latest = f"web-{pod_hash}", max(revisions.values(), default=0)
+        if name not in revisions:
+            labels = {"app": "web", HASH_LABEL: pod_hash}
+            owner = {"apiVersion": rollout["apiVersion"], "kind": "Rollout", "name": "web", "controller": True}
             metadata = {
-                "name": name, "labels": labels, "annotations": {NUMBER: str(newest + 1)},
-                "ownerReferences": [{**owner, "uid": found["metadata"]["uid"]}],
-            }  # fmt: skip
-            marked = {**template, "metadata": {"labels": labels}}
-            spec = {"replicas": 2, "selector": {"matchLabels": labels}, "template": marked}
-            self.cluster.ask("POST", self.sets, {"metadata": metadata, "spec": spec})
-        elif numbers[name] < newest:
-            told = {NUMBER: str(newest + 1), f"{NUMBER}-history": str(numbers[name])}
-            self.cluster.ask("PATCH", f"{self.sets}/{name}", {"metadata": {"annotations": told}}, MERGE)
-        return mark
+                "name": name,
+                "labels": labels,
+                "annotations": {REVISION_ANNOTATION: str(latest + 1)},
+                "ownerReferences": [{**owner, "uid": rollout["metadata"]["uid"]}],
+            }
+            labelled_template = {**template, "metadata": {"labels": labels}}
+            spec = {"replicas": 2, "selector": {"matchLabels": labels}, "template": labelled_template}
+            self.cluster.request("POST", self.replica_sets_path, {"metadata": metadata, "spec": spec})
+        elif revisions[name] < latest:
+            new_annotations = {
+                REVISION_ANNOTATION: str(latest + 1),
+                f"{REVISION_ANNOTATION}-history": str(revisions[name]),
+            }
+            self.cluster.request(
+                "PATCH", f"{self.replica_sets_path}/{name}", {"metadata": {"annotations": new_annotations}}, MERGE_PATCH
+            )
+        return pod_hash
 
-    def _replica_sets(self) -> list[dict[str, Any]]:
-        return list(self.cluster.ask("GET", self.sets)["items"])
+    def _list_replica_sets(self) -> list[dict[str, Any]]:
+        return list(self.cluster.request("GET", self.replica_sets_path)["items"])
 
 
 def test_a_canary_is_aborted_and_not_tried_again(shop: Shop, rollouts: None) -> None:
-    argo = Controller(shop)
-    argo.release(BAD, share=20)
+    controller = FakeRolloutController(shop)
+    controller.release(BAD_IMAGE, share=20)
     live = shop.provider.live(shop.access)
     assert (live.reference, live.moving_to, live.shares) == ("1", "2", {"1": 80, "2": 20})
-    listed = shop.provider.deployments(shop.access).found
-    assert [(one.reference, one.version) for one in listed] == [("2", "2.31.0"), ("1", "2.30.4")]
-    back = shop.planned("rollback", deployment="1")
-    told = [text for _, text in shop.provider.settle(shop.access, back).told]
-    assert told[1:] == ["This step aborts the release of revision 2, which is under way."]
-    before = shop.provider.observe(shop.access, back)
-    assert before.seen is Seen.OTHER
+    deployments = shop.provider.deployments(shop.access).deployments
+    assert [(deployment.reference, deployment.version) for deployment in deployments] == [
+        ("2", "2.31.0"),
+        ("1", "2.30.4"),
+    ]
+    rollback = shop.plan_call("rollback", deployment="1")
+    notes = [text for _, text in shop.provider.settle(shop.access, rollback).notes]
+    assert notes[1:] == ["This step aborts the release of revision 2, which is under way."]
+    before = shop.provider.observe(shop.access, rollback)
+    assert before.seen is ObservedState.OTHER
 
-    assert shop.provider.apply(shop.access, back, shop.sending).kind is OutcomeKind.RETRY_LATER
-    found = argo.read()
-    assert found["status"]["abort"] is True
-    assert found["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD
-    assert shop.provider.verify(shop.access, back, shop.sending).proof is Proof.NOT_YET, "nobody has noticed it yet"
-    assert shop.provider.observe(shop.access, back).under_way
-    argo.notice()
-    assert shop.apply(back).kind is OutcomeKind.SUCCEEDED
-    assert shop.proven(back).message == f"All 2 pods of rollout/web run revision 1 ({GOOD}) and are ready."
-    assert shop.provider.observe(shop.access, back).seen is Seen.DESIRED
+    assert shop.provider.apply(shop.access, rollback, shop.sending).kind is OutcomeKind.RETRY_LATER
+    rollout = controller.get_rollout()
+    assert rollout["status"]["abort"] is True
+    assert rollout["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD_IMAGE
+    assert shop.provider.verify(shop.access, rollback, shop.sending).proof is VerificationStatus.NOT_YET, (
+        "nobody has noticed it yet"
+    )
+    assert shop.provider.observe(shop.access, rollback).in_progress
+    controller.reconcile()
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    assert (
+        shop.wait_for_verification(rollback).message
+        == f"All 2 pods of rollout/web run revision 1 ({GOOD_IMAGE}) and are ready."
+    )
+    assert shop.provider.observe(shop.access, rollback).seen is ObservedState.DESIRED
     assert shop.provider.live(shop.access).reference == "1"
-    left = shop.provider.observe(shop.access, shop.call("cut_off_pages", "2"))
-    assert (left.seen, left.summary) == (
-        Seen.DESIRED, "2 pods of revision 2 are left. They get no requests, and Argo Rollouts ends them.",
-    )  # fmt: skip
-    forward = shop.provider.inverse_of(back, before)
-    assert forward
-    assert forward.parameters["deployment"] == "2"
+    old_pods = shop.provider.observe(shop.access, shop.build_call("cut_off_pages", "2"))
+    assert (old_pods.seen, old_pods.summary) == (
+        ObservedState.DESIRED,
+        "2 pods of revision 2 are left. They get no requests, and Argo Rollouts ends them.",
+    )
+    roll_forward = shop.provider.inverse_of(rollback, before)
+    assert roll_forward
+    assert roll_forward.parameters["deployment"] == "2"
 
 
-def test_a_complete_release_of_a_deployment_that_is_referred_to_goes_back_without_steps(
-    shop: Shop, rollouts: None
-) -> None:
-    shop.deploy(GOOD, replicas=0)
-    argo = Controller(shop, workloadRef={"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"})
-    shop.kubectl("set", "image", "deployment/web", f"web={BAD}")
-    argo.notice()
+def test_rollback_with_workload_ref_skips_canary_steps(shop: Shop, rollouts: None) -> None:
+    shop.deploy(GOOD_IMAGE, replicas=0)
+    controller = FakeRolloutController(shop, workloadRef={"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"})
+    shop.kubectl("set", "image", "deployment/web", f"web={BAD_IMAGE}")
+    controller.reconcile()
     assert shop.provider.live(shop.access).reference == "2"
-    back = shop.planned("rollback", deployment="1")
-    assert shop.provider.apply(shop.access, back, shop.sending).kind is OutcomeKind.RETRY_LATER
-    deployment = shop.cluster.ask("GET", shop.path(name="web"))
-    assert deployment["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD
-    argo.notice(share=20)
-    seen = shop.provider.observe(shop.access, back)
-    assert (seen.seen, seen.under_way) == (Seen.OTHER, True)
-    assert seen.summary.endswith("It goes there step by step.")
-    assert shop.apply(back).kind is OutcomeKind.SUCCEEDED
-    assert argo.read()["status"]["promoteFull"] is True
-    waiting = shop.provider.verify(shop.access, back, shop.sending)
-    assert waiting.proof is Proof.NOT_YET
-    assert "CanaryPauseStep" in waiting.message
-    argo.notice()
-    shop.proven(back)
+    rollback = shop.plan_call("rollback", deployment="1")
+    assert shop.provider.apply(shop.access, rollback, shop.sending).kind is OutcomeKind.RETRY_LATER
+    deployment = shop.cluster.request("GET", shop.build_path(name="web"))
+    assert deployment["spec"]["template"]["spec"]["containers"][0]["image"] == GOOD_IMAGE
+    controller.reconcile(share=20)
+    observation = shop.provider.observe(shop.access, rollback)
+    assert (observation.seen, observation.in_progress) == (ObservedState.OTHER, True)
+    assert observation.summary.endswith("It goes there step by step.")
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    assert controller.get_rollout()["status"]["promoteFull"] is True
+    verification = shop.provider.verify(shop.access, rollback, shop.sending)
+    assert verification.proof is VerificationStatus.NOT_YET
+    assert "CanaryPauseStep" in verification.message
+    controller.reconcile()
+    shop.wait_for_verification(rollback)
 
 
-def test_a_rollout_is_paused_and_restarted_by_its_own_fields(shop: Shop, rollouts: None) -> None:
-    argo = Controller(shop)
-    assert {one.level for one in shop.provider.check(shop.access)} <= {"ok", "warning"}
-    assert "rollout/web" in [one.settings["workload"] for one in shop.provider.places(shop.access)]
+def test_pause_and_restart_use_rollout_spec_fields(shop: Shop, rollouts: None) -> None:
+    controller = FakeRolloutController(shop)
+    assert {finding.level for finding in shop.provider.check(shop.access)} <= {"ok", "warning"}
+    assert "rollout/web" in [resource.settings["workload"] for resource in shop.provider.places(shop.access)]
     for action, field, value in (("pause_rollout", "paused", True), ("resume_rollout", "paused", False)):
-        assert shop.apply(Call(action, {})).kind is OutcomeKind.SUCCEEDED
-        assert argo.read()["spec"][field] is value
-        shop.proven(Call(action, {}))
-    restart = Call("restart", {})
+        assert shop.apply(ActionCall(action, {})).kind is OutcomeKind.SUCCEEDED
+        assert controller.get_rollout()["spec"][field] is value
+        shop.wait_for_verification(ActionCall(action, {}))
+    restart = ActionCall("restart", {})
     assert shop.apply(restart).kind is OutcomeKind.SUCCEEDED
-    found = argo.read()
-    assert found["spec"]["restartAt"].endswith("Z")
-    assert "annotations" not in found["spec"]["template"]["metadata"], "the pods are replaced, and nothing is released"
-    assert shop.provider.verify(shop.access, restart, shop.sending).proof is Proof.NOT_YET
-    argo.notice()
-    shop.proven(restart)
+    rollout = controller.get_rollout()
+    assert rollout["spec"]["restartAt"].endswith("Z")
+    assert "annotations" not in rollout["spec"]["template"]["metadata"], (
+        "the pods are replaced, and nothing is released"
+    )
+    assert shop.provider.verify(shop.access, restart, shop.sending).proof is VerificationStatus.NOT_YET
+    controller.reconcile()
+    shop.wait_for_verification(restart)

@@ -1,4 +1,4 @@
-"""A token is enough to find the workloads of a cluster; within it, not even that is needed."""
+"""Workload discovery with only a token, and in-cluster authentication without one."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from apps.providers.adapters.kubernetes import client
-from rollback_portal.sdk.capabilities.discovery import Place
-from rollback_portal.sdk.contract import Access
-from tests.providers.cluster.conftest import BAD, GOOD, Shop
+from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
+from rollback_portal.sdk.contract import ConnectionConfig
+from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 
-DOOR = """
+INGRESS_MANIFEST = """
 apiVersion: v1
 kind: Service
 metadata: {name: web}
@@ -29,25 +29,25 @@ spec:
 """
 
 
-def test_the_check_says_what_a_rollback_can_rely_on(shop: Shop) -> None:
-    shop.deploy(GOOD, BAD)
-    assert [(one.level, one.message) for one in shop.provider.check(shop.access)] == [
+def test_preflight_reports_access_and_revisions(shop: Shop) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE)
+    assert [(finding.level, finding.message) for finding in shop.provider.check(shop.access)] == [
         ("ok", "Signed in; deployment/web is there."),
         ("ok", "The service account may change deployment/web."),
         ("ok", "deployment/web serves revision 2."),
         ("ok", "The cluster keeps 1 other revision to go back to."),
     ]
-    wrong = replace(shop.access, settings={"namespace": shop.namespace, "workload": "deploy/wbe"})
-    assert [one.message for one in shop.provider.check(wrong)] == [
+    misspelled = replace(shop.access, settings={"namespace": shop.namespace, "workload": "deploy/wbe"})
+    assert [finding.message for finding in shop.provider.check(misspelled)] == [
         f"There is no deployment/wbe in the namespace {shop.namespace}. Look at both names in the connection."
     ]
 
 
-def test_a_token_finds_the_workloads_with_their_public_address(shop: Shop) -> None:
-    shop.deploy(GOOD)
-    shop.kubectl("apply", "--filename=-", given=DOOR)
+def test_token_discovers_workloads_with_public_url(shop: Shop) -> None:
+    shop.deploy(GOOD_IMAGE)
+    shop.kubectl("apply", "--filename=-", stdin=INGRESS_MANIFEST)
     assert shop.provider.places(replace(shop.access, settings={})) == [
-        Place(
+        DiscoveredResource(
             "web",
             {"namespace": shop.namespace, "workload": "deployment/web"},
             "https://shop.example",
@@ -56,19 +56,17 @@ def test_a_token_finds_the_workloads_with_their_public_address(shop: Shop) -> No
     ]
 
 
-def test_within_the_cluster_nothing_has_to_be_entered(
-    shop: Shop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    shop.deploy(GOOD)
+def test_in_cluster_config_needs_no_credentials(shop: Shop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    shop.deploy(GOOD_IMAGE)
     host, _, port = shop.cluster.address.removeprefix("https://").partition(":")
     (tmp_path / "token").write_text(shop.access.credentials["token"])
     (tmp_path / "ca.crt").write_text(shop.cluster.authority)
-    monkeypatch.setattr(client, "POD_FILES", tmp_path)
+    monkeypatch.setattr(client, "SERVICE_ACCOUNT_DIR", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", host)
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", port)
-    monkeypatch.delenv("OUTBOUND_ALLOW")  # the cluster's own address is open for this alone
-    within = Access("", shop.access.settings, {})
-    assert shop.provider.signs_in_as_portal(within)
-    assert shop.provider.live(within).reference == "1"
-    elsewhere = Access(shop.cluster.address, shop.access.settings, {"token": "mine"})
-    assert "is not on the public internet" in shop.provider.check(elsewhere)[0].message
+    monkeypatch.delenv("OUTBOUND_ALLOW")  # only in-cluster config may reach the cluster
+    in_cluster = ConnectionConfig("", shop.access.settings, {})
+    assert shop.provider.signs_in_as_portal(in_cluster)
+    assert shop.provider.live(in_cluster).reference == "1"
+    explicit_access = ConnectionConfig(shop.cluster.address, shop.access.settings, {"token": "mine"})
+    assert "is not on the public internet" in shop.provider.check(explicit_access)[0].message

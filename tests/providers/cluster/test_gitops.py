@@ -1,4 +1,4 @@
-"""Argo CD and Flux put back what differs from Git: a rollback says so before, and holds them back."""
+"""Argo CD and Flux revert drift from Git, so a rollback warns about them and suspends syncing."""
 
 from __future__ import annotations
 
@@ -6,58 +6,58 @@ from typing import Any
 
 import pytest
 
-from rollback_portal.sdk.contract import OutcomeKind, Seen
-from tests.providers.cluster.conftest import BAD, GOOD, Shop
+from rollback_portal.sdk.contract import ObservedState, OutcomeKind
+from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 
 RECONCILE = "kustomize.toolkit.fluxcd.io/reconcile"
 
 
-def test_a_rollback_switches_the_sync_of_argo_cd_off_and_going_forward_on(shop: Shop, argo: str) -> None:
-    shop.deploy(GOOD, BAD)
+def test_rollback_disables_argo_cd_sync_and_roll_forward_restores_it(shop: Shop, argo: str) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     policy = {"automated": {"selfHeal": True, "prune": True}, "syncOptions": ["CreateNamespace=true"]}
     application = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Application", "spec": {"syncPolicy": policy}}
-    shop.cluster.ask("POST", argo, {**application, "metadata": {"name": shop.namespace}})
+    shop.cluster.request("POST", argo, {**application, "metadata": {"name": shop.namespace}})
     account = f"--serviceaccount={shop.namespace}:rollback-portal"
     shop.cluster.kubectl(
         "create", "rolebinding", shop.namespace, "--namespace=argocd", "--role=rollback-portal", account
     )
-    tracked = f"{shop.namespace}:apps/Deployment:{shop.namespace}/web"
-    shop.kubectl("annotate", "deployment/web", f"argocd.argoproj.io/tracking-id={tracked}")
+    tracking_id = f"{shop.namespace}:apps/Deployment:{shop.namespace}/web"
+    shop.kubectl("annotate", "deployment/web", f"argocd.argoproj.io/tracking-id={tracking_id}")
 
-    def sync() -> Any:
-        return shop.cluster.ask("GET", f"{argo}/{shop.namespace}")["spec"]["syncPolicy"]
+    def get_sync_policy() -> Any:
+        return shop.cluster.request("GET", f"{argo}/{shop.namespace}")["spec"]["syncPolicy"]
 
-    back = shop.call("rollback", "1")
-    told = [text for level, text in shop.provider.settle(shop.access, back).told if level == "warning"]
+    rollback = shop.build_call("rollback", "1")
+    notes = [text for level, text in shop.provider.settle(shop.access, rollback).notes if level == "warning"]
     name = f"Argo CD (application {shop.namespace})"
-    assert told == [
+    assert notes == [
         f"{name} would undo this step, so the step switches that off for deployment/web. Rolling forward ends it."
     ]
-    before = shop.provider.observe(shop.access, back)
-    assert shop.apply(back).kind is OutcomeKind.SUCCEEDED
-    assert sync() == {"syncOptions": ["CreateNamespace=true"]}
-    assert shop.image() == GOOD
+    before = shop.provider.observe(shop.access, rollback)
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    assert get_sync_policy() == {"syncOptions": ["CreateNamespace=true"]}
+    assert shop.get_image() == GOOD_IMAGE
     assert shop.provider.pinned(shop.access), "new releases wait, as after a rollback at any other host"
-    forward = shop.provider.inverse_of(back, before)
-    assert forward
-    assert shop.apply(forward).kind is OutcomeKind.SUCCEEDED
-    assert sync() == policy
+    roll_forward = shop.provider.inverse_of(rollback, before)
+    assert roll_forward
+    assert shop.apply(roll_forward).kind is OutcomeKind.SUCCEEDED
+    assert get_sync_policy() == policy
     assert shop.provider.pinned(shop.access) is None
 
 
-def test_a_rollback_takes_the_workload_out_of_the_care_of_flux(shop: Shop) -> None:
-    shop.deploy(GOOD, BAD)
+def test_rollback_suspends_flux_reconciliation(shop: Shop) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     shop.kubectl("label", "deployment/web", "kustomize.toolkit.fluxcd.io/name=shop")
     shop.kubectl("rollout", "undo", "deployment/web")
-    back = shop.planned("rollback", deployment="1")
-    seen = shop.provider.observe(shop.access, back)
-    assert seen.seen is Seen.OTHER, "it is there, and will not stay"
-    assert seen.summary.endswith("Flux (Kustomization shop) may undo that.")
-    assert shop.apply(back).kind is OutcomeKind.SUCCEEDED
-    assert shop.provider.observe(shop.access, back).seen is Seen.DESIRED
+    rollback = shop.plan_call("rollback", deployment="1")
+    observation = shop.provider.observe(shop.access, rollback)
+    assert observation.seen is ObservedState.OTHER, "it is there, and will not stay"
+    assert observation.summary.endswith("Flux (Kustomization shop) may undo that.")
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    assert shop.provider.observe(shop.access, rollback).seen is ObservedState.DESIRED
     assert RECONCILE in shop.kubectl("get", "deployment/web", "--output=json")
-    forward = shop.planned("promote", deployment="2")
-    assert shop.apply(forward).kind is OutcomeKind.SUCCEEDED
+    roll_forward = shop.plan_call("promote", deployment="2")
+    assert shop.apply(roll_forward).kind is OutcomeKind.SUCCEEDED
     assert RECONCILE not in shop.kubectl("get", "deployment/web", "--output=json")
 
 
@@ -68,8 +68,8 @@ def test_a_rollback_takes_the_workload_out_of_the_care_of_flux(shop: Shop) -> No
         ("label", "app.kubernetes.io/instance=elsewhere"),  # before Argo CD 3
     ],
 )
-def test_an_application_that_cannot_be_read_is_told_as_unknown(shop: Shop, mark: tuple[str, str]) -> None:
-    shop.deploy(GOOD, BAD)
+def test_unreadable_argo_application_warns(shop: Shop, mark: tuple[str, str]) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE)
     shop.kubectl(mark[0], "deployment/web", "--field-manager=argocd-controller", mark[1])
-    told = shop.provider.settle(shop.access, shop.call("rollback", "1")).told
-    assert "may undo this step within seconds. Its settings cannot be read from here" in told[-1][1]
+    notes = shop.provider.settle(shop.access, shop.build_call("rollback", "1")).notes
+    assert "may undo this step within seconds. Its settings cannot be read from here" in notes[-1][1]

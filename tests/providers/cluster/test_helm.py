@@ -1,4 +1,4 @@
-"""A release of Helm goes back with all that its chart has made, and the real Helm goes on from there."""
+"""A Helm rollback covers all of the chart's objects and leaves a history that real Helm can continue."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from apps.providers.adapters import kubernetes
-from rollback_portal.sdk.contract import OutcomeKind, Seen
+from rollback_portal.sdk.contract import ObservedState, OutcomeKind
 from tests.providers.cluster.conftest import Shop
 
 CHART = {
@@ -46,57 +46,62 @@ metadata: {name: banner}
 
 
 @pytest.fixture
-def released(shop: Shop, tmp_path: Path) -> Shop:
-    """A release in its second revision, which has brought a setting and an object of its own."""
+def helm_shop(shop: Shop, tmp_path: Path) -> Shop:
+    """A Helm release at revision 2, which added a setting and a ConfigMap."""
     for name, text in CHART.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
     shop.chart = str(tmp_path)
     role = Path(kubernetes.__file__).with_name("role-for-helm.yaml")
     shop.kubectl("apply", "--filename", str(role))
-    helm(shop, "install", "shop", shop.chart)
-    helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.0,theme=dark,banner=Sale")
-    shop.settled()
+    run_helm(shop, "install", "shop", shop.chart)
+    run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.0,theme=dark,banner=Sale")
+    shop.wait_for_rollout()
     shop.access = replace(shop.access, settings={"namespace": shop.namespace, "workload": "helm/shop"})
     return shop
 
 
-def helm(shop: Shop, *words: str) -> str:
+def run_helm(shop: Shop, *args: str) -> str:
     """Run the real Helm in the namespace."""
-    return shop.cluster.run("helm", "--namespace", shop.namespace, *words)
+    return shop.cluster.run("helm", "--namespace", shop.namespace, *args)
 
 
-def told(shop: Shop) -> list[tuple[Any, ...]]:
-    """Return what Helm tells of its revisions."""
-    rows = json.loads(helm(shop, "history", "shop", "--output=json"))
+def get_helm_history(shop: Shop) -> list[tuple[Any, ...]]:
+    rows = json.loads(run_helm(shop, "history", "shop", "--output=json"))
     return [(row["revision"], row["status"], row["description"]) for row in rows]
 
 
-def test_a_whole_release_goes_back_and_helm_agrees(released: Shop) -> None:
-    shop = released
+def test_rollback_restores_whole_release_and_helm_history(helm_shop: Shop) -> None:
+    shop = helm_shop
     assert shop.provider.live(shop.access).reference == "2"
-    back = shop.planned("rollback", deployment="1")
-    before = shop.provider.observe(shop.access, back)
-    assert before.seen is Seen.OTHER
-    assert shop.apply(back).kind is OutcomeKind.SUCCEEDED
-    shop.proven(back)
-    assert told(shop) == [
-        (1, "superseded", "Install complete"), (2, "superseded", "Upgrade complete"), (3, "deployed", "Rollback to 1"),
-    ]  # fmt: skip
-    settings = json.loads(shop.kubectl("get", "configmaps", "--output=json"))["items"]
-    assert {one["metadata"]["name"]: one.get("data") for one in settings} == {"web": {"theme": "light"}}
+    rollback = shop.plan_call("rollback", deployment="1")
+    before = shop.provider.observe(shop.access, rollback)
+    assert before.seen is ObservedState.OTHER
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    shop.wait_for_verification(rollback)
+    assert get_helm_history(shop) == [
+        (1, "superseded", "Install complete"),
+        (2, "superseded", "Upgrade complete"),
+        (3, "deployed", "Rollback to 1"),
+    ]
+    config_maps = json.loads(shop.kubectl("get", "configmaps", "--output=json"))["items"]
+    assert {config_map["metadata"]["name"]: config_map.get("data") for config_map in config_maps} == {
+        "web": {"theme": "light"}
+    }
     assert shop.provider.live(shop.access).reference == "1", "the third revision is the first once more"
 
-    helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1,banner=Sorry")
-    assert told(shop)[-1] == (4, "deployed", "Upgrade complete")
-    listed = shop.provider.deployments(shop.access).found
-    assert [(one.reference, one.version, one.aliases) for one in listed] == [
-        ("4", "2.31.1", ()), ("2", "2.31.0", ()), ("1", "2.30.4", ("3",)),
-    ]  # fmt: skip
+    run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1,banner=Sorry")
+    assert get_helm_history(shop)[-1] == (4, "deployed", "Upgrade complete")
+    deployments = shop.provider.deployments(shop.access).deployments
+    assert [(deployment.reference, deployment.version, deployment.aliases) for deployment in deployments] == [
+        ("4", "2.31.1", ()),
+        ("2", "2.31.0", ()),
+        ("1", "2.30.4", ("3",)),
+    ]
 
 
-def test_what_kubectl_changed_behind_helm_is_told(released: Shop) -> None:
-    released.kubectl("set", "image", "deployment/web", "web=registry.example/shop/web:2.30.4")
-    live = released.provider.live(released.access)
+def test_kubectl_drift_from_helm_release_is_reported(helm_shop: Shop) -> None:
+    helm_shop.kubectl("set", "image", "deployment/web", "web=registry.example/shop/web:2.30.4")
+    live = helm_shop.provider.live(helm_shop.access)
     assert live.reference == "1"
     assert "while Helm's revision 2 has registry.example/shop/web:2.31.0" in live.source

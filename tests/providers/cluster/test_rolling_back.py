@@ -1,30 +1,33 @@
-"""A workload goes back to a revision that the cluster keeps, carried out by Kubernetes' own controllers."""
+"""Rolling a workload back to a retained revision with Kubernetes' real controllers."""
 
 from __future__ import annotations
 
 import pytest
 
-from rollback_portal.sdk.contract import OutcomeKind, Seen
-from tests.providers.cluster.conftest import BAD, GOOD, Shop
+from rollback_portal.sdk.contract import ObservedState, OutcomeKind
+from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
-def test_a_workload_goes_back_and_forward_again(shop: Shop, kind: str) -> None:
-    shop.deploy(GOOD, BAD, kind=kind)
+def test_workload_rolls_back_and_forward(shop: Shop, kind: str) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE, kind=kind)
     assert shop.provider.live(shop.access).reference == "2"
-    back = shop.planned("rollback", deployment="1")
-    before = shop.provider.observe(shop.access, back)
-    assert before.seen is Seen.OTHER
-    assert shop.apply(back).kind is OutcomeKind.SUCCEEDED
-    assert shop.image() == GOOD
-    assert shop.proven(back).message == f"All 2 pods of {kind.lower()}/web run revision 1 ({GOOD}) and are ready."
-    assert shop.provider.observe(shop.access, back).seen is Seen.DESIRED
+    rollback = shop.plan_call("rollback", deployment="1")
+    before = shop.provider.observe(shop.access, rollback)
+    assert before.seen is ObservedState.OTHER
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    assert shop.get_image() == GOOD_IMAGE
+    assert (
+        shop.wait_for_verification(rollback).message
+        == f"All 2 pods of {kind.lower()}/web run revision 1 ({GOOD_IMAGE}) and are ready."
+    )
+    assert shop.provider.observe(shop.access, rollback).seen is ObservedState.DESIRED
     assert shop.provider.live(shop.access).reference == "1", (
         "the cluster numbers it anew, and it stays the same release"
     )
-    forward = shop.provider.inverse_of(back, before)
-    assert forward
-    assert shop.apply(forward).kind is OutcomeKind.SUCCEEDED
-    shop.proven(forward)
-    assert shop.image() == BAD
+    roll_forward = shop.provider.inverse_of(rollback, before)
+    assert roll_forward
+    assert shop.apply(roll_forward).kind is OutcomeKind.SUCCEEDED
+    shop.wait_for_verification(roll_forward)
+    assert shop.get_image() == BAD_IMAGE
     assert shop.provider.live(shop.access).reference == "2"

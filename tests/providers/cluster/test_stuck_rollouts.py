@@ -12,33 +12,33 @@ from django.utils import timezone
 
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_watch
-from apps.deployments.releases.gate import gate
+from apps.deployments.production import host_polling
+from apps.deployments.releases.gate import evaluate_gate
 from apps.deployments.targets.candidates import resolve_target
 from apps.incidents.models import Incident
-from apps.incidents.page.situation import suspects_of, way_back
-from apps.playbooks.shipped import FOLDER
+from apps.incidents.page.situation import find_rollback_target, rank_suspects
+from apps.playbooks.shipped import PLAYBOOKS_DIR
 from apps.rollbacks.lifecycle import is_stale
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.exceptions import Unacceptable
+from apps.timeline.exceptions import InvalidInputError
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.instance.watching import eventually
-from tests.providers.cluster.conftest import BAD, GOOD, Shop
-from tests.providers.cluster.kubelet import MERGE
-from tests.providers.cluster.test_argo_rollouts import Controller
-from tests.providers.cluster.test_helm import helm, released
+from tests.providers.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
+from tests.providers.cluster.kubelet import MERGE_PATCH
+from tests.providers.cluster.test_argo_rollouts import FakeRolloutController
+from tests.providers.cluster.test_helm import helm_shop, run_helm
 from tests.providers.conftest import Serve
 from tests.providers.factories import ConnectionFactory
-from tests.providers.raw import Seen, answer
-from tests.rollbacks.conftest import Stage, stage
+from tests.providers.raw import RawRequest, respond_with
+from tests.rollbacks.conftest import Scenario, scenario
 
-__all__ = ["released", "stage"]
+__all__ = ["helm_shop", "scenario"]
 
 CRASHING, STARTING = "registry.example/shop/web:2.32.0", "registry.example/shop/web:2.33.0"
 PLAYBOOK = (
-    (FOLDER / "instant-rollback.yaml")
+    (PLAYBOOKS_DIR / "instant-rollback.yaml")
     .read_text()
     .replace("any_of: [incident-commander, technical-lead]", "all_of: [founder, client-success-lead]")
 )
@@ -46,19 +46,19 @@ PLAYBOOK = (
 
 @pytest.fixture(autouse=True)
 def _broken_images(shop: Shop) -> Iterator[None]:
-    shop.machines.broken[CRASHING] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
-    shop.machines.broken[STARTING] = ("ContainerCreating", "")
+    shop.kubelet.broken[CRASHING] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
+    shop.kubelet.broken[STARTING] = ("ContainerCreating", "")
     yield
-    del shop.machines.broken[CRASHING], shop.machines.broken[STARTING]
+    del shop.kubelet.broken[CRASHING], shop.kubelet.broken[STARTING]
 
 
-def connect(stage: Stage, shop: Shop, serve: Serve) -> Deployment:
+def connect(stage: Scenario, shop: Shop, serve: Serve) -> Deployment:
     """Host the environment in the cluster, and return the serving release, marked as good."""
 
-    def report_version(request: Seen, connection: socket.socket) -> None:
+    def report_version(request: RawRequest, connection: socket.socket) -> None:
         reference = shop.provider.live(shop.access).reference
-        versions = {each.reference: each.version for each in shop.provider.deployments(shop.access).found}
-        answer(200, {"version": versions[reference]})(request, connection)
+        versions = {each.reference: each.version for each in shop.provider.deployments(shop.access).deployments}
+        respond_with(200, {"version": versions[reference]})(request, connection)
 
     connection = ConnectionFactory(
         organisation=stage.organisation,
@@ -77,42 +77,44 @@ def connect(stage: Stage, shop: Shop, serve: Serve) -> Deployment:
     stage.waits = True
     stage.bad.version = "v0"  # the stage's own release must not share a version with the cluster's
     stage.bad.save()
-    serving = eventually(lambda: (live := poll(stage).live) != stage.bad and live, within=30, what="the live release")
+    serving = eventually(
+        lambda: (live := poll(stage).live) != stage.bad and live, within=30, description="the live release"
+    )
     Incident.objects.filter(pk=stage.incident.pk).update(started_at=timezone.now())
     return lifecycle.mark_good(serving, by=stage.rae, reason="It works")
 
 
-def poll(stage: Stage) -> Environment:
+def poll(stage: Scenario) -> Environment:
     """Read the host as the worker does."""
     Environment.objects.update(look_at=None)
-    host_watch.look_due()
+    host_polling.poll_due()
     stage.incident.refresh_from_db()
     return stage.incident.environment
 
 
-def wait_until_stuck(stage: Stage) -> Deployment:
+def wait_until_stuck(stage: Scenario) -> Deployment:
     """Return the stuck release, once it is the incident's first suspect."""
 
     def suspect() -> Deployment | None:
         serving = poll(stage).live
-        first = suspects_of(stage.incident)[0].deployment
+        first = rank_suspects(stage.incident)[0].deployment
         return first if first.version == "2.32.0" and first != serving else None
 
-    return eventually(suspect, within=30, what="the stuck release as the suspect")
+    return eventually(suspect, within=30, description="the stuck release as the suspect")
 
 
-def propose_default(stage: Stage, good: Deployment, stuck: Deployment) -> Rollback:
+def propose_default(stage: Scenario, good: Deployment, stuck: Deployment) -> Rollback:
     """Propose a rollback to the default target, which must be the serving release."""
     incident = stage.incident
     assert incident.environment.live == good
     assert resolve_target(incident.environment, None, before=incident.started_at) == good
-    assert way_back(incident, stuck).deployment == good
+    assert find_rollback_target(incident, stuck).deployment == good
     rollback = stage.propose(PLAYBOOK, target=good)
     assert rollback.previous == stuck
     return rollback
 
 
-def assert_rolled_back(stage: Stage, run: Rollback, good: Deployment, stuck: Deployment) -> None:
+def assert_rolled_back(stage: Scenario, run: Rollback, good: Deployment, stuck: Deployment) -> None:
     """Check that the stuck release counts as rolled back, and the good one does not."""
     assert run.state == "succeeded", [(step.name, step.state, step.message) for step in run.steps.all()]
     environment = poll(stage)
@@ -121,108 +123,115 @@ def assert_rolled_back(stage: Stage, run: Rollback, good: Deployment, stuck: Dep
     stuck.refresh_from_db()
     assert stuck.taken_back_by.startswith(run.reference)
     assert not good.taken_back_by
-    assert not gate(environment.service, environment, stuck.version).passes
-    assert gate(environment.service, environment, good.version).passes
+    assert not evaluate_gate(environment.service, environment, stuck.version).passes
+    assert evaluate_gate(environment.service, environment, good.version).passes
     assert Event.objects.filter(kind="deployment.rollout_stalled", incident_id=stage.incident.pk).count() == 1
     assert Event.objects.filter(kind="deployment.went_live", subject_id=str(good.pk)).count() == 1
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
-def test_crash_looping_release_is_rolled_back(stage: Stage, shop: Shop, serve: Serve, kind: str) -> None:
-    shop.deploy(GOOD, BAD, kind=kind)
-    good = connect(stage, shop, serve)
+def test_crash_looping_release_is_rolled_back(scenario: Scenario, shop: Shop, serve: Serve, kind: str) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE, kind=kind)
+    good = connect(scenario, shop, serve)
     shop.kubectl("set", "image", f"{kind.lower()}/web", f"web={CRASHING}")
-    stuck = wait_until_stuck(stage)
-    rollback = propose_default(stage, good, stuck)
+    stuck = wait_until_stuck(scenario)
+    rollback = propose_default(scenario, good, stuck)
 
-    client = sign_in(stage.rae)
-    service_page = client.get(reverse("deployments:service", args=[stage.environment.service.slug]))
+    client = sign_in(scenario.rae)
+    service_page = client.get(reverse("deployments:service", args=[scenario.environment.service.slug]))
     assert f'data-stuck="{stuck.pk}"' in service_page.text
-    assert "CrashLoopBackOff" in client.get(stage.incident.get_absolute_url()).text
-    form = client.get(reverse("rollbacks:new"), {"incident": stage.incident.pk})
+    assert "CrashLoopBackOff" in client.get(scenario.incident.get_absolute_url()).text
+    form = client.get(reverse("rollbacks:new"), {"incident": scenario.incident.pk})
     assert form.context["wanted"] == str(good.pk)
     assert not client.get(reverse("rollbacks:detail", args=[rollback.pk])).context["stale"]
 
-    run = stage.run(stage.approve(rollback))
-    assert shop.image() == BAD
-    assert_rolled_back(stage, run, good, stuck)
+    run = scenario.run(scenario.approve(rollback))
+    assert shop.get_image() == BAD_IMAGE
+    assert_rolled_back(scenario, run, good, stuck)
 
 
 @pytest.mark.parametrize("wait", [False, True])
-def test_crash_looping_helm_upgrade_is_rolled_back(stage: Stage, released: Shop, serve: Serve, wait: bool) -> None:
-    shop = released
-    good = connect(stage, shop, serve)
+def test_crash_looping_helm_upgrade_is_rolled_back(
+    scenario: Scenario, helm_shop: Shop, serve: Serve, wait: bool
+) -> None:
+    shop = helm_shop
+    good = connect(scenario, shop, serve)
     upgrade = ("upgrade", "shop", shop.chart, "--set=tag=2.32.0")
     if wait:
         with pytest.raises(AssertionError, match="UPGRADE FAILED"):
-            helm(shop, *upgrade, "--wait", "--timeout=2s")
+            run_helm(shop, *upgrade, "--wait", "--timeout=2s")
     else:
-        helm(shop, *upgrade)
-    stuck = wait_until_stuck(stage)
-    run = stage.run(stage.approve(propose_default(stage, good, stuck)))
-    assert shop.cluster.ask("GET", shop.path(name="web"))["spec"]["template"]["spec"]["containers"][0]["image"] == BAD
-    assert_rolled_back(stage, run, good, stuck)
+        run_helm(shop, *upgrade)
+    stuck = wait_until_stuck(scenario)
+    run = scenario.run(scenario.approve(propose_default(scenario, good, stuck)))
+    assert (
+        shop.cluster.request("GET", shop.build_path(name="web"))["spec"]["template"]["spec"]["containers"][0]["image"]
+        == BAD_IMAGE
+    )
+    assert_rolled_back(scenario, run, good, stuck)
 
 
-def test_crash_looping_statefulset_of_a_helm_release_is_rolled_back(stage: Stage, released: Shop, serve: Serve) -> None:
-    shop, template = released, Path(released.chart, "templates/web.yaml")
+def test_crash_looping_statefulset_of_a_helm_release_is_rolled_back(
+    scenario: Scenario, helm_shop: Shop, serve: Serve
+) -> None:
+    shop, template = helm_shop, Path(helm_shop.chart, "templates/web.yaml")
     template.write_text(
         template.read_text().replace("Deployment", "StatefulSet").replace("\nspec:", "\nspec:\n  replicas: 2")
     )
-    helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1")
+    run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1")
     shop.kubectl("rollout", "status", "statefulset/web", "--timeout=30s")
-    good = connect(stage, shop, serve)
-    helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.32.0")
-    stuck = wait_until_stuck(stage)
-    run = stage.run(stage.approve(propose_default(stage, good, stuck)))
-    assert_rolled_back(stage, run, good, stuck)
+    good = connect(scenario, shop, serve)
+    run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.32.0")
+    stuck = wait_until_stuck(scenario)
+    run = scenario.run(scenario.approve(propose_default(scenario, good, stuck)))
+    assert_rolled_back(scenario, run, good, stuck)
 
 
-def test_aborted_argo_rollout_is_rolled_back(stage: Stage, shop: Shop, serve: Serve, rollouts: None) -> None:
-    argo = Controller(shop)
-    good = connect(stage, shop, serve)
+def test_aborted_argo_rollout_is_rolled_back(scenario: Scenario, shop: Shop, serve: Serve, rollouts: None) -> None:
+    argo = FakeRolloutController(shop)
+    good = connect(scenario, shop, serve)
     argo.release(CRASHING.replace("shop", "canary"), share=20)
-    assert poll(stage).stuck_release is None, "a canary at a planned pause is not stuck"
+    assert poll(scenario).stuck_release is None, "a canary at a planned pause is not stuck"
     weights = {"canary": {"weight": 0}, "stable": {"weight": 100}}
     aborted = {"abort": True, "phase": "Degraded", "canary": {"weights": weights}}
-    shop.cluster.ask("PATCH", f"{argo.home}/web/status", {"status": aborted}, MERGE)
-    stuck = wait_until_stuck(stage)
+    shop.cluster.request("PATCH", f"{argo.rollouts_path}/web/status", {"status": aborted}, MERGE_PATCH)
+    stuck = wait_until_stuck(scenario)
 
     def image() -> str:
-        return str(argo.read()["spec"]["template"]["spec"]["containers"][0]["image"])
+        return str(argo.get_rollout()["spec"]["template"]["spec"]["containers"][0]["image"])
 
-    run = stage.run(stage.approve(propose_default(stage, good, stuck)), until=lambda _: image() == GOOD)
-    argo.notice()
-    poll(stage)  # the watcher sees the result before the run does
-    assert_rolled_back(stage, stage.run(run), good, stuck)
+    run = scenario.run(scenario.approve(propose_default(scenario, good, stuck)), until=lambda _: image() == GOOD_IMAGE)
+    argo.reconcile()
+    poll(scenario)  # the watcher sees the result before the run does
+    assert_rolled_back(scenario, scenario.run(run), good, stuck)
 
 
-def test_healthy_rollout_is_not_stuck_but_can_be_undone(stage: Stage, shop: Shop, serve: Serve) -> None:
-    shop.deploy(GOOD, BAD)
-    good = connect(stage, shop, serve)
-    with pytest.raises(Unacceptable) as refusal:
-        stage.propose(PLAYBOOK, target=good)
+def test_healthy_rollout_is_not_stuck_but_can_be_undone(scenario: Scenario, shop: Shop, serve: Serve) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE)
+    good = connect(scenario, shop, serve)
+    with pytest.raises(InvalidInputError) as refusal:
+        scenario.propose(PLAYBOOK, target=good)
     assert refusal.value.extra["field"] == "target"
     shop.kubectl("set", "image", "deployment/web", f"web={STARTING}")
-    eventually(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), within=30, what="the starting pod")
-    environment = poll(stage)
+    eventually(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), within=30, description="the starting pod")
+    environment = poll(scenario)
     assert (environment.live, environment.desired.version, environment.stuck_release) == (good, "2.33.0", None)
-    assert environment.desired not in [suspect.deployment for suspect in suspects_of(stage.incident)]
-    assert way_back(stage.incident).deployment != good
+    assert environment.desired not in [suspect.deployment for suspect in rank_suspects(scenario.incident)]
+    assert find_rollback_target(scenario.incident).deployment != good
 
-    run = stage.run(stage.approve(stage.propose(PLAYBOOK + "\n# again\n", target=good)))
-    assert (run.state, run.previous, shop.image()) == ("succeeded", environment.desired, BAD)
+    run = scenario.run(scenario.approve(scenario.propose(PLAYBOOK + "\n# again\n", target=good)))
+    assert (run.state, run.previous, shop.get_image()) == ("succeeded", environment.desired, BAD_IMAGE)
 
 
-def test_manual_undo_makes_the_plan_stale(stage: Stage, shop: Shop, serve: Serve) -> None:
-    shop.deploy(GOOD, BAD)
-    good = connect(stage, shop, serve)
+def test_manual_undo_makes_the_plan_stale(scenario: Scenario, shop: Shop, serve: Serve) -> None:
+    shop.deploy(GOOD_IMAGE, BAD_IMAGE)
+    good = connect(scenario, shop, serve)
     shop.kubectl("set", "image", "deployment/web", f"web={CRASHING}")
-    stuck = wait_until_stuck(stage)
-    rollback = propose_default(stage, good, stuck)
+    stuck = wait_until_stuck(scenario)
+    rollback = propose_default(scenario, good, stuck)
     shop.kubectl("rollout", "undo", "deployment/web")
-    shop.settled()
-    assert poll(stage).stuck_release is None
+    shop.wait_for_rollout()
+    assert poll(scenario).stuck_release is None
     assert is_stale(rollback)
     stuck.refresh_from_db()
     assert stuck.taken_back_by

@@ -1,7 +1,7 @@
-"""What providers publish of their interfaces, cut down to what we use: adapters and simulators are held against it.
+"""Excerpts of providers' published API schemas, used to validate adapters and simulators.
 
-One file for each provider: paths, names of parameters, fields and their types. `renew` writes it from the provider's
-OpenAPI documents. They are in these repositories and packages:
+There is one file per provider, with the paths, parameters, fields and types that we use. `renew` generates it from the
+provider's OpenAPI documents, found in these repositories and packages:
 
 - datadog: DataDog/datadog-api-client-python, `.generator/schemas/v1/openapi.yaml`
 - github: `@octokit/openapi`

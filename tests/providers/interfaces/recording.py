@@ -1,4 +1,4 @@
-"""Keep what adapters and simulators say to each other, as it goes over the wire."""
+"""Record the HTTP exchanges between adapters and simulators."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from rollback_portal.sdk import http_client
 
 @dataclass(frozen=True)
 class Exchange:
-    """One request and its answer."""
+    """One request and its response."""
 
     method: str
     url: str
-    sent: bytes
+    request_body: bytes
     status: int
-    answered: bytes
+    response_body: bytes
 
 
 @contextmanager
-def recorded(exchanges: list[Exchange]) -> Iterator[None]:
-    """Add every exchange of the block to the list; what goes out is what goes out without it."""
+def record_exchanges(exchanges: list[Exchange]) -> Iterator[None]:
+    """Append each exchange made in the block to `exchanges`, without altering requests."""
     send = http_client.send
 
-    def keeping(request: http_client.Request, *given: Any, **more: Any) -> http_client.Answer:
-        answer = send(request, *given, **more)
-        exchanges.append(Exchange(request.method, request.url, request.body, answer.status, answer.body))
-        return answer
+    def recording_send(request: http_client.Request, *args: Any, **kwargs: Any) -> http_client.Response:
+        response = send(request, *args, **kwargs)
+        exchanges.append(Exchange(request.method, request.url, request.body, response.status, response.body))
+        return response
 
-    with patch.object(http_client, "send", keeping):
+    with patch.object(http_client, "send", recording_send):
         yield

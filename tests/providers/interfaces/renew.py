@@ -1,7 +1,7 @@
-"""Write a provider's excerpt anew from its OpenAPI documents: `python -m tests.providers.interfaces.renew SLUG FILE…`.
+"""Regenerate an excerpt from OpenAPI documents: `python -m tests.providers.interfaces.renew SLUG FILE…`.
 
-Every action, check and preflight of the adapter is tried once against the simulator, as the contract tests do. What
-those exchanges touch of the document is kept: parameters and fields by name and type, none of its words.
+Runs every action, check and preflight of the adapter once against the simulator, as the contract tests do. Keeps the
+names and types of the parameters and fields that those exchanges use, without descriptions.
 """
 
 from __future__ import annotations
@@ -16,185 +16,234 @@ from urllib.parse import unquote, urlsplit
 
 import yaml
 
-from apps.providers.registry import provider
+from apps.providers.registry import get_provider
 from apps.providers.simulation import Simulators, run
-from rollback_portal.sdk.contract import Access, Sending
-from tests.providers.cast import ASKS, PREPARED, USES
-from tests.providers.interfaces.excerpt import HERE, IN_WORDS, Shape, merged, operation, said_in
-from tests.providers.interfaces.recording import Exchange, recorded
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig
+from tests.providers.cast import ACTION_CASES, CASES_WITH_PREPARATION, CHECK_CASES
+from tests.providers.interfaces.excerpt import (
+    EXCERPT_DIR,
+    SCHEMALESS_OPERATIONS,
+    Shape,
+    match_operation,
+    merge_shapes,
+    parse_body,
+)
+from tests.providers.interfaces.recording import Exchange, record_exchanges
 
-DEEPEST = 3
-VERBS = {"get", "put", "post", "delete", "patch"}
-Offered = Mapping[str, tuple[Any, Any]]  # an operation, after the document that its references are about
+MAX_DEPTH = 3
+HTTP_METHODS = {"get", "put", "post", "delete", "patch"}
+Operations = Mapping[str, tuple[Any, Any]]  # (document for resolving references, operation)
 
 
 def main(slug: str, *documents: str) -> None:
-    """Write the excerpt of one provider, which may have a document for each of its interfaces."""
-    specs = [_read(Path(document)) for document in documents]
-    offered = {name: (spec, said) for spec in specs for name, said in _operations(spec)}
+    """Write the excerpt for one provider, which may have one document per API."""
+    specs = [_load_document(Path(document)) for document in documents]
+    operations = {name: (spec, definition) for spec in specs for name, definition in _iter_operations(spec)}
     with run() as simulators:
-        found = _touched(slug, offered, _tried(slug, simulators))
-    lines = [f" {json.dumps(name)}: {json.dumps(one, sort_keys=True)}" for name, one in sorted(found.items())]
-    about = json.dumps(", ".join(f"{spec['info']['title']} {spec['info']['version']}" for spec in specs))
+        used_operations = _collect_used_operations(slug, operations, _exercise_adapter(slug, simulators))
+    lines = [
+        f" {json.dumps(name)}: {json.dumps(entry, sort_keys=True)}" for name, entry in sorted(used_operations.items())
+    ]
+    titles = json.dumps(", ".join(f"{spec['info']['title']} {spec['info']['version']}" for spec in specs))
     text = ",\n".join(lines)
-    (HERE / f"{slug}.json").write_text(f'{{"document": {about}, "operations": {{\n{text}\n}}}}\n')
+    (EXCERPT_DIR / f"{slug}.json").write_text(f'{{"document": {titles}, "operations": {{\n{text}\n}}}}\n')
 
 
-def _read(document: Path) -> Any:
+def _load_document(document: Path) -> Any:
     text = document.read_text()
     return json.loads(text) if document.suffix == ".json" else yaml.safe_load(text)
 
 
-def _operations(spec: Any) -> Iterator[tuple[str, Any]]:
-    """Yield the operations of a document by method and path, each with the parameters that its path has for all."""
-    for path, item in spec["paths"].items():
-        for verb in VERBS & set(item):
-            parameters = [*item.get("parameters", []), *item[verb].get("parameters", [])]
-            said = {**item[verb], "parameters": parameters}
-            yield f"{verb.upper()} {path}", _newer(spec, said) if "swagger" in spec else said
+def _iter_operations(spec: Any) -> Iterator[tuple[str, Any]]:
+    """Yield a document's operations by method and path, including path-level parameters."""
+    for path, path_item in spec["paths"].items():
+        for verb in HTTP_METHODS & set(path_item):
+            parameters = [*path_item.get("parameters", []), *path_item[verb].get("parameters", [])]
+            definition = {**path_item[verb], "parameters": parameters}
+            yield f"{verb.upper()} {path}", _convert_to_openapi3(spec, definition) if "swagger" in spec else definition
 
 
-def _newer(spec: Any, said: Any) -> Any:
-    """Return an operation of a document in version 2 (GitLab's) as version 3 has it: bodies apart from parameters."""
-    told = [_resolved(spec, one) for one in said["parameters"]]
-    sent = next((one["schema"] for one in told if one["in"] == "body"), None)
-    body = {"requestBody": {"content": {"json": {"schema": sent}}}} if sent else {}
-    answers = {
-        code: {**one, "content": {"json": {"schema": one["schema"]}}} if "schema" in one else one
-        for code, one in said["responses"].items()
+def _convert_to_openapi3(spec: Any, definition: Any) -> Any:
+    """Convert a Swagger 2 operation (GitLab's) to OpenAPI 3, which separates the body from parameters."""
+    parameters = [_resolve_ref(spec, parameter) for parameter in definition["parameters"]]
+    body_schema = next((parameter["schema"] for parameter in parameters if parameter["in"] == "body"), None)
+    body = {"requestBody": {"content": {"json": {"schema": body_schema}}}} if body_schema else {}
+    responses = {
+        code: {**response, "content": {"json": {"schema": response["schema"]}}} if "schema" in response else response
+        for code, response in definition["responses"].items()
     }
-    return {**said, **body, "parameters": [one for one in told if one["in"] != "body"], "responses": answers}
+    return {
+        **definition,
+        **body,
+        "parameters": [parameter for parameter in parameters if parameter["in"] != "body"],
+        "responses": responses,
+    }
 
 
-def _touched(slug: str, offered: Offered, exchanges: list[Exchange]) -> dict[str, Any]:
-    """Return the operations that were used, with what was used of them."""
-    found: dict[str, Any] = {}
-    for one in exchanges:
-        path = urlsplit(one.url).path
-        if name := operation(dict.fromkeys(IN_WORDS.get(slug, ())), one.method, path):
-            found[name] = {"query": "any", "answers": {}}
-        elif name := operation(offered, one.method, path):
-            found[name] = merged(found.get(name), _used(*offered[name], one))
+def _collect_used_operations(slug: str, operations: Operations, exchanges: list[Exchange]) -> dict[str, Any]:
+    """Return the operations that the exchanges used, reduced to the parts used."""
+    used_operations: dict[str, Any] = {}
+    for exchange in exchanges:
+        path = urlsplit(exchange.url).path
+        if name := match_operation(dict.fromkeys(SCHEMALESS_OPERATIONS.get(slug, ())), exchange.method, path):
+            used_operations[name] = {"query": "any", "answers": {}}
+        elif name := match_operation(operations, exchange.method, path):
+            used_operations[name] = merge_shapes(used_operations.get(name), _extract_usage(*operations[name], exchange))
         else:
-            print(f"Not in the document: {one.method} {path}")
-    return found
+            print(f"Not in the document: {exchange.method} {path}")
+    return used_operations
 
 
-def _used(spec: Any, said: Any, one: Exchange) -> dict[str, Any]:
-    """Return what one exchange shows of its operation."""
-    asked = [told for told in (_resolved(spec, each) for each in said["parameters"]) if told["in"] == "query"]
-    used = {"query": sorted(f"{told['name']}{'!' if told.get('required') else ''}" for told in asked), "answers": {}}
-    if scopes := {scope for way in said.get("security", ()) for scopes in way.values() for scope in scopes}:
-        used["scopes"] = sorted(scopes)
-    if one.sent:
-        body = _resolved(spec, said.get("requestBody") or {}).get("content", {})
-        used["body"] = _shape(spec, _schema(body), said_in(one.sent), 0)
-    answers = {str(code): told for code, told in said["responses"].items()}
-    if one.status < 300 and str(one.status) in answers:
-        content = _resolved(spec, answers[str(one.status)]).get("content", {})
-        used["answers"] = {str(one.status): _shape(spec, _schema(content), json.loads(one.answered or "null"), 0)}
-    return used
+def _extract_usage(spec: Any, definition: Any, exchange: Exchange) -> dict[str, Any]:
+    """Return the parts of an operation that one exchange uses."""
+    query_parameters = [
+        parameter
+        for parameter in (_resolve_ref(spec, reference) for reference in definition["parameters"])
+        if parameter["in"] == "query"
+    ]
+    usage = {
+        "query": sorted(
+            f"{parameter['name']}{'!' if parameter.get('required') else ''}" for parameter in query_parameters
+        ),
+        "answers": {},
+    }
+    if scopes := {
+        scope for requirement in definition.get("security", ()) for scopes in requirement.values() for scope in scopes
+    }:
+        usage["scopes"] = sorted(scopes)
+    if exchange.request_body:
+        body = _resolve_ref(spec, definition.get("requestBody") or {}).get("content", {})
+        usage["body"] = _build_shape(spec, _get_body_schema(body), parse_body(exchange.request_body), 0)
+    responses = {str(code): response for code, response in definition["responses"].items()}
+    if exchange.status < 300 and str(exchange.status) in responses:
+        content = _resolve_ref(spec, responses[str(exchange.status)]).get("content", {})
+        usage["answers"] = {
+            str(exchange.status): _build_shape(
+                spec, _get_body_schema(content), json.loads(exchange.response_body or "null"), 0
+            )
+        }
+    return usage
 
 
-def _tried(slug: str, simulators: Simulators) -> list[Exchange]:
-    """Try everything once; what a use needs of other hands is done first."""
-    adapter, exchanges = provider(slug), list[Exchange]()
-    for use in (one for one in (*USES, *PREPARED, *ASKS) if one.slug == slug):
+def _exercise_adapter(slug: str, simulators: Simulators) -> list[Exchange]:
+    """Run every case once, after its simulator setup, and return the recorded exchanges."""
+    adapter, exchanges = get_provider(slug), list[Exchange]()
+    for case in (
+        candidate for candidate in (*ACTION_CASES, *CASES_WITH_PREPARATION, *CHECK_CASES) if candidate.slug == slug
+    ):
         simulators.reset()
-        about = simulators.describe()[slug]
-        given = {**about["credentials"], **use.credentials}
-        access = Access(simulators.address(slug), about["settings"], given)
-        for name, order in getattr(use, "deeds", ()):
-            simulators.do(slug, name, **order)
-        sending = Sending(
-            "idem-1", "attempt-1", "rp-marker-1", "Because of INC-1", before={}, run=getattr(use, "run", "")
+        description = simulators.describe()[slug]
+        credentials = {**description["credentials"], **case.credentials}
+        access = ConnectionConfig(simulators.get_url(slug), description["settings"], credentials)
+        for name, params in getattr(case, "deeds", ()):
+            simulators.run_action(slug, name, **params)
+        attempt = AttemptContext(
+            "idem-1", "attempt-1", "rp-marker-1", "Because of INC-1", baseline_readings={}, run=getattr(case, "run", "")
         )
-        with recorded(exchanges):
+        with record_exchanges(exchanges):
             adapter.check(access)
-            if hasattr(use, "deeds"):
-                adapter.observe(access, use.call, sending)
-                adapter.apply(access, use.call, sending)
-                simulators.advance(max(use.waits, 1))
-                adapter.verify(access, use.call, sending)
+            if hasattr(case, "deeds"):
+                adapter.observe(access, case.call, attempt)
+                adapter.apply(access, case.call, attempt)
+                simulators.advance(max(case.waits, 1))
+                adapter.verify(access, case.call, attempt)
             else:
-                adapter.examine(access, use.call)
+                adapter.examine(access, case.call)
     return exchanges
 
 
-def _schema(content: Mapping[str, Any]) -> Any:
-    return next((one.get("schema", {}) for kind, one in content.items() if "json" in kind or "form" in kind), {})
+def _get_body_schema(content: Mapping[str, Any]) -> Any:
+    return next(
+        (
+            media.get("schema", {})
+            for media_type, media in content.items()
+            if "json" in media_type or "form" in media_type
+        ),
+        {},
+    )
 
 
-def _resolved(spec: Any, value: Any) -> Any:
-    """Return what a `$ref` leads to."""
+def _resolve_ref(spec: Any, value: Any) -> Any:
     while isinstance(value, dict) and "$ref" in value:
-        found = spec
+        node = spec
         for part in unquote(value["$ref"]).removeprefix("#/").split("/"):
-            found = found[int(part) if isinstance(found, list) else part.replace("~1", "/")]
-        value = found
+            node = node[int(part) if isinstance(node, list) else part.replace("~1", "/")]
+        value = node
     return value
 
 
-def _whole(spec: Any, schema: Any) -> Any:
-    """Return a schema together with all that it is made of."""
-    said = _resolved(spec, schema)
-    for part in (_whole(spec, one) for one in said.get("allOf") or []):
-        required = [*said.get("required", []), *part.get("required", [])]
-        said = {**part, **said, "required": required}
-        if properties := {**said.get("properties", {}), **part.get("properties", {})}:
-            said["properties"] = properties
-    return said
+def _flatten_all_of(spec: Any, schema: Any) -> Any:
+    """Return the schema with its `allOf` parts merged in."""
+    flat_schema = _resolve_ref(spec, schema)
+    for part in (_flatten_all_of(spec, subschema) for subschema in flat_schema.get("allOf") or []):
+        required = [*flat_schema.get("required", []), *part.get("required", [])]
+        flat_schema = {**part, **flat_schema, "required": required}
+        if properties := {**flat_schema.get("properties", {}), **part.get("properties", {})}:
+            flat_schema["properties"] = properties
+    return flat_schema
 
 
-def _shape(spec: Any, schema: Any, value: Any, depth: int) -> Shape:
-    """Return the shape of a schema, cut down to the fields that `value` has and those that are always there."""
-    said = _whole(spec, schema)
-    choices = [_whole(spec, one) for one in said.get("oneOf") or said.get("anyOf") or []]
-    null = (
-        said.get("nullable")
-        or "swagger" in spec  # version 2 has no word for it, so any field may be null
-        or "`null`" in said.get("description", "")  # PagerDuty says it in words
-        or "null" in (said.get("type") or [])
-        or any(one.get("type") == "null" for one in choices)
+def _build_shape(spec: Any, schema: Any, value: Any, depth: int) -> Shape:
+    """Return a schema's shape, reduced to required fields and those present in `value`."""
+    flat_schema = _flatten_all_of(spec, schema)
+    choices = [_flatten_all_of(spec, member) for member in flat_schema.get("oneOf") or flat_schema.get("anyOf") or []]
+    nullable = (
+        flat_schema.get("nullable")
+        or "swagger" in spec  # Swagger 2 has no `nullable`, so assume it
+        or "`null`" in flat_schema.get("description", "")  # PagerDuty uses prose
+        or "null" in (flat_schema.get("type") or [])
+        or any(member.get("type") == "null" for member in choices)
     )
     if choices:
-        told = [one for one in choices if one.get("type") != "null"]
-        if len(told) > 1 and not all("properties" in one for one in told):
+        variants = [member for member in choices if member.get("type") != "null"]
+        if len(variants) > 1 and not all("properties" in member for member in variants):
             return "any"
         properties: dict[str, Any] = {}
-        for name, one in ((name, one) for choice in told for name, one in choice.get("properties", {}).items()):
-            properties[name] = one if properties.get(name, one) == one else {}  # each means something else by it
-        always = set.intersection(*(set(choice.get("required", [])) for choice in told))
-        said = {**told[0], "properties": properties, "required": sorted(always)} if len(told) > 1 else told[0]
-    kind = said.get("type")
-    kind = next((one for one in kind if one != "null"), "any") if isinstance(kind, list) else kind
+        for name, member in (
+            (name, member) for choice in variants for name, member in choice.get("properties", {}).items()
+        ):
+            properties[name] = member if properties.get(name, member) == member else {}  # variants disagree on the type
+        required = set.intersection(*(set(choice.get("required", [])) for choice in variants))
+        flat_schema = (
+            {**variants[0], "properties": properties, "required": sorted(required)}
+            if len(variants) > 1
+            else variants[0]
+        )
+    kind = flat_schema.get("type")
+    kind = next((member for member in kind if member != "null"), "any") if isinstance(kind, list) else kind
     if kind == "array":
         items = value if isinstance(value, list) and value else [None]
-        found = None
-        for one in items:
-            found = merged(found, _shape(spec, said.get("items", {}), one, depth + 1))
-        return [found]
-    if isinstance(said.get("additionalProperties"), dict) and "properties" not in said and depth < DEEPEST:
-        found = None
-        for one in value.values() if isinstance(value, dict) else ():
-            found = merged(found, _shape(spec, said["additionalProperties"], one, depth + 1))
-        return "any" if null else {"*": found or "any"}
-    if "properties" in said and depth < DEEPEST:
-        return _object(spec, said, value, depth) | ({"?": "any"} if null else {})
+        item_shape = None
+        for member in items:
+            item_shape = merge_shapes(item_shape, _build_shape(spec, flat_schema.get("items", {}), member, depth + 1))
+        return [item_shape]
+    if (
+        isinstance(flat_schema.get("additionalProperties"), dict)
+        and "properties" not in flat_schema
+        and depth < MAX_DEPTH
+    ):
+        item_shape = None
+        for member in value.values() if isinstance(value, dict) else ():
+            item_shape = merge_shapes(
+                item_shape, _build_shape(spec, flat_schema["additionalProperties"], member, depth + 1)
+            )
+        return "any" if nullable else {"*": item_shape or "any"}
+    if "properties" in flat_schema and depth < MAX_DEPTH:
+        return _build_object_shape(spec, flat_schema, value, depth) | ({"?": "any"} if nullable else {})
     if kind is None or kind == "object":
         return "any"
-    return f"{kind}?" if null else kind
+    return f"{kind}?" if nullable else kind
 
 
-def _object(spec: Any, said: Any, value: Any, depth: int) -> dict[str, Shape]:
-    have = value if isinstance(value, dict) else {}
-    always = set(said.get("required", []))
+def _build_object_shape(spec: Any, schema: Any, value: Any, depth: int) -> dict[str, Shape]:
+    present = value if isinstance(value, dict) else {}
+    required = set(schema.get("required", []))
     fields = {
-        f"{name}{'!' if name in always else ''}": _shape(spec, one, have.get(name), depth + 1)
-        for name, one in said["properties"].items()
-        if name in have or (name in always and value is not None)
+        f"{name}{'!' if name in required else ''}": _build_shape(spec, field_schema, present.get(name), depth + 1)
+        for name, field_schema in schema["properties"].items()
+        if name in present or (name in required and value is not None)
     }
-    return fields | ({"*": "any"} if said.get("additionalProperties") else {})
+    return fields | ({"*": "any"} if schema.get("additionalProperties") else {})
 
 
 if __name__ == "__main__":

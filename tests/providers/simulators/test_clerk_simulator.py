@@ -1,33 +1,33 @@
-"""The Clerk simulator answers as Clerk's description of its Backend API says."""
+"""The Clerk simulator matches Clerk's Backend API specification."""
 
 from typing import Any
 
 import pytest
 
 from apps.providers.simulation import Simulators
-from tests.simulators import Answer, ask
+from tests.simulators import RawResponse, send_request
 
 Get = Any
 
 
 @pytest.fixture
 def get(simulators: Simulators) -> Get:
-    """Ask as Motion Mavericks."""
-    described = simulators.describe()["clerk"]
+    """A GET helper authenticated as Motion Mavericks."""
+    description = simulators.describe()["clerk"]
 
-    def asked(path: str, key: str = described["credentials"]["secret_key"]) -> Answer:
-        return ask(f"{simulators.address('clerk')}/v1{path}", headers={"Authorization": f"Bearer {key}"})
+    def send_get(path: str, key: str = description["credentials"]["secret_key"]) -> RawResponse:
+        return send_request(f"{simulators.get_url('clerk')}/v1{path}", headers={"Authorization": f"Bearer {key}"})
 
-    return asked
+    return send_get
 
 
 def test_users_are_counted_and_listed_as_a_bare_array(get: Get) -> None:
     assert get("/users/count").headers["content-type"] == "application/json", "Clerk's library reads JSON as no other"
     assert get("/users/count").json() == {"object": "total_count", "total_count": 40}
-    first, rest = get("/users").json(), get("/users?limit=500&offset=10").json()
-    assert (len(first), len(rest)) == (10, 30)
-    assert {"id", "object", "email_addresses", "created_at"} <= set(first[0])
-    assert get(f"/users/{first[0]['id']}").json() == first[0]
+    first_page, second_page = get("/users").json(), get("/users?limit=500&offset=10").json()
+    assert (len(first_page), len(second_page)) == (10, 30)
+    assert {"id", "object", "email_addresses", "created_at"} <= set(first_page[0])
+    assert get(f"/users/{first_page[0]['id']}").json() == first_page[0]
 
 
 @pytest.mark.parametrize(
@@ -38,18 +38,18 @@ def test_users_are_counted_and_listed_as_a_bare_array(get: Get) -> None:
         ("/nothing", 404, "resource_not_found"),
     ],
 )
-def test_refusals_have_clerks_shape(path: str, status: int, code: str, get: Get) -> None:
-    refused = get(path)
-    assert (refused.status, refused.json()["errors"][0]["code"]) == (status, code)
-    assert refused.json()["clerk_trace_id"]
+def test_errors_use_clerk_format(path: str, status: int, code: str, get: Get) -> None:
+    response = get(path)
+    assert (response.status, response.json()["errors"][0]["code"]) == (status, code)
+    assert response.json()["clerk_trace_id"]
 
 
 def test_an_unknown_key_is_401(get: Get) -> None:
     assert get("/users/count", key="sk_live_nobody").status == 401
 
 
-def test_a_rate_limit_says_when_to_come_back(get: Get, simulators: Simulators) -> None:
-    simulators.fault("status", slug="clerk", status=429, reads=True)
+def test_rate_limit_sets_retry_after(get: Get, simulators: Simulators) -> None:
+    simulators.inject_fault("status", slug="clerk", status=429, reads=True)
     assert get("/users/count").headers["retry-after"] == "10"
 
 

@@ -1,4 +1,4 @@
-"""Convex' own clients subscribe over a WebSocket and are told each new answer: so they wait for exports and imports."""
+"""Convex's WebSocket sync protocol, which official clients use to wait for exports and imports."""
 
 import base64
 import json
@@ -15,13 +15,13 @@ from apps.providers.simulation import Simulators
 LATEST = "_system/cli/exports:getLatest"
 
 
-class Line:
-    """A client's end, as the npm package `convex` speaks."""
+class SyncClient:
+    """A minimal WebSocket client that speaks the protocol of the `convex` npm package."""
 
-    def __init__(self, address: str) -> None:
-        there = urlsplit(address)
-        self.socket = socket.create_connection((there.hostname or "", there.port or 0), timeout=10)
-        head = [f"GET {there.path}/api/1.42.3/sync HTTP/1.1", f"Host: {there.netloc}", "Upgrade: websocket"]
+    def __init__(self, url: str) -> None:
+        url_parts = urlsplit(url)
+        self.socket = socket.create_connection((url_parts.hostname or "", url_parts.port or 0), timeout=10)
+        head = [f"GET {url_parts.path}/api/1.42.3/sync HTTP/1.1", f"Host: {url_parts.netloc}", "Upgrade: websocket"]
         head += [
             "Connection: Upgrade",
             "Sec-WebSocket-Version: 13",
@@ -33,73 +33,75 @@ class Line:
         while self.file.readline().strip():
             pass
         self.state = {"querySet": 0, "ts": base64.b64encode(bytes(8)).decode(), "identity": 0}
-        self.say(type="Connect", sessionId="s", connectionCount=0, lastCloseReason=None, clientTs=0)
+        self.send(type="Connect", sessionId="s", connectionCount=0, lastCloseReason=None, clientTs=0)
 
-    def say(self, **message: Any) -> None:
+    def send(self, **message: Any) -> None:
         text = json.dumps(message).encode()
         self.socket.sendall(struct.pack("!BBH4x", 0x81, 0x80 | 126, len(text)) + text)  # masked with zeros
 
-    def hear(self) -> dict[str, Any]:
-        """The next message; each transition begins where the last one ended, or the client would break off."""
+    def receive(self) -> dict[str, Any]:
+        """Return the next message. As the real client requires, each transition must start where the last ended."""
         length = self.file.read(2)[1]
         if length == 126:
             (length,) = struct.unpack("!H", self.file.read(2))
-        told: dict[str, Any] = json.loads(self.file.read(length))
-        if told["type"] == "Transition":
-            assert told["startVersion"] == self.state
-            self.state = told["endVersion"]
-        return told
+        message: dict[str, Any] = json.loads(self.file.read(length))
+        if message["type"] == "Transition":
+            assert message["startVersion"] == self.state
+            self.state = message["endVersion"]
+        return message
 
-    def sign_in(self, key: str) -> dict[str, Any]:
-        self.say(type="Authenticate", tokenType="Admin", value=key, baseVersion=0)
-        return self.hear()
+    def authenticate(self, key: str) -> dict[str, Any]:
+        self.send(type="Authenticate", tokenType="Admin", value=key, baseVersion=0)
+        return self.receive()
 
     def subscribe(self, path: str, args: dict[str, Any] | None = None) -> Any:
         version = int(self.state["querySet"])
         query = {"type": "Add", "queryId": version, "udfPath": path, "args": [args or {}]}
-        self.say(type="ModifyQuerySet", baseVersion=version, newVersion=version + 1, modifications=[query])
-        return self.hear()["modifications"]
+        self.send(type="ModifyQuerySet", baseVersion=version, newVersion=version + 1, modifications=[query])
+        return self.receive()["modifications"]
 
 
 @pytest.fixture
-def key(simulators: Simulators) -> str:
-    found: str = simulators.describe()["convex"]["credentials"]["deploy_key"]
-    return found
+def deploy_key(simulators: Simulators) -> str:
+    credential: str = simulators.describe()["convex"]["credentials"]["deploy_key"]
+    return credential
 
 
 @pytest.fixture
-def line(simulators: Simulators) -> Iterator[Line]:
-    opened = Line(simulators.root_address("convex"))
-    yield opened
-    opened.socket.close()
+def sync_client(simulators: Simulators) -> Iterator[SyncClient]:
+    client = SyncClient(simulators.get_root_url("convex"))
+    yield client
+    client.socket.close()
 
 
-def test_a_key_sees_snapshots_and_a_mutation_is_journalled(simulators: Simulators, line: Line, key: str) -> None:
-    assert line.sign_in(key)["endVersion"]["identity"] == 1
-    (before,) = line.subscribe(LATEST)
+def test_deploy_key_reads_snapshots_and_mutation_is_journalled(
+    simulators: Simulators, sync_client: SyncClient, deploy_key: str
+) -> None:
+    assert sync_client.authenticate(deploy_key)["endVersion"]["identity"] == 1
+    (before,) = sync_client.subscribe(LATEST)
     assert before["value"]["state"] == "completed"
-    line.say(type="Mutation", requestId=1, udfPath="users:add", args=[{"name": "ada"}])
-    answer = line.hear()
-    assert (answer["type"], answer["success"]) == ("MutationResponse", True)
-    assert line.hear()["modifications"] == [], "no query of this line has another answer now"
+    sync_client.send(type="Mutation", requestId=1, udfPath="users:add", args=[{"name": "ada"}])
+    response = sync_client.receive()
+    assert (response["type"], response["success"]) == ("MutationResponse", True)
+    assert sync_client.receive()["modifications"] == [], "no query of this line has another answer now"
     assert [effect["kind"] for effect in simulators.effects("convex")] == ["mutation"]
 
 
-def test_an_answer_that_changes_by_itself_is_told(simulators: Simulators, line: Line) -> None:
-    (first,) = line.subscribe("users:count")
-    assert first["value"] == 5
-    simulators.do("convex", "write", organisation="derrimut", table="users", count=2)
-    (second,) = line.hear()["modifications"]
-    assert (second["type"], second["value"]) == ("QueryUpdated", 7)
-    simulators.do("convex", "break", organisation="derrimut", function="users:count")
-    (third,) = line.hear()["modifications"]
-    assert (third["type"], third["errorData"]) == ("QueryFailed", {"kind": "broken"})
+def test_query_result_changes_are_pushed(simulators: Simulators, sync_client: SyncClient) -> None:
+    (initial,) = sync_client.subscribe("users:count")
+    assert initial["value"] == 5
+    simulators.run_action("convex", "write", organisation="derrimut", table="users", count=2)
+    (update,) = sync_client.receive()["modifications"]
+    assert (update["type"], update["value"]) == ("QueryUpdated", 7)
+    simulators.run_action("convex", "break", organisation="derrimut", function="users:count")
+    (failure,) = sync_client.receive()["modifications"]
+    assert (failure["type"], failure["errorData"]) == ("QueryFailed", {"kind": "broken"})
 
 
-def test_what_needs_a_key_is_not_told_without_one(line: Line) -> None:
-    (failed,) = line.subscribe(LATEST)
-    assert failed["type"] == "QueryFailed"
+def test_system_query_fails_without_key(sync_client: SyncClient) -> None:
+    (failure,) = sync_client.subscribe(LATEST)
+    assert failure["type"] == "QueryFailed"
 
 
-def test_a_wrong_key_ends_it(line: Line) -> None:
-    assert line.sign_in("prod:x|wrong")["type"] == "FatalError"
+def test_wrong_key_is_fatal_error(sync_client: SyncClient) -> None:
+    assert sync_client.authenticate("prod:x|wrong")["type"] == "FatalError"

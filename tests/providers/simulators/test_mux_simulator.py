@@ -1,4 +1,4 @@
-"""The Mux simulator answers as Mux's own libraries expect: assets, playback ids, and the stream's statuses."""
+"""The Mux simulator matches Mux's libraries: assets, playback ids and stream status codes."""
 
 import base64
 from typing import Any
@@ -6,31 +6,31 @@ from typing import Any
 import pytest
 
 from apps.providers.simulation import Simulators
-from tests.simulators import Answer, ask
+from tests.simulators import RawResponse, send_request
 
 Get = Any
 
 
-def basic(word: str) -> dict[str, str]:
-    return {"Authorization": f"Basic {base64.b64encode(word.encode()).decode()}"}
+def build_basic_auth(credentials: str) -> dict[str, str]:
+    return {"Authorization": f"Basic {base64.b64encode(credentials.encode()).decode()}"}
 
 
 @pytest.fixture
 def get(simulators: Simulators) -> Get:
-    """Ask the API as Motion Mavericks."""
+    """A GET helper authenticated as Motion Mavericks by default."""
 
-    def asked(path: str, organisation: str = "motion-mavericks") -> Answer:
-        word = f"mux-token-{organisation}:mux-simulated-secret-{organisation}"
-        return ask(f"{simulators.address('mux')}/video/v1{path}", headers=basic(word))
+    def send_get(path: str, organisation: str = "motion-mavericks") -> RawResponse:
+        credentials = f"mux-token-{organisation}:mux-simulated-secret-{organisation}"
+        return send_request(f"{simulators.get_url('mux')}/video/v1{path}", headers=build_basic_auth(credentials))
 
-    return asked
+    return send_get
 
 
 def test_assets_are_listed_newest_first_with_a_cursor(get: Get) -> None:
-    first = get("/assets?limit=3").json()
-    assert [one["id"] for one in first["data"]] == ["MOTIONMAPreparing", "MOTIONMAErrored", "MOTIONMASigned"]
-    rest = get(f"/assets?limit=3&cursor={first['next_cursor']}").json()
-    assert ([one["id"] for one in rest["data"]], rest["next_cursor"]) == (["MOTIONMAReady"], None)
+    first_page = get("/assets?limit=3").json()
+    assert [asset["id"] for asset in first_page["data"]] == ["MOTIONMAPreparing", "MOTIONMAErrored", "MOTIONMASigned"]
+    second_page = get(f"/assets?limit=3&cursor={first_page['next_cursor']}").json()
+    assert ([asset["id"] for asset in second_page["data"]], second_page["next_cursor"]) == (["MOTIONMAReady"], None)
 
 
 def test_an_asset_has_tracks_only_when_it_is_ready(get: Get, simulators: Simulators) -> None:
@@ -42,13 +42,13 @@ def test_an_asset_has_tracks_only_when_it_is_ready(get: Get, simulators: Simulat
     assert get("/assets/MOTIONMAErrored").json()["data"]["errors"]["messages"]
 
 
-def test_an_environment_sees_only_its_own(get: Get) -> None:
+def test_assets_are_scoped_to_their_environment(get: Get) -> None:
     assert get("/assets/MOTIONMAReady").status == 200
-    refused = get("/assets/MOTIONMAReady", organisation="partpulse")
-    assert (refused.status, refused.json()["error"]["type"]) == (404, "not_found")
+    response = get("/assets/MOTIONMAReady", organisation="partpulse")
+    assert (response.status, response.json()["error"]["type"]) == (404, "not_found")
 
 
-def test_a_playback_id_tells_what_it_belongs_to(get: Get) -> None:
+def test_playback_id_lookup_returns_owner_and_policy(get: Get) -> None:
     assert get("/playback-ids/MOTIONMALivePlay").json()["data"]["object"] == {
         "type": "live_stream",
         "id": "MOTIONMALive",
@@ -57,10 +57,10 @@ def test_a_playback_id_tells_what_it_belongs_to(get: Get) -> None:
     assert get("/assets/MOTIONMAReady/playback-ids/MOTIONMAReadyPlay").json()["data"]["policy"] == "public"
 
 
-@pytest.mark.parametrize("word", ["", "nobody:knows", "mux-token-motion-mavericks:wrong"])
-def test_a_wrong_token_is_401(word: str, simulators: Simulators) -> None:
-    refused = ask(f"{simulators.address('mux')}/video/v1/assets", headers=basic(word))
-    assert (refused.status, refused.json()["error"]["type"]) == (401, "unauthorized")
+@pytest.mark.parametrize("credentials", ["", "nobody:knows", "mux-token-motion-mavericks:wrong"])
+def test_a_wrong_token_is_401(credentials: str, simulators: Simulators) -> None:
+    response = send_request(f"{simulators.get_url('mux')}/video/v1/assets", headers=build_basic_auth(credentials))
+    assert (response.status, response.json()["error"]["type"]) == (401, "unauthorized")
 
 
 @pytest.mark.parametrize(
@@ -74,13 +74,13 @@ def test_a_wrong_token_is_401(word: str, simulators: Simulators) -> None:
         ("bad-id!", 400),
     ],
 )
-def test_the_stream_answers_by_what_the_playback_id_is(playback_id: str, status: int, simulators: Simulators) -> None:
-    given = ask(f"{simulators.address('mux')}/{playback_id}.m3u8")
-    assert given.status == status
-    assert (given.body.startswith(b"#EXTM3U"), "authorization" in given.headers) == (status == 200, False)
+def test_stream_status_depends_on_playback_id(playback_id: str, status: int, simulators: Simulators) -> None:
+    response = send_request(f"{simulators.get_url('mux')}/{playback_id}.m3u8")
+    assert response.status == status
+    assert (response.body.startswith(b"#EXTM3U"), "authorization" in response.headers) == (status == 200, False)
 
 
-def test_the_rate_window_is_told(get: Get, simulators: Simulators) -> None:
+def test_rate_limit_headers_are_set(get: Get, simulators: Simulators) -> None:
     assert get("/assets").headers["x-ratelimit-limit"] == "50"
-    simulators.fault("status", slug="mux", status=429, reads=True)
+    simulators.inject_fault("status", slug="mux", status=429, reads=True)
     assert get("/assets").headers["x-ratelimit-remaining"] == "0"

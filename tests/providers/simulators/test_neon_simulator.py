@@ -1,4 +1,4 @@
-"""Neon's own facts: operations one after the other, 423 while they run, a restore that keeps the old branch."""
+"""Neon simulator: sequential operations, 423 while they run, and restores that preserve the old branch."""
 
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -6,28 +6,27 @@ from typing import Any
 import pytest
 
 from apps.providers.simulation import Simulators
-from tests.simulators import Answer, ask
+from tests.simulators import RawResponse, send_request
 
 PROJECT, MAIN = "quiet-portal-028834", "br-main-motion-mavericks"
 RESTORE = f"/branches/{MAIN}/restore"
 
 
 class Neon:
-    """Motion Mavericks at Neon."""
+    """Neon API client for Motion Mavericks."""
 
     def __init__(self, simulators: Simulators) -> None:
-        described = simulators.describe()["neon"]
-        self.base = f"{simulators.address('neon')}/api/v2"
-        self.headers = {"Authorization": f"Bearer {described['credentials']['api_key']}"}
+        description = simulators.describe()["neon"]
+        self.base = f"{simulators.get_url('neon')}/api/v2"
+        self.headers = {"Authorization": f"Bearer {description['credentials']['api_key']}"}
 
-    def __call__(self, method: str, path: str, data: Any = None, **headers: str) -> Answer:
+    def __call__(self, method: str, path: str, data: Any = None, **headers: str) -> RawResponse:
         url = f"{self.base}/projects/{PROJECT}{path}"
-        return ask(url, method, headers={**self.headers, **headers}, data=data)
+        return send_request(url, method, headers={**self.headers, **headers}, data=data)
 
-    def branch(self, name: str) -> dict[str, Any]:
-        """The branch with that name."""
-        (found,) = [one for one in self("GET", "/branches").json()["branches"] if one["name"] == name]
-        return found
+    def get_branch(self, name: str) -> dict[str, Any]:
+        (match,) = [candidate for candidate in self("GET", "/branches").json()["branches"] if candidate["name"] == name]
+        return match
 
 
 @pytest.fixture
@@ -35,48 +34,56 @@ def neon(simulators: Simulators) -> Neon:
     return Neon(simulators)
 
 
-def hour_ago() -> str:
+def format_hour_ago() -> str:
     return (datetime.now(UTC) - timedelta(hours=1)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def wanted(**more: str) -> dict[str, str]:
-    return {"source_branch_id": MAIN, "source_timestamp": hour_ago(), "preserve_under_name": "main_before", **more}
+def build_restore_body(**overrides: str) -> dict[str, str]:
+    return {
+        "source_branch_id": MAIN,
+        "source_timestamp": format_hour_ago(),
+        "preserve_under_name": "main_before",
+        **overrides,
+    }
 
 
 def test_a_restore_keeps_id_and_name_and_moves_the_old_content_and_children(neon: Neon, simulators: Simulators) -> None:
-    answer = neon("POST", RESTORE, wanted())
-    assert answer.status == 200
-    assert (answer.json()["branch"]["id"], answer.json()["branch"]["current_state"]) == (MAIN, "resetting")
-    assert [one["status"] for one in answer.json()["operations"]] == ["running"] + ["scheduling"] * 3
+    response = neon("POST", RESTORE, build_restore_body())
+    assert response.status == 200
+    assert (response.json()["branch"]["id"], response.json()["branch"]["current_state"]) == (MAIN, "resetting")
+    assert [operation["status"] for operation in response.json()["operations"]] == ["running"] + ["scheduling"] * 3
     simulators.advance(9)
-    main, kept = neon.branch("main"), neon.branch("main_before")
+    main, backup = neon.get_branch("main"), neon.get_branch("main_before")
     assert (main["id"], main["current_state"]) == (MAIN, "ready")
     assert "last_reset_at" in main
     assert "parent_id" not in main, "restored root branches stay roots"
-    assert neon.branch("staging")["parent_id"] == kept["id"]
-    schema = {one: neon("GET", f"/branches/{one}/schema?db_name=portal").json()["sql"] for one in (MAIN, kept["id"])}
+    assert neon.get_branch("staging")["parent_id"] == backup["id"]
+    schema = {
+        branch_id: neon("GET", f"/branches/{branch_id}/schema?db_name=portal").json()["sql"]
+        for branch_id in (MAIN, backup["id"])
+    }
     assert "v2_31_0" not in schema[MAIN]
-    assert "v2_31_0" in schema[kept["id"]]
+    assert "v2_31_0" in schema[backup["id"]]
 
 
-def test_operations_run_one_after_the_other_and_lock_the_project(neon: Neon, simulators: Simulators) -> None:
-    first = neon("POST", RESTORE, wanted()).json()["operations"][0]["id"]
+def test_operations_run_sequentially_and_lock_project(neon: Neon, simulators: Simulators) -> None:
+    operation_id = neon("POST", RESTORE, build_restore_body()).json()["operations"][0]["id"]
     locked = neon("POST", "/branches", {"branch": {"name": "x"}})
     assert (locked.status, set(locked.json())) == (423, {"request_id", "code", "message"})
     simulators.advance(2.5)
-    assert neon("GET", f"/operations/{first}").json()["operation"]["status"] == "finished"
-    statuses = [one["status"] for one in neon("GET", "/operations").json()["operations"]]
+    assert neon("GET", f"/operations/{operation_id}").json()["operation"]["status"] == "finished"
+    statuses = [operation["status"] for operation in neon("GET", "/operations").json()["operations"]]
     assert statuses == ["scheduling", "scheduling", "running", "finished"], "the newest first"
     simulators.advance(7)
     assert neon("POST", "/branches", {"branch": {"name": "x"}}).status == 201
 
 
-def test_operations_come_in_pages(neon: Neon, simulators: Simulators) -> None:
-    neon("POST", RESTORE, wanted())
+def test_operations_are_paginated(neon: Neon, simulators: Simulators) -> None:
+    neon("POST", RESTORE, build_restore_body())
     simulators.advance(9)
     page = neon("GET", "/operations?limit=3").json()
-    rest = neon("GET", f"/operations?limit=3&cursor={page['pagination']['cursor']}").json()
-    assert (len(page["operations"]), len(rest["operations"]), "pagination" in rest) == (3, 1, False)
+    next_page = neon("GET", f"/operations?limit=3&cursor={page['pagination']['cursor']}").json()
+    assert (len(page["operations"]), len(next_page["operations"]), "pagination" in next_page) == (3, 1, False)
 
 
 @pytest.mark.parametrize(
@@ -92,27 +99,27 @@ def test_operations_come_in_pages(neon: Neon, simulators: Simulators) -> None:
     ],
     ids=str,
 )
-def test_a_restore_that_asks_too_little_or_too_much_is_refused(
+def test_invalid_restore_request_is_rejected(
     neon: Neon, simulators: Simulators, changes: dict[str, str], status: int
 ) -> None:
-    answer = neon("POST", RESTORE, wanted(**changes))
-    assert answer.status == status
-    assert answer.json()["message"]
+    response = neon("POST", RESTORE, build_restore_body(**changes))
+    assert response.status == status
+    assert response.json()["message"]
     assert simulators.effects("neon") == []
 
 
-def test_a_branch_of_an_earlier_point_has_a_parent_and_its_time(neon: Neon, simulators: Simulators) -> None:
-    at = hour_ago()
+def test_point_in_time_branch_has_parent_and_timestamp(neon: Neon, simulators: Simulators) -> None:
+    timestamp = format_hour_ago()
     body = {
-        "branch": {"name": "look", "parent_id": MAIN, "parent_timestamp": at},
+        "branch": {"name": "look", "parent_id": MAIN, "parent_timestamp": timestamp},
         "endpoints": [{"type": "read_write"}],
     }
-    made = neon("POST", "/branches", body)
-    assert (made.status, len(made.json()["endpoints"]), len(made.json()["operations"])) == (201, 1, 2)
-    assert made.json()["branch"]["current_state"] == "init"
+    response = neon("POST", "/branches", body)
+    assert (response.status, len(response.json()["endpoints"]), len(response.json()["operations"])) == (201, 1, 2)
+    assert response.json()["branch"]["current_state"] == "init"
     simulators.advance(5)
-    branch = neon.branch("look")
-    assert (branch["parent_id"], branch["parent_timestamp"], branch["current_state"]) == (MAIN, at, "ready")
+    branch = neon.get_branch("look")
+    assert (branch["parent_id"], branch["parent_timestamp"], branch["current_state"]) == (MAIN, timestamp, "ready")
     assert neon("DELETE", f"/branches/{branch['id']}").status == 200
     assert neon("DELETE", f"/branches/{branch['id']}").status == 204
 
@@ -121,50 +128,53 @@ def test_parents_and_the_default_branch_are_not_deleted(neon: Neon) -> None:
     assert neon("DELETE", f"/branches/{MAIN}").status == 422
 
 
-def test_a_snapshot_is_asked_for_in_the_query_and_restored_into_a_new_branch(
-    neon: Neon, simulators: Simulators
-) -> None:
-    made = neon("POST", f"/branches/{MAIN}/snapshot?name=before").json()["snapshot"]
+def test_snapshot_is_created_and_restored_into_new_branch(neon: Neon, simulators: Simulators) -> None:
+    snapshot = neon("POST", f"/branches/{MAIN}/snapshot?name=before").json()["snapshot"]
     simulators.advance(3)
-    assert [one["name"] for one in neon("GET", "/snapshots").json()["snapshots"]] == ["before"]
-    restored = neon("POST", f"/snapshots/{made['id']}/restore", {"name": "again"})
-    assert (restored.status, restored.json()["branch"]["name"]) == (200, "again")
+    assert [entry["name"] for entry in neon("GET", "/snapshots").json()["snapshots"]] == ["before"]
+    response = neon("POST", f"/snapshots/{snapshot['id']}/restore", {"name": "again"})
+    assert (response.status, response.json()["branch"]["name"]) == (200, "again")
 
 
-def test_a_restored_snapshot_is_looked_at_first_and_then_put_in_place(neon: Neon, simulators: Simulators) -> None:
-    made = neon("POST", f"/branches/{MAIN}/snapshot?name=before").json()["snapshot"]
+def test_finalising_snapshot_restore_swaps_branches(neon: Neon, simulators: Simulators) -> None:
+    snapshot = neon("POST", f"/branches/{MAIN}/snapshot?name=before").json()["snapshot"]
     simulators.advance(3)
-    back = neon("POST", f"/snapshots/{made['id']}/restore", {"name": "again"}).json()["branch"]["id"]
+    restored_id = neon("POST", f"/snapshots/{snapshot['id']}/restore", {"name": "again"}).json()["branch"]["id"]
     simulators.advance(3)
-    assert neon("POST", f"/branches/{back}/finalize_restore", {}).status == 200
-    assert (neon.branch("main")["id"], neon.branch("main (old)")["id"]) == (back, MAIN)
+    assert neon("POST", f"/branches/{restored_id}/finalize_restore", {}).status == 200
+    assert (neon.get_branch("main")["id"], neon.get_branch("main (old)")["id"]) == (restored_id, MAIN)
     (endpoint,) = neon("GET", "/endpoints").json()["endpoints"]
-    assert endpoint["branch_id"] == back, "the address that applications use moves with it"
+    assert endpoint["branch_id"] == restored_id, "the address that applications use moves with it"
     simulators.advance(5)
-    assert neon("POST", f"/branches/{back}/finalize_restore", {}).status == 400
+    assert neon("POST", f"/branches/{restored_id}/finalize_restore", {}).status == 400
 
 
-def test_computes_are_restarted_closed_and_told_how_to_connect_to(neon: Neon, simulators: Simulators) -> None:
+def test_compute_restart_disable_and_connection_uri(neon: Neon, simulators: Simulators) -> None:
     endpoint = "ep-main-motion-mavericks"
-    restarted = neon("POST", f"/endpoints/{endpoint}/restart")
-    assert [one["action"] for one in restarted.json()["operations"]] == ["suspend_compute", "start_compute"]
+    restart_response = neon("POST", f"/endpoints/{endpoint}/restart")
+    assert [operation["action"] for operation in restart_response.json()["operations"]] == [
+        "suspend_compute",
+        "start_compute",
+    ]
     simulators.advance(5)
-    closed = neon("PATCH", f"/endpoints/{endpoint}", {"endpoint": {"disabled": True}})
-    assert closed.json()["endpoint"]["disabled"] is True
+    disable_response = neon("PATCH", f"/endpoints/{endpoint}", {"endpoint": {"disabled": True}})
+    assert disable_response.json()["endpoint"]["disabled"] is True
     uri = neon("GET", f"/connection_uri?branch_id={MAIN}&database_name=portal&role_name=portal_owner&pooled=true")
     assert f"@{endpoint}-pooler." in uri.json()["uri"]
 
 
-def test_a_request_id_is_given_back_with_an_error(neon: Neon) -> None:
-    answer = neon("GET", "/branches/br-nowhere", **{"X-Request-ID": "mine"})
-    assert (answer.status, answer.json()["request_id"]) == (404, "mine")
+def test_error_echoes_request_id(neon: Neon) -> None:
+    response = neon("GET", "/branches/br-nowhere", **{"X-Request-ID": "mine"})
+    assert (response.status, response.json()["request_id"]) == (404, "mine")
 
 
 def test_a_key_sees_its_own_organisation_only(simulators: Simulators) -> None:
     key = simulators.describe()["neon"]["organisations"]["partpulse"]["credentials"]["api_key"]
     headers = {"Authorization": f"Bearer {key}"}
-    base = f"{simulators.address('neon')}/api/v2/projects"
-    assert ask(f"{base}/{PROJECT}", headers=headers).status == 404
-    assert [one["id"] for one in ask(base, headers=headers).json()["projects"]] == ["quiet-partpulse-028834"]
-    assert ask(base, headers={"Authorization": "Bearer nobody"}).status == 401
-    assert ask(f"{simulators.address('neon')}/projects", headers=headers).status == 404, "all is below /api/v2"
+    base = f"{simulators.get_url('neon')}/api/v2/projects"
+    assert send_request(f"{base}/{PROJECT}", headers=headers).status == 404
+    assert [project["id"] for project in send_request(base, headers=headers).json()["projects"]] == [
+        "quiet-partpulse-028834"
+    ]
+    assert send_request(base, headers={"Authorization": "Bearer nobody"}).status == 401
+    assert send_request(f"{simulators.get_url('neon')}/projects", headers=headers).status == 404, "all is below /api/v2"

@@ -7,80 +7,80 @@ import resend
 from resend.exceptions import ResendError
 
 from apps.providers.simulation import Simulators
-from tests.simulators import ask
+from tests.simulators import send_request
 
 FROM = "Motion Mavericks <status@mail.motion-mavericks.example>"
-KEPT: Any = {"idempotency_key": "inc-42/status-1"}
+IDEMPOTENCY_OPTIONS: Any = {"idempotency_key": "inc-42/status-1"}
 
 
-def mail(to: str = "ada@harbour.example", **more: Any) -> Any:
-    return {"from": FROM, "to": [to], "subject": "Update", "html": "<p>We know.</p>", **more}
+def build_email(to: str = "ada@harbour.example", **overrides: Any) -> Any:
+    return {"from": FROM, "to": [to], "subject": "Update", "html": "<p>We know.</p>", **overrides}
 
 
 @pytest.fixture
-def team(simulators: Simulators, monkeypatch: pytest.MonkeyPatch) -> Simulators:
-    """The client, signed in with a key that may do everything."""
-    monkeypatch.setattr(resend, "api_url", simulators.address("resend"))
+def resend_simulator(simulators: Simulators, monkeypatch: pytest.MonkeyPatch) -> Simulators:
+    """The simulators, with the Resend client pointed at them using a full-access key."""
+    monkeypatch.setattr(resend, "api_url", simulators.get_url("resend"))
     monkeypatch.setattr(resend, "api_key", "re_full_simulated_motion-mavericks")
     return simulators
 
 
-def refused() -> Any:
+def raises_resend_error() -> Any:
     return pytest.raises(ResendError)
 
 
-def test_a_mail_is_sent_and_followed_until_it_is_delivered(team: Simulators) -> None:
-    key = resend.Emails.send(mail())["id"]
-    assert resend.Emails.get(key)["last_event"] == "queued"
-    team.advance(4)
-    found = resend.Emails.get(key)
-    assert (found["last_event"], found["to"], found["subject"]) == ("delivered", ["ada@harbour.example"], "Update")
+def test_sent_email_progresses_to_delivered(resend_simulator: Simulators) -> None:
+    email_id = resend.Emails.send(build_email())["id"]
+    assert resend.Emails.get(email_id)["last_event"] == "queued"
+    resend_simulator.advance(4)
+    email = resend.Emails.get(email_id)
+    assert (email["last_event"], email["to"], email["subject"]) == ("delivered", ["ada@harbour.example"], "Update")
 
 
-def test_a_mail_to_nobody_bounces(team: Simulators) -> None:
-    key = resend.Emails.send(mail("bounced@resend.dev"))["id"]
-    team.advance(4)
-    assert resend.Emails.get(key)["last_event"] == "bounced"
+def test_email_to_bounce_recipient_bounces(resend_simulator: Simulators) -> None:
+    email_id = resend.Emails.send(build_email("bounced@resend.dev"))["id"]
+    resend_simulator.advance(4)
+    assert resend.Emails.get(email_id)["last_event"] == "bounced"
 
 
-def test_a_batch_is_all_or_nothing_unless_it_is_permissive(team: Simulators) -> None:
-    mails = [mail(), mail("nobody")]
-    with refused() as error:
-        resend.Batch.send(mails)
-    assert (error.value.code, error.value.error_type) == (422, "validation_error")
-    assert team.effects("resend") == []
-    done = resend.Batch.send(mails, {"batch_validation": "permissive"})
-    assert (len(done["data"]), done["errors"][0]["index"]) == (1, 1)
-    assert len(resend.Batch.send([mail(), mail("bo@harbour.example")])["data"]) == 2
+def test_a_batch_is_all_or_nothing_unless_it_is_permissive(resend_simulator: Simulators) -> None:
+    emails = [build_email(), build_email("nobody")]
+    with raises_resend_error() as exc_info:
+        resend.Batch.send(emails)
+    assert (exc_info.value.code, exc_info.value.error_type) == (422, "validation_error")
+    assert resend_simulator.effects("resend") == []
+    batch_result = resend.Batch.send(emails, {"batch_validation": "permissive"})
+    assert (len(batch_result["data"]), batch_result["errors"][0]["index"]) == (1, 1)
+    assert len(resend.Batch.send([build_email(), build_email("bo@harbour.example")])["data"]) == 2
 
 
-def test_the_same_key_gives_the_same_answer_and_no_second_mail(team: Simulators) -> None:
-    first = resend.Emails.send(mail(), KEPT)["id"]
-    assert resend.Emails.send(mail(), KEPT)["id"] == first
-    assert len(team.effects("resend")) == 1
-    with refused() as error:
-        resend.Emails.send(mail(subject="Other"), KEPT)
-    assert (error.value.code, error.value.error_type) == (409, "invalid_idempotent_request")
-    team.advance(24 * 3600 + 1)
-    assert resend.Emails.send(mail(), KEPT)["id"] != first
+def test_idempotency_key_deduplicates_sends(resend_simulator: Simulators) -> None:
+    first_id = resend.Emails.send(build_email(), IDEMPOTENCY_OPTIONS)["id"]
+    assert resend.Emails.send(build_email(), IDEMPOTENCY_OPTIONS)["id"] == first_id
+    assert len(resend_simulator.effects("resend")) == 1
+    with raises_resend_error() as exc_info:
+        resend.Emails.send(build_email(subject="Other"), IDEMPOTENCY_OPTIONS)
+    assert (exc_info.value.code, exc_info.value.error_type) == (409, "invalid_idempotent_request")
+    resend_simulator.advance(24 * 3600 + 1)
+    assert resend.Emails.send(build_email(), IDEMPOTENCY_OPTIONS)["id"] != first_id
 
 
-def test_mails_are_listed_in_pages_newest_first(team: Simulators) -> None:
-    keys = [resend.Emails.send(mail(subject=str(number)))["id"] for number in range(3)]
+def test_emails_are_paginated_newest_first(resend_simulator: Simulators) -> None:
+    email_ids = [resend.Emails.send(build_email(subject=str(number)))["id"] for number in range(3)]
     page = resend.Emails.list({"limit": 2})
-    assert ([one["id"] for one in page["data"]], page["has_more"]) == (keys[:0:-1], True)
-    rest = resend.Emails.list({"limit": 2, "after": keys[1]})
-    assert ([one["id"] for one in rest["data"]], rest["has_more"]) == ([keys[0]], False)
+    assert ([email["id"] for email in page["data"]], page["has_more"]) == (email_ids[:0:-1], True)
+    next_page = resend.Emails.list({"limit": 2, "after": email_ids[1]})
+    assert ([email["id"] for email in next_page["data"]], next_page["has_more"]) == ([email_ids[0]], False)
 
 
-def test_a_scheduled_mail_can_be_called_off(team: Simulators) -> None:
-    key = resend.Emails.send(mail(scheduled_at="2030-01-01T00:00:00Z"))["id"]
-    assert resend.Emails.get(key)["last_event"] == "scheduled"
-    resend.Emails.cancel(key)
-    assert resend.Emails.get(key)["last_event"] == "canceled"
+def test_scheduled_email_can_be_cancelled(resend_simulator: Simulators) -> None:
+    email_id = resend.Emails.send(build_email(scheduled_at="2030-01-01T00:00:00Z"))["id"]
+    assert resend.Emails.get(email_id)["last_event"] == "scheduled"
+    resend.Emails.cancel(email_id)
+    assert resend.Emails.get(email_id)["last_event"] == "canceled"
 
 
-def test_domains_are_listed_with_their_status(team: Simulators) -> None:
+def test_domains_are_listed_with_their_status(resend_simulator: Simulators) -> None:
     (domain,) = resend.Domains.list()["data"]
     assert (domain["name"], domain["status"]) == ("mail.motion-mavericks.example", "verified")
     assert resend.Domains.get(domain["id"])["records"]
@@ -90,13 +90,13 @@ def test_domains_are_listed_with_their_status(team: Simulators) -> None:
     ("key", "code", "name"),
     [("re_nobody", 403, "invalid_api_key"), ("re_sending_simulated_motion-mavericks", 401, "restricted_api_key")],
 )
-def test_a_key_is_refused_by_name(
-    key: str, code: int, name: str, team: Simulators, monkeypatch: pytest.MonkeyPatch
+def test_invalid_or_restricted_key_raises_named_error(
+    key: str, code: int, name: str, resend_simulator: Simulators, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(resend, "api_key", key)
-    with refused() as error:
+    with raises_resend_error() as exc_info:
         resend.Domains.list()
-    assert (error.value.code, error.value.error_type) == (code, name)
+    assert (exc_info.value.code, exc_info.value.error_type) == (code, name)
 
 
 @pytest.mark.parametrize(
@@ -108,31 +108,37 @@ def test_a_key_is_refused_by_name(
         ({"tags": [{"name": "a b", "value": "c"}]}, 422, "validation_error"),
     ],
 )
-def test_a_bad_mail_is_refused_by_name(change: dict[str, Any], code: int, name: str, team: Simulators) -> None:
-    with refused() as error:
-        resend.Emails.send(mail(**change))
-    assert (error.value.code, error.value.error_type) == (code, name)
+def test_invalid_email_raises_named_error(
+    change: dict[str, Any], code: int, name: str, resend_simulator: Simulators
+) -> None:
+    with raises_resend_error() as exc_info:
+        resend.Emails.send(build_email(**change))
+    assert (exc_info.value.code, exc_info.value.error_type) == (code, name)
 
 
-def test_a_quota_and_a_rate_limit_are_told_apart(team: Simulators) -> None:
-    team.settings("resend", daily_quota=1)
-    resend.Emails.send(mail())
-    with refused() as error:
-        resend.Emails.send(mail())
-    assert error.value.error_type == "daily_quota_exceeded"
-    team.fault("status", slug="resend", status=429, retry_after=2)
-    with refused() as error:
-        resend.Emails.send(mail())
-    assert error.value.error_type == "rate_limit_exceeded"
-    headers = {name.lower(): value for name, value in error.value.headers.items()}
+def test_quota_and_rate_limit_errors_are_distinct(resend_simulator: Simulators) -> None:
+    resend_simulator.update_settings("resend", daily_quota=1)
+    resend.Emails.send(build_email())
+    with raises_resend_error() as exc_info:
+        resend.Emails.send(build_email())
+    assert exc_info.value.error_type == "daily_quota_exceeded"
+    resend_simulator.inject_fault("status", slug="resend", status=429, retry_after=2)
+    with raises_resend_error() as exc_info:
+        resend.Emails.send(build_email())
+    assert exc_info.value.error_type == "rate_limit_exceeded"
+    headers = {name.lower(): value for name, value in exc_info.value.headers.items()}
     assert (headers["retry-after"], headers["ratelimit-remaining"]) == ("2", "0")
 
 
-def test_without_a_key_the_answer_says_so(simulators: Simulators) -> None:
-    given = ask(f"{simulators.address('resend')}/domains")
-    assert (given.status, given.json()["name"], given.headers["ratelimit-limit"]) == (401, "missing_api_key", "5")
+def test_missing_key_returns_401(simulators: Simulators) -> None:
+    response = send_request(f"{simulators.get_url('resend')}/domains")
+    assert (response.status, response.json()["name"], response.headers["ratelimit-limit"]) == (
+        401,
+        "missing_api_key",
+        "5",
+    )
 
 
-def test_a_webhook_gets_a_secret(team: Simulators) -> None:
-    made = resend.Webhooks.create({"endpoint": "https://portal.example/hooks", "events": ["email.delivered"]})
-    assert made["signing_secret"].startswith("whsec_")
+def test_a_webhook_gets_a_secret(resend_simulator: Simulators) -> None:
+    webhook = resend.Webhooks.create({"endpoint": "https://portal.example/hooks", "events": ["email.delivered"]})
+    assert webhook["signing_secret"].startswith("whsec_")

@@ -1,30 +1,38 @@
-"""GraphQL as simulators answer it: by the service's own schema, so that a slip in an adapter shows in its tests."""
+"""Simulators validate GraphQL against the provider's real schema, so adapter mistakes fail in tests."""
 
 from typing import Any
 
 import pytest
 
 from apps.providers.adapters.github.simulator import graph
-from apps.providers.adapters.linear.simulator import serving
-from apps.providers.simulation.graphql import Problem, Unreadable, answered, kind_of, schema_of
+from apps.providers.adapters.linear.simulator import routes
+from apps.providers.simulation.graphql import (
+    FieldError,
+    InvalidQueryError,
+    execute_request,
+    get_operation_type,
+    load_schema,
+)
 
 
-def told(query: str, variables: dict[str, Any] | None = None, **roots: Any) -> dict[str, Any]:
-    """Answer a document to Linear whose roots have these fields."""
-    return answered({"query": query, "variables": variables}, schema_of(serving.__file__), dict.fromkeys(KINDS, roots))
+def execute_query(query: str, variables: dict[str, Any] | None = None, **roots: Any) -> dict[str, Any]:
+    """Execute a document against Linear's schema with these root fields."""
+    return execute_request(
+        {"query": query, "variables": variables}, load_schema(routes.__file__), dict.fromkeys(OPERATION_TYPES, roots)
+    )
 
 
-KINDS = ("query", "mutation")
+OPERATION_TYPES = ("query", "mutation")
 
 
-def test_only_what_is_selected_is_answered_with_its_arguments() -> None:
+def test_only_selected_fields_are_resolved_with_arguments() -> None:
     query = "query Q($n: Int = 3) { one: issues(first: $n) { ...L } } fragment L on IssueConnection { nodes { id } }"
-    given = told(query, issues=lambda asked: {"nodes": [{"id": str(asked["first"]), "title": "T"}]})
-    assert given == {"data": {"one": {"nodes": [{"id": "3"}]}}}
+    response = execute_query(query, issues=lambda arguments: {"nodes": [{"id": str(arguments["first"]), "title": "T"}]})
+    assert response == {"data": {"one": {"nodes": [{"id": "3"}]}}}
 
 
 @pytest.mark.parametrize(
-    ("query", "why"),
+    ("query", "expected_error"),
     [
         ("query { viewer { nope } }", "Cannot query field 'nope' on type 'User'"),
         ('mutation { issueCreate(input: {teamId: "t", subject: "x"}) { success } }', "unknown field 'subject'"),
@@ -33,29 +41,29 @@ def test_only_what_is_selected_is_answered_with_its_arguments() -> None:
         ("query {", "Expected Name"),
     ],
 )
-def test_what_the_service_does_not_know_is_refused_whole(query: str, why: str) -> None:
-    with pytest.raises(Unreadable, match=why):
-        told(query, viewer={"id": "1"}, issueCreate=lambda _: pytest.fail("nothing may be carried out"))
+def test_invalid_document_is_rejected_before_execution(query: str, expected_error: str) -> None:
+    with pytest.raises(InvalidQueryError, match=expected_error):
+        execute_query(query, viewer={"id": "1"}, issueCreate=lambda _: pytest.fail("nothing may be carried out"))
 
 
-def test_a_field_of_a_variable_that_the_service_does_not_know_is_refused_whole() -> None:
+def test_unknown_variable_field_is_rejected_before_execution() -> None:
     mutation = "mutation($i: RevertPullRequestInput!) { revertPullRequest(input: $i) { pullRequest { id } } }"
     roots = {"revertPullRequest": lambda _: pytest.fail("nothing may be carried out")}
-    asked = {"query": mutation, "variables": {"i": {"pullRequestId": "PR_1", "heading": "x"}}}
-    with pytest.raises(Unreadable, match="heading"):
-        answered(asked, schema_of(graph.__file__), dict.fromkeys(KINDS, roots))
+    request = {"query": mutation, "variables": {"i": {"pullRequestId": "PR_1", "heading": "x"}}}
+    with pytest.raises(InvalidQueryError, match="heading"):
+        execute_request(request, load_schema(graph.__file__), dict.fromkeys(OPERATION_TYPES, roots))
 
 
-def test_a_field_that_fails_is_said_with_its_path() -> None:
-    def fails(_: dict[str, Any]) -> None:
-        raise Problem("No.", type="NOT_FOUND")
+def test_resolver_error_includes_path() -> None:
+    def failing_resolver(_: dict[str, Any]) -> None:
+        raise FieldError("No.", type="NOT_FOUND")
 
-    error = told('{ issue(id: "1") { id } }', issue=fails)["errors"][0]
+    error = execute_query('{ issue(id: "1") { id } }', issue=failing_resolver)["errors"][0]
     assert (error["path"], error["type"], error["message"]) == (["issue"], "NOT_FOUND", "No.")
 
 
-def test_the_operation_that_is_named_is_meant() -> None:
+def test_operation_name_selects_operation() -> None:
     text = "query A { viewer { id } } mutation B { issueArchive(id: 1) { success } }"
-    assert kind_of({"query": text, "operationName": "B"}) == "mutation"
-    assert kind_of({"query": text, "operationName": "A"}) == "query"
-    assert kind_of({"query": "{"}) == "query"
+    assert get_operation_type({"query": text, "operationName": "B"}) == "mutation"
+    assert get_operation_type({"query": text, "operationName": "A"}) == "query"
+    assert get_operation_type({"query": "{"}) == "query"

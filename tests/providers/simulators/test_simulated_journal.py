@@ -1,21 +1,21 @@
-"""The journal is the outside truth: every change asked for, what it did and how it was answered."""
+"""The simulator journal records every write request, its effects and its response."""
 
 import os
 from pathlib import Path
 
 from apps.providers.simulation import Simulators, run
 from rollback_portal.instance import ports
-from tests.providers.simulators.accounts import BEFORE, Vercel, site
-from tests.simulators import ask
+from tests.providers.simulators.accounts import PREVIOUS, Vercel, visit_site
+from tests.simulators import send_request
 
 
-def test_the_journal_tells_received_effect_and_answered(simulators: Simulators) -> None:
-    Vercel(simulators).rollback(BEFORE, X_Attempt_Id="attempt-7")
+def test_journal_records_request_effect_and_response(simulators: Simulators) -> None:
+    Vercel(simulators).rollback(PREVIOUS, X_Attempt_Id="attempt-7")
     (entry,) = simulators.journal()
     assert entry["attempt_id"] == "attempt-7"
-    assert entry["path"] == f"/v1/projects/prj_portal/rollback/{BEFORE}"
+    assert entry["path"] == f"/v1/projects/prj_portal/rollback/{PREVIOUS}"
     assert entry["received_at"] <= entry["effect_at"] <= entry["answered_at"]
-    assert entry["effects"] == [{"kind": "rollback", "project": "prj_portal", "to": BEFORE, "was": "dpl_7Qm2xVtR"}]
+    assert entry["effects"] == [{"kind": "rollback", "project": "prj_portal", "to": PREVIOUS, "was": "dpl_7Qm2xVtR"}]
     assert (entry["status"], entry["ending"]) == (201, "answered")
 
 
@@ -25,49 +25,49 @@ def test_a_refused_change_has_no_effect_in_the_journal(simulators: Simulators) -
     assert (entry["status"], entry["effects"], entry["effect_at"]) == (404, [], None)
 
 
-def test_reads_are_not_in_the_journal_and_no_secret_is(simulators: Simulators) -> None:
+def test_journal_omits_reads_and_secrets(simulators: Simulators) -> None:
     vercel = Vercel(simulators)
-    vercel.project()
-    site(simulators, "/share/probe")
+    vercel.get_project()
+    visit_site(simulators, "/share/probe")
     assert simulators.journal() == []
-    vercel.rollback(BEFORE)
+    vercel.rollback(PREVIOUS)
     assert vercel.headers["Authorization"] not in str(simulators.journal())
-    assert [entry["path"] for entry in simulators.control("requests?slug=vercel")][-1].endswith(BEFORE)
+    assert [entry["path"] for entry in simulators.control("requests?slug=vercel")][-1].endswith(PREVIOUS)
 
 
 def test_state_and_journal_survive_a_crash(tmp_path: Path) -> None:
     with run(data_dir=tmp_path) as simulators:
         vercel = Vercel(simulators)
-        vercel.rollback(BEFORE)
-        started = simulators.describe()["vercel"]["objects"]["deployments"][0]["promoted_at"]
+        vercel.rollback(PREVIOUS)
+        promoted_at = simulators.describe()["vercel"]["objects"]["deployments"][0]["promoted_at"]
         simulators.kill()
         simulators.start()
-        again = Vercel(simulators)
-        assert [effect["to"] for effect in simulators.effects("vercel")] == [BEFORE]
-        assert again.job()["toDeploymentId"] == BEFORE
-        assert simulators.describe()["vercel"]["objects"]["deployments"][0]["promoted_at"] == started
+        restarted_client = Vercel(simulators)
+        assert [effect["to"] for effect in simulators.effects("vercel")] == [PREVIOUS]
+        assert restarted_client.get_alias_job()["toDeploymentId"] == PREVIOUS
+        assert simulators.describe()["vercel"]["objects"]["deployments"][0]["promoted_at"] == promoted_at
         simulators.advance(8)
-        assert again.live() == [BEFORE] * 3
+        assert restarted_client.list_live_deployments() == [PREVIOUS] * 3
 
 
-def test_the_same_port_gives_the_same_addresses_after_a_restart(tmp_path: Path) -> None:
-    port = ports.for_simulators(tmp_path / "port", os.getpid())  # others may take what the system chooses
+def test_fixed_port_keeps_urls_stable_across_restart(tmp_path: Path) -> None:
+    port = ports.choose_simulator_port(tmp_path / "port", os.getpid())  # an ephemeral port could be reused
     with run(port=port, data_dir=tmp_path) as simulators:
-        before = [simulators.root_address(slug) for slug in ("vercel", "slack")]
+        before = [simulators.get_root_url(slug) for slug in ("vercel", "slack")]
         simulators.stop()
         simulators.start()
-        assert [simulators.root_address(slug) for slug in ("vercel", "slack")] == before
+        assert [simulators.get_root_url(slug) for slug in ("vercel", "slack")] == before
 
 
-def test_a_reset_starts_over(simulators: Simulators) -> None:
+def test_reset_clears_state_and_journal(simulators: Simulators) -> None:
     vercel = Vercel(simulators)
-    vercel.rollback(BEFORE)
+    vercel.rollback(PREVIOUS)
     simulators.reset()
     assert simulators.journal() == []
-    assert vercel.job() is None
+    assert vercel.get_alias_job() is None
 
 
-def test_every_provider_answers_under_its_prefix_and_at_a_root_of_its_own(simulators: Simulators) -> None:
+def test_provider_is_served_under_prefix_and_on_dedicated_port(simulators: Simulators) -> None:
     headers = Vercel(simulators).headers
-    for address in (simulators.address("vercel"), simulators.root_address("vercel")):
-        assert ask(f"{address}/v2/user", headers=headers).status == 200
+    for url in (simulators.get_url("vercel"), simulators.get_root_url("vercel")):
+        assert send_request(f"{url}/v2/user", headers=headers).status == 200

@@ -1,4 +1,4 @@
-"""`python -m apps.providers.simulation`: what it prints, what it needs, and how it refuses."""
+"""`python -m apps.providers.simulation`: output, dependencies and error handling."""
 
 import json
 import re
@@ -9,32 +9,34 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers.simulation import Simulators, SimulatorsDown, run
-from apps.providers.simulation.registry import BUILT_IN
-from apps.providers.simulation.running import ROOT
-from tests.simulators import ask
+from apps.providers.simulation import SimulatorProcessError, Simulators, run
+from apps.providers.simulation.process import PROJECT_ROOT
+from apps.providers.simulation.registry import SIMULATOR_MODULES
+from tests.simulators import send_request
 
 MEMORY_LIMIT_KB = 60 * 1024
 
 
-def command(*arguments: str) -> "subprocess.CompletedProcess[str]":
-    words = [sys.executable, "-m", "apps.providers.simulation", *arguments]
-    return subprocess.run(words, cwd=ROOT, capture_output=True, text=True, timeout=30)
+def run_command(*arguments: str) -> "subprocess.CompletedProcess[str]":
+    argv = [sys.executable, "-m", "apps.providers.simulation", *arguments]
+    return subprocess.run(argv, cwd=PROJECT_ROOT, capture_output=True, text=True, timeout=30)
 
 
-def test_describe_prints_what_a_connection_takes_and_ends() -> None:
-    world = json.loads(command("--port", "9100", "--describe").stdout)
-    assert set(world) == set(BUILT_IN)
+def test_describe_prints_connection_details_and_exits() -> None:
+    world = json.loads(run_command("--port", "9100", "--describe").stdout)
+    assert set(world) == set(SIMULATOR_MODULES)
     assert world["vercel"]["base_url"] == "http://127.0.0.1:9100/vercel"
     assert world["vercel"]["settings"] == {"project_id": "prj_portal", "team_id": "team_motion"}
-    for described in world.values():
-        assert {"base_url", "settings", "credentials", "objects"} <= set(described)
-        assert set(described["organisations"]) == {"motion-mavericks", "partpulse", "derrimut", "pulse"}
+    for description in world.values():
+        assert {"base_url", "settings", "credentials", "objects"} <= set(description)
+        assert set(description["organisations"]) == {"motion-mavericks", "partpulse", "derrimut", "pulse"}
 
 
-def test_the_described_world_uses_the_names_of_the_contract() -> None:
-    world = json.loads(command("--port", "9100", "--describe").stdout)
-    names = {slug: (set(w["settings"]), set(w["credentials"])) for slug, w in world.items()}
+def test_described_fields_match_contract_names() -> None:
+    world = json.loads(run_command("--port", "9100", "--describe").stdout)
+    names = {
+        slug: (set(description["settings"]), set(description["credentials"])) for slug, description in world.items()
+    }
     assert names["launchdarkly"] == ({"project_key", "environment_key"}, {"token"})
     assert names["upstash"] == (set(), {"rest_token"})
     assert names["slack"] == ({"channel"}, {"bot_token", "signing_secret"})
@@ -42,64 +44,68 @@ def test_the_described_world_uses_the_names_of_the_contract() -> None:
     assert names["http"] == (set(), {"headers"})
 
 
-def test_a_taken_port_is_one_sentence_and_a_failure() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        port = taken.getsockname()[1]
-        done = command("--port", str(port))
-    assert done.returncode == 1
-    assert done.stderr.count("\n") == 1
-    assert f"Port {port} on 127.0.0.1 is taken." in done.stderr
+def test_port_in_use_fails_with_one_line_error() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = listener.getsockname()[1]
+        process = run_command("--port", str(port))
+    assert process.returncode == 1
+    assert process.stderr.count("\n") == 1
+    assert f"Port {port} on 127.0.0.1 is taken." in process.stderr
 
 
-def test_a_folder_that_cannot_be_used_is_one_sentence_and_a_failure(tmp_path: Path) -> None:
+def test_unusable_data_dir_fails_with_one_line_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("not a folder")
-    done = command("--port", "0", "--data-dir", str(tmp_path / "file"))
-    assert (done.returncode, done.stderr.count("\n")) == (1, 1)
-    assert "choose another folder" in done.stderr
+    process = run_command("--port", "0", "--data-dir", str(tmp_path / "file"))
+    assert (process.returncode, process.stderr.count("\n")) == (1, 1)
+    assert "choose another folder" in process.stderr
 
 
 def test_neither_django_nor_a_database_is_needed() -> None:
-    program = (
+    script = (
         "import sys; from apps.providers.simulation import registry; registry.simulators();"
         "from apps.providers.simulation import serving;"
         "print(sorted(name for name in ('django', 'psycopg', 'celery', 'httpx') if name in sys.modules))"
     )
-    done = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, timeout=30)
-    assert done.stdout.strip() == "[]", done.stderr
+    process = subprocess.run(
+        [sys.executable, "-c", script], cwd=PROJECT_ROOT, capture_output=True, text=True, timeout=30
+    )
+    assert process.stdout.strip() == "[]", process.stderr
 
 
-def test_each_line_names_slug_prefix_and_root_between_tabs() -> None:
+def test_each_provider_has_prefix_url_and_unique_root_url() -> None:
     with run() as simulators:
-        for slug in BUILT_IN:
-            assert simulators.address(slug) == f"http://127.0.0.1:{simulators.port}/{slug}"
-            assert re.fullmatch(r"http://127\.0\.0\.1:\d+", simulators.root_address(slug))
-        assert len({simulators.root_address(slug) for slug in BUILT_IN}) == len(BUILT_IN)
+        for slug in SIMULATOR_MODULES:
+            assert simulators.get_url(slug) == f"http://127.0.0.1:{simulators.port}/{slug}"
+            assert re.fullmatch(r"http://127\.0\.0\.1:\d+", simulators.get_root_url(slug))
+        assert len({simulators.get_root_url(slug) for slug in SIMULATOR_MODULES}) == len(SIMULATOR_MODULES)
 
 
 @pytest.mark.skipif(
     not Path("/proc/self/smaps_rollup").exists(), reason="Only Linux tells a process's share of memory."
 )
-def test_the_process_is_small() -> None:
+def test_process_stays_under_memory_limit() -> None:
     with run() as simulators:
-        for slug in BUILT_IN:
-            ask(simulators.address(slug))
+        for slug in SIMULATOR_MODULES:
+            send_request(simulators.get_url(slug))
         rollup = Path(f"/proc/{simulators.pid}/smaps_rollup").read_text()
-    share = int(re.search(r"^Pss:\s+(\d+) kB", rollup, re.MULTILINE)[1])  # type: ignore[index]
-    assert share < MEMORY_LIMIT_KB
+    pss_kb = int(re.search(r"^Pss:\s+(\d+) kB", rollup, re.MULTILINE)[1])  # type: ignore[index]
+    assert pss_kb < MEMORY_LIMIT_KB
 
 
-def test_the_control_door_takes_json_only_and_names_what_it_does_not_know(simulators: Simulators) -> None:
-    door = f"http://127.0.0.1:{simulators.port}/_control"
-    assert ask(f"{door}/reset", "POST", headers={"Content-Type": "text/plain"}, body=b"{}").status == 415
-    assert ask(f"{door}/nothing").status == 404
-    with pytest.raises(SimulatorsDown, match="has no setting"):
-        simulators.settings("vercel", colour="red")
-    with pytest.raises(SimulatorsDown, match="knows no deed"):
-        simulators.do("vercel", "dance")
-    assert ask(f"http://127.0.0.1:{simulators.port}/nobody/x").status == 404
+def test_control_endpoint_requires_json_and_rejects_unknown_names(simulators: Simulators) -> None:
+    control_url = f"http://127.0.0.1:{simulators.port}/_control"
+    assert (
+        send_request(f"{control_url}/reset", "POST", headers={"Content-Type": "text/plain"}, body=b"{}").status == 415
+    )
+    assert send_request(f"{control_url}/nothing").status == 404
+    with pytest.raises(SimulatorProcessError, match="has no setting"):
+        simulators.update_settings("vercel", colour="red")
+    with pytest.raises(SimulatorProcessError, match="knows no deed"):
+        simulators.run_action("vercel", "dance")
+    assert send_request(f"http://127.0.0.1:{simulators.port}/nobody/x").status == 404
 
 
-def test_a_body_that_is_no_json_is_refused_in_each_providers_own_words(simulators: Simulators) -> None:
+def test_malformed_json_returns_400_from_each_provider(simulators: Simulators) -> None:
     world = simulators.describe()
     calls = {
         "vercel": ("PATCH", "/v9/projects/portal", f"Bearer {world['vercel']['credentials']['token']}"),
@@ -114,25 +120,25 @@ def test_a_body_that_is_no_json_is_refused_in_each_providers_own_words(simulator
     }
     for slug, (method, path, authorization) in calls.items():
         headers = {"Authorization": authorization, "Content-Type": "application/json"}
-        answer = ask(f"{simulators.address(slug)}{path}", method, headers=headers, body=b'{"a": ')
-        assert answer.status == 400, slug
-        assert answer.json(), slug
+        response = send_request(f"{simulators.get_url(slug)}{path}", method, headers=headers, body=b'{"a": ')
+        assert response.status == 400, slug
+        assert response.json(), slug
 
 
 def test_the_flag_api_sets_all_flags_or_none(simulators: Simulators) -> None:
     headers = simulators.describe()["http"]["credentials"]["headers"]
-    url = f"{simulators.address('http')}/admin/feature-flags"
-    assert ask(url).status == 401
+    url = f"{simulators.get_url('http')}/admin/feature-flags"
+    assert send_request(url).status == 401
     mixed = {"splitViewLayout": {"enabled": False}, "unknown": {"enabled": False}}
-    assert ask(url, "PATCH", headers=headers, data=mixed).status == 422
-    assert ask(url, headers=headers).json()["splitViewLayout"] == {"enabled": True}
+    assert send_request(url, "PATCH", headers=headers, data=mixed).status == 422
+    assert send_request(url, headers=headers).json()["splitViewLayout"] == {"enabled": True}
     good = {"splitViewLayout": {"enabled": False}, "aiSummarization": {"enabled": False}}
-    assert ask(url, "PATCH", headers=headers, data=good).status == 200
-    assert ask(url, headers=headers).json()["aiSummarization"] == {"enabled": False}
+    assert send_request(url, "PATCH", headers=headers, data=good).status == 200
+    assert send_request(url, headers=headers).json()["aiSummarization"] == {"enabled": False}
     assert len(simulators.effects("http")) == 1
 
 
 def test_an_incident_is_shown_in_the_browser(simulators: Simulators) -> None:
-    index = ask(f"{simulators.address('pagerduty')}/view/motion-mavericks/incidents").body.decode()
+    index = send_request(f"{simulators.get_url('pagerduty')}/view/motion-mavericks/incidents").body.decode()
     name = re.search(r'href="\.\./(\w+)"', index)[1]  # type: ignore[index]
-    assert "Share links fail" in ask(f"{simulators.address('pagerduty')}/view/{name}").body.decode()
+    assert "Share links fail" in send_request(f"{simulators.get_url('pagerduty')}/view/{name}").body.decode()

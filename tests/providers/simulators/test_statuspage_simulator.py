@@ -1,4 +1,4 @@
-"""The Statuspage simulator answers as Atlassian's description of the API says."""
+"""The Statuspage simulator matches Atlassian's API specification."""
 
 from typing import Any
 from urllib.parse import urlencode
@@ -6,82 +6,86 @@ from urllib.parse import urlencode
 import pytest
 
 from apps.providers.simulation import Simulators
-from tests.simulators import Answer, ask
+from tests.simulators import RawResponse, send_request
 
 KEY = "statuspage-simulated-motion-mavericks"
 
 
-class Page:
-    """Motion Mavericks' page, spoken to as a customer does."""
+class StatuspageClient:
+    """Statuspage API client for Motion Mavericks' page."""
 
     def __init__(self, simulators: Simulators) -> None:
-        described = simulators.describe()["statuspage"]
-        self.base = f"{simulators.address('statuspage')}/v1/pages/{described['settings']['page_id']}"
-        self.components = described["objects"]["components"]
+        description = simulators.describe()["statuspage"]
+        self.base = f"{simulators.get_url('statuspage')}/v1/pages/{description['settings']['page_id']}"
+        self.components = description["objects"]["components"]
 
-    def __call__(self, method: str, path: str, data: Any = None, **more: Any) -> Answer:
-        headers = {"Authorization": f"OAuth {KEY}", **more.pop("headers", {})}
-        return ask(f"{self.base}{path}", method, headers=headers, data=data, **more)
+    def __call__(self, method: str, path: str, data: Any = None, **kwargs: Any) -> RawResponse:
+        headers = {"Authorization": f"OAuth {KEY}", **kwargs.pop("headers", {})}
+        return send_request(f"{self.base}{path}", method, headers=headers, data=data, **kwargs)
 
 
 @pytest.fixture
-def page(simulators: Simulators) -> Page:
-    return Page(simulators)
+def page(simulators: Simulators) -> StatuspageClient:
+    return StatuspageClient(simulators)
 
 
-def test_a_post_makes_an_incident_each_time(page: Page, simulators: Simulators) -> None:
+def test_each_post_creates_new_incident(page: StatuspageClient, simulators: Simulators) -> None:
     body = {"incident": {"name": "Down", "status": "investigating", "body": "Looking."}}
-    first, second = (page("POST", "/incidents", body) for _ in range(2))
-    assert (first.status, second.status) == (201, 201)
-    assert first.json()["id"] != second.json()["id"]
+    first_response, second_response = (page("POST", "/incidents", body) for _ in range(2))
+    assert (first_response.status, second_response.status) == (201, 201)
+    assert first_response.json()["id"] != second_response.json()["id"]
     assert {"id", "name", "status", "impact", "components", "incident_updates", "shortlink", "metadata"} <= set(
-        first.json()
+        first_response.json()
     )
-    look = simulators.do("statuspage", "look", organisation="motion-mavericks")
-    assert look["mails"] == 2
+    page_state = simulators.run_action("statuspage", "look", organisation="motion-mavericks")
+    assert page_state["mails"] == 2
 
 
-def test_an_update_is_corrected_and_an_incident_taken_off_without_a_mail(page: Page, simulators: Simulators) -> None:
-    made = page("POST", "/incidents", {"incident": {"name": "Down", "body": "Lokking."}}).json()
-    update = made["incident_updates"][0]["id"]
+def test_editing_update_or_deleting_incident_sends_no_email(page: StatuspageClient, simulators: Simulators) -> None:
+    incident = page("POST", "/incidents", {"incident": {"name": "Down", "body": "Lokking."}}).json()
+    update = incident["incident_updates"][0]["id"]
     body = {"incident_update": {"body": "Looking."}}
-    assert page("PATCH", f"/incidents/{made['id']}/incident_updates/{update}", body).json()["body"] == "Looking."
-    assert made["id"] in [one["id"] for one in page("GET", "/incidents/unresolved").json()]
+    assert page("PATCH", f"/incidents/{incident['id']}/incident_updates/{update}", body).json()["body"] == "Looking."
+    assert incident["id"] in [entry["id"] for entry in page("GET", "/incidents/unresolved").json()]
     assert page("GET", "/incidents/scheduled").json() == page("GET", "/component-groups").json() == []
-    assert page("DELETE", f"/incidents/{made['id']}").status == 200
-    assert page("GET", f"/incidents/{made['id']}").status == 404
-    assert page("POST", "/incidents", {"incident": {"name": "Down again"}}).json()["id"] != made["id"]
-    assert simulators.do("statuspage", "look", organisation="motion-mavericks")["mails"] == 2
+    assert page("DELETE", f"/incidents/{incident['id']}").status == 200
+    assert page("GET", f"/incidents/{incident['id']}").status == 404
+    assert page("POST", "/incidents", {"incident": {"name": "Down again"}}).json()["id"] != incident["id"]
+    assert simulators.run_action("statuspage", "look", organisation="motion-mavericks")["mails"] == 2
 
 
-def test_components_of_an_incident_change_and_give_it_its_impact(page: Page) -> None:
-    key = page.components["API"]
-    body = {"incident": {"name": "Down", "components": {key: "partial_outage"}, "component_ids": [key]}}
-    made = page("POST", "/incidents", body).json()
-    assert (made["impact"], made["components"][0]["status"]) == ("major", "partial_outage")
-    assert made["incident_updates"][0]["affected_components"][0]["old_status"] == "operational"
-    done = page("PATCH", f"/incidents/{made['id']}", {"incident": {"status": "resolved", "body": "Over."}}).json()
-    assert (done["status"], done["components"][0]["status"]) == ("resolved", "partial_outage")
-    assert done["resolved_at"]
-    assert [one["status"] for one in done["incident_updates"]] == ["resolved", "investigating"]
+def test_incident_impact_follows_component_status(page: StatuspageClient) -> None:
+    component_id = page.components["API"]
+    body = {
+        "incident": {"name": "Down", "components": {component_id: "partial_outage"}, "component_ids": [component_id]}
+    }
+    incident = page("POST", "/incidents", body).json()
+    assert (incident["impact"], incident["components"][0]["status"]) == ("major", "partial_outage")
+    assert incident["incident_updates"][0]["affected_components"][0]["old_status"] == "operational"
+    resolved_incident = page(
+        "PATCH", f"/incidents/{incident['id']}", {"incident": {"status": "resolved", "body": "Over."}}
+    ).json()
+    assert (resolved_incident["status"], resolved_incident["components"][0]["status"]) == ("resolved", "partial_outage")
+    assert resolved_incident["resolved_at"]
+    assert [entry["status"] for entry in resolved_incident["incident_updates"]] == ["resolved", "investigating"]
 
 
-def test_a_form_is_understood_like_json_and_json_may_stand_behind_the_path(page: Page) -> None:
-    key = page.components["App"]
-    form = {"incident[name]": "Down", f"incident[components][{key}]": "major_outage"}
-    form |= {"incident[component_ids][]": key, "incident[deliver_notifications]": "false"}
-    made = page(
+def test_form_body_and_json_suffix_are_accepted(page: StatuspageClient) -> None:
+    component_id = page.components["App"]
+    form = {"incident[name]": "Down", f"incident[components][{component_id}]": "major_outage"}
+    form |= {"incident[component_ids][]": component_id, "incident[deliver_notifications]": "false"}
+    incident = page(
         "POST",
         "/incidents.json",
         headers={"Content-Type": "application/x-www-form-urlencoded"},
         body=urlencode(form).encode(),
     ).json()
-    assert (made["name"], made["impact"]) == ("Down", "critical")
-    assert made["incident_updates"][0]["deliver_notifications"] is False
+    assert (incident["name"], incident["impact"]) == ("Down", "critical")
+    assert incident["incident_updates"][0]["deliver_notifications"] is False
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    "invalid_fields",
     [
         {"name": ""},
         {"name": "x", "status": "broken"},
@@ -91,24 +95,29 @@ def test_a_form_is_understood_like_json_and_json_may_stand_behind_the_path(page:
         {"name": "x", "component_ids": ["nobody"]},
     ],
 )
-def test_what_is_not_valid_is_422_with_a_message(wrong: dict[str, Any], page: Page, simulators: Simulators) -> None:
-    refused = page("POST", "/incidents", {"incident": wrong})
-    assert (refused.status, list(refused.json())) == (422, ["message"])
+def test_invalid_incident_returns_422(
+    invalid_fields: dict[str, Any], page: StatuspageClient, simulators: Simulators
+) -> None:
+    response = page("POST", "/incidents", {"incident": invalid_fields})
+    assert (response.status, list(response.json())) == (422, ["message"])
     assert simulators.effects("statuspage") == []
 
 
-def test_lists_are_paged_and_searched(page: Page) -> None:
+def test_lists_are_paged_and_searched(page: StatuspageClient) -> None:
     for number in range(3):
         page("POST", "/incidents", {"incident": {"name": f"Down {number}", "body": "Looking."}})
-    names = [one["name"] for one in page("GET", "/incidents?limit=2&page=1").json()]
+    names = [entry["name"] for entry in page("GET", "/incidents?limit=2&page=1").json()]
     assert names == ["Down 2", "Down 1"]
-    assert [one["name"] for one in page("GET", "/incidents?limit=2&page=2").json()] == ["Down 0", "Digests are late"]
-    assert [one["name"] for one in page("GET", "/incidents?q=digests").json()] == ["Digests are late"]
+    assert [entry["name"] for entry in page("GET", "/incidents?limit=2&page=2").json()] == [
+        "Down 0",
+        "Digests are late",
+    ]
+    assert [entry["name"] for entry in page("GET", "/incidents?q=digests").json()] == ["Digests are late"]
     assert len(page("GET", "/incidents/unresolved?per_page=3").json()) == 3
     assert page("GET", "/components?per_page=2&page=2").json()[0]["name"] == "Share links"
 
 
-def test_a_component_is_looked_at_and_set(page: Page, simulators: Simulators) -> None:
+def test_component_status_is_read_and_updated(page: StatuspageClient, simulators: Simulators) -> None:
     path = f"/components/{page.components['API']}"
     assert page("PATCH", path, {"component": {"status": "under_maintenance"}}).json()["status"] == "under_maintenance"
     assert page("GET", path).json()["status"] == "under_maintenance"
@@ -117,17 +126,17 @@ def test_a_component_is_looked_at_and_set(page: Page, simulators: Simulators) ->
 
 
 @pytest.mark.parametrize("status", [420, 429])
-def test_one_request_too_many_is_420_or_429(status: int, page: Page, simulators: Simulators) -> None:
-    simulators.settings("statuspage", requests_a_minute=2, limit_status=status)
+def test_rate_limit_is_420_or_429(status: int, page: StatuspageClient, simulators: Simulators) -> None:
+    simulators.update_settings("statuspage", requests_a_minute=2, limit_status=status)
     assert [page("GET", "").status for _ in range(3)] == [200, 200, status]
     simulators.advance(61)
     assert page("GET", "").status == 200
 
 
-def test_only_the_owner_sees_a_page(page: Page, simulators: Simulators) -> None:
-    assert ask(page.base).status == 401
-    assert ask(page.base, headers={"Authorization": f"Bearer {KEY}"}).status == 401
-    assert ask(f"{page.base}?api_key={KEY}").status == 200
-    other = {"Authorization": "OAuth statuspage-simulated-partpulse"}
-    assert ask(page.base, headers=other).status == 404
+def test_only_the_owner_sees_a_page(page: StatuspageClient, simulators: Simulators) -> None:
+    assert send_request(page.base).status == 401
+    assert send_request(page.base, headers={"Authorization": f"Bearer {KEY}"}).status == 401
+    assert send_request(f"{page.base}?api_key={KEY}").status == 200
+    foreign_headers = {"Authorization": "OAuth statuspage-simulated-partpulse"}
+    assert send_request(page.base, headers=foreign_headers).status == 404
     assert page("GET", "/incidents/nothing").status == 404

@@ -1,52 +1,52 @@
-"""Upstash's own Python client works against the simulator: base64, pipelines, SCAN with its oddities."""
+"""Upstash's Python client works against the simulator: base64, pipelines and SCAN quirks."""
 
 import pytest
 from upstash_redis import Redis
 from upstash_redis.errors import UpstashError
 
 from apps.providers.simulation import Simulators
-from tests.simulators import ask
+from tests.simulators import send_request
 
 
 @pytest.fixture
 def token(simulators: Simulators) -> str:
-    found: str = simulators.describe()["upstash"]["credentials"]["rest_token"]
-    return found
+    rest_token: str = simulators.describe()["upstash"]["credentials"]["rest_token"]
+    return rest_token
 
 
 @pytest.fixture
 def redis(simulators: Simulators, token: str) -> Redis:
-    return Redis(url=simulators.address("upstash"), token=token, rest_retries=0)
+    return Redis(url=simulators.get_url("upstash"), token=token, rest_retries=0)
 
 
-def scanned(redis: Redis, pattern: str) -> tuple[list[str], list[int]]:
-    """Every key SCAN gives, repeats included, and how large each batch was."""
+def scan_all(redis: Redis, pattern: str) -> tuple[list[str], list[int]]:
+    """Return every key from SCAN, including duplicates, and the size of each batch."""
     cursor: int | str = 0
     keys: list[str] = []
-    batches: list[int] = []
+    batch_sizes: list[int] = []
     while True:
-        cursor, found = redis.scan(cursor, match=pattern, count=1000)
-        keys += found
-        batches.append(len(found))
+        cursor, batch = redis.scan(cursor, match=pattern, count=1000)
+        keys += batch
+        batch_sizes.append(len(batch))
         if int(cursor) == 0:
-            return keys, batches
+            return keys, batch_sizes
 
 
-def test_strings_come_and_go_unharmed(redis: Redis) -> None:
+def test_unicode_strings_round_trip(redis: Redis) -> None:
     assert redis.set("grüße", "na\nja ✓") is True
     assert redis.get("grüße") == "na\nja ✓"
     assert redis.get("nothing") is None
     assert redis.delete("grüße", "nothing") == 1
 
 
-def test_scan_finds_every_share_page_some_twice_with_empty_batches_between(redis: Redis) -> None:
-    keys, batches = scanned(redis, "share:*")
+def test_scan_returns_all_keys_with_duplicates_and_empty_batches(redis: Redis) -> None:
+    keys, batches = scan_all(redis, "share:*")
     assert len(set(keys)) == 1284
     assert len(keys) > 1284
     assert 0 in batches[:-1]
 
 
-def test_a_prefix_is_deleted_while_it_is_scanned_and_nothing_else_is_touched(redis: Redis) -> None:
+def test_deleting_during_scan_removes_only_prefix(redis: Redis) -> None:
     before = redis.dbsize()
     cursor: int | str = 0
     removed = 0
@@ -57,13 +57,13 @@ def test_a_prefix_is_deleted_while_it_is_scanned_and_nothing_else_is_touched(red
             break
     assert removed == 1284
     assert redis.dbsize() == before - 1284
-    assert scanned(redis, "share:*")[0] == []
+    assert scan_all(redis, "share:*")[0] == []
 
 
-def test_a_pattern_takes_what_is_escaped_literally(redis: Redis) -> None:
+def test_scan_pattern_supports_escapes_and_ranges(redis: Redis) -> None:
     redis.mset({"odd*key": "1", "oddXkey": "1", "odd[a]": "1", "odda": "1"})
-    assert set(scanned(redis, "odd\\*key")[0]) == {"odd*key"}
-    assert set(scanned(redis, "odd[a-c]")[0]) == {"odda"}
+    assert set(scan_all(redis, "odd\\*key")[0]) == {"odd*key"}
+    assert set(scan_all(redis, "odd[a-c]")[0]) == {"odda"}
 
 
 def test_flushing_twice_is_ok(redis: Redis) -> None:
@@ -72,19 +72,21 @@ def test_flushing_twice_is_ok(redis: Redis) -> None:
     assert redis.dbsize() == 0
 
 
-def test_a_failed_command_is_400_and_in_a_pipeline_an_item(redis: Redis, simulators: Simulators, token: str) -> None:
+def test_command_error_is_400_alone_and_inline_in_pipeline(redis: Redis, simulators: Simulators, token: str) -> None:
     redis.set("word", "abc")
     with pytest.raises(UpstashError, match="not an integer"):
         redis.incr("word")
     headers = {"Authorization": f"Bearer {token}"}
-    base = simulators.address("upstash")
-    assert ask(f"{base}/", "POST", headers=headers, data=["INCR", "word"]).status == 400
-    many = ask(f"{base}/pipeline", "POST", headers=headers, data=[["SET", "a", "1"], ["INCR", "word"]])
-    assert (many.status, many.json()[0]) == (200, {"result": "OK"})
-    assert "error" in many.json()[1]
+    base = simulators.get_url("upstash")
+    assert send_request(f"{base}/", "POST", headers=headers, data=["INCR", "word"]).status == 400
+    pipeline_response = send_request(
+        f"{base}/pipeline", "POST", headers=headers, data=[["SET", "a", "1"], ["INCR", "word"]]
+    )
+    assert (pipeline_response.status, pipeline_response.json()[0]) == (200, {"result": "OK"})
+    assert "error" in pipeline_response.json()[1]
 
 
-def test_a_pipeline_and_a_transaction_answer_each_command(redis: Redis) -> None:
+def test_pipeline_and_transaction_return_result_per_command(redis: Redis) -> None:
     pipeline = redis.pipeline()
     pipeline.set("a", "1").incr("a").get("a")
     assert pipeline.exec() == [True, 2, "2"]
@@ -93,34 +95,34 @@ def test_a_pipeline_and_a_transaction_answer_each_command(redis: Redis) -> None:
     assert transaction.exec() == [3, 1]
 
 
-def test_a_wrong_token_is_401_and_a_reading_one_neither_writes_nor_scans(simulators: Simulators, token: str) -> None:
-    address = simulators.address("upstash")
-    assert ask(f"{address}/", "POST", headers={"Authorization": "Bearer no"}, data=["PING"]).status == 401
-    reader = Redis(url=address, token=f"{token}-read-only", rest_retries=0)
+def test_wrong_token_is_401_and_read_only_token_cannot_write_or_scan(simulators: Simulators, token: str) -> None:
+    url = simulators.get_url("upstash")
+    assert send_request(f"{url}/", "POST", headers={"Authorization": "Bearer no"}, data=["PING"]).status == 401
+    reader = Redis(url=url, token=f"{token}-read-only", rest_retries=0)
     assert reader.get("share:00001") == "signed-with-key-1"
     for forbidden in (lambda: reader.scan(0), lambda: reader.delete("share:00001")):
         with pytest.raises(UpstashError, match="NOPERM"):
             forbidden()
 
 
-def test_a_command_in_the_path_and_an_unknown_one(simulators: Simulators, token: str) -> None:
+def test_path_command_works_and_unknown_command_is_400(simulators: Simulators, token: str) -> None:
     headers = {"Authorization": f"Bearer {token}"}
-    base = simulators.address("upstash")
-    assert ask(f"{base}/get/share:00001", headers=headers).json() == {"result": "signed-with-key-1"}
-    assert ask(f"{base}/", "POST", headers=headers, data=["SUBSCRIBE", "x"]).status == 400
+    base = simulators.get_url("upstash")
+    assert send_request(f"{base}/get/share:00001", headers=headers).json() == {"result": "signed-with-key-1"}
+    assert send_request(f"{base}/", "POST", headers=headers, data=["SUBSCRIBE", "x"]).status == 400
 
 
-def test_each_organisation_has_a_database_of_its_own(simulators: Simulators) -> None:
+def test_each_organisation_has_separate_database(simulators: Simulators) -> None:
     organisations = simulators.describe()["upstash"]["organisations"]
     token = organisations["partpulse"]["credentials"]["rest_token"]
-    other = Redis(url=simulators.address("upstash"), token=token, rest_retries=0)
-    other.flushdb()
+    other_redis = Redis(url=simulators.get_url("upstash"), token=token, rest_retries=0)
+    other_redis.flushdb()
     assert len(simulators.state("upstash")["databases"]["motion-mavericks"]) > 1284
 
 
-def test_only_writing_is_in_the_journal_with_counts(redis: Redis, simulators: Simulators) -> None:
+def test_journal_records_only_writes_with_key_counts(redis: Redis, simulators: Simulators) -> None:
     redis.dbsize()
-    scanned(redis, "session:*")
+    scan_all(redis, "session:*")
     assert simulators.journal("upstash") == []
     redis.unlink("share:00001", "share:00002", "share:never")
     (effect,) = simulators.effects("upstash")

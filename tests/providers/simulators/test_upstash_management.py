@@ -1,4 +1,4 @@
-"""Upstash's developer API in the simulator: "OK" without an id, backups that take their time, tokens that end."""
+"""Upstash developer API simulator: bare "OK" responses, asynchronous backups and token resets."""
 
 import base64
 from typing import Any
@@ -6,67 +6,72 @@ from typing import Any
 import pytest
 
 from apps.providers.simulation import Simulators
-from tests.simulators import Answer, ask
+from tests.simulators import RawResponse, send_request
 
 DATABASE = "db-derrimut"
 
 
 @pytest.fixture
-def account(simulators: Simulators) -> dict[str, str]:
-    about = simulators.describe()["upstash"]["organisations"]["derrimut"]["objects"]["management"]
-    pair = base64.b64encode(f"{about['email']}:{about['key']}".encode()).decode()
-    return {"Authorization": f"Basic {pair}"}
+def auth_headers(simulators: Simulators) -> dict[str, str]:
+    management = simulators.describe()["upstash"]["organisations"]["derrimut"]["objects"]["management"]
+    credentials = base64.b64encode(f"{management['email']}:{management['key']}".encode()).decode()
+    return {"Authorization": f"Basic {credentials}"}
 
 
-def api(simulators: Simulators, account: dict[str, str], path: str, data: Any = None, method: str = "") -> Answer:
+def call_api(
+    simulators: Simulators, account: dict[str, str], path: str, data: Any = None, method: str = ""
+) -> RawResponse:
     verb = method or ("GET" if data is None else "POST")
-    return ask(f"{simulators.address('upstash')}/v2/redis/{path}", verb, headers=account, data=data)
+    return send_request(f"{simulators.get_url('upstash')}/v2/redis/{path}", verb, headers=account, data=data)
 
 
-def command(simulators: Simulators, token: str, *words: str) -> Answer:
+def run_redis_command(simulators: Simulators, token: str, *args: str) -> RawResponse:
     headers = {"Authorization": f"Bearer {token}"}
-    return ask(simulators.address("upstash"), "POST", headers=headers, data=list(words))
+    return send_request(simulators.get_url("upstash"), "POST", headers=headers, data=list(args))
 
 
-def test_an_account_sees_its_own_databases_alone(simulators: Simulators, account: dict[str, str]) -> None:
-    (database,) = api(simulators, account, "databases").json()
+def test_account_sees_only_its_databases(simulators: Simulators, auth_headers: dict[str, str]) -> None:
+    (database,) = call_api(simulators, auth_headers, "databases").json()
     assert (database["database_id"], database["state"], database["modifying_state"]) == (DATABASE, "active", "")
     assert "rest_token" in database
-    assert "rest_token" not in api(simulators, account, f"database/{DATABASE}?credentials=hide").json()
-    assert api(simulators, account, "database/db-pulse").status == 404
-    assert api(simulators, {"Authorization": "Basic bm86bm8="}, "databases").status == 401
+    assert "rest_token" not in call_api(simulators, auth_headers, f"database/{DATABASE}?credentials=hide").json()
+    assert call_api(simulators, auth_headers, "database/db-pulse").status == 404
+    assert call_api(simulators, {"Authorization": "Basic bm86bm8="}, "databases").status == 401
 
 
-def test_a_backup_is_made_listed_restored_and_deleted(simulators: Simulators, account: dict[str, str]) -> None:
-    token = api(simulators, account, "databases").json()[0]["rest_token"]
-    before = command(simulators, token, "DBSIZE").json()["result"]
-    assert api(simulators, account, f"create-backup/{DATABASE}", {"name": "pre-INC-42"}).json() == "OK"
-    (pending,) = api(simulators, account, f"list-backup/{DATABASE}").json()
+def test_backup_is_created_listed_restored_and_deleted(simulators: Simulators, auth_headers: dict[str, str]) -> None:
+    token = call_api(simulators, auth_headers, "databases").json()[0]["rest_token"]
+    before = run_redis_command(simulators, token, "DBSIZE").json()["result"]
+    assert call_api(simulators, auth_headers, f"create-backup/{DATABASE}", {"name": "pre-INC-42"}).json() == "OK"
+    (pending,) = call_api(simulators, auth_headers, f"list-backup/{DATABASE}").json()
     assert (pending["name"], pending["state"]) == ("pre-INC-42", "pending")
     simulators.advance(30)
-    (made,) = api(simulators, account, f"list-backup/{DATABASE}").json()
-    assert made["state"] == "completed"
-    command(simulators, token, "FLUSHDB")
-    command(simulators, token, "SET", "written", "since")
-    assert api(simulators, account, f"restore-backup/{DATABASE}", {"backup_id": made["backup_id"]}).json() == "OK"
-    assert command(simulators, token, "DBSIZE").json()["result"] == before
-    assert command(simulators, token, "GET", "written").json()["result"] is None
-    gone = api(simulators, account, f"delete-backup/{DATABASE}/{made['backup_id']}", method="DELETE")
-    assert gone.json() == "OK"
-    assert api(simulators, account, f"list-backup/{DATABASE}").json() == []
+    (backup,) = call_api(simulators, auth_headers, f"list-backup/{DATABASE}").json()
+    assert backup["state"] == "completed"
+    run_redis_command(simulators, token, "FLUSHDB")
+    run_redis_command(simulators, token, "SET", "written", "since")
+    assert (
+        call_api(simulators, auth_headers, f"restore-backup/{DATABASE}", {"backup_id": backup["backup_id"]}).json()
+        == "OK"
+    )
+    assert run_redis_command(simulators, token, "DBSIZE").json()["result"] == before
+    assert run_redis_command(simulators, token, "GET", "written").json()["result"] is None
+    delete_response = call_api(
+        simulators, auth_headers, f"delete-backup/{DATABASE}/{backup['backup_id']}", method="DELETE"
+    )
+    assert delete_response.json() == "OK"
+    assert call_api(simulators, auth_headers, f"list-backup/{DATABASE}").json() == []
 
 
-def test_daily_backups_are_switched_as_documented_and_as_the_command_line_does(
-    simulators: Simulators, account: dict[str, str]
-) -> None:
-    for method, switch, wanted in (("PATCH", "enable", True), ("POST", "disable", False)):
-        assert api(simulators, account, f"{switch}-dailybackup/{DATABASE}", method=method).json() == "OK"
-        assert api(simulators, account, f"database/{DATABASE}").json()["daily_backup_enabled"] is wanted
-    assert api(simulators, account, f"no-such-thing/{DATABASE}", method="POST").status == 404
+def test_daily_backups_toggle_with_patch_or_post(simulators: Simulators, auth_headers: dict[str, str]) -> None:
+    for method, switch, enabled in (("PATCH", "enable", True), ("POST", "disable", False)):
+        assert call_api(simulators, auth_headers, f"{switch}-dailybackup/{DATABASE}", method=method).json() == "OK"
+        assert call_api(simulators, auth_headers, f"database/{DATABASE}").json()["daily_backup_enabled"] is enabled
+    assert call_api(simulators, auth_headers, f"no-such-thing/{DATABASE}", method="POST").status == 404
 
 
-def test_after_a_reset_the_old_tokens_open_nothing(simulators: Simulators, account: dict[str, str]) -> None:
-    old = api(simulators, account, "databases").json()[0]["rest_token"]
-    new = api(simulators, account, f"reset-password/{DATABASE}", {}).json()["rest_token"]
-    assert command(simulators, old, "PING").status == 401
-    assert command(simulators, new, "DBSIZE").status == 200
+def test_password_reset_invalidates_old_token(simulators: Simulators, auth_headers: dict[str, str]) -> None:
+    old_token = call_api(simulators, auth_headers, "databases").json()[0]["rest_token"]
+    new_token = call_api(simulators, auth_headers, f"reset-password/{DATABASE}", {}).json()["rest_token"]
+    assert run_redis_command(simulators, old_token, "PING").status == 401
+    assert run_redis_command(simulators, new_token, "DBSIZE").status == 200

@@ -1,4 +1,4 @@
-"""Installs the official Vercel command line once into a cache folder and runs it against an address."""
+"""Installs the official Vercel CLI into a cache directory and runs it against a given API URL."""
 
 import fcntl
 import hashlib
@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from rollback_portal.instance import programs
+from rollback_portal.instance import binaries
 
 ROOT = Path(__file__).resolve().parents[3]
 MANIFEST = Path(__file__).parent / "vercel_cli"
@@ -20,8 +20,8 @@ RUN_SECONDS = 60
 
 
 @dataclass(frozen=True)
-class Finished:
-    """How a command ended and all it printed."""
+class CommandResult:
+    """A command's exit code and combined output."""
 
     code: int
     output: str
@@ -33,10 +33,10 @@ class CommandLine:
 
     program: Path
     path: str  # where node is found
-    home: Path  # a home of its own: no settings of whoever runs the tests
+    home: Path  # isolated from the user's settings
 
-    def run(self, *arguments: str, api: str, token: str) -> Finished:
-        """Runs one command against `api` and waits for its end."""
+    def run(self, *arguments: str, api: str, token: str) -> CommandResult:
+        """Run one command against `api` and wait for it to exit."""
         options = ["--api", api, "--token", token, "--global-config", str(self.home / "config"), "--no-color"]
         environment = {
             "PATH": self.path,
@@ -45,7 +45,7 @@ class CommandLine:
             "NO_UPDATE_NOTIFIER": "1",
             "CI": "1",
         }
-        done = subprocess.run(
+        process = subprocess.run(
             [str(self.program), *arguments, *options],
             cwd=self.home,
             env=environment,
@@ -55,16 +55,16 @@ class CommandLine:
             text=True,
             timeout=RUN_SECONDS,
         )
-        return Finished(done.returncode, done.stdout)
+        return CommandResult(process.returncode, process.stdout)
 
 
-def installed(home: Path) -> CommandLine:
-    """The command line, installed now if this is the first time; workers wait for each other."""
+def ensure_installed(home: Path) -> CommandLine:
+    """Return the CLI, installing it on first use. A file lock serializes test workers."""
     digest = hashlib.sha256(b"".join((MANIFEST / name).read_bytes() for name in FILES)).hexdigest()[:12]
     folder = ROOT / ".data-test" / f"vercel-{digest}"
     program = folder / "node_modules" / ".bin" / "vercel"
     path = f"{find_node()}{os.pathsep}{os.environ.get('PATH', '')}"
-    with _alone(folder):
+    with _lock_directory(folder):
         if not (folder / "complete").exists():
             for name in FILES:
                 shutil.copy(MANIFEST / name, folder / name)
@@ -74,18 +74,18 @@ def installed(home: Path) -> CommandLine:
 
 
 def find_node() -> Path:
-    """The folder with `node` and `npm`: this machine's own, else conda-forge's."""
+    """Return the directory with `node` and `npm`: the system's, or else conda-forge's."""
     node, npm = shutil.which("node"), shutil.which("npm")
     if node and npm:
         return Path(node).parent
-    return programs.for_tests()
+    return binaries.ensure_test_binaries()
 
 
 def _install(folder: Path, path: str) -> None:
     # Not `npm ci`: it asks for the native builds of every platform, which not every registry carries.
     options = ["--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund", "--no-save"]
     environment = {**os.environ, "PATH": path}
-    done = subprocess.run(
+    process = subprocess.run(
         ["npm", "install", *options],
         cwd=folder,
         env=environment,
@@ -94,13 +94,13 @@ def _install(folder: Path, path: str) -> None:
         text=True,
         timeout=INSTALL_SECONDS,
     )
-    if done.returncode:
-        raise RuntimeError(f"npm could not install the Vercel command line into {folder}:\n{done.stdout[-2000:]}")
+    if process.returncode:
+        raise RuntimeError(f"npm could not install the Vercel command line into {folder}:\n{process.stdout[-2000:]}")
 
 
 @contextmanager
-def _alone(folder: Path) -> Iterator[None]:
-    """Only one process at a time works in `folder`."""
+def _lock_directory(folder: Path) -> Iterator[None]:
+    """Hold an exclusive cross-process lock on `folder`."""
     folder.mkdir(parents=True, exist_ok=True)
     with open(folder.with_suffix(".lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

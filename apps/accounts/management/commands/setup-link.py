@@ -1,27 +1,26 @@
-"""Prints the one-time link by which the first administrator of an empty installation comes in."""
+"""Prints the single-use link for creating the first administrator of an empty installation."""
 
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandParser
 
 from apps.accounts.sign_in import first_administrator
-from apps.timeline.exceptions import Refused
+from apps.timeline.exceptions import ApplicationError
 
 
 class Command(BaseCommand):
-    """The link alone on stdout; nothing there once an organisation exists."""
+    """Prints only the link on stdout, and nothing there once an organisation exists."""
 
     help = "Print the one-time set-up link (valid for 30 minutes), or nothing when there is an organisation."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Take --if-empty, which also keeps quiet about it."""
         parser.add_argument("--if-empty", action="store_true", help="be quiet when there is nothing to do")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Make and print a link."""
+        """Create and print a setup link."""
         try:
-            self.stdout.write(first_administrator.make_link())
-        except Refused as refusal:
+            self.stdout.write(first_administrator.create_link())
+        except ApplicationError as error:
             if not options["if_empty"]:
-                self.stderr.write(refusal.message)
+                self.stderr.write(error.message)

@@ -1,11 +1,11 @@
-"""Creates tokens from the command line: the token alone on stdout, all prose on stderr."""
+"""Creates API tokens from the command line. Only the token goes to stdout; messages go to stderr."""
 
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from apps.accounts.access import tokens
-from apps.accounts.management.errors import organisation_called, told_as_sentence
+from apps.accounts.management.errors import as_command_error, get_organisation
 from apps.accounts.models import Person
 from apps.accounts.rest_api.tokens import SCOPES
 from apps.timeline.audit_log import SYSTEM
@@ -15,23 +15,22 @@ class Command(BaseCommand):
     """token create --user EMAIL --name NAME [--organisation SLUG] [--scope SCOPE …]"""
 
     help = "Create a token that acts as a person, in one organisation."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Take what `create` needs."""
-        deeds = parser.add_subparsers(dest="deed", required=True)
-        create = deeds.add_parser("create", help="create a token")
-        create.add_argument("--user", required=True, metavar="EMAIL")
-        create.add_argument("--name", required=True)
-        create.add_argument("--organisation", metavar="SLUG")
-        create.add_argument(
+        subparsers = parser.add_subparsers(dest="deed", required=True)
+        create_parser = subparsers.add_parser("create", help="create a token")
+        create_parser.add_argument("--user", required=True, metavar="EMAIL")
+        create_parser.add_argument("--name", required=True)
+        create_parser.add_argument("--organisation", metavar="SLUG")
+        create_parser.add_argument(
             "--scope", action="extend", nargs="+", default=[], dest="scopes", metavar="SCOPE", help=", ".join(SCOPES)
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Create the token; without a scope it may only read."""
-        person = _person(options["user"], options["organisation"])
-        with told_as_sentence():
+        """Create the token. The default scope is `read`."""
+        person = _get_active_person(options["user"], options["organisation"])
+        with as_command_error():
             token, secret = tokens.create_token(
                 person.organisation,
                 person=person,
@@ -39,20 +38,20 @@ class Command(BaseCommand):
                 scopes=options["scopes"] or ["read"],
                 by=SYSTEM,
             )
-        told = f"{token.name} acts as {person.email} in {person.organisation.name}: {', '.join(token.scopes)}."
-        end = f" It ends on {token.expires_at:%Y-%m-%d}." if token.expires_at else ""
-        self.stderr.write(f"{told}{end} It is shown only now.")
+        summary = f"{token.name} acts as {person.email} in {person.organisation.name}: {', '.join(token.scopes)}."
+        expiry_note = f" It ends on {token.expires_at:%Y-%m-%d}." if token.expires_at else ""
+        self.stderr.write(f"{summary}{expiry_note} It is shown only now.")
         self.stdout.write(secret)
 
 
-def _person(email: str, slug: str | None) -> Person:
+def _get_active_person(email: str, slug: str | None) -> Person:
     people = Person.objects.filter(email=email.strip().lower(), active=True).select_related("organisation")
     if slug:
-        people = people.filter(organisation=organisation_called(slug))
-    found = list(people.order_by("organisation__slug"))
-    if not found:
+        people = people.filter(organisation=get_organisation(slug))
+    matches = list(people.order_by("organisation__slug"))
+    if not matches:
         raise CommandError(f"There is no active person {email}{f' in {slug}' if slug else ''}. No token was made.")
-    if len(found) > 1:
-        slugs = ", ".join(person.organisation.slug for person in found)
+    if len(matches) > 1:
+        slugs = ", ".join(person.organisation.slug for person in matches)
         raise CommandError(f"{email} is in several organisations. Say which with --organisation: {slugs}.")
-    return found[0]
+    return matches[0]

@@ -1,4 +1,4 @@
-"""Makes an installation of a demonstration in which people work by now, after everything that was shown has ended."""
+"""Converts a demo that is now in real use into an installation, after revoking all demo credentials."""
 
 from typing import Any
 
@@ -12,25 +12,27 @@ from apps.demo.seed import PASSWORD_FILE, SIGN_INS_FILE
 
 
 class Command(BaseCommand):
-    """retire-demo"""
+    """The retire-demo command."""
 
     help = "End every sign-in and token of a demonstration for good, so that what people added can go on."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # they load every URL pattern, which is slow
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Close the doors first; only then does the directory count as an installation."""
-        signs = [settings.DATA_DIR / name for name in (PASSWORD_FILE, SIGN_INS_FILE)]
-        if not people.is_demo() and not any(sign.exists() for sign in signs):
+        """Revoke the demo's access first, and only then mark the data directory as an installation."""
+        credential_files = [settings.DATA_DIR / name for name in (PASSWORD_FILE, SIGN_INS_FILE)]
+        if not people.is_demo() and not any(path.exists() for path in credential_files):
             raise CommandError("There is no demonstration here. Nothing was changed.")
-        ended, tokens = people.retire()
-        for sign in signs:
-            sign.unlink(missing_ok=True)
+        people_count, token_count = people.retire_demo_accounts()
+        for path in credential_files:
+            path.unlink(missing_ok=True)
         (settings.DATA_DIR / "was-set-up").touch()
-        self.stdout.write(f"{ended} people of the demonstration can no longer sign in, and {tokens} tokens ended.")
+        self.stdout.write(
+            f"{people_count} people of the demonstration can no longer sign in, and {token_count} tokens ended."
+        )
         administrators = Person.objects.filter(active=True, roles__rights__contains=[ADMINISTER])
-        for team in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
+        for organisation in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
             self.stdout.write(
-                f"Nobody administers {team.name} now. If you need it: "
-                f"{settings.CALLED('portal person create')} EMAIL --organisation {team.slug} --role admin"
+                f"Nobody administers {organisation.name} now. If you need it: "
+                f"{settings.CALLED('portal person create')} EMAIL --organisation {organisation.slug} --role admin"
             )
         self.stdout.write(f"Stop the demonstration if it runs, and start the product with {settings.CALLED('up')}.")

@@ -1,47 +1,46 @@
-"""Stops rollbacks or deployments from the command line; needs the database and nothing else."""
+"""Freezes rollbacks or deployments from the command line. Requires only the database."""
 
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandParser
 
-from apps.accounts.management.errors import told_as_sentence
+from apps.accounts.management.errors import as_command_error
 from apps.deployments import lifecycle, validation
-from apps.deployments.freezes.held_runs import held_by, held_in
-from apps.deployments.freezes.kill_switch import scope_in_words
+from apps.deployments.freezes.blocked_runs import filter_blocked_by, list_blockable_work
+from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.freezes.shared_accounts import with_reach
-from apps.deployments.management.arguments import add_place, person_called, place_called
+from apps.deployments.freezes.shared_accounts import attach_shared_connections
+from apps.deployments.management.arguments import add_freeze_arguments, get_person_by_email, resolve_freeze_scope
 
 
 class Command(BaseCommand):
     """freeze --user EMAIL --reason TEXT [--service SLUG [--environment NAME]] [--all] [--stops deployments]"""
 
     help = "Stop rollbacks (the kill switch) or deployments, from this moment on."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # they load every URL pattern, which is slow
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Take who, what, where and why."""
-        add_place(parser)
+        add_freeze_arguments(parser)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Freeze. Whoever may run commands here operates the installation, so --all asks for no further right."""
-        person = person_called(options["user"], options["organisation"])
-        place = place_called(person, options)
-        with told_as_sentence():
-            reason = validation.text(options["reason"], "reason", limit=2000)
-            if place.scope == "all":
-                made = freeze_all(person.organisation, by=person, stops=options["stops"], reason=reason)
+        """Create the freeze. Shell access implies operating the installation, so --all needs no further permission."""
+        person = get_person_by_email(options["user"], options["organisation"])
+        target = resolve_freeze_scope(person, options)
+        with as_command_error():
+            reason = validation.clean_text(options["reason"], "reason", limit=2000)
+            if target.scope == "all":
+                freeze = freeze_all(person.organisation, by=person, stops=options["stops"], reason=reason)
             else:
-                made = lifecycle.freeze(
+                freeze = lifecycle.freeze(
                     person.organisation,
                     by=person,
                     stops=options["stops"],
-                    scope=place.scope,
-                    service=place.service,
-                    environment=place.environment,
+                    scope=target.scope,
+                    service=target.service,
+                    environment=target.environment,
                     reason=reason,
                 )
-        self.stdout.write(f"{made.stops.capitalize()} of {scope_in_words(made)} are frozen.")
-        [made] = with_reach([made])
-        for held in held_by(made, held_in(made.organisation_id)):
-            self.stdout.write(f"It holds {held.title}. {held.text}")
+        self.stdout.write(f"{freeze.stops.capitalize()} of {format_scope(freeze)} are frozen.")
+        [freeze] = attach_shared_connections([freeze])
+        for work in filter_blocked_by(freeze, list_blockable_work(freeze.organisation_id)):
+            self.stdout.write(f"It holds {work.title}. {work.text}")

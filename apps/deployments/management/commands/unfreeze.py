@@ -1,76 +1,84 @@
-"""Allows again what a freeze stopped; needs the database, and two people."""
+"""Lifts freezes from the command line. Requires the database and two people."""
 
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import transaction
 
-from apps.accounts.management.errors import told_as_sentence
+from apps.accounts.management.errors import as_command_error
 from apps.accounts.models import Person
 from apps.approvals.models import Question
 from apps.deployments import lifecycle
-from apps.deployments.freezes.held_runs import consequences
-from apps.deployments.freezes.kill_switch import scope_in_words
+from apps.deployments.freezes.blocked_runs import describe_lift_effects
+from apps.deployments.freezes.kill_switch import format_scope
 from apps.deployments.freezes.lifting import lift_as_operator
-from apps.deployments.management.arguments import Place, add_place, person_called, place_called
+from apps.deployments.management.arguments import (
+    FreezeScope,
+    add_freeze_arguments,
+    get_person_by_email,
+    resolve_freeze_scope,
+)
 from apps.deployments.models import Freeze
 
 
 class Command(BaseCommand):
     """unfreeze --user EMAIL [--second EMAIL] --reason TEXT [--service SLUG [--environment NAME]] [--all]
 
-    One person asks and another one agrees. Without --second the question stays open, to be answered in the browser;
-    what is stopped in every organisation needs it.
+    One person requests the lift and another approves it. Without --second, the approval request stays open for a vote
+    in the browser. A global freeze requires --second.
     """
 
     help = "Lift the freezes of exactly this scope. Needs a second person: name one who is with you, or leave it open."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # they load every URL pattern, which is slow
 
     def add_arguments(self, parser: CommandParser) -> None:
-        """Take who, who else, what, where and why."""
-        add_place(parser)
+        add_freeze_arguments(parser)
         parser.add_argument(
             "--second", metavar="EMAIL", help="who is with you and approves; it is recorded as said by the operator"
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Ask about each freeze of the scope; with a second person it is lifted at once, as the operator's deed."""
-        person = person_called(options["user"], options["organisation"])
-        second = person_called(options["second"], person.organisation.slug) if options["second"] else None
-        if options["all"] and second is None:
+        """Request a lift for each freeze of the scope. With --second, lift it immediately as the operator."""
+        person = get_person_by_email(options["user"], options["organisation"])
+        approver = get_person_by_email(options["second"], person.organisation.slug) if options["second"] else None
+        if options["all"] and approver is None:
             raise CommandError(
                 "Add --second EMAIL: who approves in a browser speaks for one organisation only. Nothing was changed."
             )
-        found = _freezes(person, place_called(person, options), options["stops"])
-        if not found:
+        freezes = _list_active_freezes(person, resolve_freeze_scope(person, options), options["stops"])
+        if not freezes:
             raise CommandError("There is no such freeze. Nothing was changed.")
-        for freeze in found:
-            with told_as_sentence():
-                self._lift(freeze, person, second, options["reason"])
+        for freeze in freezes:
+            with as_command_error():
+                self._lift_or_request(freeze, person, approver, options["reason"])
 
-    def _lift(self, freeze: Freeze, person: Person, second: Person | None, reason: str) -> None:
-        follows = consequences(freeze)
+    def _lift_or_request(self, freeze: Freeze, person: Person, approver: Person | None, reason: str) -> None:
+        effects = describe_lift_effects(freeze)
         with transaction.atomic():
-            question = _open_question(freeze) or lifecycle.ask_to_lift(freeze, by=person, reason=reason)
-            if second:
-                lift_as_operator(freeze, question, asked=person, named=second)
-        words = f"{freeze.stops} of {scope_in_words(freeze)}"
-        if second:
-            self.stdout.write(f"{words.capitalize()} are allowed again.")
+            approval_request = _get_open_lift_request(freeze) or lifecycle.request_lift(
+                freeze, by=person, reason=reason
+            )
+            if approver:
+                lift_as_operator(freeze, approval_request, requester=person, approver=approver)
+        freeze_label = f"{freeze.stops} of {format_scope(freeze)}"
+        if approver:
+            self.stdout.write(f"{freeze_label.capitalize()} are allowed again.")
         else:
-            self.stdout.write(f"Asked to allow {words} again. A second person approves at {question.url}.")
+            self.stdout.write(
+                f"Asked to allow {freeze_label} again. A second person approves at {approval_request.url}."
+            )
             self.stdout.write("When it is lifted:")
-        self.stdout.write(follows)
+        self.stdout.write(effects)
 
 
-def _freezes(person: Person, place: Place, stops: str) -> list[Freeze]:
-    rows = Freeze.objects.visible_to(person).active().filter(stops=stops, scope=place.scope)
-    if place.scope == "service":
-        rows = rows.filter(service=place.service)
-    if place.scope == "environment":
-        rows = rows.filter(environment=place.environment)
-    return list(rows.select_related("service", "environment__service", "question").order_by("created_at"))
+def _list_active_freezes(person: Person, target: FreezeScope, stops: str) -> list[Freeze]:
+    freezes = Freeze.objects.visible_to(person).active().filter(stops=stops, scope=target.scope)
+    if target.scope == "service":
+        freezes = freezes.filter(service=target.service)
+    if target.scope == "environment":
+        freezes = freezes.filter(environment=target.environment)
+    return list(freezes.select_related("service", "environment__service", "question").order_by("created_at"))
 
 
-def _open_question(freeze: Freeze) -> Question | None:
+def _get_open_lift_request(freeze: Freeze) -> Question | None:
     return freeze.question if freeze.question and freeze.question.state == "open" else None

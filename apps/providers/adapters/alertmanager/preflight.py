@@ -1,46 +1,54 @@
-"""Ask Alertmanager whether it answers, and whether what it sends would be believed. Changes nothing."""
+"""Read-only connection check: Alertmanager is reachable and a webhook secret is configured."""
 
 from __future__ import annotations
 
-from rollback_portal.sdk.api_client import Api, credential
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-API = Api(
+API = ApiClient(
     "Alertmanager",
     "",
     lambda access: (
-        {"Authorization": f"Bearer {credential(access, 'token', 'Alertmanager')}"}
+        {"Authorization": f"Bearer {require_credential(access, 'token', 'Alertmanager')}"}
         if access.credentials.get("token")
         else {}
     ),
 )
-UNBELIEVED = (
-    "Without a webhook secret nothing that Alertmanager sends is believed. Enter one, and give it to its receiver."
+NO_WEBHOOK_SECRET_MESSAGE = (
+    "Without a webhook secret nothing that Alertmanager sends is believed. Enter one, and give it to its receiver."  # noqa: S105
 )
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
-    found = [] if access.credentials.get("webhook_secret") else [Finding("warning", UNBELIEVED, "webhook-secret")]
+def check_connection(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
+    findings = (
+        []
+        if access.credentials.get("webhook_secret")
+        else [Finding("warning", NO_WEBHOOK_SECRET_MESSAGE, "webhook-secret")]
+    )
     if not access.base_url:
-        text = "No address is given, so whether Alertmanager answers is not known. It can send its alerts all the same."
-        return [*found, Finding("warning", text, "address")]
+        message = (
+            "No address is given, so whether Alertmanager answers is not known. It can send its alerts all the same."
+        )
+        return [*findings, Finding("warning", message, "address")]
     try:
-        return [*found, _status(access)]
+        return [*findings, _check_status(access)]
     except ProviderError as error:
-        return [*found, Finding("error", str(error), "address")]
+        return [*findings, Finding("error", str(error), "address")]
 
 
-def _status(access: Access) -> Finding:
-    answer = API.read(access, "/api/v2/status")
-    if not answer.ok:
-        raise API.unreadable(access, answer, "The status of Alertmanager")
-    body = answer.json()
-    version, cluster = dig(body, "versionInfo", "version"), dig(body, "cluster", "status")
+def _check_status(access: ConnectionConfig) -> Finding:
+    response = API.read(access, "/api/v2/status")
+    if not response.ok:
+        raise API.build_read_error(access, response, "The status of Alertmanager")
+    body = response.json()
+    version, cluster_status = dig(body, "versionInfo", "version"), dig(body, "cluster", "status")
     if not version:
         raise ProviderError("What answers at this address is not an Alertmanager: it does not tell its version.")
-    if cluster not in ("ready", "disabled", None):
-        text = f"Alertmanager {quoted(version)} answers, but its cluster is “{quoted(cluster)}”."
-        return Finding("warning", text, "cluster")
-    return Finding("ok", f"Alertmanager {quoted(version)} answers.", "address")
+    if cluster_status not in ("ready", "disabled", None):
+        message = (
+            f"Alertmanager {sanitise_text(version)} answers, but its cluster is “{sanitise_text(cluster_status)}”."
+        )
+        return Finding("warning", message, "cluster")
+    return Finding("ok", f"Alertmanager {sanitise_text(version)} answers.", "address")

@@ -1,16 +1,16 @@
-"""Alertmanager: takes in its alerts, and looks whether it answers."""
+"""Alertmanager adapter: receives alerts and checks reachability."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.alertmanager import preflight
-from apps.providers.adapters.alertmanager.webhooks import AlertmanagerHook
-from rollback_portal.sdk.check_support import ReadsOnly
-from rollback_portal.sdk.contract import Access, Field, Finding
+from apps.providers.adapters.alertmanager.webhooks import AlertmanagerWebhookScheme
+from rollback_portal.sdk.check_support import ReadOnlyProvider
+from rollback_portal.sdk.contract import ConnectionConfig, Field, Finding
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
 
-class Alertmanager(ReadsOnly):
-    """One Alertmanager that sends its notifications here."""
+class Alertmanager(ReadOnlyProvider):
+    """An Alertmanager instance that sends its notifications to the portal."""
 
     slug = "alertmanager"
     name = "Alertmanager"
@@ -20,11 +20,11 @@ class Alertmanager(ReadsOnly):
         ),
         WEBHOOK_SECRET,
     )
-    hook = AlertmanagerHook(event=("status",))
-    address_required = False  # one that cannot be reached from here can send all the same
+    hook = AlertmanagerWebhookScheme(event=("status",))
+    address_required = False  # an unreachable instance can still send alerts
     roles = ("metrics",)
     support = "https://prometheus.io/community/"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Look whether it answers; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Run the read-only connection check."""
+        return preflight.check_connection(access)

@@ -1,4 +1,4 @@
-"""How Alertmanager says who it is: a bearer token in its receiver's `http_config`, since it signs nothing."""
+"""Alertmanager does not sign webhooks; it sends the bearer token from its receiver's `http_config`."""
 
 from __future__ import annotations
 
@@ -6,22 +6,21 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from rollback_portal.sdk.alert_groups import MAX_BODY_BYTES, MAX_JSON_NODES, alerts_of, group_of
+from rollback_portal.sdk.alert_groups import MAX_BODY_BYTES, MAX_JSON_NODES, get_deduplication_key, parse_alerts
 from rollback_portal.sdk.alerts import Alert
-from rollback_portal.sdk.webhook_signatures import SharedSecretHook
+from rollback_portal.sdk.webhook_signatures import SharedSecretScheme
 
 
 @dataclass(frozen=True)
-class AlertmanagerHook(SharedSecretHook):
-    """Notifications with a bearer token. One that is repeated tells no news."""
+class AlertmanagerWebhookScheme(SharedSecretScheme):
+    """Notifications authenticated by bearer token. Repeated notifications are deduplicated."""
 
     max_body_bytes = MAX_BODY_BYTES
     max_json_nodes = MAX_JSON_NODES
 
-    def identity_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return what the notification says of its alerts; who sends it has shown the secret."""
-        return group_of(told)
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        """Derive the ID from the notification's alerts, which can be trusted because the sender is authenticated."""
+        return get_deduplication_key(payload)
 
-    def alerts(self, told: Mapping[str, Any]) -> Sequence[Alert]:
-        """Return the alerts of the notification."""
-        return alerts_of(told)
+    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+        return parse_alerts(payload)

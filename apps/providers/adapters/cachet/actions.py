@@ -1,11 +1,11 @@
-"""The actions of Cachet, as data. They are named as for every status page."""
+"""Cachet action declarations. The action names are the same for all status page providers."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.cachet.client import COMPONENT_STATES
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Reversibility, Risk
 
-STATES = ("investigating", "identified", "monitoring")
+OPEN_INCIDENT_STATES = ("investigating", "identified", "monitoring")
 INCIDENT = Parameter("incident", "Incident", help="Cachet's number, or the exact name of an incident that is open.")
 BODY = Parameter("body", "Text", help="What visitors and subscribers read.")
 COMPONENTS = Parameter(
@@ -19,7 +19,14 @@ CREATE = Action(
     parameters=(
         Parameter("name", "Name"),
         BODY,
-        Parameter("status", "Status", kind="choice", choices=STATES, required=False, help="Investigating when empty."),
+        Parameter(
+            "status",
+            "Status",
+            kind="choice",
+            choices=OPEN_INCIDENT_STATES,
+            required=False,
+            help="Investigating when empty.",
+        ),
         COMPONENTS,
         NOTIFY,
     ),
@@ -36,7 +43,9 @@ UPDATE = Action(
     parameters=(
         INCIDENT,
         BODY,
-        Parameter("status", "Status", kind="choice", choices=STATES, required=False, help="Stays when empty."),
+        Parameter(
+            "status", "Status", kind="choice", choices=OPEN_INCIDENT_STATES, required=False, help="Stays when empty."
+        ),
     ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,

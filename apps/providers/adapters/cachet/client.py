@@ -1,16 +1,16 @@
-"""How Cachet's API is spoken (version 3). Source: cachethq/core, its routes, request data and API tests."""
+"""Client for the Cachet 3 API. Source: the routes, request data and API tests of cachethq/core."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, Denied, Query, credential
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-PAGE, PAGES = 100, 10
-# A playbook says the same words for every status page; Cachet numbers its states.
+PAGE_SIZE, MAX_PAGES = 100, 10
+# Playbooks use the same state names for every status page; Cachet uses numbers.
 COMPONENT_STATES = {
     "operational": 1,
     "degraded_performance": 2,
@@ -21,53 +21,62 @@ COMPONENT_STATES = {
 }
 INCIDENT_STATES = {"unknown": 0, "investigating": 1, "identified": 2, "monitoring": 3, "resolved": 4}
 
-API = Api(
+API = ApiClient(
     "Cachet",
-    "",  # everybody has a Cachet of their own
-    lambda access: {"Authorization": f"Bearer {credential(access, 'token', 'Cachet')}"},
+    "",  # self-hosted, so no default URL
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', 'Cachet')}"},
 )
 
 
-def ask(access: Access, path: str, query: Query | None = None, what: str = "", *, or_none: bool = False) -> Any:
-    """Return the body of an address below `/api`; with `or_none` None where there is nothing (404).
+def get_json(
+    access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "", *, or_none: bool = False
+) -> Any:
+    """GET a path under `/api` and return the body. With `or_none`, return None for a 404.
 
-    Raises ProviderError (Denied for a definitive no).
+    Raises ProviderError (AccessDeniedError for a definitive rejection).
     """
-    answer = API.read(access, f"/api{path}", query)
-    if answer.status == 404 and or_none:
+    response = API.read(access, f"/api{path}", query)
+    if response.status == 404 and or_none:
         return None
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    body = answer.json()
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    body = response.json()
     if not isinstance(body, dict) or "data" not in body:
-        raise ProviderError(f"{what} could not be read: this is not an answer of Cachet's API.")
+        raise ProviderError(f"{subject} could not be read: this is not an answer of Cachet's API.")
     return body
 
 
-def listed(access: Access, path: str, what: str) -> Iterator[dict[str, Any]]:
-    """Yield the things of a list, page by page, as long as it names a next page. Raises ProviderError."""
-    for number in range(1, PAGES + 1):
-        body = ask(access, path, {"page": number, "per_page": PAGE}, what)
-        things = body["data"]
-        if not isinstance(things, list):
-            raise ProviderError(f"{what} could not be read: Cachet answered with something that is not a list.")
-        yield from (one for one in things if isinstance(one, dict))
-        if not things or not dig(body, "links", "next"):
+def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[dict[str, Any]]:
+    """Yield the resources of a list endpoint, following its next-page links. Raises ProviderError."""
+    for page_number in range(1, MAX_PAGES + 1):
+        body = get_json(access, path, {"page": page_number, "per_page": PAGE_SIZE}, subject)
+        resources = body["data"]
+        if not isinstance(resources, list):
+            raise ProviderError(f"{subject} could not be read: Cachet answered with something that is not a list.")
+        yield from (resource for resource in resources if isinstance(resource, dict))
+        if not resources or not dig(body, "links", "next"):
             return
 
 
-def component(access: Access, wanted: str) -> dict[str, Any]:
-    """Return the component with this id or exact name. Raises ProviderError, Denied where there is not one."""
-    known = listed(access, "/components", "The list of components")
-    found = [one for one in known if wanted in (str(one.get("id")), dig(one, "attributes", "name"))]
-    if len(found) == 1 and str(found[0].get("id")).isdigit():
-        return found[0]
-    how_many = "no component" if not found else "several components"
-    advice = "Correct its name." if not found else "Give its id instead."
-    raise Denied(f"Cachet has {how_many} called “{quoted(wanted)}”. {advice}")
+def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
+    """Return the component with this ID or exact name.
+
+    Raises ProviderError (AccessDeniedError unless exactly one matches).
+    """
+    components = paginate(access, "/components", "The list of components")
+    matches = [
+        candidate
+        for candidate in components
+        if id_or_name in (str(candidate.get("id")), dig(candidate, "attributes", "name"))
+    ]
+    if len(matches) == 1 and str(matches[0].get("id")).isdigit():
+        return matches[0]
+    count_text = "no component" if not matches else "several components"
+    advice = "Correct its name." if not matches else "Give its id instead."
+    raise AccessDeniedError(f"Cachet has {count_text} called “{sanitise_text(id_or_name)}”. {advice}")
 
 
-def state_of(thing: Any, names: dict[str, int]) -> str:
-    """Return the status of a component or incident in our words, or an empty text where Cachet does not tell it."""
-    number = dig(thing, "attributes", "status", "value")
-    return next((name for name, value in names.items() if value == number), "")
+def get_state_name(resource: Any, state_numbers: dict[str, int]) -> str:
+    """Return the state name of a component or incident, or an empty string if Cachet reports none."""
+    status_number = dig(resource, "attributes", "status", "value")
+    return next((name for name, value in state_numbers.items() if value == status_number), "")

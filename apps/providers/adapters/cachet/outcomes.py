@@ -1,37 +1,54 @@
-"""Judge what Cachet answered to a change."""
+"""Classification of Cachet's responses to write requests."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, outcome_of, quoted, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
 
 
-def outcome(answer: Answer, said: str, doing: str, done: str, wanted: dict[str, Any]) -> Outcome:
-    """Return how a change ended; the answer has to show every attribute in `wanted` and the status in it."""
-    if answer.status == 401:
-        return refused(
-            f"Cachet does not know the token. Nothing was changed. Enter a valid one to {doing}.", answer=answer
+def classify_response(
+    response: Response, error_text: str, operation: str, success_message: str, expected: dict[str, Any]
+) -> Outcome:
+    """Return the outcome of a write. To succeed, the response must echo every attribute in `expected`."""
+    if response.status == 401:
+        return rejected_outcome(
+            f"Cachet does not know the token. Nothing was changed. Enter a valid one to {operation}.", response=response
         )
-    if answer.status == 403:
-        text = "Give it incidents.manage, incident-updates.manage and components.manage."
-        return refused(f"Cachet's token lacks the right to {doing}. Nothing was changed. {text}", answer=answer)
-    if not answer.ok:
-        return outcome_of(answer, doing, said)
-    body = answer.json()
-    key, shown = dig(body, "data", "id"), dig(body, "data", "attributes")
-    if not str(key or "") or any(_value(dig(shown, name)) != value for name, value in wanted.items()):
-        return unknown(f"Cachet answered {answer.status}, but does not show what was asked for. {LOOK}", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, done, status=answer.status, evidence={"id": quoted(key)})
+    if response.status == 403:
+        advice = "Give it incidents.manage, incident-updates.manage and components.manage."
+        return rejected_outcome(
+            f"Cachet's token lacks the right to {operation}. Nothing was changed. {advice}", response=response
+        )
+    if not response.ok:
+        return classify_error_response(response, operation, error_text)
+    body = response.json()
+    resource_id, attributes = dig(body, "data", "id"), dig(body, "data", "attributes")
+    if not str(resource_id or "") or any(
+        _unwrap_attribute(dig(attributes, name)) != value for name, value in expected.items()
+    ):
+        return ambiguous_outcome(
+            f"Cachet answered {response.status}, but does not show what was asked for. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
+        )
+    return Outcome(
+        OutcomeKind.SUCCEEDED, success_message, status=response.status, evidence={"id": sanitise_text(resource_id)}
+    )
 
 
-def words(state: str) -> str:
-    """Return a status in words."""
+def format_state(state: str) -> str:
     return state.replace("_", " ") or "in a state of its own"
 
 
-def _value(attribute: Any) -> Any:
-    """Return an attribute; of one such as the status, which Cachet shows with its name, the number."""
+def _unwrap_attribute(attribute: Any) -> Any:
+    """Return the attribute's value. Cachet wraps enums such as the status in an object with name and value."""
     return attribute.get("value") if isinstance(attribute, dict) else attribute

@@ -1,4 +1,4 @@
-"""Cachet: tell the public on a page of one's own. Open, update and resolve incidents, set components."""
+"""Cachet adapter: opens, updates and resolves incidents and sets components on a self-hosted page."""
 
 from __future__ import annotations
 
@@ -7,15 +7,36 @@ from typing import Any
 
 from apps.providers.adapters.cachet import outcomes, preflight
 from apps.providers.adapters.cachet.actions import COMPONENT_STATUS, CREATE, RESOLVE, UPDATE
-from apps.providers.adapters.cachet.client import API, COMPONENT_STATES, INCIDENT_STATES, component, state_of
-from apps.providers.adapters.cachet.search import incident_called, incident_with, name_of, update_with, with_mark
-from rollback_portal.sdk.contract import Access, Call, Field, Finding, Observation, Outcome, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, ends_in_an_observation, ends_in_an_outcome, quoted, refused
-from rollback_portal.sdk.shared.status_pages import StatusPageProvider, beforehand
+from apps.providers.adapters.cachet.client import API, COMPONENT_STATES, INCIDENT_STATES, get_component, get_state_name
+from apps.providers.adapters.cachet.search import (
+    append_marker,
+    find_incident,
+    find_incident_by_marker,
+    find_update_by_marker,
+    get_name,
+)
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Field,
+    Finding,
+    Observation,
+    ObservedState,
+    Outcome,
+)
+from rollback_portal.sdk.outcomes import (
+    always_returns_observation,
+    always_returns_outcome,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
+from rollback_portal.sdk.shared.status_pages import StatusPageProvider, read_status_page_prerequisite
 
 
 class Cachet(StatusPageProvider):
-    """One Cachet of version 3."""
+    """A Cachet 3 instance."""
 
     slug = "cachet"
     name = "Cachet"
@@ -28,109 +49,143 @@ class Cachet(StatusPageProvider):
     component_states = COMPONENT_STATES
     support = "https://github.com/cachethq/cachet/discussions"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Look for Cachet, its components and whether the token is known; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Run the read-only check of the version, components and token."""
+        return preflight.check_connection(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the incident, the update or the status that the call wants is there."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Report whether the requested incident, update or component status exists."""
         if call.action == "component_status":
-            return _component(access, call)
+            return _observe_component(access, call)
         if call.action == "resolve":
-            return _resolved(access, call)
-        if not sending:  # what it is about may be made by an earlier step of the same run
-            return Observation(Seen.OTHER, "Nothing has been written to the status page yet.", {"written": "no"})
+            return _observe_resolution(access, call)
+        if not attempt:  # an earlier step of this run may create the incident
+            return Observation(
+                ObservedState.OTHER, "Nothing has been written to the status page yet.", {"written": "no"}
+            )
         if call.action == "create":
-            found = incident_with(access, sending.marker)
+            marked_resource = find_incident_by_marker(access, attempt.marker)
         else:
-            incident = incident_called(access, call.parameters["incident"])
-            found = update_with(access, incident, sending.marker) if incident else None
-        if not found:
-            return Observation(Seen.OTHER, "Nothing with our marker is on the status page.", {"written": "no"})
-        text = "The incident is" if call.action == "create" else "The update is"
-        return Observation(Seen.DESIRED, f"{text} on the status page.", {"written": "yes"}, {"id": quoted(found["id"])})
+            incident = find_incident(access, call.parameters["incident"])
+            marked_resource = find_update_by_marker(access, incident, attempt.marker) if incident else None
+        if not marked_resource:
+            return Observation(ObservedState.OTHER, "Nothing with our marker is on the status page.", {"written": "no"})
+        subject = "The incident is" if call.action == "create" else "The update is"
+        return Observation(
+            ObservedState.DESIRED,
+            f"{subject} on the status page.",
+            {"written": "yes"},
+            {"id": sanitise_text(marked_resource["id"])},
+        )
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Make the one change; what it needs to know is read before."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Look up the target, then send a single write request."""
         if call.action == "component_status":
-            return self._set(access, call, sending)
+            return self._set_component_status(access, call, attempt)
         if call.action == "create":
-            return self._create(access, call, sending)
-        incident = beforehand(lambda: incident_called(access, call.parameters["incident"]))
+            return self._create_incident(access, call, attempt)
+        incident = read_status_page_prerequisite(lambda: find_incident(access, call.parameters["incident"]))
         if incident is None:
-            text = f"The status page has no incident “{quoted(call.parameters['incident'])}”. Nothing was sent."
-            return refused(text, needs_operator=True)
-        return self._update(access, call, sending, incident)
+            message = (
+                f"The status page has no incident “{sanitise_text(call.parameters['incident'])}”. Nothing was sent."
+            )
+            return rejected_outcome(message, needs_operator=True)
+        return self._add_incident_update(access, call, attempt, incident)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the status page."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the status page URL."""
         return access.base_url
 
-    def _create(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        given = call.parameters
-        state = INCIDENT_STATES[given.get("status") or "investigating"]
+    def _create_incident(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        parameters = call.parameters
+        state = INCIDENT_STATES[parameters.get("status") or "investigating"]
         body: dict[str, Any] = {
-            "name": given["name"],
-            "message": with_mark(given["body"], sending.marker),
+            "name": parameters["name"],
+            "message": append_marker(parameters["body"], attempt.marker),
             "status": state,
-            "visible": True,  # left out it would be shown to people who are signed in only
-            "notifications": given.get("notify") is not False,
+            "visible": True,  # otherwise only signed-in users can see it
+            "notifications": parameters.get("notify") is not False,
         }
-        if states := given.get("components"):
-            body["components"] = beforehand(lambda: _parts(access, states))
-        answer = API.change(access, sending, "POST", "/api/incidents", body=body)
-        name = quoted(given["name"])
-        doing, done = f"open the incident “{name}”", f"Cachet opened “{name}”."
-        return outcomes.outcome(answer, API.said(access, answer), doing, done, {"name": given["name"], "status": state})
+        if component_states := parameters.get("components"):
+            body["components"] = read_status_page_prerequisite(lambda: _serialize_components(access, component_states))
+        response = API.mutate(access, attempt, "POST", "/api/incidents", body=body)
+        name = sanitise_text(parameters["name"])
+        operation, success_message = f"open the incident “{name}”", f"Cachet opened “{name}”."
+        return outcomes.classify_response(
+            response,
+            API.extract_error_text(access, response),
+            operation,
+            success_message,
+            {"name": parameters["name"], "status": state},
+        )
 
-    def _update(self, access: Access, call: Call, sending: Sending, incident: dict[str, Any]) -> Outcome:
-        name = quoted(name_of(incident))
+    def _add_incident_update(
+        self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, incident: dict[str, Any]
+    ) -> Outcome:
+        name = sanitise_text(get_name(incident))
         if call.action == "resolve":
-            status, doing, done = "resolved", f"resolve “{name}”", f"Cachet shows “{name}” as resolved."
+            status, operation, success_message = "resolved", f"resolve “{name}”", f"Cachet shows “{name}” as resolved."
         else:
-            status = call.parameters.get("status") or state_of(incident, INCIDENT_STATES) or "investigating"
-            doing, done = f"update “{name}”", f"Cachet added the update to “{name}”."
-        message = with_mark(call.parameters["body"], sending.marker)
+            status = call.parameters.get("status") or get_state_name(incident, INCIDENT_STATES) or "investigating"
+            operation, success_message = f"update “{name}”", f"Cachet added the update to “{name}”."
+        message = append_marker(call.parameters["body"], attempt.marker)
         body: dict[str, Any] = {"status": INCIDENT_STATES[status], "message": message}
-        answer = API.change(access, sending, "POST", f"/api/incidents/{incident['id']}/updates", body=body)
-        return outcomes.outcome(answer, API.said(access, answer), doing, done, {"status": body["status"]})
+        response = API.mutate(access, attempt, "POST", f"/api/incidents/{incident['id']}/updates", body=body)
+        return outcomes.classify_response(
+            response, API.extract_error_text(access, response), operation, success_message, {"status": body["status"]}
+        )
 
-    def _set(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        found = beforehand(lambda: component(access, call.parameters["component"]))
-        name, state = quoted(name_of(found)), call.parameters["status"]
+    def _set_component_status(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        page_component = read_status_page_prerequisite(lambda: get_component(access, call.parameters["component"]))
+        name, state = sanitise_text(get_name(page_component)), call.parameters["status"]
         body = {"status": COMPONENT_STATES[state]}
-        answer = API.change(access, sending, "PUT", f"/api/components/{int(str(found['id']))}", body=body)
-        doing, done = f"set {name} to {outcomes.words(state)}", f"Cachet shows {name} as {outcomes.words(state)}."
-        return outcomes.outcome(
-            answer, API.said(access, answer), doing, done, {"id": dig(found, "attributes", "id"), **body}
+        response = API.mutate(access, attempt, "PUT", f"/api/components/{int(str(page_component['id']))}", body=body)
+        operation, success_message = (
+            f"set {name} to {outcomes.format_state(state)}",
+            f"Cachet shows {name} as {outcomes.format_state(state)}.",
+        )
+        return outcomes.classify_response(
+            response,
+            API.extract_error_text(access, response),
+            operation,
+            success_message,
+            {"id": dig(page_component, "attributes", "id"), **body},
         )
 
 
-def _parts(access: Access, states: Mapping[str, str]) -> list[dict[str, int]]:
-    """Return the components of an incident as Cachet takes them. Raises ProviderError."""
-    ids = {name: int(str(component(access, name)["id"])) for name in states}
-    return [{"id": ids[name], "status": COMPONENT_STATES[state]} for name, state in states.items()]
+def _serialize_components(access: ConnectionConfig, states: Mapping[str, str]) -> list[dict[str, int]]:
+    """Return an incident's component states in Cachet's format. Raises ProviderError."""
+    ids_by_name = {name: int(str(get_component(access, name)["id"])) for name in states}
+    return [{"id": ids_by_name[name], "status": COMPONENT_STATES[state]} for name, state in states.items()]
 
 
-def _component(access: Access, call: Call) -> Observation:
-    found = component(access, call.parameters["component"])
-    state = state_of(found, COMPONENT_STATES)
+def _observe_component(access: ConnectionConfig, call: ActionCall) -> Observation:
+    page_component = get_component(access, call.parameters["component"])
+    state = get_state_name(page_component, COMPONENT_STATES)
     if not state:
-        return Observation(Seen.UNREADABLE, "Cachet does not tell the component's status.")
-    seen = Seen.DESIRED if state == call.parameters["status"] else Seen.OTHER
-    return Observation(seen, f"{quoted(name_of(found))} is {outcomes.words(state)}.", {"status": state})
+        return Observation(ObservedState.UNREADABLE, "Cachet does not tell the component's status.")
+    observed_state = ObservedState.DESIRED if state == call.parameters["status"] else ObservedState.OTHER
+    return Observation(
+        observed_state,
+        f"{sanitise_text(get_name(page_component))} is {outcomes.format_state(state)}.",
+        {"status": state},
+    )
 
 
-def _resolved(access: Access, call: Call) -> Observation:
-    found = incident_called(access, call.parameters["incident"])
-    if found is None:
-        text = f"The status page has no incident “{quoted(call.parameters['incident'])}” yet."
-        return Observation(Seen.OTHER, text, {"resolved": "no"})
-    state = state_of(found, INCIDENT_STATES)
+def _observe_resolution(access: ConnectionConfig, call: ActionCall) -> Observation:
+    incident = find_incident(access, call.parameters["incident"])
+    if incident is None:
+        message = f"The status page has no incident “{sanitise_text(call.parameters['incident'])}” yet."
+        return Observation(ObservedState.OTHER, message, {"resolved": "no"})
+    state = get_state_name(incident, INCIDENT_STATES)
     if not state:
-        return Observation(Seen.UNREADABLE, "Cachet does not tell the incident's status.")
-    ended = state == "resolved"
-    text = f"“{quoted(name_of(found))}” is {outcomes.words(state)}."
-    return Observation(Seen.DESIRED if ended else Seen.OTHER, text, {"resolved": "yes" if ended else "no"})
+        return Observation(ObservedState.UNREADABLE, "Cachet does not tell the incident's status.")
+    is_resolved = state == "resolved"
+    message = f"“{sanitise_text(get_name(incident))}” is {outcomes.format_state(state)}."
+    return Observation(
+        ObservedState.DESIRED if is_resolved else ObservedState.OTHER,
+        message,
+        {"resolved": "yes" if is_resolved else "no"},
+    )

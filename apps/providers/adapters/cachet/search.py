@@ -1,63 +1,78 @@
-"""Find an incident or an update again: by the marker in its text, by its id, or by its name.
+"""Lookup of Cachet incidents and updates by idempotency marker, ID or name.
 
-Cachet has no idempotency key. The marker is a Markdown link definition that nothing refers to, so that neither the page
-nor the mails show it; it works in every version, whereas `meta` is known to newer ones and to incidents only.
+Cachet has no idempotency key. The marker is an unreferenced Markdown link definition, so it is invisible on the page
+and in emails. It works in every version, whereas `meta` exists only in newer versions and only on incidents.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.cachet.client import INCIDENT_STATES, ask, listed, state_of
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.cachet.client import INCIDENT_STATES, get_json, get_state_name, paginate
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-INCIDENTS = "The list of incidents"
+INCIDENT_LIST_SUBJECT = "The list of incidents"
 
 
-def with_mark(text: str, marker: str) -> str:
-    """Return a text that carries the marker where only programs read it."""
+def append_marker(text: str, marker: str) -> str:
+    """Return the text with the marker appended in a form that is not rendered."""
     return f"{text.strip()}\n\n[//]: # ({marker})"
 
 
-def marked(thing: Any, marker: str) -> bool:
-    """Say whether an incident or update carries the marker."""
-    return f"[//]: # ({marker})" in str(dig(thing, "attributes", "message") or "")
+def has_marker(resource: Any, marker: str) -> bool:
+    """Return True if the incident or update contains the marker."""
+    return f"[//]: # ({marker})" in str(dig(resource, "attributes", "message") or "")
 
 
-def name_of(thing: Any) -> str:
-    """Return what an incident or a component is called."""
-    return str(dig(thing, "attributes", "name") or "")
+def get_name(resource: Any) -> str:
+    """Return the name of an incident or component."""
+    return str(dig(resource, "attributes", "name") or "")
 
 
-def incident_with(access: Access, marker: str) -> dict[str, Any] | None:
-    """Return the incident that our marker made, or None. Raises ProviderError."""
-    return next((one for one in listed(access, "/incidents", INCIDENTS) if marked(one, marker)), None)
+def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, Any] | None:
+    """Return the incident that contains the marker, or None. Raises ProviderError."""
+    return next(
+        (
+            incident
+            for incident in paginate(access, "/incidents", INCIDENT_LIST_SUBJECT)
+            if has_marker(incident, marker)
+        ),
+        None,
+    )
 
 
-def update_with(access: Access, incident: dict[str, Any], marker: str) -> dict[str, Any] | None:
-    """Return the update of an incident that carries our marker, or None. Raises ProviderError."""
+def find_update_by_marker(access: ConnectionConfig, incident: dict[str, Any], marker: str) -> dict[str, Any] | None:
+    """Return the incident's update that contains the marker, or None. Raises ProviderError."""
     path = f"/incidents/{incident['id']}/updates"
-    return next((one for one in listed(access, path, "The updates of the incident") if marked(one, marker)), None)
+    return next(
+        (update for update in paginate(access, path, "The updates of the incident") if has_marker(update, marker)), None
+    )
 
 
-def incident_called(access: Access, wanted: str) -> dict[str, Any] | None:
-    """Return the incident with this id or exact name, or None; one that is not resolved comes first.
+def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] | None:
+    """Return the incident with this ID or exact name, or None. Unresolved incidents take precedence.
 
-    Raises ProviderError, Denied where several that are not resolved have the name.
+    Raises ProviderError (AccessDeniedError if several unresolved incidents have the name).
     """
-    if wanted.isascii() and wanted.isdigit() and len(wanted) <= 18:
-        found = ask(access, f"/incidents/{wanted}", what="The incident", or_none=True)
-        if isinstance(dig(found, "data"), dict):
-            return _sound(found["data"])
-    named = [one for one in listed(access, "/incidents", INCIDENTS) if name_of(one) == wanted]
-    open_ones = [one for one in named if state_of(one, INCIDENT_STATES) != "resolved"]
-    if len(open_ones) > 1:
-        raise Denied(f"Several open incidents are called “{quoted(wanted)}”. Give the incident's id instead.")
-    return _sound(next(iter([*open_ones, *named]), None))
+    if id_or_name.isascii() and id_or_name.isdigit() and len(id_or_name) <= 18:
+        body = get_json(access, f"/incidents/{id_or_name}", subject="The incident", or_none=True)
+        if isinstance(dig(body, "data"), dict):
+            return _if_valid_id(body["data"])
+    matches = [
+        incident
+        for incident in paginate(access, "/incidents", INCIDENT_LIST_SUBJECT)
+        if get_name(incident) == id_or_name
+    ]
+    open_matches = [incident for incident in matches if get_state_name(incident, INCIDENT_STATES) != "resolved"]
+    if len(open_matches) > 1:
+        raise AccessDeniedError(
+            f"Several open incidents are called “{sanitise_text(id_or_name)}”. Give the incident's id instead."
+        )
+    return _if_valid_id(next(iter([*open_matches, *matches]), None))
 
 
-def _sound(incident: dict[str, Any] | None) -> dict[str, Any] | None:
-    """Return the incident if it has a number for an id, else None."""
+def _if_valid_id(incident: dict[str, Any] | None) -> dict[str, Any] | None:
+    """Return the incident if its ID is numeric, otherwise None."""
     return incident if incident and str(incident.get("id")).isdigit() else None

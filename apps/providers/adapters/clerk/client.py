@@ -1,55 +1,55 @@
-"""How Clerk's Backend API is spoken. Sources: clerk/openapi-specs (bapi/2026-05-12), Clerk's page on rate limits."""
+"""Client for Clerk's Backend API. Sources: clerk/openapi-specs (bapi/2026-05-12), Clerk's rate limit docs."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-PREFIXES = {"sk_live_": "production", "sk_test_": "development"}
+INSTANCE_BY_KEY_PREFIX = {"sk_live_": "production", "sk_test_": "development"}
 
 
-class ClerkApi(Api):
-    """Clerk's errors stand in a list, each with a short and a long text."""
+class ClerkClient(ApiClient):
+    """Clerk returns a list of errors, each with a short and a long message."""
 
-    def said(self, access: Access, answer: Answer) -> str:
-        """Return Clerk's own error text, redacted and short, or an empty text."""
+    def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
+        """Return Clerk's error message, redacted and truncated, or an empty string."""
         try:
-            first = dig(answer.json(), "errors", 0)
+            first_error = dig(response.json(), "errors", 0)
         except ProviderError:
             return ""
-        text = dig(first, "long_message") or dig(first, "message") or ""
-        return quoted(redact(str(text), secrets_in(access.credentials)))
+        message = dig(first_error, "long_message") or dig(first_error, "message") or ""
+        return sanitise_text(redact(str(message), extract_secrets(access.credentials)))
 
 
-API = ClerkApi(
+API = ClerkClient(
     "Clerk",
     "https://api.clerk.com",
-    lambda access: {"Authorization": f"Bearer {credential(access, 'secret_key', 'Clerk')}"},
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'secret_key', 'Clerk')}"},
 )
 
 
-def ask(access: Access, path: str, what: str) -> Any:
-    """Return the body of an address below `/v1`. Raises ProviderError."""
-    answer = API.read(access, f"/v1{path}")
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    return answer.json()
+def get_json(access: ConnectionConfig, path: str, subject: str) -> Any:
+    """GET a path under `/v1` and return the body. Raises ProviderError."""
+    response = API.read(access, f"/v1{path}")
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    return response.json()
 
 
-def count(access: Access) -> int:
-    """Return how many users there are. Raises ProviderError."""
-    found = dig(ask(access, "/users/count", "The number of users"), "total_count")
-    if not isinstance(found, int) or isinstance(found, bool):
+def count_users(access: ConnectionConfig) -> int:
+    """Return the number of users. Raises ProviderError."""
+    total = dig(get_json(access, "/users/count", "The number of users"), "total_count")
+    if not isinstance(total, int) or isinstance(total, bool):
         raise ProviderError("Clerk answered with something that is not a number of users.")
-    return found
+    return total
 
 
-def instance_of(access: Access) -> str:
-    """Return whether the key is one for production or development, or an empty text for neither."""
+def get_instance_type(access: ConnectionConfig) -> str:
+    """Return "production" or "development" based on the key's prefix, or an empty string."""
     key = str(access.credentials.get("secret_key") or "").strip()
-    return next((name for prefix, name in PREFIXES.items() if key.startswith(prefix)), "")
+    return next((name for prefix, name in INSTANCE_BY_KEY_PREFIX.items() if key.startswith(prefix)), "")

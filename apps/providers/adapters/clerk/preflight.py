@@ -1,34 +1,36 @@
-"""Ask Clerk whether the key is good and of the right instance. Reads only, and no user's data."""
+"""Read-only connection check: the Clerk key is valid and for the right instance. Reads no user data."""
 
 from __future__ import annotations
 
-from apps.providers.adapters.clerk.client import count, instance_of
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
+from apps.providers.adapters.clerk.client import count_users, get_instance_type
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 
-RIGHTS = "Clerk has no keys with fewer rights: this one may do everything in its instance, the portal only counts."
-LIMITS = {"production": 1000, "development": 100}
+FULL_ACCESS_MESSAGE = (
+    "Clerk has no keys with fewer rights: this one may do everything in its instance, the portal only counts."
+)
+RATE_LIMITS = {"production": 1000, "development": 100}
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def check_connection(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
     if str(access.credentials.get("secret_key") or "").strip().startswith("pk_"):
-        text = "This is a publishable key, which cannot count users. Enter a secret key (sk_…)."
-        return [Finding("error", text, "key")]
+        message = "This is a publishable key, which cannot count users. Enter a secret key (sk_…)."
+        return [Finding("error", message, "key")]
     try:
-        users = count(access)
+        user_count = count_users(access)
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    found = [Finding("ok", f"Signed in; the instance has {users} users.", "sign-in")]
-    if wrong := wrong_instance(access):
-        found.append(Finding("error", wrong, "instance"))
-    if limit := LIMITS.get(instance_of(access)):
-        found.append(Finding("ok", f"Clerk takes {limit} requests in 10 seconds for this instance.", "limits"))
-    return [*found, Finding("warning", RIGHTS, "rights")]
+    findings = [Finding("ok", f"Signed in; the instance has {user_count} users.", "sign-in")]
+    if mismatch := get_instance_mismatch(access):
+        findings.append(Finding("error", mismatch, "instance"))
+    if rate_limit := RATE_LIMITS.get(get_instance_type(access)):
+        findings.append(Finding("ok", f"Clerk takes {rate_limit} requests in 10 seconds for this instance.", "limits"))
+    return [*findings, Finding("warning", FULL_ACCESS_MESSAGE, "rights")]
 
 
-def wrong_instance(access: Access) -> str:
-    """Return a sentence when the key is of another instance than the connection says, else an empty text."""
-    wanted, found = access.settings.get("instance") or "", instance_of(access)
-    if wanted in ("", found) or not found:
+def get_instance_mismatch(access: ConnectionConfig) -> str:
+    """Return an error message if the key is not for the configured instance, otherwise an empty string."""
+    expected, actual = access.settings.get("instance") or "", get_instance_type(access)
+    if expected in ("", actual) or not actual:
         return ""
-    return f"The key is one of Clerk's {found} instance, but the connection says {wanted}. Enter the other key."
+    return f"The key is one of Clerk's {actual} instance, but the connection says {expected}. Enter the other key."

@@ -1,26 +1,26 @@
-"""Clerk: ask whether people can be known and their sessions be verified, without reading anybody's data."""
+"""Clerk adapter: checks that users and session signing keys are available, without reading user data."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.clerk import preflight
-from apps.providers.adapters.clerk.client import API, ask, count
-from rollback_portal.sdk.check_support import ReadsOnly, ends_in_a_check_result
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Field, Finding, Parameter
+from apps.providers.adapters.clerk.client import API, count_users, get_json
+from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_check_result
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding, Parameter
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SvixHook
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SvixScheme
 
-USERS = Check(
+USERS_CHECK = Check(
     "users",
     "The users can be read",
     parameters=(
         Parameter("at_least", "At least", kind="number", required=False, help="Fails when there are fewer users."),
     ),
 )
-SIGNING_KEYS = Check("signing_keys", "The keys that sessions are verified with can be read")
+SIGNING_KEYS_CHECK = Check("signing_keys", "The keys that sessions are verified with can be read")
 
 
-class Clerk(ReadsOnly):
-    """One Clerk instance, read only."""
+class Clerk(ReadOnlyProvider):
+    """Read-only access to a Clerk instance."""
 
     slug = "clerk"
     name = "Clerk"
@@ -39,38 +39,38 @@ class Clerk(ReadsOnly):
         Field("secret_key", "Secret key", help="Dashboard → API keys.", placeholder="sk_live_…"),
         WEBHOOK_SECRET,
     )
-    hook = SvixHook()
-    checks = (USERS, SIGNING_KEYS)
+    hook = SvixScheme()
+    checks = (USERS_CHECK, SIGNING_KEYS_CHECK)
     roles = ("identity",)
     support = "https://clerk.com/support"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and count the users; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and count the users. Read-only."""
+        return preflight.check_connection(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Count the users, or look whether there are signing keys."""
-        if wrong := preflight.wrong_instance(access):
-            return CheckResult(False, wrong, (("failed", wrong),))
-        return _signing_keys(access) if call.action == "signing_keys" else _users(access, call)
-
-
-def _users(access: Access, call: Call) -> CheckResult:
-    users, least = count(access), call.parameters.get("at_least")
-    holds = least is None or users >= least
-    wanted = "" if least is None else f"; wanted at least {least:g}"
-    text = f"Clerk answers with {users} users{wanted}."
-    return CheckResult(holds, text, (("done" if holds else "failed", text),), value=float(users))
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the user count check or the signing key check."""
+        if mismatch := preflight.get_instance_mismatch(access):
+            return CheckResult(False, mismatch, (("failed", mismatch),))
+        return _check_signing_keys(access) if call.action == "signing_keys" else _check_user_count(access, call)
 
 
-def _signing_keys(access: Access) -> CheckResult:
-    keys = dig(ask(access, "/jwks", "The signing keys"), "keys")
+def _check_user_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    user_count, minimum = count_users(access), call.parameters.get("at_least")
+    passed = minimum is None or user_count >= minimum
+    expectation = "" if minimum is None else f"; wanted at least {minimum:g}"
+    message = f"Clerk answers with {user_count} users{expectation}."
+    return CheckResult(passed, message, (("done" if passed else "failed", message),), value=float(user_count))
+
+
+def _check_signing_keys(access: ConnectionConfig) -> CheckResult:
+    keys = dig(get_json(access, "/jwks", "The signing keys"), "keys")
     if not isinstance(keys, list):
-        text = "Clerk answered with something that is not a set of keys."
-        return CheckResult(None, text, (("unknown", text),))
+        message = "Clerk answered with something that is not a set of keys."
+        return CheckResult(None, message, (("unknown", message),))
     if keys:
-        text = f"Clerk answers with {len(keys)} signing key{'' if len(keys) == 1 else 's'}."
-        return CheckResult(True, text, (("done", text),))
-    text = "Clerk has no signing key, so no session can be verified."
-    return CheckResult(False, text, (("failed", text),))
+        message = f"Clerk answers with {len(keys)} signing key{'' if len(keys) == 1 else 's'}."
+        return CheckResult(True, message, (("done", message),))
+    message = "Clerk has no signing key, so no session can be verified."
+    return CheckResult(False, message, (("failed", message),))

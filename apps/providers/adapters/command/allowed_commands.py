@@ -1,7 +1,7 @@
-"""Read which commands the operator of the installation allows: a file that only the operator can write.
+"""The command allowlist, loaded from a file that only the installation's operator can write.
 
-A connection names one place of the file and proves by its key that it may use it, so that one organisation cannot run
-what was allowed for another.
+A connection names one command group in the file (its `place` setting) and authenticates with that group's key, so one
+organisation cannot run commands allowed for another.
 """
 
 from __future__ import annotations
@@ -17,151 +17,178 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from apps.providers.adapters.command.denylist import unfit
+from apps.providers.adapters.command.denylist import get_denial_reason
 from apps.providers.adapters.command.tools import TOOLS, Tool
-from rollback_portal.sdk.contract import Access, ProviderError
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
-OFF = "Commands are switched off in this installation. Its operator can allow some by a file that COMMANDS_FILE names."
-LONGEST_SECONDS = 3600.0
-LONGEST_ARGUMENT = 200
-PATH = "/usr/local/bin:/usr/bin:/bin"
-_HOLE = re.compile(r"\{(\w+)\}")
+COMMANDS_DISABLED_MESSAGE = (
+    "Commands are switched off in this installation. Its operator can allow some by a file that COMMANDS_FILE names."
+)
+MAX_TIMEOUT_SECONDS = 3600.0
+MAX_ARGUMENT_LENGTH = 200
+DEFAULT_PATH = "/usr/local/bin:/usr/bin:/bin"
+_PLACEHOLDER_RE = re.compile(r"\{(\w+)\}")
 
 
-class NotAllowed(ProviderError):
-    """The file does not allow it, or cannot be believed; says why in a sentence."""
+class CommandNotAllowedError(ProviderError):
+    """The allowlist does not permit the command, or cannot be trusted. The message gives the reason."""
 
 
 @dataclass(frozen=True)
 class Command:
-    """One allowed command line with holes, each of which takes what its pattern fits."""
+    """An allowed command line with placeholders, each restricted by a regex."""
 
     name: str
     title: str
     tool: Tool
     argv: tuple[str, ...]
     directory: str
-    seconds: float
-    reads: bool = False
-    copy_first: str = ""
+    timeout_seconds: float
+    read_only: bool = False
+    backup_command: str = ""
     patterns: Mapping[str, str] = field(default_factory=dict)
-    variables: tuple[str, ...] = ()  # as the place sets them, NAME=value
+    variables: tuple[str, ...] = ()  # the group's fixed variables, NAME=value
 
-    def line(self, arguments: Mapping[str, Any]) -> list[str]:
-        """Return the command line with its holes filled. Raises NotAllowed."""
-        if odd := set(arguments) ^ set(self.patterns):
-            raise NotAllowed(f"“{self.name}” takes {sorted(self.patterns) or 'no arguments'}; look at {sorted(odd)}.")
+    def build_argv(self, arguments: Mapping[str, Any]) -> list[str]:
+        """Return argv with the placeholders filled in. Raises CommandNotAllowedError."""
+        if mismatched := set(arguments) ^ set(self.patterns):
+            raise CommandNotAllowedError(
+                f"“{self.name}” takes {sorted(self.patterns) or 'no arguments'}; look at {sorted(mismatched)}."
+            )
         for name, pattern in self.patterns.items():
             value = arguments[name]
-            fits = isinstance(value, str) and len(value) <= LONGEST_ARGUMENT and value.isprintable()
-            if not fits or value.startswith("-") or not re.fullmatch(pattern, value):
-                raise NotAllowed(f"“{name}” of “{self.name}” must fit {pattern}, and may not begin with “-”.")
-        filled = [_HOLE.sub(lambda hole: arguments[hole[1]], word) for word in self.argv]
-        if problem := unfit(self.tool, filled, self.variables):
-            raise NotAllowed(f"“{self.name}” cannot be run so: {problem}")
-        return filled
+            is_well_formed = isinstance(value, str) and len(value) <= MAX_ARGUMENT_LENGTH and value.isprintable()
+            if not is_well_formed or value.startswith("-") or not re.fullmatch(pattern, value):
+                raise CommandNotAllowedError(
+                    f"“{name}” of “{self.name}” must fit {pattern}, and may not begin with “-”."
+                )
+        argv = [_PLACEHOLDER_RE.sub(lambda placeholder: arguments[placeholder[1]], arg) for arg in self.argv]
+        if problem := get_denial_reason(self.tool, argv, self.variables):
+            raise CommandNotAllowedError(f"“{self.name}” cannot be run so: {problem}")
+        return argv
 
 
 @dataclass(frozen=True)
-class Place:
-    """Where commands run: which variables a connection gives them, which are fixed, and the commands."""
+class CommandGroup:
+    """A group of allowed commands, with its fixed variables and those that the connection must supply."""
 
     name: str
     key_sha256: str
     commands: Mapping[str, Command]
     environment: tuple[str, ...] = ()
-    fixed: Mapping[str, str] = field(default_factory=dict)
+    fixed_variables: Mapping[str, str] = field(default_factory=dict)
 
-    def command(self, name: str) -> Command:
-        """Return the command of that name. Raises NotAllowed."""
+    def get_command(self, name: str) -> Command:
+        """Return the command with this name. Raises CommandNotAllowedError."""
         if name not in self.commands:
-            raise NotAllowed(f"“{name}” is not an allowed command here; allowed: {', '.join(self.commands) or 'none'}.")
+            raise CommandNotAllowedError(
+                f"“{name}” is not an allowed command here; allowed: {', '.join(self.commands) or 'none'}."
+            )
         return self.commands[name]
 
-    def variables(self, access: Access) -> dict[str, str]:
-        """Return the whole environment of a command: nothing of ours is in it. Raises NotAllowed."""
-        given = access.credentials.get("environment") or {}
-        if odd := sorted(set(given) - set(self.environment)):
-            raise NotAllowed(f"The file does not let a connection give {', '.join(odd)}.")
-        if lacking := sorted(set(self.environment) - set(given)):
-            raise NotAllowed(f"The connection gives no value for {', '.join(lacking)}.")
-        return {"PATH": PATH, "LANG": "C.UTF-8", **self.fixed, **given}
+    def variables(self, access: ConnectionConfig) -> dict[str, str]:
+        """Return a command's full environment, with nothing inherited. Raises CommandNotAllowedError."""
+        supplied = access.credentials.get("environment") or {}
+        if unexpected := sorted(set(supplied) - set(self.environment)):
+            raise CommandNotAllowedError(f"The file does not let a connection give {', '.join(unexpected)}.")
+        if missing := sorted(set(self.environment) - set(supplied)):
+            raise CommandNotAllowedError(f"The connection gives no value for {', '.join(missing)}.")
+        return {"PATH": DEFAULT_PATH, "LANG": "C.UTF-8", **self.fixed_variables, **supplied}
 
 
-def switched_on() -> bool:
-    """Say whether the operator allows any commands."""
+def commands_enabled() -> bool:
+    """Return True if the operator has configured an allowlist file."""
     return bool(os.environ.get("COMMANDS_FILE", "").strip())
 
 
-def place_of(access: Access) -> Place:
-    """Return the place that a connection may use.
+def get_command_group(access: ConnectionConfig) -> CommandGroup:
+    """Return the command group that the connection may use.
 
-    An unknown place and a wrong key sound the same. Raises NotAllowed.
+    Raises CommandNotAllowedError, with the same message for an unknown group and a wrong key.
     """
-    if not switched_on():
-        raise NotAllowed(OFF)
+    if not commands_enabled():
+        raise CommandNotAllowedError(COMMANDS_DISABLED_MESSAGE)
     name = access.settings.get("place", "")
-    found = _read(Path(os.environ.get("COMMANDS_FILE", "").strip())).get(name)
-    shown = hashlib.sha256(str(access.credentials.get("key", "")).encode()).hexdigest()
-    if not isinstance(found, dict) or not hmac.compare_digest(shown, str(found.get("key_sha256", "")).lower()):
-        raise NotAllowed(f"There is no place “{name}” in the operator's file, or the key is not its key.")
-    return _place(name, found)
+    table = _load_allowlist(Path(os.environ.get("COMMANDS_FILE", "").strip())).get(name)
+    key_digest = hashlib.sha256(str(access.credentials.get("key", "")).encode()).hexdigest()
+    if not isinstance(table, dict) or not hmac.compare_digest(key_digest, str(table.get("key_sha256", "")).lower()):
+        raise CommandNotAllowedError(f"There is no place “{name}” in the operator's file, or the key is not its key.")
+    return _parse_group(name, table)
 
 
-def _read(path: Path) -> dict[str, Any]:
-    """Return the parsed file. Raises NotAllowed where it cannot be read or others may have written it."""
+def _load_allowlist(path: Path) -> dict[str, Any]:
+    """Parse the file. Raises CommandNotAllowedError if it is unreadable or group- or world-writable."""
     try:
         if not path.is_absolute():
-            raise NotAllowed("COMMANDS_FILE must be an absolute path.")
+            raise CommandNotAllowedError("COMMANDS_FILE must be an absolute path.")
         if path.stat().st_mode & (stat.S_IWGRP | stat.S_IWOTH):
-            raise NotAllowed("The file of allowed commands can be written by others: take that away (chmod go-w).")
+            raise CommandNotAllowedError(
+                "The file of allowed commands can be written by others: take that away (chmod go-w)."
+            )
         return tomllib.loads(path.read_text())
     except OSError as error:
-        raise NotAllowed(f"The file of allowed commands cannot be read ({error.strerror}).") from None
+        raise CommandNotAllowedError(f"The file of allowed commands cannot be read ({error.strerror}).") from None
     except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
-        raise NotAllowed(f"The file of allowed commands is not TOML ({error}).") from None
+        raise CommandNotAllowedError(f"The file of allowed commands is not TOML ({error}).") from None
 
 
-def _place(name: str, said: Mapping[str, Any]) -> Place:
-    _known(f"place “{name}”", said, {"key_sha256", "directory", "environment", "set", "commands"})
-    fixed = dict(said.get("set", {}))
-    variables = tuple(f"{name}={value}" for name, value in fixed.items())
+def _parse_group(name: str, table: Mapping[str, Any]) -> CommandGroup:
+    _validate_keys(f"place “{name}”", table, {"key_sha256", "directory", "environment", "set", "commands"})
+    fixed_variables = dict(table.get("set", {}))
+    variables = tuple(f"{name}={value}" for name, value in fixed_variables.items())
     commands = {
-        key: _command(key, one, said.get("directory", ""), variables) for key, one in said.get("commands", {}).items()
+        command_name: _parse_command(command_name, command_table, table.get("directory", ""), variables)
+        for command_name, command_table in table.get("commands", {}).items()
     }
-    for one in commands.values():
-        if one.copy_first and one.copy_first not in commands:
-            raise NotAllowed(f"“{one.name}” wants “{one.copy_first}” first, which is not allowed here.")
-    return Place(name, said["key_sha256"], commands, tuple(said.get("environment", ())), fixed)
+    for command in commands.values():
+        if command.backup_command and command.backup_command not in commands:
+            raise CommandNotAllowedError(
+                f"“{command.name}” wants “{command.backup_command}” first, which is not allowed here."
+            )
+    return CommandGroup(name, table["key_sha256"], commands, tuple(table.get("environment", ())), fixed_variables)
 
 
-def _command(name: str, said: Mapping[str, Any], directory: str, variables: tuple[str, ...]) -> Command:
-    what = f"command “{name}”"
-    _known(what, said, {"title", "tool", "argv", "directory", "timeout_seconds", "reads", "copy_first", "arguments"})
-    argv, tool = tuple(said.get("argv", ())), TOOLS.get(said.get("tool", "other"))
-    where = said.get("directory", directory)
+def _parse_command(name: str, table: Mapping[str, Any], directory: str, variables: tuple[str, ...]) -> Command:
+    label = f"command “{name}”"
+    _validate_keys(
+        label, table, {"title", "tool", "argv", "directory", "timeout_seconds", "reads", "copy_first", "arguments"}
+    )
+    argv, tool = tuple(table.get("argv", ())), TOOLS.get(table.get("tool", "other"))
+    working_directory = table.get("directory", directory)
     if tool is None:
-        raise NotAllowed(f"The {what} names an unknown tool; known: {', '.join(TOOLS)}.")
-    if not argv or not all(isinstance(word, str) and word for word in argv) or not os.path.isabs(argv[0]):
-        raise NotAllowed(f"The {what} needs “argv”: a list of texts that begins with an absolute path.")
-    if not os.path.isabs(where):
-        raise NotAllowed(f"The {what} needs a “directory”, an absolute path.")
-    seconds = float(said.get("timeout_seconds", 15))
-    if not 0 < seconds <= LONGEST_SECONDS:
-        raise NotAllowed(f"The {what} needs “timeout_seconds” between 0 and {LONGEST_SECONDS:g}.")
-    patterns = dict(said.get("arguments", {}))
-    if {hole for word in argv for hole in _HOLE.findall(word)} != set(patterns) or _HOLE.search(argv[0]):
-        raise NotAllowed(f"The {what} needs a pattern for each {{hole}} after the program, and no other.")
-    if problem := unfit(tool, argv, variables):
-        raise NotAllowed(f"The {what} cannot be allowed: {problem}")
+        raise CommandNotAllowedError(f"The {label} names an unknown tool; known: {', '.join(TOOLS)}.")
+    if not argv or not all(isinstance(arg, str) and arg for arg in argv) or not os.path.isabs(argv[0]):
+        raise CommandNotAllowedError(f"The {label} needs “argv”: a list of texts that begins with an absolute path.")
+    if not os.path.isabs(working_directory):
+        raise CommandNotAllowedError(f"The {label} needs a “directory”, an absolute path.")
+    timeout_seconds = float(table.get("timeout_seconds", 15))
+    if not 0 < timeout_seconds <= MAX_TIMEOUT_SECONDS:
+        raise CommandNotAllowedError(f"The {label} needs “timeout_seconds” between 0 and {MAX_TIMEOUT_SECONDS:g}.")
+    patterns = dict(table.get("arguments", {}))
+    if {placeholder for arg in argv for placeholder in _PLACEHOLDER_RE.findall(arg)} != set(
+        patterns
+    ) or _PLACEHOLDER_RE.search(argv[0]):
+        raise CommandNotAllowedError(f"The {label} needs a pattern for each {{hole}} after the program, and no other.")
+    if problem := get_denial_reason(tool, argv, variables):
+        raise CommandNotAllowedError(f"The {label} cannot be allowed: {problem}")
     return Command(
-        name, said.get("title", name), tool, argv, where, seconds, bool(said.get("reads")),
-        said.get("copy_first", ""), patterns, variables,
-    )  # fmt: skip
+        name,
+        table.get("title", name),
+        tool,
+        argv,
+        working_directory,
+        timeout_seconds,
+        bool(table.get("reads")),
+        table.get("copy_first", ""),
+        patterns,
+        variables,
+    )
 
 
-def _known(what: str, said: Any, names: set[str]) -> None:
-    if not isinstance(said, dict):
-        raise NotAllowed(f"The {what} in the file of allowed commands is not a table.")
-    if odd := sorted(set(said) - names):
-        raise NotAllowed(f"The {what} in the file of allowed commands has an unknown word: {', '.join(odd)}.")
+def _validate_keys(label: str, table: Any, allowed_keys: set[str]) -> None:
+    if not isinstance(table, dict):
+        raise CommandNotAllowedError(f"The {label} in the file of allowed commands is not a table.")
+    if unknown_keys := sorted(set(table) - allowed_keys):
+        raise CommandNotAllowedError(
+            f"The {label} in the file of allowed commands has an unknown word: {', '.join(unknown_keys)}."
+        )

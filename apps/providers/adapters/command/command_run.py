@@ -1,4 +1,4 @@
-"""Run an allowed command once and say what became of it; everything that is told of it is redacted and bounded."""
+"""Runs an allowed command once and classifies the outcome. All output is redacted and truncated."""
 
 from __future__ import annotations
 
@@ -8,153 +8,226 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from apps.providers.adapters.command import processes, psql_scripts, tools
-from apps.providers.adapters.command.allowed_commands import Command, Place, place_of
-from apps.providers.adapters.command.processes import GRACE_SECONDS, Ended
-from rollback_portal.sdk.contract import Access, Call, Course, Outcome, OutcomeKind, Sending
+from apps.providers.adapters.command.allowed_commands import Command, CommandGroup, get_command_group
+from apps.providers.adapters.command.processes import GRACE_SECONDS, ProcessResult
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    CallProgress,
+    ConnectionConfig,
+    Outcome,
+    OutcomeKind,
+)
 from rollback_portal.sdk.http_client import exchange_listener
-from rollback_portal.sdk.outcomes import LOOK, quoted, refused
-from rollback_portal.sdk.redaction import MASK, redact, secrets_in
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, rejected_outcome, sanitise_text
+from rollback_portal.sdk.redaction import MASK, extract_secrets, redact
 
 logger = logging.getLogger(__name__)
-LINES_KEPT = 60
-LATER_SECONDS = 10.0
-_IN_ADDRESS = re.compile(r"(?<=://)([^/\s:@]*):[^/\s@]+@")
+MAX_OUTPUT_LINES = 60
+RETRY_AFTER_SECONDS = 10.0
+_URL_CREDENTIALS_RE = re.compile(r"(?<=://)([^/\s:@]*):[^/\s@]+@")
 
 
-def command(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Run the command of the call, after the one that keeps a copy where it has one. Raises NotAllowed."""
-    place = place_of(access)
-    wanted = place.command(call.parameters["command"])
-    line = wanted.line(call.parameters.get("arguments") or {})
-    left = sending.deadline_seconds - GRACE_SECONDS
-    if not _permitted(sending):
-        text = "The command was stopped before it was started. Nothing was changed."
-        return Outcome(OutcomeKind.NOT_SENT, text, retryable=True)
-    if wanted.copy_first:
-        copy = place.command(wanted.copy_first)
-        kept = start(access, place, copy, copy.line({}), left, sending.course)
-        if isinstance(kept, Outcome) or kept.late or kept.because or kept.code:
-            return _no_copy(access, copy, kept)
-        left -= kept.seconds
-        if not _permitted(sending):
-            text = f"The copy was kept (“{copy.title}”), then the command was stopped. Nothing was changed."
-            return Outcome(OutcomeKind.NOT_SENT, text, retryable=True)
-    ended = start(access, place, wanted, line, left, sending.course)
-    return ended if isinstance(ended, Outcome) else _judged(access, wanted, line, ended, left)
+def execute(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Run the call's command, preceded by its backup command if it has one. Raises CommandNotAllowedError."""
+    group = get_command_group(access)
+    allowed_command = group.get_command(call.parameters["command"])
+    argv = allowed_command.build_argv(call.parameters.get("arguments") or {})
+    remaining_seconds = attempt.deadline_seconds - GRACE_SECONDS
+    if not _may_start(attempt):
+        message = "The command was stopped before it was started. Nothing was changed."
+        return Outcome(OutcomeKind.NOT_SENT, message, retryable=True)
+    if allowed_command.backup_command:
+        backup_command = group.get_command(allowed_command.backup_command)
+        backup_result = run_process(
+            access, group, backup_command, backup_command.build_argv({}), remaining_seconds, attempt.progress
+        )
+        if (
+            isinstance(backup_result, Outcome)
+            or backup_result.timed_out
+            or backup_result.stop_reason
+            or backup_result.exit_code
+        ):
+            return _build_backup_failure(access, backup_command, backup_result)
+        remaining_seconds -= backup_result.seconds
+        if not _may_start(attempt):
+            message = (
+                f"The copy was kept (“{backup_command.title}”), then the command was stopped. Nothing was changed."
+            )
+            return Outcome(OutcomeKind.NOT_SENT, message, retryable=True)
+    process_result = run_process(access, group, allowed_command, argv, remaining_seconds, attempt.progress)
+    return (
+        process_result
+        if isinstance(process_result, Outcome)
+        else _classify_result(access, allowed_command, argv, process_result, remaining_seconds)
+    )
 
 
-def longest_seconds(place: Place, call: Call) -> float:
-    """Return how long the command of a call, and its copy, may take together. Raises NotAllowed."""
-    wanted = place.command(call.parameters["command"])
-    before = place.command(wanted.copy_first).seconds + GRACE_SECONDS if wanted.copy_first else 0.0
-    return before + wanted.seconds + GRACE_SECONDS
+def get_total_timeout(group: CommandGroup, call: ActionCall) -> float:
+    """Return the combined timeout of the command and its backup, in seconds. Raises CommandNotAllowedError."""
+    allowed_command = group.get_command(call.parameters["command"])
+    backup_seconds = (
+        group.get_command(allowed_command.backup_command).timeout_seconds + GRACE_SECONDS
+        if allowed_command.backup_command
+        else 0.0
+    )
+    return backup_seconds + allowed_command.timeout_seconds + GRACE_SECONDS
 
 
-class _Redacted(Course):
-    """Passes on what a command writes, without secrets."""
+class _RedactingProgress(CallProgress):
+    """Forwards a command's output with secrets redacted."""
 
-    def __init__(self, access: Access, course: Course) -> None:
-        self.access, self.course = access, course
+    def __init__(self, access: ConnectionConfig, progress: CallProgress) -> None:
+        self.access, self.progress = access, progress
 
-    def tell(self, line: str) -> None:
-        for said in shown(self.access, line):
-            self.course.tell(said)
+    def report(self, line: str) -> None:
+        for redacted_line in format_output(self.access, line):
+            self.progress.report(redacted_line)
 
-    def why_end(self) -> str:
-        return self.course.why_end()
+    def get_stop_reason(self) -> str:
+        return self.progress.get_stop_reason()
 
 
-def start(
-    access: Access, place: Place, wanted: Command, line: list[str], left: float, course: Course | None = None
-) -> Ended | Outcome:
-    """Run a command line to its end; an Outcome is returned where it could not be started."""
-    variables = place.variables(access)
-    tell(access, f"→ {' '.join(line)}")
-    seconds, followed = min(wanted.seconds, max(left, 0.1)), _Redacted(access, course or Course())
+def run_process(
+    access: ConnectionConfig,
+    group: CommandGroup,
+    allowed_command: Command,
+    argv: list[str],
+    remaining_seconds: float,
+    progress: CallProgress | None = None,
+) -> ProcessResult | Outcome:
+    """Run a command to completion. Return an Outcome instead of a result if it could not be started."""
+    environment = group.variables(access)
+    log_line(access, f"→ {' '.join(argv)}")
+    timeout_seconds, redacting_progress = (
+        min(allowed_command.timeout_seconds, max(remaining_seconds, 0.1)),
+        _RedactingProgress(access, progress or CallProgress()),
+    )
     try:
-        ended = processes.run(line, wanted.directory, variables, seconds, followed)
+        process_result = processes.run(
+            argv, allowed_command.directory, environment, timeout_seconds, redacting_progress
+        )
     except OSError as error:
-        text = f"“{wanted.title}” could not be started ({error.strerror}). Nothing was changed."
-        tell(access, f"✕ {text}")
-        return Outcome(OutcomeKind.NOT_SENT, text, needs_operator=True)
-    for said in shown(access, ended.output):
-        tell(access, f"  {said}")
-    tell(access, f"← exit code {ended.code} in {ended.seconds:.1f} s")
-    return ended
+        message = f"“{allowed_command.title}” could not be started ({error.strerror}). Nothing was changed."
+        log_line(access, f"✕ {message}")
+        return Outcome(OutcomeKind.NOT_SENT, message, needs_operator=True)
+    for output_line in format_output(access, process_result.output):
+        log_line(access, f"  {output_line}")
+    log_line(access, f"← exit code {process_result.exit_code} in {process_result.seconds:.1f} s")
+    return process_result
 
 
-def shown(access: Access, output: str) -> list[str]:
-    """Return the last lines of an output without secrets, each at most 200 characters long."""
-    secrets = _secrets(access)
-    lines = [_IN_ADDRESS.sub(rf"\1:{MASK}@", redact(line, secrets)) for line in output.splitlines() if line.strip()]
-    return [quoted(line) for line in lines[-LINES_KEPT:]]
+def format_output(access: ConnectionConfig, output: str) -> list[str]:
+    """Return the last lines of the output, redacted and truncated to 200 characters each."""
+    secrets = _collect_secrets(access)
+    lines = [
+        _URL_CREDENTIALS_RE.sub(rf"\1:{MASK}@", redact(line, secrets)) for line in output.splitlines() if line.strip()
+    ]
+    return [sanitise_text(line) for line in lines[-MAX_OUTPUT_LINES:]]
 
 
-def tell(access: Access, line: str) -> None:
-    """Add a line to the step's log."""
+def log_line(access: ConnectionConfig, line: str) -> None:
+    """Append a redacted line to the step's log."""
     if listener := exchange_listener.get():
-        listener(redact(line, _secrets(access)))
+        listener(redact(line, _collect_secrets(access)))
 
 
-def _secrets(access: Access) -> tuple[str, ...]:
-    """Return what is secret of the connection, and the passwords inside its addresses."""
-    return secrets_in([dict(access.credentials), [found for text in _texts(access) if (found := _password(text))]])
+def _collect_secrets(access: ConnectionConfig) -> tuple[str, ...]:
+    """Return the connection's secrets, including passwords embedded in its URLs."""
+    return extract_secrets(
+        [
+            dict(access.credentials),
+            [password for value in _list_environment_values(access) if (password := _get_url_password(value))],
+        ]
+    )
 
 
-def _texts(access: Access) -> list[str]:
-    given: dict[str, Any] = access.credentials.get("environment") or {}
-    return [str(value) for value in given.values()]
+def _list_environment_values(access: ConnectionConfig) -> list[str]:
+    environment: dict[str, Any] = access.credentials.get("environment") or {}
+    return [str(value) for value in environment.values()]
 
 
-def _password(text: str) -> str:
+def _get_url_password(url: str) -> str:
     try:
-        return urlsplit(text).password or ""
+        return urlsplit(url).password or ""
     except ValueError:
         return ""
 
 
-def _permitted(sending: Sending) -> bool:
+def _may_start(attempt: AttemptContext) -> bool:
     try:
-        return sending.permit()
+        return attempt.permit()
     except Exception:
         logger.exception("Whether a command may be started could not be found out; it is not.")
         return False
 
 
-def _judged(access: Access, wanted: Command, line: list[str], ended: Ended, left: float) -> Outcome:
-    lines = shown(access, ended.output)
-    evidence = {"exit_code": ended.code, "output": lines}
-    if ended.because:
-        text = f"“{wanted.title}” was ended after {ended.seconds:.0f} s with all it had started. {ended.because} {LOOK}"
-        return Outcome(OutcomeKind.AMBIGUOUS, text, needs_operator=True, evidence=evidence)
-    if ended.late:
-        limit = min(wanted.seconds, left)
-        text = f"“{wanted.title}” was not done after {limit:.0f} s and was ended with all it had started. {LOOK}"
-        return Outcome(OutcomeKind.AMBIGUOUS, text, needs_operator=True, evidence=evidence)
-    kind, meaning = tools.judge(wanted.tool, ended.code, ended.output)
-    rolled_back = wanted.tool.name == "psql" and ended.code in (1, 3)
-    if rolled_back and psql_scripts.may_keep_a_part(line, wanted.directory):
-        kind, meaning = OutcomeKind.AMBIGUOUS, f"The script begins or ends transactions of its own. {tools.HALF}"
-    how = f"ended with {ended.code}" if ended.code >= 0 else f"was ended by signal {-ended.code}"
-    said = f" It says last: “{lines[-1]}”." if lines else ""
-    calm = " Nothing was changed." if kind in (OutcomeKind.REJECTED, OutcomeKind.RETRY_LATER) else ""
-    text = " ".join(part for part in (f"“{wanted.title}” {how}.{said}", meaning + calm) if part.strip())
-    wait = LATER_SECONDS if kind is OutcomeKind.RETRY_LATER else None
+def _classify_result(
+    access: ConnectionConfig,
+    allowed_command: Command,
+    argv: list[str],
+    process_result: ProcessResult,
+    remaining_seconds: float,
+) -> Outcome:
+    lines = format_output(access, process_result.output)
+    evidence = {"exit_code": process_result.exit_code, "output": lines}
+    if process_result.stop_reason:
+        message = (
+            f"“{allowed_command.title}” was ended after {process_result.seconds:.0f} s with all it had started. "
+            f"{process_result.stop_reason} {UNKNOWN_EFFECT_MESSAGE}"
+        )
+        return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True, evidence=evidence)
+    if process_result.timed_out:
+        timeout_seconds = min(allowed_command.timeout_seconds, remaining_seconds)
+        message = (
+            f"“{allowed_command.title}” was not done after {timeout_seconds:.0f} s and was ended with all it had "
+            f"started. {UNKNOWN_EFFECT_MESSAGE}"
+        )
+        return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True, evidence=evidence)
+    kind, meaning = tools.classify_exit(allowed_command.tool, process_result.exit_code, process_result.output)
+    rolled_back = allowed_command.tool.name == "psql" and process_result.exit_code in (1, 3)
+    if rolled_back and psql_scripts.may_commit_partially(argv, allowed_command.directory):
+        kind, meaning = (
+            OutcomeKind.AMBIGUOUS,
+            f"The script begins or ends transactions of its own. {tools.PARTIAL_CHANGE_MESSAGE}",
+        )
+    exit_description = (
+        f"ended with {process_result.exit_code}"
+        if process_result.exit_code >= 0
+        else f"was ended by signal {-process_result.exit_code}"
+    )
+    last_line_note = f" It says last: “{lines[-1]}”." if lines else ""
+    unchanged_note = " Nothing was changed." if kind in (OutcomeKind.REJECTED, OutcomeKind.RETRY_LATER) else ""
+    message = " ".join(
+        part
+        for part in (f"“{allowed_command.title}” {exit_description}.{last_line_note}", meaning + unchanged_note)
+        if part.strip()
+    )
+    retry_after = RETRY_AFTER_SECONDS if kind is OutcomeKind.RETRY_LATER else None
     failed = kind is not OutcomeKind.SUCCEEDED
     return Outcome(
-        kind, text, retry_after_seconds=wait, retryable=wait is not None, needs_operator=failed and wait is None,
+        kind,
+        message,
+        retry_after_seconds=retry_after,
+        retryable=retry_after is not None,
+        needs_operator=failed and retry_after is None,
         evidence=evidence,
-    )  # fmt: skip
+    )
 
 
-def _no_copy(access: Access, copy: Command, kept: Ended | Outcome) -> Outcome:
-    """Say that the copy was not kept, so that nothing else was started."""
-    if isinstance(kept, Outcome):
-        return kept
-    how = "was not done in time" if kept.late else f"ended with {kept.code}"
-    if kept.because:
-        how = f"was ended. {kept.because.rstrip('.')}"
-    lines = shown(access, kept.output)
-    said = f" It says last: “{lines[-1]}”." if lines else ""
-    text = f"The copy that must be kept first (“{copy.title}”) {how}.{said} The command was not started."
-    return refused(text, needs_operator=True)
+def _build_backup_failure(
+    access: ConnectionConfig, backup_command: Command, backup_result: ProcessResult | Outcome
+) -> Outcome:
+    """Return the outcome for a failed backup, after which the main command is not started."""
+    if isinstance(backup_result, Outcome):
+        return backup_result
+    exit_description = "was not done in time" if backup_result.timed_out else f"ended with {backup_result.exit_code}"
+    if backup_result.stop_reason:
+        exit_description = f"was ended. {backup_result.stop_reason.rstrip('.')}"
+    lines = format_output(access, backup_result.output)
+    last_line_note = f" It says last: “{lines[-1]}”." if lines else ""
+    message = (
+        f"The copy that must be kept first (“{backup_command.title}”) {exit_description}.{last_line_note} The command "
+        "was not started."
+    )
+    return rejected_outcome(message, needs_operator=True)

@@ -1,24 +1,24 @@
-"""Which databases the commands of a place work on, as far as their variables say it."""
+"""Infers the databases that a command group acts on from its environment variables."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from apps.providers.adapters.command.allowed_commands import NotAllowed, place_of
+from apps.providers.adapters.command.allowed_commands import CommandNotAllowedError, get_command_group
 from rollback_portal.sdk.account_identity.account import Account
-from rollback_portal.sdk.account_identity.database_url import database
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.account_identity.database_url import identify_database
+from rollback_portal.sdk.contract import ConnectionConfig
 
 
-def databases(access: Access) -> Iterator[Account]:
-    """Yield each database that a variable names, fixed in the operator's file or given by the connection."""
+def iter_databases(access: ConnectionConfig) -> Iterator[Account]:
+    """Yield each database named by a variable from the allowlist file or the connection."""
     try:
-        variables = place_of(access).variables(access)
-    except NotAllowed:  # nothing can be run there now; what the connection gives is known all the same
+        variables = get_command_group(access).variables(access)
+    except CommandNotAllowedError:  # no command can run now, but the connection's own variables are still known
         variables = dict(access.credentials.get("environment") or {})
-    found = [database(value) for value in variables.values()]
+    accounts = [identify_database(value) for value in variables.values()]
     if host := variables.get("PGHOST"):
         user = variables.get("PGUSER", "")
-        address = f"postgresql://{host}:{variables.get('PGPORT') or 5432}/{variables.get('PGDATABASE', '')}"
-        found.append(database(address, user=user))
-    yield from filter(None, found)
+        url = f"postgresql://{host}:{variables.get('PGPORT') or 5432}/{variables.get('PGDATABASE', '')}"
+        accounts.append(identify_database(url, user=user))
+    yield from filter(None, accounts)

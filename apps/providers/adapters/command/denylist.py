@@ -1,7 +1,8 @@
-"""A net for slips in the list of allowed commands: what destroys more than it takes back, however it is written.
+"""Denylist that catches mistakes in the allowlist: commands that destroy more than they roll back.
 
-A tool is known by its program, whatever stands before it: variables, `env`, `npx`, `bundle exec`, a container's `exec`,
-or a text for a shell elsewhere. What keeps a command from being run is that the operator has not allowed it.
+A tool is recognised by its executable, whatever precedes it: variables, `env`, `npx`, `bundle exec`, a container's
+`exec` or a command string for a remote shell. This is only a safety net; the allowlist is what prevents a command from
+running.
 """
 
 from __future__ import annotations
@@ -15,65 +16,65 @@ from pathlib import Path
 from apps.providers.adapters.command.tools import TOOLS, Tool
 
 SHELLS = frozenset({"sh", "bash", "dash", "zsh", "ksh", "fish", "cmd", "powershell", "pwsh"})
-TEXT_FOLLOWS = re.compile(r"-\w*c\w*|--command.*|/c", re.IGNORECASE)
-ENDINGS = re.compile(r"(@[\w.^~-]+)?(\.(exe|cmd|bat|js|mjs|rb|py))?")  # prisma@7, manage.py
-BEFORE_A_PROGRAM = re.compile(r"\w+=.*|-.*|(.*/)?(env|sudo|exec|nice|time|timeout)", re.DOTALL)
-DEEPEST = 3  # texts in texts
+SHELL_COMMAND_OPTION_RE = re.compile(r"-\w*c\w*|--command.*|/c", re.IGNORECASE)
+EXECUTABLE_SUFFIX_RE = re.compile(r"(@[\w.^~-]+)?(\.(exe|cmd|bat|js|mjs|rb|py))?")  # prisma@7, manage.py
+COMMAND_PREFIX_RE = re.compile(r"\w+=.*|-.*|(.*/)?(env|sudo|exec|nice|time|timeout)", re.DOTALL)
+MAX_NESTING_DEPTH = 3  # nested command strings
 
 
-def unfit(tool: Tool, argv: Sequence[str], variables: Sequence[str] = ()) -> str:
-    """Return why a command line may not be on the list, or an empty text. `variables` are NAME=value."""
-    words = [*variables, *_spelled(argv)]
-    if any(_hands_over_a_text(words[at:]) for at in range(len(words))):
+def get_denial_reason(tool: Tool, argv: Sequence[str], variables: Sequence[str] = ()) -> str:
+    """Return why a command line may not be allowlisted, or an empty string. `variables` are NAME=value."""
+    args = [*variables, *_expand_args(argv)]
+    if any(_is_shell_with_command(args[index:]) for index in range(len(args))):
         return "It would hand a text to a shell."
-    for one, found in ((tool, [*variables, *_spelled(argv[1:])]), *_recognised(words)):
-        if why := _never(one, found):
-            return why
-    if lacking := [need for need in tool.needs if need not in argv]:
-        return f"{tool.name} needs {', '.join(lacking)}, or a failed script counts as done."
+    for candidate, tool_args in ((tool, [*variables, *_expand_args(argv[1:])]), *_iter_invoked_tools(args)):
+        if reason := _check_forbidden_args(candidate, tool_args):
+            return reason
+    if missing_args := [required_arg for required_arg in tool.required_args if required_arg not in argv]:
+        return f"{tool.name} needs {', '.join(missing_args)}, or a failed script counts as done."
     if tool.name == "golang-migrate" and tuple(argv[-1:]) == ("down",):
         return "“down” without a number takes everything back, and asks first."
     return ""
 
 
-def _never(tool: Tool, words: Sequence[str]) -> str:
-    for never in tool.never:
-        found = [next((word for word in words if re.fullmatch(one, word, re.IGNORECASE)), "") for one in never]
-        if all(found) and not any(re.fullmatch(tool.unless, word) for word in words):
-            return f"“{' '.join(found)}” of {tool.name} destroys more than it takes back and is never allowed."
+def _check_forbidden_args(tool: Tool, args: Sequence[str]) -> str:
+    for patterns in tool.forbidden_args:
+        matches = [next((arg for arg in args if re.fullmatch(pattern, arg, re.IGNORECASE)), "") for pattern in patterns]
+        if all(matches) and not any(re.fullmatch(tool.exemption_pattern, arg) for arg in args):
+            return f"“{' '.join(matches)}” of {tool.name} destroys more than it takes back and is never allowed."
     return ""
 
 
-def _recognised(words: Sequence[str]) -> Iterator[tuple[Tool, list[str]]]:
-    """Yield each tool whose program is among the words, with the variables before it and all from there on."""
-    for at, word in enumerate(words):
-        name = Path(word).name.lower()
+def _iter_invoked_tools(args: Sequence[str]) -> Iterator[tuple[Tool, list[str]]]:
+    """Yield each tool invoked in `args`, with the preceding variables and the arguments from there on."""
+    for index, arg in enumerate(args):
+        name = Path(arg).name.lower()
         for tool in TOOLS.values():
-            known = re.match(tool.programs, name) if tool.programs else None
-            if not known or not ENDINGS.fullmatch(name, known.end()):
+            match = re.match(tool.executable_pattern, name) if tool.executable_pattern else None
+            if not match or not EXECUTABLE_SUFFIX_RE.fullmatch(name, match.end()):
                 continue
-            # “migrate” is a word of many tools, and a program only where a command line begins.
-            if name != "migrate" or all(BEFORE_A_PROGRAM.fullmatch(one) for one in words[:at]):
-                yield tool, [*(one for one in words[:at] if "=" in one), *words[at:]]
+            # Many tools have a “migrate” subcommand, so it counts as an executable only at the start of a command line.
+            if name != "migrate" or all(COMMAND_PREFIX_RE.fullmatch(earlier_arg) for earlier_arg in args[:index]):
+                yield tool, [*(earlier_arg for earlier_arg in args[:index] if "=" in earlier_arg), *args[index:]]
 
 
-def _hands_over_a_text(words: Sequence[str]) -> bool:
-    """Say whether a command line is a shell with a text to run."""
-    if Path(words[0]).name.lower().removesuffix(".exe") not in SHELLS:
+def _is_shell_with_command(args: Sequence[str]) -> bool:
+    """Return True if the arguments invoke a shell with a command string, as in `sh -c`."""
+    if Path(args[0]).name.lower().removesuffix(".exe") not in SHELLS:
         return False
-    options = takewhile(lambda word: word.startswith(("-", "+")) or word in ("/c", "/C", "pipefail"), words[1:])
-    return any(TEXT_FOLLOWS.fullmatch(option) for option in options)
+    options = takewhile(lambda arg: arg.startswith(("-", "+")) or arg in ("/c", "/C", "pipefail"), args[1:])
+    return any(SHELL_COMMAND_OPTION_RE.fullmatch(option) for option in options)
 
 
-def _spelled(words: Sequence[str], depth: int = 0) -> Iterator[str]:
-    """Yield every word, and behind a text the words in it, as a shell would read them."""
-    for word in words:
-        yield word
-        if depth < DEEPEST and re.search(r"[\s;&|`(]", word):
-            lexer = shlex.shlex(word.replace("`", " "), posix=True, punctuation_chars=True)
+def _expand_args(args: Sequence[str], depth: int = 0) -> Iterator[str]:
+    """Yield each argument, followed by its shell tokens if it is itself a command string."""
+    for arg in args:
+        yield arg
+        if depth < MAX_NESTING_DEPTH and re.search(r"[\s;&|`(]", arg):
+            lexer = shlex.shlex(arg.replace("`", " "), posix=True, punctuation_chars=True)
             lexer.commenters, lexer.whitespace_split = "", True
             try:
-                inner = list(lexer)
-            except ValueError:  # a quotation mark without its other
-                inner = word.split()
-            yield from _spelled([one for one in inner if one != word], depth + 1)
+                tokens = list(lexer)
+            except ValueError:  # unbalanced quote
+                tokens = arg.split()
+            yield from _expand_args([token for token in tokens if token != arg], depth + 1)

@@ -1,7 +1,7 @@
-"""Leads the group of one command, and ends the group as soon as whoever started it is gone, even by a `kill -9`.
+"""Process group leader for one command. Kills the group when its parent dies, even from `kill -9`.
 
-It is run as a program, by Python alone: `guard.py LINE GRACE PROGRAM ARGUMENT…`. LINE is the number of a socket that
-nobody but its starter holds the other end of. It ends as the command has ended.
+Runs as a standalone Python script: `guard.py FD GRACE PROGRAM ARGUMENT…`. FD is a socket whose other end only the
+parent holds. The script exits with the command's exit code or signal.
 """
 
 import _thread
@@ -10,34 +10,34 @@ import signal
 import sys
 import time
 
-CANNOT_START = 126
-IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)  # and by every program it starts, if nobody says otherwise
+EXIT_CANNOT_START = 126
+SIGNALS_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)  # children inherit this unless it is reset
 
 
-def main(line: int, grace: float, command: list[str]) -> None:
-    """Run the command to its end."""
-    os.set_inheritable(line, False)
-    signal.signal(signal.SIGTERM, lambda *_: None)  # it is meant for the command; this process ends after it
+def main(parent_fd: int, grace_seconds: float, command: list[str]) -> None:
+    """Run the command and exit the same way it did."""
+    os.set_inheritable(parent_fd, False)
+    signal.signal(signal.SIGTERM, lambda *_: None)  # meant for the command; this process exits after it
     try:
-        child = os.posix_spawn(command[0], command, os.environ, setsigdef=IGNORED_BY_PYTHON)
+        child_pid = os.posix_spawn(command[0], command, os.environ, setsigdef=SIGNALS_IGNORED_BY_PYTHON)
     except OSError as error:
-        os.write(line, str(error.errno).encode())
-        os._exit(CANNOT_START)
-    _thread.start_new_thread(end_with_the_starter, (line, grace))
-    _, status = os.waitpid(child, 0)
-    ended_by = os.WTERMSIG(status) if os.WIFSIGNALED(status) else 0
-    if not ended_by:
+        os.write(parent_fd, str(error.errno).encode())
+        os._exit(EXIT_CANNOT_START)
+    _thread.start_new_thread(kill_group_on_parent_exit, (parent_fd, grace_seconds))
+    _, status = os.waitpid(child_pid, 0)
+    signal_number = os.WTERMSIG(status) if os.WIFSIGNALED(status) else 0
+    if not signal_number:
         os._exit(os.waitstatus_to_exitcode(status))
-    if ended_by != signal.SIGKILL:
-        signal.signal(ended_by, signal.SIG_DFL)
-    os.kill(os.getpid(), ended_by)
+    if signal_number != signal.SIGKILL:
+        signal.signal(signal_number, signal.SIG_DFL)
+    os.kill(os.getpid(), signal_number)
 
 
-def end_with_the_starter(line: int, grace: float) -> None:
-    """Wait until the other end is closed; then ask the group to end, and end it."""
-    os.read(line, 1)
+def kill_group_on_parent_exit(parent_fd: int, grace_seconds: float) -> None:
+    """Block until the parent closes its end of the socket, then send SIGTERM and SIGKILL to the group."""
+    os.read(parent_fd, 1)
     os.killpg(0, signal.SIGTERM)
-    time.sleep(grace)  # cut short when the command ends: `main` then ends this process
+    time.sleep(grace_seconds)  # cut short if the command exits: `main` then exits too
     os.killpg(0, signal.SIGKILL)
 
 

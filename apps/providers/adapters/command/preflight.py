@@ -1,30 +1,32 @@
-"""Look whether what the operator allows can be started. Starts nothing."""
+"""Connection check: the allowed commands could be started. Runs none of them."""
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
 
-from apps.providers.adapters.command.allowed_commands import Command, place_of
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
+from apps.providers.adapters.command.allowed_commands import Command, get_command_group
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def check_connection(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
     try:
-        place = place_of(access)
-        place.variables(access)
+        group = get_command_group(access)
+        group.variables(access)
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    names = ", ".join(place.commands) or "none"
-    found = [Finding("ok", f"The operator's file knows the place “{place.name}”; allowed: {names}.", "sign-in")]
-    return found + [finding for command in place.commands.values() for finding in _startable(command)]
+    command_names = ", ".join(group.commands) or "none"
+    findings = [
+        Finding("ok", f"The operator's file knows the place “{group.name}”; allowed: {command_names}.", "sign-in")
+    ]
+    return findings + [finding for command in group.commands.values() for finding in _check_executable(command)]
 
 
-def _startable(command: Command) -> list[Finding]:
-    program = Path(command.argv[0])
-    if not program.is_file() or not os.access(program, os.X_OK):
-        return [Finding("error", f"“{command.name}”: {program} is not a program here.", command.name)]
+def _check_executable(command: Command) -> list[Finding]:
+    executable = Path(command.argv[0])
+    if not executable.is_file() or not os.access(executable, os.X_OK):
+        return [Finding("error", f"“{command.name}”: {executable} is not a program here.", command.name)]
     if not Path(command.directory).is_dir():
         return [Finding("error", f"“{command.name}”: there is no directory {command.directory}.", command.name)]
     return [Finding("ok", f"“{command.name}” ({command.title}) can be started.", command.name)]

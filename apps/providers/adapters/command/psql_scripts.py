@@ -1,7 +1,7 @@
-"""Say whether a script that psql runs ends transactions by itself.
+"""Detects psql scripts that manage their own transactions.
 
-With `--single-transaction` a failed script is taken back whole, but not where it has a BEGIN, COMMIT or ROLLBACK of its
-own: what it had committed by then stays. Source: psql's manual page, at that option.
+`--single-transaction` rolls a failed script back completely, unless the script contains BEGIN, COMMIT or ROLLBACK: then
+whatever it has committed remains. Source: that option in the psql manual.
 """
 
 from __future__ import annotations
@@ -10,9 +10,11 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-LONGEST_READ = 5_000_000  # characters; a longer script is not looked at, and counts as one that may
-_QUOTED = re.compile(r"""--[^\n]*|/\*.*?\*/|\$(?P<tag>\w*)\$.*?\$(?P=tag)\$|'(?:[^']|'')*'|"[^"]*\"""", re.DOTALL)
-_ENDS_ONE = re.compile(
+MAX_SCRIPT_LENGTH = 5_000_000  # characters; a longer script is assumed to commit partially
+_QUOTED_OR_COMMENT_RE = re.compile(
+    r"""--[^\n]*|/\*.*?\*/|\$(?P<tag>\w*)\$.*?\$(?P=tag)\$|'(?:[^']|'')*'|"[^"]*\"""", re.DOTALL
+)
+_TRANSACTION_CONTROL_RE = re.compile(
     r"(?:\A|;|\n)[^\S\n]*(?:(?:begin|start\s+transaction|commit|end|abort|prepare\s+transaction)\b"
     r"|rollback\b(?!\s+(?:work\s+|transaction\s+)?to\b))"
     r"|\\(?:c|connect|i|ir|include|include_relative|gexec)\b",
@@ -20,18 +22,21 @@ _ENDS_ONE = re.compile(
 )
 
 
-def may_keep_a_part(line: Sequence[str], directory: str) -> bool:
-    """Say whether something that the command line runs may stay although psql failed later."""
-    return any(len(text) > LONGEST_READ or _ENDS_ONE.search(_QUOTED.sub(" ", text)) for text in _texts(line, directory))
+def may_commit_partially(argv: Sequence[str], directory: str) -> bool:
+    """Return True if some changes may remain even though psql fails later."""
+    return any(
+        len(sql) > MAX_SCRIPT_LENGTH or _TRANSACTION_CONTROL_RE.search(_QUOTED_OR_COMMENT_RE.sub(" ", sql))
+        for sql in _iter_sql_sources(argv, directory)
+    )
 
 
-def _texts(line: Sequence[str], directory: str) -> Iterator[str]:
-    """Yield every word that may be SQL itself (`-c`), and every file that a word names (`-f x`, `-fx`, `--file=x`)."""
-    for word in line[1:]:
-        yield word
-        for name in {word, word.partition("=")[2], re.sub(r"\A-\w*?f", "", word)} - {""}:
+def _iter_sql_sources(argv: Sequence[str], directory: str) -> Iterator[str]:
+    """Yield each argument, since it may be SQL (`-c`), and each file it names (`-f x`, `-fx`, `--file=x`)."""
+    for arg in argv[1:]:
+        yield arg
+        for file_name in {arg, arg.partition("=")[2], re.sub(r"\A-\w*?f", "", arg)} - {""}:
             try:
-                with (Path(directory) / name).open(errors="replace") as file:
-                    yield file.read(LONGEST_READ + 1)
+                with (Path(directory) / file_name).open(errors="replace") as file:
+                    yield file.read(MAX_SCRIPT_LENGTH + 1)
             except OSError:
-                continue  # psql, which runs as the same user, cannot read it either
+                continue  # psql runs as the same user and cannot read it either

@@ -1,8 +1,9 @@
-"""How a Convex deployment is spoken to: functions over HTTP, its own system functions, and the values they give.
+"""Convex HTTP client: query functions, system functions and value decoding.
 
-A function that fails answers with `{"status": "error"}`, with HTTP 200 or 560 (the makers' own client reads both).
+A failed function returns `{"status": "error"}` with HTTP 200 or 560; the official client handles both.
+
 Sources: Convex docs, "HTTP API"; `npm-packages/convex/src/browser/http_client.ts` and `src/cli/lib/convexExport.ts`,
-whose addresses for snapshots are internal and may change.
+whose snapshot endpoints are internal and may change.
 """
 
 from __future__ import annotations
@@ -14,23 +15,23 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-UDF_FAILED = 560
-NANOSECONDS = 1_000_000_000
-GITHUB = "https://api.github.com"
-
-
-def _key(access: Access) -> Mapping[str, str]:
-    return {"Authorization": f"Convex {credential(access, 'deploy_key', 'Convex')}"}
+UDF_FAILED_STATUS = 560
+NANOSECONDS_PER_SECOND = 1_000_000_000
+GITHUB_API_URL = "https://api.github.com"
 
 
-def _pipeline_token(access: Access) -> Mapping[str, str]:
-    token = credential(access, "pipeline_token", "the pipeline")
+def _build_deploy_key_headers(access: ConnectionConfig) -> Mapping[str, str]:
+    return {"Authorization": f"Convex {require_credential(access, 'deploy_key', 'Convex')}"}
+
+
+def _build_pipeline_headers(access: ConnectionConfig) -> Mapping[str, str]:
+    token = require_credential(access, "pipeline_token", "the pipeline")
     return {
         "Authorization": f"Bearer {token}",
         "Accept": "application/vnd.github+json",
@@ -38,58 +39,65 @@ def _pipeline_token(access: Access) -> Mapping[str, str]:
     }
 
 
-API = Api("Convex", "", _key, frozenset({UDF_FAILED}))
-PUBLIC = Api("Convex", "", lambda access: {}, frozenset({UDF_FAILED}))
-PIPELINE = Api("The pipeline at GitHub", GITHUB, _pipeline_token)
+API = ApiClient("Convex", "", _build_deploy_key_headers, frozenset({UDF_FAILED_STATUS}))
+PUBLIC_API = ApiClient("Convex", "", lambda access: {}, frozenset({UDF_FAILED_STATUS}))
+PIPELINE_API = ApiClient("The pipeline at GitHub", GITHUB_API_URL, _build_pipeline_headers)
 
 
-class FunctionFailed(ProviderError):
-    """The function ran and failed, or there is none of that name: Convex' own words."""
+class FunctionFailedError(ProviderError):
+    """The function failed or does not exist. The message quotes the Convex error."""
 
 
-def pipeline(access: Access) -> Access:
-    """Return the access to the pipeline: it is at GitHub, wherever the deployment is."""
+def get_pipeline_config(access: ConnectionConfig) -> ConnectionConfig:
+    """Return the connection config for the pipeline, which is on GitHub wherever the deployment is hosted."""
     return replace(access, base_url=access.settings.get("pipeline_url", ""))
 
 
-def home(access: Access) -> str:
-    """Return the deployment's own address, for connections that have none of their own. Raises ProviderError."""
+def get_deployment_url(access: ConnectionConfig) -> str:
+    """Return the connection's base URL, or derive it from the deployment name. Raises ProviderError."""
     name = access.settings.get("deployment", "").strip()
     if access.base_url:
         return access.base_url
     if not re.fullmatch(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?", name):
-        raise ProviderError(f"“{quoted(name)}” is not the name of a deployment, such as happy-animal-123.")
+        raise ProviderError(f"“{sanitise_text(name)}” is not the name of a deployment, such as happy-animal-123.")
     return f"https://{name}.convex.cloud"
 
 
-def call(api: Api, access: Access, path: str, args: Mapping[str, Any] | None = None) -> Any:
-    """Return the value of a query function. Raises FunctionFailed, or another ProviderError where nothing is known."""
+def run_query(api: ApiClient, access: ConnectionConfig, path: str, args: Mapping[str, Any] | None = None) -> Any:
+    """Return the value of a query function.
+
+    Raises FunctionFailedError, or another ProviderError if the result is unknown.
+    """
     body = {"path": path, "args": dict(args or {}), "format": "json"}
-    answer = api.read(access, "/api/query", method="POST", body=body, base_url=home(access), shown=f"query {path}")
-    return value_of(api, access, answer, path)
+    response = api.read(
+        access, "/api/query", method="POST", body=body, base_url=get_deployment_url(access), shown=f"query {path}"
+    )
+    return parse_function_result(api, access, response, path)
 
 
-def value_of(api: Api, access: Access, answer: Answer, path: str) -> Any:
-    """Return the value in an answer with status 200 or 560. Raises FunctionFailed or ProviderError."""
-    if not answer.ok and answer.status != UDF_FAILED:
-        raise api.unreadable(access, answer, f"The function {path}")
-    body = answer.json()
-    if dig(body, "status") == "success" and answer.ok and "value" in body:
+def parse_function_result(api: ApiClient, access: ConnectionConfig, response: Response, path: str) -> Any:
+    """Return the value in a 200 or 560 response. Raises FunctionFailedError or ProviderError."""
+    if not response.ok and response.status != UDF_FAILED_STATUS:
+        raise api.build_read_error(access, response, f"The function {path}")
+    body = response.json()
+    if dig(body, "status") == "success" and response.ok and "value" in body:
         return body["value"]
     if dig(body, "status") != "error":
-        raise ProviderError(f"Convex answered {answer.status} to {path} with something that is not its own shape.")
-    said = dig(body, "errorMessage") or dig(body, "errorData") or "no reason"
-    said = re.sub(r"^\[Request ID: \w+\] ", "", str(said))
-    raise FunctionFailed(f"{path} failed: “{quoted(redact(said, secrets_in(access.credentials)))}”.")
+        raise ProviderError(f"Convex answered {response.status} to {path} with something that is not its own shape.")
+    error_text = dig(body, "errorMessage") or dig(body, "errorData") or "no reason"
+    error_text = re.sub(r"^\[Request ID: \w+\] ", "", str(error_text))
+    raise FunctionFailedError(
+        f"{path} failed: “{sanitise_text(redact(error_text, extract_secrets(access.credentials)))}”."
+    )
 
 
-def system(access: Access, path: str, args: Mapping[str, Any] | None = None) -> Any:
-    """Return the value of one of Convex' own functions, which need the deploy key."""
-    return call(API, access, path, args)
+def run_system_query(access: ConnectionConfig, path: str, args: Mapping[str, Any] | None = None) -> Any:
+    """Return the value of a Convex system function, authenticating with the deploy key."""
+    return run_query(API, access, path, args)
 
 
-def whole_number(value: Any) -> int | None:
-    """Return a 64-bit number as Convex writes it: a number, digits, or eight bytes in base64; None for others."""
+def parse_int64(value: Any) -> int | None:
+    """Parse a Convex 64-bit integer (a number, a digit string or eight base64 bytes), or return None."""
     if isinstance(value, dict) and isinstance(value.get("$integer"), str):
         try:
             raw = base64.b64decode(value["$integer"], validate=True)
@@ -101,6 +109,6 @@ def whole_number(value: Any) -> int | None:
     return int(value) if isinstance(value, int | float) or re.fullmatch(r"\d{1,20}", value) else None
 
 
-def moment_of(nanoseconds: int) -> datetime:
-    """Return the moment of a snapshot, which is named by its nanoseconds since 1970."""
-    return datetime.fromtimestamp(nanoseconds / NANOSECONDS, UTC)
+def from_nanoseconds(nanoseconds: int) -> datetime:
+    """Convert nanoseconds since the epoch, which is how snapshots are named, to a datetime."""
+    return datetime.fromtimestamp(nanoseconds / NANOSECONDS_PER_SECOND, UTC)

@@ -1,59 +1,64 @@
-"""Ask a deployment as anybody could: a public query function, and whether it answers at all."""
+"""Unauthenticated Convex checks: call a public query function, or probe the deployment's health."""
 
 from __future__ import annotations
 
 import json
 
 from apps.providers.adapters.convex import client, pause
-from apps.providers.adapters.convex.client import PUBLIC
-from rollback_portal.sdk.api_client import credential
-from rollback_portal.sdk.contract import Access, Call, CheckResult, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.convex.client import PUBLIC_API
+from rollback_portal.sdk.api_client import require_credential
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 
-def function(access: Access, call: Call) -> CheckResult:
-    """Call the query function without signing in; one that fails does not hold. Raises ProviderError."""
-    credential(access, "deploy_key", "Convex")  # not sent: a connection that was never finished asks nothing
-    given, name = call.parameters, call.parameters["function"]
+def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Call the query function anonymously. A failing function fails the check. Raises ProviderError."""
+    require_credential(access, "deploy_key", "Convex")  # not sent; only rejects an incomplete connection
+    parameters, function_name = call.parameters, call.parameters["function"]
     try:
-        value = client.call(PUBLIC, access, name, given.get("args") or {})
-    except client.FunctionFailed as failed:
-        return CheckResult(False, str(failed), (("failed", str(failed)),))
+        value = client.run_query(PUBLIC_API, access, function_name, parameters.get("args") or {})
+    except client.FunctionFailedError as error:
+        return CheckResult(False, str(error), (("failed", str(error)),))
     if isinstance(value, float) and value.is_integer():
-        value = int(value)  # Convex has no other numbers, and people do not write 5.0
-    written, holds = json.dumps(value, ensure_ascii=False, sort_keys=True), True
-    if given.get("equals") is not None:
-        holds = value == given["equals"]
-    if given.get("contains"):
-        holds = holds and given["contains"] in written
-    text = f"{name} gives {quoted(written)}{'.' if holds else ', which is not what is wanted.'}"
-    return CheckResult(holds, text, (("done" if holds else "failed", text),))
+        value = int(value)  # Convex numbers are floats, but users write 5, not 5.0
+    value_json, passed = json.dumps(value, ensure_ascii=False, sort_keys=True), True
+    if parameters.get("equals") is not None:
+        passed = value == parameters["equals"]
+    if parameters.get("contains"):
+        passed = passed and parameters["contains"] in value_json
+    message = f"{function_name} gives {sanitise_text(value_json)}{'.' if passed else ', which is not what is wanted.'}"
+    return CheckResult(passed, message, (("done" if passed else "failed", message),))
 
 
-def health(access: Access) -> CheckResult:
-    """Ask for the time of the newest data, which needs no function of one's own. Raises ProviderError.
+def check_health(access: ConnectionConfig) -> CheckResult:
+    """Request the latest data timestamp, which needs no user-defined function. Raises ProviderError.
 
-    A paused deployment answers that too, though no function runs.
+    A paused deployment also responds to this, so its state is checked separately.
     """
-    credential(access, "deploy_key", "Convex")
-    answer = PUBLIC.read(access, "/api/query_ts", method="POST", body={}, base_url=client.home(access))
-    if answer.status >= 500:
-        text = f"Convex answered {answer.status} in {answer.seconds * 1000:.0f} ms."
-        return CheckResult(False, text, (("failed", text),))
-    if not answer.ok:
-        raise PUBLIC.unreadable(access, answer, "The time of the newest data")
-    stamp = client.whole_number({"$integer": dig(answer.json(), "ts")})
-    if stamp is None:
+    require_credential(access, "deploy_key", "Convex")
+    response = PUBLIC_API.read(
+        access, "/api/query_ts", method="POST", body={}, base_url=client.get_deployment_url(access)
+    )
+    if response.status >= 500:
+        message = f"Convex answered {response.status} in {response.seconds * 1000:.0f} ms."
+        return CheckResult(False, message, (("failed", message),))
+    if not response.ok:
+        raise PUBLIC_API.build_read_error(access, response, "The time of the newest data")
+    timestamp_ns = client.parse_int64({"$integer": dig(response.json(), "ts")})
+    if timestamp_ns is None:
         raise ProviderError("Convex answered without the time of its newest data.")
-    if (now := _state(access)) != pause.RUNNING:
-        text = f"Convex answers, but the deployment is {quoted(now)}: no function runs."
-        return CheckResult(False, text, (("failed", text),))
-    text = f"Convex answered in {answer.seconds * 1000:.0f} ms; its data are of {client.moment_of(stamp):%H:%M:%S} UTC."
-    return CheckResult(True, text, (("done", text),))
+    if (state := _get_state_or_running(access)) != pause.RUNNING:
+        message = f"Convex answers, but the deployment is {sanitise_text(state)}: no function runs."
+        return CheckResult(False, message, (("failed", message),))
+    message = (
+        f"Convex answered in {response.seconds * 1000:.0f} ms; "
+        f"its data are of {client.from_nanoseconds(timestamp_ns):%H:%M:%S} UTC."
+    )
+    return CheckResult(True, message, (("done", message),))
 
 
-def _state(access: Access) -> str:
+def _get_state_or_running(access: ConnectionConfig) -> str:
     try:
-        return pause.state(access)
+        return pause.get_state(access)
     except ProviderError:
-        return pause.RUNNING  # older backends do not tell it; it only adds to the answer
+        return pause.RUNNING  # older backends do not report it, and it is optional

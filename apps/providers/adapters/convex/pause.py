@@ -1,39 +1,52 @@
-"""Pause a deployment, and let it go on: the hard stop while data is repaired. Nothing is deleted.
+"""Pauses and resumes a deployment: a hard stop while data is repaired. Nothing is deleted.
 
-Source: Convex' deployment API. Whether it is paused is told by the system function that its dashboard asks.
+Source: the Convex deployment API. The state comes from the system function that the Convex dashboard uses.
 """
 
 from __future__ import annotations
 
 from apps.providers.adapters.convex import client
 from apps.providers.adapters.convex.client import API
-from rollback_portal.sdk.contract import Access, Observation, Outcome, OutcomeKind, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, outcome_of, quoted
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import classify_error_response, dig, sanitise_text
 
 RUNNING, PAUSED = "running", "paused"
 
 
-def state(access: Access) -> str:
-    """Return whether functions can run: running, paused, disabled or suspended. Raises ProviderError."""
-    told = client.system(access, "_system/frontend/deploymentState:deploymentState")
-    found = dig(told, "state") if isinstance(told, dict) else told  # older ones tell the word alone
-    if not isinstance(found, str):
+def get_state(access: ConnectionConfig) -> str:
+    """Return the deployment's state: running, paused, disabled or suspended. Raises ProviderError."""
+    payload = client.run_system_query(access, "_system/frontend/deploymentState:deploymentState")
+    state = dig(payload, "state") if isinstance(payload, dict) else payload  # older versions return a bare string
+    if not isinstance(state, str):
         raise ProviderError("Convex does not tell whether the deployment is paused.")
-    return found
+    return state
 
 
-def observed(access: Access, wanted: str) -> Observation:
-    """Say whether the deployment is running or paused, as wanted. Raises ProviderError."""
-    now = state(access)
-    seen = Seen.DESIRED if now == wanted else Seen.OTHER
-    return Observation(seen, f"The deployment is {quoted(now)}.", {"state": now}, {"state": now})
+def observe_state(access: ConnectionConfig, desired_state: str) -> Observation:
+    """Report whether the deployment is in the desired state. Raises ProviderError."""
+    current_state = get_state(access)
+    observed_state = ObservedState.DESIRED if current_state == desired_state else ObservedState.OTHER
+    return Observation(
+        observed_state,
+        f"The deployment is {sanitise_text(current_state)}.",
+        {"state": current_state},
+        {"state": current_state},
+    )
 
 
-def switch(access: Access, sending: Sending, wanted: str) -> Outcome:
-    """Pause the deployment or let it go on. Raises NotSent or Lost."""
-    path, doing = ("pause_deployment", "pause") if wanted == PAUSED else ("unpause_deployment", "unpause")
-    answer = API.change(access, sending, "POST", f"/api/v1/{path}", base_url=client.home(access))
-    if not answer.ok:
-        return outcome_of(answer, f"{doing} the deployment", API.said(access, answer))
-    text = "Convex took it: no function runs." if wanted == PAUSED else "Convex took it: functions run again."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status)
+def set_state(access: ConnectionConfig, attempt: AttemptContext, desired_state: str) -> Outcome:
+    """Pause or resume the deployment. Raises NotSentError or ResponseLostError."""
+    path, verb = ("pause_deployment", "pause") if desired_state == PAUSED else ("unpause_deployment", "unpause")
+    response = API.mutate(access, attempt, "POST", f"/api/v1/{path}", base_url=client.get_deployment_url(access))
+    if not response.ok:
+        return classify_error_response(response, f"{verb} the deployment", API.extract_error_text(access, response))
+    message = "Convex took it: no function runs." if desired_state == PAUSED else "Convex took it: functions run again."
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)

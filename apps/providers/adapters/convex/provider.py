@@ -1,4 +1,4 @@
-"""Convex: deploy a known commit through its pipeline, keep and put back snapshots, pause, ask functions."""
+"""Convex adapter: redeploy a commit, export and restore snapshots, pause, and run query checks."""
 
 from __future__ import annotations
 
@@ -8,35 +8,35 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 from apps.providers.adapters.convex import functions, pause, preflight, redeploy, snapshot_import, snapshots
-from apps.providers.adapters.convex.client import moment_of
-from rollback_portal.sdk.account_identity.account import Account, plain_address
+from apps.providers.adapters.convex.client import from_nanoseconds
+from rollback_portal.sdk.account_identity.account import Account, normalise_url
 from rollback_portal.sdk.capabilities.backups import Backup
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
-    Proof,
     Provider,
     ProviderError,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome, quoted
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, sanitise_text
 
-LOOKING_SECONDS = 10.0
+PROBE_TIMEOUT_SECONDS = 10.0
 REDEPLOY = Action(
     name="redeploy",
     title="Deploy a known commit again",
@@ -54,7 +54,10 @@ EXPORT = Action(
     title="Keep a snapshot of the data",
     parameters=(
         Parameter(
-            "max_age_minutes", "No longer used", kind="number", required=False,
+            "max_age_minutes",
+            "No longer used",
+            kind="number",
+            required=False,
             help="Every step makes a snapshot of its own. Older playbooks may still name it.",
         ),
         Parameter("include_storage", "With files", kind="yes_no", required=False),
@@ -65,9 +68,9 @@ EXPORT = Action(
     usual_seconds=60,
     gives_up_seconds=1800,
     settle_seconds=5,
-    max_attempts=60,  # one that somebody else has begun is waited for, ten seconds at a time
+    max_attempts=60,  # waits for an export started elsewhere, ten seconds per attempt
     keeps_copy=True,
-)  # fmt: skip
+)
 IMPORT = Action(
     name="import_snapshot",
     title="Put a snapshot of the data back",
@@ -76,7 +79,11 @@ IMPORT = Action(
             "snapshot", "Snapshot", help="Its number, as “export_snapshot” and the preflight tell it.", is_backup=True
         ),
         Parameter(
-            "mode", "Tables that the snapshot lacks", kind="choice", required=False, choices=("replace", "replaceAll"),
+            "mode",
+            "Tables that the snapshot lacks",
+            kind="choice",
+            required=False,
+            choices=("replace", "replaceAll"),
             help="replace keeps them (usual), replaceAll empties them.",
         ),
     ),
@@ -87,10 +94,10 @@ IMPORT = Action(
     gives_up_seconds=3600,
     settle_seconds=2,
     interruptible=False,
-    call_seconds=900,  # the snapshot passes through the portal, and Convex reads it before it asks for confirmation
+    call_seconds=900,  # the portal relays the snapshot, and Convex parses it before confirmation
     reversibility=Reversibility.BY_HAND,
     lost="Everything that was written to Convex since the snapshot was taken.",
-)  # fmt: skip
+)
 PAUSE = Action(
     name="pause",
     title="Pause the deployment",
@@ -105,8 +112,8 @@ PAUSE = Action(
     reversibility=Reversibility.AUTOMATIC,
 )
 UNPAUSE = replace(PAUSE, name="unpause", title="Let the deployment go on", undo="Pause it again.", inverse="pause")
-WANTED = {PAUSE.name: pause.PAUSED, UNPAUSE.name: pause.RUNNING}
-QUERY = Check(
+DESIRED_STATE_BY_ACTION = {PAUSE.name: pause.PAUSED, UNPAUSE.name: pause.RUNNING}
+QUERY_CHECK = Check(
     "query",
     "Ask a public query function",
     (
@@ -116,11 +123,11 @@ QUERY = Check(
         Parameter("contains", "Text in the value", required=False),
     ),
 )
-HEALTH = Check("health", "The deployment answers")
+HEALTH_CHECK = Check("health", "The deployment answers")
 
 
 class Convex(Provider):
-    """One Convex deployment."""
+    """A Convex deployment."""
 
     slug = "convex"
     name = "Convex"
@@ -142,94 +149,108 @@ class Convex(Provider):
         Field("pipeline_token", "GitHub token", required=False, help="May run workflows: Actions, read and write."),
     )
     actions = (REDEPLOY, EXPORT, IMPORT, PAUSE, UNPAUSE)
-    checks = (QUERY, HEALTH)
+    checks = (QUERY_CHECK, HEALTH_CHECK)
     default_base_url = "https://<deployment>.convex.cloud"
     roles = ("backend", "database")
     support = "support@convex.dev"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the deployment: by its name, and by the address that is called, whatever the name says."""
-        address = self.address_of(access)
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the deployment both by name and by the URL actually called, which may not match the name."""
+        url = self.address_of(access)
         deployment = access.settings.get("deployment", "")
-        return (Account.of(self.slug, address, deployment=deployment, server=plain_address(address)),)
+        return (Account.from_names(self.slug, url, deployment=deployment, server=normalise_url(url)),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what does not name a commit or a snapshot."""
-        if found := super().problems(call):
-            return found
-        given = call.parameters
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Validate the commit SHA or snapshot ID."""
+        if errors := super().problems(call):
+            return errors
+        parameters = call.parameters
         if call.action == REDEPLOY.name:
-            return [text for text in (redeploy.commit_problem(given["commit"]),) if text]
-        if call.action == IMPORT.name and not given["snapshot"].isdecimal():
-            return [f"“{quoted(given['snapshot'])}” is not a snapshot: its name has only digits."]
+            return [error for error in (redeploy.get_commit_error(parameters["commit"]),) if error]
+        if call.action == IMPORT.name and not parameters["snapshot"].isdecimal():
+            return [f"“{sanitise_text(parameters['snapshot'])}” is not a snapshot: its name has only digits."]
         return ()
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, name the deployment, look for snapshots, version and pipeline; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Run the read-only check of the deploy key, deployment, snapshots, version query and pipeline."""
+        return preflight.check_connection(access)
 
-    def backups(self, access: Access) -> Sequence[Backup]:
-        """Return the newest snapshot with its size and tables: Convex names no other. Raises ProviderError."""
-        return snapshot_import.listed(access)
+    def backups(self, access: ConnectionConfig) -> Sequence[Backup]:
+        """Return the latest snapshot, the only one Convex lists, with size and tables. Raises ProviderError."""
+        return snapshot_import.list_backups(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Ask which commit runs, whether it is paused, or for this step's snapshot; an import leaves no mark."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the running commit, the pause state or this step's export. An import leaves no marker to observe."""
         if call.action == REDEPLOY.name:
-            return redeploy.observed(access, call.parameters["commit"])
-        if call.action in WANTED:
-            return pause.observed(access, WANTED[call.action])
+            return redeploy.observe_commit(access, call.parameters["commit"])
+        if call.action in DESIRED_STATE_BY_ACTION:
+            return pause.observe_state(access, DESIRED_STATE_BY_ACTION[call.action])
         if call.action == EXPORT.name:
-            return snapshots.observed(access, sending)
-        return Observation(Seen.UNREADABLE, "Which import is ours cannot be told: look at the imports in Convex.")
+            return snapshots.observe_export(access, attempt)
+        return Observation(
+            ObservedState.UNREADABLE, "Which import is ours cannot be told: look at the imports in Convex."
+        )
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Start the pipeline, request an export, upload and confirm an import, or pause."""
-        if call.action in WANTED:
-            return pause.switch(access, sending, WANTED[call.action])
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Dispatch the pipeline, request an export, upload and confirm an import, or pause or resume."""
+        if call.action in DESIRED_STATE_BY_ACTION:
+            return pause.set_state(access, attempt, DESIRED_STATE_BY_ACTION[call.action])
         if call.action == REDEPLOY.name:
-            return redeploy.deploy(access, sending, call.parameters["commit"])
+            return redeploy.dispatch_pipeline(access, attempt, call.parameters["commit"])
         if call.action == IMPORT.name:
-            stamp, mode = int(call.parameters["snapshot"]), call.parameters.get("mode") or "replace"
-            return snapshot_import.put_back(access, sending, stamp, mode)
-        return snapshots.export(access, sending, include_storage=bool(call.parameters.get("include_storage")))
+            snapshot_id, mode = int(call.parameters["snapshot"]), call.parameters.get("mode") or "replace"
+            return snapshot_import.restore_snapshot(access, attempt, snapshot_id, mode)
+        return snapshots.request_export(access, attempt, include_storage=bool(call.parameters.get("include_storage")))
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Look again; an import is proven by the state of the newest one."""
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Observe again. An import is verified by the state of the latest import."""
         if call.action != IMPORT.name:
-            return super().verify(access, call, sending)
+            return super().verify(access, call, attempt)
         try:
-            return snapshots.newest_import(access)
+            return snapshots.verify_latest_import(access)
         except ProviderError as error:
-            return Verification(Proof.NOT_YET, str(error))
+            return Verification(VerificationStatus.NOT_YET, str(error))
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask a public function as anybody could, or whether the deployment answers."""
-        return functions.function(access, call) if call.action == QUERY.name else functions.health(access)
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the public query check or the health check."""
+        return (
+            functions.check_query(access, call) if call.action == QUERY_CHECK.name else functions.check_health(access)
+        )
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts a deployment back to running or paused."""
-        known = call.action in WANTED and baseline.seen is Seen.OTHER and baseline.readings["state"] in WANTED.values()
-        return Call(self.action(call.action).inverse, {}) if known else None
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the previous running or paused state."""
+        is_reversible = (
+            call.action in DESIRED_STATE_BY_ACTION
+            and baseline.seen is ObservedState.OTHER
+            and baseline.readings["state"] in DESIRED_STATE_BY_ACTION.values()
+        )
+        return ActionCall(self.action(call.action).inverse, {}) if is_reversible else None
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Say since when everything is lost, and which snapshot brings it back."""
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Preview the period of data that an import loses and the snapshot that can restore it."""
         if call.action != IMPORT.name:
             return None
-        stamp = int(call.parameters["snapshot"])
-        taken, refusals = moment_of(stamp), []
+        snapshot_id = int(call.parameters["snapshot"])
+        taken_at, refusals = from_nanoseconds(snapshot_id), []
         try:
-            snapshot_import.fetched(access, stamp, time.monotonic() + LOOKING_SECONDS, only_look=True)
-        except snapshot_import.Stopped as stopped:
-            refusals = [stopped.outcome.message]
-        copy = "A snapshot that an earlier step of this run makes (export_snapshot); nothing is imported without it."
-        loses = f"Everything written to Convex since {taken:%Y-%m-%d %H:%M} UTC, in every table of the snapshot."
-        return Airlock(loses, copy, lost_from=taken, lost_until=datetime.now(UTC), refusals=refusals)
+            snapshot_import.download_snapshot(
+                access, snapshot_id, time.monotonic() + PROBE_TIMEOUT_SECONDS, probe_only=True
+            )
+        except snapshot_import.ImportAbortedError as error:
+            refusals = [error.outcome.message]
+        backup_text = (
+            "A snapshot that an earlier step of this run makes (export_snapshot); nothing is imported without it."
+        )
+        loss_text = f"Everything written to Convex since {taken_at:%Y-%m-%d %H:%M} UTC, in every table of the snapshot."
+        return DestructivePreview(
+            loss_text, backup_text, lost_from=taken_at, lost_until=datetime.now(UTC), refusals=refusals
+        )
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what each action leaves as it is."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List what each action leaves unchanged."""
         if call.action == REDEPLOY.name:
             return ("Data, environment variables and scheduled functions stay as they are.",)
         if call.action == IMPORT.name:
@@ -238,6 +259,6 @@ class Convex(Provider):
             return ("Scheduled functions wait and run when it goes on; cron jobs of that time are skipped.",)
         return ()
 
-    def link(self, access: Access, call: Call) -> str:
-        """The deployment in Convex' dashboard."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the deployment's URL in the Convex dashboard."""
         return f"https://dashboard.convex.dev/d/{access.settings.get('deployment', '')}"

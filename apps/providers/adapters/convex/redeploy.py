@@ -1,7 +1,7 @@
-"""Deploy a known commit again through the team's own pipeline: Convex itself keeps no earlier deployment to go back to.
+"""Redeploys a commit through the team's own pipeline, because Convex keeps no earlier deployments.
 
-The pipeline is a GitHub workflow that takes the input `commit`, checks it out and runs `npx convex deploy`. Which
-commit runs is asked of a query function of the deployment.
+The pipeline is a GitHub workflow that takes a `commit` input, checks it out and runs `npx convex deploy`. A query
+function in the deployment reports the running commit.
 """
 
 from __future__ import annotations
@@ -10,62 +10,81 @@ import re
 from typing import Any
 
 from apps.providers.adapters.convex import client
-from apps.providers.adapters.convex.client import API, PIPELINE
-from rollback_portal.sdk.contract import Access, Observation, Outcome, OutcomeKind, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, outcome_of, quoted, unknown
+from apps.providers.adapters.convex.client import API, PIPELINE_API
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import ambiguous_outcome, classify_error_response, dig, sanitise_text
 
-_COMMIT = re.compile(r"[0-9a-f]{7,40}\Z")
-_PIPELINE = re.compile(r"([\w.-]+)/([\w.-]+)/([\w.-]+)\Z")
+_COMMIT_RE = re.compile(r"[0-9a-f]{7,40}\Z")
+_PIPELINE_RE = re.compile(r"([\w.-]+)/([\w.-]+)/([\w.-]+)\Z")
 
 
-def commit_problem(commit: str) -> str:
-    """Return why a text does not name a commit, or an empty text."""
+def get_commit_error(commit: str) -> str:
+    """Return an error message if the text is not a commit SHA, otherwise an empty string."""
     return (
-        "" if _COMMIT.match(commit) else f"“{quoted(commit)}” is not a commit: write 7 to 40 hex digits in lower case."
+        ""
+        if _COMMIT_RE.match(commit)
+        else f"“{sanitise_text(commit)}” is not a commit: write 7 to 40 hex digits in lower case."
     )
 
 
-def workflow(access: Access) -> str:
-    """Return the path of the workflow. Raises ProviderError where the connection names none."""
-    match = _PIPELINE.match(access.settings.get("pipeline", "").strip())
+def get_workflow_path(access: ConnectionConfig) -> str:
+    """Return the workflow's API path. Raises ProviderError if no pipeline is configured."""
+    match = _PIPELINE_RE.match(access.settings.get("pipeline", "").strip())
     if not match or ".." in match.groups():
         raise ProviderError("The connection names no pipeline: write owner/repository/workflow.yml.")
     owner, repository, name = match.groups()
     return f"/repos/{owner}/{repository}/actions/workflows/{name}"
 
 
-def running_commit(access: Access) -> str:
-    """Return which commit the deployment says it runs. Raises ProviderError."""
-    function = access.settings.get("version_query", "").strip()
-    if not function:
+def get_running_commit(access: ConnectionConfig) -> str:
+    """Return the commit that the deployment reports. Raises ProviderError."""
+    function_name = access.settings.get("version_query", "").strip()
+    if not function_name:
         raise ProviderError("The connection names no query function that tells the commit (“version_query”).")
-    value: Any = client.call(API, access, function)
+    value: Any = client.run_query(API, access, function_name)
     commit = dig(value, "commit") if isinstance(value, dict) else value
-    if not isinstance(commit, str) or not _COMMIT.match(commit.lower()):
-        raise ProviderError(f"{function} does not tell a commit: it gives “{quoted(value)}”.")
+    if not isinstance(commit, str) or not _COMMIT_RE.match(commit.lower()):
+        raise ProviderError(f"{function_name} does not tell a commit: it gives “{sanitise_text(value)}”.")
     return commit.lower()
 
 
-def observed(access: Access, commit: str) -> Observation:
-    """Say whether the deployment runs the commit. Raises ProviderError."""
-    now = running_commit(access)
-    same = now.startswith(commit) or commit.startswith(now)
-    seen = Seen.DESIRED if same else Seen.OTHER
-    return Observation(seen, f"Convex runs the commit {now[:12]}.", {"commit": now}, {"commit": now})
+def observe_commit(access: ConnectionConfig, commit: str) -> Observation:
+    """Report whether the deployment runs the commit. Raises ProviderError."""
+    running_commit = get_running_commit(access)
+    is_running = running_commit.startswith(commit) or commit.startswith(running_commit)
+    observed_state = ObservedState.DESIRED if is_running else ObservedState.OTHER
+    return Observation(
+        observed_state,
+        f"Convex runs the commit {running_commit[:12]}.",
+        {"commit": running_commit},
+        {"commit": running_commit},
+    )
 
 
-def deploy(access: Access, sending: Sending, commit: str) -> Outcome:
-    """Start the pipeline for the commit. Raises NotSent, Lost or ProviderError."""
+def dispatch_pipeline(access: ConnectionConfig, attempt: AttemptContext, commit: str) -> Outcome:
+    """Start the pipeline for the commit. Raises NotSentError, ResponseLostError or ProviderError."""
     ref = access.settings.get("pipeline_ref", "").strip() or "main"
-    path, body = f"{workflow(access)}/dispatches", {"ref": ref, "inputs": {"commit": commit}}
-    answer = PIPELINE.change(client.pipeline(access), sending, "POST", path, body=body)
-    if not answer.ok:
-        return outcome_of(answer, f"start the pipeline for {commit}", PIPELINE.said(access, answer))
-    told: Any = answer.json() if answer.body.strip() else {}
-    if not isinstance(told, dict) or "error" in told or "message" in told:
-        return unknown(f"The pipeline answered {answer.status}, but did not confirm that it was started.", answer)
-    page = dig(told, "html_url")
-    text = f"The pipeline was started for {commit}; it deploys when it comes to it."
+    path, body = f"{get_workflow_path(access)}/dispatches", {"ref": ref, "inputs": {"commit": commit}}
+    response = PIPELINE_API.mutate(client.get_pipeline_config(access), attempt, "POST", path, body=body)
+    if not response.ok:
+        return classify_error_response(
+            response, f"start the pipeline for {commit}", PIPELINE_API.extract_error_text(access, response)
+        )
+    payload: Any = response.json() if response.body.strip() else {}
+    if not isinstance(payload, dict) or "error" in payload or "message" in payload:
+        return ambiguous_outcome(
+            f"The pipeline answered {response.status}, but did not confirm that it was started.", response
+        )
+    run_url = dig(payload, "html_url")
+    message = f"The pipeline was started for {commit}; it deploys when it comes to it."
     return Outcome(
-        OutcomeKind.SUCCEEDED, text, status=answer.status, external_url=page if isinstance(page, str) else ""
+        OutcomeKind.SUCCEEDED, message, status=response.status, external_url=run_url if isinstance(run_url, str) else ""
     )

@@ -1,7 +1,6 @@
-"""Put a snapshot of the deployment back: fetch it, upload it as an import, and confirm that import with one request.
+"""Restores a snapshot: download it, upload it as an import, then confirm the import in one request.
 
-Nothing changes before the confirmation: uploads that are never confirmed are forgotten. Convex replaces each table at
-once or not at all.
+Nothing changes before the confirmation, and unconfirmed uploads are discarded. Convex replaces each table atomically.
 """
 
 from __future__ import annotations
@@ -13,170 +12,231 @@ from typing import Any
 from zipfile import BadZipFile, ZipFile
 
 from apps.providers.adapters.convex import snapshots
-from apps.providers.adapters.convex.client import API, FunctionFailed, home
+from apps.providers.adapters.convex.client import API, FunctionFailedError, get_deployment_url
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.api_client import Denied
+from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.capabilities.backups import Backup
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer, Limits, NotSent, TooMuch
-from rollback_portal.sdk.outcomes import dig, outcome_of, quoted, refused, unknown
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.http_client import Limits, NotSentError, Response, ResponseTooLargeError
+from rollback_portal.sdk.outcomes import (
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
 
-LARGEST = 64 * 1024 * 1024  # bytes of a snapshot that goes through the portal, which holds it in memory
-PART = 5 * 1024 * 1024  # Convex takes no smaller parts but the last
+MAX_SNAPSHOT_BYTES = 64 * 1024 * 1024  # the portal holds the whole snapshot in memory
+PART_BYTES = 5 * 1024 * 1024  # Convex's minimum for all but the last part
 POLL_SECONDS = 0.2
-LOOKING_SECONDS = 3.0  # to tell what is in a snapshot
-LEFT_FOR_CONFIRMING, MOST_LEFT = 0.4, 20.0  # share of the time that must be left for the confirmation, and its most
+INSPECT_TIMEOUT_SECONDS = 3.0  # to summarise a snapshot's contents
+CONFIRM_TIME_SHARE, MAX_CONFIRM_SECONDS = 0.4, 20.0  # time reserved for the confirmation request
 
 
-class Stopped(Exception):
-    """It cannot go on; carries how the attempt ends. Nothing was changed."""
+class ImportAbortedError(Exception):
+    """The import was aborted before anything changed. Carries the attempt's outcome."""
 
     def __init__(self, outcome: Outcome) -> None:
         super().__init__()
         self.outcome = outcome
 
 
-def put_back(access: Access, sending: Sending, stamp: int, mode: str) -> Outcome:
-    """Replace the deployment's data by those of the snapshot. Raises NotSent, Lost or ProviderError."""
-    until = time.monotonic() + sending.deadline_seconds
+def restore_snapshot(access: ConnectionConfig, attempt: AttemptContext, snapshot_id: int, mode: str) -> Outcome:
+    """Replace the deployment's data with the snapshot.
+
+    Raises NotSentError, ResponseLostError or ProviderError.
+    """
+    deadline = time.monotonic() + attempt.deadline_seconds
     try:
-        _insist_on_a_copy(access, sending, stamp)
-        content = fetched(access, stamp, until)
-        import_id = _uploaded(access, sending, content, mode, until)
-        left_over = min(sending.deadline_seconds * LEFT_FOR_CONFIRMING, MOST_LEFT)
-        _await_confirmation(access, sending, import_id, until - left_over)
-    except Stopped as stopped:
-        return stopped.outcome
-    except (NotSent, Denied, FunctionFailed):
+        _require_recent_backup(access, attempt, snapshot_id)
+        content = download_snapshot(access, snapshot_id, deadline)
+        import_id = _upload_snapshot(access, attempt, content, mode, deadline)
+        confirm_seconds = min(attempt.deadline_seconds * CONFIRM_TIME_SHARE, MAX_CONFIRM_SECONDS)
+        _wait_until_confirmable(access, attempt, import_id, deadline - confirm_seconds)
+    except ImportAbortedError as aborted:
+        return aborted.outcome
+    except (NotSentError, AccessDeniedError, FunctionFailedError):
         raise
     except ProviderError as error:
-        return _not_confirmed(str(error))
-    left = replace(sending, deadline_seconds=max(until - time.monotonic(), 0.1))
-    answer = API.change(
-        access, left, "POST", "/api/perform_import", body={"importId": import_id}, base_url=home(access)
+        return _build_unconfirmed_outcome(str(error))
+    confirm_attempt = replace(attempt, deadline_seconds=max(deadline - time.monotonic(), 0.1))
+    response = API.mutate(
+        access,
+        confirm_attempt,
+        "POST",
+        "/api/perform_import",
+        body={"importId": import_id},
+        base_url=get_deployment_url(access),
     )
-    if not answer.ok:
-        return outcome_of(answer, "confirm the import", API.said(access, answer))
-    if dig(answer.json() if answer.body.strip() else None, "error") is not None:
-        return unknown(f"Convex answered {answer.status} with an error to the confirmation of the import.", answer)
-    text = f"Convex puts back the snapshot {stamp} (import {quoted(import_id)})."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"import": import_id})
-
-
-def fetched(access: Access, stamp: int, until: float, *, only_look: bool = False) -> bytes:
-    """Return the snapshot's ZIP file, or its beginning to see that it is there. Raises Stopped or ProviderError."""
-    request = API.request(access, "GET", f"/api/export/zip/{stamp}", base_url=home(access))
-    seconds = max(until - time.monotonic(), 0.1)
-    limits = Limits(seconds, max_bytes=64 if only_look else LARGEST, cut=only_look)
-    try:
-        answer = http_client.send(request, limits)
-    except TooMuch:
-        text = f"The snapshot is larger than {LARGEST // 1024 // 1024} MB, more than one call can carry. Nothing was "
-        raise Stopped(refused(f"{text}changed; run `npx convex import` as an allowed command.")) from None
-    except http_client.Lost as error:
-        raise ProviderError(f"The snapshot could not be fetched: {error}") from None  # a read: nothing was changed
-    if not answer.ok or not answer.body.startswith(b"PK"):
-        said = "" if answer.ok else API.said(access, answer)
-        what = f"The snapshot {stamp} cannot be fetched: Convex answered {answer.status}" + (
-            f" (“{said}”)" if said else ""
+    if not response.ok:
+        return classify_error_response(response, "confirm the import", API.extract_error_text(access, response))
+    if dig(response.json() if response.body.strip() else None, "error") is not None:
+        return ambiguous_outcome(
+            f"Convex answered {response.status} with an error to the confirmation of the import.", response
         )
-        raise Stopped(refused(f"{what}. Nothing was changed.", answer=answer))
-    return answer.body
+    message = f"Convex puts back the snapshot {snapshot_id} (import {sanitise_text(import_id)})."
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"import": import_id})
 
 
-def listed(access: Access) -> list[Backup]:
-    """Return the newest export with what is in it, as far as that is read within moments. Raises ProviderError."""
-    export = snapshots.newest(access)
-    if export is None or export.stamp is None or export.taken_at is None:
+def download_snapshot(
+    access: ConnectionConfig, snapshot_id: int, deadline: float, *, probe_only: bool = False
+) -> bytes:
+    """Return the snapshot's ZIP file, or with `probe_only` just its first bytes.
+
+    Raises ImportAbortedError or ProviderError.
+    """
+    request = API.build_request(access, "GET", f"/api/export/zip/{snapshot_id}", base_url=get_deployment_url(access))
+    timeout_seconds = max(deadline - time.monotonic(), 0.1)
+    limits = Limits(timeout_seconds, max_bytes=64 if probe_only else MAX_SNAPSHOT_BYTES, truncate=probe_only)
+    try:
+        response = http_client.send(request, limits)
+    except ResponseTooLargeError:
+        message = (
+            f"The snapshot is larger than {MAX_SNAPSHOT_BYTES // 1024 // 1024} MB, more than one call can carry. "
+            "Nothing was "
+        )
+        raise ImportAbortedError(
+            rejected_outcome(f"{message}changed; run `npx convex import` as an allowed command.")
+        ) from None
+    except http_client.ResponseLostError as error:
+        raise ProviderError(f"The snapshot could not be fetched: {error}") from None  # a read, so nothing changed
+    if not response.ok or not response.body.startswith(b"PK"):
+        error_text = "" if response.ok else API.extract_error_text(access, response)
+        failure_message = f"The snapshot {snapshot_id} cannot be fetched: Convex answered {response.status}" + (
+            f" (“{error_text}”)" if error_text else ""
+        )
+        raise ImportAbortedError(rejected_outcome(f"{failure_message}. Nothing was changed.", response=response))
+    return response.body
+
+
+def list_backups(access: ConnectionConfig) -> list[Backup]:
+    """Return the latest export, with a content summary if it downloads quickly. Raises ProviderError."""
+    export = snapshots.get_latest_export(access)
+    if export is None or export.timestamp_ns is None or export.taken_at is None:
         return []
     try:
-        content = fetched(access, export.stamp, time.monotonic() + LOOKING_SECONDS)
-    except Stopped as stopped:
-        return [Backup(str(export.stamp), export.taken_at, stopped.outcome.message)]
+        content = download_snapshot(access, export.timestamp_ns, time.monotonic() + INSPECT_TIMEOUT_SECONDS)
+    except ImportAbortedError as aborted:
+        return [Backup(str(export.timestamp_ns), export.taken_at, aborted.outcome.message)]
     except ProviderError:
-        return [Backup(str(export.stamp), export.taken_at)]
-    return [Backup(str(export.stamp), export.taken_at, f"{_rows(content)} ({len(content) / 1e6:.1f} MB)")]
+        return [Backup(str(export.timestamp_ns), export.taken_at)]
+    return [
+        Backup(str(export.timestamp_ns), export.taken_at, f"{_summarize_tables(content)} ({len(content) / 1e6:.1f} MB)")
+    ]
 
 
-def _rows(content: bytes) -> str:
-    """Return how many documents each table of a snapshot has."""
+def _summarize_tables(content: bytes) -> str:
+    """Return the document count of each table in a snapshot, as text."""
     try:
         with ZipFile(BytesIO(content)) as archive:
-            files = {path.partition("/")[0]: path for path in archive.namelist() if path.endswith("/documents.jsonl")}
-            own = {name: archive.read(path) for name, path in files.items() if not name.startswith("_")}
+            paths_by_table = {
+                path.partition("/")[0]: path for path in archive.namelist() if path.endswith("/documents.jsonl")
+            }
+            user_tables = {
+                name: archive.read(path) for name, path in paths_by_table.items() if not name.startswith("_")
+            }
     except (BadZipFile, OSError):
         return "unreadable"
-    return ", ".join(f"{name} {sum(1 for line in text.splitlines() if line.strip()):,}" for name, text in own.items())
+    return ", ".join(
+        f"{name} {sum(1 for line in documents.splitlines() if line.strip()):,}"
+        for name, documents in user_tables.items()
+    )
 
 
-def _insist_on_a_copy(access: Access, sending: Sending, stamp: int) -> None:
-    """Stop where this run has not made another snapshot just now, by which this import could be undone."""
-    copy = snapshots.newest(access)
-    minutes = snapshots.COPY_AGE_MINUTES
-    if copy is None or copy.stamp == stamp or not copy.is_copy_for(sending.run_began):
-        text = f"This run has made no snapshot in the last {minutes:g} minutes to come back to. Nothing was changed; "
-        raise Stopped(refused(f"{text}let “export_snapshot” make one first."))
+def _require_recent_backup(access: ConnectionConfig, attempt: AttemptContext, snapshot_id: int) -> None:
+    """Abort unless this run recently exported another snapshot with which the import can be undone."""
+    backup = snapshots.get_latest_export(access)
+    max_age_minutes = snapshots.MAX_BACKUP_AGE_MINUTES
+    if backup is None or backup.timestamp_ns == snapshot_id or not backup.is_backup_for(attempt.run_started_at):
+        message = (
+            f"This run has made no snapshot in the last {max_age_minutes:g} minutes to come back to. "
+            "Nothing was changed; "
+        )
+        raise ImportAbortedError(rejected_outcome(f"{message}let “export_snapshot” make one first."))
 
 
-def _uploaded(access: Access, sending: Sending, content: bytes, mode: str, until: float) -> str:
-    """Upload the file in parts and return the id of the import, which does nothing until it is confirmed."""
-    token = dig(_posted(access, sending, "start_upload", until, b""), "uploadToken")
+def _upload_snapshot(
+    access: ConnectionConfig, attempt: AttemptContext, content: bytes, mode: str, deadline: float
+) -> str:
+    """Upload the file in parts and return the import ID. The import has no effect until it is confirmed."""
+    token = dig(_post_upload_step(access, attempt, "start_upload", deadline, b""), "uploadToken")
     if not isinstance(token, str):
         raise ProviderError("Convex opened no upload.")
-    parts, begins = [], range(0, len(content), PART)
-    for number, at in enumerate(begins, 1):
-        sending.course.tell(f"Uploading part {number} of {len(begins)}")
-        part = content[at : at + PART]
-        parts.append(_posted(access, sending, "upload_part", until, part, uploadToken=token, partNumber=number))
-    said = {"import": {"mode": mode, "format": "zip"}, "uploadToken": token, "partTokens": parts}
-    import_id = dig(_posted(access, sending, "finish_upload", until, said), "importId")
+    part_tokens, offsets = [], range(0, len(content), PART_BYTES)
+    for part_number, offset in enumerate(offsets, 1):
+        attempt.progress.report(f"Uploading part {part_number} of {len(offsets)}")
+        part = content[offset : offset + PART_BYTES]
+        part_tokens.append(
+            _post_upload_step(access, attempt, "upload_part", deadline, part, uploadToken=token, partNumber=part_number)
+        )
+    payload = {"import": {"mode": mode, "format": "zip"}, "uploadToken": token, "partTokens": part_tokens}
+    import_id = dig(_post_upload_step(access, attempt, "finish_upload", deadline, payload), "importId")
     if not isinstance(import_id, str):
         raise ProviderError("Convex named no import.")
     return import_id
 
 
-def _posted(access: Access, sending: Sending, step: str, until: float, body: Any, **query: Any) -> Any:
-    """Send one step of the upload and return its JSON. Raises Stopped, NotSent or ProviderError."""
+def _post_upload_step(
+    access: ConnectionConfig, attempt: AttemptContext, step: str, deadline: float, body: Any, **query: Any
+) -> Any:
+    """Send one upload step and return its JSON. Raises ImportAbortedError, NotSentError or ProviderError."""
     path = f"/api/import/{step}"
-    raw = isinstance(body, bytes)
-    headers = {"X-Attempt-Id": sending.attempt_id, **({"Content-Type": "application/octet-stream"} if raw else {})}
-    request = API.request(
-        access, "POST", path, query, body=None if raw else body, headers=headers, base_url=home(access), shown=path
+    is_binary = isinstance(body, bytes)
+    headers = {
+        "X-Attempt-Id": attempt.attempt_id,
+        **({"Content-Type": "application/octet-stream"} if is_binary else {}),
+    }
+    request = API.build_request(
+        access,
+        "POST",
+        path,
+        query,
+        body=None if is_binary else body,
+        headers=headers,
+        base_url=get_deployment_url(access),
+        shown=path,
     )
-    request = replace(request, body=body) if raw else request
+    request = replace(request, body=body) if is_binary else request
     try:
-        answer = http_client.send(request, Limits(max(until - time.monotonic(), 0.1)), permit=sending.permit)
-    except http_client.Lost as error:
-        raise Stopped(_not_confirmed(f"Uploading the snapshot broke off: {error}")) from None
-    if not answer.ok:
-        raise Stopped(_refusal(access, answer, step))
-    return answer.json()
+        response = http_client.send(request, Limits(max(deadline - time.monotonic(), 0.1)), permit=attempt.permit)
+    except http_client.ResponseLostError as error:
+        raise ImportAbortedError(_build_unconfirmed_outcome(f"Uploading the snapshot broke off: {error}")) from None
+    if not response.ok:
+        raise ImportAbortedError(_classify_upload_failure(access, response, step))
+    return response.json()
 
 
-def _await_confirmation(access: Access, sending: Sending, import_id: str, until: float) -> None:
-    """Wait until Convex has read the file and asks for the confirmation. Raises Stopped or ProviderError."""
+def _wait_until_confirmable(access: ConnectionConfig, attempt: AttemptContext, import_id: str, deadline: float) -> None:
+    """Poll until Convex has parsed the file and awaits confirmation.
+
+    Raises ImportAbortedError or ProviderError.
+    """
     while True:
-        state = snapshots.import_state(access, import_id)
+        state = snapshots.get_import_state(access, import_id)
         if state["state"] == "waiting_for_confirmation":
             return
         if state["state"] == "failed":
-            raise Stopped(
-                refused(f"Convex cannot import it: “{quoted(state.get('error_message'))}”. Nothing was changed.")
+            raise ImportAbortedError(
+                rejected_outcome(
+                    f"Convex cannot import it: “{sanitise_text(state.get('error_message'))}”. Nothing was changed."
+                )
             )
-        sending.course.tell(quoted(state.get("progress_message") or "Convex reads the snapshot"))
-        if because := sending.course.why_end():
-            raise Stopped(_not_confirmed(because))
-        if time.monotonic() + POLL_SECONDS > until:
-            raise Stopped(_not_confirmed("Convex was still reading the snapshot when the time was over."))
+        attempt.progress.report(sanitise_text(state.get("progress_message") or "Convex reads the snapshot"))
+        if stop_reason := attempt.progress.get_stop_reason():
+            raise ImportAbortedError(_build_unconfirmed_outcome(stop_reason))
+        if time.monotonic() + POLL_SECONDS > deadline:
+            raise ImportAbortedError(
+                _build_unconfirmed_outcome("Convex was still reading the snapshot when the time was over.")
+            )
         time.sleep(POLL_SECONDS)
 
 
-def _refusal(access: Access, answer: Answer, step: str) -> Outcome:
-    """A step of the upload changes nothing, so a failure there is never unknown."""
-    outcome = outcome_of(answer, f"take the upload ({step})", API.said(access, answer))
-    return _not_confirmed(outcome.message) if outcome.kind is OutcomeKind.AMBIGUOUS else outcome
+def _classify_upload_failure(access: ConnectionConfig, response: Response, step: str) -> Outcome:
+    """Classify a failed upload step. Uploads change nothing, so the outcome is never ambiguous."""
+    outcome = classify_error_response(response, f"take the upload ({step})", API.extract_error_text(access, response))
+    return _build_unconfirmed_outcome(outcome.message) if outcome.kind is OutcomeKind.AMBIGUOUS else outcome
 
 
-def _not_confirmed(text: str) -> Outcome:
-    said = f"{text} The import was not confirmed, so nothing was changed."
-    return Outcome(OutcomeKind.RETRY_LATER, said, retry_after_seconds=10.0, retryable=True)
+def _build_unconfirmed_outcome(reason: str) -> Outcome:
+    message = f"{reason} The import was not confirmed, so nothing was changed."
+    return Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=10.0, retryable=True)

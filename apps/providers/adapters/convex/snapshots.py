@@ -1,4 +1,4 @@
-"""Snapshots of a deployment's data: making one, the newest one, and imports under way."""
+"""Convex snapshots: requesting an export, and reading the state of the latest export and imports."""
 
 from __future__ import annotations
 
@@ -9,131 +9,141 @@ from typing import Any
 from apps.providers.adapters.convex import client
 from apps.providers.adapters.convex.client import API
 from rollback_portal.sdk.contract import (
-    Access,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
-    Proof,
     ProviderError,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, outcome_of, quoted, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import ambiguous_outcome, classify_error_response, dig, sanitise_text
 
-COPY_AGE_MINUTES = 60.0  # how old the copy may be that an import insists on
-CLOCKS_APART = timedelta(seconds=30)  # Convex' clock and ours, where a copy is held against the beginning of its run
-OWN = {"young": False}  # no drift: only a snapshot of its own counts, and plans that wait hold these very words
-RUNNING = ("requested", "in_progress")
+MAX_BACKUP_AGE_MINUTES = 60.0  # for the backup that an import requires
+MAX_CLOCK_SKEW = timedelta(seconds=30)  # tolerance when comparing a Convex timestamp with the start of a run
+CONSTANT_IDENTITY = {"young": False}  # never drifts: each step makes its own export; pending plans store this value
+RUNNING_STATES = ("requested", "in_progress")
 
 
 @dataclass(frozen=True)
 class Export:
-    """The newest export: its state, and from when its data are where it is completed (`stamp` in nanoseconds)."""
+    """An export's state and, once it has completed, the time of its data in nanoseconds."""
 
     state: str
-    stamp: int | None = None
+    timestamp_ns: int | None = None
 
     @property
     def taken_at(self) -> datetime | None:
-        """From when its data are."""
-        return None if self.stamp is None else client.moment_of(self.stamp)
+        """The point in time that the export captures."""
+        return None if self.timestamp_ns is None else client.from_nanoseconds(self.timestamp_ns)
 
-    def is_copy_for(self, run_began: datetime | None) -> bool:
-        """Say whether it is completed, of the last hour, and was made by the run that began then."""
-        taken = self.taken_at
-        if self.state != "completed" or taken is None:
+    def is_backup_for(self, run_started_at: datetime | None) -> bool:
+        """Return True if the export is complete, at most an hour old, and made after the run started."""
+        taken_at = self.taken_at
+        if self.state != "completed" or taken_at is None:
             return False
-        oldest = datetime.now(UTC) - timedelta(minutes=COPY_AGE_MINUTES)
-        return taken >= max(oldest, run_began - CLOCKS_APART if run_began else oldest)
+        cutoff = datetime.now(UTC) - timedelta(minutes=MAX_BACKUP_AGE_MINUTES)
+        return taken_at >= max(cutoff, run_started_at - MAX_CLOCK_SKEW if run_started_at else cutoff)
 
 
-def newest(access: Access) -> Export | None:
-    """Return the newest export, or None where there was never one. Raises ProviderError."""
-    found = client.system(access, "_system/cli/exports:getLatest")
-    if found is None:
+def get_latest_export(access: ConnectionConfig) -> Export | None:
+    """Return the latest export, or None if there has never been one. Raises ProviderError."""
+    payload = client.run_system_query(access, "_system/cli/exports:getLatest")
+    if payload is None:
         return None
-    state = dig(found, "state")
+    state = dig(payload, "state")
     if not isinstance(state, str):
         raise ProviderError("Convex tells of the newest export without its state.")
-    stamp = client.whole_number(dig(found, "start_ts"))
-    if state == "completed" and stamp is None:
+    timestamp_ns = client.parse_int64(dig(payload, "start_ts"))
+    if state == "completed" and timestamp_ns is None:
         raise ProviderError("Convex tells of a completed export without its time.")
-    return Export(state, stamp)
+    return Export(state, timestamp_ns)
 
 
-def export(access: Access, sending: Sending, *, include_storage: bool) -> Outcome:
-    """Request an export; one that is under way already is waited for. Raises NotSent or Lost."""
+def request_export(access: ConnectionConfig, attempt: AttemptContext, *, include_storage: bool) -> Outcome:
+    """Request an export, or retry later if one is in progress. Raises NotSentError or ResponseLostError."""
     query = {"includeStorage": "true" if include_storage else "false"}
-    answer = API.change(access, sending, "POST", "/api/export/request/zip", query, base_url=client.home(access))
-    if not answer.ok:
-        if dig(_body(answer), "code") == "ExportInProgress":
-            text = "An export is under way already; it is looked at again. Nothing was changed."
-            return Outcome(OutcomeKind.RETRY_LATER, text, status=answer.status, retry_after_seconds=10, retryable=True)
-        return outcome_of(answer, "make a snapshot", API.said(access, answer))
-    if answer.body.strip() and answer.json() not in (None, {}):
-        return unknown(f"Convex answered {answer.status}, but did not confirm the export.", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, "Convex makes a snapshot.", status=answer.status)
+    response = API.mutate(
+        access, attempt, "POST", "/api/export/request/zip", query, base_url=client.get_deployment_url(access)
+    )
+    if not response.ok:
+        if dig(_parse_json_or_none(response), "code") == "ExportInProgress":
+            message = "An export is under way already; it is looked at again. Nothing was changed."
+            return Outcome(
+                OutcomeKind.RETRY_LATER, message, status=response.status, retry_after_seconds=10, retryable=True
+            )
+        return classify_error_response(response, "make a snapshot", API.extract_error_text(access, response))
+    if response.body.strip() and response.json() not in (None, {}):
+        return ambiguous_outcome(f"Convex answered {response.status}, but did not confirm the export.", response)
+    return Outcome(OutcomeKind.SUCCEEDED, "Convex makes a snapshot.", status=response.status)
 
 
-def observed(access: Access, sending: Sending | None) -> Observation:
-    """Say whether there is an export that is newer than what stood before the step. Raises ProviderError.
+def observe_export(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
+    """Report whether an export newer than the step's baseline exists. Raises ProviderError.
 
-    An export has no mark, so it is told by its time, which is Convex' own: no other clock is asked.
+    Exports carry no marker, so they are compared by timestamp, using only Convex's clock.
     """
-    export = newest(access)
+    export = get_latest_export(access)
     if export is None:
-        return Observation(Seen.OTHER, "This deployment was never exported.", OWN)
-    readings = {"snapshot": str(export.stamp or 0)}
-    if export.state in RUNNING:
-        return Observation(Seen.OTHER, "An export is under way.", OWN, readings, under_way=True)
+        return Observation(ObservedState.OTHER, "This deployment was never exported.", CONSTANT_IDENTITY)
+    readings = {"snapshot": str(export.timestamp_ns or 0)}
+    if export.state in RUNNING_STATES:
+        return Observation(
+            ObservedState.OTHER, "An export is under way.", CONSTANT_IDENTITY, readings, in_progress=True
+        )
     if export.state != "completed":
-        return Observation(Seen.OTHER, f"The newest export is {quoted(export.state)}.", OWN, readings)
-    before = sending.before if sending else None
-    if before is not None and (export.stamp or 0) > int(before.get("snapshot", 0)):
-        return Observation(Seen.DESIRED, f"{named(export)} is there.", OWN, readings)
-    text = f"{named(export)} was there before this step, which makes one of its own."
-    return Observation(Seen.OTHER, text, OWN, readings)
+        return Observation(
+            ObservedState.OTHER, f"The newest export is {sanitise_text(export.state)}.", CONSTANT_IDENTITY, readings
+        )
+    baseline = attempt.baseline_readings if attempt else None
+    if baseline is not None and (export.timestamp_ns or 0) > int(baseline.get("snapshot", 0)):
+        return Observation(ObservedState.DESIRED, f"{describe_export(export)} is there.", CONSTANT_IDENTITY, readings)
+    message = f"{describe_export(export)} was there before this step, which makes one of its own."
+    return Observation(ObservedState.OTHER, message, CONSTANT_IDENTITY, readings)
 
 
-def named(export: Export) -> str:
-    """Return how people call an export."""
-    return f"The snapshot {export.stamp} of {export.taken_at:%Y-%m-%d %H:%M} UTC"
+def describe_export(export: Export) -> str:
+    return f"The snapshot {export.timestamp_ns} of {export.taken_at:%Y-%m-%d %H:%M} UTC"
 
 
-def import_state(access: Access, import_id: str) -> dict[str, Any]:
+def get_import_state(access: ConnectionConfig, import_id: str) -> dict[str, Any]:
     """Return the state of one import. Raises ProviderError."""
-    return _state(client.system(access, "_system/cli/queryImport", {"importId": import_id}))
+    return _parse_import_state(client.run_system_query(access, "_system/cli/queryImport", {"importId": import_id}))
 
 
-def newest_import(access: Access) -> Verification:
-    """Say how the import that began last stands; there is no mark by which ours could be told apart."""
-    found = client.system(access, "_system/cli/queryImport:list")
-    if not isinstance(found, list) or not found:
-        return Verification(Proof.NOT_YET, "Convex lists no import yet.")
-    last = max(found, key=lambda one: float(dig(one, "_creationTime") or 0))
-    state = _state(last)
+def verify_latest_import(access: ConnectionConfig) -> Verification:
+    """Verify the most recently started import, because no marker identifies the portal's own."""
+    imports = client.run_system_query(access, "_system/cli/queryImport:list")
+    if not isinstance(imports, list) or not imports:
+        return Verification(VerificationStatus.NOT_YET, "Convex lists no import yet.")
+    latest_import = max(imports, key=lambda entry: float(dig(entry, "_creationTime") or 0))
+    state = _parse_import_state(latest_import)
     if state["state"] == "completed":
-        rows = client.whole_number(state.get("num_rows_written"))
-        text = f"The import is completed: {rows if rows is not None else 'all'} documents were written."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+        row_count = client.parse_int64(state.get("num_rows_written"))
+        message = f"The import is completed: {row_count if row_count is not None else 'all'} documents were written."
+        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
     if state["state"] == "failed":
-        text = f"The import failed: “{quoted(state.get('error_message'))}”. Tables change all at once or not at all."
-        return Verification(Proof.VIOLATED, text, (("failed", text),))
-    text = quoted(state.get("progress_message") or f"The import is {state['state']}.")
-    return Verification(Proof.NOT_YET, text, (("running", text),))
+        message = (
+            f"The import failed: “{sanitise_text(state.get('error_message'))}”. "
+            "Tables change all at once or not at all."
+        )
+        return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
+    message = sanitise_text(state.get("progress_message") or f"The import is {state['state']}.")
+    return Verification(VerificationStatus.NOT_YET, message, (("running", message),))
 
 
-def _body(answer: Answer) -> Any:
+def _parse_json_or_none(response: Response) -> Any:
     try:
-        return answer.json()
+        return response.json()
     except ProviderError:
         return None
 
 
-def _state(found: Any) -> dict[str, Any]:
-    state = dig(found, "state")
+def _parse_import_state(payload: Any) -> dict[str, Any]:
+    state = dig(payload, "state")
     if not isinstance(state, dict) or not isinstance(state.get("state"), str):
         raise ProviderError("Convex tells of an import without its state.")
     return state

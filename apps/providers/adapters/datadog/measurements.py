@@ -1,4 +1,4 @@
-"""Measure by metrics: the share of failed requests, their p95, or a metric of one's own."""
+"""Datadog metric checks: error rate, p95 latency and custom queries."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from apps.providers.adapters.datadog.client import Window, points, window
-from rollback_portal.sdk.check_support import measured, unreadable
-from rollback_portal.sdk.contract import Access, Check, CheckResult, ProviderError
-from rollback_portal.sdk.outcomes import quoted
+from apps.providers.adapters.datadog.client import QueryWindow, build_window, query_points
+from rollback_portal.sdk.check_support import evaluate_measurement, unknown_result
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import sanitise_text
 
-OPERATION = "http.request"
-STALE_POINTS = 5  # newest points that may be missing before a source counts as silent
-WORD = re.compile(r"[A-Za-z0-9_./-]{1,200}")
+DEFAULT_OPERATION = "http.request"
+MAX_MISSING_POINTS = 5  # recent points that may be missing before the data counts as stale
+NAME_RE = re.compile(r"[A-Za-z0-9_./-]{1,200}")
 Points = list[tuple[float, float]]
-OVER: dict[str, Callable[[list[float]], float]] = {
+AGGREGATORS: dict[str, Callable[[list[float]], float]] = {
     "avg": lambda values: sum(values) / len(values),
     "max": max,
     "min": min,
@@ -25,82 +25,104 @@ OVER: dict[str, Callable[[list[float]], float]] = {
 }
 
 
-def error_rate(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many of 100 requests failed. Raises ProviderError.
+def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Return the percentage of failed requests. Raises ProviderError.
 
-    A service that never failed reports no errors, which is 0; one that reports no requests is silent.
+    A service without failures reports no error points, which means 0. One that reports no requests has no data.
     """
-    over = window(float(given["window_minutes"]))
-    hits = points(access, over, counted(access, "hits", over), "The number of requests")
-    total = sum(value for _, value in hits)
-    if not total or _stale(over, hits):
-        return _nothing(check, given, over, hits)
-    failed = points(access, over, counted(access, "errors", over), "The number of failed requests")
-    value = 100 * sum(value for _, value in failed) / total
-    return _told(check, given, value, over, hits, round(total))
+    time_window = build_window(float(parameters["window_minutes"]))
+    hits = query_points(access, time_window, build_count_query(access, "hits", time_window), "The number of requests")
+    request_count = sum(value for _, value in hits)
+    if not request_count or _is_stale(time_window, hits):
+        return _build_no_data_result(check, parameters, time_window, hits)
+    errors = query_points(
+        access, time_window, build_count_query(access, "errors", time_window), "The number of failed requests"
+    )
+    value = 100 * sum(value for _, value in errors) / request_count
+    return _build_result(check, parameters, value, time_window, hits, round(request_count))
 
 
-def latency_p95(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many milliseconds 95 of 100 requests stay under in the slowest point of the window.
+def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Return the highest p95 latency of any point in the window, in milliseconds.
 
-    Raises ProviderError. Percentiles of parts cannot be put together to one of the whole.
+    The maximum is used because percentiles cannot be aggregated. Raises ProviderError.
     """
-    over = window(float(given["window_minutes"]))
-    found = points(access, over, f"p95:trace.{_operation(access)}{_scope(access)}.rollup({over.interval})", "The p95")
-    if not found or _stale(over, found):
-        return _nothing(check, given, over, found)
-    return _told(check, given, 1000 * max(value for _, value in found), over, found, None)
+    time_window = build_window(float(parameters["window_minutes"]))
+    series = query_points(
+        access,
+        time_window,
+        f"p95:trace.{_get_operation(access)}{_build_scope(access)}.rollup({time_window.interval})",
+        "The p95",
+    )
+    if not series or _is_stale(time_window, series):
+        return _build_no_data_result(check, parameters, time_window, series)
+    return _build_result(check, parameters, 1000 * max(value for _, value in series), time_window, series, None)
 
 
-def value(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return what a metric query of one's own comes to over the window. Raises ProviderError."""
-    over = window(float(given["window_minutes"]))
-    found = points(access, over, given["query"], "The query")
-    if not found or _stale(over, found):
-        return _nothing(check, given, over, found)
-    number = OVER[given.get("over") or "avg"]([value for _, value in found])
-    return _told(check, given, number, over, found, None)
+def measure_custom_query(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Return a custom metric query aggregated over the window. Raises ProviderError."""
+    time_window = build_window(float(parameters["window_minutes"]))
+    series = query_points(access, time_window, parameters["query"], "The query")
+    if not series or _is_stale(time_window, series):
+        return _build_no_data_result(check, parameters, time_window, series)
+    aggregate = AGGREGATORS[parameters.get("over") or "avg"]([value for _, value in series])
+    return _build_result(check, parameters, aggregate, time_window, series, None)
 
 
-def counted(access: Access, what: str, over: Window) -> str:
-    """Return the query that counts hits or errors of the connection's service. Raises ProviderError."""
-    return f"sum:trace.{_operation(access)}.{what}{_scope(access)}.as_count().rollup(sum, {over.interval})"
+def build_count_query(access: ConnectionConfig, metric: str, time_window: QueryWindow) -> str:
+    """Return the query that counts the service's `hits` or `errors`. Raises ProviderError."""
+    return (
+        f"sum:trace.{_get_operation(access)}.{metric}{_build_scope(access)}.as_count().rollup(sum, "
+        f"{time_window.interval})"
+    )
 
 
-def _operation(access: Access) -> str:
-    return _word(access, "operation", OPERATION)
+def _get_operation(access: ConnectionConfig) -> str:
+    return _get_name_setting(access, "operation", DEFAULT_OPERATION)
 
 
-def _scope(access: Access) -> str:
-    tags = [f"{name}:{_word(access, name)}" for name in ("service", "env") if access.settings.get(name)]
+def _build_scope(access: ConnectionConfig) -> str:
+    tags = [f"{name}:{_get_name_setting(access, name)}" for name in ("service", "env") if access.settings.get(name)]
     return "{" + (",".join(tags) or "*") + "}"
 
 
-def _word(access: Access, setting: str, default: str = "") -> str:
-    text = access.settings.get(setting) or default
-    if not WORD.fullmatch(text):
-        raise ProviderError(f"“{quoted(text)}” cannot be a name in Datadog: use letters, digits, “_”, “.”, “/”, “-”.")
-    return text
+def _get_name_setting(access: ConnectionConfig, setting: str, default: str = "") -> str:
+    name = access.settings.get(setting) or default
+    if not NAME_RE.fullmatch(name):
+        raise ProviderError(
+            f"“{sanitise_text(name)}” cannot be a name in Datadog: use letters, digits, “_”, “.”, “/”, “-”."
+        )
+    return name
 
 
-def _stale(over: Window, found: Points) -> bool:
-    return not found or over.until - found[-1][0] > (STALE_POINTS + 1) * over.interval
+def _is_stale(time_window: QueryWindow, series: Points) -> bool:
+    return not series or time_window.until - series[-1][0] > (MAX_MISSING_POINTS + 1) * time_window.interval
 
 
-def _told(
-    check: Check, given: Mapping[str, Any], number: float, over: Window, found: Points, samples: int | None
+def _build_result(
+    check: Check,
+    parameters: Mapping[str, Any],
+    measured_value: float,
+    time_window: QueryWindow,
+    series: Points,
+    samples: int | None,
 ) -> CheckResult:
-    until = datetime.fromtimestamp(min(found[-1][0] + over.interval, over.until), UTC)
-    seconds = over.until - over.since
-    return measured(check, given, number, samples=samples, window_seconds=seconds, as_of=until)
-
-
-def _nothing(check: Check, given: Mapping[str, Any], over: Window, found: Points) -> CheckResult:
-    """Say that nothing is known: no figures at all, or only old ones."""
-    if not found:
-        return measured(check, given, None, window_seconds=over.until - over.since)
-    ago = (over.until - found[-1][0]) / 60
-    text = (
-        f"{check.title}: the newest figure in Datadog is {ago:.0f} min old or counts nothing, so nothing is known now."
+    as_of = datetime.fromtimestamp(min(series[-1][0] + time_window.interval, time_window.until), UTC)
+    window_seconds = time_window.until - time_window.since
+    return evaluate_measurement(
+        check, parameters, measured_value, samples=samples, window_seconds=window_seconds, as_of=as_of
     )
-    return unreadable(text)
+
+
+def _build_no_data_result(
+    check: Check, parameters: Mapping[str, Any], time_window: QueryWindow, series: Points
+) -> CheckResult:
+    """Return an unknown result for missing or stale data."""
+    if not series:
+        return evaluate_measurement(check, parameters, None, window_seconds=time_window.until - time_window.since)
+    age_minutes = (time_window.until - series[-1][0]) / 60
+    message = (
+        f"{check.title}: the newest figure in Datadog is {age_minutes:.0f} min old or counts nothing, "
+        "so nothing is known now."
+    )
+    return unknown_result(message)

@@ -1,22 +1,24 @@
-"""Judge what Datadog answered to an event."""
+"""Classification of Datadog's response to a posted event."""
 
 from __future__ import annotations
 
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, outcome_of, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, classify_error_response, dig
 
 
-def event(answer: Answer, said: str) -> Outcome:
-    """Return how the posting of an event ended. 202 means taken; it is seen a little later."""
-    if not answer.ok:
-        return outcome_of(answer, "post an event", said)
-    body = answer.json()
-    number = dig(body, "event", "id_str") or dig(body, "event", "id")
-    if dig(body, "status") != "ok" or not number:
-        return unknown(f"Datadog answered {answer.status}, but not with the event. {LOOK}", answer)
+def classify_event_response(response: Response, error_text: str) -> Outcome:
+    """Return the outcome of posting an event. A 202 means accepted; the event appears shortly afterwards."""
+    if not response.ok:
+        return classify_error_response(response, "post an event", error_text)
+    body = response.json()
+    event_id = dig(body, "event", "id_str") or dig(body, "event", "id")
+    if dig(body, "status") != "ok" or not event_id:
+        return ambiguous_outcome(
+            f"Datadog answered {response.status}, but not with the event. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
     url = str(dig(body, "event", "url") or "")
-    evidence = {"event": str(number)}
+    evidence = {"event": str(event_id)}
     return Outcome(
-        OutcomeKind.SUCCEEDED, "Datadog took the event.", status=answer.status, evidence=evidence, external_url=url
+        OutcomeKind.SUCCEEDED, "Datadog took the event.", status=response.status, evidence=evidence, external_url=url
     )

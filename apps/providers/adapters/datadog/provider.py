@@ -1,39 +1,39 @@
-"""Datadog: the share of failed requests, their p95, a metric of one's own, and an event beside them."""
+"""Datadog adapter: error rate, p95 latency and custom metric checks, and posting events."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from apps.providers.adapters.datadog import measurements, outcomes, preflight
-from apps.providers.adapters.datadog.client import API, events
-from apps.providers.adapters.datadog.webhooks import DatadogHook
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from apps.providers.adapters.datadog.client import API, iter_events
+from apps.providers.adapters.datadog.webhooks import DatadogWebhookScheme
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
     Provider,
     Risk,
-    Seen,
-    Sending,
 )
-from rollback_portal.sdk.outcomes import dig, ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
-LONGEST_TITLE, LONGEST_TEXT = 500, 3800  # of 4000 characters; the marker needs some
+MAX_TITLE_LENGTH, MAX_TEXT_LENGTH = 500, 3800  # the limit is 4000; the rest is for the marker
 EVENT = Action(
     name="event",
     title="Post an event",
     parameters=(
-        Parameter("title", "Title", help=f"At most {LONGEST_TITLE} characters."),
+        Parameter("title", "Title", help=f"At most {MAX_TITLE_LENGTH} characters."),
         Parameter("text", "Text", required=False, help="Markdown is not interpreted."),
     ),
     risk=Risk.SAFE,
@@ -45,20 +45,23 @@ EVENT = Action(
 )
 QUERY = Parameter("query", "Metric query", help="With one series: avg:system.cpu.user{service:shop}.")
 CHECKS = {
-    Check("error_rate", "Failed requests", (), "%", 60): measurements.error_rate,
-    Check("latency_p95", "p95 of requests in the slowest minute", (), "ms", 60): measurements.latency_p95,
+    Check("error_rate", "Failed requests", (), "%", 60): measurements.measure_error_rate,
+    Check("latency_p95", "p95 of requests in the slowest minute", (), "ms", 60): measurements.measure_latency_p95,
     Check(
         "value",
         "Metric",
-        (QUERY, Parameter("over", "Over the window", "choice", required=False, choices=tuple(measurements.OVER))),
+        (
+            QUERY,
+            Parameter("over", "Over the window", "choice", required=False, choices=tuple(measurements.AGGREGATORS)),
+        ),
         "units",
         60,
-    ): measurements.value,
+    ): measurements.measure_custom_query,
 }
 
 
 class Datadog(Provider):
-    """One service in a Datadog organization."""
+    """One service in a Datadog organisation."""
 
     slug = "datadog"
     name = "Datadog"
@@ -66,66 +69,68 @@ class Datadog(Provider):
     settings = (
         Field("service", "Service", required=False, help="As its traces are tagged."),
         Field("env", "Environment", required=False, placeholder="production"),
-        Field("operation", "Operation", required=False, help="Of the traces.", placeholder=measurements.OPERATION),
+        Field(
+            "operation", "Operation", required=False, help="Of the traces.", placeholder=measurements.DEFAULT_OPERATION
+        ),
     )
     credentials = (
         Field("api_key", "API key"),
         Field("app_key", "Application key", help="With timeseries_query and events_read."),
         WEBHOOK_SECRET,
     )
-    # Nothing is signed, and the body is what somebody wrote into the template: a delivery is known by its bytes.
-    hook = DatadogHook(event=("transition",))
+    # Webhooks are unsigned and the body comes from a user-defined template, so a delivery is identified by its bytes.
+    hook = DatadogWebhookScheme(event=("transition",))
     actions = (EVENT,)
     checks = tuple(CHECKS)
     roles = ("metrics",)
     support = "https://www.datadoghq.com/support/"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what Datadog has no room for, besides what every provider checks."""
-        if found := super().problems(call):
-            return found
-        rooms = (("title", LONGEST_TITLE), ("text", LONGEST_TEXT))
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add Datadog's length limits to the standard validation."""
+        if errors := super().problems(call):
+            return errors
+        limits = (("title", MAX_TITLE_LENGTH), ("text", MAX_TEXT_LENGTH))
         return [
-            f"“{name}” is longer than {most} characters."
-            for name, most in rooms
-            if len(call.parameters.get(name) or "") > most
+            f"“{name}” is longer than {max_length} characters."
+            for name, max_length in limits
+            if len(call.parameters.get(name) or "") > max_length
         ]
 
-    def check(self, access: Access) -> list[Finding]:
-        """Validate the key, read figures and events; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Validate the API key and read metrics and events. Read-only."""
+        return preflight.check_connection(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Measure."""
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the requested metric check."""
         check = self.declared_check(call.action)
         return CHECKS[check](check, access, call.parameters)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the event with our tag is there."""
-        if not sending:
-            return Observation(Seen.OTHER, "Nothing has been sent to Datadog yet.", {"sent": "no"})
-        tag = sending.marker.lower()
-        if any(tag in (dig(one, "tags") or []) for one in events(access, tag)):
-            return Observation(Seen.DESIRED, "The event is in Datadog.", {"sent": "yes"})
-        return Observation(Seen.OTHER, "Datadog shows no event with our tag.", {"sent": "no"})
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Report whether an event tagged with the attempt's marker exists."""
+        if not attempt:
+            return Observation(ObservedState.OTHER, "Nothing has been sent to Datadog yet.", {"sent": "no"})
+        tag = attempt.marker.lower()
+        if any(tag in (dig(event, "tags") or []) for event in iter_events(access, tag)):
+            return Observation(ObservedState.DESIRED, "The event is in Datadog.", {"sent": "yes"})
+        return Observation(ObservedState.OTHER, "Datadog shows no event with our tag.", {"sent": "no"})
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Post the event."""
-        tags = [sending.marker.lower()]  # Datadog keeps tags in lower case
+        tags = [attempt.marker.lower()]  # Datadog lowercases tags
         tags += [f"{name}:{access.settings[name]}" for name in ("service", "env") if access.settings.get(name)]
         body = {
             "title": call.parameters["title"],
-            "text": call.parameters.get("text") or sending.reason,
+            "text": call.parameters.get("text") or attempt.reason,
             "tags": tags,
             "alert_type": "info",
             "source_type_name": "my_apps",
         }
-        answer = API.change(access, sending, "POST", "/api/v1/events", body=body)
-        return outcomes.event(answer, API.said(access, answer))
+        response = API.mutate(access, attempt, "POST", "/api/v1/events", body=body)
+        return outcomes.classify_event_response(response, API.extract_error_text(access, response))
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what Datadog keeps."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """State that events cannot be removed."""
         return ("Events stay in Datadog.",)

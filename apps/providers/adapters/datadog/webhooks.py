@@ -1,4 +1,4 @@
-"""What a monitor's webhook says, in the payload that the README gives."""
+"""Parses Datadog monitor webhooks that use the payload template from the README."""
 
 from __future__ import annotations
 
@@ -6,23 +6,28 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from rollback_portal.sdk.alerts import Alert, alert, plain
-from rollback_portal.sdk.webhook_signatures import SharedSecretHook
+from rollback_portal.sdk.alerts import Alert, build_alert, clean_text
+from rollback_portal.sdk.webhook_signatures import SharedSecretScheme
 
-OVER = "recovered"
+RECOVERED_TRANSITION = "recovered"
 
 
 @dataclass(frozen=True)
-class DatadogHook(SharedSecretHook):
-    """Notifications of monitors. The cycle is the same from trigger to recovery."""
+class DatadogWebhookScheme(SharedSecretScheme):
+    """Monitor notifications. The `cycle` key stays the same from trigger to recovery."""
 
-    def alerts(self, told: Mapping[str, Any]) -> Sequence[Alert]:
-        """Return the monitor's alert, with the tags of its scope as labels."""
-        transition = plain(told.get("transition")).lower()
-        scope = (tag.strip().partition(":") for tag in plain(told.get("scope"), 1000).split(","))
-        labels: list[tuple[str, Any]] = [*((name, value) for name, _, value in scope), ("transition", transition)]
-        labels += [(name, told.get(name)) for name in ("priority", "metric")]
-        return alert(
-            told.get("cycle"), told.get("title"), fires=bool(transition) and transition != OVER, labels=labels,
-            url=told.get("link"), began_at=(date := plain(told.get("date"))), at=date,
-        )  # fmt: skip
+    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+        """Return the monitor's alert, with its scope tags as labels."""
+        transition = clean_text(payload.get("transition")).lower()
+        scope_tags = (tag.strip().partition(":") for tag in clean_text(payload.get("scope"), 1000).split(","))
+        labels: list[tuple[str, Any]] = [*((name, value) for name, _, value in scope_tags), ("transition", transition)]
+        labels += [(name, payload.get(name)) for name in ("priority", "metric")]
+        return build_alert(
+            payload.get("cycle"),
+            payload.get("title"),
+            fires=bool(transition) and transition != RECOVERED_TRANSITION,
+            labels=labels,
+            url=payload.get("link"),
+            began_at=(date := clean_text(payload.get("date"))),
+            at=date,
+        )

@@ -1,16 +1,16 @@
-"""What GitHub offers as a host of code, in its own words."""
+"""The shared code host actions and checks, with GitHub's terminology."""
 
 from __future__ import annotations
 
 from rollback_portal.sdk.shared import code_hosts
 
-WORDS = code_hosts.Words(
+TERMINOLOGY = code_hosts.CodeHostTerms(
     name="GitHub",
-    request="pull request",
-    workflow="Its file name, such as release.yml.",
-    inputs="At most 24, besides the marker.",
-    marker_input="“rollback_portal” when empty.",
-    longest_text="At most 140 characters.",
+    request_noun="pull request",
+    workflow_help="Its file name, such as release.yml.",
+    inputs_help="At most 24, besides the marker.",
+    marker_input_help="“rollback_portal” when empty.",
+    text_limit_help="At most 140 characters.",
 )
-ACTIONS = code_hosts.actions(WORDS)
-CHECKS = code_hosts.checks(WORDS)
+ACTIONS = code_hosts.build_code_host_actions(TERMINOLOGY)
+CHECKS = code_hosts.build_code_host_checks(TERMINOLOGY)

@@ -1,4 +1,4 @@
-"""Freeze a branch by a ruleset of our own, and lift that freeze: nobody but the bypass list may change the branch."""
+"""Freezes and unfreezes a branch with a portal-owned ruleset. Only the bypass list can still push."""
 
 from __future__ import annotations
 
@@ -6,120 +6,136 @@ from functools import partial
 from typing import Any
 
 from apps.providers.adapters.github import outcomes, refs
-from apps.providers.adapters.github.client import API, ask, listed, repository, said
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, OutcomeKind, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, refused
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from apps.providers.adapters.github.client import API, extract_error_text, get_json, get_repository_path, paginate
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
-RULES = ("update", "deletion", "non_fast_forward")
+FREEZE_RULES = ("update", "deletion", "non_fast_forward")
 
 
-def ruleset_name(branch: str) -> str:
-    """Return the name of our ruleset for a branch; it is how the freeze is found again."""
+def get_ruleset_name(branch: str) -> str:
+    """Return the name of the portal's ruleset for a branch, which is how the freeze is looked up."""
     return f"Freeze of {branch} by Rollback Portal"
 
 
-def _observe_frozen(access: Access, call: Call, sending: Sending | None) -> Observation:
-    return _seen(access, call, wanted=True)
+def _observe_frozen(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    return _observe_freeze(access, call, want_frozen=True)
 
 
-def _observe_lifted(access: Access, call: Call, sending: Sending | None) -> Observation:
-    return _seen(access, call, wanted=False)
+def _observe_unfrozen(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    return _observe_freeze(access, call, want_frozen=False)
 
 
-def _seen(access: Access, call: Call, *, wanted: bool) -> Observation:
-    branch = _branch(access, call)
-    rulesets = _ours(access, branch)
-    frozen = any(dig(one, "enforcement") == "active" for one in rulesets)
-    gone = not rulesets
-    state = "frozen" if frozen else "free" if gone else "switched off"
-    words = {"frozen": "is frozen", "free": "is not frozen", "switched off": "has a freeze that is switched off"}
-    seen = Seen.DESIRED if (frozen if wanted else gone) else Seen.OTHER
-    return Observation(seen, f"{branch} {words[state]}.", {"freeze": state})
+def _observe_freeze(access: ConnectionConfig, call: ActionCall, *, want_frozen: bool) -> Observation:
+    branch = _get_target_branch(access, call)
+    rulesets = _list_freeze_rulesets(access, branch)
+    is_frozen = any(dig(ruleset, "enforcement") == "active" for ruleset in rulesets)
+    is_absent = not rulesets
+    state = "frozen" if is_frozen else "free" if is_absent else "switched off"
+    labels = {"frozen": "is frozen", "free": "is not frozen", "switched off": "has a freeze that is switched off"}
+    observed_state = ObservedState.DESIRED if (is_frozen if want_frozen else is_absent) else ObservedState.OTHER
+    return Observation(observed_state, f"{branch} {labels[state]}.", {"freeze": state})
 
 
-def _apply_frozen(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Make the ruleset, or switch the one that is there on again."""
-    branch = prepared(partial(_branch, access, call))
-    there = prepared(partial(_ours, access, branch))
-    path, body = f"{repository(access)}/rulesets", _ruleset(access, branch)
-    if there:
-        answer = API.change(access, sending, "PUT", f"{path}/{dig(there, 0, 'id')}", body=body)
+def _freeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Create the ruleset, or re-enable the existing one."""
+    branch = read_prerequisite(partial(_get_target_branch, access, call))
+    rulesets = read_prerequisite(partial(_list_freeze_rulesets, access, branch))
+    path, body = f"{get_repository_path(access)}/rulesets", _build_ruleset(access, branch)
+    if rulesets:
+        response = API.mutate(access, attempt, "PUT", f"{path}/{dig(rulesets, 0, 'id')}", body=body)
     else:
-        answer = API.change(access, sending, "POST", path, body=body)
-    if not answer.ok:
-        return _no_freeze(access, answer, branch)
-    made = answer.json()
-    if dig(made, "name") != body["name"] or dig(made, "enforcement") != "active":
-        return outcomes.unconfirmed(answer, "an active ruleset")
-    page = str(dig(made, "_links", "html", "href") or "")
-    return outcomes.confirmed(answer, f"GitHub froze {branch}.", evidence={"ruleset": dig(made, "id")}, page=page)
+        response = API.mutate(access, attempt, "POST", path, body=body)
+    if not response.ok:
+        return _classify_freeze_failure(access, response, branch)
+    ruleset = response.json()
+    if dig(ruleset, "name") != body["name"] or dig(ruleset, "enforcement") != "active":
+        return outcomes.unconfirmed(response, "an active ruleset")
+    html_url = str(dig(ruleset, "_links", "html", "href") or "")
+    return outcomes.confirmed(
+        response, f"GitHub froze {branch}.", evidence={"ruleset": dig(ruleset, "id")}, html_url=html_url
+    )
 
 
-def _apply_lifted(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Delete our ruleset, and each other of its name that two freezes at once have made."""
-    branch = prepared(partial(_branch, access, call))
-    there = prepared(partial(_ours, access, branch))
-    if not there:
-        return outcomes.there(f"{branch} is not frozen by us.", {})
-    for one in there:
-        outcome = _deleted(access, sending, branch, dig(one, "id"))
+def _unfreeze_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Delete the portal's ruleset, including duplicates created by concurrent freezes."""
+    branch = read_prerequisite(partial(_get_target_branch, access, call))
+    rulesets = read_prerequisite(partial(_list_freeze_rulesets, access, branch))
+    if not rulesets:
+        return outcomes.already_applied(f"{branch} is not frozen by us.", {})
+    for ruleset in rulesets:
+        outcome = _delete_ruleset(access, attempt, branch, dig(ruleset, "id"))
         if outcome.kind is not OutcomeKind.SUCCEEDED:
             break
     return outcome
 
 
-def _deleted(access: Access, sending: Sending, branch: str, number: Any) -> Outcome:
-    """Delete one ruleset; one that is gone already is lifted."""
-    answer = API.change(access, sending, "DELETE", f"{repository(access)}/rulesets/{number}")
-    if answer.status == 404:
-        return outcomes.there(f"The freeze of {branch} was gone already.", {})
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"lift the freeze of {branch}")
-    if answer.status != 204:
-        return outcomes.unconfirmed(answer, "the end of the freeze")
-    return outcomes.confirmed(answer, f"GitHub lifted the freeze of {branch}.", evidence={"ruleset": number})
+def _delete_ruleset(access: ConnectionConfig, attempt: AttemptContext, branch: str, ruleset_id: Any) -> Outcome:
+    """Delete one ruleset. A 404 counts as success."""
+    response = API.mutate(access, attempt, "DELETE", f"{get_repository_path(access)}/rulesets/{ruleset_id}")
+    if response.status == 404:
+        return outcomes.already_applied(f"The freeze of {branch} was gone already.", {})
+    if not response.ok:
+        return outcomes.classify_failure(access, response, f"lift the freeze of {branch}")
+    if response.status != 204:
+        return outcomes.unconfirmed(response, "the end of the freeze")
+    return outcomes.confirmed(response, f"GitHub lifted the freeze of {branch}.", evidence={"ruleset": ruleset_id})
 
 
-def _no_freeze(access: Access, answer: Any, branch: str) -> Outcome:
-    words = said(access, answer)
-    if answer.status == 403 and "upgrade" in words.lower():
-        text = f"GitHub's plan has no rulesets for this private repository: “{words}”. {branch} was not frozen."
-        return refused(f"{text} Upgrade to Pro or Team, or hold releases back by hand.", answer=answer)
-    return outcomes.failed(access, answer, f"freeze {branch}")
+def _classify_freeze_failure(access: ConnectionConfig, response: Any, branch: str) -> Outcome:
+    error_text = extract_error_text(access, response)
+    if response.status == 403 and "upgrade" in error_text.lower():
+        message = f"GitHub's plan has no rulesets for this private repository: “{error_text}”. {branch} was not frozen."
+        return rejected_outcome(f"{message} Upgrade to Pro or Team, or hold releases back by hand.", response=response)
+    return outcomes.classify_failure(access, response, f"freeze {branch}")
 
 
-def _ruleset(access: Access, branch: str) -> dict[str, Any]:
-    """Return the ruleset; without the app on the bypass list the portal would lock itself out as well."""
-    app = access.settings.get("app_id", "").strip()
-    bypass = [{"actor_id": int(app), "actor_type": "Integration", "bypass_mode": "always"}] if app.isdigit() else []
+def _build_ruleset(access: ConnectionConfig, branch: str) -> dict[str, Any]:
+    """Return the ruleset payload. The app is on the bypass list so that the portal is not locked out."""
+    app_id = access.settings.get("app_id", "").strip()
+    bypass_actors = (
+        [{"actor_id": int(app_id), "actor_type": "Integration", "bypass_mode": "always"}] if app_id.isdigit() else []
+    )
     return {
-        "name": ruleset_name(branch),
+        "name": get_ruleset_name(branch),
         "target": "branch",
         "enforcement": "active",
         "conditions": {"ref_name": {"include": [f"refs/heads/{branch}"], "exclude": []}},
-        "rules": [{"type": kind} for kind in RULES],
-        "bypass_actors": bypass,
+        "rules": [{"type": rule_type} for rule_type in FREEZE_RULES],
+        "bypass_actors": bypass_actors,
     }
 
 
-def _ours(access: Access, branch: str) -> list[Any]:
-    """Return our rulesets for a branch, those in force first. Raises ProviderError.
+def _list_freeze_rulesets(access: ConnectionConfig, branch: str) -> list[Any]:
+    """Return the portal's rulesets for a branch, active ones first. Raises ProviderError.
 
-    A list may leave out what is needed to tell, so each is a dict with its name, or the answer is no list of rulesets.
+    Every list entry must have a name, or the response is rejected. An entry without `enforcement` is fetched in full.
     """
     query = {"includes_parents": "false"}
-    found = list(listed(access, "/rulesets", query, what="The rulesets"))
-    if any(not isinstance(dig(one, "name"), str) for one in found):
+    rulesets = list(paginate(access, "/rulesets", query, subject="The rulesets"))
+    if any(not isinstance(dig(ruleset, "name"), str) for ruleset in rulesets):
         raise ProviderError("GitHub answered with something that is not a list of rulesets.")
-    ours = [one for one in found if dig(one, "name") == ruleset_name(branch)]
-    full = [one if dig(one, "enforcement") else ask(access, f"/rulesets/{dig(one, 'id')}") for one in ours]
-    return sorted(full, key=lambda one: dig(one, "enforcement") != "active")
+    matches = [ruleset for ruleset in rulesets if dig(ruleset, "name") == get_ruleset_name(branch)]
+    detailed = [
+        ruleset if dig(ruleset, "enforcement") else get_json(access, f"/rulesets/{dig(ruleset, 'id')}")
+        for ruleset in matches
+    ]
+    return sorted(detailed, key=lambda ruleset: dig(ruleset, "enforcement") != "active")
 
 
-def _branch(access: Access, call: Call) -> str:
-    return str(call.parameters.get("branch") or refs.production_branch(access))
+def _get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:
+    return str(call.parameters.get("branch") or refs.get_production_branch(access))
 
 
-FROZEN = Deed(_observe_frozen, _apply_frozen)
-LIFTED = Deed(_observe_lifted, _apply_lifted)
+FREEZE_HANDLER = ActionHandler(_observe_frozen, _freeze_branch)
+UNFREEZE_HANDLER = ActionHandler(_observe_unfrozen, _unfreeze_branch)

@@ -1,4 +1,4 @@
-"""Set a branch back to an earlier commit by force: what is lost, what is kept, and what forbids it."""
+"""Force-resets a branch to an earlier commit, with a preview of lost commits and blocking rules."""
 
 from __future__ import annotations
 
@@ -8,106 +8,131 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import outcomes, refs
-from apps.providers.adapters.github.branches import kept_name
-from apps.providers.adapters.github.client import API, ask, ask_if_there, listed, repository
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Airlock, Call, Observation, Outcome, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, refused
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from apps.providers.adapters.github.branches import get_backup_branch_name
+from apps.providers.adapters.github.client import API, get_json, get_json_or_none, get_repository_path, paginate
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    DestructivePreview,
+    Observation,
+    ObservedState,
+    Outcome,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
-FORBIDDING = {
+BLOCKING_RULES = {
     "non_fast_forward": "forbids force pushes",
     "update": "lets nobody but its bypass list change the branch",
     "pull_request": "wants every change to come by pull request",
 }
-BYPASSED = ("always", "exempt")
+BYPASS_MODES = ("always", "exempt")
 
 
-def _observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether the branch is at the commit. Any other move of the branch is drift: people accepted a loss."""
-    branch, commit = _branch(access, call), refs.commit_of(access, call.parameters["commit"])
-    now = refs.head(access, branch)
-    if not now:
-        raise Denied(f"There is no branch {branch}.")
-    if now == commit:
-        return Observation(Seen.DESIRED, f"{branch} is at {commit[:7]}.", {"head": now})
-    return Observation(Seen.OTHER, f"{branch} is at {now[:7]}, not at {commit[:7]}.", {"head": now})
+def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the branch is at the commit.
+
+    Any other move of the branch is drift, because the approvers accepted one specific loss.
+    """
+    branch, commit = _get_target_branch(access, call), refs.resolve_commit(access, call.parameters["commit"])
+    head_sha = refs.get_head_sha(access, branch)
+    if not head_sha:
+        raise AccessDeniedError(f"There is no branch {branch}.")
+    if head_sha == commit:
+        return Observation(ObservedState.DESIRED, f"{branch} is at {commit[:7]}.", {"head": head_sha})
+    return Observation(ObservedState.OTHER, f"{branch} is at {head_sha[:7]}, not at {commit[:7]}.", {"head": head_sha})
 
 
-def _apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Move the branch, but only when a branch keeps the place where it is now."""
-    branch = prepared(partial(_branch, access, call))
-    commit = prepared(partial(refs.commit_of, access, call.parameters["commit"]))
-    now = prepared(partial(refs.head, access, branch))
-    if not now:
-        return refused(f"There is no branch {branch}. Nothing was changed.")
-    if now == commit:
-        return outcomes.there(f"{branch} is at {commit[:7]} already.", {"branch": branch, "sha": commit})
-    kept = kept_name(branch, now)
-    if prepared(partial(refs.head, access, kept)) != now:
-        text = f"Nothing keeps {branch} as it is now ({now[:7]}): the branch {kept} is missing. Nothing was changed."
-        return refused(f"{text} Run “keep_branch” right before.", needs_operator=True)
+def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Force-move the branch, but only if a backup branch points to its current head."""
+    branch = read_prerequisite(partial(_get_target_branch, access, call))
+    commit = read_prerequisite(partial(refs.resolve_commit, access, call.parameters["commit"]))
+    head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
+    if not head_sha:
+        return rejected_outcome(f"There is no branch {branch}. Nothing was changed.")
+    if head_sha == commit:
+        return outcomes.already_applied(f"{branch} is at {commit[:7]} already.", {"branch": branch, "sha": commit})
+    backup_branch = get_backup_branch_name(branch, head_sha)
+    if read_prerequisite(partial(refs.get_head_sha, access, backup_branch)) != head_sha:
+        message = (
+            f"Nothing keeps {branch} as it is now ({head_sha[:7]}): the branch {backup_branch} is missing. "
+            "Nothing was changed."
+        )
+        return rejected_outcome(f"{message} Run “keep_branch” right before.", needs_operator=True)
     body = {"sha": commit, "force": True}
-    path = f"{repository(access)}/git/refs/heads/{quote(branch)}"
-    answer = API.change(access, sending, "PATCH", path, body=body)
-    done = f"GitHub set {branch} from {now[:7]} back to {commit[:7]}. {kept} keeps what was there."
-    doing = f"set {branch} back to {commit[:7]} by force (is the branch protected?)"
-    return outcomes.reference(access, answer, branch, commit, doing, done)
+    path = f"{get_repository_path(access)}/git/refs/heads/{quote(branch)}"
+    response = API.mutate(access, attempt, "PATCH", path, body=body)
+    success_message = (
+        f"GitHub set {branch} from {head_sha[:7]} back to {commit[:7]}. {backup_branch} keeps what was there."
+    )
+    operation = f"set {branch} back to {commit[:7]} by force (is the branch protected?)"
+    return outcomes.classify_ref_response(access, response, branch, commit, operation, success_message)
 
 
-def airlock(access: Access, call: Call) -> Airlock:
-    """Say which commits leave the branch, which branch keeps them, and what forbids it. Raises ProviderError."""
-    branch = _branch(access, call)
-    now = refs.head(access, branch)
-    if not now:
-        return Airlock("", "", refusals=(f"There is no branch {branch} at GitHub.",))
+def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePreview:
+    """Preview the commits that would be lost, the backup branch and any blockers. Raises ProviderError."""
+    branch = _get_target_branch(access, call)
+    head_sha = refs.get_head_sha(access, branch)
+    if not head_sha:
+        return DestructivePreview("", "", refusals=(f"There is no branch {branch} at GitHub.",))
     try:
-        commit = refs.commit_of(access, call.parameters["commit"])
-    except Denied as error:
-        return Airlock("", "", refusals=(str(error),))
-    way = refs.distance(access, commit, now)
-    return Airlock(
-        loses=_loss(branch, commit, now, way),
-        safety_copy=f"The branch {kept_name(branch, now)} at {now[:7]}, made by “keep_branch” before.",
-        lost_from=way.first_at if way.ahead else None,
-        lost_until=datetime.now(UTC) if way.ahead else None,
-        refusals=tuple(refusals(access, branch)),
+        commit = refs.resolve_commit(access, call.parameters["commit"])
+    except AccessDeniedError as error:
+        return DestructivePreview("", "", refusals=(str(error),))
+    comparison = refs.compare(access, commit, head_sha)
+    return DestructivePreview(
+        loses=_describe_loss(branch, commit, head_sha, comparison),
+        safety_copy=(
+            f"The branch {get_backup_branch_name(branch, head_sha)} at {head_sha[:7]}, made by “keep_branch” before."
+        ),
+        lost_from=comparison.first_commit_at if comparison.ahead else None,
+        lost_until=datetime.now(UTC) if comparison.ahead else None,
+        refusals=tuple(list_blockers(access, branch)),
     )
 
 
-def refusals(access: Access, branch: str) -> list[str]:
-    """Return the rules that keep the branch from being set back by this token. Raises ProviderError."""
-    found = []
-    for rule in _rules(access, branch):
-        kind = dig(rule, "type")
-        if kind in FORBIDDING and not _bypassed(access, rule):
-            found.append(f"A ruleset of GitHub {FORBIDDING[kind]}: {branch} cannot be set back by this token.")
-    protected = ask_if_there(access, f"/branches/{quote(branch)}", what=f"The branch {branch}")
-    return list(dict.fromkeys(found + (_protection(access, branch) if dig(protected, "protected") else [])))
+def list_blockers(access: ConnectionConfig, branch: str) -> list[str]:
+    """Return the rules that prevent this token from resetting the branch. Raises ProviderError."""
+    blockers = []
+    for rule in _list_branch_rules(access, branch):
+        rule_type = dig(rule, "type")
+        if rule_type in BLOCKING_RULES and not _can_bypass(access, rule):
+            blockers.append(
+                f"A ruleset of GitHub {BLOCKING_RULES[rule_type]}: {branch} cannot be set back by this token."
+            )
+    branch_details = get_json_or_none(access, f"/branches/{quote(branch)}", subject=f"The branch {branch}")
+    return list(
+        dict.fromkeys(
+            blockers + (_list_protection_blockers(access, branch) if dig(branch_details, "protected") else [])
+        )
+    )
 
 
-def _rules(access: Access, branch: str) -> list[Any]:
-    """Return the rules for a branch; an Enterprise Server that has none yet answers 404."""
+def _list_branch_rules(access: ConnectionConfig, branch: str) -> list[Any]:
+    """Return the branch's rules. An Enterprise Server without rulesets responds with 404."""
     try:
-        return list(listed(access, f"/rules/branches/{quote(branch)}", {}, what=f"The rules for {branch}"))
-    except Denied:
-        return []  # GitHub itself will refuse what they forbid
+        return list(paginate(access, f"/rules/branches/{quote(branch)}", {}, subject=f"The rules for {branch}"))
+    except AccessDeniedError:
+        return []  # GitHub still enforces them
 
 
-def _bypassed(access: Access, rule: Any) -> bool:
-    """Say whether the token may pass by a rule. A ruleset that cannot be read is taken to hold."""
+def _can_bypass(access: ConnectionConfig, rule: Any) -> bool:
+    """Return True if the token may bypass the rule. An unreadable ruleset is assumed to apply."""
     try:
-        ruleset = ask(access, f"/rulesets/{int(dig(rule, 'ruleset_id'))}", {"includes_parents": "true"})
+        ruleset = get_json(access, f"/rulesets/{int(dig(rule, 'ruleset_id'))}", {"includes_parents": "true"})
     except (ProviderError, TypeError, ValueError):
         return False
-    return dig(ruleset, "current_user_can_bypass") in BYPASSED
+    return dig(ruleset, "current_user_can_bypass") in BYPASS_MODES
 
 
-def _protection(access: Access, branch: str) -> list[str]:
-    """Return what the classic protection of a branch forbids; where the token may not read it, GitHub will tell."""
+def _list_protection_blockers(access: ConnectionConfig, branch: str) -> list[str]:
+    """Return blockers from classic branch protection. If it is unreadable, GitHub rejects the push later."""
     try:
-        body = ask_if_there(access, f"/branches/{quote(branch)}/protection", what=f"The protection of {branch}")
-    except Denied:
+        body = get_json_or_none(access, f"/branches/{quote(branch)}/protection", subject=f"The protection of {branch}")
+    except AccessDeniedError:
         return []
     if dig(body, "lock_branch", "enabled"):
         return [f"{branch} is locked by branch protection: nobody may push to it."]
@@ -118,18 +143,20 @@ def _protection(access: Access, branch: str) -> list[str]:
     ]
 
 
-def _loss(branch: str, commit: str, now: str, way: refs.Distance) -> str:
-    if way.status == "identical":
+def _describe_loss(branch: str, commit: str, head_sha: str, comparison: refs.Comparison) -> str:
+    if comparison.status == "identical":
         return f"Nothing: {branch} is at {commit[:7]} already."
-    if not way.ahead:
+    if not comparison.ahead:
         return f"No commit: {commit[:7]} comes after what {branch} has now."
-    lost = "1 commit" if way.ahead == 1 else f"{way.ahead} commits"
-    text = f"{lost} of {branch} after {commit[:7]}, up to {now[:7]}; tell everybody who has fetched them."
-    return f"{text} {way.behind} other commits come in." if way.behind else text
+    commit_count = "1 commit" if comparison.ahead == 1 else f"{comparison.ahead} commits"
+    message = (
+        f"{commit_count} of {branch} after {commit[:7]}, up to {head_sha[:7]}; tell everybody who has fetched them."
+    )
+    return f"{message} {comparison.behind} other commits come in." if comparison.behind else message
 
 
-def _branch(access: Access, call: Call) -> str:
-    return str(call.parameters.get("branch") or refs.production_branch(access))
+def _get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:
+    return str(call.parameters.get("branch") or refs.get_production_branch(access))
 
 
-RESET = Deed(_observe, _apply)
+RESET_HANDLER = ActionHandler(_observe_reset, _reset_branch)

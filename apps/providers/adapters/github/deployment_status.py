@@ -1,4 +1,4 @@
-"""Say at GitHub how a deployment fares: a status on the newest deployment of an environment."""
+"""Sets a status on the latest GitHub deployment of an environment."""
 
 from __future__ import annotations
 
@@ -6,60 +6,74 @@ from functools import partial
 from typing import Any
 
 from apps.providers.adapters.github import outcomes, refs
-from apps.providers.adapters.github.client import API, listed, repository
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, ProviderError, Seen, Sending
+from apps.providers.adapters.github.client import API, get_repository_path, paginate
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    ProviderError,
+)
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
-LONGEST_DESCRIPTION = 140
+MAX_DESCRIPTION_LENGTH = 140
 
 
-def newest(access: Access, environment: str, commit: str = "") -> Any:
-    """Return the newest deployment to an environment (of a commit, where one is named). Raises ProviderError.
+def get_latest_deployment(access: ConnectionConfig, environment: str, commit: str = "") -> Any:
+    """Return the latest deployment to an environment, optionally of one commit. Raises ProviderError.
 
-    The order of GitHub's list is not documented, so the highest number counts; a commit is looked for here.
+    GitHub does not document the list order, so the highest ID wins. The commit filter is applied locally.
     """
-    found = list(listed(access, "/deployments", {"environment": environment}, what="The list of deployments"))
-    fitting = [one for one in found if not commit or str(dig(one, "sha")).startswith(commit)]
-    if any(not isinstance(dig(one, "id"), int) for one in found):
+    deployments = list(
+        paginate(access, "/deployments", {"environment": environment}, subject="The list of deployments")
+    )
+    matches = [deployment for deployment in deployments if not commit or str(dig(deployment, "sha")).startswith(commit)]
+    if any(not isinstance(dig(deployment, "id"), int) for deployment in deployments):
         raise ProviderError("GitHub answered with something that is not a list of deployments.")
-    if not fitting:
-        of = f" of {commit[:7]}" if commit else ""
-        raise Denied(f"GitHub knows no deployment{of} to {environment}.")
-    return max(fitting, key=lambda one: dig(one, "id"))
+    if not matches:
+        commit_note = f" of {commit[:7]}" if commit else ""
+        raise AccessDeniedError(f"GitHub knows no deployment{commit_note} to {environment}.")
+    return max(matches, key=lambda deployment: dig(deployment, "id"))
 
 
-def state_of(access: Access, deployment: Any) -> str:
-    """Return the newest status of a deployment, or “none”. Raises ProviderError."""
+def get_latest_state(access: ConnectionConfig, deployment: Any) -> str:
+    """Return the state of a deployment's latest status, or “none”. Raises ProviderError."""
     path = f"/deployments/{dig(deployment, 'id')}/statuses"
-    statuses = list(listed(access, path, {}, what="The statuses of a deployment"))
+    statuses = list(paginate(access, path, {}, subject="The statuses of a deployment"))
     if not statuses:
         return "none"
-    return refs.text_of(max(statuses, key=lambda one: dig(one, "id") or 0), "state", what="a deployment's status")
+    return refs.require_text(
+        max(statuses, key=lambda status: dig(status, "id") or 0), "state", expected="a deployment's status"
+    )
 
 
-def _observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    deployment = newest(access, call.parameters["environment"], call.parameters.get("commit") or "")
-    state = state_of(access, deployment)
-    seen = Seen.DESIRED if state == call.parameters["state"] else Seen.OTHER
-    text = f"The deployment of {str(dig(deployment, 'sha'))[:7]} to {call.parameters['environment']} is: {state}."
-    return Observation(seen, text, {"deployment": dig(deployment, "id"), "state": state})
+def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    deployment = get_latest_deployment(access, call.parameters["environment"], call.parameters.get("commit") or "")
+    state = get_latest_state(access, deployment)
+    observed_state = ObservedState.DESIRED if state == call.parameters["state"] else ObservedState.OTHER
+    message = f"The deployment of {str(dig(deployment, 'sha'))[:7]} to {call.parameters['environment']} is: {state}."
+    return Observation(observed_state, message, {"deployment": dig(deployment, "id"), "state": state})
 
 
-def _apply(access: Access, call: Call, sending: Sending) -> Outcome:
+def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     environment, state = call.parameters["environment"], call.parameters["state"]
-    deployment = prepared(partial(newest, access, environment, call.parameters.get("commit") or ""))
-    words = str(call.parameters.get("text") or sending.reason)[:LONGEST_DESCRIPTION]
-    body = {"state": state, "description": words, "auto_inactive": False}
-    path = f"{repository(access)}/deployments/{dig(deployment, 'id')}/statuses"
-    answer = API.change(access, sending, "POST", path, body=body)
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"set the deployment to {environment} to “{state}”")
-    if dig(answer.json(), "state") != state:
-        return outcomes.unconfirmed(answer, f"the status “{state}”")
-    text = f"GitHub shows the deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} as “{state}”."
-    return outcomes.confirmed(answer, text, evidence={"deployment": dig(deployment, "id")})
+    deployment = read_prerequisite(
+        partial(get_latest_deployment, access, environment, call.parameters.get("commit") or "")
+    )
+    description = str(call.parameters.get("text") or attempt.reason)[:MAX_DESCRIPTION_LENGTH]
+    body = {"state": state, "description": description, "auto_inactive": False}
+    path = f"{get_repository_path(access)}/deployments/{dig(deployment, 'id')}/statuses"
+    response = API.mutate(access, attempt, "POST", path, body=body)
+    if not response.ok:
+        return outcomes.classify_failure(access, response, f"set the deployment to {environment} to “{state}”")
+    if dig(response.json(), "state") != state:
+        return outcomes.unconfirmed(response, f"the status “{state}”")
+    message = f"GitHub shows the deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} as “{state}”."
+    return outcomes.confirmed(response, message, evidence={"deployment": dig(deployment, "id")})
 
 
-STATUS = Deed(_observe, _apply)
+STATUS_HANDLER = ActionHandler(_observe_status, _set_status)

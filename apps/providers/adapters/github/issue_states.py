@@ -1,4 +1,4 @@
-"""How an issue stands at GitHub: open, or closed for a reason. The names of other trackers' statuses are understood."""
+"""GitHub issue states: open, or closed with a reason. Status names of other trackers are mapped too."""
 
 from __future__ import annotations
 
@@ -7,83 +7,85 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.shared.trackers import Standing
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.trackers import IssueStatus
 
 
 @dataclass(frozen=True)
-class State:
-    """A state that an issue can have; `reason` is GitHub's word for why it is closed, empty for an open one."""
+class IssueState:
+    """An issue state. `reason` is GitHub's `state_reason`, empty for an open issue."""
 
-    words: str
+    label: str
     reason: str = ""
 
     @property
-    def closed(self) -> bool:
-        """Whether nobody works on it any more."""
+    def is_closed(self) -> bool:
         return bool(self.reason)
 
 
-OPEN, DONE = State("open"), State("done", "completed")
-NOT_PLANNED, DUPLICATE = State("not planned", "not_planned"), State("duplicate", "duplicate")
+OPEN, DONE = IssueState("open"), IssueState("done", "completed")
+NOT_PLANNED, DUPLICATE = IssueState("not planned", "not_planned"), IssueState("duplicate", "duplicate")
 STATES = (OPEN, DONE, NOT_PLANNED, DUPLICATE)
-KNOWN = tuple(state.words for state in STATES)
-# What is called so elsewhere, so that a playbook for Linear or Jira works here too.
-MEANT = {
-    **{state.words: state for state in STATES},
+STATE_LABELS = tuple(state.label for state in STATES)
+# Includes other trackers' names, so that a playbook written for Linear or Jira also works here.
+STATE_BY_STATUS_NAME = {
+    **{state.label: state for state in STATES},
     **dict.fromkeys(("to do", "todo", "backlog", "triage", "selected for development", "reopened"), OPEN),
     **dict.fromkeys(("in progress", "in review", "started", "doing", "blocked"), OPEN),
     **dict.fromkeys(("closed", "completed", "resolved", "fixed"), DONE),
     **dict.fromkeys(("canceled", "cancelled", "declined", "won't do", "won't fix", "wontfix", "rejected"), NOT_PLANNED),
 }
-_PAGE = re.compile(r"https?://.+?/([^/]+/[^/]+)/issues/([1-9][0-9]{0,9})\Z")
+_ISSUE_URL_RE = re.compile(r"https?://.+?/([^/]+/[^/]+)/issues/([1-9][0-9]{0,9})\Z")
 
 
-def problem(status: Any) -> str:
-    """Return why a status is none that an issue can have, or an empty text."""
-    if _plain(status) in MEANT:
+def get_status_error(status: Any) -> str:
+    """Return an error message if the status name is unknown, otherwise an empty string."""
+    if _normalize_status(status) in STATE_BY_STATUS_NAME:
         return ""
-    return f"GitHub knows no status “{quoted(status)}”. An issue there is {', '.join(KNOWN[:-1])} or {KNOWN[-1]}."
+    return (
+        f"GitHub knows no status “{sanitise_text(status)}”. "
+        f"An issue there is {', '.join(STATE_LABELS[:-1])} or {STATE_LABELS[-1]}."
+    )
 
 
-def wanted(status: Any) -> State:
-    """Return the state that a status means. Raises Denied."""
-    if text := problem(status):
-        raise Denied(text)
-    return MEANT[_plain(status)]
+def parse_status(status: Any) -> IssueState:
+    """Return the state for a status name. Raises AccessDeniedError if it is unknown."""
+    if error := get_status_error(status):
+        raise AccessDeniedError(error)
+    return STATE_BY_STATUS_NAME[_normalize_status(status)]
 
 
-def state_of(issue: Any) -> State:
-    """Return the state of an issue that GitHub has told; closed without a reason is done, as it was before reasons."""
+def get_state(issue: Any) -> IssueState:
+    """Return the state of an issue payload. Closed without a reason counts as done, as for older issues."""
     if dig(issue, "state") != "closed":
         return OPEN
     return next((state for state in STATES[1:] if state.reason == dig(issue, "state_reason")), DONE)
 
 
-def name_at(access: Access, page: str) -> str:
-    """Return the name of the issue whose page this is, such as acme/portal#12; empty for another repository's."""
-    found, own = _PAGE.match(page), access.settings.get("repository", "").strip().lower()
-    return f"{own}#{found[2]}" if found and found[1].lower() == own else ""
+def parse_issue_url(access: ConnectionConfig, url: str) -> str:
+    """Return a reference such as acme/portal#12 for an issue URL; empty for another repository."""
+    match, repository_name = _ISSUE_URL_RE.match(url), access.settings.get("repository", "").strip().lower()
+    return f"{repository_name}#{match[2]}" if match and match[1].lower() == repository_name else ""
 
 
-def standing_of(repository: Any, issue: Any) -> Standing:
-    """Return how an issue stands that GitHub has told."""
-    state, at = state_of(issue), dig(issue, "closed_at")
-    closed_at = moment(at) if isinstance(at, str) else None
-    name = f"{str(repository).lower()}#{dig(issue, 'number')}"
-    return Standing(name, state.words, state.closed, state == DONE, closed_at)
+def build_issue_status(repository: Any, issue: Any) -> IssueStatus:
+    """Return the tracker status of an issue payload."""
+    state, closed_text = get_state(issue), dig(issue, "closed_at")
+    closed_at = parse_timestamp(closed_text) if isinstance(closed_text, str) else None
+    reference = f"{str(repository).lower()}#{dig(issue, 'number')}"
+    return IssueStatus(reference, state.label, state.is_closed, state == DONE, closed_at)
 
 
-def told(delivery: Mapping[str, Any]) -> tuple[Standing, ...]:
-    """Return how the issue of a delivery stands, if it is about one; a pull request is none."""
-    issue, repository = delivery.get("issue"), dig(delivery.get("repository"), "full_name")
+def parse_webhook(payload: Mapping[str, Any]) -> tuple[IssueStatus, ...]:
+    """Return the status of the issue in a webhook payload, if any. Pull requests are ignored."""
+    issue, repository = payload.get("issue"), dig(payload.get("repository"), "full_name")
     if not isinstance(dig(issue, "number"), int) or not isinstance(repository, str) or dig(issue, "pull_request"):
         return ()
-    return (standing_of(repository, issue),)
+    return (build_issue_status(repository, issue),)
 
 
-def _plain(status: Any) -> str:
+def _normalize_status(status: Any) -> str:
     return " ".join(str(status).replace("_", " ").replace("-", " ").replace("’", "'").casefold().split())

@@ -1,6 +1,6 @@
-"""Issues at GitHub as a tracker: make one, comment on one, link one, open or close one. Found again by our marker.
+"""GitHub Issues as a tracker: create, comment, link, open and close. A marker makes writes findable.
 
-An issue is open or closed there, and closed for a reason. A link is a comment with the address. Sources:
+An issue is either open or closed with a reason. A link is a comment that contains the URL. Sources:
 github/rest-api-description (`issues`), github/docs “Transferring an issue”.
 """
 
@@ -13,231 +13,280 @@ from functools import partial
 from typing import Any
 
 from apps.providers.adapters.github import issue_states, outcomes
-from apps.providers.adapters.github.client import API, ask, listed, moved, repository, unreadable
-from rollback_portal.sdk.api_client import Denied
+from apps.providers.adapters.github.client import (
+    API,
+    build_read_error,
+    detect_move,
+    get_json,
+    get_repository_path,
+    paginate,
+)
+from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     ProviderError,
-    Seen,
-    Sending,
 )
-from rollback_portal.sdk.outcomes import dig, quoted, refused
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
 from rollback_portal.sdk.shared import trackers
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
-from rollback_portal.sdk.shared.escape_mentions import quiet
-from rollback_portal.sdk.shared.trackers import TRACKER, Standing
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
+from rollback_portal.sdk.shared.trackers import TRACKER_ROLE, IssueStatus
 
-WORDS = trackers.Words(
+TERMINOLOGY = trackers.TrackerHelpTexts(
     name="GitHub",
     issue="Its number, such as 12.",
     assignee="The person's name at GitHub. An e-mail address is written into the text.",
-    status=f"One of: {', '.join(issue_states.KNOWN)}.",
+    status=f"One of: {', '.join(issue_states.STATE_LABELS)}.",
     first_status="Open when empty.",
     labels="Names of labels; GitHub makes those that there are not yet.",
 )
-ACTIONS = trackers.actions(WORDS, IdempotencyClass.FINDABLE, (TRACKER,))
-ISSUE_STATUS = trackers.issue_status(WORDS, (TRACKER,))
-RETRIED_WITHIN = timedelta(days=2)  # how far back our comments are looked for
-_ISSUE = re.compile(r"(?:https?://[^/]+/)?(?:([\w.-]+/[\w.-]+)(?:/issues/|#)|#)?([1-9][0-9]{0,9})\Z")
+ACTIONS = trackers.build_tracker_actions(TERMINOLOGY, IdempotencyClass.FINDABLE, (TRACKER_ROLE,))
+ISSUE_STATUS = trackers.build_issue_status_check(TERMINOLOGY, (TRACKER_ROLE,))
+RETRY_WINDOW = timedelta(days=2)  # how far back to search for the portal's comments
+_ISSUE_REFERENCE_RE = re.compile(r"(?:https?://[^/]+/)?(?:([\w.-]+/[\w.-]+)(?:/issues/|#)|#)?([1-9][0-9]{0,9})\Z")
 
 
-def problems(given: Mapping[str, Any]) -> Sequence[str]:
-    """Refuse what can be no issue, status or address."""
-    found = [issue_problem(given["issue"])] if "issue" in given else []
-    found += [issue_states.problem(given["status"])] if given.get("status") else []
-    if "title" in given and given.get("status") and not any(found) and issue_states.wanted(given["status"]).closed:
-        found.append("GitHub makes every issue open: leave “status” out, and close it by “set_status”.")
-    found += ["“url” must be a web address."] if "url" in given and not trackers.is_web_address(given["url"]) else []
-    return [text for text in found if text]
+def validate_parameters(parameters: Mapping[str, Any]) -> Sequence[str]:
+    """Return errors for an invalid issue reference, status or URL."""
+    errors = [get_reference_error(parameters["issue"])] if "issue" in parameters else []
+    errors += [issue_states.get_status_error(parameters["status"])] if parameters.get("status") else []
+    if (
+        "title" in parameters
+        and parameters.get("status")
+        and not any(errors)
+        and issue_states.parse_status(parameters["status"]).is_closed
+    ):
+        errors.append("GitHub makes every issue open: leave “status” out, and close it by “set_status”.")
+    errors += (
+        ["“url” must be a web address."] if "url" in parameters and not trackers.is_http_url(parameters["url"]) else []
+    )
+    return [error for error in errors if error]
 
 
-def issue_problem(name: Any) -> str:
-    """Return why a text cannot name an issue, or an empty text."""
-    if _ISSUE.match(str(name).strip()):
+def get_reference_error(reference: Any) -> str:
+    """Return an error message if the value is not an issue reference, otherwise an empty string."""
+    if _ISSUE_REFERENCE_RE.match(str(reference).strip()):
         return ""
-    return f"“{quoted(name)}” cannot be a GitHub issue: write its number, such as 12, or its address."
+    return f"“{sanitise_text(reference)}” cannot be a GitHub issue: write its number, such as 12, or its address."
 
 
-def number_of(access: Access, name: Any) -> int:
-    """Return the number of an issue of the connection's repository. Raises Denied for one of another repository."""
-    found = _ISSUE.match(str(name).strip())
-    if found is None:
-        raise Denied(issue_problem(name))
-    if found[1] and found[1].lower() != repository(access)[7:].lower():
-        raise Denied(f"The issue {quoted(name)} is not in {repository(access)[7:]}, where this connection leads.")
-    return int(found[2])
+def parse_issue_number(access: ConnectionConfig, reference: Any) -> int:
+    """Return the issue number. Raises AccessDeniedError if the issue is in another repository."""
+    match = _ISSUE_REFERENCE_RE.match(str(reference).strip())
+    if match is None:
+        raise AccessDeniedError(get_reference_error(reference))
+    if match[1] and match[1].lower() != get_repository_path(access)[7:].lower():
+        raise AccessDeniedError(
+            f"The issue {sanitise_text(reference)} is not in {get_repository_path(access)[7:]}, "
+            "where this connection leads."
+        )
+    return int(match[2])
 
 
-def issue(access: Access, name: Any) -> Any:
-    """Return an issue. Raises Denied where there is none, or where it was moved to another repository."""
-    number = number_of(access, name)
-    answer = API.read(access, f"{repository(access)}/issues/{number}")
-    if moved(answer):
-        ask(access, "", what="The repository")  # raises Moved where it is the repository that has another name now
-        raise Denied(f"The issue #{number} was transferred to another repository. Name it there.")
-    if not answer.ok:
-        raise unreadable(access, answer, f"The issue #{number}")
-    body = answer.json()
-    if dig(body, "number") != number or not isinstance(dig(body, "state"), str):
-        raise ProviderError(f"GitHub answered with something that is not the issue #{number}.")
+def get_issue(access: ConnectionConfig, name: Any) -> Any:
+    """Fetch an issue. Raises AccessDeniedError if it does not exist or was transferred."""
+    issue_number = parse_issue_number(access, name)
+    response = API.read(access, f"{get_repository_path(access)}/issues/{issue_number}")
+    if detect_move(response):
+        get_json(
+            access, "", subject="The repository"
+        )  # raises RepositoryMovedError if the repository itself was renamed
+        raise AccessDeniedError(f"The issue #{issue_number} was transferred to another repository. Name it there.")
+    if not response.ok:
+        raise build_read_error(access, response, f"The issue #{issue_number}")
+    body = response.json()
+    if dig(body, "number") != issue_number or not isinstance(dig(body, "state"), str):
+        raise ProviderError(f"GitHub answered with something that is not the issue #{issue_number}.")
     return body
 
 
-def _observe_created(access: Access, call: Call, sending: Sending | None) -> Observation:
-    if sending is None and dig(ask(access, "", what="The repository"), "has_issues") is False:
-        raise Denied("This repository has its issues switched off. Switch them on in its settings.")
-    found = _made(access, sending.marker) if sending else None
-    if found is None:
-        return Observation(Seen.OTHER, "The issue has not been made yet.", {"issue": "absent"})
-    text = f"The issue #{dig(found, 'number')} is there: {quoted(dig(found, 'title'))}."
-    return Observation(Seen.DESIRED, text, {"issue": "made"}, {"page": str(dig(found, "html_url") or "")})
+def _observe_created(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    if attempt is None and dig(get_json(access, "", subject="The repository"), "has_issues") is False:
+        raise AccessDeniedError("This repository has its issues switched off. Switch them on in its settings.")
+    issue = _find_issue_by_marker(access, attempt.marker) if attempt else None
+    if issue is None:
+        return Observation(ObservedState.OTHER, "The issue has not been made yet.", {"issue": "absent"})
+    summary = f"The issue #{dig(issue, 'number')} is there: {sanitise_text(dig(issue, 'title'))}."
+    return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": str(dig(issue, "html_url") or "")})
 
 
-def _made(access: Access, marker: str) -> Any:
-    """Return the newest issue with our marker, or None. GitHub lists pull requests among them."""
+def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> Any:
+    """Return the latest issue that contains the marker, or None. GitHub's list includes pull requests."""
     query = {"state": "all", "sort": "created", "direction": "desc"}
-    every = listed(access, "/issues", query, what="The list of issues")
-    return next((one for one in every if marker in str(dig(one, "body") or "")), None)
+    issues = paginate(access, "/issues", query, subject="The list of issues")
+    return next((issue for issue in issues if marker in str(dig(issue, "body") or "")), None)
 
 
-def _create(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Make the issue; what GitHub has no field for stands in its text."""
-    given = call.parameters
-    lines = [str(given.get("description") or "")]
-    if given.get("priority") not in (None, "", "none"):
-        lines.append(f"Priority: {given['priority']}")
-    assignee = str(given.get("assignee") or "").strip().removeprefix("@")
+def _create_issue(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Create the issue. Values that GitHub has no field for are appended to the body."""
+    parameters = call.parameters
+    paragraphs = [str(parameters.get("description") or "")]
+    if parameters.get("priority") not in (None, "", "none"):
+        paragraphs.append(f"Priority: {parameters['priority']}")
+    assignee = str(parameters.get("assignee") or "").strip().removeprefix("@")
     if "@" in assignee:
-        lines.append(f"For: {assignee}")
-    body: dict[str, Any] = {"title": quiet(given["title"]), "body": _marked("\n\n".join(filter(None, lines)), sending)}
-    if given.get("labels"):
-        body["labels"] = list(given["labels"])
+        paragraphs.append(f"For: {assignee}")
+    body: dict[str, Any] = {
+        "title": escape_code_host_text(parameters["title"]),
+        "body": _append_marker("\n\n".join(filter(None, paragraphs)), attempt),
+    }
+    if parameters.get("labels"):
+        body["labels"] = list(parameters["labels"])
     if assignee and "@" not in assignee:
         body["assignees"] = [assignee]
-    answer = API.change(access, sending, "POST", f"{repository(access)}/issues", body=body)
-    if not answer.ok:
-        return outcomes.failed(access, answer, "make an issue")
-    made = answer.json()
-    if not isinstance(number := dig(made, "number"), int):
-        return outcomes.unconfirmed(answer, "an issue")
-    page = str(dig(made, "html_url") or "")
-    return outcomes.confirmed(answer, f"GitHub made the issue #{number}.", evidence={"issue": number}, page=page)
+    response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/issues", body=body)
+    if not response.ok:
+        return outcomes.classify_failure(access, response, "make an issue")
+    issue = response.json()
+    if not isinstance(issue_number := dig(issue, "number"), int):
+        return outcomes.unconfirmed(response, "an issue")
+    html_url = str(dig(issue, "html_url") or "")
+    return outcomes.confirmed(
+        response, f"GitHub made the issue #{issue_number}.", evidence={"issue": issue_number}, html_url=html_url
+    )
 
 
-def _observe_comment(access: Access, call: Call, sending: Sending | None) -> Observation:
-    name = f"#{number_of(access, call.parameters['issue'])}"
-    if sending is None:
-        issue(access, call.parameters["issue"])
-    if sending is None or not any(sending.marker in text for text in _comments(access, call, RETRIED_WITHIN)):
-        return Observation(Seen.OTHER, f"The comment is not on {name} yet.", {"comment": "absent"})
-    return Observation(Seen.DESIRED, f"The comment is on {name}.", {"comment": "made"})
+def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    reference = f"#{parse_issue_number(access, call.parameters['issue'])}"
+    if attempt is None:
+        get_issue(access, call.parameters["issue"])
+    if attempt is None or not any(
+        attempt.marker in comment_body for comment_body in _list_comment_bodies(access, call, RETRY_WINDOW)
+    ):
+        return Observation(ObservedState.OTHER, f"The comment is not on {reference} yet.", {"comment": "absent"})
+    return Observation(ObservedState.DESIRED, f"The comment is on {reference}.", {"comment": "made"})
 
 
-def _comment(access: Access, call: Call, sending: Sending) -> Outcome:
-    return _say(access, call, sending, str(call.parameters["body"]), "comment on")
+def _add_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    return _post_comment(access, call, attempt, str(call.parameters["body"]), "comment on")
 
 
-def _observe_link(access: Access, call: Call, sending: Sending | None) -> Observation:
-    found, url = issue(access, call.parameters["issue"]), call.parameters["url"]
-    name = f"#{dig(found, 'number')}"
-    if _leads_to(url, str(dig(found, "body") or "")) or any(_leads_to(url, one) for one in _comments(access, call)):
-        return Observation(Seen.DESIRED, f"{name} has a link to {quoted(url)}.", {"link": "there"})
-    return Observation(Seen.OTHER, f"{name} has no link to {quoted(url)} yet.", {"link": "absent"})
+def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    issue, url = get_issue(access, call.parameters["issue"]), call.parameters["url"]
+    reference = f"#{dig(issue, 'number')}"
+    if _contains_url(url, str(dig(issue, "body") or "")) or any(
+        _contains_url(url, comment_body) for comment_body in _list_comment_bodies(access, call)
+    ):
+        return Observation(ObservedState.DESIRED, f"{reference} has a link to {sanitise_text(url)}.", {"link": "there"})
+    return Observation(ObservedState.OTHER, f"{reference} has no link to {sanitise_text(url)} yet.", {"link": "absent"})
 
 
-def _link(access: Access, call: Call, sending: Sending) -> Outcome:
+def _add_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     title = re.sub(r"([\\\[\]])", r"\\\1", str(call.parameters["title"]))
-    return _say(access, call, sending, f"[{quiet(title)}](<{call.parameters['url']}>)", "link", as_it_is=True)
+    return _post_comment(
+        access, call, attempt, f"[{escape_code_host_text(title)}](<{call.parameters['url']}>)", "link", verbatim=True
+    )
 
 
-def _say(access: Access, call: Call, sending: Sending, text: str, doing: str, *, as_it_is: bool = False) -> Outcome:
-    number = number_of(access, call.parameters["issue"])
-    body = {"body": _marked(text, sending, as_it_is=as_it_is)}
-    answer = API.change(access, sending, "POST", f"{repository(access)}/issues/{number}/comments", body=body)
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"{doing} the issue #{number}")
-    made = answer.json()
-    if not isinstance(dig(made, "id"), int):
-        return outcomes.unconfirmed(answer, "a comment")
-    page = str(dig(made, "html_url") or "")
-    text = f"GitHub did it when asked to {doing} the issue #{number}."
-    return outcomes.confirmed(answer, text, evidence={"comment": dig(made, "id")}, page=page)
+def _post_comment(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, text: str, verb: str, *, verbatim: bool = False
+) -> Outcome:
+    issue_number = parse_issue_number(access, call.parameters["issue"])
+    body = {"body": _append_marker(text, attempt, verbatim=verbatim)}
+    response = API.mutate(
+        access, attempt, "POST", f"{get_repository_path(access)}/issues/{issue_number}/comments", body=body
+    )
+    if not response.ok:
+        return outcomes.classify_failure(access, response, f"{verb} the issue #{issue_number}")
+    comment = response.json()
+    if not isinstance(dig(comment, "id"), int):
+        return outcomes.unconfirmed(response, "a comment")
+    html_url = str(dig(comment, "html_url") or "")
+    text = f"GitHub did it when asked to {verb} the issue #{issue_number}."
+    return outcomes.confirmed(response, text, evidence={"comment": dig(comment, "id")}, html_url=html_url)
 
 
-def _observe_status(access: Access, call: Call, sending: Sending | None) -> Observation:
-    found = issue(access, call.parameters["issue"])
-    if dig(found, "pull_request"):
-        raise Denied(f"#{dig(found, 'number')} is a pull request and no issue: merge it, or close it by hand.")
-    now, wanted = issue_states.state_of(found), issue_states.wanted(call.parameters["status"])
-    seen = Seen.DESIRED if now == wanted else Seen.OTHER
-    return Observation(seen, f"The issue #{dig(found, 'number')} is {now.words}.", {"status": now.words})
+def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    issue = get_issue(access, call.parameters["issue"])
+    if dig(issue, "pull_request"):
+        raise AccessDeniedError(
+            f"#{dig(issue, 'number')} is a pull request and no issue: merge it, or close it by hand."
+        )
+    current_state, desired_state = issue_states.get_state(issue), issue_states.parse_status(call.parameters["status"])
+    observed_state = ObservedState.DESIRED if current_state == desired_state else ObservedState.OTHER
+    return Observation(
+        observed_state, f"The issue #{dig(issue, 'number')} is {current_state.label}.", {"status": current_state.label}
+    )
 
 
-def _set_status(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Open or close the issue. Of one that is closed already GitHub does not change the reason."""
-    found = prepared(partial(issue, access, call.parameters["issue"]))
-    number, now, wanted = dig(found, "number"), issue_states.state_of(found), issue_states.wanted(_status(call))
-    if now.closed and wanted.closed and now != wanted:
-        text = f"The issue #{number} is closed already, as {now.words}, and GitHub does not change the reason."
-        return refused(f"{text} Nothing was changed. Set it to “open” first.", needs_operator=True)
-    body = {"state": "closed", "state_reason": wanted.reason} if wanted.closed else {"state": "open"}
-    answer = API.change(access, sending, "PATCH", f"{repository(access)}/issues/{number}", body=body)
-    doing = f"set the issue #{number} to “{wanted.words}”"
-    if not answer.ok:
-        return outcomes.failed(access, answer, doing)
-    if dig(answer.json(), "number") != number or issue_states.state_of(answer.json()) != wanted:
-        return outcomes.unconfirmed(answer, f"the status “{wanted.words}”")
-    page = str(dig(answer.json(), "html_url") or "")
-    return outcomes.confirmed(answer, f"GitHub has the issue #{number} as {wanted.words}.", page=page)
+def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Open or close the issue. GitHub does not change the reason of an issue that is already closed."""
+    issue = read_prerequisite(partial(get_issue, access, call.parameters["issue"]))
+    issue_number, current_state, desired_state = (
+        dig(issue, "number"),
+        issue_states.get_state(issue),
+        issue_states.parse_status(_get_status_parameter(call)),
+    )
+    if current_state.is_closed and desired_state.is_closed and current_state != desired_state:
+        message = (
+            f"The issue #{issue_number} is closed already, as {current_state.label}, "
+            "and GitHub does not change the reason."
+        )
+        return rejected_outcome(f"{message} Nothing was changed. Set it to “open” first.", needs_operator=True)
+    body = {"state": "closed", "state_reason": desired_state.reason} if desired_state.is_closed else {"state": "open"}
+    response = API.mutate(access, attempt, "PATCH", f"{get_repository_path(access)}/issues/{issue_number}", body=body)
+    operation = f"set the issue #{issue_number} to “{desired_state.label}”"
+    if not response.ok:
+        return outcomes.classify_failure(access, response, operation)
+    if dig(response.json(), "number") != issue_number or issue_states.get_state(response.json()) != desired_state:
+        return outcomes.unconfirmed(response, f"the status “{desired_state.label}”")
+    html_url = str(dig(response.json(), "html_url") or "")
+    return outcomes.confirmed(
+        response, f"GitHub has the issue #{issue_number} as {desired_state.label}.", html_url=html_url
+    )
 
 
-def examine(access: Access, call: Call) -> CheckResult:
-    """Ask whether an issue has a status: the proof that work which has to come first is done."""
-    seen = _observe_status(access, call, None)
-    holds = seen.seen is Seen.DESIRED
-    return CheckResult(holds, seen.summary, (("done" if holds else "failed", seen.summary),))
+def check_status(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Check that an issue has the given status, to verify that prerequisite work is done."""
+    observation = _observe_status(access, call, None)
+    passed = observation.seen is ObservedState.DESIRED
+    return CheckResult(passed, observation.summary, (("done" if passed else "failed", observation.summary),))
 
 
-def standing(access: Access, name: str) -> Standing:
-    """Return how the issue stands that was called `name`; the repository may have another name by now."""
-    return issue_states.standing_of(name.rpartition("#")[0], issue(access, name.rpartition("#")[2]))
+def get_issue_status(access: ConnectionConfig, name: str) -> IssueStatus:
+    """Return the status of the referenced issue. The repository may have been renamed since."""
+    return issue_states.build_issue_status(name.rpartition("#")[0], get_issue(access, name.rpartition("#")[2]))
 
 
-def page_of(call: Call) -> str:
-    """Return where under the repository's page people see what a call is about."""
-    found = _ISSUE.match(str(call.parameters.get("issue") or "").strip())
-    return f"/issues/{found[2]}" if found else "/issues"
+def get_page_path(call: ActionCall) -> str:
+    """Return the path of the call's issue, relative to the repository's web URL."""
+    match = _ISSUE_REFERENCE_RE.match(str(call.parameters.get("issue") or "").strip())
+    return f"/issues/{match[2]}" if match else "/issues"
 
 
-def _comments(access: Access, call: Call, within: timedelta | None = None) -> list[str]:
-    number = number_of(access, call.parameters["issue"])
+def _list_comment_bodies(access: ConnectionConfig, call: ActionCall, within: timedelta | None = None) -> list[str]:
+    issue_number = parse_issue_number(access, call.parameters["issue"])
     since = f"{datetime.now(UTC) - within:%Y-%m-%dT%H:%M:%SZ}" if within else None
-    found = listed(access, f"/issues/{number}/comments", {"since": since}, what=f"The comments on #{number}")
-    return [str(dig(one, "body") or "") for one in found]
+    comments = paginate(
+        access, f"/issues/{issue_number}/comments", {"since": since}, subject=f"The comments on #{issue_number}"
+    )
+    return [str(dig(comment, "body") or "") for comment in comments]
 
 
-def _leads_to(url: str, text: str) -> bool:
-    """Say whether a text has the whole address, and not only one that begins so."""
+def _contains_url(url: str, text: str) -> bool:
+    """Return True if the text contains exactly this URL, not just a longer one that starts with it."""
     return bool(re.search(rf"{re.escape(url)}(?![\w/?&=%#-])", text))
 
 
-def _marked(text: str, sending: Sending, *, as_it_is: bool = False) -> str:
-    """Return the text with our marker behind it, where nobody reads it."""
-    return f"{text if as_it_is else quiet(text)}\n\n<!-- {sending.marker} -->"
+def _append_marker(text: str, attempt: AttemptContext, *, verbatim: bool = False) -> str:
+    """Return the text with the attempt's marker appended as an HTML comment."""
+    return f"{text if verbatim else escape_code_host_text(text)}\n\n<!-- {attempt.marker} -->"
 
 
-def _status(call: Call) -> str:
+def _get_status_parameter(call: ActionCall) -> str:
     return str(call.parameters["status"])
 
 
-DEEDS = {
-    "create_issue": Deed(_observe_created, _create),
-    "comment": Deed(_observe_comment, _comment),
-    "link": Deed(_observe_link, _link),
-    "set_status": Deed(_observe_status, _set_status),
+HANDLERS = {
+    "create_issue": ActionHandler(_observe_created, _create_issue),
+    "comment": ActionHandler(_observe_comment, _add_comment),
+    "link": ActionHandler(_observe_link, _add_link),
+    "set_status": ActionHandler(_observe_status, _set_status),
 }

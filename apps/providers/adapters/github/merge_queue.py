@@ -1,7 +1,7 @@
-"""Merge through a merge queue, where the branch wants one: GitHub merges by itself when the queue's checks have passed.
+"""Merging through a merge queue, where GitHub merges automatically once the queue's checks pass.
 
-The ordinary request to merge knows no queue. The other one answers at once, works in the background and tells by its id
-what became of it. Source: github/rest-api-description, `pulls/merge-async`; octokit/graphql-schema.
+The normal merge endpoint does not support queues. The asynchronous one returns immediately with an ID to poll. Sources:
+github/rest-api-description, `pulls/merge-async`; octokit/graphql-schema.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import outcomes
-from apps.providers.adapters.github.client import API, graphql_access, listed, repository
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted, refused
+from apps.providers.adapters.github.client import API, get_graphql_config, get_repository_path, paginate
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
 
-LOOKS, PAUSE_SECONDS = 5, 1.0  # until the background has taken the pull request, which is a matter of seconds
-WAYS = ("merge", "squash", "rebase")
-STANDING = (
+MAX_POLLS, POLL_SECONDS = 5, 1.0  # the background job picks up the pull request within seconds
+MERGE_METHODS = ("merge", "squash", "rebase")
+QUEUE_STATUS_QUERY = (
     "query($owner: String!, $name: String!, $number: Int!) { repository(owner: $owner, name: $name) {"
     " pullRequest(number: $number) { mergeQueueEntry { state }"
     " timelineItems(last: 1, itemTypes: [ADDED_TO_MERGE_QUEUE_EVENT, REMOVED_FROM_MERGE_QUEUE_EVENT])"
@@ -30,94 +30,98 @@ STANDING = (
 
 
 @dataclass(frozen=True)
-class Standing:
-    """How it is in the queue (such as “awaiting checks”), or why it was taken out; both empty where it never was in."""
+class QueueStatus:
+    """The queue state (such as “awaiting checks”) or the removal reason; both empty if never queued."""
 
-    queued: str = ""
-    removed: str = ""
+    state: str = ""
+    removal_reason: str = ""
 
 
-def rules_of(access: Access, branch: str) -> Sequence[Any]:
-    """Return the rules in force for a branch; none where GitHub does not tell them."""
+def list_branch_rules(access: ConnectionConfig, branch: str) -> Sequence[Any]:
+    """Return the active rules of a branch, or an empty list if they cannot be read."""
     try:
-        return list(listed(access, f"/rules/branches/{quote(branch)}", {}, what=f"The rules for {branch}"))
+        return list(paginate(access, f"/rules/branches/{quote(branch)}", {}, subject=f"The rules for {branch}"))
     except ProviderError:
-        return []  # an older Enterprise Server has no such page, and the merge itself tells what forbids it
+        return []  # older Enterprise Servers lack this endpoint; the merge reports any blockers
 
 
-def is_wanted(rules: Sequence[Any]) -> bool:
-    """Say whether a branch takes pull requests from a merge queue only."""
+def is_required(rules: Sequence[Any]) -> bool:
+    """Return True if the rules require a merge queue."""
     return any(dig(rule, "type") == "merge_queue" for rule in rules)
 
 
-def allowed_way(rules: Sequence[Any]) -> str:
-    """Return the first way of merging that the rules allow: merge, squash or rebase."""
-    ways = list(WAYS)
+def choose_merge_method(rules: Sequence[Any]) -> str:
+    """Return the first merge method that the rules allow: merge, squash or rebase."""
+    methods = list(MERGE_METHODS)
     for rule in rules:
-        named = dig(rule, "parameters", "allowed_merge_methods")
-        if dig(rule, "type") == "pull_request" and isinstance(named, list) and named:
-            ways = [way for way in ways if way in named]
+        allowed_methods = dig(rule, "parameters", "allowed_merge_methods")
+        if dig(rule, "type") == "pull_request" and isinstance(allowed_methods, list) and allowed_methods:
+            methods = [method for method in methods if method in allowed_methods]
         if dig(rule, "type") == "required_linear_history":
-            ways = [way for way in ways if way != "merge"]
-    return ways[0] if ways else WAYS[0]
+            methods = [method for method in methods if method != "merge"]
+    return methods[0] if methods else MERGE_METHODS[0]
 
 
-def add(access: Access, sending: Sending, pull: Any) -> Outcome:
-    """Ask GitHub to merge the commit that was looked at, through the queue. Its yes means queued, not merged."""
+def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: Any) -> Outcome:
+    """Enqueue the pull request at the observed head commit. Success means queued, not merged."""
     number = dig(pull, "number")
-    path, doing = (
-        f"{repository(access)}/pulls/{number}/merge-async",
+    path, operation = (
+        f"{get_repository_path(access)}/pulls/{number}/merge-async",
         f"put the pull request #{number} into the merge queue",
     )
     body = {"sha": dig(pull, "head", "sha"), "merge_action": "default"}
-    answer = API.change(access, sending, "PUT", path, body=body)
-    if answer.status == 404:
-        text = f"This GitHub offers no way to {doing} from outside, or the token may not. Nothing was changed."
-        return refused(f"{text} Do it on the pull request's page, then adopt this step.", needs_operator=True)
-    if answer.status not in (200, 202, 400, 409):
-        return outcomes.failed(access, answer, doing)
-    told = _followed(access, path, answer)
-    status, why = dig(told, "status"), quoted(dig(told, "details", "message"))
-    page = str(dig(pull, "html_url") or "")
+    response = API.mutate(access, attempt, "PUT", path, body=body)
+    if response.status == 404:
+        message = f"This GitHub offers no way to {operation} from outside, or the token may not. Nothing was changed."
+        return rejected_outcome(
+            f"{message} Do it on the pull request's page, then adopt this step.", needs_operator=True
+        )
+    if response.status not in (200, 202, 400, 409):
+        return outcomes.classify_failure(access, response, operation)
+    merge_result = _poll_merge_result(access, path, response)
+    status, reason = dig(merge_result, "status"), sanitise_text(dig(merge_result, "details", "message"))
+    html_url = str(dig(pull, "html_url") or "")
     if status == "failed":
-        text = f"GitHub did not {doing}: “{why}”. It was not merged. Settle that there, then try again."
-        return Outcome(OutcomeKind.REJECTED, text, answer.status, needs_operator=True, external_url=page)
+        message = f"GitHub did not {operation}: “{reason}”. It was not merged. Settle that there, then try again."
+        return Outcome(OutcomeKind.REJECTED, message, response.status, needs_operator=True, external_url=html_url)
     if status not in ("merged", "enqueued", "pending"):
-        return outcomes.unconfirmed(answer, f"what became of the pull request #{number}")
-    done = "merged it" if status == "merged" else "merges it when the checks of the merge queue have passed"
-    return outcomes.confirmed(answer, f"GitHub took the pull request #{number} and {done}.", page=page)
+        return outcomes.unconfirmed(response, f"what became of the pull request #{number}")
+    result_text = "merged it" if status == "merged" else "merges it when the checks of the merge queue have passed"
+    return outcomes.confirmed(response, f"GitHub took the pull request #{number} and {result_text}.", html_url=html_url)
 
 
-def standing(access: Access, number: int) -> Standing:
-    """Return how a pull request stands in the queue. Where GitHub does not tell, it never was in one."""
-    owner, name = repository(access).split("/")[2:]
+def get_queue_status(access: ConnectionConfig, number: int) -> QueueStatus:
+    """Return a pull request's merge queue status. If it cannot be read, assume it was never queued."""
+    owner, name = get_repository_path(access).split("/")[2:]
     variables = {"owner": owner, "name": name, "number": number}
-    there = graphql_access(access)
+    graphql_config = get_graphql_config(access)
     try:
-        answer = API.read(there, "/graphql", method="POST", body={"query": STANDING, "variables": variables})
-        found = dig(answer.json(), "data", "repository", "pullRequest") if answer.ok else None
+        response = API.read(
+            graphql_config, "/graphql", method="POST", body={"query": QUEUE_STATUS_QUERY, "variables": variables}
+        )
+        pull = dig(response.json(), "data", "repository", "pullRequest") if response.ok else None
     except ProviderError:
-        found = None  # whether it is merged is told by the pull request itself
-    last = dig(found, "timelineItems", "nodes", 0)
-    if state := dig(found, "mergeQueueEntry", "state"):
-        return Standing(queued=quoted(state).lower().replace("_", " "))
-    if dig(last, "__typename") == "RemovedFromMergeQueueEvent":
-        return Standing(removed=quoted(dig(last, "reason")) or "GitHub names no reason")
-    return Standing()
+        pull = None  # the pull request itself shows whether it is merged
+    last_event = dig(pull, "timelineItems", "nodes", 0)
+    if state := dig(pull, "mergeQueueEntry", "state"):
+        return QueueStatus(state=sanitise_text(state).lower().replace("_", " "))
+    if dig(last_event, "__typename") == "RemovedFromMergeQueueEvent":
+        return QueueStatus(removal_reason=sanitise_text(dig(last_event, "reason")) or "GitHub names no reason")
+    return QueueStatus()
 
 
-def _followed(access: Access, path: str, answer: Answer) -> Any:
-    """Return what became of the request, as far as GitHub tells it within some seconds."""
-    told = answer.json()
-    name = dig(told, "details", "uuid")
-    for _ in range(LOOKS):
-        if dig(told, "status") != "pending" or not isinstance(name, str):
+def _poll_merge_result(access: ConnectionConfig, path: str, response: Response) -> Any:
+    """Poll for a few seconds and return the latest result of the asynchronous merge."""
+    merge_result = response.json()
+    merge_id = dig(merge_result, "details", "uuid")
+    for _ in range(MAX_POLLS):
+        if dig(merge_result, "status") != "pending" or not isinstance(merge_id, str):
             break
         try:
-            found = API.read(access, f"{path}/{segment(name, 'the id of a merge')}")
+            poll_response = API.read(access, f"{path}/{quote_path_segment(merge_id, 'the id of a merge')}")
         except ProviderError:
-            break  # the pull request itself tells the rest
-        told = found.json() if found.ok else told
-        if dig(told, "status") == "pending":
-            time.sleep(PAUSE_SECONDS)
-    return told
+            break  # observing the pull request covers the rest
+        merge_result = poll_response.json() if poll_response.ok else merge_result
+        if dig(merge_result, "status") == "pending":
+            time.sleep(POLL_SECONDS)
+    return merge_result

@@ -1,6 +1,6 @@
-"""Go on where a repository was renamed or transferred, as git does: GitHub answers with a redirect to its number.
+"""Follows a renamed or transferred repository, as git does. GitHub redirects to the repository's ID.
 
-The address in that answer is never called. Only the number is taken from it, and asked for at the connection's address.
+The redirect URL is never requested. Only the ID is taken from it and looked up at the connection's own base URL.
 """
 
 from __future__ import annotations
@@ -9,29 +9,33 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
 
-from apps.providers.adapters.github.client import API, Moved, text_of, unreadable
-from rollback_portal.sdk.contract import Access
+from apps.providers.adapters.github.client import API, RepositoryMovedError, build_read_error, require_text
+from rollback_portal.sdk.contract import ConnectionConfig
 
 T = TypeVar("T")
-_known: dict[tuple[str, str], str] = {}  # address and old name: the name that the repository has now
+_renamed_repositories: dict[tuple[str, str], str] = {}  # (base URL, old name): current name
 
 
-def followed(access: Access, act: Callable[[Access], T], sign_in: Callable[[Access], Access]) -> T:
-    """Act, and once more under the repository's new name where GitHub says that it has moved. Nothing was changed then.
+def call_following_rename(
+    access: ConnectionConfig,
+    operation: Callable[[ConnectionConfig], T],
+    authenticate: Callable[[ConnectionConfig], ConnectionConfig],
+) -> T:
+    """Run the operation, and retry it once under the new name if the repository has moved.
 
-    Raises ProviderError.
+    A redirected request changes nothing, so the retry is safe. Raises ProviderError.
     """
-    here = (access.base_url, access.settings.get("repository", ""))
+    cache_key = (access.base_url, access.settings.get("repository", ""))
     try:
-        return act(_named(access, _known.get(here, "")))
-    except Moved as moved:
-        there = sign_in(access)
-        answer = API.read(there, f"/repositories/{moved.number}")
-        if not answer.ok:
-            raise unreadable(there, answer, f"The repository that was {here[1]}") from None
-        _known[here] = text_of(answer.json(), "full_name", what="a repository")
-        return act(_named(access, _known[here]))
+        return operation(_with_repository(access, _renamed_repositories.get(cache_key, "")))
+    except RepositoryMovedError as error:
+        authenticated = authenticate(access)
+        response = API.read(authenticated, f"/repositories/{error.repository_id}")
+        if not response.ok:
+            raise build_read_error(authenticated, response, f"The repository that was {cache_key[1]}") from None
+        _renamed_repositories[cache_key] = require_text(response.json(), "full_name", expected="a repository")
+        return operation(_with_repository(access, _renamed_repositories[cache_key]))
 
 
-def _named(access: Access, name: str) -> Access:
+def _with_repository(access: ConnectionConfig, name: str) -> ConnectionConfig:
     return replace(access, settings={**access.settings, "repository": name}) if name else access

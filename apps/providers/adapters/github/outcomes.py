@@ -1,70 +1,98 @@
-"""Judge what GitHub answered to a change: rate limits come as 403, refusals name the right that is missing."""
+"""Classification of GitHub's responses to writes, including 403 rate limits and missing permissions."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.github.client import limited_seconds, moved, right_wanted, said
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LONGEST_WAIT_SECONDS, LOOK, dig, outcome_of, refused, unknown
+from apps.providers.adapters.github.client import (
+    detect_move,
+    extract_error_text,
+    get_permission_hint,
+    get_rate_limit_delay,
+)
+from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    MAX_WAIT_SECONDS,
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+)
 
 
-def failed(access: Access, answer: Answer, doing: str) -> Outcome:
-    """Return how a change ended that GitHub did not confirm. `doing` completes “asked to …”.
+def classify_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
+    """Return the outcome of a write that GitHub did not confirm. `operation` completes “asked to …”.
 
-    Raises Moved for a redirect to the repository's number, by which nothing was changed.
+    Raises RepositoryMovedError for a redirect to the repository's ID, which changes nothing.
     """
-    if elsewhere := moved(answer):
-        raise elsewhere
-    words = said(access, answer)
-    quote = f" It says: “{words}”." if words else ""
-    seconds = limited_seconds(answer)
-    if seconds is not None:
-        text = f"GitHub's rate limit is used up ({answer.status}), so it did not {doing}.{quote} Nothing was changed."
-        wait = min(seconds, LONGEST_WAIT_SECONDS)
-        return Outcome(OutcomeKind.RETRY_LATER, text, answer.status, wait, retryable=True)
-    if answer.status in (401, 403, 404):
-        hidden = " GitHub also answers 404 for what the token may not touch." if answer.status == 404 else ""
-        text = f"GitHub answered {answer.status} when asked to {doing}.{quote}{right_wanted(answer)}{hidden}"
-        return refused(f"{text} Nothing was changed. Check the token and its rights.", answer=answer)
-    return outcome_of(answer, doing, words)
+    if moved_error := detect_move(response):
+        raise moved_error
+    error_text = extract_error_text(access, response)
+    detail = f" It says: “{error_text}”." if error_text else ""
+    limit_seconds = get_rate_limit_delay(response)
+    if limit_seconds is not None:
+        message = (
+            f"GitHub's rate limit is used up ({response.status}), "
+            f"so it did not {operation}.{detail} Nothing was changed."
+        )
+        retry_after = min(limit_seconds, MAX_WAIT_SECONDS)
+        return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_after, retryable=True)
+    if response.status in (401, 403, 404):
+        not_found_hint = " GitHub also answers 404 for what the token may not touch." if response.status == 404 else ""
+        message = (
+            f"GitHub answered {response.status} when asked to "
+            f"{operation}.{detail}{get_permission_hint(response)}{not_found_hint}"
+        )
+        return rejected_outcome(f"{message} Nothing was changed. Check the token and its rights.", response=response)
+    return classify_error_response(response, operation, error_text)
 
 
-def confirmed(answer: Answer, text: str, *, evidence: dict[str, Any] | None = None, page: str = "") -> Outcome:
-    """Return the outcome of a change that GitHub confirmed; `page` is where people see it."""
+def confirmed(
+    response: Response, message: str, *, evidence: dict[str, Any] | None = None, html_url: str = ""
+) -> Outcome:
+    """Return the outcome of a write that GitHub confirmed."""
     return Outcome(
-        OutcomeKind.SUCCEEDED, text, status=answer.status, evidence=evidence or {}, external_url=str(page or "")
+        OutcomeKind.SUCCEEDED,
+        message,
+        status=response.status,
+        evidence=evidence or {},
+        external_url=str(html_url or ""),
     )
 
 
-def unconfirmed(answer: Answer, what: str) -> Outcome:
-    """Return the outcome of a 2xx that is not about what we asked for."""
-    return unknown(f"GitHub answered {answer.status}, but not with {what}. {LOOK}", answer)
+def unconfirmed(response: Response, expected: str) -> Outcome:
+    """Return the ambiguous outcome of a 2xx response that does not match the request."""
+    return ambiguous_outcome(
+        f"GitHub answered {response.status}, but not with {expected}. {UNKNOWN_EFFECT_MESSAGE}", response
+    )
 
 
-def reference(access: Access, answer: Answer, branch: str, sha: str, doing: str, done: str) -> Outcome:
-    """Return how the making or moving of a branch ended."""
-    if not answer.ok:
-        return failed(access, answer, doing)
-    body = answer.json()
+def classify_ref_response(
+    access: ConnectionConfig, response: Response, branch: str, sha: str, operation: str, success_message: str
+) -> Outcome:
+    """Return the outcome of creating or moving a branch."""
+    if not response.ok:
+        return classify_failure(access, response, operation)
+    body = response.json()
     if dig(body, "ref") != f"refs/heads/{branch}" or dig(body, "object", "sha") != sha:
-        return unconfirmed(answer, f"the branch {branch} at {sha[:7]}")
-    return confirmed(answer, done, evidence={"branch": branch, "sha": sha})
+        return unconfirmed(response, f"the branch {branch} at {sha[:7]}")
+    return confirmed(response, success_message, evidence={"branch": branch, "sha": sha})
 
 
-def pull_request(access: Access, answer: Answer, made: Any, doing: str) -> Outcome:
-    """Return how the opening of a pull request ended; `made` is what the answer says was opened."""
-    if not answer.ok:
-        return failed(access, answer, doing)
-    number = dig(made, "number")
+def classify_pull_response(access: ConnectionConfig, response: Response, pull: Any, operation: str) -> Outcome:
+    """Return the outcome of opening a pull request. `pull` is the pull request in the response."""
+    if not response.ok:
+        return classify_failure(access, response, operation)
+    number = dig(pull, "number")
     if not isinstance(number, int):
-        return unconfirmed(answer, "a pull request")
-    page = str(dig(made, "html_url") or dig(made, "url") or "")
-    text = f"GitHub opened the pull request #{number}. It is not merged yet."
-    return confirmed(answer, text, evidence={"pull_request": number}, page=page)
+        return unconfirmed(response, "a pull request")
+    html_url = str(dig(pull, "html_url") or dig(pull, "url") or "")
+    message = f"GitHub opened the pull request #{number}. It is not merged yet."
+    return confirmed(response, message, evidence={"pull_request": number}, html_url=html_url)
 
 
-def there(text: str, evidence: dict[str, Any]) -> Outcome:
-    """Return the outcome of a change that finds its effect there already."""
-    return Outcome(OutcomeKind.SUCCEEDED, text, evidence=evidence)
+def already_applied(message: str, evidence: dict[str, Any]) -> Outcome:
+    """Return a successful outcome for a change that was already in effect."""
+    return Outcome(OutcomeKind.SUCCEEDED, message, evidence=evidence)

@@ -1,13 +1,13 @@
-"""GitHub: branches, reverts, workflow runs, deployment statuses and freezes of one repository."""
+"""GitHub adapter: branches, reverts, workflow runs, deployment statuses and freezes in one repository."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 
-from apps.providers.adapters.github import actions as known_actions
+from apps.providers.adapters.github import actions as code_host_actions
 from apps.providers.adapters.github import (
-    app_sign_in,
+    app_auth,
     branch_freeze,
     branch_reset,
     branches,
@@ -21,54 +21,54 @@ from apps.providers.adapters.github import (
     verification,
     workflow_run,
 )
-from apps.providers.adapters.github.client import API, name_problem, repository, sha_problem
-from rollback_portal.sdk.account_identity.account import Account, plain_address
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from apps.providers.adapters.github.client import API, get_ref_name_error, get_repository_path, get_sha_error
+from rollback_portal.sdk.account_identity.account import Account, normalise_url
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Provider,
     ProviderError,
-    Seen,
-    Sending,
     Verification,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared import trackers
-from rollback_portal.sdk.shared.action_handler import Unready, prepared
-from rollback_portal.sdk.shared.code_hosts import CODE
-from rollback_portal.sdk.shared.trackers import TRACKER, Standing
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, Hook
+from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError, read_prerequisite
+from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
+from rollback_portal.sdk.shared.trackers import TRACKER_ROLE, IssueStatus
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
-DEEDS = {
-    "create_branch": branches.FROM,
-    "revert_pull_request": pull_requests.REVERTED,
-    "restore_branch": branches.RESTORED,
-    "open_pull_request": pull_requests.OPENED,
-    "merge_pull_request": pull_requests.MERGED,
-    "keep_branch": branches.KEEP,
-    "reset_branch": branch_reset.RESET,
-    "dispatch_workflow": workflow_run.DISPATCHED,
-    "dispatch_unmarked": unmarked_workflow.UNMARKED,
-    "deployment_status": deployment_status.STATUS,
-    "freeze": branch_freeze.FROZEN,
-    "lift_freeze": branch_freeze.LIFTED,
-    **issues.DEEDS,
+HANDLERS = {
+    "create_branch": branches.FROM_SOURCE_HANDLER,
+    "revert_pull_request": pull_requests.REVERT_HANDLER,
+    "restore_branch": branches.RESTORE_HANDLER,
+    "open_pull_request": pull_requests.OPEN_HANDLER,
+    "merge_pull_request": pull_requests.MERGE_HANDLER,
+    "keep_branch": branches.BACKUP_HANDLER,
+    "reset_branch": branch_reset.RESET_HANDLER,
+    "dispatch_workflow": workflow_run.DISPATCH_HANDLER,
+    "dispatch_unmarked": unmarked_workflow.UNMARKED_DISPATCH_HANDLER,
+    "deployment_status": deployment_status.STATUS_HANDLER,
+    "freeze": branch_freeze.FREEZE_HANDLER,
+    "lift_freeze": branch_freeze.UNFREEZE_HANDLER,
+    **issues.HANDLERS,
 }
-NAMES = ("branch", "source", "ref")
-MOST_INPUTS = 25
+REF_PARAMETERS = ("branch", "source", "ref")
+MAX_WORKFLOW_INPUTS = 25
 T = TypeVar("T")
 
 
 class GitHub(Provider):
-    """One repository at GitHub, or at a GitHub Enterprise Server."""
+    """A repository on GitHub or GitHub Enterprise Server."""
 
     slug = "github"
     name = "GitHub"
@@ -101,96 +101,127 @@ class GitHub(Provider):
         ),
         WEBHOOK_SECRET,
     )
-    # X-GitHub-Delivery is not signed and the body has no id: a delivery is known by its bytes.
-    hook = Hook("X-Hub-Signature-256", "sha256", (), (), prefix="sha256=", event_header="X-GitHub-Event")
-    actions = (*known_actions.ACTIONS, *issues.ACTIONS)
-    checks = (*known_actions.CHECKS, issues.ISSUE_STATUS)
-    roles = (CODE, TRACKER)
+    # X-GitHub-Delivery is unsigned and the body has no ID, so a delivery is identified by its bytes.
+    hook = WebhookScheme("X-Hub-Signature-256", "sha256", (), (), prefix="sha256=", event_header="X-GitHub-Event")
+    actions = (*code_host_actions.ACTIONS, *issues.ACTIONS)
+    checks = (*code_host_actions.CHECKS, issues.ISSUE_STATUS)
+    roles = (CODE_ROLE, TRACKER_ROLE)
     support = "https://support.github.com"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the repository of its server; GitHub finds it in any case, and with “.git” at its end."""
-        address = plain_address(self.address_of(access))
-        name = access.settings.get("repository", "").strip().strip("/").lower().removesuffix(".git")
-        return (Account.of(f"{self.slug} {address}", address, repository=name),)
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the repository by server and name. GitHub ignores case and a trailing “.git”."""
+        server = normalise_url(self.address_of(access))
+        repository_name = access.settings.get("repository", "").strip().strip("/").lower().removesuffix(".git")
+        return (Account.from_names(f"{self.slug} {server}", server, repository=repository_name),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse names and numbers that GitHub cannot have, besides what every provider checks."""
-        found = list(super().problems(call))
-        if found:
-            return found
-        if call.action in issues.DEEDS:
-            return issues.problems(call.parameters)
-        given = {name: value for name, value in call.parameters.items() if value not in (None, "")}
-        found += [text for name in NAMES if name in given and (text := name_problem(given[name]))]
-        if "commit" in given:
-            wrong = sha_problem(given["commit"])
-            found += [wrong] if wrong and (call.action == "deployment_status" or name_problem(given["commit"])) else []
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of ref names, SHAs, pull request numbers and workflow inputs."""
+        errors = list(super().problems(call))
+        if errors:
+            return errors
+        if call.action in issues.HANDLERS:
+            return issues.validate_parameters(call.parameters)
+        parameters = {name: value for name, value in call.parameters.items() if value not in (None, "")}
+        errors += [
+            ref_error
+            for name in REF_PARAMETERS
+            if name in parameters and (ref_error := get_ref_name_error(parameters[name]))
+        ]
+        if "commit" in parameters:
+            sha_error = get_sha_error(parameters["commit"])
+            errors += (
+                [sha_error]
+                if sha_error and (call.action == "deployment_status" or get_ref_name_error(parameters["commit"]))
+                else []
+            )
         for name in ("pull_request", "reverts"):
-            if name in given and (given[name] != int(given[name]) or given[name] < 1):
-                found.append(f"“{name}” must be the number of a pull request.")
-        if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(given)) != 1:
-            found.append("Name the pull request in exactly one way: “pull_request”, “branch” or “reverts”.")
-        inputs = given.get("inputs", {})
-        if not isinstance(inputs, dict) or len(inputs) >= MOST_INPUTS:
-            found.append("“inputs” must be an object with at most 24 names.")
-        return found
+            if name in parameters and (parameters[name] != int(parameters[name]) or parameters[name] < 1):
+                errors.append(f"“{name}” must be the number of a pull request.")
+        if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(parameters)) != 1:
+            errors.append("Name the pull request in exactly one way: “pull_request”, “branch” or “reverts”.")
+        inputs = parameters.get("inputs", {})
+        if not isinstance(inputs, dict) or len(inputs) >= MAX_WORKFLOW_INPUTS:
+            errors.append("“inputs” must be an object with at most 24 names.")
+        return errors
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look for every right, rule and limit; change nothing."""
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and check every permission, rule and limit. Read-only."""
         try:
-            given = access.settings.get("repository", "")
-            return self._there(access, lambda there: preflight.findings(app_sign_in.signed_in(there, anew=True), given))
+            configured_name = access.settings.get("repository", "")
+            return self._with_current_name(
+                access,
+                lambda current_access: preflight.check_connection(
+                    app_auth.authenticate(current_access, force_refresh=True), configured_name
+                ),
+            )
         except ProviderError as error:
             return [Finding("error", str(error), "sign-in")]
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say how that stands which the action is about."""
-        return self._there(access, lambda there: _signed(there, DEEDS[call.action].observe, call, sending))
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the current state of the action's target."""
+        return self._with_current_name(
+            access,
+            lambda current_access: _read_authenticated(current_access, HANDLERS[call.action].observe, call, attempt),
+        )
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Read what is needed, then send the one request (two for “restore_branch”)."""
-        return self._there(access, lambda there: _applied(there, call, sending))
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Look up the target, then send one write request (two for “restore_branch”)."""
+        return self._with_current_name(
+            access, lambda current_access: _apply_authenticated(current_access, call, attempt)
+        )
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the effect is seen; a run that failed has failed for good."""
-        seen = self.observe(access, call, sending)
-        deed = DEEDS.get(call.action)
-        if deed and deed.verify:
-            return deed.verify(access, call, sending, seen)
-        return super().verify(access, call, sending)
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify that the effect is visible. A failed workflow run is a permanent failure."""
+        observation = self.observe(access, call, attempt)
+        handler = HANDLERS.get(call.action)
+        if handler and handler.verify:
+            return handler.verify(access, call, attempt, observation)
+        return super().verify(access, call, attempt)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask one of the checks."""
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the requested check."""
         if call.action == issues.ISSUE_STATUS.name:
-            return self._there(access, lambda there: _signed(there, issues.examine, call))
-        return self._there(access, lambda there: _signed(there, verification.examine, call.action, call.parameters))
+            return self._with_current_name(
+                access, lambda current_access: _read_authenticated(current_access, issues.check_status, call)
+            )
+        return self._with_current_name(
+            access,
+            lambda current_access: _read_authenticated(
+                current_access, verification.run_check, call.action, call.parameters
+            ),
+        )
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Say which commits a forced reset loses and what forbids it."""
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Preview the commits that a forced reset loses and the rules that block it."""
         if call.action != "reset_branch":
             return None
-        return self._there(access, lambda there: _signed(there, branch_reset.airlock, call))
+        return self._with_current_name(
+            access, lambda current_access: _read_authenticated(current_access, branch_reset.preview_reset, call)
+        )
 
-    def _there(self, access: Access, act: Callable[[Access], T]) -> T:
-        """Act on the repository, whatever it is called now. Raises ProviderError."""
-        return moved_repository.followed(access, act, app_sign_in.signed_in)
+    def _with_current_name(self, access: ConnectionConfig, operation: Callable[[ConnectionConfig], T]) -> T:
+        """Run the operation on the repository, following a rename. Raises ProviderError."""
+        return moved_repository.call_following_rename(access, operation, app_auth.authenticate)
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that lifts a freeze, freezes again what was frozen, or gives an issue its former status."""
-        if call.action in issues.DEEDS:
-            return trackers.former_status(call, baseline)
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the previous freeze state or issue status."""
+        if call.action in issues.HANDLERS:
+            return trackers.build_issue_status_inverse(call, baseline)
         inverse = self.action(call.action).inverse
-        before = {"freeze": "free", "lift_freeze": "frozen"}.get(call.action, "")
-        if not inverse or baseline.seen is not Seen.OTHER or baseline.identity.get("freeze") != before:
+        expected_baseline = {"freeze": "free", "lift_freeze": "frozen"}.get(call.action, "")
+        if (
+            not inverse
+            or baseline.seen is not ObservedState.OTHER
+            or baseline.identity.get("freeze") != expected_baseline
+        ):
             return None
-        return Call(inverse, dict(call.parameters))
+        return ActionCall(inverse, dict(call.parameters))
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what an action at GitHub does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the effects that a GitHub action does not revert."""
         if call.action in ("reset_branch", "merge_pull_request"):
             return (
                 "Databases: code that goes back does not take its migrations back.",
@@ -198,50 +229,52 @@ class GitHub(Provider):
             )
         if call.action in ("dispatch_workflow", "dispatch_unmarked"):
             return ("What the workflow did stays when the rollback is undone.",)
-        return trackers.what_stays(call, self.name) if call.action in issues.DEEDS else ()
+        return trackers.describe_lasting_tracker_effects(call, self.name) if call.action in issues.HANDLERS else ()
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the repository that shows the change."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the repository page that shows the change."""
         if access.base_url not in ("", self.default_base_url):
             return ""
-        if call.action in issues.DEEDS:
-            return f"https://github.com{repository(access).removeprefix('/repos')}{issues.page_of(call)}"
-        pages = {"dispatch": "/actions", "deployment": "/deployments", "freeze": "/settings/rules"}
-        tail = next((page for word, page in pages.items() if word in call.action), "/branches")
-        number = call.parameters.get("pull_request") or call.parameters.get("reverts")
-        page = f"/pull/{number}" if number else "/pulls" if "pull_request" in call.action else tail
-        return f"https://github.com{repository(access).removeprefix('/repos')}{page}"
+        if call.action in issues.HANDLERS:
+            return f"https://github.com{get_repository_path(access).removeprefix('/repos')}{issues.get_page_path(call)}"
+        paths_by_keyword = {"dispatch": "/actions", "deployment": "/deployments", "freeze": "/settings/rules"}
+        default_path = next((path for keyword, path in paths_by_keyword.items() if keyword in call.action), "/branches")
+        pull_number = call.parameters.get("pull_request") or call.parameters.get("reverts")
+        path = f"/pull/{pull_number}" if pull_number else "/pulls" if "pull_request" in call.action else default_path
+        return f"https://github.com{get_repository_path(access).removeprefix('/repos')}{path}"
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Refuse what can be no issue or status, besides what every provider checks."""
-        return super().check_problems(call) or issues.problems(call.parameters)
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of the issue reference and status."""
+        return super().check_problems(call) or issues.validate_parameters(call.parameters)
 
-    def issue_at(self, access: Access, page: str) -> str:
-        """Return the name of the issue whose page this is."""
-        return issue_states.name_at(access, page)
+    def issue_at(self, access: ConnectionConfig, url: str) -> str:
+        """Return the issue reference for an issue URL."""
+        return issue_states.parse_issue_url(access, url)
 
-    def standing(self, access: Access, name: str) -> Standing:
-        """Return how an issue stands now."""
-        return self._there(access, lambda there: _signed(there, issues.standing, name))
+    def standing(self, access: ConnectionConfig, name: str) -> IssueStatus:
+        """Fetch an issue's current status."""
+        return self._with_current_name(
+            access, lambda current_access: _read_authenticated(current_access, issues.get_issue_status, name)
+        )
 
-    def standings_told(self, access: Access, told: Mapping[str, Any]) -> Sequence[Standing]:
-        """Return how the issue stands that a delivery is about."""
-        return issue_states.told(told)
-
-
-def _signed(access: Access, read: Callable[..., T], *given: Any) -> T:
-    """Read with the token of now, and give up an app's token that GitHub refuses. Raises ProviderError."""
-    with app_sign_in.forgotten_when_refused(access):
-        return read(app_sign_in.signed_in(access), *given)
+    def standings_told(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+        """Return the status of the issue in a webhook payload."""
+        return issue_states.parse_webhook(payload)
 
 
-def _applied(access: Access, call: Call, sending: Sending) -> Outcome:
+def _read_authenticated(access: ConnectionConfig, reader: Callable[..., T], *args: Any) -> T:
+    """Call `reader` with a current token, evicting an app token that GitHub rejects. Raises ProviderError."""
+    with app_auth.evict_token_on_denial(access):
+        return reader(app_auth.authenticate(access), *args)
+
+
+def _apply_authenticated(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     try:
-        with app_sign_in.forgotten_when_refused(access):
-            signed_in = prepared(lambda: app_sign_in.signed_in(access))
-            outcome = DEEDS[call.action].apply(signed_in, call, sending)
-    except Unready as error:
+        with app_auth.evict_token_on_denial(access):
+            authenticated = read_prerequisite(lambda: app_auth.authenticate(access))
+            outcome = HANDLERS[call.action].apply(authenticated, call, attempt)
+    except PrerequisiteReadError as error:
         return Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True)
     if outcome.status in (401, 403):
-        app_sign_in.forget(access)
+        app_auth.evict_token(access)
     return outcome

@@ -1,4 +1,4 @@
-"""Pull requests at GitHub: open one, open one that reverts another, merge one. Found again by our marker."""
+"""Opens, reverts and merges GitHub pull requests. A marker in the body makes them findable."""
 
 from __future__ import annotations
 
@@ -8,228 +8,265 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import merge_queue, outcomes, refs
-from apps.providers.adapters.github.client import API, ask, graphql_access, limited_seconds, listed, repository, said
-from rollback_portal.sdk.api_client import Denied
+from apps.providers.adapters.github.client import (
+    API,
+    extract_error_text,
+    get_graphql_config,
+    get_json,
+    get_rate_limit_delay,
+    get_repository_path,
+    paginate,
+)
+from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
-    Proof,
     ProviderError,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import LOOK, dig, quoted, refused, unknown
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
-from rollback_portal.sdk.shared.escape_mentions import quiet
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
 
-REVERT = (
+REVERT_MUTATION = (
     "mutation($id: ID!, $title: String, $body: String) {"
     " revertPullRequest(input: {pullRequestId: $id, title: $title, body: $body})"
     " { pullRequest { number } revertPullRequest { number url } } }"
 )
-REMOVED = "taken out of the merge queue"
-# Documented reasons for which GitHub makes no revert: then a person, or “restore_branch”, has to.
-NEVER = ("NOT_FOUND", "FORBIDDEN", "UNPROCESSABLE", "INSUFFICIENT_SCOPES", "VALIDATION")
+REMOVED_FROM_QUEUE = "taken out of the merge queue"
+# Documented errors for which GitHub creates no revert. It then takes a manual revert or “restore_branch”.
+PERMANENT_ERROR_TYPES = ("NOT_FOUND", "FORBIDDEN", "UNPROCESSABLE", "INSUFFICIENT_SCOPES", "VALIDATION")
 
 
-def _observe_revert(access: Access, call: Call, sending: Sending | None) -> Observation:
-    number = _number(call, "pull_request")
-    original = _pull(access, number)
+def _observe_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    number = _get_pull_number(call, "pull_request")
+    original = _get_pull(access, number)
     if not dig(original, "merged"):
-        raise Denied(f"The pull request #{number} is not merged, so there is nothing to revert.")
+        raise AccessDeniedError(f"The pull request #{number} is not merged, so there is nothing to revert.")
     identity = {"reverted": "no", "merged_as": dig(original, "merge_commit_sha")}
-    found = _revert_of(access, number, sending)
-    if found is None:
-        text = f"No pull request reverts #{number} ({quoted(dig(original, 'title'))}) yet."
-        return Observation(Seen.OTHER, text, identity)
-    text = f"The pull request #{dig(found, 'number')} reverts #{number}; it is {_state(found)}."
-    return Observation(Seen.DESIRED, text, {**identity, "reverted": "yes"}, {"page": str(dig(found, "html_url"))})
+    revert_pull = _find_revert(access, number, attempt)
+    if revert_pull is None:
+        message = f"No pull request reverts #{number} ({sanitise_text(dig(original, 'title'))}) yet."
+        return Observation(ObservedState.OTHER, message, identity)
+    message = (
+        f"The pull request #{dig(revert_pull, 'number')} reverts #{number}; it is {_get_state_label(revert_pull)}."
+    )
+    return Observation(
+        ObservedState.DESIRED, message, {**identity, "reverted": "yes"}, {"page": str(dig(revert_pull, "html_url"))}
+    )
 
 
-def _apply_revert(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Ask GitHub for the reverting pull request; it is not merged by that."""
-    number = _number(call, "pull_request")
-    original = prepared(partial(_pull, access, number))
-    title = f"Revert “{quoted(dig(original, 'title'))}”"
-    body = f"{_reference(access, number)}\n\n{quiet(sending.reason)}\n\n{sending.marker}"
+def _open_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Open the reverting pull request without merging it."""
+    number = _get_pull_number(call, "pull_request")
+    original = read_prerequisite(partial(_get_pull, access, number))
+    title = f"Revert “{sanitise_text(dig(original, 'title'))}”"
+    body = f"{_format_revert_reference(access, number)}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"
     variables = {"id": dig(original, "node_id"), "title": title, "body": body}
-    there = graphql_access(access)
-    answer = API.change(there, sending, "POST", "/graphql", body={"query": REVERT, "variables": variables})
-    doing = f"open a pull request that reverts #{number}"
-    if not answer.ok:
-        return outcomes.failed(access, answer, doing)
-    if reasons := dig(answer.json(), "errors"):
-        return _no_revert(access, answer, reasons, number)
-    made = dig(answer.json(), "data", "revertPullRequest", "revertPullRequest")
-    return outcomes.pull_request(access, answer, made, doing)
+    graphql_config = get_graphql_config(access)
+    response = API.mutate(
+        graphql_config, attempt, "POST", "/graphql", body={"query": REVERT_MUTATION, "variables": variables}
+    )
+    operation = f"open a pull request that reverts #{number}"
+    if not response.ok:
+        return outcomes.classify_failure(access, response, operation)
+    if errors := dig(response.json(), "errors"):
+        return _classify_revert_error(access, response, errors, number)
+    new_pull = dig(response.json(), "data", "revertPullRequest", "revertPullRequest")
+    return outcomes.classify_pull_response(access, response, new_pull, operation)
 
 
-def _no_revert(access: Access, answer: Any, reasons: Any, number: int) -> Outcome:
-    """Return what a GraphQL error means; it comes with 200, and so does GitHub's rate limit."""
-    words = said(access, answer)
-    exhausted = answer.headers.get("x-ratelimit-remaining") == "0" or "rate limit" in words.lower()
-    if exhausted or dig(reasons, 0, "type") == "RATE_LIMITED":
-        wait = limited_seconds(answer) or 60.0
-        text = f"GitHub's rate limit is used up: “{words}”. Nothing was changed."
-        return Outcome(OutcomeKind.RETRY_LATER, text, answer.status, wait, retryable=True)
-    if dig(reasons, 0, "type") in NEVER:
-        text = f"GitHub refused to revert #{number}: “{words}”. Nothing was changed. It may conflict with later"
-        more = "changes, or a rule may forbid the branch: revert it by hand, or by “restore_branch”."
-        return refused(f"{text} {more}", needs_operator=True, answer=answer)
-    return unknown(f"GitHub answered {answer.status}, but with an error: “{words}”. {LOOK}", answer)
+def _classify_revert_error(access: ConnectionConfig, response: Any, errors: Any, number: int) -> Outcome:
+    """Classify a GraphQL error. Errors, including rate limits, arrive with status 200."""
+    error_text = extract_error_text(access, response)
+    is_rate_limited = response.headers.get("x-ratelimit-remaining") == "0" or "rate limit" in error_text.lower()
+    if is_rate_limited or dig(errors, 0, "type") == "RATE_LIMITED":
+        retry_after = get_rate_limit_delay(response) or 60.0
+        message = f"GitHub's rate limit is used up: “{error_text}”. Nothing was changed."
+        return Outcome(OutcomeKind.RETRY_LATER, message, response.status, retry_after, retryable=True)
+    if dig(errors, 0, "type") in PERMANENT_ERROR_TYPES:
+        message = f"GitHub refused to revert #{number}: “{error_text}”. Nothing was changed. It may conflict with later"
+        advice = "changes, or a rule may forbid the branch: revert it by hand, or by “restore_branch”."
+        return rejected_outcome(f"{message} {advice}", needs_operator=True, response=response)
+    return ambiguous_outcome(
+        f"GitHub answered {response.status}, but with an error: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
+    )
 
 
-def _observe_opened(access: Access, call: Call, sending: Sending | None) -> Observation:
+def _observe_opened(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     branch = call.parameters["branch"]
-    found = _of_branch(access, branch)
-    if found is None:
-        return Observation(Seen.OTHER, f"No pull request is open for {branch}.", {"pull_request": "none"})
-    text = f"The pull request #{dig(found, 'number')} for {branch} is {_state(found)}."
-    return Observation(Seen.DESIRED, text, {"pull_request": dig(found, "number")})
+    pull = _find_by_branch(access, branch)
+    if pull is None:
+        return Observation(ObservedState.OTHER, f"No pull request is open for {branch}.", {"pull_request": "none"})
+    message = f"The pull request #{dig(pull, 'number')} for {branch} is {_get_state_label(pull)}."
+    return Observation(ObservedState.DESIRED, message, {"pull_request": dig(pull, "number")})
 
 
-def _apply_opened(access: Access, call: Call, sending: Sending) -> Outcome:
+def _open_pull_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     branch = call.parameters["branch"]
-    base = prepared(partial(refs.production_branch, access))
-    text = f"{quiet(str(call.parameters.get('text') or sending.reason))}\n\n{sending.marker}"
-    body = {"title": quiet(call.parameters["title"]), "head": branch, "base": base, "body": text}
-    answer = API.change(access, sending, "POST", f"{repository(access)}/pulls", body=body)
-    exists = answer.status == 422 and "already exists" in said(access, answer).lower()
-    if exists and (found := prepared(partial(_of_branch, access, branch))):
-        words = f"The pull request #{dig(found, 'number')} for {branch} is open already."
-        return outcomes.there(words, {"pull_request": dig(found, "number")})
-    made = answer.json() if answer.ok else None
-    return outcomes.pull_request(access, answer, made, f"open a pull request for {branch}")
+    base = read_prerequisite(partial(refs.get_production_branch, access))
+    description = f"{escape_code_host_text(str(call.parameters.get('text') or attempt.reason))}\n\n{attempt.marker}"
+    body = {"title": escape_code_host_text(call.parameters["title"]), "head": branch, "base": base, "body": description}
+    response = API.mutate(access, attempt, "POST", f"{get_repository_path(access)}/pulls", body=body)
+    already_exists = response.status == 422 and "already exists" in extract_error_text(access, response).lower()
+    if already_exists and (pull := read_prerequisite(partial(_find_by_branch, access, branch))):
+        message = f"The pull request #{dig(pull, 'number')} for {branch} is open already."
+        return outcomes.already_applied(message, {"pull_request": dig(pull, "number")})
+    new_pull = response.json() if response.ok else None
+    return outcomes.classify_pull_response(access, response, new_pull, f"open a pull request for {branch}")
 
 
-def _observe_merged(access: Access, call: Call, sending: Sending | None) -> Observation:
-    found = _meant(access, call)
-    if found is None:
-        text = f"There is no pull request for {_words(call)} yet; it is looked for when this step runs."
-        return Observation(Seen.UNREADABLE, text)
-    number, title = dig(found, "number"), quoted(dig(found, "title"))
-    if dig(found, "merged") or dig(found, "merged_at"):
-        return Observation(Seen.DESIRED, f"The pull request #{number} ({title}) is merged.", {"merged": "yes"})
-    if dig(found, "state") == "closed":
-        text = f"The pull request #{number} ({title}) was closed without being merged."
-        return Observation(Seen.OTHER, text, {"merged": "closed"})
-    identity = {"merged": "no", "head": refs.text_of(found, "head", "sha", what="a pull request")}
-    text, readings = f"The pull request #{number} ({title}) is open.", {}
-    stands = merge_queue.standing(access, number)
-    if stands.queued:
-        text = f"The pull request #{number} ({title}) is in the merge queue: {stands.queued}."
-    if stands.removed:
-        text = f"The pull request #{number} ({title}) was taken out of the merge queue: {stands.removed}."
-        readings = {REMOVED: stands.removed}
-    return Observation(Seen.OTHER, text, identity, readings)
+def _observe_merged(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    pull = _find_target_pull(access, call)
+    if pull is None:
+        message = f"There is no pull request for {_describe_target(call)} yet; it is looked for when this step runs."
+        return Observation(ObservedState.UNREADABLE, message)
+    number, title = dig(pull, "number"), sanitise_text(dig(pull, "title"))
+    if dig(pull, "merged") or dig(pull, "merged_at"):
+        return Observation(ObservedState.DESIRED, f"The pull request #{number} ({title}) is merged.", {"merged": "yes"})
+    if dig(pull, "state") == "closed":
+        message = f"The pull request #{number} ({title}) was closed without being merged."
+        return Observation(ObservedState.OTHER, message, {"merged": "closed"})
+    identity = {"merged": "no", "head": refs.require_text(pull, "head", "sha", expected="a pull request")}
+    message, readings = f"The pull request #{number} ({title}) is open.", {}
+    queue_status = merge_queue.get_queue_status(access, number)
+    if queue_status.state:
+        message = f"The pull request #{number} ({title}) is in the merge queue: {queue_status.state}."
+    if queue_status.removal_reason:
+        message = (
+            f"The pull request #{number} ({title}) was taken out of the merge queue: {queue_status.removal_reason}."
+        )
+        readings = {REMOVED_FROM_QUEUE: queue_status.removal_reason}
+    return Observation(ObservedState.OTHER, message, identity, readings)
 
 
-def _verify_merged(access: Access, call: Call, sending: Sending, seen: Observation) -> Verification:
-    """Say whether it is merged; what the queue has given up on will not be merged by itself."""
-    if seen.seen is Seen.DESIRED:
-        return Verification(Proof.SATISFIED, seen.summary)
-    if REMOVED in seen.readings:
-        return Verification(Proof.VIOLATED, f"{seen.summary} It is not merged. Look at the checks it failed there.")
-    return Verification(Proof.NOT_YET, seen.summary)
+def _verify_merged(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation
+) -> Verification:
+    """Verify the merge. A pull request removed from the merge queue is a permanent failure."""
+    if seen.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, seen.summary)
+    if REMOVED_FROM_QUEUE in seen.readings:
+        return Verification(
+            VerificationStatus.VIOLATED, f"{seen.summary} It is not merged. Look at the checks it failed there."
+        )
+    return Verification(VerificationStatus.NOT_YET, seen.summary)
 
 
-def _apply_merged(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Merge exactly the commit that was looked at."""
-    found = prepared(partial(_meant, access, call))
-    if found is None:
-        return refused(f"There is no pull request for {_words(call)}. Nothing was changed. Open it first.")
-    number, sha = dig(found, "number"), dig(found, "head", "sha")
-    rules = merge_queue.rules_of(access, str(dig(found, "base", "ref") or ""))
-    if merge_queue.is_wanted(rules):
-        return merge_queue.add(access, sending, found)
+def _merge_pull_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Merge the pull request at exactly the head commit that was read."""
+    pull = read_prerequisite(partial(_find_target_pull, access, call))
+    if pull is None:
+        return rejected_outcome(
+            f"There is no pull request for {_describe_target(call)}. Nothing was changed. Open it first."
+        )
+    number, sha = dig(pull, "number"), dig(pull, "head", "sha")
+    rules = merge_queue.list_branch_rules(access, str(dig(pull, "base", "ref") or ""))
+    if merge_queue.is_required(rules):
+        return merge_queue.enqueue(access, attempt, pull)
     body = {
         "sha": sha,
-        "merge_method": call.parameters.get("method") or merge_queue.allowed_way(rules),
-        "commit_message": quiet(sending.reason),
+        "merge_method": call.parameters.get("method") or merge_queue.choose_merge_method(rules),
+        "commit_message": escape_code_host_text(attempt.reason),
     }
-    answer = API.change(access, sending, "PUT", f"{repository(access)}/pulls/{number}/merge", body=body)
-    words = said(access, answer)
-    if answer.ok:
-        if dig(answer.json(), "merged") is not True:
-            return outcomes.unconfirmed(answer, "the merge")
-        done = f"GitHub merged the pull request #{number}."
+    response = API.mutate(access, attempt, "PUT", f"{get_repository_path(access)}/pulls/{number}/merge", body=body)
+    error_text = extract_error_text(access, response)
+    if response.ok:
+        if dig(response.json(), "merged") is not True:
+            return outcomes.unconfirmed(response, "the merge")
+        success_message = f"GitHub merged the pull request #{number}."
         return outcomes.confirmed(
-            answer, done, evidence={"sha": dig(answer.json(), "sha")}, page=dig(found, "html_url")
+            response, success_message, evidence={"sha": dig(response.json(), "sha")}, html_url=dig(pull, "html_url")
         )
-    if answer.status == 409 or (answer.status == 405 and "modified" in words.lower()):
-        text = f"The pull request #{number} or its base was changed at the same moment: “{words}”. It was not merged."
-        return Outcome(OutcomeKind.RETRY_LATER, text, answer.status, 2.0, retryable=True)
-    if answer.status == 405 and "merge queue" in words.lower():
-        return merge_queue.add(access, sending, found)  # wanted by a protection that the rules do not tell
-    if answer.status == 405:
-        text = (
-            f"GitHub does not merge the pull request #{number}: “{words}”. Nothing was changed. It may conflict, wait"
+    if response.status == 409 or (response.status == 405 and "modified" in error_text.lower()):
+        message = (
+            f"The pull request #{number} or its base was changed at the same moment: “{error_text}”. It was not merged."
         )
-        return refused(f"{text} for reviews or checks, or not allow this way of merging.", needs_operator=True)
-    return outcomes.failed(access, answer, f"merge the pull request #{number}")
+        return Outcome(OutcomeKind.RETRY_LATER, message, response.status, 2.0, retryable=True)
+    if response.status == 405 and "merge queue" in error_text.lower():
+        return merge_queue.enqueue(access, attempt, pull)  # required by branch protection, which the rules omit
+    if response.status == 405:
+        message = (
+            f"GitHub does not merge the pull request #{number}: “{error_text}”. Nothing was changed. It may conflict, "
+            "wait"
+        )
+        return rejected_outcome(
+            f"{message} for reviews or checks, or not allow this way of merging.", needs_operator=True
+        )
+    return outcomes.classify_failure(access, response, f"merge the pull request #{number}")
 
 
-def _meant(access: Access, call: Call) -> Any:
-    """Return the pull request that a call names in one of three ways, or None."""
+def _find_target_pull(access: ConnectionConfig, call: ActionCall) -> Any:
+    """Return the pull request named by `pull_request`, `branch` or `reverts`, or None."""
     if call.parameters.get("pull_request") is not None:
-        return _pull(access, _number(call, "pull_request"))
+        return _get_pull(access, _get_pull_number(call, "pull_request"))
     if branch := call.parameters.get("branch"):
-        return _of_branch(access, branch, state="all")
-    return _revert_of(access, _number(call, "reverts"), None)
+        return _find_by_branch(access, branch, state="all")
+    return _find_revert(access, _get_pull_number(call, "reverts"), None)
 
 
-def _words(call: Call) -> str:
-    given = call.parameters
-    return f"the branch {given['branch']}" if given.get("branch") else f"the revert of #{given.get('reverts')}"
+def _describe_target(call: ActionCall) -> str:
+    parameters = call.parameters
+    return (
+        f"the branch {parameters['branch']}"
+        if parameters.get("branch")
+        else f"the revert of #{parameters.get('reverts')}"
+    )
 
 
-def _revert_of(access: Access, number: int, sending: Sending | None) -> Any:
-    """Return the pull request that reverts another one, by our marker or its reference, newest first, or None.
+def _find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> Any:
+    """Return the latest pull request that reverts `number`, found by marker or reference, or None.
 
-    One that was closed without being merged reverts nothing.
+    Pull requests that were closed without merging are ignored.
     """
     query = {"state": "all", "sort": "created", "direction": "desc"}
-    reference = re.compile(rf"\breverts?\s+(?:{re.escape(repository(access)[7:])})?#{number}\b", re.IGNORECASE)
-    for one in listed(access, "/pulls", query, what="The list of pull requests"):
-        text = str(dig(one, "body") or "")
-        ours = sending is not None and sending.marker in text
-        if (ours or reference.search(text)) and (dig(one, "state") == "open" or dig(one, "merged_at")):
-            return one
+    reference_re = re.compile(
+        rf"\breverts?\s+(?:{re.escape(get_repository_path(access)[7:])})?#{number}\b", re.IGNORECASE
+    )
+    for pull in paginate(access, "/pulls", query, subject="The list of pull requests"):
+        description = str(dig(pull, "body") or "")
+        has_marker = attempt is not None and attempt.marker in description
+        if (has_marker or reference_re.search(description)) and (
+            dig(pull, "state") == "open" or dig(pull, "merged_at")
+        ):
+            return pull
     return None
 
 
-def _of_branch(access: Access, branch: str, state: str = "open") -> Any:
-    """Return the newest pull request from a branch of this repository, or None."""
-    owner = repository(access).split("/")[2]
+def _find_by_branch(access: ConnectionConfig, branch: str, state: str = "open") -> Any:
+    """Return the latest pull request from a branch of this repository, or None."""
+    owner = get_repository_path(access).split("/")[2]
     query = {"state": state, "head": f"{owner}:{branch}", "sort": "created", "direction": "desc"}
-    found = listed(access, "/pulls", query, what="The list of pull requests")
-    # Checked here too: GitHub ignores a head that it does not understand and lists everything.
-    return next((one for one in found if dig(one, "head", "ref") == branch), None)
+    pulls = paginate(access, "/pulls", query, subject="The list of pull requests")
+    # Filter again, because GitHub ignores a `head` it cannot parse and lists everything.
+    return next((pull for pull in pulls if dig(pull, "head", "ref") == branch), None)
 
 
-def _pull(access: Access, number: int) -> Any:
-    body = ask(access, f"/pulls/{quote(str(number))}", what=f"The pull request #{number}")
+def _get_pull(access: ConnectionConfig, number: int) -> Any:
+    body = get_json(access, f"/pulls/{quote(str(number))}", subject=f"The pull request #{number}")
     if dig(body, "number") != number:
         raise ProviderError(f"GitHub answered with something that is not the pull request #{number}.")
     return body
 
 
-def _number(call: Call, name: str) -> int:
+def _get_pull_number(call: ActionCall, name: str) -> int:
     return int(call.parameters[name])
 
 
-def _reference(access: Access, number: int) -> str:
-    return f"Reverts {repository(access)[7:]}#{number}"
+def _format_revert_reference(access: ConnectionConfig, number: int) -> str:
+    return f"Reverts {get_repository_path(access)[7:]}#{number}"
 
 
-def _state(pull: Any) -> str:
+def _get_state_label(pull: Any) -> str:
     return "merged" if dig(pull, "merged_at") else str(dig(pull, "state"))
 
 
-REVERTED = Deed(_observe_revert, _apply_revert)
-OPENED = Deed(_observe_opened, _apply_opened)
-MERGED = Deed(_observe_merged, _apply_merged, _verify_merged)
+REVERT_HANDLER = ActionHandler(_observe_revert, _open_revert)
+OPEN_HANDLER = ActionHandler(_observe_opened, _open_pull_request)
+MERGE_HANDLER = ActionHandler(_observe_merged, _merge_pull_request, _verify_merged)

@@ -1,4 +1,4 @@
-"""Read from GitHub where branches, tags and commits are, and how two commits stand to each other."""
+"""Resolves GitHub branches, tags and commits, and compares two commits."""
 
 from __future__ import annotations
 
@@ -7,106 +7,120 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import quote
 
-from apps.providers.adapters.github.client import ask, ask_if_there, name_problem, sha_problem, text_of
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.declarations import moment
+from apps.providers.adapters.github.client import (
+    get_json,
+    get_json_or_none,
+    get_ref_name_error,
+    get_sha_error,
+    require_text,
+)
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 
-LONGEST_TAG_CHAIN = 5
+MAX_TAG_DEPTH = 5
 
 
 @dataclass(frozen=True)
-class Distance:
-    """How a branch stands to a commit: `ahead` commits come after it, `behind` commits of it are not on the branch."""
+class Comparison:
+    """A tip compared with a base: `ahead` commits are only on the tip, `behind` commits only on the base."""
 
     status: str
     ahead: int
     behind: int
-    first_at: datetime | None  # when the oldest commit after it was made
+    first_commit_at: datetime | None  # time of the oldest commit after the base
 
 
-def production_branch(access: Access) -> str:
-    """Return the connection's branch, or the repository's default one. Raises ProviderError."""
+def get_production_branch(access: ConnectionConfig) -> str:
+    """Return the configured branch, or the repository's default branch. Raises ProviderError."""
     if branch := access.settings.get("branch", "").strip():
-        return named(branch)
-    return text_of(ask(access, "", what="The repository"), "default_branch", what="a repository")
+        return validate_ref_name(branch)
+    return require_text(get_json(access, "", subject="The repository"), "default_branch", expected="a repository")
 
 
-def named(name: str) -> str:
-    """Return a branch's or tag's name that can be one. Raises ProviderError."""
-    if problem := name_problem(name):
-        raise Denied(problem)
+def validate_ref_name(name: str) -> str:
+    """Return the branch or tag name if it is valid. Raises ProviderError."""
+    if error := get_ref_name_error(name):
+        raise AccessDeniedError(error)
     return name
 
 
-def head(access: Access, branch: str) -> str:
-    """Return the commit that a branch points to, empty where there is no such branch. Raises ProviderError."""
-    body = ask_if_there(access, f"/git/ref/heads/{quote(named(branch))}", what=f"The branch {branch}")
+def get_head_sha(access: ConnectionConfig, branch: str) -> str:
+    """Return the SHA that a branch points to, or an empty string if it does not exist. Raises ProviderError."""
+    body = get_json_or_none(
+        access, f"/git/ref/heads/{quote(validate_ref_name(branch))}", subject=f"The branch {branch}"
+    )
     if body is None:
         return ""
     if dig(body, "ref") not in (f"refs/heads/{branch}", None):
         raise ProviderError(f"GitHub answered with another branch when asked for {branch}.")
-    return text_of(body, "object", "sha", what="a branch")
+    return require_text(body, "object", "sha", expected="a branch")
 
 
-def commit_of(access: Access, source: str) -> str:
-    """Return the commit that a tag, or a SHA of 7 digits and more, stands for. Raises ProviderError.
+def resolve_commit(access: ConnectionConfig, source: str) -> str:
+    """Resolve a tag, or a SHA of at least 7 digits, to a commit SHA. Raises ProviderError.
 
-    An annotated tag is an object of its own that points to the commit.
+    An annotated tag is a separate object and is dereferenced to its commit.
     """
-    body = ask_if_there(access, f"/git/ref/tags/{quote(named(source))}", what=f"The tag {source}")
+    body = get_json_or_none(access, f"/git/ref/tags/{quote(validate_ref_name(source))}", subject=f"The tag {source}")
     if body is None:
-        return commit(access, source)
-    kind, sha = text_of(body, "object", "type", what="a tag"), text_of(body, "object", "sha", what="a tag")
-    for _ in range(LONGEST_TAG_CHAIN):
-        if kind == "commit":
+        return expand_sha(access, source)
+    object_type, sha = (
+        require_text(body, "object", "type", expected="a tag"),
+        require_text(body, "object", "sha", expected="a tag"),
+    )
+    for _ in range(MAX_TAG_DEPTH):
+        if object_type == "commit":
             return sha
-        body = ask(access, f"/git/tags/{sha}", what=f"The tag {source}")
-        kind, sha = text_of(body, "object", "type", what="a tag"), text_of(body, "object", "sha", what="a tag")
-    raise Denied(f"The tag {source} does not lead to a commit.")
+        body = get_json(access, f"/git/tags/{sha}", subject=f"The tag {source}")
+        object_type, sha = (
+            require_text(body, "object", "type", expected="a tag"),
+            require_text(body, "object", "sha", expected="a tag"),
+        )
+    raise AccessDeniedError(f"The tag {source} does not lead to a commit.")
 
 
-def commit(access: Access, source: str) -> str:
-    """Return the whole SHA of a commit. Raises Denied where there is none."""
-    if sha_problem(source):
-        raise Denied(f"GitHub has no tag {source}, and it is no commit's SHA.")
-    answer = ask_commit(access, source)
-    if answer is None:
-        raise Denied(f"GitHub has neither a tag nor a commit {source} in this repository.")
-    return text_of(answer, "sha", what="a commit")
+def expand_sha(access: ConnectionConfig, source: str) -> str:
+    """Return the full SHA of a commit. Raises AccessDeniedError if it does not exist."""
+    if get_sha_error(source):
+        raise AccessDeniedError(f"GitHub has no tag {source}, and it is no commit's SHA.")
+    payload = find_commit(access, source)
+    if payload is None:
+        raise AccessDeniedError(f"GitHub has neither a tag nor a commit {source} in this repository.")
+    return require_text(payload, "sha", expected="a commit")
 
 
-def ask_commit(access: Access, source: str) -> Any:
-    """Return a commit as GitHub describes it, or None; 422 is its word for a SHA that it does not have."""
+def find_commit(access: ConnectionConfig, source: str) -> Any:
+    """Return the commit payload, or None. GitHub responds with 422 to an unknown SHA."""
     try:
-        return ask_if_there(access, f"/commits/{quote(source)}", what=f"The commit {source}")
-    except Denied as error:
+        return get_json_or_none(access, f"/commits/{quote(source)}", subject=f"The commit {source}")
+    except AccessDeniedError as error:
         if "answered 422" in str(error):
             return None
         raise
 
 
-def tree_of(access: Access, sha: str) -> str:
-    """Return the tree (the state of all files) of a commit. Raises ProviderError."""
-    body = ask(access, f"/git/commits/{sha}", what=f"The commit {sha[:7]}")
-    return text_of(body, "tree", "sha", what="a commit")
+def get_tree_sha(access: ConnectionConfig, sha: str) -> str:
+    """Return the SHA of a commit's tree. Raises ProviderError."""
+    body = get_json(access, f"/git/commits/{sha}", subject=f"The commit {sha[:7]}")
+    return require_text(body, "tree", "sha", expected="a commit")
 
 
-def distance(access: Access, base: str, tip: str) -> Distance:
-    """Return how the commit `tip` stands to the commit `base`. Raises ProviderError."""
+def compare(access: ConnectionConfig, base: str, tip: str) -> Comparison:
+    """Compare the commit `tip` with the commit `base`. Raises ProviderError."""
     if base == tip:
-        return Distance("identical", 0, 0, None)
-    body = ask(access, f"/compare/{base}...{tip}", {"per_page": 1}, "The comparison of two commits")
-    status = text_of(body, "status", what="a comparison")
+        return Comparison("identical", 0, 0, None)
+    body = get_json(access, f"/compare/{base}...{tip}", {"per_page": 1}, "The comparison of two commits")
+    status = require_text(body, "status", expected="a comparison")
     ahead, behind = dig(body, "ahead_by"), dig(body, "behind_by")
     if not isinstance(ahead, int) or not isinstance(behind, int):
         raise ProviderError("GitHub does not say how many commits lie between the two.")
-    first = dig(body, "commits", 0, "commit", "committer", "date")
-    return Distance(status, ahead, behind, moment(first) if isinstance(first, str) else None)
+    first_date = dig(body, "commits", 0, "commit", "committer", "date")
+    return Comparison(status, ahead, behind, parse_timestamp(first_date) if isinstance(first_date, str) else None)
 
 
-def made_at(access: Access, sha: str) -> datetime | None:
-    """Return when a commit was made. Raises ProviderError."""
-    text = dig(ask(access, f"/git/commits/{sha}", what=f"The commit {sha[:7]}"), "committer", "date")
-    return moment(text) if isinstance(text, str) else None
+def get_commit_time(access: ConnectionConfig, sha: str) -> datetime | None:
+    """Return the committer date of a commit. Raises ProviderError."""
+    date_text = dig(get_json(access, f"/git/commits/{sha}", subject=f"The commit {sha[:7]}"), "committer", "date")
+    return parse_timestamp(date_text) if isinstance(date_text, str) else None

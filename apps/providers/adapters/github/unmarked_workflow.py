@@ -1,7 +1,7 @@
-"""Start a workflow that does not know our marker, and follow its run as well as can be.
+"""Dispatches a workflow that does not support the marker, and tracks its run on a best-effort basis.
 
-GitHub tells which run an order started, or a list of runs has a new one that it did not have before. Both are known
-only to the process that sent the order, so after its end nobody can tell, and nothing is ever sent a second time.
+The run is identified from the dispatch response, or as the one new entry in the run list. Only the dispatching process
+has that information, so after it exits the outcome is unknown. A dispatch is never sent twice.
 """
 
 from __future__ import annotations
@@ -11,82 +11,104 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from apps.providers.adapters.github.client import ask_if_there
-from apps.providers.adapters.github.workflow_run import inputs_of, judged, name_of, run_seen, runs_of, start, verify
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, Seen, Sending
+from apps.providers.adapters.github.client import get_json_or_none
+from apps.providers.adapters.github.workflow_run import (
+    build_run_observation,
+    classify_dispatch,
+    describe_workflow,
+    list_dispatched_runs,
+    send_dispatch,
+    serialize_inputs,
+    verify,
+)
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+)
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
-REMEMBERED = 1000
+MAX_TRACKED_DISPATCHES = 1000
 
 
 @dataclass(frozen=True)
-class Order:
-    """What is known of an order that was sent: the run that GitHub named, and the runs that were there before."""
+class Dispatch:
+    """A dispatch that was sent: the run ID that GitHub returned, and the runs that existed before it."""
 
-    before: frozenset[Any] | None  # None where the list could not be had
-    run: int | None = None
+    prior_run_ids: frozenset[Any] | None  # None if the runs could not be listed
+    run_id: int | None = None
 
 
-class Orders:
-    """The last orders of this process, by the key of their step. One dict operation at a time is safe for threads."""
+class DispatchCache:
+    """This process's recent dispatches by idempotency key. Single dict operations are thread-safe."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[str, Order] = OrderedDict()
+        self._dispatches: OrderedDict[str, Dispatch] = OrderedDict()
 
-    def keep(self, key: str, order: Order) -> None:
-        """Remember an order; the oldest ones are forgotten."""
-        self._known[key] = order
-        while len(self._known) > REMEMBERED:
-            self._known.popitem(last=False)
+    def put(self, key: str, dispatch: Dispatch) -> None:
+        """Store a dispatch, evicting the oldest when the cache is full."""
+        self._dispatches[key] = dispatch
+        while len(self._dispatches) > MAX_TRACKED_DISPATCHES:
+            self._dispatches.popitem(last=False)
 
-    def of(self, key: str) -> Order | None:
-        """Return the order of a step, or None."""
-        return self._known.get(key)
-
-
-ORDERS = Orders()
+    def get(self, key: str) -> Dispatch | None:
+        return self._dispatches.get(key)
 
 
-def _observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    order = ORDERS.of(sending.idempotency_key) if sending else None
-    if order is None:
-        runs_of(access, call)  # says now what could not be read later
-        return Observation(Seen.OTHER, f"No run of {name_of(call)} by this step is known here.", {"run": "unknown"})
-    run = _run_of(access, call, order)
+DISPATCHES = DispatchCache()
+
+
+def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    dispatch = DISPATCHES.get(attempt.idempotency_key) if attempt else None
+    if dispatch is None:
+        list_dispatched_runs(access, call)  # fail early if the runs cannot be listed
+        return Observation(
+            ObservedState.OTHER, f"No run of {describe_workflow(call)} by this step is known here.", {"run": "unknown"}
+        )
+    run = _find_dispatched_run(access, call, dispatch)
     if run is None:
-        return Observation(Seen.OTHER, f"The run of {name_of(call)} does not show yet.", {"run": "unknown"})
-    return run_seen(call, run)
+        return Observation(
+            ObservedState.OTHER, f"The run of {describe_workflow(call)} does not show yet.", {"run": "unknown"}
+        )
+    return build_run_observation(call, run)
 
 
-def _apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    order = Order(prepared(partial(_listed_now, access, call)))
-    ORDERS.keep(sending.idempotency_key, order)
-    answer, ref = start(access, call, sending, inputs_of(call))
-    outcome = judged(access, call, answer, ref)
-    if isinstance(run := outcome.evidence.get("run"), int):
-        ORDERS.keep(sending.idempotency_key, replace(order, run=run))
+def _dispatch_workflow(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    dispatch = Dispatch(read_prerequisite(partial(_snapshot_run_ids, access, call)))
+    DISPATCHES.put(attempt.idempotency_key, dispatch)
+    response, ref = send_dispatch(access, call, attempt, serialize_inputs(call))
+    outcome = classify_dispatch(access, call, response, ref)
+    if isinstance(run_id := outcome.evidence.get("run"), int):
+        DISPATCHES.put(attempt.idempotency_key, replace(dispatch, run_id=run_id))
     return outcome
 
 
-def _listed_now(access: Access, call: Call) -> frozenset[Any] | None:
+def _snapshot_run_ids(access: ConnectionConfig, call: ActionCall) -> frozenset[Any] | None:
     try:
-        return frozenset(dig(run, "id") for run in runs_of(access, call))
-    except Denied:
-        return None  # the order itself will say what is wrong, or which run it started
+        return frozenset(dig(run, "id") for run in list_dispatched_runs(access, call))
+    except AccessDeniedError:
+        return None  # the dispatch response reports the error or the run ID
 
 
-def _run_of(access: Access, call: Call, order: Order) -> Any:
-    """Return the run of an order; of several new ones nobody can tell which is ours. Raises ProviderError."""
-    if order.run is not None:
-        return ask_if_there(access, f"/actions/runs/{order.run}", what=f"The run {order.run}")  # it may come late
-    if order.before is None:
-        raise Denied("GitHub did not say which run it started, and the token may not list the runs.")
-    new = [run for run in runs_of(access, call) if dig(run, "id") not in order.before]
-    if len(new) > 1:
-        raise Denied(f"{len(new)} runs of {name_of(call)} were started since: which one is ours cannot be told.")
-    return new[0] if new else None
+def _find_dispatched_run(access: ConnectionConfig, call: ActionCall, dispatch: Dispatch) -> Any:
+    """Return the dispatch's run. Raises ProviderError, also if several new runs make it ambiguous."""
+    if dispatch.run_id is not None:
+        return get_json_or_none(
+            access, f"/actions/runs/{dispatch.run_id}", subject=f"The run {dispatch.run_id}"
+        )  # may appear late
+    if dispatch.prior_run_ids is None:
+        raise AccessDeniedError("GitHub did not say which run it started, and the token may not list the runs.")
+    new_runs = [run for run in list_dispatched_runs(access, call) if dig(run, "id") not in dispatch.prior_run_ids]
+    if len(new_runs) > 1:
+        raise AccessDeniedError(
+            f"{len(new_runs)} runs of {describe_workflow(call)} were started since: which one is ours cannot be told."
+        )
+    return new_runs[0] if new_runs else None
 
 
-UNMARKED = Deed(_observe, _apply, verify)
+UNMARKED_DISPATCH_HANDLER = ActionHandler(_observe_run, _dispatch_workflow, verify)

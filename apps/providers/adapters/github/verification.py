@@ -1,4 +1,4 @@
-"""Answer the checks: how a branch's workflow runs ended, what a commit's statuses say, how a deployment fares."""
+"""GitHub verification checks: workflow runs, commit statuses and deployments."""
 
 from __future__ import annotations
 
@@ -7,80 +7,93 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import deployment_status, refs
-from apps.providers.adapters.github.client import ask, listed
-from apps.providers.adapters.github.workflow_run import GOOD
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, CheckResult, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.github.client import get_json, paginate
+from apps.providers.adapters.github.workflow_run import PASSING_CONCLUSIONS
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import CheckResult, ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 
-def examine(access: Access, name: str, given: Mapping[str, Any]) -> CheckResult:
-    """Return what GitHub says to a check. Raises ProviderError."""
-    asks = {"workflow_run": workflow_run, "commit_status": commit_status, "deployment": deployment}
-    return asks[name](access, given)
+def run_check(access: ConnectionConfig, name: str, parameters: Mapping[str, Any]) -> CheckResult:
+    """Run the named check. Raises ProviderError."""
+    handlers = {
+        "workflow_run": check_workflow_run,
+        "commit_status": check_commit_status,
+        "deployment": check_deployment,
+    }
+    return handlers[name](access, parameters)
 
 
-def workflow_run(access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Judge the newest run of a workflow for the commit: an older commit's success proves nothing."""
-    workflow = segment(given["workflow"], "a workflow's file name or id", 100)
-    branch, sha = _commit(access, given)
+def check_workflow_run(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Check the workflow's latest run for this exact commit; an older commit's success does not count."""
+    workflow = quote_path_segment(parameters["workflow"], "a workflow's file name or id", 100)
+    branch, sha = _resolve_branch_and_sha(access, parameters)
     query = {"branch": branch, "head_sha": sha}
-    runs = listed(access, f"/actions/workflows/{workflow}/runs", query, "workflow_runs", "The list of runs")
-    run = next((one for one in runs if dig(one, "head_sha") == sha), None)
+    runs = paginate(access, f"/actions/workflows/{workflow}/runs", query, "workflow_runs", "The list of runs")
+    run = next((candidate for candidate in runs if dig(candidate, "head_sha") == sha), None)
     if run is None:
-        return _says(False, f"{workflow} has not run for {sha[:7]} of {branch} yet.")
-    status, ended = str(dig(run, "status")), str(dig(run, "conclusion"))
-    page = quoted(dig(run, "html_url"))
+        return _build_result(False, f"{workflow} has not run for {sha[:7]} of {branch} yet.")
+    status, conclusion = str(dig(run, "status")), str(dig(run, "conclusion"))
+    html_url = sanitise_text(dig(run, "html_url"))
     if status != "completed":
-        waits = ": it waits for an approval in GitHub" if status == "waiting" else ""
-        return _says(False, f"{workflow} for {sha[:7]} is under way: {status.replace('_', ' ')}{waits} ({page}).")
-    return _says(ended == "success", f"{workflow} for {sha[:7]} of {branch} ended with: {ended} ({page}).")
+        approval_note = ": it waits for an approval in GitHub" if status == "waiting" else ""
+        return _build_result(
+            False, f"{workflow} for {sha[:7]} is under way: {status.replace('_', ' ')}{approval_note} ({html_url})."
+        )
+    return _build_result(
+        conclusion == "success", f"{workflow} for {sha[:7]} of {branch} ended with: {conclusion} ({html_url})."
+    )
 
 
-def commit_status(access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Judge the combined status together with the check runs: Actions report only as the latter.
+def check_commit_status(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Check both the combined status and the check runs, because Actions report only check runs.
 
-    A commit without any status is “pending” at GitHub for ever; without any check run too, nothing was proven.
+    A commit without statuses stays “pending” forever. With no check runs either, the check fails.
     """
-    branch, sha = _commit(access, given)
-    combined = ask(access, f"/commits/{sha}/status", {"per_page": 100}, "The combined status")
+    branch, sha = _resolve_branch_and_sha(access, parameters)
+    combined = get_json(access, f"/commits/{sha}/status", {"per_page": 100}, "The combined status")
     if not isinstance(statuses := dig(combined, "statuses"), list):
         raise ProviderError("GitHub answered with something that is not a combined status.")
     path = f"/commits/{sha}/check-runs"
-    runs = list(listed(access, path, {"filter": "latest"}, "check_runs", "The list of check runs"))
-    lines = [(_mark(dig(one, "state")), f"{quoted(dig(one, 'context'))}: {dig(one, 'state')}") for one in statuses]
+    runs = list(paginate(access, path, {"filter": "latest"}, "check_runs", "The list of check runs"))
+    readings = [
+        (_get_reading_mark(dig(status, "state")), f"{sanitise_text(dig(status, 'context'))}: {dig(status, 'state')}")
+        for status in statuses
+    ]
     for run in runs:
-        ended = dig(run, "conclusion") or dig(run, "status")
-        lines.append((_mark(ended), f"{quoted(dig(run, 'name'))}: {ended}"))
-    if not lines:
-        return _says(False, f"Nothing has reported about {sha[:7]} of {branch} yet.")
-    bad = [text for mark, text in lines if mark != "done"]
-    # The state counts besides: GitHub lists at most a hundred statuses.
-    holds = not bad and dig(combined, "state") in ("success", "pending" if not statuses else "success")
-    text = "; ".join(bad) or f"all {len(lines)} passed"
-    return CheckResult(holds, f"Checks of {sha[:7]} of {branch}: {text}.", tuple(lines))
+        conclusion = dig(run, "conclusion") or dig(run, "status")
+        readings.append((_get_reading_mark(conclusion), f"{sanitise_text(dig(run, 'name'))}: {conclusion}"))
+    if not readings:
+        return _build_result(False, f"Nothing has reported about {sha[:7]} of {branch} yet.")
+    failures = [summary for mark, summary in readings if mark != "done"]
+    # Also check the combined state, because GitHub lists at most 100 statuses.
+    passed = not failures and dig(combined, "state") in ("success", "pending" if not statuses else "success")
+    summary = "; ".join(failures) or f"all {len(readings)} passed"
+    return CheckResult(passed, f"Checks of {sha[:7]} of {branch}: {summary}.", tuple(readings))
 
 
-def deployment(access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Judge the newest deployment to an environment."""
-    environment = given["environment"]
-    found = deployment_status.newest(access, environment, given.get("commit") or "")
-    state = deployment_status.state_of(access, found)
-    return _says(state == "success", f"The deployment of {str(dig(found, 'sha'))[:7]} to {environment} is: {state}.")
+def check_deployment(access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Check that the latest deployment to an environment succeeded."""
+    environment = parameters["environment"]
+    deployment = deployment_status.get_latest_deployment(access, environment, parameters.get("commit") or "")
+    state = deployment_status.get_latest_state(access, deployment)
+    return _build_result(
+        state == "success", f"The deployment of {str(dig(deployment, 'sha'))[:7]} to {environment} is: {state}."
+    )
 
 
-def _commit(access: Access, given: Mapping[str, Any]) -> tuple[str, str]:
-    branch = given.get("branch") or refs.production_branch(access)
-    if given.get("commit"):
-        return branch, refs.commit(access, given["commit"])
-    if sha := refs.head(access, branch):
+def _resolve_branch_and_sha(access: ConnectionConfig, parameters: Mapping[str, Any]) -> tuple[str, str]:
+    branch = parameters.get("branch") or refs.get_production_branch(access)
+    if parameters.get("commit"):
+        return branch, refs.expand_sha(access, parameters["commit"])
+    if sha := refs.get_head_sha(access, branch):
         return branch, sha
     raise ProviderError(f"GitHub has no branch {quote(branch)}.")
 
 
-def _says(holds: bool, text: str) -> CheckResult:
-    return CheckResult(holds, text, (("done" if holds else "failed", text),))
+def _build_result(passed: bool, message: str) -> CheckResult:
+    return CheckResult(passed, message, (("done" if passed else "failed", message),))
 
 
-def _mark(state: Any) -> str:
-    return "done" if state in GOOD else "failed"
+def _get_reading_mark(state: Any) -> str:
+    return "done" if state in PASSING_CONCLUSIONS else "failed"

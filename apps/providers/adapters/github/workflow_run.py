@@ -1,7 +1,7 @@
-"""Start a GitHub Actions workflow and follow the run that came of it, found again by our marker.
+"""Dispatches a GitHub Actions workflow and tracks the resulting run by its marker.
 
-The workflow has to show the marker in its `run-name`; whether its file does so is read before anything is sent. Without
-that a second start could not be told from the first.
+The workflow must include the marker in its `run-name`, which is checked in the workflow file before dispatching.
+Otherwise a second dispatch could not be distinguished from the first.
 """
 
 from __future__ import annotations
@@ -14,148 +14,170 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.github import outcomes, refs
-from apps.providers.adapters.github.client import API, ask, listed, repository
-from rollback_portal.sdk.api_client import Denied, segment
+from apps.providers.adapters.github.client import API, get_json, get_repository_path, paginate
+from rollback_portal.sdk.api_client import AccessDeniedError, quote_path_segment
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
-    Proof,
     ProviderError,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.http_client import Answer
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
 MARKER_INPUT = "rollback_portal"
-GOOD = ("success", "neutral", "skipped")
+PASSING_CONCLUSIONS = ("success", "neutral", "skipped")
 
 
-def _observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say how the run with our marker stands; the end that is wanted is success."""
-    _insist_on_marker(access, call)
-    run = _run_with(access, call, sending.marker) if sending else None
+def _observe_run(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report the state of the run that has the attempt's marker. The desired state is success."""
+    _require_marker_support(access, call)
+    run = _find_run_by_marker(access, call, attempt.marker) if attempt else None
     if run is None:
-        return Observation(Seen.OTHER, f"{name_of(call)} has not been started by this step.", {"run": "absent"})
-    return run_seen(call, run)
+        return Observation(
+            ObservedState.OTHER, f"{describe_workflow(call)} has not been started by this step.", {"run": "absent"}
+        )
+    return build_run_observation(call, run)
 
 
-def run_seen(call: Call, run: Any) -> Observation:
-    """Return what a run says of itself."""
-    status, ended = refs.text_of(run, "status", what="a run"), str(dig(run, "conclusion"))
-    page = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id")}
+def build_run_observation(call: ActionCall, run: Any) -> Observation:
+    status, conclusion = refs.require_text(run, "status", expected="a run"), str(dig(run, "conclusion"))
+    readings = {"page": str(dig(run, "html_url") or ""), "run": dig(run, "id")}
     if status != "completed":
-        waits = " It waits for an approval of its environment in GitHub." if status == "waiting" else ""
-        text = f"{name_of(call)} is under way ({status.replace('_', ' ')}).{waits}"
-        return Observation(Seen.OTHER, text, {"run": "started"}, page, under_way=True)
-    seen = Seen.DESIRED if ended == "success" else Seen.OTHER
-    return Observation(seen, f"{name_of(call)} ended with: {ended}.", {"run": ended}, {**page, "conclusion": ended})
+        approval_note = " It waits for an approval of its environment in GitHub." if status == "waiting" else ""
+        message = f"{describe_workflow(call)} is under way ({status.replace('_', ' ')}).{approval_note}"
+        return Observation(ObservedState.OTHER, message, {"run": "started"}, readings, in_progress=True)
+    observed_state = ObservedState.DESIRED if conclusion == "success" else ObservedState.OTHER
+    return Observation(
+        observed_state,
+        f"{describe_workflow(call)} ended with: {conclusion}.",
+        {"run": conclusion},
+        {**readings, "conclusion": conclusion},
+    )
 
 
-def _apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    prepared(partial(_insist_on_marker, access, call))
-    answer, ref = start(access, call, sending, {**inputs_of(call), _marker_input(call): sending.marker})
-    return judged(access, call, answer, ref)
+def _dispatch_with_marker(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    read_prerequisite(partial(_require_marker_support, access, call))
+    response, ref = send_dispatch(
+        access, call, attempt, {**serialize_inputs(call), _get_marker_input(call): attempt.marker}
+    )
+    return classify_dispatch(access, call, response, ref)
 
 
-def start(access: Access, call: Call, sending: Sending, inputs: dict[str, str]) -> tuple[Answer, str]:
-    """Send the order to run a workflow; returns the answer and the branch or tag. Raises NotSent, Lost or Unready."""
-    ref = ref_of(access, call)
+def send_dispatch(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, inputs: dict[str, str]
+) -> tuple[Response, str]:
+    """Dispatch the workflow and return the response and the ref.
+
+    Raises NotSentError or ResponseLostError, or fails before sending if the ref cannot be read.
+    """
+    ref = resolve_ref(access, call)
     body: dict[str, Any] = {"ref": ref, "inputs": inputs}
-    if not access.base_url.rstrip("/").endswith("/v3"):  # Enterprise Server refuses the field that it does not know
+    if not access.base_url.rstrip("/").endswith("/v3"):  # Enterprise Server rejects this field
         body["return_run_details"] = True
-    path = f"{repository(access)}{path_of(call)}/dispatches"
-    return API.change(access, sending, "POST", path, body=body), ref
+    path = f"{get_repository_path(access)}{get_workflow_path(call)}/dispatches"
+    return API.mutate(access, attempt, "POST", path, body=body), ref
 
 
-def judged(access: Access, call: Call, answer: Answer, ref: str) -> Outcome:
-    """Return how the order ended: 204 without a word and 200 with the run are both a yes."""
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"start {name_of(call)} on {ref}")
-    text = f"GitHub took the order to run {name_of(call)} on {ref}."
-    if answer.status == 204 and not answer.body.strip():
-        return outcomes.confirmed(answer, text)
-    run = dig(answer.json(), "workflow_run_id")
-    if not isinstance(run, int):
-        return outcomes.unconfirmed(answer, "the run that was started")
-    return outcomes.confirmed(answer, text, evidence={"run": run}, page=dig(answer.json(), "html_url"))
+def classify_dispatch(access: ConnectionConfig, call: ActionCall, response: Response, ref: str) -> Outcome:
+    """Return the outcome of a dispatch. Both an empty 204 and a 200 with the run ID mean success."""
+    if not response.ok:
+        return outcomes.classify_failure(access, response, f"start {describe_workflow(call)} on {ref}")
+    message = f"GitHub took the order to run {describe_workflow(call)} on {ref}."
+    if response.status == 204 and not response.body.strip():
+        return outcomes.confirmed(response, message)
+    run_id = dig(response.json(), "workflow_run_id")
+    if not isinstance(run_id, int):
+        return outcomes.unconfirmed(response, "the run that was started")
+    return outcomes.confirmed(response, message, evidence={"run": run_id}, html_url=dig(response.json(), "html_url"))
 
 
-def verify(access: Access, call: Call, sending: Sending, seen: Observation) -> Verification:
-    """Say that a run which ended otherwise than with success has failed for good."""
-    if seen.seen is Seen.DESIRED:
-        return Verification(Proof.SATISFIED, seen.summary, (("done", seen.summary),))
-    if seen.seen is Seen.OTHER and (ended := seen.readings.get("conclusion")):
-        text = f"{seen.summary} Its log says why: {seen.readings.get('page')}"
-        return Verification(Proof.VIOLATED, text, (("failed", f"conclusion: {ended}"),))
-    return Verification(Proof.NOT_YET, seen.summary, (("running", seen.summary),))
+def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation) -> Verification:
+    """Verify the run. Any conclusion other than success is a permanent failure."""
+    if seen.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, seen.summary, (("done", seen.summary),))
+    if seen.seen is ObservedState.OTHER and (conclusion := seen.readings.get("conclusion")):
+        message = f"{seen.summary} Its log says why: {seen.readings.get('page')}"
+        return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
+    return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
 
 
-def runs_of(access: Access, call: Call) -> list[Any]:
-    """Return the runs of the workflow that somebody started by hand, newest first. Raises ProviderError."""
+def list_dispatched_runs(access: ConnectionConfig, call: ActionCall) -> list[Any]:
+    """Return the workflow's `workflow_dispatch` runs, newest first. Raises ProviderError."""
     query = {"event": "workflow_dispatch"}
-    return list(listed(access, f"{path_of(call)}/runs", query, "workflow_runs", "The list of runs"))
+    return list(paginate(access, f"{get_workflow_path(call)}/runs", query, "workflow_runs", "The list of runs"))
 
 
-def path_of(call: Call) -> str:
-    """Return the path of the workflow, by file name or id. Raises ProviderError for what can be neither."""
-    return f"/actions/workflows/{segment(call.parameters['workflow'], 'a workflow’s file name or id', 100)}"
+def get_workflow_path(call: ActionCall) -> str:
+    """Return the workflow's API path. Raises ProviderError for an invalid file name or ID."""
+    return f"/actions/workflows/{quote_path_segment(call.parameters['workflow'], 'a workflow’s file name or id', 100)}"
 
 
-def ref_of(access: Access, call: Call) -> str:
-    """Return the branch or tag to run on. Raises Unready."""
-    return str(call.parameters.get("ref") or prepared(partial(refs.production_branch, access)))
+def resolve_ref(access: ConnectionConfig, call: ActionCall) -> str:
+    """Return the branch or tag to run on, reading the production branch if the call names none."""
+    return str(call.parameters.get("ref") or read_prerequisite(partial(refs.get_production_branch, access)))
 
 
-def inputs_of(call: Call) -> dict[str, str]:
-    """Return the inputs as GitHub takes them: texts."""
-    given = call.parameters.get("inputs") or {}
-    words = {True: "true", False: "false"}
-    return {str(key): words[v] if isinstance(v, bool) else str(v) for key, v in given.items()}
+def serialize_inputs(call: ActionCall) -> dict[str, str]:
+    """Return the inputs as strings, as GitHub requires."""
+    inputs = call.parameters.get("inputs") or {}
+    boolean_strings = {True: "true", False: "false"}
+    return {
+        str(key): boolean_strings[value] if isinstance(value, bool) else str(value) for key, value in inputs.items()
+    }
 
 
-def name_of(call: Call) -> str:
-    """Return what sentences call the workflow."""
+def describe_workflow(call: ActionCall) -> str:
     return f"the workflow {call.parameters['workflow']}"
 
 
-def _insist_on_marker(access: Access, call: Call) -> None:
-    """Raise Denied where the workflow does not show our marker in the name of its runs."""
-    path = _file(access, call)
-    ref = call.parameters.get("ref") or refs.production_branch(access)
-    body = ask(access, f"/contents/{quote(path)}", {"ref": ref}, f"The file {path} on {ref}")
+def _require_marker_support(access: ConnectionConfig, call: ActionCall) -> None:
+    """Raise AccessDeniedError unless the workflow's `run-name` includes the marker input."""
+    path = _get_workflow_file(access, call)
+    ref = call.parameters.get("ref") or refs.get_production_branch(access)
+    body = get_json(access, f"/contents/{quote(path)}", {"ref": ref}, f"The file {path} on {ref}")
     try:
-        text = base64.b64decode(refs.text_of(body, "content", what="a file")).decode("utf-8", "replace")
+        workflow_source = base64.b64decode(refs.require_text(body, "content", expected="a file")).decode(
+            "utf-8", "replace"
+        )
     except binascii.Error:
         raise ProviderError(f"GitHub answered with something that is not the file {path}.") from None
-    marker = _marker_input(call)
-    if not re.search(rf"^run-name:[^\n]*\binputs\.{re.escape(marker)}\b", text, re.MULTILINE):
-        raise Denied(
-            f"The workflow {path} on {ref} does not show the input “{marker}” in its run-name, so its run could not be "
-            f"found again. Add the input and “run-name: … ${{{{ inputs.{marker} }}}}”, or use “dispatch_unmarked”."
+    marker_input = _get_marker_input(call)
+    if not re.search(rf"^run-name:[^\n]*\binputs\.{re.escape(marker_input)}\b", workflow_source, re.MULTILINE):
+        raise AccessDeniedError(
+            f"The workflow {path} on {ref} does not show the input “{marker_input}” in its run-name, "
+            "so its run could not be "
+            f"found again. Add the input and “run-name: … ${{{{ inputs.{marker_input} }}}}”, "
+            "or use “dispatch_unmarked”."
         )
 
 
-def _file(access: Access, call: Call) -> str:
-    """Return where the workflow's file is."""
-    given = segment(call.parameters["workflow"], "a workflow’s file name or id", 100)
-    if not given.isdigit():
-        return f".github/workflows/{given}"
-    body = ask(access, path_of(call), what=f"The workflow {given}")
-    return refs.text_of(body, "path", what="a workflow").partition("@")[0]
+def _get_workflow_file(access: ConnectionConfig, call: ActionCall) -> str:
+    """Return the repository path of the workflow file."""
+    name_or_id = quote_path_segment(call.parameters["workflow"], "a workflow’s file name or id", 100)
+    if not name_or_id.isdigit():
+        return f".github/workflows/{name_or_id}"
+    body = get_json(access, get_workflow_path(call), subject=f"The workflow {name_or_id}")
+    return refs.require_text(body, "path", expected="a workflow").partition("@")[0]
 
 
-def _run_with(access: Access, call: Call, marker: str) -> Any:
-    named = (run for run in runs_of(access, call) if marker in f"{dig(run, 'display_title')}\n{dig(run, 'name')}")
-    return next(named, None)
+def _find_run_by_marker(access: ConnectionConfig, call: ActionCall, marker: str) -> Any:
+    matches = (
+        run
+        for run in list_dispatched_runs(access, call)
+        if marker in f"{dig(run, 'display_title')}\n{dig(run, 'name')}"
+    )
+    return next(matches, None)
 
 
-def _marker_input(call: Call) -> str:
+def _get_marker_input(call: ActionCall) -> str:
     return str(call.parameters.get("marker_input") or MARKER_INPUT)
 
 
-DISPATCHED = Deed(_observe, _apply, verify)
+DISPATCH_HANDLER = ActionHandler(_observe_run, _dispatch_with_marker, verify)

@@ -1,18 +1,18 @@
-"""What GitLab offers as a host of code: the same as every other one, and its environments' own rollback."""
+"""The shared code host actions with GitLab's terminology, plus GitLab's environment rollback."""
 
 from __future__ import annotations
 
 from rollback_portal.sdk.declarations import Action, IdempotencyClass, Parameter, Risk
 from rollback_portal.sdk.shared import code_hosts
-from rollback_portal.sdk.shared.code_hosts import CODE
+from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
 
-WORDS = code_hosts.Words(
+TERMINOLOGY = code_hosts.CodeHostTerms(
     name="GitLab",
-    request="merge request",
-    workflow="A pipeline gets it as the variable WORKFLOW, by which its rules choose their jobs.",
-    inputs="The variables of the pipeline.",
-    marker_input="The variable that has our marker; “rollback_portal” when empty.",
-    longest_text="GitLab keeps none; it stands in our own record.",
+    request_noun="merge request",
+    workflow_help="A pipeline gets it as the variable WORKFLOW, by which its rules choose their jobs.",
+    inputs_help="The variables of the pipeline.",
+    marker_input_help="The variable that has our marker; “rollback_portal” when empty.",
+    text_limit_help="GitLab keeps none; it stands in our own record.",
 )
 ROLL_BACK = Action(
     name="roll_back_environment",
@@ -28,7 +28,7 @@ ROLL_BACK = Action(
     gives_up_seconds=3600,
     settle_seconds=10,
     changes_release=True,
-    roles=(CODE,),
+    roles=(CODE_ROLE,),
 )
-ACTIONS = (*code_hosts.actions(WORDS), ROLL_BACK)
-CHECKS = code_hosts.checks(WORDS)
+ACTIONS = (*code_hosts.build_code_host_actions(TERMINOLOGY), ROLL_BACK)
+CHECKS = code_hosts.build_code_host_checks(TERMINOLOGY)

@@ -1,7 +1,7 @@
-"""Set a branch back to an earlier commit by force: what is lost, what is kept, and what forbids it.
+"""Force-resets a branch to an earlier commit, with a preview of lost commits and blocking rules.
 
-GitLab's API does not move a branch. It overwrites one with a new commit that comes right after the wanted one, and has
-its files: one of them is written again as it is. Source: gitlabhq/gitlabhq lib/api/commits.rb (`force`, `start_sha`).
+GitLab's API cannot move a branch. Instead the branch is overwritten with a new child of the target commit that rewrites
+one file unchanged, so the files are identical. Source: gitlabhq/gitlabhq lib/api/commits.rb (`force`, `start_sha`).
 """
 
 from __future__ import annotations
@@ -12,114 +12,137 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import outcomes, refs, revert_actions
-from apps.providers.adapters.gitlab.branches import kept_name
-from apps.providers.adapters.gitlab.client import ask_if_there, change, listed, text_of
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Airlock, Call, Observation, Outcome, Seen, Sending
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, refused
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
-from rollback_portal.sdk.shared.escape_mentions import quiet
+from apps.providers.adapters.gitlab.branches import get_backup_branch_name
+from apps.providers.adapters.gitlab.client import get_json_or_none, paginate, require_text, send_write
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    DestructivePreview,
+    Observation,
+    ObservedState,
+    Outcome,
+)
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
 
 
-def _observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether the branch is at the commit, or right after it with its files. Any other move of it is drift."""
-    branch, commit = refs.branch_of(access, call), refs.commit_of(access, call.parameters["commit"])
-    now = refs.head(access, branch)
-    if not now:
-        raise Denied(f"There is no branch {branch}.")
-    if _is_back(access, now, commit):
-        return Observation(Seen.DESIRED, f"{branch} is back at {commit[:7]}.", {"head": now})
-    return Observation(Seen.OTHER, f"{branch} is at {now[:7]}, not at {commit[:7]}.", {"head": now})
+def _observe_reset(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the branch is at the commit or at an identical child of it. Any other move is drift."""
+    branch, commit = refs.get_target_branch(access, call), refs.resolve_sha(access, call.parameters["commit"])
+    head_sha = refs.get_head_sha(access, branch)
+    if not head_sha:
+        raise AccessDeniedError(f"There is no branch {branch}.")
+    if _is_reset(access, head_sha, commit):
+        return Observation(ObservedState.DESIRED, f"{branch} is back at {commit[:7]}.", {"head": head_sha})
+    return Observation(ObservedState.OTHER, f"{branch} is at {head_sha[:7]}, not at {commit[:7]}.", {"head": head_sha})
 
 
-def _is_back(access: Access, now: str, commit: str) -> bool:
-    if now == commit:
+def _is_reset(access: ConnectionConfig, head_sha: str, commit: str) -> bool:
+    if head_sha == commit:
         return True
-    return dig(refs.commit(access, now), "parent_ids") == [commit] and refs.same_files(access, now, commit)
+    return dig(refs.get_commit(access, head_sha), "parent_ids") == [commit] and refs.have_same_files(
+        access, head_sha, commit
+    )
 
 
-def _apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Overwrite the branch, but only when a branch keeps the place where it is now."""
-    branch = prepared(partial(refs.branch_of, access, call))
-    commit = prepared(partial(refs.commit_of, access, call.parameters["commit"]))
-    now = prepared(partial(refs.head, access, branch))
-    if not now:
-        return refused(f"There is no branch {branch}. Nothing was changed.")
-    if prepared(partial(_is_back, access, now, commit)):
-        return outcomes.there(f"{branch} is back at {commit[:7]} already.", {"branch": branch, "sha": now})
-    kept = kept_name(branch, now)
-    if prepared(partial(refs.head, access, kept)) != now:
-        text = f"Nothing keeps {branch} as it is now ({now[:7]}): the branch {kept} is missing. Nothing was changed."
-        return refused(f"{text} Run “keep_branch” right before.", needs_operator=True)
+def _reset_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Overwrite the branch, but only if a backup branch points to its current head."""
+    branch = read_prerequisite(partial(refs.get_target_branch, access, call))
+    commit = read_prerequisite(partial(refs.resolve_sha, access, call.parameters["commit"]))
+    head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
+    if not head_sha:
+        return rejected_outcome(f"There is no branch {branch}. Nothing was changed.")
+    if read_prerequisite(partial(_is_reset, access, head_sha, commit)):
+        return outcomes.build_already_applied(
+            f"{branch} is back at {commit[:7]} already.", {"branch": branch, "sha": head_sha}
+        )
+    backup_branch = get_backup_branch_name(branch, head_sha)
+    if read_prerequisite(partial(refs.get_head_sha, access, backup_branch)) != head_sha:
+        message = (
+            f"Nothing keeps {branch} as it is now ({head_sha[:7]}): the branch {backup_branch} is missing. "
+            "Nothing was changed."
+        )
+        return rejected_outcome(f"{message} Run “keep_branch” right before.", needs_operator=True)
     body = {
         "branch": branch,
         "start_sha": commit,
         "force": True,
-        "commit_message": f"Go back to {commit[:7]}\n\n{quiet(sending.reason)}\n\n{sending.marker}",
-        "actions": [prepared(partial(_as_it_is, access, commit))],
+        "commit_message": f"Go back to {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}",
+        "actions": [read_prerequisite(partial(_build_noop_action, access, commit))],
     }
-    answer = change(access, sending, "POST", "/repository/commits", body)
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"set {branch} back to {commit[:7]} by force (is it protected?)")
-    made = answer.json()
-    if dig(made, "parent_ids") != [commit] or not isinstance(sha := dig(made, "id"), str):
-        return outcomes.unconfirmed(answer, f"a commit right after {commit[:7]}")
-    text = f"GitLab set {branch} from {now[:7]} back to {commit[:7]}. {kept} keeps what was there."
-    return outcomes.confirmed(answer, text, evidence={"branch": branch, "sha": sha}, page=dig(made, "web_url"))
-
-
-def _as_it_is(access: Access, commit: str) -> dict[str, Any]:
-    """Return the action that writes one file of a commit as it is: GitLab makes no commit without any action."""
-    query = {"ref": commit, "recursive": "true"}
-    tree = listed(access, "/repository/tree", query, "The files of a commit")
-    path = next((text_of(one, "path") for one in tree if dig(one, "mode") in ("100644", "100755")), "")
-    if not path:
-        raise Denied(f"{commit[:7]} has no ordinary file. Nothing was changed.")
-    content = revert_actions.content(access, path, commit)
-    return {"action": "update", "file_path": path, "encoding": "base64", "content": content}
-
-
-def airlock(access: Access, call: Call) -> Airlock:
-    """Say which commits leave the branch, which branch keeps them, and what forbids it. Raises ProviderError."""
-    branch = refs.branch_of(access, call)
-    now = refs.head(access, branch)
-    if not now:
-        return Airlock("", "", refusals=(f"There is no branch {branch} at GitLab.",))
-    try:
-        commit = refs.commit_of(access, call.parameters["commit"])
-    except Denied as error:
-        return Airlock("", "", refusals=(str(error),))
-    lost = dig(refs.compared(access, commit, now), "commits")
-    first = dig(lost, 0, "committed_date")
-    return Airlock(
-        loses=_loss(branch, commit, now, len(lost)),
-        safety_copy=f"The branch {kept_name(branch, now)} at {now[:7]}, made by “keep_branch” before.",
-        lost_from=moment(first) if isinstance(first, str) else None,
-        lost_until=datetime.now(UTC) if lost else None,
-        refusals=tuple(refusals(access, branch)),
+    response = send_write(access, attempt, "POST", "/repository/commits", body)
+    if not response.ok:
+        return outcomes.build_failure(
+            access, response, f"set {branch} back to {commit[:7]} by force (is it protected?)"
+        )
+    new_commit = response.json()
+    if dig(new_commit, "parent_ids") != [commit] or not isinstance(sha := dig(new_commit, "id"), str):
+        return outcomes.build_unconfirmed(response, f"a commit right after {commit[:7]}")
+    message = f"GitLab set {branch} from {head_sha[:7]} back to {commit[:7]}. {backup_branch} keeps what was there."
+    return outcomes.build_success(
+        response, message, evidence={"branch": branch, "sha": sha}, url=dig(new_commit, "web_url")
     )
 
 
-def refusals(access: Access, branch: str) -> list[str]:
-    """Return what keeps a branch from being set back by this token. Raises ProviderError."""
+def _build_noop_action(access: ConnectionConfig, commit: str) -> dict[str, Any]:
+    """Return an action that rewrites one file unchanged, because GitLab rejects a commit without actions."""
+    query = {"ref": commit, "recursive": "true"}
+    tree = paginate(access, "/repository/tree", query, "The files of a commit")
+    path = next((require_text(entry, "path") for entry in tree if dig(entry, "mode") in ("100644", "100755")), "")
+    if not path:
+        raise AccessDeniedError(f"{commit[:7]} has no ordinary file. Nothing was changed.")
+    content = revert_actions.get_file_content(access, path, commit)
+    return {"action": "update", "file_path": path, "encoding": "base64", "content": content}
+
+
+def preview_reset(access: ConnectionConfig, call: ActionCall) -> DestructivePreview:
+    """Preview the commits that would be lost, the backup branch and any blockers. Raises ProviderError."""
+    branch = refs.get_target_branch(access, call)
+    head_sha = refs.get_head_sha(access, branch)
+    if not head_sha:
+        return DestructivePreview("", "", refusals=(f"There is no branch {branch} at GitLab.",))
+    try:
+        commit = refs.resolve_sha(access, call.parameters["commit"])
+    except AccessDeniedError as error:
+        return DestructivePreview("", "", refusals=(str(error),))
+    lost_commits = dig(refs.compare(access, commit, head_sha), "commits")
+    first_date = dig(lost_commits, 0, "committed_date")
+    return DestructivePreview(
+        loses=_describe_loss(branch, commit, head_sha, len(lost_commits)),
+        safety_copy=(
+            f"The branch {get_backup_branch_name(branch, head_sha)} at {head_sha[:7]}, made by “keep_branch” before."
+        ),
+        lost_from=parse_timestamp(first_date) if isinstance(first_date, str) else None,
+        lost_until=datetime.now(UTC) if lost_commits else None,
+        refusals=tuple(list_blockers(access, branch)),
+    )
+
+
+def list_blockers(access: ConnectionConfig, branch: str) -> list[str]:
+    """Return the reasons why this token cannot reset the branch. Raises ProviderError."""
     path = f"/repository/branches/{quote(branch, safe='')}"
-    found = ask_if_there(access, path, what=f"The branch {branch}")
-    if not dig(found, "protected"):
+    branch_details = get_json_or_none(access, path, subject=f"The branch {branch}")
+    if not dig(branch_details, "protected"):
         return []
-    rule = ask_if_there(access, f"/protected_branches/{quote(branch, safe='')}", what=f"The protection of {branch}")
-    if dig(rule, "allow_force_push") and dig(found, "can_push") is not False:
+    protection = get_json_or_none(
+        access, f"/protected_branches/{quote(branch, safe='')}", subject=f"The protection of {branch}"
+    )
+    if dig(protection, "allow_force_push") and dig(branch_details, "can_push") is not False:
         return []
-    if dig(found, "can_push") is False:
+    if dig(branch_details, "can_push") is False:
         return [f"{branch} is protected, and the token's user may not push to it."]
     return [f"The protection of {branch} forbids force pushes. A maintainer of the project has to allow them."]
 
 
-def _loss(branch: str, commit: str, now: str, count: int) -> str:
+def _describe_loss(branch: str, commit: str, head_sha: str, count: int) -> str:
     if not count:
         return f"No commit: {commit[:7]} has all that {branch} has now."
-    lost = "1 commit" if count == 1 else f"{count} commits"
-    return f"{lost} of {branch} after {commit[:7]}, up to {now[:7]}; tell everybody who has fetched them."
+    count_text = "1 commit" if count == 1 else f"{count} commits"
+    return f"{count_text} of {branch} after {commit[:7]}, up to {head_sha[:7]}; tell everybody who has fetched them."
 
 
-RESET = Deed(_observe, _apply)
+RESET_HANDLER = ActionHandler(_observe_reset, _reset_branch)

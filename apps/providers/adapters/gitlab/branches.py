@@ -1,129 +1,158 @@
-"""Make branches at GitLab: from a tag, as a copy to be kept, or with the state of an earlier commit."""
+"""Creates GitLab branches: from a tag or commit, as a backup, or with the files of an earlier commit."""
 
 from __future__ import annotations
 
 from functools import partial
 
 from apps.providers.adapters.gitlab import outcomes, refs, revert_actions
-from apps.providers.adapters.gitlab.client import change, said
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, refused
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
-from rollback_portal.sdk.shared.escape_mentions import quiet
+from apps.providers.adapters.gitlab.client import extract_error_text, send_write
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+)
+from rollback_portal.sdk.outcomes import dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
 
-KEPT = "kept-by-rollback-portal"
+BACKUP_BRANCH_PREFIX = "kept-by-rollback-portal"
 
 
-def kept_name(branch: str, sha: str) -> str:
-    """Return the name of the branch that keeps `branch` as it was at a commit."""
-    return f"{KEPT}/{branch}-{sha[:12]}"
+def get_backup_branch_name(branch: str, sha: str) -> str:
+    """Return the name of the backup of `branch` at a commit."""
+    return f"{BACKUP_BRANCH_PREFIX}/{branch}-{sha[:12]}"
 
 
-def _observe_from(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether the branch is there and comes from the wanted commit; commits on top of it are work, not drift."""
+def _observe_branch_from_source(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None
+) -> Observation:
+    """Report whether the branch exists and contains the source commit. Later commits are not drift."""
     branch, source = call.parameters["branch"], call.parameters["source"]
-    wanted, now = refs.commit_of(access, source), refs.head(access, branch)
-    if not now:
-        text = f"There is no branch {branch} yet; {source} is {wanted[:7]}."
-        return Observation(Seen.OTHER, text, {"branch": "absent", "source": wanted})
-    if refs.comes_from(access, wanted, now):
-        return Observation(Seen.DESIRED, f"{branch} begins at {source} ({wanted[:7]}).", {"branch": now})
-    text = f"{branch} is there already, but at {now[:7]}, which does not come from {source} ({wanted[:7]})."
-    return Observation(Seen.OTHER, text, {"branch": now, "source": wanted})
+    source_sha, head_sha = refs.resolve_sha(access, source), refs.get_head_sha(access, branch)
+    if not head_sha:
+        message = f"There is no branch {branch} yet; {source} is {source_sha[:7]}."
+        return Observation(ObservedState.OTHER, message, {"branch": "absent", "source": source_sha})
+    if refs.is_ancestor(access, source_sha, head_sha):
+        return Observation(
+            ObservedState.DESIRED, f"{branch} begins at {source} ({source_sha[:7]}).", {"branch": head_sha}
+        )
+    message = f"{branch} is there already, but at {head_sha[:7]}, which does not come from {source} ({source_sha[:7]})."
+    return Observation(ObservedState.OTHER, message, {"branch": head_sha, "source": source_sha})
 
 
-def _apply_from(access: Access, call: Call, sending: Sending) -> Outcome:
+def _create_from_source(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     source = call.parameters["source"]
-    sha = prepared(partial(refs.commit_of, access, source))
-    return make(access, sending, call.parameters["branch"], sha, f"{source} ({sha[:7]})")
+    sha = read_prerequisite(partial(refs.resolve_sha, access, source))
+    return create_branch(access, attempt, call.parameters["branch"], sha, f"{source} ({sha[:7]})")
 
 
-def _observe_kept(access: Access, call: Call, sending: Sending | None) -> Observation:
-    branch = refs.branch_of(access, call)
-    now = refs.head(access, branch)
-    if not now:
-        raise Denied(f"There is no branch {branch}, so there is nothing to keep.")
-    name = kept_name(branch, now)
-    if refs.head(access, name) == now:
-        return Observation(Seen.DESIRED, f"{branch} as it is now ({now[:7]}) is kept as {name}.", {"head": now})
-    return Observation(Seen.OTHER, f"{branch} as it is now ({now[:7]}) is not kept yet.", {"head": now})
+def _observe_backup(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    branch = refs.get_target_branch(access, call)
+    head_sha = refs.get_head_sha(access, branch)
+    if not head_sha:
+        raise AccessDeniedError(f"There is no branch {branch}, so there is nothing to keep.")
+    backup_branch = get_backup_branch_name(branch, head_sha)
+    if refs.get_head_sha(access, backup_branch) == head_sha:
+        return Observation(
+            ObservedState.DESIRED,
+            f"{branch} as it is now ({head_sha[:7]}) is kept as {backup_branch}.",
+            {"head": head_sha},
+        )
+    return Observation(
+        ObservedState.OTHER, f"{branch} as it is now ({head_sha[:7]}) is not kept yet.", {"head": head_sha}
+    )
 
 
-def _apply_kept(access: Access, call: Call, sending: Sending) -> Outcome:
-    branch = prepared(partial(refs.branch_of, access, call))
-    now = prepared(partial(refs.head, access, branch))
-    if not now:
-        return refused(f"There is no branch {branch}, so there is nothing to keep. Nothing was changed.")
-    return make(access, sending, kept_name(branch, now), now, f"{branch} ({now[:7]})")
+def _create_backup(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    branch = read_prerequisite(partial(refs.get_target_branch, access, call))
+    head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
+    if not head_sha:
+        return rejected_outcome(f"There is no branch {branch}, so there is nothing to keep. Nothing was changed.")
+    return create_branch(
+        access, attempt, get_backup_branch_name(branch, head_sha), head_sha, f"{branch} ({head_sha[:7]})"
+    )
 
 
-def make(access: Access, sending: Sending, branch: str, sha: str, source: str) -> Outcome:
-    """Make a branch; one that is there already is left alone, whatever it points to."""
-    answer = change(access, sending, "POST", "/repository/branches", {"branch": branch, "ref": sha})
-    if answer.status == 400 and "already exists" in said(access, answer).lower():
-        return _exists(access, branch, sha)
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"make the branch {branch} from {source}")
-    body = answer.json()
+def create_branch(access: ConnectionConfig, attempt: AttemptContext, branch: str, sha: str, source: str) -> Outcome:
+    """Create a branch. An existing branch is left untouched, wherever it points."""
+    response = send_write(access, attempt, "POST", "/repository/branches", {"branch": branch, "ref": sha})
+    if response.status == 400 and "already exists" in extract_error_text(access, response).lower():
+        return _classify_existing_branch(access, branch, sha)
+    if not response.ok:
+        return outcomes.build_failure(access, response, f"make the branch {branch} from {source}")
+    body = response.json()
     if dig(body, "name") != branch or dig(body, "commit", "id") != sha:
-        return outcomes.unconfirmed(answer, f"the branch {branch} at {sha[:7]}")
-    text = f"GitLab made the branch {branch} from {source}."
-    return outcomes.confirmed(answer, text, evidence={"branch": branch, "sha": sha}, page=dig(body, "web_url"))
+        return outcomes.build_unconfirmed(response, f"the branch {branch} at {sha[:7]}")
+    message = f"GitLab made the branch {branch} from {source}."
+    return outcomes.build_success(response, message, evidence={"branch": branch, "sha": sha}, url=dig(body, "web_url"))
 
 
-def _exists(access: Access, branch: str, sha: str) -> Outcome:
-    """Return what "Branch already exists" means: done where it is at our commit, else a person's to decide."""
-    now = prepared(partial(refs.head, access, branch))
-    if now == sha:
-        return outcomes.there(f"The branch {branch} is there already, at {sha[:7]}.", {"branch": branch, "sha": sha})
-    text = f"GitLab has a branch {branch} already, at {now[:7]} and not at {sha[:7]}. It was left as it is."
-    return refused(f"{text} Choose another name, or look what is on it.", needs_operator=True)
+def _classify_existing_branch(access: ConnectionConfig, branch: str, sha: str) -> Outcome:
+    """Handle "Branch already exists": success if it is at the commit, otherwise an operator decides."""
+    head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
+    if head_sha == sha:
+        return outcomes.build_already_applied(
+            f"The branch {branch} is there already, at {sha[:7]}.", {"branch": branch, "sha": sha}
+        )
+    message = f"GitLab has a branch {branch} already, at {head_sha[:7]} and not at {sha[:7]}. It was left as it is."
+    return rejected_outcome(f"{message} Choose another name, or look what is on it.", needs_operator=True)
 
 
-def _observe_restored(access: Access, call: Call, sending: Sending | None) -> Observation:
+def _observe_restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     branch = call.parameters["branch"]
-    commit = refs.commit_of(access, call.parameters["commit"])
-    now = refs.head(access, branch)
-    if not now:
-        text = f"There is no branch {branch} yet; it would have the files of {commit[:7]}."
-        return Observation(Seen.OTHER, text, {"branch": "absent", "commit": commit})
-    if refs.same_files(access, now, commit):
-        return Observation(Seen.DESIRED, f"{branch} has exactly the files of {commit[:7]}.", {"branch": now})
-    text = f"{branch} is there already, at {now[:7]}, with other files than {commit[:7]}."
-    return Observation(Seen.OTHER, text, {"branch": now, "commit": commit})
+    commit = refs.resolve_sha(access, call.parameters["commit"])
+    head_sha = refs.get_head_sha(access, branch)
+    if not head_sha:
+        message = f"There is no branch {branch} yet; it would have the files of {commit[:7]}."
+        return Observation(ObservedState.OTHER, message, {"branch": "absent", "commit": commit})
+    if refs.have_same_files(access, head_sha, commit):
+        return Observation(
+            ObservedState.DESIRED, f"{branch} has exactly the files of {commit[:7]}.", {"branch": head_sha}
+        )
+    message = f"{branch} is there already, at {head_sha[:7]}, with other files than {commit[:7]}."
+    return Observation(ObservedState.OTHER, message, {"branch": head_sha, "commit": commit})
 
 
-def _apply_restored(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Make the branch and, on top of production's newest commit, one with the earlier files: all in one request."""
+def _create_restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """In one request, branch off the production head and commit the earlier commit's files."""
     branch = call.parameters["branch"]
-    commit = prepared(partial(refs.commit_of, access, call.parameters["commit"]))
-    base = prepared(partial(refs.production_branch, access))
-    top = prepared(partial(refs.head, access, base))
-    if not top:
-        return refused(f"There is no branch {base} to build on. Nothing was changed.")
-    if prepared(partial(refs.head, access, branch)):
-        text = f"GitLab has a branch {branch} already, with other files than {commit[:7]}. Nothing was changed."
-        return refused(f"{text} Choose another name.", needs_operator=True)
-    actions = prepared(partial(revert_actions.actions, access, top, commit))
+    commit = read_prerequisite(partial(refs.resolve_sha, access, call.parameters["commit"]))
+    base = read_prerequisite(partial(refs.get_production_branch, access))
+    base_sha = read_prerequisite(partial(refs.get_head_sha, access, base))
+    if not base_sha:
+        return rejected_outcome(f"There is no branch {base} to build on. Nothing was changed.")
+    if read_prerequisite(partial(refs.get_head_sha, access, branch)):
+        message = f"GitLab has a branch {branch} already, with other files than {commit[:7]}. Nothing was changed."
+        return rejected_outcome(f"{message} Choose another name.", needs_operator=True)
+    actions = read_prerequisite(partial(revert_actions.build_actions, access, base_sha, commit))
     if not actions:
-        return refused(f"{base} has exactly the files of {commit[:7]} already. Nothing was changed, nothing has to be.")
+        return rejected_outcome(
+            f"{base} has exactly the files of {commit[:7]} already. Nothing was changed, nothing has to be."
+        )
     body = {
         "branch": branch,
-        "start_sha": top,
-        "commit_message": f"Go back to the state of {commit[:7]}\n\n{quiet(sending.reason)}\n\n{sending.marker}",
+        "start_sha": base_sha,
+        "commit_message": (
+            f"Go back to the state of {commit[:7]}\n\n{escape_code_host_text(attempt.reason)}\n\n{attempt.marker}"
+        ),
         "actions": actions,
     }
-    answer = change(access, sending, "POST", "/repository/commits", body)
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"make the branch {branch} with the files of {commit[:7]}")
-    made = answer.json()
-    if not isinstance(sha := dig(made, "id"), str) or top not in (dig(made, "parent_ids") or []):
-        return outcomes.unconfirmed(answer, "the commit")
-    text = f"GitLab made the branch {branch} from {base}, with the files of {commit[:7]}."
-    return outcomes.confirmed(answer, text, evidence={"branch": branch, "sha": sha}, page=dig(made, "web_url"))
+    response = send_write(access, attempt, "POST", "/repository/commits", body)
+    if not response.ok:
+        return outcomes.build_failure(access, response, f"make the branch {branch} with the files of {commit[:7]}")
+    new_commit = response.json()
+    if not isinstance(sha := dig(new_commit, "id"), str) or base_sha not in (dig(new_commit, "parent_ids") or []):
+        return outcomes.build_unconfirmed(response, "the commit")
+    message = f"GitLab made the branch {branch} from {base}, with the files of {commit[:7]}."
+    return outcomes.build_success(
+        response, message, evidence={"branch": branch, "sha": sha}, url=dig(new_commit, "web_url")
+    )
 
 
-FROM = Deed(_observe_from, _apply_from)
-KEEP = Deed(_observe_kept, _apply_kept)
-RESTORED = Deed(_observe_restored, _apply_restored)
+FROM_SOURCE_HANDLER = ActionHandler(_observe_branch_from_source, _create_from_source)
+BACKUP_HANDLER = ActionHandler(_observe_backup, _create_backup)
+RESTORE_HANDLER = ActionHandler(_observe_restore_branch, _create_restore_branch)

@@ -1,7 +1,9 @@
-"""How GitLab's REST API is spoken: where it is, how a project is named in it, and what its refusals mean.
+"""GitLab REST API client: base URL, project identifiers, pagination and error handling.
+
+A self-managed instance under a relative URL, such as https://example.com/gitlab, is supported.
 
 Sources: GitLab's OpenAPI document (API v4), gitlabhq/gitlabhq lib/api (helpers.rb, commits.rb, merge_requests.rb) and
-doc/api/rest. A relative address of a server of one's own, such as https://example.com/gitlab, works as any other.
+doc/api/rest.
 """
 
 from __future__ import annotations
@@ -12,158 +14,163 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit
 
-from rollback_portal.sdk.api_client import Api, Denied, Query, credential
-from rollback_portal.sdk.contract import Access, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import NOT_DEFINITIVE, dig, quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import NON_DEFINITIVE_STATUSES, dig, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-PER_PAGE, PAGES = 100, 3
-# A personal, project or group token is taken after “Bearer” too, so that this one way serves OAuth tokens as well.
-API = Api(
+PER_PAGE, MAX_PAGES = 100, 3
+# Bearer authentication accepts personal, project and group tokens as well as OAuth tokens.
+API = ApiClient(
     "GitLab",
     "https://gitlab.com",
-    lambda access: {"Authorization": f"Bearer {credential(access, 'token', 'GitLab').removeprefix('Bearer ')}"},
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', 'GitLab').removeprefix('Bearer ')}"},
 )
-_PATH = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*(?:/[A-Za-z0-9_][A-Za-z0-9_.-]*){1,20}\Z")
-_BAD_IN_BRANCH = re.compile(r"\.\.|//|@\{|/\.|\.lock(/|\Z)|[/.]\Z")
+_PROJECT_PATH_RE = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*(?:/[A-Za-z0-9_][A-Za-z0-9_.-]*){1,20}\Z")
+_INVALID_REF_RE = re.compile(r"\.\.|//|@\{|/\.|\.lock(/|\Z)|[/.]\Z")
 
 
-def plain(access: Access) -> Access:
-    """Return the access whose address has /api/v4 under it, and whose project is a path or a number. Asks nobody.
+def normalise_config(access: ConnectionConfig) -> ConnectionConfig:
+    """Return the config with the instance's root URL and the project as a path or ID. Sends no request.
 
-    People bring the address of the API, and a project as the address of its page or of its clone.
+    Users often paste the API URL, and the project's web or clone URL.
     """
-    base = re.sub(r"/api(/v4)?/?\Z", "", access.base_url.strip().rstrip("/"))
-    return replace(access, base_url=base, settings={**access.settings, "project": project_of(access, base)})
+    base_url = re.sub(r"/api(/v4)?/?\Z", "", access.base_url.strip().rstrip("/"))
+    return replace(access, base_url=base_url, settings={**access.settings, "project": parse_project(access, base_url)})
 
 
-def project_of(access: Access, base: str = "") -> str:
-    """Return the project as its path, such as group/sub/portal, or as its number."""
-    text = access.settings.get("project", "").strip()
-    if re.match(r"https?://", text):
-        root = urlsplit(base or API.default_base_url).path.strip("/")
-        text = unquote(urlsplit(text).path).strip("/").removeprefix(f"{root}/" if root else "")
-    elif found := re.match(r"git@[^:/]+:(.+)", text):
-        text = found[1]
-    return unquote(text).partition("/-/")[0].removesuffix("/-").strip("/").removesuffix(".git")
+def parse_project(access: ConnectionConfig, base_url: str = "") -> str:
+    """Return the configured project as a path, such as group/sub/portal, or as a numeric ID."""
+    project = access.settings.get("project", "").strip()
+    if re.match(r"https?://", project):
+        root_path = urlsplit(base_url or API.default_base_url).path.strip("/")
+        project = unquote(urlsplit(project).path).strip("/").removeprefix(f"{root_path}/" if root_path else "")
+    elif match := re.match(r"git@[^:/]+:(.+)", project):
+        project = match[1]
+    return unquote(project).partition("/-/")[0].removesuffix("/-").strip("/").removesuffix(".git")
 
 
-def project(access: Access) -> str:
-    """Return the path of the connection's project in the API. Raises Denied for a text that can be none."""
-    text = access.settings.get("project", "")
-    if not (re.fullmatch(r"[1-9][0-9]{0,11}", text) or _PATH.match(text)):
-        raise Denied(
-            f"“{quoted(text)}” cannot be a GitLab project: write its path, such as group/portal, or its number."
+def get_project_path(access: ConnectionConfig) -> str:
+    """Return the API path of the connection's project. Raises AccessDeniedError if the setting is invalid."""
+    project = access.settings.get("project", "")
+    if not (re.fullmatch(r"[1-9][0-9]{0,11}", project) or _PROJECT_PATH_RE.match(project)):
+        raise AccessDeniedError(
+            f"“{sanitise_text(project)}” cannot be a GitLab project: write its path, such as group/portal, "
+            "or its number."
         )
-    return f"/api/v4/projects/{quote(text, safe='')}"
+    return f"/api/v4/projects/{quote(project, safe='')}"
 
 
-def name_problem(name: Any) -> str:
-    """Return why a text cannot be the name of a branch or tag, or an empty text (git check-ref-format)."""
-    text = str(name)
-    if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@#-]{0,199}", text) and not _BAD_IN_BRANCH.search(text):
+def validate_ref_name(name: Any) -> str:
+    """Return an error message if `name` is not a valid branch or tag name (git check-ref-format), or ""."""
+    ref_name = str(name)
+    if re.fullmatch(r"[A-Za-z0-9_][A-Za-z0-9._/+=@#-]{0,199}", ref_name) and not _INVALID_REF_RE.search(ref_name):
         return ""
-    return f"“{quoted(text)}” cannot be the name of a branch or tag: use letters, digits, “/”, “.”, “_” and “-”."
+    return (
+        f"“{sanitise_text(ref_name)}” cannot be the name of a branch or tag: use letters, digits, “/”, “.”, "
+        "“_” and “-”."
+    )
 
 
-def said(access: Access, answer: Answer) -> str:
-    """Return GitLab's own words from an answer, redacted and short: a text, a list, or lists by field."""
+def extract_error_text(access: ConnectionConfig, response: Response) -> str:
+    """Return GitLab's error message, redacted and truncated. It may be a string, a list, or lists by field."""
     try:
-        body = answer.json()
+        body = response.json()
     except ProviderError:
         return ""
     parts = [dig(body, "message"), dig(body, "error_description") or dig(body, "error")]
-    text = "; ".join(dict.fromkeys(one for part in parts for one in _words(part)))
-    return quoted(redact(text, secrets_in(access.credentials)))
+    error_text = "; ".join(dict.fromkeys(message for part in parts for message in _flatten_messages(part)))
+    return sanitise_text(redact(error_text, extract_secrets(access.credentials)))
 
 
-def _words(value: Any) -> Iterator[str]:
+def _flatten_messages(value: Any) -> Iterator[str]:
     if isinstance(value, str) and value:
         yield value
     elif isinstance(value, list):
-        for one in value:
-            yield from _words(one)
+        for element in value:
+            yield from _flatten_messages(element)
     elif isinstance(value, dict):
-        for name, one in value.items():
-            yield from ((text if name == "base" else f"{name} {text}") for text in _words(one))
+        for field, messages in value.items():
+            yield from (
+                (message if field == "base" else f"{field} {message}") for message in _flatten_messages(messages)
+            )
 
 
-class Moved(Denied):
-    """The project has another path now; GitLab answers with its number."""
+class ProjectMovedError(AccessDeniedError):
+    """The project was renamed or transferred, and GitLab redirected to its numeric ID."""
 
     def __init__(self, number: str) -> None:
         super().__init__("The project was renamed or transferred, and GitLab does not tell its new path.")
-        self.number = number
+        self.project_id = number
 
 
-def unreadable(access: Access, answer: Answer, what: str) -> ProviderError:
-    """Return the error that says that `what` could not be read, and why."""
-    found = re.search(r"/projects/(\d+)(?=[/?]|\Z)", answer.headers.get("location", ""))
-    if found and answer.status in (301, 302, 307, 308) and found[1] != access.settings.get("project"):
-        return Moved(found[1])
-    words = said(access, answer)
-    quote_ = f" It says: “{words}”." if words else ""
-    for_good = 400 <= answer.status < 500 and answer.status not in NOT_DEFINITIVE
-    text = f"{what} could not be read: GitLab answered {answer.status}.{quote_}{advice(answer, words)}"
-    return (Denied if for_good else ProviderError)(text)
+def build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
+    """Return the exception for a failed read of `subject`."""
+    redirect = re.search(r"/projects/(\d+)(?=[/?]|\Z)", response.headers.get("location", ""))
+    if redirect and response.status in (301, 302, 307, 308) and redirect[1] != access.settings.get("project"):
+        return ProjectMovedError(redirect[1])
+    error_text = extract_error_text(access, response)
+    detail = f" It says: “{error_text}”." if error_text else ""
+    is_permanent = 400 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
+    message = (
+        f"{subject} could not be read: GitLab answered {response.status}.{detail}{get_token_hint(response, error_text)}"
+    )
+    return (AccessDeniedError if is_permanent else ProviderError)(message)
 
 
-def advice(answer: Answer, words: str) -> str:
-    """Return what to do about a refusal that has to do with the token, or an empty text."""
-    if "insufficient_scope" in answer.body[:2000].decode("utf-8", "replace"):
+def get_token_hint(response: Response, error_text: str) -> str:
+    """Return a troubleshooting hint for a token-related error, or ""."""
+    if "insufficient_scope" in response.body[:2000].decode("utf-8", "replace"):
         return " The token needs the scope “api”."
-    if answer.status in (401, 403):
+    if response.status in (401, 403):
         return " Check the token, its scope and the role of its user in the project."
-    hidden = answer.status == 404 and "project" in words.lower()
-    return " GitLab also answers 404 for what the token may not see." if hidden else ""
+    may_be_hidden = response.status == 404 and "project" in error_text.lower()
+    return " GitLab also answers 404 for what the token may not see." if may_be_hidden else ""
 
 
-def ask(access: Access, path: str, query: Query | None = None, what: str = "") -> Any:
-    """Return the body of a page under the project. Raises ProviderError (Denied for a definitive no)."""
-    answer = API.read(access, project(access) + path, query)
-    if not answer.ok:
-        raise unreadable(access, answer, what or path)
-    return answer.json()
+def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
+    """GET a path under the project. Raises ProviderError (AccessDeniedError for a permanent rejection)."""
+    response = API.read(access, get_project_path(access) + path, query)
+    if not response.ok:
+        raise build_read_error(access, response, subject or path)
+    return response.json()
 
 
-def ask_if_there(access: Access, path: str, query: Query | None = None, what: str = "") -> Any:
-    """Return the body of a page, or None where GitLab answers 404 about it. Raises ProviderError.
-
-    A 404 about the project itself is no answer to the question.
-    """
-    answer = API.read(access, project(access) + path, query)
-    if answer.status == 404 and "project" not in said(access, answer).lower():
+def get_json_or_none(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
+    """Like `get_json`, but return None on a 404. A 404 for the project itself still raises ProviderError."""
+    response = API.read(access, get_project_path(access) + path, query)
+    if response.status == 404 and "project" not in extract_error_text(access, response).lower():
         return None
-    if not answer.ok:
-        raise unreadable(access, answer, what or path)
-    return answer.json()
+    if not response.ok:
+        raise build_read_error(access, response, subject or path)
+    return response.json()
 
 
-def listed(access: Access, path: str, query: Query, what: str) -> Iterator[Any]:
-    """Yield the items of a list as GitLab orders them, at most three pages. Raises ProviderError."""
+def paginate(access: ConnectionConfig, path: str, query: Query, subject: str) -> Iterator[Any]:
+    """Yield the items of a list endpoint in GitLab's order, up to `MAX_PAGES` pages. Raises ProviderError."""
     page = "1"
-    for _ in range(PAGES):
-        answer = API.read(access, project(access) + path, {**query, "per_page": PER_PAGE, "page": page})
-        if not answer.ok:
-            raise unreadable(access, answer, what)
-        items = answer.json()
+    for _ in range(MAX_PAGES):
+        response = API.read(access, get_project_path(access) + path, {**query, "per_page": PER_PAGE, "page": page})
+        if not response.ok:
+            raise build_read_error(access, response, subject)
+        items = response.json()
         if not isinstance(items, list):
-            raise ProviderError(f"GitLab answered with something that is not a list when asked for {what}.")
+            raise ProviderError(f"GitLab answered with something that is not a list when asked for {subject}.")
         yield from items
-        page = answer.headers.get("x-next-page", "").strip()
+        page = response.headers.get("x-next-page", "").strip()
         if not page.isdigit():
             return
 
 
-def change(access: Access, sending: Sending, method: str, path: str, body: Any = None) -> Answer:
-    """Send one changing request about the project and return its answer. Raises NotSent or Lost."""
-    return API.change(access, sending, method, project(access) + path, body=body)
+def send_write(access: ConnectionConfig, attempt: AttemptContext, method: str, path: str, body: Any = None) -> Response:
+    """Send one write request under the project. Raises NotSentError or ResponseLostError."""
+    return API.mutate(access, attempt, method, get_project_path(access) + path, body=body)
 
 
-def text_of(body: Any, *path: str | int, what: str = "an answer") -> str:
-    """Return a text that has to be at `path`. Raises ProviderError when it is not: absence must not pass for truth."""
-    found = dig(body, *path)
-    if not isinstance(found, str) or not found:
-        raise ProviderError(f"GitLab answered with something that is not {what}.")
-    return found
+def require_text(body: Any, *path: str | int, expected: str = "an answer") -> str:
+    """Return the non-empty string at `path`. Raises ProviderError, so a missing value is never taken as valid."""
+    text = dig(body, *path)
+    if not isinstance(text, str) or not text:
+        raise ProviderError(f"GitLab answered with something that is not {expected}.")
+    return text

@@ -1,8 +1,10 @@
-"""Freeze deployments at GitLab by a freeze period of our own, and lift that freeze.
+"""Freezes and unfreezes GitLab deployments with a portal-owned freeze period.
 
-GitLab then gives every pipeline the variable CI_DEPLOY_FREEZE, by which the rules of .gitlab-ci.yml hold deployments
-back. A period has no name: ours is known by its two times. Source: GitLab's OpenAPI document (freeze_periods),
-docs.gitlab.com “Prevent unintentional releases by setting a deploy freeze”.
+During a freeze GitLab sets CI_DEPLOY_FREEZE in every pipeline, and the rules in .gitlab-ci.yml use it to hold
+deployments. Periods have no name, so the portal's is identified by its schedule.
+
+Sources: GitLab's OpenAPI document (freeze_periods), docs.gitlab.com “Prevent unintentional releases by setting a deploy
+freeze”.
 """
 
 from __future__ import annotations
@@ -11,68 +13,80 @@ from functools import partial
 from typing import Any
 
 from apps.providers.adapters.gitlab import outcomes
-from apps.providers.adapters.gitlab.client import change, listed
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, ProviderError, Seen, Sending
+from apps.providers.adapters.gitlab.client import paginate, send_write
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    ProviderError,
+)
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
-# From the year's first minute to its last one, in UTC: it is on from now until it is lifted, whatever the day.
-OURS = {"freeze_start": "0 0 1 1 *", "freeze_end": "59 23 31 12 *", "cron_timezone": "UTC"}
+# Covers the whole year in UTC, so it is active on any date until it is deleted.
+PORTAL_FREEZE_PERIOD = {"freeze_start": "0 0 1 1 *", "freeze_end": "59 23 31 12 *", "cron_timezone": "UTC"}
 
 
-def periods(access: Access) -> list[Any]:
-    """Return every freeze period of the project. Raises ProviderError."""
-    found = list(listed(access, "/freeze_periods", {}, "The freeze periods"))
-    if any(not isinstance(dig(one, "freeze_start"), str) for one in found):
+def list_periods(access: ConnectionConfig) -> list[Any]:
+    """Return all freeze periods of the project. Raises ProviderError."""
+    periods = list(paginate(access, "/freeze_periods", {}, "The freeze periods"))
+    if any(not isinstance(dig(period, "freeze_start"), str) for period in periods):
         raise ProviderError("GitLab answered with something that is not a list of freeze periods.")
-    return found
+    return periods
 
 
-def ours(access: Access) -> list[Any]:
-    """Return our own freeze periods. Raises ProviderError."""
-    return [one for one in periods(access) if all(dig(one, name) == value for name, value in OURS.items())]
+def list_portal_periods(access: ConnectionConfig) -> list[Any]:
+    """Return the freeze periods that the portal created. Raises ProviderError."""
+    return [
+        period
+        for period in list_periods(access)
+        if all(dig(period, name) == value for name, value in PORTAL_FREEZE_PERIOD.items())
+    ]
 
 
-def _observe_frozen(access: Access, call: Call, sending: Sending | None) -> Observation:
-    return _seen(access, wanted=True)
+def _observe_frozen(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    return _observe_freeze(access, want_frozen=True)
 
 
-def _observe_lifted(access: Access, call: Call, sending: Sending | None) -> Observation:
-    return _seen(access, wanted=False)
+def _observe_unfrozen(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    return _observe_freeze(access, want_frozen=False)
 
 
-def _seen(access: Access, *, wanted: bool) -> Observation:
-    frozen = bool(ours(access))
-    text = f"Deployments of the project are {'frozen' if frozen else 'not frozen'} by us."
-    seen = Seen.DESIRED if frozen is wanted else Seen.OTHER
-    return Observation(seen, text, {"freeze": "frozen" if frozen else "free"})
+def _observe_freeze(access: ConnectionConfig, *, want_frozen: bool) -> Observation:
+    is_frozen = bool(list_portal_periods(access))
+    message = f"Deployments of the project are {'frozen' if is_frozen else 'not frozen'} by us."
+    observed_state = ObservedState.DESIRED if is_frozen is want_frozen else ObservedState.OTHER
+    return Observation(observed_state, message, {"freeze": "frozen" if is_frozen else "free"})
 
 
-def _apply_frozen(access: Access, call: Call, sending: Sending) -> Outcome:
-    if prepared(partial(ours, access)):
-        return outcomes.there("Deployments of the project are frozen by us already.")
-    answer = change(access, sending, "POST", "/freeze_periods", OURS)
-    if not answer.ok:
-        return outcomes.failed(access, answer, "freeze the project's deployments")
-    if dig(answer.json(), "freeze_start") != OURS["freeze_start"]:
-        return outcomes.unconfirmed(answer, "a freeze period")
-    text = "GitLab froze the project's deployments: pipelines that respect CI_DEPLOY_FREEZE hold them back."
-    return outcomes.confirmed(answer, text, evidence={"freeze_period": dig(answer.json(), "id")})
+def _freeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    if read_prerequisite(partial(list_portal_periods, access)):
+        return outcomes.build_already_applied("Deployments of the project are frozen by us already.")
+    response = send_write(access, attempt, "POST", "/freeze_periods", PORTAL_FREEZE_PERIOD)
+    if not response.ok:
+        return outcomes.build_failure(access, response, "freeze the project's deployments")
+    if dig(response.json(), "freeze_start") != PORTAL_FREEZE_PERIOD["freeze_start"]:
+        return outcomes.build_unconfirmed(response, "a freeze period")
+    message = "GitLab froze the project's deployments: pipelines that respect CI_DEPLOY_FREEZE hold them back."
+    return outcomes.build_success(response, message, evidence={"freeze_period": dig(response.json(), "id")})
 
 
-def _apply_lifted(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Delete our freeze period, and each other one that two freezes at once have made."""
-    outcome = outcomes.there("Deployments of the project are not frozen by us.")
-    for one in prepared(partial(ours, access)):
-        answer = change(access, sending, "DELETE", f"/freeze_periods/{dig(one, 'id')}")
-        if answer.status not in (204, 404):
-            doing = "lift the freeze of the project's deployments"
-            if answer.ok:
-                return outcomes.unconfirmed(answer, "the end of the freeze")
-            return outcomes.failed(access, answer, doing)
-        outcome = outcomes.confirmed(answer, "GitLab lifted the freeze of the project's deployments.")
+def _unfreeze_deployments(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Delete the portal's freeze period, including duplicates created by concurrent freezes."""
+    outcome = outcomes.build_already_applied("Deployments of the project are not frozen by us.")
+    for period in read_prerequisite(partial(list_portal_periods, access)):
+        response = send_write(access, attempt, "DELETE", f"/freeze_periods/{dig(period, 'id')}")
+        if response.status not in (204, 404):
+            operation = "lift the freeze of the project's deployments"
+            if response.ok:
+                return outcomes.build_unconfirmed(response, "the end of the freeze")
+            return outcomes.build_failure(access, response, operation)
+        outcome = outcomes.build_success(response, "GitLab lifted the freeze of the project's deployments.")
     return outcome
 
 
-FROZEN = Deed(_observe_frozen, _apply_frozen)
-LIFTED = Deed(_observe_lifted, _apply_lifted)
+FREEZE_HANDLER = ActionHandler(_observe_frozen, _freeze_deployments)
+UNFREEZE_HANDLER = ActionHandler(_observe_unfrozen, _unfreeze_deployments)

@@ -1,6 +1,6 @@
-"""Deployments at GitLab: say how one fares, and deploy what an environment had before.
+"""GitLab deployments: set a deployment's status, and roll an environment back to an earlier release.
 
-GitLab's own rollback of an environment runs the job of an earlier deployment again. Source: GitLab's OpenAPI document
+GitLab rolls an environment back by retrying the job of an earlier deployment. Sources: GitLab's OpenAPI document
 (deployments, jobs/{job_id}/retry), docs.gitlab.com “Environments: roll back a deployment”.
 """
 
@@ -10,143 +10,184 @@ from functools import partial
 from typing import Any
 
 from apps.providers.adapters.gitlab import outcomes, refs
-from apps.providers.adapters.gitlab.client import change, listed, text_of
-from rollback_portal.sdk.api_client import Denied
+from apps.providers.adapters.gitlab.client import paginate, require_text, send_write
+from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
-    Proof,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import dig, refused
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from rollback_portal.sdk.outcomes import dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
-# What GitLab calls the states that playbooks name. It has no word for a deployment that was replaced.
-CALLED = {
+# GitLab's names for the playbook states. It has no status for a superseded deployment.
+STATUS_BY_STATE = {
     "error": "failed", "failure": "failed", "inactive": "canceled", "in_progress": "running", "queued": "running",
     "pending": "running", "success": "success",
 }  # fmt: skip
-GOING_ON = ("created", "running", "blocked")
+IN_PROGRESS_STATUSES = ("created", "running", "blocked")
 
 
-def of(access: Access, environment: str) -> list[Any]:
-    """Return the newest deployments to an environment, the newest first. Raises Denied where there is none."""
+def list_deployments(access: ConnectionConfig, environment: str) -> list[Any]:
+    """Return an environment's recent deployments, newest first. Raises AccessDeniedError if there are none."""
     query = {"environment": environment, "order_by": "id", "sort": "desc"}
-    found = list(listed(access, "/deployments", query, "The list of deployments"))
-    if any(not isinstance(dig(one, "id"), int) or not isinstance(dig(one, "sha"), str) for one in found):
+    deployments = list(paginate(access, "/deployments", query, "The list of deployments"))
+    if any(
+        not isinstance(dig(deployment, "id"), int) or not isinstance(dig(deployment, "sha"), str)
+        for deployment in deployments
+    ):
         raise ProviderError("GitLab answered with something that is not a list of deployments.")
-    if not found:
-        raise Denied(f"GitLab knows no deployment to {environment}.")
-    return found
+    if not deployments:
+        raise AccessDeniedError(f"GitLab knows no deployment to {environment}.")
+    return deployments
 
 
-def newest(access: Access, environment: str, commit: str = "") -> Any:
-    """Return the newest deployment to an environment, of a commit where one is named. Raises ProviderError."""
-    fitting = [one for one in of(access, environment) if not commit or dig(one, "sha").startswith(commit)]
-    if not fitting:
-        raise Denied(f"GitLab knows no deployment of {commit[:7]} to {environment}.")
-    return fitting[0]
+def get_latest_deployment(access: ConnectionConfig, environment: str, commit: str = "") -> Any:
+    """Return the latest deployment to an environment, optionally of one commit. Raises ProviderError."""
+    matches = [
+        deployment
+        for deployment in list_deployments(access, environment)
+        if not commit or dig(deployment, "sha").startswith(commit)
+    ]
+    if not matches:
+        raise AccessDeniedError(f"GitLab knows no deployment of {commit[:7]} to {environment}.")
+    return matches[0]
 
 
-def _observe_status(access: Access, call: Call, sending: Sending | None) -> Observation:
-    given = call.parameters
-    found = newest(access, given["environment"], given.get("commit") or "")
-    status = text_of(found, "status", what="a deployment")
-    seen = Seen.DESIRED if status == CALLED[given["state"]] else Seen.OTHER
-    text = f"The deployment of {dig(found, 'sha')[:7]} to {given['environment']} is: {status}."
-    return Observation(seen, text, {"deployment": dig(found, "id"), "state": status})
+def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    parameters = call.parameters
+    deployment = get_latest_deployment(access, parameters["environment"], parameters.get("commit") or "")
+    status = require_text(deployment, "status", expected="a deployment")
+    observed_state = ObservedState.DESIRED if status == STATUS_BY_STATE[parameters["state"]] else ObservedState.OTHER
+    message = f"The deployment of {dig(deployment, 'sha')[:7]} to {parameters['environment']} is: {status}."
+    return Observation(observed_state, message, {"deployment": dig(deployment, "id"), "state": status})
 
 
-def _apply_status(access: Access, call: Call, sending: Sending) -> Outcome:
-    given = call.parameters
-    found = prepared(partial(newest, access, given["environment"], given.get("commit") or ""))
-    if dig(found, "deployable"):
-        text = f"The newest deployment to {given['environment']} belongs to a job, whose end alone says how it fares."
-        return refused(f"{text} Nothing was changed. Leave this step out with GitLab.")
-    wanted = CALLED[given["state"]]
-    answer = change(access, sending, "PUT", f"/deployments/{dig(found, 'id')}", {"status": wanted})
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"set the deployment to {given['environment']} to “{wanted}”")
-    if dig(answer.json(), "status") != wanted:
-        return outcomes.unconfirmed(answer, f"the status “{wanted}”")
-    text = f"GitLab shows the deployment of {dig(found, 'sha')[:7]} to {given['environment']} as “{wanted}”."
-    return outcomes.confirmed(answer, text, evidence={"deployment": dig(found, "id")})
+def _set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    parameters = call.parameters
+    deployment = read_prerequisite(
+        partial(get_latest_deployment, access, parameters["environment"], parameters.get("commit") or "")
+    )
+    if dig(deployment, "deployable"):
+        message = (
+            f"The newest deployment to {parameters['environment']} belongs to a job, whose end alone says how it fares."
+        )
+        return rejected_outcome(f"{message} Nothing was changed. Leave this step out with GitLab.")
+    desired_status = STATUS_BY_STATE[parameters["state"]]
+    response = send_write(access, attempt, "PUT", f"/deployments/{dig(deployment, 'id')}", {"status": desired_status})
+    if not response.ok:
+        return outcomes.build_failure(
+            access, response, f"set the deployment to {parameters['environment']} to “{desired_status}”"
+        )
+    if dig(response.json(), "status") != desired_status:
+        return outcomes.build_unconfirmed(response, f"the status “{desired_status}”")
+    message = (
+        f"GitLab shows the deployment of {dig(deployment, 'sha')[:7]} to {parameters['environment']} as "
+        f"“{desired_status}”."
+    )
+    return outcomes.build_success(response, message, evidence={"deployment": dig(deployment, "id")})
 
 
-def settle(access: Access, call: Call) -> Settled:
-    """Say which release comes back where none is named: the one that was deployed before the newest."""
+def resolve_rollback_target(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """If the call names no commit, choose the successful release before the latest one."""
     if call.parameters.get("commit"):
-        return Settled()
+        return ResolvedParameters()
     environment = call.parameters["environment"]
-    good = [one for one in of(access, environment) if dig(one, "status") == "success"]
-    before = next((one for one in good if dig(one, "sha") != dig(good, 0, "sha")), None)
-    if before is None:
-        raise Denied(f"GitLab knows no earlier release of {environment} that was deployed. Name a commit.")
-    text = f"{environment} goes back from {dig(good, 0, 'sha')[:7]} to {dig(before, 'sha')[:7]} ({dig(before, 'ref')})."
-    return Settled({"commit": dig(before, "sha")}, (("ok", text),))
+    successful = [
+        deployment for deployment in list_deployments(access, environment) if dig(deployment, "status") == "success"
+    ]
+    previous = next(
+        (deployment for deployment in successful if dig(deployment, "sha") != dig(successful, 0, "sha")), None
+    )
+    if previous is None:
+        raise AccessDeniedError(f"GitLab knows no earlier release of {environment} that was deployed. Name a commit.")
+    message = (
+        f"{environment} goes back from {dig(successful, 0, 'sha')[:7]} to {dig(previous, 'sha')[:7]} "
+        f"({dig(previous, 'ref')})."
+    )
+    return ResolvedParameters({"commit": dig(previous, "sha")}, (("ok", message),))
 
 
-def _observe_back(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether the environment has the wanted commit: by its newest deployment that succeeded or still runs."""
+def _observe_rollback(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report whether the latest successful or in-progress deployment is of the target commit."""
     environment = call.parameters["environment"]
-    wanted = _wanted(access, call)
-    found = of(access, environment)
-    now = next((one for one in found if dig(one, "status") in ("success", *GOING_ON)), None)
-    if now is None:
-        raise Denied(f"No deployment to {environment} has succeeded yet.")
-    status, sha = dig(now, "status"), dig(now, "sha")
-    if sha == wanted and status in GOING_ON:
-        waits = " It waits for an approval in GitLab." if status == "blocked" else ""
-        text = f"{sha[:7]} is being deployed to {environment}.{waits}"
-        return Observation(Seen.OTHER, text, {"deployed": "under way"}, under_way=True)
-    failed = dig(found, 0, "sha") == wanted and dig(found, 0, "status") in ("failed", "canceled", "skipped")
-    readings = {"failed": f"{dig(found, 0, 'id')}"} if failed else {}
-    seen = Seen.DESIRED if sha == wanted else Seen.OTHER
-    text = f"{environment} has {sha[:7]}" + (f"; deploying {wanted[:7]} has failed." if failed else ".")
-    return Observation(seen, text, {"deployed": sha}, readings)
+    target_sha = _get_target_sha(access, call)
+    deployments = list_deployments(access, environment)
+    current = next(
+        (deployment for deployment in deployments if dig(deployment, "status") in ("success", *IN_PROGRESS_STATUSES)),
+        None,
+    )
+    if current is None:
+        raise AccessDeniedError(f"No deployment to {environment} has succeeded yet.")
+    status, sha = dig(current, "status"), dig(current, "sha")
+    if sha == target_sha and status in IN_PROGRESS_STATUSES:
+        approval_note = " It waits for an approval in GitLab." if status == "blocked" else ""
+        message = f"{sha[:7]} is being deployed to {environment}.{approval_note}"
+        return Observation(ObservedState.OTHER, message, {"deployed": "under way"}, in_progress=True)
+    has_failed = dig(deployments, 0, "sha") == target_sha and dig(deployments, 0, "status") in (
+        "failed",
+        "canceled",
+        "skipped",
+    )
+    readings = {"failed": f"{dig(deployments, 0, 'id')}"} if has_failed else {}
+    observed_state = ObservedState.DESIRED if sha == target_sha else ObservedState.OTHER
+    message = f"{environment} has {sha[:7]}" + (f"; deploying {target_sha[:7]} has failed." if has_failed else ".")
+    return Observation(observed_state, message, {"deployed": sha}, readings)
 
 
-def _verify_back(access: Access, call: Call, sending: Sending, seen: Observation) -> Verification:
-    """Say whether the earlier release is deployed; a deployment that failed since has failed for good."""
-    before = (sending.before or {}).get("failed")
-    if seen.seen is Seen.DESIRED:
-        return Verification(Proof.SATISFIED, seen.summary)
-    if seen.readings.get("failed") not in (None, before):
-        return Verification(Proof.VIOLATED, f"{seen.summary} The log of its job says why.")
-    return Verification(Proof.NOT_YET, seen.summary)
+def _verify_rollback(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation
+) -> Verification:
+    """Verify the rollback. A deployment that failed after the baseline is a permanent failure."""
+    baseline_failure = (attempt.baseline_readings or {}).get("failed")
+    if seen.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, seen.summary)
+    if seen.readings.get("failed") not in (None, baseline_failure):
+        return Verification(VerificationStatus.VIOLATED, f"{seen.summary} The log of its job says why.")
+    return Verification(VerificationStatus.NOT_YET, seen.summary)
 
 
-def _apply_back(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Run the job again that deployed the wanted commit."""
-    environment, wanted = call.parameters["environment"], prepared(partial(_wanted, access, call))
-    found = prepared(partial(of, access, environment))
-    good = next((one for one in found if (dig(one, "sha"), dig(one, "status")) == (wanted, "success")), None)
-    job = dig(good, "deployable", "id")
-    if not isinstance(job, int):
-        text = f"GitLab has no job that has deployed {wanted[:7]} to {environment}. Nothing was changed."
-        return refused(f"{text} Choose a commit that was deployed there, or start a pipeline.", needs_operator=True)
-    answer = change(access, sending, "POST", f"/jobs/{job}/retry")
-    doing = f"deploy {wanted[:7]} to {environment} again"
-    if not answer.ok:
-        return outcomes.failed(access, answer, doing)
-    if not isinstance(dig(answer.json(), "id"), int):
-        return outcomes.unconfirmed(answer, "a job")
-    text = f"GitLab runs the job again that deployed {wanted[:7]} to {environment}."
-    return outcomes.confirmed(
-        answer, text, evidence={"job": dig(answer.json(), "id")}, page=dig(answer.json(), "web_url")
+def _roll_back(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Retry the job that deployed the target commit."""
+    environment, target_sha = call.parameters["environment"], read_prerequisite(partial(_get_target_sha, access, call))
+    deployments = read_prerequisite(partial(list_deployments, access, environment))
+    target_deployment = next(
+        (
+            deployment
+            for deployment in deployments
+            if (dig(deployment, "sha"), dig(deployment, "status")) == (target_sha, "success")
+        ),
+        None,
+    )
+    job_id = dig(target_deployment, "deployable", "id")
+    if not isinstance(job_id, int):
+        message = f"GitLab has no job that has deployed {target_sha[:7]} to {environment}. Nothing was changed."
+        return rejected_outcome(
+            f"{message} Choose a commit that was deployed there, or start a pipeline.", needs_operator=True
+        )
+    response = send_write(access, attempt, "POST", f"/jobs/{job_id}/retry")
+    operation = f"deploy {target_sha[:7]} to {environment} again"
+    if not response.ok:
+        return outcomes.build_failure(access, response, operation)
+    if not isinstance(dig(response.json(), "id"), int):
+        return outcomes.build_unconfirmed(response, "a job")
+    message = f"GitLab runs the job again that deployed {target_sha[:7]} to {environment}."
+    return outcomes.build_success(
+        response, message, evidence={"job": dig(response.json(), "id")}, url=dig(response.json(), "web_url")
     )
 
 
-def _wanted(access: Access, call: Call) -> str:
-    given = str(call.parameters.get("commit") or settle(access, call).parameters["commit"])
-    return refs.commit_of(access, given)
+def _get_target_sha(access: ConnectionConfig, call: ActionCall) -> str:
+    source = str(call.parameters.get("commit") or resolve_rollback_target(access, call).parameters["commit"])
+    return refs.resolve_sha(access, source)
 
 
-STATUS = Deed(_observe_status, _apply_status)
-BACK = Deed(_observe_back, _apply_back, _verify_back)
+STATUS_HANDLER = ActionHandler(_observe_status, _set_status)
+ROLLBACK_HANDLER = ActionHandler(_observe_rollback, _roll_back, _verify_rollback)

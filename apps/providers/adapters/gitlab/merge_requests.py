@@ -1,7 +1,8 @@
-"""Merge requests at GitLab: open one, and open one that reverts another. Found again by our marker.
+"""Open and revert GitLab merge requests. The attempt's marker identifies them on a retry.
 
-A revert is a branch, the reverting commit on it, and the merge request: three requests, because GitLab offers no other
-way from outside. Where an attempt was cut off in between, the next one goes on with the branch that is there.
+A revert takes three requests (create a branch, commit the revert, open the merge request) because the API has no single
+endpoint for it. If an attempt is interrupted, the next one resumes with the existing branch.
+
 Sources: GitLab's OpenAPI document (merge_requests, commits/{sha}/revert), gitlabhq/gitlabhq lib/api/commits.rb.
 """
 
@@ -13,162 +14,209 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import branches, outcomes, refs
-from apps.providers.adapters.gitlab.client import ask, change, listed, said
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, OutcomeKind, ProviderError, Seen, Sending
-from rollback_portal.sdk.http_client import Lost, NotSent
-from rollback_portal.sdk.outcomes import dig, quoted, refused
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
-from rollback_portal.sdk.shared.escape_mentions import quiet
+from apps.providers.adapters.gitlab.client import extract_error_text, get_json, paginate, send_write
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.http_client import NotSentError, ResponseLostError
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+from rollback_portal.sdk.shared.escape_mentions import escape_code_host_text
 
 
-def request(access: Access, number: int) -> Any:
-    """Return a merge request by its number in the project. Raises ProviderError."""
-    body = ask(access, f"/merge_requests/{number}", what=f"The merge request !{number}")
+def get_merge_request(access: ConnectionConfig, number: int) -> Any:
+    """Return a merge request by its `iid`. Raises ProviderError."""
+    body = get_json(access, f"/merge_requests/{number}", subject=f"The merge request !{number}")
     if dig(body, "iid") != number:
         raise ProviderError(f"GitLab answered with something that is not the merge request !{number}.")
     return body
 
 
-def of_branch(access: Access, branch: str, state: str = "opened") -> Any:
-    """Return the newest merge request from a branch of this project, or None. Raises ProviderError."""
+def find_for_branch(access: ConnectionConfig, branch: str, state: str = "opened") -> Any:
+    """Return the latest merge request with this source branch, or None. Raises ProviderError."""
     query = {"source_branch": branch, "state": state, "order_by": "created_at", "sort": "desc"}
-    found = listed(access, "/merge_requests", query, "The list of merge requests")
-    return next((one for one in found if dig(one, "source_branch") == branch), None)
+    merge_requests = paginate(access, "/merge_requests", query, "The list of merge requests")
+    return next(
+        (merge_request for merge_request in merge_requests if dig(merge_request, "source_branch") == branch), None
+    )
 
 
-def revert_of(access: Access, number: int, sending: Sending | None) -> Any:
-    """Return the merge request that reverts another one, by our marker or its reference, newest first, or None.
+def find_revert(access: ConnectionConfig, number: int, attempt: AttemptContext | None) -> Any:
+    """Return the latest merge request that reverts `number`, matched by marker or reference, or None.
 
-    One that was closed without being merged reverts nothing.
+    Merge requests that were closed without merging are ignored.
     """
-    reference = re.compile(rf"\breverts?\s+(?:merge request\s+)?(?:[\w./-]+)?!{number}\b", re.IGNORECASE)
+    reference_pattern = re.compile(rf"\breverts?\s+(?:merge request\s+)?(?:[\w./-]+)?!{number}\b", re.IGNORECASE)
     query = {"state": "all", "order_by": "created_at", "sort": "desc"}
-    for one in listed(access, "/merge_requests", query, "The list of merge requests"):
-        text = str(dig(one, "description") or "")
-        ours = sending is not None and sending.marker in text
-        if (ours or reference.search(text)) and dig(one, "state") in ("opened", "locked", "merged"):
-            return one
+    for merge_request in paginate(access, "/merge_requests", query, "The list of merge requests"):
+        description = str(dig(merge_request, "description") or "")
+        has_marker = attempt is not None and attempt.marker in description
+        if (has_marker or reference_pattern.search(description)) and dig(merge_request, "state") in (
+            "opened",
+            "locked",
+            "merged",
+        ):
+            return merge_request
     return None
 
 
-def merged_as(access: Access, merged: Any) -> str:
-    """Return the one commit that brought a merge request. Raises Denied where there are several, and no merge."""
-    if found := dig(merged, "merge_commit_sha") or dig(merged, "squash_commit_sha"):
-        return str(found)
-    number = dig(merged, "iid")
-    commits = list(listed(access, f"/merge_requests/{number}/commits", {}, f"The commits of !{number}"))
+def get_merged_sha(access: ConnectionConfig, merge_request: Any) -> str:
+    """Return the SHA of the single commit that merged a merge request.
+
+    Raises AccessDeniedError if it was merged as several commits without a merge commit.
+    """
+    if sha := dig(merge_request, "merge_commit_sha") or dig(merge_request, "squash_commit_sha"):
+        return str(sha)
+    number = dig(merge_request, "iid")
+    commits = list(paginate(access, f"/merge_requests/{number}/commits", {}, f"The commits of !{number}"))
     if len(commits) != 1:
-        text = f"!{number} was merged as {len(commits)} commits without a merge, and GitLab reverts one at a time."
-        raise Denied(f"{text} Use “restore_branch” with the commit before it.")
+        message = f"!{number} was merged as {len(commits)} commits without a merge, and GitLab reverts one at a time."
+        raise AccessDeniedError(f"{message} Use “restore_branch” with the commit before it.")
     return str(dig(commits, 0, "id"))
 
 
-def _observe_revert(access: Access, call: Call, sending: Sending | None) -> Observation:
+def _observe_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     number = int(call.parameters["pull_request"])
-    original = request(access, number)
+    original = get_merge_request(access, number)
     if dig(original, "state") != "merged":
-        raise Denied(f"The merge request !{number} is not merged, so there is nothing to revert.")
-    identity = {"reverted": "no", "merged_as": merged_as(access, original)}
-    found = revert_of(access, number, sending)
-    if found is None:
-        text = f"No merge request reverts !{number} ({quoted(dig(original, 'title'))}) yet."
-        return Observation(Seen.OTHER, text, identity)
-    text = f"The merge request !{dig(found, 'iid')} reverts !{number}; it is {dig(found, 'state')}."
-    return Observation(Seen.DESIRED, text, {**identity, "reverted": "yes"}, {"page": str(dig(found, "web_url"))})
+        raise AccessDeniedError(f"The merge request !{number} is not merged, so there is nothing to revert.")
+    identity = {"reverted": "no", "merged_as": get_merged_sha(access, original)}
+    revert = find_revert(access, number, attempt)
+    if revert is None:
+        summary = f"No merge request reverts !{number} ({sanitise_text(dig(original, 'title'))}) yet."
+        return Observation(ObservedState.OTHER, summary, identity)
+    summary = f"The merge request !{dig(revert, 'iid')} reverts !{number}; it is {dig(revert, 'state')}."
+    return Observation(
+        ObservedState.DESIRED, summary, {**identity, "reverted": "yes"}, {"page": str(dig(revert, "web_url"))}
+    )
 
 
-def _apply_revert(access: Access, call: Call, sending: Sending) -> Outcome:
+def _apply_revert(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     number = int(call.parameters["pull_request"])
-    original = prepared(partial(request, access, number))
-    sha, target = prepared(partial(merged_as, access, original)), str(dig(original, "target_branch"))
+    original = read_prerequisite(partial(get_merge_request, access, number))
+    sha, target_branch = (
+        read_prerequisite(partial(get_merged_sha, access, original)),
+        str(dig(original, "target_branch")),
+    )
     branch = f"revert-{number}-{sha[:8]}"
-    begun = _begun(access, sending, branch, target, sha, number)
-    if begun.kind is not OutcomeKind.SUCCEEDED:
-        return begun
-    title = f"Revert “{quoted(dig(original, 'title'))}”"
-    text = f"Reverts {dig(original, 'references', 'full') or f'!{number}'}\n\n{quiet(sending.reason)}"
-    doing = f"open a merge request that reverts !{number}"
-    return _open(access, sending, branch, target, quiet(title), text, doing)
+    branch_outcome = _prepare_revert_branch(access, attempt, branch, target_branch, sha, number)
+    if branch_outcome.kind is not OutcomeKind.SUCCEEDED:
+        return branch_outcome
+    title = f"Revert “{sanitise_text(dig(original, 'title'))}”"
+    description = (
+        f"Reverts {dig(original, 'references', 'full') or f'!{number}'}\n\n{escape_code_host_text(attempt.reason)}"
+    )
+    operation = f"open a merge request that reverts !{number}"
+    return _create_merge_request(
+        access, attempt, branch, target_branch, escape_code_host_text(title), description, operation
+    )
 
 
-def _begun(access: Access, sending: Sending, branch: str, target: str, sha: str, number: int) -> Outcome:
-    """Make the branch with the reverting commit, or go on with what an earlier attempt has made of it."""
-    top = prepared(partial(refs.head, access, branch))
-    if not top:
-        base = prepared(partial(refs.head, access, target))
-        made = branches.make(access, sending, branch, base, f"{target} ({base[:7]})")
-        if made.kind is not OutcomeKind.SUCCEEDED:
-            return made
-    elif _reverts(prepared(partial(refs.commit, access, top)), sha, number):
-        return outcomes.there(f"The branch {branch} has the reverting commit already.")
+def _prepare_revert_branch(
+    access: ConnectionConfig, attempt: AttemptContext, branch: str, target_branch: str, sha: str, number: int
+) -> Outcome:
+    """Create the branch and the revert commit, reusing whatever an earlier attempt created."""
+    head_sha = read_prerequisite(partial(refs.get_head_sha, access, branch))
+    if not head_sha:
+        base_sha = read_prerequisite(partial(refs.get_head_sha, access, target_branch))
+        branch_outcome = branches.create_branch(access, attempt, branch, base_sha, f"{target_branch} ({base_sha[:7]})")
+        if branch_outcome.kind is not OutcomeKind.SUCCEEDED:
+            return branch_outcome
+    elif _is_revert_commit(read_prerequisite(partial(refs.get_commit, access, head_sha)), sha, number):
+        return outcomes.build_already_applied(f"The branch {branch} has the reverting commit already.")
     path = f"/repository/commits/{sha}/revert"
-    answer = change(access, sending, "POST", path, {"branch": branch})
-    if answer.ok and isinstance(dig(answer.json(), "id"), str):
-        return outcomes.confirmed(answer, f"GitLab reverted {sha[:7]} on {branch}.")
-    if answer.status != 400:
-        doing = f"revert {sha[:7]} on the branch {branch}"
-        return outcomes.unconfirmed(answer, "a commit") if answer.ok else outcomes.failed(access, answer, doing)
-    words, left = said(access, answer), _taken_away(access, sending, branch)
-    text = f"GitLab could not revert {sha[:7]}: “{words}”. Production was not changed.{left}"
-    return refused(f"{text} Revert it by hand, or use “restore_branch”.", needs_operator=True, answer=answer)
+    response = send_write(access, attempt, "POST", path, {"branch": branch})
+    if response.ok and isinstance(dig(response.json(), "id"), str):
+        return outcomes.build_success(response, f"GitLab reverted {sha[:7]} on {branch}.")
+    if response.status != 400:
+        operation = f"revert {sha[:7]} on the branch {branch}"
+        return (
+            outcomes.build_unconfirmed(response, "a commit")
+            if response.ok
+            else outcomes.build_failure(access, response, operation)
+        )
+    error_text, cleanup_note = extract_error_text(access, response), _delete_branch(access, attempt, branch)
+    message = f"GitLab could not revert {sha[:7]}: “{error_text}”. Production was not changed.{cleanup_note}"
+    return rejected_outcome(
+        f"{message} Revert it by hand, or use “restore_branch”.", needs_operator=True, response=response
+    )
 
 
-def _reverts(commit: Any, sha: str, number: int) -> bool:
-    """Say whether a commit is GitLab's revert of another one, which it names as a commit or as its merge request."""
-    told = re.search(r"This reverts (?:commit|merge request) (\S+)", str(dig(commit, "message") or ""))
-    return told is not None and (told[1].startswith(sha) or told[1].endswith(f"!{number}"))
+def _is_revert_commit(commit: Any, sha: str, number: int) -> bool:
+    """Return True if the commit message names `sha` or its merge request as reverted."""
+    match = re.search(r"This reverts (?:commit|merge request) (\S+)", str(dig(commit, "message") or ""))
+    return match is not None and (match[1].startswith(sha) or match[1].endswith(f"!{number}"))
 
 
-def _taken_away(access: Access, sending: Sending, branch: str) -> str:
-    """Delete the branch that has become useless; return a sentence about it where it is still there."""
+def _delete_branch(access: ConnectionConfig, attempt: AttemptContext, branch: str) -> str:
+    """Delete the unused revert branch. Return a note for the operator if that fails, otherwise ""."""
     try:
-        answer = change(access, sending, "DELETE", f"/repository/branches/{quote(branch, safe='')}")
-        gone = answer.status in (204, 404)
-    except (NotSent, Lost):
-        gone = False
-    return "" if gone else f" The branch {branch} is left over: delete it."
+        response = send_write(access, attempt, "DELETE", f"/repository/branches/{quote(branch, safe='')}")
+        deleted = response.status in (204, 404)
+    except (NotSentError, ResponseLostError):
+        deleted = False
+    return "" if deleted else f" The branch {branch} is left over: delete it."
 
 
-def _observe_opened(access: Access, call: Call, sending: Sending | None) -> Observation:
+def _observe_open(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     branch = call.parameters["branch"]
-    found = of_branch(access, branch)
-    if found is None:
-        return Observation(Seen.OTHER, f"No merge request is open for {branch}.", {"merge_request": "none"})
-    text = f"The merge request !{dig(found, 'iid')} for {branch} is {dig(found, 'state')}."
-    return Observation(Seen.DESIRED, text, {"merge_request": dig(found, "iid")})
+    merge_request = find_for_branch(access, branch)
+    if merge_request is None:
+        return Observation(ObservedState.OTHER, f"No merge request is open for {branch}.", {"merge_request": "none"})
+    summary = f"The merge request !{dig(merge_request, 'iid')} for {branch} is {dig(merge_request, 'state')}."
+    return Observation(ObservedState.DESIRED, summary, {"merge_request": dig(merge_request, "iid")})
 
 
-def _apply_opened(access: Access, call: Call, sending: Sending) -> Outcome:
-    branch, title = call.parameters["branch"], quiet(call.parameters["title"])
-    target = prepared(partial(refs.production_branch, access))
-    text = quiet(str(call.parameters.get("text") or sending.reason))
-    return _open(access, sending, branch, target, title, text, f"open a merge request for {branch}")
+def _apply_open(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    branch, title = call.parameters["branch"], escape_code_host_text(call.parameters["title"])
+    target_branch = read_prerequisite(partial(refs.get_production_branch, access))
+    description = escape_code_host_text(str(call.parameters.get("text") or attempt.reason))
+    return _create_merge_request(
+        access, attempt, branch, target_branch, title, description, f"open a merge request for {branch}"
+    )
 
 
-def _open(
-    access: Access, sending: Sending, branch: str, target: str, title: str, text: str, doing: str
-) -> Outcome:  # fmt: skip
-    """Open a merge request; one that is open for the branch already is the one."""
-    body = {"source_branch": branch, "target_branch": target, "title": title}
-    body["description"] = f"{text}\n\n<!-- {sending.marker} -->"
-    answer = change(access, sending, "POST", "/merge_requests", body)
-    if answer.status == 409 and (found := prepared(partial(of_branch, access, branch))):
-        words = f"The merge request !{dig(found, 'iid')} for {branch} is open already."
-        return outcomes.there(words, {"merge_request": dig(found, "iid")}, dig(found, "web_url"))
-    if not answer.ok:
-        return outcomes.failed(access, answer, doing)
-    made = answer.json()
-    if not isinstance(number := dig(made, "iid"), int):
-        return outcomes.unconfirmed(answer, "a merge request")
-    words = f"GitLab opened the merge request !{number}. It is not merged yet."
-    return outcomes.confirmed(answer, words, evidence={"merge_request": number}, page=dig(made, "web_url"))
+def _create_merge_request(
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    branch: str,
+    target_branch: str,
+    title: str,
+    description: str,
+    operation: str,
+) -> Outcome:
+    """Open a merge request. If one is already open for the branch (HTTP 409), report that one as success."""
+    body = {"source_branch": branch, "target_branch": target_branch, "title": title}
+    body["description"] = f"{description}\n\n<!-- {attempt.marker} -->"
+    response = send_write(access, attempt, "POST", "/merge_requests", body)
+    if response.status == 409 and (existing := read_prerequisite(partial(find_for_branch, access, branch))):
+        message = f"The merge request !{dig(existing, 'iid')} for {branch} is open already."
+        return outcomes.build_already_applied(
+            message, {"merge_request": dig(existing, "iid")}, dig(existing, "web_url")
+        )
+    if not response.ok:
+        return outcomes.build_failure(access, response, operation)
+    merge_request = response.json()
+    if not isinstance(number := dig(merge_request, "iid"), int):
+        return outcomes.build_unconfirmed(response, "a merge request")
+    message = f"GitLab opened the merge request !{number}. It is not merged yet."
+    return outcomes.build_success(
+        response, message, evidence={"merge_request": number}, url=dig(merge_request, "web_url")
+    )
 
 
-def page_of(number: Any) -> str:
-    """Return where under the project's page people see a merge request, or all of them."""
+def get_page_path(number: Any) -> str:
+    """Return the web path of a merge request, or of the list, relative to the project URL."""
     return f"/-/merge_requests/{int(number)}" if number else "/-/merge_requests"
 
 
-REVERTED = Deed(_observe_revert, _apply_revert)
-OPENED = Deed(_observe_opened, _apply_opened)
+REVERT_HANDLER = ActionHandler(_observe_revert, _apply_revert)
+OPEN_HANDLER = ActionHandler(_observe_open, _apply_open)

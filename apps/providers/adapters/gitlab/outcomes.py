@@ -1,42 +1,56 @@
-"""Judge what GitLab answered to a change. A wrong token is 401, but so is a merge that its user may not do."""
+"""Map GitLab's responses to outcomes. HTTP 401 means an invalid token, or a merge the user may not perform."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.gitlab.client import Moved, advice, said, unreadable
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, outcome_of, refused, unknown
+from apps.providers.adapters.gitlab.client import (
+    ProjectMovedError,
+    build_read_error,
+    extract_error_text,
+    get_token_hint,
+)
+from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    rejected_outcome,
+)
 
 
-def failed(access: Access, answer: Answer, doing: str) -> Outcome:
-    """Return how a change ended that GitLab did not confirm. `doing` completes “asked to …”.
+def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
+    """Return the outcome of a write that GitLab did not confirm. `operation` completes “asked to …”.
 
-    Raises Moved for a redirect to the project's number, by which nothing was changed.
+    Raises ProjectMovedError on a redirect to the project's numeric ID; nothing was changed in that case.
     """
-    if isinstance(elsewhere := unreadable(access, answer, ""), Moved):
-        raise elsewhere
-    words = said(access, answer)
-    if answer.status in (401, 403, 404):
-        quote = f" It says: “{words}”." if words else ""
-        text = f"GitLab answered {answer.status} when asked to {doing}.{quote} Nothing was changed."
-        return refused(text + advice(answer, words), answer=answer)
-    return outcome_of(answer, doing, words)
+    if isinstance(error := build_read_error(access, response, ""), ProjectMovedError):
+        raise error
+    error_text = extract_error_text(access, response)
+    if response.status in (401, 403, 404):
+        quote = f" It says: “{error_text}”." if error_text else ""
+        message = f"GitLab answered {response.status} when asked to {operation}.{quote} Nothing was changed."
+        return rejected_outcome(message + get_token_hint(response, error_text), response=response)
+    return classify_error_response(response, operation, error_text)
 
 
-def confirmed(answer: Answer, text: str, *, evidence: dict[str, Any] | None = None, page: Any = "") -> Outcome:
-    """Return the outcome of a change that GitLab confirmed; `page` is where people see it."""
+def build_success(
+    response: Response, message: str, *, evidence: dict[str, Any] | None = None, url: Any = ""
+) -> Outcome:
+    """Return the outcome of a confirmed write. `url` is the web page that shows it."""
     return Outcome(
-        OutcomeKind.SUCCEEDED, text, status=answer.status, evidence=evidence or {}, external_url=str(page or "")
+        OutcomeKind.SUCCEEDED, message, status=response.status, evidence=evidence or {}, external_url=str(url or "")
     )
 
 
-def unconfirmed(answer: Answer, what: str) -> Outcome:
-    """Return the outcome of a 2xx that is not about what we asked for."""
-    return unknown(f"GitLab answered {answer.status}, but not with {what}. {LOOK}", answer)
+def build_unconfirmed(response: Response, expected: str) -> Outcome:
+    """Return an unknown outcome for a 2xx response that lacks the expected resource."""
+    return ambiguous_outcome(
+        f"GitLab answered {response.status}, but not with {expected}. {UNKNOWN_EFFECT_MESSAGE}", response
+    )
 
 
-def there(text: str, evidence: dict[str, Any] | None = None, page: Any = "") -> Outcome:
-    """Return the outcome of a change that finds its effect there already."""
-    return Outcome(OutcomeKind.SUCCEEDED, text, evidence=evidence or {}, external_url=str(page or ""))
+def build_already_applied(message: str, evidence: dict[str, Any] | None = None, url: Any = "") -> Outcome:
+    """Return a successful outcome for a change that was already in effect."""
+    return Outcome(OutcomeKind.SUCCEEDED, message, evidence=evidence or {}, external_url=str(url or ""))

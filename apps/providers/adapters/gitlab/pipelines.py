@@ -1,7 +1,9 @@
-"""Start a pipeline at GitLab and follow it, found again by a variable that has our marker.
+"""Start and monitor a GitLab pipeline. A variable holding the attempt's marker identifies it on a retry.
 
-GitLab has one pipeline for all: which workflow is meant stands in the variable WORKFLOW, by which the rules of
-.gitlab-ci.yml choose their jobs. Source: GitLab's OpenAPI document (pipeline, pipelines/{id}/variables).
+GitLab has one pipeline definition per project, so the workflow name is passed in the WORKFLOW variable, which the rules
+in .gitlab-ci.yml use to select jobs.
+
+Source: GitLab's OpenAPI document (pipeline, pipelines/{id}/variables).
 """
 
 from __future__ import annotations
@@ -10,89 +12,108 @@ from functools import partial
 from typing import Any
 
 from apps.providers.adapters.gitlab import outcomes, refs
-from apps.providers.adapters.gitlab.client import ask, change, listed, said, text_of
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, Proof, Seen, Sending, Verification
-from rollback_portal.sdk.outcomes import dig, refused
-from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from apps.providers.adapters.gitlab.client import extract_error_text, get_json, paginate, require_text, send_write
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    Verification,
+    VerificationStatus,
+)
+from rollback_portal.sdk.outcomes import dig, rejected_outcome
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
 
-MARKER, WORKFLOW = "rollback_portal", "WORKFLOW"
-ENDED = ("success", "failed", "canceled", "skipped")
-LOOKED_THROUGH = 20  # of the newest pipelines that somebody started over the API
+MARKER_VARIABLE, WORKFLOW_VARIABLE = "rollback_portal", "WORKFLOW"
+FINISHED_STATUSES = ("success", "failed", "canceled", "skipped")
+MAX_PIPELINES_SEARCHED = 20  # latest pipelines started through the API
 
 
-def _observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say how the pipeline with our marker stands; the end that is wanted is success."""
-    ref = _ref(access, call)
-    if sending is None:
-        refs.commit(access, ref)
-    pipeline = _with_marker(access, call, ref, sending.marker) if sending else None
+def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Report the status of the pipeline with the attempt's marker. The desired state is success."""
+    ref = _get_ref(access, call)
+    if attempt is None:
+        refs.get_commit(access, ref)
+    pipeline = _find_by_marker(access, call, ref, attempt.marker) if attempt else None
     if pipeline is None:
-        return Observation(Seen.OTHER, f"{_name(call)} has not been started by this step.", {"run": "absent"})
-    status, page = text_of(pipeline, "status", what="a pipeline"), str(dig(pipeline, "web_url") or "")
-    readings = {"page": page, "run": dig(pipeline, "id")}
-    if status not in ENDED:
-        waits = " It waits until somebody starts a job in GitLab." if status == "manual" else ""
-        text = f"{_name(call)} is under way ({status.replace('_', ' ')}).{waits}"
-        return Observation(Seen.OTHER, text, {"run": "started"}, readings, under_way=True)
-    seen = Seen.DESIRED if status == "success" else Seen.OTHER
+        return Observation(
+            ObservedState.OTHER, f"{_describe_pipeline(call)} has not been started by this step.", {"run": "absent"}
+        )
+    status, url = require_text(pipeline, "status", expected="a pipeline"), str(dig(pipeline, "web_url") or "")
+    readings = {"page": url, "run": dig(pipeline, "id")}
+    if status not in FINISHED_STATUSES:
+        manual_note = " It waits until somebody starts a job in GitLab." if status == "manual" else ""
+        summary = f"{_describe_pipeline(call)} is under way ({status.replace('_', ' ')}).{manual_note}"
+        return Observation(ObservedState.OTHER, summary, {"run": "started"}, readings, in_progress=True)
+    state = ObservedState.DESIRED if status == "success" else ObservedState.OTHER
     return Observation(
-        seen, f"{_name(call)} ended with: {status}.", {"run": status}, {**readings, "conclusion": status}
+        state, f"{_describe_pipeline(call)} ended with: {status}.", {"run": status}, {**readings, "conclusion": status}
     )
 
 
-def _verify(access: Access, call: Call, sending: Sending, seen: Observation) -> Verification:
-    """Say how it stands; a pipeline that failed has failed for good."""
-    if seen.seen is Seen.DESIRED:
-        return Verification(Proof.SATISFIED, seen.summary, (("done", seen.summary),))
-    if seen.seen is Seen.OTHER and (ended := seen.readings.get("conclusion")):
-        text = f"{seen.summary} Its log says why: {seen.readings.get('page')}"
-        return Verification(Proof.VIOLATED, text, (("failed", f"conclusion: {ended}"),))
-    return Verification(Proof.NOT_YET, seen.summary, (("running", seen.summary),))
+def _verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, seen: Observation) -> Verification:
+    """Verify that the pipeline succeeded. A failed pipeline is a permanent failure."""
+    if seen.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, seen.summary, (("done", seen.summary),))
+    if seen.seen is ObservedState.OTHER and (conclusion := seen.readings.get("conclusion")):
+        message = f"{seen.summary} Its log says why: {seen.readings.get('page')}"
+        return Verification(VerificationStatus.VIOLATED, message, (("failed", f"conclusion: {conclusion}"),))
+    return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
 
 
-def _apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    ref = prepared(partial(_ref, access, call))
-    given = {WORKFLOW: call.parameters["workflow"], **(call.parameters.get("inputs") or {})}
-    variables = [{"key": str(name), "value": _text(value)} for name, value in given.items()]
-    variables.append({"key": _marker(call), "value": sending.marker})
-    answer = change(access, sending, "POST", "/pipeline", {"ref": ref, "variables": variables})
-    if answer.status in (400, 403) and "variables" in (words := said(access, answer)).lower():
-        text = f"GitLab does not let the token's user set variables: “{words}”. Nothing was changed. Lower the minimum"
-        return refused(f"{text} role to use pipeline variables: Settings → CI/CD → Variables.", answer=answer)
-    if not answer.ok:
-        return outcomes.failed(access, answer, f"start {_name(call)} on {ref}")
-    if not isinstance(number := dig(answer.json(), "id"), int):
-        return outcomes.unconfirmed(answer, "a pipeline")
-    text = f"GitLab started {_name(call)} on {ref}."
-    return outcomes.confirmed(answer, text, evidence={"run": number}, page=dig(answer.json(), "web_url"))
+def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    ref = read_prerequisite(partial(_get_ref, access, call))
+    inputs = {WORKFLOW_VARIABLE: call.parameters["workflow"], **(call.parameters.get("inputs") or {})}
+    variables = [{"key": str(name), "value": _format_variable(value)} for name, value in inputs.items()]
+    variables.append({"key": _get_marker_variable(call), "value": attempt.marker})
+    response = send_write(access, attempt, "POST", "/pipeline", {"ref": ref, "variables": variables})
+    if response.status in (400, 403) and "variables" in (error_text := extract_error_text(access, response)).lower():
+        message = (
+            f"GitLab does not let the token's user set variables: “{error_text}”. Nothing was changed. "
+            "Lower the minimum"
+        )
+        return rejected_outcome(
+            f"{message} role to use pipeline variables: Settings → CI/CD → Variables.", response=response
+        )
+    if not response.ok:
+        return outcomes.build_failure(access, response, f"start {_describe_pipeline(call)} on {ref}")
+    if not isinstance(pipeline_id := dig(response.json(), "id"), int):
+        return outcomes.build_unconfirmed(response, "a pipeline")
+    message = f"GitLab started {_describe_pipeline(call)} on {ref}."
+    return outcomes.build_success(response, message, evidence={"run": pipeline_id}, url=dig(response.json(), "web_url"))
 
 
-def _with_marker(access: Access, call: Call, ref: str, marker: str) -> Any:
-    """Return the pipeline that has our marker in its variable, or None."""
+def _find_by_marker(access: ConnectionConfig, call: ActionCall, ref: str, marker: str) -> Any:
+    """Return the pipeline whose marker variable equals `marker`, or None."""
     query = {"source": "api", "ref": ref, "order_by": "id", "sort": "desc"}
-    found = listed(access, "/pipelines", query, "The list of pipelines")
-    for _, one in zip(range(LOOKED_THROUGH), found, strict=False):
-        path = f"/pipelines/{int(dig(one, 'id'))}"
-        variables = ask(access, f"{path}/variables", what="The variables of a pipeline")
-        if any((dig(each, "key"), dig(each, "value")) == (_marker(call), marker) for each in variables):
-            return ask(access, path, what="The pipeline")
+    pipelines = paginate(access, "/pipelines", query, "The list of pipelines")
+    for _, pipeline in zip(range(MAX_PIPELINES_SEARCHED), pipelines, strict=False):
+        path = f"/pipelines/{int(dig(pipeline, 'id'))}"
+        variables = get_json(access, f"{path}/variables", subject="The variables of a pipeline")
+        if any(
+            (dig(variable, "key"), dig(variable, "value")) == (_get_marker_variable(call), marker)
+            for variable in variables
+        ):
+            return get_json(access, path, subject="The pipeline")
     return None
 
 
-def _ref(access: Access, call: Call) -> str:
-    return str(call.parameters.get("ref") or refs.production_branch(access))
+def _get_ref(access: ConnectionConfig, call: ActionCall) -> str:
+    return str(call.parameters.get("ref") or refs.get_production_branch(access))
 
 
-def _marker(call: Call) -> str:
-    return str(call.parameters.get("marker_input") or MARKER)
+def _get_marker_variable(call: ActionCall) -> str:
+    return str(call.parameters.get("marker_input") or MARKER_VARIABLE)
 
 
-def _name(call: Call) -> str:
+def _describe_pipeline(call: ActionCall) -> str:
     return f"the pipeline for {call.parameters['workflow']}"
 
 
-def _text(value: Any) -> str:
+def _format_variable(value: Any) -> str:
     return {True: "true", False: "false"}[value] if isinstance(value, bool) else str(value)
 
 
-DISPATCHED = Deed(_observe, _apply, _verify)
+DISPATCH_HANDLER = ActionHandler(_observe, _apply, _verify)

@@ -18,52 +18,58 @@ from apps.providers.adapters.gitlab import (
     preflight,
     verification,
 )
-from apps.providers.adapters.gitlab.client import API, Moved, name_problem, plain, project
-from rollback_portal.sdk.account_identity.account import Account, plain_address
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from apps.providers.adapters.gitlab.client import (
+    API,
+    ProjectMovedError,
+    get_project_path,
+    normalise_config,
+    validate_ref_name,
+)
+from rollback_portal.sdk.account_identity.account import Account, normalise_url
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Provider,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
-from rollback_portal.sdk.shared.action_handler import Unready
-from rollback_portal.sdk.shared.code_hosts import CODE
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SharedSecretHook
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
+from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
+from rollback_portal.sdk.shared.code_hosts import CODE_ROLE
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SharedSecretScheme
 
-DEEDS = {
-    "create_branch": branches.FROM,
-    "revert_pull_request": merge_requests.REVERTED,
-    "restore_branch": branches.RESTORED,
-    "open_pull_request": merge_requests.OPENED,
-    "merge_pull_request": merging.MERGED,
-    "keep_branch": branches.KEEP,
-    "reset_branch": branch_reset.RESET,
-    "dispatch_workflow": pipelines.DISPATCHED,
-    "dispatch_unmarked": pipelines.DISPATCHED,  # a variable that a pipeline does not know disturbs it in nothing
-    "deployment_status": deployments.STATUS,
-    "roll_back_environment": deployments.BACK,
-    "freeze": deploy_freeze.FROZEN,
-    "lift_freeze": deploy_freeze.LIFTED,
+ACTION_HANDLERS = {
+    "create_branch": branches.FROM_SOURCE_HANDLER,
+    "revert_pull_request": merge_requests.REVERT_HANDLER,
+    "restore_branch": branches.RESTORE_HANDLER,
+    "open_pull_request": merge_requests.OPEN_HANDLER,
+    "merge_pull_request": merging.MERGE_HANDLER,
+    "keep_branch": branches.BACKUP_HANDLER,
+    "reset_branch": branch_reset.RESET_HANDLER,
+    "dispatch_workflow": pipelines.DISPATCH_HANDLER,
+    "dispatch_unmarked": pipelines.DISPATCH_HANDLER,  # a pipeline ignores unknown variables
+    "deployment_status": deployments.STATUS_HANDLER,
+    "roll_back_environment": deployments.ROLLBACK_HANDLER,
+    "freeze": deploy_freeze.FREEZE_HANDLER,
+    "lift_freeze": deploy_freeze.UNFREEZE_HANDLER,
 }
-NAMES = ("branch", "source", "ref", "commit")
+REF_PARAMETERS = ("branch", "source", "ref", "commit")
 T = TypeVar("T")
 
 
 class GitLab(Provider):
-    """One project at gitlab.com, or at a GitLab of one's own."""
+    """One project on gitlab.com or on a self-managed GitLab instance."""
 
     slug = "gitlab"
     name = "GitLab"
@@ -76,112 +82,122 @@ class GitLab(Provider):
         Field("token", "Token", help="Of the project, its group or a person: scope “api”, role Maintainer."),
         WEBHOOK_SECRET,
     )
-    # The secret comes in a header, and no id is in the body: a delivery is known by its bytes.
-    hook = SharedSecretHook("X-Gitlab-Token", event=("object_kind",), prefix="")
+    # The secret is sent in a header and the body has no ID, so deliveries are deduplicated by their content.
+    hook = SharedSecretScheme("X-Gitlab-Token", event=("object_kind",), prefix="")
     actions = known_actions.ACTIONS
     checks = known_actions.CHECKS
-    roles = (CODE,)
+    roles = (CODE_ROLE,)
     support = "https://about.gitlab.com/support/"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the project of its server, by path or by number; a check tells the other one."""
-        here = plain(access)
-        address, name = plain_address(here.base_url or self.default_base_url), here.settings["project"]
-        return (Account.of(f"{self.slug} {address}", address, **{"id" if name.isdigit() else "project": name}),)
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the project by path or numeric ID. The connection check supplies the other identifier."""
+        config = normalise_config(access)
+        url, project_name = normalise_url(config.base_url or self.default_base_url), config.settings["project"]
+        return (
+            Account.from_names(
+                f"{self.slug} {url}", url, **{"id" if project_name.isdigit() else "project": project_name}
+            ),
+        )
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse names and numbers that GitLab cannot have, besides what every provider checks."""
-        if found := list(super().problems(call)):
-            return found
-        given = {name: value for name, value in call.parameters.items() if value not in (None, "")}
-        found = [text for name in NAMES if name in given and (text := name_problem(given[name]))]
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of ref names, merge request numbers and pipeline inputs."""
+        if errors := list(super().problems(call)):
+            return errors
+        params = {name: value for name, value in call.parameters.items() if value not in (None, "")}
+        errors = [error for name in REF_PARAMETERS if name in params and (error := validate_ref_name(params[name]))]
         for name in ("pull_request", "reverts"):
-            if name in given and (given[name] != int(given[name]) or given[name] < 1):
-                found.append(f"“{name}” must be the number of a merge request.")
-        if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(given)) != 1:
-            found.append("Name the merge request in exactly one way: “pull_request”, “branch” or “reverts”.")
-        if not isinstance(given.get("inputs", {}), dict):
-            found.append("“inputs” must be an object.")
-        return found
+            if name in params and (params[name] != int(params[name]) or params[name] < 1):
+                errors.append(f"“{name}” must be the number of a merge request.")
+        if call.action == "merge_pull_request" and len({"pull_request", "branch", "reverts"} & set(params)) != 1:
+            errors.append("Name the merge request in exactly one way: “pull_request”, “branch” or “reverts”.")
+        if not isinstance(params.get("inputs", {}), dict):
+            errors.append("“inputs” must be an object.")
+        return errors
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look for every right, rule and limit; change nothing."""
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check authentication, permissions, rules and limits. Read-only."""
         try:
-            return _followed(access, preflight.findings)
+            return _call_following_redirect(access, preflight.run_checks)
         except ProviderError as error:
             return [Finding("error", str(error), "sign-in")]
 
-    def settle(self, access: Access, call: Call) -> Settled:
-        """Say which release an environment gets back where none is named."""
+    def settle(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Resolve the target release of an environment rollback that does not name one."""
         if call.action != known_actions.ROLL_BACK.name:
-            return Settled()
-        return _followed(access, lambda there: deployments.settle(there, call))
+            return ResolvedParameters()
+        return _call_following_redirect(access, lambda config: deployments.resolve_rollback_target(config, call))
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say how that stands which the action is about."""
-        return _followed(access, lambda there: DEEDS[call.action].observe(there, call, sending))
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the current state of the action's target."""
+        return _call_following_redirect(
+            access, lambda config: ACTION_HANDLERS[call.action].observe(config, call, attempt)
+        )
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Read what is needed, then send the one request (three for a revert)."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Read the prerequisites, then send one write request (three for a revert)."""
         try:
-            return _followed(access, lambda there: DEEDS[call.action].apply(there, call, sending))
-        except Unready as error:
+            return _call_following_redirect(
+                access, lambda config: ACTION_HANDLERS[call.action].apply(config, call, attempt)
+            )
+        except PrerequisiteReadError as error:
             return Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the effect is seen; a pipeline that failed has failed for good."""
-        seen, deed = self.observe(access, call, sending), DEEDS.get(call.action)
-        if deed and deed.verify:
-            return deed.verify(access, call, sending, seen)
-        return super().verify(access, call, sending)
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify the effect, with the handler's own verifier if it has one. A failed pipeline is final."""
+        observation, handler = self.observe(access, call, attempt), ACTION_HANDLERS.get(call.action)
+        if handler and handler.verify:
+            return handler.verify(access, call, attempt, observation)
+        return super().verify(access, call, attempt)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask one of the checks."""
-        return _followed(access, lambda there: verification.examine(there, call.action, call.parameters))
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the named check."""
+        return _call_following_redirect(
+            access, lambda config: verification.run_check(config, call.action, call.parameters)
+        )
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Say which commits a forced reset loses and what forbids it."""
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Preview a forced branch reset: the commits it discards and the rules that block it."""
         if call.action != "reset_branch":
             return None
-        return _followed(access, lambda there: branch_reset.airlock(there, call))
+        return _call_following_redirect(access, lambda config: branch_reset.preview_reset(config, call))
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that lifts a freeze, or freezes again what was frozen."""
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that undoes a freeze or the lifting of a freeze, or None."""
         inverse = self.action(call.action).inverse
-        before = {"freeze": "free", "lift_freeze": "frozen"}.get(call.action, "")
-        if not inverse or baseline.seen is not Seen.OTHER or baseline.identity.get("freeze") != before:
+        expected_state = {"freeze": "free", "lift_freeze": "frozen"}.get(call.action, "")
+        if not inverse or baseline.seen is not ObservedState.OTHER or baseline.identity.get("freeze") != expected_state:
             return None
-        return Call(inverse, dict(call.parameters))
+        return ActionCall(inverse, dict(call.parameters))
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what an action at GitLab does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Return warnings about effects that the action does not revert."""
         if call.action in ("reset_branch", "merge_pull_request", "roll_back_environment"):
             return ("Databases: code that goes back does not take its migrations back.",)
         if call.action in ("dispatch_workflow", "dispatch_unmarked"):
             return ("What the pipeline did stays when the rollback is undone.",)
         return ()
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the project that shows the change."""
-        here = plain(access)
-        if here.settings["project"].isdigit():
-            return ""  # pages are under the path
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the project page that shows the change."""
+        config = normalise_config(access)
+        if config.settings["project"].isdigit():
+            return ""  # web URLs need the project path
         pages = {"dispatch": "/-/pipelines", "environment": "/-/environments", "deployment": "/-/environments"}
-        tail = next((page for word, page in pages.items() if word in call.action), "/-/branches")
-        tail = "/-/settings/ci_cd" if "freeze" in call.action else tail
+        default_page = next((page for keyword, page in pages.items() if keyword in call.action), "/-/branches")
+        default_page = "/-/settings/ci_cd" if "freeze" in call.action else default_page
         number = call.parameters.get("pull_request") or call.parameters.get("reverts")
-        page = merge_requests.page_of(number) if number or "pull_request" in call.action else tail
-        return f"{here.base_url or self.default_base_url}/{here.settings['project']}{page}"
+        page = merge_requests.get_page_path(number) if number or "pull_request" in call.action else default_page
+        return f"{config.base_url or self.default_base_url}/{config.settings['project']}{page}"
 
 
-def _followed(access: Access, act: Callable[[Access], T]) -> T:
-    """Act on the project, under its number where it has another path by now. Raises ProviderError."""
-    there = plain(access)
-    project(there)
+def _call_following_redirect(access: ConnectionConfig, operation: Callable[[ConnectionConfig], T]) -> T:
+    """Run `operation`, and retry once with the numeric ID if the project has moved. Raises ProviderError."""
+    config = normalise_config(access)
+    get_project_path(config)
     try:
-        return act(there)
-    except Moved as moved:
-        return act(replace(there, settings={**there.settings, "project": moved.number}))
+        return operation(config)
+    except ProjectMovedError as error:
+        return operation(replace(config, settings={**config.settings, "project": error.project_id}))

@@ -1,4 +1,4 @@
-"""Read from GitLab where branches, tags and commits are, and how two commits stand to each other."""
+"""Resolve and compare GitLab branches, tags and commits."""
 
 from __future__ import annotations
 
@@ -6,82 +6,87 @@ import re
 from typing import Any
 from urllib.parse import quote
 
-from apps.providers.adapters.gitlab.client import ask, ask_if_there, name_problem, text_of
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Call, ProviderError
+from apps.providers.adapters.gitlab.client import get_json, get_json_or_none, require_text, validate_ref_name
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
 
-def production_branch(access: Access) -> str:
-    """Return the connection's branch, or the project's default one. Raises ProviderError."""
+def get_production_branch(access: ConnectionConfig) -> str:
+    """Return the configured branch, or the project's default branch. Raises ProviderError."""
     if branch := access.settings.get("branch", "").strip():
-        return named(branch)
-    return text_of(ask(access, "", what="The project"), "default_branch", what="a project with a default branch")
+        return require_valid_name(branch)
+    return require_text(
+        get_json(access, "", subject="The project"), "default_branch", expected="a project with a default branch"
+    )
 
 
-def branch_of(access: Access, call: Call) -> str:
-    """Return the branch that a call is about. Raises ProviderError."""
-    return str(call.parameters.get("branch") or production_branch(access))
+def get_target_branch(access: ConnectionConfig, call: ActionCall) -> str:
+    """Return the call's branch, or the production branch. Raises ProviderError."""
+    return str(call.parameters.get("branch") or get_production_branch(access))
 
 
-def named(name: str) -> str:
-    """Return a branch's or tag's name that can be one. Raises Denied."""
-    if problem := name_problem(name):
-        raise Denied(problem)
+def require_valid_name(name: str) -> str:
+    """Return `name` if it is a valid branch or tag name. Raises AccessDeniedError otherwise."""
+    if error := validate_ref_name(name):
+        raise AccessDeniedError(error)
     return name
 
 
-def head(access: Access, branch: str) -> str:
-    """Return the commit that a branch points to, empty where there is no such branch. Raises ProviderError."""
-    path = f"/repository/branches/{quote(named(branch), safe='')}"
-    body = ask_if_there(access, path, what=f"The branch {branch}")
+def get_head_sha(access: ConnectionConfig, branch: str) -> str:
+    """Return the SHA of a branch's head, or "" if the branch does not exist. Raises ProviderError."""
+    path = f"/repository/branches/{quote(require_valid_name(branch), safe='')}"
+    body = get_json_or_none(access, path, subject=f"The branch {branch}")
     if body is None:
         return ""
     if dig(body, "name") != branch:
         raise ProviderError(f"GitLab answered with another branch when asked for {branch}.")
-    return text_of(body, "commit", "id", what="a branch")
+    return require_text(body, "commit", "id", expected="a branch")
 
 
-def commit_of(access: Access, source: str) -> str:
-    """Return the commit that a tag, or a SHA of 7 digits and more, stands for. Raises ProviderError.
+def resolve_sha(access: ConnectionConfig, source: str) -> str:
+    """Resolve a tag, or a SHA of at least 7 digits, to a full SHA. Raises ProviderError.
 
-    GitLab takes a branch's name for a commit as well, which would be another one tomorrow.
+    GitLab would also resolve a branch name, but that is rejected because a branch can move.
     """
-    path = f"/repository/tags/{quote(named(source), safe='')}"
-    if (tag := ask_if_there(access, path, what=f"The tag {source}")) is not None:
-        return text_of(tag, "commit", "id", what="a tag")
+    path = f"/repository/tags/{quote(require_valid_name(source), safe='')}"
+    if (tag := get_json_or_none(access, path, subject=f"The tag {source}")) is not None:
+        return require_text(tag, "commit", "id", expected="a tag")
     if not re.fullmatch(r"[0-9a-f]{7,64}", source):
-        raise Denied(f"GitLab has no tag {source}, and it is no commit's SHA.")
-    sha = text_of(commit(access, source), "id", what="a commit")
+        raise AccessDeniedError(f"GitLab has no tag {source}, and it is no commit's SHA.")
+    sha = require_text(get_commit(access, source), "id", expected="a commit")
     if not sha.startswith(source):
-        raise Denied(f"GitLab has neither a tag nor a commit {source} in this project.")
+        raise AccessDeniedError(f"GitLab has neither a tag nor a commit {source} in this project.")
     return sha
 
 
-def commit(access: Access, source: str) -> Any:
-    """Return a commit as GitLab describes it. Raises Denied where there is none."""
+def get_commit(access: ConnectionConfig, source: str) -> Any:
+    """Return a commit's API representation. Raises AccessDeniedError if it does not exist."""
     path = f"/repository/commits/{quote(source, safe='')}"
-    if (found := ask_if_there(access, path, what=f"The commit {source}")) is None:
-        raise Denied(f"GitLab has neither a tag nor a commit {source} in this project.")
-    return found
+    if (commit := get_json_or_none(access, path, subject=f"The commit {source}")) is None:
+        raise AccessDeniedError(f"GitLab has neither a tag nor a commit {source} in this project.")
+    return commit
 
 
-def compared(access: Access, base: str, tip: str, *, straight: bool = False) -> Any:
-    """Return what `tip` has that `base` has not; `straight` compares the files of both. Raises ProviderError."""
+def compare(access: ConnectionConfig, base: str, tip: str, *, straight: bool = False) -> Any:
+    """Return the commits and diffs in `tip` but not in `base`. Raises ProviderError.
+
+    With `straight`, the two trees are compared directly instead of from their merge base.
+    """
     query = {"from": base, "to": tip, "straight": "true" if straight else None}
-    body = ask(access, "/repository/compare", query, "The comparison of two commits")
-    if not isinstance(dig(body, "commits"), list) or not isinstance(dig(body, "diffs"), list):
+    comparison = get_json(access, "/repository/compare", query, "The comparison of two commits")
+    if not isinstance(dig(comparison, "commits"), list) or not isinstance(dig(comparison, "diffs"), list):
         raise ProviderError("GitLab answered with something that is not a comparison.")
-    if dig(body, "compare_timeout"):
+    if dig(comparison, "compare_timeout"):
         raise ProviderError("GitLab gave up comparing two commits: they differ in too much.")
-    return body
+    return comparison
 
 
-def comes_from(access: Access, base: str, tip: str) -> bool:
-    """Say whether the commit `tip` is `base`, or comes after it. Raises ProviderError."""
-    return base == tip or not dig(compared(access, tip, base), "commits")
+def is_ancestor(access: ConnectionConfig, base: str, tip: str) -> bool:
+    """Return True if `base` is `tip` or one of its ancestors. Raises ProviderError."""
+    return base == tip or not dig(compare(access, tip, base), "commits")
 
 
-def same_files(access: Access, one: str, other: str) -> bool:
-    """Say whether two commits have exactly the same files. Raises ProviderError."""
-    return one == other or not dig(compared(access, one, other, straight=True), "diffs")
+def have_same_files(access: ConnectionConfig, sha: str, other_sha: str) -> bool:
+    """Return True if two commits have identical trees. Raises ProviderError."""
+    return sha == other_sha or not dig(compare(access, sha, other_sha, straight=True), "diffs")

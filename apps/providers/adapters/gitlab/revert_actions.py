@@ -1,6 +1,6 @@
-"""Turn the difference of two commits into the actions by which GitLab's API gives a branch the files of the other one.
+"""Converts the diff between two commits into GitLab commit actions that restore the earlier files.
 
-The API knows no trees, so each changed file is read as it was and written again.
+The API cannot write trees, so each changed file is read at the earlier commit and written again.
 """
 
 from __future__ import annotations
@@ -9,50 +9,65 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.gitlab import refs
-from apps.providers.adapters.gitlab.client import ask, text_of
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.gitlab.client import get_json, require_text
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-MOST_FILES = 200
-EXECUTABLE = "100755"
-FILES = ("100644", EXECUTABLE, "0", None)  # modes of ordinary files, and what stands for no file
+MAX_FILES = 200
+EXECUTABLE_MODE = "100755"
+SUPPORTED_MODES = ("100644", EXECUTABLE_MODE, "0", None)  # regular files, and the values for an absent file
 
 
-def actions(access: Access, top: str, commit: str) -> list[dict[str, Any]]:
-    """Return what makes the files of `commit` out of those of `top`; none where they are the same.
+def build_actions(access: ConnectionConfig, head_sha: str, commit: str) -> list[dict[str, Any]]:
+    """Return the actions that turn the files of `head_sha` into those of `commit`; empty if identical.
 
-    Raises Denied for more than can be sent at once, and for links and submodules, which the API cannot write.
+    Raises AccessDeniedError for too many files, and for symlinks and submodules, which the API cannot write.
     """
-    diffs = dig(refs.compared(access, top, commit, straight=True), "diffs")
-    if len(diffs) > MOST_FILES:
-        text = (
-            f"{len(diffs)} files differ between {top[:7]} and {commit[:7]}, and at most {MOST_FILES} are put back here."
+    diffs = dig(refs.compare(access, head_sha, commit, straight=True), "diffs")
+    if len(diffs) > MAX_FILES:
+        message = (
+            f"{len(diffs)} files differ between {head_sha[:7]} and {commit[:7]}, "
+            f"and at most {MAX_FILES} are put back here."
         )
-        raise Denied(f"{text} Use “git restore --source {commit[:7]} :/” on a branch of your own.")
-    return [action for diff in diffs for action in _of(access, diff, commit)]
+        raise AccessDeniedError(f"{message} Use “git restore --source {commit[:7]} :/” on a branch of your own.")
+    return [action for diff in diffs for action in _build_file_actions(access, diff, commit)]
 
 
-def _of(access: Access, diff: Any, commit: str) -> list[dict[str, Any]]:
-    old, new = text_of(diff, "old_path", what="a changed file"), text_of(diff, "new_path", what="a changed file")
-    if any(dig(diff, name) not in FILES for name in ("a_mode", "b_mode")):
-        text = f"{quoted(new)} is a link or a submodule, which GitLab's API cannot put back. Nothing was changed."
-        raise Denied(f"{text} Use “git restore --source {commit[:7]} :/” on a branch of your own.")
+def _build_file_actions(access: ConnectionConfig, diff: Any, commit: str) -> list[dict[str, Any]]:
+    old_path, new_path = (
+        require_text(diff, "old_path", expected="a changed file"),
+        require_text(diff, "new_path", expected="a changed file"),
+    )
+    if any(dig(diff, mode_key) not in SUPPORTED_MODES for mode_key in ("a_mode", "b_mode")):
+        message = (
+            f"{sanitise_text(new_path)} is a link or a submodule, which GitLab's API cannot put back. "
+            "Nothing was changed."
+        )
+        raise AccessDeniedError(f"{message} Use “git restore --source {commit[:7]} :/” on a branch of your own.")
     if dig(diff, "deleted_file"):
-        return [{"action": "delete", "file_path": old}]
-    gone = [{"action": "delete", "file_path": old}] if dig(diff, "renamed_file") and old != new else []
-    made = bool(gone or dig(diff, "new_file"))
-    written = {"action": "create" if made else "update", "file_path": new, "encoding": "base64"}
-    written["content"] = content(access, new, commit)
-    executable = dig(diff, "b_mode") == EXECUTABLE
-    if executable == (dig(diff, "a_mode") == EXECUTABLE and not made):
-        return [*gone, written]
-    return [*gone, written, {"action": "chmod", "file_path": new, "execute_filemode": executable}]
+        return [{"action": "delete", "file_path": old_path}]
+    delete_actions = (
+        [{"action": "delete", "file_path": old_path}] if dig(diff, "renamed_file") and old_path != new_path else []
+    )
+    is_new = bool(delete_actions or dig(diff, "new_file"))
+    write_action = {"action": "create" if is_new else "update", "file_path": new_path, "encoding": "base64"}
+    write_action["content"] = get_file_content(access, new_path, commit)
+    is_executable = dig(diff, "b_mode") == EXECUTABLE_MODE
+    if is_executable == (dig(diff, "a_mode") == EXECUTABLE_MODE and not is_new):
+        return [*delete_actions, write_action]
+    return [
+        *delete_actions,
+        write_action,
+        {"action": "chmod", "file_path": new_path, "execute_filemode": is_executable},
+    ]
 
 
-def content(access: Access, path: str, commit: str) -> str:
-    """Return a file as it was at a commit, in base64. Raises ProviderError."""
-    body = ask(access, f"/repository/files/{quote(path, safe='')}", {"ref": commit}, f"The file {path} at {commit[:7]}")
-    if dig(body, "encoding") != "base64" or not isinstance(found := dig(body, "content"), str):
-        raise Denied(f"GitLab answered with something that is not the file {quoted(path)}.")
-    return found
+def get_file_content(access: ConnectionConfig, path: str, commit: str) -> str:
+    """Return a file's content at a commit, base64-encoded. Raises ProviderError."""
+    body = get_json(
+        access, f"/repository/files/{quote(path, safe='')}", {"ref": commit}, f"The file {path} at {commit[:7]}"
+    )
+    if dig(body, "encoding") != "base64" or not isinstance(content := dig(body, "content"), str):
+        raise AccessDeniedError(f"GitLab answered with something that is not the file {sanitise_text(path)}.")
+    return content

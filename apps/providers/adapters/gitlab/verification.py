@@ -1,4 +1,4 @@
-"""Answer the checks: how a commit's pipeline ended, what its jobs and statuses say, how a deployment fares."""
+"""GitLab checks: a commit's pipeline, its job and external statuses, and the status of a deployment."""
 
 from __future__ import annotations
 
@@ -6,71 +6,84 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.providers.adapters.gitlab import deployments, refs
-from apps.providers.adapters.gitlab.client import listed, text_of
-from apps.providers.adapters.gitlab.pipelines import ENDED
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, CheckResult, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.gitlab.client import paginate, require_text
+from apps.providers.adapters.gitlab.pipelines import FINISHED_STATUSES
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import CheckResult, ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-STARTED_BY_PROGRAMS = ("api", "trigger", "pipeline", "parent_pipeline")
-
-
-def examine(access: Access, name: str, given: Mapping[str, Any]) -> CheckResult:
-    """Return what GitLab says to a check. Raises ProviderError."""
-    asks = {"workflow_run": pipeline, "commit_status": commit_status, "deployment": deployment}
-    return asks[name](access, given)
+AUTOMATED_SOURCES = ("api", "trigger", "pipeline", "parent_pipeline")
 
 
-def pipeline(access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Judge the newest pipeline for exactly the commit; one that a program started may be for another workflow."""
-    branch, sha = _commit(access, given)
+def run_check(access: ConnectionConfig, name: str, params: Mapping[str, Any]) -> CheckResult:
+    """Run the named check. Raises ProviderError."""
+    checks = {"workflow_run": check_pipeline, "commit_status": check_commit_status, "deployment": check_deployment}
+    return checks[name](access, params)
+
+
+def check_pipeline(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
+    """Check the latest pipeline for the commit. API-triggered ones are ignored: they may run another workflow."""
+    branch, sha = _resolve_branch_and_sha(access, params)
     query = {"sha": sha, "ref": branch, "order_by": "id", "sort": "desc"}
-    found = [one for one in listed(access, "/pipelines", query, "The list of pipelines") if dig(one, "sha") == sha]
-    run = next((one for one in found if dig(one, "source") not in STARTED_BY_PROGRAMS), None)
-    if run is None:
-        return _says(False, f"No pipeline has run for {sha[:7]} of {branch} yet.")
-    status, page = text_of(run, "status", what="a pipeline"), quoted(dig(run, "web_url"))
-    if status not in ENDED:
-        waits = ": it waits until somebody starts a job in GitLab" if status == "manual" else ""
-        return _says(False, f"The pipeline for {sha[:7]} is under way: {status.replace('_', ' ')}{waits} ({page}).")
-    return _says(status == "success", f"The pipeline for {sha[:7]} of {branch} ended with: {status} ({page}).")
+    pipelines = [
+        candidate
+        for candidate in paginate(access, "/pipelines", query, "The list of pipelines")
+        if dig(candidate, "sha") == sha
+    ]
+    pipeline = next((candidate for candidate in pipelines if dig(candidate, "source") not in AUTOMATED_SOURCES), None)
+    if pipeline is None:
+        return _build_result(False, f"No pipeline has run for {sha[:7]} of {branch} yet.")
+    status, url = require_text(pipeline, "status", expected="a pipeline"), sanitise_text(dig(pipeline, "web_url"))
+    if status not in FINISHED_STATUSES:
+        manual_note = ": it waits until somebody starts a job in GitLab" if status == "manual" else ""
+        return _build_result(
+            False, f"The pipeline for {sha[:7]} is under way: {status.replace('_', ' ')}{manual_note} ({url})."
+        )
+    return _build_result(status == "success", f"The pipeline for {sha[:7]} of {branch} ended with: {status} ({url}).")
 
 
-def commit_status(access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Judge the newest status of each job and of each outside system; one that may fail holds nothing up."""
-    branch, sha = _commit(access, given)
-    statuses = list(listed(access, f"/repository/commits/{sha}/statuses", {"ref": branch}, "The statuses of a commit"))
-    if any(not isinstance(dig(one, "status"), str) for one in statuses):
+def check_commit_status(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
+    """Check the latest status of each job and external system. Jobs that are allowed to fail count as passed."""
+    branch, sha = _resolve_branch_and_sha(access, params)
+    statuses = list(
+        paginate(access, f"/repository/commits/{sha}/statuses", {"ref": branch}, "The statuses of a commit")
+    )
+    if any(not isinstance(dig(status, "status"), str) for status in statuses):
         raise ProviderError("GitLab answered with something that is not a list of statuses.")
     if not statuses:
-        return _says(False, f"Nothing has reported about {sha[:7]} of {branch} yet.")
-    lines = [(_mark(one), f"{quoted(dig(one, 'name'))}: {dig(one, 'status')}") for one in statuses]
-    bad = [text for mark, text in lines if mark != "done"]
-    text = "; ".join(bad) or f"all {len(lines)} passed"
-    return CheckResult(not bad, f"Checks of {sha[:7]} of {branch}: {text}.", tuple(lines))
+        return _build_result(False, f"Nothing has reported about {sha[:7]} of {branch} yet.")
+    readings = [
+        (_get_reading_state(status), f"{sanitise_text(dig(status, 'name'))}: {dig(status, 'status')}")
+        for status in statuses
+    ]
+    failures = [detail for mark, detail in readings if mark != "done"]
+    detail = "; ".join(failures) or f"all {len(readings)} passed"
+    return CheckResult(not failures, f"Checks of {sha[:7]} of {branch}: {detail}.", tuple(readings))
 
 
-def deployment(access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Judge the newest deployment to an environment."""
-    environment = given["environment"]
-    found = deployments.newest(access, environment, given.get("commit") or "")
-    status = text_of(found, "status", what="a deployment")
-    return _says(status == "success", f"The deployment of {dig(found, 'sha')[:7]} to {environment} is: {status}.")
+def check_deployment(access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
+    """Check that the latest deployment to an environment succeeded."""
+    environment = params["environment"]
+    deployment = deployments.get_latest_deployment(access, environment, params.get("commit") or "")
+    status = require_text(deployment, "status", expected="a deployment")
+    return _build_result(
+        status == "success", f"The deployment of {dig(deployment, 'sha')[:7]} to {environment} is: {status}."
+    )
 
 
-def _commit(access: Access, given: Mapping[str, Any]) -> tuple[str, str]:
-    branch = str(given.get("branch") or refs.production_branch(access))
-    if given.get("commit"):
-        return branch, refs.commit_of(access, given["commit"])
-    if sha := refs.head(access, branch):
+def _resolve_branch_and_sha(access: ConnectionConfig, params: Mapping[str, Any]) -> tuple[str, str]:
+    branch = str(params.get("branch") or refs.get_production_branch(access))
+    if params.get("commit"):
+        return branch, refs.resolve_sha(access, params["commit"])
+    if sha := refs.get_head_sha(access, branch):
         return branch, sha
-    raise Denied(f"GitLab has no branch {quoted(branch)}.")
+    raise AccessDeniedError(f"GitLab has no branch {sanitise_text(branch)}.")
 
 
-def _says(holds: bool, text: str) -> CheckResult:
-    return CheckResult(holds, text, (("done" if holds else "failed", text),))
+def _build_result(passed: bool, message: str) -> CheckResult:
+    return CheckResult(passed, message, (("done" if passed else "failed", message),))
 
 
-def _mark(status: Any) -> str:
-    good = dig(status, "status") in ("success", "skipped", "manual") or dig(status, "allow_failure") is True
-    return "done" if good else "failed"
+def _get_reading_state(status: Any) -> str:
+    passed = dig(status, "status") in ("success", "skipped", "manual") or dig(status, "allow_failure") is True
+    return "done" if passed else "failed"

@@ -1,38 +1,42 @@
-"""Ask Grafana whether it answers, and whether what it sends would be believed. Changes nothing."""
+"""Read-only connection check: Grafana is reachable and its webhooks can be authenticated."""
 
 from __future__ import annotations
 
-from rollback_portal.sdk.api_client import Api
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import ApiClient
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-API = Api("Grafana", "", lambda access: {})  # its health page is open to everybody
-UNBELIEVED = (
-    "Without a webhook secret nothing that Grafana sends is believed. Enter one, and give it to its contact point."
+API = ApiClient("Grafana", "", lambda access: {})  # the health endpoint is public
+MISSING_SECRET_MESSAGE = (
+    "Without a webhook secret nothing that Grafana sends is believed. Enter one, and give it to its contact point."  # noqa: S105
 )
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
-    found = [] if access.credentials.get("webhook_secret") else [Finding("warning", UNBELIEVED, "webhook-secret")]
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Errors are returned as findings, not raised."""
+    findings = (
+        []
+        if access.credentials.get("webhook_secret")
+        else [Finding("warning", MISSING_SECRET_MESSAGE, "webhook-secret")]
+    )
     if not access.base_url:
-        text = "No address is given, so whether Grafana answers is not known. It can send its alerts all the same."
-        return [*found, Finding("warning", text, "address")]
+        message = "No address is given, so whether Grafana answers is not known. It can send its alerts all the same."
+        return [*findings, Finding("warning", message, "address")]
     try:
-        return [*found, _health(access)]
+        return [*findings, _check_health(access)]
     except ProviderError as error:
-        return [*found, Finding("error", str(error), "address")]
+        return [*findings, Finding("error", str(error), "address")]
 
 
-def _health(access: Access) -> Finding:
-    answer = API.read(access, "/api/health")
-    if not answer.ok and answer.status != 503:  # which is what it answers while its database fails
-        raise API.unreadable(access, answer, "The health of Grafana")
-    body = answer.json()
+def _check_health(access: ConnectionConfig) -> Finding:
+    response = API.read(access, "/api/health")
+    if not response.ok and response.status != 503:  # 503 means that its database is failing
+        raise API.build_read_error(access, response, "The health of Grafana")
+    body = response.json()
     if not dig(body, "database"):
         raise ProviderError("What answers at this address is not a Grafana: it does not tell its health.")
-    version = f" {quoted(dig(body, 'version'))}" if dig(body, "version") else ""
+    version = f" {sanitise_text(dig(body, 'version'))}" if dig(body, "version") else ""
     if dig(body, "database") != "ok":
-        text = f"Grafana{version} answers, but its database is “{quoted(dig(body, 'database'))}”."
-        return Finding("warning", text, "database")
+        message = f"Grafana{version} answers, but its database is “{sanitise_text(dig(body, 'database'))}”."
+        return Finding("warning", message, "database")
     return Finding("ok", f"Grafana{version} answers.", "address")

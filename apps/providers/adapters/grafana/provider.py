@@ -1,25 +1,25 @@
-"""Grafana: takes in the notifications of its alerting, and looks whether it answers."""
+"""Grafana provider: receives alert notifications and checks that the instance is reachable."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.grafana import preflight
 from apps.providers.adapters.grafana.webhooks import GrafanaHook
-from rollback_portal.sdk.check_support import ReadsOnly
-from rollback_portal.sdk.contract import Access, Finding
+from rollback_portal.sdk.check_support import ReadOnlyProvider
+from rollback_portal.sdk.contract import ConnectionConfig, Finding
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
 
-class Grafana(ReadsOnly):
-    """One Grafana that sends its notifications here."""
+class Grafana(ReadOnlyProvider):
+    """A Grafana instance that sends alert notifications to the portal."""
 
     slug = "grafana"
     name = "Grafana"
     credentials = (WEBHOOK_SECRET,)
     hook = GrafanaHook()
-    address_required = False  # one that cannot be reached from here can send all the same
+    address_required = False  # an unreachable instance can still send webhooks
     roles = ("metrics",)
     support = "https://grafana.com/help/"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Look whether it answers; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check that the instance is reachable. Read-only."""
+        return preflight.run_checks(access)

@@ -1,4 +1,4 @@
-"""How an address of one's own is spoken to: its secret headers, and paths that cannot leave it."""
+"""Client for the generic HTTP provider: secret headers, and validation against path traversal."""
 
 from __future__ import annotations
 
@@ -6,37 +6,37 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api
-from rollback_portal.sdk.contract import Access, ProviderError
+from rollback_portal.sdk.api_client import ApiClient
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
 METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
-CHANGING = ("POST", "PUT", "PATCH", "DELETE")
+WRITE_METHODS = ("POST", "PUT", "PATCH", "DELETE")
 
 
-def headers_of(access: Access) -> Mapping[str, str]:
-    """Return the headers of the credentials, given as an object or as its JSON text. Raises ProviderError."""
-    given = access.credentials.get("headers") or {}
-    if isinstance(given, str):
+def get_secret_headers(access: ConnectionConfig) -> Mapping[str, str]:
+    """Return the headers in the credentials, stored as an object or a JSON string. Raises ProviderError."""
+    headers = access.credentials.get("headers") or {}
+    if isinstance(headers, str):
         try:
-            given = json.loads(given)
+            headers = json.loads(headers)
         except ValueError:
-            given = None
-    if not isinstance(given, Mapping) or not all(isinstance(value, str) for value in given.values()):
+            headers = None
+    if not isinstance(headers, Mapping) or not all(isinstance(value, str) for value in headers.values()):
         raise ProviderError("The connection's headers must be an object of names and texts.")
-    return dict(given)
+    return dict(headers)
 
 
-API = Api("The address", "", headers_of, own=True)
+API = ApiClient("The address", "", get_secret_headers, self_hosted=True)
 
 
-def path_problem(path: Any) -> str:
-    """Return why a path could leave the connection's address, or an empty text."""
+def validate_path(path: Any) -> str:
+    """Return an error message if the path could escape the connection's base URL, or ""."""
     if not isinstance(path, str):
         return "The path must be a text."
-    odd = not path.isascii() or not path.isprintable() or any(sign in path for sign in "\\# ")
-    before = path.partition("?")[0].lower()
-    plain = before.replace("%25", "%").replace("%2e", ".").replace("%2f", "/").replace("%5c", "/")
-    climbs = ".." in plain.split("/")
-    if odd or climbs or not path.startswith("/") or path.startswith("//"):
+    has_invalid_chars = not path.isascii() or not path.isprintable() or any(char in path for char in "\\# ")
+    raw_path = path.partition("?")[0].lower()
+    decoded_path = raw_path.replace("%25", "%").replace("%2e", ".").replace("%2f", "/").replace("%5c", "/")
+    has_traversal = ".." in decoded_path.split("/")
+    if has_invalid_chars or has_traversal or not path.startswith("/") or path.startswith("//"):
         return "The path must begin with one “/” and hold no “..”, “\\”, “#” or space."
     return ""

@@ -1,4 +1,4 @@
-"""What an answer must be like, as it is declared in a plan: `{status, json, contains}`, and whether an answer is so."""
+"""Validate and evaluate the response conditions declared in a plan: `{status, json, contains}`."""
 
 from __future__ import annotations
 
@@ -8,125 +8,140 @@ from collections.abc import Mapping
 from typing import Any
 
 from rollback_portal.sdk.contract import ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import sanitise_text
 
-MEMBERS = ("status", "json", "contains")
-ABSENT = frozenset({404, 410})  # the thing that was asked for is not there, which is also an answer
+CONDITION_KEYS = ("status", "json", "contains")
+NOT_FOUND_STATUSES = frozenset({404, 410})  # a missing resource is a valid observed state
 Reading = tuple[str, str]
 
 
-def problem(declared: Any, name: str, *, more: tuple[str, ...] = (), needs_one: bool = False) -> str:
-    """Return why a condition cannot be judged as it is written, or an empty text. `more` are further members."""
-    if not isinstance(declared, Mapping):
-        return f"“{name}” must be an object with {', '.join((*more, *MEMBERS))}."
-    if unknown := [str(member) for member in declared if member not in (*more, *MEMBERS)]:
-        return f"“{name}” has no member “{quoted(unknown[0])}”; it may have {', '.join((*more, *MEMBERS))}."
-    given = {member: declared[member] for member in MEMBERS if declared.get(member) is not None}
-    if needs_one and not given:
-        return f"“{name}” must say what the answer is like: {', '.join(MEMBERS)}."
-    if "status" in given and not all(_is_status(one) for one in statuses(given)):
+def validate_condition(
+    condition: Any, name: str, *, extra_keys: tuple[str, ...] = (), require_any: bool = False
+) -> str:
+    """Return an error message if the condition is malformed, or "". `extra_keys` are also allowed."""
+    if not isinstance(condition, Mapping):
+        return f"“{name}” must be an object with {', '.join((*extra_keys, *CONDITION_KEYS))}."
+    if unknown_keys := [str(key) for key in condition if key not in (*extra_keys, *CONDITION_KEYS)]:
+        return (
+            f"“{name}” has no member “{sanitise_text(unknown_keys[0])}”; "
+            f"it may have {', '.join((*extra_keys, *CONDITION_KEYS))}."
+        )
+    criteria = {key: condition[key] for key in CONDITION_KEYS if condition.get(key) is not None}
+    if require_any and not criteria:
+        return f"“{name}” must say what the answer is like: {', '.join(CONDITION_KEYS)}."
+    if "status" in criteria and not all(_is_valid_status(status) for status in get_expected_statuses(criteria)):
         return f"“{name}.status” must be a status from 200 to 499, or a list of them."
-    if "contains" in given and not (isinstance(given["contains"], str) and given["contains"]):
+    if "contains" in criteria and not (isinstance(criteria["contains"], str) and criteria["contains"]):
         return f"“{name}.contains” must be a text."
-    if "json" in given and not given["json"] and isinstance(given["json"], Mapping | list):
+    if "json" in criteria and not criteria["json"] and isinstance(criteria["json"], Mapping | list):
         return f"“{name}.json” is empty, so everything would fit it."
     return ""
 
 
-def statuses(declared: Mapping[str, Any]) -> list[Any]:
-    """Return the statuses that are declared, or an empty list, which stands for every 2xx."""
-    wanted = declared.get("status")
-    return [] if wanted is None else list(wanted) if isinstance(wanted, list | tuple) else [wanted]
+def get_expected_statuses(condition: Mapping[str, Any]) -> list[Any]:
+    """Return the declared status codes. An empty list means any 2xx."""
+    expected = condition.get("status")
+    return [] if expected is None else list(expected) if isinstance(expected, list | tuple) else [expected]
 
 
-def readings(answer: Answer, declared: Mapping[str, Any]) -> list[Reading]:
-    """Return one line for each thing that is declared: (done or failed, text)."""
-    wanted = statuses(declared)
-    words = ", ".join(map(str, wanted)) or "2xx"
-    right = answer.status in wanted if wanted else answer.ok
-    found = [_reading(right, f"answered {answer.status}", f"answered {answer.status}, wanted {words}")]
-    if text := declared.get("contains"):
-        said = f"“{quoted(text)}”"
-        found.append(_reading(_says(answer, text), f"says {said}", f"does not say {said}"))
-    if declared.get("json") is not None:
-        found.append(_json_reading(answer, declared["json"]))
-    return found
+def evaluate(response: Response, condition: Mapping[str, Any]) -> list[Reading]:
+    """Return a ("done" or "failed", text) reading for the status and for each other declared criterion."""
+    expected = get_expected_statuses(condition)
+    expected_text = ", ".join(map(str, expected)) or "2xx"
+    status_matches = response.status in expected if expected else response.ok
+    readings = [
+        _build_reading(
+            status_matches, f"answered {response.status}", f"answered {response.status}, wanted {expected_text}"
+        )
+    ]
+    if substring := condition.get("contains"):
+        quoted_text = f"“{sanitise_text(substring)}”"
+        readings.append(
+            _build_reading(_body_contains(response, substring), f"says {quoted_text}", f"does not say {quoted_text}")
+        )
+    if condition.get("json") is not None:
+        readings.append(_evaluate_json(response, condition["json"]))
+    return readings
 
 
-def fits(answer: Answer, declared: Mapping[str, Any]) -> bool:
-    """Say whether an answer is as declared."""
-    return all(mark == "done" for mark, _ in readings(answer, declared))
+def is_met(response: Response, condition: Mapping[str, Any]) -> bool:
+    """Return True if the response meets the condition."""
+    return all(state == "done" for state, _ in evaluate(response, condition))
 
 
-def unmet(answer: Answer, declared: Mapping[str, Any]) -> str:
-    """Return in words what is not as declared."""
-    return "; ".join(text for mark, text in readings(answer, declared) if mark == "failed")
+def describe_failures(response: Response, condition: Mapping[str, Any]) -> str:
+    return "; ".join(text for state, text in evaluate(response, condition) if state == "failed")
 
 
-def facts(answer: Answer, declared: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what the answer says about exactly the declared things; a change of it is drift.
+def extract_facts(response: Response, condition: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the response's values for the declared criteria only. A change in them counts as drift.
 
-    Raises ProviderError where it does not say it: a refusal, no JSON, a declared member that is not there.
+    Raises ProviderError if JSON is expected and the body is not JSON or lacks a declared member.
     """
-    told: dict[str, Any] = {}
-    if statuses(declared) or answer.status in ABSENT:
-        told["status"] = answer.status
-    if declared.get("contains"):
-        told["contains"] = _says(answer, declared["contains"])
-    if declared.get("json") is not None and answer.status not in ABSENT:
-        told.update(_leaves(answer.json(), declared["json"], ""))
-    return told
+    facts: dict[str, Any] = {}
+    if get_expected_statuses(condition) or response.status in NOT_FOUND_STATUSES:
+        facts["status"] = response.status
+    if condition.get("contains"):
+        facts["contains"] = _body_contains(response, condition["contains"])
+    if condition.get("json") is not None and response.status not in NOT_FOUND_STATUSES:
+        facts.update(_extract_leaves(response.json(), condition["json"], ""))
+    return facts
 
 
-def contains(value: Any, wanted: Any) -> bool:
-    """Say whether `value` has all that is `wanted`: each member of an object, anything else equal."""
-    if isinstance(wanted, Mapping):
-        if not isinstance(value, Mapping):
+def json_contains(actual: Any, expected: Any) -> bool:
+    """Return True if `actual` matches `expected`: objects by recursive subset, other values by equality."""
+    if isinstance(expected, Mapping):
+        if not isinstance(actual, Mapping):
             return False
-        return all((name in value or each is None) and contains(value.get(name), each) for name, each in wanted.items())
-    return isinstance(value, bool) == isinstance(wanted, bool) and bool(value == wanted)
+        return all(
+            (name in actual or expected_value is None) and json_contains(actual.get(name), expected_value)
+            for name, expected_value in expected.items()
+        )
+    return isinstance(actual, bool) == isinstance(expected, bool) and bool(actual == expected)
 
 
-def _leaves(value: Any, wanted: Any, path: str) -> dict[str, Any]:
-    """Return the values at the places that `wanted` names. Raises ProviderError for a place that is not there."""
-    if not isinstance(wanted, Mapping):
-        return {path or "/": _short(value)}
-    if not isinstance(value, Mapping):
-        raise ProviderError(f"The answer has no object at “{quoted(path or '/')}”, so it does not tell the state.")
-    found: dict[str, Any] = {}
-    for name, each in wanted.items():
-        here = f"{path}/{name}"
-        if name not in value and each is not None:
-            raise ProviderError(f"The answer has no “{quoted(here)}”, so it does not tell the state.")
-        found.update(_leaves(value.get(name), each, here))
-    return found
+def _extract_leaves(actual: Any, expected: Any, path: str) -> dict[str, Any]:
+    """Return the values at the paths named in `expected`. Raises ProviderError if a path is missing."""
+    if not isinstance(expected, Mapping):
+        return {path or "/": _compact_value(actual)}
+    if not isinstance(actual, Mapping):
+        raise ProviderError(
+            f"The answer has no object at “{sanitise_text(path or '/')}”, so it does not tell the state."
+        )
+    leaves: dict[str, Any] = {}
+    for name, expected_value in expected.items():
+        child_path = f"{path}/{name}"
+        if name not in actual and expected_value is not None:
+            raise ProviderError(f"The answer has no “{sanitise_text(child_path)}”, so it does not tell the state.")
+        leaves.update(_extract_leaves(actual.get(name), expected_value, child_path))
+    return leaves
 
 
-def _short(value: Any) -> Any:
-    """Return a value that may be kept: scalars that are short as they are, all else by its fingerprint."""
+def _compact_value(value: Any) -> Any:
+    """Return a storable value: short scalars unchanged, anything else as its SHA-256 digest."""
     if value is None or isinstance(value, bool | int | float):
         return value
     text = value if isinstance(value, str) else json.dumps(value, sort_keys=True, separators=(",", ":"))
     return text if isinstance(value, str) and len(text) <= 100 else hashlib.sha256(text.encode()).hexdigest()
 
 
-def _json_reading(answer: Answer, wanted: Any) -> Reading:
-    words = quoted(json.dumps(wanted, ensure_ascii=False))
+def _evaluate_json(response: Response, expected: Any) -> Reading:
+    expected_text = sanitise_text(json.dumps(expected, ensure_ascii=False))
     try:
-        value = answer.json()
+        actual = response.json()
     except ProviderError:
         return "failed", "did not answer with JSON"
-    return _reading(contains(value, wanted), f"has {words}", f"does not have {words}")
+    return _build_reading(json_contains(actual, expected), f"has {expected_text}", f"does not have {expected_text}")
 
 
-def _says(answer: Answer, text: str) -> bool:
-    return text in answer.body.decode("utf-8", "replace")
+def _body_contains(response: Response, text: str) -> bool:
+    return text in response.body.decode("utf-8", "replace")
 
 
-def _is_status(value: Any) -> bool:
+def _is_valid_status(value: Any) -> bool:
     return isinstance(value, int) and not isinstance(value, bool) and 200 <= value <= 499
 
 
-def _reading(right: bool, yes: str, no: str) -> Reading:
-    return ("done", yes) if right else ("failed", no)
+def _build_reading(passed: bool, pass_text: str, fail_text: str) -> Reading:
+    return ("done", pass_text) if passed else ("failed", fail_text)

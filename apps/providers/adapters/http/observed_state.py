@@ -1,4 +1,4 @@
-"""Look at a state as the plan declares it: one GET, and what its answer says about exactly the declared things."""
+"""Observe the state declared in a plan, with one GET request evaluated against the declared condition."""
 
 from __future__ import annotations
 
@@ -6,34 +6,35 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.providers.adapters.http import conditions
-from apps.providers.adapters.http.client import API, path_problem
-from rollback_portal.sdk.contract import Access, Observation, Seen
-from rollback_portal.sdk.redaction import redact, secrets_in
+from apps.providers.adapters.http.client import API, validate_path
+from rollback_portal.sdk.contract import ConnectionConfig, Observation, ObservedState
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
 
-def problem(declared: Any) -> str:
-    """Return why a state cannot be looked at as it is written, or an empty text."""
-    found = conditions.problem(declared, "observed", more=("path",), needs_one=True)
-    return found or (f"“observed.path”: {text}" if (text := path_problem(declared.get("path"))) else "")
+def validate_declaration(condition: Any) -> str:
+    """Return an error message if the `observed` parameter is malformed, or ""."""
+    error = conditions.validate_condition(condition, "observed", extra_keys=("path",), require_any=True)
+    return error or (f"“observed.path”: {path_error}" if (path_error := validate_path(condition.get("path"))) else "")
 
 
-def observation(access: Access, declared: Mapping[str, Any]) -> Observation:
-    """Say whether the state is as declared. Raises ProviderError where the answer does not tell it.
+def read_state(access: ConnectionConfig, condition: Mapping[str, Any]) -> Observation:
+    """Return whether the state matches the condition. Raises ProviderError if it cannot be determined.
 
-    That something is not there (404, 410) is an answer; a refusal, a failure or a page without the declared
-    members is none.
+    A 404 or 410 is a valid state. Other undeclared error statuses, or a body without the declared members, are not.
     """
-    answer = API.read(access, declared["path"])
-    wanted = conditions.statuses(declared)
-    readable = answer.ok or answer.status in conditions.ABSENT or answer.status in wanted
-    if not readable:
-        raise API.unreadable(access, answer, f"The state at {declared['path']}")
-    secrets = secrets_in(access.credentials)
-    told = {
+    response = API.read(access, condition["path"])
+    expected_statuses = conditions.get_expected_statuses(condition)
+    is_readable = (
+        response.ok or response.status in conditions.NOT_FOUND_STATUSES or response.status in expected_statuses
+    )
+    if not is_readable:
+        raise API.build_read_error(access, response, f"The state at {condition['path']}")
+    secrets = extract_secrets(access.credentials)
+    facts = {
         redact(name, secrets): redact(value, secrets) if isinstance(value, str) else value
-        for name, value in conditions.facts(answer, declared).items()
+        for name, value in conditions.extract_facts(response, condition).items()
     }
-    if conditions.fits(answer, declared):
-        return Observation(Seen.DESIRED, f"{declared['path']} is as declared.", told, told)
-    wrong = redact(conditions.unmet(answer, declared), secrets)
-    return Observation(Seen.OTHER, f"{declared['path']} {wrong}.", told, told)
+    if conditions.is_met(response, condition):
+        return Observation(ObservedState.DESIRED, f"{condition['path']} is as declared.", facts, facts)
+    failures = redact(conditions.describe_failures(response, condition), secrets)
+    return Observation(ObservedState.OTHER, f"{condition['path']} {failures}.", facts, facts)

@@ -1,4 +1,4 @@
-"""Look at an address of one's own: whether it answers at all, and whether an endpoint says what it should."""
+"""Connection check and endpoint check for the generic HTTP provider."""
 
 from __future__ import annotations
 
@@ -9,77 +9,81 @@ from apps.providers.adapters.http import conditions
 from apps.providers.adapters.http.client import API
 from apps.providers.adapters.http.conditions import Reading
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.contract import Access, Call, CheckResult, Finding, ProviderError
-from rollback_portal.sdk.http_client import Answer, Limits
-from rollback_portal.sdk.outcomes import quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.http_client import Limits, Response
+from rollback_portal.sdk.outcomes import sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-CHECK_SECONDS = 5.0
-CHECK_BYTES = 64 * 1024
+CHECK_TIMEOUT_SECONDS = 5.0
+MAX_CHECK_BYTES = 64 * 1024
 
 
-def findings(access: Access) -> list[Finding]:
-    """Say whether the address answers; any answer will do, for nobody knows what it offers at its root."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Check that the base URL responds. No status is an error, because the content of its root is unknown."""
     try:
-        answer = API.read(access, "/")
+        response = API.read(access, "/")
     except ProviderError as error:
         return [Finding("error", str(error), "address")]
-    found = [Finding("ok", f"The address answers ({answer.status}).", "address")]
-    if answer.status in (401, 403):
-        text = f"The address answered {answer.status}: look whether the headers are right."
-        found = [Finding("warning", text, "rights")]
-    if answer.status >= 500:
-        text = f"{answer.name} answered {answer.status}: it is there, and has a problem now."
-        found = [Finding("warning", text, "address")]
-    base = access.base_url.lower()
-    if base.startswith("http://") and access.credentials.get("headers"):
-        text = "The address begins with http://, so the secret headers travel unencrypted. Use https:// where you can."
-        found.append(Finding("warning", text, "encryption"))
-    return found
+    findings = [Finding("ok", f"The address answers ({response.status}).", "address")]
+    if response.status in (401, 403):
+        message = f"The address answered {response.status}: look whether the headers are right."
+        findings = [Finding("warning", message, "rights")]
+    if response.status >= 500:
+        message = f"{response.name} answered {response.status}: it is there, and has a problem now."
+        findings = [Finding("warning", message, "address")]
+    base_url = access.base_url.lower()
+    if base_url.startswith("http://") and access.credentials.get("headers"):
+        message = (
+            "The address begins with http://, so the secret headers travel unencrypted. Use https:// where you can."
+        )
+        findings.append(Finding("warning", message, "encryption"))
+    return findings
 
 
-def examined(access: Access, call: Call) -> CheckResult:
-    """Ask an endpoint once and judge status, latency, body and headers. Raises ProviderError when nobody answers.
+def check_endpoint(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Request an endpoint and check status, latency, body and headers. Raises ProviderError without a response.
 
-    One request and no second try: a check that repeats would hide what it looks for.
+    The request is never retried, because a retry would hide the failures that the check looks for.
     """
-    wanted = call.parameters
-    request = API.request(access, "GET", wanted["path"], headers={"Accept": "*/*", "Cache-Control": "no-cache"})
-    answer = http_client.send(request, Limits(CHECK_SECONDS, CHECK_BYTES, cut=True))
-    declared = {"status": _status(wanted), "contains": wanted.get("contains"), "json": wanted.get("json")}
-    lines = conditions.readings(answer, declared)
-    lines.append(_latency(answer, wanted.get("within_ms")))
-    lines += [_header(answer, name, value) for name, value in headers(wanted.get("header")).items()]
-    secrets = secrets_in(access.credentials)
-    shown = tuple((mark, redact(text, secrets)) for mark, text in lines)
-    wrong = [text for mark, text in shown if mark == "failed"]
-    path = redact(str(wanted["path"]).partition("?")[0], secrets)
-    text = f"{path} {'; '.join(wrong or [shown[0][1]])} in {answer.seconds * 1000:.0f} ms."
-    return CheckResult(not wrong, text, shown)
+    params = call.parameters
+    request = API.build_request(access, "GET", params["path"], headers={"Accept": "*/*", "Cache-Control": "no-cache"})
+    response = http_client.send(request, Limits(CHECK_TIMEOUT_SECONDS, MAX_CHECK_BYTES, truncate=True))
+    condition = {"status": _get_expected_status(params), "contains": params.get("contains"), "json": params.get("json")}
+    readings = conditions.evaluate(response, condition)
+    readings.append(_check_latency(response, params.get("within_ms")))
+    readings += [
+        _check_header(response, name, value) for name, value in parse_expected_headers(params.get("header")).items()
+    ]
+    secrets = extract_secrets(access.credentials)
+    redacted_readings = tuple((state, redact(text, secrets)) for state, text in readings)
+    failures = [text for state, text in redacted_readings if state == "failed"]
+    path = redact(str(params["path"]).partition("?")[0], secrets)
+    text = f"{path} {'; '.join(failures or [redacted_readings[0][1]])} in {response.seconds * 1000:.0f} ms."
+    return CheckResult(not failures, text, redacted_readings)
 
 
-def headers(wanted: Any) -> dict[str, str]:
-    """Return the wanted headers; “Name: value” and an object mean the same, without a value any will do."""
-    if isinstance(wanted, str) and wanted:
-        name, _, value = wanted.partition(":")
+def parse_expected_headers(expected: Any) -> dict[str, str]:
+    """Parse “Name: value” or an object into a dict of headers. An empty value matches any value."""
+    if isinstance(expected, str) and expected:
+        name, _, value = expected.partition(":")
         return {name.strip(): value.strip()}
-    return {str(name): str(value) for name, value in wanted.items()} if isinstance(wanted, Mapping) else {}
+    return {str(name): str(value) for name, value in expected.items()} if isinstance(expected, Mapping) else {}
 
 
-def _status(wanted: Mapping[str, Any]) -> int | None:
-    return None if wanted.get("status") is None else int(wanted["status"])
+def _get_expected_status(params: Mapping[str, Any]) -> int | None:
+    return None if params.get("status") is None else int(params["status"])
 
 
-def _latency(answer: Answer, within_ms: float | None) -> Reading:
-    took = f"took {answer.seconds * 1000:.0f} ms"
-    if within_ms is None or answer.seconds * 1000 <= within_ms:
-        return "done", took
-    return "failed", f"{took}, wanted at most {within_ms:g} ms"
+def _check_latency(response: Response, within_ms: float | None) -> Reading:
+    duration_text = f"took {response.seconds * 1000:.0f} ms"
+    if within_ms is None or response.seconds * 1000 <= within_ms:
+        return "done", duration_text
+    return "failed", f"{duration_text}, wanted at most {within_ms:g} ms"
 
 
-def _header(answer: Answer, name: str, wanted: str) -> Reading:
-    seen = answer.headers.get(name.lower())
-    if seen is not None and (not wanted or seen == wanted):
-        return "done", f"{name}: {quoted(seen)}"
-    told = "is absent" if seen is None else f"is “{quoted(seen)}”"
-    return "failed", f"{name} {told}, wanted {f'“{quoted(wanted)}”' if wanted else 'any'}"
+def _check_header(response: Response, name: str, expected: str) -> Reading:
+    actual = response.headers.get(name.lower())
+    if actual is not None and (not expected or actual == expected):
+        return "done", f"{name}: {sanitise_text(actual)}"
+    actual_text = "is absent" if actual is None else f"is “{sanitise_text(actual)}”"
+    return "failed", f"{name} {actual_text}, wanted {f'“{sanitise_text(expected)}”' if expected else 'any'}"

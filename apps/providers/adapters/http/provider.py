@@ -1,4 +1,4 @@
-"""HTTP: send declared requests to an address of your own, judge the answers as declared, look as declared."""
+"""Generic HTTP provider: sends the requests declared in a plan and evaluates the responses."""
 
 from __future__ import annotations
 
@@ -6,33 +6,39 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from apps.providers.adapters.http import conditions, observed_state, preflight
-from apps.providers.adapters.http.client import API, CHANGING, METHODS, path_problem
-from rollback_portal.sdk.account_identity.account import ANYTHING, Account
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from apps.providers.adapters.http.client import API, METHODS, WRITE_METHODS, validate_path
+from rollback_portal.sdk.account_identity.account import WILDCARD_KIND, Account
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Parameter,
-    Proof,
     Provider,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import LOOK, ends_in_an_observation, ends_in_an_outcome, outcome_of, unknown
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    always_returns_observation,
+    always_returns_outcome,
+    ambiguous_outcome,
+    classify_error_response,
+)
 
-PATH = Parameter("path", "Path", help="Begins with “/”; joined to the connection's address.")
-BODY = Parameter("json", "JSON body", kind="json", required=False)
+PATH_PARAMETER = Parameter("path", "Path", help="Begins with “/”; joined to the connection's address.")
+BODY_PARAMETER = Parameter("json", "JSON body", kind="json", required=False)
 SUCCESS_HELP = (
     "What the answer must be like: {status: 200 or [200, 204], json: members it must have, contains: a text}. "
     "Without it every 2xx is success."
@@ -41,10 +47,10 @@ OBSERVED_HELP = (
     "Where the state is read with GET, and what it is like when it is set: "
     "{path, json: members it must have, contains: a text, status}."
 )
-REQUEST = Action(
+REQUEST_ACTION = Action(
     name="request",
     title="Send an HTTP request",
-    parameters=(Parameter("method", "Method", help=", ".join(METHODS)), PATH, BODY),
+    parameters=(Parameter("method", "Method", help=", ".join(METHODS)), PATH_PARAMETER, BODY_PARAMETER),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="The portal does not know what the request changes; undo it where it was changed.",
@@ -54,24 +60,24 @@ REQUEST = Action(
     max_attempts=1,
     changes_release=True,
 )
-SEND = replace(
-    REQUEST,
+SEND_ACTION = replace(
+    REQUEST_ACTION,
     name="send",
     title="Send an HTTP request and judge its answer",
     parameters=(
         Parameter("method", "Method", kind="choice", choices=METHODS),
-        PATH,
-        BODY,
+        PATH_PARAMETER,
+        BODY_PARAMETER,
         Parameter("success", "Success", kind="json", help=SUCCESS_HELP),
     ),
 )
-SET = Action(
+SET_ACTION = Action(
     name="set",
     title="Set a state by HTTP and look at it",
     parameters=(
-        Parameter("method", "Method", kind="choice", choices=CHANGING),
-        PATH,
-        BODY,
+        Parameter("method", "Method", kind="choice", choices=WRITE_METHODS),
+        PATH_PARAMETER,
+        BODY_PARAMETER,
         Parameter("success", "Success", kind="json", required=False, help=SUCCESS_HELP),
         Parameter("observed", "Observed", kind="json", help=OBSERVED_HELP),
     ),
@@ -82,11 +88,11 @@ SET = Action(
     gives_up_seconds=60,
     changes_release=True,
 )
-CHECK = Check(
+ENDPOINT_CHECK = Check(
     name="check",
     title="Ask an endpoint",
     parameters=(
-        PATH,
+        PATH_PARAMETER,
         Parameter("status", "Status", kind="number", required=False, help="Every 2xx when empty."),
         Parameter("contains", "The body says", required=False),
         Parameter("header", "Header", kind="json", required=False, help="“Name: value”, or an object of several."),
@@ -97,7 +103,7 @@ CHECK = Check(
 
 
 class HttpRequest(Provider):
-    """Any HTTP interface that no other provider covers: a flag API of one's own, a health endpoint."""
+    """Any HTTP API that no other provider covers, such as an in-house flag service or a health endpoint."""
 
     slug = "http"
     name = "HTTP"
@@ -110,76 +116,84 @@ class HttpRequest(Provider):
             help='For example {"Authorization": "Bearer …"}.',
         ),
     )
-    actions = (REQUEST, SEND, SET)
-    checks = (CHECK,)
+    actions = (REQUEST_ACTION, SEND_ACTION, SET_ACTION)
+    checks = (ENDPOINT_CHECK,)
     roles = (
         *("hosting", "flags", "cache", "chat", "paging", "database"),
         *("code", "tracker", "mail", "status", "errors", "metrics"),
         *("backend", "media", "payments", "identity"),
     )
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return whatever lies under its address: a request can change all of it."""
-        return (Account.of(ANYTHING, access.base_url),)
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Return an account covering everything under the base URL, since a request can change any of it."""
+        return (Account.from_names(WILDCARD_KIND, access.base_url),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse methods that are not listed, paths that could leave the address, conditions nobody can judge."""
-        if found := super().problems(call):
-            return found
-        given = call.parameters
-        if given["method"] not in METHODS:
-            return (f"“{given['method']}” is not one of {', '.join(METHODS)}.",)
-        texts = [path_problem(given["path"])]
-        if given.get("success") is not None:
-            texts.append(conditions.problem(given["success"], "success", needs_one=True))
-        if call.action == SET.name:
-            texts.append(observed_state.problem(given["observed"]))
-        return tuple(filter(None, texts))
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Reject unsupported methods, paths that could escape the base URL, and malformed conditions."""
+        if errors := super().problems(call):
+            return errors
+        params = call.parameters
+        if params["method"] not in METHODS:
+            return (f"“{params['method']}” is not one of {', '.join(METHODS)}.",)
+        messages = [validate_path(params["path"])]
+        if params.get("success") is not None:
+            messages.append(conditions.validate_condition(params["success"], "success", require_any=True))
+        if call.action == SET_ACTION.name:
+            messages.append(observed_state.validate_declaration(params["observed"]))
+        return tuple(filter(None, messages))
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Refuse paths that could leave the connection's address, besides what every provider checks."""
-        if found := super().check_problems(call):
-            return found
-        return tuple(filter(None, (path_problem(call.parameters["path"]),)))
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Also reject paths that could escape the base URL."""
+        if errors := super().check_problems(call):
+            return errors
+        return tuple(filter(None, (validate_path(call.parameters["path"]),)))
 
-    def check(self, access: Access) -> list[Finding]:
-        """Say whether the address answers; any answer will do, for nobody knows what it offers at its root."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check that the base URL responds, with any status."""
+        return preflight.run_checks(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask an endpoint once: status, latency, body, headers."""
-        return preflight.examined(access, call)
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Request an endpoint once and check its status, latency, body and headers."""
+        return preflight.check_endpoint(access, call)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Look as declared; where nothing is declared, say that it cannot be seen from here."""
-        if call.action == SET.name:
-            return observed_state.observation(access, call.parameters["observed"])
-        return Observation(Seen.UNREADABLE, "What this request changes cannot be read; look where it is changed.")
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the declared state for `set`. The effect of the other actions is reported as unreadable."""
+        if call.action == SET_ACTION.name:
+            return observed_state.read_state(access, call.parameters["observed"])
+        return Observation(
+            ObservedState.UNREADABLE, "What this request changes cannot be read; look where it is changed."
+        )
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Send the request and judge its answer as declared; undeclared, any 2xx is success."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send the request and evaluate the success condition. Without one, any 2xx is a success."""
         method, path = call.parameters["method"], call.parameters["path"]
-        declared = call.parameters.get("success") or {}
-        answer = API.change(access, sending, method, path, body=call.parameters.get("json"))
-        if conditions.fits(answer, declared):
-            text = f"{answer.name} answered {answer.status} to {method} {path}."
-            return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status)
-        if answer.ok:
-            wrong = conditions.unmet(answer, declared)
-            text = f"{answer.name} did not answer {method} {path} with the declared success: it {wrong}. {LOOK}"
-            return unknown(text, answer)
-        return outcome_of(answer, f"answer {method} {path}", API.said(access, answer))
+        success_condition = call.parameters.get("success") or {}
+        response = API.mutate(access, attempt, method, path, body=call.parameters.get("json"))
+        if conditions.is_met(response, success_condition):
+            message = f"{response.name} answered {response.status} to {method} {path}."
+            return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
+        if response.ok:
+            failures = conditions.describe_failures(response, success_condition)
+            message = (
+                f"{response.name} did not answer {method} {path} with the declared success: it {failures}. "
+                f"{UNKNOWN_EFFECT_MESSAGE}"
+            )
+            return ambiguous_outcome(message, response)
+        return classify_error_response(response, f"answer {method} {path}", API.extract_error_text(access, response))
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Look as declared; where nothing is declared, the answer is all the proof there is."""
-        if call.action == SET.name:
-            return super().verify(access, call, sending)
-        text = f"{API.called(access)} answered with success. What it changed cannot be read; a check step can prove it."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify the declared state for `set`. For the other actions, the successful response is the only evidence."""
+        if call.action == SET_ACTION.name:
+            return super().verify(access, call, attempt)
+        message = (
+            f"{API.get_display_name(access)} answered with success. What it changed cannot be read; "
+            "a check step can prove it."
+        )
+        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say that nothing is known about the request's effect."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Warn that the request's effect is not reverted."""
         return ("Whatever the request changes stays changed.",)

@@ -1,95 +1,96 @@
-"""A small JSON API of a customer's own: feature flags behind a bearer token, for the generic HTTP provider.
+"""Simulates a customer's own feature flag API, with bearer authentication, for the generic HTTP provider.
 
-`PATCH /admin/feature-flags` with `{"name": {"enabled": false}, …}` sets flags (all or none), `GET` reads. `GET /health`
-needs no token and names its version, `/echo` answers with what it was sent. Setting: `create_unknown` (false).
+`PATCH /admin/feature-flags` with `{"name": {"enabled": false}, …}` sets flags atomically, and `GET` reads them. `GET
+/health` needs no token and reports the version. `/echo` returns the request. Setting: `create_unknown` (false).
 """
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
-from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, ordered
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, organisation_from_params
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator, State, World, habits
+from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
 
 ROUTES = Routes()
-OPEN_PATHS = frozenset({"/health", "/"})
-FLAGS = {"splitViewLayout": True, "aiSummarization": True, "smartReplies": False}
+PUBLIC_PATHS = frozenset({"/health", "/"})
+DEFAULT_FLAGS = {"splitViewLayout": True, "aiSummarization": True, "smartReplies": False}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """A plain JSON error."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"error": refusal.message}, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build a plain JSON error response."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"error": refusal.message}, **headers)
 
 
-def token(organisation: Organisation) -> str:
-    """The administrator's token of an organisation."""
+def get_admin_token(organisation: Organisation) -> str:
     return f"admin-simulated-{organisation.slug}"
 
 
-def start(epoch: float) -> State:
-    """The same three flags for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Seed the same three flags for every organisation."""
     return {
-        "simulation": habits(create_unknown=False),
-        "tokens": {token(o): o.slug for o in ORGANISATIONS},
-        "flags": {o.slug: {name: {"enabled": on} for name, on in FLAGS.items()} for o in ORGANISATIONS},
+        "simulation": default_settings(create_unknown=False),
+        "tokens": {get_admin_token(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "flags": {
+            organisation.slug: {name: {"enabled": enabled} for name, enabled in DEFAULT_FLAGS.items()}
+            for organisation in ORGANISATIONS
+        },
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {o.slug: _described(state, o) for o in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {organisation.slug: _describe_organisation(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def join(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: a new customer with flags of its own; returns how to connect to it."""
-    state, organisation = world.state("http"), ordered(order)
-    state["tokens"][token(organisation)] = organisation.slug
-    state["flags"][organisation.slug] = {name: {"enabled": on} for name, on in FLAGS.items()}
-    return _described(state, organisation)
+def add_organisation(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: add an organisation with default flags and return its connection details."""
+    state, organisation = world.state("http"), organisation_from_params(params)
+    state["tokens"][get_admin_token(organisation)] = organisation.slug
+    state["flags"][organisation.slug] = {name: {"enabled": enabled} for name, enabled in DEFAULT_FLAGS.items()}
+    return _describe_organisation(state, organisation)
 
 
-def _described(state: State, organisation: Organisation) -> dict[str, Any]:
+def _describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
     return {
         "settings": {},
-        "credentials": {"headers": {"Authorization": f"Bearer {token(organisation)}"}},
+        "credentials": {"headers": {"Authorization": f"Bearer {get_admin_token(organisation)}"}},
         "objects": {"flags": state["flags"][organisation.slug], "path": "/admin/feature-flags"},
     }
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 without a known token, except where everybody may look."""
-    if request.path in OPEN_PATHS or request.bearer() in world.state("http")["tokens"]:
+def authorize_request(world: World, request: Request) -> Response | None:
+    """Return 401 without a known token, except on public paths."""
+    if request.path in PUBLIC_PATHS or request.bearer_token() in world.state("http")["tokens"]:
         return None
-    return answer(401, {"error": "Unauthorized"}, www_authenticate="Bearer")
+    return json_response(401, {"error": "Unauthorized"}, www_authenticate="Bearer")
 
 
 @ROUTES.add("GET", "/health", "/")
-def health(world: World, request: Request) -> Response:
-    """Alive, and which version it is."""
-    return answer(200, {"status": "ok"}, x_version="v1.2.4")
+def health_check(world: World, request: Request) -> Response:
+    """Report a healthy status, with the version in the X-Version header."""
+    return json_response(200, {"status": "ok"}, x_version="v1.2.4")
 
 
 @ROUTES.add("GET", "/admin/feature-flags")
-def flags(world: World, request: Request) -> Response:
-    """Every flag of the token's organisation."""
-    return answer(200, _flags(world, request))
+def list_flags(world: World, request: Request) -> Response:
+    return json_response(200, _get_organisation_flags(world, request))
 
 
 @ROUTES.add("PATCH", "/admin/feature-flags")
-def change(world: World, request: Request) -> Response:
-    """Sets flags; one bad entry and none is set."""
-    known, wanted = _flags(world, request), request.object()
+def update_flags(world: World, request: Request) -> Response:
+    """Set flags atomically: one invalid entry rejects the whole request."""
+    flags, updates = _get_organisation_flags(world, request), request.json_object()
     may_create = world.settings("http")["create_unknown"]
-    for name, value in wanted.items():
-        if name not in known and not may_create:
-            return answer(422, {"error": f"Unknown feature flag {name}"})
-        if not isinstance(value, dict) or not isinstance(value.get("enabled"), bool):
-            return answer(422, {"error": f"{name} needs {{'enabled': true or false}}"})
-    known.update({name: {"enabled": value["enabled"]} for name, value in wanted.items()})
-    request.effect("flags", set={name: value["enabled"] for name, value in wanted.items()})
-    return answer(200, known)
+    for name, flag_state in updates.items():
+        if name not in flags and not may_create:
+            return json_response(422, {"error": f"Unknown feature flag {name}"})
+        if not isinstance(flag_state, dict) or not isinstance(flag_state.get("enabled"), bool):
+            return json_response(422, {"error": f"{name} needs {{'enabled': true or false}}"})
+    flags.update({name: {"enabled": flag_state["enabled"]} for name, flag_state in updates.items()})
+    request.record_effect("flags", set={name: flag_state["enabled"] for name, flag_state in updates.items()})
+    return json_response(200, flags)
 
 
 @ROUTES.add("GET", "/echo")
@@ -98,17 +99,25 @@ def change(world: World, request: Request) -> Response:
 @ROUTES.add("PATCH", "/echo")
 @ROUTES.add("DELETE", "/echo")
 def echo(world: World, request: Request) -> Response:
-    """What was sent."""
+    """Return the request's method, path, query and body."""
     if request.method != "GET":
-        request.effect("echo", digest=request.digest)
-    sent = {"method": request.method, "path": request.path, "query": request.query}
-    return answer(200, {**sent, "body": request.body.decode("utf-8", "replace")})
+        request.record_effect("echo", digest=request.digest)
+    request_fields = {"method": request.method, "path": request.path, "query": request.query}
+    return json_response(200, {**request_fields, "body": request.body.decode("utf-8", "replace")})
 
 
-def _flags(world: World, request: Request) -> dict[str, Any]:
+def _get_organisation_flags(world: World, request: Request) -> dict[str, Any]:
     state = world.state("http")
-    mine: dict[str, Any] = state["flags"][state["tokens"][request.bearer()]]
-    return mine
+    flags: dict[str, Any] = state["flags"][state["tokens"][request.bearer_token()]]
+    return flags
 
 
-SIMULATOR = Simulator("http", ROUTES, start, describe, refuse, controls={"join": join}, guard=guard)
+SIMULATOR = Simulator(
+    "http",
+    ROUTES,
+    build_initial_state,
+    describe_connections,
+    error_response,
+    control_actions={"join": add_organisation},
+    authorize=authorize_request,
+)

@@ -1,4 +1,4 @@
-"""How Jira is spoken, in the cloud and in a data center of one's own: two versions of one API, two ways to sign in.
+"""Jira REST client for Cloud (API v3, basic authentication) and Data Center (API v2, bearer token).
 
 Sources: “The Jira Cloud platform REST API” (OpenAPI), developer.atlassian.com “Basic auth for REST APIs”, “Removal of
 /rest/api/3/search”, confluence.atlassian.com “Using personal access tokens”.
@@ -13,149 +13,171 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import urlsplit
 
-from rollback_portal.sdk.api_client import Api, Denied, Query, credential
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind, ProviderError
-from rollback_portal.sdk.http_client import Answer, NotSent
-from rollback_portal.sdk.outcomes import LOOK, NOT_DEFINITIVE, dig, outcome_of, quoted, refused, unknown
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.http_client import NotSentError, Response
+from rollback_portal.sdk.outcomes import (
+    NON_DEFINITIVE_STATUSES,
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-CLOUD = re.compile(r"(\.atlassian\.net|\.atlassian\.com|\.atlassian-us-gov-mod\.net)\Z")
-GATEWAY = "api.atlassian.com"  # where tokens with scopes are taken; pages are elsewhere
-PAGES = "browse|projects|secure|issues|rest|jira/(?:software|core|servicedesk|for-you|your-work)"
-PAGE = re.compile(rf"/(?:{PAGES})(?:/|\Z).*")
-KEY = r"[A-Za-z][A-Za-z0-9_]{0,254}"
-ISSUE = re.compile(rf"(?:.*[/=])?({KEY}-[1-9][0-9]{{0,9}})(?:[?#&].*)?\Z")
-BASIC = "signs_in_with"  # what the e-mail address and the token make together, kept beside them so that it is masked
-
-
-def _signed(access: Access) -> dict[str, str]:
-    token = credential(access, "token", "Jira")
-    return {"Authorization": f"Basic {access.credentials[BASIC]}" if is_cloud(access) else f"Bearer {token}"}
-
-
-API = Api("Jira", "", _signed)
-
-
-def is_cloud(access: Access) -> bool:
-    """Say whether it is Jira Cloud: by its address, or because an e-mail address signs in."""
-    return bool(access.settings.get("email", "").strip() or CLOUD.search(urlsplit(access.base_url).hostname or ""))
+CLOUD_HOST_RE = re.compile(r"(\.atlassian\.net|\.atlassian\.com|\.atlassian-us-gov-mod\.net)\Z")
+GATEWAY_HOST = "api.atlassian.com"  # for scoped tokens; serves no web pages
+PAGE_PREFIX_PATTERN = "browse|projects|secure|issues|rest|jira/(?:software|core|servicedesk|for-you|your-work)"
+PAGE_PATH_RE = re.compile(rf"/(?:{PAGE_PREFIX_PATTERN})(?:/|\Z).*")
+PROJECT_KEY_PATTERN = r"[A-Za-z][A-Za-z0-9_]{0,254}"
+ISSUE_KEY_RE = re.compile(rf"(?:.*[/=])?({PROJECT_KEY_PATTERN}-[1-9][0-9]{{0,9}})(?:[?#&].*)?\Z")
+BASIC_AUTH_KEY = "signs_in_with"  # encoded email:token, added to the credentials so that it is redacted
 
 
-def plain(access: Access) -> Access:
-    """Return the access whose address has /rest under it, ready to sign in. Asks nobody.
+def _build_auth_headers(access: ConnectionConfig) -> dict[str, str]:
+    token = require_credential(access, "token", "Jira")
+    return {"Authorization": f"Basic {access.credentials[BASIC_AUTH_KEY]}" if is_cloud(access) else f"Bearer {token}"}
 
-    People bring the address of a board or an issue, and name a project by it. Raises NotSent.
+
+API = ApiClient("Jira", "", _build_auth_headers)
+
+
+def is_cloud(access: ConnectionConfig) -> bool:
+    """Return True for Jira Cloud, detected by the host name or by a configured email."""
+    return bool(
+        access.settings.get("email", "").strip() or CLOUD_HOST_RE.search(urlsplit(access.base_url).hostname or "")
+    )
+
+
+def normalise_config(access: ConnectionConfig) -> ConnectionConfig:
+    """Return the config with the site URL, project key and credentials normalised. Sends no request.
+
+    Users often paste the URL of a board or an issue as the site or project. Raises NotSentError if a credential is
+    missing.
     """
-    told = access.settings.get("project", "").strip()
-    found = re.search(rf"/(?:projects|browse)/({KEY})(?=[-/?#]|\Z)", told)
-    settings = {**access.settings, "project": (found[1] if found else told).upper()}
-    there = replace(access, base_url=site(access), settings=settings)
-    if not is_cloud(there):
-        return there
-    email, token = settings.get("email", "").strip(), credential(there, "token", "Jira")
+    project = access.settings.get("project", "").strip()
+    match = re.search(rf"/(?:projects|browse)/({PROJECT_KEY_PATTERN})(?=[-/?#]|\Z)", project)
+    settings = {**access.settings, "project": (match[1] if match else project).upper()}
+    config = replace(access, base_url=get_site_url(access), settings=settings)
+    if not is_cloud(config):
+        return config
+    email, token = settings.get("email", "").strip(), require_credential(config, "token", "Jira")
     if not email:
-        raise NotSent(
+        raise NotSentError(
             "Jira Cloud signs in by an e-mail address and its API token. Nothing was sent; enter the address."
         )
-    basic = base64.b64encode(f"{email}:{token}".encode()).decode()
-    return replace(there, credentials={**there.credentials, BASIC: basic})
+    basic_auth = base64.b64encode(f"{email}:{token}".encode()).decode()
+    return replace(config, credentials={**config.credentials, BASIC_AUTH_KEY: basic_auth})
 
 
-def site(access: Access) -> str:
-    """Return the address under which all of this Jira is, out of the address of any of its pages."""
-    return PAGE.sub("", access.base_url.strip()).rstrip("/")
+def get_site_url(access: ConnectionConfig) -> str:
+    """Return the root URL of the Jira site, given the URL of any of its pages."""
+    return PAGE_PATH_RE.sub("", access.base_url.strip()).rstrip("/")
 
 
-def path(access: Access, rest: str) -> str:
-    """Return the path of something in the version of the API that this Jira has."""
-    return f"/rest/api/{3 if is_cloud(access) else 2}{rest}"
+def build_api_path(access: ConnectionConfig, endpoint: str) -> str:
+    """Return the path of `endpoint` in the API version of this Jira edition."""
+    return f"/rest/api/{3 if is_cloud(access) else 2}{endpoint}"
 
 
-def issue_key(name: Any) -> str:
-    """Return the key of an issue out of what people write: PP-12, or the address of its page. Empty for other texts."""
-    found = ISSUE.match(str(name).strip())
-    return found[1].upper() if found else ""
+def parse_issue_key(reference: Any) -> str:
+    """Extract the issue key from a key such as PP-12 or from an issue URL. Return "" for anything else."""
+    match = ISSUE_KEY_RE.match(str(reference).strip())
+    return match[1].upper() if match else ""
 
 
-def issue_problem(name: Any) -> str:
-    """Return why a text cannot name an issue, or an empty text."""
-    return "" if issue_key(name) else f"“{quoted(name)}” cannot be a Jira issue: write its key, such as PP-12."
+def validate_issue_key(reference: Any) -> str:
+    """Return an error message if `reference` does not identify an issue, or ""."""
+    return (
+        ""
+        if parse_issue_key(reference)
+        else f"“{sanitise_text(reference)}” cannot be a Jira issue: write its key, such as PP-12."
+    )
 
 
-def said(access: Access, answer: Answer) -> str:
-    """Return Jira's own words from an answer, with the fields that they are about, redacted and short."""
+def extract_error_text(access: ConnectionConfig, response: Response) -> str:
+    """Return Jira's error messages, including field errors, redacted and truncated."""
     try:
-        body = answer.json()
+        body = response.json()
     except ProviderError:
         return ""
-    parts = [one for one in dig(body, "errorMessages") or [] if isinstance(one, str)]
-    fields = dig(body, "errors")
-    parts += [f"{name}: {text}" for name, text in fields.items()] if isinstance(fields, dict) else []
-    parts += [one for one in (dig(body, "message"), dig(body, "error")) if isinstance(one, str)]
-    return quoted(redact("; ".join(dict.fromkeys(parts)), secrets_in(access.credentials)))
+    messages = [message for message in dig(body, "errorMessages") or [] if isinstance(message, str)]
+    field_errors = dig(body, "errors")
+    messages += [f"{name}: {text}" for name, text in field_errors.items()] if isinstance(field_errors, dict) else []
+    messages += [message for message in (dig(body, "message"), dig(body, "error")) if isinstance(message, str)]
+    return sanitise_text(redact("; ".join(dict.fromkeys(messages)), extract_secrets(access.credentials)))
 
 
-def _advice(answer: Answer) -> str:
-    if "captcha" in answer.headers.get("x-authentication-denied-reason", "").lower():
+def _get_error_hint(response: Response) -> str:
+    if "captcha" in response.headers.get("x-authentication-denied-reason", "").lower():
         return " Sign in to Jira in a browser once: it wants a captcha after wrong passwords."
-    if answer.status in (401, 403):
+    if response.status in (401, 403):
         return " Check the token, the e-mail address it belongs to, and its rights in the project."
-    return " Jira also answers 404 for what the token may not see." if answer.status == 404 else ""
+    return " Jira also answers 404 for what the token may not see." if response.status == 404 else ""
 
 
-def unreadable(access: Access, answer: Answer, what: str) -> ProviderError:
-    """Return the error that says that `what` could not be read, and why."""
-    words = said(access, answer)
-    quote = f" It says: “{words}”." if words else ""
-    for_good = 300 <= answer.status < 500 and answer.status not in NOT_DEFINITIVE
-    text = f"{what} could not be read: Jira answered {answer.status}.{quote}{_advice(answer)}"
-    return (Denied if for_good else ProviderError)(text)
+def build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
+    """Return the exception for a failed read of `subject`."""
+    error_text = extract_error_text(access, response)
+    detail = f" It says: “{error_text}”." if error_text else ""
+    is_permanent = 300 <= response.status < 500 and response.status not in NON_DEFINITIVE_STATUSES
+    message = f"{subject} could not be read: Jira answered {response.status}.{detail}{_get_error_hint(response)}"
+    return (AccessDeniedError if is_permanent else ProviderError)(message)
 
 
-def ask(access: Access, rest: str, query: Query | None = None, what: str = "") -> Any:
-    """Return the body of a page of the API. Raises ProviderError (Denied for a definitive no)."""
-    answer = API.read(access, path(access, rest), query)
-    if not answer.ok:
-        raise unreadable(access, answer, what or rest)
-    return answer.json()
+def get_json(access: ConnectionConfig, endpoint: str, query: Query | None = None, subject: str = "") -> Any:
+    """GET an endpoint. Raises ProviderError (AccessDeniedError for a permanent rejection)."""
+    response = API.read(access, build_api_path(access, endpoint), query)
+    if not response.ok:
+        raise build_read_error(access, response, subject or endpoint)
+    return response.json()
 
 
-def listed(access: Access, rest: str, *names: str, what: str) -> Iterator[Any]:
-    """Yield the items of a list that is numbered by `startAt`; it lies under one of `names`. Raises ProviderError."""
-    begin = 0
+def paginate(access: ConnectionConfig, endpoint: str, *list_keys: str, subject: str) -> Iterator[Any]:
+    """Yield the items of a `startAt`-paginated list, read from one of `list_keys`. Raises ProviderError."""
+    offset = 0
     while True:
-        body = ask(access, rest, {"startAt": begin, "maxResults": 100}, what)
-        items = next((dig(body, name) for name in names if isinstance(dig(body, name), list)), None)
+        body = get_json(access, endpoint, {"startAt": offset, "maxResults": 100}, subject)
+        items = next((dig(body, key) for key in list_keys if isinstance(dig(body, key), list)), None)
         if items is None:
-            raise ProviderError(f"Jira answered with something that is not a list when asked for {what}.")
+            raise ProviderError(f"Jira answered with something that is not a list when asked for {subject}.")
         yield from items
-        begin += len(items)
+        offset += len(items)
         total = dig(body, "total")
-        if not items or not isinstance(total, int) or begin >= min(total, 1000):
+        if not items or not isinstance(total, int) or offset >= min(total, 1000):
             return
 
 
-def failed(access: Access, answer: Answer, doing: str) -> Outcome:
-    """Return how a change ended that Jira did not confirm. `doing` completes “asked to …”."""
-    words = said(access, answer)
-    if answer.status in (401, 403, 404):
-        quote = f" It says: “{words}”." if words else ""
-        text = f"Jira answered {answer.status} when asked to {doing}.{quote} Nothing was changed.{_advice(answer)}"
-        return refused(text, answer=answer)
-    return outcome_of(answer, doing, words)
+def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
+    """Return the outcome of a write that Jira did not confirm. `operation` completes “asked to …”."""
+    error_text = extract_error_text(access, response)
+    if response.status in (401, 403, 404):
+        detail = f" It says: “{error_text}”." if error_text else ""
+        message = (
+            f"Jira answered {response.status} when asked to {operation}.{detail} Nothing was "
+            f"changed.{_get_error_hint(response)}"
+        )
+        return rejected_outcome(message, response=response)
+    return classify_error_response(response, operation, error_text)
 
 
-def confirmed(access: Access, answer: Answer, text: str, key: str, **evidence: Any) -> Outcome:
-    """Return the outcome of a change to an issue that Jira confirmed, with the issue's page."""
-    told = {"issue": key, **evidence}
-    return Outcome(OutcomeKind.SUCCEEDED, text, answer.status, evidence=told, external_url=page_of(access, key))
+def build_success(access: ConnectionConfig, response: Response, message: str, key: str, **evidence: Any) -> Outcome:
+    """Return the outcome of a confirmed change to an issue, with the issue's URL."""
+    full_evidence = {"issue": key, **evidence}
+    return Outcome(
+        OutcomeKind.SUCCEEDED, message, response.status, evidence=full_evidence, external_url=get_issue_url(access, key)
+    )
 
 
-def unconfirmed(answer: Answer, what: str) -> Outcome:
-    """Return the outcome of a 2xx that is not about what we asked for."""
-    return unknown(f"Jira answered {answer.status}, but not with {what}. {LOOK}", answer)
+def build_unconfirmed(response: Response, expected: str) -> Outcome:
+    """Return an unknown outcome for a 2xx response that lacks the expected resource."""
+    return ambiguous_outcome(
+        f"Jira answered {response.status}, but not with {expected}. {UNKNOWN_EFFECT_MESSAGE}", response
+    )
 
 
-def page_of(access: Access, key: str) -> str:
-    """Return the page of an issue, or an empty text where only the gateway for programs is known."""
-    return "" if urlsplit(access.base_url).hostname == GATEWAY else f"{access.base_url}/browse/{key}"
+def get_issue_url(access: ConnectionConfig, key: str) -> str:
+    """Return the issue's web URL, or "" if the connection uses the API gateway."""
+    return "" if urlsplit(access.base_url).hostname == GATEWAY_HOST else f"{access.base_url}/browse/{key}"

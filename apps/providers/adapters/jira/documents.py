@@ -1,7 +1,8 @@
-"""Write Markdown as Jira reads it: as a document (Atlassian Document Format) in the cloud, as wiki text elsewhere.
+"""Convert Markdown to Atlassian Document Format (Jira Cloud) or wiki markup (Data Center).
 
-Of Markdown there is what people write in a hurry: headings, lists, code, bold words and links. All else stays as it is.
-Source: developer.atlassian.com “Atlassian Document Format”, jira.atlassian.com “Text formatting notation”.
+Only headings, lists, code, bold text and links are converted. Everything else is kept as plain text.
+
+Sources: developer.atlassian.com “Atlassian Document Format”, jira.atlassian.com “Text formatting notation”.
 """
 
 from __future__ import annotations
@@ -12,129 +13,139 @@ from dataclasses import dataclass
 from typing import Any
 
 from apps.providers.adapters.jira.client import is_cloud
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.contract import ConnectionConfig
 
-OURS = "ours"
-INLINE = re.compile(
+VERBATIM = "ours"
+INLINE_RE = re.compile(
     r"`(?P<code>[^`\n]{1,500})`"
     r"|\*\*(?P<strong>[^*\n]{1,500})\*\*"
     r"|\[(?P<title>[^\[\]\n]{1,500})\]\(<?(?P<to>https?://[^\s)>]+)>?\)"
     r"|(?P<url>https?://[^\s<>\"]*[^\s<>\".,;:!?)])"
 )
-LINE = re.compile(r"(?P<heading>#{1,6}) +(?P<title>.+)|(?:[-*]|(?P<number>\d{1,3}[.)])) +(?P<item>.+)")
-SPECIAL = re.compile(r"([\\{}\[\]*_^~|!+]|(?<!\w)-(?=\S))")  # what wiki text would take for a mark
+BLOCK_LINE_RE = re.compile(r"(?P<heading>#{1,6}) +(?P<title>.+)|(?:[-*]|(?P<number>\d{1,3}[.)])) +(?P<item>.+)")
+WIKI_SPECIAL_RE = re.compile(r"([\\{}\[\]*_^~|!+]|(?<!\w)-(?=\S))")  # wiki markup characters
 
 
 @dataclass(frozen=True)
 class Span:
-    """Some words of a line that look alike or lead to one address."""
+    """A run of inline text with one style or link target."""
 
     text: str
-    kind: str = ""  # code, strong, or ours: exactly as it is
+    kind: str = ""  # code, strong, or VERBATIM (not escaped)
     url: str = ""
 
 
 @dataclass(frozen=True)
 class Block:
-    """A paragraph, heading, list or piece of code: its lines, each of spans."""
+    """A paragraph, heading, list or code block, as lines of spans."""
 
     kind: str  # text, heading, bullets, numbers or code
     lines: tuple[tuple[Span, ...], ...]
     level: int = 0
 
 
-def written(access: Access, text: str, marker: str = "") -> Any:
-    """Return a text as this Jira takes it, with our marker as its last line."""
-    found = list(blocks(text))
+def render_markdown(access: ConnectionConfig, markdown: str, marker: str = "") -> Any:
+    """Render Markdown in the format of this Jira edition, with `marker` as the last line if given."""
+    blocks = list(parse_blocks(markdown))
     if marker:
-        found.append(Block("text", ((Span(f"Rollback Portal {marker}", OURS),),)))
-    return document(found) if is_cloud(access) else "\n\n".join(map(_wiki, found))
+        blocks.append(Block("text", ((Span(f"Rollback Portal {marker}", VERBATIM),),)))
+    return build_adf_document(blocks) if is_cloud(access) else "\n\n".join(map(_render_wiki_block, blocks))
 
 
-def plain_text(value: Any) -> str:
-    """Return every text in a document or wiki text, to look for something in it."""
-    if isinstance(value, dict):
-        return str(value.get("text") or "") + "".join(plain_text(one) for one in value.get("content") or [])
-    return value if isinstance(value, str) else ""
+def extract_text(node: Any) -> str:
+    """Return the plain text of an ADF document or wiki string, for searching."""
+    if isinstance(node, dict):
+        return str(node.get("text") or "") + "".join(extract_text(child) for child in node.get("content") or [])
+    return node if isinstance(node, str) else ""
 
 
-def blocks(text: str) -> Iterator[Block]:
-    """Yield the blocks of a Markdown text."""
-    for number, part in enumerate(re.split(r"^```.*$\n?", text.replace("\r\n", "\n"), flags=re.MULTILINE)):
-        if number % 2:
-            yield Block("code", ((Span(part.rstrip("\n")),),))
+def parse_blocks(markdown: str) -> Iterator[Block]:
+    for index, section in enumerate(re.split(r"^```.*$\n?", markdown.replace("\r\n", "\n"), flags=re.MULTILINE)):
+        if index % 2:
+            yield Block("code", ((Span(section.rstrip("\n")),),))
             continue
-        kind, lines = "", list[tuple[Span, ...]]()
-        for line in [*part.split("\n"), ""]:
-            found = LINE.fullmatch(line.strip())
-            new = "" if not line.strip() else "text" if not found else "heading" if found["heading"] else "bullets"
-            new = "numbers" if found and found["number"] else new
-            if lines and new != kind:
-                yield Block(kind, tuple(lines))
+        block_kind, lines = "", list[tuple[Span, ...]]()
+        for line in [*section.split("\n"), ""]:
+            match = BLOCK_LINE_RE.fullmatch(line.strip())
+            line_kind = (
+                "" if not line.strip() else "text" if not match else "heading" if match["heading"] else "bullets"
+            )
+            line_kind = "numbers" if match and match["number"] else line_kind
+            if lines and line_kind != block_kind:
+                yield Block(block_kind, tuple(lines))
                 lines = []
-            if found and found["heading"]:
-                yield Block("heading", (tuple(spans(found["title"])),), len(found["heading"]))
-            elif new:
-                lines.append(tuple(spans(found["item"] if found else line.strip())))
-            kind = new
+            if match and match["heading"]:
+                yield Block("heading", (tuple(parse_spans(match["title"])),), len(match["heading"]))
+            elif line_kind:
+                lines.append(tuple(parse_spans(match["item"] if match else line.strip())))
+            block_kind = line_kind
 
 
-def spans(line: str) -> Iterator[Span]:
-    """Yield the spans of one line."""
+def parse_spans(line: str) -> Iterator[Span]:
     end = 0
-    for found in INLINE.finditer(line):
-        if found.start() > end:
-            yield Span(line[end : found.start()])
-        end = found.end()
-        if url := found["to"] or found["url"]:
-            yield Span(found["title"] or url, url=url)
+    for match in INLINE_RE.finditer(line):
+        if match.start() > end:
+            yield Span(line[end : match.start()])
+        end = match.end()
+        if url := match["to"] or match["url"]:
+            yield Span(match["title"] or url, url=url)
         else:
-            yield Span(found["code"] or found["strong"], "code" if found["code"] else "strong")
+            yield Span(match["code"] or match["strong"], "code" if match["code"] else "strong")
     if end < len(line):
         yield Span(line[end:])
 
 
-def document(found: list[Block]) -> dict[str, Any]:
-    """Return blocks as a document; an empty one has an empty paragraph."""
-    return {"type": "doc", "version": 1, "content": [_node(one) for one in found] or [{"type": "paragraph"}]}
+def build_adf_document(blocks: list[Block]) -> dict[str, Any]:
+    """Return the blocks as an ADF document. An empty document contains one empty paragraph."""
+    return {
+        "type": "doc",
+        "version": 1,
+        "content": [_build_adf_node(block) for block in blocks] or [{"type": "paragraph"}],
+    }
 
 
-def _node(block: Block) -> dict[str, Any]:
+def _build_adf_node(block: Block) -> dict[str, Any]:
     if block.kind == "code":
         text = block.lines[0][0].text
         return {"type": "codeBlock", "content": [{"type": "text", "text": text}] if text else []}
     if block.kind == "heading":
-        return {"type": "heading", "attrs": {"level": block.level}, "content": _texts(block.lines[0])}
+        return {"type": "heading", "attrs": {"level": block.level}, "content": _build_text_nodes(block.lines[0])}
     if block.kind in ("bullets", "numbers"):
-        items = [{"type": "paragraph", "content": _texts(line)} for line in block.lines]
-        kind = "bulletList" if block.kind == "bullets" else "orderedList"
-        return {"type": kind, "content": [{"type": "listItem", "content": [one]} for one in items]}
+        paragraphs = [{"type": "paragraph", "content": _build_text_nodes(line)} for line in block.lines]
+        list_type = "bulletList" if block.kind == "bullets" else "orderedList"
+        return {
+            "type": list_type,
+            "content": [{"type": "listItem", "content": [paragraph]} for paragraph in paragraphs],
+        }
     content: list[dict[str, Any]] = []
     for line in block.lines:
         content += [{"type": "hardBreak"}] if content else []
-        content += _texts(line)
+        content += _build_text_nodes(line)
     return {"type": "paragraph", "content": content}
 
 
-def _texts(line: tuple[Span, ...]) -> list[dict[str, Any]]:
-    return [{"type": "text", "text": one.text, **({"marks": [mark]} if (mark := _mark(one)) else {})} for one in line]
+def _build_text_nodes(line: tuple[Span, ...]) -> list[dict[str, Any]]:
+    return [
+        {"type": "text", "text": span.text, **({"marks": [mark]} if (mark := _build_adf_mark(span)) else {})}
+        for span in line
+    ]
 
 
-def _mark(span: Span) -> dict[str, Any]:
+def _build_adf_mark(span: Span) -> dict[str, Any]:
     if span.url:
         return {"type": "link", "attrs": {"href": span.url}}
     return {"type": span.kind} if span.kind in ("code", "strong") else {}
 
 
-def _wiki(block: Block) -> str:
+def _render_wiki_block(block: Block) -> str:
     if block.kind == "code":
         return f"{{noformat}}\n{block.lines[0][0].text}\n{{noformat}}"
-    starts = {"heading": f"h{block.level}. ", "bullets": "* ", "numbers": "# "}
-    return "\n".join(starts.get(block.kind, "") + "".join(map(_wiki_span, line)) for line in block.lines)
+    prefixes = {"heading": f"h{block.level}. ", "bullets": "* ", "numbers": "# "}
+    return "\n".join(prefixes.get(block.kind, "") + "".join(map(_render_wiki_span, line)) for line in block.lines)
 
 
-def _wiki_span(span: Span) -> str:
-    text = span.text if span.kind == OURS else SPECIAL.sub(r"\\\1", span.text)
+def _render_wiki_span(span: Span) -> str:
+    text = span.text if span.kind == VERBATIM else WIKI_SPECIAL_RE.sub(r"\\\1", span.text)
     if span.url:
         return span.url if span.text == span.url else f"[{text}|{span.url}]"
     return {"code": f"{{{{{text}}}}}", "strong": f"*{text}*"}.get(span.kind, text)

@@ -1,4 +1,4 @@
-"""Find out what a project wants of a new issue, and what its priorities, people and fields are called there.
+"""Look up a Jira project's issue types, required fields, priorities and assignees.
 
 Source: “The Jira Cloud platform REST API” (issue/createmeta/{projectIdOrKey}/issuetypes).
 """
@@ -9,15 +9,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from apps.providers.adapters.jira.client import ask, is_cloud, listed
-from rollback_portal.sdk.api_client import Denied, Query
-from rollback_portal.sdk.check_support import finite
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.jira.client import get_json, is_cloud, paginate
+from rollback_portal.sdk.api_client import AccessDeniedError, Query
+from rollback_portal.sdk.check_support import parse_finite
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-USUAL = ("task", "bug")  # what an issue is where the connection does not say
-OURS = frozenset({"project", "issuetype", "summary", "description", "priority", "labels", "assignee", "reporter"})
-NAMES = {
+DEFAULT_ISSUE_TYPES = ("task", "bug")  # used if the connection sets no issue type
+STANDARD_FIELDS = frozenset(
+    {"project", "issuetype", "summary", "description", "priority", "labels", "assignee", "reporter"}
+)
+PRIORITY_ALIASES = {
     "urgent": ("highest", "blocker", "critical", "urgent", "p1"),
     "high": ("high", "major", "p2"),
     "medium": ("medium", "normal", "p3"),
@@ -26,97 +28,127 @@ NAMES = {
 
 
 @dataclass(frozen=True)
-class Kind:
-    """A kind of issue in a project, with what can be entered for it: by the id of the field."""
+class IssueType:
+    """An issue type of a project, with its field metadata keyed by field ID."""
 
     id: str
     name: str
     fields: Mapping[str, Any]
 
-    def missing(self, given: Mapping[str, Any]) -> list[str]:
-        """Return the names of the fields that the project insists on and nobody has given."""
+    def list_missing_fields(self, values: Mapping[str, Any]) -> list[str]:
+        """Return the labels of required fields that have neither a default nor an entry in `values`."""
         return [
-            f"{quoted(dig(one, 'name'))} ({name})"
-            for name, one in self.fields.items()
-            if dig(one, "required") and not dig(one, "hasDefaultValue") and name not in {*OURS, *given}
+            f"{sanitise_text(dig(field, 'name'))} ({field_id})"
+            for field_id, field in self.fields.items()
+            if dig(field, "required")
+            and not dig(field, "hasDefaultValue")
+            and field_id not in {*STANDARD_FIELDS, *values}
         ]
 
 
-def project_key(access: Access) -> str:
-    """Return the connection's project. Raises Denied for a text that can be none."""
+def get_project_key(access: ConnectionConfig) -> str:
+    """Return the connection's project key. Raises AccessDeniedError if it is invalid."""
     key = access.settings.get("project", "")
     if not key.replace("_", "").isalnum() or not key[0].isalpha():
-        raise Denied(f"“{quoted(key)}” cannot be a Jira project: write its key, such as PP.")
+        raise AccessDeniedError(f"“{sanitise_text(key)}” cannot be a Jira project: write its key, such as PP.")
     return key
 
 
-def kind_of_issue(access: Access) -> Kind:
-    """Return the kind of issue that is made, with its fields. Raises Denied where the project has no such one."""
-    key, wanted = project_key(access), access.settings.get("issue_type", "").strip()
-    what = f"The kinds of issues of {key}"
-    every = [one for one in listed(access, _meta(key), "issueTypes", "values", what=what) if not dig(one, "subtask")]
-    names = {str(dig(one, "name")).casefold(): one for one in every}
-    found = names.get(wanted.casefold()) if wanted else next((names[one] for one in USUAL if one in names), None)
-    found = found or (every[0] if every and not wanted else None)
-    if found is None:
-        known = ", ".join(quoted(dig(one, "name")) for one in every) or "none that the token may make"
-        raise Denied(f"{key} has no kind of issue called “{quoted(wanted)}”. It has: {known}.")
-    number, name = str(dig(found, "id")), quoted(dig(found, "name"))
-    fields = listed(access, f"{_meta(key)}/{number}", "fields", "values", "results", what=f"The fields of a {name}")
-    return Kind(number, name, {str(dig(one, "fieldId") or dig(one, "key")): one for one in fields})
+def get_issue_type(access: ConnectionConfig) -> IssueType:
+    """Return the issue type for new issues, with its fields. Raises AccessDeniedError if the project lacks it."""
+    key, configured_name = get_project_key(access), access.settings.get("issue_type", "").strip()
+    subject = f"The kinds of issues of {key}"
+    issue_types = [
+        candidate
+        for candidate in paginate(access, _get_createmeta_path(key), "issueTypes", "values", subject=subject)
+        if not dig(candidate, "subtask")
+    ]
+    types_by_name = {str(dig(candidate, "name")).casefold(): candidate for candidate in issue_types}
+    issue_type = (
+        types_by_name.get(configured_name.casefold())
+        if configured_name
+        else next(
+            (types_by_name[default_name] for default_name in DEFAULT_ISSUE_TYPES if default_name in types_by_name), None
+        )
+    )
+    issue_type = issue_type or (issue_types[0] if issue_types and not configured_name else None)
+    if issue_type is None:
+        available = (
+            ", ".join(sanitise_text(dig(candidate, "name")) for candidate in issue_types)
+            or "none that the token may make"
+        )
+        raise AccessDeniedError(
+            f"{key} has no kind of issue called “{sanitise_text(configured_name)}”. It has: {available}."
+        )
+    type_id, name = str(dig(issue_type, "id")), sanitise_text(dig(issue_type, "name"))
+    fields = paginate(
+        access,
+        f"{_get_createmeta_path(key)}/{type_id}",
+        "fields",
+        "values",
+        "results",
+        subject=f"The fields of a {name}",
+    )
+    return IssueType(type_id, name, {str(dig(field, "fieldId") or dig(field, "key")): field for field in fields})
 
 
-def _meta(key: str) -> str:
+def _get_createmeta_path(key: str) -> str:
     return f"/issue/createmeta/{key}/issuetypes"
 
 
-def own(access: Access, kind: Kind) -> dict[str, Any]:
-    """Return what the connection gives to each issue, by the ids of the fields. Raises Denied for an unknown field."""
-    given: Any = access.settings.get("fields") or {}
-    ids = {str(dig(one, "name")).casefold(): name for name, one in kind.fields.items()}
-    found = {}
-    for name, value in given.items():
-        id_ = name if name in kind.fields else ids.get(name.casefold())
-        if id_ is None:
-            raise Denied(f"A {kind.name} has no field “{quoted(name)}”. Correct “fields” in the connection.")
-        found[id_] = _shaped(value, dig(kind.fields[id_], "schema"))
-    return found
+def get_configured_fields(access: ConnectionConfig, kind: IssueType) -> dict[str, Any]:
+    """Return the connection's extra field values by field ID. Raises AccessDeniedError for an unknown field."""
+    configured: Any = access.settings.get("fields") or {}
+    ids_by_name = {str(dig(field, "name")).casefold(): name for name, field in kind.fields.items()}
+    values = {}
+    for name, value in configured.items():
+        field_id = name if name in kind.fields else ids_by_name.get(name.casefold())
+        if field_id is None:
+            raise AccessDeniedError(
+                f"A {kind.name} has no field “{sanitise_text(name)}”. Correct “fields” in the connection."
+            )
+        values[field_id] = _coerce_field_value(value, dig(kind.fields[field_id], "schema"))
+    return values
 
 
-def _shaped(value: str, schema: Any) -> Any:
-    """Return a text as Jira wants it for a field of this kind."""
-    kind, items = dig(schema, "type"), dig(schema, "items")
-    if kind == "array":
-        return [_shaped(value, {"type": items})]
-    if kind == "option":
+def _coerce_field_value(value: str, schema: Any) -> Any:
+    """Convert a string to the JSON structure that the field's schema requires."""
+    field_type, item_type = dig(schema, "type"), dig(schema, "items")
+    if field_type == "array":
+        return [_coerce_field_value(value, {"type": item_type})]
+    if field_type == "option":
         return {"value": value}
-    if kind == "number":
-        return finite(value)
-    return {"name": value} if kind in ("component", "version", "priority", "group") else value
+    if field_type == "number":
+        return parse_finite(value)
+    return {"name": value} if field_type in ("component", "version", "priority", "group") else value
 
 
-def priority(kind: Kind, wanted: str) -> dict[str, str] | None:
-    """Return the project's priority for one of ours, by its name or its place in the order; None without any."""
-    every = dig(kind.fields.get("priority"), "allowedValues") or []
-    if wanted not in NAMES or not every:
+def map_priority(issue_type: IssueType, level: str) -> dict[str, str] | None:
+    """Map a portal priority to the project's, by name or else by rank. Return None if there is no mapping."""
+    priorities = dig(issue_type.fields.get("priority"), "allowedValues") or []
+    if level not in PRIORITY_ALIASES or not priorities:
         return None
-    named = next((one for one in every if str(dig(one, "name")).casefold() in NAMES[wanted]), None)
-    place = round(list(NAMES).index(wanted) * (len(every) - 1) / (len(NAMES) - 1))
-    return {"id": str(dig(named or every[place], "id"))}
+    name_match = next(
+        (priority for priority in priorities if str(dig(priority, "name")).casefold() in PRIORITY_ALIASES[level]), None
+    )
+    index = round(list(PRIORITY_ALIASES).index(level) * (len(priorities) - 1) / (len(PRIORITY_ALIASES) - 1))
+    return {"id": str(dig(name_match or priorities[index], "id"))}
 
 
-def assignee(access: Access, wanted: str) -> dict[str, str]:
-    """Return a person to whom issues of the project can be given, by e-mail address or name. Raises Denied."""
-    by = "query" if is_cloud(access) else "username"
-    asked: Query = {"project": project_key(access), by: wanted, "maxResults": 10}
-    every = ask(access, "/user/assignable/search", asked, "The people of the project")
-    if not isinstance(every, list):
+def resolve_assignee(access: ConnectionConfig, search_term: str) -> dict[str, str]:
+    """Find exactly one assignable user by email or name. Raises AccessDeniedError otherwise."""
+    search_param = "query" if is_cloud(access) else "username"
+    query: Query = {"project": get_project_key(access), search_param: search_term, "maxResults": 10}
+    users = get_json(access, "/user/assignable/search", query, "The people of the project")
+    if not isinstance(users, list):
         raise ProviderError("Jira answered with something that is not a list of people.")
-    names = ("emailAddress", "displayName", "name")
-    exact = [one for one in every if wanted.casefold() in {str(dig(one, name)).casefold() for name in names}]
-    found = exact or every  # the cloud hides addresses, but finds people by them
-    if len(found) != 1:
-        problem = "Several people" if found else "Nobody"
-        raise Denied(f"{problem} in the project can be meant by “{quoted(wanted)}”.")
-    name = "accountId" if is_cloud(access) else "name"
-    return {name: str(dig(found, 0, name))}
+    name_fields = ("emailAddress", "displayName", "name")
+    exact_matches = [
+        user for user in users if search_term.casefold() in {str(dig(user, key)).casefold() for key in name_fields}
+    ]
+    matches = exact_matches or users  # Cloud hides emails but searches them
+    if len(matches) != 1:
+        subject = "Several people" if matches else "Nobody"
+        raise AccessDeniedError(f"{subject} in the project can be meant by “{sanitise_text(search_term)}”.")
+    key = "accountId" if is_cloud(access) else "name"
+    return {key: str(dig(matches, 0, key))}

@@ -1,4 +1,4 @@
-"""Say how an issue stands, read or told by a webhook. Every status is in one of three categories, in any language.
+"""Read an issue's status from the API or a webhook, using Jira's three language-independent status categories.
 
 Sources: “The Jira Cloud platform REST API” (StatusCategory), developer.atlassian.com “Webhooks”.
 """
@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from apps.providers.adapters.jira.client import ask, issue_key, site
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.shared.trackers import Standing
+from apps.providers.adapters.jira.client import get_json, get_site_url, parse_issue_key
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.trackers import IssueStatus
 
-FIELDS = "status,resolution,resolutiondate,statuscategorychangedate"
-DONE = "done"
-# Resolutions that say that nobody has done the work; one that a team has named itself says that it was done.
-DROPPED = (
+STATUS_FIELDS = "status,resolution,resolutiondate,statuscategorychangedate"
+DONE_CATEGORY = "done"
+# Resolutions that mean the work was not done. Any other resolution, including custom ones, counts as done.
+NOT_DONE_RESOLUTIONS = (
     "won't do",
     "won't fix",
     "declined",
@@ -29,32 +29,32 @@ DROPPED = (
 )
 
 
-def issue_at(access: Access, page: str) -> str:
-    """Return the key in the address of an issue's page, empty for pages of anything else."""
-    here = f"{site(access)}/browse/"
-    return issue_key(page.removeprefix(here)) if page.startswith(here) else ""
+def parse_issue_url(access: ConnectionConfig, url: str) -> str:
+    """Return the issue key in an issue URL of this site, or "" for any other URL."""
+    browse_prefix = f"{get_site_url(access)}/browse/"
+    return parse_issue_key(url.removeprefix(browse_prefix)) if url.startswith(browse_prefix) else ""
 
 
-def standing(access: Access, name: str) -> Standing:
-    """Return how an issue stands. Raises ProviderError."""
-    found = _read(ask(access, f"/issue/{name}", {"fields": FIELDS}, f"The issue {name}"))
-    if found is None:
-        raise ProviderError(f"Jira answered with something that is not the issue {name}.")
-    return found
+def fetch_status(access: ConnectionConfig, key: str) -> IssueStatus:
+    """Fetch an issue's current status. Raises ProviderError."""
+    status = _parse_status(get_json(access, f"/issue/{key}", {"fields": STATUS_FIELDS}, f"The issue {key}"))
+    if status is None:
+        raise ProviderError(f"Jira answered with something that is not the issue {key}.")
+    return status
 
 
-def told(delivery: Mapping[str, Any]) -> Sequence[Standing]:
-    """Return how the issue of a delivery stands, if it is about one."""
-    found = _read(delivery.get("issue"))
-    return (found,) if found else ()
+def parse_webhook(payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+    """Return the status of the issue in a webhook payload, if it contains one."""
+    status = _parse_status(payload.get("issue"))
+    return (status,) if status else ()
 
 
-def _read(issue: Any) -> Standing | None:
+def _parse_status(issue: Any) -> IssueStatus | None:
     key, category = dig(issue, "key"), dig(issue, "fields", "status", "statusCategory", "key")
     if not isinstance(key, str) or not isinstance(category, str):
         return None
     resolution = str(dig(issue, "fields", "resolution", "name") or "").replace("’", "'").lower()
-    at = dig(issue, "fields", "resolutiondate") or dig(issue, "fields", "statuscategorychangedate")
-    closed_at = moment(at) if isinstance(at, str) else None
-    status, closed = quoted(dig(issue, "fields", "status", "name")), category == DONE
-    return Standing(key.upper(), status, closed, closed and resolution not in DROPPED, closed_at)
+    closed_at_text = dig(issue, "fields", "resolutiondate") or dig(issue, "fields", "statuscategorychangedate")
+    closed_at = parse_timestamp(closed_at_text) if isinstance(closed_at_text, str) else None
+    status, closed = sanitise_text(dig(issue, "fields", "status", "name")), category == DONE_CATEGORY
+    return IssueStatus(key.upper(), status, closed, closed and resolution not in NOT_DONE_RESOLUTIONS, closed_at)

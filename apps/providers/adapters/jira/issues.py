@@ -1,6 +1,7 @@
-"""What can be done in Jira besides changing a status: make an issue, comment, link. Found again by our marker.
+"""Jira action handlers: create an issue, comment and link. The attempt's marker identifies them on a retry.
 
-Source: “The Jira Cloud platform REST API” (issue, comment, remotelink, search/jql). A data center has search instead.
+Source: “The Jira Cloud platform REST API” (issue, comment, remotelink, search/jql). Data Center uses `search` instead
+of `search/jql`.
 """
 
 from __future__ import annotations
@@ -8,156 +9,176 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from apps.providers.adapters.jira import fields, statuses
+from apps.providers.adapters.jira import fields, transitions
 from apps.providers.adapters.jira.client import (
     API,
-    ask,
-    confirmed,
-    failed,
+    build_api_path,
+    build_failure,
+    build_success,
+    build_unconfirmed,
+    get_issue_url,
+    get_json,
     is_cloud,
-    issue_key,
-    page_of,
-    path,
-    unconfirmed,
+    parse_issue_key,
 )
-from apps.providers.adapters.jira.documents import plain_text, written
-from rollback_portal.sdk.api_client import Denied, Query
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, OutcomeKind, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.shared.action_handler import Deed, Unready, prepared
+from apps.providers.adapters.jira.documents import extract_text, render_markdown
+from rollback_portal.sdk.api_client import AccessDeniedError, Query
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.action_handler import ActionHandler, PrerequisiteReadError, read_prerequisite
 
-LONGEST_TITLE = 255
-MINE = 'project = "{}" AND created >= -2d AND creator = currentUser() ORDER BY created DESC'
-
-
-def _observe_created(access: Access, call: Call, sending: Sending | None) -> Observation:
-    if sending is None:
-        fields.kind_of_issue(access)
-    found = _made(access, sending.marker) if sending else None
-    if found is None:
-        return Observation(Seen.OTHER, "The issue has not been made yet.", {"issue": "absent"})
-    key = str(dig(found, "key"))
-    text = f"The issue {key} is there: {quoted(dig(found, 'fields', 'summary'))}."
-    return Observation(Seen.DESIRED, text, {"issue": "made"}, {"page": page_of(access, key)})
+MAX_TITLE_LENGTH = 255
+RECENT_ISSUES_JQL = 'project = "{}" AND created >= -2d AND creator = currentUser() ORDER BY created DESC'
 
 
-def _made(access: Access, marker: str) -> Any:
-    """Return the issue with our marker among the newest ones of the token's user, or None."""
-    rest = "/search/jql" if is_cloud(access) else "/search"
-    query: Query = {"jql": MINE.format(fields.project_key(access)), "fields": "summary,description", "maxResults": 100}
-    found = dig(ask(access, rest, query, "The newest issues"), "issues")
-    if not isinstance(found, list):
+def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    if attempt is None:
+        fields.get_issue_type(access)
+    issue = _find_issue_by_marker(access, attempt.marker) if attempt else None
+    if issue is None:
+        return Observation(ObservedState.OTHER, "The issue has not been made yet.", {"issue": "absent"})
+    key = str(dig(issue, "key"))
+    summary = f"The issue {key} is there: {sanitise_text(dig(issue, 'fields', 'summary'))}."
+    return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": get_issue_url(access, key)})
+
+
+def _find_issue_by_marker(access: ConnectionConfig, marker: str) -> Any:
+    """Return the issue containing `marker` among those recently created by the token's user, or None."""
+    endpoint = "/search/jql" if is_cloud(access) else "/search"
+    query: Query = {
+        "jql": RECENT_ISSUES_JQL.format(fields.get_project_key(access)),
+        "fields": "summary,description",
+        "maxResults": 100,
+    }
+    issues = dig(get_json(access, endpoint, query, "The newest issues"), "issues")
+    if not isinstance(issues, list):
         raise ProviderError("Jira answered with something that is not a list of issues.")
-    return next((one for one in found if marker in plain_text(dig(one, "fields", "description"))), None)
+    return next((issue for issue in issues if marker in extract_text(dig(issue, "fields", "description"))), None)
 
 
-def _create(access: Access, call: Call, sending: Sending) -> Outcome:
-    given = call.parameters
-    kind = prepared(partial(fields.kind_of_issue, access))
-    body = _body(access, call, sending, kind)
-    if missing := kind.missing(body):
-        wants = f"{fields.project_key(access)} wants more of a {kind.name}: {', '.join(missing)}."
-        raise Denied(f"{wants} Enter it as “fields” in the connection.")
-    answer = API.change(access, sending, "POST", path(access, "/issue"), body={"fields": body})
-    doing = f"make a {kind.name} in {fields.project_key(access)}"
-    if not answer.ok:
-        return failed(access, answer, doing)
-    if not (key := issue_key(dig(answer.json(), "key"))):
-        return unconfirmed(answer, "an issue")
-    text = f"Jira did it when asked to {doing}: it is {key}."
-    if given.get("status"):
-        text += _begun(access, sending, key, given["status"])
-    return confirmed(access, answer, text, key)
+def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    params = call.parameters
+    issue_type = read_prerequisite(partial(fields.get_issue_type, access))
+    issue_fields = _build_issue_fields(access, call, attempt, issue_type)
+    if missing := issue_type.list_missing_fields(issue_fields):
+        missing_text = f"{fields.get_project_key(access)} wants more of a {issue_type.name}: {', '.join(missing)}."
+        raise AccessDeniedError(f"{missing_text} Enter it as “fields” in the connection.")
+    response = API.mutate(access, attempt, "POST", build_api_path(access, "/issue"), body={"fields": issue_fields})
+    operation = f"make a {issue_type.name} in {fields.get_project_key(access)}"
+    if not response.ok:
+        return build_failure(access, response, operation)
+    if not (key := parse_issue_key(dig(response.json(), "key"))):
+        return build_unconfirmed(response, "an issue")
+    message = f"Jira did it when asked to {operation}: it is {key}."
+    if params.get("status"):
+        message += _set_initial_status(access, attempt, key, params["status"])
+    return build_success(access, response, message, key)
 
 
-def _body(access: Access, call: Call, sending: Sending, kind: fields.Kind) -> dict[str, Any]:
-    """Return the fields of a new issue. What the project has no field for stands in the text."""
-    given, lines = call.parameters, [str(call.parameters.get("description") or "")]
-    title = " ".join(str(given["title"]).split())
-    if len(title) > LONGEST_TITLE:
-        lines.insert(0, title)
-        title = f"{title[: LONGEST_TITLE - 1]}…"
-    body = {
-        **prepared(partial(fields.own, access, kind)),
-        "project": {"key": fields.project_key(access)},
-        "issuetype": {"id": kind.id},
+def _build_issue_fields(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, issue_type: fields.IssueType
+) -> dict[str, Any]:
+    """Return the fields of a new issue. Values that the project has no field for go into the description."""
+    params, paragraphs = call.parameters, [str(call.parameters.get("description") or "")]
+    title = " ".join(str(params["title"]).split())
+    if len(title) > MAX_TITLE_LENGTH:
+        paragraphs.insert(0, title)
+        title = f"{title[: MAX_TITLE_LENGTH - 1]}…"
+    issue_fields = {
+        **read_prerequisite(partial(fields.get_configured_fields, access, issue_type)),
+        "project": {"key": fields.get_project_key(access)},
+        "issuetype": {"id": issue_type.id},
         "summary": title,
     }
-    wanted = str(given.get("priority") or "none")
-    if level := fields.priority(kind, wanted):
-        body["priority"] = level
-    elif wanted != "none":
-        lines.append(f"Priority: {wanted}")
-    labels = ["-".join(str(one).split()) for one in given.get("labels") or []]  # Jira takes none with spaces
-    if labels and "labels" in kind.fields:
-        body["labels"] = labels
+    priority_name = str(params.get("priority") or "none")
+    if priority := fields.map_priority(issue_type, priority_name):
+        issue_fields["priority"] = priority
+    elif priority_name != "none":
+        paragraphs.append(f"Priority: {priority_name}")
+    labels = ["-".join(str(label).split()) for label in params.get("labels") or []]  # Jira rejects spaces
+    if labels and "labels" in issue_type.fields:
+        issue_fields["labels"] = labels
     elif labels:
-        lines.append(f"Labels: {', '.join(labels)}")
-    if given.get("assignee"):
-        body["assignee"] = prepared(partial(fields.assignee, access, str(given["assignee"]).strip()))
-    return {**body, "description": written(access, "\n\n".join(filter(None, lines)), sending.marker)}
+        paragraphs.append(f"Labels: {', '.join(labels)}")
+    if params.get("assignee"):
+        issue_fields["assignee"] = read_prerequisite(
+            partial(fields.resolve_assignee, access, str(params["assignee"]).strip())
+        )
+    return {
+        **issue_fields,
+        "description": render_markdown(access, "\n\n".join(filter(None, paragraphs)), attempt.marker),
+    }
 
 
-def _begun(access: Access, sending: Sending, key: str, status: str) -> str:
-    """Give a new issue its status; return a sentence where it keeps the first one. It is made either way."""
+def _set_initial_status(access: ConnectionConfig, attempt: AttemptContext, key: str, status: str) -> str:
+    """Transition a new issue to `status`. On failure, return a note instead of raising: the issue exists."""
     try:
-        found = statuses.issue(access, key)
-        wanted = statuses.named(access, found, status)
-        if dig(found, "fields", "status", "id") == dig(wanted, "id"):
+        issue = transitions.get_issue(access, key)
+        target_status = transitions.resolve_status(access, issue, status)
+        if dig(issue, "fields", "status", "id") == dig(target_status, "id"):
             return ""
-        outcome = statuses.move(access, sending, found, wanted)
-    except (ProviderError, Unready) as error:
+        outcome = transitions.transition_issue(access, attempt, issue, target_status)
+    except (ProviderError, PrerequisiteReadError) as error:
         return f" Its status stays the first one: {error}"
     return "" if outcome.kind is OutcomeKind.SUCCEEDED else f" Its status stays the first one: {outcome.message}"
 
 
-def _observe_comment(access: Access, call: Call, sending: Sending | None) -> Observation:
-    key = issue_key(call.parameters["issue"])
+def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    key = parse_issue_key(call.parameters["issue"])
     query: Query = {"orderBy": "-created", "maxResults": 50}
-    found = dig(ask(access, f"/issue/{key}/comment", query, f"The comments on {key}"), "comments")
-    if not isinstance(found, list):
+    comments = dig(get_json(access, f"/issue/{key}/comment", query, f"The comments on {key}"), "comments")
+    if not isinstance(comments, list):
         raise ProviderError("Jira answered with something that is not a list of comments.")
-    if sending is None or not any(sending.marker in plain_text(dig(one, "body")) for one in found):
-        return Observation(Seen.OTHER, f"The comment is not on {key} yet.", {"comment": "absent"})
-    return Observation(Seen.DESIRED, f"The comment is on {key}.", {"comment": "made"})
+    if attempt is None or not any(attempt.marker in extract_text(dig(comment, "body")) for comment in comments):
+        return Observation(ObservedState.OTHER, f"The comment is not on {key} yet.", {"comment": "absent"})
+    return Observation(ObservedState.DESIRED, f"The comment is on {key}.", {"comment": "made"})
 
 
-def _comment(access: Access, call: Call, sending: Sending) -> Outcome:
-    key = issue_key(call.parameters["issue"])
-    body = {"body": written(access, str(call.parameters["body"]), sending.marker)}
-    answer = API.change(access, sending, "POST", path(access, f"/issue/{key}/comment"), body=body)
-    if not answer.ok:
-        return failed(access, answer, f"comment on {key}")
-    if not isinstance(number := dig(answer.json(), "id"), str):
-        return unconfirmed(answer, "a comment")
-    return confirmed(access, answer, f"Jira has the comment on {key}.", key, comment=number)
+def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    key = parse_issue_key(call.parameters["issue"])
+    body = {"body": render_markdown(access, str(call.parameters["body"]), attempt.marker)}
+    response = API.mutate(access, attempt, "POST", build_api_path(access, f"/issue/{key}/comment"), body=body)
+    if not response.ok:
+        return build_failure(access, response, f"comment on {key}")
+    if not isinstance(comment_id := dig(response.json(), "id"), str):
+        return build_unconfirmed(response, "a comment")
+    return build_success(access, response, f"Jira has the comment on {key}.", key, comment=comment_id)
 
 
-def _observe_link(access: Access, call: Call, sending: Sending | None) -> Observation:
-    key, url = issue_key(call.parameters["issue"]), call.parameters["url"]
-    found = ask(access, f"/issue/{key}/remotelink", what=f"The links of {key}")
-    if not isinstance(found, list):
+def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    key, url = parse_issue_key(call.parameters["issue"]), call.parameters["url"]
+    links = get_json(access, f"/issue/{key}/remotelink", subject=f"The links of {key}")
+    if not isinstance(links, list):
         raise ProviderError("Jira answered with something that is not a list of links.")
-    if any(dig(one, "object", "url") == url for one in found):
-        return Observation(Seen.DESIRED, f"{key} has a link to {quoted(url)}.", {"link": "there"})
-    return Observation(Seen.OTHER, f"{key} has no link to {quoted(url)} yet.", {"link": "absent"})
+    if any(dig(link, "object", "url") == url for link in links):
+        return Observation(ObservedState.DESIRED, f"{key} has a link to {sanitise_text(url)}.", {"link": "there"})
+    return Observation(ObservedState.OTHER, f"{key} has no link to {sanitise_text(url)} yet.", {"link": "absent"})
 
 
-def _link(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Link the issue. The same global id again changes the link that is there, so there is only one."""
-    key, url = issue_key(call.parameters["issue"]), call.parameters["url"]
+def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Add a remote link. Idempotent: Jira updates an existing link with the same `globalId`."""
+    key, url = parse_issue_key(call.parameters["issue"]), call.parameters["url"]
     body = {"globalId": f"rollback-portal={url}"[:255], "object": {"url": url, "title": call.parameters["title"]}}
-    answer = API.change(access, sending, "POST", path(access, f"/issue/{key}/remotelink"), body=body)
-    if not answer.ok:
-        return failed(access, answer, f"link {key}")
-    if not isinstance(number := dig(answer.json(), "id"), int):
-        return unconfirmed(answer, "a link")
-    return confirmed(access, answer, f"Jira has the link on {key}.", key, link=number)
+    response = API.mutate(access, attempt, "POST", build_api_path(access, f"/issue/{key}/remotelink"), body=body)
+    if not response.ok:
+        return build_failure(access, response, f"link {key}")
+    if not isinstance(link_id := dig(response.json(), "id"), int):
+        return build_unconfirmed(response, "a link")
+    return build_success(access, response, f"Jira has the link on {key}.", key, link=link_id)
 
 
-DEEDS = {
-    "create_issue": Deed(_observe_created, _create),
-    "comment": Deed(_observe_comment, _comment),
-    "link": Deed(_observe_link, _link),
-    "set_status": statuses.STATUS,
+ACTION_HANDLERS = {
+    "create_issue": ActionHandler(_observe_create, _apply_create),
+    "comment": ActionHandler(_observe_comment, _apply_comment),
+    "link": ActionHandler(_observe_link, _apply_link),
+    "set_status": transitions.SET_STATUS_HANDLER,
 }

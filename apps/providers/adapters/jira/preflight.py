@@ -1,13 +1,13 @@
-"""Ask Jira, before anybody depends on it, for what could stop a step. Reads only."""
+"""Read-only connection check for anything in Jira that could block a step."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.jira import fields
-from apps.providers.adapters.jira.client import ask, is_cloud
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.jira.client import get_json, is_cloud
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-RIGHTS = {
+REQUIRED_PERMISSIONS = {
     "CREATE_ISSUES": "make issues",
     "ADD_COMMENTS": "comment",
     "LINK_ISSUES": "link issues",
@@ -15,45 +15,53 @@ RIGHTS = {
 }
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Errors are returned as findings, not raised."""
     edition = "Jira Cloud" if is_cloud(access) else "a Jira Data Center"
     try:
-        person = ask(access, "/myself", what="Who the token belongs to")
+        user = get_json(access, "/myself", subject="Who the token belongs to")
     except ProviderError as error:
-        other = "leave the e-mail address empty for a Data Center" if is_cloud(access) else "the cloud wants one"
-        return [Finding("error", f"{error} This was asked as {edition}: {other}.", "sign-in")]
-    found = [Finding("ok", f"Signed in to {edition} as {quoted(dig(person, 'displayName'))}.", "sign-in")]
+        hint = "leave the e-mail address empty for a Data Center" if is_cloud(access) else "the cloud wants one"
+        return [Finding("error", f"{error} This was asked as {edition}: {hint}.", "sign-in")]
+    findings = [Finding("ok", f"Signed in to {edition} as {sanitise_text(dig(user, 'displayName'))}.", "sign-in")]
     try:
-        key = fields.project_key(access)
-        project = ask(access, f"/project/{key}", what=f"The project {key}")
-        names = {"id": str(dig(project, "id") or ""), "project": str(dig(project, "key") or "")}
-        found.append(Finding("ok", f"The project {quoted(dig(project, 'name'))} ({key}) is there.", "project", names))
+        key = fields.get_project_key(access)
+        project = get_json(access, f"/project/{key}", subject=f"The project {key}")
+        identifiers = {"id": str(dig(project, "id") or ""), "project": str(dig(project, "key") or "")}
+        findings.append(
+            Finding(
+                "ok", f"The project {sanitise_text(dig(project, 'name'))} ({key}) is there.", "project", identifiers
+            )
+        )
     except ProviderError as error:
-        return [*found, Finding("error", str(error), "project")]
-    return [*found, *_rights(access, key), *_issue(access, key)]
+        return [*findings, Finding("error", str(error), "project")]
+    return [*findings, *_check_permissions(access, key), *_check_issue_type(access, key)]
 
 
-def _rights(access: Access, key: str) -> list[Finding]:
+def _check_permissions(access: ConnectionConfig, key: str) -> list[Finding]:
     try:
-        asked = {"projectKey": key, "permissions": ",".join(RIGHTS) if is_cloud(access) else None}
-        told = dig(ask(access, "/mypermissions", asked, "The rights in the project"), "permissions")
+        query = {"projectKey": key, "permissions": ",".join(REQUIRED_PERMISSIONS) if is_cloud(access) else None}
+        permissions = dig(get_json(access, "/mypermissions", query, "The rights in the project"), "permissions")
     except ProviderError as error:
         return [Finding("warning", str(error), "rights")]
-    lacking = [words for name, words in RIGHTS.items() if dig(told, name, "havePermission") is False]
-    if not lacking:
+    missing = [
+        label for name, label in REQUIRED_PERMISSIONS.items() if dig(permissions, name, "havePermission") is False
+    ]
+    if not missing:
         return [Finding("ok", "The token may do all that the steps need.", "rights")]
-    return [Finding("warning", f"The token's user may not {', '.join(lacking)} in {key}.", "rights")]
+    return [Finding("warning", f"The token's user may not {', '.join(missing)} in {key}.", "rights")]
 
 
-def _issue(access: Access, key: str) -> list[Finding]:
-    """Say what kind of issue is made, and what the project wants for it that nobody has entered."""
+def _check_issue_type(access: ConnectionConfig, key: str) -> list[Finding]:
+    """Report the issue type for new issues, or the required fields that have no configured value."""
     try:
-        kind = fields.kind_of_issue(access)
-        missing = kind.missing(fields.own(access, kind))
+        issue_type = fields.get_issue_type(access)
+        missing = issue_type.list_missing_fields(fields.get_configured_fields(access, issue_type))
     except ProviderError as error:
         return [Finding("error", str(error), "issue-type")]
     if missing:
-        text = f"{key} wants more of a {kind.name}: {', '.join(missing)}. Enter it as “fields” in the connection."
-        return [Finding("error", text, "fields")]
-    return [Finding("ok", f"A new issue is a {kind.name}.", "issue-type")]
+        message = (
+            f"{key} wants more of a {issue_type.name}: {', '.join(missing)}. Enter it as “fields” in the connection."
+        )
+        return [Finding("error", message, "fields")]
+    return [Finding("ok", f"A new issue is a {issue_type.name}.", "issue-type")]

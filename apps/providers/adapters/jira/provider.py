@@ -1,4 +1,4 @@
-"""Jira: issues, comments, links and statuses of one project, in the cloud or in a data center of one's own."""
+"""Jira provider (Cloud and Data Center): issues, comments, links and statuses of one project."""
 
 from __future__ import annotations
 
@@ -6,32 +6,32 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from apps.providers.adapters.jira import issue_status, preflight
-from apps.providers.adapters.jira.client import issue_key, issue_problem, page_of, plain
-from apps.providers.adapters.jira.issues import DEEDS
-from rollback_portal.sdk.account_identity.account import Account, plain_address
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from apps.providers.adapters.jira.client import get_issue_url, normalise_config, parse_issue_key, validate_issue_key
+from apps.providers.adapters.jira.issues import ACTION_HANDLERS
+from rollback_portal.sdk.account_identity.account import Account, normalise_url
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Provider,
     ProviderError,
-    Seen,
-    Sending,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared import trackers
-from rollback_portal.sdk.shared.action_handler import Unready
-from rollback_portal.sdk.shared.trackers import SET_STATUS, TRACKER, Standing
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, Hook
+from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
+from rollback_portal.sdk.shared.trackers import SET_ISSUE_STATUS_ACTION, TRACKER_ROLE, IssueStatus
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
-WORDS = trackers.Words(
+HELP_TEXTS = trackers.TrackerHelpTexts(
     name="Jira",
     issue="Its key, such as PP-12.",
     assignee="The person's e-mail address or name in Jira.",
@@ -39,11 +39,11 @@ WORDS = trackers.Words(
     first_status="The workflow's first one when empty.",
     labels="Spaces in them become “-”.",
 )
-SEARCH_SECONDS = 15.0  # until what was made is found
+SEARCH_DELAY_SECONDS = 15.0  # until a new issue is searchable
 
 
 class Jira(Provider):
-    """One project of a Jira."""
+    """One Jira project."""
 
     slug = "jira"
     name = "Jira"
@@ -70,80 +70,80 @@ class Jira(Provider):
         Field("token", "Token", help="An API token (Cloud) or a personal access token (Data Center)."),
         WEBHOOK_SECRET,
     )
-    # X-Atlassian-Webhook-Identifier is not signed and the body has no id: a delivery is known by its bytes.
-    hook = Hook("X-Hub-Signature", "sha256", (), ("webhookEvent",), prefix="sha256=")
-    actions = trackers.actions(WORDS, IdempotencyClass.FINDABLE, settle_seconds=SEARCH_SECONDS)
-    checks = (trackers.issue_status(WORDS),)
-    roles = (TRACKER,)
+    # X-Atlassian-Webhook-Identifier is unsigned and the body has no ID, so deliveries are deduplicated by content.
+    hook = WebhookScheme("X-Hub-Signature", "sha256", (), ("webhookEvent",), prefix="sha256=")
+    actions = trackers.build_tracker_actions(HELP_TEXTS, IdempotencyClass.FINDABLE, settle_seconds=SEARCH_DELAY_SECONDS)
+    checks = (trackers.build_issue_status_check(HELP_TEXTS),)
+    roles = (TRACKER_ROLE,)
     support = "https://support.atlassian.com"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the project of its Jira."""
-        address = plain_address(access.base_url)
-        return (Account.of(f"{self.slug} {address}", address, project=access.settings.get("project", "")),)
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the project within its Jira site."""
+        url = normalise_url(access.base_url)
+        return (Account.from_names(f"{self.slug} {url}", url, project=access.settings.get("project", "")),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what can be no issue or address, besides what every provider checks."""
-        found = list(super().problems(call))
-        if not found and "issue" in call.parameters and (text := issue_problem(call.parameters["issue"])):
-            found.append(text)
-        if not found and call.action == "link" and not trackers.is_web_address(call.parameters["url"]):
-            found.append("“url” must be a web address.")
-        return found
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of the issue key and the link URL."""
+        errors = list(super().problems(call))
+        if not errors and "issue" in call.parameters and (error := validate_issue_key(call.parameters["issue"])):
+            errors.append(error)
+        if not errors and call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
+            errors.append("“url” must be a web address.")
+        return errors
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Refuse what can be no issue, besides what every provider checks."""
-        found = list(super().check_problems(call))
-        return found or [text for text in [issue_problem(call.parameters["issue"])] if text]
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of the issue key."""
+        errors = list(super().check_problems(call))
+        return errors or [error for error in [validate_issue_key(call.parameters["issue"])] if error]
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look for the project, the rights in it and what it wants of a new issue; change nothing."""
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check authentication, the project, permissions and required fields. Read-only."""
         try:
-            return preflight.findings(plain(access))
+            return preflight.run_checks(normalise_config(access))
         except ProviderError as error:
             return [Finding("error", str(error), "sign-in")]
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say how that stands which the action is about."""
-        return DEEDS[call.action].observe(plain(access), call, sending)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the current state of the action's target."""
+        return ACTION_HANDLERS[call.action].observe(normalise_config(access), call, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Read what is needed, then send the one request (two for an issue that begins in a status of its own)."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Read the prerequisites, then send one write request (two for a new issue with an initial status)."""
         try:
-            return DEEDS[call.action].apply(plain(access), call, sending)
-        except Unready as error:
+            return ACTION_HANDLERS[call.action].apply(normalise_config(access), call, attempt)
+        except PrerequisiteReadError as error:
             return Outcome(OutcomeKind.RETRY_LATER, str(error), retryable=True)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask whether an issue has a status: the proof that work which has to come first is done."""
-        seen = DEEDS[SET_STATUS].observe(plain(access), call, None)
-        holds = seen.seen is Seen.DESIRED
-        return CheckResult(holds, seen.summary, (("done" if holds else "failed", seen.summary),))
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Check that an issue has the expected status, for example to confirm that prerequisite work is done."""
+        observation = ACTION_HANDLERS[SET_ISSUE_STATUS_ACTION].observe(normalise_config(access), call, None)
+        passed = observation.seen is ObservedState.DESIRED
+        return CheckResult(passed, observation.summary, (("done" if passed else "failed", observation.summary),))
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts the former status back."""
-        return trackers.former_status(call, baseline)
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the previous status."""
+        return trackers.build_issue_status_inverse(call, baseline)
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
-        return trackers.what_stays(call, self.name)
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Return warnings about effects that remain after a rollback is undone."""
+        return trackers.describe_lasting_tracker_effects(call, self.name)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the issue's page."""
-        key = issue_key(call.parameters.get("issue") or "")
-        return page_of(access, key) if key and access.base_url else ""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the issue's URL."""
+        key = parse_issue_key(call.parameters.get("issue") or "")
+        return get_issue_url(access, key) if key and access.base_url else ""
 
-    def issue_at(self, access: Access, page: str) -> str:
-        """Return the key of the issue whose page this is."""
-        return issue_status.issue_at(access, page)
+    def issue_at(self, access: ConnectionConfig, url: str) -> str:
+        """Return the issue key for an issue URL."""
+        return issue_status.parse_issue_url(access, url)
 
-    def standing(self, access: Access, name: str) -> Standing:
-        """Return how an issue stands now."""
-        return issue_status.standing(plain(access), name)
+    def standing(self, access: ConnectionConfig, name: str) -> IssueStatus:
+        """Fetch an issue's current status."""
+        return issue_status.fetch_status(normalise_config(access), name)
 
-    def standings_told(self, access: Access, told: Mapping[str, Any]) -> Sequence[Standing]:
-        """Return how the issue stands that a delivery is about."""
-        return issue_status.told(told)
+    def standings_told(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+        """Return the issue status reported in a webhook payload."""
+        return issue_status.parse_webhook(payload)

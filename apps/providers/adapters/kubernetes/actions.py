@@ -1,4 +1,4 @@
-"""What can be asked of a workload in a cluster, as data."""
+"""Declarations of the actions on a Kubernetes workload."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Reversibility, Risk
 
-TEMPLATE = Parameter(
+TEMPLATE_PARAMETER = Parameter(
     "template",
     "Pod template",
     required=False,
@@ -32,7 +32,7 @@ ROLLBACK = Action(
     title="Roll the workload back to a revision",
     parameters=(
         Parameter("deployment", "Revision", help="A number of `kubectl rollout history` that the cluster still keeps."),
-        TEMPLATE,
+        TEMPLATE_PARAMETER,
         DELETES,
         UNDO_DELETES,
     ),
@@ -40,7 +40,7 @@ ROLLBACK = Action(
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Roll forward to the revision that ran before; the cluster keeps it.",
     usual_seconds=45,
-    gives_up_seconds=180,  # playbooks promise times; one whose pods take longer says so in its step
+    gives_up_seconds=180,  # playbooks state durations; a step with slower pods overrides this
     settle_seconds=2,
     inverse="promote",
     reversibility=Reversibility.AUTOMATIC,
@@ -53,7 +53,7 @@ PROMOTE = replace(
     undo="Roll back to the revision that ran before; the cluster keeps it.",
     inverse="rollback",
 )
-CUT_OFF_PAGES = Action(
+DELETE_STALE_PODS = Action(
     name="cut_off_pages",
     title="End what is left of a revision",
     parameters=(Parameter("deployment", "Revision", help="The revision whose last pods are to go."),),
@@ -108,7 +108,7 @@ RESUME_ROLLOUT = replace(
     inverse="pause_rollout",
     changes_release=True,
 )
-PUT_CONFIGURATION_BACK = Action(
+RESTORE_CONFIGURATION = Action(
     name="put_configuration_back",
     title="Put a ConfigMap or Secret back",
     parameters=(
@@ -128,4 +128,4 @@ PUT_CONFIGURATION_BACK = Action(
     usual_seconds=2,
     gives_up_seconds=60,
 )
-ACTIONS = (ROLLBACK, PROMOTE, CUT_OFF_PAGES, RESTART, SCALE, PAUSE_ROLLOUT, RESUME_ROLLOUT, PUT_CONFIGURATION_BACK)
+ACTIONS = (ROLLBACK, PROMOTE, DELETE_STALE_PODS, RESTART, SCALE, PAUSE_ROLLOUT, RESUME_ROLLOUT, RESTORE_CONFIGURATION)

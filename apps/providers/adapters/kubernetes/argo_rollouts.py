@@ -1,8 +1,8 @@
-"""What is particular to a Rollout of Argo Rollouts: a release reaches people in steps, and can be aborted on the way.
+"""Support for Argo Rollouts, which shifts traffic to a release in steps and can abort it midway.
 
-The controller tells everything in the status, and takes its orders there too: `abort`, which sends all requests back to
-the stable revision, and `promoteFull`, which skips the steps, pauses and analyses that are left. An aborted release is
-still what the Rollout is set to and would be tried again, so the earlier template has to follow.
+The controller reports progress in the status and also reads commands from it: `abort` sends all traffic back to the
+stable revision, and `promoteFull` skips the remaining steps, pauses and analyses. An aborted release is still in the
+spec and would be retried, so the earlier template must be restored afterwards.
 """
 
 from __future__ import annotations
@@ -14,125 +14,151 @@ from typing import Any
 
 from apps.providers.adapters.kubernetes import client, outcomes
 from apps.providers.adapters.kubernetes.workloads import ROLLOUT, Workload
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind, Sending
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-HASH = "rollouts-pod-template-hash"
-INJECTED = "rollout.argoproj.io/ephemeral-metadata"  # what the pods have only while they are the canary, or stable
-
-
-def current_hash(found: Workload) -> str:
-    """Return the hash of the pods that the Rollout is set to; empty until its controller has seen the last change."""
-    return str(_status(found, "currentPodHash") or "") if found.noticed else ""
+TEMPLATE_HASH_LABEL = "rollouts-pod-template-hash"
+EPHEMERAL_METADATA_ANNOTATION = "rollout.argoproj.io/ephemeral-metadata"  # canary or stable pod metadata
 
 
-def is_aborted(found: Workload) -> bool:
-    """Say whether the release was given up, and the stable revision serves alone."""
-    return _status(found, "abort") is True
+def get_current_hash(rollout: Workload) -> str:
+    """Return the pod template hash of the spec, or "" until the controller has observed the latest change."""
+    return str(_get_status_field(rollout, "currentPodHash") or "") if rollout.is_observed else ""
 
 
-def is_stable(found: Workload, names: Iterable[str]) -> bool:
-    """Say whether the stable ReplicaSet is one of these."""
-    return any(name.endswith(f"-{_status(found, 'stableRS')}") for name in names)
+def is_aborted(rollout: Workload) -> bool:
+    """Return True if the release was aborted and only the stable revision serves traffic."""
+    return _get_status_field(rollout, "abort") is True
 
 
-def is_under_way(found: Workload) -> bool:
-    """Say whether a release is between its first step and its last."""
-    stable = _status(found, "stableRS")
-    return bool(stable) and stable != _status(found, "currentPodHash")
+def is_stable(rollout: Workload, replica_set_names: Iterable[str]) -> bool:
+    """Return True if one of these ReplicaSets is the stable one."""
+    return any(name.endswith(f"-{_get_status_field(rollout, 'stableRS')}") for name in replica_set_names)
 
 
-def is_healthy(found: Workload) -> bool:
-    """Say whether the controller calls the last release complete."""
-    return _status(found, "phase") == "Healthy" and not is_under_way(found)
+def is_in_progress(rollout: Workload) -> bool:
+    """Return True if a release has started and has not yet become the stable revision."""
+    stable_hash = _get_status_field(rollout, "stableRS")
+    return bool(stable_hash) and stable_hash != _get_status_field(rollout, "currentPodHash")
 
 
-def directed(found: Workload) -> Mapping[str, int]:
-    """Return which pods get how much of the requests, by their hash. Empty where each pod gets its share."""
-    if active := _status(found, "blueGreen", "activeSelector"):
-        return {str(active): 100}
+def is_healthy(rollout: Workload) -> bool:
+    """Return True if the controller reports the latest release as complete."""
+    return _get_status_field(rollout, "phase") == "Healthy" and not is_in_progress(rollout)
+
+
+def get_traffic_weights(rollout: Workload) -> Mapping[str, int]:
+    """Return the traffic percentage by pod template hash. Empty if traffic is spread evenly across pods."""
+    if active_hash := _get_status_field(rollout, "blueGreen", "activeSelector"):
+        return {str(active_hash): 100}
     weights: dict[str, int] = {}
-    for name in ("stable", "canary"):
-        told = _status(found, "canary", "weights", name)
-        if told and dig(told, "weight"):
-            weights[str(dig(told, "podTemplateHash"))] = int(dig(told, "weight"))
+    for role in ("stable", "canary"):
+        destination = _get_status_field(rollout, "canary", "weights", role)
+        if destination and dig(destination, "weight"):
+            weights[str(dig(destination, "podTemplateHash"))] = int(dig(destination, "weight"))
     return weights
 
 
-def is_idle(found: Workload, names: Iterable[str]) -> bool:
-    """Say whether these ReplicaSets have pods to which no requests are sent."""
-    weights = directed(found)
-    return bool(weights) and not any(name.rpartition("-")[2] in weights for name in names)
+def is_idle(rollout: Workload, replica_set_names: Iterable[str]) -> bool:
+    """Return True if traffic is routed by weight and these ReplicaSets receive none."""
+    weights = get_traffic_weights(rollout)
+    return bool(weights) and not any(name.rpartition("-")[2] in weights for name in replica_set_names)
 
 
-def trouble(found: Workload) -> dict[str, str]:
-    """Return why the release does not go on, in the controller's words."""
-    phase, message = str(_status(found, "phase") or ""), quoted(_status(found, "message") or "no reason given")
+def get_stall_reasons(rollout: Workload) -> dict[str, str]:
+    """Return the controller's message, keyed by phase, if the release is paused or degraded."""
+    phase, message = (
+        str(_get_status_field(rollout, "phase") or ""),
+        sanitise_text(_get_status_field(rollout, "message") or "no reason given"),
+    )
     if phase == "Paused":
-        message += f". Type `kubectl argo rollouts promote {found.place.name}` to go on"
-    return {phase: f"{phase}: {message}."} if found.noticed and phase in ("Paused", "Degraded") else {}
+        message += f". Type `kubectl argo rollouts promote {rollout.ref.name}` to go on"
+    return {phase: f"{phase}: {message}."} if rollout.is_observed and phase in ("Paused", "Degraded") else {}
 
 
-def standstill(found: Workload) -> str:
-    """Return why a revision that the Rollout is set to does not get all requests, or an empty text."""
-    if found.place.kind is not ROLLOUT:
+def get_hold_reason(rollout: Workload) -> str:
+    """Return why the revision in the spec does not receive all traffic, or ""."""
+    if rollout.ref.kind is not ROLLOUT:
         return ""
-    if found.paused:
+    if rollout.paused:
         return "Its rollout is paused."
-    if is_aborted(found):
+    if is_aborted(rollout):
         return "Its release was aborted."
-    return "It goes there step by step." if is_under_way(found) and not _status(found, "promoteFull") else ""
+    return (
+        "It goes there step by step."
+        if is_in_progress(rollout) and not _get_status_field(rollout, "promoteFull")
+        else ""
+    )
 
 
-def abort(access: Access, sending: Sending, found: Workload) -> Outcome | None:
-    """Send all requests back to the stable revision. Returns how that ended, or None where no release is under way."""
-    if found.place.kind is not ROLLOUT or not is_under_way(found) or is_aborted(found):
+def abort(access: ConnectionConfig, attempt: AttemptContext, rollout: Workload) -> Outcome | None:
+    """Send all traffic back to the stable revision. Return None if no release is in progress."""
+    if rollout.ref.kind is not ROLLOUT or not is_in_progress(rollout) or is_aborted(rollout):
         return None
-    return _order(access, sending, found, {"abort": True}, f"The release of {found.place} is aborted.")
+    return _patch_status(access, attempt, rollout, {"abort": True}, f"The release of {rollout.ref} is aborted.")
 
 
-def finish(access: Access, sending: Sending, found: Workload) -> Outcome:
-    """Let the revision that the Rollout is set to have all requests as soon as its pods are ready."""
-    if found.paused:
-        changes = [_same(found, "/metadata/uid"), {"op": "replace", "path": "/spec/paused", "value": False}]
-        answer = client.patch(access, sending, found.place.path, changes)
-        if not answer.ok:
-            return outcomes.outcome(access, answer, f"go on with {found.place}")
-    orders = {"abort": (is_aborted(found), False), "promoteFull": (is_under_way(found), True)}
-    wanted = {name: value for name, (needed, value) in orders.items() if needed}
-    text = f"{found.place} goes there without steps."
-    return _order(access, sending, found, wanted, text) if wanted else Outcome(OutcomeKind.SUCCEEDED, text)
+def promote_fully(access: ConnectionConfig, attempt: AttemptContext, rollout: Workload) -> Outcome:
+    """Resume the rollout and skip its steps, so the revision gets all traffic as soon as its pods are ready."""
+    if rollout.paused:
+        operations = [
+            _build_test_operation(rollout, "/metadata/uid"),
+            {"op": "replace", "path": "/spec/paused", "value": False},
+        ]
+        response = client.patch(access, attempt, rollout.ref.path, operations)
+        if not response.ok:
+            return outcomes.build_failure(access, response, f"go on with {rollout.ref}")
+    commands = {"abort": (is_aborted(rollout), False), "promoteFull": (is_in_progress(rollout), True)}
+    status_updates = {name: value for name, (needed, value) in commands.items() if needed}
+    message = f"{rollout.ref} goes there without steps."
+    return (
+        _patch_status(access, attempt, rollout, status_updates, message)
+        if status_updates
+        else Outcome(OutcomeKind.SUCCEEDED, message)
+    )
 
 
-def as_written(replica_set: Any) -> Any:
-    """Return the pod template of a ReplicaSet without what Argo Rollouts adds to it for the time of a release."""
+def get_original_template(replica_set: Any) -> Any:
+    """Return a ReplicaSet's pod template without the metadata and anti-affinity that Argo Rollouts injects."""
     template = deepcopy(dig(replica_set, "spec", "template"))
-    added = json.loads(dig(replica_set, "metadata", "annotations", INJECTED) or "{}")
-    for group, own in added.items():
-        for name in own or {}:
-            (dig(template, "metadata", group) or {}).pop(name, None)
+    ephemeral_metadata = json.loads(dig(replica_set, "metadata", "annotations", EPHEMERAL_METADATA_ANNOTATION) or "{}")
+    for section, entries in ephemeral_metadata.items():
+        for name in entries or {}:
+            (dig(template, "metadata", section) or {}).pop(name, None)
     affinity = dig(template, "spec", "affinity")
-    against = dig(affinity, "podAntiAffinity") or {}
-    if HASH in json.dumps(against):
-        kept = {name: [one for one in terms if HASH not in json.dumps(one)] for name, terms in against.items()}
-        affinity["podAntiAffinity"] = {name: terms for name, terms in kept.items() if terms} or None
+    anti_affinity = dig(affinity, "podAntiAffinity") or {}
+    if TEMPLATE_HASH_LABEL in json.dumps(anti_affinity):
+        remaining = {
+            name: [term for term in terms if TEMPLATE_HASH_LABEL not in json.dumps(term)]
+            for name, terms in anti_affinity.items()
+        }
+        affinity["podAntiAffinity"] = {name: terms for name, terms in remaining.items() if terms} or None
         template["spec"]["affinity"] = affinity if any(affinity.values()) else None
     return template
 
 
-def _order(access: Access, sending: Sending, found: Workload, wanted: Mapping[str, bool], text: str) -> Outcome:
-    """Write orders into the status, if the Rollout is still at the release that was seen."""
-    changes = [_same(found, "/metadata/uid"), _same(found, "/status/currentPodHash")]
-    changes += [{"op": "add", "path": f"/status/{name}", "value": value} for name, value in wanted.items()]
-    answer = client.patch(access, sending, f"{found.place.path}/status", changes)
-    if not answer.ok:
-        return outcomes.outcome(access, answer, f"change the status of {found.place}")
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status)
+def _patch_status(
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    rollout: Workload,
+    status_updates: Mapping[str, bool],
+    message: str,
+) -> Outcome:
+    """Write commands to the status, conditional on the Rollout's UID and pod hash being unchanged."""
+    operations = [
+        _build_test_operation(rollout, "/metadata/uid"),
+        _build_test_operation(rollout, "/status/currentPodHash"),
+    ]
+    operations += [{"op": "add", "path": f"/status/{name}", "value": value} for name, value in status_updates.items()]
+    response = client.patch(access, attempt, f"{rollout.ref.path}/status", operations)
+    if not response.ok:
+        return outcomes.build_failure(access, response, f"change the status of {rollout.ref}")
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
 
 
-def _same(found: Workload, path: str) -> dict[str, Any]:
-    return {"op": "test", "path": path, "value": dig(found.body, *path.split("/")[1:])}
+def _build_test_operation(rollout: Workload, path: str) -> dict[str, Any]:
+    return {"op": "test", "path": path, "value": dig(rollout.body, *path.split("/")[1:])}
 
 
-def _status(found: Workload, *names: str) -> Any:
-    return dig(found.body, "status", *names)
+def _get_status_field(rollout: Workload, *path: str) -> Any:
+    return dig(rollout.body, "status", *path)

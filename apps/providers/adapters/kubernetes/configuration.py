@@ -1,7 +1,7 @@
-"""Put a ConfigMap or Secret back to what it was. A cluster keeps no history of them, so it comes from a copy.
+"""Restore a ConfigMap or Secret from a copy, since Kubernetes keeps no history of them.
 
-That is another object of the same kind, or for a ConfigMap what was last applied with `kubectl apply`, where somebody
-has changed it by hand since. What stands there now is kept under another name first. No content gets into a plan.
+The source is another object of the same kind or, for a ConfigMap that was edited manually, the last `kubectl apply`.
+The current content is backed up under another name first. Plans never contain the content.
 """
 
 from __future__ import annotations
@@ -14,172 +14,209 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.kubernetes import client, outcomes
-from apps.providers.adapters.kubernetes.action_kind import Way
+from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
 from apps.providers.adapters.kubernetes.actions import RESTART
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
-    Proof,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-APPLIED = "last applied"  # instead of a copy's name
-NOTE = "kubectl.kubernetes.io/last-applied-configuration"
-COPY_OF = "rollback-portal/copy-of"
-KINDS = {"configmap": "configmaps", "cm": "configmaps", "secret": "secrets"}
+LAST_APPLIED = "last applied"  # used as the source name
+LAST_APPLIED_ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
+COPY_OF_LABEL = "rollback-portal/copy-of"
+RESOURCE_PLURALS = {"configmap": "configmaps", "cm": "configmaps", "secret": "secrets"}
 Content = dict[str, Any]
 
 
 @dataclass(frozen=True)
-class Thing:
-    """A ConfigMap or Secret as the cluster has it."""
+class ConfigObject:
+    """A ConfigMap or Secret as returned by the API."""
 
-    folder: str
+    collection_path: str
     body: dict[str, Any]
 
     @property
     def name(self) -> str:
-        """Its name."""
         return str(dig(self.body, "metadata", "name"))
 
     @property
     def version(self) -> str:
-        """What no other content of it, or of another object of that name, ever has."""
+        """The UID and resourceVersion, which are unique even across recreated objects of the same name."""
         return f"{dig(self.body, 'metadata', 'uid')}/{dig(self.body, 'metadata', 'resourceVersion')}"
 
     @property
     def content(self) -> Content:
-        """What it holds."""
+        """The `data` and `binaryData` sections."""
         return {name: dig(self.body, name) or {} for name in ("data", "binaryData")}
 
 
 @dataclass(frozen=True)
-class Earlier:
-    """The content to go back to, where it is, and which version of that."""
+class RestoreSource:
+    """The content to restore, with the name and version of its source."""
 
-    copy: str
+    name: str
     version: str
     content: Content
 
 
-def settle(access: Access, call: Call) -> Settled:
-    """Choose where the earlier content is, and write down its version. Raises ProviderError where there is none."""
-    now = _read(access, call.parameters["configuration"])
-    earlier = _earlier(access, call, now)
-    names = sorted(
-        {key for part, old in earlier.content.items() for key in old.keys() | now.content[part].keys()
-         if old.get(key) != now.content[part].get(key)}
-    )  # fmt: skip
-    source = "what was last applied with kubectl" if earlier.copy == APPLIED else f"the content of {earlier.copy}"
-    text = f"{now.name} gets back {source}. It changes: {', '.join(names[:20]) or 'nothing'}."
-    restart = f"Pods keep what they read when they started: let a step with “{RESTART.name}” follow."
-    return Settled({"copy": earlier.copy, "version": earlier.version}, (("ok", text), ("warning", restart)))
+def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Choose the source to restore from and pin its version. Raises ProviderError if there is none."""
+    current = _read_object(access, call.parameters["configuration"])
+    restore_source = _resolve_source(access, call, current)
+    changed_keys = sorted(
+        {
+            key
+            for section, old_values in restore_source.content.items()
+            for key in old_values.keys() | current.content[section].keys()
+            if old_values.get(key) != current.content[section].get(key)
+        }
+    )
+    source_text = (
+        "what was last applied with kubectl"
+        if restore_source.name == LAST_APPLIED
+        else f"the content of {restore_source.name}"
+    )
+    summary = f"{current.name} gets back {source_text}. It changes: {', '.join(changed_keys[:20]) or 'nothing'}."
+    restart_warning = f"Pods keep what they read when they started: let a step with “{RESTART.name}” follow."
+    return ResolvedParameters(
+        {"copy": restore_source.name, "version": restore_source.version},
+        (("ok", summary), ("warning", restart_warning)),
+    )
 
 
-def observe(access: Access, call: Call, sending: Sending | None = None) -> Observation:
-    """Say whether it has the earlier content."""
-    now = _read(access, call.parameters["configuration"])
-    same = now.content == _earlier(access, call, now).content
-    text = f"{now.name} {'has' if same else 'does not have'} the earlier content."
-    return Observation(Seen.DESIRED if same else Seen.OTHER, text, {"version": now.version}, {}, datetime.now(UTC))
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+    """Report whether the object has the source's content."""
+    current = _read_object(access, call.parameters["configuration"])
+    is_restored = current.content == _resolve_source(access, call, current).content
+    summary = f"{current.name} {'has' if is_restored else 'does not have'} the earlier content."
+    return Observation(
+        ObservedState.DESIRED if is_restored else ObservedState.OTHER,
+        summary,
+        {"version": current.version},
+        {},
+        datetime.now(UTC),
+    )
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Keep what it holds now in a copy, then write the earlier content, if nobody has changed it meanwhile."""
-    now = _read(access, call.parameters["configuration"])
-    earlier = _earlier(access, call, now)
-    mark = re.sub("[^a-z0-9]+", "-", (sending.run or sending.marker).lower()).strip("-")
-    kept = f"{now.name[:180]}-before-{mark[:60]}"
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Back up the current content, then restore the source's, with optimistic locking on resourceVersion."""
+    current = _read_object(access, call.parameters["configuration"])
+    source = _resolve_source(access, call, current)
+    suffix = re.sub("[^a-z0-9]+", "-", (attempt.run or attempt.marker).lower()).strip("-")
+    backup_name = f"{current.name[:180]}-before-{suffix[:60]}"
 
-    def keep() -> Outcome | None:
+    def create_backup() -> Outcome | None:
         body = {
-            **{name: now.body.get(name) for name in ("apiVersion", "kind", "type") if now.body.get(name)},
-            **now.content, "metadata": {"name": kept, "labels": {COPY_OF: now.name[:63]}},
-        }  # fmt: skip
-        answer = client.API.change(client.reached(access), sending, "POST", now.folder, body=body)
-        if answer.status == 409:  # an earlier try has made it
+            **{name: current.body.get(name) for name in ("apiVersion", "kind", "type") if current.body.get(name)},
+            **current.content,
+            "metadata": {"name": backup_name, "labels": {COPY_OF_LABEL: current.name[:63]}},
+        }
+        response = client.API.mutate(client.resolve_config(access), attempt, "POST", current.collection_path, body=body)
+        if response.status == 409:  # created by an earlier attempt
             return None
-        if not answer.ok:
-            return outcomes.outcome(access, answer, f"keep a copy of {now.name}")
-        return Outcome(OutcomeKind.SUCCEEDED, f"What {now.name} held is kept as {kept}.", status=answer.status)
+        if not response.ok:
+            return outcomes.build_failure(access, response, f"keep a copy of {current.name}")
+        return Outcome(
+            OutcomeKind.SUCCEEDED, f"What {current.name} held is kept as {backup_name}.", status=response.status
+        )
 
-    def write() -> Outcome:
-        answer = client.patch(access, sending, f"{now.folder}/{now.name}", [
-            {"op": "replace", "path": "/metadata/resourceVersion", "value": now.version.partition("/")[2]},
-            *({"op": "add", "path": f"/{name}", "value": value} for name, value in earlier.content.items()),
-        ])  # fmt: skip
-        if not answer.ok:
-            return outcomes.outcome(access, answer, f"put {now.name} back")
-        return Outcome(OutcomeKind.SUCCEEDED, f"{now.name} has its earlier content.", status=answer.status)
+    def restore_content() -> Outcome:
+        response = client.patch(
+            access,
+            attempt,
+            f"{current.collection_path}/{current.name}",
+            [
+                {"op": "replace", "path": "/metadata/resourceVersion", "value": current.version.partition("/")[2]},
+                *({"op": "add", "path": f"/{name}", "value": value} for name, value in source.content.items()),
+            ],
+        )
+        if not response.ok:
+            return outcomes.build_failure(access, response, f"put {current.name} back")
+        return Outcome(OutcomeKind.SUCCEEDED, f"{current.name} has its earlier content.", status=response.status)
 
-    return outcomes.in_turn(keep, write)
-
-
-def verify(access: Access, call: Call, sending: Sending) -> Verification:
-    """Say whether it has the earlier content. Raises ProviderError."""
-    seen = observe(access, call)
-    done = seen.seen is Seen.DESIRED
-    mark = "done" if done else "failed"
-    return Verification(Proof.SATISFIED if done else Proof.VIOLATED, seen.summary, ((mark, seen.summary),))
+    return outcomes.run_in_sequence(create_backup, restore_content)
 
 
-def _read(access: Access, written: Any) -> Thing:
-    """Return what “configmap/web” names. Raises ProviderError."""
-    word, slash, name = str(written).strip().partition("/")
-    plural = KINDS.get(word.lower().removesuffix("s"))
+def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+    """Verify that the object has the source's content. Raises ProviderError."""
+    observation = observe(access, call)
+    is_restored = observation.seen is ObservedState.DESIRED
+    reading_state = "done" if is_restored else "failed"
+    return Verification(
+        VerificationStatus.SATISFIED if is_restored else VerificationStatus.VIOLATED,
+        observation.summary,
+        ((reading_state, observation.summary),),
+    )
+
+
+def _read_object(access: ConnectionConfig, reference: Any) -> ConfigObject:
+    """Fetch the object for a reference such as “configmap/web”. Raises ProviderError."""
+    kind, slash, name = str(reference).strip().partition("/")
+    plural = RESOURCE_PLURALS.get(kind.lower().removesuffix("s"))
     if not slash or plural is None:
-        raise ProviderError(f"“{quoted(written)}” names no settings. Write configmap/NAME or secret/NAME.")
-    namespace = client.name_of(access.settings.get("namespace"), "a namespace")
-    folder = f"/api/v1/namespaces/{namespace}/{plural}"
-    return Thing(folder, client.read(access, f"{folder}/{client.name_of(name, 'a name')}"))
+        raise ProviderError(f"“{sanitise_text(reference)}” names no settings. Write configmap/NAME or secret/NAME.")
+    namespace = client.require_valid_name(access.settings.get("namespace"), "a namespace")
+    collection_path = f"/api/v1/namespaces/{namespace}/{plural}"
+    return ConfigObject(
+        collection_path, client.get_json(access, f"{collection_path}/{client.require_valid_name(name, 'a name')}")
+    )
 
 
-def _earlier(access: Access, call: Call, now: Thing) -> Earlier:
-    """Return the content to go back to. Raises ProviderError where there is none, or another than was approved."""
-    wanted, approved = str(call.parameters.get("copy") or ""), call.parameters.get("version")
-    applied = _applied(now)
-    if wanted == APPLIED or (not wanted and applied and applied.content != now.content):
-        found = applied
-    elif wanted:
-        copy = _read(access, f"{now.folder.rpartition('/')[2]}/{wanted}")
-        found = Earlier(copy.name, copy.version, copy.content)
+def _resolve_source(access: ConnectionConfig, call: ActionCall, current: ConfigObject) -> RestoreSource:
+    """Return the source to restore from. Raises ProviderError if there is none or it changed after approval."""
+    copy_name, approved_version = str(call.parameters.get("copy") or ""), call.parameters.get("version")
+    last_applied = _get_last_applied(current)
+    if copy_name == LAST_APPLIED or (not copy_name and last_applied and last_applied.content != current.content):
+        source = last_applied
+    elif copy_name:
+        copy = _read_object(access, f"{current.collection_path.rpartition('/')[2]}/{copy_name}")
+        source = RestoreSource(copy.name, copy.version, copy.content)
     else:
-        found = _newest_copy(access, now)
-    if found is None:
+        source = _find_latest_backup(access, current)
+    if source is None:
         raise ProviderError(
-            f"The cluster has no earlier content of {now.name}. Name another object that has it as “copy”, or apply "
+            f"The cluster has no earlier content of {current.name}. Name another object that has it as “copy”, "
+            "or apply "
             "the earlier file."
         )
-    if approved and approved != found.version:
-        raise ProviderError(f"{found.copy} has changed since the plan was approved. Propose a new rollback.")
-    return found
+    if approved_version and approved_version != source.version:
+        raise ProviderError(f"{source.name} has changed since the plan was approved. Propose a new rollback.")
+    return source
 
 
-def _applied(now: Thing) -> Earlier | None:
-    """Return what `kubectl apply` wrote last. Not of a Secret: the plan would hold a trace of it."""
-    text = dig(now.body, "metadata", "annotations", NOTE)
-    if not text or now.folder.endswith("secrets"):
+def _get_last_applied(current: ConfigObject) -> RestoreSource | None:
+    """Return the last `kubectl apply` content. Never for a Secret, whose hash would end up in the plan."""
+    annotation = dig(current.body, "metadata", "annotations", LAST_APPLIED_ANNOTATION)
+    if not annotation or current.collection_path.endswith("secrets"):
         return None
     try:
-        said = json.loads(text)
+        manifest = json.loads(annotation)
     except ValueError:
         return None
-    return Earlier(APPLIED, hashlib.sha256(text.encode()).hexdigest()[:16], Thing(now.folder, said).content)
+    return RestoreSource(
+        LAST_APPLIED,
+        hashlib.sha256(annotation.encode()).hexdigest()[:16],
+        ConfigObject(current.collection_path, manifest).content,
+    )
 
 
-def _newest_copy(access: Access, now: Thing) -> Earlier | None:
-    kept = client.listed(access, now.folder, {"labelSelector": f"{COPY_OF}={now.name[:63]}"})
-    newest = max(kept, key=lambda one: str(dig(one, "metadata", "creationTimestamp")), default=None)
-    copy = Thing(now.folder, newest) if newest else None
-    return Earlier(copy.name, copy.version, copy.content) if copy else None
+def _find_latest_backup(access: ConnectionConfig, current: ConfigObject) -> RestoreSource | None:
+    backups = client.list_items(
+        access, current.collection_path, {"labelSelector": f"{COPY_OF_LABEL}={current.name[:63]}"}
+    )
+    latest = max(backups, key=lambda backup: str(dig(backup, "metadata", "creationTimestamp")), default=None)
+    copy = ConfigObject(current.collection_path, latest) if latest else None
+    return RestoreSource(copy.name, copy.version, copy.content) if copy else None
 
 
-WAY = Way(observe, apply, verify, settle=settle)
+RESTORE_HANDLER = KubernetesActionHandler(observe, apply, verify, settle=settle)

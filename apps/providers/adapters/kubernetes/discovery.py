@@ -1,4 +1,4 @@
-"""Find the workloads that a token reaches, each with the public address that leads to it."""
+"""Discover the workloads that a token can access, each with its public ingress URL."""
 
 from __future__ import annotations
 
@@ -10,44 +10,58 @@ from typing import Any
 from urllib.parse import quote
 
 from apps.providers.adapters.kubernetes import client, images
-from apps.providers.adapters.kubernetes.workloads import KINDS, ROLLOUT, Kind
-from rollback_portal.sdk.capabilities.discovery import MOST_PLACES, Place
-from rollback_portal.sdk.contract import Access, ProviderError
+from apps.providers.adapters.kubernetes.workloads import ROLLOUT, WORKLOAD_KINDS, WorkloadKind
+from rollback_portal.sdk.capabilities.discovery import MAX_DISCOVERED_RESOURCES, DiscoveredResource
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
-SYSTEM = ("kube-system", "kube-public", "kube-node-lease")
-INGRESSES, SERVICES = "/apis/networking.k8s.io/v1", "/api/v1"
+SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease")
+NETWORKING_API, CORE_API = "/apis/networking.k8s.io/v1", "/api/v1"
 
 
-def places(access: Access) -> Sequence[Place]:
-    """Return the workloads by name: of the whole cluster, or of the token's own namespace. Raises ProviderError."""
-    found = [(kind, one) for kind in KINDS for one in _all_of(access, kind)]
-    own = [(kind, one) for kind, one in found if dig(one, "metadata", "namespace") not in SYSTEM]
-    namespaces = {str(dig(one, "metadata", "namespace")) for _, one in own}
-    doors = {namespace: _doors(access, namespace) for namespace in sorted(namespaces)[:MOST_PLACES]}
-    known = [_place(kind, one, doors.get(str(dig(one, "metadata", "namespace")), [])) for kind, one in own]
-    return sorted(known, key=lambda place: (not place.address, place.name, place.belongs_to))[:MOST_PLACES]
+def discover_workloads(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+    """List the workloads of the cluster, or of the token's namespace, sorted by name. Raises ProviderError."""
+    all_workloads = [(kind, workload) for kind in WORKLOAD_KINDS for workload in _list_workloads(access, kind)]
+    user_workloads = [
+        (kind, workload)
+        for kind, workload in all_workloads
+        if dig(workload, "metadata", "namespace") not in SYSTEM_NAMESPACES
+    ]
+    namespaces = {str(dig(workload, "metadata", "namespace")) for _, workload in user_workloads}
+    endpoints = {
+        namespace: _list_public_endpoints(access, namespace)
+        for namespace in sorted(namespaces)[:MAX_DISCOVERED_RESOURCES]
+    }
+    resources = [
+        _build_resource(kind, workload, endpoints.get(str(dig(workload, "metadata", "namespace")), []))
+        for kind, workload in user_workloads
+    ]
+    return sorted(resources, key=lambda resource: (not resource.url, resource.name, resource.qualifier))[
+        :MAX_DISCOVERED_RESOURCES
+    ]
 
 
-def _all_of(access: Access, kind: Kind) -> list[Any]:
-    """Return the workloads of a kind. There are no Rollouts where Argo's kinds are unknown to the cluster or Role."""
-    query = {"limit": MOST_PLACES}
-    everywhere = client.ask(access, f"{kind.group}/{kind.plural}", query)
-    if everywhere.ok:
-        return list(dig(everywhere.json(), "items") or [])
+def _list_workloads(access: ConnectionConfig, kind: WorkloadKind) -> list[Any]:
+    """List the workloads of one kind. Rollouts are empty if the CRD is missing or the Role does not cover it."""
+    query = {"limit": MAX_DISCOVERED_RESOURCES}
+    cluster_response = client.send_read(access, f"{kind.api_path}/{kind.plural}", query)
+    if cluster_response.ok:
+        return list(dig(cluster_response.json(), "items") or [])
     try:
-        if everywhere.status != 403:
-            raise client.API.unreadable(client.reached(access), everywhere, "The list of workloads")
-        return client.listed(access, f"{kind.group}/namespaces/{_own_namespace(access)}/{kind.plural}", query)
+        if cluster_response.status != 403:
+            raise client.API.build_read_error(client.resolve_config(access), cluster_response, "The list of workloads")
+        return client.list_items(
+            access, f"{kind.api_path}/namespaces/{_get_token_namespace(access)}/{kind.plural}", query
+        )
     except ProviderError:
         if kind is ROLLOUT:
             return []
         raise
 
 
-def _own_namespace(access: Access) -> str:
-    """Return the namespace of the service account, as its token tells it. Raises ProviderError."""
-    token = str(client.reached(access).credentials.get("token") or "")
+def _get_token_namespace(access: ConnectionConfig) -> str:
+    """Return the service account's namespace from the token's claims. Raises ProviderError."""
+    token = str(client.resolve_config(access).credentials.get("token") or "")
     try:
         payload = token.split(".")[1]
         claims = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
@@ -59,38 +73,45 @@ def _own_namespace(access: Access) -> str:
             "The token may not list the workloads of the cluster, and is not that of a service account. Make the "
             "connection under Connections, where its namespace and workload can be entered."
         )
-    return client.name_of(name, "a namespace")
+    return client.require_valid_name(name, "a namespace")
 
 
-def _doors(access: Access, namespace: str) -> list[tuple[dict[str, str], str]]:
-    """Return for each service with an address the labels of its pods, and the address. Nothing where that is hidden."""
+def _list_public_endpoints(access: ConnectionConfig, namespace: str) -> list[tuple[dict[str, str], str]]:
+    """Return (pod selector, URL) for each Service behind an Ingress, or nothing if they cannot be listed."""
     try:
-        services = client.listed(access, f"{SERVICES}/namespaces/{namespace}/services")
-        ingresses = client.listed(access, f"{INGRESSES}/namespaces/{namespace}/ingresses")
+        services = client.list_items(access, f"{CORE_API}/namespaces/{namespace}/services")
+        ingresses = client.list_items(access, f"{NETWORKING_API}/namespaces/{namespace}/ingresses")
     except ProviderError:
-        return []  # the address can be entered by hand
-    chosen = {str(dig(one, "metadata", "name")): dig(one, "spec", "selector") or {} for one in services}
-    return [(chosen[name], url) for one in ingresses for name, url in _addresses(one) if chosen.get(name)]
+        return []  # the URL can be entered manually
+    selectors = {str(dig(service, "metadata", "name")): dig(service, "spec", "selector") or {} for service in services}
+    return [
+        (selectors[name], url)
+        for ingress in ingresses
+        for name, url in _iter_ingress_urls(ingress)
+        if selectors.get(name)
+    ]
 
 
-def _addresses(ingress: Any) -> Iterable[tuple[str, str]]:
-    """Yield the services to which an ingress leads, each with its address; the shortest path first."""
-    secured = {host for one in dig(ingress, "spec", "tls") or [] for host in dig(one, "hosts") or []}
+def _iter_ingress_urls(ingress: Any) -> Iterable[tuple[str, str]]:
+    """Yield (service name, URL) for each path of an Ingress, shortest path first."""
+    tls_hosts = {host for tls in dig(ingress, "spec", "tls") or [] for host in dig(tls, "hosts") or []}
     for rule in dig(ingress, "spec", "rules") or []:
         host = str(dig(rule, "host") or "")
         if not host or "*" in host:
             continue
-        scheme = "https" if host in secured else "http"
-        for path in sorted(dig(rule, "http", "paths") or [], key=lambda one: len(str(dig(one, "path") or ""))):
-            written = str(dig(path, "path") or "/")
-            plain = "" if written == "/" or dig(path, "pathType") == "ImplementationSpecific" else quote(written)
-            yield str(dig(path, "backend", "service", "name")), f"{scheme}://{host}{plain}"
+        scheme = "https" if host in tls_hosts else "http"
+        for path in sorted(dig(rule, "http", "paths") or [], key=lambda entry: len(str(dig(entry, "path") or ""))):
+            raw_path = str(dig(path, "path") or "/")
+            url_path = "" if raw_path == "/" or dig(path, "pathType") == "ImplementationSpecific" else quote(raw_path)
+            yield str(dig(path, "backend", "service", "name")), f"{scheme}://{host}{url_path}"
 
 
-def _place(kind: Kind, item: Any, doors: Sequence[tuple[dict[str, str], str]]) -> Place:
-    name, namespace = (str(dig(item, "metadata", field)) for field in ("name", "namespace"))
-    labels = dig(item, "spec", "template", "metadata", "labels") or {}
-    address = next((url for selector, url in doors if selector.items() <= labels.items()), "")
-    about = (namespace, kind.title, images.version_of(dig(item, "spec", "template"), name))
+def _build_resource(
+    kind: WorkloadKind, workload: Any, endpoints: Sequence[tuple[dict[str, str], str]]
+) -> DiscoveredResource:
+    name, namespace = (str(dig(workload, "metadata", field)) for field in ("name", "namespace"))
+    labels = dig(workload, "spec", "template", "metadata", "labels") or {}
+    public_url = next((url for selector, url in endpoints if selector.items() <= labels.items()), "")
+    qualifiers = (namespace, kind.title, images.get_version(dig(workload, "spec", "template"), name))
     settings = {"namespace": namespace, "workload": f"{kind.name}/{name}"}
-    return Place(name, settings, address, ", ".join(filter(None, about)))
+    return DiscoveredResource(name, settings, public_url, ", ".join(filter(None, qualifiers)))

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from apps.providers.adapters.kubernetes import manifests
 from apps.providers.adapters.kubernetes.actions import DELETES, UNDO_DELETES
-from apps.providers.adapters.kubernetes.manifests import Body, ObjectReader
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Settled
+from apps.providers.adapters.kubernetes.manifests import ObjectReader, Resource
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ResolvedParameters
 from rollback_portal.sdk.outcomes import dig
 
 DATA_BY_KIND = {
@@ -21,26 +21,28 @@ DATA_BY_KIND = {
 }
 
 
-def removed_objects(cluster: ObjectReader, current: Sequence[Body], target: Sequence[Body]) -> list[Body]:
+def removed_objects(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Resource]) -> list[Resource]:
     """Return the objects of the `current` manifest that the `target` manifest lacks."""
     target_keys = {cluster.key(item) for item in target}
     return [item for item in current if cluster.key(item) not in target_keys]
 
 
-def plan(cluster: ObjectReader, current: Sequence[Body], target: Sequence[Body]) -> Settled:
+def plan(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Resource]) -> ResolvedParameters:
     """Return the deletion lists, warnings and data losses for the plan. Raises ProviderError."""
     deletes, findings, losses = [], [], []
     for item in removed_objects(cluster, current, target):
         identifier = cluster.identifier(item)
         try:
             live_object = cluster.read(item)
-        except Denied as error:
+        except AccessDeniedError as error:
             findings.append(("warning", f"{identifier} is not deleted, because its keep policy is unknown: {error}"))
             continue
         if live_object is None:
             continue
         if manifests.has_keep_policy(live_object):
-            findings.append(("ok", f"{identifier} is kept: it has the annotation {manifests.KEEP}=keep."))
+            findings.append(
+                ("ok", f"{identifier} is kept: it has the annotation {manifests.RESOURCE_POLICY_ANNOTATION}=keep.")
+            )
             continue
         deletes.append(identifier)
         caveat = " Its operator may delete data with it." if _is_custom_resource(item) else ""
@@ -54,10 +56,10 @@ def plan(cluster: ObjectReader, current: Sequence[Body], target: Sequence[Body])
         if not _data_in(item) and not _is_custom_resource(item)
     ]
     lists = {DELETES.name: deletes, UNDO_DELETES.name: undo_deletes}
-    return Settled({name: sorted(items) for name, items in lists.items() if items}, findings, losses)
+    return ResolvedParameters({name: sorted(items) for name, items in lists.items() if items}, findings, losses)
 
 
-def unapproved(cluster: ObjectReader, removed: Sequence[Body], approved: Sequence[str]) -> list[str]:
+def unapproved(cluster: ObjectReader, removed: Sequence[Resource], approved: Sequence[str]) -> list[str]:
     """Return the objects that Helm might delete but the approved plan does not list. Raises ProviderError."""
     identifiers = []
     for item in removed:
@@ -65,7 +67,7 @@ def unapproved(cluster: ObjectReader, removed: Sequence[Body], approved: Sequenc
             continue
         try:
             live_object = cluster.read(item)
-        except Denied:
+        except AccessDeniedError:
             identifiers.append(cluster.identifier(item))  # it may exist
             continue
         if live_object and not manifests.has_keep_policy(live_object):
@@ -73,13 +75,13 @@ def unapproved(cluster: ObjectReader, removed: Sequence[Body], approved: Sequenc
     return identifiers
 
 
-def _data_in(item: Body) -> str:
+def _data_in(item: Resource) -> str:
     """Describe the data that is deleted with an object; empty if none is known."""
     if dig(item, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete":
         return "the data on the volumes of its pods" if dig(item, "spec", "volumeClaimTemplates") else ""
-    return DATA_BY_KIND.get(manifests.kind_of(item), "")
+    return DATA_BY_KIND.get(manifests.get_kind(item), "")
 
 
-def _is_custom_resource(item: Body) -> bool:
+def _is_custom_resource(item: Resource) -> bool:
     group = str(item.get("apiVersion")).rpartition("/")[0]
     return "." in group and not group.endswith(".k8s.io")

@@ -1,6 +1,6 @@
-"""Read and write Helm's own records of a release: one Secret for each revision, which holds all that it consisted of.
+"""Read and write Helm's release records, which are stored as one Secret per revision.
 
-Source: `pkg/storage/driver` and `pkg/release` of Helm.
+Source: Helm's `pkg/storage/driver` and `pkg/release`.
 """
 
 from __future__ import annotations
@@ -18,21 +18,21 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.kubernetes import client, images, manifests, outcomes
-from apps.providers.adapters.kubernetes.workloads import Place
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind, ProviderError, Sending
-from rollback_portal.sdk.declarations import moment
+from apps.providers.adapters.kubernetes.workloads import WorkloadRef
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 
-NAMES_ONLY = {"Accept": "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"}
-OWN_LABELS = ("name", "owner", "status", "version", "createdAt", "modifiedAt")
-LARGEST_RECORD = 64 * 1024 * 1024  # unpacked; a Secret holds 1 MB
-MOST_REMEMBERED = 500
+METADATA_ONLY_HEADERS = {"Accept": "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"}
+HELM_SYSTEM_LABELS = ("name", "owner", "status", "version", "createdAt", "modifiedAt")
+MAX_RECORD_BYTES = 64 * 1024 * 1024  # decompressed
+MAX_CACHED_REVISIONS = 500
 DEPLOYED, SUPERSEDED, FAILED, PENDING = "deployed", "superseded", "failed", "pending-rollback"
 
 
 @dataclass(frozen=True)
-class Release:
-    """What is to be known of one revision of a release; `fingerprint` is of all that it put into the cluster."""
+class HelmRevision:
+    """A summary of one revision of a release. `fingerprint` is a hash of its whole manifest."""
 
     number: int
     status: str
@@ -44,125 +44,151 @@ class Release:
     chart: str
 
 
-def history(access: Access, place: Place) -> list[Release]:
-    """Return the revisions that Helm keeps, the newest first. Raises ProviderError."""
-    query = {"labelSelector": f"owner=helm,name={place.name}"}
-    listed = client.read(access, place.beside("secrets", "/api/v1"), query, headers=NAMES_ONLY)
-    found = [_known(access, place, dig(one, "metadata")) for one in dig(listed, "items") or []]
-    if not found:
-        raise ProviderError(
-            f"Helm keeps no release {place.name} in the Secrets of the namespace {place.namespace}. Look at both names."
-        )
-    return sorted(found, key=lambda one: one.number, reverse=True)
-
-
-def record(access: Access, place: Place, number: int) -> dict[str, Any]:
-    """Return all that Helm has written down of a revision. Raises ProviderError."""
-    return _unpacked(client.read(access, _path(place, number)))
-
-
-def create(
-    access: Access, sending: Sending, place: Place, said: Mapping[str, Any], labels: Mapping[str, str]
-) -> Outcome:
-    """Write the record of a new revision. Raises NotSent or Lost."""
-    status, number = str(dig(said, "info", "status")), int(said["version"])
-    own = {"name": place.name, "owner": "helm", "status": status, "version": str(number), "createdAt": _now()}
-    body = {
-        "apiVersion": "v1", "kind": "Secret", "type": "helm.sh/release.v1", "data": {"release": _packed(said)},
-        "metadata": {"name": _path(place, number).rpartition("/")[2], "labels": {**labels, **own}},
-    }  # fmt: skip
-    path = place.beside("secrets", "/api/v1")
-    answer = client.API.change(client.reached(access), sending, "POST", path, body=body)
-    return _ended(access, answer, f"Helm's revision {number} is begun.", f"write Helm's record of revision {number}")
-
-
-def mark(access: Access, sending: Sending, place: Place, number: int, status: str, description: str = "") -> Outcome:
-    """Give a revision another status, as Helm does. Raises ProviderError, NotSent or Lost."""
-    said = record(access, place, number)
-    said["info"] = {**said["info"], "status": status, **({"description": description} if description else {})}
-    changes = [
-        {"op": "replace", "path": "/data/release", "value": _packed(said)},
-        {"op": "add", "path": "/metadata/labels/status", "value": status},
-        {"op": "add", "path": "/metadata/labels/modifiedAt", "value": _now()},
+def list_revisions(access: ConnectionConfig, ref: WorkloadRef) -> list[HelmRevision]:
+    """Return the release's stored revisions, latest first. Raises ProviderError."""
+    query = {"labelSelector": f"owner=helm,name={ref.name}"}
+    secret_list = client.get_json(
+        access, ref.get_collection_path("secrets", "/api/v1"), query, headers=METADATA_ONLY_HEADERS
+    )
+    revisions = [
+        _get_cached_revision(access, ref, dig(secret, "metadata")) for secret in dig(secret_list, "items") or []
     ]
-    answer = client.patch(access, sending, _path(place, number), changes)
-    return _ended(access, answer, f"Helm calls revision {number} {status}.", f"call Helm's revision {number} {status}")
+    if not revisions:
+        raise ProviderError(
+            f"Helm keeps no release {ref.name} in the Secrets of the namespace {ref.namespace}. Look at both names."
+        )
+    return sorted(revisions, key=lambda revision: revision.number, reverse=True)
 
 
-def labels_of(access: Access, place: Place, number: int) -> dict[str, str]:
-    """Return the labels that people gave a revision. Raises ProviderError."""
-    labels = dig(client.read(access, _path(place, number)), "metadata", "labels") or {}
-    return {name: value for name, value in labels.items() if name not in OWN_LABELS}
+def get_record(access: ConnectionConfig, ref: WorkloadRef, number: int) -> dict[str, Any]:
+    """Return Helm's full record of a revision. Raises ProviderError."""
+    return _decode_record(client.get_json(access, _get_secret_path(ref, number)))
 
 
-_remembered: dict[str, Release] = {}
-
-
-def _known(access: Access, place: Place, metadata: Any) -> Release:
-    """Return what a record says. It is read once: besides its status it never changes."""
-    labels, uid = dig(metadata, "labels") or {}, str(dig(metadata, "uid"))
-    if uid not in _remembered:
-        if len(_remembered) >= MOST_REMEMBERED:
-            _remembered.clear()
-        _remembered[uid] = _summary(record(access, place, int(labels["version"])), place)
-    return replace(_remembered[uid], status=str(labels.get("status", "")))
-
-
-def _summary(said: Mapping[str, Any], place: Place) -> Release:
-    manifest = str(said.get("manifest") or "")
-    workloads = [one for one in manifests.objects(manifest) if manifests.is_workload(one)]
-    main = next((one for one in workloads if place.name in manifests.name_of(one)), (workloads or [{}])[0])
-    template, name = dig(main, "spec", "template"), manifests.name_of(main)
-    about = dig(said, "chart", "metadata") or {}
-    return Release(
-        int(said["version"]),
-        str(dig(said, "info", "status")),
-        hashlib.sha256(manifest.encode()).hexdigest()[:16],
-        moment(str(dig(said, "info", "last_deployed"))),
-        (images.version_of(template, name) if template else "") or str(about.get("appVersion") or about.get("version")),
-        images.main_image(template, name) if template else "",
-        f"{manifests.kind_of(main).lower()}/{name}" if template else "",
-        f"{about.get('name')}-{about.get('version')}",
+def create_record(
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    ref: WorkloadRef,
+    record: Mapping[str, Any],
+    labels: Mapping[str, str],
+) -> Outcome:
+    """Create the Secret for a new revision. Raises NotSentError or ResponseLostError."""
+    status, number = str(dig(record, "info", "status")), int(record["version"])
+    system_labels = {
+        "name": ref.name,
+        "owner": "helm",
+        "status": status,
+        "version": str(number),
+        "createdAt": _get_unix_timestamp(),
+    }
+    body = {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "type": "helm.sh/release.v1",
+        "data": {"release": _encode_record(record)},
+        "metadata": {"name": _get_secret_path(ref, number).rpartition("/")[2], "labels": {**labels, **system_labels}},
+    }
+    path = ref.get_collection_path("secrets", "/api/v1")
+    response = client.API.mutate(client.resolve_config(access), attempt, "POST", path, body=body)
+    return _build_outcome(
+        access, response, f"Helm's revision {number} is begun.", f"write Helm's record of revision {number}"
     )
 
 
-def _unpacked(secret: Any) -> dict[str, Any]:
-    """Return the record in a Secret: JSON, packed by Helm, in base64 twice."""
+def set_status(
+    access: ConnectionConfig, attempt: AttemptContext, ref: WorkloadRef, number: int, status: str, description: str = ""
+) -> Outcome:
+    """Update a revision's status in its record and labels. Raises ProviderError, NotSentError or ResponseLostError."""
+    record = get_record(access, ref, number)
+    record["info"] = {**record["info"], "status": status, **({"description": description} if description else {})}
+    operations = [
+        {"op": "replace", "path": "/data/release", "value": _encode_record(record)},
+        {"op": "add", "path": "/metadata/labels/status", "value": status},
+        {"op": "add", "path": "/metadata/labels/modifiedAt", "value": _get_unix_timestamp()},
+    ]
+    response = client.patch(access, attempt, _get_secret_path(ref, number), operations)
+    return _build_outcome(
+        access, response, f"Helm calls revision {number} {status}.", f"call Helm's revision {number} {status}"
+    )
+
+
+def get_custom_labels(access: ConnectionConfig, ref: WorkloadRef, number: int) -> dict[str, str]:
+    """Return a revision's user-defined labels. Raises ProviderError."""
+    labels = dig(client.get_json(access, _get_secret_path(ref, number)), "metadata", "labels") or {}
+    return {name: value for name, value in labels.items() if name not in HELM_SYSTEM_LABELS}
+
+
+_revision_cache: dict[str, HelmRevision] = {}
+
+
+def _get_cached_revision(access: ConnectionConfig, ref: WorkloadRef, metadata: Any) -> HelmRevision:
+    """Return a revision's summary, cached by Secret UID because only its status ever changes."""
+    labels, uid = dig(metadata, "labels") or {}, str(dig(metadata, "uid"))
+    if uid not in _revision_cache:
+        if len(_revision_cache) >= MAX_CACHED_REVISIONS:
+            _revision_cache.clear()
+        _revision_cache[uid] = _summarise_record(get_record(access, ref, int(labels["version"])), ref)
+    return replace(_revision_cache[uid], status=str(labels.get("status", "")))
+
+
+def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevision:
+    manifest = str(record.get("manifest") or "")
+    workloads = [resource for resource in manifests.parse_objects(manifest) if manifests.is_workload(resource)]
+    main_workload = next(
+        (resource for resource in workloads if ref.name in manifests.get_name(resource)), (workloads or [{}])[0]
+    )
+    template, name = dig(main_workload, "spec", "template"), manifests.get_name(main_workload)
+    chart_metadata = dig(record, "chart", "metadata") or {}
+    return HelmRevision(
+        int(record["version"]),
+        str(dig(record, "info", "status")),
+        hashlib.sha256(manifest.encode()).hexdigest()[:16],
+        parse_timestamp(str(dig(record, "info", "last_deployed"))),
+        (images.get_version(template, name) if template else "")
+        or str(chart_metadata.get("appVersion") or chart_metadata.get("version")),
+        images.get_main_image(template, name) if template else "",
+        f"{manifests.get_kind(main_workload).lower()}/{name}" if template else "",
+        f"{chart_metadata.get('name')}-{chart_metadata.get('version')}",
+    )
+
+
+def _decode_record(secret: Any) -> dict[str, Any]:
+    """Decode the record in a Secret: optionally gzipped JSON, base64-encoded twice."""
     try:
-        packed = base64.b64decode(base64.b64decode(dig(secret, "data", "release") or ""))
-        if packed.startswith(b"\x1f\x8b"):
-            packed = zlib.decompressobj(47).decompress(packed, LARGEST_RECORD)
-        said = json.loads(packed)
-        if isinstance(said, dict):
-            return said
+        raw = base64.b64decode(base64.b64decode(dig(secret, "data", "release") or ""))
+        if raw.startswith(b"\x1f\x8b"):
+            raw = zlib.decompressobj(47).decompress(raw, MAX_RECORD_BYTES)
+        record = json.loads(raw)
+        if isinstance(record, dict):
+            return record
     except (binascii.Error, ValueError, zlib.error):
         pass
     raise ProviderError(f"Helm's record {dig(secret, 'metadata', 'name')} cannot be read.")
 
 
-def _packed(said: Mapping[str, Any]) -> str:
-    text = json.dumps(said, separators=(",", ":"), ensure_ascii=False).encode()
-    return base64.b64encode(base64.b64encode(gzip.compress(text))).decode()
+def _encode_record(record: Mapping[str, Any]) -> str:
+    raw = json.dumps(record, separators=(",", ":"), ensure_ascii=False).encode()
+    return base64.b64encode(base64.b64encode(gzip.compress(raw))).decode()
 
 
-def _path(place: Place, number: int) -> str:
-    return f"{place.beside('secrets', '/api/v1')}/sh.helm.release.v1.{place.name}.v{number}"
+def _get_secret_path(ref: WorkloadRef, number: int) -> str:
+    return f"{ref.get_collection_path('secrets', '/api/v1')}/sh.helm.release.v1.{ref.name}.v{number}"
 
 
-def _now() -> str:
+def _get_unix_timestamp() -> str:
     return str(int(time.time()))
 
 
-def _ended(access: Access, answer: Any, done: str, doing: str) -> Outcome:
-    if not answer.ok:
-        return outcomes.outcome(access, answer, doing)
-    return Outcome(OutcomeKind.SUCCEEDED, done, status=answer.status)
+def _build_outcome(access: ConnectionConfig, response: Any, success_message: str, operation: str) -> Outcome:
+    if not response.ok:
+        return outcomes.build_failure(access, response, operation)
+    return Outcome(OutcomeKind.SUCCEEDED, success_message, status=response.status)
 
 
-def following(target: Mapping[str, Any], newest: Mapping[str, Any], number: int) -> dict[str, Any]:
-    """Return the record of the revision that comes after the newest one and holds what `target` held."""
+def build_rollback_record(target: Mapping[str, Any], latest: Mapping[str, Any], number: int) -> dict[str, Any]:
+    """Return the pending record of revision `number`, with the content of `target`."""
     info = {
-        "first_deployed": dig(newest, "info", "first_deployed"),
+        "first_deployed": dig(latest, "info", "first_deployed"),
         "last_deployed": datetime.now(UTC).isoformat().replace("+00:00", "Z"),
         "description": f"Rollback to {target['version']}",
         "status": PENDING,
@@ -171,6 +197,8 @@ def following(target: Mapping[str, Any], newest: Mapping[str, Any], number: int)
     return {**target, "info": info, "version": number, "apply_method": "ssa"}
 
 
-def hooks_on(said: Mapping[str, Any], events: Sequence[str]) -> list[str]:
-    """Return the names of the hooks that Helm would run at these events."""
-    return [str(dig(one, "name")) for one in said.get("hooks") or [] if set(dig(one, "events") or []) & set(events)]
+def list_hooks(record: Mapping[str, Any], events: Sequence[str]) -> list[str]:
+    """Return the names of the hooks that Helm would run on these events."""
+    return [
+        str(dig(hook, "name")) for hook in record.get("hooks") or [] if set(dig(hook, "events") or []) & set(events)
+    ]

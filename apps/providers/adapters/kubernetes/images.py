@@ -1,4 +1,4 @@
-"""What people call a release that a cluster knows only as images: the version or commit in the tag. Pure."""
+"""Derive a release's version and commit from its container image tag. Pure functions."""
 
 from __future__ import annotations
 
@@ -8,40 +8,54 @@ from typing import Any
 
 from rollback_portal.sdk.outcomes import dig
 
-MOVING = {"", "latest", "stable", "main", "master", "production", "prod", "live", "current", "release"}  # say nothing
-COMMIT = re.compile(r"(?:^|[-_.])(?:g|sha-?)?([0-9a-f]{7,40})$")
+FLOATING_TAGS = {
+    "",
+    "latest",
+    "stable",
+    "main",
+    "master",
+    "production",
+    "prod",
+    "live",
+    "current",
+    "release",
+}  # no version
+COMMIT_SUFFIX_RE = re.compile(r"(?:^|[-_.])(?:g|sha-?)?([0-9a-f]{7,40})$")
 
 
-def tag_of(image: str) -> str:
-    """Return the tag of an image: registry:5000/shop/web:2.30.4@sha256:… has 2.30.4."""
+def get_tag(image: str) -> str:
+    """Return an image's tag, such as 2.30.4 for registry:5000/shop/web:2.30.4@sha256:…."""
     return image.partition("@")[0].rpartition("/")[2].partition(":")[2]
 
 
-def main_image(template: Any, workload: str) -> str:
-    """Return the image of the container that is called like the workload, else of the first."""
+def get_main_image(template: Any, workload_name: str) -> str:
+    """Return the image of the container named after the workload, or of the first container."""
     containers = dig(template, "spec", "containers") or [{}]
-    chosen = next((one for one in containers if dig(one, "name") == workload), containers[0])
-    return str(dig(chosen, "image") or "")
+    container = next((candidate for candidate in containers if dig(candidate, "name") == workload_name), containers[0])
+    return str(dig(container, "image") or "")
 
 
-def version_of(template: Any, workload: str) -> str:
-    """Return the version in the tag; where the tag says nothing, the one in the pods' labels; else an empty text."""
-    tag = tag_of(main_image(template, workload))
-    if tag.lower() not in MOVING:
+def get_version(template: Any, workload_name: str) -> str:
+    """Return the image tag or, if the tag is floating, the pods' version label. Return "" if there is neither."""
+    tag = get_tag(get_main_image(template, workload_name))
+    if tag.lower() not in FLOATING_TAGS:
         return tag
     return str(dig(template, "metadata", "labels", "app.kubernetes.io/version") or "")
 
 
-def commit_in(tag: str) -> str:
-    """Return the commit that a tag ends with, as in main-4be02aa; a date is none."""
-    found = COMMIT.search(tag)
-    return found[1] if found and re.search("[a-f]", found[1]) and re.search("[0-9]", found[1]) else ""
+def parse_commit(tag: str) -> str:
+    """Return the commit SHA at the end of a tag such as main-4be02aa, or "". A date is not taken for a SHA."""
+    match = COMMIT_SUFFIX_RE.search(tag)
+    return match[1] if match and re.search("[a-f]", match[1]) and re.search("[0-9]", match[1]) else ""
 
 
-def distinct(oldest_first: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Return what to call each revision, given with its version: where only settings changed, two have the same one."""
-    found: dict[str, str] = {}
-    for reference, version in oldest_first:
-        taken = version in found.values()
-        found[reference] = f"{version} (revision {reference})" if version and taken else version
-    return found
+def build_version_labels(versions: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Map (reference, version) pairs, oldest first, to unique labels.
+
+    Revisions that differ only in settings share a version, so later ones get the revision number appended.
+    """
+    labels: dict[str, str] = {}
+    for reference, version in versions:
+        is_duplicate = version in labels.values()
+        labels[reference] = f"{version} (revision {reference})" if version and is_duplicate else version
+    return labels

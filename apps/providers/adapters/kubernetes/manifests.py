@@ -1,4 +1,4 @@
-"""Put the objects of a manifest into a cluster as Helm does, by server-side apply, and take away what is not in it."""
+"""Apply the objects of a Helm manifest with server-side apply, as Helm does, and delete obsolete ones."""
 
 from __future__ import annotations
 
@@ -12,189 +12,211 @@ from ruamel.yaml.error import YAMLError
 from ruamel.yaml.nodes import ScalarNode
 
 from apps.providers.adapters.kubernetes import client, outcomes
-from apps.providers.adapters.kubernetes.workloads import KINDS, Kind, Place
-from rollback_portal.sdk.contract import Access, Outcome, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
+from apps.providers.adapters.kubernetes.workloads import WORKLOAD_KINDS, WorkloadKind, WorkloadRef
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, ProviderError
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 
-MANAGER = "helm"
-APPLY = {"Content-Type": "application/apply-patch+yaml"}
-KEEP = "helm.sh/resource-policy"
-AS_GO = "%YAML 1.1\n---\n"  # where 0644 is a number to the base of 8
-Body = dict[str, Any]
+FIELD_MANAGER = "helm"
+APPLY_HEADERS = {"Content-Type": "application/apply-patch+yaml"}
+RESOURCE_POLICY_ANNOTATION = "helm.sh/resource-policy"
+YAML_1_1_HEADER = "%YAML 1.1\n---\n"  # so that 0644 is parsed as octal
+Resource = dict[str, Any]
 
 
-class _AsGo(SafeConstructor):
-    """Reads scalars as Helm's YAML library does: a date or 12:30 is a text."""
+class _HelmYamlConstructor(SafeConstructor):
+    """Parses scalars like Helm's YAML library: dates and values such as 12:30 remain strings."""
 
     def construct_yaml_int(self, node: ScalarNode) -> Any:
-        """Return a whole number, or the text with colons that YAML 1.1 would take for one to the base of 60."""
+        """Parse an integer, but keep values with colons as strings instead of YAML 1.1 base-60 numbers."""
         return node.value if ":" in node.value else super().construct_yaml_int(node)
 
 
-_AsGo.add_constructor("tag:yaml.org,2002:int", _AsGo.construct_yaml_int)
-_AsGo.add_constructor("tag:yaml.org,2002:timestamp", _AsGo.construct_yaml_str)
+_HelmYamlConstructor.add_constructor("tag:yaml.org,2002:int", _HelmYamlConstructor.construct_yaml_int)
+_HelmYamlConstructor.add_constructor("tag:yaml.org,2002:timestamp", _HelmYamlConstructor.construct_yaml_str)
 
 
-def objects(manifest: str) -> list[Body]:
-    """Return the objects of a manifest in its order, which is the one to make them in. Raises ProviderError."""
+def parse_objects(manifest: str) -> list[Resource]:
+    """Return a manifest's objects in order, which is also their creation order. Raises ProviderError."""
     yaml = YAML(typ="safe", pure=True)
-    yaml.Constructor = _AsGo
+    yaml.Constructor = _HelmYamlConstructor
     try:
-        found = [one for one in yaml.load_all(f"{AS_GO}{manifest}") if one]
+        documents = [document for document in yaml.load_all(f"{YAML_1_1_HEADER}{manifest}") if document]
     except (YAMLError, ValueError) as error:
         raise ProviderError(f"Helm's manifest cannot be read ({type(error).__name__}).") from None
-    return [item for one in found for item in (one["items"] if kind_of(one) == "List" else [one])]
-
-
-def kind_of(item: Any) -> str:
-    """Return the kind of an object."""
-    return str(dig(item, "kind") or "")
-
-
-def name_of(item: Any) -> str:
-    """Return the name of an object."""
-    return str(dig(item, "metadata", "name") or "")
-
-
-def is_workload(item: Any) -> bool:
-    """Say whether an object is one whose pods can be followed."""
-    return _workload_kind(item) is not None
-
-
-def workloads(items: Iterable[Body], release: Place) -> list[Place]:
-    """Return where the workloads among some objects are."""
     return [
-        Place(kind, str(dig(one, "metadata", "namespace") or release.namespace), name_of(one))
-        for one in items
-        if (kind := _workload_kind(one))
+        resource
+        for document in documents
+        for resource in (document["items"] if get_kind(document) == "List" else [document])
     ]
 
 
-def _workload_kind(item: Any) -> Kind | None:
-    group = str(dig(item, "apiVersion")).partition("/")[0]
-    return next((kind for kind in KINDS if (kind.title, kind.api) == (kind_of(item), group)), None)
+def get_kind(resource: Any) -> str:
+    return str(dig(resource, "kind") or "")
 
 
-def has_keep_policy(item: Body) -> bool:
+def get_name(resource: Any) -> str:
+    return str(dig(resource, "metadata", "name") or "")
+
+
+def is_workload(resource: Any) -> bool:
+    """Return True if the object is a supported workload kind, whose pods can be monitored."""
+    return _get_workload_kind(resource) is not None
+
+
+def get_workload_refs(resources: Iterable[Resource], release: WorkloadRef) -> list[WorkloadRef]:
+    return [
+        WorkloadRef(kind, str(dig(resource, "metadata", "namespace") or release.namespace), get_name(resource))
+        for resource in resources
+        if (kind := _get_workload_kind(resource))
+    ]
+
+
+def _get_workload_kind(resource: Any) -> WorkloadKind | None:
+    group = str(dig(resource, "apiVersion")).partition("/")[0]
+    return next((kind for kind in WORKLOAD_KINDS if (kind.title, kind.api_group) == (get_kind(resource), group)), None)
+
+
+def has_keep_policy(resource: Resource) -> bool:
     """Return whether an object has the annotation that stops Helm from deleting it."""
-    return bool(dig(item, "metadata", "annotations", KEEP) == "keep")
+    return bool(dig(resource, "metadata", "annotations", RESOURCE_POLICY_ANNOTATION) == "keep")
 
 
 class ObjectReader:
     """Locates and reads the objects of a release in its cluster."""
 
-    def __init__(self, access: Access, release: Place) -> None:
+    def __init__(self, access: ConnectionConfig, release: WorkloadRef) -> None:
         self.access, self.release = access, release
         self.kinds: dict[str, Mapping[str, Any]] = {}
 
-    def read(self, item: Body) -> Body | None:
+    def read(self, resource: Resource) -> Resource | None:
         """Return the live object, or None if it does not exist. Raises ProviderError."""
-        return client.read_optional(self.access, self.path_of(item))
+        return client.read_optional(self.access, self.path_of(resource))
 
-    def key(self, item: Body) -> tuple[str, str, str, str]:
+    def key(self, resource: Resource) -> tuple[str, str, str, str]:
         """Return what tells an object from all others, whatever the version of its kind."""
-        group = str(item.get("apiVersion")).rpartition("/")[0]
-        return group, kind_of(item), str(dig(item, "metadata", "namespace") or self.release.namespace), name_of(item)
+        group = str(resource.get("apiVersion")).rpartition("/")[0]
+        return (
+            group,
+            get_kind(resource),
+            str(dig(resource, "metadata", "namespace") or self.release.namespace),
+            get_name(resource),
+        )
 
-    def path_of(self, item: Body) -> str:
+    def path_of(self, resource: Resource) -> str:
         """Return where the cluster has an object. Raises ProviderError for a kind that it does not know."""
-        kind = self._resource(item)
-        namespace = dig(item, "metadata", "namespace") or self.release.namespace
+        kind = self._resource(resource)
+        namespace = dig(resource, "metadata", "namespace") or self.release.namespace
         within = f"/namespaces/{namespace}" if dig(kind, "namespaced") else ""
-        return f"{_api_path(item)}{within}/{dig(kind, 'name')}/{name_of(item)}"
+        return f"{_api_path(resource)}{within}/{dig(kind, 'name')}/{get_name(resource)}"
 
-    def identifier(self, item: Body) -> str:
+    def identifier(self, resource: Resource) -> str:
         """Return the unique name by which a plan lists an object, such as "Deployment.apps shop/web"."""
-        group, kind, namespace, name = self.key(item)
+        group, kind, namespace, name = self.key(resource)
         qualified_kind = f"{kind}.{group}" if group else kind
-        is_namespaced = dig(self._resource(item), "namespaced")
+        is_namespaced = dig(self._resource(resource), "namespaced")
         return f"{qualified_kind} {namespace}/{name}" if is_namespaced else f"{qualified_kind} {name}"
 
-    def _resource(self, item: Body) -> Any:
+    def _resource(self, resource: Resource) -> Any:
         """Return the API discovery entry for an object's kind. Raises ProviderError if there is none."""
-        version = str(item.get("apiVersion"))
+        version = str(resource.get("apiVersion"))
         if version not in self.kinds:
-            resources = dig(client.read(self.access, _api_path(item)), "resources") or []
+            resources = dig(client.get_json(self.access, _api_path(resource)), "resources") or []
             self.kinds[version] = {
                 str(dig(resource, "kind")): resource for resource in resources if "/" not in str(dig(resource, "name"))
             }
-        if kind_of(item) not in self.kinds[version]:
+        if get_kind(resource) not in self.kinds[version]:
             raise ProviderError(
-                f"The cluster no longer knows {kind_of(item)} of {version}, which the revision contains."
+                f"The cluster no longer knows {get_kind(resource)} of {version}, which the revision contains."
             )
-        return self.kinds[version][kind_of(item)]
+        return self.kinds[version][get_kind(resource)]
 
 
-def _api_path(item: Body) -> str:
-    version = str(item.get("apiVersion"))
+def _api_path(resource: Resource) -> str:
+    version = str(resource.get("apiVersion"))
     return f"/apis/{version}" if "/" in version else f"/api/{version}"
 
 
-class Objects(ObjectReader):
+class ReleaseObjects(ObjectReader):
     """Applies and deletes the objects of a release."""
 
-    def __init__(self, access: Access, sending: Sending, release: Place) -> None:
+    def __init__(self, access: ConnectionConfig, attempt: AttemptContext, release: WorkloadRef) -> None:
         super().__init__(access, release)
-        self.sending = sending
+        self.sending = attempt
 
-    def apply(self, item: Body) -> Outcome | None:
-        """Make an object what the manifest says. Returns how that failed, or None. Raises ProviderError."""
-        path, wanted = self.path_of(item), self._ours(item)
-        there = client.ask(self.access, path)
-        if there.ok and (fields := _taken_over(dig(there.json(), "metadata", "managedFields") or [])):
-            version = dig(there.json(), "metadata", "resourceVersion")
-            answer = client.patch(self.access, self.sending, path, [
-                {"op": "replace", "path": "/metadata/managedFields", "value": fields},
-                {"op": "replace", "path": "/metadata/resourceVersion", "value": version},
-            ])  # fmt: skip
-            if not answer.ok:
-                return self._failed(answer, "take over", item)
-        query = {"fieldManager": MANAGER, "force": "true"}
+    def apply(self, resource: Resource) -> Outcome | None:
+        """Apply an object with server-side apply. Return the failure, or None on success. Raises ProviderError."""
+        path, desired = self.path_of(resource), self._add_helm_metadata(resource)
+        current_response = client.send_read(self.access, path)
+        if current_response.ok and (
+            managed_fields := _migrate_managed_fields(dig(current_response.json(), "metadata", "managedFields") or [])
+        ):
+            resource_version = dig(current_response.json(), "metadata", "resourceVersion")
+            response = client.patch(
+                self.access,
+                self.sending,
+                path,
+                [
+                    {"op": "replace", "path": "/metadata/managedFields", "value": managed_fields},
+                    {"op": "replace", "path": "/metadata/resourceVersion", "value": resource_version},
+                ],
+            )
+            if not response.ok:
+                return self._build_failure(response, "take over", resource)
+        query = {"fieldManager": FIELD_MANAGER, "force": "true"}
         api = client.API
-        answer = api.change(client.reached(self.access), self.sending, "PATCH", path, query, body=wanted, headers=APPLY)
-        return None if answer.ok else self._failed(answer, "apply", item)
+        response = api.mutate(
+            client.resolve_config(self.access), self.sending, "PATCH", path, query, body=desired, headers=APPLY_HEADERS
+        )
+        return None if response.ok else self._build_failure(response, "apply", resource)
 
-    def delete(self, item: Body) -> Outcome | None:
+    def delete(self, resource: Resource) -> Outcome | None:
         """Delete an object unless its live state has the keep policy. Return the failure, or None.
 
         Raises ProviderError if the object cannot be read.
         """
-        live_object = self.read(item)
+        live_object = self.read(resource)
         if live_object is None or has_keep_policy(live_object):
             return None
         body = {"propagationPolicy": "Background", "preconditions": {"uid": dig(live_object, "metadata", "uid")}}
         api = client.API
-        answer = api.change(client.reached(self.access), self.sending, "DELETE", self.path_of(item), body=body)
-        return None if answer.ok or answer.status == 404 else self._failed(answer, "delete", item)
+        response = api.mutate(
+            client.resolve_config(self.access), self.sending, "DELETE", self.path_of(resource), body=body
+        )
+        return None if response.ok or response.status == 404 else self._build_failure(response, "delete", resource)
 
-    def _ours(self, item: Body) -> Body:
-        """Return the object with the marks by which Helm knows its own."""
-        wanted = deepcopy(item)
-        metadata = wanted.setdefault("metadata", {})
+    def _add_helm_metadata(self, resource: Resource) -> Resource:
+        """Return a copy of the object with Helm's ownership label and annotations."""
+        desired = deepcopy(resource)
+        metadata = desired.setdefault("metadata", {})
         metadata["labels"] = {**(metadata.get("labels") or {}), "app.kubernetes.io/managed-by": "Helm"}
-        own = {"meta.helm.sh/release-name": self.release.name, "meta.helm.sh/release-namespace": self.release.namespace}
-        metadata["annotations"] = {**(metadata.get("annotations") or {}), **own}
-        return wanted
+        release_annotations = {
+            "meta.helm.sh/release-name": self.release.name,
+            "meta.helm.sh/release-namespace": self.release.namespace,
+        }
+        metadata["annotations"] = {**(metadata.get("annotations") or {}), **release_annotations}
+        return desired
 
-    def _failed(self, answer: Answer, doing: str, item: Body) -> Outcome:
-        return outcomes.outcome(self.access, answer, f"{doing} {kind_of(item)} {name_of(item)}")
+    def _build_failure(self, response: Response, operation: str, resource: Resource) -> Outcome:
+        return outcomes.build_failure(self.access, response, f"{operation} {get_kind(resource)} {get_name(resource)}")
 
 
-def _taken_over(fields: Sequence[Body]) -> list[Body] | None:
-    """Return who manages which fields, with what Helm 3 has written counted as applied; None where nothing changes.
+def _migrate_managed_fields(managed_fields: Sequence[Resource]) -> list[Resource] | None:
+    """Merge Helm 3's `Update` entries in managedFields into one `Apply` entry. Return None if there are none.
 
-    Otherwise fields that the older revision does not have would stay.
+    Without this, server-side apply would not remove fields that the older revision lacks.
     """
-    mine = [one for one in fields if one.get("manager") == MANAGER and not one.get("subresource")]
-    if not any(one.get("operation") == "Update" for one in mine):
+    helm_entries = [
+        entry for entry in managed_fields if entry.get("manager") == FIELD_MANAGER and not entry.get("subresource")
+    ]
+    if not any(entry.get("operation") == "Update" for entry in helm_entries):
         return None
-    together = {**mine[0], "operation": "Apply", "fieldsV1": {}}
-    for one in mine:
-        together["fieldsV1"] = _merged(together["fieldsV1"], one.get("fieldsV1") or {})
-    return [together, *(one for one in fields if one not in mine)]
+    merged_entry = {**helm_entries[0], "operation": "Apply", "fieldsV1": {}}
+    for entry in helm_entries:
+        merged_entry["fieldsV1"] = _deep_merge(merged_entry["fieldsV1"], entry.get("fieldsV1") or {})
+    return [merged_entry, *(entry for entry in managed_fields if entry not in helm_entries)]
 
 
-def _merged(one: Body, other: Body) -> Body:
-    both = {name: _merged(one[name], other[name]) for name in one.keys() & other.keys()}
-    return {**one, **other, **both}
+def _deep_merge(base: Resource, overrides: Resource) -> Resource:
+    shared = {name: _deep_merge(base[name], overrides[name]) for name in base.keys() & overrides.keys()}
+    return {**base, **overrides, **shared}

@@ -1,4 +1,4 @@
-"""Judge what the API server answered to a change, with what to do about it."""
+"""Map the API server's responses to outcomes, with troubleshooting hints."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from apps.providers.adapters.kubernetes import client
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer, NotSent
-from rollback_portal.sdk.outcomes import outcome_of, refused
+from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.http_client import NotSentError, Response
+from rollback_portal.sdk.outcomes import classify_error_response, rejected_outcome
 
-ADVICE = (  # what the server's text holds, and what helps
+ERROR_HINTS = (  # (substring of the error, hint)
     ("exceeded quota", "Raise the quota of the namespace, or free something in it."),
     ("admission webhook", "A rule of the cluster refuses it: ask those who keep that webhook."),
     ("violates PodSecurity", "The namespace's security level refuses such pods."),
@@ -18,34 +18,35 @@ ADVICE = (  # what the server's text holds, and what helps
 )
 
 
-def outcome(access: Access, answer: Answer, doing: str) -> Outcome:
-    """Return how a change that was not accepted ended; `doing` completes "asked to …"."""
-    said = client.said(access, answer)
-    if answer.status == 409 or (answer.status == 422 and "rejected our request due to an error" in said):
-        # Every change tests what it was made for, so a conflict means that nothing was written.
-        text = (
-            f"Somebody else changed it at the same moment, so Kubernetes did not {doing}. This request changed nothing."
+def build_failure(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
+    """Return the outcome of a write that was not accepted. `operation` completes "asked to …"."""
+    error_text = client.extract_error_text(access, response)
+    if response.status == 409 or (response.status == 422 and "rejected our request due to an error" in error_text):
+        # Every write has preconditions, so a conflict means that nothing was written.
+        message = (
+            f"Somebody else changed it at the same moment, so Kubernetes did not {operation}. "
+            "This request changed nothing."
         )
-        return refused(f"{text} Look at what it is now, and try again.", answer=answer)
-    ended = outcome_of(answer, doing, said, unchanged="This request changed nothing")
-    advice = next((text for sign, text in ADVICE if sign in said), "")
-    return replace(ended, message=f"{ended.message} {advice}") if advice else ended
+        return rejected_outcome(f"{message} Look at what it is now, and try again.", response=response)
+    outcome = classify_error_response(response, operation, error_text, unchanged="This request changed nothing")
+    hint = next((message for substring, message in ERROR_HINTS if substring in error_text), "")
+    return replace(outcome, message=f"{outcome.message} {hint}") if hint else outcome
 
 
-def in_turn(*deeds: Callable[[], Outcome | None]) -> Outcome:
-    """Make one change after the other until one fails, and say then what was done before it. None: nothing was needed.
+def run_in_sequence(*operations: Callable[[], Outcome | None]) -> Outcome:
+    """Run operations until one fails, and join their messages. An operation returns None if it was not needed.
 
-    Each sets an absolute state, so all of them may be asked for again.
+    Each operation is idempotent, so the whole sequence can be retried.
     """
-    done: list[Outcome] = []
-    for deed in deeds:
+    completed: list[Outcome] = []
+    for operation in operations:
         try:
-            ended = deed()
-        except NotSent as error:
-            if not done:
+            outcome = operation()
+        except NotSentError as error:
+            if not completed:
                 raise
-            ended = Outcome(OutcomeKind.REJECTED, str(error), retryable=True)
-        if ended and ended.kind is not OutcomeKind.SUCCEEDED:
-            return replace(ended, message=" ".join([*(one.message for one in done), ended.message]))
-        done += [ended] if ended else []
-    return replace(done[-1], message=" ".join(one.message for one in done))
+            outcome = Outcome(OutcomeKind.REJECTED, str(error), retryable=True)
+        if outcome and outcome.kind is not OutcomeKind.SUCCEEDED:
+            return replace(outcome, message=" ".join([*(earlier.message for earlier in completed), outcome.message]))
+        completed += [outcome] if outcome else []
+    return replace(completed[-1], message=" ".join(earlier.message for earlier in completed))

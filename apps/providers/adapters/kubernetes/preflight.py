@@ -1,75 +1,91 @@
-"""Ask a cluster, before anybody depends on it, everything that could stop a rollback. Reads only."""
+"""Read-only connection check for anything in the cluster that could block a rollback."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.kubernetes import client, helm, releases, revisions, rollout
-from apps.providers.adapters.kubernetes.workloads import HELM, ROLLOUT, Place, Workload, place_of, workload
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
+from apps.providers.adapters.kubernetes.workloads import (
+    HELM,
+    ROLLOUT,
+    Workload,
+    WorkloadRef,
+    fetch_workload,
+    get_workload_ref,
+)
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Errors are returned as findings, not raised."""
     try:
-        if place_of(access).kind is HELM:
-            return _of_release(access, place_of(access))
-        found = workload(access)
+        if get_workload_ref(access).kind is HELM:
+            return _check_helm_release(access, get_workload_ref(access))
+        workload = fetch_workload(access)
     except ProviderError as error:
         return [Finding("error", str(error), "workload")]
-    told = [Finding("ok", f"Signed in; {found.place} is there.", "workload", {"id": found.uid})]
+    findings = [Finding("ok", f"Signed in; {workload.ref} is there.", "workload", {"id": workload.uid})]
     try:
-        return told + _rights(access, found) + _live(access, found) + _targets(access, found)
+        return (
+            findings
+            + _check_permissions(access, workload)
+            + _check_live_revision(access, workload)
+            + _check_rollback_targets(access, workload)
+        )
     except ProviderError as error:
-        return [*told, Finding("error", str(error), "revisions")]
+        return [*findings, Finding("error", str(error), "revisions")]
 
 
-def _of_release(access: Access, place: Place) -> list[Finding]:
-    """Return what can be said of a release of Helm. Raises ProviderError."""
-    known = helm.deployments(access).found
-    now = helm.live(access)
-    told = [Finding("ok", f"Signed in; Helm keeps {len(known)} revisions of {place.name}.", "workload")]
-    if now.reference:
-        told.append(Finding("ok", f"Revision {now.reference} serves, according to {now.source}.", "live"))
+def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
+    """Check a Helm release's history, live revision and permissions. Raises ProviderError."""
+    history = helm.deployments(access).deployments
+    live = helm.live(access)
+    findings = [Finding("ok", f"Signed in; Helm keeps {len(history)} revisions of {ref.name}.", "workload")]
+    if live.reference:
+        findings.append(Finding("ok", f"Revision {live.reference} serves, according to {live.source}.", "live"))
     else:
-        told.append(Finding("warning", f"It is not clear what serves, according to {now.source}.", "live"))
-    if not client.is_allowed(access, place.namespace, "patch", "", "secrets"):
-        text = "The service account may not write Helm's records. Give it the Role for Helm from the provider's README."
-        told.append(Finding("error", text, "rights"))
-    return told + [Finding("error", refusal, "rights") for refusal in helm.gitops_refusals(access)]
+        findings.append(Finding("warning", f"It is not clear what serves, according to {live.source}.", "live"))
+    if not client.is_allowed(access, ref.namespace, "patch", "", "secrets"):
+        message = (
+            "The service account may not write Helm's records. Give it the Role for Helm from the provider's README."
+        )
+        findings.append(Finding("error", message, "rights"))
+    return findings + [Finding("error", refusal, "rights") for refusal in helm.gitops_refusals(access)]
 
 
-def _rights(access: Access, found: Workload) -> list[Finding]:
-    place, holder = found.place, found.holder.place
-    asked = [(one, "") for one in dict.fromkeys((place, holder))]
-    if place.kind is ROLLOUT:
-        asked.append((place, "status"))  # which takes the order to abort
-    lacking = [
-        f"{one.kind.plural}{'/' if part else ''}{part}" for one, part in asked if not _may_patch(access, one, part)
+def _check_permissions(access: ConnectionConfig, workload: Workload) -> list[Finding]:
+    ref, template_ref = workload.ref, workload.template_owner.ref
+    targets = [(target, "") for target in dict.fromkeys((ref, template_ref))]
+    if ref.kind is ROLLOUT:
+        targets.append((ref, "status"))  # needed to abort a release
+    missing = [
+        f"{target.kind.plural}{'/' if subresource else ''}{subresource}"
+        for target, subresource in targets
+        if not _can_patch(access, target, subresource)
     ]
-    if not lacking:
-        return [Finding("ok", f"The service account may change {place}.", "rights")]
-    text = f"The service account may only look at {place}: it lacks the right to patch {' and '.join(lacking)}."
-    return [Finding("error", f"{text} Give it the Role from the provider's README.", "rights")]
+    if not missing:
+        return [Finding("ok", f"The service account may change {ref}.", "rights")]
+    message = f"The service account may only look at {ref}: it lacks the right to patch {' and '.join(missing)}."
+    return [Finding("error", f"{message} Give it the Role from the provider's README.", "rights")]
 
 
-def _may_patch(access: Access, place: Place, part: str) -> bool:
-    return client.is_allowed(access, place.namespace, "patch", place.kind.api, place.kind.plural, place.name, part)
+def _can_patch(access: ConnectionConfig, ref: WorkloadRef, subresource: str) -> bool:
+    return client.is_allowed(access, ref.namespace, "patch", ref.kind.api_group, ref.kind.plural, ref.name, subresource)
 
 
-def _live(access: Access, found: Workload) -> list[Finding]:
-    now = releases.live(access)
-    told = [Finding("ok", f"{found.place} serves revision {now.reference}.", "live")] if now.reference else []
-    if found.paused:
-        told.append(Finding("warning", "Its rollout is paused: new releases wait.", "pinned"))
-    for text in rollout.conditions(found).values():
-        told.append(Finding("warning", f"Its last rollout is stuck: {text}", "live"))
-    return told
+def _check_live_revision(access: ConnectionConfig, workload: Workload) -> list[Finding]:
+    live = releases.live(access)
+    findings = [Finding("ok", f"{workload.ref} serves revision {live.reference}.", "live")] if live.reference else []
+    if workload.paused:
+        findings.append(Finding("warning", "Its rollout is paused: new releases wait.", "pinned"))
+    for message in rollout.get_rollout_errors(workload).values():
+        findings.append(Finding("warning", f"Its last rollout is stuck: {message}", "live"))
+    return findings
 
 
-def _targets(access: Access, found: Workload) -> list[Finding]:
-    known = revisions.revisions(access, found)
-    now = revisions.current(found, known)
-    others = [one for one in known if one is not now]
+def _check_rollback_targets(access: ConnectionConfig, workload: Workload) -> list[Finding]:
+    history = revisions.list_revisions(access, workload)
+    current = revisions.find_current(workload, history)
+    others = [revision for revision in history if revision is not current]
     if others:
         return [
             Finding(
@@ -78,6 +94,10 @@ def _targets(access: Access, found: Workload) -> list[Finding]:
                 "deployments",
             )
         ]
-    limit = dig(found.body, "spec", "revisionHistoryLimit")
-    why = " Its revisionHistoryLimit is 0: raise it." if limit == 0 else " There will be one after the next release."
-    return [Finding("warning", f"The cluster keeps no other revision to go back to.{why}", "deployments")]
+    history_limit = dig(workload.body, "spec", "revisionHistoryLimit")
+    hint = (
+        " Its revisionHistoryLimit is 0: raise it."
+        if history_limit == 0
+        else " There will be one after the next release."
+    )
+    return [Finding("warning", f"The cluster keeps no other revision to go back to.{hint}", "deployments")]

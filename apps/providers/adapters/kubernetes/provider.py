@@ -1,4 +1,4 @@
-"""Kubernetes: roll a workload back to a revision that the cluster keeps, and follow it until its pods are ready."""
+"""Kubernetes provider: rolls a workload back to a retained revision and waits until its pods are ready."""
 
 from __future__ import annotations
 
@@ -15,60 +15,60 @@ from apps.providers.adapters.kubernetes import (
     stale_pods,
     workload_patches,
 )
-from apps.providers.adapters.kubernetes.action_kind import Way
-from apps.providers.adapters.kubernetes.workloads import HELM, place_of
-from rollback_portal.sdk.account_identity.account import Account, plain_address
-from rollback_portal.sdk.capabilities.discovery import Place
-from rollback_portal.sdk.capabilities.hosting import HostedDeployments, Live, Pinned
+from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
+from apps.providers.adapters.kubernetes.workloads import HELM, get_workload_ref
+from rollback_portal.sdk.account_identity.account import Account, normalise_url
+from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
+from rollback_portal.sdk.capabilities.hosting import HostedDeployments, LiveRelease, ProductionPin
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Field,
     Finding,
     Observation,
     Outcome,
-    Proof,
     Provider,
     ProviderError,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 
-WAYS: Mapping[str, Way] = {
-    actions.ROLLBACK.name: rollback.WAY,
-    actions.PROMOTE.name: rollback.WAY,
-    actions.CUT_OFF_PAGES.name: stale_pods.WAY,
-    actions.RESTART.name: workload_patches.RESTART_WAY,
-    actions.SCALE.name: workload_patches.SCALE_WAY,
-    actions.PAUSE_ROLLOUT.name: workload_patches.PAUSE_WAY,
-    actions.RESUME_ROLLOUT.name: workload_patches.RESUME_WAY,
-    actions.PUT_CONFIGURATION_BACK.name: configuration.WAY,
+ACTION_HANDLERS: Mapping[str, KubernetesActionHandler] = {
+    actions.ROLLBACK.name: rollback.ROLLBACK_HANDLER,
+    actions.PROMOTE.name: rollback.ROLLBACK_HANDLER,
+    actions.DELETE_STALE_PODS.name: stale_pods.STALE_PODS_HANDLER,
+    actions.RESTART.name: workload_patches.RESTART_HANDLER,
+    actions.SCALE.name: workload_patches.SCALE_HANDLER,
+    actions.PAUSE_ROLLOUT.name: workload_patches.PAUSE_HANDLER,
+    actions.RESUME_ROLLOUT.name: workload_patches.RESUME_HANDLER,
+    actions.RESTORE_CONFIGURATION.name: configuration.RESTORE_HANDLER,
 }
-HELM_WAYS: Mapping[str, Way] = {
-    actions.ROLLBACK.name: helm.WAY,
-    actions.PROMOTE.name: helm.WAY,
-    actions.CUT_OFF_PAGES.name: helm.LEFTOVERS,
+HELM_ACTION_HANDLERS: Mapping[str, KubernetesActionHandler] = {
+    actions.ROLLBACK.name: helm.ROLLBACK_HANDLER,
+    actions.PROMOTE.name: helm.ROLLBACK_HANDLER,
+    actions.DELETE_STALE_PODS.name: helm.STALE_PODS_HANDLER,
 }
-HELM_SECONDS = 300.0  # one request after the other, for each object of the chart
+HELM_TIMEOUT_SECONDS = 300.0  # sequential requests for every object in the chart
 
 
-def _way(access: Access, call: Call) -> Way:
-    """Return how an action is carried out: for one workload, or for a whole release of Helm."""
-    return (HELM_WAYS if _is_helm(access) else {}).get(call.action, WAYS[call.action])
+def _get_handler(access: ConnectionConfig, call: ActionCall) -> KubernetesActionHandler:
+    """Return the action's handler, for a single workload or for a Helm release."""
+    return (HELM_ACTION_HANDLERS if _is_helm(access) else {}).get(call.action, ACTION_HANDLERS[call.action])
 
 
-def _is_helm(access: Access) -> bool:
-    return place_of(access).kind is HELM
+def _is_helm(access: ConnectionConfig) -> bool:
+    return get_workload_ref(access).kind is HELM
 
 
 class Kubernetes(Provider):
-    """A workload in a cluster. Implements `Hosting` and `Discovering`."""
+    """A workload in a cluster. Implements the hosting and discovery capabilities."""
 
     slug = "kubernetes"
     name = "Kubernetes"
-    address_required = False  # inside a cluster the pod knows it
+    address_required = False  # detected when running in a cluster
     settings = (
         Field("namespace", "Namespace", help="Where the workload is.", placeholder="shop"),
         Field(
@@ -98,86 +98,86 @@ class Kubernetes(Provider):
     roles = ("hosting",)
     support = "https://kubernetes.io/docs/tasks/debug/"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the workload, however its name is written."""
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the workload by its canonical name, however the setting spells it."""
         try:
-            place = place_of(access)
+            ref = get_workload_ref(access)
         except ProviderError:
             return super().accounts(access)
-        address = plain_address(self.address_of(access))
-        return (Account.of(self.slug, address, account=f"{address} {place.namespace} {place}"),)
+        url = normalise_url(self.address_of(access))
+        return (Account.from_names(self.slug, url, account=f"{url} {ref.namespace} {ref}"),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse a number of pods that can be none, besides what every provider checks."""
-        found = super().problems(call)
-        if not found and call.action == actions.SCALE.name and (text := workload_patches.scale_problem(call)):
-            return (text,)
-        return found
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of the replica count."""
+        errors = super().problems(call)
+        if not errors and call.action == actions.SCALE.name and (error := workload_patches.validate_replicas(call)):
+            return (error,)
+        return errors
 
-    def settle(self, access: Access, call: Call) -> Settled:
-        """Say what a call means just now, and write down what it must still mean when it is sent."""
-        return _way(access, call).settle(access, call)
+    def settle(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Resolve the call's parameters now, and pin what must be unchanged when it is sent."""
+        return _get_handler(access, call).settle(access, call)
 
-    def signs_in_as_portal(self, access: Access) -> bool:
-        """Say whether the pod's own service account is used."""
+    def signs_in_as_portal(self, access: ConnectionConfig) -> bool:
+        """Return True if the connection uses the service account of the portal's own pod."""
         return not access.base_url and not access.credentials.get("token")
 
-    def places(self, access: Access) -> Sequence[Place]:
-        """Return the workloads that the token reaches. Raises ProviderError."""
-        return discovery.places(access)
+    def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+        """List the workloads that the token can access. Raises ProviderError."""
+        return discovery.discover_workloads(access)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look at everything that could stop a rollback; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check authentication and anything that could block a rollback. Read-only."""
+        return preflight.run_checks(access)
 
-    def deployments(self, access: Access) -> HostedDeployments:
-        """Return the revisions that the cluster keeps. Raises ProviderError."""
+    def deployments(self, access: ConnectionConfig) -> HostedDeployments:
+        """List the revisions that the cluster retains. Raises ProviderError."""
         return (helm if _is_helm(access) else releases).deployments(access)
 
-    def live(self, access: Access) -> Live:
-        """Return which revision serves. Raises ProviderError."""
+    def live(self, access: ConnectionConfig) -> LiveRelease:
+        """Return the live revision. Raises ProviderError."""
         return (helm if _is_helm(access) else releases).live(access)
 
-    def pinned(self, access: Access) -> Pinned | None:
-        """Return whether new releases wait. Raises ProviderError."""
+    def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
+        """Return why new releases are blocked, or None. Raises ProviderError."""
         return (helm if _is_helm(access) else releases).pinned(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Read what the workload is set to."""
-        return _way(access, call).observe(access, call, sending)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the workload's requested state (spec)."""
+        return _get_handler(access, call).observe(access, call, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Make the one change; the cluster's controllers carry it out."""
-        return _way(access, call).apply(access, call, sending)
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Submit the change. The cluster's controllers reconcile it asynchronously."""
+        return _get_handler(access, call).apply(access, call, attempt)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the change has come true, with a line for each pod that is not ready and why."""
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify that the change is rolled out, with a reading for each pod that is not ready."""
         try:
-            return _way(access, call).verify(access, call, sending)
+            return _get_handler(access, call).verify(access, call, attempt)
         except ProviderError as error:
-            return Verification(Proof.NOT_YET, str(error), (("running", str(error)),))
+            return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),))
 
-    def call_seconds(self, access: Access, call: Call) -> float:
-        """Return how long a call may take: a release of Helm is put back object by object."""
+    def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
+        """Return the call's time limit, which is longer for Helm because objects are restored one by one."""
         return (
-            HELM_SECONDS
-            if HELM_WAYS.get(call.action) is helm.WAY and _is_helm(access)
+            HELM_TIMEOUT_SECONDS
+            if HELM_ACTION_HANDLERS.get(call.action) is helm.ROLLBACK_HANDLER and _is_helm(access)
             else super().call_seconds(access, call)
         )
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts the baseline back."""
-        return WAYS[call.action].inverse(call, baseline)
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the baseline, or None."""
+        return ACTION_HANDLERS[call.action].inverse(call, baseline)
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what the call does not bring back."""
-        return WAYS[call.action].stays
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Return warnings about effects that the action does not revert."""
+        return ACTION_HANDLERS[call.action].lasting_effects
 
-    def what_stays_for(self, access: Access, call: Call) -> Sequence[str]:
+    def what_stays_for(self, access: ConnectionConfig, call: ActionCall) -> Sequence[str]:
         """Return what the call does not restore, which differs between a Helm release and a single workload."""
         try:
-            return _way(access, call).stays
+            return _get_handler(access, call).lasting_effects
         except ProviderError:  # invalid settings, which `settle` reports
             return self.what_stays(call)

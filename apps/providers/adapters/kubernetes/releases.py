@@ -1,4 +1,4 @@
-"""Tell a workload's revisions as releases, and which of them serves."""
+"""Present a workload's revisions as releases, and determine which one is live."""
 
 from __future__ import annotations
 
@@ -7,90 +7,107 @@ from collections.abc import Mapping, Sequence
 from apps.providers.adapters.kubernetes import argo_rollouts, gitops, images, revisions
 from apps.providers.adapters.kubernetes.revisions import Revision
 from apps.providers.adapters.kubernetes.stuck_rollouts import stuck_reason
-from apps.providers.adapters.kubernetes.workloads import Workload, workload
-from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, Live, Pinned
-from rollback_portal.sdk.contract import Access
+from apps.providers.adapters.kubernetes.workloads import Workload, fetch_workload
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
+from rollback_portal.sdk.contract import ConnectionConfig
 
 
-def deployments(access: Access) -> HostedDeployments:
-    """Return the revisions that the cluster keeps, the newest first. Raises ProviderError."""
-    found = workload(access)
-    known = revisions.revisions(access, found)
-    oldest_first, serving = sorted(known, key=lambda one: int(one.reference)), _serving(found, known)
-    name = found.place.name
-    names = images.distinct((one.reference, images.version_of(one.template, name)) for one in oldest_first)
-    told = (_deployment(one, names, found, serves=one.reference in serving) for one in reversed(oldest_first))
-    return HostedDeployments(tuple(told), whole=True)
+def deployments(access: ConnectionConfig) -> HostedDeployments:
+    """List the revisions that the cluster retains, latest first. Raises ProviderError."""
+    workload = fetch_workload(access)
+    history = revisions.list_revisions(access, workload)
+    oldest_first, weights = (
+        sorted(history, key=lambda revision: int(revision.reference)),
+        _get_revision_weights(workload, history),
+    )
+    name = workload.ref.name
+    version_labels = images.build_version_labels(
+        (revision.reference, images.get_version(revision.template, name)) for revision in oldest_first
+    )
+    releases = (
+        _build_hosted_deployment(revision, version_labels, workload, is_live=revision.reference in weights)
+        for revision in reversed(oldest_first)
+    )
+    return HostedDeployments(tuple(releases), is_complete=True)
 
 
-def live(access: Access) -> Live:
-    """Return what serves: the revision whose pods are ready. Raises ProviderError.
+def live(access: ConnectionConfig) -> LiveRelease:
+    """Return the live revision: the one whose pods are ready. Raises ProviderError.
 
-    During a rollout two serve at once. A Service sends to all ready pods alike, so their numbers are the shares, unless
-    Argo Rollouts directs the requests. Where no pod is ready, the workload's own template says what is to serve.
+    During a rollout two revisions are live. A Service balances evenly across ready pods, so pod counts give the traffic
+    shares unless Argo Rollouts sets weights. If no pod is ready, the workload's template decides.
     """
-    found = workload(access)
-    return live_revision(access, found, revisions.revisions(access, found))
+    workload = fetch_workload(access)
+    return live_revision(access, workload, revisions.list_revisions(access, workload))
 
 
-def live_revision(access: Access, found: Workload, known: Sequence[Revision]) -> Live:
+def live_revision(access: ConnectionConfig, workload: Workload, history: Sequence[Revision]) -> LiveRelease:
     """Return the serving and desired revisions of one workload. Raises ProviderError."""
-    now = revisions.current(found, known)
-    coming = now.reference if now else ""
-    serving = _serving(found, known)
+    current = revisions.find_current(workload, history)
+    coming = current.reference if current else ""
+    serving = _get_revision_weights(workload, history)
     if not serving:
-        return Live(coming, f"the template of {found.place}, which has no pod that is ready")
-    source = f"the ready pods of {found.place}"
-    if argo_rollouts.directed(found):
-        source = f"where {found.place} directs the requests"
+        return LiveRelease(coming, f"the template of {workload.ref}, which has no pod that is ready")
+    source = f"the ready pods of {workload.ref}"
+    if argo_rollouts.get_traffic_weights(workload):
+        source = f"where {workload.ref} directs the requests"
     if [*serving] == [coming]:
-        return Live(coming, source)
-    others = [one for one in known if one is not now and one.reference in serving]
-    older = max(others, key=lambda one: (serving[one.reference], max(one.numbers)))
-    reason = stuck_reason(access, found, now) if now else ""
-    return Live(older.reference, source, moving_to=coming, shares=_shares(serving), stuck_reason=reason)
+        return LiveRelease(coming, source)
+    others = [revision for revision in history if revision is not current and revision.reference in serving]
+    older = max(others, key=lambda revision: (serving[revision.reference], max(revision.numbers)))
+    reason = stuck_reason(access, workload, current) if current else ""
+    return LiveRelease(
+        older.reference, source, moving_to=coming, shares=_get_traffic_shares(serving), stuck_reason=reason
+    )
 
 
-def pinned(access: Access) -> Pinned | None:
-    """Return that new releases wait: the rollout is paused, or a rollback holds Argo CD or Flux back.
+def pinned(access: ConnectionConfig) -> ProductionPin | None:
+    """Return why new releases are blocked (paused rollout, or GitOps suspended by a rollback), or None.
 
     Raises ProviderError.
     """
-    found = workload(access)
-    by = gitops.keeper(access, found)
-    if found.paused:
-        why = f"The rollout of {found.place} is paused."
-    elif by and by.held_by_us:
-        why = f"{by.name} does not change {found.place} until somebody rolls forward."
+    workload = fetch_workload(access)
+    controller = gitops.find_controller(access, workload)
+    if workload.paused:
+        reason = f"The rollout of {workload.ref} is paused."
+    elif controller and controller.suspended_by_portal:
+        reason = f"{controller.name} does not change {workload.ref} until somebody rolls forward."
     else:
         return None
-    now = revisions.current(found, revisions.revisions(access, found))
-    return Pinned(now.reference if now else "", None, why)
+    current = revisions.find_current(workload, revisions.list_revisions(access, workload))
+    return ProductionPin(current.reference if current else "", None, reason)
 
 
-def _serving(found: Workload, known: Sequence[Revision]) -> dict[str, int]:
-    """Return the revisions that get requests, each with its weight: that of its pods, or the one that directs them."""
-    weights = argo_rollouts.directed(found)
+def _get_revision_weights(workload: Workload, history: Sequence[Revision]) -> dict[str, int]:
+    """Return the weight of each revision that gets traffic: its Argo Rollouts weight, or its ready pod count."""
+    weights = argo_rollouts.get_traffic_weights(workload)
     if not weights:
-        return {one.reference: one.ready for one in known if one.ready}
-    by_name = {one.reference: sum(weights.get(name.rpartition("-")[2], 0) for name in one.names) for one in known}
-    return {reference: weight for reference, weight in by_name.items() if weight}
+        return {revision.reference: revision.ready for revision in history if revision.ready}
+    by_reference = {
+        revision.reference: sum(weights.get(name.rpartition("-")[2], 0) for name in revision.names)
+        for revision in history
+    }
+    return {reference: weight for reference, weight in by_reference.items() if weight}
 
 
-def _shares(serving: Mapping[str, int]) -> dict[str, float]:
-    total = sum(serving.values())
-    return {name: round(100 * weight / total, 1) for name, weight in serving.items()} if len(serving) > 1 else {}
+def _get_traffic_shares(weights: Mapping[str, int]) -> dict[str, float]:
+    total = sum(weights.values())
+    return (
+        {reference: round(100 * weight / total, 1) for reference, weight in weights.items()} if len(weights) > 1 else {}
+    )
 
 
-def _deployment(one: Revision, names: Mapping[str, str], found: Workload, *, serves: bool) -> HostedDeployment:
-    image = images.main_image(one.template, found.place.name)
+def _build_hosted_deployment(
+    revision: Revision, version_labels: Mapping[str, str], workload: Workload, *, is_live: bool
+) -> HostedDeployment:
+    image = images.get_main_image(revision.template, workload.ref.name)
     return HostedDeployment(
-        reference=one.reference,
-        created_at=one.created_at,
+        reference=revision.reference,
+        created_at=revision.created_at,
         ready=True,
-        served_production=True if serves else None,
-        commit=images.commit_in(images.tag_of(image)),
-        message=one.cause or image,
-        version=names[one.reference],
-        aliases=tuple(str(number) for number in sorted(one.numbers) if str(number) != one.reference),
+        served_production=True if is_live else None,
+        commit=images.parse_commit(images.get_tag(image)),
+        message=revision.cause or image,
+        version=version_labels[revision.reference],
+        aliases=tuple(str(number) for number in sorted(revision.numbers) if str(number) != revision.reference),
     )

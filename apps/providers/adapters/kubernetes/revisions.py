@@ -1,8 +1,8 @@
-"""The revisions that a cluster keeps of a workload: what each runs, and how many of its pods serve.
+"""A workload's revision history: each revision's pod template and pod counts.
 
-A Deployment or Rollout keeps them as ReplicaSets, a StatefulSet or DaemonSet as ControllerRevisions. A revision that is
-rolled back to gets a new number, and so does one whose pods are restarted. So a revision is known by every number that
-its content has had, and called by the first.
+Deployments and Rollouts store revisions as ReplicaSets; StatefulSets and DaemonSets as ControllerRevisions. A rollback
+or restart gives the same content a new number, so a revision matches every number that its content has had, and its
+reference is the lowest.
 """
 
 from __future__ import annotations
@@ -16,22 +16,29 @@ from typing import Any
 
 from apps.providers.adapters.kubernetes import argo_rollouts, client
 from apps.providers.adapters.kubernetes.workloads import DEPLOYMENT, ROLLOUT, Workload
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-NUMBERS = {DEPLOYMENT: "deployment.kubernetes.io/revision", ROLLOUT: "rollout.argoproj.io/revision"}  # on ReplicaSets
-# A StatefulSet or DaemonSet forgets the old number. We write it down in the same change that makes it a new one.
-NUMBERS_KEPT = "rollback-portal/revisions"
-CAUSE = "kubernetes.io/change-cause"
-HASHES = ("pod-template-hash", "controller-revision-hash", argo_rollouts.HASH)  # labels that are added to pods
-RESTARTED = "rollback-portal/restarted"
-RESTARTS = ("kubectl.kubernetes.io/restartedAt", RESTARTED)  # annotations that only replace the pods
+REVISION_ANNOTATIONS = {
+    DEPLOYMENT: "deployment.kubernetes.io/revision",
+    ROLLOUT: "rollout.argoproj.io/revision",
+}  # on ReplicaSets
+# StatefulSets and DaemonSets drop the old number, so the patch that renumbers a revision also saves it here.
+SAVED_NUMBERS_ANNOTATION = "rollback-portal/revisions"
+CHANGE_CAUSE_ANNOTATION = "kubernetes.io/change-cause"
+HASH_LABELS = (
+    "pod-template-hash",
+    "controller-revision-hash",
+    argo_rollouts.TEMPLATE_HASH_LABEL,
+)  # added by controllers
+RESTARTED_ANNOTATION = "rollback-portal/restarted"
+RESTART_ANNOTATIONS = ("kubectl.kubernetes.io/restartedAt", RESTARTED_ANNOTATION)  # only trigger a restart
 
 
 @dataclass(frozen=True)
 class Revision:
-    """One revision: its numbers, the objects that keep it, what its pods are made from, and how many there are."""
+    """A revision: its numbers, the names of the objects that store it, its pod template and its pod counts."""
 
     numbers: tuple[int, ...]
     names: tuple[str, ...]
@@ -43,163 +50,189 @@ class Revision:
 
     @property
     def reference(self) -> str:
-        """What it is called for good: the first number that it had."""
+        """The stable reference: the lowest number that the revision has had."""
         return str(min(self.numbers))
 
     @property
     def fingerprint(self) -> str:
-        """What no other content has."""
-        return fingerprint(self.template)
+        """A hash of the normalised pod template."""
+        return compute_fingerprint(self.template)
 
 
-def revisions(access: Access, workload: Workload) -> list[Revision]:
-    """Return what the cluster still has, the newest number first. Raises ProviderError."""
-    if number := NUMBERS.get(workload.place.kind):
-        found = [_of_replica_set(one, number) for one in _owned(access, workload, "replicasets")]
+def list_revisions(access: ConnectionConfig, workload: Workload) -> list[Revision]:
+    """List the retained revisions, highest number first. Raises ProviderError."""
+    if annotation := REVISION_ANNOTATIONS.get(workload.ref.kind):
+        history = [
+            _parse_replica_set(replica_set, annotation) for replica_set in _list_owned(access, workload, "replicasets")
+        ]
     else:
-        kept = _owned(access, workload, "controllerrevisions")
-        pods = client.listed(access, workload.place.beside("pods", "/api/v1"), {"labelSelector": workload.selector})
-        found = [_of_controller_revision(one, workload, pods) for one in kept]
-    newest_first = sorted((one for one in found if one.numbers), key=lambda one: max(one.numbers), reverse=True)
-    return _together(newest_first)
-
-
-def current(workload: Workload, known: Iterable[Revision]) -> Revision | None:
-    """Return the revision that the workload is set to; None for a moment after a change.
-
-    A Rollout keeps its template as people wrote it, and its ReplicaSets have Kubernetes' own values beside: so its
-    controller is asked which one is meant.
-    """
-    if workload.place.kind is ROLLOUT:
-        ending = f"-{argo_rollouts.current_hash(workload)}"
-        return next((one for one in known if any(name.endswith(ending) for name in one.names)), None)
-    wanted = fingerprint(workload.template)
-    return next((one for one in known if one.fingerprint == wanted), None)
-
-
-def set_to(workload: Workload, known: Iterable[Revision]) -> str:
-    """Return the fingerprint of what the workload is set to; empty while only Argo Rollouts could tell."""
-    now = current(workload, known)
-    if now is None:
-        return "" if workload.place.kind is ROLLOUT else fingerprint(workload.template)
-    return now.fingerprint
-
-
-def called(reference: Any, known: Sequence[Revision]) -> Revision:
-    """Return the revision that a text means: a number that it has or had, or its name. Raises ProviderError."""
-    text = str(reference or "").strip()
-    found = next((one for one in known if text in one.names or text in map(str, one.numbers)), None)
-    if found is None:
-        there = ", ".join(one.reference for one in known) or "none"
-        raise ProviderError(
-            f"The cluster no longer has revision {quoted(text) or '(none)'}. It keeps only the newest ones "
-            f"(revisionHistoryLimit); there are: {there}. Choose one of these, or deploy the wanted version anew."
+        controller_revisions = _list_owned(access, workload, "controllerrevisions")
+        pods = client.list_items(
+            access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
         )
-    return found
+        history = [
+            _parse_controller_revision(controller_revision, workload, pods)
+            for controller_revision in controller_revisions
+        ]
+    latest_first = sorted(
+        (revision for revision in history if revision.numbers), key=lambda revision: max(revision.numbers), reverse=True
+    )
+    return _merge_duplicates(latest_first)
 
 
-def fingerprint(template: Any) -> str:
-    """Return what tells two templates apart, whatever Kubernetes itself has added to them."""
-    text = json.dumps(plain(template), sort_keys=True, separators=(",", ":"))
-    return hashlib.sha256(text.encode()).hexdigest()[:16]
+def find_current(workload: Workload, history: Iterable[Revision]) -> Revision | None:
+    """Return the revision in the workload's spec. It is briefly None after a change.
+
+    A Rollout's template lacks the defaults that Kubernetes adds to its ReplicaSets, so it is matched by the
+    controller's pod hash instead.
+    """
+    if workload.ref.kind is ROLLOUT:
+        name_suffix = f"-{argo_rollouts.get_current_hash(workload)}"
+        return next(
+            (revision for revision in history if any(name.endswith(name_suffix) for name in revision.names)), None
+        )
+    spec_fingerprint = compute_fingerprint(workload.template)
+    return next((revision for revision in history if revision.fingerprint == spec_fingerprint), None)
 
 
-def plain(template: Any) -> dict[str, Any]:
-    """Return a template as people wrote it: without what Kubernetes adds, marks of restarts and what is empty."""
-    found = {name: value for name, value in _without_nulls(template or {}).items() if name != "$patch"}
-    metadata = found.get("metadata") or {}
-    for group, added in (("labels", HASHES), ("annotations", RESTARTS)):
-        kept = {name: value for name, value in (metadata.get(group) or {}).items() if name not in added}
+def get_spec_fingerprint(workload: Workload, history: Iterable[Revision]) -> str:
+    """Return the fingerprint of the workload's spec, or "" until Argo Rollouts has observed the change."""
+    current = find_current(workload, history)
+    if current is None:
+        return "" if workload.ref.kind is ROLLOUT else compute_fingerprint(workload.template)
+    return current.fingerprint
+
+
+def resolve(reference: Any, history: Sequence[Revision]) -> Revision:
+    """Return the revision with this current or former number, or object name. Raises ProviderError."""
+    requested = str(reference or "").strip()
+    match = next(
+        (revision for revision in history if requested in revision.names or requested in map(str, revision.numbers)),
+        None,
+    )
+    if match is None:
+        available = ", ".join(revision.reference for revision in history) or "none"
+        raise ProviderError(
+            f"The cluster no longer has revision {sanitise_text(requested) or '(none)'}. It keeps only the newest ones "
+            f"(revisionHistoryLimit); there are: {available}. Choose one of these, or deploy the wanted version anew."
+        )
+    return match
+
+
+def compute_fingerprint(template: Any) -> str:
+    """Hash a pod template, ignoring what Kubernetes adds to it."""
+    canonical_json = json.dumps(normalise_template(template), sort_keys=True, separators=(",", ":"))
+    return hashlib.sha256(canonical_json.encode()).hexdigest()[:16]
+
+
+def normalise_template(template: Any) -> dict[str, Any]:
+    """Return a pod template without hash labels, restart annotations and empty values."""
+    cleaned = {name: value for name, value in _strip_nulls(template or {}).items() if name != "$patch"}
+    metadata = cleaned.get("metadata") or {}
+    for section, ignored_keys in (("labels", HASH_LABELS), ("annotations", RESTART_ANNOTATIONS)):
+        remaining = {name: value for name, value in (metadata.get(section) or {}).items() if name not in ignored_keys}
         metadata = {
-            **{name: value for name, value in metadata.items() if name != group},
-            **({group: kept} if kept else {}),
+            **{name: value for name, value in metadata.items() if name != section},
+            **({section: remaining} if remaining else {}),
         }
-    return {**found, "metadata": metadata}
+    return {**cleaned, "metadata": metadata}
 
 
-def _together(newest_first: Iterable[Revision]) -> list[Revision]:
-    """Return revisions of one content as one."""
-    found: dict[str, Revision] = {}
-    for one in newest_first:
-        newer = found.get(one.fingerprint)
-        found[one.fingerprint] = one if newer is None else replace(
-            newer, numbers=newer.numbers + one.numbers, names=newer.names + one.names, created_at=one.created_at,
-            pods=newer.pods + one.pods, ready=newer.ready + one.ready,
-        )  # fmt: skip
-    return list(found.values())
+def _merge_duplicates(latest_first: Iterable[Revision]) -> list[Revision]:
+    """Merge revisions that have the same content."""
+    by_fingerprint: dict[str, Revision] = {}
+    for revision in latest_first:
+        newer = by_fingerprint.get(revision.fingerprint)
+        by_fingerprint[revision.fingerprint] = (
+            revision
+            if newer is None
+            else replace(
+                newer,
+                numbers=newer.numbers + revision.numbers,
+                names=newer.names + revision.names,
+                created_at=revision.created_at,
+                pods=newer.pods + revision.pods,
+                ready=newer.ready + revision.ready,
+            )
+        )
+    return list(by_fingerprint.values())
 
 
-def _without_nulls(value: Any) -> Any:
+def _strip_nulls(value: Any) -> Any:
     if isinstance(value, list):
-        return [_without_nulls(one) for one in value]
+        return [_strip_nulls(child) for child in value]
     if isinstance(value, dict):
-        return {name: _without_nulls(one) for name, one in value.items() if one is not None}
+        return {name: _strip_nulls(child) for name, child in value.items() if child is not None}
     return value
 
 
-def with_numbers(known: Iterable[Revision]) -> str:
-    """Return the note that keeps the numbers of revisions that are about to get a new one."""
-    kept = {name: sorted(one.numbers) for one in known for name in one.names}
-    return json.dumps(kept, separators=(",", ":"), sort_keys=True)
+def serialize_numbers(history: Iterable[Revision]) -> str:
+    """Return the annotation value that preserves revision numbers before a rollback reassigns them."""
+    numbers_by_name = {name: sorted(revision.numbers) for revision in history for name in revision.names}
+    return json.dumps(numbers_by_name, separators=(",", ":"), sort_keys=True)
 
 
-def _owned(access: Access, workload: Workload, plural: str) -> list[Any]:
-    """Return the objects of a kind that belong to the workload, and not to another one that chooses the same labels."""
-    items = client.listed(access, workload.place.beside(plural), {"labelSelector": workload.selector})
+def _list_owned(access: ConnectionConfig, workload: Workload, plural: str) -> list[Any]:
+    """List the objects of a kind that the workload owns, excluding others that match the same selector."""
+    candidates = client.list_items(
+        access, workload.ref.get_collection_path(plural), {"labelSelector": workload.selector}
+    )
     return [
-        one for one in items if workload.uid in [dig(o, "uid") for o in dig(one, "metadata", "ownerReferences") or []]
+        candidate
+        for candidate in candidates
+        if workload.uid in [dig(owner, "uid") for owner in dig(candidate, "metadata", "ownerReferences") or []]
     ]
 
 
-def _of_replica_set(item: Any, number: str) -> Revision:
-    notes = dig(item, "metadata", "annotations") or {}
-    told = [notes.get(number, ""), *str(notes.get(f"{number}-history", "")).split(",")]
+def _parse_replica_set(replica_set: Any, annotation: str) -> Revision:
+    annotations = dig(replica_set, "metadata", "annotations") or {}
+    raw_numbers = [annotations.get(annotation, ""), *str(annotations.get(f"{annotation}-history", "")).split(",")]
     return Revision(
-        tuple(int(one) for one in told if one.strip().isdecimal()),
-        (str(dig(item, "metadata", "name")),),
-        plain(argo_rollouts.as_written(item)),
-        moment(str(dig(item, "metadata", "creationTimestamp"))),
-        str(notes.get(CAUSE, "")),
-        int(dig(item, "status", "replicas") or 0),
-        int(dig(item, "status", "readyReplicas") or 0),
+        tuple(int(raw_number) for raw_number in raw_numbers if raw_number.strip().isdecimal()),
+        (str(dig(replica_set, "metadata", "name")),),
+        normalise_template(argo_rollouts.get_original_template(replica_set)),
+        parse_timestamp(str(dig(replica_set, "metadata", "creationTimestamp"))),
+        str(annotations.get(CHANGE_CAUSE_ANNOTATION, "")),
+        int(dig(replica_set, "status", "replicas") or 0),
+        int(dig(replica_set, "status", "readyReplicas") or 0),
     )
 
 
-def _of_controller_revision(item: Any, workload: Workload, pods: Sequence[Any]) -> Revision:
-    name, number = str(dig(item, "metadata", "name")), dig(item, "revision")
-    own = [one for one in pods if _hash_of(one) and name.endswith(_hash_of(one))]
+def _parse_controller_revision(controller_revision: Any, workload: Workload, pods: Sequence[Any]) -> Revision:
+    name, number = str(dig(controller_revision, "metadata", "name")), dig(controller_revision, "revision")
+    revision_pods = [pod for pod in pods if _get_revision_hash(pod) and name.endswith(_get_revision_hash(pod))]
     return Revision(
-        tuple({*([number] if isinstance(number, int) else []), *_kept_numbers(workload, name)}),
+        tuple({*([number] if isinstance(number, int) else []), *_get_saved_numbers(workload, name)}),
         (name,),
-        plain(dig(item, "data", "spec", "template")),
-        moment(str(dig(item, "metadata", "creationTimestamp"))),
-        str(dig(item, "metadata", "annotations", CAUSE) or ""),
-        len(own),
-        sum(is_ready(one) for one in own),
+        normalise_template(dig(controller_revision, "data", "spec", "template")),
+        parse_timestamp(str(dig(controller_revision, "metadata", "creationTimestamp"))),
+        str(dig(controller_revision, "metadata", "annotations", CHANGE_CAUSE_ANNOTATION) or ""),
+        len(revision_pods),
+        sum(is_ready(pod) for pod in revision_pods),
     )
 
 
-def _kept_numbers(workload: Workload, name: str) -> list[int]:
+def _get_saved_numbers(workload: Workload, name: str) -> list[int]:
     try:
-        kept = dig(json.loads(workload.annotations.get(NUMBERS_KEPT, "{}")), name)
+        saved = dig(json.loads(workload.annotations.get(SAVED_NUMBERS_ANNOTATION, "{}")), name)
     except ValueError:
-        return []  # somebody else's text: then the number of now is all that is known
-    return [one for one in kept if isinstance(one, int)] if isinstance(kept, list) else []
+        return []  # invalid annotation: only the current number is known
+    return [number for number in saved if isinstance(number, int)] if isinstance(saved, list) else []
 
 
-def _hash_of(pod: Any) -> str:
+def _get_revision_hash(pod: Any) -> str:
     return str(dig(pod, "metadata", "labels", "controller-revision-hash") or "")
 
 
-def runs(pod: Any, revision: Revision | None) -> bool:
-    """Say whether a pod was made from this revision."""
+def owns_pod(pod: Any, revision: Revision | None) -> bool:
+    """Return True if the pod was created from this revision."""
     labels = dig(pod, "metadata", "labels") or {}
-    marks = [str(labels[name]) for name in HASHES if labels.get(name)]
-    return revision is not None and any(name.endswith(mark) for name in revision.names for mark in marks)
+    hashes = [str(labels[name]) for name in HASH_LABELS if labels.get(name)]
+    return revision is not None and any(name.endswith(pod_hash) for name in revision.names for pod_hash in hashes)
 
 
 def is_ready(pod: Any) -> bool:
-    """Say whether a pod gets traffic: Kubernetes calls it ready, and it is not being taken away."""
+    """Return True if the pod receives traffic: it is Ready and not terminating."""
     conditions = dig(pod, "status", "conditions") or []
-    ready = any(dig(one, "type") == "Ready" and dig(one, "status") == "True" for one in conditions)
+    ready = any(dig(condition, "type") == "Ready" and dig(condition, "status") == "True" for condition in conditions)
     return ready and not dig(pod, "metadata", "deletionTimestamp")

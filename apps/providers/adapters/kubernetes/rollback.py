@@ -1,7 +1,7 @@
-"""Put a workload back, or forward, to a revision that the cluster keeps: one change, made only for what was seen.
+"""Roll a workload back or forward to a retained revision, with one conditional patch.
 
-The cluster has no call for it. As `kubectl rollout undo` does, the revision's pod template is written into the
-workload, whose controller then replaces the pods.
+Kubernetes has no rollback endpoint. Like `kubectl rollout undo`, this writes the revision's pod template into the
+workload, and the controller replaces the pods.
 """
 
 from __future__ import annotations
@@ -20,206 +20,228 @@ from apps.providers.adapters.kubernetes import (
     rollout,
     stale_pods,
 )
-from apps.providers.adapters.kubernetes.action_kind import Way
+from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
 from apps.providers.adapters.kubernetes.actions import DELETES, PROMOTE, ROLLBACK, UNDO_DELETES
 from apps.providers.adapters.kubernetes.revisions import Revision
-from apps.providers.adapters.kubernetes.workloads import ROLLOUT, Workload, workload
+from apps.providers.adapters.kubernetes.workloads import ROLLOUT, Workload, fetch_workload
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
 )
-from rollback_portal.sdk.outcomes import later
+from rollback_portal.sdk.outcomes import retry_later_outcome
 
-NOTICED_SECONDS = 1.0  # until the cluster has noticed a change; a pod that is ended before is made as it was
-OTHER_WAY = {ROLLBACK.name: PROMOTE.name, PROMOTE.name: ROLLBACK.name}
+RECONCILE_DELAY_SECONDS = 1.0  # a pod deleted sooner is recreated from the old template
+INVERSE_ACTIONS = {ROLLBACK.name: PROMOTE.name, PROMOTE.name: ROLLBACK.name}
 
 
-def settle(access: Access, call: Call) -> Settled:
-    """Say what the revision runs, and write down its fingerprint. Raises ProviderError where it is gone."""
-    found = workload(access)
-    known = revisions.revisions(access, found)
-    chosen = _wanted(found, call, known)
-    told = [("ok", f"Revision {chosen.reference} of {found.place} runs {described(chosen, found)}.")]
-    told += _told_of_steps(call, found, chosen, revisions.current(found, known))
-    if found.paused:
-        told.append(("warning", f"The rollout of {found.place} is paused. This step lets it go on."))
-    if not found.replicas:
-        told.append(("warning", f"{found.place} is to have no pods: nothing will run after this step."))
-    if release := found.holder.annotations.get("meta.helm.sh/release-name"):
-        text = (
+def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Describe the target revision and pin its fingerprint. Raises ProviderError if it was pruned."""
+    workload = fetch_workload(access)
+    history = revisions.list_revisions(access, workload)
+    target = _resolve_target(workload, call, history)
+    notes = [("ok", f"Revision {target.reference} of {workload.ref} runs {describe_image(target, workload)}.")]
+    notes += _describe_strategy_effects(call, workload, target, revisions.find_current(workload, history))
+    if workload.paused:
+        notes.append(("warning", f"The rollout of {workload.ref} is paused. This step lets it go on."))
+    if not workload.replicas:
+        notes.append(("warning", f"{workload.ref} is to have no pods: nothing will run after this step."))
+    if release := workload.template_owner.annotations.get("meta.helm.sh/release-name"):
+        message = (
             f"Helm does not hear of it and goes on naming the newer revision. A connection to helm/{release} tells it."
         )
-        told.append(("warning", text))
+        notes.append(("warning", message))
     if call.action == ROLLBACK.name:
-        told += gitops.told(access, found.holder)
-    elif (by := gitops.keeper(access, found.holder)) and by.held_by_us:
-        told.append(("warning", f"{by.name} is in charge again after this step: what Git has then goes live."))
-    return Settled({"template": chosen.fingerprint}, tuple(told))
+        notes += gitops.get_rollback_warnings(access, workload.template_owner)
+    elif (controller := gitops.find_controller(access, workload.template_owner)) and controller.suspended_by_portal:
+        notes.append(("warning", f"{controller.name} is in charge again after this step: what Git has then goes live."))
+    return ResolvedParameters({"template": target.fingerprint}, tuple(notes))
 
 
-def _told_of_steps(call: Call, found: Workload, chosen: Revision, now: Revision | None) -> list[tuple[str, str]]:
-    """Return what becomes of the steps in which Argo Rollouts brings a release to people."""
-    if found.place.kind is not ROLLOUT:
+def _describe_strategy_effects(
+    call: ActionCall, workload: Workload, target: Revision, current: Revision | None
+) -> list[tuple[str, str]]:
+    """Return notes on how the action affects the release steps of an Argo Rollout."""
+    if workload.ref.kind is not ROLLOUT:
         return []
-    told = []
-    if now and now is not chosen and argo_rollouts.is_under_way(found):
-        told.append(("ok", f"This step aborts the release of revision {now.reference}, which is under way."))
-    if not argo_rollouts.is_stable(found, chosen.names):
+    notes = []
+    if current and current is not target and argo_rollouts.is_in_progress(workload):
+        notes.append(("ok", f"This step aborts the release of revision {current.reference}, which is under way."))
+    if not argo_rollouts.is_stable(workload, target.names):
         level = "warning" if call.action == PROMOTE.name else "ok"
-        told.append((level, "The steps, pauses and analyses of its strategy are skipped."))
-    return told
+        notes.append((level, "The steps, pauses and analyses of its strategy are skipped."))
+    return notes
 
 
-def observe(access: Access, call: Call, sending: Sending | None = None) -> Observation:
-    """Say which revision the workload is set to. Whether its pods are ready is for `verify`.
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+    """Report which revision is in the workload's spec. Pod readiness is left to `verify`.
 
-    What something else would undo at once is not there yet, and neither is what waits in a paused rollout. What is on
-    its way there needs another request, and is no drift.
+    The desired state is not reached while GitOps would revert it or the rollout is paused. A change in progress needs
+    another request, and does not count as drift.
     """
-    found = workload(access)
-    known = revisions.revisions(access, found)
-    now, wanted = revisions.current(found, known), _wanted(found, call, known)
-    template = revisions.set_to(found, known)
-    what = f"revision {now.reference} ({described(now, found)})" if now else "a revision that is just being made"
-    summary = f"{found.place} is set to {what}."
-    on_its_way = _rest_of_the_way(access, found, wanted) if template == wanted.fingerprint else ""
-    hindrance = on_its_way or ("Its rollout is paused." if found.paused else "")
-    if template == wanted.fingerprint:
-        hindrance = hindrance or _hindrance(access, call, found)
-    seen = Seen.DESIRED if template == wanted.fingerprint and not hindrance else Seen.OTHER
-    readings, text = {"revision": now.reference if now else ""}, f"{summary} {hindrance}".rstrip()
-    under_way = bool(on_its_way) or not template
-    return Observation(seen, text, {"template": template}, readings, datetime.now(UTC), under_way)
+    workload = fetch_workload(access)
+    history = revisions.list_revisions(access, workload)
+    current, target = revisions.find_current(workload, history), _resolve_target(workload, call, history)
+    spec_fingerprint = revisions.get_spec_fingerprint(workload, history)
+    current_text = (
+        f"revision {current.reference} ({describe_image(current, workload)})"
+        if current
+        else "a revision that is just being made"
+    )
+    summary = f"{workload.ref} is set to {current_text}."
+    pending_reason = _get_pending_reason(access, workload, target) if spec_fingerprint == target.fingerprint else ""
+    blocker = pending_reason or ("Its rollout is paused." if workload.paused else "")
+    if spec_fingerprint == target.fingerprint:
+        blocker = blocker or _get_gitops_blocker(access, call, workload)
+    state = ObservedState.DESIRED if spec_fingerprint == target.fingerprint and not blocker else ObservedState.OTHER
+    readings, full_summary = {"revision": current.reference if current else ""}, f"{summary} {blocker}".rstrip()
+    in_progress = bool(pending_reason) or not spec_fingerprint
+    return Observation(state, full_summary, {"template": spec_fingerprint}, readings, datetime.now(UTC), in_progress)
 
 
-def _rest_of_the_way(access: Access, found: Workload, wanted: Revision) -> str:
-    """Return why a workload that is set to the revision does not go there by itself, or an empty text."""
-    broken = stale_pods.in_the_way(access, found, wanted)
-    if broken:
-        return f"It waits for {rollout.pod_name(broken[0])}, which is broken."
-    return argo_rollouts.standstill(found)
+def _get_pending_reason(access: ConnectionConfig, workload: Workload, target: Revision) -> str:
+    """Return why a workload with the target in its spec will not reach it unaided, or ""."""
+    blocking_pods = stale_pods.list_blocking_pods(access, workload, target)
+    if blocking_pods:
+        return f"It waits for {rollout.get_pod_name(blocking_pods[0])}, which is broken."
+    return argo_rollouts.get_hold_reason(workload)
 
 
-def _hindrance(access: Access, call: Call, found: Workload) -> str:
-    """Return who keeps a workload from staying at the revision, or an empty text."""
-    by = gitops.keeper(access, found.holder)
-    if by and by.active and call.action == ROLLBACK.name:
-        return f"{by.name} may undo that."
-    if by and by.held_by_us and call.action == PROMOTE.name:
-        return f"{by.name} is still held back."
+def _get_gitops_blocker(access: ConnectionConfig, call: ActionCall, workload: Workload) -> str:
+    """Return a message if GitOps is still active for a rollback, or still suspended for a roll forward."""
+    controller = gitops.find_controller(access, workload.template_owner)
+    if controller and controller.active and call.action == ROLLBACK.name:
+        return f"{controller.name} may undo that."
+    if controller and controller.suspended_by_portal and call.action == PROMOTE.name:
+        return f"{controller.name} is still held back."
     return ""
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Write the revision's template into the workload, if that is still what it was a moment ago.
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Patch the revision's template into the workload, provided the workload is unchanged since it was read.
 
-    Who would undo it is held back first, and let go again last. Argo Rollouts aborts what is under way before, and is
-    asked again when it has noticed the template: only then can the steps be skipped.
+    A rollback suspends GitOps first; a roll forward resumes it last. An Argo Rollout's release in progress is aborted
+    first. Its steps can be skipped only by a later request, once the controller has observed the new template.
     """
-    found, back = workload(access), call.action == ROLLBACK.name
-    known = revisions.revisions(access, found)
-    chosen, by = _wanted(found, call, known), gitops.keeper(access, found.holder)
-    is_set = revisions.set_to(found, known) == chosen.fingerprint
-    if is_set and (broken := stale_pods.in_the_way(access, found, chosen)):
-        return stale_pods.end(access, sending, found, broken)
-    others = gitops.notes(by, holding=back)
-    steps = found.place.kind is ROLLOUT
+    workload, is_rollback = fetch_workload(access), call.action == ROLLBACK.name
+    history = revisions.list_revisions(access, workload)
+    target, controller = (
+        _resolve_target(workload, call, history),
+        gitops.find_controller(access, workload.template_owner),
+    )
+    spec_matches = revisions.get_spec_fingerprint(workload, history) == target.fingerprint
+    if spec_matches and (blocking_pods := stale_pods.list_blocking_pods(access, workload, target)):
+        return stale_pods.delete_pods(access, attempt, workload, blocking_pods)
+    flux_annotations = gitops.build_flux_annotations(controller, suspend=is_rollback)
+    is_argo_rollout = workload.ref.kind is ROLLOUT
 
-    def write() -> Outcome:
-        if steps and is_set and not others:
-            return argo_rollouts.finish(access, sending, found)
-        notes = {**_notes(found, chosen, known), **others}
-        answer = client.patch(access, sending, found.holder.place.path, _changes(found, chosen, notes))
-        if not answer.ok:
-            return outcomes.outcome(access, answer, f"set {found.place} to revision {chosen.reference}")
-        text = f"{found.place} is set to revision {chosen.reference} ({described(chosen, found)})."
-        if stale_pods.in_the_way(access, found, chosen):
-            return later(f"{text} It waits for a broken pod, which the next request ends.", answer, NOTICED_SECONDS)
-        if steps:
-            return later(f"{text} Argo Rollouts has still to notice.", answer, NOTICED_SECONDS)
-        return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"revision": chosen.names[0]})
+    def patch_template() -> Outcome:
+        if is_argo_rollout and spec_matches and not flux_annotations:
+            return argo_rollouts.promote_fully(access, attempt, workload)
+        annotations = {**_build_annotations(workload, target, history), **flux_annotations}
+        response = client.patch(
+            access, attempt, workload.template_owner.ref.path, _build_patch(workload, target, annotations)
+        )
+        if not response.ok:
+            return outcomes.build_failure(access, response, f"set {workload.ref} to revision {target.reference}")
+        message = f"{workload.ref} is set to revision {target.reference} ({describe_image(target, workload)})."
+        if stale_pods.list_blocking_pods(access, workload, target):
+            return retry_later_outcome(
+                f"{message} It waits for a broken pod, which the next request ends.", response, RECONCILE_DELAY_SECONDS
+            )
+        if is_argo_rollout:
+            return retry_later_outcome(
+                f"{message} Argo Rollouts has still to notice.", response, RECONCILE_DELAY_SECONDS
+            )
+        return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": target.names[0]})
 
-    def abort() -> Outcome | None:
-        return None if is_set else argo_rollouts.abort(access, sending, found)
+    def abort_release() -> Outcome | None:
+        return None if spec_matches else argo_rollouts.abort(access, attempt, workload)
 
-    if back:
-        return outcomes.in_turn(abort, lambda: gitops.hold(access, sending, by), write)
-    return outcomes.in_turn(abort, write, lambda: gitops.let_go(access, sending, by))
-
-
-def verify(access: Access, call: Call, sending: Sending) -> Verification:
-    """Say whether every pod runs the revision and is ready, and why one is not. Raises ProviderError."""
-    found = workload(access)
-    known = revisions.revisions(access, found)
-    chosen, template = _wanted(found, call, known), revisions.set_to(found, known)
-    if template and template != chosen.fingerprint:
-        return rollout.replaced(found, f"revision {chosen.reference}")
-    return rollout.verification(access, found, f"revision {chosen.reference} ({described(chosen, found)})")
+    if is_rollback:
+        return outcomes.run_in_sequence(
+            abort_release, lambda: gitops.suspend_auto_sync(access, attempt, controller), patch_template
+        )
+    return outcomes.run_in_sequence(
+        abort_release, patch_template, lambda: gitops.resume_auto_sync(access, attempt, controller)
+    )
 
 
-def inverse(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that sets the workload to what it was."""
-    revision, template = baseline.readings.get("revision"), baseline.identity.get("template")
-    if not revision or template == call.parameters.get("template"):
+def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+    """Verify that every pod runs the target revision and is ready. Raises ProviderError."""
+    workload = fetch_workload(access)
+    history = revisions.list_revisions(access, workload)
+    target, spec_fingerprint = (
+        _resolve_target(workload, call, history),
+        revisions.get_spec_fingerprint(workload, history),
+    )
+    if spec_fingerprint and spec_fingerprint != target.fingerprint:
+        return rollout.build_drift_violation(workload, f"revision {target.reference}")
+    return rollout.verify_pods(access, workload, f"revision {target.reference} ({describe_image(target, workload)})")
+
+
+def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that restores the previous revision, or None."""
+    revision, fingerprint = baseline.readings.get("revision"), baseline.identity.get("template")
+    if not revision or fingerprint == call.parameters.get("template"):
         return None
-    parameters = {"deployment": revision, "template": template}
+    parameters = {"deployment": revision, "template": fingerprint}
     if undo_deletes := call.parameters.get(UNDO_DELETES.name):
         parameters[DELETES.name] = undo_deletes
-    return Call(OTHER_WAY[call.action], parameters)
+    return ActionCall(INVERSE_ACTIONS[call.action], parameters)
 
 
-def described(revision: Revision, found: Workload) -> str:
-    """Return the image that a revision runs."""
-    return images.main_image(revision.template, found.place.name) or "no image"
+def describe_image(revision: Revision, workload: Workload) -> str:
+    return images.get_main_image(revision.template, workload.ref.name) or "no image"
 
 
-def _wanted(found: Workload, call: Call, known: list[Revision]) -> Revision:
-    """Return the revision that was approved. Raises ProviderError where its number means something else by now."""
-    chosen = revisions.called(call.parameters["deployment"], known)
-    approved = call.parameters.get("template")
-    if approved and approved != chosen.fingerprint:
+def _resolve_target(workload: Workload, call: ActionCall, history: list[Revision]) -> Revision:
+    """Return the approved revision. Raises ProviderError if its number now refers to different content."""
+    target = revisions.resolve(call.parameters["deployment"], history)
+    approved_fingerprint = call.parameters.get("template")
+    if approved_fingerprint and approved_fingerprint != target.fingerprint:
         raise ProviderError(
-            f"Revision {chosen.reference} of {found.place} is not the one that was approved: it runs "
-            f"{described(chosen, found)} now. The workload was probably deleted and made anew. Propose a new rollback."
+            f"Revision {target.reference} of {workload.ref} is not the one that was approved: it runs "
+            f"{describe_image(target, workload)} now. The workload was probably deleted and made anew. "
+            "Propose a new rollback."
         )
-    return chosen
+    return target
 
 
-def _changes(found: Workload, chosen: Revision, notes: Mapping[str, str | None]) -> list[dict[str, Any]]:
-    """Return the change, with what must still be so for it to be made."""
-    changes: list[dict[str, Any]] = [
-        {"op": "test", "path": "/metadata/uid", "value": found.holder.uid},
-        {"op": "test", "path": "/spec/template", "value": found.template},
-        {"op": "replace", "path": "/spec/template", "value": chosen.template},
+def _build_patch(workload: Workload, target: Revision, annotations: Mapping[str, str | None]) -> list[dict[str, Any]]:
+    """Return the JSON Patch, with `test` preconditions on the UID and the current template."""
+    operations: list[dict[str, Any]] = [
+        {"op": "test", "path": "/metadata/uid", "value": workload.template_owner.uid},
+        {"op": "test", "path": "/spec/template", "value": workload.template},
+        {"op": "replace", "path": "/spec/template", "value": target.template},
     ]
-    if found.paused and found.holder is found:
-        changes.append({"op": "replace", "path": "/spec/paused", "value": False})
-    return changes + client.annotated(found.holder.annotations, notes)
+    if workload.paused and workload.template_owner is workload:
+        operations.append({"op": "replace", "path": "/spec/paused", "value": False})
+    return operations + client.build_annotation_patch(workload.template_owner.annotations, annotations)
 
 
-def _notes(found: Workload, chosen: Revision, known: list[Revision]) -> dict[str, str | None]:
-    """Return what is written beside the template: why the revision was made, or the numbers that would be forgotten."""
-    if found.place.kind in revisions.NUMBERS:
-        return {revisions.CAUSE: chosen.cause or None}
-    return {revisions.NUMBERS_KEPT: revisions.with_numbers(known)}
+def _build_annotations(workload: Workload, target: Revision, history: list[Revision]) -> dict[str, str | None]:
+    """Return the annotations to write with the template: the change cause, or the revision numbers to preserve."""
+    if workload.ref.kind in revisions.REVISION_ANNOTATIONS:
+        return {revisions.CHANGE_CAUSE_ANNOTATION: target.cause or None}
+    return {revisions.SAVED_NUMBERS_ANNOTATION: revisions.serialize_numbers(history)}
 
 
-WAY = Way(
+ROLLBACK_HANDLER = KubernetesActionHandler(
     observe,
     apply,
     verify,
-    stays=(
+    lasting_effects=(
         "ConfigMaps, Secrets and services, unless it is a whole release of Helm: the pods read them as they are now.",
         "Databases, queues and files.",
     ),
-    inverse=inverse,
+    inverse=build_inverse,
     settle=settle,
 )

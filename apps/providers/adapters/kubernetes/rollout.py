@@ -1,4 +1,4 @@
-"""How far a rollout is, and why pods are not ready, in Kubernetes' own words."""
+"""Rollout progress, and the reasons that Kubernetes reports for pods that are not ready."""
 
 from __future__ import annotations
 
@@ -9,136 +9,157 @@ from typing import Any
 from apps.providers.adapters.kubernetes import argo_rollouts, client, revisions
 from apps.providers.adapters.kubernetes.revisions import is_ready
 from apps.providers.adapters.kubernetes.workloads import DAEMON_SET, ROLLOUT, STATEFUL_SET, Workload
-from rollback_portal.sdk.contract import Access, Proof, Verification
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.contract import ConnectionConfig, Verification, VerificationStatus
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-SHOWN = 5  # pods; where one image cannot be pulled, the others say the same
-TIMED_OUT = "ProgressDeadlineExceeded"
+MAX_REPORTED_PODS = 5  # further pods usually repeat the same error
+DEADLINE_EXCEEDED_REASON = "ProgressDeadlineExceeded"
 
 
 @dataclass(frozen=True)
-class Numbers:
-    """How many pods there are to be, how many are of the newest template, available (of any), and of an older one."""
+class RolloutProgress:
+    """Pod counts: desired, on the latest template, available (any template), and on an older template."""
 
-    wanted: int
+    desired: int
     updated: int
     available: int
-    older: int
-    observed: bool  # whether the cluster has begun with the last change at all
-    healthy: bool = True  # whether Argo Rollouts has gone through all steps; others have none
+    outdated: int
+    observed: bool  # the controller has observed the latest spec
+    healthy: bool = True  # Argo Rollouts only: all steps are complete
 
     @property
-    def done(self) -> bool:
-        """Whether every pod is of the newest template and ready, and none of an older one is left."""
-        ready = self.updated >= self.wanted and self.available >= self.wanted and self.older == 0
+    def is_complete(self) -> bool:
+        """Whether all pods are updated and available, and no outdated pod remains."""
+        ready = self.updated >= self.desired and self.available >= self.desired and self.outdated == 0
         return self.observed and self.healthy and ready
 
 
-def numbers(workload: Workload) -> Numbers:
-    """Return what the workload's status says, as `kubectl rollout status` reads it."""
+def get_progress(workload: Workload) -> RolloutProgress:
+    """Interpret the workload's status as `kubectl rollout status` does."""
     status: dict[str, Any] = dig(workload.body, "status") or {}
-    observed = workload.noticed
-    if workload.place.kind is DAEMON_SET:
-        wanted, updated = workload.replicas, int(status.get("updatedNumberScheduled") or 0)
-        return Numbers(wanted, updated, int(status.get("numberAvailable") or 0), max(wanted - updated, 0), observed)
-    updated, there = int(status.get("updatedReplicas") or 0), int(status.get("replicas") or 0)
-    if workload.place.kind is STATEFUL_SET and status.get("updateRevision") == status.get("currentRevision"):
-        updated = there  # it stops counting them when the rollout is over
+    observed = workload.is_observed
+    if workload.ref.kind is DAEMON_SET:
+        desired, updated = workload.replicas, int(status.get("updatedNumberScheduled") or 0)
+        return RolloutProgress(
+            desired, updated, int(status.get("numberAvailable") or 0), max(desired - updated, 0), observed
+        )
+    updated, total = int(status.get("updatedReplicas") or 0), int(status.get("replicas") or 0)
+    if workload.ref.kind is STATEFUL_SET and status.get("updateRevision") == status.get("currentRevision"):
+        updated = total  # not counted once the rollout is complete
     available = int(status.get("availableReplicas") or 0)
-    if workload.place.kind is ROLLOUT:  # it may keep older pods for a while that get no requests
-        return Numbers(workload.replicas, updated, available, 0, observed, argo_rollouts.is_healthy(workload))
-    return Numbers(workload.replicas, updated, available, max(there - updated, 0), observed)
+    if workload.ref.kind is ROLLOUT:  # may keep idle old pods for a while
+        return RolloutProgress(workload.replicas, updated, available, 0, observed, argo_rollouts.is_healthy(workload))
+    return RolloutProgress(workload.replicas, updated, available, max(total - updated, 0), observed)
 
 
-def verification(access: Access, workload: Workload, what: str) -> Verification:
-    """Return whether the pods of the newest template serve, with a line for each that does not, and why.
+def verify_pods(access: ConnectionConfig, workload: Workload, target_label: str) -> Verification:
+    """Verify that the pods of the latest template are ready, with readings for those that are not.
 
-    `what` is what they are to run, for sentences. Raises ProviderError.
+    `target_label` names the revision in messages. Raises ProviderError.
     """
-    found = numbers(workload)
-    if found.done:
-        if not found.wanted:
-            text = f"{workload.place} is set to {what}, and is to have no pods: nothing runs."
-            return Verification(Proof.SATISFIED, text, (("done", text),))
-        text = f"All {found.wanted} pods of {workload.place} run {what} and are ready."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
-    now = revisions.current(workload, revisions.revisions(access, workload))
-    pods = client.listed(access, workload.place.beside("pods", "/api/v1"), {"labelSelector": workload.selector})
-    troubles = [(pod_name(pod), why) for pod in pods if revisions.runs(pod, now) and (why := trouble(pod))]
-    refused = conditions(workload)
-    head = f"{now.ready if now else 0} of {found.wanted} pods run {what} and are ready"
-    lines = [("running", f"{head}.")]
-    lines += [("failed", text) for text in refused.values()]
-    lines += [("failed", f"{name}: {why}") for name, why in troubles[:SHOWN]]
-    because = next(iter(refused.values()), "") or (f"{troubles[0][0]}: {troubles[0][1]}" if troubles else "")
-    text = f"{head}{'. ' + because if because else '.'}"
-    given_up = found.observed and TIMED_OUT in refused
-    return Verification(Proof.VIOLATED if given_up else Proof.NOT_YET, text, tuple(lines))
+    progress = get_progress(workload)
+    if progress.is_complete:
+        if not progress.desired:
+            message = f"{workload.ref} is set to {target_label}, and is to have no pods: nothing runs."
+            return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
+        message = f"All {progress.desired} pods of {workload.ref} run {target_label} and are ready."
+        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
+    current = revisions.find_current(workload, revisions.list_revisions(access, workload))
+    pods = client.list_items(
+        access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
+    )
+    pod_errors = [
+        (get_pod_name(pod), reason)
+        for pod in pods
+        if revisions.owns_pod(pod, current) and (reason := get_pod_error(pod))
+    ]
+    rollout_errors = get_rollout_errors(workload)
+    headline = f"{current.ready if current else 0} of {progress.desired} pods run {target_label} and are ready"
+    readings = [("running", f"{headline}.")]
+    readings += [("failed", message) for message in rollout_errors.values()]
+    readings += [("failed", f"{name}: {reason}") for name, reason in pod_errors[:MAX_REPORTED_PODS]]
+    cause = next(iter(rollout_errors.values()), "") or (f"{pod_errors[0][0]}: {pod_errors[0][1]}" if pod_errors else "")
+    message = f"{headline}{'. ' + cause if cause else '.'}"
+    timed_out = progress.observed and DEADLINE_EXCEEDED_REASON in rollout_errors
+    return Verification(
+        VerificationStatus.VIOLATED if timed_out else VerificationStatus.NOT_YET, message, tuple(readings)
+    )
 
 
-def conditions(workload: Workload) -> dict[str, str]:
-    """Return what the cluster itself calls wrong with the rollout, by its reason: a quota, a refusal, no progress."""
-    if workload.place.kind is ROLLOUT:
-        return argo_rollouts.trouble(workload)
-    found = {}
-    for one in dig(workload.body, "status", "conditions") or []:
-        kind, reason = dig(one, "type"), str(dig(one, "reason") or "")
-        failing = kind == "ReplicaFailure" and dig(one, "status") == "True"
-        if failing or (kind == "Progressing" and reason == TIMED_OUT):
-            found[reason] = quoted(dig(one, "message"))
-    return found
+def get_rollout_errors(workload: Workload) -> dict[str, str]:
+    """Return the rollout's failure messages by reason, such as an exceeded quota or progress deadline."""
+    if workload.ref.kind is ROLLOUT:
+        return argo_rollouts.get_stall_reasons(workload)
+    errors = {}
+    for condition in dig(workload.body, "status", "conditions") or []:
+        condition_type, reason = dig(condition, "type"), str(dig(condition, "reason") or "")
+        failing = condition_type == "ReplicaFailure" and dig(condition, "status") == "True"
+        if failing or (condition_type == "Progressing" and reason == DEADLINE_EXCEEDED_REASON):
+            errors[reason] = sanitise_text(dig(condition, "message"))
+    return errors
 
 
-def trouble(pod: Any) -> str:
-    """Return why a pod is not ready, or an empty text; what is being taken away is no trouble."""
+def get_pod_error(pod: Any) -> str:
+    """Return why a pod is not ready, or "". Terminating and completed pods have no error."""
     if is_ready(pod) or dig(pod, "metadata", "deletionTimestamp") or dig(pod, "status", "phase") == "Succeeded":
         return ""
     statuses = [
         *(dig(pod, "status", "initContainerStatuses") or []),
         *(dig(pod, "status", "containerStatuses") or []),
     ]
-    return _of_containers(statuses) or _of_conditions(dig(pod, "status", "conditions") or []) or _of_phase(pod)
+    return (
+        _get_container_error(statuses)
+        or _get_condition_error(dig(pod, "status", "conditions") or [])
+        or _get_phase_error(pod)
+    )
 
 
-def pod_name(pod: Any) -> str:
-    """Return how a pod is called."""
+def get_pod_name(pod: Any) -> str:
     return str(dig(pod, "metadata", "name") or "a pod")
 
 
-def _of_containers(statuses: Sequence[Any]) -> str:
-    """Return the reason of the first container that waits or has ended; one that is only being made has none yet."""
-    for one in statuses:
-        waiting, ended = dig(one, "state", "waiting"), dig(one, "state", "terminated")
+def _get_container_error(statuses: Sequence[Any]) -> str:
+    """Return the reason of the first waiting or failed container, ignoring those still being created."""
+    for status in statuses:
+        waiting, terminated = dig(status, "state", "waiting"), dig(status, "state", "terminated")
         reason = str(dig(waiting, "reason") or "")
         if reason and reason not in ("ContainerCreating", "PodInitializing"):
-            last = dig(one, "lastState", "terminated")
-            return _sentence(reason, dig(waiting, "message"), last)
-        if ended and dig(ended, "exitCode") != 0:
-            return _sentence(str(dig(ended, "reason") or "Error"), dig(ended, "message"), ended)
+            last_termination = dig(status, "lastState", "terminated")
+            return _format_container_error(reason, dig(waiting, "message"), last_termination)
+        if terminated and dig(terminated, "exitCode") != 0:
+            return _format_container_error(
+                str(dig(terminated, "reason") or "Error"), dig(terminated, "message"), terminated
+            )
     return ""
 
 
-def _sentence(reason: str, message: Any, ended: Any) -> str:
-    code = dig(ended, "exitCode")
-    left = f" It ended with exit code {code} ({dig(ended, 'reason') or 'no reason given'})." if code else ""
-    return f"{reason}{': ' + quoted(message) if message else '.'}{left}"
+def _format_container_error(reason: str, message: Any, termination: Any) -> str:
+    exit_code = dig(termination, "exitCode")
+    exit_note = (
+        f" It ended with exit code {exit_code} ({dig(termination, 'reason') or 'no reason given'})."
+        if exit_code
+        else ""
+    )
+    return f"{reason}{': ' + sanitise_text(message) if message else '.'}{exit_note}"
 
 
-def _of_conditions(found: Iterable[Any]) -> str:
-    told = {str(dig(one, "type")): one for one in found if dig(one, "status") == "False"}
-    for kind in ("PodScheduled", "Initialized", "ContainersReady", "Ready"):
-        if one := told.get(kind):
-            message = dig(one, "message")
-            return f"{dig(one, 'reason') or kind}{': ' + quoted(message) if message else '.'}"
+def _get_condition_error(conditions: Iterable[Any]) -> str:
+    failing_by_type = {str(dig(entry, "type")): entry for entry in conditions if dig(entry, "status") == "False"}
+    for condition_type in ("PodScheduled", "Initialized", "ContainersReady", "Ready"):
+        if condition := failing_by_type.get(condition_type):
+            message = dig(condition, "message")
+            return f"{dig(condition, 'reason') or condition_type}{': ' + sanitise_text(message) if message else '.'}"
     return ""
 
 
-def _of_phase(pod: Any) -> str:
+def _get_phase_error(pod: Any) -> str:
     reason, phase = dig(pod, "status", "reason"), str(dig(pod, "status", "phase") or "unknown")
-    return f"{reason}: {quoted(dig(pod, 'status', 'message'))}" if reason else f"It is {phase.lower()}."
+    return f"{reason}: {sanitise_text(dig(pod, 'status', 'message'))}" if reason else f"It is {phase.lower()}."
 
 
-def replaced(workload: Workload, what: str) -> Verification:
-    """Return that somebody has set the workload to something else since the change was made."""
-    text = f"{workload.place} is no longer set to {what}: something else has changed it, perhaps Argo CD or Flux."
-    return Verification(Proof.VIOLATED, text, (("failed", text),))
+def build_drift_violation(workload: Workload, target_label: str) -> Verification:
+    """Return a violation for a workload whose spec was changed again after the action."""
+    message = (
+        f"{workload.ref} is no longer set to {target_label}: something else has changed it, perhaps Argo CD or Flux."
+    )
+    return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))

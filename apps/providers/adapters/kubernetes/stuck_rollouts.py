@@ -8,8 +8,8 @@ from typing import Any
 from apps.providers.adapters.kubernetes import argo_rollouts, revisions, rollout, stale_pods
 from apps.providers.adapters.kubernetes.revisions import Revision
 from apps.providers.adapters.kubernetes.workloads import DAEMON_SET, ROLLOUT, STATEFUL_SET, Workload
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.declarations import moment
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 
 FAILURE_REASONS = frozenset(
@@ -29,16 +29,18 @@ CRASH_LOOP_RESTARTS = 2  # between back-offs, a crash-looping container is brief
 PROGRESS_DEADLINE = timedelta(minutes=10)
 
 
-def stuck_reason(access: Access, workload: Workload, desired: Revision) -> str:
+def stuck_reason(access: ConnectionConfig, workload: Workload, desired: Revision) -> str:
     """Return why the rollout of `desired` is stuck, or an empty string if it is not. Raises ProviderError."""
-    if not workload.noticed:
+    if not workload.is_observed:
         return ""  # the status still describes the previous rollout
     if argo_rollouts.is_aborted(workload):
         return "The rollout was aborted."
-    for pod in stale_pods.pods_of(access, workload):
-        if revisions.runs(pod, desired) and (problem := rollout.trouble(pod)) and _has_failed(pod, workload):
-            return f"Pod {rollout.pod_name(pod)}: {problem}"
-    return rollout.conditions(workload).get("Degraded" if workload.place.kind is ROLLOUT else rollout.TIMED_OUT, "")
+    for pod in stale_pods.list_pods(access, workload):
+        if revisions.owns_pod(pod, desired) and (problem := rollout.get_pod_error(pod)) and _has_failed(pod, workload):
+            return f"Pod {rollout.get_pod_name(pod)}: {problem}"
+    return rollout.get_rollout_errors(workload).get(
+        "Degraded" if workload.ref.kind is ROLLOUT else rollout.DEADLINE_EXCEEDED_REASON, ""
+    )
 
 
 def _has_failed(pod: Any, workload: Workload) -> bool:
@@ -48,6 +50,6 @@ def _has_failed(pod: Any, workload: Workload) -> bool:
             crash_looping = not dig(container, "ready") and (dig(container, "restartCount") or 0) >= CRASH_LOOP_RESTARTS
             if crash_looping or dig(container, "state", "waiting", "reason") in FAILURE_REASONS:
                 return True
-    created_at = moment(str(dig(pod, "metadata", "creationTimestamp")))
+    created_at = parse_timestamp(str(dig(pod, "metadata", "creationTimestamp")))
     overdue = created_at is not None and datetime.now(UTC) - created_at > PROGRESS_DEADLINE
-    return overdue and workload.place.kind in (STATEFUL_SET, DAEMON_SET)
+    return overdue and workload.ref.kind in (STATEFUL_SET, DAEMON_SET)

@@ -1,4 +1,4 @@
-"""Set one thing of a workload, restart its pods, scale it, or pause its rollout, and follow what comes of it."""
+"""Actions that patch a single workload setting: restart, scale, pause and resume."""
 
 from __future__ import annotations
 
@@ -8,167 +8,203 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.kubernetes import client, gitops, outcomes, rollout
-from apps.providers.adapters.kubernetes.action_kind import Way
+from apps.providers.adapters.kubernetes.action_handler import KubernetesActionHandler
 from apps.providers.adapters.kubernetes.actions import PAUSE_ROLLOUT, RESUME_ROLLOUT, SCALE
-from apps.providers.adapters.kubernetes.revisions import RESTARTED
-from apps.providers.adapters.kubernetes.workloads import DAEMON_SET, DEPLOYMENT, ROLLOUT, Workload, workload
+from apps.providers.adapters.kubernetes.revisions import RESTARTED_ANNOTATION
+from apps.providers.adapters.kubernetes.workloads import DAEMON_SET, DEPLOYMENT, ROLLOUT, Workload, fetch_workload
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
-    Proof,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import dig
 
-MOST_PODS = 10_000
-AUTOSCALERS = "/apis/autoscaling/v2"
+MAX_REPLICAS = 10_000
+AUTOSCALING_API = "/apis/autoscaling/v2"
 
 
 @dataclass(frozen=True)
-class Setting:
-    """One thing that is set: what it is now, what a call wants it to be, and the change that makes it so."""
+class WorkloadSetting:
+    """A workload setting, defined by functions that read, patch and describe it."""
 
     name: str
-    now: Callable[[Workload], Any]
-    wanted: Callable[[Call, Sending | None], Any]
-    changes: Callable[[Workload, Any], list[dict[str, Any]]]
-    words: Callable[[Workload, Any], str]
-    refusal: Callable[[Workload], str] = lambda found: ""
-    follows: Callable[[Workload], bool] = lambda found: True  # until the pods are ready
+    get_current: Callable[[Workload], Any]
+    get_desired: Callable[[ActionCall, AttemptContext | None], Any]
+    build_patch: Callable[[Workload, Any], list[dict[str, Any]]]
+    describe: Callable[[Workload, Any], str]
+    get_unsupported_reason: Callable[[Workload], str] = lambda workload: ""
+    waits_for_pods: Callable[[Workload], bool] = lambda workload: True  # during verification
 
-    def observe(self, access: Access, call: Call, sending: Sending | None) -> Observation:
-        """Say what it is set to."""
-        found = self._read(access)
-        now = self.now(found)
-        seen = Seen.DESIRED if now == self.wanted(call, sending) else Seen.OTHER
-        return Observation(seen, self.words(found, now), {self.name: now}, {self.name: now}, datetime.now(UTC))
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+        """Report the setting's current value."""
+        workload = self._fetch_supported_workload(access)
+        current = self.get_current(workload)
+        state = ObservedState.DESIRED if current == self.get_desired(call, attempt) else ObservedState.OTHER
+        return Observation(
+            state, self.describe(workload, current), {self.name: current}, {self.name: current}, datetime.now(UTC)
+        )
 
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Set it, if it is still the same workload."""
-        found, wanted = self._read(access), self.wanted(call, sending)
-        same = {"op": "test", "path": "/metadata/uid", "value": found.uid}
-        answer = client.patch(access, sending, found.place.path, [same, *self.changes(found, wanted)])
-        if not answer.ok:
-            return outcomes.outcome(access, answer, f"change {found.place}")
-        return Outcome(OutcomeKind.SUCCEEDED, self.words(found, wanted), status=answer.status)
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Patch the setting, with a precondition on the workload's UID."""
+        workload, desired = self._fetch_supported_workload(access), self.get_desired(call, attempt)
+        uid_precondition = {"op": "test", "path": "/metadata/uid", "value": workload.uid}
+        response = client.patch(
+            access, attempt, workload.ref.path, [uid_precondition, *self.build_patch(workload, desired)]
+        )
+        if not response.ok:
+            return outcomes.build_failure(access, response, f"change {workload.ref}")
+        return Outcome(OutcomeKind.SUCCEEDED, self.describe(workload, desired), status=response.status)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether it is set, and the pods follow. Raises ProviderError."""
-        found, wanted = self._read(access), self.wanted(call, sending)
-        if self.now(found) != wanted:
-            text = f"{self.words(found, self.now(found))} Something else has changed it since."
-            return Verification(Proof.VIOLATED, text, (("failed", text),))
-        if self.follows(found):
-            return rollout.verification(access, found, "what it is set to")
-        return Verification(Proof.SATISFIED, self.words(found, wanted), (("done", self.words(found, wanted)),))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify that the value is set and, where relevant, that the pods are ready. Raises ProviderError."""
+        workload, desired = self._fetch_supported_workload(access), self.get_desired(call, attempt)
+        if self.get_current(workload) != desired:
+            message = f"{self.describe(workload, self.get_current(workload))} Something else has changed it since."
+            return Verification(VerificationStatus.VIOLATED, message, (("failed", message),))
+        if self.waits_for_pods(workload):
+            return rollout.verify_pods(access, workload, "what it is set to")
+        return Verification(
+            VerificationStatus.SATISFIED,
+            self.describe(workload, desired),
+            (("done", self.describe(workload, desired)),),
+        )
 
-    def _read(self, access: Access) -> Workload:
-        found = workload(access)
-        if why := self.refusal(found):
-            raise ProviderError(why)
-        return found
-
-
-def _restarted(found: Workload) -> str:
-    notes = found.annotations if found.place.kind is ROLLOUT else dig(found.template, "metadata", "annotations")
-    return str(dig(notes, RESTARTED) or "")
-
-
-def _restart(found: Workload, mark: str) -> list[dict[str, Any]]:
-    if found.place.kind is ROLLOUT:  # another template would go through all steps of a release
-        now = {"op": "add", "path": "/spec/restartAt", "value": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")}
-        return [now, *client.annotated(found.annotations, {RESTARTED: mark})]
-    changes = client.annotated(dig(found.template, "metadata", "annotations"), {RESTARTED: mark})
-    return [{**one, "path": f"/spec/template{one['path']}"} for one in changes]
+    def _fetch_supported_workload(self, access: ConnectionConfig) -> Workload:
+        workload = fetch_workload(access)
+        if reason := self.get_unsupported_reason(workload):
+            raise ProviderError(reason)
+        return workload
 
 
-RESTARTING = Setting(
+def _get_restart_marker(workload: Workload) -> str:
+    annotations = (
+        workload.annotations if workload.ref.kind is ROLLOUT else dig(workload.template, "metadata", "annotations")
+    )
+    return str(dig(annotations, RESTARTED_ANNOTATION) or "")
+
+
+def _build_restart_patch(workload: Workload, marker: str) -> list[dict[str, Any]]:
+    if workload.ref.kind is ROLLOUT:  # a template change would run all release steps
+        restart_operation = {
+            "op": "add",
+            "path": "/spec/restartAt",
+            "value": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        }
+        return [restart_operation, *client.build_annotation_patch(workload.annotations, {RESTARTED_ANNOTATION: marker})]
+    operations = client.build_annotation_patch(
+        dig(workload.template, "metadata", "annotations"), {RESTARTED_ANNOTATION: marker}
+    )
+    return [{**operation, "path": f"/spec/template{operation['path']}"} for operation in operations]
+
+
+RESTART_SETTING = WorkloadSetting(
     "restart",
-    now=_restarted,
-    wanted=lambda call, sending: sending.marker if sending else None,
-    changes=_restart,
-    words=lambda found, mark: f"The pods of {found.place} {'are replaced' if mark else 'were not restarted by us'}.",
+    get_current=_get_restart_marker,
+    get_desired=lambda call, attempt: attempt.marker if attempt else None,
+    build_patch=_build_restart_patch,
+    describe=lambda workload, marker: (
+        f"The pods of {workload.ref} {'are replaced' if marker else 'were not restarted by us'}."
+    ),
 )
-SCALING = Setting(
+REPLICAS_SETTING = WorkloadSetting(
     "replicas",
-    now=lambda found: found.replicas,
-    wanted=lambda call, sending: int(call.parameters["replicas"]),
-    changes=lambda found, wanted: [{"op": "add", "path": "/spec/replicas", "value": wanted}],
-    words=lambda found, count: f"{found.place} is set to {count} pods.",
-    refusal=lambda found: (
-        f"{found.place} has one pod on each machine and cannot be scaled." if found.place.kind is DAEMON_SET else ""
+    get_current=lambda workload: workload.replicas,
+    get_desired=lambda call, attempt: int(call.parameters["replicas"]),
+    build_patch=lambda workload, replicas: [{"op": "add", "path": "/spec/replicas", "value": replicas}],
+    describe=lambda workload, count: f"{workload.ref} is set to {count} pods.",
+    get_unsupported_reason=lambda workload: (
+        f"{workload.ref} has one pod on each machine and cannot be scaled." if workload.ref.kind is DAEMON_SET else ""
     ),
 )
 
 
-def _pausing(wanted: bool) -> Setting:
-    return Setting(
+def _build_pause_setting(should_pause: bool) -> WorkloadSetting:
+    return WorkloadSetting(
         "paused",
-        now=lambda found: found.paused,
-        wanted=lambda call, sending: wanted,
-        changes=lambda found, paused: [{"op": "add", "path": "/spec/paused", "value": paused}],
-        words=lambda found, paused: f"The rollout of {found.place} is {'paused' if paused else 'not paused'}.",
-        refusal=lambda found: (
+        get_current=lambda workload: workload.paused,
+        get_desired=lambda call, attempt: should_pause,
+        build_patch=lambda workload, paused: [{"op": "add", "path": "/spec/paused", "value": paused}],
+        describe=lambda workload, paused: f"The rollout of {workload.ref} is {'paused' if paused else 'not paused'}.",
+        get_unsupported_reason=lambda workload: (
             ""
-            if found.place.kind in (DEPLOYMENT, ROLLOUT)
-            else f"Kubernetes can pause only Deployments and Rollouts, not {found.place}."
+            if workload.ref.kind in (DEPLOYMENT, ROLLOUT)
+            else f"Kubernetes can pause only Deployments and Rollouts, not {workload.ref}."
         ),
-        follows=lambda found: not wanted and found.place.kind is DEPLOYMENT,  # a Rollout may wait at a step of its own
+        waits_for_pods=lambda workload: (
+            not should_pause and workload.ref.kind is DEPLOYMENT
+        ),  # Rollouts have pause steps
     )
 
 
-def scale_problem(call: Call) -> str:
-    """Return why a number of pods can be none, or an empty text."""
-    wanted = call.parameters["replicas"]
-    if wanted != int(wanted) or not 0 <= wanted <= MOST_PODS:
-        return f"“replicas” must be a whole number from 0 to {MOST_PODS}."
+def validate_replicas(call: ActionCall) -> str:
+    """Return an error message if the replica count is invalid, or ""."""
+    replicas = call.parameters["replicas"]
+    if replicas != int(replicas) or not 0 <= replicas <= MAX_REPLICAS:
+        return f"“replicas” must be a whole number from 0 to {MAX_REPLICAS}."
     return ""
 
 
-def _settle_scale(access: Access, call: Call) -> Settled:
-    """Warn of an autoscaler, which decides the number itself, and of what keeps the one in Git."""
-    found = workload(access)
-    told = gitops.may_undo(access, found)
+def _resolve_scale(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Warn if an autoscaler or a GitOps controller may override the replica count."""
+    workload = fetch_workload(access)
+    warnings = gitops.get_revert_warnings(access, workload)
     try:
-        scalers = client.listed(access, found.place.beside("horizontalpodautoscalers", AUTOSCALERS))
+        autoscalers = client.list_items(
+            access, workload.ref.get_collection_path("horizontalpodautoscalers", AUTOSCALING_API)
+        )
     except ProviderError:
-        return Settled(told=told)  # it may not be read; the step then shows what becomes of the number
-    for one in scalers:
-        aim = dig(one, "spec", "scaleTargetRef")
-        if (dig(aim, "kind"), dig(aim, "name")) == (found.place.kind.title, found.place.name):
-            least, most = dig(one, "spec", "minReplicas") or 1, dig(one, "spec", "maxReplicas")
-            text = (
-                f"An autoscaler keeps {found.place} between {least} and {most} pods and will change the number again."
+        return ResolvedParameters(notes=warnings)  # unreadable; verification will reveal an override
+    for autoscaler in autoscalers:
+        target_ref = dig(autoscaler, "spec", "scaleTargetRef")
+        if (dig(target_ref, "kind"), dig(target_ref, "name")) == (workload.ref.kind.title, workload.ref.name):
+            min_replicas, max_replicas = (
+                dig(autoscaler, "spec", "minReplicas") or 1,
+                dig(autoscaler, "spec", "maxReplicas"),
             )
-            told.append(("warning", text))
-    return Settled(told=told)
+            message = (
+                f"An autoscaler keeps {workload.ref} between {min_replicas} and {max_replicas} pods and will change "
+                "the number again."
+            )
+            warnings.append(("warning", message))
+    return ResolvedParameters(notes=warnings)
 
 
-def _settle_pause(access: Access, call: Call) -> Settled:
-    return Settled(told=gitops.may_undo(access, workload(access)))
+def _resolve_pause(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    return ResolvedParameters(notes=gitops.get_revert_warnings(access, fetch_workload(access)))
 
 
-def _scale_back(call: Call, baseline: Observation) -> Call | None:
-    before = baseline.identity.get("replicas")
-    return None if before in (None, call.parameters["replicas"]) else Call(SCALE.name, {"replicas": before})
+def _build_scale_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    previous_replicas = baseline.identity.get("replicas")
+    return (
+        None
+        if previous_replicas in (None, call.parameters["replicas"])
+        else ActionCall(SCALE.name, {"replicas": previous_replicas})
+    )
 
 
-def _other(name: str) -> Callable[[Call, Observation], Call | None]:
-    return lambda call, baseline: Call(name, {}) if baseline.seen is Seen.OTHER else None
+def _make_inverse_builder(action_name: str) -> Callable[[ActionCall, Observation], ActionCall | None]:
+    return lambda call, baseline: ActionCall(action_name, {}) if baseline.seen is ObservedState.OTHER else None
 
 
-def _way(setting: Setting, **more: Any) -> Way:
-    return Way(setting.observe, setting.apply, setting.verify, **more)
+def _build_handler(setting: WorkloadSetting, **kwargs: Any) -> KubernetesActionHandler:
+    return KubernetesActionHandler(setting.observe, setting.apply, setting.verify, **kwargs)
 
 
-RESTART_WAY = _way(RESTARTING, stays=("Requests that a pod has not answered when its time to end is over.",))
-SCALE_WAY = _way(SCALING, inverse=_scale_back, settle=_settle_scale)
-PAUSE_WAY = _way(_pausing(True), inverse=_other(RESUME_ROLLOUT.name), settle=_settle_pause)
-RESUME_WAY = _way(_pausing(False), inverse=_other(PAUSE_ROLLOUT.name), settle=_settle_pause)
+RESTART_HANDLER = _build_handler(
+    RESTART_SETTING, lasting_effects=("Requests that a pod has not answered when its time to end is over.",)
+)
+SCALE_HANDLER = _build_handler(REPLICAS_SETTING, inverse=_build_scale_inverse, settle=_resolve_scale)
+PAUSE_HANDLER = _build_handler(
+    _build_pause_setting(True), inverse=_make_inverse_builder(RESUME_ROLLOUT.name), settle=_resolve_pause
+)
+RESUME_HANDLER = _build_handler(
+    _build_pause_setting(False), inverse=_make_inverse_builder(PAUSE_ROLLOUT.name), settle=_resolve_pause
+)

@@ -1,4 +1,4 @@
-"""Which workload a connection is about, and what the cluster says of it."""
+"""Identify a connection's workload and read it from the cluster."""
 
 from __future__ import annotations
 
@@ -6,39 +6,39 @@ from dataclasses import dataclass
 from typing import Any
 
 from apps.providers.adapters.kubernetes import client
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 
 @dataclass(frozen=True)
-class Kind:
-    """A kind of workload: how people and addresses call it."""
+class WorkloadKind:
+    """A workload kind, with its kubectl names and API path."""
 
     name: str
     title: str
     plural: str
-    short: str
-    group: str = "/apis/apps/v1"
+    short_name: str
+    api_path: str = "/apis/apps/v1"
 
     @property
-    def api(self) -> str:
-        """The name of its group, as roles and manifests have it."""
-        return self.group.split("/")[2]
+    def api_group(self) -> str:
+        """The API group name, as used in Roles and manifests."""
+        return self.api_path.split("/")[2]
 
 
-DEPLOYMENT = Kind("deployment", "Deployment", "deployments", "deploy")
-STATEFUL_SET = Kind("statefulset", "StatefulSet", "statefulsets", "sts")
-DAEMON_SET = Kind("daemonset", "DaemonSet", "daemonsets", "ds")
-ROLLOUT = Kind("rollout", "Rollout", "rollouts", "ro", "/apis/argoproj.io/v1alpha1")  # of Argo Rollouts
-KINDS = (DEPLOYMENT, STATEFUL_SET, DAEMON_SET, ROLLOUT)
-HELM = Kind("helm", "Helm release", "releases", "release")  # no object of the cluster: its records are Secrets
+DEPLOYMENT = WorkloadKind("deployment", "Deployment", "deployments", "deploy")
+STATEFUL_SET = WorkloadKind("statefulset", "StatefulSet", "statefulsets", "sts")
+DAEMON_SET = WorkloadKind("daemonset", "DaemonSet", "daemonsets", "ds")
+ROLLOUT = WorkloadKind("rollout", "Rollout", "rollouts", "ro", "/apis/argoproj.io/v1alpha1")  # Argo Rollouts
+WORKLOAD_KINDS = (DEPLOYMENT, STATEFUL_SET, DAEMON_SET, ROLLOUT)
+HELM = WorkloadKind("helm", "Helm release", "releases", "release")  # not an API kind; stored as Secrets
 
 
 @dataclass(frozen=True)
-class Place:
-    """One workload of a namespace."""
+class WorkloadRef:
+    """A reference to a workload by kind, namespace and name."""
 
-    kind: Kind
+    kind: WorkloadKind
     namespace: str
     name: str
 
@@ -47,133 +47,144 @@ class Place:
 
     @property
     def path(self) -> str:
-        """Where the API server has it."""
-        return f"{self.kind.group}/namespaces/{self.namespace}/{self.kind.plural}/{self.name}"
+        """The workload's API path."""
+        return f"{self.kind.api_path}/namespaces/{self.namespace}/{self.kind.plural}/{self.name}"
 
-    def beside(self, plural: str, group: str = "/apis/apps/v1") -> str:
-        """Return where other things of the same namespace are."""
-        return f"{group}/namespaces/{self.namespace}/{plural}"
-
-
-def place_of(access: Access) -> Place:
-    """Return the workload that the settings name, in any of the ways that kubectl takes. Raises ProviderError."""
-    text = str(access.settings.get("workload") or "").strip()
-    kind, slash, name = text.replace(" ", "/", 1).rpartition("/")
-    namespace = client.name_of(access.settings.get("namespace"), "a namespace")
-    return Place(kind_called(kind) if slash else DEPLOYMENT, namespace, client.name_of(name, "the name of a workload"))
+    def get_collection_path(self, plural: str, api_path: str = "/apis/apps/v1") -> str:
+        """Return the API path of another resource collection in the same namespace."""
+        return f"{api_path}/namespaces/{self.namespace}/{plural}"
 
 
-def kind_called(word: str) -> Kind:
-    """Return the kind that a word means: deployment, Deployments, deploy, deployment.apps. Raises ProviderError."""
-    plain = word.strip().lower().partition(".")[0]
-    found = next((kind for kind in (*KINDS, HELM) if plain in (kind.name, kind.plural, kind.short)), None)
-    if found is None:
-        names = ", ".join(f"{kind.name}/NAME" for kind in (*KINDS, HELM))
-        raise ProviderError(f"“{quoted(word)}” is no workload that can be rolled back. Write one of: {names}.")
-    return found
+def get_workload_ref(access: ConnectionConfig) -> WorkloadRef:
+    """Parse the configured workload, in any notation that kubectl accepts. Raises ProviderError."""
+    reference = str(access.settings.get("workload") or "").strip()
+    kind, slash, name = reference.replace(" ", "/", 1).rpartition("/")
+    namespace = client.require_valid_name(access.settings.get("namespace"), "a namespace")
+    return WorkloadRef(
+        parse_kind(kind) if slash else DEPLOYMENT, namespace, client.require_valid_name(name, "the name of a workload")
+    )
+
+
+def parse_kind(name: str) -> WorkloadKind:
+    """Parse a kind such as deployment, Deployments, deploy or deployment.apps. Raises ProviderError."""
+    normalised = name.strip().lower().partition(".")[0]
+    match = next(
+        (kind for kind in (*WORKLOAD_KINDS, HELM) if normalised in (kind.name, kind.plural, kind.short_name)), None
+    )
+    if match is None:
+        examples = ", ".join(f"{kind.name}/NAME" for kind in (*WORKLOAD_KINDS, HELM))
+        raise ProviderError(
+            f"“{sanitise_text(name)}” is no workload that can be rolled back. Write one of: {examples}."
+        )
+    return match
 
 
 @dataclass(frozen=True)
 class Workload:
-    """A workload as the API server tells it.
+    """A workload as returned by the API server.
 
-    `template_of` is the Deployment whose pod template it uses, where it has none of its own (Argo's `workloadRef`).
+    `template_source` is the Deployment that supplies the pod template, if Argo's `workloadRef` is used.
     """
 
-    place: Place
+    ref: WorkloadRef
     body: dict[str, Any]
-    template_of: Workload | None = None
+    template_source: Workload | None = None
 
     @property
     def uid(self) -> str:
-        """What no other workload ever had, not even one of the same name."""
+        """The UID, which differs between recreated workloads of the same name."""
         return str(dig(self.body, "metadata", "uid") or "")
 
     @property
     def template(self) -> dict[str, Any]:
-        """What its pods are made from."""
-        return dig(self.holder.body, "spec", "template") or {}
+        """The pod template."""
+        return dig(self.template_owner.body, "spec", "template") or {}
 
     @property
-    def holder(self) -> Workload:
-        """What has to be changed for other pods."""
-        return self.template_of or self
+    def template_owner(self) -> Workload:
+        """The workload that holds the pod template: this one, or the Deployment it references."""
+        return self.template_source or self
 
     @property
-    def noticed(self) -> bool:
-        """Whether its controller has seen the last change."""
-        seen = [(dig(self.body, "status", "observedGeneration"), self)]
-        if self.template_of:
-            seen.append((dig(self.body, "status", "workloadObservedGeneration"), self.template_of))
-        return all(int(told or 0) >= int(dig(one.body, "metadata", "generation") or 0) for told, one in seen)
+    def is_observed(self) -> bool:
+        """Whether the controller has observed the latest generation."""
+        generations = [(dig(self.body, "status", "observedGeneration"), self)]
+        if self.template_source:
+            generations.append((dig(self.body, "status", "workloadObservedGeneration"), self.template_source))
+        return all(
+            int(observed_generation or 0) >= int(dig(workload.body, "metadata", "generation") or 0)
+            for observed_generation, workload in generations
+        )
 
     @property
     def annotations(self) -> dict[str, str]:
-        """The notes on it."""
         return dig(self.body, "metadata", "annotations") or {}
 
     @property
     def labels(self) -> dict[str, str]:
-        """The labels on it."""
         return dig(self.body, "metadata", "labels") or {}
 
     @property
     def paused(self) -> bool:
-        """Whether a changed template waits until somebody goes on with the rollout."""
+        """Whether the rollout is paused, so that template changes are not rolled out."""
         return dig(self.body, "spec", "paused") is True
 
     @property
     def replicas(self) -> int:
-        """How many pods it is to have; a DaemonSet has one on each fitting node."""
-        if self.place.kind is DAEMON_SET:
+        """The desired number of pods. For a DaemonSet, one per eligible node."""
+        if self.ref.kind is DAEMON_SET:
             return int(dig(self.body, "status", "desiredNumberScheduled") or 0)
-        wanted = dig(self.body, "spec", "replicas")
-        return 1 if wanted is None else int(wanted)
+        spec_replicas = dig(self.body, "spec", "replicas")
+        return 1 if spec_replicas is None else int(spec_replicas)
 
     @property
     def selector(self) -> str:
-        """How its pods and revisions are asked for."""
-        chosen = dig(self.body, "spec", "selector") or dig(self.holder.body, "spec", "selector") or {}
-        terms = [f"{name}={value}" for name, value in (chosen.get("matchLabels") or {}).items()]
-        return ",".join(terms + [_term(one) for one in chosen.get("matchExpressions") or []])
-
-
-def workload(access: Access) -> Workload:
-    """Return the workload that the connection is about. Raises ProviderError."""
-    return read(access, place_of(access))
-
-
-def read(access: Access, place: Place) -> Workload:
-    """Return one workload of the cluster. Raises ProviderError."""
-    if place.kind is HELM:
-        raise ProviderError(
-            f"{place} is a whole release, not a workload. Make a connection to deployment/NAME for that."
+        """The label selector for its pods and revisions, in query syntax."""
+        selector = dig(self.body, "spec", "selector") or dig(self.template_owner.body, "spec", "selector") or {}
+        terms = [f"{name}={value}" for name, value in (selector.get("matchLabels") or {}).items()]
+        return ",".join(
+            terms + [_format_selector_expression(expression) for expression in selector.get("matchExpressions") or []]
         )
-    answer = client.ask(access, place.path)
-    if answer.status == 404:
+
+
+def fetch_workload(access: ConnectionConfig) -> Workload:
+    """Fetch the connection's workload. Raises ProviderError."""
+    return fetch_by_ref(access, get_workload_ref(access))
+
+
+def fetch_by_ref(access: ConnectionConfig, ref: WorkloadRef) -> Workload:
+    """Fetch the referenced workload. Raises ProviderError."""
+    if ref.kind is HELM:
+        raise ProviderError(f"{ref} is a whole release, not a workload. Make a connection to deployment/NAME for that.")
+    response = client.send_read(access, ref.path)
+    if response.status == 404:
         raise ProviderError(
-            f"There is no {place} in the namespace {place.namespace}. Look at both names in the connection."
+            f"There is no {ref} in the namespace {ref.namespace}. Look at both names in the connection."
         )
-    body = answer.json() if answer.ok else None
+    body = response.json() if response.ok else None
     if not isinstance(body, dict):
-        raise client.API.unreadable(client.reached(access), answer, f"{place} in the namespace {place.namespace}")
-    return Workload(place, body, _template_of(access, place, dig(body, "spec", "workloadRef")))
+        raise client.API.build_read_error(
+            client.resolve_config(access), response, f"{ref} in the namespace {ref.namespace}"
+        )
+    return Workload(ref, body, _fetch_template_source(access, ref, dig(body, "spec", "workloadRef")))
 
 
-def _template_of(access: Access, place: Place, named: Any) -> Workload | None:
-    """Return the Deployment that a Rollout names instead of a template, or None. Raises ProviderError."""
-    if not named:
+def _fetch_template_source(access: ConnectionConfig, ref: WorkloadRef, source_ref: Any) -> Workload | None:
+    """Fetch the Deployment in a Rollout's `workloadRef`, or return None. Raises ProviderError."""
+    if not source_ref:
         return None
-    kind, name = str(dig(named, "kind")), client.name_of(dig(named, "name"), "the name of a workload")
+    kind, name = (
+        str(dig(source_ref, "kind")),
+        client.require_valid_name(dig(source_ref, "name"), "the name of a workload"),
+    )
     if kind != DEPLOYMENT.title:
         raise ProviderError(
-            f"{place} takes its pods from {quoted(kind)}/{name}. The portal can change only those of a Deployment."
+            f"{ref} takes its pods from {sanitise_text(kind)}/{name}. The portal can change only those of a Deployment."
         )
-    return read(access, Place(DEPLOYMENT, place.namespace, name))
+    return fetch_by_ref(access, WorkloadRef(DEPLOYMENT, ref.namespace, name))
 
 
-def _term(expression: dict[str, Any]) -> str:
-    """Return one of the selector's expressions as a query has it."""
+def _format_selector_expression(expression: dict[str, Any]) -> str:
     key, values = expression.get("key", ""), ",".join(expression.get("values") or [])
-    written = {"In": f"{key} in ({values})", "NotIn": f"{key} notin ({values})", "DoesNotExist": f"!{key}"}
-    return written.get(str(expression.get("operator")), str(key))
+    by_operator = {"In": f"{key} in ({values})", "NotIn": f"{key} notin ({values})", "DoesNotExist": f"!{key}"}
+    return by_operator.get(str(expression.get("operator")), str(key))

@@ -1,74 +1,80 @@
-"""LaunchDarkly's own approvals for a flag: what stands there, and the request for one where none does.
+"""Look up and create LaunchDarkly's own approval requests for a flag.
 
-The portal asks, so that a reviewer finds the change prepared. It never reviews or applies one.
+The portal creates the request so that a reviewer finds the change prepared. It never reviews or applies one.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.launchdarkly.client import API, LONGEST_KEY, environment_key, project_key
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.launchdarkly.client import API, MAX_KEY_LENGTH, get_environment_key, get_project_key
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-CLOSED = ("completed", "failed")
-NONE_OPEN = "No approval request for it is open in LaunchDarkly yet."
+CLOSED_STATUSES = ("completed", "failed")
+NONE_OPEN_MESSAGE = "No approval request for it is open in LaunchDarkly yet."
 
 
-def wanted(answer: Answer, said: str) -> bool:
-    """Say whether an answer means that the environment or the flag needs an approval.
+def is_approval_required(response: Response, error_text: str) -> bool:
+    """Return True if the response means that the environment or the flag requires an approval.
 
-    Documented is 405 for it; a refused right that speaks of approval is read the same way. 400 is a conflict with a
-    pending request or a scheduled change, 409 one with somebody's change.
+    The documented status is 405; a 401, 403 or 422 that mentions approval counts too. A 400 is a conflict with a
+    pending request or a scheduled change, and a 409 is a concurrent edit.
     """
-    return answer.status == 405 or (answer.status in (401, 403, 422) and "approval" in said.lower())
+    return response.status == 405 or (response.status in (401, 403, 422) and "approval" in error_text.lower())
 
 
-def asked_for(access: Access, sending: Sending, flag: str, kind: str) -> str:
-    """Ask for an approval of this instruction unless one stands there; return in words what waits there then."""
-    told = standing(access, flag, kind)
-    if told != NONE_OPEN:
-        return told
-    body = {"description": sending.reason, "instructions": [{"kind": kind}]}
+def request_approval(access: ConnectionConfig, attempt: AttemptContext, flag: str, kind: str) -> str:
+    """Create an approval request for the instruction unless one is open. Return a message describing its status."""
+    status_text = describe_open_request(access, flag, kind)
+    if status_text != NONE_OPEN_MESSAGE:
+        return status_text
+    body = {"description": attempt.reason, "instructions": [{"kind": kind}]}
     try:
-        answer = API.change(access, sending, "POST", f"{_path(access, flag)}/approval-requests", body=body)
-        if answer.status == 201:
-            return f"The portal has asked for it there: {_words(answer.json())}"
+        response = API.mutate(
+            access, attempt, "POST", f"{_get_flag_environment_path(access, flag)}/approval-requests", body=body
+        )
+        if response.status == 201:
+            return f"The portal has asked for it there: {_describe_request(response.json())}"
     except ProviderError:
-        pass  # the refusal itself is what counts; a look there shows whether the request has arrived
-    return told
+        pass  # best effort: the original rejection is still reported
+    return status_text
 
 
-def standing(access: Access, flag: str, turn: str) -> str:
-    """Return in words whether an approval request with this instruction stands there, or an empty text."""
+def describe_open_request(access: ConnectionConfig, flag: str, instruction_kind: str) -> str:
+    """Describe the open approval request with this instruction, if any. Return "" if the lookup fails."""
     try:
-        answer = API.read(access, f"{_path(access, flag)}/approval-requests")
-        items = dig(answer.json(), "items") if answer.ok else None
+        response = API.read(access, f"{_get_flag_environment_path(access, flag)}/approval-requests")
+        items = dig(response.json(), "items") if response.ok else None
     except ProviderError:
-        return ""  # the refusal itself is what counts; this was only to help
+        return ""  # best effort: the original rejection is still reported
     if not isinstance(items, list):
         return ""
-    mine = [one for one in items if _asks(one, turn) and dig(one, "status") not in CLOSED]
-    return _words(mine[0]) if mine else NONE_OPEN
+    open_requests = [
+        request
+        for request in items
+        if _has_instruction(request, instruction_kind) and dig(request, "status") not in CLOSED_STATUSES
+    ]
+    return _describe_request(open_requests[0]) if open_requests else NONE_OPEN_MESSAGE
 
 
-def _path(access: Access, flag: str) -> str:
-    key = segment(flag, "a flag key", LONGEST_KEY)
-    return f"/api/v2/projects/{project_key(access)}/flags/{key}/environments/{environment_key(access)}"
+def _get_flag_environment_path(access: ConnectionConfig, flag: str) -> str:
+    key = quote_path_segment(flag, "a flag key", MAX_KEY_LENGTH)
+    return f"/api/v2/projects/{get_project_key(access)}/flags/{key}/environments/{get_environment_key(access)}"
 
 
-def _asks(request: Any, turn: str) -> bool:
-    kinds = [dig(one, "kind") for one in dig(request, "instructions") or []]
-    return not turn or turn in kinds
+def _has_instruction(request: Any, instruction_kind: str) -> bool:
+    kinds = [dig(instruction, "kind") for instruction in dig(request, "instructions") or []]
+    return not instruction_kind or instruction_kind in kinds
 
 
-def _words(request: Any) -> str:
-    about = quoted(dig(request, "description")) or "without a description"
-    review = dig(request, "reviewStatus")
-    if review == "approved":
-        return f"The approval request “{about}” is approved there and waits to be applied."
-    if review == "declined":
-        return f"The approval request “{about}” was declined there."
-    return f"The approval request “{about}” waits there for a review."
+def _describe_request(request: Any) -> str:
+    description = sanitise_text(dig(request, "description")) or "without a description"
+    review_status = dig(request, "reviewStatus")
+    if review_status == "approved":
+        return f"The approval request “{description}” is approved there and waits to be applied."
+    if review_status == "declined":
+        return f"The approval request “{description}” was declined there."
+    return f"The approval request “{description}” waits there for a review."

@@ -1,54 +1,54 @@
-"""How LaunchDarkly's REST API is spoken. Source: its OpenAPI description, version 20240415."""
+"""LaunchDarkly REST API client. Source: its OpenAPI description, version 20240415."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential, segment
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig
 
-LONGEST_KEY = 256
-# Without it a change is refused (400) while a scheduled change or an approval request waits that it would make fail.
-PAST_CONFLICTS = {"ignoreConflicts": "true"}
-SEMANTIC_PATCH = "application/json; domain-model=launchdarkly.semanticpatch"
+MAX_KEY_LENGTH = 256
+# Without this, a change is rejected (400) if it would break a pending scheduled change or approval request.
+IGNORE_CONFLICTS_QUERY = {"ignoreConflicts": "true"}
+SEMANTIC_PATCH_CONTENT_TYPE = "application/json; domain-model=launchdarkly.semanticpatch"
 
-API = Api(
+API = ApiClient(
     "LaunchDarkly",
     "https://app.launchdarkly.com",
-    # The token stands alone, without “Bearer”; without a version the answer depends on the token's age.
+    # The token has no “Bearer” prefix. Without the version header, responses depend on when the token was created.
     lambda access: {
-        "Authorization": credential(access, "token", "LaunchDarkly"),
+        "Authorization": require_credential(access, "token", "LaunchDarkly"),
         "LD-API-Version": "20240415",
     },
 )
 
 
-def project_key(access: Access) -> str:
+def get_project_key(access: ConnectionConfig) -> str:
     """Return the project key as a path segment. Raises ProviderError."""
-    return segment(access.settings.get("project_key"), "a project key", LONGEST_KEY)
+    return quote_path_segment(access.settings.get("project_key"), "a project key", MAX_KEY_LENGTH)
 
 
-def environment_key(access: Access) -> str:
+def get_environment_key(access: ConnectionConfig) -> str:
     """Return the environment key as a path segment. Raises ProviderError."""
-    return segment(access.settings.get("environment_key"), "an environment key", LONGEST_KEY)
+    return quote_path_segment(access.settings.get("environment_key"), "an environment key", MAX_KEY_LENGTH)
 
 
-def flag_path(access: Access, flag: str) -> str:
-    """Return the path of one flag. Raises ProviderError."""
-    return f"/api/v2/flags/{project_key(access)}/{segment(flag, 'a flag key', LONGEST_KEY)}"
+def get_flag_path(access: ConnectionConfig, flag: str) -> str:
+    """Return a flag's API path. Raises ProviderError."""
+    return f"/api/v2/flags/{get_project_key(access)}/{quote_path_segment(flag, 'a flag key', MAX_KEY_LENGTH)}"
 
 
-def time_of(milliseconds: Any) -> str:
-    """Return “ on … UTC” for a time in milliseconds since the epoch, or an empty text where there is none."""
+def format_time_suffix(milliseconds: Any) -> str:
+    """Format epoch milliseconds as “ on … UTC”, or return "" if the value is not an integer."""
     if isinstance(milliseconds, bool) or not isinstance(milliseconds, int):
         return ""
     return f" on {datetime.fromtimestamp(milliseconds / 1000, UTC):%Y-%m-%d %H:%M} UTC"
 
 
-def read_flag(access: Access, flag: str) -> Any:
-    """Return one flag as LaunchDarkly describes it for the environment. Raises ProviderError."""
-    answer = API.read(access, flag_path(access, flag), {"env": environment_key(access)})
-    if not answer.ok:
-        raise API.unreadable(access, answer, f"The flag {flag}")
-    return answer.json()
+def fetch_flag(access: ConnectionConfig, flag: str) -> Any:
+    """Fetch a flag with its settings in the connection's environment. Raises ProviderError."""
+    response = API.read(access, get_flag_path(access, flag), {"env": get_environment_key(access)})
+    if not response.ok:
+        raise API.build_read_error(access, response, f"The flag {flag}")
+    return response.json()

@@ -1,4 +1,4 @@
-"""Judge what LaunchDarkly answered to a change of a flag, and put a flag's state into words."""
+"""Map LaunchDarkly's responses to flag changes to outcomes, and describe a flag's state."""
 
 from __future__ import annotations
 
@@ -7,63 +7,79 @@ from typing import Any
 
 from apps.providers.adapters.launchdarkly import approvals
 from apps.providers.adapters.launchdarkly.client import API
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, later, outcome_of, quoted, refused, unknown
+from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    retry_later_outcome,
+    sanitise_text,
+)
 
 RETRY_AFTER_CONFLICT_SECONDS = 1.0
 
 
-def refusal(access: Access, answer: Answer, flag: str, doing: str, done: str, standing: Callable[[], str]) -> Outcome:
-    """Return how a change of one flag ended that LaunchDarkly did not confirm.
+def build_failure(
+    access: ConnectionConfig,
+    response: Response,
+    flag: str,
+    operation: str,
+    result_phrase: str,
+    describe_approval: Callable[[], str],
+) -> Outcome:
+    """Return the outcome of a flag change that LaunchDarkly did not confirm.
 
-    `doing` completes “asked to …”, `done` “have it …”; `standing` says which approval request waits there.
+    `operation` completes “asked to …” and `result_phrase` completes “have it …”. `describe_approval` is called only if
+    an approval is required, and describes the approval request.
     """
-    said = API.said(access, answer)
-    quote = f" It says: “{said}”." if said else ""
-    if approvals.wanted(answer, said):
-        where = access.settings.get("environment_key")
-        return refused(
-            f"LaunchDarkly wants an approval for changes in {where}.{quote} {flag} was not changed; trying again "
-            f"cannot help. {standing()} Have it {done} there, then adopt this step.",
+    error_text = API.extract_error_text(access, response)
+    detail = f" It says: “{error_text}”." if error_text else ""
+    if approvals.is_approval_required(response, error_text):
+        environment = access.settings.get("environment_key")
+        return rejected_outcome(
+            f"LaunchDarkly wants an approval for changes in {environment}.{detail} {flag} was not changed; "
+            "trying again "
+            f"cannot help. {describe_approval()} Have it {result_phrase} there, then adopt this step.",
             needs_operator=True,
-            answer=answer,
+            response=response,
         )
-    if answer.status == 409:
-        # Documented: all or nothing, and safe to send again.
-        text = f"Somebody changed {flag} at the same moment (409).{quote} It was not {done}."
-        return later(text, answer, RETRY_AFTER_CONFLICT_SECONDS)
-    if answer.status == 404:
-        return refused(
-            f"LaunchDarkly knows no flag {flag} in this project, or the token may not see it.{quote} "
+    if response.status == 409:
+        # Documented as atomic and safe to retry.
+        message = f"Somebody changed {flag} at the same moment (409).{detail} It was not {result_phrase}."
+        return retry_later_outcome(message, response, RETRY_AFTER_CONFLICT_SECONDS)
+    if response.status == 404:
+        return rejected_outcome(
+            f"LaunchDarkly knows no flag {flag} in this project, or the token may not see it.{detail} "
             f"{flag} was not changed. Correct the list of flags.",
-            answer=answer,
+            response=response,
         )
     # Earlier flags of this step may have been switched, so the message names only this one.
-    return outcome_of(answer, doing, said, unchanged=f"{flag} was not changed")
+    return classify_error_response(response, operation, error_text, unchanged=f"{flag} was not changed")
 
 
-def confirmed(answer: Answer, flag: str, environment: str, wanted: bool) -> Outcome:
-    """Return the outcome of an answer of success to the turning of a flag."""
-    body = answer.json()
+def build_toggle_outcome(response: Response, flag: str, environment: str, turn_on: bool) -> Outcome:
+    """Return the outcome of a 2xx response to a toggle: unknown unless the body is consistent with it."""
+    body = response.json()
     if dig(body, "key") != flag:
-        return unknown(f"LaunchDarkly answered {answer.status}, but not with the flag {flag}.", answer)
-    if dig(body, "environments", environment, "on") not in (wanted, None):
-        return unknown(f"LaunchDarkly answered {answer.status}, but shows {flag} unchanged.", answer)
+        return ambiguous_outcome(f"LaunchDarkly answered {response.status}, but not with the flag {flag}.", response)
+    if dig(body, "environments", environment, "on") not in (turn_on, None):
+        return ambiguous_outcome(f"LaunchDarkly answered {response.status}, but shows {flag} unchanged.", response)
     return Outcome(
         OutcomeKind.SUCCEEDED,
-        f"LaunchDarkly turned {flag} {'on' if wanted else 'off'} in {environment}.",
-        status=answer.status,
+        f"LaunchDarkly turned {flag} {'on' if turn_on else 'off'} in {environment}.",
+        status=response.status,
         evidence={"version": dig(body, "environments", environment, "version") or dig(body, "_version")},
     )
 
 
-def words(body: Any, environment: str) -> str:
-    """Return a flag's state in words, with what it serves while it is off."""
-    if dig(body, "environments", environment, "on"):
+def describe_flag_state(flag_data: Any, environment: str) -> str:
+    """Describe a flag's state, including the variation it serves while off."""
+    if dig(flag_data, "environments", environment, "on"):
         return "on"
-    index = dig(body, "environments", environment, "offVariation")
-    variation = dig(body, "variations", index) if isinstance(index, int) else None
+    index = dig(flag_data, "environments", environment, "offVariation")
+    variation = dig(flag_data, "variations", index) if isinstance(index, int) else None
     if variation is None:
         return "off; applications use their own default"
-    return f"off, serves {quoted(dig(variation, 'name') or dig(variation, 'value'))}"
+    return f"off, serves {sanitise_text(dig(variation, 'name') or dig(variation, 'value'))}"

@@ -1,4 +1,4 @@
-"""What else decides about a flag soon, for those who approve its switch: scheduled changes and prerequisites."""
+"""Warn approvers about scheduled changes and prerequisites that affect a flag toggle."""
 
 from __future__ import annotations
 
@@ -6,50 +6,54 @@ from typing import Any
 
 from apps.providers.adapters.launchdarkly.client import (
     API,
-    LONGEST_KEY,
-    environment_key,
-    project_key,
-    read_flag,
-    time_of,
+    MAX_KEY_LENGTH,
+    fetch_flag,
+    format_time_suffix,
+    get_environment_key,
+    get_project_key,
 )
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, ProviderError
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
-TURNS = {"turnFlagOn": True, "turnFlagOff": False}
+STATE_BY_INSTRUCTION = {"turnFlagOn": True, "turnFlagOff": False}
 
 
-def warnings(access: Access, flag: str, wanted: bool) -> list[str]:
-    """Return a sentence for each thing that takes the switch back or keeps it from counting. Raises nothing.
+def get_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -> list[str]:
+    """Return a warning for each scheduled change or prerequisite that could undo or override the toggle.
 
-    Where LaunchDarkly does not tell, as on plans without scheduled changes, there is nothing to say.
+    Read errors produce no warnings; some LaunchDarkly plans have no scheduled changes.
     """
     try:
-        return [*_scheduled(access, flag, wanted), *(_prerequisites(access, flag) if wanted else [])]
+        return [
+            *_get_schedule_warnings(access, flag, turn_on),
+            *(_get_prerequisite_warnings(access, flag) if turn_on else []),
+        ]
     except ProviderError:
         return []
 
 
-def _scheduled(access: Access, flag: str, wanted: bool) -> list[str]:
-    key = segment(flag, "a flag key", LONGEST_KEY)
-    path = f"/api/v2/projects/{project_key(access)}/flags/{key}/environments/{environment_key(access)}"
-    answer = API.read(access, f"{path}/scheduled-changes")
-    found = []
-    for change in (dig(answer.json(), "items") or []) if answer.ok else []:
-        kinds = [dig(one, "kind") for one in dig(change, "instructions") or []]
-        turned = [TURNS[kind] for kind in kinds if kind in TURNS]
-        what = f"turns it {'on' if turned[-1] else 'off'}" if turned else "changes it"
-        if not turned or turned[-1] is not wanted:
-            found.append(
-                f"A change of {flag} is scheduled at LaunchDarkly: it {what}{time_of(dig(change, 'executionDate'))}. "
+def _get_schedule_warnings(access: ConnectionConfig, flag: str, turn_on: bool) -> list[str]:
+    key = quote_path_segment(flag, "a flag key", MAX_KEY_LENGTH)
+    path = f"/api/v2/projects/{get_project_key(access)}/flags/{key}/environments/{get_environment_key(access)}"
+    response = API.read(access, f"{path}/scheduled-changes")
+    warnings = []
+    for change in (dig(response.json(), "items") or []) if response.ok else []:
+        kinds = [dig(instruction, "kind") for instruction in dig(change, "instructions") or []]
+        scheduled_states = [STATE_BY_INSTRUCTION[kind] for kind in kinds if kind in STATE_BY_INSTRUCTION]
+        effect = f"turns it {'on' if scheduled_states[-1] else 'off'}" if scheduled_states else "changes it"
+        if not scheduled_states or scheduled_states[-1] is not turn_on:
+            warnings.append(
+                f"A change of {flag} is scheduled at LaunchDarkly: "
+                f"it {effect}{format_time_suffix(dig(change, 'executionDate'))}. "
                 "This step does not cancel it."
             )
-    return found
+    return warnings
 
 
-def _prerequisites(access: Access, flag: str) -> list[str]:
-    where = environment_key(access)
-    needed: list[Any] = dig(read_flag(access, flag), "environments", where, "prerequisites") or []
-    keys = [str(dig(one, "key")) for one in needed]
-    off = [key for key in keys if dig(read_flag(access, key), "environments", where, "on") is False]
-    return [f"{flag} serves its off variation as long as its prerequisite {key} is off." for key in off]
+def _get_prerequisite_warnings(access: ConnectionConfig, flag: str) -> list[str]:
+    environment = get_environment_key(access)
+    prerequisites: list[Any] = dig(fetch_flag(access, flag), "environments", environment, "prerequisites") or []
+    keys = [str(dig(prerequisite, "key")) for prerequisite in prerequisites]
+    disabled_keys = [key for key in keys if dig(fetch_flag(access, key), "environments", environment, "on") is False]
+    return [f"{flag} serves its off variation as long as its prerequisite {key} is off." for key in disabled_keys]

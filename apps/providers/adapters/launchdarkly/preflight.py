@@ -1,89 +1,91 @@
-"""Ask LaunchDarkly everything that could stop a flag from being switched. Reads only."""
+"""Read-only connection check for anything in LaunchDarkly that could block a flag change."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.launchdarkly.client import API, LONGEST_KEY, environment_key, project_key
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.http_client import Answer
+from apps.providers.adapters.launchdarkly.client import API, MAX_KEY_LENGTH, get_environment_key, get_project_key
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 
-RIGHTS = (
+UNKNOWN_PERMISSIONS_MESSAGE = (
     "LaunchDarkly tells only when it is used whether the token may switch flags; "
     "it needs “updateOn” in this environment."
 )
-MAY_WRITE = ("writer", "admin", "owner")
+WRITER_ROLES = ("writer", "admin", "owner")
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Errors are returned as findings, not raised."""
     if str(access.credentials.get("token", "")).startswith(("sdk-", "mob-")):
-        text = "This is an SDK or mobile key; the REST API needs a personal or service token (api-…)."
-        return [Finding("error", text, "token")]
+        message = "This is an SDK or mobile key; the REST API needs a personal or service token (api-…)."
+        return [Finding("error", message, "token")]
     try:
-        return _environment(access)
+        return _check_environment(access)
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
 
 
-def _environment(access: Access) -> list[Finding]:
-    project, environment = project_key(access), environment_key(access)
-    answer = API.read(access, f"/api/v2/projects/{project}/environments/{environment}")
-    if answer.ok:
-        found = [Finding("ok", f"Signed in; the environment {project}/{environment} is there.", "environment")]
-        return [*found, *_approvals(answer.json()), _rights(access)]
-    if answer.status != 404:
-        raise API.unreadable(access, answer, f"The environment {environment}")
-    return _flags_instead(access, project, environment)
+def _check_environment(access: ConnectionConfig) -> list[Finding]:
+    project, environment = get_project_key(access), get_environment_key(access)
+    response = API.read(access, f"/api/v2/projects/{project}/environments/{environment}")
+    if response.ok:
+        findings = [Finding("ok", f"Signed in; the environment {project}/{environment} is there.", "environment")]
+        return [*findings, *_check_approval_settings(response.json()), _check_permissions(access)]
+    if response.status != 404:
+        raise API.build_read_error(access, response, f"The environment {environment}")
+    return _check_via_flag_list(access, project, environment)
 
 
-def _flags_instead(access: Access, project: str, environment: str) -> list[Finding]:
-    """Ask for flags where the environment's own page is not to be had."""
+def _check_via_flag_list(access: ConnectionConfig, project: str, environment: str) -> list[Finding]:
+    """Fall back to the flag list when the environment endpoint returns 404."""
     query: dict[str, str | int | None] = {"env": environment, "filter": f"filterEnv:{environment}", "limit": 1}
-    flags: Answer = API.read(access, f"/api/v2/flags/{project}", query)
-    if flags.ok:
-        found = [Finding("ok", f"Signed in; the project {project} is there.", "project")]
-        shown = dig(flags.json(), "items", 0, "environments")
-        if isinstance(shown, dict) and environment in shown:
-            return [*found, _rights(access)]
-        level = "error" if shown else "warning"
-        text = f"LaunchDarkly shows no environment {environment} in it: look whether the key is right."
-        return [*found, Finding(level, text, "environment")]
-    if flags.status != 404:
-        raise API.unreadable(access, flags, f"The project {project}")
-    text = f"LaunchDarkly shows this token no environment {environment} in a project {project}."
-    return [Finding("error", text, "environment")]
+    response: Response = API.read(access, f"/api/v2/flags/{project}", query)
+    if response.ok:
+        findings = [Finding("ok", f"Signed in; the project {project} is there.", "project")]
+        environments = dig(response.json(), "items", 0, "environments")
+        if isinstance(environments, dict) and environment in environments:
+            return [*findings, _check_permissions(access)]
+        level = "error" if environments else "warning"
+        message = f"LaunchDarkly shows no environment {environment} in it: look whether the key is right."
+        return [*findings, Finding(level, message, "environment")]
+    if response.status != 404:
+        raise API.build_read_error(access, response, f"The project {project}")
+    message = f"LaunchDarkly shows this token no environment {environment} in a project {project}."
+    return [Finding("error", message, "environment")]
 
 
-def _rights(access: Access) -> Finding:
-    """Say what the token's own role allows; a custom role does not tell. Its answer names no expiry."""
+def _check_permissions(access: ConnectionConfig) -> Finding:
+    """Check the token's role. Custom roles cannot be evaluated, and the API reports no expiry date."""
     try:
-        who = API.read(access, "/api/v2/caller-identity")
-        key = segment(dig(who.json(), "tokenId") if who.ok else "", "a token id", LONGEST_KEY)
-        answer = API.read(access, f"/api/v2/tokens/{key}")
-        token = answer.json() if answer.ok else {}
+        identity_response = API.read(access, "/api/v2/caller-identity")
+        token_id = quote_path_segment(
+            dig(identity_response.json(), "tokenId") if identity_response.ok else "", "a token id", MAX_KEY_LENGTH
+        )
+        response = API.read(access, f"/api/v2/tokens/{token_id}")
+        token = response.json() if response.ok else {}
     except ProviderError:
-        return Finding("ok", RIGHTS, "rights")  # reading its own token is a right of its own
+        return Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")  # reading the token needs a separate permission
     role = dig(token, "role")
     if role == "reader" and not dig(token, "customRoleIds"):
-        text = "The token may only read (role “reader”). Give it a role that allows “updateOn” in this environment."
-        return Finding("error", text, "rights")
-    if role in MAY_WRITE and not dig(token, "inlineRole") and not dig(token, "customRoleIds"):
+        message = "The token may only read (role “reader”). Give it a role that allows “updateOn” in this environment."
+        return Finding("error", message, "rights")
+    if role in WRITER_ROLES and not dig(token, "inlineRole") and not dig(token, "customRoleIds"):
         return Finding("ok", f"The token may switch flags (role “{role}”).", "rights")
-    return Finding("ok", RIGHTS, "rights")
+    return Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")
 
 
-def _approvals(body: Any) -> list[Finding]:
-    settings = dig(body, "approvalSettings")
+def _check_approval_settings(environment_data: Any) -> list[Finding]:
+    settings = dig(environment_data, "approvalSettings")
     if dig(settings, "required"):
-        text = (
+        message = (
             "Changes in this environment need an approval in LaunchDarkly, so the portal cannot make them. "
             "Let the token's role bypass approvals, or plan to switch them by hand."
         )
-        return [Finding("warning", text, "approvals")]
+        return [Finding("warning", message, "approvals")]
     if tags := dig(settings, "requiredApprovalTags"):
-        text = f"Flags with these tags need an approval in LaunchDarkly: {', '.join(map(str, tags))}."
-        return [Finding("warning", text, "approvals")]
+        message = f"Flags with these tags need an approval in LaunchDarkly: {', '.join(map(str, tags))}."
+        return [Finding("warning", message, "approvals")]
     return []

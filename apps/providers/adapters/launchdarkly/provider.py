@@ -1,4 +1,4 @@
-"""LaunchDarkly: turn feature flags of one environment off or on, one flag per request."""
+"""LaunchDarkly provider: turns an environment's feature flags off or on, one flag per request."""
 
 from __future__ import annotations
 
@@ -18,38 +18,38 @@ from apps.providers.adapters.launchdarkly import (
 )
 from apps.providers.adapters.launchdarkly.client import (
     API,
-    LONGEST_KEY,
-    PAST_CONFLICTS,
-    SEMANTIC_PATCH,
-    flag_path,
-    read_flag,
+    IGNORE_CONFLICTS_QUERY,
+    MAX_KEY_LENGTH,
+    SEMANTIC_PATCH_CONTENT_TYPE,
+    fetch_flag,
+    get_flag_path,
 )
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.capabilities.discovery import Place
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Parameter,
     Provider,
     ProviderError,
+    ResolvedParameters,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
-    Settled,
 )
-from rollback_portal.sdk.outcomes import dig, ends_in_an_observation, ends_in_an_outcome, refused
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, Hook
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig, rejected_outcome
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
 FLAGS_OFF = Action(
     name="flags_off",
@@ -97,99 +97,111 @@ class LaunchDarkly(Provider):
         Field("token", "Access token", help="A service token (api-…) that may update flags; no SDK key."),
         WEBHOOK_SECRET,
     )
-    hook = Hook("X-LD-Signature", "sha256", identity=("_id",), event=("kind",))
+    hook = WebhookScheme("X-LD-Signature", "sha256", identity=("_id",), event=("kind",))
     actions = (FLAGS_OFF, FLAGS_ON, targeting.RESTORE_TARGETING)
     checks = (FLAG_STATE,)
     roles = ("flags",)
     account_settings = ("project_key", "environment_key")
     support = "https://support.launchdarkly.com"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Say which keys cannot be flag keys, besides what every provider checks."""
-        return super().problems(call) or _odd_keys(call)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of flag keys."""
+        return super().problems(call) or _validate_flag_keys(call)
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Say which keys cannot be flag keys, besides what every provider checks."""
-        if found := super().check_problems(call):
-            return found
-        return _odd_keys(call) if _flags(call) else ("“flags” is empty, so there is nothing to prove.",)
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of flag keys, and require at least one."""
+        if errors := super().check_problems(call):
+            return errors
+        return (
+            _validate_flag_keys(call) if _get_flag_keys(call) else ("“flags” is empty, so there is nothing to prove.",)
+        )
 
-    def places(self, access: Access) -> Sequence[Place]:
-        """Return the environments that the token reaches. Raises ProviderError."""
-        return environments.places(access)
+    def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+        """List the environments that the token can access. Raises ProviderError."""
+        return environments.discover_environments(access)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, look for project and environment and whether it wants approvals; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check authentication, the project, the environment and its approval settings. Read-only."""
+        return preflight.run_checks(access)
 
-    def settle(self, access: Access, call: Call) -> Settled:
-        """Name the earlier version of a flag's targeting, or what else decides about the flags soon."""
+    def settle(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Resolve the targeting version to restore, or warn about scheduled changes and prerequisites."""
         if call.action == targeting.RESTORE_TARGETING.name:
             return targeting.settle(access, call)
-        told = [text for flag in _flags(call) for text in pending.warnings(access, flag, _wants(call))]
-        return Settled(told=tuple(("warning", text) for text in told))
+        warnings = [
+            message
+            for flag in _get_flag_keys(call)
+            for message in pending.get_warnings(access, flag, _is_turning_on(call))
+        ]
+        return ResolvedParameters(notes=tuple(("warning", message) for message in warnings))
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Say whether the flags are on or off, as wanted."""
-        return verification.flag_state(access, call)
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Check that the flags have the expected state."""
+        return verification.check_flag_state(access, call)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say which of the flags are on; wanted is that all of them are as the action says."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read each flag's state. The desired state is reached when all of them match the action."""
         if call.action == targeting.RESTORE_TARGETING.name:
             return targeting.observe(access, call)
-        wanted, environment = _wants(call), access.settings.get("environment_key", "")
+        turn_on, environment = _is_turning_on(call), access.settings.get("environment_key", "")
         states, readings = {}, {}
-        for flag in _flags(call):
-            body = read_flag(access, flag)
-            states[flag] = dig(body, "environments", environment, "on")
+        for flag in _get_flag_keys(call):
+            flag_data = fetch_flag(access, flag)
+            states[flag] = dig(flag_data, "environments", environment, "on")
             if not isinstance(states[flag], bool):
-                text = f"LaunchDarkly does not tell the state of {flag} in the environment {environment}."
-                return Observation(Seen.UNREADABLE, text)
-            readings[flag] = outcomes.words(body, environment)
+                message = f"LaunchDarkly does not tell the state of {flag} in the environment {environment}."
+                return Observation(ObservedState.UNREADABLE, message)
+            readings[flag] = outcomes.describe_flag_state(flag_data, environment)
         if not states:
-            return Observation(Seen.DESIRED, "No flags are named, so there is nothing to change.")
-        seen = Seen.DESIRED if all(state is wanted for state in states.values()) else Seen.OTHER
-        summary = "; ".join(f"{flag} is {'on' if state else 'off'}" for flag, state in states.items())
-        return Observation(seen, f"In {environment}: {summary}.", states, readings)
+            return Observation(ObservedState.DESIRED, "No flags are named, so there is nothing to change.")
+        observed_state = (
+            ObservedState.DESIRED if all(is_on is turn_on for is_on in states.values()) else ObservedState.OTHER
+        )
+        summary = "; ".join(f"{flag} is {'on' if is_on else 'off'}" for flag, is_on in states.items())
+        return Observation(observed_state, f"In {environment}: {summary}.", states, readings)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Turn the one flag of this part off or on, or put its targeting back."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Toggle the single flag of this call, or restore its targeting."""
         if call.action == targeting.RESTORE_TARGETING.name:
-            return targeting.apply(access, call, sending)
-        flags = _flags(call)
+            return targeting.apply(access, call, attempt)
+        flags = _get_flag_keys(call)
         if not flags:
-            text = "No flags are named, so there was nothing to change and nothing was sent."
-            return Outcome(OutcomeKind.SUCCEEDED, text)
+            message = "No flags are named, so there was nothing to change and nothing was sent."
+            return Outcome(OutcomeKind.SUCCEEDED, message)
         if len(flags) > 1:
-            return refused("Several flags were asked for in one request. Nothing was sent.", needs_operator=True)
-        environment, wanted = access.settings.get("environment_key", ""), _wants(call)
-        kind, word = ("turnFlagOn", "on") if wanted else ("turnFlagOff", "off")
+            return rejected_outcome(
+                "Several flags were asked for in one request. Nothing was sent.", needs_operator=True
+            )
+        environment, turn_on = access.settings.get("environment_key", ""), _is_turning_on(call)
+        instruction_kind, state_name = ("turnFlagOn", "on") if turn_on else ("turnFlagOff", "off")
         body: dict[str, Any] = {
             "environmentKey": environment,
-            "comment": sending.reason,
-            "instructions": [{"kind": kind}],
+            "comment": attempt.reason,
+            "instructions": [{"kind": instruction_kind}],
         }
-        headers = {"Content-Type": SEMANTIC_PATCH}
-        path = flag_path(access, flags[0])
-        answer = API.change(access, sending, "PATCH", path, PAST_CONFLICTS, body=body, headers=headers)
-        if answer.ok:
-            return outcomes.confirmed(answer, flags[0], environment, wanted)
-        standing = partial(approvals.asked_for, access, sending, flags[0], kind)
-        return outcomes.refusal(access, answer, flags[0], f"turn {flags[0]} {word}", f"turned {word}", standing)
+        headers = {"Content-Type": SEMANTIC_PATCH_CONTENT_TYPE}
+        path = get_flag_path(access, flags[0])
+        response = API.mutate(access, attempt, "PATCH", path, IGNORE_CONFLICTS_QUERY, body=body, headers=headers)
+        if response.ok:
+            return outcomes.build_toggle_outcome(response, flags[0], environment, turn_on)
+        request_approval = partial(approvals.request_approval, access, attempt, flags[0], instruction_kind)
+        return outcomes.build_failure(
+            access, response, flags[0], f"turn {flags[0]} {state_name}", f"turned {state_name}", request_approval
+        )
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts back the flags that this one changes."""
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the flags changed by this one, or None."""
         if call.action == targeting.RESTORE_TARGETING.name:
-            return targeting.inverse(call, baseline)
-        wanted = _wants(call)
-        changed = [flag for flag in _flags(call) if baseline.identity.get(flag) is (not wanted)]
-        return Call(self.action(call.action).inverse, {"flags": changed}) if changed else None
+            return targeting.build_inverse(call, baseline)
+        turn_on = _is_turning_on(call)
+        changed_flags = [flag for flag in _get_flag_keys(call) if baseline.identity.get(flag) is (not turn_on)]
+        return ActionCall(self.action(call.action).inverse, {"flags": changed_flags}) if changed_flags else None
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what a switched flag does not change."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Return warnings about the limits and side effects of a flag change."""
         return (
             "Applications keep a flag's last value until LaunchDarkly has streamed the new one to them.",
             "A flag that is off serves its off variation, which need not be “false”.",
@@ -197,29 +209,29 @@ class LaunchDarkly(Provider):
             "Scheduled changes and approval requests at LaunchDarkly stay; those that no longer fit fail there.",
         )
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the first flag."""
-        if not (flags := _flags(call)) or access.base_url not in ("", self.default_base_url):
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the first flag's page."""
+        if not (flags := _get_flag_keys(call)) or access.base_url not in ("", self.default_base_url):
             return ""
         project, environment = access.settings.get("project_key"), access.settings.get("environment_key")
         return f"{self.default_base_url}/projects/{project}/flags/{flags[0]}/targeting?env={environment}"
 
 
-def _odd_keys(call: Call) -> list[str]:
-    found = []
-    for flag in _flags(call):
+def _validate_flag_keys(call: ActionCall) -> list[str]:
+    errors = []
+    for flag in _get_flag_keys(call):
         try:
-            segment(flag, "a flag key", LONGEST_KEY)
+            quote_path_segment(flag, "a flag key", MAX_KEY_LENGTH)
         except ProviderError as error:
-            found.append(str(error))
-    return found
+            errors.append(str(error))
+    return errors
 
 
-def _wants(call: Call) -> bool:
+def _is_turning_on(call: ActionCall) -> bool:
     return call.action == "flags_on"
 
 
-def _flags(call: Call) -> list[str]:
+def _get_flag_keys(call: ActionCall) -> list[str]:
     if "flag" in call.parameters:
         return [call.parameters["flag"]]
     return [call.part] if call.part else list(dict.fromkeys(call.parameters.get("flags") or ()))

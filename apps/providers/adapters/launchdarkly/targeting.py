@@ -1,7 +1,7 @@
-"""Put a flag's settings of one environment back to an earlier version: who gets it, its rollout, whether it is on.
+"""Restore a flag's settings in one environment (targeting, rollout, on/off) to an earlier version.
 
-LaunchDarkly keeps what a flag was before each change in the entries of its audit log. The settings are sent back as
-they stand there, by JSON Patch, as LaunchDarkly's own Terraform provider sets them.
+Each LaunchDarkly audit log entry contains the flag as it was before the change. Those settings are written back with
+JSON Patch, as LaunchDarkly's Terraform provider does.
 """
 
 from __future__ import annotations
@@ -15,32 +15,32 @@ from typing import Any
 from apps.providers.adapters.launchdarkly import approvals, outcomes
 from apps.providers.adapters.launchdarkly.client import (
     API,
-    LONGEST_KEY,
-    PAST_CONFLICTS,
-    environment_key,
-    flag_path,
-    project_key,
-    read_flag,
-    time_of,
+    IGNORE_CONFLICTS_QUERY,
+    MAX_KEY_LENGTH,
+    fetch_flag,
+    format_time_suffix,
+    get_environment_key,
+    get_flag_path,
+    get_project_key,
 )
-from rollback_portal.sdk.api_client import segment
+from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Parameter,
     ProviderError,
+    ResolvedParameters,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
-    Settled,
 )
-from rollback_portal.sdk.outcomes import LOOK, dig, quoted, unknown
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, sanitise_text
 
 RESTORE_TARGETING = Action(
     name="restore_targeting",
@@ -64,137 +64,164 @@ RESTORE_TARGETING = Action(
     inverse="restore_targeting",
     reversibility=Reversibility.AUTOMATIC,
 )
-PARTS = ("on", "fallthrough", "rules", "targets", "contextTargets", "prerequisites", "offVariation")
-CHANGES_READ = 20  # of the newest; one request each
+TARGETING_FIELDS = ("on", "fallthrough", "rules", "targets", "contextTargets", "prerequisites", "offVariation")
+MAX_AUDIT_ENTRIES = 20  # one request per entry
 
 
 @dataclass(frozen=True)
-class Earlier:
-    """What a flag was until a change: its settings then, and the change in LaunchDarkly's words."""
+class FlagVersion:
+    """An earlier version of a flag's settings, with a description of the change that replaced it."""
 
     version: int
     settings: Mapping[str, Any]
-    change: str
+    change_summary: str
 
 
-def settle(access: Access, call: Call) -> Settled:
-    """Name the version from before the newest change. Raises ProviderError where the audit log tells none."""
+def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Resolve the version to restore, by default the latest that differs. Raises ProviderError if there is none."""
     flag, version = call.parameters["flag"], call.parameters.get("version")
     if version is not None:
-        return Settled(
-            told=(("ok", f"{flag} was at version {version:g} until this: {_earlier(access, call).change}."),)
+        return ResolvedParameters(
+            notes=(
+                (
+                    "ok",
+                    f"{flag} was at version {version:g} until this: {_resolve_target(access, call).change_summary}.",
+                ),
+            )
         )
-    now = _settings(access, read_flag(access, flag))
-    found = next((one for one in history(access, flag) if _differing(now, one.settings)), None)
-    if found is None:
+    current = _get_environment_settings(access, fetch_flag(access, flag))
+    previous = next(
+        (candidate for candidate in iter_versions(access, flag) if _list_changed_fields(current, candidate.settings)),
+        None,
+    )
+    if previous is None:
         raise ProviderError(f"LaunchDarkly's audit log tells no earlier targeting of {flag} in this environment.")
-    text = f"{flag} goes back to version {found.version}, to before this: {found.change}."
-    return Settled({"version": found.version}, (("ok", text),))
+    message = f"{flag} goes back to version {previous.version}, to before this: {previous.change_summary}."
+    return ResolvedParameters({"version": previous.version}, (("ok", message),))
 
 
-def observe(access: Access, call: Call) -> Observation:
-    """Say whether the flag is set as it was in the wanted version. Raises ProviderError."""
-    flag, wanted = call.parameters["flag"], _earlier(access, call)
-    now = _settings(access, read_flag(access, flag))
-    identity, other = {"version": dig(now, "version")}, _differing(now, wanted.settings)
-    if not other:
-        text = f"{flag} is set as it was in version {wanted.version}."
-        return Observation(Seen.DESIRED, text, identity, as_of=datetime.now(UTC))
-    text = f"{flag} is at version {identity['version']}; {', '.join(other)} differ from version {wanted.version}."
-    readings = {name: quoted(_plain(now.get(name))) for name in other}
-    return Observation(Seen.OTHER, text, identity, readings, datetime.now(UTC))
+def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
+    """Report whether the flag's settings match the target version. Raises ProviderError."""
+    flag, target = call.parameters["flag"], _resolve_target(access, call)
+    current = _get_environment_settings(access, fetch_flag(access, flag))
+    identity, changed_fields = {"version": dig(current, "version")}, _list_changed_fields(current, target.settings)
+    if not changed_fields:
+        message = f"{flag} is set as it was in version {target.version}."
+        return Observation(ObservedState.DESIRED, message, identity, as_of=datetime.now(UTC))
+    message = (
+        f"{flag} is at version {identity['version']}; {', '.join(changed_fields)} differ from version {target.version}."
+    )
+    readings = {name: sanitise_text(_strip_generated_ids(current.get(name))) for name in changed_fields}
+    return Observation(ObservedState.OTHER, message, identity, readings, datetime.now(UTC))
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Send the earlier settings, in one request that counts as a whole or not at all."""
-    flag, wanted, where = call.parameters["flag"], _earlier(access, call), environment_key(access)
-    now = _settings(access, read_flag(access, flag))
-    if not (other := _differing(now, wanted.settings)):
-        return Outcome(OutcomeKind.SUCCEEDED, f"{flag} is set as in version {wanted.version}. Nothing was sent.")
-    patch = [_operation(f"/environments/{where}/{name}", now.get(name), wanted.settings.get(name)) for name in other]
-    body = {"comment": sending.reason, "patch": patch}
-    answer = API.change(access, sending, "PATCH", flag_path(access, flag), PAST_CONFLICTS, body=body)
-    doing = f"put {flag} back to version {wanted.version}"
-    if not answer.ok:
-        standing = partial(approvals.standing, access, flag, "")
-        return outcomes.refusal(access, answer, flag, doing, f"put back to version {wanted.version}", standing)
-    if dig(answer.json(), "key") != flag:
-        return unknown(f"LaunchDarkly answered {answer.status}, but not with the flag {flag}. {LOOK}", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, f"LaunchDarkly put {flag} back to version {wanted.version}.", answer.status)
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Write the target version's settings in one atomic request."""
+    flag, target, environment = call.parameters["flag"], _resolve_target(access, call), get_environment_key(access)
+    current = _get_environment_settings(access, fetch_flag(access, flag))
+    if not (changed_fields := _list_changed_fields(current, target.settings)):
+        return Outcome(OutcomeKind.SUCCEEDED, f"{flag} is set as in version {target.version}. Nothing was sent.")
+    patch = [
+        _build_patch_operation(f"/environments/{environment}/{name}", current.get(name), target.settings.get(name))
+        for name in changed_fields
+    ]
+    body = {"comment": attempt.reason, "patch": patch}
+    response = API.mutate(access, attempt, "PATCH", get_flag_path(access, flag), IGNORE_CONFLICTS_QUERY, body=body)
+    operation = f"put {flag} back to version {target.version}"
+    if not response.ok:
+        describe_approval = partial(approvals.describe_open_request, access, flag, "")
+        return outcomes.build_failure(
+            access, response, flag, operation, f"put back to version {target.version}", describe_approval
+        )
+    if dig(response.json(), "key") != flag:
+        return ambiguous_outcome(
+            f"LaunchDarkly answered {response.status}, but not with the flag {flag}. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    return Outcome(OutcomeKind.SUCCEEDED, f"LaunchDarkly put {flag} back to version {target.version}.", response.status)
 
 
-def inverse(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that puts the version back that was there before."""
+def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that restores the baseline version, or None."""
     version = baseline.identity.get("version")
-    if baseline.seen is not Seen.OTHER or not isinstance(version, int):
+    if baseline.seen is not ObservedState.OTHER or not isinstance(version, int):
         return None
-    return Call(RESTORE_TARGETING.name, {"flag": call.parameters["flag"], "version": version})
+    return ActionCall(RESTORE_TARGETING.name, {"flag": call.parameters["flag"], "version": version})
 
 
-def history(access: Access, flag: str) -> Iterator[Earlier]:
-    """Yield what the flag was before each of its newest changes in this environment. Raises ProviderError."""
-    where = environment_key(access)
-    spec = f"proj/{project_key(access)}:env/{where}:flag/{segment(flag, 'a flag key', LONGEST_KEY)}"
-    answer = API.read(access, "/api/v2/auditlog", {"spec": spec, "limit": CHANGES_READ})
-    entries = dig(answer.json(), "items") if answer.ok else None
+def iter_versions(access: ConnectionConfig, flag: str) -> Iterator[FlagVersion]:
+    """Yield the flag's earlier versions in this environment from the audit log, latest first. Raises ProviderError."""
+    environment = get_environment_key(access)
+    flag_key = quote_path_segment(flag, "a flag key", MAX_KEY_LENGTH)
+    spec = f"proj/{get_project_key(access)}:env/{environment}:flag/{flag_key}"
+    response = API.read(access, "/api/v2/auditlog", {"spec": spec, "limit": MAX_AUDIT_ENTRIES})
+    entries = dig(response.json(), "items") if response.ok else None
     if not isinstance(entries, list):
-        raise API.unreadable(access, answer, f"The audit log of {flag}")
+        raise API.build_read_error(access, response, f"The audit log of {flag}")
     for entry in entries:
-        found = API.read(access, f"/api/v2/auditlog/{segment(dig(entry, '_id'), 'an id of the audit log')}")
-        if not found.ok:
-            raise API.unreadable(access, found, f"A change of {flag}")
-        before = dig(found.json(), "previousVersion")
-        settings = dig(before, "environments", where) or before  # the whole flag, or only its part of the environment
+        entry_response = API.read(
+            access, f"/api/v2/auditlog/{quote_path_segment(dig(entry, '_id'), 'an id of the audit log')}"
+        )
+        if not entry_response.ok:
+            raise API.build_read_error(access, entry_response, f"A change of {flag}")
+        previous = dig(entry_response.json(), "previousVersion")
+        settings = dig(previous, "environments", environment) or previous  # whole flag, or one environment's part
         if isinstance(version := dig(settings, "version"), int) and isinstance(dig(settings, "on"), bool):
-            yield Earlier(version, settings, _change(entry))
+            yield FlagVersion(version, settings, _describe_change(entry))
 
 
-def _earlier(access: Access, call: Call) -> Earlier:
-    """Return the wanted version. Raises ProviderError where the audit log does not have it."""
+def _resolve_target(access: ConnectionConfig, call: ActionCall) -> FlagVersion:
+    """Return the requested version. Raises ProviderError if the audit log does not contain it."""
     flag, version = call.parameters["flag"], call.parameters.get("version")
     if version is None:
         raise ProviderError(f"Which version of {flag} is wanted was not settled with the plan. Propose again.")
-    if found := next((one for one in history(access, flag) if one.version == version), None):
-        return found
+    if target := next((candidate for candidate in iter_versions(access, flag) if candidate.version == version), None):
+        return target
     raise ProviderError(f"LaunchDarkly's audit log does not tell version {version:g} of {flag} in its newest changes.")
 
 
-def _settings(access: Access, flag: Any) -> Mapping[str, Any]:
-    settings = dig(flag, "environments", environment_key(access))
+def _get_environment_settings(access: ConnectionConfig, flag_data: Any) -> Mapping[str, Any]:
+    settings = dig(flag_data, "environments", get_environment_key(access))
     if not isinstance(settings, dict):
         raise ProviderError("LaunchDarkly does not tell how the flag is set in this environment.")
     return settings
 
 
-def _differing(now: Mapping[str, Any], then: Mapping[str, Any]) -> list[str]:
-    """Return which parts are not as they were; an empty list and none at all are the same."""
-    return [name for name in PARTS if _set(now, name) != _set(then, name)]
+def _list_changed_fields(current: Mapping[str, Any], previous: Mapping[str, Any]) -> list[str]:
+    """Return the targeting fields that differ. An empty list equals a missing field."""
+    return [
+        name
+        for name in TARGETING_FIELDS
+        if _get_comparable_value(current, name) != _get_comparable_value(previous, name)
+    ]
 
 
-def _set(settings: Mapping[str, Any], name: str) -> Any:
+def _get_comparable_value(settings: Mapping[str, Any], name: str) -> Any:
     value = settings.get(name)
-    return None if value == [] else _plain(value)
+    return None if value == [] else _strip_generated_ids(value)
 
 
-def _plain(value: Any) -> Any:
-    """Return a setting without the ids that LaunchDarkly gives to rules and clauses anew."""
+def _strip_generated_ids(value: Any) -> Any:
+    """Remove the IDs that LaunchDarkly regenerates for rules and clauses."""
     if isinstance(value, dict):
-        return {name: _plain(one) for name, one in value.items() if name not in ("_id", "ref")}
-    return [_plain(one) for one in value] if isinstance(value, list) else value
+        return {name: _strip_generated_ids(child) for name, child in value.items() if name not in ("_id", "ref")}
+    return [_strip_generated_ids(child) for child in value] if isinstance(value, list) else value
 
 
-def _operation(path: str, now: Any, then: Any) -> dict[str, Any]:
-    """Return the operation of a JSON Patch that sets a part, or takes it away where it was not set then."""
-    if then is None and not isinstance(now, list):
+def _build_patch_operation(path: str, current: Any, previous: Any) -> dict[str, Any]:
+    """Return the JSON Patch operation that restores a field, or removes it if it was unset."""
+    if previous is None and not isinstance(current, list):
         return {"op": "remove", "path": path}
     return {
-        "op": "add" if now is None else "replace",
+        "op": "add" if current is None else "replace",
         "path": path,
-        "value": _plain(then or []) if isinstance(now, list) else _plain(then),
+        "value": _strip_generated_ids(previous or []) if isinstance(current, list) else _strip_generated_ids(previous),
     }
 
 
-def _change(entry: Any) -> str:
-    """Return who changed what, and when."""
-    who = dig(entry, "member", "email") or dig(entry, "token", "name") or "somebody"
-    return f"{quoted(who)} {quoted(dig(entry, 'titleVerb') or 'changed it')}{time_of(dig(entry, 'date'))}"
+def _describe_change(entry: Any) -> str:
+    """Describe an audit log entry: actor, action and time."""
+    actor = dig(entry, "member", "email") or dig(entry, "token", "name") or "somebody"
+    return (
+        f"{sanitise_text(actor)} "
+        f"{sanitise_text(dig(entry, 'titleVerb') or 'changed it')}{format_time_suffix(dig(entry, 'date'))}"
+    )

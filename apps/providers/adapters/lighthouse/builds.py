@@ -1,4 +1,4 @@
-"""Find the build a check is about and the one it is compared with, and the score of its worst page."""
+"""Select the build to check and its baseline, and compute the score of the worst page."""
 
 from __future__ import annotations
 
@@ -7,85 +7,105 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from apps.providers.adapters.lighthouse.client import ancestor, builds, project, scores
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.lighthouse.client import fetch_ancestor, fetch_project, fetch_scores, list_builds
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 
 @dataclass(frozen=True)
-class Measured:
-    """A value in points, of how many pages, of which build (in words) and when that was run."""
+class Measurement:
+    """A value in points, with the number of pages, a label for the build and the time it ran."""
 
     value: float
-    pages: int
-    build: str
+    page_count: int
+    build_label: str
     run_at: datetime
 
 
-def score(access: Access, given: Mapping[str, Any]) -> Measured:
-    """Return the score of the newest build's worst page. Raises ProviderError where there is none to tell."""
-    found = project(access)
-    build, run_at = _newest(access, found, given["window_minutes"])
-    pages = _pages(scores(access, found["id"], build, given["category"]), given, build)
-    return Measured(min(pages.values()), len(pages), _words(build), run_at)
+def measure_score(access: ConnectionConfig, params: Mapping[str, Any]) -> Measurement:
+    """Return the lowest page score of the latest build. Raises ProviderError if there is none."""
+    project = fetch_project(access)
+    build, run_at = _get_latest_build(access, project, params["window_minutes"])
+    page_scores = _select_page_scores(fetch_scores(access, project["id"], build, params["category"]), params, build)
+    return Measurement(min(page_scores.values()), len(page_scores), _format_build(build), run_at)
 
 
-def change(access: Access, given: Mapping[str, Any]) -> Measured:
-    """Return by how many points the newest build differs from its baseline, on the page that lost most.
+def measure_change(access: ConnectionConfig, params: Mapping[str, Any]) -> Measurement:
+    """Return the worst per-page score change between the baseline and the latest build.
 
-    Raises ProviderError where there is nothing to compare.
+    Raises ProviderError if there is nothing to compare.
     """
-    found = project(access)
-    build, run_at = _newest(access, found, given["window_minutes"])
-    base = _baseline(access, found, build, str(given.get("baseline") or ""))
-    now = _pages(scores(access, found["id"], build, given["category"]), given, build)
-    before = _pages(scores(access, found["id"], base, given["category"]), given, base)
-    both = now.keys() & before.keys()
-    if not both:
-        raise ProviderError(f"The builds {_words(build)} and {_words(base)} have no page in common to compare.")
-    value = min(now[url] - before[url] for url in both)
-    return Measured(value, len(both), f"{_words(build)} against {_words(base)}", run_at)
+    project = fetch_project(access)
+    build, run_at = _get_latest_build(access, project, params["window_minutes"])
+    baseline = _get_baseline_build(access, project, build, str(params.get("baseline") or ""))
+    current_scores = _select_page_scores(fetch_scores(access, project["id"], build, params["category"]), params, build)
+    baseline_scores = _select_page_scores(
+        fetch_scores(access, project["id"], baseline, params["category"]), params, baseline
+    )
+    common_urls = current_scores.keys() & baseline_scores.keys()
+    if not common_urls:
+        raise ProviderError(
+            f"The builds {_format_build(build)} and {_format_build(baseline)} have no page in common to compare."
+        )
+    worst_change = min(current_scores[url] - baseline_scores[url] for url in common_urls)
+    return Measurement(
+        worst_change, len(common_urls), f"{_format_build(build)} against {_format_build(baseline)}", run_at
+    )
 
 
-def _newest(access: Access, found: Mapping[str, Any], window_minutes: float) -> tuple[dict[str, Any], datetime]:
-    branch = access.settings.get("branch") or str(found.get("baseBranch") or "main")
-    listed = builds(access, found["id"], branch=branch)
-    if not listed:
-        raise ProviderError(f"Lighthouse CI has no whole build of the branch {quoted(branch)}.")
-    run_at = moment(listed[0]["runAt"].replace("Z", "+00:00"))
+def _get_latest_build(
+    access: ConnectionConfig, project: Mapping[str, Any], window_minutes: float
+) -> tuple[dict[str, Any], datetime]:
+    branch = access.settings.get("branch") or str(project.get("baseBranch") or "main")
+    builds = list_builds(access, project["id"], branch=branch)
+    if not builds:
+        raise ProviderError(f"Lighthouse CI has no whole build of the branch {sanitise_text(branch)}.")
+    run_at = parse_timestamp(builds[0]["runAt"].replace("Z", "+00:00"))
     if run_at is None:
         raise ProviderError("Lighthouse CI does not tell when its newest build was run.")
     if datetime.now(UTC) - run_at > timedelta(minutes=float(window_minutes)):
-        when = run_at.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
-        text = f"Lighthouse CI has no build of {quoted(branch)} in the last {window_minutes:g} min"
-        raise ProviderError(f"{text}; the newest, {_words(listed[0])}, is of {when}. Let it measure again.")
-    return listed[0], run_at
+        run_at_text = run_at.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
+        message = f"Lighthouse CI has no build of {sanitise_text(branch)} in the last {window_minutes:g} min"
+        raise ProviderError(
+            f"{message}; the newest, {_format_build(builds[0])}, is of {run_at_text}. Let it measure again."
+        )
+    return builds[0], run_at
 
 
-def _baseline(access: Access, found: Mapping[str, Any], build: Mapping[str, Any], commit: str) -> dict[str, Any]:
-    """Return the build of a commit, or the one that the server itself compares with where none is named."""
+def _get_baseline_build(
+    access: ConnectionConfig, project: Mapping[str, Any], build: Mapping[str, Any], commit: str
+) -> dict[str, Any]:
+    """Return the build of `commit` or, if that is empty, the ancestor that the server selects."""
     if not commit:
-        base = ancestor(access, found["id"], build)
-        if base is None:
-            raise ProviderError(f"Lighthouse CI has no earlier build to compare {_words(build)} with. Name a commit.")
-        return base
-    wanted = {"hash": commit} if len(commit) == 40 else {}
-    named = [one for one in builds(access, found["id"], **wanted) if str(dig(one, "hash")).startswith(commit)]
-    if not named:
-        raise ProviderError(f"Lighthouse CI has no whole build of the commit {quoted(commit)} among its newest.")
-    return named[0]
+        baseline = fetch_ancestor(access, project["id"], build)
+        if baseline is None:
+            raise ProviderError(
+                f"Lighthouse CI has no earlier build to compare {_format_build(build)} with. Name a commit."
+            )
+        return baseline
+    filters = {"hash": commit} if len(commit) == 40 else {}
+    matches = [
+        candidate
+        for candidate in list_builds(access, project["id"], **filters)
+        if str(dig(candidate, "hash")).startswith(commit)
+    ]
+    if not matches:
+        raise ProviderError(f"Lighthouse CI has no whole build of the commit {sanitise_text(commit)} among its newest.")
+    return matches[0]
 
 
-def _pages(found: dict[str, float], given: Mapping[str, Any], build: Mapping[str, Any]) -> dict[str, float]:
-    """Return the scores of the page that is asked about, or of all. Raises ProviderError where there are none."""
-    url = str(given.get("url") or "")
-    pages = {url: found[url]} if url in found else ({} if url else found)
-    if not pages:
-        where = f" for {quoted(url)}" if url else ""
-        raise ProviderError(f"The build {_words(build)} has no score in {given['category']}{where}.")
-    return pages
+def _select_page_scores(
+    scores: dict[str, float], params: Mapping[str, Any], build: Mapping[str, Any]
+) -> dict[str, float]:
+    """Return the score of the requested URL, or of all pages. Raises ProviderError if there is none."""
+    url = str(params.get("url") or "")
+    selected = {url: scores[url]} if url in scores else ({} if url else scores)
+    if not selected:
+        url_note = f" for {sanitise_text(url)}" if url else ""
+        raise ProviderError(f"The build {_format_build(build)} has no score in {params['category']}{url_note}.")
+    return selected
 
 
-def _words(build: Mapping[str, Any]) -> str:
-    return quoted(str(build.get("hash") or build.get("id"))[:7])
+def _format_build(build: Mapping[str, Any]) -> str:
+    return sanitise_text(str(build.get("hash") or build.get("id"))[:7])

@@ -1,4 +1,4 @@
-"""How a Lighthouse CI server is spoken. Source: GoogleChrome/lighthouse-ci, its routes, its storage and its client."""
+"""Lighthouse CI server client. Source: the routes, storage and client code of GoogleChrome/lighthouse-ci."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, Query, segment
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-DEFAULT_USER = "lhci"  # what the server and its client assume
-NEWEST = 50  # builds that are looked through
-_UUID = re.compile(r"[a-f0-9]{8}(-[a-f0-9]{4}){3}-[a-f0-9]{12}\Z")
+DEFAULT_USER = "lhci"  # Lighthouse CI's default
+MAX_BUILDS = 50
+_UUID_RE = re.compile(r"[a-f0-9]{8}(-[a-f0-9]{4}){3}-[a-f0-9]{12}\Z")
 
 
-def _sign_in(access: Access) -> Mapping[str, str]:
-    """Return Basic sign-in where the server has a password; reading needs no other token."""
+def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
+    """Return the basic authentication header if a password is set. Reads need no other token."""
     password = str(access.credentials.get("password") or "")
     if not password:
         return {}
@@ -25,62 +25,70 @@ def _sign_in(access: Access) -> Mapping[str, str]:
     return {"Authorization": f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}"}
 
 
-API = Api("Lighthouse CI", "", _sign_in)  # everybody has a server of their own
+API = ApiClient("Lighthouse CI", "", _build_auth_headers)  # always self-hosted
 
 
-def ask(access: Access, path: str, query: Query | None = None, what: str = "", *, or_none: bool = False) -> Any:
-    """Return the body of an address below `/v1/projects`; with `or_none` None where there is nothing (404).
-
-    Raises ProviderError.
-    """
-    answer = API.read(access, f"/v1/projects{path}", query)
-    if answer.status == 404 and or_none:
+def get_json(
+    access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "", *, allow_missing: bool = False
+) -> Any:
+    """GET a path under `/v1/projects`. With `allow_missing`, a 404 returns None. Raises ProviderError."""
+    response = API.read(access, f"/v1/projects{path}", query)
+    if response.status == 404 and allow_missing:
         return None
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    return answer.json()
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    return response.json()
 
 
-def project(access: Access) -> dict[str, Any]:
-    """Return the connection's project, given by slug or id. Raises ProviderError."""
-    wanted = access.settings.get("project") or ""
-    name = segment(wanted, "a Lighthouse CI project", 128)
-    found = ask(access, f"/{name}" if _UUID.match(wanted) else f"/slug:{name}", what="The project", or_none=True)
-    if found is None:
-        raise ProviderError(f"Lighthouse CI knows no project “{quoted(wanted)}”. Correct its slug or id.")
-    if not _UUID.match(str(dig(found, "id"))):
+def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
+    """Fetch the connection's project by slug or ID. Raises ProviderError."""
+    slug_or_id = access.settings.get("project") or ""
+    path_segment = quote_path_segment(slug_or_id, "a Lighthouse CI project", 128)
+    project = get_json(
+        access,
+        f"/{path_segment}" if _UUID_RE.match(slug_or_id) else f"/slug:{path_segment}",
+        subject="The project",
+        allow_missing=True,
+    )
+    if project is None:
+        raise ProviderError(f"Lighthouse CI knows no project “{sanitise_text(slug_or_id)}”. Correct its slug or id.")
+    if not _UUID_RE.match(str(dig(project, "id"))):
         raise ProviderError("Lighthouse CI answered with something that is not a project.")
-    return dict(found)
+    return dict(project)
 
 
-def builds(access: Access, project_id: str, **wanted: str) -> list[dict[str, Any]]:
-    """Return the newest whole builds of a project, the latest run first. Raises ProviderError."""
-    query: dict[str, str | int | None] = {"lifecycle": "sealed", "limit": NEWEST, **wanted}
-    found = ask(access, f"/{project_id}/builds", query, "The list of builds")
-    if not isinstance(found, list):
+def list_builds(access: ConnectionConfig, project_id: str, **filters: str) -> list[dict[str, Any]]:
+    """List the project's latest sealed builds, most recently run first. Raises ProviderError."""
+    query: dict[str, str | int | None] = {"lifecycle": "sealed", "limit": MAX_BUILDS, **filters}
+    builds = get_json(access, f"/{project_id}/builds", query, "The list of builds")
+    if not isinstance(builds, list):
         raise ProviderError("Lighthouse CI answered with something that is not a list of builds.")
-    whole = [one for one in found if _UUID.match(str(dig(one, "id"))) and isinstance(dig(one, "runAt"), str)]
-    return sorted(whole, key=lambda one: str(one["runAt"]), reverse=True)
+    valid_builds = [
+        build for build in builds if _UUID_RE.match(str(dig(build, "id"))) and isinstance(dig(build, "runAt"), str)
+    ]
+    return sorted(valid_builds, key=lambda build: str(build["runAt"]), reverse=True)
 
 
-def ancestor(access: Access, project_id: str, build: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return the build of the base branch that the server compares a build with, or None. Raises ProviderError."""
+def fetch_ancestor(access: ConnectionConfig, project_id: str, build: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Fetch the base branch build that the server compares `build` with, or None. Raises ProviderError."""
     path = f"/{project_id}/builds/{build['id']}/ancestor"
-    found = ask(access, path, what="The build to compare with", or_none=True)
-    return dict(found) if _UUID.match(str(dig(found, "id"))) else None
+    ancestor = get_json(access, path, subject="The build to compare with", allow_missing=True)
+    return dict(ancestor) if _UUID_RE.match(str(dig(ancestor, "id"))) else None
 
 
-def scores(access: Access, project_id: str, build: Mapping[str, Any], category: str) -> dict[str, float]:
-    """Return a build's score in one category, 0 to 100, by the address that was measured. Raises ProviderError."""
-    found = ask(access, f"/{project_id}/builds/{build['id']}/statistics", what="The scores of the build")
-    if not isinstance(found, list):
+def fetch_scores(
+    access: ConnectionConfig, project_id: str, build: Mapping[str, Any], category: str
+) -> dict[str, float]:
+    """Return a build's scores (0 to 100) in one category, by URL. Raises ProviderError."""
+    statistics = get_json(access, f"/{project_id}/builds/{build['id']}/statistics", subject="The scores of the build")
+    if not isinstance(statistics, list):
         raise ProviderError("Lighthouse CI answered with something that is not a list of scores.")
-    # A server before 0.4 has averages where a newer one has the median run; -1 stands for “not measured”.
+    # Servers before 0.4 report averages instead of the median run. -1 means “not measured”.
     by_name: dict[str, dict[str, float]] = {f"category_{category}_average": {}, f"category_{category}_median": {}}
-    for one in found:
-        name, url, value = dig(one, "name"), dig(one, "url"), dig(one, "value")
-        measured = isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= 1
-        if name in by_name and isinstance(url, str) and measured:
+    for statistic in statistics:
+        name, url, value = dig(statistic, "name"), dig(statistic, "url"), dig(statistic, "value")
+        is_measured = isinstance(value, int | float) and not isinstance(value, bool) and 0 <= value <= 1
+        if name in by_name and isinstance(url, str) and is_measured:
             by_name[name][url] = float(value) * 100
-    old, new = by_name.values()
-    return new or old
+    averages, medians = by_name.values()
+    return medians or averages

@@ -1,28 +1,28 @@
-"""Ask a Lighthouse CI server whether the project is there and measured. Reads only."""
+"""Read-only connection check: the Lighthouse CI project exists and has builds."""
 
 from __future__ import annotations
 
-from apps.providers.adapters.lighthouse.client import API, builds, project
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import quoted
+from apps.providers.adapters.lighthouse.client import API, fetch_project, list_builds
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import sanitise_text
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Errors are returned as findings, not raised."""
     try:
-        version = API.read(access, "/version")
-        if not version.ok:
-            raise API.unreadable(access, version, "The server's version")
-        found = project(access)
-        branch = access.settings.get("branch") or str(found.get("baseBranch") or "main")
-        listed = builds(access, found["id"], branch=branch)
+        version_response = API.read(access, "/version")
+        if not version_response.ok:
+            raise API.build_read_error(access, version_response, "The server's version")
+        project = fetch_project(access)
+        branch = access.settings.get("branch") or str(project.get("baseBranch") or "main")
+        builds = list_builds(access, project["id"], branch=branch)
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    shown = quoted(version.body[:40].decode("utf-8", "replace"))
-    name = quoted(found.get("name") or found["id"])
-    told = [Finding("ok", f"Lighthouse CI {shown} answers; the project {name} is there.", "sign-in")]
-    if not listed:
-        text = f"It has no whole build of the branch {quoted(branch)}: look whether the branch is right."
-        return [*told, Finding("warning", text, "builds")]
-    text = f"The newest build of the branch {quoted(branch)} was run at {quoted(listed[0]['runAt'])}."
-    return [*told, Finding("ok", text, "builds")]
+    version = sanitise_text(version_response.body[:40].decode("utf-8", "replace"))
+    name = sanitise_text(project.get("name") or project["id"])
+    findings = [Finding("ok", f"Lighthouse CI {version} answers; the project {name} is there.", "sign-in")]
+    if not builds:
+        message = f"It has no whole build of the branch {sanitise_text(branch)}: look whether the branch is right."
+        return [*findings, Finding("warning", message, "builds")]
+    message = f"The newest build of the branch {sanitise_text(branch)} was run at {sanitise_text(builds[0]['runAt'])}."
+    return [*findings, Finding("ok", message, "builds")]

@@ -1,31 +1,31 @@
-"""Lighthouse CI: measure the scores of the newest build, and how far they are from a baseline."""
+"""Lighthouse CI provider: checks the latest build's scores and their change from a baseline."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.lighthouse import builds, preflight
 from apps.providers.adapters.lighthouse.client import API
-from rollback_portal.sdk.check_support import ReadsOnly, ends_in_a_check_result, measured
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Field, Finding, Parameter
+from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_check_result, evaluate_measurement
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding, Parameter
 
 CATEGORIES = ("performance", "accessibility", "best-practices", "seo", "pwa")
-CATEGORY = Parameter("category", "Category", kind="choice", choices=CATEGORIES)
-URL = Parameter("url", "Page", required=False, help="Address as it was measured; the worst page when empty.")
-# Lighthouse CI tells single builds by the moment they were run, so it has no finest window of its own: a window without
-# a build is told as “nothing is known”.
-SCORE = Check("score", "Lighthouse score", parameters=(CATEGORY, URL), unit="points")
-CHANGE = Check(
+CATEGORY_PARAMETER = Parameter("category", "Category", kind="choice", choices=CATEGORIES)
+URL_PARAMETER = Parameter("url", "Page", required=False, help="Address as it was measured; the worst page when empty.")
+# Lighthouse CI reports individual builds by run time, so there is no minimum window. A window without a build is
+# reported as unknown.
+SCORE_CHECK = Check("score", "Lighthouse score", parameters=(CATEGORY_PARAMETER, URL_PARAMETER), unit="points")
+CHANGE_CHECK = Check(
     "change",
     "Change of the Lighthouse score",
     parameters=(
-        CATEGORY,
-        URL,
+        CATEGORY_PARAMETER,
+        URL_PARAMETER,
         Parameter("baseline", "Baseline", required=False, help="A commit; the base branch's build before when empty."),
     ),
     unit="points",
 )
 
 
-class Lighthouse(ReadsOnly):
+class Lighthouse(ReadOnlyProvider):
     """One project on a Lighthouse CI server."""
 
     slug = "lighthouse"
@@ -39,28 +39,32 @@ class Lighthouse(ReadsOnly):
         Field("username", "User", required=False, help="Of Basic sign-in, “lhci” when empty."),
         Field("password", "Password", required=False, help="Where the server has one."),
     )
-    checks = (SCORE, CHANGE)
+    checks = (SCORE_CHECK, CHANGE_CHECK)
     roles = ("metrics",)
     support = "https://github.com/GoogleChrome/lighthouse-ci/issues"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Look for the server, the project and its builds; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check the server, the project and its builds. Read-only."""
+        return preflight.run_checks(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Measure the newest build in the window."""
-        read = builds.change if call.action == "change" else builds.score
-        found = read(access, call.parameters)
-        result = measured(
-            self.declared_check(call.action), call.parameters, found.value, samples=found.pages, as_of=found.run_at
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Evaluate the latest build within the window."""
+        measure = builds.measure_change if call.action == "change" else builds.measure_score
+        measurement = measure(access, call.parameters)
+        result = evaluate_measurement(
+            self.declared_check(call.action),
+            call.parameters,
+            measurement.value,
+            samples=measurement.page_count,
+            as_of=measurement.run_at,
         )
-        pages = "1 page" if found.pages == 1 else f"the worst of {found.pages} pages"
-        which = ("done", f"Of the build {found.build}, {pages}.")
+        pages_text = "1 page" if measurement.page_count == 1 else f"the worst of {measurement.page_count} pages"
+        build_reading = ("done", f"Of the build {measurement.build_label}, {pages_text}.")
         return CheckResult(
             result.holds,
             result.message,
-            (*result.readings, which),
+            (*result.readings, build_reading),
             result.value,
             result.window_seconds,
             result.samples,

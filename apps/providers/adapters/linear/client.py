@@ -1,4 +1,6 @@
-"""How Linear is spoken: one GraphQL address, errors in the body whatever the status, two ways to sign in.
+"""Linear GraphQL client. Errors are reported in the body, whatever the HTTP status.
+
+It authenticates with a personal API key or an OAuth token.
 
 Sources: linear/linear packages/sdk (client.ts, error.ts, schema.graphql).
 """
@@ -12,15 +14,15 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, Denied, credential
-from rollback_portal.sdk.contract import Access, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted, retry_after_seconds
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, parse_retry_delay, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
 RATE_LIMITED = "ratelimited"
-# Kinds of errors of which Linear says that it did nothing; all others leave it open (LinearErrorType of the SDK).
-DEFINITIVE = frozenset(
+# Error types that guarantee nothing was changed. For all others the effect is unknown (the SDK's LinearErrorType).
+PERMANENT_ERROR_TYPES = frozenset(
     {
         "authentication error",
         "feature not accessible",
@@ -31,75 +33,85 @@ DEFINITIVE = frozenset(
         "user error",
     }
 )
-NOT_FOUND = re.compile(r"not found|could not find|does not exist", re.IGNORECASE)
-BUDGETS = ("requests", "complexity", "endpoint-requests")
+NOT_FOUND_RE = re.compile(r"not found|could not find|does not exist", re.IGNORECASE)
+RATE_LIMIT_BUDGETS = ("requests", "complexity", "endpoint-requests")
 
 
-def authorization(access: Access) -> str:
-    """Return the header's text: a personal API key stands alone, an OAuth token after “Bearer”."""
-    token = credential(access, "token", "Linear")
-    bare = token.removeprefix("Bearer ").strip()
-    chosen = access.settings.get("sign_in", "")
-    oauth = chosen == "OAuth token" or (not chosen and (bare != token or bare.startswith("lin_oauth_")))
-    return f"Bearer {bare}" if oauth else bare
+def build_authorization_header(access: ConnectionConfig) -> str:
+    """Return the header value: a personal API key as it is, an OAuth token with the “Bearer” prefix."""
+    token = require_credential(access, "token", "Linear")
+    raw_token = token.removeprefix("Bearer ").strip()
+    auth_method = access.settings.get("sign_in", "")
+    is_oauth = auth_method == "OAuth token" or (
+        not auth_method and (raw_token != token or raw_token.startswith("lin_oauth_"))
+    )
+    return f"Bearer {raw_token}" if is_oauth else raw_token
 
 
-API = Api("Linear", "https://api.linear.app", lambda access: {"Authorization": authorization(access)})
+API = ApiClient(
+    "Linear", "https://api.linear.app", lambda access: {"Authorization": build_authorization_header(access)}
+)
 
 
 @dataclass(frozen=True)
-class Refusal:
-    """What Linear says instead of doing: the kind of its first error and its words, already redacted."""
+class GraphQLErrorInfo:
+    """The type and the redacted message of the first error in a response."""
 
-    kind: str
-    words: str
+    error_type: str
+    message: str
 
 
-def refusal(access: Access, answer: Answer) -> Refusal | None:
-    """Return the first error of an answer, or None where there is none. The type counts before the status."""
+def parse_error(access: ConnectionConfig, response: Response) -> GraphQLErrorInfo | None:
+    """Return the first GraphQL error in a response, or None, regardless of the HTTP status."""
     try:
-        errors = dig(answer.json(), "errors")
+        errors = dig(response.json(), "errors")
     except ProviderError:
         return None
-    first = dig(errors, 0)
-    if not isinstance(first, dict):
+    error = dig(errors, 0)
+    if not isinstance(error, dict):
         return None
-    code = str(dig(first, "extensions", "code") or "").lower().replace("_", " ")
-    kind = str(dig(first, "extensions", "type") or "").lower() or code or "unknown"
-    kind = RATE_LIMITED if RATE_LIMITED in (kind, code) else kind
-    words = dig(first, "extensions", "userPresentableMessage") or dig(first, "message") or kind
-    return Refusal(kind, quoted(redact(str(words), secrets_in(access.credentials))))
+    code = str(dig(error, "extensions", "code") or "").lower().replace("_", " ")
+    error_type = str(dig(error, "extensions", "type") or "").lower() or code or "unknown"
+    error_type = RATE_LIMITED if RATE_LIMITED in (error_type, code) else error_type
+    message = dig(error, "extensions", "userPresentableMessage") or dig(error, "message") or error_type
+    return GraphQLErrorInfo(error_type, sanitise_text(redact(str(message), extract_secrets(access.credentials))))
 
 
-def wait_seconds(answer: Answer, now: float | None = None) -> float | None:
-    """Return how long an exhausted budget asks to wait; its reset is a time in seconds or milliseconds."""
-    headers = answer.headers
-    for budget in BUDGETS:
+def get_retry_delay(response: Response, now: float | None = None) -> float | None:
+    """Return the seconds to wait after a rate limit. The reset header is in epoch seconds or milliseconds."""
+    headers = response.headers
+    for budget in RATE_LIMIT_BUDGETS:
         if "retry-after" not in headers and headers.get(f"x-ratelimit-{budget}-remaining") == "0":
-            return retry_after_seconds({"x-ratelimit-reset": headers.get(f"x-ratelimit-{budget}-reset", "")}, now)
-    return retry_after_seconds({"retry-after": headers.get("retry-after", "")}, now)
+            return parse_retry_delay({"x-ratelimit-reset": headers.get(f"x-ratelimit-{budget}-reset", "")}, now)
+    return parse_retry_delay({"retry-after": headers.get("retry-after", "")}, now)
 
 
-def ask(access: Access, query: str, variables: Mapping[str, Any] | None = None, what: str = "") -> Any:
-    """Return the data of a query. Raises ProviderError (Denied for a definitive no)."""
-    answer = API.read(access, "/graphql", method="POST", body={"query": query, "variables": dict(variables or {})})
-    if found := refusal(access, answer):
-        text = f"{what or 'Linear'} could not be read. Linear says: “{found.words}” ({found.kind})."
-        missing = NOT_FOUND.search(found.words)
-        raise (Denied if missing or found.kind in DEFINITIVE else ProviderError)(text)
-    if not answer.ok:
-        raise API.unreadable(access, answer, what or "Linear")
-    data = dig(answer.json(), "data")
+def run_query(
+    access: ConnectionConfig, query: str, variables: Mapping[str, Any] | None = None, subject: str = ""
+) -> Any:
+    """Return a query's `data`. Raises ProviderError (AccessDeniedError for a permanent rejection)."""
+    response = API.read(access, "/graphql", method="POST", body={"query": query, "variables": dict(variables or {})})
+    if error := parse_error(access, response):
+        message = f"{subject or 'Linear'} could not be read. Linear says: “{error.message}” ({error.error_type})."
+        is_not_found = NOT_FOUND_RE.search(error.message)
+        raise (AccessDeniedError if is_not_found or error.error_type in PERMANENT_ERROR_TYPES else ProviderError)(
+            message
+        )
+    if not response.ok:
+        raise API.build_read_error(access, response, subject or "Linear")
+    data = dig(response.json(), "data")
     if not isinstance(data, dict):
         raise ProviderError("Linear answered with something that is not the data that was asked for.")
     return data
 
 
-def tell(access: Access, sending: Sending, query: str, variables: Mapping[str, Any]) -> Answer:
-    """Send one mutation and return the answer. Raises NotSent or Lost."""
-    return API.change(access, sending, "POST", "/graphql", body={"query": query, "variables": dict(variables)})
+def send_mutation(
+    access: ConnectionConfig, attempt: AttemptContext, query: str, variables: Mapping[str, Any]
+) -> Response:
+    """Send one mutation. Raises NotSentError or ResponseLostError."""
+    return API.mutate(access, attempt, "POST", "/graphql", body={"query": query, "variables": dict(variables)})
 
 
-def made_id(sending: Sending) -> str:
-    """Return the UUID v4 that all attempts of a step give to what they make: Linear makes it once."""
-    return str(uuid.UUID(bytes=sha256(sending.idempotency_key.encode()).digest()[:16], version=4))
+def derive_entity_id(attempt: AttemptContext) -> str:
+    """Derive a UUID v4 from the idempotency key, so that Linear creates the object only once across attempts."""
+    return str(uuid.UUID(bytes=sha256(attempt.idempotency_key.encode()).digest()[:16], version=4))

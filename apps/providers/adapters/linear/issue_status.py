@@ -1,4 +1,4 @@
-"""Say how an issue stands, read or told by a webhook: its status has a type, whatever the team calls it.
+"""Read an issue's status from the API or a webhook, using the workflow state's type instead of its name.
 
 Source: linear/linear packages/sdk/src/schema.graphql (WorkflowState.type, Issue.completedAt, Issue.canceledAt).
 """
@@ -9,47 +9,53 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from apps.providers.adapters.linear.client import ask
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.shared.trackers import Standing
+from apps.providers.adapters.linear.client import run_query
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.trackers import IssueStatus
 
-ISSUE = (
+ISSUE_STATUS_QUERY = (
     "query Issue($id: String!) { issue(id: $id) { id identifier url completedAt canceledAt state { id name type } } }"
 )
-DONE, DROPPED = "completed", ("canceled", "duplicate")
-PAGE = re.compile(r"https?://[^/]+/[^/]+/issue/([A-Za-z0-9]{1,12}-[1-9][0-9]{0,8})(?=[/?#]|\Z)")
+COMPLETED_TYPE, CANCELLED_TYPES = "completed", ("canceled", "duplicate")
+ISSUE_URL_RE = re.compile(r"https?://[^/]+/[^/]+/issue/([A-Za-z0-9]{1,12}-[1-9][0-9]{0,8})(?=[/?#]|\Z)")
 
 
-def issue_at(page: str) -> str:
-    """Return the identifier in the address of an issue's page; the words behind it change with the title."""
-    found = PAGE.match(page)
-    return found[1].upper() if found else ""
+def parse_issue_url(url: str) -> str:
+    """Return the identifier in an issue URL, or "". The trailing slug is ignored, as it changes with the title."""
+    match = ISSUE_URL_RE.match(url)
+    return match[1].upper() if match else ""
 
 
-def standing(access: Access, name: str) -> Standing:
-    """Return how an issue stands. Raises ProviderError."""
-    found = dig(ask(access, ISSUE, {"id": name}, f"The issue {name}"), "issue")
-    if found is None:
-        raise Denied(f"Linear has no issue {name}, or the token may not see it.")
-    if (read := _read(found)) is None:
+def fetch_status(access: ConnectionConfig, identifier: str) -> IssueStatus:
+    """Fetch an issue's current status. Raises ProviderError."""
+    issue = dig(run_query(access, ISSUE_STATUS_QUERY, {"id": identifier}, f"The issue {identifier}"), "issue")
+    if issue is None:
+        raise AccessDeniedError(f"Linear has no issue {identifier}, or the token may not see it.")
+    if (status := _parse_status(issue)) is None:
         raise ProviderError("Linear answered with something that is not an issue.")
-    return read
+    return status
 
 
-def told(delivery: Mapping[str, Any]) -> Sequence[Standing]:
-    """Return how the issue of a delivery stands, if it is about one."""
-    read = _read(delivery.get("data")) if delivery.get("type") == "Issue" else None
-    return (read,) if read else ()
+def parse_webhook(payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+    """Return the status of the issue in a webhook payload, if it is an issue event."""
+    status = _parse_status(payload.get("data")) if payload.get("type") == "Issue" else None
+    return (status,) if status else ()
 
 
-def _read(issue: Any) -> Standing | None:
-    name, kind = dig(issue, "identifier"), dig(issue, "state", "type")
-    if not isinstance(name, str) or not isinstance(kind, str):
+def _parse_status(issue: Any) -> IssueStatus | None:
+    identifier, state_type = dig(issue, "identifier"), dig(issue, "state", "type")
+    if not isinstance(identifier, str) or not isinstance(state_type, str):
         return None
-    at = dig(issue, "completedAt") or dig(issue, "canceledAt")
-    closed_at = moment(at) if isinstance(at, str) else None
-    status = quoted(dig(issue, "state", "name"))
-    return Standing(name.upper(), status, kind == DONE or kind in DROPPED, kind == DONE, closed_at)
+    closed_at_text = dig(issue, "completedAt") or dig(issue, "canceledAt")
+    closed_at = parse_timestamp(closed_at_text) if isinstance(closed_at_text, str) else None
+    status_name = sanitise_text(dig(issue, "state", "name"))
+    return IssueStatus(
+        identifier.upper(),
+        status_name,
+        state_type == COMPLETED_TYPE or state_type in CANCELLED_TYPES,
+        state_type == COMPLETED_TYPE,
+        closed_at,
+    )

@@ -1,4 +1,4 @@
-"""What can be done in Linear: make an issue, comment on one, link one, change its status."""
+"""Linear actions: create an issue, comment, link and change status."""
 
 from __future__ import annotations
 
@@ -7,19 +7,32 @@ from functools import partial
 from typing import Any, TypeVar
 
 from apps.providers.adapters.linear import outcomes, search
-from apps.providers.adapters.linear.client import made_id, tell
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, OutcomeKind, ProviderError, Seen, Sending
-from rollback_portal.sdk.http_client import NotSent
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.linear.client import derive_entity_id, send_mutation
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-CREATE = (
+CREATE_ISSUE_MUTATION = (
     "mutation($input: IssueCreateInput!) { issueCreate(input: $input)"
     " { success issue { id identifier url state { id name } } } }"
 )
-COMMENT = "mutation($input: CommentCreateInput!) { commentCreate(input: $input) { success comment { id url } } }"
-LINK = "mutation($input: AttachmentCreateInput!) { attachmentCreate(input: $input) { success attachment { id url } } }"
-UPDATE = (
+CREATE_COMMENT_MUTATION = (
+    "mutation($input: CommentCreateInput!) { commentCreate(input: $input) { success comment { id url } } }"
+)
+CREATE_ATTACHMENT_MUTATION = (
+    "mutation($input: AttachmentCreateInput!) { attachmentCreate(input: $input) { success attachment { id url } } }"
+)
+UPDATE_ISSUE_MUTATION = (
     "mutation($id: String!, $input: IssueUpdateInput!) { issueUpdate(id: $id, input: $input)"
     " { success issue { id identifier url state { id name } } } }"
 )
@@ -27,139 +40,170 @@ PRIORITIES = {"none": 0, "urgent": 1, "high": 2, "medium": 3, "low": 4}
 T = TypeVar("T")
 
 
-class Unready(Exception):
-    """What has to be known before the change could not be read just now; nothing was sent."""
+class PrerequisiteReadError(Exception):
+    """A read that must precede the mutation failed temporarily. The mutation was not sent."""
 
 
-def observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say how that stands which the action is about. Raises ProviderError."""
-    return OBSERVED[call.action](access, call, sending)
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Read the current state of the action's target. Raises ProviderError."""
+    return OBSERVE_HANDLERS[call.action](access, call, attempt)
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Read what is needed and send the one mutation. Raises NotSent, Lost or ProviderError."""
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Read the prerequisites and send one mutation. Raises NotSentError, ResponseLostError or ProviderError."""
     try:
-        return APPLIED[call.action](access, call, sending)
-    except Unready as error:
+        return APPLY_HANDLERS[call.action](access, call, attempt)
+    except PrerequisiteReadError as error:
         return Outcome(OutcomeKind.RETRY_LATER, f"{error} Nothing was sent.", retryable=True)
 
 
-def _observe_created(access: Access, call: Call, sending: Sending | None) -> Observation:
-    found = search.made(access, "issue", made_id(sending)) if sending else None
-    if not sending:
-        search.team(access)
-    if found is None:
-        return Observation(Seen.OTHER, "The issue has not been made yet.", {"issue": "absent"})
-    text = f"The issue {quoted(dig(found, 'identifier'))} is there: {quoted(dig(found, 'title'))}."
-    return Observation(Seen.DESIRED, text, {"issue": "made"}, {"page": str(dig(found, "url") or "")})
+def _observe_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    issue = search.find_by_id(access, "issue", derive_entity_id(attempt)) if attempt else None
+    if not attempt:
+        search.get_team(access)
+    if issue is None:
+        return Observation(ObservedState.OTHER, "The issue has not been made yet.", {"issue": "absent"})
+    summary = f"The issue {sanitise_text(dig(issue, 'identifier'))} is there: {sanitise_text(dig(issue, 'title'))}."
+    return Observation(ObservedState.DESIRED, summary, {"issue": "made"}, {"page": str(dig(issue, "url") or "")})
 
 
-def _create(access: Access, call: Call, sending: Sending) -> Outcome:
-    given = call.parameters
-    team = _prepared(partial(search.team, access))
-    body: dict[str, Any] = {"id": made_id(sending), "teamId": team["id"], "title": given["title"]}
-    if given.get("description"):
-        body["description"] = given["description"]
-    if given.get("priority"):
-        body["priority"] = PRIORITIES[given["priority"]]
-    if given.get("status"):
-        body["stateId"] = _prepared(partial(search.status_named, access, team["id"], given["status"]))["id"]
-    if given.get("labels"):
-        body["labelIds"] = [_prepared(partial(search.label, access, team["id"], one)) for one in given["labels"]]
-    if given.get("assignee"):
-        body["assigneeId"] = _prepared(partial(search.user, access, given["assignee"]))
-    answer = tell(access, sending, CREATE, {"input": body})
-    ended = outcomes.outcome(access, answer, "issueCreate", "issue", f"make an issue in {quoted(dig(team, 'key'))}")
-    return _or_there(access, "issue", sending, ended)
+def _apply_create(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    params = call.parameters
+    team = _read_prerequisite(partial(search.get_team, access))
+    issue_input: dict[str, Any] = {"id": derive_entity_id(attempt), "teamId": team["id"], "title": params["title"]}
+    if params.get("description"):
+        issue_input["description"] = params["description"]
+    if params.get("priority"):
+        issue_input["priority"] = PRIORITIES[params["priority"]]
+    if params.get("status"):
+        issue_input["stateId"] = _read_prerequisite(
+            partial(search.resolve_status, access, team["id"], params["status"])
+        )["id"]
+    if params.get("labels"):
+        issue_input["labelIds"] = [
+            _read_prerequisite(partial(search.get_label_id, access, team["id"], label_name))
+            for label_name in params["labels"]
+        ]
+    if params.get("assignee"):
+        issue_input["assigneeId"] = _read_prerequisite(partial(search.get_user_id, access, params["assignee"]))
+    response = send_mutation(access, attempt, CREATE_ISSUE_MUTATION, {"input": issue_input})
+    outcome = outcomes.from_response(
+        access, response, "issueCreate", "issue", f"make an issue in {sanitise_text(dig(team, 'key'))}"
+    )
+    return _accept_if_already_created(access, "issue", attempt, outcome)
 
 
-def _observe_comment(access: Access, call: Call, sending: Sending | None) -> Observation:
-    name = call.parameters["issue"]
-    if not sending:
-        search.issue(access, name)
-    found = search.made(access, "comment", made_id(sending)) if sending else None
-    if found is None:
-        return Observation(Seen.OTHER, f"The comment is not on {name} yet.", {"comment": "absent"})
-    return Observation(Seen.DESIRED, f"The comment is on {name}.", {"comment": "made"})
+def _observe_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    identifier = call.parameters["issue"]
+    if not attempt:
+        search.get_issue(access, identifier)
+    comment = search.find_by_id(access, "comment", derive_entity_id(attempt)) if attempt else None
+    if comment is None:
+        return Observation(ObservedState.OTHER, f"The comment is not on {identifier} yet.", {"comment": "absent"})
+    return Observation(ObservedState.DESIRED, f"The comment is on {identifier}.", {"comment": "made"})
 
 
-def _comment(access: Access, call: Call, sending: Sending) -> Outcome:
-    issue = _prepared(partial(search.issue, access, call.parameters["issue"]))
-    body = {"id": made_id(sending), "issueId": issue["id"], "body": call.parameters["body"]}
-    answer = tell(access, sending, COMMENT, {"input": body})
-    doing = f"comment on {call.parameters['issue']}"
-    return _or_there(access, "comment", sending, outcomes.outcome(access, answer, "commentCreate", "comment", doing))
+def _apply_comment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    issue = _read_prerequisite(partial(search.get_issue, access, call.parameters["issue"]))
+    comment_input = {"id": derive_entity_id(attempt), "issueId": issue["id"], "body": call.parameters["body"]}
+    response = send_mutation(access, attempt, CREATE_COMMENT_MUTATION, {"input": comment_input})
+    operation = f"comment on {call.parameters['issue']}"
+    return _accept_if_already_created(
+        access, "comment", attempt, outcomes.from_response(access, response, "commentCreate", "comment", operation)
+    )
 
 
-def _observe_link(access: Access, call: Call, sending: Sending | None) -> Observation:
-    name, url = call.parameters["issue"], call.parameters["url"]
-    if search.link_to(access, name, url) is None:
-        return Observation(Seen.OTHER, f"{name} has no link to {quoted(url)} yet.", {"link": "absent"})
-    return Observation(Seen.DESIRED, f"{name} has a link to {quoted(url)}.", {"link": "there"})
+def _observe_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    identifier, url = call.parameters["issue"], call.parameters["url"]
+    if search.find_link(access, identifier, url) is None:
+        return Observation(
+            ObservedState.OTHER, f"{identifier} has no link to {sanitise_text(url)} yet.", {"link": "absent"}
+        )
+    return Observation(ObservedState.DESIRED, f"{identifier} has a link to {sanitise_text(url)}.", {"link": "there"})
 
 
-def _link(access: Access, call: Call, sending: Sending) -> Outcome:
-    given = call.parameters
-    issue = _prepared(partial(search.issue, access, given["issue"]))
-    body = {"id": made_id(sending), "issueId": issue["id"], "url": given["url"], "title": given["title"]}
-    answer = tell(access, sending, LINK, {"input": body})
-    ended = outcomes.outcome(access, answer, "attachmentCreate", "attachment", f"link {given['issue']}")
-    if ended.kind is OutcomeKind.REJECTED and (there := _there(search.link_to, access, given["issue"], given["url"])):
-        return outcomes.already(f"{given['issue']} has a link to {quoted(given['url'])} already.", there)
-    return ended
+def _apply_link(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    params = call.parameters
+    issue = _read_prerequisite(partial(search.get_issue, access, params["issue"]))
+    attachment_input = {
+        "id": derive_entity_id(attempt),
+        "issueId": issue["id"],
+        "url": params["url"],
+        "title": params["title"],
+    }
+    response = send_mutation(access, attempt, CREATE_ATTACHMENT_MUTATION, {"input": attachment_input})
+    outcome = outcomes.from_response(access, response, "attachmentCreate", "attachment", f"link {params['issue']}")
+    if outcome.kind is OutcomeKind.REJECTED and (
+        existing := _try_lookup(search.find_link, access, params["issue"], params["url"])
+    ):
+        return outcomes.build_already_applied(
+            f"{params['issue']} has a link to {sanitise_text(params['url'])} already.", existing
+        )
+    return outcome
 
 
-def _observe_status(access: Access, call: Call, sending: Sending | None) -> Observation:
-    issue = search.issue(access, call.parameters["issue"])
-    wanted = search.status_named(access, str(dig(issue, "team", "id")), call.parameters["status"])
-    name, now = quoted(dig(issue, "identifier")), str(dig(issue, "state", "name"))
-    seen = Seen.DESIRED if dig(issue, "state", "id") == dig(wanted, "id") else Seen.OTHER
-    return Observation(seen, f"{name} has the status {quoted(now)}.", {"status": now})
+def _observe_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    issue = search.get_issue(access, call.parameters["issue"])
+    target_status = search.resolve_status(access, str(dig(issue, "team", "id")), call.parameters["status"])
+    identifier, current_name = sanitise_text(dig(issue, "identifier")), str(dig(issue, "state", "name"))
+    state = ObservedState.DESIRED if dig(issue, "state", "id") == dig(target_status, "id") else ObservedState.OTHER
+    return Observation(state, f"{identifier} has the status {sanitise_text(current_name)}.", {"status": current_name})
 
 
-def _set_status(access: Access, call: Call, sending: Sending) -> Outcome:
-    given = call.parameters
-    issue = _prepared(partial(search.issue, access, given["issue"]))
-    team = str(dig(issue, "team", "id"))
-    wanted = _prepared(partial(search.status_named, access, team, given["status"]))
-    answer = tell(access, sending, UPDATE, {"id": issue["id"], "input": {"stateId": wanted["id"]}})
-    doing = f"set {given['issue']} to “{quoted(dig(wanted, 'name'))}”"
-    ended = outcomes.outcome(access, answer, "issueUpdate", "issue", doing)
-    if ended.kind is OutcomeKind.SUCCEEDED:
-        now = dig(answer.json(), "data", "issueUpdate", "issue", "state", "id")
-        if now not in (wanted["id"], None):
-            return outcomes.unconfirmed(answer, doing)
-    return ended
+def _apply_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    params = call.parameters
+    issue = _read_prerequisite(partial(search.get_issue, access, params["issue"]))
+    team_id = str(dig(issue, "team", "id"))
+    target_status = _read_prerequisite(partial(search.resolve_status, access, team_id, params["status"]))
+    response = send_mutation(
+        access, attempt, UPDATE_ISSUE_MUTATION, {"id": issue["id"], "input": {"stateId": target_status["id"]}}
+    )
+    operation = f"set {params['issue']} to “{sanitise_text(dig(target_status, 'name'))}”"
+    outcome = outcomes.from_response(access, response, "issueUpdate", "issue", operation)
+    if outcome.kind is OutcomeKind.SUCCEEDED:
+        actual_status_id = dig(response.json(), "data", "issueUpdate", "issue", "state", "id")
+        if actual_status_id not in (target_status["id"], None):
+            return outcomes.build_unconfirmed(response, operation)
+    return outcome
 
 
-def _or_there(access: Access, kind: str, sending: Sending, ended: Outcome) -> Outcome:
-    """Return success where a refusal only says that our id is there already: it was made by an earlier attempt."""
-    if ended.kind is OutcomeKind.REJECTED and (found := _there(search.made, access, kind, made_id(sending))):
-        return outcomes.already(f"Linear has the {kind} of this step already.", found)
-    return ended
+def _accept_if_already_created(
+    access: ConnectionConfig, entity_type: str, attempt: AttemptContext, outcome: Outcome
+) -> Outcome:
+    """Turn a rejection into success if an earlier attempt already created the object with the same ID."""
+    if outcome.kind is OutcomeKind.REJECTED and (
+        existing := _try_lookup(search.find_by_id, access, entity_type, derive_entity_id(attempt))
+    ):
+        return outcomes.build_already_applied(f"Linear has the {entity_type} of this step already.", existing)
+    return outcome
 
 
-def _there(look: Callable[..., Any], *about: Any) -> Any:
-    """Return what is there, or None where there is nothing or it cannot be told: the refusal then stands."""
+def _try_lookup(lookup: Callable[..., Any], *args: Any) -> Any:
+    """Return the lookup's result, or None if it fails, so that the original rejection is reported."""
     try:
-        return look(*about)
+        return lookup(*args)
     except ProviderError:
         return None
 
 
-def _prepared(read: Callable[[], T]) -> T:
+def _read_prerequisite(read: Callable[[], T]) -> T:
     try:
         return read()
-    except (NotSent, Denied):
+    except (NotSentError, AccessDeniedError):
         raise
     except ProviderError as error:
-        raise Unready(str(error)) from error
+        raise PrerequisiteReadError(str(error)) from error
 
 
-OBSERVED = {
-    "create_issue": _observe_created,
+OBSERVE_HANDLERS = {
+    "create_issue": _observe_create,
     "comment": _observe_comment,
     "link": _observe_link,
     "set_status": _observe_status,
 }
-APPLIED = {"create_issue": _create, "comment": _comment, "link": _link, "set_status": _set_status}
+APPLY_HANDLERS = {
+    "create_issue": _apply_create,
+    "comment": _apply_comment,
+    "link": _apply_link,
+    "set_status": _apply_status,
+}

@@ -1,57 +1,80 @@
-"""Judge what Linear answered to a change: the error's type says more than the status."""
+"""Map Linear's responses to outcomes. The GraphQL error type takes precedence over the HTTP status."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.linear.client import DEFINITIVE, RATE_LIMITED, refusal, wait_seconds
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LONGEST_WAIT_SECONDS, LOOK, dig, outcome_of, quoted, refused, unknown
+from apps.providers.adapters.linear.client import PERMANENT_ERROR_TYPES, RATE_LIMITED, get_retry_delay, parse_error
+from rollback_portal.sdk.contract import ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    MAX_WAIT_SECONDS,
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
 
-WAIT_SECONDS = 60.0  # where Linear does not say how long
-
-
-def outcome(access: Access, answer: Answer, field: str, thing: str, doing: str) -> Outcome:
-    """Return how a mutation ended; its payload is `data.<field>.<thing>`. `doing` completes “asked to …”."""
-    if (said := refusal(access, answer)) is not None:
-        return _refused(answer, said.kind, said.words, doing)
-    if not answer.ok:
-        return outcome_of(answer, doing, "")
-    payload = dig(answer.json(), "data", field)
-    made = dig(payload, thing)
-    if dig(payload, "success") is not True or not isinstance(dig(made, "id"), str):
-        return unknown(f"Linear answered {answer.status}, but did not confirm it when asked to {doing}. {LOOK}", answer)
-    name = quoted(dig(made, "identifier") or "")
-    text = f"Linear did it when asked to {doing}{f': it is {name}' if name else ''}."
-    evidence = {thing: dig(made, "id"), **({"identifier": name} if name else {})}
-    page = str(dig(made, "url") or "")
-    return Outcome(OutcomeKind.SUCCEEDED, text, answer.status, evidence=evidence, external_url=page)
+DEFAULT_RETRY_SECONDS = 60.0  # if Linear gives no reset time
 
 
-def already(text: str, found: Any) -> Outcome:
-    """Return the outcome of a change whose effect is there already."""
-    page = str(dig(found, "url") or "")
-    return Outcome(OutcomeKind.SUCCEEDED, text, evidence={"id": dig(found, "id")}, external_url=page)
+def from_response(access: ConnectionConfig, response: Response, field: str, entity_key: str, operation: str) -> Outcome:
+    """Return the outcome of a mutation whose result is at `data.<field>.<entity_key>`.
+
+    `operation` completes “asked to …”.
+    """
+    if (error := parse_error(access, response)) is not None:
+        return _from_error(response, error.error_type, error.message, operation)
+    if not response.ok:
+        return classify_error_response(response, operation, "")
+    payload = dig(response.json(), "data", field)
+    entity = dig(payload, entity_key)
+    if dig(payload, "success") is not True or not isinstance(dig(entity, "id"), str):
+        return ambiguous_outcome(
+            (
+                f"Linear answered {response.status}, but did not confirm it when asked to {operation}. "
+                f"{UNKNOWN_EFFECT_MESSAGE}"
+            ),
+            response,
+        )
+    identifier = sanitise_text(dig(entity, "identifier") or "")
+    message = f"Linear did it when asked to {operation}{f': it is {identifier}' if identifier else ''}."
+    evidence = {entity_key: dig(entity, "id"), **({"identifier": identifier} if identifier else {})}
+    url = str(dig(entity, "url") or "")
+    return Outcome(OutcomeKind.SUCCEEDED, message, response.status, evidence=evidence, external_url=url)
 
 
-def _refused(answer: Answer, kind: str, words: str, doing: str) -> Outcome:
-    head = f"Linear answered {answer.status} when asked to {doing}: “{words}” ({kind})."
-    if kind == RATE_LIMITED:
-        wait = wait_seconds(answer)
-        seconds = min(WAIT_SECONDS if wait is None else wait, LONGEST_WAIT_SECONDS)
-        text = f"{head} Nothing was changed; it asks to try again later."
-        return Outcome(OutcomeKind.RETRY_LATER, text, answer.status, seconds, retryable=True)
-    if kind == "usage limit exceeded":
-        text = f"{head} Nothing was changed. The plan's limit is reached: archive issues or upgrade."
-        return refused(text, needs_operator=True, answer=answer)
-    if kind in ("authentication error", "forbidden"):
-        return refused(f"{head} Nothing was changed. Check the token and its rights.", answer=answer)
-    if kind in DEFINITIVE:
-        return refused(f"{head} Nothing was changed.", answer=answer)
-    return unknown(f"{head} {LOOK}", answer)
+def build_already_applied(message: str, entity: Any) -> Outcome:
+    """Return a successful outcome for a change that was already in effect."""
+    url = str(dig(entity, "url") or "")
+    return Outcome(OutcomeKind.SUCCEEDED, message, evidence={"id": dig(entity, "id")}, external_url=url)
 
 
-def unconfirmed(answer: Answer, doing: str) -> Outcome:
-    """Return the outcome of a yes that shows something else than what was asked for."""
-    return unknown(f"Linear answered {answer.status} when asked to {doing}, but shows another status. {LOOK}", answer)
+def _from_error(response: Response, error_type: str, error_text: str, operation: str) -> Outcome:
+    prefix = f"Linear answered {response.status} when asked to {operation}: “{error_text}” ({error_type})."
+    if error_type == RATE_LIMITED:
+        requested_delay = get_retry_delay(response)
+        delay = min(DEFAULT_RETRY_SECONDS if requested_delay is None else requested_delay, MAX_WAIT_SECONDS)
+        message = f"{prefix} Nothing was changed; it asks to try again later."
+        return Outcome(OutcomeKind.RETRY_LATER, message, response.status, delay, retryable=True)
+    if error_type == "usage limit exceeded":
+        message = f"{prefix} Nothing was changed. The plan's limit is reached: archive issues or upgrade."
+        return rejected_outcome(message, needs_operator=True, response=response)
+    if error_type in ("authentication error", "forbidden"):
+        return rejected_outcome(f"{prefix} Nothing was changed. Check the token and its rights.", response=response)
+    if error_type in PERMANENT_ERROR_TYPES:
+        return rejected_outcome(f"{prefix} Nothing was changed.", response=response)
+    return ambiguous_outcome(f"{prefix} {UNKNOWN_EFFECT_MESSAGE}", response)
+
+
+def build_unconfirmed(response: Response, operation: str) -> Outcome:
+    """Return an unknown outcome for a successful response that shows a different status than requested."""
+    return ambiguous_outcome(
+        (
+            f"Linear answered {response.status} when asked to {operation}, but shows another status. "
+            f"{UNKNOWN_EFFECT_MESSAGE}"
+        ),
+        response,
+    )

@@ -1,4 +1,4 @@
-"""Linear: issues, comments, links and statuses, each made once by an id of our own."""
+"""Linear provider: issues, comments, links and statuses. Client-generated IDs make creation idempotent."""
 
 from __future__ import annotations
 
@@ -7,30 +7,30 @@ from typing import Any
 
 from apps.providers.adapters.linear import issue_status, issues, preflight
 from apps.providers.adapters.linear.client import API
-from apps.providers.adapters.linear.search import issue_problem
+from apps.providers.adapters.linear.search import validate_issue_reference
 from apps.providers.adapters.linear.webhooks import LinearHook
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
-    Proof,
     Provider,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared import trackers
-from rollback_portal.sdk.shared.trackers import TRACKER, Standing
+from rollback_portal.sdk.shared.trackers import TRACKER_ROLE, IssueStatus
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
-WORDS = trackers.Words(
+HELP_TEXTS = trackers.TrackerHelpTexts(
     name="Linear",
     issue="Its identifier, such as PP-12.",
     assignee="The person's e-mail address in Linear.",
@@ -61,79 +61,81 @@ class Linear(Provider):
         Field("token", "API key or token", help="Needs the rights to read and to write.", placeholder="lin_api_…"),
         WEBHOOK_SECRET,
     )
-    # Linear-Delivery is not signed and webhookId names the webhook: a delivery is known by its bytes.
+    # Linear-Delivery is unsigned and webhookId identifies the webhook, so deliveries are deduplicated by content.
     hook = LinearHook("Linear-Signature", "sha256", (), ("type",))
-    actions = trackers.actions(WORDS, IdempotencyClass.KEYED)
-    checks = (trackers.issue_status(WORDS),)
-    roles = (TRACKER,)
+    actions = trackers.build_tracker_actions(HELP_TEXTS, IdempotencyClass.KEYED)
+    checks = (trackers.build_issue_status_check(HELP_TEXTS),)
+    roles = (TRACKER_ROLE,)
     support = "https://linear.app/contact"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what can be no issue, besides what every provider checks."""
-        found = list(super().problems(call))
-        if not found and "issue" in call.parameters and (text := issue_problem(call.parameters["issue"])):
-            found.append(text)
-        if not found and call.action == "link" and not trackers.is_web_address(call.parameters["url"]):
-            found.append("“url” must be a web address.")
-        return found
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of the issue identifier and the link URL."""
+        errors = list(super().problems(call))
+        if not errors and "issue" in call.parameters and (error := validate_issue_reference(call.parameters["issue"])):
+            errors.append(error)
+        if not errors and call.action == "link" and not trackers.is_http_url(call.parameters["url"]):
+            errors.append("“url” must be a web address.")
+        return errors
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Refuse what can be no issue, besides what every provider checks."""
-        found = list(super().check_problems(call))
-        if not found and (text := issue_problem(call.parameters["issue"])):
-            found.append(text)
-        return found
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of the issue identifier."""
+        errors = list(super().check_problems(call))
+        if not errors and (error := validate_issue_reference(call.parameters["issue"])):
+            errors.append(error)
+        return errors
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look for the team, its statuses, the plan and the budgets; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check authentication, the team, its statuses, the plan and the rate limits. Read-only."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say how that stands which the action is about."""
-        return issues.observe(access, call, sending)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Read the current state of the action's target."""
+        return issues.observe(access, call, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Read what is needed, then send the one mutation."""
-        return issues.apply(access, call, sending)
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Read the prerequisites, then send one mutation."""
+        return issues.apply(access, call, attempt)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the effect is seen."""
-        seen = self.observe(access, call, sending)
-        done = seen.seen is Seen.DESIRED
-        lines = (("done" if done else "running", seen.summary),)
-        return Verification(Proof.SATISFIED if done else Proof.NOT_YET, seen.summary, lines)
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify that the effect is visible."""
+        observation = self.observe(access, call, attempt)
+        done = observation.seen is ObservedState.DESIRED
+        readings = (("done" if done else "running", observation.summary),)
+        return Verification(
+            VerificationStatus.SATISFIED if done else VerificationStatus.NOT_YET, observation.summary, readings
+        )
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask whether an issue has a status: the proof that work which has to come first is done."""
-        seen = issues.observe(access, Call("set_status", call.parameters), None)
-        holds = seen.seen is Seen.DESIRED
-        return CheckResult(holds, seen.summary, (("done" if holds else "failed", seen.summary),))
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Check that an issue has the expected status, for example to confirm that prerequisite work is done."""
+        observation = issues.observe(access, ActionCall("set_status", call.parameters), None)
+        passed = observation.seen is ObservedState.DESIRED
+        return CheckResult(passed, observation.summary, (("done" if passed else "failed", observation.summary),))
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts the former status back."""
-        return trackers.former_status(call, baseline)
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the previous status."""
+        return trackers.build_issue_status_inverse(call, baseline)
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
-        return trackers.what_stays(call, self.name)
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Return warnings about effects that remain after a rollback is undone."""
+        return trackers.describe_lasting_tracker_effects(call, self.name)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the issue's page."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the issue's URL."""
         if access.base_url not in ("", self.default_base_url) or "issue" not in call.parameters:
             return ""
         return f"https://linear.app/issue/{call.parameters['issue']}"
 
-    def issue_at(self, access: Access, page: str) -> str:
-        """Return the identifier of the issue whose page this is."""
-        return issue_status.issue_at(page)
+    def issue_at(self, access: ConnectionConfig, url: str) -> str:
+        """Return the issue identifier for an issue URL."""
+        return issue_status.parse_issue_url(url)
 
-    def standing(self, access: Access, name: str) -> Standing:
-        """Return how an issue stands now."""
-        return issue_status.standing(access, name)
+    def standing(self, access: ConnectionConfig, name: str) -> IssueStatus:
+        """Fetch an issue's current status."""
+        return issue_status.fetch_status(access, name)
 
-    def standings_told(self, access: Access, told: Mapping[str, Any]) -> Sequence[Standing]:
-        """Return how the issue stands that a delivery is about."""
-        return issue_status.told(told)
+    def standings_told(self, access: ConnectionConfig, payload: Mapping[str, Any]) -> Sequence[IssueStatus]:
+        """Return the issue status reported in a webhook payload."""
+        return issue_status.parse_webhook(payload)

@@ -1,138 +1,157 @@
-"""Find in Linear what an action is about: the issue, the team and its statuses, and what was made by its id."""
+"""Look up Linear issues, comments, links, teams, statuses, labels and users."""
 
 from __future__ import annotations
 
 import re
 from typing import Any
 
-from apps.providers.adapters.linear.client import NOT_FOUND, ask
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.linear.client import NOT_FOUND_RE, run_query
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-ISSUE = (
+ISSUE_QUERY = (
     "query Issue($id: String!) { issue(id: $id) { id identifier title url archivedAt"
     " state { id name type } team { id key } } }"
 )
-COMMENT = "query Comment($id: String!) { comment(id: $id) { id url body } }"
-LINKS = (
+COMMENT_QUERY = "query Comment($id: String!) { comment(id: $id) { id url body } }"
+LINKS_QUERY = (
     "query Links($id: String!, $after: String) { issue(id: $id) { id identifier"
     " attachments(first: 50, after: $after) { nodes { id url title } pageInfo { hasNextPage endCursor } } } }"
 )
-TEAMS = "query Teams($key: String!) { teams(first: 2, filter: { key: { eq: $key } }) { nodes { id key name } } }"
-TEAM = "query Team($id: String!) { team(id: $id) { id key name } }"
-STATES = (
+TEAM_BY_KEY_QUERY = (
+    "query Teams($key: String!) { teams(first: 2, filter: { key: { eq: $key } }) { nodes { id key name } } }"
+)
+TEAM_BY_ID_QUERY = "query Team($id: String!) { team(id: $id) { id key name } }"
+STATES_QUERY = (
     "query States($id: String!, $after: String) { team(id: $id) { id key"
     " states(first: 50, after: $after) { nodes { id name type } pageInfo { hasNextPage endCursor } } } }"
 )
-LABELS = (
+LABELS_QUERY = (
     "query Labels($name: String!) { issueLabels(first: 10, filter: { name: { eqIgnoreCase: $name } })"
     " { nodes { id name team { id } } } }"
 )
-USERS = "query Users($email: String!) { users(first: 2, filter: { email: { eqIgnoreCase: $email } }) { nodes { id } } }"
-UUID = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}\Z")
-IDENTIFIER = re.compile(r"[A-Za-z0-9]{1,12}-[1-9][0-9]{0,8}\Z")
-PAGES = 10
+USERS_QUERY = (
+    "query Users($email: String!) { users(first: 2, filter: { email: { eqIgnoreCase: $email } }) { nodes { id } } }"
+)
+UUID_RE = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}\Z")
+IDENTIFIER_RE = re.compile(r"[A-Za-z0-9]{1,12}-[1-9][0-9]{0,8}\Z")
+MAX_PAGES = 10
 
 
-def issue_problem(text: Any) -> str:
-    """Return why a text cannot name an issue, or an empty text."""
-    if UUID.match(str(text)) or IDENTIFIER.match(str(text)):
+def validate_issue_reference(reference: Any) -> str:
+    """Return an error message if `reference` is neither an issue identifier nor a UUID, or ""."""
+    if UUID_RE.match(str(reference)) or IDENTIFIER_RE.match(str(reference)):
         return ""
-    return f"“{quoted(text)}” cannot be a Linear issue: write its identifier, such as PP-12, or its id."
+    return f"“{sanitise_text(reference)}” cannot be a Linear issue: write its identifier, such as PP-12, or its id."
 
 
-def issue(access: Access, name: str) -> Any:
-    """Return an issue by identifier or id. Raises Denied where there is none."""
-    found = dig(ask(access, ISSUE, {"id": name}, f"The issue {name}"), "issue")
-    if found is None:
-        raise Denied(f"Linear has no issue {name}, or the token may not see it.")
-    if not isinstance(dig(found, "id"), str) or not isinstance(dig(found, "state", "name"), str):
+def get_issue(access: ConnectionConfig, name: str) -> Any:
+    """Fetch an issue by identifier or ID. Raises AccessDeniedError if it does not exist."""
+    issue = dig(run_query(access, ISSUE_QUERY, {"id": name}, f"The issue {name}"), "issue")
+    if issue is None:
+        raise AccessDeniedError(f"Linear has no issue {name}, or the token may not see it.")
+    if not isinstance(dig(issue, "id"), str) or not isinstance(dig(issue, "state", "name"), str):
         raise ProviderError("Linear answered with something that is not an issue.")
-    return found
+    return issue
 
 
-def made(access: Access, kind: str, id_: str) -> Any:
-    """Return the issue or comment with the id that we gave it, or None. Raises ProviderError.
+def find_by_id(access: ConnectionConfig, kind: str, entity_id: str) -> Any:
+    """Return the issue or comment with this client-generated ID, or None. Raises ProviderError.
 
-    How Linear says that there is none is not documented: as an error about the input, or as null.
+    Linear does not document how it reports a missing object, so both an input error and null are handled.
     """
-    query = {"issue": ISSUE, "comment": COMMENT}[kind]
+    query = {"issue": ISSUE_QUERY, "comment": COMMENT_QUERY}[kind]
     try:
-        found = dig(ask(access, query, {"id": id_}, f"The {kind} that this step makes"), kind)
-    except Denied as error:
-        if NOT_FOUND.search(str(error)):
+        entity = dig(run_query(access, query, {"id": entity_id}, f"The {kind} that this step makes"), kind)
+    except AccessDeniedError as error:
+        if NOT_FOUND_RE.search(str(error)):
             return None
         raise
-    if found is not None and dig(found, "id") != id_:
+    if entity is not None and dig(entity, "id") != entity_id:
         raise ProviderError(f"Linear answered with another {kind} than the one that was asked for.")
-    return found
+    return entity
 
 
-def link_to(access: Access, name: str, url: str) -> Any:
-    """Return the link of an issue to an address, or None. Raises ProviderError."""
-    for one in _paged(access, LINKS, name, "issue", "attachments", f"The links of the issue {name}"):
-        if dig(one, "url") == url:
-            return one
+def find_link(access: ConnectionConfig, name: str, url: str) -> Any:
+    """Return the issue's attachment with this URL, or None. Raises ProviderError."""
+    for attachment in _fetch_all_nodes(
+        access, LINKS_QUERY, name, "issue", "attachments", f"The links of the issue {name}"
+    ):
+        if dig(attachment, "url") == url:
+            return attachment
     return None
 
 
-def status_named(access: Access, team_id: str, name: str) -> Any:
-    """Return the team's status with this name, or id. Raises Denied where there is none, or more than one."""
-    known = _paged(access, STATES, team_id, "team", "states", "The team's statuses")
-    fitting = [one for one in known if name == dig(one, "id") or name.casefold() == str(dig(one, "name")).casefold()]
-    if len(fitting) != 1:
-        names = ", ".join(quoted(dig(one, "name")) for one in known)
-        problem = "several statuses" if fitting else "no status"
-        raise Denied(f"The team has {problem} called “{quoted(name)}”. It has: {names}.")
-    return fitting[0]
+def resolve_status(access: ConnectionConfig, team_id: str, name: str) -> Any:
+    """Return the team's status by name or ID. Raises AccessDeniedError unless exactly one matches."""
+    statuses = _fetch_all_nodes(access, STATES_QUERY, team_id, "team", "states", "The team's statuses")
+    matches = [
+        status
+        for status in statuses
+        if name == dig(status, "id") or name.casefold() == str(dig(status, "name")).casefold()
+    ]
+    if len(matches) != 1:
+        available = ", ".join(sanitise_text(dig(status, "name")) for status in statuses)
+        problem = "several statuses" if matches else "no status"
+        raise AccessDeniedError(f"The team has {problem} called “{sanitise_text(name)}”. It has: {available}.")
+    return matches[0]
 
 
-def team(access: Access) -> Any:
-    """Return the connection's team by key or id. Raises Denied where there is none."""
-    given = access.settings.get("team", "").strip()
-    if UUID.match(given):
-        found = dig(ask(access, TEAM, {"id": given}, "The team"), "team")
-        nodes = [found] if found else []
+def get_team(access: ConnectionConfig) -> Any:
+    """Fetch the connection's team by key or ID. Raises AccessDeniedError if it does not exist."""
+    key_or_id = access.settings.get("team", "").strip()
+    if UUID_RE.match(key_or_id):
+        team = dig(run_query(access, TEAM_BY_ID_QUERY, {"id": key_or_id}, "The team"), "team")
+        nodes = [team] if team else []
     else:
-        nodes = dig(ask(access, TEAMS, {"key": given.upper()}, f"The team {quoted(given)}"), "teams", "nodes")
+        nodes = dig(
+            run_query(access, TEAM_BY_KEY_QUERY, {"key": key_or_id.upper()}, f"The team {sanitise_text(key_or_id)}"),
+            "teams",
+            "nodes",
+        )
         if not isinstance(nodes, list):
             raise ProviderError("Linear answered with something that is not a list of teams.")
     if not nodes or not isinstance(dig(nodes, 0, "id"), str):
-        raise Denied(f"Linear has no team “{quoted(given)}”, or the token may not see it.")
+        raise AccessDeniedError(f"Linear has no team “{sanitise_text(key_or_id)}”, or the token may not see it.")
     return nodes[0]
 
 
-def label(access: Access, team_id: str, name: str) -> str:
-    """Return the id of a label of the team or of the workspace. Raises Denied where there is none."""
-    nodes = dig(ask(access, LABELS, {"name": name}, f"The label {quoted(name)}"), "issueLabels", "nodes") or []
-    fitting = [one for one in nodes if dig(one, "team", "id") in (team_id, None)]
-    if not fitting:
-        raise Denied(f"Linear has no label “{quoted(name)}” for this team.")
-    return str(dig(fitting, 0, "id"))
+def get_label_id(access: ConnectionConfig, team_id: str, name: str) -> str:
+    """Return the ID of a team or workspace label. Raises AccessDeniedError if it does not exist."""
+    nodes = (
+        dig(run_query(access, LABELS_QUERY, {"name": name}, f"The label {sanitise_text(name)}"), "issueLabels", "nodes")
+        or []
+    )
+    matches = [label for label in nodes if dig(label, "team", "id") in (team_id, None)]
+    if not matches:
+        raise AccessDeniedError(f"Linear has no label “{sanitise_text(name)}” for this team.")
+    return str(dig(matches, 0, "id"))
 
 
-def user(access: Access, email: str) -> str:
-    """Return the id of the person with this address. Raises Denied where there is none."""
-    nodes = dig(ask(access, USERS, {"email": email}, "The person"), "users", "nodes") or []
+def get_user_id(access: ConnectionConfig, email: str) -> str:
+    """Return the ID of the user with this email. Raises AccessDeniedError if there is none."""
+    nodes = dig(run_query(access, USERS_QUERY, {"email": email}, "The person"), "users", "nodes") or []
     if not nodes:
-        raise Denied(f"Nobody in Linear has the address {quoted(email)}.")
+        raise AccessDeniedError(f"Nobody in Linear has the address {sanitise_text(email)}.")
     return str(dig(nodes, 0, "id"))
 
 
-def _paged(access: Access, query: str, id_: str, root: str, name: str, what: str) -> list[Any]:
-    """Return all nodes of a list inside one object. Raises Denied where the object is missing."""
-    found: list[Any] = []
-    after = None
-    for _ in range(PAGES):
-        body = dig(ask(access, query, {"id": id_, "after": after}, what), root)
-        if body is None:
-            raise Denied(f"{what} could not be read: Linear has none, or the token may not see them.")
-        nodes = dig(body, name, "nodes")
+def _fetch_all_nodes(
+    access: ConnectionConfig, query: str, parent_id: str, parent_field: str, connection_field: str, subject: str
+) -> list[Any]:
+    """Fetch a connection's nodes, up to `MAX_PAGES` pages. Raises AccessDeniedError if the parent is missing."""
+    all_nodes: list[Any] = []
+    cursor = None
+    for _ in range(MAX_PAGES):
+        parent = dig(run_query(access, query, {"id": parent_id, "after": cursor}, subject), parent_field)
+        if parent is None:
+            raise AccessDeniedError(f"{subject} could not be read: Linear has none, or the token may not see them.")
+        nodes = dig(parent, connection_field, "nodes")
         if not isinstance(nodes, list):
-            raise ProviderError(f"{what} could not be read: Linear answered with something that is not a list.")
-        found += nodes
-        after = dig(body, name, "pageInfo", "endCursor")
-        if not dig(body, name, "pageInfo", "hasNextPage") or not after:
+            raise ProviderError(f"{subject} could not be read: Linear answered with something that is not a list.")
+        all_nodes += nodes
+        cursor = dig(parent, connection_field, "pageInfo", "endCursor")
+        if not dig(parent, connection_field, "pageInfo", "hasNextPage") or not cursor:
             break
-    return found
+    return all_nodes

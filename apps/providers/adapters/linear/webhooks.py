@@ -1,7 +1,8 @@
-"""How Linear signs its webhooks: an HMAC of the raw body, which itself says when it was sent.
+"""Linear webhook authentication: an HMAC of the raw body, which contains the time it was sent.
 
-Source: linear/linear packages/sdk/src/webhooks/client.ts (signature in hex, one minute). The header linear-timestamp
-is not signed, so a body without its own time is not believed.
+The linear-timestamp header is not signed, so a body without a timestamp is rejected.
+
+Source: linear/linear packages/sdk/src/webhooks/client.ts (hex signature, one-minute tolerance).
 """
 
 from __future__ import annotations
@@ -11,25 +12,25 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.webhook_signatures import Hook
+from rollback_portal.sdk.webhook_signatures import WebhookScheme
 
-FRESH_SECONDS = 60
+MAX_AGE_SECONDS = 60
 
 
 @dataclass(frozen=True)
-class LinearHook(Hook):
-    """Deliveries whose signed body holds the time in `webhookTimestamp`, in milliseconds."""
+class LinearHook(WebhookScheme):
+    """Verifies deliveries whose signed body contains `webhookTimestamp`, in milliseconds."""
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Say whether the bytes are signed, and were sent within the last minute. The signature is judged first."""
+        """Verify the signature, then reject deliveries older than a minute to limit replays."""
         return super().accepts(headers, body, secret, now) and is_fresh(body, now)
 
 
 def is_fresh(body: bytes, now: float) -> bool:
-    """Say whether a body was sent within a minute of `now` (epoch in seconds)."""
+    """Return True if the body's timestamp is within a minute of `now` (epoch seconds)."""
     try:
-        sent = dig(json.loads(body), "webhookTimestamp")
+        sent_at_ms = dig(json.loads(body), "webhookTimestamp")
     except (ValueError, RecursionError):
         return False
-    number = isinstance(sent, int | float) and not isinstance(sent, bool)
-    return number and abs(now - sent / 1000) <= FRESH_SECONDS
+    is_number = isinstance(sent_at_ms, int | float) and not isinstance(sent_at_ms, bool)
+    return is_number and abs(now - sent_at_ms / 1000) <= MAX_AGE_SECONDS

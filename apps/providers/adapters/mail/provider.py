@@ -1,39 +1,44 @@
-"""Mail by any SMTP server: a mail of its own for each address, and the truth about each."""
+"""SMTP provider: sends a separate email to each recipient and reports the result for each."""
 
 from __future__ import annotations
 
 import smtplib
 from collections.abc import Sequence
 
-from apps.providers.adapters.mail import sending as delivering
-from apps.providers.adapters.mail import session, writing
+from apps.providers.adapters.mail import delivery as smtp_delivery
+from apps.providers.adapters.mail import message_builder, session
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
-    Proof,
     Provider,
     ProviderError,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome, quoted, refused
+from rollback_portal.sdk.outcomes import (
+    always_returns_observation,
+    always_returns_outcome,
+    rejected_outcome,
+    sanitise_text,
+)
 from rollback_portal.sdk.shared import emails
 
-UNSEEN = "A mail server does not tell which mails it has taken before."
-CHECK_SECONDS = 15.0
-SEND = Action(
+UNOBSERVABLE_MESSAGE = "A mail server does not tell which mails it has taken before."
+CHECK_TIMEOUT_SECONDS = 15.0
+SEND_ACTION = Action(
     name="send",
     title="Send a mail",
-    parameters=emails.PARAMETERS,
+    parameters=emails.EMAIL_PARAMETERS,
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="A mail cannot be called back. Send a correction.",
@@ -45,7 +50,7 @@ SEND = Action(
 
 
 class Mail(Provider):
-    """One account at a mail server."""
+    """One account on an SMTP server."""
 
     slug = "mail"
     name = "Mail server (SMTP)"
@@ -68,61 +73,70 @@ class Mail(Provider):
             "Encryption",
             required=False,
             kind="choice",
-            choices=(session.STARTTLS, session.PLAIN),
+            choices=(session.STARTTLS, session.NO_ENCRYPTION),
             help="STARTTLS unless chosen otherwise. With an address that begins with smtps:// it does not matter.",
         ),
     )
     credentials = (Field("password", "Password", required=False, help="Many services want one that is for apps."),)
     account_settings = ("user",)
-    actions = (SEND,)
+    actions = (SEND_ACTION,)
     roles = ("mail",)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Name broken addresses and refuse what would begin another header, besides what every provider checks."""
-        return super().problems(call) or emails.problems(call.parameters)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add validation of recipients, subject and unsubscribe URLs, which prevents header injection."""
+        return super().problems(call) or emails.validate_email_parameters(call.parameters)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and name the sender to the server; send nothing."""
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and test the sender with MAIL FROM, without sending an email."""
         sender = access.settings.get("sender", "")
-        if not emails.domain_of(sender):
-            return [Finding("error", f"The sender “{quoted(sender)}” is not a mail address. Correct it.", "sender")]
+        if not emails.get_sender_domain(sender):
+            return [
+                Finding("error", f"The sender “{sanitise_text(sender)}” is not a mail address. Correct it.", "sender")
+            ]
         try:
-            with session.session(access, CHECK_SECONDS) as server:
-                hidden = server.is_encrypted
-                code, said = server.mail(writing.bare(sender))
+            with session.open_session(access, CHECK_TIMEOUT_SECONDS) as server:
+                is_encrypted = server.is_encrypted
+                code, reply = server.mail(message_builder.get_envelope_address(sender))
                 server.rset()
         except ProviderError as error:
             return [Finding("error", str(error), "sign-in")]
         except (smtplib.SMTPException, OSError) as error:
-            return [Finding("error", f"The server broke the connection off ({quoted(error)}).", "sign-in")]
-        found = [Finding("ok", "The server lets the portal in.", "sign-in")]
-        if not hidden:
-            found.append(Finding("warning", "The connection is not encrypted: mails and password can be read.", "tls"))
+            return [Finding("error", f"The server broke the connection off ({sanitise_text(error)}).", "sign-in")]
+        findings = [Finding("ok", "The server lets the portal in.", "sign-in")]
+        if not is_encrypted:
+            findings.append(
+                Finding("warning", "The connection is not encrypted: mails and password can be read.", "tls")
+            )
         if code >= 400:
-            text = f"The server does not take {quoted(sender)} as the sender: {code} “{session.words(said)}”."
-            return [*found, Finding("error", text, "sender")]
-        return [*found, Finding("ok", f"The server takes {quoted(sender)} as the sender.", "sender")]
+            message = (
+                f"The server does not take {sanitise_text(sender)} as the sender: "
+                f"{code} “{session.format_reply(reply)}”."
+            )
+            return [*findings, Finding("error", message, "sender")]
+        return [*findings, Finding("ok", f"The server takes {sanitise_text(sender)} as the sender.", "sender")]
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say that it cannot be seen. While a plan is made no mail was sent yet, and that is not worth a warning."""
-        if not sending:
-            return Observation(Seen.OTHER, "No mail has been sent yet.")
-        return Observation(Seen.UNREADABLE, UNSEEN)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Report the effect as unreadable. During planning nothing has been sent, so that is reported instead."""
+        if not attempt:
+            return Observation(ObservedState.OTHER, "No mail has been sent yet.")
+        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Send each address its mail."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send one email per recipient."""
         sender, reply_to = access.settings.get("sender", ""), access.settings.get("reply_to", "")
-        if not emails.domain_of(sender) or (reply_to and not emails.domain_of(reply_to)):
-            return refused("Sender or answer address of the connection is not a mail address. Nothing was sent.")
-        return delivering.send(access, call.parameters, sending)
+        if not emails.get_sender_domain(sender) or (reply_to and not emails.get_sender_domain(reply_to)):
+            return rejected_outcome(
+                "Sender or answer address of the connection is not a mail address. Nothing was sent."
+            )
+        return smtp_delivery.send_emails(access, call.parameters, attempt)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Take the server's word that it has the mails; whether they arrive nobody can tell from here."""
-        text = "The mail server took the mails. What cannot be delivered comes back to the sender's mailbox."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Treat the server's acceptance as success. Delivery itself cannot be verified."""
+        message = "The mail server took the mails. What cannot be delivered comes back to the sender's mailbox."
+        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Warn that sent emails cannot be recalled."""
         return ("Mails that were sent stay sent.",)

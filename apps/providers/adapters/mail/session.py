@@ -1,6 +1,6 @@
-"""Speak SMTP with a mail server: connect past the guard, encrypt, sign in.
+"""SMTP sessions: connect through the SSRF guard, negotiate TLS and authenticate.
 
-smtplib has the protocol; the connection is opened by the portal's own guard. Sources: RFC 5321, RFC 3207, RFC 4954.
+smtplib implements the protocol, on a socket opened by the portal's egress guard. Sources: RFC 5321, RFC 3207, RFC 4954.
 """
 
 from __future__ import annotations
@@ -12,110 +12,119 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
-from rollback_portal.sdk.api_client import Denied, credential
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.http_client import NotSent, exchange_listener
+from rollback_portal.sdk.api_client import AccessDeniedError, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.http_client import NotSentError, exchange_listener
 from rollback_portal.sdk.network import certificates, egress_policy
-from rollback_portal.sdk.network.sockets import connected
-from rollback_portal.sdk.outcomes import quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.network.sockets import open_socket
+from rollback_portal.sdk.outcomes import sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
 SCHEMES = ("smtp", "smtps")
-TLS_PORT = 465  # where servers speak TLS from the first byte, whatever the address calls it
-STARTTLS, PLAIN = "STARTTLS", "none"
+IMPLICIT_TLS_PORT = 465  # always TLS, whatever the URL scheme
+STARTTLS, NO_ENCRYPTION = "STARTTLS", "none"
 
 
-class Session(smtplib.SMTP):
-    """smtplib's client on a connection that was opened for it."""
+class SmtpSession(smtplib.SMTP):
+    """An smtplib client that uses an already connected socket."""
 
-    def __init__(self, opened: socket.socket, host: str) -> None:
-        near = opened.getsockname()[0]
-        super().__init__(local_hostname=f"[IPv6:{near}]" if ":" in near else f"[{near}]")
-        self.sock, self.file, self._host = opened, None, host
-        code, said = self.getreply()
+    def __init__(self, sock: socket.socket, host: str) -> None:
+        local_ip = sock.getsockname()[0]
+        super().__init__(local_hostname=f"[IPv6:{local_ip}]" if ":" in local_ip else f"[{local_ip}]")
+        self.sock, self.file, self._host = sock, None, host
+        code, greeting = self.getreply()
         if code != 220:
-            raise smtplib.SMTPConnectError(code, said)
+            raise smtplib.SMTPConnectError(code, greeting)
 
     @property
     def is_encrypted(self) -> bool:
-        """Whether nobody on the way can read what is said."""
+        """Whether the connection uses TLS."""
         return isinstance(self.sock, ssl.SSLSocket)
 
-    def wait_at_most(self, seconds: float) -> None:
-        """Give up on an answer that takes longer."""
+    def set_timeout(self, seconds: float) -> None:
         assert self.sock is not None
         self.sock.settimeout(seconds)
 
 
-def name_of(access: Access) -> str:
-    """Return what sentences call the server."""
+def get_server_name(access: ConnectionConfig) -> str:
+    """Return the server's name for use in messages."""
     return access.name or "The mail server"
 
 
 @contextmanager
-def session(access: Access, seconds: float) -> Iterator[Session]:
-    """Lend a session that is encrypted and signed in. Raises NotSent or Denied; no mail has left then."""
-    opened = _opened(access, seconds)
+def open_session(access: ConnectionConfig, timeout: float) -> Iterator[SmtpSession]:
+    """Yield a session that is encrypted and authenticated as configured, and close it afterwards.
+
+    Raises NotSentError or AccessDeniedError before any email is sent.
+    """
+    smtp = _connect(access, timeout)
     try:
-        yield opened
+        yield smtp
     finally:
-        opened.close()
+        smtp.close()
 
 
-def tell(access: Access, line: str) -> None:
-    """Add a line to the step's log."""
+def log_line(access: ConnectionConfig, line: str) -> None:
+    """Add a redacted line to the step's log."""
     if listener := exchange_listener.get():
-        listener(redact(line, secrets_in(access.credentials)))
+        listener(redact(line, extract_secrets(access.credentials)))
 
 
-def words(answer: bytes | str) -> str:
-    """Return a server's answer on one line."""
-    return quoted(answer.decode("utf-8", "replace") if isinstance(answer, bytes) else answer)
+def format_reply(reply: bytes | str) -> str:
+    """Return a server reply as a single line."""
+    return sanitise_text(reply.decode("utf-8", "replace") if isinstance(reply, bytes) else reply)
 
 
-def _opened(access: Access, seconds: float) -> Session:
-    name = name_of(access)
+def _connect(access: ConnectionConfig, timeout: float) -> SmtpSession:
+    server_name = get_server_name(access)
     try:
-        host, port = egress_policy.split_address(access.base_url, SCHEMES)
-    except egress_policy.AddressRefused as refused:
-        raise NotSent(f"{name} was not called: {refused}") from None
-    tell(access, f"→ connecting to {host}:{port}")
-    secure = urlsplit(access.base_url).scheme == "smtps" or port == TLS_PORT
-    wire = connected(host, port, name, secure=secure, seconds=seconds)
-    wire.settimeout(seconds)
+        host, port = egress_policy.parse_host_and_port(access.base_url, SCHEMES)
+    except egress_policy.AddressNotAllowedError as policy_error:
+        raise NotSentError(f"{server_name} was not called: {policy_error}") from None
+    log_line(access, f"→ connecting to {host}:{port}")
+    implicit_tls = urlsplit(access.base_url).scheme == "smtps" or port == IMPLICIT_TLS_PORT
+    sock = open_socket(host, port, server_name, secure=implicit_tls, timeout=timeout)
+    sock.settimeout(timeout)
     try:
-        found = Session(wire, host)
-        found.ehlo_or_helo_if_needed()
-        if not secure and access.settings.get("encryption") != PLAIN:
-            _encrypt(found, name)
+        smtp = SmtpSession(sock, host)
+        smtp.ehlo_or_helo_if_needed()
+        if not implicit_tls and access.settings.get("encryption") != NO_ENCRYPTION:
+            _start_tls(smtp, server_name)
         if user := access.settings.get("user", "").strip():
-            found.login(user, credential(access, "password", name))
+            smtp.login(user, require_credential(access, "password", server_name))
     except smtplib.SMTPNotSupportedError:
-        wire.close()
-        raise Denied(f"{name} takes no password on this connection. Choose another port or encryption.") from None
+        sock.close()
+        raise AccessDeniedError(
+            f"{server_name} takes no password on this connection. Choose another port or encryption."
+        ) from None
     except smtplib.SMTPResponseException as error:
-        wire.close()
-        raise _refusal(name, error) from None
+        sock.close()
+        raise _classify_error(server_name, error) from None
     except (smtplib.SMTPException, OSError) as error:
-        wire.close()
-        raise NotSent(f"{name} did not let the portal in ({quoted(error) or type(error).__name__}).") from None
+        sock.close()
+        raise NotSentError(
+            f"{server_name} did not let the portal in ({sanitise_text(error) or type(error).__name__})."
+        ) from None
     except BaseException:
-        wire.close()
+        sock.close()
         raise
-    return found
+    return smtp
 
 
-def _encrypt(found: Session, name: str) -> None:
-    if not found.has_extn("starttls"):
-        text = f"{name} offers no encryption here. Use smtps://…:465, or choose “{PLAIN}” in your own network."
-        raise Denied(text)
-    found.starttls(context=certificates.trusting())
-    found.ehlo()
+def _start_tls(smtp: SmtpSession, server_name: str) -> None:
+    if not smtp.has_extn("starttls"):
+        message = (
+            f"{server_name} offers no encryption here. Use smtps://…:465, "
+            f"or choose “{NO_ENCRYPTION}” in your own network."
+        )
+        raise AccessDeniedError(message)
+    smtp.starttls(context=certificates.create_ssl_context())
+    smtp.ehlo()
 
 
-def _refusal(name: str, error: smtplib.SMTPResponseException) -> NotSent | Denied:
-    """Tell a refusal for good (5xx) from one for now."""
-    said = f"{name} answered {error.smtp_code}: “{words(error.smtp_error)}”."
+def _classify_error(server_name: str, error: smtplib.SMTPResponseException) -> NotSentError | AccessDeniedError:
+    """Return AccessDeniedError for a permanent failure (5xx), and NotSentError for a temporary one."""
+    message = f"{server_name} answered {error.smtp_code}: “{format_reply(error.smtp_error)}”."
     if isinstance(error, smtplib.SMTPAuthenticationError) and error.smtp_code >= 500:
-        return Denied(f"{said} Check the user and the password; many services want a password for apps.")
-    return Denied(said) if error.smtp_code >= 500 else NotSent(said)
+        return AccessDeniedError(f"{message} Check the user and the password; many services want a password for apps.")
+    return AccessDeniedError(message) if error.smtp_code >= 500 else NotSentError(message)

@@ -1,4 +1,4 @@
-"""How Mux is spoken: the API with a token, and the stream's host as any viewer would, without it.
+"""Mux clients: the authenticated API, and the public stream host.
 
 Sources: muxinc/mux-python (docs, models), muxinc/elements (playback-core, request-errors), mux.com/docs.
 """
@@ -9,77 +9,79 @@ import base64
 from typing import Any
 from urllib.parse import urlsplit
 
-from rollback_portal.sdk.api_client import Api, Query, credential, segment
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-MANIFEST = b"#EXTM3U"
+PLAYLIST_SIGNATURE = b"#EXTM3U"
 
 
-class MuxApi(Api):
-    """Mux's errors have a type and a list of sentences."""
+class MuxApiClient(ApiClient):
+    """An API client for Mux's error format: a type and a list of messages."""
 
-    def said(self, access: Access, answer: Answer) -> str:
-        """Return Mux's own error text, redacted and short, or an empty text."""
+    def extract_error_text(self, access: ConnectionConfig, response: Response) -> str:
+        """Return Mux's error message, redacted and truncated, or ""."""
         try:
-            error = dig(answer.json(), "error")
+            error = dig(response.json(), "error")
         except ProviderError:
             return ""
-        sentences = dig(error, "messages")
-        text = "; ".join(map(str, sentences)) if isinstance(sentences, list) else dig(error, "type") or ""
-        return quoted(redact(str(text), secrets_in(access.credentials)))
+        messages = dig(error, "messages")
+        error_text = "; ".join(map(str, messages)) if isinstance(messages, list) else dig(error, "type") or ""
+        return sanitise_text(redact(str(error_text), extract_secrets(access.credentials)))
 
 
-API = MuxApi("Mux", "https://api.mux.com", lambda access: {"Authorization": f"Basic {_basic(access)}"})
-# The token of the API must never reach the stream's host: viewers have none.
-STREAM = MuxApi("Mux", "https://stream.mux.com", lambda access: {"Accept": "*/*"})
+API = MuxApiClient(
+    "Mux", "https://api.mux.com", lambda access: {"Authorization": f"Basic {_encode_basic_auth(access)}"}
+)
+# A separate client, because the API token must never be sent to the stream host.
+STREAM_API = MuxApiClient("Mux", "https://stream.mux.com", lambda access: {"Accept": "*/*"})
 
 
-def ask(access: Access, path: str, what: str, query: Query | None = None) -> tuple[Answer, Any]:
-    """Return the answer of an address of the API and what lies in its `data`. Raises ProviderError."""
-    answer = API.read(access, f"/video/v1{path}", query)
-    if answer.status == 404:
-        raise ProviderError(f"{what}: Mux knows none like it. {ENVIRONMENT}")
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    body = answer.json()
+def get_data(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> tuple[Response, Any]:
+    """GET an API path and return the response with its `data` member. Raises ProviderError."""
+    response = API.read(access, f"/video/v1{path}", query)
+    if response.status == 404:
+        raise ProviderError(f"{subject}: Mux knows none like it. {WRONG_ENVIRONMENT_HINT}")
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    body = response.json()
     if not isinstance(body, dict) or "data" not in body:
-        raise ProviderError(f"{what} could not be read: this is not an answer of Mux's API.")
-    return answer, body["data"]
+        raise ProviderError(f"{subject} could not be read: this is not an answer of Mux's API.")
+    return response, body["data"]
 
 
-ENVIRONMENT = "A token sees only the assets of its own environment: look whether it is of the right one."
+WRONG_ENVIRONMENT_HINT = "A token sees only the assets of its own environment: look whether it is of the right one."
 
 
-def stream_path(playback_id: Any) -> str:
+def get_manifest_path(playback_id: Any) -> str:
     """Return the path of a stream's manifest. Raises ProviderError."""
-    return f"/{segment(playback_id, 'a Mux playback id', 128)}.m3u8"
+    return f"/{quote_path_segment(playback_id, 'a Mux playback id', 128)}.m3u8"
 
 
-def watch(access: Access, path: str, query: Query | None = None, base_url: str = "") -> Answer:
-    """Return what a viewer gets at the stream's host, whatever its status. Raises ProviderError."""
-    return STREAM.read(access, path, query, base_url=base_url, shown=path)  # the query may hold a viewer's token
+def fetch_from_stream(access: ConnectionConfig, path: str, query: Query | None = None, base_url: str = "") -> Response:
+    """GET a path on the stream host without credentials, whatever the status. Raises ProviderError."""
+    return STREAM_API.read(access, path, query, base_url=base_url, shown=path)  # the query may contain a playback token
 
 
-def beside(access: Access, line: str) -> tuple[str, str] | None:
-    """Return address and path (with query) that a line of a manifest names, or None for one that is not Mux's.
+def resolve_playlist_url(access: ConnectionConfig, uri: str) -> tuple[str, str] | None:
+    """Split a manifest's URI into a base URL and a path with query. Return None if the host is not trusted.
 
-    A manifest comes from outside: what it names is only asked where the stream itself is, or at a host of Mux.
+    Manifests are untrusted input, so only the stream host itself and Mux's hosts are allowed (SSRF protection).
     """
-    base = (access.base_url or STREAM.default_base_url).rstrip("/")
-    if "://" not in line:
-        return base, line if line.startswith("/") else f"/{line}"
-    parts = urlsplit(line)
+    base_url = (access.base_url or STREAM_API.default_base_url).rstrip("/")
+    if "://" not in uri:
+        return base_url, uri if uri.startswith("/") else f"/{uri}"
+    parts = urlsplit(uri)
     path = parts.path + (f"?{parts.query}" if parts.query else "")
-    if line.startswith(f"{base}/"):
-        return base, line.removeprefix(base)
+    if uri.startswith(f"{base_url}/"):
+        return base_url, uri.removeprefix(base_url)
     if not access.base_url and parts.scheme == "https" and (parts.hostname or "").endswith(".mux.com"):
         return f"https://{parts.hostname}", path
     return None
 
 
-def _basic(access: Access) -> str:
-    pair = f"{credential(access, 'token_id', 'Mux')}:{credential(access, 'token_secret', 'Mux')}"
-    return base64.b64encode(pair.encode()).decode()
+def _encode_basic_auth(access: ConnectionConfig) -> str:
+    credentials = f"{require_credential(access, 'token_id', 'Mux')}:{require_credential(access, 'token_secret', 'Mux')}"
+    return base64.b64encode(credentials.encode()).decode()

@@ -1,6 +1,6 @@
-"""Sign a playback token, so that a stream can be watched whose playback id is not public.
+"""Sign playback tokens for streams with a signed playback policy.
 
-Source: mux.com/docs on signed playback; the private key comes as PEM or, as Mux's libraries take it, that in base64.
+Source: mux.com/docs on signed playback. The private key is PEM, or base64-encoded PEM as Mux's libraries accept it.
 """
 
 from __future__ import annotations
@@ -9,25 +9,27 @@ import time
 
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
-from rollback_portal.sdk.api_client import credential
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.http_client import NotSent
-from rollback_portal.sdk.jwt_signing import rsa_key, sign_jwt
+from rollback_portal.sdk.api_client import require_credential
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.jwt_signing import load_rsa_key, sign_jwt
 
-LASTS_SECONDS = 300
-VIDEO = "v"  # the audience of a token for the video itself
-
-
-def token(access: Access, playback_id: str, now: float | None = None) -> str:
-    """Return a token to watch `playback_id` for five minutes. Raises NotSent without a usable signing key."""
-    name = credential(access, "signing_key_id", "Mux")
-    until = int(time.time() if now is None else now) + LASTS_SECONDS
-    return sign_jwt(private_key(access), {"sub": playback_id, "aud": VIDEO, "exp": until}, kid=name)
+TOKEN_LIFETIME_SECONDS = 300
+VIDEO_AUDIENCE = "v"
 
 
-def private_key(access: Access) -> RSAPrivateKey:
-    """Return the connection's signing key. Raises NotSent when there is none or it cannot be used."""
-    key = rsa_key(credential(access, "signing_key", "Mux"))
+def create_playback_token(access: ConnectionConfig, playback_id: str, now: float | None = None) -> str:
+    """Return a JWT for `playback_id`, valid for five minutes. Raises NotSentError without a usable signing key."""
+    key_id = require_credential(access, "signing_key_id", "Mux")
+    expires_at = int(time.time() if now is None else now) + TOKEN_LIFETIME_SECONDS
+    return sign_jwt(
+        load_signing_key(access), {"sub": playback_id, "aud": VIDEO_AUDIENCE, "exp": expires_at}, kid=key_id
+    )
+
+
+def load_signing_key(access: ConnectionConfig) -> RSAPrivateKey:
+    """Return the connection's signing key. Raises NotSentError if it is missing or invalid."""
+    key = load_rsa_key(require_credential(access, "signing_key", "Mux"))
     if key is None:
-        raise NotSent("Mux's signing key cannot be used. Nothing was sent; enter the private key as Mux gave it.")
+        raise NotSentError("Mux's signing key cannot be used. Nothing was sent; enter the private key as Mux gave it.")
     return key

@@ -1,16 +1,16 @@
-"""Mux: ask whether a video can be watched, and whether an asset is ready."""
+"""Mux provider: checks that a video is playable and that an asset is ready."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.mux import playback, preflight
-from apps.providers.adapters.mux.client import API, ask
-from rollback_portal.sdk.api_client import credential, segment
-from rollback_portal.sdk.check_support import ReadsOnly, ends_in_a_check_result, unreadable
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Field, Finding, Parameter
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, TimedHook
+from apps.providers.adapters.mux.client import API, get_data
+from rollback_portal.sdk.api_client import quote_path_segment, require_credential
+from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_check_result, unknown_result
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding, Parameter
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, InlineTimestampScheme
 
-PLAYBACK = Check(
+PLAYBACK_CHECK = Check(
     "playback",
     "A video can be watched",
     parameters=(
@@ -18,10 +18,10 @@ PLAYBACK = Check(
         Parameter("signed", "Signed", kind="yes_no", required=False, help="Yes where its policy is “signed”."),
     ),
 )
-ASSET = Check("asset", "An asset is ready", parameters=(Parameter("asset_id", "Asset id"),))
+ASSET_CHECK = Check("asset", "An asset is ready", parameters=(Parameter("asset_id", "Asset id"),))
 
 
-class Mux(ReadsOnly):
+class Mux(ReadOnlyProvider):
     """One Mux environment, read only."""
 
     slug = "mux"
@@ -34,37 +34,44 @@ class Mux(ReadsOnly):
         Field("signing_key", "Signing key", required=False, help="The private key as Mux gave it, in base64 or PEM."),
         WEBHOOK_SECRET,
     )
-    hook = TimedHook("Mux-Signature")
-    checks = (PLAYBACK, ASSET)
+    hook = InlineTimestampScheme("Mux-Signature")
+    checks = (PLAYBACK_CHECK, ASSET_CHECK)
     roles = ("media",)
     support = "https://www.mux.com/support"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, look for assets and try the signing key; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check authentication, asset access and the signing key. Read-only."""
+        return preflight.run_checks(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Watch a stream as far as its playlists, or read an asset's status."""
-        credential(access, "token_id", "Mux")
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Check a stream's playlists or an asset's status."""
+        require_credential(access, "token_id", "Mux")
         if call.action == "asset":
-            return _asset(access, call.parameters["asset_id"])
-        return playback.result(access, call.parameters["playback_id"], call.parameters.get("signed") is True)
+            return _check_asset(access, call.parameters["asset_id"])
+        return playback.check_playback(access, call.parameters["playback_id"], call.parameters.get("signed") is True)
 
 
-def _asset(access: Access, asset_id: str) -> CheckResult:
-    _, found = ask(access, f"/assets/{segment(asset_id, 'a Mux asset id', 128)}", f"The asset {quoted(asset_id)}")
-    status = dig(found, "status")
+def _check_asset(access: ConnectionConfig, asset_id: str) -> CheckResult:
+    _, asset = get_data(
+        access, f"/assets/{quote_path_segment(asset_id, 'a Mux asset id', 128)}", f"The asset {sanitise_text(asset_id)}"
+    )
+    status = dig(asset, "status")
     if status == "ready":
-        text = "The asset is ready."
-        return CheckResult(True, text, (("done", text),))
+        message = "The asset is ready."
+        return CheckResult(True, message, (("done", message),))
     if status == "errored":
-        why = "; ".join(quoted(one) for one in dig(found, "errors", "messages") or []) or "Mux does not say why"
-        text = f"The asset could not be made: {why.rstrip('.')}."
+        reason = (
+            "; ".join(sanitise_text(error_message) for error_message in dig(asset, "errors", "messages") or [])
+            or "Mux does not say why"
+        )
+        message = f"The asset could not be made: {reason.rstrip('.')}."
     elif status == "preparing":
-        done = dig(found, "progress", "progress")
-        share = f", {done:g} % done" if isinstance(done, int | float) and done >= 0 else ""
-        text = f"The asset is still being made{share}."
+        percent_done = dig(asset, "progress", "progress")
+        progress_text = (
+            f", {percent_done:g} % done" if isinstance(percent_done, int | float) and percent_done >= 0 else ""
+        )
+        message = f"The asset is still being made{progress_text}."
     else:
-        return unreadable(f"Mux tells a status of the asset that is not known: “{quoted(status)}”.")
-    return CheckResult(False, text, (("failed", text),))
+        return unknown_result(f"Mux tells a status of the asset that is not known: “{sanitise_text(status)}”.")
+    return CheckResult(False, message, (("failed", message),))

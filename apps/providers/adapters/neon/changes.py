@@ -1,4 +1,4 @@
-"""Make the request of each action: restore, preview, its deletion, safety copy. What is done is not done twice."""
+"""Idempotent write requests for the Neon actions: restore, create or delete a preview, and safety copy."""
 
 from __future__ import annotations
 
@@ -8,114 +8,162 @@ from typing import Any
 
 from apps.providers.adapters.neon import client, limits, outcomes, progress, snapshots
 from apps.providers.adapters.neon.client import API, Record
-from rollback_portal.sdk.contract import Access, Call, Outcome, Sending
-from rollback_portal.sdk.outcomes import dig, quoted, refused
-from rollback_portal.sdk.shared.database_restores import beforehand
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
+from rollback_portal.sdk.shared.database_restores import read_restore_prerequisite
 
 
-def restore(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Restore the branch, its state before kept under a name that this step is found by."""
-    listed, branch = _look(access)
-    if kept := progress.ending_in(listed, f"-before-{progress.suffix(sending)}"):
-        return outcomes.already(f"Neon had begun this restore before; the state before it is kept as {kept['name']}.")
-    if reasons := beforehand(lambda: refusals(access, call, branch, listed)):
-        return refused(f"{' '.join(reasons)} Nothing was sent.")
-    name = progress.kept_name(branch, sending)
+def restore_branch(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Restore the branch, preserving its previous state under a name that identifies this step on retry."""
+    branches, branch = _fetch_branches_and_target(access)
+    if preserved_branch := progress.find_by_name_suffix(branches, f"-before-{progress.get_step_suffix(attempt)}"):
+        return outcomes.already_done(
+            f"Neon had begun this restore before; the state before it is kept as {preserved_branch['name']}."
+        )
+    if reasons := read_restore_prerequisite(lambda: list_restore_blockers(access, call, branch, branches)):
+        return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
+    preserved_name = progress.build_preserved_name(branch, attempt)
     if call.action == "restore_snapshot":
-        return snapshots.put_in_place(access, call, sending, branch, listed)
-    body = {**_source(call, branch, listed), "preserve_under_name": name}
-    answer = API.change(access, sending, "POST", f"{client.branch_path(access, branch)}/restore", body=body)
-    text = f"Neon began to restore {branch['name']}; the state before it is kept as {name}."
-    return outcomes.outcome(
-        answer, f"restore {branch['name']}", API.said(access, answer), text, ("branch", branch["id"]), kept=name
+        return snapshots.restore_snapshot(access, call, attempt, branch, branches)
+    body = {**_build_source_fields(call, branch, branches), "preserve_under_name": preserved_name}
+    response = API.mutate(access, attempt, "POST", f"{client.branch_path(access, branch)}/restore", body=body)
+    message = f"Neon began to restore {branch['name']}; the state before it is kept as {preserved_name}."
+    return outcomes.classify_response(
+        response,
+        f"restore {branch['name']}",
+        API.extract_error_text(access, response),
+        message,
+        ("branch", branch["id"]),
+        kept=preserved_name,
     )
 
 
-def preview(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Make a branch with a compute of the wanted point."""
-    name, point = call.parameters["name"], limits.point_of(call.parameters)
-    listed, branch = _look(access)
-    if found := client.named(listed, name):
-        if another := progress.differs(found, point):
-            return refused(f"{another} Nothing was sent. Choose another name.")
-        return outcomes.already(f"The preview {name} is there already.")
-    if reasons := beforehand(lambda: limits.outside_window(access, branch, point, datetime.now(UTC))):
-        return refused(f"{' '.join(reasons)} Nothing was sent.")
-    wanted = {"name": name, "parent_id": branch["id"], **point.body("parent")}
-    return _make(access, sending, wanted, [{"type": "read_write"}], f"Neon began to make {name} of {point.written}.")
+def create_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Create a branch with a compute endpoint at the requested restore point."""
+    name, point = call.parameters["name"], limits.parse_restore_point(call.parameters)
+    branches, branch = _fetch_branches_and_target(access)
+    if existing_branch := client.find_branch(branches, name):
+        if mismatch := progress.describe_preview_mismatch(existing_branch, point):
+            return rejected_outcome(f"{mismatch} Nothing was sent. Choose another name.")
+        return outcomes.already_done(f"The preview {name} is there already.")
+    if reasons := read_restore_prerequisite(
+        lambda: limits.list_retention_errors(access, branch, point, datetime.now(UTC))
+    ):
+        return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
+    branch_fields = {"name": name, "parent_id": branch["id"], **point.as_request_field("parent")}
+    return _create_branch(
+        access, attempt, branch_fields, [{"type": "read_write"}], f"Neon began to make {name} of {point.label}."
+    )
 
 
-def delete_preview(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Delete a preview; a branch that could be anything else is left alone."""
+def delete_preview(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Delete a preview branch. Refuses the default branch, root branches and branches with children."""
     name = call.parameters["name"]
-    listed, _ = _look(access)
-    if not (found := client.named(listed, name)):
-        return outcomes.already(f"There was no branch {name} to delete.")
-    children = [one["name"] for one in listed if dig(one, "parent_id") == found["id"]]
-    if found["name"] != name or dig(found, "default") or not dig(found, "parent_id") or children:
-        why = f"{', '.join(children)} was made of it" if children else "it is no preview"
-        return refused(f"{name} was not deleted: {why}. Nothing was sent.")
-    answer = API.change(access, sending, "DELETE", client.branch_path(access, found))
-    if answer.status == 204:
-        return outcomes.already(f"There was no branch {name} to delete.")
-    said = API.said(access, answer)
-    return outcomes.outcome(answer, f"delete {name}", said, f"Neon deleted {name}.", ("branch", found["id"]))
+    branches, _ = _fetch_branches_and_target(access)
+    if not (preview := client.find_branch(branches, name)):
+        return outcomes.already_done(f"There was no branch {name} to delete.")
+    children = [branch["name"] for branch in branches if dig(branch, "parent_id") == preview["id"]]
+    if preview["name"] != name or dig(preview, "default") or not dig(preview, "parent_id") or children:
+        reason = f"{', '.join(children)} was made of it" if children else "it is no preview"
+        return rejected_outcome(f"{name} was not deleted: {reason}. Nothing was sent.")
+    response = API.mutate(access, attempt, "DELETE", client.branch_path(access, preview))
+    if response.status == 204:
+        return outcomes.already_done(f"There was no branch {name} to delete.")
+    error_text = API.extract_error_text(access, response)
+    return outcomes.classify_response(
+        response, f"delete {name}", error_text, f"Neon deleted {name}.", ("branch", preview["id"])
+    )
 
 
-def safety_copy(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Keep the branch as it is now, as a branch without a compute or as a snapshot."""
-    listed, branch = _look(access)
-    name, ending = progress.copy_name(branch, sending), f"-copy-{progress.suffix(sending)}"
+def create_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Copy the branch's current state to a snapshot, or to a branch without a compute endpoint."""
+    branches, branch = _fetch_branches_and_target(access)
+    name, name_suffix = progress.build_copy_name(branch, attempt), f"-copy-{progress.get_step_suffix(attempt)}"
     if call.parameters.get("kind") != "snapshot":
-        if progress.ending_in(listed, ending):
-            return outcomes.already(f"The copy {name} is there already.")
-        return _make(access, sending, {"name": name, "parent_id": branch["id"]}, [], f"Neon began to make {name}.")
-    if progress.ending_in(beforehand(lambda: client.snapshots(access)), ending):
-        return outcomes.already(f"The snapshot {name} is there already.")
+        if progress.find_by_name_suffix(branches, name_suffix):
+            return outcomes.already_done(f"The copy {name} is there already.")
+        return _create_branch(
+            access, attempt, {"name": name, "parent_id": branch["id"]}, [], f"Neon began to make {name}."
+        )
+    if progress.find_by_name_suffix(read_restore_prerequisite(lambda: client.list_snapshots(access)), name_suffix):
+        return outcomes.already_done(f"The snapshot {name} is there already.")
     path = f"{client.branch_path(access, branch)}/snapshot"
-    answer = API.change(access, sending, "POST", path, {"name": name})
-    said, text = API.said(access, answer), f"Neon took the snapshot {name} of {branch['name']}."
-    return outcomes.outcome(answer, f"take a snapshot of {branch['name']}", said, text, ("snapshot", ""))
+    response = API.mutate(access, attempt, "POST", path, {"name": name})
+    error_text, message = (
+        API.extract_error_text(access, response),
+        f"Neon took the snapshot {name} of {branch['name']}.",
+    )
+    return outcomes.classify_response(
+        response, f"take a snapshot of {branch['name']}", error_text, message, ("snapshot", "")
+    )
 
 
-def refusals(access: Access, call: Call, branch: Record, listed: list[Record]) -> Sequence[str]:
-    """Return why this restore cannot be done at all. Raises ProviderError."""
-    found = limits.restricted(branch)
+def list_restore_blockers(
+    access: ConnectionConfig, call: ActionCall, branch: Record, branches: list[Record]
+) -> Sequence[str]:
+    """Return the reasons why this restore is impossible. Raises ProviderError."""
+    blockers = limits.list_restrictions(branch)
     if call.action == "restore":
-        return [*found, *limits.outside_window(access, branch, limits.point_of(call.parameters), datetime.now(UTC))]
+        return [
+            *blockers,
+            *limits.list_retention_errors(
+                access, branch, limits.parse_restore_point(call.parameters), datetime.now(UTC)
+            ),
+        ]
     if call.action == "restore_snapshot":
-        return [*found, *snapshots.problem(client.snapshots(access), call.parameters["snapshot"])]
+        return [*blockers, *snapshots.list_lookup_errors(client.list_snapshots(access), call.parameters["snapshot"])]
     name = call.parameters["preserved"]
-    source = client.named(listed, name)
+    source = client.find_branch(branches, name)
     if not source:
-        return [*found, f"Neon shows no branch “{quoted(name)}” in this project."]
+        return [*blockers, f"Neon shows no branch “{sanitise_text(name)}” in this project."]
     if source["id"] == branch["id"]:
-        return [*found, f"{branch['name']} cannot be put in its own place."]
-    if limits.is_point(call.parameters):
-        # What a restore has kept is older than the branch that it stands under.
-        kept = {"name": source["name"]}
-        found += limits.outside_window(access, kept, limits.point_of(call.parameters), datetime.now(UTC))
-    return found if client.settled(source) else [*found, f"Neon is still changing {source['name']}; wait until it has."]
+        return [*blockers, f"{branch['name']} cannot be put in its own place."]
+    if limits.has_restore_point(call.parameters):
+        # A preserved branch's history predates its creation, so omit `created_at` from the check.
+        source_by_name = {"name": source["name"]}
+        blockers += limits.list_retention_errors(
+            access, source_by_name, limits.parse_restore_point(call.parameters), datetime.now(UTC)
+        )
+    return (
+        blockers
+        if client.is_settled(source)
+        else [*blockers, f"Neon is still changing {source['name']}; wait until it has."]
+    )
 
 
-def _look(access: Access) -> tuple[list[Record], Record]:
-    listed = beforehand(lambda: client.branches(access))
-    return listed, client.target(access, listed)
+def _fetch_branches_and_target(access: ConnectionConfig) -> tuple[list[Record], Record]:
+    branches = read_restore_prerequisite(lambda: client.list_branches(access))
+    return branches, client.get_target_branch(access, branches)
 
 
-def _source(call: Call, branch: Record, listed: list[Record]) -> dict[str, str]:
-    """Return what to restore from: a point of the branch's own history, or another branch, its head or a point."""
+def _build_source_fields(call: ActionCall, branch: Record, branches: list[Record]) -> dict[str, str]:
+    """Return the request fields for the restore source: the branch's own history, or a preserved branch."""
     if call.action == "restore":
-        return {"source_branch_id": branch["id"], **limits.point_of(call.parameters).body("source")}
-    source = client.named(listed, call.parameters["preserved"])
-    assert source is not None  # `refusals` has found it
-    point = limits.point_of(call.parameters).body("source") if limits.is_point(call.parameters) else {}
-    return {"source_branch_id": source["id"], **point}
+        return {
+            "source_branch_id": branch["id"],
+            **limits.parse_restore_point(call.parameters).as_request_field("source"),
+        }
+    source = client.find_branch(branches, call.parameters["preserved"])
+    assert source is not None  # checked by the caller
+    point_fields = (
+        limits.parse_restore_point(call.parameters).as_request_field("source")
+        if limits.has_restore_point(call.parameters)
+        else {}
+    )
+    return {"source_branch_id": source["id"], **point_fields}
 
 
-def _make(access: Access, sending: Sending, wanted: Record, endpoints: list[dict[str, str]], text: str) -> Outcome:
-    body: dict[str, Any] = {"branch": wanted, **({"endpoints": endpoints} if endpoints else {})}
+def _create_branch(
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    branch_fields: Record,
+    endpoints: list[dict[str, str]],
+    success_message: str,
+) -> Outcome:
+    body: dict[str, Any] = {"branch": branch_fields, **({"endpoints": endpoints} if endpoints else {})}
     path = f"{client.project_path(access)}/branches"
-    answer = API.change(access, sending, "POST", path, body=body)
-    said = API.said(access, answer)
-    return outcomes.outcome(answer, f"make the branch {wanted['name']}", said, text, ("branch", ""))
+    response = API.mutate(access, attempt, "POST", path, body=body)
+    error_text = API.extract_error_text(access, response)
+    return outcomes.classify_response(
+        response, f"make the branch {branch_fields['name']}", error_text, success_message, ("branch", "")
+    )

@@ -1,149 +1,160 @@
-"""How Neon's API is spoken: projects, branches and operations below /api/v2. Source: its OpenAPI description, v2."""
+"""Client for Neon's projects, branches and operations under /api/v2, per its OpenAPI specification (v2)."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, Query, credential, segment
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.declarations import moment
+from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 
-LONGEST_ID = 60
-PAGE = 100
-MOST_PAGES = 50
-RUNNING = frozenset({"scheduling", "running", "error", "cancelling"})  # “error” is an attempt that Neon makes again
-FAILED = "failed"
+MAX_ID_LENGTH = 60
+PAGE_SIZE = 100
+MAX_PAGES = 50
+RUNNING_STATUSES = frozenset(
+    {"scheduling", "running", "error", "cancelling"}
+)  # Neon retries operations in status “error”
+FAILED_STATUS = "failed"
 
-API = Api(
+API = ApiClient(
     "Neon",
     "https://console.neon.tech",
-    lambda access: {"Authorization": f"Bearer {credential(access, 'api_key', 'Neon')}"},
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'api_key', 'Neon')}"},
 )
 Record = dict[str, Any]
 
 
-def project_path(access: Access) -> str:
+def project_path(access: ConnectionConfig) -> str:
     """Return the path of the connection's project. Raises ProviderError."""
-    return f"/api/v2/projects/{segment(access.settings.get('project_id'), 'a project id', LONGEST_ID)}"
+    return f"/api/v2/projects/{quote_path_segment(access.settings.get('project_id'), 'a project id', MAX_ID_LENGTH)}"
 
 
-def branch_path(access: Access, branch: Record) -> str:
+def branch_path(access: ConnectionConfig, branch: Record) -> str:
     """Return the path of one branch. Raises ProviderError."""
-    return f"{project_path(access)}/branches/{segment(branch['id'], 'a branch id', LONGEST_ID)}"
+    return f"{project_path(access)}/branches/{quote_path_segment(branch['id'], 'a branch id', MAX_ID_LENGTH)}"
 
 
-def snapshot_path(access: Access, snapshot: Record) -> str:
+def snapshot_path(access: ConnectionConfig, snapshot: Record) -> str:
     """Return the path of one snapshot. Raises ProviderError."""
-    return f"{project_path(access)}/snapshots/{segment(dig(snapshot, 'id'), 'a snapshot id', LONGEST_ID)}"
+    return f"{project_path(access)}/snapshots/{quote_path_segment(dig(snapshot, 'id'), 'a snapshot id', MAX_ID_LENGTH)}"
 
 
-def project(access: Access) -> Record:
+def fetch_project(access: ConnectionConfig) -> Record:
     """Return the connection's project. Raises ProviderError."""
-    return _record(get(access, project_path(access), "The project"), "project")
+    return _extract_record(get_json(access, project_path(access), "The project"), "project")
 
 
-def branches(access: Access) -> list[Record]:
-    """Return every branch of the project, page by page. Raises ProviderError."""
-    path, found, cursor = f"{project_path(access)}/branches", list[Record](), ""
-    for _ in range(MOST_PAGES):
-        body = get(access, path, "The list of branches", {"limit": PAGE, "cursor": cursor})
+def list_branches(access: ConnectionConfig) -> list[Record]:
+    """Return all branches of the project, following pagination. Raises ProviderError."""
+    path, branches, cursor = f"{project_path(access)}/branches", list[Record](), ""
+    for _ in range(MAX_PAGES):
+        body = get_json(access, path, "The list of branches", {"limit": PAGE_SIZE, "cursor": cursor})
         page = dig(body, "branches")
-        if not isinstance(page, list) or not all(dig(one, "id") and dig(one, "name") for one in page):
+        if not isinstance(page, list) or not all(dig(branch, "id") and dig(branch, "name") for branch in page):
             raise ProviderError("Neon answered with something that is not a list of branches.")
-        found += page
-        following = str(dig(body, "pagination", "next") or "")
-        if not page or following in ("", cursor):
-            return found
-        cursor = following
-    raise ProviderError(f"The project has more than {MOST_PAGES * PAGE} branches; the rest was not read.")
+        branches += page
+        next_cursor = str(dig(body, "pagination", "next") or "")
+        if not page or next_cursor in ("", cursor):
+            return branches
+        cursor = next_cursor
+    raise ProviderError(f"The project has more than {MAX_PAGES * PAGE_SIZE} branches; the rest was not read.")
 
 
-def snapshots(access: Access) -> list[Record]:
+def list_snapshots(access: ConnectionConfig) -> list[Record]:
     """Return every snapshot of the project. Raises ProviderError."""
-    found = dig(get(access, f"{project_path(access)}/snapshots", "The list of snapshots"), "snapshots")
-    if not isinstance(found, list):
+    snapshots = dig(get_json(access, f"{project_path(access)}/snapshots", "The list of snapshots"), "snapshots")
+    if not isinstance(snapshots, list):
         raise ProviderError("Neon answered with something that is not a list of snapshots.")
-    return found
+    return snapshots
 
 
-def operations(access: Access, since: datetime | None) -> list[Record]:
-    """Return the project's operations made at `since` or later, one page where it is None. Raises ProviderError."""
-    path, found, cursor = f"{project_path(access)}/operations", list[Record](), ""
-    for _ in range(MOST_PAGES):
-        body = get(access, path, "The list of operations", {"limit": PAGE, "cursor": cursor})
+def list_operations(access: ConnectionConfig, since: datetime | None) -> list[Record]:
+    """Return operations created at or after `since`, or the first page if it is None. Raises ProviderError."""
+    path, operations, cursor = f"{project_path(access)}/operations", list[Record](), ""
+    for _ in range(MAX_PAGES):
+        body = get_json(access, path, "The list of operations", {"limit": PAGE_SIZE, "cursor": cursor})
         page = dig(body, "operations")
         if not isinstance(page, list):
             raise ProviderError("Neon answered with something that is not a list of operations.")
-        fresh = [one for one in page if since is None or (at(dig(one, "created_at")) or since) >= since]
-        found += fresh
-        following = str(dig(body, "pagination", "cursor") or "")
-        reached = len(fresh) < len(page) and _newest_first(page)
-        if since is None or reached or not page or following in ("", cursor):
+        recent_operations = [
+            operation
+            for operation in page
+            if since is None or (parse_utc_timestamp(dig(operation, "created_at")) or since) >= since
+        ]
+        operations += recent_operations
+        next_cursor = str(dig(body, "pagination", "cursor") or "")
+        reached_cutoff = len(recent_operations) < len(page) and _is_newest_first(page)
+        if since is None or reached_cutoff or not page or next_cursor in ("", cursor):
             break
-        cursor = following
-    return found
+        cursor = next_cursor
+    return operations
 
 
-def get(access: Access, path: str, what: str, query: Query | None = None) -> Any:
-    """Return the parsed answer to a read. Raises ProviderError; `what` begins its sentence."""
-    answer = API.read(access, path, query)
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    return answer.json()
+def get_json(access: ConnectionConfig, path: str, subject: str, query: Query | None = None) -> Any:
+    """GET a path and return the parsed body. Raises ProviderError with a message that starts with `subject`."""
+    response = API.read(access, path, query)
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    return response.json()
 
 
-def target(access: Access, listed: list[Record]) -> Record:
-    """Return the branch that the connection is about: the one in its settings, or the default one.
+def get_target_branch(access: ConnectionConfig, branches: list[Record]) -> Record:
+    """Return the branch configured in the connection, or the project's default branch.
 
-    A snapshot that was put in a branch's place is a branch with another id, which then counts.
+    A snapshot restore replaces the branch with one that has a new id; that replacement is returned.
     """
-    wanted = access.settings.get("branch_id", "").strip()
-    for branch in listed:
-        if wanted in (branch["id"], branch["name"]) if wanted else dig(branch, "default") or dig(branch, "primary"):
-            return branch if wanted == branch["name"] else _successor(branch, listed)
-    named = f"no branch “{wanted}”" if wanted else "no default branch"
-    raise ProviderError(f"Neon shows {named} in this project. Correct the branch in the connection.")
+    configured_branch = access.settings.get("branch_id", "").strip()
+    for branch in branches:
+        if (
+            configured_branch in (branch["id"], branch["name"])
+            if configured_branch
+            else dig(branch, "default") or dig(branch, "primary")
+        ):
+            return branch if configured_branch == branch["name"] else _resolve_replacement(branch, branches)
+    missing_text = f"no branch “{configured_branch}”" if configured_branch else "no default branch"
+    raise ProviderError(f"Neon shows {missing_text} in this project. Correct the branch in the connection.")
 
 
-def _successor(branch: Record, listed: list[Record]) -> Record:
-    """Return the branch that a snapshot has put in the place of this one, or this one.
+def _resolve_replacement(branch: Record, branches: list[Record]) -> Record:
+    """Return the branch that replaced this one in a snapshot restore, or the branch itself.
 
-    A preview of a snapshot names the branch too, before it takes its place and while Neon detaches it: then the branch
-    still is the default one.
+    A snapshot's preview also references the branch, both before it is finalised and while Neon detaches it. In those
+    cases the original is still the default branch.
     """
-    for one in listed:
-        status = dig(one, "restore_status")
-        final = status == "finalized" or (status != "restored" and not dig(branch, "default"))
-        if dig(one, "restored_as") == branch["id"] and final:
-            return _successor(one, [other for other in listed if other is not one])
+    for candidate in branches:
+        status = dig(candidate, "restore_status")
+        is_finalized = status == "finalized" or (status != "restored" and not dig(branch, "default"))
+        if dig(candidate, "restored_as") == branch["id"] and is_finalized:
+            return _resolve_replacement(
+                candidate, [other_branch for other_branch in branches if other_branch is not candidate]
+            )
     return branch
 
 
-def named(listed: list[Record], name: str) -> Record | None:
-    """Return the branch with that name or id, or None."""
-    return next((one for one in listed if name in (one["name"], one["id"])), None)
+def find_branch(branches: list[Record], name_or_id: str) -> Record | None:
+    return next((branch for branch in branches if name_or_id in (branch["name"], branch["id"])), None)
 
 
-def at(text: Any) -> datetime | None:
-    """Return the moment that Neon writes, in UTC, or None where it wrote none."""
-    found = moment(text) if isinstance(text, str) else None
-    return found.astimezone(UTC) if found else None
+def parse_utc_timestamp(text: Any) -> datetime | None:
+    """Parse a Neon timestamp to UTC. Return None if it is missing."""
+    timestamp = parse_timestamp(text) if isinstance(text, str) else None
+    return timestamp.astimezone(UTC) if timestamp else None
 
 
-def _newest_first(page: list[Record]) -> bool:
-    """Say whether a page begins with what is newest; the order is not documented."""
+def _is_newest_first(page: list[Record]) -> bool:
+    """Return True if the page is sorted newest first. Neon does not document the order."""
     return str(dig(page, 0, "created_at")) >= str(dig(page, -1, "created_at"))
 
 
-def settled(branch: Record) -> bool:
-    """Say whether the branch is not being made or reset just now."""
+def is_settled(branch: Record) -> bool:
+    """Return True unless the branch is being created or reset."""
     return dig(branch, "current_state") not in ("init", "resetting") and not dig(branch, "pending_state")
 
 
-def _record(body: Any, name: str) -> Record:
-    found = dig(body, name)
-    if not isinstance(found, dict) or not found.get("id"):
-        raise ProviderError(f"Neon answered with something that is not a {name}.")
-    return found
+def _extract_record(body: Any, key: str) -> Record:
+    record = dig(body, key)
+    if not isinstance(record, dict) or not record.get("id"):
+        raise ProviderError(f"Neon answered with something that is not a {key}.")
+    return record

@@ -1,4 +1,4 @@
-"""What Neon can restore at all: the point that is asked for against the history it keeps and the branch's own rules."""
+"""Restore point validation against Neon's history retention and branch restrictions."""
 
 from __future__ import annotations
 
@@ -9,98 +9,102 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from apps.providers.adapters.neon import client
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.shared.database_restores import span
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.database_restores import format_compact_duration
 
-LSN = re.compile(r"[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}")
+LSN_RE = re.compile(r"[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}")
 
 
-ABOUT = timedelta(seconds=60)
+RESET_TIME_TOLERANCE = timedelta(seconds=60)
 
 
 @dataclass(frozen=True)
-class Point:
-    """The point of a branch's history that is asked for: a time in UTC, or a log sequence number."""
+class RestorePoint:
+    """A point in a branch's history: a UTC timestamp or a log sequence number (LSN)."""
 
     time: datetime | None
     lsn: str = ""
 
     @property
-    def written(self) -> str:
-        """The point as people read it."""
-        return shown(self.time) if self.time else f"LSN {self.lsn}"
+    def label(self) -> str:
+        """The restore point formatted for display."""
+        return format_timestamp(self.time) if self.time else f"LSN {self.lsn}"
 
-    def body(self, prefix: str) -> dict[str, str]:
-        """Return the field that asks for this point, such as source_timestamp."""
+    def as_request_field(self, prefix: str) -> dict[str, str]:
+        """Return the request body field for this point, such as `source_timestamp`."""
         if self.time:
             return {f"{prefix}_timestamp": self.time.isoformat().replace("+00:00", "Z")}
         return {f"{prefix}_lsn": self.lsn}
 
 
-def point_of(parameters: Mapping[str, Any]) -> Point:
-    """Return the point that the parameters name; `point_problem` has found nothing wrong with them."""
-    found = moment(parameters["time"]) if parameters.get("time") else None
-    return Point(found.astimezone(UTC) if found else None, str(parameters.get("lsn") or "").strip())
+def parse_restore_point(parameters: Mapping[str, Any]) -> RestorePoint:
+    """Build the restore point from parameters that have passed `get_restore_point_error`."""
+    timestamp = parse_timestamp(parameters["time"]) if parameters.get("time") else None
+    return RestorePoint(timestamp.astimezone(UTC) if timestamp else None, str(parameters.get("lsn") or "").strip())
 
 
-def is_point(parameters: Mapping[str, Any]) -> bool:
-    """Say whether the parameters name a point at all."""
+def has_restore_point(parameters: Mapping[str, Any]) -> bool:
     return bool(parameters.get("time") or parameters.get("lsn"))
 
 
-def point_problem(parameters: Mapping[str, Any]) -> str:
-    """Return why the parameters name no point, or an empty text."""
+def get_restore_point_error(parameters: Mapping[str, Any]) -> str:
+    """Return an error message unless exactly one of `time` and a valid `lsn` is given, otherwise ""."""
     lsn = str(parameters.get("lsn") or "").strip()
     if bool(parameters.get("time")) is bool(lsn):
         return "Give either “time” or “lsn”: the point of the branch's history to go back to."
-    if lsn and not LSN.fullmatch(lsn):
-        return f"“{quoted(lsn)}” is not a log sequence number such as 0/1DE2850."
+    if lsn and not LSN_RE.fullmatch(lsn):
+        return f"“{sanitise_text(lsn)}” is not a log sequence number such as 0/1DE2850."
     return ""
 
 
-def shown(at: datetime) -> str:
-    """Return a moment as people read it."""
-    return at.strftime("%Y-%m-%d %H:%M:%S UTC")
+def format_timestamp(timestamp: datetime) -> str:
+    return timestamp.strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
-def oldest(project: Mapping[str, Any], branch: Mapping[str, Any], now: datetime) -> datetime:
-    """Return the earliest moment that the branch can be restored to. Raises ProviderError.
+def get_earliest_restore_time(project: Mapping[str, Any], branch: Mapping[str, Any], now: datetime) -> datetime:
+    """Return the earliest time that the branch can be restored to. Raises ProviderError.
 
-    Neon keeps `history_retention_seconds` of changes, and a branch has none from before it was made. Whether a restore
-    counts as making it anew is not documented: then Neon itself tells what it has.
+    Neon retains `history_retention_seconds` of changes, and a branch has no history from before its creation. Whether a
+    restore counts as recreating the branch is undocumented, so that case is left for Neon to validate.
     """
-    seconds = dig(project, "history_retention_seconds")
-    if isinstance(seconds, bool) or not isinstance(seconds, int | float):
+    retention_seconds = dig(project, "history_retention_seconds")
+    if isinstance(retention_seconds, bool) or not isinstance(retention_seconds, int | float):
         raise ProviderError("Neon does not tell how long it keeps the project's history.")
-    begins = now - timedelta(seconds=seconds)
-    made, reset = client.at(dig(branch, "created_at")), client.at(dig(branch, "last_reset_at"))
-    by_the_restore = made and reset and abs(made - reset) < ABOUT
-    return max(begins, made) if made and not by_the_restore else begins
+    retention_start = now - timedelta(seconds=retention_seconds)
+    created_at, reset_at = (
+        client.parse_utc_timestamp(dig(branch, "created_at")),
+        client.parse_utc_timestamp(dig(branch, "last_reset_at")),
+    )
+    created_by_restore = created_at and reset_at and abs(created_at - reset_at) < RESET_TIME_TOLERANCE
+    return max(retention_start, created_at) if created_at and not created_by_restore else retention_start
 
 
-def outside_window(access: Access, branch: Mapping[str, Any], point: Point, now: datetime) -> list[str]:
-    """Return why Neon cannot go back to the point; nothing for an LSN, whose time only Neon knows."""
+def list_retention_errors(
+    access: ConnectionConfig, branch: Mapping[str, Any], point: RestorePoint, now: datetime
+) -> list[str]:
+    """Return errors if the point is outside the retention window. Only Neon can validate an LSN."""
     if point.time is None:
         return []
     if point.time > now:
-        return [f"{point.written} has not come yet."]
-    project = client.project(access)
-    begins = oldest(project, branch, now)
-    if point.time >= begins:
+        return [f"{point.label} has not come yet."]
+    project = client.fetch_project(access)
+    earliest_time = get_earliest_restore_time(project, branch, now)
+    if point.time >= earliest_time:
         return []
-    kept = span(float(project["history_retention_seconds"]))
+    retention_text = format_compact_duration(float(project["history_retention_seconds"]))
     return [
-        f"{point.written} is outside of what Neon can go back to: the project keeps {kept} of history, so "
-        f"{branch['name']} can be restored to {shown(begins)} or later. What a restore kept goes back further: "
+        f"{point.label} is outside of what Neon can go back to: the project keeps {retention_text} of history, so "
+        f"{branch['name']} can be restored to {format_timestamp(earliest_time)} or later. "
+        "What a restore kept goes back further: "
         "“restore_preserved” takes a time too."
     ]
 
 
-def restricted(branch: Mapping[str, Any]) -> list[str]:
-    """Return why Neon does not let this branch be restored, in its own words."""
+def list_restrictions(branch: Mapping[str, Any]) -> list[str]:
+    """Return Neon's reasons, if any, for prohibiting a restore of this branch."""
     rules = dig(branch, "restricted_actions")
-    found = [one for one in rules if dig(one, "name") == "restore"] if isinstance(rules, list) else []
-    said = [quoted(dig(one, "reason")) or "without a reason" for one in found]
-    return [f"Neon does not let {branch['name']} be restored: “{reason}”." for reason in said]
+    restore_rules = [rule for rule in rules if dig(rule, "name") == "restore"] if isinstance(rules, list) else []
+    reasons = [sanitise_text(dig(rule, "reason")) or "without a reason" for rule in restore_rules]
+    return [f"Neon does not let {branch['name']} be restored: “{reason}”." for reason in reasons]

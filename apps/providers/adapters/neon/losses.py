@@ -1,4 +1,4 @@
-"""Say what a restore takes away before it is approved, and under which name the state before it is kept."""
+"""Data loss preview for Neon restores, shown before approval together with the preserved branch's name."""
 
 from __future__ import annotations
 
@@ -6,50 +6,58 @@ from datetime import UTC, datetime
 
 from apps.providers.adapters.neon import changes, client, limits, snapshots
 from apps.providers.adapters.neon.client import Record
-from rollback_portal.sdk.contract import Access, Airlock, Call
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, DestructivePreview
 from rollback_portal.sdk.outcomes import dig
-from rollback_portal.sdk.shared.database_restores import span
+from rollback_portal.sdk.shared.database_restores import format_compact_duration
 
 
-def airlock(access: Access, call: Call) -> Airlock:
-    """Return what is lost between the wanted point and now. Raises ProviderError."""
+def build_destructive_preview(access: ConnectionConfig, call: ActionCall) -> DestructivePreview:
+    """Describe the data lost between the restore point and now. Raises ProviderError."""
     now = datetime.now(UTC)
-    listed = client.branches(access)
-    branch = client.target(access, listed)
+    branches = client.list_branches(access)
+    branch = client.get_target_branch(access, branches)
     if call.action == "restore_snapshot":
-        found = snapshots.named(client.snapshots(access), call.parameters["snapshot"])
-        begins = snapshots.taken_at(found[0]) if len(found) == 1 else None
+        matches = snapshots.find_matches(client.list_snapshots(access), call.parameters["snapshot"])
+        lost_from = snapshots.get_taken_at(matches[0]) if len(matches) == 1 else None
     else:
-        begins = _begins(call, branch, listed)
-    copy = (
+        lost_from = _get_loss_start(call, branch, branches)
+    safety_copy_text = (
         f"Neon keeps the branch as it is now, in the same project, under a name that begins with "
         f"“{branch['name']}-before-”; the restore itself makes it. It counts against the plan's branches and storage."
     )
-    return Airlock(
-        loses=_loses(call, branch, begins, now),
-        safety_copy=copy,
-        lost_from=begins,
-        lost_until=now if begins else None,
-        refusals=tuple(changes.refusals(access, call, branch, listed)),
+    return DestructivePreview(
+        loses=_describe_loss(call, branch, lost_from, now),
+        safety_copy=safety_copy_text,
+        lost_from=lost_from,
+        lost_until=now if lost_from else None,
+        refusals=tuple(changes.list_restore_blockers(access, call, branch, branches)),
     )
 
 
-def _begins(call: Call, branch: Record, listed: list[Record]) -> datetime | None:
-    """Return since when what was written is lost: the wanted time, or when the branch and the other one parted."""
-    if limits.is_point(call.parameters):
-        return limits.point_of(call.parameters).time
-    source = client.named(listed, call.parameters["preserved"])
-    made = client.at(dig(source, "parent_timestamp") or dig(source, "created_at")) if source else None
+def _get_loss_start(call: ActionCall, branch: Record, branches: list[Record]) -> datetime | None:
+    """Return the start of the lost writes: the requested time, or when the two branches diverged."""
+    if limits.has_restore_point(call.parameters):
+        return limits.parse_restore_point(call.parameters).time
+    source = client.find_branch(branches, call.parameters["preserved"])
+    forked_at = (
+        client.parse_utc_timestamp(dig(source, "parent_timestamp") or dig(source, "created_at")) if source else None
+    )
     if dig(source, "parent_id") == branch["id"]:
-        return made  # a copy of this very branch
-    return client.at(dig(branch, "last_reset_at")) or made
+        return forked_at  # forked from the target
+    return client.parse_utc_timestamp(dig(branch, "last_reset_at")) or forked_at
 
 
-def _loses(call: Call, branch: Record, begins: datetime | None, now: datetime) -> str:
-    what = f"Everything that was written to the branch {branch['name']}, in all of its databases,"
-    if begins:
-        length = span((now - begins).total_seconds())
-        return f"{what} since {limits.shown(begins)}: {length} up to now, and what is written until it begins."
-    if limits.is_point(call.parameters):
-        return f"{what} after LSN {limits.point_of(call.parameters).lsn}; Neon does not tell which time that was."
-    return f"{what} that is not in {call.parameters.get('preserved') or call.parameters['snapshot']}."
+def _describe_loss(call: ActionCall, branch: Record, lost_from: datetime | None, now: datetime) -> str:
+    subject = f"Everything that was written to the branch {branch['name']}, in all of its databases,"
+    if lost_from:
+        duration_text = format_compact_duration((now - lost_from).total_seconds())
+        return (
+            f"{subject} since {limits.format_timestamp(lost_from)}: {duration_text} up to now, "
+            "and what is written until it begins."
+        )
+    if limits.has_restore_point(call.parameters):
+        return (
+            f"{subject} after LSN {limits.parse_restore_point(call.parameters).lsn}; "
+            "Neon does not tell which time that was."
+        )
+    return f"{subject} that is not in {call.parameters.get('preserved') or call.parameters['snapshot']}."

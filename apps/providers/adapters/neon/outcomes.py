@@ -1,7 +1,8 @@
-"""Judge what Neon answered to a change: a locked project waits, a name that is there is looked at, a full plan is said.
+"""Maps Neon's responses to write requests to outcomes.
 
-Source: its OpenAPI description (423 is always safe to send again) and the errors its own command line meets: 409
-“branch already exists”, 422 BRANCHES_LIMIT_EXCEEDED.
+A locked project is retried, a name conflict triggers a state check, and an exceeded plan limit is reported. Sources:
+Neon's OpenAPI specification (423 is always safe to retry) and the errors that its CLI encounters: 409 “branch already
+exists” and 422 BRANCHES_LIMIT_EXCEEDED.
 """
 
 from __future__ import annotations
@@ -9,50 +10,84 @@ from __future__ import annotations
 from typing import Any
 
 from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, later, outcome_of, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    retry_later_outcome,
+)
 
-LOCKED_SECONDS = 5.0
+LOCKED_RETRY_SECONDS = 5.0
 
 
-def outcome(answer: Answer, doing: str, said: str, done: str, about: tuple[str, str], **evidence: Any) -> Outcome:
-    """Return how a change ended; `about` names the record of the answer and the id that it must have, if known.
+def classify_response(
+    response: Response,
+    operation: str,
+    error_text: str,
+    success_message: str,
+    expected_resource: tuple[str, str],
+    **evidence: Any,
+) -> Outcome:
+    """Return the outcome of a write request.
 
-    An answer about “operations” names nothing else.
+    `expected_resource` is the response key that confirms the change, and the expected id ("" if unknown). Use the key
+    “operations” for responses that contain nothing else.
     """
-    quote = f" It says: “{said}”." if said else ""
-    if answer.ok:
-        return _confirmed(answer, doing, done, about, evidence)
-    if answer.status == 423:
-        text = f"Neon is still working on an earlier change of this project (423).{quote} Nothing was changed."
-        return later(text, answer, LOCKED_SECONDS)
-    if "already exists" in said.lower():
-        return unknown(f"Neon answered {answer.status} when asked to {doing}.{quote} {LOOK}", answer)
-    if _code(answer).endswith("LIMIT_EXCEEDED"):
-        text = f"Neon's plan has no room for it: it refused to {doing}.{quote} Nothing was changed."
-        return refused(f"{text} Delete branches or snapshots that nobody needs, or upgrade.", answer=answer)
-    return outcome_of(answer, doing, said)
+    quoted_error = f" It says: “{error_text}”." if error_text else ""
+    if response.ok:
+        return _confirm_success(response, operation, success_message, expected_resource, evidence)
+    if response.status == 423:
+        message = (
+            f"Neon is still working on an earlier change of this project (423).{quoted_error} Nothing was changed."
+        )
+        return retry_later_outcome(message, response, LOCKED_RETRY_SECONDS)
+    if "already exists" in error_text.lower():
+        return ambiguous_outcome(
+            f"Neon answered {response.status} when asked to {operation}.{quoted_error} {UNKNOWN_EFFECT_MESSAGE}",
+            response,
+        )
+    if _get_error_code(response).endswith("LIMIT_EXCEEDED"):
+        message = f"Neon's plan has no room for it: it refused to {operation}.{quoted_error} Nothing was changed."
+        return rejected_outcome(
+            f"{message} Delete branches or snapshots that nobody needs, or upgrade.", response=response
+        )
+    return classify_error_response(response, operation, error_text)
 
 
-def already(text: str) -> Outcome:
-    """Return the outcome of a call that had nothing left to do."""
-    return Outcome(OutcomeKind.SUCCEEDED, f"{text} Nothing was sent.")
+def already_done(message: str) -> Outcome:
+    """Return a successful outcome for a call that needed no request."""
+    return Outcome(OutcomeKind.SUCCEEDED, f"{message} Nothing was sent.")
 
 
-def _confirmed(answer: Answer, doing: str, done: str, about: tuple[str, str], evidence: dict[str, Any]) -> Outcome:
-    body = answer.json()
-    name, wanted = about
+def _confirm_success(
+    response: Response,
+    operation: str,
+    success_message: str,
+    expected_resource: tuple[str, str],
+    evidence: dict[str, Any],
+) -> Outcome:
+    body = response.json()
+    resource_key, expected_id = expected_resource
     operations = dig(body, "operations")
-    found = isinstance(operations, list) if name == "operations" else dig(body, name, "id")
-    if not found or wanted not in ("", found):
-        return unknown(f"Neon answered {answer.status} when asked to {doing}, but did not confirm it. {LOOK}", answer)
-    started = [dig(one, "id") for one in operations] if isinstance(operations, list) else []
-    told = {name: found, "operations": started, **evidence}
-    return Outcome(OutcomeKind.SUCCEEDED, done, status=answer.status, evidence=told)
+    confirmation = isinstance(operations, list) if resource_key == "operations" else dig(body, resource_key, "id")
+    if not confirmation or expected_id not in ("", confirmation):
+        return ambiguous_outcome(
+            (
+                f"Neon answered {response.status} when asked to {operation}, but did not confirm it. "
+                f"{UNKNOWN_EFFECT_MESSAGE}"
+            ),
+            response,
+        )
+    operation_ids = [dig(entry, "id") for entry in operations] if isinstance(operations, list) else []
+    full_evidence = {resource_key: confirmation, "operations": operation_ids, **evidence}
+    return Outcome(OutcomeKind.SUCCEEDED, success_message, status=response.status, evidence=full_evidence)
 
 
-def _code(answer: Answer) -> str:
+def _get_error_code(response: Response) -> str:
     try:
-        return str(dig(answer.json(), "code") or "")
+        return str(dig(response.json(), "code") or "")
     except ProviderError:
         return ""

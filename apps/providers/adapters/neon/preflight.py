@@ -1,4 +1,4 @@
-"""Ask Neon everything that could stop a restore: the key and its scope, the project, history, plan limits, locks."""
+"""Connection check for anything that could block a Neon restore: API key, history, plan limits and locks."""
 
 from __future__ import annotations
 
@@ -6,94 +6,110 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.neon import client, limits
-from apps.providers.adapters.neon.client import RUNNING, Record
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.shared.database_restores import span
+from apps.providers.adapters.neon.client import RUNNING_STATUSES, Record
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.database_restores import format_compact_duration
 
-SCOPES = {
+KEY_SCOPE_DESCRIPTIONS = {
     "api_key_user": "a personal key, which may do whatever its owner may",
     "api_key_org": "a key of the organisation or of one of its projects",
 }
 SHORT_HISTORY_SECONDS = 86_400
-RIGHTS = (
+UNKNOWN_PERMISSIONS_MESSAGE = (
     "Neon tells only when it is used whether the key may change the project; it needs the rights of an editor. "
     "It does not tell whether a key expires."
 )
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
-        project = client.project(access)
-        listed = client.branches(access)
-        branch = client.target(access, listed)
+        project = client.fetch_project(access)
+        branches = client.list_branches(access)
+        branch = client.get_target_branch(access, branches)
     except ProviderError as error:
         return [Finding("error", f"{error} Look at the API key, the project id and the branch.", "project")]
-    found = [Finding("ok", f"Signed in; the project {quoted(project.get('name'))} is there.", "project")]
-    found += [*_scope(access, project), *_branch(branch, listed)]
+    findings = [Finding("ok", f"Signed in; the project {sanitise_text(project.get('name'))} is there.", "project")]
+    findings += [*_check_key_scope(access, project), *_check_branch(branch, branches)]
     try:
-        found += _history(project, branch)
-        found += _busy(access)
+        findings += _check_history_retention(project, branch)
+        findings += _check_running_operations(access)
     except ProviderError as error:
-        found.append(Finding("warning", str(error), "history"))
-    return [*found, *_room(project, listed)]
+        findings.append(Finding("warning", str(error), "history"))
+    return [*findings, *_check_branch_quota(project, branches)]
 
 
-def _scope(access: Access, project: Record) -> list[Finding]:
-    level = dig(project, "effective_project_permission")
-    if level == "CAN_VIEW":
+def _check_key_scope(access: ConnectionConfig, project: Record) -> list[Finding]:
+    permission_level = dig(project, "effective_project_permission")
+    if permission_level == "CAN_VIEW":
         return [Finding("error", "The key may only look at the project; a restore needs CAN_EDIT.", "rights")]
-    rights = f"The key has {quoted(level)} on the project." if level else RIGHTS
+    permission_message = (
+        f"The key has {sanitise_text(permission_level)} on the project."
+        if permission_level
+        else UNKNOWN_PERMISSIONS_MESSAGE
+    )
     try:
-        method = dig(client.get(access, "/api/v2/auth", "What kind of key it is"), "auth_method")
+        auth_method = dig(client.get_json(access, "/api/v2/auth", "What kind of key it is"), "auth_method")
     except ProviderError:
-        return [Finding("ok", rights, "rights")]  # a key of one project may not ask this
-    scope = SCOPES.get(str(method), f"a sign-in of the kind {quoted(method)}")
-    return [Finding("ok", f"It is {scope}.", "scope"), Finding("ok", rights, "rights")]
+        return [Finding("ok", permission_message, "rights")]  # forbidden for project-scoped keys
+    scope = KEY_SCOPE_DESCRIPTIONS.get(str(auth_method), f"a sign-in of the kind {sanitise_text(auth_method)}")
+    return [Finding("ok", f"It is {scope}.", "scope"), Finding("ok", permission_message, "rights")]
 
 
-def _branch(branch: Record, listed: list[Record]) -> list[Finding]:
-    found = [Finding("ok", f"The branch to restore is {branch['name']} ({branch['id']}).", "branch")]
-    found += [Finding("error", text, "restricted") for text in limits.restricted(branch)]
-    if not client.settled(branch):
-        found.append(Finding("warning", f"Neon is changing {branch['name']} just now.", "branch"))
+def _check_branch(branch: Record, branches: list[Record]) -> list[Finding]:
+    findings = [Finding("ok", f"The branch to restore is {branch['name']} ({branch['id']}).", "branch")]
+    findings += [Finding("error", message, "restricted") for message in limits.list_restrictions(branch)]
+    if not client.is_settled(branch):
+        findings.append(Finding("warning", f"Neon is changing {branch['name']} just now.", "branch"))
     if dig(branch, "protected"):
-        text = f"{branch['name']} is protected in Neon, which may refuse a restore: look at the project's settings."
-        found.append(Finding("warning", text, "protected"))
-    if children := [one["name"] for one in listed if dig(one, "parent_id") == branch["id"]]:
-        text = f"A restore moves the branches made of it under the preserved one: {', '.join(children[:5])}."
-        found.append(Finding("ok", text, "children"))
-    return found
+        message = f"{branch['name']} is protected in Neon, which may refuse a restore: look at the project's settings."
+        findings.append(Finding("warning", message, "protected"))
+    if children := [child["name"] for child in branches if dig(child, "parent_id") == branch["id"]]:
+        message = f"A restore moves the branches made of it under the preserved one: {', '.join(children[:5])}."
+        findings.append(Finding("ok", message, "children"))
+    return findings
 
 
-def _history(project: Record, branch: Record) -> list[Finding]:
-    begins = limits.oldest(project, branch, datetime.now(UTC))
-    seconds = float(project["history_retention_seconds"])
-    text = f"Neon keeps {span(seconds)} of history; the earliest point just now is {limits.shown(begins)}."
-    level = "ok" if seconds >= SHORT_HISTORY_SECONDS else "warning"
-    more = "" if level == "ok" else " What is noticed later than that cannot be restored to a time."
+def _check_history_retention(project: Record, branch: Record) -> list[Finding]:
+    earliest_time = limits.get_earliest_restore_time(project, branch, datetime.now(UTC))
+    retention_seconds = float(project["history_retention_seconds"])
+    message = (
+        f"Neon keeps {format_compact_duration(retention_seconds)} of history; "
+        f"the earliest point just now is {limits.format_timestamp(earliest_time)}."
+    )
+    level = "ok" if retention_seconds >= SHORT_HISTORY_SECONDS else "warning"
+    caveat = "" if level == "ok" else " What is noticed later than that cannot be restored to a time."
     if "free" in str(dig(project, "owner", "subscription_type")).lower():
-        more += " On the free plan it is 1 GB of changes at most, so a busy database keeps less than that time."
-    return [Finding(level, f"{text}{more}", "history")]
+        caveat += " On the free plan it is 1 GB of changes at most, so a busy database keeps less than that time."
+    return [Finding(level, f"{message}{caveat}", "history")]
 
 
-def _busy(access: Access) -> list[Finding]:
-    running = [dig(one, "action") for one in client.operations(access, None) if dig(one, "status") in RUNNING]
-    if not running:
+def _check_running_operations(access: ConnectionConfig) -> list[Finding]:
+    running_actions = [
+        dig(operation, "action")
+        for operation in client.list_operations(access, None)
+        if dig(operation, "status") in RUNNING_STATUSES
+    ]
+    if not running_actions:
         return []
-    text = f"Neon is working on the project just now ({quoted(running[0])}); until then it answers 423 to changes."
-    return [Finding("warning", text, "busy")]
+    message = (
+        f"Neon is working on the project just now ({sanitise_text(running_actions[0])}); "
+        "until then it answers 423 to changes."
+    )
+    return [Finding("warning", message, "busy")]
 
 
-def _room(project: Record, listed: list[Record]) -> list[Finding]:
+def _check_branch_quota(project: Record, branches: list[Record]) -> list[Finding]:
     owner: Any = dig(project, "owner")
-    plan, limit = quoted(dig(owner, "subscription_type")), dig(owner, "branches_limit")
+    plan, limit = sanitise_text(dig(owner, "subscription_type")), dig(owner, "branches_limit")
     if isinstance(limit, bool) or not isinstance(limit, int) or limit <= 0:
         return [Finding("ok", f"The plan is {plan}.", "plan")] if plan else []
-    left = limit - len(listed)
-    text = f"The plan ({plan}) allows {limit} branches; {len(listed)} are there, so {max(left, 0)} can be made."
-    if left < 1:
-        return [Finding("error", f"{text} A restore needs room for the preserved branch.", "plan")]
-    more = " A preview and a restore need one each." if left < 2 else ""
-    return [Finding("warning" if more else "ok", f"{text}{more}", "plan")]
+    remaining = limit - len(branches)
+    message = (
+        f"The plan ({plan}) allows {limit} branches; {len(branches)} are there, so {max(remaining, 0)} can be made."
+    )
+    if remaining < 1:
+        return [Finding("error", f"{message} A restore needs room for the preserved branch.", "plan")]
+    caveat = " A preview and a restore need one each." if remaining < 2 else ""
+    return [Finding("warning" if caveat else "ok", f"{message}{caveat}", "plan")]

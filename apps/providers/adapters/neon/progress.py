@@ -1,8 +1,8 @@
-"""Where a restore, a preview or a copy stands at Neon, told from its branches and operations.
+"""Derives the progress of a restore, preview or safety copy from Neon's branches and operations.
 
-Neon has no job of its own for a restore: the branch under which the old state was kept is the sign that it was begun,
-and the operations on both branches say whether it has ended. Whether `failed` is final is not documented, so a failed
-operation counts only while no later one of the same kind on the same branch took its place.
+Neon has no job resource for a restore. The branch that preserves the old state shows that the restore started, and the
+operations on both branches show whether it finished. Whether `failed` is final is undocumented, so a failed operation
+counts only if no later operation of the same kind on the same branch replaced it.
 """
 
 from __future__ import annotations
@@ -12,157 +12,183 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from apps.providers.adapters.neon import client, limits
-from apps.providers.adapters.neon.client import FAILED, RUNNING, Record
-from rollback_portal.sdk.contract import Access, Call, Observation, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.neon.client import FAILED_STATUS, RUNNING_STATUSES, Record
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Observation, ObservedState
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-AROUND = timedelta(seconds=60)  # operations are written about when the branch was reset, not to the second
-LONGEST_OWN = 80
-GAVE_UP = "gave up"
-PREVIEW = "preview-"
-
-
-def suffix(sending: Sending) -> str:
-    """Return how the names end that an attempt's branches are found by; the same for every attempt of a step."""
-    return re.sub(r"[^A-Za-z0-9]+", "-", sending.marker.rpartition(":")[2])[-32:]
+OPERATION_TIME_TOLERANCE = timedelta(seconds=60)  # operation timestamps only approximate the branch's reset time
+MAX_BASE_NAME_LENGTH = 80
+FAILURE_READING_KEY = "gave up"
+PREVIEW_PREFIX = "preview-"
 
 
-def kept_name(branch: Record, sending: Sending) -> str:
-    """Return the name under which a restore preserves the branch."""
-    return f"{branch['name'][:LONGEST_OWN]}-before-{suffix(sending)}"
+def get_step_suffix(attempt: AttemptContext) -> str:
+    """Return the name suffix that identifies a step's branches. It is the same for every attempt."""
+    return re.sub(r"[^A-Za-z0-9]+", "-", attempt.marker.rpartition(":")[2])[-32:]
 
 
-def copy_name(branch: Record, sending: Sending) -> str:
+def build_preserved_name(branch: Record, attempt: AttemptContext) -> str:
+    """Return the name under which a restore preserves the branch's previous state."""
+    return f"{branch['name'][:MAX_BASE_NAME_LENGTH]}-before-{get_step_suffix(attempt)}"
+
+
+def build_copy_name(branch: Record, attempt: AttemptContext) -> str:
     """Return the name of a safety copy of the branch."""
-    return f"{branch['name'][:LONGEST_OWN]}-copy-{suffix(sending)}"
+    return f"{branch['name'][:MAX_BASE_NAME_LENGTH]}-copy-{get_step_suffix(attempt)}"
 
 
-def snapshot_name(branch: Record, sending: Sending) -> str:
-    """Return the name of the branch that is made of a snapshot until it takes the other one's place."""
-    return f"{branch['name'][:LONGEST_OWN]}-from-{suffix(sending)}"
+def build_snapshot_branch_name(branch: Record, attempt: AttemptContext) -> str:
+    """Return the temporary name of the branch created from a snapshot, until it replaces the target."""
+    return f"{branch['name'][:MAX_BASE_NAME_LENGTH]}-from-{get_step_suffix(attempt)}"
 
 
-def ending_in(listed: list[Record], ending: str) -> Record | None:
-    """Return the record whose name ends so, or None."""
-    return next((one for one in listed if str(dig(one, "name") or "").endswith(ending)), None)
+def find_by_name_suffix(records: list[Record], name_suffix: str) -> Record | None:
+    return next((record for record in records if str(dig(record, "name") or "").endswith(name_suffix)), None)
 
 
-def of_restore(access: Access, sending: Sending | None) -> Observation:
-    """Say whether the restore of this attempt has been done; its drift is that somebody else restored the branch."""
-    listed = client.branches(access)
-    branch = client.target(access, listed)
+def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
+    """Observe whether this attempt's restore has completed. A restore by a third party counts as drift."""
+    branches = client.list_branches(access)
+    branch = client.get_target_branch(access, branches)
     identity = {"branch": branch["id"], "restored": str(dig(branch, "last_reset_at") or "never")}
-    kept = ending_in(listed, f"-before-{suffix(sending)}") if sending else None
-    if not kept:
-        busy = sending is not None and not client.settled(branch)
-        text = f"Neon is changing {branch['name']} just now." if busy else _untouched(branch)
-        return Observation(Seen.OTHER, text, identity, {"branch": branch["name"]}, under_way=busy)
-    return _begun(access, branch, kept, identity)
+    preserved_branch = find_by_name_suffix(branches, f"-before-{get_step_suffix(attempt)}") if attempt else None
+    if not preserved_branch:
+        busy = attempt is not None and not client.is_settled(branch)
+        summary = f"Neon is changing {branch['name']} just now." if busy else _describe_last_restore(branch)
+        return Observation(ObservedState.OTHER, summary, identity, {"branch": branch["name"]}, in_progress=busy)
+    return _observe_started_restore(access, branch, preserved_branch, identity)
 
 
-def of_branch(access: Access, found: Record, wanted: str, identity: dict[str, str]) -> Observation:
-    """Say whether a new branch is ready; `wanted` says in words what it is."""
-    if client.settled(found):
-        text = f"{wanted} is there: {found['name']}."
-        return Observation(Seen.DESIRED, text, identity, {"branch": found["name"], "id": found["id"]})
-    working = _operations(access, {found["id"]}, client.at(dig(found, "created_at")))
-    gave_up = _gave_up(working)
-    text = gave_up or f"Neon is making {found['name']} just now."
-    readings = {**_told(working), **({GAVE_UP: gave_up} if gave_up else {})}
-    return Observation(Seen.OTHER, text, identity, readings, under_way=not gave_up)
+def observe_new_branch(
+    access: ConnectionConfig, branch: Record, description: str, identity: dict[str, str]
+) -> Observation:
+    """Observe whether a newly created branch is ready. `description` names it in the summary."""
+    if client.is_settled(branch):
+        summary = f"{description} is there: {branch['name']}."
+        return Observation(ObservedState.DESIRED, summary, identity, {"branch": branch["name"], "id": branch["id"]})
+    operations = _list_branch_operations(access, {branch["id"]}, client.parse_utc_timestamp(dig(branch, "created_at")))
+    failure_message = _describe_failures(operations)
+    summary = failure_message or f"Neon is making {branch['name']} just now."
+    readings = {**_build_readings(operations), **({FAILURE_READING_KEY: failure_message} if failure_message else {})}
+    return Observation(ObservedState.OTHER, summary, identity, readings, in_progress=not failure_message)
 
 
-def of_preview(access: Access, call: Call) -> Observation:
-    """Say whether the preview branch is there and of the wanted point, or, for its deletion, that it is gone."""
+def observe_preview(access: ConnectionConfig, call: ActionCall) -> Observation:
+    """Observe whether the preview exists at the requested point or, for `delete_preview`, is gone."""
     name = call.parameters["name"]
     identity = {"preview": name}
-    found = client.named(client.branches(access), name)
+    preview = client.find_branch(client.list_branches(access), name)
     if call.action == "delete_preview":
-        if not found:
-            return Observation(Seen.DESIRED, f"There is no branch {name}.", identity)
-        return Observation(Seen.OTHER, f"The branch {name} is there.", identity, {"id": found["id"]})
-    if not found:
-        return Observation(Seen.OTHER, f"There is no branch {name} yet.", identity)
-    point = limits.point_of(call.parameters)
-    if another := differs(found, point):
-        return Observation(Seen.OTHER, another, identity, {"id": found["id"]})
-    return of_branch(access, found, f"A preview of {point.written}", identity)
+        if not preview:
+            return Observation(ObservedState.DESIRED, f"There is no branch {name}.", identity)
+        return Observation(ObservedState.OTHER, f"The branch {name} is there.", identity, {"id": preview["id"]})
+    if not preview:
+        return Observation(ObservedState.OTHER, f"There is no branch {name} yet.", identity)
+    point = limits.parse_restore_point(call.parameters)
+    if mismatch := describe_preview_mismatch(preview, point):
+        return Observation(ObservedState.OTHER, mismatch, identity, {"id": preview["id"]})
+    return observe_new_branch(access, preview, f"A preview of {point.label}", identity)
 
 
-def differs(found: Record, point: limits.Point) -> str:
-    """Return how a branch is not of the wanted point, or an empty text. Neon may leave both facts away."""
-    if not dig(found, "parent_id") or dig(found, "default"):
-        return f"{found['name']} is a branch of its own and no preview."
-    made, lsn = client.at(dig(found, "parent_timestamp")), dig(found, "parent_lsn")
-    if point.time and made and abs(made - point.time) >= timedelta(seconds=1):
-        return f"{found['name']} is a preview of {limits.shown(made)}, not of {point.written}."
-    if point.lsn and lsn and str(lsn).upper() != point.lsn.upper():
-        return f"{found['name']} is a preview of LSN {quoted(lsn)}, not of {point.written}."
+def describe_preview_mismatch(branch: Record, point: limits.RestorePoint) -> str:
+    """Return why the branch is not a preview of this point, or "". Neon may omit both timestamp and LSN."""
+    if not dig(branch, "parent_id") or dig(branch, "default"):
+        return f"{branch['name']} is a branch of its own and no preview."
+    parent_timestamp, parent_lsn = (
+        client.parse_utc_timestamp(dig(branch, "parent_timestamp")),
+        dig(branch, "parent_lsn"),
+    )
+    if point.time and parent_timestamp and abs(parent_timestamp - point.time) >= timedelta(seconds=1):
+        return f"{branch['name']} is a preview of {limits.format_timestamp(parent_timestamp)}, not of {point.label}."
+    if point.lsn and parent_lsn and str(parent_lsn).upper() != point.lsn.upper():
+        return f"{branch['name']} is a preview of LSN {sanitise_text(parent_lsn)}, not of {point.label}."
     return ""
 
 
-def of_copy(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether the safety copy of this attempt is there."""
-    listed = client.branches(access)
-    branch = client.target(access, listed)
+def observe_safety_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether this attempt's safety copy exists."""
+    branches = client.list_branches(access)
+    branch = client.get_target_branch(access, branches)
     identity = {"branch": branch["id"]}
-    if sending is None:
-        return Observation(Seen.OTHER, f"No copy of {branch['name']} has been made yet.", identity)
-    ending = f"-copy-{suffix(sending)}"
+    if attempt is None:
+        return Observation(ObservedState.OTHER, f"No copy of {branch['name']} has been made yet.", identity)
+    name_suffix = f"-copy-{get_step_suffix(attempt)}"
     if call.parameters.get("kind") == "snapshot":
-        if not (shot := ending_in(client.snapshots(access), ending)):
-            return Observation(Seen.OTHER, f"There is no snapshot of {branch['name']} with our name.", identity)
-        return Observation(Seen.DESIRED, f"The snapshot {quoted(dig(shot, 'name'))} is there.", identity)
-    if not (found := ending_in(listed, ending)):
-        return Observation(Seen.OTHER, f"There is no copy of {branch['name']} with our name.", identity)
-    return of_branch(access, found, f"A copy of {branch['name']}", identity)
+        if not (snapshot := find_by_name_suffix(client.list_snapshots(access), name_suffix)):
+            return Observation(
+                ObservedState.OTHER, f"There is no snapshot of {branch['name']} with our name.", identity
+            )
+        return Observation(
+            ObservedState.DESIRED, f"The snapshot {sanitise_text(dig(snapshot, 'name'))} is there.", identity
+        )
+    if not (copy_branch := find_by_name_suffix(branches, name_suffix)):
+        return Observation(ObservedState.OTHER, f"There is no copy of {branch['name']} with our name.", identity)
+    return observe_new_branch(access, copy_branch, f"A copy of {branch['name']}", identity)
 
 
-def _untouched(branch: Record) -> str:
-    reset = client.at(dig(branch, "last_reset_at"))
-    when = f"it was last restored at {limits.shown(reset)}" if reset else "it was never restored"
-    return f"{branch['name']} is as it was written; {when}."
+def _describe_last_restore(branch: Record) -> str:
+    reset_at = client.parse_utc_timestamp(dig(branch, "last_reset_at"))
+    last_restore_text = (
+        f"it was last restored at {limits.format_timestamp(reset_at)}" if reset_at else "it was never restored"
+    )
+    return f"{branch['name']} is as it was written; {last_restore_text}."
 
 
-def _begun(access: Access, branch: Record, kept: Record, identity: dict[str, str]) -> Observation:
-    of_snapshot = dig(branch, "restored_as") == kept["id"]  # which is then the older one of the two
-    reset = client.at(dig(branch, "last_reset_at")) or client.at(dig(branch if of_snapshot else kept, "created_at"))
-    found = _operations(access, {branch["id"], kept["id"]}, reset - AROUND if reset else None)
-    readings: dict[str, Any] = {**_told(found), "kept as": kept["name"]}
-    if gave_up := _gave_up(found):
-        text = f"{gave_up} The state before it is kept as {kept['name']}."
-        return Observation(Seen.OTHER, text, identity, {**readings, GAVE_UP: text})
-    running = [op["action"] for op in found if op["status"] in RUNNING]
-    if running or not client.settled(branch):
-        doing = ", ".join(running) or str(dig(branch, "current_state"))
-        text = f"Neon is restoring {branch['name']} just now ({doing}); the state before it is kept as {kept['name']}."
-        return Observation(Seen.OTHER, text, identity, readings, under_way=True)
-    text = f"{branch['name']} is restored; the state before it is kept as {kept['name']}."
-    return Observation(Seen.DESIRED, text, identity, readings)
+def _observe_started_restore(
+    access: ConnectionConfig, branch: Record, preserved_branch: Record, identity: dict[str, str]
+) -> Observation:
+    is_snapshot_restore = dig(branch, "restored_as") == preserved_branch["id"]  # then the preserved branch is older
+    reset_at = client.parse_utc_timestamp(dig(branch, "last_reset_at")) or client.parse_utc_timestamp(
+        dig(branch if is_snapshot_restore else preserved_branch, "created_at")
+    )
+    operations = _list_branch_operations(
+        access, {branch["id"], preserved_branch["id"]}, reset_at - OPERATION_TIME_TOLERANCE if reset_at else None
+    )
+    readings: dict[str, Any] = {**_build_readings(operations), "kept as": preserved_branch["name"]}
+    if failure_message := _describe_failures(operations):
+        summary = f"{failure_message} The state before it is kept as {preserved_branch['name']}."
+        return Observation(ObservedState.OTHER, summary, identity, {**readings, FAILURE_READING_KEY: summary})
+    running_actions = [operation["action"] for operation in operations if operation["status"] in RUNNING_STATUSES]
+    if running_actions or not client.is_settled(branch):
+        activity = ", ".join(running_actions) or str(dig(branch, "current_state"))
+        summary = (
+            f"Neon is restoring {branch['name']} just now ({activity}); "
+            f"the state before it is kept as {preserved_branch['name']}."
+        )
+        return Observation(ObservedState.OTHER, summary, identity, readings, in_progress=True)
+    summary = f"{branch['name']} is restored; the state before it is kept as {preserved_branch['name']}."
+    return Observation(ObservedState.DESIRED, summary, identity, readings)
 
 
-def _operations(access: Access, branches: set[str], since: datetime | None) -> list[dict[str, str]]:
-    """Return the operations on the branches since then, the oldest first; those that name no branch are among them."""
-    found = []
-    for one in client.operations(access, since):
-        made = {name: str(dig(one, name) or "") for name in ("branch_id", "endpoint_id", "status", "created_at")}
-        made["action"] = quoted(dig(one, "action"))
-        if made["action"] != "check_availability" and made["branch_id"] in {*branches, ""}:
-            found.append(made)
-    found.reverse()  # Neon lists the newest first, and those of one restore have the same time
-    return sorted(found, key=lambda one: one["created_at"])
+def _list_branch_operations(
+    access: ConnectionConfig, branch_ids: set[str], since: datetime | None
+) -> list[dict[str, str]]:
+    """Return the branches' operations since `since`, oldest first, including those without a branch id."""
+    operations = []
+    for raw_operation in client.list_operations(access, since):
+        operation = {
+            field: str(dig(raw_operation, field) or "")
+            for field in ("branch_id", "endpoint_id", "status", "created_at")
+        }
+        operation["action"] = sanitise_text(dig(raw_operation, "action"))
+        if operation["action"] != "check_availability" and operation["branch_id"] in {*branch_ids, ""}:
+            operations.append(operation)
+    operations.reverse()  # Neon lists newest first; a restore's operations share a timestamp
+    return sorted(operations, key=lambda entry: entry["created_at"])
 
 
-def _told(found: list[dict[str, str]]) -> dict[str, str]:
-    return {f"{number}. {one['action']}": one["status"] for number, one in enumerate(found, start=1)}
+def _build_readings(operations: list[dict[str, str]]) -> dict[str, str]:
+    return {
+        f"{number}. {operation['action']}": operation["status"] for number, operation in enumerate(operations, start=1)
+    }
 
 
-def _gave_up(found: list[dict[str, str]]) -> str:
-    """Return which operations failed and were not made again since, in a sentence, or an empty text."""
-    failed = []
-    for one in (one for one in found if one["status"] == FAILED):
-        same = ("branch_id", "endpoint_id", "action")
-        later = [other for other in found if other["created_at"] > one["created_at"]]
-        if not any(all(other[name] == one[name] for name in same) for other in later):
-            failed.append(one["action"])
-    return f"Neon gave up on {', '.join(failed)}." if failed else ""
+def _describe_failures(operations: list[dict[str, str]]) -> str:
+    """Return a message naming the failed operations that Neon has not retried, or ""."""
+    failed_actions = []
+    for operation in (operation for operation in operations if operation["status"] == FAILED_STATUS):
+        key_fields = ("branch_id", "endpoint_id", "action")
+        later_operations = [candidate for candidate in operations if candidate["created_at"] > operation["created_at"]]
+        if not any(all(candidate[field] == operation[field] for field in key_fields) for candidate in later_operations):
+            failed_actions.append(operation["action"])
+    return f"Neon gave up on {', '.join(failed_actions)}." if failed_actions else ""

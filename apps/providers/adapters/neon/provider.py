@@ -1,4 +1,4 @@
-"""Neon: restore a branch of a Postgres project to a time or LSN, always keeping its state before under a name."""
+"""Neon adapter: restores a Postgres branch to a time or LSN, always preserving its previous state."""
 
 from __future__ import annotations
 
@@ -9,46 +9,46 @@ from apps.providers.adapters.neon import changes, limits, losses, preflight, pro
 from apps.providers.adapters.neon.client import API
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.capabilities.backups import Backup
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
-    Proof,
     Provider,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
 from rollback_portal.sdk.declarations import Check
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
-from rollback_portal.sdk.shared.database_restores import NotNow
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
+from rollback_portal.sdk.shared.database_restores import RestoreNotReadyError
 
-POINT = (
+RESTORE_POINT_PARAMETERS = (
     Parameter("time", "Time", kind="time", required=False, help="Go back to this time. Give a time or an LSN."),
     Parameter("lsn", "LSN", required=False, help="Go back to this log sequence number, such as 0/1DE2850."),
 )
 RESTORE = Action(
     name="restore",
     title="Restore the database to a time",
-    parameters=POINT,
+    parameters=RESTORE_POINT_PARAMETERS,
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.FINDABLE,
     undo="Put the branch that was kept back with “restore_preserved”; what was written since then is lost with it.",
     usual_seconds=30,
     gives_up_seconds=900,
     settle_seconds=5,
-    max_attempts=60,  # a locked project (423) is asked again every few seconds
+    max_attempts=60,  # a locked project (423) is retried every few seconds
     interruptible=False,
     lost="Everything that was written to the database after the time it is restored to.",
 )
@@ -77,11 +77,11 @@ RESTORE_SNAPSHOT = replace(
     parameters=(Parameter("snapshot", "Snapshot", help="Its id or name, as Neon lists it.", is_backup=True),),
     lost="Everything that was written to the database after the snapshot was taken.",
 )
-PREVIEW_NAME = Parameter("name", "Name of the preview", help=f"Begins with “{progress.PREVIEW}”.")
+PREVIEW_NAME = Parameter("name", "Name of the preview", help=f"Begins with “{progress.PREVIEW_PREFIX}”.")
 PREVIEW_RESTORE = Action(
     name="preview_restore",
     title="Preview a restore in a branch of its own",
-    parameters=(PREVIEW_NAME, *POINT),
+    parameters=(PREVIEW_NAME, *RESTORE_POINT_PARAMETERS),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Delete the preview branch.",
@@ -122,18 +122,18 @@ SAFETY_COPY = Action(
     settle_seconds=3,
     max_attempts=60,
 )
-CHANGES = {
-    RESTORE.name: changes.restore,
-    RESTORE_PRESERVED.name: changes.restore,
-    RESTORE_SNAPSHOT.name: changes.restore,
-    PREVIEW_RESTORE.name: changes.preview,
+ACTION_HANDLERS = {
+    RESTORE.name: changes.restore_branch,
+    RESTORE_PRESERVED.name: changes.restore_branch,
+    RESTORE_SNAPSHOT.name: changes.restore_branch,
+    PREVIEW_RESTORE.name: changes.create_preview,
     DELETE_PREVIEW.name: changes.delete_preview,
-    SAFETY_COPY.name: changes.safety_copy,
+    SAFETY_COPY.name: changes.create_safety_copy,
 }
 
 
 class Neon(Provider):
-    """One branch of a Neon project."""
+    """Adapter for one branch of a Neon project."""
 
     slug = "neon"
     name = "Neon"
@@ -148,94 +148,114 @@ class Neon(Provider):
     roles = ("database",)
     support = "https://neon.com/docs/introduction/support"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the project, whose id no other one has."""
-        return (Account.of(self.slug, self.address_of(access), project=access.settings.get("project_id", "")),)
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Return the project as the account. Project ids are globally unique."""
+        return (Account.from_names(self.slug, self.address_of(access), project=access.settings.get("project_id", "")),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse a point that is none, and names of previews that could be anything else."""
-        if found := super().problems(call):
-            return found
-        if call.action in (RESTORE.name, PREVIEW_RESTORE.name) and (text := limits.point_problem(call.parameters)):
-            return (text,)
-        if call.action == RESTORE_PRESERVED.name and limits.is_point(call.parameters):
-            return tuple(filter(None, [limits.point_problem(call.parameters)]))
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Validate the restore point, and require the preview prefix in preview names."""
+        if errors := super().problems(call):
+            return errors
+        if call.action in (RESTORE.name, PREVIEW_RESTORE.name) and (
+            point_error := limits.get_restore_point_error(call.parameters)
+        ):
+            return (point_error,)
+        if call.action == RESTORE_PRESERVED.name and limits.has_restore_point(call.parameters):
+            return tuple(filter(None, [limits.get_restore_point_error(call.parameters)]))
         name = call.parameters.get("name")
-        if name is not None and (not name.startswith(progress.PREVIEW) or name.strip() != name or len(name) > 120):
-            return (f"“{name[:120]}” cannot be a preview: its name begins with “{progress.PREVIEW}”.",)
+        if name is not None and (
+            not name.startswith(progress.PREVIEW_PREFIX) or name.strip() != name or len(name) > 120
+        ):
+            return (f"“{name[:120]}” cannot be a preview: its name begins with “{progress.PREVIEW_PREFIX}”.",)
         return ()
 
-    def backups(self, access: Access) -> Sequence[Backup]:
+    def backups(self, access: ConnectionConfig) -> Sequence[Backup]:
         """Return the project's snapshots, newest first. Raises ProviderError."""
-        return snapshots.backups(access)
+        return snapshots.list_backups(access)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look at everything that could stop a restore; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Run the read-only connection check for anything that could block a restore."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the restore, the preview or the copy is there, or being made just now."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe whether the restore, preview or safety copy is complete or in progress."""
         if call.action in (PREVIEW_RESTORE.name, DELETE_PREVIEW.name):
-            return progress.of_preview(access, call)
+            return progress.observe_preview(access, call)
         if call.action == SAFETY_COPY.name:
-            return progress.of_copy(access, call, sending)
-        return progress.of_restore(access, sending)
+            return progress.observe_safety_copy(access, call, attempt)
+        return progress.observe_restore(access, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Send the one request; Neon's yes means begun, and the operations tell when it has ended."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send the action's request. Success means that Neon started it; its operations show completion."""
         try:
-            return CHANGES[call.action](access, call, sending)
-        except NotNow as stopped:
-            return stopped.outcome
+            return ACTION_HANDLERS[call.action](access, call, attempt)
+        except RestoreNotReadyError as error:
+            return error.outcome
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether every operation has ended well; one that failed for good is a failure."""
-        seen = self.observe(access, call, sending)
-        marks = {"finished": "done", "skipped": "done", "failed": "failed", "cancelled": "failed"}
-        steps = {name: text for name, text in seen.readings.items() if text in STATUSES}
-        lines = tuple((marks.get(text, "running"), f"{name}: {text}") for name, text in steps.items())
-        if seen.seen is Seen.DESIRED:
-            return Verification(Proof.SATISFIED, seen.summary, lines or (("done", seen.summary),))
-        proof = Proof.VIOLATED if progress.GAVE_UP in seen.readings else Proof.NOT_YET
-        return Verification(proof, seen.summary, lines)
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify that all operations succeeded. A permanently failed operation is a violation."""
+        observation = self.observe(access, call, attempt)
+        mark_by_status = {"finished": "done", "skipped": "done", "failed": "failed", "cancelled": "failed"}
+        operation_statuses = {
+            name: status for name, status in observation.readings.items() if status in OPERATION_STATUSES
+        }
+        lines = tuple(
+            (mark_by_status.get(status, "running"), f"{name}: {status}") for name, status in operation_statuses.items()
+        )
+        if observation.seen is ObservedState.DESIRED:
+            return Verification(
+                VerificationStatus.SATISFIED, observation.summary, lines or (("done", observation.summary),)
+            )
+        verification_status = (
+            VerificationStatus.VIOLATED
+            if progress.FAILURE_READING_KEY in observation.readings
+            else VerificationStatus.NOT_YET
+        )
+        return Verification(verification_status, observation.summary, lines)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask one of the checks; reads only."""
-        return verification.examine(access, call)
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run a read-only check."""
+        return verification.run_check(access, call)
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Say what is lost between the wanted time and now, and what is kept. Raises ProviderError."""
-        return losses.airlock(access, call) if self.action(call.action).risk is Risk.DESTRUCTIVE else None
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Describe the data that a restore loses and what Neon preserves. Raises ProviderError."""
+        return (
+            losses.build_destructive_preview(access, call)
+            if self.action(call.action).risk is Risk.DESTRUCTIVE
+            else None
+        )
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the deletion of a preview that was not there before."""
-        if call.action != PREVIEW_RESTORE.name or baseline.seen is Seen.DESIRED or "id" in baseline.readings:
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that deletes the preview, unless the preview already existed."""
+        if call.action != PREVIEW_RESTORE.name or baseline.seen is ObservedState.DESIRED or "id" in baseline.readings:
             return None
-        return Call(DELETE_PREVIEW.name, {"name": call.parameters["name"]})
+        return ActionCall(DELETE_PREVIEW.name, {"name": call.parameters["name"]})
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what a restore does not bring back, and what it does beside."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List what a restore does not revert, and its side effects."""
         if self.action(call.action).risk is not Risk.DESTRUCTIVE:
             return ()
         if call.action == RESTORE_SNAPSHOT.name:
-            special = "The branch gets another id. Its address stays; correct tools of yours that name it by its id."
+            action_note = (
+                "The branch gets another id. Its address stays; correct tools of yours that name it by its id."
+            )
         else:
-            special = "Branches that were made of this one hang below the preserved branch from then on."
+            action_note = "Branches that were made of this one hang below the preserved branch from then on."
         return (
             "A restore overwrites all databases of the branch; its connections drop and applications connect again.",
             "Mails, payments and files that were made after the restored time stay as they are outside the database.",
-            special,
+            action_note,
         )
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the project's branches."""
-        project = access.settings.get("project_id", "")
-        if access.base_url not in ("", self.default_base_url) or not project:
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the project's branch list in the Neon console."""
+        project_id = access.settings.get("project_id", "")
+        if access.base_url not in ("", self.default_base_url) or not project_id:
             return ""
-        return f"{self.default_base_url}/app/projects/{project}/branches"
+        return f"{self.default_base_url}/app/projects/{project_id}/branches"
 
 
-STATUSES = {"scheduling", "running", "finished", "failed", "error", "cancelling", "cancelled", "skipped"}
+OPERATION_STATUSES = {"scheduling", "running", "finished", "failed", "error", "cancelling", "cancelled", "skipped"}

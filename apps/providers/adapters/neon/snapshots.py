@@ -1,7 +1,7 @@
-"""Put a snapshot in the branch's place, in two requests: Neon makes a branch of it, which then takes over.
+"""Snapshot restore in two requests: create a branch from the snapshot, then finalise it as the replacement.
 
-The branch that was there stays, under the name by which every restore of a step is found. The new one has an id of its
-own; `protocol.target` follows it.
+The old branch is preserved under the name that identifies the step's restore. The new branch has a different id, which
+`get_target_branch` follows.
 """
 
 from __future__ import annotations
@@ -11,71 +11,102 @@ from datetime import UTC, datetime
 from apps.providers.adapters.neon import client, outcomes, progress
 from apps.providers.adapters.neon.client import API, Record
 from rollback_portal.sdk.capabilities.backups import Backup
-from rollback_portal.sdk.contract import Access, Call, Outcome, OutcomeKind, Sending
-from rollback_portal.sdk.outcomes import dig, later, quoted, refused
-from rollback_portal.sdk.shared.database_restores import beforehand
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome, OutcomeKind
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, retry_later_outcome, sanitise_text
+from rollback_portal.sdk.shared.database_restores import read_restore_prerequisite
 
-MADE_SECONDS = 2.0
+FINALIZE_DELAY_SECONDS = 2.0
 
 
-def put_in_place(access: Access, call: Call, sending: Sending, branch: Record, listed: list[Record]) -> Outcome:
-    """Make a branch of the snapshot; where this step has made it before, let it take the place of the one there."""
-    if made := progress.ending_in(listed, f"-from-{progress.suffix(sending)}"):
-        return _take_over(access, sending, branch, made)
-    there, wanted = beforehand(lambda: client.snapshots(access)), call.parameters["snapshot"]
-    if reasons := problem(there, wanted):
-        return refused(f"{' '.join(reasons)} Nothing was sent.")
-    (found,) = named(there, wanted)
-    name = progress.snapshot_name(branch, sending)
-    path = f"{client.snapshot_path(access, found)}/restore"
+def restore_snapshot(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, branch: Record, branches: list[Record]
+) -> Outcome:
+    """Create a branch from the snapshot or, if an earlier attempt already did, finalise the restore."""
+    if snapshot_branch := progress.find_by_name_suffix(branches, f"-from-{progress.get_step_suffix(attempt)}"):
+        return _finalize_restore(access, attempt, branch, snapshot_branch)
+    snapshots, name_or_id = (
+        read_restore_prerequisite(lambda: client.list_snapshots(access)),
+        call.parameters["snapshot"],
+    )
+    if reasons := list_lookup_errors(snapshots, name_or_id):
+        return rejected_outcome(f"{' '.join(reasons)} Nothing was sent.")
+    (snapshot,) = find_matches(snapshots, name_or_id)
+    name = progress.build_snapshot_branch_name(branch, attempt)
+    path = f"{client.snapshot_path(access, snapshot)}/restore"
     body = {"name": name, "target_branch_id": branch["id"], "finalize_restore": False}
-    answer = API.change(access, sending, "POST", path, body=body)
-    doing = f"make a branch of the snapshot {shown(found)}"
-    text = f"Neon began to make {name} of the snapshot; the next request puts it in the place of {branch['name']}."
-    ended = outcomes.outcome(answer, doing, API.said(access, answer), text, ("branch", ""))
-    return later(text, answer, MADE_SECONDS) if ended.kind is OutcomeKind.SUCCEEDED else ended
+    response = API.mutate(access, attempt, "POST", path, body=body)
+    operation = f"make a branch of the snapshot {format_snapshot(snapshot)}"
+    message = f"Neon began to make {name} of the snapshot; the next request puts it in the place of {branch['name']}."
+    outcome = outcomes.classify_response(
+        response, operation, API.extract_error_text(access, response), message, ("branch", "")
+    )
+    return (
+        retry_later_outcome(message, response, FINALIZE_DELAY_SECONDS)
+        if outcome.kind is OutcomeKind.SUCCEEDED
+        else outcome
+    )
 
 
-def named(listed: list[Record], wanted: str) -> list[Record]:
+def find_matches(snapshots: list[Record], name_or_id: str) -> list[Record]:
     """Return the snapshot with that id, or all with that name."""
-    return [one for one in listed if dig(one, "id") == wanted] or [one for one in listed if dig(one, "name") == wanted]
+    return [snapshot for snapshot in snapshots if dig(snapshot, "id") == name_or_id] or [
+        snapshot for snapshot in snapshots if dig(snapshot, "name") == name_or_id
+    ]
 
 
-def problem(listed: list[Record], wanted: str) -> list[str]:
-    """Return why it is not clear which snapshot is meant."""
-    found = named(listed, wanted)
-    if len(found) > 1:
-        which = ", ".join(f"{quoted(dig(one, 'id'))} of {_when(one)}" for one in found)
-        return [f"Neon has {len(found)} snapshots called “{quoted(wanted)}”. Name one by its id: {which}."]
-    return [] if found else [f"Neon shows no snapshot “{quoted(wanted)}” in this project."]
+def list_lookup_errors(snapshots: list[Record], name_or_id: str) -> list[str]:
+    """Return an error if `name_or_id` matches no snapshot or more than one."""
+    matches = find_matches(snapshots, name_or_id)
+    if len(matches) > 1:
+        candidates_text = ", ".join(
+            f"{sanitise_text(dig(snapshot, 'id'))} of {_format_taken_at(snapshot)}" for snapshot in matches
+        )
+        return [
+            (
+                f"Neon has {len(matches)} snapshots called “{sanitise_text(name_or_id)}”. Name one by its id: "
+                f"{candidates_text}."
+            )
+        ]
+    return [] if matches else [f"Neon shows no snapshot “{sanitise_text(name_or_id)}” in this project."]
 
 
-def taken_at(snapshot: Record) -> datetime | None:
-    """Return the moment whose data the snapshot holds."""
-    return client.at(dig(snapshot, "timestamp")) or client.at(dig(snapshot, "created_at"))
+def get_taken_at(snapshot: Record) -> datetime | None:
+    """Return the point in time that the snapshot captures."""
+    return client.parse_utc_timestamp(dig(snapshot, "timestamp")) or client.parse_utc_timestamp(
+        dig(snapshot, "created_at")
+    )
 
 
-def backups(access: Access) -> list[Backup]:
+def list_backups(access: ConnectionConfig) -> list[Backup]:
     """Return the snapshots that can be restored, newest first. Raises ProviderError."""
-    found = [(taken_at(one), one) for one in client.snapshots(access)]
-    listed = [Backup(str(dig(one, "id")), at, quoted(dig(one, "name"))) for at, one in found if at]
-    return sorted(listed, key=lambda one: one.made_at, reverse=True)
+    dated_snapshots = [(get_taken_at(snapshot), snapshot) for snapshot in client.list_snapshots(access)]
+    backups = [
+        Backup(str(dig(snapshot, "id")), taken_at, sanitise_text(dig(snapshot, "name")))
+        for taken_at, snapshot in dated_snapshots
+        if taken_at
+    ]
+    return sorted(backups, key=lambda backup: backup.made_at, reverse=True)
 
 
-def shown(snapshot: Record) -> str:
-    """Return a snapshot as people read it."""
-    return f"“{quoted(dig(snapshot, 'name'))}” of {_when(snapshot)}"
+def format_snapshot(snapshot: Record) -> str:
+    return f"“{sanitise_text(dig(snapshot, 'name'))}” of {_format_taken_at(snapshot)}"
 
 
-def _when(snapshot: Record) -> str:
-    at = taken_at(snapshot)
-    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if at else "an unknown time"
+def _format_taken_at(snapshot: Record) -> str:
+    taken_at = get_taken_at(snapshot)
+    return f"{taken_at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if taken_at else "an unknown time"
 
 
-def _take_over(access: Access, sending: Sending, branch: Record, made: Record) -> Outcome:
-    kept = progress.kept_name(branch, sending)
-    path = f"{client.branch_path(access, made)}/finalize_restore"
-    answer = API.change(access, sending, "POST", path, body={"name": kept})
-    text = f"Neon puts the snapshot in the place of {branch['name']}; the state before it is kept as {kept}."
-    doing = f"put the snapshot in the place of {branch['name']}"
-    return outcomes.outcome(answer, doing, API.said(access, answer), text, ("operations", ""), kept=kept)
+def _finalize_restore(
+    access: ConnectionConfig, attempt: AttemptContext, branch: Record, snapshot_branch: Record
+) -> Outcome:
+    preserved_name = progress.build_preserved_name(branch, attempt)
+    path = f"{client.branch_path(access, snapshot_branch)}/finalize_restore"
+    response = API.mutate(access, attempt, "POST", path, body={"name": preserved_name})
+    message = (
+        f"Neon puts the snapshot in the place of {branch['name']}; the state before it is kept as {preserved_name}."
+    )
+    operation = f"put the snapshot in the place of {branch['name']}"
+    return outcomes.classify_response(
+        response, operation, API.extract_error_text(access, response), message, ("operations", ""), kept=preserved_name
+    )

@@ -1,15 +1,15 @@
-"""What Neon can be asked as proof: what a preview holds, whether a time can be restored, whether the branch rests."""
+"""Read-only Neon checks: preview schema, restore window and branch readiness."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
 
 from apps.providers.adapters.neon import client, limits
-from apps.providers.adapters.neon.client import RUNNING, Record
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Parameter
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.neon.client import RUNNING_STATUSES, Record
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Parameter
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-PREVIEW = Check(
+PREVIEW_CHECK = Check(
     "preview",
     "A preview is ready and its schema is as expected",
     (
@@ -19,65 +19,77 @@ PREVIEW = Check(
         Parameter("lacks", "Schema lacks", required=False, help="What must not be in it yet."),
     ),
 )
-RESTORE_WINDOW = Check(
+RESTORE_WINDOW_CHECK = Check(
     "restore_window",
     "A time can still be restored",
     (Parameter("time", "Time", kind="time"),),
 )
-BRANCH_READY = Check("branch_ready", "The branch is ready and nothing is under way")
-CHECKS = (PREVIEW, RESTORE_WINDOW, BRANCH_READY)
+BRANCH_READY_CHECK = Check("branch_ready", "The branch is ready and nothing is under way")
+CHECKS = (PREVIEW_CHECK, RESTORE_WINDOW_CHECK, BRANCH_READY_CHECK)
 
 
-def examine(access: Access, call: Call) -> CheckResult:
-    """Return what the named check found. Raises ProviderError."""
-    listed = client.branches(access)
-    if call.action == PREVIEW.name:
-        return _preview(access, call, listed)
-    branch = client.target(access, listed)
-    if call.action == RESTORE_WINDOW.name:
-        point = limits.point_of(call.parameters)
-        found = [*limits.restricted(branch), *limits.outside_window(access, branch, point, datetime.now(UTC))]
-        return _told(not found, " ".join(found) or f"{branch['name']} can be restored to {point.written}.")
-    running = [quoted(dig(one, "action")) for one in client.operations(access, None) if dig(one, "status") in RUNNING]
-    if running or not client.settled(branch):
-        doing = ", ".join(dict.fromkeys(running)) or quoted(dig(branch, "current_state"))
-        return _told(False, f"Neon is working on the project just now: {doing}.")
-    return _told(True, f"{branch['name']} is {quoted(dig(branch, 'current_state'))} and nothing is under way.")
+def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Run the check named by the call. Raises ProviderError."""
+    branches = client.list_branches(access)
+    if call.action == PREVIEW_CHECK.name:
+        return _check_preview(access, call, branches)
+    branch = client.get_target_branch(access, branches)
+    if call.action == RESTORE_WINDOW_CHECK.name:
+        point = limits.parse_restore_point(call.parameters)
+        blockers = [
+            *limits.list_restrictions(branch),
+            *limits.list_retention_errors(access, branch, point, datetime.now(UTC)),
+        ]
+        return _build_result(not blockers, " ".join(blockers) or f"{branch['name']} can be restored to {point.label}.")
+    running_actions = [
+        sanitise_text(dig(operation, "action"))
+        for operation in client.list_operations(access, None)
+        if dig(operation, "status") in RUNNING_STATUSES
+    ]
+    if running_actions or not client.is_settled(branch):
+        activity = ", ".join(dict.fromkeys(running_actions)) or sanitise_text(dig(branch, "current_state"))
+        return _build_result(False, f"Neon is working on the project just now: {activity}.")
+    return _build_result(
+        True, f"{branch['name']} is {sanitise_text(dig(branch, 'current_state'))} and nothing is under way."
+    )
 
 
-def _preview(access: Access, call: Call, listed: list[Record]) -> CheckResult:
+def _check_preview(access: ConnectionConfig, call: ActionCall, branches: list[Record]) -> CheckResult:
     name = call.parameters["name"]
-    if not (found := client.named(listed, name)):
-        return _told(False, f"There is no branch {quoted(name)}.")
-    if not client.settled(found):
-        return _told(False, f"Neon is still making {found['name']}.")
-    of = client.at(dig(found, "parent_timestamp"))
-    when = f" of {limits.shown(of)}" if of else ""
-    lines = [("done", f"{found['name']} is ready, a branch{when}.")]
-    wanted = [(text, True) for text in [call.parameters.get("contains")] if text]
-    wanted += [(text, False) for text in [call.parameters.get("lacks")] if text]
-    if wanted or call.parameters.get("database"):
-        database, schema = _schema(access, found, str(call.parameters.get("database") or ""))
+    if not (preview := client.find_branch(branches, name)):
+        return _build_result(False, f"There is no branch {sanitise_text(name)}.")
+    if not client.is_settled(preview):
+        return _build_result(False, f"Neon is still making {preview['name']}.")
+    parent_timestamp = client.parse_utc_timestamp(dig(preview, "parent_timestamp"))
+    timestamp_text = f" of {limits.format_timestamp(parent_timestamp)}" if parent_timestamp else ""
+    lines = [("done", f"{preview['name']} is ready, a branch{timestamp_text}.")]
+    expectations = [(text, True) for text in [call.parameters.get("contains")] if text]
+    expectations += [(text, False) for text in [call.parameters.get("lacks")] if text]
+    if expectations or call.parameters.get("database"):
+        database, schema = _fetch_schema(access, preview, str(call.parameters.get("database") or ""))
         lines.append(("done", f"The schema of {database} has {schema.count('CREATE TABLE')} tables."))
-        lines += [_line(schema, text, there) for text, there in wanted]
-    holds = all(mark == "done" for mark, _ in lines)
-    return CheckResult(holds, " ".join(text for _, text in lines), tuple(lines), as_of=datetime.now(UTC))
+        lines += [_check_schema_text(schema, text, should_contain) for text, should_contain in expectations]
+    passed = all(mark == "done" for mark, _ in lines)
+    return CheckResult(passed, " ".join(text for _, text in lines), tuple(lines), as_of=datetime.now(UTC))
 
 
-def _schema(access: Access, branch: Record, database: str) -> tuple[str, str]:
+def _fetch_schema(access: ConnectionConfig, branch: Record, database: str) -> tuple[str, str]:
     """Return a database's name and its schema as SQL."""
     path = client.branch_path(access, branch)
     if not database:
-        listed = client.get(access, f"{path}/databases", "The list of databases")
-        database = str(dig(listed, "databases", 0, "name") or "")
-    sql = dig(client.get(access, f"{path}/schema", f"The schema of {database}", {"db_name": database}), "sql")
+        databases_body = client.get_json(access, f"{path}/databases", "The list of databases")
+        database = str(dig(databases_body, "databases", 0, "name") or "")
+    sql = dig(client.get_json(access, f"{path}/schema", f"The schema of {database}", {"db_name": database}), "sql")
     return database, sql if isinstance(sql, str) else ""
 
 
-def _line(schema: str, text: str, there: bool) -> tuple[str, str]:
-    found = text in schema
-    return ("done" if found is there else "failed", f"“{quoted(text)}” is {'' if found else 'not '}in it.")
+def _check_schema_text(schema: str, text: str, should_contain: bool) -> tuple[str, str]:
+    is_present = text in schema
+    return (
+        "done" if is_present is should_contain else "failed",
+        f"“{sanitise_text(text)}” is {'' if is_present else 'not '}in it.",
+    )
 
 
-def _told(holds: bool, text: str) -> CheckResult:
-    return CheckResult(holds, text, (("done" if holds else "failed", text),), as_of=datetime.now(UTC))
+def _build_result(passed: bool, message: str) -> CheckResult:
+    return CheckResult(passed, message, (("done" if passed else "failed", message),), as_of=datetime.now(UTC))

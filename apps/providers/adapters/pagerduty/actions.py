@@ -1,4 +1,4 @@
-"""What PagerDuty can be asked to do, as data."""
+"""Action definitions of the PagerDuty adapter."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Risk
 
-LONGEST_SUMMARY = 1024
-INCIDENT = Parameter("incident", "Incident", help="PagerDuty's id or number of the incident.")
-WHICH = (
+MAX_SUMMARY_LENGTH = 1024
+INCIDENT_PARAMETER = Parameter("incident", "Incident", help="PagerDuty's id or number of the incident.")
+INCIDENT_OR_KEY_PARAMETERS = (
     Parameter("incident", "Incident", required=False, help="PagerDuty's id or number; or give the key."),
     Parameter("key", "Key", required=False, help="The key that the incident was triggered with."),
 )
@@ -29,7 +29,7 @@ TRIGGER = Action(
 NOTE = Action(
     name="note",
     title="Add a note to an incident",
-    parameters=(INCIDENT, Parameter("content", "Text")),
+    parameters=(INCIDENT_PARAMETER, Parameter("content", "Text")),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
     undo="Delete the note in PagerDuty.",
@@ -40,7 +40,7 @@ NOTE = Action(
 ACKNOWLEDGE = Action(
     name="acknowledge",
     title="Acknowledge an incident",
-    parameters=WHICH,
+    parameters=INCIDENT_OR_KEY_PARAMETERS,
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="PagerDuty removes an acknowledgement after the service's time-out, or a person does.",
@@ -52,14 +52,17 @@ RESOLVE = replace(
     ACKNOWLEDGE,
     name="resolve",
     title="Resolve an incident",
-    parameters=(*WHICH, Parameter("resolution", "Resolution", required=False, help="What stands in its timeline.")),
+    parameters=(
+        *INCIDENT_OR_KEY_PARAMETERS,
+        Parameter("resolution", "Resolution", required=False, help="What stands in its timeline."),
+    ),
     risk=Risk.DISRUPTIVE,
     undo="Reopen the incident in PagerDuty, or page again.",
 )
 STATUS_UPDATE = Action(
     name="status_update",
     title="Tell an incident's stakeholders",
-    parameters=(INCIDENT, Parameter("message", "Message"), Parameter("subject", "Subject", required=False)),
+    parameters=(INCIDENT_PARAMETER, Parameter("message", "Message"), Parameter("subject", "Subject", required=False)),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="Stakeholders have been told. Tell them a correction.",
@@ -72,7 +75,7 @@ REQUEST_RESPONDERS = Action(
     name="request_responders",
     title="Ask people to join an incident",
     parameters=(
-        INCIDENT,
+        INCIDENT_PARAMETER,
         Parameter("message", "Message"),
         Parameter("users", "People", kind="list", required=False, help="PagerDuty's ids of users."),
         Parameter("policies", "Escalation policies", kind="list", required=False, help="PagerDuty's ids."),

@@ -1,135 +1,139 @@
-"""How PagerDuty is spoken: REST with an API token, events with a routing key and no sign-in.
+"""Clients for PagerDuty's REST API (API token) and Events API (routing key, no authentication header).
 
-Sources: PagerDuty/api-schema (REST and Events v2).
+Source: PagerDuty/api-schema (REST and Events v2).
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, Query, credential, segment
-from rollback_portal.sdk.contract import Access, ProviderError
+from rollback_portal.sdk.api_client import ApiClient, Query, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
-OAUTH = ("pdus+", "pdeu+")  # how the tokens of scoped OAuth begin
+OAUTH_TOKEN_PREFIXES = ("pdus+", "pdeu+")  # scoped OAuth tokens
 
 
-def _authorization(token: str) -> str:
-    return f"Bearer {token}" if token.startswith(OAUTH) else f"Token token={token}"
+def _build_authorization_header(token: str) -> str:
+    return f"Bearer {token}" if token.startswith(OAUTH_TOKEN_PREFIXES) else f"Token token={token}"
 
 
-REST = Api(
+REST_API = ApiClient(
     "PagerDuty",
     "https://api.pagerduty.com",
     lambda access: {
-        "Authorization": _authorization(credential(access, "api_token", "PagerDuty")),
+        "Authorization": _build_authorization_header(require_credential(access, "api_token", "PagerDuty")),
         "Accept": "application/vnd.pagerduty+json;version=2",
         "Content-Type": "application/json",
         "From": access.settings.get("from_email", ""),
     },
 )
-EVENTS = Api("PagerDuty", "https://events.pagerduty.com", lambda access: {})
-EU = "https://api.eu.pagerduty.com"
+EVENTS_API = ApiClient("PagerDuty", "https://events.pagerduty.com", lambda access: {})
+EU_BASE_URL = "https://api.eu.pagerduty.com"
 RESOLVED = "resolved"
-OURS = "rollback-portal-"  # how the keys begin that the portal gives by itself
-CLIENT = "Rollback Portal"  # what it calls itself in each page, also in one with a key of somebody's own
-SIGNED = f"Sent by {CLIENT}."
-MOST_WITHOUT_KEY = 5  # incidents whose alerts are asked for a key
+PORTAL_KEY_PREFIX = "rollback-portal-"  # prefix of portal-generated dedup keys
+CLIENT_NAME = "Rollback Portal"  # sent with every page, even with a user-supplied key
+SIGNATURE = f"Sent by {CLIENT_NAME}."
+MAX_KEYLESS_INCIDENTS = 5  # limits alert lookups per search
 
 
-def has(access: Access, name: str) -> bool:
-    """Say whether the connection has this credential."""
+def has_credential(access: ConnectionConfig, name: str) -> bool:
     return bool(access.credentials.get(name))
 
 
-def events_access(access: Access) -> Access:
-    """Return the access to the events host that belongs to the REST host of the connection."""
-    hosts = {REST.default_base_url: EVENTS.default_base_url, EU: "https://events.eu.pagerduty.com"}
-    base_url = hosts.get(access.base_url.rstrip("/"), access.base_url)
-    return Access(base_url, access.settings, access.credentials, access.name)
+def get_events_config(access: ConnectionConfig) -> ConnectionConfig:
+    """Return the connection config for the Events API host in the same region as the REST host."""
+    events_url_by_rest_url = {
+        REST_API.default_base_url: EVENTS_API.default_base_url,
+        EU_BASE_URL: "https://events.eu.pagerduty.com",
+    }
+    base_url = events_url_by_rest_url.get(access.base_url.rstrip("/"), access.base_url)
+    return ConnectionConfig(base_url, access.settings, access.credentials, access.name)
 
 
-def incident_path(incident: str) -> str:
-    """Return the path of an incident, given by id or number. Raises ProviderError."""
-    return f"/incidents/{segment(incident, 'a PagerDuty incident')}"
+def incident_path(id_or_number: str) -> str:
+    """Return the incident's API path. Raises ProviderError."""
+    return f"/incidents/{quote_path_segment(id_or_number, 'a PagerDuty incident')}"
 
 
-def ask(access: Access, path: str, query: Query | None = None, what: str = "") -> Any:
-    """Return the body of a page. Raises ProviderError (Denied for a definitive no)."""
-    answer = REST.read(access, path, query)
-    if not answer.ok:
-        raise REST.unreadable(access, answer, what or path)
-    return answer.json()
+def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
+    """GET a REST path and return the parsed body. Raises ProviderError (AccessDeniedError if denied)."""
+    response = REST_API.read(access, path, query)
+    if not response.ok:
+        raise REST_API.build_read_error(access, response, subject or path)
+    return response.json()
 
 
-def incident_called(access: Access, incident: str) -> Any:
+def fetch_incident(access: ConnectionConfig, id_or_number: str) -> Any:
     """Return an incident by its id or number. Raises ProviderError."""
-    body = ask(access, incident_path(incident), what=f"The incident {incident}")
-    found = dig(body, "incident")
-    if not dig(found, "id"):
+    body = get_json(access, incident_path(id_or_number), subject=f"The incident {id_or_number}")
+    incident = dig(body, "incident")
+    if not dig(incident, "id"):
         raise ProviderError("PagerDuty answered with something that is not an incident.")
-    return found
+    return incident
 
 
-def is_ours(access: Access, incident: str) -> bool:
-    """Say whether the portal itself has paged with this incident: its alerts tell, or where it has none its text.
+def is_portal_incident(access: ConnectionConfig, incident_id: str) -> bool:
+    """Return True if the portal triggered the incident. Raises ProviderError.
 
-    Raises ProviderError.
+    Checks the incident's alerts or, if it has none, its key and body.
     """
-    alerts = _alerts_of(access, incident)
+    alerts = _list_alerts(access, incident_id)
     if alerts:
-        return any(_names_us(one) for one in alerts)
-    body = ask(access, incident_path(incident), {"include[]": "body"}, f"The incident {incident}")
+        return any(_is_portal_alert(alert) for alert in alerts)
+    body = get_json(access, incident_path(incident_id), {"include[]": "body"}, f"The incident {incident_id}")
     key, details = dig(body, "incident", "incident_key"), dig(body, "incident", "body", "details")
-    return str(key or "").startswith(OURS) or str(details or "").endswith(SIGNED)
+    return str(key or "").startswith(PORTAL_KEY_PREFIX) or str(details or "").endswith(SIGNATURE)
 
 
-def incident_with_key(access: Access, key: str) -> Any:
-    """Return the incident that was made with this key, the open one before the newest, or None. Raises ProviderError.
+def find_incident_by_key(access: ConnectionConfig, key: str) -> Any:
+    """Return the incident with this key, preferring open, then most recent, or None. Raises ProviderError.
 
-    An incident that an event made may show no key; then the keys of its alerts count (PagerDuty's description of
-    `incident_key` says so).
+    An incident created by an event may have no key. Its alerts' keys are then matched, as PagerDuty's documentation of
+    `incident_key` describes.
     """
     query: Query = {"incident_key": key, "limit": 100, "date_range": "all"}
-    listed = _listed(ask(access, "/incidents", query, "The list of incidents"), "incidents")
-    found = [one for one in listed if dig(one, "incident_key") == key]
-    keyless = [one for one in listed if not dig(one, "incident_key")][-MOST_WITHOUT_KEY:]
-    found += [one for one in keyless if not found and _has_alert(access, one, key)]
-    ranked = sorted(found, key=lambda one: (dig(one, "status") != RESOLVED, dig(one, "incident_number") or 0))
+    incidents = _require_list(get_json(access, "/incidents", query, "The list of incidents"), "incidents")
+    matches = [incident for incident in incidents if dig(incident, "incident_key") == key]
+    keyless = [incident for incident in incidents if not dig(incident, "incident_key")][-MAX_KEYLESS_INCIDENTS:]
+    matches += [incident for incident in keyless if not matches and _has_alert_with_key(access, incident, key)]
+    ranked = sorted(
+        matches, key=lambda incident: (dig(incident, "status") != RESOLVED, dig(incident, "incident_number") or 0)
+    )
     return ranked[-1] if ranked else None
 
 
-def user_with_email(access: Access, email: str) -> Any:
-    """Return the user who has this address, or None. Raises ProviderError."""
-    body = ask(access, "/users", {"query": email, "limit": 100}, "The list of users")
-    users = _listed(body, "users")
+def find_user_by_email(access: ConnectionConfig, email: str) -> Any:
+    """Return the user with this email (case-insensitive), or None. Raises ProviderError."""
+    body = get_json(access, "/users", {"query": email, "limit": 100}, "The list of users")
+    users = _require_list(body, "users")
     return next((user for user in users if str(dig(user, "email")).lower() == email.lower()), None)
 
 
-def _has_alert(access: Access, incident: Any, key: str) -> bool:
-    return any(dig(alert, "alert_key") == key for alert in _alerts_of(access, str(dig(incident, "id"))))
+def _has_alert_with_key(access: ConnectionConfig, incident: Any, key: str) -> bool:
+    return any(dig(alert, "alert_key") == key for alert in _list_alerts(access, str(dig(incident, "id"))))
 
 
-def _alerts_of(access: Access, incident: str) -> list[Any]:
-    body = ask(access, f"{incident_path(incident)}/alerts", {"limit": 100}, "The alerts of an incident")
-    return _listed(body, "alerts")
+def _list_alerts(access: ConnectionConfig, incident_id: str) -> list[Any]:
+    body = get_json(access, f"{incident_path(incident_id)}/alerts", {"limit": 100}, "The alerts of an incident")
+    return _require_list(body, "alerts")
 
 
-def _names_us(alert: Any) -> bool:
-    if str(dig(alert, "alert_key") or "").startswith(OURS):
+def _is_portal_alert(alert: Any) -> bool:
+    if str(dig(alert, "alert_key") or "").startswith(PORTAL_KEY_PREFIX):
         return True
-    return CLIENT in (dig(alert, "body", "client"), dig(alert, "body", "details", "sent_by"))
+    return CLIENT_NAME in (dig(alert, "body", "client"), dig(alert, "body", "details", "sent_by"))
 
 
-def note_with(access: Access, incident: str, marker: str) -> Any:
-    """Return the note of an incident that carries the marker, or None. Raises ProviderError."""
-    body = ask(access, f"{incident_path(incident)}/notes", what=f"The notes of the incident {incident}")
-    return next((one for one in _listed(body, "notes") if marker in str(dig(one, "content"))), None)
+def find_note_by_marker(access: ConnectionConfig, incident_id: str, marker: str) -> Any:
+    """Return the incident's note that contains the marker, or None. Raises ProviderError."""
+    body = get_json(access, f"{incident_path(incident_id)}/notes", subject=f"The notes of the incident {incident_id}")
+    return next((note for note in _require_list(body, "notes") if marker in str(dig(note, "content"))), None)
 
 
-def _listed(body: Any, name: str) -> list[Any]:
-    """Return a list that has to be there: its absence must not be mistaken for an empty one."""
-    found = dig(body, name)
-    if not isinstance(found, list):
-        raise ProviderError(f"PagerDuty answered with something that is not a list of {name}.")
-    return found
+def _require_list(body: Any, key: str) -> list[Any]:
+    """Return `body[key]`. Raises ProviderError if it is not a list, so that missing never reads as empty."""
+    entries = dig(body, key)
+    if not isinstance(entries, list):
+        raise ProviderError(f"PagerDuty answered with something that is not a list of {key}.")
+    return entries

@@ -1,4 +1,4 @@
-"""Acknowledge or resolve an incident: an absolute state, by its id, its number, or the key it was triggered with."""
+"""Idempotently acknowledges or resolves an incident, identified by id, number or dedup key."""
 
 from __future__ import annotations
 
@@ -7,73 +7,85 @@ from typing import Any
 from apps.providers.adapters.pagerduty import outcomes, page
 from apps.providers.adapters.pagerduty.client import (
     RESOLVED,
-    REST,
-    has,
-    incident_called,
+    REST_API,
+    fetch_incident,
+    find_incident_by_key,
+    has_credential,
     incident_path,
-    incident_with_key,
 )
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, ProviderError, Seen, Sending
-from rollback_portal.sdk.http_client import NotSent
-from rollback_portal.sdk.outcomes import dig, quoted, refused
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    ProviderError,
+)
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
 
-WANTED = {"acknowledge": "acknowledged", "resolve": RESOLVED}
+STATUS_BY_ACTION = {"acknowledge": "acknowledged", "resolve": RESOLVED}
 
 
-def problem(call: Call) -> str:
-    """Return why a call does not name exactly one incident, or an empty text."""
-    named, key = call.parameters.get("incident"), call.parameters.get("key")
-    if bool(named) is bool(key):
+def get_validation_error(call: ActionCall) -> str:
+    """Return an error message unless the call identifies exactly one incident, otherwise ""."""
+    incident_ref, key = call.parameters.get("incident"), call.parameters.get("key")
+    if bool(incident_ref) is bool(key):
         return "Name the incident either by “incident” or by “key”."
-    return f"The key is longer than {page.LONGEST_KEY} characters." if key and len(key) > page.LONGEST_KEY else ""
+    return f"The key is longer than {page.MAX_KEY_LENGTH} characters." if key and len(key) > page.MAX_KEY_LENGTH else ""
 
 
-def observation(access: Access, call: Call) -> Observation:
-    """Say which status the incident has. Raises ProviderError where it cannot be read."""
-    if not has(access, "api_token"):
-        text = "Without an API token the portal cannot see the incident. Sending again is harmless: it sets a state."
-        return Observation(Seen.UNREADABLE, text)
-    found = _found(access, call)
-    if found is None:
-        text = "PagerDuty shows no incident with this key."
-        return Observation(Seen.OTHER, text, {"status": "absent"})
-    status = dig(found, "status")
+def observe_status(access: ConnectionConfig, call: ActionCall) -> Observation:
+    """Observe the incident's status. Raises ProviderError if it cannot be read."""
+    if not has_credential(access, "api_token"):
+        summary = "Without an API token the portal cannot see the incident. Sending again is harmless: it sets a state."
+        return Observation(ObservedState.UNREADABLE, summary)
+    incident = _fetch_incident(access, call)
+    if incident is None:
+        summary = "PagerDuty shows no incident with this key."
+        return Observation(ObservedState.OTHER, summary, {"status": "absent"})
+    status = dig(incident, "status")
     if not isinstance(status, str):
         raise ProviderError("PagerDuty does not tell the status of the incident.")
-    readings = {"incident": dig(found, "id"), "status": status, "title": quoted(dig(found, "title"))}
-    seen = Seen.DESIRED if status == WANTED[call.action] else Seen.OTHER
-    return Observation(seen, f"The incident is {status}.", {"status": status}, readings)
+    readings = {"incident": dig(incident, "id"), "status": status, "title": sanitise_text(dig(incident, "title"))}
+    state = ObservedState.DESIRED if status == STATUS_BY_ACTION[call.action] else ObservedState.OTHER
+    return Observation(state, f"The incident is {status}.", {"status": status}, readings)
 
 
-def move(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Set the status with one request. Never opens a resolved incident again."""
+def set_status(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Set the incident's status with one write request. Never reopens a resolved incident."""
     key = call.parameters.get("key")
-    if key and has(access, "routing_key"):
-        return page.event(access, sending, call.action, key)  # an event for what is not open does nothing
-    found = _found(access, call) if key or call.action == "acknowledge" else _found_or_none(access, call)
-    if key and not found:
-        return refused("PagerDuty shows no incident with this key. Nothing was sent.")
-    if call.action == "acknowledge" and dig(found, "status") == RESOLVED:
-        return refused("The incident is resolved already; acknowledging would open it again. Nothing was sent.")
-    status = WANTED[call.action]
-    change: dict[str, Any] = {"type": "incident_reference", "status": status}
+    if key and has_credential(access, "routing_key"):
+        return page.send_event(access, attempt, call.action, key)  # a no-op unless the incident is open
+    incident = (
+        _fetch_incident(access, call) if key or call.action == "acknowledge" else _fetch_incident_or_none(access, call)
+    )
+    if key and not incident:
+        return rejected_outcome("PagerDuty shows no incident with this key. Nothing was sent.")
+    if call.action == "acknowledge" and dig(incident, "status") == RESOLVED:
+        return rejected_outcome(
+            "The incident is resolved already; acknowledging would open it again. Nothing was sent."
+        )
+    status = STATUS_BY_ACTION[call.action]
+    incident_fields: dict[str, Any] = {"type": "incident_reference", "status": status}
     if resolution := call.parameters.get("resolution"):
-        change["resolution"] = resolution
-    path = incident_path(str(dig(found, "id") or call.parameters.get("incident")))
-    answer = REST.change(access, sending, "PUT", path, body={"incident": change})
-    return outcomes.moved(answer, REST.said(access, answer), status)
+        incident_fields["resolution"] = resolution
+    path = incident_path(str(dig(incident, "id") or call.parameters.get("incident")))
+    response = REST_API.mutate(access, attempt, "PUT", path, body={"incident": incident_fields})
+    return outcomes.classify_status_change(response, REST_API.extract_error_text(access, response), status)
 
 
-def _found(access: Access, call: Call) -> Any:
+def _fetch_incident(access: ConnectionConfig, call: ActionCall) -> Any:
     if key := call.parameters.get("key"):
-        return incident_with_key(access, key)
-    return incident_called(access, call.parameters["incident"])
+        return find_incident_by_key(access, key)
+    return fetch_incident(access, call.parameters["incident"])
 
 
-def _found_or_none(access: Access, call: Call) -> Any:
+def _fetch_incident_or_none(access: ConnectionConfig, call: ActionCall) -> Any:
     try:
-        return _found(access, call)
-    except NotSent:
+        return _fetch_incident(access, call)
+    except NotSentError:
         raise
     except ProviderError:
-        return None  # resolving needs no look: what was given may be the id
+        return None  # resolve can proceed: the parameter may be the id

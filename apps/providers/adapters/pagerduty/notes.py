@@ -1,84 +1,130 @@
-"""Write on an incident: a note, word to its stakeholders, a call to more people."""
+"""Incident notes, stakeholder status updates and responder requests."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from apps.providers.adapters.pagerduty import outcomes
-from apps.providers.adapters.pagerduty.client import REST, incident_called, incident_path, note_with, user_with_email
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, quoted, refused
+from apps.providers.adapters.pagerduty.client import (
+    REST_API,
+    fetch_incident,
+    find_note_by_marker,
+    find_user_by_email,
+    incident_path,
+)
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
 
-NOWHERE = "PagerDuty shows nowhere which status updates were sent."
-
-
-def marked(text: str, sending: Sending) -> str:
-    """Return a text that ends with the marker by which it is found again."""
-    return f"{text}\n\n[{sending.marker}]"
-
-
-def observation(access: Access, call: Call, sending: Sending) -> Observation:
-    """Say whether what we write is on the incident. Raises ProviderError where it cannot be read."""
-    incident, noun = call.parameters["incident"], "note" if call.action == "note" else "request"
-    found = note_with(access, incident, sending.marker) if noun == "note" else _request_with(access, incident, sending)
-    if found:
-        return Observation(Seen.DESIRED, f"The {noun} is on the incident.", {"sent": "yes"})
-    return Observation(Seen.OTHER, f"No {noun} with our marker is on the incident.", {"sent": "no"})
-
-
-def note(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Add the note."""
-    incident = call.parameters["incident"]
-    body = {"note": {"content": marked(call.parameters["content"], sending)}}
-    answer = REST.change(access, sending, "POST", f"{incident_path(incident)}/notes", body=body)
-    return outcomes.written(answer, REST.said(access, answer), ("note", "id"), "added the note to", incident)
+STATUS_UPDATES_UNREADABLE_MESSAGE = "PagerDuty shows nowhere which status updates were sent."
 
 
-def status_update(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Tell the stakeholders; every request tells them again, so none is repeated."""
-    incident, subject = call.parameters["incident"], call.parameters.get("subject")
+def append_marker(text: str, attempt: AttemptContext) -> str:
+    """Append the attempt's marker, which is used to find the text again."""
+    return f"{text}\n\n[{attempt.marker}]"
+
+
+def observe_note_or_request(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Observation:
+    """Observe whether our note or responder request exists. Raises ProviderError if it cannot be read."""
+    incident_id, noun = call.parameters["incident"], "note" if call.action == "note" else "request"
+    marked_entry = (
+        find_note_by_marker(access, incident_id, attempt.marker)
+        if noun == "note"
+        else _find_responder_request(access, incident_id, attempt)
+    )
+    if marked_entry:
+        return Observation(ObservedState.DESIRED, f"The {noun} is on the incident.", {"sent": "yes"})
+    return Observation(ObservedState.OTHER, f"No {noun} with our marker is on the incident.", {"sent": "no"})
+
+
+def add_note(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    incident_id = call.parameters["incident"]
+    body = {"note": {"content": append_marker(call.parameters["content"], attempt)}}
+    response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/notes", body=body)
+    return outcomes.classify_incident_write(
+        response, REST_API.extract_error_text(access, response), ("note", "id"), "added the note to", incident_id
+    )
+
+
+def send_status_update(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Notify the stakeholders. Not idempotent, so the request is never retried."""
+    incident_id, subject = call.parameters["incident"], call.parameters.get("subject")
     body = {"message": call.parameters["message"], **({"subject": subject} if subject else {})}
-    answer = REST.change(access, sending, "POST", f"{incident_path(incident)}/status_updates", body=body)
-    done = "sent the status update of"
-    return outcomes.written(answer, REST.said(access, answer), ("status_update", "id"), done, incident)
+    response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/status_updates", body=body)
+    success_verb = "sent the status update of"
+    return outcomes.classify_incident_write(
+        response, REST_API.extract_error_text(access, response), ("status_update", "id"), success_verb, incident_id
+    )
 
 
-def request_responders(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Ask people and escalation policies to join, in the name of the connection's user."""
-    incident, email = call.parameters["incident"], access.settings.get("from_email", "")
-    targets = [_target(one, "user_reference") for one in call.parameters.get("users") or ()]
-    targets += [_target(one, "escalation_policy_reference") for one in call.parameters.get("policies") or ()]
-    requester = dig(user_with_email(access, email), "id")
-    if not requester:
-        return refused(f"PagerDuty knows no user {quoted(email)}, who would have to ask. Nothing was sent.")
-    message = marked(call.parameters["message"], sending)
-    body = {"requester_id": requester, "message": message, "responder_request_targets": targets}
-    answer = REST.change(access, sending, "POST", f"{incident_path(incident)}/responder_requests", body=body)
-    done = "asked people to join"
-    return outcomes.written(answer, REST.said(access, answer), ("responder_request", "requested_at"), done, incident)
+def request_responders(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Request users and escalation policies as responders, on behalf of the connection's user."""
+    incident_id, email = call.parameters["incident"], access.settings.get("from_email", "")
+    targets = [_build_responder_target(user_id, "user_reference") for user_id in call.parameters.get("users") or ()]
+    targets += [
+        _build_responder_target(policy_id, "escalation_policy_reference")
+        for policy_id in call.parameters.get("policies") or ()
+    ]
+    requester_id = dig(find_user_by_email(access, email), "id")
+    if not requester_id:
+        return rejected_outcome(
+            f"PagerDuty knows no user {sanitise_text(email)}, who would have to ask. Nothing was sent."
+        )
+    message = append_marker(call.parameters["message"], attempt)
+    body = {"requester_id": requester_id, "message": message, "responder_request_targets": targets}
+    response = REST_API.mutate(access, attempt, "POST", f"{incident_path(incident_id)}/responder_requests", body=body)
+    success_verb = "asked people to join"
+    return outcomes.classify_incident_write(
+        response,
+        REST_API.extract_error_text(access, response),
+        ("responder_request", "requested_at"),
+        success_verb,
+        incident_id,
+    )
 
 
-def problem(call: Call) -> str:
-    """Return why nobody can be asked to join, or an empty text."""
+def get_responder_validation_error(call: ActionCall) -> str:
+    """Return an error message if the responder ids are missing or invalid, otherwise ""."""
     try:
-        named = [
-            segment(one, "a PagerDuty id") for name in ("users", "policies") for one in call.parameters.get(name) or ()
+        target_ids = [
+            quote_path_segment(target_id, "a PagerDuty id")
+            for parameter_name in ("users", "policies")
+            for target_id in call.parameters.get(parameter_name) or ()
         ]
     except ProviderError as error:
         return str(error)
-    return "" if named else "Name people or escalation policies to ask."
+    return "" if target_ids else "Name people or escalation policies to ask."
 
 
-def _target(key: str, kind: str) -> dict[str, Any]:
-    return {"responder_request_target": {"id": key, "type": kind}}
+def _build_responder_target(target_id: str, reference_type: str) -> dict[str, Any]:
+    return {"responder_request_target": {"id": target_id, "type": reference_type}}
 
 
-def _request_with(access: Access, incident: str, sending: Sending) -> Any:
-    """Return the request that carries our marker, or None. Raises ProviderError where requests are not shown."""
-    found = incident_called(access, incident)
-    lists = [dig(found, name) for name in ("responder_requests", "incidents_responders")]
-    if not any(isinstance(one, list) for one in lists):
+def _find_responder_request(access: ConnectionConfig, incident_id: str, attempt: AttemptContext) -> Any:
+    """Return the responder request with our marker, or None. Raises ProviderError if they are not exposed."""
+    incident = fetch_incident(access, incident_id)
+    request_lists = [dig(incident, field) for field in ("responder_requests", "incidents_responders")]
+    if not any(isinstance(request_list, list) for request_list in request_lists):
         raise ProviderError("PagerDuty shows no requests for responders on the incident; the plan may not have them.")
-    every = [one for each in lists if isinstance(each, list) for one in each]
-    return next((one for one in every if sending.marker in str(dig(one, "message"))), None)
+    responder_requests = [
+        responder_request
+        for request_list in request_lists
+        if isinstance(request_list, list)
+        for responder_request in request_list
+    ]
+    return next(
+        (
+            responder_request
+            for responder_request in responder_requests
+            if attempt.marker in str(dig(responder_request, "message"))
+        ),
+        None,
+    )

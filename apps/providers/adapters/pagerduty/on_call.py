@@ -1,6 +1,6 @@
-"""Read who is on call at PagerDuty now, the first to be paged first.
+"""Reads who is currently on call in PagerDuty, in escalation order.
 
-Source: GET /oncalls of the REST API; `earliest` leaves one entry for each policy, level and person.
+Source: GET /oncalls in the REST API. `earliest` returns one entry per policy, level and user.
 """
 
 from __future__ import annotations
@@ -8,42 +8,47 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Any
 
-from apps.providers.adapters.pagerduty.client import ask
+from apps.providers.adapters.pagerduty.client import get_json
 from rollback_portal.sdk.api_client import Query
-from rollback_portal.sdk.contract import Access, Check, CheckResult, ProviderError
-from rollback_portal.sdk.declarations import moment
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-ON_CALL = Check("on_call", "Somebody is on call")
-MOST = 100
+ON_CALL_CHECK = Check("on_call", "Somebody is on call")
+MAX_ENTRIES = 100
 
 
-def who(access: Access) -> CheckResult:
-    """Say who is on call, for the connection's service where it names one. Raises ProviderError."""
-    query: dict[str, str | int | None] = {"earliest": "true", "limit": MOST}
-    if service := access.settings.get("service_id"):
-        about = ask(access, f"/services/{service}", what=f"The service {quoted(service)}")
-        query["escalation_policy_ids[]"] = str(dig(about, "service", "escalation_policy", "id") or "") or None
-    found = dig(_listed(access, query), "oncalls")
-    if not isinstance(found, list):
+def check_on_call(access: ConnectionConfig) -> CheckResult:
+    """Report who is on call, limited to the connection's service if set. Raises ProviderError."""
+    query: dict[str, str | int | None] = {"earliest": "true", "limit": MAX_ENTRIES}
+    if service_id := access.settings.get("service_id"):
+        service_body = get_json(access, f"/services/{service_id}", subject=f"The service {sanitise_text(service_id)}")
+        query["escalation_policy_ids[]"] = str(dig(service_body, "service", "escalation_policy", "id") or "") or None
+    entries = dig(_fetch_on_calls(access, query), "oncalls")
+    if not isinstance(entries, list):
         raise ProviderError("PagerDuty answered with something that is not a list of people on call.")
-    people = sorted(found, key=lambda one: int(dig(one, "escalation_level") or 0))
-    lines = [f"{dig(one, 'escalation_level')}. {_name(one)}{_until(dig(one, 'end'))}" for one in people]
+    sorted_entries = sorted(entries, key=lambda entry: int(dig(entry, "escalation_level") or 0))
+    lines = [
+        f"{dig(entry, 'escalation_level')}. {_get_user_name(entry)}{_format_shift_end(dig(entry, 'end'))}"
+        for entry in sorted_entries
+    ]
     if not lines:
-        text = "PagerDuty has nobody on call."
-        return CheckResult(False, text, (("failed", text),))
-    return CheckResult(True, f"On call at PagerDuty now: {_name(people[0])}.", tuple(("done", line) for line in lines))
+        message = "PagerDuty has nobody on call."
+        return CheckResult(False, message, (("failed", message),))
+    return CheckResult(
+        True, f"On call at PagerDuty now: {_get_user_name(sorted_entries[0])}.", tuple(("done", line) for line in lines)
+    )
 
 
-def _listed(access: Access, query: Query) -> Any:
-    return ask(access, "/oncalls", query, "Who is on call")
+def _fetch_on_calls(access: ConnectionConfig, query: Query) -> Any:
+    return get_json(access, "/oncalls", query, "Who is on call")
 
 
-def _name(one: Any) -> str:
-    return quoted(dig(one, "user", "summary") or dig(one, "user", "id") or "somebody without a name")
+def _get_user_name(entry: Any) -> str:
+    return sanitise_text(dig(entry, "user", "summary") or dig(entry, "user", "id") or "somebody without a name")
 
 
-def _until(end: Any) -> str:
-    """Say when a shift ends, which PagerDuty tells in the account's zone; without an end it never does."""
-    at: datetime | None = moment(str(end)) if end else None
-    return f", until {at.astimezone(UTC):%-d %b, %H:%M} UTC" if at else ", always"
+def _format_shift_end(end: Any) -> str:
+    """Format the shift's end in UTC (PagerDuty uses the account's time zone). No end means always on call."""
+    end_time: datetime | None = parse_timestamp(str(end)) if end else None
+    return f", until {end_time.astimezone(UTC):%-d %b, %H:%M} UTC" if end_time else ", always"

@@ -1,109 +1,145 @@
-"""Judge what PagerDuty answered to a page or a note."""
+"""Maps PagerDuty's responses to write requests to outcomes."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from rollback_portal.sdk.contract import Outcome, OutcomeKind, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, later, outcome_of, quoted, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    retry_later_outcome,
+    sanitise_text,
+)
 
-# PagerDuty's own error codes.
-ALREADY_RESOLVED, ALREADY_ACKNOWLEDGED, UPDATED_MEANWHILE = 1001, 1002, 1005
-REQUESTER_UNKNOWN = 1008  # the From address is no user
+# PagerDuty API error codes.
+ALREADY_RESOLVED, ALREADY_ACKNOWLEDGED, CONCURRENT_UPDATE = 1001, 1002, 1005
+REQUESTER_UNKNOWN = 1008  # the From email is not a user
 RETRY_AFTER_UPDATE_SECONDS = 1.0
-EVENTS = {
+EVENT_DESCRIPTIONS = {
     "trigger": ("page the people on call", "page the people on call"),
     "acknowledge": ("acknowledge the incident", "acknowledge the incident with this key, if one is open"),
     "resolve": ("resolve the incident", "resolve the incident with this key, if one is open"),
 }
-DOING = {
+WRITE_DESCRIPTIONS = {
     "note": "add a note to the incident {}",
     "status_update": "tell the stakeholders of the incident {}",
     "responder_request": "ask people to join the incident {}",
 }
-ALREADY_THERE = "PagerDuty already has the incident with our key."
+ALREADY_EXISTS_MESSAGE = "PagerDuty already has the incident with our key."
 
 
-def event(answer: Answer, said: str, action: str, key: str) -> Outcome:
-    """Return how an event ended. 202 means taken: what it does shows later, and one for an unknown key does nothing."""
-    doing, done = EVENTS[action]
-    if not answer.ok:
-        return outcome_of(answer, doing, said)
-    body = answer.json()
-    if dig(body, "status") != "success" or dig(body, "dedup_key") not in (key, None):
-        return unknown(f"PagerDuty answered {answer.status}, but did not confirm the event. {LOOK}", answer)
-    text = f"PagerDuty took the event and will {done}."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"dedup_key": key})
+def classify_event(response: Response, error_text: str, action: str, dedup_key: str) -> Outcome:
+    """Return the outcome of an Events API request.
+
+    202 only means accepted: processing is asynchronous, and an event for an unknown key has no effect.
+    """
+    operation, expected_effect = EVENT_DESCRIPTIONS[action]
+    if not response.ok:
+        return classify_error_response(response, operation, error_text)
+    body = response.json()
+    if dig(body, "status") != "success" or dig(body, "dedup_key") not in (dedup_key, None):
+        return ambiguous_outcome(
+            f"PagerDuty answered {response.status}, but did not confirm the event. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    message = f"PagerDuty took the event and will {expected_effect}."
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"dedup_key": dedup_key})
 
 
-def moved(answer: Answer, said: str, status: str) -> Outcome:
-    """Return how setting an incident's status ended; being so already is what was wanted."""
-    code = dig(_json(answer), "error", "code") if not answer.ok else None
-    already = {"resolved": ALREADY_RESOLVED, "acknowledged": ALREADY_ACKNOWLEDGED}[status]
-    if answer.status in (400, 409) and code == already:
-        return Outcome(OutcomeKind.SUCCEEDED, f"The incident was {status} already.", status=answer.status)
-    if answer.status in (400, 409) and code == UPDATED_MEANWHILE:
-        text = f"Somebody changed the incident at the same moment. It says: “{said}”. It was not {status}."
-        return later(text, answer, RETRY_AFTER_UPDATE_SECONDS)
-    if not answer.ok:
-        return _refusal(answer, said, f"set the incident to {status}")
-    body = dig(answer.json(), "incident")
+def classify_status_change(response: Response, error_text: str, status: str) -> Outcome:
+    """Return the outcome of a status change. An incident that already has the status counts as success."""
+    code = dig(_parse_json_or_none(response), "error", "code") if not response.ok else None
+    already_set_code = {"resolved": ALREADY_RESOLVED, "acknowledged": ALREADY_ACKNOWLEDGED}[status]
+    if response.status in (400, 409) and code == already_set_code:
+        return Outcome(OutcomeKind.SUCCEEDED, f"The incident was {status} already.", status=response.status)
+    if response.status in (400, 409) and code == CONCURRENT_UPDATE:
+        message = f"Somebody changed the incident at the same moment. It says: “{error_text}”. It was not {status}."
+        return retry_later_outcome(message, response, RETRY_AFTER_UPDATE_SECONDS)
+    if not response.ok:
+        return _classify_error(response, error_text, f"set the incident to {status}")
+    body = dig(response.json(), "incident")
     if dig(body, "status") != status:
-        return unknown(
-            f"PagerDuty answered {answer.status}, but does not show the incident as {status}. {LOOK}", answer
+        return ambiguous_outcome(
+            (
+                f"PagerDuty answered {response.status}, but does not show the incident as {status}. "
+                f"{UNKNOWN_EFFECT_MESSAGE}"
+            ),
+            response,
         )
     evidence = {"incident": dig(body, "id")}
-    text = f"PagerDuty shows the incident {quoted(dig(body, 'id'))} as {status}."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence=evidence)
+    message = f"PagerDuty shows the incident {sanitise_text(dig(body, 'id'))} as {status}."
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence=evidence)
 
 
-def incident(answer: Answer, said: str, key: str, there: Any) -> Outcome:
-    """Return how the making of an incident ended; `there` is what our key had made before, if anything."""
-    made = there or (dig(answer.json(), "incident") if answer.ok else None)
-    if answer.ok and (not dig(made, "id") or dig(made, "incident_key") not in (key, None)):
-        return unknown(f"PagerDuty answered {answer.status}, but not with an incident. {LOOK}", answer)
-    if made:
-        text = ALREADY_THERE if there else f"PagerDuty made the incident {quoted(dig(made, 'id'))}."
+def classify_incident_creation(
+    response: Response, error_text: str, incident_key: str, existing_incident: Any
+) -> Outcome:
+    """Return the outcome of creating an incident. `existing_incident` is an earlier one with our key."""
+    incident = existing_incident or (dig(response.json(), "incident") if response.ok else None)
+    if response.ok and (not dig(incident, "id") or dig(incident, "incident_key") not in (incident_key, None)):
+        return ambiguous_outcome(
+            f"PagerDuty answered {response.status}, but not with an incident. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    if incident:
+        message = (
+            ALREADY_EXISTS_MESSAGE
+            if existing_incident
+            else f"PagerDuty made the incident {sanitise_text(dig(incident, 'id'))}."
+        )
         return Outcome(
             OutcomeKind.SUCCEEDED,
-            text,
-            status=answer.status,
-            evidence={"incident": dig(made, "id")},
-            external_url=str(dig(made, "html_url") or ""),
+            message,
+            status=response.status,
+            evidence={"incident": dig(incident, "id")},
+            external_url=str(dig(incident, "html_url") or ""),
         )
-    return _refusal(answer, said, "make an incident")
+    return _classify_error(response, error_text, "make an incident")
 
 
-def written(answer: Answer, said: str, proof: tuple[str, str], done: str, incident_id: str) -> Outcome:
-    """Return how writing on an incident ended; `proof` is where the answer shows that it was written."""
-    if not answer.ok:
-        return _refusal(answer, said, DOING[proof[0]].format(incident_id))
-    made = dig(answer.json(), *proof)
-    if not made:
-        return unknown(f"PagerDuty answered {answer.status}, but not with what was written. {LOOK}", answer)
-    text = f"PagerDuty {done} the incident {incident_id}."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={proof[0]: made})
+def classify_incident_write(
+    response: Response, error_text: str, confirmation_path: tuple[str, str], success_verb: str, incident_id: str
+) -> Outcome:
+    """Return the outcome of a write to an incident. `confirmation_path` locates the confirming field."""
+    if not response.ok:
+        return _classify_error(response, error_text, WRITE_DESCRIPTIONS[confirmation_path[0]].format(incident_id))
+    confirmation = dig(response.json(), *confirmation_path)
+    if not confirmation:
+        return ambiguous_outcome(
+            f"PagerDuty answered {response.status}, but not with what was written. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    message = f"PagerDuty {success_verb} the incident {incident_id}."
+    return Outcome(
+        OutcomeKind.SUCCEEDED, message, status=response.status, evidence={confirmation_path[0]: confirmation}
+    )
 
 
-def _refusal(answer: Answer, said: str, doing: str) -> Outcome:
-    if answer.status == 402:
-        text = (
-            f"PagerDuty refused to {doing}: the account's plan does not have this (“{said}”). Nothing was changed. "
+def _classify_error(response: Response, error_text: str, operation: str) -> Outcome:
+    if response.status == 402:
+        message = (
+            f"PagerDuty refused to {operation}: the account's plan does not have this (“{error_text}”). "
+            "Nothing was changed. "
             "Do it by hand in another way, or ask PagerDuty for the ability."
         )
-        return refused(text, answer=answer)
-    if answer.status == 400 and answer.body and dig(_json(answer), "error", "code") == REQUESTER_UNKNOWN:
-        text = (
-            f"PagerDuty refused to {doing}: “{said}”. Nothing was changed. The connection's “From” must be "
+        return rejected_outcome(message, response=response)
+    if (
+        response.status == 400
+        and response.body
+        and dig(_parse_json_or_none(response), "error", "code") == REQUESTER_UNKNOWN
+    ):
+        message = (
+            f"PagerDuty refused to {operation}: “{error_text}”. Nothing was changed. The connection's “From” must be "
             "the e-mail address of a PagerDuty user."
         )
-        return refused(text, answer=answer)
-    return outcome_of(answer, doing, said)
+        return rejected_outcome(message, response=response)
+    return classify_error_response(response, operation, error_text)
 
 
-def _json(answer: Answer) -> Any:
+def _parse_json_or_none(response: Response) -> Any:
     try:
-        return answer.json()
+        return response.json()
     except ProviderError:
         return None

@@ -1,4 +1,4 @@
-"""Page the people on call: one event with a routing key, or one incident over REST. All attempts share one key."""
+"""Pages the on-call responders through the Events API or the REST API. All attempts share one dedup key."""
 
 from __future__ import annotations
 
@@ -7,76 +7,101 @@ from typing import Any
 
 from apps.providers.adapters.pagerduty import outcomes
 from apps.providers.adapters.pagerduty.client import (
-    CLIENT,
-    EVENTS,
-    OURS,
+    CLIENT_NAME,
+    EVENTS_API,
+    PORTAL_KEY_PREFIX,
     RESOLVED,
-    REST,
-    SIGNED,
-    events_access,
-    has,
-    incident_with_key,
+    REST_API,
+    SIGNATURE,
+    find_incident_by_key,
+    get_events_config,
+    has_credential,
 )
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, refused, unknown
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import ambiguous_outcome, dig, rejected_outcome
 
-LONGEST_KEY = 255
-
-
-def key_of(call: Call, sending: Sending) -> str:
-    """Return the key by which PagerDuty recognises all attempts of a step; at most 255 characters."""
-    return str(call.parameters.get("key") or f"{OURS}{sending.idempotency_key}")[:LONGEST_KEY]
-
-
-def observation(access: Access, call: Call, sending: Sending) -> Observation:
-    """Say whether the incident with our key is there. Raises ProviderError where it cannot be read."""
-    if not has(access, "api_token"):
-        text = "Without an API token the portal cannot see whether PagerDuty made an incident."
-        return Observation(Seen.UNREADABLE, f"{text} Sending again is harmless: the key is the same.")
-    found = incident_with_key(access, key_of(call, sending))
-    # A key of one's own may have been used before; after its incident is resolved the same key opens a new one.
-    if not found or (call.parameters.get("key") and dig(found, "status") == RESOLVED):
-        return Observation(Seen.OTHER, "PagerDuty shows no open incident with our key.", {"sent": "no"})
-    readings = {"incident": dig(found, "id"), "status": dig(found, "status")}
-    return Observation(Seen.DESIRED, "The incident is there.", {"sent": "yes"}, readings)
+MAX_KEY_LENGTH = 255
 
 
-def page(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Send the event, or make the incident where there is no routing key."""
-    if has(access, "routing_key"):
+def get_dedup_key(call: ActionCall, attempt: AttemptContext) -> str:
+    """Return the key that deduplicates all attempts of a step, truncated to 255 characters."""
+    return str(call.parameters.get("key") or f"{PORTAL_KEY_PREFIX}{attempt.idempotency_key}")[:MAX_KEY_LENGTH]
+
+
+def observe_trigger(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Observation:
+    """Observe whether an incident with our key exists. Raises ProviderError if it cannot be read."""
+    if not has_credential(access, "api_token"):
+        summary = "Without an API token the portal cannot see whether PagerDuty made an incident."
+        return Observation(ObservedState.UNREADABLE, f"{summary} Sending again is harmless: the key is the same.")
+    incident = find_incident_by_key(access, get_dedup_key(call, attempt))
+    # A user-supplied key may have been used before. Once that incident is resolved, the key opens a new one.
+    if not incident or (call.parameters.get("key") and dig(incident, "status") == RESOLVED):
+        return Observation(ObservedState.OTHER, "PagerDuty shows no open incident with our key.", {"sent": "no"})
+    readings = {"incident": dig(incident, "id"), "status": dig(incident, "status")}
+    return Observation(ObservedState.DESIRED, "The incident is there.", {"sent": "yes"}, readings)
+
+
+def trigger_incident(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Send a trigger event, or create the incident over REST if there is no routing key."""
+    if has_credential(access, "routing_key"):
         payload = {"summary": call.parameters["summary"], "source": "rollback-portal", "severity": "critical"}
-        details = {"reason": sending.reason, "sent_by": CLIENT}
-        more = {"client": CLIENT, "payload": {**payload, "custom_details": details}}
-        return event(access, sending, "trigger", key_of(call, sending), more)
+        details = {"reason": attempt.reason, "sent_by": CLIENT_NAME}
+        event_fields = {"client": CLIENT_NAME, "payload": {**payload, "custom_details": details}}
+        return send_event(access, attempt, "trigger", get_dedup_key(call, attempt), event_fields)
     if not access.settings.get("service_id"):
-        return refused("Paging needs a routing key, or an API token and a service id. Nothing was sent.")
-    return _incident(access, call, sending)
+        return rejected_outcome("Paging needs a routing key, or an API token and a service id. Nothing was sent.")
+    return _create_incident(access, call, attempt)
 
 
-def event(access: Access, sending: Sending, action: str, key: str, more: Mapping[str, Any] | None = None) -> Outcome:
-    """Send one event: `action` is trigger, acknowledge or resolve."""
-    body = {"routing_key": access.credentials["routing_key"], "event_action": action, "dedup_key": key, **(more or {})}
-    there = events_access(access)
-    answer = EVENTS.change(there, sending, "POST", "/v2/enqueue", body=body)
-    return outcomes.event(answer, EVENTS.said(there, answer), action, key)
+def send_event(
+    access: ConnectionConfig,
+    attempt: AttemptContext,
+    action: str,
+    dedup_key: str,
+    extra_fields: Mapping[str, Any] | None = None,
+) -> Outcome:
+    """Send one Events API event. `action` is trigger, acknowledge or resolve."""
+    body = {
+        "routing_key": access.credentials["routing_key"],
+        "event_action": action,
+        "dedup_key": dedup_key,
+        **(extra_fields or {}),
+    }
+    events_config = get_events_config(access)
+    response = EVENTS_API.mutate(events_config, attempt, "POST", "/v2/enqueue", body=body)
+    return outcomes.classify_event(response, EVENTS_API.extract_error_text(events_config, response), action, dedup_key)
 
 
-def _incident(access: Access, call: Call, sending: Sending) -> Outcome:
-    key = key_of(call, sending)
+def _create_incident(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    incident_key = get_dedup_key(call, attempt)
     body = {
         "incident": {
             "type": "incident",
             "title": call.parameters["summary"],
             "service": {"id": access.settings["service_id"], "type": "service_reference"},
-            "incident_key": key,
-            "body": {"type": "incident_body", "details": f"{sending.reason}\n\n{SIGNED}"},
+            "incident_key": incident_key,
+            "body": {"type": "incident_body", "details": f"{attempt.reason}\n\n{SIGNATURE}"},
         }
     }
-    answer = REST.change(access, sending, "POST", "/incidents", body=body)
+    response = REST_API.mutate(access, attempt, "POST", "/incidents", body=body)
     try:
-        # 400 is also what a second request with our own key gets: the incident is there.
-        there = incident_with_key(access, key) if answer.status == 400 else None
+        # A duplicate key also gets a 400, in which case the incident already exists.
+        existing_incident = find_incident_by_key(access, incident_key) if response.status == 400 else None
     except ProviderError as error:
-        return unknown(f"PagerDuty answered 400, and whether our incident is there is not known: {error}", answer)
-    there = None if dig(there, "status") == RESOLVED and call.parameters.get("key") else there
-    return outcomes.incident(answer, REST.said(access, answer), key, there)
+        return ambiguous_outcome(
+            f"PagerDuty answered 400, and whether our incident is there is not known: {error}", response
+        )
+    existing_incident = (
+        None if dig(existing_incident, "status") == RESOLVED and call.parameters.get("key") else existing_incident
+    )
+    return outcomes.classify_incident_creation(
+        response, REST_API.extract_error_text(access, response), incident_key, existing_incident
+    )

@@ -1,24 +1,26 @@
-"""Ask PagerDuty whether the connection can page and write notes. Pages nobody."""
+"""Read-only connection check: can the PagerDuty connection page and add notes?"""
 
 from __future__ import annotations
 
 import re
 
-from apps.providers.adapters.pagerduty.client import OAUTH, ask, has, user_with_email
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.webhook_signatures import unbelieved
+from apps.providers.adapters.pagerduty.client import OAUTH_TOKEN_PREFIXES, find_user_by_email, get_json, has_credential
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.webhook_signatures import check_webhook_secret
 
-RESPONDERS = "coordinated_responding"
-ONLY_READ = ("read_only_user", "read_only_limited_user")
-RIGHTS = "PagerDuty tells only when it is used whether an API key may write: it must not be a read-only key."
+RESPONDER_ABILITY = "coordinated_responding"
+READ_ONLY_ROLES = ("read_only_user", "read_only_limited_user")
+UNKNOWN_PERMISSIONS_MESSAGE = (
+    "PagerDuty tells only when it is used whether an API key may write: it must not be a read-only key."
+)
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
-    found = [*_routing_key(access), *_api_token(access)]
-    if not found:
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Provider errors are reported as findings, not raised."""
+    findings = [*_check_routing_key(access), *_check_api_access(access)]
+    if not findings:
         return [
             Finding(
                 "error",
@@ -26,86 +28,86 @@ def findings(access: Access) -> list[Finding]:
                 "credentials",
             )
         ]
-    if not has(access, "api_token"):
-        text = "Without an API token the portal can page, but add no notes and not see whether a page arrived."
-        found.append(Finding("warning", text, "api-token"))
-    elif not has(access, "routing_key") and not access.settings.get("service_id"):
-        text = "Paging needs a routing key or a service id; only notes work without."
-        found.append(Finding("warning", text, "service"))
-    return [*found, *unbelieved(access.credentials, "PagerDuty")]
+    if not has_credential(access, "api_token"):
+        message = "Without an API token the portal can page, but add no notes and not see whether a page arrived."
+        findings.append(Finding("warning", message, "api-token"))
+    elif not has_credential(access, "routing_key") and not access.settings.get("service_id"):
+        message = "Paging needs a routing key or a service id; only notes work without."
+        findings.append(Finding("warning", message, "service"))
+    return [*findings, *check_webhook_secret(access.credentials, "PagerDuty")]
 
 
-def _routing_key(access: Access) -> list[Finding]:
-    if not has(access, "routing_key"):
+def _check_routing_key(access: ConnectionConfig) -> list[Finding]:
+    if not has_credential(access, "routing_key"):
         return []
     if not re.fullmatch(r"[A-Za-z0-9]{32}", str(access.credentials["routing_key"])):
-        text = "The routing key does not look like one: it has 32 letters and digits."
-        return [Finding("warning", text, "routing-key")]
+        message = "The routing key does not look like one: it has 32 letters and digits."
+        return [Finding("warning", message, "routing-key")]
     return [Finding("ok", "The routing key looks right; only a real page can prove it.", "routing-key")]
 
 
-def _api_token(access: Access) -> list[Finding]:
-    if not has(access, "api_token"):
+def _check_api_access(access: ConnectionConfig) -> list[Finding]:
+    if not has_credential(access, "api_token"):
         return []
     try:
-        found = [_signed_in(access), *_token(access), *_from(access)]
-        return [*found, *_service(access), *_abilities(access)]
+        findings = [_check_authentication(access), *_check_token_type(access), *_check_from_user(access)]
+        return [*findings, *_check_service(access), *_check_plan_abilities(access)]
     except ProviderError as error:
         return [Finding("error", str(error), "api-token")]
 
 
-def _signed_in(access: Access) -> Finding:
-    ask(access, "/incidents", {"limit": 1}, "The list of incidents")
+def _check_authentication(access: ConnectionConfig) -> Finding:
+    get_json(access, "/incidents", {"limit": 1}, "The list of incidents")
     return Finding("ok", "Signed in; incidents can be read.", "api-token")
 
 
-def _token(access: Access) -> list[Finding]:
-    """Say what the token's form tells: an OAuth token ends, an API key does not."""
-    if str(access.credentials["api_token"]).strip().startswith(OAUTH):
-        text = "This is an OAuth token: it ends, and PagerDuty does not tell when. An API key does not end."
-        return [Finding("warning", text, "expiry")]
-    return [Finding("ok", RIGHTS, "rights")]
+def _check_token_type(access: ConnectionConfig) -> list[Finding]:
+    """Warn about OAuth tokens, recognised by their prefix: they expire, unlike API keys."""
+    if str(access.credentials["api_token"]).strip().startswith(OAUTH_TOKEN_PREFIXES):
+        message = "This is an OAuth token: it ends, and PagerDuty does not tell when. An API key does not end."
+        return [Finding("warning", message, "expiry")]
+    return [Finding("ok", UNKNOWN_PERMISSIONS_MESSAGE, "rights")]
 
 
-def _abilities(access: Access) -> list[Finding]:
-    """Say what the plan does not have. Asking for responders is the one ability that an action needs."""
+def _check_plan_abilities(access: ConnectionConfig) -> list[Finding]:
+    """Warn if the plan lacks responder requests, the only ability that an action requires."""
     try:
-        abilities = dig(ask(access, "/abilities", what="The list of abilities"), "abilities")
+        abilities = dig(get_json(access, "/abilities", subject="The list of abilities"), "abilities")
     except ProviderError:
-        return []  # a token may be kept from reading them, and still do all the rest
-    if not isinstance(abilities, list) or RESPONDERS in abilities:
+        return []  # a token without this scope can still do everything else
+    if not isinstance(abilities, list) or RESPONDER_ABILITY in abilities:
         return []
-    text = "The account's plan has no responder requests, so people cannot be asked to join an incident."
-    return [Finding("warning", text, "plan")]
+    message = "The account's plan has no responder requests, so people cannot be asked to join an incident."
+    return [Finding("warning", message, "plan")]
 
 
-def _from(access: Access) -> list[Finding]:
+def _check_from_user(access: ConnectionConfig) -> list[Finding]:
     email = access.settings.get("from_email", "")
     try:
-        user = user_with_email(access, email)
-    except Denied:
-        return []  # a token without the right to list users can still write notes
-    if user and dig(user, "role") in ONLY_READ:
-        text = f"The PagerDuty user {quoted(email)} may only read. Choose one who may change incidents."
-        return [Finding("error", text, "from")]
+        user = find_user_by_email(access, email)
+    except AccessDeniedError:
+        return []  # a token that cannot list users can still add notes
+    if user and dig(user, "role") in READ_ONLY_ROLES:
+        message = f"The PagerDuty user {sanitise_text(email)} may only read. Choose one who may change incidents."
+        return [Finding("error", message, "from")]
     if user:
-        return [Finding("ok", f"{quoted(email)} is a PagerDuty user.", "from")]
-    text = f"PagerDuty knows no user {quoted(email)}; it refuses notes from an unknown address."
-    return [Finding("error", text, "from")]
+        return [Finding("ok", f"{sanitise_text(email)} is a PagerDuty user.", "from")]
+    message = f"PagerDuty knows no user {sanitise_text(email)}; it refuses notes from an unknown address."
+    return [Finding("error", message, "from")]
 
 
-def _service(access: Access) -> list[Finding]:
-    service = access.settings.get("service_id", "")
-    if not service:
+def _check_service(access: ConnectionConfig) -> list[Finding]:
+    service_id = access.settings.get("service_id", "")
+    if not service_id:
         return []
-    if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", service):
-        return [Finding("error", f"“{quoted(service)}” cannot be a service id.", "service")]
+    if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", service_id):
+        return [Finding("error", f"“{sanitise_text(service_id)}” cannot be a service id.", "service")]
     try:
-        about = dig(ask(access, f"/services/{service}", what=f"The service {service}"), "service")
-    except Denied as error:
+        service = dig(get_json(access, f"/services/{service_id}", subject=f"The service {service_id}"), "service")
+    except AccessDeniedError as error:
         return [Finding("warning", str(error), "service")]
-    name, status = dig(about, "name"), dig(about, "status")
+    name, status = dig(service, "name"), dig(service, "status")
     if status in ("disabled", "maintenance"):
-        text = f"The service {quoted(name or service)} is in the state “{status}”: nobody is paged by it."
-        return [Finding("warning", text, "service")]
-    return [Finding("ok", f"The service {quoted(name or service)} is there.", "service")]
+        message = f"The service {sanitise_text(name or service_id)} is in the state “{status}”: nobody is paged by it."
+        return [Finding("warning", message, "service")]
+    return [Finding("ok", f"The service {sanitise_text(name or service_id)} is there.", "service")]

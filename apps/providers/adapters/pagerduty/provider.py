@@ -1,4 +1,4 @@
-"""PagerDuty: page people, move incidents, write on them, tell their stakeholders, call more people."""
+"""PagerDuty adapter: paging, incident status changes, notes, status updates and responder requests."""
 
 from __future__ import annotations
 
@@ -8,40 +8,40 @@ from apps.providers.adapters.pagerduty import incident_state, notes, on_call, pa
 from apps.providers.adapters.pagerduty.actions import (
     ACKNOWLEDGE,
     ACTIONS,
-    LONGEST_SUMMARY,
+    MAX_SUMMARY_LENGTH,
     NOTE,
     REQUEST_RESPONDERS,
     RESOLVE,
     STATUS_UPDATE,
     TRIGGER,
 )
-from apps.providers.adapters.pagerduty.client import REST
+from apps.providers.adapters.pagerduty.client import REST_API
 from apps.providers.adapters.pagerduty.webhooks import PagerDutyHook
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     Observation,
+    ObservedState,
     Outcome,
-    Proof,
     Provider,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
 
 class PagerDuty(Provider):
-    """One PagerDuty account."""
+    """Adapter for one PagerDuty account."""
 
     slug = "pagerduty"
     name = "PagerDuty"
-    default_base_url = REST.default_base_url
+    default_base_url = REST_API.default_base_url
     settings = (
         Field(
             "service_id",
@@ -72,73 +72,73 @@ class PagerDuty(Provider):
         ),
         WEBHOOK_SECRET,
     )
-    # Its header X-Webhook-Id is not signed, so whoever replays a body could give it another one: the body's id counts.
+    # Deduplicate on the body's event id: the X-Webhook-Id header is unsigned, so a replay could change it.
     hook = PagerDutyHook("X-PagerDuty-Signature", "sha256", ("event", "id"), ("event", "event_type"), prefix="v1=")
     actions = ACTIONS
-    checks = (on_call.ON_CALL,)
+    checks = (on_call.ON_CALL_CHECK,)
     roles = ("paging",)
     support = "https://support.pagerduty.com"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what PagerDuty would not take, besides what every provider checks."""
-        if found := super().problems(call):
-            return found
-        if len(call.parameters.get("summary") or "") > LONGEST_SUMMARY:
-            return (f"The summary is longer than {LONGEST_SUMMARY} characters.",)
-        if len(call.parameters.get("key") or "") > page.LONGEST_KEY:
-            return (f"The key is longer than {page.LONGEST_KEY} characters.",)
-        judge = {
-            ACKNOWLEDGE.name: incident_state.problem,
-            RESOLVE.name: incident_state.problem,
-            REQUEST_RESPONDERS.name: notes.problem,
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add PagerDuty's length limits and per-action rules to the base validation."""
+        if errors := super().problems(call):
+            return errors
+        if len(call.parameters.get("summary") or "") > MAX_SUMMARY_LENGTH:
+            return (f"The summary is longer than {MAX_SUMMARY_LENGTH} characters.",)
+        if len(call.parameters.get("key") or "") > page.MAX_KEY_LENGTH:
+            return (f"The key is longer than {page.MAX_KEY_LENGTH} characters.",)
+        validators = {
+            ACKNOWLEDGE.name: incident_state.get_validation_error,
+            RESOLVE.name: incident_state.get_validation_error,
+            REQUEST_RESPONDERS.name: notes.get_responder_validation_error,
         }
-        return tuple(filter(None, (judge[call.action](call),))) if call.action in judge else ()
+        return tuple(filter(None, (validators[call.action](call),))) if call.action in validators else ()
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look for the user and the service; page nobody."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check the credentials, user and service without paging anyone."""
+        return preflight.run_checks(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Say who is on call now."""
-        return on_call.who(access)
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Report who is currently on call."""
+        return on_call.check_on_call(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the incident has the wanted status, or whether what we send is there."""
-        if call.action in incident_state.WANTED:
-            return incident_state.observation(access, call)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe whether the incident has the target status, or whether our page, note or request exists."""
+        if call.action in incident_state.STATUS_BY_ACTION:
+            return incident_state.observe_status(access, call)
         if call.action == STATUS_UPDATE.name:
-            return Observation(Seen.UNREADABLE, notes.NOWHERE)
-        if not sending:
-            return Observation(Seen.OTHER, "Nothing has been sent to PagerDuty yet.", {"sent": "no"})
+            return Observation(ObservedState.UNREADABLE, notes.STATUS_UPDATES_UNREADABLE_MESSAGE)
+        if not attempt:
+            return Observation(ObservedState.OTHER, "Nothing has been sent to PagerDuty yet.", {"sent": "no"})
         if call.action == TRIGGER.name:
-            return page.observation(access, call, sending)
-        return notes.observation(access, call, sending)
+            return page.observe_trigger(access, call, attempt)
+        return notes.observe_note_or_request(access, call, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Send the one request of the action."""
-        deed: dict[str, Callable[[Access, Call, Sending], Outcome]] = {
-            TRIGGER.name: page.page,
-            NOTE.name: notes.note,
-            ACKNOWLEDGE.name: incident_state.move,
-            RESOLVE.name: incident_state.move,
-            STATUS_UPDATE.name: notes.status_update,
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send the action's write request."""
+        handlers: dict[str, Callable[[ConnectionConfig, ActionCall, AttemptContext], Outcome]] = {
+            TRIGGER.name: page.trigger_incident,
+            NOTE.name: notes.add_note,
+            ACKNOWLEDGE.name: incident_state.set_status,
+            RESOLVE.name: incident_state.set_status,
+            STATUS_UPDATE.name: notes.send_status_update,
             REQUEST_RESPONDERS.name: notes.request_responders,
         }
-        return deed[call.action](access, call, sending)
+        return handlers[call.action](access, call, attempt)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the incident or the note is there; where nobody can look, the receipt has to do."""
-        seen = self.observe(access, call, sending)
-        if seen.seen is Seen.DESIRED:
-            return Verification(Proof.SATISFIED, seen.summary, (("done", seen.summary),))
-        if seen.seen is Seen.UNREADABLE:
-            text = f"PagerDuty confirmed it. It could not be read back: {seen.summary}"
-            return Verification(Proof.SATISFIED, text, (("done", text),))
-        return Verification(Proof.NOT_YET, seen.summary, (("running", seen.summary),))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify by reading back. If that is impossible, rely on PagerDuty's confirmation."""
+        observation = self.observe(access, call, attempt)
+        if observation.seen is ObservedState.DESIRED:
+            return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+        if observation.seen is ObservedState.UNREADABLE:
+            message = f"PagerDuty confirmed it. It could not be read back: {observation.summary}"
+            return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
+        return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the effects that undoing a rollback does not revert."""
         return ("People who were paged or told have been; notes and moves stay in the incident's timeline.",)

@@ -1,6 +1,6 @@
-"""What PagerDuty's webhooks say of its incidents. Those that the portal itself made are no news.
+"""Converts PagerDuty incident webhooks to alerts, ignoring incidents that the portal triggered.
 
-An incident that an alert made has no key in the webhook (PagerDuty/api-schema#412), so PagerDuty is asked for it.
+The webhook of an incident created by an alert has no key (PagerDuty/api-schema#412), so it is fetched from the API.
 """
 
 from __future__ import annotations
@@ -10,52 +10,58 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from apps.providers.adapters.pagerduty.client import CLIENT, OURS, has, is_ours
-from rollback_portal.sdk.alerts import Alert, alert, plain
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.webhook_signatures import Hook, at_path
+from apps.providers.adapters.pagerduty.client import CLIENT_NAME, PORTAL_KEY_PREFIX, has_credential, is_portal_incident
+from rollback_portal.sdk.alerts import Alert, build_alert, clean_text
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.webhook_signatures import WebhookScheme, get_at_path
 
 logger = logging.getLogger(__name__)
 
-TOLD = {"incident.triggered": True, "incident.reopened": True, "incident.resolved": False}
+FIRING_BY_EVENT_TYPE = {"incident.triggered": True, "incident.reopened": True, "incident.resolved": False}
 
 
 @dataclass(frozen=True)
-class PagerDutyHook(Hook):
-    """Events of version 3. Their order is not promised; `occurred_at` tells it."""
+class PagerDutyHook(WebhookScheme):
+    """V3 webhook events. Delivery order is not guaranteed; `occurred_at` orders them."""
 
-    def completed(self, told: Mapping[str, Any], access: Callable[[], Access]) -> Mapping[str, Any]:
-        """Say who paged, where an incident begins and does not tell it. Without an answer it counts as somebody else's.
+    def completed(self, payload: Mapping[str, Any], access: Callable[[], ConnectionConfig]) -> Mapping[str, Any]:
+        """Look up who triggered a firing incident, and add the client name if it was the portal.
 
-        A page too many is better than one that nobody hears.
+        If the lookup fails, the incident is treated as external: a duplicate page is better than a missed one.
         """
-        kind, incident = (plain(at_path(told, ("event", *path))) for path in (("event_type",), ("data", "id")))
-        if not TOLD.get(kind) or not incident or _is_ours(told):
-            return told
+        event_type, incident_id = (
+            clean_text(get_at_path(payload, ("event", *path))) for path in (("event_type",), ("data", "id"))
+        )
+        if not FIRING_BY_EVENT_TYPE.get(event_type) or not incident_id or _is_portal_event(payload):
+            return payload
         try:
-            ours = has(there := access(), "api_token") and is_ours(there, incident)
+            from_portal = has_credential(config := access(), "api_token") and is_portal_incident(config, incident_id)
         except ProviderError as error:
-            logger.warning("Whether the incident %s is of our own making is not known: %s", incident, error)
-            return told
-        return {**told, "event": {**told["event"], "client": {"name": CLIENT}}} if ours else told
+            logger.warning("Whether the incident %s is of our own making is not known: %s", incident_id, error)
+            return payload
+        return {**payload, "event": {**payload["event"], "client": {"name": CLIENT_NAME}}} if from_portal else payload
 
-    def alerts(self, told: Mapping[str, Any]) -> Sequence[Alert]:
-        """Return the incident that begins or ends there, as an alert."""
-        kind, occurred = (at_path(told, ("event", name)) for name in ("event_type", "occurred_at"))
-        fires = TOLD.get(plain(kind))
-        said = at_path(told, ("event", "data"))
-        if fires is None or _is_ours(told):
+    def alerts(self, payload: Mapping[str, Any]) -> Sequence[Alert]:
+        """Return an alert for a triggered, reopened or resolved incident."""
+        event_type, occurred_at = (get_at_path(payload, ("event", name)) for name in ("event_type", "occurred_at"))
+        fires = FIRING_BY_EVENT_TYPE.get(clean_text(event_type))
+        incident = get_at_path(payload, ("event", "data"))
+        if fires is None or _is_portal_event(payload):
             return ()
         labels = [
-            ("service", at_path(said, ("service", "summary"))),
-            ("priority", at_path(said, ("priority", "summary"))),
-            ("urgency", at_path(said, ("urgency",))),
+            ("service", get_at_path(incident, ("service", "summary"))),
+            ("priority", get_at_path(incident, ("priority", "summary"))),
+            ("urgency", get_at_path(incident, ("urgency",))),
         ]
-        key, title, url, began = (at_path(said, (name,)) for name in ("id", "title", "html_url", "created_at"))
-        began = occurred if kind == "incident.reopened" else began
-        return alert(key, title, fires=fires, labels=labels, url=url, began_at=began, at=occurred)
+        key, title, url, began_at = (
+            get_at_path(incident, (name,)) for name in ("id", "title", "html_url", "created_at")
+        )
+        began_at = occurred_at if event_type == "incident.reopened" else began_at
+        return build_alert(key, title, fires=fires, labels=labels, url=url, began_at=began_at, at=occurred_at)
 
 
-def _is_ours(told: Mapping[str, Any]) -> bool:
-    key, client = (plain(at_path(told, ("event", *path))) for path in (("data", "incident_key"), ("client", "name")))
-    return key.startswith(OURS) or client == CLIENT
+def _is_portal_event(payload: Mapping[str, Any]) -> bool:
+    key, client = (
+        clean_text(get_at_path(payload, ("event", *path))) for path in (("data", "incident_key"), ("client", "name"))
+    )
+    return key.startswith(PORTAL_KEY_PREFIX) or client == CLIENT_NAME

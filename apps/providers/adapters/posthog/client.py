@@ -1,4 +1,4 @@
-"""How PostHog's private API is spoken: a personal key, HogQL queries that are never taken from a cache, lists in pages.
+"""Client for PostHog's private API: personal API key, uncached HogQL queries and paginated lists.
 
 Sources: posthog.com/docs/api (queries, annotations), PostHog/posthog.com contents/docs/api/queries.mdx.
 """
@@ -9,82 +9,86 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential, segment
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
 POLL_SECONDS = 0.5
-MOST_POLLS = 20  # PostHog gives a query ten seconds
-PAGE, MOST_PAGES = 100, 20
+MAX_POLLS = 20  # PostHog's query limit is 10 s
+PAGE_SIZE, MAX_PAGES = 100, 20
 
-API = Api(
+API = ApiClient(
     "PostHog",
-    "https://us.posthog.com",  # eu.posthog.com, or one's own; never the host that events are sent to
-    lambda access: {"Authorization": f"Bearer {credential(access, 'api_key', 'PostHog')}"},
+    "https://us.posthog.com",  # or eu.posthog.com or self-hosted; never the ingestion host
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'api_key', 'PostHog')}"},
 )
 
 
-def project_path(access: Access) -> str:
+def project_path(access: ConnectionConfig) -> str:
     """Return the path of the connection's project. Raises ProviderError."""
-    return f"/api/projects/{segment(access.settings.get('project_id'), 'a project id')}"
+    return f"/api/projects/{quote_path_segment(access.settings.get('project_id'), 'a project id')}"
 
 
-def row(access: Access, hogql: str, values: Mapping[str, Any]) -> list[Any]:
-    """Return the one row of a query, computed now. Raises ProviderError."""
+def query_row(access: ConnectionConfig, hogql: str, values: Mapping[str, Any]) -> list[Any]:
+    """Run a HogQL query, bypassing the cache, and return its single row. Raises ProviderError."""
     body = {
         "query": {"kind": "HogQLQuery", "query": hogql, "values": dict(values)},
         "name": "rollback-portal",
         "refresh": "force_blocking",
     }
     path = f"{project_path(access)}/query/"
-    answer = API.read(access, path, method="POST", body=body)
-    if not answer.ok:
-        raise API.unreadable(access, answer, "The query")
-    told = answer.json()
-    if dig(told, "query_status") and not isinstance(dig(told, "results"), list):
-        told = _awaited(access, path, told["query_status"])
-    if dig(told, "is_cached"):
-        since = quoted(dig(told, "last_refresh"))
-        raise ProviderError(f"PostHog answered from its cache of {since}, though it was asked to compute. Ask again.")
-    found = dig(told, "results", 0)
-    if not isinstance(found, list):
+    response = API.read(access, path, method="POST", body=body)
+    if not response.ok:
+        raise API.build_read_error(access, response, "The query")
+    payload = response.json()
+    if dig(payload, "query_status") and not isinstance(dig(payload, "results"), list):
+        payload = _poll_async_query(access, path, payload["query_status"])
+    if dig(payload, "is_cached"):
+        cached_at = sanitise_text(dig(payload, "last_refresh"))
+        raise ProviderError(
+            f"PostHog answered from its cache of {cached_at}, though it was asked to compute. Ask again."
+        )
+    first_row = dig(payload, "results", 0)
+    if not isinstance(first_row, list):
         raise ProviderError("PostHog answered with something that is not the result of a query.")
-    return found
+    return first_row
 
 
-def listed(access: Access, path: str, query: Mapping[str, str], what: str) -> Iterator[Any]:
-    """Yield every item of a paged list. Raises ProviderError, also for one that does not end.
+def paginate(access: ConnectionConfig, path: str, query: Mapping[str, str], subject: str) -> Iterator[Any]:
+    """Yield every item of a paginated list. Raises ProviderError, including when MAX_PAGES is exceeded.
 
-    A server may give fewer items than it was asked for, so the next page begins behind those that came.
+    The server may return fewer items than requested, so the offset advances by the number received.
     """
-    seen = 0
-    for _ in range(MOST_PAGES):
-        answer = API.read(access, path, {**query, "limit": PAGE, "offset": seen or None})
-        if not answer.ok:
-            raise API.unreadable(access, answer, what)
-        items = dig(answer.json(), "results")
+    offset = 0
+    for _ in range(MAX_PAGES):
+        response = API.read(access, path, {**query, "limit": PAGE_SIZE, "offset": offset or None})
+        if not response.ok:
+            raise API.build_read_error(access, response, subject)
+        items = dig(response.json(), "results")
         if not isinstance(items, list):
-            raise ProviderError(f"{what} could not be read: PostHog answered with something that is not a list.")
+            raise ProviderError(f"{subject} could not be read: PostHog answered with something that is not a list.")
         yield from items
-        seen += len(items)
-        if not items or not dig(answer.json(), "next"):
+        offset += len(items)
+        if not items or not dig(response.json(), "next"):
             return
-    raise ProviderError(f"{what} is longer than {MOST_PAGES} pages; the rest was not read.")
+    raise ProviderError(f"{subject} is longer than {MAX_PAGES} pages; the rest was not read.")
 
 
-def _awaited(access: Access, path: str, status: Any) -> Any:
-    """Ask for the result of a query that PostHog does by itself, until it is complete."""
-    name = segment(dig(status, "id"), "a query's id", 100)
-    for _ in range(MOST_POLLS):
+def _poll_async_query(access: ConnectionConfig, path: str, status: Any) -> Any:
+    """Poll an asynchronous query until it completes, and return its results."""
+    query_id = quote_path_segment(dig(status, "id"), "a query's id", 100)
+    for _ in range(MAX_POLLS):
         if dig(status, "error"):
-            said = quoted(redact(str(dig(status, "error_message") or "no reason"), secrets_in(access.credentials)))
-            raise ProviderError(f"PostHog could not compute the query. It says: “{said}”.")
+            error_text = sanitise_text(
+                redact(str(dig(status, "error_message") or "no reason"), extract_secrets(access.credentials))
+            )
+            raise ProviderError(f"PostHog could not compute the query. It says: “{error_text}”.")
         if dig(status, "complete"):
             return dig(status, "results")
         time.sleep(POLL_SECONDS)
-        answer = API.read(access, f"{path}{name}/")
-        if not answer.ok:
-            raise API.unreadable(access, answer, "The result of the query")
-        status = dig(answer.json(), "query_status")
-    raise ProviderError(f"PostHog did not compute the query within {MOST_POLLS * POLL_SECONDS:g} s.")
+        response = API.read(access, f"{path}{query_id}/")
+        if not response.ok:
+            raise API.build_read_error(access, response, "The result of the query")
+        status = dig(response.json(), "query_status")
+    raise ProviderError(f"PostHog did not compute the query within {MAX_POLLS * POLL_SECONDS:g} s.")

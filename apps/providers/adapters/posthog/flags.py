@@ -1,30 +1,37 @@
-"""Feature flags of PostHog: found by key, switched by number, one flag per request.
+"""PostHog feature flags: looked up by key and toggled by numeric id, one flag per request.
 
-Source: PostHog/terraform-provider-posthog internal/httpclient/feature_flags.go; ids are numbers, not keys.
+Source: PostHog/terraform-provider-posthog, internal/httpclient/feature_flags.go.
 """
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.posthog.client import API, listed, project_path
+from apps.providers.adapters.posthog.client import API, paginate, project_path
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Parameter,
     ProviderError,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
 )
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, outcome_of, quoted, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
 
 FLAGS_OFF = Action(
     name="flags_off",
@@ -54,72 +61,92 @@ FLAGS_ON = Action(
     inverse="flags_off",
     reversibility=Reversibility.AUTOMATIC,
 )
-SWITCHES = (FLAGS_OFF.name, FLAGS_ON.name)
+TOGGLE_ACTIONS = (FLAGS_OFF.name, FLAGS_ON.name)
 
 
-def observed(access: Access, call: Call) -> Observation:
-    """Say which of the flags are on; wanted is that all of them are as the action says. Raises ProviderError."""
-    wanted, states = _wants(call), {}
-    known = _known(access) if _flags(call) else {}
-    for flag in _flags(call):
-        states[flag] = dig(_one(known, flag), "active")
-        if not isinstance(states[flag], bool):
-            return Observation(Seen.UNREADABLE, f"PostHog does not tell whether {quoted(flag)} is on.")
+def observe_flags(access: ConnectionConfig, call: ActionCall) -> Observation:
+    """Observe whether all named flags are in the action's target state. Raises ProviderError."""
+    target_state, states = _get_target_state(call), {}
+    flags_by_key = _fetch_flags_by_key(access) if _get_flag_keys(call) else {}
+    for flag_key in _get_flag_keys(call):
+        states[flag_key] = dig(_require_flag(flags_by_key, flag_key), "active")
+        if not isinstance(states[flag_key], bool):
+            return Observation(
+                ObservedState.UNREADABLE, f"PostHog does not tell whether {sanitise_text(flag_key)} is on."
+            )
     if not states:
-        return Observation(Seen.DESIRED, "No flags are named, so there is nothing to change.")
-    seen = Seen.DESIRED if all(state is wanted for state in states.values()) else Seen.OTHER
-    summary = "; ".join(f"{flag} is {'on' if state else 'off'}" for flag, state in states.items())
-    return Observation(seen, f"In PostHog: {summary}.", states)
+        return Observation(ObservedState.DESIRED, "No flags are named, so there is nothing to change.")
+    observed_state = (
+        ObservedState.DESIRED if all(state is target_state for state in states.values()) else ObservedState.OTHER
+    )
+    summary = "; ".join(f"{flag_key} is {'on' if state else 'off'}" for flag_key, state in states.items())
+    return Observation(observed_state, f"In PostHog: {summary}.", states)
 
 
-def switched(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Turn the one flag of this part off or on. Raises ProviderError before anything is sent."""
-    flags, wanted = _flags(call), _wants(call)
-    if not flags:
-        text = "No flags are named, so there was nothing to change and nothing was sent."
-        return Outcome(OutcomeKind.SUCCEEDED, text)
-    if len(flags) > 1:
-        return refused("Several flags were asked for in one request. Nothing was sent.", needs_operator=True)
-    number = dig(_one(_known(access), flags[0]), "id")
-    if not isinstance(number, int):
-        return refused(f"PostHog does not tell the number of the flag {quoted(flags[0])}. Nothing was sent.")
-    path = f"{project_path(access)}/feature_flags/{number}/"
-    answer = API.change(access, sending, "PATCH", path, body={"active": wanted})
-    return _judged(answer, API.said(access, answer), flags[0], wanted)
+def toggle_flag(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Turn the call's single flag on or off. Raises ProviderError only before the write is sent."""
+    flag_keys, target_state = _get_flag_keys(call), _get_target_state(call)
+    if not flag_keys:
+        message = "No flags are named, so there was nothing to change and nothing was sent."
+        return Outcome(OutcomeKind.SUCCEEDED, message)
+    if len(flag_keys) > 1:
+        return rejected_outcome("Several flags were asked for in one request. Nothing was sent.", needs_operator=True)
+    flag_id = dig(_require_flag(_fetch_flags_by_key(access), flag_keys[0]), "id")
+    if not isinstance(flag_id, int):
+        return rejected_outcome(
+            f"PostHog does not tell the number of the flag {sanitise_text(flag_keys[0])}. Nothing was sent."
+        )
+    path = f"{project_path(access)}/feature_flags/{flag_id}/"
+    response = API.mutate(access, attempt, "PATCH", path, body={"active": target_state})
+    return _classify_response(response, API.extract_error_text(access, response), flag_keys[0], target_state)
 
 
-def inverse_of(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that puts back the flags that this one changes."""
-    changed = [flag for flag in _flags(call) if baseline.identity.get(flag) is (not _wants(call))]
-    other = FLAGS_OFF.name if _wants(call) else FLAGS_ON.name
-    return Call(other, {"flags": changed}) if changed else None
+def inverse_of(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that reverts the flags that this call changes."""
+    changed_keys = [
+        flag_key
+        for flag_key in _get_flag_keys(call)
+        if baseline.identity.get(flag_key) is (not _get_target_state(call))
+    ]
+    inverse_action = FLAGS_OFF.name if _get_target_state(call) else FLAGS_ON.name
+    return ActionCall(inverse_action, {"flags": changed_keys}) if changed_keys else None
 
 
-def _judged(answer: Answer, said: str, flag: str, wanted: bool) -> Outcome:
-    word = "on" if wanted else "off"
-    if not answer.ok:
-        return outcome_of(answer, f"turn {quoted(flag)} {word}", said)
-    body = answer.json()
-    if dig(body, "key") != flag or dig(body, "active") is not wanted:
-        return unknown(f"PostHog answered {answer.status}, but does not show {quoted(flag)} {word}. {LOOK}", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, f"PostHog turned {quoted(flag)} {word}.", status=answer.status)
+def _classify_response(response: Response, error_text: str, flag_key: str, target_state: bool) -> Outcome:
+    state_label = "on" if target_state else "off"
+    if not response.ok:
+        return classify_error_response(response, f"turn {sanitise_text(flag_key)} {state_label}", error_text)
+    body = response.json()
+    if dig(body, "key") != flag_key or dig(body, "active") is not target_state:
+        return ambiguous_outcome(
+            (
+                f"PostHog answered {response.status}, but does not show {sanitise_text(flag_key)} {state_label}. "
+                f"{UNKNOWN_EFFECT_MESSAGE}"
+            ),
+            response,
+        )
+    return Outcome(
+        OutcomeKind.SUCCEEDED, f"PostHog turned {sanitise_text(flag_key)} {state_label}.", status=response.status
+    )
 
 
-def _known(access: Access) -> dict[str, Any]:
-    """Return every flag that is not deleted, by its key."""
-    found = listed(access, f"{project_path(access)}/feature_flags/", {}, "The feature flags")
-    return {str(dig(one, "key")): one for one in found if not dig(one, "deleted")}
+def _fetch_flags_by_key(access: ConnectionConfig) -> dict[str, Any]:
+    """Return all flags that are not deleted, indexed by key."""
+    flags = paginate(access, f"{project_path(access)}/feature_flags/", {}, "The feature flags")
+    return {str(dig(flag_record, "key")): flag_record for flag_record in flags if not dig(flag_record, "deleted")}
 
 
-def _one(known: dict[str, Any], flag: str) -> Any:
-    if flag not in known:
-        raise ProviderError(f"PostHog knows no feature flag {quoted(flag)} in this project. Correct the list of flags.")
-    return known[flag]
+def _require_flag(flags_by_key: dict[str, Any], flag_key: str) -> Any:
+    if flag_key not in flags_by_key:
+        raise ProviderError(
+            f"PostHog knows no feature flag {sanitise_text(flag_key)} in this project. Correct the list of flags."
+        )
+    return flags_by_key[flag_key]
 
 
-def _wants(call: Call) -> bool:
+def _get_target_state(call: ActionCall) -> bool:
     return call.action == FLAGS_ON.name
 
 
-def _flags(call: Call) -> list[str]:
+def _get_flag_keys(call: ActionCall) -> list[str]:
     return [call.part] if call.part else list(dict.fromkeys(call.parameters.get("flags") or ()))

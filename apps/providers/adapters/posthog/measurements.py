@@ -1,6 +1,6 @@
-"""Measure what people did: how many came, how many of their sessions met an exception, how slow their pages were.
+"""PostHog metrics: active users, event counts, sessions with exceptions and web vitals.
 
-Every query also counts all events of the window: when there are none at all, reporting is silent and nothing is known.
+Every query also counts all events in the window. If there are none, reporting is down and the value is unknown.
 """
 
 from __future__ import annotations
@@ -8,59 +8,65 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from apps.providers.adapters.posthog.client import row
-from rollback_portal.sdk.check_support import finite, measured
-from rollback_portal.sdk.contract import Access, Check, CheckResult
-from rollback_portal.sdk.declarations import moment
+from apps.providers.adapters.posthog.client import query_row
+from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig
+from rollback_portal.sdk.declarations import parse_timestamp
 
-EXCEPTION, VITALS = "$exception", "$web_vitals"
+EXCEPTION_EVENT, WEB_VITALS_EVENT = "$exception", "$web_vitals"
 VITAL_NAMES = ("LCP", "FCP", "INP")
 
 
-def active_users(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many people did anything in the window. Raises ProviderError."""
-    people, *about = _asked(access, given, "uniq(person_id)")
-    return _told(check, given, people, about, about[0])
+def measure_active_users(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the number of distinct users with an event in the window. Raises ProviderError."""
+    user_count, *window_stats = _query_window(access, parameters, "uniq(person_id)")
+    return _build_result(check, parameters, user_count, window_stats, window_stats[0])
 
 
-def events(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how often an event happened. Raises ProviderError."""
-    count, *about = _asked(access, given, "countIf(event = {event})", event=given["event"])
-    return _told(check, given, count, about, about[0])
+def measure_event_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure how often an event occurred. Raises ProviderError."""
+    count, *window_stats = _query_window(access, parameters, "countIf(event = {event})", event=parameters["event"])
+    return _build_result(check, parameters, count, window_stats, window_stats[0])
 
 
-def failed_sessions(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many of 100 sessions met an exception. Raises ProviderError."""
-    wanted = "uniqIf($session_id, event = {event}), uniq($session_id)"
-    failed, sessions, *about = _asked(access, given, wanted, event=EXCEPTION)
-    share = 100 * failed / sessions if failed is not None and sessions else None
-    return _told(check, given, share, about, sessions)
+def measure_failed_sessions(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the percentage of sessions with an exception. Raises ProviderError."""
+    select_sql = "uniqIf($session_id, event = {event}), uniq($session_id)"
+    failed_count, session_count, *window_stats = _query_window(access, parameters, select_sql, event=EXCEPTION_EVENT)
+    percentage = 100 * failed_count / session_count if failed_count is not None and session_count else None
+    return _build_result(check, parameters, percentage, window_stats, session_count)
 
 
-def web_vital_p95(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many milliseconds 95 of 100 page loads stay under. Raises ProviderError."""
-    name = f"$web_vitals_{given.get('vital') or VITAL_NAMES[0]}_value"
-    wanted = f"quantileIf(0.95)(toFloat(properties.{name}), event = {{event}}), countIf(event = {{event}})"
-    p95, loads, *about = _asked(access, given, wanted, event=VITALS)
-    return _told(check, given, p95 if loads else None, about, loads)
+def measure_web_vital_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the p95 of a web vital in milliseconds. Raises ProviderError."""
+    property_name = f"$web_vitals_{parameters.get('vital') or VITAL_NAMES[0]}_value"
+    select_sql = f"quantileIf(0.95)(toFloat(properties.{property_name}), event = {{event}}), countIf(event = {{event}})"
+    p95, page_loads, *window_stats = _query_window(access, parameters, select_sql, event=WEB_VITALS_EVENT)
+    return _build_result(check, parameters, p95 if page_loads else None, window_stats, page_loads)
 
 
-def _asked(access: Access, given: Mapping[str, Any], wanted: str, **values: Any) -> list[Any]:
-    """Return the wanted numbers, the number of all events of the window, and when the newest of them happened."""
-    seconds = round(float(given["window_minutes"]) * 60)
-    where = f"timestamp > now() - interval {seconds} second and timestamp <= now()"
+def _query_window(access: ConnectionConfig, parameters: Mapping[str, Any], select_sql: str, **values: Any) -> list[Any]:
+    """Return the selected values, then the window's total event count and latest event timestamp."""
+    window_seconds = round(float(parameters["window_minutes"]) * 60)
+    where = f"timestamp > now() - interval {window_seconds} second and timestamp <= now()"
     if host := access.settings.get("host"):
         where += " and properties.$host = {host}"
         values["host"] = host
-    asked = f"select {wanted}, count(), max(timestamp) from events where {where}"  # nosec B608 # names of ours; values are bound
-    found = row(access, asked, values)
-    *numbers, newest = found
-    return [*(finite(number) for number in numbers), newest]
+    hogql = f"select {select_sql}, count(), max(timestamp) from events where {where}"  # nosec B608 # constant SQL; values are bound
+    result_row = query_row(access, hogql, values)
+    *numbers, latest_event_at = result_row
+    return [*(parse_finite(number) for number in numbers), latest_event_at]
 
 
-def _told(
-    check: Check, given: Mapping[str, Any], value: float | None, about: list[Any], samples: float | None
+def _build_result(
+    check: Check, parameters: Mapping[str, Any], value: float | None, window_stats: list[Any], samples: float | None
 ) -> CheckResult:
-    every, newest = about
-    known = value if every else None
-    return measured(check, given, known, samples=int(samples or 0), as_of=moment(str(newest)) if every else None)
+    total_events, latest_event_at = window_stats
+    reported_value = value if total_events else None
+    return evaluate_measurement(
+        check,
+        parameters,
+        reported_value,
+        samples=int(samples or 0),
+        as_of=parse_timestamp(str(latest_event_at)) if total_events else None,
+    )

@@ -1,18 +1,22 @@
-"""Judge what PostHog answered to an annotation."""
+"""Maps PostHog's response to an annotation request to an outcome."""
 
 from __future__ import annotations
 
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, outcome_of, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, classify_error_response, dig
 
 
-def annotation(answer: Answer, said: str, content: str) -> Outcome:
-    """Return how the writing of an annotation ended."""
-    if not answer.ok:
-        return outcome_of(answer, "write an annotation", said)
-    made = answer.json()
-    if not dig(made, "id") or dig(made, "content") != content:
-        return unknown(f"PostHog answered {answer.status}, but not with the annotation. {LOOK}", answer)
-    text = "PostHog wrote the annotation."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"annotation": dig(made, "id")})
+def classify_annotation(response: Response, error_text: str, content: str) -> Outcome:
+    """Return the outcome of creating an annotation."""
+    if not response.ok:
+        return classify_error_response(response, "write an annotation", error_text)
+    annotation = response.json()
+    if not dig(annotation, "id") or dig(annotation, "content") != content:
+        return ambiguous_outcome(
+            f"PostHog answered {response.status}, but not with the annotation. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    message = "PostHog wrote the annotation."
+    return Outcome(
+        OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"annotation": dig(annotation, "id")}
+    )

@@ -1,4 +1,4 @@
-"""PostHog: how many people are active, what they meet, a mark in its charts, and its feature flags."""
+"""PostHog adapter: usage and error metrics, chart annotations and feature flags."""
 
 from __future__ import annotations
 
@@ -6,33 +6,33 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from apps.providers.adapters.posthog import flags, measurements, outcomes, preflight
-from apps.providers.adapters.posthog.client import API, listed, project_path
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from apps.providers.adapters.posthog.client import API, paginate, project_path
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
     Provider,
     Risk,
-    Seen,
-    Sending,
 )
-from rollback_portal.sdk.outcomes import dig, ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig
 
-LONGEST_TEXT = 340  # an annotation has room for 400 characters in older versions, and the marker needs some
+MAX_TEXT_LENGTH = 340  # older versions allow 400 characters, including our marker
 ANNOTATION = Action(
     name="annotation",
     title="Mark a moment in the charts",
     parameters=(
-        Parameter("text", "Text", help=f"At most {LONGEST_TEXT} characters."),
+        Parameter("text", "Text", help=f"At most {MAX_TEXT_LENGTH} characters."),
         Parameter("time", "Time", kind="time", required=False, help="Now when empty."),
     ),
     risk=Risk.SAFE,
@@ -43,21 +43,23 @@ ANNOTATION = Action(
     settle_seconds=1,
 )
 CHECKS = {
-    Check("active_users", "Active people", (), "people", 60): measurements.active_users,
-    Check("events", "Events", (Parameter("event", "Event", help="Its name."),), "events", 60): measurements.events,
-    Check("failed_sessions", "Sessions with an exception", (), "%", 60): measurements.failed_sessions,
+    Check("active_users", "Active people", (), "people", 60): measurements.measure_active_users,
+    Check(
+        "events", "Events", (Parameter("event", "Event", help="Its name."),), "events", 60
+    ): measurements.measure_event_count,
+    Check("failed_sessions", "Sessions with an exception", (), "%", 60): measurements.measure_failed_sessions,
     Check(
         "web_vital_p95",
         "p95 of a web vital",
         (Parameter("vital", "Web vital", kind="choice", required=False, choices=measurements.VITAL_NAMES),),
         "ms",
         60,
-    ): measurements.web_vital_p95,
+    ): measurements.measure_web_vital_p95,
 }
 
 
 class PostHog(Provider):
-    """One PostHog project."""
+    """Adapter for one PostHog project."""
 
     slug = "posthog"
     name = "PostHog"
@@ -75,63 +77,63 @@ class PostHog(Provider):
     account_settings = ("project_id",)
     support = "https://posthog.com/docs/support-options"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse a text that PostHog may not have room for, besides what every provider checks."""
-        found = super().problems(call)
-        if not found and len(call.parameters.get("text", "")) > LONGEST_TEXT:
-            return (f"The text is longer than {LONGEST_TEXT} characters.",)
-        return found
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add the annotation length limit to the base validation."""
+        errors = super().problems(call)
+        if not errors and len(call.parameters.get("text", "")) > MAX_TEXT_LENGTH:
+            return (f"The text is longer than {MAX_TEXT_LENGTH} characters.",)
+        return errors
 
-    def check(self, access: Access) -> list[Finding]:
-        """Ask a query and look at the annotations; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Run the read-only connection check: one query and the resource lists."""
+        return preflight.run_checks(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Measure."""
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the named metric check."""
         check = self.declared_check(call.action)
         return CHECKS[check](check, access, call.parameters)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the annotation with our marker is there, or which of the flags are on."""
-        if call.action in flags.SWITCHES:
-            return flags.observed(access, call)
-        if not sending:
-            return Observation(Seen.OTHER, "Nothing has been sent to PostHog yet.", {"sent": "no"})
-        query = {"search": sending.marker}
-        for one in listed(access, f"{project_path(access)}/annotations/", query, "The annotations"):
-            if sending.marker in str(dig(one, "content")) and not dig(one, "deleted"):
-                return Observation(Seen.DESIRED, "The annotation is in PostHog.", {"sent": "yes"})
-        return Observation(Seen.OTHER, "No annotation carries our marker.", {"sent": "no"})
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe the flags' states, or whether the annotation with our marker exists."""
+        if call.action in flags.TOGGLE_ACTIONS:
+            return flags.observe_flags(access, call)
+        if not attempt:
+            return Observation(ObservedState.OTHER, "Nothing has been sent to PostHog yet.", {"sent": "no"})
+        query = {"search": attempt.marker}
+        for annotation in paginate(access, f"{project_path(access)}/annotations/", query, "The annotations"):
+            if attempt.marker in str(dig(annotation, "content")) and not dig(annotation, "deleted"):
+                return Observation(ObservedState.DESIRED, "The annotation is in PostHog.", {"sent": "yes"})
+        return Observation(ObservedState.OTHER, "No annotation carries our marker.", {"sent": "no"})
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Write the annotation, or switch the one flag of this part."""
-        if call.action in flags.SWITCHES:
-            return flags.switched(access, call, sending)
-        content = f"{call.parameters['text']} [{sending.marker}]"
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Create the annotation, or toggle the call's single flag."""
+        if call.action in flags.TOGGLE_ACTIONS:
+            return flags.toggle_flag(access, call, attempt)
+        content = f"{call.parameters['text']} [{attempt.marker}]"
         body = {
             "content": content,
             "date_marker": call.parameters.get("time") or datetime.now(UTC).isoformat(timespec="seconds"),
             "scope": "project",
         }
-        answer = API.change(access, sending, "POST", f"{project_path(access)}/annotations/", body=body)
-        return outcomes.annotation(answer, API.said(access, answer), content)
+        response = API.mutate(access, attempt, "POST", f"{project_path(access)}/annotations/", body=body)
+        return outcomes.classify_annotation(response, API.extract_error_text(access, response), content)
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts back the flags that this one changes."""
-        return flags.inverse_of(call, baseline) if call.action in flags.SWITCHES else None
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that reverts the flags that this call changes."""
+        return flags.inverse_of(call, baseline) if call.action in flags.TOGGLE_ACTIONS else None
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what PostHog keeps, and where a flag's old value lasts."""
-        if call.action in flags.SWITCHES:
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List what an undo does not revert: annotations, and flag values cached by applications."""
+        if call.action in flags.TOGGLE_ACTIONS:
             return ("Applications keep a flag's last value until they ask PostHog again.",)
         return ("Annotations stay in PostHog until somebody deletes them.",)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the annotations or of the flags."""
-        page = "feature_flags" if call.action in flags.SWITCHES else "data-management/annotations"
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the annotations or feature flags page."""
+        page_path = "feature_flags" if call.action in flags.TOGGLE_ACTIONS else "data-management/annotations"
         if access.base_url not in ("", self.default_base_url):
             return ""
-        return f"{self.default_base_url}/project/{access.settings.get('project_id', '')}/{page}"
+        return f"{self.default_base_url}/project/{access.settings.get('project_id', '')}/{page_path}"

@@ -1,6 +1,7 @@
-"""How Prometheus is asked: one expression, one number back, or the reason why there is none.
+"""Prometheus query client: evaluates an expression to one number, or to the reason why there is none.
 
-Source: prometheus/prometheus docs/querying/api.md. Values are texts and may be "NaN" or "+Inf"; no result is no 0.
+Source: prometheus/prometheus docs/querying/api.md. Values are strings and may be "NaN" or "+Inf". An empty result is
+not 0.
 """
 
 from __future__ import annotations
@@ -11,70 +12,81 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential
-from rollback_portal.sdk.check_support import finite
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.check_support import parse_finite
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
 
-def signed_in(access: Access) -> Mapping[str, str]:
-    """Return the headers that a proxy before Prometheus asks for: a bearer token, a name and password, or none."""
+def build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
+    """Return the bearer or Basic authorisation header for a proxy in front of Prometheus, if configured."""
     if access.credentials.get("token"):
-        return {"Authorization": f"Bearer {credential(access, 'token', 'Prometheus')}"}
+        return {"Authorization": f"Bearer {require_credential(access, 'token', 'Prometheus')}"}
     if access.credentials.get("password"):
-        text = f"{access.settings.get('username', '')}:{credential(access, 'password', 'Prometheus')}"
-        return {"Authorization": f"Basic {base64.b64encode(text.encode()).decode()}"}
+        user_and_password = (
+            f"{access.settings.get('username', '')}:{require_credential(access, 'password', 'Prometheus')}"
+        )
+        return {"Authorization": f"Basic {base64.b64encode(user_and_password.encode()).decode()}"}
     return {}
 
 
-API = Api("Prometheus", "", signed_in)  # every installation has an address of its own
+API = ApiClient("Prometheus", "", build_auth_headers)  # self-hosted: no default URL
 
 
 @dataclass(frozen=True)
 class Reading:
-    """One number at one moment; None where the expression has no result or none that is a number."""
+    """A value at one instant. `value` is None if the result is empty or not a finite number."""
 
     value: float | None
-    why: str = ""
+    no_value_reason: str = ""
     as_of: datetime | None = None
     warnings: Sequence[str] = ()
 
 
-def ask(access: Access, expression: str, what: str, *, when: Reading | None = None) -> Reading:
-    """Return the one number that an expression has now, by Prometheus' clock, or had at `when`. Raises ProviderError.
+def query_value(
+    access: ConnectionConfig, expression: str, subject: str, *, same_time_as: Reading | None = None
+) -> Reading:
+    """Evaluate an expression at the server's current time, or at that of `same_time_as`. Raises ProviderError.
 
-    Figures that are compared have to be of one instant: counters go on growing between two questions.
+    Values that are compared must come from the same instant, because counters grow between queries.
     """
-    moment = {"time": f"{when.as_of.timestamp():.3f}"} if when and when.as_of else {}
-    answer = API.read(access, "/api/v1/query", {"query": expression, **moment})
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    body = answer.json()
+    time_param = {"time": f"{same_time_as.as_of.timestamp():.3f}"} if same_time_as and same_time_as.as_of else {}
+    response = API.read(access, "/api/v1/query", {"query": expression, **time_param})
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    body = response.json()
     if dig(body, "status") != "success":
-        said = API.said(access, answer) or "something that is not a result"
-        raise ProviderError(f"{what} could not be read: Prometheus answered “{said}”.")
-    secrets = secrets_in(access.credentials)
-    warnings = [quoted(redact(str(text), secrets)) for name in ("warnings", "infos") for text in dig(body, name) or []]
-    return _reading(dig(body, "data", "resultType"), dig(body, "data", "result"), what, warnings)
+        error_text = API.extract_error_text(access, response) or "something that is not a result"
+        raise ProviderError(f"{subject} could not be read: Prometheus answered “{error_text}”.")
+    secrets = extract_secrets(access.credentials)
+    warnings = [
+        sanitise_text(redact(str(warning), secrets))
+        for field in ("warnings", "infos")
+        for warning in dig(body, field) or []
+    ]
+    return _parse_reading(dig(body, "data", "resultType"), dig(body, "data", "result"), subject, warnings)
 
 
-def _reading(kind: Any, result: Any, what: str, warnings: Sequence[str]) -> Reading:
-    if kind not in ("vector", "scalar") or not isinstance(result, list):
-        text = f"{what} is a {quoted(kind or 'nothing')} and no single number. Write an expression with one number."
-        raise ProviderError(text)
-    if kind == "vector" and len(result) > 1:
-        text = f"{what} has {len(result)} series. Bring them together, with sum(…) or max(…) for instance."
-        raise ProviderError(text)
+def _parse_reading(result_type: Any, result: Any, subject: str, warnings: Sequence[str]) -> Reading:
+    if result_type not in ("vector", "scalar") or not isinstance(result, list):
+        message = (
+            f"{subject} is a {sanitise_text(result_type or 'nothing')} and no single number. "
+            "Write an expression with one number."
+        )
+        raise ProviderError(message)
+    if result_type == "vector" and len(result) > 1:
+        message = f"{subject} has {len(result)} series. Bring them together, with sum(…) or max(…) for instance."
+        raise ProviderError(message)
     if not result:
         return Reading(None, "there is no series that fits", warnings=warnings)
-    pair = result if kind == "scalar" else dig(result, 0, "value")
-    moment, value = finite(dig(pair, 0)), finite(dig(pair, 1))
-    if moment is None or not isinstance(pair, list):
-        raise ProviderError(f"{what} could not be read: Prometheus answered with something that is not a number.")
-    why = "" if value is not None else f"the result is {_word(dig(pair, 1))}"
-    return Reading(value, why, datetime.fromtimestamp(moment, UTC), warnings)
+    sample = result if result_type == "scalar" else dig(result, 0, "value")
+    timestamp, value = parse_finite(dig(sample, 0)), parse_finite(dig(sample, 1))
+    if timestamp is None or not isinstance(sample, list):
+        raise ProviderError(f"{subject} could not be read: Prometheus answered with something that is not a number.")
+    reason = "" if value is not None else f"the result is {_describe_non_finite(dig(sample, 1))}"
+    return Reading(value, reason, datetime.fromtimestamp(timestamp, UTC), warnings)
 
 
-def _word(value: Any) -> str:
+def _describe_non_finite(value: Any) -> str:
     return str(value) if value in ("NaN", "+Inf", "-Inf") else "no number"

@@ -1,7 +1,7 @@
-"""Write the expressions of the checks, from the names that an installation's metrics have.
+"""Builds the checks' PromQL expressions from the connection's metric and label names.
 
-Since version 3 a name may have other characters than letters, digits and “_”, as those of OpenTelemetry do. It then
-stands in quotes, that of a metric inside of the braces.
+Since Prometheus 3, names may contain characters other than letters, digits and “_”, as OpenTelemetry names do. Such
+names must be quoted, and a quoted metric name goes inside the braces.
 """
 
 from __future__ import annotations
@@ -10,75 +10,90 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.outcomes import sanitise_text
 
-PLAIN = re.compile(r"[a-zA-Z_:][a-zA-Z0-9_:]*")
-NAME = re.compile(r"[\w:./-]+")
-MATCHERS = re.compile(r'\s*(?:(?:[a-zA-Z_]\w*|"[\w:./-]+")\s*(?:=~|!~|!=|=)\s*"(?:[^"\\]|\\.)*"\s*(?:,\s*|$))*')
-WINDOW = "$window"
-REQUESTS, STATUS, DURATION = "http_requests_total", "code", "http_request_duration_seconds_bucket"
-
-
-def window(given: Mapping[str, Any]) -> str:
-    """Return the window as Prometheus writes it."""
-    return f"{round(float(given['window_minutes']) * 60)}s"
-
-
-def requests(access: Access, given: Mapping[str, Any], status: str) -> str:
-    """Return how many requests had a status that fits the pattern; without the status label there are none."""
-    label, metric = _name(access, "status_label", STATUS), _name(access, "requests_metric", REQUESTS)
-    matchers = f"{_selected(access, given)}{label if PLAIN.fullmatch(label) else _quoted(label)}=~{status}"
-    return f"sum(increase({_series(metric, matchers)}[{window(given)}]))"
+UNQUOTED_NAME_RE = re.compile(r"[a-zA-Z_:][a-zA-Z0-9_:]*")
+NAME_RE = re.compile(r"[\w:./-]+")
+MATCHERS_RE = re.compile(r'\s*(?:(?:[a-zA-Z_]\w*|"[\w:./-]+")\s*(?:=~|!~|!=|=)\s*"(?:[^"\\]|\\.)*"\s*(?:,\s*|$))*')
+WINDOW_PLACEHOLDER = "$window"
+DEFAULT_REQUESTS_METRIC, DEFAULT_STATUS_LABEL, DEFAULT_DURATION_METRIC = (
+    "http_requests_total",
+    "code",
+    "http_request_duration_seconds_bucket",
+)
 
 
-def quantile(access: Access, given: Mapping[str, Any], share: float) -> str:
-    """Return the quantile of the durations, in seconds or milliseconds as the metric counts them.
+def format_window(parameters: Mapping[str, Any]) -> str:
+    """Return the window as a PromQL duration."""
+    return f"{round(float(parameters['window_minutes']) * 60)}s"
 
-    A native histogram is one series without `le`, which the sum then leaves as it is.
+
+def build_request_count(access: ConnectionConfig, parameters: Mapping[str, Any], status_pattern: str) -> str:
+    """Build a query counting requests whose status label matches the quoted regex `status_pattern`."""
+    label, metric = (
+        _get_configured_name(access, "status_label", DEFAULT_STATUS_LABEL),
+        _get_configured_name(access, "requests_metric", DEFAULT_REQUESTS_METRIC),
+    )
+    label_name = label if UNQUOTED_NAME_RE.fullmatch(label) else _quote_name(label)
+    matchers = f"{_get_label_matchers(access, parameters)}{label_name}=~{status_pattern}"
+    return f"sum(increase({_build_selector(metric, matchers)}[{format_window(parameters)}]))"
+
+
+def build_duration_quantile(access: ConnectionConfig, parameters: Mapping[str, Any], quantile: float) -> str:
+    """Build a query for a quantile of request durations, in the metric's own unit.
+
+    A native histogram is a single series without `le`, so `sum by (le)` leaves it unchanged.
     """
-    series = _series(_name(access, "duration_metric", DURATION), _selected(access, given))
-    return f"histogram_quantile({share:g}, sum by (le) (rate({series}[{window(given)}])))"
+    selector = _build_selector(
+        _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC),
+        _get_label_matchers(access, parameters),
+    )
+    return f"histogram_quantile({quantile:g}, sum by (le) (rate({selector}[{format_window(parameters)}])))"
 
 
-def observed(access: Access, given: Mapping[str, Any]) -> str:
-    """Return how many durations were observed; a native histogram has no series that counts them."""
-    metric, matchers = _name(access, "duration_metric", DURATION), _selected(access, given)
+def build_observation_count(access: ConnectionConfig, parameters: Mapping[str, Any]) -> str:
+    """Build a query counting duration observations. Native histograms have no `_count` series."""
+    metric, matchers = (
+        _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC),
+        _get_label_matchers(access, parameters),
+    )
     if metric.endswith("_bucket"):
-        counter = f"{metric.removesuffix('_bucket')}_count"
-        return f"sum(increase({_series(counter, matchers)}[{window(given)}]))"
-    return f"histogram_count(sum(increase({_series(metric, matchers)}[{window(given)}])))"
+        count_metric = f"{metric.removesuffix('_bucket')}_count"
+        return f"sum(increase({_build_selector(count_metric, matchers)}[{format_window(parameters)}]))"
+    return f"histogram_count(sum(increase({_build_selector(metric, matchers)}[{format_window(parameters)}])))"
 
 
-def to_milliseconds(access: Access) -> float:
-    """Return what a duration must be multiplied with; the metric's name says in what it counts."""
-    metric = _name(access, "duration_metric", DURATION)
+def get_milliseconds_factor(access: ConnectionConfig) -> float:
+    """Return the factor that converts durations to milliseconds, inferring the unit from the metric name."""
+    metric = _get_configured_name(access, "duration_metric", DEFAULT_DURATION_METRIC)
     return 1.0 if "milliseconds" in metric or "_ms" in metric else 1000.0
 
 
-def _selected(access: Access, given: Mapping[str, Any]) -> str:
-    """Return the matchers of the check or the connection, with a comma behind, or an empty text."""
-    matchers = (given.get("selector") or access.settings.get("selector") or "").strip().rstrip(",")
-    if not MATCHERS.fullmatch(matchers):
-        text = f"“{quoted(matchers)}” cannot select series. Write labels with their values"
-        raise ProviderError(f'{text}, such as service="shop",env="production".')
+def _get_label_matchers(access: ConnectionConfig, parameters: Mapping[str, Any]) -> str:
+    """Return the check's or the connection's label matchers with a trailing comma, or ""."""
+    matchers = (parameters.get("selector") or access.settings.get("selector") or "").strip().rstrip(",")
+    if not MATCHERS_RE.fullmatch(matchers):
+        message = f"“{sanitise_text(matchers)}” cannot select series. Write labels with their values"
+        raise ProviderError(f'{message}, such as service="shop",env="production".')
     return f"{matchers}," if matchers else ""
 
 
-def _series(metric: str, matchers: str) -> str:
-    """Return the selector of a metric's series."""
+def _build_selector(metric: str, matchers: str) -> str:
     matchers = matchers.rstrip(",")
-    if PLAIN.fullmatch(metric):
+    if UNQUOTED_NAME_RE.fullmatch(metric):
         return f"{metric}{{{matchers}}}"
-    return f"{{{_quoted(metric)}{',' if matchers else ''}{matchers}}}"
+    return f"{{{_quote_name(metric)}{',' if matchers else ''}{matchers}}}"
 
 
-def _quoted(name: str) -> str:
+def _quote_name(name: str) -> str:
     return f'"{name}"'
 
 
-def _name(access: Access, setting: str, default: str) -> str:
+def _get_configured_name(access: ConnectionConfig, setting: str, default: str) -> str:
     name = access.settings.get(setting) or default
-    if not NAME.fullmatch(name):
-        raise ProviderError(f"“{quoted(name)}” cannot be a name in Prometheus: use letters, digits, “_” and “.”.")
+    if not NAME_RE.fullmatch(name):
+        raise ProviderError(
+            f"“{sanitise_text(name)}” cannot be a name in Prometheus: use letters, digits, “_” and “.”."
+        )
     return name

@@ -1,4 +1,4 @@
-"""Measure by expressions: a share, a percentile, or whatever number an expression of one's own has."""
+"""Prometheus checks: error rate, p95 latency and custom expressions."""
 
 from __future__ import annotations
 
@@ -7,56 +7,76 @@ from dataclasses import replace
 from typing import Any
 
 from apps.providers.adapters.prometheus import expressions
-from apps.providers.adapters.prometheus.client import Reading, ask
-from rollback_portal.sdk.check_support import measured, unreadable
-from rollback_portal.sdk.contract import Access, Check, CheckResult
+from apps.providers.adapters.prometheus.client import Reading, query_value
+from rollback_portal.sdk.check_support import evaluate_measurement, unknown_result
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig
 
-EVERY, FAILED = '".+"', '"5.."'
+ANY_STATUS_PATTERN, SERVER_ERROR_PATTERN = '".+"', '"5.."'
 
 
-def error_rate(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many of 100 requests failed. Raises ProviderError.
+def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the percentage of failed requests. Raises ProviderError.
 
-    The two are asked one by one: a service that never failed has no series of failures, which is 0 and not silence,
-    but only while there are requests that carry the status label.
+    Totals and failures are queried separately. A service that never failed has no failure series, which counts as 0
+    rather than missing data, provided that there are requests with the status label.
     """
-    total = ask(access, expressions.requests(access, given, EVERY), "The number of requests")
+    total = query_value(
+        access, expressions.build_request_count(access, parameters, ANY_STATUS_PATTERN), "The number of requests"
+    )
     if not total.value:
-        return _nothing(check, given, total, "no requests were counted")
-    failed = ask(access, expressions.requests(access, given, FAILED), "The number of failed requests", when=total)
-    if failed.value is None and failed.as_of is not None:  # the series exists, but its value is NaN or infinite
-        return _nothing(check, given, failed, "")
-    value = 100 * (failed.value or 0) / total.value
-    return _told(check, given, value, total, round(total.value))
+        return _no_data_result(check, parameters, total, "no requests were counted")
+    failures = query_value(
+        access,
+        expressions.build_request_count(access, parameters, SERVER_ERROR_PATTERN),
+        "The number of failed requests",
+        same_time_as=total,
+    )
+    if failures.value is None and failures.as_of is not None:  # the series exists, but its value is NaN or infinite
+        return _no_data_result(check, parameters, failures, "")
+    percentage = 100 * (failures.value or 0) / total.value
+    return _build_result(check, parameters, percentage, total, round(total.value))
 
 
-def latency_p95(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many milliseconds 95 of 100 requests stay under. Raises ProviderError."""
-    made = ask(access, expressions.observed(access, given), "The number of durations")
-    if not made.value:
-        return _nothing(check, given, made, "no durations were observed")
-    found = ask(access, expressions.quantile(access, given, 0.95), "The p95 of durations", when=made)
-    if found.value is None:
-        return _nothing(check, given, found, "")
-    return _told(check, given, found.value * expressions.to_milliseconds(access), found, round(made.value))
+def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the p95 request latency in milliseconds. Raises ProviderError."""
+    observations = query_value(
+        access, expressions.build_observation_count(access, parameters), "The number of durations"
+    )
+    if not observations.value:
+        return _no_data_result(check, parameters, observations, "no durations were observed")
+    p95 = query_value(
+        access,
+        expressions.build_duration_quantile(access, parameters, 0.95),
+        "The p95 of durations",
+        same_time_as=observations,
+    )
+    if p95.value is None:
+        return _no_data_result(check, parameters, p95, "")
+    return _build_result(
+        check, parameters, p95.value * expressions.get_milliseconds_factor(access), p95, round(observations.value)
+    )
 
 
-def value(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return the number of an expression of one's own. Raises ProviderError."""
-    expression = given["query"].replace(expressions.WINDOW, expressions.window(given))
-    found = ask(access, expression, "The expression")
-    if found.value is None:
-        return _nothing(check, given, found, "")
-    return _told(check, given, found.value, found, None)
+def measure_expression(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Evaluate a custom expression. Raises ProviderError."""
+    expression = parameters["query"].replace(expressions.WINDOW_PLACEHOLDER, expressions.format_window(parameters))
+    reading = query_value(access, expression, "The expression")
+    if reading.value is None:
+        return _no_data_result(check, parameters, reading, "")
+    return _build_result(check, parameters, reading.value, reading, None)
 
 
-def _told(check: Check, given: Mapping[str, Any], number: float, reading: Reading, samples: int | None) -> CheckResult:
-    result = measured(check, given, number, samples=samples, as_of=reading.as_of)
-    warnings = tuple(("unknown", f"Prometheus warns: {text}") for text in reading.warnings)
+def _build_result(
+    check: Check, parameters: Mapping[str, Any], measured_value: float, reading: Reading, samples: int | None
+) -> CheckResult:
+    result = evaluate_measurement(check, parameters, measured_value, samples=samples, as_of=reading.as_of)
+    warnings = tuple(("unknown", f"Prometheus warns: {warning}") for warning in reading.warnings)
     return replace(result, readings=(*result.readings, *warnings))
 
 
-def _nothing(check: Check, given: Mapping[str, Any], reading: Reading, otherwise: str) -> CheckResult:
-    """Say that there is no number, and why: silence and NaN are never taken for health."""
-    why = reading.why or otherwise
-    return unreadable(f"{check.title}: Prometheus has no data over {float(given['window_minutes']):g} min; {why}.")
+def _no_data_result(check: Check, parameters: Mapping[str, Any], reading: Reading, default_reason: str) -> CheckResult:
+    """Return an unknown result with its reason. Missing data and NaN never count as healthy."""
+    reason = reading.no_value_reason or default_reason
+    return unknown_result(
+        f"{check.title}: Prometheus has no data over {float(parameters['window_minutes']):g} min; {reason}."
+    )

@@ -1,45 +1,55 @@
-"""Ask Prometheus whether it answers, and whether the metrics that the checks read are there. Changes nothing."""
+"""Read-only connection check: does Prometheus respond, and do the checks' metrics exist?"""
 
 from __future__ import annotations
 
 from apps.providers.adapters.prometheus import expressions
-from apps.providers.adapters.prometheus.client import API, ask
-from apps.providers.adapters.prometheus.measurements import EVERY
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.prometheus.client import API, query_value
+from apps.providers.adapters.prometheus.measurements import ANY_STATUS_PATTERN
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-LOOKING = {"window_minutes": 5}
+PROBE_PARAMETERS = {"window_minutes": 5}
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
-        ask(access, "vector(1)", "An expression")
-        return [Finding("ok", f"Prometheus{_version(access)} answers.", "sign-in"), *_metrics(access)]
+        query_value(access, "vector(1)", "An expression")
+        return [
+            Finding("ok", f"Prometheus{_fetch_version_suffix(access)} answers.", "sign-in"),
+            *_check_metrics(access),
+        ]
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
 
 
-def _version(access: Access) -> str:
-    """Return which version it is, where it says so; what stands before it may not let that page through."""
-    answer = API.read(access, "/api/v1/status/buildinfo")
+def _fetch_version_suffix(access: ConnectionConfig) -> str:
+    """Return the version with a leading space, or "". A proxy may block the build info endpoint."""
+    response = API.read(access, "/api/v1/status/buildinfo")
     try:
-        version = dig(answer.json(), "data", "version") if answer.ok else ""
+        version = dig(response.json(), "data", "version") if response.ok else ""
     except ProviderError:
         return ""
-    return f" {quoted(version)}" if version else ""
+    return f" {sanitise_text(version)}" if version else ""
 
 
-def _metrics(access: Access) -> list[Finding]:
-    looked = (
-        ("error_rate", expressions.requests(access, LOOKING, EVERY), "requests with a status"),
-        ("latency_p95", expressions.observed(access, LOOKING), "durations of requests"),
+def _check_metrics(access: ConnectionConfig) -> list[Finding]:
+    probes = (
+        (
+            "error_rate",
+            expressions.build_request_count(access, PROBE_PARAMETERS, ANY_STATUS_PATTERN),
+            "requests with a status",
+        ),
+        ("latency_p95", expressions.build_observation_count(access, PROBE_PARAMETERS), "durations of requests"),
     )
-    found = []
-    for check, expression, what in looked:
-        if ask(access, expression, f"The number of {what}").value is None:
-            text = f"Prometheus has no {what} of the last 5 minutes, so “{check}” is unknown. Look at the settings."
-            found.append(Finding("warning", text, check))
+    findings = []
+    for check_name, expression, description in probes:
+        if query_value(access, expression, f"The number of {description}").value is None:
+            message = (
+                f"Prometheus has no {description} of the last 5 minutes, so “{check_name}” is unknown. "
+                "Look at the settings."
+            )
+            findings.append(Finding("warning", message, check_name))
         else:
-            found.append(Finding("ok", f"There are {what}.", check))
-    return found
+            findings.append(Finding("ok", f"There are {description}.", check_name))
+    return findings

@@ -1,42 +1,42 @@
-"""How Resend's API is spoken. Sources: resend/resend-openapi, resend.com/docs/api-reference (errors, rate-limit)."""
+"""Client for Resend's API. Sources: resend/resend-openapi, resend.com/docs/api-reference (errors, rate-limit)."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-BATCH = "/emails/batch"
-LONGEST_KEY = 256  # characters of an idempotency key
-RESTRICTED = "restricted_api_key"  # what a key that may only send gets for every other question
+BATCH_PATH = "/emails/batch"
+MAX_IDEMPOTENCY_KEY_LENGTH = 256
+RESTRICTED_KEY_ERROR = "restricted_api_key"  # a send-only key gets this on all other endpoints
 
-API = Api(
+API = ApiClient(
     "Resend",
     "https://api.resend.com",
-    lambda access: {"Authorization": f"Bearer {credential(access, 'api_key', 'Resend')}"},
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'api_key', 'Resend')}"},
 )
 
 
-def name_of(answer: Answer) -> str:
-    """Return the name of Resend's error, or an empty text for an answer that has none."""
+def get_error_name(response: Response) -> str:
+    """Return the name of the error in the response, or ""."""
     try:
-        return quoted(dig(answer.json(), "name"))
+        return sanitise_text(dig(response.json(), "name"))
     except ProviderError:
         return ""
 
 
-def domains(access: Access) -> tuple[Answer, dict[str, str] | None]:
-    """Return Resend's answer and the status of each sending domain by name; None when the key may only send.
+def fetch_domain_statuses(access: ConnectionConfig) -> tuple[Response, dict[str, str] | None]:
+    """Return the response and each sending domain's status by name (None for a send-only key).
 
     Raises ProviderError.
     """
-    answer = API.read(access, "/domains", {"limit": 100})
-    if answer.status in (401, 403) and name_of(answer) == RESTRICTED:
-        return answer, None
-    listed: Any = dig(answer.json(), "data") if answer.ok else None
-    if not isinstance(listed, list):
-        raise API.unreadable(access, answer, "The list of sending domains")
-    return answer, {str(dig(one, "name")).lower(): quoted(dig(one, "status")) for one in listed}
+    response = API.read(access, "/domains", {"limit": 100})
+    if response.status in (401, 403) and get_error_name(response) == RESTRICTED_KEY_ERROR:
+        return response, None
+    domains: Any = dig(response.json(), "data") if response.ok else None
+    if not isinstance(domains, list):
+        raise API.build_read_error(access, response, "The list of sending domains")
+    return response, {str(dig(domain, "name")).lower(): sanitise_text(dig(domain, "status")) for domain in domains}

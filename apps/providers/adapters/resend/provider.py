@@ -1,4 +1,4 @@
-"""Resend: mail an audience, one mail for each address, with a key by which Resend recognises a repetition."""
+"""Resend adapter: sends one email per recipient, with an idempotency key that makes retries safe."""
 
 from __future__ import annotations
 
@@ -6,37 +6,37 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from apps.providers.adapters.resend import outcomes, preflight
-from apps.providers.adapters.resend.client import API, BATCH, LONGEST_KEY
-from apps.providers.adapters.resend.mails import written
+from apps.providers.adapters.resend.client import API, BATCH_PATH, MAX_IDEMPOTENCY_KEY_LENGTH
+from apps.providers.adapters.resend.emails import build_payloads
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
-    Proof,
     Provider,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import dig, ends_in_an_observation, ends_in_an_outcome, refused
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig, rejected_outcome
 from rollback_portal.sdk.shared import emails
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SvixHook
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, SvixScheme
 
-GONE = ("email.bounced", "email.complained", "email.suppressed")  # a delay is not among them: it tries again
-UNSEEN = (
+UNDELIVERABLE_EVENTS = ("email.bounced", "email.complained", "email.suppressed")  # not delays: Resend retries those
+UNOBSERVABLE_MESSAGE = (
     "Resend does not tell which mails belong to a key. Sending again within 24 hours is harmless: the key is the same."
 )
 SEND = Action(
     name="send",
     title="Send a mail",
-    parameters=emails.PARAMETERS,
+    parameters=emails.EMAIL_PARAMETERS,
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.KEYED,
     undo="A mail cannot be called back. Send a correction.",
@@ -48,7 +48,7 @@ SEND = Action(
 
 
 class Resend(Provider):
-    """One Resend team, by way of a key that may send."""
+    """Adapter for one Resend team, using an API key with sending access."""
 
     slug = "resend"
     name = "Resend"
@@ -61,58 +61,60 @@ class Resend(Provider):
         Field("api_key", "API key", help="With “Sending access” for the sender's domain.", placeholder="re_…"),
         WEBHOOK_SECRET,
     )
-    hook = SvixHook()
+    hook = SvixScheme()
     actions = (SEND,)
     roles = ("mail",)
     support = "https://resend.com/help"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Name broken addresses and refuse what would begin another header, besides what every provider checks."""
-        return super().problems(call) or emails.problems(call.parameters)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation: reject invalid email addresses and header injection."""
+        return super().problems(call) or emails.validate_email_parameters(call.parameters)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, look whether the sender's domain is verified and what the key may do; send nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check the API key, its permissions and the sender's domain without sending anything."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say that it cannot be seen: what Resend shows of a mail has neither our key nor our tag.
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Report the state as unreadable: Resend exposes neither our idempotency key nor our tag on an email.
 
-        While a plan is made nothing can have been sent yet, and that is not worth a warning.
+        During planning nothing can have been sent yet, so that case is reported as not sent to avoid a warning.
         """
-        if not sending:
-            return Observation(Seen.OTHER, "No mail has been sent yet.")
-        return Observation(Seen.UNREADABLE, UNSEEN)
+        if not attempt:
+            return Observation(ObservedState.OTHER, "No mail has been sent yet.")
+        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Send one batch with a mail for each address: all are taken, or none."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send one all-or-nothing batch with an email per recipient."""
         sender, reply_to = access.settings.get("sender", ""), access.settings.get("reply_to", "")
-        if not emails.domain_of(sender) or (reply_to and not emails.domain_of(reply_to)):
-            return refused("Sender or answer address of the connection is not a mail address. Nothing was sent.")
-        headers = {"Idempotency-Key": key_of(sending), "x-batch-validation": "strict"}
-        messages = written(sender, reply_to, call.parameters, sending.marker)
-        answer = API.change(access, sending, "POST", BATCH, body=messages, headers=headers)
-        return outcomes.outcome(answer, API.said(access, answer), len(messages))
+        if not emails.get_sender_domain(sender) or (reply_to and not emails.get_sender_domain(reply_to)):
+            return rejected_outcome(
+                "Sender or answer address of the connection is not a mail address. Nothing was sent."
+            )
+        headers = {"Idempotency-Key": build_idempotency_key(attempt), "x-batch-validation": "strict"}
+        payloads = build_payloads(sender, reply_to, call.parameters, attempt.marker)
+        response = API.mutate(access, attempt, "POST", BATCH_PATH, body=payloads, headers=headers)
+        return outcomes.classify_response(response, API.extract_error_text(access, response), len(payloads))
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Take Resend's word that it accepted the mails; whether they arrive, its delivery reports tell."""
-        text = "Resend confirmed that it took the mails; its delivery reports tell whether they arrive."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Treat Resend's acceptance as success. Delivery is reported later by webhook."""
+        message = "Resend confirmed that it took the mails; its delivery reports tell whether they arrive."
+        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
-    def undeliverable(self, event: str, told: Mapping[str, Any]) -> Sequence[str]:
-        """Return whom a report of Resend names as gone, as calling our mails unwanted, or as blocked by it since."""
-        return emails.bare(dig(told, "data", "to")) if event in GONE else ()
+    def undeliverable(self, event: str, payload: Mapping[str, Any]) -> Sequence[str]:
+        """Return the recipients of a bounce, complaint or suppression event."""
+        return emails.normalise_emails(dig(payload, "data", "to")) if event in UNDELIVERABLE_EVENTS else ()
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the effects that undoing a rollback does not revert."""
         return ("Mails that were sent stay sent.",)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the mails that were sent."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the sent emails page."""
         return "" if access.base_url not in ("", self.default_base_url) else "https://resend.com/emails"
 
 
-def key_of(sending: Sending) -> str:
-    """Return the key by which Resend recognises all attempts of a step for 24 hours."""
-    return f"rollback-portal-{sending.idempotency_key}"[:LONGEST_KEY]
+def build_idempotency_key(attempt: AttemptContext) -> str:
+    """Return the key with which Resend deduplicates all attempts of a step for 24 hours."""
+    return f"rollback-portal-{attempt.idempotency_key}"[:MAX_IDEMPOTENCY_KEY_LENGTH]

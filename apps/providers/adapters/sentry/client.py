@@ -1,4 +1,4 @@
-"""How Sentry's API is spoken: one organisation, a token of an internal integration, pages behind a cursor.
+"""Client for Sentry's API: one organisation, an internal integration token and cursor pagination.
 
 Sources: getsentry/sentry-api-schema (OpenAPI), docs.sentry.io/api (auth, rate limits, pagination).
 """
@@ -11,88 +11,91 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import quote
 
-from rollback_portal.sdk.api_client import Api, Denied, Query, credential, segment
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-MOST_PAGES = 20
-NUMBER = "project_number"  # beside the connection's settings while figures are read
-LONGEST_VERSION = 200
-NEXT_PAGE = re.compile(r'rel="next"[^,]*results="true"[^,]*cursor="([^"]+)"')
+MAX_PAGES = 20
+PROJECT_ID_SETTING = "project_number"  # added to the settings for metric queries
+MAX_VERSION_LENGTH = 200
+NEXT_CURSOR_RE = re.compile(r'rel="next"[^,]*results="true"[^,]*cursor="([^"]+)"')
 
-API = Api(
+API = ApiClient(
     "Sentry",
-    "https://sentry.io",  # us.sentry.io and de.sentry.io are the regions; self-hosted has its own
-    lambda access: {"Authorization": f"Bearer {credential(access, 'token', 'Sentry')}"},
+    "https://sentry.io",  # or us.sentry.io, de.sentry.io, or a self-hosted URL
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', 'Sentry')}"},
 )
 
 
-def organisation_path(access: Access) -> str:
+def organisation_path(access: ConnectionConfig) -> str:
     """Return the path of the connection's organisation. Raises ProviderError."""
-    return f"/api/0/organizations/{segment(access.settings.get('organization'), 'an organization slug')}"
+    return f"/api/0/organizations/{quote_path_segment(access.settings.get('organization'), 'an organization slug')}"
 
 
-def project(access: Access) -> str:
+def get_project_slug(access: ConnectionConfig) -> str:
     """Return the slug of the connection's project. Raises ProviderError."""
-    return segment(access.settings.get("project"), "a project slug")
+    return quote_path_segment(access.settings.get("project"), "a project slug")
 
 
-def numbered(access: Access) -> Access:
-    """Return the access with the number of its project. Raises ProviderError, Denied where there is no such project.
+def with_project_id(access: ConnectionConfig) -> ConnectionConfig:
+    """Return a copy of the config with the project's numeric id added to its settings.
 
-    Servers from before the summer of 2026 count by number only: “Invalid project parameter. Values must be numbers.”
+    Servers older than summer 2026 only accept numeric ids: “Invalid project parameter. Values must be numbers.” Raises
+    ProviderError, or AccessDeniedError if the project does not exist.
     """
-    name, path = project(access), f"{organisation_path(access)}/projects/"
-    number = next((dig(one, "id") for one in listed(access, path, "The projects") if dig(one, "slug") == name), None)
-    if not str(number or "").isdecimal():
-        raise Denied(f"The organization has no project {quoted(name)}, or the token may not see it.")
-    return replace(access, settings={**access.settings, NUMBER: str(number)})
+    slug, path = get_project_slug(access), f"{organisation_path(access)}/projects/"
+    project_id = next(
+        (dig(project, "id") for project in paginate(access, path, "The projects") if dig(project, "slug") == slug), None
+    )
+    if not str(project_id or "").isdecimal():
+        raise AccessDeniedError(f"The organization has no project {sanitise_text(slug)}, or the token may not see it.")
+    return replace(access, settings={**access.settings, PROJECT_ID_SETTING: str(project_id)})
 
 
-def project_number(access: Access) -> str:
-    """Return the project's number, for figures; needs an access that is `numbered`."""
-    return access.settings[NUMBER]
+def get_project_id(access: ConnectionConfig) -> str:
+    """Return the project's numeric id. `access` must come from `with_project_id`."""
+    return access.settings[PROJECT_ID_SETTING]
 
 
-def release_path(access: Access, version: str) -> str:
-    """Return the path of one release: versions hold signs such as “@” and “/”. Raises ProviderError."""
-    if problem := version_problem(version):
-        raise ProviderError(problem)
+def release_path(access: ConnectionConfig, version: str) -> str:
+    """Return a release's path, percent-encoding characters such as “@” and “/”. Raises ProviderError."""
+    if error_text := get_version_error(version):
+        raise ProviderError(error_text)
     return f"{organisation_path(access)}/releases/{quote(version, safe='')}/"
 
 
-def version_problem(version: str) -> str:
-    """Return why Sentry would not take this as a version, or an empty text."""
+def get_version_error(version: str) -> str:
+    """Return an error message if Sentry would reject this version, otherwise ""."""
     if not version.strip() or version != version.strip() or not version.isprintable() or version in (".", ".."):
-        return f"“{quoted(version)}” cannot be the version of a release."
-    if len(version) > LONGEST_VERSION:
-        return f"The version is longer than {LONGEST_VERSION} characters."
+        return f"“{sanitise_text(version)}” cannot be the version of a release."
+    if len(version) > MAX_VERSION_LENGTH:
+        return f"The version is longer than {MAX_VERSION_LENGTH} characters."
     return ""
 
 
-def ask(access: Access, path: str, query: Query | None = None, what: str = "") -> Any:
-    """Return the body of a page. Raises ProviderError (Denied for a definitive no)."""
-    return _whole(access, API.read(access, path, query), what or path).json()
+def get_json(access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "") -> Any:
+    """GET a path and return the parsed body. Raises ProviderError (AccessDeniedError if denied)."""
+    return _require_success(access, API.read(access, path, query), subject or path).json()
 
 
-def listed(access: Access, path: str, what: str) -> Iterator[Any]:
-    """Yield every item of a list, page after page. Raises ProviderError, also for a list that does not end."""
+def paginate(access: ConnectionConfig, path: str, subject: str) -> Iterator[Any]:
+    """Yield every item of a paginated list. Raises ProviderError, including when MAX_PAGES is exceeded."""
     cursor: str | None = None
-    for _ in range(MOST_PAGES):
-        answer = _whole(access, API.read(access, path, {"cursor": cursor}), what)
-        items = answer.json()
+    for _ in range(MAX_PAGES):
+        response = _require_success(access, API.read(access, path, {"cursor": cursor}), subject)
+        items = response.json()
         if not isinstance(items, list):
-            raise ProviderError(f"{what} could not be read: Sentry answered with something that is not a list.")
+            raise ProviderError(f"{subject} could not be read: Sentry answered with something that is not a list.")
         yield from items
-        following = NEXT_PAGE.search(answer.headers.get("link", ""))
-        if not following:
+        next_match = NEXT_CURSOR_RE.search(response.headers.get("link", ""))
+        if not next_match:
             return
-        cursor = following[1]
-    raise ProviderError(f"{what} is longer than {MOST_PAGES} pages; the rest was not read.")
+        cursor = next_match[1]
+    raise ProviderError(f"{subject} is longer than {MAX_PAGES} pages; the rest was not read.")
 
 
-def _whole(access: Access, answer: Answer, what: str) -> Answer:
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    return answer
+def _require_success(access: ConnectionConfig, response: Response, subject: str) -> Response:
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    return response

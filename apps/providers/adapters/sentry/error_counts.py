@@ -1,6 +1,6 @@
-"""Count errors of the last minutes from Sentry's timeseries, and doubt a fall where Sentry threw errors away.
+"""Counts recent errors from Sentry's time series, and distrusts a low count if Sentry dropped events.
 
-Source: GET …/events-timeseries/ and …/stats_v2/ of the API; the last bucket may be marked `incomplete`.
+Source: GET …/events-timeseries/ and …/stats_v2/ in the API. The last bucket may be marked `incomplete`.
 """
 
 from __future__ import annotations
@@ -12,137 +12,150 @@ from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import Any
 
-from apps.providers.adapters.sentry.client import ask, organisation_path, project_number
-from rollback_portal.sdk.check_support import finite, measured, unreadable
-from rollback_portal.sdk.contract import Access, Check, CheckResult, ProviderError
+from apps.providers.adapters.sentry.client import get_json, get_project_id, organisation_path
+from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite, unknown_result
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
-MOST_BUCKETS = 1440
+MAX_BUCKETS = 1440
 INTERVALS = (60, 300, 900, 1800, 3600, 14400, 86400)  # seconds
-LATE_SECONDS = 300
-SPARE_BUCKETS = 5  # as many of the newest ones may still be incomplete
-THROWN_AWAY = ("rate_limited", "abuse", "cardinality_limited")
+MAX_LAG_SECONDS = 300
+MAX_INCOMPLETE_BUCKETS = 5  # at the end of the series
+DROPPED_OUTCOMES = ("rate_limited", "abuse", "cardinality_limited")
 
 
 @dataclass(frozen=True)
-class Counted:
-    """What the complete buckets of a window hold; `until` is when the newest of them ended."""
+class WindowTotal:
+    """The event total over a window's complete buckets. `until` is the end of the latest bucket."""
 
     events: float
     seconds: float
     until: datetime
 
 
-def errors(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many error events came in the window. Raises ProviderError."""
-    counted = added_up(given, series(access, given, "errors", given.get("query") or ""))
-    if counted is None:
-        return measured(check, given, None)
-    if not counted.events and given.get("below") is not None and not _speaks(access, given):
-        text = "no error of the last 24 hours either, so whether the application still reports is not known"
-        return unreadable(f"{check.title}: Sentry has {text}.")
-    result = measured(
-        check, given, counted.events, samples=int(counted.events), window_seconds=counted.seconds, as_of=counted.until
+def measure_error_count(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the number of error events in the window. Raises ProviderError."""
+    total = sum_window(parameters, fetch_bucket_counts(access, parameters, "errors", parameters.get("query") or ""))
+    if total is None:
+        return evaluate_measurement(check, parameters, None)
+    if not total.events and parameters.get("below") is not None and not _has_recent_errors(access, parameters):
+        message = "no error of the last 24 hours either, so whether the application still reports is not known"
+        return unknown_result(f"{check.title}: Sentry has {message}.")
+    result = evaluate_measurement(
+        check, parameters, total.events, samples=int(total.events), window_seconds=total.seconds, as_of=total.until
     )
-    return _doubted(access, given, result)
+    return _account_for_dropped_errors(access, parameters, result)
 
 
-def series(access: Access, given: Mapping[str, Any], dataset: str, search: str) -> dict[float, float]:
-    """Return the count of each complete bucket by its beginning (epoch seconds). Raises ProviderError."""
-    interval = _interval(given)
+def fetch_bucket_counts(
+    access: ConnectionConfig, parameters: Mapping[str, Any], dataset: str, search: str
+) -> dict[float, float]:
+    """Return each complete bucket's count, keyed by its start in epoch seconds. Raises ProviderError."""
+    interval = _choose_interval(parameters)
     query = {
         "dataset": dataset,
         "yAxis": "count()",
-        "statsPeriod": f"{math.ceil((_asked(given) + SPARE_BUCKETS * interval) / 60)}m",
+        "statsPeriod": f"{math.ceil((_get_window_seconds(parameters) + MAX_INCOMPLETE_BUCKETS * interval) / 60)}m",
         "interval": interval,
-        "project": project_number(access),
-        "environment": given.get("environment") or access.settings.get("environment"),
+        "project": get_project_id(access),
+        "environment": parameters.get("environment") or access.settings.get("environment"),
         "query": search,
     }
-    body = ask(access, f"{organisation_path(access)}/events-timeseries/", query, "The figures of the last minutes")
-    found = dig(body, "timeSeries")
-    values = dig(found, 0, "values") if found != [] else []
-    if not isinstance(values, list):
+    body = get_json(access, f"{organisation_path(access)}/events-timeseries/", query, "The figures of the last minutes")
+    time_series = dig(body, "timeSeries")
+    buckets = dig(time_series, 0, "values") if time_series != [] else []
+    if not isinstance(buckets, list):
         raise ProviderError("Sentry answered with something that is not a series of counts.")
     return {
-        begins / 1000: count
-        for one in values
-        if dig(one, "incomplete") is not True
-        and (begins := finite(dig(one, "timestamp"))) is not None
-        and (count := finite(dig(one, "value"))) is not None
+        start_ms / 1000: count
+        for bucket in buckets
+        if dig(bucket, "incomplete") is not True
+        and (start_ms := parse_finite(dig(bucket, "timestamp"))) is not None
+        and (count := parse_finite(dig(bucket, "value"))) is not None
     }
 
 
-def added_up(given: Mapping[str, Any], counts: Mapping[float, float]) -> Counted | None:
-    """Add up the newest buckets that make up the window; None where Sentry has not enough of them.
+def sum_window(parameters: Mapping[str, Any], counts: Mapping[float, float]) -> WindowTotal | None:
+    """Sum the latest buckets that cover the window. Return None if Sentry has too few.
 
-    Raises ProviderError where even the newest is so old that it says nothing of now.
+    Raises ProviderError if even the latest bucket is stale.
     """
-    asked, begins = _asked(given), sorted(counts)
-    spacing = min((b - a for a, b in pairwise(begins)), default=_interval(given))
-    needed = math.ceil(asked / spacing)
-    if spacing > asked or len(begins) < needed:
+    window_seconds, bucket_starts = _get_window_seconds(parameters), sorted(counts)
+    bucket_seconds = min(
+        (later - earlier for earlier, later in pairwise(bucket_starts)), default=_choose_interval(parameters)
+    )
+    bucket_count = math.ceil(window_seconds / bucket_seconds)
+    if bucket_seconds > window_seconds or len(bucket_starts) < bucket_count:
         return None
-    newest = begins[-needed:]
-    if newest[-1] - newest[0] > (needed - 0.5) * spacing:
-        return None  # some are missing in between, and what they held is not known
-    until = datetime.fromtimestamp(newest[-1] + spacing, UTC)
-    if datetime.now(UTC) - until > timedelta(seconds=LATE_SECONDS + SPARE_BUCKETS * spacing):
-        text = f"The newest complete figure in Sentry is of {until:%Y-%m-%d %H:%M} UTC, so nothing is known of now."
-        raise ProviderError(text)
-    return Counted(sum(counts[one] for one in newest), needed * spacing, until)
+    window_starts = bucket_starts[-bucket_count:]
+    if window_starts[-1] - window_starts[0] > (bucket_count - 0.5) * bucket_seconds:
+        return None  # the series has gaps, so the total is unknown
+    until = datetime.fromtimestamp(window_starts[-1] + bucket_seconds, UTC)
+    if datetime.now(UTC) - until > timedelta(seconds=MAX_LAG_SECONDS + MAX_INCOMPLETE_BUCKETS * bucket_seconds):
+        message = f"The newest complete figure in Sentry is of {until:%Y-%m-%d %H:%M} UTC, so nothing is known of now."
+        raise ProviderError(message)
+    return WindowTotal(sum(counts[start] for start in window_starts), bucket_count * bucket_seconds, until)
 
 
-def thrown_away(access: Access, hours: int = 1) -> float:
-    """Return how many errors of the last hours Sentry did not keep: quota, rate limit, abuse. Raises ProviderError."""
+def count_dropped_errors(access: ConnectionConfig, hours: int = 1) -> float:
+    """Return how many errors Sentry dropped recently (quota, rate limit, abuse). Raises ProviderError."""
     query = {
         "field": "sum(quantity)",
         "groupBy": "outcome",
         "category": "error",
         "statsPeriod": f"{hours}h",
         "interval": "1h",
-        "project": project_number(access),
+        "project": get_project_id(access),
     }
-    body = ask(access, f"{organisation_path(access)}/stats_v2/", query, "The statistics of accepted events")
+    body = get_json(access, f"{organisation_path(access)}/stats_v2/", query, "The statistics of accepted events")
     groups = dig(body, "groups")
     if not isinstance(groups, list):
         raise ProviderError("Sentry answered with something that is not statistics of events.")
-    lost = [dig(one, "totals", "sum(quantity)") for one in groups if dig(one, "by", "outcome") in THROWN_AWAY]
-    return sum(finite(number) or 0 for number in lost)
+    dropped_counts = [
+        dig(group, "totals", "sum(quantity)") for group in groups if dig(group, "by", "outcome") in DROPPED_OUTCOMES
+    ]
+    return sum(parse_finite(count) or 0 for count in dropped_counts)
 
 
-def _speaks(access: Access, given: Mapping[str, Any]) -> bool:
-    """Say whether any error came in the last day, whatever the search: Sentry fills silence with zeros."""
+def _has_recent_errors(access: ConnectionConfig, parameters: Mapping[str, Any]) -> bool:
+    """Return True if any error arrived in the last 24 hours. Sentry reports missing data as zeros."""
     query = {
         "field": "count()",
         "dataset": "errors",
         "statsPeriod": "24h",
-        "project": project_number(access),
-        "environment": given.get("environment") or access.settings.get("environment"),
+        "project": get_project_id(access),
+        "environment": parameters.get("environment") or access.settings.get("environment"),
     }
-    body = ask(access, f"{organisation_path(access)}/events/", query, "The errors of the last day")
-    return bool(finite(dig(body, "data", 0, "count()")))
+    body = get_json(access, f"{organisation_path(access)}/events/", query, "The errors of the last day")
+    return bool(parse_finite(dig(body, "data", 0, "count()")))
 
 
-def _asked(given: Mapping[str, Any]) -> float:
-    return float(given["window_minutes"]) * 60
+def _get_window_seconds(parameters: Mapping[str, Any]) -> float:
+    return float(parameters["window_minutes"]) * 60
 
 
-def _interval(given: Mapping[str, Any]) -> int:
-    return next((size for size in INTERVALS if _asked(given) / size <= MOST_BUCKETS), INTERVALS[-1])
+def _choose_interval(parameters: Mapping[str, Any]) -> int:
+    return next(
+        (interval for interval in INTERVALS if _get_window_seconds(parameters) / interval <= MAX_BUCKETS), INTERVALS[-1]
+    )
 
 
-def _doubted(access: Access, given: Mapping[str, Any], result: CheckResult) -> CheckResult:
-    """Take back a "holds" that may only mean that Sentry kept fewer errors than there were."""
+def _account_for_dropped_errors(
+    access: ConnectionConfig, parameters: Mapping[str, Any], result: CheckResult
+) -> CheckResult:
+    """Downgrade a passing `below` check to unknown if Sentry dropped errors, and add a note to the result."""
     try:
-        lost = thrown_away(access, max(1, math.ceil(float(given["window_minutes"]) / 60)))
+        dropped_count = count_dropped_errors(access, max(1, math.ceil(float(parameters["window_minutes"]) / 60)))
     except ProviderError as error:
-        text = f"Whether Sentry threw errors away is not known: {error}"
-        return replace(result, readings=(*result.readings, ("unknown", text)))
-    if not lost:
+        message = f"Whether Sentry threw errors away is not known: {error}"
+        return replace(result, readings=(*result.readings, ("unknown", message)))
+    if not dropped_count:
         return result
-    text = f"Sentry threw {lost:.0f} errors away in this hour (quota or rate limit), so there were more than it counts."
-    holds = None if result.holds and given.get("below") is not None else result.holds
+    message = (
+        f"Sentry threw {dropped_count:.0f} errors away in this hour (quota or rate limit), "
+        "so there were more than it counts."
+    )
+    passed = None if result.holds and parameters.get("below") is not None else result.holds
     return replace(
-        result, holds=holds, message=f"{result.message} {text}", readings=(*result.readings, ("unknown", text))
+        result, holds=passed, message=f"{result.message} {message}", readings=(*result.readings, ("unknown", message))
     )

@@ -1,6 +1,6 @@
-"""Read the share of sessions without a crash: Sentry counts sessions by the hour and no finer.
+"""Crash-free session rate. Sentry aggregates sessions by the hour at the finest.
 
-Source: GET …/sessions/ of the API; the interval is at least one hour.
+Source: GET …/sessions/ in the API.
 """
 
 from __future__ import annotations
@@ -10,37 +10,39 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from apps.providers.adapters.sentry.client import ask, organisation_path, project_number
-from rollback_portal.sdk.check_support import finite, measured
-from rollback_portal.sdk.contract import Access, Check, CheckResult, ProviderError
-from rollback_portal.sdk.declarations import moment
+from apps.providers.adapters.sentry.client import get_json, get_project_id, organisation_path
+from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 
-RATE, SESSIONS = "crash_free_rate(session)", "sum(session)"
+CRASH_FREE_RATE_FIELD, SESSION_COUNT_FIELD = "crash_free_rate(session)", "sum(session)"
 
 
-def crash_free(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many of 100 sessions did not crash, over the whole hours that hold the window. Raises ProviderError.
+def measure_crash_free_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the percentage of crash-free sessions over the hours covering the window. Raises ProviderError.
 
-    The running hour is one of them, so one more is asked for than the window has.
+    The current hour is partial, so one extra hour is requested.
     """
     query = {
-        "statsPeriod": f"{math.ceil(float(given['window_minutes']) / 60) + 1}h",
+        "statsPeriod": f"{math.ceil(float(parameters['window_minutes']) / 60) + 1}h",
         "interval": "1h",
         "includeSeries": 0,
-        "project": project_number(access),
-        "environment": given.get("environment") or access.settings.get("environment"),
-        "query": f"release:{given['release']}" if given.get("release") else "",
+        "project": get_project_id(access),
+        "environment": parameters.get("environment") or access.settings.get("environment"),
+        "query": f"release:{parameters['release']}" if parameters.get("release") else "",
     }
-    path = f"{organisation_path(access)}/sessions/?field={RATE}&field={SESSIONS}"
-    body = ask(access, path, query, "The health of sessions")
+    path = f"{organisation_path(access)}/sessions/?field={CRASH_FREE_RATE_FIELD}&field={SESSION_COUNT_FIELD}"
+    body = get_json(access, path, query, "The health of sessions")
     groups = dig(body, "groups")
     if not isinstance(groups, list):
         raise ProviderError("Sentry answered with something that is not statistics of sessions.")
-    samples = int(finite(dig(groups, 0, "totals", SESSIONS)) or 0)
-    share = finite(dig(groups, 0, "totals", RATE))
-    since, until = (moment(str(dig(body, end))) for end in ("start", "end"))
-    seconds = (until - since).total_seconds() if since and until else None
+    session_count = int(parse_finite(dig(groups, 0, "totals", SESSION_COUNT_FIELD)) or 0)
+    rate = parse_finite(dig(groups, 0, "totals", CRASH_FREE_RATE_FIELD))
+    since, until = (parse_timestamp(str(dig(body, bound))) for bound in ("start", "end"))
+    window_seconds = (until - since).total_seconds() if since and until else None
     as_of = min(until, datetime.now(UTC)) if until else None
-    value = 100 * share if share is not None and samples else None
-    return measured(check, given, value, samples=samples, window_seconds=seconds, as_of=as_of)
+    percentage = 100 * rate if rate is not None and session_count else None
+    return evaluate_measurement(
+        check, parameters, percentage, samples=session_count, window_seconds=window_seconds, as_of=as_of
+    )

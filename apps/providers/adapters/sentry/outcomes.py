@@ -1,34 +1,38 @@
-"""Judge what Sentry answered to a release or a deploy."""
+"""Maps Sentry's responses to release and deploy requests to outcomes."""
 
 from __future__ import annotations
 
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, outcome_of, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, classify_error_response, dig
 
-ALREADY_THERE = 208
-
-
-def release(answer: Answer, said: str, version: str) -> Outcome:
-    """Return how the making of a release ended: 201 is made, 208 was there and counts as well."""
-    if not answer.ok:
-        return outcome_of(answer, f"create the release {version}", said)
-    if dig(answer.json(), "version") != version:
-        return unknown(f"Sentry answered {answer.status}, but not with the release {version}. {LOOK}", answer)
-    text = f"Sentry {'already had' if answer.status == ALREADY_THERE else 'made'} the release {version}."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status)
+ALREADY_EXISTS_STATUS = 208
 
 
-def deploy(answer: Answer, said: str, version: str, environment: str) -> Outcome:
-    """Return how the recording of a deploy ended."""
-    doing = f"record a deploy of {version} to {environment}"
-    if answer.status == 404:
-        text = f"{doing}; it knows no release {version} (create the release first)"
-        return outcome_of(answer, text, said)
-    if not answer.ok:
-        return outcome_of(answer, doing, said)
-    made = answer.json()
-    if not dig(made, "id") or dig(made, "environment") != environment:
-        return unknown(f"Sentry answered {answer.status}, but not with the deploy. {LOOK}", answer)
-    text = f"Sentry recorded the deploy of {version} to {environment}."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"deploy": dig(made, "id")})
+def classify_release(response: Response, error_text: str, version: str) -> Outcome:
+    """Return the outcome of creating a release. Both 201 (created) and 208 (already exists) are success."""
+    if not response.ok:
+        return classify_error_response(response, f"create the release {version}", error_text)
+    if dig(response.json(), "version") != version:
+        return ambiguous_outcome(
+            f"Sentry answered {response.status}, but not with the release {version}. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    message = f"Sentry {'already had' if response.status == ALREADY_EXISTS_STATUS else 'made'} the release {version}."
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status)
+
+
+def classify_deploy(response: Response, error_text: str, version: str, environment: str) -> Outcome:
+    """Return the outcome of recording a deploy."""
+    operation = f"record a deploy of {version} to {environment}"
+    if response.status == 404:
+        message = f"{operation}; it knows no release {version} (create the release first)"
+        return classify_error_response(response, message, error_text)
+    if not response.ok:
+        return classify_error_response(response, operation, error_text)
+    deploy = response.json()
+    if not dig(deploy, "id") or dig(deploy, "environment") != environment:
+        return ambiguous_outcome(
+            f"Sentry answered {response.status}, but not with the deploy. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    message = f"Sentry recorded the deploy of {version} to {environment}."
+    return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"deploy": dig(deploy, "id")})

@@ -1,79 +1,92 @@
-"""Ask Sentry whether the connection can read figures and record releases. Changes nothing."""
+"""Read-only connection check: can the Sentry connection read metrics and record releases?"""
 
 from __future__ import annotations
 
 from typing import Any
 
 from apps.providers.adapters.sentry import error_counts, health
-from apps.providers.adapters.sentry.client import ask, numbered, organisation_path, project, project_number
-from rollback_portal.sdk.api_client import Denied, Query
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.webhook_signatures import unbelieved
+from apps.providers.adapters.sentry.client import (
+    get_json,
+    get_project_id,
+    get_project_slug,
+    organisation_path,
+    with_project_id,
+)
+from rollback_portal.sdk.api_client import AccessDeniedError, Query
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.webhook_signatures import check_webhook_secret
 
-MAY_RELEASE = {"project:releases", "project:write", "project:admin", "org:ci"}
-UNTOLD = "Sentry does not tell whether the token may create releases; it needs “project:releases”."
-QUERIES: dict[str, Query] = {
+RELEASE_SCOPES = {"project:releases", "project:write", "project:admin", "org:ci"}
+UNKNOWN_SCOPES_MESSAGE = "Sentry does not tell whether the token may create releases; it needs “project:releases”."
+PROBE_QUERIES: dict[str, Query] = {
     "events-timeseries": {"dataset": "errors", "statsPeriod": "1h", "interval": 300},
-    "sessions": {"field": health.SESSIONS, "statsPeriod": "1h", "interval": "1h"},
+    "sessions": {"field": health.SESSION_COUNT_FIELD, "statsPeriod": "1h", "interval": "1h"},
 }
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
-        about = ask(access, f"{organisation_path(access)}/", what="The organization")
-        found = [Finding("ok", f"Signed in; the organization {quoted(dig(about, 'slug'))} is there.", "sign-in")]
-        found += [*_project_and_figures(access), _releases(about)]
-        return [*found, *unbelieved(access.credentials, "Sentry")]
+        organisation_payload = get_json(access, f"{organisation_path(access)}/", subject="The organization")
+        findings = [
+            Finding(
+                "ok",
+                f"Signed in; the organization {sanitise_text(dig(organisation_payload, 'slug'))} is there.",
+                "sign-in",
+            )
+        ]
+        findings += [*_check_project_and_metrics(access), _check_release_scope(organisation_payload)]
+        return [*findings, *check_webhook_secret(access.credentials, "Sentry")]
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
 
 
-def _project_and_figures(access: Access) -> list[Finding]:
+def _check_project_and_metrics(access: ConnectionConfig) -> list[Finding]:
     try:
-        access = numbered(access)
-    except Denied as error:
+        access = with_project_id(access)
+    except AccessDeniedError as error:
         return [Finding("error", str(error), "project")]
-    there = Finding("ok", f"The project {quoted(project(access))} is there.", "project")
-    return [there, *_reading(access), *_thrown_away(access)]
+    project_finding = Finding("ok", f"The project {sanitise_text(get_project_slug(access))} is there.", "project")
+    return [project_finding, *_check_read_access(access), *_check_dropped_errors(access)]
 
 
-def _reading(access: Access) -> list[Finding]:
-    for name, query in QUERIES.items():
+def _check_read_access(access: ConnectionConfig) -> list[Finding]:
+    for endpoint, query in PROBE_QUERIES.items():
         try:
-            ask(
+            get_json(
                 access,
-                f"{organisation_path(access)}/{name}/",
-                {**query, "project": project_number(access)},
+                f"{organisation_path(access)}/{endpoint}/",
+                {**query, "project": get_project_id(access)},
                 "The figures",
             )
-        except Denied as error:
-            text = f"{error} Reading figures needs the scope “org:read”."
-            return [Finding("error", text, "org:read")]
+        except AccessDeniedError as error:
+            message = f"{error} Reading figures needs the scope “org:read”."
+            return [Finding("error", message, "org:read")]
     return [Finding("ok", "Errors and sessions can be read (org:read).", "org:read")]
 
 
-def _releases(about: Any) -> Finding:
-    """Say whether the token may create releases, from the rights that the organization's page lists."""
-    rights = dig(about, "access")
-    if not isinstance(rights, list):
-        return Finding("warning", UNTOLD, "project:releases")
-    if MAY_RELEASE & set(map(str, rights)):
+def _check_release_scope(organisation_payload: Any) -> Finding:
+    """Check the scopes in the organisation response for permission to create releases."""
+    scopes = dig(organisation_payload, "access")
+    if not isinstance(scopes, list):
+        return Finding("warning", UNKNOWN_SCOPES_MESSAGE, "project:releases")
+    if RELEASE_SCOPES & set(map(str, scopes)):
         return Finding("ok", "Releases and deploys can be recorded.", "project:releases")
-    text = "The token may not create releases and deploys: give its integration the scope “project:releases”."
-    return Finding("warning", text, "project:releases")
+    message = "The token may not create releases and deploys: give its integration the scope “project:releases”."
+    return Finding("warning", message, "project:releases")
 
 
-def _thrown_away(access: Access) -> list[Finding]:
+def _check_dropped_errors(access: ConnectionConfig) -> list[Finding]:
     try:
-        lost = error_counts.thrown_away(access)
+        dropped_count = error_counts.count_dropped_errors(access)
     except ProviderError as error:
         return [Finding("warning", str(error), "quota")]
-    if not lost:
+    if not dropped_count:
         return []
-    text = (
-        f"Sentry threw {lost:.0f} errors away in the last hour because of a quota or rate limit. While it does, a low "
+    message = (
+        f"Sentry threw {dropped_count:.0f} errors away in the last hour because of a quota or rate limit. "
+        "While it does, a low "
         "number of errors proves nothing. Look at the organization's usage and plan."
     )
-    return [Finding("warning", text, "quota")]
+    return [Finding("warning", message, "quota")]

@@ -1,4 +1,4 @@
-"""Sentry: how many errors, failures and crashes there are, and a record of releases and deploys."""
+"""Sentry adapter: error, latency and crash metrics, and recording of releases and deploys."""
 
 from __future__ import annotations
 
@@ -7,46 +7,46 @@ from collections.abc import Sequence
 from apps.providers.adapters.sentry import error_counts, health, outcomes, preflight, traces
 from apps.providers.adapters.sentry.client import (
     API,
-    ask,
-    listed,
-    numbered,
+    get_json,
+    get_project_slug,
+    get_version_error,
     organisation_path,
-    project,
+    paginate,
     release_path,
-    version_problem,
+    with_project_id,
 )
 from apps.providers.adapters.sentry.webhooks import SentryHook
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
     Provider,
     Risk,
-    Seen,
-    Sending,
 )
-from rollback_portal.sdk.outcomes import dig, ends_in_an_observation, ends_in_an_outcome, quoted
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, dig, sanitise_text
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 
-LONGEST_ENVIRONMENT = 64
-LONGEST_NAME = 64
-VERSION = Parameter("version", "Release", help="As the application reports it, such as shop@2.31.0.")
-ENVIRONMENT = Parameter("environment", "Environment", required=False, help="The connection's own when empty.")
-QUERY = Parameter("query", "Search", required=False, help="In Sentry's words, such as release:shop@2.31.0.")
+MAX_ENVIRONMENT_LENGTH = 64
+MAX_DEPLOY_NAME_LENGTH = 64
+VERSION_PARAMETER = Parameter("version", "Release", help="As the application reports it, such as shop@2.31.0.")
+ENVIRONMENT_PARAMETER = Parameter("environment", "Environment", required=False, help="The connection's own when empty.")
+QUERY_PARAMETER = Parameter("query", "Search", required=False, help="In Sentry's words, such as release:shop@2.31.0.")
 RELEASE = Action(
     name="release",
     title="Create a release",
-    parameters=(VERSION, Parameter("commit", "Commit", required=False)),
+    parameters=(VERSION_PARAMETER, Parameter("commit", "Commit", required=False)),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Delete the release in Sentry while no event names it.",
@@ -57,7 +57,7 @@ RELEASE = Action(
 DEPLOY = Action(
     name="deploy",
     title="Record a deploy of a release",
-    parameters=(VERSION, ENVIRONMENT),
+    parameters=(VERSION_PARAMETER, ENVIRONMENT_PARAMETER),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
     undo="Nothing: Sentry keeps the deploy; record another one of the release that is live then.",
@@ -66,21 +66,27 @@ DEPLOY = Action(
     settle_seconds=2,
 )
 CHECKS = {
-    Check("error_events", "Errors", (ENVIRONMENT, QUERY), "events", 60): error_counts.errors,
-    Check("error_rate", "Failed requests", (ENVIRONMENT, QUERY), "%", 60): traces.failed_share,
-    Check("latency_p95", "p95 of requests", (ENVIRONMENT, QUERY), "ms", 60): traces.p95,
+    Check(
+        "error_events", "Errors", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "events", 60
+    ): error_counts.measure_error_count,
+    Check(
+        "error_rate", "Failed requests", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "%", 60
+    ): traces.measure_error_rate,
+    Check(
+        "latency_p95", "p95 of requests", (ENVIRONMENT_PARAMETER, QUERY_PARAMETER), "ms", 60
+    ): traces.measure_latency_p95,
     Check(
         "crash_free_sessions",
         "Sessions without a crash",
-        (ENVIRONMENT, Parameter("release", "Release", required=False)),
+        (ENVIRONMENT_PARAMETER, Parameter("release", "Release", required=False)),
         "%",
         3600,
-    ): health.crash_free,
+    ): health.measure_crash_free_rate,
 }
 
 
 class Sentry(Provider):
-    """One project of a Sentry organization."""
+    """Adapter for one project in a Sentry organisation."""
 
     slug = "sentry"
     name = "Sentry"
@@ -94,96 +100,107 @@ class Sentry(Provider):
         Field("token", "Token", help="Of an internal integration, with org:read and project:releases."),
         WEBHOOK_SECRET,
     )
-    # The header Request-ID is not signed, so whoever replays a body could give it another one: its bytes count.
+    # Deduplicate on the body's bytes: the Request-ID header is unsigned, so a replay could change it.
     hook = SentryHook("Sentry-Hook-Signature", "sha256", (), (), event_header="Sentry-Hook-Resource")
     actions = (RELEASE, DEPLOY)
     checks = tuple(CHECKS)
     roles = ("errors",)
     support = "https://sentry.io/support"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what Sentry would not take as a version or environment, besides what every provider checks."""
-        if found := super().problems(call):
-            return found
-        if problem := version_problem(call.parameters["version"]):
-            return (problem,)
-        if len(call.parameters.get("environment") or "") > LONGEST_ENVIRONMENT:
-            return (f"An environment has at most {LONGEST_ENVIRONMENT} characters.",)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Add Sentry's rules for versions and environments to the base validation."""
+        if errors := super().problems(call):
+            return errors
+        if version_error := get_version_error(call.parameters["version"]):
+            return (version_error,)
+        if len(call.parameters.get("environment") or "") > MAX_ENVIRONMENT_LENGTH:
+            return (f"An environment has at most {MAX_ENVIRONMENT_LENGTH} characters.",)
         return ()
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, look for organization and project, and ask for the rights; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Run the read-only connection check: organisation, project and token scopes."""
+        return preflight.run_checks(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Measure."""
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the named metric check."""
         check = self.declared_check(call.action)
-        return CHECKS[check](check, numbered(access), call.parameters)
+        return CHECKS[check](check, with_project_id(access), call.parameters)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the release, or the deploy with our marker, is there."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe whether the release, or the deploy with our marker, exists."""
         version = call.parameters["version"]
         if call.action == "deploy":
-            return self._deploy_seen(access, version, sending)
-        projects = _projects_of(access, version)
-        if project(access) in projects:
-            return Observation(Seen.DESIRED, f"The release {quoted(version)} is there.", {"release": "there"})
-        text = f"Sentry has no release {quoted(version)} of this project yet."
-        return Observation(Seen.OTHER, text, {"release": "missing"})
+            return self._observe_deploy(access, version, attempt)
+        project_slugs = _list_release_projects(access, version)
+        if get_project_slug(access) in project_slugs:
+            return Observation(
+                ObservedState.DESIRED, f"The release {sanitise_text(version)} is there.", {"release": "there"}
+            )
+        summary = f"Sentry has no release {sanitise_text(version)} of this project yet."
+        return Observation(ObservedState.OTHER, summary, {"release": "missing"})
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Create the release, or record the deploy."""
         version = call.parameters["version"]
         if call.action == "deploy":
-            environment = _environment(access, call)
-            body = {"environment": environment, "name": sending.marker[:LONGEST_NAME], "projects": [project(access)]}
-            answer = API.change(access, sending, "POST", f"{release_path(access, version)}deploys/", body=body)
-            return outcomes.deploy(answer, API.said(access, answer), version, environment)
-        body = {"version": version, "projects": [project(access)]}
+            environment = _get_environment(access, call)
+            body = {
+                "environment": environment,
+                "name": attempt.marker[:MAX_DEPLOY_NAME_LENGTH],
+                "projects": [get_project_slug(access)],
+            }
+            response = API.mutate(access, attempt, "POST", f"{release_path(access, version)}deploys/", body=body)
+            return outcomes.classify_deploy(response, API.extract_error_text(access, response), version, environment)
+        body = {"version": version, "projects": [get_project_slug(access)]}
         if commit := call.parameters.get("commit"):
             body["ref"] = commit
-        answer = API.change(access, sending, "POST", f"{organisation_path(access)}/releases/", body=body)
-        return outcomes.release(answer, API.said(access, answer), version)
+        response = API.mutate(access, attempt, "POST", f"{organisation_path(access)}/releases/", body=body)
+        return outcomes.classify_release(response, API.extract_error_text(access, response), version)
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what Sentry keeps."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the Sentry records that an undo does not remove."""
         return ("Sentry keeps releases, deploys and events; a deploy that was recorded stays in its history.",)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the organization's releases."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the organisation's releases page."""
         if access.base_url not in ("", self.default_base_url):
             return ""
         return f"https://sentry.io/organizations/{access.settings.get('organization', '')}/releases/"
 
-    def _deploy_seen(self, access: Access, version: str, sending: Sending | None) -> Observation:
-        if not sending:
-            return Observation(Seen.OTHER, "Nothing has been sent to Sentry yet.", {"sent": "no"})
-        name, path = sending.marker[:LONGEST_NAME], f"{release_path(access, version)}deploys/"
+    def _observe_deploy(self, access: ConnectionConfig, version: str, attempt: AttemptContext | None) -> Observation:
+        if not attempt:
+            return Observation(ObservedState.OTHER, "Nothing has been sent to Sentry yet.", {"sent": "no"})
+        deploy_name, path = attempt.marker[:MAX_DEPLOY_NAME_LENGTH], f"{release_path(access, version)}deploys/"
         try:
-            there = any(dig(one, "name") == name for one in listed(access, path, f"The deploys of {quoted(version)}"))
-        except Denied as error:
-            return Observation(Seen.UNREADABLE, f"{error} Does the release exist?")
-        if there:
-            return Observation(Seen.DESIRED, "The deploy is in Sentry.", {"sent": "yes"})
-        return Observation(Seen.OTHER, f"No deploy of {quoted(version)} carries our marker.", {"sent": "no"})
+            deploy_exists = any(
+                dig(deploy, "name") == deploy_name
+                for deploy in paginate(access, path, f"The deploys of {sanitise_text(version)}")
+            )
+        except AccessDeniedError as error:
+            return Observation(ObservedState.UNREADABLE, f"{error} Does the release exist?")
+        if deploy_exists:
+            return Observation(ObservedState.DESIRED, "The deploy is in Sentry.", {"sent": "yes"})
+        return Observation(
+            ObservedState.OTHER, f"No deploy of {sanitise_text(version)} carries our marker.", {"sent": "no"}
+        )
 
 
-def _environment(access: Access, call: Call) -> str:
+def _get_environment(access: ConnectionConfig, call: ActionCall) -> str:
     return call.parameters.get("environment") or access.settings.get("environment") or "production"
 
 
-def _projects_of(access: Access, version: str) -> list[str]:
-    """Return the slugs of the projects that a release belongs to; none where there is no such release."""
-    answer = API.read(access, release_path(access, version))
-    if answer.status == 404:
-        ask(access, f"{organisation_path(access)}/", what="The organization")  # it is the release that is missing
+def _list_release_projects(access: ConnectionConfig, version: str) -> list[str]:
+    """Return the slugs of a release's projects, or an empty list if the release does not exist."""
+    response = API.read(access, release_path(access, version))
+    if response.status == 404:
+        get_json(access, f"{organisation_path(access)}/", subject="The organization")  # rule out a missing organisation
         return []
-    if not answer.ok:
-        raise API.unreadable(access, answer, f"The release {quoted(version)}")
-    body = answer.json()
+    if not response.ok:
+        raise API.build_read_error(access, response, f"The release {sanitise_text(version)}")
+    body = response.json()
     if dig(body, "version") != version:
-        raise Denied(f"Sentry answered with something that is not the release {quoted(version)}.")
-    return [str(dig(one, "slug")) for one in dig(body, "projects") or []]
+        raise AccessDeniedError(f"Sentry answered with something that is not the release {sanitise_text(version)}.")
+    return [str(dig(release_project, "slug")) for release_project in dig(body, "projects") or []]

@@ -1,7 +1,7 @@
-"""Read the share of failed requests and their p95 from Sentry's spans: only projects that send traces have them.
+"""Error rate and p95 latency from Sentry's spans, which only projects that send traces have.
 
-Failed requests are counted and divided by all that have a status: Sentry's own `failure_rate()` answers 500 in some
-versions (github.com/getsentry/sentry/issues/103965), and spans without a status would make it look healthy.
+The error rate is failed requests divided by requests that have a status. Sentry's own `failure_rate()` returns 500 in
+some versions (github.com/getsentry/sentry/issues/103965), and spans without a status would make it look healthy.
 """
 
 from __future__ import annotations
@@ -9,51 +9,62 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from apps.providers.adapters.sentry.client import ask, organisation_path, project_number
-from apps.providers.adapters.sentry.error_counts import added_up, series
-from rollback_portal.sdk.check_support import finite, measured, unreadable
-from rollback_portal.sdk.contract import Access, Check, CheckResult, ProviderError
+from apps.providers.adapters.sentry.client import get_json, get_project_id, organisation_path
+from apps.providers.adapters.sentry.error_counts import fetch_bucket_counts, sum_window
+from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite, unknown_result
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
-REQUESTS = "is_transaction:true"
-WITH_STATUS = "has:span.status"
-FAILED = "!span.status:[ok,cancelled,unknown]"  # Sentry's own definition of a failed transaction
-DURATION = "p95(span.duration)"
+TRANSACTION_FILTER = "is_transaction:true"
+HAS_STATUS_FILTER = "has:span.status"
+FAILED_FILTER = "!span.status:[ok,cancelled,unknown]"  # Sentry's own definition of a failed transaction
+P95_DURATION_FIELD = "p95(span.duration)"
 
 
-def failed_share(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many of 100 requests failed in the window. Raises ProviderError."""
-    every = series(access, given, "spans", _search(given, WITH_STATUS))
-    failed = series(access, given, "spans", _search(given, WITH_STATUS, FAILED))
-    both = every.keys() & failed.keys()  # the two were read one after the other
-    total = added_up(given, {begins: every[begins] for begins in both})
-    bad = added_up(given, {begins: failed[begins] for begins in both})
-    if total and bad and total.events:
-        value, samples = 100 * bad.events / total.events, int(total.events)
-        return measured(check, given, value, samples=samples, window_seconds=total.seconds, as_of=total.until)
-    without = added_up(given, series(access, given, "spans", _search(given)))
-    if without and without.events:
-        text = f"{check.title}: none of the {without.events:.0f} requests has a status, so nobody knows which failed."
-        return unreadable(f"{text} Look how the application reports its traces to Sentry.")
-    return measured(check, given, None)
+def measure_error_rate(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the percentage of failed requests in the window. Raises ProviderError."""
+    request_counts = fetch_bucket_counts(access, parameters, "spans", _build_search(parameters, HAS_STATUS_FILTER))
+    failure_counts = fetch_bucket_counts(
+        access, parameters, "spans", _build_search(parameters, HAS_STATUS_FILTER, FAILED_FILTER)
+    )
+    common_starts = request_counts.keys() & failure_counts.keys()  # fetched at different times
+    total = sum_window(parameters, {start: request_counts[start] for start in common_starts})
+    failures = sum_window(parameters, {start: failure_counts[start] for start in common_starts})
+    if total and failures and total.events:
+        percentage, samples = 100 * failures.events / total.events, int(total.events)
+        return evaluate_measurement(
+            check, parameters, percentage, samples=samples, window_seconds=total.seconds, as_of=total.until
+        )
+    unfiltered_total = sum_window(
+        parameters, fetch_bucket_counts(access, parameters, "spans", _build_search(parameters))
+    )
+    if unfiltered_total and unfiltered_total.events:
+        message = (
+            f"{check.title}: none of the {unfiltered_total.events:.0f} requests has a status, "
+            "so nobody knows which failed."
+        )
+        return unknown_result(f"{message} Look how the application reports its traces to Sentry.")
+    return evaluate_measurement(check, parameters, None)
 
 
-def p95(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many milliseconds 95 of 100 requests stay under. Raises ProviderError."""
+def measure_latency_p95(check: Check, access: ConnectionConfig, parameters: Mapping[str, Any]) -> CheckResult:
+    """Measure the p95 request latency in milliseconds. Raises ProviderError."""
     query = {
         "dataset": "spans",
-        "statsPeriod": f"{max(1, round(float(given['window_minutes'])))}m",
-        "project": project_number(access),
-        "environment": given.get("environment") or access.settings.get("environment"),
-        "query": _search(given),
+        "statsPeriod": f"{max(1, round(float(parameters['window_minutes'])))}m",
+        "project": get_project_id(access),
+        "environment": parameters.get("environment") or access.settings.get("environment"),
+        "query": _build_search(parameters),
     }
-    path = f"{organisation_path(access)}/events/?field={DURATION}&field=count()"
-    rows = dig(ask(access, path, query, "The duration of requests"), "data")
+    path = f"{organisation_path(access)}/events/?field={P95_DURATION_FIELD}&field=count()"
+    rows = dig(get_json(access, path, query, "The duration of requests"), "data")
     if not isinstance(rows, list):
         raise ProviderError("Sentry answered with something that is not a table of requests.")
-    samples = int(finite(dig(rows, 0, "count()")) or 0)
-    return measured(check, given, finite(dig(rows, 0, DURATION)) if samples else None, samples=samples)
+    samples = int(parse_finite(dig(rows, 0, "count()")) or 0)
+    return evaluate_measurement(
+        check, parameters, parse_finite(dig(rows, 0, P95_DURATION_FIELD)) if samples else None, samples=samples
+    )
 
 
-def _search(given: Mapping[str, Any], *more: str) -> str:
-    return " ".join(part for part in (REQUESTS, *more, given.get("query") or "") if part)
+def _build_search(parameters: Mapping[str, Any], *filters: str) -> str:
+    return " ".join(part for part in (TRANSACTION_FILTER, *filters, parameters.get("query") or "") if part)

@@ -1,6 +1,6 @@
-"""What a message is made of: plain text, and blocks where a title, facts or a link are given.
+"""Builds Slack message content: plain text, plus blocks if there is a title, facts or a link.
 
-Nothing that people typed can call a channel or hide a link. Limits: slack_sdk.models.
+User input is escaped, so it cannot mention a channel or disguise a link. Limits are from slack_sdk.models.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from slack_sdk.errors import SlackObjectFormationError
 from slack_sdk.models.blocks import ActionsBlock, Block, HeaderBlock, LinkButtonElement, SectionBlock
 from slack_sdk.models.blocks.basic_components import MarkdownTextObject
 
-from rollback_portal.sdk.capabilities.chat import EVERYBODY, MOST_MENTIONS, PRESENT
+from rollback_portal.sdk.capabilities.chat import MAX_MENTIONS, MENTION_CHANNEL, MENTION_HERE
 from rollback_portal.sdk.contract import Parameter
 
-LONGEST_TEXT = 40_000  # characters; Slack cuts what is longer
-LONGEST_SECTION = 3000
-LONGEST_TITLE, LONGEST_FACT, MOST_FACTS, LONGEST_LINK = 150, 2000, 10, 3000
-OPEN = "Open in the portal"
-ACCOUNT = re.compile(r"[UW][A-Z0-9]{2,40}\Z")
-GROUP = re.compile(r"S[A-Z0-9]{2,40}\Z")
-RICH = (
+MAX_TEXT_LENGTH = 40_000  # Slack truncates longer text
+MAX_SECTION_LENGTH = 3000
+MAX_TITLE_LENGTH, MAX_FACT_LENGTH, MAX_FACTS, MAX_LINK_LENGTH = 150, 2000, 10, 3000
+OPEN_BUTTON_LABEL = "Open in the portal"
+USER_ID_RE = re.compile(r"[UW][A-Z0-9]{2,40}\Z")
+GROUP_ID_RE = re.compile(r"S[A-Z0-9]{2,40}\Z")
+RICH_MESSAGE_PARAMETERS = (
     Parameter("title", "Title", required=False, help="Stands above the text; at most 150 characters."),
     Parameter("facts", "Facts", kind="list", required=False, help="At most ten, each “Name: value”."),
     Parameter(
@@ -38,99 +38,101 @@ RICH = (
         help="Ids of accounts and groups. “@role” in a step's text calls the people of that role as well.",
     ),
 )
-_LINKED = re.compile(r"<((?:https?|mailto):[^|>]+)(?:\|[^>]*)?>")
+_SLACK_LINK_RE = re.compile(r"<((?:https?|mailto):[^|>]+)(?:\|[^>]*)?>")
 
 
-def content(parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `text` and, where it is more than text, `blocks` of a message."""
-    made = blocks(parameters)
-    text = "\n".join(filter(None, (calls(parameters.get("calls") or ()), plain(parameters["text"]))))
-    return {"text": text, "blocks": made} if made else {"text": text}
+def build_content(parameters: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the message's `text` and, for a rich message, its `blocks`."""
+    message_blocks = build_blocks(parameters)
+    text = "\n".join(filter(None, (format_mentions(parameters.get("calls") or ()), escape_text(parameters["text"]))))
+    return {"text": text, "blocks": message_blocks} if message_blocks else {"text": text}
 
 
-def calls(mentions: Sequence[str]) -> str:
-    """Return accounts and groups as Slack writes them when they are called; whatever is neither is left out."""
-    return " ".join([one for one in dict.fromkeys(map(_call, mentions)) if one][:MOST_MENTIONS])
+def format_mentions(mentions: Sequence[str]) -> str:
+    """Format user and group ids as Slack mentions, dropping duplicates and invalid ids."""
+    return " ".join([mention for mention in dict.fromkeys(map(_format_mention, mentions)) if mention][:MAX_MENTIONS])
 
 
-def plain(text: str) -> str:
-    """Return a text that Slack shows as it is: no <!channel>, no hidden links."""
+def escape_text(text: str) -> str:
+    """Escape text so that Slack shows it literally: no <!channel> and no disguised links."""
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
-def fact(text: str) -> str:
-    """Return a fact, “Name: value”, with its name standing out."""
-    name, colon, value = text.partition(": ")  # a time has a colon as well
-    return f"*{plain(name.strip())}*\n{plain(value.strip())}" if colon else plain(text)
+def format_fact(text: str) -> str:
+    """Format a “Name: value” fact with the name in bold."""
+    name, colon, value = text.partition(": ")  # times also contain colons
+    return f"*{escape_text(name.strip())}*\n{escape_text(value.strip())}" if colon else escape_text(text)
 
 
-def blocks(parameters: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return the blocks of a message, none where it is text only. Raises SlackObjectFormationError."""
+def build_blocks(parameters: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the message's blocks, or an empty list for plain text. Raises SlackObjectFormationError."""
     title, facts, link = parameters.get("title"), parameters.get("facts"), parameters.get("link")
     if not (title or facts or link):
         return []
-    made: list[Block] = [HeaderBlock(text=title)] if title else []
-    if called := calls(parameters.get("calls") or ()):
-        made.append(SectionBlock(text=MarkdownTextObject(text=called)))
-    made.append(SectionBlock(text=MarkdownTextObject(text=plain(parameters["text"]))))
+    message_blocks: list[Block] = [HeaderBlock(text=title)] if title else []
+    if mentions := format_mentions(parameters.get("calls") or ()):
+        message_blocks.append(SectionBlock(text=MarkdownTextObject(text=mentions)))
+    message_blocks.append(SectionBlock(text=MarkdownTextObject(text=escape_text(parameters["text"]))))
     if facts:
-        made.append(SectionBlock(fields=[MarkdownTextObject(text=fact(one)) for one in facts]))
+        message_blocks.append(SectionBlock(fields=[MarkdownTextObject(text=format_fact(fact)) for fact in facts]))
     if link:
-        made.append(ActionsBlock(elements=[LinkButtonElement(text=OPEN, url=link, action_id="open")]))
-    return [block.to_dict() for block in made]
+        message_blocks.append(
+            ActionsBlock(elements=[LinkButtonElement(text=OPEN_BUTTON_LABEL, url=link, action_id="open")])
+        )
+    return [block.to_dict() for block in message_blocks]
 
 
-def problems(parameters: Mapping[str, Any]) -> Sequence[str]:
-    """Return why Slack would not take a message as it is written."""
-    if len(parameters["text"]) > LONGEST_TEXT:
-        return (f"The text is longer than {LONGEST_TEXT} characters.",)
-    found = [*_limits(parameters)]
-    if found:
-        return found
+def validate_message(parameters: Mapping[str, Any]) -> Sequence[str]:
+    """Return the reasons why Slack would reject the message."""
+    if len(parameters["text"]) > MAX_TEXT_LENGTH:
+        return (f"The text is longer than {MAX_TEXT_LENGTH} characters.",)
+    errors = [*_check_limits(parameters)]
+    if errors:
+        return errors
     try:
-        blocks(parameters)
+        build_blocks(parameters)
     except SlackObjectFormationError as error:
         return (f"Slack cannot show this message: {error}.",)
     return ()
 
 
-def digest(parameters: Mapping[str, Any]) -> str:
-    """Return the fingerprint of what a message is to say, by which an update knows that it was made."""
-    said = json.dumps(content(parameters), sort_keys=True, separators=(",", ":"))
-    return hashlib.sha256(said.encode()).hexdigest()[:32]
+def compute_digest(parameters: Mapping[str, Any]) -> str:
+    """Return a hash of the message content, used to detect that an update was applied."""
+    canonical_json = json.dumps(build_content(parameters), sort_keys=True, separators=(",", ":"))
+    return hashlib.sha256(canonical_json.encode()).hexdigest()[:32]
 
 
-def comparable(text: Any) -> str:
-    """Return a text as it can be compared: Slack puts addresses into angle brackets, and trims."""
-    return " ".join(_LINKED.sub(r"\1", str(text or "")).split())
+def normalise_text(text: Any) -> str:
+    """Normalise text for comparison: Slack wraps URLs in angle brackets and trims whitespace."""
+    return " ".join(_SLACK_LINK_RE.sub(r"\1", str(text or "")).split())
 
 
-def texts_in(found: Any) -> list[str]:
-    """Return every text of blocks in their order, as it can be compared; Slack adds ids and the like to them."""
-    if isinstance(found, list):
-        return [text for one in found for text in texts_in(one)]
-    if not isinstance(found, dict):
+def extract_texts(node: Any) -> list[str]:
+    """Return the normalised texts of blocks in order, ignoring the ids and other fields that Slack adds."""
+    if isinstance(node, list):
+        return [text for child in node for text in extract_texts(child)]
+    if not isinstance(node, dict):
         return []
-    own = [comparable(found["text"])] if isinstance(found.get("text"), str) else texts_in(found.get("text"))
-    return own + [text for name in ("fields", "elements") for text in texts_in(found.get(name))]
+    own_texts = [normalise_text(node["text"])] if isinstance(node.get("text"), str) else extract_texts(node.get("text"))
+    return own_texts + [text for key in ("fields", "elements") for text in extract_texts(node.get(key))]
 
 
-def _call(one: str) -> str:
-    wide = {EVERYBODY: "<!channel>", PRESENT: "<!here>"}
-    if GROUP.match(one):
-        return f"<!subteam^{one}>"
-    return wide.get(one) or (f"<@{one}>" if ACCOUNT.match(one) else "")
+def _format_mention(mention_id: str) -> str:
+    broadcasts = {MENTION_CHANNEL: "<!channel>", MENTION_HERE: "<!here>"}
+    if GROUP_ID_RE.match(mention_id):
+        return f"<!subteam^{mention_id}>"
+    return broadcasts.get(mention_id) or (f"<@{mention_id}>" if USER_ID_RE.match(mention_id) else "")
 
 
-def _limits(parameters: Mapping[str, Any]) -> list[str]:
+def _check_limits(parameters: Mapping[str, Any]) -> list[str]:
     title, facts, link = (parameters.get(name) or "" for name in ("title", "facts", "link"))
-    found = []
-    if (title or facts or link) and len(plain(parameters["text"])) > LONGEST_SECTION:
-        found.append(f"With a title, facts or a link the text has at most {LONGEST_SECTION} characters.")
-    if len(title) > LONGEST_TITLE:
-        found.append(f"The title is longer than {LONGEST_TITLE} characters.")
-    if len(facts) > MOST_FACTS or any(len(fact(one)) > LONGEST_FACT for one in facts):
-        found.append(f"There may be {MOST_FACTS} facts of {LONGEST_FACT} characters each.")
-    if link and (not link.startswith(("https://", "http://")) or len(link) > LONGEST_LINK or not link.isprintable()):
-        found.append("The link must begin with https:// or http:// and be one address.")
-    return found
+    errors = []
+    if (title or facts or link) and len(escape_text(parameters["text"])) > MAX_SECTION_LENGTH:
+        errors.append(f"With a title, facts or a link the text has at most {MAX_SECTION_LENGTH} characters.")
+    if len(title) > MAX_TITLE_LENGTH:
+        errors.append(f"The title is longer than {MAX_TITLE_LENGTH} characters.")
+    if len(facts) > MAX_FACTS or any(len(format_fact(fact)) > MAX_FACT_LENGTH for fact in facts):
+        errors.append(f"There may be {MAX_FACTS} facts of {MAX_FACT_LENGTH} characters each.")
+    if link and (not link.startswith(("https://", "http://")) or len(link) > MAX_LINK_LENGTH or not link.isprintable()):
+        errors.append("The link must begin with https:// or http:// and be one address.")
+    return errors

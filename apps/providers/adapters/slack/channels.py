@@ -1,24 +1,29 @@
-"""List the channels that the app sees, those first in which it is already."""
+"""Lists the channels visible to the Slack app, with the ones that it has joined first."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from apps.providers.adapters.slack.client import ask
+from apps.providers.adapters.slack.client import call_read_method
 from rollback_portal.sdk.api_client import Query
-from rollback_portal.sdk.capabilities.discovery import MOST_PLACES, Place
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.capabilities.discovery import MAX_DISCOVERED_RESOURCES, DiscoveredResource
+from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
 
 
-def places(access: Access) -> Sequence[Place]:
+def list_channels(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     """Return the public channels. Raises ProviderError."""
-    query: Query = {"limit": MOST_PLACES, "exclude_archived": "true", "types": "public_channel"}
-    channels = dig(ask(access, "conversations.list", query), "channels") or []
-    known = [one for one in channels if isinstance(dig(one, "id"), str)]
-    known.sort(key=lambda one: (not dig(one, "is_member"), str(dig(one, "name"))))
-    return [Place(f"#{dig(one, 'name')}", {"channel": str(dig(one, "id"))}, belongs_to=_joined(one)) for one in known]
+    query: Query = {"limit": MAX_DISCOVERED_RESOURCES, "exclude_archived": "true", "types": "public_channel"}
+    channels = dig(call_read_method(access, "conversations.list", query), "channels") or []
+    valid_channels = [channel for channel in channels if isinstance(dig(channel, "id"), str)]
+    valid_channels.sort(key=lambda channel: (not dig(channel, "is_member"), str(dig(channel, "name"))))
+    return [
+        DiscoveredResource(
+            f"#{dig(channel, 'name')}", {"channel": str(dig(channel, "id"))}, qualifier=_get_membership_hint(channel)
+        )
+        for channel in valid_channels
+    ]
 
 
-def _joined(channel: object) -> str:
+def _get_membership_hint(channel: object) -> str:
     return "" if dig(channel, "is_member") else "invite the app there first"

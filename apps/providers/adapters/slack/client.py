@@ -1,4 +1,4 @@
-"""How Slack's Web API is spoken: HTTP 200 even for a failure, the truth is in `ok` and `error`.
+"""Client for Slack's Web API, which returns HTTP 200 for failures and reports them in `ok` and `error`.
 
 Sources: the method pages of docs.slack.dev and slackapi/python-slack-sdk.
 """
@@ -7,20 +7,20 @@ from __future__ import annotations
 
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, Denied, Query, credential
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import sanitise_text
 
-API = Api(
+API = ApiClient(
     "Slack",
     "https://slack.com",
-    lambda access: {"Authorization": f"Bearer {credential(access, 'bot_token', 'Slack')}"},
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'bot_token', 'Slack')}"},
 )
-RATE_LIMITED = frozenset({"ratelimited", "rate_limited"})
-# Documented as possibly raised after some of the work was done.
-UNCERTAIN = frozenset({"fatal_error", "internal_error", "service_unavailable", "request_timeout"})
-ADVICE = {
+RATE_LIMIT_ERRORS = frozenset({"ratelimited", "rate_limited"})
+# Slack documents that these errors may occur after the request was partly applied.
+AMBIGUOUS_ERRORS = frozenset({"fatal_error", "internal_error", "service_unavailable", "request_timeout"})
+ADVICE_BY_ERROR = {
     "channel_not_found": "Slack does not show the app this channel. Invite the app to it.",
     "not_in_channel": "The app is not in the channel. Invite it there.",
     "is_archived": "The channel is archived. Choose another one.",
@@ -43,29 +43,34 @@ ADVICE = {
 }
 
 
-class MissingScope(Denied):
-    """The app lacks a permission that the method needs for what it was asked."""
+class MissingScopeError(AccessDeniedError):
+    """The app lacks an OAuth scope that the request requires."""
 
 
-def ask(access: Access, method: str, query: Query | None = None) -> dict[str, Any]:
-    """Return the answer of a reading method. Raises Denied (MissingScope) where Slack says no, else ProviderError."""
-    answer = API.read(access, f"/api/{method}", query)
-    body = body_of(answer) if answer.ok else None
+def call_read_method(access: ConnectionConfig, method: str, query: Query | None = None) -> dict[str, Any]:
+    """Call a read-only API method and return its body.
+
+    Raises AccessDeniedError (or MissingScopeError) if `ok` is false, and ProviderError for other failures.
+    """
+    response = API.read(access, f"/api/{method}", query)
+    body = parse_body(response) if response.ok else None
     if body is None:
-        raise API.unreadable(access, answer, f"Slack's {method}")
+        raise API.build_read_error(access, response, f"Slack's {method}")
     if not body.get("ok"):
-        raise (MissingScope if body.get("error") == "missing_scope" else Denied)(sentence(method, body))
+        raise (MissingScopeError if body.get("error") == "missing_scope" else AccessDeniedError)(
+            format_error(method, body)
+        )
     return body
 
 
-def body_of(answer: Answer) -> dict[str, Any] | None:
-    """Return an answer's body when it is one of Slack's, else None. Raises UnreadableAnswer."""
-    body = answer.json()
+def parse_body(response: Response) -> dict[str, Any] | None:
+    """Return the body if it is a Slack envelope with `ok`, otherwise None. Raises if it is not JSON."""
+    body = response.json()
     return body if isinstance(body, dict) and isinstance(body.get("ok"), bool) else None
 
 
-def sentence(method: str, body: dict[str, Any]) -> str:
-    """Return Slack's error as a sentence with what to do."""
-    code = quoted(body.get("error") or "no reason")
-    needed = f" It needs {quoted(body['needed'])}." if body.get("needed") else ""
-    return f"Slack refused {method}: {code}.{needed} {ADVICE.get(code, '')}".strip()
+def format_error(operation: str, body: dict[str, Any]) -> str:
+    """Format Slack's error as a user-facing message with advice."""
+    code = sanitise_text(body.get("error") or "no reason")
+    scope_hint = f" It needs {sanitise_text(body['needed'])}." if body.get("needed") else ""
+    return f"Slack refused {operation}: {code}.{scope_hint} {ADVICE_BY_ERROR.get(code, '')}".strip()

@@ -1,4 +1,4 @@
-"""Talk with people in Slack: messages with buttons and mentions, changed in place, and whispers to one person."""
+"""Interactive Slack messages: posts with buttons and mentions, in-place updates and ephemeral messages."""
 
 from __future__ import annotations
 
@@ -7,75 +7,87 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.providers.adapters.slack import conversation_blocks, outcomes, webhooks
-from apps.providers.adapters.slack.client import API, ask
-from apps.providers.adapters.slack.search import channel_id, search
-from rollback_portal.sdk.capabilities.chat import Deed, Message, Profile
-from rollback_portal.sdk.contract import Access, Observation, Outcome, Sending
-from rollback_portal.sdk.outcomes import dig, ended, quoted, seen
+from apps.providers.adapters.slack.client import API, call_read_method
+from apps.providers.adapters.slack.search import find_by_marker, resolve_channel_id
+from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Profile
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, Outcome
+from rollback_portal.sdk.outcomes import capture_observation, capture_outcome, dig, sanitise_text
 
 
-class Talking:
-    """The part of the adapter that keeps the promise of `Conversing`."""
+class SlackChatMixin:
+    """The adapter's implementation of the interactive chat protocol."""
 
-    def say(self, access: Access, message: Message, sending: Sending) -> Outcome:
-        """Post a message with the marker of `sending`."""
-        channel = _channel(access, message)
-        content = conversation_blocks.posted(channel, message, sending.marker)
-        return self._change(access, sending, "chat.postMessage", content, channel, "post")
+    def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
+        """Post a message that carries the attempt's marker."""
+        channel = _get_channel(access, message)
+        content = conversation_blocks.build_post_payload(channel, message, attempt.marker)
+        return self._call_write_method(access, attempt, "chat.postMessage", content, channel, "post")
 
-    def find(self, access: Access, message: Message, sending: Sending) -> Observation:
-        """Say whether the message with this marker is there."""
+    def find_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Observation:
+        """Observe whether the message with the attempt's marker exists."""
 
-        def look() -> Observation:
-            text = str(conversation_blocks.body("", message, "")["text"])
-            return search(access, _channel(access, message), sending.marker, text, message.thread).seen()
+        def observe_message() -> Observation:
+            text = str(conversation_blocks.build_payload("", message, "")["text"])
+            return find_by_marker(
+                access, _get_channel(access, message), attempt.marker, text, message.thread
+            ).as_observation()
 
-        return seen(self, "a message", look)
+        return capture_observation(self, "a message", observe_message)
 
-    def change(self, access: Access, name: str, message: Message, sending: Sending) -> Outcome:
-        """Make a message say this instead; it keeps its marker."""
+    def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Replace a message's content, keeping its marker."""
 
-        def act() -> Outcome:
-            where = channel_id(access, _channel(access, message))  # changing takes no name of a channel, only its id
-            content = {**conversation_blocks.body(where, message, sending.marker), "ts": name}
-            return self._change(access, sending, "chat.update", content, where, "update")
+        def send_update() -> Outcome:
+            resolved_channel_id = resolve_channel_id(
+                access, _get_channel(access, message)
+            )  # chat.update needs a channel id, not a name
+            content = {**conversation_blocks.build_payload(resolved_channel_id, message, attempt.marker), "ts": name}
+            return self._call_write_method(access, attempt, "chat.update", content, resolved_channel_id, "update")
 
-        return ended(self, "an update", act)
+        return capture_outcome(self, "an update", send_update)
 
-    def whisper(self, access: Access, user: str, message: Message, sending: Sending) -> Outcome:
-        """Show a message to one person only."""
-        channel = _channel(access, message)
-        content = {**conversation_blocks.body(channel, message, sending.marker), "user": user}
+    def post_ephemeral(self, access: ConnectionConfig, user: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Post an ephemeral message that only one user sees."""
+        channel = _get_channel(access, message)
+        content = {**conversation_blocks.build_payload(channel, message, attempt.marker), "user": user}
         del content["metadata"]
-        return self._change(access, sending, "chat.postEphemeral", content, channel, "show")
+        return self._call_write_method(access, attempt, "chat.postEphemeral", content, channel, "show")
 
-    def profile(self, access: Access, user: str) -> Profile:
-        """Return whose account this is; needs the scope users:read, and users:read.email for the address."""
-        found = dig(ask(access, "users.info", {"user": user}), "user")
-        return Profile(quoted(dig(found, "real_name")), quoted(dig(found, "profile", "email")))
+    def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
+        """Fetch a user's profile. Requires the users:read scope, and users:read.email for the email."""
+        user_payload = dig(call_read_method(access, "users.info", {"user": user}), "user")
+        return Profile(
+            sanitise_text(dig(user_payload, "real_name")), sanitise_text(dig(user_payload, "profile", "email"))
+        )
 
-    def deed_of(self, told: Mapping[str, Any]) -> Deed | None:
-        """Return which button somebody pressed, or which command they typed."""
-        return webhooks.deed_of(told)
+    def parse_interaction(self, payload: Mapping[str, Any]) -> ChatInteraction | None:
+        """Parse a button click or slash command from a webhook payload."""
+        return webhooks.parse_interaction(payload)
 
-    def answer_to(self, message: Message) -> str:
-        """Return the body that answers a slash command, for who typed it."""
-        written = conversation_blocks.body("", message, "")
-        return json.dumps({"response_type": "ephemeral", "text": written["text"], "blocks": written["blocks"]})
+    def render_command_response(self, message: Message) -> str:
+        """Return the JSON body of an ephemeral response to a slash command."""
+        content = conversation_blocks.build_payload("", message, "")
+        return json.dumps({"response_type": "ephemeral", "text": content["text"], "blocks": content["blocks"]})
 
-    def signs_by(self, access: Access) -> str:
-        """Return the signing secret, or the app-level token where all comes over a line."""
+    def get_signing_secret(self, access: ConnectionConfig) -> str:
+        """Return the signing secret or, in Socket Mode, the app-level token."""
         return str(access.credentials.get("signing_secret") or access.credentials.get("app_token") or "")
 
-    def _change(
-        self, access: Access, sending: Sending, method: str, content: Mapping[str, Any], channel: str, verb: str
+    def _call_write_method(
+        self,
+        access: ConnectionConfig,
+        attempt: AttemptContext,
+        method: str,
+        content: Mapping[str, Any],
+        channel: str,
+        verb: str,
     ) -> Outcome:
-        def act() -> Outcome:
-            answer = API.change(access, sending, "POST", f"/api/{method}", body=content)
-            return outcomes.outcome(answer, API.said(access, answer), channel, verb)
+        def send_request() -> Outcome:
+            response = API.mutate(access, attempt, "POST", f"/api/{method}", body=content)
+            return outcomes.classify_response(response, API.extract_error_text(access, response), channel, verb)
 
-        return ended(self, method, act)
+        return capture_outcome(self, method, send_request)
 
 
-def _channel(access: Access, message: Message) -> str:
+def _get_channel(access: ConnectionConfig, message: Message) -> str:
     return message.channel or str(access.settings.get("channel") or "")

@@ -1,6 +1,6 @@
-"""How a message with buttons and mentions is written for Slack.
+"""Builds Slack payloads for messages with buttons and mentions.
 
-What people typed is made harmless by `composing.plain`; a mention is only ever made from ids that look like ones.
+User input is escaped with `escape_text`, and mentions are built only from well-formed ids.
 """
 
 from __future__ import annotations
@@ -12,78 +12,88 @@ from slack_sdk.models.blocks import ActionsBlock, Block, ButtonElement, HeaderBl
 from slack_sdk.models.blocks.basic_components import ConfirmObject, MarkdownTextObject, PlainTextObject
 
 from apps.providers.adapters.slack.blocks import (
-    LONGEST_FACT,
-    LONGEST_SECTION,
-    LONGEST_TEXT,
-    LONGEST_TITLE,
-    MOST_FACTS,
-    calls,
-    fact,
-    plain,
+    MAX_FACT_LENGTH,
+    MAX_FACTS,
+    MAX_SECTION_LENGTH,
+    MAX_TEXT_LENGTH,
+    MAX_TITLE_LENGTH,
+    escape_text,
+    format_fact,
+    format_mentions,
 )
 from apps.providers.adapters.slack.search import EVENT_TYPE
 from rollback_portal.sdk.capabilities.chat import Button, Message
 
-LONGEST_BUTTON, LONGEST_CONFIRMATION = 75, 300
+MAX_BUTTON_TEXT_LENGTH, MAX_CONFIRMATION_LENGTH = 75, 300
 
 
-def body(channel: str, message: Message, marker: str) -> dict[str, Any]:
-    """Return what chat.postMessage and chat.update take. Blocks are named even when there are none."""
-    text = _with_calls(message, LONGEST_TEXT - LONGEST_TITLE * 5)
+def build_payload(channel: str, message: Message, marker: str) -> dict[str, Any]:
+    """Return the payload shared by chat.postMessage and chat.update. `blocks` is included even if empty."""
+    text = _format_text_with_mentions(message, MAX_TEXT_LENGTH - MAX_TITLE_LENGTH * 5)
     return {
         "channel": channel,
-        "text": "\n".join(filter(None, (plain(message.title[:LONGEST_TITLE]), text))),  # what notifications show
-        "blocks": [block.to_dict() for block in _blocks(message)],
+        "text": "\n".join(
+            filter(None, (escape_text(message.title[:MAX_TITLE_LENGTH]), text))
+        ),  # shown in notifications
+        "blocks": [block.to_dict() for block in _iter_blocks(message)],
         "metadata": {"event_type": EVENT_TYPE, "event_payload": {"marker": marker}},
     }
 
 
-def posted(channel: str, message: Message, marker: str) -> dict[str, Any]:
-    """Return what chat.postMessage takes: the message, and where it stands."""
-    where: dict[str, Any] = {"thread_ts": message.thread} if message.thread else {}
-    shown = {"reply_broadcast": True} if message.thread and message.broadcast else {}
-    return {**body(channel, message, marker), "unfurl_links": False, "unfurl_media": False, **where, **shown}
+def build_post_payload(channel: str, message: Message, marker: str) -> dict[str, Any]:
+    """Return the chat.postMessage payload, including the thread options."""
+    thread_fields: dict[str, Any] = {"thread_ts": message.thread} if message.thread else {}
+    broadcast_fields = {"reply_broadcast": True} if message.thread and message.broadcast else {}
+    return {
+        **build_payload(channel, message, marker),
+        "unfurl_links": False,
+        "unfurl_media": False,
+        **thread_fields,
+        **broadcast_fields,
+    }
 
 
-def _with_calls(message: Message, limit: int) -> str:
-    called = calls(message.mentions)
-    return "\n".join(filter(None, (called, cut(message.text, limit - len(called) - 1))))
+def _format_text_with_mentions(message: Message, limit: int) -> str:
+    mentions = format_mentions(message.mentions)
+    return "\n".join(filter(None, (mentions, escape_and_truncate(message.text, limit - len(mentions) - 1))))
 
 
-def cut(text: str, limit: int) -> str:
-    """Return a text that Slack shows as it is, no longer than `limit` when it is written in Slack's way."""
-    if len(written := plain(text)) <= limit:
-        return written
-    kept, left = [], limit - 1
-    for letter in text:
-        left -= len(plain(letter))
-        if left < 0:
+def escape_and_truncate(text: str, limit: int) -> str:
+    """Escape the text, truncating it so that the escaped form has at most `limit` characters."""
+    if len(escaped := escape_text(text)) <= limit:
+        return escaped
+    characters, remaining = [], limit - 1
+    for character in text:
+        remaining -= len(escape_text(character))
+        if remaining < 0:
             break
-        kept.append(letter)
-    return plain("".join(kept)) + "…"
+        characters.append(character)
+    return escape_text("".join(characters)) + "…"
 
 
-def _blocks(message: Message) -> Iterator[Block]:
+def _iter_blocks(message: Message) -> Iterator[Block]:
     if not (message.title or message.facts or message.buttons):
         return
     if message.title:
-        yield HeaderBlock(text=message.title[:LONGEST_TITLE])
-    if said := _with_calls(message, LONGEST_SECTION):
-        yield SectionBlock(text=MarkdownTextObject(text=said))
+        yield HeaderBlock(text=message.title[:MAX_TITLE_LENGTH])
+    if section_text := _format_text_with_mentions(message, MAX_SECTION_LENGTH):
+        yield SectionBlock(text=MarkdownTextObject(text=section_text))
     if message.facts:
-        texts = [fact(one[: LONGEST_FACT // 6]) for one in message.facts[:MOST_FACTS]]
-        yield SectionBlock(fields=[MarkdownTextObject(text=one) for one in texts])
+        fact_texts = [format_fact(raw_fact[: MAX_FACT_LENGTH // 6]) for raw_fact in message.facts[:MAX_FACTS]]
+        yield SectionBlock(fields=[MarkdownTextObject(text=fact_text) for fact_text in fact_texts])
     if message.buttons:
-        yield ActionsBlock(elements=[_button(one) for one in message.buttons])
+        yield ActionsBlock(elements=[_build_button(button) for button in message.buttons])
 
 
-def _button(button: Button) -> ButtonElement:
-    sure = ConfirmObject(title="Are you sure?", text=PlainTextObject(text=button.confirm[:LONGEST_CONFIRMATION]))
+def _build_button(button: Button) -> ButtonElement:
+    confirm_dialog = ConfirmObject(
+        title="Are you sure?", text=PlainTextObject(text=button.confirm[:MAX_CONFIRMATION_LENGTH])
+    )
     return ButtonElement(
-        text=button.text[:LONGEST_BUTTON],
+        text=button.text[:MAX_BUTTON_TEXT_LENGTH],
         action_id=button.action,
         value=button.value or None,
         url=button.url or None,
         style=button.tone or None,
-        confirm=sure if button.confirm else None,
+        confirm=confirm_dialog if button.confirm else None,
     )

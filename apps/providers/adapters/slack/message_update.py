@@ -1,4 +1,4 @@
-"""Change a message in place: an absolute state, seen by the fingerprint that an update leaves, or by its text."""
+"""Idempotent message updates, verified by a content digest in the metadata or by comparing the text."""
 
 from __future__ import annotations
 
@@ -6,49 +6,59 @@ import hashlib
 from typing import Any
 
 from apps.providers.adapters.slack import blocks
-from apps.providers.adapters.slack.search import EVENT_TYPE, message_at
-from rollback_portal.sdk.contract import Access, Call, Observation, ProviderError, Seen
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.slack.search import EVENT_TYPE, fetch_message
+from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, Observation, ObservedState, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 
-def observation(access: Access, channel: str, call: Call) -> Observation:
-    """Say whether the message says what it should. Raises ProviderError where it cannot be read."""
-    message = message_at(access, channel, call.parameters["message"])
+def observe_update(access: ConnectionConfig, channel: str, call: ActionCall) -> Observation:
+    """Observe whether the message has the target content. Raises ProviderError if it cannot be read."""
+    message = fetch_message(access, channel, call.parameters["message"])
     text = str(dig(message, "text") or "")
-    # Not the text itself: it may be long, and it is drift only when it changes.
+    # Use a hash: the text may be long, and drift detection only needs to see that it changed.
     identity = {"message": hashlib.sha256(repr((text, dig(message, "blocks"))).encode()).hexdigest()[:32]}
-    readings = {"text": quoted(text)}
-    if _says(message, call):
-        return Observation(Seen.DESIRED, "The message says what it should.", identity, readings)
-    return Observation(Seen.OTHER, f"The message says: “{quoted(text)}”.", identity, readings)
+    readings = {"text": sanitise_text(text)}
+    if _has_target_content(message, call):
+        return Observation(ObservedState.DESIRED, "The message says what it should.", identity, readings)
+    return Observation(ObservedState.OTHER, f"The message says: “{sanitise_text(text)}”.", identity, readings)
 
 
-def body(access: Access, channel: str, call: Call) -> dict[str, Any]:
-    """Return what to send. Blocks are named even when there are none, for otherwise the old ones would stay."""
+def build_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, Any]:
+    """Return the chat.update payload. `blocks` is always included, or Slack would keep the old ones."""
     return {
         "channel": channel,
         "ts": call.parameters["message"],
         "blocks": [],
-        **blocks.content(call.parameters),
-        "metadata": {"event_type": EVENT_TYPE, "event_payload": _payload(access, channel, call)},
+        **blocks.build_content(call.parameters),
+        "metadata": {"event_type": EVENT_TYPE, "event_payload": _build_metadata_payload(access, channel, call)},
     }
 
 
-def _payload(access: Access, channel: str, call: Call) -> dict[str, Any]:
-    """Return the fingerprint of what is sent, together with the marker that the message had."""
+def _build_metadata_payload(access: ConnectionConfig, channel: str, call: ActionCall) -> dict[str, Any]:
+    """Return the digest of the new content, together with the message's existing marker."""
     try:
-        before = message_at(access, channel, call.parameters["message"])
+        current_message = fetch_message(access, channel, call.parameters["message"])
     except ProviderError:
-        before = None  # where the channel cannot be read, a marker that is lost would not have been found either
-    kept = dig(before, "metadata", "event_payload") if dig(before, "metadata", "event_type") == EVENT_TYPE else None
-    marker = {"marker": kept["marker"]} if isinstance(kept, dict) and isinstance(kept.get("marker"), str) else {}
-    return {**marker, "content": blocks.digest(call.parameters)}
+        current_message = None  # in an unreadable channel the marker could not be found anyway
+    current_payload = (
+        dig(current_message, "metadata", "event_payload")
+        if dig(current_message, "metadata", "event_type") == EVENT_TYPE
+        else None
+    )
+    marker_field = (
+        {"marker": current_payload["marker"]}
+        if isinstance(current_payload, dict) and isinstance(current_payload.get("marker"), str)
+        else {}
+    )
+    return {**marker_field, "content": blocks.compute_digest(call.parameters)}
 
 
-def _says(message: Any, call: Call) -> bool:
-    left = dig(message, "metadata", "event_payload", "content")
-    if left and dig(message, "metadata", "event_type") == EVENT_TYPE:
-        return bool(left == blocks.digest(call.parameters))
-    wanted = blocks.content(call.parameters)
-    same = blocks.comparable(dig(message, "text")) == blocks.comparable(wanted["text"])
-    return same and blocks.texts_in(dig(message, "blocks")) == blocks.texts_in(wanted.get("blocks"))
+def _has_target_content(message: Any, call: ActionCall) -> bool:
+    stored_digest = dig(message, "metadata", "event_payload", "content")
+    if stored_digest and dig(message, "metadata", "event_type") == EVENT_TYPE:
+        return bool(stored_digest == blocks.compute_digest(call.parameters))
+    target_content = blocks.build_content(call.parameters)
+    text_matches = blocks.normalise_text(dig(message, "text")) == blocks.normalise_text(target_content["text"])
+    return text_matches and blocks.extract_texts(dig(message, "blocks")) == blocks.extract_texts(
+        target_content.get("blocks")
+    )

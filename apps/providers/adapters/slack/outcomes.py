@@ -1,30 +1,40 @@
-"""Judge what Slack answered to a message: 200 says nothing, `ok` says all."""
+"""Maps Slack's response to a message request to an outcome, based on `ok` since errors also return 200."""
 
 from __future__ import annotations
 
-from apps.providers.adapters.slack.client import RATE_LIMITED, UNCERTAIN, body_of, sentence
+from apps.providers.adapters.slack.client import AMBIGUOUS_ERRORS, RATE_LIMIT_ERRORS, format_error, parse_body
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, later, outcome_of, quoted, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    rejected_outcome,
+    retry_later_outcome,
+    sanitise_text,
+)
 
 
-def outcome(answer: Answer, said: str, channel: str, verb: str = "post") -> Outcome:
-    """Return how posting to `channel`, or updating there, ended."""
-    done = f"{verb}d" if verb.endswith("e") else f"{verb}ed"
-    if not answer.ok:
-        return outcome_of(answer, f"{verb} the message in {quoted(channel)}", said)
-    body = body_of(answer)
+def classify_response(response: Response, error_text: str, channel: str, verb: str = "post") -> Outcome:
+    """Return the outcome of posting or updating a message in `channel`."""
+    past_tense = f"{verb}d" if verb.endswith("e") else f"{verb}ed"
+    if not response.ok:
+        return classify_error_response(response, f"{verb} the message in {sanitise_text(channel)}", error_text)
+    body = parse_body(response)
     if body is None:
-        return unknown(f"Slack answered {answer.status} with something that is not one of its answers. {LOOK}", answer)
+        return ambiguous_outcome(
+            f"Slack answered {response.status} with something that is not one of its answers. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
+        )
     if body["ok"]:
-        where, ts = quoted(body.get("channel") or channel), quoted(body.get("ts"))
-        evidence = {"channel": where, "ts": ts}
-        text = f"Slack {done} the message in {quoted(channel)}."
-        return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence=evidence)
-    error = body.get("error")
-    text = sentence("the message", body)
-    if isinstance(error, str) and error in RATE_LIMITED:
-        return later(f"{text} Nothing was {done}; it asks to try again later.", answer)
-    if not isinstance(error, str) or error in UNCERTAIN:
-        return unknown(f"{text} {LOOK}", answer)
-    return refused(f"{text} Nothing was {done}.", answer=answer)
+        channel_id, ts = sanitise_text(body.get("channel") or channel), sanitise_text(body.get("ts"))
+        evidence = {"channel": channel_id, "ts": ts}
+        message = f"Slack {past_tense} the message in {sanitise_text(channel)}."
+        return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence=evidence)
+    error_code = body.get("error")
+    message = format_error("the message", body)
+    if isinstance(error_code, str) and error_code in RATE_LIMIT_ERRORS:
+        return retry_later_outcome(f"{message} Nothing was {past_tense}; it asks to try again later.", response)
+    if not isinstance(error_code, str) or error_code in AMBIGUOUS_ERRORS:
+        return ambiguous_outcome(f"{message} {UNKNOWN_EFFECT_MESSAGE}", response)
+    return rejected_outcome(f"{message} Nothing was {past_tense}.", response=response)

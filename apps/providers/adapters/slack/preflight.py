@@ -1,90 +1,98 @@
-"""Ask Slack whether the bot can post to the channel and read it back. Posts nothing."""
+"""Read-only connection check: can the Slack bot post to the channel and read its history?"""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.slack.client import API, ask, body_of, sentence
-from apps.providers.adapters.slack.search import channel_id
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.slack.client import API, call_read_method, format_error, parse_body
+from apps.providers.adapters.slack.search import resolve_channel_id
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-READ_BACK = "Where the answer to a message is lost, the portal then has to ask a person whether it was posted."
+NO_HISTORY_ACCESS_MESSAGE = (
+    "Where the answer to a message is lost, the portal then has to ask a person whether it was posted."
+)
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Provider errors are reported as findings, not raised."""
     try:
-        answer = API.read(access, "/api/auth.test", method="POST")
-        body = body_of(answer) if answer.ok else None
+        response = API.read(access, "/api/auth.test", method="POST")
+        body = parse_body(response) if response.ok else None
         if body is None:
-            raise API.unreadable(access, answer, "Who the bot is")
+            raise API.build_read_error(access, response, "Who the bot is")
         if not body["ok"]:
-            raise Denied(sentence("signing in", body))
+            raise AccessDeniedError(format_error("signing in", body))
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    who = f"Signed in to {quoted(body.get('team') or 'Slack')} as {quoted(body.get('user') or 'the bot')}."
-    found = [Finding("ok", who, "sign-in"), *_token(access), *_scopes(answer.headers.get("x-oauth-scopes", ""))]
-    return [*found, *_channel(access, access.settings.get("channel", "")), *_inbound(access)]
+    sign_in_message = (
+        f"Signed in to {sanitise_text(body.get('team') or 'Slack')} as {sanitise_text(body.get('user') or 'the bot')}."
+    )
+    findings = [
+        Finding("ok", sign_in_message, "sign-in"),
+        *_check_token_type(access),
+        *_check_scopes(response.headers.get("x-oauth-scopes", "")),
+    ]
+    return [*findings, *_check_channel(access, access.settings.get("channel", "")), *_check_signing_secret(access)]
 
 
-def _scopes(given: str) -> list[Finding]:
-    scopes = {scope.strip() for scope in given.split(",") if scope.strip()}
+def _check_scopes(scopes_header: str) -> list[Finding]:
+    scopes = {scope.strip() for scope in scopes_header.split(",") if scope.strip()}
     if not scopes:
-        text = "Slack does not tell which scopes the app has; posting needs chat:write."
-        return [Finding("ok", text, "rights")]
+        message = "Slack does not tell which scopes the app has; posting needs chat:write."
+        return [Finding("ok", message, "rights")]
     if "chat:write" not in scopes:
         return [Finding("error", "The bot may not post: its app lacks the scope chat:write.", "rights")]
     return [Finding("ok", "The bot may post, answer and change its messages (chat:write).", "rights")]
 
 
-def _token(access: Access) -> list[Finding]:
-    """Say what the token's own form tells: of another kind, or one that ends."""
+def _check_token_type(access: ConnectionConfig) -> list[Finding]:
+    """Warn about rotating tokens and user tokens, which are recognised by their prefix."""
     token = str(access.credentials.get("bot_token", "")).strip()
     if token.startswith("xoxe."):
-        text = "The bot token rotates: it ends after 12 hours. Switch token rotation off for this app."
-        return [Finding("warning", text, "expiry")]
+        message = "The bot token rotates: it ends after 12 hours. Switch token rotation off for this app."
+        return [Finding("warning", message, "expiry")]
     if token.startswith("xoxp-"):
-        text = "This is a person's token: messages go out in that person's name. Use the app's bot token (xoxb-…)."
-        return [Finding("warning", text, "token")]
+        message = "This is a person's token: messages go out in that person's name. Use the app's bot token (xoxb-…)."
+        return [Finding("warning", message, "token")]
     return []
 
 
-def _inbound(access: Access) -> list[Finding]:
+def _check_signing_secret(access: ConnectionConfig) -> list[Finding]:
     if access.credentials.get("signing_secret"):
         return []
-    text = "Without a signing secret no button and no slash command of Slack is believed; messages work without."
-    return [Finding("warning", text, "signing-secret")]
+    message = "Without a signing secret no button and no slash command of Slack is believed; messages work without."
+    return [Finding("warning", message, "signing-secret")]
 
 
-def _channel(access: Access, channel: str) -> list[Finding]:
+def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
     try:
-        found = channel_id(access, channel)
+        resolved_id = resolve_channel_id(access, channel)
     except ProviderError as error:
         return [Finding("warning", str(error), "channel")]
-    about: Any = {}
+    channel_info: Any = {}
     try:
-        about = dig(ask(access, "conversations.info", {"channel": found}), "channel")
-    except Denied as error:
+        channel_info = dig(call_read_method(access, "conversations.info", {"channel": resolved_id}), "channel")
+    except AccessDeniedError as error:
         if "channel_not_found" in str(error):
             return [Finding("error", str(error), "channel")]
     except ProviderError as error:
         return [Finding("warning", str(error), "channel")]
-    if dig(about, "is_archived"):
-        return [Finding("error", f"The channel {quoted(channel)} is archived. Choose another one.", "channel")]
-    if dig(about, "is_member") is False:
-        text = f"The app is not in the channel {quoted(channel)}. Invite it there."
-        return [Finding("error", text, "channel")]
+    if dig(channel_info, "is_archived"):
+        return [Finding("error", f"The channel {sanitise_text(channel)} is archived. Choose another one.", "channel")]
+    if dig(channel_info, "is_member") is False:
+        message = f"The app is not in the channel {sanitise_text(channel)}. Invite it there."
+        return [Finding("error", message, "channel")]
     return [
-        Finding("ok", f"The channel {quoted(dig(about, 'name') or channel)} is there.", "channel"),
-        _history(access, found),
+        Finding("ok", f"The channel {sanitise_text(dig(channel_info, 'name') or channel)} is there.", "channel"),
+        _check_history_access(access, resolved_id),
     ]
 
 
-def _history(access: Access, channel: str) -> Finding:
+def _check_history_access(access: ConnectionConfig, channel: str) -> Finding:
     try:
-        ask(access, "conversations.history", {"channel": channel, "limit": 1})
+        call_read_method(access, "conversations.history", {"channel": channel, "limit": 1})
     except ProviderError as error:
-        return Finding("warning", f"{error} {READ_BACK}", "history")
+        return Finding("warning", f"{error} {NO_HISTORY_ACCESS_MESSAGE}", "history")
     return Finding("ok", "The channel can be read back, so no message is posted twice.", "history")

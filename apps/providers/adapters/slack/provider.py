@@ -1,4 +1,4 @@
-"""Slack: post messages that carry a marker, so that they are found again and not posted twice; change them in place."""
+"""Slack adapter: posts and updates messages. A marker in each message prevents duplicate posts."""
 
 from __future__ import annotations
 
@@ -9,37 +9,39 @@ from typing import Any
 
 from apps.providers.adapters.slack import blocks, channels, message_update, outcomes, preflight, socket_mode
 from apps.providers.adapters.slack.client import API
-from apps.providers.adapters.slack.conversation import Talking
-from apps.providers.adapters.slack.search import EVENT_TYPE, channel_id, search
+from apps.providers.adapters.slack.conversation import SlackChatMixin
+from apps.providers.adapters.slack.search import EVENT_TYPE, find_by_marker, resolve_channel_id
 from apps.providers.adapters.slack.webhooks import SlackHook
-from rollback_portal.sdk.capabilities.discovery import Place
-from rollback_portal.sdk.capabilities.inbound_events import Going, Take
+from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
+from rollback_portal.sdk.capabilities.inbound_events import DeliveryHandler, ShouldContinue
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
-    Proof,
     Provider,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 
-TIME_STAMP = re.compile(r"[0-9]{1,12}\.[0-9]{1,6}")
-CHANNEL = Parameter("channel", "Channel", required=False, help="Id or name; the connection's channel when empty.")
+MESSAGE_TS_RE = re.compile(r"[0-9]{1,12}\.[0-9]{1,6}")
+CHANNEL_PARAMETER = Parameter(
+    "channel", "Channel", required=False, help="Id or name; the connection's channel when empty."
+)
 MESSAGE_HELP = "Slack's name of it, such as 1712345678.000100."
 POST = Action(
     name="post",
     title="Post a message",
-    parameters=(Parameter("text", "Text"), CHANNEL, *blocks.RICH),
+    parameters=(Parameter("text", "Text"), CHANNEL_PARAMETER, *blocks.RICH_MESSAGE_PARAMETERS),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.FINDABLE,
     undo="A message cannot be unread. Post a correction.",
@@ -54,9 +56,9 @@ REPLY = replace(
     parameters=(
         Parameter("thread", "Thread", help=f"Of its first message. {MESSAGE_HELP}"),
         Parameter("text", "Text"),
-        CHANNEL,
+        CHANNEL_PARAMETER,
         Parameter("broadcast", "Show in the channel too", kind="yes_no", required=False),
-        *blocks.RICH,
+        *blocks.RICH_MESSAGE_PARAMETERS,
     ),
 )
 UPDATE = replace(
@@ -66,16 +68,16 @@ UPDATE = replace(
     parameters=(
         Parameter("message", "Message", help=MESSAGE_HELP),
         Parameter("text", "Text"),
-        CHANNEL,
-        *blocks.RICH,
+        CHANNEL_PARAMETER,
+        *blocks.RICH_MESSAGE_PARAMETERS,
     ),
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Change the message again; who has read it has read it.",
 )
 
 
-class Slack(Talking, Provider):
-    """One Slack workspace, by way of an app's bot."""
+class Slack(SlackChatMixin, Provider):
+    """Adapter for one Slack workspace, acting as an app's bot."""
 
     slug = "slack"
     name = "Slack"
@@ -114,88 +116,90 @@ class Slack(Talking, Provider):
     roles = ("chat",)
     support = "https://slack.com/help"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what Slack would cut or cannot show, besides what every provider checks."""
-        if found := super().problems(call):
-            return found
-        name = "message" if call.action == UPDATE.name else "thread"
-        if call.action != POST.name and not TIME_STAMP.fullmatch(call.parameters[name]):
-            return (f"“{name}” must be Slack's name of a message, such as 1712345678.000100.",)
-        return blocks.problems(call.parameters)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation: check the message timestamp and Slack's content limits."""
+        if errors := super().problems(call):
+            return errors
+        ts_parameter = "message" if call.action == UPDATE.name else "thread"
+        if call.action != POST.name and not MESSAGE_TS_RE.fullmatch(call.parameters[ts_parameter]):
+            return (f"“{ts_parameter}” must be Slack's name of a message, such as 1712345678.000100.",)
+        return blocks.validate_message(call.parameters)
 
-    def places(self, access: Access) -> Sequence[Place]:
-        """Return the channels that the app sees. Raises ProviderError."""
-        return channels.places(access)
+    def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+        """Return the channels visible to the app. Raises ProviderError."""
+        return channels.list_channels(access)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, look for the channel and for the right to post and to read back; post nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check the token, the channel and the post and history permissions, without posting."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the message with this step's marker is there, or whether a message says what it should."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe whether the message with this step's marker exists, or whether an update has been applied."""
         if call.action == UPDATE.name:
-            return message_update.observation(access, _channel(access, call), call)
-        if not sending:
-            return Observation(Seen.OTHER, "The message has not been posted.", {"message": "absent"})
-        text, thread = blocks.content(call.parameters)["text"], call.parameters.get("thread") or ""
-        return search(access, _channel(access, call), sending.marker, text, thread).seen()
+            return message_update.observe_update(access, _get_channel(access, call), call)
+        if not attempt:
+            return Observation(ObservedState.OTHER, "The message has not been posted.", {"message": "absent"})
+        text, thread = blocks.build_content(call.parameters)["text"], call.parameters.get("thread") or ""
+        return find_by_marker(access, _get_channel(access, call), attempt.marker, text, thread).as_observation()
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Post the message, in the channel or in a thread, or change one."""
-        channel = _channel(access, call)
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Post a message to a channel or thread, or update an existing one."""
+        channel = _get_channel(access, call)
         if call.action == UPDATE.name:
-            # Changing takes no name of a channel, only its id.
-            body = message_update.body(access, channel_id(access, channel), call)
-            answer = API.change(access, sending, "POST", "/api/chat.update", body=body)
-            return outcomes.outcome(answer, API.said(access, answer), channel, "update")
+            # chat.update needs a channel id, not a name.
+            body = message_update.build_payload(access, resolve_channel_id(access, channel), call)
+            response = API.mutate(access, attempt, "POST", "/api/chat.update", body=body)
+            return outcomes.classify_response(response, API.extract_error_text(access, response), channel, "update")
         body = {
             "channel": channel,
-            **blocks.content(call.parameters),
-            "metadata": {"event_type": EVENT_TYPE, "event_payload": {"marker": sending.marker}},
+            **blocks.build_content(call.parameters),
+            "metadata": {"event_type": EVENT_TYPE, "event_payload": {"marker": attempt.marker}},
             "unfurl_links": False,
             "unfurl_media": False,
-            **_thread(call),
+            **_build_thread_fields(call),
         }
-        answer = API.change(access, sending, "POST", "/api/chat.postMessage", body=body)
-        return outcomes.outcome(answer, API.said(access, answer), channel)
+        response = API.mutate(access, attempt, "POST", "/api/chat.postMessage", body=body)
+        return outcomes.classify_response(response, API.extract_error_text(access, response), channel)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the message is there; where the channel cannot be read, Slack's own word has to do."""
-        seen = self.observe(access, call, sending)
-        if seen.seen is Seen.DESIRED:
-            return Verification(Proof.SATISFIED, seen.summary, (("done", seen.summary),))
-        if seen.seen is Seen.OTHER:
-            return Verification(Proof.NOT_YET, seen.summary, (("running", seen.summary),))
-        text = f"Slack confirmed the message. It could not be read back: {seen.summary}"
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify by reading the message back. If the channel is unreadable, rely on Slack's confirmation."""
+        observation = self.observe(access, call, attempt)
+        if observation.seen is ObservedState.DESIRED:
+            return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+        if observation.seen is ObservedState.OTHER:
+            return Verification(VerificationStatus.NOT_YET, observation.summary, (("running", observation.summary),))
+        message = f"Slack confirmed the message. It could not be read back: {observation.summary}"
+        return Verification(VerificationStatus.SATISFIED, message, (("done", message),))
 
-    def has_line(self, access: Access) -> bool:
-        """Say whether Socket Mode is set up: the app-level token is there."""
+    def has_line(self, access: ConnectionConfig) -> bool:
+        """Return True if the app-level token for Socket Mode is set."""
         return bool(access.credentials.get("app_token"))
 
-    def listen(self, access: Access, take: Take, going: Going) -> None:
-        """Hold one Socket Mode line open until it ends or `going` says no more. Raises ProviderError."""
-        socket_mode.listen(access, take, going)
+    def listen(
+        self, access: ConnectionConfig, handle_delivery: DeliveryHandler, should_continue: ShouldContinue
+    ) -> None:
+        """Run one Socket Mode connection until it closes or should stop. Raises ProviderError."""
+        socket_mode.listen(access, handle_delivery, should_continue)
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the effects that undoing a rollback does not revert."""
         return ("Messages that were posted stay in Slack.",)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return an address that opens the channel in Slack."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return a URL that opens the channel in Slack."""
         if access.base_url not in ("", self.default_base_url):
             return ""
-        return f"https://slack.com/app_redirect?channel={_channel(access, call).lstrip('#')}"
+        return f"https://slack.com/app_redirect?channel={_get_channel(access, call).lstrip('#')}"
 
 
-def _thread(call: Call) -> dict[str, Any]:
+def _build_thread_fields(call: ActionCall) -> dict[str, Any]:
     if call.action != REPLY.name:
         return {}
-    shown = {"reply_broadcast": True} if call.parameters.get("broadcast") else {}
-    return {"thread_ts": call.parameters["thread"], **shown}
+    broadcast_fields = {"reply_broadcast": True} if call.parameters.get("broadcast") else {}
+    return {"thread_ts": call.parameters["thread"], **broadcast_fields}
 
 
-def _channel(access: Access, call: Call) -> str:
+def _get_channel(access: ConnectionConfig, call: ActionCall) -> str:
     return str(call.parameters.get("channel") or access.settings.get("channel") or "")

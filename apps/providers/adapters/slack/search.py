@@ -1,4 +1,4 @@
-"""Find a message again by its marker, so that a post whose answer was lost is never posted twice."""
+"""Finds a message by its marker, so that a post whose response was lost is never sent twice."""
 
 from __future__ import annotations
 
@@ -8,140 +8,146 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
-from apps.providers.adapters.slack.blocks import ACCOUNT, comparable
-from apps.providers.adapters.slack.client import MissingScope, ask
-from rollback_portal.sdk.api_client import Denied, Query
-from rollback_portal.sdk.contract import Access, Observation, ProviderError, Seen
+from apps.providers.adapters.slack.blocks import USER_ID_RE, normalise_text
+from apps.providers.adapters.slack.client import MissingScopeError, call_read_method
+from rollback_portal.sdk.api_client import AccessDeniedError, Query
+from rollback_portal.sdk.contract import ConnectionConfig, Observation, ObservedState, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
 EVENT_TYPE = "rollback_portal"
-PAGE, PAGES = 200, 5  # of a channel, newest first
-THREAD_PAGES = 25  # of a thread, which comes oldest first
-CHANNEL_PAGES = 10
-_CHANNEL_ID = re.compile(r"[CGD][A-Z0-9]{2,}\Z")
+PAGE_SIZE, MAX_HISTORY_PAGES = 200, 5  # history is newest first
+MAX_THREAD_PAGES = 25  # threads are oldest first
+MAX_CHANNEL_LIST_PAGES = 10
+_CHANNEL_ID_RE = re.compile(r"[CGD][A-Z0-9]{2,}\Z")
 
 
-class Trace(StrEnum):
-    """What a look through a channel says about our message."""
+class SearchStatus(StrEnum):
+    """The outcome of searching a channel for our message."""
 
     FOUND = "found"
     ABSENT = "absent"
-    TWIN = "twin"  # the same text without any metadata: ours or not, nobody can tell
+    TWIN = "twin"  # same text but no metadata: may or may not be ours
     UNREADABLE = "unreadable"
 
 
 @dataclass(frozen=True)
-class Search:
-    """How a search ended; `ts` is Slack's name of the message that was found."""
+class SearchResult:
+    """The result of a message search. `ts` is the timestamp id of the matching message."""
 
-    trace: Trace
-    why: str = ""
+    status: SearchStatus
+    reason: str = ""
     ts: str = ""
 
-    def seen(self) -> Observation:
-        """Return it as what was seen of a message that must not be posted twice."""
-        if self.trace is Trace.FOUND:
-            return Observation(Seen.DESIRED, self.why, {"message": "posted"}, {"ts": self.ts})
-        if self.trace is Trace.ABSENT:
-            return Observation(Seen.OTHER, self.why, {"message": "absent"})
-        return Observation(Seen.UNREADABLE, f"Whether the message was posted cannot be told. {self.why}")
+    def as_observation(self) -> Observation:
+        """Convert to an observation. An ambiguous match counts as unreadable, to prevent a duplicate post."""
+        if self.status is SearchStatus.FOUND:
+            return Observation(ObservedState.DESIRED, self.reason, {"message": "posted"}, {"ts": self.ts})
+        if self.status is SearchStatus.ABSENT:
+            return Observation(ObservedState.OTHER, self.reason, {"message": "absent"})
+        return Observation(ObservedState.UNREADABLE, f"Whether the message was posted cannot be told. {self.reason}")
 
 
-def search(access: Access, channel: str, marker: str, text: str, thread: str = "") -> Search:
-    """Look for the marker through the newest messages of a channel, or through a thread. Raises nothing."""
+def find_by_marker(access: ConnectionConfig, channel: str, marker: str, text: str, thread: str = "") -> SearchResult:
+    """Search a channel's latest messages, or a thread, for the marker. Errors are returned as UNREADABLE."""
     try:
-        return _search(_messages(access, channel_id(access, channel), thread), marker, text)
+        return _scan_messages(_iter_messages(access, resolve_channel_id(access, channel), thread), marker, text)
     except ProviderError as error:
-        return Search(Trace.UNREADABLE, str(error))
+        return SearchResult(SearchStatus.UNREADABLE, str(error))
 
 
-def message_at(access: Access, channel: str, ts: str) -> Any:
-    """Return the message that Slack calls `ts`, in the channel or in a thread of it. Raises ProviderError."""
-    about: Query = {"channel": channel_id(access, channel), "include_all_metadata": "true", "inclusive": "true"}
-    body = ask(access, "conversations.history", {**about, "latest": ts, "oldest": ts, "limit": 1})
-    for message in _listed(body):
+def fetch_message(access: ConnectionConfig, channel: str, ts: str) -> Any:
+    """Return the message with this `ts`, from the channel or one of its threads. Raises ProviderError."""
+    base_query: Query = {
+        "channel": resolve_channel_id(access, channel),
+        "include_all_metadata": "true",
+        "inclusive": "true",
+    }
+    body = call_read_method(access, "conversations.history", {**base_query, "latest": ts, "oldest": ts, "limit": 1})
+    for message in _require_messages(body):
         if dig(message, "ts") == ts:
             return message
     try:
-        body = ask(access, "conversations.replies", {**about, "ts": ts, "limit": 1})
-    except Denied as error:
+        body = call_read_method(access, "conversations.replies", {**base_query, "ts": ts, "limit": 1})
+    except AccessDeniedError as error:
         raise ProviderError(f"Slack shows no message {ts} in {channel}. {error}") from error
-    for message in _listed(body):
+    for message in _require_messages(body):
         if dig(message, "ts") == ts:
             return message
     raise ProviderError(f"Slack shows no message {ts} in {channel}.")
 
 
-def channel_id(access: Access, channel: str) -> str:
-    """Return the id of a channel that is given by id, by name, or by whose direct messages it holds.
+def resolve_channel_id(access: ConnectionConfig, channel: str) -> str:
+    """Resolve a channel id, a channel name or a user id (for direct messages) to a channel id.
 
-    Posting takes a name and an account too, reading does not. Raises ProviderError.
+    Posting accepts all three, but reading requires the id. Raises ProviderError.
     """
     name = channel.lstrip("#")
-    if _CHANNEL_ID.match(name):
+    if _CHANNEL_ID_RE.match(name):
         return name
-    if ACCOUNT.match(name):
-        return str(dig(ask(access, "conversations.open", {"users": name}), "channel", "id"))
+    if USER_ID_RE.match(name):
+        return str(dig(call_read_method(access, "conversations.open", {"users": name}), "channel", "id"))
     try:
-        found = _channel_named(access, name, "public_channel,private_channel")
-    except MissingScope:  # each kind needs a scope of its own (groups:read), and one that is missing refuses them all
-        found = _channel_named(access, name, "public_channel")
-    if found:
-        return found
+        matching_id = _find_channel_id(access, name, "public_channel,private_channel")
+    except MissingScopeError:  # private channels need groups:read, and without it the whole request fails
+        matching_id = _find_channel_id(access, name, "public_channel")
+    if matching_id:
+        return matching_id
     raise ProviderError(
         f"Slack shows the app no channel called “{name}”. Enter the channel's id instead; a private one is found by "
         "its name only with the scope groups:read."
     )
 
 
-def _channel_named(access: Access, name: str, kinds: str) -> str:
-    """Return the id of a channel of these kinds, or an empty text. Raises ProviderError."""
+def _find_channel_id(access: ConnectionConfig, name: str, channel_types: str) -> str:
+    """Return the id of the named channel among these types, or "". Raises ProviderError."""
     cursor = ""
-    for _ in range(CHANNEL_PAGES):
+    for _ in range(MAX_CHANNEL_LIST_PAGES):
         query: dict[str, str | int | None] = {"limit": 1000, "exclude_archived": "true", "cursor": cursor}
-        body = ask(access, "conversations.list", {**query, "types": kinds})
-        for one in dig(body, "channels") or []:
-            if dig(one, "name") == name and isinstance(found := dig(one, "id"), str):
-                return found
+        body = call_read_method(access, "conversations.list", {**query, "types": channel_types})
+        for channel in dig(body, "channels") or []:
+            if dig(channel, "name") == name and isinstance(matching_id := dig(channel, "id"), str):
+                return matching_id
         cursor = str(dig(body, "response_metadata", "next_cursor") or "")
         if not cursor:
             break
     return ""
 
 
-def _search(messages: Iterator[Any], marker: str, text: str) -> Search:
-    twin = Search(Trace.ABSENT, "No message with our marker is there.")
+def _scan_messages(messages: Iterator[Any], marker: str, text: str) -> SearchResult:
+    fallback = SearchResult(SearchStatus.ABSENT, "No message with our marker is there.")
     for message in messages:
-        if _marker_of(message) == marker:
-            return Search(Trace.FOUND, "The message is there.", str(dig(message, "ts") or ""))
-        if comparable(dig(message, "text")) == comparable(text) and not dig(message, "metadata"):
-            why = "A message with this text, but without a marker, is there: it may be ours or not."
-            twin = Search(Trace.TWIN, why, str(dig(message, "ts") or ""))
-    return twin
+        if _get_marker(message) == marker:
+            return SearchResult(SearchStatus.FOUND, "The message is there.", str(dig(message, "ts") or ""))
+        if normalise_text(dig(message, "text")) == normalise_text(text) and not dig(message, "metadata"):
+            reason = "A message with this text, but without a marker, is there: it may be ours or not."
+            fallback = SearchResult(SearchStatus.TWIN, reason, str(dig(message, "ts") or ""))
+    return fallback
 
 
-def _messages(access: Access, channel: str, thread: str) -> Iterator[Any]:
+def _iter_messages(access: ConnectionConfig, channel: str, thread: str) -> Iterator[Any]:
     """Yield the messages of a channel, newest first, or of a thread, oldest first."""
-    method, pages = ("conversations.replies", THREAD_PAGES) if thread else ("conversations.history", PAGES)
-    query: dict[str, str | int | None] = {"channel": channel, "limit": PAGE, "include_all_metadata": "true"}
+    method, max_pages = (
+        ("conversations.replies", MAX_THREAD_PAGES) if thread else ("conversations.history", MAX_HISTORY_PAGES)
+    )
+    query: dict[str, str | int | None] = {"channel": channel, "limit": PAGE_SIZE, "include_all_metadata": "true"}
     cursor = ""
-    for _ in range(pages):
-        body = ask(access, method, {**query, "ts": thread, "cursor": cursor})
-        yield from _listed(body)
+    for _ in range(max_pages):
+        body = call_read_method(access, method, {**query, "ts": thread, "cursor": cursor})
+        yield from _require_messages(body)
         cursor = str(dig(body, "response_metadata", "next_cursor") or "")
         if not cursor:
             return
 
 
-def _listed(body: Any) -> list[Any]:
-    """Return a list that has to be there: its absence must not be mistaken for an empty one."""
+def _require_messages(body: Any) -> list[Any]:
+    """Return the body's `messages`. Raises ProviderError if absent, so that missing never reads as empty."""
     messages = dig(body, "messages")
     if not isinstance(messages, list):
         raise ProviderError("Slack answered with something that is not a list of messages.")
     return messages
 
 
-def _marker_of(message: Any) -> Any:
+def _get_marker(message: Any) -> Any:
     if dig(message, "metadata", "event_type") != EVENT_TYPE:
         return None
     return dig(message, "metadata", "event_payload", "marker")

@@ -1,7 +1,8 @@
-"""Socket Mode: a line to Slack that we open, for installations which Slack cannot reach.
+"""Socket Mode: an outbound WebSocket to Slack, for installations that Slack cannot reach.
 
-The line itself is slack_sdk's, on a connection that our own guard has opened: the library is given no chance to dial.
-An envelope is acknowledged when it was taken, and not before, so that Slack sends it again after a crash.
+slack_sdk handles the protocol over a socket opened through our SSRF guard; the library never connects by itself. An
+envelope is acknowledged only after it has been handled, so Slack redelivers it after a crash.
+
 Sources: slackapi/python-slack-sdk `slack_sdk/socket_mode`, docs.slack.dev/apis/events-api/using-socket-mode.
 """
 
@@ -22,122 +23,129 @@ from slack_sdk.socket_mode.builtin.connection import Connection, ConnectionState
 from slack_sdk.socket_mode.request import SocketModeRequest
 from slack_sdk.socket_mode.response import SocketModeResponse
 
-from apps.providers.adapters.slack.client import body_of, sentence
-from apps.providers.adapters.slack.webhooks import SLASH
-from rollback_portal.sdk.api_client import Api, Denied, credential
-from rollback_portal.sdk.capabilities.inbound_events import Going, Take
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.network.sockets import dial
+from apps.providers.adapters.slack.client import format_error, parse_body
+from apps.providers.adapters.slack.webhooks import SLASH_COMMAND
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
+from rollback_portal.sdk.capabilities.inbound_events import DeliveryHandler, ShouldContinue
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.network.sockets import open_websocket_socket
 
-API = Api(
+API = ApiClient(
     "Slack",
     "https://slack.com",
-    lambda access: {"Authorization": f"Bearer {credential(access, 'app_token', 'Slack')}"},
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'app_token', 'Slack')}"},
 )
 PING_SECONDS = 5.0
 BUFFER_BYTES = 65_536
 WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"  # RFC 6455, section 1.3
-KINDS = ("interactive", "slash_commands", "events_api")
+ENVELOPE_TYPES = ("interactive", "slash_commands", "events_api")
 logger = logging.getLogger(__name__)
 
 
-def listen(access: Access, take: Take, going: Going) -> None:
-    """Hold one line open until it ends, Slack asks for a new one, or `going` says no more. Raises ProviderError."""
-    line = _GuardedLine(_address(access), take)
-    line.connect()
-    watch = threading.Thread(target=_watch, args=(line, going), daemon=True, name="slack-line")
-    watch.start()
+def listen(access: ConnectionConfig, handle_delivery: DeliveryHandler, should_continue: ShouldContinue) -> None:
+    """Run one connection until it closes, Slack requests a reconnect or `should_continue` returns False.
+
+    Raises ProviderError if the connection fails.
+    """
+    connection = _GuardedConnection(_request_socket_url(access), handle_delivery)
+    connection.connect()
+    watchdog = threading.Thread(
+        target=_run_watchdog, args=(connection, should_continue), daemon=True, name="slack-line"
+    )
+    watchdog.start()
     try:
-        line.run_until_completion(line.reading)
+        connection.run_until_completion(connection.read_state)
     finally:
-        line.stop()
-        watch.join()
-        line.disconnect()
-    if line.broken:
-        raise ProviderError(f"The line to Slack broke: {line.broken}")
+        connection.stop()
+        watchdog.join()
+        connection.disconnect()
+    if connection.failure_reason:
+        raise ProviderError(f"The line to Slack broke: {connection.failure_reason}")
 
 
-class _GuardedLine(Connection):
-    """slack_sdk's line, on a connection of ours."""
+class _GuardedConnection(Connection):
+    """A slack_sdk connection whose socket is opened through the SSRF guard."""
 
-    def __init__(self, url: str, take: Take) -> None:
+    def __init__(self, url: str, handle_delivery: DeliveryHandler) -> None:
         super().__init__(
             url,
             logger,
             ping_interval=PING_SECONDS,
             receive_buffer_size=BUFFER_BYTES,
-            on_message_listener=self._hear,
-            on_error_listener=self._fail,
+            on_message_listener=self._on_message,
+            on_error_listener=self._on_error,
         )
-        self.reading = ConnectionState()
-        self.ended = threading.Event()
-        self.broken = ""
-        self._take = take
+        self.read_state = ConnectionState()
+        self.stopped = threading.Event()
+        self.failure_reason = ""
+        self._handle_delivery = handle_delivery
 
     def connect(self) -> None:
-        """Dial through the guard and shake hands. Raises ProviderError."""
+        """Open the socket and perform the WebSocket handshake. Raises ProviderError."""
         parts, key = urlsplit(self.url), base64.b64encode(secrets.token_bytes(16)).decode()
-        line = dial(self.url, "Slack")
-        line.settimeout(PING_SECONDS)
-        lines = (
+        sock = open_websocket_socket(self.url, "Slack")
+        sock.settimeout(PING_SECONDS)
+        request_lines = (
             f"GET {parts.path}?{parts.query} HTTP/1.1",
             f"Host: {parts.netloc}",
             *("Upgrade: websocket", "Connection: Upgrade", f"Sec-WebSocket-Key: {key}", "Sec-WebSocket-Version: 13"),
         )
         try:
-            line.sendall("\r\n".join((*lines, "", "")).encode("ascii"))
-            status, accept_header = _read_handshake(line)
+            sock.sendall("\r\n".join((*request_lines, "", "")).encode("ascii"))
+            status, accept_header = _read_handshake(sock)
         except (OSError, ValueError, HTTPException) as error:
-            line.close()
+            sock.close()
             raise ProviderError(f"Slack did not open the line ({error}).") from None
         if status != 101 or accept_header != _compute_accept_header(key):
-            line.close()
+            sock.close()
             raise ProviderError(f"Slack did not open the line: it answered {status}.")
-        self.sock = _Ending(line)  # type: ignore[assignment]
+        self.sock = _RaiseOnEofSocket(sock)  # type: ignore[assignment]
 
     def stop(self) -> None:
-        """Let whoever reads the line come to an end."""
-        self.reading.terminated = True
-        self.ended.set()
-        if (line := self.sock) is not None:
-            line.wake()  # type: ignore[attr-defined]
+        """Stop the read loop and unblock any pending read."""
+        self.read_state.terminated = True
+        self.stopped.set()
+        if (sock := self.sock) is not None:
+            sock.wake()  # type: ignore[attr-defined]
 
-    def _hear(self, text: str) -> None:
-        """Take what came, then acknowledge it; what could not be taken is not acknowledged."""
+    def _on_message(self, text: str) -> None:
+        """Handle an envelope, then acknowledge it. If handling raises, it is not acknowledged."""
         message = json.loads(text)
         if message.get("type") == "disconnect":
-            self.reading.terminated = True
+            self.read_state.terminated = True
             return
         envelope = SocketModeRequest.from_dict(message)
-        if envelope is None or envelope.type not in KINDS:
+        if envelope is None or envelope.type not in ENVELOPE_TYPES:
             return
-        reply = self._take(json.dumps(_told(envelope), ensure_ascii=False, separators=(",", ":")).encode())
-        shown = json.loads(reply) if reply and envelope.accepts_response_payload else None
-        self.send(json.dumps(SocketModeResponse(envelope.envelope_id, shown).to_dict()))
+        reply = self._handle_delivery(
+            json.dumps(_to_webhook_payload(envelope), ensure_ascii=False, separators=(",", ":")).encode()
+        )
+        response_payload = json.loads(reply) if reply and envelope.accepts_response_payload else None
+        self.send(json.dumps(SocketModeResponse(envelope.envelope_id, response_payload).to_dict()))
 
-    def _fail(self, error: Exception) -> None:
-        if not self.ended.is_set():
-            self.broken = self.broken or f"{type(error).__name__}: {error}"
-        self.reading.terminated = True
+    def _on_error(self, error: Exception) -> None:
+        if not self.stopped.is_set():
+            self.failure_reason = self.failure_reason or f"{type(error).__name__}: {error}"
+        self.read_state.terminated = True
 
 
-class _Ending:
-    """A connection whose end is an error: the library would go on asking it for more."""
+class _RaiseOnEofSocket:
+    """A socket wrapper that raises on EOF, because slack_sdk would otherwise keep reading."""
 
-    def __init__(self, line: socket.socket) -> None:
-        self._line = line
-        self.send, self.close = line.sendall, line.close
+    def __init__(self, sock: socket.socket) -> None:
+        self._sock = sock
+        self.send, self.close = sock.sendall, sock.close
 
     def recv(self, size: int) -> bytes:
-        """Return the next bytes. Raises ConnectionResetError at the end."""
-        if not (data := self._line.recv(size)):
+        """Return the next bytes. Raises ConnectionResetError on EOF."""
+        if not (chunk := self._sock.recv(size)):
             raise ConnectionResetError("it was ended by the other side")
-        return data
+        return chunk
 
     def wake(self) -> None:
-        """Wake whoever waits for the next byte; a line that is gone already needs no waking."""
+        """Unblock a pending `recv` by shutting the socket down. Does nothing if it is already closed."""
         try:
-            self._line.shutdown(socket.SHUT_RDWR)
+            self._sock.shutdown(socket.SHUT_RDWR)
         except OSError:
             return
 
@@ -155,31 +163,31 @@ def _compute_accept_header(key: str) -> str:
     return base64.b64encode(digest).decode()
 
 
-def _watch(line: _GuardedLine, going: Going) -> None:
-    """Ping the line, and end it when nobody wants it any more or nothing answers."""
-    while not line.ended.wait(PING_SECONDS / 5):
-        if not going():
-            line.stop()
+def _run_watchdog(connection: _GuardedConnection, should_continue: ShouldContinue) -> None:
+    """Ping the connection, and stop it when `should_continue` returns False or it stops responding."""
+    while not connection.stopped.wait(PING_SECONDS / 5):
+        if not should_continue():
+            connection.stop()
             return
-        line.check_state()
-        if not line.is_active():
-            line.broken = line.broken or "it no longer answered"
-            line.reading.terminated = True
+        connection.check_state()
+        if not connection.is_active():
+            connection.failure_reason = connection.failure_reason or "it no longer answered"
+            connection.read_state.terminated = True
             return
 
 
-def _told(envelope: SocketModeRequest) -> dict[str, Any]:
-    """Return a delivery as it would have come by HTTP."""
-    return {**envelope.payload, "type": SLASH} if envelope.type == "slash_commands" else envelope.payload
+def _to_webhook_payload(envelope: SocketModeRequest) -> dict[str, Any]:
+    """Return the envelope's payload in the form that it would have over HTTP."""
+    return {**envelope.payload, "type": SLASH_COMMAND} if envelope.type == "slash_commands" else envelope.payload
 
 
-def _address(access: Access) -> str:
-    answer = API.read(access, "/api/apps.connections.open", method="POST")
-    body = body_of(answer) if answer.ok else None
+def _request_socket_url(access: ConnectionConfig) -> str:
+    response = API.read(access, "/api/apps.connections.open", method="POST")
+    body = parse_body(response) if response.ok else None
     if body is None:
-        raise API.unreadable(access, answer, "Where to connect for Socket Mode")
+        raise API.build_read_error(access, response, "Where to connect for Socket Mode")
     if not body["ok"]:
-        raise Denied(sentence("to open a line (apps.connections.open)", body))
+        raise AccessDeniedError(format_error("to open a line (apps.connections.open)", body))
     url = str(body.get("url") or "")
     if not url.startswith("wss://") and not access.base_url.startswith("http://"):
         raise ProviderError("Slack named an address without encryption for Socket Mode. Nothing was sent there.")

@@ -1,6 +1,7 @@
-"""What Slack sends by itself: pressed buttons, slash commands, events. Signed over the raw bytes, read by the bytes.
+"""Inbound Slack requests: button clicks, slash commands and events.
 
-Sources: slackapi/python-slack-sdk `slack_sdk.signature`, docs.slack.dev on interactivity, slash commands and events.
+The signature covers the raw body, so only the body determines how it is parsed. Sources: slackapi/python-slack-sdk
+`slack_sdk.signature`, and docs.slack.dev on interactivity, slash commands and events.
 """
 
 from __future__ import annotations
@@ -11,23 +12,23 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import parse_qsl
 
-from rollback_portal.sdk.capabilities.chat import Deed
-from rollback_portal.sdk.webhook_signatures import StampedHook, at_path, read_json
+from rollback_portal.sdk.capabilities.chat import ChatInteraction
+from rollback_portal.sdk.webhook_signatures import TimestampHeaderScheme, get_at_path, parse_strict_json
 
-SLASH, HANDSHAKE, EVENT = "slash_command", "url_verification", "event_callback"
-ANSWERS = "https://hooks.slack.com/"  # where a response_url may lead, and nowhere else
-LONGEST_COURTESY = 1_000  # bytes
-MOST_FIELDS = 100
-LONGEST_CHALLENGE = 500  # characters
-LONGEST_VALUE = 2000  # characters, of a button's
+SLASH_COMMAND, URL_VERIFICATION, EVENT_CALLBACK = "slash_command", "url_verification", "event_callback"
+RESPONSE_URL_PREFIX = "https://hooks.slack.com/"  # the only allowed response_url target
+MAX_SSL_CHECK_BYTES = 1_000
+MAX_FORM_FIELDS = 100
+MAX_CHALLENGE_LENGTH = 500
+MAX_VALUE_LENGTH = 2000  # of a button value
 Paths = tuple[tuple[str, ...], ...]
 
 
 @dataclass(frozen=True)
-class SlackHook(StampedHook):
-    """Requests signed `v0=` over `v0:<time>:<body>`; the body is JSON, or a form that may hold JSON.
+class SlackHook(TimestampHeaderScheme):
+    """Requests signed with `v0=` over `v0:<time>:<body>`. The body is JSON, or a form that may contain JSON.
 
-    Headers other than signature and time are not signed, so the kind of body is told by its first byte.
+    Content-Type is not covered by the signature, so the format is detected from the body's first byte.
     """
 
     header: str = "X-Slack-Signature"
@@ -40,105 +41,136 @@ class SlackHook(StampedHook):
     before: str = "v0:{stamp}:"
 
     def is_courtesy(self, body: bytes) -> bool:
-        """Say whether Slack only looks whether our certificate is good (`ssl_check=1`), which it does unsigned."""
-        if len(body) > LONGEST_COURTESY or b"ssl_check=1" not in body.split(b"&"):
+        """Return True for Slack's unsigned certificate check (`ssl_check=1`)."""
+        if len(body) > MAX_SSL_CHECK_BYTES or b"ssl_check=1" not in body.split(b"&"):
             return False
         return not {b"payload", b"command"} & {field.partition(b"=")[0] for field in body.split(b"&")}
 
     def read(self, headers: Mapping[str, str], body: bytes) -> dict[str, Any]:
-        """Return what is told, always with a `type`, never with Slack's old verification token.
+        """Parse the body into a payload that has a `type` and no legacy verification token.
 
-        Raises ValueError for a body that says two things at once or nothing that is known.
+        Raises ValueError if the body is ambiguous or unrecognised.
         """
-        told = read_json(body) if body.lstrip()[:1] == b"{" else _form(body)
-        return heard(told)
+        payload = parse_strict_json(body) if body.lstrip()[:1] == b"{" else _parse_form(body)
+        return sanitize_payload(payload)
 
-    def identity_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return what makes a delivery the same one: Slack's id of the event, or of what the person did."""
-        if told.get("type") == EVENT:
-            return told.get("event_id")
-        if told.get("trigger_id"):
-            return told["trigger_id"]
-        pressed = at_path(_first_action(told), ("action_ts",))
-        where = [told.get("type"), at_path(told, ("container", "message_ts")), at_path(told, ("user", "id")), pressed]
-        texts = [one for one in where if isinstance(one, str)]
-        return ":".join(texts) if len(texts) == len(where) else None
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        """Return the deduplication key: Slack's event id, or an identifier of the user's interaction."""
+        if payload.get("type") == EVENT_CALLBACK:
+            return payload.get("event_id")
+        if payload.get("trigger_id"):
+            return payload["trigger_id"]
+        action_ts = get_at_path(_get_first_action(payload), ("action_ts",))
+        key_parts = [
+            payload.get("type"),
+            get_at_path(payload, ("container", "message_ts")),
+            get_at_path(payload, ("user", "id")),
+            action_ts,
+        ]
+        string_parts = [key_part for key_part in key_parts if isinstance(key_part, str)]
+        return ":".join(string_parts) if len(string_parts) == len(key_parts) else None
 
-    def event_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return the slash command, the kind of event, or the kind of interaction."""
-        if told.get("type") == SLASH:
-            return told.get("command")
-        return at_path(told, ("event", "type")) if told.get("type") == EVENT else told.get("type")
+    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        """Return the slash command, the event type or the interaction type."""
+        if payload.get("type") == SLASH_COMMAND:
+            return payload.get("command")
+        return get_at_path(payload, ("event", "type")) if payload.get("type") == EVENT_CALLBACK else payload.get("type")
 
-    def reply(self, told: Mapping[str, Any]) -> str | None:
-        """Return the challenge of Slack's handshake; all else is acknowledged with an empty answer."""
-        challenge = told.get("challenge")
-        if told.get("type") != HANDSHAKE or not isinstance(challenge, str) or len(challenge) > LONGEST_CHALLENGE:
+    def reply(self, payload: Mapping[str, Any]) -> str | None:
+        """Echo the challenge of a URL verification. Everything else gets an empty response."""
+        challenge = payload.get("challenge")
+        if (
+            payload.get("type") != URL_VERIFICATION
+            or not isinstance(challenge, str)
+            or len(challenge) > MAX_CHALLENGE_LENGTH
+        ):
             return ""
         return json.dumps({"challenge": challenge})
 
 
-def heard(told: Any) -> dict[str, Any]:
-    """Return a delivery without what nobody needs: the old token, and a response_url that leads elsewhere.
+def sanitize_payload(payload: Any) -> dict[str, Any]:
+    """Remove the legacy verification token, and any `response_url` outside hooks.slack.com.
 
-    Raises ValueError for anything but an object with a type.
+    Raises ValueError unless the payload is an object with a `type`.
     """
-    if not isinstance(told, dict) or not isinstance(told.get("type"), str):
+    if not isinstance(payload, dict) or not isinstance(payload.get("type"), str):
         raise ValueError("A delivery of Slack is an object that says what it is.")
-    kept = {name: value for name, value in told.items() if name != "token"}
-    if not str(kept.get("response_url", ANSWERS)).startswith(ANSWERS):
-        del kept["response_url"]
-    return kept
+    sanitized = {name: value for name, value in payload.items() if name != "token"}
+    if not str(sanitized.get("response_url", RESPONSE_URL_PREFIX)).startswith(RESPONSE_URL_PREFIX):
+        del sanitized["response_url"]
+    return sanitized
 
 
-def deed_of(told: Mapping[str, Any]) -> Deed | None:
-    """Return which button somebody pressed, or which command they typed; None for all else."""
-    if told.get("type") == SLASH:
-        user, name, channel = (_text(told.get(each)) for each in ("user_id", "user_name", "channel_id"))
-        team, teams = _place(told, (("enterprise_id",),), (("team_id",),))
-        command, words = _text(told.get("command")), _text(told.get("text"))
-        return Deed(team, user, name, channel, command=command, words=words, teams=teams)
-    pressed = _first_action(told)
-    if told.get("type") != "block_actions" or not isinstance(pressed, dict):
+def parse_interaction(payload: Mapping[str, Any]) -> ChatInteraction | None:
+    """Return the button click or slash command in a payload, or None for anything else."""
+    if payload.get("type") == SLASH_COMMAND:
+        user_id, user_name, channel_id = (
+            _clean_text(payload.get(key)) for key in ("user_id", "user_name", "channel_id")
+        )
+        tenant_id, workspace_ids = _resolve_tenant(payload, (("enterprise_id",),), (("team_id",),))
+        command, arguments = _clean_text(payload.get("command")), _clean_text(payload.get("text"))
+        return ChatInteraction(
+            tenant_id, user_id, user_name, channel_id, command=command, arguments=arguments, teams=workspace_ids
+        )
+    button_action = _get_first_action(payload)
+    if payload.get("type") != "block_actions" or not isinstance(button_action, dict):
         return None
     paths = (("user", "id"), ("user", "username"), ("channel", "id"))
-    user, name, channel = (_text(at_path(told, path)) for path in paths)
-    team, teams = _place(told, (("enterprise", "id"), ("team", "enterprise_id")), (("user", "team_id"), ("team", "id")))
-    return Deed(team, user, name, channel, _text(pressed.get("action_id")), _text(pressed.get("value")), teams=teams)
+    user_id, user_name, channel_id = (_clean_text(get_at_path(payload, path)) for path in paths)
+    tenant_id, workspace_ids = _resolve_tenant(
+        payload, (("enterprise", "id"), ("team", "enterprise_id")), (("user", "team_id"), ("team", "id"))
+    )
+    return ChatInteraction(
+        tenant_id,
+        user_id,
+        user_name,
+        channel_id,
+        _clean_text(button_action.get("action_id")),
+        _clean_text(button_action.get("value")),
+        teams=workspace_ids,
+    )
 
 
-def _place(told: Mapping[str, Any], enterprises: Paths, workspaces: Paths) -> tuple[str, tuple[str, ...]]:
-    """Return where somebody belongs who did something, and the other names of that place.
+def _resolve_tenant(
+    payload: Mapping[str, Any], enterprise_paths: Paths, workspace_paths: Paths
+) -> tuple[str, tuple[str, ...]]:
+    """Return the id of the acting user's enterprise or workspace, and the related workspace ids.
 
-    In an enterprise with several workspaces a command names the one where it was typed, and a button another one. So
-    the enterprise counts there; elsewhere the workspace of the person, who may be a guest from another company.
+    In a multi-workspace enterprise, a command reports the workspace where it was typed and a button a different one, so
+    the enterprise id is used. Otherwise it is the workspace of the user, who may be a guest from another company.
     """
-    whole, parts = ([_text(at_path(told, path)) for path in paths] for paths in (enterprises, workspaces))
-    named = [name for name in parts if name]
-    if enterprise := next(filter(None, whole), ""):
-        return enterprise, tuple(dict.fromkeys(named))
-    return (named[0] if named else ""), ()
+    enterprise_ids, candidate_ids = (
+        [_clean_text(get_at_path(payload, path)) for path in paths] for paths in (enterprise_paths, workspace_paths)
+    )
+    workspace_ids = [workspace_id for workspace_id in candidate_ids if workspace_id]
+    if enterprise_id := next(filter(None, enterprise_ids), ""):
+        return enterprise_id, tuple(dict.fromkeys(workspace_ids))
+    return (workspace_ids[0] if workspace_ids else ""), ()
 
 
-def _text(value: Any) -> str:
-    return value[:LONGEST_VALUE] if isinstance(value, str) and value.isprintable() else ""
+def _clean_text(value: Any) -> str:
+    return value[:MAX_VALUE_LENGTH] if isinstance(value, str) and value.isprintable() else ""
 
 
-def _form(body: bytes) -> Any:
-    """Return what a form says: its one `payload`, or the fields of a slash command. Raises ValueError."""
+def _parse_form(body: bytes) -> Any:
+    """Return a form's JSON `payload` field, or the fields of a slash command. Raises ValueError."""
     pairs = parse_qsl(
-        body.decode("ascii"), keep_blank_values=True, strict_parsing=True, errors="strict", max_num_fields=MOST_FIELDS
+        body.decode("ascii"),
+        keep_blank_values=True,
+        strict_parsing=True,
+        errors="strict",
+        max_num_fields=MAX_FORM_FIELDS,
     )
     fields = dict(pairs)
     if len(fields) != len(pairs):
         raise ValueError("A field stands there twice.")
     if "payload" in fields:
-        return read_json(fields["payload"])
+        return parse_strict_json(fields["payload"])
     if "command" not in fields:
         raise ValueError("The form is no slash command.")
-    return {**fields, "type": SLASH}
+    return {**fields, "type": SLASH_COMMAND}
 
 
-def _first_action(told: Mapping[str, Any]) -> Any:
-    actions = told.get("actions")
+def _get_first_action(payload: Mapping[str, Any]) -> Any:
+    actions = payload.get("actions")
     return actions[0] if isinstance(actions, list) and actions else None

@@ -1,21 +1,21 @@
-"""Whether Postgres itself takes the functions that a query calls for ones that only read.
+"""Reject queries that call functions which Postgres does not declare free of side effects.
 
-A transaction that cannot write still ends sessions, reads files and reaches other servers: by functions. What does more
-than read is declared VOLATILE in Postgres, so a function of that kind is refused unless it is known to be harmless.
+Even in a read-only transaction, functions can terminate sessions, read files and contact other servers. Postgres
+declares functions with side effects VOLATILE, so volatile functions are rejected unless they are on the allowlist.
 """
 
 from __future__ import annotations
 
 from apps.providers.adapters.sql.client import Connection
-from apps.providers.adapters.sql.scripts import called
+from apps.providers.adapters.sql.scripts import list_called_functions
 from rollback_portal.sdk.contract import ProviderError
 
-HARMLESS = [
+ALLOWED_VOLATILE_FUNCTIONS = [
     "random", "clock_timestamp", "timeofday", "gen_random_uuid", "uuidv4", "uuidv7", "currval", "lastval",
     "pg_relation_size", "pg_total_relation_size", "pg_table_size", "pg_indexes_size", "pg_database_size",
     "pg_blocking_pids",
 ]  # fmt: skip
-CAN_DO_MORE = """
+VOLATILE_FUNCTION_QUERY = """
 SELECT proname FROM pg_catalog.pg_proc
  WHERE proname::text = ANY(%s::text[]) AND provolatile = 'v'
    AND NOT (pronamespace = 'pg_catalog'::regnamespace AND proname::text = ANY(%s::text[]))
@@ -23,10 +23,14 @@ SELECT proname FROM pg_catalog.pg_proc
 """
 
 
-def refuse_more_than_reading(connection: Connection, query: str) -> None:
-    """Ask the database what it knows of the functions that a query calls. Raises ProviderError."""
-    names = called(query)
-    row = connection.execute(CAN_DO_MORE, [names, HARMLESS]).fetchone() if names else None
+def reject_volatile_functions(connection: Connection, query: str) -> None:
+    """Raise ProviderError if the query calls a volatile function that is not on the allowlist."""
+    function_names = list_called_functions(query)
+    row = (
+        connection.execute(VOLATILE_FUNCTION_QUERY, [function_names, ALLOWED_VOLATILE_FUNCTIONS]).fetchone()
+        if function_names
+        else None
+    )
     if row:
         raise ProviderError(
             f"The query calls {row[0]}, which may do more than read, so it was not asked. If it only reads, declare it "

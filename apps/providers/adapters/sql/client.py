@@ -1,5 +1,7 @@
-"""How a Postgres server is reached: its name is resolved once and looked at, TLS checks the certificate for the name,
-and a watch ends the connection when the time is over.
+"""Postgres client for the SQL adapter.
+
+The hostname is resolved once and validated, TLS verifies the certificate against the hostname, and a watchdog closes
+the connection at the deadline.
 """
 
 from __future__ import annotations
@@ -21,178 +23,197 @@ import certifi
 import psycopg
 from psycopg import pq
 
-from rollback_portal.sdk.api_client import credential
-from rollback_portal.sdk.contract import Access, Course, ProviderError
-from rollback_portal.sdk.http_client import NotSent, exchange_listener
+from rollback_portal.sdk.api_client import require_credential
+from rollback_portal.sdk.contract import CallProgress, ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import NotSentError, exchange_listener
 from rollback_portal.sdk.network import egress_policy
-from rollback_portal.sdk.outcomes import quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.outcomes import sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-NAME = "The database"
-CONNECT_SECONDS = 5
-LOOK_SECONDS, CANCEL_SECONDS = 0.2, 3.0
+DISPLAY_NAME = "The database"
+CONNECT_TIMEOUT_SECONDS = 5
+POLL_INTERVAL_SECONDS, CANCEL_TIMEOUT_SECONDS = 0.2, 3.0
 SCHEMES = ("postgresql",)
-MODES = ("verify-full", "require", "disable")
-OFF = "SQL scripts are switched off in this installation. Its operator can switch them on with SQL_SCRIPTS=on."
-AS_OF = "as_of"  # a setting that only `as_of` makes
+TLS_MODES = ("verify-full", "require", "disable")
+DISABLED_MESSAGE = (
+    "SQL scripts are switched off in this installation. Its operator can switch them on with SQL_SCRIPTS=on."
+)
+AS_OF_SETTING = "as_of"  # set only by `get_historical_config`
 Connection = psycopg.Connection[tuple[Any, ...]]
 
 
-def switched_on() -> bool:
-    """Say whether the operator of the installation lets SQL be run."""
+def is_enabled() -> bool:
+    """Return True if the operator has enabled SQL execution with SQL_SCRIPTS."""
     return os.environ.get("SQL_SCRIPTS", "").strip().lower() in {"1", "true", "yes", "on"}
 
 
 @dataclass
-class Watch:
-    """Ends a connection at `until` (monotonic), whatever it waits for; `ended` says that it did.
+class Watchdog:
+    """Background thread that shuts a connection down at `deadline` (monotonic) and sets `timed_out`.
 
-    Where `course` wants an end before, the statement under way is cancelled, again and again; `because` says why.
+    If `progress` requests cancellation earlier, the running statement is cancelled on every poll and the reason is
+    stored in `cancel_reason`.
     """
 
     connection: Connection
-    until: float
-    course: Course = field(default_factory=Course)
-    ended: bool = field(default=False, init=False)
-    because: str = field(default="", init=False)
+    deadline: float
+    progress: CallProgress = field(default_factory=CallProgress)
+    timed_out: bool = field(default=False, init=False)
+    cancel_reason: str = field(default="", init=False)
 
     def __post_init__(self) -> None:
-        self._over = threading.Event()
-        threading.Thread(target=self._look, name="watch of a database", daemon=True).start()
+        self._stop_event = threading.Event()
+        threading.Thread(target=self._poll, name="watch of a database", daemon=True).start()
 
-    def left(self) -> float:
-        """Return how many seconds are left, never less than a tenth of one."""
-        return max(self.until - time.monotonic(), 0.1)
+    def remaining_seconds(self) -> float:
+        """Return the time until the deadline, at least 0.1 seconds."""
+        return max(self.deadline - time.monotonic(), 0.1)
 
     def stop(self) -> None:
-        """Let the connection live."""
-        self._over.set()
+        """Stop the watchdog and leave the connection open."""
+        self._stop_event.set()
 
-    def _look(self) -> None:
-        while not self._over.wait(min(LOOK_SECONDS, max(self.until - time.monotonic(), 0))):
-            if time.monotonic() >= self.until:
-                self._end()
+    def _poll(self) -> None:
+        while not self._stop_event.wait(min(POLL_INTERVAL_SECONDS, max(self.deadline - time.monotonic(), 0))):
+            if time.monotonic() >= self.deadline:
+                self._shut_down_socket()
                 return
-            self.because = self.because or self.course.why_end()
-            if self.because:
+            self.cancel_reason = self.cancel_reason or self.progress.get_stop_reason()
+            if self.cancel_reason:
                 with contextlib.suppress(psycopg.Error):
-                    self.connection.cancel_safe(timeout=CANCEL_SECONDS)
+                    self.connection.cancel_safe(timeout=CANCEL_TIMEOUT_SECONDS)
 
-    def _end(self) -> None:
-        self.ended = True
-        # A shutdown wakes whoever waits on the socket, which closing it in another thread would not.
+    def _shut_down_socket(self) -> None:
+        self.timed_out = True
+        # shutdown() wakes a thread that is blocked on the socket; close() from another thread would not.
         with (
             contextlib.suppress(OSError, psycopg.Error),
-            socket.socket(fileno=os.dup(self.connection.fileno())) as line,
+            socket.socket(fileno=os.dup(self.connection.fileno())) as sock,
         ):
-            line.shutdown(socket.SHUT_RDWR)
+            sock.shutdown(socket.SHUT_RDWR)
 
 
 @contextlib.contextmanager
-def opened(access: Access, until: float, course: Course | None = None) -> Iterator[tuple[Connection, Watch]]:
-    """Sign in and lend the connection until the block ends; a transaction that is still open is then taken back.
+def open_connection(
+    access: ConnectionConfig, deadline: float, progress: CallProgress | None = None
+) -> Iterator[tuple[Connection, Watchdog]]:
+    """Yield a connection and its watchdog. On exit, any open transaction is rolled back.
 
-    `until` is a moment of time.monotonic(), `course` may want an end before. Raises NotSent, or whatever psycopg raises
-    in the block.
+    `deadline` is a time.monotonic() value; `progress` may request cancellation earlier. Raises NotSentError, and
+    propagates psycopg errors from the block.
     """
-    if not switched_on():
-        raise NotSent(f"{OFF} Nothing was sent.")
-    connection = _connected(access, until)
-    watch = Watch(connection, until, course or Course())
+    if not is_enabled():
+        raise NotSentError(f"{DISABLED_MESSAGE} Nothing was sent.")
+    connection = _connect(access, deadline)
+    watchdog = Watchdog(connection, deadline, progress or CallProgress())
     try:
-        yield connection, watch
+        yield connection, watchdog
     finally:
-        watch.stop()
+        watchdog.stop()
         connection.close()
 
 
-def as_of(access: Access, at: datetime) -> Access | None:
-    """Return how the database is reached as it was at a time, which Neon offers; None where no host is set for it."""
+def get_historical_config(access: ConnectionConfig, at: datetime) -> ConnectionConfig | None:
+    """Return the config for a Neon time travel connection as of `at`, or None if no history host is set."""
     host = access.settings.get("history_host", "").strip()
     if not host:
         return None
-    _, port, name = _target(access)
-    moment = at.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
-    settings = {**access.settings, AS_OF: f"neon_timestamp:{moment}"}
-    return replace(access, base_url=f"postgresql://{host}:{port}/{quote(name)}", settings=settings)
+    _, port, database = _parse_url(access)
+    timestamp = at.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
+    settings = {**access.settings, AS_OF_SETTING: f"neon_timestamp:{timestamp}"}
+    return replace(access, base_url=f"postgresql://{host}:{port}/{quote(database)}", settings=settings)
 
 
-def place(access: Access) -> str:
-    """Return how people call the database: its name, host and port, never who signs in or with what."""
-    host, port, database = _target(access)
+def describe_database(access: ConnectionConfig) -> str:
+    """Return the database name, host and port for display, without the user or credentials."""
+    host, port, database = _parse_url(access)
     return f"{database} on {host}:{port}"
 
 
-def explained(access: Access, error: psycopg.Error) -> str:
-    """Return Postgres' own first line and code, redacted. Details are left out: they quote rows."""
-    said = error.diag.message_primary or str(error).strip().splitlines()[0] if str(error).strip() else ""
+def format_error(access: ConnectionConfig, error: psycopg.Error) -> str:
+    """Return Postgres's primary message and SQLSTATE, redacted. Details are omitted as they quote row data."""
+    message = error.diag.message_primary or str(error).strip().splitlines()[0] if str(error).strip() else ""
     code = f" ({error.sqlstate})" if error.sqlstate else ""
-    return quoted(redact(said or type(error).__name__, secrets_in(access.credentials))) + code
+    return sanitise_text(redact(message or type(error).__name__, extract_secrets(access.credentials))) + code
 
 
-def tell(access: Access, line: str) -> None:
-    """Add a line to the step's log; SQL itself is not told, for it may hold what is in the rows."""
+def log(access: ConnectionConfig, line: str) -> None:
+    """Append a line to the step log. SQL text is never logged, because it may contain row data."""
     if listener := exchange_listener.get():
-        listener(redact(line, secrets_in(access.credentials)))
+        listener(redact(line, extract_secrets(access.credentials)))
 
 
-def _target(access: Access) -> tuple[str, int, str]:
-    """Return host, port and name of the database. Raises NotSent for an address that is not one."""
+def _parse_url(access: ConnectionConfig) -> tuple[str, int, str]:
+    """Return the host, port and database name. Raises NotSentError if the URL is invalid."""
     try:
-        host, port = egress_policy.split_address(access.base_url, SCHEMES)
-    except egress_policy.AddressRefused as refused:
-        raise NotSent(f"{NAME} was not called: {refused} Nothing was changed.")
-    name = unquote(urlsplit(access.base_url).path.strip("/"))
-    if not name or "/" in name or not name.isprintable():
-        raise NotSent(f"The address must end with the name of one database: postgresql://{host}:{port}/name.")
-    return host, port, name
+        host, port = egress_policy.parse_host_and_port(access.base_url, SCHEMES)
+    except egress_policy.AddressNotAllowedError as error:
+        raise NotSentError(f"{DISPLAY_NAME} was not called: {error} Nothing was changed.")
+    database = unquote(urlsplit(access.base_url).path.strip("/"))
+    if not database or "/" in database or not database.isprintable():
+        raise NotSentError(f"The address must end with the name of one database: postgresql://{host}:{port}/name.")
+    return host, port, database
 
 
-def _connected(access: Access, until: float) -> Connection:
-    """Try the addresses that the name has now, in turn. Raises NotSent."""
-    host, port, database = _target(access)
-    password = credential(access, "password", NAME)
-    tell(access, f"→ connecting to {host}:{port}")
+def _connect(access: ConnectionConfig, deadline: float) -> Connection:
+    """Resolve the hostname and try each IP address in turn. Raises NotSentError."""
+    host, port, database = _parse_url(access)
+    password = require_credential(access, "password", DISPLAY_NAME)
+    log(access, f"→ connecting to {host}:{port}")
     try:
         addresses = egress_policy.resolve(host, port)
-    except (egress_policy.AddressRefused, egress_policy.AddressUnknown) as refused:
-        raise NotSent(f"{NAME} was not called: {refused} Nothing was changed.")
-    failed, target = "the time was over", {"host": host, "port": port, "dbname": database}
+    except (egress_policy.AddressNotAllowedError, egress_policy.UnknownHostError) as resolve_error:
+        raise NotSentError(f"{DISPLAY_NAME} was not called: {resolve_error} Nothing was changed.")
+    error_text, target = "the time was over", {"host": host, "port": port, "dbname": database}
     for address in addresses:
-        if time.monotonic() >= until:
+        if time.monotonic() >= deadline:
             break
         try:
-            seconds = max(int(min(CONNECT_SECONDS, until - time.monotonic())), 1)  # psycopg makes 2 of 1
-            return _signed_in(access, {**target, "hostaddr": str(address), "connect_timeout": seconds}, password)
+            timeout = max(int(min(CONNECT_TIMEOUT_SECONDS, deadline - time.monotonic())), 1)  # psycopg rounds 1 up to 2
+            return _connect_to_target(
+                access, {**target, "hostaddr": str(address), "connect_timeout": timeout}, password
+            )
         except psycopg.Error as error:
-            failed = explained(access, error)
+            error_text = format_error(access, error)
         except (OSError, ValueError) as error:
-            failed = quoted(redact(str(error), secrets_in(access.credentials)))
-    tell(access, f"✕ {failed}")
-    if access.settings.get(AS_OF) and "startup parameter" in failed:
-        failed += "; a pooler answers there, and the host for earlier times must be the server's own"
-    raise NotSent(f"{NAME} {place(access)} could not be opened ({failed}). Nothing was sent or changed.")
+            error_text = sanitise_text(redact(str(error), extract_secrets(access.credentials)))
+    log(access, f"✕ {error_text}")
+    if access.settings.get(AS_OF_SETTING) and "startup parameter" in error_text:
+        error_text += "; a pooler answers there, and the host for earlier times must be the server's own"
+    raise NotSentError(
+        f"{DISPLAY_NAME} {describe_database(access)} could not be opened ({error_text}). Nothing was sent or changed."
+    )
 
 
-def _signed_in(access: Access, target: dict[str, Any], password: str) -> Connection:
-    mode = access.settings.get("tls") or MODES[0]
-    if mode not in MODES:
-        raise NotSent(f"“{quoted(mode)}” is not one of {', '.join(MODES)}. Nothing was sent.")
-    with _authorities(access.settings.get("ca_certificate", "")) as authorities:
+def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], password: str) -> Connection:
+    tls_mode = access.settings.get("tls") or TLS_MODES[0]
+    if tls_mode not in TLS_MODES:
+        raise NotSentError(f"“{sanitise_text(tls_mode)}” is not one of {', '.join(TLS_MODES)}. Nothing was sent.")
+    with _ca_bundle_path(access.settings.get("ca_certificate", "")) as ca_path:
         return psycopg.connect(
-            **target, user=access.settings.get("user", ""), password=password, autocommit=True,
-            prepare_threshold=None, application_name="rollback-portal",
-            sslmode=mode, sslrootcert=authorities if mode == "verify-full" else "", gssencmode="disable",
-            sslcert="", sslkey="", options=access.settings.get(AS_OF, ""), passfile=os.devnull,
-            keepalives_idle=5, client_encoding="utf8",
-        )  # fmt: skip
+            **target,
+            user=access.settings.get("user", ""),
+            password=password,
+            autocommit=True,
+            prepare_threshold=None,
+            application_name="rollback-portal",
+            sslmode=tls_mode,
+            sslrootcert=ca_path if tls_mode == "verify-full" else "",
+            gssencmode="disable",
+            sslcert="",
+            sslkey="",
+            options=access.settings.get(AS_OF_SETTING, ""),
+            passfile=os.devnull,
+            keepalives_idle=5,
+            client_encoding="utf8",
+        )
 
 
 @contextlib.contextmanager
-def _authorities(pem: str) -> Iterator[str]:
-    """Lend a file with the certificates to trust: the connection's own, or the public authorities."""
+def _ca_bundle_path(pem: str) -> Iterator[str]:
+    """Yield the path of the CA bundle: the connection's custom certificate, or the public CAs."""
     if not pem.strip():
-        # SSL_CERT_FILE counts here as it does for HTTP.
+        # Honour SSL_CERT_FILE, as for HTTP.
         yield os.environ.get(ssl.get_default_verify_paths().openssl_cafile_env) or certifi.where()
         return
     with tempfile.NamedTemporaryFile("w", suffix=".pem") as file:
@@ -201,24 +222,24 @@ def _authorities(pem: str) -> Iterator[str]:
         yield file.name
 
 
-def end_with_us(connection: Connection) -> None:
-    """Let the server end a statement within a second once nobody is left to hear of it, where it can (Postgres 14).
+def abort_on_disconnect(connection: Connection) -> None:
+    """Make the server abort a statement within a second of a client disconnect (Postgres 14 and later).
 
-    It counts for the transaction under way: a pooler gives the connection to others afterwards.
+    The setting is local to the transaction, because a pooler reuses the connection afterwards.
     """
-    name = "client_connection_check_interval"
+    setting_name = "client_connection_check_interval"
     with contextlib.suppress(psycopg.errors.InvalidParameterValue), connection.transaction():
-        connection.execute("SELECT set_config(name, '1s', true) FROM pg_settings WHERE name = %s", [name])
+        connection.execute("SELECT set_config(name, '1s', true) FROM pg_settings WHERE name = %s", [setting_name])
 
 
-def read_only(connection: Connection, seconds: float) -> None:
-    """Begin a transaction that Postgres itself keeps from writing; each statement may take so many seconds."""
+def begin_read_only(connection: Connection, timeout_seconds: float) -> None:
+    """Begin a READ ONLY transaction with the given statement timeout."""
     connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-    limit(connection, statement=seconds, lock=min(seconds, 2.0))
+    set_timeouts(connection, statement=timeout_seconds, lock=min(timeout_seconds, 2.0))
 
 
-def limit(connection: Connection, *, statement: float, lock: float) -> None:
-    """Set the time limits of the transaction under way, in seconds; they end with it."""
+def set_timeouts(connection: Connection, *, statement: float, lock: float) -> None:
+    """Set the statement and lock timeouts, in seconds, for the current transaction only."""
     connection.execute(
         "SELECT set_config('statement_timeout', %s, true), set_config('lock_timeout', %s, true),"
         " set_config('idle_in_transaction_session_timeout', %s, true),"
@@ -227,8 +248,8 @@ def limit(connection: Connection, *, statement: float, lock: float) -> None:
     )
 
 
-def run(connection: Connection, statement: str) -> pq.abc.PGresult:
-    """Run one statement in the extended protocol, which takes no second one. Raises psycopg.Error."""
+def execute_statement(connection: Connection, statement: str) -> pq.abc.PGresult:
+    """Execute a statement with the extended protocol, which rejects multiple statements. Raises psycopg.Error."""
     result = connection.pgconn.exec_params(statement.encode(), None)
     if result.status in (pq.ExecStatus.COMMAND_OK, pq.ExecStatus.TUPLES_OK, pq.ExecStatus.EMPTY_QUERY):
         return result
@@ -237,9 +258,12 @@ def run(connection: Connection, statement: str) -> pq.abc.PGresult:
     raise psycopg.OperationalError("the connection ended")
 
 
-def ask(connection: Connection, query: str) -> str | None:
-    """Return the one value of a reading query as Postgres writes it, None for NULL. Raises ProviderError for others."""
-    result = run(connection, query)
+def fetch_scalar(connection: Connection, query: str) -> str | None:
+    """Return a query's single value as Postgres text, or None for NULL.
+
+    Raises ProviderError unless the result has exactly one row and one column.
+    """
+    result = execute_statement(connection, query)
     if (result.ntuples, result.nfields) != (1, 1):
         shape = f"{result.ntuples} rows with {result.nfields} columns"
         raise ProviderError(f"The query gave {shape}: it must give one row with one column.")

@@ -1,4 +1,4 @@
-"""Ask a database whether the role can do what scripts need. Reads only."""
+"""Read-only connection check: does the database role have the privileges that scripts need?"""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from typing import Any
 
 from psycopg.rows import dict_row
 
-from apps.providers.adapters.sql.client import place
-from apps.providers.adapters.sql.queries import reading
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
+from apps.providers.adapters.sql.client import describe_database
+from apps.providers.adapters.sql.queries import read_only_connection
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
 
-SOON = timedelta(days=14)
-ABOUT = """
+EXPIRY_WARNING_PERIOD = timedelta(days=14)
+ROLE_INFO_QUERY = """
 SELECT current_user AS role, current_setting('server_version') AS version, pg_is_in_recovery() AS standby,
        current_setting('default_transaction_read_only') = 'on' AS read_only,
        has_database_privilege(current_database(), 'CREATE') AS may_copy,
@@ -21,42 +21,51 @@ SELECT current_user AS role, current_setting('server_version') AS version, pg_is
 """
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
     try:
-        with reading(access) as connection, connection.cursor(row_factory=dict_row) as cursor:
-            about = cursor.execute(ABOUT).fetchone() or {}
-            encrypted = connection.pgconn.ssl_in_use  # not what Postgres says: a pooler has a line of its own to it
+        with read_only_connection(access) as connection, connection.cursor(row_factory=dict_row) as cursor:
+            role_info = cursor.execute(ROLE_INFO_QUERY).fetchone() or {}
+            encrypted = connection.pgconn.ssl_in_use  # client-side view: a pooler has a separate server connection
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    text = f"Signed in to {place(access)} as {about['role']}; Postgres {about['version']}."
-    return [Finding("ok", text, "sign-in"), *_writing(about), *_guarding(about, encrypted), *expiry(about["until"])]
+    text = f"Signed in to {describe_database(access)} as {role_info['role']}; Postgres {role_info['version']}."
+    return [
+        Finding("ok", text, "sign-in"),
+        *_check_write_access(role_info),
+        *_check_security(role_info, encrypted),
+        *check_password_expiry(role_info["until"]),
+    ]
 
 
-def _writing(about: dict[str, Any]) -> list[Finding]:
-    if about["standby"]:
+def _check_write_access(role_info: dict[str, Any]) -> list[Finding]:
+    if role_info["standby"]:
         return [Finding("error", "This server is a standby: connect the primary.", "rights")]
-    if about["read_only"]:
+    if role_info["read_only"]:
         return [Finding("error", "The role may only read: default_transaction_read_only is on.", "rights")]
-    if about["may_copy"]:
+    if role_info["may_copy"]:
         return [Finding("ok", "The role may make schemas, which copies of tables need.", "rights")]
     text = "The role may not make schemas, so it can keep no copies: GRANT CREATE ON DATABASE to it."
     return [Finding("warning", text, "rights")]
 
 
-def _guarding(about: dict[str, Any], encrypted: bool) -> list[Finding]:
-    found = []
-    if about["superuser"]:
+def _check_security(role_info: dict[str, Any], encrypted: bool) -> list[Finding]:
+    findings = []
+    if role_info["superuser"]:
         text = "The role is a superuser: a script could read files and run programs. Give it a role of its own."
-        found.append(Finding("warning", text, "superuser"))
+        findings.append(Finding("warning", text, "superuser"))
     if not encrypted:
-        found.append(Finding("warning", "The connection is not encrypted.", "tls"))
-    return found
+        findings.append(Finding("warning", "The connection is not encrypted.", "tls"))
+    return findings
 
 
-def expiry(until: datetime | None) -> list[Finding]:
-    """Say when the role's password ends (VALID UNTIL)."""
-    if until is None:
+def check_password_expiry(valid_until: datetime | None) -> list[Finding]:
+    """Report when the role's password expires (VALID UNTIL)."""
+    if valid_until is None:
         return []
-    level = "warning" if until - datetime.now(UTC) < SOON else "ok"
-    return [Finding(level, f"The role's password is valid until {until.astimezone(UTC):%Y-%m-%d %H:%M} UTC.", "expiry")]
+    level = "warning" if valid_until - datetime.now(UTC) < EXPIRY_WARNING_PERIOD else "ok"
+    return [
+        Finding(
+            level, f"The role's password is valid until {valid_until.astimezone(UTC):%Y-%m-%d %H:%M} UTC.", "expiry"
+        )
+    ]

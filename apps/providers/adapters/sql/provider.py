@@ -1,4 +1,4 @@
-"""SQL: run a script in one transaction against a Postgres database of one's own. Off until the operator allows it."""
+"""SQL adapter: runs a script in one Postgres transaction. Disabled until the operator enables it."""
 
 from __future__ import annotations
 
@@ -7,32 +7,32 @@ from datetime import datetime
 
 from apps.providers.adapters.sql import client, preflight, queries, row_counts, safety_copy, script_run, scripts
 from rollback_portal.sdk.account_identity.account import Account
-from rollback_portal.sdk.account_identity.database_url import database
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.account_identity.database_url import identify_database
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
-    Proof,
     Provider,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
 from rollback_portal.sdk.shared import migration_tables
 
-SCRIPT = (
+SCRIPT_PARAMETERS = (
     Parameter("script", "SQL script", help="Statements with “;” between them; the portal begins and commits."),
     Parameter(
         "expected_rows", "Rows it changes", kind="number", required=False,
@@ -43,42 +43,42 @@ SCRIPT = (
     Parameter("statement_seconds", "Longest statement, in seconds", kind="number", required=False, help="15"),
     Parameter("lock_seconds", "Longest wait for a lock, in seconds", kind="number", required=False, help="3"),
 )  # fmt: skip
-LOOK = (
+VERIFICATION_PARAMETERS = (
     Parameter("look", "Query that shows the effect", help="One reading statement that gives one value."),
     Parameter("wanted", "Value it gives afterwards", help="As Postgres writes it: 3, t, v42."),
 )
-LOST = "Whatever the script overwrites, deletes or drops. Only a copy made before brings it back."
-LONGEST_SECONDS = 3600.0
-TAKEN_BACK = "Cancelling ends the statement under way within seconds, and the database takes everything back."
-UNDO = "Write the rows back from the safety copy (the schema rollback_copy_…), or restore the database."
+DATA_LOSS_MESSAGE = "Whatever the script overwrites, deletes or drops. Only a copy made before brings it back."
+MAX_CALL_SECONDS = 3600.0
+CANCELLATION_MESSAGE = "Cancelling ends the statement under way within seconds, and the database takes everything back."
+UNDO_MESSAGE = "Write the rows back from the safety copy (the schema rollback_copy_…), or restore the database."
 
 RUN_SCRIPT = Action(
     name="run_script",
     title="Run a SQL script",
-    parameters=SCRIPT,
+    parameters=SCRIPT_PARAMETERS,
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
-    undo=UNDO,
+    undo=UNDO_MESSAGE,
     usual_seconds=3,
     gives_up_seconds=60,
     settle_seconds=2,
-    call_seconds=LONGEST_SECONDS,
-    when_cancelled=TAKEN_BACK,
-    lost=LOST,
+    call_seconds=MAX_CALL_SECONDS,
+    when_cancelled=CANCELLATION_MESSAGE,
+    lost=DATA_LOSS_MESSAGE,
 )
-RUN_SEEN_SCRIPT = Action(
+RUN_VERIFIED_SCRIPT = Action(
     name="run_seen_script",
     title="Run a SQL script and see its effect",
-    parameters=(*SCRIPT, *LOOK),
+    parameters=(*SCRIPT_PARAMETERS, *VERIFICATION_PARAMETERS),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
-    undo=UNDO,
+    undo=UNDO_MESSAGE,
     usual_seconds=3,
     gives_up_seconds=60,
     settle_seconds=2,
-    call_seconds=LONGEST_SECONDS,
-    when_cancelled=TAKEN_BACK,
-    lost=LOST,
+    call_seconds=MAX_CALL_SECONDS,
+    when_cancelled=CANCELLATION_MESSAGE,
+    lost=DATA_LOSS_MESSAGE,
 )
 COPY_TABLES = Action(
     name="copy_tables",
@@ -93,8 +93,8 @@ COPY_TABLES = Action(
     usual_seconds=5,
     gives_up_seconds=60,
     settle_seconds=2,
-    call_seconds=LONGEST_SECONDS,
-    when_cancelled=TAKEN_BACK,
+    call_seconds=MAX_CALL_SECONDS,
+    when_cancelled=CANCELLATION_MESSAGE,
 )
 QUERY = Check(
     "query",
@@ -110,23 +110,26 @@ COUNTS = Check(
     (
         Parameter("tables", "Tables", kind="list", required=False, help="orders, or public.orders"),
         Parameter(
-            "queries", "Queries, by name", kind="json", required=False,
+            "queries",
+            "Queries, by name",
+            kind="json",
+            required=False,
             help="Each a reading statement that gives one number: {open orders: SELECT count(*) FROM …}.",
         ),
     ),
     counts=True,
-)  # fmt: skip
+)
 
 
 class Sql(Provider):
-    """One Postgres database."""
+    """Adapter for one Postgres database."""
 
     slug = "sql"
     name = "SQL"
     settings = (
         Field("user", "Role", help="A role of its own with the least rights; no superuser."),
         Field(
-            "tls", "TLS", required=False, kind="choice", choices=client.MODES,
+            "tls", "TLS", required=False, kind="choice", choices=client.TLS_MODES,
             help="verify-full (usual), require (encrypted, but any server is believed) or disable.",
         ),
         Field("ca_certificate", "Certificate authority (PEM)", required=False, kind="lines"),
@@ -136,115 +139,115 @@ class Sql(Provider):
         ),
     )  # fmt: skip
     credentials = (Field("password", "Password"),)
-    actions = (RUN_SCRIPT, RUN_SEEN_SCRIPT, COPY_TABLES)
-    checks = (QUERY, COUNTS, *migration_tables.CHECKS)
+    actions = (RUN_SCRIPT, RUN_VERIFIED_SCRIPT, COPY_TABLES)
+    checks = (QUERY, COUNTS, *migration_tables.MIGRATION_CHECKS)
     roles = ("database", "data")
     address_schemes = client.SCHEMES
     address_example = "postgresql://db.example.com:5432/portal"
     support = "https://www.postgresql.org/support/"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the database, whichever role signs in."""
-        found = database(access.base_url, user=access.settings.get("user", ""))
-        return (found,) if found else ()
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the database, regardless of which role connects."""
+        account = identify_database(access.base_url, user=access.settings.get("user", ""))
+        return (account,) if account else ()
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse while scripts are switched off, and what can never run in one transaction."""
-        if found := super().problems(call):
-            return found
-        if not client.switched_on():
-            return (client.OFF,)
-        given = call.parameters
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Return validation errors, including disabled SQL and statements that cannot run in a transaction."""
+        if errors := super().problems(call):
+            return errors
+        if not client.is_enabled():
+            return (client.DISABLED_MESSAGE,)
+        params = call.parameters
         if call.action == COPY_TABLES.name:
-            found = [safety_copy.name_problem(given["copy"]), *safety_copy.table_problems(given["tables"])]
-            return [text for text in found if text]
-        found = [*scripts.problems(given["script"]), *_limits(call)]
-        if call.action == RUN_SEEN_SCRIPT.name:
-            found += [text for text in (scripts.question_problem(given["look"]),) if text]
-        return found
+            errors = [safety_copy.validate_name(params["copy"]), *safety_copy.validate_tables(params["tables"])]
+            return [text for text in errors if text]
+        errors = [*scripts.validate_script(params["script"]), *_validate_safeguards(call)]
+        if call.action == RUN_VERIFIED_SCRIPT.name:
+            errors += [text for text in (scripts.validate_read_query(params["look"]),) if text]
+        return errors
 
-    def questions(self, call: Call) -> Sequence[str]:
-        """Return the queries of a call: its own look, or what a check asks."""
-        given = call.parameters
-        named = given.get("queries") or {}
-        more = named.values() if isinstance(named, dict) else ()
-        return [str(text) for text in (given.get("look"), given.get("query"), *more) if text]
+    def questions(self, call: ActionCall) -> Sequence[str]:
+        """Return the call's read queries: a script's verification query, or a check's queries."""
+        params = call.parameters
+        named_queries = params.get("queries") or {}
+        count_queries = named_queries.values() if isinstance(named_queries, dict) else ()
+        return [str(query) for query in (params.get("look"), params.get("query"), *count_queries) if query]
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Refuse what is not one reading query, or nothing that can be counted."""
-        if found := super().check_problems(call):
-            return found
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Return validation errors for a check: it needs a single read-only query, or something to count."""
+        if errors := super().check_problems(call):
+            return errors
         if call.action == COUNTS.name:
-            return row_counts.problems(call.parameters)
+            return row_counts.validate_parameters(call.parameters)
         if call.action != QUERY.name:
             return ()
-        problem = scripts.question_problem(call.parameters["query"])
-        return [problem] if problem else []
+        error = scripts.validate_read_query(call.parameters["query"])
+        return [error] if error else []
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and ask for what scripts and copies need; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Connect and check the privileges that scripts and copies need. Read-only."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Ask the script's own query, or look for the copy; a script without a query cannot be seen."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Run the verification query, or look for the copy. A script without a query is unobservable."""
         if call.action == RUN_SCRIPT.name:
             text = "What this script changes cannot be read: it names no query. Look into the database."
-            return Observation(Seen.UNREADABLE, text)
-        look = queries.copied if call.action == COPY_TABLES.name else queries.value
-        return look(access, call, sending)
+            return Observation(ObservedState.UNREADABLE, text)
+        observer = queries.observe_copy if call.action == COPY_TABLES.name else queries.observe_script
+        return observer(access, call, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Run the transaction; what does not end as planned is taken back whole."""
-        work = script_run.copy if call.action == COPY_TABLES.name else script_run.script
-        return work(access, call, sending)
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Run the transaction. Any failure rolls all of it back."""
+        handler = script_run.copy_tables if call.action == COPY_TABLES.name else script_run.run_script
+        return handler(access, call, attempt)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Ask again; for a script without a query the answer to its COMMIT is all the proof there is."""
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Observe again. For a script without a verification query, the confirmed COMMIT is the only evidence."""
         if call.action != RUN_SCRIPT.name:
-            return super().verify(access, call, sending)
+            return super().verify(access, call, attempt)
         text = "The database confirmed the COMMIT. What it changed can be proven by a check step."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+        return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask the query, count or read the tables of migrations, in a transaction that cannot write."""
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run the query, count rows or read the migration tables, in a read-only transaction."""
         if call.action == COUNTS.name:
-            return row_counts.counted(access, call)
+            return row_counts.count_rows(access, call)
         if call.action == QUERY.name:
-            return queries.checked(access, call)
-        return queries.of_migration(access, call)
+            return queries.check_query(access, call)
+        return queries.check_migration(access, call)
 
-    def counted_at(self, access: Access, call: Call, at: datetime) -> CheckResult | None:
-        """Count in the history that Neon keeps of the database; None where the connection names no host for it."""
-        past = client.as_of(access, at)
-        return self.examine(past, call) if past else None
+    def counted_at(self, access: ConnectionConfig, call: ActionCall, as_of: datetime) -> CheckResult | None:
+        """Count rows as of `at` using Neon's history. Return None if the connection has no history host."""
+        historical_access = client.get_historical_config(access, as_of)
+        return self.examine(historical_access, call) if historical_access else None
 
-    def call_seconds(self, access: Access, call: Call) -> float:
-        """Return what a script's own limits add up to; a copy has the time that it takes."""
-        longest = super().call_seconds(access, call)
-        return longest if call.action == COPY_TABLES.name else min(script_run.longest_seconds(call), longest)
+    def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
+        """Return the sum of a script's timeouts, capped at the action's limit. A copy gets the full limit."""
+        max_seconds = super().call_seconds(access, call)
+        return max_seconds if call.action == COPY_TABLES.name else min(script_run.get_max_seconds(call), max_seconds)
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Count the statements of a script and name the copy that is kept before it."""
-        return None if call.action == COPY_TABLES.name else queries.airlock(access, call)
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Preview a script: its statement counts and the safety copy taken before it."""
+        return None if call.action == COPY_TABLES.name else queries.build_preview(access, call)
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what a script leaves behind."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """Describe the lasting effects of the call."""
         if call.action == COPY_TABLES.name:
             return ("The copy stays in the database until somebody drops its schema.",)
         return ("What the script changed stays changed; the portal does not undo it.",)
 
 
-def _limits(call: Call) -> list[str]:
-    """Return what is wrong with the guards of a script."""
-    given, found = call.parameters, []
-    if bool(given.get("copy")) is bool(given.get("no_copy_because")):
-        found.append("Name the safety copy that it needs (“copy”), or say why it needs none (“no_copy_because”).")
-    elif given.get("copy") and (problem := safety_copy.name_problem(given["copy"])):
-        found.append(problem)
+def _validate_safeguards(call: ActionCall) -> list[str]:
+    """Return validation errors for a script's safety copy and timeout parameters."""
+    params, errors = call.parameters, []
+    if bool(params.get("copy")) is bool(params.get("no_copy_because")):
+        errors.append("Name the safety copy that it needs (“copy”), or say why it needs none (“no_copy_because”).")
+    elif params.get("copy") and (error := safety_copy.validate_name(params["copy"])):
+        errors.append(error)
     for name in ("statement_seconds", "lock_seconds"):
-        if given.get(name) is not None and not 0 < given[name] <= LONGEST_SECONDS:
-            found.append(f"“{name}” must be more than 0 and at most {LONGEST_SECONDS:g}.")
-    return found
+        if params.get(name) is not None and not 0 < params[name] <= MAX_CALL_SECONDS:
+            errors.append(f"“{name}” must be more than 0 and at most {MAX_CALL_SECONDS:g}.")
+    return errors

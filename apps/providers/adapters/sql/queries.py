@@ -1,4 +1,4 @@
-"""Look at a database without changing it: the query that proves a script, a copy, what an airlock must say."""
+"""Read-only database access: observations of scripts and copies, checks and destructive previews."""
 
 from __future__ import annotations
 
@@ -11,115 +11,138 @@ import psycopg
 from psycopg.rows import dict_row
 
 from apps.providers.adapters.sql import client, safety_copy, scripts
-from apps.providers.adapters.sql.called_functions import refuse_more_than_reading
+from apps.providers.adapters.sql.called_functions import reject_volatile_functions
 from apps.providers.adapters.sql.client import Connection
-from apps.providers.adapters.sql.script_run import key_of
-from rollback_portal.sdk.contract import Access, Airlock, Call, CheckResult, Observation, ProviderError, Seen, Sending
+from apps.providers.adapters.sql.script_run import get_lock_key
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
+    Observation,
+    ObservedState,
+    ProviderError,
+)
 from rollback_portal.sdk.shared import migration_tables
 
-LOOKING_SECONDS = 8.0
+READ_TIMEOUT_SECONDS = 8.0
 
 
 @contextmanager
-def reading(access: Access) -> Iterator[Connection]:
-    """Lend a connection whose transaction cannot write. Raises ProviderError, and only that, for what goes wrong."""
+def read_only_connection(access: ConnectionConfig) -> Iterator[Connection]:
+    """Yield a connection in a read-only transaction. All failures are raised as ProviderError."""
     try:
-        with client.opened(access, time.monotonic() + LOOKING_SECONDS) as (connection, _):
-            client.read_only(connection, LOOKING_SECONDS - 1)
+        with client.open_connection(access, time.monotonic() + READ_TIMEOUT_SECONDS) as (connection, _):
+            client.begin_read_only(connection, READ_TIMEOUT_SECONDS - 1)
             yield connection
     except psycopg.Error as error:
-        raise ProviderError(f"{client.place(access)} could not be read: {client.explained(access, error)}.") from None
+        raise ProviderError(
+            f"{client.describe_database(access)} could not be read: {client.format_error(access, error)}."
+        ) from None
 
 
-def ask(connection: Connection, query: str) -> str | None:
-    """Return the one value of a query that only reads, whatever it calls. Raises ProviderError for every other."""
-    refuse_more_than_reading(connection, query)
-    return client.ask(connection, query)
+def fetch_safe_scalar(connection: Connection, query: str) -> str | None:
+    """Return a query's single value. Raises ProviderError if it calls a function with side effects."""
+    reject_volatile_functions(connection, query)
+    return client.fetch_scalar(connection, query)
 
 
-def value(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Ask the script's own query; wanted is the value that the plan names."""
-    wanted = call.parameters["wanted"]
-    with reading(access) as connection:
-        busy = sending is not None and _is_open(connection, sending)
-        found = ask(connection, call.parameters["look"])
-    text = f"The query gives “{_shown(found)}”; wanted is “{_shown(wanted)}”."
-    if busy:
+def observe_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Run the script's verification query and compare the result with the value in the plan."""
+    expected = call.parameters["wanted"]
+    with read_only_connection(access) as connection:
+        in_progress = attempt is not None and _has_open_transaction(connection, attempt)
+        actual = fetch_safe_scalar(connection, call.parameters["look"])
+    text = f"The query gives “{_format_value(actual)}”; wanted is “{_format_value(expected)}”."
+    if in_progress:
         text = f"The script is still at work in the database. {text}"
-    seen = Seen.DESIRED if found == wanted else Seen.OTHER
-    return Observation(seen, text, {"value": found}, {"value": found}, under_way=busy and seen is Seen.OTHER)
+    state = ObservedState.DESIRED if actual == expected else ObservedState.OTHER
+    return Observation(
+        state, text, {"value": actual}, {"value": actual}, in_progress=in_progress and state is ObservedState.OTHER
+    )
 
 
-def copied(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether this step has made its copy; that of an earlier run lacks what was written since."""
+def observe_copy(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether this step has made its copy. A copy from an earlier run is stale and does not count."""
     name, tables = call.parameters["copy"], call.parameters["tables"]
-    with reading(access) as connection:
-        busy = sending is not None and _is_open(connection, sending)
-        copy = safety_copy.found(connection, name)
-    if copy and sending and copy.marker == sending.marker:
-        return Observation(Seen.DESIRED, f"The copy “{name}” holds {', '.join(tables)}. {copy.made}.", {"missing": []})
+    with read_only_connection(access) as connection:
+        in_progress = attempt is not None and _has_open_transaction(connection, attempt)
+        copy = safety_copy.find_copy(connection, name)
+    if copy and attempt and copy.marker == attempt.marker:
+        return Observation(
+            ObservedState.DESIRED, f"The copy “{name}” holds {', '.join(tables)}. {copy.created_text}.", {"missing": []}
+        )
     text = f"There is no copy “{name}” of this run yet." if copy else f"There is no copy “{name}” yet."
-    return Observation(Seen.OTHER, text, {"missing": list(tables)}, under_way=busy)
+    return Observation(ObservedState.OTHER, text, {"missing": list(tables)}, in_progress=in_progress)
 
 
-def checked(access: Access, call: Call) -> CheckResult:
-    """Ask a query and hold its value against the one wanted, or show it where none is."""
-    wanted = call.parameters.get("equals")
-    with reading(access) as connection:
-        found = ask(connection, call.parameters["query"])
-    text = f"The query gives “{_shown(found)}”" + (f"; wanted is “{_shown(wanted)}”." if wanted is not None else ".")
-    holds = found is not None if wanted is None else found == wanted
-    return CheckResult(holds, text, (("done" if holds else "failed", text),))
+def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Run a query and compare it with the expected value. Without one, any non-NULL value passes."""
+    expected = call.parameters.get("equals")
+    with read_only_connection(access) as connection:
+        actual = fetch_safe_scalar(connection, call.parameters["query"])
+    text = f"The query gives “{_format_value(actual)}”" + (
+        f"; wanted is “{_format_value(expected)}”." if expected is not None else "."
+    )
+    passed = actual is not None if expected is None else actual == expected
+    return CheckResult(passed, text, (("done" if passed else "failed", text),))
 
 
-def of_migration(access: Access, call: Call) -> CheckResult:
-    """Say whether the database holds a migration, by the tables of the usual tools. Raises ProviderError."""
-    with reading(access) as connection, connection.cursor(row_factory=dict_row) as cursor:
-        return migration_tables.examine(
+def check_migration(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Check whether a migration is applied, using the tables of common migration tools. Raises ProviderError."""
+    with read_only_connection(access) as connection, connection.cursor(row_factory=dict_row) as cursor:
+        return migration_tables.run_migration_check(
             lambda query: cursor.execute(query.encode()).fetchall(), call.action, call.parameters
         )
 
 
-def airlock(access: Access, call: Call) -> Airlock:
-    """Say what a script can take away, and which copy is kept. Raises ProviderError."""
-    given = call.parameters
-    verbs = Counter(one.verb for one in scripts.statements(given["script"]))
-    told = ", ".join(f"{count} × {verb}" for verb, count in verbs.items())
-    with reading(access) as connection:
-        refusals = _refusals(connection)
-        copy = _copy(connection, given.get("copy"), given.get("no_copy_because"))
-    limit = given.get("expected_rows")
-    rows = f" Another number of changed rows than {limit:g} takes everything back." if limit is not None else ""
-    loses = f"Whatever the script changes or deletes in {client.place(access)}: {told}.{rows}"
-    return Airlock(loses, copy, refusals=refusals)
+def build_preview(access: ConnectionConfig, call: ActionCall) -> DestructivePreview:
+    """Describe what a script can destroy and which safety copy is kept. Raises ProviderError."""
+    params = call.parameters
+    verb_counts = Counter(statement.verb for statement in scripts.parse_statements(params["script"]))
+    statement_summary = ", ".join(f"{count} × {verb}" for verb, count in verb_counts.items())
+    with read_only_connection(access) as connection:
+        refusals = _list_write_blockers(connection)
+        copy_text = _describe_safety_copy(connection, params.get("copy"), params.get("no_copy_because"))
+    expected_rows = params.get("expected_rows")
+    rows_note = (
+        f" Another number of changed rows than {expected_rows:g} takes everything back."
+        if expected_rows is not None
+        else ""
+    )
+    loss_text = (
+        f"Whatever the script changes or deletes in {client.describe_database(access)}: {statement_summary}.{rows_note}"
+    )
+    return DestructivePreview(loss_text, copy_text, refusals=refusals)
 
 
-def _copy(connection: Connection, name: str | None, because: str | None) -> str:
+def _describe_safety_copy(connection: Connection, name: str | None, no_copy_reason: str | None) -> str:
     if not name:
-        return f"None. The plan says why: {because}"
-    copy = safety_copy.found(connection, name)
-    if copy and copy.tables and copy.young:
-        return f"“{name}”, which holds {', '.join(copy.tables)}. {copy.made}."
+        return f"None. The plan says why: {no_copy_reason}"
+    copy = safety_copy.find_copy(connection, name)
+    if copy and copy.tables and copy.is_recent:
+        return f"“{name}”, which holds {', '.join(copy.tables)}. {copy.created_text}."
     return f"“{name}”, to be made by an earlier step; the script does not run without it."
 
 
-def _refusals(connection: Connection) -> list[str]:
+def _list_write_blockers(connection: Connection) -> list[str]:
     row = connection.execute("SELECT pg_is_in_recovery(), current_setting('default_transaction_read_only')").fetchone()
     if row and row[0]:
         return ["This server is a standby: it cannot be written to. Connect the primary."]
     return ["The role may only read: default_transaction_read_only is on."] if row and row[1] == "on" else []
 
 
-def _is_open(connection: Connection, sending: Sending) -> bool:
-    """Say whether a transaction of this step is still open, which holds the lock until it ends."""
+def _has_open_transaction(connection: Connection, attempt: AttemptContext) -> bool:
+    """Return True if an attempt of this step still holds the transaction-level advisory lock."""
     row = connection.execute(
-        "SELECT pg_try_advisory_xact_lock_shared(hashtextextended(%s, 0))", [key_of(sending)]
+        "SELECT pg_try_advisory_xact_lock_shared(hashtextextended(%s, 0))", [get_lock_key(attempt)]
     ).fetchone()
     return not (row and row[0])
 
 
-def _shown(text: str | None) -> str:
-    """Return a value as it may stand in a sentence."""
+def _format_value(text: str | None) -> str:
+    """Format a value for a message, truncated to 100 characters."""
     if text is None:
         return "NULL"
     return text if len(text) <= 100 else text[:99] + "…"

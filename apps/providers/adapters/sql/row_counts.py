@@ -1,4 +1,4 @@
-"""Count rows in one look at the database, so that the counts belong together."""
+"""Count rows in a single snapshot, so that the counts are mutually consistent."""
 
 from __future__ import annotations
 
@@ -8,39 +8,43 @@ from typing import Any
 from psycopg import sql
 
 from apps.providers.adapters.sql import safety_copy, scripts
-from apps.providers.adapters.sql.queries import ask, reading
-from rollback_portal.sdk.contract import Access, Call, CheckResult, ProviderError
+from apps.providers.adapters.sql.queries import fetch_safe_scalar, read_only_connection
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig, ProviderError
 
-MOST = 50
+MAX_COUNTS = 50
 
 
-def problems(given: Mapping[str, Any]) -> Sequence[str]:
-    """Return why rows cannot be counted as it is written: what is no table, or no single reading query."""
-    tables, queries = given.get("tables") or [], given.get("queries") or {}
+def validate_parameters(params: Mapping[str, Any]) -> Sequence[str]:
+    """Return validation errors for the table names and count queries."""
+    tables, queries = params.get("tables") or [], params.get("queries") or {}
     if not isinstance(queries, dict) or not all(isinstance(query, str) for query in queries.values()):
         return ("“queries” must be a mapping of names to queries: {open orders: SELECT count(*) FROM …}.",)
-    if not 0 < len(tables) + len(queries) <= MOST:
-        return (f"Name what to count: between 1 and {MOST} tables and queries.",)
-    found = list(safety_copy.table_problems(tables)) if tables else []
-    return found + [f"{name}: {text}" for name, query in queries.items() if (text := scripts.question_problem(query))]
+    if not 0 < len(tables) + len(queries) <= MAX_COUNTS:
+        return (f"Name what to count: between 1 and {MAX_COUNTS} tables and queries.",)
+    errors = list(safety_copy.validate_tables(tables)) if tables else []
+    return errors + [
+        f"{name}: {error}" for name, query in queries.items() if (error := scripts.validate_read_query(query))
+    ]
 
 
-def counted(access: Access, call: Call) -> CheckResult:
-    """Count each table and ask each query, all as of the same instant. Raises ProviderError."""
-    asked = {table: _all_of(table) for table in call.parameters.get("tables") or []}
-    asked |= call.parameters.get("queries") or {}
-    with reading(access) as connection:
-        counts = {name: _whole(name, ask(connection, query)) for name, query in asked.items()}
-    told = ", ".join(f"{name} {count:,}" for name, count in counts.items())
-    return CheckResult(True, f"Counted: {told}.", (("done", told),), counts=counts)
+def count_rows(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Count each table and run each query in the same snapshot. Raises ProviderError."""
+    queries_by_name = {table: _build_count_query(table) for table in call.parameters.get("tables") or []}
+    queries_by_name |= call.parameters.get("queries") or {}
+    with read_only_connection(access) as connection:
+        counts = {
+            name: _parse_count(name, fetch_safe_scalar(connection, query)) for name, query in queries_by_name.items()
+        }
+    summary = ", ".join(f"{name} {count:,}" for name, count in counts.items())
+    return CheckResult(True, f"Counted: {summary}.", (("done", summary),), counts=counts)
 
 
-def _all_of(table: str) -> str:
-    name = sql.Identifier(*safety_copy.parts_of(table))
-    return sql.SQL("SELECT count(*) FROM {}").format(name).as_string(None)
+def _build_count_query(table: str) -> str:
+    identifier = sql.Identifier(*safety_copy.split_table_name(table))
+    return sql.SQL("SELECT count(*) FROM {}").format(identifier).as_string(None)
 
 
-def _whole(name: str, value: str | None) -> int:
+def _parse_count(name: str, value: str | None) -> int:
     if value is None or not value.isdecimal():
         raise ProviderError(f"The query for “{name}” gives “{value}”, which is no number of rows.")
     return int(value)

@@ -1,4 +1,4 @@
-"""Keep a safety copy of tables inside the same database: a schema of its own that is made whole or not at all."""
+"""Safety copies of tables, created atomically in a dedicated schema of the same database."""
 
 from __future__ import annotations
 
@@ -11,123 +11,129 @@ from psycopg import sql
 
 from apps.providers.adapters.sql import client
 from apps.providers.adapters.sql.client import Connection
-from rollback_portal.sdk.contract import ProviderError, Sending
+from rollback_portal.sdk.contract import AttemptContext, ProviderError
 
-PREFIX = "rollback_copy_"
-LONGEST_SCHEMA = 52  # so that the number of an older copy fits behind it: Postgres cuts names after 63
-LOCK_SECONDS = 20.0
-AGE = timedelta(hours=2)  # how old the copy may be that a script insists on: making it may take one of them
-_NAME = re.compile(r"[A-Za-z0-9_-]{1,40}\Z")
-_MADE = re.compile(r"made (\d{4}-\d\d-\d\d \d\d:\d\d) UTC\Z")
-_PART = re.compile(r"[A-Za-z_][A-Za-z0-9_$]{0,62}\Z")
+SCHEMA_PREFIX = "rollback_copy_"
+MAX_SCHEMA_NAME_LENGTH = 52  # leaves room for an older copy's OID suffix; Postgres truncates names at 63
+LOCK_TIMEOUT_SECONDS = 20.0
+MAX_COPY_AGE = timedelta(hours=2)  # for the copy a script requires; creating it can take up to an hour
+_COPY_NAME_RE = re.compile(r"[A-Za-z0-9_-]{1,40}\Z")
+_CREATED_AT_RE = re.compile(r"made (\d{4}-\d\d-\d\d \d\d:\d\d) UTC\Z")
+_IDENTIFIER_RE = re.compile(r"[A-Za-z_][A-Za-z0-9_$]{0,62}\Z")
 
 
 @dataclass(frozen=True)
-class Copy:
-    """A copy as the database has it: its tables, when it was made in words, and the step and the run that made it.
+class SafetyCopy:
+    """An existing copy: its tables, its creation time as text, and the step and run that created it.
 
-    `number` is that of its schema, which no other ever has.
+    `schema_oid` uniquely identifies the copy's schema.
     """
 
-    number: int
+    schema_oid: int
     tables: Sequence[str]
-    made: str
+    created_text: str
     marker: str
     run: str = ""
 
-    def missing(self, tables: Sequence[str]) -> list[str]:
-        """Return which of these tables it does not hold."""
-        return [table for table in tables if _bare(table) not in self.tables]
+    def list_missing_tables(self, tables: Sequence[str]) -> list[str]:
+        """Return the given tables that the copy does not contain."""
+        return [table for table in tables if _strip_schema(table) not in self.tables]
 
-    def is_of(self, run: str) -> bool:
-        """Say whether this run has made it; that of an earlier one lacks what was written since."""
+    def belongs_to_run(self, run: str) -> bool:
+        """Return True if this run created the copy. A copy from an earlier run lacks later writes."""
         return self.run == run
 
     @property
-    def young(self) -> bool:
-        """Whether it can be the one that was made for what is done now."""
-        said = _MADE.search(self.made)
-        return said is not None and datetime.now(UTC) - datetime.fromisoformat(f"{said[1]}+00:00") <= AGE
+    def is_recent(self) -> bool:
+        """Whether the copy is no older than MAX_COPY_AGE."""
+        match = _CREATED_AT_RE.search(self.created_text)
+        return match is not None and datetime.now(UTC) - datetime.fromisoformat(f"{match[1]}+00:00") <= MAX_COPY_AGE
 
 
-def name_problem(name: str) -> str:
-    """Return why a text cannot name a safety copy, or an empty text."""
-    if not _NAME.match(name):
+def validate_name(name: str) -> str:
+    """Return an error message if the copy name is invalid, otherwise an empty string."""
+    if not _COPY_NAME_RE.match(name):
         return f"“{name}” cannot name a copy: use at most 40 letters, digits, “_” and “-”."
     return ""
 
 
-def table_problems(tables: Sequence[str]) -> Sequence[str]:
-    """Return why tables cannot be copied as they are written."""
-    found = [
+def validate_tables(tables: Sequence[str]) -> Sequence[str]:
+    """Return validation errors for the names of the tables to copy."""
+    errors = [
         f"“{name}” must be the name of a table, with its schema where that is not public: public.orders."
         for name in tables
-        if len(name.split(".")) > 2 or not all(_PART.match(part) for part in name.split("."))
+        if len(name.split(".")) > 2 or not all(_IDENTIFIER_RE.match(part) for part in name.split("."))
     ]
-    if len({_bare(name) for name in tables}) < len(tables):
-        found.append("Two tables of the same name need two copies.")
-    return found if tables else ("Name at least one table.",)
+    if len({_strip_schema(name) for name in tables}) < len(tables):
+        errors.append("Two tables of the same name need two copies.")
+    return errors if tables else ("Name at least one table.",)
 
 
-def schema_of(name: str) -> str:
-    """Return the schema that holds the copy of that name."""
-    return PREFIX + name.lower()
+def get_schema_name(name: str) -> str:
+    return SCHEMA_PREFIX + name.lower()
 
 
-def found(connection: Connection, name: str) -> Copy | None:
-    """Return the newest copy of that name, or None where there is none."""
+def find_copy(connection: Connection, name: str) -> SafetyCopy | None:
+    """Return the latest copy with this name, or None."""
     row = connection.execute(
         "SELECT n.oid,"
         " ARRAY(SELECT relname::text FROM pg_class WHERE relnamespace = n.oid AND relkind = 'r' ORDER BY 1),"
         " coalesce(obj_description(n.oid, 'pg_namespace'), '')"
         " FROM pg_namespace n WHERE nspname = %s",
-        [schema_of(name)],
+        [get_schema_name(name)],
     ).fetchone()
     if row is None:
         return None
-    made, marker, run = [*row[2].split("\n"), "", ""][:3]
-    return Copy(row[0], row[1], made, marker, run)
+    created_text, marker, run = [*row[2].split("\n"), "", ""][:3]
+    return SafetyCopy(row[0], row[1], created_text, marker, run)
 
 
-def keep(connection: Connection, name: str, tables: Sequence[str], sending: Sending, seconds: float) -> list[str]:
-    """Make the copy in the transaction under way and return how many rows each table has.
+def create_copy(
+    connection: Connection, name: str, tables: Sequence[str], attempt: AttemptContext, timeout_seconds: float
+) -> list[str]:
+    """Create the copy in the current transaction and return log lines with each table's row count.
 
-    An older copy of that name is kept under another one. Raises psycopg.Error, and ProviderError where the older one is
-    of other tables.
+    An older copy with the same name is renamed. Raises psycopg.Error, or ProviderError if the older copy lacks any of
+    these tables.
     """
-    schema, began = schema_of(name), datetime.now(UTC)
-    client.limit(connection, statement=seconds, lock=min(seconds, LOCK_SECONDS))
-    lines = _set_aside(connection, name, tables)
+    schema, started_at = get_schema_name(name), datetime.now(UTC)
+    client.set_timeouts(connection, statement=timeout_seconds, lock=min(timeout_seconds, LOCK_TIMEOUT_SECONDS))
+    lines = _rename_older_copy(connection, name, tables)
     connection.execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(schema)))
     for table in tables:
-        made = sql.SQL("CREATE TABLE {} AS TABLE {}").format(
-            sql.Identifier(schema, _bare(table)), sql.Identifier(*parts_of(table))
+        create_statement = sql.SQL("CREATE TABLE {} AS TABLE {}").format(
+            sql.Identifier(schema, _strip_schema(table)), sql.Identifier(*split_table_name(table))
         )
-        lines.append(f"{table}: {connection.execute(made).rowcount} rows.")
-    remark = f"Safety copy by the Rollback Portal, made {began:%Y-%m-%d %H:%M} UTC\n{sending.marker}\n{sending.run}"
-    connection.execute(sql.SQL("COMMENT ON SCHEMA {} IS {}").format(sql.Identifier(schema), sql.Literal(remark)))
+        lines.append(f"{table}: {connection.execute(create_statement).rowcount} rows.")
+    comment = (
+        f"Safety copy by the Rollback Portal, made {started_at:%Y-%m-%d %H:%M} UTC\n{attempt.marker}\n{attempt.run}"
+    )
+    connection.execute(sql.SQL("COMMENT ON SCHEMA {} IS {}").format(sql.Identifier(schema), sql.Literal(comment)))
     return lines
 
 
-def parts_of(table: str) -> list[str]:
-    """Return the schema and the name of a table."""
+def split_table_name(table: str) -> list[str]:
+    """Return the schema and table name. The schema defaults to `public`."""
     return table.split(".") if "." in table else ["public", table]
 
 
-def _set_aside(connection: Connection, name: str, tables: Sequence[str]) -> list[str]:
-    """Give the copy of an earlier run another name, and say which."""
-    older = found(connection, name)
-    if older is None:
+def _rename_older_copy(connection: Connection, name: str, tables: Sequence[str]) -> list[str]:
+    """Rename an earlier run's copy, if there is one, and return a log line with the new name."""
+    older_copy = find_copy(connection, name)
+    if older_copy is None:
         return []
-    if older.tables and (lacking := older.missing(tables)):
+    if older_copy.tables and (missing_tables := older_copy.list_missing_tables(tables)):
         raise ProviderError(
-            f"There is a copy “{name}” already, without {', '.join(lacking)}. Nothing was changed; choose another name."
+            f"There is a copy “{name}” already, without {', '.join(missing_tables)}. Nothing was changed; "
+            "choose another name."
         )
-    schema = schema_of(name)
-    aside = f"{schema[:LONGEST_SCHEMA]}_{older.number}"
-    connection.execute(sql.SQL("ALTER SCHEMA {} RENAME TO {}").format(sql.Identifier(schema), sql.Identifier(aside)))
-    return [f"The copy of before is now the schema {aside}."]
+    schema = get_schema_name(name)
+    new_schema = f"{schema[:MAX_SCHEMA_NAME_LENGTH]}_{older_copy.schema_oid}"
+    connection.execute(
+        sql.SQL("ALTER SCHEMA {} RENAME TO {}").format(sql.Identifier(schema), sql.Identifier(new_schema))
+    )
+    return [f"The copy of before is now the schema {new_schema}."]
 
 
-def _bare(table: str) -> str:
-    return parts_of(table)[-1]
+def _strip_schema(table: str) -> str:
+    return split_table_name(table)[-1]

@@ -1,4 +1,4 @@
-"""Run a script in one transaction: all of it or nothing, and the truth about which of the two."""
+"""Run a script atomically in one transaction and report reliably whether it committed."""
 
 from __future__ import annotations
 
@@ -10,191 +10,234 @@ from dataclasses import dataclass, field
 import psycopg
 
 from apps.providers.adapters.sql import client, safety_copy, scripts
-from apps.providers.adapters.sql.client import Connection, Watch
-from rollback_portal.sdk.contract import Access, Call, Outcome, OutcomeKind, ProviderError, Sending
-from rollback_portal.sdk.http_client import NotSent
-from rollback_portal.sdk.outcomes import LOOK, refused
+from apps.providers.adapters.sql.client import Connection, Watchdog
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, rejected_outcome
 
 logger = logging.getLogger(__name__)
-STATEMENT_SECONDS, LOCK_SECONDS = 15.0, 3.0
-WAIT_SECONDS = 5.0
-TAKEN_BACK = "The whole transaction was taken back: nothing was changed."
-# Busy rows, a deadlock, another transaction that came first, a statement that took too long or was stopped.
-PASSING = frozenset({"55P03", "40P01", "40001", "57014"})
+DEFAULT_STATEMENT_SECONDS, DEFAULT_LOCK_SECONDS = 15.0, 3.0
+RETRY_AFTER_SECONDS = 5.0
+ROLLED_BACK_MESSAGE = "The whole transaction was taken back: nothing was changed."
+# Lock not available, deadlock, serialization failure, and statement timeout or cancellation.
+TRANSIENT_SQLSTATES = frozenset({"55P03", "40P01", "40001", "57014"})
 
 
 @dataclass
-class Run:
-    """One run of a script: how far it came, and whether its COMMIT has left."""
+class TransactionState:
+    """Progress of one script execution, including whether its COMMIT has been sent."""
 
-    counts: list[str] = field(default_factory=list)
-    changed: int = 0
-    committing: bool = False
+    result_lines: list[str] = field(default_factory=list)
+    rows_changed: int = 0
+    commit_sent: bool = False
 
 
-class Stopped(Exception):
-    """The transaction must be taken back; carries how the attempt ends."""
+class TransactionAbortedError(Exception):
+    """Raised to roll the transaction back. Carries the outcome of the attempt."""
 
     def __init__(self, outcome: Outcome) -> None:
         super().__init__()
         self.outcome = outcome
 
 
-Work = Callable[[Connection, Watch, Run], None]
+TransactionBody = Callable[[Connection, Watchdog, TransactionState], None]
 
 
-def script(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Run the script of the call: every statement, the guards, COMMIT. Raises NotSent."""
+def run_script(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Execute the call's statements, check the safeguards and commit. Raises NotSentError."""
 
-    def work(connection: Connection, watch: Watch, run: Run) -> None:
-        if name := call.parameters.get("copy"):
-            _insist_on(connection, name, sending.run)
-        _statements(connection, watch, run, call)
+    def execute(connection: Connection, watchdog: Watchdog, state: TransactionState) -> None:
+        if copy_name := call.parameters.get("copy"):
+            _require_safety_copy(connection, copy_name, attempt.run)
+        _execute_statements(connection, watchdog, state, call)
 
-    return transaction(access, sending, work)
+    return run_in_transaction(access, attempt, execute)
 
 
-def transaction(access: Access, sending: Sending, work: Work) -> Outcome:
-    """Do `work` in one transaction that only one attempt of the step can have open, and commit it. Raises NotSent."""
-    run = Run()
+def run_in_transaction(access: ConnectionConfig, attempt: AttemptContext, body: TransactionBody) -> Outcome:
+    """Run `body` in a transaction and commit. Raises NotSentError.
+
+    An advisory lock ensures that only one attempt of the step has a transaction open.
+    """
+    state = TransactionState()
     try:
-        until = time.monotonic() + sending.deadline_seconds
-        with client.opened(access, until, sending.course) as (connection, watch):
+        deadline = time.monotonic() + attempt.deadline_seconds
+        with client.open_connection(access, deadline, attempt.progress) as (connection, watchdog):
             try:
-                _begin(connection, sending)
-                work(connection, watch, run)
-                _commit(access, connection, run, sending)
-            except (psycopg.Error, Stopped) as error:
-                return _ended(access, run, watch, error)
-    except NotSent as error:
+                _begin_with_lock(connection, attempt)
+                body(connection, watchdog, state)
+                _commit(access, connection, state, attempt)
+            except (psycopg.Error, TransactionAbortedError) as error:
+                return _build_failure_outcome(access, state, watchdog, error)
+    except NotSentError as error:
         return Outcome(OutcomeKind.NOT_SENT, str(error), retryable=True)
-    lines = " ".join(run.counts)
-    client.tell(access, f"← committed: {lines}")
-    evidence = {"statements": run.counts, "rows": run.changed}
-    return Outcome(OutcomeKind.SUCCEEDED, f"Committed in {client.place(access)}: {lines}", evidence=evidence)
+    summary = " ".join(state.result_lines)
+    client.log(access, f"← committed: {summary}")
+    evidence = {"statements": state.result_lines, "rows": state.rows_changed}
+    return Outcome(
+        OutcomeKind.SUCCEEDED, f"Committed in {client.describe_database(access)}: {summary}", evidence=evidence
+    )
 
 
-def copy(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Keep the tables of the call in a copy, unless an earlier attempt of the step has made it. Raises NotSent."""
+def copy_tables(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Copy the call's tables, unless an earlier attempt of the step already did. Raises NotSentError."""
     name, tables = call.parameters["copy"], call.parameters["tables"]
 
-    def work(connection: Connection, watch: Watch, run: Run) -> None:
-        there = safety_copy.found(connection, name)
-        if there and there.marker == sending.marker:
-            run.counts.append(f"The copy “{name}” was there already.")
+    def execute(connection: Connection, watchdog: Watchdog, state: TransactionState) -> None:
+        existing_copy = safety_copy.find_copy(connection, name)
+        if existing_copy and existing_copy.marker == attempt.marker:
+            state.result_lines.append(f"The copy “{name}” was there already.")
         else:
-            run.counts += safety_copy.keep(connection, name, tables, sending, watch.left())
+            state.result_lines += safety_copy.create_copy(
+                connection, name, tables, attempt, watchdog.remaining_seconds()
+            )
 
-    return transaction(access, sending, work)
-
-
-def key_of(sending: Sending) -> str:
-    """Return the name of the lock that one attempt of a step holds while its transaction is open."""
-    return f"rollback-portal {sending.idempotency_key}"
+    return run_in_transaction(access, attempt, execute)
 
 
-def _begin(connection: Connection, sending: Sending) -> None:
-    """Ask for permission now that the line stands, and begin; the lock ends with the transaction."""
-    _ask_permission(sending)
+def get_lock_key(attempt: AttemptContext) -> str:
+    """Return the key of the advisory lock that an attempt holds while its transaction is open."""
+    return f"rollback-portal {attempt.idempotency_key}"
+
+
+def _begin_with_lock(connection: Connection, attempt: AttemptContext) -> None:
+    """Recheck the permit now that the connection is open, then begin and take the advisory lock."""
+    _require_permit(attempt)
     connection.execute("BEGIN")
-    client.end_with_us(connection)
-    client.limit(connection, statement=LOCK_SECONDS, lock=LOCK_SECONDS)
-    row = connection.execute("SELECT pg_try_advisory_xact_lock(hashtextextended(%s, 0))", [key_of(sending)]).fetchone()
+    client.abort_on_disconnect(connection)
+    client.set_timeouts(connection, statement=DEFAULT_LOCK_SECONDS, lock=DEFAULT_LOCK_SECONDS)
+    row = connection.execute(
+        "SELECT pg_try_advisory_xact_lock(hashtextextended(%s, 0))", [get_lock_key(attempt)]
+    ).fetchone()
     if not row or not row[0]:
         text = "An earlier attempt of this step is still open in the database; this one changed nothing."
-        raise Stopped(Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=WAIT_SECONDS, retryable=True))
+        raise TransactionAbortedError(
+            Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=RETRY_AFTER_SECONDS, retryable=True)
+        )
 
 
-def _statements(connection: Connection, watch: Watch, run: Run, call: Call) -> None:
-    given = call.parameters
-    seconds = float(given.get("statement_seconds") or STATEMENT_SECONDS)
-    lock = float(given.get("lock_seconds") or LOCK_SECONDS)
-    statements = scripts.statements(given["script"])
+def _execute_statements(connection: Connection, watchdog: Watchdog, state: TransactionState, call: ActionCall) -> None:
+    params = call.parameters
+    statement_seconds = float(params.get("statement_seconds") or DEFAULT_STATEMENT_SECONDS)
+    lock_seconds = float(params.get("lock_seconds") or DEFAULT_LOCK_SECONDS)
+    statements = scripts.parse_statements(params["script"])
     for number, statement in enumerate(statements, 1):
-        watch.course.tell(f"Statement {number} of {len(statements)}: {statement.verb}")
-        client.limit(connection, statement=min(seconds, watch.left()), lock=min(lock, watch.left()))
-        result = client.run(connection, statement.text)
-        tag = (result.command_status or b"").decode()
-        run.counts.append(f"{number}. {tag or statement.verb}.")
-        if tag.split(" ")[0].lower() in scripts.WRITES:
-            run.changed += result.command_tuples or 0
-    _guard(connection, run, call)
+        watchdog.progress.report(f"Statement {number} of {len(statements)}: {statement.verb}")
+        client.set_timeouts(
+            connection,
+            statement=min(statement_seconds, watchdog.remaining_seconds()),
+            lock=min(lock_seconds, watchdog.remaining_seconds()),
+        )
+        result = client.execute_statement(connection, statement.text)
+        command_tag = (result.command_status or b"").decode()
+        state.result_lines.append(f"{number}. {command_tag or statement.verb}.")
+        if command_tag.split(" ")[0].lower() in scripts.WRITE_COMMANDS:
+            state.rows_changed += result.command_tuples or 0
+    _check_expectations(connection, state, call)
 
 
-def _insist_on(connection: Connection, name: str, run: str) -> None:
-    copy = safety_copy.found(connection, name)
-    if copy and copy.tables and copy.young and copy.is_of(run):
+def _require_safety_copy(connection: Connection, name: str, run: str) -> None:
+    copy = safety_copy.find_copy(connection, name)
+    if copy and copy.tables and copy.is_recent and copy.belongs_to_run(run):
         return
-    why = "is not there"
+    reason = "is not there"
     if copy and copy.tables:
-        why = "is of another run" if copy.young else "is too old"
-        why += f" ({copy.made or 'it does not say when it was made'})"
-    text = f"The safety copy “{name}” {why}, so the script was not run. Nothing was changed; make it first."
-    raise Stopped(refused(text))
+        reason = "is of another run" if copy.is_recent else "is too old"
+        reason += f" ({copy.created_text or 'it does not say when it was made'})"
+    text = f"The safety copy “{name}” {reason}, so the script was not run. Nothing was changed; make it first."
+    raise TransactionAbortedError(rejected_outcome(text))
 
 
-def longest_seconds(call: Call) -> float:
-    """Return how long a script may take by its own limits; 0 where it sets none, for then it is a short one."""
-    seconds = float(call.parameters.get("statement_seconds") or 0)
-    lock = float(call.parameters.get("lock_seconds") or LOCK_SECONDS)
-    return (seconds + lock) * len(scripts.statements(call.parameters["script"])) if seconds else 0.0
+def get_max_seconds(call: ActionCall) -> float:
+    """Return the sum of the script's timeouts, or 0 if it sets none and so counts as a short script."""
+    statement_seconds = float(call.parameters.get("statement_seconds") or 0)
+    lock_seconds = float(call.parameters.get("lock_seconds") or DEFAULT_LOCK_SECONDS)
+    return (
+        (statement_seconds + lock_seconds) * len(scripts.parse_statements(call.parameters["script"]))
+        if statement_seconds
+        else 0.0
+    )
 
 
-def _guard(connection: Connection, run: Run, call: Call) -> None:
-    """Hold what the script did against what the plan expects of it, before anybody else can see it."""
-    expected, query = call.parameters.get("expected_rows"), call.parameters.get("look")
-    if expected is not None and run.changed != expected:
-        text = f"The script hit {run.changed} rows where {expected:g} were expected. {TAKEN_BACK}"
-        raise Stopped(Outcome(OutcomeKind.REJECTED, text, needs_operator=True, evidence={"statements": run.counts}))
+def _check_expectations(connection: Connection, state: TransactionState, call: ActionCall) -> None:
+    """Check the row count and the verification query against the plan before committing."""
+    expected_rows, query = call.parameters.get("expected_rows"), call.parameters.get("look")
+    if expected_rows is not None and state.rows_changed != expected_rows:
+        text = f"The script hit {state.rows_changed} rows where {expected_rows:g} were expected. {ROLLED_BACK_MESSAGE}"
+        raise TransactionAbortedError(
+            Outcome(OutcomeKind.REJECTED, text, needs_operator=True, evidence={"statements": state.result_lines})
+        )
     if query:
         try:
-            value = client.ask(connection, query)
+            value = client.fetch_scalar(connection, query)
         except ProviderError as error:
-            raise Stopped(refused(f"{error} {TAKEN_BACK}"))
+            raise TransactionAbortedError(rejected_outcome(f"{error} {ROLLED_BACK_MESSAGE}"))
         if value != call.parameters["wanted"]:
-            text = f"After the script its own query gives “{value}”, not “{call.parameters['wanted']}”. {TAKEN_BACK}"
-            raise Stopped(refused(text, needs_operator=True))
+            text = (
+                f"After the script its own query gives “{value}”, not “{call.parameters['wanted']}”. "
+                f"{ROLLED_BACK_MESSAGE}"
+            )
+            raise TransactionAbortedError(rejected_outcome(text, needs_operator=True))
 
 
-def _commit(access: Access, connection: Connection, run: Run, sending: Sending) -> None:
-    _ask_permission(sending)
-    client.tell(access, "→ COMMIT")
-    run.committing = True
+def _commit(access: ConnectionConfig, connection: Connection, state: TransactionState, attempt: AttemptContext) -> None:
+    _require_permit(attempt)
+    client.log(access, "→ COMMIT")
+    state.commit_sent = True
     status = connection.execute("COMMIT").statusmessage
     if status != "COMMIT":
-        raise Stopped(refused(f"The database answered the COMMIT with {status}. {TAKEN_BACK}", needs_operator=True))
+        raise TransactionAbortedError(
+            rejected_outcome(
+                f"The database answered the COMMIT with {status}. {ROLLED_BACK_MESSAGE}", needs_operator=True
+            )
+        )
 
 
-def _ask_permission(sending: Sending) -> None:
+def _require_permit(attempt: AttemptContext) -> None:
     try:
-        permitted = sending.permit()
+        permitted = attempt.permit()
     except Exception:
         logger.exception("Whether a script may go on could not be found out; it does not.")
         permitted = False
     if not permitted:
-        text = f"The script was stopped before its COMMIT. {TAKEN_BACK}"
-        raise Stopped(Outcome(OutcomeKind.NOT_SENT, text, retryable=True))
+        text = f"The script was stopped before its COMMIT. {ROLLED_BACK_MESSAGE}"
+        raise TransactionAbortedError(Outcome(OutcomeKind.NOT_SENT, text, retryable=True))
 
 
-def _ended(access: Access, run: Run, watch: Watch, error: psycopg.Error | Stopped) -> Outcome:
-    """Say how a transaction ended that did not come to its end as planned."""
-    if isinstance(error, Stopped):
-        client.tell(access, f"✕ {error.outcome.message}")
+def _build_failure_outcome(
+    access: ConnectionConfig,
+    state: TransactionState,
+    watchdog: Watchdog,
+    error: psycopg.Error | TransactionAbortedError,
+) -> Outcome:
+    """Classify a transaction that failed or was aborted."""
+    if isinstance(error, TransactionAbortedError):
+        client.log(access, f"✕ {error.outcome.message}")
         return error.outcome
-    if watch.because and not run.committing:
-        text = f"The script was ended. {watch.because} {TAKEN_BACK}"
-        client.tell(access, f"✕ {text}")
+    if watchdog.cancel_reason and not state.commit_sent:
+        text = f"The script was ended. {watchdog.cancel_reason} {ROLLED_BACK_MESSAGE}"
+        client.log(access, f"✕ {text}")
         return Outcome(OutcomeKind.NOT_SENT, text, retryable=True)
-    said = "the time was over" if watch.ended else client.explained(access, error)
-    state = error.sqlstate or ""
-    answered = bool(state) and not state.startswith(("08", "57P"))
-    if run.committing and not answered:
-        text = f"The COMMIT reached {client.place(access)}, but its answer was lost ({said}). {LOOK}"
-        client.tell(access, f"✕ {text}")
-        return Outcome(OutcomeKind.AMBIGUOUS, text, retryable=True, evidence={"statements": run.counts})
-    where = "at COMMIT" if run.committing else f"after {len(run.counts)} statements"
-    text = f"{client.place(access)} stopped the script {where}: {said}. {TAKEN_BACK}"
-    client.tell(access, f"✕ {text}")
-    if state in PASSING or not answered:
-        return Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=WAIT_SECONDS, retryable=True)
-    return refused(text)
+    error_text = "the time was over" if watchdog.timed_out else client.format_error(access, error)
+    sqlstate = error.sqlstate or ""
+    server_responded = bool(sqlstate) and not sqlstate.startswith(("08", "57P"))
+    if state.commit_sent and not server_responded:
+        text = (
+            f"The COMMIT reached {client.describe_database(access)}, but its answer was lost ({error_text}). "
+            f"{UNKNOWN_EFFECT_MESSAGE}"
+        )
+        client.log(access, f"✕ {text}")
+        return Outcome(OutcomeKind.AMBIGUOUS, text, retryable=True, evidence={"statements": state.result_lines})
+    failure_point = "at COMMIT" if state.commit_sent else f"after {len(state.result_lines)} statements"
+    text = f"{client.describe_database(access)} stopped the script {failure_point}: {error_text}. {ROLLED_BACK_MESSAGE}"
+    client.log(access, f"✕ {text}")
+    if sqlstate in TRANSIENT_SQLSTATES or not server_responded:
+        return Outcome(OutcomeKind.RETRY_LATER, text, retry_after_seconds=RETRY_AFTER_SECONDS, retryable=True)
+    return rejected_outcome(text)

@@ -1,8 +1,8 @@
-"""Take a SQL script apart into statements, and say what of it can never run inside the one transaction.
+"""Split a SQL script into statements and reject those that cannot run in a single transaction.
 
-The cuts follow psql: at a semicolon outside of quotes, comments, parentheses and a body that begins with BEGIN ATOMIC.
-Each statement is sent by itself in the extended protocol, where the server takes only one, so that a cut at the wrong
-place is an error there and never a way around the transaction.
+Splitting follows psql: at semicolons outside quotes, comments, parentheses and BEGIN ATOMIC bodies. Each statement is
+sent separately with the extended protocol, which accepts only one, so an incorrect split causes a server error and can
+never escape the transaction.
 """
 
 from __future__ import annotations
@@ -11,9 +11,9 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-LONGEST_SCRIPT = 100_000  # characters
-MOST_STATEMENTS = 200
-_TOKEN = re.compile(
+MAX_SCRIPT_LENGTH = 100_000  # characters
+MAX_STATEMENTS = 200
+_TOKEN_RE = re.compile(
     r"""(?P<comment>--[^\n]*)
     |(?P<open>/\*)
     |(?P<dollar>\$(?:[^\W\d]\w*)?\$)
@@ -25,21 +25,28 @@ _TOKEN = re.compile(
     |(?P<sign>\S)""",
     re.VERBOSE | re.DOTALL,
 )
-_COMMENT = re.compile(r"/\*|\*/")
-TRANSACTION = frozenset({"begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release"})
-OUTSIDE = ("vacuum", "create database", "drop database", "create tablespace", "drop tablespace", "alter system")
-WRITES = frozenset({"insert", "update", "delete", "merge"})
-# What a query never calls; told when a playbook is written. At each question the database's own word counts as well.
-NEVER = (
+_COMMENT_DELIMITER_RE = re.compile(r"/\*|\*/")
+TRANSACTION_KEYWORDS = frozenset({"begin", "start", "commit", "end", "rollback", "abort", "savepoint", "release"})
+NON_TRANSACTIONAL_COMMANDS = (
+    "vacuum",
+    "create database",
+    "drop database",
+    "create tablespace",
+    "drop tablespace",
+    "alter system",
+)
+WRITE_COMMANDS = frozenset({"insert", "update", "delete", "merge"})
+# Checked when a playbook is written. At query time, each function's volatility in the database is checked as well.
+FORBIDDEN_FUNCTION_PREFIXES = (
     "pg_terminate_", "pg_cancel_", "pg_read_", "pg_ls_", "pg_stat_file", "pg_sleep", "pg_advisory_", "pg_try_advisory_",
     "pg_notify", "pg_reload_", "pg_rotate_", "pg_promote", "pg_switch_", "pg_logical_", "pg_replication_", "pg_create_",
     "pg_drop_", "pg_file_", "dblink", "lo_", "set_config", "nextval", "setval", "query_to_xml", "cursor_to_xml",
     "crosstab", "connectby", "xpath_table",
 )  # fmt: skip
-LONGEST_NAME = 63  # bytes; Postgres leaves out what is beyond
+MAX_IDENTIFIER_BYTES = 63  # Postgres truncates longer names
 
 
-class NotAScript(ValueError):
+class InvalidScriptError(ValueError):
     """The text cannot be split into statements. `problem` completes a sentence that begins with "The script"."""
 
     def __init__(self, problem: str) -> None:
@@ -49,109 +56,117 @@ class NotAScript(ValueError):
 
 @dataclass(frozen=True)
 class Statement:
-    """One statement: its text, and its words outside of quotes and comments in lower case."""
+    """A statement's text and its lower-cased words outside quotes and comments."""
 
     text: str
     words: tuple[str, ...]
 
     @property
     def verb(self) -> str:
-        """Its first word, as people would call it: DELETE."""
+        """The first keyword in upper case, e.g. DELETE."""
         return self.words[0].upper() if self.words else "?"
 
-    def begins(self, *words: str) -> bool:
-        """Say whether the statement begins with these words."""
+    def starts_with(self, *words: str) -> bool:
         return self.words[: len(words)] == words
 
 
-def statements(script: str) -> list[Statement]:
-    """Return the statements of a script, in their order. Raises NotAScript."""
-    if len(script) > LONGEST_SCRIPT:
-        raise NotAScript(f"has more than {LONGEST_SCRIPT} characters.")
+def parse_statements(script: str) -> list[Statement]:
+    """Return the script's statements in order. Raises InvalidScriptError."""
+    if len(script) > MAX_SCRIPT_LENGTH:
+        raise InvalidScriptError(f"has more than {MAX_SCRIPT_LENGTH} characters.")
     if "\0" in script:
-        raise NotAScript("holds a NUL character, at which a part of it would be lost.")
-    found = [statement for statement in _cut(script) if statement.words]
-    if not found:
-        raise NotAScript("has no statement.")
-    if len(found) > MOST_STATEMENTS:
-        raise NotAScript(f"has more than {MOST_STATEMENTS} statements.")
-    return found
+        raise InvalidScriptError("holds a NUL character, at which a part of it would be lost.")
+    statements = [statement for statement in _split_statements(script) if statement.words]
+    if not statements:
+        raise InvalidScriptError("has no statement.")
+    if len(statements) > MAX_STATEMENTS:
+        raise InvalidScriptError(f"has more than {MAX_STATEMENTS} statements.")
+    return statements
 
 
-def problems(script: str) -> Sequence[str]:
-    """Return why the script can never run in one transaction; empty when it can as far as can be told here."""
+def validate_script(script: str) -> Sequence[str]:
+    """Return the reasons the script cannot run in one transaction, as far as static checks can detect."""
     try:
-        found = statements(script)
-    except NotAScript as error:
+        statements = parse_statements(script)
+    except InvalidScriptError as error:
         return (str(error),)
-    return tuple(f"Statement {number}: {text}" for number, one in enumerate(found, 1) if (text := _problem(one)))
+    return tuple(
+        f"Statement {number}: {message}"
+        for number, statement in enumerate(statements, 1)
+        if (message := _validate_statement(statement))
+    )
 
 
-def question_problem(query: str) -> str:
-    """Return why a text is not one reading query, or an empty text."""
+def validate_read_query(query: str) -> str:
+    """Return an error message unless the text is a single read-only query, otherwise an empty string."""
     try:
-        found = statements(query)
-    except NotAScript as error:
+        statements = parse_statements(query)
+    except InvalidScriptError as error:
         return f"The query {error.problem}"
-    if len(found) > 1:
+    if len(statements) > 1:
         return "The query must be one statement."
-    if found[0].words[0] not in ("select", "with", "values", "table", "show"):
-        return f"The query begins with {found[0].verb}: it must read only (SELECT, WITH, VALUES, TABLE or SHOW)."
+    if statements[0].words[0] not in ("select", "with", "values", "table", "show"):
+        return f"The query begins with {statements[0].verb}: it must read only (SELECT, WITH, VALUES, TABLE or SHOW)."
     try:
-        bad = next((name for name in called(query) if name.startswith(NEVER)), "")
-    except NotAScript as error:
+        forbidden_name = next(
+            (name for name in list_called_functions(query) if name.startswith(FORBIDDEN_FUNCTION_PREFIXES)), ""
+        )
+    except InvalidScriptError as error:
         return str(error)
-    return f"The query calls {bad}, which does more than read. Leave it out." if bad else ""
+    return f"The query calls {forbidden_name}, which does more than read. Leave it out." if forbidden_name else ""
 
 
-def called(query: str) -> list[str]:
-    """Return the names that stand before a parenthesis, as Postgres reads them. Raises NotAScript."""
-    found, last, end = [], "", -1
-    for kind, piece, at in tokens(query):
+def list_called_functions(query: str) -> list[str]:
+    """Return the normalised identifiers that precede an opening parenthesis. Raises InvalidScriptError."""
+    names, previous_name, previous_end = [], "", -1
+    for kind, lexeme, position in tokenize(query):
         if kind == "comment":
             continue
-        if kind == "name" and last == "&" and at == end:
-            raise NotAScript("The query writes a name in Unicode escapes (U&): write it plainly.")
-        if piece == "(" and last:
-            found.append(last)
-        last, end = _name(kind, piece), at + len(piece)
-    return list(dict.fromkeys(found))
+        if kind == "name" and previous_name == "&" and position == previous_end:
+            raise InvalidScriptError("The query writes a name in Unicode escapes (U&): write it plainly.")
+        if lexeme == "(" and previous_name:
+            names.append(previous_name)
+        previous_name, previous_end = _normalize_identifier(kind, lexeme), position + len(lexeme)
+    return list(dict.fromkeys(names))
 
 
-def _problem(statement: Statement) -> str:
+def _validate_statement(statement: Statement) -> str:
     words = statement.words
-    if words[0] in TRANSACTION or statement.begins("prepare", "transaction"):
+    if words[0] in TRANSACTION_KEYWORDS or statement.starts_with("prepare", "transaction"):
         return f"{statement.verb} is not allowed; the script runs in one transaction that the portal ends itself."
-    if any(statement.begins(*kind.split()) for kind in OUTSIDE) or "concurrently" in words[:4]:
+    if (
+        any(statement.starts_with(*command.split()) for command in NON_TRANSACTIONAL_COMMANDS)
+        or "concurrently" in words[:4]
+    ):
         return f"{' '.join(words[:2]).upper()} cannot run inside a transaction."
     if words[0] == "copy":
         return "COPY reads or writes files, programs or the connection; write INSERT, or CREATE TABLE … AS."
-    if words[0] in ("set", "reset", "discard") and not statement.begins("set", "local"):
+    if words[0] in ("set", "reset", "discard") and not statement.starts_with("set", "local"):
         return f"{statement.verb} would outlive the script; write SET LOCAL."
     if words[0] == "set" and any(word.endswith("_timeout") for word in words):
         return "Time limits are parameters of the action, not of the script."
     return ""
 
 
-def _cut(script: str) -> Iterator[Statement]:
-    """Yield everything between two semicolons, also where there is nothing."""
-    start, depth, atomic = 0, 0, 0
+def _split_statements(script: str) -> Iterator[Statement]:
+    """Yield each semicolon-separated statement, including empty ones."""
+    start, paren_depth, atomic_depth = 0, 0, 0
     words: list[str] = []
-    for kind, piece, at in tokens(script):
+    for kind, lexeme, position in tokenize(script):
         if kind == "word":
-            atomic = _atomic(atomic, words, piece.lower())
-            words.append(piece.lower())
-        elif piece == ";" and depth <= 0 and not atomic:
-            yield Statement(script[start:at].strip(), tuple(words))
-            start, depth, words = at + 1, 0, []
+            atomic_depth = _update_atomic_depth(atomic_depth, words, lexeme.lower())
+            words.append(lexeme.lower())
+        elif lexeme == ";" and paren_depth <= 0 and not atomic_depth:
+            yield Statement(script[start:position].strip(), tuple(words))
+            start, paren_depth, words = position + 1, 0, []
         elif kind != "comment":
-            depth += (piece == "(") - (piece == ")")
-            words += ["?"] if not words else []  # so that nothing is taken for a first word that is not one
+            paren_depth += (lexeme == "(") - (lexeme == ")")
+            words += ["?"] if not words else []  # so that a later word is not taken for the first keyword
     yield Statement(script[start:].strip(), tuple(words))
 
 
-def _atomic(depth: int, words: list[str], word: str) -> int:
-    """Count how deep in a body of BEGIN ATOMIC we are; CASE ends with END as well."""
+def _update_atomic_depth(depth: int, words: list[str], word: str) -> int:
+    """Track the nesting depth inside a BEGIN ATOMIC body. CASE counts too, as it also closes with END."""
     if word == "atomic" and words[-1:] == ["begin"]:
         return depth + 1
     if depth and word == "case":
@@ -159,42 +174,42 @@ def _atomic(depth: int, words: list[str], word: str) -> int:
     return depth - 1 if depth and word == "end" else depth
 
 
-def tokens(script: str) -> Iterator[tuple[str, str, int]]:
-    """Yield kind, text and position of every piece. Raises NotAScript for what is opened and not closed."""
-    at = 0
-    while match := _TOKEN.search(script, at):
-        kind, piece, at = str(match.lastgroup), match[0], match.end()
+def tokenize(script: str) -> Iterator[tuple[str, str, int]]:
+    """Yield each token's kind, text and position. Raises InvalidScriptError for unclosed quotes or comments."""
+    position = 0
+    while match := _TOKEN_RE.search(script, position):
+        kind, lexeme, position = str(match.lastgroup), match[0], match.end()
         if kind == "open":
-            at = _after_comment(script, at)
+            position = _find_comment_end(script, position)
             kind = "comment"
         elif kind == "dollar":
-            end = script.find(piece, at)
+            end = script.find(lexeme, position)
             if end < 0:
-                raise NotAScript(f"opens {piece} and does not close it.")
-            at = end + len(piece)
-        elif kind == "sign" and piece in "'\"":
-            raise NotAScript(f"opens a {piece} and does not close it.")
-        elif kind == "sign" and piece == "\\":
-            raise NotAScript("has a “\\” outside of a text: commands of psql cannot be run here.")
-        yield kind, piece, match.start()
+                raise InvalidScriptError(f"opens {lexeme} and does not close it.")
+            position = end + len(lexeme)
+        elif kind == "sign" and lexeme in "'\"":
+            raise InvalidScriptError(f"opens a {lexeme} and does not close it.")
+        elif kind == "sign" and lexeme == "\\":
+            raise InvalidScriptError("has a “\\” outside of a text: commands of psql cannot be run here.")
+        yield kind, lexeme, match.start()
 
 
-def _after_comment(script: str, at: int) -> int:
-    """Return where a comment ends; comments nest in Postgres. Raises NotAScript."""
+def _find_comment_end(script: str, position: int) -> int:
+    """Return the end position of a block comment, allowing for nesting. Raises InvalidScriptError."""
     depth = 1
-    for mark in _COMMENT.finditer(script, at):
-        depth += 1 if mark[0] == "/*" else -1
+    for delimiter in _COMMENT_DELIMITER_RE.finditer(script, position):
+        depth += 1 if delimiter[0] == "/*" else -1
         if not depth:
-            return mark.end()
-    raise NotAScript("opens a comment and does not close it.")
+            return delimiter.end()
+    raise InvalidScriptError("opens a comment and does not close it.")
 
 
-def _name(kind: str, piece: str) -> str:
-    """Return a word or a quoted name as Postgres keeps it; the mark of a Unicode escape; nothing for the rest."""
+def _normalize_identifier(kind: str, lexeme: str) -> str:
+    """Return an identifier as Postgres stores it, `&` for a Unicode escape marker, or an empty string."""
     if kind == "word":
-        name = piece.lower()
+        name = lexeme.lower()
     elif kind == "name":
-        name = piece[1:-1].replace('""', '"')
+        name = lexeme[1:-1].replace('""', '"')
     else:
-        return piece if piece == "&" else ""
-    return name.encode()[:LONGEST_NAME].decode(errors="ignore")
+        return lexeme if lexeme == "&" else ""
+    return name.encode()[:MAX_IDENTIFIER_BYTES].decode(errors="ignore")

@@ -1,11 +1,11 @@
-"""The actions of Statuspage, as data."""
+"""Action definitions for the Statuspage adapter."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.statuspage.client import COMPONENT_STATES
 from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Reversibility, Risk
 
-STATES = ("investigating", "identified", "monitoring")
+OPEN_STATUSES = ("investigating", "identified", "monitoring")
 IMPACTS = ("none", "minor", "major", "critical")
 INCIDENT = Parameter("incident", "Incident", help="Statuspage's id, or the exact name of an incident that is open.")
 BODY = Parameter("body", "Text", help="What visitors and subscribers read.")
@@ -20,7 +20,9 @@ CREATE = Action(
     parameters=(
         Parameter("name", "Name"),
         BODY,
-        Parameter("status", "Status", kind="choice", choices=STATES, required=False, help="Investigating when empty."),
+        Parameter(
+            "status", "Status", kind="choice", choices=OPEN_STATUSES, required=False, help="Investigating when empty."
+        ),
         Parameter("impact", "Impact", kind="choice", choices=IMPACTS, required=False),
         COMPONENTS,
         NOTIFY,
@@ -38,7 +40,7 @@ UPDATE = Action(
     parameters=(
         INCIDENT,
         BODY,
-        Parameter("status", "Status", kind="choice", choices=STATES, required=False, help="Stays when empty."),
+        Parameter("status", "Status", kind="choice", choices=OPEN_STATUSES, required=False, help="Stays when empty."),
         COMPONENTS,
         NOTIFY,
     ),

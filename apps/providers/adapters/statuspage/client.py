@@ -1,96 +1,108 @@
-"""How Statuspage's manage API is spoken. Source: Atlassian's OpenAPI description of api.statuspage.io, version 1."""
+"""Client for the Statuspage manage API. Source: Atlassian's OpenAPI spec for api.statuspage.io, version 1."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, Denied, Query, credential, segment
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.redaction import redact, secrets_in
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, Query, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.redaction import extract_secrets, redact
 
-PAGE, PAGES = 100, 5
-LIMITED = (420, 429)  # both say that the limit of one request a second over a minute is reached
-LIMIT_WAIT_SECONDS = 60.0  # its window; Retry-After is not documented
+PAGE_SIZE, MAX_PAGES = 100, 5
+RATE_LIMIT_STATUSES = (420, 429)  # the limit is one request per second, averaged over a minute
+RATE_LIMIT_WAIT_SECONDS = 60.0  # one window; Retry-After is not documented
 COMPONENT_STATES = ("operational", "degraded_performance", "partial_outage", "major_outage", "under_maintenance")
 
-API = Api(
+API = ApiClient(
     "Statuspage",
     "https://api.statuspage.io",
-    # The literal word OAuth; a key in the address would stand in every log.
-    lambda access: {"Authorization": f"OAuth {credential(access, 'api_key', 'Statuspage')}"},
+    # The scheme is literally "OAuth". A key in the URL would end up in logs.
+    lambda access: {"Authorization": f"OAuth {require_credential(access, 'api_key', 'Statuspage')}"},
 )
 
 
-def page_path(access: Access) -> str:
-    """Return the path of the connection's page. Raises ProviderError."""
-    return f"/v1/pages/{segment(access.settings.get('page_id'), 'a Statuspage page id')}"
+def get_page_path(access: ConnectionConfig) -> str:
+    """Return the API path of the connection's page. Raises ProviderError."""
+    return f"/v1/pages/{quote_path_segment(access.settings.get('page_id'), 'a Statuspage page id')}"
 
 
-def ask(access: Access, path: str, query: Query | None = None, what: str = "", *, or_none: bool = False) -> Any:
-    """Return the body of an address below the page; with `or_none` None where there is nothing (404).
+def get_json(
+    access: ConnectionConfig, path: str, query: Query | None = None, subject: str = "", *, allow_missing: bool = False
+) -> Any:
+    """Fetch a path under the page and return its JSON body. With `allow_missing`, a 404 returns None.
 
-    Raises ProviderError (Denied for a definitive no).
+    Raises ProviderError (AccessDeniedError for a definitive rejection).
     """
-    answer = API.read(access, f"{page_path(access)}{path}", query)
-    if answer.status in LIMITED:
-        text = f"{what} could not be read: Statuspage's limit of one request a second is used up ({answer.status})."
+    response = API.read(access, f"{get_page_path(access)}{path}", query)
+    if response.status in RATE_LIMIT_STATUSES:
+        text = (
+            f"{subject} could not be read: Statuspage's limit of one request a second is used up ({response.status})."
+        )
         raise ProviderError(f"{text} Wait a minute and look again.")
-    if answer.status == 404 and or_none:
+    if response.status == 404 and allow_missing:
         return None
-    if not answer.ok:
-        raise API.unreadable(access, answer, what)
-    return answer.json()
+    if not response.ok:
+        raise API.build_read_error(access, response, subject)
+    return response.json()
 
 
-def said(access: Access, answer: Answer) -> str:
-    """Return Statuspage's own error text, redacted: `message`, or a list under `error`."""
+def get_error_text(access: ConnectionConfig, response: Response) -> str:
+    """Return Statuspage's error text, redacted, from `message` or from a list under `error`."""
     try:
-        body = answer.json()
+        body = response.json()
     except ProviderError:
         return ""
     error = dig(body, "message") or dig(body, "error")
     text = "; ".join(map(str, error)) if isinstance(error, list) else error
-    return quoted(redact(str(text or ""), secrets_in(access.credentials)))
+    return sanitise_text(redact(str(text or ""), extract_secrets(access.credentials)))
 
 
-def listed(access: Access, path: str, size: str, what: str) -> Iterator[dict[str, Any]]:
-    """Yield the things of a list, page by page; `size` is what the list calls its page size. Raises ProviderError."""
-    for number in range(1, PAGES + 1):
-        body = ask(access, path, {"page": number, size: PAGE}, what)
+def paginate(access: ConnectionConfig, path: str, size_param: str, subject: str) -> Iterator[dict[str, Any]]:
+    """Yield the rows of a list endpoint. `size_param` names its page size parameter. Raises ProviderError."""
+    for page_number in range(1, MAX_PAGES + 1):
+        body = get_json(access, path, {"page": page_number, size_param: PAGE_SIZE}, subject)
         if not isinstance(body, list):
-            raise ProviderError(f"{what} could not be read: Statuspage answered with something that is not a list.")
-        yield from (one for one in body if isinstance(one, dict))
-        if len(body) < PAGE:
+            raise ProviderError(f"{subject} could not be read: Statuspage answered with something that is not a list.")
+        yield from (row for row in body if isinstance(row, dict))
+        if len(body) < PAGE_SIZE:
             return
 
 
-def components(access: Access) -> list[dict[str, Any]]:
+def list_components(access: ConnectionConfig) -> list[dict[str, Any]]:
     """Return the page's components. Raises ProviderError."""
-    return list(listed(access, "/components", "per_page", "The list of components"))
+    return list(paginate(access, "/components", "per_page", "The list of components"))
 
 
-def component(access: Access, wanted: str) -> dict[str, Any]:
-    """Return the component with this id or exact name. Raises ProviderError."""
-    found = [one for one in components(access) if wanted in (one.get("id"), one.get("name"))]
-    if len(found) == 1 and isinstance(found[0].get("id"), str):
-        return found[0]
-    how_many = "no component" if not found else "several components"
-    advice = "Correct its name." if not found else "Give its id instead."
-    raise Denied(f"Statuspage's page has {how_many} called “{quoted(wanted)}”. {advice}")
+def get_component(access: ConnectionConfig, id_or_name: str) -> dict[str, Any]:
+    """Return the component with this ID or exact name. Raises ProviderError."""
+    matches = [
+        component for component in list_components(access) if id_or_name in (component.get("id"), component.get("name"))
+    ]
+    if len(matches) == 1 and isinstance(matches[0].get("id"), str):
+        return matches[0]
+    count_text = "no component" if not matches else "several components"
+    advice = "Correct its name." if not matches else "Give its id instead."
+    raise AccessDeniedError(f"Statuspage's page has {count_text} called “{sanitise_text(id_or_name)}”. {advice}")
 
 
-def component_ids(access: Access, wanted: Mapping[str, str]) -> dict[str, str]:
-    """Return the wanted states by component id, for a map by id or name. Raises ProviderError."""
-    if not wanted:
+def resolve_component_ids(access: ConnectionConfig, statuses: Mapping[str, str]) -> dict[str, str]:
+    """Re-key a mapping of component names or IDs to statuses by component ID. Raises ProviderError."""
+    if not statuses:
         return {}
-    known = components(access)
-    found: dict[str, str] = {}
-    for name, state in wanted.items():
-        ids = [str(one.get("id")) for one in known if name in (one.get("id"), one.get("name"))]
+    page_components = list_components(access)
+    statuses_by_id: dict[str, str] = {}
+    for name, status in statuses.items():
+        ids = [
+            str(component.get("id"))
+            for component in page_components
+            if name in (component.get("id"), component.get("name"))
+        ]
         if len(ids) != 1:
-            raise Denied(f"Statuspage's page has no single component called “{quoted(name)}”. Correct its name.")
-        found[ids[0]] = state
-    return found
+            raise AccessDeniedError(
+                f"Statuspage's page has no single component called “{sanitise_text(name)}”. Correct its name."
+            )
+        statuses_by_id[ids[0]] = status
+    return statuses_by_id

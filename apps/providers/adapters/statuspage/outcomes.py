@@ -1,52 +1,71 @@
-"""Judge what Statuspage answered to a change."""
+"""Convert Statuspage's responses to write requests into outcomes."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from apps.providers.adapters.statuspage.client import LIMIT_WAIT_SECONDS, LIMITED
+from apps.providers.adapters.statuspage.client import RATE_LIMIT_STATUSES, RATE_LIMIT_WAIT_SECONDS
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, later, outcome_of, quoted, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    retry_later_outcome,
+    sanitise_text,
+)
 
 
-def incident(answer: Answer, said: str, doing: str, done: str, wanted: dict[str, Any]) -> Outcome:
-    """Return how a change of an incident ended; the answer has to show every value in `wanted`."""
-    if not answer.ok:
-        return _refused(answer, said, doing)
-    body = answer.json()
-    key = dig(body, "id")
-    if not isinstance(key, str) or any(dig(body, name) != value for name, value in wanted.items()):
-        return unknown(f"Statuspage answered {answer.status}, but does not show what was asked for. {LOOK}", answer)
-    evidence = {"incident": quoted(key), "status": quoted(dig(body, "status"))}
-    link = dig(body, "shortlink")
-    address = link if isinstance(link, str) and link.startswith(("https://", "http://")) else ""
-    return Outcome(OutcomeKind.SUCCEEDED, done, status=answer.status, evidence=evidence, external_url=address)
-
-
-def component(answer: Answer, said: str, key: str, name: str, state: str) -> Outcome:
-    """Return how setting the status of one component ended."""
-    if not answer.ok:
-        return _refused(answer, said, f"set {name} to {state}")
-    body = answer.json()
-    if (dig(body, "id"), dig(body, "status")) != (key, state):
-        return unknown(f"Statuspage answered {answer.status}, but does not show {name} as {state}. {LOOK}", answer)
-    text = f"Statuspage shows {name} as {words(state)}."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"component": key})
-
-
-def words(state: Any) -> str:
-    """Return a status in words."""
-    return quoted(state).replace("_", " ") or "nothing"
-
-
-def _refused(answer: Answer, said: str, doing: str) -> Outcome:
-    if answer.status in LIMITED:
-        text = (
-            f"Statuspage takes one request a second and this was one too many ({answer.status}). Nothing was changed."
+def classify_incident_response(
+    response: Response, error_text: str, operation: str, success_message: str, expected_fields: dict[str, Any]
+) -> Outcome:
+    """Return the outcome of an incident change. The response must echo all of `expected_fields`."""
+    if not response.ok:
+        return _classify_error(response, error_text, operation)
+    body = response.json()
+    incident_id = dig(body, "id")
+    if not isinstance(incident_id, str) or any(dig(body, name) != value for name, value in expected_fields.items()):
+        return ambiguous_outcome(
+            f"Statuspage answered {response.status}, but does not show what was asked for. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
         )
-        return later(text, answer, LIMIT_WAIT_SECONDS)
-    if answer.status == 404:
-        text = f"Statuspage does not find the page, the incident or the component when asked to {doing}."
-        return refused(f"{text} Nothing was changed. Check the page id and what the key may see.", answer=answer)
-    return outcome_of(answer, doing, said)
+    evidence = {"incident": sanitise_text(incident_id), "status": sanitise_text(dig(body, "status"))}
+    link = dig(body, "shortlink")
+    url = link if isinstance(link, str) and link.startswith(("https://", "http://")) else ""
+    return Outcome(OutcomeKind.SUCCEEDED, success_message, status=response.status, evidence=evidence, external_url=url)
+
+
+def classify_component_response(
+    response: Response, error_text: str, component_id: str, name: str, status: str
+) -> Outcome:
+    """Return the outcome of setting a component's status."""
+    if not response.ok:
+        return _classify_error(response, error_text, f"set {name} to {status}")
+    body = response.json()
+    if (dig(body, "id"), dig(body, "status")) != (component_id, status):
+        return ambiguous_outcome(
+            f"Statuspage answered {response.status}, but does not show {name} as {status}. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
+        )
+    text = f"Statuspage shows {name} as {format_status(status)}."
+    return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"component": component_id})
+
+
+def format_status(status: Any) -> str:
+    return sanitise_text(status).replace("_", " ") or "nothing"
+
+
+def _classify_error(response: Response, error_text: str, operation: str) -> Outcome:
+    if response.status in RATE_LIMIT_STATUSES:
+        text = (
+            f"Statuspage takes one request a second and this was one too many ({response.status}). Nothing was changed."
+        )
+        return retry_later_outcome(text, response, RATE_LIMIT_WAIT_SECONDS)
+    if response.status == 404:
+        text = f"Statuspage does not find the page, the incident or the component when asked to {operation}."
+        return rejected_outcome(
+            f"{text} Nothing was changed. Check the page id and what the key may see.", response=response
+        )
+    return classify_error_response(response, operation, error_text)

@@ -1,32 +1,37 @@
-"""Ask Statuspage whether the key sees the page and what is on it. Reads only."""
+"""Read-only connection check: can the API key see the page, and what is on it?"""
 
 from __future__ import annotations
 
-from apps.providers.adapters.statuspage.client import ask, components
-from apps.providers.adapters.statuspage.outcomes import words
-from apps.providers.adapters.statuspage.search import unresolved
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.statuspage.client import get_json, list_components
+from apps.providers.adapters.statuspage.outcomes import format_status
+from apps.providers.adapters.statuspage.search import iter_unresolved_incidents
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-RIGHTS = "Statuspage has no keys with fewer rights: a key may do everything on every page that its owner manages."
-LIMIT = "Statuspage takes 60 requests a minute from a key, also from other programs that use it."
+PERMISSIONS_MESSAGE = (
+    "Statuspage has no keys with fewer rights: a key may do everything on every page that its owner manages."
+)
+RATE_LIMIT_MESSAGE = "Statuspage takes 60 requests a minute from a key, also from other programs that use it."
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
     try:
-        page = ask(access, "", what="The page")
-        known = components(access)
-        open_ones = list(unresolved(access))
+        page = get_json(access, "", subject="The page")
+        page_components = list_components(access)
+        open_incidents = list(iter_unresolved_incidents(access))
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
-    found = [Finding("ok", f"Signed in; the page {quoted(dig(page, 'name') or 'is')} is there.", "sign-in")]
-    names = ", ".join(quoted(one.get("name")) for one in known[:10])
-    if known:
-        found.append(Finding("ok", f"It has {len(known)} components: {names}.", "components"))
+    results = [Finding("ok", f"Signed in; the page {sanitise_text(dig(page, 'name') or 'is')} is there.", "sign-in")]
+    names = ", ".join(sanitise_text(component.get("name")) for component in page_components[:10])
+    if page_components:
+        results.append(Finding("ok", f"It has {len(page_components)} components: {names}.", "components"))
     else:
-        found.append(Finding("warning", "It has no components, so their status cannot be set.", "components"))
-    for one in open_ones[:3]:
-        text = f"The incident “{quoted(one.get('name'))}” is open there ({words(one.get('status'))})."
-        found.append(Finding("warning", text, "open"))
-    return [*found, Finding("ok", RIGHTS, "rights"), Finding("ok", LIMIT, "limits")]
+        results.append(Finding("warning", "It has no components, so their status cannot be set.", "components"))
+    for incident in open_incidents[:3]:
+        text = (
+            f"The incident “{sanitise_text(incident.get('name'))}” is open there "
+            f"({format_status(incident.get('status'))})."
+        )
+        results.append(Finding("warning", text, "open"))
+    return [*results, Finding("ok", PERMISSIONS_MESSAGE, "rights"), Finding("ok", RATE_LIMIT_MESSAGE, "limits")]

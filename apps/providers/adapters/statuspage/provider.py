@@ -1,4 +1,4 @@
-"""Statuspage: tell the public. Open, update and resolve incidents, and set the status of components."""
+"""Statuspage adapter: creates, updates and resolves public incidents, and sets component statuses."""
 
 from __future__ import annotations
 
@@ -6,17 +6,44 @@ from typing import Any
 
 from apps.providers.adapters.statuspage import outcomes, preflight
 from apps.providers.adapters.statuspage.actions import COMPONENT_STATUS, CREATE, RESOLVE, UPDATE
-from apps.providers.adapters.statuspage.client import API, COMPONENT_STATES, component, component_ids, page_path, said
-from apps.providers.adapters.statuspage.search import incident_called, incident_with, marked, with_mark
-from rollback_portal.sdk.contract import Access, Call, Field, Finding, Observation, Outcome, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, ends_in_an_observation, ends_in_an_outcome, quoted, refused
-from rollback_portal.sdk.shared.status_pages import StatusPageProvider, beforehand
+from apps.providers.adapters.statuspage.client import (
+    API,
+    COMPONENT_STATES,
+    get_component,
+    get_error_text,
+    get_page_path,
+    resolve_component_ids,
+)
+from apps.providers.adapters.statuspage.search import (
+    build_marked_metadata,
+    find_incident,
+    find_incident_by_marker,
+    has_marker,
+)
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Field,
+    Finding,
+    Observation,
+    ObservedState,
+    Outcome,
+)
+from rollback_portal.sdk.outcomes import (
+    always_returns_observation,
+    always_returns_outcome,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
+from rollback_portal.sdk.shared.status_pages import StatusPageProvider, read_status_page_prerequisite
 
-ENDED = ("resolved", "postmortem", "completed")
+CLOSED_STATUSES = ("resolved", "postmortem", "completed")
 
 
 class Statuspage(StatusPageProvider):
-    """One page of Atlassian Statuspage."""
+    """Adapter for one Atlassian Statuspage page."""
 
     slug = "statuspage"
     name = "Statuspage"
@@ -30,117 +57,149 @@ class Statuspage(StatusPageProvider):
     component_states = COMPONENT_STATES
     support = "https://support.atlassian.com/contact"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, look at the page, its components and what is open there; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and check the page, its components and its open incidents. Read-only."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the incident, the update or the status that the call wants is there."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe whether the requested incident, update or status exists."""
         if call.action == "component_status":
-            return _component(access, call)
+            return _observe_component(access, call)
         if call.action == "resolve":
-            return _resolved(access, call)
-        if not sending:  # what it is about may be made by an earlier step of the same run
-            return Observation(Seen.OTHER, "Nothing has been written to the status page yet.", {"written": "no"})
+            return _observe_resolution(access, call)
+        if not attempt:  # the target may be created by an earlier step of the run
+            return Observation(
+                ObservedState.OTHER, "Nothing has been written to the status page yet.", {"written": "no"}
+            )
         if call.action == "create":
-            found = incident_with(access, sending.marker)
+            incident = find_incident_by_marker(access, attempt.marker)
         else:
-            found = incident_called(access, call.parameters["incident"])
-            found = found if marked(found, sending.marker) else None
-        if not found:
-            return Observation(Seen.OTHER, "Nothing with our marker is on the status page.", {"written": "no"})
-        text = f"It is on the incident “{quoted(found.get('name'))}”, {outcomes.words(found.get('status'))} now."
-        return Observation(Seen.DESIRED, text, {"written": "yes"}, {"incident": quoted(found.get("id"))})
-
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Make the one change; what it needs to know is read before."""
-        if call.action == "component_status":
-            return self._set(access, call, sending)
-        if call.action == "create":
-            return self._create(access, call, sending)
-        incident = beforehand(lambda: incident_called(access, call.parameters["incident"]))
-        if incident is None or not isinstance(incident.get("id"), str):
-            text = f"The status page has no incident “{quoted(call.parameters['incident'])}”. Nothing was sent."
-            return refused(text, needs_operator=True)
-        return self._write(access, call, sending, incident)
-
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page's management."""
-        if access.base_url not in ("", self.default_base_url):
-            return ""
-        return f"https://manage.statuspage.io{page_path(access).removeprefix('/v1')}/incidents"
-
-    def _create(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        given = call.parameters
-        body: dict[str, Any] = {
-            "name": given["name"],
-            "status": given.get("status") or "investigating",
-            **_texts(access, call),
-            "metadata": with_mark({}, sending.marker, "create"),
-        }
-        if given.get("impact"):
-            body["impact_override"] = given["impact"]
-        if body.get("components"):
-            body["component_ids"] = list(body["components"])
-        answer = API.change(access, sending, "POST", f"{page_path(access)}/incidents", body={"incident": body})
-        name = quoted(given["name"])
-        wanted = {"name": given["name"], "status": body["status"]}
-        return outcomes.incident(
-            answer, said(access, answer), f"open the incident “{name}”", f"Statuspage opened “{name}”.", wanted
+            incident = find_incident(access, call.parameters["incident"])
+            incident = incident if has_marker(incident, attempt.marker) else None
+        if not incident:
+            return Observation(ObservedState.OTHER, "Nothing with our marker is on the status page.", {"written": "no"})
+        text = (
+            f"It is on the incident “{sanitise_text(incident.get('name'))}”, "
+            f"{outcomes.format_status(incident.get('status'))} now."
+        )
+        return Observation(
+            ObservedState.DESIRED, text, {"written": "yes"}, {"incident": sanitise_text(incident.get("id"))}
         )
 
-    def _write(self, access: Access, call: Call, sending: Sending, incident: dict[str, Any]) -> Outcome:
-        body, name = _texts(access, call), quoted(incident.get("name"))
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Look up the target, then send a single write request."""
+        if call.action == "component_status":
+            return self._set_component_status(access, call, attempt)
+        if call.action == "create":
+            return self._create_incident(access, call, attempt)
+        incident = read_status_page_prerequisite(lambda: find_incident(access, call.parameters["incident"]))
+        if incident is None or not isinstance(incident.get("id"), str):
+            text = f"The status page has no incident “{sanitise_text(call.parameters['incident'])}”. Nothing was sent."
+            return rejected_outcome(text, needs_operator=True)
+        return self._update_incident(access, call, attempt, incident)
+
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the URL of the page's management console."""
+        if access.base_url not in ("", self.default_base_url):
+            return ""
+        return f"https://manage.statuspage.io{get_page_path(access).removeprefix('/v1')}/incidents"
+
+    def _create_incident(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        params = call.parameters
+        body: dict[str, Any] = {
+            "name": params["name"],
+            "status": params.get("status") or "investigating",
+            **_build_update_body(access, call),
+            "metadata": build_marked_metadata({}, attempt.marker, "create"),
+        }
+        if params.get("impact"):
+            body["impact_override"] = params["impact"]
+        if body.get("components"):
+            body["component_ids"] = list(body["components"])
+        response = API.mutate(access, attempt, "POST", f"{get_page_path(access)}/incidents", body={"incident": body})
+        name = sanitise_text(params["name"])
+        expected_fields = {"name": params["name"], "status": body["status"]}
+        return outcomes.classify_incident_response(
+            response,
+            get_error_text(access, response),
+            f"open the incident “{name}”",
+            f"Statuspage opened “{name}”.",
+            expected_fields,
+        )
+
+    def _update_incident(
+        self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, incident: dict[str, Any]
+    ) -> Outcome:
+        body, name = _build_update_body(access, call), sanitise_text(incident.get("name"))
         if call.action == "resolve":
-            doing, done = f"resolve “{name}”", f"Statuspage shows “{name}” as resolved."
+            operation, success_message = f"resolve “{name}”", f"Statuspage shows “{name}” as resolved."
             body["status"] = "resolved"
-            # Whether resolving sets the components back by itself is not documented: so it is said.
-            body["components"] = {str(dig(one, "id")): "operational" for one in incident.get("components") or []}
+            # Whether resolving resets the components is undocumented, so reset them explicitly.
+            body["components"] = {
+                str(dig(affected_component, "id")): "operational"
+                for affected_component in incident.get("components") or []
+            }
         else:
-            doing, done = f"update “{name}”", f"Statuspage added the update to “{name}”."
-            body["metadata"] = with_mark(incident, sending.marker, "update")
+            operation, success_message = f"update “{name}”", f"Statuspage added the update to “{name}”."
+            body["metadata"] = build_marked_metadata(incident, attempt.marker, "update")
             if call.parameters.get("status"):
                 body["status"] = call.parameters["status"]
-        path = f"{page_path(access)}/incidents/{incident['id']}"
-        answer = API.change(access, sending, "PATCH", path, body={"incident": body})
-        wanted = {"id": incident["id"], **{key: value for key, value in body.items() if key == "status"}}
-        return outcomes.incident(answer, said(access, answer), doing, done, wanted)
+        path = f"{get_page_path(access)}/incidents/{incident['id']}"
+        response = API.mutate(access, attempt, "PATCH", path, body={"incident": body})
+        expected_fields = {"id": incident["id"], **{key: value for key, value in body.items() if key == "status"}}
+        return outcomes.classify_incident_response(
+            response, get_error_text(access, response), operation, success_message, expected_fields
+        )
 
-    def _set(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        found = beforehand(lambda: component(access, call.parameters["component"]))
-        state = call.parameters["status"]
-        path = f"{page_path(access)}/components/{found['id']}"
-        answer = API.change(access, sending, "PATCH", path, body={"component": {"status": state}})
-        return outcomes.component(answer, said(access, answer), found["id"], quoted(found.get("name")), state)
+    def _set_component_status(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        target_component = read_status_page_prerequisite(lambda: get_component(access, call.parameters["component"]))
+        status = call.parameters["status"]
+        path = f"{get_page_path(access)}/components/{target_component['id']}"
+        response = API.mutate(access, attempt, "PATCH", path, body={"component": {"status": status}})
+        return outcomes.classify_component_response(
+            response,
+            get_error_text(access, response),
+            target_component["id"],
+            sanitise_text(target_component.get("name")),
+            status,
+        )
 
 
-def _texts(access: Access, call: Call) -> dict[str, Any]:
-    given = call.parameters
-    body: dict[str, Any] = {"body": given["body"], "deliver_notifications": given.get("notify") is not False}
-    if states := beforehand(lambda: component_ids(access, given.get("components") or {})):
-        body["components"] = states
+def _build_update_body(access: ConnectionConfig, call: ActionCall) -> dict[str, Any]:
+    params = call.parameters
+    body: dict[str, Any] = {"body": params["body"], "deliver_notifications": params.get("notify") is not False}
+    if component_statuses := read_status_page_prerequisite(
+        lambda: resolve_component_ids(access, params.get("components") or {})
+    ):
+        body["components"] = component_statuses
     return body
 
 
-def _component(access: Access, call: Call) -> Observation:
-    found = component(access, call.parameters["component"])
-    state = found.get("status")
-    if not isinstance(state, str):
-        return Observation(Seen.UNREADABLE, "Statuspage does not tell the component's status.")
-    seen = Seen.DESIRED if state == call.parameters["status"] else Seen.OTHER
-    return Observation(seen, f"{quoted(found.get('name'))} is {outcomes.words(state)}.", {"status": state})
+def _observe_component(access: ConnectionConfig, call: ActionCall) -> Observation:
+    target_component = get_component(access, call.parameters["component"])
+    status = target_component.get("status")
+    if not isinstance(status, str):
+        return Observation(ObservedState.UNREADABLE, "Statuspage does not tell the component's status.")
+    observed_state = ObservedState.DESIRED if status == call.parameters["status"] else ObservedState.OTHER
+    return Observation(
+        observed_state,
+        f"{sanitise_text(target_component.get('name'))} is {outcomes.format_status(status)}.",
+        {"status": status},
+    )
 
 
-def _resolved(access: Access, call: Call) -> Observation:
-    found = incident_called(access, call.parameters["incident"])
-    if found is None:
-        text = f"The status page has no incident “{quoted(call.parameters['incident'])}” yet."
-        return Observation(Seen.OTHER, text, {"resolved": "no"})
-    state = found.get("status")
-    if not isinstance(state, str):
-        return Observation(Seen.UNREADABLE, "Statuspage does not tell the incident's status.")
-    ended = state in ENDED
-    text = f"“{quoted(found.get('name'))}” is {outcomes.words(state)}."
-    return Observation(Seen.DESIRED if ended else Seen.OTHER, text, {"resolved": "yes" if ended else "no"})
+def _observe_resolution(access: ConnectionConfig, call: ActionCall) -> Observation:
+    incident = find_incident(access, call.parameters["incident"])
+    if incident is None:
+        text = f"The status page has no incident “{sanitise_text(call.parameters['incident'])}” yet."
+        return Observation(ObservedState.OTHER, text, {"resolved": "no"})
+    status = incident.get("status")
+    if not isinstance(status, str):
+        return Observation(ObservedState.UNREADABLE, "Statuspage does not tell the incident's status.")
+    is_closed = status in CLOSED_STATUSES
+    text = f"“{sanitise_text(incident.get('name'))}” is {outcomes.format_status(status)}."
+    return Observation(
+        ObservedState.DESIRED if is_closed else ObservedState.OTHER, text, {"resolved": "yes" if is_closed else "no"}
+    )

@@ -1,6 +1,6 @@
-"""Find an incident again: by the marker in its metadata, by its id, or by its name.
+"""Find an incident by the marker in its metadata, by ID or by name.
 
-Statuspage has no idempotency key: a second POST is a second incident and a second mail to every subscriber.
+Statuspage has no idempotency keys: a repeated POST creates a second incident and emails every subscriber again.
 """
 
 from __future__ import annotations
@@ -9,60 +9,62 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from apps.providers.adapters.statuspage.client import ask, listed
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access
-from rollback_portal.sdk.outcomes import dig, quoted
+from apps.providers.adapters.statuspage.client import get_json, paginate
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-NAMESPACE = "rollback_portal"  # every top-level value of the metadata has to be an object
-_ID = re.compile(r"[a-z0-9]{8,32}\Z")
-
-
-def marked(incident: Any, marker: str) -> bool:
-    """Say whether one of our steps with this marker wrote to the incident."""
-    return marker in (dig(incident, "metadata", NAMESPACE) or {})
+METADATA_NAMESPACE = "rollback_portal"  # top-level metadata values must be objects
+_INCIDENT_ID_RE = re.compile(r"[a-z0-9]{8,32}\Z")
 
 
-def with_mark(incident: Any, marker: str, what: str) -> dict[str, Any]:
-    """Return the incident's metadata with our marker added; what others wrote there stays."""
-    kept = dig(incident, "metadata")
-    kept = kept if isinstance(kept, dict) else {}
-    ours = kept.get(NAMESPACE)
-    return {**kept, NAMESPACE: {**(ours if isinstance(ours, dict) else {}), marker: what}}
+def has_marker(incident: Any, marker: str) -> bool:
+    """Return True if the step with this marker has written to the incident."""
+    return marker in (dig(incident, "metadata", METADATA_NAMESPACE) or {})
 
 
-def incident_with(access: Access, marker: str) -> dict[str, Any] | None:
-    """Return the incident that our marker is on, or None. Raises ProviderError."""
-    return next((one for one in _newest(access) if marked(one, marker)), None)
+def build_marked_metadata(incident: Any, marker: str, action: str) -> dict[str, Any]:
+    """Return the incident's metadata with our marker added, preserving all other entries."""
+    metadata = dig(incident, "metadata")
+    metadata = metadata if isinstance(metadata, dict) else {}
+    markers = metadata.get(METADATA_NAMESPACE)
+    return {**metadata, METADATA_NAMESPACE: {**(markers if isinstance(markers, dict) else {}), marker: action}}
 
 
-def incident_called(access: Access, wanted: str) -> dict[str, Any] | None:
-    """Return the incident with this id or exact name, or None; one that is not resolved comes first.
+def find_incident_by_marker(access: ConnectionConfig, marker: str) -> dict[str, Any] | None:
+    """Return the incident that carries the marker, or None. Raises ProviderError."""
+    return next((incident for incident in _iter_unresolved_then_all(access) if has_marker(incident, marker)), None)
 
-    Raises ProviderError, Denied where several that are not resolved have the name.
+
+def find_incident(access: ConnectionConfig, id_or_name: str) -> dict[str, Any] | None:
+    """Return the incident with this ID or exact name, preferring an unresolved one, or None.
+
+    Raises ProviderError, or AccessDeniedError if several unresolved incidents share the name.
     """
-    if _ID.match(wanted):
-        found = ask(access, f"/incidents/{wanted}", what="The incident", or_none=True)
-        if isinstance(found, dict):
-            return found
-    open_ones = [one for one in unresolved(access) if one.get("name") == wanted]
-    if len(open_ones) > 1:
-        raise Denied(f"Several open incidents are called “{quoted(wanted)}”. Give the incident's id instead.")
-    if open_ones:
-        return open_ones[0]
-    return next((one for one in _all(access) if one.get("name") == wanted), None)
+    if _INCIDENT_ID_RE.match(id_or_name):
+        incident_by_id = get_json(access, f"/incidents/{id_or_name}", subject="The incident", allow_missing=True)
+        if isinstance(incident_by_id, dict):
+            return incident_by_id
+    open_matches = [incident for incident in iter_unresolved_incidents(access) if incident.get("name") == id_or_name]
+    if len(open_matches) > 1:
+        raise AccessDeniedError(
+            f"Several open incidents are called “{sanitise_text(id_or_name)}”. Give the incident's id instead."
+        )
+    if open_matches:
+        return open_matches[0]
+    return next((incident for incident in _iter_all_incidents(access) if incident.get("name") == id_or_name), None)
 
 
-def unresolved(access: Access) -> Iterator[dict[str, Any]]:
-    """Yield the incidents that are not resolved. Raises ProviderError."""
-    return listed(access, "/incidents/unresolved", "per_page", "The list of open incidents")
+def iter_unresolved_incidents(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
+    """Yield the unresolved incidents. Raises ProviderError."""
+    return paginate(access, "/incidents/unresolved", "per_page", "The list of open incidents")
 
 
-def _newest(access: Access) -> Iterator[dict[str, Any]]:
-    """Yield incidents that are not resolved, then the newest of all."""
-    yield from unresolved(access)
-    yield from _all(access)
+def _iter_unresolved_then_all(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
+    """Yield the unresolved incidents, then the most recent incidents of any status."""
+    yield from iter_unresolved_incidents(access)
+    yield from _iter_all_incidents(access)
 
 
-def _all(access: Access) -> Iterator[dict[str, Any]]:
-    return listed(access, "/incidents", "limit", "The list of incidents")
+def _iter_all_incidents(access: ConnectionConfig) -> Iterator[dict[str, Any]]:
+    return paginate(access, "/incidents", "limit", "The list of incidents")

@@ -1,4 +1,4 @@
-"""How many payments fail, by the charges that Stripe lists. Source: stripe/openapi, `GET /v1/charges`."""
+"""Payment failure rate, computed from Stripe's charges. Source: stripe/openapi, `GET /v1/charges`."""
 
 from __future__ import annotations
 
@@ -6,32 +6,34 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from apps.providers.adapters.stripe.client import read_list
-from rollback_portal.sdk.check_support import measured
-from rollback_portal.sdk.contract import Access, Check, CheckResult
+from apps.providers.adapters.stripe.client import fetch_list_page
+from rollback_portal.sdk.check_support import evaluate_measurement
+from rollback_portal.sdk.contract import Check, CheckResult, ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
 
-PAGE, PAGES = 100, 5
-ENDED = ("succeeded", "failed")
+PAGE_SIZE, MAX_PAGES = 100, 5
+FINAL_STATUSES = ("succeeded", "failed")
 
 
-def failed_share(check: Check, access: Access, given: Mapping[str, Any]) -> CheckResult:
-    """Return how many of 100 payments failed in the window, or in its end where there were too many to read.
+def measure_failure_rate(check: Check, access: ConnectionConfig, params: Mapping[str, Any]) -> CheckResult:
+    """Return the percentage of payments that failed in the window. Raises ProviderError.
 
-    Raises ProviderError.
+    If there are too many charges to fetch, only the most recent part of the window is measured.
     """
-    now, window = time.time(), float(given["window_minutes"]) * 60
-    query: dict[str, Any] = {"created[gte]": int(now - window), "limit": PAGE}
+    now, window = time.time(), float(params["window_minutes"]) * 60
+    query: dict[str, Any] = {"created[gte]": int(now - window), "limit": PAGE_SIZE}
     charges: list[Any] = []
-    more = True
-    for _ in range(PAGES):
-        rows, more = read_list(access, "/v1/charges", query, "The payments", "Charges: Read")
+    has_more = True
+    for _ in range(MAX_PAGES):
+        rows, has_more = fetch_list_page(access, "/v1/charges", query, "The payments", "Charges: Read")
         charges += rows
-        if not more or not rows:
+        if not has_more or not rows:
             break
         query["starting_after"] = dig(rows[-1], "id")
-    oldest = dig(charges[-1], "created") if charges and more else None
-    covered = now - oldest if isinstance(oldest, int) else window
-    ended = [status for one in charges if (status := dig(one, "status")) in ENDED]
-    share = 100 * ended.count("failed") / len(ended) if ended else None
-    return measured(check, given, share, samples=len(ended), window_seconds=covered)
+    oldest_created = dig(charges[-1], "created") if charges and has_more else None
+    covered_seconds = now - oldest_created if isinstance(oldest_created, int) else window
+    final_statuses = [status for charge in charges if (status := dig(charge, "status")) in FINAL_STATUSES]
+    failure_percent = 100 * final_statuses.count("failed") / len(final_statuses) if final_statuses else None
+    return evaluate_measurement(
+        check, params, failure_percent, samples=len(final_statuses), window_seconds=covered_seconds
+    )

@@ -1,19 +1,19 @@
-"""Stripe: ask whether payments can be reached, by reading the balance with a key that may do nothing else."""
+"""Stripe adapter: checks that payments are reachable by reading the balance with a restricted key."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.stripe import payments, preflight
-from apps.providers.adapters.stripe.client import API, balance, currencies
-from rollback_portal.sdk.check_support import ReadsOnly, ends_in_a_check_result
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Field, Finding
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, TimedHook
+from apps.providers.adapters.stripe.client import API, fetch_balance, list_currencies
+from rollback_portal.sdk.check_support import ReadOnlyProvider, always_returns_check_result
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Field, Finding
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, InlineTimestampScheme
 
 BALANCE = Check("balance", "The balance can be read")
 PAYMENT_FAILURES = Check("payment_failures", "Failed payments", unit="%", resolution_seconds=60)
 
 
-class Stripe(ReadsOnly):
-    """One Stripe account, read only."""
+class Stripe(ReadOnlyProvider):
+    """Read-only adapter for one Stripe account."""
 
     slug = "stripe"
     name = "Stripe"
@@ -37,23 +37,23 @@ class Stripe(ReadsOnly):
         ),
         WEBHOOK_SECRET,
     )
-    hook = TimedHook("Stripe-Signature")
+    hook = InlineTimestampScheme("Stripe-Signature")
     checks = (BALANCE, PAYMENT_FAILURES)
     roles = ("payments",)
     support = "https://support.stripe.com"
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look whether the key may read the balance, and may not do more than that."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and check that the key can read the balance and is not over-privileged."""
+        return preflight.run_checks(access)
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Measure failed payments, or say whether Stripe answers with the balance of the right mode."""
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Measure the payment failure rate, or check that Stripe returns a balance in the expected mode."""
         if call.action == PAYMENT_FAILURES.name:
-            return payments.failed_share(PAYMENT_FAILURES, access, call.parameters)
-        body = balance(access)
-        if wrong := preflight.wrong_mode(access, body):
-            return CheckResult(False, wrong, (("failed", wrong),))
-        kept = ", ".join(currencies(body)) or "no currency yet"
-        text = f"Stripe answers with the {'live' if body['livemode'] else 'test'} balance ({kept})."
+            return payments.measure_failure_rate(PAYMENT_FAILURES, access, call.parameters)
+        body = fetch_balance(access)
+        if mode_error := preflight.validate_mode(access, body):
+            return CheckResult(False, mode_error, (("failed", mode_error),))
+        currency_list = ", ".join(list_currencies(body)) or "no currency yet"
+        text = f"Stripe answers with the {'live' if body['livemode'] else 'test'} balance ({currency_list})."
         return CheckResult(True, text, (("done", text),))

@@ -1,4 +1,4 @@
-"""Make the one request of each action: a restore point, or a restore, which is refused while its copy is missing."""
+"""Write requests: create a restore point, or restore a project once its safety copy exists."""
 
 from __future__ import annotations
 
@@ -7,101 +7,129 @@ from typing import Any
 
 from apps.providers.adapters.supabase import client, limits, progress
 from apps.providers.adapters.supabase.client import API
-from rollback_portal.sdk.contract import Access, Call, Outcome, OutcomeKind, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, outcome_of, quoted, refused, unknown
-from rollback_portal.sdk.shared.database_restores import NotNow, beforehand
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    sanitise_text,
+)
+from rollback_portal.sdk.shared.database_restores import RestoreNotReadyError, read_restore_prerequisite
 
-PASSING = {"COMING_UP", "RESTARTING", "UPGRADING", "RESIZING", "UNKNOWN"}
-BEGINS_SECONDS = 5.0  # how long to look whether a restore that was taken begins, at most
-SHARE = 0.3  # of the attempt's time
-LOOK_AGAIN_SECONDS = 0.5
-
-
-def create_point(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Make a restore point of this run, unless this step has made it already."""
-    name = limits.own_name(call.parameters["name"], sending)
-    seen = beforehand(lambda: progress.of_point(access, call.parameters["name"], sending))
-    if seen.seen.value == "desired" or seen.under_way:
-        return Outcome(OutcomeKind.SUCCEEDED, f"{seen.summary} Nothing was sent.")
-    if seen.readings:
-        return refused(f"{seen.summary} Nothing was sent. Choose another name.")
-    path = f"{client.backups_path(access)}/restore-point"
-    answer = API.change(access, sending, "POST", path, body={"name": name})
-    said = API.said(access, answer)
-    if not answer.ok:
-        if "exist" in said.lower():
-            return unknown(f"Supabase answered {answer.status}: “{said}”. {LOOK}", answer)
-        return _refusal(answer, f"make the restore point {name}", said)
-    if dig(answer.json(), "name") != name:
-        return unknown(f"Supabase answered {answer.status}, but not with the restore point {name}. {LOOK}", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, f"Supabase is making the restore point {name}.", status=answer.status)
+TRANSIENT_STATUSES = {"COMING_UP", "RESTARTING", "UPGRADING", "RESIZING", "UNKNOWN"}
+MAX_START_WAIT_SECONDS = 5.0  # time to poll for an accepted restore to start
+START_WAIT_FRACTION = 0.3  # of the attempt's deadline
+POLL_INTERVAL_SECONDS = 0.5
 
 
-def restore(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Restore the project; Supabase's yes means taken, and the project is out of reach until it has ended."""
-    _ready(access, call, sending)
-    route, body, text = _asked(call)
-    answer = API.change(access, sending, "POST", f"{client.backups_path(access)}/{route}", body=body)
-    said = API.said(access, answer)
-    if not answer.ok:
-        return _refusal(answer, text, said)
-    if said:
-        return unknown(f"Supabase answered {answer.status}, but with “{said}”. {LOOK}", answer)
-    status = _until_begun(access, sending)
-    more = f" The project is {status}." if status else ""
+def create_restore_point(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Create this run's restore point, unless this step has already created it."""
+    name = limits.get_run_point_name(call.parameters["name"], attempt)
+    observation = read_restore_prerequisite(
+        lambda: progress.observe_restore_point(access, call.parameters["name"], attempt)
+    )
+    if observation.seen.value == "desired" or observation.in_progress:
+        return Outcome(OutcomeKind.SUCCEEDED, f"{observation.summary} Nothing was sent.")
+    if observation.readings:
+        return rejected_outcome(f"{observation.summary} Nothing was sent. Choose another name.")
+    path = f"{client.get_backups_path(access)}/restore-point"
+    response = API.mutate(access, attempt, "POST", path, body={"name": name})
+    error_text = API.extract_error_text(access, response)
+    if not response.ok:
+        if "exist" in error_text.lower():
+            return ambiguous_outcome(
+                f"Supabase answered {response.status}: “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
+            )
+        return _classify_error(response, f"make the restore point {name}", error_text)
+    if dig(response.json(), "name") != name:
+        return ambiguous_outcome(
+            f"Supabase answered {response.status}, but not with the restore point {name}. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
+        )
+    return Outcome(OutcomeKind.SUCCEEDED, f"Supabase is making the restore point {name}.", status=response.status)
+
+
+def restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Request a restore. Success only means accepted; the project is unreachable until it finishes."""
+    _require_preconditions(access, call, attempt)
+    route, body, operation = _build_restore_request(call)
+    response = API.mutate(access, attempt, "POST", f"{client.get_backups_path(access)}/{route}", body=body)
+    error_text = API.extract_error_text(access, response)
+    if not response.ok:
+        return _classify_error(response, operation, error_text)
+    if error_text:
+        return ambiguous_outcome(
+            f"Supabase answered {response.status}, but with “{error_text}”. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    status = _wait_for_restore_start(access, attempt)
+    status_note = f" The project is {status}." if status else ""
     return Outcome(
         OutcomeKind.SUCCEEDED,
-        f"Supabase took the request to {text}.{more} It cannot be reached until that has ended.",
-        status=answer.status,
+        f"Supabase took the request to {operation}.{status_note} It cannot be reached until that has ended.",
+        status=response.status,
         evidence={"status": status, **body},
     )
 
 
-def _ready(access: Access, call: Call, sending: Sending) -> None:
-    """Look at everything that must hold before a restore. Raises NotNow."""
-    status = str(beforehand(lambda: client.project(access))["status"])
-    if status in PASSING:
-        text = f"The project is {quoted(status)} just now. Nothing was sent."
-        raise NotNow(Outcome(OutcomeKind.RETRY_LATER, text, retryable=True))
+def _require_preconditions(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> None:
+    """Check the project status, the safety copy and the restore target. Raises if the restore cannot start."""
+    status = str(read_restore_prerequisite(lambda: client.fetch_project(access))["status"])
+    if status in TRANSIENT_STATUSES:
+        text = f"The project is {sanitise_text(status)} just now. Nothing was sent."
+        raise RestoreNotReadyError(Outcome(OutcomeKind.RETRY_LATER, text, retryable=True))
     if not status.startswith("ACTIVE"):
-        text = f"{progress.waiting(status)} Nothing was sent: a restore begins only on a project that is up."
-        raise NotNow(refused(text, needs_operator=True))
-    missing = beforehand(lambda: limits.missing_copy(access, call.parameters, sending))
-    reasons = [missing] if missing else beforehand(lambda: limits.refusals(access, call))
+        text = f"{progress.describe_status(status)} Nothing was sent: a restore begins only on a project that is up."
+        raise RestoreNotReadyError(rejected_outcome(text, needs_operator=True))
+    copy_error = read_restore_prerequisite(lambda: limits.check_safety_copy(access, call.parameters, attempt))
+    reasons = (
+        [copy_error] if copy_error else read_restore_prerequisite(lambda: limits.validate_restore_target(access, call))
+    )
     if reasons:
-        raise NotNow(refused(f"{' '.join(reasons)} Nothing was sent."))
+        raise RestoreNotReadyError(rejected_outcome(f"{' '.join(reasons)} Nothing was sent."))
 
 
-def _asked(call: Call) -> tuple[str, dict[str, Any], str]:
-    """Return the address, the body and the words of a restore."""
+def _build_restore_request(call: ActionCall) -> tuple[str, dict[str, Any], str]:
+    """Return the route, request body and description of a restore."""
     if call.action == "restore_to_time":
-        at = limits.wanted_time(call.parameters)
-        body = {"recovery_time_target_unix": int(at.timestamp())}
-        return "restore-pitr", body, f"restore the project to {limits.shown(at)}"
+        target_time = limits.get_target_time(call.parameters)
+        body = {"recovery_time_target_unix": int(target_time.timestamp())}
+        return "restore-pitr", body, f"restore the project to {limits.format_timestamp(target_time)}"
     if call.action == "restore_backup":
-        number = int(call.parameters["backup"])
-        return "restore", {"id": number}, f"restore the project to the backup {number}"
+        backup_id = int(call.parameters["backup"])
+        return "restore", {"id": backup_id}, f"restore the project to the backup {backup_id}"
     name = call.parameters["name"]
     return "undo", {"name": name}, f"take the project back to the restore point {name}"
 
 
-def _until_begun(access: Access, sending: Sending) -> str:
-    """Return the project's status when the restore began, or the last one seen when the time to look was over."""
-    until = time.monotonic() + min(BEGINS_SECONDS, sending.deadline_seconds * SHARE)
+def _wait_for_restore_start(access: ConnectionConfig, attempt: AttemptContext) -> str:
+    """Poll until the restore starts or the wait times out, and return the last project status."""
+    deadline = time.monotonic() + min(MAX_START_WAIT_SECONDS, attempt.deadline_seconds * START_WAIT_FRACTION)
     status = ""
     while True:
         try:
-            status = quoted(client.project(access)["status"])
+            status = sanitise_text(client.fetch_project(access)["status"])
         except ProviderError:
-            return status  # it was taken; `verify` goes on looking
-        if not status.startswith("ACTIVE") or time.monotonic() > until:
+            return status  # already accepted; `verify` keeps polling
+        if not status.startswith("ACTIVE") or time.monotonic() > deadline:
             return status
-        time.sleep(LOOK_AGAIN_SECONDS)
+        time.sleep(POLL_INTERVAL_SECONDS)
 
 
-def _refusal(answer: Answer, doing: str, said: str) -> Outcome:
-    if answer.status == 402:
-        text = f"Supabase's plan does not allow to {doing}: “{said}”. Nothing was changed. Upgrade, or use a dump."
-        return refused(text, answer=answer)
-    return outcome_of(answer, doing, said)
+def _classify_error(response: Response, operation: str, error_text: str) -> Outcome:
+    if response.status == 402:
+        text = (
+            f"Supabase's plan does not allow to {operation}: “{error_text}”. Nothing was changed. Upgrade, "
+            "or use a dump."
+        )
+        return rejected_outcome(text, response=response)
+    return classify_error_response(response, operation, error_text)

@@ -1,4 +1,4 @@
-"""What can be restored at all: the window of the project's backups, and the copy that must be there before."""
+"""Restore preconditions: the project's backup window and the required safety copy."""
 
 from __future__ import annotations
 
@@ -7,101 +7,110 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from apps.providers.adapters.supabase import client
-from apps.providers.adapters.supabase.client import Backups
-from rollback_portal.sdk.contract import Access, Call, ProviderError, Sending
-from rollback_portal.sdk.declarations import moment
+from apps.providers.adapters.supabase.client import BackupCatalog
+from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.declarations import parse_timestamp
 
-LONGEST_NAME = 20  # of a restore point, says the API's description
-OF_THE_RUN = 6  # letters of it that belong to the run
-CLOCKS_APART = timedelta(minutes=1)
-STUCK_MINUTES = 30  # from when on Supabase's own pages offer their support for a project that is being restored
-ASK = f"If it stays so for more than {STUCK_MINUTES} minutes, ask Supabase ({client.SUPPORT})."
-
-
-def shown(at: datetime) -> str:
-    """Return a moment as people read it."""
-    return at.strftime("%Y-%m-%d %H:%M:%S UTC")
+MAX_POINT_NAME_LENGTH = 20  # per the API specification
+RUN_SUFFIX_LENGTH = 6  # characters taken from the run ID
+MAX_CLOCK_SKEW = timedelta(minutes=1)
+STUCK_MINUTES = 30  # after this long, Supabase's dashboard offers support for a restoring project
+CONTACT_SUPPORT_MESSAGE = f"If it stays so for more than {STUCK_MINUTES} minutes, ask Supabase ({client.SUPPORT_URL})."
 
 
-def wanted_time(parameters: Mapping[str, Any]) -> datetime:
-    """Return the wanted time in UTC, to the second, as Supabase takes it."""
-    found = moment(str(parameters["time"]))
-    assert found is not None  # the parameter's kind has been checked
-    return found.astimezone(UTC).replace(microsecond=0)
+def format_timestamp(timestamp: datetime) -> str:
+    return timestamp.strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
-def of_time(found: Backups, wanted: datetime) -> list[str]:
-    """Return why the project cannot be restored to a time."""
-    if not found.pitr:
+def get_target_time(parameters: Mapping[str, Any]) -> datetime:
+    """Return the restore target in UTC, truncated to seconds as Supabase requires."""
+    target_time = parse_timestamp(str(parameters["time"]))
+    assert target_time is not None  # the parameter's type is already validated
+    return target_time.astimezone(UTC).replace(microsecond=0)
+
+
+def validate_target_time(backup_catalog: BackupCatalog, target_time: datetime) -> list[str]:
+    """Return the reasons the project cannot be restored to this time."""
+    if not backup_catalog.pitr_enabled:
         return [
             "Point-in-time recovery is not on for this project: it is an add-on of the paid plans. Restore one of "
             "the daily backups with “restore_backup” instead."
         ]
-    if found.earliest is None or found.latest is None:
+    if backup_catalog.earliest is None or backup_catalog.latest is None:
         return ["Supabase does not tell from when to when this project can be restored; ask it before you go on."]
-    if found.earliest <= wanted <= found.latest:
+    if backup_catalog.earliest <= target_time <= backup_catalog.latest:
         return []
     return [
-        f"{shown(wanted)} is outside of what Supabase can restore just now: from {shown(found.earliest)} to "
-        f"{shown(found.latest)}."
+        f"{format_timestamp(target_time)} is outside of what Supabase can restore just now: "
+        f"from {format_timestamp(backup_catalog.earliest)} to "
+        f"{format_timestamp(backup_catalog.latest)}."
     ]
 
 
-def of_backup(found: Backups, number: Any) -> list[str]:
-    """Return why the project cannot be restored to one backup."""
-    backup = next((one for one in found.listed if one.number == number), None)
+def validate_backup(backup_catalog: BackupCatalog, backup_id: Any) -> list[str]:
+    """Return the reasons the project cannot be restored from this backup."""
+    backup = next((candidate for candidate in backup_catalog.daily_backups if candidate.number == backup_id), None)
     if backup is None:
-        known = ", ".join(str(one.number) for one in found.listed if one.number is not None)
-        return [f"Supabase lists no backup {number}. " + (f"It lists: {known}." if known else "It lists none.")]
+        known_ids = ", ".join(
+            str(candidate.number) for candidate in backup_catalog.daily_backups if candidate.number is not None
+        )
+        return [
+            f"Supabase lists no backup {backup_id}. " + (f"It lists: {known_ids}." if known_ids else "It lists none.")
+        ]
     if backup.status != "COMPLETED":
-        return [f"The backup {number} is {backup.status}, not COMPLETED."]
-    return [] if backup.physical else [f"The backup {number} is no physical one; restore it in Supabase's own pages."]
+        return [f"The backup {backup_id} is {backup.status}, not COMPLETED."]
+    return (
+        [] if backup.physical else [f"The backup {backup_id} is no physical one; restore it in Supabase's own pages."]
+    )
 
 
-def refusals(access: Access, call: Call) -> list[str]:
-    """Return why what is to be restored cannot be. Raises ProviderError."""
+def validate_restore_target(access: ConnectionConfig, call: ActionCall) -> list[str]:
+    """Return the reasons the call's time, backup or restore point cannot be restored. Raises ProviderError."""
     if call.action == "restore_to_point":
-        point = client.point(access, call.parameters["name"])
+        point = client.fetch_restore_point(access, call.parameters["name"])
         if point is None:
             return [f"Supabase knows no restore point “{call.parameters['name']}” of this project."]
         return [] if point.status == "AVAILABLE" else [f"The restore point {point.name} is {point.status}."]
-    found = client.backups(access)
+    backup_catalog = client.fetch_backups(access)
     if call.action == "restore_backup":
-        return of_backup(found, call.parameters["backup"])
-    return of_time(found, wanted_time(call.parameters))
+        return validate_backup(backup_catalog, call.parameters["backup"])
+    return validate_target_time(backup_catalog, get_target_time(call.parameters))
 
 
-def copy_problem(parameters: Mapping[str, Any]) -> str:
-    """Return why the parameters do not say which copy is kept first, or an empty text."""
+def validate_copy_parameters(parameters: Mapping[str, Any]) -> str:
+    """Return an error message unless exactly one kind of safety copy is specified, or an empty string."""
     name = str(parameters.get("restore_point") or "").strip()
     if bool(name) is bool(parameters.get("copy_made_by_hand")):
         return (
             "Say which copy is kept first: the name of a “restore_point” that an earlier step makes, or "
             "“copy_made_by_hand”: true where a person has made a dump."
         )
-    return name_problem(name) if name else ""
+    return validate_point_name(name) if name else ""
 
 
-def name_problem(name: str) -> str:
-    """Return why a restore point cannot have that name, or an empty text."""
-    if name != name.strip() or not name or len(name) > LONGEST_NAME or not name.isprintable():
-        return f"“{name[:60]}” cannot name a restore point: give 1 to {LONGEST_NAME} characters."
+def validate_point_name(name: str) -> str:
+    """Return an error message if the restore point name is invalid, otherwise an empty string."""
+    if name != name.strip() or not name or len(name) > MAX_POINT_NAME_LENGTH or not name.isprintable():
+        return f"“{name[:60]}” cannot name a restore point: give 1 to {MAX_POINT_NAME_LENGTH} characters."
     return ""
 
 
-def own_name(name: str, sending: Sending | None) -> str:
-    """Return what the restore point of that name is called that this run makes: each run has its own."""
-    if not (sending and sending.run):
+def get_run_point_name(name: str, attempt: AttemptContext | None) -> str:
+    """Return the restore point name with a run suffix, so that each run has a separate restore point."""
+    if not (attempt and attempt.run):
         return name
-    return f"{name[: LONGEST_NAME - OF_THE_RUN - 1]}-{sending.run[:OF_THE_RUN]}"
+    return f"{name[: MAX_POINT_NAME_LENGTH - RUN_SUFFIX_LENGTH - 1]}-{attempt.run[:RUN_SUFFIX_LENGTH]}"
 
 
-def missing_copy(access: Access, parameters: Mapping[str, Any], sending: Sending) -> str:
-    """Return why the copy that must be there before a restore is not, or an empty text. Raises ProviderError."""
+def check_safety_copy(access: ConnectionConfig, parameters: Mapping[str, Any], attempt: AttemptContext) -> str:
+    """Return an error message if the required restore point is unavailable, or an empty string.
+
+    Raises ProviderError.
+    """
     if not parameters.get("restore_point"):
         return ""
-    name = own_name(str(parameters["restore_point"]), sending)
-    point = client.point(access, name)
+    name = get_run_point_name(str(parameters["restore_point"]), attempt)
+    point = client.fetch_restore_point(access, name)
     if point is None:
         return f"The restore point {name} is not there. Make it first with “create_restore_point”."
     if point.status != "AVAILABLE":
@@ -109,27 +118,27 @@ def missing_copy(access: Access, parameters: Mapping[str, Any], sending: Sending
     return ""
 
 
-def lost_from(access: Access, call: Call) -> datetime | None:
-    """Return the moment after which everything is lost, or None where Supabase does not tell. Raises ProviderError."""
+def get_data_loss_start(access: ConnectionConfig, call: ActionCall) -> datetime | None:
+    """Return the time after which all writes are lost, or None if unknown. Raises ProviderError."""
     if call.action == "restore_to_time":
-        return wanted_time(call.parameters)
+        return get_target_time(call.parameters)
     if call.action == "restore_to_point":
-        point = client.point(access, call.parameters["name"])
-        return point.made if point else None
-    listed = client.backups(access).listed
-    return next((one.made for one in listed if one.number == call.parameters["backup"]), None)
+        point = client.fetch_restore_point(access, call.parameters["name"])
+        return point.created_at if point else None
+    daily_backups = client.fetch_backups(access).daily_backups
+    return next((backup.created_at for backup in daily_backups if backup.number == call.parameters["backup"]), None)
 
 
-def not_before(access: Access, call: Call, sending: Sending) -> datetime | None:
-    """Return a moment that Postgres must have been started after, if the restore has been done; None where unknown.
+def get_earliest_restart_time(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> datetime | None:
+    """Return the time after which Postgres must have started if the restore has run, or None if unknown.
 
-    It was ordered by this run, so a start from before the run is none of its own.
+    This run requested the restore, so a start before the run began cannot be its result.
     """
-    began = sending.run_began - CLOCKS_APART if sending.run_began else None
+    run_started_at = attempt.run_started_at - MAX_CLOCK_SKEW if attempt.run_started_at else None
     try:
         name = str(call.parameters.get("restore_point") or "")
-        point = client.point(access, own_name(name, sending)) if name else None
-        known = [began, point.made if point else None, lost_from(access, call)]
+        point = client.fetch_restore_point(access, get_run_point_name(name, attempt)) if name else None
+        lower_bounds = [run_started_at, point.created_at if point else None, get_data_loss_start(access, call)]
     except ProviderError:
-        return began  # the rest only adds to what the status says
-    return max((at for at in known if at), default=None)
+        return run_started_at  # the other bounds only supplement the status
+    return max((timestamp for timestamp in lower_bounds if timestamp), default=None)

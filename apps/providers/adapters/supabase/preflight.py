@@ -1,87 +1,96 @@
-"""Ask Supabase everything that could stop a restore: token, the project's state, its plan, backups, restore points."""
+"""Connection check for anything that could block a restore: token, status, plan, backups, restore points."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.supabase import client, limits, progress
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-KEPT = {"pro": "7 days", "team": "14 days", "enterprise": "up to 30 days"}
-RIGHTS = (
+RETENTION_BY_PLAN = {"pro": "7 days", "team": "14 days", "enterprise": "up to 30 days"}
+PERMISSIONS_MESSAGE = (
     "Supabase tells only when it is used whether the token may restore; a scoped token needs project_admin_read, "
     "backups_read, backups_write and database_read. It does not tell when the token expires."
 )
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
     token = str(access.credentials.get("access_token") or "")
     if token.startswith(("eyJ", "sb_secret_", "sb_publishable_")):
         text = "This is a key of the project's own API. The Management API needs an access token of an account (sbp_…)."
         return [Finding("error", text, "token")]
     try:
-        project = client.project(access)
+        project = client.fetch_project(access)
     except ProviderError as error:
         return [Finding("error", f"{error} Look at the access token and the project reference.", "project")]
-    name, region = quoted(project.get("name")), quoted(project.get("region"))
-    found = [Finding("ok", f"Signed in; the project {name} is there, in {region}.", "project")]
-    found += [_state(str(project["status"])), Finding("ok", RIGHTS, "rights"), *_plan(access, project)]
-    for look in (_backups, _points):
+    name, region = sanitise_text(project.get("name")), sanitise_text(project.get("region"))
+    results = [Finding("ok", f"Signed in; the project {name} is there, in {region}.", "project")]
+    results += [
+        _check_status(str(project["status"])),
+        Finding("ok", PERMISSIONS_MESSAGE, "rights"),
+        *_check_plan(access, project),
+    ]
+    for check in (_check_backups, _check_restore_points):
         try:
-            found += look(access)
+            results += check(access)
         except ProviderError as error:
-            found.append(Finding("error" if isinstance(error, Denied) else "warning", str(error), "backups"))
-    return found
+            results.append(
+                Finding("error" if isinstance(error, AccessDeniedError) else "warning", str(error), "backups")
+            )
+    return results
 
 
-def _state(status: str) -> Finding:
+def _check_status(status: str) -> Finding:
     if status == "ACTIVE_HEALTHY":
         return Finding("ok", "The project is ACTIVE_HEALTHY.", "state")
-    if status in progress.ENDED_BADLY:
-        return Finding("error", progress.waiting(status), "state")
-    return Finding("warning", progress.waiting(status), "state")
+    if status in progress.FAILURE_MESSAGES:
+        return Finding("error", progress.describe_status(status), "state")
+    return Finding("warning", progress.describe_status(status), "state")
 
 
-def _plan(access: Access, project: client.Record) -> list[Finding]:
+def _check_plan(access: ConnectionConfig, project: client.JsonObject) -> list[Finding]:
     slug = project.get("organization_slug") or project.get("organization_id")
     try:
-        body = client.get(access, f"/v1/organizations/{slug}", "The plan") if str(slug).isascii() else None
+        body = client.get_json(access, f"/v1/organizations/{slug}", "The plan") if str(slug).isascii() else None
     except ProviderError:
-        return []  # a scoped token may not ask for it; the backups tell what counts
-    plan = quoted(dig(body, "plan"))
+        return []  # a scoped token may lack access; the backup check suffices
+    plan = sanitise_text(dig(body, "plan"))
     if plan == "free":
         text = "The Free plan has no backups that can be restored. Make dumps (supabase db dump), or upgrade."
         return [Finding("error", text, "plan")]
-    kept = f"; daily backups are kept for {KEPT[plan]}" if plan in KEPT else ""
-    return [Finding("ok", f"The plan is {plan}{kept}.", "plan")] if plan else []
+    retention_note = f"; daily backups are kept for {RETENTION_BY_PLAN[plan]}" if plan in RETENTION_BY_PLAN else ""
+    return [Finding("ok", f"The plan is {plan}{retention_note}.", "plan")] if plan else []
 
 
-def _backups(access: Access) -> list[Finding]:
-    found = client.backups(access)
-    done = [one for one in found.listed if one.status == "COMPLETED"]
-    newest = f" The newest is {_named(done[0])}." if done else ""
-    level = "ok" if done or found.pitr else "error"
-    told = [Finding(level, f"{len(done)} daily backups can be restored.{newest}", "backups")]
-    if not found.pitr:
+def _check_backups(access: ConnectionConfig) -> list[Finding]:
+    backup_catalog = client.fetch_backups(access)
+    completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
+    latest_note = f" The newest is {_describe_backup(completed_backups[0])}." if completed_backups else ""
+    level = "ok" if completed_backups or backup_catalog.pitr_enabled else "error"
+    results = [Finding(level, f"{len(completed_backups)} daily backups can be restored.{latest_note}", "backups")]
+    if not backup_catalog.pitr_enabled:
         text = "Point-in-time recovery is not on: only a whole daily backup can be restored, so up to a day is lost."
-        return [*told, Finding("warning", text, "pitr")]
-    if not (found.earliest and found.latest):
+        return [*results, Finding("warning", text, "pitr")]
+    if not (backup_catalog.earliest and backup_catalog.latest):
         text = "Point-in-time recovery is on, but Supabase does not tell from when to when."
-        return [*told, Finding("warning", text, "pitr")]
-    text = f"Any moment from {limits.shown(found.earliest)} to {limits.shown(found.latest)} can be restored."
-    return [*told, Finding("ok", text, "pitr")]
+        return [*results, Finding("warning", text, "pitr")]
+    text = (
+        f"Any moment from {limits.format_timestamp(backup_catalog.earliest)} to "
+        f"{limits.format_timestamp(backup_catalog.latest)} can be restored."
+    )
+    return [*results, Finding("ok", text, "pitr")]
 
 
-def _points(access: Access) -> list[Finding]:
+def _check_restore_points(access: ConnectionConfig) -> list[Finding]:
     try:
-        client.point(access, "rollback-portal")
-    except Denied:
+        client.fetch_restore_point(access, "rollback-portal")
+    except AccessDeniedError:
         text = "This account or token may not use restore points. A copy has to be made by hand before a restore."
         return [Finding("warning", text, "restore-points")]
     return [Finding("ok", "Restore points can be read.", "restore-points")]
 
 
-def _named(backup: client.Backup) -> str:
-    made = limits.shown(backup.made) if backup.made else "of an unknown time"
-    return f"{backup.number} ({made})" if backup.number is not None else made
+def _describe_backup(backup: client.DailyBackup) -> str:
+    created_text = limits.format_timestamp(backup.created_at) if backup.created_at else "of an unknown time"
+    return f"{backup.number} ({created_text})" if backup.number is not None else created_text

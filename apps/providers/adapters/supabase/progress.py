@@ -1,88 +1,121 @@
-"""Where a project stands: being restored, up again, failed; and a restore point: there, being made, failed.
+"""Observation and verification of restores and restore points.
 
-A restore has no id at Supabase and leaves no mark, so what has been restored cannot be told from outside: only the
-project's status is read, and as a proof against too early a yes the time at which Postgres was started.
+A Supabase restore has no ID and leaves no marker, so it is impossible to determine what was restored. Only the project
+status is read, plus the Postgres start time to avoid reporting success too early.
 """
 
 from __future__ import annotations
 
 from apps.providers.adapters.supabase import client, limits
-from rollback_portal.sdk.contract import Access, Call, Observation, Proof, Seen, Sending, Verification
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Verification,
+    VerificationStatus,
+)
+from rollback_portal.sdk.outcomes import sanitise_text
 
-ENDED_BADLY = {
+FAILURE_MESSAGES = {
     "RESTORE_FAILED": "Supabase says that the restore failed",
     "INIT_FAILED": "Supabase says that the project could not be started",
     "REMOVED": "Supabase says that the project was removed",
 }
-DATABASE = ("db",)
+DATABASE_SERVICES = ("db",)
 
 
-def of_restore(access: Access, sending: Sending | None) -> Observation:
-    """Say the project's status; whether this very restore was made cannot be seen from it."""
-    status = quoted(client.project(access)["status"])
+def observe_restore(access: ConnectionConfig, attempt: AttemptContext | None) -> Observation:
+    """Report the project status, which does not reveal whether this particular restore ran."""
+    status = sanitise_text(client.fetch_project(access)["status"])
     text = f"The project is {status}; Supabase does not tell which restore was made."
     return Observation(
-        Seen.UNREADABLE, text, readings={"status": status}, under_way=bool(sending) and status == "RESTORING"
+        ObservedState.UNREADABLE, text, readings={"status": status}, in_progress=bool(attempt) and status == "RESTORING"
     )
 
 
-def of_point(access: Access, wanted: str, sending: Sending | None) -> Observation:
-    """Say whether the restore point is there that this very step has made."""
-    identity, name = {"restore_point": wanted}, limits.own_name(wanted, sending)
-    before = sending.before if sending else None
-    point = client.point(access, name)
+def observe_restore_point(access: ConnectionConfig, requested_name: str, attempt: AttemptContext | None) -> Observation:
+    """Observe whether the restore point exists and was created by this step."""
+    identity, name = {"restore_point": requested_name}, limits.get_run_point_name(requested_name, attempt)
+    baseline = attempt.baseline_readings if attempt else None
+    point = client.fetch_restore_point(access, name)
     if point is None:
-        return Observation(Seen.OTHER, f"There is no restore point {name} yet.", identity)
+        return Observation(ObservedState.OTHER, f"There is no restore point {name} yet.", identity)
     readings = {"status": point.status}
-    if before is None or "status" in before:
+    if baseline is None or "status" in baseline:
         text = f"The restore point {name} was there before this step, so it lacks what was written since."
-        return Observation(Seen.OTHER, text, identity, readings)
+        return Observation(ObservedState.OTHER, text, identity, readings)
     if point.status == "PENDING":
         text = f"Supabase is making the restore point {name} just now."
-        return Observation(Seen.OTHER, text, identity, readings, under_way=True)
+        return Observation(ObservedState.OTHER, text, identity, readings, in_progress=True)
     if point.status != "AVAILABLE":
-        return Observation(Seen.OTHER, f"The restore point {name} is {quoted(point.status)}.", identity, readings)
-    return Observation(Seen.DESIRED, f"The restore point {name} is there.", identity, readings)
+        return Observation(
+            ObservedState.OTHER, f"The restore point {name} is {sanitise_text(point.status)}.", identity, readings
+        )
+    return Observation(ObservedState.DESIRED, f"The restore point {name} is there.", identity, readings)
 
 
-def proof_of_restore(access: Access, call: Call, sending: Sending) -> Verification:
-    """Say whether the project is up again after its restore. Raises ProviderError."""
-    status = str(client.project(access)["status"])
-    if status in ENDED_BADLY:
-        return Verification(Proof.VIOLATED, waiting(status), (("failed", f"project: {status}"),))
+def verify_restore(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+    """Verify that the project is healthy again after the restore. Raises ProviderError."""
+    status = str(client.fetch_project(access)["status"])
+    if status in FAILURE_MESSAGES:
+        return Verification(VerificationStatus.VIOLATED, describe_status(status), (("failed", f"project: {status}"),))
     if status != "ACTIVE_HEALTHY":
-        return Verification(Proof.NOT_YET, waiting(status), (("running", f"project: {quoted(status)}"),))
-    database, error = client.services(access, DATABASE)["db"]
-    line = ("done", "project: ACTIVE_HEALTHY")
-    if database != "ACTIVE_HEALTHY":
-        text = f"The project is up, but its database is {quoted(database)}. {limits.ASK}"
-        return Verification(Proof.NOT_YET, text, (line, ("running", f"database: {quoted(error or database)}")))
-    since, must = client.started(access), limits.not_before(access, call, sending)
-    if since and must and since < must:
-        text = f"Supabase took the restore, but has not begun: Postgres runs since {limits.shown(since)}. {limits.ASK}"
-        return Verification(Proof.NOT_YET, text, (("running", text),))
-    lines = [line, ("done", "database: ACTIVE_HEALTHY")]
-    if since:
-        lines.append(("done", f"Postgres runs since {limits.shown(since)}"))
-    return Verification(Proof.SATISFIED, "The project is up again after its restore.", tuple(lines))
+        return Verification(
+            VerificationStatus.NOT_YET, describe_status(status), (("running", f"project: {sanitise_text(status)}"),)
+        )
+    database_status, error = client.fetch_service_health(access, DATABASE_SERVICES)["db"]
+    project_line = ("done", "project: ACTIVE_HEALTHY")
+    if database_status != "ACTIVE_HEALTHY":
+        text = (
+            f"The project is up, but its database is {sanitise_text(database_status)}. {limits.CONTACT_SUPPORT_MESSAGE}"
+        )
+        return Verification(
+            VerificationStatus.NOT_YET,
+            text,
+            (project_line, ("running", f"database: {sanitise_text(error or database_status)}")),
+        )
+    started_at, earliest_restart = (
+        client.fetch_postgres_start_time(access),
+        limits.get_earliest_restart_time(access, call, attempt),
+    )
+    if started_at and earliest_restart and started_at < earliest_restart:
+        text = (
+            "Supabase took the restore, but has not begun: "
+            f"Postgres runs since {limits.format_timestamp(started_at)}. {limits.CONTACT_SUPPORT_MESSAGE}"
+        )
+        return Verification(VerificationStatus.NOT_YET, text, (("running", text),))
+    lines = [project_line, ("done", "database: ACTIVE_HEALTHY")]
+    if started_at:
+        lines.append(("done", f"Postgres runs since {limits.format_timestamp(started_at)}"))
+    return Verification(VerificationStatus.SATISFIED, "The project is up again after its restore.", tuple(lines))
 
 
-def proof_of_point(seen: Observation) -> Verification:
-    """Say what an observation of a restore point proves."""
-    if seen.seen is Seen.DESIRED:
-        return Verification(Proof.SATISFIED, seen.summary, (("done", seen.summary),))
-    failed = seen.readings.get("status") in ("FAILED", "REMOVED")
-    mark = "failed" if failed else "running"
-    return Verification(Proof.VIOLATED if failed else Proof.NOT_YET, seen.summary, ((mark, seen.summary),))
+def verify_restore_point(observation: Observation) -> Verification:
+    """Convert a restore point observation into a verification result."""
+    if observation.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+    failed = observation.readings.get("status") in ("FAILED", "REMOVED")
+    line_status = "failed" if failed else "running"
+    return Verification(
+        VerificationStatus.VIOLATED if failed else VerificationStatus.NOT_YET,
+        observation.summary,
+        ((line_status, observation.summary),),
+    )
 
 
-def waiting(status: str) -> str:
-    """Return what a project is doing that is not up, and whom to ask: at once, or when it does not end."""
-    if status in ENDED_BADLY:
-        return f"{ENDED_BADLY[status]} ({status}); it may be out of reach. Ask Supabase now ({client.SUPPORT})."
+def describe_status(status: str) -> str:
+    """Describe an unhealthy project status and when to contact Supabase support."""
+    if status in FAILURE_MESSAGES:
+        return (
+            f"{FAILURE_MESSAGES[status]} ({status}); it may be out of reach. Ask Supabase now ({client.SUPPORT_URL})."
+        )
     if status == "RESTORING":
-        return f"Supabase is restoring the project; it cannot be reached and must not be interrupted. {limits.ASK}"
+        return (
+            "Supabase is restoring the project; it cannot be reached and must not be interrupted. "
+            f"{limits.CONTACT_SUPPORT_MESSAGE}"
+        )
     if status == "INACTIVE":
         return "The project is paused. Wake it in Supabase's own pages."
-    return f"The project is {quoted(status)}, not yet ACTIVE_HEALTHY. {limits.ASK}"
+    return f"The project is {sanitise_text(status)}, not yet ACTIVE_HEALTHY. {limits.CONTACT_SUPPORT_MESSAGE}"

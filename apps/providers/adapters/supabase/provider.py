@@ -1,4 +1,4 @@
-"""Supabase: restore a project to a time, a backup or a restore point, and tell how its services are."""
+"""Supabase adapter: restores a project to a time, backup or restore point, and checks service health."""
 
 from __future__ import annotations
 
@@ -6,33 +6,33 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from apps.providers.adapters.supabase import changes, client, limits, losses, preflight, progress, verification
-from apps.providers.adapters.supabase.client import API, SUPPORT
+from apps.providers.adapters.supabase.client import API, SUPPORT_URL
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.capabilities.backups import Backup
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
     Outcome,
     Parameter,
-    Proof,
     Provider,
     ProviderError,
     Risk,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
-from rollback_portal.sdk.shared.database_restores import NotNow
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
+from rollback_portal.sdk.shared.database_restores import RestoreNotReadyError
 
-COPY = (
+SAFETY_COPY_PARAMETERS = (
     Parameter(
         "restore_point",
         "Restore point kept before",
@@ -47,7 +47,7 @@ COPY = (
         help="Instead of a restore point: a person has made a dump before this step.",
     ),
 )
-POINT_NAME = Parameter("name", "Restore point", help=f"At most {limits.LONGEST_NAME} characters.")
+POINT_NAME = Parameter("name", "Restore point", help=f"At most {limits.MAX_POINT_NAME_LENGTH} characters.")
 CREATE_POINT = Action(
     name="create_restore_point",
     title="Keep a restore point",
@@ -64,7 +64,7 @@ CREATE_POINT = Action(
 RESTORE_TO_TIME = Action(
     name="restore_to_time",
     title="Restore the database to a time",
-    parameters=(Parameter("time", "Time", kind="time", help="To the second."), *COPY),
+    parameters=(Parameter("time", "Time", kind="time", help="To the second."), *SAFETY_COPY_PARAMETERS),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="Go back with “restore_to_point” to the point that was kept, if Supabase still has it, or load the dump.",
@@ -80,7 +80,7 @@ RESTORE_BACKUP = replace(
     title="Restore a daily backup",
     parameters=(
         Parameter("backup", "Backup", kind="number", help="Its id, as Supabase lists it.", is_backup=True),
-        *COPY,
+        *SAFETY_COPY_PARAMETERS,
     ),
     lost="Everything that was written to the database after the backup was made.",
 )
@@ -88,13 +88,13 @@ RESTORE_TO_POINT = replace(
     RESTORE_TO_TIME,
     name="restore_to_point",
     title="Go back to a restore point",
-    parameters=(POINT_NAME, *COPY),
+    parameters=(POINT_NAME, *SAFETY_COPY_PARAMETERS),
     lost="Everything that was written to the database after the restore point was made.",
 )
 
 
 class Supabase(Provider):
-    """One Supabase project."""
+    """Adapter for one Supabase project."""
 
     slug = "supabase"
     name = "Supabase"
@@ -113,82 +113,86 @@ class Supabase(Provider):
     actions = (CREATE_POINT, RESTORE_TO_TIME, RESTORE_BACKUP, RESTORE_TO_POINT)
     checks = verification.CHECKS
     roles = ("database",)
-    support = SUPPORT
+    support = SUPPORT_URL
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the project, whose reference no other one has."""
-        return (Account.of(self.slug, self.address_of(access), project=access.settings.get("project_ref", "")),)
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the project by its unique reference."""
+        return (Account.from_names(self.slug, self.address_of(access), project=access.settings.get("project_ref", "")),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse a restore without a copy, and names and numbers that cannot be, besides what every provider checks."""
-        found = list(super().problems(call))
-        if found:
-            return found
-        if "name" in call.parameters and (text := limits.name_problem(call.parameters["name"])):
-            return (text,)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation to require a safety copy, valid names and an integer backup ID."""
+        errors = list(super().problems(call))
+        if errors:
+            return errors
+        if "name" in call.parameters and (error := limits.validate_point_name(call.parameters["name"])):
+            return (error,)
         if call.action == CREATE_POINT.name:
             return ()
-        if text := limits.copy_problem(call.parameters):
-            return (text,)
+        if error := limits.validate_copy_parameters(call.parameters):
+            return (error,)
         if not float(call.parameters.get("backup", 0)).is_integer():
             return ("“backup” must be a whole number.",)
         if "name" in call.parameters and call.parameters["name"] == call.parameters.get("restore_point"):
             return ("The restore point to keep must be another one than that to go back to.",)
         return ()
 
-    def backups(self, access: Access) -> Sequence[Backup]:
-        """Return the daily backups that can be restored; Supabase does not tell their size. Raises ProviderError."""
-        listed = client.backups(access).listed
-        good = [one for one in listed if one.physical and one.status == "COMPLETED"]
-        return [Backup(str(one.number), one.made) for one in good if one.number is not None and one.made]
+    def backups(self, access: ConnectionConfig) -> Sequence[Backup]:
+        """Return the restorable daily backups. Supabase does not report their size. Raises ProviderError."""
+        daily_backups = client.fetch_backups(access).daily_backups
+        restorable = [backup for backup in daily_backups if backup.physical and backup.status == "COMPLETED"]
+        return [
+            Backup(str(backup.number), backup.created_at)
+            for backup in restorable
+            if backup.number is not None and backup.created_at
+        ]
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Refuse services that there are not, besides what every provider checks."""
-        found = super().check_problems(call)
-        if not found and call.action == verification.HEALTH.name and (text := verification.services_problem(call)):
-            return (text,)
-        return found
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation to reject unknown service names."""
+        errors = super().check_problems(call)
+        if not errors and call.action == verification.HEALTH.name and (error := verification.validate_services(call)):
+            return (error,)
+        return errors
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look at everything that could stop a restore; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and check for anything that could block a restore. Read-only."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say whether the restore point is there; for a restore only the project's status can be told."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe whether the restore point exists. For a restore, only the project status is available."""
         if call.action == CREATE_POINT.name:
-            return progress.of_point(access, call.parameters["name"], sending)
-        return progress.of_restore(access, sending)
+            return progress.observe_restore_point(access, call.parameters["name"], attempt)
+        return progress.observe_restore(access, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Send the one request; Supabase's yes means taken, not done."""
-        make = changes.create_point if call.action == CREATE_POINT.name else changes.restore
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send a single request. Success means that Supabase accepted it, not that it has finished."""
+        handler = changes.create_restore_point if call.action == CREATE_POINT.name else changes.restore
         try:
-            return make(access, call, sending)
-        except NotNow as stopped:
-            return stopped.outcome
+            return handler(access, call, attempt)
+        except RestoreNotReadyError as error:
+            return error.outcome
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the project is up again, or the restore point is there."""
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify that the project is healthy again, or that the restore point exists."""
         if call.action == CREATE_POINT.name:
-            return progress.proof_of_point(self.observe(access, call, sending))
+            return progress.verify_restore_point(self.observe(access, call, attempt))
         try:
-            return progress.proof_of_restore(access, call, sending)
+            return progress.verify_restore(access, call, attempt)
         except ProviderError as error:
-            return Verification(Proof.NOT_YET, f"{error} {limits.ASK}")
+            return Verification(VerificationStatus.NOT_YET, f"{error} {limits.CONTACT_SUPPORT_MESSAGE}")
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Ask one of the checks; reads only."""
-        return verification.examine(access, call)
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run a read-only check."""
+        return verification.run_check(access, call)
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Say what is lost, what Supabase can go back to and which copy is kept. Raises ProviderError."""
-        return losses.airlock(access, call) if self.action(call.action).risk is Risk.DESTRUCTIVE else None
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Preview the data loss, the recovery window and the safety copy. Raises ProviderError."""
+        return losses.build_preview(access, call) if self.action(call.action).risk is Risk.DESTRUCTIVE else None
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what a restore does not bring back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List what a restore does not revert."""
         if self.action(call.action).risk is not Risk.DESTRUCTIVE:
             return ()
         return (
@@ -197,9 +201,9 @@ class Supabase(Provider):
             "Passwords of roles made by hand are not in a daily backup: set them again.",
         )
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the page of the project's backups."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the dashboard URL of the project's backups."""
         if access.base_url not in ("", self.default_base_url):
             return ""
-        kind = "pitr" if call.action == RESTORE_TO_TIME.name else "scheduled"
-        return f"https://supabase.com/dashboard/project/{access.settings.get('project_ref')}/database/backups/{kind}"
+        tab = "pitr" if call.action == RESTORE_TO_TIME.name else "scheduled"
+        return f"https://supabase.com/dashboard/project/{access.settings.get('project_ref')}/database/backups/{tab}"

@@ -1,17 +1,17 @@
-"""What Supabase can be asked as proof: the health of its services, the project's state, backups, a time to restore."""
+"""Supabase checks: service health, project status, backups and the recovery window."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
 from apps.providers.adapters.supabase import client, limits, progress
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Parameter
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Parameter
+from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.shared import migration_tables
 
-SERVICES = ("auth", "db", "pooler", "realtime", "rest", "storage")
-KNOWN = (*SERVICES, "db_postgres_user", "pg_bouncer")
-SHOWN = 10
+DEFAULT_SERVICES = ("auth", "db", "pooler", "realtime", "rest", "storage")
+KNOWN_SERVICES = (*DEFAULT_SERVICES, "db_postgres_user", "pg_bouncer")
+MAX_LISTED_BACKUPS = 10
 HEALTH = Check(
     "health",
     "Every service of the project is healthy",
@@ -21,7 +21,7 @@ HEALTH = Check(
             "Services",
             kind="list",
             required=False,
-            help=f"Of {', '.join(KNOWN)}; empty for the usual.",
+            help=f"Of {', '.join(KNOWN_SERVICES)}; empty for the usual.",
         ),
     ),
 )
@@ -32,67 +32,107 @@ BACKUPS = Check(
     (Parameter("newer_than_hours", "Newest not older than (hours)", kind="number", required=False),),
 )
 RESTORE_WINDOW = Check("restore_window", "A time can be restored", (Parameter("time", "Time", kind="time"),))
-CHECKS = (HEALTH, PROJECT_ACTIVE, BACKUPS, RESTORE_WINDOW, *migration_tables.CHECKS)
+CHECKS = (HEALTH, PROJECT_ACTIVE, BACKUPS, RESTORE_WINDOW, *migration_tables.MIGRATION_CHECKS)
 
 
-def services_problem(call: Call) -> str:
-    """Return why the services cannot be asked for, or an empty text."""
-    unknown = [name for name in call.parameters.get("services") or () if name not in KNOWN]
-    return f"Supabase has no service {', '.join(map(quoted, unknown))}; it has {', '.join(KNOWN)}." if unknown else ""
-
-
-def examine(access: Access, call: Call) -> CheckResult:
-    """Return what the named check found. Raises ProviderError."""
-    if call.action == HEALTH.name:
-        return _health(access, tuple(dict.fromkeys(call.parameters.get("services") or SERVICES)))
-    if call.action == PROJECT_ACTIVE.name:
-        status = str(client.project(access)["status"])
-        if status == "ACTIVE_HEALTHY":
-            return _told(True, "The project is ACTIVE_HEALTHY.")
-        return _told(False, progress.waiting(status))
-    if call.action in {check.name for check in migration_tables.CHECKS}:
-        return migration_tables.examine(lambda query: client.rows(access, query), call.action, call.parameters)
-    found = client.backups(access)
-    if call.action == RESTORE_WINDOW.name:
-        wanted = limits.wanted_time(call.parameters)
-        reasons = limits.of_time(found, wanted)
-        return _told(not reasons, " ".join(reasons) or f"The project can be restored to {limits.shown(wanted)}.")
-    return _backups(found, call.parameters.get("newer_than_hours"))
-
-
-def _health(access: Access, names: tuple[str, ...]) -> CheckResult:
-    found = client.services(access, names)
-    lines = tuple(
-        ("done" if status == "ACTIVE_HEALTHY" else "failed", f"{name}: {quoted(status)}{_why(error)}")
-        for name, (status, error) in found.items()
+def validate_services(call: ActionCall) -> str:
+    """Return an error message if the call names an unknown service, otherwise an empty string."""
+    unknown_names = [name for name in call.parameters.get("services") or () if name not in KNOWN_SERVICES]
+    return (
+        f"Supabase has no service {', '.join(map(sanitise_text, unknown_names))}; it has {', '.join(KNOWN_SERVICES)}."
+        if unknown_names
+        else ""
     )
-    bad = [name for name, (status, _) in found.items() if status != "ACTIVE_HEALTHY"]
-    text = f"Not healthy: {', '.join(bad)}." if bad else f"All {len(found)} services are healthy."
-    return CheckResult(not bad, text, lines, as_of=datetime.now(UTC))
 
 
-def _backups(found: client.Backups, hours: float | None) -> CheckResult:
-    done = [one for one in found.listed if one.status == "COMPLETED"]
-    lines = [("done", f"{one.number}: {_when(one)}{'' if one.physical else ', logical'}") for one in done[:SHOWN]]
-    newest = max((at for at in (found.latest, done[0].made if done else None) if at), default=None)
-    if found.pitr and found.earliest and found.latest:
-        lines.insert(0, ("done", f"any moment from {limits.shown(found.earliest)} to {limits.shown(found.latest)}"))
+def run_check(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Run the check that the call names. Raises ProviderError."""
+    if call.action == HEALTH.name:
+        return _check_health(access, tuple(dict.fromkeys(call.parameters.get("services") or DEFAULT_SERVICES)))
+    if call.action == PROJECT_ACTIVE.name:
+        status = str(client.fetch_project(access)["status"])
+        if status == "ACTIVE_HEALTHY":
+            return _build_result(True, "The project is ACTIVE_HEALTHY.")
+        return _build_result(False, progress.describe_status(status))
+    if call.action in {check.name for check in migration_tables.MIGRATION_CHECKS}:
+        return migration_tables.run_migration_check(
+            lambda query: client.run_read_only_query(access, query), call.action, call.parameters
+        )
+    backup_catalog = client.fetch_backups(access)
+    if call.action == RESTORE_WINDOW.name:
+        target_time = limits.get_target_time(call.parameters)
+        reasons = limits.validate_target_time(backup_catalog, target_time)
+        return _build_result(
+            not reasons, " ".join(reasons) or f"The project can be restored to {limits.format_timestamp(target_time)}."
+        )
+    return _check_backups(backup_catalog, call.parameters.get("newer_than_hours"))
+
+
+def _check_health(access: ConnectionConfig, names: tuple[str, ...]) -> CheckResult:
+    health_by_service = client.fetch_service_health(access, names)
+    lines = tuple(
+        (
+            "done" if status == "ACTIVE_HEALTHY" else "failed",
+            f"{name}: {sanitise_text(status)}{_format_error_suffix(error)}",
+        )
+        for name, (status, error) in health_by_service.items()
+    )
+    unhealthy = [name for name, (status, _) in health_by_service.items() if status != "ACTIVE_HEALTHY"]
+    text = (
+        f"Not healthy: {', '.join(unhealthy)}." if unhealthy else f"All {len(health_by_service)} services are healthy."
+    )
+    return CheckResult(not unhealthy, text, lines, as_of=datetime.now(UTC))
+
+
+def _check_backups(backup_catalog: client.BackupCatalog, max_age_hours: float | None) -> CheckResult:
+    completed_backups = [backup for backup in backup_catalog.daily_backups if backup.status == "COMPLETED"]
+    lines = [
+        ("done", f"{backup.number}: {_format_backup_time(backup)}{'' if backup.physical else ', logical'}")
+        for backup in completed_backups[:MAX_LISTED_BACKUPS]
+    ]
+    latest_at = max(
+        (
+            timestamp
+            for timestamp in (backup_catalog.latest, completed_backups[0].created_at if completed_backups else None)
+            if timestamp
+        ),
+        default=None,
+    )
+    if backup_catalog.pitr_enabled and backup_catalog.earliest and backup_catalog.latest:
+        lines.insert(
+            0,
+            (
+                "done",
+                (
+                    f"any moment from {limits.format_timestamp(backup_catalog.earliest)} to "
+                    f"{limits.format_timestamp(backup_catalog.latest)}"
+                ),
+            ),
+        )
     if not lines:
-        return _told(False, "Supabase lists no backup that can be restored.")
-    if hours is not None and (newest is None or datetime.now(UTC) - newest > timedelta(hours=hours)):
-        text = f"The newest is {limits.shown(newest) if newest else 'of an unknown time'}, older than {hours:g} hours."
+        return _build_result(False, "Supabase lists no backup that can be restored.")
+    if max_age_hours is not None and (
+        latest_at is None or datetime.now(UTC) - latest_at > timedelta(hours=max_age_hours)
+    ):
+        text = (
+            f"The newest is {limits.format_timestamp(latest_at) if latest_at else 'of an unknown time'}, "
+            f"older than {max_age_hours:g} hours."
+        )
         return CheckResult(False, text, (("failed", text), *lines), as_of=datetime.now(UTC))
-    text = f"{len(done)} daily backups can be restored; point-in-time recovery is {'on' if found.pitr else 'off'}."
+    text = (
+        f"{len(completed_backups)} daily backups can be restored; "
+        f"point-in-time recovery is {'on' if backup_catalog.pitr_enabled else 'off'}."
+    )
     return CheckResult(True, text, tuple(lines), as_of=datetime.now(UTC))
 
 
-def _when(backup: client.Backup) -> str:
-    return limits.shown(backup.made) if backup.made else "of an unknown time"
+def _format_backup_time(backup: client.DailyBackup) -> str:
+    return limits.format_timestamp(backup.created_at) if backup.created_at else "of an unknown time"
 
 
-def _why(error: str) -> str:
-    return f" ({quoted(error)})" if error else ""
+def _format_error_suffix(error: str) -> str:
+    return f" ({sanitise_text(error)})" if error else ""
 
 
-def _told(holds: bool, text: str) -> CheckResult:
-    return CheckResult(holds, text, (("done" if holds else "failed", text),), as_of=datetime.now(UTC))
+def _build_result(passed: bool, text: str) -> CheckResult:
+    return CheckResult(passed, text, (("done" if passed else "failed", text),), as_of=datetime.now(UTC))

@@ -1,7 +1,7 @@
-"""Write messages as Adaptive Cards, in which what people typed stays text: it makes no link, no list and no mention.
+"""Render messages as Adaptive Cards in which user input cannot inject links, lists or mentions.
 
-Texts are runs of a RichTextBlock, which know no Markdown. Sources: the JSON schema of Adaptive Cards 1.5 and “Format
-cards in Microsoft Teams”.
+Text is sent as RichTextBlock runs, which are not parsed as Markdown. Sources: the Adaptive Cards 1.5 JSON schema and
+“Format cards in Microsoft Teams”.
 """
 
 from __future__ import annotations
@@ -13,20 +13,20 @@ from dataclasses import replace
 from email.utils import parseaddr
 from typing import Any
 
-from rollback_portal.sdk.capabilities.chat import MOST_MENTIONS, Button, Message
+from rollback_portal.sdk.capabilities.chat import MAX_MENTIONS, Button, Message
 
-VERSION = "1.2"  # the first that has all we use; Teams on phones shows no later one in full
-LARGEST = 27 * 1024  # bytes; Teams takes 28 KB with what it adds itself
-LONGEST_TITLE, LONGEST_FACT, MOST_FACTS, LONGEST_LINK = 150, 2000, 10, 3000
-ADDRESS = re.compile(r"https?://[^\s<>\"]+[^\s<>\".,;:!?)\]]")
-ACCOUNT = re.compile(r"[^\s<>\"'&]{1,100}@[^\s<>\"'&@]{1,100}|[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
-MARKUP = re.compile(r"[<>&*_\[\]()`~#\\|]+")  # a name in a mention is read as Markdown
-TEXT, BUTTON = "TextBlock", "Action.OpenUrl"
-OPEN = "Open the page"
+CARD_VERSION = "1.2"  # lowest with all we use; Teams mobile fully supports nothing later
+MAX_CARD_BYTES = 27 * 1024  # Teams allows 28 KB including its own overhead
+MAX_TITLE_LENGTH, MAX_FACT_LENGTH, MAX_FACTS, MAX_LINK_LENGTH = 150, 2000, 10, 3000
+URL_RE = re.compile(r"https?://[^\s<>\"]+[^\s<>\".,;:!?)\]]")
+ACCOUNT_RE = re.compile(r"[^\s<>\"'&]{1,100}@[^\s<>\"'&@]{1,100}|[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
+MARKUP_RE = re.compile(r"[<>&*_\[\]()`~#\\|]+")  # names in mentions are parsed as Markdown
+TEXT_BLOCK, OPEN_URL_ACTION = "TextBlock", "Action.OpenUrl"
+OPEN_BUTTON_LABEL = "Open the page"
 
 
-def envelope(card: dict[str, Any]) -> dict[str, Any]:
-    """Return the message that carries a card, as workflows and bots take it."""
+def wrap_in_activity(card: dict[str, Any]) -> dict[str, Any]:
+    """Wrap a card in the message activity that workflows and bots accept."""
     return {
         "type": "message",
         "attachments": [
@@ -35,80 +35,88 @@ def envelope(card: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def card(message: Message) -> dict[str, Any]:
-    """Return the card of a message. Its buttons only lead somewhere; a last line that is an address becomes one."""
-    text, _, last = message.text.rstrip().rpartition("\n")
-    if text and not message.buttons and ADDRESS.fullmatch(last):
-        message = replace(message, text=text, buttons=(Button(OPEN, "open", url=last),))
-    people = _people(message.mentions)
-    buttons = [{"type": BUTTON, "title": one.text, "url": one.url} for one in message.buttons if one.url]
-    made: dict[str, Any] = {
+def build_card(message: Message) -> dict[str, Any]:
+    """Build a message's card. Buttons are links only; a URL on the last line becomes a button."""
+    text, _, last_line = message.text.rstrip().rpartition("\n")
+    if text and not message.buttons and URL_RE.fullmatch(last_line):
+        message = replace(message, text=text, buttons=(Button(OPEN_BUTTON_LABEL, "open", url=last_line),))
+    mentions = _parse_mentions(message.mentions)
+    buttons = [
+        {"type": OPEN_URL_ACTION, "title": button.text, "url": button.url} for button in message.buttons if button.url
+    ]
+    content: dict[str, Any] = {
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard",
-        "version": VERSION,
-        "body": list(_body(message, people)),
-        "msteams": {"width": "Full", "entities": [_entity(account, name) for account, name in people]},
+        "version": CARD_VERSION,
+        "body": list(_iter_body_elements(message, mentions)),
+        "msteams": {"width": "Full", "entities": [_build_mention_entity(account, name) for account, name in mentions]},
     }
-    return {**made, "actions": buttons} if buttons else made
+    return {**content, "actions": buttons} if buttons else content
 
 
-def fitting(message: Message) -> dict[str, Any]:
-    """Return the card of a message, its text cut where it would be too large for Teams."""
-    made, text = card(message), message.text
-    while size(made) > LARGEST and text:
+def build_truncated_card(message: Message) -> dict[str, Any]:
+    """Build a message's card, truncating the text to fit the Teams size limit."""
+    content, text = build_card(message), message.text
+    while get_size_bytes(content) > MAX_CARD_BYTES and text:
         text = text[: len(text) * 3 // 4]
-        made = card(replace(message, text=f"{text}…"))
-    return made
+        content = build_card(replace(message, text=f"{text}…"))
+    return content
 
 
-def size(made: dict[str, Any]) -> int:
-    """Return how many bytes a card has where Teams counts them: written as JSON within JSON."""
-    return len(json.dumps(json.dumps(made, ensure_ascii=False), ensure_ascii=False).encode("utf-8", "replace"))
+def get_size_bytes(content: dict[str, Any]) -> int:
+    """Return a card's size as Teams measures it: JSON encoded inside JSON."""
+    return len(json.dumps(json.dumps(content, ensure_ascii=False), ensure_ascii=False).encode("utf-8", "replace"))
 
 
-def _body(message: Message, people: Sequence[tuple[str, str]]) -> Iterator[dict[str, Any]]:
+def _iter_body_elements(message: Message, mentions: Sequence[tuple[str, str]]) -> Iterator[dict[str, Any]]:
     if message.title:
-        yield _text(message.title, size="Large", weight="Bolder")
-    if people:
-        called = ", ".join(f"<at>{name}</at>" for _, name in people)
-        yield {"type": TEXT, "text": called, "wrap": True}
-    for number, line in enumerate(one for one in message.text.splitlines() if one.strip()):
-        yield _text(line) | ({"spacing": "Small"} if number else {})
+        yield _build_text_block(message.title, size="Large", weight="Bolder")
+    if mentions:
+        mention_text = ", ".join(f"<at>{name}</at>" for _, name in mentions)
+        yield {"type": TEXT_BLOCK, "text": mention_text, "wrap": True}
+    for number, line in enumerate(raw_line for raw_line in message.text.splitlines() if raw_line.strip()):
+        yield _build_text_block(line) | ({"spacing": "Small"} if number else {})
     for number, fact in enumerate(message.facts):
-        name, colon, value = fact.partition(": ")  # a time has a colon as well
-        runs = [_run(f"{name.strip()}: ", weight="Bolder"), *_runs(value.strip())] if colon else list(_runs(fact))
+        name, colon, value = fact.partition(": ")  # split on ": " because times contain colons
+        runs = (
+            [_build_text_run(f"{name.strip()}: ", weight="Bolder"), *_iter_text_runs(value.strip())]
+            if colon
+            else list(_iter_text_runs(fact))
+        )
         yield {"type": "RichTextBlock", "inlines": runs} | ({"spacing": "Small"} if number else {})
 
 
-def _text(line: str, **look: str) -> dict[str, Any]:
-    return {"type": "RichTextBlock", "inlines": list(_runs(line, **look))}
+def _build_text_block(line: str, **style: str) -> dict[str, Any]:
+    return {"type": "RichTextBlock", "inlines": list(_iter_text_runs(line, **style))}
 
 
-def _runs(line: str, **look: str) -> Iterator[dict[str, Any]]:
-    """Yield a line in pieces: an address leads where it says, everything else is text."""
+def _iter_text_runs(line: str, **style: str) -> Iterator[dict[str, Any]]:
+    """Split a line into text runs. Each URL links to itself; everything else is plain text."""
     end = 0
-    for found in ADDRESS.finditer(line):
-        if before := line[end : found.start()]:
-            yield _run(before, **look)
-        yield _run(found[0], **look) | {"selectAction": {"type": BUTTON, "url": found[0]}}
-        end = found.end()
+    for match in URL_RE.finditer(line):
+        if leading_text := line[end : match.start()]:
+            yield _build_text_run(leading_text, **style)
+        yield _build_text_run(match[0], **style) | {"selectAction": {"type": OPEN_URL_ACTION, "url": match[0]}}
+        end = match.end()
     if end < len(line) or not line:
-        yield _run(line[end:] or " ", **look)
+        yield _build_text_run(line[end:] or " ", **style)
 
 
-def _run(text: str, **look: str) -> dict[str, Any]:
-    return {"type": "TextRun", "text": text, **look}
+def _build_text_run(text: str, **style: str) -> dict[str, Any]:
+    return {"type": "TextRun", "text": text, **style}
 
 
-def _people(mentions: Sequence[str]) -> list[tuple[str, str]]:
-    """Return (account, name) of whom a message calls; whatever is no account of Microsoft's is left out."""
-    found: dict[str, str] = {}
-    for one in mentions:
-        name, account = parseaddr(one) if "<" in one else ("", one.strip())
-        if ACCOUNT.fullmatch(account):
-            found.setdefault(account, " ".join(MARKUP.sub(" ", name or account.partition("@")[0]).split()) or "you")
-    return list(found.items())[:MOST_MENTIONS]
+def _parse_mentions(mentions: Sequence[str]) -> list[tuple[str, str]]:
+    """Return (account, name) for each mention, skipping anything that is not a Microsoft account."""
+    names_by_account: dict[str, str] = {}
+    for mention in mentions:
+        name, account = parseaddr(mention) if "<" in mention else ("", mention.strip())
+        if ACCOUNT_RE.fullmatch(account):
+            names_by_account.setdefault(
+                account, " ".join(MARKUP_RE.sub(" ", name or account.partition("@")[0]).split()) or "you"
+            )
+    return list(names_by_account.items())[:MAX_MENTIONS]
 
 
-def _entity(account: str, name: str) -> dict[str, Any]:
+def _build_mention_entity(account: str, name: str) -> dict[str, Any]:
     return {"type": "mention", "text": f"<at>{name}</at>", "mentioned": {"id": account, "name": name}}

@@ -1,4 +1,4 @@
-"""Talk with people in Teams: cards that call people and lead to the portal, and that an app changes in place."""
+"""Teams chat support: cards that mention people and link to the portal, and that an app can update."""
 
 from __future__ import annotations
 
@@ -6,66 +6,74 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.providers.adapters.teams import bot, cards, workflow
-from rollback_portal.sdk.capabilities.chat import Deed, Message, Profile
-from rollback_portal.sdk.contract import Access, Observation, Outcome, Seen, Sending
-from rollback_portal.sdk.outcomes import ended, refused
+from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Profile
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, ObservedState, Outcome
+from rollback_portal.sdk.outcomes import capture_outcome, rejected_outcome
 
-UNSEEN = "Teams does not let the portal read its messages back. Look in the channel whether it is there."
-QUOTING = {ord(one): " " for one in '<>"\\,()@:;[]'}  # what would end a name before an address
-CHANNEL_ID = "19:"  # how the ids of channels begin
-ONLY_POSTS = "By a workflow's address messages are only posted, not changed. Nothing was changed."
+UNOBSERVABLE_MESSAGE = "Teams does not let the portal read its messages back. Look in the channel whether it is there."
+NAME_TRANSLATION = {ord(char): " " for char in '<>"\\,()@:;[]'}  # special in an email display name
+CHANNEL_ID_PREFIX = "19:"
+WORKFLOW_POST_ONLY_MESSAGE = "By a workflow's address messages are only posted, not changed. Nothing was changed."
 
 
-class Talking:
-    """The part of the adapter that keeps the promise of `Conversing`."""
+class TeamsChatMixin:
+    """The Teams adapter's implementation of the chat protocol."""
 
-    def say(self, access: Access, message: Message, sending: Sending) -> Outcome:
-        """Post a message, in the thread where an app can."""
+    def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
+        """Post a message. With an app, it can be a thread reply."""
 
-        def act() -> Outcome:
-            card = cards.fitting(message)
-            if not bot.is_set_up(access):
-                return workflow.post(access, card, sending)
-            return bot.post(access, channel_of(access, message.channel), card, sending, message.thread)
+        def post() -> Outcome:
+            card = cards.build_truncated_card(message)
+            if not bot.is_configured(access):
+                return workflow.post_card(access, card, attempt)
+            return bot.post_card(access, resolve_channel(access, message.channel), card, attempt, message.thread)
 
-        return ended(self, "a message", act)
+        return capture_outcome(self, "a message", post)
 
-    def find(self, access: Access, message: Message, sending: Sending) -> Observation:
-        """Say that it cannot be seen."""
-        return Observation(Seen.UNREADABLE, UNSEEN)
+    def find_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Observation:
+        """Report the message as unobservable: Teams does not let the portal read it back."""
+        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
-    def change(self, access: Access, name: str, message: Message, sending: Sending) -> Outcome:
-        """Make a message say this instead."""
-        if not bot.is_set_up(access):
-            return refused(ONLY_POSTS)
-        channel = channel_of(access, message.channel)
-        return ended(self, "an update", lambda: bot.change(access, channel, name, cards.fitting(message), sending))
+    def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Replace the content of a message. Requires an app."""
+        if not bot.is_configured(access):
+            return rejected_outcome(WORKFLOW_POST_ONLY_MESSAGE)
+        channel = resolve_channel(access, message.channel)
+        return capture_outcome(
+            self,
+            "an update",
+            lambda: bot.update_card(access, channel, name, cards.build_truncated_card(message), attempt),
+        )
 
-    def whisper(self, access: Access, user: str, message: Message, sending: Sending) -> Outcome:
-        """Refuse: nobody can press a button there that the portal would have to answer."""
-        return refused("Teams shows no message to one person alone. Nothing was posted.")
+    def post_ephemeral(self, access: ConnectionConfig, user: str, message: Message, attempt: AttemptContext) -> Outcome:
+        """Reject the call. Teams cards have no interactive buttons that would need a private reply."""
+        return rejected_outcome("Teams shows no message to one person alone. Nothing was posted.")
 
-    def profile(self, access: Access, user: str) -> Profile:
-        """Return whose account it is: an account is called by the mail address of its person."""
+    def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
+        """Return the user's profile. The account name is the person's email address."""
         return Profile("", user)
 
-    def deed_of(self, told: Mapping[str, Any]) -> Deed | None:
-        """Return None: the buttons of our cards only lead to the portal."""
+    def parse_interaction(self, payload: Mapping[str, Any]) -> ChatInteraction | None:
+        """Return None: card buttons only link to the portal."""
         return None
 
-    def answer_to(self, message: Message) -> str:
-        """Return nothing, for no command comes from there."""
+    def render_command_response(self, message: Message) -> str:
+        """Return an empty string: Teams sends no commands."""
         return ""
 
-    def signs_by(self, access: Access) -> str:
-        """Return an empty text: nothing that comes from there is believed."""
+    def get_signing_secret(self, access: ConnectionConfig) -> str:
+        """Return an empty string: no inbound request from Teams is trusted."""
         return ""
 
-    def account_of(self, name: str, email: str) -> str:
-        """Return what calls the person who signs in at Microsoft with this mail address."""
-        return f"{name.translate(QUOTING)} <{email}>"
+    def build_mention(self, name: str, email: str) -> str:
+        """Return the mention string for the Microsoft account with this email address."""
+        return f"{name.translate(NAME_TRANSLATION)} <{email}>"
 
 
-def channel_of(access: Access, given: str = "") -> str:
-    """Return the channel in which a message stands: another one than the connection's only where its id is given."""
-    return (given if given.startswith(CHANNEL_ID) else str(access.settings.get("channel") or "")).strip()
+def resolve_channel(access: ConnectionConfig, requested_channel: str = "") -> str:
+    """Return the requested channel if it is a channel ID, otherwise the connection's channel."""
+    return (
+        requested_channel
+        if requested_channel.startswith(CHANNEL_ID_PREFIX)
+        else str(access.settings.get("channel") or "")
+    ).strip()

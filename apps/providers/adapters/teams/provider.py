@@ -1,4 +1,4 @@
-"""Microsoft Teams: post cards by a workflow's address, or as an app, which also answers in threads and changes them."""
+"""Microsoft Teams adapter: posts cards through a workflow URL, or as an app that can also reply and edit."""
 
 from __future__ import annotations
 
@@ -7,33 +7,38 @@ from dataclasses import replace
 from typing import Any
 
 from apps.providers.adapters.teams import bot, cards, workflow
-from apps.providers.adapters.teams.conversation import ONLY_POSTS, UNSEEN, Talking, channel_of
+from apps.providers.adapters.teams.conversation import (
+    UNOBSERVABLE_MESSAGE,
+    WORKFLOW_POST_ONLY_MESSAGE,
+    TeamsChatMixin,
+    resolve_channel,
+)
 from rollback_portal.sdk.capabilities.chat import Button, Message
-from rollback_portal.sdk.capabilities.discovery import Place
+from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
-    Proof,
     Provider,
     ProviderError,
+    ResolvedParameters,
     Risk,
-    Seen,
-    Sending,
-    Settled,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome, quoted
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, sanitise_text
 
-OPEN = "Open in the portal"
+OPEN_BUTTON_LABEL = "Open in the portal"
 CHANNEL = Parameter("channel", "Channel", required=False, help="Its id, for an app. A workflow posts in its own.")
-RICH = (
+CARD_PARAMETERS = (
     Parameter("title", "Title", required=False, help="Stands above the text; at most 150 characters."),
     Parameter("facts", "Facts", kind="list", required=False, help="At most ten, each “Name: value”."),
     Parameter("link", "Link", required=False, help="Where the button leads; begins with https:// or http://."),
@@ -48,7 +53,7 @@ RICH = (
 POST = Action(
     name="post",
     title="Post a message",
-    parameters=(Parameter("text", "Text"), CHANNEL, *RICH),
+    parameters=(Parameter("text", "Text"), CHANNEL, *CARD_PARAMETERS),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="A message cannot be unread. Post a correction.",
@@ -64,7 +69,7 @@ REPLY = replace(
         Parameter("thread", "Thread", help="The id of its first message. Needs an app."),
         Parameter("text", "Text"),
         CHANNEL,
-        *RICH,
+        *CARD_PARAMETERS,
     ),
 )
 UPDATE = replace(
@@ -75,19 +80,19 @@ UPDATE = replace(
         Parameter("message", "Message", help="Its id, as the outcome of its post has it. Needs an app."),
         Parameter("text", "Text"),
         CHANNEL,
-        *RICH,
+        *CARD_PARAMETERS,
     ),
-    idempotency_class=IdempotencyClass.KEYED,  # it names its message, so a repetition leaves the same one
+    idempotency_class=IdempotencyClass.KEYED,  # targets a message ID, so a retry is harmless
     undo="Change the message again; who has read it has read it.",
 )
 
 
-class Teams(Talking, Provider):
-    """One channel of Microsoft Teams by a workflow's address, or all channels where an app is."""
+class Teams(TeamsChatMixin, Provider):
+    """Adapter for one Teams channel through a workflow URL, or for every channel that an app is in."""
 
     slug = "teams"
     name = "Microsoft Teams"
-    default_base_url = bot.SERVICE
+    default_base_url = bot.SERVICE_URL
     settings = (
         Field(
             "channel",
@@ -115,83 +120,93 @@ class Teams(Talking, Provider):
     roles = ("chat",)
     support = "https://support.microsoft.com/teams"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse what Teams would not take or cannot show, besides what every provider checks."""
-        return super().problems(call) or _unshowable(call.parameters)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation to reject content that Teams cannot accept or render."""
+        return super().problems(call) or _validate_card_content(call.parameters)
 
-    def settle(self, access: Access, call: Call) -> Settled:
-        """Warn of what a workflow's address cannot do, and of a channel that is named and not given by its id."""
-        by_app = bot.is_set_up(access)
-        if call.action != POST.name and not by_app:
-            return Settled(told=(("warning", f"{access.name or self.name} will refuse this. {ONLY_POSTS}"),))
-        wanted = str(call.parameters.get("channel") or "")
-        own = channel_of(access, wanted if by_app else "")
-        if not wanted or wanted.lstrip("#") == own.lstrip("#"):
-            return Settled()
-        why = "An app needs a channel's id" if by_app else "A workflow posts in its own channel"
-        return Settled(
-            told=(("warning", f"{why}, so this goes to {quoted(own) or 'that'} and not to {quoted(wanted)}."),)
+    def settle(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Warn about actions that a workflow cannot perform, and about a channel given by name instead of ID."""
+        uses_app = bot.is_configured(access)
+        if call.action != POST.name and not uses_app:
+            return ResolvedParameters(
+                notes=(("warning", f"{access.name or self.name} will refuse this. {WORKFLOW_POST_ONLY_MESSAGE}"),)
+            )
+        requested_channel = str(call.parameters.get("channel") or "")
+        actual_channel = resolve_channel(access, requested_channel if uses_app else "")
+        if not requested_channel or requested_channel.lstrip("#") == actual_channel.lstrip("#"):
+            return ResolvedParameters()
+        reason = "An app needs a channel's id" if uses_app else "A workflow posts in its own channel"
+        return ResolvedParameters(
+            notes=(
+                (
+                    "warning",
+                    (
+                        f"{reason}, so this goes to {sanitise_text(actual_channel) or 'that'} and not to "
+                        f"{sanitise_text(requested_channel)}."
+                    ),
+                ),
+            )
         )
 
-    def places(self, access: Access) -> Sequence[Place]:
-        """Return the one channel that a workflow's address leads to. Raises ProviderError where it leads nowhere."""
-        if wrong := [one.message for one in workflow.findings(access) if one.level == "error"]:
-            raise ProviderError(wrong[0])
-        return [Place("channel", belongs_to="where the workflow posts")]
+    def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+        """Return the workflow's single channel. Raises ProviderError if the workflow URL does not work."""
+        if errors := [finding.message for finding in workflow.run_checks(access) if finding.level == "error"]:
+            raise ProviderError(errors[0])
+        return [DiscoveredResource("channel", qualifier="where the workflow posts")]
 
-    def check(self, access: Access) -> list[Finding]:
-        """Look whether messages can be posted; post nothing."""
-        return bot.findings(access) if bot.is_set_up(access) else workflow.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Check that messages can be posted, without posting one."""
+        return bot.run_checks(access) if bot.is_configured(access) else workflow.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say that it cannot be seen. While a plan is made nothing was posted yet, and that is not worth a warning."""
-        if not sending:
-            return Observation(Seen.OTHER, "The message has not been posted.")
-        return Observation(Seen.UNREADABLE, UNSEEN)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Report the message as unobservable. During planning, report it as not posted to avoid a warning."""
+        if not attempt:
+            return Observation(ObservedState.OTHER, "The message has not been posted.")
+        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Post the message, in the channel or in a thread, or change one."""
-        message = _message(call.parameters)
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Post a message to a channel or thread, or update one."""
+        message = _build_message(call.parameters)
         if call.action == UPDATE.name:
-            return self.change(access, call.parameters["message"], message, sending)
+            return self.update_message(access, call.parameters["message"], message, attempt)
         thread = str(call.parameters.get("thread") or "")
-        return self.say(access, replace(message, thread=thread), sending)
+        return self.post_message(access, replace(message, thread=thread), attempt)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Take the word of Teams that it has the message."""
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Treat acceptance by Teams as success, because messages cannot be read back."""
         text = "Teams took the message; it cannot be read back."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+        return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the effects that undoing a rollback does not revert."""
         return ("Messages that were posted stay in Teams.",)
 
 
-def _message(parameters: Mapping[str, Any]) -> Message:
+def _build_message(parameters: Mapping[str, Any]) -> Message:
     link = parameters.get("link")
     return Message(
         parameters["text"],
         title=parameters.get("title") or "",
         facts=tuple(parameters.get("facts") or ()),
-        buttons=(Button(OPEN, "open", url=link),) if link else (),
+        buttons=(Button(OPEN_BUTTON_LABEL, "open", url=link),) if link else (),
         mentions=tuple(parameters.get("calls") or ()),
         channel=parameters.get("channel") or "",
     )
 
 
-def _unshowable(parameters: Mapping[str, Any]) -> list[str]:
+def _validate_card_content(parameters: Mapping[str, Any]) -> list[str]:
     title, facts, link = (parameters.get(name) or "" for name in ("title", "facts", "link"))
-    found = []
-    if len(title) > cards.LONGEST_TITLE:
-        found.append(f"The title is longer than {cards.LONGEST_TITLE} characters.")
-    if len(facts) > cards.MOST_FACTS or any(len(one) > cards.LONGEST_FACT for one in facts):
-        found.append(f"There may be {cards.MOST_FACTS} facts of {cards.LONGEST_FACT} characters each.")
+    errors = []
+    if len(title) > cards.MAX_TITLE_LENGTH:
+        errors.append(f"The title is longer than {cards.MAX_TITLE_LENGTH} characters.")
+    if len(facts) > cards.MAX_FACTS or any(len(fact) > cards.MAX_FACT_LENGTH for fact in facts):
+        errors.append(f"There may be {cards.MAX_FACTS} facts of {cards.MAX_FACT_LENGTH} characters each.")
     if link and (
-        not link.startswith(("https://", "http://")) or len(link) > cards.LONGEST_LINK or not link.isprintable()
+        not link.startswith(("https://", "http://")) or len(link) > cards.MAX_LINK_LENGTH or not link.isprintable()
     ):
-        found.append("The link must begin with https:// or http:// and be one address.")
-    if not found and cards.size(cards.card(_message(parameters))) > cards.LARGEST:
-        found.append(f"The message is too long: with its card it has more than {cards.LARGEST // 1024} KB.")
-    return found
+        errors.append("The link must begin with https:// or http:// and be one address.")
+    if not errors and cards.get_size_bytes(cards.build_card(_build_message(parameters))) > cards.MAX_CARD_BYTES:
+        errors.append(f"The message is too long: with its card it has more than {cards.MAX_CARD_BYTES // 1024} KB.")
+    return errors

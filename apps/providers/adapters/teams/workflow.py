@@ -1,8 +1,8 @@
-"""Post by the address of a Power Automate workflow, for whoever may not install an app in Teams.
+"""Post through a Power Automate workflow URL, for users who cannot install a Teams app.
 
-The address holds its own signature, so it is a secret. Its workflow takes a card, answers 202 and posts it later; what
-was posted can be neither read nor changed. Sources: “Create workflows” of msteams-docs, and the request trigger of
-Azure Logic Apps, which refuses a GET by name, and so tells that an address is good without posting anything.
+The URL contains its signature, so it is a secret. The workflow accepts a card, returns 202 and posts it asynchronously;
+the message can be neither read nor updated. Sources: “Create workflows” in msteams-docs, and the Azure Logic Apps
+request trigger, whose specific error for a GET validates a URL without posting anything.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from apps.providers.adapters.teams import cards
-from rollback_portal.sdk.api_client import Api, Denied, credential
-from rollback_portal.sdk.contract import Access, Finding, Outcome, OutcomeKind, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, outcome_of, refused
+from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Finding, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import classify_error_response, dig, rejected_outcome
 
-NAME = "Microsoft Teams"
-API = Api("The workflow of Microsoft Teams", "", lambda access: {})
-SHOWN = "the workflow's address"
-RETIRED = (".webhook.office.com", "outlook.office.com", "outlook.office365.com")
-ONLY_POST = "TriggerRequestMethodNotValid"  # the refusal of a GET by an address that is good
-ADVICE = {
+DISPLAY_NAME = "Microsoft Teams"
+API = ApiClient("The workflow of Microsoft Teams", "", lambda access: {})
+REDACTED_URL_LABEL = "the workflow's address"
+RETIRED_HOSTS = (".webhook.office.com", "outlook.office.com", "outlook.office365.com")
+METHOD_NOT_VALID_CODE = "TriggerRequestMethodNotValid"  # returned for a GET to a valid URL
+ADVICE_BY_ERROR_CODE = {
     "WorkflowTriggerIsNotEnabled": "The workflow is switched off or deleted. Turn it on in Power Automate.",
     "WorkflowNotFound": "There is no such workflow any more. Make one in the channel and enter its address.",
     "WorkflowTriggerNotFound": "There is no such workflow any more. Make one in the channel and enter its address.",
@@ -31,55 +31,57 @@ ADVICE = {
 }
 
 
-def post(access: Access, card: dict[str, Any], sending: Sending) -> Outcome:
-    """Hand a card to the workflow, once."""
-    there, path = _target(access)
-    answer = API.change(there, sending, "POST", path, body=cards.envelope(card), shown=SHOWN)
-    if answer.ok:
+def post_card(access: ConnectionConfig, card: dict[str, Any], attempt: AttemptContext) -> Outcome:
+    """Send a card to the workflow, without retrying."""
+    workflow_access, path = _split_webhook_url(access)
+    response = API.mutate(
+        workflow_access, attempt, "POST", path, body=cards.wrap_in_activity(card), shown=REDACTED_URL_LABEL
+    )
+    if response.ok:
         text = "The workflow took the message. Whether Teams shows it, the workflow's run history tells."
-        return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status)
-    if why := _why(answer):
-        return refused(f"{why} Nothing was posted.", answer=answer)
-    return outcome_of(answer, "post the message", API.said(there, answer))
+        return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status)
+    if advice := _get_advice(response):
+        return rejected_outcome(f"{advice} Nothing was posted.", response=response)
+    return classify_error_response(response, "post the message", API.extract_error_text(workflow_access, response))
 
 
-def findings(access: Access) -> list[Finding]:
-    """Look whether the address leads to a workflow that is on. Posts nothing, raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Check that the URL belongs to an enabled workflow. Posts nothing and never raises."""
     try:
-        there, path = _target(access)
-        if (urlsplit(str(access.credentials["webhook_url"])).hostname or "").endswith(RETIRED):
+        workflow_access, path = _split_webhook_url(access)
+        if (urlsplit(str(access.credentials["webhook_url"])).hostname or "").endswith(RETIRED_HOSTS):
             text = (
                 "This is the address of an Office 365 connector, which Microsoft has retired. Make a workflow instead."
             )
             return [Finding("error", text, "sign-in")]
-        answer = API.read(there, path, shown=SHOWN)
-        if why := _why(answer):
-            raise Denied(why)
-        if not answer.ok and _code(answer) != ONLY_POST and answer.status != 405:
-            raise API.unreadable(there, answer, "The workflow")
+        response = API.read(workflow_access, path, shown=REDACTED_URL_LABEL)
+        if advice := _get_advice(response):
+            raise AccessDeniedError(advice)
+        if not response.ok and _get_error_code(response) != METHOD_NOT_VALID_CODE and response.status != 405:
+            raise API.build_read_error(workflow_access, response, "The workflow")
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
     text = "By a workflow messages can be posted, but not changed, and they do not stand in one thread."
     return [Finding("ok", "The workflow's address is good.", "sign-in"), Finding("ok", text, "rights")]
 
 
-def _target(access: Access) -> tuple[Access, str]:
-    """Return the origin and the path of the address. An address of the connection itself takes the origin's place."""
-    address = credential(access, "webhook_url", NAME)
-    parts = urlsplit(address)
+def _split_webhook_url(access: ConnectionConfig) -> tuple[ConnectionConfig, str]:
+    """Return a config for the URL's origin, and its path. The connection's base URL overrides the origin."""
+    webhook_url = require_credential(access, "webhook_url", DISPLAY_NAME)
+    parts = urlsplit(webhook_url)
     if parts.scheme != "https" or not parts.hostname:
-        raise Denied("The workflow's address must be the whole address that begins with https://.")
+        raise AccessDeniedError("The workflow's address must be the whole address that begins with https://.")
     signature = parse_qs(parts.query).get("sig", [""])[0]
     secrets = {**access.credentials, "path": f"{parts.path}?{parts.query}", "signature": signature}
-    return Access(access.base_url or f"https://{parts.netloc}", access.settings, secrets), secrets["path"]
+    return ConnectionConfig(access.base_url or f"https://{parts.netloc}", access.settings, secrets), secrets["path"]
 
 
-def _why(answer: Answer) -> str:
-    return "" if answer.ok else ADVICE.get(str(_code(answer)), "")
+def _get_advice(response: Response) -> str:
+    return "" if response.ok else ADVICE_BY_ERROR_CODE.get(str(_get_error_code(response)), "")
 
 
-def _code(answer: Answer) -> Any:
+def _get_error_code(response: Response) -> Any:
     try:
-        return dig(answer.json(), "error", "code")
+        return dig(response.json(), "error", "code")
     except ProviderError:
         return None

@@ -1,43 +1,62 @@
-"""Ask Twilio about the account and the number that texts and calls come from. Reaches nobody."""
+"""Connection check of the Twilio account and sender number. Sends no texts and makes no calls."""
 
 from __future__ import annotations
 
-from apps.providers.adapters.twilio.client import NAME, UPGRADE, account, ask
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
-from rollback_portal.sdk.shared.phone_numbers import LOOKS, dialled
+from apps.providers.adapters.twilio.client import DISPLAY_NAME, TRIAL_ACCOUNT_MESSAGE, get_account_path, get_json
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.shared.phone_numbers import PHONE_NUMBER_FORMAT_HINT, normalise_phone_number
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
     try:
-        there = account(access)
-        about = ask(access, f"{there}.json", "The account")
+        account_path = get_account_path(access)
+        account_info = get_json(access, f"{account_path}.json", "The account")
         sender = access.settings.get("sender", "").strip()
-        return [*_account(about), *_sender(access, there, sender)]
+        return [*_check_account(account_info), *_check_sender(access, account_path, sender)]
     except ProviderError as error:
         return [Finding("error", str(error), "sign-in")]
 
 
-def _account(about: object) -> list[Finding]:
-    status = dig(about, "status")
+def _check_account(account_info: object) -> list[Finding]:
+    status = dig(account_info, "status")
     if status != "active":
-        return [Finding("error", f"The account is {quoted(status)} at {NAME}.", "sign-in")]
-    found = [Finding("ok", f"Signed in to {quoted(dig(about, 'friendly_name'))}.", "sign-in")]
-    return [*found, Finding("warning", UPGRADE, "trial")] if dig(about, "type") == "Trial" else found
+        return [Finding("error", f"The account is {sanitise_text(status)} at {DISPLAY_NAME}.", "sign-in")]
+    results = [Finding("ok", f"Signed in to {sanitise_text(dig(account_info, 'friendly_name'))}.", "sign-in")]
+    return (
+        [*results, Finding("warning", TRIAL_ACCOUNT_MESSAGE, "trial")]
+        if dig(account_info, "type") == "Trial"
+        else results
+    )
 
 
-def _sender(access: Access, there: str, sender: str) -> list[Finding]:
+def _check_sender(access: ConnectionConfig, account_path: str, sender: str) -> list[Finding]:
     if sender.startswith("MG"):
         text = "A messaging service sends texts, but cannot call. To call people too, enter a number."
         return [Finding("warning", text, "sender")]
-    if not (number := dialled(sender)):
-        return [Finding("error", f"The sender “{quoted(sender)}” is no number. {LOOKS}", "sender")]
-    listed = ask(access, f"{there}/IncomingPhoneNumbers.json", "The account's numbers", {"PhoneNumber": number})
-    own = next((one for one in dig(listed, "incoming_phone_numbers") or [] if dig(one, "phone_number") == number), None)
-    if own is None:
+    if not (number := normalise_phone_number(sender)):
+        return [
+            Finding("error", f"The sender “{sanitise_text(sender)}” is no number. {PHONE_NUMBER_FORMAT_HINT}", "sender")
+        ]
+    payload = get_json(
+        access, f"{account_path}/IncomingPhoneNumbers.json", "The account's numbers", {"PhoneNumber": number}
+    )
+    account_number = next(
+        (
+            candidate
+            for candidate in dig(payload, "incoming_phone_numbers") or []
+            if dig(candidate, "phone_number") == number
+        ),
+        None,
+    )
+    if account_number is None:
         return [Finding("error", f"{number} is no number of this account. Choose one that is.", "sender")]
-    missing = [word for can, word in (("sms", "text"), ("voice", "call")) if not dig(own, "capabilities", can)]
-    if missing:
-        return [Finding("warning", f"{number} cannot {' or '.join(missing)} people.", "sender")]
+    missing_capabilities = [
+        verb
+        for capability, verb in (("sms", "text"), ("voice", "call"))
+        if not dig(account_number, "capabilities", capability)
+    ]
+    if missing_capabilities:
+        return [Finding("warning", f"{number} cannot {' or '.join(missing_capabilities)} people.", "sender")]
     return [Finding("ok", f"{number} can text and call.", "sender")]

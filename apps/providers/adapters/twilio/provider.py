@@ -1,4 +1,4 @@
-"""Twilio: text people and call them, so that whoever sleeps wakes up. Votes are given in the portal, never by phone."""
+"""Twilio adapter: pages people by text and voice call. Votes are cast in the portal, never by phone."""
 
 from __future__ import annotations
 
@@ -8,48 +8,60 @@ from typing import Any
 from xml.sax.saxutils import escape
 
 from apps.providers.adapters.twilio import preflight, webhooks
-from apps.providers.adapters.twilio.client import ADVICE, API, NAME, account, code_of
-from rollback_portal.sdk.capabilities.inbound_events import Arrival
+from apps.providers.adapters.twilio.client import (
+    ADVICE_BY_ERROR_CODE,
+    API,
+    DISPLAY_NAME,
+    get_account_path,
+    get_error_code,
+)
+from rollback_portal.sdk.capabilities.inbound_events import MessageReceipt
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     Parameter,
-    Proof,
     Provider,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import (
-    LOOK,
+    UNKNOWN_EFFECT_MESSAGE,
+    always_returns_observation,
+    always_returns_outcome,
+    ambiguous_outcome,
+    classify_error_response,
     dig,
-    ends_in_an_observation,
-    ends_in_an_outcome,
-    outcome_of,
-    quoted,
-    refused,
-    unknown,
+    rejected_outcome,
+    sanitise_text,
 )
-from rollback_portal.sdk.shared.phone_numbers import LOOKS, dialled
+from rollback_portal.sdk.shared.phone_numbers import PHONE_NUMBER_FORMAT_HINT, normalise_phone_number
 
-MOST_NUMBERS = 50
-LONGEST_TEXT, LONGEST_SPOKEN = 1600, 600  # characters; Twilio takes no more in one text, and nobody listens longer
-UNSEEN = "Whether somebody was texted or called before cannot be told apart. Look at Twilio's log."
-NUMBERS = Parameter("to", "To", kind="list", help="Numbers with their country, such as +49 170 1234567.")
-REPORT = Parameter("report_to", "Where it reports", required=False, help="A web address that hears what became of it.")
+MAX_RECIPIENTS = 50
+MAX_TEXT_LENGTH, MAX_SPOKEN_LENGTH = 1600, 600  # Twilio's limit per text; a practical limit for speech
+UNOBSERVABLE_MESSAGE = "Whether somebody was texted or called before cannot be told apart. Look at Twilio's log."
+RECIPIENTS_PARAMETER = Parameter("to", "To", kind="list", help="Numbers with their country, such as +49 170 1234567.")
+CALLBACK_PARAMETER = Parameter(
+    "report_to", "Where it reports", required=False, help="A web address that hears what became of it."
+)
 TEXT = Action(
     name="text",
     title="Send a text",
-    parameters=(NUMBERS, Parameter("text", "Text", help="At most 1600 characters; each 160 are paid for."), REPORT),
+    parameters=(
+        RECIPIENTS_PARAMETER,
+        Parameter("text", "Text", help="At most 1600 characters; each 160 are paid for."),
+        CALLBACK_PARAMETER,
+    ),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.UNREPEATABLE,
     undo="A text cannot be called back. Send a correction.",
@@ -63,16 +75,20 @@ CALL = replace(
     TEXT,
     name="call",
     title="Call and say something",
-    parameters=(NUMBERS, Parameter("text", "What is said", help="Read out twice, in English."), REPORT),
+    parameters=(
+        RECIPIENTS_PARAMETER,
+        Parameter("text", "What is said", help="Read out twice, in English."),
+        CALLBACK_PARAMETER,
+    ),
     undo="A call cannot be taken back.",
 )
 
 
 class Twilio(Provider):
-    """One Twilio account with a number to call from."""
+    """Adapter for one Twilio account and its sender number."""
 
     slug = "twilio"
-    name = NAME
+    name = DISPLAY_NAME
     default_base_url = API.default_base_url
     settings = (
         Field("account_sid", "Account SID", placeholder="AC…"),
@@ -90,82 +106,101 @@ class Twilio(Provider):
     roles = ("phone",)
     support = "https://help.twilio.com"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Name numbers that nobody can dial, and refuse what is too long, besides what every provider checks."""
-        return super().problems(call) or _undiallable(call) + _too_long(call)
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation to reject invalid phone numbers and text that is too long."""
+        return super().problems(call) or _validate_recipients(call) + _validate_text_length(call)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in, and look whether the account and its number can text and call; do neither."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and check that the account and sender can text and call, without doing either."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Say that it cannot be seen. While a plan is made nobody was called yet, and that is not worth a warning."""
-        if not sending:
-            return Observation(Seen.OTHER, "Nobody has been texted or called yet.")
-        return Observation(Seen.UNREADABLE, UNSEEN)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Report the effect as unobservable. During planning, report it as not sent to avoid a warning."""
+        if not attempt:
+            return Observation(ObservedState.OTHER, "Nobody has been texted or called yet.")
+        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Text or call one number."""
-        given = [call.part] if call.part else call.parameters["to"]
-        if len(given) != 1:
-            return refused("One request reaches one number. Nothing was sent.")
-        number, sender = dialled(given[0]), access.settings.get("sender", "").strip()
-        form = {"To": number, **_sender(sender), **_content(call)}
-        if report_to := call.parameters.get("report_to"):
-            form["StatusCallback"] = report_to
-        path = f"{account(access)}/{'Calls' if call.action == CALL.name else 'Messages'}.json"
-        answer = API.change(access, sending, "POST", path, form=form)
-        doing = f"{'call' if call.action == CALL.name else 'text'} {number}"
-        if not answer.ok:
-            ended = outcome_of(answer, doing, API.said(access, answer))
-            return replace(ended, message=f"{ended.message} {ADVICE.get(code_of(answer) or 0, '')}".strip())
-        sid = dig(answer.json(), "sid")
+        recipients = [call.part] if call.part else call.parameters["to"]
+        if len(recipients) != 1:
+            return rejected_outcome("One request reaches one number. Nothing was sent.")
+        number, sender = normalise_phone_number(recipients[0]), access.settings.get("sender", "").strip()
+        form = {"To": number, **_build_sender_fields(sender), **_build_content_fields(call)}
+        if callback_url := call.parameters.get("report_to"):
+            form["StatusCallback"] = callback_url
+        path = f"{get_account_path(access)}/{'Calls' if call.action == CALL.name else 'Messages'}.json"
+        response = API.mutate(access, attempt, "POST", path, form=form)
+        operation = f"{'call' if call.action == CALL.name else 'text'} {number}"
+        if not response.ok:
+            outcome = classify_error_response(response, operation, API.extract_error_text(access, response))
+            return replace(
+                outcome,
+                message=f"{outcome.message} {ADVICE_BY_ERROR_CODE.get(get_error_code(response) or 0, '')}".strip(),
+            )
+        sid = dig(response.json(), "sid")
         if not isinstance(sid, str) or not sid:
-            return unknown(f"{NAME} answered {answer.status}, but did not say what it does. {LOOK}", answer)
-        text = f"{NAME} has taken the order to {doing}."
-        return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"id": quoted(sid)})
+            return ambiguous_outcome(
+                f"{DISPLAY_NAME} answered {response.status}, but did not say what it does. {UNKNOWN_EFFECT_MESSAGE}",
+                response,
+            )
+        text = f"{DISPLAY_NAME} has taken the order to {operation}."
+        return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"id": sanitise_text(sid)})
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Take Twilio's word that it has the order; whether somebody answers, its reports tell."""
-        text = f"{NAME} has taken the order. Whether it arrives, its log tells."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Treat acceptance by Twilio as success. Delivery is reported later by status callbacks."""
+        text = f"{DISPLAY_NAME} has taken the order. Whether it arrives, its log tells."
+        return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
-    def arrival(self, told: Mapping[str, Any]) -> Arrival | None:
-        """Return what a report says about a text or call."""
-        return webhooks.arrival(told)
+    def arrival(self, payload: Mapping[str, Any]) -> MessageReceipt | None:
+        """Return the delivery result from a status callback."""
+        return webhooks.parse_delivery_result(payload)
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what undoing a rollback does not take back."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the effects that undoing a rollback does not revert."""
         return ("Who was texted or called stays told.",)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return the log of texts or calls."""
-        log = "calls" if call.action == CALL.name else "messages"
-        return "" if access.base_url not in ("", self.default_base_url) else f"https://console.twilio.com/monitor/{log}"
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the console URL of the message or call log."""
+        log_name = "calls" if call.action == CALL.name else "messages"
+        return (
+            ""
+            if access.base_url not in ("", self.default_base_url)
+            else f"https://console.twilio.com/monitor/{log_name}"
+        )
 
 
-def _sender(sender: str) -> dict[str, str]:
-    return {"MessagingServiceSid": sender} if sender.startswith("MG") else {"From": dialled(sender) or sender}
+def _build_sender_fields(sender: str) -> dict[str, str]:
+    return (
+        {"MessagingServiceSid": sender}
+        if sender.startswith("MG")
+        else {"From": normalise_phone_number(sender) or sender}
+    )
 
 
-def _content(call: Call) -> dict[str, str]:
-    said = call.parameters["text"]
+def _build_content_fields(call: ActionCall) -> dict[str, str]:
+    text = call.parameters["text"]
     if call.action == TEXT.name:
-        return {"Body": said}
-    spoken = f'<Say language="en-US">{escape(said)}</Say>'
-    return {"Twiml": f'<Response><Pause length="1"/>{spoken}<Pause length="2"/>{spoken}</Response>'}
+        return {"Body": text}
+    say_element = f'<Say language="en-US">{escape(text)}</Say>'
+    return {"Twiml": f'<Response><Pause length="1"/>{say_element}<Pause length="2"/>{say_element}</Response>'}
 
 
-def _undiallable(call: Call) -> list[str]:
+def _validate_recipients(call: ActionCall) -> list[str]:
     numbers = call.parameters["to"]
-    if not numbers or len(numbers) > MOST_NUMBERS:
-        return [f"“to” must hold 1 to {MOST_NUMBERS} numbers."]
-    wrong = [one for one in [*numbers, *filter(None, [call.part])] if not dialled(one)]
-    return [f"“{quoted(one)}” cannot be dialled. {LOOKS}" for one in dict.fromkeys(wrong)]
+    if not numbers or len(numbers) > MAX_RECIPIENTS:
+        return [f"“to” must hold 1 to {MAX_RECIPIENTS} numbers."]
+    invalid_numbers = [
+        number for number in [*numbers, *filter(None, [call.part])] if not normalise_phone_number(number)
+    ]
+    return [
+        f"“{sanitise_text(number)}” cannot be dialled. {PHONE_NUMBER_FORMAT_HINT}"
+        for number in dict.fromkeys(invalid_numbers)
+    ]
 
 
-def _too_long(call: Call) -> list[str]:
-    most = LONGEST_SPOKEN if call.action == CALL.name else LONGEST_TEXT
-    return [f"“text” has more than {most} characters."] if len(call.parameters["text"]) > most else []
+def _validate_text_length(call: ActionCall) -> list[str]:
+    max_length = MAX_SPOKEN_LENGTH if call.action == CALL.name else MAX_TEXT_LENGTH
+    return [f"“text” has more than {max_length} characters."] if len(call.parameters["text"]) > max_length else []

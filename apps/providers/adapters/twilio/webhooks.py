@@ -1,6 +1,6 @@
-"""Believe what Twilio reports: a form, signed together with the address at which it arrives.
+"""Verify and parse Twilio status callbacks: forms signed together with their destination URL.
 
-Source: “Validating requests” and twilio's RequestValidator, which the tests hold this against.
+Sources: “Validating requests” and twilio's RequestValidator, which the tests compare against.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from rollback_portal.sdk.capabilities.inbound_events import Arrival
-from rollback_portal.sdk.webhook_signatures import Hook
+from rollback_portal.sdk.capabilities.inbound_events import MessageReceipt
+from rollback_portal.sdk.webhook_signatures import WebhookScheme
 
-PORTS = {"https": 443, "http": 80}
-ARRIVED = {"delivered": "", "completed": ""}
-FAILED = {
+DEFAULT_PORTS = {"https": 443, "http": 80}
+DELIVERED_STATUSES = {"delivered": "", "completed": ""}
+FAILURE_MESSAGES = {
     "undelivered": "The text did not arrive",
     "failed": "It could not be connected",
     "busy": "The line was busy",
@@ -27,68 +27,74 @@ FAILED = {
 
 
 @dataclass(frozen=True)
-class TwilioHook(Hook):
-    """An HMAC over the whole address and the sorted fields of the form. `address` is the one that Twilio was given."""
+class TwilioHook(WebhookScheme):
+    """Verifies an HMAC over the full URL and the sorted form fields. `url` is the one given to Twilio."""
 
-    address: str = ""
+    url: str = ""
 
-    def at(self, address: str) -> TwilioHook:
-        """Return the hook as it is at this address."""
-        return replace(self, address=address)
+    def at(self, url: str) -> TwilioHook:
+        """Return a copy of the hook bound to this URL."""
+        return replace(self, url=url)
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
-        """Say whether address and fields are signed. Twilio writes the usual port into an address, or leaves it out."""
-        fields = _fields(body)
-        told = "".join(name + value for name in sorted(fields) for value in sorted(set(fields[name])))
-        expected = [_signature(secret, one + told) for one in (self.address, _with_port(self.address))]
-        given = headers.get(self.header, "").encode("utf-8", "replace")
-        fits = [hmac.compare_digest(one, given) for one in expected]
-        return bool(secret) and any(fits)
+        """Verify the signature. Twilio may sign the URL with or without the default port."""
+        fields = _parse_form(body)
+        signed_fields = "".join(name + value for name in sorted(fields) for value in sorted(set(fields[name])))
+        expected_signatures = [
+            _compute_signature(secret, url + signed_fields) for url in (self.url, _add_default_port(self.url))
+        ]
+        received_signature = headers.get(self.header, "").encode("utf-8", "replace")
+        matches = [hmac.compare_digest(signature, received_signature) for signature in expected_signatures]
+        return bool(secret) and any(matches)
 
     def read(self, headers: Mapping[str, str], body: bytes) -> Any:
-        """Return the fields of the form."""
-        return {name: values[-1] for name, values in _fields(body).items()}
+        """Parse the form fields."""
+        return {name: values[-1] for name, values in _parse_form(body).items()}
 
-    def identity_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return which text or call it is, and how it stands: each is told once."""
-        return f"{sid_of(told)} {status_of(told)}"
+    def identity_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        """Return the deduplication key: the SID and the status, as each status is reported once."""
+        return f"{get_sid(payload)} {get_status(payload)}"
 
-    def event_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
-        """Return how it stands."""
-        return status_of(told)
+    def event_of(self, headers: Mapping[str, str], payload: Mapping[str, Any]) -> Any:
+        """Return the delivery status."""
+        return get_status(payload)
 
 
-def arrival(told: Mapping[str, Any]) -> Arrival | None:
-    """Return whether a text or call has arrived, or None while nobody knows."""
-    status = status_of(told)
-    if status in ARRIVED:
-        return Arrival(sid_of(told), arrived=True)
-    if status not in FAILED:
+def parse_delivery_result(payload: Mapping[str, Any]) -> MessageReceipt | None:
+    """Return whether a text or call was delivered, or None if its status is not final."""
+    status = get_status(payload)
+    if status in DELIVERED_STATUSES:
+        return MessageReceipt(get_sid(payload), arrived=True)
+    if status not in FAILURE_MESSAGES:
         return None
-    code = str(told.get("ErrorCode") or "")
-    return Arrival(sid_of(told), arrived=False, why=f"{FAILED[status]}{f' (Twilio error {code})' if code else ''}.")
+    code = str(payload.get("ErrorCode") or "")
+    return MessageReceipt(
+        get_sid(payload),
+        arrived=False,
+        reason=f"{FAILURE_MESSAGES[status]}{f' (Twilio error {code})' if code else ''}.",
+    )
 
 
-def sid_of(told: Mapping[str, Any]) -> str:
-    """Return Twilio's name of the text or call."""
-    return str(told.get("MessageSid") or told.get("CallSid") or "")
+def get_sid(payload: Mapping[str, Any]) -> str:
+    """Return the SID of the message or call."""
+    return str(payload.get("MessageSid") or payload.get("CallSid") or "")
 
 
-def status_of(told: Mapping[str, Any]) -> str:
-    """Return how it stands."""
-    return str(told.get("MessageStatus") or told.get("CallStatus") or "")
+def get_status(payload: Mapping[str, Any]) -> str:
+    """Return the status of the message or call."""
+    return str(payload.get("MessageStatus") or payload.get("CallStatus") or "")
 
 
-def _fields(body: bytes) -> dict[str, list[str]]:
+def _parse_form(body: bytes) -> dict[str, list[str]]:
     return parse_qs(body.decode("utf-8", "replace"), keep_blank_values=True)
 
 
-def _signature(secret: str, text: str) -> bytes:
+def _compute_signature(secret: str, text: str) -> bytes:
     return base64.b64encode(hmac.new(secret.encode(), text.encode(), "sha1").digest())
 
 
-def _with_port(address: str) -> str:
-    parts = urlsplit(address)
-    if ":" in parts.netloc or parts.scheme not in PORTS:
-        return address
-    return parts._replace(netloc=f"{parts.netloc}:{PORTS[parts.scheme]}").geturl()
+def _add_default_port(url: str) -> str:
+    parts = urlsplit(url)
+    if ":" in parts.netloc or parts.scheme not in DEFAULT_PORTS:
+        return url
+    return parts._replace(netloc=f"{parts.netloc}:{DEFAULT_PORTS[parts.scheme]}").geturl()

@@ -1,7 +1,7 @@
-"""Backups of the database over Upstash's developer API, for accounts that have one: databases that came through a
-marketplace (Vercel, Fly) cannot be reached by it.
+"""Database backups through Upstash's developer API.
 
-Source: Upstash documentation, "Developer API"; a new backup is answered with "OK" and no id: it is found by its name.
+The API cannot reach databases provisioned through a marketplace (Vercel, Fly). Creating a backup returns "OK" without
+an ID, so backups are looked up by name. Source: Upstash documentation, "Developer API".
 """
 
 from __future__ import annotations
@@ -14,144 +14,171 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from urllib.parse import urlsplit
 
-from rollback_portal.sdk.api_client import Api, credential, segment
-from rollback_portal.sdk.contract import Access, Observation, Outcome, OutcomeKind, ProviderError, Seen, Sending
-from rollback_portal.sdk.outcomes import dig, later, outcome_of, quoted, unknown
+from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import (
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import (
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    retry_later_outcome,
+    sanitise_text,
+)
 
-OWN = "https://api.upstash.com"
-COPY_AGE = timedelta(minutes=60)  # how old the copy may be that a flush insists on
-_NAME = re.compile(r"[A-Za-z0-9._-]{1,60}\Z")
-_LONGEST_OWN, _OF_THE_STEP = 38, 8  # letters of a backup's name: the playbook's, and of the step
+DEVELOPER_API_URL = "https://api.upstash.com"
+MAX_BACKUP_AGE = timedelta(minutes=60)  # for the backup that a flush requires
+_BACKUP_NAME_RE = re.compile(r"[A-Za-z0-9._-]{1,60}\Z")
+_MAX_BASE_NAME_LENGTH, _STEP_SUFFIX_LENGTH = 38, 8  # parts of a backup's name
 
 
-def _account(access: Access) -> Mapping[str, str]:
-    pair = ":".join(credential(access, name, "Upstash") for name in ("management_email", "management_key"))
-    return {"Authorization": f"Basic {base64.b64encode(pair.encode()).decode()}"}
+def _build_auth_headers(access: ConnectionConfig) -> Mapping[str, str]:
+    basic_credentials = ":".join(
+        require_credential(access, name, "Upstash") for name in ("management_email", "management_key")
+    )
+    return {"Authorization": f"Basic {base64.b64encode(basic_credentials.encode()).decode()}"}
 
 
-API = Api("Upstash", OWN, _account)
+API = ApiClient("Upstash", DEVELOPER_API_URL, _build_auth_headers)
 
 
-def _home(access: Access) -> Access:
-    """Return the access to the API: at its own host, or below the address that replaces all of Upstash's hosts."""
+def _get_management_access(access: ConnectionConfig) -> ConnectionConfig:
+    """Return the config for the developer API: its default host, unless a custom base URL overrides it."""
     host = (urlsplit(access.base_url).hostname or "").lower()
     return replace(access, base_url="") if host.endswith(".upstash.io") else access
 
 
-def can_be_made(access: Access) -> bool:
-    """Say whether the connection has an account that can make backups."""
+def is_configured(access: ConnectionConfig) -> bool:
+    """Return True if the connection has the management credentials that backups need."""
     return bool(access.credentials.get("management_email") and access.credentials.get("management_key"))
 
 
-def name_problem(name: str) -> str:
-    """Return why a text cannot name a backup, or an empty text."""
-    return "" if _NAME.match(name) else f"“{quoted(name)}” cannot name a backup: use letters, digits, “.”, “_” and “-”."
+def validate_name(name: str) -> str:
+    """Return an error message if the backup name is invalid, otherwise an empty string."""
+    return (
+        ""
+        if _BACKUP_NAME_RE.match(name)
+        else f"“{sanitise_text(name)}” cannot name a backup: use letters, digits, “.”, “_” and “-”."
+    )
 
 
-def own_name(name: str, sending: Sending | None) -> str:
-    """Return what the backup is called that this very step makes: its name, the run and the step."""
-    if not (sending and sending.run):
+def get_step_backup_name(name: str, attempt: AttemptContext | None) -> str:
+    """Return the backup name with run and step suffixes, which make it unique to this step."""
+    if not (attempt and attempt.run):
         return name
-    return f"{name[:_LONGEST_OWN]}{_of_the_run(sending)}{sending.marker[-_OF_THE_STEP:]}"
+    return f"{name[:_MAX_BASE_NAME_LENGTH]}{_get_run_tag(attempt)}{attempt.marker[-_STEP_SUFFIX_LENGTH:]}"
 
 
-def observed(access: Access, wanted: str, sending: Sending | None) -> Observation:
-    """Say whether the backup is there that this step makes. Raises ProviderError."""
-    name = own_name(wanted, sending)
-    state = next((dig(one, "state") for one in _listed(access) if dig(one, "name") == name), "none")
+def observe_backup(access: ConnectionConfig, requested_name: str, attempt: AttemptContext | None) -> Observation:
+    """Observe whether this step's backup has completed. Raises ProviderError."""
+    name = get_step_backup_name(requested_name, attempt)
+    state = next((dig(backup, "state") for backup in _list_backups(access) if dig(backup, "name") == name), "none")
     if state == "completed":
-        return Observation(Seen.DESIRED, f"The backup “{name}” is there.", {"backup": state})
-    text = f"The backup “{name}” is {quoted(state)}." if state != "none" else f"There is no backup “{name}” yet."
-    return Observation(Seen.OTHER, text, {"backup": state}, under_way=state == "pending")
+        return Observation(ObservedState.DESIRED, f"The backup “{name}” is there.", {"backup": state})
+    text = f"The backup “{name}” is {sanitise_text(state)}." if state != "none" else f"There is no backup “{name}” yet."
+    return Observation(ObservedState.OTHER, text, {"backup": state}, in_progress=state == "pending")
 
 
-def make(access: Access, sending: Sending, wanted: str) -> Outcome:
-    """Ask for the backup. Raises NotSent, Lost or ProviderError."""
-    name = own_name(wanted, sending)
-    path = f"/v2/redis/create-backup/{database(access)}"
-    answer = API.change(_home(access), sending, "POST", path, body={"name": name})
-    if not answer.ok:
-        said = API.said(access, answer)
-        if "maintenance mode" in said.lower():
-            return later(f"Upstash says “{said}”. Nothing was changed; it is tried again.", answer, 30.0)
-        return outcome_of(answer, "make a backup", said)
-    if answer.json() != "OK":
-        return unknown(f"Upstash answered {answer.status}, but did not confirm the backup.", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, f"Upstash makes the backup “{name}”.", status=answer.status)
+def create_backup(access: ConnectionConfig, attempt: AttemptContext, requested_name: str) -> Outcome:
+    """Request a backup. Raises NotSentError, ResponseLostError or ProviderError."""
+    name = get_step_backup_name(requested_name, attempt)
+    path = f"/v2/redis/create-backup/{get_database_id(access)}"
+    response = API.mutate(_get_management_access(access), attempt, "POST", path, body={"name": name})
+    if not response.ok:
+        error_text = API.extract_error_text(access, response)
+        if "maintenance mode" in error_text.lower():
+            return retry_later_outcome(
+                f"Upstash says “{error_text}”. Nothing was changed; it is tried again.", response, 30.0
+            )
+        return classify_error_response(response, "make a backup", error_text)
+    if response.json() != "OK":
+        return ambiguous_outcome(f"Upstash answered {response.status}, but did not confirm the backup.", response)
+    return Outcome(OutcomeKind.SUCCEEDED, f"Upstash makes the backup “{name}”.", status=response.status)
 
 
-def newest(access: Access, named: str = "") -> tuple[str, datetime] | None:
-    """Return name and time of the newest completed backup with `named` in its name, or None. Raises ProviderError."""
-    made = [
-        (str(dig(one, "name") or dig(one, "backup_id")), datetime.fromtimestamp(float(dig(one, "creation_time")), UTC))
-        for one in _listed(access)
-        if dig(one, "state") == "completed"
-        and isinstance(dig(one, "creation_time"), int | float)
-        and named in str(dig(one, "name"))
+def find_latest(access: ConnectionConfig, name_contains: str = "") -> tuple[str, datetime] | None:
+    """Return the name and time of the latest matching completed backup, or None. Raises ProviderError."""
+    completed_backups = [
+        (
+            str(dig(backup, "name") or dig(backup, "backup_id")),
+            datetime.fromtimestamp(float(dig(backup, "creation_time")), UTC),
+        )
+        for backup in _list_backups(access)
+        if dig(backup, "state") == "completed"
+        and isinstance(dig(backup, "creation_time"), int | float)
+        and name_contains in str(dig(backup, "name"))
     ]
-    return max(made, key=lambda one: one[1], default=None)
+    return max(completed_backups, key=lambda backup: backup[1], default=None)
 
 
-def lacking(access: Access, sending: Sending) -> str:
-    """Return why there is no backup of this run to come back to, or an empty text. Raises ProviderError."""
-    found = newest(access, _of_the_run(sending) if sending.run else "")
-    if found and datetime.now(UTC) - found[1] <= COPY_AGE:
+def check_run_backup(access: ConnectionConfig, attempt: AttemptContext) -> str:
+    """Return an error message if this run has no recent backup, or an empty string. Raises ProviderError."""
+    latest = find_latest(access, _get_run_tag(attempt) if attempt.run else "")
+    if latest and datetime.now(UTC) - latest[1] <= MAX_BACKUP_AGE:
         return ""
-    minutes = COPY_AGE.total_seconds() / 60
+    minutes = MAX_BACKUP_AGE.total_seconds() / 60
     return f"This run has made no backup in the last {minutes:g} minutes to come back to; let “backup” make one first."
 
 
-def told(access: Access) -> str:
-    """Return what people read about the copy before a flush. Raises ProviderError."""
-    if not can_be_made(access):
+def describe_safety_copy(access: ConnectionConfig) -> str:
+    """Describe the backup situation for the preview of a flush. Raises ProviderError."""
+    if not is_configured(access):
         return (
             "None: the REST interface keeps no copy, and the connection has no management key. "
             "Make a backup in the Upstash console first if it is needed."
         )
-    found = newest(access)
-    newest_one = (
-        f"the newest is “{quoted(found[0])}” of {found[1]:%Y-%m-%d %H:%M} UTC" if found else "there is none yet"
+    latest = find_latest(access)
+    latest_text = (
+        f"the newest is “{sanitise_text(latest[0])}” of {latest[1]:%Y-%m-%d %H:%M} UTC"
+        if latest
+        else "there is none yet"
     )
-    return f"A backup that an earlier step of this run makes ({newest_one}); nothing is flushed without it."
+    return f"A backup that an earlier step of this run makes ({latest_text}); nothing is flushed without it."
 
 
-def window(access: Access) -> tuple[datetime | None, datetime | None]:
-    """Return what a flush loses for good even where the newest backup is put back: from when until when."""
-    found = newest(access) if can_be_made(access) else None
-    return (found[1], datetime.now(UTC)) if found else (None, None)
+def get_data_loss_window(access: ConnectionConfig) -> tuple[datetime | None, datetime | None]:
+    """Return the time range that a flush loses permanently, even if the latest backup is restored."""
+    latest = find_latest(access) if is_configured(access) else None
+    return (latest[1], datetime.now(UTC)) if latest else (None, None)
 
 
-def database(access: Access) -> str:
-    """Return the database's id: the one in the settings, or of the database with our token. Raises ProviderError."""
-    if given := access.settings.get("database_id", ""):
-        return segment(given, "a database")
+def get_database_id(access: ConnectionConfig) -> str:
+    """Return the configured database ID, or look it up by token or hostname. Raises ProviderError."""
+    if configured_id := access.settings.get("database_id", ""):
+        return quote_path_segment(configured_id, "a database")
     host, token = (urlsplit(access.base_url).hostname or "").lower(), access.credentials.get("rest_token")
-    for one in _read(access, "/v2/redis/databases", "The databases"):
-        names = {str(dig(one, "endpoint") or ""), f"{dig(one, 'endpoint')}.upstash.io"}
-        if (token and dig(one, "rest_token") == token) or host in names:
-            return segment(dig(one, "database_id"), "a database")
+    for database in _fetch_list(access, "/v2/redis/databases", "The databases"):
+        hostnames = {str(dig(database, "endpoint") or ""), f"{dig(database, 'endpoint')}.upstash.io"}
+        if (token and dig(database, "rest_token") == token) or host in hostnames:
+            return quote_path_segment(dig(database, "database_id"), "a database")
     raise ProviderError("The account has no database with this address: enter its id in the connection.")
 
 
-def about(access: Access) -> dict[str, Any]:
-    """Return what Upstash tells of the database, without its credentials. Raises ProviderError."""
-    path = f"/v2/redis/database/{database(access)}"
-    answer = API.read(_home(access), path, {"credentials": "hide"})
-    if not answer.ok or not isinstance(found := answer.json(), dict):
-        raise API.unreadable(access, answer, "The database")
-    return found
+def fetch_database(access: ConnectionConfig) -> dict[str, Any]:
+    """Return the database's details without its credentials. Raises ProviderError."""
+    path = f"/v2/redis/database/{get_database_id(access)}"
+    response = API.read(_get_management_access(access), path, {"credentials": "hide"})
+    if not response.ok or not isinstance(payload := response.json(), dict):
+        raise API.build_read_error(access, response, "The database")
+    return payload
 
 
-def _of_the_run(sending: Sending) -> str:
-    return f"-{sending.run}-"
+def _get_run_tag(attempt: AttemptContext) -> str:
+    return f"-{attempt.run}-"
 
 
-def _listed(access: Access) -> list[Any]:
-    return _read(access, f"/v2/redis/list-backup/{database(access)}", "The backups")
+def _list_backups(access: ConnectionConfig) -> list[Any]:
+    return _fetch_list(access, f"/v2/redis/list-backup/{get_database_id(access)}", "The backups")
 
 
-def _read(access: Access, path: str, what: str) -> list[Any]:
-    answer = API.read(_home(access), path)
-    if not answer.ok or not isinstance(found := answer.json(), list):
-        raise API.unreadable(access, answer, what)
-    return found
+def _fetch_list(access: ConnectionConfig, path: str, subject: str) -> list[Any]:
+    response = API.read(_get_management_access(access), path)
+    if not response.ok or not isinstance(rows := response.json(), list):
+        raise API.build_read_error(access, response, subject)
+    return rows

@@ -1,7 +1,6 @@
-"""How Upstash's REST interface to Redis is spoken: one command is one JSON array sent to the database's
-address.
+"""Client for Upstash's Redis REST API. Each command is a JSON array posted to the database's URL.
 
-Source: Upstash documentation, "REST API"; a Redis error is HTTP 400 with {"error": …}.
+Redis errors are HTTP 400 with {"error": …}. Source: Upstash documentation, "REST API".
 """
 
 from __future__ import annotations
@@ -11,73 +10,75 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential
-from rollback_portal.sdk.contract import Access, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import ApiClient, require_credential
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 SCAN_COUNT = 1000
-LOGGED = 60  # characters of a command in the step log
-SYNC = "upstash-sync-token"
-_newest: dict[str, str] = {}  # by address: the mark that came with our last change
+MAX_LOGGED_COMMAND_LENGTH = 60  # in the step log
+SYNC_TOKEN_HEADER = "upstash-sync-token"  # noqa: S105
+_sync_tokens: dict[str, str] = {}  # base URL -> sync token from our last write
 
-API = Api(
+API = ApiClient(
     "Upstash",
-    "",  # every database has an address of its own
-    lambda access: {"Authorization": f"Bearer {credential(access, 'rest_token', 'Upstash')}"},
+    "",  # each database has a separate URL
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'rest_token', 'Upstash')}"},
 )
 
 
-class OutOfTime(ProviderError):
-    """There are more keys than could be looked through in the time given."""
+class ScanTimeoutError(ProviderError):
+    """The keys could not all be scanned before the deadline."""
 
 
-def ask(access: Access, *command: str) -> Any:
-    """Return the result of a reading command. Raises ProviderError.
+def run_read_command(access: ConnectionConfig, *command: str) -> Any:
+    """Return the result of a read command. Raises ProviderError.
 
-    A replica may answer; with the newest mark it waits until it has everything that we have changed.
+    A replica may serve it, so the latest sync token is sent for read-your-writes consistency.
     """
-    headers = {SYNC: _newest[access.base_url]} if access.base_url in _newest else {}
-    answer = API.read(access, "", method="POST", body=list(command), shown=_shown(command), headers=headers)
-    if not answer.ok or "result" not in (body := answer.json()):
-        raise API.unreadable(access, answer, f"The answer to {command[0]}")
+    headers = {SYNC_TOKEN_HEADER: _sync_tokens[access.base_url]} if access.base_url in _sync_tokens else {}
+    response = API.read(access, "", method="POST", body=list(command), shown=_format_for_log(command), headers=headers)
+    if not response.ok or "result" not in (body := response.json()):
+        raise API.build_read_error(access, response, f"The answer to {command[0]}")
     return body["result"]
 
 
-def tell(access: Access, sending: Sending, *command: str) -> Answer:
-    """Send one changing command and return the answer, whatever its status. Raises NotSent or Lost."""
-    answer = API.change(access, sending, "POST", "", body=list(command), shown=_shown(command))
-    if mark := answer.headers.get(SYNC):
-        _newest[access.base_url] = mark
-    return answer
+def run_write_command(access: ConnectionConfig, attempt: AttemptContext, *command: str) -> Response:
+    """Send a write command and return the response, whatever its status.
 
-
-def keys_with(access: Access, prefix: str, until: float) -> Iterator[list[str]]:
-    """Yield the keys that begin with `prefix`, batch by batch, each key once. Raises ProviderError or
-    OutOfTime.
-
-    `until` is a moment of time.monotonic(). Keys that do not begin with the prefix are left out here too, so
-    that a server that ignores the pattern cannot make us delete more.
+    Raises NotSentError or ResponseLostError.
     """
-    cursor, seen = "0", set[str]()
+    response = API.mutate(access, attempt, "POST", "", body=list(command), shown=_format_for_log(command))
+    if sync_token := response.headers.get(SYNC_TOKEN_HEADER):
+        _sync_tokens[access.base_url] = sync_token
+    return response
+
+
+def scan_keys(access: ConnectionConfig, prefix: str, deadline: float) -> Iterator[list[str]]:
+    """Yield deduplicated batches of the keys with `prefix`. Raises ProviderError or ScanTimeoutError.
+
+    `deadline` is a time.monotonic() value. Keys are also filtered client-side, so a server that ignores the pattern
+    cannot cause other keys to be deleted.
+    """
+    cursor, seen_keys = "0", set[str]()
     pattern = re.sub(r"([*?\[\]\\])", r"\\\1", prefix) + "*"
     while True:
-        result = ask(access, "SCAN", cursor, "MATCH", pattern, "COUNT", str(SCAN_COUNT))
+        result = run_read_command(access, "SCAN", cursor, "MATCH", pattern, "COUNT", str(SCAN_COUNT))
         keys = dig(result, 1)
         if dig(result, 0) is None or not isinstance(keys, list):
             raise ProviderError("Upstash answered SCAN with something that is not a cursor and a list of keys.")
-        fresh = [key for key in keys if isinstance(key, str) and key.startswith(prefix) and key not in seen]
-        seen.update(fresh)
-        if fresh:
-            yield list(dict.fromkeys(fresh))
+        new_keys = [key for key in keys if isinstance(key, str) and key.startswith(prefix) and key not in seen_keys]
+        seen_keys.update(new_keys)
+        if new_keys:
+            yield list(dict.fromkeys(new_keys))
         cursor = str(dig(result, 0))
         if cursor == "0":
             return
-        if time.monotonic() > until:
-            raise OutOfTime("The database holds more keys than could be looked through in time.")
+        if time.monotonic() > deadline:
+            raise ScanTimeoutError("The database holds more keys than could be looked through in time.")
 
 
-def _shown(command: tuple[str, ...]) -> str:
+def _format_for_log(command: tuple[str, ...]) -> str:
     if len(command) > 6:
         return f"/ {command[0]} ({len(command) - 1} keys)"
-    return f"/ {quoted(' '.join(command))[:LOGGED]}"
+    return f"/ {sanitise_text(' '.join(command))[:MAX_LOGGED_COMMAND_LENGTH]}"

@@ -1,116 +1,137 @@
-"""Delete keys in Upstash so that stopping anywhere, and doing it again, leaves the same end: the keys are
-gone.
-"""
+"""Idempotent key deletion in Upstash: it can stop at any point and be retried with the same result."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterator
 
-from apps.providers.adapters.upstash.client import API, OutOfTime, keys_with, tell
-from rollback_portal.sdk.api_client import Denied
-from rollback_portal.sdk.contract import Access, Outcome, OutcomeKind, ProviderError, Sending
-from rollback_portal.sdk.http_client import Answer, Lost, NotSent, UnreadableAnswer
-from rollback_portal.sdk.outcomes import LOOK, dig, lost, outcome_of, refused, unknown
+from apps.providers.adapters.upstash.client import API, ScanTimeoutError, run_write_command, scan_keys
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, OutcomeKind, ProviderError
+from rollback_portal.sdk.http_client import InvalidResponseError, NotSentError, Response, ResponseLostError
+from rollback_portal.sdk.outcomes import (
+    UNKNOWN_EFFECT_MESSAGE,
+    ambiguous_outcome,
+    classify_error_response,
+    dig,
+    rejected_outcome,
+    response_lost_outcome,
+)
 
-CHUNK = 500
-PASSES = 3
-WORKING_SHARE = 0.75  # of the deadline; the rest is left for the last request's answer
+CHUNK_SIZE = 500
+MAX_PASSES = 3
+WORK_TIME_FRACTION = 0.75  # of the deadline; the rest is for the last response
 
 
-class _Stop(Exception):
-    """Deleting cannot go on; carries how it ended."""
+class _DeletionAbortedError(Exception):
+    """Deletion cannot continue. Carries the outcome of the attempt."""
 
     def __init__(self, outcome: Outcome) -> None:
         super().__init__()
         self.outcome = outcome
 
 
-def prefix(access: Access, sending: Sending, start: str) -> Outcome:
-    """Delete every key that begins with `start`; at most three passes, the last of which finds nothing."""
-    until = time.monotonic() + sending.deadline_seconds * WORKING_SHARE
-    removed: list[int] = []
+def delete_by_prefix(access: ConnectionConfig, attempt: AttemptContext, prefix: str) -> Outcome:
+    """Delete every key with the prefix, repeating until a pass finds nothing, for at most three passes.
+
+    If keys still appear in the last pass, it counts as success when that pass found fewer than the first.
+    """
+    deadline = time.monotonic() + attempt.deadline_seconds * WORK_TIME_FRACTION
+    deleted_per_pass: list[int] = []
     try:
-        for _ in range(PASSES):
-            removed.append(0)
-            for keys in _chunks(keys_with(access, start, until)):
-                removed[-1] += _unlink(access, sending, keys)
-                if time.monotonic() > until:
-                    raise OutOfTime("The time for one attempt is over.")
-            if not removed[-1]:
-                return _gone(start, sum(removed))
-    except _Stop as stop:
-        return stop.outcome
-    except Lost as error:
-        return lost(error)
+        for _ in range(MAX_PASSES):
+            deleted_per_pass.append(0)
+            for keys in _rebatch(scan_keys(access, prefix, deadline)):
+                deleted_per_pass[-1] += _unlink_keys(access, attempt, keys)
+                if time.monotonic() > deadline:
+                    raise ScanTimeoutError("The time for one attempt is over.")
+            if not deleted_per_pass[-1]:
+                return _build_success_outcome(prefix, sum(deleted_per_pass))
+    except _DeletionAbortedError as aborted:
+        return aborted.outcome
+    except ResponseLostError as error:
+        return response_lost_outcome(error)
     except ProviderError as error:
-        return _unfinished(start, sum(removed), error)
-    if removed[-1] < removed[0]:
-        return _gone(start, sum(removed))
-    text = f"Upstash confirms that keys with “{start}” were deleted, but as many are there again. {LOOK}"
-    return Outcome(OutcomeKind.AMBIGUOUS, text, evidence={"deleted": removed})
+        return _build_interrupted_outcome(prefix, sum(deleted_per_pass), error)
+    if deleted_per_pass[-1] < deleted_per_pass[0]:
+        return _build_success_outcome(prefix, sum(deleted_per_pass))
+    text = (
+        f"Upstash confirms that keys with “{prefix}” were deleted, but as many are there again. "
+        f"{UNKNOWN_EFFECT_MESSAGE}"
+    )
+    return Outcome(OutcomeKind.AMBIGUOUS, text, evidence={"deleted": deleted_per_pass})
 
 
-def everything(access: Access, sending: Sending) -> Outcome:
-    """Empty the database."""
-    answer = tell(access, sending, "FLUSHDB")
-    if not answer.ok:
-        return _refusal(access, answer, "empty the database")
-    if dig(answer.json(), "result") != "OK":
-        return unknown(f"Upstash answered {answer.status}, but did not confirm the flush. {LOOK}", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, "Upstash emptied the database.", status=answer.status)
+def flush_database(access: ConnectionConfig, attempt: AttemptContext) -> Outcome:
+    """Delete all keys with FLUSHDB."""
+    response = run_write_command(access, attempt, "FLUSHDB")
+    if not response.ok:
+        return _classify_error(access, response, "empty the database")
+    if dig(response.json(), "result") != "OK":
+        return ambiguous_outcome(
+            f"Upstash answered {response.status}, but did not confirm the flush. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    return Outcome(OutcomeKind.SUCCEEDED, "Upstash emptied the database.", status=response.status)
 
 
-def _chunks(batches: Iterator[list[str]]) -> Iterator[list[str]]:
-    """Yield the keys in as few lists as possible: SCAN finds a prefix in many small batches."""
-    waiting: list[str] = []
+def _rebatch(batches: Iterator[list[str]]) -> Iterator[list[str]]:
+    """Regroup SCAN's many small batches into as few chunks as possible."""
+    pending_keys: list[str] = []
     for keys in batches:
-        waiting += keys
-        while len(waiting) >= CHUNK:
-            yield waiting[:CHUNK]
-            del waiting[:CHUNK]
-    if waiting:
-        yield waiting
+        pending_keys += keys
+        while len(pending_keys) >= CHUNK_SIZE:
+            yield pending_keys[:CHUNK_SIZE]
+            del pending_keys[:CHUNK_SIZE]
+    if pending_keys:
+        yield pending_keys
 
 
-def _unlink(access: Access, sending: Sending, keys: list[str]) -> int:
-    """Delete the keys and return how many of them there were. Raises _Stop."""
-    answer = tell(access, sending, "UNLINK", *keys)
-    if answer.status == 400 and "unknown command" in API.said(access, answer).lower():
-        answer = tell(access, sending, "DEL", *keys)  # an unknown command has had no effect
-    if not answer.ok:
-        raise _Stop(_refusal(access, answer, f"delete {len(keys)} keys"))
+def _unlink_keys(access: ConnectionConfig, attempt: AttemptContext, keys: list[str]) -> int:
+    """Delete the keys and return how many existed. Raises _DeletionAbortedError."""
+    response = run_write_command(access, attempt, "UNLINK", *keys)
+    if response.status == 400 and "unknown command" in API.extract_error_text(access, response).lower():
+        response = run_write_command(access, attempt, "DEL", *keys)  # the unknown command had no effect
+    if not response.ok:
+        raise _DeletionAbortedError(_classify_error(access, response, f"delete {len(keys)} keys"))
     try:
-        count = dig(answer.json(), "result")
-    except UnreadableAnswer as error:
-        raise _Stop(lost(error)) from None
+        count = dig(response.json(), "result")
+    except InvalidResponseError as error:
+        raise _DeletionAbortedError(response_lost_outcome(error)) from None
     if isinstance(count, bool) or not isinstance(count, int):
-        raise _Stop(unknown(f"Upstash answered {answer.status}, but did not say how many keys went. {LOOK}", answer))
+        raise _DeletionAbortedError(
+            ambiguous_outcome(
+                f"Upstash answered {response.status}, but did not say how many keys went. {UNKNOWN_EFFECT_MESSAGE}",
+                response,
+            )
+        )
     return count
 
 
-def _refusal(access: Access, answer: Answer, doing: str) -> Outcome:
-    said = API.said(access, answer)
-    if answer.status == 400 and "NOPERM" in said.upper():
-        text = f"Upstash refused to {doing}: “{said}”. Nothing was changed. Enter the standard token."
-        return refused(text, answer=answer)
-    if "LIMIT EXCEEDED" in said.upper():
-        text = f"Upstash refused to {doing}: “{said}”. Nothing was changed. The plan's limit is used up: raise it."
-        return refused(text, needs_operator=True, answer=answer)
-    return outcome_of(answer, doing, said)
+def _classify_error(access: ConnectionConfig, response: Response, operation: str) -> Outcome:
+    error_text = API.extract_error_text(access, response)
+    if response.status == 400 and "NOPERM" in error_text.upper():
+        text = f"Upstash refused to {operation}: “{error_text}”. Nothing was changed. Enter the standard token."
+        return rejected_outcome(text, response=response)
+    if "LIMIT EXCEEDED" in error_text.upper():
+        text = (
+            f"Upstash refused to {operation}: “{error_text}”. Nothing was changed. The plan's limit is used up: "
+            "raise it."
+        )
+        return rejected_outcome(text, needs_operator=True, response=response)
+    return classify_error_response(response, operation, error_text)
 
 
-def _gone(start: str, count: int) -> Outcome:
-    text = f"Upstash deleted {count} keys with “{start}”." if count else f"No key with “{start}” was there to delete."
+def _build_success_outcome(prefix: str, count: int) -> Outcome:
+    text = f"Upstash deleted {count} keys with “{prefix}”." if count else f"No key with “{prefix}” was there to delete."
     return Outcome(OutcomeKind.SUCCEEDED, text, evidence={"deleted": count})
 
 
-def _unfinished(start: str, count: int, error: ProviderError) -> Outcome:
-    """Return the outcome of deleting that stopped between two requests; going on later is safe."""
-    if not count and isinstance(error, Denied):
-        return refused(f"{error} No key was deleted.")
+def _build_interrupted_outcome(prefix: str, count: int, error: ProviderError) -> Outcome:
+    """Return the outcome of a deletion that stopped between requests, which is safe to resume."""
+    if not count and isinstance(error, AccessDeniedError):
+        return rejected_outcome(f"{error} No key was deleted.")
     if not count:
-        kind = OutcomeKind.NOT_SENT if isinstance(error, NotSent) else OutcomeKind.RETRY_LATER
+        kind = OutcomeKind.NOT_SENT if isinstance(error, NotSentError) else OutcomeKind.RETRY_LATER
         return Outcome(kind, f"{error} No key was deleted.", retryable=True)
-    text = f"{count} keys with “{start}” were deleted, then it stopped: {error} The others are still there."
+    text = f"{count} keys with “{prefix}” were deleted, then it stopped: {error} The others are still there."
     return Outcome(OutcomeKind.RETRY_LATER, text, retryable=True, evidence={"deleted": count})

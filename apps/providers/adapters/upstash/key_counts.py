@@ -1,41 +1,41 @@
-"""Count keys in Upstash: all of them, or those with a prefix, as far as the time allows."""
+"""Count all keys in Upstash, or those with a prefix, within a time limit."""
 
 from __future__ import annotations
 
 import time
 
-from apps.providers.adapters.upstash.client import OutOfTime, ask, keys_with
-from rollback_portal.sdk.check_support import unreadable
-from rollback_portal.sdk.contract import Access, Call, CheckResult
+from apps.providers.adapters.upstash.client import ScanTimeoutError, run_read_command, scan_keys
+from rollback_portal.sdk.check_support import unknown_result
+from rollback_portal.sdk.contract import ActionCall, CheckResult, ConnectionConfig
 
-LOOKING_SECONDS = 10.0
+SCAN_TIMEOUT_SECONDS = 10.0
 
 
-def keys(access: Access, prefix: str) -> tuple[int, bool]:
-    """Return how many keys begin with `prefix`, and whether that is all of them. Raises ProviderError."""
+def count_keys(access: ConnectionConfig, prefix: str) -> tuple[int, bool]:
+    """Return the number of keys with `prefix` and whether the count is complete. Raises ProviderError."""
     count = 0
     try:
-        for batch in keys_with(access, prefix, time.monotonic() + LOOKING_SECONDS):
+        for batch in scan_keys(access, prefix, time.monotonic() + SCAN_TIMEOUT_SECONDS):
             count += len(batch)
-    except OutOfTime:
+    except ScanTimeoutError:
         if not count:
             raise
         return count, False
     return count, True
 
 
-def held(access: Access, call: Call) -> CheckResult:
-    """Count and judge. Raises ProviderError."""
-    prefix, most, least = (call.parameters.get(name) for name in ("prefix", "at_most", "at_least"))
-    count, whole = keys(access, prefix) if prefix else (int(ask(access, "DBSIZE")), True)
-    what = f"keys begin with “{prefix}”" if prefix else "keys are in the database"
-    wanted = " and ".join(
-        f"{word} {limit:g}" for word, limit in (("at most", most), ("at least", least)) if limit is not None
+def check_key_count(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Count keys and compare the count with the check's bounds. Raises ProviderError."""
+    prefix, maximum, minimum = (call.parameters.get(name) for name in ("prefix", "at_most", "at_least"))
+    count, is_complete = count_keys(access, prefix) if prefix else (int(run_read_command(access, "DBSIZE")), True)
+    subject = f"keys begin with “{prefix}”" if prefix else "keys are in the database"
+    bounds_text = " and ".join(
+        f"{label} {limit:g}" for label, limit in (("at most", maximum), ("at least", minimum)) if limit is not None
     )
-    text = f"{'' if whole else 'At least '}{count} {what}; wanted {wanted}."
-    too_many = most is not None and count > most
-    enough = least is None or count >= least
-    if not whole and not too_many and not (enough and most is None):
-        return unreadable(f"{text} There was no time to count them all.")
-    holds = enough and not too_many
-    return CheckResult(holds, text, (("done" if holds else "failed", text),))
+    text = f"{'' if is_complete else 'At least '}{count} {subject}; wanted {bounds_text}."
+    too_many = maximum is not None and count > maximum
+    enough = minimum is None or count >= minimum
+    if not is_complete and not too_many and not (enough and maximum is None):
+        return unknown_result(f"{text} There was no time to count them all.")
+    passed = enough and not too_many
+    return CheckResult(passed, text, (("done" if passed else "failed", text),))

@@ -1,40 +1,46 @@
-"""Ask Upstash whether the token can do what a rollback needs. Reads only."""
+"""Read-only connection check: does the Upstash token have the permissions that a rollback needs?"""
 
 from __future__ import annotations
 
 from apps.providers.adapters.upstash import backups
-from apps.providers.adapters.upstash.client import ask
-from rollback_portal.sdk.contract import Access, Finding, ProviderError
-from rollback_portal.sdk.outcomes import quoted
+from apps.providers.adapters.upstash.client import run_read_command
+from rollback_portal.sdk.contract import ConnectionConfig, Finding, ProviderError
+from rollback_portal.sdk.outcomes import sanitise_text
 
 
-def findings(access: Access) -> list[Finding]:
-    """Return one sentence for each thing that was looked at. Raises nothing."""
+def run_checks(access: ConnectionConfig) -> list[Finding]:
+    """Return one finding per check. Never raises."""
     try:
-        size = ask(access, "DBSIZE")
+        key_count = run_read_command(access, "DBSIZE")
     except ProviderError as error:
         text = f"{error} Look at the database's REST address and the REST token."
         return [Finding("error", text, "sign-in")]
-    found = [Finding("ok", f"Signed in; the database holds {size} keys.", "sign-in")]
+    results = [Finding("ok", f"Signed in; the database holds {key_count} keys.", "sign-in")]
     try:
-        ask(access, "SCAN", "0", "COUNT", "1")
+        run_read_command(access, "SCAN", "0", "COUNT", "1")
     except ProviderError as error:
         text = f"{error} A read-only token cannot look through keys or delete them: enter the standard token."
-        return [*found, Finding("error", text, "rights")]
-    found.append(Finding("ok", "The token may look through the keys, so it is not the read-only one.", "rights"))
-    return [*found, _backups(access)]
+        return [*results, Finding("error", text, "rights")]
+    results.append(Finding("ok", "The token may look through the keys, so it is not the read-only one.", "rights"))
+    return [*results, _check_backups(access)]
 
 
-def _backups(access: Access) -> Finding:
-    """Say whether a backup can be kept before a flush, and on which plan the database is."""
-    if not backups.can_be_made(access):
+def _check_backups(access: ConnectionConfig) -> Finding:
+    """Report whether a backup can be taken before a flush, and the database's plan."""
+    if not backups.is_configured(access):
         return Finding("ok", "Without a management key no backup can be kept before a flush.", "backups")
     try:
-        about, newest = backups.about(access), backups.newest(access)
+        database_info, latest_backup = backups.fetch_database(access), backups.find_latest(access)
     except ProviderError as error:
         return Finding("error", f"{error} Look at the account's e-mail and management key.", "backups")
-    last = f"the newest backup is of {newest[1]:%Y-%m-%d %H:%M} UTC" if newest else "there is no backup yet"
-    plan = quoted(about.get("type") or "unknown")
-    if about.get("state") not in (None, "active"):
-        return Finding("warning", f"The database is {quoted(about['state'])} (plan {plan}); {last}.", "backups")
-    return Finding("ok", f"Backups can be kept (plan {plan}); {last}.", "backups")
+    latest_text = (
+        f"the newest backup is of {latest_backup[1]:%Y-%m-%d %H:%M} UTC" if latest_backup else "there is no backup yet"
+    )
+    plan = sanitise_text(database_info.get("type") or "unknown")
+    if database_info.get("state") not in (None, "active"):
+        return Finding(
+            "warning",
+            f"The database is {sanitise_text(database_info['state'])} (plan {plan}); {latest_text}.",
+            "backups",
+        )
+    return Finding("ok", f"Backups can be kept (plan {plan}); {latest_text}.", "backups")

@@ -1,34 +1,34 @@
-"""Upstash Redis: delete the keys with a prefix, or everything, over the REST interface."""
+"""Upstash Redis adapter: deletes keys by prefix or flushes the database through the REST API."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from apps.providers.adapters.upstash import backups, deletion, key_counts, preflight
-from apps.providers.adapters.upstash.client import ask
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from apps.providers.adapters.upstash.client import run_read_command
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
     Action,
-    Airlock,
-    Call,
+    ActionCall,
+    AttemptContext,
     Check,
     CheckResult,
+    ConnectionConfig,
+    DestructivePreview,
     Field,
     Finding,
     IdempotencyClass,
     Observation,
+    ObservedState,
     Outcome,
     Parameter,
-    Proof,
     Provider,
     Reversibility,
     Risk,
-    Seen,
-    Sending,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome, refused
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, rejected_outcome
 
 DELETE_PREFIX = Action(
     name="delete_prefix",
@@ -80,7 +80,7 @@ KEY_COUNT = Check(
 
 
 class Upstash(Provider):
-    """One Upstash Redis database."""
+    """Adapter for one Upstash Redis database."""
 
     slug = "upstash"
     name = "Upstash"
@@ -95,12 +95,12 @@ class Upstash(Provider):
     roles = ("cache",)
     support = "https://upstash.com/docs/common/help/support"
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse a prefix that is empty or stands for every key, besides what every provider checks."""
-        if found := super().problems(call):
-            return found
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation to reject a prefix that is empty or matches every key."""
+        if errors := super().problems(call):
+            return errors
         if call.action == BACKUP.name:
-            return [text for text in (backups.name_problem(call.parameters["name"]),) if text]
+            return [error for error in (backups.validate_name(call.parameters["name"]),) if error]
         prefix = call.parameters.get("prefix")
         if prefix is None:
             return ()
@@ -112,76 +112,78 @@ class Upstash(Provider):
             return (f"“{prefix}” begins or ends with a space.",)
         return ()
 
-    def check_problems(self, call: Call) -> Sequence[str]:
-        """Refuse a count that is held against nothing."""
-        if found := super().check_problems(call):
-            return found
+    def check_problems(self, call: ActionCall) -> Sequence[str]:
+        """Reject a key count check that has no bounds."""
+        if errors := super().check_problems(call):
+            return errors
         if call.parameters.get("at_most") is None and call.parameters.get("at_least") is None:
             return ("Say how many keys there may be: “at_most”, “at_least” or both.",)
         return ()
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and try whether the token may look through the keys; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and check that the token can scan keys. Read-only."""
+        return preflight.run_checks(access)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Count the keys that the action would delete; wanted is none. A moving count is no drift."""
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Count the keys that the action would delete; the target is zero. A changing count is not drift."""
         if call.action == "flush":
-            size = int(ask(access, "DBSIZE"))
-            seen = Seen.OTHER if size else Seen.DESIRED
-            return Observation(seen, f"The database holds {size} keys.", {"keys": "all"}, {"keys": size})
+            size = int(run_read_command(access, "DBSIZE"))
+            state = ObservedState.OTHER if size else ObservedState.DESIRED
+            return Observation(state, f"The database holds {size} keys.", {"keys": "all"}, {"keys": size})
         if call.action == BACKUP.name:
-            return backups.observed(access, call.parameters["name"], sending)
+            return backups.observe_backup(access, call.parameters["name"], attempt)
         prefix = call.parameters["prefix"]
-        count, whole = key_counts.keys(access, prefix)
-        text = f"{'' if whole else 'at least '}{count} keys begin with “{prefix}”."
+        count, is_complete = key_counts.count_keys(access, prefix)
+        text = f"{'' if is_complete else 'at least '}{count} keys begin with “{prefix}”."
         text = text if count else f"No key begins with “{prefix}”."
-        seen = Seen.OTHER if count else Seen.DESIRED
-        return Observation(seen, text[0].upper() + text[1:], {"prefix": prefix}, {"keys": count})
+        state = ObservedState.OTHER if count else ObservedState.DESIRED
+        return Observation(state, text[0].upper() + text[1:], {"prefix": prefix}, {"keys": count})
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Delete, and look again whether the keys are gone; or keep a backup."""
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Delete the keys and confirm that they are gone, or create a backup."""
         if call.action == BACKUP.name:
-            return backups.make(access, sending, call.parameters["name"])
+            return backups.create_backup(access, attempt, call.parameters["name"])
         if call.action == FLUSH.name:
-            if backups.can_be_made(access) and (why := backups.lacking(access, sending)):
-                return refused(f"{why} Nothing was changed.")
-            return deletion.everything(access, sending)
-        return deletion.prefix(access, sending, call.parameters["prefix"])
+            if backups.is_configured(access) and (reason := backups.check_run_backup(access, attempt)):
+                return rejected_outcome(f"{reason} Nothing was changed.")
+            return deletion.flush_database(access, attempt)
+        return deletion.delete_by_prefix(access, attempt, call.parameters["prefix"])
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say how many keys there are now.
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Report the current key count.
 
-        `apply` succeeds only after it looked again and found them gone, so keys that are there now were
-        written since: a cache fills up again while people use it.
+        `apply` rescans before it succeeds, so any keys present now are treated as written since: a cache in use
+        refills.
         """
         if call.action == BACKUP.name:
-            return super().verify(access, call, sending)
-        seen = self.observe(access, call, sending)
-        if seen.seen is Seen.UNREADABLE:
-            return Verification(Proof.NOT_YET, seen.summary)
-        if seen.seen is Seen.DESIRED:
-            return Verification(Proof.SATISFIED, seen.summary, (("done", seen.summary),))
-        text = f"The keys were deleted; {seen.readings['keys']} were written again since."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+            return super().verify(access, call, attempt)
+        observation = self.observe(access, call, attempt)
+        if observation.seen is ObservedState.UNREADABLE:
+            return Verification(VerificationStatus.NOT_YET, observation.summary)
+        if observation.seen is ObservedState.DESIRED:
+            return Verification(VerificationStatus.SATISFIED, observation.summary, (("done", observation.summary),))
+        text = f"The keys were deleted; {observation.readings['keys']} were written again since."
+        return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Count keys and hold the count against its limits; without enough time a count is only the least."""
-        return key_counts.held(access, call)
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Compare the key count with its bounds. If the scan times out, the count is only a lower bound."""
+        return key_counts.check_key_count(access, call)
 
-    def airlock(self, access: Access, call: Call) -> Airlock | None:
-        """Count what a flush would take away, and say which backup brings it back."""
+    def airlock(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
+        """Preview a flush: the number of keys lost and the backup that could restore them."""
         if call.action != FLUSH.name:
             return None
-        size = int(ask(access, "DBSIZE"))
-        loses = f"All {size} keys in the Redis database."
-        return Airlock(loses, backups.told(access), *backups.window(access))
+        size = int(run_read_command(access, "DBSIZE"))
+        loss_text = f"All {size} keys in the Redis database."
+        return DestructivePreview(
+            loss_text, backups.describe_safety_copy(access), *backups.get_data_loss_window(access)
+        )
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what deleting keys does not undo."""
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List the caveats of deleting keys."""
         if call.action == BACKUP.name:
             return ()
         return (

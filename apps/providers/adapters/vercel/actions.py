@@ -1,4 +1,4 @@
-"""What Vercel can be asked to do, as data."""
+"""Action definitions for the Vercel adapter."""
 
 from __future__ import annotations
 
@@ -87,10 +87,10 @@ PROMOTE_BUILD = replace(
     name="promote_build",
     title="Put the build that this run has made into production",
     parameters=(),
-    serves_traffic=False,  # the build has an id of its own, which nobody could know before
+    serves_traffic=False,  # the build's ID is not known in advance
     changes_release=True,
 )
-PUT_VARIABLE_BACK = Action(
+RESTORE_VARIABLE = Action(
     name="put_variable_back",
     title="Put an environment variable back",
     parameters=(
@@ -224,7 +224,7 @@ ACTIONS = (
     REDEPLOY,
     BUILD,
     PROMOTE_BUILD,
-    PUT_VARIABLE_BACK,
+    RESTORE_VARIABLE,
     MAINTENANCE_ON,
     MAINTENANCE_OFF,
     PAUSE,

@@ -1,7 +1,7 @@
-"""Switch one address from one deployment to another, as in a blue-green release.
+"""Switch an alias from one deployment to another, as in a blue-green release.
 
-Vercel takes the address from the deployment that had it in one step. It sets no alias job and no pin, so the next
-production deployment that is assigned automatically takes a production address back.
+Vercel moves the alias atomically. It creates no alias job and no pin, so the next auto-assigned production deployment
+takes a production alias back.
 """
 
 from __future__ import annotations
@@ -10,17 +10,25 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, outcomes
-from apps.providers.adapters.vercel.action_kind import Way
+from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import SWITCH_ALIAS
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, OutcomeKind, Seen, Sending
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, unknown
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+)
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig
 
-LONGEST_HOST = 253
-NOBODY = "none"
-ADVICE = {
+MAX_HOSTNAME_LENGTH = 253
+NO_DEPLOYMENT = "none"
+ADVICE_BY_ERROR_CODE = {
     "alias_in_use": "Another project or team has the address; take it away there first.",
     "cert_missing": "There is no certificate for the address yet; issue one, then try again.",
     "cert_expired": "The certificate of the address has expired; issue one, then try again.",
@@ -29,52 +37,67 @@ ADVICE = {
 }
 
 
-def observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say which deployment the address points to."""
-    alias, wanted = call.parameters["alias"], call.parameters["deployment"]
-    path = f"/v4/aliases/{segment(alias, 'an address', LONGEST_HOST)}"
-    answer = API.read(access, path, {"projectId": access.settings.get("project_id"), **client.scope(access)})
-    if answer.status == 404:
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe which deployment the alias points to."""
+    alias, target_id = call.parameters["alias"], call.parameters["deployment"]
+    path = f"/v4/aliases/{quote_path_segment(alias, 'an address', MAX_HOSTNAME_LENGTH)}"
+    response = API.read(access, path, {"projectId": access.settings.get("project_id"), **client.get_team_query(access)})
+    if response.status == 404:
         text = f"{alias} points to no deployment."
-        return Observation(Seen.OTHER, text, {"serves": NOBODY}, {alias: NOBODY}, datetime.now(UTC))
-    body = answer.json() if answer.ok else None
-    serves = dig(body, "deploymentId") or dig(body, "deployment", "id")
+        return Observation(
+            ObservedState.OTHER, text, {"serves": NO_DEPLOYMENT}, {alias: NO_DEPLOYMENT}, datetime.now(UTC)
+        )
+    body = response.json() if response.ok else None
+    current_id = dig(body, "deploymentId") or dig(body, "deployment", "id")
     if redirect := dig(body, "redirect"):
         text = f"{alias} redirects to {redirect} and serves no deployment of its own."
-        return Observation(Seen.OTHER, text, {"serves": f"redirect {redirect}"}, {alias: redirect}, datetime.now(UTC))
-    if not isinstance(serves, str):
-        raise API.unreadable(access, answer, f"The address {alias}")
-    seen = Seen.DESIRED if serves == wanted else Seen.OTHER
-    return Observation(seen, f"{alias} serves {serves}.", {"serves": serves}, {alias: serves}, datetime.now(UTC))
+        return Observation(
+            ObservedState.OTHER, text, {"serves": f"redirect {redirect}"}, {alias: redirect}, datetime.now(UTC)
+        )
+    if not isinstance(current_id, str):
+        raise API.build_read_error(access, response, f"The address {alias}")
+    state = ObservedState.DESIRED if current_id == target_id else ObservedState.OTHER
+    return Observation(
+        state, f"{alias} serves {current_id}.", {"serves": current_id}, {alias: current_id}, datetime.now(UTC)
+    )
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Give the address to the deployment."""
-    alias, target = call.parameters["alias"], call.parameters["deployment"]
-    segment(alias, "an address", LONGEST_HOST)
-    path = f"/v2/deployments/{segment(target, 'a deployment id')}/aliases"
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Assign the alias to the deployment."""
+    alias, target_id = call.parameters["alias"], call.parameters["deployment"]
+    quote_path_segment(alias, "an address", MAX_HOSTNAME_LENGTH)
+    path = f"/v2/deployments/{quote_path_segment(target_id, 'a deployment id')}/aliases"
     body = {"alias": alias, "redirect": None}
-    answer = API.change(access, sending, "POST", path, client.scope(access), body=body)
-    if not answer.ok:
-        return _refusal(access, answer, alias, target)
-    told = answer.json()
-    if dig(told, "alias") != alias:
-        return unknown(f"Vercel answered {answer.status}, but not about {alias}. {LOOK}", answer)
-    was = dig(told, "oldDeploymentId")
-    text = f"Vercel switched {alias} to {target}" + (f"; it served {was} before." if was else ".")
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"alias": alias, "was": was or ""})
+    response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
+    if not response.ok:
+        return _classify_error(access, response, alias, target_id)
+    payload = response.json()
+    if dig(payload, "alias") != alias:
+        return ambiguous_outcome(
+            f"Vercel answered {response.status}, but not about {alias}. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    previous_id = dig(payload, "oldDeploymentId")
+    text = f"Vercel switched {alias} to {target_id}" + (f"; it served {previous_id} before." if previous_id else ".")
+    return Outcome(
+        OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"alias": alias, "was": previous_id or ""}
+    )
 
 
-def inverse(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that gives the address back; None where it served no deployment before."""
-    before = str(baseline.identity.get("serves", ""))
-    if not before or before == NOBODY or " " in before or before == call.parameters.get("deployment"):
+def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that switches the alias back, or None if it served no deployment before."""
+    previous_id = str(baseline.identity.get("serves", ""))
+    if (
+        not previous_id
+        or previous_id == NO_DEPLOYMENT
+        or " " in previous_id
+        or previous_id == call.parameters.get("deployment")
+    ):
         return None
-    return Call(SWITCH_ALIAS.name, {"alias": call.parameters["alias"], "deployment": before})
+    return ActionCall(SWITCH_ALIAS.name, {"alias": call.parameters["alias"], "deployment": previous_id})
 
 
-def stays(call: Call) -> Sequence[str]:
-    """Say what switching one address does not change."""
+def list_caveats(call: ActionCall) -> Sequence[str]:
+    """List what switching an alias does not change."""
     return (
         "The project's other addresses: they stay on the deployment they serve now.",
         "Environment variables: the deployment keeps those it was built with.",
@@ -82,15 +105,17 @@ def stays(call: Call) -> Sequence[str]:
     )
 
 
-def _refusal(access: Access, answer: Answer, alias: str, target: str) -> Outcome:
-    """Return how it ended; 409 is Vercel's word for an address that is set already (source: its command line)."""
-    doing = f"switch {alias} to {target}"
-    if answer.status == 409:
-        said = API.said(access, answer)
-        return unknown(f"Vercel answered 409 when asked to {doing}: “{said}”. It may be there already: look.", answer)
-    ended = outcomes.refusal(access, answer, doing)
-    code = client.error_code(answer)
-    return outcomes.advised(ended, ADVICE.get(code, ""))
+def _classify_error(access: ConnectionConfig, response: Response, alias: str, target_id: str) -> Outcome:
+    """Classify an error response. A 409 means that the alias is already set (source: the Vercel CLI)."""
+    operation = f"switch {alias} to {target_id}"
+    if response.status == 409:
+        error_text = API.extract_error_text(access, response)
+        return ambiguous_outcome(
+            f"Vercel answered 409 when asked to {operation}: “{error_text}”. It may be there already: look.", response
+        )
+    outcome = outcomes.classify_error(access, response, operation)
+    code = client.get_error_code(response)
+    return outcomes.append_advice(outcome, ADVICE_BY_ERROR_CODE.get(code, ""))
 
 
-WAY = Way(observe, apply, stays, inverse=inverse)
+HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse)

@@ -1,49 +1,49 @@
-"""Speak to Vercel: where it is, how to sign in, whose project it is, and how it words ids, times and errors."""
+"""Vercel API client: base URL, authentication, team scope, and parsing of IDs, timestamps and errors."""
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
 from typing import Any
 
-from rollback_portal.sdk.api_client import Api, credential, segment
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
+from rollback_portal.sdk.api_client import ApiClient, quote_path_segment, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 
-API = Api(
+API = ApiClient(
     "Vercel",
     "https://api.vercel.com",
-    lambda access: {"Authorization": f"Bearer {credential(access, 'token', 'Vercel')}"},
+    lambda access: {"Authorization": f"Bearer {require_credential(access, 'token', 'Vercel')}"},
 )
 
 
-def scope(access: Access) -> dict[str, str]:
-    """Return the query that names the team; Vercel wants it on every call."""
+def get_team_query(access: ConnectionConfig) -> dict[str, str]:
+    """Return the `teamId` query parameter, which Vercel requires on every request."""
     return {"teamId": access.settings.get("team_id", "")}
 
 
-def project_path(access: Access) -> str:
-    """Return the project's id as a path segment. Raises ProviderError for an id that cannot be one."""
-    return segment(access.settings.get("project_id"), "a Vercel project id")
+def get_project_segment(access: ConnectionConfig) -> str:
+    """Return the project ID as a path segment. Raises ProviderError if it is invalid."""
+    return quote_path_segment(access.settings.get("project_id"), "a Vercel project id")
 
 
-def id_of(deployment: Any) -> str:
-    """Return a deployment's id: a list calls it `uid`, everything else `id`."""
-    found = dig(deployment, "id") or dig(deployment, "uid")
-    return found if isinstance(found, str) else ""
+def get_deployment_id(deployment: Any) -> str:
+    """Return a deployment's ID, which is `uid` in lists and `id` everywhere else."""
+    deployment_id = dig(deployment, "id") or dig(deployment, "uid")
+    return deployment_id if isinstance(deployment_id, str) else ""
 
 
-def error_code(answer: Answer) -> str:
-    """Return Vercel's own code of an error, or an empty text."""
+def get_error_code(response: Response) -> str:
+    """Return Vercel's error code, or an empty string."""
     try:
-        body = answer.json()
+        body = response.json()
     except ProviderError:
         return ""
     return str(dig(body, "error", "code") or dig(body, "err", "code") or dig(body, "code") or "")
 
 
-def moment(milliseconds: Any) -> datetime | None:
-    """Return the time that Vercel gives in milliseconds since the epoch, or None."""
+def parse_timestamp_ms(milliseconds: Any) -> datetime | None:
+    """Convert Unix milliseconds to a datetime. Return None for an invalid value."""
     if isinstance(milliseconds, bool) or not isinstance(milliseconds, int | float):
         return None
     try:

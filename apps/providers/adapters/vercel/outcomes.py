@@ -1,4 +1,7 @@
-"""Judge what Vercel answered and what became of it: accepted is not moved, and a conflict is no refusal."""
+"""Classify Vercel's responses and verify production switches.
+
+An accepted request has not necessarily taken effect, and a conflict is not a rejection.
+"""
 
 from __future__ import annotations
 
@@ -7,90 +10,100 @@ from dataclasses import replace
 from apps.providers.adapters.vercel import production_state
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
-    Proof,
     ProviderError,
-    Seen,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import outcome_of, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import ambiguous_outcome, classify_error_response, rejected_outcome
 
 
-def outcome(answer: Answer, said: str, call: Call) -> Outcome:
-    """Return how a request to move production ended; 402 and 409 mean what Vercel's sheet says."""
+def classify_switch_response(response: Response, error_text: str, call: ActionCall) -> Outcome:
+    """Return the outcome of a request to switch production. 402 is a plan limit; 409 is ambiguous."""
     target = call.parameters["deployment"]
-    if answer.ok:
-        body = answer.json() if answer.body.strip() else {}
+    if response.ok:
+        body = response.json() if response.body.strip() else {}
         if not isinstance(body, dict) or "error" in body or "err" in body:
-            return unknown(f"Vercel answered {answer.status}, but with an error: “{said}”. Look what is live.", answer)
-        waits = " It waits for a rolling release to end." if answer.status == 202 else ""
-        text = f"Vercel accepted the request to make {target} live.{waits}"
-        return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"deployment": target})
-    if answer.status == 402:
-        return refused(
-            f"Vercel's plan does not allow {target}: “{said}”. On the Hobby plan only the deployment right "
+            return ambiguous_outcome(
+                f"Vercel answered {response.status}, but with an error: “{error_text}”. Look what is live.", response
+            )
+        queued_note = " It waits for a rolling release to end." if response.status == 202 else ""
+        text = f"Vercel accepted the request to make {target} live.{queued_note}"
+        return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"deployment": target})
+    if response.status == 402:
+        return rejected_outcome(
+            f"Vercel's plan does not allow {target}: “{error_text}”. On the Hobby plan only the deployment right "
             "before the live one can be rolled back to. Nothing was changed; choose that one, or upgrade.",
-            answer=answer,
+            response=response,
         )
-    if answer.status == 409:
-        return unknown(
-            f"Vercel answered 409 Conflict: “{said}”. {target} may be live already, or another request is "
+    if response.status == 409:
+        return ambiguous_outcome(
+            f"Vercel answered 409 Conflict: “{error_text}”. {target} may be live already, or another request is "
             "moving production. Look what is live before anything is repeated.",
-            answer,
+            response,
         )
-    return outcome_of(answer, f"make {target} live", said)
+    return classify_error_response(response, f"make {target} live", error_text)
 
 
-def refusal(access: Access, answer: Answer, doing: str, *, secret: str = "") -> Outcome:
-    """Return how a request that was not accepted ended; `doing` completes "asked to …".
+def classify_error(access: ConnectionConfig, response: Response, operation: str, *, secret: str = "") -> Outcome:
+    """Return the outcome of an error response. `operation` completes the phrase "asked to …".
 
-    A provider's text that repeats `secret` is left out. 402 is a limit of the plan.
+    Vercel's error text is omitted if it contains `secret`. A 402 means a plan limit.
     """
-    said = API.said(access, answer)
-    if secret and secret in said:
-        said = ""
-    if answer.status == 402:
-        quote = f" It says: “{said}”." if said else ""
-        return refused(f"Vercel's plan does not allow to {doing}.{quote} Nothing was changed.", answer=answer)
-    return outcome_of(answer, doing, said)
+    error_text = API.extract_error_text(access, response)
+    if secret and secret in error_text:
+        error_text = ""
+    if response.status == 402:
+        quote = f" It says: “{error_text}”." if error_text else ""
+        return rejected_outcome(
+            f"Vercel's plan does not allow to {operation}.{quote} Nothing was changed.", response=response
+        )
+    return classify_error_response(response, operation, error_text)
 
 
-def advised(ended: Outcome, advice: str) -> Outcome:
-    """Return the outcome with a sentence more that says what to do."""
-    return replace(ended, message=f"{ended.message} {advice}") if advice else ended
+def append_advice(outcome: Outcome, advice: str) -> Outcome:
+    return replace(outcome, message=f"{outcome.message} {advice}") if advice else outcome
 
 
-def verification(access: Access, call: Call, seen: Observation) -> Verification:
-    """Return what an observation proves, with one reading per production address."""
-    wanted = call.parameters["deployment"]
-    addresses = {name: at for name, at in seen.readings.items() if name != "moving to"}
-    lines = tuple(("done" if at == wanted else "running", f"{name} → {at}") for name, at in addresses.items())
-    if seen.seen is Seen.DESIRED:
-        return Verification(Proof.SATISFIED, f"All production addresses serve {wanted}.", lines)
-    if seen.seen is Seen.OTHER and not seen.under_way:
-        return _given_up(access, call) or Verification(Proof.NOT_YET, seen.summary, lines)
-    return Verification(Proof.NOT_YET, seen.summary, lines)
+def verify_switch(access: ConnectionConfig, call: ActionCall, seen: Observation) -> Verification:
+    """Convert an observation into a verification with one reading per production alias."""
+    target = call.parameters["deployment"]
+    deployments_by_alias = {
+        alias: deployment_id for alias, deployment_id in seen.readings.items() if alias != "moving to"
+    }
+    lines = tuple(
+        ("done" if deployment_id == target else "running", f"{alias} → {deployment_id}")
+        for alias, deployment_id in deployments_by_alias.items()
+    )
+    if seen.seen is ObservedState.DESIRED:
+        return Verification(VerificationStatus.SATISFIED, f"All production addresses serve {target}.", lines)
+    if seen.seen is ObservedState.OTHER and not seen.in_progress:
+        return _detect_failed_job(access, call) or Verification(VerificationStatus.NOT_YET, seen.summary, lines)
+    return Verification(VerificationStatus.NOT_YET, seen.summary, lines)
 
 
-def _given_up(access: Access, call: Call) -> Verification | None:
-    """Return the proof that Vercel's own job for this call failed, or None."""
+def _detect_failed_job(access: ConnectionConfig, call: ActionCall) -> Verification | None:
+    """Return a violated verification if Vercel's alias job for this call failed, otherwise None."""
     try:
-        now = production_state.production(access)
+        production = production_state.fetch_production(access)
     except ProviderError:
-        return None  # the next look will tell
-    job, target = now.job, call.parameters["deployment"]
+        return None  # retried on the next poll
+    job, target = production.job, call.parameters["deployment"]
     if not job or job.target != target or job.status != "failed":
         return None
-    stuck = production_state.failed_addresses(access, call.action) or {
-        address: served for address, served in now.live.addresses.items() if served != target
+    failed_aliases = production_state.fetch_failed_aliases(access, call.action) or {
+        alias: deployment_id for alias, deployment_id in production.live.addresses.items() if deployment_id != target
     }
-    names = ", ".join(stuck) or "an address it does not name"
+    names = ", ".join(failed_aliases) or "an address it does not name"
     text = f"Vercel gave up on {names}: production is not, or not wholly, on {target}."
     return Verification(
-        Proof.VIOLATED, text, tuple(("failed", f"{name} → {at or 'unknown'}") for name, at in stuck.items())
+        VerificationStatus.VIOLATED,
+        text,
+        tuple(("failed", f"{alias} → {deployment_id or 'unknown'}") for alias, deployment_id in failed_aliases.items()),
     )

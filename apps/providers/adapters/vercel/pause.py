@@ -1,7 +1,7 @@
-"""Pause a project and serve it again: the hard stop, with a page of Vercel's own instead of one's own.
+"""Pause and unpause a project. Pausing is a hard stop that shows Vercel's page instead of a custom one.
 
-Vercel documents that pausing also switches the automatic assignment of production domains off, and serving again
-switches it on: an earlier pin of a rollback may then be gone, so it has to be looked at.
+Per Vercel's documentation, pausing also disables auto-assignment of production domains and unpausing enables it. A pin
+from an earlier rollback may therefore be lost and needs checking.
 """
 
 from __future__ import annotations
@@ -10,52 +10,62 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, outcomes, production_state
-from apps.providers.adapters.vercel.action_kind import Way
+from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import PAUSE, UNPAUSE
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, OutcomeKind, Seen, Sending
-from rollback_portal.sdk.outcomes import LOOK, dig, unknown
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+)
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig
 
-INVERSE = {PAUSE.name: UNPAUSE.name, UNPAUSE.name: PAUSE.name}
+INVERSE_ACTIONS = {PAUSE.name: UNPAUSE.name, UNPAUSE.name: PAUSE.name}
 
 
-def observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether the project is paused; a project that says nothing of it is served."""
-    body = production_state.project(access)
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether the project is paused. A missing `paused` field means that it is not."""
+    body = production_state.fetch_project(access)
     if not isinstance(dig(body, "id"), str):
-        return Observation(Seen.UNREADABLE, "Vercel does not say whether the project is paused.")
+        return Observation(ObservedState.UNREADABLE, "Vercel does not say whether the project is paused.")
     paused = dig(body, "paused") is True
     text = "The project is paused: visitors get Vercel's page." if paused else "The project is served."
-    seen = Seen.DESIRED if paused is (call.action == PAUSE.name) else Seen.OTHER
-    # To serve again is right whoever paused: the step that did may stand in the same plan.
+    state = ObservedState.DESIRED if paused is (call.action == PAUSE.name) else ObservedState.OTHER
+    # Unpausing is valid regardless of who paused, because that may be an earlier step of the same plan.
     identity = {"paused": paused} if call.action == PAUSE.name else {"project": dig(body, "id")}
-    return Observation(seen, text, identity, {"paused": paused}, datetime.now(UTC))
+    return Observation(state, text, identity, {"paused": paused}, datetime.now(UTC))
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Pause it, or serve it again."""
-    path = f"/v1/projects/{client.project_path(access)}/{call.action}"
-    answer = API.change(access, sending, "POST", path, client.scope(access), body={})
-    doing = "pause the project" if call.action == PAUSE.name else "serve the project again"
-    if not answer.ok:
-        return outcomes.refusal(access, answer, doing)
-    body = answer.json() if answer.body.strip() else {}
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Pause or unpause the project."""
+    path = f"/v1/projects/{client.get_project_segment(access)}/{call.action}"
+    response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body={})
+    operation = "pause the project" if call.action == PAUSE.name else "serve the project again"
+    if not response.ok:
+        return outcomes.classify_error(access, response, operation)
+    body = response.json() if response.body.strip() else {}
     if not isinstance(body, dict) or "error" in body or "err" in body:
-        return unknown(f"Vercel answered {answer.status}, but with an error. {LOOK}", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel was asked to {doing}, and did.", status=answer.status)
+        return ambiguous_outcome(
+            f"Vercel answered {response.status}, but with an error. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel was asked to {operation}, and did.", status=response.status)
 
 
-def inverse(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that brings the project back to how it was."""
-    was = baseline.readings.get("paused")
-    return Call(INVERSE[call.action], {}) if was is (call.action != PAUSE.name) else None
+def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that restores the previous paused state."""
+    was_paused = baseline.readings.get("paused")
+    return ActionCall(INVERSE_ACTIONS[call.action], {}) if was_paused is (call.action != PAUSE.name) else None
 
 
-def stays(call: Call) -> Sequence[str]:
-    """Say what a pause does to releases."""
+def list_caveats(call: ActionCall) -> Sequence[str]:
+    """Describe how pausing or unpausing affects new releases."""
     if call.action == PAUSE.name:
         return ("New releases: while the project is paused they are built and do not go live.",)
     return ("A pin of a rollback: new releases go live automatically again, also where they did not before the pause.",)
 
 
-WAY = Way(observe, apply, stays, inverse=inverse)
+HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse)

@@ -1,8 +1,7 @@
-"""Read from Vercel what production serves, which alias job is under way, and what could be served instead.
+"""Read what Vercel's production serves and which alias job is in progress.
 
-Vercel tells "what is live" in several places, and not every one is always filled; the strongest answer that
-is there wins. Source: REST API reference (projects, deployments) and the status loop of Vercel's own command
-line.
+Vercel reports the live deployment in several places, and not all are always populated; the most authoritative available
+source wins. Sources: the REST API reference (projects, deployments) and the Vercel CLI's status polling loop.
 """
 
 from __future__ import annotations
@@ -14,16 +13,16 @@ from datetime import datetime
 from typing import Any
 
 from apps.providers.adapters.vercel import client, deployments
-from rollback_portal.sdk.capabilities.hosting import Live, Pinned
-from rollback_portal.sdk.contract import Access, ProviderError
+from rollback_portal.sdk.capabilities.hosting import LiveRelease, ProductionPin
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
-JOB_IS_STALE_AFTER_SECONDS = 600  # a job older than this no longer counts as under way
+MAX_JOB_AGE_SECONDS = 600  # older jobs no longer count as in progress
 
 
 @dataclass(frozen=True)
-class Job:
-    """The last request to move production addresses. `kind` is rollback or promote; times are datetimes."""
+class AliasJob:
+    """The latest request to move the production aliases. `kind` is rollback or promote."""
 
     kind: str
     status: str
@@ -31,166 +30,181 @@ class Job:
     requested_at: datetime | None
 
     @property
-    def under_way(self) -> bool:
-        """Say whether Vercel is moving addresses for it now."""
+    def in_progress(self) -> bool:
+        """Whether the job is pending or running, and not stale."""
         if self.status not in ("pending", "in-progress"):
             return False
         age = time.time() - self.requested_at.timestamp() if self.requested_at else 0
-        return age < JOB_IS_STALE_AFTER_SECONDS
+        return age < MAX_JOB_AGE_SECONDS
 
 
 @dataclass(frozen=True)
-class Production:
-    """One look at a project: its name, what is live, the last job, and the reason given for a rollback."""
+class ProductionState:
+    """Snapshot of a project: its name, live deployment, latest alias job and rollback reason."""
 
     name: str
-    live: Live
-    job: Job | None
+    live: LiveRelease
+    job: AliasJob | None
     reason: str = ""
     rolled_back_at: datetime | None = None
     paused: bool = False
-    project_id: str = ""  # empty where Vercel does not tell it
-    assigns: bool | None = None  # whether new releases get the production addresses by themselves; None: not said
-    protected_hours: float = 0  # how long a page that is open may go on using the server it came from
-    stages: tuple[float, ...] = ()  # the shares in percent through which each release goes; empty: at once to everybody
-    rights: Mapping[str, Any] = field(default_factory=dict)  # what the token may do in the project, where Vercel tells
+    project_id: str = ""  # empty if not reported
+    auto_assigns: bool | None = None  # whether new releases get the production aliases; None if unknown
+    skew_protection_hours: float = 0  # how long open pages may use their original deployment
+    stages: tuple[float, ...] = ()  # rolling release percentages; empty if releases are not staged
+    permissions: Mapping[str, Any] = field(default_factory=dict)  # the token's, if reported
 
     @property
-    def by_hand(self) -> bool | None:
-        """Whether people promote each release; None while something else holds them back, or Vercel does not say."""
-        moving = self.job is not None and self.job.under_way
-        return None if self.assigns is None or self.pinned or self.paused or moving else not self.assigns
+    def manual_promotion(self) -> bool | None:
+        """Whether releases are promoted manually. None if unknown, or if something else is holding them."""
+        job_running = self.job is not None and self.job.in_progress
+        return None if self.auto_assigns is None or self.pinned or self.paused or job_running else not self.auto_assigns
 
     @property
-    def pinned(self) -> Pinned | None:
-        """How production is pinned to an older release, or None.
+    def pinned(self) -> ProductionPin | None:
+        """The pin that holds production on an older release, or None.
 
-        After a rollback Vercel stops giving production addresses to new releases until one is promoted. The last
-        job says so where it succeeded. One that failed or had nothing to do changes no pin, and an old one is no longer
-        told: then the reason that Vercel keeps while rolled back says so.
+        After a rollback, Vercel stops assigning production aliases to new releases until one is promoted. A successful
+        latest job determines the pin. A failed or skipped job leaves it unchanged and old jobs are no longer reported,
+        so in those cases the project's rollback description determines it.
         """
-        if self.job and self.job.under_way:
+        if self.job and self.job.in_progress:
             return None
         if self.job and self.job.status == "succeeded":
             rolled_back = self.job.kind == "rollback"
-            return Pinned(self.job.target, self.job.requested_at, self.reason) if rolled_back else None
+            return ProductionPin(self.job.target, self.job.requested_at, self.reason) if rolled_back else None
         if self.rolled_back_at and self.live.reference:
-            return Pinned(self.live.reference, self.rolled_back_at, self.reason)
+            return ProductionPin(self.live.reference, self.rolled_back_at, self.reason)
         return None
 
-    def brings(self, wanted: str) -> bool:
-        """Say whether some addresses are on `wanted` and nothing says that the others will not follow.
+    def is_converging_on(self, deployment_id: str) -> bool:
+        """Return True if some aliases point to the deployment and nothing suggests the rest will not follow.
 
-        A finished job can be ahead of the list of addresses.
+        The alias list can lag behind a finished job.
         """
-        last = self.job is None or (self.job.target == wanted and self.job.status != "failed")
-        return last and wanted in self.live.addresses.values()
+        job_allows = self.job is None or (self.job.target == deployment_id and self.job.status != "failed")
+        return job_allows and deployment_id in self.live.addresses.values()
 
 
-def project(access: Access) -> dict[str, Any]:
-    """Return the project as Vercel describes it. Raises ProviderError."""
-    query = {"rollbackInfo": "true", **client.scope(access)}
-    answer = client.API.read(access, f"/v9/projects/{client.project_path(access)}", query)
-    body = answer.json() if answer.ok else None
+def fetch_project(access: ConnectionConfig) -> dict[str, Any]:
+    """Return Vercel's project object. Raises ProviderError."""
+    query = {"rollbackInfo": "true", **client.get_team_query(access)}
+    response = client.API.read(access, f"/v9/projects/{client.get_project_segment(access)}", query)
+    body = response.json() if response.ok else None
     if not isinstance(body, dict):
-        raise client.API.unreadable(access, answer, f"The project {access.settings.get('project_id')}")
+        raise client.API.build_read_error(access, response, f"The project {access.settings.get('project_id')}")
     return body
 
 
-def production(access: Access) -> Production:
-    """Return what production serves and what is moving it. Raises ProviderError."""
-    body = project(access)
-    job = job_of(dig(body, "lastAliasRequest"))
-    live = _from_addresses(body) or _from_project(body, job) or _from_elsewhere(access)
-    if job and job.under_way:
-        live = Live(live.reference, live.source, live.addresses, moving_to=job.target)
+def fetch_production(access: ConnectionConfig) -> ProductionState:
+    """Return the project's current production state. Raises ProviderError."""
+    body = fetch_project(access)
+    job = parse_alias_job(dig(body, "lastAliasRequest"))
+    live = _get_live_from_aliases(body) or _get_live_from_project(body, job) or _fetch_live_fallback(access)
+    if job and job.in_progress:
+        live = LiveRelease(live.reference, live.source, live.addresses, moving_to=job.target)
     name = str(dig(body, "name") or access.settings.get("project_id"))
-    why = dig(body, "rollbackDescription")
-    assigns = dig(body, "autoAssignCustomDomains")
-    return Production(
+    rollback_description = dig(body, "rollbackDescription")
+    auto_assigns = dig(body, "autoAssignCustomDomains")
+    return ProductionState(
         name,
         live,
         job,
-        reason=str(dig(why, "description") or ""),
-        rolled_back_at=client.moment(dig(why, "createdAt")),
+        reason=str(dig(rollback_description, "description") or ""),
+        rolled_back_at=client.parse_timestamp_ms(dig(rollback_description, "createdAt")),
         paused=dig(body, "paused") is True,
         project_id=str(dig(body, "id") or ""),
-        assigns=assigns if isinstance(assigns, bool) else None,
-        protected_hours=protected_hours(body),
-        stages=stages(body),
-        rights=dig(body, "permissions") or {},
+        auto_assigns=auto_assigns if isinstance(auto_assigns, bool) else None,
+        skew_protection_hours=get_skew_protection_hours(body),
+        stages=get_rollout_stages(body),
+        permissions=dig(body, "permissions") or {},
     )
 
 
-def protected_hours(project: Any) -> float:
-    """Return for how many hours skew protection holds in a project; 0 where it is off."""
+def get_skew_protection_hours(project: Any) -> float:
+    """Return the project's skew protection period in hours, or 0 if it is disabled."""
     seconds = dig(project, "skewProtectionMaxAge")
     return seconds / 3600 if isinstance(seconds, int | float) else 0.0
 
 
-def stages(project: Any) -> tuple[float, ...]:
-    """Return the stages of the project's rolling releases, in percent; empty where it has none."""
-    each = [dig(one, "targetPercentage") for one in dig(project, "rollingRelease", "stages") or []]
-    return tuple(float(share) for share in each if isinstance(share, int | float))
+def get_rollout_stages(project: Any) -> tuple[float, ...]:
+    """Return the traffic percentages of the project's rolling release stages, if any."""
+    percentages = [dig(stage, "targetPercentage") for stage in dig(project, "rollingRelease", "stages") or []]
+    return tuple(float(percent) for percent in percentages if isinstance(percent, int | float))
 
 
-def job_of(request: Any) -> Job | None:
-    """Return the job that a `lastAliasRequest` describes, or None."""
-    target = dig(request, "toDeploymentId")
+def parse_alias_job(alias_request: Any) -> AliasJob | None:
+    """Parse a `lastAliasRequest` object. Return None if it has no target deployment."""
+    target = dig(alias_request, "toDeploymentId")
     if not isinstance(target, str):
         return None
-    status, kind = str(dig(request, "jobStatus") or ""), str(dig(request, "type") or "")
-    return Job(kind, status, target, client.moment(dig(request, "requestedAt")))
+    status, kind = str(dig(alias_request, "jobStatus") or ""), str(dig(alias_request, "type") or "")
+    return AliasJob(kind, status, target, client.parse_timestamp_ms(dig(alias_request, "requestedAt")))
 
 
-def failed_addresses(access: Access, kind: str) -> dict[str, str]:
-    """Return the addresses that the last job could not move, with the deployment they still point to."""
+def fetch_failed_aliases(access: ConnectionConfig, kind: str) -> dict[str, str]:
+    """Return the aliases that the latest job failed to move, with the deployment each still points to."""
     version = "v1" if kind == "promote" else "v9"
-    path = f"/{version}/projects/{client.project_path(access)}/{kind}/aliases"
+    path = f"/{version}/projects/{client.get_project_segment(access)}/{kind}/aliases"
     try:
-        body = client.API.read(access, path, {"failedOnly": "true", "limit": 20, **client.scope(access)}).json()
+        body = client.API.read(
+            access, path, {"failedOnly": "true", "limit": 20, **client.get_team_query(access)}
+        ).json()
     except ProviderError:
-        return {}  # only a detail of a failure that is already certain
-    found = {}
-    for item in dig(body, "aliases") or []:
-        alias = dig(item, "alias")
+        return {}  # only adds detail to a known failure
+    failed_aliases = {}
+    for entry in dig(body, "aliases") or []:
+        alias = dig(entry, "alias")
         name = alias if isinstance(alias, str) else dig(alias, "alias")
-        if name and dig(item, "status") in ("failed", None):
-            found[str(name)] = str(dig(alias, "deploymentId") or "")
-    return found
+        if name and dig(entry, "status") in ("failed", None):
+            failed_aliases[str(name)] = str(dig(alias, "deploymentId") or "")
+    return failed_aliases
 
 
-def _from_addresses(body: Mapping[str, Any]) -> Live | None:
-    found = {}
+def _get_live_from_aliases(body: Mapping[str, Any]) -> LiveRelease | None:
+    deployments_by_domain = {}
     for alias in dig(body, "alias") or []:
-        production_alias = str(dig(alias, "target") or dig(alias, "environment")).lower() == "production"
-        reference = dig(alias, "deployment", "id")
-        if production_alias and not dig(alias, "redirect") and isinstance(reference, str):
-            found[str(dig(alias, "domain"))] = reference
-    if not found:
+        is_production = str(dig(alias, "target") or dig(alias, "environment")).lower() == "production"
+        deployment_id = dig(alias, "deployment", "id")
+        if is_production and not dig(alias, "redirect") and isinstance(deployment_id, str):
+            deployments_by_domain[str(dig(alias, "domain"))] = deployment_id
+    if not deployments_by_domain:
         return None
-    together = set(found.values())
-    return Live(together.pop() if len(together) == 1 else "", "the production addresses", found)
+    deployment_ids = set(deployments_by_domain.values())
+    return LiveRelease(
+        deployment_ids.pop() if len(deployment_ids) == 1 else "", "the production addresses", deployments_by_domain
+    )
 
 
-def _from_project(body: Mapping[str, Any], job: Job | None) -> Live | None:
-    reference = dig(body, "targets", "production", "id")
-    if isinstance(reference, str):
-        return Live(reference, "the project's production target")
+def _get_live_from_project(body: Mapping[str, Any], job: AliasJob | None) -> LiveRelease | None:
+    deployment_id = dig(body, "targets", "production", "id")
+    if isinstance(deployment_id, str):
+        return LiveRelease(deployment_id, "the project's production target")
     if job and job.status == "succeeded":
-        return Live(job.target, "the last finished request to move addresses")
+        return LiveRelease(job.target, "the last finished request to move addresses")
     return None
 
 
-def _from_elsewhere(access: Access) -> Live:
-    answer = client.API.read(
-        access, f"/projects/{client.project_path(access)}/production-deployment", client.scope(access)
+def _fetch_live_fallback(access: ConnectionConfig) -> LiveRelease:
+    response = client.API.read(
+        access, f"/projects/{client.get_project_segment(access)}/production-deployment", client.get_team_query(access)
     )
-    reference = dig(answer.json(), "deployment", "id") if answer.ok else None
-    if isinstance(reference, str):
-        return Live(reference, "the production deployment")
+    deployment_id = dig(response.json(), "deployment", "id") if response.ok else None
+    if isinstance(deployment_id, str):
+        return LiveRelease(deployment_id, "the production deployment")
     try:
-        newest = next((one for one in deployments.deployments(access).found if one.served_production), None)
+        latest = next(
+            (
+                deployment
+                for deployment in deployments.list_ready_deployments(access).deployments
+                if deployment.served_production
+            ),
+            None,
+        )
     except ProviderError:
-        newest = None  # an endpoint of last resort; its absence is no error of its own
-    return Live(newest.reference, "the newest deployment that served production") if newest else Live("", "nothing")
+        latest = None  # last-resort endpoint; failure is not an error
+    return (
+        LiveRelease(latest.reference, "the newest deployment that served production")
+        if latest
+        else LiveRelease("", "nothing")
+    )

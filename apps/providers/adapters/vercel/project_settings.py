@@ -1,10 +1,11 @@
-"""Settings of a Vercel project that decide which release people get: what goes live by itself, and what old pages use.
+"""Vercel project settings that determine which release visitors get.
 
-- Promoting a deployment also makes later releases go live automatically, even where the team had switched that off.
-- With skew protection a page that is open goes on using the server of the release it came from. A boundary ends that
-  for every deployment that was made before it.
+- Auto-assignment: promoting a deployment also makes later releases go live automatically, even if the team had disabled
+  that.
+- Skew protection: an open page keeps using the deployment that served it. A boundary ends this for all deployments
+  created before it.
 
-Source: the project's fields in Vercel's REST reference (`PATCH /v9/projects/{id}`), and its page on skew protection.
+Sources: the project fields in Vercel's REST reference (`PATCH /v9/projects/{id}`) and its skew protection page.
 """
 
 from __future__ import annotations
@@ -14,85 +15,105 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.vercel import client, outcomes, production_state
-from apps.providers.adapters.vercel.action_kind import Way
+from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, OutcomeKind, Seen, Sending
-from rollback_portal.sdk.outcomes import LOOK, dig, unknown
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+)
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig
 
-ASSIGNS, BOUNDARY = "autoAssignCustomDomains", "skewProtectionBoundaryAt"
-
-
-def observe_releases(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether new releases wait until somebody promotes them."""
-    project = production_state.project(access)
-    assigns = dig(project, ASSIGNS)
-    if not isinstance(assigns, bool):
-        return Observation(Seen.UNREADABLE, "Vercel does not say whether new releases go live automatically.")
-    text = "New releases go live automatically." if assigns else "New releases wait until somebody promotes them."
-    seen = Seen.OTHER if assigns else Seen.DESIRED
-    return Observation(seen, text, _same(project), {"goes live": assigns}, datetime.now(UTC))
+AUTO_ASSIGN_FIELD, SKEW_BOUNDARY_FIELD = "autoAssignCustomDomains", "skewProtectionBoundaryAt"
 
 
-def hold_releases(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Switch the automatic assignment of production addresses off."""
-    return _set(access, sending, ASSIGNS, False, "hold new releases back")
+def observe_auto_assignment(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether new releases require manual promotion."""
+    project = production_state.fetch_project(access)
+    auto_assigns = dig(project, AUTO_ASSIGN_FIELD)
+    if not isinstance(auto_assigns, bool):
+        return Observation(ObservedState.UNREADABLE, "Vercel does not say whether new releases go live automatically.")
+    text = "New releases go live automatically." if auto_assigns else "New releases wait until somebody promotes them."
+    state = ObservedState.OTHER if auto_assigns else ObservedState.DESIRED
+    return Observation(state, text, _build_identity(project), {"goes live": auto_assigns}, datetime.now(UTC))
 
 
-def observe_pages(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether open pages of the deployment still use its server. Raises ProviderError."""
-    project, old = production_state.project(access), call.parameters["deployment"]
-    hours = production_state.protected_hours(project)
+def hold_releases(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Disable auto-assignment of production domains."""
+    return _update_setting(access, attempt, AUTO_ASSIGN_FIELD, False, "hold new releases back")
+
+
+def observe_skew_protection(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether open pages from the deployment still use its server. Raises ProviderError."""
+    project, old_deployment = production_state.fetch_project(access), call.parameters["deployment"]
+    hours = production_state.get_skew_protection_hours(project)
     if not hours:
         text = "The project has no skew protection: open pages use the live deployment."
-        return Observation(Seen.DESIRED, text, _same(project), as_of=datetime.now(UTC))
-    until, made = dig(project, BOUNDARY), _made_at(access, old)
-    if isinstance(until, int | float) and until > made:
-        text = f"Pages that came from {old} or an older deployment use the live deployment."
-        return Observation(Seen.DESIRED, text, _same(project), as_of=datetime.now(UTC))
-    text = f"Pages that came from {old} and are still open go on using its server for up to {hours:g} hours."
-    return Observation(Seen.OTHER, text, _same(project), as_of=datetime.now(UTC))
+        return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
+    boundary_ms, created_ms = dig(project, SKEW_BOUNDARY_FIELD), _fetch_created_ms(access, old_deployment)
+    if isinstance(boundary_ms, int | float) and boundary_ms > created_ms:
+        text = f"Pages that came from {old_deployment} or an older deployment use the live deployment."
+        return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
+    text = f"Pages that came from {old_deployment} and are still open go on using its server for up to {hours:g} hours."
+    return Observation(ObservedState.OTHER, text, _build_identity(project), as_of=datetime.now(UTC))
 
 
-def cut_off_pages(access: Access, call: Call, sending: Sending) -> Outcome:
+def set_skew_boundary(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """End skew protection for the deployment and all older ones."""
-    old = call.parameters["deployment"]
-    return _set(access, sending, BOUNDARY, _made_at(access, old) + 1, f"cut off the open pages of {old}")
+    old_deployment = call.parameters["deployment"]
+    return _update_setting(
+        access,
+        attempt,
+        SKEW_BOUNDARY_FIELD,
+        _fetch_created_ms(access, old_deployment) + 1,
+        f"cut off the open pages of {old_deployment}",
+    )
 
 
-def _same(project: Any) -> dict[str, Any]:
-    """Return what must not have changed since the plan: only the project, for the steps before change its settings."""
+def _build_identity(project: Any) -> dict[str, Any]:
+    """Return the identity for drift detection: only the project ID, as earlier steps change its settings."""
     return {"project": dig(project, "id")}
 
 
-def _set(access: Access, sending: Sending, name: str, value: Any, doing: str) -> Outcome:
-    path = f"/v9/projects/{client.project_path(access)}"
-    answer = API.change(access, sending, "PATCH", path, client.scope(access), body={name: value})
-    if not answer.ok:
-        return outcomes.refusal(access, answer, doing)
-    if not isinstance(dig(answer.json(), "id"), str):
-        return unknown(f"Vercel answered {answer.status}, but not about the project. {LOOK}", answer)
-    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel was asked to {doing}, and did.", status=answer.status)
+def _update_setting(
+    access: ConnectionConfig, attempt: AttemptContext, name: str, value: Any, operation: str
+) -> Outcome:
+    path = f"/v9/projects/{client.get_project_segment(access)}"
+    response = API.mutate(access, attempt, "PATCH", path, client.get_team_query(access), body={name: value})
+    if not response.ok:
+        return outcomes.classify_error(access, response, operation)
+    if not isinstance(dig(response.json(), "id"), str):
+        return ambiguous_outcome(
+            f"Vercel answered {response.status}, but not about the project. {UNKNOWN_EFFECT_MESSAGE}", response
+        )
+    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel was asked to {operation}, and did.", status=response.status)
 
 
-def _made_at(access: Access, deployment: str) -> int:
-    """Return when a deployment was made, in milliseconds as Vercel counts. Raises ProviderError."""
-    answer = API.read(access, f"/v13/deployments/{segment(deployment, 'a deployment id')}", client.scope(access))
-    made = dig(answer.json(), "createdAt") if answer.ok else None
-    if not isinstance(made, int | float):
-        raise API.unreadable(access, answer, f"The deployment {deployment}")
-    return int(made)
+def _fetch_created_ms(access: ConnectionConfig, deployment: str) -> int:
+    """Return a deployment's creation time in Unix milliseconds. Raises ProviderError."""
+    response = API.read(
+        access, f"/v13/deployments/{quote_path_segment(deployment, 'a deployment id')}", client.get_team_query(access)
+    )
+    created_ms = dig(response.json(), "createdAt") if response.ok else None
+    if not isinstance(created_ms, int | float):
+        raise API.build_read_error(access, response, f"The deployment {deployment}")
+    return int(created_ms)
 
 
-def _releases_stay(call: Call) -> Sequence[str]:
+def _list_hold_caveats(call: ActionCall) -> Sequence[str]:
     return ("New releases are built and wait; somebody has to promote each of them.",)
 
 
-def _pages_stay(call: Call) -> Sequence[str]:
+def _list_cut_off_caveats(call: ActionCall) -> Sequence[str]:
     return (
         "What people have typed into pages that are open: it is lost if the live version does not know their form.",
     )
 
 
-RELEASES = Way(observe_releases, hold_releases, _releases_stay)
-PAGES = Way(observe_pages, cut_off_pages, _pages_stay)
+HOLD_RELEASES_HANDLER = ActionHandler(observe_auto_assignment, hold_releases, _list_hold_caveats)
+CUT_OFF_PAGES_HANDLER = ActionHandler(observe_skew_protection, set_skew_boundary, _list_cut_off_caveats)

@@ -1,4 +1,4 @@
-"""List the projects that a token reaches, in every team of its owner, each with its production address."""
+"""Discover the projects that a token can access across its owner's teams, with their production URLs."""
 
 from __future__ import annotations
 
@@ -6,71 +6,81 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.capabilities.discovery import MOST_PLACES, Place
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.capabilities.discovery import MAX_DISCOVERED_RESOURCES, DiscoveredResource
+from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
 
-PAGE = 100
-OWN_DOMAINS = (".vercel.app", ".now.sh")  # Vercel's own: people know a service by another one, where it has one
+PAGE_SIZE = 100
+VERCEL_DOMAINS = (".vercel.app", ".now.sh")  # a custom domain is preferred over these
 
 
-def places(access: Access) -> Sequence[Place]:
-    """Return the projects by name. Raises ProviderError.
+def discover_projects(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+    """Return the projects sorted by name. Raises ProviderError.
 
-    Without a team Vercel lists the personal account's; newer accounts have none, and a token of one team has no other.
+    Without a team, Vercel lists the personal account's projects. Newer accounts have no personal scope, and a
+    team-scoped token sees only its team.
     """
-    own = API.read(access, "/v10/projects", {"limit": PAGE})
-    if own.status not in (200, 403, 404):
-        raise API.unreadable(access, own, "The list of projects")
-    found = {place.settings["project_id"]: place for place in _listed(own.json(), "", "")}
-    teams = _teams(access)
-    if not teams and own.status != 200:
-        raise API.unreadable(access, own, "The list of projects")
+    personal_response = API.read(access, "/v10/projects", {"limit": PAGE_SIZE})
+    if personal_response.status not in (200, 403, 404):
+        raise API.build_read_error(access, personal_response, "The list of projects")
+    projects_by_id = {
+        resource.settings["project_id"]: resource for resource in _parse_projects(personal_response.json(), "", "")
+    }
+    teams = _list_teams(access)
+    if not teams and personal_response.status != 200:
+        raise API.build_read_error(access, personal_response, "The list of projects")
     for team in teams:
-        name = str(dig(team, "name") or dig(team, "slug") or "")
-        found |= {place.settings["project_id"]: place for place in _of_team(access, str(dig(team, "id")), name)}
-        if len(found) >= MOST_PLACES:
+        team_name = str(dig(team, "name") or dig(team, "slug") or "")
+        projects_by_id |= {
+            resource.settings["project_id"]: resource
+            for resource in _iter_team_projects(access, str(dig(team, "id")), team_name)
+        }
+        if len(projects_by_id) >= MAX_DISCOVERED_RESOURCES:
             break
-    return sorted(found.values(), key=lambda place: place.name.casefold())[:MOST_PLACES]
+    return sorted(projects_by_id.values(), key=lambda resource: resource.name.casefold())[:MAX_DISCOVERED_RESOURCES]
 
 
-def _teams(access: Access) -> list[Any]:
-    answer = API.read(access, "/v2/teams", {"limit": PAGE})
-    if answer.status == 403:  # a token of one project may not ask for teams
+def _list_teams(access: ConnectionConfig) -> list[Any]:
+    response = API.read(access, "/v2/teams", {"limit": PAGE_SIZE})
+    if response.status == 403:  # a project-scoped token cannot list teams
         return []
-    teams = dig(answer.json(), "teams") if answer.ok else None
+    teams = dig(response.json(), "teams") if response.ok else None
     if not isinstance(teams, list):
-        raise API.unreadable(access, answer, "The list of teams")
+        raise API.build_read_error(access, response, "The list of teams")
     return [team for team in teams if isinstance(dig(team, "id"), str)]
 
 
-def _of_team(access: Access, team: str, name: str) -> Iterator[Place]:
-    following: Any = None
-    for _ in range(MOST_PLACES // PAGE):
-        answer = API.read(access, "/v10/projects", {"teamId": team, "limit": PAGE, "from": following})
-        if not answer.ok:
-            raise API.unreadable(access, answer, f"The list of projects of {name}")
-        yield from _listed(answer.json(), team, name)
-        following = dig(answer.json(), "pagination", "next")
-        if not following:
+def _iter_team_projects(access: ConnectionConfig, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
+    cursor: Any = None
+    for _ in range(MAX_DISCOVERED_RESOURCES // PAGE_SIZE):
+        response = API.read(access, "/v10/projects", {"teamId": team_id, "limit": PAGE_SIZE, "from": cursor})
+        if not response.ok:
+            raise API.build_read_error(access, response, f"The list of projects of {team_name}")
+        yield from _parse_projects(response.json(), team_id, team_name)
+        cursor = dig(response.json(), "pagination", "next")
+        if not cursor:
             return
 
 
-def _listed(body: Any, team: str, name: str) -> Iterator[Place]:
+def _parse_projects(body: Any, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
     projects = body if isinstance(body, list) else dig(body, "projects") or []
-    return (place for place in (_place(project, team, name) for project in projects) if place)
+    return (resource for resource in (_parse_project(project, team_id, team_name) for project in projects) if resource)
 
 
-def _place(project: Any, team: str, name: str) -> Place | None:
-    key = dig(project, "id")
-    if not isinstance(key, str):
+def _parse_project(project: Any, team_id: str, team_name: str) -> DiscoveredResource | None:
+    project_id = dig(project, "id")
+    if not isinstance(project_id, str):
         return None
-    settings = {"project_id": key, **({"team_id": team} if team else {})}
-    return Place(str(dig(project, "name") or key), settings, _address(project), name)
+    settings = {"project_id": project_id, **({"team_id": team_id} if team_id else {})}
+    return DiscoveredResource(
+        str(dig(project, "name") or project_id), settings, _get_production_url(project), team_name
+    )
 
 
-def _address(project: Any) -> str:
-    """Return the address by which people know production: a domain of their own before one of Vercel's or an API's."""
-    names = [name for name in dig(project, "targets", "production", "alias") or [] if isinstance(name, str)]
-    ordered = sorted(names, key=lambda name: (name.endswith(OWN_DOMAINS), name.startswith("api."), len(name), name))
-    return f"https://{ordered[0]}" if ordered else ""
+def _get_production_url(project: Any) -> str:
+    """Return the public production URL, preferring a custom domain to a Vercel or `api.` domain."""
+    domains = [domain for domain in dig(project, "targets", "production", "alias") or [] if isinstance(domain, str)]
+    ranked_domains = sorted(
+        domains, key=lambda name: (name.endswith(VERCEL_DOMAINS), name.startswith("api."), len(name), name)
+    )
+    return f"https://{ranked_domains[0]}" if ranked_domains else ""

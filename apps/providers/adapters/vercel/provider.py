@@ -1,4 +1,4 @@
-"""Vercel: point production at another deployment, switch one address, build again, back or forward."""
+"""Vercel adapter: rolls back or promotes production, switches aliases and rebuilds deployments."""
 
 from __future__ import annotations
 
@@ -25,31 +25,31 @@ from apps.providers.adapters.vercel import (
     visitors,
 )
 from apps.providers.adapters.vercel import deployments as past_deployments
-from apps.providers.adapters.vercel.action_kind import Way
+from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.account_identity.account import Account
-from rollback_portal.sdk.capabilities.discovery import Place
-from rollback_portal.sdk.capabilities.hosting import HostedDeployments, Live, Pinned
+from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
+from rollback_portal.sdk.capabilities.hosting import HostedDeployments, LiveRelease, ProductionPin
 from rollback_portal.sdk.capabilities.variables import Variable
-from rollback_portal.sdk.check_support import ends_in_a_check_result
+from rollback_portal.sdk.check_support import always_returns_check_result
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
     CheckResult,
+    ConnectionConfig,
     Field,
     Finding,
     Observation,
     Outcome,
     Provider,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
 )
-from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
-from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, Hook
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, WebhookScheme
 
-PAGES = {
-    actions.PUT_VARIABLE_BACK.name: "settings/environment-variables",
+DASHBOARD_PAGES = {
+    actions.RESTORE_VARIABLE.name: "settings/environment-variables",
     actions.MAINTENANCE_ON.name: "cdn",
     actions.MAINTENANCE_OFF.name: "cdn",
     actions.PAUSE.name: "settings",
@@ -57,28 +57,28 @@ PAGES = {
     actions.HOLD_RELEASES.name: "settings",
     actions.CUT_OFF_PAGES.name: "settings",
 }
-WAYS: Mapping[str, Way] = {
-    actions.ROLLBACK.name: production_switch.WAY,
-    actions.PROMOTE.name: production_switch.WAY,
-    actions.SWITCH_ALIAS.name: alias_switch.WAY,
-    actions.REDEPLOY.name: rebuild.WAY,
-    actions.BUILD.name: rebuild.WAY,
-    actions.PROMOTE_BUILD.name: rebuild.PROMOTION,
-    actions.PUT_VARIABLE_BACK.name: variable_restore.WAY,
-    actions.MAINTENANCE_ON.name: maintenance.WAY,
-    actions.MAINTENANCE_OFF.name: maintenance.WAY,
-    actions.PAUSE.name: pause.WAY,
-    actions.UNPAUSE.name: pause.WAY,
-    actions.HOLD_RELEASES.name: project_settings.RELEASES,
-    actions.CUT_OFF_PAGES.name: project_settings.PAGES,
-    actions.STOP_ROLLING_RELEASE.name: release_stages.WAY,
-    actions.CONTINUE_ROLLING_RELEASE.name: release_stages.WAY,
-    actions.FINISH_ROLLING_RELEASE.name: release_stages.WAY,
+HANDLERS: Mapping[str, ActionHandler] = {
+    actions.ROLLBACK.name: production_switch.HANDLER,
+    actions.PROMOTE.name: production_switch.HANDLER,
+    actions.SWITCH_ALIAS.name: alias_switch.HANDLER,
+    actions.REDEPLOY.name: rebuild.HANDLER,
+    actions.BUILD.name: rebuild.HANDLER,
+    actions.PROMOTE_BUILD.name: rebuild.PROMOTION_HANDLER,
+    actions.RESTORE_VARIABLE.name: variable_restore.HANDLER,
+    actions.MAINTENANCE_ON.name: maintenance.HANDLER,
+    actions.MAINTENANCE_OFF.name: maintenance.HANDLER,
+    actions.PAUSE.name: pause.HANDLER,
+    actions.UNPAUSE.name: pause.HANDLER,
+    actions.HOLD_RELEASES.name: project_settings.HOLD_RELEASES_HANDLER,
+    actions.CUT_OFF_PAGES.name: project_settings.CUT_OFF_PAGES_HANDLER,
+    actions.STOP_ROLLING_RELEASE.name: release_stages.HANDLER,
+    actions.CONTINUE_ROLLING_RELEASE.name: release_stages.HANDLER,
+    actions.FINISH_ROLLING_RELEASE.name: release_stages.HANDLER,
 }
 
 
 class Vercel(Provider):
-    """Vercel projects. Implements `Hosting`, `TellingBoth`, `Variables` and `Discovering`."""
+    """Adapter for Vercel projects. Also provides hosting, pin, environment variable and discovery support."""
 
     slug = "vercel"
     name = "Vercel"
@@ -102,91 +102,98 @@ class Vercel(Provider):
         Field("token", "Access token", help="Its role needs “Full Production Deployment”."),
         WEBHOOK_SECRET,
     )
-    hook = Hook("x-vercel-signature", "sha1", identity=("id",), event=("type",))
+    hook = WebhookScheme("x-vercel-signature", "sha1", identity=("id",), event=("type",))
     actions = actions.ACTIONS
     checks = (variable_check.VARIABLES_UNCHANGED, replacement_check.REPLACED, visitors.VISITORS, visitors.PAGE_VIEWS)
     roles = ("hosting",)
     support = "https://vercel.com/help"
 
-    def accounts(self, access: Access) -> tuple[Account, ...]:
-        """Return the project: Vercel takes its id or its name, with its team or without."""
+    def accounts(self, access: ConnectionConfig) -> tuple[Account, ...]:
+        """Identify the project. Vercel accepts its ID or name, with or without the team."""
         project = str(access.settings.get("project_id", ""))
-        sort = "id" if project.startswith("prj_") else "name"
-        return (Account.of(self.slug, self.address_of(access), **{sort: project}),)
+        key_kind = "id" if project.startswith("prj_") else "name"
+        return (Account.from_names(self.slug, self.address_of(access), **{key_kind: project}),)
 
-    def problems(self, call: Call) -> Sequence[str]:
-        """Refuse a maintenance page that is no page, besides what every provider checks."""
-        found = super().problems(call)
-        if not found and call.action == actions.MAINTENANCE_ON.name and (text := maintenance.problem(call)):
-            return (text,)
-        return found
+    def problems(self, call: ActionCall) -> Sequence[str]:
+        """Extend the base validation to reject an invalid maintenance page."""
+        errors = super().problems(call)
+        if not errors and call.action == actions.MAINTENANCE_ON.name and (error := maintenance.validate_call(call)):
+            return (error,)
+        return errors
 
-    def settle(self, access: Access, call: Call) -> Settled:
-        """Say what a call leaves to Vercel's own knowledge. Raises ProviderError."""
-        return WAYS[call.action].settle(access, call)
+    def settle(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Resolve the parameters and warnings that depend on Vercel's current state. Raises ProviderError."""
+        return HANDLERS[call.action].settle(access, call)
 
-    def places(self, access: Access) -> Sequence[Place]:
-        """Return the projects that the token reaches. Raises ProviderError."""
-        return projects.places(access)
+    def places(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
+        """Return the projects that the token can access. Raises ProviderError."""
+        return projects.discover_projects(access)
 
-    def check(self, access: Access) -> list[Finding]:
-        """Sign in and look at everything that could stop a rollback; change nothing."""
-        return preflight.findings(access)
+    def check(self, access: ConnectionConfig) -> list[Finding]:
+        """Authenticate and check for anything that could block a rollback. Read-only."""
+        return preflight.run_checks(access)
 
-    def deployments(self, access: Access) -> HostedDeployments:
-        """Return the newest production deployments that were built. Raises ProviderError."""
-        return past_deployments.deployments(access)
+    def deployments(self, access: ConnectionConfig) -> HostedDeployments:
+        """Return the latest successfully built production deployments. Raises ProviderError."""
+        return past_deployments.list_ready_deployments(access)
 
-    def live(self, access: Access) -> Live:
+    def live(self, access: ConnectionConfig) -> LiveRelease:
         """Return what production serves now. Raises ProviderError."""
         return self.live_and_pinned(access)[0]
 
-    def pinned(self, access: Access) -> Pinned | None:
-        """Return how production is pinned to an older release, or None. Raises ProviderError."""
-        return production_state.production(access).pinned
+    def pinned(self, access: ConnectionConfig) -> ProductionPin | None:
+        """Return the pin that holds production on an older release, or None. Raises ProviderError."""
+        return production_state.fetch_production(access).pinned
 
-    def live_and_pinned(self, access: Access) -> tuple[Live, Pinned | None]:
-        """Return both, out of one look at the project. Raises ProviderError."""
-        now = production_state.production(access)
+    def live_and_pinned(self, access: ConnectionConfig) -> tuple[LiveRelease, ProductionPin | None]:
+        """Return the live deployment and the pin from a single project read. Raises ProviderError."""
+        production = production_state.fetch_production(access)
         canary, shares = rolling_release.canary_and_shares(access)
-        return replace(now.live, moving_to=now.live.moving_to or canary, shares=shares, by_hand=now.by_hand), now.pinned
+        return replace(
+            production.live,
+            moving_to=production.live.moving_to or canary,
+            shares=shares,
+            by_hand=production.manual_promotion,
+        ), production.pinned
 
-    def variables(self, access: Access, key: bytes, deployment: str = "") -> Sequence[Variable]:
-        """Return production's variables now, or those of a deployment, by name. Raises ProviderError."""
-        return variables.snapshot(access, key, deployment)
+    def variables(self, access: ConnectionConfig, key: bytes, deployment: str = "") -> Sequence[Variable]:
+        """Return the current production variables, or a deployment's, sorted by name. Raises ProviderError."""
+        return variables.fetch_snapshot(access, key, deployment)
 
-    @ends_in_an_observation
-    def observe(self, access: Access, call: Call, sending: Sending | None = None) -> Observation:
-        """Read what the call is about."""
-        return WAYS[call.action].observe(access, call, sending)
+    @always_returns_observation
+    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
+        """Observe the state that the call targets."""
+        return HANDLERS[call.action].observe(access, call, attempt)
 
-    @ends_in_an_outcome
-    def apply(self, access: Access, call: Call, sending: Sending) -> Outcome:
-        """Ask Vercel for it; its yes means accepted, not yet done."""
-        return WAYS[call.action].apply(access, call, sending)
+    @always_returns_outcome
+    def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+        """Send the request. Success means that Vercel accepted it, not that it has taken effect."""
+        return HANDLERS[call.action].apply(access, call, attempt)
 
-    def verify(self, access: Access, call: Call, sending: Sending) -> Verification:
-        """Say whether the effect is seen, with a reading for each address or thing that has to change."""
-        return WAYS[call.action].verify(access, call, self.observe(access, call, sending))
+    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
+        """Verify the effect, with one reading per alias or other resource that must change."""
+        return HANDLERS[call.action].verify(access, call, self.observe(access, call, attempt))
 
-    @ends_in_a_check_result
-    def examine(self, access: Access, call: Call) -> CheckResult:
-        """Say whether the environment variables are those of a deployment, or how many visitors came."""
-        if call.action in visitors.COUNTED:
+    @always_returns_check_result
+    def examine(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:
+        """Run a visitor count, deployment replacement or environment variable check."""
+        if call.action in visitors.METRICS_BY_CHECK:
             return visitors.examine(access, call)
-        asked = replacement_check if call.action == replacement_check.REPLACED.name else variable_check
-        return asked.examine(access, call)
+        check_module = replacement_check if call.action == replacement_check.REPLACED.name else variable_check
+        return check_module.examine(access, call)
 
-    def inverse_of(self, call: Call, baseline: Observation) -> Call | None:
-        """Return the call that puts the baseline back."""
-        return WAYS[call.action].inverse(call, baseline)
+    def inverse_of(self, call: ActionCall, baseline: Observation) -> ActionCall | None:
+        """Return the call that restores the baseline."""
+        return HANDLERS[call.action].inverse(call, baseline)
 
-    def link(self, access: Access, call: Call) -> str:
-        """Return Vercel's page about it; Vercel asks which project, since its pages go by names and not by ids."""
+    def link(self, access: ConnectionConfig, call: ActionCall) -> str:
+        """Return the dashboard URL for the action. Vercel prompts for the project, as its URLs use names."""
         if access.base_url not in ("", self.default_base_url):
             return ""
-        return f"https://vercel.com/d?to=%2F%5Bteam%5D%2F%5Bproject%5D%2F{PAGES.get(call.action, 'deployments')}"
+        return (
+            f"https://vercel.com/d?to=%2F%5Bteam%5D%2F%5Bproject%5D%2F{DASHBOARD_PAGES.get(call.action, 'deployments')}"
+        )
 
-    def what_stays(self, call: Call) -> Sequence[str]:
-        """Say what the call does not bring back."""
-        return WAYS[call.action].stays(call)
+    def what_stays(self, call: ActionCall) -> Sequence[str]:
+        """List what the call does not revert."""
+        return HANDLERS[call.action].list_caveats(call)

@@ -1,10 +1,10 @@
-"""Build a deployment again with the environment variables of now, or the top of a branch, and see it go live.
+"""Rebuild a deployment with the current environment variables, or build a branch head, and verify it.
 
-The new deployment carries the step's marker in its meta data, by which it is found again. Whether a build that is asked
-for over the API takes the variables of now or those of the original is not documented; `variables` tells afterwards.
+The new deployment carries the step's marker in its metadata so that it can be found again. It is undocumented whether
+an API-triggered build uses the current or the original variables; `variables` reveals that afterwards.
 
-Production that was rolled back takes no new build automatically, so `promote_build` puts the one of this run there.
-What people have agreed to meanwhile is that very build: nobody can change it, and it is found by the run's name.
+After a rollback, production does not take new builds automatically, so `promote_build` promotes this run's build.
+Approvals cover exactly that build: it is immutable and is looked up by the run's name.
 """
 
 from __future__ import annotations
@@ -15,127 +15,130 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.adapters.vercel import client, deployments, outcomes, production_state, production_switch
-from apps.providers.adapters.vercel.action_kind import Way
+from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import BUILD, PROMOTE, PROMOTE_BUILD, REDEPLOY
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.api_client import segment
+from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
-    Proof,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import LOOK, dig, quoted, refused, unknown
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
 
-MARK = "rollbackPortalStep"  # the keys of the meta data under which the step's marker and the run's name are kept
-RUN = "rollbackPortalRun"
-ENDED_BADLY = ("ERROR", "CANCELED", "DELETED", "BLOCKED")
+STEP_META_KEY = "rollbackPortalStep"  # metadata keys for the step marker and the run name
+RUN_META_KEY = "rollbackPortalRun"
+FAILED_STATES = ("ERROR", "CANCELED", "DELETED", "BLOCKED")
 
 
 @dataclass(frozen=True)
-class Source:
-    """What is built: its name for people, the project's name, and how Vercel is told of it.
+class BuildSource:
+    """What to build: a display name, the project name and the request fields that identify it to Vercel.
 
-    What is `prebuilt` was built elsewhere and only handed over: Vercel takes that output again and builds nothing.
+    A `prebuilt` source was built elsewhere and uploaded; Vercel reuses that output instead of building.
     """
 
     name: str
     project: str
-    told: Mapping[str, Any]
+    request_fields: Mapping[str, Any]
     prebuilt: bool = False
 
 
-def settle(access: Access, call: Call) -> Settled:
-    """Warn where nothing is built, or the new build could not go live by itself. Raises ProviderError."""
-    told = []
-    if call.action != BUILD.name and (source := _source(access, call)).prebuilt:
+def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Warn if nothing will be rebuilt, or if the build cannot go live automatically. Raises ProviderError."""
+    warnings = []
+    if call.action != BUILD.name and (source := _resolve_source(access, call)).prebuilt:
         text = (
             f"{source.name} was built elsewhere (vercel deploy --prebuilt), so Vercel takes the same output again: "
             "changed variables that are built in stay as they were. Run your own pipeline to build anew."
         )
-        told.append(("warning", text))
-    pinned = None if _keeps_back(call) else production_state.production(access).pinned
+        warnings.append(("warning", text))
+    pinned = None if _is_staged_only(call) else production_state.fetch_production(access).pinned
     if not pinned:
-        return Settled(told=tuple(told))
+        return ResolvedParameters(notes=tuple(warnings))
     text = (
         f"Production was rolled back to {pinned.reference} and takes no new build automatically, so this step will "
         "fail. "
         f"In the playbook, set “until: built” here and add a step with “{PROMOTE_BUILD.name}”."
     )
-    return Settled(told=(*told, ("warning", text)))
+    return ResolvedParameters(notes=(*warnings, ("warning", text)))
 
 
-def observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether this step's build is there, and how far it is."""
-    source = _source(access, call)
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether this step's build exists and what state it is in."""
+    source = _resolve_source(access, call)
     identity = {"source": source.name, "build": "absent"}
-    found = _marked(access, MARK, sending.marker) if sending else None
-    if not found:
+    build = _find_build_by_meta(access, STEP_META_KEY, attempt.marker) if attempt else None
+    if not build:
         text = f"{source.name} has not been built by this step."
-        return Observation(Seen.OTHER, text, identity, as_of=datetime.now(UTC))
-    state = str(dig(found, "readyState") or dig(found, "state") or "unknown")
-    readings = {"deployment": client.id_of(found), "state": state, "error": _problem(found)}
-    commit = dig(found, "meta", "githubCommitSha")
+        return Observation(ObservedState.OTHER, text, identity, as_of=datetime.now(UTC))
+    state = str(dig(build, "readyState") or dig(build, "state") or "unknown")
+    readings = {"deployment": client.get_deployment_id(build), "state": state, "error": _get_alias_error(build)}
+    commit = dig(build, "meta", "githubCommitSha")
     if isinstance(commit, str) and commit:
-        readings["commit"] = f"{commit[:7]}: {quoted(dig(found, 'meta', 'githubCommitMessage'))}"
+        readings["commit"] = f"{commit[:7]}: {sanitise_text(dig(build, 'meta', 'githubCommitMessage'))}"
     text = f"The new build {readings['deployment']} is {state}."
-    return Observation(Seen.DESIRED, text, {**identity, "build": "there"}, readings, datetime.now(UTC))
+    return Observation(ObservedState.DESIRED, text, {**identity, "build": "there"}, readings, datetime.now(UTC))
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Ask for the build; its yes means queued."""
-    source = _source(access, call)
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Request the build. Success means that it is queued."""
+    source = _resolve_source(access, call)
     body = {
-        **source.told,
+        **source.request_fields,
         "name": source.project,
         "target": "production",
-        "meta": {"action": "redeploy", MARK: sending.marker, RUN: sending.run},
-        **({"autoAssignCustomDomains": False} if _keeps_back(call) else {}),
+        "meta": {"action": "redeploy", STEP_META_KEY: attempt.marker, RUN_META_KEY: attempt.run},
+        **({"autoAssignCustomDomains": False} if _is_staged_only(call) else {}),
     }
-    query = {"forceNew": "1", **client.scope(access)}
-    answer = API.change(access, sending, "POST", "/v13/deployments", query, body=body)
-    if not answer.ok:
-        return outcomes.refusal(access, answer, f"build {source.name}")
-    made = answer.json()
-    reference = client.id_of(made)
-    if not reference or dig(made, "error"):
-        return unknown(f"Vercel answered {answer.status}, but did not name the new deployment. {LOOK}", answer)
-    text = f"Vercel queued a new build of {source.name}: {reference}."
-    page = str(dig(made, "inspectorUrl") or "")
-    evidence = {"deployment": reference}
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence=evidence, external_url=page)
+    query = {"forceNew": "1", **client.get_team_query(access)}
+    response = API.mutate(access, attempt, "POST", "/v13/deployments", query, body=body)
+    if not response.ok:
+        return outcomes.classify_error(access, response, f"build {source.name}")
+    deployment = response.json()
+    deployment_id = client.get_deployment_id(deployment)
+    if not deployment_id or dig(deployment, "error"):
+        return ambiguous_outcome(
+            f"Vercel answered {response.status}, but did not name the new deployment. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
+        )
+    text = f"Vercel queued a new build of {source.name}: {deployment_id}."
+    inspector_url = str(dig(deployment, "inspectorUrl") or "")
+    evidence = {"deployment": deployment_id}
+    return Outcome(OutcomeKind.SUCCEEDED, text, status=response.status, evidence=evidence, external_url=inspector_url)
 
 
-def verify(access: Access, call: Call, seen: Observation) -> Verification:
-    """Say whether the new build is ready and every production address serves it."""
-    reference, state = str(seen.readings.get("deployment", "")), str(seen.readings.get("state", ""))
-    if seen.seen is not Seen.DESIRED:
-        return Verification(Proof.NOT_YET, seen.summary, (("running", seen.summary),))
-    if state in ENDED_BADLY:
-        text = f"The new build {reference} ended as {state}; production was not changed. Read its log at Vercel."
-        return Verification(Proof.VIOLATED, text, (("failed", text),))
+def verify(access: ConnectionConfig, call: ActionCall, seen: Observation) -> Verification:
+    """Verify that the build is ready and, unless it is held back, that all production aliases serve it."""
+    deployment_id, state = str(seen.readings.get("deployment", "")), str(seen.readings.get("state", ""))
+    if seen.seen is not ObservedState.DESIRED:
+        return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
+    if state in FAILED_STATES:
+        text = f"The new build {deployment_id} ended as {state}; production was not changed. Read its log at Vercel."
+        return Verification(VerificationStatus.VIOLATED, text, (("failed", text),))
     if state != "READY":
-        return Verification(Proof.NOT_YET, seen.summary, (("running", seen.summary),))
-    if _keeps_back(call):
-        of = f" of commit {seen.readings['commit']}" if "commit" in seen.readings else ""
-        text = f"The new build {reference}{of} is ready. Nobody gets it before it is promoted."
-        return Verification(Proof.SATISFIED, text, (("done", text),))
+        return Verification(VerificationStatus.NOT_YET, seen.summary, (("running", seen.summary),))
+    if _is_staged_only(call):
+        commit_note = f" of commit {seen.readings['commit']}" if "commit" in seen.readings else ""
+        text = f"The new build {deployment_id}{commit_note} is ready. Nobody gets it before it is promoted."
+        return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
     try:
-        now = production_state.production(access)
+        production = production_state.fetch_production(access)
     except ProviderError as error:
-        return Verification(Proof.NOT_YET, str(error), (("running", str(error)),))
-    return _live(now, reference, str(seen.readings.get("error", "")))
+        return Verification(VerificationStatus.NOT_YET, str(error), (("running", str(error)),))
+    return _verify_live(production, deployment_id, str(seen.readings.get("error", "")))
 
 
-def stays(call: Call) -> Sequence[str]:
-    """Say what a new build does not change."""
+def list_caveats(call: ActionCall) -> Sequence[str]:
+    """List what a new build does not change."""
     if call.action == BUILD.name:
         return ()
     return (
@@ -144,91 +147,101 @@ def stays(call: Call) -> Sequence[str]:
     )
 
 
-def _live(now: production_state.Production, reference: str, problem: str) -> Verification:
+def _verify_live(production: production_state.ProductionState, deployment_id: str, alias_error: str) -> Verification:
     lines = tuple(
-        ("done" if at == reference else "running", f"{name} → {at}") for name, at in now.live.addresses.items()
+        ("done" if served_id == deployment_id else "running", f"{alias} → {served_id}")
+        for alias, served_id in production.live.addresses.items()
     )
-    if now.live.reference == reference:
-        return Verification(Proof.SATISFIED, f"The new build {reference} is live.", lines)
-    if now.pinned:
+    if production.live.reference == deployment_id:
+        return Verification(VerificationStatus.SATISFIED, f"The new build {deployment_id} is live.", lines)
+    if production.pinned:
         text = (
-            f"The new build {reference} is ready but staged, because production is pinned to {now.pinned.reference}. "
+            f"The new build {deployment_id} is ready but staged, "
+            f"because production is pinned to {production.pinned.reference}. "
             "Promote it to make it live; that also ends the pin."
         )
-        return Verification(Proof.VIOLATED, text, (("failed", text),))
-    if problem:
-        text = f"The new build {reference} is ready, but its addresses were not assigned: {problem}."
-        return Verification(Proof.VIOLATED, text, (("failed", text),))
-    return Verification(Proof.NOT_YET, f"The new build {reference} is ready and not yet live.", lines)
+        return Verification(VerificationStatus.VIOLATED, text, (("failed", text),))
+    if alias_error:
+        text = f"The new build {deployment_id} is ready, but its addresses were not assigned: {alias_error}."
+        return Verification(VerificationStatus.VIOLATED, text, (("failed", text),))
+    return Verification(VerificationStatus.NOT_YET, f"The new build {deployment_id} is ready and not yet live.", lines)
 
 
-def _keeps_back(call: Call) -> bool:
+def _is_staged_only(call: ActionCall) -> bool:
     return call.action == BUILD.name or call.parameters.get("until") == "built"
 
 
-def _source(access: Access, call: Call) -> Source:
-    """Return what is to be built. Raises ProviderError for a deployment of another project."""
+def _resolve_source(access: ConnectionConfig, call: ActionCall) -> BuildSource:
+    """Return the build source. Raises ProviderError if the deployment belongs to another project."""
     if call.action == BUILD.name:
-        return _branch(access, call.parameters["branch"])
-    reference = segment(call.parameters["deployment"], "a deployment id")
-    answer = API.read(access, f"/v13/deployments/{reference}", client.scope(access))
-    body: Any = answer.json() if answer.ok else None
-    if not answer.ok or not isinstance(dig(body, "name"), str):
-        raise API.unreadable(access, answer, f"The deployment {reference}")
-    project = str(dig(body, "project", "id") or dig(body, "projectId") or "")
-    known = (project, str(dig(body, "project", "name") or ""), "")
-    if project and access.settings.get("project_id") not in known:
-        raise ProviderError(f"The deployment {reference} belongs to another project ({project}).")
-    known_as = client.id_of(body) or reference
-    return Source(known_as, str(body["name"]), {"deploymentId": known_as}, dig(body, "prebuilt") is True)
+        return _resolve_branch_source(access, call.parameters["branch"])
+    deployment_id = quote_path_segment(call.parameters["deployment"], "a deployment id")
+    response = API.read(access, f"/v13/deployments/{deployment_id}", client.get_team_query(access))
+    body: Any = response.json() if response.ok else None
+    if not response.ok or not isinstance(dig(body, "name"), str):
+        raise API.build_read_error(access, response, f"The deployment {deployment_id}")
+    project_id = str(dig(body, "project", "id") or dig(body, "projectId") or "")
+    project_identifiers = (project_id, str(dig(body, "project", "name") or ""), "")
+    if project_id and access.settings.get("project_id") not in project_identifiers:
+        raise ProviderError(f"The deployment {deployment_id} belongs to another project ({project_id}).")
+    canonical_id = client.get_deployment_id(body) or deployment_id
+    return BuildSource(canonical_id, str(body["name"]), {"deploymentId": canonical_id}, dig(body, "prebuilt") is True)
 
 
-def _branch(access: Access, branch: str) -> Source:
-    """Return the top of a branch of the repository that the project is connected to. Raises ProviderError."""
-    project = production_state.project(access)
-    kind, repository = dig(project, "link", "type"), dig(project, "link", "repoId")
-    if kind != "github" or not repository:
+def _resolve_branch_source(access: ConnectionConfig, branch: str) -> BuildSource:
+    """Return the head of a branch in the project's linked repository. Raises ProviderError."""
+    project = production_state.fetch_project(access)
+    git_provider, repo_id = dig(project, "link", "type"), dig(project, "link", "repoId")
+    if git_provider != "github" or not repo_id:
         raise ProviderError("The project is not connected to a repository at GitHub, so the portal cannot build it.")
-    told = {"project": dig(project, "id"), "gitSource": {"type": kind, "repoId": repository, "ref": branch}}
-    return Source(branch, str(dig(project, "name")), told)
+    request_fields = {
+        "project": dig(project, "id"),
+        "gitSource": {"type": git_provider, "repoId": repo_id, "ref": branch},
+    }
+    return BuildSource(branch, str(dig(project, "name")), request_fields)
 
 
-def _problem(deployment: Any) -> str:
-    """Return why Vercel did not assign the addresses of a deployment, or an empty text."""
-    problem = dig(deployment, "aliasError")
-    if not problem and dig(deployment, "checks", "deploymentAlias", "state") == "failed":
-        problem = "a check of the deployment failed"
-    return quoted(dig(problem, "message") or dig(problem, "code") or problem or "")
+def _get_alias_error(deployment: Any) -> str:
+    """Return the reason Vercel did not assign the deployment's aliases, or an empty string."""
+    error = dig(deployment, "aliasError")
+    if not error and dig(deployment, "checks", "deploymentAlias", "state") == "failed":
+        error = "a check of the deployment failed"
+    return sanitise_text(dig(error, "message") or dig(error, "code") or error or "")
 
 
-def _marked(access: Access, key: str, mark: str) -> Any:
-    """Return the newest deployment with this mark in its meta data, or None. Raises ProviderError."""
-    query = {"projectId": access.settings.get("project_id"), f"meta-{key}": mark, "limit": 20}
-    listed, _ = deployments.listed(access, query)
-    ours = [one for one in listed if dig(one, "meta", key) == mark]
-    return ours[0] if ours else None
+def _find_build_by_meta(access: ConnectionConfig, key: str, marker: str) -> Any:
+    """Return the latest deployment whose metadata `key` equals `marker`, or None. Raises ProviderError."""
+    query = {"projectId": access.settings.get("project_id"), f"meta-{key}": marker, "limit": 20}
+    rows, _ = deployments.fetch_deployment_page(access, query)
+    matches = [row for row in rows if dig(row, "meta", key) == marker]
+    return matches[0] if matches else None
 
 
-def observe_promotion(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether production serves the build of this run. Without one yet, say what it serves."""
-    build = _marked(access, RUN, sending.run) if sending and sending.run else None
-    reference = client.id_of(build) if build else "the build of this run"
-    return production_switch.observe(access, Call(PROMOTE.name, {"deployment": reference}), sending)
+def observe_promotion(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether production serves this run's build. Before it exists, report what is live."""
+    build = _find_build_by_meta(access, RUN_META_KEY, attempt.run) if attempt and attempt.run else None
+    deployment_id = client.get_deployment_id(build) if build else "the build of this run"
+    return production_switch.observe(access, ActionCall(PROMOTE.name, {"deployment": deployment_id}), attempt)
 
 
-def promote(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Ask Vercel to put the build of this run into production."""
-    build = _marked(access, RUN, sending.run) if sending.run else None
+def promote_build(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Promote this run's build to production."""
+    build = _find_build_by_meta(access, RUN_META_KEY, attempt.run) if attempt.run else None
     if not build:
-        return refused(
+        return rejected_outcome(
             f"Vercel lists no build that this run has made: a step with {REDEPLOY.name} or {BUILD.name} comes first. "
             "Nothing was sent."
         )
-    return production_switch.apply(access, Call(PROMOTE.name, {"deployment": client.id_of(build)}), sending)
+    return production_switch.apply(
+        access, ActionCall(PROMOTE.name, {"deployment": client.get_deployment_id(build)}), attempt
+    )
 
 
-WAY = Way(observe, apply, stays, verify, settle=settle)
-PROMOTION = Way(
-    observe_promotion, promote, production_switch.stays,
-    inverse=production_switch.inverse, settle=production_switch.settle,
-)  # fmt: skip
+HANDLER = ActionHandler(observe, apply, list_caveats, verify, settle=settle)
+PROMOTION_HANDLER = ActionHandler(
+    observe_promotion,
+    promote_build,
+    production_switch.list_caveats,
+    inverse=production_switch.inverse,
+    settle=production_switch.settle,
+)

@@ -1,8 +1,9 @@
-"""Steer a rolling release: stop it, give its deployment the next share of the traffic, or give it all of it.
+"""Control a rolling release: stop it, advance it to the next stage, or complete it.
 
-A release goes through stages, such as 10 %, 50 % and everybody. Vercel's own command line stops one by a rollback to
-the deployment from before, which also blocks new releases until somebody promotes one.
-Source: Vercel's REST reference, rolling releases, and the page about them.
+A release moves through stages such as 10%, 50% and 100%. The Vercel CLI stops one by rolling back to the previous
+deployment, which also blocks new releases until one is promoted.
+
+Sources: Vercel's REST reference and documentation for rolling releases.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, outcomes, production_state, production_switch, rolling_release
-from apps.providers.adapters.vercel.action_kind import Way
+from apps.providers.adapters.vercel.action_handler import ActionHandler
 from apps.providers.adapters.vercel.actions import (
     CONTINUE_ROLLING_RELEASE,
     FINISH_ROLLING_RELEASE,
@@ -20,79 +21,98 @@ from apps.providers.adapters.vercel.actions import (
 )
 from apps.providers.adapters.vercel.client import API
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
 )
-from rollback_portal.sdk.outcomes import dig, refused
+from rollback_portal.sdk.outcomes import dig, rejected_outcome
 
 
-def settle(access: Access, call: Call) -> Settled:
-    """Name the deployment that the release brings, so that people decide about this one. Raises ProviderError."""
-    release = rolling_release.active(access)
-    new, share = rolling_release.brought(release), rolling_release.percent(release)
-    if not new:
+def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Resolve the canary deployment, so that approval applies to exactly that one. Raises ProviderError."""
+    release = rolling_release.fetch_active(access)
+    canary_id, percent = rolling_release.get_canary_id(release), rolling_release.get_canary_percent(release)
+    if not canary_id:
         if call.action == STOP_ROLLING_RELEASE.name:
-            return Settled(told=(("ok", "No rolling release is under way now, so there is nothing to stop."),))
+            return ResolvedParameters(
+                notes=(("ok", "No rolling release is under way now, so there is nothing to stop."),)
+            )
         raise ProviderError("No rolling release is under way, so there is nothing to go on with.")
-    if call.parameters.get("deployment") not in (None, "", new):
-        raise ProviderError(f"The rolling release that is under way brings {new}, not {call.parameters['deployment']}.")
+    if call.parameters.get("deployment") not in (None, "", canary_id):
+        raise ProviderError(
+            f"The rolling release that is under way brings {canary_id}, not {call.parameters['deployment']}."
+        )
     if call.action != CONTINUE_ROLLING_RELEASE.name:
-        return Settled({"deployment": new}, (("ok", f"{new} gets {share:g} % of the traffic now."),))
-    following = dig(release, "nextStage", "targetPercentage")
-    if not isinstance(following, int | float):
-        raise ProviderError(f"{new} is in its last stage. Use “{FINISH_ROLLING_RELEASE.name}”.")
-    told = (("ok", f"{new} gets {share:g} % of the traffic now, and {following:g} % after this step."),)
-    return Settled({"deployment": new, "percent": following}, told)
+        return ResolvedParameters(
+            {"deployment": canary_id}, (("ok", f"{canary_id} gets {percent:g} % of the traffic now."),)
+        )
+    next_percent = dig(release, "nextStage", "targetPercentage")
+    if not isinstance(next_percent, int | float):
+        raise ProviderError(f"{canary_id} is in its last stage. Use “{FINISH_ROLLING_RELEASE.name}”.")
+    notes = (("ok", f"{canary_id} gets {percent:g} % of the traffic now, and {next_percent:g} % after this step."),)
+    return ResolvedParameters({"deployment": canary_id, "percent": next_percent}, notes)
 
 
-def observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say how far the release is. Raises ProviderError."""
-    wanted, release = call.parameters.get("deployment") or "", rolling_release.active(access)
-    new, share = rolling_release.brought(release), rolling_release.percent(release)
-    if release and (not wanted or wanted == new):
-        text = f"A rolling release gives {new or 'the new deployment'} {share:g} % of the traffic."
-        reached = call.action == CONTINUE_ROLLING_RELEASE.name and share >= float(call.parameters.get("percent") or 101)
-        seen = Seen.DESIRED if reached else Seen.OTHER
-        return Observation(seen, text, {"brings": new}, {"percent": share}, datetime.now(UTC))
-    live = production_state.production(access).live.reference
-    text = f"No rolling release to {wanted or 'another deployment'} is under way. Production serves {live}."
-    stopped = call.action == STOP_ROLLING_RELEASE.name and (not wanted or live != wanted)
-    done = stopped or (call.action != STOP_ROLLING_RELEASE.name and live == wanted)
-    return Observation(Seen.DESIRED if done else Seen.OTHER, text, {"brings": wanted}, as_of=datetime.now(UTC))
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe the progress of the release. Raises ProviderError."""
+    target_id, release = call.parameters.get("deployment") or "", rolling_release.fetch_active(access)
+    canary_id, percent = rolling_release.get_canary_id(release), rolling_release.get_canary_percent(release)
+    if release and (not target_id or target_id == canary_id):
+        text = f"A rolling release gives {canary_id or 'the new deployment'} {percent:g} % of the traffic."
+        stage_reached = call.action == CONTINUE_ROLLING_RELEASE.name and percent >= float(
+            call.parameters.get("percent") or 101
+        )
+        state = ObservedState.DESIRED if stage_reached else ObservedState.OTHER
+        return Observation(state, text, {"brings": canary_id}, {"percent": percent}, datetime.now(UTC))
+    live_id = production_state.fetch_production(access).live.reference
+    text = f"No rolling release to {target_id or 'another deployment'} is under way. Production serves {live_id}."
+    is_stopped = call.action == STOP_ROLLING_RELEASE.name and (not target_id or live_id != target_id)
+    is_done = is_stopped or (call.action != STOP_ROLLING_RELEASE.name and live_id == target_id)
+    return Observation(
+        ObservedState.DESIRED if is_done else ObservedState.OTHER, text, {"brings": target_id}, as_of=datetime.now(UTC)
+    )
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Send the one request, for exactly the deployment that was approved."""
-    release = rolling_release.active(access)
-    new, old = rolling_release.brought(release), client.id_of(dig(release, "currentDeployment"))
-    if not new or call.parameters.get("deployment") not in (None, "", new):
-        return refused("The rolling release that was approved is not under way any more. Nothing was sent.")
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Send a single request, and only for the approved deployment."""
+    release = rolling_release.fetch_active(access)
+    canary_id, previous_id = (
+        rolling_release.get_canary_id(release),
+        client.get_deployment_id(dig(release, "currentDeployment")),
+    )
+    if not canary_id or call.parameters.get("deployment") not in (None, "", canary_id):
+        return rejected_outcome("The rolling release that was approved is not under way any more. Nothing was sent.")
     if call.action == STOP_ROLLING_RELEASE.name:
-        if not old:
-            return refused("Vercel does not say which deployment was there before the release. Nothing was sent.")
-        return production_switch.apply(access, Call(ROLLBACK.name, {"deployment": old}), sending)
+        if not previous_id:
+            return rejected_outcome(
+                "Vercel does not say which deployment was there before the release. Nothing was sent."
+            )
+        return production_switch.apply(access, ActionCall(ROLLBACK.name, {"deployment": previous_id}), attempt)
     if call.action == FINISH_ROLLING_RELEASE.name:
-        return rolling_release.finish(access, sending, new)
-    following = dig(release, "nextStage", "index")
-    if not isinstance(following, int):
-        return refused(f"{new} is in its last stage. Nothing was sent. Use “{FINISH_ROLLING_RELEASE.name}”.")
-    path = f"/v1/projects/{client.project_path(access)}/rolling-release/approve-stage"
-    body = {"nextStageIndex": following, "canaryDeploymentId": new}
-    answer = API.change(access, sending, "POST", path, client.scope(access), body=body)
-    if not answer.ok:
-        return outcomes.refusal(access, answer, f"give {new} its next share of the traffic")
-    return Outcome(OutcomeKind.SUCCEEDED, f"Vercel gives {new} its next share of the traffic.", status=answer.status)
+        return rolling_release.complete(access, attempt, canary_id)
+    next_index = dig(release, "nextStage", "index")
+    if not isinstance(next_index, int):
+        return rejected_outcome(
+            f"{canary_id} is in its last stage. Nothing was sent. Use “{FINISH_ROLLING_RELEASE.name}”."
+        )
+    path = f"/v1/projects/{client.get_project_segment(access)}/rolling-release/approve-stage"
+    body = {"nextStageIndex": next_index, "canaryDeploymentId": canary_id}
+    response = API.mutate(access, attempt, "POST", path, client.get_team_query(access), body=body)
+    if not response.ok:
+        return outcomes.classify_error(access, response, f"give {canary_id} its next share of the traffic")
+    return Outcome(
+        OutcomeKind.SUCCEEDED, f"Vercel gives {canary_id} its next share of the traffic.", status=response.status
+    )
 
 
-def stays(call: Call) -> Sequence[str]:
-    """Say what the step does not change."""
+def list_caveats(call: ActionCall) -> Sequence[str]:
+    """List what the step does not change."""
     if call.action != STOP_ROLLING_RELEASE.name:
         return ("Databases, queues and files: Vercel moves only traffic.",)
     return (
@@ -101,4 +121,4 @@ def stays(call: Call) -> Sequence[str]:
     )
 
 
-WAY = Way(observe, apply, stays, settle=settle)
+HANDLER = ActionHandler(observe, apply, list_caveats, settle=settle)

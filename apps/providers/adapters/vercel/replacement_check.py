@@ -1,6 +1,7 @@
-"""The check that a newer build has taken the place of a deployment: what a merged revert must lead to.
+"""Check that a newer build has replaced a deployment, which is the expected result of a merged revert.
 
-A green merge says nothing of what visitors get: the build may fail, or wait because production was rolled back.
+A successful merge does not prove what visitors get: the build may fail, or stay staged because production was rolled
+back.
 """
 
 from __future__ import annotations
@@ -9,9 +10,9 @@ from typing import Any
 
 from apps.providers.adapters.vercel import client, production_state
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.api_client import segment
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Parameter, ProviderError
-from rollback_portal.sdk.outcomes import dig, quoted
+from rollback_portal.sdk.api_client import quote_path_segment
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Parameter, ProviderError
+from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 REPLACED = Check(
     name="replaced",
@@ -20,27 +21,39 @@ REPLACED = Check(
 )
 
 
-def examine(access: Access, call: Call) -> CheckResult:
-    """Compare what is live with the deployment. Raises ProviderError."""
-    old, now = call.parameters["deployment"], production_state.production(access)
-    if not now.live.reference:
+def examine(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Compare the live deployment with the given one. Raises ProviderError."""
+    old_id, production = call.parameters["deployment"], production_state.fetch_production(access)
+    if not production.live.reference:
         raise ProviderError("Vercel does not say which single deployment is live.")
-    if now.live.reference == old:
-        held = " New builds wait, because production was rolled back: promote the new one." if now.pinned else ""
-        text = f"Visitors still get {old}.{held}"
+    if production.live.reference == old_id:
+        pinned_note = (
+            " New builds wait, because production was rolled back: promote the new one." if production.pinned else ""
+        )
+        text = f"Visitors still get {old_id}.{pinned_note}"
         return CheckResult(False, text, (("failed", text),))
-    live, before = _deployment(access, now.live.reference), _deployment(access, old)
-    commit = (
-        f"{str(dig(live, 'meta', 'githubCommitSha') or '')[:7]} “{quoted(dig(live, 'meta', 'githubCommitMessage'))}”"
+    live_deployment, old_deployment = (
+        _fetch_deployment(access, production.live.reference),
+        _fetch_deployment(access, old_id),
     )
-    newer = live["createdAt"] > before["createdAt"]
-    text = f"Visitors get {now.live.reference}, {'newer' if newer else 'older'} than {old}: commit {commit}."
-    return CheckResult(newer, text, (("done" if newer else "failed", text),))
+    commit = (
+        f"{str(dig(live_deployment, 'meta', 'githubCommitSha') or '')[:7]} "
+        f"“{sanitise_text(dig(live_deployment, 'meta', 'githubCommitMessage'))}”"
+    )
+    is_newer = live_deployment["createdAt"] > old_deployment["createdAt"]
+    text = (
+        f"Visitors get {production.live.reference}, {'newer' if is_newer else 'older'} than {old_id}: commit {commit}."
+    )
+    return CheckResult(is_newer, text, (("done" if is_newer else "failed", text),))
 
 
-def _deployment(access: Access, reference: str) -> dict[str, Any]:
-    answer = API.read(access, f"/v13/deployments/{segment(reference, 'a deployment id')}", client.scope(access))
-    body = answer.json() if answer.ok else None
+def _fetch_deployment(access: ConnectionConfig, deployment_id: str) -> dict[str, Any]:
+    response = API.read(
+        access,
+        f"/v13/deployments/{quote_path_segment(deployment_id, 'a deployment id')}",
+        client.get_team_query(access),
+    )
+    body = response.json() if response.ok else None
     if not isinstance(body, dict) or not isinstance(dig(body, "createdAt"), int | float):
-        raise API.unreadable(access, answer, f"The deployment {reference}")
+        raise API.build_read_error(access, response, f"The deployment {deployment_id}")
     return body

@@ -1,4 +1,4 @@
-"""Read the routing rules of a project: those that are live, and a draft that somebody has prepared."""
+"""Read a project's live routing rules and its unpublished draft."""
 
 from __future__ import annotations
 
@@ -8,37 +8,41 @@ from typing import Any
 
 from apps.providers.adapters.vercel import client
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.contract import Access
+from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
 
 Rule = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
-class Rules:
-    """The rules that are live, and those of the unpublished draft: None where there is none."""
+class RoutingRules:
+    """The live rules, and the rules of the unpublished draft (None if there is no draft)."""
 
     live: Sequence[Rule]
     draft: Sequence[Rule] | None
     draft_id: str = ""
 
 
-def look(access: Access) -> Rules:
-    """Return the rules of both versions; without a version nothing is live. Raises ProviderError."""
-    path = f"/v1/projects/{client.project_path(access)}/routes/versions"
-    answer = API.read(access, path, client.scope(access))
-    versions = dig(answer.json(), "versions") if answer.ok else None
+def fetch_rules(access: ConnectionConfig) -> RoutingRules:
+    """Return the live and draft rules. Without a live version, no rules are live. Raises ProviderError."""
+    path = f"/v1/projects/{client.get_project_segment(access)}/routes/versions"
+    response = API.read(access, path, client.get_team_query(access))
+    versions = dig(response.json(), "versions") if response.ok else None
     if not isinstance(versions, list):
-        raise API.unreadable(access, answer, "The routing rules")
-    live = next((str(dig(one, "id")) for one in versions if dig(one, "isLive")), "")
-    draft = next((str(dig(one, "id")) for one in versions if dig(one, "isStaging")), "")
-    return Rules(_rules(access, live) if live else (), _rules(access, draft) if draft else None, draft)
+        raise API.build_read_error(access, response, "The routing rules")
+    live_id = next((str(dig(version, "id")) for version in versions if dig(version, "isLive")), "")
+    draft_id = next((str(dig(version, "id")) for version in versions if dig(version, "isStaging")), "")
+    return RoutingRules(
+        _fetch_version_rules(access, live_id) if live_id else (),
+        _fetch_version_rules(access, draft_id) if draft_id else None,
+        draft_id,
+    )
 
 
-def _rules(access: Access, version: str) -> Sequence[Rule]:
-    path = f"/v1/projects/{client.project_path(access)}/routes"
-    answer = API.read(access, path, {"versionId": version, **client.scope(access)})
-    rules = dig(answer.json(), "routes") if answer.ok else None
+def _fetch_version_rules(access: ConnectionConfig, version_id: str) -> Sequence[Rule]:
+    path = f"/v1/projects/{client.get_project_segment(access)}/routes"
+    response = API.read(access, path, {"versionId": version_id, **client.get_team_query(access)})
+    rules = dig(response.json(), "routes") if response.ok else None
     if not isinstance(rules, list):
-        raise API.unreadable(access, answer, "The routing rules")
+        raise API.build_read_error(access, response, "The routing rules")
     return [rule for rule in rules if isinstance(rule, dict)]

@@ -1,12 +1,12 @@
-"""The check that environment variables are as a deployment was built with: what changed, by name and time."""
+"""Check that the environment variables match a deployment's, and list changes by name and time."""
 
 from __future__ import annotations
 
 from apps.providers.adapters.vercel import production_state, variables
-from rollback_portal.sdk.api_client import credential
-from rollback_portal.sdk.capabilities.variables import ADDED, REMOVED, Change, changes
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Parameter, ProviderError
-from rollback_portal.sdk.outcomes import quoted
+from rollback_portal.sdk.api_client import require_credential
+from rollback_portal.sdk.capabilities.variables import ADDED, REMOVED, VariableChange, diff_variables
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig, Parameter, ProviderError
+from rollback_portal.sdk.outcomes import sanitise_text
 
 VARIABLES_UNCHANGED = Check(
     name="variables_unchanged",
@@ -29,32 +29,37 @@ VARIABLES_UNCHANGED = Check(
         ),
     ),
 )
-SHOWN = 20
+MAX_LISTED_CHANGES = 20
 
 
-def examine(access: Access, call: Call) -> CheckResult:
-    """Compare by fingerprints where values can be read, else by times. Raises ProviderError."""
-    key = credential(access, "token", "Vercel").encode()
-    source = call.parameters.get("deployment") or production_state.production(access).live.reference
-    if not source:
+def examine(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Compare by fingerprint where values are readable, otherwise by timestamp. Raises ProviderError."""
+    fingerprint_key = require_credential(access, "token", "Vercel").encode()
+    source_id = call.parameters.get("deployment") or production_state.fetch_production(access).live.reference
+    if not source_id:
         raise ProviderError("Vercel does not say which single deployment is live.")
-    other, named = "", "the project"
+    compared_id, compared_label = "", "the project"
     if call.parameters.get("compared_with") == "live":
-        other = production_state.production(access).live.reference
-        if not other:
+        compared_id = production_state.fetch_production(access).live.reference
+        if not compared_id:
             raise ProviderError("Vercel does not say which single deployment is live.")
-        named = f"the live deployment {other}"
-    found = changes(variables.snapshot(access, key, source), variables.snapshot(access, key, other))
-    if not found:
-        text = f"The environment variables of {named} are those of {source}."
+        compared_label = f"the live deployment {compared_id}"
+    differences = diff_variables(
+        variables.fetch_snapshot(access, fingerprint_key, source_id),
+        variables.fetch_snapshot(access, fingerprint_key, compared_id),
+    )
+    if not differences:
+        text = f"The environment variables of {compared_label} are those of {source_id}."
         return CheckResult(True, text, (("done", text),))
-    lines = tuple(("failed", _line(one)) for one in found[:SHOWN])
-    names = ", ".join(quoted(one.name) for one in found[:SHOWN])
-    return CheckResult(False, f"{len(found)} variables of {named} differ from {source}: {names}.", lines)
+    lines = tuple(("failed", _format_change(change)) for change in differences[:MAX_LISTED_CHANGES])
+    names = ", ".join(sanitise_text(change.name) for change in differences[:MAX_LISTED_CHANGES])
+    return CheckResult(
+        False, f"{len(differences)} variables of {compared_label} differ from {source_id}: {names}.", lines
+    )
 
 
-def _line(change: Change) -> str:
-    when = f" on {change.changed_at:%Y-%m-%d %H:%M} UTC" if change.changed_at else ""
-    known = change.kind in (ADDED, REMOVED) or (change.before and change.after)
-    how = "" if known else " (told by its time: the value cannot be read)"
-    return f"{quoted(change.name)}: {change.kind}{when}{how}"
+def _format_change(change: VariableChange) -> str:
+    time_note = f" on {change.changed_at:%Y-%m-%d %H:%M} UTC" if change.changed_at else ""
+    is_certain = change.kind in (ADDED, REMOVED) or (change.before and change.after)
+    inference_note = "" if is_certain else " (told by its time: the value cannot be read)"
+    return f"{sanitise_text(change.name)}: {change.kind}{time_note}{inference_note}"

@@ -1,10 +1,10 @@
-"""Put an environment variable back to the value that an earlier deployment was built with.
+"""Restore an environment variable to the value that an earlier deployment was built with.
 
-Where the plan names no deployment, it is the newest build with another value than now, which may be the live one: the
-value from before the variable was changed, not that of an older release.
+If the plan names no deployment, the source is the latest build whose value differs from the current one, which may be
+the live build. That yields the value from before the change, not an older release's.
 
-The value goes from Vercel to Vercel: it is never in the plan, in an event or in a sentence. It does nothing until
-something is built again. Sensitive variables never tell their value, so people put those back.
+The value is read from and written to Vercel only; it never appears in a plan, event or message. It takes effect on the
+next build. Sensitive variables cannot be read, so they must be restored manually.
 """
 
 from __future__ import annotations
@@ -14,229 +14,285 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from apps.providers.adapters.vercel import client, deployments, outcomes, production_state, variables
-from apps.providers.adapters.vercel.action_kind import Way
-from apps.providers.adapters.vercel.actions import PUT_VARIABLE_BACK
+from apps.providers.adapters.vercel.action_handler import ActionHandler
+from apps.providers.adapters.vercel.actions import RESTORE_VARIABLE
 from apps.providers.adapters.vercel.client import API
-from apps.providers.adapters.vercel.variables import PRODUCTION, Kept
-from rollback_portal.sdk.api_client import Denied, credential, segment
+from apps.providers.adapters.vercel.variables import PRODUCTION, ProjectVariable
+from rollback_portal.sdk.api_client import AccessDeniedError, quote_path_segment, require_credential
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
-from rollback_portal.sdk.capabilities.variables import fingerprint
+from rollback_portal.sdk.capabilities.variables import compute_fingerprint
 from rollback_portal.sdk.contract import (
-    Access,
-    Call,
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
     Observation,
+    ObservedState,
     Outcome,
     OutcomeKind,
     ProviderError,
-    Seen,
-    Sending,
-    Settled,
+    ResolvedParameters,
 )
-from rollback_portal.sdk.http_client import Answer
-from rollback_portal.sdk.outcomes import LOOK, dig, quoted, refused, unknown
+from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
 
-SAME_AS = "as in"
-BUILDS_READ = 10  # the newest ones; one request each
-ENTER = "Enter the earlier value at Vercel from where you keep it, then build again."
+SAME_AS_READING = "as in"
+MAX_BUILDS_SEARCHED = 10  # newest first; one request each
+MANUAL_RESTORE_MESSAGE = "Enter the earlier value at Vercel from where you keep it, then build again."
 
 
-class ByHand(ProviderError):
-    """Only people can put it back, because Vercel does not tell the value."""
+class ManualRestoreRequiredError(ProviderError):
+    """The variable must be restored manually, because Vercel does not reveal the earlier value."""
 
 
 @dataclass(frozen=True)
-class Place:
-    """A variable as it is now (`kept` is None where production has none of that name) and the value wanted."""
+class VariableComparison:
+    """A variable's current and target values. `variable` is None if production has none with that name."""
 
-    kept: Kept | None
-    value: str | None
-    wanted: str
+    variable: ProjectVariable | None
+    current_value: str | None
+    target_value: str
 
 
-def settle(access: Access, call: Call) -> Settled:
-    """Find the build that had the value from before the change. Raises ProviderError where Vercel does not tell it."""
+def settle(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Find the build with the value from before the change. Raises ProviderError if it cannot be read."""
     name = call.parameters["variable"]
     if call.parameters.get("deployment"):
-        return Settled()
-    kept = _kept(access, name)
-    now = variables.project_values(access, [kept] if kept else []).get(name)
-    built = [(one, _built_with(access, one).get(name)) for one in deployments.deployments(access).found[:BUILDS_READ]]
-    other = [(one, value) for one, value in built if value != now]
-    if not other:
-        raise ByHand(f"The newest {len(built)} builds have the same {quoted(name)} as production has now. {ENTER}")
-    source, value = other[0]
+        return ResolvedParameters()
+    variable = _find_variable(access, name)
+    current_value = variables.fetch_project_values(access, [variable] if variable else []).get(name)
+    build_values = [
+        (build, _fetch_build_values(access, build).get(name))
+        for build in deployments.list_ready_deployments(access).deployments[:MAX_BUILDS_SEARCHED]
+    ]
+    differing_builds = [(build, value) for build, value in build_values if value != current_value]
+    if not differing_builds:
+        raise ManualRestoreRequiredError(
+            f"The newest {len(build_values)} builds have the same {sanitise_text(name)} as production has now. "
+            f"{MANUAL_RESTORE_MESSAGE}"
+        )
+    source, value = differing_builds[0]
     if not value:
         if value is not None:
-            raise ByHand(f"Vercel tells no value of {quoted(name)} for {_named(source)}. {ENTER}")
-        raise ByHand(
-            f"{quoted(name)} is new: {_named(source)} was built without it, so there is no earlier value. "
+            raise ManualRestoreRequiredError(
+                f"Vercel tells no value of {sanitise_text(name)} for {_describe_build(source)}. "
+                f"{MANUAL_RESTORE_MESSAGE}"
+            )
+        raise ManualRestoreRequiredError(
+            f"{sanitise_text(name)} is new: {_describe_build(source)} was built without it, "
+            "so there is no earlier value. "
             "If it has to go, delete it at Vercel, then build again."
         )
-    changed = f" It was last changed on {kept.changed_at:%Y-%m-%d %H:%M} UTC." if kept and kept.changed_at else ""
-    told = [("ok", f"{quoted(name)} gets the value from before the change, of {_named(source)}.{changed}")]
-    if further := next((one for one, earlier in other if earlier != value), None):
-        text = f"{quoted(name)} was changed more than once: {_named(further)} had yet another value."
-        told.append(("warning", f"{text} To get that one, name this build and propose again."))
-    return Settled({"deployment": source.reference}, told)
+    changed_note = (
+        f" It was last changed on {variable.changed_at:%Y-%m-%d %H:%M} UTC." if variable and variable.changed_at else ""
+    )
+    notes = [
+        (
+            "ok",
+            f"{sanitise_text(name)} gets the value from before the change, of {_describe_build(source)}.{changed_note}",
+        )
+    ]
+    if older_build := next((build for build, earlier_value in differing_builds if earlier_value != value), None):
+        text = (
+            f"{sanitise_text(name)} was changed more than once: {_describe_build(older_build)} had yet another value."
+        )
+        notes.append(("warning", f"{text} To get that one, name this build and propose again."))
+    return ResolvedParameters({"deployment": source.reference}, notes)
 
 
-def observe(access: Access, call: Call, sending: Sending | None) -> Observation:
-    """Say whether production's variable has the value that the deployment was built with."""
+def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    """Observe whether the production variable has the value that the deployment was built with."""
     name, source = call.parameters["variable"], call.parameters.get("deployment")
-    if sending and (made := _made_again(access, name, sending)):
-        text = f"{quoted(name)} was made again with the value of {source}. It is sensitive, so Vercel never tells it."
-        return Observation(Seen.DESIRED, text, {"variable": made.id}, as_of=datetime.now(UTC))
-    place = _place(access, call)
-    kept = place.kept
-    changed = kept.changed_at.isoformat() if kept and kept.changed_at else ""
-    identity = {"variable": kept.id if kept else "absent", "changed": changed}
-    key = credential(access, "token", "Vercel").encode()
-    readings = {"wanted": fingerprint(key, name, place.wanted)}
-    if place.value is not None:
-        readings["now"] = fingerprint(key, name, place.value)
-    if place.value == place.wanted:
-        text = f"{quoted(name)} has the value that {source} was built with."
-        return Observation(Seen.DESIRED, text, identity, readings, datetime.now(UTC))
-    if place.value is None:
-        text = f"Production has no {quoted(name)}; {source} was built with one."
-        return Observation(Seen.OTHER, text, identity, readings, datetime.now(UTC))
-    readings[SAME_AS] = _same_as(access, name, place.value)
-    others = [target for target in kept.targets if target != PRODUCTION] if kept else []
-    shared = f" It is shared with {', '.join(others)}, which change with it." if others else ""
-    when = f", changed {kept.changed_at:%Y-%m-%d %H:%M} UTC" if kept and kept.changed_at else ""
-    text = f"{quoted(name)} has another value than {source} was built with{when}.{shared}"
-    return Observation(Seen.OTHER, text, identity, readings, datetime.now(UTC))
+    if attempt and (recreated := _find_recreated_variable(access, name, attempt)):
+        text = (
+            f"{sanitise_text(name)} was made again with the value of {source}. It is sensitive, "
+            "so Vercel never tells it."
+        )
+        return Observation(ObservedState.DESIRED, text, {"variable": recreated.id}, as_of=datetime.now(UTC))
+    comparison = _compare_variable(access, call)
+    variable = comparison.variable
+    changed_at = variable.changed_at.isoformat() if variable and variable.changed_at else ""
+    identity = {"variable": variable.id if variable else "absent", "changed": changed_at}
+    fingerprint_key = require_credential(access, "token", "Vercel").encode()
+    readings = {"wanted": compute_fingerprint(fingerprint_key, name, comparison.target_value)}
+    if comparison.current_value is not None:
+        readings["now"] = compute_fingerprint(fingerprint_key, name, comparison.current_value)
+    if comparison.current_value == comparison.target_value:
+        text = f"{sanitise_text(name)} has the value that {source} was built with."
+        return Observation(ObservedState.DESIRED, text, identity, readings, datetime.now(UTC))
+    if comparison.current_value is None:
+        text = f"Production has no {sanitise_text(name)}; {source} was built with one."
+        return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
+    readings[SAME_AS_READING] = _find_live_with_value(access, name, comparison.current_value)
+    other_targets = [target for target in variable.targets if target != PRODUCTION] if variable else []
+    shared_note = f" It is shared with {', '.join(other_targets)}, which change with it." if other_targets else ""
+    changed_note = f", changed {variable.changed_at:%Y-%m-%d %H:%M} UTC" if variable and variable.changed_at else ""
+    text = f"{sanitise_text(name)} has another value than {source} was built with{changed_note}.{shared_note}"
+    return Observation(ObservedState.OTHER, text, identity, readings, datetime.now(UTC))
 
 
-def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Set the variable to the deployment's value, or make it again where it is gone."""
+def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    """Set the variable to the deployment's value, recreating it if it was deleted."""
     name, source = call.parameters["variable"], call.parameters.get("deployment")
     try:
-        place = _place(access, call)
-    except ByHand as error:
-        return refused(f"{error} Nothing was sent.", needs_operator=True)
-    base = f"projects/{client.project_path(access)}/env"
-    if place.kept:
-        path = f"/v9/{base}/{segment(place.kept.id, 'a variable id')}"
-        answer = API.change(access, sending, "PATCH", path, client.scope(access), body={"value": place.wanted})
+        comparison = _compare_variable(access, call)
+    except ManualRestoreRequiredError as error:
+        return rejected_outcome(f"{error} Nothing was sent.", needs_operator=True)
+    env_path = f"projects/{client.get_project_segment(access)}/env"
+    if comparison.variable:
+        path = f"/v9/{env_path}/{quote_path_segment(comparison.variable.id, 'a variable id')}"
+        response = API.mutate(
+            access, attempt, "PATCH", path, client.get_team_query(access), body={"value": comparison.target_value}
+        )
     else:
-        kind = "sensitive" if _only_sensitive(access) else "encrypted"
-        body = {"key": name, "value": place.wanted, "type": kind, "target": [PRODUCTION], "comment": _comment(sending)}
-        answer = API.change(access, sending, "POST", f"/v10/{base}", client.scope(access), body=body)
-    doing = f"put {quoted(name)} back to its value of {source}"
-    if not answer.ok:
-        return outcomes.refusal(access, answer, doing, secret=place.wanted)
-    return _accepted(answer, name, doing, place.wanted)
+        variable_type = "sensitive" if _team_requires_sensitive(access) else "encrypted"
+        body = {
+            "key": name,
+            "value": comparison.target_value,
+            "type": variable_type,
+            "target": [PRODUCTION],
+            "comment": _build_comment(attempt),
+        }
+        response = API.mutate(access, attempt, "POST", f"/v10/{env_path}", client.get_team_query(access), body=body)
+    operation = f"put {sanitise_text(name)} back to its value of {source}"
+    if not response.ok:
+        return outcomes.classify_error(access, response, operation, secret=comparison.target_value)
+    return _classify_success_response(response, name, operation, comparison.target_value)
 
 
-def inverse(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that puts the value back that it had; None where no live deployment was built with that."""
-    source = str(baseline.readings.get(SAME_AS) or "")
-    if not source or baseline.seen is not Seen.OTHER:
+def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
+    """Return the call that restores the previous value, or None if the live deployment did not have it."""
+    source = str(baseline.readings.get(SAME_AS_READING) or "")
+    if not source or baseline.seen is not ObservedState.OTHER:
         return None
-    return Call(PUT_VARIABLE_BACK.name, {"variable": call.parameters["variable"], "deployment": source})
+    return ActionCall(RESTORE_VARIABLE.name, {"variable": call.parameters["variable"], "deployment": source})
 
 
-def stays(call: Call) -> Sequence[str]:
-    """Say what a changed variable does not change."""
+def list_caveats(call: ActionCall) -> Sequence[str]:
+    """List what changing a variable does not affect."""
     return (
         "Deployments that are built already: they keep the value they were built with until one is built again.",
         "Variables of one branch only, of other environments and shared ones of the team.",
     )
 
 
-def _comment(sending: Sending) -> str:
-    return f"Put back by the rollback portal, {sending.marker}"
+def _build_comment(attempt: AttemptContext) -> str:
+    return f"Put back by the rollback portal, {attempt.marker}"
 
 
-def _made_again(access: Access, name: str, sending: Sending) -> Kept | None:
-    """Return the sensitive variable that this step has made, or None: only its comment can tell that it has."""
-    for one in variables.in_production(access):
-        if one.name == name and not one.readable and sending.marker and one.comment == _comment(sending):
-            return one
+def _find_recreated_variable(access: ConnectionConfig, name: str, attempt: AttemptContext) -> ProjectVariable | None:
+    """Return the sensitive variable that this step created, or None. Only its comment identifies it."""
+    for variable in variables.list_production_variables(access):
+        if (
+            variable.name == name
+            and not variable.readable
+            and attempt.marker
+            and variable.comment == _build_comment(attempt)
+        ):
+            return variable
     return None
 
 
-def _only_sensitive(access: Access) -> bool:
-    """Say whether the team lets nobody make a variable whose value can be read."""
-    team = access.settings.get("team_id", "")
+def _team_requires_sensitive(access: ConnectionConfig) -> bool:
+    """Return True if the team's policy allows only sensitive variables to be created."""
+    team_id = access.settings.get("team_id", "")
     try:
-        answer = API.read(access, f"/v2/teams/{segment(team, 'a Vercel team id')}") if team else None
-        return bool(answer and answer.ok and dig(answer.json(), "sensitiveEnvironmentVariablePolicy") == "on")
+        response = API.read(access, f"/v2/teams/{quote_path_segment(team_id, 'a Vercel team id')}") if team_id else None
+        return bool(response and response.ok and dig(response.json(), "sensitiveEnvironmentVariablePolicy") == "on")
     except ProviderError:
-        return False  # Vercel itself refuses it then, or makes it sensitive
+        return False  # Vercel then rejects it or makes it sensitive
 
 
-def _place(access: Access, call: Call) -> Place:
-    """Return the variable now and as wanted. Raises ProviderError, ByHand where Vercel does not tell the value."""
+def _compare_variable(access: ConnectionConfig, call: ActionCall) -> VariableComparison:
+    """Return the variable's current and target values.
+
+    Raises ProviderError, or ManualRestoreRequiredError if Vercel does not reveal the value.
+    """
     name, source = call.parameters["variable"], call.parameters.get("deployment")
-    kept = _kept(access, name)
+    variable = _find_variable(access, name)
     if not source:
-        raise ByHand(f"No build was found that had the earlier value of {quoted(name)}. {ENTER}")
-    wanted = _wanted(access, name, source)
-    value = variables.project_values(access, [kept] if kept else []).get(name)
-    if kept and value is None:
-        raise ProviderError(f"Vercel does not tell the value of {quoted(name)} to this token.")
-    if not wanted and value != wanted:  # which is also what it tells of a variable that was sensitive then
-        raise ByHand(f"Vercel tells no value of {quoted(name)} for {source}: it was sensitive then, or empty. {ENTER}")
-    return Place(kept, value, wanted)
-
-
-def _kept(access: Access, name: str) -> Kept | None:
-    """Return the variable as production has it, or None. Raises ProviderError, ByHand for a sensitive one."""
-    kept = [one for one in variables.in_production(access) if one.name == name]
-    if len(kept) > 1:
-        raise ProviderError(f"Vercel has {len(kept)} production variables called {quoted(name)}; change them there.")
-    if kept and not kept[0].readable:
-        raise ByHand(
-            f"{quoted(name)} is sensitive: Vercel never tells its value, so the portal cannot put it back. {ENTER}"
+        raise ManualRestoreRequiredError(
+            f"No build was found that had the earlier value of {sanitise_text(name)}. {MANUAL_RESTORE_MESSAGE}"
         )
-    return kept[0] if kept else None
+    target_value = _fetch_target_value(access, name, source)
+    current_value = variables.fetch_project_values(access, [variable] if variable else []).get(name)
+    if variable and current_value is None:
+        raise ProviderError(f"Vercel does not tell the value of {sanitise_text(name)} to this token.")
+    if not target_value and current_value != target_value:  # a formerly sensitive variable also reads as empty
+        raise ManualRestoreRequiredError(
+            f"Vercel tells no value of {sanitise_text(name)} for {source}: it was sensitive then, or empty. "
+            f"{MANUAL_RESTORE_MESSAGE}"
+        )
+    return VariableComparison(variable, current_value, target_value)
 
 
-def _built_with(access: Access, build: HostedDeployment) -> dict[str, str]:
+def _find_variable(access: ConnectionConfig, name: str) -> ProjectVariable | None:
+    """Return the production variable with this name, or None.
+
+    Raises ProviderError, or ManualRestoreRequiredError if it is sensitive.
+    """
+    matches = [variable for variable in variables.list_production_variables(access) if variable.name == name]
+    if len(matches) > 1:
+        raise ProviderError(
+            f"Vercel has {len(matches)} production variables called {sanitise_text(name)}; change them there."
+        )
+    if matches and not matches[0].readable:
+        raise ManualRestoreRequiredError(
+            f"{sanitise_text(name)} is sensitive: Vercel never tells its value, so the portal cannot put it back. "
+            f"{MANUAL_RESTORE_MESSAGE}"
+        )
+    return matches[0] if matches else None
+
+
+def _fetch_build_values(access: ConnectionConfig, build: HostedDeployment) -> dict[str, str]:
     try:
-        return variables.deployment_values(access, build.reference)
-    except Denied as error:
-        raise ByHand(f"{error} {ENTER}") from None
+        return variables.fetch_deployment_values(access, build.reference)
+    except AccessDeniedError as error:
+        raise ManualRestoreRequiredError(f"{error} {MANUAL_RESTORE_MESSAGE}") from None
 
 
-def _named(build: HostedDeployment) -> str:
+def _describe_build(build: HostedDeployment) -> str:
     return f"{build.reference} (built {build.created_at:%Y-%m-%d %H:%M} UTC)" if build.created_at else build.reference
 
 
-def _wanted(access: Access, name: str, source: str) -> str:
+def _fetch_target_value(access: ConnectionConfig, name: str, source: str) -> str:
     try:
-        values = variables.deployment_values(access, source)
-    except Denied as error:
-        raise ByHand(f"{error} Enter the earlier value of {quoted(name)} at Vercel, then build again.") from None
+        values = variables.fetch_deployment_values(access, source)
+    except AccessDeniedError as error:
+        raise ManualRestoreRequiredError(
+            f"{error} Enter the earlier value of {sanitise_text(name)} at Vercel, then build again."
+        ) from None
     if name not in values:
-        raise ProviderError(f"{source} was built without {quoted(name)}: there is no value to put back.")
+        raise ProviderError(f"{source} was built without {sanitise_text(name)}: there is no value to put back.")
     return values[name]
 
 
-def _same_as(access: Access, name: str, value: str) -> str:
-    """Return the live deployment where it was built with this value, else an empty text."""
+def _find_live_with_value(access: ConnectionConfig, name: str, value: str) -> str:
+    """Return the live deployment's ID if it was built with this value, otherwise an empty string."""
     try:
-        live = production_state.production(access).live.reference
-        return live if live and variables.deployment_values(access, live).get(name) == value else ""
+        live_id = production_state.fetch_production(access).live.reference
+        return live_id if live_id and variables.fetch_deployment_values(access, live_id).get(name) == value else ""
     except ProviderError:
-        return ""  # only the way back is not known then
+        return ""  # only the inverse call is lost
 
 
-def _accepted(answer: Answer, name: str, doing: str, secret: str) -> Outcome:
-    """Return how an answer of success ended; Vercel answers 201 also when it made nothing (`failed`)."""
-    body = answer.json()
-    made = dig(body, "created", 0) or dig(body, "created") or body
-    failed = dig(body, "failed") or []
-    if failed:
-        said = quoted(dig(failed, 0, "error", "message") or dig(failed, 0, "error", "code"))
-        quote = f" It says: “{said}”." if said and secret not in said else ""
-        return refused(f"Vercel could not {doing}.{quote} Nothing was changed.", answer=answer)
-    if dig(made, "key") != name:
-        return unknown(f"Vercel answered {answer.status}, but not about {quoted(name)}. {LOOK}", answer)
-    text = f"Vercel set {quoted(name)}. It counts from the next build on."
-    return Outcome(OutcomeKind.SUCCEEDED, text, status=answer.status, evidence={"variable": str(dig(made, "id") or "")})
+def _classify_success_response(response: Response, name: str, operation: str, secret: str) -> Outcome:
+    """Classify a 2xx response. Vercel returns 201 even if nothing was created, with errors under `failed`."""
+    body = response.json()
+    variable = dig(body, "created", 0) or dig(body, "created") or body
+    failures = dig(body, "failed") or []
+    if failures:
+        error_text = sanitise_text(dig(failures, 0, "error", "message") or dig(failures, 0, "error", "code"))
+        quote = f" It says: “{error_text}”." if error_text and secret not in error_text else ""
+        return rejected_outcome(f"Vercel could not {operation}.{quote} Nothing was changed.", response=response)
+    if dig(variable, "key") != name:
+        return ambiguous_outcome(
+            f"Vercel answered {response.status}, but not about {sanitise_text(name)}. {UNKNOWN_EFFECT_MESSAGE}",
+            response,
+        )
+    text = f"Vercel set {sanitise_text(name)}. It counts from the next build on."
+    return Outcome(
+        OutcomeKind.SUCCEEDED, text, status=response.status, evidence={"variable": str(dig(variable, "id") or "")}
+    )
 
 
-WAY = Way(observe, apply, stays, inverse=inverse, settle=settle)
+HANDLER = ActionHandler(observe, apply, list_caveats, inverse=inverse, settle=settle)

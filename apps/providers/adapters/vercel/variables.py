@@ -1,7 +1,8 @@
-"""Environment variables at Vercel: what production has now, what a deployment was built with. Reads only.
+"""Read Vercel environment variables: production's current ones, and those a deployment was built with.
 
-Names, kinds and times come from the project's list; values from `env/pull`, as Vercel's own command line reads them,
-of the project or of one deployment. A sensitive variable never tells its value. What Vercel itself adds is left out.
+Names, types and timestamps come from the project's variable list. Values come from `env/pull` for the project or a
+deployment, as in the Vercel CLI. Sensitive variables never reveal their value. System variables added by Vercel are
+omitted.
 """
 
 from __future__ import annotations
@@ -14,23 +15,23 @@ from typing import Any
 
 from apps.providers.adapters.vercel import client
 from apps.providers.adapters.vercel.client import API
-from rollback_portal.sdk.api_client import Denied, segment
-from rollback_portal.sdk.capabilities.variables import Variable, fingerprint
-from rollback_portal.sdk.contract import Access, ProviderError
-from rollback_portal.sdk.http_client import Answer
+from rollback_portal.sdk.api_client import AccessDeniedError, quote_path_segment
+from rollback_portal.sdk.capabilities.variables import Variable, compute_fingerprint
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig
 
 PRODUCTION = "production"
-MOST_PAGES = 20
-OWN_NAMES = re.compile(r"VERCEL|VERCEL_.+|TURBO_.+|NX_DAEMON")  # what Vercel puts in by itself
+MAX_PAGES = 20
+SYSTEM_VARIABLE_RE = re.compile(r"VERCEL|VERCEL_.+|TURBO_.+|NX_DAEMON")  # injected by Vercel
 UNREADABLE_KINDS = ("sensitive", "secret")
-# Codes by which Vercel wants a person to sign in afresh before it shows variables; no token can do that.
-CHALLENGES = ("challenge_required", "challenge_required_email_otp", "user_auth_required")
+# Vercel requires a user to reauthenticate before it shows the variables, which a token cannot do.
+REAUTH_ERROR_CODES = ("challenge_required", "challenge_required_email_otp", "user_auth_required")
 
 
 @dataclass(frozen=True)
-class Kept:
-    """A variable as the project keeps it; `targets` are the environments that share this one value."""
+class ProjectVariable:
+    """A project's environment variable. `targets` are the environments that share its value."""
 
     id: str
     name: str
@@ -41,124 +42,152 @@ class Kept:
 
     @property
     def readable(self) -> bool:
-        """Whether Vercel ever tells its value."""
+        """Whether Vercel reveals the value."""
         return self.kind not in UNREADABLE_KINDS
 
 
-def snapshot(access: Access, key: bytes, deployment: str = "") -> list[Variable]:
-    """Return production's variables now, or those of a deployment, by name. Raises ProviderError."""
-    kept = {one.name: one for one in in_production(access)}
+def fetch_snapshot(access: ConnectionConfig, fingerprint_key: bytes, deployment: str = "") -> list[Variable]:
+    """Return the current production variables, or a deployment's, sorted by name. Raises ProviderError."""
+    variables_by_name = {variable.name: variable for variable in list_production_variables(access)}
     if deployment:
-        return _of_deployment(access, key, deployment, kept)
-    values = project_values(access, list(kept.values()))
+        return _snapshot_deployment(access, fingerprint_key, deployment, variables_by_name)
+    values = fetch_project_values(access, list(variables_by_name.values()))
     return [
-        Variable(name, fingerprint(key, name, values[name]) if name in values else "", one.changed_at)
-        for name, one in sorted(kept.items())
+        Variable(
+            name,
+            compute_fingerprint(fingerprint_key, name, values[name]) if name in values else "",
+            variable.changed_at,
+        )
+        for name, variable in sorted(variables_by_name.items())
     ]
 
 
-def in_production(access: Access) -> list[Kept]:
-    """Return the project's production variables, without those of one branch only. Raises ProviderError."""
-    path, query = f"/v10/projects/{client.project_path(access)}/env", client.scope(access)
-    found: list[Kept] = []
-    until: Any = None
-    for _ in range(MOST_PAGES):
-        answer = API.read(access, path, {**query, "until": until})
-        body = answer.json() if answer.ok else None
-        items = dig(body, "envs")
-        if not isinstance(items, list):
-            raise _unreadable(access, answer, "The list of environment variables")
-        found += [one for item in items if (one := _kept(item))]
-        until = dig(body, "pagination", "next")
-        if not until:
-            return found
+def list_production_variables(access: ConnectionConfig) -> list[ProjectVariable]:
+    """Return the project's production variables, excluding branch-specific ones. Raises ProviderError."""
+    path, query = f"/v10/projects/{client.get_project_segment(access)}/env", client.get_team_query(access)
+    project_variables: list[ProjectVariable] = []
+    cursor: Any = None
+    for _ in range(MAX_PAGES):
+        response = API.read(access, path, {**query, "until": cursor})
+        body = response.json() if response.ok else None
+        rows = dig(body, "envs")
+        if not isinstance(rows, list):
+            raise _build_read_error(access, response, "The list of environment variables")
+        project_variables += [variable for row in rows if (variable := _parse_variable(row))]
+        cursor = dig(body, "pagination", "next")
+        if not cursor:
+            return project_variables
     raise ProviderError("Vercel lists more environment variables than the portal reads.")
 
 
-def project_values(access: Access, kept: Sequence[Kept]) -> dict[str, str]:
-    """Return the values of the readable ones, by name: with one request, else one by one. Raises ProviderError."""
-    wanted = [one for one in kept if one.readable]
+def fetch_project_values(access: ConnectionConfig, project_variables: Sequence[ProjectVariable]) -> dict[str, str]:
+    """Return the readable variables' values by name, in bulk or else individually. Raises ProviderError."""
+    readable_variables = [variable for variable in project_variables if variable.readable]
     try:
-        pulled = pull(access, f"{client.project_path(access)}/{PRODUCTION}")
-    except Denied:
-        pulled = {}  # a token may be allowed the one and not the other
-    found = {one.name: pulled[one.name] for one in wanted if one.name in pulled}
-    for one in wanted:
-        if one.name not in found and (value := _value(access, one)) is not None:
-            found[one.name] = value
-    return found
+        pulled_values = pull_values(access, f"{client.get_project_segment(access)}/{PRODUCTION}")
+    except AccessDeniedError:
+        pulled_values = {}  # the token may still read them individually
+    values_by_name = {
+        variable.name: pulled_values[variable.name] for variable in readable_variables if variable.name in pulled_values
+    }
+    for variable in readable_variables:
+        if variable.name not in values_by_name and (value := _fetch_value(access, variable)) is not None:
+            values_by_name[variable.name] = value
+    return values_by_name
 
 
-def deployment_values(access: Access, deployment: str) -> dict[str, str]:
-    """Return name and value of what a deployment was built with. Raises ProviderError, Denied where it is not told."""
-    return pull(access, segment(deployment, "a deployment id"))
+def fetch_deployment_values(access: ConnectionConfig, deployment: str) -> dict[str, str]:
+    """Return the variables that a deployment was built with.
+
+    Raises ProviderError, or AccessDeniedError if Vercel does not reveal them.
+    """
+    return pull_values(access, quote_path_segment(deployment, "a deployment id"))
 
 
-def pull(access: Access, what: str) -> dict[str, str]:
-    """Return the values that `env/pull` tells of a project's environment or of a deployment. Raises ProviderError."""
-    answer = API.read(access, f"/v3/env/pull/{what}", client.scope(access))
-    body = answer.json() if answer.ok else None
+def pull_values(access: ConnectionConfig, source_path: str) -> dict[str, str]:
+    """Return the `env/pull` values of a project environment or a deployment. Raises ProviderError."""
+    response = API.read(access, f"/v3/env/pull/{source_path}", client.get_team_query(access))
+    body = response.json() if response.ok else None
     if not isinstance(dig(body, "env"), dict):
-        raise _unreadable(access, answer, "The values of the environment variables")
-    together = {**(dig(body, "buildEnv") or {}), **dig(body, "env")}
-    return {str(name): value for name, value in together.items() if isinstance(value, str) and not _own(str(name))}
+        raise _build_read_error(access, response, "The values of the environment variables")
+    merged_env = {**(dig(body, "buildEnv") or {}), **dig(body, "env")}
+    return {
+        str(name): value
+        for name, value in merged_env.items()
+        if isinstance(value, str) and not _is_system_variable(str(name))
+    }
 
 
-def _of_deployment(access: Access, key: bytes, deployment: str, kept: dict[str, Kept]) -> list[Variable]:
-    """Return the deployment's variables; where Vercel does not tell them, what the times alone say."""
-    built = _built_at(access, deployment)
+def _snapshot_deployment(
+    access: ConnectionConfig, fingerprint_key: bytes, deployment: str, variables_by_name: dict[str, ProjectVariable]
+) -> list[Variable]:
+    """Return a deployment's variables. If their values cannot be read, fall back to timestamps only."""
+    built_at = _fetch_build_time(access, deployment)
     try:
-        values = deployment_values(access, deployment)
-    except Denied:
-        return [_then(name, "", one, built) for name, one in sorted(kept.items())]
-    # Sensitive ones are told as an empty text, or left out; of those that are gone the empty text is all there is.
-    silent = {name for name, one in kept.items() if not one.readable}
-    silent |= {name for name, value in values.items() if not value and name not in kept}
-    marks = {name: fingerprint(key, name, value) for name, value in values.items() if name not in silent}
-    return [_then(name, marks.get(name, ""), kept.get(name), built) for name in sorted(marks.keys() | silent)]
+        values = fetch_deployment_values(access, deployment)
+    except AccessDeniedError:
+        return [
+            _build_variable_as_of(name, "", variable, built_at) for name, variable in sorted(variables_by_name.items())
+        ]
+    # Sensitive values are returned empty or omitted. For a deleted variable, the empty value is the only indication.
+    unreadable_names = {name for name, variable in variables_by_name.items() if not variable.readable}
+    unreadable_names |= {name for name, value in values.items() if not value and name not in variables_by_name}
+    fingerprints = {
+        name: compute_fingerprint(fingerprint_key, name, value)
+        for name, value in values.items()
+        if name not in unreadable_names
+    }
+    return [
+        _build_variable_as_of(name, fingerprints.get(name, ""), variables_by_name.get(name), built_at)
+        for name in sorted(fingerprints.keys() | unreadable_names)
+    ]
 
 
-def _then(name: str, mark: str, kept: Kept | None, built: datetime | None) -> Variable:
-    """Return a variable as it was at `built`; a change after that leaves the time of the one before unknown."""
-    changed = kept.changed_at if kept else None
-    known = changed if changed and built and changed <= built else None
-    return Variable(name, mark, known)
+def _build_variable_as_of(
+    name: str, value_fingerprint: str, variable: ProjectVariable | None, built_at: datetime | None
+) -> Variable:
+    """Return a variable as of `built_at`. If it has changed since, its earlier change time is unknown."""
+    changed_at = variable.changed_at if variable else None
+    known_changed_at = changed_at if changed_at and built_at and changed_at <= built_at else None
+    return Variable(name, value_fingerprint, known_changed_at)
 
 
-def _built_at(access: Access, deployment: str) -> datetime | None:
-    answer = API.read(access, f"/v13/deployments/{segment(deployment, 'a deployment id')}", client.scope(access))
-    body = answer.json() if answer.ok else None
+def _fetch_build_time(access: ConnectionConfig, deployment: str) -> datetime | None:
+    response = API.read(
+        access, f"/v13/deployments/{quote_path_segment(deployment, 'a deployment id')}", client.get_team_query(access)
+    )
+    body = response.json() if response.ok else None
     if not isinstance(body, dict):
-        raise API.unreadable(access, answer, f"The deployment {deployment}")
-    return client.moment(dig(body, "createdAt") or dig(body, "created"))
+        raise API.build_read_error(access, response, f"The deployment {deployment}")
+    return client.parse_timestamp_ms(dig(body, "createdAt") or dig(body, "created"))
 
 
-def _value(access: Access, one: Kept) -> str | None:
-    path = f"/v1/projects/{client.project_path(access)}/env/{segment(one.id, 'a variable id')}"
-    answer = API.read(access, path, client.scope(access))
-    value = dig(answer.json(), "value") if answer.ok else None
+def _fetch_value(access: ConnectionConfig, variable: ProjectVariable) -> str | None:
+    path = f"/v1/projects/{client.get_project_segment(access)}/env/{quote_path_segment(variable.id, 'a variable id')}"
+    response = API.read(access, path, client.get_team_query(access))
+    value = dig(response.json(), "value") if response.ok else None
     return value if isinstance(value, str) else None
 
 
-def _kept(item: Any) -> Kept | None:
-    """Return a listed variable where production uses it as a whole; `target` may be one text or a list."""
-    given = dig(item, "target") or []
-    targets = (given,) if isinstance(given, str) else tuple(str(target) for target in given)
-    name, reference = dig(item, "key"), dig(item, "id")
-    if PRODUCTION not in targets or dig(item, "gitBranch") or not isinstance(name, str) or _own(name):
+def _parse_variable(row: Any) -> ProjectVariable | None:
+    """Parse a listed variable if it applies to all of production. `target` may be a string or a list."""
+    raw_targets = dig(row, "target") or []
+    targets = (raw_targets,) if isinstance(raw_targets, str) else tuple(str(target) for target in raw_targets)
+    name, variable_id = dig(row, "key"), dig(row, "id")
+    if PRODUCTION not in targets or dig(row, "gitBranch") or not isinstance(name, str) or _is_system_variable(name):
         return None
-    changed = client.moment(dig(item, "updatedAt") or dig(item, "createdAt"))
-    # `visibility` (config or secret) decides where it is set; older variables have only a `type`.
-    kind = str(dig(item, "visibility") or dig(item, "type") or "")
-    return Kept(str(reference or ""), name, kind, targets, changed, str(dig(item, "comment") or ""))
+    changed_at = client.parse_timestamp_ms(dig(row, "updatedAt") or dig(row, "createdAt"))
+    # `visibility` (config or secret) takes precedence; older variables only have a `type`.
+    kind = str(dig(row, "visibility") or dig(row, "type") or "")
+    return ProjectVariable(str(variable_id or ""), name, kind, targets, changed_at, str(dig(row, "comment") or ""))
 
 
-def _unreadable(access: Access, answer: Answer, what: str) -> ProviderError:
-    if client.error_code(answer) in CHALLENGES:
+def _build_read_error(access: ConnectionConfig, response: Response, subject: str) -> ProviderError:
+    if client.get_error_code(response) in REAUTH_ERROR_CODES:
         text = "Vercel shows them only to a person who has just signed in, never to a token."
-        return Denied(f"{what} could not be read: {text} Look at them on the project's page.")
-    return API.unreadable(access, answer, what)
+        return AccessDeniedError(f"{subject} could not be read: {text} Look at them on the project's page.")
+    return API.build_read_error(access, response, subject)
 
 
-def _own(name: str) -> bool:
-    return bool(OWN_NAMES.fullmatch(name))
+def _is_system_variable(name: str) -> bool:
+    return bool(SYSTEM_VARIABLE_RE.fullmatch(name))

@@ -1,4 +1,4 @@
-"""Count who came to production, as Vercel Web Analytics tells it. Source: REST API reference, web-analytics."""
+"""Production visitor counts from Vercel Web Analytics. Source: REST API reference, web-analytics."""
 
 from __future__ import annotations
 
@@ -7,33 +7,45 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from apps.providers.adapters.vercel import client
-from rollback_portal.sdk.check_support import finite, measured
-from rollback_portal.sdk.contract import Access, Call, Check, CheckResult
-from rollback_portal.sdk.declarations import moment
+from rollback_portal.sdk.check_support import evaluate_measurement, parse_finite
+from rollback_portal.sdk.contract import ActionCall, Check, CheckResult, ConnectionConfig
+from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.outcomes import dig
 
-FINEST_SECONDS = 3600.0  # Vercel widens a shorter window by itself
-VISITORS = Check("visitors", "Visitors", (), "visitors", FINEST_SECONDS)
-PAGE_VIEWS = Check("page_views", "Page views", (), "page views", FINEST_SECONDS)
-COUNTED: Mapping[str, tuple[Check, str]] = {
+RESOLUTION_SECONDS = 3600.0  # Vercel widens shorter windows
+VISITORS = Check("visitors", "Visitors", (), "visitors", RESOLUTION_SECONDS)
+PAGE_VIEWS = Check("page_views", "Page views", (), "page views", RESOLUTION_SECONDS)
+METRICS_BY_CHECK: Mapping[str, tuple[Check, str]] = {
     VISITORS.name: (VISITORS, "visitors"),
     PAGE_VIEWS.name: (PAGE_VIEWS, "pageviews"),
 }
 
 
-def examine(access: Access, call: Call) -> CheckResult:
-    """Return how many came in the window, which Vercel may have widened. Raises ProviderError."""
-    (check, name), now = COUNTED[call.action], datetime.now(UTC)
-    since = now - timedelta(minutes=float(call.parameters["window_minutes"]))
-    query = {"projectId": access.settings.get("project_id"), "since": since.isoformat(), "until": now.isoformat()}
-    answer = client.API.read(access, "/v1/query/web-analytics/visits/count", {**query, **client.scope(access)})
-    body = answer.json() if answer.ok else None
+def examine(access: ConnectionConfig, call: ActionCall) -> CheckResult:
+    """Return the count for the window, which Vercel may have widened. Raises ProviderError."""
+    (check, metric_name), now = METRICS_BY_CHECK[call.action], datetime.now(UTC)
+    window_start = now - timedelta(minutes=float(call.parameters["window_minutes"]))
+    query = {
+        "projectId": access.settings.get("project_id"),
+        "since": window_start.isoformat(),
+        "until": now.isoformat(),
+    }
+    response = client.API.read(
+        access, "/v1/query/web-analytics/visits/count", {**query, **client.get_team_query(access)}
+    )
+    body = response.json() if response.ok else None
     if not isinstance(dig(body, "data"), dict):
-        raise client.API.unreadable(access, answer, "The visits (Web Analytics has to be on for the project)")
-    return measured(check, call.parameters, finite(dig(body, "data", name)), window_seconds=_window(body), as_of=now)
+        raise client.API.build_read_error(access, response, "The visits (Web Analytics has to be on for the project)")
+    return evaluate_measurement(
+        check,
+        call.parameters,
+        parse_finite(dig(body, "data", metric_name)),
+        window_seconds=_get_window_seconds(body),
+        as_of=now,
+    )
 
 
-def _window(body: Any) -> float | None:
-    """Return how many seconds were really counted, or None where Vercel does not say."""
-    since, until = (moment(str(dig(body, "query", name) or "")) for name in ("since", "until"))
+def _get_window_seconds(body: Any) -> float | None:
+    """Return the length of the window that was actually counted, or None if it is not reported."""
+    since, until = (parse_timestamp(str(dig(body, "query", name) or "")) for name in ("since", "until"))
     return (until - since).total_seconds() if since and until and until > since else None

@@ -1,4 +1,4 @@
-"""bin/portal listen: hold lines open to providers that cannot reach this installation (Slack's Socket Mode)."""
+"""bin/portal listen: keep outbound connections to providers that cannot send webhooks here (Slack Socket Mode)."""
 
 import signal
 import threading
@@ -6,18 +6,18 @@ from typing import Any
 
 from django.core.management.base import BaseCommand
 
-from apps.providers.connections.listeners import keep_lines
+from apps.providers.connections.listeners import run_listeners
 
 
 class Command(BaseCommand):
-    """Runs beside the workers until it is stopped."""
+    """Runs alongside the workers until it is stopped."""
 
     help = "Holds a line open for every connection with an app-level token, until SIGTERM or Ctrl-C."
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Hold the lines."""
-        stop = threading.Event()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            signal.signal(number, lambda *_: stop.set())
+        """Run the listeners until SIGTERM or SIGINT."""
+        stop_event = threading.Event()
+        for signum in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(signum, lambda *_: stop_event.set())
         self.stderr.write("Holding lines for connections that are set up for one. Stop with Ctrl-C.")
-        keep_lines(stop)
+        run_listeners(stop_event)

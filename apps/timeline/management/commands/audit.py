@@ -1,4 +1,4 @@
-"""`audit`: recompute every chain of the record, write it out, or tell the key that signs its anchors."""
+"""`audit`: verify the audit log's hash chains, export the log, or print the anchors' public key."""
 
 from __future__ import annotations
 
@@ -14,109 +14,109 @@ from django.db import transaction
 
 from apps.timeline.anchors import signatures
 from apps.timeline.audit import daily_check, export
-from apps.timeline.audit_log import SYSTEM, record
-from apps.timeline.events import RECORD_EXPORTED
-from apps.timeline.exceptions import Refused
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.events import AUDIT_LOG_EXPORTED
+from apps.timeline.exceptions import ApplicationError
 
-Days = tuple[date | None, date | None]  # the first and the last one; None: from the beginning, until now
+DateRange = tuple[date | None, date | None]  # first and last day; None means unbounded
 
 
 class Command(BaseCommand):
-    """Exit 0 when every record is whole and lies under its anchors, 1 with the first bad one otherwise."""
+    """Exit 0 if every chain is intact and matches its anchors; otherwise exit 1 with the first bad entry."""
 
     help = "Recompute every hash chain and compare it with its anchors; export the record; show the anchors' key."
-    requires_system_checks = []  # they read every address of the portal, and somebody waits
+    requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        """Take the deed, and for an export of whom and where to."""
         parser.add_argument("deed", choices=["verify", "export", "key"], help="what to do with the record")
         parser.add_argument("--organisation", metavar="SLUG", help="export: only this one's record (all of them)")
-        for name, which in (("--since", "first"), ("--until", "last")):
+        for name, boundary in (("--since", "first"), ("--until", "last")):
             parser.add_argument(
-                name, metavar="DAY", type=date.fromisoformat, help=f"export: the {which} day, 2026-10-01"
+                name, metavar="DAY", type=date.fromisoformat, help=f"export: the {boundary} day, 2026-10-01"
             )
         parser.add_argument("--output", metavar="FILE", type=Path, help="export: where to (standard output)")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        """Do the one that was asked for."""
         if options["deed"] == "verify":
             self._verify()
         elif options["deed"] == "export":
             self._export(options["organisation"], options["output"], (options["since"], options["until"]))
         else:
-            self._tell_key()
+            self._print_public_key()
 
     def _verify(self) -> None:
         try:
-            verdict = daily_check.verify_everything()
-        except signatures.KeyUnusable as trouble:
-            raise CommandError(f"{trouble} The record was not verified.") from None
-        if verdict.faults:
-            raise CommandError("\n".join(verdict.faults))
-        erased = f", {verdict.erased} of them with an erased name" if verdict.erased else ""
+            report = daily_check.verify_all()
+        except signatures.SigningKeyError as error:
+            raise CommandError(f"{error} The record was not verified.") from None
+        if report.faults:
+            raise CommandError("\n".join(report.faults))
+        erased_note = f", {report.erased} of them with an erased name" if report.erased else ""
         self.stdout.write(
-            f"The record is whole: {verdict.records} entries verified{erased}. {_anchored(verdict.anchors)}"
+            f"The record is whole: {report.records} entries verified{erased_note}. {_describe_anchors(report.anchors)}"
         )
 
-    def _export(self, slug: str | None, output: Path | None, days: Days) -> None:
+    def _export(self, slug: str | None, output: Path | None, days: DateRange) -> None:
         if days[0] and days[1] and days[0] > days[1]:
             raise CommandError("--since is later than --until. Nothing was written.")
-        wanted = daily_check.Organisations.objects.order_by("slug")
-        wanted = list(wanted.filter(slug=slug) if slug else wanted)
-        if slug and not wanted:
+        organisations = daily_check.OrganisationModel.objects.order_by("slug")
+        organisations = list(organisations.filter(slug=slug) if slug else organisations)
+        if slug and not organisations:
             raise CommandError(f"There is no organisation “{slug}”. Nothing was written.")
-        for organisation in wanted:
-            _tell(organisation, days)
+        for organisation in organisations:
+            _record_export(organisation, days)
         try:
-            self._write_out(wanted, output, days)
-        except Refused as overtaken:
-            raise CommandError(overtaken.message) from None
+            self._write_export(organisations, output, days)
+        except ApplicationError as error:
+            raise CommandError(error.message) from None
 
-    def _write_out(self, wanted: list[Any], output: Path | None, days: Days) -> None:
+    def _write_export(self, organisations: list[Any], output: Path | None, days: DateRange) -> None:
         if output is None:
-            for organisation in wanted:
-                for line in export.lines(organisation, *export.instants(organisation, *days)):
+            for organisation in organisations:
+                for line in export.iter_lines(organisation, *export.get_period_bounds(organisation, *days)):
                     self.stdout.write(line, ending="")
             return
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / output.expanduser()).resolve()
         try:
-            written = _write(path, wanted, days)
+            entry_count = _write_file(path, organisations, days)
         except OSError as error:
             raise CommandError(f"{path} could not be written ({error.strerror}).") from None
-        self.stderr.write(f"{written} entries of {len(wanted)} organisations were written to {path}.")
+        self.stderr.write(f"{entry_count} entries of {len(organisations)} organisations were written to {path}.")
 
-    def _tell_key(self) -> None:
+    def _print_public_key(self) -> None:
         try:
-            self.stdout.write(signatures.newest_key().public)
-        except signatures.KeyUnusable as trouble:
-            raise CommandError(str(trouble)) from None
+            self.stdout.write(signatures.get_active_key().public)
+        except signatures.SigningKeyError as error:
+            raise CommandError(str(error)) from None
 
 
-def _anchored(lines: int) -> str:
-    if lines:
-        return f"It holds all {lines} anchors of {settings.ANCHOR_FILE}."
+def _describe_anchors(anchor_count: int) -> str:
+    if anchor_count:
+        return f"It holds all {anchor_count} anchors of {settings.ANCHOR_FILE}."
     return f"There are no anchors in {settings.ANCHOR_FILE} yet, so only the chains themselves were recomputed."
 
 
 @transaction.atomic
-def _tell(organisation: Any, days: Days) -> None:
-    """Record that the record leaves; the export has this event already."""
+def _record_export(organisation: Any, days: DateRange) -> None:
+    """Record the export in the audit log first, so that the export includes this event."""
     since, until = days
     period = f"{f', from {since}' if since else ''}{f', until {until}' if until else ''}"
-    record(RECORD_EXPORTED, organisation, by=SYSTEM, period=period)
+    record_event(AUDIT_LOG_EXPORTED, organisation, by=SYSTEM, period=period)
 
 
-def _write(path: Path, wanted: list[Any], days: Days) -> int:
-    """Write the export, readable for its owner only; it appears under its name when it is whole."""
-    draft = path.with_name(path.name + ".part")
-    draft.unlink(missing_ok=True)
-    written = 0
-    with os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
-        for organisation in wanted:
-            for number, line in enumerate(export.lines(organisation, *export.instants(organisation, *days))):
+def _write_file(path: Path, organisations: list[Any], days: DateRange) -> int:
+    """Write the export atomically with mode 0600 and return the number of entries."""
+    temp_path = path.with_name(path.name + ".part")
+    temp_path.unlink(missing_ok=True)
+    entry_count = 0
+    with os.fdopen(os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
+        for organisation in organisations:
+            for index, line in enumerate(
+                export.iter_lines(organisation, *export.get_period_bounds(organisation, *days))
+            ):
                 file.write(line)
-                written += number > 0
+                entry_count += index > 0
         file.flush()
         os.fsync(file.fileno())
-    draft.replace(path)
-    return written
+    temp_path.replace(path)
+    return entry_count

@@ -1,85 +1,100 @@
-"""The Alertmanager simulator: it answers, shows the alert of each customer's site, and tells what it would send.
+"""Alertmanager simulator: status endpoints, one alert per customer site, and notification payloads.
 
-Settings: `cluster` ("ready"). Deed: `notification` {organisation, secret, reason?} → {headers, body}: the notification
-that would go out at this moment. The alert HighErrorRate fires while more than 5 % of the last minutes' requests fail.
+Settings: `cluster` ("ready"). Control action: `notification` {organisation, secret, reason?} → {headers, body}, the
+notification that would be sent now. The HighErrorRate alert fires while more than 5% of recent requests fail.
 """
 
 import json
 from typing import Any
 
-from apps.providers.simulation.measuring import alert
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator, State, World, habits
+from apps.providers.simulation.site_metrics import build_error_rate_alert
+from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
 
 ROUTES = Routes()
 
 
-def start(epoch: float) -> State:
-    """Nothing of its own."""
-    return {"simulation": habits(cluster="ready")}
+def build_initial_state(epoch: float) -> State:
+    return {"simulation": default_settings(cluster="ready")}
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
+    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
+    by_organisation = {
+        organisation.slug: {
             "settings": {},
-            "credentials": {"webhook_secret": f"alertmanager-simulated-{o.slug}"},
+            "credentials": {"webhook_secret": f"alertmanager-simulated-{organisation.slug}"},
             "objects": {"alert": "HighErrorRate"},
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """A plain sentence in JSON."""
+def build_error_response(refusal: ErrorDetails) -> Response:
+    """Return the error message as a JSON string."""
     extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, refusal.message, **extra)
+    return json_response(refusal.status, refusal.message, **extra)
 
 
 @ROUTES.add("GET", "/api/v2/status")
-def status(world: World, request: Request) -> Response:
-    """Version and cluster."""
+def get_status(world: World, request: Request) -> Response:
+    """Return the version and cluster status."""
     cluster = {"name": "simulated", "status": world.settings("alertmanager")["cluster"], "peers": []}
-    return answer(200, {"cluster": cluster, "versionInfo": {"version": "0.28.1"}, "config": {"original": ""}})
+    return json_response(200, {"cluster": cluster, "versionInfo": {"version": "0.28.1"}, "config": {"original": ""}})
 
 
 @ROUTES.add("GET", "/-/healthy")
 @ROUTES.add("GET", "/-/ready")
-def healthy(world: World, request: Request) -> Response:
-    """It is there."""
+def health_check(world: World, request: Request) -> Response:
     return Response(200, b"OK", {"content-type": "text/plain"})
 
 
 @ROUTES.add("GET", "/api/v2/alerts")
-def alerts(world: World, request: Request) -> Response:
-    """Every alert that fires."""
-    found = [one for o in ORGANISATIONS if (one := alert(world, o.slug))["status"] == "firing"]
-    return answer(200, [{**one, "status": {"state": "active", "silencedBy": [], "inhibitedBy": []}} for one in found])
+def list_alerts(world: World, request: Request) -> Response:
+    """Return all firing alerts."""
+    firing_alerts = [
+        site_alert
+        for organisation in ORGANISATIONS
+        if (site_alert := build_error_rate_alert(world, organisation.slug))["status"] == "firing"
+    ]
+    return json_response(
+        200,
+        [
+            {**site_alert, "status": {"state": "active", "silencedBy": [], "inhibitedBy": []}}
+            for site_alert in firing_alerts
+        ],
+    )
 
 
-def notification(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: what would be sent now, with the headers of its receiver."""
-    one = alert(world, order["organisation"])
-    labels = {"alertname": one["labels"]["alertname"]}
+def build_notification(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: return the headers and body of the notification that would be sent now."""
+    site_alert = build_error_rate_alert(world, params["organisation"])
+    labels = {"alertname": site_alert["labels"]["alertname"]}
     body = {
         "version": "4",
         "groupKey": f'{{}}:{{alertname="{labels["alertname"]}"}}',
         "truncatedAlerts": 0,
-        "status": one["status"],
+        "status": site_alert["status"],
         "receiver": "rollback-portal",
         "groupLabels": labels,
-        "commonLabels": one["labels"],
-        "commonAnnotations": one["annotations"],
+        "commonLabels": site_alert["labels"],
+        "commonAnnotations": site_alert["annotations"],
         "externalURL": "http://alertmanager.example:9093",
-        "notification_reason": order.get("reason", "first notification"),
-        "alerts": [one],
+        "notification_reason": params.get("reason", "first notification"),
+        "alerts": [site_alert],
     }
-    headers = {"Authorization": f"Bearer {order['secret']}", "Content-Type": "application/json"}
+    headers = {"Authorization": f"Bearer {params['secret']}", "Content-Type": "application/json"}
     return {"headers": headers, "body": json.dumps(body)}
 
 
-SIMULATOR = Simulator("alertmanager", ROUTES, start, describe, refuse, controls={"notification": notification})
+SIMULATOR = Simulator(
+    "alertmanager",
+    ROUTES,
+    build_initial_state,
+    describe,
+    build_error_response,
+    control_actions={"notification": build_notification},
+)

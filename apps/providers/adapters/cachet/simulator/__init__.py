@@ -1,7 +1,7 @@
-"""The Cachet simulator (version 3): one page for each organisation, read by everybody, written with a token.
+"""Cachet 3 simulator: one status page per organisation, with public reads and token-authenticated writes.
 
-The page is chosen by the token; a visitor without one sees the first organisation's. Settings: `abilities` (what the
-tokens may), `subscribers` (true: whether that address is there). Deed: `look` {organisation}.
+The token selects the page; anonymous visitors see the first organisation's. Settings: `abilities` (token permissions),
+`subscribers` (true: whether that endpoint exists). Control action: `look` {organisation}.
 """
 
 from typing import Any
@@ -11,22 +11,21 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator, World
 
 from . import components, incidents
-from .account import refuse
-from .seed import describe, start
+from .account import build_error_response
+from .seed import build_initial_state, describe
 
-LIMIT = 300  # requests a minute
+RATE_LIMIT = 300  # requests per minute
 
 
-def look(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: what a page holds, and how many mails its subscribers got."""
-    page: dict[str, Any] = world.state("cachet")["pages"][order["organisation"]]
+def inspect_page(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: return a page's contents and the number of emails sent to subscribers."""
+    page: dict[str, Any] = world.state("cachet")["pages"][params["organisation"]]
     return page
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Every answer tells what is left of the limit."""
-    left = 0 if response.status == 429 else LIMIT - 1
-    response.headers.update({"x-ratelimit-limit": str(LIMIT), "x-ratelimit-remaining": str(left)})
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    remaining = 0 if response.status == 429 else RATE_LIMIT - 1
+    response.headers.update({"x-ratelimit-limit": str(RATE_LIMIT), "x-ratelimit-remaining": str(remaining)})
     if response.status == 429:
         response.headers.setdefault("retry-after", "60")
     return response
@@ -35,9 +34,9 @@ def finish(world: World, request: Request, response: Response) -> Response:
 SIMULATOR = Simulator(
     slug="cachet",
     routes=Routes().merge(incidents.ROUTES, components.ROUTES),
-    start=start,
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    controls={"look": look},
-    finish=finish,
+    error_response=build_error_response,
+    control_actions={"look": inspect_page},
+    finalize_response=add_rate_limit_headers,
 )

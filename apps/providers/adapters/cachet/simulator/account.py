@@ -1,67 +1,67 @@
-"""Whose page a request speaks for, what its token may do, how lists are paged and requests refused."""
+"""Authentication, pagination and error responses of the Cachet simulator."""
 
 from datetime import UTC, datetime
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.world import ErrorDetails, World
 
-LABELS = {0: "Unknown", 1: "Investigating", 2: "Identified", 3: "Watching", 4: "Fixed"}
+INCIDENT_LABELS = {0: "Unknown", 1: "Investigating", 2: "Identified", 3: "Watching", 4: "Fixed"}
 COMPONENT_LABELS = {1: "Operational", 2: "Performance issues", 3: "Partial outage", 4: "Major outage", 5: "Unknown",
                     6: "Under maintenance"}  # fmt: skip
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Laravel's shape."""
+def build_error_response(refusal: ErrorDetails) -> Response:
+    """Return an error in Laravel's format."""
     extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"message": refusal.message}, **extra)
+    return json_response(refusal.status, {"message": refusal.message}, **extra)
 
 
-def unacceptable(field: str, message: str) -> Refused:
-    """422 for a field that is wrong."""
-    return Refused(answer(422, {"message": message, "errors": {field: [message]}}))
+def validation_error(field: str, message: str) -> HttpError:
+    """Return a 422 error for an invalid field."""
+    return HttpError(json_response(422, {"message": message, "errors": {field: [message]}}))
 
 
-def missing() -> Refused:
-    """404 for what is not there."""
-    return Refused(answer(404, {"message": "Not Found"}))
+def not_found_error() -> HttpError:
+    return HttpError(json_response(404, {"message": "Not Found"}))
 
 
-def signed_in(world: World, request: Request) -> bool:
-    """Whether a known token was sent."""
-    return request.bearer() in world.state("cachet")["tokens"]
+def is_authenticated(world: World, request: Request) -> bool:
+    return request.bearer_token() in world.state("cachet")["tokens"]
 
 
-def page_of(world: World, request: Request) -> dict[str, Any]:
-    """The page whose token was sent, or the first one for a visitor."""
+def get_page(world: World, request: Request) -> dict[str, Any]:
+    """Return the token's status page, or the first one for an anonymous visitor."""
     state = world.state("cachet")
-    page: dict[str, Any] = state["pages"][state["tokens"].get(request.bearer(), ORGANISATIONS[0].slug)]
+    page: dict[str, Any] = state["pages"][state["tokens"].get(request.bearer_token(), ORGANISATIONS[0].slug)]
     return page
 
 
-def writable(world: World, request: Request, ability: str) -> dict[str, Any]:
-    """The page, for a token that may change it. Refuses with 401 and 403."""
-    if not signed_in(world, request):
-        raise Refused(answer(401, {"message": "Unauthenticated."}))
+def require_ability(world: World, request: Request, ability: str) -> dict[str, Any]:
+    """Return the token's status page, or reject the request with 401 or 403."""
+    if not is_authenticated(world, request):
+        raise HttpError(json_response(401, {"message": "Unauthenticated."}))
     if ability not in world.settings("cachet")["abilities"]:
-        raise Refused(answer(403, {"message": "Invalid ability provided."}))
-    return page_of(world, request)
+        raise HttpError(json_response(403, {"message": "Invalid ability provided."}))
+    return get_page(world, request)
 
 
-def listed(request: Request, things: list[dict[str, Any]]) -> Response:
-    """A page of a list, as Laravel's simple paginator gives it: no total, only whether there is a next page."""
-    size = max(1, min(request.number("per_page", 15), 100))
-    number = max(request.number("page", 1), 1)
-    begin = (number - 1) * size
-    more = len(things) > begin + size
-    links = {"first": f"{request.address}?page=1", "last": None,
-             "prev": f"{request.address}?page={number - 1}" if number > 1 else None,
-             "next": f"{request.address}?page={number + 1}" if more else None}  # fmt: skip
-    meta = {"current_page": number, "from": begin + 1, "path": request.address, "per_page": size}
-    return answer(200, {"data": things[begin : begin + size], "links": links, "meta": meta})
+def paginated_response(request: Request, resources: list[dict[str, Any]]) -> Response:
+    """Return one page in the format of Laravel's simple paginator: a next link but no total."""
+    page_size = max(1, min(request.int_query_param("per_page", 15), 100))
+    page_number = max(request.int_query_param("page", 1), 1)
+    offset = (page_number - 1) * page_size
+    has_next = len(resources) > offset + page_size
+    links = {
+        "first": f"{request.base_url}?page=1",
+        "last": None,
+        "prev": f"{request.base_url}?page={page_number - 1}" if page_number > 1 else None,
+        "next": f"{request.base_url}?page={page_number + 1}" if has_next else None,
+    }
+    meta = {"current_page": page_number, "from": offset + 1, "path": request.base_url, "per_page": page_size}
+    return json_response(200, {"data": resources[offset : offset + page_size], "links": links, "meta": meta})
 
 
-def moment(at: float) -> dict[str, str]:
-    """A moment as Cachet shows it."""
-    return {"human": "a while ago", "string": datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%d %H:%M:%S")}
+def serialize_timestamp(timestamp: float) -> dict[str, str]:
+    return {"human": "a while ago", "string": datetime.fromtimestamp(timestamp, UTC).strftime("%Y-%m-%d %H:%M:%S")}

@@ -1,154 +1,181 @@
-"""Incidents and their updates: made, changed, listed and looked at."""
+"""Cachet simulator endpoints for incidents and their updates."""
 
 import uuid
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import LABELS, listed, missing, moment, page_of, signed_in, unacceptable, writable
-from .components import described as described_component
-from .components import valid_state
+from .account import (
+    INCIDENT_LABELS,
+    get_page,
+    is_authenticated,
+    not_found_error,
+    paginated_response,
+    require_ability,
+    serialize_timestamp,
+    validation_error,
+)
+from .components import serialize_component as described_component
+from .components import validate_component_status
 
 ROUTES = Routes()
 
 
 @ROUTES.add("POST", "/api/incidents")
-def create(world: World, request: Request) -> Response:
-    """A new incident; without `visible` only people who are signed in see it."""
-    own, given = writable(world, request, "incidents.manage"), request.object()
-    if not str(given.get("name") or ""):
-        raise unacceptable("name", "The name field is required.")
-    if len(given["name"]) > 255:
-        raise unacceptable("name", "The name field must not be greater than 255 characters.")
-    message = _message(given)
-    parts = {}
-    for part in given.get("components") or []:
-        if str(part.get("id")) not in own["components"]:
-            raise unacceptable("components.0.id", "The selected components.0.id is invalid.")
-        parts[str(part["id"])] = valid_state(part.get("status"))
-    number = len(own["incidents"]) + 1
+def create_incident(world: World, request: Request) -> Response:
+    """Create an incident. Without `visible`, only authenticated users can see it."""
+    page, payload = require_ability(world, request, "incidents.manage"), request.json_object()
+    if not str(payload.get("name") or ""):
+        raise validation_error("name", "The name field is required.")
+    if len(payload["name"]) > 255:
+        raise validation_error("name", "The name field must not be greater than 255 characters.")
+    message = _validate_message(payload)
+    component_states = {}
+    for component in payload.get("components") or []:
+        if str(component.get("id")) not in page["components"]:
+            raise validation_error("components.0.id", "The selected components.0.id is invalid.")
+        component_states[str(component["id"])] = validate_component_status(component.get("status"))
+    incident_id = len(page["incidents"]) + 1
     incident = {
-        "id": number, "guid": str(uuid.uuid4()), "name": given["name"].strip(), "status": _state(given),
-        "message": message, "visible": bool(given.get("visible", False)), "stickied": bool(given.get("stickied")),
-        "notifications": bool(given.get("notifications")), "at": world.now(), "components": parts,
-        "meta": given.get("meta") or {}, "updates": [],
-    }  # fmt: skip
-    own["incidents"][str(number)] = incident
-    own["mails"] += incident["notifications"]
-    request.effect("incident", incident=number, name=incident["name"])
-    return answer(201, {"data": _described(incident)})
+        "id": incident_id,
+        "guid": str(uuid.uuid4()),
+        "name": payload["name"].strip(),
+        "status": _validate_status(payload),
+        "message": message,
+        "visible": bool(payload.get("visible", False)),
+        "stickied": bool(payload.get("stickied")),
+        "notifications": bool(payload.get("notifications")),
+        "at": world.now(),
+        "components": component_states,
+        "meta": payload.get("meta") or {},
+        "updates": [],
+    }
+    page["incidents"][str(incident_id)] = incident
+    page["mails"] += incident["notifications"]
+    request.record_effect("incident", incident=incident_id, name=incident["name"])
+    return json_response(201, {"data": _serialize_incident(incident)})
 
 
 @ROUTES.add("PUT", "/api/incidents/{key}")
 @ROUTES.add("PATCH", "/api/incidents/{key}")
-def change(world: World, request: Request, key: str) -> Response:
-    """Changes an incident itself; `meta` replaces what was there."""
-    own, given = writable(world, request, "incidents.manage"), request.object()
-    incident = _one(own, key)
+def update_incident(world: World, request: Request, key: str) -> Response:
+    """Update an incident's own fields. `meta` is replaced, not merged."""
+    page, payload = require_ability(world, request, "incidents.manage"), request.json_object()
+    incident = _get_incident_or_404(page, key)
     for name in ("name", "message", "visible", "stickied", "notifications", "meta"):
-        if name in given:
-            incident[name] = given[name]
-    if "status" in given:
-        incident["status"] = _state(given)
-    request.effect("change", incident=incident["id"])
-    return answer(200, {"data": _described(incident)})
+        if name in payload:
+            incident[name] = payload[name]
+    if "status" in payload:
+        incident["status"] = _validate_status(payload)
+    request.record_effect("change", incident=incident["id"])
+    return json_response(200, {"data": _serialize_incident(incident)})
 
 
 @ROUTES.add("GET", "/api/incidents")
-def index(world: World, request: Request) -> Response:
-    """Incidents that may be seen, newest first, filtered by name, status or metadata."""
-    found = [one for one in _seen(world, request) if _fits(one, request)]
-    return listed(request, [_described(one, request) for one in found])
+def list_incidents(world: World, request: Request) -> Response:
+    """List visible incidents, newest first, filtered by name, status or metadata."""
+    matches = [incident for incident in _list_visible_incidents(world, request) if _matches_filters(incident, request)]
+    return paginated_response(request, [_serialize_incident(incident, request) for incident in matches])
 
 
 @ROUTES.add("GET", "/api/incidents/{key}")
-def show(world: World, request: Request, key: str) -> Response:
-    """One incident, with what `include` names."""
-    own = page_of(world, request)
-    incident = next((one for one in _seen(world, request) if str(one["id"]) == key), None)
+def get_incident(world: World, request: Request, key: str) -> Response:
+    """Return an incident with the relations named in `include`."""
+    page = get_page(world, request)
+    incident = next(
+        (candidate for candidate in _list_visible_incidents(world, request) if str(candidate["id"]) == key), None
+    )
     if incident is None:
-        raise missing()
-    body: dict[str, Any] = {"data": _described(incident, request)}
-    if "components" in request.first("include"):
-        body["included"] = [described_component(own["components"][part]) for part in incident["components"]]
-    return answer(200, body)
+        raise not_found_error()
+    body: dict[str, Any] = {"data": _serialize_incident(incident, request)}
+    if "components" in request.query_param("include"):
+        body["included"] = [
+            described_component(page["components"][component_id]) for component_id in incident["components"]
+        ]
+    return json_response(200, body)
 
 
 @ROUTES.add("GET", "/api/incidents/{key}/updates")
-def updates(world: World, request: Request, key: str) -> Response:
-    """A page of an incident's updates, oldest first."""
-    incident = next((one for one in _seen(world, request) if str(one["id"]) == key), None)
+def list_incident_updates(world: World, request: Request, key: str) -> Response:
+    """List an incident's updates, oldest first."""
+    incident = next(
+        (candidate for candidate in _list_visible_incidents(world, request) if str(candidate["id"]) == key), None
+    )
     if incident is None:
-        raise missing()
-    return listed(request, [_described_update(one) for one in incident["updates"]])
+        raise not_found_error()
+    return paginated_response(request, [_serialize_update(incident_update) for incident_update in incident["updates"]])
 
 
 @ROUTES.add("POST", "/api/incidents/{key}/updates")
-def update(world: World, request: Request, key: str) -> Response:
-    """Adds an update, which gives the incident its status."""
-    own, given = writable(world, request, "incident-updates.manage"), request.object()
-    incident = _one(own, key)
-    if "status" not in given:
-        raise unacceptable("status", "The status field is required.")
-    added = {
-        "id": int(key) * 1000 + len(incident["updates"]) + 1, "updateable_id": incident["id"],
-        "updateable_type": "incident", "status": _state(given), "message": _message(given), "at": world.now(),
-    }  # fmt: skip
-    incident["updates"].append(added)
-    incident["status"] = added["status"]
-    own["mails"] += bool(incident["notifications"])
-    request.effect("update", incident=incident["id"], status=added["status"])
-    return answer(201, {"data": _described_update(added)})
+def create_incident_update(world: World, request: Request, key: str) -> Response:
+    """Add an update, which also sets the incident's status."""
+    page, payload = require_ability(world, request, "incident-updates.manage"), request.json_object()
+    incident = _get_incident_or_404(page, key)
+    if "status" not in payload:
+        raise validation_error("status", "The status field is required.")
+    new_update = {
+        "id": int(key) * 1000 + len(incident["updates"]) + 1,
+        "updateable_id": incident["id"],
+        "updateable_type": "incident",
+        "status": _validate_status(payload),
+        "message": _validate_message(payload),
+        "at": world.now(),
+    }
+    incident["updates"].append(new_update)
+    incident["status"] = new_update["status"]
+    page["mails"] += bool(incident["notifications"])
+    request.record_effect("update", incident=incident["id"], status=new_update["status"])
+    return json_response(201, {"data": _serialize_update(new_update)})
 
 
-def _state(given: dict[str, Any]) -> int:
-    if given.get("status") not in LABELS:
-        raise unacceptable("status", "The selected status is invalid.")
-    return int(given["status"])
+def _validate_status(payload: dict[str, Any]) -> int:
+    if payload.get("status") not in INCIDENT_LABELS:
+        raise validation_error("status", "The selected status is invalid.")
+    return int(payload["status"])
 
 
-def _message(given: dict[str, Any]) -> str:
-    if not str(given.get("message") or "").strip():
-        raise unacceptable("message", "The message field is required.")
-    return str(given["message"]).strip()  # Laravel trims
+def _validate_message(payload: dict[str, Any]) -> str:
+    if not str(payload.get("message") or "").strip():
+        raise validation_error("message", "The message field is required.")
+    return str(payload["message"]).strip()  # Laravel trims
 
 
-def _one(own: dict[str, Any], key: str) -> dict[str, Any]:
-    if key not in own["incidents"]:
-        raise missing()
-    found: dict[str, Any] = own["incidents"][key]
-    return found
+def _get_incident_or_404(page: dict[str, Any], incident_id: str) -> dict[str, Any]:
+    if incident_id not in page["incidents"]:
+        raise not_found_error()
+    incident: dict[str, Any] = page["incidents"][incident_id]
+    return incident
 
 
-def _seen(world: World, request: Request) -> list[dict[str, Any]]:
-    everything = list(page_of(world, request)["incidents"].values())[::-1]
-    return [one for one in everything if one["visible"] or signed_in(world, request)]
+def _list_visible_incidents(world: World, request: Request) -> list[dict[str, Any]]:
+    incidents = list(get_page(world, request)["incidents"].values())[::-1]
+    return [incident for incident in incidents if incident["visible"] or is_authenticated(world, request)]
 
 
-def _fits(incident: dict[str, Any], request: Request) -> bool:
-    state, name = request.first("filter[status]"), request.first("filter[name]")
-    meta = {k[13:-1]: v[0] for k, v in request.query.items() if k.startswith("filter[meta][")}
+def _matches_filters(incident: dict[str, Any], request: Request) -> bool:
+    state, name = request.query_param("filter[status]"), request.query_param("filter[name]")
+    meta = {param[13:-1]: values[0] for param, values in request.query.items() if param.startswith("filter[meta][")}
     return (
         state in ("", str(incident["status"]))
         and name.lower() in incident["name"].lower()
-        and all(str(incident["meta"].get(key)) == value for key, value in meta.items())
+        and all(str(incident["meta"].get(meta_key)) == value for meta_key, value in meta.items())
     )
 
 
-def _described(incident: dict[str, Any], request: Request | None = None) -> dict[str, Any]:
-    hidden = ("at", "components", "updates", "meta")
-    attributes = {name: value for name, value in incident.items() if name not in hidden}
-    if request and "meta" in request.first("include"):
+def _serialize_incident(incident: dict[str, Any], request: Request | None = None) -> dict[str, Any]:
+    internal_fields = ("at", "components", "updates", "meta")
+    attributes = {name: value for name, value in incident.items() if name not in internal_fields}
+    if request and "meta" in request.query_param("include"):
         attributes["meta"] = incident["meta"]
-    attributes["status"] = {"human": LABELS[incident["status"]], "value": incident["status"]}
-    times = {name: moment(incident["at"]) for name in ("occurred", "published", "created", "updated")}
-    return {"id": str(incident["id"]), "type": "incidents", "attributes": {**attributes, **times}}
+    attributes["status"] = {"human": INCIDENT_LABELS[incident["status"]], "value": incident["status"]}
+    timestamps = {name: serialize_timestamp(incident["at"]) for name in ("occurred", "published", "created", "updated")}
+    return {"id": str(incident["id"]), "type": "incidents", "attributes": {**attributes, **timestamps}}
 
 
-def _described_update(update: dict[str, Any]) -> dict[str, Any]:
+def _serialize_update(update: dict[str, Any]) -> dict[str, Any]:
     attributes = {name: value for name, value in update.items() if name != "at"}
-    attributes["status"] = {"human": LABELS[update["status"]], "value": update["status"]}
-    times = {name: moment(update["at"]) for name in ("created", "updated")}
-    return {"id": str(update["id"]), "type": "updates", "attributes": {**attributes, **times}}
+    attributes["status"] = {"human": INCIDENT_LABELS[update["status"]], "value": update["status"]}
+    timestamps = {name: serialize_timestamp(update["at"]) for name in ("created", "updated")}
+    return {"id": str(update["id"]), "type": "updates", "attributes": {**attributes, **timestamps}}

@@ -1,51 +1,65 @@
-"""The Cachets at the first start, and how to connect to them."""
+"""Seed data and connection details of the Cachet simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-NAMES = ("App", "API", "Share links")
+COMPONENT_NAMES = ("App", "API", "Share links")
 ABILITIES = ["incidents.manage", "incident-updates.manage", "components.manage"]
 
 
-def token(organisation: Organisation) -> str:
-    """The API token of an organisation: Sanctum's number, a bar and the secret."""
+def get_api_token(organisation: Organisation) -> str:
+    """Return the organisation's API token in Sanctum's `<id>|<secret>` format."""
     return f"1|cachet-simulated-{organisation.slug}"
 
 
-def start(epoch: float) -> State:
-    """A page with components for every organisation; Motion Mavericks has an incident that is open."""
+def build_initial_state(epoch: float) -> State:
+    """Seed a page with components for every organisation. Motion Mavericks has one open incident."""
     return {
-        "simulation": habits(abilities=ABILITIES, subscribers=True),
-        "tokens": {token(o): o.slug for o in ORGANISATIONS},
-        "pages": {o.slug: _page(o, epoch) for o in ORGANISATIONS},
+        "simulation": default_settings(abilities=ABILITIES, subscribers=True),
+        "tokens": {get_api_token(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "pages": {organisation.slug: _build_page(organisation, epoch) for organisation in ORGANISATIONS},
     }
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
+    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
+    by_organisation = {
+        organisation.slug: {
             "settings": {},
-            "credentials": {"token": token(o)},
-            "objects": {"components": {c["name"]: c["id"] for c in state["pages"][o.slug]["components"].values()}},
+            "credentials": {"token": get_api_token(organisation)},
+            "objects": {
+                "components": {
+                    component["name"]: component["id"]
+                    for component in state["pages"][organisation.slug]["components"].values()
+                }
+            },
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _page(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_page(organisation: Organisation, epoch: float) -> dict[str, Any]:
     components = {
         str(number): {"id": number, "name": name, "description": "", "status": 1, "order": number, "enabled": True}
-        for number, name in enumerate(NAMES, start=1)
+        for number, name in enumerate(COMPONENT_NAMES, start=1)
     }
     incidents: dict[str, Any] = {}
     if organisation is MOTION_MAVERICKS:
         incidents["1"] = {
-            "id": 1, "guid": "6f1c9a52-0001-4c1e-9d3a-0c5a8f7b2e11", "name": "Digests are late", "status": 1,
-            "message": "We are looking into it.", "visible": True, "stickied": False, "notifications": True,
-            "at": epoch - 3600, "components": {"1": 2}, "meta": {}, "updates": [],
-        }  # fmt: skip
+            "id": 1,
+            "guid": "6f1c9a52-0001-4c1e-9d3a-0c5a8f7b2e11",
+            "name": "Digests are late",
+            "status": 1,
+            "message": "We are looking into it.",
+            "visible": True,
+            "stickied": False,
+            "notifications": True,
+            "at": epoch - 3600,
+            "components": {"1": 2},
+            "meta": {},
+            "updates": [],
+        }
     return {"organisation": organisation.slug, "components": components, "incidents": incidents, "mails": 0}

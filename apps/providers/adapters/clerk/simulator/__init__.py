@@ -1,20 +1,26 @@
-"""The Clerk simulator: an instance with users for each organisation, counted, listed and looked at; signing keys.
+"""Clerk simulator: one instance per organisation, with user endpoints and signing keys.
 
-Settings: `signing_keys` (1: how many there are). A list of users is a bare array.
+Settings: `signing_keys` (1: the number of keys). A user list is a bare array.
 """
 
 from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.world import Simulator, World
 
-from .instance import ROUTES, guard, refuse
-from .seed import describe, start
+from .instance import ROUTES, authenticate, build_error_response
+from .seed import build_initial_state, describe
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Names the bare type, for Clerk's own library reads JSON under no other."""
+def set_json_content_type(world: World, request: Request, response: Response) -> Response:
+    """Set a bare `application/json` content type, the only one that Clerk's SDK parses as JSON."""
     return Response(response.status, response.body, {**response.headers, "content-type": "application/json"})
 
 
 SIMULATOR = Simulator(
-    slug="clerk", routes=ROUTES, start=start, describe=describe, refuse=refuse, guard=guard, finish=finish
+    slug="clerk",
+    routes=ROUTES,
+    build_initial_state=build_initial_state,
+    describe=describe,
+    error_response=build_error_response,
+    authorize=authenticate,
+    finalize_response=set_json_content_type,
 )

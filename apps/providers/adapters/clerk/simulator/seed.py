@@ -1,55 +1,99 @@
-"""The Clerk instances at the first start, and how to connect to them."""
+"""Seed data and connection details of the Clerk simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-USERS = 40
-
-
-def key(organisation: Organisation) -> str:
-    """The secret key of an organisation's production instance."""
-    return f"sk_live_simulated{organisation.key}"
+USER_COUNT = 40
 
 
-def start(epoch: float) -> State:
-    """An instance with users for every organisation."""
+def get_secret_key(organisation: Organisation) -> str:
+    """Return the secret key of the organisation's production instance."""
+    return f"sk_live_simulated{organisation.id_fragment}"
+
+
+def build_initial_state(epoch: float) -> State:
+    """Seed an instance with users for every organisation."""
     return {
-        "simulation": habits(signing_keys=1),
-        "keys": {key(o): o.slug for o in ORGANISATIONS},
-        "instances": {o.slug: [_user(o, number, int(epoch * 1000)) for number in range(USERS)] for o in ORGANISATIONS},
+        "simulation": default_settings(signing_keys=1),
+        "keys": {get_secret_key(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "instances": {
+            organisation.slug: [_build_user(organisation, number, int(epoch * 1000)) for number in range(USER_COUNT)]
+            for organisation in ORGANISATIONS
+        },
     }
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
+    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
+    by_organisation = {
+        organisation.slug: {
             "settings": {"instance": "production"},
-            "credentials": {"secret_key": key(o)},
-            "objects": {"users": len(state["instances"][o.slug])},
+            "credentials": {"secret_key": get_secret_key(organisation)},
+            "objects": {"users": len(state["instances"][organisation.slug])},
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _user(organisation: Organisation, number: int, at_ms: int) -> dict[str, Any]:
-    user = f"user_{organisation.key[:8]}{number:04d}"
-    address = {
-        "id": f"idn_{user}", "object": "email_address", "email_address": f"user{number}@{organisation.slug}.example",
-        "reserved": False, "verification": None, "linked_to": [], "created_at": at_ms, "updated_at": at_ms,
-    }  # fmt: skip
-    nobody = ("external_id", "primary_phone_number_id", "primary_web3_wallet_id", "username", "mfa_enabled_at",
-              "mfa_disabled_at", "lockout_expires_in_seconds", "verification_attempts_remaining", "legal_accepted_at",
-              "locale")  # fmt: skip
-    none = ("phone_numbers", "web3_wallets", "passkeys", "external_accounts", "saml_accounts", "enterprise_accounts")
-    no = ("has_image", "two_factor_enabled", "totp_enabled", "backup_code_enabled", "banned", "locked",
-          "create_organization_enabled")  # fmt: skip
+def _build_user(organisation: Organisation, number: int, timestamp_ms: int) -> dict[str, Any]:
+    user_id = f"user_{organisation.id_fragment[:8]}{number:04d}"
+    email = {
+        "id": f"idn_{user_id}",
+        "object": "email_address",
+        "email_address": f"user{number}@{organisation.slug}.example",
+        "reserved": False,
+        "verification": None,
+        "linked_to": [],
+        "created_at": timestamp_ms,
+        "updated_at": timestamp_ms,
+    }
+    null_fields = (
+        "external_id",
+        "primary_phone_number_id",
+        "primary_web3_wallet_id",
+        "username",
+        "mfa_enabled_at",
+        "mfa_disabled_at",
+        "lockout_expires_in_seconds",
+        "verification_attempts_remaining",
+        "legal_accepted_at",
+        "locale",
+    )
+    list_fields = (
+        "phone_numbers",
+        "web3_wallets",
+        "passkeys",
+        "external_accounts",
+        "saml_accounts",
+        "enterprise_accounts",
+    )
+    false_fields = (
+        "has_image",
+        "two_factor_enabled",
+        "totp_enabled",
+        "backup_code_enabled",
+        "banned",
+        "locked",
+        "create_organization_enabled",
+    )
     return {
-        "id": user, "object": "user", "primary_email_address_id": address["id"], "first_name": "User",
-        "last_name": str(number), "email_addresses": [address], "password_enabled": True, "public_metadata": {},
-        "delete_self_enabled": True, "last_sign_in_at": at_ms, "last_active_at": at_ms, "created_at": at_ms,
-        "updated_at": at_ms, **dict.fromkeys(nobody), **{name: [] for name in none}, **dict.fromkeys(no, False),
-    }  # fmt: skip
+        "id": user_id,
+        "object": "user",
+        "primary_email_address_id": email["id"],
+        "first_name": "User",
+        "last_name": str(number),
+        "email_addresses": [email],
+        "password_enabled": True,
+        "public_metadata": {},
+        "delete_self_enabled": True,
+        "last_sign_in_at": timestamp_ms,
+        "last_active_at": timestamp_ms,
+        "created_at": timestamp_ms,
+        "updated_at": timestamp_ms,
+        **dict.fromkeys(null_fields),
+        **{name: [] for name in list_fields},
+        **dict.fromkeys(false_fields, False),
+    }

@@ -1,76 +1,86 @@
-"""The Convex simulator: functions, snapshots out and in, and the pipeline at GitHub that deploys.
+"""Convex simulator: functions, snapshot export and import, and the GitHub deploy pipeline.
 
-A deploy key (`Authorization: Convex …`) tells which organisation's deployment is meant; without one a public query
-asks that of Derrimut, whose plan names Convex. A snapshot is a real ZIP of the tables, and importing one replaces them.
+The deploy key (`Authorization: Convex …`) selects the organisation's deployment. Public queries without a key go to
+Derrimut, whose plan uses Convex. A snapshot is a real ZIP of the tables, and importing one replaces them.
 
-Settings: `failed_status` (200: what a function that failed answers with; 560 as well is usual), `export_seconds` (20),
-`import_seconds` (20), `deploy_seconds` (45), `deploy_fails` (false: the pipeline starts and deploys nothing),
-`parse_fails` (false: an uploaded snapshot cannot be read). Deeds: `write` {organisation, table, count}: customers add
-documents; `break` {organisation, function}: that function fails from now on; `pause`
-{organisation}: somebody pauses it; `look` {organisation}: documents of each table, the running commit.
+Settings: `failed_status` (200: HTTP status of a failed function; 560 is also common), `export_seconds` (20),
+`import_seconds` (20), `deploy_seconds` (45), `deploy_fails` (false: the pipeline starts but deploys nothing),
+`parse_fails` (false: an uploaded snapshot cannot be parsed).
+
+Control actions:
+
+- `write` {organisation, table, count}: customers add documents.
+- `break` {organisation, function}: the function starts failing.
+- `pause` {organisation}: the deployment is paused manually.
+- `look` {organisation}: document counts per table, and the running commit.
 """
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator, World
+from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
-from . import functions, pipeline, snapshots, syncing
-from .account import deployment_named, guard, settle
-from .seed import describe, document, start
+from . import functions, pipeline, snapshots, sync_protocol
+from .account import apply_due_changes, authenticate, get_deployment
+from .seed import build_document, build_initial_state, describe
 
-STAGING = ("/api/query", "/api/import/")  # change nothing that anybody can see
-
-
-def mutates(request: Request) -> bool:
-    """Whether a call changes the deployment: not queries, and not uploads that nobody has confirmed."""
-    return request.method == "POST" and not request.path.startswith(STAGING)
+NON_MUTATING_PATHS = ("/api/query", "/api/import/")  # no visible effect
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Convex' shape."""
+def is_mutation(request: Request) -> bool:
+    """Return True if the request changes the deployment. Queries and unconfirmed uploads do not."""
+    return request.method == "POST" and not request.path.startswith(NON_MUTATING_PATHS)
+
+
+def build_error_response(refusal: ErrorDetails) -> Response:
+    """Return an error in Convex's format."""
     extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"code": "Simulated", "message": refusal.message}, **extra)
+    return json_response(refusal.status, {"code": "Simulated", "message": refusal.message}, **extra)
 
 
-def write(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: customers add documents to a table."""
-    rows = deployment_named(world, order["organisation"])["tables"].setdefault(order["table"], [])
-    rows += [document(f"new{len(rows) + number}") for number in range(int(order["count"]))]
+def add_documents(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: customers add documents to a table."""
+    rows = get_deployment(world, params["organisation"])["tables"].setdefault(params["table"], [])
+    rows += [build_document(f"new{len(rows) + number}") for number in range(int(params["count"]))]
     return {"documents": len(rows)}
 
 
-def break_function(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: a function fails from now on."""
-    broken = deployment_named(world, order["organisation"])["broken"]
-    broken.append(order["function"])
-    return {"broken": broken}
+def break_function(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: make a function fail from now on."""
+    broken_functions = get_deployment(world, params["organisation"])["broken"]
+    broken_functions.append(params["function"])
+    return {"broken": broken_functions}
 
 
-def pause(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: somebody pauses the deployment in Convex' dashboard."""
-    deployment_named(world, order["organisation"])["paused"] = True
+def pause_deployment(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: pause the deployment as if from the Convex dashboard."""
+    get_deployment(world, params["organisation"])["paused"] = True
     return {"paused": True}
 
 
-def look(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: how many documents each table has, and which commit runs."""
-    deployment = deployment_named(world, order["organisation"])
-    settle(world, deployment)
+def inspect_deployment(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: return the document count of each table and the running commit."""
+    deployment = get_deployment(world, params["organisation"])
+    apply_due_changes(world, deployment)
     return {"commit": deployment["commit"], **{name: len(rows) for name, rows in deployment["tables"].items()}}
 
 
 SIMULATOR = Simulator(
     slug="convex",
     routes=Routes().merge(functions.ROUTES, snapshots.ROUTES, pipeline.ROUTES),
-    start=start,
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    controls={"write": write, "break": break_function, "pause": pause, "look": look},
-    guard=guard,
-    mutates=mutates,
-    link=syncing.link,
-    talk=syncing.talk,
-    besides="pipeline_url",
+    error_response=build_error_response,
+    control_actions={
+        "write": add_documents,
+        "break": break_function,
+        "pause": pause_deployment,
+        "look": inspect_deployment,
+    },
+    authorize=authenticate,
+    mutates=is_mutation,
+    accept_websocket=sync_protocol.accept_socket,
+    on_websocket_message=sync_protocol.handle_message,
+    secondary_url_setting="pipeline_url",
 )

@@ -1,62 +1,61 @@
-"""Whose deployment a call is about, and what has come due there since."""
+"""Authentication, deployment lookup and time-based state changes of the Convex simulator."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.organisations import DERRIMUT
 from apps.providers.simulation.world import World
 
 
-def refused(status: int, code: str, message: str) -> Refused:
-    """A refusal in Convex' own shape."""
-    return Refused(answer(status, {"code": code, "message": message}))
+def api_error(status: int, code: str, message: str) -> HttpError:
+    """Return an exception that carries an error response in Convex's format."""
+    return HttpError(json_response(status, {"code": code, "message": message}))
 
 
-def deployment_named(world: World, organisation: str) -> dict[str, Any]:
-    """An organisation's deployment."""
+def get_deployment(world: World, organisation: str) -> dict[str, Any]:
     deployment: dict[str, Any] = world.state("convex")["deployments"][organisation]
     return deployment
 
 
-def sent_key(request: Request) -> str:
-    """The deploy key of `Authorization: Convex …`, or an empty text."""
+def get_deploy_key(request: Request) -> str:
+    """Return the key from `Authorization: Convex …`, or an empty string."""
     scheme, _, key = request.headers.get("authorization", "").partition(" ")
     return key.strip() if scheme == "Convex" else ""
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """A wrong key is refused everywhere; the pipeline asks for a token of its own."""
+def authenticate(world: World, request: Request) -> Response | None:
+    """Reject an invalid deploy key on any endpoint. Pipeline endpoints require their own token."""
     state = world.state("convex")
     if request.path.startswith("/repos/"):
-        known = request.bearer() in state["pipeline_tokens"]
-        return None if known else answer(401, {"message": "Bad credentials", "status": "401"})
-    if sent_key(request) and sent_key(request) not in state["keys"]:
-        text = "The provided deploy key was invalid for deployment"
-        return answer(401, {"code": "BadDeployKey", "message": text})
+        is_valid = request.bearer_token() in state["pipeline_tokens"]
+        return None if is_valid else json_response(401, {"message": "Bad credentials", "status": "401"})
+    if get_deploy_key(request) and get_deploy_key(request) not in state["keys"]:
+        message = "The provided deploy key was invalid for deployment"
+        return json_response(401, {"code": "BadDeployKey", "message": message})
     return None
 
 
-def deployment_of(world: World, request: Request, *, public: bool = False) -> dict[str, Any]:
-    """The deployment that the key belongs to; raises Refused where one is needed and none was sent."""
-    key = sent_key(request)
+def require_deployment(world: World, request: Request, *, public: bool = False) -> dict[str, Any]:
+    """Return the deploy key's deployment. Responds with 403 if a key is required and missing."""
+    key = get_deploy_key(request)
     if not key and not public:
-        raise refused(403, "MissingDeployKey", "You do not have permission to perform this operation.")
+        raise api_error(403, "MissingDeployKey", "You do not have permission to perform this operation.")
     organisation = world.state("convex")["keys"].get(key, DERRIMUT.slug)
-    deployment = deployment_named(world, organisation)
-    settle(world, deployment)
+    deployment = get_deployment(world, organisation)
+    apply_due_changes(world, deployment)
     return deployment
 
 
-def settle(world: World, deployment: dict[str, Any]) -> None:
-    """Let exports, imports and deployments that have come due happen."""
+def apply_due_changes(world: World, deployment: dict[str, Any]) -> None:
+    """Complete the exports, imports and deploys that are due."""
     now = world.now()
     for export in deployment["exports"]:
         if export["state"] != "completed" and export["due"] <= now:
             export["state"] = "completed"
-    for one in deployment["imports"]:
-        if one["state"] == "in_progress" and one["due"] <= now:
-            one["state"] = "completed"
-            kept = {} if one["mode"] == "replaceAll" else deployment["tables"]
-            deployment["tables"] = {**kept, **one["tables"]}
+    for import_job in deployment["imports"]:
+        if import_job["state"] == "in_progress" and import_job["due"] <= now:
+            import_job["state"] = "completed"
+            retained_tables = {} if import_job["mode"] == "replaceAll" else deployment["tables"]
+            deployment["tables"] = {**retained_tables, **import_job["tables"]}
     while deployment["deploys"] and deployment["deploys"][0]["due"] <= now:
         deployment["commit"] = deployment["deploys"].pop(0)["commit"]

@@ -1,26 +1,26 @@
-"""Functions over HTTP, public ones and Convex' own, and what the deployment tells of itself."""
+"""Convex simulator endpoints for public functions, system functions and deployment metadata."""
 
 from base64 import b64encode
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import deployment_of, sent_key
+from .account import get_deploy_key, require_deployment
 
 ROUTES = Routes()
 VERSION = "precompiled-2026-08-22-simulated"
 
 
-PAUSED = (
+PAUSED_MESSAGE = (
     "Cannot run functions while this deployment is paused. Resume the deployment in the dashboard settings to allow "
     "functions to run."
 )
 
 
-class Failed(Exception):
-    """A function failed; carries the data of its ConvexError, where it threw one."""
+class FunctionError(Exception):
+    """A simulated function failed. `data` is the payload of its ConvexError, if it threw one."""
 
     def __init__(self, message: str, data: Any = None) -> None:
         super().__init__(message)
@@ -28,211 +28,220 @@ class Failed(Exception):
 
 
 @ROUTES.add("GET", "/version")
-def version(world: World, request: Request) -> Response:
-    """Which backend answers."""
+def get_version(world: World, request: Request) -> Response:
+    """Return the backend version."""
     return Response(200, VERSION.encode(), {"content-type": "text/plain; charset=utf-8"})
 
 
 @ROUTES.add("GET", "/api/v1/deployment_info")
-def deployment_info(world: World, request: Request) -> Response:
-    """Which deployment this is."""
-    name = deployment_of(world, request)["name"]
-    numbers = {"id": 1, "projectId": 1, "teamId": 1}
+def get_deployment_info(world: World, request: Request) -> Response:
+    name = require_deployment(world, request)["name"]
+    ids = {"id": 1, "projectId": 1, "teamId": 1}
     project = {"projectName": "Portal", "projectSlug": "portal", "reference": name}
-    return answer(200, {"kind": "cloud", "deploymentType": "prod", **numbers, **project})
+    return json_response(200, {"kind": "cloud", "deploymentType": "prod", **ids, **project})
 
 
 @ROUTES.add("POST", "/api/v1/pause_deployment", "/api/v1/unpause_deployment")
-def pause(world: World, request: Request) -> Response:
-    """Stop every function of one's own, or let them run again."""
-    deployment = deployment_of(world, request)
+def set_paused(world: World, request: Request) -> Response:
+    """Pause or resume all user-defined functions."""
+    deployment = require_deployment(world, request)
     deployment["paused"] = request.path.endswith("/pause_deployment")
-    request.effect("paused" if deployment["paused"] else "unpaused", organisation=deployment["organisation"])
+    request.record_effect("paused" if deployment["paused"] else "unpaused", organisation=deployment["organisation"])
     return Response(200, b"")
 
 
 @ROUTES.add("POST", "/api/update_environment_variables")
 def update_variables(world: World, request: Request) -> Response:
-    """Set variables; one without a value is taken away."""
-    deployment = deployment_of(world, request)
+    """Set environment variables. A change without a value deletes the variable."""
+    deployment = require_deployment(world, request)
     variables = deployment.setdefault("variables", {})
-    for change in request.object().get("changes", []):
+    for change in request.json_object().get("changes", []):
         variables.pop(change["name"], None)
         if change.get("value") is not None:
             variables[change["name"]] = change["value"]
-    request.effect("variables", organisation=deployment["organisation"])
-    return answer(200, None)
+    request.record_effect("variables", organisation=deployment["organisation"])
+    return json_response(200, None)
 
 
 @ROUTES.add("POST", "/api/get_config_hashes", "/api/deploy2/{step}")
-def deploy(world: World, request: Request, step: str = "") -> Response:
-    """Deploying means to run what is uploaded, which only Convex' own backend can."""
-    deployment_of(world, request)
-    text = "This simulator runs no code that is uploaded, so nothing can be deployed to it. Start its pipeline instead."
-    return answer(400, {"code": "NotSimulated", "message": text})
+def reject_deploy(world: World, request: Request, step: str = "") -> Response:
+    """Reject direct deploys, because only a real Convex backend can run uploaded code."""
+    require_deployment(world, request)
+    message = (
+        "This simulator runs no code that is uploaded, so nothing can be deployed to it. Start its pipeline instead."
+    )
+    return json_response(400, {"code": "NotSimulated", "message": message})
 
 
 @ROUTES.add("POST", "/api/query_ts")
-def query_timestamp(world: World, request: Request) -> Response:
-    """The time at which consistent queries read."""
-    return answer(200, {"ts": b64encode(int(world.now() * 1e9).to_bytes(8, "little")).decode()})
+def get_query_timestamp(world: World, request: Request) -> Response:
+    """Return the timestamp at which consistent queries read."""
+    return json_response(200, {"ts": b64encode(int(world.now() * 1e9).to_bytes(8, "little")).decode()})
 
 
 @ROUTES.add("POST", "/api/query", "/api/query_at_ts", "/api/function", "/api/mutation")
-def call(world: World, request: Request) -> Response:
-    """A function by its path; arguments as an object, or as the list that JavaScript's client sends."""
-    body = request.object()
+def call_function(world: World, request: Request) -> Response:
+    """Call a function by path. `args` is an object, or the list that the JavaScript client sends."""
+    body = request.json_object()
     if not isinstance(body.get("path"), str) or "args" not in body:
-        return answer(400, {"code": "BadJsonBody", "message": "path and args are needed."})
+        return json_response(400, {"code": "BadJsonBody", "message": "path and args are needed."})
     args = body["args"][0] if isinstance(body["args"], list) and body["args"] else body["args"] or {}
     try:
-        value = _run(world, request, body["path"], args)
-    except Failed as failed:
-        told: dict[str, Any] = {"status": "error", "errorMessage": f"[Request ID: 5f1a] {failed}", "logLines": []}
-        if failed.data is not None:
-            told["errorData"] = failed.data
-        return answer(int(world.settings("convex")["failed_status"]), told)
-    encoded = body.get("format") == "convex_encoded_json"
-    return answer(200, {"status": "success", "value": _written(value, encoded), "logLines": []})
+        value = _run_function(world, request, body["path"], args)
+    except FunctionError as error:
+        payload: dict[str, Any] = {"status": "error", "errorMessage": f"[Request ID: 5f1a] {error}", "logLines": []}
+        if error.data is not None:
+            payload["errorData"] = error.data
+        return json_response(int(world.settings("convex")["failed_status"]), payload)
+    use_convex_encoding = body.get("format") == "convex_encoded_json"
+    return json_response(200, {"status": "success", "value": _encode_value(value, use_convex_encoding), "logLines": []})
 
 
-def _run(world: World, request: Request, name: str, args: dict[str, Any]) -> Any:
-    deployment = deployment_of(world, request, public=True)
+def _run_function(world: World, request: Request, name: str, args: dict[str, Any]) -> Any:
+    deployment = require_deployment(world, request, public=True)
     if deployment.get("paused") and not name.startswith("_system/"):
-        raise Failed(f"Server Error\n{PAUSED}")
+        raise FunctionError(f"Server Error\n{PAUSED_MESSAGE}")
     if name in deployment["broken"]:
-        raise Failed("Server Error\nUncaught TypeError: Cannot read properties of undefined", {"kind": "broken"})
-    if name in PUBLIC:
-        return PUBLIC[name](world, request, deployment, args)
+        raise FunctionError("Server Error\nUncaught TypeError: Cannot read properties of undefined", {"kind": "broken"})
+    if name in PUBLIC_FUNCTIONS:
+        return PUBLIC_FUNCTIONS[name](world, request, deployment, args)
     name = name.removesuffix(":default")
-    if not name.startswith("_system/") or name not in SYSTEM or not sent_key(request):
-        raise Failed(
+    if not name.startswith("_system/") or name not in SYSTEM_FUNCTIONS or not get_deploy_key(request):
+        raise FunctionError(
             f"Server Error\nCould not find public function for '{name}'. Did you forget to run `npx convex dev`?"
         )
-    return SYSTEM[name](deployment, args)
+    return SYSTEM_FUNCTIONS[name](deployment, args)
 
 
-def _user(world: World, request: Request, deployment: dict[str, Any], args: dict[str, Any]) -> Any:
-    wanted = args.get("clerkId")
-    if not isinstance(wanted, str):
-        raise Failed("ArgumentValidationError: Object is missing the required field `clerkId`.")
-    return next((one for one in deployment["tables"].get("users", []) if one["name"] == wanted), None)
+def _get_user_by_clerk_id(world: World, request: Request, deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+    clerk_id = args.get("clerkId")
+    if not isinstance(clerk_id, str):
+        raise FunctionError("ArgumentValidationError: Object is missing the required field `clerkId`.")
+    return next((user for user in deployment["tables"].get("users", []) if user["name"] == clerk_id), None)
 
 
-def _add(world: World, request: Request, deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _add_user(world: World, request: Request, deployment: dict[str, Any], args: dict[str, Any]) -> Any:
     row = {"_id": f"k17{args.get('name')}", "_creationTime": float(world.now_ms()), "name": args.get("name")}
     deployment["tables"].setdefault("users", []).append(row)
-    request.effect("mutation", organisation=deployment["organisation"])
+    request.record_effect("mutation", organisation=deployment["organisation"])
     return row["_id"]
 
 
-PUBLIC = {
+PUBLIC_FUNCTIONS = {
     "version:current": lambda world, request, deployment, args: {"commit": deployment["commit"]},
     "users:count": lambda world, request, deployment, args: len(deployment["tables"].get("users", [])),
-    "users:getUserByClerkId": _user,
-    "users:add": _add,
+    "users:getUserByClerkId": _get_user_by_clerk_id,
+    "users:add": _add_user,
 }
 
 
-def _latest(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _get_latest_export(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
     if not deployment["exports"]:
         return None
     export = deployment["exports"][-1]
     if export["state"] != "completed":
         return {"_id": "x17", "state": export["state"], "requestor": "snapshotExport"}
-    stamp = int(export["name"])
-    return {"_id": "x17", "state": "completed", "start_ts": Int64(stamp), "complete_ts": Int64(stamp + 1)}
+    timestamp_ns = int(export["name"])
+    return {"_id": "x17", "state": "completed", "start_ts": Int64(timestamp_ns), "complete_ts": Int64(timestamp_ns + 1)}
 
 
-def _import(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
-    found = [one for one in deployment["imports"] if one["id"] == args.get("importId")]
-    return _import_told(found[0]) if found else None
+def _get_import(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+    matches = [import_job for import_job in deployment["imports"] if import_job["id"] == args.get("importId")]
+    return _serialize_import(matches[0]) if matches else None
 
 
-def _import_told(one: dict[str, Any]) -> dict[str, Any]:
-    state: dict[str, Any] = {"state": one["state"]}
-    if one["state"] == "waiting_for_confirmation":
+def _serialize_import(import_job: dict[str, Any]) -> dict[str, Any]:
+    state: dict[str, Any] = {"state": import_job["state"]}
+    if import_job["state"] == "waiting_for_confirmation":
         state.update(
             message_to_confirm="Import change summary: users will be replaced", require_manual_confirmation=True
         )
-    if one["state"] == "in_progress":
+    if import_job["state"] == "in_progress":
         state |= {"progress_message": "Importing users", "checkpoint_messages": []}
-    if one["state"] == "completed":
-        state["num_rows_written"] = Int64(sum(len(rows) for rows in one["tables"].values()))
-    if one["state"] == "failed":
-        state["error_message"] = one["error"]
+    if import_job["state"] == "completed":
+        state["num_rows_written"] = Int64(sum(len(rows) for rows in import_job["tables"].values()))
+    if import_job["state"] == "failed":
+        state["error_message"] = import_job["error"]
     return {
-        "_id": one["id"],
-        "_creationTime": one["at"],
-        "mode": one["mode"],
+        "_id": import_job["id"],
+        "_creationTime": import_job["at"],
+        "mode": import_job["mode"],
         "format": {"format": "zip"},
         "state": state,
     }
 
 
-def _data(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
-    """A page of a table's documents, newest first where nothing else is asked for."""
+def _get_table_data(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+    """Return a page of a table's documents, newest first by default."""
     rows = deployment["tables"].get(args.get("table"), [])
     rows = rows if args.get("order") == "asc" else rows[::-1]
-    wanted = args.get("paginationOpts") or {}
-    start = int(wanted.get("cursor") or 0)
-    end = start + int(wanted.get("numItems", 100))
+    pagination = args.get("paginationOpts") or {}
+    start = int(pagination.get("cursor") or 0)
+    end = start + int(pagination.get("numItems", 100))
     return {"page": rows[start:end], "isDone": end >= len(rows), "continueCursor": str(end)}
 
 
-def _tables(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _list_tables(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
     return {"page": [{"name": name} for name in deployment["tables"]], "isDone": True, "continueCursor": "end"}
 
 
-def _variables(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+def _list_variables(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
     return [{"name": name, "value": value} for name, value in deployment.get("variables", {}).items()]
 
 
-def _variable(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
-    return next((one for one in _variables(deployment, args) if one["name"] == args.get("name")), None)
+def _get_variable(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+    return next(
+        (variable for variable in _list_variables(deployment, args) if variable["name"] == args.get("name")), None
+    )
 
 
-def _specification(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
-    """Every public function; what it takes and gives is not told, as of functions without validators."""
-    told = {"args": {"type": "any"}, "returns": {"type": "any"}, "visibility": {"kind": "public"}}
+def _get_api_spec(deployment: dict[str, Any], args: dict[str, Any]) -> Any:
+    """List the public functions with `any` argument and return types, as if they had no validators."""
+    signature = {"args": {"type": "any"}, "returns": {"type": "any"}, "visibility": {"kind": "public"}}
     return [
         {
             "identifier": name.replace(":", ".js:"),
             "functionType": "Mutation" if name == "users:add" else "Query",
-            **told,
+            **signature,
         }
-        for name in PUBLIC
+        for name in PUBLIC_FUNCTIONS
     ]
 
 
-SYSTEM = {
-    "_system/cli/tables": _tables,
-    "_system/cli/tableData": _data,
-    "_system/cli/modules:apiSpec": _specification,
+SYSTEM_FUNCTIONS = {
+    "_system/cli/tables": _list_tables,
+    "_system/cli/tableData": _get_table_data,
+    "_system/cli/modules:apiSpec": _get_api_spec,
     "_system/cli/convexUrl:cloudUrl": lambda deployment, args: f"https://{deployment['name']}.convex.cloud",
-    "_system/cli/queryEnvironmentVariables": _variables,
-    "_system/cli/queryEnvironmentVariables:get": _variable,
-    "_system/cli/exports:getLatest": _latest,
+    "_system/cli/queryEnvironmentVariables": _list_variables,
+    "_system/cli/queryEnvironmentVariables:get": _get_variable,
+    "_system/cli/exports:getLatest": _get_latest_export,
     "_system/frontend/deploymentState:deploymentState": lambda deployment, args: {
         "state": "paused" if deployment.get("paused") else "running"
     },
-    "_system/cli/queryImport": _import,
-    "_system/cli/queryImport:list": lambda deployment, args: [_import_told(one) for one in deployment["imports"]],
+    "_system/cli/queryImport": _get_import,
+    "_system/cli/queryImport:list": lambda deployment, args: [
+        _serialize_import(import_job) for import_job in deployment["imports"]
+    ],
 }
 
 
 class Int64(int):
-    """A 64-bit number, which JSON writes in a shape of its own."""
+    """A 64-bit integer, which Convex encodes differently from other numbers."""
 
 
-def _written(value: Any, encoded: bool) -> Any:
-    """Write a value in one of Convex' two formats: 64-bit numbers as bytes in base64, or as digits."""
+def _encode_value(value: Any, use_convex_encoding: bool) -> Any:
+    """Encode a value in one of Convex's two JSON formats: 64-bit integers as base64 bytes or as digits."""
     if isinstance(value, Int64):
-        return {"$integer": b64encode(int(value).to_bytes(8, "little")).decode()} if encoded else str(int(value))
+        return (
+            {"$integer": b64encode(int(value).to_bytes(8, "little")).decode()}
+            if use_convex_encoding
+            else str(int(value))
+        )
     if isinstance(value, int) and not isinstance(value, bool):
-        return float(value)  # every other number of Convex is a float, which Python's client insists on
+        return float(value)  # all other Convex numbers are floats, and the Python client requires that
     if isinstance(value, dict):
-        return {name: _written(item, encoded) for name, item in value.items()}
+        return {name: _encode_value(child, use_convex_encoding) for name, child in value.items()}
     if isinstance(value, list):
-        return [_written(item, encoded) for item in value]
+        return [_encode_value(child, use_convex_encoding) for child in value]
     return value

@@ -1,49 +1,62 @@
-"""The team's pipeline at GitHub: a workflow that checks a commit out and deploys it."""
+"""Simulates the team's GitHub workflow that checks out a commit and deploys it to Convex."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import deployment_named, settle
+from .account import apply_due_changes, get_deployment
 
 ROUTES = Routes()
-WORKFLOW = "/repos/{owner}/{repository}/actions/workflows/{workflow}"
+WORKFLOW_PATH = "/repos/{owner}/{repository}/actions/workflows/{workflow}"
 
 
-@ROUTES.add("GET", WORKFLOW)
-def workflow(world: World, request: Request, owner: str, repository: str, workflow: str) -> Response:
-    """The workflow."""
-    _deployment(world, request, owner, repository, workflow)
-    return answer(
+@ROUTES.add("GET", WORKFLOW_PATH)
+def get_workflow(world: World, request: Request, owner: str, repository: str, workflow: str) -> Response:
+    _get_deployment_or_404(world, request, owner, repository, workflow)
+    return json_response(
         200, {"id": 161335, "name": "Deploy Convex", "path": f".github/workflows/{workflow}", "state": "active"}
     )
 
 
-@ROUTES.add("POST", f"{WORKFLOW}/dispatches")
-def dispatch(world: World, request: Request, owner: str, repository: str, workflow: str) -> Response:
-    """Start it for a commit; it deploys a little later, as long as the commit is known."""
-    deployment = _deployment(world, request, owner, repository, workflow)
-    body = request.object()
+@ROUTES.add("POST", f"{WORKFLOW_PATH}/dispatches")
+def dispatch_workflow(world: World, request: Request, owner: str, repository: str, workflow: str) -> Response:
+    """Start the workflow. If the commit is known, it is deployed after a delay."""
+    deployment = _get_deployment_or_404(world, request, owner, repository, workflow)
+    body = request.json_object()
     commit = (body.get("inputs") or {}).get("commit")
     if body.get("ref") != "main" or not isinstance(commit, str):
-        raise Refused(answer(422, {"message": f"No ref found for: {body.get('ref')}", "status": "422"}))
-    habits = world.settings("convex")
-    known = next((one for one in deployment["known"] if one.startswith(commit) or commit.startswith(one)), None)
-    if known and not habits["deploy_fails"]:
-        deployment["deploys"].append({"commit": known, "due": world.now() + habits["deploy_seconds"]})
-    request.effect("dispatch", organisation=deployment["organisation"], commit=commit)
-    run = 30_433_642 + len(deployment["deploys"])
-    page = f"https://github.com/{owner}/{repository}/actions/runs/{run}"
-    return answer(
-        200, {"workflow_run_id": run, "run_url": page.replace("github.com", "api.github.com/repos"), "html_url": page}
+        raise HttpError(json_response(422, {"message": f"No ref found for: {body.get('ref')}", "status": "422"}))
+    settings = world.settings("convex")
+    full_commit = next(
+        (
+            known_commit
+            for known_commit in deployment["known"]
+            if known_commit.startswith(commit) or commit.startswith(known_commit)
+        ),
+        None,
+    )
+    if full_commit and not settings["deploy_fails"]:
+        deployment["deploys"].append({"commit": full_commit, "due": world.now() + settings["deploy_seconds"]})
+    request.record_effect("dispatch", organisation=deployment["organisation"], commit=commit)
+    run_id = 30_433_642 + len(deployment["deploys"])
+    run_url = f"https://github.com/{owner}/{repository}/actions/runs/{run_id}"
+    return json_response(
+        200,
+        {
+            "workflow_run_id": run_id,
+            "run_url": run_url.replace("github.com", "api.github.com/repos"),
+            "html_url": run_url,
+        },
     )
 
 
-def _deployment(world: World, request: Request, owner: str, repository: str, workflow: str) -> dict[str, Any]:
-    deployment = deployment_named(world, world.state("convex")["pipeline_tokens"][request.bearer()])
+def _get_deployment_or_404(
+    world: World, request: Request, owner: str, repository: str, workflow: str
+) -> dict[str, Any]:
+    deployment = get_deployment(world, world.state("convex")["pipeline_tokens"][request.bearer_token()])
     if deployment["repository"] != f"{owner}/{repository}" or workflow != "deploy-convex.yml":
-        raise Refused(answer(404, {"message": "Not Found", "status": "404"}))
-    settle(world, deployment)
+        raise HttpError(json_response(404, {"message": "Not Found", "status": "404"}))
+    apply_due_changes(world, deployment)
     return deployment

@@ -1,72 +1,77 @@
-"""The Convex deployments at the first start, and how to connect to them."""
+"""Seed data and connection details of the Convex simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import DERRIMUT, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-NANOSECONDS = 1_000_000_000
-SNAPSHOT = 1_772_330_400 * NANOSECONDS  # 2026-03-01 02:00 UTC, before the bad release; constant, as ids are
-COPY_AGE = 300  # seconds since somebody kept a copy, at the first start
-USERS = 5
-
-
-def deploy_key(organisation: Organisation) -> str:
-    """The key of an organisation's production deployment."""
-    return f"prod:{name_of(organisation)}|simulated-{organisation.slug}-key"
+NANOSECONDS_PER_SECOND = 1_000_000_000
+OLD_SNAPSHOT_NS = 1_772_330_400 * NANOSECONDS_PER_SECOND  # 2026-03-01 02:00 UTC, before the bad release; a fixed ID
+RECENT_SNAPSHOT_AGE_SECONDS = 300  # at seed time
+USER_COUNT = 5
 
 
-def pipeline_token(organisation: Organisation) -> str:
-    """The token that may start the organisation's workflows."""
+def get_deploy_key(organisation: Organisation) -> str:
+    """Return the deploy key of the organisation's production deployment."""
+    return f"prod:{get_deployment_name(organisation)}|simulated-{organisation.slug}-key"
+
+
+def get_pipeline_token(organisation: Organisation) -> str:
+    """Return the token that may dispatch the organisation's workflows."""
     return f"github_pat_simulated_{organisation.slug}"
 
 
-def name_of(organisation: Organisation) -> str:
-    """What the deployment is called."""
+def get_deployment_name(organisation: Organisation) -> str:
     return f"happy-{organisation.slug}-101"
 
 
-def repository(organisation: Organisation) -> str:
-    """Whose workflow deploys."""
+def get_repository_name(organisation: Organisation) -> str:
+    """Return the repository that holds the deploy workflow."""
     return f"{organisation.slug}/{organisation.project_name}"
 
 
-def document(name: str) -> dict[str, Any]:
-    """One document of a table."""
+def build_document(name: str) -> dict[str, Any]:
     return {"_id": f"k17{name}", "_creationTime": 1_750_000_000_000.0, "name": name}
 
 
-def start(epoch: float) -> State:
-    """A deployment for every organisation, at its newest release, with an old snapshot and a fresh one."""
+def build_initial_state(epoch: float) -> State:
+    """Seed each organisation's deployment at its latest release, with one old and one recent snapshot."""
     return {
-        "simulation": habits(
-            failed_status=200, export_seconds=20, import_seconds=20, deploy_seconds=45, deploy_fails=False,
+        "simulation": default_settings(
+            failed_status=200,
+            export_seconds=20,
+            import_seconds=20,
+            deploy_seconds=45,
+            deploy_fails=False,
             parse_fails=False,
         ),
-        "keys": {deploy_key(o): o.slug for o in ORGANISATIONS},
-        "pipeline_tokens": {pipeline_token(o): o.slug for o in ORGANISATIONS},
-        "deployments": {o.slug: _deployment(o, epoch) for o in ORGANISATIONS},
+        "keys": {get_deploy_key(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "pipeline_tokens": {get_pipeline_token(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "deployments": {organisation.slug: _build_deployment(organisation, epoch) for organisation in ORGANISATIONS},
         "uploads": {},
-    }  # fmt: skip
+    }
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; those of Derrimut at the top."""
-    each = {o.slug: _described(state["deployments"][o.slug], o) for o in ORGANISATIONS}
-    return {**each[DERRIMUT.slug], "organisations": each}
+    """Return settings, credentials and objects per organisation, with Derrimut's also at the top level."""
+    by_organisation = {
+        organisation.slug: _describe_deployment(state["deployments"][organisation.slug], organisation)
+        for organisation in ORGANISATIONS
+    }
+    return {**by_organisation[DERRIMUT.slug], "organisations": by_organisation}
 
 
-def _described(deployment: dict[str, Any], organisation: Organisation) -> dict[str, Any]:
+def _describe_deployment(deployment: dict[str, Any], organisation: Organisation) -> dict[str, Any]:
     return {
         "settings": {
-            "deployment": name_of(organisation),
+            "deployment": get_deployment_name(organisation),
             "version_query": "version:current",
-            "pipeline": f"{repository(organisation)}/deploy-convex.yml",
+            "pipeline": f"{get_repository_name(organisation)}/deploy-convex.yml",
             "pipeline_ref": "main",
         },
         "credentials": {
-            "deploy_key": deploy_key(organisation),
-            "pipeline_token": pipeline_token(organisation),
+            "deploy_key": get_deploy_key(organisation),
+            "pipeline_token": get_pipeline_token(organisation),
         },
         "objects": {
             "functions": ["version:current", "users:getUserByClerkId", "users:count"],
@@ -76,25 +81,28 @@ def _described(deployment: dict[str, Any], organisation: Organisation) -> dict[s
     }
 
 
-def _deployment(organisation: Organisation, epoch: float) -> dict[str, Any]:
+def _build_deployment(organisation: Organisation, epoch: float) -> dict[str, Any]:
     tables = {
-        "users": [document(f"user{n}") for n in range(USERS)],
-        "memberships": [document(f"m{n}") for n in range(3)],
+        "users": [build_document(f"user{index}") for index in range(USER_COUNT)],
+        "memberships": [build_document(f"m{index}") for index in range(3)],
     }
     return {
-        "name": name_of(organisation),
+        "name": get_deployment_name(organisation),
         "organisation": organisation.slug,
-        "repository": repository(organisation),
+        "repository": get_repository_name(organisation),
         "commit": organisation.releases[-1].commit,
         "known": [release.commit for release in organisation.releases],
         "tables": {name: list(rows) for name, rows in tables.items()},
-        "exports": [_export(SNAPSHOT, tables), _export(int(epoch - COPY_AGE) * NANOSECONDS, tables)],
+        "exports": [
+            _build_export(OLD_SNAPSHOT_NS, tables),
+            _build_export(int(epoch - RECENT_SNAPSHOT_AGE_SECONDS) * NANOSECONDS_PER_SECOND, tables),
+        ],
         "imports": [],
         "deploys": [],
         "broken": [],
     }
 
 
-def _export(stamp: int, tables: dict[str, Any]) -> dict[str, Any]:
-    taken = stamp // NANOSECONDS
-    return {"name": str(stamp), "requested": taken, "due": taken, "state": "completed", "tables": tables}
+def _build_export(timestamp_ns: int, tables: dict[str, Any]) -> dict[str, Any]:
+    taken_at = timestamp_ns // NANOSECONDS_PER_SECOND
+    return {"name": str(timestamp_ns), "requested": taken_at, "due": taken_at, "state": "completed", "tables": tables}

@@ -1,79 +1,84 @@
-"""The Datadog simulator: traces of each customer's requests as metrics, events by tag, one monitor.
+"""Datadog simulator: trace metrics for each customer's requests, events by tag, and one monitor.
 
-Settings: `appear_seconds` (3: from taking an event to showing it), `error_with_200` ("": an error that queries answer),
-`rights` ("full", or "no_query", "no_events": what application keys may read), `page` (1000: events of a page).
-The figures follow `simulation.measuring`: what hosting serves, and the site's deeds `rise`, `fall`, `silence`.
+Settings: `appear_seconds` (3: delay until an accepted event is visible), `error_with_200` ("": an error that queries
+return), `rights` ("full", "no_query" or "no_events": what application keys may read), `page` (1000: events per page).
+
+Metrics follow the shared traffic simulation: the live release, and the site's control actions `rise`, `fall` and
+`silence`.
 """
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import Refusal, Simulator, State, World, habits
+from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
 
-from . import events, figures
+from . import events, metrics
 
-RESET_SECONDS = "30"
+RATE_LIMIT_RESET_SECONDS = "30"
 
 
-def keys(organisation: Organisation) -> dict[str, str]:
-    """The two keys of an organisation."""
+def get_keys(organisation: Organisation) -> dict[str, str]:
+    """Return the organisation's API key and application key."""
     return {"api_key": f"dd-api-simulated-{organisation.slug}", "app_key": f"dd-app-simulated-{organisation.slug}"}
 
 
-def start(epoch: float) -> State:
-    """Whose keys are whose, and no events yet."""
+def build_initial_state(epoch: float) -> State:
+    """Seed each organisation's keys and an empty event list."""
     return {
-        "simulation": habits(appear_seconds=3, error_with_200="", rights="full", page=1000),
-        "api_keys": {keys(o)["api_key"]: o.slug for o in ORGANISATIONS},
-        "app_keys": {keys(o)["app_key"]: o.slug for o in ORGANISATIONS},
-        "events": {o.slug: [] for o in ORGANISATIONS},
+        "simulation": default_settings(appear_seconds=3, error_with_200="", rights="full", page=1000),
+        "api_keys": {get_keys(organisation)["api_key"]: organisation.slug for organisation in ORGANISATIONS},
+        "app_keys": {get_keys(organisation)["app_key"]: organisation.slug for organisation in ORGANISATIONS},
+        "events": {organisation.slug: [] for organisation in ORGANISATIONS},
     }
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"service": o.project_name, "env": "production", "operation": "http.request"},
-            "credentials": keys(o),
-            "objects": {"monitor": figures.MONITOR, "metrics": list(figures.METRICS)},
+    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {"service": organisation.project_name, "env": "production", "operation": "http.request"},
+            "credentials": get_keys(organisation),
+            "objects": {"monitor": metrics.MONITOR_ID, "metrics": list(metrics.METRICS)},
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Datadog's shape; a rate limit names the seconds until its end and has no Retry-After."""
+def build_error_response(refusal: ErrorDetails) -> Response:
+    """Return an error in Datadog's format. A 429 has X-RateLimit-Reset instead of Retry-After."""
     if refusal.status != 429:
-        return answer(refusal.status, {"errors": [refusal.message]})
-    limits = {"x_ratelimit_limit": "600", "x_ratelimit_period": "60", "x_ratelimit_remaining": "0"}
-    seconds = refusal.retry_after or RESET_SECONDS
-    return answer(429, {"errors": ["Rate limit exceeded"]}, **limits, x_ratelimit_reset=seconds)
+        return json_response(refusal.status, {"errors": [refusal.message]})
+    limit_headers = {"x_ratelimit_limit": "600", "x_ratelimit_period": "60", "x_ratelimit_remaining": "0"}
+    reset_seconds = refusal.retry_after or RATE_LIMIT_RESET_SECONDS
+    return json_response(429, {"errors": ["Rate limit exceeded"]}, **limit_headers, x_ratelimit_reset=reset_seconds)
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """403 without an API key that somebody has, and for reading without its application key."""
+def authenticate(world: World, request: Request) -> Response | None:
+    """Return 403 for an unknown API key, or for a read without the matching application key."""
     state = world.state("datadog")
     slug = state["api_keys"].get(request.headers.get("dd-api-key", ""))
     if slug is None:
-        return answer(403, {"errors": ["Forbidden"]})
-    alone = request.path == "/api/v1/validate" or (request.method, request.path) == ("POST", "/api/v1/events")
-    if not alone and state["app_keys"].get(request.headers.get("dd-application-key", "")) != slug:
-        return answer(403, {"errors": ["Forbidden"]})
-    queries, told = ("/api/v1/query", "/api/v2/query/timeseries"), ("/api/v1/events",)
-    forbidden = {"no_query": queries, "no_events": told}.get(state["simulation"]["rights"], ())
-    if request.path in forbidden and not alone:
-        return answer(403, {"errors": ["Failed permission authorization checks"]})
+        return json_response(403, {"errors": ["Forbidden"]})
+    api_key_suffices = request.path == "/api/v1/validate" or (request.method, request.path) == (
+        "POST",
+        "/api/v1/events",
+    )
+    if not api_key_suffices and state["app_keys"].get(request.headers.get("dd-application-key", "")) != slug:
+        return json_response(403, {"errors": ["Forbidden"]})
+    query_paths, event_paths = ("/api/v1/query", "/api/v2/query/timeseries"), ("/api/v1/events",)
+    forbidden_paths = {"no_query": query_paths, "no_events": event_paths}.get(state["simulation"]["rights"], ())
+    if request.path in forbidden_paths and not api_key_suffices:
+        return json_response(403, {"errors": ["Failed permission authorization checks"]})
     return None
 
 
 SIMULATOR = Simulator(
     slug="datadog",
-    routes=figures.ROUTES.merge(events.ROUTES),
-    start=start,
+    routes=metrics.ROUTES.merge(events.ROUTES),
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    guard=guard,
+    error_response=build_error_response,
+    authorize=authenticate,
 )

@@ -1,110 +1,120 @@
-"""Who asks the GitHub simulator, which repository is meant, and how it refuses and numbers its pages."""
+"""Authentication, repository lookup, errors and pagination of the GitHub simulator."""
 
 import time
 from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation import messages
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.world import World
 
 Repository = dict[str, Any]
-HOUR = 3600
-DOCUMENTATION = "https://docs.github.com/rest"
+HOUR_SECONDS = 3600
+DOCUMENTATION_URL = "https://docs.github.com/rest"
 
 
-class Refused(messages.Refused):
-    """A refusal in GitHub's shape."""
+class GitHubApiError(messages.HttpError):
+    """Aborts a request with an error response in GitHub's format."""
 
     def __init__(self, status: int, message: str, errors: list[Any] | None = None, **headers: str) -> None:
-        super().__init__(refuse_with(status, message, errors, **headers))
+        super().__init__(error_response(status, message, errors, **headers))
 
 
-def refuse_with(status: int, message: str, errors: list[Any] | None = None, **headers: str) -> Response:
-    """An error in GitHub's shape; `status` stands in it as a text."""
-    body: dict[str, Any] = {"message": message, "documentation_url": DOCUMENTATION, "status": str(status)}
-    return answer(status, {**body, "errors": errors} if errors else body, **headers)
+def error_response(status: int, message: str, errors: list[Any] | None = None, **headers: str) -> Response:
+    """Return an error in GitHub's format, which repeats the status as a string in the body."""
+    body: dict[str, Any] = {"message": message, "documentation_url": DOCUMENTATION_URL, "status": str(status)}
+    return json_response(status, {**body, "errors": errors} if errors else body, **headers)
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """Refuses a missing or unknown token, one without single sign-on, and an exhausted limit."""
-    habits = world.settings("github")
+def authenticate_token(world: World, request: Request) -> Response | None:
+    """Reject a missing, unknown or expired token, one without SSO authorisation, or an exhausted rate limit."""
+    settings = world.settings("github")
     if request.path in ("/", "/meta"):
         return None
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
-    known = world.state("github")["tokens"].get(token)
-    if scheme.lower() not in ("bearer", "token") or known is None or known.get("ends", world.now() + 1) < world.now():
-        return refuse_with(401, "Bad credentials" if token else "Requires authentication")
-    if habits["requests_left"] <= 0:
-        return refuse_with(403, "API rate limit exceeded for user ID 1.")
-    if habits["sso"] and request.path.startswith("/repos/"):
+    token_info = world.state("github")["tokens"].get(token)
+    if (
+        scheme.lower() not in ("bearer", "token")
+        or token_info is None
+        or token_info.get("ends", world.now() + 1) < world.now()
+    ):
+        return error_response(401, "Bad credentials" if token else "Requires authentication")
+    if settings["requests_left"] <= 0:
+        return error_response(403, "API rate limit exceeded for user ID 1.")
+    if settings["sso"] and request.path.startswith("/repos/"):
         message = "Resource protected by organization SAML enforcement. You must grant your token access."
-        return refuse_with(403, message, x_github_sso="required; url=https://github.com/orgs/sso?authorization=1")
+        return error_response(403, message, x_github_sso="required; url=https://github.com/orgs/sso?authorization=1")
     return None
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Puts the rate window, the token's end and its scopes on an answer."""
-    habits = world.settings("github")
-    left = 0 if response.status == 429 or habits["requests_left"] <= 0 else habits["requests_left"]
+def add_standard_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the rate limit, token expiry and scope headers to a response."""
+    settings = world.settings("github")
+    remaining = 0 if response.status == 429 or settings["requests_left"] <= 0 else settings["requests_left"]
     if "retry-after" in response.headers:
-        left = habits["requests_left"]  # a secondary limit leaves the primary one as it is
-    window = {"limit": 5000, "remaining": left, "used": 5000 - left, "reset": int(time.time()) // HOUR * HOUR + HOUR}
+        remaining = settings["requests_left"]  # a secondary limit does not affect the primary one
+    rate_limit = {
+        "limit": 5000,
+        "remaining": remaining,
+        "used": 5000 - remaining,
+        "reset": int(time.time()) // HOUR_SECONDS * HOUR_SECONDS + HOUR_SECONDS,
+    }
     resource = "graphql" if request.path == "/graphql" else "core"
     version = request.headers.get("x-github-api-version", "2022-11-28")
-    told = {f"x-ratelimit-{name}": str(value) for name, value in window.items()}
-    told |= {"x-ratelimit-resource": resource, "x-github-api-version-selected": version}
-    told["x-github-media-type"] = "github.v3; format=json"
-    if habits["signs_in_with"] == "classic":
-        told["x-oauth-scopes"] = "repo, workflow" if habits["rights"] != "read" else "read:org"
-    of_an_app = request.headers.get("authorization", "").partition(" ")[2].startswith("ghs_")
-    if habits["expires_in_days"] is not None and not of_an_app:
-        ends = datetime.fromtimestamp(world.now() + habits["expires_in_days"] * 24 * HOUR, UTC)
-        told["github-authentication-token-expiration"] = f"{ends:%Y-%m-%d %H:%M:%S} UTC"
-    response.headers = {**told, **response.headers}
+    headers = {f"x-ratelimit-{name}": str(value) for name, value in rate_limit.items()}
+    headers |= {"x-ratelimit-resource": resource, "x-github-api-version-selected": version}
+    headers["x-github-media-type"] = "github.v3; format=json"
+    if settings["signs_in_with"] == "classic":
+        headers["x-oauth-scopes"] = "repo, workflow" if settings["rights"] != "read" else "read:org"
+    is_app_token = request.headers.get("authorization", "").partition(" ")[2].startswith("ghs_")
+    if settings["expires_in_days"] is not None and not is_app_token:
+        expires_at = datetime.fromtimestamp(world.now() + settings["expires_in_days"] * 24 * HOUR_SECONDS, UTC)
+        headers["github-authentication-token-expiration"] = f"{expires_at:%Y-%m-%d %H:%M:%S} UTC"
+    response.headers = {**headers, **response.headers}
     return response
 
 
-def repository_of(world: World, request: Request, owner: str, repo: str, right: str = "") -> Repository:
-    """The repository, if the token's organisation owns it and the token has the right: write or admin.
+def require_repository(world: World, request: Request, owner: str, repo: str, permission: str = "") -> Repository:
+    """Return the repository if the token's organisation owns it and has `permission` (write or admin).
 
-    Raises `Refused`: 404 for what the token may not see.
+    Raises GitHubApiError: 404 if the token may not see it, 403 if it lacks the permission.
     """
     token = request.headers.get("authorization", "").partition(" ")[2]
-    holder = world.state("github")["tokens"][token]["organisation"]
-    found: Repository | None = world.state("github")["repositories"].get(f"{owner}/{repo}".lower())
-    if found is None or found["organisation"] != holder:
-        raise Refused(404, "Not Found")
-    rank = ("read", "write", "admin")
-    if right and rank.index(world.settings("github")["rights"]) < rank.index(right):
-        wanted = "administration=write" if right == "admin" else "contents=write"
+    organisation_slug = world.state("github")["tokens"][token]["organisation"]
+    repository: Repository | None = world.state("github")["repositories"].get(f"{owner}/{repo}".lower())
+    if repository is None or repository["organisation"] != organisation_slug:
+        raise GitHubApiError(404, "Not Found")
+    levels = ("read", "write", "admin")
+    if permission and levels.index(world.settings("github")["rights"]) < levels.index(permission):
+        accepted_permissions = "administration=write" if permission == "admin" else "contents=write"
         message = "Resource not accessible by personal access token"
-        raise Refused(403, message, x_accepted_github_permissions=wanted)
-    return found
+        raise GitHubApiError(403, message, x_accepted_github_permissions=accepted_permissions)
+    return repository
 
 
-def app_of(world: World, request: Request) -> int | None:
-    """The id of the GitHub App whose token was sent."""
+def get_app_id(world: World, request: Request) -> int | None:
+    """Return the ID of the GitHub App that the request's token belongs to, if any."""
     token = request.headers.get("authorization", "").partition(" ")[2]
-    app: int | None = world.state("github")["tokens"][token].get("app_id")
-    return app
+    app_id: int | None = world.state("github")["tokens"][token].get("app_id")
+    return app_id
 
 
-def paged(request: Request, items: list[Any], key: str = "") -> Response:
-    """One page of a list, with the addresses of the others in `Link`."""
-    size = max(1, min(request.number("per_page", 30), 100))
-    page = max(1, request.number("page", 1))
-    last = max(1, -(-len(items) // size))
-    shown = items[(page - 1) * size : page * size]
+def paginated_response(request: Request, entries: list[Any], key: str = "") -> Response:
+    """Return one page of a list, with the other pages' URLs in the `Link` header."""
+    page_size = max(1, min(request.int_query_param("per_page", 30), 100))
+    page = max(1, request.int_query_param("page", 1))
+    last_page = max(1, -(-len(entries) // page_size))
+    page_entries = entries[(page - 1) * page_size : page * page_size]
     links = {"prev": page - 1, "first": 1} if page > 1 else {}
-    links |= {"next": page + 1, "last": last} if page < last else {}
-    kept = "".join(f"&{name}={values[0]}" for name, values in request.query.items() if name not in ("page", "per_page"))
-    address = f"{request.address}{request.path}?per_page={size}{kept}"
-    body = {"total_count": len(items), key: shown} if key else shown
-    extra = {"link": ", ".join(f'<{address}&page={number}>; rel="{rel}"' for rel, number in links.items())}
-    return answer(200, body, **(extra if links else {}))
+    links |= {"next": page + 1, "last": last_page} if page < last_page else {}
+    other_params = "".join(
+        f"&{name}={values[0]}" for name, values in request.query.items() if name not in ("page", "per_page")
+    )
+    url = f"{request.base_url}{request.path}?per_page={page_size}{other_params}"
+    body = {"total_count": len(entries), key: page_entries} if key else page_entries
+    link_header = {"link": ", ".join(f'<{url}&page={page_number}>; rel="{rel}"' for rel, page_number in links.items())}
+    return json_response(200, body, **(link_header if links else {}))
 
 
-def stamp(epoch: float | None) -> str | None:
-    """A moment as GitHub writes it."""
+def format_timestamp(epoch: float | None) -> str | None:
     return None if epoch is None else datetime.fromtimestamp(epoch, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

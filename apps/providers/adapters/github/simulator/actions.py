@@ -1,205 +1,263 @@
-"""GitHub Actions: workflows, their dispatch, runs and what may be done with a run."""
+"""GitHub simulator endpoints for Actions: workflows, dispatches, runs and run controls."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from . import pushing
-from .access import Refused, Repository, paged, repository_of, stamp
-from .history import peeled
-from .serializers import root_of
+from . import workflow_runs
+from .access import GitHubApiError, Repository, format_timestamp, paginated_response, require_repository
+from .history import peel_tag
+from .serializers import get_repo_url
 
 ROUTES = Routes()
-AT = "/repos/{owner}/{repo}/actions"
-FLOWS = "/repos/{owner}/{repo}/actions/workflows"
-MOST_INPUTS = 25
-NEWER = "2026-03-10"  # of the API: a dispatch always tells its run
+ACTIONS_PATH = "/repos/{owner}/{repo}/actions"
+WORKFLOWS_PATH = "/repos/{owner}/{repo}/actions/workflows"
+MAX_WORKFLOW_INPUTS = 25
+RUN_DETAILS_API_VERSION = "2026-03-10"  # a dispatch always returns its run
 
 
-@ROUTES.add("GET", FLOWS)
-def index(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Every workflow."""
-    repository = repository_of(world, request, owner, repo)
-    root = root_of(request.address, repository)
-    return paged(request, [_shown(one, root) for one in repository["workflows"]], "workflows")
+@ROUTES.add("GET", WORKFLOWS_PATH)
+def list_workflows(world: World, request: Request, owner: str, repo: str) -> Response:
+    repository = require_repository(world, request, owner, repo)
+    base_url = get_repo_url(request.base_url, repository)
+    return paginated_response(
+        request, [_serialize_workflow(workflow, base_url) for workflow in repository["workflows"]], "workflows"
+    )
 
 
-@ROUTES.add("GET", f"{FLOWS}/{{name}}")
-def show(world: World, request: Request, owner: str, repo: str, name: str) -> Response:
-    """One workflow by file name or id."""
-    repository = repository_of(world, request, owner, repo)
-    return answer(200, _shown(_find(repository, name), root_of(request.address, repository)))
+@ROUTES.add("GET", f"{WORKFLOWS_PATH}/{{name}}")
+def get_workflow(world: World, request: Request, owner: str, repo: str, name: str) -> Response:
+    """Return a workflow by file name or ID."""
+    repository = require_repository(world, request, owner, repo)
+    return json_response(
+        200, _serialize_workflow(_get_workflow_or_404(repository, name), get_repo_url(request.base_url, repository))
+    )
 
 
-@ROUTES.add("POST", f"{FLOWS}/{{name}}/dispatches")
-def dispatch(world: World, request: Request, owner: str, repo: str, name: str) -> Response:
-    """Starts a run, each time anew. The answer tells which only where asked to, and able to."""
-    repository = repository_of(world, request, owner, repo, "write")
-    workflow, body = _find(repository, name), request.object()
-    habits, newer = world.settings("github"), request.headers.get("x-github-api-version") == NEWER
-    if "return_run_details" in body and not habits["knows_return_run_details"]:
-        raise Refused(400, 'Invalid request.\n\n"return_run_details" is not a permitted key.')
+@ROUTES.add("POST", f"{WORKFLOWS_PATH}/{{name}}/dispatches")
+def dispatch_workflow(world: World, request: Request, owner: str, repo: str, name: str) -> Response:
+    """Start a new run on every call. The response identifies the run only if requested and supported."""
+    repository = require_repository(world, request, owner, repo, "write")
+    workflow, body = _get_workflow_or_404(repository, name), request.json_object()
+    settings, is_new_api = (
+        world.settings("github"),
+        request.headers.get("x-github-api-version") == RUN_DETAILS_API_VERSION,
+    )
+    if "return_run_details" in body and not settings["knows_return_run_details"]:
+        raise GitHubApiError(400, 'Invalid request.\n\n"return_run_details" is not a permitted key.')
     ref, inputs = str(body.get("ref") or ""), body.get("inputs") or {}
     branch = ref.removeprefix("refs/heads/").removeprefix("refs/tags/")
     sha = repository["refs"].get(f"heads/{branch}") or repository["refs"].get(f"tags/{branch}")
     if sha is None:
-        raise Refused(422, f"No ref found for: {ref}")
-    _check_inputs(workflow, inputs)
-    given = {**{key: one.get("default", "") for key, one in workflow["inputs"].items()}, **inputs}
+        raise GitHubApiError(422, f"No ref found for: {ref}")
+    _validate_inputs(workflow, inputs)
+    resolved_inputs = {
+        **{key: input_spec.get("default", "") for key, input_spec in workflow["inputs"].items()},
+        **inputs,
+    }
     title = workflow["name"]
-    for key, value in given.items():
+    for key, value in resolved_inputs.items():
         title = (workflow["run_name"] or title) if title == workflow["name"] else title
         title = title.replace(f"${{{{ inputs.{key} }}}}", str(value))
-    commit = peeled(repository, sha)
-    run = pushing.start(
-        world, repository, workflow, branch=branch, sha=commit, event="workflow_dispatch", title=title, inputs=given
+    commit = peel_tag(repository, sha)
+    run = workflow_runs.start_run(
+        world,
+        repository,
+        workflow,
+        branch=branch,
+        sha=commit,
+        event="workflow_dispatch",
+        title=title,
+        inputs=resolved_inputs,
     )
-    request.effect("dispatch", repository=repository["full_name"], workflow=workflow["path"], run=run["id"])
-    if not (body.get("return_run_details") or newer) or not habits["tells_run"]:
-        return empty(204)
-    url = f"{root_of(request.address, repository)}/actions/runs/{run['id']}"
-    html = url.replace("/repos/", "/", 1)
-    return answer(200, {"workflow_run_id": run["id"], "run_url": url, "html_url": html})
+    request.record_effect("dispatch", repository=repository["full_name"], workflow=workflow["path"], run=run["id"])
+    if not (body.get("return_run_details") or is_new_api) or not settings["tells_run"]:
+        return empty_response(204)
+    url = f"{get_repo_url(request.base_url, repository)}/actions/runs/{run['id']}"
+    html_url = url.replace("/repos/", "/", 1)
+    return json_response(200, {"workflow_run_id": run["id"], "run_url": url, "html_url": html_url})
 
 
-@ROUTES.add("GET", f"{FLOWS}/{{name}}/runs", f"{AT}/runs")
-def runs(world: World, request: Request, owner: str, repo: str, name: str = "") -> Response:
-    """Runs by event, branch, commit and status, newest first; a run is listed a little after it was made."""
-    repository = repository_of(world, request, owner, repo)
-    wanted = _find(repository, name)["id"] if name else 0
-    pushing.settle(world, repository)
-    root, found = root_of(request.address, repository), []
+@ROUTES.add("GET", f"{WORKFLOWS_PATH}/{{name}}/runs", f"{ACTIONS_PATH}/runs")
+def list_runs(world: World, request: Request, owner: str, repo: str, name: str = "") -> Response:
+    """List runs by event, branch, commit and status, newest first. A new run is listed after a delay."""
+    repository = require_repository(world, request, owner, repo)
+    workflow_id = _get_workflow_or_404(repository, name)["id"] if name else 0
+    workflow_runs.apply_completed_runs(world, repository)
+    base_url, matches = get_repo_url(request.base_url, repository), []
     for run in reversed(repository["runs"]):
-        told = pushing.shown(world, repository, run, root)
-        fits = all(request.first(key) in ("", told[key]) for key in ("event", "head_sha"))
-        fits = fits and request.first("branch") in ("", run["branch"])
-        fits = fits and request.first("status") in ("", told["status"], told["conclusion"] or "")
-        if fits and wanted in (0, run["workflow_id"]) and run["listed"] <= world.now():
-            found.append(told)
-    return paged(request, found, "workflow_runs")
+        payload = workflow_runs.serialize_run(world, repository, run, base_url)
+        is_match = all(request.query_param(key) in ("", payload[key]) for key in ("event", "head_sha"))
+        is_match = is_match and request.query_param("branch") in ("", run["branch"])
+        is_match = is_match and request.query_param("status") in ("", payload["status"], payload["conclusion"] or "")
+        if is_match and workflow_id in (0, run["workflow_id"]) and run["listed"] <= world.now():
+            matches.append(payload)
+    return paginated_response(request, matches, "workflow_runs")
 
 
-@ROUTES.add("GET", f"{AT}/runs/{{number}}")
-def run(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """One run."""
-    repository = repository_of(world, request, owner, repo)
-    found = _run(repository, number)
-    pushing.settle(world, repository)
-    return answer(200, pushing.shown(world, repository, found, root_of(request.address, repository)))
+@ROUTES.add("GET", f"{ACTIONS_PATH}/runs/{{number}}")
+def get_run(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    repository = require_repository(world, request, owner, repo)
+    workflow_run = _get_run_or_404(repository, number)
+    workflow_runs.apply_completed_runs(world, repository)
+    return json_response(
+        200, workflow_runs.serialize_run(world, repository, workflow_run, get_repo_url(request.base_url, repository))
+    )
 
 
-@ROUTES.add("GET", f"{AT}/runs/{{number}}/jobs")
-def jobs(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """The one job of a run."""
-    repository = repository_of(world, request, owner, repo)
-    found = _run(repository, number)
-    root = root_of(request.address, repository)
-    return paged(request, [_job(pushing.shown(world, repository, found, root), root)], "jobs")
+@ROUTES.add("GET", f"{ACTIONS_PATH}/runs/{{number}}/jobs")
+def list_jobs(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Return the run's single job."""
+    repository = require_repository(world, request, owner, repo)
+    workflow_run = _get_run_or_404(repository, number)
+    base_url = get_repo_url(request.base_url, repository)
+    return paginated_response(
+        request,
+        [_serialize_job(workflow_runs.serialize_run(world, repository, workflow_run, base_url), base_url)],
+        "jobs",
+    )
 
 
-@ROUTES.add("POST", f"{AT}/runs/{{number}}/cancel")
-def cancel(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Ends a run that has not ended."""
-    repository = repository_of(world, request, owner, repo, "write")
-    found = _run(repository, number)
-    if pushing.status(found, world.now()) == "completed":
-        raise Refused(409, "Cannot cancel a workflow run that is completed.")
-    found.update(ends=world.now(), will="cancelled", waits=False)
-    request.effect("cancel", run=found["id"])
-    return answer(202, {})
+@ROUTES.add("POST", f"{ACTIONS_PATH}/runs/{{number}}/cancel")
+def cancel_run(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Cancel a run that has not completed."""
+    repository = require_repository(world, request, owner, repo, "write")
+    workflow_run = _get_run_or_404(repository, number)
+    if workflow_runs.get_run_status(workflow_run, world.now()) == "completed":
+        raise GitHubApiError(409, "Cannot cancel a workflow run that is completed.")
+    workflow_run.update(ends=world.now(), will="cancelled", waits=False)
+    request.record_effect("cancel", run=workflow_run["id"])
+    return json_response(202, {})
 
 
-@ROUTES.add("POST", f"{AT}/runs/{{number}}/rerun")
+@ROUTES.add("POST", f"{ACTIONS_PATH}/runs/{{number}}/rerun")
 def rerun(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Runs the same again."""
-    repository = repository_of(world, request, owner, repo, "write")
-    found, habits = _run(repository, number), world.settings("github")
-    ends = world.now() + habits["run_seconds"]
-    found.update(created=world.now(), ends=ends, will=habits["run_conclusion"], attempt=found["attempt"] + 1)
-    found["deployed"] = False
-    request.effect("rerun", run=found["id"])
-    return answer(201, {})
+    """Start a new attempt of the run."""
+    repository = require_repository(world, request, owner, repo, "write")
+    workflow_run, settings = _get_run_or_404(repository, number), world.settings("github")
+    ends_at = world.now() + settings["run_seconds"]
+    workflow_run.update(
+        created=world.now(), ends=ends_at, will=settings["run_conclusion"], attempt=workflow_run["attempt"] + 1
+    )
+    workflow_run["deployed"] = False
+    request.record_effect("rerun", run=workflow_run["id"])
+    return json_response(201, {})
 
 
-@ROUTES.add("GET", f"{AT}/runs/{{number}}/pending_deployments")
-def pending(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """What a run waits for."""
-    repository = repository_of(world, request, owner, repo)
-    found = _run(repository, number)
+@ROUTES.add("GET", f"{ACTIONS_PATH}/runs/{{number}}/pending_deployments")
+def list_pending_deployments(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Return the environment approval that a run is waiting for."""
+    repository = require_repository(world, request, owner, repo)
+    workflow_run = _get_run_or_404(repository, number)
     environment = {"id": 1, "name": "production", "html_url": "", "url": "", "node_id": "EN_1"}
-    waits = {"environment": environment, "wait_timer": 0, "wait_timer_started_at": stamp(found["created"])}
-    return answer(200, [{**waits, "current_user_can_approve": True, "reviewers": []}] if found["waits"] else [])
+    pending_deployment = {
+        "environment": environment,
+        "wait_timer": 0,
+        "wait_timer_started_at": format_timestamp(workflow_run["created"]),
+    }
+    return json_response(
+        200,
+        [{**pending_deployment, "current_user_can_approve": True, "reviewers": []}] if workflow_run["waits"] else [],
+    )
 
 
-@ROUTES.add("POST", f"{AT}/runs/{{number}}/pending_deployments")
-def review(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Lets a waiting run go on, or ends it."""
-    repository = repository_of(world, request, owner, repo, "write")
-    found, body = _run(repository, number), request.object()
-    if not {"environment_ids", "state", "comment"} <= set(body) or not found["waits"]:
-        raise Refused(422, "Validation Failed")
-    found.update(waits=False, created=world.now(), ends=world.now() + world.settings("github")["run_seconds"])
+@ROUTES.add("POST", f"{ACTIONS_PATH}/runs/{{number}}/pending_deployments")
+def review_pending_deployments(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Approve or reject a waiting run."""
+    repository = require_repository(world, request, owner, repo, "write")
+    workflow_run, body = _get_run_or_404(repository, number), request.json_object()
+    if not {"environment_ids", "state", "comment"} <= set(body) or not workflow_run["waits"]:
+        raise GitHubApiError(422, "Validation Failed")
+    workflow_run.update(waits=False, created=world.now(), ends=world.now() + world.settings("github")["run_seconds"])
     if body["state"] == "rejected":
-        found.update(will="failure", ends=world.now())
-    request.effect("review", run=found["id"], state=body["state"])
-    return answer(200, [])
+        workflow_run.update(will="failure", ends=world.now())
+    request.record_effect("review", run=workflow_run["id"], state=body["state"])
+    return json_response(200, [])
 
 
-def _job(run: dict[str, Any], root: str) -> dict[str, Any]:
-    """The job of a run, told by what the run tells."""
-    same = ("id", "name", "head_sha", "head_branch", "status", "conclusion", "created_at", "run_attempt", "html_url")
+def _serialize_job(run: dict[str, Any], base_url: str) -> dict[str, Any]:
+    """Derive the job payload from the serialized run."""
+    shared_keys = (
+        "id",
+        "name",
+        "head_sha",
+        "head_branch",
+        "status",
+        "conclusion",
+        "created_at",
+        "run_attempt",
+        "html_url",
+    )
     runner = {"runner_id": 1, "runner_name": "Hosted", "runner_group_id": 1, "runner_group_name": "Default"}
     links = {
         "run_url": run["url"],
-        "check_run_url": f"{root}/check-runs/{run['id']}",
-        "url": f"{root}/jobs/{run['id']}",
+        "check_run_url": f"{base_url}/check-runs/{run['id']}",
+        "url": f"{base_url}/jobs/{run['id']}",
     }
-    times = {"started_at": run["created_at"], "completed_at": run["updated_at"] if run["conclusion"] else None}
-    about = {"run_id": run["id"], "node_id": f"J_{run['id']}", "workflow_name": run["name"], "steps": [], "labels": []}
-    told = {name: run[name] for name in same}
+    timestamps = {"started_at": run["created_at"], "completed_at": run["updated_at"] if run["conclusion"] else None}
+    job_fields = {
+        "run_id": run["id"],
+        "node_id": f"J_{run['id']}",
+        "workflow_name": run["name"],
+        "steps": [],
+        "labels": [],
+    }
+    shared_fields = {name: run[name] for name in shared_keys}
     return {
-        **told,
+        **shared_fields,
         **runner,
         **links,
-        **times,
-        **about,
+        **timestamps,
+        **job_fields,
         "status": "queued" if run["status"] == "waiting" else run["status"],
     }
 
 
-def _check_inputs(workflow: dict[str, Any], inputs: dict[str, Any]) -> None:
+def _validate_inputs(workflow: dict[str, Any], inputs: dict[str, Any]) -> None:
     if "workflow_dispatch" not in workflow["on"]:
-        raise Refused(422, "Workflow does not have 'workflow_dispatch' trigger")
-    if len(inputs) > MOST_INPUTS:
-        raise Refused(422, "inputs: exceeds the maximum number of properties")
-    if unknown := [key for key in inputs if key not in workflow["inputs"]]:
-        listed = ", ".join(f'"{key}"' for key in unknown)
-        raise Refused(422, f"Unexpected inputs provided: [{listed}]")
-    for key, one in workflow["inputs"].items():
-        if one.get("required") and key not in inputs and "default" not in one:
-            raise Refused(422, f"Required input '{key}' not provided")
+        raise GitHubApiError(422, "Workflow does not have 'workflow_dispatch' trigger")
+    if len(inputs) > MAX_WORKFLOW_INPUTS:
+        raise GitHubApiError(422, "inputs: exceeds the maximum number of properties")
+    if unknown_keys := [key for key in inputs if key not in workflow["inputs"]]:
+        key_list = ", ".join(f'"{key}"' for key in unknown_keys)
+        raise GitHubApiError(422, f"Unexpected inputs provided: [{key_list}]")
+    for key, input_spec in workflow["inputs"].items():
+        if input_spec.get("required") and key not in inputs and "default" not in input_spec:
+            raise GitHubApiError(422, f"Required input '{key}' not provided")
 
 
-def _find(repository: Repository, name: str) -> dict[str, Any]:
-    for one in repository["workflows"]:
-        if name in (str(one["id"]), one["path"].rpartition("/")[2]):
-            found: dict[str, Any] = one
-            return found
-    raise Refused(404, "Not Found")
+def _get_workflow_or_404(repository: Repository, name: str) -> dict[str, Any]:
+    for candidate in repository["workflows"]:
+        if name in (str(candidate["id"]), candidate["path"].rpartition("/")[2]):
+            workflow: dict[str, Any] = candidate
+            return workflow
+    raise GitHubApiError(404, "Not Found")
 
 
-def _run(repository: Repository, number: str) -> dict[str, Any]:
-    for one in repository["runs"]:
-        if str(one["id"]) == number:
-            found: dict[str, Any] = one
-            return found
-    raise Refused(404, "Not Found")
+def _get_run_or_404(repository: Repository, number: str) -> dict[str, Any]:
+    for candidate in repository["runs"]:
+        if str(candidate["id"]) == number:
+            workflow_run: dict[str, Any] = candidate
+            return workflow_run
+    raise GitHubApiError(404, "Not Found")
 
 
-def _shown(workflow: dict[str, Any], root: str) -> dict[str, Any]:
-    url = f"{root}/actions/workflows/{workflow['id']}"
-    about = {"id": workflow["id"], "node_id": f"W_{workflow['id']}", "name": workflow["name"], "path": workflow["path"]}
-    times = {"created_at": stamp(0), "updated_at": stamp(0)}
-    return {**about, "state": workflow["state"], **times, "url": url, "html_url": url, "badge_url": f"{url}/badge.svg"}
+def _serialize_workflow(workflow: dict[str, Any], base_url: str) -> dict[str, Any]:
+    url = f"{base_url}/actions/workflows/{workflow['id']}"
+    fields = {
+        "id": workflow["id"],
+        "node_id": f"W_{workflow['id']}",
+        "name": workflow["name"],
+        "path": workflow["path"],
+    }
+    timestamps = {"created_at": format_timestamp(0), "updated_at": format_timestamp(0)}
+    return {
+        **fields,
+        "state": workflow["state"],
+        **timestamps,
+        "url": url,
+        "html_url": url,
+        "badge_url": f"{url}/badge.svg",
+    }

@@ -1,4 +1,4 @@
-"""The private key of the GitHub App, as GitHub hands it out."""
+"""The simulated GitHub App's private key, in the format that GitHub issues."""
 
 from functools import cache
 from typing import Any
@@ -7,14 +7,14 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 
-def key_of(state: dict[str, Any]) -> str:
-    """The key of this world; made when it is first asked for, so that a world from before there was one gets it too."""
-    key: str = state.setdefault("app_key", _new_key())
+def get_app_key(state: dict[str, Any]) -> str:
+    """Return the world's app key, creating it on first use so that older saved worlds get one too."""
+    key: str = state.setdefault("app_key", _generate_key())
     return key
 
 
 @cache
-def _new_key() -> str:
-    """One for a process, since making one takes a moment."""
+def _generate_key() -> str:
+    """Generate one key per process, because RSA key generation is slow."""
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     return key.private_bytes(Encoding.PEM, PrivateFormat.TraditionalOpenSSL, NoEncryption()).decode()

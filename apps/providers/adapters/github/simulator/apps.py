@@ -1,4 +1,4 @@
-"""The GitHub App that every repository has installed: its key signs a note, which gives a token of one hour."""
+"""The simulated GitHub App, installed on every repository. It exchanges a JWT for a one-hour token."""
 
 import base64
 import json
@@ -10,137 +10,166 @@ from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .access import HOUR, Refused, paged, refuse_with, stamp
-from .app_key import key_of
-from .seed import APP_ID, full_name
-from .serializers import repository_whole
+from .access import HOUR_SECONDS, GitHubApiError, error_response, format_timestamp, paginated_response
+from .app_key import get_app_key
+from .seed import APP_ID, get_full_name
+from .serializers import serialize_repository
 
 ROUTES = Routes()
-LONGEST_NOTE_SECONDS = 600
+MAX_JWT_TTL_SECONDS = 600
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """Refuses a call of the app itself that no good note signs."""
-    note = request.bearer()
-    told = _told(note, key_of(world.state("github")))
-    if told is None:
-        return refuse_with(401, "A JSON web token could not be decoded")
+def authenticate_app(world: World, request: Request) -> Response | None:
+    """Reject an app-level request without a valid JWT."""
+    app_jwt = request.bearer_token()
+    claims = _verify_jwt(app_jwt, get_app_key(world.state("github")))
+    if claims is None:
+        return error_response(401, "A JSON web token could not be decoded")
     now = world.now()
-    if str(told.get("iss")) != str(APP_ID):
-        return refuse_with(404, "Integration not found")
-    if told.get("iat", now + 1) > now:
-        return refuse_with(401, "'Issued at' claim ('iat') must be an Integer representing a time in the past")
-    if not now < told.get("exp", 0) <= now + LONGEST_NOTE_SECONDS:
-        return refuse_with(401, "'Expiration time' claim ('exp') is too far in the future")
+    if str(claims.get("iss")) != str(APP_ID):
+        return error_response(404, "Integration not found")
+    if claims.get("iat", now + 1) > now:
+        return error_response(401, "'Issued at' claim ('iat') must be an Integer representing a time in the past")
+    if not now < claims.get("exp", 0) <= now + MAX_JWT_TTL_SECONDS:
+        return error_response(401, "'Expiration time' claim ('exp') is too far in the future")
     return None
 
 
-def asks_as_app(request: Request) -> bool:
-    """Whether a call is made by the app itself and not by one of its installations."""
+def is_app_request(request: Request) -> bool:
+    """Return True if the endpoint authenticates as the app rather than as an installation."""
     return request.path.startswith("/app") or request.path.endswith("/installation")
 
 
 @ROUTES.add("GET", "/app")
-def app(world: World, request: Request) -> Response:
-    """The app."""
-    return answer(200, {"id": APP_ID, "slug": "rollback-portal", "name": "Rollback Portal", "owner": None})
+def get_app(world: World, request: Request) -> Response:
+    return json_response(200, {"id": APP_ID, "slug": "rollback-portal", "name": "Rollback Portal", "owner": None})
 
 
 @ROUTES.add("GET", "/app/installations")
-def installations(world: World, request: Request) -> Response:
-    """Where it is installed."""
-    return answer(200, [_installation(request, number) for number in range(1, len(ORGANISATIONS) + 1)])
+def list_installations(world: World, request: Request) -> Response:
+    return json_response(
+        200, [_serialize_installation(request, installation_id) for installation_id in range(1, len(ORGANISATIONS) + 1)]
+    )
 
 
 @ROUTES.add("GET", "/app/installations/{number}")
-def installation(world: World, request: Request, number: str) -> Response:
-    """One installation."""
-    return answer(200, _installation(request, _known(number)))
+def get_installation(world: World, request: Request, number: str) -> Response:
+    return json_response(200, _serialize_installation(request, _parse_installation_id(number)))
 
 
 @ROUTES.add("GET", "/repos/{owner}/{repo}/installation")
-def installation_of(world: World, request: Request, owner: str, repo: str) -> Response:
-    """The installation that can see a repository."""
-    for number, organisation in enumerate(ORGANISATIONS, 1):
-        if full_name(organisation).lower() == f"{owner}/{repo}".lower():
-            return answer(200, _installation(request, number))
-    raise Refused(404, "Not Found")
+def get_repository_installation(world: World, request: Request, owner: str, repo: str) -> Response:
+    """Return the installation that has access to a repository."""
+    for installation_id, organisation in enumerate(ORGANISATIONS, 1):
+        if get_full_name(organisation).lower() == f"{owner}/{repo}".lower():
+            return json_response(200, _serialize_installation(request, installation_id))
+    raise GitHubApiError(404, "Not Found")
 
 
 @ROUTES.add("GET", "/repositories/{repository}/installation")
-def installation_by_number(world: World, request: Request, repository: str) -> Response:
-    """The same for a repository that was renamed."""
-    for one in world.state("github")["repositories"].values():
-        if str(one["id"]) == repository:
+def get_installation_by_repository_id(world: World, request: Request, repository: str) -> Response:
+    """Return the installation by repository ID, which clients use after a rename."""
+    for repo_state in world.state("github")["repositories"].values():
+        if str(repo_state["id"]) == repository:
             slugs = [organisation.slug for organisation in ORGANISATIONS]
-            return answer(200, _installation(request, slugs.index(one["organisation"]) + 1))
-    raise Refused(404, "Not Found")
+            return json_response(200, _serialize_installation(request, slugs.index(repo_state["organisation"]) + 1))
+    raise GitHubApiError(404, "Not Found")
 
 
 @ROUTES.add("POST", "/app/installations/{number}/access_tokens")
-def access_token(world: World, request: Request, number: str) -> Response:
-    """A token of an installation, for the repositories that are named or all of them."""
-    organisation = ORGANISATIONS[_known(number) - 1]
-    own = [one for one in world.state("github")["repositories"].values() if one["organisation"] == organisation.slug]
-    names = request.object().get("repositories") or []
-    numbers = request.object().get("repository_ids") or []
-    if not {*names} <= {one["name"] for one in own} or not {*numbers} <= {one["id"] for one in own}:
-        raise Refused(422, "There is at least one repository that does not exist or is not accessible to the parent.")
-    ends = world.now() + HOUR
+def create_access_token(world: World, request: Request, number: str) -> Response:
+    """Issue an installation token for the named repositories, or for all of them."""
+    organisation = ORGANISATIONS[_parse_installation_id(number) - 1]
+    owned_repositories = [
+        repo_state
+        for repo_state in world.state("github")["repositories"].values()
+        if repo_state["organisation"] == organisation.slug
+    ]
+    names = request.json_object().get("repositories") or []
+    repository_ids = request.json_object().get("repository_ids") or []
+    if not {*names} <= {repo_state["name"] for repo_state in owned_repositories} or not {*repository_ids} <= {
+        repo_state["id"] for repo_state in owned_repositories
+    }:
+        raise GitHubApiError(
+            422, "There is at least one repository that does not exist or is not accessible to the parent."
+        )
+    expires_at = world.now() + HOUR_SECONDS
     token = f"ghs_{secrets.token_hex(18)}"
-    world.state("github")["tokens"][token] = {"organisation": organisation.slug, "app_id": APP_ID, "ends": ends}
-    world.keep("github")
-    may = {"admin": "write", "write": "write", "read": "read"}[world.settings("github")["rights"]]
-    rights = {"metadata": "read", **dict.fromkeys(("contents", "pull_requests", "actions", "deployments"), may)}
-    rights |= {"administration": "write"} if world.settings("github")["rights"] == "admin" else {}
-    return answer(
-        201, {"token": token, "expires_at": stamp(ends), "permissions": rights, "repository_selection": "selected"}
+    world.state("github")["tokens"][token] = {"organisation": organisation.slug, "app_id": APP_ID, "ends": expires_at}
+    world.save("github")
+    access_level = {"admin": "write", "write": "write", "read": "read"}[world.settings("github")["rights"]]
+    permissions = {
+        "metadata": "read",
+        **dict.fromkeys(("contents", "pull_requests", "actions", "deployments"), access_level),
+    }
+    permissions |= {"administration": "write"} if world.settings("github")["rights"] == "admin" else {}
+    return json_response(
+        201,
+        {
+            "token": token,
+            "expires_at": format_timestamp(expires_at),
+            "permissions": permissions,
+            "repository_selection": "selected",
+        },
     )
 
 
 @ROUTES.add("GET", "/installation/repositories")
-def repositories(world: World, request: Request) -> Response:
-    """What the installation whose token is sent can see."""
+def list_installation_repositories(world: World, request: Request) -> Response:
+    """List the repositories that the installation token can access."""
     state = world.state("github")
-    holder = state["tokens"][request.headers["authorization"].partition(" ")[2]]["organisation"]
-    own = [one for one in state["repositories"].values() if one["organisation"] == holder]
-    return paged(request, [repository_whole(one, request.address) for one in own], "repositories")
+    organisation_slug = state["tokens"][request.headers["authorization"].partition(" ")[2]]["organisation"]
+    owned_repositories = [
+        repo_state for repo_state in state["repositories"].values() if repo_state["organisation"] == organisation_slug
+    ]
+    return paginated_response(
+        request,
+        [serialize_repository(repo_state, request.base_url) for repo_state in owned_repositories],
+        "repositories",
+    )
 
 
-def _known(number: str) -> int:
-    if not number.isdecimal() or not 1 <= int(number) <= len(ORGANISATIONS):
-        raise Refused(404, "Not Found")
-    return int(number)
+def _parse_installation_id(raw_id: str) -> int:
+    if not raw_id.isdecimal() or not 1 <= int(raw_id) <= len(ORGANISATIONS):
+        raise GitHubApiError(404, "Not Found")
+    return int(raw_id)
 
 
-def _installation(request: Request, number: int) -> dict[str, Any]:
-    address = f"{request.address}/app/installations/{number}"
-    account = {"login": ORGANISATIONS[number - 1].slug, "id": 9000 + number, "type": "Organization"}
+def _serialize_installation(request: Request, installation_id: int) -> dict[str, Any]:
+    url = f"{request.base_url}/app/installations/{installation_id}"
+    account = {"login": ORGANISATIONS[installation_id - 1].slug, "id": 9000 + installation_id, "type": "Organization"}
     return {
-        "id": number, "app_id": APP_ID, "app_slug": "rollback-portal", "account": account, "events": [],
-        "access_tokens_url": f"{address}/access_tokens", "repository_selection": "selected", "permissions": {},
-        "target_type": "Organization", "suspended_at": None,
-    }  # fmt: skip
+        "id": installation_id,
+        "app_id": APP_ID,
+        "app_slug": "rollback-portal",
+        "account": account,
+        "events": [],
+        "access_tokens_url": f"{url}/access_tokens",
+        "repository_selection": "selected",
+        "permissions": {},
+        "target_type": "Organization",
+        "suspended_at": None,
+    }
 
 
-def _told(note: str, pem: str) -> dict[str, Any] | None:
-    """What a signed note says; None for one that is not signed by the app's key."""
-    head, _, signature = note.rpartition(".")
+def _verify_jwt(app_jwt: str, pem: str) -> dict[str, Any] | None:
+    """Return the JWT's claims, or None if it is not signed with the app's key."""
+    signing_input, _, signature = app_jwt.rpartition(".")
     key = load_pem_private_key(pem.encode(), None)
     if not isinstance(key, rsa.RSAPrivateKey):
         return None
     try:
-        key.public_key().verify(_bytes(signature), head.encode(), padding.PKCS1v15(), SHA256())
-        told = json.loads(_bytes(head.partition(".")[2]))
+        key.public_key().verify(_decode_base64url(signature), signing_input.encode(), padding.PKCS1v15(), SHA256())
+        claims = json.loads(_decode_base64url(signing_input.partition(".")[2]))
     except (InvalidSignature, ValueError):
         return None
-    return told if isinstance(told, dict) else None
+    return claims if isinstance(claims, dict) else None
 
 
-def _bytes(text: str) -> bytes:
+def _decode_base64url(text: str) -> bytes:
     return base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))

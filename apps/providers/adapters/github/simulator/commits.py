@@ -1,172 +1,205 @@
-"""Commits: the git data, the list, the comparison, statuses and what introduced them."""
+"""GitHub simulator endpoints for commits: git data, history, comparison, statuses and pull requests."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from . import history, pulls, pushing
-from .access import Refused, paged, repository_of, stamp
-from .serializers import page_of, person, repository_beside, root_of
+from . import history, pulls, workflow_runs
+from .access import GitHubApiError, format_timestamp, paginated_response, require_repository
+from .serializers import get_repo_url, serialize_nested_repository, serialize_user, to_html_url
 
 ROUTES = Routes()
-AT = "/repos/{owner}/{repo}"
-LISTED_UNPAGED = 250
+REPO_PATH = "/repos/{owner}/{repo}"
+DEFAULT_COMPARE_PAGE_SIZE = 250
 
 
-@ROUTES.add("GET", f"{AT}/git/commits/{{sha}}")
-def git_show(world: World, request: Request, owner: str, repo: str, sha: str) -> Response:
-    """A commit by its whole SHA."""
-    repository = repository_of(world, request, owner, repo)
+@ROUTES.add("GET", f"{REPO_PATH}/git/commits/{{sha}}")
+def get_git_commit(world: World, request: Request, owner: str, repo: str, sha: str) -> Response:
+    """Return a commit by its full SHA."""
+    repository = require_repository(world, request, owner, repo)
     if sha not in repository["commits"]:
-        raise Refused(404, "Not Found")
-    return answer(200, history.git_commit(repository, sha, root_of(request.address, repository)))
+        raise GitHubApiError(404, "Not Found")
+    return json_response(200, history.serialize_git_commit(repository, sha, get_repo_url(request.base_url, repository)))
 
 
-@ROUTES.add("GET", f"{AT}/git/trees/{{sha}}")
-def tree(world: World, request: Request, owner: str, repo: str, sha: str) -> Response:
-    """A tree: one file for each change in it."""
-    repository = repository_of(world, request, owner, repo)
+@ROUTES.add("GET", f"{REPO_PATH}/git/trees/{{sha}}")
+def get_tree(world: World, request: Request, owner: str, repo: str, sha: str) -> Response:
+    """Return a tree, with one file per simulated change."""
+    repository = require_repository(world, request, owner, repo)
     if sha not in repository["trees"]:
-        raise Refused(404, "Not Found")
-    url = f"{root_of(request.address, repository)}/git/trees/{sha}"
+        raise GitHubApiError(404, "Not Found")
+    url = f"{get_repo_url(request.base_url, repository)}/git/trees/{sha}"
     entry = {"mode": "100644", "type": "blob", "size": 1}
-    files = [{"path": f"changes/{name}", "sha": history.sha_of(name), **entry} for name in repository["trees"][sha]]
-    return answer(200, {"sha": sha, "url": url, "tree": files, "truncated": False})
+    files = [
+        {"path": f"changes/{name}", "sha": history.compute_sha(name), **entry} for name in repository["trees"][sha]
+    ]
+    return json_response(200, {"sha": sha, "url": url, "tree": files, "truncated": False})
 
 
-@ROUTES.add("POST", f"{AT}/git/commits")
-def create(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Makes a commit of a tree; no branch shows it yet. Without parents it is a root commit."""
-    repository = repository_of(world, request, owner, repo, "write")
-    body = request.object()
+@ROUTES.add("POST", f"{REPO_PATH}/git/commits")
+def create_commit(world: World, request: Request, owner: str, repo: str) -> Response:
+    """Create an unreferenced commit from a tree. Without parents it is a root commit."""
+    repository = require_repository(world, request, owner, repo, "write")
+    body = request.json_object()
     parents = [str(sha) for sha in body.get("parents") or []]
     if not body.get("message"):
-        raise Refused(422, 'Invalid request.\n\n"message" wasn\'t supplied.')
+        raise GitHubApiError(422, 'Invalid request.\n\n"message" wasn\'t supplied.')
     if body.get("tree") not in repository["trees"] or any(sha not in repository["commits"] for sha in parents):
-        raise Refused(422, "Tree SHA does not exist" if body.get("tree") not in repository["trees"] else "Parent SHA")
-    given = body.get("author") or {}
-    author = {"name": str(given["name"]), "email": str(given["email"])} if given.get("name") else None
-    message = str(body["message"])
-    sha = history.commit(
-        repository, tree_sha=body["tree"], parents=parents, message=message, at=world.now(), author=author
+        raise GitHubApiError(
+            422, "Tree SHA does not exist" if body.get("tree") not in repository["trees"] else "Parent SHA"
+        )
+    author_input = body.get("author") or {}
+    author = (
+        {"name": str(author_input["name"]), "email": str(author_input["email"])} if author_input.get("name") else None
     )
-    request.effect("commit", repository=repository["full_name"], sha=sha)
-    return answer(201, history.git_commit(repository, sha, root_of(request.address, repository)))
+    message = str(body["message"])
+    sha = history.write_commit(
+        repository, tree_sha=body["tree"], parents=parents, message=message, timestamp=world.now(), author=author
+    )
+    request.record_effect("commit", repository=repository["full_name"], sha=sha)
+    return json_response(201, history.serialize_git_commit(repository, sha, get_repo_url(request.base_url, repository)))
 
 
-@ROUTES.add("GET", f"{AT}/commits")
-def index(world: World, request: Request, owner: str, repo: str) -> Response:
-    """The history of a branch or commit, newest first."""
-    repository = repository_of(world, request, owner, repo)
-    top = history.resolve(repository, request.first("sha") or repository["default_branch"])
-    root = root_of(request.address, repository)
-    return paged(request, [history.rest_commit(repository, sha, root) for sha in history.ancestors(repository, top)])
+@ROUTES.add("GET", f"{REPO_PATH}/commits")
+def list_commits(world: World, request: Request, owner: str, repo: str) -> Response:
+    """Return the history of a branch or commit, newest first."""
+    repository = require_repository(world, request, owner, repo)
+    head_sha = history.resolve(repository, request.query_param("sha") or repository["default_branch"])
+    repo_url = get_repo_url(request.base_url, repository)
+    return paginated_response(
+        request,
+        [
+            history.serialize_repo_commit(repository, sha, repo_url)
+            for sha in history.list_ancestors(repository, head_sha)
+        ],
+    )
 
 
-@ROUTES.add("GET", f"{AT}/commits/{{ref:path}}/status")
-def status(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
-    """The newest status of each context; “pending” also where there is none at all."""
-    repository = repository_of(world, request, owner, repo)
-    sha, root = history.resolve(repository, ref), root_of(request.address, repository)
-    newest: dict[str, Any] = {}
-    for one in repository["statuses"].get(sha, []):
-        newest[one["context"]] = one
-    states = {one["state"] for one in newest.values()}
+@ROUTES.add("GET", f"{REPO_PATH}/commits/{{ref:path}}/status")
+def get_combined_status(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
+    """Return the latest status of each context. The combined state is “pending” if there are none."""
+    repository = require_repository(world, request, owner, repo)
+    sha, repo_url = history.resolve(repository, ref), get_repo_url(request.base_url, repository)
+    latest_by_context: dict[str, Any] = {}
+    for commit_status in repository["statuses"].get(sha, []):
+        latest_by_context[commit_status["context"]] = commit_status
+    states = {commit_status["state"] for commit_status in latest_by_context.values()}
     state = "failure" if states & {"failure", "error"} else "success" if states == {"success"} else "pending"
-    body = {"state": state, "statuses": list(newest.values()), "sha": sha, "total_count": len(newest)}
-    links = {"commit_url": f"{root}/commits/{sha}", "url": f"{root}/commits/{sha}/status"}
-    return answer(200, {**body, "repository": repository_beside(repository, request.address), **links})
+    body = {
+        "state": state,
+        "statuses": list(latest_by_context.values()),
+        "sha": sha,
+        "total_count": len(latest_by_context),
+    }
+    links = {"commit_url": f"{repo_url}/commits/{sha}", "url": f"{repo_url}/commits/{sha}/status"}
+    return json_response(
+        200, {**body, "repository": serialize_nested_repository(repository, request.base_url), **links}
+    )
 
 
-@ROUTES.add("GET", f"{AT}/commits/{{ref:path}}/statuses")
-def statuses(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
-    """Every status, newest first."""
-    repository = repository_of(world, request, owner, repo)
-    return paged(request, repository["statuses"].get(history.resolve(repository, ref), [])[::-1])
+@ROUTES.add("GET", f"{REPO_PATH}/commits/{{ref:path}}/statuses")
+def list_statuses(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
+    """List a commit's statuses, newest first."""
+    repository = require_repository(world, request, owner, repo)
+    return paginated_response(request, repository["statuses"].get(history.resolve(repository, ref), [])[::-1])
 
 
-@ROUTES.add("POST", f"{AT}/statuses/{{sha}}")
-def report(world: World, request: Request, owner: str, repo: str, sha: str) -> Response:
-    """Says how one context sees a commit."""
-    repository = repository_of(world, request, owner, repo, "write")
-    body, commit = request.object(), history.resolve(repository, sha)
+@ROUTES.add("POST", f"{REPO_PATH}/statuses/{{sha}}")
+def create_status(world: World, request: Request, owner: str, repo: str, sha: str) -> Response:
+    """Add a commit status for one context."""
+    repository = require_repository(world, request, owner, repo, "write")
+    body, commit = request.json_object(), history.resolve(repository, sha)
     if body.get("state") not in ("error", "failure", "pending", "success"):
-        raise Refused(422, "Validation Failed", [{"resource": "Status", "field": "state", "code": "custom"}])
-    made = {
-        "id": pushing.number(world),
-        "url": f"{root_of(request.address, repository)}/statuses/{commit}",
+        raise GitHubApiError(422, "Validation Failed", [{"resource": "Status", "field": "state", "code": "custom"}])
+    commit_status = {
+        "id": workflow_runs.next_id(world),
+        "url": f"{get_repo_url(request.base_url, repository)}/statuses/{commit}",
         "state": body["state"],
         "context": body.get("context") or "default",
         "description": body.get("description"),
         "target_url": body.get("target_url"),
-        "created_at": stamp(world.now()),
-        "updated_at": stamp(world.now()),
-        "creator": person(request.address),
+        "created_at": format_timestamp(world.now()),
+        "updated_at": format_timestamp(world.now()),
+        "creator": serialize_user(request.base_url),
         "avatar_url": None,
         "node_id": f"SC_{commit[:12]}",
     }
-    repository["statuses"].setdefault(commit, []).append(made)
-    request.effect("status", repository=repository["full_name"], sha=commit, state=body["state"])
-    return answer(201, made)
+    repository["statuses"].setdefault(commit, []).append(commit_status)
+    request.record_effect("status", repository=repository["full_name"], sha=commit, state=body["state"])
+    return json_response(201, commit_status)
 
 
-@ROUTES.add("GET", f"{AT}/commits/{{ref:path}}/check-runs")
-def check_runs(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
-    """The jobs of Actions as check runs, newest first."""
-    repository = repository_of(world, request, owner, repo)
-    sha, root = history.resolve(repository, ref), root_of(request.address, repository)
-    pushing.settle(world, repository)
-    found = [pushing.check_run(repository, run, world, root) for run in repository["runs"] if run["head_sha"] == sha]
-    return paged(request, found[::-1], "check_runs")
+@ROUTES.add("GET", f"{REPO_PATH}/commits/{{ref:path}}/check-runs")
+def list_check_runs(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
+    """List the commit's Actions jobs as check runs, newest first."""
+    repository = require_repository(world, request, owner, repo)
+    sha, repo_url = history.resolve(repository, ref), get_repo_url(request.base_url, repository)
+    workflow_runs.apply_completed_runs(world, repository)
+    check_runs = [
+        workflow_runs.serialize_check_run(repository, run, world, repo_url)
+        for run in repository["runs"]
+        if run["head_sha"] == sha
+    ]
+    return paginated_response(request, check_runs[::-1], "check_runs")
 
 
-@ROUTES.add("GET", f"{AT}/commits/{{ref:path}}/pulls")
-def introduced_by(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
-    """The pull requests that brought a commit."""
-    repository = repository_of(world, request, owner, repo)
+@ROUTES.add("GET", f"{REPO_PATH}/commits/{{ref:path}}/pulls")
+def list_commit_pulls(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
+    """List the pull requests that introduced a commit."""
+    repository = require_repository(world, request, owner, repo)
     sha = history.resolve(repository, ref)
-    found = [one for one in repository["pulls"] if sha in (one["merge_commit_sha"], pulls.head_sha(repository, one))]
-    return paged(request, [pulls.shown(repository, one, request.address) for one in found])
+    matches = [
+        pull for pull in repository["pulls"] if sha in (pull["merge_commit_sha"], pulls.get_head_sha(repository, pull))
+    ]
+    return paginated_response(request, [pulls.serialize_pull(repository, pull, request.base_url) for pull in matches])
 
 
-@ROUTES.add("GET", f"{AT}/commits/{{ref:path}}")
-def show(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
-    """A commit by SHA, branch or tag."""
-    repository = repository_of(world, request, owner, repo)
+@ROUTES.add("GET", f"{REPO_PATH}/commits/{{ref:path}}")
+def get_commit(world: World, request: Request, owner: str, repo: str, ref: str) -> Response:
+    """Return a commit by SHA, branch or tag."""
+    repository = require_repository(world, request, owner, repo)
     sha = history.resolve(repository, ref)
-    found = history.rest_commit(repository, sha, root_of(request.address, repository))
-    return answer(200, {**found, "stats": {"additions": 1, "deletions": 0, "total": 1}, "files": []})
+    payload = history.serialize_repo_commit(repository, sha, get_repo_url(request.base_url, repository))
+    return json_response(200, {**payload, "stats": {"additions": 1, "deletions": 0, "total": 1}, "files": []})
 
 
-@ROUTES.add("GET", f"{AT}/compare/{{basehead:path}}")
-def compare(world: World, request: Request, owner: str, repo: str, basehead: str) -> Response:
-    """How the second commit stands to the first; the commits between, oldest first."""
-    repository = repository_of(world, request, owner, repo)
-    base_name, dots, head_name = basehead.partition("...")
-    if not dots:
-        raise Refused(404, "Not Found")
+@ROUTES.add("GET", f"{REPO_PATH}/compare/{{basehead:path}}")
+def compare_commits(world: World, request: Request, owner: str, repo: str, basehead: str) -> Response:
+    """Compare head with base and list the commits between them, oldest first."""
+    repository = require_repository(world, request, owner, repo)
+    base_name, separator, head_name = basehead.partition("...")
+    if not separator:
+        raise GitHubApiError(404, "Not Found")
     base, head = history.resolve(repository, base_name), history.resolve(repository, head_name)
-    before, after = set(history.ancestors(repository, base)), history.ancestors(repository, head)
-    ahead = [sha for sha in after if sha not in before][::-1]
-    behind = before - set(after)
-    word = {(True, True): "diverged", (True, False): "ahead", (False, True): "behind", (False, False): "identical"}
-    root = root_of(request.address, repository)
-    size = request.number("per_page", LISTED_UNPAGED)
-    page = request.number("page", 1)
-    listed = ahead[(page - 1) * size : page * size]
-    fork = history.rest_commit(repository, history.merge_base(repository, base, head), root)
+    base_history, head_history = set(history.list_ancestors(repository, base)), history.list_ancestors(repository, head)
+    ahead = [sha for sha in head_history if sha not in base_history][::-1]
+    behind = base_history - set(head_history)
+    status_labels = {
+        (True, True): "diverged",
+        (True, False): "ahead",
+        (False, True): "behind",
+        (False, False): "identical",
+    }
+    repo_url = get_repo_url(request.base_url, repository)
+    page_size = request.int_query_param("per_page", DEFAULT_COMPARE_PAGE_SIZE)
+    page = request.int_query_param("page", 1)
+    page_shas = ahead[(page - 1) * page_size : page * page_size]
+    merge_base_commit = history.serialize_repo_commit(repository, history.merge_base(repository, base, head), repo_url)
     body = {
-        "url": f"{root}/compare/{basehead}",
-        **{f"{name}_url": f"{page_of(root)}/compare/{basehead}" for name in ("html", "permalink", "diff", "patch")},
-        "status": word[bool(ahead), bool(behind)],
+        "url": f"{repo_url}/compare/{basehead}",
+        **{
+            f"{name}_url": f"{to_html_url(repo_url)}/compare/{basehead}"
+            for name in ("html", "permalink", "diff", "patch")
+        },
+        "status": status_labels[bool(ahead), bool(behind)],
         "ahead_by": len(ahead),
         "behind_by": len(behind),
         "total_commits": len(ahead),
-        "base_commit": history.rest_commit(repository, base, root),
-        "merge_base_commit": fork,
-        "commits": [history.rest_commit(repository, sha, root) for sha in listed],
+        "base_commit": history.serialize_repo_commit(repository, base, repo_url),
+        "merge_base_commit": merge_base_commit,
+        "commits": [history.serialize_repo_commit(repository, sha, repo_url) for sha in page_shas],
         "files": [],
     }
-    return answer(200, body)
+    return json_response(200, body)

@@ -1,95 +1,97 @@
-"""What happens at GitHub by other hands: a commit, a protection, a new customer."""
+"""Control actions that simulate changes made on GitHub by other people."""
 
 from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation.messages import Request
-from apps.providers.simulation.organisations import ordered
+from apps.providers.simulation.organisations import organisation_from_params
 from apps.providers.simulation.world import World
 
-from . import history, issues, pulls, pushing, seed
+from . import history, issues, pulls, seed, workflow_runs
 
-Order = dict[str, Any]
+Payload = dict[str, Any]
 
 
-def commit(world: World, order: Order) -> Order:
-    """Somebody pushes a commit: {repository, branch?, message}."""
-    repository = world.state("github")["repositories"][str(order["repository"]).lower()]
-    ref = f"heads/{order.get('branch') or repository['default_branch']}"
-    top, message = repository["refs"][ref], str(order["message"])
-    tree = history.tree(repository, sorted({*history.changes_of(repository, top), message}))
-    sha = history.commit(repository, tree_sha=tree, parents=[top], message=message, at=world.now())
+def push_commit(world: World, params: Payload) -> Payload:
+    """Push a commit: {repository, branch?, message}."""
+    repository = world.state("github")["repositories"][str(params["repository"]).lower()]
+    ref = f"heads/{params.get('branch') or repository['default_branch']}"
+    parent_sha, message = repository["refs"][ref], str(params["message"])
+    tree = history.write_tree(repository, sorted({*history.get_changes(repository, parent_sha), message}))
+    sha = history.write_commit(repository, tree_sha=tree, parents=[parent_sha], message=message, timestamp=world.now())
     repository["refs"][ref] = sha
-    pushing.pushed(world, repository, ref)
+    workflow_runs.handle_push(world, repository, ref)
     return {"sha": sha}
 
 
-def branch(world: World, order: Order) -> Order:
-    """Somebody makes a branch where another one is, or with a commit of its own: {repository, branch, message?}."""
-    repository = world.state("github")["repositories"][str(order["repository"]).lower()]
-    repository["refs"][f"heads/{order['branch']}"] = repository["refs"][f"heads/{repository['default_branch']}"]
-    return commit(world, order) if order.get("message") else {}
+def create_branch(world: World, params: Payload) -> Payload:
+    """Branch off the default branch, optionally with one commit: {repository, branch, message?}."""
+    repository = world.state("github")["repositories"][str(params["repository"]).lower()]
+    repository["refs"][f"heads/{params['branch']}"] = repository["refs"][f"heads/{repository['default_branch']}"]
+    return push_commit(world, params) if params.get("message") else {}
 
 
-def propose(world: World, order: Order) -> Order:
-    """Somebody opens a pull request from a branch with one commit: {repository, branch, message, body?}."""
-    branch(world, order)
-    repository = world.state("github")["repositories"][str(order["repository"]).lower()]
+def open_pull_request(world: World, params: Payload) -> Payload:
+    """Open a pull request from a new branch with one commit: {repository, branch, message, body?}."""
+    create_branch(world, params)
+    repository = world.state("github")["repositories"][str(params["repository"]).lower()]
     request = Request("POST", "", {}, {}, b"")
     base = repository["default_branch"]
-    made = pulls.make(world, request, repository, str(order["branch"]), base, order["message"], order.get("body"))
-    return {"number": made["number"]}
+    pull = pulls.add_pull(
+        world, request, repository, str(params["branch"]), base, params["message"], params.get("body")
+    )
+    return {"number": pull["number"]}
 
 
-def freeze(world: World, order: Order) -> Order:
-    """Somebody makes a ruleset that lets nobody change the default branch: {repository, name}."""
-    repository = world.state("github")["repositories"][str(order["repository"]).lower()]
-    made = {"id": pushing.number(world), "name": order["name"], "target": "branch", "enforcement": "active"}
-    made |= {"conditions": {"ref_name": {"include": ["~DEFAULT_BRANCH"], "exclude": []}}, "bypass_actors": []}
-    repository["rulesets"].append({**made, "rules": [{"type": "update"}], "at": world.now()})
-    return {"id": made["id"]}
+def freeze_default_branch(world: World, params: Payload) -> Payload:
+    """Create a ruleset that blocks all updates of the default branch: {repository, name}."""
+    repository = world.state("github")["repositories"][str(params["repository"]).lower()]
+    ruleset = {"id": workflow_runs.next_id(world), "name": params["name"], "target": "branch", "enforcement": "active"}
+    ruleset |= {"conditions": {"ref_name": {"include": ["~DEFAULT_BRANCH"], "exclude": []}}, "bypass_actors": []}
+    repository["rulesets"].append({**ruleset, "rules": [{"type": "update"}], "at": world.now()})
+    return {"id": ruleset["id"]}
 
 
-def close(world: World, order: Order) -> Order:
-    """Somebody closes an issue: {repository, number, reason?}."""
-    repository = world.state("github")["repositories"][str(order["repository"]).lower()]
-    issue = issues.find(repository, str(order["number"]))
-    issues.close(issue, str(order.get("reason") or "completed"), world.now())
+def close_issue(world: World, params: Payload) -> Payload:
+    """Close an issue: {repository, number, reason?}."""
+    repository = world.state("github")["repositories"][str(params["repository"]).lower()]
+    issue = issues.get_issue_or_404(repository, str(params["number"]))
+    issues.close(issue, str(params.get("reason") or "completed"), world.now())
     return {"state": issue["state"]}
 
 
-def protect(world: World, order: Order) -> Order:
-    """Somebody protects a branch: {repository, branch, force?, locked?}."""
-    repository = world.state("github")["repositories"][str(order["repository"]).lower()]
-    kept = {"force": bool(order.get("force")), "locked": bool(order.get("locked"))}
-    repository["protections"][str(order["branch"])] = kept
-    return kept
+def protect_branch(world: World, params: Payload) -> Payload:
+    """Add classic branch protection: {repository, branch, force?, locked?}."""
+    repository = world.state("github")["repositories"][str(params["repository"]).lower()]
+    protection = {"force": bool(params.get("force")), "locked": bool(params.get("locked"))}
+    repository["protections"][str(params["branch"])] = protection
+    return protection
 
 
-def rename(world: World, order: Order) -> Order:
-    """Somebody renames a repository: {repository, name}, both as owner/name."""
-    state, old = world.state("github"), str(order["repository"]).lower()
-    repository = state["repositories"].pop(old)
-    repository.update(full_name=order["name"], name=order["name"].rpartition("/")[2])
-    state["repositories"][order["name"].lower()] = repository
-    state["renamed"][old] = repository["id"]
+def rename_repository(world: World, params: Payload) -> Payload:
+    """Rename a repository: {repository, name}, both as owner/name."""
+    state, old_name = world.state("github"), str(params["repository"]).lower()
+    repository = state["repositories"].pop(old_name)
+    repository.update(full_name=params["name"], name=params["name"].rpartition("/")[2])
+    state["repositories"][params["name"].lower()] = repository
+    state["renamed"][old_name] = repository["id"]
     return {"id": repository["id"]}
 
 
-def join(world: World, order: Order) -> Order:
-    """A new customer with a repository of its own."""
-    organisation = ordered(order)
-    seed.add(world.state("github"), organisation, world.now())
-    return seed.described(world.state("github"), organisation)
+def add_customer(world: World, params: Payload) -> Payload:
+    """Add a customer organisation with its repository."""
+    organisation = organisation_from_params(params)
+    seed.add_organisation(world.state("github"), organisation, world.now())
+    return seed.describe_organisation(world.state("github"), organisation)
 
 
-DEEDS: dict[str, Callable[[World, Order], Any]] = {
-    "commit": commit,
-    "branch": branch,
-    "propose": propose,
-    "freeze": freeze,
-    "close": close,
-    "protect": protect,
-    "rename": rename,
-    "join": join,
+CONTROL_ACTIONS: dict[str, Callable[[World, Payload], Any]] = {
+    "commit": push_commit,
+    "branch": create_branch,
+    "propose": open_pull_request,
+    "freeze": freeze_default_branch,
+    "close": close_issue,
+    "protect": protect_branch,
+    "rename": rename_repository,
+    "join": add_customer,
 }

@@ -1,129 +1,139 @@
-"""Deployments and their statuses."""
+"""GitHub simulator endpoints for deployments and their statuses."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from . import history, pushing
-from .access import Refused, Repository, paged, repository_of, stamp
-from .serializers import person, root_of
+from . import history, workflow_runs
+from .access import GitHubApiError, Repository, format_timestamp, paginated_response, require_repository
+from .serializers import get_repo_url, serialize_user
 
 ROUTES = Routes()
-AT = "/repos/{owner}/{repo}/deployments"
+DEPLOYMENTS_PATH = "/repos/{owner}/{repo}/deployments"
 STATES = ("error", "failure", "inactive", "in_progress", "queued", "pending", "success")
-LONGEST_DESCRIPTION = 140
+MAX_DESCRIPTION_LENGTH = 140
 
 
-@ROUTES.add("GET", AT)
-def index(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Deployments by environment and commit, newest first."""
-    repository = repository_of(world, request, owner, repo)
-    pushing.settle(world, repository)
-    found = [
-        shown(repository, one, request.address)
-        for one in reversed(repository["deployments"])
-        if request.first("environment") in ("", one["environment"]) and request.first("sha") in ("", one["sha"])
+@ROUTES.add("GET", DEPLOYMENTS_PATH)
+def list_deployments(world: World, request: Request, owner: str, repo: str) -> Response:
+    """List deployments by environment and commit, newest first."""
+    repository = require_repository(world, request, owner, repo)
+    workflow_runs.apply_completed_runs(world, repository)
+    matches = [
+        serialize_deployment(repository, deployment, request.base_url)
+        for deployment in reversed(repository["deployments"])
+        if request.query_param("environment") in ("", deployment["environment"])
+        and request.query_param("sha") in ("", deployment["sha"])
     ]
-    return paged(request, found)
+    return paginated_response(request, matches)
 
 
-@ROUTES.add("POST", AT)
-def create(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Makes a deployment; unless told not to, it first merges the default branch in and then deploys nothing."""
-    repository = repository_of(world, request, owner, repo, "write")
-    body = request.object()
+@ROUTES.add("POST", DEPLOYMENTS_PATH)
+def create_deployment(world: World, request: Request, owner: str, repo: str) -> Response:
+    """Create a deployment. With `auto_merge` (the default), an outdated ref gets a 202 and no deployment."""
+    repository = require_repository(world, request, owner, repo, "write")
+    body = request.json_object()
     sha = history.resolve(repository, str(body.get("ref") or ""))
-    default = repository["refs"][f"heads/{repository['default_branch']}"]
-    if body.get("auto_merge", True) and default not in history.ancestors(repository, sha):
-        request.effect("auto_merge", repository=repository["full_name"])
-        return answer(202, {"message": f"Auto-merged {repository['default_branch']} into {body['ref']} on deployment."})
+    default_head = repository["refs"][f"heads/{repository['default_branch']}"]
+    if body.get("auto_merge", True) and default_head not in history.list_ancestors(repository, sha):
+        request.record_effect("auto_merge", repository=repository["full_name"])
+        return json_response(
+            202, {"message": f"Auto-merged {repository['default_branch']} into {body['ref']} on deployment."}
+        )
     environment = str(body.get("environment") or "production")
-    made = pushing.deployment(world, repository, sha, at=world.now(), environment=environment)
-    made.update(ref=str(body["ref"]), description=body.get("description"))
-    request.effect("deployment", repository=repository["full_name"], id=made["id"])
-    return answer(201, shown(repository, made, request.address))
+    deployment = workflow_runs.add_deployment(world, repository, sha, timestamp=world.now(), environment=environment)
+    deployment.update(ref=str(body["ref"]), description=body.get("description"))
+    request.record_effect("deployment", repository=repository["full_name"], id=deployment["id"])
+    return json_response(201, serialize_deployment(repository, deployment, request.base_url))
 
 
-@ROUTES.add("GET", f"{AT}/{{number}}")
-def show(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """One deployment."""
-    repository = repository_of(world, request, owner, repo)
-    return answer(200, shown(repository, _find(repository, number), request.address))
+@ROUTES.add("GET", f"{DEPLOYMENTS_PATH}/{{number}}")
+def get_deployment(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    repository = require_repository(world, request, owner, repo)
+    return json_response(
+        200, serialize_deployment(repository, _get_deployment_or_404(repository, number), request.base_url)
+    )
 
 
-@ROUTES.add("GET", f"{AT}/{{number}}/statuses")
-def statuses(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """The statuses of a deployment, newest first."""
-    repository = repository_of(world, request, owner, repo)
-    one = _find(repository, number)
-    return paged(request, [_status(repository, one, each, request.address) for each in reversed(one["statuses"])])
+@ROUTES.add("GET", f"{DEPLOYMENTS_PATH}/{{number}}/statuses")
+def list_statuses(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """List a deployment's statuses, newest first."""
+    repository = require_repository(world, request, owner, repo)
+    deployment = _get_deployment_or_404(repository, number)
+    return paginated_response(
+        request,
+        [
+            _serialize_status(repository, deployment, status, request.base_url)
+            for status in reversed(deployment["statuses"])
+        ],
+    )
 
 
-@ROUTES.add("POST", f"{AT}/{{number}}/statuses")
-def report(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Adds a status."""
-    repository = repository_of(world, request, owner, repo, "write")
-    one, body = _find(repository, number), request.object()
-    if body.get("state") not in STATES or len(str(body.get("description") or "")) > LONGEST_DESCRIPTION:
+@ROUTES.add("POST", f"{DEPLOYMENTS_PATH}/{{number}}/statuses")
+def create_status(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    repository = require_repository(world, request, owner, repo, "write")
+    deployment, body = _get_deployment_or_404(repository, number), request.json_object()
+    if body.get("state") not in STATES or len(str(body.get("description") or "")) > MAX_DESCRIPTION_LENGTH:
         field = "state" if body.get("state") not in STATES else "description"
-        reason = {"resource": "DeploymentStatus", "field": field, "code": "custom"}
-        raise Refused(422, "Validation Failed", [reason])
-    made = {"id": pushing.number(world), "state": body["state"], "at": world.now()}
-    made["description"] = body.get("description") or ""
-    one["statuses"].append(made)
-    request.effect("deployment_status", deployment=one["id"], state=body["state"])
-    return answer(201, _status(repository, one, made, request.address))
+        error = {"resource": "DeploymentStatus", "field": field, "code": "custom"}
+        raise GitHubApiError(422, "Validation Failed", [error])
+    status = {"id": workflow_runs.next_id(world), "state": body["state"], "at": world.now()}
+    status["description"] = body.get("description") or ""
+    deployment["statuses"].append(status)
+    request.record_effect("deployment_status", deployment=deployment["id"], state=body["state"])
+    return json_response(201, _serialize_status(repository, deployment, status, request.base_url))
 
 
-def shown(repository: Repository, one: dict[str, Any], address: str) -> dict[str, Any]:
-    """A deployment as the API shows it."""
-    root = root_of(address, repository)
+def serialize_deployment(repository: Repository, deployment: dict[str, Any], base_url: str) -> dict[str, Any]:
+    repo_url = get_repo_url(base_url, repository)
     return {
-        "id": one["id"],
-        "node_id": f"DE_{one['id']}",
-        "sha": one["sha"],
-        "ref": one.get("ref") or repository["default_branch"],
+        "id": deployment["id"],
+        "node_id": f"DE_{deployment['id']}",
+        "sha": deployment["sha"],
+        "ref": deployment.get("ref") or repository["default_branch"],
         "task": "deploy",
         "payload": {},
-        "environment": one["environment"],
-        "original_environment": one["environment"],
-        "description": one.get("description"),
-        "creator": person(address),
-        "created_at": stamp(one["at"]),
-        "updated_at": stamp(one["at"]),
-        "url": f"{root}/deployments/{one['id']}",
-        "statuses_url": f"{root}/deployments/{one['id']}/statuses",
-        "repository_url": root,
+        "environment": deployment["environment"],
+        "original_environment": deployment["environment"],
+        "description": deployment.get("description"),
+        "creator": serialize_user(base_url),
+        "created_at": format_timestamp(deployment["at"]),
+        "updated_at": format_timestamp(deployment["at"]),
+        "url": f"{repo_url}/deployments/{deployment['id']}",
+        "statuses_url": f"{repo_url}/deployments/{deployment['id']}/statuses",
+        "repository_url": repo_url,
         "transient_environment": False,
-        "production_environment": one["environment"] == "production",
+        "production_environment": deployment["environment"] == "production",
     }
 
 
-def _status(repository: Repository, one: dict[str, Any], each: dict[str, Any], address: str) -> dict[str, Any]:
-    url = f"{root_of(address, repository)}/deployments/{one['id']}"
+def _serialize_status(
+    repository: Repository, deployment: dict[str, Any], status: dict[str, Any], base_url: str
+) -> dict[str, Any]:
+    url = f"{get_repo_url(base_url, repository)}/deployments/{deployment['id']}"
     return {
-        "id": each["id"],
-        "node_id": f"DES_{each['id']}",
-        "state": each["state"],
-        "description": each["description"],
-        "environment": one["environment"],
-        "creator": person(address),
-        "created_at": stamp(each["at"]),
-        "updated_at": stamp(each["at"]),
-        "url": f"{url}/statuses/{each['id']}",
+        "id": status["id"],
+        "node_id": f"DES_{status['id']}",
+        "state": status["state"],
+        "description": status["description"],
+        "environment": deployment["environment"],
+        "creator": serialize_user(base_url),
+        "created_at": format_timestamp(status["at"]),
+        "updated_at": format_timestamp(status["at"]),
+        "url": f"{url}/statuses/{status['id']}",
         "deployment_url": url,
-        "repository_url": root_of(address, repository),
+        "repository_url": get_repo_url(base_url, repository),
         "target_url": "",
         "log_url": "",
         "environment_url": "",
     }
 
 
-def _find(repository: Repository, number: str) -> dict[str, Any]:
-    for one in repository["deployments"]:
-        if str(one["id"]) == number:
-            found: dict[str, Any] = one
-            return found
-    raise Refused(404, "Not Found")
+def _get_deployment_or_404(repository: Repository, number: str) -> dict[str, Any]:
+    for candidate in repository["deployments"]:
+        if str(candidate["id"]) == number:
+            deployment: dict[str, Any] = candidate
+            return deployment
+    raise GitHubApiError(404, "Not Found")

@@ -1,65 +1,87 @@
-"""Commits of a simulated repository as GitHub shows them, and what it says of one that is not there."""
+"""Commit lookup and serialization for the GitHub simulator."""
 
 from typing import Any
 
 from apps.providers.simulation import git
-from apps.providers.simulation.git import BOT, ancestors, changes_of, commit, merged, peeled, reverted, sha_of, tree
+from apps.providers.simulation.git import (
+    BOT_AUTHOR,
+    compute_sha,
+    get_changes,
+    list_ancestors,
+    peel_tag,
+    write_commit,
+    write_merge_tree,
+    write_revert_tree,
+    write_tree,
+)
 
-from .access import Refused, Repository, stamp
-from .serializers import page_of
+from .access import GitHubApiError, Repository, format_timestamp
+from .serializers import to_html_url
 
-__all__ = ["BOT", "ancestors", "changes_of", "commit", "merged", "peeled", "reverted", "sha_of", "tree"]
-TOLD = ("author", "committer", "message", "tree", "url", "verification")
+__all__ = [
+    "BOT_AUTHOR",
+    "compute_sha",
+    "get_changes",
+    "list_ancestors",
+    "peel_tag",
+    "write_commit",
+    "write_merge_tree",
+    "write_revert_tree",
+    "write_tree",
+]
+NESTED_COMMIT_FIELDS = ("author", "committer", "message", "tree", "url", "verification")
 
 
-def merge_base(repository: Repository, one: str, other: str) -> str:
-    """The newest commit that both come from; raises `Refused`."""
-    if not (found := git.merge_base(repository, one, other)):
-        raise Refused(404, "No common ancestor")
-    return found
+def merge_base(repository: Repository, first_sha: str, second_sha: str) -> str:
+    """Return the latest common ancestor of two commits. Raises GitHubApiError (404) if there is none."""
+    if not (base_sha := git.find_merge_base(repository, first_sha, second_sha)):
+        raise GitHubApiError(404, "No common ancestor")
+    return base_sha
 
 
 def resolve(repository: Repository, name: str) -> str:
-    """The commit that a branch, tag or (short) SHA names; raises `Refused` 422 as GitHub does for an unknown SHA."""
-    if not (found := git.resolve(repository, name)):
-        raise Refused(422, f"No commit found for SHA: {name}")
-    return found
+    """Resolve a branch, tag or (short) SHA to a commit. Raises GitHubApiError (422) if it is unknown."""
+    if not (sha := git.resolve_ref(repository, name)):
+        raise GitHubApiError(422, f"No commit found for SHA: {name}")
+    return sha
 
 
-def git_commit(repository: Repository, sha: str, root: str) -> dict[str, Any]:
-    """A commit as the git data API shows it."""
-    one = repository["commits"][sha]
-    who = {**one["author"], "date": stamp(one["at"])}
-    reason = {"verified": False, "reason": "unsigned", "signature": None, "payload": None, "verified_at": None}
+def serialize_git_commit(repository: Repository, sha: str, repo_url: str) -> dict[str, Any]:
+    """Serialize a commit for the Git database API."""
+    stored_commit = repository["commits"][sha]
+    author = {**stored_commit["author"], "date": format_timestamp(stored_commit["at"])}
+    verification = {"verified": False, "reason": "unsigned", "signature": None, "payload": None, "verified_at": None}
     return {
         "sha": sha,
         "node_id": f"C_{sha[:16]}",
-        "url": f"{root}/git/commits/{sha}",
-        "html_url": f"{page_of(root)}/commit/{sha}",
-        "author": who,
-        "committer": who,
-        "message": one["message"],
-        "tree": {"sha": one["tree"], "url": f"{root}/git/trees/{one['tree']}"},
-        "parents": [_parent(root, p, "git/commits") for p in one["parents"]],
-        "verification": reason,
+        "url": f"{repo_url}/git/commits/{sha}",
+        "html_url": f"{to_html_url(repo_url)}/commit/{sha}",
+        "author": author,
+        "committer": author,
+        "message": stored_commit["message"],
+        "tree": {"sha": stored_commit["tree"], "url": f"{repo_url}/git/trees/{stored_commit['tree']}"},
+        "parents": [_serialize_parent(repo_url, parent_sha, "git/commits") for parent_sha in stored_commit["parents"]],
+        "verification": verification,
     }
 
 
-def rest_commit(repository: Repository, sha: str, root: str) -> dict[str, Any]:
-    """A commit as the repositories' API shows it."""
-    inner = git_commit(repository, sha, root)
+def serialize_repo_commit(repository: Repository, sha: str, repo_url: str) -> dict[str, Any]:
+    """Serialize a commit for the repository commits API."""
+    git_payload = serialize_git_commit(repository, sha, repo_url)
     return {
         "sha": sha,
-        "node_id": inner["node_id"],
-        "url": f"{root}/commits/{sha}",
-        "html_url": inner["html_url"],
-        "commit": {**{name: inner[name] for name in TOLD}, "comment_count": 0},
-        "comments_url": f"{root}/commits/{sha}/comments",
+        "node_id": git_payload["node_id"],
+        "url": f"{repo_url}/commits/{sha}",
+        "html_url": git_payload["html_url"],
+        "commit": {**{name: git_payload[name] for name in NESTED_COMMIT_FIELDS}, "comment_count": 0},
+        "comments_url": f"{repo_url}/commits/{sha}/comments",
         "author": None,
         "committer": None,
-        "parents": [_parent(root, p, "commits") for p in repository["commits"][sha]["parents"]],
+        "parents": [
+            _serialize_parent(repo_url, parent_sha, "commits") for parent_sha in repository["commits"][sha]["parents"]
+        ],
     }
 
 
-def _parent(root: str, sha: str, path: str) -> dict[str, str]:
-    return {"sha": sha, "url": f"{root}/{path}/{sha}", "html_url": f"{page_of(root)}/commit/{sha}"}
+def _serialize_parent(repo_url: str, sha: str, path: str) -> dict[str, str]:
+    return {"sha": sha, "url": f"{repo_url}/{path}/{sha}", "html_url": f"{to_html_url(repo_url)}/commit/{sha}"}

@@ -1,206 +1,226 @@
-"""Issues and their comments. Pull requests have numbers of the same row, and are listed among them."""
+"""GitHub simulator endpoints for issues and comments. Pull requests share their numbering and lists."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from . import pushing
-from .access import Refused, Repository, paged, repository_of, stamp
-from .serializers import page_of, person, root_of
+from . import workflow_runs
+from .access import GitHubApiError, Repository, format_timestamp, paginated_response, require_repository
+from .serializers import get_repo_url, serialize_user, to_html_url
 
 ROUTES = Routes()
-AT = "/repos/{owner}/{repo}/issues"
-STATES, REASONS = ("open", "closed"), ("completed", "not_planned", "duplicate", "reopened", None)
+ISSUES_PATH = "/repos/{owner}/{repo}/issues"
+STATES, STATE_REASONS = ("open", "closed"), ("completed", "not_planned", "duplicate", "reopened", None)
 Issue = dict[str, Any]
 
 
-@ROUTES.add("GET", AT)
-def index(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Issues and pull requests by state, newest first unless told otherwise."""
-    repository = repository_of(world, request, owner, repo)
-    state = request.first("state", "open")
-    every = [*issues_of(repository), *(_of_pull(one) for one in repository["pulls"])]
-    found = [one for one in every if state in ("all", one["state"])]
-    found.sort(key=lambda one: (one["created"], one["number"]), reverse=request.first("direction", "desc") == "desc")
-    return paged(request, [shown(repository, one, request.address) for one in found])
+@ROUTES.add("GET", ISSUES_PATH)
+def list_issues(world: World, request: Request, owner: str, repo: str) -> Response:
+    """List issues and pull requests by state, newest first by default."""
+    repository = require_repository(world, request, owner, repo)
+    state = request.query_param("state", "open")
+    all_issues = [*get_issues(repository), *(_pull_as_issue(pull) for pull in repository["pulls"])]
+    matches = [issue for issue in all_issues if state in ("all", issue["state"])]
+    matches.sort(
+        key=lambda issue: (issue["created"], issue["number"]),
+        reverse=request.query_param("direction", "desc") == "desc",
+    )
+    return paginated_response(request, [serialize_issue(repository, issue, request.base_url) for issue in matches])
 
 
-@ROUTES.add("POST", AT)
-def create(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Makes an issue, each time a new one. Labels that there are not yet are made."""
-    repository = repository_of(world, request, owner, repo)
-    _writing(world, repository)
-    body = request.object()
+@ROUTES.add("POST", ISSUES_PATH)
+def create_issue(world: World, request: Request, owner: str, repo: str) -> Response:
+    """Create an issue. Duplicates are not detected, and unknown labels are created."""
+    repository = require_repository(world, request, owner, repo)
+    _require_issue_write_access(world, repository)
+    body = request.json_object()
     if not str(body.get("title") or "").strip():
-        raise _invalid("title", "missing_field")
-    people = list(body.get("assignees") or filter(None, [body.get("assignee")]))
-    if wrong := [one for one in people if one not in assignable(repository)]:
-        raise _invalid("assignees", "invalid", str(wrong[0]))
-    labels = [one if isinstance(one, str) else str(one["name"]) for one in body.get("labels") or []]
-    made = {"number": next_number(repository), "title": str(body["title"]), "body": body.get("body"), "labels": labels}
-    made |= {"assignees": people, "state": "open", "reason": None, "closed": None}
-    repository.setdefault("issues", []).append({**made, "comments": [], "created": world.now()})
-    request.effect("issue", repository=repository["full_name"], number=made["number"])
-    return answer(201, shown(repository, issues_of(repository)[-1], request.address))
+        raise _validation_error("title", "missing_field")
+    assignees = list(body.get("assignees") or filter(None, [body.get("assignee")]))
+    if invalid_assignees := [login for login in assignees if login not in list_assignable_logins(repository)]:
+        raise _validation_error("assignees", "invalid", str(invalid_assignees[0]))
+    labels = [label if isinstance(label, str) else str(label["name"]) for label in body.get("labels") or []]
+    issue = {"number": next_number(repository), "title": str(body["title"]), "body": body.get("body"), "labels": labels}
+    issue |= {"assignees": assignees, "state": "open", "reason": None, "closed": None}
+    repository.setdefault("issues", []).append({**issue, "comments": [], "created": world.now()})
+    request.record_effect("issue", repository=repository["full_name"], number=issue["number"])
+    return json_response(201, serialize_issue(repository, get_issues(repository)[-1], request.base_url))
 
 
-@ROUTES.add("GET", f"{AT}/{{number}}")
-def show(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """One issue, or a pull request as one."""
-    repository = repository_of(world, request, owner, repo)
-    return answer(200, shown(repository, find(repository, number), request.address))
+@ROUTES.add("GET", f"{ISSUES_PATH}/{{number}}")
+def get_issue(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Return an issue, or a pull request in issue form."""
+    repository = require_repository(world, request, owner, repo)
+    return json_response(200, serialize_issue(repository, get_issue_or_404(repository, number), request.base_url))
 
 
-@ROUTES.add("PATCH", f"{AT}/{{number}}")
-def change(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Changes an issue; the reason counts only where the state changes."""
-    repository = repository_of(world, request, owner, repo)
-    _writing(world, repository)
-    one, body = find(repository, number), request.object()
-    if body.get("state", "open") not in STATES or body.get("state_reason") not in REASONS:
-        raise _invalid("state", "invalid")
-    if body.get("state", one["state"]) != one["state"]:
-        close(one, body.get("state_reason") or "completed", world.now()) if body["state"] == "closed" else reopen(one)
-    one.update({name: body[name] for name in ("title", "body") if name in body})
-    request.effect("change_issue", repository=repository["full_name"], number=one["number"], state=one["state"])
-    return answer(200, shown(repository, one, request.address))
+@ROUTES.add("PATCH", f"{ISSUES_PATH}/{{number}}")
+def update_issue(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Update an issue. `state_reason` applies only when the state changes."""
+    repository = require_repository(world, request, owner, repo)
+    _require_issue_write_access(world, repository)
+    issue, body = get_issue_or_404(repository, number), request.json_object()
+    if body.get("state", "open") not in STATES or body.get("state_reason") not in STATE_REASONS:
+        raise _validation_error("state", "invalid")
+    if body.get("state", issue["state"]) != issue["state"]:
+        close(issue, body.get("state_reason") or "completed", world.now()) if body["state"] == "closed" else reopen(
+            issue
+        )
+    issue.update({name: body[name] for name in ("title", "body") if name in body})
+    request.record_effect(
+        "change_issue", repository=repository["full_name"], number=issue["number"], state=issue["state"]
+    )
+    return json_response(200, serialize_issue(repository, issue, request.base_url))
 
 
-@ROUTES.add("GET", f"{AT}/{{number}}/comments")
-def comments(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """The comments on an issue, oldest first, changed since a moment where one is given."""
-    repository = repository_of(world, request, owner, repo)
-    one = find(repository, number)
-    found = [_comment(repository, one, each, request.address) for each in one["comments"]]
-    return paged(request, [each for each in found if each["updated_at"] >= request.first("since")])
+@ROUTES.add("GET", f"{ISSUES_PATH}/{{number}}/comments")
+def list_comments(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """List an issue's comments, oldest first, optionally only those updated since a given time."""
+    repository = require_repository(world, request, owner, repo)
+    issue = get_issue_or_404(repository, number)
+    payloads = [
+        _serialize_comment(repository, issue, issue_comment, request.base_url) for issue_comment in issue["comments"]
+    ]
+    return paginated_response(
+        request,
+        [issue_comment for issue_comment in payloads if issue_comment["updated_at"] >= request.query_param("since")],
+    )
 
 
-@ROUTES.add("POST", f"{AT}/{{number}}/comments")
-def comment(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Comments on an issue."""
-    repository = repository_of(world, request, owner, repo)
-    _writing(world, repository)
-    one, body = find(repository, number), request.object()
+@ROUTES.add("POST", f"{ISSUES_PATH}/{{number}}/comments")
+def create_comment(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    repository = require_repository(world, request, owner, repo)
+    _require_issue_write_access(world, repository)
+    issue, body = get_issue_or_404(repository, number), request.json_object()
     if not str(body.get("body") or "").strip():
-        raise _invalid("body", "missing_field")
-    made = {"id": pushing.number(world), "body": str(body["body"]), "at": world.now()}
-    one["comments"].append(made)
-    request.effect("comment", repository=repository["full_name"], number=one["number"])
-    return answer(201, _comment(repository, one, made, request.address))
+        raise _validation_error("body", "missing_field")
+    new_comment = {"id": workflow_runs.next_id(world), "body": str(body["body"]), "at": world.now()}
+    issue["comments"].append(new_comment)
+    request.record_effect("comment", repository=repository["full_name"], number=issue["number"])
+    return json_response(201, _serialize_comment(repository, issue, new_comment, request.base_url))
 
 
-def issues_of(repository: Repository) -> list[Issue]:
-    """The issues of a repository; a world that was kept from before there were any has none."""
-    found: list[Issue] = repository.get("issues", [])
-    return found
+def get_issues(repository: Repository) -> list[Issue]:
+    """Return a repository's issues. Saved worlds that predate issue support have none."""
+    issues: list[Issue] = repository.get("issues", [])
+    return issues
 
 
 def next_number(repository: Repository) -> int:
-    """The number of the next issue or pull request."""
-    return max([one["number"] for one in (*repository["pulls"], *issues_of(repository))], default=0) + 1
+    """Return the number of the next issue or pull request."""
+    return max([issue["number"] for issue in (*repository["pulls"], *get_issues(repository))], default=0) + 1
 
 
-def find(repository: Repository, number: str) -> Issue:
-    """An issue or pull request by its number; raises `Refused` 404."""
-    every = [*issues_of(repository), *(_of_pull(one) for one in repository["pulls"])]
-    found = next((one for one in every if str(one["number"]) == number), None)
-    if found is None:
-        raise Refused(404, "Not Found")
-    return found
+def get_issue_or_404(repository: Repository, number: str) -> Issue:
+    """Return an issue or pull request by number."""
+    all_issues = [*get_issues(repository), *(_pull_as_issue(pull) for pull in repository["pulls"])]
+    issue = next((candidate for candidate in all_issues if str(candidate["number"]) == number), None)
+    if issue is None:
+        raise GitHubApiError(404, "Not Found")
+    return issue
 
 
-def close(issue: Issue, reason: str, at: float) -> None:
-    """Closes an issue for a reason."""
-    issue.update({"state": "closed", "reason": reason, "closed": at})
+def close(issue: Issue, reason: str, closed_at: float) -> None:
+    issue.update({"state": "closed", "reason": reason, "closed": closed_at})
 
 
 def reopen(issue: Issue) -> None:
-    """Opens an issue again."""
     issue.update({"state": "open", "reason": "reopened", "closed": None})
 
 
-def assignable(repository: Repository) -> tuple[str, ...]:
-    """Who issues can be given to."""
+def list_assignable_logins(repository: Repository) -> tuple[str, ...]:
     return ("rollback-portal", f"{repository['organisation']}-lead")
 
 
-def shown(repository: Repository, one: Issue, address: str) -> dict[str, Any]:
-    """An issue as the API shows it."""
-    root = root_of(address, repository)
-    url, kind = f"{root}/issues/{one['number']}", "pull" if one.get("pull") else "issues"
-    page, changed = page_of(f"{root}/{kind}/{one['number']}"), stamp(one["closed"] or one["created"])
-    people = [person(address, login) for login in one["assignees"]]
+def serialize_issue(repository: Repository, issue: Issue, base_url: str) -> dict[str, Any]:
+    repo_url = get_repo_url(base_url, repository)
+    url, path_segment = f"{repo_url}/issues/{issue['number']}", "pull" if issue.get("pull") else "issues"
+    html_url, updated_at = (
+        to_html_url(f"{repo_url}/{path_segment}/{issue['number']}"),
+        format_timestamp(issue["closed"] or issue["created"]),
+    )
+    assignees = [serialize_user(base_url, login) for login in issue["assignees"]]
     links = {f"{name}_url": f"{url}/{name}" for name in ("comments", "events", "timeline")}
-    beside = dict.fromkeys(("url",), f"{root}/pulls/{one['number']}") | dict.fromkeys(
-        ("html_url", "diff_url", "patch_url"), page
+    pull_links = dict.fromkeys(("url",), f"{repo_url}/pulls/{issue['number']}") | dict.fromkeys(
+        ("html_url", "diff_url", "patch_url"), html_url
     )
     return {
-        "id": repository["id"] * 1000 + one["number"],
-        "node_id": f"I_{repository['id']}_{one['number']}",
-        "number": one["number"],
-        "title": one["title"],
-        "body": one["body"],
-        "state": one["state"],
-        "state_reason": one["reason"],
+        "id": repository["id"] * 1000 + issue["number"],
+        "node_id": f"I_{repository['id']}_{issue['number']}",
+        "number": issue["number"],
+        "title": issue["title"],
+        "body": issue["body"],
+        "state": issue["state"],
+        "state_reason": issue["reason"],
         "url": url,
-        "html_url": page,
-        "repository_url": root,
+        "html_url": html_url,
+        "repository_url": repo_url,
         "labels_url": f"{url}/labels{{/name}}",
         **links,
-        "user": person(address),
-        "labels": [_label(root, name) for name in one["labels"]],
-        "assignee": people[0] if people else None,
-        "assignees": people,
+        "user": serialize_user(base_url),
+        "labels": [_serialize_label(repo_url, name) for name in issue["labels"]],
+        "assignee": assignees[0] if assignees else None,
+        "assignees": assignees,
         "milestone": None,
         "locked": False,
         "active_lock_reason": None,
         "author_association": "MEMBER",
-        "comments": len(one["comments"]),
-        "created_at": stamp(one["created"]),
-        "updated_at": changed,
-        "closed_at": stamp(one["closed"]),
-        **({"pull_request": beside} if one.get("pull") else {}),
+        "comments": len(issue["comments"]),
+        "created_at": format_timestamp(issue["created"]),
+        "updated_at": updated_at,
+        "closed_at": format_timestamp(issue["closed"]),
+        **({"pull_request": pull_links} if issue.get("pull") else {}),
     }
 
 
-def _of_pull(pull: dict[str, Any]) -> Issue:
-    """A pull request as an issue; what is changed of it here is not kept."""
-    about = {name: pull[name] for name in ("number", "title", "body", "state", "created")}
-    return {**about, "labels": [], "assignees": [], "reason": None, "closed": pull["merged"], "comments": [], "pull": 1}
-
-
-def _label(root: str, name: str) -> dict[str, Any]:
-    about = {"id": 1, "node_id": f"LA_{name}", "url": f"{root}/labels/{name}", "name": name}
-    return {**about, "description": None, "color": "ededed", "default": False}
-
-
-def _comment(repository: Repository, one: Issue, each: dict[str, Any], address: str) -> dict[str, Any]:
-    root, at = root_of(address, repository), stamp(each["at"])
-    page = page_of(f"{root}/issues/{one['number']}#issuecomment-{each['id']}")
+def _pull_as_issue(pull: dict[str, Any]) -> Issue:
+    """Return an issue view of a pull request. Changes to it are not stored."""
+    fields = {name: pull[name] for name in ("number", "title", "body", "state", "created")}
     return {
-        "id": each["id"],
-        "node_id": f"IC_{each['id']}",
-        "url": f"{root}/issues/comments/{each['id']}",
-        "html_url": page,
-        "issue_url": f"{root}/issues/{one['number']}",
-        "body": each["body"],
-        "user": person(address),
-        "created_at": at,
-        "updated_at": at,
+        **fields,
+        "labels": [],
+        "assignees": [],
+        "reason": None,
+        "closed": pull["merged"],
+        "comments": [],
+        "pull": 1,
+    }
+
+
+def _serialize_label(repo_url: str, name: str) -> dict[str, Any]:
+    fields = {"id": 1, "node_id": f"LA_{name}", "url": f"{repo_url}/labels/{name}", "name": name}
+    return {**fields, "description": None, "color": "ededed", "default": False}
+
+
+def _serialize_comment(
+    repository: Repository, issue: Issue, issue_comment: dict[str, Any], base_url: str
+) -> dict[str, Any]:
+    repo_url, timestamp = get_repo_url(base_url, repository), format_timestamp(issue_comment["at"])
+    html_url = to_html_url(f"{repo_url}/issues/{issue['number']}#issuecomment-{issue_comment['id']}")
+    return {
+        "id": issue_comment["id"],
+        "node_id": f"IC_{issue_comment['id']}",
+        "url": f"{repo_url}/issues/comments/{issue_comment['id']}",
+        "html_url": html_url,
+        "issue_url": f"{repo_url}/issues/{issue['number']}",
+        "body": issue_comment["body"],
+        "user": serialize_user(base_url),
+        "created_at": timestamp,
+        "updated_at": timestamp,
         "author_association": "MEMBER",
     }
 
 
-def _writing(world: World, repository: Repository) -> None:
+def _require_issue_write_access(world: World, repository: Repository) -> None:
     if world.settings("github")["rights"] == "read":
         message = "Resource not accessible by personal access token"
-        raise Refused(403, message, x_accepted_github_permissions="issues=write")
+        raise GitHubApiError(403, message, x_accepted_github_permissions="issues=write")
     if not world.settings("github").get("issues", True):
-        raise Refused(410, "Issues has been disabled in this repository.")
+        raise GitHubApiError(410, "Issues has been disabled in this repository.")
 
 
-def _invalid(field: str, code: str, value: str = "") -> Refused:
-    reason = {"resource": "Issue", "field": field, "code": code, **({"value": value} if value else {})}
-    return Refused(422, "Validation Failed", [reason])
+def _validation_error(field: str, code: str, value: str = "") -> GitHubApiError:
+    error = {"resource": "Issue", "field": field, "code": code, **({"value": value} if value else {})}
+    return GitHubApiError(422, "Validation Failed", [error])

@@ -1,62 +1,64 @@
-"""Pull requests: list, open, change, merge."""
+"""GitHub simulator endpoints for pull requests: list, open, update and merge."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from . import history, issues, pushing, rules
-from .access import Refused, Repository, paged, repository_of, stamp
-from .serializers import page_of, person, repository_beside, root_of
+from . import history, issues, rules, workflow_runs
+from .access import GitHubApiError, Repository, format_timestamp, paginated_response, require_repository
+from .serializers import get_repo_url, serialize_nested_repository, serialize_user, to_html_url
 
 ROUTES = Routes()
-AT = "/repos/{owner}/{repo}"
+REPO_PATH = "/repos/{owner}/{repo}"
 Pull = dict[str, Any]
 
 
-@ROUTES.add("GET", f"{AT}/pulls")
-def index(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Pull requests by state, head (`owner:branch`) and base; newest first unless told otherwise."""
-    repository = repository_of(world, request, owner, repo)
-    for one in repository["pulls"]:
-        queued(world, repository, one)
-    state = request.first("state", "open")
-    _, _, head = request.first("head").rpartition(":")
-    found = [
-        one
-        for one in repository["pulls"]
-        if state in ("all", _state(one))
-        and (":" not in request.first("head") or one["head"] == head)
-        and request.first("base") in ("", one["base"])
+@ROUTES.add("GET", f"{REPO_PATH}/pulls")
+def list_pulls(world: World, request: Request, owner: str, repo: str) -> Response:
+    """List pull requests by state, head (`owner:branch`) and base, newest first by default."""
+    repository = require_repository(world, request, owner, repo)
+    for pull in repository["pulls"]:
+        advance_merge_queue(world, repository, pull)
+    state = request.query_param("state", "open")
+    _, _, head = request.query_param("head").rpartition(":")
+    matches = [
+        pull
+        for pull in repository["pulls"]
+        if state in ("all", _get_state(pull))
+        and (":" not in request.query_param("head") or pull["head"] == head)
+        and request.query_param("base") in ("", pull["base"])
     ]
-    found.sort(key=lambda one: one["number"], reverse=request.first("direction", "desc") == "desc")
-    return paged(request, [shown(repository, one, request.address) for one in found])
+    matches.sort(key=lambda pull: pull["number"], reverse=request.query_param("direction", "desc") == "desc")
+    return paginated_response(request, [serialize_pull(repository, pull, request.base_url) for pull in matches])
 
 
-@ROUTES.add("POST", f"{AT}/pulls")
-def create(world: World, request: Request, owner: str, repo: str) -> Response:
-    """Opens a pull request; there has to be something to merge, and no other one for the same branches."""
-    repository = repository_of(world, request, owner, repo, "write")
-    body = request.object()
+@ROUTES.add("POST", f"{REPO_PATH}/pulls")
+def create_pull(world: World, request: Request, owner: str, repo: str) -> Response:
+    """Open a pull request. It needs commits to merge and no open duplicate for the same branches."""
+    repository = require_repository(world, request, owner, repo, "write")
+    body = request.json_object()
     head, base = str(body.get("head") or "").rpartition(":")[2], str(body.get("base") or "")
     for name, branch in (("head", head), ("base", base)):
         if f"heads/{branch}" not in repository["refs"]:
-            reason = {"resource": "PullRequest", "field": name, "code": "invalid"}
-            raise Refused(422, "Validation Failed", [reason])
+            error = {"resource": "PullRequest", "field": name, "code": "invalid"}
+            raise GitHubApiError(422, "Validation Failed", [error])
     tips = [repository["refs"][f"heads/{branch}"] for branch in (head, base)]
-    if tips[0] in history.ancestors(repository, tips[1]):
-        raise _no(f"No commits between {base} and {head}")
-    if any(one["state"] == "open" and (one["head"], one["base"]) == (head, base) for one in repository["pulls"]):
-        raise _no(f"A pull request already exists for {owner}:{head}.")
-    made = make(world, request, repository, head, base, str(body.get("title") or ""), body.get("body"))
-    made["draft"] = bool(body.get("draft"))
-    return answer(201, shown(repository, made, request.address, whole=True))
+    if tips[0] in history.list_ancestors(repository, tips[1]):
+        raise _validation_error(f"No commits between {base} and {head}")
+    if any(pull["state"] == "open" and (pull["head"], pull["base"]) == (head, base) for pull in repository["pulls"]):
+        raise _validation_error(f"A pull request already exists for {owner}:{head}.")
+    new_pull = add_pull(world, request, repository, head, base, str(body.get("title") or ""), body.get("body"))
+    new_pull["draft"] = bool(body.get("draft"))
+    return json_response(201, serialize_pull(repository, new_pull, request.base_url, detailed=True))
 
 
-def make(world: World, request: Request, repository: Repository, head: str, base: str, title: str, body: Any) -> Pull:
-    """Adds an open pull request."""
-    made = {
+def add_pull(
+    world: World, request: Request, repository: Repository, head: str, base: str, title: str, body: Any
+) -> Pull:
+    """Add an open pull request to the repository."""
+    new_pull = {
         "number": issues.next_number(repository),
         "title": title,
         "body": body,
@@ -69,172 +71,187 @@ def make(world: World, request: Request, repository: Repository, head: str, base
         "merged": None,
         "merge_commit_sha": None,
     }
-    repository["pulls"].append(made)
-    request.effect("open_pull_request", repository=repository["full_name"], number=made["number"])
-    return made
+    repository["pulls"].append(new_pull)
+    request.record_effect("open_pull_request", repository=repository["full_name"], number=new_pull["number"])
+    return new_pull
 
 
-@ROUTES.add("GET", f"{AT}/pulls/{{number}}")
-def show(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """One pull request, with whether it can be merged."""
-    repository = repository_of(world, request, owner, repo)
-    queued(world, repository, pull := find(repository, number))
-    return answer(200, shown(repository, pull, request.address, whole=True))
+@ROUTES.add("GET", f"{REPO_PATH}/pulls/{{number}}")
+def get_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Return a pull request, including whether it is mergeable."""
+    repository = require_repository(world, request, owner, repo)
+    advance_merge_queue(world, repository, pull := get_pull_or_404(repository, number))
+    return json_response(200, serialize_pull(repository, pull, request.base_url, detailed=True))
 
 
-@ROUTES.add("PATCH", f"{AT}/pulls/{{number}}")
-def change(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Changes title, text or state."""
-    repository = repository_of(world, request, owner, repo, "write")
-    pull, body = find(repository, number), request.object()
+@ROUTES.add("PATCH", f"{REPO_PATH}/pulls/{{number}}")
+def update_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Update the title, body or state."""
+    repository = require_repository(world, request, owner, repo, "write")
+    pull, body = get_pull_or_404(repository, number), request.json_object()
     pull.update({name: body[name] for name in ("title", "body", "state") if name in body})
-    request.effect("change_pull_request", repository=repository["full_name"], number=pull["number"])
-    return answer(200, shown(repository, pull, request.address, whole=True))
+    request.record_effect("change_pull_request", repository=repository["full_name"], number=pull["number"])
+    return json_response(200, serialize_pull(repository, pull, request.base_url, detailed=True))
 
 
-@ROUTES.add("GET", f"{AT}/pulls/{{number}}/merge")
-def is_merged(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """204 for merged, else 404."""
-    pull = find(repository_of(world, request, owner, repo), number)
+@ROUTES.add("GET", f"{REPO_PATH}/pulls/{{number}}/merge")
+def check_merged(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Return 204 if the pull request is merged, otherwise 404."""
+    pull = get_pull_or_404(require_repository(world, request, owner, repo), number)
     if pull["merged"] is None:
-        raise Refused(404, "Not Found")
-    return empty(204)
+        raise GitHubApiError(404, "Not Found")
+    return empty_response(204)
 
 
-@ROUTES.add("PUT", f"{AT}/pulls/{{number}}/merge")
-def merge(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Merges, if the head is the one that the caller has seen."""
-    repository = repository_of(world, request, owner, repo, "write")
-    pull, body = find(repository, number), request.object()
-    head = head_sha(repository, pull)
+@ROUTES.add("PUT", f"{REPO_PATH}/pulls/{{number}}/merge")
+def merge_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Merge the pull request. If `sha` is given, it must match the current head."""
+    repository = require_repository(world, request, owner, repo, "write")
+    pull, body = get_pull_or_404(repository, number), request.json_object()
+    head = get_head_sha(repository, pull)
     if pull["state"] != "open" or pull["draft"]:
-        raise Refused(405, "Pull Request is not mergeable")
+        raise GitHubApiError(405, "Pull Request is not mergeable")
     if world.settings("github")["reviews"] and pull["base"] == repository["default_branch"]:
-        raise Refused(405, "At least 1 approving review is required by reviewers with write access.")
+        raise GitHubApiError(405, "At least 1 approving review is required by reviewers with write access.")
     if body.get("sha") not in (None, head):
-        raise Refused(409, "Head branch was modified. Review and try the merge again.")
+        raise GitHubApiError(409, "Head branch was modified. Review and try the merge again.")
     ref = f"heads/{pull['base']}"
-    rules.allow(world, request, repository, ref, ["update"], status=405)
+    rules.enforce(world, request, repository, ref, ["update"], status=405)
     if world.settings("github")["merge_queue"] and pull["base"] == repository["default_branch"]:
-        raise Refused(405, f"Repository rule violations found\n\n{rules.WORDS['merge_queue']}\n\n")
-    sha = carry_out(world, request, repository, pull, body)
-    return answer(200, {"sha": sha, "merged": True, "message": "Pull Request successfully merged"})
+        raise GitHubApiError(405, f"Repository rule violations found\n\n{rules.VIOLATION_MESSAGES['merge_queue']}\n\n")
+    sha = perform_merge(world, request, repository, pull, body)
+    return json_response(200, {"sha": sha, "merged": True, "message": "Pull Request successfully merged"})
 
 
-def carry_out(world: World, request: Request | None, repository: Repository, pull: Pull, body: dict[str, Any]) -> str:
-    """Merges a pull request and returns the new commit; without a request, the merge queue does it."""
-    ref, head, owner = f"heads/{pull['base']}", head_sha(repository, pull), repository["full_name"].split("/")[0]
+def perform_merge(
+    world: World, request: Request | None, repository: Repository, pull: Pull, body: dict[str, Any]
+) -> str:
+    """Merge a pull request and return the new commit. `request` is None when the merge queue does it."""
+    ref, head, owner = f"heads/{pull['base']}", get_head_sha(repository, pull), repository["full_name"].split("/")[0]
     base, method = repository["refs"][ref], body.get("merge_method") or "merge"
     title = body.get("commit_title") or f"Merge pull request #{pull['number']} from {owner}/{pull['head']}"
     message = f"{title}\n\n{body.get('commit_message') or pull['title']}"
-    tree = history.merged(repository, base, head)
+    tree = history.write_merge_tree(repository, base, head)
     parents = [base, head] if method == "merge" else [base]
-    sha = history.commit(repository, tree_sha=tree, parents=parents, message=message, at=world.now())
+    sha = history.write_commit(repository, tree_sha=tree, parents=parents, message=message, timestamp=world.now())
     repository["refs"][ref] = sha
     pull.update({"state": "closed", "merged": world.now(), "merge_commit_sha": sha, "head_sha": head})
     if request:
-        request.effect("merge", repository=repository["full_name"], number=pull["number"], sha=sha)
-    pushing.pushed(world, repository, ref)
+        request.record_effect("merge", repository=repository["full_name"], number=pull["number"], sha=sha)
+    workflow_runs.handle_push(world, repository, ref)
     return sha
 
 
-def queued(world: World, repository: Repository, pull: Pull) -> str:
-    """How a pull request stands in the merge queue: merged, enqueued, removed, or nothing.
+def advance_merge_queue(world: World, repository: Repository, pull: Pull) -> str:
+    """Return the pull request's queue state: merged, enqueued, removed or an empty string.
 
-    What has waited for long enough is merged by that.
+    Side effect: merges the pull request once it has waited long enough.
     """
     if pull["merged"] is None and "queued" in pull:
         if world.now() - pull["queued"] < world.settings("github")["queue_seconds"]:
             return "enqueued"
         if world.settings("github")["queue_fails"]:
             return "removed"
-        carry_out(world, None, repository, pull, {})
+        perform_merge(world, None, repository, pull, {})
     return "merged" if pull["merged"] else ""
 
 
-def find(repository: Repository, number: str) -> Pull:
-    """A pull request by its number; raises `Refused` 404."""
-    for one in repository["pulls"]:
-        if str(one["number"]) == number:
-            found: Pull = one
-            return found
-    raise Refused(404, "Not Found")
+def get_pull_or_404(repository: Repository, number: str) -> Pull:
+    for candidate in repository["pulls"]:
+        if str(candidate["number"]) == number:
+            pull: Pull = candidate
+            return pull
+    raise GitHubApiError(404, "Not Found")
 
 
-def head_sha(repository: Repository, pull: Pull) -> str:
-    """The newest commit of the pull request; after the merge, the last one."""
-    found: str = pull["head_sha"]
-    return repository["refs"].get(f"heads/{pull['head']}", found) if pull["state"] == "open" else found
+def get_head_sha(repository: Repository, pull: Pull) -> str:
+    """Return the current head of an open pull request, or the last stored head of a closed one."""
+    stored_sha: str = pull["head_sha"]
+    return repository["refs"].get(f"heads/{pull['head']}", stored_sha) if pull["state"] == "open" else stored_sha
 
 
-def shown(repository: Repository, pull: Pull, address: str, *, whole: bool = False) -> dict[str, Any]:
-    """A pull request; a list leaves out whether it is merged or can be."""
-    root = root_of(address, repository)
-    url, owner = f"{root}/pulls/{pull['number']}", repository["full_name"].split("/")[0]
-    about, page = repository_beside(repository, address, merges=True), page_of(f"{root}/pull/{pull['number']}")
-    tips = {"head": (pull["head"], head_sha(repository, pull)), "base": (pull["base"], _base_sha(repository, pull))}
-    holder = about["owner"]
-    ends = {
-        n: {"ref": b, "sha": s, "label": f"{owner}:{b}", "repo": about, "user": holder} for n, (b, s) in tips.items()
+def serialize_pull(repository: Repository, pull: Pull, base_url: str, *, detailed: bool = False) -> dict[str, Any]:
+    """Serialize a pull request. Only the detailed form includes merge status."""
+    repo_url = get_repo_url(base_url, repository)
+    url, owner = f"{repo_url}/pulls/{pull['number']}", repository["full_name"].split("/")[0]
+    repo_payload, html_url = (
+        serialize_nested_repository(repository, base_url, include_merge_options=True),
+        to_html_url(f"{repo_url}/pull/{pull['number']}"),
+    )
+    tips = {
+        "head": (pull["head"], get_head_sha(repository, pull)),
+        "base": (pull["base"], _get_base_sha(repository, pull)),
     }
-    merged = stamp(pull["merged"])
+    repo_owner = repo_payload["owner"]
+    branch_fields = {
+        side: {"ref": branch, "sha": sha, "label": f"{owner}:{branch}", "repo": repo_payload, "user": repo_owner}
+        for side, (branch, sha) in tips.items()
+    }
+    merged_at = format_timestamp(pull["merged"])
     body = {
         "id": repository["id"] * 1000 + pull["number"],
         "node_id": f"PR_{repository['id']}_{pull['number']}",
         **{name: pull[name] for name in ("number", "state", "title", "body", "draft", "merge_commit_sha")},
-        "user": person(address),
-        "created_at": stamp(pull["created"]),
-        "updated_at": merged or stamp(pull["created"]),
-        "closed_at": merged,
-        "merged_at": merged,
+        "user": serialize_user(base_url),
+        "created_at": format_timestamp(pull["created"]),
+        "updated_at": merged_at or format_timestamp(pull["created"]),
+        "closed_at": merged_at,
+        "merged_at": merged_at,
         "locked": False,
         "author_association": "MEMBER",
         **dict.fromkeys(("milestone", "auto_merge", "assignee", "active_lock_reason")),
         **{name: [] for name in ("labels", "assignees", "requested_reviewers", "requested_teams")},
-        **_links(root, url, page, pull, tips["head"][1]),
-        **ends,
+        **_build_links(repo_url, url, html_url, pull, tips["head"][1]),
+        **branch_fields,
     }
-    return {**body, **_counted(pull, address)} if whole else body
+    return {**body, **_build_detail_fields(pull, base_url)} if detailed else body
 
 
-def _links(root: str, url: str, page: str, pull: Pull, head: str) -> dict[str, Any]:
-    issue = f"{root}/issues/{pull['number']}"
+def _build_links(repo_url: str, url: str, html_url: str, pull: Pull, head: str) -> dict[str, Any]:
+    issue_url = f"{repo_url}/issues/{pull['number']}"
     links = {
         "url": url,
-        "html_url": page,
-        "diff_url": f"{page}.diff",
-        "patch_url": f"{page}.patch",
-        "issue_url": issue,
+        "html_url": html_url,
+        "diff_url": f"{html_url}.diff",
+        "patch_url": f"{html_url}.patch",
+        "issue_url": issue_url,
         "commits_url": f"{url}/commits",
         "review_comments_url": f"{url}/comments",
-        "review_comment_url": f"{root}/pulls/comments{{/number}}",
-        "comments_url": f"{issue}/comments",
-        "statuses_url": f"{root}/statuses/{head}",
+        "review_comment_url": f"{repo_url}/pulls/comments{{/number}}",
+        "comments_url": f"{issue_url}/comments",
+        "statuses_url": f"{repo_url}/statuses/{head}",
     }
     names = ("comments", "commits", "statuses", "html", "issue", "review_comments", "review_comment")
-    short = {name: {"href": links[f"{name}_url"]} for name in names}
-    return {**links, "_links": {**short, "self": {"href": url}}}
+    hypermedia_links = {name: {"href": links[f"{name}_url"]} for name in names}
+    return {**links, "_links": {**hypermedia_links, "self": {"href": url}}}
 
 
-def _counted(pull: Pull, address: str) -> dict[str, Any]:
-    """What only one pull request by itself tells: whether it is merged or can be, and its size."""
-    open_ = pull["state"] == "open"
+def _build_detail_fields(pull: Pull, base_url: str) -> dict[str, Any]:
+    """Return the fields that lists omit: merge status and size."""
+    is_open = pull["state"] == "open"
     counts = dict.fromkeys(("comments", "review_comments", "deletions"), 0)
-    by = person(address) if pull["merged"] else None
-    more = {"merged": pull["merged"] is not None, "mergeable": open_ or None, "mergeable_state": "clean"}
+    merged_by = serialize_user(base_url) if pull["merged"] else None
+    merge_status = {"merged": pull["merged"] is not None, "mergeable": is_open or None, "mergeable_state": "clean"}
     sizes = dict.fromkeys(("commits", "additions", "changed_files"), 1)
-    return {**more, **sizes, **counts, "merged_by": by, "maintainer_can_modify": False, "rebaseable": None}
+    return {
+        **merge_status,
+        **sizes,
+        **counts,
+        "merged_by": merged_by,
+        "maintainer_can_modify": False,
+        "rebaseable": None,
+    }
 
 
-def _state(pull: Pull) -> str:
-    found: str = pull["state"]
-    return found
+def _get_state(pull: Pull) -> str:
+    state: str = pull["state"]
+    return state
 
 
-def _base_sha(repository: Repository, pull: Pull) -> str:
-    found: str = repository["refs"].get(f"heads/{pull['base']}", pull["head_sha"])
-    return found
+def _get_base_sha(repository: Repository, pull: Pull) -> str:
+    sha: str = repository["refs"].get(f"heads/{pull['base']}", pull["head_sha"])
+    return sha
 
 
-def _no(message: str) -> Refused:
-    return Refused(422, "Validation Failed", [{"resource": "PullRequest", "code": "custom", "message": message}])
+def _validation_error(message: str) -> GitHubApiError:
+    return GitHubApiError(422, "Validation Failed", [{"resource": "PullRequest", "code": "custom", "message": message}])

@@ -1,58 +1,62 @@
-"""The merge queue: pull requests that are merged in the background, or thrown out."""
+"""Simulated merge queue: pull requests are merged in the background or removed."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import pulls
-from .access import Refused, repository_of
+from .access import GitHubApiError, require_repository
 
 ROUTES = Routes()
-AT = "/repos/{owner}/{repo}/pulls/{number}/merge-async"
-FIELDS = {"commit_title", "commit_message", "sha", "merge_method", "merge_action", "bypass_rules"}
+MERGE_ASYNC_PATH = "/repos/{owner}/{repo}/pulls/{number}/merge-async"
+ALLOWED_FIELDS = {"commit_title", "commit_message", "sha", "merge_method", "merge_action", "bypass_rules"}
 Pull = dict[str, Any]
 
 
-@ROUTES.add("PUT", AT)
-def ask(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
-    """Takes a pull request into the background. Only its own state is looked at here, no rule."""
-    repository = repository_of(world, request, owner, repo, "write")
-    pull, body = pulls.find(repository, number), request.object()
-    if odd := set(body) - FIELDS:
-        raise Refused(422, f"Invalid request. No subschema matched: {', '.join(sorted(odd))}")
-    standing = pulls.queued(world, repository, pull)
-    if standing in ("merged", "enqueued"):
-        return answer(200, _told(pull, standing))
+@ROUTES.add("PUT", MERGE_ASYNC_PATH)
+def enqueue_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    """Accept a pull request for asynchronous merging. Checks only its own state, not the branch rules."""
+    repository = require_repository(world, request, owner, repo, "write")
+    pull, body = pulls.get_pull_or_404(repository, number), request.json_object()
+    if unknown_fields := set(body) - ALLOWED_FIELDS:
+        raise GitHubApiError(422, f"Invalid request. No subschema matched: {', '.join(sorted(unknown_fields))}")
+    queue_state = pulls.advance_merge_queue(world, repository, pull)
+    if queue_state in ("merged", "enqueued"):
+        return json_response(200, _serialize_result(pull, queue_state))
     if pull["state"] != "open" or pull["draft"]:
-        return answer(400, {"status": "failed", "details": {"message": "Pull request is not open."}})
-    if body.get("sha") not in (None, pulls.head_sha(repository, pull)):
-        return answer(400, {"status": "failed", "details": {"message": "Head branch was modified."}})
+        return json_response(400, {"status": "failed", "details": {"message": "Pull request is not open."}})
+    if body.get("sha") not in (None, pulls.get_head_sha(repository, pull)):
+        return json_response(400, {"status": "failed", "details": {"message": "Head branch was modified."}})
     pull["queued"] = world.now()
-    request.effect("enqueue", repository=repository["full_name"], number=pull["number"])
-    return answer(202, _told(pull, "pending"))
+    request.record_effect("enqueue", repository=repository["full_name"], number=pull["number"])
+    return json_response(202, _serialize_result(pull, "pending"))
 
 
-@ROUTES.add("GET", f"{AT}/{{uuid}}")
-def result(world: World, request: Request, owner: str, repo: str, number: str, uuid: str) -> Response:
-    """What became of it: `enqueued` is the last word for what the queue has taken."""
-    repository = repository_of(world, request, owner, repo)
-    pull = pulls.find(repository, number)
-    if "queued" not in pull or uuid != _uuid(pull):
-        raise Refused(404, "Not Found")
-    return answer(200, _told(pull, "enqueued"))
+@ROUTES.add("GET", f"{MERGE_ASYNC_PATH}/{{uuid}}")
+def get_merge_result(world: World, request: Request, owner: str, repo: str, number: str, uuid: str) -> Response:
+    """Return the result of the merge request. `enqueued` is final once the queue has accepted it."""
+    repository = require_repository(world, request, owner, repo)
+    pull = pulls.get_pull_or_404(repository, number)
+    if "queued" not in pull or uuid != _get_merge_uuid(pull):
+        raise GitHubApiError(404, "Not Found")
+    return json_response(200, _serialize_result(pull, "enqueued"))
 
 
-def _told(pull: Pull, status: str) -> dict[str, Any]:
+def _serialize_result(pull: Pull, status: str) -> dict[str, Any]:
     if status == "merged":
         return {"status": status, "details": {"message": "Merged.", "sha": pull["merge_commit_sha"]}}
     if status == "enqueued":
         return {"status": status, "details": {"message": "Added to the merge queue."}}
-    details = {"uuid": _uuid(pull), "merge_method": "default", "merge_action": "default"}
-    more = {"message": "The merge is under way.", "expected_head_sha": pull["head_sha"], "bypass_rules": False}
-    return {"status": status, "details": {**details, **more}}
+    details = {"uuid": _get_merge_uuid(pull), "merge_method": "default", "merge_action": "default"}
+    pending_details = {
+        "message": "The merge is under way.",
+        "expected_head_sha": pull["head_sha"],
+        "bypass_rules": False,
+    }
+    return {"status": status, "details": {**details, **pending_details}}
 
 
-def _uuid(pull: Pull) -> str:
+def _get_merge_uuid(pull: Pull) -> str:
     return f"00000000-0000-4000-8000-{pull['number']:012d}"

@@ -1,20 +1,20 @@
-"""The GitHub repositories at the first start, and how to connect to them."""
+"""Seed data and connection details of the GitHub simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, Release
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 from . import history
-from .app_key import key_of
+from .app_key import get_app_key
 
 APP_ID = 246813
-FIRST_PULL = 41
-FIRST_ISSUE = 11
-ISSUES = ("Compensate the migration of share links", "Share links fail after the release")
-MARKED = "${{ inputs.rollback_portal }}"
-DEPLOY = f"""name: Deploy
-run-name: Deploy {MARKED}
+FIRST_PULL_NUMBER = 41
+FIRST_ISSUE_NUMBER = 11
+ISSUE_TITLES = ("Compensate the migration of share links", "Share links fail after the release")
+MARKER_EXPRESSION = "${{ inputs.rollback_portal }}"
+DEPLOY_WORKFLOW = f"""name: Deploy
+run-name: Deploy {MARKER_EXPRESSION}
 on:
   push: {{branches: [main]}}
   workflow_dispatch:
@@ -22,8 +22,8 @@ on:
       rollback_portal: {{required: false, default: ""}}
 jobs: {{deploy: {{runs-on: ubuntu-latest, environment: production, steps: [{{run: ./deploy}}]}}}}
 """
-RELEASE = f"""name: Release
-run-name: Release ${{{{ inputs.version }}}} {MARKED}
+RELEASE_WORKFLOW = f"""name: Release
+run-name: Release ${{{{ inputs.version }}}} {MARKER_EXPRESSION}
 on:
   workflow_dispatch:
     inputs:
@@ -31,15 +31,15 @@ on:
       rollback_portal: {{required: false, default: ""}}
 jobs: {{release: {{runs-on: ubuntu-latest, steps: [{{run: ./release}}]}}}}
 """
-NIGHTLY = """name: Nightly
+NIGHTLY_WORKFLOW = """name: Nightly
 on:
   workflow_dispatch:
     inputs:
       suite: {required: false, default: all}
 jobs: {nightly: {runs-on: ubuntu-latest, steps: [{run: ./nightly}]}}
 """
-DATABASE = f"""name: Database
-run-name: Database ${{{{ inputs.task }}}} {MARKED}
+DATABASE_WORKFLOW = f"""name: Database
+run-name: Database ${{{{ inputs.task }}}} {MARKER_EXPRESSION}
 on:
   workflow_dispatch:
     inputs:
@@ -48,8 +48,8 @@ on:
       rollback_portal: {{required: false, default: ""}}
 jobs: {{database: {{runs-on: ubuntu-latest, environment: production, steps: [{{run: ./database}}]}}}}
 """
-SHARE_LINKS = f"""name: Share links
-run-name: Revoke share links of ${{{{ inputs.signed_by }}}} {MARKED}
+SHARE_LINKS_WORKFLOW = f"""name: Share links
+run-name: Revoke share links of ${{{{ inputs.signed_by }}}} {MARKER_EXPRESSION}
 on:
   workflow_dispatch:
     inputs:
@@ -57,8 +57,8 @@ on:
       rollback_portal: {{required: false, default: ""}}
 jobs: {{revoke: {{runs-on: ubuntu-latest, environment: production, steps: [{{run: ./revoke-share-links}}]}}}}
 """
-HOTFIX = f"""name: Hotfix
-run-name: Hotfix ${{{{ inputs.stage }}}} {MARKED}
+HOTFIX_WORKFLOW = f"""name: Hotfix
+run-name: Hotfix ${{{{ inputs.stage }}}} {MARKER_EXPRESSION}
 on:
   workflow_dispatch:
     inputs:
@@ -66,36 +66,36 @@ on:
       rollback_portal: {{required: false, default: ""}}
 jobs: {{hotfix: {{runs-on: ubuntu-latest, steps: [{{run: ./hotfix}}]}}}}
 """
-SMOKE = f"""name: Smoke
-run-name: Smoke {MARKED}
+SMOKE_WORKFLOW = f"""name: Smoke
+run-name: Smoke {MARKER_EXPRESSION}
 on:
   workflow_dispatch:
     inputs:
       rollback_portal: {{required: false, default: ""}}
 jobs: {{smoke: {{runs-on: ubuntu-latest, steps: [{{run: npm run test:smoke}}]}}}}
 """
-CI = "name: CI\non: [push]\njobs: {test: {runs-on: ubuntu-latest, steps: [{run: ./test}]}}\n"
+CI_WORKFLOW = "name: CI\non: [push]\njobs: {test: {runs-on: ubuntu-latest, steps: [{run: ./test}]}}\n"
 
 
-def token(organisation: Organisation) -> str:
-    """The fine-grained token of an organisation."""
+def get_token(organisation: Organisation) -> str:
+    """Return the organisation's fine-grained personal access token."""
     return f"github_pat_simulated_{organisation.slug.replace('-', '_')}"
 
 
-def app_token(organisation: Organisation) -> str:
-    """The token of the GitHub App `APP_ID` that is installed there."""
+def get_app_token(organisation: Organisation) -> str:
+    """Return the installation token of the GitHub App `APP_ID` for the organisation."""
     return f"ghs_simulated_{organisation.slug.replace('-', '_')}"
 
 
-def full_name(organisation: Organisation) -> str:
-    """Owner and name of the organisation's repository."""
+def get_full_name(organisation: Organisation) -> str:
+    """Return the `owner/name` of the organisation's repository."""
     return f"{organisation.slug}/{organisation.project_name}"
 
 
-def start(epoch: float) -> State:
-    """One repository for every organisation: a merged pull request, a tag and a deployment for each release."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one repository per organisation, with a merged pull request, tag and deployment per release."""
     state: State = {
-        "simulation": habits(
+        "simulation": default_settings(
             rights="admin",
             signs_in_with="fine-grained",
             expires_in_days=90,
@@ -121,148 +121,200 @@ def start(epoch: float) -> State:
         "last_number": 7000,
     }
     for organisation in ORGANISATIONS:
-        add(state, organisation, epoch)
+        add_organisation(state, organisation, epoch)
     return state
 
 
-def add(state: State, organisation: Organisation, epoch: float) -> None:
-    """Puts an organisation with its repository into the world."""
-    state["tokens"][token(organisation)] = {"organisation": organisation.slug}
-    state["tokens"][app_token(organisation)] = {"organisation": organisation.slug, "app_id": APP_ID}
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    """Add an organisation with its tokens and repository to the state."""
+    state["tokens"][get_token(organisation)] = {"organisation": organisation.slug}
+    state["tokens"][get_app_token(organisation)] = {"organisation": organisation.slug, "app_id": APP_ID}
     repository: dict[str, Any] = {
         "id": 1000 * (len(state["repositories"]) + 1),
         "organisation": organisation.slug,
-        "full_name": full_name(organisation),
+        "full_name": get_full_name(organisation),
         "name": organisation.project_name,
         "private": True,
         "archived": False,
         "default_branch": "main",
         **{name: {} for name in ("commits", "trees", "refs", "tags", "protections", "statuses")},
         **{name: [] for name in ("pulls", "rulesets", "runs", "deployments")},
-        "workflows": _workflows(),
-        "issues": [_issue(number, title, epoch) for number, title in enumerate(ISSUES, start=FIRST_ISSUE)],
+        "workflows": _build_workflows(),
+        "issues": [
+            _build_issue(number, title, epoch) for number, title in enumerate(ISSUE_TITLES, start=FIRST_ISSUE_NUMBER)
+        ],
     }
-    state["repositories"][full_name(organisation).lower()] = repository
-    first = history.commit(
-        repository, tree_sha=history.tree(repository, []), parents=[], message="Begin", at=epoch - 90 * 86400
+    state["repositories"][get_full_name(organisation).lower()] = repository
+    root_commit = history.write_commit(
+        repository,
+        tree_sha=history.write_tree(repository, []),
+        parents=[],
+        message="Begin",
+        timestamp=epoch - 90 * 86400,
     )
-    repository["refs"]["heads/main"] = first
-    for release in sorted(organisation.releases, key=lambda one: one.age, reverse=True):
+    repository["refs"]["heads/main"] = root_commit
+    for release in sorted(organisation.releases, key=lambda release: release.age, reverse=True):
         if release.state in ("PROMOTED", "ERROR"):
-            _release(state, repository, release, epoch)
+            _seed_release(state, repository, release, epoch)
 
 
-def commit_of(release: Release) -> str:
-    """The whole SHA of a release's merge commit; it begins with the short one that the world tells."""
-    return release.commit + history.sha_of(release.commit)[len(release.commit) :]
+def get_release_sha(release: Release) -> str:
+    """Return the full SHA of a release's merge commit, which starts with the shared seed's short SHA."""
+    return release.commit + history.compute_sha(release.commit)[len(release.commit) :]
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {organisation.slug: described(state, organisation) for organisation in ORGANISATIONS}
-    told = {**each[ORGANISATIONS[0].slug], "organisations": each}
-    told["objects"] = {**told["objects"], "app": {"app_id": str(APP_ID), "private_key": key_of(state)}}
-    return told
+    """Return settings, credentials and objects per organisation, with the first one's also at the top level."""
+    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
+    description = {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
+    description["objects"] = {
+        **description["objects"],
+        "app": {"app_id": str(APP_ID), "private_key": get_app_key(state)},
+    }
+    return description
 
 
-def described(state: State, organisation: Organisation) -> dict[str, Any]:
-    """One organisation's settings, credentials and objects."""
-    repository = state["repositories"][full_name(organisation).lower()]
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+    """Return one organisation's settings, credentials and objects."""
+    repository = state["repositories"][get_full_name(organisation).lower()]
     tags = {
-        ref.removeprefix("tags/"): history.peeled(repository, sha)
+        ref.removeprefix("tags/"): history.peel_tag(repository, sha)
         for ref, sha in repository["refs"].items()
         if ref.startswith("tags/")
     }
     return {
-        "settings": {"repository": full_name(organisation), "branch": "main"},
-        "credentials": {"token": token(organisation)},
+        "settings": {"repository": get_full_name(organisation), "branch": "main"},
+        "credentials": {"token": get_token(organisation)},
         "objects": {
             "tags": tags,
-            "issues": {str(one["number"]): one["title"] for one in repository.get("issues", [])},
-            "pull_requests": {str(one["number"]): one["title"] for one in repository["pulls"]},
-            "workflows": [one["path"].rpartition("/")[2] for one in repository["workflows"]],
+            "issues": {str(issue["number"]): issue["title"] for issue in repository.get("issues", [])},
+            "pull_requests": {str(pull["number"]): pull["title"] for pull in repository["pulls"]},
+            "workflows": [workflow["path"].rpartition("/")[2] for workflow in repository["workflows"]],
         },
     }
 
 
-def _release(state: State, repository: dict[str, Any], release: Release, epoch: float) -> None:
-    """Merges the release's change by a pull request, tags it (every other one annotated), deploys it."""
-    at, base = epoch - release.age, repository["refs"]["heads/main"]
+def _seed_release(state: State, repository: dict[str, Any], release: Release, epoch: float) -> None:
+    """Merge the release through a pull request, tag it (every second tag is annotated) and deploy it."""
+    timestamp, base = epoch - release.age, repository["refs"]["heads/main"]
     author = {"name": release.author, "email": f"{release.author.split()[0].lower()}@example.com"}
-    changes = sorted({*history.changes_of(repository, base), release.version})
-    tree = history.tree(repository, changes)
-    work = history.commit(
-        repository, tree_sha=tree, parents=[base], message=release.message, at=at - 3600, author=author
+    changes = sorted({*history.get_changes(repository, base), release.version})
+    tree = history.write_tree(repository, changes)
+    feature_commit = history.write_commit(
+        repository, tree_sha=tree, parents=[base], message=release.message, timestamp=timestamp - 3600, author=author
     )
-    number = FIRST_PULL + len(repository["pulls"])
+    pull_number = FIRST_PULL_NUMBER + len(repository["pulls"])
     branch = f"feature/{release.version}"
-    message = f"Merge pull request #{number} from {branch}\n\n{release.message}"
-    sha = history.commit(
-        repository, tree_sha=tree, parents=[base, work], message=message, at=at, author=author, sha=commit_of(release)
+    message = f"Merge pull request #{pull_number} from {branch}\n\n{release.message}"
+    sha = history.write_commit(
+        repository,
+        tree_sha=tree,
+        parents=[base, feature_commit],
+        message=message,
+        timestamp=timestamp,
+        author=author,
+        sha=get_release_sha(release),
     )
     repository["refs"]["heads/main"] = sha
     repository["pulls"].append(
         {
-            "number": number, "title": release.message, "body": None, "head": branch, "base": "main", "head_sha": work,
-            "state": "closed", "draft": False, "created": at - 7200, "merged": at, "merge_commit_sha": sha,
+            "number": pull_number,
+            "title": release.message,
+            "body": None,
+            "head": branch,
+            "base": "main",
+            "head_sha": feature_commit,
+            "state": "closed",
+            "draft": False,
+            "created": timestamp - 7200,
+            "merged": timestamp,
+            "merge_commit_sha": sha,
         }
-    )  # fmt: skip
-    _tag(repository, release, sha, at)
-    _deployed(state, repository, sha, at, release)
+    )
+    _seed_tag(repository, release, sha, timestamp)
+    _seed_deployment(state, repository, sha, timestamp, release)
 
 
-def _tag(repository: dict[str, Any], release: Release, sha: str, at: float) -> None:
-    name = f"tags/{release.version}"
+def _seed_tag(repository: dict[str, Any], release: Release, sha: str, timestamp: float) -> None:
+    ref = f"tags/{release.version}"
     if len(repository["tags"]) * 2 >= len(repository["pulls"]):
-        repository["refs"][name] = sha
+        repository["refs"][ref] = sha
         return
-    tag = history.sha_of("tag", release.version, sha)
-    repository["tags"][tag] = {"tag": release.version, "object": sha, "at": at}
-    repository["refs"][name] = tag
+    tag_sha = history.compute_sha("tag", release.version, sha)
+    repository["tags"][tag_sha] = {"tag": release.version, "object": sha, "at": timestamp}
+    repository["refs"][ref] = tag_sha
 
 
-def _deployed(state: State, repository: dict[str, Any], sha: str, at: float, release: Release) -> None:
-    will = "failure" if release.state == "ERROR" else "success"
+def _seed_deployment(state: State, repository: dict[str, Any], sha: str, timestamp: float, release: Release) -> None:
+    conclusion = "failure" if release.state == "ERROR" else "success"
     for workflow in repository["workflows"]:
         if "push" in workflow["on"]:
             state["last_number"] += 1
             run = {"id": state["last_number"], "workflow_id": workflow["id"], "run_number": len(repository["runs"]) + 1}
-            times = {"created": at, "listed": at, "ends": at + 90, "waits": False, "attempt": 1, "deployed": True}
-            about = {"branch": "main", "head_sha": sha, "event": "push", "title": release.message, "will": will}
-            repository["runs"].append({**run, **times, **about})
+            timing = {
+                "created": timestamp,
+                "listed": timestamp,
+                "ends": timestamp + 90,
+                "waits": False,
+                "attempt": 1,
+                "deployed": True,
+            }
+            details = {"branch": "main", "head_sha": sha, "event": "push", "title": release.message, "will": conclusion}
+            repository["runs"].append({**run, **timing, **details})
     state["last_number"] += 2
-    status = {"id": state["last_number"], "state": will, "description": "", "at": at + 90}
-    made = {"id": state["last_number"] - 1, "sha": sha, "at": at, "environment": "production", "statuses": [status]}
-    repository["deployments"].append(made)
+    status = {"id": state["last_number"], "state": conclusion, "description": "", "at": timestamp + 90}
+    deployment = {
+        "id": state["last_number"] - 1,
+        "sha": sha,
+        "at": timestamp,
+        "environment": "production",
+        "statuses": [status],
+    }
+    repository["deployments"].append(deployment)
 
 
-def _issue(number: int, title: str, epoch: float) -> dict[str, Any]:
-    about = {"number": number, "title": title, "body": None, "state": "open", "reason": None, "closed": None}
-    return {**about, "labels": [], "assignees": [], "comments": [], "created": epoch - 86400}
+def _build_issue(number: int, title: str, epoch: float) -> dict[str, Any]:
+    fields = {"number": number, "title": title, "body": None, "state": "open", "reason": None, "closed": None}
+    return {**fields, "labels": [], "assignees": [], "comments": [], "created": epoch - 86400}
 
 
-def _workflows() -> list[dict[str, Any]]:
-    def one(number: int, file: str, text: str, **more: Any) -> dict[str, Any]:
-        lines = {line.partition(": ")[0]: line.partition(": ")[2] for line in text.splitlines()}
-        path = f".github/workflows/{file}"
-        about = {"id": number, "path": path, "name": lines["name"], "run_name": lines.get("run-name", "")}
-        return {**about, "text": text, "state": "active", "deploys": False, "inputs": {}, **more}
+def _build_workflows() -> list[dict[str, Any]]:
+    def build_workflow(workflow_id: int, file_name: str, source: str, **overrides: Any) -> dict[str, Any]:
+        yaml_fields = {line.partition(": ")[0]: line.partition(": ")[2] for line in source.splitlines()}
+        path = f".github/workflows/{file_name}"
+        fields = {
+            "id": workflow_id,
+            "path": path,
+            "name": yaml_fields["name"],
+            "run_name": yaml_fields.get("run-name", ""),
+        }
+        return {**fields, "text": source, "state": "active", "deploys": False, "inputs": {}, **overrides}
 
-    marker = {"rollback_portal": {"default": ""}}
-    both, by_hand = ["push", "workflow_dispatch"], ["workflow_dispatch"]
+    marker_input = {"rollback_portal": {"default": ""}}
+    push_or_manual, manual_only = ["push", "workflow_dispatch"], ["workflow_dispatch"]
     return [
-        one(101, "deploy.yml", DEPLOY, on=both, inputs=marker, deploys=True),
-        one(102, "ci.yml", CI, on=["push"]),
-        one(103, "release.yml", RELEASE, on=by_hand, inputs={"version": {"required": True}, **marker}),
-        one(104, "nightly.yml", NIGHTLY, on=by_hand, inputs={"suite": {"default": "all"}}),
-        one(
+        build_workflow(101, "deploy.yml", DEPLOY_WORKFLOW, on=push_or_manual, inputs=marker_input, deploys=True),
+        build_workflow(102, "ci.yml", CI_WORKFLOW, on=["push"]),
+        build_workflow(
+            103, "release.yml", RELEASE_WORKFLOW, on=manual_only, inputs={"version": {"required": True}, **marker_input}
+        ),
+        build_workflow(104, "nightly.yml", NIGHTLY_WORKFLOW, on=manual_only, inputs={"suite": {"default": "all"}}),
+        build_workflow(
             105,
             "database.yml",
-            DATABASE,
-            on=by_hand,
-            inputs={"task": {"required": True}, "migration": {"default": ""}, **marker},
+            DATABASE_WORKFLOW,
+            on=manual_only,
+            inputs={"task": {"required": True}, "migration": {"default": ""}, **marker_input},
         ),
-        one(107, "smoke.yml", SMOKE, on=by_hand, inputs=marker),
-        one(108, "share-links.yml", SHARE_LINKS, on=by_hand, inputs={"signed_by": {"required": True}, **marker}),
-        one(106, "hotfix.yml", HOTFIX, on=by_hand, inputs={"stage": {"required": True}, **marker}),
+        build_workflow(107, "smoke.yml", SMOKE_WORKFLOW, on=manual_only, inputs=marker_input),
+        build_workflow(
+            108,
+            "share-links.yml",
+            SHARE_LINKS_WORKFLOW,
+            on=manual_only,
+            inputs={"signed_by": {"required": True}, **marker_input},
+        ),
+        build_workflow(
+            106, "hotfix.yml", HOTFIX_WORKFLOW, on=manual_only, inputs={"stage": {"required": True}, **marker_input}
+        ),
     ]

@@ -1,15 +1,15 @@
-"""People and repositories as GitHub shows them wherever they are mentioned: whole, for clients that insist on it."""
+"""Serializers for GitHub users and repositories, with every field that strict clients require."""
 
 from typing import Any
 
-from .access import Repository, stamp
+from .access import Repository, format_timestamp
 
-OF_PERSON = (
+USER_URL_TEMPLATES = (
     "followers", "following{/other_user}", "gists{/gist_id}", "starred{/owner}{/repo}", "subscriptions", "orgs",
     "repos", "events{/privacy}", "received_events",
 )  # fmt: skip
-CALLED = {"orgs": "organizations"}
-OF_REPOSITORY = {
+URL_FIELD_NAMES = {"orgs": "organizations"}
+REPOSITORY_URL_TEMPLATES = {
     "archive": "{archive_format}{/ref}", "assignees": "assignees{/user}", "blobs": "git/blobs{/sha}",
     "branches": "branches{/branch}", "collaborators": "collaborators{/collaborator}",
     "comments": "comments{/number}", "commits": "commits{/sha}", "compare": "compare/{base}...{head}",
@@ -24,62 +24,73 @@ OF_REPOSITORY = {
     "subscribers": "subscribers", "subscription": "subscription", "tags": "tags", "teams": "teams",
     "trees": "git/trees{/sha}",
 }  # fmt: skip
-COUNTS = ("forks", "forks_count", "open_issues", "open_issues_count", "size", "stargazers_count", "watchers")
-MORE_COUNTS = ("watchers_count", "network_count", "subscribers_count")
-MERGES = ("allow_merge_commit", "allow_squash_merge", "allow_rebase_merge")
-BOT = "rollback-portal"
+COUNT_FIELDS = ("forks", "forks_count", "open_issues", "open_issues_count", "size", "stargazers_count", "watchers")
+EXTRA_COUNT_FIELDS = ("watchers_count", "network_count", "subscribers_count")
+MERGE_OPTION_FIELDS = ("allow_merge_commit", "allow_squash_merge", "allow_rebase_merge")
+BOT_LOGIN = "rollback-portal"
 
 
-def root_of(address: str, repository: Repository) -> str:
-    """The address under which everything of a repository is."""
-    return f"{address}/repos/{repository['full_name']}"
+def get_repo_url(base_url: str, repository: Repository) -> str:
+    """Return the repository's API URL."""
+    return f"{base_url}/repos/{repository['full_name']}"
 
 
-def page_of(root: str) -> str:
-    """The page for people that belongs to an address of the API."""
-    return root.replace("/repos/", "/", 1)
+def to_html_url(api_url: str) -> str:
+    """Convert an API URL to the matching web page URL."""
+    return api_url.replace("/repos/", "/", 1)
 
 
-def person(address: str, login: str = BOT, number: int = 1, kind: str = "User") -> dict[str, Any]:
-    """A person, an organisation or an app."""
-    url = f"{address}/users/{login}"
+def serialize_user(base_url: str, login: str = BOT_LOGIN, user_id: int = 1, user_type: str = "User") -> dict[str, Any]:
+    """Serialize a user, organisation or app."""
+    url = f"{base_url}/users/{login}"
     links = {}
-    for path in OF_PERSON:
+    for path in USER_URL_TEMPLATES:
         name = path.partition("{")[0]
-        links[f"{CALLED.get(name, name)}_url"] = f"{url}/{path}"
-    about = {"login": login, "id": number, "node_id": f"U_{number}", "type": kind, "site_admin": False}
+        links[f"{URL_FIELD_NAMES.get(name, name)}_url"] = f"{url}/{path}"
+    fields = {"login": login, "id": user_id, "node_id": f"U_{user_id}", "type": user_type, "site_admin": False}
     return {
-        **about,
+        **fields,
         "avatar_url": f"{url}.png",
         "gravatar_id": "",
         "url": url,
-        "html_url": f"{address}/{login}",
+        "html_url": f"{base_url}/{login}",
         **links,
     }
 
 
-def account(address: str) -> dict[str, Any]:
-    """The person behind a token, as they see themselves."""
-    nothing = dict.fromkeys(("name", "company", "location", "email", "hireable", "bio"))
-    counts = ("public_repos", "public_gists", "followers", "following", "private_gists", "total_private_repos")
-    more = ("owned_private_repos", "disk_usage", "collaborators")
-    numbers = dict.fromkeys((*counts, *more), 0)
-    times = {"created_at": stamp(0), "updated_at": stamp(0)}
-    return {**person(address), **nothing, "blog": "", **numbers, **times, "two_factor_authentication": True}
+def serialize_authenticated_user(base_url: str) -> dict[str, Any]:
+    """Serialize the token owner's private profile."""
+    null_fields = dict.fromkeys(("name", "company", "location", "email", "hireable", "bio"))
+    count_fields = ("public_repos", "public_gists", "followers", "following", "private_gists", "total_private_repos")
+    extra_count_fields = ("owned_private_repos", "disk_usage", "collaborators")
+    zero_counts = dict.fromkeys((*count_fields, *extra_count_fields), 0)
+    timestamps = {"created_at": format_timestamp(0), "updated_at": format_timestamp(0)}
+    return {
+        **serialize_user(base_url),
+        **null_fields,
+        "blog": "",
+        **zero_counts,
+        **timestamps,
+        "two_factor_authentication": True,
+    }
 
 
-def repository_beside(repository: Repository, address: str, *, merges: bool = False) -> dict[str, Any]:
-    """A repository as it stands beside a commit or a run; a pull request also tells how it may be merged."""
-    left_out = {"network_count", "subscribers_count", *(() if merges else MERGES)}
-    return {name: value for name, value in repository_whole(repository, address).items() if name not in left_out}
+def serialize_nested_repository(
+    repository: Repository, base_url: str, *, include_merge_options: bool = False
+) -> dict[str, Any]:
+    """Serialize a repository nested in a commit or run. Pull requests also include the merge options."""
+    omitted = {"network_count", "subscribers_count", *(() if include_merge_options else MERGE_OPTION_FIELDS)}
+    return {name: value for name, value in serialize_repository(repository, base_url).items() if name not in omitted}
 
 
-def repository_whole(repository: Repository, address: str, *, may: dict[str, bool] | None = None) -> dict[str, Any]:
-    """A repository with every field that is promised; `may` are the rights of who asks."""
-    root = root_of(address, repository)
-    login, page = repository["full_name"].split("/")[0], page_of(root)
-    flags = ("fork", "disabled", "has_pages", "has_discussions", "is_template", "web_commit_signoff_required")
-    rights = may or {"admin": True, "push": True, "pull": True}
+def serialize_repository(
+    repository: Repository, base_url: str, *, permissions: dict[str, bool] | None = None
+) -> dict[str, Any]:
+    """Serialize a repository with every documented field. `permissions` are the caller's."""
+    repo_url = get_repo_url(base_url, repository)
+    login, html_url = repository["full_name"].split("/")[0], to_html_url(repo_url)
+    false_fields = ("fork", "disabled", "has_pages", "has_discussions", "is_template", "web_commit_signoff_required")
+    effective_permissions = permissions or {"admin": True, "push": True, "pull": True}
     return {
         "id": repository["id"],
         "node_id": f"R_{repository['id']}",
@@ -89,19 +100,23 @@ def repository_whole(repository: Repository, address: str, *, may: dict[str, boo
         "visibility": "private" if repository["private"] else "public",
         "archived": repository["archived"],
         "default_branch": repository["default_branch"],
-        "owner": person(address, login, repository["id"] + 1, "Organization"),
-        "permissions": {**rights, "maintain": rights["admin"], "triage": rights["push"]},
-        "url": root,
-        "html_url": page,
-        "git_url": f"{page}.git".replace("http", "git", 1),
+        "owner": serialize_user(base_url, login, repository["id"] + 1, "Organization"),
+        "permissions": {
+            **effective_permissions,
+            "maintain": effective_permissions["admin"],
+            "triage": effective_permissions["push"],
+        },
+        "url": repo_url,
+        "html_url": html_url,
+        "git_url": f"{html_url}.git".replace("http", "git", 1),
         "ssh_url": f"git@github.example:{repository['full_name']}.git",
-        "clone_url": f"{page}.git",
-        "svn_url": page,
+        "clone_url": f"{html_url}.git",
+        "svn_url": html_url,
         **dict.fromkeys(("description", "homepage", "language", "license", "mirror_url")),
-        **dict.fromkeys(flags, False),
+        **dict.fromkeys(false_fields, False),
         **dict.fromkeys(("has_issues", "has_projects", "has_wiki", "has_downloads"), True),
-        **dict.fromkeys(MERGES, True),
-        **dict.fromkeys((*COUNTS, *MORE_COUNTS), 0),
-        **{f"{name}_url": f"{root}/{path}" for name, path in OF_REPOSITORY.items()},
-        **{f"{name}_at": stamp(0) for name in ("created", "updated", "pushed")},
+        **dict.fromkeys(MERGE_OPTION_FIELDS, True),
+        **dict.fromkeys((*COUNT_FIELDS, *EXTRA_COUNT_FIELDS), 0),
+        **{f"{name}_url": f"{repo_url}/{path}" for name, path in REPOSITORY_URL_TEMPLATES.items()},
+        **{f"{name}_at": format_timestamp(0) for name in ("created", "updated", "pushed")},
     }

@@ -1,40 +1,42 @@
-"""The GitLab simulator: branches, commits, merge requests, pipelines, deployments and freeze periods of one project.
+"""The GitLab simulator: a project's branches, commits, merge requests, pipelines, deployments and freezes.
 
-Trees are sets of files, so that reverting, merging and writing files do what git would do. A push starts a pipeline;
-one to the default branch deploys.
+Trees are sets of files, so reverts, merges and file writes behave as in git. A push starts a pipeline; a push to the
+default branch also deploys.
 
-Settings: `role` (maintainer | developer | reporter: of the token's user), `scopes` ([api]), `token_lives` (true; false:
-revoked), `run_seconds` (60), `run_status` (success), `run_waits` (false; true: a pipeline waits for somebody),
-`revert_conflicts` (false), `approvals` (0: that a merge request still needs), `merge_trains` (false), `variables`
-(developer | no_one_allowed: who may set a pipeline's), `respects_freeze` (true: .gitlab-ci.yml asks for it).
-Deeds: `commit` {project, branch?, message}, `branch` {project, branch, message?}, `propose` {project, branch, message,
-runs?} (a merge request; its pipeline has passed, or still runs), `deploy` {project, environment}, `freeze` {project,
-freeze_start, freeze_end, cron_timezone}, `protect` {project, branch, force?}, `rename` {project, path}, `join`
-{organisation, versions}.
+Settings: `role` (maintainer | developer | reporter: role of the token's user), `scopes` ([api]), `token_lives` (true;
+false: revoked), `run_seconds` (60), `run_status` (success), `run_waits` (false; true: pipelines wait for a manual job),
+`revert_conflicts` (false), `approvals` (0: approvals a merge request still needs), `merge_trains` (false), `variables`
+(developer | no_one_allowed: who may set pipeline variables), `respects_freeze` (true: .gitlab-ci.yml checks for a
+deploy freeze).
+
+Control actions: `commit` {project, branch?, message}, `branch` {project, branch, message?}, `propose` {project, branch,
+message, runs?} (a merge request whose pipeline has passed or is still running), `deploy` {project, environment},
+`freeze` {project, freeze_start, freeze_end, cron_timezone}, `protect` {project, branch, force?}, `rename` {project,
+path}, `join` {organisation, versions}.
 """
 
-from apps.providers.simulation.messages import Response, answer
+from apps.providers.simulation.messages import Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator
+from apps.providers.simulation.world import ErrorDetails, Simulator
 
-from . import repository, requests, running
-from .access import guard
-from .control_actions import DEEDS
-from .seed import describe, start
+from . import ci_routes, merge_requests, repository
+from .access import authenticate
+from .control_actions import CONTROL_ACTIONS
+from .seed import build_initial_state, describe
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in GitLab's shape."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"message": f"{refusal.status} {refusal.message}"}, **extra)
+def build_error_response(error: ErrorDetails) -> Response:
+    """Return an error response in GitLab's format."""
+    headers = {"retry_after": error.retry_after} if error.retry_after else {}
+    return json_response(error.status, {"message": f"{error.status} {error.message}"}, **headers)
 
 
 SIMULATOR = Simulator(
     slug="gitlab",
-    routes=Routes().merge(running.ROUTES, requests.ROUTES, repository.ROUTES),
-    start=start,
+    routes=Routes().merge(ci_routes.ROUTES, merge_requests.ROUTES, repository.ROUTES),
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    guard=guard,
+    error_response=build_error_response,
+    control_actions=CONTROL_ACTIONS,
+    authorize=authenticate,
 )

@@ -1,73 +1,74 @@
-"""Who asks the GitLab simulator, which project is meant, and how it refuses and numbers its pages."""
+"""Authentication, project lookup, errors and pagination for the GitLab simulator."""
 
 from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation import messages
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.world import World
 
 Project = dict[str, Any]
-ROLES = {"reporter": 20, "developer": 30, "maintainer": 40}
-WORDS = {401: "401 Unauthorized", 403: "403 Forbidden", 404: "404 Not Found", 405: "405 Method Not Allowed"}
+ROLE_LEVELS = {"reporter": 20, "developer": 30, "maintainer": 40}
+STATUS_MESSAGES = {401: "401 Unauthorized", 403: "403 Forbidden", 404: "404 Not Found", 405: "405 Method Not Allowed"}
 
 
-class Refused(messages.Refused):
-    """A refusal in GitLab's shape."""
+class GitLabApiError(messages.HttpError):
+    """Aborts the request with an error response in GitLab's format."""
 
-    def __init__(self, status: int, message: Any = "", **more: Any) -> None:
-        super().__init__(answer(status, {"message": message or WORDS[status], **more}))
-
-
-def token_of(request: Request) -> str:
-    """The token, from either header that GitLab knows."""
-    return request.headers.get("private-token") or request.bearer()
+    def __init__(self, status: int, message: Any = "", **fields: Any) -> None:
+        super().__init__(json_response(status, {"message": message or STATUS_MESSAGES[status], **fields}))
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """Refuses a missing or unknown token, and one that may only read where something is changed."""
-    known = world.state("gitlab")["tokens"].get(token_of(request))
-    if known is None or not world.settings("gitlab")["token_lives"]:
-        return answer(401, {"message": "401 Unauthorized"})
+def get_token(request: Request) -> str:
+    """Return the token from the `PRIVATE-TOKEN` or `Authorization` header."""
+    return request.headers.get("private-token") or request.bearer_token()
+
+
+def authenticate(world: World, request: Request) -> Response | None:
+    """Reject a missing, unknown or revoked token, and writes with a read-only token."""
+    token_record = world.state("gitlab")["tokens"].get(get_token(request))
+    if token_record is None or not world.settings("gitlab")["token_lives"]:
+        return json_response(401, {"message": "401 Unauthorized"})
     if world.settings("gitlab")["scopes"] != ["api"] and request.method != "GET":
-        text = "The request requires higher privileges than provided by the access token."
-        return answer(403, {"error": "insufficient_scope", "error_description": text, "scope": "api"})
+        description = "The request requires higher privileges than provided by the access token."
+        return json_response(403, {"error": "insufficient_scope", "error_description": description, "scope": "api"})
     return None
 
 
-def project_of(world: World, request: Request, id_: str, role: str = "") -> Project:
-    """The project by its path or number, if the token's organisation owns it and its user has the role.
+def require_project(world: World, request: Request, id_: str, min_role: str = "") -> Project:
+    """Return the project by path or ID, if the token's organisation owns it and its user has `min_role`.
 
-    Raises `Refused`: 404 for what the token may not see. One that was renamed answers to its number, and to a change
-    under its old path as well.
+    Raises GitLabApiError: 404 if the token cannot see the project, 403 if the role is too low. The old path of a
+    renamed project redirects a GET to the numeric ID and still accepts writes.
     """
     state = world.state("gitlab")
-    holder = state["tokens"][token_of(request)]["organisation"]
-    number = state["renamed"].get(id_.lower())
-    if number is not None and request.method == "GET":
-        there = request.path.split("/")
-        there[there.index("projects") + 1] = str(number)
-        raise messages.Refused(Response(301, b"", {"location": request.address + "/".join(there)}))
-    every = state["projects"].values()
-    found = next((one for one in every if id_.lower() in (str(one["id"]), one["path"].lower())), None)
-    found = found or next((one for one in every if one["id"] == number), None)
-    if found is None or found["organisation"] != holder:
-        raise Refused(404, "404 Project Not Found")
-    if role and ROLES[world.settings("gitlab")["role"]] < ROLES[role]:
-        raise Refused(403)
-    project: Project = found
+    organisation_slug = state["tokens"][get_token(request)]["organisation"]
+    renamed_id = state["renamed"].get(id_.lower())
+    if renamed_id is not None and request.method == "GET":
+        segments = request.path.split("/")
+        segments[segments.index("projects") + 1] = str(renamed_id)
+        raise messages.HttpError(Response(301, b"", {"location": request.base_url + "/".join(segments)}))
+    projects = state["projects"].values()
+    match = next(
+        (candidate for candidate in projects if id_.lower() in (str(candidate["id"]), candidate["path"].lower())), None
+    )
+    match = match or next((candidate for candidate in projects if candidate["id"] == renamed_id), None)
+    if match is None or match["organisation"] != organisation_slug:
+        raise GitLabApiError(404, "404 Project Not Found")
+    if min_role and ROLE_LEVELS[world.settings("gitlab")["role"]] < ROLE_LEVELS[min_role]:
+        raise GitLabApiError(403)
+    project: Project = match
     return project
 
 
-def paged(request: Request, items: list[Any]) -> Response:
-    """One page of a list, with the number of the next one in a header."""
-    size = max(1, min(request.number("per_page", 20), 100))
-    page = max(1, request.number("page", 1))
-    more = page * size < len(items)
-    told = {"x_page": str(page), "x_per_page": str(size), "x_next_page": str(page + 1) if more else ""}
-    return answer(200, items[(page - 1) * size : page * size], **told)
+def paginated_response(request: Request, items: list[Any]) -> Response:
+    """Return one page of `items`, with the next page number in a header."""
+    page_size = max(1, min(request.int_query_param("per_page", 20), 100))
+    page = max(1, request.int_query_param("page", 1))
+    has_next = page * page_size < len(items)
+    headers = {"x_page": str(page), "x_per_page": str(page_size), "x_next_page": str(page + 1) if has_next else ""}
+    return json_response(200, items[(page - 1) * page_size : page * page_size], **headers)
 
 
-def stamp(epoch: float | None) -> str | None:
-    """A moment as GitLab writes it."""
+def format_timestamp(epoch: float | None) -> str | None:
     return None if epoch is None else datetime.fromtimestamp(epoch, UTC).isoformat(timespec="milliseconds")

@@ -1,95 +1,106 @@
-"""What happens at GitLab by other hands: a commit, a merge request, a deployment, a new customer."""
+"""Control actions that simulate external changes in GitLab, such as a commit or a deployment."""
 
 from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation import git
-from apps.providers.simulation.organisations import ordered
+from apps.providers.simulation.organisations import organisation_from_params
 from apps.providers.simulation.world import World
 
-from . import requests, runs, seed
+from . import merge_requests, pipelines, seed
 
-Order = dict[str, Any]
+Params = dict[str, Any]
 
 
-def commit(world: World, order: Order) -> Order:
-    """Somebody pushes a commit: {project, branch?, message}."""
-    project = _project(world, order)
-    branch = str(order.get("branch") or project["default_branch"])
-    top, message = project["refs"][f"heads/{branch}"], str(order["message"])
-    tree = git.tree(project, sorted({*git.changes_of(project, top), message}))
-    sha = git.commit(project, tree_sha=tree, parents=[top], message=message, at=world.now())
+def push_commit(world: World, params: Params) -> Params:
+    """Push a commit: {project, branch?, message}."""
+    project = _get_project(world, params)
+    branch = str(params.get("branch") or project["default_branch"])
+    head_sha, message = project["refs"][f"heads/{branch}"], str(params["message"])
+    tree = git.write_tree(project, sorted({*git.get_changes(project, head_sha), message}))
+    sha = git.write_commit(project, tree_sha=tree, parents=[head_sha], message=message, timestamp=world.now())
     project["refs"][f"heads/{branch}"] = sha
-    runs.pushed(world, project, branch)
+    pipelines.on_push(world, project, branch)
     return {"sha": sha}
 
 
-def branch(world: World, order: Order) -> Order:
-    """Somebody makes a branch where production's is, or with a commit of its own: {project, branch, message?}."""
-    project = _project(world, order)
-    project["refs"][f"heads/{order['branch']}"] = project["refs"][f"heads/{project['default_branch']}"]
-    return commit(world, order) if order.get("message") else {}
+def create_branch(world: World, params: Params) -> Params:
+    """Branch from the default branch, with a new commit if `message` is set: {project, branch, message?}."""
+    project = _get_project(world, params)
+    project["refs"][f"heads/{params['branch']}"] = project["refs"][f"heads/{project['default_branch']}"]
+    return push_commit(world, params) if params.get("message") else {}
 
 
-def propose(world: World, order: Order) -> Order:
-    """Somebody opens a merge request from a branch whose pipeline has passed: {project, branch, message}."""
-    branch(world, order)
-    project = _project(world, order)
-    if not order.get("runs"):
+def open_merge_request(world: World, params: Params) -> Params:
+    """Open a merge request: {project, branch, message, runs?}. Its pipeline has passed unless `runs` is set."""
+    create_branch(world, params)
+    project = _get_project(world, params)
+    if not params.get("runs"):
         project["pipelines"][-1].update(created=0, ends=1)
-    target = project["default_branch"]
-    made = requests.open_request(world, project, str(order["branch"]), target, str(order["message"]), None)
-    return {"number": made["iid"]}
+    target_branch = project["default_branch"]
+    merge_request = merge_requests.add_merge_request(
+        world, project, str(params["branch"]), target_branch, str(params["message"]), None
+    )
+    return {"number": merge_request["iid"]}
 
 
-def deploy(world: World, order: Order) -> Order:
-    """Somebody tells of a deployment over the API: {project, environment}."""
-    project = _project(world, order)
-    about = {"id": runs.number(world), "ref": "main", "sha": project["refs"]["heads/main"], "at": world.now()}
-    project["deployments"].append({**about, "run": None, "environment": order["environment"], "status": "running"})
-    return {"id": about["id"]}
+def create_deployment(world: World, params: Params) -> Params:
+    """Create a running deployment, as if through the API: {project, environment}."""
+    project = _get_project(world, params)
+    deployment = {
+        "id": pipelines.next_id(world),
+        "ref": "main",
+        "sha": project["refs"]["heads/main"],
+        "at": world.now(),
+    }
+    project["deployments"].append(
+        {**deployment, "run": None, "environment": params["environment"], "status": "running"}
+    )
+    return {"id": deployment["id"]}
 
 
-def freeze(world: World, order: Order) -> Order:
-    """Somebody adds a freeze period: {project, freeze_start, freeze_end, cron_timezone}."""
-    names = ("freeze_start", "freeze_end", "cron_timezone")
-    _project(world, order)["freezes"].append({"id": runs.number(world), **{name: order[name] for name in names}})
+def add_freeze_period(world: World, params: Params) -> Params:
+    """Add a freeze period: {project, freeze_start, freeze_end, cron_timezone}."""
+    field_names = ("freeze_start", "freeze_end", "cron_timezone")
+    _get_project(world, params)["freezes"].append(
+        {"id": pipelines.next_id(world), **{name: params[name] for name in field_names}}
+    )
     return {}
 
 
-def protect(world: World, order: Order) -> Order:
-    """Somebody protects a branch: {project, branch, force?}."""
-    _project(world, order)["protected"][str(order["branch"])] = {"force": bool(order.get("force"))}
+def protect_branch(world: World, params: Params) -> Params:
+    """Protect a branch: {project, branch, force?}."""
+    _get_project(world, params)["protected"][str(params["branch"])] = {"force": bool(params.get("force"))}
     return {}
 
 
-def rename(world: World, order: Order) -> Order:
-    """Somebody gives a project another path: {project, path}."""
-    project = _project(world, order)
+def rename_project(world: World, params: Params) -> Params:
+    """Change a project's path: {project, path}."""
+    project = _get_project(world, params)
     world.state("gitlab")["renamed"][project["path"].lower()] = project["id"]
-    project["path"] = order["path"]
+    project["path"] = params["path"]
     return {"id": project["id"]}
 
 
-def join(world: World, order: Order) -> Order:
-    """A new customer with a project of its own."""
-    organisation = ordered(order)
-    seed.add(world.state("gitlab"), organisation, world.now())
-    return seed.described(world.state("gitlab"), organisation)
+def add_organisation(world: World, params: Params) -> Params:
+    """Add an organisation with its own project."""
+    organisation = organisation_from_params(params)
+    seed.add_organisation(world.state("gitlab"), organisation, world.now())
+    return seed.describe_organisation(world.state("gitlab"), organisation)
 
 
-def _project(world: World, order: Order) -> Order:
-    found: Order = world.state("gitlab")["projects"][str(order["project"])]
-    return found
+def _get_project(world: World, params: Params) -> Params:
+    project: Params = world.state("gitlab")["projects"][str(params["project"])]
+    return project
 
 
-DEEDS: dict[str, Callable[[World, Order], Any]] = {
-    "commit": commit,
-    "branch": branch,
-    "propose": propose,
-    "deploy": deploy,
-    "freeze": freeze,
-    "protect": protect,
-    "rename": rename,
-    "join": join,
+CONTROL_ACTIONS: dict[str, Callable[[World, Params], Any]] = {
+    "commit": push_commit,
+    "branch": create_branch,
+    "propose": open_merge_request,
+    "deploy": create_deployment,
+    "freeze": add_freeze_period,
+    "protect": protect_branch,
+    "rename": rename_project,
+    "join": add_organisation,
 }

@@ -1,20 +1,20 @@
-"""The project itself, its branches, tags, commits and files."""
+"""Simulated GitLab endpoints for the project and its branches, tags, commits and files."""
 
 import base64
 from typing import Any
 
 from apps.providers.simulation import git
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from . import runs, serializers
-from .access import ROLES, Project, Refused, paged, project_of
+from . import pipelines, serializers
+from .access import ROLE_LEVELS, GitLabApiError, Project, paginated_response, require_project
 
 ROUTES = Routes()
-AT = "/api/v4/projects/{id_}"
-CI = ".gitlab-ci.yml"
-CI_TEXT = """deploy:
+PROJECT_PATH = "/api/v4/projects/{id_}"
+CI_CONFIG_PATH = ".gitlab-ci.yml"
+CI_CONFIG = """deploy:
   script: ./deploy
   environment: production
   rules:
@@ -25,18 +25,18 @@ CI_TEXT = """deploy:
 
 
 @ROUTES.add("GET", "/api/v4/personal_access_tokens/self")
-def token(world: World, request: Request) -> Response:
-    """What the token may, and until when."""
-    about = {"id": 1, "name": "Rollback Portal", "revoked": False, "active": True, "user_id": 7}
-    return answer(200, {**about, "scopes": world.settings("gitlab")["scopes"], "expires_at": "2099-12-31"})
+def get_current_token(world: World, request: Request) -> Response:
+    """Return the token's scopes and expiry date."""
+    token = {"id": 1, "name": "Rollback Portal", "revoked": False, "active": True, "user_id": 7}
+    return json_response(200, {**token, "scopes": world.settings("gitlab")["scopes"], "expires_at": "2099-12-31"})
 
 
-@ROUTES.add("GET", AT)
-def show(world: World, request: Request, id_: str) -> Response:
-    """The project with the role of the token's user in it."""
-    project, habits = project_of(world, request, id_), world.settings("gitlab")
-    level = {"access_level": ROLES[habits["role"]], "notification_level": 3}
-    return answer(
+@ROUTES.add("GET", PROJECT_PATH)
+def get_project(world: World, request: Request, id_: str) -> Response:
+    """Return the project, including the access level of the token's user."""
+    project, settings = require_project(world, request, id_), world.settings("gitlab")
+    project_access = {"access_level": ROLE_LEVELS[settings["role"]], "notification_level": 3}
+    return json_response(
         200,
         {
             **{name: project[name] for name in ("id", "name", "default_branch", "web_url")},
@@ -45,192 +45,231 @@ def show(world: World, request: Request, id_: str) -> Response:
             "archived": False,
             "visibility": "private",
             "merge_method": "merge",
-            "merge_trains_enabled": habits["merge_trains"],
+            "merge_trains_enabled": settings["merge_trains"],
             "only_allow_merge_if_pipeline_succeeds": False,
             "ci_config_path": "",
-            "ci_pipeline_variables_minimum_override_role": habits["variables"],
-            "permissions": {"project_access": level, "group_access": None},
+            "ci_pipeline_variables_minimum_override_role": settings["variables"],
+            "permissions": {"project_access": project_access, "group_access": None},
         },
     )
 
 
-@ROUTES.add("GET", f"{AT}/repository/branches")
-def branches(world: World, request: Request, id_: str) -> Response:
-    """Every branch."""
-    project = project_of(world, request, id_)
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/branches")
+def list_branches(world: World, request: Request, id_: str) -> Response:
+    project = require_project(world, request, id_)
     names = [ref.removeprefix("heads/") for ref in sorted(project["refs"]) if ref.startswith("heads/")]
-    return paged(request, [serializers.branch(world, project, name) for name in names])
+    return paginated_response(request, [serializers.serialize_branch(world, project, name) for name in names])
 
 
-@ROUTES.add("POST", f"{AT}/repository/branches")
+@ROUTES.add("POST", f"{PROJECT_PATH}/repository/branches")
 def create_branch(world: World, request: Request, id_: str) -> Response:
-    """Makes a branch; one that is there is never moved."""
-    project = project_of(world, request, id_, "developer")
-    given = request.object()
-    name, ref = str(given.get("branch") or request.first("branch")), str(given.get("ref") or request.first("ref"))
+    """Create a branch. An existing branch is never moved."""
+    project = require_project(world, request, id_, "developer")
+    payload = request.json_object()
+    name, ref = (
+        str(payload.get("branch") or request.query_param("branch")),
+        str(payload.get("ref") or request.query_param("ref")),
+    )
     if f"heads/{name}" in project["refs"]:
-        raise Refused(400, "Branch already exists")
-    if not (sha := git.resolve(project, ref)):
-        raise Refused(400, f"Invalid reference name: {ref}")
+        raise GitLabApiError(400, "Branch already exists")
+    if not (sha := git.resolve_ref(project, ref)):
+        raise GitLabApiError(400, f"Invalid reference name: {ref}")
     project["refs"][f"heads/{name}"] = sha
-    request.effect("create_branch", project=project["path"], branch=name, sha=sha)
-    return answer(201, serializers.branch(world, project, name))
+    request.record_effect("create_branch", project=project["path"], branch=name, sha=sha)
+    return json_response(201, serializers.serialize_branch(world, project, name))
 
 
-@ROUTES.add("GET", f"{AT}/repository/branches/{{name}}")
-def branch(world: World, request: Request, id_: str, name: str) -> Response:
-    """One branch."""
-    project = project_of(world, request, id_)
-    _there(project, name)
-    return answer(200, serializers.branch(world, project, name))
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/branches/{{name}}")
+def get_branch(world: World, request: Request, id_: str, name: str) -> Response:
+    project = require_project(world, request, id_)
+    _require_branch(project, name)
+    return json_response(200, serializers.serialize_branch(world, project, name))
 
 
-@ROUTES.add("DELETE", f"{AT}/repository/branches/{{name}}")
+@ROUTES.add("DELETE", f"{PROJECT_PATH}/repository/branches/{{name}}")
 def delete_branch(world: World, request: Request, id_: str, name: str) -> Response:
-    """Takes a branch away; the default one stays."""
-    project = project_of(world, request, id_, "developer")
-    _there(project, name)
+    """Delete a branch, unless it is the default branch or protected."""
+    project = require_project(world, request, id_, "developer")
+    _require_branch(project, name)
     if name == project["default_branch"] or name in project["protected"]:
-        raise Refused(403)
-    request.effect("delete_branch", project=project["path"], branch=name, was=project["refs"].pop(f"heads/{name}"))
-    return empty(204)
+        raise GitLabApiError(403)
+    request.record_effect(
+        "delete_branch", project=project["path"], branch=name, was=project["refs"].pop(f"heads/{name}")
+    )
+    return empty_response(204)
 
 
-@ROUTES.add("GET", f"{AT}/repository/tags/{{name}}")
-def tag(world: World, request: Request, id_: str, name: str) -> Response:
-    """One tag with its commit."""
-    project = project_of(world, request, id_)
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/tags/{{name}}")
+def get_tag(world: World, request: Request, id_: str, name: str) -> Response:
+    project = require_project(world, request, id_)
     if f"tags/{name}" not in project["refs"]:
-        raise Refused(404, "404 Tag Not Found")
-    sha = git.peeled(project, project["refs"][f"tags/{name}"])
-    about = {"name": name, "message": "", "target": sha, "protected": False}
-    return answer(200, {**about, "commit": serializers.commit(project, sha)})
+        raise GitLabApiError(404, "404 Tag Not Found")
+    sha = git.peel_tag(project, project["refs"][f"tags/{name}"])
+    tag = {"name": name, "message": "", "target": sha, "protected": False}
+    return json_response(200, {**tag, "commit": serializers.serialize_commit(project, sha)})
 
 
-@ROUTES.add("GET", f"{AT}/repository/commits")
-def commits(world: World, request: Request, id_: str) -> Response:
-    """The commits of a branch, newest first."""
-    project = project_of(world, request, id_)
-    top = _commit(project, request.first("ref_name") or project["default_branch"])
-    return paged(request, [serializers.commit(project, sha) for sha in git.ancestors(project, top)])
-
-
-@ROUTES.add("POST", f"{AT}/repository/commits")
-def create_commit(world: World, request: Request, id_: str) -> Response:
-    """Writes files as one commit, on a new branch or by force on an old one where it is told where to start."""
-    project, given = project_of(world, request, id_, "developer"), request.object()
-    if missing := [name for name in ("branch", "commit_message", "actions") if not given.get(name)]:
-        return answer(400, {"error": f"{missing[0]} is missing"})
-    ref, begun = f"heads/{given['branch']}", given.get("start_sha") or given.get("start_branch")
-    if begun and ref in project["refs"] and not given.get("force"):
-        raise Refused(400, f"A branch called '{given['branch']}' already exists. Switch to that branch to make changes")
-    rule = project["protected"].get(str(given["branch"]))
-    if rule and (world.settings("gitlab")["role"] != "maintainer" or (given.get("force") and not rule["force"])):
-        raise Refused(403, "403 Forbidden - You are not allowed to push into this branch")
-    parent = _commit(project, str(begun or given["branch"]))
-    changes = git.changes_of(project, parent)
-    for action in given["actions"]:
-        changes = _acted(changes, action)
-    tree = git.tree(project, sorted(changes))
-    sha = git.commit(project, tree_sha=tree, parents=[parent], message=given["commit_message"], at=world.now())
-    project["refs"][ref] = sha
-    request.effect("commit", project=project["path"], branch=given["branch"], sha=sha, force=bool(given.get("force")))
-    runs.pushed(world, project, str(given["branch"]))
-    return answer(201, serializers.commit(project, sha))
-
-
-@ROUTES.add("GET", f"{AT}/repository/commits/{{sha}}")
-def commit(world: World, request: Request, id_: str, sha: str) -> Response:
-    """A commit by SHA, branch or tag."""
-    project = project_of(world, request, id_)
-    return answer(200, serializers.commit(project, _commit(project, sha)))
-
-
-@ROUTES.add("POST", f"{AT}/repository/commits/{{sha}}/revert")
-def revert(world: World, request: Request, id_: str, sha: str) -> Response:
-    """Reverts a commit on a branch that is there."""
-    project = project_of(world, request, id_, "developer")
-    name, wanted = str(request.object().get("branch") or ""), _commit(project, sha)
-    _there(project, name)
-    if name in project["protected"] and world.settings("gitlab")["role"] != "maintainer":
-        raise Refused(403, "403 Forbidden - You are not allowed to push into this branch")
-    top = project["refs"][f"heads/{name}"]
-    tree = git.reverted(project, top, wanted)
-    if world.settings("gitlab")["revert_conflicts"] or tree == project["commits"][top]["tree"]:
-        text = (
-            "Sorry, we cannot revert this commit automatically. This commit may already have been reverted, or a more"
-        )
-        kind = "conflict" if world.settings("gitlab")["revert_conflicts"] else "empty"
-        raise Refused(400, f"{text} recent commit may have updated some of its content.", error_code=kind)
-    merged = next((one for one in project["requests"] if one["merge_commit_sha"] == wanted), None)
-    about = f"merge request !{merged['iid']}" if merged else f"commit {wanted}"
-    title = project["commits"][wanted]["message"].splitlines()[0]
-    message = f'Revert "{title}"\n\nThis reverts {about}'
-    made = git.commit(project, tree_sha=tree, parents=[top], message=message, at=world.now())
-    project["refs"][f"heads/{name}"] = made
-    request.effect("revert", project=project["path"], branch=name, sha=made)
-    runs.pushed(world, project, name)
-    return answer(201, serializers.commit(project, made))
-
-
-@ROUTES.add("GET", f"{AT}/repository/compare")
-def compare(world: World, request: Request, id_: str) -> Response:
-    """What one commit has that the other has not; `straight` compares their files and not those since they parted."""
-    project = project_of(world, request, id_)
-    old, new = (_commit(project, request.first(name)) for name in ("from", "to"))
-    before = set(git.ancestors(project, old))
-    found = [serializers.commit(project, sha) for sha in git.ancestors(project, new) if sha not in before][::-1]
-    begun = old if request.first("straight") == "true" else git.merge_base(project, old, new)
-    flags = {"compare_timeout": False, "compare_same_ref": old == new, "commit": found[-1] if found else None}
-    return answer(200, {**flags, "commits": found, "diffs": serializers.diffs(project, begun, new)})
-
-
-@ROUTES.add("GET", f"{AT}/repository/tree")
-def files(world: World, request: Request, id_: str) -> Response:
-    """The files of a commit."""
-    project = project_of(world, request, id_)
-    paths = sorted({CI, *git.changes_of(project, _commit(project, request.first("ref") or project["default_branch"]))})
-    return paged(
-        request, [{"id": git.sha_of(one), "name": one, "type": "blob", "path": one, "mode": "100644"} for one in paths]
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/commits")
+def list_commits(world: World, request: Request, id_: str) -> Response:
+    """List a branch's commits, latest first."""
+    project = require_project(world, request, id_)
+    head_sha = _require_commit(project, request.query_param("ref_name") or project["default_branch"])
+    return paginated_response(
+        request, [serializers.serialize_commit(project, sha) for sha in git.list_ancestors(project, head_sha)]
     )
 
 
-@ROUTES.add("GET", f"{AT}/repository/files/{{path}}")
-def file(world: World, request: Request, id_: str, path: str) -> Response:
-    """A file in base64."""
-    text = _file(world, request, id_, path)
-    about = {"file_name": path.rpartition("/")[2], "file_path": path, "size": len(text), "encoding": "base64"}
-    return answer(200, {**about, "content": base64.b64encode(text.encode()).decode(), "ref": request.first("ref")})
+@ROUTES.add("POST", f"{PROJECT_PATH}/repository/commits")
+def create_commit(world: World, request: Request, id_: str) -> Response:
+    """Commit file actions. With a start ref, create the branch, or overwrite it if `force` is set."""
+    project, payload = require_project(world, request, id_, "developer"), request.json_object()
+    if missing := [name for name in ("branch", "commit_message", "actions") if not payload.get(name)]:
+        return json_response(400, {"error": f"{missing[0]} is missing"})
+    ref, start_ref = f"heads/{payload['branch']}", payload.get("start_sha") or payload.get("start_branch")
+    if start_ref and ref in project["refs"] and not payload.get("force"):
+        raise GitLabApiError(
+            400, f"A branch called '{payload['branch']}' already exists. Switch to that branch to make changes"
+        )
+    protection = project["protected"].get(str(payload["branch"]))
+    if protection and (
+        world.settings("gitlab")["role"] != "maintainer" or (payload.get("force") and not protection["force"])
+    ):
+        raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
+    parent = _require_commit(project, str(start_ref or payload["branch"]))
+    files = git.get_changes(project, parent)
+    for action in payload["actions"]:
+        files = _apply_file_action(files, action)
+    tree = git.write_tree(project, sorted(files))
+    sha = git.write_commit(
+        project, tree_sha=tree, parents=[parent], message=payload["commit_message"], timestamp=world.now()
+    )
+    project["refs"][ref] = sha
+    request.record_effect(
+        "commit", project=project["path"], branch=payload["branch"], sha=sha, force=bool(payload.get("force"))
+    )
+    pipelines.on_push(world, project, str(payload["branch"]))
+    return json_response(201, serializers.serialize_commit(project, sha))
 
 
-def _file(world: World, request: Request, id_: str, path: str) -> str:
-    project = project_of(world, request, id_)
-    if path == CI:
-        return CI_TEXT if world.settings("gitlab")["respects_freeze"] else "deploy: {script: ./deploy}\n"
-    if path not in git.changes_of(project, _commit(project, request.first("ref") or project["default_branch"])):
-        raise Refused(404, "404 File Not Found")
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/commits/{{sha}}")
+def get_commit(world: World, request: Request, id_: str, sha: str) -> Response:
+    """Return a commit by SHA, branch or tag."""
+    project = require_project(world, request, id_)
+    return json_response(200, serializers.serialize_commit(project, _require_commit(project, sha)))
+
+
+@ROUTES.add("POST", f"{PROJECT_PATH}/repository/commits/{{sha}}/revert")
+def revert_commit(world: World, request: Request, id_: str, sha: str) -> Response:
+    """Revert a commit on an existing branch."""
+    project = require_project(world, request, id_, "developer")
+    branch, target_sha = str(request.json_object().get("branch") or ""), _require_commit(project, sha)
+    _require_branch(project, branch)
+    if branch in project["protected"] and world.settings("gitlab")["role"] != "maintainer":
+        raise GitLabApiError(403, "403 Forbidden - You are not allowed to push into this branch")
+    head_sha = project["refs"][f"heads/{branch}"]
+    tree = git.write_revert_tree(project, head_sha, target_sha)
+    if world.settings("gitlab")["revert_conflicts"] or tree == project["commits"][head_sha]["tree"]:
+        error_text = (
+            "Sorry, we cannot revert this commit automatically. This commit may already have been reverted, or a more"
+        )
+        error_code = "conflict" if world.settings("gitlab")["revert_conflicts"] else "empty"
+        raise GitLabApiError(
+            400, f"{error_text} recent commit may have updated some of its content.", error_code=error_code
+        )
+    merge_request = next(
+        (candidate for candidate in project["requests"] if candidate["merge_commit_sha"] == target_sha), None
+    )
+    reference = f"merge request !{merge_request['iid']}" if merge_request else f"commit {target_sha}"
+    title = project["commits"][target_sha]["message"].splitlines()[0]
+    message = f'Revert "{title}"\n\nThis reverts {reference}'
+    revert_sha = git.write_commit(project, tree_sha=tree, parents=[head_sha], message=message, timestamp=world.now())
+    project["refs"][f"heads/{branch}"] = revert_sha
+    request.record_effect("revert", project=project["path"], branch=branch, sha=revert_sha)
+    pipelines.on_push(world, project, branch)
+    return json_response(201, serializers.serialize_commit(project, revert_sha))
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/compare")
+def compare(world: World, request: Request, id_: str) -> Response:
+    """Compare two commits. `straight` diffs them directly instead of from their merge base."""
+    project = require_project(world, request, id_)
+    from_sha, to_sha = (_require_commit(project, request.query_param(name)) for name in ("from", "to"))
+    from_ancestors = set(git.list_ancestors(project, from_sha))
+    commits = [
+        serializers.serialize_commit(project, sha)
+        for sha in git.list_ancestors(project, to_sha)
+        if sha not in from_ancestors
+    ][::-1]
+    diff_base = (
+        from_sha if request.query_param("straight") == "true" else git.find_merge_base(project, from_sha, to_sha)
+    )
+    flags = {
+        "compare_timeout": False,
+        "compare_same_ref": from_sha == to_sha,
+        "commit": commits[-1] if commits else None,
+    }
+    return json_response(
+        200, {**flags, "commits": commits, "diffs": serializers.serialize_diffs(project, diff_base, to_sha)}
+    )
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/tree")
+def list_files(world: World, request: Request, id_: str) -> Response:
+    project = require_project(world, request, id_)
+    paths = sorted(
+        {
+            CI_CONFIG_PATH,
+            *git.get_changes(
+                project, _require_commit(project, request.query_param("ref") or project["default_branch"])
+            ),
+        }
+    )
+    return paginated_response(
+        request,
+        [{"id": git.compute_sha(path), "name": path, "type": "blob", "path": path, "mode": "100644"} for path in paths],
+    )
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/files/{{path}}")
+def get_file(world: World, request: Request, id_: str, path: str) -> Response:
+    """Return a file with base64-encoded content."""
+    content = _read_file(world, request, id_, path)
+    metadata = {"file_name": path.rpartition("/")[2], "file_path": path, "size": len(content), "encoding": "base64"}
+    return json_response(
+        200, {**metadata, "content": base64.b64encode(content.encode()).decode(), "ref": request.query_param("ref")}
+    )
+
+
+def _read_file(world: World, request: Request, id_: str, path: str) -> str:
+    project = require_project(world, request, id_)
+    if path == CI_CONFIG_PATH:
+        return CI_CONFIG if world.settings("gitlab")["respects_freeze"] else "deploy: {script: ./deploy}\n"
+    if path not in git.get_changes(
+        project, _require_commit(project, request.query_param("ref") or project["default_branch"])
+    ):
+        raise GitLabApiError(404, "404 File Not Found")
     return f"{path}\n"
 
 
-def _acted(changes: set[str], action: dict[str, Any]) -> set[str]:
-    """The files after one action; what cannot be done is refused with the whole commit."""
+def _apply_file_action(files: set[str], action: dict[str, Any]) -> set[str]:
+    """Return the files after one commit action. An invalid action rejects the whole commit."""
     path, kind = str(action.get("file_path") or ""), action.get("action")
-    known = changes | {CI}
-    if kind == "create" and path in known:
-        raise Refused(400, "A file with this name already exists")
-    if kind in ("update", "delete", "chmod") and path not in known:
-        raise Refused(400, "A file with this name doesn't exist")
+    existing_files = files | {CI_CONFIG_PATH}
+    if kind == "create" and path in existing_files:
+        raise GitLabApiError(400, "A file with this name already exists")
+    if kind in ("update", "delete", "chmod") and path not in existing_files:
+        raise GitLabApiError(400, "A file with this name doesn't exist")
     if kind == "delete":
-        return changes - {path}
-    return changes | {path} if path != CI else changes
+        return files - {path}
+    return files | {path} if path != CI_CONFIG_PATH else files
 
 
-def _commit(project: Project, name: str) -> str:
-    if not (found := git.resolve(project, name)):
-        raise Refused(404, "404 Commit Not Found")
-    return found
+def _require_commit(project: Project, ref: str) -> str:
+    if not (sha := git.resolve_ref(project, ref)):
+        raise GitLabApiError(404, "404 Commit Not Found")
+    return sha
 
 
-def _there(project: Project, name: str) -> None:
+def _require_branch(project: Project, name: str) -> None:
     if f"heads/{name}" not in project["refs"]:
-        raise Refused(404, "404 Branch Not Found")
+        raise GitLabApiError(404, "404 Branch Not Found")

@@ -1,28 +1,28 @@
-"""The GitLab projects at the first start, and how to connect to them."""
+"""Seed data and connection details for the GitLab simulator."""
 
 from typing import Any
 
 from apps.providers.simulation import git
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation, Release
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-FIRST_REQUEST = 41
+FIRST_MERGE_REQUEST_IID = 41
 
 
-def token(organisation: Organisation) -> str:
-    """The project access token of an organisation."""
+def get_token(organisation: Organisation) -> str:
+    """Return the organisation's project access token."""
     return f"glpat-simulated-{organisation.slug}"
 
 
-def path(organisation: Organisation) -> str:
-    """The project's path: in a group within a group."""
+def get_project_path(organisation: Organisation) -> str:
+    """Return the path of the organisation's project, which is in a subgroup."""
     return f"{organisation.slug}/web/{organisation.project_name}"
 
 
-def start(epoch: float) -> State:
-    """One project for every organisation: a merged merge request, a tag and a deployment for each release."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one project per organisation, with a merged merge request, a tag and a deployment per release."""
     state: State = {
-        "simulation": habits(
+        "simulation": default_settings(
             role="maintainer",
             scopes=["api"],
             token_lives=True,
@@ -41,72 +41,102 @@ def start(epoch: float) -> State:
         "last_number": 9000,
     }
     for organisation in ORGANISATIONS:
-        add(state, organisation, epoch)
+        add_organisation(state, organisation, epoch)
     return state
 
 
-def add(state: State, organisation: Organisation, epoch: float) -> None:
-    """Puts an organisation with its project into the world."""
-    state["tokens"][token(organisation)] = {"organisation": organisation.slug}
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    """Add an organisation's token and project to the state."""
+    state["tokens"][get_token(organisation)] = {"organisation": organisation.slug}
     project: dict[str, Any] = {
         "id": 100 + len(state["projects"]),
         "organisation": organisation.slug,
-        "path": path(organisation),
+        "path": get_project_path(organisation),
         "name": organisation.project_name,
-        "web_url": f"https://gitlab.example/{path(organisation)}",
+        "web_url": f"https://gitlab.example/{get_project_path(organisation)}",
         "default_branch": "main",
         "protected": {"main": {"force": True}},
         **{name: {} for name in ("commits", "trees", "refs", "tags")},
         **{name: [] for name in ("requests", "pipelines", "deployments", "freezes")},
     }
-    state["projects"][path(organisation)] = project
-    first = git.commit(project, tree_sha=git.tree(project, []), parents=[], message="Begin", at=epoch - 90 * DAY)
-    project["refs"]["heads/main"] = first
-    for release in sorted(organisation.releases, key=lambda one: one.age, reverse=True):
+    state["projects"][get_project_path(organisation)] = project
+    root_sha = git.write_commit(
+        project, tree_sha=git.write_tree(project, []), parents=[], message="Begin", timestamp=epoch - 90 * DAY
+    )
+    project["refs"]["heads/main"] = root_sha
+    for release in sorted(organisation.releases, key=lambda release: release.age, reverse=True):
         if release.state in ("PROMOTED", "ERROR"):
-            _release(state, project, release, epoch)
+            _seed_release(state, project, release, epoch)
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {organisation.slug: described(state, organisation) for organisation in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    """Return each organisation's connection details, with the first organisation's at the top level."""
+    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def described(state: State, organisation: Organisation) -> dict[str, Any]:
-    """One organisation's settings, credentials and objects."""
-    project = state["projects"][path(organisation)]
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+    """Return one organisation's settings, credentials and seeded objects."""
+    project = state["projects"][get_project_path(organisation)]
     return {
-        "settings": {"project": path(organisation), "branch": "main"},
-        "credentials": {"token": token(organisation)},
+        "settings": {"project": get_project_path(organisation), "branch": "main"},
+        "credentials": {"token": get_token(organisation)},
         "objects": {
             "id": project["id"],
-            "merge_requests": {str(one["iid"]): one["title"] for one in project["requests"]},
+            "merge_requests": {
+                str(merge_request["iid"]): merge_request["title"] for merge_request in project["requests"]
+            },
         },
     }
 
 
-def _release(state: State, project: dict[str, Any], release: Release, epoch: float) -> None:
-    """Merges the release's change by a merge request, tags it and deploys it."""
-    at, base = epoch - release.age, project["refs"]["heads/main"]
+def _seed_release(state: State, project: dict[str, Any], release: Release, epoch: float) -> None:
+    """Add a release as a merged merge request, a tag, a pipeline and a deployment."""
+    merged_at, base_sha = epoch - release.age, project["refs"]["heads/main"]
     author = {"name": release.author, "email": f"{release.author.split()[0].lower()}@example.com"}
-    tree = git.tree(project, sorted({*git.changes_of(project, base), release.version}))
-    work = git.commit(project, tree_sha=tree, parents=[base], message=release.message, at=at - 3600, author=author)
-    branch, number = f"feature/{release.version}", FIRST_REQUEST + len(project["requests"])
+    tree = git.write_tree(project, sorted({*git.get_changes(project, base_sha), release.version}))
+    feature_sha = git.write_commit(
+        project, tree_sha=tree, parents=[base_sha], message=release.message, timestamp=merged_at - 3600, author=author
+    )
+    branch, number = f"feature/{release.version}", FIRST_MERGE_REQUEST_IID + len(project["requests"])
     message = f"Merge branch '{branch}' into 'main'\n\n{release.message}"
-    whole = release.commit + git.sha_of(release.commit)[len(release.commit) :]
-    sha = git.commit(project, tree_sha=tree, parents=[base, work], message=message, at=at, author=author, sha=whole)
+    full_sha = release.commit + git.compute_sha(release.commit)[len(release.commit) :]
+    sha = git.write_commit(
+        project,
+        tree_sha=tree,
+        parents=[base_sha, feature_sha],
+        message=message,
+        timestamp=merged_at,
+        author=author,
+        sha=full_sha,
+    )
     project["refs"].update({"heads/main": sha, f"tags/{release.version}": sha})
     project["requests"].append(
         {
-            "iid": number, "title": release.message, "description": None, "source": branch, "target": "main",
-            "sha": work, "state": "merged", "created": at - 7200, "merged": at, "merge_commit_sha": sha, "waits": False,
+            "iid": number,
+            "title": release.message,
+            "description": None,
+            "source": branch,
+            "target": "main",
+            "sha": feature_sha,
+            "state": "merged",
+            "created": merged_at - 7200,
+            "merged": merged_at,
+            "merge_commit_sha": sha,
+            "waits": False,
         }
-    )  # fmt: skip
+    )
     state["last_number"] += 2
-    run = {"id": state["last_number"] - 1, "iid": len(project["pipelines"]) + 1, "ref": "main", "sha": sha}
-    will = "failed" if release.state == "ERROR" else "success"
-    times = {"created": at, "ends": at + 90, "waits": False, "will": will}
-    project["pipelines"].append({**run, **times, "source": "push", "variables": []})
-    about = {"id": state["last_number"], "ref": "main", "sha": sha, "at": at, "run": run["id"], "status": ""}
-    project["deployments"].append({**about, "environment": "production"})
+    pipeline = {"id": state["last_number"] - 1, "iid": len(project["pipelines"]) + 1, "ref": "main", "sha": sha}
+    final_status = "failed" if release.state == "ERROR" else "success"
+    times = {"created": merged_at, "ends": merged_at + 90, "waits": False, "will": final_status}
+    project["pipelines"].append({**pipeline, **times, "source": "push", "variables": []})
+    deployment = {
+        "id": state["last_number"],
+        "ref": "main",
+        "sha": sha,
+        "at": merged_at,
+        "run": pipeline["id"],
+        "status": "",
+    }
+    project["deployments"].append({**deployment, "environment": "production"})

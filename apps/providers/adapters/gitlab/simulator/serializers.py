@@ -1,164 +1,197 @@
-"""Commits, branches, merge requests, pipelines and deployments as GitLab shows them."""
+"""GitLab API representations of commits, branches, merge requests, pipelines and deployments."""
 
 from typing import Any
 
 from apps.providers.simulation import git
 from apps.providers.simulation.world import World
 
-from .access import Project, stamp
+from .access import Project, format_timestamp
 
 USER = {"id": 7, "username": "rollback-portal", "name": "Rollback Portal", "state": "active", "avatar_url": None}
-SHARES = ((0.1, "pending"), (1.0, "running"))
-DEPLOYING = {"pending": "created", "manual": "blocked"}  # what a deployment is while its pipeline is so
+STATUS_BY_PROGRESS = ((0.1, "pending"), (1.0, "running"))
+DEPLOYMENT_STATUSES = {"pending": "created", "manual": "blocked"}  # by pipeline status
 
 
-def commit(project: Project, sha: str) -> dict[str, Any]:
-    """A commit."""
-    one = project["commits"][sha]
-    who, at = one["author"], stamp(one["at"])
-    names = {f"{role}_{part}": who[part] for role in ("author", "committer") for part in ("name", "email")}
+def serialize_commit(project: Project, sha: str) -> dict[str, Any]:
+    commit = project["commits"][sha]
+    author, timestamp = commit["author"], format_timestamp(commit["at"])
+    identity_fields = {
+        f"{role}_{field}": author[field] for role in ("author", "committer") for field in ("name", "email")
+    }
     return {
         "id": sha,
         "short_id": sha[:8],
-        "title": one["message"].splitlines()[0],
-        "message": one["message"],
-        "parent_ids": one["parents"],
-        "created_at": at,
-        "authored_date": at,
-        "committed_date": at,
-        **names,
+        "title": commit["message"].splitlines()[0],
+        "message": commit["message"],
+        "parent_ids": commit["parents"],
+        "created_at": timestamp,
+        "authored_date": timestamp,
+        "committed_date": timestamp,
+        **identity_fields,
         "web_url": f"{project['web_url']}/-/commit/{sha}",
     }
 
 
-def branch(world: World, project: Project, name: str) -> dict[str, Any]:
-    """A branch with its newest commit, and what the token's user may do to it."""
-    rule = project["protected"].get(name)
-    may = rule is None or world.settings("gitlab")["role"] == "maintainer"
+def serialize_branch(world: World, project: Project, name: str) -> dict[str, Any]:
+    """Serialize a branch with its head commit and the permissions of the token's user."""
+    protection = project["protected"].get(name)
+    can_push = protection is None or world.settings("gitlab")["role"] == "maintainer"
     return {
         "name": name,
-        "commit": commit(project, project["refs"][f"heads/{name}"]),
+        "commit": serialize_commit(project, project["refs"][f"heads/{name}"]),
         "merged": False,
-        "protected": rule is not None,
+        "protected": protection is not None,
         "developers_can_push": False,
         "developers_can_merge": False,
-        "can_push": may,
+        "can_push": can_push,
         "default": name == project["default_branch"],
         "web_url": f"{project['web_url']}/-/tree/{name}",
     }
 
 
-def status(run: dict[str, Any], now: float) -> str:
-    """How a pipeline stands: pending, running, or what it was to end with."""
-    if run["waits"]:
+def get_pipeline_status(pipeline: dict[str, Any], now: float) -> str:
+    """Return the pipeline's status at `now`: manual, pending, running, or its final status."""
+    if pipeline["waits"]:
         return "manual"
-    share = (now - run["created"]) / max(run["ends"] - run["created"], 0.001)
-    return next((word for until, word in SHARES if share < until), run["will"])
+    progress = (now - pipeline["created"]) / max(pipeline["ends"] - pipeline["created"], 0.001)
+    return next((status for threshold, status in STATUS_BY_PROGRESS if progress < threshold), pipeline["will"])
 
 
-def pipeline(world: World, project: Project, run: dict[str, Any]) -> dict[str, Any]:
-    """A pipeline as lists show it."""
+def serialize_pipeline(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, Any]:
     return {
-        "id": run["id"],
-        "iid": run["iid"],
+        "id": pipeline["id"],
+        "iid": pipeline["iid"],
         "project_id": project["id"],
-        "sha": run["sha"],
-        "ref": run["ref"],
-        "status": status(run, world.now()),
-        "source": run["source"],
-        "created_at": stamp(run["created"]),
-        "updated_at": stamp(min(world.now(), run["ends"])),
-        "web_url": f"{project['web_url']}/-/pipelines/{run['id']}",
+        "sha": pipeline["sha"],
+        "ref": pipeline["ref"],
+        "status": get_pipeline_status(pipeline, world.now()),
+        "source": pipeline["source"],
+        "created_at": format_timestamp(pipeline["created"]),
+        "updated_at": format_timestamp(min(world.now(), pipeline["ends"])),
+        "web_url": f"{project['web_url']}/-/pipelines/{pipeline['id']}",
     }
 
 
-def request(world: World, project: Project, one: dict[str, Any], *, whole: bool = False) -> dict[str, Any]:
-    """A merge request; only one by itself tells its pipeline."""
-    tip = project["refs"].get(f"heads/{one['source']}", one["sha"]) if one["state"] == "opened" else one["sha"]
-    number, checked = one["iid"], one.get("run")
-    run = next((each for each in project["pipelines"] if each["id"] == checked), None)
-    told = {
+def serialize_merge_request(
+    world: World, project: Project, merge_request: dict[str, Any], *, detailed: bool = False
+) -> dict[str, Any]:
+    """Serialize a merge request. Only the detailed form includes its pipeline and merge error."""
+    head_sha = (
+        project["refs"].get(f"heads/{merge_request['source']}", merge_request["sha"])
+        if merge_request["state"] == "opened"
+        else merge_request["sha"]
+    )
+    number, pipeline_id = merge_request["iid"], merge_request.get("run")
+    pipeline = next((candidate for candidate in project["pipelines"] if candidate["id"] == pipeline_id), None)
+    payload = {
         "id": project["id"] * 1000 + number,
         "iid": number,
         "project_id": project["id"],
-        "title": one["title"],
-        "description": one["description"],
-        "state": one["state"],
-        "created_at": stamp(one["created"]),
-        "updated_at": stamp(one["merged"] or one["created"]),
-        "merged_at": stamp(one["merged"]),
-        "source_branch": one["source"],
-        "target_branch": one["target"],
+        "title": merge_request["title"],
+        "description": merge_request["description"],
+        "state": merge_request["state"],
+        "created_at": format_timestamp(merge_request["created"]),
+        "updated_at": format_timestamp(merge_request["merged"] or merge_request["created"]),
+        "merged_at": format_timestamp(merge_request["merged"]),
+        "source_branch": merge_request["source"],
+        "target_branch": merge_request["target"],
         "author": USER,
-        "sha": tip,
-        "merge_commit_sha": one["merge_commit_sha"],
+        "sha": head_sha,
+        "merge_commit_sha": merge_request["merge_commit_sha"],
         "squash_commit_sha": None,
-        "draft": one["title"].startswith("Draft:"),
-        "merge_when_pipeline_succeeds": one["waits"],
-        "detailed_merge_status": standing(world, one, run and status(run, world.now())),
+        "draft": merge_request["title"].startswith("Draft:"),
+        "merge_when_pipeline_succeeds": merge_request["waits"],
+        "detailed_merge_status": get_merge_status(
+            world, merge_request, pipeline and get_pipeline_status(pipeline, world.now())
+        ),
         "references": {"short": f"!{number}", "relative": f"!{number}", "full": f"{project['path']}!{number}"},
         "web_url": f"{project['web_url']}/-/merge_requests/{number}",
     }
-    return {**told, "merge_error": None, "head_pipeline": run and pipeline(world, project, run)} if whole else told
+    return (
+        {**payload, "merge_error": None, "head_pipeline": pipeline and serialize_pipeline(world, project, pipeline)}
+        if detailed
+        else payload
+    )
 
 
-def standing(world: World, one: dict[str, Any], checked: str | None) -> str:
-    """Why a merge request can be merged, or not."""
-    if one["state"] != "opened":
+def get_merge_status(world: World, merge_request: dict[str, Any], pipeline_status: str | None) -> str:
+    """Return the `detailed_merge_status` of a merge request."""
+    if merge_request["state"] != "opened":
         return "not_open"
-    if one["title"].startswith("Draft:"):
+    if merge_request["title"].startswith("Draft:"):
         return "draft_status"
     if world.settings("gitlab")["approvals"]:
         return "not_approved"
-    if checked in ("pending", "running"):
+    if pipeline_status in ("pending", "running"):
         return "ci_still_running"
-    return "ci_must_pass" if checked in ("failed", "canceled") else "mergeable"
+    return "ci_must_pass" if pipeline_status in ("failed", "canceled") else "mergeable"
 
 
-def deployment(world: World, project: Project, one: dict[str, Any]) -> dict[str, Any]:
-    """A deployment with the job that made it; one over the API has none."""
-    run = next((each for each in project["pipelines"] if each["id"] == one["run"]), None)
-    told = {
-        "id": one["id"],
-        "iid": one["id"],
-        "ref": one["ref"],
-        "sha": one["sha"],
-        "created_at": stamp(one["at"]),
-        "updated_at": stamp(one["at"]),
-        "status": DEPLOYING.get(ended := status(run, world.now()), ended) if run else one["status"],
+def serialize_deployment(world: World, project: Project, deployment: dict[str, Any]) -> dict[str, Any]:
+    """Serialize a deployment with its job. A deployment created through the API has no job."""
+    pipeline = next((candidate for candidate in project["pipelines"] if candidate["id"] == deployment["run"]), None)
+    payload = {
+        "id": deployment["id"],
+        "iid": deployment["id"],
+        "ref": deployment["ref"],
+        "sha": deployment["sha"],
+        "created_at": format_timestamp(deployment["at"]),
+        "updated_at": format_timestamp(deployment["at"]),
+        "status": DEPLOYMENT_STATUSES.get(
+            pipeline_status := get_pipeline_status(pipeline, world.now()), pipeline_status
+        )
+        if pipeline
+        else deployment["status"],
         "user": USER,
-        "environment": {"id": 1, "name": one["environment"], "slug": one["environment"], "external_url": None},
+        "environment": {
+            "id": 1,
+            "name": deployment["environment"],
+            "slug": deployment["environment"],
+            "external_url": None,
+        },
     }
-    return {**told, "deployable": job(world, project, run) if run else None}
+    return {**payload, "deployable": serialize_job(world, project, pipeline) if pipeline else None}
 
 
-def job(world: World, project: Project, run: dict[str, Any]) -> dict[str, Any]:
-    """The job of a pipeline that deploys."""
-    told = pipeline(world, project, run)
-    same = {name: told[name] for name in ("status", "ref", "created_at")}
-    about = {"id": run["id"] + 50_000, "name": "deploy", "stage": "deploy", "tag": False, "allow_failure": False}
-    page = f"{project['web_url']}/-/jobs/{run['id'] + 50_000}"
-    return {**about, **same, "commit": commit(project, run["sha"]), "pipeline": told, "web_url": page}
+def serialize_job(world: World, project: Project, pipeline: dict[str, Any]) -> dict[str, Any]:
+    """Serialize the deploy job of a pipeline."""
+    pipeline_payload = serialize_pipeline(world, project, pipeline)
+    shared_fields = {name: pipeline_payload[name] for name in ("status", "ref", "created_at")}
+    job_fields = {
+        "id": pipeline["id"] + 50_000,
+        "name": "deploy",
+        "stage": "deploy",
+        "tag": False,
+        "allow_failure": False,
+    }
+    url = f"{project['web_url']}/-/jobs/{pipeline['id'] + 50_000}"
+    return {
+        **job_fields,
+        **shared_fields,
+        "commit": serialize_commit(project, pipeline["sha"]),
+        "pipeline": pipeline_payload,
+        "web_url": url,
+    }
 
 
-def mode(path: str, changes: set[str]) -> str:
-    """The mode of a file, or what stands for none."""
-    return "100644" if path in changes else "0"
+def get_file_mode(path: str, files: set[str]) -> str:
+    """Return the file's git mode, or "0" if it does not exist."""
+    return "100644" if path in files else "0"
 
 
-def diffs(project: Project, old: str, new: str) -> list[dict[str, Any]]:
-    """Which files two commits differ in: each change of the simulated trees is a file that is there or not."""
-    before, after = git.changes_of(project, old), git.changes_of(project, new)
+def serialize_diffs(project: Project, old_sha: str, new_sha: str) -> list[dict[str, Any]]:
+    """Return the diff between two commits. Simulated files have no content, so they are only added or deleted."""
+    old_files, new_files = git.get_changes(project, old_sha), git.get_changes(project, new_sha)
     return [
         {
             "old_path": path,
             "new_path": path,
-            "a_mode": mode(path, before),
-            "b_mode": mode(path, after),
-            "new_file": path not in before,
+            "a_mode": get_file_mode(path, old_files),
+            "b_mode": get_file_mode(path, new_files),
+            "new_file": path not in old_files,
             "renamed_file": False,
-            "deleted_file": path not in after,
+            "deleted_file": path not in new_files,
             "diff": "",
         }
-        for path in sorted(before ^ after)
+        for path in sorted(old_files ^ new_files)
     ]

@@ -1,8 +1,10 @@
-"""The Grafana simulator: it answers, and tells what its contact point would send, signed.
+"""The Grafana simulator: a health endpoint and signed contact point notifications.
 
-Settings: `database` ("ok"). Deed: `notification` {organisation, secret, stamped?} → {headers, body}: the notification
-that would go out at this moment, `stamped` with a time. The alert HighErrorRate fires while more than 5 % of the last
-minutes' requests fail.
+Settings: `database` ("ok").
+
+Control action: `notification` {organisation, secret, stamped?} → {headers, body} returns the notification that would be
+sent now, with a timestamp if `stamped` is set. The HighErrorRate alert fires while more than 5 % of the requests in the
+last minutes fail.
 """
 
 import hashlib
@@ -11,76 +13,86 @@ import json
 import time
 from typing import Any
 
-from apps.providers.simulation.measuring import alert
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator, State, World, habits
+from apps.providers.simulation.site_metrics import build_error_rate_alert
+from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
 
 ROUTES = Routes()
 
 
-def start(epoch: float) -> State:
-    """Nothing of its own."""
-    return {"simulation": habits(database="ok")}
+def build_initial_state(epoch: float) -> State:
+    """Return the initial state, which holds only the simulator's settings."""
+    return {"simulation": default_settings(database="ok")}
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
+    """Return each organisation's connection details, with the first organisation's at the top level."""
+    by_organisation = {
+        organisation.slug: {
             "settings": {},
-            "credentials": {"webhook_secret": f"grafana-simulated-{o.slug}"},
+            "credentials": {"webhook_secret": f"grafana-simulated-{organisation.slug}"},
             "objects": {"alert": "HighErrorRate"},
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Grafana's shape."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"message": refusal.message, "traceID": ""}, **extra)
+def build_error_response(error: ErrorDetails) -> Response:
+    """Return an error response in Grafana's format."""
+    headers = {"retry_after": error.retry_after} if error.retry_after else {}
+    return json_response(error.status, {"message": error.message, "traceID": ""}, **headers)
 
 
 @ROUTES.add("GET", "/api/health")
-def health(world: World, request: Request) -> Response:
-    """Version and database."""
-    state = world.settings("grafana")["database"]
-    return answer(200 if state == "ok" else 503, {"commit": "simulated", "database": state, "version": "12.1.0"})
+def get_health(world: World, request: Request) -> Response:
+    """Return the version and the database status."""
+    database_status = world.settings("grafana")["database"]
+    return json_response(
+        200 if database_status == "ok" else 503,
+        {"commit": "simulated", "database": database_status, "version": "12.1.0"},
+    )
 
 
-def notification(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: what would be sent now, with its signature."""
-    body = json.dumps(_told(world, order["organisation"]))
-    stamp = f"{int(time.time())}" if order.get("stamped") else ""
-    signed = f"{stamp}:{body}" if stamp else body
-    signature = hmac.new(order["secret"].encode(), signed.encode(), hashlib.sha256).hexdigest()
+def build_notification(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: return the headers and body of the signed notification that would be sent now."""
+    body = json.dumps(_build_payload(world, params["organisation"]))
+    timestamp = f"{int(time.time())}" if params.get("stamped") else ""
+    signed_content = f"{timestamp}:{body}" if timestamp else body
+    signature = hmac.new(params["secret"].encode(), signed_content.encode(), hashlib.sha256).hexdigest()
     headers = {"X-Grafana-Alerting-Signature": signature, "Content-Type": "application/json"}
-    return {"headers": {**headers, **({"X-Grafana-Alerting-Timestamp": stamp} if stamp else {})}, "body": body}
+    return {"headers": {**headers, **({"X-Grafana-Alerting-Timestamp": timestamp} if timestamp else {})}, "body": body}
 
 
-def _told(world: World, slug: str) -> dict[str, Any]:
-    one = alert(world, slug)
-    name, address = one["labels"]["alertname"], "https://grafana.example"
-    extra = {"silenceURL": f"{address}/silence", "dashboardURL": "", "panelURL": "", "values": {"A": 12.1}}
+def _build_payload(world: World, slug: str) -> dict[str, Any]:
+    current_alert = build_error_rate_alert(world, slug)
+    alert_name, base_url = current_alert["labels"]["alertname"], "https://grafana.example"
+    grafana_fields = {"silenceURL": f"{base_url}/silence", "dashboardURL": "", "panelURL": "", "values": {"A": 12.1}}
     return {
         "receiver": "rollback-portal",
-        "status": one["status"],
-        "alerts": [{**one, **extra, "valueString": "[ var='A' value=12.1 ]"}],
-        "groupLabels": {"alertname": name},
-        "commonLabels": one["labels"],
-        "commonAnnotations": one["annotations"],
-        "externalURL": f"{address}/",
+        "status": current_alert["status"],
+        "alerts": [{**current_alert, **grafana_fields, "valueString": "[ var='A' value=12.1 ]"}],
+        "groupLabels": {"alertname": alert_name},
+        "commonLabels": current_alert["labels"],
+        "commonAnnotations": current_alert["annotations"],
+        "externalURL": f"{base_url}/",
         "version": "1",
-        "groupKey": f'{{}}:{{alertname="{name}"}}',
+        "groupKey": f'{{}}:{{alertname="{alert_name}"}}',
         "truncatedAlerts": 0,
         "orgId": 1,
-        "title": f"[{one['status'].upper()}:1] {name}",
-        "state": "alerting" if one["status"] == "firing" else "ok",
-        "message": one["annotations"]["summary"],
+        "title": f"[{current_alert['status'].upper()}:1] {alert_name}",
+        "state": "alerting" if current_alert["status"] == "firing" else "ok",
+        "message": current_alert["annotations"]["summary"],
     }
 
 
-SIMULATOR = Simulator("grafana", ROUTES, start, describe, refuse, controls={"notification": notification})
+SIMULATOR = Simulator(
+    "grafana",
+    ROUTES,
+    build_initial_state,
+    describe,
+    build_error_response,
+    control_actions={"notification": build_notification},
+)

@@ -1,20 +1,28 @@
-"""The Jira simulator: issues, comments, links and workflows, in the cloud (version 3 of the API) and elsewhere (2).
+"""The Jira simulator: issues, comments, links and workflows, for Cloud (API v3) and Data Center (API v2).
 
-The cloud signs in by an e-mail address and a token, and writes texts as documents; a data center takes the token alone,
-and plain texts. A project has one workflow, whose every status leads to every other one.
+Cloud authenticates with an email and a token and uses ADF documents. Data Center uses a bearer token and plain strings.
+Each project has one workflow with transitions between all statuses.
 
-Settings: `language` (en | de: of the statuses), `rights` (write | read), `wants_team` (false; true: each issue needs a
-team), `asks_resolution` (false; true: who ends the work must say how), `search_delay_seconds` (0: until an issue is
-found). Deeds: `move` {issue, status, resolution?}, `join` {organisation, versions}.
+Settings: `language` (en | de: of status names), `rights` (write | read), `wants_team` (false; true: the Team field is
+required), `asks_resolution` (false; true: closing an issue requires a resolution), `search_delay_seconds` (0: until a
+new issue is searchable).
+
+Control actions: `move` {issue, status, resolution?}, `join` {organisation, versions}.
 """
 
 from apps.providers.simulation.world import Simulator
 
-from .access import guard, refuse
-from .control_actions import DEEDS
-from .seed import describe, start
-from .serving import ROUTES
+from .access import authenticate, build_error_response
+from .control_actions import CONTROL_ACTIONS
+from .routes import ROUTES
+from .seed import build_initial_state, describe
 
 SIMULATOR = Simulator(
-    slug="jira", routes=ROUTES, start=start, describe=describe, refuse=refuse, controls=DEEDS, guard=guard
+    slug="jira",
+    routes=ROUTES,
+    build_initial_state=build_initial_state,
+    describe=describe,
+    error_response=build_error_response,
+    control_actions=CONTROL_ACTIONS,
+    authorize=authenticate,
 )

@@ -1,4 +1,4 @@
-"""Who asks the Jira simulator, how it refuses, and the project that is meant."""
+"""Authentication, errors, and project and issue lookup for the Jira simulator."""
 
 import base64
 import binascii
@@ -6,70 +6,71 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation import messages
-from apps.providers.simulation.messages import Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
 Project = dict[str, Any]
 
 
-class Refused(messages.Refused):
-    """A refusal in Jira's shape."""
+class JiraApiError(messages.HttpError):
+    """Aborts the request with an error response in Jira's format."""
 
-    def __init__(self, status: int, *words: str, **fields: str) -> None:
-        super().__init__(answer(status, {"errorMessages": list(words), "errors": fields}))
-
-
-def refuse(refusal: Refusal) -> Response:
-    """An error of the whole request."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"errorMessages": [refusal.message], "errors": {}}, **extra)
+    def __init__(self, status: int, *error_messages: str, **field_errors: str) -> None:
+        super().__init__(json_response(status, {"errorMessages": list(error_messages), "errors": field_errors}))
 
 
-def signer(world: World, request: Request) -> dict[str, Any] | None:
-    """Whose token was sent: with an e-mail address in the cloud (version 3), alone in a data center (version 2)."""
-    scheme, _, given = request.headers.get("authorization", "").partition(" ")
+def build_error_response(error: ErrorDetails) -> Response:
+    """Return a request-level error response in Jira's format."""
+    headers = {"retry_after": error.retry_after} if error.retry_after else {}
+    return json_response(error.status, {"errorMessages": [error.message], "errors": {}}, **headers)
+
+
+def get_token_owner(world: World, request: Request) -> dict[str, Any] | None:
+    """Return the token's owner, or None. Cloud (v3) uses basic authentication, Data Center (v2) a bearer token."""
+    scheme, _, credentials = request.headers.get("authorization", "").partition(" ")
     tokens = world.state("jira")["tokens"]
     if request.path.startswith("/rest/api/2/"):
-        return tokens.get(given) if scheme == "Bearer" else None
+        return tokens.get(credentials) if scheme == "Bearer" else None
     try:
-        address, _, token = base64.b64decode(given, validate=True).decode().partition(":")
+        email, _, token = base64.b64decode(credentials, validate=True).decode().partition(":")
     except (binascii.Error, UnicodeDecodeError):
         return None
-    known = tokens.get(token)
-    return known if scheme == "Basic" and known and known["email"] == address else None
+    owner = tokens.get(token)
+    return owner if scheme == "Basic" and owner and owner["email"] == email else None
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """Refuses whoever it does not know, and changes by who may only read."""
-    if signer(world, request) is None:
-        return answer(401, {"message": "Client must be authenticated to access this resource.", "status-code": 401})
+def authenticate(world: World, request: Request) -> Response | None:
+    """Reject unknown credentials, and writes with read-only permissions."""
+    if get_token_owner(world, request) is None:
+        return json_response(
+            401, {"message": "Client must be authenticated to access this resource.", "status-code": 401}
+        )
     if request.method != "GET" and world.settings("jira")["rights"] == "read":
-        return answer(403, {"errorMessages": ["You do not have the permission to do this."], "errors": {}})
+        return json_response(403, {"errorMessages": ["You do not have the permission to do this."], "errors": {}})
     return None
 
 
-def project_of(world: World, request: Request, key: str = "") -> Project:
-    """The project of whoever asks; raises `Refused` for another one."""
-    found: Project = world.state("jira")["projects"][(signer(world, request) or {})["project"]]
-    if key and key.upper() not in (found["key"], found["id"]):
-        raise Refused(404, f"No project could be found with key '{key}'.")
-    return found
+def require_project(world: World, request: Request, key: str = "") -> Project:
+    """Return the caller's project. Raises JiraApiError (404) if `key` identifies a different one."""
+    project: Project = world.state("jira")["projects"][(get_token_owner(world, request) or {})["project"]]
+    if key and key.upper() not in (project["key"], project["id"]):
+        raise JiraApiError(404, f"No project could be found with key '{key}'.")
+    return project
 
 
-def issue_of(world: World, request: Request, name: str) -> tuple[Project, dict[str, Any]]:
-    """An issue by its key; raises `Refused`."""
-    project = project_of(world, request)
-    key, _, number = name.rpartition("-")
-    if key.upper() != project["key"] or number not in project["issues"]:
-        raise Refused(404, "Issue does not exist or you do not have permission to see it.")
+def require_issue(world: World, request: Request, issue_key: str) -> tuple[Project, dict[str, Any]]:
+    """Return the project and the issue with this key. Raises JiraApiError (404)."""
+    project = require_project(world, request)
+    project_key, _, number = issue_key.rpartition("-")
+    if project_key.upper() != project["key"] or number not in project["issues"]:
+        raise JiraApiError(404, "Issue does not exist or you do not have permission to see it.")
     return project, project["issues"][number]
 
 
-def in_cloud(request: Request) -> bool:
-    """Whether the version of the cloud was asked for: its texts are documents."""
+def is_cloud_request(request: Request) -> bool:
+    """Return True for requests to the Cloud API (v3), which uses ADF documents."""
     return request.path.startswith("/rest/api/3/")
 
 
-def stamp(epoch: float | None) -> str | None:
-    """A moment as Jira writes it."""
+def format_timestamp(epoch: float | None) -> str | None:
     return datetime.fromtimestamp(epoch, UTC).strftime("%Y-%m-%dT%H:%M:%S.000+0000") if epoch is not None else None

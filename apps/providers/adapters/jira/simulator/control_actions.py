@@ -1,31 +1,31 @@
-"""What happens in Jira by other hands: an issue moves, a new customer comes."""
+"""Control actions that simulate external changes in Jira."""
 
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import ordered
+from apps.providers.simulation.organisations import organisation_from_params
 from apps.providers.simulation.world import World
 
-from . import seed, serving
+from . import routes, seed
 
-Order = dict[str, Any]
-
-
-def move(world: World, order: Order) -> Order:
-    """Somebody gives an issue a status, by its English name, and perhaps a resolution: {issue, status, resolution?}."""
-    key, _, number = str(order["issue"]).rpartition("-")
-    (status,) = (id_ for id_, names, _ in seed.STATUSES if names["en"] == order["status"])
-    resolution = order.get("resolution")
-    chosen = str(seed.RESOLUTIONS.index(resolution) + 1) if resolution else None
-    serving.end(world, world.state("jira")["projects"][key]["issues"][number], status, chosen)
-    return {"status": status}
+Params = dict[str, Any]
 
 
-def join(world: World, order: Order) -> Order:
-    """A new customer with a project of its own."""
-    organisation = ordered(order)
-    seed.add(world.state("jira"), organisation, world.now())
-    return seed.described(world.state("jira"), organisation)
+def move_issue(world: World, params: Params) -> Params:
+    """Set an issue's status by its English name, with an optional resolution: {issue, status, resolution?}."""
+    key, _, number = str(params["issue"]).rpartition("-")
+    (status_id,) = (id_ for id_, names, _ in seed.STATUSES if names["en"] == params["status"])
+    resolution = params.get("resolution")
+    resolution_id = str(seed.RESOLUTIONS.index(resolution) + 1) if resolution else None
+    routes.set_issue_status(world, world.state("jira")["projects"][key]["issues"][number], status_id, resolution_id)
+    return {"status": status_id}
 
 
-DEEDS: dict[str, Callable[[World, Order], Any]] = {"move": move, "join": join}
+def add_organisation(world: World, params: Params) -> Params:
+    """Add an organisation with its own project."""
+    organisation = organisation_from_params(params)
+    seed.add_organisation(world.state("jira"), organisation, world.now())
+    return seed.describe_organisation(world.state("jira"), organisation)
+
+
+CONTROL_ACTIONS: dict[str, Callable[[World, Params], Any]] = {"move": move_issue, "join": add_organisation}

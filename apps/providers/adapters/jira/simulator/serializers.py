@@ -1,72 +1,88 @@
-"""Issues, statuses and fields as Jira shows them."""
+"""Jira API representations of issues, statuses, fields and issue types."""
 
 from typing import Any
 
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.world import World
 
-from .access import Project, stamp
-from .seed import KINDS, PRIORITIES, RESOLUTIONS, STATUSES
+from .access import Project, format_timestamp
+from .seed import ISSUE_TYPES, PRIORITIES, RESOLUTIONS, STATUSES
 
-COLOURS = {"new": ("2", "blue-gray"), "indeterminate": ("4", "yellow"), "done": ("3", "green")}
-
-
-def status(world: World, id_: str) -> dict[str, Any]:
-    """A status with its category, named in the language of the project."""
-    number, names, category = next(one for one in STATUSES if one[0] == id_)
-    colour = COLOURS[category]
-    kind = {"id": int(colour[0]), "key": category, "colorName": colour[1], "name": category.capitalize()}
-    return {"id": number, "name": names[world.settings("jira")["language"]], "statusCategory": kind}
+CATEGORY_IDS_AND_COLOURS = {"new": ("2", "blue-gray"), "indeterminate": ("4", "yellow"), "done": ("3", "green")}
 
 
-def issue(world: World, request: Request, project: Project, one: dict[str, Any]) -> dict[str, Any]:
-    """An issue with the fields that were asked for, or all."""
-    person = {"accountId": one["assignee"], "displayName": "Technical Lead"} if one["assignee"] else None
-    told = {
-        "summary": one["summary"],
-        "description": one["description"],
-        "status": status(world, one["status"]),
+def serialize_status(world: World, id_: str) -> dict[str, Any]:
+    """Serialize a status with its category, named in the configured language."""
+    status_id, names, category = next(entry for entry in STATUSES if entry[0] == id_)
+    id_and_colour = CATEGORY_IDS_AND_COLOURS[category]
+    status_category = {
+        "id": int(id_and_colour[0]),
+        "key": category,
+        "colorName": id_and_colour[1],
+        "name": category.capitalize(),
+    }
+    return {"id": status_id, "name": names[world.settings("jira")["language"]], "statusCategory": status_category}
+
+
+def serialize_issue(world: World, request: Request, project: Project, issue: dict[str, Any]) -> dict[str, Any]:
+    """Serialize an issue with the requested fields, or with all of them."""
+    assignee = {"accountId": issue["assignee"], "displayName": "Technical Lead"} if issue["assignee"] else None
+    all_fields = {
+        "summary": issue["summary"],
+        "description": issue["description"],
+        "status": serialize_status(world, issue["status"]),
         "project": {"id": project["id"], "key": project["key"], "name": project["name"]},
         "issuetype": {"id": "12", "name": "Task", "subtask": False},
-        "priority": {"id": one["priority"], "name": PRIORITIES[int(one["priority"]) - 1]},
-        "labels": one["labels"],
-        "assignee": person,
-        "created": stamp(one["at"]),
-        "resolution": {"id": one["resolution"], "name": RESOLUTIONS[int(one["resolution"]) - 1]}
-        if one["resolution"]
+        "priority": {"id": issue["priority"], "name": PRIORITIES[int(issue["priority"]) - 1]},
+        "labels": issue["labels"],
+        "assignee": assignee,
+        "created": format_timestamp(issue["at"]),
+        "resolution": {"id": issue["resolution"], "name": RESOLUTIONS[int(issue["resolution"]) - 1]}
+        if issue["resolution"]
         else None,
-        "resolutiondate": stamp(one["ended"]),
+        "resolutiondate": format_timestamp(issue["ended"]),
     }
-    wanted = [name for name in request.first("fields").split(",") if name]
-    fields = {name: value for name, value in told.items() if not wanted or name in wanted or "*all" in wanted}
-    key = f"{project['key']}-{one['number']}"
-    return {"id": one["id"], "key": key, "self": f"{request.address}/rest/api/3/issue/{one['id']}", "fields": fields}
+    requested = [name for name in request.query_param("fields").split(",") if name]
+    fields = {
+        name: value for name, value in all_fields.items() if not requested or name in requested or "*all" in requested
+    }
+    key = f"{project['key']}-{issue['number']}"
+    return {
+        "id": issue["id"],
+        "key": key,
+        "self": f"{request.base_url}/rest/api/3/issue/{issue['id']}",
+        "fields": fields,
+    }
 
 
-def fields(world: World) -> list[dict[str, Any]]:
-    """What can be entered for a new issue."""
+def serialize_fields(world: World) -> list[dict[str, Any]]:
+    """Return the metadata of the fields that can be set on a new issue."""
 
-    def one(name: str, title: str, kind: str, *, required: bool = False, **more: Any) -> dict[str, Any]:
-        about = {"fieldId": name, "key": name, "name": title, "required": required, "hasDefaultValue": False}
-        return {**about, "operations": ["set"], "schema": {"type": kind, **more.pop("schema", {})}, **more}
+    def build_field(
+        field_id: str, title: str, field_type: str, *, required: bool = False, **extra: Any
+    ) -> dict[str, Any]:
+        metadata = {"fieldId": field_id, "key": field_id, "name": title, "required": required, "hasDefaultValue": False}
+        return {**metadata, "operations": ["set"], "schema": {"type": field_type, **extra.pop("schema", {})}, **extra}
 
-    levels = [{"id": str(number), "name": name} for number, name in enumerate(PRIORITIES, start=1)]
-    found = [
-        one("summary", "Summary", "string", required=True),
-        one("issuetype", "Issue Type", "issuetype", required=True),
-        one("project", "Project", "project", required=True),
-        one("description", "Description", "string"),
-        one("priority", "Priority", "priority", allowedValues=levels),
-        one("labels", "Labels", "array", schema={"items": "string"}),
-        one("assignee", "Assignee", "user"),
+    priorities = [{"id": str(number), "name": name} for number, name in enumerate(PRIORITIES, start=1)]
+    fields = [
+        build_field("summary", "Summary", "string", required=True),
+        build_field("issuetype", "Issue Type", "issuetype", required=True),
+        build_field("project", "Project", "project", required=True),
+        build_field("description", "Description", "string"),
+        build_field("priority", "Priority", "priority", allowedValues=priorities),
+        build_field("labels", "Labels", "array", schema={"items": "string"}),
+        build_field("assignee", "Assignee", "user"),
     ]
     teams = [{"id": "1", "value": "Portal"}, {"id": "2", "value": "Apps"}]
     if world.settings("jira")["wants_team"]:
-        found.append(one("customfield_10001", "Team", "option", required=True, allowedValues=teams))
-    return found
+        fields.append(build_field("customfield_10001", "Team", "option", required=True, allowedValues=teams))
+    return fields
 
 
-def kinds(request: Request) -> list[dict[str, Any]]:
-    """The kinds of issues."""
-    root = f"{request.address}/rest/api/3/issuetype"
-    return [{"self": f"{root}/{id_}", "id": id_, "name": name, "subtask": name == "Subtask"} for id_, name in KINDS]
+def serialize_issue_types(request: Request) -> list[dict[str, Any]]:
+    base_url = f"{request.base_url}/rest/api/3/issuetype"
+    return [
+        {"self": f"{base_url}/{id_}", "id": id_, "name": name, "subtask": name == "Subtask"}
+        for id_, name in ISSUE_TYPES
+    ]

@@ -1,46 +1,47 @@
-"""The LaunchDarkly simulator: feature flags by semantic patch, approvals, audit log.
+"""The LaunchDarkly simulator: feature flags with semantic patch, approvals and the audit log.
 
-The token stands bare in `Authorization` (no `Bearer`). A flag's PATCH needs the semantic patch content type;
-without it the body is read as JSON Patch. A change to the state it already has answers 200 and changes
-nothing. An application's SDK reads the flags with the key of its environment, by polling; there is no stream.
+The `Authorization` header holds the token without `Bearer`. A flag PATCH is a semantic patch only with that content
+type, and otherwise a JSON Patch. A no-op change returns 200. SDKs poll flags with their environment's key; streaming is
+not simulated.
 
-Settings: `requires_approval` (false: PATCH answers 405), `conflicts` (0: how many of the next changes answer
-409), `version_on_no_change` (false: whether a change of nothing raises the version), `approval_tags` (list: flags with
-one of these tags need an approval), `role` (writer: of the token; reader may change nothing, custom tells nothing),
-`scheduled` (list: flags with a scheduled change, which a change must ignore on purpose).
-Deeds: `switch` {project, flag, on or settings}: somebody else changes a flag; `approve` {request, decline?}; `tidy`
-{organisation, keep}: older changes pass out of the audit log.
+Settings: `requires_approval` (false; true: PATCH returns 405), `conflicts` (0: number of upcoming changes that return
+409), `version_on_no_change` (false: whether a no-op increments the version), `approval_tags` (list: flags with one of
+these tags require an approval), `role` (writer: the token's role; reader cannot write, custom reveals no permissions),
+`scheduled` (list: flags with a scheduled change, which a write must explicitly ignore).
+
+Control actions: `switch` {project, flag, on or settings}: another user changes a flag; `approve` {request, decline?};
+`tidy` {organisation, keep}: older entries expire from the audit log.
 """
 
 from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator, World
 
-from . import approvals, flags, places, serving_flags
-from .account import guard, refuse
-from .control_actions import DEEDS
-from .seed import describe, start
+from . import approvals, flags, projects, sdk
+from .account import authenticate, build_error_response
+from .control_actions import CONTROL_ACTIONS
+from .seed import build_initial_state, describe
 
-WINDOW_MS = 10_000  # of the rate limits
-RATES = ("x-ratelimit-global-remaining", "x-ratelimit-route-remaining", "x-ratelimit-reset")
+RATE_LIMIT_WINDOW_MS = 10_000
+RATE_LIMIT_HEADERS = ("x-ratelimit-global-remaining", "x-ratelimit-route-remaining", "x-ratelimit-reset")
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Every answer carries the rate window; its reset is in milliseconds."""
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the rate limit headers to a response. The reset time is in epoch milliseconds."""
     exhausted = response.status == 429
-    reset = str(world.now_ms() // WINDOW_MS * WINDOW_MS + WINDOW_MS)
-    values = ("0", "0", reset) if exhausted else ("199", "19", reset)
-    response.headers.update(dict(zip(RATES, values, strict=True)))
+    reset_ms = str(world.now_ms() // RATE_LIMIT_WINDOW_MS * RATE_LIMIT_WINDOW_MS + RATE_LIMIT_WINDOW_MS)
+    values = ("0", "0", reset_ms) if exhausted else ("199", "19", reset_ms)
+    response.headers.update(dict(zip(RATE_LIMIT_HEADERS, values, strict=True)))
     return response
 
 
 SIMULATOR = Simulator(
     slug="launchdarkly",
-    routes=Routes().merge(places.ROUTES, flags.ROUTES, approvals.ROUTES, serving_flags.ROUTES),
-    start=start,
+    routes=Routes().merge(projects.ROUTES, flags.ROUTES, approvals.ROUTES, sdk.ROUTES),
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    guard=guard,
-    finish=finish,
+    error_response=build_error_response,
+    control_actions=CONTROL_ACTIONS,
+    authorize=authenticate,
+    finalize_response=add_rate_limit_headers,
 )

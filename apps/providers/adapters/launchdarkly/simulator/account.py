@@ -1,13 +1,13 @@
-"""Whose LaunchDarkly account a request speaks for, and how it is refused."""
+"""Authentication, account lookup and errors for the LaunchDarkly simulator."""
 
 import uuid
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
-OF_APPLICATIONS = ("/sdk/", "/bulk", "/diagnostic")
-CODES = {
+SDK_PATH_PREFIXES = ("/sdk/", "/bulk", "/diagnostic")
+ERROR_CODES = {
     400: "invalid_request",
     401: "unauthorized",
     403: "forbidden",
@@ -19,45 +19,45 @@ CODES = {
 }
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in LaunchDarkly's shape; a 429 has no `Retry-After` unless the script says so."""
-    code = CODES.get(refusal.status, "internal_server_error")
-    body = {"code": code, "message": refusal.message, "id": str(uuid.uuid4())}
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, body, **extra)
+def build_error_response(error: ErrorDetails) -> Response:
+    """Return an error response in LaunchDarkly's format. A 429 has `Retry-After` only if the fault script sets it."""
+    code = ERROR_CODES.get(error.status, "internal_server_error")
+    body = {"code": code, "message": error.message, "id": str(uuid.uuid4())}
+    headers = {"retry_after": error.retry_after} if error.retry_after else {}
+    return json_response(error.status, body, **headers)
 
 
-def refused(status: int, message: str) -> Refused:
-    """The same as an exception, for use deep in a handler."""
-    return Refused(refuse(Refusal(status, message)))
+def build_api_error(status: int, message: str) -> HttpError:
+    """Return an exception that aborts the request with an error response."""
+    return HttpError(build_error_response(ErrorDetails(status, message)))
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for anything but a known bare token; an application's SDK has a key of its own."""
-    if request.path.startswith(OF_APPLICATIONS):
+def authenticate(world: World, request: Request) -> Response | None:
+    """Return 401 unless the token is known. SDK endpoints are skipped because they use SDK keys."""
+    if request.path.startswith(SDK_PATH_PREFIXES):
         return None
-    if account_slug(world, request) is None:
-        return refuse(Refusal(401, "Invalid access token"))
+    if get_account_slug(world, request) is None:
+        return build_error_response(ErrorDetails(401, "Invalid access token"))
     return None
 
 
-def account_slug(world: World, request: Request) -> str | None:
-    """The organisation whose token was sent."""
+def get_account_slug(world: World, request: Request) -> str | None:
+    """Return the slug of the token's organisation, or None."""
     slug: str | None = world.state("launchdarkly")["tokens"].get(request.headers.get("authorization", ""))
     return slug
 
 
-def account_of(world: World, request: Request, project: str) -> dict[str, Any]:
-    """The account whose token was sent. Refuses a project that is not its own."""
-    account: dict[str, Any] = world.state("launchdarkly")["accounts"][account_slug(world, request)]
+def require_account(world: World, request: Request, project: str) -> dict[str, Any]:
+    """Return the token's account. Aborts with 404 if `project` is not its project."""
+    account: dict[str, Any] = world.state("launchdarkly")["accounts"][get_account_slug(world, request)]
     if account["project"] != project:
-        raise refused(404, f"Unknown project key {project}")
+        raise build_api_error(404, f"Unknown project key {project}")
     return account
 
 
-def flag_of(world: World, request: Request, project: str, flag: str) -> dict[str, Any]:
-    """One flag of the account whose token was sent."""
-    flags: dict[str, dict[str, Any]] = account_of(world, request, project)["flags"]
+def require_flag(world: World, request: Request, project: str, flag: str) -> dict[str, Any]:
+    """Return a flag of the token's account. Aborts with 404 if it does not exist."""
+    flags: dict[str, dict[str, Any]] = require_account(world, request, project)["flags"]
     if flag not in flags:
-        raise refused(404, f"Unknown feature flag key {flag}")
+        raise build_api_error(404, f"Unknown feature flag key {flag}")
     return flags[flag]

@@ -1,57 +1,57 @@
-"""What happens in LaunchDarkly by other hands."""
+"""Control actions that simulate external changes in LaunchDarkly."""
 
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import ordered
+from apps.providers.simulation.organisations import organisation_from_params
 from apps.providers.simulation.world import World
 
 from .flags import change_settings
-from .seed import add, described
+from .seed import add_organisation, describe_organisation
 
 
-def switch(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: somebody turns a flag, or changes other `settings` of it, in LaunchDarkly's own page."""
+def change_flag(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Toggle a flag, or change its other `settings`, as if in the LaunchDarkly UI."""
     for slug, account in world.state("launchdarkly")["accounts"].items():
-        if account["project"] == order["project"]:
-            wanted = {"on": bool(order["on"])} if "on" in order else order["settings"]
-            change_settings(world, None, slug, account["flags"][order["flag"]], "production", wanted, "")
-            return {"flag": order["flag"], **wanted}
-    raise LookupError(f"No project {order['project']!r}.")
+        if account["project"] == params["project"]:
+            changes = {"on": bool(params["on"])} if "on" in params else params["settings"]
+            change_settings(world, None, slug, account["flags"][params["flag"]], "production", changes, "")
+            return {"flag": params["flag"], **changes}
+    raise LookupError(f"No project {params['project']!r}.")
 
 
-def approve(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: one of LaunchDarkly's own people approves or declines a request."""
-    approval: dict[str, Any] = world.state("launchdarkly")["requests"][order["request"]]
-    approval["reviewStatus"] = "declined" if order.get("decline") else "approved"
+def review_request(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Approve or decline an approval request as a LaunchDarkly reviewer."""
+    approval: dict[str, Any] = world.state("launchdarkly")["requests"][params["request"]]
+    approval["reviewStatus"] = "declined" if params.get("decline") else "approved"
     return approval
 
 
-def join(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: a new customer with a project of its own; returns how to connect to it."""
-    state, organisation = world.state("launchdarkly"), ordered(order)
-    add(state, organisation, world.now_ms())
-    return described(state, organisation)
+def join_organisation(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Add an organisation with its own project, and return its connection details."""
+    state, organisation = world.state("launchdarkly"), organisation_from_params(params)
+    add_organisation(state, organisation, world.now_ms())
+    return describe_organisation(state, organisation)
 
 
-def look(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: which of a customer's flags are on in production."""
-    flags = world.state("launchdarkly")["accounts"][order["organisation"]]["flags"]
+def get_flag_states(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Return the on/off state of an organisation's flags in production."""
+    flags = world.state("launchdarkly")["accounts"][params["organisation"]]["flags"]
     return {key: flag["environments"]["production"]["on"] for key, flag in flags.items()}
 
 
-def tidy(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: all but the newest `keep` changes of a customer pass out of what the audit log keeps."""
-    audit, customer = world.state("launchdarkly")["audit"], order["organisation"]
-    gone = [entry for entry in audit if entry["account"] == customer][: -int(order["keep"])]
-    audit[:] = [entry for entry in audit if entry not in gone]
-    return {"removed": len(gone)}
+def prune_audit_log(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Remove all but the latest `keep` audit log entries of an organisation."""
+    audit, organisation_slug = world.state("launchdarkly")["audit"], params["organisation"]
+    expired = [entry for entry in audit if entry["account"] == organisation_slug][: -int(params["keep"])]
+    audit[:] = [entry for entry in audit if entry not in expired]
+    return {"removed": len(expired)}
 
 
-DEEDS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
-    "switch": switch,
-    "approve": approve,
-    "join": join,
-    "look": look,
-    "tidy": tidy,
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+    "switch": change_flag,
+    "approve": review_request,
+    "join": join_organisation,
+    "look": get_flag_states,
+    "tidy": prune_audit_log,
 }

@@ -1,80 +1,83 @@
-"""Flags: read and turned."""
+"""Simulated LaunchDarkly endpoints for reading and updating flags."""
 
 import copy
 from typing import Any
 from urllib.parse import urlencode
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import serializers
-from .account import account_of, account_slug, flag_of, refused
-from .patches import SEMANTIC, comment, patched, semantic
+from .account import build_api_error, get_account_slug, require_account, require_flag
+from .patches import SEMANTIC_PATCH_MODEL, get_comment, parse_json_patch, parse_semantic_patch
 from .seed import ENVIRONMENTS
 
 ROUTES = Routes()
 
 
 @ROUTES.add("GET", "/api/v2/flags/{project}")
-def flags(world: World, request: Request, project: str) -> Response:
-    """A page of flags; `environments` are shown only where asked for, as in version 20240415."""
-    wanted, tags = _filters(request)
-    every = [f for f in account_of(world, request, project)["flags"].values() if tags <= set(f["tags"])]
-    limit, offset = request.number("limit", 20), request.number("offset", 0)
-    links = {"self": serializers.link(request.path)}
-    if offset + limit < len(every):
-        links["next"] = serializers.link(_page(request, offset + limit))
+def list_flags(world: World, request: Request, project: str) -> Response:
+    """List a page of flags. As in version 20240415, `environments` is included only on request."""
+    environments, tags = _parse_filters(request)
+    matches = [flag for flag in require_account(world, request, project)["flags"].values() if tags <= set(flag["tags"])]
+    limit, offset = request.int_query_param("limit", 20), request.int_query_param("offset", 0)
+    links = {"self": serializers.build_link(request.path)}
+    if offset + limit < len(matches):
+        links["next"] = serializers.build_link(_build_page_url(request, offset + limit))
     if offset:
-        links["prev"] = serializers.link(_page(request, max(0, offset - limit)))
-    items = [serializers.flag(record, wanted) for record in every[offset : offset + limit]]
-    return answer(200, {"items": items, "totalCount": len(every), "_links": links})
+        links["prev"] = serializers.build_link(_build_page_url(request, max(0, offset - limit)))
+    items = [serializers.serialize_flag(record, environments) for record in matches[offset : offset + limit]]
+    return json_response(200, {"items": items, "totalCount": len(matches), "_links": links})
 
 
 @ROUTES.add("GET", "/api/v2/flags/{project}/{flag}")
-def flag(world: World, request: Request, project: str, flag: str) -> Response:
-    """One flag with its environments."""
-    record = flag_of(world, request, project, flag)
-    return answer(200, serializers.flag(record, set(request.query.get("env", [])) or set(ENVIRONMENTS)))
+def get_flag(world: World, request: Request, project: str, flag: str) -> Response:
+    record = require_flag(world, request, project, flag)
+    return json_response(
+        200, serializers.serialize_flag(record, set(request.query.get("env", [])) or set(ENVIRONMENTS))
+    )
 
 
 @ROUTES.add("PATCH", "/api/v2/flags/{project}/{flag}")
-def change(world: World, request: Request, project: str, flag: str) -> Response:
-    """Semantic patch (all instructions or none) or JSON Patch of `on`."""
-    record = flag_of(world, request, project, flag)
+def patch_flag(world: World, request: Request, project: str, flag: str) -> Response:
+    """Apply a semantic patch or a JSON Patch atomically."""
+    record = require_flag(world, request, project, flag)
     body = request.json()
-    if SEMANTIC in request.headers.get("content-type", ""):
-        where, wanted = semantic(body)
+    if SEMANTIC_PATCH_MODEL in request.headers.get("content-type", ""):
+        environment, changes = parse_semantic_patch(body)
     else:
-        where, wanted = patched(body, serializers.flag(record, set(ENVIRONMENTS)))
+        environment, changes = parse_json_patch(body, serializers.serialize_flag(record, set(ENVIRONMENTS)))
     settings = world.settings("launchdarkly")
-    if where not in record["environments"]:
-        raise refused(400, f"Unknown environment key {where}")
+    if environment not in record["environments"]:
+        raise build_api_error(400, f"Unknown environment key {environment}")
     if settings["requires_approval"] or set(record["tags"]) & set(settings.get("approval_tags", [])):
-        raise refused(405, f"Updating this flag in {where} requires approval (action updateOn).")
-    if record["key"] in settings.get("scheduled", []) and request.first("ignoreConflicts") != "true":
-        raise refused(400, "This change conflicts with a pending scheduled change or approval request.")
+        raise build_api_error(405, f"Updating this flag in {environment} requires approval (action updateOn).")
+    if record["key"] in settings.get("scheduled", []) and request.query_param("ignoreConflicts") != "true":
+        raise build_api_error(400, "This change conflicts with a pending scheduled change or approval request.")
     if settings["conflicts"] > 0:
         settings["conflicts"] -= 1
-        raise refused(409, "The flag was changed by somebody else in the meantime. Try again.")
-    if request.first("dryRun") != "true":
-        change_settings(world, request, account_slug(world, request) or "", record, where, wanted, comment(body))
-    return answer(200, serializers.flag(record, set(ENVIRONMENTS)))
+        raise build_api_error(409, "The flag was changed by somebody else in the meantime. Try again.")
+    if request.query_param("dryRun") != "true":
+        change_settings(
+            world, request, get_account_slug(world, request) or "", record, environment, changes, get_comment(body)
+        )
+    return json_response(200, serializers.serialize_flag(record, set(ENVIRONMENTS)))
 
 
 @ROUTES.add("GET", "/api/v2/projects/{project}/flags/{flag}/environments/{environment}/scheduled-changes")
-def scheduled(world: World, request: Request, project: str, flag: str, environment: str) -> Response:
-    """Changes that wait for their time: one that turns the flag on in an hour, where the settings name the flag."""
-    record = flag_of(world, request, project, flag)
-    waits = record["key"] in world.settings("launchdarkly").get("scheduled", [])
-    items = [serializers.scheduled(record, world.now_ms() + 3_600_000)] if waits else []
-    return answer(200, {"items": items, "_links": {"self": serializers.link(request.path)}})
+def list_scheduled_changes(world: World, request: Request, project: str, flag: str, environment: str) -> Response:
+    """Return a change that turns the flag on in an hour, if the `scheduled` setting lists the flag."""
+    record = require_flag(world, request, project, flag)
+    is_scheduled = record["key"] in world.settings("launchdarkly").get("scheduled", [])
+    items = [serializers.serialize_scheduled_change(record, world.now_ms() + 3_600_000)] if is_scheduled else []
+    return json_response(200, {"items": items, "_links": {"self": serializers.build_link(request.path)}})
 
 
 @ROUTES.add("GET", "/api/v2/flag-status/{project}/{flag}")
-def status(world: World, request: Request, project: str, flag: str) -> Response:
-    """Whether anybody evaluates the flag."""
-    return answer(200, serializers.status(flag_of(world, request, project, flag)))
+def get_flag_status(world: World, request: Request, project: str, flag: str) -> Response:
+    """Return whether the flag is being evaluated."""
+    return json_response(200, serializers.serialize_flag_status(require_flag(world, request, project, flag)))
 
 
 def change_settings(
@@ -82,31 +85,33 @@ def change_settings(
     request: Request | None,
     account: str,
     flag: dict[str, Any],
-    where: str,
-    wanted: dict[str, Any],
+    environment: str,
+    updates: dict[str, Any],
     comment: str,
 ) -> None:
-    """Sets parts of the flag in one environment and writes the audit log; nothing happens when it is so already."""
-    place, before = flag["environments"][where], copy.deepcopy(flag)
-    changes = any(place.get(name) != value for name, value in wanted.items())
-    place.update(wanted)
-    if changes or world.settings("launchdarkly")["version_on_no_change"]:
-        place["version"] += 1
+    """Update a flag in one environment. The audit log is written only if something changed."""
+    flag_settings, previous = flag["environments"][environment], copy.deepcopy(flag)
+    has_changes = any(flag_settings.get(name) != value for name, value in updates.items())
+    flag_settings.update(updates)
+    if has_changes or world.settings("launchdarkly")["version_on_no_change"]:
+        flag_settings["version"] += 1
         flag["_version"] += 1
-        place["lastModified"] = world.now_ms()
-    if changes and request is not None:
-        request.effect("flag", flag=flag["key"], environment=where, **{name: place[name] for name in wanted})
-    if changes:
-        _write_audit(world, account, flag, where, comment, before)
+        flag_settings["lastModified"] = world.now_ms()
+    if has_changes and request is not None:
+        request.record_effect(
+            "flag", flag=flag["key"], environment=environment, **{name: flag_settings[name] for name in updates}
+        )
+    if has_changes:
+        _write_audit(world, account, flag, environment, comment, previous)
 
 
 def _write_audit(
-    world: World, account: str, flag: dict[str, Any], where: str, comment: str, before: dict[str, Any]
+    world: World, account: str, flag: dict[str, Any], environment: str, comment: str, previous: dict[str, Any]
 ) -> None:
     audit = world.state("launchdarkly")["audit"]
-    resource = f"proj/{flag['project']}:env/{where}:flag/{flag['key']}"
-    was, is_on = (one["environments"][where]["on"] for one in (before, flag))
-    verb = f"turned {'on' if is_on else 'off'} the flag" if was != is_on else "updated the targeting of the flag"
+    resource = f"proj/{flag['project']}:env/{environment}:flag/{flag['key']}"
+    was_on, is_on = (snapshot["environments"][environment]["on"] for snapshot in (previous, flag))
+    verb = f"turned {'on' if is_on else 'off'} the flag" if was_on != is_on else "updated the targeting of the flag"
     audit.append(
         {
             "_id": f"{int(audit[-1]['_id'], 16) + 1 if audit else 0:024x}",
@@ -117,18 +122,18 @@ def _write_audit(
             "comment": comment,
             "accesses": [{"action": "updateOn", "resource": resource}],
             "account": account,
-            "previousVersion": serializers.flag(before, {where}),
-            "currentVersion": serializers.flag(copy.deepcopy(flag), {where}),
+            "previousVersion": serializers.serialize_flag(previous, {environment}),
+            "currentVersion": serializers.serialize_flag(copy.deepcopy(flag), {environment}),
             "target": {"name": flag["name"], "resources": [resource]},
         }
     )
 
 
-def _filters(request: Request) -> tuple[set[str], set[str]]:
-    """Environments to show and tags to have, from `env`, `tag` and `filter`."""
+def _parse_filters(request: Request) -> tuple[set[str], set[str]]:
+    """Return the requested environments and required tags from `env`, `tag` and `filter`."""
     environments, tags = set(request.query.get("env", [])), set(request.query.get("tag", []))
-    for part in request.first("filter").split(","):
-        name, _, value = part.partition(":")
+    for term in request.query_param("filter").split(","):
+        name, _, value = term.partition(":")
         if name == "filterEnv":
             environments |= set(value.split("+"))
         if name == "tags":
@@ -136,6 +141,6 @@ def _filters(request: Request) -> tuple[set[str], set[str]]:
     return environments, tags
 
 
-def _page(request: Request, offset: int) -> str:
+def _build_page_url(request: Request, offset: int) -> str:
     query = {name: values for name, values in request.query.items() if name != "offset"}
     return f"{request.path}?{urlencode({**query, 'offset': [str(offset)]}, doseq=True)}"

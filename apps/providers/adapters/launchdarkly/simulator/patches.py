@@ -1,67 +1,72 @@
-"""What a PATCH asks for, in both of its languages."""
+"""Parse the two PATCH formats: semantic patch and JSON Patch."""
 
 from typing import Any
 
-from .account import refused
+from .account import build_api_error
 
-SEMANTIC = "domain-model=launchdarkly.semanticpatch"
-
-
-PARTS = ("on", "fallthrough", "rules", "targets", "contextTargets", "prerequisites", "offVariation")
-Wanted = dict[str, Any]
+SEMANTIC_PATCH_MODEL = "domain-model=launchdarkly.semanticpatch"
 
 
-def semantic(body: Any) -> tuple[str, Wanted]:
-    """Environment and wanted settings of a semantic patch; raises a 400 for what is not understood."""
+PATCHABLE_FIELDS = ("on", "fallthrough", "rules", "targets", "contextTargets", "prerequisites", "offVariation")
+FlagChanges = dict[str, Any]
+
+
+def parse_semantic_patch(body: Any) -> tuple[str, FlagChanges]:
+    """Return the environment key and the changes of a semantic patch. Aborts with 400 if it is invalid."""
     if not isinstance(body, dict) or not isinstance(body.get("instructions"), list) or not body["instructions"]:
-        raise refused(400, "instructions are required")
-    if odd := sorted(set(body) - {"comment", "environmentKey", "instructions"}):
-        raise refused(400, f"Unknown field {odd[0]}")
-    wanted: Wanted = {}
+        raise build_api_error(400, "instructions are required")
+    if unknown_fields := sorted(set(body) - {"comment", "environmentKey", "instructions"}):
+        raise build_api_error(400, f"Unknown field {unknown_fields[0]}")
+    changes: FlagChanges = {}
     for instruction in body["instructions"]:
         kind = instruction.get("kind") if isinstance(instruction, dict) else instruction
         if kind not in ("turnFlagOff", "turnFlagOn"):
-            raise refused(400, f"Unknown instruction kind {kind}")
-        wanted["on"] = kind == "turnFlagOn"
-    return str(body.get("environmentKey", "")), wanted
+            raise build_api_error(400, f"Unknown instruction kind {kind}")
+        changes["on"] = kind == "turnFlagOn"
+    return str(body.get("environmentKey", "")), changes
 
 
-def patched(body: Any, flag: dict[str, Any]) -> tuple[str, Wanted]:
-    """The same from a JSON Patch, which is applied whole or not at all: a `test` that fails refuses it.
+def parse_json_patch(body: Any, flag: dict[str, Any]) -> tuple[str, FlagChanges]:
+    """Return the environment key and the changes of a JSON Patch. A failed `test` aborts it with 409.
 
-    A semantic patch with the wrong content type ends here, with 400.
+    A semantic patch sent with the wrong content type is rejected here with 400.
     """
     patch = body.get("patch") if isinstance(body, dict) else body
     if not isinstance(patch, list) or not patch:
-        raise refused(400, "The body is not a JSON Patch. A semantic patch needs its own content type.")
-    where, wanted = "", Wanted()
+        raise build_api_error(400, "The body is not a JSON Patch. A semantic patch needs its own content type.")
+    environment, changes = "", FlagChanges()
     for operation in patch:
         if not isinstance(operation, dict):
-            raise refused(400, "Each operation of a JSON Patch is an object.")
-        parts = str(operation.get("path", "")).strip("/").split("/")
+            raise build_api_error(400, "Each operation of a JSON Patch is an object.")
+        segments = str(operation.get("path", "")).strip("/").split("/")
         if operation.get("op") == "test":
-            if _at(flag, parts) != operation.get("value"):
-                raise refused(409, f"The test of {operation.get('path')} failed: the flag was changed meanwhile.")
-        elif operation.get("op") in ("add", "replace", "remove") and parts[0] == "environments" and parts[2:] in _PATHS:
-            if operation["op"] != "add" and _at(flag, parts) is None:
-                raise refused(400, f"There is nothing at {operation['path']}.")
-            where, wanted[parts[2]] = parts[1], operation.get("value")
+            if _get_at_path(flag, segments) != operation.get("value"):
+                raise build_api_error(
+                    409, f"The test of {operation.get('path')} failed: the flag was changed meanwhile."
+                )
+        elif (
+            operation.get("op") in ("add", "replace", "remove")
+            and segments[0] == "environments"
+            and segments[2:] in _PATCHABLE_PATHS
+        ):
+            if operation["op"] != "add" and _get_at_path(flag, segments) is None:
+                raise build_api_error(400, f"There is nothing at {operation['path']}.")
+            environment, changes[segments[2]] = segments[1], operation.get("value")
         else:
-            raise refused(400, "Only the settings of an environment can be changed here.")
-    if not wanted:
-        raise refused(400, "The JSON Patch changes nothing.")
-    return where, wanted
+            raise build_api_error(400, "Only the settings of an environment can be changed here.")
+    if not changes:
+        raise build_api_error(400, "The JSON Patch changes nothing.")
+    return environment, changes
 
 
-_PATHS = [[part] for part in PARTS]
+_PATCHABLE_PATHS = [[field] for field in PATCHABLE_FIELDS]
 
 
-def _at(flag: Any, parts: list[str]) -> Any:
-    for part in parts:
-        flag = flag.get(part) if isinstance(flag, dict) else None
-    return flag
+def _get_at_path(node: Any, segments: list[str]) -> Any:
+    for segment in segments:
+        node = node.get(segment) if isinstance(node, dict) else None
+    return node
 
 
-def comment(body: Any) -> str:
-    """The comment that came with a change."""
+def get_comment(body: Any) -> str:
     return str(body.get("comment", "")) if isinstance(body, dict) else ""

@@ -1,18 +1,21 @@
-"""The LaunchDarkly projects at the first start, and how to connect to them."""
+"""Seed data and connection details for the LaunchDarkly simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 ENVIRONMENTS = ("production", "staging")
 
 
-def start(epoch: float) -> State:
-    """A project with its flags for every organisation, called like the hosting project."""
-    projects = {o.slug: _project(o, int((epoch - o.releases[-1].age) * 1000)) for o in ORGANISATIONS}
+def build_initial_state(epoch: float) -> State:
+    """Seed one project with flags per organisation, named after its hosting project."""
+    projects = {
+        organisation.slug: _build_project(organisation, int((epoch - organisation.releases[-1].age) * 1000))
+        for organisation in ORGANISATIONS
+    }
     return {
-        "simulation": habits(
+        "simulation": default_settings(
             requires_approval=False,
             conflicts=0,
             version_on_no_change=False,
@@ -20,69 +23,85 @@ def start(epoch: float) -> State:
             role="writer",
             scheduled=[],
         ),
-        "tokens": {token(o): o.slug for o in ORGANISATIONS},
+        "tokens": {get_token(organisation): organisation.slug for organisation in ORGANISATIONS},
         "accounts": projects,
         "audit": [],
         "requests": {},
     }
 
 
-def token(organisation: Organisation) -> str:
-    """The access token of an organisation."""
+def get_token(organisation: Organisation) -> str:
+    """Return the organisation's access token."""
     return f"api-simulated-{organisation.slug}"
 
 
-def sdk_key(project: str, environment: str) -> str:
-    """The key with which an application reads the flags of an environment."""
+def get_sdk_key(project: str, environment: str) -> str:
+    """Return the SDK key with which applications read an environment's flags."""
     return f"sdk-simulated-{project}-{environment}"
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {organisation.slug: described(state, organisation) for organisation in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    """Return each organisation's connection details, with the first organisation's at the top level."""
+    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def described(state: State, organisation: Organisation) -> dict[str, Any]:
-    """One organisation's settings, credentials and flags."""
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+    """Return one organisation's settings, credentials and flags."""
     flags = state["accounts"][organisation.slug]["flags"]
     return {
         "settings": {"project_key": organisation.project_name, "environment_key": "production"},
-        "credentials": {"token": token(organisation)},
+        "credentials": {"token": get_token(organisation)},
         "objects": {
             "flags": {key: flag["environments"]["production"]["on"] for key, flag in flags.items()},
-            "sdk_key": sdk_key(organisation.project_name, "production"),
+            "sdk_key": get_sdk_key(organisation.project_name, "production"),
         },
     }
 
 
-def add(state: State, organisation: Organisation, at_ms: int) -> None:
-    """Puts an organisation with its project and flags into the world."""
-    state["tokens"][token(organisation)] = organisation.slug
-    state["accounts"][organisation.slug] = _project(organisation, at_ms)
+def add_organisation(state: State, organisation: Organisation, at_ms: int) -> None:
+    """Add an organisation's token, project and flags to the state."""
+    state["tokens"][get_token(organisation)] = organisation.slug
+    state["accounts"][organisation.slug] = _build_project(organisation, at_ms)
 
 
-def _project(organisation: Organisation, at_ms: int) -> dict[str, Any]:
+def _build_project(organisation: Organisation, at_ms: int) -> dict[str, Any]:
     return {
         "project": organisation.project_name,
-        "flags": {key: _new_flag(organisation, key, on, at_ms) for key, on in organisation.flags.items()},
+        "flags": {key: _build_flag(organisation, key, on, at_ms) for key, on in organisation.flags.items()},
     }
 
 
-def _new_flag(organisation: Organisation, key: str, on: bool, at_ms: int) -> dict[str, Any]:
-    def place(is_on: bool) -> dict[str, Any]:
+def _build_flag(organisation: Organisation, key: str, on: bool, at_ms: int) -> dict[str, Any]:
+    def build_environment(is_on: bool) -> dict[str, Any]:
         return {
-            "on": is_on, "archived": False, "version": 7, "lastModified": at_ms, "offVariation": 1,
-            "fallthrough": {"variation": 0}, "rules": [], "targets": [], "contextTargets": [],
+            "on": is_on,
+            "archived": False,
+            "version": 7,
+            "lastModified": at_ms,
+            "offVariation": 1,
+            "fallthrough": {"variation": 0},
+            "rules": [],
+            "targets": [],
+            "contextTargets": [],
             "prerequisites": [],
-        }  # fmt: skip
+        }
 
     return {
-        "key": key, "name": key.replace("-", " ").capitalize(), "kind": "boolean", "_version": 12,
-        "project": organisation.project_name, "creationDate": at_ms - 86_400_000, "archived": False,
-        "deprecated": False, "temporary": True, "tags": ["release"],
-        "variations": [{"_id": f"{key}-yes", "value": True, "name": "on"},
-                       {"_id": f"{key}-no", "value": False, "name": "off"}],
+        "key": key,
+        "name": key.replace("-", " ").capitalize(),
+        "kind": "boolean",
+        "_version": 12,
+        "project": organisation.project_name,
+        "creationDate": at_ms - 86_400_000,
+        "archived": False,
+        "deprecated": False,
+        "temporary": True,
+        "tags": ["release"],
+        "variations": [
+            {"_id": f"{key}-yes", "value": True, "name": "on"},
+            {"_id": f"{key}-no", "value": False, "name": "off"},
+        ],
         "defaults": {"onVariation": 0, "offVariation": 1},
-        "environments": {name: place(on if name == "production" else True) for name in ENVIRONMENTS},
-    }  # fmt: skip
+        "environments": {name: build_environment(on if name == "production" else True) for name in ENVIRONMENTS},
+    }

@@ -1,23 +1,26 @@
-"""The Lighthouse CI simulator: a project with builds for each organisation, measured when its releases went live.
+"""The Lighthouse CI simulator: one project per organisation, with a build for each release that went live.
 
-Its own client can upload builds: lookup by token, build, runs, seal. Settings: `password` (""; otherwise Basic sign-in
-is asked for), `averages` (false: statistics as an old server names them). Deed: `measure` {organisation, hash, scores?
-{category: 0 to 1}, branch?}: CI measures again.
+The real Lighthouse CI client can upload to it: look up by token, create a build, add runs, seal.
+
+Settings: `password` (""; if set, basic authentication is required), `averages` (false; true: use the statistic names of
+old servers).
+
+Control action: `measure` {organisation, hash, scores? {category: 0 to 1}, branch?} adds a new build.
 """
 
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator
 
-from . import projects, uploading
-from .seed import describe, start
-from .server import guard, refuse
+from . import projects, uploads
+from .seed import build_initial_state, describe
+from .server import authenticate, build_error_response
 
 SIMULATOR = Simulator(
     slug="lighthouse",
-    routes=Routes().merge(uploading.ROUTES, projects.ROUTES),
-    start=start,
+    routes=Routes().merge(uploads.ROUTES, projects.ROUTES),
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    controls={"measure": uploading.measure},
-    guard=guard,
+    error_response=build_error_response,
+    control_actions={"measure": uploads.add_sealed_build},
+    authorize=authenticate,
 )

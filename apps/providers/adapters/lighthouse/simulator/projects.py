@@ -1,115 +1,157 @@
-"""What can be read: projects, builds, their ancestors, runs and statistics."""
+"""Simulated Lighthouse CI read endpoints: projects, builds, ancestors, runs and statistics."""
 
 import json
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .server import PLAIN, build_of, missing, project_of, shown_build, shown_project
+from .server import (
+    PLAIN_TEXT_HEADERS,
+    build_not_found_error,
+    require_build,
+    require_project,
+    serialize_build,
+    serialize_project,
+)
 
 ROUTES = Routes()
 
 
 @ROUTES.add("GET", "/version")
-def version(world: World, request: Request) -> Response:
-    """Which server it is, as plain text."""
-    return Response(200, b"0.15.1", PLAIN)
+def get_version(world: World, request: Request) -> Response:
+    """Return the server version as plain text."""
+    return Response(200, b"0.15.1", PLAIN_TEXT_HEADERS)
 
 
 @ROUTES.add("GET", "/healthz")
-def health(world: World, request: Request) -> Response:
-    """Whether it is there."""
-    return Response(200, b"healthy", PLAIN)
+def get_health(world: World, request: Request) -> Response:
+    return Response(200, b"healthy", PLAIN_TEXT_HEADERS)
 
 
 @ROUTES.add("GET", "/v1/projects")
-def index(world: World, request: Request) -> Response:
-    """Every project, without its token."""
-    return answer(200, [shown_project(project) for project in world.state("lighthouse")["projects"].values()])
+def list_projects(world: World, request: Request) -> Response:
+    """List all projects, without their tokens."""
+    return json_response(
+        200, [serialize_project(project) for project in world.state("lighthouse")["projects"].values()]
+    )
 
 
 @ROUTES.add("GET", "/v1/projects/{project}")
-def show(world: World, request: Request, project: str) -> Response:
-    """One project by id or `slug:…`."""
-    return answer(200, shown_project(project_of(world, project)))
+def get_project(world: World, request: Request, project: str) -> Response:
+    """Return a project by ID or `slug:…`."""
+    return json_response(200, serialize_project(require_project(world, project)))
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/builds")
-def builds(world: World, request: Request, project: str) -> Response:
-    """Builds, newest first, by branch, hash and lifecycle; ten unless asked for more. An unknown project has none."""
-    own = next((one for one in world.state("lighthouse")["projects"].values() if one["id"] == project), None)
-    if own is None:
-        return answer(200, [])
-    found = own["builds"]
+def list_builds(world: World, request: Request, project: str) -> Response:
+    """List builds by branch, hash and lifecycle, latest first (ten by default). Empty for an unknown project."""
+    project_record = next(
+        (candidate for candidate in world.state("lighthouse")["projects"].values() if candidate["id"] == project), None
+    )
+    if project_record is None:
+        return json_response(200, [])
+    matches = project_record["builds"]
     for name in ("branch", "hash", "lifecycle"):
-        if wanted := request.first(name):
-            found = [one for one in found if one[name] == wanted]
-    newest = sorted(found, key=lambda one: -one["at"])[: request.number("limit", 10)]
-    return answer(200, [shown_build(own, one) for one in newest])
+        if filter_value := request.query_param(name):
+            matches = [build for build in matches if build[name] == filter_value]
+    latest = sorted(matches, key=lambda build: -build["at"])[: request.int_query_param("limit", 10)]
+    return json_response(200, [serialize_build(project_record, build) for build in latest])
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/branches")
-def branches(world: World, request: Request, project: str) -> Response:
-    """The branches that have builds."""
-    names = sorted({build["branch"] for build in project_of(world, project)["builds"]}, reverse=True)
-    return answer(200, [{"branch": name} for name in names])
+def list_branches(world: World, request: Request, project: str) -> Response:
+    """List the branches that have builds."""
+    names = sorted({build["branch"] for build in require_project(world, project)["builds"]}, reverse=True)
+    return json_response(200, [{"branch": name} for name in names])
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/builds/{build}")
-def build(world: World, request: Request, project: str, build: str) -> Response:
-    """One build."""
-    own = project_of(world, project)
-    return answer(200, shown_build(own, build_of(own, build)))
+def get_build(world: World, request: Request, project: str, build: str) -> Response:
+    project_record = require_project(world, project)
+    return json_response(200, serialize_build(project_record, require_build(project_record, build)))
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/builds/{build}/ancestor")
-def ancestor(world: World, request: Request, project: str, build: str) -> Response:
-    """The build of the base branch to compare with: by the ancestor's hash, else the one before."""
-    own = project_of(world, project)
-    this = build_of(own, build)
-    based = [one for one in own["builds"] if one["branch"] == own["baseBranch"] and one is not this]
-    by_hash = [one for one in based if this["ancestor"] and one["hash"] == this["ancestor"]]
-    before = sorted((one for one in based if one["at"] <= this["at"]), key=lambda one: -one["at"])
-    found = next(iter([*by_hash, *before]), None)
-    if found is None:
-        raise missing()
-    return answer(200, shown_build(own, found))
+def get_ancestor(world: World, request: Request, project: str, build: str) -> Response:
+    """Return the base branch build to compare with: the one with the ancestor hash, or else the previous one."""
+    project_record = require_project(world, project)
+    build_record = require_build(project_record, build)
+    base_builds = [
+        candidate
+        for candidate in project_record["builds"]
+        if candidate["branch"] == project_record["baseBranch"] and candidate is not build_record
+    ]
+    by_hash = [
+        candidate
+        for candidate in base_builds
+        if build_record["ancestor"] and candidate["hash"] == build_record["ancestor"]
+    ]
+    earlier = sorted(
+        (candidate for candidate in base_builds if candidate["at"] <= build_record["at"]),
+        key=lambda candidate: -candidate["at"],
+    )
+    ancestor = next(iter([*by_hash, *earlier]), None)
+    if ancestor is None:
+        raise build_not_found_error()
+    return json_response(200, serialize_build(project_record, ancestor))
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/builds/{build}/runs")
-def runs(world: World, request: Request, project: str, build: str) -> Response:
-    """The runs of a build with their reports."""
-    own = project_of(world, project)
-    this = build_of(own, build)
-    return answer(200, [_run(own, this, number, run) for number, run in enumerate(this["runs"])])
+def list_runs(world: World, request: Request, project: str, build: str) -> Response:
+    project_record = require_project(world, project)
+    build_record = require_build(project_record, build)
+    return json_response(
+        200,
+        [_serialize_run(project_record, build_record, number, run) for number, run in enumerate(build_record["runs"])],
+    )
 
 
 @ROUTES.add("GET", "/v1/projects/{project}/builds/{build}/statistics")
-def statistics(world: World, request: Request, project: str, build: str) -> Response:
-    """The scores of a build by page; of one that is not sealed there are none yet."""
-    own = project_of(world, project)
-    this = build_of(own, build)
-    if this["lifecycle"] != "sealed":
-        return answer(200, [])
-    old = world.settings("lighthouse")["averages"]
-    return answer(200, [one for run in this["runs"] for one in _statistics(own, this, run, old)])
+def list_statistics(world: World, request: Request, project: str, build: str) -> Response:
+    """List a build's scores by page. An unsealed build has none."""
+    project_record = require_project(world, project)
+    build_record = require_build(project_record, build)
+    if build_record["lifecycle"] != "sealed":
+        return json_response(200, [])
+    use_averages = world.settings("lighthouse")["averages"]
+    return json_response(
+        200,
+        [
+            statistic
+            for run in build_record["runs"]
+            for statistic in _build_statistics(project_record, build_record, run, use_averages)
+        ],
+    )
 
 
-def _statistics(own: dict[str, Any], this: dict[str, Any], run: dict[str, Any], old: bool) -> list[dict[str, Any]]:
-    kinds = ("average", "min", "max") if old else ("median", "min", "max")
-    base = {"projectId": own["id"], "buildId": this["id"], "url": run["url"], "version": 1 if old else 2}
-    made = [
-        {**base, "name": f"category_{category}_{kind}", "value": run["scores"].get(category, -1)}
+def _build_statistics(
+    project: dict[str, Any], build: dict[str, Any], run: dict[str, Any], use_averages: bool
+) -> list[dict[str, Any]]:
+    aggregates = ("average", "min", "max") if use_averages else ("median", "min", "max")
+    common_fields = {
+        "projectId": project["id"],
+        "buildId": build["id"],
+        "url": run["url"],
+        "version": 1 if use_averages else 2,
+    }
+    statistics = [
+        {**common_fields, "name": f"category_{category}_{aggregate}", "value": run["scores"].get(category, -1)}
         for category in ("performance", "accessibility", "best-practices", "seo", "pwa")
-        for kind in kinds
+        for aggregate in aggregates
     ]
-    return [{"id": f"{this['id'][:-4]}{number:04d}", **one} for number, one in enumerate(made)]
+    return [{"id": f"{build['id'][:-4]}{number:04d}", **statistic} for number, statistic in enumerate(statistics)]
 
 
-def _run(own: dict[str, Any], this: dict[str, Any], number: int, run: dict[str, Any]) -> dict[str, Any]:
+def _serialize_run(project: dict[str, Any], build: dict[str, Any], number: int, run: dict[str, Any]) -> dict[str, Any]:
     report = {"finalUrl": run["url"], "categories": {key: {"score": value} for key, value in run["scores"].items()}}
-    key = f"{this['id'][:-4]}{number:04d}"
-    return {"id": key, "projectId": own["id"], "buildId": this["id"], "representative": True, "url": run["url"],
-            "lhr": json.dumps(report)}  # fmt: skip
+    key = f"{build['id'][:-4]}{number:04d}"
+    return {
+        "id": key,
+        "projectId": project["id"],
+        "buildId": build["id"],
+        "representative": True,
+        "url": run["url"],
+        "lhr": json.dumps(report),
+    }

@@ -1,79 +1,92 @@
-"""The server: its one password, how it refuses, and how it words projects, builds and moments."""
+"""Authentication, errors, lookups and serializers for the Lighthouse CI simulator."""
 
 import base64
 from datetime import UTC, datetime
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
-PLAIN = {"content-type": "text/plain; charset=utf-8"}
-
-
-def refuse(refusal: Refusal) -> Response:
-    """An error as Express gives it: plain text for 404, otherwise a message."""
-    if refusal.status == 404:
-        return Response(404, b"Not Found", PLAIN)
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"message": refusal.message}, **extra)
+PLAIN_TEXT_HEADERS = {"content-type": "text/plain; charset=utf-8"}
 
 
-def missing() -> Refused:
-    """404 for what is not there."""
-    return Refused(Response(404, b"Not Found", PLAIN))
+def build_error_response(error: ErrorDetails) -> Response:
+    """Return an error response as Express does: plain text for 404, otherwise a JSON message."""
+    if error.status == 404:
+        return Response(404, b"Not Found", PLAIN_TEXT_HEADERS)
+    headers = {"retry_after": error.retry_after} if error.retry_after else {}
+    return json_response(error.status, {"message": error.message}, **headers)
 
 
-def unacceptable(message: str) -> Refused:
-    """422 for what the storage does not take."""
-    return Refused(answer(422, {"message": message}))
+def build_not_found_error() -> HttpError:
+    return HttpError(Response(404, b"Not Found", PLAIN_TEXT_HEADERS))
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 without the password, where there is one; the health address is open."""
+def build_validation_error(message: str) -> HttpError:
+    """Return the 422 error for data that the storage layer rejects."""
+    return HttpError(json_response(422, {"message": message}))
+
+
+def authenticate(world: World, request: Request) -> Response | None:
+    """Require basic authentication if a password is set. The health endpoint is public."""
     password = world.settings("lighthouse")["password"]
     if not password or request.path == "/healthz":
         return None
-    word = base64.b64encode(f"lhci:{password}".encode()).decode()
-    if request.headers.get("authorization") == f"Basic {word}":
+    basic_auth = base64.b64encode(f"lhci:{password}".encode()).decode()
+    if request.headers.get("authorization") == f"Basic {basic_auth}":
         return None
     return Response(401, b"", {"www-authenticate": "Basic"})
 
 
-def project_of(world: World, key: str) -> dict[str, Any]:
-    """The project with this id or, behind `slug:`, slug."""
+def require_project(world: World, key: str) -> dict[str, Any]:
+    """Return the project by ID or `slug:…`. Aborts with 404 otherwise."""
     for project in world.state("lighthouse")["projects"].values():
         if key in (project["id"], f"slug:{project['slug']}"):
-            found: dict[str, Any] = project
-            return found
-    raise missing()
+            match: dict[str, Any] = project
+            return match
+    raise build_not_found_error()
 
 
-def build_of(project: dict[str, Any], key: str) -> dict[str, Any]:
-    """A build of the project."""
+def require_build(project: dict[str, Any], build_id: str) -> dict[str, Any]:
+    """Return the project's build by ID. Aborts with 404 otherwise."""
     for build in project["builds"]:
-        if build["id"] == key:
-            found: dict[str, Any] = build
-            return found
-    raise missing()
+        if build["id"] == build_id:
+            match: dict[str, Any] = build
+            return match
+    raise build_not_found_error()
 
 
-def shown_project(project: dict[str, Any], *, token: bool = False) -> dict[str, Any]:
-    """A project as the API words it; its token only to whoever sent it."""
-    names = ("id", "slug", "name", "baseBranch", "externalUrl")
-    return {**{name: project[name] for name in names}, "token": project["token"] if token else "", "adminToken": ""}
-
-
-def shown_build(project: dict[str, Any], build: dict[str, Any]) -> dict[str, Any]:
-    """A build as the API words it."""
-    at = moment(build["at"])
+def serialize_project(project: dict[str, Any], *, include_token: bool = False) -> dict[str, Any]:
+    """Serialize a project. Its build token is included only for a caller that already sent it."""
+    public_fields = ("id", "slug", "name", "baseBranch", "externalUrl")
     return {
-        "id": build["id"], "projectId": project["id"], "lifecycle": build["lifecycle"], "hash": build["hash"],
-        "branch": build["branch"], "commitMessage": build["message"], "author": build["author"], "avatarUrl": "",
-        "ancestorHash": build["ancestor"], "externalBuildUrl": "", "runAt": at, "committedAt": at,
-        "ancestorCommittedAt": at, "createdAt": at, "updatedAt": at,
-    }  # fmt: skip
+        **{name: project[name] for name in public_fields},
+        "token": project["token"] if include_token else "",
+        "adminToken": "",
+    }
 
 
-def moment(at: float) -> str:
-    """A moment as JavaScript writes it."""
-    return datetime.fromtimestamp(at, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+def serialize_build(project: dict[str, Any], build: dict[str, Any]) -> dict[str, Any]:
+    timestamp = format_timestamp(build["at"])
+    return {
+        "id": build["id"],
+        "projectId": project["id"],
+        "lifecycle": build["lifecycle"],
+        "hash": build["hash"],
+        "branch": build["branch"],
+        "commitMessage": build["message"],
+        "author": build["author"],
+        "avatarUrl": "",
+        "ancestorHash": build["ancestor"],
+        "externalBuildUrl": "",
+        "runAt": timestamp,
+        "committedAt": timestamp,
+        "ancestorCommittedAt": timestamp,
+        "createdAt": timestamp,
+        "updatedAt": timestamp,
+    }
+
+
+def format_timestamp(epoch: float) -> str:
+    """Format a timestamp like JavaScript's `toISOString`."""
+    return datetime.fromtimestamp(epoch, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -1,41 +1,41 @@
-"""The Linear simulator: issues, comments, links and statuses over GraphQL, as the official SDK asks for them.
+"""The Linear simulator: issues, comments, links and statuses over GraphQL, compatible with the official SDK.
 
-Errors stand in the body with status 200, sign-in errors with 400 or 401, the rate limit with 400 or 429. An id that the
-client chose is taken once; the same again is an error about the input. A link to an address that the issue has already
-is updated.
+Field errors are returned in the body with status 200, authentication errors with 400 or 401, and rate limits with 400
+or 429. Reusing a client-generated ID is an input error. Linking a URL that the issue already has updates the link.
 
-Settings: `rights` (write | read), `limit_status` (400: what a rate limit answers with; or 429), `reset_in` (ms | s: the
-unit of the reset headers), `requests_left` (1400), `issue_limit` (null: none), `upserts_links` (true; false: a second
-link to the same address is an error). Deeds: `move` {identifier, status}, `remove` {identifier}, `join` {organisation,
-versions}.
+Settings: `rights` (write | read), `limit_status` (400 | 429: status of a rate-limited response), `reset_in` (ms | s:
+unit of the reset headers), `requests_left` (1400), `issue_limit` (null: unlimited), `upserts_links` (true; false: a
+duplicate link is an error).
+
+Control actions: `move` {identifier, status}, `remove` {identifier}, `join` {organisation, versions}.
 """
 
-from apps.providers.simulation.graphql import kind_of
-from apps.providers.simulation.messages import Malformed, Request
+from apps.providers.simulation.graphql import get_operation_type
+from apps.providers.simulation.messages import MalformedRequestError, Request
 from apps.providers.simulation.world import Simulator
 
-from .access import finish, guard, refuse
-from .control_actions import DEEDS
-from .seed import describe, start
-from .serving import ROUTES
+from .access import add_rate_limit_headers, authenticate, build_error_response
+from .control_actions import CONTROL_ACTIONS
+from .routes import ROUTES
+from .seed import build_initial_state, describe
 
 
-def mutates(request: Request) -> bool:
-    """Whether a request may change something: GraphQL is always POST and tells in its document."""
+def is_mutation(request: Request) -> bool:
+    """Return True for a GraphQL mutation. Queries also use POST, so the document must be parsed."""
     try:
-        return request.method == "POST" and kind_of(request.object()) == "mutation"
-    except Malformed:
+        return request.method == "POST" and get_operation_type(request.json_object()) == "mutation"
+    except MalformedRequestError:
         return False
 
 
 SIMULATOR = Simulator(
     slug="linear",
     routes=ROUTES,
-    start=start,
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    guard=guard,
-    mutates=mutates,
-    finish=finish,
+    error_response=build_error_response,
+    control_actions=CONTROL_ACTIONS,
+    authorize=authenticate,
+    mutates=is_mutation,
+    finalize_response=add_rate_limit_headers,
 )

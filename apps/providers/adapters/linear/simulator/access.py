@@ -1,14 +1,14 @@
-"""Who asks the Linear simulator, how it refuses, and what it says of its budgets."""
+"""Authentication, errors and rate limit headers for the Linear simulator."""
 
 from typing import Any
 
-from apps.providers.simulation.graphql import Problem
-from apps.providers.simulation.messages import Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.graphql import FieldError
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
 Workspace = dict[str, Any]
 HOUR = 3600
-KINDS = {
+ERROR_TYPES_BY_STATUS = {
     400: "invalid input",
     401: "authentication error",
     402: "usage limit exceeded",
@@ -19,68 +19,84 @@ KINDS = {
     429: "ratelimited",
     503: "network error",
 }
-CODES = {"authentication error": "AUTHENTICATION_ERROR", "ratelimited": "RATELIMITED", "forbidden": "FORBIDDEN"}
-BEARER = "It looks like you're trying to use an API key as a Bearer token. Remove the Bearer prefix from the header."
+ERROR_CODES = {"authentication error": "AUTHENTICATION_ERROR", "ratelimited": "RATELIMITED", "forbidden": "FORBIDDEN"}
+API_KEY_AS_BEARER_MESSAGE = (
+    "It looks like you're trying to use an API key as a Bearer token. Remove the Bearer prefix from the header."
+)
 
 
-def error(kind: str, message: str, words: str = "") -> dict[str, Any]:
-    """One entry of `errors`, with the extensions that the SDK reads."""
-    user = kind in ("invalid input", "user error", "usage limit exceeded", "authentication error")
-    told = {"userPresentableMessage": words or message} if user else {}
-    code = CODES.get(kind, "INPUT_ERROR" if user else "INTERNAL_SERVER_ERROR")
-    return {"message": message, "extensions": {"type": kind, "code": code, "userError": user, **told}}
+def build_error(error_type: str, message: str, user_message: str = "") -> dict[str, Any]:
+    """Return an entry for `errors`, with the extensions that the SDK reads."""
+    is_user_error = error_type in ("invalid input", "user error", "usage limit exceeded", "authentication error")
+    user_fields = {"userPresentableMessage": user_message or message} if is_user_error else {}
+    code = ERROR_CODES.get(error_type, "INPUT_ERROR" if is_user_error else "INTERNAL_SERVER_ERROR")
+    return {
+        "message": message,
+        "extensions": {"type": error_type, "code": code, "userError": is_user_error, **user_fields},
+    }
 
 
-def problem(kind: str, message: str, words: str = "") -> Problem:
-    """The same, to be raised for one field."""
-    made = error(kind, message, words)
-    return Problem(made["message"], extensions=made["extensions"])
+def build_field_error(error_type: str, message: str, user_message: str = "") -> FieldError:
+    """Return an exception that fails a single GraphQL field."""
+    entry = build_error(error_type, message, user_message)
+    return FieldError(entry["message"], extensions=entry["extensions"])
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error of the whole request."""
-    kind = KINDS.get(refusal.status, "internal error" if refusal.status >= 500 else "invalid input")
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"errors": [error(kind, refusal.message)]}, **extra)
+def build_error_response(error: ErrorDetails) -> Response:
+    """Return a request-level error response in Linear's format."""
+    error_type = ERROR_TYPES_BY_STATUS.get(error.status, "internal error" if error.status >= 500 else "invalid input")
+    headers = {"retry_after": error.retry_after} if error.retry_after else {}
+    return json_response(error.status, {"errors": [build_error(error_type, error.message)]}, **headers)
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """Refuses a missing or unknown token, a key after Bearer or a token without, and an empty budget."""
-    given = request.headers.get("authorization", "")
-    bare = given.removeprefix("Bearer ")
-    known = world.state("linear")["tokens"].get(bare)
-    if known is None:
-        return answer(401, {"errors": [error("authentication error", "Authentication required, not authenticated")]})
-    if (given != bare) is not known["oauth"]:
-        return answer(
-            400, {"errors": [error("authentication error", BEARER if given != bare else "Bearer is missing")]}
+def authenticate(world: World, request: Request) -> Response | None:
+    """Reject an unknown token, a wrong or missing Bearer prefix, and requests over the rate limit."""
+    header = request.headers.get("authorization", "")
+    token = header.removeprefix("Bearer ")
+    token_record = world.state("linear")["tokens"].get(token)
+    if token_record is None:
+        return json_response(
+            401, {"errors": [build_error("authentication error", "Authentication required, not authenticated")]}
         )
-    habits = world.settings("linear")
-    if habits["requests_left"] <= 0:
-        return answer(habits["limit_status"], {"errors": [error("ratelimited", "Rate limit exceeded")]})
+    if (header != token) is not token_record["oauth"]:
+        return json_response(
+            400,
+            {
+                "errors": [
+                    build_error(
+                        "authentication error", API_KEY_AS_BEARER_MESSAGE if header != token else "Bearer is missing"
+                    )
+                ]
+            },
+        )
+    settings = world.settings("linear")
+    if settings["requests_left"] <= 0:
+        return json_response(settings["limit_status"], {"errors": [build_error("ratelimited", "Rate limit exceeded")]})
     return None
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Puts the budgets on an answer."""
-    habits = world.settings("linear")
-    reset = int(world.now()) + 30
-    left = max(habits["requests_left"], 0)
-    told = {"requests-limit": 1500, "requests-remaining": left, "complexity-limit": 250000}
-    told |= {"complexity-remaining": 249000, "requests-reset": reset * (1000 if habits["reset_in"] == "ms" else 1)}
-    response.headers = {**{f"x-ratelimit-{name}": str(value) for name, value in told.items()}, **response.headers}
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    settings = world.settings("linear")
+    reset_at = int(world.now()) + 30
+    remaining = max(settings["requests_left"], 0)
+    limits = {"requests-limit": 1500, "requests-remaining": remaining, "complexity-limit": 250000}
+    limits |= {
+        "complexity-remaining": 249000,
+        "requests-reset": reset_at * (1000 if settings["reset_in"] == "ms" else 1),
+    }
+    response.headers = {**{f"x-ratelimit-{name}": str(value) for name, value in limits.items()}, **response.headers}
     return response
 
 
-def workspace_of(world: World, request: Request) -> Workspace:
-    """The workspace whose token was sent (the guard has let it in)."""
+def get_workspace(world: World, request: Request) -> Workspace:
+    """Return the token's workspace. The request must already be authenticated."""
     state = world.state("linear")
     token = request.headers["authorization"].removeprefix("Bearer ")
-    found: Workspace = state["workspaces"][state["tokens"][token]["organisation"]]
-    return found
+    workspace: Workspace = state["workspaces"][state["tokens"][token]["organisation"]]
+    return workspace
 
 
-def writing(world: World) -> None:
-    """Raises a problem when the token may only read."""
+def require_write_permission(world: World) -> None:
+    """Raise a “forbidden” field error if the token is read-only."""
     if world.settings("linear")["rights"] == "read":
-        raise problem("forbidden", "Invalid scope: `write` required")
+        raise build_field_error("forbidden", "Invalid scope: `write` required")

@@ -1,44 +1,48 @@
-"""What happens at Linear by other hands: an issue moves or goes, a new customer comes."""
+"""Control actions that simulate external changes in Linear."""
 
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import ordered
+from apps.providers.simulation.organisations import organisation_from_params
 from apps.providers.simulation.world import World
 
 from . import seed
 
-Order = dict[str, Any]
+Params = dict[str, Any]
 
 
-def move(world: World, order: Order) -> Order:
-    """Somebody changes the status of an issue: {identifier, status}."""
-    space, one = _found(world, str(order["identifier"]))
-    (wanted,) = (each for each in space["states"].values() if each["name"] == order["status"])
-    one.update({"state": wanted["id"], "changed": world.now()})
-    return {"status": wanted["name"]}
+def move_issue(world: World, params: Params) -> Params:
+    """Change an issue's status: {identifier, status}."""
+    workspace, issue = _find_issue(world, str(params["identifier"]))
+    (target_state,) = (state for state in workspace["states"].values() if state["name"] == params["status"])
+    issue.update({"state": target_state["id"], "changed": world.now()})
+    return {"status": target_state["name"]}
 
 
-def remove(world: World, order: Order) -> Order:
-    """Somebody deletes an issue: {identifier}."""
-    space, one = _found(world, str(order["identifier"]))
-    del space["issues"][one["id"]]
+def delete_issue(world: World, params: Params) -> Params:
+    """Delete an issue: {identifier}."""
+    workspace, issue = _find_issue(world, str(params["identifier"]))
+    del workspace["issues"][issue["id"]]
     return {}
 
 
-def join(world: World, order: Order) -> Order:
-    """A new customer with a workspace of its own."""
-    organisation = ordered(order)
-    seed.add(world.state("linear"), organisation, world.now())
-    return seed.described(world.state("linear"), organisation)
+def add_organisation(world: World, params: Params) -> Params:
+    """Add an organisation with its own workspace."""
+    organisation = organisation_from_params(params)
+    seed.add_organisation(world.state("linear"), organisation, world.now())
+    return seed.describe_organisation(world.state("linear"), organisation)
 
 
-def _found(world: World, identifier: str) -> tuple[dict[str, Any], dict[str, Any]]:
-    for space in world.state("linear")["workspaces"].values():
-        for one in space["issues"].values():
-            if identifier == f"{space['team']['key']}-{one['number']}":
-                return space, one
+def _find_issue(world: World, identifier: str) -> tuple[dict[str, Any], dict[str, Any]]:
+    for workspace in world.state("linear")["workspaces"].values():
+        for issue in workspace["issues"].values():
+            if identifier == f"{workspace['team']['key']}-{issue['number']}":
+                return workspace, issue
     raise LookupError(f"No issue {identifier}.")
 
 
-DEEDS: dict[str, Callable[[World, Order], Any]] = {"move": move, "remove": remove, "join": join}
+CONTROL_ACTIONS: dict[str, Callable[[World, Params], Any]] = {
+    "move": move_issue,
+    "remove": delete_issue,
+    "join": add_organisation,
+}

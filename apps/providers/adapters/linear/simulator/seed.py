@@ -1,4 +1,4 @@
-"""The Linear workspaces at the first start, and how to connect to them."""
+"""Seed data and connection details for the Linear simulator."""
 
 import hashlib
 import uuid
@@ -6,9 +6,9 @@ from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-STATES = (
+WORKFLOW_STATES = (
     ("Backlog", "backlog"),
     ("Todo", "unstarted"),
     ("In Progress", "started"),
@@ -17,38 +17,37 @@ STATES = (
     ("Canceled", "canceled"),
 )
 LABELS = ("incident", "migration")
-FIRST_NUMBER = 11
+FIRST_ISSUE_NUMBER = 11
 
 
-def iso(epoch: float) -> str:
-    """A moment as Linear writes it."""
+def format_timestamp(epoch: float) -> str:
     return datetime.fromtimestamp(epoch, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def id_of(*words: object) -> str:
-    """A UUID v4 that depends on nothing but the words."""
-    return str(uuid.UUID(bytes=hashlib.sha256(repr(words).encode()).digest()[:16], version=4))
+def derive_uuid(*parts: object) -> str:
+    """Return a deterministic UUID v4 derived from `parts`."""
+    return str(uuid.UUID(bytes=hashlib.sha256(repr(parts).encode()).digest()[:16], version=4))
 
 
-def api_key(organisation: Organisation) -> str:
-    """The personal API key of an organisation."""
-    return f"lin_api_simulated{organisation.key.lower()}"
+def get_api_key(organisation: Organisation) -> str:
+    """Return the organisation's personal API key."""
+    return f"lin_api_simulated{organisation.id_fragment.lower()}"
 
 
-def oauth_token(organisation: Organisation) -> str:
-    """The token of an OAuth app that is installed there."""
-    return f"lin_oauth_simulated{organisation.key.lower()}"
+def get_oauth_token(organisation: Organisation) -> str:
+    """Return the token of the OAuth app installed in the organisation's workspace."""
+    return f"lin_oauth_simulated{organisation.id_fragment.lower()}"
 
 
-def team_key(organisation: Organisation) -> str:
-    """What stands before the number of an issue."""
-    return organisation.key[:3]
+def get_team_key(organisation: Organisation) -> str:
+    """Return the prefix of the organisation's issue identifiers."""
+    return organisation.id_fragment[:3]
 
 
-def start(epoch: float) -> State:
-    """One workspace with one team for every organisation; a migration to compensate and a hotfix are in it."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one workspace and team per organisation, with a compensating migration issue and a hotfix issue."""
     state: State = {
-        "simulation": habits(
+        "simulation": default_settings(
             rights="write",
             limit_status=400,
             reset_in="ms",
@@ -60,59 +59,70 @@ def start(epoch: float) -> State:
         "workspaces": {},
     }
     for organisation in ORGANISATIONS:
-        add(state, organisation, epoch)
+        add_organisation(state, organisation, epoch)
     return state
 
 
-def add(state: State, organisation: Organisation, epoch: float) -> None:
-    """Puts an organisation with its workspace into the world."""
-    state["tokens"][api_key(organisation)] = {"organisation": organisation.slug, "oauth": False}
-    state["tokens"][oauth_token(organisation)] = {"organisation": organisation.slug, "oauth": True}
-    slug, key = organisation.slug, team_key(organisation)
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    """Add an organisation's tokens and workspace to the state."""
+    state["tokens"][get_api_key(organisation)] = {"organisation": organisation.slug, "oauth": False}
+    state["tokens"][get_oauth_token(organisation)] = {"organisation": organisation.slug, "oauth": True}
+    slug, key = organisation.slug, get_team_key(organisation)
     states = {
-        id_of(slug, name): {"id": id_of(slug, name), "name": name, "type": kind, "position": number}
-        for number, (name, kind) in enumerate(STATES)
+        derive_uuid(slug, name): {"id": derive_uuid(slug, name), "name": name, "type": state_type, "position": number}
+        for number, (name, state_type) in enumerate(WORKFLOW_STATES)
     }
-    space: dict[str, Any] = {
-        "id": id_of(slug),
+    workspace: dict[str, Any] = {
+        "id": derive_uuid(slug),
         "name": organisation.name,
         "slug": slug,
         "url": f"https://linear.app/{slug}",
         "at": epoch - 400 * DAY,
-        "team": {"id": id_of(slug, key), "key": key, "name": organisation.project_name},
+        "team": {"id": derive_uuid(slug, key), "key": key, "name": organisation.project_name},
         "states": states,
-        "users": [_user(slug, name, admin) for name, admin in (("Rollback Portal", True), ("Technical Lead", False))],
-        "labels": [{"id": id_of(slug, name), "name": name, "team": None} for name in LABELS],
+        "users": [
+            _build_user(slug, name, admin) for name, admin in (("Rollback Portal", True), ("Technical Lead", False))
+        ],
+        "labels": [{"id": derive_uuid(slug, name), "name": name, "team": None} for name in LABELS],
         **{name: {} for name in ("issues", "comments", "attachments")},
     }
-    state["workspaces"][slug] = space
-    titles = (
+    state["workspaces"][slug] = workspace
+    seed_issues = (
         ("Compensate the migration of share links", "In Progress"),
         ("Share links fail after the release", "Todo"),
     )
-    for number, (title, status) in enumerate(titles, start=FIRST_NUMBER):
-        made = {"id": id_of(slug, number), "number": number, "title": title, "state": id_of(slug, status)}
-        about: dict[str, Any] = {"description": None, "priority": 2, "labels": [], "assignee": None, "archived": None}
-        space["issues"][made["id"]] = {**made, **about, "at": epoch - DAY, "changed": epoch - DAY}
+    for number, (title, status) in enumerate(seed_issues, start=FIRST_ISSUE_NUMBER):
+        core_fields = {
+            "id": derive_uuid(slug, number),
+            "number": number,
+            "title": title,
+            "state": derive_uuid(slug, status),
+        }
+        details: dict[str, Any] = {"description": None, "priority": 2, "labels": [], "assignee": None, "archived": None}
+        workspace["issues"][core_fields["id"]] = {**core_fields, **details, "at": epoch - DAY, "changed": epoch - DAY}
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {organisation.slug: described(state, organisation) for organisation in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    """Return each organisation's connection details, with the first organisation's at the top level."""
+    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def described(state: State, organisation: Organisation) -> dict[str, Any]:
-    """One organisation's settings, credentials and objects."""
-    space = state["workspaces"][organisation.slug]
-    issues = {f"{space['team']['key']}-{one['number']}": one["title"] for one in space["issues"].values()}
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+    """Return one organisation's settings, credentials and seeded objects."""
+    workspace = state["workspaces"][organisation.slug]
+    issues = {f"{workspace['team']['key']}-{issue['number']}": issue["title"] for issue in workspace["issues"].values()}
     return {
-        "settings": {"team": space["team"]["key"]},
-        "credentials": {"token": api_key(organisation)},
-        "objects": {"issues": issues, "statuses": [name for name, _ in STATES], "team_id": space["team"]["id"]},
+        "settings": {"team": workspace["team"]["key"]},
+        "credentials": {"token": get_api_key(organisation)},
+        "objects": {
+            "issues": issues,
+            "statuses": [name for name, _ in WORKFLOW_STATES],
+            "team_id": workspace["team"]["id"],
+        },
     }
 
 
-def _user(slug: str, name: str, admin: bool) -> dict[str, Any]:
+def _build_user(slug: str, name: str, admin: bool) -> dict[str, Any]:
     email = f"{name.lower().replace(' ', '-')}@{slug}.example"
-    return {"id": id_of(slug, name), "name": name, "email": email, "admin": admin}
+    return {"id": derive_uuid(slug, name), "name": name, "email": email, "admin": admin}

@@ -1,196 +1,226 @@
-"""What the simulator keeps, as GraphQL objects: fields that take arguments or lead elsewhere are callables."""
+"""Stored records as GraphQL objects. Fields with arguments or relations are callables, resolved lazily."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from apps.providers.simulation.world import World
 
-from .access import Workspace, problem
-from .seed import iso
+from .access import Workspace, build_field_error
+from .seed import format_timestamp
 
 Arguments = dict[str, Any]
-Made = dict[str, Any]
-FIRST = 50
-UNSHARED = {"viewerHasOnlySharedAccess": False, "disallowedIssueFields": []}
+JsonObject = dict[str, Any]
+DEFAULT_PAGE_SIZE = 50
+SHARED_ACCESS_DEFAULTS = {"viewerHasOnlySharedAccess": False, "disallowedIssueFields": []}
 
 
-def issue(world: World, space: Workspace, one: Made) -> Made:
-    """An issue with its state, team, comments and links."""
-    key = f"{space['team']['key']}-{one['number']}"
-    times = {"createdAt": iso(one["at"]), "updatedAt": iso(one["changed"])}
-    empty = {"labelIds": one["labels"], "previousIdentifiers": [], "reactions": [], "reactionData": []}
-    numbers = {"number": one["number"], "priority": one["priority"], "boardOrder": 0, "sortOrder": 0}
-    names = ("No priority", "Urgent", "High", "Medium", "Low")
+def serialize_issue(world: World, workspace: Workspace, issue: JsonObject) -> JsonObject:
+    identifier = f"{workspace['team']['key']}-{issue['number']}"
+    timestamps = {"createdAt": format_timestamp(issue["at"]), "updatedAt": format_timestamp(issue["changed"])}
+    list_fields = {"labelIds": issue["labels"], "previousIdentifiers": [], "reactions": [], "reactionData": []}
+    numeric_fields = {"number": issue["number"], "priority": issue["priority"], "boardOrder": 0, "sortOrder": 0}
+    priority_labels = ("No priority", "Urgent", "High", "Medium", "Low")
     return {
-        "id": one["id"],
-        "identifier": key,
-        "title": one["title"],
-        "description": one["description"],
-        "url": f"{space['url']}/issue/{key}",
-        "branchName": f"portal/{key.lower()}",
-        "priorityLabel": names[one["priority"]],
+        "id": issue["id"],
+        "identifier": identifier,
+        "title": issue["title"],
+        "description": issue["description"],
+        "url": f"{workspace['url']}/issue/{identifier}",
+        "branchName": f"portal/{identifier.lower()}",
+        "priorityLabel": priority_labels[issue["priority"]],
         "prioritySortOrder": 0,
         "customerTicketCount": 0,
         "inheritsSharedAccess": False,
-        "sharedAccess": {"isShared": False, "sharedWithCount": 0, "sharedWithUsers": [], **UNSHARED},
-        "archivedAt": iso(one["archived"]) if one["archived"] else None,
-        "completedAt": times["updatedAt"] if space["states"][one["state"]]["type"] == "completed" else None,
-        "canceledAt": times["updatedAt"] if space["states"][one["state"]]["type"] == "canceled" else None,
-        **times,
-        **empty,
-        **numbers,
-        "state": state(world, space, space["states"][one["state"]]),
-        "team": lambda _: team(world, space),
-        "creator": lambda _: user(world, space, space["users"][0]),
-        "assignee": lambda _: _assignee(world, space, one),
-        "labels": lambda given: connection(
-            [label(world, space, each) for each in space["labels"] if each["id"] in one["labels"]], given
+        "sharedAccess": {"isShared": False, "sharedWithCount": 0, "sharedWithUsers": [], **SHARED_ACCESS_DEFAULTS},
+        "archivedAt": format_timestamp(issue["archived"]) if issue["archived"] else None,
+        "completedAt": timestamps["updatedAt"] if workspace["states"][issue["state"]]["type"] == "completed" else None,
+        "canceledAt": timestamps["updatedAt"] if workspace["states"][issue["state"]]["type"] == "canceled" else None,
+        **timestamps,
+        **list_fields,
+        **numeric_fields,
+        "state": serialize_state(world, workspace, workspace["states"][issue["state"]]),
+        "team": lambda _: serialize_team(world, workspace),
+        "creator": lambda _: serialize_user(world, workspace, workspace["users"][0]),
+        "assignee": lambda _: _serialize_assignee(world, workspace, issue),
+        "labels": lambda args: paginate(
+            [
+                serialize_label(world, workspace, label)
+                for label in workspace["labels"]
+                if label["id"] in issue["labels"]
+            ],
+            args,
         ),
-        "comments": lambda given: connection([comment(world, space, c) for c in _of(space, "comments", one)], given),
-        "attachments": lambda given: connection(
-            [attachment(world, space, a) for a in _of(space, "attachments", one)], given
+        "comments": lambda args: paginate(
+            [serialize_comment(world, workspace, comment) for comment in _list_for_issue(workspace, "comments", issue)],
+            args,
+        ),
+        "attachments": lambda args: paginate(
+            [
+                serialize_attachment(world, workspace, attachment)
+                for attachment in _list_for_issue(workspace, "attachments", issue)
+            ],
+            args,
         ),
     }
 
 
-def comment(world: World, space: Workspace, one: Made) -> Made:
-    """A comment."""
-    times = {"createdAt": iso(one["at"]), "updatedAt": iso(one["at"])}
-    url = f"{space['url']}/issue/{space['team']['key']}#comment-{one['id'][:8]}"
-    about = {"id": one["id"], "body": one["body"], "url": url, "issueId": one["issue"]}
-    parent = space["issues"][one["issue"]]
-    more: Made = {"reactions": [], "reactionData": [], "quotedText": None, "archivedAt": None}
-    return {**about, **times, **more, "issue": lambda _: issue(world, space, parent)}
+def serialize_comment(world: World, workspace: Workspace, comment: JsonObject) -> JsonObject:
+    timestamps = {"createdAt": format_timestamp(comment["at"]), "updatedAt": format_timestamp(comment["at"])}
+    url = f"{workspace['url']}/issue/{workspace['team']['key']}#comment-{comment['id'][:8]}"
+    core_fields = {"id": comment["id"], "body": comment["body"], "url": url, "issueId": comment["issue"]}
+    issue = workspace["issues"][comment["issue"]]
+    extra_fields: JsonObject = {"reactions": [], "reactionData": [], "quotedText": None, "archivedAt": None}
+    return {**core_fields, **timestamps, **extra_fields, "issue": lambda _: serialize_issue(world, workspace, issue)}
 
 
-def attachment(world: World, space: Workspace, one: Made) -> Made:
-    """A link."""
-    times = {"createdAt": iso(one["at"]), "updatedAt": iso(one["at"])}
-    about = {"id": one["id"], "title": one["title"], "url": one["url"]}
-    more = {"subtitle": one["subtitle"], "metadata": one["metadata"], "groupBySource": False, "archivedAt": None}
-    return {**about, **times, **more, "issue": lambda _: issue(world, space, space["issues"][one["issue"]])}
-
-
-def state(world: World, space: Workspace, one: Made) -> Made:
-    """A status of the team."""
-    times = {"createdAt": iso(space["at"]), "updatedAt": iso(space["at"])}
-    about = {"color": "#95a2b3", "archivedAt": None, "description": None}
-    return {**one, **about, **times, "team": lambda _: team(world, space)}
-
-
-def team(world: World, space: Workspace) -> Made:
-    """The one team of the workspace."""
-    one = space["team"]
-    times = {"createdAt": iso(space["at"]), "updatedAt": iso(space["at"])}
-    states = [state(world, space, each) for each in space["states"].values()]
+def serialize_attachment(world: World, workspace: Workspace, attachment: JsonObject) -> JsonObject:
+    timestamps = {"createdAt": format_timestamp(attachment["at"]), "updatedAt": format_timestamp(attachment["at"])}
+    core_fields = {"id": attachment["id"], "title": attachment["title"], "url": attachment["url"]}
+    extra_fields = {
+        "subtitle": attachment["subtitle"],
+        "metadata": attachment["metadata"],
+        "groupBySource": False,
+        "archivedAt": None,
+    }
     return {
-        **one,
-        **times,
-        "displayName": one["name"],
+        **core_fields,
+        **timestamps,
+        **extra_fields,
+        "issue": lambda _: serialize_issue(world, workspace, workspace["issues"][attachment["issue"]]),
+    }
+
+
+def serialize_state(world: World, workspace: Workspace, state: JsonObject) -> JsonObject:
+    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    default_fields = {"color": "#95a2b3", "archivedAt": None, "description": None}
+    return {**state, **default_fields, **timestamps, "team": lambda _: serialize_team(world, workspace)}
+
+
+def serialize_team(world: World, workspace: Workspace) -> JsonObject:
+    """Serialize the workspace's single team."""
+    team = workspace["team"]
+    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    states = [serialize_state(world, workspace, state) for state in workspace["states"].values()]
+    return {
+        **team,
+        **timestamps,
+        "displayName": team["name"],
         "archivedAt": None,
         "timezone": "UTC",
-        "states": lambda given: connection(_filtered(states, given), given),
-        "issues": lambda given: connection(_filtered(issues(world, space), given), given),
-        "organization": lambda _: organization(world, space),
+        "states": lambda args: paginate(_filter_nodes(states, args), args),
+        "issues": lambda args: paginate(_filter_nodes(serialize_issues(world, workspace), args), args),
+        "organization": lambda _: serialize_organization(world, workspace),
     }
 
 
-def user(world: World, space: Workspace, one: Made) -> Made:
-    """A person."""
-    times = {"createdAt": iso(space["at"]), "updatedAt": iso(space["at"])}
-    flags = {"active": True, "guest": False, "isMe": one is space["users"][0], "app": False, "owner": False}
-    about = {"displayName": one["name"], "url": space["url"], "archivedAt": None}
-    return {**one, **about, **times, **flags, "organization": lambda _: organization(world, space)}
+def serialize_user(world: World, workspace: Workspace, user: JsonObject) -> JsonObject:
+    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    flags = {"active": True, "guest": False, "isMe": user is workspace["users"][0], "app": False, "owner": False}
+    profile_fields = {"displayName": user["name"], "url": workspace["url"], "archivedAt": None}
+    return {
+        **user,
+        **profile_fields,
+        **timestamps,
+        **flags,
+        "organization": lambda _: serialize_organization(world, workspace),
+    }
 
 
-def label(world: World, space: Workspace, one: Made) -> Made:
-    """A label of the workspace."""
-    times = {"createdAt": iso(space["at"]), "updatedAt": iso(space["at"]), "archivedAt": None}
-    return {**one, **times, "organization": lambda _: organization(world, space)}
+def serialize_label(world: World, workspace: Workspace, label: JsonObject) -> JsonObject:
+    timestamps = {
+        "createdAt": format_timestamp(workspace["at"]),
+        "updatedAt": format_timestamp(workspace["at"]),
+        "archivedAt": None,
+    }
+    return {**label, **timestamps, "organization": lambda _: serialize_organization(world, workspace)}
 
 
-def organization(world: World, space: Workspace) -> Made:
-    """The workspace."""
-    limited = world.settings("linear")["issue_limit"] is not None
-    times = {"createdAt": iso(space["at"]), "updatedAt": iso(space["at"])}
-    paid = {"id": space["id"], "type": "standard", "seats": 12, **times}
-    about = {"id": space["id"], "name": space["name"], "urlKey": space["slug"]}
-    more = {"createdIssueCount": len(space["issues"]), "subscription": None if limited else paid}
-    lists: Made = {
+def serialize_organization(world: World, workspace: Workspace) -> JsonObject:
+    """Serialize the workspace, which Linear's schema calls an organization."""
+    is_free_plan = world.settings("linear")["issue_limit"] is not None
+    timestamps = {"createdAt": format_timestamp(workspace["at"]), "updatedAt": format_timestamp(workspace["at"])}
+    subscription = {"id": workspace["id"], "type": "standard", "seats": 12, **timestamps}
+    core_fields = {"id": workspace["id"], "name": workspace["name"], "urlKey": workspace["slug"]}
+    plan_fields = {
+        "createdIssueCount": len(workspace["issues"]),
+        "subscription": None if is_free_plan else subscription,
+    }
+    empty_fields: JsonObject = {
         "projectStatuses": [],
         "allowedAuthServices": [],
         "previousUrlKeys": [],
         "customersConfiguration": {},
     }
     flags = {"userCount": 2, "roadmapEnabled": False, "samlEnabled": False, "scimEnabled": False}
-    return {**about, **times, **more, **lists, **flags, "archivedAt": None}
+    return {**core_fields, **timestamps, **plan_fields, **empty_fields, **flags, "archivedAt": None}
 
 
-def issues(world: World, space: Workspace) -> list[Made]:
-    """Every issue, newest first."""
-    return [issue(world, space, one) for one in reversed(space["issues"].values())]
+def serialize_issues(world: World, workspace: Workspace) -> list[JsonObject]:
+    """Serialize all issues, latest first."""
+    return [serialize_issue(world, workspace, issue) for issue in reversed(workspace["issues"].values())]
 
 
-def find_issue(world: World, space: Workspace, name: str) -> Made:
-    """An issue as kept, by id or identifier; raises a problem, or None where the habit says so."""
-    for one in space["issues"].values():
-        if name.lower() in (one["id"], f"{space['team']['key']}-{one['number']}".lower()):
-            found: Made = one
-            return found
-    raise missing("Issue")
+def require_issue(world: World, workspace: Workspace, reference: str) -> JsonObject:
+    """Return the stored issue by ID or identifier. Raises a not-found field error otherwise."""
+    for candidate in workspace["issues"].values():
+        if reference.lower() in (candidate["id"], f"{workspace['team']['key']}-{candidate['number']}".lower()):
+            issue: JsonObject = candidate
+            return issue
+    raise build_not_found_error("Issue")
 
 
-def missing(kind: str) -> Exception:
-    """The problem of something that is not there."""
-    return problem("invalid input", f"Entity not found: {kind}", f"Could not find referenced {kind}.")
+def build_not_found_error(entity_type: str) -> Exception:
+    return build_field_error(
+        "invalid input", f"Entity not found: {entity_type}", f"Could not find referenced {entity_type}."
+    )
 
 
-def connection(nodes: list[Made], given: Arguments) -> Made:
-    """One page of a list, as Relay has it: `first` and `after`."""
+def paginate(nodes: list[JsonObject], args: Arguments) -> JsonObject:
+    """Return one page as a Relay connection, using `first` and `after`."""
     ids = [node["id"] for node in nodes]
-    begin = ids.index(given["after"]) + 1 if given.get("after") in ids else 0
-    size = int(given.get("first") or FIRST)
-    shown = nodes[begin : begin + size]
-    more = begin + size < len(nodes)
-    ends = {"startCursor": shown[0]["id"] if shown else None, "endCursor": shown[-1]["id"] if shown else None}
-    info = {"hasNextPage": more, "hasPreviousPage": begin > 0, **ends}
-    edges = [{"node": node, "cursor": node["id"]} for node in shown]
-    return {"nodes": shown, "edges": edges, "pageInfo": info}
+    offset = ids.index(args["after"]) + 1 if args.get("after") in ids else 0
+    page_size = int(args.get("first") or DEFAULT_PAGE_SIZE)
+    page = nodes[offset : offset + page_size]
+    has_next = offset + page_size < len(nodes)
+    cursors = {"startCursor": page[0]["id"] if page else None, "endCursor": page[-1]["id"] if page else None}
+    page_info = {"hasNextPage": has_next, "hasPreviousPage": offset > 0, **cursors}
+    edges = [{"node": node, "cursor": node["id"]} for node in page]
+    return {"nodes": page, "edges": edges, "pageInfo": page_info}
 
 
-def fits(value: Any, wanted: Mapping[str, Any]) -> bool:
-    """Whether something is as a filter says; comparators it does not know let everything through."""
-    compare: dict[str, Callable[[Any, Any], bool]] = {
-        "eq": lambda mine, theirs: mine == theirs,
-        "neq": lambda mine, theirs: mine != theirs,
-        "in": lambda mine, theirs: mine in theirs,
-        "contains": lambda mine, theirs: str(theirs) in str(mine),
-        "containsIgnoreCase": lambda mine, theirs: str(theirs).lower() in str(mine).lower(),
-        "eqIgnoreCase": lambda mine, theirs: str(theirs).lower() == str(mine).lower(),
+def matches_filter(value: Any, filter_spec: Mapping[str, Any]) -> bool:
+    """Return True if `value` matches a Linear filter."""
+    comparators: dict[str, Callable[[Any, Any], bool]] = {
+        "eq": lambda actual, operand: actual == operand,
+        "neq": lambda actual, operand: actual != operand,
+        "in": lambda actual, operand: actual in operand,
+        "contains": lambda actual, operand: str(operand) in str(actual),
+        "containsIgnoreCase": lambda actual, operand: str(operand).lower() in str(actual).lower(),
+        "eqIgnoreCase": lambda actual, operand: str(operand).lower() == str(actual).lower(),
     }
-    for name, inner in wanted.items():
+    for name, condition in filter_spec.items():
         if name in ("and", "or"):
-            parts = [fits(value, one) for one in inner]
-            if not (all(parts) if name == "and" else any(parts)):
+            results = [matches_filter(value, clause) for clause in condition]
+            if not (all(results) if name == "and" else any(results)):
                 return False
-        elif name in compare:
-            if not compare[name](value, inner):
+        elif name in comparators:
+            if not comparators[name](value, condition):
                 return False
         else:
-            found = value.get(name) if isinstance(value, Mapping) else None
-            if not fits(found({}) if callable(found) else found, inner):
+            field_value = value.get(name) if isinstance(value, Mapping) else None
+            if not matches_filter(field_value({}) if callable(field_value) else field_value, condition):
                 return False
     return True
 
 
-def _filtered(nodes: list[Made], given: Arguments) -> list[Made]:
-    return [node for node in nodes if fits(node, given.get("filter") or {})]
+def _filter_nodes(nodes: list[JsonObject], args: Arguments) -> list[JsonObject]:
+    return [node for node in nodes if matches_filter(node, args.get("filter") or {})]
 
 
-def _of(space: Workspace, kind: str, one: Made) -> list[Made]:
-    return [each for each in space[kind].values() if each["issue"] == one["id"]]
+def _list_for_issue(workspace: Workspace, collection: str, issue: JsonObject) -> list[JsonObject]:
+    return [record for record in workspace[collection].values() if record["issue"] == issue["id"]]
 
 
-def _assignee(world: World, space: Workspace, one: Made) -> Made | None:
-    found = next((each for each in space["users"] if each["id"] == one["assignee"]), None)
-    return user(world, space, found) if found else None
+def _serialize_assignee(world: World, workspace: Workspace, issue: JsonObject) -> JsonObject | None:
+    assignee = next((user for user in workspace["users"] if user["id"] == issue["assignee"]), None)
+    return serialize_user(world, workspace, assignee) if assignee else None

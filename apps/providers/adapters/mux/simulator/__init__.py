@@ -1,8 +1,9 @@
-"""The Mux simulator: assets of one environment for each organisation, and the stream's host for its viewers.
+"""The Mux simulator: one environment with assets per organisation, and the stream host.
 
-The stream's host is at the same address as the API and takes no sign-in. Settings: `stream_status` (0: the usual; any
-other is what every manifest answers), `rendition_status` (likewise for the playlists a manifest names), `ready_after`
-(600: seconds until the asset that is being made is ready).
+The stream host shares the API's URL and needs no authentication.
+
+Settings: `stream_status` (0: normal; any other value is the status of every manifest response), `rendition_status` (the
+same for rendition playlists), `ready_after` (600: seconds until the preparing asset is ready).
 """
 
 from apps.providers.simulation.messages import Request, Response
@@ -10,23 +11,23 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator, World
 
 from . import assets, stream
-from .environment import refuse
-from .seed import describe, start
+from .access import build_error_response
+from .seed import build_initial_state, describe
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Every answer of the API tells the rate window."""
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the rate limit headers to API responses."""
     if request.path.startswith("/video/"):
-        left = "0" if response.status == 429 else "49"
-        response.headers.update({"x-ratelimit-limit": "50", "x-ratelimit-remaining": left})
+        remaining = "0" if response.status == 429 else "49"
+        response.headers.update({"x-ratelimit-limit": "50", "x-ratelimit-remaining": remaining})
     return response
 
 
 SIMULATOR = Simulator(
     slug="mux",
     routes=Routes().merge(assets.ROUTES, stream.ROUTES),
-    start=start,
+    build_initial_state=build_initial_state,
     describe=describe,
-    refuse=refuse,
-    finish=finish,
+    error_response=build_error_response,
+    finalize_response=add_rate_limit_headers,
 )

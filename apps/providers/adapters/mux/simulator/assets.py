@@ -1,83 +1,89 @@
-"""The API: assets and what a playback id belongs to. An asset of another environment is not found."""
+"""Simulated Mux endpoints for assets and playback IDs. Assets of other environments return 404."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .environment import environment, refused
+from .access import build_api_error, require_environment
 
 ROUTES = Routes()
-DURATION = 61.25
+DURATION_SECONDS = 61.25
 
 
 @ROUTES.add("GET", "/video/v1/assets")
-def index(world: World, request: Request) -> Response:
-    """A page of assets, newest first; `next_cursor` is the page that follows."""
-    own = sorted(environment(world, request)["assets"].values(), key=lambda one: -one["at"])
-    limit = request.number("limit", 25)
-    number = request.number("cursor", request.number("page", 1))
-    begin = (number - 1) * limit
-    following = str(number + 1) if len(own) > begin + limit else None
-    return answer(200, {"data": [shown(world, one) for one in own[begin : begin + limit]], "next_cursor": following})
+def list_assets(world: World, request: Request) -> Response:
+    """List a page of assets, latest first. `next_cursor` is the next page number."""
+    assets = sorted(require_environment(world, request)["assets"].values(), key=lambda asset: -asset["at"])
+    limit = request.int_query_param("limit", 25)
+    page = request.int_query_param("cursor", request.int_query_param("page", 1))
+    offset = (page - 1) * limit
+    next_cursor = str(page + 1) if len(assets) > offset + limit else None
+    return json_response(
+        200,
+        {
+            "data": [serialize_asset(world, asset) for asset in assets[offset : offset + limit]],
+            "next_cursor": next_cursor,
+        },
+    )
 
 
 @ROUTES.add("GET", "/video/v1/assets/{key}")
-def show(world: World, request: Request, key: str) -> Response:
-    """One asset."""
-    return answer(200, {"data": shown(world, _asset(world, request, key))})
+def get_asset(world: World, request: Request, key: str) -> Response:
+    return json_response(200, {"data": serialize_asset(world, _require_asset(world, request, key))})
 
 
 @ROUTES.add("GET", "/video/v1/assets/{key}/playback-ids/{playback_id}")
-def playback_id(world: World, request: Request, key: str, playback_id: str) -> Response:
-    """One playback id of an asset."""
-    found = [one for one in _asset(world, request, key)["playback_ids"] if one["id"] == playback_id]
-    if not found:
-        raise refused(404, "The requested playback id either doesn't exist or you don't have access to it.")
-    return answer(200, {"data": found[0]})
+def get_playback_id(world: World, request: Request, key: str, playback_id: str) -> Response:
+    matches = [
+        playback for playback in _require_asset(world, request, key)["playback_ids"] if playback["id"] == playback_id
+    ]
+    if not matches:
+        raise build_api_error(404, "The requested playback id either doesn't exist or you don't have access to it.")
+    return json_response(200, {"data": matches[0]})
 
 
 @ROUTES.add("GET", "/video/v1/playback-ids/{playback_id}")
-def belongs(world: World, request: Request, playback_id: str) -> Response:
-    """What a playback id belongs to: an asset or a live stream."""
-    own = environment(world, request)
-    if own["live"]["playback_id"] == playback_id:
-        thing = {"type": "live_stream", "id": own["live"]["id"]}
-        return answer(200, {"data": {"id": playback_id, "policy": "public", "object": thing}})
-    for asset in own["assets"].values():
-        for one in asset["playback_ids"]:
-            if one["id"] == playback_id:
-                return answer(200, {"data": {**one, "object": {"type": "asset", "id": asset["id"]}}})
-    raise refused(404, "The requested playback id either doesn't exist or you don't have access to it.")
+def get_playback_owner(world: World, request: Request, playback_id: str) -> Response:
+    """Return the asset or live stream that a playback ID belongs to."""
+    environment = require_environment(world, request)
+    if environment["live"]["playback_id"] == playback_id:
+        live_stream = {"type": "live_stream", "id": environment["live"]["id"]}
+        return json_response(200, {"data": {"id": playback_id, "policy": "public", "object": live_stream}})
+    for asset in environment["assets"].values():
+        for playback in asset["playback_ids"]:
+            if playback["id"] == playback_id:
+                return json_response(200, {"data": {**playback, "object": {"type": "asset", "id": asset["id"]}}})
+    raise build_api_error(404, "The requested playback id either doesn't exist or you don't have access to it.")
 
 
-def status(world: World, asset: dict[str, Any]) -> str:
-    """An asset's status by the clock: what is being made becomes ready."""
+def get_asset_status(world: World, asset: dict[str, Any]) -> str:
+    """Return the asset's current status. A preparing asset becomes ready after `ready_after` seconds."""
     if asset["status"] == "preparing" and world.now() - asset["at"] >= world.settings("mux")["ready_after"]:
         return "ready"
     return str(asset["status"])
 
 
-def shown(world: World, asset: dict[str, Any]) -> dict[str, Any]:
-    """An asset as the API words it; tracks and duration come when it is ready."""
+def serialize_asset(world: World, asset: dict[str, Any]) -> dict[str, Any]:
+    """Serialize an asset. Tracks and duration are included once it is ready."""
     body = {name: value for name, value in asset.items() if name != "at"}
-    body["status"] = now = status(world, asset)
-    share = (world.now() - asset["at"]) / max(world.settings("mux")["ready_after"], 1) * 100
+    body["status"] = status = get_asset_status(world, asset)
+    percent_done = (world.now() - asset["at"]) / max(world.settings("mux")["ready_after"], 1) * 100
     body["progress"] = {
-        "state": "completed" if now == "ready" else "errored",
-        "progress": 100 if now == "ready" else -1,
+        "state": "completed" if status == "ready" else "errored",
+        "progress": 100 if status == "ready" else -1,
     }
-    if now == "preparing":
-        body["progress"] = {"state": "transcoding", "progress": round(share, 1)}
-    if now == "ready":
+    if status == "preparing":
+        body["progress"] = {"state": "transcoding", "progress": round(percent_done, 1)}
+    if status == "ready":
         tracks = [{"id": f"{asset['id']}Video", "type": "video", "max_width": 1920, "max_height": 1080}]
-        body |= {"duration": DURATION, "aspect_ratio": "16:9", "resolution_tier": "1080p", "tracks": tracks}
+        body |= {"duration": DURATION_SECONDS, "aspect_ratio": "16:9", "resolution_tier": "1080p", "tracks": tracks}
     return body
 
 
-def _asset(world: World, request: Request, key: str) -> dict[str, Any]:
-    found: dict[str, Any] | None = environment(world, request)["assets"].get(key)
-    if found is None:
-        raise refused(404, "The requested asset either doesn't exist or you don't have access to it.")
-    return found
+def _require_asset(world: World, request: Request, asset_id: str) -> dict[str, Any]:
+    asset: dict[str, Any] | None = require_environment(world, request)["assets"].get(asset_id)
+    if asset is None:
+        raise build_api_error(404, "The requested asset either doesn't exist or you don't have access to it.")
+    return asset

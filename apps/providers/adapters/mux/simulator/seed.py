@@ -1,63 +1,76 @@
-"""The Mux environments at the first start, and how to connect to them."""
+"""Seed data and connection details for the Mux simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 
-def token(organisation: Organisation) -> tuple[str, str]:
-    """Id and secret of an organisation's access token."""
+def get_token(organisation: Organisation) -> tuple[str, str]:
+    """Return the ID and the secret of the organisation's access token."""
     return f"mux-token-{organisation.slug}", f"mux-simulated-secret-{organisation.slug}"
 
 
-def signing_key_id(organisation: Organisation) -> str:
-    """The id of an organisation's signing key."""
-    return f"muxkey{organisation.key[:8]}"
+def get_signing_key_id(organisation: Organisation) -> str:
+    return f"muxkey{organisation.id_fragment[:8]}"
 
 
-def start(epoch: float) -> State:
-    """An environment with assets in every state and an idle live stream for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one environment per organisation, with an asset in each state and an idle live stream."""
     return {
-        "simulation": habits(stream_status=0, rendition_status=0, ready_after=600),
-        "tokens": {":".join(token(o)): o.slug for o in ORGANISATIONS},
-        "signing_keys": {signing_key_id(o): o.slug for o in ORGANISATIONS},
-        "environments": {o.slug: _environment(o, epoch) for o in ORGANISATIONS},
+        "simulation": default_settings(stream_status=0, rendition_status=0, ready_after=600),
+        "tokens": {":".join(get_token(organisation)): organisation.slug for organisation in ORGANISATIONS},
+        "signing_keys": {get_signing_key_id(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "environments": {organisation.slug: _build_environment(organisation, epoch) for organisation in ORGANISATIONS},
     }
 
 
 def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {}
-    for o in ORGANISATIONS:
-        found = state["environments"][o.slug]
-        playback = {key: one["id"] for key, asset in found["assets"].items() for one in asset["playback_ids"]}
-        each[o.slug] = {
-            "settings": {},
-            "credentials": dict(zip(("token_id", "token_secret"), token(o), strict=True)),
-            "objects": {"assets": playback, "live": found["live"]["playback_id"], "signing_key_id": signing_key_id(o)},
+    """Return each organisation's connection details, with the first organisation's at the top level."""
+    by_organisation = {}
+    for organisation in ORGANISATIONS:
+        environment = state["environments"][organisation.slug]
+        playback_ids = {
+            key: entry["id"] for key, asset in environment["assets"].items() for entry in asset["playback_ids"]
         }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+        by_organisation[organisation.slug] = {
+            "settings": {},
+            "credentials": dict(zip(("token_id", "token_secret"), get_token(organisation), strict=True)),
+            "objects": {
+                "assets": playback_ids,
+                "live": environment["live"]["playback_id"],
+                "signing_key_id": get_signing_key_id(organisation),
+            },
+        }
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _environment(organisation: Organisation, epoch: float) -> dict[str, Any]:
-    key = organisation.key[:8]
-    made = [
-        _asset(f"{key}Ready", "ready", epoch - 86_400, "public"),
-        _asset(f"{key}Signed", "ready", epoch - 43_200, "signed"),
-        _asset(f"{key}Preparing", "preparing", epoch, "public"),
-        _asset(f"{key}Errored", "errored", epoch - 3_600, "public"),
+def _build_environment(organisation: Organisation, epoch: float) -> dict[str, Any]:
+    id_prefix = organisation.id_fragment[:8]
+    assets = [
+        _build_asset(f"{id_prefix}Ready", "ready", epoch - 86_400, "public"),
+        _build_asset(f"{id_prefix}Signed", "ready", epoch - 43_200, "signed"),
+        _build_asset(f"{id_prefix}Preparing", "preparing", epoch, "public"),
+        _build_asset(f"{id_prefix}Errored", "errored", epoch - 3_600, "public"),
     ]
-    live = {"id": f"{key}Live", "playback_id": f"{key}LivePlay", "status": "idle"}
-    return {"assets": {asset["id"]: asset for asset in made}, "live": live}
+    live_stream = {"id": f"{id_prefix}Live", "playback_id": f"{id_prefix}LivePlay", "status": "idle"}
+    return {"assets": {asset["id"]: asset for asset in assets}, "live": live_stream}
 
 
-def _asset(key: str, status: str, at: float, policy: str) -> dict[str, Any]:
+def _build_asset(asset_id: str, status: str, created_at: float, policy: str) -> dict[str, Any]:
     asset: dict[str, Any] = {
-        "id": key, "status": status, "created_at": str(int(at)), "at": at, "video_quality": "basic", "test": False,
-        "playback_ids": [{"id": f"{key}Play", "policy": policy}], "max_resolution_tier": "1080p",
-        "mp4_support": "none", "master_access": "none", "ingest_type": "on_demand_url",
-    }  # fmt: skip
+        "id": asset_id,
+        "status": status,
+        "created_at": str(int(created_at)),
+        "at": created_at,
+        "video_quality": "basic",
+        "test": False,
+        "playback_ids": [{"id": f"{asset_id}Play", "policy": policy}],
+        "max_resolution_tier": "1080p",
+        "mp4_support": "none",
+        "master_access": "none",
+        "ingest_type": "on_demand_url",
+    }
     if status == "errored":
         asset["errors"] = {"type": "invalid_input", "messages": ["The input file could not be read."]}
     return asset

@@ -1,38 +1,48 @@
-"""The Neon simulator: branches with a history, restores that keep the old branch, snapshots, operations by the clock.
+"""Neon simulator: branches with history, restores that preserve the old branch, snapshots and operations.
 
-All under `/api/v2`. What changes a project answers at once with its operations; they run one after the other by the
-simulators' clock, and until the last has ended the project answers 423 to the next change. A restore leaves id and
-name of the branch as they are, moves its old content and its children to the branch of `preserve_under_name`, and
-drops the connections.
+All routes are under `/api/v2`. A write responds immediately with its operations. They run sequentially on the simulated
+clock, and the project responds 423 to further writes until the last one finishes. A restore keeps the branch's id and
+name, moves its old content and children to the `preserve_under_name` branch, and drops connections.
 
-Settings: `operation_seconds` (2: how long each operation lasts), `operations_end` (true; false: never),
-`failing_action` (""; the operation with this action fails), `failing_as` (failed | error: is tried again and ends
-well half a minute later), `plan` (launch), `history_retention_seconds` (604800), `branches_limit` (10),
-`snapshots_limit` (10), `rights` (full | read), `taken_status` (409: for a name that is there already), `restricted`
-(""; the reason why branches may not be restored), `page` (100: most items of one page). Deeds: `branch`
-{organisation, name} (somebody else makes a branch), `restored` {organisation, seconds_ago} (somebody else restores),
-`snapshot` {organisation, name, seconds_ago, branch?} (somebody takes a snapshot of an earlier moment, and a branch
-of it), `look` {organisation}.
+Settings (with defaults):
+
+- `operation_seconds` (2): duration of each operation.
+- `operations_end` (true): if false, operations never finish.
+- `failing_action` (""): the operation with this action fails.
+- `failing_as` (failed | error): `error` is retried and succeeds 30 seconds later.
+- `plan` (launch), `history_retention_seconds` (604800), `branches_limit` (10), `snapshots_limit` (10).
+- `rights` (full | read): the API key's permissions.
+- `taken_status` (409): status code for a duplicate name.
+- `restricted` (""): the reason why restores are prohibited.
+- `page` (100): maximum page size.
+
+Control actions:
+
+- `branch` {organisation, name}: a third party creates a branch.
+- `restored` {organisation, seconds_ago}: a third party restores the branch.
+- `snapshot` {organisation, name, seconds_ago, branch?}: a third party takes a backdated snapshot, and optionally
+  creates a branch from it.
+- `look` {organisation}: inspect the project.
 """
 
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator
 
-from . import branches, computes, operations, projects, restoring, snapshots
-from .account import finish, guard, refuse, rooted
-from .control_actions import DEEDS
-from .seed import describe, start
+from . import branches, computes, operations, projects, restore, snapshots
+from .account import add_request_id, authorize_request, error_response, strip_api_root
+from .control_actions import CONTROL_ACTIONS
+from .seed import build_initial_state, describe_connections
 
 SIMULATOR = Simulator(
     slug="neon",
     routes=Routes().merge(
-        projects.ROUTES, operations.ROUTES, branches.ROUTES, restoring.ROUTES, snapshots.ROUTES, computes.ROUTES
+        projects.ROUTES, operations.ROUTES, branches.ROUTES, restore.ROUTES, snapshots.ROUTES, computes.ROUTES
     ),
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    path=rooted,
-    guard=guard,
-    finish=finish,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions=CONTROL_ACTIONS,
+    normalise_path=strip_api_root,
+    authorize=authorize_request,
+    finalize_response=add_request_id,
 )

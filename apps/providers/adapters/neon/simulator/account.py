@@ -1,80 +1,78 @@
-"""Who asks the Neon simulator, what they may see, and how it refuses."""
+"""Authentication, resource lookup and error responses of the Neon simulator."""
 
 import uuid
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
-ROOT = "/api/v2"
+API_ROOT = "/api/v2"
 Project = dict[str, Any]
 Branch = dict[str, Any]
 
 
-def rooted(path: str) -> str:
-    """The path below the API's root; what lies elsewhere is found nowhere."""
-    return path.removeprefix(ROOT) if path.startswith(f"{ROOT}/") else f"/elsewhere{path}"
+def strip_api_root(path: str) -> str:
+    """Return the path relative to the API root. Paths outside it match no route."""
+    return path.removeprefix(API_ROOT) if path.startswith(f"{API_ROOT}/") else f"/elsewhere{path}"
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Neon's shape; `code` is empty for most of them."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"request_id": "", "code": "", "message": refusal.message}, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Neon's format. Most errors have an empty `code`."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"request_id": "", "code": "", "message": refusal.message}, **headers)
 
 
-def refused(status: int, message: str, code: str = "") -> Refused:
-    """The same as an exception, for use deep in a handler."""
-    return Refused(answer(status, {"request_id": "", "code": code, "message": message}))
+def api_error(status: int, message: str, code: str = "") -> HttpError:
+    """Return an exception carrying a Neon error response, for raising inside a handler."""
+    return HttpError(json_response(status, {"request_id": "", "code": code, "message": message}))
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """An error carries the id of its request: the caller's own or a made one."""
+def add_request_id(world: World, request: Request, response: Response) -> Response:
+    """Add the request id to an error response: the caller's X-Request-Id, or a generated one."""
     if response.status >= 400 and b'"request_id": ""' in response.body:
-        name = request.headers.get("x-request-id") or str(uuid.uuid4())
-        response.body = response.body.replace(b'"request_id": ""', f'"request_id": "{name}"'.encode(), 1)
+        request_id = request.headers.get("x-request-id") or str(uuid.uuid4())
+        response.body = response.body.replace(b'"request_id": ""', f'"request_id": "{request_id}"'.encode(), 1)
     return response
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for an unknown key; 403 for a change with a key that may only read."""
+def authorize_request(world: World, request: Request) -> Response | None:
+    """Return 401 for an unknown key, 403 for a write with a read-only key, otherwise None."""
     state = world.state("neon")
-    if request.bearer() not in state["tokens"]:
-        return refuse(Refusal(401, "supplied credentials do not pass authentication"))
+    if request.bearer_token() not in state["tokens"]:
+        return error_response(ErrorDetails(401, "supplied credentials do not pass authentication"))
     if request.method not in ("GET", "HEAD") and state["simulation"]["rights"] == "read":
-        return refuse(Refusal(403, "not allowed: the key may not change this project"))
+        return error_response(ErrorDetails(403, "not allowed: the key may not change this project"))
     return None
 
 
-def slug_of(world: World, request: Request) -> str:
-    """The organisation whose key was sent."""
-    slug: str = world.state("neon")["tokens"][request.bearer()]
+def get_organisation_slug(world: World, request: Request) -> str:
+    """Return the slug of the organisation that owns the request's API key."""
+    slug: str = world.state("neon")["tokens"][request.bearer_token()]
     return slug
 
 
-def project_of(world: World, request: Request, project: str) -> Project:
-    """One project of the organisation whose key was sent; raises a 404."""
-    found: Project | None = world.state("neon")["projects"].get(project)
-    if found is None or found["organisation"] != slug_of(world, request):
-        raise refused(404, "project not found")
-    return found
+def get_project_or_404(world: World, request: Request, project_id: str) -> Project:
+    """Return the project if it belongs to the API key's organisation."""
+    project_record: Project | None = world.state("neon")["projects"].get(project_id)
+    if project_record is None or project_record["organisation"] != get_organisation_slug(world, request):
+        raise api_error(404, "project not found")
+    return project_record
 
 
-def branch_of(project: Project, branch: str) -> Branch:
-    """One branch by its id; raises a 404."""
-    found: Branch | None = project["branches"].get(branch)
-    if found is None:
-        raise refused(404, f"branch not found; branch_id:{branch}")
-    return found
+def get_branch_or_404(project: Project, branch_id: str) -> Branch:
+    branch_record: Branch | None = project["branches"].get(branch_id)
+    if branch_record is None:
+        raise api_error(404, f"branch not found; branch_id:{branch_id}")
+    return branch_record
 
 
-def free_name(world: World, project: Project, name: str) -> None:
-    """Refuses a branch name that is there already."""
+def require_unique_branch_name(world: World, project: Project, name: str) -> None:
     if any(branch["name"] == name for branch in project["branches"].values()):
         status = world.settings("neon")["taken_status"]
-        raise refused(status, f'branch already exists; branch_name:"{name}"', "BRANCH_ALREADY_EXISTS")
+        raise api_error(status, f'branch already exists; branch_name:"{name}"', "BRANCH_ALREADY_EXISTS")
 
 
-def room(world: World, project: Project) -> None:
-    """Refuses one branch more than the plan has."""
+def require_branch_quota(world: World, project: Project) -> None:
+    """Raise a 422 if the project has reached the plan's branch limit."""
     if len(project["branches"]) >= world.settings("neon")["branches_limit"]:
-        raise refused(422, "branches limit exceeded", "BRANCHES_LIMIT_EXCEEDED")
+        raise api_error(422, "branches limit exceeded", "BRANCHES_LIMIT_EXCEEDED")

@@ -1,160 +1,203 @@
-"""Branches: listed, made from a point of another's history, renamed, deleted, their schema read."""
+"""Branch routes: list, create from a point in the parent's history, update, delete and read the schema."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import serializers
-from .account import Branch, Project, branch_of, free_name, project_of, refused, room
-from .computes import new_endpoint
-from .operations import begin, shown, unlocked
-from .seed import new_branch
-from .timing import iso, ms_of, ms_of_lsn
+from .account import (
+    Branch,
+    Project,
+    api_error,
+    get_branch_or_404,
+    get_project_or_404,
+    require_branch_quota,
+    require_unique_branch_name,
+)
+from .computes import add_endpoint
+from .operations import require_unlocked, serialize_operation, start_operations
+from .seed import build_branch
+from .timing import format_timestamp, lsn_to_ms, parse_timestamp_ms
 
 ROUTES = Routes()
-BRANCHES = "/projects/{project}/branches"
+BRANCHES_PATH = "/projects/{project}/branches"
 
 
-@ROUTES.add("GET", BRANCHES)
-def index(world: World, request: Request, project: str) -> Response:
-    """A page of branches, the last changed first unless asked otherwise."""
-    record = project_of(world, request, project)
-    wanted, field = request.first("search"), request.first("sort_by") or "updated_at"
-    every = [serializers.branch(world, record, one) for one in record["branches"].values()]
-    every = [one for one in every if wanted in one["name"] or wanted in one["id"]]
-    every.sort(key=lambda one: (one[field], one["id"]), reverse=request.first("sort_order") != "asc")
-    limit = min(request.number("limit", 10_000), world.settings("neon")["page"])
-    first = request.number("cursor", 0)
-    pagination = {"sort_by": field, "sort_order": request.first("sort_order") or "desc"}
-    if first + limit < len(every):
-        pagination["next"] = str(first + limit)
-    return answer(200, {"branches": every[first : first + limit], "annotations": {}, "pagination": pagination})
+@ROUTES.add("GET", BRANCHES_PATH)
+def list_branches(world: World, request: Request, project: str) -> Response:
+    """Return a page of branches, most recently updated first by default."""
+    project_record = get_project_or_404(world, request, project)
+    search, sort_field = request.query_param("search"), request.query_param("sort_by") or "updated_at"
+    branches = [
+        serializers.serialize_branch(world, project_record, branch) for branch in project_record["branches"].values()
+    ]
+    branches = [branch for branch in branches if search in branch["name"] or search in branch["id"]]
+    branches.sort(
+        key=lambda branch: (branch[sort_field], branch["id"]), reverse=request.query_param("sort_order") != "asc"
+    )
+    limit = min(request.int_query_param("limit", 10_000), world.settings("neon")["page"])
+    offset = request.int_query_param("cursor", 0)
+    pagination = {"sort_by": sort_field, "sort_order": request.query_param("sort_order") or "desc"}
+    if offset + limit < len(branches):
+        pagination["next"] = str(offset + limit)
+    return json_response(
+        200, {"branches": branches[offset : offset + limit], "annotations": {}, "pagination": pagination}
+    )
 
 
-@ROUTES.add("GET", f"{BRANCHES}/count")
-def count(world: World, request: Request, project: str) -> Response:
-    """How many branches there are."""
-    return answer(200, {"count": len(project_of(world, request, project)["branches"])})
+@ROUTES.add("GET", f"{BRANCHES_PATH}/count")
+def count_branches(world: World, request: Request, project: str) -> Response:
+    return json_response(200, {"count": len(get_project_or_404(world, request, project)["branches"])})
 
 
-@ROUTES.add("GET", BRANCHES + "/{branch}")
-def show(world: World, request: Request, project: str, branch: str) -> Response:
-    """One branch."""
-    record = project_of(world, request, project)
-    return answer(200, {"branch": serializers.branch(world, record, branch_of(record, branch))})
+@ROUTES.add("GET", BRANCHES_PATH + "/{branch}")
+def get_branch(world: World, request: Request, project: str, branch: str) -> Response:
+    project_record = get_project_or_404(world, request, project)
+    return json_response(
+        200, {"branch": serializers.serialize_branch(world, project_record, get_branch_or_404(project_record, branch))}
+    )
 
 
-@ROUTES.add("POST", BRANCHES)
-def create(world: World, request: Request, project: str) -> Response:
-    """Makes a branch from the head or an earlier point of its parent, with computes where they are asked for."""
-    record = project_of(world, request, project)
-    body = request.object()
-    wanted = body.get("branch") or {}
-    unlocked(world, record)
-    default = next(one["id"] for one in record["branches"].values() if one["default"])
-    parent = branch_of(record, wanted.get("parent_id") or default)
-    at = point(world, record, parent, wanted.get("parent_timestamp"), wanted.get("parent_lsn"))
-    name = wanted.get("name") or f"br-{record['serial'] + 1:04d}"
-    free_name(world, record, name)
-    room(world, record)
-    made = add(world, record, name, parent, at, by_time=not wanted.get("parent_lsn"))
-    endpoints = [new_endpoint(world, record, made["id"]) for _ in body.get("endpoints") or []]
-    deeds = [("create_branch", made["id"], ""), *(("start_compute", made["id"], one["id"]) for one in endpoints)]
-    chain = begin(world, record, *deeds)
-    made["waits_for"] = [one["id"] for one in chain]
-    request.effect("create_branch", branch=made["id"], name=name, at=iso(at))
-    return answer(
+@ROUTES.add("POST", BRANCHES_PATH)
+def create_branch(world: World, request: Request, project: str) -> Response:
+    """Create a branch from its parent's head or an earlier point, with any requested compute endpoints."""
+    project_record = get_project_or_404(world, request, project)
+    body = request.json_object()
+    branch_fields = body.get("branch") or {}
+    require_unlocked(world, project_record)
+    default_branch_id = next(
+        candidate["id"] for candidate in project_record["branches"].values() if candidate["default"]
+    )
+    parent = get_branch_or_404(project_record, branch_fields.get("parent_id") or default_branch_id)
+    at_ms = resolve_point_ms(
+        world, project_record, parent, branch_fields.get("parent_timestamp"), branch_fields.get("parent_lsn")
+    )
+    name = branch_fields.get("name") or f"br-{project_record['serial'] + 1:04d}"
+    require_unique_branch_name(world, project_record, name)
+    require_branch_quota(world, project_record)
+    branch = fork_branch(world, project_record, name, parent, at_ms, by_time=not branch_fields.get("parent_lsn"))
+    endpoints = [add_endpoint(world, project_record, branch["id"]) for _ in body.get("endpoints") or []]
+    operation_specs = [
+        ("create_branch", branch["id"], ""),
+        *(("start_compute", branch["id"], endpoint["id"]) for endpoint in endpoints),
+    ]
+    operations = start_operations(world, project_record, *operation_specs)
+    branch["waits_for"] = [operation["id"] for operation in operations]
+    request.record_effect("create_branch", branch=branch["id"], name=name, at=format_timestamp(at_ms))
+    return json_response(
         201,
         {
-            "branch": serializers.branch(world, record, made),
-            "endpoints": [serializers.endpoint(world, record, one) for one in endpoints],
-            "operations": [shown(record, one, world.now_ms()) for one in chain],
-            "roles": [], "databases": [],
+            "branch": serializers.serialize_branch(world, project_record, branch),
+            "endpoints": [serializers.serialize_endpoint(world, project_record, operation) for operation in endpoints],
+            "operations": [serialize_operation(project_record, operation, world.now_ms()) for operation in operations],
+            "roles": [],
+            "databases": [],
         },
-    )  # fmt: skip
+    )
 
 
-@ROUTES.add("PATCH", BRANCHES + "/{branch}")
-def change(world: World, request: Request, project: str, branch: str) -> Response:
-    """Renames a branch, or protects it."""
-    record = project_of(world, request, project)
-    one, wanted = branch_of(record, branch), request.object().get("branch") or {}
-    if (name := wanted.get("name")) and name != one["name"]:
-        free_name(world, record, name)
-        one["name"] = name
-    one["protected"] = bool(wanted.get("protected", one["protected"]))
-    one["changed"] = world.now_ms()
-    request.effect("update_branch", branch=branch, name=one["name"])
-    return answer(200, {"branch": serializers.branch(world, record, one), "operations": []})
+@ROUTES.add("PATCH", BRANCHES_PATH + "/{branch}")
+def update_branch(world: World, request: Request, project: str, branch: str) -> Response:
+    """Rename a branch or set its protection."""
+    project_record = get_project_or_404(world, request, project)
+    branch_record, branch_fields = get_branch_or_404(project_record, branch), request.json_object().get("branch") or {}
+    if (name := branch_fields.get("name")) and name != branch_record["name"]:
+        require_unique_branch_name(world, project_record, name)
+        branch_record["name"] = name
+    branch_record["protected"] = bool(branch_fields.get("protected", branch_record["protected"]))
+    branch_record["changed"] = world.now_ms()
+    request.record_effect("update_branch", branch=branch, name=branch_record["name"])
+    return json_response(
+        200, {"branch": serializers.serialize_branch(world, project_record, branch_record), "operations": []}
+    )
 
 
-@ROUTES.add("DELETE", BRANCHES + "/{branch}")
-def delete(world: World, request: Request, project: str, branch: str) -> Response:
-    """Deletes a branch; 204 for one that is not there, a refusal for the default one and for parents."""
-    record = project_of(world, request, project)
-    if branch not in record["branches"]:
-        return empty(204)
-    one = branch_of(record, branch)
-    unlocked(world, record)
-    if one["default"] or any(other["parent"] == branch for other in record["branches"].values()):
-        raise refused(422, "cannot delete the default branch or a branch that has children")
-    if one["protected"]:
-        raise refused(422, "cannot delete a protected branch")
-    said = serializers.branch(world, record, one)
-    del record["branches"][branch]
-    record["endpoints"] = {name: e for name, e in record["endpoints"].items() if e["branch"] != branch}
-    chain = begin(world, record, ("delete_timeline", branch, ""))
-    request.effect("delete_branch", branch=branch, name=one["name"])
-    return answer(200, {"branch": said, "operations": [shown(record, each, world.now_ms()) for each in chain]})
+@ROUTES.add("DELETE", BRANCHES_PATH + "/{branch}")
+def delete_branch(world: World, request: Request, project: str, branch: str) -> Response:
+    """Delete a branch. Returns 204 if it is missing, and 422 if it is default, protected or has children."""
+    project_record = get_project_or_404(world, request, project)
+    if branch not in project_record["branches"]:
+        return empty_response(204)
+    branch_record = get_branch_or_404(project_record, branch)
+    require_unlocked(world, project_record)
+    if branch_record["default"] or any(child["parent"] == branch for child in project_record["branches"].values()):
+        raise api_error(422, "cannot delete the default branch or a branch that has children")
+    if branch_record["protected"]:
+        raise api_error(422, "cannot delete a protected branch")
+    payload = serializers.serialize_branch(world, project_record, branch_record)
+    del project_record["branches"][branch]
+    project_record["endpoints"] = {
+        endpoint_id: endpoint
+        for endpoint_id, endpoint in project_record["endpoints"].items()
+        if endpoint["branch"] != branch
+    }
+    operations = start_operations(world, project_record, ("delete_timeline", branch, ""))
+    request.record_effect("delete_branch", branch=branch, name=branch_record["name"])
+    return json_response(
+        200,
+        {
+            "branch": payload,
+            "operations": [serialize_operation(project_record, operation, world.now_ms()) for operation in operations],
+        },
+    )
 
 
-@ROUTES.add("POST", BRANCHES + "/{branch}/set_as_default")
+@ROUTES.add("POST", BRANCHES_PATH + "/{branch}/set_as_default")
 def set_as_default(world: World, request: Request, project: str, branch: str) -> Response:
-    """Makes a branch the project's default one."""
-    record = project_of(world, request, project)
-    chosen = branch_of(record, branch)
-    for one in record["branches"].values():
-        one["default"] = one is chosen
-    request.effect("set_as_default", branch=branch)
-    return answer(200, {"branch": serializers.branch(world, record, chosen), "operations": []})
+    project_record = get_project_or_404(world, request, project)
+    new_default = get_branch_or_404(project_record, branch)
+    for candidate in project_record["branches"].values():
+        candidate["default"] = candidate is new_default
+    request.record_effect("set_as_default", branch=branch)
+    return json_response(
+        200, {"branch": serializers.serialize_branch(world, project_record, new_default), "operations": []}
+    )
 
 
-@ROUTES.add("GET", BRANCHES + "/{branch}/schema")
-def schema(world: World, request: Request, project: str, branch: str) -> Response:
-    """The schema of one database, now or at an earlier point."""
-    record = project_of(world, request, project)
-    one = branch_of(record, branch)
-    if request.first("db_name") != record["database"]:
-        raise refused(404, f"database not found: {request.first('db_name')}")
-    at = point(world, record, one, request.first("timestamp"), request.first("lsn"))
-    return answer(200, {"sql": "".join(entry["sql"] for entry in one["history"] if entry["at"] <= at)})
+@ROUTES.add("GET", BRANCHES_PATH + "/{branch}/schema")
+def get_schema(world: World, request: Request, project: str, branch: str) -> Response:
+    """Return a database's schema, currently or at an earlier point."""
+    project_record = get_project_or_404(world, request, project)
+    branch_record = get_branch_or_404(project_record, branch)
+    if request.query_param("db_name") != project_record["database"]:
+        raise api_error(404, f"database not found: {request.query_param('db_name')}")
+    at_ms = resolve_point_ms(
+        world, project_record, branch_record, request.query_param("timestamp"), request.query_param("lsn")
+    )
+    return json_response(
+        200, {"sql": "".join(entry["sql"] for entry in branch_record["history"] if entry["at"] <= at_ms)}
+    )
 
 
-def point(world: World, project: Project, source: Branch, timestamp: Any, lsn: Any) -> int:
-    """The moment that is asked for, the head without one; refuses what lies outside the kept history."""
-    now = world.now_ms()
+def resolve_point_ms(world: World, project: Project, source: Branch, timestamp: Any, lsn: Any) -> int:
+    """Return the requested point in epoch ms (default: now). Raises a 400 outside the retained history."""
+    now_ms = world.now_ms()
     if timestamp and lsn:
-        raise refused(400, "timestamp and LSN cannot be used together")
+        raise api_error(400, "timestamp and LSN cannot be used together")
     if not timestamp and not lsn:
-        return now
-    at = ms_of(str(timestamp)) if timestamp else ms_of_lsn(project["created"], str(lsn))
-    if at > now:
-        raise refused(400, "the requested point in time is in the future")
-    oldest = now - int(world.settings("neon")["history_retention_seconds"]) * 1000
-    if at < max(oldest, source.get("begins") or int(source["created"] or 0)):
-        raise refused(400, "the requested point in time is outside of the history retention window")
-    return at
+        return now_ms
+    at_ms = parse_timestamp_ms(str(timestamp)) if timestamp else lsn_to_ms(project["created"], str(lsn))
+    if at_ms > now_ms:
+        raise api_error(400, "the requested point in time is in the future")
+    retention_start_ms = now_ms - int(world.settings("neon")["history_retention_seconds"]) * 1000
+    if at_ms < max(retention_start_ms, source.get("begins") or int(source["created"] or 0)):
+        raise api_error(400, "the requested point in time is outside of the history retention window")
+    return at_ms
 
 
-def add(world: World, project: Project, name: str, parent: Branch, at: int, *, by_time: bool) -> Branch:
-    """Puts a branch with the parent's history up to a moment into the project."""
+def fork_branch(world: World, project: Project, name: str, parent: Branch, at_ms: int, *, by_time: bool) -> Branch:
+    """Add a branch to the project with the parent's history up to `at_ms`."""
     project["serial"] += 1
-    made = new_branch(
-        name, at_ms=world.now_ms(), history=[entry for entry in parent["history"] if entry["at"] <= at],
-        id=f"br-{project['organisation']}-{project['serial']:04d}", parent=parent["id"], by_time=by_time,
-        **{"from": at},
-    )  # fmt: skip
-    project["branches"][made["id"]] = made
-    return made
+    branch = build_branch(
+        name,
+        at_ms=world.now_ms(),
+        history=[entry for entry in parent["history"] if entry["at"] <= at_ms],
+        id=f"br-{project['organisation']}-{project['serial']:04d}",
+        parent=parent["id"],
+        by_time=by_time,
+        **{"from": at_ms},
+    )
+    project["branches"][branch["id"]] = branch
+    return branch

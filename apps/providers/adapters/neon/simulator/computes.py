@@ -1,19 +1,19 @@
-"""Computes, databases and roles of a project's branches."""
+"""Routes for the compute endpoints, databases and roles of a project's branches."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import serializers
-from .account import Project, branch_of, project_of, refused
-from .operations import begin, shown, unlocked
-from .timing import iso
+from .account import Project, api_error, get_branch_or_404, get_project_or_404
+from .operations import require_unlocked, serialize_operation, start_operations
+from .timing import format_timestamp
 
 ROUTES = Routes()
-OPENS_WITH = "npg_simulated"
-DEEDS = {
+ROLE_PASSWORD = "npg_simulated"  # noqa: S105
+OPERATIONS_BY_ACTION = {
     "restart": ("suspend_compute", "start_compute"),
     "suspend": ("suspend_compute",),
     "start": ("start_compute",),
@@ -21,119 +21,143 @@ DEEDS = {
 
 
 @ROUTES.add("GET", "/projects/{project}/endpoints", "/projects/{project}/branches/{branch}/endpoints")
-def index(world: World, request: Request, project: str, branch: str = "") -> Response:
-    """Every compute of the project, or of one branch."""
-    record = project_of(world, request, project)
-    found = [one for one in record["endpoints"].values() if branch in ("", one["branch"])]
-    return answer(200, {"endpoints": [serializers.endpoint(world, record, one) for one in found]})
+def list_endpoints(world: World, request: Request, project: str, branch: str = "") -> Response:
+    """List the compute endpoints of the project, or of one branch."""
+    project_record = get_project_or_404(world, request, project)
+    endpoints = [endpoint for endpoint in project_record["endpoints"].values() if branch in ("", endpoint["branch"])]
+    return json_response(
+        200, {"endpoints": [serializers.serialize_endpoint(world, project_record, endpoint) for endpoint in endpoints]}
+    )
 
 
 @ROUTES.add("GET", "/projects/{project}/endpoints/{endpoint}")
-def show(world: World, request: Request, project: str, endpoint: str) -> Response:
-    """One compute."""
-    record = project_of(world, request, project)
-    return answer(200, {"endpoint": serializers.endpoint(world, record, _found(record, endpoint))})
+def get_endpoint(world: World, request: Request, project: str, endpoint: str) -> Response:
+    project_record = get_project_or_404(world, request, project)
+    return json_response(
+        200,
+        {
+            "endpoint": serializers.serialize_endpoint(
+                world, project_record, _get_endpoint_or_404(project_record, endpoint)
+            )
+        },
+    )
 
 
 @ROUTES.add("POST", "/projects/{project}/endpoints")
-def create(world: World, request: Request, project: str) -> Response:
-    """Adds a compute to a branch that has none."""
-    record = project_of(world, request, project)
-    branch = str((request.object().get("endpoint") or {}).get("branch_id") or "")
-    branch_of(record, branch)
-    unlocked(world, record)
-    if any(one["branch"] == branch for one in record["endpoints"].values()):
-        raise refused(409, "read-write endpoint already exists")
-    made = new_endpoint(world, record, branch)
-    request.effect("create_endpoint", endpoint=made["id"], branch=branch)
-    return _begun(world, record, made, "start_compute", status=201)
+def create_endpoint(world: World, request: Request, project: str) -> Response:
+    """Add a compute endpoint to a branch that has none."""
+    project_record = get_project_or_404(world, request, project)
+    branch_id = str((request.json_object().get("endpoint") or {}).get("branch_id") or "")
+    get_branch_or_404(project_record, branch_id)
+    require_unlocked(world, project_record)
+    if any(existing["branch"] == branch_id for existing in project_record["endpoints"].values()):
+        raise api_error(409, "read-write endpoint already exists")
+    endpoint = add_endpoint(world, project_record, branch_id)
+    request.record_effect("create_endpoint", endpoint=endpoint["id"], branch=branch_id)
+    return _start_operations_and_respond(world, project_record, endpoint, "start_compute", status=201)
 
 
 @ROUTES.add("PATCH", "/projects/{project}/endpoints/{endpoint}")
-def change(world: World, request: Request, project: str, endpoint: str) -> Response:
-    """Closes a compute to connections, or opens it again."""
-    record = project_of(world, request, project)
-    one = _found(record, endpoint)
-    unlocked(world, record)
-    one["disabled"] = bool((request.object().get("endpoint") or {}).get("disabled", one["disabled"]))
-    request.effect("update_endpoint", endpoint=endpoint, disabled=one["disabled"])
-    return _begun(world, record, one, "apply_config")
+def update_endpoint(world: World, request: Request, project: str, endpoint: str) -> Response:
+    """Disable or enable connections to a compute endpoint."""
+    project_record = get_project_or_404(world, request, project)
+    endpoint_record = _get_endpoint_or_404(project_record, endpoint)
+    require_unlocked(world, project_record)
+    endpoint_record["disabled"] = bool(
+        (request.json_object().get("endpoint") or {}).get("disabled", endpoint_record["disabled"])
+    )
+    request.record_effect("update_endpoint", endpoint=endpoint, disabled=endpoint_record["disabled"])
+    return _start_operations_and_respond(world, project_record, endpoint_record, "apply_config")
 
 
 @ROUTES.add("POST", "/projects/{project}/endpoints/{endpoint}/{deed}")
-def run(world: World, request: Request, project: str, endpoint: str, deed: str) -> Response:
-    """Restarts, suspends or starts a compute; the first two drop its connections."""
-    record = project_of(world, request, project)
-    one = _found(record, endpoint)
-    if deed not in DEEDS:
-        raise refused(404, "this path was not found")
-    unlocked(world, record)
-    one["started"] = world.now_ms()
-    record["connections_dropped"] += deed != "start"
-    request.effect(deed, endpoint=endpoint)
-    return _begun(world, record, one, *DEEDS[deed])
+def run_endpoint_action(world: World, request: Request, project: str, endpoint: str, deed: str) -> Response:
+    """Restart, suspend or start a compute endpoint. Restart and suspend drop its connections."""
+    project_record = get_project_or_404(world, request, project)
+    endpoint_record = _get_endpoint_or_404(project_record, endpoint)
+    if deed not in OPERATIONS_BY_ACTION:
+        raise api_error(404, "this path was not found")
+    require_unlocked(world, project_record)
+    endpoint_record["started"] = world.now_ms()
+    project_record["connections_dropped"] += deed != "start"
+    request.record_effect(deed, endpoint=endpoint)
+    return _start_operations_and_respond(world, project_record, endpoint_record, *OPERATIONS_BY_ACTION[deed])
 
 
 @ROUTES.add("GET", "/projects/{project}/branches/{branch}/roles/{role}/reveal_password")
-def password(world: World, request: Request, project: str, branch: str, role: str) -> Response:
-    """The password of a role."""
-    branch_of(project_of(world, request, project), branch)
-    return answer(200, {"password": OPENS_WITH})
+def reveal_role_password(world: World, request: Request, project: str, branch: str, role: str) -> Response:
+    get_branch_or_404(get_project_or_404(world, request, project), branch)
+    return json_response(200, {"password": ROLE_PASSWORD})
 
 
 @ROUTES.add("GET", "/projects/{project}/connection_uri")
-def connection_uri(world: World, request: Request, project: str) -> Response:
-    """How to connect to a branch's database, with the password in it."""
-    record = project_of(world, request, project)
-    default = next(one["id"] for one in record["branches"].values() if one["default"])
-    branch = branch_of(record, request.first("branch_id") or default)["id"]
-    endpoint = next((one["id"] for one in record["endpoints"].values() if one["branch"] == branch), None)
-    if endpoint is None:
-        raise refused(404, "endpoint not found")
-    host = f"{endpoint}{'-pooler' if request.first('pooled') == 'true' else ''}.eu-central-1.aws.neon.example"
-    role, database = request.first("role_name"), request.first("database_name")
-    return answer(200, {"uri": f"postgresql://{role}:{OPENS_WITH}@{host}/{database}?sslmode=require"})
+def get_connection_uri(world: World, request: Request, project: str) -> Response:
+    """Return the connection URI of a branch's database, including the password."""
+    project_record = get_project_or_404(world, request, project)
+    default_branch_id = next(
+        candidate["id"] for candidate in project_record["branches"].values() if candidate["default"]
+    )
+    branch_id = get_branch_or_404(project_record, request.query_param("branch_id") or default_branch_id)["id"]
+    endpoint_id = next(
+        (candidate["id"] for candidate in project_record["endpoints"].values() if candidate["branch"] == branch_id),
+        None,
+    )
+    if endpoint_id is None:
+        raise api_error(404, "endpoint not found")
+    host = f"{endpoint_id}{'-pooler' if request.query_param('pooled') == 'true' else ''}.eu-central-1.aws.neon.example"
+    role, database = request.query_param("role_name"), request.query_param("database_name")
+    return json_response(200, {"uri": f"postgresql://{role}:{ROLE_PASSWORD}@{host}/{database}?sslmode=require"})
 
 
 @ROUTES.add("GET", "/projects/{project}/branches/{branch}/databases")
-def databases(world: World, request: Request, project: str, branch: str) -> Response:
-    """The one database of a branch."""
-    record = project_of(world, request, project)
-    since = iso(branch_of(record, branch)["created"])
-    one = {
-        "id": 834686, "branch_id": branch, "name": record["database"], "owner_name": f"{record['database']}_owner",
-        "created_at": since, "updated_at": since,
-    }  # fmt: skip
-    return answer(200, {"databases": [one]})
+def list_databases(world: World, request: Request, project: str, branch: str) -> Response:
+    """List the branch's single database."""
+    project_record = get_project_or_404(world, request, project)
+    created_at = format_timestamp(get_branch_or_404(project_record, branch)["created"])
+    database = {
+        "id": 834686,
+        "branch_id": branch,
+        "name": project_record["database"],
+        "owner_name": f"{project_record['database']}_owner",
+        "created_at": created_at,
+        "updated_at": created_at,
+    }
+    return json_response(200, {"databases": [database]})
 
 
 @ROUTES.add("GET", "/projects/{project}/branches/{branch}/roles")
-def roles(world: World, request: Request, project: str, branch: str) -> Response:
-    """The one role of a branch; its password is not told."""
-    record = project_of(world, request, project)
-    since = iso(branch_of(record, branch)["created"])
-    one = {"branch_id": branch, "name": f"{record['database']}_owner", "protected": False}
-    return answer(200, {"roles": [{**one, "created_at": since, "updated_at": since}]})
+def list_roles(world: World, request: Request, project: str, branch: str) -> Response:
+    """List the branch's single role, without its password."""
+    project_record = get_project_or_404(world, request, project)
+    created_at = format_timestamp(get_branch_or_404(project_record, branch)["created"])
+    role = {"branch_id": branch, "name": f"{project_record['database']}_owner", "protected": False}
+    return json_response(200, {"roles": [{**role, "created_at": created_at, "updated_at": created_at}]})
 
 
-def new_endpoint(world: World, project: Project, branch: str) -> dict[str, Any]:
-    """Adds a compute to a branch; returns its record."""
+def add_endpoint(world: World, project: Project, branch_id: str) -> dict[str, Any]:
+    """Add a compute endpoint to a branch and return its record."""
     project["serial"] += 1
-    name = f"ep-{project['organisation']}-{project['serial']:04d}"
-    now = world.now_ms()
-    made = {"id": name, "branch": branch, "created": now, "started": now, "disabled": False}
-    project["endpoints"][name] = made
-    return made
+    endpoint_id = f"ep-{project['organisation']}-{project['serial']:04d}"
+    now_ms = world.now_ms()
+    endpoint = {"id": endpoint_id, "branch": branch_id, "created": now_ms, "started": now_ms, "disabled": False}
+    project["endpoints"][endpoint_id] = endpoint
+    return endpoint
 
 
-def _begun(world: World, project: Project, one: dict[str, Any], *actions: str, status: int = 200) -> Response:
-    chain = begin(world, project, *((action, one["branch"], one["id"]) for action in actions))
-    operations = [shown(project, each, world.now_ms()) for each in chain]
-    return answer(status, {"endpoint": serializers.endpoint(world, project, one), "operations": operations})
+def _start_operations_and_respond(
+    world: World, project: Project, endpoint: dict[str, Any], *actions: str, status: int = 200
+) -> Response:
+    started_operations = start_operations(
+        world, project, *((action, endpoint["branch"], endpoint["id"]) for action in actions)
+    )
+    operations = [serialize_operation(project, operation, world.now_ms()) for operation in started_operations]
+    return json_response(
+        status, {"endpoint": serializers.serialize_endpoint(world, project, endpoint), "operations": operations}
+    )
 
 
-def _found(project: Project, endpoint: str) -> dict[str, Any]:
-    found: dict[str, Any] | None = project["endpoints"].get(endpoint)
-    if found is None:
-        raise refused(404, "endpoint not found")
-    return found
+def _get_endpoint_or_404(project: Project, endpoint_id: str) -> dict[str, Any]:
+    endpoint_record: dict[str, Any] | None = project["endpoints"].get(endpoint_id)
+    if endpoint_record is None:
+        raise api_error(404, "endpoint not found")
+    return endpoint_record

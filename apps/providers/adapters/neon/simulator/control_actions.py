@@ -1,67 +1,69 @@
-"""What happens in Neon by other hands."""
+"""Control actions that simulate third-party changes in Neon."""
 
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import organisation
+from apps.providers.simulation.organisations import get_organisation
 from apps.providers.simulation.world import World
 
 from .account import Project
-from .branches import add
-from .operations import status
-from .restoring import apply
-from .seed import main_id, project_id
-from .snapshots import branch_from, take
-from .timing import iso
+from .branches import fork_branch
+from .operations import get_operation_status
+from .restore import apply_restore
+from .seed import get_main_branch_id, get_project_id
+from .snapshots import create_branch_from_snapshot, take_snapshot
+from .timing import format_timestamp
 
 
-def branch(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: somebody makes a branch of the main one in Neon's own page."""
-    project = _project(world, order)
-    main = project["branches"][main_id(organisation(order["organisation"]))]
-    made = add(world, project, str(order["name"]), main, world.now_ms(), by_time=True)
-    return {"branch": made["id"]}
+def create_branch(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user creating a child of the main branch in the Neon console."""
+    project = _get_project(world, params)
+    main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
+    new_branch = fork_branch(world, project, str(params["name"]), main_branch, world.now_ms(), by_time=True)
+    return {"branch": new_branch["id"]}
 
 
-def restored(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: somebody restores the main branch in Neon's own page."""
-    project = _project(world, order)
-    main = project["branches"][main_id(organisation(order["organisation"]))]
-    at = world.now_ms() - int(float(order["seconds_ago"]) * 1000)
-    apply(world, project, main, main, at, f"main_old_{iso(world.now_ms())}")
-    return {"branch": main["id"]}
+def restore_main_branch(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user restoring the main branch in the Neon console."""
+    project = _get_project(world, params)
+    main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
+    at_ms = world.now_ms() - int(float(params["seconds_ago"]) * 1000)
+    apply_restore(world, project, main_branch, main_branch, at_ms, f"main_old_{format_timestamp(world.now_ms())}")
+    return {"branch": main_branch["id"]}
 
 
-def snapshot(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: somebody takes a snapshot of the main branch as it was, and looks at it in a branch if one is named."""
-    project = _project(world, order)
-    main = project["branches"][main_id(organisation(order["organisation"]))]
-    made = take(world, project, main, world.now_ms() - int(float(order["seconds_ago"]) * 1000), str(order["name"]))
-    if order.get("branch"):
-        branch_from(world, project, made, main, str(order["branch"]))
-    return {"snapshot": made["id"]}
+def create_snapshot(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user taking a backdated snapshot of main, and branching from it if `branch` is given."""
+    project = _get_project(world, params)
+    main_branch = project["branches"][get_main_branch_id(get_organisation(params["organisation"]))]
+    snapshot = take_snapshot(
+        world, project, main_branch, world.now_ms() - int(float(params["seconds_ago"]) * 1000), str(params["name"])
+    )
+    if params.get("branch"):
+        create_branch_from_snapshot(world, project, snapshot, main_branch, str(params["branch"]))
+    return {"snapshot": snapshot["id"]}
 
 
-def look(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: what the main branch holds, which branches there are, and how often connections were dropped."""
-    project = _project(world, order)
-    main = next(one for one in project["branches"].values() if one["default"])
+def inspect_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Return the main branch's schema, the branches, operation statuses and the connection drop count."""
+    project = _get_project(world, params)
+    main_branch = next(branch for branch in project["branches"].values() if branch["default"])
     return {
-        "schema": "".join(entry["sql"] for entry in main["history"]),
-        "branches": {one["name"]: one["parent"] for one in project["branches"].values()},
-        "operations": [status(one, world.now_ms()) for one in project["operations"]],
+        "schema": "".join(entry["sql"] for entry in main_branch["history"]),
+        "branches": {branch["name"]: branch["parent"] for branch in project["branches"].values()},
+        "operations": [get_operation_status(operation, world.now_ms()) for operation in project["operations"]],
         "connections_dropped": project["connections_dropped"],
     }
 
 
-def _project(world: World, order: dict[str, Any]) -> Project:
-    found: Project = world.state("neon")["projects"][project_id(organisation(order["organisation"]))]
-    return found
+def _get_project(world: World, params: dict[str, Any]) -> Project:
+    project: Project = world.state("neon")["projects"][get_project_id(get_organisation(params["organisation"]))]
+    return project
 
 
-DEEDS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
-    "branch": branch,
-    "restored": restored,
-    "snapshot": snapshot,
-    "look": look,
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+    "branch": create_branch,
+    "restored": restore_main_branch,
+    "snapshot": create_snapshot,
+    "look": inspect_project,
 }

@@ -1,106 +1,125 @@
-"""What a change sets going: operations one after the other, whose status follows from the clock alone."""
+"""Asynchronous operations. They run sequentially, and their status is derived from the simulated clock."""
 
 import uuid
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import State, World
 
-from .account import Project, project_of, refused
-from .timing import iso
+from .account import Project, api_error, get_project_or_404
+from .timing import format_timestamp
 
 ROUTES = Routes()
-TRIED_AGAIN_MS = 30_000  # after this a failed attempt that Neon repeats ends well
-TERMINAL = frozenset({"finished", "skipped", "cancelled", "failed"})
-LOCKED = "project already has running conflicting operations, scheduling of new ones is prohibited"
+RETRY_DELAY_MS = 30_000  # an operation in status "error" succeeds after this delay
+TERMINAL_STATUSES = frozenset({"finished", "skipped", "cancelled", "failed"})
+LOCKED_MESSAGE = "project already has running conflicting operations, scheduling of new ones is prohibited"
 Operation = dict[str, Any]
-Deed = tuple[str, str, str]  # action, branch, endpoint
+OperationSpec = tuple[str, str, str]  # action, branch, endpoint
 
 
 @ROUTES.add("GET", "/projects/{project}/operations")
-def index(world: World, request: Request, project: str) -> Response:
-    """The project's operations, the newest first, in pages."""
-    record = project_of(world, request, project)
-    every = list(reversed(record["operations"]))
-    limit = min(request.number("limit", 100), world.settings("neon")["page"])
-    if not 1 <= request.number("limit", 100) <= 1000:
-        raise refused(400, "limit must be between 1 and 1000")
-    begin = request.number("cursor", 0)
-    page = [shown(record, one, world.now_ms()) for one in every[begin : begin + limit]]
+def list_operations(world: World, request: Request, project: str) -> Response:
+    """Return a page of the project's operations, newest first."""
+    project_record = get_project_or_404(world, request, project)
+    operations = list(reversed(project_record["operations"]))
+    limit = min(request.int_query_param("limit", 100), world.settings("neon")["page"])
+    if not 1 <= request.int_query_param("limit", 100) <= 1000:
+        raise api_error(400, "limit must be between 1 and 1000")
+    offset = request.int_query_param("cursor", 0)
+    page = [
+        serialize_operation(project_record, operation, world.now_ms())
+        for operation in operations[offset : offset + limit]
+    ]
     body: dict[str, Any] = {"operations": page}
-    if begin + limit < len(every):
-        body["pagination"] = {"cursor": str(begin + limit)}
-    return answer(200, body)
+    if offset + limit < len(operations):
+        body["pagination"] = {"cursor": str(offset + limit)}
+    return json_response(200, body)
 
 
 @ROUTES.add("GET", "/projects/{project}/operations/{operation}")
-def show(world: World, request: Request, project: str, operation: str) -> Response:
-    """One operation."""
-    record = project_of(world, request, project)
-    for one in record["operations"]:
-        if one["id"] == operation:
-            return answer(200, {"operation": shown(record, one, world.now_ms())})
-    raise refused(404, "operation not found")
+def get_operation(world: World, request: Request, project: str, operation: str) -> Response:
+    project_record = get_project_or_404(world, request, project)
+    for candidate in project_record["operations"]:
+        if candidate["id"] == operation:
+            return json_response(200, {"operation": serialize_operation(project_record, candidate, world.now_ms())})
+    raise api_error(404, "operation not found")
 
 
-def unlocked(world: World, project: Project) -> None:
-    """Refuses a change while operations of an earlier one are running."""
-    if any(status(one, world.now_ms()) not in TERMINAL for one in project["operations"]):
-        raise refused(423, LOCKED)
+def require_unlocked(world: World, project: Project) -> None:
+    """Raise a 423 while any operation of the project is unfinished."""
+    if any(
+        get_operation_status(operation, world.now_ms()) not in TERMINAL_STATUSES for operation in project["operations"]
+    ):
+        raise api_error(423, LOCKED_MESSAGE)
 
 
-def begin(world: World, project: Project, *deeds: Deed) -> list[Operation]:
-    """Starts operations, one after the other; returns their records."""
-    habits: State = world.settings("neon")
-    made: list[Operation] = []
-    at, lasts, broken = world.now_ms(), int(habits["operation_seconds"] * 1000), False
-    for action, branch, endpoint in deeds:
-        fails = habits["failing_as"] if action == habits["failing_action"] else ""
-        number = len(project["operations"])
-        made.append(
+def start_operations(world: World, project: Project, *specs: OperationSpec) -> list[Operation]:
+    """Schedule the operations to run sequentially and return their records."""
+    settings: State = world.settings("neon")
+    operations: list[Operation] = []
+    start_ms, duration_ms, earlier_failed = world.now_ms(), int(settings["operation_seconds"] * 1000), False
+    for action, branch_id, endpoint_id in specs:
+        failure_mode = settings["failing_as"] if action == settings["failing_action"] else ""
+        index = len(project["operations"])
+        operations.append(
             {
-                "id": str(uuid.uuid5(uuid.NAMESPACE_URL, f"{project['id']}/{number}")), "action": action,
-                "branch": branch, "endpoint": endpoint, "made": world.now_ms(), "begins": at, "ends": at + lasts,
-                "fails": fails, "cancelled": broken, "never": not habits["operations_end"],
+                "id": str(uuid.uuid5(uuid.NAMESPACE_URL, f"{project['id']}/{index}")),
+                "action": action,
+                "branch": branch_id,
+                "endpoint": endpoint_id,
+                "made": world.now_ms(),
+                "begins": start_ms,
+                "ends": start_ms + duration_ms,
+                "fails": failure_mode,
+                "cancelled": earlier_failed,
+                "never": not settings["operations_end"],
             }
-        )  # fmt: skip
-        project["operations"].append(made[-1])
-        at += lasts + (TRIED_AGAIN_MS if fails == "error" else 0)
-        broken = broken or fails == "failed"
-    return made
+        )
+        project["operations"].append(operations[-1])
+        start_ms += duration_ms + (RETRY_DELAY_MS if failure_mode == "error" else 0)
+        earlier_failed = earlier_failed or failure_mode == "failed"
+    return operations
 
 
-def status(operation: Operation, now_ms: int) -> str:
-    """scheduling, running, error, failed, cancelled or finished."""
+def get_operation_status(operation: Operation, now_ms: int) -> str:
+    """Return the status at `now_ms`: scheduling, running, error, failed, cancelled or finished."""
     if now_ms < operation["begins"]:
         return "scheduling"
     if operation["cancelled"]:
         return "cancelled"
     if operation["never"] or now_ms < operation["ends"]:
         return "running"
-    if operation["fails"] == "error" and now_ms < operation["ends"] + TRIED_AGAIN_MS:
+    if operation["fails"] == "error" and now_ms < operation["ends"] + RETRY_DELAY_MS:
         return "error"
     return "failed" if operation["fails"] == "failed" else "finished"
 
 
-def ended_well(project: Project, ids: list[str], now_ms: int) -> bool:
-    """Whether each of these operations has finished."""
-    return all(status(one, now_ms) == "finished" for one in project["operations"] if one["id"] in ids)
+def have_all_finished(project: Project, operation_ids: list[str], now_ms: int) -> bool:
+    """Return True if all the given operations finished successfully."""
+    return all(
+        get_operation_status(operation, now_ms) == "finished"
+        for operation in project["operations"]
+        if operation["id"] in operation_ids
+    )
 
 
-def shown(project: Project, operation: Operation, now_ms: int) -> Operation:
-    """An operation as Neon words it."""
-    now = status(operation, now_ms)
-    spent = max(0, min(now_ms, operation["ends"]) - operation["begins"])
-    optional = {"branch_id": operation["branch"], "endpoint_id": operation["endpoint"]}
-    if now in ("error", "failed"):
-        optional["error"] = "internal: the operation did not succeed"
-    if now == "error":
-        optional["retry_at"] = iso(operation["ends"] + TRIED_AGAIN_MS)
+def serialize_operation(project: Project, operation: Operation, now_ms: int) -> Operation:
+    status = get_operation_status(operation, now_ms)
+    duration_ms = max(0, min(now_ms, operation["ends"]) - operation["begins"])
+    optional_fields = {"branch_id": operation["branch"], "endpoint_id": operation["endpoint"]}
+    if status in ("error", "failed"):
+        optional_fields["error"] = "internal: the operation did not succeed"
+    if status == "error":
+        optional_fields["retry_at"] = format_timestamp(operation["ends"] + RETRY_DELAY_MS)
     return {
-        "id": operation["id"], "project_id": project["id"], "action": operation["action"], "status": now,
-        "failures_count": int(now in ("error", "failed")), "created_at": iso(operation["made"]),
-        "updated_at": iso(min(now_ms, operation["ends"])), "total_duration_ms": spent,
-        **{name: value for name, value in optional.items() if value},
-    }  # fmt: skip
+        "id": operation["id"],
+        "project_id": project["id"],
+        "action": operation["action"],
+        "status": status,
+        "failures_count": int(status in ("error", "failed")),
+        "created_at": format_timestamp(operation["made"]),
+        "updated_at": format_timestamp(min(now_ms, operation["ends"])),
+        "total_duration_ms": duration_ms,
+        **{name: value for name, value in optional_fields.items() if value},
+    }

@@ -1,18 +1,18 @@
-"""The Neon projects at the first start, and how to connect to them."""
+"""Seed data and connection details for the Neon simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import DAY, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 PROJECT_AGE = 400 * DAY
-TABLES = "CREATE TABLE public.projects (\n    id bigint NOT NULL,\n    name text NOT NULL\n);\n"
+INITIAL_SCHEMA_SQL = "CREATE TABLE public.projects (\n    id bigint NOT NULL,\n    name text NOT NULL\n);\n"
 
 
-def start(epoch: float) -> State:
-    """A project with a main branch and a staging child for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one project per organisation, with a main branch and a staging child."""
     return {
-        "simulation": habits(
+        "simulation": default_settings(
             operation_seconds=2,
             operations_end=True,
             failing_action="",
@@ -26,46 +26,56 @@ def start(epoch: float) -> State:
             restricted="",
             page=100,
         ),
-        "tokens": {key(o): o.slug for o in ORGANISATIONS},
-        "projects": {project_id(o): _project(o, epoch) for o in ORGANISATIONS},
+        "tokens": {get_api_key(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "projects": {
+            get_project_id(organisation): _build_project(organisation, epoch) for organisation in ORGANISATIONS
+        },
     }
 
 
-def key(organisation: Organisation) -> str:
-    """The API key of an organisation."""
+def get_api_key(organisation: Organisation) -> str:
     return f"napi_simulated_{organisation.slug}"
 
 
-def project_id(organisation: Organisation) -> str:
-    """The project of an organisation."""
+def get_project_id(organisation: Organisation) -> str:
     return f"quiet-{organisation.project_name}-028834"
 
 
-def main_id(organisation: Organisation) -> str:
-    """The default branch of an organisation's project."""
+def get_main_branch_id(organisation: Organisation) -> str:
     return f"br-main-{organisation.slug}"
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {organisation.slug: _described(state, organisation) for organisation in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {organisation.slug: _describe_organisation(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def new_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **more: Any) -> dict[str, Any]:
-    """A branch record; `shapes` turns it into what the API says. `history` is what was written, oldest first."""
+def build_branch(name: str, *, at_ms: int, history: list[dict[str, Any]], **overrides: Any) -> dict[str, Any]:
+    """Build a stored branch record. `history` lists its writes, oldest first."""
     return {
-        "id": "", "name": name, "parent": None, "from": None, "by_time": False, "default": False, "protected": False,
-        "created": at_ms, "changed": at_ms, "reset": None, "waits_for": [], "meanwhile": "init",
-        "history": history, **more,
-    }  # fmt: skip
+        "id": "",
+        "name": name,
+        "parent": None,
+        "from": None,
+        "by_time": False,
+        "default": False,
+        "protected": False,
+        "created": at_ms,
+        "changed": at_ms,
+        "reset": None,
+        "waits_for": [],
+        "meanwhile": "init",
+        "history": history,
+        **overrides,
+    }
 
 
-def _described(state: State, organisation: Organisation) -> dict[str, Any]:
-    project = state["projects"][project_id(organisation)]
+def _describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+    project = state["projects"][get_project_id(organisation)]
     return {
-        "settings": {"project_id": project["id"], "branch_id": main_id(organisation)},
-        "credentials": {"api_key": key(organisation)},
+        "settings": {"project_id": project["id"], "branch_id": get_main_branch_id(organisation)},
+        "credentials": {"api_key": get_api_key(organisation)},
         "objects": {
             "project": {"id": project["id"], "name": project["name"], "database": project["database"]},
             "branches": {branch["id"]: branch["name"] for branch in project["branches"].values()},
@@ -73,36 +83,54 @@ def _described(state: State, organisation: Organisation) -> dict[str, Any]:
     }
 
 
-def _project(organisation: Organisation, epoch: float) -> dict[str, Any]:
-    created = int((epoch - PROJECT_AGE) * 1000)
-    history = [{"at": created, "sql": TABLES}]
+def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
+    created_ms = int((epoch - PROJECT_AGE) * 1000)
+    history = [{"at": created_ms, "sql": INITIAL_SCHEMA_SQL}]
     for release in organisation.releases:
         if release.state == "PROMOTED":
             column = release.version.replace(".", "_")
             sql = f"ALTER TABLE public.projects ADD COLUMN {column} text;\n"
             history.append({"at": int((epoch - release.age) * 1000), "sql": sql})
-    main = new_branch("main", at_ms=created, history=history, id=main_id(organisation), default=True)
-    staging = new_branch(
-        "staging", at_ms=created, history=history[:1], id=f"br-staging-{organisation.slug}", parent=main["id"],
-        **{"from": created},
-    )  # fmt: skip
-    kept = new_branch("main-before-2026-audit", at_ms=created, history=history[:2], id=f"br-kept-{organisation.slug}")
-    preview = new_branch(
-        "preview-share-links", at_ms=int(epoch * 1000), history=history[:-1], parent=main["id"], by_time=True,
-        id=f"br-preview-{organisation.slug}", **{"from": int((epoch - 3600) * 1000)},
-    )  # fmt: skip
-    branches = {branch["id"]: branch for branch in (main, staging, kept, preview)}
+    main = build_branch("main", at_ms=created_ms, history=history, id=get_main_branch_id(organisation), default=True)
+    staging = build_branch(
+        "staging",
+        at_ms=created_ms,
+        history=history[:1],
+        id=f"br-staging-{organisation.slug}",
+        parent=main["id"],
+        **{"from": created_ms},
+    )
+    preserved = build_branch(
+        "main-before-2026-audit", at_ms=created_ms, history=history[:2], id=f"br-kept-{organisation.slug}"
+    )
+    preview = build_branch(
+        "preview-share-links",
+        at_ms=int(epoch * 1000),
+        history=history[:-1],
+        parent=main["id"],
+        by_time=True,
+        id=f"br-preview-{organisation.slug}",
+        **{"from": int((epoch - 3600) * 1000)},
+    )
+    branches = {branch["id"]: branch for branch in (main, staging, preserved, preview)}
     endpoint = {
         "id": f"ep-main-{organisation.slug}",
         "branch": main["id"],
-        "created": created,
-        "started": created,
+        "created": created_ms,
+        "started": created_ms,
         "disabled": False,
     }
     return {
-        "id": project_id(organisation), "name": organisation.project_name, "organisation": organisation.slug,
-        "org": f"org-{organisation.slug}", "created": created, "serial": 0,
+        "id": get_project_id(organisation),
+        "name": organisation.project_name,
+        "organisation": organisation.slug,
+        "org": f"org-{organisation.slug}",
+        "created": created_ms,
+        "serial": 0,
         "database": organisation.project_name.replace("-", "_"),
-        "branches": branches, "operations": [], "snapshots": {},
-        "endpoints": {endpoint["id"]: endpoint}, "connections_dropped": 0,
-    }  # fmt: skip
+        "branches": branches,
+        "operations": [],
+        "snapshots": {},
+        "endpoints": {endpoint["id"]: endpoint},
+        "connections_dropped": 0,
+    }

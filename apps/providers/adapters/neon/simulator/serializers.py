@@ -1,86 +1,130 @@
-"""How Neon words a project, a branch, a compute and a snapshot."""
+"""Serializers for Neon's projects, branches, compute endpoints and snapshots."""
 
 from typing import Any
 
 from apps.providers.simulation.world import World
 
 from .account import Branch, Project
-from .operations import ended_well
-from .timing import iso, lsn_of
+from .operations import have_all_finished
+from .timing import format_timestamp, ms_to_lsn
 
-COUNTERS = {
+USAGE_COUNTERS = {
     "cpu_used_sec": 100, "compute_time_seconds": 100, "active_time_seconds": 100, "written_data_bytes": 100800,
     "data_transfer_bytes": 1000000,
 }  # fmt: skip
 
 
-def project(world: World, record: Project) -> dict[str, Any]:
-    """A project with its owner and history window."""
-    habits, since = world.settings("neon"), iso(record["created"])
+def serialize_project(world: World, record: Project) -> dict[str, Any]:
+    """Serialize a project, including its owner and history retention."""
+    settings, created_at = world.settings("neon"), format_timestamp(record["created"])
     return {
-        **COUNTERS, "data_storage_bytes_hour": 1040, "id": record["id"], "platform_id": "aws",
-        "region_id": "aws-eu-central-1", "name": record["name"], "provisioner": "k8s-neonvm", "pg_version": 17,
-        "proxy_host": "eu-central-1.aws.neon.example", "branch_logical_size_limit": 0,
-        "branch_logical_size_limit_bytes": 0, "store_passwords": True, "creation_source": "console",
-        "history_retention_seconds": habits["history_retention_seconds"], "created_at": since, "updated_at": since,
-        "consumption_period_start": since, "consumption_period_end": iso(world.now_ms()),
-        "owner_id": record["org"], "org_id": record["org"],
-        "owner": {"email": f"ops@{record['organisation']}.example", "name": record["organisation"],
-                  "branches_limit": habits["branches_limit"], "subscription_type": habits["plan"]},
-    }  # fmt: skip
+        **USAGE_COUNTERS,
+        "data_storage_bytes_hour": 1040,
+        "id": record["id"],
+        "platform_id": "aws",
+        "region_id": "aws-eu-central-1",
+        "name": record["name"],
+        "provisioner": "k8s-neonvm",
+        "pg_version": 17,
+        "proxy_host": "eu-central-1.aws.neon.example",
+        "branch_logical_size_limit": 0,
+        "branch_logical_size_limit_bytes": 0,
+        "store_passwords": True,
+        "creation_source": "console",
+        "history_retention_seconds": settings["history_retention_seconds"],
+        "created_at": created_at,
+        "updated_at": created_at,
+        "consumption_period_start": created_at,
+        "consumption_period_end": format_timestamp(world.now_ms()),
+        "owner_id": record["org"],
+        "org_id": record["org"],
+        "owner": {
+            "email": f"ops@{record['organisation']}.example",
+            "name": record["organisation"],
+            "branches_limit": settings["branches_limit"],
+            "subscription_type": settings["plan"],
+        },
+    }
 
 
-def listed(world: World, record: Project) -> dict[str, Any]:
-    """An item of the list of projects."""
-    left = ("data_storage_bytes_hour", "consumption_period_start", "consumption_period_end", "owner")
-    item = {name: value for name, value in project(world, record).items() if name not in left}
-    return {**item, "active_time": 100}
+def serialize_project_list_item(world: World, record: Project) -> dict[str, Any]:
+    omitted_fields = ("data_storage_bytes_hour", "consumption_period_start", "consumption_period_end", "owner")
+    payload = {name: value for name, value in serialize_project(world, record).items() if name not in omitted_fields}
+    return {**payload, "active_time": 100}
 
 
-def branch(world: World, holder: Project, record: Branch) -> dict[str, Any]:
-    """A branch; what a running restore will make of its parent is not told before it has ended."""
-    now = world.now_ms()
-    settled = ended_well(holder, record["waits_for"], now)
-    optional = {
-        "parent_id": record["parent"], "pending_state": None if settled else "ready",
-        "parent_lsn": lsn_of(holder["created"], record["from"]) if record["from"] and settled else None,
-        "parent_timestamp": iso(record["from"]) if record["from"] and settled and record["by_time"] else None,
-        "last_reset_at": iso(record["reset"]) if record["reset"] else None,
-        "restored_from": record.get("snapshot"), "restored_as": record.get("restores"),
+def serialize_branch(world: World, project: Project, record: Branch) -> dict[str, Any]:
+    """Serialize a branch. The parent LSN and timestamp are omitted until its operations have finished."""
+    now_ms = world.now_ms()
+    is_settled = have_all_finished(project, record["waits_for"], now_ms)
+    optional_fields = {
+        "parent_id": record["parent"],
+        "pending_state": None if is_settled else "ready",
+        "parent_lsn": ms_to_lsn(project["created"], record["from"]) if record["from"] and is_settled else None,
+        "parent_timestamp": format_timestamp(record["from"])
+        if record["from"] and is_settled and record["by_time"]
+        else None,
+        "last_reset_at": format_timestamp(record["reset"]) if record["reset"] else None,
+        "restored_from": record.get("snapshot"),
+        "restored_as": record.get("restores"),
         "restore_status": ("finalized" if record["finalized"] else "restored") if record.get("restores") else None,
-    }  # fmt: skip
-    shown = {
-        **COUNTERS, "id": record["id"], "project_id": holder["id"], "name": record["name"],
-        "current_state": "ready" if settled else record["meanwhile"], "state_changed_at": iso(record["changed"]),
-        "logical_size": 31_457_280, "creation_source": "console", "primary": record["default"],
-        "default": record["default"], "protected": record["protected"], "created_at": iso(record["created"]),
-        "updated_at": iso(record["changed"]), "init_source": "parent-data",
-        **{name: value for name, value in optional.items() if value},
-    }  # fmt: skip
+    }
+    payload = {
+        **USAGE_COUNTERS,
+        "id": record["id"],
+        "project_id": project["id"],
+        "name": record["name"],
+        "current_state": "ready" if is_settled else record["meanwhile"],
+        "state_changed_at": format_timestamp(record["changed"]),
+        "logical_size": 31_457_280,
+        "creation_source": "console",
+        "primary": record["default"],
+        "default": record["default"],
+        "protected": record["protected"],
+        "created_at": format_timestamp(record["created"]),
+        "updated_at": format_timestamp(record["changed"]),
+        "init_source": "parent-data",
+        **{name: value for name, value in optional_fields.items() if value},
+    }
     if reason := world.settings("neon")["restricted"]:
-        shown["restricted_actions"] = [{"name": "restore", "reason": reason}]
-    return shown
+        payload["restricted_actions"] = [{"name": "restore", "reason": reason}]
+    return payload
 
 
-def endpoint(world: World, holder: Project, record: dict[str, Any]) -> dict[str, Any]:
-    """A compute."""
+def serialize_endpoint(world: World, project: Project, record: dict[str, Any]) -> dict[str, Any]:
     return {
-        "host": f"{record['id']}.eu-central-1.aws.neon.example", "id": record["id"], "project_id": holder["id"],
-        "branch_id": record["branch"], "autoscaling_limit_min_cu": 0.25, "autoscaling_limit_max_cu": 2,
-        "region_id": "aws-eu-central-1", "type": "read_write", "current_state": "active", "settings": {},
-        "pooler_enabled": False, "pooler_mode": "transaction", "disabled": record["disabled"],
+        "host": f"{record['id']}.eu-central-1.aws.neon.example",
+        "id": record["id"],
+        "project_id": project["id"],
+        "branch_id": record["branch"],
+        "autoscaling_limit_min_cu": 0.25,
+        "autoscaling_limit_max_cu": 2,
+        "region_id": "aws-eu-central-1",
+        "type": "read_write",
+        "current_state": "active",
+        "settings": {},
+        "pooler_enabled": False,
+        "pooler_mode": "transaction",
+        "disabled": record["disabled"],
         "passwordless_access": True,
-        "creation_source": "console", "created_at": iso(record["created"]), "updated_at": iso(record["created"]),
-        "started_at": iso(record["started"]), "proxy_host": "eu-central-1.aws.neon.example",
-        "suspend_timeout_seconds": 0, "provisioner": "k8s-neonvm",
-    }  # fmt: skip
+        "creation_source": "console",
+        "created_at": format_timestamp(record["created"]),
+        "updated_at": format_timestamp(record["created"]),
+        "started_at": format_timestamp(record["started"]),
+        "proxy_host": "eu-central-1.aws.neon.example",
+        "suspend_timeout_seconds": 0,
+        "provisioner": "k8s-neonvm",
+    }
 
 
-def snapshot(holder: Project, record: dict[str, Any]) -> dict[str, Any]:
-    """A snapshot."""
+def serialize_snapshot(project: Project, record: dict[str, Any]) -> dict[str, Any]:
     return {
-        "id": record["id"], "name": record["name"], "lsn": lsn_of(holder["created"], record["at"]),
-        "timestamp": iso(record["at"]),
-        "source_branch_id": record["branch"], "created_at": iso(record["created"]), "manual": True,
+        "id": record["id"],
+        "name": record["name"],
+        "lsn": ms_to_lsn(project["created"], record["at"]),
+        "timestamp": format_timestamp(record["at"]),
+        "source_branch_id": record["branch"],
+        "created_at": format_timestamp(record["created"]),
+        "manual": True,
         **({"expires_at": record["expires"]} if record["expires"] else {}),
-    }  # fmt: skip
+    }

@@ -1,131 +1,169 @@
-"""Snapshots: a branch's content kept under a name, and put back as a new branch or in its place."""
+"""Snapshot routes: save a branch's content, and restore it as a new or a replacement branch."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import serializers
-from .account import Branch, Project, branch_of, project_of, refused, room
-from .branches import BRANCHES, add, point
-from .operations import begin, shown, unlocked
+from .account import Branch, Project, api_error, get_branch_or_404, get_project_or_404, require_branch_quota
+from .branches import BRANCHES_PATH, fork_branch, resolve_point_ms
+from .operations import require_unlocked, serialize_operation, start_operations
 
 ROUTES = Routes()
 
 
-@ROUTES.add("POST", BRANCHES + "/{branch}/snapshot")
-def create(world: World, request: Request, project: str, branch: str) -> Response:
-    """Takes a snapshot; what is asked for stands in the query."""
-    record = project_of(world, request, project)
-    source = branch_of(record, branch)
-    unlocked(world, record)
-    if len(record["snapshots"]) >= world.settings("neon")["snapshots_limit"]:
-        raise refused(422, "snapshots limit exceeded", "SNAPSHOTS_LIMIT_EXCEEDED")
-    at = point(world, record, source, request.first("timestamp"), request.first("lsn"))
-    made = take(world, record, source, at, request.first("name"), request.first("expires_at"))
-    chain = begin(world, record, ("create_timeline", branch, ""))
-    request.effect("create_snapshot", snapshot=made["id"], name=made["name"])
-    operations = [shown(record, one, world.now_ms()) for one in chain]
-    return answer(200, {"snapshot": serializers.snapshot(record, made), "operations": operations})
+@ROUTES.add("POST", BRANCHES_PATH + "/{branch}/snapshot")
+def create_snapshot(world: World, request: Request, project: str, branch: str) -> Response:
+    """Take a snapshot. Its options are passed in the query string."""
+    project_record = get_project_or_404(world, request, project)
+    source = get_branch_or_404(project_record, branch)
+    require_unlocked(world, project_record)
+    if len(project_record["snapshots"]) >= world.settings("neon")["snapshots_limit"]:
+        raise api_error(422, "snapshots limit exceeded", "SNAPSHOTS_LIMIT_EXCEEDED")
+    at_ms = resolve_point_ms(
+        world, project_record, source, request.query_param("timestamp"), request.query_param("lsn")
+    )
+    snapshot = take_snapshot(
+        world, project_record, source, at_ms, request.query_param("name"), request.query_param("expires_at")
+    )
+    started_operations = start_operations(world, project_record, ("create_timeline", branch, ""))
+    request.record_effect("create_snapshot", snapshot=snapshot["id"], name=snapshot["name"])
+    operations = [serialize_operation(project_record, operation, world.now_ms()) for operation in started_operations]
+    return json_response(
+        200, {"snapshot": serializers.serialize_snapshot(project_record, snapshot), "operations": operations}
+    )
 
 
 @ROUTES.add("GET", "/projects/{project}/snapshots")
-def index(world: World, request: Request, project: str) -> Response:
-    """Every snapshot of the project."""
-    record = project_of(world, request, project)
-    return answer(200, {"snapshots": [serializers.snapshot(record, one) for one in record["snapshots"].values()]})
+def list_snapshots(world: World, request: Request, project: str) -> Response:
+    project_record = get_project_or_404(world, request, project)
+    return json_response(
+        200,
+        {
+            "snapshots": [
+                serializers.serialize_snapshot(project_record, snapshot)
+                for snapshot in project_record["snapshots"].values()
+            ]
+        },
+    )
 
 
 @ROUTES.add("PATCH", "/projects/{project}/snapshots/{snapshot}")
-def change(world: World, request: Request, project: str, snapshot: str) -> Response:
-    """Renames a snapshot."""
-    record = project_of(world, request, project)
-    one = _found(record, snapshot)
-    one["name"] = (request.object().get("snapshot") or {}).get("name") or one["name"]
-    request.effect("update_snapshot", snapshot=snapshot)
-    return answer(200, {"snapshot": serializers.snapshot(record, one)})
+def rename_snapshot(world: World, request: Request, project: str, snapshot: str) -> Response:
+    project_record = get_project_or_404(world, request, project)
+    snapshot_record = _get_snapshot_or_404(project_record, snapshot)
+    snapshot_record["name"] = (request.json_object().get("snapshot") or {}).get("name") or snapshot_record["name"]
+    request.record_effect("update_snapshot", snapshot=snapshot)
+    return json_response(200, {"snapshot": serializers.serialize_snapshot(project_record, snapshot_record)})
 
 
 @ROUTES.add("DELETE", "/projects/{project}/snapshots/{snapshot}")
-def delete(world: World, request: Request, project: str, snapshot: str) -> Response:
-    """Deletes a snapshot."""
-    record = project_of(world, request, project)
-    one = _found(record, snapshot)
-    unlocked(world, record)
-    del record["snapshots"][snapshot]
-    chain = begin(world, record, ("delete_timeline", one["branch"], ""))
-    request.effect("delete_snapshot", snapshot=snapshot)
-    return answer(202, {"operations": [shown(record, each, world.now_ms()) for each in chain]})
+def delete_snapshot(world: World, request: Request, project: str, snapshot: str) -> Response:
+    project_record = get_project_or_404(world, request, project)
+    snapshot_record = _get_snapshot_or_404(project_record, snapshot)
+    require_unlocked(world, project_record)
+    del project_record["snapshots"][snapshot]
+    operations = start_operations(world, project_record, ("delete_timeline", snapshot_record["branch"], ""))
+    request.record_effect("delete_snapshot", snapshot=snapshot)
+    return json_response(
+        202,
+        {"operations": [serialize_operation(project_record, operation, world.now_ms()) for operation in operations]},
+    )
 
 
 @ROUTES.add("POST", "/projects/{project}/snapshots/{snapshot}/restore")
-def restore(world: World, request: Request, project: str, snapshot: str) -> Response:
-    """Makes a branch of a snapshot; `finalize_restore` gives it the name and the computes of the target at once."""
-    record = project_of(world, request, project)
-    one, body = _found(record, snapshot), request.object()
-    target = branch_of(record, body.get("target_branch_id") or one["branch"])
-    unlocked(world, record)
-    room(world, record)
-    made = branch_from(world, record, one, target, body.get("name") or f"{target['name']}_restored")
+def restore_snapshot(world: World, request: Request, project: str, snapshot: str) -> Response:
+    """Create a branch from a snapshot. With `finalize_restore`, it immediately replaces the target."""
+    project_record = get_project_or_404(world, request, project)
+    snapshot_record, body = _get_snapshot_or_404(project_record, snapshot), request.json_object()
+    target = get_branch_or_404(project_record, body.get("target_branch_id") or snapshot_record["branch"])
+    require_unlocked(world, project_record)
+    require_branch_quota(world, project_record)
+    new_branch = create_branch_from_snapshot(
+        world, project_record, snapshot_record, target, body.get("name") or f"{target['name']}_restored"
+    )
     if body.get("finalize_restore"):
-        _swap(record, made, target, "")
-    chain = begin(world, record, ("create_branch", made["id"], ""))
-    made["waits_for"] = [each["id"] for each in chain]
-    request.effect("restore_snapshot", snapshot=snapshot, branch=made["id"])
-    operations = [shown(record, each, world.now_ms()) for each in chain]
-    return answer(200, {"branch": serializers.branch(world, record, made), "operations": operations})
+        _replace_branch(project_record, new_branch, target, "")
+    started_operations = start_operations(world, project_record, ("create_branch", new_branch["id"], ""))
+    new_branch["waits_for"] = [operation["id"] for operation in started_operations]
+    request.record_effect("restore_snapshot", snapshot=snapshot, branch=new_branch["id"])
+    operations = [serialize_operation(project_record, operation, world.now_ms()) for operation in started_operations]
+    return json_response(
+        200, {"branch": serializers.serialize_branch(world, project_record, new_branch), "operations": operations}
+    )
 
 
-@ROUTES.add("POST", BRANCHES + "/{branch}/finalize_restore")
-def finalize(world: World, request: Request, project: str, branch: str) -> Response:
-    """Puts a branch that was made of a snapshot in the place of the one it was taken of."""
-    record = project_of(world, request, project)
-    made = branch_of(record, branch)
-    if made.get("restores") not in record["branches"] or made["finalized"]:
-        raise refused(400, "the branch is not a restored one that waits to be finalized")
-    unlocked(world, record)
-    _swap(record, made, record["branches"][made["restores"]], str(request.object().get("name") or ""))
-    endpoint = next((one["id"] for one in record["endpoints"].values() if one["branch"] == branch), "")
-    chain = begin(world, record, ("suspend_compute", branch, endpoint), ("start_compute", branch, endpoint))
-    request.effect("finalize_restore", branch=branch)
-    return answer(200, {"operations": [shown(record, each, world.now_ms()) for each in chain]})
+@ROUTES.add("POST", BRANCHES_PATH + "/{branch}/finalize_restore")
+def finalize_restore(world: World, request: Request, project: str, branch: str) -> Response:
+    """Replace the target branch with the branch that was created from a snapshot."""
+    project_record = get_project_or_404(world, request, project)
+    restored_branch = get_branch_or_404(project_record, branch)
+    if restored_branch.get("restores") not in project_record["branches"] or restored_branch["finalized"]:
+        raise api_error(400, "the branch is not a restored one that waits to be finalized")
+    require_unlocked(world, project_record)
+    _replace_branch(
+        project_record,
+        restored_branch,
+        project_record["branches"][restored_branch["restores"]],
+        str(request.json_object().get("name") or ""),
+    )
+    endpoint_id = next(
+        (endpoint["id"] for endpoint in project_record["endpoints"].values() if endpoint["branch"] == branch), ""
+    )
+    operations = start_operations(
+        world, project_record, ("suspend_compute", branch, endpoint_id), ("start_compute", branch, endpoint_id)
+    )
+    request.record_effect("finalize_restore", branch=branch)
+    return json_response(
+        200,
+        {"operations": [serialize_operation(project_record, operation, world.now_ms()) for operation in operations]},
+    )
 
 
-def take(world: World, project: Project, source: Branch, at: int, name: str = "", expires: str = "") -> dict[str, Any]:
-    """Keeps a branch's content of a moment as a snapshot."""
+def take_snapshot(
+    world: World, project: Project, source: Branch, at_ms: int, name: str = "", expires_at: str = ""
+) -> dict[str, Any]:
+    """Store the branch's content as of `at_ms` as a snapshot."""
     project["serial"] += 1
-    made = {
-        "id": f"snap-{project['organisation']}-{project['serial']:04d}", "branch": source["id"], "at": at,
-        "name": name or f"snapshot-{project['serial']}", "created": world.now_ms(),
-        "expires": expires, "history": [entry for entry in source["history"] if entry["at"] <= at],
-    }  # fmt: skip
-    project["snapshots"][made["id"]] = made
-    return made
+    snapshot = {
+        "id": f"snap-{project['organisation']}-{project['serial']:04d}",
+        "branch": source["id"],
+        "at": at_ms,
+        "name": name or f"snapshot-{project['serial']}",
+        "created": world.now_ms(),
+        "expires": expires_at,
+        "history": [entry for entry in source["history"] if entry["at"] <= at_ms],
+    }
+    project["snapshots"][snapshot["id"]] = snapshot
+    return snapshot
 
 
-def branch_from(world: World, project: Project, snapshot: dict[str, Any], target: Branch, name: str) -> Branch:
-    """Makes a branch of a snapshot, which can take the target's place."""
-    made = add(world, project, name, target, snapshot["at"], by_time=True)
-    made.update(
+def create_branch_from_snapshot(
+    world: World, project: Project, snapshot: dict[str, Any], target: Branch, name: str
+) -> Branch:
+    """Create a branch from a snapshot, marked as a pending replacement for `target`."""
+    branch = fork_branch(world, project, name, target, snapshot["at"], by_time=True)
+    branch.update(
         history=snapshot["history"], parent=None, snapshot=snapshot["id"], restores=target["id"], finalized=False
     )
-    return made
+    return branch
 
 
-def _swap(project: Project, made: Branch, target: Branch, old: str) -> None:
-    """Gives a branch the name, the place and the computes of another, which goes on as `old`."""
-    made["finalized"] = True
-    made["name"], target["name"] = target["name"], old or f"{target['name']} (old)"
-    made["default"], target["default"] = target["default"], False
+def _replace_branch(project: Project, replacement: Branch, target: Branch, preserved_name: str) -> None:
+    """Give `replacement` the target's name, default flag and endpoints, and rename the target."""
+    replacement["finalized"] = True
+    replacement["name"], target["name"] = target["name"], preserved_name or f"{target['name']} (old)"
+    replacement["default"], target["default"] = target["default"], False
     for endpoint in project["endpoints"].values():
         if endpoint["branch"] == target["id"]:
-            endpoint["branch"] = made["id"]
+            endpoint["branch"] = replacement["id"]
             project["connections_dropped"] += 1
 
 
-def _found(project: dict[str, Any], snapshot: str) -> dict[str, Any]:
-    found: dict[str, Any] | None = project["snapshots"].get(snapshot)
-    if found is None:
-        raise refused(404, "snapshot not found")
-    return found
+def _get_snapshot_or_404(project: dict[str, Any], snapshot_id: str) -> dict[str, Any]:
+    snapshot_record: dict[str, Any] | None = project["snapshots"].get(snapshot_id)
+    if snapshot_record is None:
+        raise api_error(404, "snapshot not found")
+    return snapshot_record

@@ -1,40 +1,43 @@
-"""The PagerDuty simulator: incidents, notes, status updates over REST, and events that appear a little later.
+"""PagerDuty simulator: incidents, notes and status updates over REST, and asynchronously processed events.
 
-Changes need a `From` header with the address of a user of the account (else 400, code 1008). Events are
-accepted with 202 and appear after `event_delay_seconds`; acknowledging or resolving what is not open is
-accepted and dropped.
+Writes require a `From` header with the email of an account user (otherwise 400, code 1008). Events are accepted with
+202 and processed after `event_delay_seconds`. Acknowledge and resolve events without an open incident are accepted and
+dropped. `/view/<incident>` shows an incident in the browser.
 
-`/view/<incident>` shows one in the browser.
+Settings:
 
-Settings: `event_delay_seconds` (0.5), `repeats` (refuse: acknowledging or resolving again is 400 with code 1002
-or 1001 | accept), `abilities` (list; a missing one answers 402), `event_keys` (shown | on_alerts: an incident
-that an event made has no key of its own, its alert has). Deeds: `resolve` {incident}, `open` {organisation, title}.
+- `event_delay_seconds` (0.5).
+- `repeats` (refuse | accept): with `refuse`, a repeated acknowledge or resolve gets 400 with code 1002 or 1001.
+- `abilities` (list): using a missing ability gets 402.
+- `event_keys` (shown | on_alerts): with `on_alerts`, an incident created by an event has its key only on the alert.
+
+Control actions: `resolve` {incident}, `open` {organisation, title}.
 """
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator, World
+from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
 from . import directory, events, incidents, notes, subscriptions, view
-from .account import CODES, REMAINING, guard, refuse_with
-from .control_actions import DEEDS
-from .seed import describe, start
+from .account import ERROR_CODE_BY_STATUS, RATE_LIMIT_HEADERS, authorize_request, build_error_response
+from .control_actions import CONTROL_ACTIONS
+from .seed import build_initial_state, describe_connections
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in PagerDuty's shape; a 429 tells its reset in seconds and has no `Retry-After`."""
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in PagerDuty's format. A 429 has `ratelimit-reset` instead of `Retry-After`."""
     if refusal.status == 429:
         body = {"error": {"message": "Rate Limit Exceeded", "code": 2020}}
-        wait = refusal.retry_after or "30"
-        extra = {"ratelimit_limit": "960", "ratelimit_remaining": "0", "ratelimit_reset": wait}
-        return answer(429, body, **extra)
-    return refuse_with(refusal.status, CODES.get(refusal.status, 2000), refusal.message)
+        reset_seconds = refusal.retry_after or "30"
+        headers = {"ratelimit_limit": "960", "ratelimit_remaining": "0", "ratelimit_reset": reset_seconds}
+        return json_response(429, body, **headers)
+    return build_error_response(refusal.status, ERROR_CODE_BY_STATUS.get(refusal.status, 2000), refusal.message)
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """REST answers carry the rate window in seconds until its reset."""
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the rate limit headers to REST responses."""
     if not request.path.startswith("/v2/"):
-        for name, value in REMAINING.items():
+        for name, value in RATE_LIMIT_HEADERS.items():
             response.headers.setdefault(name, value)
     return response
 
@@ -44,10 +47,10 @@ SIMULATOR = Simulator(
     routes=Routes().merge(
         incidents.ROUTES, notes.ROUTES, directory.ROUTES, events.ROUTES, subscriptions.ROUTES, view.ROUTES
     ),
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    guard=guard,
-    finish=finish,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions=CONTROL_ACTIONS,
+    authorize=authorize_request,
+    finalize_response=add_rate_limit_headers,
 )

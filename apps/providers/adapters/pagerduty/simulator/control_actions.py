@@ -1,50 +1,50 @@
-"""What happens at PagerDuty by other hands."""
+"""Control actions that simulate third-party changes in PagerDuty."""
 
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import ordered
+from apps.providers.simulation.organisations import organisation_from_params
 from apps.providers.simulation.world import World
 
-from .factories import change_status, incident
-from .seed import add, described
+from .factories import add_incident, change_status
+from .seed import add_organisation, describe_organisation
 
 
-def resolve(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody resolves an incident in PagerDuty's own page."""
+def resolve_incident(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user resolving an incident in the PagerDuty UI."""
     for account in world.state("pagerduty")["accounts"].values():
-        if order["incident"] in account["incidents"]:
-            record = account["incidents"][order["incident"]]
+        if params["incident"] in account["incidents"]:
+            record = account["incidents"][params["incident"]]
             change_status(record, "resolved", world.now(), "a person")
             return {"incident": record["id"], "status": record["status"]}
-    raise LookupError(f"No incident {order['incident']!r}.")
+    raise LookupError(f"No incident {params['incident']!r}.")
 
 
-def open_one(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody opens an incident."""
-    made = incident(world.state("pagerduty"), order["organisation"], order["title"], world.now())
-    return {"incident": made["id"]}
+def open_incident(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user opening an incident."""
+    new_incident = add_incident(world.state("pagerduty"), params["organisation"], params["title"], world.now())
+    return {"incident": new_incident["id"]}
 
 
-def join(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """A new customer with an account of its own; returns how to connect to it."""
-    state, organisation = world.state("pagerduty"), ordered(order)
-    add(state, organisation)
-    return described(state, organisation)
+def create_account(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Create an account for a new organisation and return its connection details."""
+    state, organisation = world.state("pagerduty"), organisation_from_params(params)
+    add_organisation(state, organisation)
+    return describe_organisation(state, organisation)
 
 
-def tidy(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """All but the newest `keep` incidents of an account are archived, as after months of use."""
-    incidents = world.state("pagerduty")["accounts"][order["organisation"]]["incidents"]
-    gone = list(incidents)[: -int(order["keep"])]
-    for key in gone:
-        del incidents[key]
-    return {"archived": len(gone)}
+def archive_incidents(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Remove all but the account's latest `keep` incidents, simulating archival after long use."""
+    incidents = world.state("pagerduty")["accounts"][params["organisation"]]["incidents"]
+    archived_ids = list(incidents)[: -int(params["keep"])]
+    for incident_id in archived_ids:
+        del incidents[incident_id]
+    return {"archived": len(archived_ids)}
 
 
-DEEDS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
-    "resolve": resolve,
-    "open": open_one,
-    "join": join,
-    "tidy": tidy,
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+    "resolve": resolve_incident,
+    "open": open_incident,
+    "join": create_account,
+    "tidy": archive_incidents,
 }

@@ -1,103 +1,103 @@
-"""What the account has: services, users, abilities, priorities."""
+"""Read-only routes for an account's services, users, on-calls, abilities and priorities."""
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import Refused, account_of
-from .factories import moment
+from .account import PagerDutyApiError, get_account
+from .factories import format_timestamp
 
 ROUTES = Routes()
-PAGE = {"limit": 25, "offset": 0, "more": False, "total": None}
+PAGINATION_FIELDS = {"limit": 25, "offset": 0, "more": False, "total": None}
 
 
 @ROUTES.add("GET", "/services")
-def services(world: World, request: Request) -> Response:
-    """The account's one service."""
-    return answer(200, {"services": [account_of(world, request)["service"]], **PAGE})
+def list_services(world: World, request: Request) -> Response:
+    """List the account's single service."""
+    return json_response(200, {"services": [get_account(world, request)["service"]], **PAGINATION_FIELDS})
 
 
 @ROUTES.add("GET", "/services/{name}")
-def service(world: World, request: Request, name: str) -> Response:
-    """A service by id."""
-    found = account_of(world, request)["service"]
-    if found["id"] != name:
-        raise Refused(404, 2100, "Not Found")
-    return answer(200, {"service": found})
+def get_service(world: World, request: Request, name: str) -> Response:
+    service = get_account(world, request)["service"]
+    if service["id"] != name:
+        raise PagerDutyApiError(404, 2100, "Not Found")
+    return json_response(200, {"service": service})
 
 
 @ROUTES.add("GET", "/abilities")
-def abilities(world: World, request: Request) -> Response:
-    """What the plan allows."""
-    return answer(200, {"abilities": world.settings("pagerduty")["abilities"]})
+def list_abilities(world: World, request: Request) -> Response:
+    """List the abilities that the plan includes."""
+    return json_response(200, {"abilities": world.settings("pagerduty")["abilities"]})
 
 
 @ROUTES.add("GET", "/abilities/{name}")
-def ability(world: World, request: Request, name: str) -> Response:
-    """204 when the plan allows it, else 402."""
+def check_ability(world: World, request: Request, name: str) -> Response:
+    """Return 204 if the plan includes the ability, otherwise 402."""
     if name in world.settings("pagerduty")["abilities"]:
         return Response(204)
-    raise Refused(402, 2014, "Account is missing the ability", name)
+    raise PagerDutyApiError(402, 2014, "Account is missing the ability", name)
 
 
 @ROUTES.add("GET", "/users")
-def users(world: World, request: Request) -> Response:
-    """Everybody, or those whose name or address contains `query`."""
-    wanted = request.first("query").lower()
-    every = account_of(world, request)["users"].values()
-    found = [user for user in every if wanted in user["email"] or wanted in user["name"].lower()]
-    return answer(200, {"users": found, **PAGE})
+def list_users(world: World, request: Request) -> Response:
+    """List users, optionally filtered by a `query` substring of the name or email."""
+    search = request.query_param("query").lower()
+    all_users = get_account(world, request)["users"].values()
+    matches = [user for user in all_users if search in user["email"] or search in user["name"].lower()]
+    return json_response(200, {"users": matches, **PAGINATION_FIELDS})
 
 
 @ROUTES.add("GET", "/users/me")
-def me(world: World, request: Request) -> Response:
-    """Only a user's own token has a user; an account key has none."""
-    raise Refused(400, 2001, "Bad Request", "The API key is not a user token.")
+def get_current_user(world: World, request: Request) -> Response:
+    """Always raise a 400: an account-level API key has no user."""
+    raise PagerDutyApiError(400, 2001, "Bad Request", "The API key is not a user token.")
 
 
 @ROUTES.add("GET", "/users/{name}")
-def user(world: World, request: Request, name: str) -> Response:
-    """A user by id."""
-    found = account_of(world, request)["users"].get(name)
-    if found is None:
-        raise Refused(404, 2100, "Not Found")
-    return answer(200, {"user": found})
+def get_user(world: World, request: Request, name: str) -> Response:
+    user = get_account(world, request)["users"].get(name)
+    if user is None:
+        raise PagerDutyApiError(404, 2100, "Not Found")
+    return json_response(200, {"user": user})
 
 
 @ROUTES.add("GET", "/oncalls")
-def on_call(world: World, request: Request) -> Response:
-    """Two people of the account: the first takes turns by a schedule, the second is always there."""
-    account = account_of(world, request)
-    if request.first("escalation_policy_ids[]") not in ("", account["policy"]["id"]):
-        return answer(200, {"oncalls": [], **PAGE})
-    first, second = list(account["users"].values())[1:3]
-    start, end = moment(world.now() - 3600), moment(world.now() + 8 * 3600)
+def list_on_calls(world: World, request: Request) -> Response:
+    """List two on-call users: the first on a schedule, the second permanently."""
+    account = get_account(world, request)
+    if request.query_param("escalation_policy_ids[]") not in ("", account["policy"]["id"]):
+        return json_response(200, {"oncalls": [], **PAGINATION_FIELDS})
+    primary, secondary = list(account["users"].values())[1:3]
+    start, end = format_timestamp(world.now() - 3600), format_timestamp(world.now() + 8 * 3600)
     shifts = [
-        (1, first, start, end, {"type": "schedule_reference", "summary": "Weekly"}),
-        (2, second, None, None, None),
+        (1, primary, start, end, {"type": "schedule_reference", "summary": "Weekly"}),
+        (2, secondary, None, None, None),
     ]
-    found = [
+    on_calls = [
         {
             "escalation_level": level,
             "escalation_policy": account["policy"],
             "user": {"id": user["id"], "type": "user_reference", "summary": user["summary"]},
             "schedule": schedule,
-            "start": since,
-            "end": until,
+            "start": shift_start,
+            "end": shift_end,
         }
-        for level, user, since, until, schedule in shifts
+        for level, user, shift_start, shift_end, schedule in shifts
     ]
-    return answer(200, {"oncalls": found, **PAGE})
+    return json_response(200, {"oncalls": on_calls, **PAGINATION_FIELDS})
 
 
 @ROUTES.add("GET", "/priorities")
-def priorities(world: World, request: Request) -> Response:
-    """P1 to P4."""
-    found = [{"id": f"PRIO{n}", "type": "priority", "name": f"P{n}", "summary": f"P{n}"} for n in range(1, 5)]
-    return answer(200, {"priorities": found, **PAGE})
+def list_priorities(world: World, request: Request) -> Response:
+    """List the priorities P1 to P4."""
+    priorities = [
+        {"id": f"PRIO{level}", "type": "priority", "name": f"P{level}", "summary": f"P{level}"} for level in range(1, 5)
+    ]
+    return json_response(200, {"priorities": priorities, **PAGINATION_FIELDS})
 
 
 @ROUTES.add("GET", "/escalation_policies")
-def policies(world: World, request: Request) -> Response:
-    """The account's one policy."""
-    return answer(200, {"escalation_policies": [account_of(world, request)["policy"]], **PAGE})
+def list_escalation_policies(world: World, request: Request) -> Response:
+    """List the account's single escalation policy."""
+    return json_response(200, {"escalation_policies": [get_account(world, request)["policy"]], **PAGINATION_FIELDS})

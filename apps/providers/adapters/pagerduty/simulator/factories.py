@@ -1,4 +1,4 @@
-"""Makes incident records; used by the start, by REST and by events."""
+"""Incident record helpers shared by the seed data, the REST routes and event processing."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -6,32 +6,32 @@ from typing import Any
 from apps.providers.simulation.world import State
 
 
-def moment(seconds: float) -> str:
-    """RFC 3339 in UTC, whole seconds, as PagerDuty writes times."""
-    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+def format_timestamp(epoch_seconds: float) -> str:
+    """Format epoch seconds as PagerDuty does: RFC 3339 in UTC, with second precision."""
+    return datetime.fromtimestamp(epoch_seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def incident(
-    state: State, organisation: str, title: str, at: float, key: str = "", by_event: bool = False
+def add_incident(
+    state: State, organisation_slug: str, title: str, timestamp: float, incident_key: str = "", by_event: bool = False
 ) -> dict[str, Any]:
-    """Adds a triggered incident to an account and returns it."""
-    account = state["accounts"][organisation]
+    """Add a triggered incident to an account and return it."""
+    account = state["accounts"][organisation_slug]
     state["last_number"] += 1
     number = state["last_number"]
-    name = f"Q{account['service']['id'][1:7]}{number:05d}"
+    incident_id = f"Q{account['service']['id'][1:7]}{number:05d}"
     record = {
-        "id": name,
+        "id": incident_id,
         "type": "incident",
         "summary": f"[#{number}] {title}",
         "incident_number": number,
         "title": title,
         "status": "triggered",
         "urgency": "high",
-        "incident_key": key or name.lower(),
-        "created_at": moment(at),
-        "updated_at": moment(at),
+        "incident_key": incident_key or incident_id.lower(),
+        "created_at": format_timestamp(timestamp),
+        "updated_at": format_timestamp(timestamp),
         "resolved_at": None,
-        "last_status_change_at": moment(at),
+        "last_status_change_at": format_timestamp(timestamp),
         "service": {**account["service"], "type": "service_reference"},
         "assignments": [],
         "acknowledgements": [],
@@ -47,35 +47,44 @@ def incident(
         "responder_requests": [],
         "incidents_responders": [],
         "by_event": by_event,
-        "log": [{"type": "trigger_log_entry", "created_at": moment(at), "summary": "Triggered"}],
+        "log": [{"type": "trigger_log_entry", "created_at": format_timestamp(timestamp), "summary": "Triggered"}],
     }
-    account["incidents"][name] = record
+    account["incidents"][incident_id] = record
     return record
 
 
-def change_status(record: dict[str, Any], status: str, at: float, by: str) -> None:
-    """Moves an incident and writes its log; triggering or acknowledging a resolved one opens it again."""
-    record.update(status=status, updated_at=moment(at), last_status_change_at=moment(at))
-    record["resolved_at"] = moment(at) if status == "resolved" else None
-    kind = {"acknowledged": "acknowledge", "resolved": "resolve", "triggered": "unacknowledge"}[status]
-    record["log"].append({"type": f"{kind}_log_entry", "created_at": moment(at), "summary": f"{status} by {by}"})
+def change_status(record: dict[str, Any], status: str, timestamp: float, by: str) -> None:
+    """Set the incident's status and append a log entry. Any status other than resolved reopens it."""
+    record.update(
+        status=status, updated_at=format_timestamp(timestamp), last_status_change_at=format_timestamp(timestamp)
+    )
+    record["resolved_at"] = format_timestamp(timestamp) if status == "resolved" else None
+    log_entry_kind = {"acknowledged": "acknowledge", "resolved": "resolve", "triggered": "unacknowledge"}[status]
+    record["log"].append(
+        {
+            "type": f"{log_entry_kind}_log_entry",
+            "created_at": format_timestamp(timestamp),
+            "summary": f"{status} by {by}",
+        }
+    )
 
 
-def shown(record: dict[str, Any], address: str, settings: dict[str, Any]) -> dict[str, Any]:
-    """An incident as REST words it: notes, updates and log have addresses of their own.
+def serialize_incident(record: dict[str, Any], base_url: str, settings: dict[str, Any]) -> dict[str, Any]:
+    """Serialize an incident for the REST API. Notes, status updates and log entries have separate endpoints.
 
-    Whether an incident that an event made shows its key is a habit; without the ability no responders are shown.
+    The `event_keys` setting controls whether an incident created by an event exposes its key. Responder fields require
+    the `coordinated_responding` ability.
     """
-    hidden = {"notes", "status_updates", "log", "body", "by_event", "alert"}
+    hidden_fields = {"notes", "status_updates", "log", "body", "by_event", "alert"}
     if record.get("by_event") and settings.get("event_keys") == "on_alerts":
-        hidden.add("incident_key")
+        hidden_fields.add("incident_key")
     if "coordinated_responding" not in settings["abilities"]:
-        hidden |= {"responder_requests", "incidents_responders"}
-    hidden |= {name for name in ("priority", "conference_bridge") if record[name] is None}
-    fields = {name: value for name, value in record.items() if name not in hidden}
+        hidden_fields |= {"responder_requests", "incidents_responders"}
+    hidden_fields |= {name for name in ("priority", "conference_bridge") if record[name] is None}
+    fields = {name: value for name, value in record.items() if name not in hidden_fields}
     return {
         **fields,
-        "self": f"{address}/incidents/{record['id']}",
-        "html_url": f"{address}/view/{record['id']}",
+        "self": f"{base_url}/incidents/{record['id']}",
+        "html_url": f"{base_url}/view/{record['id']}",
         "body": {"type": "incident_body", "details": record["body"]} if record["body"] else None,
     }

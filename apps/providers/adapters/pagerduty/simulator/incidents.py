@@ -1,136 +1,157 @@
-"""Incidents over REST: list, look at, open, move, snooze."""
+"""REST routes to list, get, create, update and snooze incidents."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import Refused, account_of, acting_user, incident_of
-from .factories import change_status, incident, shown
+from .account import PagerDutyApiError, get_account, get_acting_user, get_incident_or_404
+from .factories import add_incident, change_status, serialize_incident
 
 ROUTES = Routes()
 STATUSES = ("triggered", "acknowledged", "resolved")
-LAST_ITEM = 10_000  # offset + limit may not reach further
+MAX_PAGINATION_END = 10_000  # upper bound for offset + limit
 
 
 @ROUTES.add("GET", "/incidents")
-def index(world: World, request: Request) -> Response:
-    """A page of incidents, newest first."""
-    limit, offset = min(request.number("limit", 25), 100), request.number("offset", 0)
-    if offset + limit > LAST_ITEM:
-        raise Refused(400, 2001, "Invalid Input Provided", "Offset plus limit must be at most 10000.")
-    every = [i for i in account_of(world, request)["incidents"].values() if _fits(i, request)]
-    every.sort(key=lambda i: -i["incident_number"])
-    page = [_shown(world, request, i) for i in every[offset : offset + limit]]
-    total = len(every) if request.first("total") == "true" else None
-    more = offset + limit < len(every)
-    return answer(200, {"incidents": page, "limit": limit, "offset": offset, "more": more, "total": total})
+def list_incidents(world: World, request: Request) -> Response:
+    """Return a page of incidents, newest first."""
+    limit, offset = min(request.int_query_param("limit", 25), 100), request.int_query_param("offset", 0)
+    if offset + limit > MAX_PAGINATION_END:
+        raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Offset plus limit must be at most 10000.")
+    matches = [
+        record for record in get_account(world, request)["incidents"].values() if _matches_filters(record, request)
+    ]
+    matches.sort(key=lambda i: -i["incident_number"])
+    page = [_serialize_for_request(world, request, record) for record in matches[offset : offset + limit]]
+    total = len(matches) if request.query_param("total") == "true" else None
+    has_more = offset + limit < len(matches)
+    return json_response(200, {"incidents": page, "limit": limit, "offset": offset, "more": has_more, "total": total})
 
 
 @ROUTES.add("GET", "/incidents/{name}")
-def show(world: World, request: Request, name: str) -> Response:
-    """One incident by id or number."""
-    return answer(200, {"incident": _shown(world, request, incident_of(world, request, name))})
+def get_incident(world: World, request: Request, name: str) -> Response:
+    """Return an incident by id or number."""
+    return json_response(
+        200, {"incident": _serialize_for_request(world, request, get_incident_or_404(world, request, name))}
+    )
 
 
 @ROUTES.add("POST", "/incidents")
-def create(world: World, request: Request) -> Response:
-    """Opens an incident; an `incident_key` that is open already is refused with 400."""
-    acting_user(world, request)
-    account, state = account_of(world, request), world.state("pagerduty")
-    wanted = request.object().get("incident") or {}
-    if not wanted.get("title") or not wanted.get("service"):
-        raise Refused(400, 2001, "Invalid Input Provided", "Title and service are required.")
-    if wanted["service"].get("id") != account["service"]["id"]:
-        raise Refused(400, 2001, "Invalid Input Provided", "Service not found.")
-    key = str(wanted.get("incident_key") or "")
-    if key and any(i["incident_key"] == key and i["status"] != "resolved" for i in account["incidents"].values()):
+def create_incident(world: World, request: Request) -> Response:
+    """Create an incident. Raises a 400 if an open incident has the same `incident_key`."""
+    get_acting_user(world, request)
+    account, state = get_account(world, request), world.state("pagerduty")
+    fields = request.json_object().get("incident") or {}
+    if not fields.get("title") or not fields.get("service"):
+        raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Title and service are required.")
+    if fields["service"].get("id") != account["service"]["id"]:
+        raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Service not found.")
+    incident_key = str(fields.get("incident_key") or "")
+    if incident_key and any(
+        existing["incident_key"] == incident_key and existing["status"] != "resolved"
+        for existing in account["incidents"].values()
+    ):
         message = "Open incident with matching dedup key already exists on this service"
-        raise Refused(400, 2002, "Arguments Caused Error", message)
-    slug = next(slug for slug, each in state["accounts"].items() if each is account)
-    made = incident(state, slug, str(wanted["title"]), world.now(), key)
-    made["body"] = str((wanted.get("body") or {}).get("details", ""))
-    made["urgency"] = wanted.get("urgency") or "high"
-    request.effect("open_incident", incident=made["id"], key=key)
-    return answer(201, {"incident": _shown(world, request, made)})
+        raise PagerDutyApiError(400, 2002, "Arguments Caused Error", message)
+    slug = next(slug for slug, candidate in state["accounts"].items() if candidate is account)
+    new_incident = add_incident(state, slug, str(fields["title"]), world.now(), incident_key)
+    new_incident["body"] = str((fields.get("body") or {}).get("details", ""))
+    new_incident["urgency"] = fields.get("urgency") or "high"
+    request.record_effect("open_incident", incident=new_incident["id"], key=incident_key)
+    return json_response(201, {"incident": _serialize_for_request(world, request, new_incident)})
 
 
 @ROUTES.add("PUT", "/incidents/{name}")
-def change(world: World, request: Request, name: str) -> Response:
-    """Moves or renames one incident."""
-    user = acting_user(world, request)
-    record = incident_of(world, request, name)
-    _apply(world, request, record, request.object().get("incident") or {}, user)
-    return answer(200, {"incident": _shown(world, request, record)})
+def update_incident(world: World, request: Request, name: str) -> Response:
+    """Update an incident's status or other fields."""
+    user = get_acting_user(world, request)
+    record = get_incident_or_404(world, request, name)
+    _apply_update(world, request, record, request.json_object().get("incident") or {}, user)
+    return json_response(200, {"incident": _serialize_for_request(world, request, record)})
 
 
 @ROUTES.add("PUT", "/incidents")
-def change_many(world: World, request: Request) -> Response:
-    """Moves several incidents."""
-    user = acting_user(world, request)
-    wanted = request.object().get("incidents") or []
-    records = [(incident_of(world, request, str(item.get("id"))), item) for item in wanted]
-    for record, item in records:
-        _apply(world, request, record, item, user)
-    return answer(200, {"incidents": [_shown(world, request, record) for record, _ in records]})
+def bulk_update_incidents(world: World, request: Request) -> Response:
+    user = get_acting_user(world, request)
+    updates = request.json_object().get("incidents") or []
+    records = [(get_incident_or_404(world, request, str(fields.get("id"))), fields) for fields in updates]
+    for record, fields in records:
+        _apply_update(world, request, record, fields, user)
+    return json_response(200, {"incidents": [_serialize_for_request(world, request, record) for record, _ in records]})
 
 
 @ROUTES.add("POST", "/incidents/{name}/snooze")
-def snooze(world: World, request: Request, name: str) -> Response:
-    """Silences an incident for a while."""
-    acting_user(world, request)
-    record = incident_of(world, request, name)
-    duration = request.object().get("duration")
+def snooze_incident(world: World, request: Request, name: str) -> Response:
+    get_acting_user(world, request)
+    record = get_incident_or_404(world, request, name)
+    duration = request.json_object().get("duration")
     if not isinstance(duration, int) or not 1 <= duration <= 604800:
-        raise Refused(400, 2001, "Invalid Input Provided", "Duration must be between 1 and 604800.")
-    request.effect("snooze", incident=record["id"], seconds=duration)
-    return answer(201, {"incident": _shown(world, request, record)})
+        raise PagerDutyApiError(400, 2001, "Invalid Input Provided", "Duration must be between 1 and 604800.")
+    request.record_effect("snooze", incident=record["id"], seconds=duration)
+    return json_response(201, {"incident": _serialize_for_request(world, request, record)})
 
 
 @ROUTES.add("GET", "/incidents/{name}/alerts")
-def alerts(world: World, request: Request, name: str) -> Response:
-    """The one alert that an event made; an incident that was made over REST has none."""
-    record = incident_of(world, request, name)
+def list_alerts(world: World, request: Request, name: str) -> Response:
+    """List the single alert of an incident created by an event. Incidents created over REST have none."""
+    record = get_incident_or_404(world, request, name)
     status = "resolved" if record["status"] == "resolved" else "triggered"
-    about = {"id": f"A{record['id'][1:]}", "type": "alert", "status": status, "alert_key": record["incident_key"]}
-    more = {"summary": record["title"], "created_at": record["created_at"], "severity": "critical", "suppressed": False}
+    identity_fields = {
+        "id": f"A{record['id'][1:]}",
+        "type": "alert",
+        "status": status,
+        "alert_key": record["incident_key"],
+    }
+    detail_fields = {
+        "summary": record["title"],
+        "created_at": record["created_at"],
+        "severity": "critical",
+        "suppressed": False,
+    }
     body = {"type": "alert_body", **record.get("alert", {})}
-    items = [{**about, **more, "service": record["service"], "body": body}] if record.get("by_event") else []
-    return answer(200, {"alerts": items, "limit": 25, "offset": 0, "more": False, "total": None})
+    alerts = (
+        [{**identity_fields, **detail_fields, "service": record["service"], "body": body}]
+        if record.get("by_event")
+        else []
+    )
+    return json_response(200, {"alerts": alerts, "limit": 25, "offset": 0, "more": False, "total": None})
 
 
-def _shown(world: World, request: Request, record: dict[str, Any]) -> dict[str, Any]:
-    told = shown(record, request.address, world.settings("pagerduty"))
+def _serialize_for_request(world: World, request: Request, record: dict[str, Any]) -> dict[str, Any]:
+    payload = serialize_incident(record, request.base_url, world.settings("pagerduty"))
     if "body" not in request.query.get("include[]", []):
-        del told["body"]
-    return told
+        del payload["body"]
+    return payload
 
 
-def _apply(
-    world: World, request: Request, record: dict[str, Any], wanted: dict[str, Any], user: dict[str, Any]
+def _apply_update(
+    world: World, request: Request, record: dict[str, Any], fields: dict[str, Any], user: dict[str, Any]
 ) -> None:
-    status = wanted.get("status")
+    status = fields.get("status")
     if status is not None and status not in STATUSES:
-        raise Refused(400, 1003, "Invalid Status Provided", f"{status} is not a status.")
+        raise PagerDutyApiError(400, 1003, "Invalid Status Provided", f"{status} is not a status.")
     if status is not None and status == record["status"] and world.settings("pagerduty")["repeats"] == "refuse":
         code = {"resolved": 1001, "acknowledged": 1002, "triggered": 1003}[status]
-        raise Refused(400, code, f"Incident Already {status.capitalize()}", "Incident already has this status.")
+        raise PagerDutyApiError(
+            400, code, f"Incident Already {status.capitalize()}", "Incident already has this status."
+        )
     if status is not None and status != record["status"]:
         change_status(record, status, world.now(), user["name"])
-        request.effect("status", incident=record["id"], status=status)
+        request.record_effect("status", incident=record["id"], status=status)
     for name in ("title", "urgency", "priority", "conference_bridge"):
-        if name in wanted:
-            record[name] = wanted[name]
-            request.effect("change_incident", incident=record["id"], field=name)
+        if name in fields:
+            record[name] = fields[name]
+            request.record_effect("change_incident", incident=record["id"], field=name)
 
 
-def _fits(record: dict[str, Any], request: Request) -> bool:
+def _matches_filters(record: dict[str, Any], request: Request) -> bool:
     statuses = request.query.get("statuses[]", [])
-    services = request.query.get("service_ids[]", [])
+    service_ids = request.query.get("service_ids[]", [])
     return (
         (not statuses or record["status"] in statuses)
-        and (not services or record["service"]["id"] in services)
-        and request.first("incident_key") in ("", record["incident_key"])
-        and (request.first("since") or "0") <= record["created_at"] <= (request.first("until") or "9")
+        and (not service_ids or record["service"]["id"] in service_ids)
+        and request.query_param("incident_key") in ("", record["incident_key"])
+        and (request.query_param("since") or "0") <= record["created_at"] <= (request.query_param("until") or "9")
     )

@@ -1,85 +1,97 @@
-"""Webhook subscriptions, version 3: kept, with a secret that is told once. Nothing is delivered by itself."""
+"""V3 webhook subscriptions. The secret is returned only on creation, and nothing is delivered automatically."""
 
 import hashlib
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import Refused, account_of
+from .account import PagerDutyApiError, get_account
 
 ROUTES = Routes()
-WANTED = ("delivery_method", "events", "filter")
+REQUIRED_FIELDS = ("delivery_method", "events", "filter")
 
 
 @ROUTES.add("GET", "/webhook_subscriptions")
-def index(world: World, request: Request) -> Response:
-    """Every subscription of the account."""
-    found = [_shown(each) for each in _kept(world, request).values()]
-    return answer(200, {"webhook_subscriptions": found, "limit": 25, "offset": 0, "more": False, "total": None})
+def list_subscriptions(world: World, request: Request) -> Response:
+    subscriptions = [
+        _serialize_subscription(subscription) for subscription in _get_subscriptions(world, request).values()
+    ]
+    return json_response(
+        200, {"webhook_subscriptions": subscriptions, "limit": 25, "offset": 0, "more": False, "total": None}
+    )
 
 
 @ROUTES.add("POST", "/webhook_subscriptions")
-def create(world: World, request: Request) -> Response:
-    """Makes one; only this answer holds the secret."""
-    wanted = request.object().get("webhook_subscription") or {}
-    if missing := [name for name in WANTED if not wanted.get(name)]:
-        raise Refused(400, 2001, "Invalid Input Provided", *(f"{name} is required." for name in missing))
-    kept = _kept(world, request)
-    name = f"PWEBHOOK{len(kept) + 1}"
-    secret = hashlib.sha256(f"{name}{world.now_ms()}".encode()).hexdigest()
-    kept[name] = {**wanted, "id": name, "type": "webhook_subscription", "active": True, "secret": secret}
-    request.effect("subscribe", subscription=name)
-    told = _shown(kept[name])
-    return answer(
-        200, {"webhook_subscription": {**told, "delivery_method": {**told["delivery_method"], "secret": secret}}}
+def create_subscription(world: World, request: Request) -> Response:
+    """Create a subscription. Only this response includes the secret."""
+    fields = request.json_object().get("webhook_subscription") or {}
+    if missing_fields := [field for field in REQUIRED_FIELDS if not fields.get(field)]:
+        raise PagerDutyApiError(
+            400, 2001, "Invalid Input Provided", *(f"{field} is required." for field in missing_fields)
+        )
+    subscriptions = _get_subscriptions(world, request)
+    subscription_id = f"PWEBHOOK{len(subscriptions) + 1}"
+    secret = hashlib.sha256(f"{subscription_id}{world.now_ms()}".encode()).hexdigest()
+    subscriptions[subscription_id] = {
+        **fields,
+        "id": subscription_id,
+        "type": "webhook_subscription",
+        "active": True,
+        "secret": secret,
+    }
+    request.record_effect("subscribe", subscription=subscription_id)
+    payload = _serialize_subscription(subscriptions[subscription_id])
+    return json_response(
+        200, {"webhook_subscription": {**payload, "delivery_method": {**payload["delivery_method"], "secret": secret}}}
     )
 
 
 @ROUTES.add("GET", "/webhook_subscriptions/{name}")
-def show(world: World, request: Request, name: str) -> Response:
-    """One subscription, without its secret."""
-    return answer(200, {"webhook_subscription": _shown(_one(world, request, name))})
+def get_subscription(world: World, request: Request, name: str) -> Response:
+    """Return a subscription without its secret."""
+    return json_response(
+        200, {"webhook_subscription": _serialize_subscription(_get_subscription_or_404(world, request, name))}
+    )
 
 
 @ROUTES.add("DELETE", "/webhook_subscriptions/{name}")
-def delete(world: World, request: Request, name: str) -> Response:
-    """Ends one."""
-    _one(world, request, name)
-    del _kept(world, request)[name]
-    request.effect("unsubscribe", subscription=name)
-    return empty(204)
+def delete_subscription(world: World, request: Request, name: str) -> Response:
+    _get_subscription_or_404(world, request, name)
+    del _get_subscriptions(world, request)[name]
+    request.record_effect("unsubscribe", subscription=name)
+    return empty_response(204)
 
 
 @ROUTES.add("POST", "/webhook_subscriptions/{name}/enable")
-def enable(world: World, request: Request, name: str) -> Response:
-    """Starts one again that failed too often."""
-    record = _one(world, request, name)
-    record["active"] = True
-    request.effect("enable_subscription", subscription=name)
-    return answer(200, {"webhook_subscription": _shown(record)})
+def enable_subscription(world: World, request: Request, name: str) -> Response:
+    """Re-enable a subscription that was disabled after repeated failures."""
+    subscription = _get_subscription_or_404(world, request, name)
+    subscription["active"] = True
+    request.record_effect("enable_subscription", subscription=name)
+    return json_response(200, {"webhook_subscription": _serialize_subscription(subscription)})
 
 
 @ROUTES.add("POST", "/webhook_subscriptions/{name}/ping")
-def ping(world: World, request: Request, name: str) -> Response:
-    """Accepts that a test event be sent."""
-    _one(world, request, name)
-    request.effect("ping_subscription", subscription=name)
-    return empty(202)
+def ping_subscription(world: World, request: Request, name: str) -> Response:
+    """Accept a request for a test event."""
+    _get_subscription_or_404(world, request, name)
+    request.record_effect("ping_subscription", subscription=name)
+    return empty_response(202)
 
 
-def _kept(world: World, request: Request) -> dict[str, Any]:
-    kept: dict[str, Any] = account_of(world, request).setdefault("subscriptions", {})
-    return kept
+def _get_subscriptions(world: World, request: Request) -> dict[str, Any]:
+    subscriptions: dict[str, Any] = get_account(world, request).setdefault("subscriptions", {})
+    return subscriptions
 
 
-def _one(world: World, request: Request, name: str) -> dict[str, Any]:
-    found: dict[str, Any] | None = _kept(world, request).get(name)
-    if found is None:
-        raise Refused(404, 2100, "Not Found")
-    return found
+def _get_subscription_or_404(world: World, request: Request, subscription_id: str) -> dict[str, Any]:
+    subscription: dict[str, Any] | None = _get_subscriptions(world, request).get(subscription_id)
+    if subscription is None:
+        raise PagerDutyApiError(404, 2100, "Not Found")
+    return subscription
 
 
-def _shown(record: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in record.items() if name != "secret"}
+def _serialize_subscription(subscription: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in subscription.items() if name != "secret"}

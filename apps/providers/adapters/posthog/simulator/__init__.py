@@ -1,20 +1,26 @@
-"""The PostHog simulator: events of each customer's site behind a little HogQL, annotations, flags, what clients send.
+"""PostHog simulator: a HogQL subset over each site's events, annotations, feature flags and event capture.
 
-Settings: `async_queries` (false: a query is answered with a status to ask for), `cached` (false: answers come from a
-cache whatever was asked), `scopes` (what personal keys may do), `page` (100: most items of a page).
-The figures follow `simulation.measuring`: what hosting serves, and the site's deeds `rise`, `fall`, `silence`.
+Settings (with defaults):
+
+- `async_queries` (false): queries return a status to poll.
+- `cached` (false): responses are marked as cached regardless of the request.
+- `scopes`: the scopes of personal API keys.
+- `page` (100): maximum page size.
+
+Metrics come from the shared traffic model: the release that hosting serves, and the site's control actions `rise`,
+`fall` and `silence`.
 """
 
-from apps.providers.simulation.messages import Response, answer
-from apps.providers.simulation.world import Refusal, Simulator
+from apps.providers.simulation.messages import Response, json_response
+from apps.providers.simulation.world import ErrorDetails, Simulator
 
 from . import annotations, capture, flags, queries
-from .account import ROUTES as ACCOUNT
-from .account import guard, problem
-from .seed import describe, start
+from .account import ROUTES as ACCOUNT_ROUTES
+from .account import authorize_request, build_error_body
+from .seed import build_initial_state, describe_connections
 
-ROUTES = ACCOUNT.merge(queries.ROUTES, annotations.ROUTES, flags.ROUTES, capture.ROUTES)
-KINDS = {
+ROUTES = ACCOUNT_ROUTES.merge(queries.ROUTES, annotations.ROUTES, flags.ROUTES, capture.ROUTES)
+ERROR_TYPE_BY_STATUS = {
     400: ("validation_error", "invalid_input"),
     401: ("authentication_error", "authentication_failed"),
     403: ("authentication_error", "permission_denied"),
@@ -23,15 +29,22 @@ KINDS = {
 }
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in PostHog's shape: type, code, detail, attr."""
-    kind, code = KINDS.get(refusal.status, ("server_error", "error"))
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in PostHog's format: type, code, detail and attr."""
+    error_type, code = ERROR_TYPE_BY_STATUS.get(refusal.status, ("server_error", "error"))
     if refusal.status != 429:
-        extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-        return answer(refusal.status, problem(kind, code, refusal.message), **extra)
-    seconds = refusal.retry_after or "59"
-    text = f"Request was throttled. Expected available in {seconds} seconds."
-    return answer(429, problem(kind, code, text), retry_after=seconds)
+        headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+        return json_response(refusal.status, build_error_body(error_type, code, refusal.message), **headers)
+    retry_seconds = refusal.retry_after or "59"
+    detail = f"Request was throttled. Expected available in {retry_seconds} seconds."
+    return json_response(429, build_error_body(error_type, code, detail), retry_after=retry_seconds)
 
 
-SIMULATOR = Simulator(slug="posthog", routes=ROUTES, start=start, describe=describe, refuse=refuse, guard=guard)
+SIMULATOR = Simulator(
+    slug="posthog",
+    routes=ROUTES,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    authorize=authorize_request,
+)

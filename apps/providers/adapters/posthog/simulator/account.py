@@ -1,61 +1,63 @@
-"""Who asks: personal keys with scopes on the private side, project tokens on the public one."""
+"""Authentication: scoped personal API keys for the private API, project tokens for the public API."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 ROUTES = Routes()
-PUBLIC = ("/flags", "/decide", "/batch", "/capture", "/i/v0/", "/e/")
+PUBLIC_PATH_PREFIXES = ("/flags", "/decide", "/batch", "/capture", "/i/v0/", "/e/")
 
 
-def problem(kind: str, code: str, detail: str, attr: str | None = None) -> dict[str, Any]:
-    """The body of an error."""
-    return {"type": kind, "code": code, "detail": detail, "attr": attr}
+def build_error_body(error_type: str, code: str, detail: str, attr: str | None = None) -> dict[str, Any]:
+    return {"type": error_type, "code": code, "detail": detail, "attr": attr}
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for a private page without a personal key that somebody has."""
-    if request.path.startswith(PUBLIC) or request.bearer() in world.state("posthog")["keys"]:
+def authorize_request(world: World, request: Request) -> Response | None:
+    """Return 401 for a private API request without a known personal API key, otherwise None."""
+    if request.path.startswith(PUBLIC_PATH_PREFIXES) or request.bearer_token() in world.state("posthog")["keys"]:
         return None
-    text = "Invalid access token." if request.bearer() else "Authentication credentials were not provided."
-    code = "authentication_failed" if request.bearer() else "not_authenticated"
-    return answer(401, problem("authentication_error", code, text))
+    detail = "Invalid access token." if request.bearer_token() else "Authentication credentials were not provided."
+    code = "authentication_failed" if request.bearer_token() else "not_authenticated"
+    return json_response(401, build_error_body("authentication_error", code, detail))
 
 
-def project_of(world: World, request: Request, project: str, scope: str) -> dict[str, Any]:
-    """The project, when it is the key's own and the key has the scope. Raises `Refused`."""
+def require_project_access(world: World, request: Request, project_id: str, scope: str) -> dict[str, Any]:
+    """Return the project. Raises a 403 unless it belongs to the API key and the key has `scope`."""
     state = world.state("posthog")
-    own = state["keys"][request.bearer()]
-    if project not in (own, "@current"):
-        raise Refused(answer(403, problem("authentication_error", "permission_denied", "You don't have access.")))
+    key_project_id = state["keys"][request.bearer_token()]
+    if project_id not in (key_project_id, "@current"):
+        raise HttpError(
+            json_response(403, build_error_body("authentication_error", "permission_denied", "You don't have access."))
+        )
     if scope not in state["simulation"]["scopes"]:
-        text = f"API key missing required scope '{scope}'"
-        raise Refused(answer(403, problem("authentication_error", "permission_denied", text)))
-    found: dict[str, Any] = state["projects"][own]
-    return found
+        detail = f"API key missing required scope '{scope}'"
+        raise HttpError(json_response(403, build_error_body("authentication_error", "permission_denied", detail)))
+    project_record: dict[str, Any] = state["projects"][key_project_id]
+    return project_record
 
 
-def paged(request: Request, items: list[Any], most: int) -> Response:
-    """One page of a list, with the addresses before and behind it."""
-    size, offset = min(request.number("limit", 100), most), request.number("offset", 0)
-    base = f"{request.address}{request.sent_path}?limit={size}&offset="
-    behind = f"{base}{offset + size}" if len(items) > offset + size else None
-    before = f"{base}{max(0, offset - size)}" if offset else None
-    page = items[offset : offset + size]
-    return answer(200, {"count": len(items), "next": behind, "previous": before, "results": page})
+def paginated_response(request: Request, items: list[Any], max_page_size: int) -> Response:
+    """Return one page of `items` with next and previous URLs."""
+    page_size, offset = min(request.int_query_param("limit", 100), max_page_size), request.int_query_param("offset", 0)
+    url_prefix = f"{request.base_url}{request.original_path}?limit={page_size}&offset="
+    next_url = f"{url_prefix}{offset + page_size}" if len(items) > offset + page_size else None
+    previous_url = f"{url_prefix}{max(0, offset - page_size)}" if offset else None
+    page = items[offset : offset + page_size]
+    return json_response(200, {"count": len(items), "next": next_url, "previous": previous_url, "results": page})
 
 
 @ROUTES.add("GET", "/api/personal_api_keys/@current/", "/api/personal_api_keys/@current")
-def current(world: World, request: Request) -> Response:
-    """What the key may do."""
+def get_current_key(world: World, request: Request) -> Response:
+    """Return the API key's scopes."""
     scopes = world.settings("posthog")["scopes"]
-    return answer(200, {"id": "simulated", "label": "Rollback portal", "scopes": scopes, "scoped_teams": []})
+    return json_response(200, {"id": "simulated", "label": "Rollback portal", "scopes": scopes, "scoped_teams": []})
 
 
 @ROUTES.add("GET", "/api/projects/{project}/", "/api/environments/{project}/")
-def show(world: World, request: Request, project: str) -> Response:
-    """The project."""
-    found = project_of(world, request, project, "query:read")
-    return answer(200, {"id": int(world.state("posthog")["keys"][request.bearer()]), "name": found["name"]})
+def get_project(world: World, request: Request, project: str) -> Response:
+    project_record = require_project_access(world, request, project, "query:read")
+    return json_response(
+        200, {"id": int(world.state("posthog")["keys"][request.bearer_token()]), "name": project_record["name"]}
+    )

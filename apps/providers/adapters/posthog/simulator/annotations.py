@@ -1,61 +1,72 @@
-"""Annotations: the marks in the charts."""
+"""Routes for chart annotations."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import paged, problem, project_of
-from .seed import annotation
+from .account import build_error_body, paginated_response, require_project_access
+from .seed import build_annotation
 
 ROUTES = Routes()
-ALL = "/api/projects/{project}/annotations/"
-LONGEST = 400
+ANNOTATIONS_PATH = "/api/projects/{project}/annotations/"
+MAX_CONTENT_LENGTH = 400
 
 
-@ROUTES.add("GET", ALL)
-def index(world: World, request: Request, project: str) -> Response:
-    """Annotations that are not deleted, newest first; `search` looks into their text."""
-    found = project_of(world, request, project, "annotation:read")
-    shown = [one for one in found["annotations"] if not one["deleted"] and request.first("search") in one["content"]]
-    return paged(request, list(reversed(shown)), world.settings("posthog")["page"])
+@ROUTES.add("GET", ANNOTATIONS_PATH)
+def list_annotations(world: World, request: Request, project: str) -> Response:
+    """List annotations that are not deleted, newest first. `search` filters by content."""
+    project_record = require_project_access(world, request, project, "annotation:read")
+    matches = [
+        record
+        for record in project_record["annotations"]
+        if not record["deleted"] and request.query_param("search") in record["content"]
+    ]
+    return paginated_response(request, list(reversed(matches)), world.settings("posthog")["page"])
 
 
-@ROUTES.add("POST", ALL)
-def create(world: World, request: Request, project: str) -> Response:
-    """One more, even when one like it is there."""
-    found = project_of(world, request, project, "annotation:write")
-    body = request.object()
+@ROUTES.add("POST", ANNOTATIONS_PATH)
+def create_annotation(world: World, request: Request, project: str) -> Response:
+    """Create an annotation. Duplicates are not detected."""
+    project_record = require_project_access(world, request, project, "annotation:write")
+    body = request.json_object()
     content = body.get("content")
-    if not isinstance(content, str) or not content or len(content) > LONGEST:
-        text = f"Ensure this field has at most {LONGEST} characters." if content else "This field may not be blank."
-        raise Refused(answer(400, problem("validation_error", "invalid_input", text, "content")))
-    told = {name: body[name] for name in ("date_marker", "scope") if body.get(name)}
-    made = annotation(len(found["annotations"]) + 1, content, world.now(), **told)
-    found["annotations"].append(made)
-    request.effect("annotation", content=content)
-    return answer(201, made)
+    if not isinstance(content, str) or not content or len(content) > MAX_CONTENT_LENGTH:
+        detail = (
+            f"Ensure this field has at most {MAX_CONTENT_LENGTH} characters."
+            if content
+            else "This field may not be blank."
+        )
+        raise HttpError(json_response(400, build_error_body("validation_error", "invalid_input", detail, "content")))
+    optional_fields = {name: body[name] for name in ("date_marker", "scope") if body.get(name)}
+    new_annotation = build_annotation(len(project_record["annotations"]) + 1, content, world.now(), **optional_fields)
+    project_record["annotations"].append(new_annotation)
+    request.record_effect("annotation", content=content)
+    return json_response(201, new_annotation)
 
 
-@ROUTES.add("GET", ALL + "{number}/")
-def show(world: World, request: Request, project: str, number: str) -> Response:
-    """One annotation."""
-    return answer(200, _found(project_of(world, request, project, "annotation:read"), number))
+@ROUTES.add("GET", ANNOTATIONS_PATH + "{number}/")
+def get_annotation(world: World, request: Request, project: str, number: str) -> Response:
+    return json_response(
+        200, _get_annotation_or_404(require_project_access(world, request, project, "annotation:read"), number)
+    )
 
 
-@ROUTES.add("PATCH", ALL + "{number}/")
-def change(world: World, request: Request, project: str, number: str) -> Response:
-    """Another text or time, or `deleted`."""
-    one = _found(project_of(world, request, project, "annotation:write"), number)
-    body = request.object()
-    one.update({name: body[name] for name in ("content", "date_marker", "scope", "deleted") if name in body})
-    request.effect("annotation_changed", id=one["id"])
-    return answer(200, one)
+@ROUTES.add("PATCH", ANNOTATIONS_PATH + "{number}/")
+def update_annotation(world: World, request: Request, project: str, number: str) -> Response:
+    """Update an annotation's content, time, scope or `deleted` flag."""
+    record = _get_annotation_or_404(require_project_access(world, request, project, "annotation:write"), number)
+    body = request.json_object()
+    record.update({name: body[name] for name in ("content", "date_marker", "scope", "deleted") if name in body})
+    request.record_effect("annotation_changed", id=record["id"])
+    return json_response(200, record)
 
 
-def _found(project: dict[str, Any], number: str) -> dict[str, Any]:
-    one: dict[str, Any] | None = next((a for a in project["annotations"] if str(a["id"]) == number), None)
-    if one is None:
-        raise Refused(answer(404, problem("invalid_request", "not_found", "Not found.")))
-    return one
+def _get_annotation_or_404(project: dict[str, Any], annotation_id: str) -> dict[str, Any]:
+    record: dict[str, Any] | None = next(
+        (candidate for candidate in project["annotations"] if str(candidate["id"]) == annotation_id), None
+    )
+    if record is None:
+        raise HttpError(json_response(404, build_error_body("invalid_request", "not_found", "Not found.")))
+    return record

@@ -1,81 +1,90 @@
-"""Feature flags: listed, switched by their number, and told to clients."""
+"""Feature flag routes: list, toggle by id and evaluate for clients."""
 
 import json
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import paged, problem, project_of
-from .capture import opened
+from .account import build_error_body, paginated_response, require_project_access
+from .capture import decompress_body
 
 ROUTES = Routes()
-ALL = "/api/projects/{project}/feature_flags/"
+FLAGS_PATH = "/api/projects/{project}/feature_flags/"
 
 
-@ROUTES.add("GET", ALL)
-def index(world: World, request: Request, project: str) -> Response:
-    """Every flag."""
-    found = project_of(world, request, project, "feature_flag:read")
-    shown = [_shown(name, flag) for name, flag in found["flags"].items() if request.first("search") in name]
-    return paged(request, shown, world.settings("posthog")["page"])
+@ROUTES.add("GET", FLAGS_PATH)
+def list_flags(world: World, request: Request, project: str) -> Response:
+    project_record = require_project_access(world, request, project, "feature_flag:read")
+    matches = [
+        _serialize_flag(flag_key, flag)
+        for flag_key, flag in project_record["flags"].items()
+        if request.query_param("search") in flag_key
+    ]
+    return paginated_response(request, matches, world.settings("posthog")["page"])
 
 
-@ROUTES.add("GET", ALL + "{number}/")
-def show(world: World, request: Request, project: str, number: str) -> Response:
-    """One flag, by its number."""
-    return answer(200, _shown(*_found(project_of(world, request, project, "feature_flag:read"), number)))
-
-
-@ROUTES.add("PATCH", ALL + "{number}/")
-def change(world: World, request: Request, project: str, number: str) -> Response:
-    """On or off."""
-    name, flag = _found(project_of(world, request, project, "feature_flag:write"), number)
-    wanted = request.object().get("active", flag["active"])
-    if wanted is not flag["active"]:
-        flag["active"] = wanted
-        request.effect("flag", key=name, active=wanted)
-    return answer(200, _shown(name, flag))
-
-
-@ROUTES.add("GET", "/flags/definitions", "/api/feature_flag/local_evaluation/", "/api/feature_flag/local_evaluation")
-def definitions(world: World, request: Request) -> Response:
-    """What clients work flags out from by themselves."""
-    project = world.state("posthog")["tokens"].get(request.first("token"))
-    if not project:
-        return answer(401, problem("authentication_error", "authentication_failed", "Invalid project token."))
-    flags = world.state("posthog")["projects"][project]["flags"]
-    shown = [_shown(name, flag) for name, flag in flags.items()]
-    return answer(200, {"flags": shown, "group_type_mapping": {}, "cohorts": {}})
-
-
-@ROUTES.add("POST", "/flags/", "/flags", "/decide/", "/decide", mutates=False)
-def evaluated(world: World, request: Request) -> Response:
-    """The flags of one person, for the project whose token stands in the body."""
-    body = json.loads(opened(request) or b"{}")
-    project = world.state("posthog")["tokens"].get(body.get("token") or body.get("api_key"))
-    if not project:
-        return answer(401, problem("authentication_error", "authentication_failed", "Invalid API key."))
-    flags = world.state("posthog")["projects"][project]["flags"]
-    told = {name: _evaluated(name, flag) for name, flag in flags.items()}
-    return answer(
-        200, {"flags": told, "errorsWhileComputingFlags": False, "requestId": "simulated", "quotaLimited": []}
+@ROUTES.add("GET", FLAGS_PATH + "{number}/")
+def get_flag(world: World, request: Request, project: str, number: str) -> Response:
+    return json_response(
+        200,
+        _serialize_flag(
+            *_get_flag_or_404(require_project_access(world, request, project, "feature_flag:read"), number)
+        ),
     )
 
 
-def _evaluated(name: str, flag: dict[str, Any]) -> dict[str, Any]:
+@ROUTES.add("PATCH", FLAGS_PATH + "{number}/")
+def update_flag(world: World, request: Request, project: str, number: str) -> Response:
+    """Turn a flag on or off."""
+    flag_key, flag = _get_flag_or_404(require_project_access(world, request, project, "feature_flag:write"), number)
+    active = request.json_object().get("active", flag["active"])
+    if active is not flag["active"]:
+        flag["active"] = active
+        request.record_effect("flag", key=flag_key, active=active)
+    return json_response(200, _serialize_flag(flag_key, flag))
+
+
+@ROUTES.add("GET", "/flags/definitions", "/api/feature_flag/local_evaluation/", "/api/feature_flag/local_evaluation")
+def get_flag_definitions(world: World, request: Request) -> Response:
+    """Return the flag definitions that clients use for local evaluation."""
+    project_id = world.state("posthog")["tokens"].get(request.query_param("token"))
+    if not project_id:
+        return json_response(
+            401, build_error_body("authentication_error", "authentication_failed", "Invalid project token.")
+        )
+    flags = world.state("posthog")["projects"][project_id]["flags"]
+    definitions = [_serialize_flag(flag_key, flag) for flag_key, flag in flags.items()]
+    return json_response(200, {"flags": definitions, "group_type_mapping": {}, "cohorts": {}})
+
+
+@ROUTES.add("POST", "/flags/", "/flags", "/decide/", "/decide", mutates=False)
+def evaluate_flags(world: World, request: Request) -> Response:
+    """Evaluate the flags for one user, in the project whose token is in the body."""
+    body = json.loads(decompress_body(request) or b"{}")
+    project_id = world.state("posthog")["tokens"].get(body.get("token") or body.get("api_key"))
+    if not project_id:
+        return json_response(401, build_error_body("authentication_error", "authentication_failed", "Invalid API key."))
+    flags = world.state("posthog")["projects"][project_id]["flags"]
+    evaluations = {flag_key: _evaluate_flag(flag_key, flag) for flag_key, flag in flags.items()}
+    return json_response(
+        200, {"flags": evaluations, "errorsWhileComputingFlags": False, "requestId": "simulated", "quotaLimited": []}
+    )
+
+
+def _evaluate_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, Any]:
     code = "condition_match" if flag["active"] else "no_condition_match"
     reason = {"code": code, "description": code, "condition_index": 0}
-    about = {"id": flag["id"], "version": 1, "payload": None, "description": None}
-    return {"key": name, "enabled": flag["active"], "variant": None, "reason": reason, "metadata": about}
+    metadata = {"id": flag["id"], "version": 1, "payload": None, "description": None}
+    return {"key": flag_key, "enabled": flag["active"], "variant": None, "reason": reason, "metadata": metadata}
 
 
-def _shown(name: str, flag: dict[str, Any]) -> dict[str, Any]:
+def _serialize_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, Any]:
     return {
         "id": flag["id"],
-        "key": name,
-        "name": name,
+        "key": flag_key,
+        "name": flag_key,
         "active": flag["active"],
         "filters": {"groups": [{"properties": [], "rollout_percentage": 100}]},
         "tags": [],
@@ -85,8 +94,8 @@ def _shown(name: str, flag: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def _found(project: dict[str, Any], number: str) -> tuple[str, dict[str, Any]]:
-    for name, flag in project["flags"].items():
-        if str(flag["id"]) == number:
-            return name, flag
-    raise Refused(answer(404, problem("invalid_request", "not_found", "Not found.")))
+def _get_flag_or_404(project: dict[str, Any], flag_id: str) -> tuple[str, dict[str, Any]]:
+    for flag_key, flag in project["flags"].items():
+        if str(flag["id"]) == flag_id:
+            return flag_key, flag
+    raise HttpError(json_response(404, build_error_body("invalid_request", "not_found", "Not found.")))

@@ -1,83 +1,97 @@
-"""PostHog at the first start: a project for each customer, with the marks of its releases and its flags."""
+"""Seed data for the PostHog simulator: one project per organisation, with release annotations and flags."""
 
 from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-FIRST_PROJECT = 41001
+FIRST_PROJECT_ID = 41001
 SCOPES = ["query:read", "annotation:read", "annotation:write", "feature_flag:read", "feature_flag:write"]
 
 
-def key(organisation: Organisation) -> str:
-    """The personal key of somebody in an organisation."""
+def get_api_key(organisation: Organisation) -> str:
+    """Return the organisation's personal API key."""
     return f"phx_simulated_{organisation.slug}"
 
 
-def project_token(organisation: Organisation) -> str:
-    """The public token of an organisation's project."""
+def get_project_token(organisation: Organisation) -> str:
+    """Return the public token of the organisation's project."""
     return f"phc_simulated_{organisation.slug}"
 
 
-def start(epoch: float) -> State:
-    """A project of each organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one project per organisation."""
     projects = {}
-    for number, organisation in enumerate(ORGANISATIONS):
-        live = [one for one in organisation.releases if one.state == "PROMOTED"]
-        marks = [annotation(n, one.version, epoch - one.age) for n, one in enumerate(live, start=1)]
-        projects[str(FIRST_PROJECT + number)] = {
+    for project_index, organisation in enumerate(ORGANISATIONS):
+        promoted_releases = [release for release in organisation.releases if release.state == "PROMOTED"]
+        release_annotations = [
+            build_annotation(index, release.version, epoch - release.age)
+            for index, release in enumerate(promoted_releases, start=1)
+        ]
+        projects[str(FIRST_PROJECT_ID + project_index)] = {
             "slug": organisation.slug,
             "name": organisation.project_name,
-            "annotations": marks,
-            "flags": {name: {"id": 900 + n, "active": on} for n, (name, on) in enumerate(organisation.flags.items())},
+            "annotations": release_annotations,
+            "flags": {
+                name: {"id": 900 + index, "active": active}
+                for index, (name, active) in enumerate(organisation.flags.items())
+            },
             "captured": 0,
         }
     return {
-        "simulation": habits(async_queries=False, cached=False, scopes=SCOPES, page=100),
-        "keys": {key(o): str(FIRST_PROJECT + n) for n, o in enumerate(ORGANISATIONS)},
-        "tokens": {project_token(o): str(FIRST_PROJECT + n) for n, o in enumerate(ORGANISATIONS)},
+        "simulation": default_settings(async_queries=False, cached=False, scopes=SCOPES, page=100),
+        "keys": {
+            get_api_key(organisation): str(FIRST_PROJECT_ID + index) for index, organisation in enumerate(ORGANISATIONS)
+        },
+        "tokens": {
+            get_project_token(organisation): str(FIRST_PROJECT_ID + index)
+            for index, organisation in enumerate(ORGANISATIONS)
+        },
         "projects": projects,
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"project_id": state["keys"][key(o)]},
-            "credentials": {"api_key": key(o)},
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {"project_id": state["keys"][get_api_key(organisation)]},
+            "credentials": {"api_key": get_api_key(organisation)},
             "objects": {
-                "project_token": project_token(o),
-                "annotations": [one["content"] for one in state["projects"][state["keys"][key(o)]]["annotations"]],
-                "flags": list(o.flags),
+                "project_token": get_project_token(organisation),
+                "annotations": [
+                    annotation["content"]
+                    for annotation in state["projects"][state["keys"][get_api_key(organisation)]]["annotations"]
+                ],
+                "flags": list(organisation.flags),
             },
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def iso(seconds: float) -> str:
-    """A moment as PostHog writes it."""
-    return datetime.fromtimestamp(seconds, UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
+def format_timestamp(epoch_seconds: float) -> str:
+    """Format epoch seconds as PostHog does: ISO 8601 in UTC, with microseconds."""
+    return datetime.fromtimestamp(epoch_seconds, UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
-def annotation(number: int, content: str, at: float, **more: Any) -> dict[str, Any]:
-    """An annotation as it is kept and shown."""
+def build_annotation(annotation_id: int, content: str, timestamp: float, **overrides: Any) -> dict[str, Any]:
+    """Build an annotation record, which is also its API representation."""
     return {
-        "id": number,
+        "id": annotation_id,
         "content": content,
-        "date_marker": iso(at),
+        "date_marker": format_timestamp(timestamp),
         "creation_type": "USR",
         "dashboard_item": None,
         "dashboard_name": None,
         "insight_short_id": None,
         "insight_name": None,
         "created_by": None,
-        "created_at": iso(at),
-        "updated_at": iso(at),
+        "created_at": format_timestamp(timestamp),
+        "updated_at": format_timestamp(timestamp),
         "deleted": False,
         "scope": "project",
-        **more,
+        **overrides,
     }

@@ -1,57 +1,68 @@
-"""The Prometheus simulator: counters and a histogram of each customer's requests, behind a small PromQL.
+"""Prometheus simulator: a PromQL subset over request counters and a duration histogram per organisation.
 
-A bearer token says whose series are shown; without one they are those of the first organisation. Settings: `warnings`
-([]: texts that stand in every answer), `status_label` ("code"), `scrape_seconds` (15). The figures follow
-`simulation.measuring`: what hosting serves, and the site's deeds `rise`, `fall`, `silence`.
+The bearer token selects the organisation; the default is the first one. Settings: `warnings` ([]: included in every
+response), `status_label` ("code") and `scrape_seconds` (15).
+
+Metrics come from the shared traffic model: the release that hosting serves, and the site's control actions `rise`,
+`fall` and `silence`.
 """
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import Refusal, Simulator, State, World, habits
+from apps.providers.simulation.world import ErrorDetails, Simulator, State, World, default_settings
 
-from .lists import ROUTES
+from .metadata_routes import ROUTES
 
 
-def token(organisation: Organisation) -> str:
-    """The token by which the proxy before Prometheus knows a customer."""
+def get_token(organisation: Organisation) -> str:
+    """Return the organisation's bearer token for the simulated proxy."""
     return f"prometheus-simulated-{organisation.slug}"
 
 
-def start(epoch: float) -> State:
-    """Whose token is whose; every figure is derived."""
+def build_initial_state(epoch: float) -> State:
+    """Seed the settings and tokens. Metrics are computed on demand."""
     return {
-        "simulation": habits(warnings=[], status_label="code", scrape_seconds=15),
-        "tokens": {token(o): o.slug for o in ORGANISATIONS},
+        "simulation": default_settings(warnings=[], status_label="code", scrape_seconds=15),
+        "tokens": {get_token(organisation): organisation.slug for organisation in ORGANISATIONS},
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"selector": f'service="{o.project_name}"'},
-            "credentials": {"token": token(o)},
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {"selector": f'service="{organisation.project_name}"'},
+            "credentials": {"token": get_token(organisation)},
             "objects": {"metrics": ["http_requests_total", "http_request_duration_seconds"]},
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Prometheus' shape."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    kind = {400: "bad_data", 422: "execution", 503: "timeout"}.get(refusal.status, "internal")
-    return answer(refusal.status, {"status": "error", "errorType": kind, "error": refusal.message}, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Prometheus' format."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    error_type = {400: "bad_data", 422: "execution", 503: "timeout"}.get(refusal.status, "internal")
+    return json_response(
+        refusal.status, {"status": "error", "errorType": error_type, "error": refusal.message}, **headers
+    )
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 by the proxy for a token that nobody has."""
-    if request.headers.get("authorization") and request.bearer() not in world.state("prometheus")["tokens"]:
+def authorize_request(world: World, request: Request) -> Response | None:
+    """Return the proxy's 401 for an unknown token. Anonymous requests are allowed."""
+    if request.headers.get("authorization") and request.bearer_token() not in world.state("prometheus")["tokens"]:
         return Response(401, b"Unauthorized", {"content-type": "text/plain"})
     return None
 
 
-SIMULATOR = Simulator(slug="prometheus", routes=ROUTES, start=start, describe=describe, refuse=refuse, guard=guard)
+SIMULATOR = Simulator(
+    slug="prometheus",
+    routes=ROUTES,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    authorize=authorize_request,
+)

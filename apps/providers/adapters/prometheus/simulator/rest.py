@@ -1,144 +1,154 @@
-"""The query API: expressions now and over a range, names of series and labels, and who answers."""
+"""Query API routes: instant and range queries, label names and values, build info and health."""
 
 import time
 from datetime import datetime
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .evaluating import Unfit, evaluated, ranged
-from .parsing import Selector, Unreadable, parsed
-from .series import Moment, of
+from .evaluator import EvaluationError, evaluate, evaluate_range
+from .parser import ParseError, Selector, parse_expression
+from .series import QueryContext, iter_series
 
 ROUTES = Routes()
-MOST_POINTS = 11_000
+MAX_POINTS = 11_000
 
 
-def api(method: str, path: str) -> Any:
-    """Registers a page that only reads, whatever its method."""
+def read_only_route(method: str, path: str) -> Any:
+    """Return a decorator that registers a route as non-mutating, regardless of its HTTP method."""
     return ROUTES.add(method, path, mutates=False)
 
 
-@api("GET", "/api/v1/query")
-@api("POST", "/api/v1/query")
-def query(world: World, request: Request) -> Response:
-    """The value of an expression at one moment."""
-    at = _time(world, _given(request, "time"))
-    kind, result = _result(world, request, at)
-    ahead = _ahead(world)
-    if kind == "matrix":
+@read_only_route("GET", "/api/v1/query")
+@read_only_route("POST", "/api/v1/query")
+def instant_query(world: World, request: Request) -> Response:
+    """Evaluate an expression at one instant."""
+    eval_time = _parse_time(world, _get_param(request, "time"))
+    result_type, result = _execute_query(world, request, eval_time)
+    clock_offset = _get_clock_offset(world)
+    if result_type == "matrix":
         rows = [
-            {"metric": labels, "values": [[then - ahead, _text(value)] for then, value in all_]}
-            for labels, all_ in result
+            {
+                "metric": labels,
+                "values": [[sample_time - clock_offset, _format_sample_value(value)] for sample_time, value in samples],
+            }
+            for labels, samples in result
         ]
-        return success(world, {"resultType": "matrix", "result": rows})
-    if kind == "scalar":
-        return success(world, {"resultType": "scalar", "result": [at - ahead, _text(result)]})
-    items = [{"metric": labels, "value": [at - ahead, _text(value)]} for labels, value in result]
-    return success(world, {"resultType": "vector", "result": items})
+        return success_response(world, {"resultType": "matrix", "result": rows})
+    if result_type == "scalar":
+        return success_response(
+            world, {"resultType": "scalar", "result": [eval_time - clock_offset, _format_sample_value(result)]}
+        )
+    vector = [
+        {"metric": labels, "value": [eval_time - clock_offset, _format_sample_value(value)]} for labels, value in result
+    ]
+    return success_response(world, {"resultType": "vector", "result": vector})
 
 
-@api("GET", "/api/v1/query_range")
-@api("POST", "/api/v1/query_range")
-def query_range(world: World, request: Request) -> Response:
-    """Its values at each step of a range."""
-    since, until = (_time(world, _given(request, name)) for name in ("start", "end"))
-    step = _seconds(_given(request, "step"))
-    if step <= 0 or (until - since) / step > MOST_POINTS:
-        raise refused(400, "bad_data", "exceeded maximum resolution of 11,000 points per timeseries")
-    found: dict[tuple[tuple[str, str], ...], list[Any]] = {}
-    for number in range(int((until - since) // step) + 1):
-        at = since + number * step
-        kind, result = _result(world, request, at)
-        if kind == "matrix":
-            raise refused(400, "bad_data", 'invalid expression type "range vector" for range query')
-        for labels, value in result if kind == "vector" else [({}, result)]:
-            found.setdefault(tuple(sorted(labels.items())), []).append([at - _ahead(world), _text(value)])
-    items = [{"metric": dict(labels), "values": values} for labels, values in found.items()]
-    return success(world, {"resultType": "matrix", "result": items})
+@read_only_route("GET", "/api/v1/query_range")
+@read_only_route("POST", "/api/v1/query_range")
+def range_query(world: World, request: Request) -> Response:
+    """Evaluate an expression at each step of a time range."""
+    start, end = (_parse_time(world, _get_param(request, name)) for name in ("start", "end"))
+    step = _parse_duration(_get_param(request, "step"))
+    if step <= 0 or (end - start) / step > MAX_POINTS:
+        raise api_error(400, "bad_data", "exceeded maximum resolution of 11,000 points per timeseries")
+    values_by_labels: dict[tuple[tuple[str, str], ...], list[Any]] = {}
+    for step_index in range(int((end - start) // step) + 1):
+        eval_time = start + step_index * step
+        result_type, result = _execute_query(world, request, eval_time)
+        if result_type == "matrix":
+            raise api_error(400, "bad_data", 'invalid expression type "range vector" for range query')
+        for labels, value in result if result_type == "vector" else [({}, result)]:
+            values_by_labels.setdefault(tuple(sorted(labels.items())), []).append(
+                [eval_time - _get_clock_offset(world), _format_sample_value(value)]
+            )
+    matrix = [{"metric": dict(labels), "values": values} for labels, values in values_by_labels.items()]
+    return success_response(world, {"resultType": "matrix", "result": matrix})
 
 
-@api("GET", "/api/v1/label/{name}/values")
-def label_values(world: World, request: Request, name: str) -> Response:
-    """Every value of a label; that of `__name__` are the metrics."""
-    now = Moment(world, whose(world, request), world.now())
-    return success(world, sorted({one.labels[name] for one in of(now) if name in one.labels}))
+@read_only_route("GET", "/api/v1/label/{name}/values")
+def list_label_values(world: World, request: Request, name: str) -> Response:
+    """List a label's values. For `__name__`, these are the metric names."""
+    context = QueryContext(world, get_organisation_slug(world, request), world.now())
+    return success_response(
+        world, sorted({series.labels[name] for series in iter_series(context) if name in series.labels})
+    )
 
 
-@api("GET", "/api/v1/labels")
-def labels(world: World, request: Request) -> Response:
-    """Every label."""
-    now = Moment(world, whose(world, request), world.now())
-    return success(world, sorted({name for one in of(now) for name in one.labels}))
+@read_only_route("GET", "/api/v1/labels")
+def list_label_names(world: World, request: Request) -> Response:
+    context = QueryContext(world, get_organisation_slug(world, request), world.now())
+    return success_response(world, sorted({name for series in iter_series(context) for name in series.labels}))
 
 
-@api("GET", "/api/v1/status/buildinfo")
-def build(world: World, request: Request) -> Response:
-    """Which version answers."""
-    return success(world, {"version": "3.5.0", "revision": "simulated", "branch": "HEAD", "goVersion": "go1.24"})
+@read_only_route("GET", "/api/v1/status/buildinfo")
+def get_build_info(world: World, request: Request) -> Response:
+    return success_response(
+        world, {"version": "3.5.0", "revision": "simulated", "branch": "HEAD", "goVersion": "go1.24"}
+    )
 
 
-@api("GET", "/-/healthy")
-@api("GET", "/-/ready")
-@api("GET", "/")
-def healthy(world: World, request: Request) -> Response:
-    """It is there."""
+@read_only_route("GET", "/-/healthy")
+@read_only_route("GET", "/-/ready")
+@read_only_route("GET", "/")
+def health_check(world: World, request: Request) -> Response:
     return Response(200, b"Prometheus Server is Healthy.\n", {"content-type": "text/plain"})
 
 
-def _result(world: World, request: Request, at: float) -> tuple[str, Any]:
-    text = _given(request, "query")
-    moment = Moment(world, whose(world, request), at)
+def _execute_query(world: World, request: Request, eval_time: float) -> tuple[str, Any]:
+    expression = _get_param(request, "query")
+    context = QueryContext(world, get_organisation_slug(world, request), eval_time)
     try:
-        tree = parsed(text)
+        tree = parse_expression(expression)
         if isinstance(tree, Selector) and tree.window:
-            return "matrix", ranged(tree, moment)
-        result = evaluated(tree, moment)
-    except Unreadable as error:
-        raise refused(400, "bad_data", f'invalid parameter "query": {error}') from None
-    except Unfit as error:
-        raise refused(422, "execution", str(error)) from None
+            return "matrix", evaluate_range(tree, context)
+        result = evaluate(tree, context)
+    except ParseError as error:
+        raise api_error(400, "bad_data", f'invalid parameter "query": {error}') from None
+    except EvaluationError as error:
+        raise api_error(422, "execution", str(error)) from None
     return ("scalar", result) if isinstance(result, float) else ("vector", result)
 
 
-def whose(world: World, request: Request) -> str:
-    """The organisation of the token; the first one without."""
-    whose: str = world.state("prometheus")["tokens"].get(request.bearer(), ORGANISATIONS[0].slug)
-    return whose
+def get_organisation_slug(world: World, request: Request) -> str:
+    """Return the slug of the token's organisation, defaulting to the first organisation."""
+    slug: str = world.state("prometheus")["tokens"].get(request.bearer_token(), ORGANISATIONS[0].slug)
+    return slug
 
 
-def _given(request: Request, name: str) -> str:
-    return request.first(name) or request.form().get(name, "")
+def _get_param(request: Request, name: str) -> str:
+    return request.query_param(name) or request.form().get(name, "")
 
 
-def _ahead(world: World) -> float:
-    """By how many seconds this world's clock is ahead of the asker's, who gives and gets moments of the own clock."""
+def _get_clock_offset(world: World) -> float:
+    """Return the simulated clock's lead over real time in seconds. Clients send and receive real time."""
     return round(world.now() - time.time(), 3)
 
 
-def _time(world: World, text: str) -> float:
-    """A moment of the asker's clock, as one of this world's."""
+def _parse_time(world: World, text: str) -> float:
+    """Parse a client timestamp and convert it to simulated time. The default is now."""
     if not text:
         return round(world.now(), 3)
     try:
-        given = float(text) if text.replace(".", "", 1).isdigit() else datetime.fromisoformat(text).timestamp()
+        client_time = float(text) if text.replace(".", "", 1).isdigit() else datetime.fromisoformat(text).timestamp()
     except ValueError:
-        raise refused(400, "bad_data", f'cannot parse "{text}" to a valid timestamp') from None
-    return given + _ahead(world)
+        raise api_error(400, "bad_data", f'cannot parse "{text}" to a valid timestamp') from None
+    return client_time + _get_clock_offset(world)
 
 
-def _seconds(text: str) -> float:
-    units = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+def _parse_duration(text: str) -> float:
+    seconds_per_unit = {"s": 1, "m": 60, "h": 3600, "d": 86400}
     try:
-        return float(text[:-1]) * units[text[-1:]] if text[-1:] in units else float(text)
+        return float(text[:-1]) * seconds_per_unit[text[-1:]] if text[-1:] in seconds_per_unit else float(text)
     except ValueError:
-        raise refused(400, "bad_data", f'cannot parse "{text}" to a valid duration') from None
+        raise api_error(400, "bad_data", f'cannot parse "{text}" to a valid duration') from None
 
 
-def _text(value: float) -> str:
+def _format_sample_value(value: float) -> str:
     if value != value:
         return "NaN"
     if value in (float("inf"), float("-inf")):
@@ -146,12 +156,12 @@ def _text(value: float) -> str:
     return f"{value:.12g}"
 
 
-def success(world: World, data: Any) -> Response:
-    """An answer in Prometheus' envelope, with the warnings that are set."""
+def success_response(world: World, data: Any) -> Response:
+    """Wrap `data` in Prometheus' response envelope, with any configured warnings."""
     warnings = world.settings("prometheus")["warnings"]
-    return answer(200, {"status": "success", "data": data, **({"warnings": warnings} if warnings else {})})
+    return json_response(200, {"status": "success", "data": data, **({"warnings": warnings} if warnings else {})})
 
 
-def refused(status: int, kind: str, text: str) -> Refused:
-    """A question that cannot be answered."""
-    return Refused(answer(status, {"status": "error", "errorType": kind, "error": text}))
+def api_error(status: int, error_type: str, message: str) -> HttpError:
+    """Return an exception carrying a Prometheus error response, for raising inside a handler."""
+    return HttpError(json_response(status, {"status": "error", "errorType": error_type, "error": message}))

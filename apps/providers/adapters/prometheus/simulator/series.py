@@ -1,4 +1,4 @@
-"""The series of a customer's requests: counters by status, and a histogram of durations."""
+"""An organisation's simulated time series: request counters by status, and a duration histogram."""
 
 import math
 import re
@@ -6,91 +6,94 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 
-from apps.providers.simulation.measuring import Minute, minutes
-from apps.providers.simulation.organisations import organisation
+from apps.providers.simulation.organisations import get_organisation
+from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
 from apps.providers.simulation.world import World
 
-DAY = 86_400
+SECONDS_PER_DAY = 86_400
 BUCKETS = (0.05, 0.1, 0.2, 0.3, 0.5, 0.75, 1.0, 2.5, math.inf)  # seconds
-KNEE = 0.95
+P95_QUANTILE = 0.95
 
 
 @dataclass(frozen=True)
-class Moment:
-    """Whose series are looked at, and when (epoch seconds)."""
+class QueryContext:
+    """The organisation and the instant (epoch seconds) that a query is evaluated for."""
 
     world: World
     slug: str
-    at: float
+    timestamp: float
 
-    def before(self, seconds: float) -> "Moment":
-        """The same so much earlier."""
-        return Moment(self.world, self.slug, self.at - seconds)
+    def shifted_back(self, seconds: float) -> "QueryContext":
+        """Return the same context `seconds` earlier."""
+        return QueryContext(self.world, self.slug, self.timestamp - seconds)
 
-    def last(self, seconds: float) -> list[Minute]:
-        """The whole minutes of the window that ends here."""
-        until = self.at // 60 * 60
-        return list(minutes(self.world, self.slug, until - seconds, until))
+    def get_window_minutes(self, window_seconds: float) -> list[MinuteStats]:
+        """Return the complete minutes in the window that ends at this instant."""
+        until = self.timestamp // 60 * 60
+        return list(iter_minutes(self.world, self.slug, until - window_seconds, until))
 
-    def today(self) -> list[Minute]:
-        """Every whole minute since the counters began, at the last midnight."""
-        return self.last(self.at // 60 * 60 - self.at // DAY * DAY)
+    def get_minutes_since_midnight(self) -> list[MinuteStats]:
+        """Return every complete minute since midnight, when the counters reset."""
+        return self.get_window_minutes(self.timestamp // 60 * 60 - self.timestamp // SECONDS_PER_DAY * SECONDS_PER_DAY)
 
 
 @dataclass(frozen=True)
 class Series:
-    """One counter: its labels, with its name, and by how much it grows in a minute; a gauge has a `level` instead."""
+    """A series' labels, including its name, and either a per-minute counter `increment` or a `gauge_value`."""
 
     labels: dict[str, str]
-    grows: Callable[[Minute], float]
-    level: float | None = None
+    increment: Callable[[MinuteStats], float]
+    gauge_value: float | None = None
 
 
-def of(moment: Moment) -> Iterator[Series]:
-    """Every series of the moment's customer."""
-    service = organisation(moment.slug).project_name
-    common = {"job": service, "service": service, "instance": f"{service}:8080"}
-    yield Series({"__name__": "up", **common}, lambda minute: 0.0, 1.0)
-    status = moment.world.settings("prometheus")["status_label"]
-    for code, counted in (("200", _good), ("500", _bad)):
-        yield Series({"__name__": "http_requests_total", **common, status: code}, counted)
+def iter_series(context: QueryContext) -> Iterator[Series]:
+    """Yield all series of the context's organisation."""
+    service = get_organisation(context.slug).project_name
+    common_labels = {"job": service, "service": service, "instance": f"{service}:8080"}
+    yield Series({"__name__": "up", **common_labels}, lambda minute: 0.0, 1.0)
+    status_label = context.world.settings("prometheus")["status_label"]
+    for code, increment in (("200", _count_successes), ("500", _count_failures)):
+        yield Series({"__name__": "http_requests_total", **common_labels, status_label: code}, increment)
     name = "http_request_duration_seconds"
-    yield Series({"__name__": f"{name}_count", **common}, _requests)
+    yield Series({"__name__": f"{name}_count", **common_labels}, _count_requests)
     for le in BUCKETS:
-        text = "+Inf" if le == math.inf else str(le)  # always with a point since version 3
-        yield Series({"__name__": f"{name}_bucket", **common, "le": text}, partial(_within, le))
+        le_label = "+Inf" if le == math.inf else str(le)  # always has a decimal point since v3
+        yield Series({"__name__": f"{name}_bucket", **common_labels, "le": le_label}, partial(_count_within_bucket, le))
 
 
-def chosen(moment: Moment, name: str, matchers: Iterable[tuple[str, str, str]]) -> list[Series]:
-    """The series with a name (any for an empty one) whose labels fit every (label, sign, text)."""
-    fits: dict[str, Callable[[str, str], bool]] = {
-        "=": lambda value, wanted: value == wanted,
-        "!=": lambda value, wanted: value != wanted,
-        "=~": lambda value, wanted: bool(re.fullmatch(wanted, value)),
-        "!~": lambda value, wanted: not re.fullmatch(wanted, value),
+def select_series(context: QueryContext, name: str, matchers: Iterable[tuple[str, str, str]]) -> list[Series]:
+    """Return the series named `name` (any, if empty) that satisfy every (label, operator, value) matcher."""
+    predicates: dict[str, Callable[[str, str], bool]] = {
+        "=": lambda value, expected: value == expected,
+        "!=": lambda value, expected: value != expected,
+        "=~": lambda value, expected: bool(re.fullmatch(expected, value)),
+        "!~": lambda value, expected: not re.fullmatch(expected, value),
     }
     return [
-        one
-        for one in of(moment)
-        if name in ("", one.labels["__name__"])
-        and all(fits[sign](one.labels.get(label, ""), wanted) for label, sign, wanted in matchers)
+        series
+        for series in iter_series(context)
+        if name in ("", series.labels["__name__"])
+        and all(predicates[operator](series.labels.get(label, ""), expected) for label, operator, expected in matchers)
     ]
 
 
-def _good(minute: Minute) -> float:
+def _count_successes(minute: MinuteStats) -> float:
     return minute.requests - minute.failures
 
 
-def _bad(minute: Minute) -> float:
+def _count_failures(minute: MinuteStats) -> float:
     return minute.failures
 
 
-def _requests(minute: Minute) -> float:
+def _count_requests(minute: MinuteStats) -> float:
     return minute.requests
 
 
-def _within(le: float, minute: Minute) -> float:
-    """How many requests of a minute took at most `le` seconds: evenly up to the p95, the rest within as much again."""
+def _count_within_bucket(le: float, minute: MinuteStats) -> float:
+    """Return how many of the minute's requests took at most `le` seconds.
+
+    Durations are uniform up to the p95, and the rest are uniform between the p95 and twice the p95.
+    """
     p95 = minute.p95_ms / 1000
-    share = KNEE * le / p95 if le <= p95 else min(1.0, KNEE + (1 - KNEE) * (le - p95) / p95)
-    return minute.requests * share
+    fraction = P95_QUANTILE * le / p95 if le <= p95 else min(1.0, P95_QUANTILE + (1 - P95_QUANTILE) * (le - p95) / p95)
+    return minute.requests * fraction

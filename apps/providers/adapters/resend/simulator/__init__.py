@@ -1,10 +1,14 @@
-"""The Resend simulator: mails one by one and in batches, idempotency keys, domains, webhooks' secrets.
+"""Resend simulator: single and batch emails, idempotency keys, domains and webhook secrets.
 
-Every answer carries the rate window in `ratelimit-*`. A key that may only send gets 401 `restricted_api_key` elsewhere.
-A mail is queued, sent after a second and delivered after three; to `bounced@resend.dev` it bounces.
+Every response has `ratelimit-*` headers. A send-only key gets 401 `restricted_api_key` on other endpoints. An email is
+queued, sent after one second and delivered after three; email to `bounced@resend.dev` bounces.
 
-Settings: `domain_status` (verified), `limit` (5: requests a second that the headers tell), `daily_quota` (0 is none),
-`busy` (0: how many of the next requests with a known key answer 409 as under way).
+Settings (with defaults):
+
+- `domain_status` (verified).
+- `limit` (5): requests per second, as reported in the headers.
+- `daily_quota` (0): 0 means unlimited.
+- `busy` (0): how many further requests with a known idempotency key get a 409 "in progress".
 """
 
 from apps.providers.simulation.messages import Request, Response
@@ -12,24 +16,26 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator, World
 
 from . import directory, sending
-from .account import guard, refuse
-from .seed import describe, start
+from .account import authorize_request, error_response
+from .seed import build_initial_state, describe_connections
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Every answer tells the rate window; over the limit nothing remains."""
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the rate limit headers to every response. A 429 reports 0 remaining."""
     limit = world.settings("resend")["limit"]
-    left = 0 if response.status == 429 else limit - 1
-    response.headers.update({"ratelimit-limit": str(limit), "ratelimit-remaining": str(left), "ratelimit-reset": "1"})
+    remaining = 0 if response.status == 429 else limit - 1
+    response.headers.update(
+        {"ratelimit-limit": str(limit), "ratelimit-remaining": str(remaining), "ratelimit-reset": "1"}
+    )
     return response
 
 
 SIMULATOR = Simulator(
     slug="resend",
     routes=Routes().merge(sending.ROUTES, directory.ROUTES),
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    guard=guard,
-    finish=finish,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    authorize=authorize_request,
+    finalize_response=add_rate_limit_headers,
 )

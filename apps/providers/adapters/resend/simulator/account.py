@@ -1,9 +1,9 @@
-"""Whose Resend team a request speaks for, what its key may do, and how a request is refused."""
+"""Authentication, key permissions and error responses of the Resend simulator."""
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
-NAMES = {
+ERROR_NAME_BY_STATUS = {
     400: "validation_error",
     401: "missing_api_key",
     403: "invalid_api_key",
@@ -14,39 +14,44 @@ NAMES = {
     429: "rate_limit_exceeded",
     503: "service_unavailable",
 }
-SENDING = ("/emails", "/emails/batch")
+SEND_PATHS = ("/emails", "/emails/batch")
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Resend's shape."""
-    return problem(refusal.status, NAMES.get(refusal.status, "application_error"), refusal.message, refusal.retry_after)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Resend's format, with the default error name for the status."""
+    return build_error_response(
+        refusal.status,
+        ERROR_NAME_BY_STATUS.get(refusal.status, "application_error"),
+        refusal.message,
+        refusal.retry_after,
+    )
 
 
-def problem(status: int, name: str, message: str, retry_after: str | None = None) -> Response:
-    """An error with the name that Resend gives it."""
-    extra = {"retry_after": retry_after or "1"} if status == 429 or retry_after else {}
-    return answer(status, {"statusCode": status, "name": name, "message": message}, **extra)
+def build_error_response(status: int, name: str, message: str, retry_after: str | None = None) -> Response:
+    """Build an error response with an explicit error name."""
+    headers = {"retry_after": retry_after or "1"} if status == 429 or retry_after else {}
+    return json_response(status, {"statusCode": status, "name": name, "message": message}, **headers)
 
 
-def refused(status: int, name: str, message: str) -> Refused:
-    """The same as an exception, for use deep in a handler."""
-    return Refused(problem(status, name, message))
+def api_error(status: int, name: str, message: str) -> HttpError:
+    """Return an exception carrying a Resend error response, for raising inside a handler."""
+    return HttpError(build_error_response(status, name, message))
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """Refuses unknown keys, and everything but sending for a key that may only send."""
-    given = request.bearer()
-    if not given:
-        return problem(401, "missing_api_key", "Missing API key in the authorization header.")
-    known = world.state("resend")["keys"].get(given)
-    if known is None:
-        return problem(403, "invalid_api_key", "API key is invalid")
-    if not known[1] and not (request.method == "POST" and request.path in SENDING):
-        return problem(401, "restricted_api_key", "This API key is restricted to only send emails")
+def authorize_request(world: World, request: Request) -> Response | None:
+    """Reject missing and unknown keys, and restrict send-only keys to the send endpoints."""
+    api_key = request.bearer_token()
+    if not api_key:
+        return build_error_response(401, "missing_api_key", "Missing API key in the authorization header.")
+    key_record = world.state("resend")["keys"].get(api_key)
+    if key_record is None:
+        return build_error_response(403, "invalid_api_key", "API key is invalid")
+    if not key_record[1] and not (request.method == "POST" and request.path in SEND_PATHS):
+        return build_error_response(401, "restricted_api_key", "This API key is restricted to only send emails")
     return None
 
 
-def team(world: World, request: Request) -> str:
-    """The organisation whose key was sent."""
-    slug: str = world.state("resend")["keys"][request.bearer()][0]
+def get_team_slug(world: World, request: Request) -> str:
+    """Return the slug of the organisation that owns the request's API key."""
+    slug: str = world.state("resend")["keys"][request.bearer_token()][0]
     return slug

@@ -1,41 +1,56 @@
-"""The Resend teams at the first start, and how to connect to them."""
+"""Seed data and connection details for the Resend simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 
-def key(organisation: Organisation, *, full: bool = False) -> str:
-    """A key of an organisation: one that may only send, or one that may do everything."""
+def get_api_key(organisation: Organisation, *, full: bool = False) -> str:
+    """Return the organisation's send-only key, or its full-access key if `full` is set."""
     return f"re_{'full' if full else 'sending'}_simulated_{organisation.slug}"
 
 
-def domain(organisation: Organisation) -> str:
-    """The domain an organisation sends from."""
+def get_sending_domain(organisation: Organisation) -> str:
     return f"mail.{organisation.slug}.example"
 
 
-def start(epoch: float) -> State:
-    """A team with a domain for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one team with a sending domain per organisation."""
     return {
-        "simulation": habits(domain_status="verified", limit=5, daily_quota=0, busy=0),
-        "keys": {key(o, full=full): [o.slug, full] for o in ORGANISATIONS for full in (True, False)},
-        "domains": {o.slug: {"id": f"d91cd9bd-{n:04d}-453e-8fc1-35364d380206", "name": domain(o), "at": epoch}
-                    for n, o in enumerate(ORGANISATIONS, start=1)},
+        "simulation": default_settings(domain_status="verified", limit=5, daily_quota=0, busy=0),
+        "keys": {
+            get_api_key(organisation, full=full): [organisation.slug, full]
+            for organisation in ORGANISATIONS
+            for full in (True, False)
+        },
+        "domains": {
+            organisation.slug: {
+                "id": f"d91cd9bd-{number:04d}-453e-8fc1-35364d380206",
+                "name": get_sending_domain(organisation),
+                "at": epoch,
+            }
+            for number, organisation in enumerate(ORGANISATIONS, start=1)
+        },
         "mails": {},
         "idempotency": {},
-    }  # fmt: skip
-
-
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"sender": f"{o.name} <status@{domain(o)}>", "reply_to": f"support@{domain(o)}"},
-            "credentials": {"api_key": key(o)},
-            "objects": {"domain": state["domains"][o.slug]["id"], "full_key": key(o, full=True)},
-        }
-        for o in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+
+
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {
+                "sender": f"{organisation.name} <status@{get_sending_domain(organisation)}>",
+                "reply_to": f"support@{get_sending_domain(organisation)}",
+            },
+            "credentials": {"api_key": get_api_key(organisation)},
+            "objects": {
+                "domain": state["domains"][organisation.slug]["id"],
+                "full_key": get_api_key(organisation, full=True),
+            },
+        }
+        for organisation in ORGANISATIONS
+    }
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}

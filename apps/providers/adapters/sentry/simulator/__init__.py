@@ -1,39 +1,52 @@
-"""The Sentry simulator: figures that follow the customers' sites, releases and deploys, one token per organization.
+"""Sentry simulator: metrics that follow the simulated sites, releases and deploys, one token per organisation.
 
-Settings: `dropped_percent` (0: of the errors, thrown away by a quota: not counted, told as `rate_limited`),
-`incomplete_minutes` (1: newest buckets that are not whole yet), `traces` (true: projects send spans), `statuses`
-(true: spans carry a status), `scopes` (what tokens may do), `page` (100: most items of a page).
-Errors that applications send by the public key (`/api/<project number>/envelope/`) count besides.
-The figures follow `simulation.measuring`: what hosting serves, and the site's deeds `rise`, `fall`, `silence`.
+Settings (with defaults):
+
+- `dropped_percent` (0): errors dropped by a quota, which are not counted and are reported as `rate_limited`.
+- `incomplete_minutes` (1): how many of the latest minutes are incomplete.
+- `traces` (true): projects send spans.
+- `statuses` (true): spans have a status.
+- `scopes`: the tokens' scopes.
+- `page` (100): maximum page size.
+
+Metrics come from the shared traffic model: the release that hosting serves, and the site's control actions `rise`,
+`fall` and `silence`. Errors sent with the public key to `/api/<project number>/envelope/` are added.
 """
 
 import time
 
-from apps.providers.simulation.messages import Request, Response, answer
-from apps.providers.simulation.world import Refusal, Simulator, World
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
-from . import envelopes, figures, records, sessions
-from .account import ROUTES as ACCOUNT
-from .account import guard
-from .seed import describe, start
+from . import envelopes, metrics, releases, sessions
+from .account import ROUTES as ACCOUNT_ROUTES
+from .account import authorize_request
+from .seed import build_initial_state, describe_connections
 
-LIMIT_SECONDS = 1
-ROUTES = ACCOUNT.merge(figures.ROUTES, sessions.ROUTES, records.ROUTES, envelopes.ROUTES)
+RATE_LIMIT_WINDOW_SECONDS = 1
+ROUTES = ACCOUNT_ROUTES.merge(metrics.ROUTES, sessions.ROUTES, releases.ROUTES, envelopes.ROUTES)
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Sentry's shape; a rate limit tells its end as epoch seconds and has no Retry-After."""
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Sentry's format. A 429 has a reset time in epoch seconds, no Retry-After."""
     if refusal.status != 429:
-        return answer(refusal.status, {"detail": refusal.message})
-    seconds = float(refusal.retry_after or LIMIT_SECONDS)
-    text = f"You are attempting to use this endpoint too frequently. Limit is 40 requests in {LIMIT_SECONDS} seconds"
-    limits = {"x_sentry_rate_limit_remaining": "0", "x_sentry_rate_limit_reset": str(int(time.time() + seconds))}
-    return answer(429, {"detail": text}, **limits)
+        return json_response(refusal.status, {"detail": refusal.message})
+    retry_seconds = float(refusal.retry_after or RATE_LIMIT_WINDOW_SECONDS)
+    detail = (
+        "You are attempting to use this endpoint too frequently. "
+        f"Limit is 40 requests in {RATE_LIMIT_WINDOW_SECONDS} seconds"
+    )
+    headers = {"x_sentry_rate_limit_remaining": "0", "x_sentry_rate_limit_reset": str(int(time.time() + retry_seconds))}
+    return json_response(429, {"detail": detail}, **headers)
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Every answer tells the limits of its endpoint."""
-    for name, value in {"limit": "40", "remaining": "39", "reset": str(int(time.time()) + LIMIT_SECONDS)}.items():
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the endpoint's rate limit headers to every response."""
+    for name, value in {
+        "limit": "40",
+        "remaining": "39",
+        "reset": str(int(time.time()) + RATE_LIMIT_WINDOW_SECONDS),
+    }.items():
         response.headers.setdefault(f"x-sentry-rate-limit-{name}", value)
     response.headers.setdefault("x-sentry-rate-limit-concurrentlimit", "25")
     response.headers.setdefault("x-sentry-rate-limit-concurrentremaining", "24")
@@ -43,9 +56,9 @@ def finish(world: World, request: Request, response: Response) -> Response:
 SIMULATOR = Simulator(
     slug="sentry",
     routes=ROUTES,
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    guard=guard,
-    finish=finish,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    authorize=authorize_request,
+    finalize_response=add_rate_limit_headers,
 )

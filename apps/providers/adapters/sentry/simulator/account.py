@@ -1,124 +1,156 @@
-"""Who asks: tokens, their scopes, organizations and projects."""
+"""Authentication, token scopes, and the organisation and project routes of the Sentry simulator."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 ROUTES = Routes()
-READING = ("org:read", "org:write", "org:admin")
-BEGAN = "2024-01-01T00:00:00Z"
+READ_SCOPES = ("org:read", "org:write", "org:admin")
+CREATED_AT = "2024-01-01T00:00:00Z"
 INSIGHTS = ("Http", "Db", "Assets", "AppStart", "ScreenLoad", "Vitals", "Caches", "Queues", "AgentMonitoring", "MCP")
-# What a project has ever sent: errors, requests and sessions.
-SENDS = {
+# Flags for the data types that a project has sent: errors, transactions and sessions.
+PROJECT_DATA_FLAGS = {
     "firstTransactionEvent": True,
     "hasSessions": True,
-    **{f"hasInsights{what}": False for what in INSIGHTS},
-    **{f"has{what}": False for what in ("Feedbacks", "NewFeedbacks", "UserReports", "Flags", "Logs", "Monitors")},
-    **{f"has{what}": False for what in ("MinifiedStackTrace", "Profiles", "Replays", "TraceMetrics")},
+    **{f"hasInsights{feature}": False for feature in INSIGHTS},
+    **{f"has{feature}": False for feature in ("Feedbacks", "NewFeedbacks", "UserReports", "Flags", "Logs", "Monitors")},
+    **{f"has{feature}": False for feature in ("MinifiedStackTrace", "Profiles", "Replays", "TraceMetrics")},
 }
-RELEASING = ("project:releases", "project:write", "project:admin", "org:ci")
+RELEASE_SCOPES = ("project:releases", "project:write", "project:admin", "org:ci")
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for a missing or unknown token; applications show their public key instead."""
+def authorize_request(world: World, request: Request) -> Response | None:
+    """Return 401 for a missing or unknown token. Envelope requests use the DSN public key instead."""
     if request.path.endswith("/envelope/"):
         return None
     if not request.headers.get("authorization"):
-        return answer(401, {"detail": "Authentication credentials were not provided."})
-    if request.bearer() not in world.state("sentry")["tokens"]:
-        return answer(401, {"detail": "Invalid token"})
+        return json_response(401, {"detail": "Authentication credentials were not provided."})
+    if request.bearer_token() not in world.state("sentry")["tokens"]:
+        return json_response(401, {"detail": "Invalid token"})
     return None
 
 
-def belongs(world: World, request: Request, organization: str) -> None:
-    """Refuse an organization that is not the token's own, as one that does not exist."""
-    if world.state("sentry")["tokens"].get(request.bearer()) != organization:
-        raise Refused(answer(404, {"detail": "The requested resource does not exist"}))
+def require_organisation(world: World, request: Request, organization: str) -> None:
+    """Raise a 404 unless the token belongs to this organisation."""
+    if world.state("sentry")["tokens"].get(request.bearer_token()) != organization:
+        raise HttpError(json_response(404, {"detail": "The requested resource does not exist"}))
 
 
-def may(world: World, *scopes: str) -> None:
-    """Refuse a token that has none of these scopes."""
+def require_scope(world: World, *scopes: str) -> None:
+    """Raise a 403 unless the token has at least one of the scopes."""
     if not set(scopes) & set(world.settings("sentry")["scopes"]):
-        raise Refused(answer(403, {"detail": "You do not have permission to perform this action."}))
+        raise HttpError(json_response(403, {"detail": "You do not have permission to perform this action."}))
 
 
-def project_of(organization: str) -> str:
-    """The one project of an organization."""
-    return next(o.project_name for o in ORGANISATIONS if o.slug == organization)
+def get_project_slug(organization: str) -> str:
+    """Return the slug of the organisation's single project."""
+    return next(candidate.project_name for candidate in ORGANISATIONS if candidate.slug == organization)
 
 
 @ROUTES.add("GET", "/api/0/")
-def index(world: World, request: Request) -> Response:
-    """Who the token is, as the command line's `info` asks."""
+def get_auth_info(world: World, request: Request) -> Response:
+    """Return the token's scopes, as requested by the CLI's `info` command."""
     scopes = world.settings("sentry")["scopes"]
-    return answer(200, {"version": "0", "auth": {"scopes": scopes}, "user": None})
+    return json_response(200, {"version": "0", "auth": {"scopes": scopes}, "user": None})
 
 
 @ROUTES.add("GET", "/api/0/organizations/")
-def organizations(world: World, request: Request) -> Response:
-    """The token's own organization."""
-    return answer(200, [{**_described(world.state("sentry")["tokens"][request.bearer()]), "features": []}])
+def list_organisations(world: World, request: Request) -> Response:
+    """List the token's single organisation."""
+    return json_response(
+        200, [{**_serialize_organisation(world.state("sentry")["tokens"][request.bearer_token()]), "features": []}]
+    )
 
 
 @ROUTES.add("GET", "/api/0/organizations/{organization}/")
-def show(world: World, request: Request, organization: str) -> Response:
-    """The organization, with the token's rights in it."""
-    belongs(world, request, organization)
-    may(world, *READING)
-    return answer(200, {**_described(organization), "access": world.settings("sentry")["scopes"]})
+def get_organisation(world: World, request: Request, organization: str) -> Response:
+    """Return the organisation, including the token's scopes."""
+    require_organisation(world, request, organization)
+    require_scope(world, *READ_SCOPES)
+    return json_response(200, {**_serialize_organisation(organization), "access": world.settings("sentry")["scopes"]})
 
 
 @ROUTES.add("GET", "/api/0/organizations/{organization}/projects/")
-def projects(world: World, request: Request, organization: str) -> Response:
-    """Its projects."""
-    belongs(world, request, organization)
-    may(world, *READING)
+def list_projects(world: World, request: Request, organization: str) -> Response:
+    require_organisation(world, request, organization)
+    require_scope(world, *READ_SCOPES)
     team = {"id": "1", "slug": "product", "name": "Product"}
-    own = {"access": [], "hasAccess": True, "isMember": True, "isBookmarked": False, "team": team, "teams": [team]}
-    seen = {"dateCreated": BEGAN, "firstEvent": BEGAN, "environments": ["production"], "latestRelease": None}
-    return answer(200, [{**project(organization), **own, **seen, "features": ["releases"], **SENDS}])
+    membership_fields = {
+        "access": [],
+        "hasAccess": True,
+        "isMember": True,
+        "isBookmarked": False,
+        "team": team,
+        "teams": [team],
+    }
+    activity_fields = {
+        "dateCreated": CREATED_AT,
+        "firstEvent": CREATED_AT,
+        "environments": ["production"],
+        "latestRelease": None,
+    }
+    return json_response(
+        200,
+        [
+            {
+                **serialize_project(organization),
+                **membership_fields,
+                **activity_fields,
+                "features": ["releases"],
+                **PROJECT_DATA_FLAGS,
+            }
+        ],
+    )
 
 
 @ROUTES.add("GET", "/api/0/projects/{organization}/{name}/")
-def one_project(world: World, request: Request, organization: str, name: str) -> Response:
-    """One project; rights in the organization are not enough to read it."""
-    belongs(world, request, organization)
-    may(world, "project:read", "project:write", "project:admin")
-    if name != project_of(organization):
-        raise Refused(answer(404, {"detail": "The requested resource does not exist"}))
-    return answer(200, {**project(organization), "organization": _named(organization)})
+def get_project(world: World, request: Request, organization: str, name: str) -> Response:
+    """Return a project. Requires a project scope; organisation scopes are not sufficient."""
+    require_organisation(world, request, organization)
+    require_scope(world, "project:read", "project:write", "project:admin")
+    if name != get_project_slug(organization):
+        raise HttpError(json_response(404, {"detail": "The requested resource does not exist"}))
+    return json_response(
+        200, {**serialize_project(organization), "organization": _serialize_organisation_summary(organization)}
+    )
 
 
-def project(organization: str) -> dict[str, Any]:
-    """A project in short."""
-    number = [o.slug for o in ORGANISATIONS].index(organization) + 1
-    name = project_of(organization)
-    return {"id": str(number), "slug": name, "name": name, "platform": "javascript-nextjs", "platforms": ["javascript"]}
-
-
-def chosen(world: World, request: Request, organization: str) -> bool:
-    """Whether the query is about our one project or all of them; 403 for somebody else's.
-
-    Names are refused, as servers from before the summer of 2026 do.
-    """
-    own = project(organization)
-    for wanted in request.query.get("project", []):
-        if not wanted.removeprefix("-").isdecimal():
-            raise Refused(answer(400, {"detail": "Invalid project parameter. Values must be numbers."}))
-        if wanted not in (own["id"], "-1"):
-            raise Refused(answer(403, {"detail": "You do not have permission to perform this action."}))
-    return all(name in ("production", "") for name in request.query.get("environment", []))
-
-
-def _described(organization: str) -> dict[str, Any]:
-    rules = {f"allow{what}": True for what in ("MemberInvite", "MemberProjectCreation", "SuperuserAccess")}
+def serialize_project(organization: str) -> dict[str, Any]:
+    """Return the project's summary fields."""
+    project_id = [candidate.slug for candidate in ORGANISATIONS].index(organization) + 1
+    slug = get_project_slug(organization)
     return {
-        **_named(organization),
-        **rules,
-        "dateCreated": BEGAN,
+        "id": str(project_id),
+        "slug": slug,
+        "name": slug,
+        "platform": "javascript-nextjs",
+        "platforms": ["javascript"],
+    }
+
+
+def matches_query_filters(world: World, request: Request, organization: str) -> bool:
+    """Return True if the query's environment filter includes the simulated data.
+
+    Raises a 403 for another organisation's project, and a 400 for a project slug, as servers older than summer 2026 do.
+    """
+    own_project = serialize_project(organization)
+    for requested_id in request.query.get("project", []):
+        if not requested_id.removeprefix("-").isdecimal():
+            raise HttpError(json_response(400, {"detail": "Invalid project parameter. Values must be numbers."}))
+        if requested_id not in (own_project["id"], "-1"):
+            raise HttpError(json_response(403, {"detail": "You do not have permission to perform this action."}))
+    return all(environment in ("production", "") for environment in request.query.get("environment", []))
+
+
+def _serialize_organisation(organization: str) -> dict[str, Any]:
+    policy_flags = {f"allow{policy}": True for policy in ("MemberInvite", "MemberProjectCreation", "SuperuserAccess")}
+    return {
+        **_serialize_organisation_summary(organization),
+        **policy_flags,
+        "dateCreated": CREATED_AT,
         "isEarlyAdopter": False,
         "require2FA": False,
         "hasAuthProvider": False,
@@ -127,7 +159,12 @@ def _described(organization: str) -> dict[str, Any]:
     }
 
 
-def _named(organization: str) -> dict[str, Any]:
-    number = [o.slug for o in ORGANISATIONS].index(organization) + 1
-    named = next(o.name for o in ORGANISATIONS if o.slug == organization)
-    return {"id": str(number), "slug": organization, "name": named, "status": {"id": "active", "name": "active"}}
+def _serialize_organisation_summary(organization: str) -> dict[str, Any]:
+    organisation_id = [candidate.slug for candidate in ORGANISATIONS].index(organization) + 1
+    name = next(candidate.name for candidate in ORGANISATIONS if candidate.slug == organization)
+    return {
+        "id": str(organisation_id),
+        "slug": organization,
+        "name": name,
+        "status": {"id": "active", "name": "active"},
+    }

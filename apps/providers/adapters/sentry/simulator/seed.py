@@ -1,90 +1,98 @@
-"""Sentry at the first start: an organization and a project for each customer, with the releases that went live."""
+"""Seed data for the Sentry simulator: an organisation and project per customer, with promoted releases."""
 
 from datetime import UTC, datetime
 from typing import Any
 from zlib import crc32
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-from .envelopes import public_key
+from .envelopes import get_public_key
 
-SCOPES = ["org:read", "project:releases"]  # what the README asks for
+SCOPES = ["org:read", "project:releases"]  # the scopes listed in the README
 
 
-def token(organisation: Organisation) -> str:
-    """The token of the organization's internal integration."""
+def get_token(organisation: Organisation) -> str:
+    """Return the token of the organisation's internal integration."""
     return f"sntrys_simulated_{organisation.slug}"
 
 
-def start(epoch: float) -> State:
-    """Every release that went live, with its deploy."""
+def build_initial_state(epoch: float) -> State:
+    """Seed every promoted release with its deploy."""
     return {
-        "simulation": habits(
+        "simulation": default_settings(
             dropped_percent=0, incomplete_minutes=1, traces=True, statuses=True, scopes=SCOPES, page=100
         ),
-        "tokens": {token(o): o.slug for o in ORGANISATIONS},
-        "releases": {o.slug: _releases(o, epoch) for o in ORGANISATIONS},
+        "tokens": {get_token(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "releases": {organisation.slug: _seed_releases(organisation, epoch) for organisation in ORGANISATIONS},
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"organization": o.slug, "project": o.project_name, "environment": "production"},
-            "credentials": {"token": token(o)},
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {
+                "organization": organisation.slug,
+                "project": organisation.project_name,
+                "environment": "production",
+            },
+            "credentials": {"token": get_token(organisation)},
             "objects": {
-                "releases": list(state["releases"][o.slug]),
-                "public_key": public_key(o.slug),
-                "project_number": str(number),
+                "releases": list(state["releases"][organisation.slug]),
+                "public_key": get_public_key(organisation.slug),
+                "project_number": str(project_id),
             },
         }
-        for number, o in enumerate(ORGANISATIONS, start=1)
+        for project_id, organisation in enumerate(ORGANISATIONS, start=1)
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def iso(seconds: float) -> str:
-    """A moment as Sentry writes it."""
-    return datetime.fromtimestamp(seconds, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+def format_timestamp(epoch_seconds: float) -> str:
+    """Format epoch seconds as Sentry does: ISO 8601 in UTC, with milliseconds."""
+    return datetime.fromtimestamp(epoch_seconds, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
-def release(version: str, project: str, at: float, **more: Any) -> dict[str, Any]:
-    """A release as it is kept."""
+def build_release(version: str, project_slug: str, timestamp: float, **overrides: Any) -> dict[str, Any]:
+    """Build a stored release record."""
     return {
         "id": crc32(version.encode()),
         "version": version,
-        "projects": [project],
+        "projects": [project_slug],
         "ref": None,
         "url": None,
         "status": "open",
-        "dateCreated": iso(at),
+        "dateCreated": format_timestamp(timestamp),
         "dateReleased": None,
         "deploys": [],
-        **more,
+        **overrides,
     }
 
 
-def deploy(number: int, environment: str, at: float, **more: Any) -> dict[str, Any]:
-    """A deploy as it is kept and shown."""
+def build_deploy(deploy_id: int, environment: str, timestamp: float, **overrides: Any) -> dict[str, Any]:
+    """Build a deploy record, which is also its API representation."""
     return {
-        "id": str(number),
+        "id": str(deploy_id),
         "environment": environment,
         "name": None,
         "url": None,
         "dateStarted": None,
-        "dateFinished": iso(at),
-        **more,
+        "dateFinished": format_timestamp(timestamp),
+        **overrides,
     }
 
 
-def _releases(organisation: Organisation, epoch: float) -> dict[str, Any]:
-    kept = {}
-    for number, one in enumerate(organisation.releases, start=1):
-        if one.state != "PROMOTED":
+def _seed_releases(organisation: Organisation, epoch: float) -> dict[str, Any]:
+    releases = {}
+    for deploy_id, release in enumerate(organisation.releases, start=1):
+        if release.state != "PROMOTED":
             continue
-        version, at = f"{organisation.project_name}@{one.version.removeprefix('v')}", epoch - one.age
-        shown = {"ref": one.commit, "dateReleased": iso(at), "deploys": [deploy(number, "production", at)]}
-        kept[version] = release(version, organisation.project_name, at, **shown)
-    return kept
+        version, timestamp = f"{organisation.project_name}@{release.version.removeprefix('v')}", epoch - release.age
+        release_fields = {
+            "ref": release.commit,
+            "dateReleased": format_timestamp(timestamp),
+            "deploys": [build_deploy(deploy_id, "production", timestamp)],
+        }
+        releases[version] = build_release(version, organisation.project_name, timestamp, **release_fields)
+    return releases

@@ -1,53 +1,71 @@
-"""Health of sessions: counted by the hour, as Sentry does."""
+"""Session health, aggregated by the hour as in Sentry."""
 
 from typing import Any
 
-from apps.providers.simulation.measuring import minutes
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.site_metrics import iter_minutes
 from apps.providers.simulation.world import World
 
-from .account import READING, belongs, chosen, may
-from .seed import iso
-from .windows import bad, seconds_of, window
+from .account import READ_SCOPES, matches_query_filters, require_organisation, require_scope
+from .seed import format_timestamp
+from .windows import bad_request, parse_period, parse_window
 
 ROUTES = Routes()
-HOUR = 3600
-FIELDS = ("sum(session)", "count_unique(user)", "crash_rate(session)", "crash_free_rate(session)")
+SECONDS_PER_HOUR = 3600
+SUPPORTED_FIELDS = ("sum(session)", "count_unique(user)", "crash_rate(session)", "crash_free_rate(session)")
 
 
 @ROUTES.add("GET", "/api/0/organizations/{organization}/sessions/")
-def sessions(world: World, request: Request, organization: str) -> Response:
-    """Totals over whole hours; an interval below an hour is refused."""
-    belongs(world, request, organization)
-    may(world, *READING)
+def get_session_stats(world: World, request: Request, organization: str) -> Response:
+    """Return totals over whole hours. Raises a 400 for intervals shorter than an hour."""
+    require_organisation(world, request, organization)
+    require_scope(world, *READ_SCOPES)
     fields = request.query.get("field", [])
-    if not fields or set(fields) - set(FIELDS):
-        raise bad(f'Invalid field: "{", ".join(sorted(set(fields) - set(FIELDS)))}"')
-    if seconds_of(request.first("interval", "1h")) < HOUR:
-        raise bad("The interval has to be a multiple of the minimum interval of one hour.")
-    if seconds_of(request.first("statsPeriod", "24h")) < HOUR:
-        raise bad("Your interval and date range would create too few results.")
-    _, now = window(world, request)
-    until = (now // HOUR + 1) * HOUR
-    since = until - max(HOUR, seconds_of(request.first("statsPeriod", "24h")) // HOUR * HOUR)
-    groups = [{"by": {}, "totals": _totals(world, organization, fields, since, until, request)}]
-    if request.first("includeSeries") != "0":
+    if not fields or set(fields) - set(SUPPORTED_FIELDS):
+        raise bad_request(f'Invalid field: "{", ".join(sorted(set(fields) - set(SUPPORTED_FIELDS)))}"')
+    if parse_period(request.query_param("interval", "1h")) < SECONDS_PER_HOUR:
+        raise bad_request("The interval has to be a multiple of the minimum interval of one hour.")
+    if parse_period(request.query_param("statsPeriod", "24h")) < SECONDS_PER_HOUR:
+        raise bad_request("Your interval and date range would create too few results.")
+    _, now = parse_window(world, request)
+    until = (now // SECONDS_PER_HOUR + 1) * SECONDS_PER_HOUR
+    since = until - max(
+        SECONDS_PER_HOUR, parse_period(request.query_param("statsPeriod", "24h")) // SECONDS_PER_HOUR * SECONDS_PER_HOUR
+    )
+    groups = [{"by": {}, "totals": _compute_totals(world, organization, fields, since, until, request)}]
+    if request.query_param("includeSeries") != "0":
         groups[0]["series"] = {name: [groups[0]["totals"][name]] for name in fields}
-    intervals = [iso(start) for start in range(int(since), int(until), HOUR)]
-    return answer(200, {"groups": groups, "start": iso(since), "end": iso(until), "intervals": intervals, "query": ""})
+    intervals = [format_timestamp(start) for start in range(int(since), int(until), SECONDS_PER_HOUR)]
+    return json_response(
+        200,
+        {
+            "groups": groups,
+            "start": format_timestamp(since),
+            "end": format_timestamp(until),
+            "intervals": intervals,
+            "query": "",
+        },
+    )
 
 
-def _totals(
+def _compute_totals(
     world: World, organization: str, fields: list[str], since: float, until: float, request: Request
 ) -> dict[str, Any]:
-    counted = list(minutes(world, organization, since, until)) if chosen(world, request, organization) else []
-    total, crashed = sum(one.people for one in counted), sum(one.sessions_failed for one in counted)
-    share = crashed / total if total else None
+    minute_stats = (
+        list(iter_minutes(world, organization, since, until))
+        if matches_query_filters(world, request, organization)
+        else []
+    )
+    total, crash_count = (
+        sum(minute.unique_users for minute in minute_stats),
+        sum(minute.failed_sessions for minute in minute_stats),
+    )
+    crash_rate = crash_count / total if total else None
     values = {
         "sum(session)": total,
         "count_unique(user)": total,
-        "crash_rate(session)": share,
-        "crash_free_rate(session)": None if share is None else 1 - share,
+        "crash_rate(session)": crash_rate,
+        "crash_free_rate(session)": None if crash_rate is None else 1 - crash_rate,
     }
     return {name: values[name] for name in fields}

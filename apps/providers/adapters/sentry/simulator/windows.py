@@ -1,62 +1,69 @@
-"""Which window a query is about, and what was counted in it."""
+"""Query window parsing and bucketing for the Sentry simulator."""
 
 import math
 import re
 from collections.abc import Callable, Iterator
 from datetime import datetime
 
-from apps.providers.simulation.measuring import Minute, minutes
-from apps.providers.simulation.messages import Refused, Request, answer
+from apps.providers.simulation.messages import HttpError, Request, json_response
+from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
 from apps.providers.simulation.world import World
 
-from .envelopes import sent
+from .envelopes import count_ingested_errors
 
-SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
-
-
-def bad(text: str) -> Refused:
-    """A query that Sentry does not understand."""
-    return Refused(answer(400, {"detail": text}))
+SECONDS_PER_UNIT = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 
 
-def window(world: World, request: Request, default: str = "24h") -> tuple[float, float]:
-    """Begin and end in epoch seconds, from `statsPeriod` or `start` and `end`."""
-    if request.first("start") and request.first("end"):
+def bad_request(detail: str) -> HttpError:
+    """Return an exception carrying a 400 response, for raising inside a handler."""
+    return HttpError(json_response(400, {"detail": detail}))
+
+
+def parse_window(world: World, request: Request, default_period: str = "24h") -> tuple[float, float]:
+    """Return the window's start and end in epoch seconds, from `statsPeriod` or `start` and `end`."""
+    if request.query_param("start") and request.query_param("end"):
         try:
-            since, until = (datetime.fromisoformat(request.first(name)).timestamp() for name in ("start", "end"))
+            since, until = (datetime.fromisoformat(request.query_param(name)).timestamp() for name in ("start", "end"))
         except ValueError:
-            raise bad("start and end must be ISO 8601") from None
+            raise bad_request("start and end must be ISO 8601") from None
         return since, until
-    return world.now() - seconds_of(request.first("statsPeriod", default)), world.now()
+    return world.now() - parse_period(request.query_param("statsPeriod", default_period)), world.now()
 
 
-def seconds_of(text: str) -> int:
-    """A period such as `5m` in seconds."""
-    found = re.fullmatch(r"(\d+)([smhdw])", text)
-    if not found:
-        raise bad("Invalid statsPeriod")
-    return int(found[1]) * SECONDS[found[2]]
+def parse_period(text: str) -> int:
+    """Convert a period such as `5m` to seconds."""
+    match = re.fullmatch(r"(\d+)([smhdw])", text)
+    if not match:
+        raise bad_request("Invalid statsPeriod")
+    return int(match[1]) * SECONDS_PER_UNIT[match[2]]
 
 
-def understood(request: Request) -> None:
-    """Refuse a search whose quotes or brackets do not match."""
-    query = request.first("query")
+def validate_search(request: Request) -> None:
+    """Raise a 400 if the search has unbalanced quotes or brackets."""
+    query = request.query_param("query")
     if query.count('"') % 2 or query.count("[") != query.count("]"):
-        raise bad(f"Parse error at '{query[:20]}' (column {len(query)}). This is commonly caused by unmatched quotes.")
+        raise bad_request(
+            f"Parse error at '{query[:20]}' (column {len(query)}). This is commonly caused by unmatched quotes."
+        )
 
 
-def buckets(
-    world: World, organization: str, since: float, until: float, size: int, count: Callable[[Minute], float]
+def iter_buckets(
+    world: World,
+    organization: str,
+    since: float,
+    until: float,
+    bucket_seconds: int,
+    counter: Callable[[MinuteStats], float],
 ) -> Iterator[tuple[int, float]]:
-    """Begin (epoch seconds) and count of each bucket that touches the window; silent ones hold 0."""
-    first = int(since // size) * size
-    found = dict.fromkeys(range(first, math.ceil(until), size), 0.0)
-    for minute in minutes(world, organization, first, until, running=True):
-        found[(minute.start // size) * size] += count(minute)
-    yield from found.items()
+    """Yield (start in epoch seconds, count) for each bucket that overlaps the window. Empty buckets are 0."""
+    first_start = int(since // bucket_seconds) * bucket_seconds
+    count_by_start = dict.fromkeys(range(first_start, math.ceil(until), bucket_seconds), 0.0)
+    for minute in iter_minutes(world, organization, first_start, until, include_partial=True):
+        count_by_start[(minute.start // bucket_seconds) * bucket_seconds] += counter(minute)
+    yield from count_by_start.items()
 
 
-def kept(world: World, organization: str, minute: Minute) -> int:
-    """How many errors of a minute Sentry kept: those of the site, and those that applications sent by themselves."""
-    errors = minute.failures + sent(world, organization, minute.start)
+def count_accepted_errors(world: World, organization: str, minute: MinuteStats) -> int:
+    """Return a minute's site errors plus ingested errors, less the dropped percentage."""
+    errors = minute.failures + count_ingested_errors(world, organization, minute.start)
     return round(errors * (1 - world.settings("sentry")["dropped_percent"] / 100))

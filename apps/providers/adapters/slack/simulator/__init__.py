@@ -1,72 +1,80 @@
-"""The Slack simulator: the Web API of one workspace for each organisation, and a page that shows a channel.
+"""Slack simulator: the Web API of one workspace per organisation, and an HTML view of each channel.
 
-Every API error is HTTP 200 with `ok: false`; only a rate limit is 429. Arguments may be a form, JSON or a
-query. There is no idempotency key: a message posted twice stands there twice.
-`/view/<organisation>/<channel>` shows a channel in the browser and renews itself.
+API errors are HTTP 200 with `ok: false`; only a rate limit is 429. Arguments may be a form, JSON or a query string.
+There is no idempotency key, so a message posted twice appears twice. `/view/<organisation>/<channel>` shows a channel
+in the browser and refreshes automatically.
 
-Settings: `scopes` (list: what the bot may do; a missing one answers `missing_scope`). Deeds: `archive`
-{organisation, channel}, `leave` {organisation, channel}, `say` {organisation, channel, text, user?, thread?},
-`deliver` {organisation, envelope}: over Socket Mode, `refresh` {organisation}: its lines end, `lines` {organisation},
-`press` {organisation, ts, action, user, over_line?},
-`command` {organisation, channel, user, command, text?, over_line?}.
+Settings: `scopes` (the bot's scopes; a missing one results in `missing_scope`).
+
+Control actions:
+
+- `archive`, `leave` {organisation, channel}.
+- `say` {organisation, channel, text, user?, thread?}.
+- `deliver` {organisation, envelope}: send an envelope over Socket Mode.
+- `refresh` {organisation}: close the Socket Mode connections.
+- `lines` {organisation}: inspect the Socket Mode connections.
+- `press` {organisation, ts, action, user, over_line?}.
+- `command` {organisation, channel, user, command, text?, over_line?}.
 """
 
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator, World
+from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
-from . import conversations, messages, people, socket_mode, view
-from .control_actions import DEEDS
-from .seed import describe, start
-from .workspace import METHODS, WRITING, arguments, problem, token_of
+from . import conversations, messages, socket_mode, users, view
+from .control_actions import CONTROL_ACTIONS
+from .seed import build_initial_state, describe_connections
+from .workspace import METHODS, WRITE_METHODS, api_error, get_token, parse_arguments
 
 ROUTES = Routes()
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Slack's shape: 429 with `Retry-After`, unknown methods with HTTP 200."""
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Slack's format: 429 with `Retry-After`, and HTTP 200 for unknown methods."""
     if refusal.status == 429:
-        return answer(429, {"ok": False, "error": "ratelimited"}, retry_after=refusal.retry_after or "1")
+        return json_response(429, {"ok": False, "error": "ratelimited"}, retry_after=refusal.retry_after or "1")
     if refusal.status in (404, 405):
-        return answer(200, {"ok": False, "error": "unknown_method"})
+        return json_response(200, {"ok": False, "error": "unknown_method"})
     if refusal.status == 400:
-        return answer(200, {"ok": False, "error": "invalid_json"})
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"ok": False, "error": "internal_error"}, **extra)
+        return json_response(200, {"ok": False, "error": "invalid_json"})
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"ok": False, "error": "internal_error"}, **headers)
 
 
 @ROUTES.add("POST", "/api/{method}")
 @ROUTES.add("GET", "/api/{method}")
-def call(world: World, request: Request, method: str) -> Response:
-    """One method of the Web API."""
-    if method == socket_mode.METHOD:
-        return socket_mode.open_line(world, request)
+def dispatch_method(world: World, request: Request, method: str) -> Response:
+    """Authenticate a Web API call, check its scopes and run its handler."""
+    if method == socket_mode.OPEN_CONNECTION_METHOD:
+        return socket_mode.open_connection(world, request)
     if method not in METHODS:
-        return answer(200, {"ok": False, "error": "unknown_method", "req_method": method})
-    scopes, handler = METHODS[method]
-    fields = arguments(request)
-    token = token_of(request, fields)
+        return json_response(200, {"ok": False, "error": "unknown_method", "req_method": method})
+    accepted_scopes, handler = METHODS[method]
+    fields = parse_arguments(request)
+    token = get_token(request, fields)
     state = world.state("slack")
     if not token:
-        raise problem("not_authed")
+        raise api_error("not_authed")
     if token not in state["tokens"]:
-        raise problem("invalid_auth")
-    allowed = set(state["simulation"]["scopes"])
-    if scopes and not scopes & allowed:
-        raise problem("missing_scope", needed=",".join(sorted(scopes)), provided=",".join(sorted(allowed)))
-    result: dict[str, Any] = handler(world, request, state["workspaces"][state["tokens"][token]], fields)
-    return answer(200, {"ok": True, **result})
+        raise api_error("invalid_auth")
+    granted_scopes = set(state["simulation"]["scopes"])
+    if accepted_scopes and not accepted_scopes & granted_scopes:
+        raise api_error(
+            "missing_scope", needed=",".join(sorted(accepted_scopes)), provided=",".join(sorted(granted_scopes))
+        )
+    payload: dict[str, Any] = handler(world, request, state["workspaces"][state["tokens"][token]], fields)
+    return json_response(200, {"ok": True, **payload})
 
 
-def mutates(request: Request) -> bool:
-    """Whether the method changes the workspace."""
-    return request.path.removeprefix("/api/") in WRITING
+def is_mutating(request: Request) -> bool:
+    """Return True if the API method changes the workspace."""
+    return request.path.removeprefix("/api/") in WRITE_METHODS
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Adds the headers every answer of the Web API carries."""
+def add_api_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the scope and request id headers to Web API responses."""
     if request.path.startswith("/api/"):
         scopes = ",".join(world.settings("slack")["scopes"])
         response.headers.update({"x-oauth-scopes": scopes, "x-slack-req-id": f"sim-{world.now_ms()}"})
@@ -76,13 +84,13 @@ def finish(world: World, request: Request, response: Response) -> Response:
 SIMULATOR = Simulator(
     slug="slack",
     routes=ROUTES.merge(view.ROUTES),
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    mutates=mutates,
-    finish=finish,
-    link=socket_mode.link,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions=CONTROL_ACTIONS,
+    mutates=is_mutating,
+    finalize_response=add_api_headers,
+    accept_websocket=socket_mode.accept_websocket,
 )
 
-__all__ = ["SIMULATOR", "Refused", "conversations", "messages", "people"]
+__all__ = ["SIMULATOR", "HttpError", "conversations", "messages", "users"]

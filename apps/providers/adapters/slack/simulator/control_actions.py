@@ -1,77 +1,77 @@
-"""What happens in Slack by other hands."""
+"""Control actions that simulate third-party activity in Slack."""
 
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import ordered
+from apps.providers.simulation.organisations import organisation_from_params
 from apps.providers.simulation.world import World
 
 from . import interactions, socket_mode
 from .messages import next_ts
-from .seed import add, described
+from .seed import add_organisation, describe_organisation
 
 
-def archive(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody archives a channel."""
-    _channel(world, order)["is_archived"] = True
-    return {"archived": order["channel"]}
+def archive_channel(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user archiving a channel."""
+    _get_channel(world, params)["is_archived"] = True
+    return {"archived": params["channel"]}
 
 
-def leave(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody removes the bot from a channel."""
-    _channel(world, order)["is_member"] = False
-    return {"left": order["channel"]}
+def remove_bot(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user removing the bot from a channel."""
+    _get_channel(world, params)["is_member"] = False
+    return {"left": params["channel"]}
 
 
-def say(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """A person writes a message, in a `thread` where one is named."""
-    channel = _channel(world, order)
-    user = order.get("user") or channel["members"][0]
+def post_as_user(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a user posting a message, in a thread if `thread` is given."""
+    channel = _get_channel(world, params)
+    user_id = params.get("user") or channel["members"][0]
     message = {
         "type": "message",
-        "user": user,
-        "text": str(order["text"]),
+        "user": user_id,
+        "text": str(params["text"]),
         "blocks": [],
         "ts": next_ts(world),
-        **({"thread_ts": order["thread"]} if order.get("thread") else {}),
+        **({"thread_ts": params["thread"]} if params.get("thread") else {}),
     }
     channel["messages"].append(message)
     return message
 
 
-def _channel(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    for channel in world.state("slack")["workspaces"][order["organisation"]]["channels"].values():
-        if order["channel"] in (channel["id"], channel["name"]):
-            found: dict[str, Any] = channel
-            return found
-    raise LookupError(f"No channel {order['channel']!r}.")
+def _get_channel(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    for channel in world.state("slack")["workspaces"][params["organisation"]]["channels"].values():
+        if params["channel"] in (channel["id"], channel["name"]):
+            matching_channel: dict[str, Any] = channel
+            return matching_channel
+    raise LookupError(f"No channel {params['channel']!r}.")
 
 
-def join(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """A new customer with a workspace of its own; returns how to connect to it."""
-    state, organisation = world.state("slack"), ordered(order)
-    add(state, organisation, world.now())
-    return described(state, organisation)
+def create_workspace(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Create a workspace for a new organisation and return its connection details."""
+    state, organisation = world.state("slack"), organisation_from_params(params)
+    add_organisation(state, organisation, world.now())
+    return describe_organisation(state, organisation)
 
 
-def tidy(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """All but the newest `keep` messages of each channel pass out of what the plan keeps."""
-    gone = 0
-    for channel in world.state("slack")["workspaces"][order["organisation"]]["channels"].values():
-        gone += max(0, len(channel["messages"]) - int(order["keep"]))
-        del channel["messages"][: -int(order["keep"])]
-    return {"removed": gone}
+def expire_messages(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Delete all but the latest `keep` messages of each channel, simulating the plan's retention limit."""
+    removed_count = 0
+    for channel in world.state("slack")["workspaces"][params["organisation"]]["channels"].values():
+        removed_count += max(0, len(channel["messages"]) - int(params["keep"]))
+        del channel["messages"][: -int(params["keep"])]
+    return {"removed": removed_count}
 
 
-DEEDS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
-    "archive": archive,
-    "leave": leave,
-    "say": say,
-    "join": join,
-    "tidy": tidy,
-    "deliver": socket_mode.deliver,
-    "refresh": socket_mode.refresh,
-    "lines": socket_mode.lines,
-    "press": interactions.press,
-    "command": interactions.command,
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+    "archive": archive_channel,
+    "leave": remove_bot,
+    "say": post_as_user,
+    "join": create_workspace,
+    "tidy": expire_messages,
+    "deliver": socket_mode.deliver_envelope,
+    "refresh": socket_mode.request_reconnect,
+    "lines": socket_mode.inspect_connections,
+    "press": interactions.click_button,
+    "command": interactions.run_slash_command,
 }

@@ -1,4 +1,4 @@
-"""Channels: list, look at, read, join, make, archive."""
+"""The `conversations.*` methods: list, read, join, create and archive channels."""
 
 import re
 from typing import Any
@@ -6,195 +6,227 @@ from typing import Any
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.world import World
 
-from .messages import shown
-from .workspace import Fields, Workspace, channel_of, direct, flag, method, need, need_for, number, problem
+from .messages import serialize_message
+from .workspace import (
+    Fields,
+    Workspace,
+    api_error,
+    get_bool_argument,
+    get_channel,
+    get_int_argument,
+    open_direct_channel,
+    register_method,
+    require_channel_scope,
+    require_scopes,
+)
 
-NAME = re.compile(r"[a-z0-9_-]{1,80}")
-HISTORY_LIMIT = 999
-KINDS = {"public_channel": "channels", "private_channel": "groups", "mpim": "mpim", "im": "im"}
+CHANNEL_NAME_RE = re.compile(r"[a-z0-9_-]{1,80}")
+MAX_HISTORY_PAGE_SIZE = 999
+SCOPE_PREFIX_BY_TYPE = {"public_channel": "channels", "private_channel": "groups", "mpim": "mpim", "im": "im"}
 
 
-@method("conversations.list")
-def index(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """A page of channels of the wanted `types`, each of which needs its own scope; the cursor is an offset."""
-    kinds = str(fields.get("types") or "public_channel").split(",")
-    if not set(kinds) <= KINDS.keys():
-        raise problem("invalid_types")
-    need(world, {f"{KINDS[kind]}:read" for kind in kinds})
+@register_method("conversations.list")
+def list_channels(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Return a page of channels of the given `types`, each of which needs a scope. The cursor is an offset."""
+    channel_types = str(fields.get("types") or "public_channel").split(",")
+    if not set(channel_types) <= SCOPE_PREFIX_BY_TYPE.keys():
+        raise api_error("invalid_types")
+    require_scopes(world, {f"{SCOPE_PREFIX_BY_TYPE[channel_type]}:read" for channel_type in channel_types})
     channels = [
-        c
-        for c in workspace["channels"].values()
-        if not (flag(fields, "exclude_archived") and c["is_archived"])
-        and not c.get("is_im")
-        and ("private_channel" if c["is_private"] else "public_channel") in kinds
+        candidate
+        for candidate in workspace["channels"].values()
+        if not (get_bool_argument(fields, "exclude_archived") and candidate["is_archived"])
+        and not candidate.get("is_im")
+        and ("private_channel" if candidate["is_private"] else "public_channel") in channel_types
     ]
-    limit, offset = number(fields, "limit", 100), number(fields, "cursor", 0)
-    page = [described(channel) for channel in channels[offset : offset + limit]]
-    following = str(offset + limit) if offset + limit < len(channels) else ""
-    return {"channels": page, "response_metadata": {"next_cursor": following}}
+    limit, offset = get_int_argument(fields, "limit", 100), get_int_argument(fields, "cursor", 0)
+    page = [serialize_channel(channel) for channel in channels[offset : offset + limit]]
+    next_cursor = str(offset + limit) if offset + limit < len(channels) else ""
+    return {"channels": page, "response_metadata": {"next_cursor": next_cursor}}
 
 
-@method("conversations.info")
-def info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """One channel."""
-    channel = channel_of(workspace, fields)
-    need_for(world, channel, "read")
-    return {"channel": described(channel)}
+@register_method("conversations.info")
+def get_channel_info(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    channel = get_channel(workspace, fields)
+    require_channel_scope(world, channel, "read")
+    return {"channel": serialize_channel(channel)}
 
 
-@method("conversations.history")
-def history(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """The newest messages first; metadata only with `include_all_metadata`."""
-    channel = channel_of(workspace, fields)
-    need_for(world, channel, "history")
+@register_method("conversations.history")
+def get_history(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Return messages, newest first. Metadata is included only with `include_all_metadata`."""
+    channel = get_channel(workspace, fields)
+    require_channel_scope(world, channel, "history")
     if not channel["is_member"]:
-        raise problem("not_in_channel")
-    top = [m for m in channel["messages"] if m.get("thread_ts", m["ts"]) == m["ts"] or m.get("broadcast")]
-    return _page(channel, top, fields)
+        raise api_error("not_in_channel")
+    top_level_messages = [
+        message
+        for message in channel["messages"]
+        if message.get("thread_ts", message["ts"]) == message["ts"] or message.get("broadcast")
+    ]
+    return _paginate_history(channel, top_level_messages, fields)
 
 
-@method("conversations.replies")
-def replies(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """A thread, oldest first."""
-    channel = channel_of(workspace, fields)
-    need_for(world, channel, "history")
+@register_method("conversations.replies")
+def get_replies(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Return a thread's messages, oldest first."""
+    channel = get_channel(workspace, fields)
+    require_channel_scope(world, channel, "history")
     ts = str(fields.get("ts", ""))
-    thread = [m for m in channel["messages"] if ts in (m["ts"], m.get("thread_ts"))]
+    thread = [message for message in channel["messages"] if ts in (message["ts"], message.get("thread_ts"))]
     if not thread:
-        raise problem("thread_not_found")
-    limit, offset = min(number(fields, "limit", 1000), 1000), number(fields, "cursor", 0)
-    asked, more = flag(fields, "include_all_metadata"), offset + limit < len(thread)
-    page = [_with_thread(channel, m, shown(m, metadata=asked)) for m in thread[offset : offset + limit]]
-    following = {"response_metadata": {"next_cursor": str(offset + limit)}} if more else {}
-    return {"messages": page, "has_more": more, **following}
+        raise api_error("thread_not_found")
+    limit, offset = min(get_int_argument(fields, "limit", 1000), 1000), get_int_argument(fields, "cursor", 0)
+    include_metadata, has_more = get_bool_argument(fields, "include_all_metadata"), offset + limit < len(thread)
+    page = [
+        _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
+        for message in thread[offset : offset + limit]
+    ]
+    pagination = {"response_metadata": {"next_cursor": str(offset + limit)}} if has_more else {}
+    return {"messages": page, "has_more": has_more, **pagination}
 
 
-@method("conversations.open", "im:write")
-def open_direct(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """The direct messages with one person, by their id; opening them again is fine."""
-    channel = direct(workspace, str(fields.get("users", "")), int(world.now()))
+@register_method("conversations.open", "im:write")
+def open_conversation(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Return the direct message channel for a user id. Idempotent."""
+    channel = open_direct_channel(workspace, str(fields.get("users", "")), int(world.now()))
     if channel is None:
-        raise problem("user_not_found")
+        raise api_error("user_not_found")
     return {"channel": {"id": channel["id"]}, "no_op": True}
 
 
-@method("conversations.members", "channels:read")
-def members(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """Who is in a channel."""
-    return {"members": channel_of(workspace, fields)["members"], "response_metadata": {"next_cursor": ""}}
+@register_method("conversations.members", "channels:read")
+def list_members(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    return {"members": get_channel(workspace, fields)["members"], "response_metadata": {"next_cursor": ""}}
 
 
-@method("conversations.join", "channels:join", writes=True)
-def join(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """The bot enters a channel; being in already is a warning, no error."""
-    channel = channel_of(workspace, fields)
+@register_method("conversations.join", "channels:join", writes=True)
+def join_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Add the bot to a channel. If it is already a member, return a warning rather than an error."""
+    channel = get_channel(workspace, fields)
     if channel["is_archived"]:
-        raise problem("is_archived")
+        raise api_error("is_archived")
     if channel["is_member"]:
-        return {"channel": described(channel), "warning": "already_in_channel"}
+        return {"channel": serialize_channel(channel), "warning": "already_in_channel"}
     channel["is_member"] = True
-    request.effect("join", channel=channel["id"])
-    return {"channel": described(channel)}
+    request.record_effect("join", channel=channel["id"])
+    return {"channel": serialize_channel(channel)}
 
 
-@method("conversations.create", "channels:manage", writes=True)
-def create(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """A new channel; a name that is taken, archived channels included, is refused."""
+@register_method("conversations.create", "channels:manage", writes=True)
+def create_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Create a channel. The name must be unique, including among archived channels."""
     name = str(fields.get("name", ""))
-    if not NAME.fullmatch(name):
-        raise problem("invalid_name_specials" if name else "invalid_name_required")
-    if any(c["name"] == name for c in workspace["channels"].values()):
-        raise problem("name_taken")
-    key = f"C{workspace['team']['id'][1:]}{len(workspace['channels']) + 1}"
-    workspace["channels"][key] = {
-        "id": key, "name": name, "is_channel": True, "is_private": flag(fields, "is_private"),
-        "is_archived": False, "is_general": False, "is_member": True, "created": int(world.now()),
-        "creator": workspace["bot"]["user_id"], "topic": "", "members": [workspace["bot"]["user_id"]],
+    if not CHANNEL_NAME_RE.fullmatch(name):
+        raise api_error("invalid_name_specials" if name else "invalid_name_required")
+    if any(existing["name"] == name for existing in workspace["channels"].values()):
+        raise api_error("name_taken")
+    channel_id = f"C{workspace['team']['id'][1:]}{len(workspace['channels']) + 1}"
+    workspace["channels"][channel_id] = {
+        "id": channel_id,
+        "name": name,
+        "is_channel": True,
+        "is_private": get_bool_argument(fields, "is_private"),
+        "is_archived": False,
+        "is_general": False,
+        "is_member": True,
+        "created": int(world.now()),
+        "creator": workspace["bot"]["user_id"],
+        "topic": "",
+        "members": [workspace["bot"]["user_id"]],
         "messages": [],
-    }  # fmt: skip
-    request.effect("create_channel", channel=key, name=name)
-    return {"channel": described(workspace["channels"][key])}
+    }
+    request.record_effect("create_channel", channel=channel_id, name=name)
+    return {"channel": serialize_channel(workspace["channels"][channel_id])}
 
 
-@method("conversations.invite", "channels:manage", writes=True)
-def invite(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """Brings people into a channel, all or none."""
-    channel = channel_of(workspace, fields)
-    wanted = [user for user in str(fields.get("users", "")).split(",") if user]
-    if not wanted or any(user not in workspace["users"] for user in wanted):
-        raise problem("user_not_found")
-    if all(user in channel["members"] for user in wanted):
-        raise problem("already_in_channel")
-    channel["members"] = sorted({*channel["members"], *wanted})
-    request.effect("invite", channel=channel["id"], users=wanted)
-    return {"channel": described(channel)}
+@register_method("conversations.invite", "channels:manage", writes=True)
+def invite_users(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    """Add users to a channel. One unknown user rejects the whole request."""
+    channel = get_channel(workspace, fields)
+    user_ids = [user_id for user_id in str(fields.get("users", "")).split(",") if user_id]
+    if not user_ids or any(user_id not in workspace["users"] for user_id in user_ids):
+        raise api_error("user_not_found")
+    if all(user_id in channel["members"] for user_id in user_ids):
+        raise api_error("already_in_channel")
+    channel["members"] = sorted({*channel["members"], *user_ids})
+    request.record_effect("invite", channel=channel["id"], users=user_ids)
+    return {"channel": serialize_channel(channel)}
 
 
-@method("conversations.setTopic", "channels:manage", writes=True)
-def topic(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """What the channel is about."""
-    channel = channel_of(workspace, fields)
+@register_method("conversations.setTopic", "channels:manage", writes=True)
+def set_topic(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    channel = get_channel(workspace, fields)
     channel["topic"] = str(fields.get("topic", ""))
-    request.effect("topic", channel=channel["id"])
-    return {"channel": described(channel)}
+    request.record_effect("topic", channel=channel["id"])
+    return {"channel": serialize_channel(channel)}
 
 
-@method("conversations.archive", "channels:manage", writes=True)
-def archive(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
-    """Closes a channel."""
-    channel = channel_of(workspace, fields)
+@register_method("conversations.archive", "channels:manage", writes=True)
+def archive_channel(world: World, request: Request, workspace: Workspace, fields: Fields) -> dict[str, Any]:
+    channel = get_channel(workspace, fields)
     if channel["is_archived"]:
-        raise problem("already_archived")
+        raise api_error("already_archived")
     if channel["is_general"]:
-        raise problem("cant_archive_general")
+        raise api_error("cant_archive_general")
     channel["is_archived"] = True
-    request.effect("archive", channel=channel["id"])
+    request.record_effect("archive", channel=channel["id"])
     return {}
 
 
-def described(channel: dict[str, Any]) -> dict[str, Any]:
-    """A channel as the API words it: without its messages."""
-    hidden = ("messages", "members", "topic")
-    shown_fields = {name: value for name, value in channel.items() if name not in hidden}
+def serialize_channel(channel: dict[str, Any]) -> dict[str, Any]:
+    """Serialize a channel for the API, without its messages."""
+    hidden_fields = ("messages", "members", "topic")
+    public_fields = {name: value for name, value in channel.items() if name not in hidden_fields}
     return {
-        **shown_fields,
+        **public_fields,
         "name_normalized": channel["name"],
         "topic": {"value": channel["topic"], "creator": "", "last_set": 0},
         "num_members": len(channel["members"]),
     }
 
 
-def _with_thread(channel: dict[str, Any], message: dict[str, Any], told: dict[str, Any]) -> dict[str, Any]:
-    """A message with what stands under it, where something does."""
+def _add_thread_summary(channel: dict[str, Any], message: dict[str, Any], payload: dict[str, Any]) -> dict[str, Any]:
+    """Add the reply count and participants to a serialized message that has replies."""
     ts = message["ts"]
-    replies = [m for m in channel["messages"] if m.get("thread_ts") == ts and m["ts"] != ts]
+    replies = [reply for reply in channel["messages"] if reply.get("thread_ts") == ts and reply["ts"] != ts]
     if not replies:
-        return told
-    people = list(dict.fromkeys(m["user"] for m in replies))
-    about = {"thread_ts": ts, "reply_count": len(replies), "reply_users_count": len(people), "reply_users": people}
-    return {**told, **about, "latest_reply": replies[-1]["ts"], "subscribed": False}
+        return payload
+    reply_users = list(dict.fromkeys(reply["user"] for reply in replies))
+    thread_fields = {
+        "thread_ts": ts,
+        "reply_count": len(replies),
+        "reply_users_count": len(reply_users),
+        "reply_users": reply_users,
+    }
+    return {**payload, **thread_fields, "latest_reply": replies[-1]["ts"], "subscribed": False}
 
 
-def _page(channel: dict[str, Any], messages: list[dict[str, Any]], fields: Fields) -> dict[str, Any]:
-    """Newest first, between `oldest` and `latest`; the cursor is the ts the next page stays below."""
-    inclusive = flag(fields, "inclusive")
+def _paginate_history(channel: dict[str, Any], messages: list[dict[str, Any]], fields: Fields) -> dict[str, Any]:
+    """Return messages between `oldest` and `latest`, newest first. The cursor is an exclusive upper `ts`."""
+    inclusive = get_bool_argument(fields, "inclusive")
     oldest, latest = str(fields.get("oldest") or "0"), str(fields.get("latest") or "9" * 10)
     cursor = str(fields.get("cursor") or "")
 
-    def fits(ts: str) -> bool:
-        edge = inclusive and ts in (oldest, latest)
-        return (edge or float(oldest) < float(ts) < float(latest)) and (not cursor or float(ts) < float(cursor))
+    def is_in_range(ts: str) -> bool:
+        is_on_boundary = inclusive and ts in (oldest, latest)
+        return (is_on_boundary or float(oldest) < float(ts) < float(latest)) and (
+            not cursor or float(ts) < float(cursor)
+        )
 
-    fitting = [m for m in reversed(messages) if fits(m["ts"])]
-    limit = min(number(fields, "limit", 100), HISTORY_LIMIT)
-    page = fitting[:limit]
-    more = len(fitting) > limit
-    asked = flag(fields, "include_all_metadata")
-    result: dict[str, Any] = {
-        "messages": [_with_thread(channel, m, shown(m, metadata=asked)) for m in page],
-        "has_more": more,
+    matches = [message for message in reversed(messages) if is_in_range(message["ts"])]
+    limit = min(get_int_argument(fields, "limit", 100), MAX_HISTORY_PAGE_SIZE)
+    page = matches[:limit]
+    has_more = len(matches) > limit
+    include_metadata = get_bool_argument(fields, "include_all_metadata")
+    payload: dict[str, Any] = {
+        "messages": [
+            _add_thread_summary(channel, message, serialize_message(message, include_metadata=include_metadata))
+            for message in page
+        ],
+        "has_more": has_more,
         "pin_count": 0,
     }
-    if more:
-        result["response_metadata"] = {"next_cursor": page[-1]["ts"]}
-    return result
+    if has_more:
+        payload["response_metadata"] = {"next_cursor": page[-1]["ts"]}
+    return payload

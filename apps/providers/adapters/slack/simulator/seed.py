@@ -1,104 +1,124 @@
-"""The Slack workspaces at the first start, and how to connect to them."""
+"""Seed data and connection details for the Slack simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-from .socket_mode import app_token
+from .socket_mode import get_app_token
 
 SCOPES = ["chat:write", "channels:read", "channels:history", "channels:join", "channels:manage", "users:read",
           "users:read.email", "im:write", "im:history"]  # fmt: skip
 
-GREETING = "1700000000.000100"
+GREETING_TS = "1700000000.000100"
 
 
-def bot_token(organisation: Organisation) -> str:
-    """The bot token of an organisation's workspace."""
+def get_bot_token(organisation: Organisation) -> str:
     return f"xoxb-simulated-{organisation.slug}"
 
 
-def start(epoch: float) -> State:
-    """A workspace with its channels for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Seed one workspace with channels per organisation."""
     return {
-        "simulation": habits(scopes=SCOPES),
-        "tokens": {bot_token(o): o.slug for o in ORGANISATIONS},
-        "workspaces": {o.slug: _workspace(o, epoch) for o in ORGANISATIONS},
+        "simulation": default_settings(scopes=SCOPES),
+        "tokens": {get_bot_token(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "workspaces": {organisation.slug: _build_workspace(organisation, epoch) for organisation in ORGANISATIONS},
         "last_ts": 0.0,
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {organisation.slug: described(state, organisation) for organisation in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {organisation.slug: describe_organisation(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def described(state: State, organisation: Organisation) -> dict[str, Any]:
-    """One organisation's settings, credentials and objects."""
+def describe_organisation(state: State, organisation: Organisation) -> dict[str, Any]:
+    """Return one organisation's settings, credentials and objects."""
     workspace = state["workspaces"][organisation.slug]
     return {
         "settings": {"channel": organisation.channels[0]},
         "credentials": {
-            "bot_token": bot_token(organisation),
+            "bot_token": get_bot_token(organisation),
             "signing_secret": f"simulated-signing-secret-{organisation.slug}",
         },
         "objects": {
             "team": workspace["team"]["id"],
-            "app_token": app_token(organisation.slug),
-            "greeting": {"channel": "general", "ts": GREETING},
+            "app_token": get_app_token(organisation.slug),
+            "greeting": {"channel": "general", "ts": GREETING_TS},
             "bot_user": workspace["bot"]["user_id"],
-            "channels": {channel["name"]: key for key, channel in workspace["channels"].items()},
+            "channels": {channel["name"]: channel_id for channel_id, channel in workspace["channels"].items()},
             "views": {name: f"/slack/view/{organisation.slug}/{name}" for name in organisation.channels},
         },
     }
 
 
-def add(state: State, organisation: Organisation, epoch: float) -> None:
-    """Puts an organisation with a workspace of its own into the world."""
-    state["tokens"][bot_token(organisation)] = organisation.slug
-    state["workspaces"][organisation.slug] = _workspace(organisation, epoch)
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    """Add an organisation and its workspace to the simulator state."""
+    state["tokens"][get_bot_token(organisation)] = organisation.slug
+    state["workspaces"][organisation.slug] = _build_workspace(organisation, epoch)
 
 
-def _workspace(organisation: Organisation, epoch: float) -> dict[str, Any]:
-    key = organisation.key[:6]
-    names = [*organisation.channels, "general", "random"]
-    authors = [*sorted({release.author for release in organisation.releases}), *organisation.members]
-    users = {f"U{key}{n}": _user(f"U{key}{n}", name, organisation) for n, name in enumerate(authors, start=1)}
-    users[f"U{key}BOT"] = {**_user(f"U{key}BOT", "Rollback Portal", organisation), "is_bot": True}
+def _build_workspace(organisation: Organisation, epoch: float) -> dict[str, Any]:
+    id_prefix = organisation.id_fragment[:6]
+    channel_names = [*organisation.channels, "general", "random"]
+    member_names = [*sorted({release.author for release in organisation.releases}), *organisation.members]
+    users = {
+        f"U{id_prefix}{user_number}": _build_user(f"U{id_prefix}{user_number}", name, organisation)
+        for user_number, name in enumerate(member_names, start=1)
+    }
+    users[f"U{id_prefix}BOT"] = {**_build_user(f"U{id_prefix}BOT", "Rollback Portal", organisation), "is_bot": True}
     channels = {}
-    for number, name in enumerate(names, start=1):
-        channel = f"C{key}{number}"
-        channels[channel] = {
-            "id": channel, "name": name, "is_channel": True, "is_private": False, "is_archived": False,
-            "is_general": name == "general", "is_member": name != "random",
-            "created": int(epoch) - 30_000_000, "creator": f"U{key}1", "topic": "",
-            "members": [*users], "messages": [_greeting(key)] if name == "general" else [],
-        }  # fmt: skip
+    for number, name in enumerate(channel_names, start=1):
+        channel_id = f"C{id_prefix}{number}"
+        channels[channel_id] = {
+            "id": channel_id,
+            "name": name,
+            "is_channel": True,
+            "is_private": False,
+            "is_archived": False,
+            "is_general": name == "general",
+            "is_member": name != "random",
+            "created": int(epoch) - 30_000_000,
+            "creator": f"U{id_prefix}1",
+            "topic": "",
+            "members": [*users],
+            "messages": [_build_greeting(id_prefix)] if name == "general" else [],
+        }
     return {
         "organisation": organisation.slug,
-        "team": {"id": f"T{key}", "name": organisation.name, "domain": organisation.slug},
-        "bot": {"user_id": f"U{key}BOT", "bot_id": f"B{key}", "app_id": f"A{key}"},
+        "team": {"id": f"T{id_prefix}", "name": organisation.name, "domain": organisation.slug},
+        "bot": {"user_id": f"U{id_prefix}BOT", "bot_id": f"B{id_prefix}", "app_id": f"A{id_prefix}"},
         "users": users,
         "channels": channels,
         "ephemeral": [],
     }
 
 
-def _greeting(key: str) -> dict[str, Any]:
-    """What the bot said when it came: there to be changed and answered."""
+def _build_greeting(id_prefix: str) -> dict[str, Any]:
+    """Build the bot's first message, which tests can update and reply to."""
     return {
-        "type": "message", "text": "The Rollback Portal is connected.", "blocks": [], "ts": GREETING,
-        "user": f"U{key}BOT", "bot_id": f"B{key}", "app_id": f"A{key}", "team": f"T{key}",
+        "type": "message",
+        "text": "The Rollback Portal is connected.",
+        "blocks": [],
+        "ts": GREETING_TS,
+        "user": f"U{id_prefix}BOT",
+        "bot_id": f"B{id_prefix}",
+        "app_id": f"A{id_prefix}",
+        "team": f"T{id_prefix}",
         "username": "Rollback Portal",
-    }  # fmt: skip
+    }
 
 
-def _user(key: str, name: str, organisation: Organisation) -> dict[str, Any]:
+def _build_user(user_id: str, name: str, organisation: Organisation) -> dict[str, Any]:
     handle = name.lower().replace(" ", ".")
     email = f"{handle}@{organisation.slug}.example"
     return {
-        "id": key, "name": handle, "real_name": name, "deleted": False, "is_bot": False,
-        "team_id": f"T{organisation.key[:6]}",
+        "id": user_id,
+        "name": handle,
+        "real_name": name,
+        "deleted": False,
+        "is_bot": False,
+        "team_id": f"T{organisation.id_fragment[:6]}",
         "profile": {"real_name": name, "display_name": name, "email": email},
-    }  # fmt: skip
+    }

@@ -1,76 +1,91 @@
-"""Socket Mode: an app-level token opens a line, and what people do comes over it until it is acknowledged."""
+"""Simulated Socket Mode: an app-level token opens a WebSocket over which user interactions are delivered."""
 
 import hashlib
 import json
 import uuid
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.world import World
 
-from .workspace import arguments, problem, token_of
+from .workspace import api_error, get_token, parse_arguments
 
-METHOD = "apps.connections.open"
-PATH = "/link/"
+OPEN_CONNECTION_METHOD = "apps.connections.open"
+SOCKET_PATH = "/link/"
 
 
-def app_token(slug: str) -> str:
-    """The app-level token of an organisation's app."""
+def get_app_token(slug: str) -> str:
+    """Return the organisation's app-level token."""
     return f"xapp-simulated-{slug}"
 
 
-def open_line(world: World, request: Request) -> Response:
-    """`apps.connections.open`: where to connect to; only an app-level token may ask."""
-    token, workspaces = token_of(request, arguments(request)), world.state("slack")["workspaces"]
-    slug = next((each for each in workspaces if app_token(each) == token), None)
+def open_connection(world: World, request: Request) -> Response:
+    """Handle `apps.connections.open`: return the WebSocket URL. Requires an app-level token."""
+    token, workspaces = get_token(request, parse_arguments(request)), world.state("slack")["workspaces"]
+    slug = next((candidate_slug for candidate_slug in workspaces if get_app_token(candidate_slug) == token), None)
     if slug is None:
-        raise problem("not_allowed_token_type" if token.startswith("xoxb-") else "invalid_auth")
-    address = request.address.replace("http", "ws", 1)
-    app = workspaces[slug]["bot"]["app_id"]
-    return answer(200, {"ok": True, "url": f"{address}{PATH}?ticket={_ticket(slug)}&app_id={app}"})
+        raise api_error("not_allowed_token_type" if token.startswith("xoxb-") else "invalid_auth")
+    socket_base_url = request.base_url.replace("http", "ws", 1)
+    app_id = workspaces[slug]["bot"]["app_id"]
+    return json_response(
+        200, {"ok": True, "url": f"{socket_base_url}{SOCKET_PATH}?ticket={_compute_ticket(slug)}&app_id={app_id}"}
+    )
 
 
-def link(world: World, request: Request) -> dict[str, Any] | None:
-    """Whose line a ticket opens, and Slack's greeting; None for a ticket that is none."""
+def accept_websocket(world: World, request: Request) -> dict[str, Any] | None:
+    """Return the ticket's organisation and Slack's hello message, or None for an invalid ticket."""
     workspaces = world.state("slack")["workspaces"]
-    slug = next((each for each in workspaces if _ticket(each) == request.first("ticket")), None)
-    if request.path != PATH or slug is None:
+    slug = next(
+        (
+            candidate_slug
+            for candidate_slug in workspaces
+            if _compute_ticket(candidate_slug) == request.query_param("ticket")
+        ),
+        None,
+    )
+    if request.path != SOCKET_PATH or slug is None:
         return None
-    connection = {"app_id": workspaces[slug]["bot"]["app_id"]}
-    details = {"host": "simulated", "approximate_connection_time": 3600}
-    hello = {"type": "hello", "num_connections": 1, "connection_info": connection, "debug_info": details}
+    connection_info = {"app_id": workspaces[slug]["bot"]["app_id"]}
+    debug_info = {"host": "simulated", "approximate_connection_time": 3600}
+    hello = {"type": "hello", "num_connections": 1, "connection_info": connection_info, "debug_info": debug_info}
     return {"name": slug, "hello": hello}
 
 
-def deliver(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: something happens in a workspace and is told over its newest line, `envelope` {type, payload, …}."""
-    envelope = {"envelope_id": str(uuid.uuid4()), "accepts_response_payload": False, **order["envelope"]}
-    lines = _lines(world, order)
-    if not lines:
+def deliver_envelope(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: send `envelope` {type, payload, …} over the workspace's latest connection."""
+    envelope = {"envelope_id": str(uuid.uuid4()), "accepts_response_payload": False, **params["envelope"]}
+    connections = _list_connections(world, params)
+    if not connections:
         raise LookupError("No line is open.")
-    lines[-1].send(json.dumps(envelope))
+    connections[-1].send(json.dumps(envelope))
     return {"envelope_id": envelope["envelope_id"]}
 
 
-def refresh(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: Slack asks the app to connect anew, and ends the lines."""
-    lines = _lines(world, order)
-    for line in lines:
-        line.send(json.dumps({"type": "disconnect", "reason": "refresh_requested", "debug_info": {}}))
-        line.close()
-    return {"ended": len(lines)}
+def request_reconnect(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: ask the app to reconnect, and close its connections."""
+    connections = _list_connections(world, params)
+    for connection in connections:
+        connection.send(json.dumps({"type": "disconnect", "reason": "refresh_requested", "debug_info": {}}))
+        connection.close()
+    return {"ended": len(connections)}
 
 
-def lines(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: how many lines of a workspace are open, and what was said over them."""
-    name = order["organisation"]
-    said = [each["said"] for each in world.heard if each["slug"] == "slack" and each["name"] == name]
-    return {"open": len(_lines(world, order)), "heard": said}
+def inspect_connections(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: return the number of open connections and the messages received on them."""
+    slug = params["organisation"]
+    received_messages = [
+        entry["said"] for entry in world.websocket_messages if entry["slug"] == "slack" and entry["name"] == slug
+    ]
+    return {"open": len(_list_connections(world, params)), "heard": received_messages}
 
 
-def _lines(world: World, order: dict[str, Any]) -> list[Any]:
-    return [line for line in world.links if line.slug == "slack" and line.name == order["organisation"]]
+def _list_connections(world: World, params: dict[str, Any]) -> list[Any]:
+    return [
+        connection
+        for connection in world.websockets
+        if connection.slug == "slack" and connection.name == params["organisation"]
+    ]
 
 
-def _ticket(slug: str) -> str:
-    return hashlib.sha256(app_token(slug).encode()).hexdigest()[:32]
+def _compute_ticket(slug: str) -> str:
+    return hashlib.sha256(get_app_token(slug).encode()).hexdigest()[:32]

@@ -1,6 +1,6 @@
-"""A channel as a page in the browser: what the portal has said there, and what people do about it. Renews itself.
+"""Auto-refreshing browser view of a simulated Slack channel.
 
-Buttons are pressed and commands typed in the name of whoever is chosen; the portal hears of it over Socket Mode.
+Button clicks and slash commands are submitted as the selected user and reach the portal over Socket Mode.
 """
 
 import re
@@ -9,8 +9,8 @@ from html import escape
 from typing import Any
 from urllib.parse import quote
 
-from apps.providers.simulation.index import document
-from apps.providers.simulation.messages import Request, Response, page
+from apps.providers.simulation.index import render_document
+from apps.providers.simulation.messages import Request, Response, html_response
 from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
@@ -19,159 +19,189 @@ from . import interactions
 
 ROUTES = Routes()
 REFRESH_SECONDS = 3
-WHISPERS = 3
-SPECIAL = re.compile(r"<([^<>]+)>|(https?://[^\s<>]+)")  # what Slack makes of a text: links, and calls to people
-BOLD = re.compile(r"(?<!\w)\*([^*\n]+)\*(?!\w)")
+MAX_EPHEMERAL_MESSAGES = 3
+LINK_OR_MENTION_RE = re.compile(r"<([^<>]+)>|(https?://[^\s<>]+)")  # tokens that Slack renders as links or mentions
+BOLD_RE = re.compile(r"(?<!\w)\*([^*\n]+)\*(?!\w)")
 
 
 @ROUTES.add("GET", "/view/{organisation}/{channel}")
-def channel(world: World, request: Request, organisation: str, channel: str) -> Response:
-    """The messages of a channel, newest first."""
+def channel_page(world: World, request: Request, organisation: str, channel: str) -> Response:
+    """Render a channel's messages, newest first."""
     workspace = world.state("slack")["workspaces"].get(organisation, {"channels": {}})
-    for record in workspace["channels"].values():
-        if channel in (record["id"], record["name"]):
-            return page(_html(world, workspace, record, request.first("as")))
-    return page(document("No such channel", "<h1>No such channel</h1>"), 404)
+    for conversation in workspace["channels"].values():
+        if channel in (conversation["id"], conversation["name"]):
+            return html_response(_render_channel(world, workspace, conversation, request.query_param("as")))
+    return html_response(render_document("No such channel", "<h1>No such channel</h1>"), 404)
 
 
 @ROUTES.add("GET", "/view/{channel}")
-def first_channel(world: World, request: Request, channel: str) -> Response:
-    """The first organisation's channel of that name or id."""
+def first_matching_channel_page(world: World, request: Request, channel: str) -> Response:
+    """Render the channel with this name or ID from the first organisation that has one."""
     for organisation in ORGANISATIONS:
-        for record in world.state("slack")["workspaces"][organisation.slug]["channels"].values():
-            if channel in (record["id"], record["name"]):
-                return page(_html(world, world.state("slack")["workspaces"][organisation.slug], record, ""))
-    return page(document("No such channel", "<h1>No such channel</h1>"), 404)
+        for conversation in world.state("slack")["workspaces"][organisation.slug]["channels"].values():
+            if channel in (conversation["id"], conversation["name"]):
+                return html_response(
+                    _render_channel(world, world.state("slack")["workspaces"][organisation.slug], conversation, "")
+                )
+    return html_response(render_document("No such channel", "<h1>No such channel</h1>"), 404)
 
 
 @ROUTES.add("POST", "/view/{organisation}/{channel}", mutates=False)
-def act(world: World, request: Request, organisation: str, channel: str) -> Response:
-    """Somebody presses a button, or types a command, on the page."""
+def submit_interaction(world: World, request: Request, organisation: str, channel: str) -> Response:
+    """Handle a button click or slash command submitted from the page."""
     form = request.form()
-    order = {**form, "organisation": organisation, "channel": channel, "over_line": True}
+    params = {**form, "organisation": organisation, "channel": channel, "over_line": True}
     try:
         if form.get("ts"):
-            interactions.press(world, order)
+            interactions.click_button(world, params)
         else:
-            name, _, text = form.get("typed", "").strip().partition(" ")
-            interactions.command(world, {**order, "command": name, "text": text})
-    except LookupError as missing:
-        return page(document("Nobody heard it", f"<h1>Nobody heard it</h1><p>{escape(str(missing))}</p>"), 409)
-    back = f"{quote(channel)}?as={quote(form.get('user', ''))}"
-    return page("", 303, location=back)
+            command_name, _, text = form.get("typed", "").strip().partition(" ")
+            interactions.run_slash_command(world, {**params, "command": command_name, "text": text})
+    except LookupError as error:
+        return html_response(
+            render_document("Nobody heard it", f"<h1>Nobody heard it</h1><p>{escape(str(error))}</p>"), 409
+        )
+    redirect_url = f"{quote(channel)}?as={quote(form.get('user', ''))}"
+    return html_response("", 303, location=redirect_url)
 
 
-def _html(world: World, workspace: dict[str, Any], record: dict[str, Any], chosen: str) -> str:
-    rows = "".join(_message(workspace, message, _people(workspace, chosen)) for message in reversed(record["messages"]))
-    title = f"#{record['name']} · {workspace['team']['name']}"
-    empty = "<p>Nothing has been said here yet.</p>"
-    body = (
-        f"<h1>{escape(title)}</h1><p>Simulated Slack channel. Newest first.</p>{_command(workspace, chosen)}"
-        f"{_whispers(world, workspace, record)}{rows or empty}{_direct(workspace)}"
+def _render_channel(world: World, workspace: dict[str, Any], conversation: dict[str, Any], selected_user: str) -> str:
+    messages_html = "".join(
+        _render_message(workspace, message, _render_user_select(workspace, selected_user))
+        for message in reversed(conversation["messages"])
     )
-    return document(title, body, refresh_seconds=REFRESH_SECONDS)
+    title = f"#{conversation['name']} · {workspace['team']['name']}"
+    empty_html = "<p>Nothing has been said here yet.</p>"
+    body = (
+        f"<h1>{escape(title)}</h1><p>Simulated Slack channel. "
+        f"Newest first.</p>{_render_command_form(workspace, selected_user)}"
+        f"{_render_ephemeral_messages(world, workspace, conversation)}"
+        f"{messages_html or empty_html}{_render_direct_message_links(workspace)}"
+    )
+    return render_document(title, body, refresh_seconds=REFRESH_SECONDS)
 
 
-def _people(workspace: dict[str, Any], chosen: str) -> str:
-    people = "".join(
-        f'<option value="{escape(key)}"{" selected" if key == chosen else ""}>{escape(user["real_name"])}</option>'
-        for key, user in workspace["users"].items()
+def _render_user_select(workspace: dict[str, Any], selected_user: str) -> str:
+    options = "".join(
+        (
+            "<option "
+            f'value="{escape(user_id)}"{" selected" if user_id == selected_user else ""}>'
+            f"{escape(user['real_name'])}</option>"
+        )
+        for user_id, user in workspace["users"].items()
         if not user["is_bot"]
     )
-    return f'<label>as <select name="user">{people}</select></label>'
+    return f'<label>as <select name="user">{options}</select></label>'
 
 
-def _command(workspace: dict[str, Any], chosen: str) -> str:
-    typed = '<input name="typed" value="/rollback link" aria-label="Command">'
-    return f'<form method="post">{typed} <button>Type it</button> {_people(workspace, chosen)}</form><hr>'
+def _render_command_form(workspace: dict[str, Any], selected_user: str) -> str:
+    input_html = '<input name="typed" value="/rollback link" aria-label="Command">'
+    return (
+        f'<form method="post">{input_html} <button>Type it</button> '
+        f"{_render_user_select(workspace, selected_user)}</form><hr>"
+    )
 
 
-def _whispers(world: World, workspace: dict[str, Any], record: dict[str, Any]) -> str:
-    """What only one person sees: the newest whispers of the channel, and the newest answer to a command."""
-    shown = [one for one in workspace["ephemeral"] if one["channel"] == record["id"]][-WHISPERS:]
-    told = [(f"Only {workspace['users'][one['user']]['real_name']} sees this", one) for one in reversed(shown)]
-    told += [
-        ("Only who typed the command sees this", one)
-        for one in interactions.answers(world, workspace["organisation"])[-1:]
+def _render_ephemeral_messages(world: World, workspace: dict[str, Any], conversation: dict[str, Any]) -> str:
+    """Render the channel's latest ephemeral messages and the latest slash command response."""
+    recent_messages = [message for message in workspace["ephemeral"] if message["channel"] == conversation["id"]][
+        -MAX_EPHEMERAL_MESSAGES:
     ]
-    return "".join(f"<div data-whisper><small>{escape(who)}</small>{_parts(one)}</div><hr>" for who, one in told)
+    labelled_messages = [
+        (f"Only {workspace['users'][message['user']]['real_name']} sees this", message)
+        for message in reversed(recent_messages)
+    ]
+    labelled_messages += [
+        ("Only who typed the command sees this", message)
+        for message in interactions.list_command_responses(world, workspace["organisation"])[-1:]
+    ]
+    return "".join(
+        f"<div data-whisper><small>{escape(label)}</small>{_render_message_body(message)}</div><hr>"
+        for label, message in labelled_messages
+    )
 
 
-def _parts(message: dict[str, Any]) -> str:
-    return "".join(_block(block) for block in message["blocks"]) or f"<p>{_mrkdwn(message['text'])}</p>"
+def _render_message_body(message: dict[str, Any]) -> str:
+    return "".join(_render_block(block) for block in message["blocks"]) or f"<p>{_render_mrkdwn(message['text'])}</p>"
 
 
-def _direct(workspace: dict[str, Any]) -> str:
-    names = [one["name"] for one in workspace["channels"].values() if one.get("is_im")]
+def _render_direct_message_links(workspace: dict[str, Any]) -> str:
+    names = [conversation["name"] for conversation in workspace["channels"].values() if conversation.get("is_im")]
     links = "".join(f'<li><a href="{escape(name)}">{escape(name)}</a></li>' for name in names)
     return f"<h2>Direct messages</h2><ul>{links}</ul>" if links else ""
 
 
-def _message(workspace: dict[str, Any], message: dict[str, Any], people: str) -> str:
-    name = workspace["users"].get(message["user"], {"real_name": message["user"]})["real_name"]
-    at = datetime.fromtimestamp(float(message["ts"]), UTC).strftime("%H:%M:%S UTC")
-    parts = _parts(message)
-    if 'name="action"' in parts:
-        parts = (
-            f'<form method="post"><input type="hidden" name="ts" value="{escape(message["ts"])}">{parts}{people}</form>'
+def _render_message(workspace: dict[str, Any], message: dict[str, Any], user_select: str) -> str:
+    author = workspace["users"].get(message["user"], {"real_name": message["user"]})["real_name"]
+    time_label = datetime.fromtimestamp(float(message["ts"]), UTC).strftime("%H:%M:%S UTC")
+    body = _render_message_body(message)
+    if 'name="action"' in body:
+        body = (
+            '<form method="post"><input type="hidden" name="ts" '
+            f'value="{escape(message["ts"])}">{body}{user_select}</form>'
         )
-    for key, user in workspace["users"].items():
-        parts = parts.replace(f"<mark>@{key}</mark>", f"<mark>@{escape(user['real_name'])}</mark>")
-    answers = " in a thread" if message.get("thread_ts") else ""
-    edited = " (edited)" if message.get("edited") else ""
+    for user_id, user in workspace["users"].items():
+        body = body.replace(f"<mark>@{user_id}</mark>", f"<mark>@{escape(user['real_name'])}</mark>")
+    thread_label = " in a thread" if message.get("thread_ts") else ""
+    edited_label = " (edited)" if message.get("edited") else ""
     ts = escape(message["ts"])
     return (
-        f'<article id="{ts}" data-ts="{ts}"><p><b>{escape(name)}</b> <small>{at}{answers}{edited}</small></p>'
-        f"{parts}</article><hr>"
+        f'<article id="{ts}" data-ts="{ts}"><p><b>{escape(author)}</b> '
+        f"<small>{time_label}{thread_label}{edited_label}</small></p>"
+        f"{body}</article><hr>"
     )
 
 
-def _block(block: dict[str, Any]) -> str:
-    kind = block.get("type")
-    if kind == "divider":
+def _render_block(block: dict[str, Any]) -> str:
+    block_type = block.get("type")
+    if block_type == "divider":
         return "<hr>"
-    if kind == "header":
-        return f"<h3>{_text(block.get('text'))}</h3>"
-    if kind == "actions":
-        return "<p>" + " ".join(_button(element) for element in block.get("elements", [])) + "</p>"
-    if kind == "context":
-        return "<p><small>" + " · ".join(_text(element) for element in block.get("elements", [])) + "</small></p>"
-    fields = "".join(f"<li>{_text(field)}</li>" for field in block.get("fields") or [])
-    return f"<p>{_text(block.get('text'))}</p>" + (f"<ul>{fields}</ul>" if fields else "")
+    if block_type == "header":
+        return f"<h3>{_render_text_object(block.get('text'))}</h3>"
+    if block_type == "actions":
+        return "<p>" + " ".join(_render_button(element) for element in block.get("elements", [])) + "</p>"
+    if block_type == "context":
+        return (
+            "<p><small>"
+            + " · ".join(_render_text_object(element) for element in block.get("elements", []))
+            + "</small></p>"
+        )
+    fields = "".join(f"<li>{_render_text_object(field)}</li>" for field in block.get("fields") or [])
+    return f"<p>{_render_text_object(block.get('text'))}</p>" + (f"<ul>{fields}</ul>" if fields else "")
 
 
-def _button(element: dict[str, Any]) -> str:
-    label = _text(element.get("text"))
+def _render_button(element: dict[str, Any]) -> str:
+    label = _render_text_object(element.get("text"))
     url = str(element.get("url", ""))
     if url.startswith(("http://", "https://")):
         return f'<a href="{escape(url)}">[{label}]</a>'
     return f'<button name="action" value="{escape(str(element.get("action_id", "")))}">{label}</button>'
 
 
-def _text(text: Any) -> str:
+def _render_text_object(text: Any) -> str:
     if isinstance(text, dict):
-        said = str(text.get("text", ""))
-        return _plain(said) if text.get("type") == "plain_text" else _mrkdwn(said)
-    return _mrkdwn(str(text or ""))
+        content = str(text.get("text", ""))
+        return _render_plain_text(content) if text.get("type") == "plain_text" else _render_mrkdwn(content)
+    return _render_mrkdwn(str(text or ""))
 
 
-def _mrkdwn(text: str) -> str:
-    """A text as Slack shows it: only what stands in real angle brackets calls anybody."""
-    found, end = [], 0
-    for special in SPECIAL.finditer(text):
-        found += [_plain(text[end : special.start()]), _special(special[1] or special[2])]
-        end = special.end()
-    return BOLD.sub(r"<b>\1</b>", "".join([*found, _plain(text[end:])])).replace("\n", "<br>")
+def _render_mrkdwn(text: str) -> str:
+    """Render Slack mrkdwn as HTML. Only tokens in unescaped angle brackets become mentions."""
+    fragments, end = [], 0
+    for match in LINK_OR_MENTION_RE.finditer(text):
+        fragments += [_render_plain_text(text[end : match.start()]), _render_link_or_mention(match[1] or match[2])]
+        end = match.end()
+    return BOLD_RE.sub(r"<b>\1</b>", "".join([*fragments, _render_plain_text(text[end:])])).replace("\n", "<br>")
 
 
-def _special(inner: str) -> str:
-    address, _, label = inner.partition("|")
-    if address.startswith(("http://", "https://")):
-        return f'<a href="{_plain(address)}">{_plain(label or address)}</a>'
-    if not inner.startswith(("@", "!", "#")):
-        return escape(f"<{inner}>")
-    return f"<mark>{escape('@' + inner.lstrip('@!'))}</mark>"
+def _render_link_or_mention(token: str) -> str:
+    url, _, label = token.partition("|")
+    if url.startswith(("http://", "https://")):
+        return f'<a href="{_render_plain_text(url)}">{_render_plain_text(label or url)}</a>'
+    if not token.startswith(("@", "!", "#")):
+        return escape(f"<{token}>")
+    return f"<mark>{escape('@' + token.lstrip('@!'))}</mark>"
 
 
-def _plain(text: str) -> str:
+def _render_plain_text(text: str) -> str:
     return escape(text.replace("&lt;", "<").replace("&gt;", ">").replace("&amp;", "&"))

@@ -1,112 +1,120 @@
-"""The rules all Slack methods share: where arguments stand, who calls, which channel is meant, how errors
-look.
-"""
+"""Helpers shared by the Slack Web API methods: arguments, authentication, channel lookup and errors."""
 
 import json
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, answer
+from apps.providers.simulation.messages import HttpError, Request, json_response
 from apps.providers.simulation.world import World
 
 Workspace = dict[str, Any]
 Fields = dict[str, Any]
-Method = Callable[[World, Request, Workspace, Fields], dict[str, Any]]
-METHODS: dict[str, tuple[frozenset[str], Method]] = {}
-WRITING: set[str] = set()
+MethodHandler = Callable[[World, Request, Workspace, Fields], dict[str, Any]]
+METHODS: dict[str, tuple[frozenset[str], MethodHandler]] = {}
+WRITE_METHODS: set[str] = set()
 
 
-def method(name: str, *scopes: str, writes: bool = False) -> Callable[[Method], Method]:
-    """Registers a method of the Web API; any one of `scopes` is enough."""
+def register_method(name: str, *scopes: str, writes: bool = False) -> Callable[[MethodHandler], MethodHandler]:
+    """Register a Web API method. The caller needs any one of `scopes`."""
 
-    def register(handler: Method) -> Method:
+    def register(handler: MethodHandler) -> MethodHandler:
         METHODS[name] = (frozenset(scopes), handler)
         if writes:
-            WRITING.add(name)
+            WRITE_METHODS.add(name)
         return handler
 
     return register
 
 
-def need(world: World, scopes: set[str]) -> None:
-    """Refuses the whole call unless the bot has every one of `scopes`."""
-    allowed = set(world.settings("slack")["scopes"])
-    if scopes - allowed:
-        raise problem("missing_scope", needed=",".join(sorted(scopes)), provided=",".join(sorted(allowed)))
+def require_scopes(world: World, scopes: set[str]) -> None:
+    """Reject the call with `missing_scope` unless the bot has all of `scopes`."""
+    granted_scopes = set(world.settings("slack")["scopes"])
+    if scopes - granted_scopes:
+        raise api_error("missing_scope", needed=",".join(sorted(scopes)), provided=",".join(sorted(granted_scopes)))
 
 
-def need_for(world: World, channel: dict[str, Any], right: str) -> None:
-    """Refuses what needs another scope for this kind of channel: `groups:read` for a private one."""
-    kind = "im" if channel.get("is_im") else "groups" if channel["is_private"] else "channels"
-    need(world, {f"{kind}:{right}"})
+def require_channel_scope(world: World, channel: dict[str, Any], permission: str) -> None:
+    """Require the scope that matches the channel type, e.g. `groups:read` for a private channel."""
+    channel_type = "im" if channel.get("is_im") else "groups" if channel["is_private"] else "channels"
+    require_scopes(world, {f"{channel_type}:{permission}"})
 
 
-def problem(error: str, **extra: Any) -> Refused:
-    """An error of the Web API, to be raised: HTTP 200, `ok: false`."""
-    return Refused(answer(200, {"ok": False, "error": error, **extra}))
+def api_error(error: str, **extra: Any) -> HttpError:
+    """Build a Web API error (HTTP 200 with `ok: false`) for the caller to raise."""
+    return HttpError(json_response(200, {"ok": False, "error": error, **extra}))
 
 
-def arguments(request: Request) -> Fields:
-    """Query, form and JSON together; structures inside a form are JSON texts and are opened here."""
+def parse_arguments(request: Request) -> Fields:
+    """Merge the query string with the form or JSON body, and decode JSON-encoded structured fields."""
     fields: Fields = {name: values[-1] for name, values in request.query.items()}
-    kind = request.headers.get("content-type", "")
-    if kind.startswith("application/json"):
-        fields.update(request.object())
+    content_type = request.headers.get("content-type", "")
+    if content_type.startswith("application/json"):
+        fields.update(request.json_object())
     elif request.body:
         fields.update(request.form())
     for name in ("blocks", "attachments", "metadata"):
         if isinstance(fields.get(name), str) and fields[name]:
-            fields[name] = _opened(name, fields[name])
+            fields[name] = _decode_json_field(name, fields[name])
     return fields
 
 
-def _opened(name: str, text: str) -> Any:
+def _decode_json_field(name: str, text: str) -> Any:
     try:
         return json.loads(text)
     except ValueError:
         error = "invalid_metadata_format" if name == "metadata" else f"invalid_{name}"
-        raise problem(error) from None
+        raise api_error(error) from None
 
 
-def token_of(request: Request, fields: Fields) -> str:
-    """The bot token, from the header or the field."""
-    return request.bearer() or str(fields.get("token", ""))
+def get_token(request: Request, fields: Fields) -> str:
+    """Return the bot token from the Authorization header or the `token` field."""
+    return request.bearer_token() or str(fields.get("token", ""))
 
 
-def channel_of(workspace: Workspace, fields: Fields, *, by_name: bool = False) -> dict[str, Any]:
-    """The channel named by id (or by name where Slack allows it); raises channel_not_found."""
-    wanted = str(fields.get("channel", ""))
+def get_channel(workspace: Workspace, fields: Fields, *, by_name: bool = False) -> dict[str, Any]:
+    """Look up the channel by ID, or also by name if `by_name` is set. Raises `channel_not_found`."""
+    channel_ref = str(fields.get("channel", ""))
     for channel in workspace["channels"].values():
-        if wanted == channel["id"] or (by_name and wanted.lstrip("#") == channel["name"]):
-            found: dict[str, Any] = channel
-            return found
-    raise problem("channel_not_found")
+        if channel_ref == channel["id"] or (by_name and channel_ref.lstrip("#") == channel["name"]):
+            match: dict[str, Any] = channel
+            return match
+    raise api_error("channel_not_found")
 
 
-def direct(workspace: Workspace, user: str, now: int) -> dict[str, Any] | None:
-    """The direct messages of the bot with a person, made when they are first asked for; None for nobody."""
+def open_direct_channel(workspace: Workspace, user: str, now: int) -> dict[str, Any] | None:
+    """Get or create the bot's direct message channel with a user. Return None if the user is unknown."""
     if user not in workspace["users"]:
         return None
-    key = f"D{user[1:]}"
-    opened: dict[str, Any] = workspace["channels"].setdefault(
-        key,
+    channel_id = f"D{user[1:]}"
+    channel: dict[str, Any] = workspace["channels"].setdefault(
+        channel_id,
         {
-            "id": key, "name": f"direct-{workspace['users'][user]['name']}", "is_im": True, "is_channel": False,
-            "is_private": True, "is_archived": False, "is_general": False, "is_member": True, "created": now,
-            "creator": user, "topic": "", "members": [user, workspace["bot"]["user_id"]], "messages": [],
+            "id": channel_id,
+            "name": f"direct-{workspace['users'][user]['name']}",
+            "is_im": True,
+            "is_channel": False,
+            "is_private": True,
+            "is_archived": False,
+            "is_general": False,
+            "is_member": True,
+            "created": now,
+            "creator": user,
+            "topic": "",
+            "members": [user, workspace["bot"]["user_id"]],
+            "messages": [],
         },
-    )  # fmt: skip
-    return opened
+    )
+    return channel
 
 
-def number(fields: Fields, name: str, default: int) -> int:
-    """A whole number; raises invalid_arguments for anything else."""
+def get_int_argument(fields: Fields, name: str, default: int) -> int:
+    """Return an integer argument. Raises `invalid_arguments` if it is not an integer."""
     try:
         return int(fields.get(name) or default)
     except (TypeError, ValueError):
-        raise problem("invalid_arguments") from None
+        raise api_error("invalid_arguments") from None
 
 
-def flag(fields: Fields, name: str) -> bool:
-    """A yes-or-no argument, which a form sends as `1` or `true`."""
+def get_bool_argument(fields: Fields, name: str) -> bool:
+    """Return a boolean argument, which forms send as `1` or `true`."""
     return str(fields.get(name, "")).lower() in ("1", "true")

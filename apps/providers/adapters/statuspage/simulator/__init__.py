@@ -1,11 +1,11 @@
-"""The Statuspage simulator: one page for each organisation, with components, incidents and mails to subscribers.
+"""Statuspage simulator: one page per organisation, with components, incidents and subscriber emails.
 
-The key comes as `Authorization: OAuth …` (or in the query). Bodies may be JSON or a form; `.json` behind a path is
-fine. Every POST makes an incident, every PATCH with `body` or `status` adds an update.
+The API key is sent as `Authorization: OAuth …` or in the query string. Bodies may be JSON or form-encoded, and paths
+may end in `.json`. Every POST creates an incident; every PATCH with `body` or `status` adds an update.
 
-Settings: `requests_a_minute` (0: no limit), `limit_status` (420: or 429), `resolve_resets` (false: whether resolving
-sets components to operational by itself), `error_lists` (false: errors as a list under `error`). Deed: `look`
-{organisation}.
+Settings: `requests_a_minute` (0: no limit), `limit_status` (420, or 429), `resolve_resets` (false: whether resolving
+resets components to operational), `error_lists` (false: whether errors are a list under `error`). Control action:
+`look` {organisation}.
 """
 
 from typing import Any
@@ -14,23 +14,23 @@ from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator, World
 
 from . import components, incidents
-from .account import guard, refuse
-from .seed import describe, start
+from .account import check_request, error_response
+from .seed import build_initial_state, describe_connections
 
 
-def look(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: what visitors of a page see, and how many mails its subscribers got."""
-    page: dict[str, Any] = world.state("statuspage")["pages"][order["organisation"]]
+def inspect_page(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: return the page's public state and the number of subscriber emails sent."""
+    page: dict[str, Any] = world.state("statuspage")["pages"][params["organisation"]]
     return page
 
 
 SIMULATOR = Simulator(
     slug="statuspage",
     routes=Routes().merge(incidents.ROUTES, components.ROUTES),
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls={"look": look},
-    path=lambda path: path.removeprefix("/v1").removesuffix(".json"),
-    guard=guard,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions={"look": inspect_page},
+    normalise_path=lambda path: path.removeprefix("/v1").removesuffix(".json"),
+    authorize=check_request,
 )

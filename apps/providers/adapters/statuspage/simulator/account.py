@@ -1,79 +1,79 @@
-"""Whose status page a request speaks for, its rate limit, how a body is read and a request refused."""
+"""Authentication, rate limiting, body parsing and error responses for the Statuspage simulator."""
 
 import re
 from itertools import pairwise
 from typing import Any
 from urllib.parse import parse_qsl
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
-WINDOW_SECONDS = 60
-
-
-def refuse(refusal: Refusal) -> Response:
-    """An error in Statuspage's shape."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"message": refusal.message}, **extra)
+RATE_LIMIT_WINDOW_SECONDS = 60
 
 
-def refused(world: World, status: int, message: str) -> Refused:
-    """The same as an exception; as a list under `error` where that is the habit."""
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Statuspage's format."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"message": refusal.message}, **headers)
+
+
+def api_error(world: World, status: int, message: str) -> HttpError:
+    """Build an error to raise. With the `error_lists` setting, the message is a list under `error`."""
     if world.settings("statuspage")["error_lists"]:
-        return Refused(answer(status, {"error": [message]}))
-    return Refused(refuse(Refusal(status, message)))
+        return HttpError(json_response(status, {"error": [message]}))
+    return HttpError(error_response(ErrorDetails(status, message)))
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for anything but a known key; 420 or 429 over the limit."""
-    state, given = world.state("statuspage"), _key(request)
-    if given not in state["keys"]:
-        return answer(401, {"error": "Could not authenticate"})
-    limit, times = state["simulation"]["requests_a_minute"], state["requests"].setdefault(given, [])
-    times[:] = [at for at in times if at > world.now() - WINDOW_SECONDS]
-    if limit and len(times) >= limit:
-        return refuse(Refusal(state["simulation"]["limit_status"], "You have exceeded the rate limit."))
-    times.append(world.now())
+def check_request(world: World, request: Request) -> Response | None:
+    """Return 401 for an unknown key, 420 or 429 over the rate limit, and None otherwise."""
+    state, api_key = world.state("statuspage"), _get_api_key(request)
+    if api_key not in state["keys"]:
+        return json_response(401, {"error": "Could not authenticate"})
+    limit, request_times = state["simulation"]["requests_a_minute"], state["requests"].setdefault(api_key, [])
+    request_times[:] = [timestamp for timestamp in request_times if timestamp > world.now() - RATE_LIMIT_WINDOW_SECONDS]
+    if limit and len(request_times) >= limit:
+        return error_response(ErrorDetails(state["simulation"]["limit_status"], "You have exceeded the rate limit."))
+    request_times.append(world.now())
     return None
 
 
-def own_page(world: World, request: Request) -> dict[str, Any]:
-    """The page whose key was sent."""
+def get_authenticated_page(world: World, request: Request) -> dict[str, Any]:
+    """Return the page that the request's API key belongs to."""
     state = world.state("statuspage")
-    found: dict[str, Any] = state["pages"][state["keys"][_key(request)]]
-    return found
+    status_page: dict[str, Any] = state["pages"][state["keys"][_get_api_key(request)]]
+    return status_page
 
 
-def page_of(world: World, request: Request, page: str) -> dict[str, Any]:
-    """The page whose key was sent. Refuses a page that is not its own."""
-    found = own_page(world, request)
-    if found["id"] != page:
-        raise refused(world, 404, "Page not found")
-    return found
+def require_page(world: World, request: Request, page_id: str) -> dict[str, Any]:
+    """Return the API key's page. Raises a 404 error if `page_id` names a different page."""
+    status_page = get_authenticated_page(world, request)
+    if status_page["id"] != page_id:
+        raise api_error(world, 404, "Page not found")
+    return status_page
 
 
-def wanted(request: Request, name: str) -> dict[str, Any]:
-    """What the body says under `name`, whether it is JSON or a form such as `incident[name]=…`."""
+def parse_body_object(request: Request, name: str) -> dict[str, Any]:
+    """Return the object under `name` in a JSON body or a form body such as `incident[name]=…`."""
     if "json" in request.headers.get("content-type", ""):
-        found = request.object().get(name)
-        return found if isinstance(found, dict) else {}
+        payload = request.json_object().get(name)
+        return payload if isinstance(payload, dict) else {}
     form: dict[str, Any] = {}
     for field, value in parse_qsl(request.body.decode("utf-8", "replace"), keep_blank_values=True):
         parts = re.findall(r"[^\[\]]+|(?<=\[)(?=\])", field)
-        _put(form, parts, value)
-    found = form.get(name)
-    return found if isinstance(found, dict) else {}
+        _set_nested_field(form, parts, value)
+    payload = form.get(name)
+    return payload if isinstance(payload, dict) else {}
 
 
-def _put(form: dict[str, Any], parts: list[str], value: str) -> None:
-    for part, following in pairwise(parts):
-        if following == "":
+def _set_nested_field(form: dict[str, Any], parts: list[str], value: str) -> None:
+    for part, next_part in pairwise(parts):
+        if next_part == "":
             form.setdefault(part, []).append(value)
             return
         form = form.setdefault(part, {})
     form[parts[-1]] = {"true": True, "false": False}.get(value, value)
 
 
-def _key(request: Request) -> str:
-    scheme, _, given = request.headers.get("authorization", "").partition(" ")
-    return given.strip() if scheme == "OAuth" else request.first("api_key")
+def _get_api_key(request: Request) -> str:
+    scheme, _, api_key = request.headers.get("authorization", "").partition(" ")
+    return api_key.strip() if scheme == "OAuth" else request.query_param("api_key")

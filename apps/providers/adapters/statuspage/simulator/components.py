@@ -1,64 +1,63 @@
-"""The page and its components: looked at, and their status set."""
+"""Simulated endpoints for reading pages and components and for setting a component's status."""
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import own_page, page_of, refused, wanted
+from .account import api_error, get_authenticated_page, parse_body_object, require_page
 
 ROUTES = Routes()
-STATES = ("operational", "under_maintenance", "degraded_performance", "partial_outage", "major_outage", "")
+COMPONENT_STATUSES = ("operational", "under_maintenance", "degraded_performance", "partial_outage", "major_outage", "")
 
 
 @ROUTES.add("GET", "/pages")
-def pages(world: World, request: Request) -> Response:
-    """Every page of the key's account: one."""
-    return answer(200, [{name: own_page(world, request)[name] for name in ("id", "name", "domain")}])
+def list_pages(world: World, request: Request) -> Response:
+    """List the API key's pages. There is always exactly one."""
+    return json_response(
+        200, [{name: get_authenticated_page(world, request)[name] for name in ("id", "name", "domain")}]
+    )
 
 
 @ROUTES.add("GET", "/pages/{page}/component-groups")
-def groups(world: World, request: Request, page: str) -> Response:
-    """Groups of components; no page has any."""
-    page_of(world, request, page)
-    return answer(200, [])
+def list_component_groups(world: World, request: Request, page: str) -> Response:
+    """Return an empty list: simulated pages have no component groups."""
+    require_page(world, request, page)
+    return json_response(200, [])
 
 
 @ROUTES.add("GET", "/pages/{page}")
-def page(world: World, request: Request, page: str) -> Response:
-    """The page itself."""
-    found = page_of(world, request, page)
-    return answer(200, {name: found[name] for name in ("id", "name", "domain")})
+def get_page(world: World, request: Request, page: str) -> Response:
+    status_page = require_page(world, request, page)
+    return json_response(200, {name: status_page[name] for name in ("id", "name", "domain")})
 
 
 @ROUTES.add("GET", "/pages/{page}/components")
-def index(world: World, request: Request, page: str) -> Response:
-    """A page of components."""
-    own = list(page_of(world, request, page)["components"].values())
-    size = min(request.number("per_page", 100), 100)
-    begin = (max(request.number("page", 1), 1) - 1) * size
-    return answer(200, own[begin : begin + size])
+def list_components(world: World, request: Request, page: str) -> Response:
+    page_components = list(require_page(world, request, page)["components"].values())
+    page_size = min(request.int_query_param("per_page", 100), 100)
+    offset = (max(request.int_query_param("page", 1), 1) - 1) * page_size
+    return json_response(200, page_components[offset : offset + page_size])
 
 
 @ROUTES.add("GET", "/pages/{page}/components/{key}")
-def show(world: World, request: Request, page: str, key: str) -> Response:
-    """One component."""
-    own = page_of(world, request, page)["components"]
-    if key not in own:
-        raise refused(world, 404, "Component not found")
-    return answer(200, own[key])
+def get_component(world: World, request: Request, page: str, key: str) -> Response:
+    page_components = require_page(world, request, page)["components"]
+    if key not in page_components:
+        raise api_error(world, 404, "Component not found")
+    return json_response(200, page_components[key])
 
 
 @ROUTES.add("PATCH", "/pages/{page}/components/{key}")
 @ROUTES.add("PUT", "/pages/{page}/components/{key}")
-def change(world: World, request: Request, page: str, key: str) -> Response:
-    """Sets a component's status; the same status again changes nothing."""
-    own = page_of(world, request, page)["components"]
-    if key not in own:
-        raise refused(world, 404, "Component not found")
-    state = wanted(request, "component").get("status")
-    if state is not None and state not in STATES:
-        raise refused(world, 422, f"Status {state} is not valid")
-    if state is not None and state != own[key]["status"]:
-        own[key]["status"] = state
-        request.effect("component", component=key, status=state)
-    return answer(200, own[key])
+def update_component(world: World, request: Request, page: str, key: str) -> Response:
+    """Set a component's status. Setting the current status is a no-op."""
+    page_components = require_page(world, request, page)["components"]
+    if key not in page_components:
+        raise api_error(world, 404, "Component not found")
+    status = parse_body_object(request, "component").get("status")
+    if status is not None and status not in COMPONENT_STATUSES:
+        raise api_error(world, 422, f"Status {status} is not valid")
+    if status is not None and status != page_components[key]["status"]:
+        page_components[key]["status"] = status
+        request.record_effect("component", component=key, status=status)
+    return json_response(200, page_components[key])

@@ -1,78 +1,106 @@
-"""The status pages at the first start, and how to connect to them."""
+"""Seed data and connection details for the Statuspage simulator."""
 
 from datetime import UTC, datetime
 from typing import Any
 
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-OPEN = "inc000000001"
-NAMES = ("App", "API", "Share links")
+OPEN_INCIDENT_ID = "inc000000001"
+COMPONENT_NAMES = ("App", "API", "Share links")
 
 
-def key(organisation: Organisation) -> str:
-    """The API key of an organisation."""
+def get_api_key(organisation: Organisation) -> str:
     return f"statuspage-simulated-{organisation.slug}"
 
 
-def page_id(organisation: Organisation) -> str:
-    """The id of an organisation's page: twelve letters and digits, like Statuspage's."""
-    return f"page{organisation.key.lower():x<8.8}"
+def get_page_id(organisation: Organisation) -> str:
+    """Return an organisation's page ID: twelve alphanumeric characters, as on Statuspage."""
+    return f"page{organisation.id_fragment.lower():x<8.8}"
 
 
-def start(epoch: float) -> State:
-    """A page with components for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Create a page with components for every organisation."""
     return {
-        "simulation": habits(requests_a_minute=0, limit_status=420, resolve_resets=False, error_lists=False),
-        "keys": {key(o): o.slug for o in ORGANISATIONS},
-        "pages": {o.slug: _page(o, epoch) for o in ORGANISATIONS},
+        "simulation": default_settings(requests_a_minute=0, limit_status=420, resolve_resets=False, error_lists=False),
+        "keys": {get_api_key(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "pages": {organisation.slug: _build_page(organisation, epoch) for organisation in ORGANISATIONS},
         "requests": {},
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"page_id": page_id(o)},
-            "credentials": {"api_key": key(o)},
-            "objects": {"components": {c["name"]: c["id"] for c in state["pages"][o.slug]["components"].values()}},
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {"page_id": get_page_id(organisation)},
+            "credentials": {"api_key": get_api_key(organisation)},
+            "objects": {
+                "components": {
+                    component["name"]: component["id"]
+                    for component in state["pages"][organisation.slug]["components"].values()
+                }
+            },
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _page(organisation: Organisation, epoch: float) -> dict[str, Any]:
-    ids = [f"comp{number}{organisation.key.lower():x<7.7}" for number in range(1, len(NAMES) + 1)]
+def _build_page(organisation: Organisation, epoch: float) -> dict[str, Any]:
+    component_ids = [
+        f"comp{number}{organisation.id_fragment.lower():x<7.7}" for number in range(1, len(COMPONENT_NAMES) + 1)
+    ]
     components = {
-        key: {"id": key, "page_id": page_id(organisation), "name": name, "status": "operational", "position": number,
-              "group": False, "showcase": True}
-        for number, (key, name) in enumerate(zip(ids, NAMES, strict=True), start=1)
-    }  # fmt: skip
+        component_id: {
+            "id": component_id,
+            "page_id": get_page_id(organisation),
+            "name": name,
+            "status": "operational",
+            "position": number,
+            "group": False,
+            "showcase": True,
+        }
+        for number, (component_id, name) in enumerate(zip(component_ids, COMPONENT_NAMES, strict=True), start=1)
+    }
     return {
-        "id": page_id(organisation),
+        "id": get_page_id(organisation),
         "name": f"{organisation.name} Status",
         "domain": f"status.{organisation.slug}.example",
         "components": components,
-        "incidents": _open_incidents(organisation, ids[0], epoch),
+        "incidents": _build_open_incidents(organisation, component_ids[0], epoch),
         "mails": 0,
     }
 
 
-def _open_incidents(organisation: Organisation, component: str, epoch: float) -> dict[str, Any]:
-    """What is open from before: Motion Mavericks' digests are late, and another program has marked it."""
+def _build_open_incidents(organisation: Organisation, component_id: str, epoch: float) -> dict[str, Any]:
+    """Seed Motion Mavericks with an open incident that carries another integration's metadata."""
     if organisation is not MOTION_MAVERICKS:
         return {}
-    at = datetime.fromtimestamp(epoch - 3600, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    timestamp = datetime.fromtimestamp(epoch - 3600, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
     update = {
-        "id": f"{OPEN}u1", "incident_id": OPEN, "status": "investigating", "body": "We are looking into it.",
-        "created_at": at, "display_at": at, "deliver_notifications": True, "affected_components": None,
-    }  # fmt: skip
+        "id": f"{OPEN_INCIDENT_ID}u1",
+        "incident_id": OPEN_INCIDENT_ID,
+        "status": "investigating",
+        "body": "We are looking into it.",
+        "created_at": timestamp,
+        "display_at": timestamp,
+        "deliver_notifications": True,
+        "affected_components": None,
+    }
     incident = {
-        "id": OPEN, "page_id": page_id(organisation), "name": "Digests are late", "status": "investigating",
-        "impact_override": "minor", "created_at": at, "updated_at": at, "monitoring_at": None, "resolved_at": None,
-        "shortlink": f"https://stspg.example/{OPEN}", "metadata": {"jira": {"issue_id": "OPS-7"}},
-        "component_ids": [component], "incident_updates": [update],
-    }  # fmt: skip
-    return {OPEN: incident}
+        "id": OPEN_INCIDENT_ID,
+        "page_id": get_page_id(organisation),
+        "name": "Digests are late",
+        "status": "investigating",
+        "impact_override": "minor",
+        "created_at": timestamp,
+        "updated_at": timestamp,
+        "monitoring_at": None,
+        "resolved_at": None,
+        "shortlink": f"https://stspg.example/{OPEN_INCIDENT_ID}",
+        "metadata": {"jira": {"issue_id": "OPS-7"}},
+        "component_ids": [component_id],
+        "incident_updates": [update],
+    }
+    return {OPEN_INCIDENT_ID: incident}

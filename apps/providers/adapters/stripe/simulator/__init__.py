@@ -1,23 +1,29 @@
-"""The Stripe simulator: one account for each organisation, of which the balance can be read.
+"""Stripe simulator: one account with a readable balance per organisation.
 
-The key may come as bearer token or as the user of Basic sign-in. Settings: `livemode` (true), `balance_right` (true:
-whether restricted keys may read the balance), `failing_payments_percent` (5). A request over the limit answers 429 with
+The key is sent as a bearer token or as the Basic auth username. Settings: `livemode` (true), `balance_right` (true:
+whether restricted keys can read the balance), `failing_payments_percent` (5). A rate-limited request gets a 429 with
 the code `rate_limit`.
 """
 
 from apps.providers.simulation.messages import Request, Response
 from apps.providers.simulation.world import Simulator, World
 
-from .account import ROUTES, guard, refuse
-from .seed import describe, start
+from .account import ROUTES, check_request, error_response
+from .seed import build_initial_state, describe_connections
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Every answer names its request."""
+def add_response_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the request ID and API version headers to every response."""
     response.headers.update({"request-id": f"req_sim{world.now_ms()}", "stripe-version": "2026-01-28.clover"})
     return response
 
 
 SIMULATOR = Simulator(
-    slug="stripe", routes=ROUTES, start=start, describe=describe, refuse=refuse, guard=guard, finish=finish
+    slug="stripe",
+    routes=ROUTES,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    authorize=check_request,
+    finalize_response=add_response_headers,
 )

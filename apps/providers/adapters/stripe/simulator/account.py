@@ -1,89 +1,100 @@
-"""Whose Stripe account a request speaks for, its balance, and how a request is refused."""
+"""Authentication, balance and charge endpoints, and error responses for the Stripe simulator."""
 
 import base64
 import binascii
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.world import ErrorDetails, World
 
 ROUTES = Routes()
-TYPES = {429: "invalid_request_error", 500: "api_error"}
-CODES = {429: "rate_limit", 403: "more_permissions_required"}
+ERROR_TYPES = {429: "invalid_request_error", 500: "api_error"}
+ERROR_CODES = {429: "rate_limit", 403: "more_permissions_required"}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Stripe's shape."""
-    kind = TYPES.get(refusal.status, "api_error" if refusal.status >= 500 else "invalid_request_error")
-    error: dict[str, Any] = {"message": refusal.message, "type": kind}
-    if code := CODES.get(refusal.status):
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Stripe's format."""
+    error_type = ERROR_TYPES.get(refusal.status, "api_error" if refusal.status >= 500 else "invalid_request_error")
+    error: dict[str, Any] = {"message": refusal.message, "type": error_type}
+    if code := ERROR_CODES.get(refusal.status):
         error["code"] = code
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"error": error}, **extra)
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"error": error}, **headers)
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for anything but a known key."""
-    given = _key(request)
-    if not given:
+def check_request(world: World, request: Request) -> Response | None:
+    """Return 401 unless the request has a known API key."""
+    api_key = _get_api_key(request)
+    if not api_key:
         text = "You did not provide an API key. You need to provide your API key in the Authorization header."
-        return refuse(Refusal(401, text))
-    if given not in world.state("stripe")["keys"]:
-        return refuse(Refusal(401, f"Invalid API Key provided: {given[:8]}{'*' * 12}{given[-4:]}"))
+        return error_response(ErrorDetails(401, text))
+    if api_key not in world.state("stripe")["keys"]:
+        return error_response(ErrorDetails(401, f"Invalid API Key provided: {api_key[:8]}{'*' * 12}{api_key[-4:]}"))
     return None
 
 
 @ROUTES.add("GET", "/v1/balance")
-def balance(world: World, request: Request) -> Response:
-    """The account's balance; a restricted key needs the right to read it."""
+def get_balance(world: World, request: Request) -> Response:
+    """Return the account's balance. A restricted key needs the balance read permission."""
     state = world.state("stripe")
-    given = _key(request)
-    account = state["accounts"][state["keys"][given]]
-    if given.startswith("rk_") and not state["simulation"]["balance_right"]:
+    api_key = _get_api_key(request)
+    account = state["accounts"][state["keys"][api_key]]
+    if api_key.startswith("rk_") and not state["simulation"]["balance_right"]:
         text = (
-            f"The provided key '{given[:8]}{'*' * 12}{given[-4:]}' does not have the required permissions for this "
+            f"The provided key '{api_key[:8]}{'*' * 12}{api_key[-4:]}' does not have the required permissions for this "
             f"endpoint on account '{account['id']}'. Having the 'rak_balance_read' permission would allow this request "
             "to continue."
         )
-        raise Refused(refuse(Refusal(403, text)))
+        raise HttpError(error_response(ErrorDetails(403, text)))
     funds = {
         name: [{**fund, "source_types": {"card": fund["amount"]}} for fund in account[name]]
         for name in ("available", "pending")
     }
     body = {"object": "balance", **funds, "connect_reserved": [{"amount": 0, "currency": "eur"}]}
-    return answer(200, {**body, "livemode": state["simulation"]["livemode"]})
+    return json_response(200, {**body, "livemode": state["simulation"]["livemode"]})
 
 
 @ROUTES.add("GET", "/v1/charges")
-def charges(world: World, request: Request) -> Response:
-    """Twenty payments, one each ten seconds up to now; so many percent of them have failed."""
-    habits = world.state("stripe")["simulation"]
-    now, since = world.now_ms() // 1000, request.number("created[gte]", 0)
+def list_charges(world: World, request: Request) -> Response:
+    """List 20 charges at 10-second intervals up to now, of which `failing_payments_percent` failed."""
+    settings = world.state("stripe")["simulation"]
+    now, since = world.now_ms() // 1000, request.int_query_param("created[gte]", 0)
     rows = [
-        _charge(f"ch_sim{number}", now - 10 * number, number * 5 >= habits["failing_payments_percent"])
+        _build_charge(f"ch_sim{number}", now - 10 * number, number * 5 >= settings["failing_payments_percent"])
         for number in range(20)
     ]
-    found = [{**row, "livemode": habits["livemode"]} for row in rows if row["created"] >= since]
-    return answer(200, {"object": "list", "url": "/v1/charges", "has_more": False, "data": found})
+    matches = [{**row, "livemode": settings["livemode"]} for row in rows if row["created"] >= since]
+    return json_response(200, {"object": "list", "url": "/v1/charges", "has_more": False, "data": matches})
 
 
-def _charge(name: str, created: int, is_paid: bool) -> dict[str, Any]:
-    """A payment by card, of which nothing was given back."""
+def _build_charge(charge_id: str, created: int, is_paid: bool) -> dict[str, Any]:
+    """Build a card charge with no refunds."""
     return {
-        "id": name, "object": "charge", "created": created, "amount": 4900, "currency": "eur", "paid": is_paid,
-        "captured": is_paid, "amount_captured": 4900 if is_paid else 0, "amount_refunded": 0, "refunded": False,
-        "disputed": False, "status": "succeeded" if is_paid else "failed", "billing_details": {}, "metadata": {},
+        "id": charge_id,
+        "object": "charge",
+        "created": created,
+        "amount": 4900,
+        "currency": "eur",
+        "paid": is_paid,
+        "captured": is_paid,
+        "amount_captured": 4900 if is_paid else 0,
+        "amount_refunded": 0,
+        "refunded": False,
+        "disputed": False,
+        "status": "succeeded" if is_paid else "failed",
+        "billing_details": {},
+        "metadata": {},
         "failure_code": None if is_paid else "card_declined",
-    }  # fmt: skip
+    }
 
 
-def _key(request: Request) -> str:
-    """The key, sent as bearer token or as the user name of Basic sign-in."""
-    scheme, _, rest = request.headers.get("authorization", "").partition(" ")
+def _get_api_key(request: Request) -> str:
+    """Return the API key from the bearer token or the Basic auth username."""
+    scheme, _, encoded_credentials = request.headers.get("authorization", "").partition(" ")
     if scheme.lower() != "basic":
-        return request.bearer()
+        return request.bearer_token()
     try:
-        return base64.b64decode(rest, validate=True).decode().partition(":")[0]
+        return base64.b64decode(encoded_credentials, validate=True).decode().partition(":")[0]
     except (binascii.Error, UnicodeDecodeError):
         return ""

@@ -1,41 +1,48 @@
-"""The Stripe accounts at the first start, and how to connect to them."""
+"""Seed data and connection details for the Stripe simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 
-def key(organisation: Organisation, kind: str = "rk") -> str:
-    """A key of an organisation: `rk` is restricted to the balance, `sk` may do everything."""
+def get_api_key(organisation: Organisation, kind: str = "rk") -> str:
+    """Return an organisation's key: `rk` is restricted to the balance, `sk` is unrestricted."""
     return f"{kind}_live_simulated_{organisation.slug.replace('-', '_')}"
 
 
-def start(epoch: float) -> State:
-    """An account with a balance for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Create an account with a balance for every organisation."""
     return {
-        "simulation": habits(livemode=True, balance_right=True, failing_payments_percent=5),
-        "keys": {key(o, kind): o.slug for o in ORGANISATIONS for kind in ("rk", "sk")},
-        "accounts": {o.slug: _account(o, number) for number, o in enumerate(ORGANISATIONS, start=1)},
+        "simulation": default_settings(livemode=True, balance_right=True, failing_payments_percent=5),
+        "keys": {
+            get_api_key(organisation, kind): organisation.slug
+            for organisation in ORGANISATIONS
+            for kind in ("rk", "sk")
+        },
+        "accounts": {
+            organisation.slug: _build_account(organisation, number)
+            for number, organisation in enumerate(ORGANISATIONS, start=1)
+        },
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
             "settings": {"mode": "live"},
-            "credentials": {"api_key": key(o)},
-            "objects": {"account": state["accounts"][o.slug]["id"]},
+            "credentials": {"api_key": get_api_key(organisation)},
+            "objects": {"account": state["accounts"][organisation.slug]["id"]},
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _account(organisation: Organisation, number: int) -> dict[str, Any]:
+def _build_account(organisation: Organisation, number: int) -> dict[str, Any]:
     return {
-        "id": f"acct_{organisation.key[:10]}{number}",
+        "id": f"acct_{organisation.id_fragment[:10]}{number}",
         "available": [{"amount": 184_250 * number, "currency": "eur"}],
         "pending": [{"amount": 21_900 * number, "currency": "eur"}],
     }

@@ -1,34 +1,46 @@
-"""The Supabase simulator: the Management API's projects, their health, backups, restores and restore points.
+"""Supabase simulator: the Management API's projects, health, backups, restores and restore points.
 
-A restore answers 201 with an empty body and has no id: the project is RESTORING, out of reach, and later ACTIVE_HEALTHY
-or RESTORE_FAILED, all by the simulators' clock. Every answer carries X-RateLimit-Limit, -Remaining and -Reset (seconds
-left); what is too much in one minute gets 429.
+A restore returns 201 with an empty body and has no ID. The project is RESTORING and unreachable, then becomes
+ACTIVE_HEALTHY or RESTORE_FAILED, driven by the simulator clock. Every response has X-RateLimit-Limit, -Remaining and
+-Reset (seconds remaining); requests over the per-minute limit get a 429.
 
-Settings: `restore_seconds` (600), `begins_after_seconds` (0: how long the project still says ACTIVE_HEALTHY after a
-restore was taken), `restore_ends` (well | failed | never), `plan` (pro | free | team | enterprise), `pitr` (true),
-`window_days` (7: how far back the physical backups reach), `lag_seconds` (120: age of the newest restorable moment),
-`restore_points` (true; false: 403 as for accounts that do not have them), `point_seconds` (5: until a restore point is
-AVAILABLE), `point_ends` (AVAILABLE | FAILED), `completed_on` (true; false: restore points do not tell their time),
-`rights` (full | read), `status` (""; what every project says instead of its own), `unhealthy` ([]; names of services),
-`refusal_status` (400: for a restore that cannot be), `requests_per_minute` (0: no limit). Deeds: `restored`
-{organisation, seconds_ago} (somebody else restores), `look` {organisation}.
+Settings, with defaults:
+
+- `restore_seconds` (600)
+- `begins_after_seconds` (0): how long the project stays ACTIVE_HEALTHY after a restore is accepted
+- `restore_ends` (well | failed | never)
+- `plan` (pro | free | team | enterprise)
+- `pitr` (true)
+- `window_days` (7): retention of physical backups
+- `lag_seconds` (120): age of the latest restorable time
+- `restore_points` (true): false returns 403, as for accounts without the feature
+- `point_seconds` (5): time until a restore point is AVAILABLE
+- `point_ends` (AVAILABLE | FAILED)
+- `completed_on` (true): false omits the completion time of restore points
+- `rights` (full | read)
+- `status` (empty): overrides the status of every project
+- `unhealthy` ([]): service names
+- `refusal_status` (400): HTTP status for an impossible restore
+- `requests_per_minute` (0: no limit)
+
+Control actions: `restored` {organisation, seconds_ago} (a restore outside the portal), `look` {organisation}.
 """
 
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import Simulator
 
 from . import backups, points, projects
-from .account import finish, guard, refuse
-from .control_actions import DEEDS
-from .seed import describe, start
+from .account import add_rate_limit_headers, check_request, error_response
+from .control_actions import CONTROL_ACTIONS
+from .seed import build_initial_state, describe_connections
 
 SIMULATOR = Simulator(
     slug="supabase",
     routes=Routes().merge(projects.ROUTES, backups.ROUTES, points.ROUTES),
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    guard=guard,
-    finish=finish,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions=CONTROL_ACTIONS,
+    authorize=check_request,
+    finalize_response=add_rate_limit_headers,
 )

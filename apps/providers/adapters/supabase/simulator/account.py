@@ -1,69 +1,69 @@
-"""Who asks the Supabase simulator, how often they may, and how it refuses."""
+"""Authentication, rate limiting and error responses for the Supabase simulator."""
 
 import re
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.world import ErrorDetails, World
 
-from .restoring import Project, settle
+from .restoring import Project, apply_finished_restore
 
 MINUTE = 60
-USUAL_LIMIT = 120
+DEFAULT_RATE_LIMIT = 120
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Supabase's shape; `Retry-After` only where the script says so."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"message": refusal.message}, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Supabase's format, with `Retry-After` only if the refusal sets it."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"message": refusal.message}, **headers)
 
 
-def refused(status: int, message: str) -> Refused:
-    """The same as an exception, for use deep in a handler."""
-    return Refused(refuse(Refusal(status, message)))
+def api_error(status: int, message: str) -> HttpError:
+    """Wrap an error response in an exception that handlers can raise."""
+    return HttpError(error_response(ErrorDetails(status, message)))
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for an unknown token, 429 for too many requests in a minute, 403 for a change with a reading token."""
+def check_request(world: World, request: Request) -> Response | None:
+    """Return 401 for an unknown token, 429 over the rate limit, or 403 for a write with a read-only token."""
     state = world.state("supabase")
-    if request.bearer() not in state["tokens"]:
-        return refuse(Refusal(401, "Unauthorized"))
+    if request.bearer_token() not in state["tokens"]:
+        return error_response(ErrorDetails(401, "Unauthorized"))
     limit, window = state["simulation"]["requests_per_minute"], state["window"]
-    begun = int(world.now()) // MINUTE
-    if window["minute"] != begun:
-        window.update(minute=begun, used=0)
+    current_minute = int(world.now()) // MINUTE
+    if window["minute"] != current_minute:
+        window.update(minute=current_minute, used=0)
     window["used"] += 1
     if limit and window["used"] > limit:
-        return refuse(Refusal(429, "ThrottlerException: Too Many Requests"))
+        return error_response(ErrorDetails(429, "ThrottlerException: Too Many Requests"))
     if request.method not in ("GET", "HEAD") and state["simulation"]["rights"] == "read":
-        return refuse(Refusal(403, "Forbidden resource"))
+        return error_response(ErrorDetails(403, "Forbidden resource"))
     return None
 
 
-def finish(world: World, request: Request, response: Response) -> Response:
-    """Every answer carries the rate limit; its reset is in seconds from now."""
+def add_rate_limit_headers(world: World, request: Request, response: Response) -> Response:
+    """Add the rate limit headers. The reset value is in seconds from now."""
     state = world.state("supabase")
-    limit = state["simulation"]["requests_per_minute"] or USUAL_LIMIT
-    left = 0 if response.status == 429 else max(limit - state["window"]["used"], 0)
-    values = {"limit": limit, "remaining": left, "reset": MINUTE - int(world.now()) % MINUTE}
-    response.headers.update({f"x-ratelimit-{name}": str(value) for name, value in values.items()})
+    limit = state["simulation"]["requests_per_minute"] or DEFAULT_RATE_LIMIT
+    remaining = 0 if response.status == 429 else max(limit - state["window"]["used"], 0)
+    rate_limit = {"limit": limit, "remaining": remaining, "reset": MINUTE - int(world.now()) % MINUTE}
+    response.headers.update({f"x-ratelimit-{name}": str(value) for name, value in rate_limit.items()})
     return response
 
 
-def slug_of(world: World, request: Request) -> str:
-    """The organisation whose token was sent."""
-    slug: str = world.state("supabase")["tokens"][request.bearer()]
+def get_organisation_slug(world: World, request: Request) -> str:
+    """Return the slug of the organisation that owns the request's token."""
+    slug: str = world.state("supabase")["tokens"][request.bearer_token()]
     return slug
 
 
-def project_of(world: World, request: Request, ref: str) -> Project:
-    """One project of the organisation whose token was sent, its restore up to date; refuses any other."""
+def require_project(world: World, request: Request, ref: str) -> Project:
+    """Return a project of the token's organisation, applying any finished restore. Reject other projects."""
     if not re.fullmatch("[a-z]{20}", ref):
-        raise refused(400, "ref must match ^[a-z]+$ and be 20 characters long")
-    found: dict[str, Any] | None = world.state("supabase")["projects"].get(ref)
-    if found is None:
-        raise refused(404, "Project not found")
-    if found["organisation"] != slug_of(world, request):
-        raise refused(403, "Your account does not have the necessary privileges to access this endpoint")
-    settle(found, world.now_ms())
-    return found
+        raise api_error(400, "ref must match ^[a-z]+$ and be 20 characters long")
+    project: dict[str, Any] | None = world.state("supabase")["projects"].get(ref)
+    if project is None:
+        raise api_error(404, "Project not found")
+    if project["organisation"] != get_organisation_slug(world, request):
+        raise api_error(403, "Your account does not have the necessary privileges to access this endpoint")
+    apply_finished_restore(project, world.now_ms())
+    return project

@@ -1,94 +1,98 @@
-"""Backups: listed, and restored by their id or by a moment."""
+"""Simulated endpoints for listing backups and restoring by backup ID or point in time."""
 
 from datetime import UTC, datetime
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.organisations import DAY
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, World
+from apps.providers.simulation.world import ErrorDetails, World
 
-from .account import project_of, refuse, refused
-from .restoring import Project, begin, status
+from .account import api_error, error_response, require_project
+from .restoring import Project, get_project_status, start_restore
 
 ROUTES = Routes()
-BACKUPS = "/v1/projects/{ref}/database/backups"
+BACKUPS_PATH = "/v1/projects/{ref}/database/backups"
 
 
-@ROUTES.add("GET", BACKUPS)
-def index(world: World, request: Request, ref: str) -> Response:
-    """Every backup, the newest first, and the window of the physical ones."""
-    project, habits = project_of(world, request, ref), world.settings("supabase")
-    data = {}
-    if habits["pitr"]:
-        earliest, latest = window(world)
-        data = {"earliest_physical_backup_date_unix": earliest, "latest_physical_backup_date_unix": latest}
-    return answer(
+@ROUTES.add("GET", BACKUPS_PATH)
+def list_backups(world: World, request: Request, ref: str) -> Response:
+    """List the backups, newest first, with the point-in-time recovery window."""
+    project, settings = require_project(world, request, ref), world.settings("supabase")
+    pitr_window = {}
+    if settings["pitr"]:
+        earliest, latest = get_recovery_window(world)
+        pitr_window = {"earliest_physical_backup_date_unix": earliest, "latest_physical_backup_date_unix": latest}
+    return json_response(
         200,
         {
-            "region": "eu-central-1", "walg_enabled": True, "pitr_enabled": habits["pitr"],
-            "backups": [] if habits["plan"] == "free" else [_shown(one) for one in reversed(project["backups"])],
-            "physical_backup_data": data,
+            "region": "eu-central-1",
+            "walg_enabled": True,
+            "pitr_enabled": settings["pitr"],
+            "backups": []
+            if settings["plan"] == "free"
+            else [_serialize_backup(backup) for backup in reversed(project["backups"])],
+            "physical_backup_data": pitr_window,
         },
-    )  # fmt: skip
+    )
 
 
-@ROUTES.add("POST", f"{BACKUPS}/restore-pitr")
+@ROUTES.add("POST", f"{BACKUPS_PATH}/restore-pitr")
 def restore_pitr(world: World, request: Request, ref: str) -> Response:
-    """Restores the project to a moment; 201 without a body means taken, not done."""
-    project, at = project_of(world, request, ref), request.object().get("recovery_time_target_unix")
-    if isinstance(at, bool) or not isinstance(at, int) or at < 0:
-        raise refused(400, "recovery_time_target_unix must be an integer number")
+    """Start a point-in-time restore. An empty 201 means accepted, not finished."""
+    project, target_time = require_project(world, request, ref), request.json_object().get("recovery_time_target_unix")
+    if isinstance(target_time, bool) or not isinstance(target_time, int) or target_time < 0:
+        raise api_error(400, "recovery_time_target_unix must be an integer number")
     if not world.settings("supabase")["pitr"]:
-        raise refused(_refusal(world), "PITR is not enabled for this project")
-    earliest, latest = window(world)
-    if not earliest <= at <= latest:
-        raise refused(_refusal(world), "recovery_time_target_unix is outside of the available backups")
-    return _begun(world, request, project, "pitr", at * 1000)
+        raise api_error(_get_error_status(world), "PITR is not enabled for this project")
+    earliest, latest = get_recovery_window(world)
+    if not earliest <= target_time <= latest:
+        raise api_error(_get_error_status(world), "recovery_time_target_unix is outside of the available backups")
+    return _accept_restore(world, request, project, "pitr", target_time * 1000)
 
 
-@ROUTES.add("POST", f"{BACKUPS}/restore")
-def restore(world: World, request: Request, ref: str) -> Response:
-    """Restores the project to one backup."""
-    project, wanted = project_of(world, request, ref), request.object().get("id")
+@ROUTES.add("POST", f"{BACKUPS_PATH}/restore")
+def restore_backup(world: World, request: Request, ref: str) -> Response:
+    project, backup_id = require_project(world, request, ref), request.json_object().get("id")
     for backup in project["backups"]:
-        if backup["id"] == wanted:
-            return _begun(world, request, project, "backup", backup["at"])
-    raise refused(404, "Backup not found")
+        if backup["id"] == backup_id:
+            return _accept_restore(world, request, project, "backup", backup["at"])
+    raise api_error(404, "Backup not found")
 
 
-@ROUTES.add("GET", f"{BACKUPS}/schedule")
-def schedule(world: World, request: Request, ref: str) -> Response:
-    """When the daily backup is made."""
-    project_of(world, request, ref)
+@ROUTES.add("GET", f"{BACKUPS_PATH}/schedule")
+def get_backup_schedule(world: World, request: Request, ref: str) -> Response:
+    require_project(world, request, ref)
     if world.settings("supabase")["plan"] == "free":
-        return refuse(Refusal(402, "This feature requires a higher plan"))
-    return answer(200, {"schedule": {"hour": 3, "minute": 0}})
+        return error_response(ErrorDetails(402, "This feature requires a higher plan"))
+    return json_response(200, {"schedule": {"hour": 3, "minute": 0}})
 
 
-def window(world: World) -> tuple[int, int]:
-    """The earliest and the latest moment that can be restored, in seconds since 1970."""
-    now, habits = int(world.now()), world.settings("supabase")
-    return now - habits["window_days"] * DAY, now - habits["lag_seconds"]
+def get_recovery_window(world: World) -> tuple[int, int]:
+    """Return the earliest and latest restorable times as Unix seconds."""
+    now, settings = int(world.now()), world.settings("supabase")
+    return now - settings["window_days"] * DAY, now - settings["lag_seconds"]
 
 
-def active(world: World, project: Project) -> None:
-    """Refuses a change of a project that is not up."""
-    if not status(world, project).startswith("ACTIVE"):
-        raise refused(_refusal(world), f"Project status is {status(world, project)}; it must be active")
+def require_active(world: World, project: Project) -> None:
+    """Reject the request unless the project is active."""
+    if not get_project_status(world, project).startswith("ACTIVE"):
+        raise api_error(
+            _get_error_status(world), f"Project status is {get_project_status(world, project)}; it must be active"
+        )
 
 
-def _begun(world: World, request: Request, project: Project, kind: str, at_ms: int) -> Response:
-    active(world, project)
-    begin(world, project, kind, at_ms)
-    request.effect("restore", project=project["ref"], way=kind, at=at_ms // 1000)
-    return empty(201)
+def _accept_restore(world: World, request: Request, project: Project, kind: str, target_ms: int) -> Response:
+    require_active(world, project)
+    start_restore(world, project, kind, target_ms)
+    request.record_effect("restore", project=project["ref"], way=kind, at=target_ms // 1000)
+    return empty_response(201)
 
 
-def _refusal(world: World) -> int:
+def _get_error_status(world: World) -> int:
     return int(world.settings("supabase")["refusal_status"])
 
 
-def _shown(backup: dict[str, Any]) -> dict[str, Any]:
-    made = datetime.fromtimestamp(backup["at"] / 1000, UTC).isoformat()
-    return {"id": backup["id"], "is_physical_backup": True, "status": "COMPLETED", "inserted_at": made}
+def _serialize_backup(backup: dict[str, Any]) -> dict[str, Any]:
+    inserted_at = datetime.fromtimestamp(backup["at"] / 1000, UTC).isoformat()
+    return {"id": backup["id"], "is_physical_backup": True, "status": "COMPLETED", "inserted_at": inserted_at}

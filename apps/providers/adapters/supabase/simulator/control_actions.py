@@ -1,38 +1,41 @@
-"""What happens in Supabase by other hands."""
+"""Control actions that simulate or inspect Supabase activity outside the portal."""
 
 from collections.abc import Callable
 from typing import Any
 
-from apps.providers.simulation.organisations import organisation
+from apps.providers.simulation.organisations import get_organisation
 from apps.providers.simulation.world import World
 
-from .restoring import Project, begin, settle, status
-from .seed import ref
+from .restoring import Project, apply_finished_restore, get_project_status, start_restore
+from .seed import get_project_ref
 
 
-def restored(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: somebody restores the project in Supabase's own pages."""
-    project = _project(world, order)
-    begin(world, project, "pitr", world.now_ms() - int(float(order["seconds_ago"]) * 1000))
+def restore_externally(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Simulate a restore started from the Supabase dashboard."""
+    project = _get_project(world, params)
+    start_restore(world, project, "pitr", world.now_ms() - int(float(params["seconds_ago"]) * 1000))
     return {"restores": project["restores"]}
 
 
-def look(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: what the project's database holds, its status and restore points, and how often it was restored."""
-    project = _project(world, order)
+def inspect_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Return the project's database contents, status, restore points and restore count."""
+    project = _get_project(world, params)
     return {
         "holds": [entry["text"] for entry in project["history"]],
         "migrations": [entry["migration"] for entry in project["history"] if entry.get("migration")],
-        "status": status(world, project),
+        "status": get_project_status(world, project),
         "restore_points": list(project["points"]),
         "restores": project["restores"],
     }
 
 
-def _project(world: World, order: dict[str, Any]) -> Project:
-    found: Project = world.state("supabase")["projects"][ref(organisation(order["organisation"]))]
-    settle(found, world.now_ms())
-    return found
+def _get_project(world: World, params: dict[str, Any]) -> Project:
+    project: Project = world.state("supabase")["projects"][get_project_ref(get_organisation(params["organisation"]))]
+    apply_finished_restore(project, world.now_ms())
+    return project
 
 
-DEEDS: dict[str, Callable[[World, dict[str, Any]], Any]] = {"restored": restored, "look": look}
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+    "restored": restore_externally,
+    "look": inspect_project,
+}

@@ -1,151 +1,160 @@
-"""Projects, their organisation and add-ons, their health, pausing and waking."""
+"""Simulated endpoints for projects, organisations, add-ons, health, pausing and unpausing."""
 
 from datetime import UTC, datetime
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .account import project_of, refused, slug_of
-from .restoring import Project, settle, status
+from .account import api_error, get_organisation_slug, require_project
+from .restoring import Project, apply_finished_restore, get_project_status
 
 ROUTES = Routes()
 SERVICES = ("auth", "db", "db_postgres_user", "pooler", "realtime", "rest", "storage", "pg_bouncer")
 
 
 @ROUTES.add("GET", "/v1/projects")
-def index(world: World, request: Request) -> Response:
-    """The projects of the token's organisation."""
-    slug = slug_of(world, request)
+def list_projects(world: World, request: Request) -> Response:
+    """List the projects of the token's organisation."""
+    slug = get_organisation_slug(world, request)
     projects = world.state("supabase")["projects"].values()
-    found = [project for project in projects if project["organisation"] == slug]
-    for project in found:
-        settle(project, world.now_ms())
-    return answer(200, [_shown(world, project) for project in found])
+    own_projects = [project for project in projects if project["organisation"] == slug]
+    for project in own_projects:
+        apply_finished_restore(project, world.now_ms())
+    return json_response(200, [_serialize_project(world, project) for project in own_projects])
 
 
 @ROUTES.add("GET", "/v1/projects/{ref}")
-def show(world: World, request: Request, ref: str) -> Response:
-    """One project with its status."""
-    return answer(200, _shown(world, project_of(world, request, ref)))
+def get_project(world: World, request: Request, ref: str) -> Response:
+    return json_response(200, _serialize_project(world, require_project(world, request, ref)))
 
 
 @ROUTES.add("GET", "/v1/projects/{ref}/health")
-def health(world: World, request: Request, ref: str) -> Response:
-    """How the asked services are; `services` must be given."""
-    project = project_of(world, request, ref)
-    asked = [name for value in request.query.get("services", []) for name in value.split(",")]
-    if not asked or not set(asked) <= set(SERVICES):
-        raise refused(400, f"services must be some of {', '.join(SERVICES)}")
-    return answer(200, [_service(world, project, name) for name in asked])
+def get_health(world: World, request: Request, ref: str) -> Response:
+    """Return the health of the services in the required `services` parameter."""
+    project = require_project(world, request, ref)
+    service_names = [name for value in request.query.get("services", []) for name in value.split(",")]
+    if not service_names or not set(service_names) <= set(SERVICES):
+        raise api_error(400, f"services must be some of {', '.join(SERVICES)}")
+    return json_response(200, [_get_service_health(world, project, name) for name in service_names])
 
 
 @ROUTES.add("GET", "/v1/organizations")
-def organisations(world: World, request: Request) -> Response:
-    """The one organisation of the token."""
-    slug = slug_of(world, request)
-    return answer(200, [{"id": slug, "slug": slug, "name": slug}])
+def list_organisations(world: World, request: Request) -> Response:
+    """List the token's organisations. There is always exactly one."""
+    slug = get_organisation_slug(world, request)
+    return json_response(200, [{"id": slug, "slug": slug, "name": slug}])
 
 
 @ROUTES.add("GET", "/v1/organizations/{slug}")
-def organisation(world: World, request: Request, slug: str) -> Response:
-    """The organisation with its plan."""
-    if slug != slug_of(world, request):
-        raise refused(403, "Forbidden resource")
+def get_organisation(world: World, request: Request, slug: str) -> Response:
+    """Return the organisation with its plan."""
+    if slug != get_organisation_slug(world, request):
+        raise api_error(403, "Forbidden resource")
     plan = world.settings("supabase")["plan"]
-    shown = {"id": slug, "name": slug, "plan": plan}
-    return answer(200, {**shown, "opt_in_tags": [], "allowed_release_channels": ["ga"]})
+    payload = {"id": slug, "name": slug, "plan": plan}
+    return json_response(200, {**payload, "opt_in_tags": [], "allowed_release_channels": ["ga"]})
 
 
 @ROUTES.add("GET", "/v1/projects/{ref}/billing/addons")
-def addons(world: World, request: Request, ref: str) -> Response:
-    """The add-ons that were bought."""
-    project_of(world, request, ref)
-    habits = world.settings("supabase")
+def list_addons(world: World, request: Request, ref: str) -> Response:
+    """List the purchased add-ons."""
+    require_project(world, request, ref)
+    settings = world.settings("supabase")
     variant = {
-        "id": f"pitr_{habits['window_days']}", "name": f"{habits['window_days']} days",
+        "id": f"pitr_{settings['window_days']}",
+        "name": f"{settings['window_days']} days",
         "price": {"description": "", "type": "usage", "interval": "hourly", "amount": 0.137},
-    }  # fmt: skip
-    selected = [{"type": "pitr", "variant": variant}] if habits["pitr"] else []
-    return answer(200, {"selected_addons": selected, "available_addons": []})
+    }
+    selected_addons = [{"type": "pitr", "variant": variant}] if settings["pitr"] else []
+    return json_response(200, {"selected_addons": selected_addons, "available_addons": []})
 
 
 @ROUTES.add("POST", "/v1/projects/{ref}/database/query/read-only", mutates=False)
-def query(world: World, request: Request, ref: str) -> Response:
-    """Answers 201 with rows; of all SQL only a few questions are understood: since when Postgres runs, which of its
-    tables keep migrations, and what they hold.
+def run_read_only_query(world: World, request: Request, ref: str) -> Response:
+    """Return 201 with rows for the few supported queries.
+
+    These are the Postgres start time, the list of migration tables and the contents of those tables.
     """
-    project, asked = project_of(world, request, ref), str(request.object().get("query"))
-    if status(world, project) != "ACTIVE_HEALTHY":
-        raise refused(500, "Failed to run sql query: connection refused")
-    if "information_schema.tables" in asked and "schema_migrations" in asked:
-        return answer(201, [{"table_schema": "supabase_migrations", "table_name": "schema_migrations"}])
-    if 'FROM "supabase_migrations"."schema_migrations"' in asked:
-        held = [str(entry["migration"]).partition("_") for entry in project["history"] if entry.get("migration")]
-        rows = [{"version": version, "name": name} for version, _, name in held]
-        return answer(201, [{"found_in": "schema_migrations", "held": row} for row in rows])
-    if "pg_postmaster_start_time" not in asked:
-        raise refused(500, "Failed to run sql query: this simulator knows a few queries only")
+    project, sql = require_project(world, request, ref), str(request.json_object().get("query"))
+    if get_project_status(world, project) != "ACTIVE_HEALTHY":
+        raise api_error(500, "Failed to run sql query: connection refused")
+    if "information_schema.tables" in sql and "schema_migrations" in sql:
+        return json_response(201, [{"table_schema": "supabase_migrations", "table_name": "schema_migrations"}])
+    if 'FROM "supabase_migrations"."schema_migrations"' in sql:
+        migrations = [str(entry["migration"]).partition("_") for entry in project["history"] if entry.get("migration")]
+        rows = [{"version": version, "name": name} for version, _, name in migrations]
+        return json_response(201, [{"found_in": "schema_migrations", "held": row} for row in rows])
+    if "pg_postmaster_start_time" not in sql:
+        raise api_error(500, "Failed to run sql query: this simulator knows a few queries only")
     job = project["restore"]
-    since = job["ends"] if job and job["done"] else project["created"]
-    return answer(201, [{"started": since // 1000}])
+    started_ms = job["ends"] if job and job["done"] else project["created"]
+    return json_response(201, [{"started": started_ms // 1000}])
 
 
 @ROUTES.add("GET", "/v1/projects/{ref}/branches")
-def branches(world: World, request: Request, ref: str) -> Response:
-    """No preview branches."""
-    project_of(world, request, ref)
-    return answer(200, [])
+def list_branches(world: World, request: Request, ref: str) -> Response:
+    """Return an empty list of preview branches."""
+    require_project(world, request, ref)
+    return json_response(200, [])
 
 
 @ROUTES.add("GET", "/v1/projects/{ref}/api-keys")
-def keys(world: World, request: Request, ref: str) -> Response:
-    """The keys of the project's own API, which open nothing here."""
-    project_of(world, request, ref)
-    shown = [{"name": name, "type": "legacy", "api_key": f"simulated-{name}"} for name in ("anon", "service_role")]
-    return answer(200, shown)
+def list_api_keys(world: World, request: Request, ref: str) -> Response:
+    """List the keys of the project's API. The simulator does not accept them as credentials."""
+    require_project(world, request, ref)
+    api_keys = [{"name": name, "type": "legacy", "api_key": f"simulated-{name}"} for name in ("anon", "service_role")]
+    return json_response(200, api_keys)
 
 
 @ROUTES.add("GET", "/v1/projects/{ref}/restore")
-def versions(world: World, request: Request, ref: str) -> Response:
-    """With which version of Postgres a paused project can be woken."""
-    project_of(world, request, ref)
-    one = {"version": "17.4.1.054", "release_channel": "ga", "postgres_engine": "17"}
-    return answer(200, {"available_versions": [one]})
+def list_restore_versions(world: World, request: Request, ref: str) -> Response:
+    """List the Postgres versions that a paused project can be resumed with."""
+    require_project(world, request, ref)
+    version = {"version": "17.4.1.054", "release_channel": "ga", "postgres_engine": "17"}
+    return json_response(200, {"available_versions": [version]})
 
 
 @ROUTES.add("POST", "/v1/projects/{ref}/pause")
-def pause(world: World, request: Request, ref: str) -> Response:
-    """Pauses a project."""
-    project_of(world, request, ref)["status"] = "INACTIVE"
-    request.effect("pause", project=ref)
-    return empty(200)
+def pause_project(world: World, request: Request, ref: str) -> Response:
+    require_project(world, request, ref)["status"] = "INACTIVE"
+    request.record_effect("pause", project=ref)
+    return empty_response(200)
 
 
 @ROUTES.add("POST", "/v1/projects/{ref}/restore")
-def wake(world: World, request: Request, ref: str) -> Response:
-    """Wakes a paused project, which Supabase calls to restore it too."""
-    project_of(world, request, ref)["status"] = "ACTIVE_HEALTHY"
-    request.effect("wake", project=ref)
-    return empty(200)
+def unpause_project(world: World, request: Request, ref: str) -> Response:
+    """Resume a paused project. Supabase also calls this a restore."""
+    require_project(world, request, ref)["status"] = "ACTIVE_HEALTHY"
+    request.record_effect("wake", project=ref)
+    return empty_response(200)
 
 
-def _shown(world: World, project: Project) -> dict[str, Any]:
-    made = datetime.fromtimestamp(project["created"] / 1000, UTC).isoformat()
+def _serialize_project(world: World, project: Project) -> dict[str, Any]:
+    created_at = datetime.fromtimestamp(project["created"] / 1000, UTC).isoformat()
     return {
-        "id": project["ref"], "ref": project["ref"], "organization_id": project["organisation"],
-        "organization_slug": project["organisation"], "name": project["name"], "region": "eu-central-1",
-        "created_at": made, "status": status(world, project),
-        "database": {"host": f"db.{project['ref']}.supabase.example", "version": "17.4.1.054",
-                     "postgres_engine": "17", "release_channel": "ga"},
-    }  # fmt: skip
+        "id": project["ref"],
+        "ref": project["ref"],
+        "organization_id": project["organisation"],
+        "organization_slug": project["organisation"],
+        "name": project["name"],
+        "region": "eu-central-1",
+        "created_at": created_at,
+        "status": get_project_status(world, project),
+        "database": {
+            "host": f"db.{project['ref']}.supabase.example",
+            "version": "17.4.1.054",
+            "postgres_engine": "17",
+            "release_channel": "ga",
+        },
+    }
 
 
-def _service(world: World, project: Project, name: str) -> dict[str, Any]:
-    now = status(world, project)
-    if now in ("COMING_UP", "RESTARTING"):
+def _get_service_health(world: World, project: Project, name: str) -> dict[str, Any]:
+    project_status = get_project_status(world, project)
+    if project_status in ("COMING_UP", "RESTARTING"):
         return {"name": name, "healthy": False, "status": "COMING_UP"}
-    if now != "ACTIVE_HEALTHY" or name in world.settings("supabase")["unhealthy"]:
+    if project_status != "ACTIVE_HEALTHY" or name in world.settings("supabase")["unhealthy"]:
         return {"name": name, "healthy": False, "status": "UNHEALTHY", "error": "connection refused"}
     return {"name": name, "healthy": True, "status": "ACTIVE_HEALTHY"}

@@ -1,4 +1,4 @@
-"""What a restore does to a project: its status by the clock, and its content once the restore has ended."""
+"""Simulated restores: the project status over time, and its contents once the restore finishes."""
 
 from typing import Any
 
@@ -7,22 +7,28 @@ from apps.providers.simulation.world import State, World
 Project = dict[str, Any]
 
 
-def begin(world: World, project: Project, kind: str, at_ms: int, history: list[dict[str, Any]] | None = None) -> None:
-    """Starts a restore to a moment; `history` is what a restore point kept, where it is one."""
-    habits: State = world.settings("supabase")
-    begins = world.now_ms() + int(habits["begins_after_seconds"] * 1000)
-    content = history if history is not None else [entry for entry in project["history"] if entry["at"] <= at_ms]
+def start_restore(
+    world: World, project: Project, kind: str, target_ms: int, history: list[dict[str, Any]] | None = None
+) -> None:
+    """Start a restore to `target_ms`. For a restore point, `history` is the content that it saved."""
+    settings: State = world.settings("supabase")
+    start_ms = world.now_ms() + int(settings["begins_after_seconds"] * 1000)
+    content = history if history is not None else [entry for entry in project["history"] if entry["at"] <= target_ms]
     project["restore"] = {
-        "kind": kind, "begins": begins, "ends": begins + int(habits["restore_seconds"] * 1000),
-        "how": habits["restore_ends"], "history": content, "done": False,
-    }  # fmt: skip
+        "kind": kind,
+        "begins": start_ms,
+        "ends": start_ms + int(settings["restore_seconds"] * 1000),
+        "how": settings["restore_ends"],
+        "history": content,
+        "done": False,
+    }
     project["restores"] += 1
 
 
-def status(world: World, project: Project) -> str:
-    """The project's status just now."""
-    if forced := world.settings("supabase")["status"]:
-        return str(forced)
+def get_project_status(world: World, project: Project) -> str:
+    """Return the project's status at the current simulator time."""
+    if forced_status := world.settings("supabase")["status"]:
+        return str(forced_status)
     job, now = project["restore"], world.now_ms()
     if not job or now < job["begins"]:
         return str(project["status"])
@@ -31,8 +37,8 @@ def status(world: World, project: Project) -> str:
     return "RESTORE_FAILED" if job["how"] == "failed" else str(project["status"])
 
 
-def settle(project: Project, now_ms: int) -> None:
-    """Gives the project the content of a restore that has ended well."""
+def apply_finished_restore(project: Project, now_ms: int) -> None:
+    """Replace the project's contents if its restore has finished successfully."""
     job = project["restore"]
     if job and job["how"] == "well" and not job["done"] and now_ms >= job["ends"]:
         project["history"], job["done"] = job["history"], True

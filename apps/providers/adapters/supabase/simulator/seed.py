@@ -1,20 +1,20 @@
-"""The Supabase projects at the first start, and how to connect to them."""
+"""Seed data and connection details for the Supabase simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import DAY, MINUTE, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 PROJECT_AGE = 400 * DAY
-FIRST_BACKUP = 4001
-BACKUPS = 7
-POINT = "before-release"
+FIRST_BACKUP_ID = 4001
+BACKUP_COUNT = 7
+RESTORE_POINT_NAME = "before-release"
 
 
-def start(epoch: float) -> State:
-    """A project with a week of backups and one restore point for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Create a project with a week of backups and one restore point for every organisation."""
     return {
-        "simulation": habits(
+        "simulation": default_settings(
             restore_seconds=600,
             begins_after_seconds=0,
             restore_ends="well",
@@ -33,32 +33,34 @@ def start(epoch: float) -> State:
             requests_per_minute=0,
         ),
         "window": {"minute": 0, "used": 0},
-        "tokens": {token(o): o.slug for o in ORGANISATIONS},
-        "projects": {ref(o): _project(o, epoch) for o in ORGANISATIONS},
+        "tokens": {get_access_token(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "projects": {
+            get_project_ref(organisation): _build_project(organisation, epoch) for organisation in ORGANISATIONS
+        },
     }
 
 
-def token(organisation: Organisation) -> str:
-    """The personal access token of an organisation; the command line takes `sbp_` and forty hex digits only."""
+def get_access_token(organisation: Organisation) -> str:
+    """Return an organisation's access token. The Supabase CLI only accepts `sbp_` plus 40 hex digits."""
     return f"sbp_{organisation.slug.encode().hex():0<40}"
 
 
-def ref(organisation: Organisation) -> str:
-    """The project's reference: twenty lower-case letters."""
-    return f"{organisation.key.lower()}abcdefghijklmnopqrst"[:20]
+def get_project_ref(organisation: Organisation) -> str:
+    """Return the project reference: twenty lower-case letters."""
+    return f"{organisation.id_fragment.lower()}abcdefghijklmnopqrst"[:20]
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {organisation.slug: _described(state, organisation) for organisation in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {organisation.slug: _describe_connection(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _described(state: State, organisation: Organisation) -> dict[str, Any]:
-    project = state["projects"][ref(organisation)]
+def _describe_connection(state: State, organisation: Organisation) -> dict[str, Any]:
+    project = state["projects"][get_project_ref(organisation)]
     return {
         "settings": {"project_ref": project["ref"]},
-        "credentials": {"access_token": token(organisation)},
+        "credentials": {"access_token": get_access_token(organisation)},
         "objects": {
             "project": {"ref": project["ref"], "name": project["name"]},
             "backups": [backup["id"] for backup in project["backups"]],
@@ -67,20 +69,27 @@ def _described(state: State, organisation: Organisation) -> dict[str, Any]:
     }
 
 
-def _project(organisation: Organisation, epoch: float) -> dict[str, Any]:
-    created = int((epoch - PROJECT_AGE) * 1000)
-    history = [{"at": created, "text": "the first tables"}]
+def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
+    created_ms = int((epoch - PROJECT_AGE) * 1000)
+    history = [{"at": created_ms, "text": "the first tables"}]
     for release in organisation.releases:
         if release.state == "PROMOTED":
-            at = int((epoch - release.age) * 1000)
-            history.append({"at": at, "text": release.version, "migration": release.migration})
+            released_ms = int((epoch - release.age) * 1000)
+            history.append({"at": released_ms, "text": release.version, "migration": release.migration})
     backups = [
-        {"id": FIRST_BACKUP + number, "at": int((epoch - (BACKUPS - number) * DAY + DAY / 2) * 1000)}
-        for number in range(BACKUPS)
+        {"id": FIRST_BACKUP_ID + number, "at": int((epoch - (BACKUP_COUNT - number) * DAY + DAY / 2) * 1000)}
+        for number in range(BACKUP_COUNT)
     ]
     point = {"completes": int((epoch - 10 * MINUTE) * 1000), "history": history, "status": "AVAILABLE"}
     return {
-        "ref": ref(organisation), "name": organisation.project_name, "organisation": organisation.slug,
-        "created": created, "status": "ACTIVE_HEALTHY", "history": history, "backups": backups,
-        "points": {POINT: point}, "restore": None, "restores": 0,
-    }  # fmt: skip
+        "ref": get_project_ref(organisation),
+        "name": organisation.project_name,
+        "organisation": organisation.slug,
+        "created": created_ms,
+        "status": "ACTIVE_HEALTHY",
+        "history": history,
+        "backups": backups,
+        "points": {RESTORE_POINT_NAME: point},
+        "restore": None,
+        "restores": 0,
+    }

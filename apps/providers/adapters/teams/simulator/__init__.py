@@ -1,33 +1,33 @@
-"""The Teams simulator: a workflow's address and a bot for one channel of each organisation, and a page that shows it.
+"""Teams simulator: one channel per organisation, with a workflow URL, a bot and a browser view.
 
-A workflow takes whatever is a message with a card, answers 202 and posts it afterwards: a card over 28 KB, or one that
-Teams cannot draw, is a failed run and no message. A GET is refused as Power Automate refuses it. The bot signs in with
-the app's secret, creates conversations, answers and changes. `/view/<organisation>` shows a channel in the browser.
+A workflow accepts any message with a card, returns 202 and then posts it. A card over 28 KB, or one that Teams cannot
+render, fails the run and posts nothing. A GET is rejected as in Power Automate. The bot authenticates with the app
+secret and can create conversations, reply and update. `/view/<organisation>` shows the channel.
 
-Settings: `switched_on` (true: whether the workflows are).
+Settings: `switched_on` (true: whether workflows are enabled).
 """
 
-from apps.providers.simulation.messages import Response, answer
+from apps.providers.simulation.messages import Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator
+from apps.providers.simulation.world import ErrorDetails, Simulator
 
 from . import connector, view, workflows
-from .seed import describe, start
+from .seed import build_initial_state, describe_connections
 
-NAMES = {400: "BadArgument", 401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 405: "MethodNotAllowed"}
+ERROR_CODES = {400: "BadArgument", 401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 405: "MethodNotAllowed"}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in the shape that all three of Microsoft's services have."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    code = NAMES.get(refusal.status, "ServiceError")
-    return answer(refusal.status, {"error": {"code": code, "message": refusal.message}}, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in the format shared by the three Microsoft services."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    code = ERROR_CODES.get(refusal.status, "ServiceError")
+    return json_response(refusal.status, {"error": {"code": code, "message": refusal.message}}, **headers)
 
 
 SIMULATOR = Simulator(
     slug="teams",
     routes=Routes().merge(workflows.ROUTES, connector.ROUTES, view.ROUTES),
-    start=start,
-    describe=describe,
-    refuse=refuse,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
 )

@@ -1,13 +1,13 @@
-"""The channels of Teams at the first start, and how to connect to them."""
+"""Seed data and connection details for the Teams simulator."""
 
 from hashlib import sha256
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-HOST = "https://simulated.environment.api.powerplatform.com"
-INVOKE = "/powerautomate/automations/direct/workflows/{workflow}/triggers/manual/paths/invoke"
+WORKFLOW_ORIGIN = "https://simulated.environment.api.powerplatform.com"
+INVOKE_PATH = "/powerautomate/automations/direct/workflows/{workflow}/triggers/manual/paths/invoke"
 
 GREETING = {
     "id": "1700000000100",
@@ -17,56 +17,74 @@ GREETING = {
 }
 
 
-def start(epoch: float) -> State:
-    """A team with one channel, a workflow and an app for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Create a team with one channel, a workflow and an app for every organisation."""
     return {
-        "simulation": habits(switched_on=True),
+        "simulation": default_settings(switched_on=True),
         "channels": {
-            channel(o): {"name": o.channels[0], "organisation": o.slug, "messages": [GREETING]} for o in ORGANISATIONS
+            get_channel_id(organisation): {
+                "name": organisation.channels[0],
+                "organisation": organisation.slug,
+                "messages": [GREETING],
+            }
+            for organisation in ORGANISATIONS
         },
-        "workflows": {_id(o, "workflow"): {"channel": channel(o), "signature": _id(o, "sig")} for o in ORGANISATIONS},
-        "apps": {_id(o, "app"): {"secret": app_secret(o), "channel": channel(o)} for o in ORGANISATIONS},
+        "workflows": {
+            _derive_id(organisation, "workflow"): {
+                "channel": get_channel_id(organisation),
+                "signature": _derive_id(organisation, "sig"),
+            }
+            for organisation in ORGANISATIONS
+        },
+        "apps": {
+            _derive_id(organisation, "app"): {
+                "secret": get_app_secret(organisation),
+                "channel": get_channel_id(organisation),
+            }
+            for organisation in ORGANISATIONS
+        },
         "last": 0,
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"channel": channel(o)},
-            "credentials": {"webhook_url": _address(o), "app_id": _id(o, "app"), "tenant": _id(o, "tenant")},
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {"channel": get_channel_id(organisation)},
+            "credentials": {
+                "webhook_url": _build_webhook_url(organisation),
+                "app_id": _derive_id(organisation, "app"),
+                "tenant": _derive_id(organisation, "tenant"),
+            },
             "objects": {
-                "app_secret": app_secret(o),
+                "app_secret": get_app_secret(organisation),
                 "greeting": GREETING["id"],
-                "view": f"/teams/view/{o.slug}",
+                "view": f"/teams/view/{organisation.slug}",
             },
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def channel(organisation: Organisation) -> str:
-    """The id of an organisation's channel."""
-    return f"19:{_id(organisation, 'channel')}@thread.tacv2"
+def get_channel_id(organisation: Organisation) -> str:
+    return f"19:{_derive_id(organisation, 'channel')}@thread.tacv2"
 
 
-def app_secret(organisation: Organisation) -> str:
-    """The secret of an organisation's app."""
+def get_app_secret(organisation: Organisation) -> str:
     return f"simulated-app-secret-{organisation.slug}"
 
 
-def token(app: str) -> str:
-    """The token that an app signs in with."""
-    return f"simulated-bot-token-{app}"
+def get_bot_token(app_id: str) -> str:
+    return f"simulated-bot-token-{app_id}"
 
 
-def _address(organisation: Organisation) -> str:
-    path = INVOKE.format(workflow=_id(organisation, "workflow"))
-    query = f"api-version=1&sp=%2Ftriggers%2Fmanual%2Frun&sv=1.0&sig={_id(organisation, 'sig')}"
-    return f"{HOST}:443{path}?{query}"
+def _build_webhook_url(organisation: Organisation) -> str:
+    path = INVOKE_PATH.format(workflow=_derive_id(organisation, "workflow"))
+    query = f"api-version=1&sp=%2Ftriggers%2Fmanual%2Frun&sv=1.0&sig={_derive_id(organisation, 'sig')}"
+    return f"{WORKFLOW_ORIGIN}:443{path}?{query}"
 
 
-def _id(organisation: Organisation, what: str) -> str:
-    return sha256(f"{what} of {organisation.slug}".encode()).hexdigest()[:32]
+def _derive_id(organisation: Organisation, kind: str) -> str:
+    return sha256(f"{kind} of {organisation.slug}".encode()).hexdigest()[:32]

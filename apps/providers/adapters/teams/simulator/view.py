@@ -1,10 +1,10 @@
-"""A channel of Teams as a page in the browser, newest first. Renews itself."""
+"""Auto-refreshing browser view of a simulated Teams channel, newest message first."""
 
 from html import escape
 from typing import Any
 
-from apps.providers.simulation.index import document
-from apps.providers.simulation.messages import Request, Response, page
+from apps.providers.simulation.index import render_document
+from apps.providers.simulation.messages import Request, Response, html_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
@@ -13,31 +13,36 @@ REFRESH_SECONDS = 3
 
 
 @ROUTES.add("GET", "/view/{organisation}")
-def channel(world: World, request: Request, organisation: str) -> Response:
-    """The messages of an organisation's channel."""
-    for one in world.state("teams")["channels"].values():
-        if one["organisation"] == organisation:
-            rows = "".join(_message(message) for message in reversed(one["messages"]))
-            title = f"{one['name']} · Teams"
+def channel_page(world: World, request: Request, organisation: str) -> Response:
+    """Render the messages in an organisation's channel."""
+    for channel in world.state("teams")["channels"].values():
+        if channel["organisation"] == organisation:
+            messages_html = "".join(_render_message(message) for message in reversed(channel["messages"]))
+            title = f"{channel['name']} · Teams"
             body = f"<h1>{escape(title)}</h1><p>Simulated channel. Newest first.</p>"
-            return page(
-                document(
-                    title, body + (rows or "<p>Nothing has been said here yet.</p>"), refresh_seconds=REFRESH_SECONDS
+            return html_response(
+                render_document(
+                    title,
+                    body + (messages_html or "<p>Nothing has been said here yet.</p>"),
+                    refresh_seconds=REFRESH_SECONDS,
                 )
             )
-    return page(document("No such channel", "<h1>No such channel</h1>"), 404)
+    return html_response(render_document("No such channel", "<h1>No such channel</h1>"), 404)
 
 
-def _message(message: dict[str, Any]) -> str:
+def _render_message(message: dict[str, Any]) -> str:
     card = message["card"]
-    parts = "".join(f"<p>{_text(one)}</p>" for one in card["body"])
+    body = "".join(f"<p>{_render_text(element)}</p>" for element in card["body"])
     buttons = " ".join(
-        f'<a href="{escape(one["url"])}">[{escape(one["title"])}]</a>' for one in card.get("actions") or []
+        f'<a href="{escape(action["url"])}">[{escape(action["title"])}]</a>' for action in card.get("actions") or []
     )
-    about = " ".join(["in a thread"] * bool(message["thread"]) + ["edited"] * message["edited"])
-    return f'<article data-id="{message["id"]}"><small>{about}</small>{parts}<p>{buttons}</p></article><hr>'
+    labels = " ".join(["in a thread"] * bool(message["thread"]) + ["edited"] * message["edited"])
+    return f'<article data-id="{message["id"]}"><small>{labels}</small>{body}<p>{buttons}</p></article><hr>'
 
 
-def _text(element: dict[str, Any]) -> str:
+def _render_text(element: dict[str, Any]) -> str:
     runs = element.get("inlines") or [{"text": element.get("text", "")}]
-    return "".join(f"<b>{escape(one['text'])}</b>" if one.get("weight") else escape(one["text"]) for one in runs)
+    return "".join(
+        f"<b>{escape(text_run['text'])}</b>" if text_run.get("weight") else escape(text_run["text"])
+        for text_run in runs
+    )

@@ -1,53 +1,60 @@
-"""Workflows that post what comes to their address: a request is taken first and judged by a run afterwards."""
+"""Simulated Power Automate workflows. Requests are accepted first; the card is validated by the run."""
 
 import json
 from typing import Any
 
-from apps.providers.simulation.messages import Refused, Request, Response, answer
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .seed import INVOKE
+from .seed import INVOKE_PATH
 
 ROUTES = Routes()
-LARGEST = 28 * 1024  # of a card as JSON within JSON
-CARD = "application/vnd.microsoft.card.adaptive"
-ELEMENTS = {"TextBlock", "RichTextBlock", "FactSet", "ColumnSet", "Container", "ActionSet", "Image", "Table"}
+MAX_CARD_BYTES = 28 * 1024  # measured as JSON inside JSON
+CARD_CONTENT_TYPE = "application/vnd.microsoft.card.adaptive"
+SUPPORTED_ELEMENTS = {"TextBlock", "RichTextBlock", "FactSet", "ColumnSet", "Container", "ActionSet", "Image", "Table"}
 
 
-@ROUTES.add("GET", INVOKE)
-def look(world: World, request: Request, workflow: str) -> Response:
-    """A GET starts no run; who may start one is judged before."""
-    _found(world, request, workflow)
-    raise _refused(
+@ROUTES.add("GET", INVOKE_PATH)
+def reject_get(world: World, request: Request, workflow: str) -> Response:
+    """Authenticate the request, then reject it: a GET never starts a run."""
+    _require_workflow(world, request, workflow)
+    raise _api_error(
         400, "TriggerRequestMethodNotValid", "The method of the trigger 'manual' is expected 'POST' and actual 'GET'."
     )
 
 
-@ROUTES.add("POST", INVOKE)
-def invoke(world: World, request: Request, workflow: str) -> Response:
-    """Take a message; whether it can be posted shows only in the run."""
-    found, body = _found(world, request, workflow), request.object()
-    if card := card_of(body):
-        message = post(world, found["channel"], card)
-        request.effect("post", channel=found["channel"], id=message["id"])
+@ROUTES.add("POST", INVOKE_PATH)
+def invoke_workflow(world: World, request: Request, workflow: str) -> Response:
+    """Accept a message with a 202, even if its card is invalid and is never posted."""
+    workflow_config, body = _require_workflow(world, request, workflow), request.json_object()
+    if card := extract_card(body):
+        message = add_message(world, workflow_config["channel"], card)
+        request.record_effect("post", channel=workflow_config["channel"], id=message["id"])
     return Response(202)
 
 
-def card_of(activity: Any) -> dict[str, Any] | None:
-    """The card of a message, or None where Teams cannot show it."""
+def extract_card(activity: Any) -> dict[str, Any] | None:
+    """Return the activity's card, or None if Teams could not render it."""
     attachments = activity.get("attachments") if isinstance(activity, dict) else None
     if activity.get("type") != "message" or not isinstance(attachments, list) or len(attachments) != 1:
         return None
     card = attachments[0].get("content")
-    drawn = isinstance(card, dict) and card.get("type") == "AdaptiveCard" and attachments[0].get("contentType") == CARD
-    if not drawn or len(json.dumps(json.dumps(card, ensure_ascii=False), ensure_ascii=False).encode()) > LARGEST:
+    is_adaptive_card = (
+        isinstance(card, dict)
+        and card.get("type") == "AdaptiveCard"
+        and attachments[0].get("contentType") == CARD_CONTENT_TYPE
+    )
+    if (
+        not is_adaptive_card
+        or len(json.dumps(json.dumps(card, ensure_ascii=False), ensure_ascii=False).encode()) > MAX_CARD_BYTES
+    ):
         return None
-    return card if all(one.get("type") in ELEMENTS for one in card.get("body") or []) else None
+    return card if all(element.get("type") in SUPPORTED_ELEMENTS for element in card.get("body") or []) else None
 
 
-def post(world: World, channel: str, card: dict[str, Any], thread: str = "") -> dict[str, Any]:
-    """Add a message to a channel; its id is the millisecond at which it came."""
+def add_message(world: World, channel: str, card: dict[str, Any], thread: str = "") -> dict[str, Any]:
+    """Add a message to a channel. Its ID is its arrival time in milliseconds."""
     state = world.state("teams")
     state["last"] = max(world.now_ms(), state["last"] + 1)
     message = {"id": str(state["last"]), "card": card, "thread": thread, "edited": False}
@@ -55,22 +62,23 @@ def post(world: World, channel: str, card: dict[str, Any], thread: str = "") -> 
     return message
 
 
-def _found(world: World, request: Request, workflow: str) -> dict[str, Any]:
-    found: dict[str, Any] | None = world.state("teams")["workflows"].get(workflow)
-    if not request.first("sig"):
+def _require_workflow(world: World, request: Request, workflow_id: str) -> dict[str, Any]:
+    workflow_config: dict[str, Any] | None = world.state("teams")["workflows"].get(workflow_id)
+    if not request.query_param("sig"):
         text = "The request must be authenticated only by Shared Access scheme."
-        raise _refused(401, "DirectApiAuthorizationRequired", text)
-    if found is None:
-        raise _refused(404, "WorkflowNotFound", f"The workflow '{workflow}' could not be found.")
-    if request.first("sig") != found["signature"]:
-        raise _refused(401, "AuthorizationFailed", "The authentication credentials are not valid.")
+        raise _api_error(401, "DirectApiAuthorizationRequired", text)
+    if workflow_config is None:
+        raise _api_error(404, "WorkflowNotFound", f"The workflow '{workflow_id}' could not be found.")
+    if request.query_param("sig") != workflow_config["signature"]:
+        raise _api_error(401, "AuthorizationFailed", "The authentication credentials are not valid.")
     if not world.settings("teams")["switched_on"]:
         text = (
-            f"Could not execute workflow '{workflow}' trigger 'manual' with state 'Disabled': trigger is not enabled."
+            f"Could not execute workflow '{workflow_id}' trigger 'manual' with state 'Disabled': "
+            "trigger is not enabled."
         )
-        raise _refused(400, "WorkflowTriggerIsNotEnabled", text)
-    return found
+        raise _api_error(400, "WorkflowTriggerIsNotEnabled", text)
+    return workflow_config
 
 
-def _refused(status: int, code: str, message: str) -> Refused:
-    return Refused(answer(status, {"error": {"code": code, "message": message}}))
+def _api_error(status: int, code: str, message: str) -> HttpError:
+    return HttpError(json_response(status, {"error": {"code": code, "message": message}}))

@@ -1,35 +1,36 @@
-"""The Twilio simulator: texts, calls and numbers of one account for each organisation.
+"""Twilio simulator: one account per organisation, with texts, calls and phone numbers.
 
-It refuses as Twilio does: numbers that are none, countries that are switched off, people who answered STOP, and in a
-trial whatever is not verified. Texts are delivered and calls answered after five seconds.
+Like Twilio, it rejects invalid numbers, disabled countries, recipients who replied STOP, and unverified numbers on
+trial accounts. Texts are delivered and calls completed after five seconds.
 
 Settings: `trial` (false), `verified` (list), `stopped` (list), `countries_off` (list of prefixes, such as +7).
-Deed: `report` {sid, status, address}: the form that Twilio sends to an address, and its signature.
+
+Control action: `report` {sid, status, address} returns the status callback form for that URL and its signature.
 """
 
-from apps.providers.simulation.messages import Response, answer
-from apps.providers.simulation.world import Refusal, Simulator
+from apps.providers.simulation.messages import Response, json_response
+from apps.providers.simulation.world import ErrorDetails, Simulator
 
-from . import orders
-from .seed import describe, start
+from . import messaging
+from .seed import build_initial_state, describe_connections
 
-CODES = {401: 20003, 403: 20005, 404: 20404, 405: 20004, 429: 20429}
+ERROR_CODES = {401: 20003, 403: 20005, 404: 20404, 405: 20004, 429: 20429}
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Twilio's shape."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    code = CODES.get(refusal.status, 20001)
-    more = f"https://www.twilio.com/docs/errors/{code}"
-    said = {"code": code, "message": refusal.message, "more_info": more, "status": refusal.status}
-    return answer(refusal.status, said, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Twilio's format."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    code = ERROR_CODES.get(refusal.status, 20001)
+    docs_url = f"https://www.twilio.com/docs/errors/{code}"
+    payload = {"code": code, "message": refusal.message, "more_info": docs_url, "status": refusal.status}
+    return json_response(refusal.status, payload, **headers)
 
 
 SIMULATOR = Simulator(
     slug="twilio",
-    routes=orders.ROUTES,
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls={"report": orders.report},
+    routes=messaging.ROUTES,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions={"report": messaging.build_status_callback},
 )

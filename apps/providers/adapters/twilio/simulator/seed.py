@@ -1,41 +1,47 @@
-"""The Twilio accounts at the first start, and how to connect to them."""
+"""Seed data and connection details for the Twilio simulator."""
 
 from hashlib import md5
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
 
-def start(epoch: float) -> State:
-    """An account with one number for every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Create an account with one phone number for every organisation."""
     return {
-        "simulation": habits(trial=False, verified=[], stopped=[], countries_off=[]),
+        "simulation": default_settings(trial=False, verified=[], stopped=[], countries_off=[]),
         "accounts": {
-            _sid(o): {"name": o.name, "token": token(o), "number": f"+1500555{number:04d}"}
-            for number, o in enumerate(ORGANISATIONS, start=6)
+            _get_account_sid(organisation): {
+                "name": organisation.name,
+                "token": get_auth_token(organisation),
+                "number": f"+1500555{number:04d}",
+            }
+            for number, organisation in enumerate(ORGANISATIONS, start=6)
         },
         "orders": {},
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {
-        o.slug: {
-            "settings": {"account_sid": _sid(o), "sender": state["accounts"][_sid(o)]["number"]},
-            "credentials": {"auth_token": token(o)},
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {
+        organisation.slug: {
+            "settings": {
+                "account_sid": _get_account_sid(organisation),
+                "sender": state["accounts"][_get_account_sid(organisation)]["number"],
+            },
+            "credentials": {"auth_token": get_auth_token(organisation)},
             "objects": {},
         }
-        for o in ORGANISATIONS
+        for organisation in ORGANISATIONS
     }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def token(organisation: Organisation) -> str:
-    """The auth token of an organisation's account."""
+def get_auth_token(organisation: Organisation) -> str:
     return f"simulated-auth-token-{organisation.slug}"
 
 
-def _sid(organisation: Organisation) -> str:
+def _get_account_sid(organisation: Organisation) -> str:
     return f"AC{md5(organisation.slug.encode(), usedforsecurity=False).hexdigest()}"

@@ -1,47 +1,54 @@
-"""The Upstash simulator: Redis over REST, one database for each organisation's token.
+"""Upstash simulator: Redis over REST, with one database per organisation's token.
 
-A failed command answers 400 with `{"error"}`; inside a pipeline it is an item and the answer stays 200. SCAN
-gives empty batches with a cursor that goes on, and some keys twice. The read-only token may neither write nor
+A failed command returns 400 with `{"error"}`; in a pipeline the error is a list entry and the status stays 200. SCAN
+returns some empty batches with a non-zero cursor, and some duplicate keys. The read-only token can neither write nor
 SCAN.
 
-Settings: `batch` (500: most keys a SCAN gives, whatever COUNT asks), `empty_every` (3: every so many batches
-is empty; 0 never), `duplicates` (true), `read_only` (false: the usual token may no longer write), `exhausted` (false:
-the plan's daily limit is used up), `backup_seconds` (20), `maintenance` (false: no backup can be made now). Deed:
-`fill` {organisation, prefix, count}: the customer's site caches pages again.
+Settings, with defaults:
+
+- `batch` (500): maximum keys per SCAN, regardless of COUNT
+- `empty_every` (3): every nth batch is empty; 0 for never
+- `duplicates` (true)
+- `read_only` (false): the standard token loses write access
+- `exhausted` (false): the plan's daily limit is used up
+- `backup_seconds` (20)
+- `maintenance` (false): backups cannot be created
+
+Control action: `fill` {organisation, prefix, count} simulates the customer's site refilling its cache.
 """
 
 from typing import Any
 
-from apps.providers.simulation.messages import Response, answer
+from apps.providers.simulation.messages import Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator, World
+from apps.providers.simulation.world import ErrorDetails, Simulator, World
 
 from . import management
-from .rest import ROUTES, guard, mutates
-from .seed import describe, start
+from .rest import ROUTES, check_request, is_write_request
+from .seed import build_initial_state, describe_connections
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Upstash's shape."""
-    extra = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
-    return answer(refusal.status, {"error": f"ERR {refusal.message}"}, **extra)
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Upstash's format."""
+    headers = {"retry_after": refusal.retry_after} if refusal.retry_after else {}
+    return json_response(refusal.status, {"error": f"ERR {refusal.message}"}, **headers)
 
 
-def fill(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deed: keys appear as if the site had cached pages again."""
-    keys = world.state("upstash")["databases"][order["organisation"]]
-    for number in range(int(order["count"])):
-        keys[f"{order['prefix']}again-{number:05d}"] = "page"
+def fill_cache(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action: add keys as if the site had cached pages again."""
+    keys = world.state("upstash")["databases"][params["organisation"]]
+    for number in range(int(params["count"])):
+        keys[f"{params['prefix']}again-{number:05d}"] = "page"
     return {"keys": len(keys)}
 
 
 SIMULATOR = Simulator(
     slug="upstash",
-    routes=Routes().merge(management.ROUTES, ROUTES),  # a command may stand in any path, so the API's go first
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls={"fill": fill},
-    guard=guard,
-    mutates=mutates,
+    routes=Routes().merge(management.ROUTES, ROUTES),  # commands match any path, so these go first
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions={"fill": fill_cache},
+    authorize=check_request,
+    mutates=is_write_request,
 )

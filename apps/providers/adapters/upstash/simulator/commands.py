@@ -1,31 +1,31 @@
-"""The Redis commands the Upstash simulator knows, on a plain dictionary. Strings only; nothing expires."""
+"""Redis commands supported by the Upstash simulator, backed by a dict. Strings only; no expiry."""
 
 from collections.abc import Callable
 from typing import Any
 
-from .scanning import CommandError, Keys, glob, scan
+from .scanning import CommandError, Keys, compile_glob, scan
 
-CHANGING = frozenset(
+WRITE_COMMANDS = frozenset(
     {"SET", "SETEX", "MSET", "DEL", "UNLINK", "FLUSHDB", "FLUSHALL", "INCR", "INCRBY", "DECR", "EXPIRE",
      "RENAME", "GETDEL", "SETNX", "APPEND"}
 )  # fmt: skip
 
 
-def perform(command: list[str], keys: Keys, habits: dict[str, Any]) -> Any:
-    """Runs one command on `keys`; raises `CommandError`."""
+def execute_command(command: list[str], keys: Keys, settings: dict[str, Any]) -> Any:
+    """Run one command against `keys`. Raises `CommandError`."""
     if not command:
         raise CommandError("ERR empty command")
     name, arguments = str(command[0]).upper(), command[1:]
     if name == "SCAN":
-        return scan(arguments, keys, habits)
-    least, handler = known(name)
-    if len(arguments) < least:
+        return scan(arguments, keys, settings)
+    min_arguments, handler = get_command_spec(name)
+    if len(arguments) < min_arguments:
         raise CommandError(f"ERR wrong number of arguments for '{name.lower()}' command")
     return handler(keys, arguments)
 
 
-def known(name: str) -> tuple[int, Callable[[Keys, list[str]], Any]]:
-    """Least number of arguments and handler of a command; raises `CommandError` for an unknown one."""
+def get_command_spec(name: str) -> tuple[int, Callable[[Keys, list[str]], Any]]:
+    """Return a command's minimum argument count and handler. Raises `CommandError` if it is unknown."""
     if name == "SCAN":
         return 1, lambda keys, arguments: None
     if name not in COMMANDS:
@@ -36,7 +36,7 @@ def known(name: str) -> tuple[int, Callable[[Keys, list[str]], Any]]:
 
 
 def _set(keys: Keys, arguments: list[str]) -> str | None:
-    options = {word.upper() for word in arguments[2:]}
+    options = {option.upper() for option in arguments[2:]}
     if ("NX" in options and arguments[0] in keys) or ("XX" in options and arguments[0] not in keys):
         return None
     keys[arguments[0]] = arguments[1]
@@ -48,7 +48,7 @@ def _mset(keys: Keys, arguments: list[str]) -> str:
     return "OK"
 
 
-def _remove(keys: Keys, arguments: list[str]) -> int:
+def _delete(keys: Keys, arguments: list[str]) -> int:
     return sum(keys.pop(key, None) is not None for key in arguments)
 
 
@@ -57,17 +57,17 @@ def _flush(keys: Keys, arguments: list[str]) -> str:
     return "OK"
 
 
-def _increase(by: int) -> Callable[[Keys, list[str]], int]:
-    def increase(keys: Keys, arguments: list[str]) -> int:
+def _make_increment_handler(sign: int) -> Callable[[Keys, list[str]], int]:
+    def increment(keys: Keys, arguments: list[str]) -> int:
         try:
-            step = by * int(arguments[1]) if len(arguments) > 1 else by
+            step = sign * int(arguments[1]) if len(arguments) > 1 else sign
             value = int(keys.get(arguments[0], 0)) + step
         except ValueError:
             raise CommandError("ERR value is not an integer or out of range") from None
         keys[arguments[0]] = str(value)
         return value
 
-    return increase
+    return increment
 
 
 def _append(keys: Keys, arguments: list[str]) -> int:
@@ -82,9 +82,9 @@ def _rename(keys: Keys, arguments: list[str]) -> str:
     return "OK"
 
 
-def _matching(keys: Keys, arguments: list[str]) -> list[str]:
-    fits = glob(arguments[0])
-    return [key for key in keys if fits.fullmatch(key)]
+def _list_matching_keys(keys: Keys, arguments: list[str]) -> list[str]:
+    pattern = compile_glob(arguments[0])
+    return [key for key in keys if pattern.fullmatch(key)]
 
 
 COMMANDS: dict[str, tuple[int, Callable[[Keys, list[str]], Any]]] = {
@@ -95,19 +95,19 @@ COMMANDS: dict[str, tuple[int, Callable[[Keys, list[str]], Any]]] = {
     "EXISTS": (1, lambda keys, arguments: sum(key in keys for key in arguments)),
     "TYPE": (1, lambda keys, arguments: "string" if arguments[0] in keys else "none"),
     "TTL": (1, lambda keys, arguments: -1 if arguments[0] in keys else -2),
-    "KEYS": (1, _matching),
+    "KEYS": (1, _list_matching_keys),
     "DBSIZE": (0, lambda keys, arguments: len(keys)),
     "SET": (2, _set),
     "SETEX": (3, lambda keys, arguments: _set(keys, [arguments[0], arguments[2]])),
     "SETNX": (2, lambda keys, arguments: int(_set(keys, [*arguments[:2], "NX"]) is not None)),
     "MSET": (2, _mset),
-    "DEL": (1, _remove),
-    "UNLINK": (1, _remove),
+    "DEL": (1, _delete),
+    "UNLINK": (1, _delete),
     "GETDEL": (1, lambda keys, arguments: keys.pop(arguments[0], None)),
     "EXPIRE": (2, lambda keys, arguments: int(arguments[0] in keys)),
-    "INCR": (1, _increase(1)),
-    "INCRBY": (2, _increase(1)),
-    "DECR": (1, _increase(-1)),
+    "INCR": (1, _make_increment_handler(1)),
+    "INCRBY": (2, _make_increment_handler(1)),
+    "DECR": (1, _make_increment_handler(-1)),
     "APPEND": (2, _append),
     "RENAME": (2, _rename),
     "FLUSHDB": (0, _flush),

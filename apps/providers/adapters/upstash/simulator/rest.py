@@ -1,130 +1,136 @@
-"""Redis over REST: one command, many, or one in the path; who may, and in which encoding."""
+"""Simulated Redis REST endpoints: single, pipelined and in-path commands, authentication and encoding."""
 
 from base64 import b64encode
 from typing import Any
 
-from apps.providers.simulation.messages import Malformed, Request, Response, answer
+from apps.providers.simulation.messages import MalformedRequestError, Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import management
-from .commands import CHANGING, known, perform
+from .commands import WRITE_COMMANDS, execute_command, get_command_spec
 from .scanning import CommandError
 
 ROUTES = Routes()
 
 
-def mutates(request: Request) -> bool:
-    """Whether any command of the call writes, or the developer API changes something."""
-    if request.path.startswith(management.PREFIX):
+def is_write_request(request: Request) -> bool:
+    """Return True if the request has a write command or is a developer API write."""
+    if request.path.startswith(management.PATH_PREFIX):
         return request.method != "GET"
     try:
         body = request.json() if request.body else []
-    except Malformed:
+    except MalformedRequestError:
         return False
-    single = request.path.strip("/") not in ("pipeline", "multi-exec")
-    commands = [_command(request, body)] if single else body
-    return any(isinstance(c, list) and c and str(c[0]).upper() in CHANGING for c in commands)
+    is_single_command = request.path.strip("/") not in ("pipeline", "multi-exec")
+    commands = [_parse_command(request, body)] if is_single_command else body
+    return any(
+        isinstance(command, list) and command and str(command[0]).upper() in WRITE_COMMANDS for command in commands
+    )
 
 
-def guard(world: World, request: Request) -> Response | None:
-    """401 for an unknown token, 405 for other methods."""
-    if request.path.startswith(management.PREFIX):
-        return management.guard(world, request)
+def check_request(world: World, request: Request) -> Response | None:
+    """Return 401 for an unknown token, or 405 for an unsupported method."""
+    if request.path.startswith(management.PATH_PREFIX):
+        return management.check_request(world, request)
     if request.method not in ("GET", "POST", "PUT", "HEAD"):
-        return answer(405, {"error": "ERR method not allowed"})
+        return json_response(405, {"error": "ERR method not allowed"})
     state = world.state("upstash")
-    sent = _token(request)
-    if sent not in state["tokens"] and sent not in state["read_only_tokens"]:
-        return answer(401, {"error": "WRONGPASS invalid or missing auth token"})
+    token = _get_token(request)
+    if token not in state["tokens"] and token not in state["read_only_tokens"]:
+        return json_response(401, {"error": "WRONGPASS invalid or missing auth token"})
     return None
 
 
 @ROUTES.add("POST", "/pipeline", "/multi-exec")
-def pipeline(world: World, request: Request) -> Response:
-    """Many commands, each with its own result or error; `multi-exec` does all or none."""
+def run_pipeline(world: World, request: Request) -> Response:
+    """Run several commands, each with a separate result or error. `multi-exec` runs all or none."""
     commands = request.json()
-    if not isinstance(commands, list) or not all(isinstance(c, list) and c for c in commands):
-        return answer(400, {"error": "ERR failed to parse pipeline request"})
-    if request.path == "/multi-exec" and (bad := next((e for e in map(unknown, commands) if e), None)):
-        return answer(400, {"error": f"EXECABORT Transaction discarded because of: {bad}"})
-    return answer(200, [_result(world, request, command) for command in commands], **_sync(world))
+    if not isinstance(commands, list) or not all(isinstance(command, list) and command for command in commands):
+        return json_response(400, {"error": "ERR failed to parse pipeline request"})
+    if request.path == "/multi-exec" and (
+        queue_error := next((error for error in map(get_queue_error, commands) if error), None)
+    ):
+        return json_response(400, {"error": f"EXECABORT Transaction discarded because of: {queue_error}"})
+    return json_response(
+        200, [_run_command(world, request, command) for command in commands], **_build_sync_header(world)
+    )
 
 
 @ROUTES.add("POST", "/")
 @ROUTES.add("PUT", "/")
-def single(world: World, request: Request) -> Response:
-    """One command as a JSON array."""
-    result = _result(world, request, _command(request, request.json()))
-    return answer(400 if "error" in result else 200, result, **_sync(world))
+def run_single_command(world: World, request: Request) -> Response:
+    """Run one command sent as a JSON array."""
+    result = _run_command(world, request, _parse_command(request, request.json()))
+    return json_response(400 if "error" in result else 200, result, **_build_sync_header(world))
 
 
 @ROUTES.add("GET", "/")
-def hello(world: World, request: Request) -> Response:
-    """What the address answers without a command."""
-    return answer(200, "Welcome to Serverless Redis, refer to the documentation for how to use it.")
+def welcome(world: World, request: Request) -> Response:
+    """Respond to a request without a command."""
+    return json_response(200, "Welcome to Serverless Redis, refer to the documentation for how to use it.")
 
 
 @ROUTES.add("GET", "/{words:path}")
 @ROUTES.add("POST", "/{words:path}")
-def in_path(world: World, request: Request, words: str) -> Response:
-    """One command in the path: `/get/foo`; a body is its last argument."""
-    if request.path.startswith(management.PREFIX):
-        return answer(404, {"error": "not found"})
-    result = _result(world, request, _command(request, None))
-    return answer(400 if "error" in result else 200, result, **_sync(world))
+def run_path_command(world: World, request: Request, words: str) -> Response:
+    """Run a command given in the path, such as `/get/foo`. A body becomes its last argument."""
+    if request.path.startswith(management.PATH_PREFIX):
+        return json_response(404, {"error": "not found"})
+    result = _run_command(world, request, _parse_command(request, None))
+    return json_response(400 if "error" in result else 200, result, **_build_sync_header(world))
 
 
-def _token(request: Request) -> str:
-    return request.bearer() or request.first("_token")
+def _get_token(request: Request) -> str:
+    return request.bearer_token() or request.query_param("_token")
 
 
-def _command(request: Request, body: Any) -> list[Any]:
+def _parse_command(request: Request, body: Any) -> list[Any]:
     if request.path != "/":
-        from_path = request.path.strip("/").split("/")
-        return [*from_path, request.body.decode()] if request.body else from_path
+        path_parts = request.path.strip("/").split("/")
+        return [*path_parts, request.body.decode()] if request.body else path_parts
     return body if isinstance(body, list) else []
 
 
-def unknown(command: list[Any]) -> str:
-    """Why a command could not even be queued, or an empty text."""
+def get_queue_error(command: list[Any]) -> str:
+    """Return the error if a command is unknown and cannot be queued, otherwise an empty string."""
     try:
-        known(str(command[0]).upper())
+        get_command_spec(str(command[0]).upper())
     except CommandError as error:
         return str(error)
     return ""
 
 
-def _result(world: World, request: Request, command: list[Any]) -> dict[str, Any]:
+def _run_command(world: World, request: Request, command: list[Any]) -> dict[str, Any]:
     state = world.state("upstash")
-    sent = _token(request)
-    read_only = sent in state["read_only_tokens"] or state["simulation"]["read_only"]
-    keys = state["databases"][state["tokens"].get(sent) or state["read_only_tokens"][sent]]
+    token = _get_token(request)
+    read_only = token in state["read_only_tokens"] or state["simulation"]["read_only"]
+    keys = state["databases"][state["tokens"].get(token) or state["read_only_tokens"][token]]
     name = str(command[0]).upper() if command else ""
-    if read_only and (name in CHANGING or name in ("SCAN", "KEYS")):
+    if read_only and (name in WRITE_COMMANDS or name in ("SCAN", "KEYS")):
         return {"error": f"NOPERM this user has no permissions to run the '{name.lower()}' command"}
     if state["simulation"]["exhausted"]:
         return {"error": "ERR max daily request limit exceeded. Limit: 10000, Usage: 10000."}
-    before = len(keys)
+    keys_before = len(keys)
     try:
-        result = perform([str(part) for part in command], keys, state["simulation"])
+        result = execute_command([str(part) for part in command], keys, state["simulation"])
     except CommandError as error:
         return {"error": str(error)}
-    if name in CHANGING:
-        request.effect(name.lower(), arguments=len(command) - 1, keys_before=before, keys_after=len(keys))
+    if name in WRITE_COMMANDS:
+        request.record_effect(name.lower(), arguments=len(command) - 1, keys_before=keys_before, keys_after=len(keys))
     if request.headers.get("upstash-encoding", "").lower() == "base64":
-        result = _encoded(result)
+        result = _encode_base64(result)
     return {"result": result}
 
 
-def _encoded(result: Any) -> Any:
-    """Strings in base64, as the official clients ask; `OK` stays as it is."""
+def _encode_base64(result: Any) -> Any:
+    """Base64-encode strings recursively, as the official clients request. `OK` is not encoded."""
     if isinstance(result, str):
         return result if result == "OK" else b64encode(result.encode()).decode()
     if isinstance(result, list):
-        return [_encoded(item) for item in result]
+        return [_encode_base64(element) for element in result]
     return result
 
 
-def _sync(world: World) -> dict[str, str]:
+def _build_sync_header(world: World) -> dict[str, str]:
     return {"upstash_sync_token": f"sim={world.now_ms()}"}

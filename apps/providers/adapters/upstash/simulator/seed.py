@@ -1,29 +1,29 @@
-"""The Upstash databases at the first start, and how to connect to them."""
+"""Seed data and connection details for the Upstash simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS, Organisation
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-SHARE_LINKS = 1284
-DIRTY_PERCENT = 12  # of the cached share pages hold a signature that only the broken release understands
+SHARE_LINK_COUNT = 1284
+DIRTY_PERCENT = 12  # cached share pages with a signature only the broken release accepts
 
 
-def token(organisation: Organisation) -> str:
-    """The standard token of an organisation's database."""
+def get_rest_token(organisation: Organisation) -> str:
+    """Return the standard (read-write) token of an organisation's database."""
     return f"upstash-simulated-{organisation.slug}"
 
 
-def account(organisation: Organisation) -> str:
-    """E-mail and key of an organisation's account, for its developer API."""
+def get_management_credentials(organisation: Organisation) -> str:
+    """Return an organisation's `email:key` credentials for the developer API."""
     return f"operations@{organisation.slug}.example:management-simulated-{organisation.slug}"
 
 
-def start(epoch: float) -> State:
-    """A database with keys for every organisation; the portal's holds its cached share pages."""
-    databases = {o.slug: _filled(o) for o in ORGANISATIONS}
+def build_initial_state(epoch: float) -> State:
+    """Create a populated database per organisation. Motion Mavericks' holds its cached share pages."""
+    databases = {organisation.slug: _build_keys(organisation) for organisation in ORGANISATIONS}
     return {
-        "simulation": habits(
+        "simulation": default_settings(
             batch=500,
             empty_every=3,
             duplicates=True,
@@ -32,46 +32,50 @@ def start(epoch: float) -> State:
             backup_seconds=20,
             maintenance=False,
         ),
-        "tokens": {token(o): o.slug for o in ORGANISATIONS},
-        "read_only_tokens": {f"{token(o)}-read-only": o.slug for o in ORGANISATIONS},
+        "tokens": {get_rest_token(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "read_only_tokens": {
+            f"{get_rest_token(organisation)}-read-only": organisation.slug for organisation in ORGANISATIONS
+        },
         "databases": databases,
-        "accounts": {account(o): o.slug for o in ORGANISATIONS},
-        "backups": {o.slug: [] for o in ORGANISATIONS},
+        "accounts": {get_management_credentials(organisation): organisation.slug for organisation in ORGANISATIONS},
+        "backups": {organisation.slug: [] for organisation in ORGANISATIONS},
     }
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {}
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {}
     for organisation in ORGANISATIONS:
         keys = state["databases"][organisation.slug]
-        counts: dict[str, int] = {}
+        counts_by_prefix: dict[str, int] = {}
         for key in keys:
             prefix = key.partition(":")[0] + ":"
-            counts[prefix] = counts.get(prefix, 0) + 1
-        each[organisation.slug] = {
+            counts_by_prefix[prefix] = counts_by_prefix.get(prefix, 0) + 1
+        by_organisation[organisation.slug] = {
             "settings": {},
-            "credentials": {"rest_token": token(organisation)},
+            "credentials": {"rest_token": get_rest_token(organisation)},
             "objects": {
                 "keys": len(keys),
-                "prefixes": counts,
+                "prefixes": counts_by_prefix,
                 "database_id": f"db-{organisation.slug}",
-                "management": dict(zip(("email", "key"), account(organisation).split(":"), strict=True)),
+                "management": dict(
+                    zip(("email", "key"), get_management_credentials(organisation).split(":"), strict=True)
+                ),
             },
         }
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def _filled(organisation: Organisation) -> dict[str, str]:
-    keys = {f"session:{organisation.slug}:{n:04d}": "signed-in" for n in range(214)}
-    keys.update({f"rate:{organisation.slug}:{n:03d}": str(n % 60) for n in range(96)})
+def _build_keys(organisation: Organisation) -> dict[str, str]:
+    keys = {f"session:{organisation.slug}:{index:04d}": "signed-in" for index in range(214)}
+    keys.update({f"rate:{organisation.slug}:{index:03d}": str(index % 60) for index in range(96)})
     if organisation is MOTION_MAVERICKS:
-        keys.update({f"share:{n:05d}": _cached_page(n) for n in range(SHARE_LINKS)})
-        keys.update({f"milestone:{n:03d}": "cached" for n in range(41)})
+        keys.update({f"share:{index:05d}": _build_cached_page(index) for index in range(SHARE_LINK_COUNT)})
+        keys.update({f"milestone:{index:03d}": "cached" for index in range(41)})
     else:
-        keys.update({f"page:{n:03d}": "cached" for n in range(130)})
+        keys.update({f"page:{index:03d}": "cached" for index in range(130)})
     return keys
 
 
-def _cached_page(number: int) -> str:
+def _build_cached_page(number: int) -> str:
     return "signed-with-key-2" if number * 37 % 100 < DIRTY_PERCENT else "signed-with-key-1"

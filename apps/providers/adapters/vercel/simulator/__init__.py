@@ -1,37 +1,65 @@
-"""The Vercel simulator: deployments, rollback and promote jobs, aliases, domains, settings of a project.
+"""Vercel simulator: deployments, rollback and promote jobs, aliases, domains and project settings.
 
-Any version prefix (`/v9/…`) or none is accepted. A rollback answers 201 with an empty body; the job then
-moves one production address after the other and is told only to those who ask with `rollbackInfo=true`. After
-a rollback the project is pinned: a later production deployment stays STAGED until somebody promotes.
+Any version prefix (`/v9/…`), or none, is accepted. A rollback returns 201 with an empty body; its job then moves the
+production aliases one at a time and is reported only with `rollbackInfo=true`. After a rollback the project is pinned:
+later production deployments stay STAGED until one is promoted.
 
-Settings: `propagation_seconds` (6), `edge_delay_seconds` (1: how much later visitors see a move), `plan` (pro
-| hobby), `repeat` (conflict: 409 for what is already live | skipped: a job that ends so), `job_ends` (true;
-false: never), `failing_aliases` ([]), `flip_auto_assign` (false: whether a rollback also clears the project's
-public `autoAssignCustomDomains`), `rolling_release` (false; true, or {deployment, percent} of the
-new one: promote is queued and answers 202, a rollback ends it), `release_stages` ([]; such as [10, 50]: a promotion
-begins a rolling release), `rights` (full | deploy: all but variables | read), `token_days` (90; 0: for ever, null: not
-told), `build_seconds` (5: of a rebuild), `redeploy_env` (current | original: which variables a rebuild gets),
-`env_page` (100 variables), `deployments_page` (100: how many are listed at once), `sensitive_in_pull` (empty | absent),
-`sensitive_policy` (off | on: only sensitive variables can be made), `tells_deployment_env` (true: whether
-`env/pull/dpl_…` is allowed).
+Settings, with defaults:
 
-Deeds: `push` {project, version, commit?, author?, message?, deployment?, broken?, build_seconds?}, `remove`
-{deployment} (410 from then on), `fail_build` {deployment}, `pause` {project}, `add_rule`
-{project, rule, draft?} (a routing rule, live or only prepared), `move` {project, deployment} (somebody else points
-production elsewhere), `arrive` (every move under way ends now), `join` {organisation, versions, flags?} (a new
-customer; every simulator knows this deed), `look` {project}, `deliveries` {webhook} (what it gets, signed).
+- `propagation_seconds` (6)
+- `edge_delay_seconds` (1): delay before visitors see a move
+- `plan` (pro | hobby)
+- `repeat` (conflict | skipped): whether targeting the live deployment gives a 409 or a skipped job
+- `job_ends` (true): false makes jobs never finish
+- `failing_aliases` ([])
+- `flip_auto_assign` (false): whether a rollback also clears the project's `autoAssignCustomDomains`
+- `rolling_release` (false): true, or the canary's {deployment, percent}; a promotion is then queued with a 202, and a
+  rollback ends the release
+- `release_stages` ([]): e.g. [10, 50] makes a promotion start a rolling release
+- `rights` (full | deploy | read): deploy allows everything except changing variables
+- `token_days` (90): 0 never expires; null is not reported
+- `build_seconds` (5): duration of a rebuild
+- `redeploy_env` (current | original): which variables a rebuild gets
+- `env_page` (100) and `deployments_page` (100): page sizes
+- `sensitive_in_pull` (empty | absent)
+- `sensitive_policy` (off | on): whether only sensitive variables can be created
+- `tells_deployment_env` (true): whether `env/pull/dpl_…` is allowed
+
+Control actions:
+
+- `push` {project, version, commit?, author?, message?, deployment?, broken?, build_seconds?}
+- `remove` {deployment}: it returns 410 afterwards
+- `fail_build` {deployment}
+- `pause` {project}
+- `add_rule` {project, rule, draft?}: add a live or draft routing rule
+- `move` {project, deployment}: switch production outside the portal
+- `arrive`: finish all running alias jobs now
+- `join` {organisation, versions, flags?}: add a customer; supported by every simulator
+- `look` {project}
+- `deliveries` {webhook}: the webhook's signed deliveries
 """
 
-from apps.providers.simulation.messages import Response, answer
+from apps.providers.simulation.messages import Response, json_response
 from apps.providers.simulation.routing import Routes
-from apps.providers.simulation.world import Refusal, Simulator
+from apps.providers.simulation.world import ErrorDetails, Simulator
 
-from . import account, aliases, deployments, moves, projects, rolling, routes, variables, visits, webhooks
-from .access import guard, refuse_with, unversioned
-from .control_actions import DEEDS
-from .seed import describe, start
+from . import (
+    account,
+    aliases,
+    deployments,
+    production_switch,
+    projects,
+    rolling_releases,
+    routes,
+    variables,
+    visits,
+    webhooks,
+)
+from .access import build_error_response, check_request, strip_version_prefix
+from .control_actions import CONTROL_ACTIONS
+from .seed import build_initial_state, describe_connections
 
-CODES = {
+ERROR_CODES = {
     400: "bad_request",
     404: "not_found",
     405: "method_not_allowed",
@@ -41,20 +69,20 @@ CODES = {
 }
 
 
-def refuse(refusal: Refusal) -> Response:
-    """An error in Vercel's shape; a 429 always says when to come back."""
-    code = CODES.get(refusal.status, "internal_server_error" if refusal.status >= 500 else "bad_request")
+def error_response(refusal: ErrorDetails) -> Response:
+    """Build an error response in Vercel's format. A 429 always includes Retry-After."""
+    code = ERROR_CODES.get(refusal.status, "internal_server_error" if refusal.status >= 500 else "bad_request")
     if refusal.status == 429:
-        extra = {
+        headers = {
             "retry_after": refusal.retry_after or "1",
             "x_ratelimit_limit": "100",
             "x_ratelimit_remaining": "0",
         }
-        return answer(429, {"error": {"code": code, "message": refusal.message}}, **extra)
+        return json_response(429, {"error": {"code": code, "message": refusal.message}}, **headers)
     if refusal.retry_after:
         body = {"error": {"code": code, "message": refusal.message}}
-        return answer(refusal.status, body, retry_after=refusal.retry_after)
-    return refuse_with(refusal.status, code, refusal.message)
+        return json_response(refusal.status, body, retry_after=refusal.retry_after)
+    return build_error_response(refusal.status, code, refusal.message)
 
 
 SIMULATOR = Simulator(
@@ -62,8 +90,8 @@ SIMULATOR = Simulator(
     routes=Routes().merge(
         account.ROUTES,
         deployments.ROUTES,
-        moves.ROUTES,
-        rolling.ROUTES,
+        production_switch.ROUTES,
+        rolling_releases.ROUTES,
         aliases.ROUTES,
         variables.ROUTES,
         routes.ROUTES,
@@ -71,10 +99,10 @@ SIMULATOR = Simulator(
         projects.ROUTES,
         visits.ROUTES,
     ),
-    start=start,
-    describe=describe,
-    refuse=refuse,
-    controls=DEEDS,
-    path=unversioned,
-    guard=guard,
+    build_initial_state=build_initial_state,
+    describe=describe_connections,
+    error_response=error_response,
+    control_actions=CONTROL_ACTIONS,
+    normalise_path=strip_version_prefix,
+    authorize=check_request,
 )

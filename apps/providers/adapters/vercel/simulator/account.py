@@ -1,23 +1,23 @@
-"""Who am I, and which teams: what the command line asks before anything else."""
+"""Simulated user, team and token endpoints, which the Vercel CLI calls before anything else."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .access import refuse_with, team_of
+from .access import build_error_response, get_authenticated_team
 
 ROUTES = Routes()
 DAY_MS = 86_400_000
-ROLES = {"full": "MEMBER", "deploy": "CONTRIBUTOR", "read": "VIEWER"}
+ROLE_BY_ACCESS_LEVEL = {"full": "MEMBER", "deploy": "CONTRIBUTOR", "read": "VIEWER"}
 
 
 @ROUTES.add("GET", "/user", "/www/user")
-def user(world: World, request: Request) -> Response:
-    """The person behind the token."""
-    team = team_of(world, request)
-    return answer(
+def get_user(world: World, request: Request) -> Response:
+    """Return the user who owns the token."""
+    team = get_authenticated_team(world, request)
+    return json_response(
         200,
         {
             "user": {
@@ -41,28 +41,28 @@ def user(world: World, request: Request) -> Response:
 
 
 @ROUTES.add("GET", "/teams")
-def teams(world: World, request: Request) -> Response:
-    """The one team a token reaches."""
-    shown = [_team(world, team_of(world, request))]
-    return answer(200, {"teams": shown, "pagination": {"count": 1, "next": None, "prev": None}})
+def list_teams(world: World, request: Request) -> Response:
+    """List the token's teams. There is always exactly one."""
+    teams = [_serialize_team(world, get_authenticated_team(world, request))]
+    return json_response(200, {"teams": teams, "pagination": {"count": 1, "next": None, "prev": None}})
 
 
 @ROUTES.add("GET", "/teams/{name}")
-def team(world: World, request: Request, name: str) -> Response:
-    """A team by id or slug."""
-    mine = team_of(world, request)
-    if name not in (mine["id"], mine["slug"]):
-        return refuse_with(403, "forbidden", "Not authorized", teamId=name)
-    return answer(200, _team(world, mine))
+def get_team(world: World, request: Request, name: str) -> Response:
+    """Return a team by ID or slug."""
+    own_team = get_authenticated_team(world, request)
+    if name not in (own_team["id"], own_team["slug"]):
+        return build_error_response(403, "forbidden", "Not authorized", teamId=name)
+    return json_response(200, _serialize_team(world, own_team))
 
 
 @ROUTES.add("GET", "/user/tokens/{name}")
-def token(world: World, request: Request, name: str) -> Response:
-    """What the token says of itself, under the name `current`: when it ends, in milliseconds."""
-    team, days = team_of(world, request), world.settings("vercel")["token_days"]
-    if name != "current" or days is None:
-        return refuse_with(403, "forbidden", "Not authorized")
-    shown = {
+def get_token(world: World, request: Request, name: str) -> Response:
+    """Return the metadata of the `current` token, including its expiry in Unix milliseconds."""
+    team, valid_days = get_authenticated_team(world, request), world.settings("vercel")["token_days"]
+    if name != "current" or valid_days is None:
+        return build_error_response(403, "forbidden", "Not authorized")
+    payload = {
         "id": "tok_simulated",
         "name": "Rollback Portal",
         "type": "token",
@@ -71,30 +71,32 @@ def token(world: World, request: Request, name: str) -> Response:
         "activeAt": world.now_ms(),
         "createdAt": 0,
     }
-    if days:
-        shown["expiresAt"] = world.now_ms() + int(days * DAY_MS)
-    return answer(200, {"token": shown})
+    if valid_days:
+        payload["expiresAt"] = world.now_ms() + int(valid_days * DAY_MS)
+    return json_response(200, {"token": payload})
 
 
 @ROUTES.add("GET", "/teams/{name}/members")
-def members(world: World, request: Request, name: str) -> Response:
-    """Members of the team: the token's own user, with the role that may move production."""
-    mine = team_of(world, request)
-    role = ROLES[world.settings("vercel")["rights"]]
-    return answer(200, {"members": [{"uid": mine["user"], "role": role}], "pagination": {"count": 1, "next": None}})
+def list_members(world: World, request: Request, name: str) -> Response:
+    """List the team's only member: the token's user, with the role given by the `rights` setting."""
+    own_team = get_authenticated_team(world, request)
+    role = ROLE_BY_ACCESS_LEVEL[world.settings("vercel")["rights"]]
+    return json_response(
+        200, {"members": [{"uid": own_team["user"], "role": role}], "pagination": {"count": 1, "next": None}}
+    )
 
 
-def _team(world: World, record: dict[str, Any]) -> dict[str, Any]:
+def _serialize_team(world: World, team: dict[str, Any]) -> dict[str, Any]:
     plan = world.settings("vercel")["plan"]
-    role = ROLES[world.settings("vercel")["rights"]]
+    role = ROLE_BY_ACCESS_LEVEL[world.settings("vercel")["rights"]]
     return {
-        "id": record["id"],
-        "slug": record["slug"],
-        "name": record["name"],
+        "id": team["id"],
+        "slug": team["slug"],
+        "name": team["name"],
         "avatar": None,
         "createdAt": 0,
         "updatedAt": 0,
-        "creatorId": record["user"],
+        "creatorId": team["user"],
         "description": None,
         "stagingPrefix": "",
         "billing": {"plan": plan},
@@ -106,7 +108,7 @@ def _team(world: World, record: dict[str, Any]) -> dict[str, Any]:
             "confirmed": True,
             "created": 0,
             "createdAt": 0,
-            "uid": record["user"],
-            "teamId": record["id"],
+            "uid": team["user"],
+            "teamId": team["id"],
         },
     }

@@ -1,136 +1,144 @@
-"""What happens at Vercel by other hands: a push, a removed deployment, somebody moving production."""
+"""Control actions that simulate Vercel activity outside the portal, such as pushes and manual switches."""
 
 import hashlib
 from collections.abc import Callable
 from typing import Any
 
 from apps.providers.simulation import traffic
-from apps.providers.simulation.organisations import Release, ordered
+from apps.providers.simulation.organisations import Release, organisation_from_params
 from apps.providers.simulation.world import World
 
 from . import routes, variables, webhooks
-from .seed import add, described, new_deployment
+from .seed import add_organisation, build_deployment, describe_connection
 
 
-def push(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """A new production deployment; on a pinned project it stays STAGED, else it goes live."""
+def push_release(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Create a production deployment. It goes live unless the project is pinned, where it stays STAGED."""
     state = world.state("vercel")
-    project = state["projects"][order["project"]]
-    number = sum(1 for d in state["deployments"].values() if d["project"] == project["id"]) + 1
+    project = state["projects"][params["project"]]
+    number = sum(1 for existing in state["deployments"].values() if existing["project"] == project["id"]) + 1
     release = Release(
-        version=order["version"],
-        deployment=order.get("deployment") or f"dpl_{project['name'].title().replace('-', '')}{number:02d}",
-        commit=order.get("commit") or hashlib.sha256(f"{project['id']}{number}".encode()).hexdigest()[:7],
-        author=order.get("author") or "Tom Okafor",
+        version=params["version"],
+        deployment=params.get("deployment") or f"dpl_{project['name'].title().replace('-', '')}{number:02d}",
+        commit=params.get("commit") or hashlib.sha256(f"{project['id']}{number}".encode()).hexdigest()[:7],
+        author=params.get("author") or "Tom Okafor",
         age=0,
-        message=order.get("message") or f"Release {order['version']}",
-        broken=bool(order.get("broken")),
+        message=params.get("message") or f"Release {params['version']}",
+        broken=bool(params.get("broken")),
         state="STAGED",
     )
-    ready_at = world.now_ms() + int(float(order.get("build_seconds", 0)) * 1000)
-    deployment = {**new_deployment(project, release, ready_at, ready="BUILDING"), "ready_at": ready_at}
+    ready_at = world.now_ms() + int(float(params.get("build_seconds", 0)) * 1000)
+    deployment = {**build_deployment(project, release, ready_at, ready_state="BUILDING"), "ready_at": ready_at}
     deployment["substate"] = None
-    deployment["env"] = variables.now(project, "production")
-    deployment["meta"].update(order.get("meta") or {})
+    deployment["env"] = variables.get_current_values(project, "production")
+    deployment["meta"].update(params.get("meta") or {})
     state["deployments"][release.deployment] = deployment
     traffic.finish_builds(state, world.now_ms())
     return {"deployment": release.deployment, "substate": deployment["substate"]}
 
 
-def remove(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Deletes a deployment; from then on it is 410."""
-    world.state("vercel")["deployments"][order["deployment"]]["removed"] = True
-    return {"removed": order["deployment"]}
+def delete_deployment(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Delete a deployment, so that it returns 410 afterwards."""
+    world.state("vercel")["deployments"][params["deployment"]]["removed"] = True
+    return {"removed": params["deployment"]}
 
 
-def fail_build(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Lets the build of a deployment that is not ready yet end with an error."""
-    deployment = world.state("vercel")["deployments"][order["deployment"]]
+def fail_build(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Fail the build of a deployment that is not ready yet."""
+    deployment = world.state("vercel")["deployments"][params["deployment"]]
     if deployment["state"] == "READY":
         raise LookupError(f"{deployment['id']} is built already.")
     deployment["state"], deployment["ready_at"] = "ERROR", None
     return {"state": "ERROR"}
 
 
-def move(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody else points every production address to another deployment, at once and without a job.
+def switch_production(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Point every production alias at a deployment immediately, without an alias job.
 
-    What is under way has ended by then: else its last moves would leave the addresses apart for ever.
+    Any running job is finished first; otherwise its remaining moves would leave the aliases permanently inconsistent.
     """
     state = world.state("vercel")
-    project = state["projects"][order["project"]]
-    if order["deployment"] not in state["deployments"]:
-        raise LookupError(f"No deployment {order['deployment']!r}.")
+    project = state["projects"][params["project"]]
+    if params["deployment"] not in state["deployments"]:
+        raise LookupError(f"No deployment {params['deployment']!r}.")
     if project["job"]:
-        traffic.end_job(project, world.now_ms())
+        traffic.complete_job(project, world.now_ms())
     for alias in project["aliases"]:
-        traffic.point(project, alias, order["deployment"], world.now_ms())
-    return {"live": traffic.current(project)}
+        traffic.assign_alias(project, alias, params["deployment"], world.now_ms())
+    return {"live": traffic.get_current_deployment_id(project)}
 
 
-def arrive(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Moves that are under way end now, those of every project, also where they would never have."""
-    now = world.now_ms()
-    moving = [one for one in world.state("vercel")["projects"].values() if traffic.running(one, now)]
-    for project in moving:
-        traffic.end_job(project, now)
-    return {"arrived": [project["id"] for project in moving]}
+def finish_alias_jobs(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Finish every project's running alias job now, including jobs configured never to end."""
+    now_ms = world.now_ms()
+    busy_projects = [
+        candidate
+        for candidate in world.state("vercel")["projects"].values()
+        if traffic.has_running_job(candidate, now_ms)
+    ]
+    for project in busy_projects:
+        traffic.complete_job(project, now_ms)
+    return {"arrived": [project["id"] for project in busy_projects]}
 
 
-def join(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """A new customer with a project of its own; returns how to connect to it."""
-    state, organisation = world.state("vercel"), ordered(order)
-    add(state, organisation, world.now())
-    return described(state, organisation)
+def add_customer(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Add a customer with a new project and return its connection details."""
+    state, organisation = world.state("vercel"), organisation_from_params(params)
+    add_organisation(state, organisation, world.now())
+    return describe_connection(state, organisation)
 
 
-def look(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """What is live at a project, once a job that is due has moved it."""
-    project = world.state("vercel")["projects"][order["project"]]
-    traffic.settle(project, world.now_ms())
-    return {"live": traffic.converged(project), "moving": traffic.running(project, world.now_ms())}
+def inspect_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Return the project's live deployment, after applying any alias moves that are due."""
+    project = world.state("vercel")["projects"][params["project"]]
+    traffic.apply_due_moves(project, world.now_ms())
+    return {
+        "live": traffic.get_converged_deployment_id(project),
+        "moving": traffic.has_running_job(project, world.now_ms()),
+    }
 
 
-def pause(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody pauses the project."""
-    world.state("vercel")["projects"][order["project"]].update(paused=True, autoAssignCustomDomains=False)
+def pause_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    world.state("vercel")["projects"][params["project"]].update(paused=True, autoAssignCustomDomains=False)
     return {"paused": True}
 
 
-def configure(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody changes the project's settings, named as in Vercel's API."""
-    wanted = {name: value for name, value in order.items() if name != "project"}
-    world.state("vercel")["projects"][order["project"]].update(wanted)
-    return wanted
+def configure_project(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Update project settings, using the field names of Vercel's API."""
+    project_settings = {name: value for name, value in params.items() if name != "project"}
+    world.state("vercel")["projects"][params["project"]].update(project_settings)
+    return project_settings
 
 
-def roll_out(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """A rolling release gives a deployment a part of the traffic: {deployment, percent, stages}."""
-    release = {"deployment": order["deployment"], "percent": order["percent"]}
-    world.settings("vercel").update(rolling_release=release, release_stages=order["stages"])
+def start_rolling_release(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Start a rolling release from {deployment, percent, stages}."""
+    release = {"deployment": params["deployment"], "percent": params["percent"]}
+    world.settings("vercel").update(rolling_release=release, release_stages=params["stages"])
     return release
 
 
-def add_rule(world: World, order: dict[str, Any]) -> dict[str, Any]:
-    """Somebody adds a routing rule: a draft, and live too unless `draft` says otherwise."""
-    project = world.state("vercel")["projects"][order["project"]]
-    made = routes.stage(world, project, [*routes.newest(project), routes.made(world, project, order["rule"])])
-    if not order.get("draft"):
-        routes.publish(world, project, made)
-    return {"version": made["id"]}
+def add_routing_rule(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Add a routing rule and publish it, unless `draft` is set."""
+    project = world.state("vercel")["projects"][params["project"]]
+    draft_version = routes.stage_rules(
+        world, project, [*routes.get_working_rules(project), routes.build_rule(world, project, params["rule"])]
+    )
+    if not params.get("draft"):
+        routes.publish_version(world, project, draft_version)
+    return {"version": draft_version["id"]}
 
 
-DEEDS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
-    "push": push,
-    "remove": remove,
+CONTROL_ACTIONS: dict[str, Callable[[World, dict[str, Any]], Any]] = {
+    "push": push_release,
+    "remove": delete_deployment,
     "fail_build": fail_build,
-    "move": move,
-    "pause": pause,
-    "configure": configure,
-    "roll_out": roll_out,
-    "add_rule": add_rule,
-    "arrive": arrive,
-    "deliveries": webhooks.deliveries,
-    "join": join,
-    "look": look,
+    "move": switch_production,
+    "pause": pause_project,
+    "configure": configure_project,
+    "roll_out": start_rolling_release,
+    "add_rule": add_routing_rule,
+    "arrive": finish_alias_jobs,
+    "deliveries": webhooks.list_deliveries,
+    "join": add_customer,
+    "look": inspect_project,
 }

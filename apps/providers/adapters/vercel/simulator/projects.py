@@ -1,106 +1,132 @@
-"""Projects and their domains: read, switch automatic assignment, pause."""
+"""Simulated endpoints for projects and their domains, auto-assignment and pausing."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import serializers
-from .access import Refused, project_of, team_of
+from .access import VercelApiError, get_authenticated_team, require_project
 
 ROUTES = Routes()
-SKEW = ("skewProtectionBoundaryAt", "skewProtectionMaxAge")
+SKEW_PROTECTION_FIELDS = ("skewProtectionBoundaryAt", "skewProtectionMaxAge")
 
 
 @ROUTES.add("GET", "/projects")
-def index(world: World, request: Request) -> Response:
-    """The team's projects."""
-    team = team_of(world, request)
+def list_projects(world: World, request: Request) -> Response:
+    team = get_authenticated_team(world, request)
     state = world.state("vercel")
-    found = [
-        serializers.project(state, project_of(world, request, p["id"]), world.now_ms(), rollback_info=False)
-        for p in state["projects"].values()
-        if p["accountId"] == team["id"]
+    projects = [
+        serializers.serialize_project(
+            state, require_project(world, request, project["id"]), world.now_ms(), rollback_info=False
+        )
+        for project in state["projects"].values()
+        if project["accountId"] == team["id"]
     ]
-    return answer(200, {"projects": found, "pagination": {"count": len(found), "next": None, "prev": None}})
+    return json_response(
+        200, {"projects": projects, "pagination": {"count": len(projects), "next": None, "prev": None}}
+    )
 
 
 @ROUTES.add("GET", "/projects/{name}")
-def show(world: World, request: Request, name: str) -> Response:
-    """One project; `rollbackInfo=true` adds its latest alias job."""
-    record = project_of(world, request, name)
-    asked = request.first("rollbackInfo") == "true"
-    return answer(200, serializers.project(world.state("vercel"), record, world.now_ms(), rollback_info=asked))
+def get_project(world: World, request: Request, name: str) -> Response:
+    """Return a project. `rollbackInfo=true` adds its latest alias job."""
+    project = require_project(world, request, name)
+    include_job = request.query_param("rollbackInfo") == "true"
+    return json_response(
+        200, serializers.serialize_project(world.state("vercel"), project, world.now_ms(), rollback_info=include_job)
+    )
 
 
 @ROUTES.add("PATCH", "/projects/{name}")
-def change(world: World, request: Request, name: str) -> Response:
-    """Switches the automatic assignment of production domains, and skew protection."""
-    record, asked = project_of(world, request, name), request.object()
-    if unknown := asked.keys() - {"autoAssignCustomDomains", *SKEW}:
-        raise Refused(400, "bad_request", f"Invalid request: should NOT have additional property `{min(unknown)}`.")
-    if changed := {key: asked[key] for key in SKEW if key in asked}:
-        record.update(changed)
-        request.effect("skew_protection", project=record["id"], **changed)
-    wanted = asked.get("autoAssignCustomDomains")
-    if isinstance(wanted, bool):
-        record["autoAssignCustomDomains"] = wanted
-        record["pinned"] = not wanted
-        request.effect("auto_assign", project=record["id"], on=wanted)
-    return answer(200, serializers.project(world.state("vercel"), record, world.now_ms(), rollback_info=False))
+def update_project(world: World, request: Request, name: str) -> Response:
+    """Update the auto-assignment of production domains and the skew protection settings."""
+    project, payload = require_project(world, request, name), request.json_object()
+    if unknown_fields := payload.keys() - {"autoAssignCustomDomains", *SKEW_PROTECTION_FIELDS}:
+        raise VercelApiError(
+            400, "bad_request", f"Invalid request: should NOT have additional property `{min(unknown_fields)}`."
+        )
+    if skew_settings := {key: payload[key] for key in SKEW_PROTECTION_FIELDS if key in payload}:
+        project.update(skew_settings)
+        request.record_effect("skew_protection", project=project["id"], **skew_settings)
+    auto_assign = payload.get("autoAssignCustomDomains")
+    if isinstance(auto_assign, bool):
+        project["autoAssignCustomDomains"] = auto_assign
+        project["pinned"] = not auto_assign
+        request.record_effect("auto_assign", project=project["id"], on=auto_assign)
+    return json_response(
+        200, serializers.serialize_project(world.state("vercel"), project, world.now_ms(), rollback_info=False)
+    )
 
 
 @ROUTES.add("POST", "/projects/{name}/pause", "/projects/{name}/unpause")
-def pause(world: World, request: Request, name: str) -> Response:
-    """Stops or restarts serving; a paused project assigns no domains to new releases, an unpaused one does."""
-    record = project_of(world, request, name)
-    record["paused"] = request.path.endswith("/pause")
-    record["autoAssignCustomDomains"] = not record["paused"]
-    request.effect("pause" if record["paused"] else "unpause", project=record["id"])
-    return empty(200)
+def set_paused(world: World, request: Request, name: str) -> Response:
+    """Pause or unpause a project. Pausing disables domain auto-assignment; unpausing enables it."""
+    project = require_project(world, request, name)
+    project["paused"] = request.path.endswith("/pause")
+    project["autoAssignCustomDomains"] = not project["paused"]
+    request.record_effect("pause" if project["paused"] else "unpause", project=project["id"])
+    return empty_response(200)
 
 
 @ROUTES.add("GET", "/projects/{name}/domains")
-def domains(world: World, request: Request, name: str) -> Response:
-    """The project's production domains."""
-    record = project_of(world, request, name)
-    found = [
-        {"name": alias, "apexName": alias.split(".", 1)[-1], "projectId": record["id"], "redirect": None,
-         "redirectStatusCode": None, "gitBranch": None, "verified": True}
-        for alias in record["aliases"]
-    ]  # fmt: skip
-    return answer(200, {"domains": found, "pagination": {"count": len(found), "next": None, "prev": None}})
+def list_project_domains(world: World, request: Request, name: str) -> Response:
+    """List the project's production domains."""
+    project = require_project(world, request, name)
+    domains = [
+        {
+            "name": alias,
+            "apexName": alias.split(".", 1)[-1],
+            "projectId": project["id"],
+            "redirect": None,
+            "redirectStatusCode": None,
+            "gitBranch": None,
+            "verified": True,
+        }
+        for alias in project["aliases"]
+    ]
+    return json_response(200, {"domains": domains, "pagination": {"count": len(domains), "next": None, "prev": None}})
 
 
 @ROUTES.add("GET", "/domains")
-def team_domains(world: World, request: Request) -> Response:
-    """The domains under which the team's addresses are."""
-    team = team_of(world, request)
-    mine = [record for record in world.state("vercel")["projects"].values() if record["accountId"] == team["id"]]
-    names = sorted({".".join(alias.split(".")[-2:]) for record in mine for alias in record["aliases"]})
-    found = [_domain(team, record["createdAt"], name) for record in mine[:1] for name in names]
-    return answer(200, {"domains": found, "pagination": {"count": len(found), "next": None, "prev": None}})
+def list_team_domains(world: World, request: Request) -> Response:
+    """List the apex domains of the team's aliases."""
+    team = get_authenticated_team(world, request)
+    team_projects = [
+        project for project in world.state("vercel")["projects"].values() if project["accountId"] == team["id"]
+    ]
+    apex_domains = sorted(
+        {".".join(alias.split(".")[-2:]) for project in team_projects for alias in project["aliases"]}
+    )
+    domains = [
+        _serialize_domain(team, project["createdAt"], name) for project in team_projects[:1] for name in apex_domains
+    ]
+    return json_response(200, {"domains": domains, "pagination": {"count": len(domains), "next": None, "prev": None}})
 
 
 @ROUTES.add("GET", "/domains/{name}")
-def domain(world: World, request: Request, name: str) -> Response:
-    """A domain of the team, as the command line asks before it sets an alias."""
-    team = team_of(world, request)
-    for record in world.state("vercel")["projects"].values():
-        if record["accountId"] == team["id"] and any(a == name or a.endswith(f".{name}") for a in record["aliases"]):
-            return answer(200, {"domain": {"id": name, "name": name, "verified": True, "serviceType": "external"}})
-    raise Refused(404, "not_found", "The domain was not found.")
+def get_domain(world: World, request: Request, name: str) -> Response:
+    """Return a team domain. The Vercel CLI requests it before setting an alias."""
+    team = get_authenticated_team(world, request)
+    for project in world.state("vercel")["projects"].values():
+        if project["accountId"] == team["id"] and any(
+            alias == name or alias.endswith(f".{name}") for alias in project["aliases"]
+        ):
+            return json_response(
+                200, {"domain": {"id": name, "name": name, "verified": True, "serviceType": "external"}}
+            )
+    raise VercelApiError(404, "not_found", "The domain was not found.")
 
 
 @ROUTES.add("GET", "/projects/{name}/custom-environments")
-def environments(world: World, request: Request, name: str) -> Response:
-    """No environments beside production and preview."""
-    project_of(world, request, name)
-    return answer(200, {"environments": []})
+def list_custom_environments(world: World, request: Request, name: str) -> Response:
+    """Return an empty list: only production and preview exist."""
+    require_project(world, request, name)
+    return json_response(200, {"environments": []})
 
 
-def _domain(team: dict[str, Any], created: int, name: str) -> dict[str, Any]:
+def _serialize_domain(team: dict[str, Any], created_ms: int, name: str) -> dict[str, Any]:
     return {
         "id": name,
         "name": name,
@@ -109,7 +135,7 @@ def _domain(team: dict[str, Any], created: int, name: str) -> dict[str, Any]:
         "nameservers": [],
         "intendedNameservers": [],
         "creator": {"id": team["user"], "username": team["slug"], "email": f"deploys@{team['slug']}.example"},
-        "createdAt": created,
+        "createdAt": created_ms,
         "boughtAt": None,
         "expiresAt": None,
         "renew": False,

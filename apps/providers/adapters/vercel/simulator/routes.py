@@ -1,116 +1,134 @@
-"""Routing rules of a project: every change makes a draft, and a draft goes live when it is published."""
+"""Simulated project routing rules. Every change goes into a draft, which is live once published."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .access import Refused, project_of
+from .access import VercelApiError, require_project
 
 ROUTES = Routes()
-MOST_RULES = 1000
-Record = dict[str, Any]
+MAX_RULES = 1000
+JsonObject = dict[str, Any]
 
 
 @ROUTES.add("GET", "/projects/{project}/routes")
-def index(world: World, request: Request, project: str) -> Response:
-    """The rules of the version asked for, else of the draft, else of what is live."""
-    record = project_of(world, request, project)
-    version = _version(record, request.first("versionId")) if request.first("versionId") else _newest(record)
+def list_rules(world: World, request: Request, project: str) -> Response:
+    """List the rules of the requested version, falling back to the draft and then the live version."""
+    project_state = require_project(world, request, project)
+    version = (
+        _require_version(project_state, request.query_param("versionId"))
+        if request.query_param("versionId")
+        else _get_working_version(project_state)
+    )
     rules = version["rules"] if version else []
-    limit = {"maxRoutes": MOST_RULES, "currentRoutes": len(rules)}
-    return answer(200, {"routes": rules, "version": _shown(version) if version else None, "limit": limit})
+    limit = {"maxRoutes": MAX_RULES, "currentRoutes": len(rules)}
+    return json_response(
+        200, {"routes": rules, "version": _serialize_version(version) if version else None, "limit": limit}
+    )
 
 
 @ROUTES.add("GET", "/projects/{project}/routes/versions")
-def versions(world: World, request: Request, project: str) -> Response:
-    """Every version, the newest first."""
-    record = project_of(world, request, project)
-    return answer(200, {"versions": [_shown(version) for version in reversed(record["routes"])]})
+def list_versions(world: World, request: Request, project: str) -> Response:
+    """List all versions, newest first."""
+    project_state = require_project(world, request, project)
+    return json_response(
+        200, {"versions": [_serialize_version(version) for version in reversed(project_state["routes"])]}
+    )
 
 
 @ROUTES.add("POST", "/projects/{project}/routes/versions")
-def decide(world: World, request: Request, project: str) -> Response:
-    """Publishes the draft, discards it, or brings an earlier version back."""
-    record, body = project_of(world, request, project), request.object()
-    version, action = _version(record, str(body.get("id", ""))), body.get("action")
+def update_version(world: World, request: Request, project: str) -> Response:
+    """Publish the draft, discard it, or restore an earlier version."""
+    project_state, body = require_project(world, request, project), request.json_object()
+    version, action = _require_version(project_state, str(body.get("id", ""))), body.get("action")
     if action not in ("promote", "restore", "discard"):
-        raise Refused(400, "bad_request", "Invalid request: `action` should be promote, restore or discard.")
+        raise VercelApiError(400, "bad_request", "Invalid request: `action` should be promote, restore or discard.")
     if (action == "restore") is version["isStaging"]:
-        raise Refused(400, "bad_request", f"The version cannot be {action}d: it is {_kind(version)}.")
+        raise VercelApiError(
+            400, "bad_request", f"The version cannot be {action}d: it is {_describe_version_state(version)}."
+        )
     if action == "discard":
-        record["routes"].remove(version)
+        project_state["routes"].remove(version)
     else:
-        publish(world, record, version)
-    request.effect(f"{action}_routes", project=record["id"], version=version["id"])
-    return answer(200, {"version": _shown(version)})
+        publish_version(world, project_state, version)
+    request.record_effect(f"{action}_routes", project=project_state["id"], version=version["id"])
+    return json_response(200, {"version": _serialize_version(version)})
 
 
 @ROUTES.add("POST", "/projects/{project}/routes")
-def add(world: World, request: Request, project: str) -> Response:
-    """Adds a rule to the draft, at its start or its end."""
-    record, body = project_of(world, request, project), request.object()
-    rule = made(world, record, body.get("route") or {})
+def add_rule(world: World, request: Request, project: str) -> Response:
+    """Add a rule at the start or end of the draft."""
+    project_state, body = require_project(world, request, project), request.json_object()
+    rule = build_rule(world, project_state, body.get("route") or {})
     at_start = (body.get("position") or {}).get("placement") == "start"
-    rules = [rule, *newest(record)] if at_start else [*newest(record), rule]
-    version = stage(world, record, rules)
-    request.effect("stage_route", project=record["id"], rule=rule["name"])
-    return answer(200, {"route": rule, "version": _shown(version)})
+    rules = [rule, *get_working_rules(project_state)] if at_start else [*get_working_rules(project_state), rule]
+    version = stage_rules(world, project_state, rules)
+    request.record_effect("stage_route", project=project_state["id"], rule=rule["name"])
+    return json_response(200, {"route": rule, "version": _serialize_version(version)})
 
 
 @ROUTES.add("PATCH", "/projects/{project}/routes/{name}")
-def edit(world: World, request: Request, project: str, name: str) -> Response:
-    """Replaces a rule in the draft."""
-    record, body = project_of(world, request, project), request.object()
-    _known(record, [name])
-    rule = {**made(world, record, body.get("route") or {}), "id": name}
-    version = stage(world, record, [rule if old["id"] == name else old for old in newest(record)])
-    request.effect("stage_route", project=record["id"], rule=rule["name"])
-    return answer(200, {"route": rule, "version": _shown(version)})
+def replace_rule(world: World, request: Request, project: str, name: str) -> Response:
+    """Replace a rule in the draft."""
+    project_state, body = require_project(world, request, project), request.json_object()
+    _require_rules(project_state, [name])
+    rule = {**build_rule(world, project_state, body.get("route") or {}), "id": name}
+    version = stage_rules(
+        world,
+        project_state,
+        [rule if existing_rule["id"] == name else existing_rule for existing_rule in get_working_rules(project_state)],
+    )
+    request.record_effect("stage_route", project=project_state["id"], rule=rule["name"])
+    return json_response(200, {"route": rule, "version": _serialize_version(version)})
 
 
 @ROUTES.add("DELETE", "/projects/{project}/routes")
-def delete(world: World, request: Request, project: str) -> Response:
-    """Takes rules out of the draft."""
-    record = project_of(world, request, project)
-    gone = [str(name) for name in request.object().get("routeIds") or []]
-    _known(record, gone)
-    version = stage(world, record, [old for old in newest(record) if old["id"] not in gone])
-    request.effect("stage_route", project=record["id"], removed=gone)
-    return answer(200, {"deletedCount": len(gone), "version": _shown(version)})
+def delete_rules(world: World, request: Request, project: str) -> Response:
+    """Remove rules from the draft."""
+    project_state = require_project(world, request, project)
+    rule_ids = [str(rule_id) for rule_id in request.json_object().get("routeIds") or []]
+    _require_rules(project_state, rule_ids)
+    version = stage_rules(
+        world,
+        project_state,
+        [existing_rule for existing_rule in get_working_rules(project_state) if existing_rule["id"] not in rule_ids],
+    )
+    request.record_effect("stage_route", project=project_state["id"], removed=rule_ids)
+    return json_response(200, {"deletedCount": len(rule_ids), "version": _serialize_version(version)})
 
 
-def newest(project: Record) -> list[Record]:
-    """The rules of the draft, else those that are live."""
-    version = _newest(project)
+def get_working_rules(project: JsonObject) -> list[JsonObject]:
+    """Return the draft's rules, or the live rules if there is no draft."""
+    version = _get_working_version(project)
     return list(version["rules"]) if version else []
 
 
-def made(world: World, project: Record, given: Record) -> Record:
-    """A rule out of what was sent; raises `Refused` for one without a name or a source."""
-    route = given.get("route") or {}
-    if not given.get("name") or not route.get("src"):
-        raise Refused(400, "bad_request", "Invalid request: `route` needs a `name` and a `src`.")
+def build_rule(world: World, project: JsonObject, payload: JsonObject) -> JsonObject:
+    """Build a rule from a request payload. Raises a 400 error if it has no name or source."""
+    route = payload.get("route") or {}
+    if not payload.get("name") or not route.get("src"):
+        raise VercelApiError(400, "bad_request", "Invalid request: `route` needs a `name` and a `src`.")
     status = route.get("status")
-    kind = "redirect" if status and 300 <= status < 400 else "set_status" if status else "rewrite"
+    route_type = "redirect" if status and 300 <= status < 400 else "set_status" if status else "rewrite"
     return {
         "id": f"route_{world.now_ms()}{sum(len(version['rules']) for version in project['routes'])}",
-        "name": given["name"],
-        "description": given.get("description", ""),
-        "enabled": given.get("enabled", True),
+        "name": payload["name"],
+        "description": payload.get("description", ""),
+        "enabled": payload.get("enabled", True),
         "staged": True,
         "route": route,
         "rawSrc": route["src"],
         "rawDest": route.get("dest"),
-        "srcSyntax": given.get("srcSyntax", "regex"),
-        "routeType": kind,
+        "srcSyntax": payload.get("srcSyntax", "regex"),
+        "routeType": route_type,
     }
 
 
-def stage(world: World, project: Record, rules: list[Record]) -> Record:
-    """Puts rules into the draft, a new one where there is none; returns the draft."""
-    draft: Record | None = next((version for version in project["routes"] if version["isStaging"]), None)
+def stage_rules(world: World, project: JsonObject, rules: list[JsonObject]) -> JsonObject:
+    """Store the rules in the draft, creating it if needed, and return the draft."""
+    draft: JsonObject | None = next((version for version in project["routes"] if version["isStaging"]), None)
     if draft is None:
         draft = {"id": f"rv_{project['id']}{len(project['routes']) + 1}", "isStaging": True, "isLive": False}
         project["routes"].append(draft)
@@ -118,38 +136,38 @@ def stage(world: World, project: Record, rules: list[Record]) -> Record:
     return draft
 
 
-def publish(world: World, project: Record, version: Record) -> None:
-    """Makes a version the one that visitors get."""
-    for other in project["routes"]:
-        other["isLive"] = False
+def publish_version(world: World, project: JsonObject, version: JsonObject) -> None:
+    """Make a version live."""
+    for other_version in project["routes"]:
+        other_version["isLive"] = False
     rules = [{**rule, "staged": False} for rule in version["rules"]]
     version.update(isStaging=False, isLive=True, rules=rules, lastModified=world.now_ms())
 
 
-def _newest(project: Record) -> Record | None:
-    marks = ("isStaging", "isLive")
-    return next((version for mark in marks for version in project["routes"] if version[mark]), None)
+def _get_working_version(project: JsonObject) -> JsonObject | None:
+    flags = ("isStaging", "isLive")
+    return next((version for flag in flags for version in project["routes"] if version[flag]), None)
 
 
-def _version(project: Record, name: str) -> Record:
+def _require_version(project: JsonObject, version_id: str) -> JsonObject:
     for version in project["routes"]:
-        if version["id"] == name:
-            found: Record = version
-            return found
-    raise Refused(404, "not_found", "The version was not found.")
+        if version["id"] == version_id:
+            match: JsonObject = version
+            return match
+    raise VercelApiError(404, "not_found", "The version was not found.")
 
 
-def _known(project: Record, names: list[str]) -> None:
-    there = {rule["id"] for rule in newest(project)}
-    if missing := [name for name in names if name not in there]:
-        raise Refused(404, "not_found", f"The route {missing[0]} was not found.")
+def _require_rules(project: JsonObject, rule_ids: list[str]) -> None:
+    existing_ids = {rule["id"] for rule in get_working_rules(project)}
+    if missing_ids := [rule_id for rule_id in rule_ids if rule_id not in existing_ids]:
+        raise VercelApiError(404, "not_found", f"The route {missing_ids[0]} was not found.")
 
 
-def _kind(version: Record) -> str:
+def _describe_version_state(version: JsonObject) -> str:
     return "a draft" if version["isStaging"] else "published"
 
 
-def _shown(version: Record) -> Record:
+def _serialize_version(version: JsonObject) -> JsonObject:
     return {
         "id": version["id"],
         "s3Key": f"routes/{version['id']}.json",

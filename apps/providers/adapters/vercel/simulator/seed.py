@@ -1,19 +1,19 @@
-"""The Vercel world at the first start, and how to connect to it."""
+"""Seed data and connection details for the Vercel simulator."""
 
 from typing import Any
 
 from apps.providers.simulation.organisations import ORGANISATIONS, Organisation, Release
-from apps.providers.simulation.world import State, habits
+from apps.providers.simulation.world import State, default_settings
 
-from . import first_variables
+from . import seed_variables
 
-BUILD_MS = 95_000  # from push to ready, as in a small Next.js project
+BUILD_MS = 95_000  # push to ready, typical of a small Next.js project
 
 
-def start(epoch: float) -> State:
-    """Teams, projects, deployments and addresses of every organisation."""
+def build_initial_state(epoch: float) -> State:
+    """Create the team, project, deployments and aliases of every organisation."""
     state: State = {
-        "simulation": habits(
+        "simulation": default_settings(
             propagation_seconds=6,
             edge_delay_seconds=1,
             plan="pro",
@@ -41,43 +41,43 @@ def start(epoch: float) -> State:
         "events": [],
     }
     for organisation in ORGANISATIONS:
-        add(state, organisation, epoch)
+        add_organisation(state, organisation, epoch)
     return state
 
 
-def token(organisation: Organisation) -> str:
-    """The access token of an organisation's team; the command line takes letters, digits and `_` only."""
+def get_access_token(organisation: Organisation) -> str:
+    """Return the team's access token. The Vercel CLI only accepts letters, digits and `_`."""
     return f"vercel_simulated_{organisation.slug.replace('-', '_')}"
 
 
-def describe(state: State) -> dict[str, Any]:
-    """Settings, credentials and objects; the first organisation's at the top."""
-    each = {o.slug: described(state, o) for o in ORGANISATIONS}
-    return {**each[ORGANISATIONS[0].slug], "organisations": each}
+def describe_connections(state: State) -> dict[str, Any]:
+    """Return settings, credentials and objects per organisation, with the first one's at the top level."""
+    by_organisation = {organisation.slug: describe_connection(state, organisation) for organisation in ORGANISATIONS}
+    return {**by_organisation[ORGANISATIONS[0].slug], "organisations": by_organisation}
 
 
-def new_deployment(
-    organisation_project: dict[str, Any], release: Release, live_ms: int, *, ready: str = "READY"
+def build_deployment(
+    project: dict[str, Any], release: Release, live_ms: int, *, ready_state: str = "READY"
 ) -> dict[str, Any]:
-    """A deployment record of ours; `shapes` turns it into what the API says."""
-    production = release.state != "PREVIEW"
+    """Build an internal deployment record. The serializers convert it to the API format."""
+    is_production = release.state != "PREVIEW"
     substate = {"PROMOTED": "PROMOTED", "STAGED": "STAGED"}.get(release.state)
     label = release.deployment.removeprefix("dpl_").lower()
     return {
         "id": release.deployment,
-        "name": organisation_project["name"],
-        "project": organisation_project["id"],
-        "team": organisation_project["accountId"],
-        "url": f"{organisation_project['name']}-{label}.vercel.example",
+        "name": project["name"],
+        "project": project["id"],
+        "team": project["accountId"],
+        "url": f"{project['name']}-{label}.vercel.example",
         "version": release.version,
         "commit": release.commit,
         "author": release.author,
         "message": release.message,
         "broken": release.broken,
-        "target": "production" if production else None,
+        "target": "production" if is_production else None,
         "created": live_ms - BUILD_MS,
         "ready": live_ms,
-        "state": "ERROR" if release.state == "ERROR" else ready,
+        "state": "ERROR" if release.state == "ERROR" else ready_state,
         "substate": substate,
         "promoted_at": live_ms if substate == "PROMOTED" else None,
         "removed": False,
@@ -86,41 +86,41 @@ def new_deployment(
     }
 
 
-def add(state: State, organisation: Organisation, epoch: float) -> None:
-    """Puts an organisation with its team, project, deployments and addresses into the world."""
+def add_organisation(state: State, organisation: Organisation, epoch: float) -> None:
+    """Add an organisation's team, project, deployments and aliases to the state."""
     state["teams"][organisation.team] = {
         "id": organisation.team,
         "slug": organisation.slug,
         "name": organisation.name,
-        "user": f"user_{organisation.key.lower()}",
+        "user": f"user_{organisation.id_fragment.lower()}",
     }
-    state["tokens"][token(organisation)] = organisation.team
-    project = _project(organisation, epoch)
+    state["tokens"][get_access_token(organisation)] = organisation.team
+    project = _build_project(organisation, epoch)
     state["projects"][organisation.project] = project
-    live = None
+    live_release = None
     for release in organisation.releases:
         live_ms = int((epoch - release.age) * 1000)
-        deployment = new_deployment(project, release, live_ms)
-        deployment["env"] = first_variables.of_deployment(project, release)
+        deployment = build_deployment(project, release, live_ms)
+        deployment["env"] = seed_variables.build_deployment_variables(project, release)
         state["deployments"][release.deployment] = deployment
         if release.state == "PROMOTED":
-            live = (release.deployment, live_ms)
-    for number, address in enumerate(organisation.addresses, start=1):
-        project["aliases"][address] = {
-            "uid": f"als_{organisation.key.lower()}{number}",
-            "deployment": live[0] if live else None,
+            live_release = (release.deployment, live_ms)
+    for number, domain in enumerate(organisation.domains, start=1):
+        project["aliases"][domain] = {
+            "uid": f"als_{organisation.id_fragment.lower()}{number}",
+            "deployment": live_release[0] if live_release else None,
             "before": None,
-            "moved_at": live[1] if live else 0,
+            "moved_at": live_release[1] if live_release else 0,
         }
 
 
-def _project(organisation: Organisation, epoch: float) -> dict[str, Any]:
-    created = int((epoch - 400 * 86400) * 1000)
+def _build_project(organisation: Organisation, epoch: float) -> dict[str, Any]:
+    created_ms = int((epoch - 400 * 86400) * 1000)
     return {
         "id": organisation.project,
         "name": organisation.project_name,
         "accountId": organisation.team,
-        "createdAt": created,
+        "createdAt": created_ms,
         "aliases": {},
         "others": {},
         "job": None,
@@ -128,13 +128,13 @@ def _project(organisation: Organisation, epoch: float) -> dict[str, Any]:
         "rollbackDescription": None,
         "autoAssignCustomDomains": True,
         "paused": False,
-        "env": first_variables.of_project(organisation, created, epoch),
+        "env": seed_variables.build_project_variables(organisation, created_ms, epoch),
         "routes": [],
     }
 
 
-def described(state: State, organisation: Organisation) -> dict[str, Any]:
-    """One organisation's settings, credentials and objects."""
+def describe_connection(state: State, organisation: Organisation) -> dict[str, Any]:
+    """Return one organisation's settings, credentials and objects."""
     project = state["projects"][organisation.project]
     fields = (
         "id",
@@ -149,16 +149,16 @@ def described(state: State, organisation: Organisation) -> dict[str, Any]:
         "url",
     )
     deployments = [
-        {**{name: d[name] for name in fields}, "broken": d["broken"]}
-        for d in state["deployments"].values()
-        if d["project"] == organisation.project
+        {**{name: deployment[name] for name in fields}, "broken": deployment["broken"]}
+        for deployment in state["deployments"].values()
+        if deployment["project"] == organisation.project
     ]
     return {
         "settings": {"project_id": organisation.project, "team_id": organisation.team},
-        "credentials": {"token": token(organisation)},
+        "credentials": {"token": get_access_token(organisation)},
         "objects": {
             "project": {"id": project["id"], "name": project["name"]},
             "deployments": deployments,
-            "aliases": {alias: record["deployment"] for alias, record in project["aliases"].items()},
+            "aliases": {alias: entry["deployment"] for alias, entry in project["aliases"].items()},
         },
     }

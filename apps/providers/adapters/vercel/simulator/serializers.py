@@ -1,4 +1,4 @@
-"""How Vercel words what it knows: deployments, projects, aliases as JSON."""
+"""Serialize simulated deployments, projects and aliases in the format of Vercel's API."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -6,10 +6,10 @@ from typing import Any
 from apps.providers.simulation import traffic
 from apps.providers.simulation.world import State
 
-Record = dict[str, Any]
+JsonObject = dict[str, Any]
 
 
-def _meta(deployment: Record) -> Record:
+def _serialize_meta(deployment: JsonObject) -> JsonObject:
     return {
         "githubCommitSha": deployment["commit"],
         "githubCommitRef": "main" if deployment["target"] else "feature",
@@ -20,18 +20,18 @@ def _meta(deployment: Record) -> Record:
     }
 
 
-def _creator(deployment: Record) -> Record:
+def _serialize_creator(deployment: JsonObject) -> JsonObject:
     username = deployment["author"].lower().replace(" ", "-")
     return {"uid": f"user_{username}", "username": username, "email": f"{username}@example.com"}
 
 
-def _assigned_at(state: State, deployment: Record) -> int | None:
-    promoted: int | None = deployment["promoted_at"]
-    return promoted
+def _get_alias_assigned_at(state: State, deployment: JsonObject) -> int | None:
+    promoted_at: int | None = deployment["promoted_at"]
+    return promoted_at
 
 
-def listed(state: State, deployment: Record) -> Record:
-    """An item of the list of deployments: its id is called `uid`."""
+def serialize_deployment_summary(state: State, deployment: JsonObject) -> JsonObject:
+    """Serialize a deployment for the list endpoint, where its ID is `uid`."""
     project = state["projects"][deployment["project"]]
     return {
         "uid": deployment["id"],
@@ -48,40 +48,40 @@ def listed(state: State, deployment: Record) -> Record:
         "target": deployment["target"],
         "type": "LAMBDAS",
         "source": "git",
-        "isRollbackCandidate": is_candidate(project, deployment),
-        "aliasAssigned": _assigned_at(state, deployment),
+        "isRollbackCandidate": is_rollback_candidate(project, deployment),
+        "aliasAssigned": _get_alias_assigned_at(state, deployment),
         "aliasError": None,
         "inspectorUrl": f"https://vercel.example/{project['name']}/{deployment['id'].removeprefix('dpl_')}",
-        "creator": _creator(deployment),
-        "meta": _meta(deployment),
+        "creator": _serialize_creator(deployment),
+        "meta": _serialize_meta(deployment),
     }
 
 
-def single(state: State, deployment: Record) -> Record:
-    """One deployment by itself: its id is called `id`, and owner and project are named."""
+def serialize_deployment(state: State, deployment: JsonObject) -> JsonObject:
+    """Serialize a deployment for the detail endpoint, with its ID as `id`, its owner and its project."""
     team = state["teams"][deployment["team"]]
-    item = listed(state, deployment)
+    summary = serialize_deployment_summary(state, deployment)
     for name in (
         "uid",
         "isRollbackCandidate",
         "created",
         "state",
-        *(() if item["readySubstate"] else ("readySubstate",)),
+        *(() if summary["readySubstate"] else ("readySubstate",)),
     ):
-        del item[name]
-    item["creator"] = {name: value for name, value in item["creator"].items() if name != "email"}
+        del summary[name]
+    summary["creator"] = {name: value for name, value in summary["creator"].items() if name != "email"}
     project = state["projects"][deployment["project"]]
-    here = aliases_of(project, deployment["id"])
+    aliases = list_deployment_aliases(project, deployment["id"])
     return {
-        **item,
+        **summary,
         "id": deployment["id"],
         "version": 2,
         "ownerId": team["id"],
         "team": {"id": team["id"], "name": team["name"], "slug": team["slug"]},
         "project": {"id": project["id"], "name": project["name"], "framework": "nextjs"},
-        "alias": here,
+        "alias": aliases,
         "automaticAliases": [],
-        "userAliases": here,
+        "userAliases": aliases,
         "aliasAssigned": bool(deployment["promoted_at"]),
         "aliasAssignedAt": deployment["promoted_at"],
         "autoAssignCustomDomains": deployment["substate"] != "STAGED",
@@ -99,94 +99,101 @@ def single(state: State, deployment: Record) -> Record:
     }
 
 
-def is_candidate(project: Record, deployment: Record) -> bool:
-    """Whether a rollback to it is offered: ready, in production before, and not live now."""
+def is_rollback_candidate(project: JsonObject, deployment: JsonObject) -> bool:
+    """Return True if the deployment is ready, has served production and is not live now."""
     return (
         deployment["state"] == "READY"
         and deployment["target"] == "production"
         and deployment["substate"] == "PROMOTED"
         and not deployment["removed"]
-        and traffic.converged(project) != deployment["id"]
+        and traffic.get_converged_deployment_id(project) != deployment["id"]
     )
 
 
-def aliases_of(project: Record, deployment: str) -> list[str]:
-    """Every address of the project that points to a deployment."""
-    both = {**project["aliases"], **project["others"]}
-    return [alias for alias, record in both.items() if record["deployment"] == deployment]
+def list_deployment_aliases(project: JsonObject, deployment_id: str) -> list[str]:
+    """Return every alias of the project that points to the deployment."""
+    all_aliases = {**project["aliases"], **project["others"]}
+    return [alias for alias, entry in all_aliases.items() if entry["deployment"] == deployment_id]
 
 
-def project(state: State, record: Record, now_ms: int, *, rollback_info: bool) -> Record:
-    """A project; what the last alias job did is told only when asked for."""
-    live = traffic.current(record)
-    newest = {**_served(state, state["deployments"][live]), "alias": aliases_of(record, live)} if live else None
-    shown = {
-        "id": record["id"],
-        "name": record["name"],
-        "accountId": record["accountId"],
-        "createdAt": record["createdAt"],
-        "updatedAt": record["createdAt"],
+def serialize_project(state: State, project: JsonObject, now_ms: int, *, rollback_info: bool) -> JsonObject:
+    """Serialize a project. The latest alias job is included only with `rollback_info`."""
+    live_id = traffic.get_current_deployment_id(project)
+    live_deployment = (
+        {
+            **_serialize_aliased_deployment(state, state["deployments"][live_id]),
+            "alias": list_deployment_aliases(project, live_id),
+        }
+        if live_id
+        else None
+    )
+    payload = {
+        "id": project["id"],
+        "name": project["name"],
+        "accountId": project["accountId"],
+        "createdAt": project["createdAt"],
+        "updatedAt": project["createdAt"],
         "framework": "nextjs",
-        "live": not record["paused"],
-        "paused": record["paused"],
-        "autoAssignCustomDomains": record["autoAssignCustomDomains"],
-        "alias": [_project_alias(state, alias, entry) for alias, entry in record["aliases"].items()],
-        "targets": {"production": newest} if newest else {},
-        "latestDeployments": [newest] if newest else [],
+        "live": not project["paused"],
+        "paused": project["paused"],
+        "autoAssignCustomDomains": project["autoAssignCustomDomains"],
+        "alias": [_serialize_project_alias(state, alias, entry) for alias, entry in project["aliases"].items()],
+        "targets": {"production": live_deployment} if live_deployment else {},
+        "latestDeployments": [live_deployment] if live_deployment else [],
         "env": [],
-        "link": _link(state["teams"][record["accountId"]]["slug"], record),
+        "link": _serialize_git_link(state["teams"][project["accountId"]]["slug"], project),
         "deploymentExpiration": {"expirationDays": 30},
         "defaultResourceConfig": {"functionDefaultRegions": ["syd1"]},
         "resourceConfig": {"functionDefaultRegions": ["syd1"]},
         "directoryListing": False,
         "nodeVersion": "22.x",
         "lastRollbackTarget": None,
-        "permissions": permissions(state["simulation"]["rights"]),
-        "rollingRelease": _rolling(state["simulation"].get("release_stages")),
+        "permissions": serialize_permissions(state["simulation"]["rights"]),
+        "rollingRelease": _serialize_rollout_config(state["simulation"].get("release_stages")),
     }
-    shown |= {name: record[name] for name in ("skewProtectionBoundaryAt", "skewProtectionMaxAge") if name in record}
-    if record["rollbackDescription"]:
-        shown["rollbackDescription"] = record["rollbackDescription"]
+    payload |= {name: project[name] for name in ("skewProtectionBoundaryAt", "skewProtectionMaxAge") if name in project}
+    if project["rollbackDescription"]:
+        payload["rollbackDescription"] = project["rollbackDescription"]
     if rollback_info:
-        shown["lastAliasRequest"] = last_request(record, now_ms)
-    return shown
+        payload["lastAliasRequest"] = serialize_last_alias_request(project, now_ms)
+    return payload
 
 
-def permissions(rights: str) -> Record:
-    """What the token may do in the project, thing by thing."""
-    every = ["create", "read", "update", "delete", "list"]
-    may = {"deployment": every if rights != "read" else ["read", "list"], "project": ["read"]}
-    if rights != "read":
-        may |= {"deploymentRollback": ["create"], "deploymentPromote": ["create"], "projectRoutes": every}
-    return may | ({"projectEnvVarsProduction": every} if rights == "full" else {})
+def serialize_permissions(access_level: str) -> JsonObject:
+    """Return the token's allowed operations on each project resource."""
+    all_operations = ["create", "read", "update", "delete", "list"]
+    granted = {"deployment": all_operations if access_level != "read" else ["read", "list"], "project": ["read"]}
+    if access_level != "read":
+        granted |= {"deploymentRollback": ["create"], "deploymentPromote": ["create"], "projectRoutes": all_operations}
+    return granted | ({"projectEnvVarsProduction": all_operations} if access_level == "full" else {})
 
 
-def _rolling(stages: list[float] | None) -> Record | None:
-    return {"target": "production", "stages": [{"targetPercentage": one} for one in stages]} if stages else None
+def _serialize_rollout_config(stages: list[float] | None) -> JsonObject | None:
+    return {"target": "production", "stages": [{"targetPercentage": percent} for percent in stages]} if stages else None
 
 
-def last_request(record: Record, now_ms: int) -> Record | None:
-    """The latest rollback or promote job, or None when there never was one."""
-    job = record["job"]
+def serialize_last_alias_request(project: JsonObject, now_ms: int) -> JsonObject | None:
+    """Serialize the latest rollback or promote job, or return None if there has been none."""
+    job = project["job"]
     if not job:
         return None
     return {
         "fromDeploymentId": job["fromDeploymentId"],
         "toDeploymentId": job["toDeploymentId"],
         "fromRollingReleaseId": None,
-        "jobStatus": traffic.status(job, now_ms),
+        "jobStatus": traffic.get_job_status(job, now_ms),
         "requestedAt": job["requestedAt"],
         "type": job["type"],
     }
 
 
-def _project_alias(state: State, alias: str, entry: Record) -> Record:
+def _serialize_project_alias(state: State, alias: str, entry: JsonObject) -> JsonObject:
     deployment = state["deployments"].get(entry["deployment"])
     return {
         "domain": alias,
         "environment": "production",
         "target": "PRODUCTION",
-        "deployment": _served(state, deployment) if deployment else None,
+        "deployment": _serialize_aliased_deployment(state, deployment) if deployment else None,
         "redirect": None,
         "redirectStatusCode": None,
         "gitBranch": None,
@@ -194,15 +201,15 @@ def _project_alias(state: State, alias: str, entry: Record) -> Record:
     }
 
 
-def _link(organisation: str, project_record: Record) -> Record:
+def _serialize_git_link(organisation: str, project: JsonObject) -> JsonObject:
     return {
         "type": "github",
         "org": organisation,
         "repoOwnerId": 1,
-        "repo": project_record["name"],
+        "repo": project["name"],
         "repoId": 1,
-        "createdAt": project_record["createdAt"],
-        "updatedAt": project_record["createdAt"],
+        "createdAt": project["createdAt"],
+        "updatedAt": project["createdAt"],
         "deployHooks": [],
         "gitCredentialId": "cred_simulated",
         "productionBranch": "main",
@@ -210,8 +217,8 @@ def _link(organisation: str, project_record: Record) -> Record:
     }
 
 
-def _served(state: State, deployment: Record) -> Record:
-    """The deployment behind an address, as a project names it."""
+def _serialize_aliased_deployment(state: State, deployment: JsonObject) -> JsonObject:
+    """Serialize the deployment behind an alias, as embedded in a project."""
     return {
         "id": deployment["id"],
         "name": deployment["name"],
@@ -224,16 +231,16 @@ def _served(state: State, deployment: Record) -> Record:
         "readySubstate": deployment["substate"],
         "createdAt": deployment["created"],
         "createdIn": "syd1",
-        "creator": _creator(deployment),
+        "creator": _serialize_creator(deployment),
         "deploymentHostname": deployment["url"].partition(".")[0],
-        "meta": _meta(deployment),
+        "meta": _serialize_meta(deployment),
         "teamId": deployment["team"],
-        "userId": _creator(deployment)["uid"],
+        "userId": _serialize_creator(deployment)["uid"],
     }
 
 
-def alias(state: State, project_record: Record, name: str, entry: Record) -> Record:
-    """An address as the alias endpoints word it."""
+def serialize_alias(state: State, project: JsonObject, name: str, entry: JsonObject) -> JsonObject:
+    """Serialize an alias for the alias endpoints."""
     deployment = state["deployments"].get(entry["deployment"])
     return {
         "uid": entry["uid"],
@@ -244,7 +251,7 @@ def alias(state: State, project_record: Record, name: str, entry: Record) -> Rec
         "deletedAt": None,
         "deploymentId": entry["deployment"],
         "deployment": {"id": deployment["id"], "url": deployment["url"]} if deployment else None,
-        "projectId": project_record["id"],
+        "projectId": project["id"],
         "redirect": None,
         "redirectStatusCode": None,
     }

@@ -1,13 +1,13 @@
-"""Environment variables of a project; a change does nothing until something is built again."""
+"""Simulated project environment variables. Changes take effect on the next build."""
 
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
 from . import webhooks
-from .access import Refused, deployment_of, project_of
+from .access import VercelApiError, require_deployment, require_project
 
 ROUTES = Routes()
 
@@ -16,128 +16,146 @@ CIPHERTEXT = "eyJ2IjoidjIiLCJzaW11bGF0ZWQiOnRydWV9"
 
 
 @ROUTES.add("GET", "/projects/{project}/env")
-def index(world: World, request: Request, project: str) -> Response:
-    """The variables, by target and branch; encrypted values in clear only for `decrypt=true`, sensitive ones never."""
-    record = project_of(world, request, project)
-    target, branch = request.first("target"), request.first("gitBranch")
-    fitting = [
+def list_variables(world: World, request: Request, project: str) -> Response:
+    """List variables by target and branch. Encrypted values need `decrypt=true`; sensitive ones stay hidden."""
+    project_state = require_project(world, request, project)
+    target, branch = request.query_param("target"), request.query_param("gitBranch")
+    matches = [
         variable
-        for variable in record["env"]
-        if (not target or target in targets(variable)) and (not branch or variable.get("gitBranch") in (None, branch))
+        for variable in project_state["env"]
+        if (not target or target in get_targets(variable))
+        and (not branch or variable.get("gitBranch") in (None, branch))
     ]
-    start = request.number("until", 0)
-    size = int(world.settings("vercel")["env_page"])
-    page = fitting[start : start + size]
-    following = start + size if start + size < len(fitting) else None
-    clear = request.first("decrypt") == "true"
-    shown = [_shown(variable, clear=clear) for variable in page]
-    return answer(200, {"envs": shown, "pagination": {"count": len(shown), "next": following, "prev": None}})
+    offset = request.int_query_param("until", 0)
+    page_size = int(world.settings("vercel")["env_page"])
+    page = matches[offset : offset + page_size]
+    next_offset = offset + page_size if offset + page_size < len(matches) else None
+    decrypt = request.query_param("decrypt") == "true"
+    envs = [_serialize_variable(variable, decrypt=decrypt) for variable in page]
+    return json_response(200, {"envs": envs, "pagination": {"count": len(envs), "next": next_offset, "prev": None}})
 
 
 @ROUTES.add("GET", "/projects/{project}/env/{name}")
-def show(world: World, request: Request, project: str, name: str) -> Response:
-    """One variable in clear, unless it is sensitive."""
-    return answer(200, _shown(_find(project_of(world, request, project), name), clear=True))
+def get_variable(world: World, request: Request, project: str, name: str) -> Response:
+    """Return a variable with its plaintext value, unless it is sensitive."""
+    return json_response(
+        200, _serialize_variable(_require_variable(require_project(world, request, project), name), decrypt=True)
+    )
 
 
 @ROUTES.add("GET", "/env/pull/{name}", "/env/pull/{name}/{target}", "/env/pull/{name}/{target}/{branch:path}")
-def pull(world: World, request: Request, name: str, target: str = "development", branch: str = "") -> Response:
-    """Name and value of a project's environment, or of what a deployment was built with, and Vercel's own besides."""
-    hidden, untold = world.settings("vercel")["sensitive_in_pull"] == "absent", []
+def pull_env(world: World, request: Request, name: str, target: str = "development", branch: str = "") -> Response:
+    """Return the values of a project environment or a deployment, plus Vercel's system variables."""
+    omit_sensitive, withheld_keys = world.settings("vercel")["sensitive_in_pull"] == "absent", []
     if name.startswith("dpl_"):
         if not world.settings("vercel")["tells_deployment_env"]:
-            raise Refused(403, "forbidden", "You don't have permission to read the deployment's variables.")
-        deployment = deployment_of(world, request, name)
-        record, found = project_of(world, request, deployment["project"]), dict(deployment["env"])
-        target, untold = "production" if deployment["target"] else "preview", deployment.get("untold", [])
+            raise VercelApiError(403, "forbidden", "You don't have permission to read the deployment's variables.")
+        deployment = require_deployment(world, request, name)
+        project_state, env = require_project(world, request, deployment["project"]), dict(deployment["env"])
+        target, withheld_keys = "production" if deployment["target"] else "preview", deployment.get("untold", [])
     else:
-        record = project_of(world, request, name)
-        found = now(record, target)
-    for key in {*_sensitive(record), *untold} & found.keys():
-        found.pop(key) if hidden else found.update({key: ""})
-    own = {"VERCEL": "1", "VERCEL_ENV": target, "VERCEL_OIDC_TOKEN": f"oidc.{world.now_ms()}", "NX_DAEMON": "false"}
-    return answer(200, {"env": {**found, **own}, "buildEnv": {"TURBO_REMOTE_ONLY": "true"}})
+        project_state = require_project(world, request, name)
+        env = get_current_values(project_state, target)
+    for key in {*_list_sensitive_keys(project_state), *withheld_keys} & env.keys():
+        env.pop(key) if omit_sensitive else env.update({key: ""})
+    system_env = {
+        "VERCEL": "1",
+        "VERCEL_ENV": target,
+        "VERCEL_OIDC_TOKEN": f"oidc.{world.now_ms()}",
+        "NX_DAEMON": "false",
+    }
+    return json_response(200, {"env": {**env, **system_env}, "buildEnv": {"TURBO_REMOTE_ONLY": "true"}})
 
 
 @ROUTES.add("POST", "/projects/{project}/env")
-def create(world: World, request: Request, project: str) -> Response:
-    """201 even when some could not be made; those stand under `failed`."""
-    record = project_of(world, request, project)
+def create_variables(world: World, request: Request, project: str) -> Response:
+    """Create variables. Returns 201 even if some fail; those are listed under `failed`."""
+    project_state = require_project(world, request, project)
     body = request.json()
-    created, failed = [], []
-    for wanted in body if isinstance(body, list) else [body]:
-        if world.settings("vercel")["sensitive_policy"] == "on" and wanted.get("type") != "sensitive":
-            raise Refused(400, "bad_request", "Your team only allows sensitive Environment Variables.")
-        old = next((v for v in record["env"] if _clashes(v, wanted)), None)
-        if old and request.first("upsert") != "true":
-            message = f"A variable with the name `{old['key']}` already exists for the target."
-            failed.append({"error": {"code": "ENV_CONFLICT", "message": message, "envVarKey": old["key"]}})
+    created_variables, failures = [], []
+    for payload in body if isinstance(body, list) else [body]:
+        if world.settings("vercel")["sensitive_policy"] == "on" and payload.get("type") != "sensitive":
+            raise VercelApiError(400, "bad_request", "Your team only allows sensitive Environment Variables.")
+        existing = next((variable for variable in project_state["env"] if _conflicts_with(variable, payload)), None)
+        if existing and request.query_param("upsert") != "true":
+            message = f"A variable with the name `{existing['key']}` already exists for the target."
+            failures.append({"error": {"code": "ENV_CONFLICT", "message": message, "envVarKey": existing["key"]}})
             continue
-        created.append(_put(world, record, old, wanted))
-        request.effect("set_env", project=record["id"], key=wanted.get("key"))
-        webhooks.happened(world, "project.env-variable.created", record)
-    many = isinstance(body, list)
-    made: Any = created if many or not created else created[0]
-    return answer(201, {"created": made, "failed": failed})
+        created_variables.append(_upsert_variable(world, project_state, existing, payload))
+        request.record_effect("set_env", project=project_state["id"], key=payload.get("key"))
+        webhooks.record_webhook_event(world, "project.env-variable.created", project_state)
+    is_batch = isinstance(body, list)
+    created_field: Any = created_variables if is_batch or not created_variables else created_variables[0]
+    return json_response(201, {"created": created_field, "failed": failures})
 
 
 @ROUTES.add("PATCH", "/projects/{project}/env/{name}")
-def change(world: World, request: Request, project: str, name: str) -> Response:
-    """Changes any part of a variable."""
-    record = project_of(world, request, project)
-    variable = _find(record, name)
-    request.effect("set_env", project=record["id"], key=variable["key"])
-    webhooks.happened(world, "project.env-variable.updated", record)
-    changed = _put(world, record, variable, request.object())
-    return answer(200, {name: value for name, value in changed.items() if name != "securityIssues"})
+def update_variable(world: World, request: Request, project: str, name: str) -> Response:
+    """Update any fields of a variable."""
+    project_state = require_project(world, request, project)
+    variable = _require_variable(project_state, name)
+    request.record_effect("set_env", project=project_state["id"], key=variable["key"])
+    webhooks.record_webhook_event(world, "project.env-variable.updated", project_state)
+    updated_variable = _upsert_variable(world, project_state, variable, request.json_object())
+    return json_response(200, {name: value for name, value in updated_variable.items() if name != "securityIssues"})
 
 
 @ROUTES.add("DELETE", "/projects/{project}/env/{name}")
-def delete(world: World, request: Request, project: str, name: str) -> Response:
-    """Removes a variable and answers with it."""
-    record = project_of(world, request, project)
-    variable = _find(record, name)
-    if variable["type"] == "sensitive":  # what was built with it does not tell it either
+def delete_variable(world: World, request: Request, project: str, name: str) -> Response:
+    """Delete a variable and return it."""
+    project_state = require_project(world, request, project)
+    variable = _require_variable(project_state, name)
+    if variable["type"] == "sensitive":  # stays hidden in existing deployments
         for deployment in world.state("vercel")["deployments"].values():
-            if deployment["project"] == record["id"]:
+            if deployment["project"] == project_state["id"]:
                 deployment["untold"] = [*deployment.get("untold", []), variable["key"]]
-    record["env"].remove(variable)
-    request.effect("delete_env", project=record["id"], key=variable["key"])
-    webhooks.happened(world, "project.env-variable.deleted", record)
-    return answer(200, _shown(variable))
+    project_state["env"].remove(variable)
+    request.record_effect("delete_env", project=project_state["id"], key=variable["key"])
+    webhooks.record_webhook_event(world, "project.env-variable.deleted", project_state)
+    return json_response(200, _serialize_variable(variable))
 
 
-def now(project: dict[str, Any], target: str | None) -> dict[str, str]:
-    """Name and value of what is built in at this moment for a target (None is a preview)."""
-    return {v["key"]: v["value"] for v in project["env"] if (target or "preview") in targets(v)}
+def get_current_values(project: dict[str, Any], target: str | None) -> dict[str, str]:
+    """Return the values that a build for this target would get now. A target of None means preview."""
+    return {
+        variable["key"]: variable["value"]
+        for variable in project["env"]
+        if (target or "preview") in get_targets(variable)
+    }
 
 
-def targets(variable: dict[str, Any]) -> list[str]:
-    """Where a variable is used; Vercel takes one target as a text too."""
-    given = variable.get("target") or []
-    return [given] if isinstance(given, str) else list(given)
+def get_targets(variable: dict[str, Any]) -> list[str]:
+    """Return a variable's target environments. Vercel also accepts a single target as a string."""
+    raw_targets = variable.get("target") or []
+    return [raw_targets] if isinstance(raw_targets, str) else list(raw_targets)
 
 
-def _sensitive(project: dict[str, Any]) -> list[str]:
+def _list_sensitive_keys(project: dict[str, Any]) -> list[str]:
     return [variable["key"] for variable in project["env"] if variable["type"] == "sensitive"]
 
 
-def _clashes(variable: dict[str, Any], wanted: dict[str, Any]) -> bool:
-    """Whether a wanted variable is there already: the same name for one of its targets, on the same branch."""
-    same = variable["key"] == wanted.get("key") and variable.get("gitBranch") == wanted.get("gitBranch")
-    return same and (not wanted.get("target") or bool(set(targets(variable)) & set(targets(wanted))))
+def _conflicts_with(variable: dict[str, Any], payload: dict[str, Any]) -> bool:
+    """Return True if the payload has the variable's name and branch and an overlapping target."""
+    same_key_and_branch = variable["key"] == payload.get("key") and variable.get("gitBranch") == payload.get(
+        "gitBranch"
+    )
+    return same_key_and_branch and (
+        not payload.get("target") or bool(set(get_targets(variable)) & set(get_targets(payload)))
+    )
 
 
-def _find(project: dict[str, Any], name: str) -> dict[str, Any]:
+def _require_variable(project: dict[str, Any], variable_id: str) -> dict[str, Any]:
     for variable in project["env"]:
-        if variable["id"] == name:
-            found: dict[str, Any] = variable
-            return found
-    raise Refused(404, "not_found", "The environment variable was not found.")
+        if variable["id"] == variable_id:
+            match: dict[str, Any] = variable
+            return match
+    raise VercelApiError(404, "not_found", "The environment variable was not found.")
 
 
-def _put(world: World, project: dict[str, Any], old: dict[str, Any] | None, new: dict[str, Any]) -> dict[str, Any]:
-    variable = old
+def _upsert_variable(
+    world: World, project: dict[str, Any], existing: dict[str, Any] | None, payload: dict[str, Any]
+) -> dict[str, Any]:
+    variable = existing
     if variable is None:
         variable = {
             "id": f"env_{project['id'].removeprefix('prj_')}{world.now_ms()}{len(project['env']) + 1}",
@@ -147,17 +165,17 @@ def _put(world: World, project: dict[str, Any], old: dict[str, Any] | None, new:
         }
         project["env"].append(variable)
     for name in ("key", "value", "type", "target", "gitBranch", "comment"):
-        if name in new:
-            variable[name] = new[name]
+        if name in payload:
+            variable[name] = payload[name]
     variable["updatedAt"] = world.now_ms()
-    return _shown(variable)
+    return _serialize_variable(variable)
 
 
-def _shown(variable: dict[str, Any], *, clear: bool = True) -> dict[str, Any]:
-    shown = {name: value for name, value in variable.items() if (name, value) != ("gitBranch", None)}
-    shown |= {"securityIssues": [], "decrypted": True}
+def _serialize_variable(variable: dict[str, Any], *, decrypt: bool = True) -> dict[str, Any]:
+    payload = {name: value for name, value in variable.items() if (name, value) != ("gitBranch", None)}
+    payload |= {"securityIssues": [], "decrypted": True}
     if variable.get("type") == "sensitive":
-        return {**shown, "value": "", "decrypted": False}
-    if variable.get("type") == "encrypted" and not clear:
-        return {**shown, "value": CIPHERTEXT, "decrypted": False}
-    return shown
+        return {**payload, "value": "", "decrypted": False}
+    if variable.get("type") == "encrypted" and not decrypt:
+        return {**payload, "value": CIPHERTEXT, "decrypted": False}
+    return payload

@@ -1,29 +1,35 @@
-"""Web Analytics: how many came to a project, in whole hours."""
+"""Simulated Web Analytics: a project's visit counts at hourly resolution."""
 
 from datetime import UTC, datetime
 
-from apps.providers.simulation import measuring
-from apps.providers.simulation.messages import Request, Response, answer
+from apps.providers.simulation import site_metrics
+from apps.providers.simulation.messages import Request, Response, json_response
 from apps.providers.simulation.organisations import ORGANISATIONS
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .access import Refused, project_of
+from .access import VercelApiError, require_project
 
 ROUTES = Routes()
 
 
 @ROUTES.add("GET", "/query/web-analytics/visits/count")
-def count(world: World, request: Request) -> Response:
-    """Visitors and page views; the times are widened to whole hours, and told."""
-    record = project_of(world, request, request.first("projectId"))
+def count_visits(world: World, request: Request) -> Response:
+    """Return visitors and page views. The window is widened to whole hours and echoed in the response."""
+    project = require_project(world, request, request.query_param("projectId"))
     try:
-        since, until = (datetime.fromisoformat(request.first(name)).timestamp() for name in ("since", "until"))
+        since, until = (datetime.fromisoformat(request.query_param(name)).timestamp() for name in ("since", "until"))
     except ValueError:
-        raise Refused(400, "bad_request", "Invalid request: `since` and `until` should be dates.") from None
-    since, until = since - since % measuring.HOUR, until + -until % measuring.HOUR
-    slug = next(one.slug for one in ORGANISATIONS if one.project == record["id"])
-    counted = list(measuring.minutes(world, slug, since, until, running=True))
-    data = {"visitors": sum(one.people for one in counted), "pageviews": sum(one.requests for one in counted)}
-    told = {name: datetime.fromtimestamp(at, UTC).isoformat() for name, at in (("since", since), ("until", until))}
-    return answer(200, {"version": 1, "data": data, "query": told})
+        raise VercelApiError(400, "bad_request", "Invalid request: `since` and `until` should be dates.") from None
+    since, until = since - since % site_metrics.HOUR, until + -until % site_metrics.HOUR
+    slug = next(organisation.slug for organisation in ORGANISATIONS if organisation.project == project["id"])
+    minutes = list(site_metrics.iter_minutes(world, slug, since, until, include_partial=True))
+    totals = {
+        "visitors": sum(minute.unique_users for minute in minutes),
+        "pageviews": sum(minute.requests for minute in minutes),
+    }
+    window = {
+        name: datetime.fromtimestamp(timestamp, UTC).isoformat()
+        for name, timestamp in (("since", since), ("until", until))
+    }
+    return json_response(200, {"version": 1, "data": totals, "query": window})

@@ -1,7 +1,7 @@
-"""Webhooks of a team: registered here, and what they would get, signed as Vercel signs it.
+"""Simulated team webhooks: registration, and deliveries signed as Vercel signs them.
 
-Nothing is sent by itself: the deed `deliveries` hands out what happened since the webhook was made, the newest first,
-since Vercel keeps no order.
+Nothing is sent automatically. The `deliveries` control action returns the events since the webhook was created, newest
+first because Vercel does not guarantee ordering.
 """
 
 import hashlib
@@ -9,32 +9,39 @@ import hmac
 import json
 from typing import Any
 
-from apps.providers.simulation.messages import Request, Response, answer, empty
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
 from apps.providers.simulation.routing import Routes
 from apps.providers.simulation.world import World
 
-from .access import Refused, team_of
+from .access import VercelApiError, get_authenticated_team
 
 ROUTES = Routes()
-Record = dict[str, Any]
+JsonObject = dict[str, Any]
 
 
 @ROUTES.add("GET", "/webhooks")
-def index(world: World, request: Request) -> Response:
-    """The team's webhooks, of one project where asked; their secrets are told only once."""
-    team, wanted = team_of(world, request), request.first("projectId")
+def list_webhooks(world: World, request: Request) -> Response:
+    """List the team's webhooks, optionally for one project. Secrets are only returned on creation."""
+    team, project_id = get_authenticated_team(world, request), request.query_param("projectId")
     hooks = [hook for hook in world.state("vercel")["webhooks"] if hook["ownerId"] == team["id"]]
-    return answer(200, [_shown(hook) for hook in hooks if not wanted or wanted in (hook["projectIds"] or [wanted])])
+    return json_response(
+        200,
+        [
+            _serialize_webhook(hook)
+            for hook in hooks
+            if not project_id or project_id in (hook["projectIds"] or [project_id])
+        ],
+    )
 
 
 @ROUTES.add("POST", "/webhooks")
-def create(world: World, request: Request) -> Response:
-    """A new webhook with its secret; a Hobby account has none."""
+def create_webhook(world: World, request: Request) -> Response:
+    """Create a webhook and return it with its secret. Not available on the Hobby plan."""
     if world.settings("vercel")["plan"] == "hobby":
-        raise Refused(402, "payment_required", "Webhooks are available on the Pro and Enterprise plans.")
-    body, state, team = request.object(), world.state("vercel"), team_of(world, request)
+        raise VercelApiError(402, "payment_required", "Webhooks are available on the Pro and Enterprise plans.")
+    body, state, team = request.json_object(), world.state("vercel"), get_authenticated_team(world, request)
     if not str(body.get("url", "")).startswith("http") or not body.get("events"):
-        raise Refused(400, "bad_request", "Invalid request: `url` and `events` are needed.")
+        raise VercelApiError(400, "bad_request", "Invalid request: `url` and `events` are needed.")
     number = len(state["webhooks"]) + 1
     hook = {
         "id": f"account_hook_{team['id']}{number}",
@@ -47,30 +54,29 @@ def create(world: World, request: Request) -> Response:
         "secret": hashlib.sha256(f"{team['id']}{number}".encode()).hexdigest()[:32],
     }
     state["webhooks"].append(hook)
-    request.effect("create_webhook", webhook=hook["id"])
-    return answer(200, {**_shown(hook), "secret": hook["secret"]})
+    request.record_effect("create_webhook", webhook=hook["id"])
+    return json_response(200, {**_serialize_webhook(hook), "secret": hook["secret"]})
 
 
 @ROUTES.add("GET", "/webhooks/{name}")
-def show(world: World, request: Request, name: str) -> Response:
-    """One webhook without its secret."""
-    return answer(200, _shown(_find(world, request, name)))
+def get_webhook(world: World, request: Request, name: str) -> Response:
+    """Return a webhook without its secret."""
+    return json_response(200, _serialize_webhook(_require_webhook(world, request, name)))
 
 
 @ROUTES.add("DELETE", "/webhooks/{name}")
-def delete(world: World, request: Request, name: str) -> Response:
-    """Takes a webhook away."""
-    world.state("vercel")["webhooks"].remove(_find(world, request, name))
-    request.effect("delete_webhook", webhook=name)
-    return empty(204)
+def delete_webhook(world: World, request: Request, name: str) -> Response:
+    world.state("vercel")["webhooks"].remove(_require_webhook(world, request, name))
+    request.record_effect("delete_webhook", webhook=name)
+    return empty_response(204)
 
 
-def happened(world: World, kind: str, project: Record, **payload: Any) -> None:
-    """Keeps an event for every webhook that wants it; a rollback is told when it is accepted, not when it is done."""
+def record_webhook_event(world: World, event_type: str, project: JsonObject, **payload: Any) -> None:
+    """Store an event for subscribed webhooks. A rollback is reported on acceptance, not on completion."""
     state = world.state("vercel")
     event = {
         "id": f"evt_{len(state['events']) + 1:06d}",
-        "type": kind,
+        "type": event_type,
         "createdAt": world.now_ms(),
         "region": "sfo1",
         "payload": {
@@ -84,14 +90,14 @@ def happened(world: World, kind: str, project: Record, **payload: Any) -> None:
     state["events"].append(event)
 
 
-def deliveries(world: World, order: dict[str, Any]) -> list[dict[str, Any]]:
-    """Deed: what a webhook gets, the newest first, each with its signed headers."""
-    hook = next(one for one in world.state("vercel")["webhooks"] if one["id"] == order["webhook"])
-    fitting = [event for event in world.state("vercel")["events"] if _concerns(hook, event)]
-    return [_signed(hook, event) for event in reversed(fitting)]
+def list_deliveries(world: World, params: dict[str, Any]) -> list[dict[str, Any]]:
+    """Control action: return a webhook's deliveries with signed headers, newest first."""
+    hook = next(candidate for candidate in world.state("vercel")["webhooks"] if candidate["id"] == params["webhook"])
+    matching_events = [event for event in world.state("vercel")["events"] if _is_subscribed(hook, event)]
+    return [_build_signed_delivery(hook, event) for event in reversed(matching_events)]
 
 
-def _concerns(hook: Record, event: Record) -> bool:
+def _is_subscribed(hook: JsonObject, event: JsonObject) -> bool:
     payload = event["payload"]
     return (
         event["type"] in hook["events"]
@@ -101,20 +107,20 @@ def _concerns(hook: Record, event: Record) -> bool:
     )
 
 
-def _signed(hook: Record, event: Record) -> dict[str, Any]:
+def _build_signed_delivery(hook: JsonObject, event: JsonObject) -> dict[str, Any]:
     body = json.dumps(event, separators=(",", ":"))
     signature = hmac.new(hook["secret"].encode(), body.encode(), "sha1").hexdigest()
     return {"headers": {"x-vercel-signature": signature, "content-type": "application/json"}, "body": body}
 
 
-def _find(world: World, request: Request, name: str) -> Record:
-    team = team_of(world, request)
+def _require_webhook(world: World, request: Request, webhook_id: str) -> JsonObject:
+    team = get_authenticated_team(world, request)
     for hook in world.state("vercel")["webhooks"]:
-        if hook["id"] == name and hook["ownerId"] == team["id"]:
-            found: Record = hook
-            return found
-    raise Refused(404, "not_found", "The webhook was not found.")
+        if hook["id"] == webhook_id and hook["ownerId"] == team["id"]:
+            match: JsonObject = hook
+            return match
+    raise VercelApiError(404, "not_found", "The webhook was not found.")
 
 
-def _shown(hook: Record) -> Record:
+def _serialize_webhook(hook: JsonObject) -> JsonObject:
     return {name: value for name, value in hook.items() if name != "secret" and value is not None}

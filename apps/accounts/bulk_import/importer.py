@@ -1,0 +1,75 @@
+"""The importer interface: columns, permission check, row validation and saving."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from django import forms
+
+from apps.accounts.bulk_import.table import Column
+from apps.accounts.models import Organisation
+from apps.timeline.exceptions import PermissionResult
+
+
+@dataclass(frozen=True)
+class ImportContext:
+    """The actor of an import and the options that apply to all rows."""
+
+    organisation: Organisation
+    by: Any
+    options: Mapping[str, Any] = field(default_factory=dict)
+
+    @property
+    def date_order(self) -> str:
+        """Whether `day` or `month` comes first in dates such as 03/04/2026; empty if unspecified."""
+        return str(self.options.get("dates") or "")
+
+
+@dataclass(frozen=True)
+class ImportEntry:
+    """A parsed row. `key` identifies duplicates; `skip_reason` is set if there is nothing to create."""
+
+    key: Any
+    summary: str
+    value: Any = None
+    skip_reason: str = ""
+
+
+Cells = Mapping[str, str]
+RowParser = Callable[[Cells], ImportEntry]  # raises ParseError or ApplicationError
+
+
+@dataclass(frozen=True)
+class Importer:
+    """The definition of one type of bulk import.
+
+    - `build_row_parser` loads the existing data once and returns the function that parses each row.
+    - `save_rows` creates new entries, `batch_size` per transaction, and returns a follow-up message.
+    - `export_rows` returns the existing data in the import format.
+    - `default_columns` is the column order of a file without a header row.
+    """
+
+    slug: str
+    singular: str  # "person"
+    plural: str  # "people"
+    intro: str
+    list_title: str  # title of the page that lists them
+    list_url_name: str  # URL name of that page
+    columns: Sequence[Column]
+    may: Callable[[Any], PermissionResult]
+    build_row_parser: Callable[[ImportContext], RowParser]
+    save_rows: Callable[[ImportContext, Sequence[Any]], str]
+    export_rows: Callable[[ImportContext], Iterable[Mapping[str, str]]]
+    max_rows: int
+    batch_size: int = 1000
+    default_columns: Sequence[str] = ()
+    get_option_fields: Callable[[Any], Mapping[str, forms.Field]] = lambda person: {}
+    accepts_calendars: bool = False
+    has_dates: bool = False
+    needs_recent_sign_in: bool = False  # requires reauthentication
+
+    def format_count(self, number: int) -> str:
+        """Return “1 person” or “12 people”."""
+        return f"{number} {self.singular if number == 1 else self.plural}"

@@ -1,0 +1,31 @@
+"""Parses labelled dates and ranges: “2026-12-24 Office closed”, “24.12.2026 - 02.01.2027, Christmas break”."""
+
+from __future__ import annotations
+
+import re
+from datetime import date, timedelta
+
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.datetimes import parse_leading_date
+from apps.accounts.parsing.whitespace import excerpt, normalise_whitespace
+
+MAX_RANGE_DAYS = 366
+RANGE_SEPARATOR_RE = re.compile(r" ?(?:-|–|—|\.\.\.?|…|→| to | until | till | through ) ?")
+
+
+def parse_date_range(line: str, date_order: str = "") -> tuple[list[date], str]:
+    """Return the dates of the single day or range that starts the line, and the label after it. Raises ParseError."""
+    first_day, remainder = parse_leading_date(line, date_order)
+    last_day = first_day
+    if (separator := RANGE_SEPARATOR_RE.match(remainder)) and remainder[separator.end() :][:1].isdecimal():
+        last_day, remainder = parse_leading_date(remainder[separator.end() :], date_order)
+    return expand_date_range(first_day, last_day, line), normalise_whitespace(remainder).strip(" ,;:-–—")
+
+
+def expand_date_range(first_day: date, last_day: date, source_text: str) -> list[date]:
+    """Return every date of an inclusive range. Raises ParseError if it is reversed or too long."""
+    if last_day < first_day:
+        raise ParseError(f"“{excerpt(source_text)}” ends before it begins.")
+    if (last_day - first_day).days >= MAX_RANGE_DAYS:
+        raise ParseError(f"“{excerpt(source_text)}” is longer than a year. Write at most {MAX_RANGE_DAYS} days.")
+    return [first_day + timedelta(days=offset) for offset in range((last_day - first_day).days + 1)]

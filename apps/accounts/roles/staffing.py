@@ -1,0 +1,114 @@
+"""Finds required roles that have no holder, a single holder, or an unreachable holder.
+
+Higher-level apps register the roles they require in their `apps.py`.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from apps.accounts.models import Person, Role
+from apps.accounts.roles.holders import Holder
+from apps.accounts.scopes import ORGANISATION_SCOPE, Scope
+from apps.accounts.visibility import get_visibility
+
+
+@dataclass(frozen=True)
+class RoleRequirement:
+    """A requirement for a holder of one of `roles` (slugs). `source` names its origin, such as "the rule Payments".
+
+    It is hidden from viewers who cannot see its `scope`.
+    """
+
+    roles: tuple[str, ...]
+    source: str
+    scope: Scope = ORGANISATION_SCOPE
+
+
+@dataclass
+class RoleStaffing:
+    """A role with its holders, substitutes, what requires it, and its staffing gaps."""
+
+    role: Role
+    holders: Sequence[Holder]
+    substitutes: Sequence[Person]
+    needed_by: Sequence[str]
+    gaps: list[str] = field(default_factory=list)
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether a rule or a playbook requires this role."""
+        return bool(self.needed_by)
+
+
+RequirementProvider = Callable[[Any], Iterable[RoleRequirement]]
+_providers: list[RequirementProvider] = []
+
+
+def register_role_requirements(provider: RequirementProvider) -> None:
+    """Register a callback that returns the role requirements for an organisation ID. Call from an app's `ready()`."""
+    _providers.append(provider)
+
+
+def list_requirements(viewer: Person) -> list[RoleRequirement]:
+    """Return all role requirements that are visible to `viewer`."""
+    visibility = get_visibility(viewer)
+    return [
+        requirement
+        for provider in _providers
+        for requirement in provider(viewer.organisation_id)
+        if visibility.includes(requirement.scope)
+    ]
+
+
+def assess_staffing(
+    roles: Iterable[Role], people: Iterable[Holder], requirements: Sequence[RoleRequirement]
+) -> list[RoleStaffing]:
+    """Return the staffing of each role. The roles must have `standing_in` prefetched."""
+    roles_by_slug = {role.slug: role for role in roles}
+    holders_by_role: dict[Any, list[Holder]] = defaultdict(list)
+    for person in people:
+        for role_id in person.role_ids:
+            holders_by_role[role_id].append(person)
+    filled_slugs = {slug for slug, role in roles_by_slug.items() if holders_by_role[role.pk]}
+    requirements_by_slug: dict[str, list[RoleRequirement]] = {slug: [] for slug in roles_by_slug}
+    for requirement in requirements:
+        for slug in roles_by_slug.keys() & requirement.roles:
+            requirements_by_slug[slug].append(requirement)
+    return [
+        _assess_role(role, holders_by_role[role.pk], requirements_by_slug[slug], filled_slugs)
+        for slug, role in roles_by_slug.items()
+    ]
+
+
+def _assess_role(
+    role: Any, holders: Sequence[Holder], requirements: Sequence[RoleRequirement], filled_slugs: set[str]
+) -> RoleStaffing:
+    """Check a role against the requirements that name it. `filled_slugs` are the roles with at least one holder."""
+    sources = sorted({requirement.source for requirement in requirements})
+    substitutes = [substitute.person for substitute in role.standing_in if substitute.person.active]
+    staffing = RoleStaffing(role, holders, substitutes, sources)
+    exclusive_sources = [requirement.source for requirement in requirements if requirement.roles == (role.slug,)]
+    unmet_sources = [requirement.source for requirement in requirements if filled_slugs.isdisjoint(requirement.roles)]
+    if unmet_sources:
+        staffing.gaps.append(
+            f"Nobody holds it, and {_summarise_names(unmet_sources)} "
+            f"{'needs' if len(set(unmet_sources)) == 1 else 'need'} it."
+        )
+    if len(holders) == 1 and not substitutes and exclusive_sources:
+        staffing.gaps.append(f"{holders[0].name} holds it alone, with nobody named to stand in.")
+    if sources:
+        staffing.gaps += [
+            f"{person.name} cannot be reached: no phone number, and never signed in."
+            for person in holders
+            if not person.is_reachable
+        ]
+    return staffing
+
+
+def _summarise_names(names: Sequence[str]) -> str:
+    first_name, *other_names = sorted(set(names))
+    return first_name if not other_names else f"{first_name} and {len(other_names)} more"

@@ -1,0 +1,160 @@
+"""Manages MFA factors: authenticator apps, passkeys and recovery codes."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from allauth.account.stages import LoginStageController
+from allauth.mfa.models import Authenticator
+from allauth.mfa.recovery_codes.internal.auth import RecoveryCodes
+from allauth.mfa.stages import AuthenticateStage
+from allauth.mfa.totp.internal.auth import TOTP, clear_totp_secret
+from allauth.mfa.webauthn.internal.auth import WebAuthn
+from django.db import transaction
+from django.http import HttpRequest, QueryDict
+from fido2.webauthn import AuthenticationResponse, RegistrationResponse
+
+from apps.accounts import sessions
+from apps.accounts.events import FACTOR_ADDED, FACTOR_REMOVED, MFA_RESET, RECOVERY_CODES_REGENERATED
+from apps.accounts.models import Membership, Person, User
+from apps.accounts.permission_codes import ADMINISTER
+from apps.accounts.permissions import may
+from apps.accounts.sessions import list_active_people
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError
+
+TOTP_LABEL = "an authenticator app"
+MAX_PASSKEYS = 20
+
+
+@dataclass(frozen=True)
+class Factor:
+    """An enrolled authenticator app or passkey."""
+
+    id: int
+    is_passkey: bool
+    name: str
+    added_at: datetime
+    used_at: datetime | None
+
+
+def list_factors(user: Any) -> list[Factor]:
+    """Return the user's authenticator app and passkeys, oldest first."""
+    authenticators = (
+        Authenticator.objects.filter(user=user).exclude(type=Authenticator.Type.RECOVERY_CODES).order_by("pk")
+    )
+    return [
+        Factor(
+            authenticator.pk,
+            authenticator.type == Authenticator.Type.WEBAUTHN,
+            _get_display_name(authenticator),
+            authenticator.created_at,
+            authenticator.last_used_at,
+        )
+        for authenticator in authenticators
+    ]
+
+
+def count_unused_codes(user: Any) -> int:
+    authenticator = Authenticator.objects.filter(user=user, type=Authenticator.Type.RECOVERY_CODES).first()
+    return len(authenticator.wrap().get_unused_codes()) if authenticator else 0
+
+
+def sanitise_credential(
+    form_data: QueryDict, response_type: type[RegistrationResponse | AuthenticationResponse]
+) -> dict[str, str]:
+    """Return the form fields with a malformed WebAuthn credential blanked, so that the form rejects it."""
+    fields = form_data.dict()
+    try:
+        response_type.from_dict(json.loads(str(fields.get("credential", ""))))
+    except (AttributeError, KeyError, TypeError, ValueError):
+        fields["credential"] = ""
+    return fields  # type: ignore[return-value]
+
+
+def get_pending_user(request: HttpRequest) -> User | None:
+    """Return the user who has passed the password step but not yet the MFA step, or None."""
+    stage = LoginStageController.enter(request, AuthenticateStage.key)
+    return stage.login.user if stage else None
+
+
+@transaction.atomic
+def add_authenticator_app(request: HttpRequest, secret: str) -> list[str]:
+    """Activate a verified TOTP secret. Return new recovery codes, or [] if the user already has some."""
+    user = _lock_user(request)
+    if Authenticator.objects.filter(user=user, type=Authenticator.Type.TOTP).exists():
+        raise ApplicationError("There is an authenticator app already. Remove it first.")
+    TOTP.activate(user, secret)
+    clear_totp_secret(request)
+    sessions.record_account_event(FACTOR_ADDED, user, factor=TOTP_LABEL)
+    return _create_codes_if_missing(user)
+
+
+@transaction.atomic
+def add_passkey(request: HttpRequest, name: str, credential: dict[str, Any]) -> list[str]:
+    """Save a passkey. Return new recovery codes, or [] if the user already has some."""
+    user = _lock_user(request)
+    if Authenticator.objects.filter(user=user, type=Authenticator.Type.WEBAUTHN).count() >= MAX_PASSKEYS:
+        raise ApplicationError(f"There are {MAX_PASSKEYS} passkeys already. Remove one first.")
+    WebAuthn.add(user, name, credential)
+    sessions.record_account_event(FACTOR_ADDED, user, factor=f"the passkey {name}")
+    return _create_codes_if_missing(user)
+
+
+@transaction.atomic
+def remove_factor(request: HttpRequest, factor: Authenticator) -> None:
+    """Delete a factor. Removing the last one also deletes the recovery codes."""
+    user = _lock_user(request)
+    label = TOTP_LABEL if factor.type == Authenticator.Type.TOTP else f"the passkey {_get_display_name(factor)}"
+    factor.delete()
+    sessions.record_account_event(FACTOR_REMOVED, user, factor=label)
+    remaining = Authenticator.objects.filter(user=user)
+    if not remaining.exclude(type=Authenticator.Type.RECOVERY_CODES).exists():
+        remaining.delete()
+
+
+@transaction.atomic
+def regenerate_recovery_codes(request: HttpRequest) -> list[str]:
+    """Return new recovery codes, invalidating the old ones."""
+    user = _lock_user(request)
+    authenticators = Authenticator.objects.filter(user=user)
+    if not authenticators.exclude(type=Authenticator.Type.RECOVERY_CODES).exists():
+        raise ApplicationError("Recovery codes stand in for an authenticator app or a passkey. Set one up first.")
+    authenticators.filter(type=Authenticator.Type.RECOVERY_CODES).delete()
+    sessions.record_account_event(RECOVERY_CODES_REGENERATED, user)
+    return _create_codes_if_missing(user)
+
+
+@transaction.atomic
+def reset_factors(person: Person, *, by: Any) -> None:
+    """Delete all MFA factors of a person who lost them, and sign them out. The password is unchanged.
+
+    Not allowed if the user is in another organisation, because the factors protect that one too.
+    """
+    may(by, ADMINISTER, person).raise_if_denied()
+    if person.membership != Membership.ACCEPTED:
+        raise ApplicationError(f"{person.name} has not accepted your invitation. Nothing of their account was changed.")
+    if person.user is None or not Authenticator.objects.filter(user=person.user).exists():
+        raise ApplicationError(f"{person.name} has no second factor.")
+    if [membership for membership in list_active_people(person.user) if membership.pk != person.pk]:
+        raise ApplicationError(f"{person.name} signs in to other organisations with it too. They need a recovery code.")
+    Authenticator.objects.filter(user=person.user).delete()
+    sessions.revoke(person.user)
+    record_event(MFA_RESET, person, by=by, name=person.name)
+
+
+def _create_codes_if_missing(user: User) -> list[str]:
+    if Authenticator.objects.filter(user=user, type=Authenticator.Type.RECOVERY_CODES).exists():
+        return []
+    return list(RecoveryCodes.activate(user).get_unused_codes())
+
+
+def _lock_user(request: HttpRequest) -> User:
+    return User.objects.select_for_update().get(pk=str(request.user.pk))
+
+
+def _get_display_name(authenticator: Authenticator) -> str:
+    return authenticator.wrap().name if authenticator.type == Authenticator.Type.WEBAUTHN else "Authenticator app"

@@ -1,0 +1,55 @@
+"""Enforces the MFA requirement and session expiry for signed-in users."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from django.http import HttpRequest, HttpResponse
+from django.http.response import HttpResponseBase
+from django.shortcuts import redirect
+from django.urls import reverse
+from django.utils.deprecation import MiddlewareMixin
+
+from apps.accounts import mfa_policy, sessions
+from apps.accounts.middleware import API_PATH_PREFIX
+
+NEXT_URL_SESSION_KEY = "wished_page"  # the page to return to after MFA setup
+MFA_REQUIRED_VIEW = "accounts:owed_factor"
+EXEMPT_VIEWS = frozenset(
+    {
+        *(MFA_REQUIRED_VIEW, "accounts:create_app", "accounts:create_passkey", "accounts:new_passkey_options"),
+        *("accounts:switch", "account_logout", "account_reauthenticate"),
+    }
+)
+
+
+class SessionPolicyMiddleware(MiddlewareMixin):
+    """Redirects users who lack required MFA to the setup page, and blocks all other pages for them."""
+
+    def process_view(
+        self, request: HttpRequest, view: Callable[..., Any], args: Any, kwargs: Any
+    ) -> HttpResponseBase | None:
+        """Allow public and exempt views, and users who meet their organisation's MFA policy."""
+        person = getattr(request, "person", None)
+        route = request.resolver_match
+        if (
+            person is None
+            or route is None
+            or route.view_name in EXEMPT_VIEWS
+            or not getattr(view, "login_required", True)
+        ):
+            return None
+        if mfa_policy.may_proceed(person):
+            return None
+        if request.headers.get("HX-Request") == "true":
+            return HttpResponse(status=204, headers={"HX-Redirect": reverse(MFA_REQUIRED_VIEW)})
+        if request.method == "GET":
+            request.session[NEXT_URL_SESSION_KEY] = request.get_full_path()
+        return redirect(MFA_REQUIRED_VIEW)
+
+    def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
+        """Update the session's expiry. API requests have no session."""
+        if not request.path.startswith(API_PATH_PREFIX) and hasattr(request, "user") and request.user.is_authenticated:
+            sessions.update_expiry(request)
+        return response

@@ -1,0 +1,101 @@
+"""REST API for listing and voting on approval requests."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any
+
+from django.http import HttpRequest
+from ninja import Field, Query, Router, Status
+
+from apps.accounts import rest_api
+from apps.approvals.models import Question
+from apps.approvals.request_card import as_json
+from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.requests import reminders
+from apps.approvals.requests.vote_withdrawal import get_own_vote
+from apps.approvals.rules.vocabulary import DECISIONS
+from apps.timeline.exceptions import InvalidInputError
+
+router = Router(tags=["approvals"])
+
+
+class NewVote(rest_api.Body):
+    """A vote. `plan_hash` is the hash of the content that the voter reviewed."""
+
+    decision: Annotated[str, rest_api.OneOf(DECISIONS)]
+    plan_hash: str | None = Field(None, description="The SHA-256 of what was read; only a plan's must be named.")
+    role: str | None = None
+    note: str = Field("", max_length=2000)
+    accepts: list[str] = Field([], description="The losses the plan names, word for word.")
+    confirm: str = ""
+
+
+class Reminder(rest_api.Body):
+    """The approvers to remind."""
+
+    seat: int | None = Field(None, description="The position of one seat; without it everybody whose vote is missing.")
+
+
+class Questions(rest_api.Listing):
+    """Pagination of open approval requests."""
+
+
+@router.get("/approvals", response=dict, summary="Approval requests waiting for me, the most urgent first")
+def list_approvals(request: HttpRequest, listing: Query[Questions]) -> dict[str, Any]:
+    """Only requests on which the token's person can vote now."""
+    pending_requests = approval_requests.list_awaiting_vote(rest_api.require_person(request))
+    return rest_api.paginate_list(request, pending_requests, render=as_json)
+
+
+@router.post("/approvals/{id}/votes", response={201: dict}, summary="Vote on an approval request")
+@rest_api.idempotent
+def create_vote(request: HttpRequest, id: str, body: NewVote) -> Status:
+    """The last required approval triggers the requested action."""
+    rest_api.require_scope(request, rest_api.APPROVE)
+    person = rest_api.require_person(request)
+    approval_request = rest_api.get_or_404(Question, request, pk=id)
+    if body.plan_hash is None and approval_request.kind == "rollback.start":
+        raise InvalidInputError("plan_hash: name the hash of the plan that was read.", field="plan_hash")
+    approval_requests.vote(
+        approval_request,
+        by=person,
+        decision=body.decision,
+        content_hash=body.plan_hash or approval_request.content_hash,
+        role=body.role or "",
+        note=body.note,
+        accepts=body.accepts,
+        confirm=body.confirm,
+    )
+    return Status(201, as_json(Question.objects.get(pk=approval_request.pk)))
+
+
+@router.delete("/approvals/{id}/votes/mine", response=dict, summary="Withdraw my vote")
+def delete_vote(request: HttpRequest, id: str) -> dict[str, Any]:
+    """Possible until the vote has been used; you can then vote again. Repeating it has no effect."""
+    rest_api.require_scope(request, rest_api.APPROVE)
+    person = rest_api.require_person(request)
+    approval_request = rest_api.get_or_404(Question, request, pk=id)
+    approval_requests.withdraw_vote(get_own_vote(approval_request, person), by=person)
+    return as_json(Question.objects.get(pk=approval_request.pk))
+
+
+@router.post("/approvals/{id}/reminders", response={201: dict}, summary="Ask again those whose vote is missing")
+@rest_api.idempotent
+def create_reminder(request: HttpRequest, id: str, body: Reminder) -> Status:
+    """Limited to once a minute and recorded in the audit log.
+
+    `told_by` lists the notification channels used. If it is empty, no reminder was sent and you should call the
+    approvers.
+    """
+    rest_api.require_scope(request, rest_api.WRITE)
+    person = rest_api.require_person(request)
+    approval_request = rest_api.get_or_404(Question, request, pk=id)
+    missing_roles = reminders.remind(approval_request, by=person, slot_position=body.seat)
+    return Status(
+        201,
+        {
+            "missing": missing_roles,
+            "told_by": reminders.list_channels(approval_request, body.seat),
+            "approval": str(approval_request.pk),
+        },
+    )

@@ -1,0 +1,233 @@
+"""Previews who could approve an action in a given scope and severity, and whether they can be reached.
+
+Read-only. Eligibility is checked with `may`, exactly as for a real vote.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from apps.accounts.models import Organisation, Person
+from apps.accounts.permissions import may
+from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
+from apps.approvals.rules.procedures import Procedure, list_procedures
+from apps.approvals.rules.slots import expand_slots, join_names
+from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES
+from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.timeline.exceptions import InvalidInputError
+
+
+@dataclass(frozen=True)
+class PreviewQuery:
+    """The situation to preview. `procedure` and `environment` are None if unknown."""
+
+    kind: str = "rollback.start"
+    severity: str = "P1"
+    procedure: Procedure | None = None
+    environment: Any = None
+    impacts: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A potential approver, with contact details, last sign-in and the reason they cannot vote, if any."""
+
+    person: Person
+    role: str
+    denial_reason: str = ""
+    is_substitute: bool = False
+
+    @property
+    def can_vote(self) -> bool:
+        return not self.denial_reason
+
+    @property
+    def phone(self) -> str:
+        """The person's phone number, or ""."""
+        return self.person.phone
+
+    @property
+    def last_seen(self) -> datetime | None:
+        """The last sign-in time, or None if the person has never signed in."""
+        return self.person.user.last_login if self.person.user else None
+
+
+@dataclass(frozen=True)
+class SlotPreview:
+    """One required approval, with its roles and candidates. `gap` explains why it cannot be filled."""
+
+    position: int
+    roles: str
+    candidates: tuple[Candidate, ...]
+    substitutes: tuple[Candidate, ...]
+    gap: str = ""
+
+
+@dataclass(frozen=True)
+class ApproverPreview:
+    """The policy decision with its approver slots, acknowledgers and escalation levels.
+
+    `blocking_requesters` are the people whose own request would leave a slot without an approver.
+    """
+
+    policy_decision: PolicyDecision
+    slots: tuple[SlotPreview, ...]
+    acknowledgers: tuple[Candidate, ...]
+    escalation_levels: tuple[str, ...]
+    blocking_requesters: tuple[Person, ...]
+
+    @property
+    def is_satisfiable(self) -> bool:
+        """Whether every slot can be filled by a different person."""
+        return not any(slot.gap for slot in self.slots)
+
+
+def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPreview:
+    """Return who could approve the situation in `query`. Costs a few queries, plus two per person checked."""
+    policy_decision = evaluate_policy(
+        organisation,
+        kind=query.kind,
+        severity=query.severity,
+        procedure=query.procedure.slug if query.procedure else "",
+        environment=query.environment,
+        impacts=query.impacts | (query.procedure.impacts() if query.procedure else frozenset()),
+        otherwise=query.procedure.get_policy(query.severity) if query.procedure else None,
+    )
+    pool = _CandidatePool(organisation, policy_decision, query.environment or organisation)
+    slot_roles = expand_slots(policy_decision.demand)
+    eligible_ids = [pool.list_eligible_ids(roles) for roles in slot_roles]
+    unfillable_indexes = set(find_unfillable_slots(eligible_ids))
+    slots = tuple(
+        _build_slot_preview(index, roles, pool, index in unfillable_indexes) for index, roles in enumerate(slot_roles)
+    )
+    acknowledgers = pool.list_holders(policy_decision.told_after)
+    return ApproverPreview(
+        policy_decision,
+        slots,
+        acknowledgers,
+        pool.describe_escalation(policy_decision),
+        pool.find_blocking_requesters(eligible_ids),
+    )
+
+
+def parse_query(organisation: Organisation, params: Mapping[str, Any], environment: Any) -> PreviewQuery:
+    """Build the query from page or API parameters. Raises InvalidInputError naming the field."""
+    kind, severity = params.get("kind") or "rollback.start", params.get("severity") or "P1"
+    if kind not in REQUEST_KINDS:
+        raise InvalidInputError(f"kind: give one of {', '.join(REQUEST_KINDS)}.", field="kind")
+    if severity not in SEVERITIES:
+        raise InvalidInputError(f"severity: give one of {', '.join(SEVERITIES)}.", field="severity")
+    procedures = {procedure.slug: procedure for procedure in list_procedures(organisation.pk)}
+    slug = params.get("procedure") or ""
+    if slug and slug not in procedures:
+        raise InvalidInputError("procedure: there is no such thing here.", code="unknown_reference", field="procedure")
+    return PreviewQuery(kind, severity, procedures.get(slug), environment, frozenset(params.get("impacts") or ()))
+
+
+class _CandidatePool:
+    """The holders and substitutes of the relevant roles, and whether each may vote in the scope."""
+
+    def __init__(self, organisation: Organisation, policy_decision: PolicyDecision, scope: Any) -> None:
+        self.names_by_role = get_role_names(organisation.pk)
+        self.permission, self.scope = policy_decision.right, scope
+        relevant_roles = {
+            role for roles in (*expand_slots(policy_decision.demand), policy_decision.told_after) for role in roles
+        }
+        active_people = (
+            Person.objects.filter(organisation=organisation, active=True).select_related("user").order_by("name")
+        )
+        holders = active_people.filter(roles__slug__in=relevant_roles).distinct().prefetch_related("roles")
+        substitutes = active_people.filter(substitutes_for__role__slug__in=relevant_roles).distinct()
+        substitutes = substitutes.prefetch_related("substitutes_for__role")
+        self.holders = {person.pk: (person, {role.slug for role in person.roles.all()}) for person in holders}
+        self.substitutes = [
+            (person, {substitution.role.slug: substitution.position for substitution in person.substitutes_for.all()})
+            for person in substitutes
+        ]
+        self._denial_reasons: dict[Any, str] = {}
+
+    def list_holders(self, roles: Sequence[str]) -> tuple[Candidate, ...]:
+        """Return all holders of the roles, including those who cannot vote, with the reason."""
+        candidates = [
+            Candidate(person, self._format_roles(roles, held_roles), self._get_denial_reason(person))
+            for person, held_roles in self.holders.values()
+            if held_roles & set(roles)
+        ]
+        return tuple(sorted(candidates, key=lambda candidate: (not candidate.can_vote, candidate.person.name)))
+
+    def list_substitutes(self, roles: Sequence[str]) -> tuple[Candidate, ...]:
+        """Return the substitutes for the roles, in their configured order."""
+        matches = [
+            (min(position for role, position in positions_by_role.items() if role in roles), person, positions_by_role)
+            for person, positions_by_role in self.substitutes
+            if set(positions_by_role) & set(roles)
+        ]
+        sorted_matches = sorted(matches, key=lambda match: (match[0], match[1].name))
+        return tuple(
+            Candidate(
+                person,
+                self._format_roles(roles, set(positions_by_role)),
+                self._get_denial_reason(person),
+                is_substitute=True,
+            )
+            for _, person, positions_by_role in sorted_matches
+        )
+
+    def list_eligible_ids(self, roles: Sequence[str]) -> list[Any]:
+        """Return the IDs of the people who could fill a slot for these roles immediately."""
+        return [candidate.person.pk for candidate in self.list_holders(roles) if candidate.can_vote]
+
+    def find_blocking_requesters(self, eligible_ids: Sequence[Sequence[Any]]) -> tuple[Person, ...]:
+        """Return the people whose own request would make a slot unfillable, since they cannot approve it themselves."""
+        if find_unfillable_slots(eligible_ids):
+            return ()
+        person_ids = dict.fromkeys(person_id for slot_ids in eligible_ids for person_id in slot_ids)
+        blocking_ids = [
+            person_id
+            for person_id in person_ids
+            if find_unfillable_slots(
+                [[other_id for other_id in slot_ids if other_id != person_id] for slot_ids in eligible_ids]
+            )
+        ]
+        return tuple(self.holders[person_id][0] for person_id in blocking_ids)
+
+    def describe_escalation(self, policy_decision: PolicyDecision) -> tuple[str, ...]:
+        """Describe each escalation level: after how many minutes it applies and whom it notifies."""
+        return tuple(
+            (
+                f"After {level['minutes']} minutes: "
+                f"{join_names([self.names_by_role.get(role, role) for role in level['roles']], 'or')}"
+            )
+            for level in policy_decision.ladder
+        )
+
+    def _get_denial_reason(self, person: Person) -> str:
+        if person.pk not in self._denial_reasons:
+            self._denial_reasons[person.pk] = may(person, self.permission, self.scope).reason
+        return self._denial_reasons[person.pk]
+
+    def _format_roles(self, roles: Sequence[str], held_roles: set[str]) -> str:
+        return join_names([self.names_by_role.get(role, role) for role in roles if role in held_roles], "and")
+
+
+def _build_slot_preview(index: int, roles: Sequence[str], pool: _CandidatePool, is_unfillable: bool) -> SlotPreview:
+    candidates, substitutes = pool.list_holders(roles), pool.list_substitutes(roles)
+    role_labels = join_names([pool.names_by_role.get(role, role) for role in roles], "or")
+    return SlotPreview(
+        index + 1, role_labels, candidates, substitutes, _describe_gap(candidates, substitutes) if is_unfillable else ""
+    )
+
+
+def _describe_gap(candidates: Sequence[Candidate], substitutes: Sequence[Candidate]) -> str:
+    substitute_note = (
+        " Only a substitute can, once the time is up." if any(candidate.can_vote for candidate in substitutes) else ""
+    )
+    if not candidates:
+        return f"Nobody holds this role.{substitute_note}"
+    if not any(candidate.can_vote for candidate in candidates):
+        return f"Nobody who holds it may cast this vote here.{substitute_note}"
+    return f"Everybody who could sit here is needed for another seat.{substitute_note}"

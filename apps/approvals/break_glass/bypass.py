@@ -1,0 +1,118 @@
+"""Starts the requester's own action under break-glass, and notifies the approvers who were bypassed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from django.db import transaction
+
+from apps.accounts.models import Person, RoleHolding
+from apps.accounts.permission_codes import PROPOSE
+from apps.accounts.permissions import may
+from apps.approvals import events
+from apps.approvals.break_glass import lifecycle as break_glass
+from apps.approvals.models import BreakGlass, Question
+from apps.approvals.requests import acknowledgements
+from apps.approvals.requests.handlers import DECISION_HANDLERS, close
+from apps.approvals.requests.vote_consumption import consume_votes
+from apps.approvals.requests.votes import require_acceptance, require_current_content
+from apps.approvals.rules.slots import join_names
+from apps.approvals.voters.voters import get_eligible_holdings, list_open_slots
+from apps.timeline.audit_log import record_event
+from apps.timeline.clock import database_now
+from apps.timeline.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
+
+ACKNOWLEDGE_WITHIN_MINUTES = 60
+
+
+def may_bypass_approval(person: Person, approval_request: Question, *, now: Any) -> PermissionResult:
+    """Check whether `person` could start the request at `now`, under an open or a new break-glass session."""
+    handlers = DECISION_HANDLERS.get(approval_request.kind)
+    if handlers is None or not handlers.allows_break_glass or approval_request.environment_id is None:
+        return deny("Only a rollback can be started without approval, never this.")
+    if person.pk != approval_request.requester_id:
+        return deny("Only the person who asked can start it alone.")
+    if approval_request.state != "open" or now >= approval_request.expires_at:
+        return deny("This request is closed. Submit it again.")
+    if not person.organisation.break_glass_allowed:
+        return deny(break_glass.DISABLED_MESSAGE)
+    if break_glass.get_active_session(person, approval_request.environment_id):
+        return ALLOWED
+    return break_glass.may_open(person, approval_request.environment)
+
+
+@transaction.atomic
+def start_without_approval(
+    approval_request: Question,
+    *,
+    by: Person,
+    content_hash: str,
+    reason: str = "",
+    accepts: Sequence[str] = (),
+    confirm: str = "",
+) -> BreakGlass:
+    """Grant the request without the missing votes. The bypassed approvers must acknowledge it afterwards.
+
+    Opens a session with `reason` if none is open. The content hash and accepted losses are checked as for a vote. The
+    caller must have reauthenticated the person in a browser.
+    """
+    approval_request = Question.objects.select_for_update().get(
+        pk=approval_request.pk, organisation_id=approval_request.organisation_id
+    )
+    if by.organisation_id != approval_request.organisation_id or by.pk != approval_request.requester_id:
+        raise ForbiddenError("Only the person who asked can start it alone.")
+    require_current_content(approval_request, content_hash)
+    now = database_now()
+    permission = may_bypass_approval(by, approval_request, now=now)
+    if not permission and (approval_request.state != "open" or now >= approval_request.expires_at):
+        raise ApplicationError(permission.reason, code="decided", state=approval_request.state)
+    if not permission:
+        raise ForbiddenError(permission.reason, code="break_glass_refused")
+    may(by, PROPOSE, approval_request.environment).raise_if_denied()
+    require_acceptance(approval_request, accepts, confirm)
+    session = break_glass.get_active_session(by, approval_request.environment_id) or break_glass.open_session(
+        approval_request.environment, by=by, reason=reason, incident=approval_request.incident_id
+    )
+    approval_request.break_glass = session
+    approval_request.save(update_fields=["break_glass"])
+    close(approval_request, "granted")
+    _record_bypass(approval_request, session, by)
+    handlers = DECISION_HANDLERS[approval_request.kind]
+    if handlers.consumes_votes:
+        consume_votes(approval_request)
+    handlers.granted(approval_request, by)
+    return session
+
+
+def _record_bypass(approval_request: Question, session: BreakGlass, by: Person) -> None:
+    """Record who was bypassed, and create a pending acknowledgement for each of them."""
+    bypassed_holders = _list_bypassed_holders(approval_request)
+    names = join_names(sorted({holder.person.name for holder in bypassed_holders}), "and") or "Nobody"
+    record_event(
+        events.BREAK_GLASS_USED,
+        approval_request,
+        by=by,
+        incident=approval_request.incident_id,
+        title=approval_request.title,
+        names=names,
+        reason=session.reason,
+        people=sorted({str(holder.person_id) for holder in bypassed_holders}),
+        url=approval_request.url,
+        content_hash=approval_request.content_hash,
+    )
+    reason = f"{by.name} acted alone: {session.reason}"
+    acknowledgements.require_from_holders(
+        approval_request, bypassed_holders, within_minutes=ACKNOWLEDGE_WITHIN_MINUTES, reason=reason
+    )
+
+
+def _list_bypassed_holders(approval_request: Question) -> list[RoleHolding]:
+    """Return the role holders who could have filled an open slot, excluding those who voted."""
+    voter_ids = {vote.person_id for vote in approval_request.votes.all()}
+    holders = [
+        holder
+        for slot in list_open_slots(approval_request)
+        for holder in get_eligible_holdings(approval_request, slot.roles).select_related("person", "role")
+    ]
+    return [holder for holder in holders if holder.person_id not in voter_ids]

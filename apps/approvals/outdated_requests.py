@@ -1,0 +1,102 @@
+"""Withdraws open approval requests whose required approvers changed because a rule changed.
+
+Each request stores the inputs of its policy decision, so that it can be re-evaluated against the current rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from django.db import OperationalError, connection, transaction
+from django.db.models import QuerySet
+
+from apps.accounts.models import Organisation
+from apps.approvals.models import Question
+from apps.approvals.requests import lifecycle as approval_requests
+from apps.approvals.rules.evaluation import PolicyDecision, SubjectPolicy, evaluate_situation
+from apps.approvals.rules.matching import Situation
+from apps.timeline.exceptions import ApplicationError
+
+ADVISORY_LOCK_SQL = "SELECT {}(hashtext('approval-rules'), hashtext(%s))"
+
+
+def lock_rules_shared(organisation_id: Any) -> None:
+    """Take the shared advisory lock on the rules, which blocks rule changes until the transaction ends.
+
+    Lock order: always take it last, after locks on approval requests, runs and other subjects.
+    """
+    _take_advisory_lock("pg_advisory_xact_lock_shared", organisation_id)
+
+
+def lock_rules_exclusive(organisation: Organisation) -> set[Any]:
+    """Block new requests, votes and other rule changes until the transaction ends.
+
+    Locks the open requests first, in the same order as voters do, and returns their IDs.
+    """
+    locked_ids = {
+        approval_request.pk
+        for approval_request in _get_open_rule_requests(organisation).select_for_update(of=("self",))
+    }
+    _take_advisory_lock("pg_advisory_xact_lock", organisation.pk)
+    return locked_ids
+
+
+def require_current_decision(policy_decision: PolicyDecision, organisation: Organisation) -> None:
+    """Take the shared rules lock, and raise StaleRequestError if the rules no longer yield `policy_decision`."""
+    lock_rules_shared(organisation.pk)
+    if get_effective_terms(
+        evaluate_situation(organisation.pk, policy_decision.situation, policy_decision.subject_policy).as_plan()
+    ) != get_effective_terms(policy_decision.as_plan()):
+        raise approval_requests.StaleRequestError(
+            "An approval rule changed at this moment. Nothing was requested. Try again."
+        )
+
+
+def void_outdated_requests(organisation: Organisation, *, by: Any, rule_name: str, locked_ids: set[Any]) -> int:
+    """Void every open request whose policy decision has changed, and return the count.
+
+    `locked_ids` must come from `lock_rules_exclusive` in the same transaction. Raises ApplicationError if a request
+    created since then is being voted on.
+    """
+    outdated_requests = [
+        approval_request for approval_request in _get_open_rule_requests(organisation) if _is_outdated(approval_request)
+    ]
+    _lock_requests_nowait({approval_request.pk for approval_request in outdated_requests} - locked_ids)
+    for approval_request in outdated_requests:
+        approval_requests.void(approval_request, by=by, reason=f"the rule “{rule_name}” changed; submit it again")
+    return len(outdated_requests)
+
+
+def get_effective_terms(stored_decision: Mapping[str, Any]) -> dict[str, Any]:
+    """Strip the explanatory fields from a stored decision, so that a redundant matching rule is not a change."""
+    return {key: value for key, value in stored_decision.items() if key not in {"because", "decided_by"}}
+
+
+def _get_open_rule_requests(organisation: Organisation) -> QuerySet[Question]:
+    return Question.objects.filter(organisation=organisation, state="open", rule__has_key="decided_by").order_by("pk")
+
+
+def _lock_requests_nowait(request_ids: set[Any]) -> None:
+    """Lock with NOWAIT to avoid a deadlock: a holder of these rows may be waiting for the rules lock."""
+    try:
+        with transaction.atomic():
+            list(Question.objects.filter(pk__in=request_ids).select_for_update(nowait=True))
+    except OperationalError as error:
+        raise ApplicationError(
+            "Somebody is answering by this rule just now. Nothing was changed; try again."
+        ) from error
+
+
+def _is_outdated(approval_request: Question) -> bool:
+    decision_inputs = approval_request.rule["decided_by"]
+    fallback_policy = SubjectPolicy(**decision_inputs["own"]) if decision_inputs["own"] else None
+    current_decision = evaluate_situation(
+        approval_request.organisation_id, Situation.from_json(decision_inputs["situation"]), fallback_policy
+    )
+    return get_effective_terms(current_decision.as_plan()) != get_effective_terms(approval_request.rule)
+
+
+def _take_advisory_lock(lock_function: str, organisation_id: Any) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute(ADVISORY_LOCK_SQL.format(lock_function), [str(organisation_id)])

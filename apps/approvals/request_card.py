@@ -1,0 +1,198 @@
+"""Presents an approval request as API JSON and as the context of the approval card."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any
+from uuid import UUID
+
+from django.conf import settings
+from django.utils import timezone
+
+from apps.approvals.models import Question, Seat, Vote
+from apps.approvals.permissions import get_role_names
+from apps.approvals.request_deadlines import list_acknowledgements, list_escalation_levels, serialize_deadlines
+from apps.approvals.requests.handlers import get_facts
+from apps.approvals.requests.reminders import find_unreachable, get_reminder_times
+from apps.approvals.rules.slots import join_names
+from apps.approvals.substitutes import get_names_by_slot
+from apps.approvals.voters import involvement
+from apps.approvals.voters.voters import get_eligible_holdings
+
+CARD_PREFETCHES = (
+    "seats", "votes__person", "rungs", "debts__person", "break_glass__person", "beforehand__votes__person",
+    "beforehand__seats",
+)  # fmt: skip
+MAX_LISTED_ROLES = 3
+
+
+def as_json(question: Question) -> dict[str, Any]:
+    """Serialize an approval request with its required approvers and votes."""
+    return {
+        "id": str(question.pk),
+        "kind": question.kind,
+        "title": question.title,
+        "state": question.state,
+        "content_hash": question.content_hash,
+        "plan_hash": question.content_hash,  # the name used when voting
+        "requester": question.requester.email,
+        "losses": question.losses,
+        "confirm": question.confirm,
+        "asked_at": question.asked_at,
+        "facts": [{"label": fact.label, "text": fact.text} for fact in get_facts(question)],
+        **serialize_approval_status(question),
+        "html_url": settings.BASE_URL + question.url,
+    }
+
+
+def serialize_approval_status(approval_request: Question) -> dict[str, Any]:
+    """Serialize the approval status: `required`, `given`, `due_at`, `expires_at` and related fields."""
+    return {
+        "required": [{"role": role, "needed": needed} for role, needed in _count_required_by_role(approval_request)],
+        "given": [_serialize_vote(vote) for vote in approval_request.vote_source.votes.select_related("person")],
+        "due_at": approval_request.due_at,
+        "expires_at": approval_request.expires_at,
+        "because": approval_request.rule.get("because", ""),
+        "break_glass": approval_request.break_glass_id is not None,
+        "beforehand": approval_request.beforehand_id is not None,
+        "involved": involvement.list_involved_people(approval_request),
+        **serialize_deadlines(approval_request),
+    }
+
+
+def _count_required_by_role(approval_request: Question) -> list[tuple[str, int]]:
+    counts: dict[str, int] = {}
+    for slot in approval_request.seats.all():
+        role_key = "|".join(slot.roles) or "anybody"
+        counts[role_key] = counts.get(role_key, 0) + 1
+    return list(counts.items())
+
+
+def _serialize_vote(vote: Vote) -> dict[str, Any]:
+    return {
+        "person": vote.person.email,
+        "name": vote.person.name,
+        "role": vote.role,
+        "decision": vote.decision,
+        "at": vote.cast_at,
+        "note": vote.note,
+    }
+
+
+def build_card(approval_request: Question) -> dict[str, Any]:
+    """Return the viewer-independent card context: countdown, slots with votes, escalation, rule and requester.
+
+    Costs three queries if `CARD_PREFETCHES` were prefetched, and one more if there are substitutes.
+    """
+    votes_by_slot = {vote.seat_id: vote for vote in approval_request.vote_source.votes.all()}
+    slots = list(approval_request.vote_source.seats.all())
+    names_by_role = get_role_names(approval_request.organisation_id)
+    return {
+        "question": approval_request,
+        "names": names_by_role,
+        "rows": _build_slot_rows(approval_request, slots, votes_by_slot, names_by_role),
+        "agreed": sum(vote.decision == "approve" for vote in votes_by_slot.values()),
+        "needed": len(slots),
+        "all_needed": "both needed" if len(slots) == 2 else "all needed" if len(slots) > 2 else "",
+        "asker": approval_request.requester,
+        "mark": STATE_BADGES.get(approval_request.state, approval_request.state),
+        "standing_by": any(slot.substitutes for slot in slots),
+        "rule": approval_request.rule.get("because", ""),
+        "involved": involvement.format_involvement(approval_request),
+        "ladder": list_escalation_levels(approval_request, names_by_role),
+        "debts": list_acknowledgements(approval_request, names_by_role),
+        "alone": approval_request.break_glass,
+        "beforehand": approval_request.beforehand,
+        "unreached": find_unreachable(approval_request) if approval_request.state == "open" and slots else None,
+    }
+
+
+STATE_BADGES = {"granted": "approved", "void": "withdrawn"}  # the states that badges support
+
+
+def _build_slot_rows(
+    approval_request: Question,
+    slots: Sequence[Seat],
+    votes_by_slot: Mapping[UUID, Vote],
+    names_by_role: Mapping[str, str],
+) -> list[dict[str, Any]]:
+    """Return one row per slot: its vote, or its pending approvers, substitutes and last reminder."""
+    unvoted_slots = [slot for slot in slots if slot.pk not in votes_by_slot]
+    pending_slots = unvoted_slots if approval_request.state == "open" else []
+    holders = _get_holder_names(approval_request, pending_slots)
+    reminder_times = get_reminder_times(approval_request) if pending_slots else {}
+    substitutes_by_slot = get_names_by_slot(approval_request, pending_slots)
+    return [
+        _build_vote_row(votes_by_slot[slot.pk], names_by_role)
+        if slot.pk in votes_by_slot
+        else {
+            **_build_unvoted_row(approval_request, slot.roles, names_by_role, holders),
+            **_build_reminder_fields(approval_request, slot.position, reminder_times),
+            **_build_substitute_fields(slot, substitutes_by_slot, names_by_role),
+        }
+        for slot in slots
+    ]
+
+
+def _get_holder_names(approval_request: Question, pending_slots: Sequence[Seat]) -> dict[str, list[str]]:
+    """Map each role to the names of the people who could still fill a pending slot. One query."""
+    role_slugs = {role for slot in pending_slots for role in slot.roles}
+    holder_names: dict[str, list[str]] = defaultdict(list)
+    if not role_slugs:
+        return holder_names
+    assignments = get_eligible_holdings(approval_request, sorted(role_slugs)).order_by("person__name")
+    for role, name in assignments.values_list("role__slug", "person__name"):
+        holder_names[role].append(name)
+    return holder_names
+
+
+def _build_unvoted_row(
+    approval_request: Question, roles: Sequence[str], names_by_role: Mapping[str, str], holders: Mapping[str, list[str]]
+) -> dict[str, Any]:
+    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "Anybody with the right"
+    if len(roles) > MAX_LISTED_ROLES:
+        role_label = f"any of {len(roles)} roles"
+    if approval_request.state != "open":
+        status_label = "Passed over" if approval_request.break_glass_id else "Not answered"
+        return {"state": "cannot", "name": role_label, "role": "no vote was given", "word": status_label}
+    approver_names = sorted({name for role in roles for name in holders.get(role, [])})
+    if roles and not approver_names:
+        vacancy_label = "Nobody else holds this role" if approval_request.involved else "Nobody holds this role"
+        return {"state": "waiting", "name": vacancy_label, "role": role_label, "line": "give it to somebody"}
+    names_label = ", ".join(approver_names[:4]) + (
+        f" and {len(approver_names) - 4} more" if len(approver_names) > 4 else ""
+    )
+    return {"state": "waiting", "name": names_label or "Anybody else", "role": role_label}
+
+
+def _build_reminder_fields(
+    approval_request: Question, position: int, reminder_times: Mapping[int, datetime]
+) -> dict[str, Any]:
+    """Return the data for a pending slot's "Ask again" button, with the time of the last reminder."""
+    return {"seat": position, "reminded": reminder_times.get(position)} if approval_request.state == "open" else {}
+
+
+def _build_substitute_fields(
+    slot: Seat, substitutes_by_slot: Mapping[UUID, list[str]], names_by_role: Mapping[str, str]
+) -> dict[str, Any]:
+    """Return who may substitute in a pending slot, and from when."""
+    if slot.pk not in substitutes_by_slot or slot.substitutes_from is None:
+        return {}
+    return {
+        "substitutes": join_names(substitutes_by_slot[slot.pk], "or"),
+        "substitutes_for": join_names([names_by_role.get(role, role) for role in slot.roles], "or"),
+        "substitutes_from": slot.substitutes_from,
+        "substitutes_now": timezone.now() >= slot.substitutes_from,
+    }
+
+
+def _build_vote_row(vote: Vote, names_by_role: Mapping[str, str]) -> dict[str, Any]:
+    return {
+        "state": "approved" if vote.decision == "approve" else "rejected",
+        "name": vote.person.name,
+        "role": names_by_role.get(vote.role, vote.role),
+        "at": vote.cast_at,
+        "note": vote.note,
+    }

@@ -1,0 +1,66 @@
+"""The deadlines of an approval request: escalation levels and pending acknowledgements."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from apps.approvals.models import Question
+from apps.approvals.rules.slots import join_names
+
+
+def list_escalation_levels(approval_request: Question, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return each escalation level with whom it notifies, when, and whether it was reached.
+
+    For a closed request, only the levels that were reached are included.
+    """
+    levels = [level for level in approval_request.rungs.all() if level.reached_at or approval_request.state == "open"]
+    next_level = next((level for level in levels if level.reached_at is None), None)
+    return [
+        {
+            "who": join_names([names_by_role.get(role, role) for role in level.roles], "and"),
+            "at": level.at,
+            "reached_at": level.reached_at,
+            "next": level is next_level,
+            "minutes": round((level.at - approval_request.asked_at).total_seconds() / 60),
+        }
+        for level in levels
+    ]
+
+
+def list_acknowledgements(approval_request: Question, names_by_role: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return each required acknowledgement with its person, role, due time and acknowledgement time."""
+    return [
+        {
+            "debt": acknowledgement,
+            "name": acknowledgement.person.name,
+            "role": names_by_role.get(acknowledgement.role, acknowledgement.role),
+            "due_at": acknowledgement.due_at,
+            "acknowledged_at": acknowledgement.acknowledged_at,
+        }
+        for acknowledgement in approval_request.debts.all()
+    ]
+
+
+def serialize_deadlines(approval_request: Question) -> dict[str, Any]:
+    """Serialize the escalation levels, acknowledgements and earliest substitute time for the API."""
+    substitute_times: list[datetime] = [
+        slot.substitutes_from for slot in approval_request.seats.all() if slot.substitutes_from
+    ]
+    return {
+        "substitutes_from": min(substitute_times, default=None),
+        "ladder": [
+            {"roles": level.roles, "at": level.at, "reached_at": level.reached_at}
+            for level in approval_request.rungs.all()
+        ],
+        "told_after": [
+            {
+                "person": acknowledgement.person.email,
+                "role": acknowledgement.role,
+                "due_at": acknowledgement.due_at,
+                "acknowledged_at": acknowledgement.acknowledged_at,
+            }
+            for acknowledgement in approval_request.debts.select_related("person")
+        ],
+    }

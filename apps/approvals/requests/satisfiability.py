@@ -1,0 +1,97 @@
+"""Checks in advance whether an approval request could ever be granted and, if not, who can fix that."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from uuid import UUID
+
+from apps.accounts.models import Person, RoleHolding
+from apps.accounts.people.duplicate_accounts import get_cached_duplicates
+from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
+from apps.approvals.models import Question
+from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.slots import join_names
+from apps.approvals.substitutes import list_substitute_ids
+from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.approvals.voters.voters import get_eligible_holdings, get_roles_with_permission
+
+MAX_LISTED_NAMES = 3
+
+
+def get_unsatisfiable_reason(approval_request: Question, slot_roles: Sequence[Sequence[str]]) -> str:
+    """Return why the slots of an unsaved request cannot be filled and who can help, or "" if they can be.
+
+    `slot_roles` lists the roles of each slot.
+    """
+    duplicates = _get_requester_duplicates(approval_request) if len(slot_roles) == 1 else {}
+    holders = list(
+        get_eligible_holdings(approval_request, ())
+        .exclude(person__in=duplicates)
+        .values_list("role__slug", "person_id")
+    )
+    eligible_ids = [
+        [
+            *(person_id for role, person_id in holders if not roles or role in roles),
+            *(person_id for person_id in substitutes if person_id not in duplicates),
+        ]
+        for roles, substitutes in zip(slot_roles, list_substitute_ids(approval_request, slot_roles), strict=True)
+    ]
+    unfillable_indexes = find_unfillable_slots(eligible_ids)
+    if not unfillable_indexes:
+        return ""
+    roles, names_by_role = slot_roles[unfillable_indexes[0]], get_role_names(approval_request.organisation_id)
+    role_label = join_names([names_by_role.get(role, role) for role in roles], "or") or "somebody with the right"
+    if eligible_ids[unfillable_indexes[0]]:
+        return (
+            f"{len(slot_roles)} different people must approve this, and too few could: "
+            f"{role_label} is held by nobody who is "
+            f"not needed for another approval. {_suggest_remedy(approval_request, role_label)}"
+        )
+    return f"{_explain_empty_slot(approval_request, roles, role_label)} {_suggest_remedy(approval_request, role_label)}"
+
+
+def _explain_empty_slot(approval_request: Question, roles: Sequence[str], role_label: str) -> str:
+    """Explain an empty slot: the role has no holder, only the requester holds it, or it lacks the permission."""
+    assignments = RoleHolding.objects.filter(organisation_id=approval_request.organisation_id, person__active=True)
+    holder_ids = set(assignments.filter(role__slug__in=roles).values_list("person_id", flat=True))
+    if not holder_ids:
+        return f"{role_label} must approve this, and nobody has that role."
+    if holder_ids == {approval_request.requester_id}:
+        return f"{role_label} must approve this. Only you have that role, and nobody approves their own request."
+    duplicates = _get_requester_duplicates(approval_request)
+    if holder_ids <= {approval_request.requester_id, *duplicates}:
+        duplicate_names = ", ".join(
+            f"{person.name} ({person.email})" for person in Person.objects.filter(pk__in=holder_ids & duplicates.keys())
+        )
+        return f"{role_label} must approve this. Only {duplicate_names} could, who may be you."
+    if get_roles_with_permission(approval_request).filter(slug__in=roles).exists():
+        return f"{role_label} must approve this, and nobody with that role can sign in."
+    return f"{role_label} must approve this, but may not {PERMISSION_LABELS[approval_request.right]} here."
+
+
+def _get_requester_duplicates(approval_request: Question) -> dict[UUID, str]:
+    """Return the accounts that may belong to the requester, with what matches."""
+    duplicate_pairs = get_cached_duplicates(approval_request.requester)
+    return {
+        other_id: match_label
+        for (person_id, other_id), match_label in duplicate_pairs.items()
+        if person_id == approval_request.requester_id
+    }
+
+
+def _suggest_remedy(approval_request: Question, role_label: str) -> str:
+    """Name the administrators who can assign the role, and existing approvers who could receive it."""
+    active_people = Person.objects.filter(organisation_id=approval_request.organisation_id, active=True).order_by(
+        "name"
+    )
+    administrators = active_people.filter(roles__rights__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
+    existing_approvers = active_people.filter(pk__in=get_eligible_holdings(approval_request, ()).values("person_id"))[
+        :MAX_LISTED_NAMES
+    ]
+    admin_names = join_names([person.name for person in administrators], "or") or "An administrator"
+    example = (
+        f", for example to {join_names([person.name for person in existing_approvers], 'or')}"
+        if existing_approvers
+        else ""
+    )
+    return f"{admin_names} can give such a role under People{example}."

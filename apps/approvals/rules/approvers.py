@@ -1,0 +1,52 @@
+"""Queries for the people who can approve production changes. People who cannot sign in yet do not count."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from django.db.models import Q, QuerySet
+
+from apps.accounts.models import Person, Role
+from apps.accounts.people.people_picker import PeoplePicker
+from apps.accounts.permission_codes import APPROVE, PROPOSE
+
+UNUSABLE_PASSWORD_PREFIX = "!"  # noqa: S105
+
+
+def list_approver_roles(organisation_id: Any) -> list[str]:
+    """Return the slugs of the roles that can approve, organisation-wide or in any scope."""
+    can_approve = Q(rights__contains=[APPROVE]) | Q(grants__rights__contains=[APPROVE])
+    roles = Role.objects.filter(can_approve, organisation_id=organisation_id)
+    return list(roles.order_by("slug").distinct().values_list("slug", flat=True))
+
+
+def get_participants(organisation_id: Any) -> QuerySet[Person]:
+    """Return the people who can sign in and can propose or approve in any scope.
+
+    If there is only one, no second person is available.
+    """
+    can_propose_or_approve = Q(roles__rights__overlap=[PROPOSE, APPROVE]) | Q(
+        roles__grants__rights__overlap=[PROPOSE, APPROVE]
+    )
+    return _get_people_with_login(organisation_id).filter(can_propose_or_approve).distinct()
+
+
+def get_approvers(organisation_id: Any, roles: Iterable[str] | None = None) -> QuerySet[Person]:
+    """Return the people who can sign in and hold one of `roles` (slugs; default: any approver role), by name."""
+    can_approve = Q(roles__rights__contains=[APPROVE]) | Q(roles__grants__rights__contains=[APPROVE])
+    role_filter = can_approve if roles is None else Q(roles__slug__in=list(roles))
+    return _get_people_with_login(organisation_id).filter(role_filter).distinct().order_by("name")
+
+
+def participant_picker(person: Any, context_key: str) -> PeoplePicker:
+    """Return a picker of the participants in the person's organisation."""
+    participants = Person.objects.filter(pk__in=get_participants(person.organisation_id).values("pk"))
+    return PeoplePicker(participants, person)
+
+
+def _get_people_with_login(organisation_id: Any) -> QuerySet[Person]:
+    active_people = Person.objects.filter(organisation_id=organisation_id, active=True, user__is_active=True)
+    return active_people.filter(
+        ~Q(user__password__startswith=UNUSABLE_PASSWORD_PREFIX) | Q(user__last_login__isnull=False)
+    )

@@ -1,0 +1,236 @@
+"""Selects the deciding rule among those that match. No I/O.
+
+The single-operator rule takes precedence over everything. Additive rules do not compete: their approvers are required
+in addition. `select_rule` ranks the others in four steps:
+
+1. A severity-specific rule yields to a procedure-specific rule that requires approval, so “P0 starts immediately” never
+  overrides “the CTO for every restore”. A rule that requires no approval overrides nothing, and a playbook does not
+  override a rule that requires approval.
+2. If a restore rule requires approval, rules whose approvers would not satisfy it are dropped.
+3. The strictest remaining rule wins: more votes, then fewer eligible roles, then more acknowledging roles, then an
+  organisation rule over the playbook's policy, and finally the name, to make the order total.
+4. A playbook can narrow or extend the organisation's approvers but never replace them. If the winner does not satisfy
+  the other, both apply (`merge_requirements`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from apps.approvals.rules.slots import expand_slots
+
+UNRESTRICTED_ROLE_COUNT = 1000  # weight of a slot that is open to any role
+
+
+@dataclass(frozen=True)
+class RuleCandidate:
+    """A matching rule with its approval requirement, deadlines and specificity."""
+
+    name: str
+    demand: Mapping[str, Any] = field(default_factory=dict)
+    is_procedure_specific: bool = False
+    is_severity_specific: bool = False
+    is_restore_rule: bool = False
+    is_additive: bool = False  # adds to the other required approvers
+    is_subject_policy: bool = False  # the playbook's own policy
+    fallback: bool = False  # applies only if nothing else matches
+    severities: tuple[str, ...] = ()
+    due_minutes: int | None = None
+    expires_minutes: int | None = None
+    ladder: tuple[Mapping[str, Any], ...] = ()
+    told_after: tuple[str, ...] = ()
+    told_within_minutes: int = 60
+    reason: str = ""
+    is_single_operator: bool = False  # no second person exists; overrides playbooks
+    rule_id: str = ""  # empty for the playbook's policy
+
+    @property
+    def requires_approval(self) -> bool:
+        return bool(expand_slots(self.demand))
+
+    @property
+    def is_playbook_policy(self) -> bool:
+        """Whether this is a playbook's own policy rather than a minimum or a fallback."""
+        return self.is_subject_policy and self.is_procedure_specific and not self.fallback
+
+    @property
+    def waives_approval(self) -> bool:
+        """Whether this is an organisation rule that requires no approval."""
+        return bool(self.rule_id) and not self.requires_approval and not self.is_additive
+
+
+@dataclass(frozen=True)
+class RuleSelection:
+    """The winning rule, the rules that it overrode or outranked, and the additive rules.
+
+    `retained` is the organisation's rule if a playbook won, or the reverse. Both must be satisfied.
+    """
+
+    winner: RuleCandidate
+    overridden: tuple[RuleCandidate, ...] = ()
+    insufficient_for_restore: tuple[RuleCandidate, ...] = ()
+    less_strict: tuple[RuleCandidate, ...] = ()
+    additive_rules: tuple[RuleCandidate, ...] = ()
+    retained: RuleCandidate | None = None
+
+    @property
+    def demand(self) -> dict[str, Any]:
+        """The combined requirement of the winner, the retained rule and the additive rules."""
+        base_requirement = (
+            merge_requirements(self.winner.demand, self.retained.demand) if self.retained else self.winner.demand
+        )
+        added_roles = [role for candidate in self.additive_rules for role in candidate.demand.get("all_of", [])]
+        return {**base_requirement, "all_of": list(dict.fromkeys([*base_requirement.get("all_of", []), *added_roles]))}
+
+
+def rank_requirement(candidate: RuleCandidate) -> tuple[int, int]:
+    """Return the strictness of the requirement as a sort key: more votes, then fewer eligible roles."""
+    slots = expand_slots(candidate.demand)
+    return len(slots), -sum(len(roles) or UNRESTRICTED_ROLE_COUNT for roles in slots)
+
+
+def strictness_key(candidate: RuleCandidate) -> tuple[Any, ...]:
+    """Return the sort key for candidates, where larger is stricter. It is a total order over distinct rules."""
+    slots = sorted(map(sorted, expand_slots(candidate.demand)))
+    return (
+        *rank_requirement(candidate),
+        len(set(candidate.told_after)),
+        not candidate.is_subject_policy,
+        candidate.name,
+        slots,
+        candidate.rule_id,
+    )
+
+
+def select_rule(candidates: Sequence[RuleCandidate]) -> RuleSelection | None:
+    """Select the deciding rule among the matching candidates, or return None. Input order is irrelevant."""
+    if single_operator_rule := next((candidate for candidate in candidates if candidate.is_single_operator), None):
+        return RuleSelection(
+            single_operator_rule,
+            _sort_strictest_first([candidate for candidate in candidates if candidate is not single_operator_rule]),
+        )
+    additive_rules = [candidate for candidate in candidates if candidate.is_additive and candidate.requires_approval]
+    primary_rules = [candidate for candidate in candidates if candidate not in additive_rules]
+    contenders = [candidate for candidate in primary_rules if not candidate.fallback] or primary_rules
+    if not contenders:
+        return RuleSelection(additive_rules[0], additive_rules=tuple(additive_rules[1:])) if additive_rules else None
+    overridden = [
+        candidate
+        for candidate in contenders
+        if candidate.is_severity_specific
+        and not candidate.is_procedure_specific
+        and _is_overridden(candidate, contenders)
+    ]
+    remaining = [candidate for candidate in contenders if candidate not in overridden]
+    restore_rules = [candidate for candidate in remaining if candidate.is_restore_rule and candidate.requires_approval]
+    restore_minimum = max(restore_rules, key=strictness_key) if restore_rules else None
+    insufficient = [
+        candidate
+        for candidate in remaining
+        if restore_minimum and not satisfies(candidate.demand, restore_minimum.demand)
+    ]
+    remaining = [candidate for candidate in remaining if candidate not in insufficient]
+    winner = max(remaining, key=strictness_key)
+    retained = _find_retained_rule(winner, remaining)
+    less_strict = [candidate for candidate in remaining if candidate not in (winner, retained)]
+    if additive_rules and not winner.requires_approval:  # only the additive rules need approval
+        strictest_additive, *other_additive = _sort_strictest_first(additive_rules)
+        return RuleSelection(
+            strictest_additive,
+            _sort_strictest_first(overridden),
+            _sort_strictest_first(insufficient),
+            _sort_strictest_first([winner, *less_strict]),
+            tuple(other_additive),
+        )
+    return RuleSelection(
+        winner,
+        _sort_strictest_first(overridden),
+        _sort_strictest_first(insufficient),
+        _sort_strictest_first(less_strict),
+        _sort_strictest_first(additive_rules),
+        retained,
+    )
+
+
+def _is_overridden(candidate: RuleCandidate, contenders: Sequence[RuleCandidate]) -> bool:
+    """Return whether a severity rule yields to a procedure rule.
+
+    It yields to a playbook only if it needs no approval.
+    """
+    return any(
+        rival.is_procedure_specific
+        and rival.requires_approval
+        and not (candidate.requires_approval and rival.is_playbook_policy)
+        for rival in contenders
+    )
+
+
+def _find_retained_rule(winner: RuleCandidate, remaining: Sequence[RuleCandidate]) -> RuleCandidate | None:
+    """Return the organisation rule that still applies if a playbook won, or the playbook policy if a rule won."""
+    counterparts = [
+        candidate
+        for candidate in remaining
+        if candidate.requires_approval
+        and candidate.is_playbook_policy != winner.is_playbook_policy
+        and (candidate.rule_id or candidate.is_playbook_policy)
+    ]
+    retained = max(counterparts, key=strictness_key, default=None)
+    return retained if retained and winner.requires_approval and not satisfies(winner.demand, retained.demand) else None
+
+
+def merge_requirements(requirement_a: Mapping[str, Any], requirement_b: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the weakest requirement that satisfies both: the stricter one, their shared roles, or all their slots."""
+    for stricter, weaker in ((requirement_a, requirement_b), (requirement_b, requirement_a)):
+        if satisfies(stricter, weaker):
+            return dict(stricter)
+    slots_a, slots_b = expand_slots(requirement_a), expand_slots(requirement_b)
+    if len(slots_a) == len(slots_b) == 1 and (shared_roles := [role for role in slots_a[0] if role in slots_b[0]]):
+        return {"any_of": shared_roles, "needed": 1}
+    all_of = list(dict.fromkeys([*requirement_a.get("all_of", []), *requirement_b.get("all_of", [])]))
+    any_of_groups = [
+        {"any_of": list(requirement["any_of"]), "needed": requirement.get("needed", 1)}
+        for requirement in (requirement_a, requirement_b)
+        if requirement.get("any_of")
+    ]
+    first_group, *extra_groups = any_of_groups or [{}]
+    return {"all_of": all_of, **first_group, **({"also": extra_groups} if extra_groups else {})}
+
+
+def satisfies(stricter: Mapping[str, Any], weaker: Mapping[str, Any]) -> bool:
+    """Return whether meeting `stricter` always meets `weaker`: each slot of `weaker` matches a narrower one."""
+    strict_slots, weak_slots = expand_slots(stricter), expand_slots(weaker)
+    matching: dict[int, int] = {}
+    return all(
+        _match_slot(slot_index, strict_slots, weak_slots, matching, set()) for slot_index in range(len(weak_slots))
+    )
+
+
+def _match_slot(
+    slot_index: int,
+    strict_slots: list[list[str]],
+    weak_slots: list[list[str]],
+    matching: dict[int, int],
+    visited: set[int],
+) -> bool:
+    """Match a weak slot to a strict slot, reassigning others if needed (bipartite matching by augmenting paths)."""
+    for strict_index, roles in enumerate(strict_slots):
+        if strict_index in visited or not is_role_subset(roles, weak_slots[slot_index]):
+            continue
+        visited.add(strict_index)
+        if strict_index not in matching or _match_slot(
+            matching[strict_index], strict_slots, weak_slots, matching, visited
+        ):
+            matching[strict_index] = slot_index
+            return True
+    return False
+
+
+def is_role_subset(roles: Sequence[str], other_roles: Sequence[str]) -> bool:
+    """Return whether anyone eligible for `roles` is also eligible for `other_roles`. Empty means any role."""
+    return not other_roles or (bool(roles) and set(roles) <= set(other_roles))
+
+
+def _sort_strictest_first(candidates: Sequence[RuleCandidate]) -> tuple[RuleCandidate, ...]:
+    return tuple(sorted(candidates, key=strictness_key, reverse=True))

@@ -1,0 +1,160 @@
+"""Views for listing approval requests, voting, withdrawing votes and sending reminders."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from django.contrib import messages
+from django.http import HttpResponse
+from django.shortcuts import redirect, render
+from django.urls import reverse
+from django.views.decorators.http import require_GET, require_POST
+
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
+from apps.accounts.reauthentication import has_recent_sign_in, pop_pending_form, require_recent_sign_in
+from apps.accounts.requests import Request
+from apps.accounts.rest_api import get_or_404
+from apps.accounts.visibility import can_see, filter_visible_to
+from apps.approvals import control_changes, permissions
+from apps.approvals.break_glass import lifecycle as break_glass
+from apps.approvals.models import Question
+from apps.approvals.request_card import CARD_PREFETCHES, build_card
+from apps.approvals.requests import acknowledgements, lifecycle, reminders
+from apps.approvals.requests.queries import list_recent_votes
+from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
+from apps.approvals.rules.slots import join_names
+from apps.timeline.clock import database_now
+from apps.timeline.exceptions import InvalidInputError
+
+
+@require_GET
+def approval_request_list(request: Request) -> HttpResponse:
+    """List the user's pending votes, acknowledgements and recent votes, then the other visible open requests."""
+    awaiting_vote = lifecycle.list_awaiting_vote(request.person)
+    other_requests = [
+        approval_request
+        for approval_request in lifecycle.get_open_requests(request.organisation.pk)
+        if approval_request not in awaiting_vote
+        and can_see(request.person, approval_request)
+        and may(request.person, SEE_INTERNAL, approval_request)
+    ]
+    recent_votes = [(vote, may_withdraw(vote, vote.question)) for vote in list_recent_votes(request.person)]
+    context = {
+        "mine": awaiting_vote,
+        "others": other_requests,
+        "answered": recent_votes,
+        "debts": list(acknowledgements.get_pending_for_person(request.person)),
+        "glass": next(
+            (
+                session
+                for session in _list_unreviewed_sessions(request)
+                if break_glass.may_review(request.person, session)
+            ),
+            None,
+        ),
+        "now": database_now(),
+    }
+    return render(request, "approvals/questions.html", context)
+
+
+def _list_unreviewed_sessions(request: Request) -> list[break_glass.BreakGlass]:
+    return list(filter_visible_to(break_glass.get_unreviewed(request.organisation.pk), request.person))
+
+
+@require_GET
+def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
+    """Show a request with its slots and the vote form. A rollback's request redirects to the rollback's page."""
+    approval_request = get_approval_request(request, pk)
+    if approval_request.kind == "rollback.start":
+        return redirect(approval_request.url)
+    permission = permissions.may_vote(request.person, approval_request, now=database_now())
+    pending_form = pop_pending_form(request, reverse("approvals:create_vote", args=[approval_request.pk]))
+    context = {
+        "question": approval_request,
+        "card": build_card(approval_request),
+        "facts": lifecycle.get_facts(approval_request),
+        "answer": permission,
+        "own": next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None),
+        "fresh": has_recent_sign_in(request),
+        "may_take_back": approval_request.kind == control_changes.REQUEST_KIND
+        and approval_request.requester_id == request.person.pk,
+        "given": {
+            "accepts": pending_form.getlist("accepts") if pending_form else [],
+            "confirm": pending_form.get("confirm", "") if pending_form else "",
+            "note": pending_form.get("note", "") if pending_form else "",
+        },
+    }
+    return render(request, "approvals/question.html", context)
+
+
+@require_POST
+def cast_vote(request: Request, pk: UUID) -> HttpResponse:
+    """Vote on the content that was displayed."""
+    approval_request = get_approval_request(request, pk)
+    page_url = reverse("approvals:question", args=[approval_request.pk])
+    require_recent_sign_in(request, next_url=page_url)
+    try:
+        lifecycle.vote(
+            approval_request,
+            by=request.person,
+            decision=request.POST.get("decision", ""),
+            content_hash=request.POST.get("content_hash", ""),
+            note=request.POST.get("note", ""),
+            accepts=request.POST.getlist("accepts"),
+            confirm=request.POST.get("confirm", ""),
+        )
+    except InvalidInputError as error:
+        messages.error(request, error.message)
+        return redirect(page_url)
+    return redirect(page_url)
+
+
+@require_POST
+def withdraw_vote(request: Request, pk: UUID) -> HttpResponse:
+    """Withdraw the user's own vote. This cannot start anything, so it needs no reauthentication."""
+    approval_request = get_approval_request(request, pk)
+    lifecycle.withdraw_vote(get_own_vote(approval_request, request.person), by=request.person)
+    messages.info(request, "Your vote was withdrawn. You can vote again.")
+    return redirect(reverse("approvals:question", args=[approval_request.pk]))
+
+
+@require_POST
+def withdraw_control_change(request: Request, pk: UUID) -> HttpResponse:
+    """Withdraw the user's own control change before it is approved."""
+    approval_request = get_approval_request(request, pk)
+    control_changes.withdraw(approval_request, by=request.person)
+    messages.info(request, "Withdrawn. Nothing was changed.")
+    return redirect(reverse("approvals:question", args=[approval_request.pk]))
+
+
+@require_POST
+def send_reminder(request: Request, pk: UUID) -> HttpResponse:
+    """Remind the approvers who have not voted."""
+    approval_request = get_approval_request(request, pk)
+    raw_position = request.POST.get("seat", "")
+    if raw_position and not (raw_position.isascii() and raw_position.isdigit() and len(raw_position) < 4):
+        raise InvalidInputError("There is no such seat without a vote.", field="seat")
+    slot_position = int(raw_position) if raw_position else None
+    missing_roles = reminders.remind(approval_request, by=request.person, slot_position=slot_position)
+    if channels := reminders.list_channels(approval_request, slot_position):
+        messages.info(request, f"Reminder for {missing_roles} is on its way: {join_names(channels, 'and')}.")
+    else:
+        warning = reminders.find_unreachable(approval_request)
+        advice = warning.text if warning else f"Call {missing_roles}."
+        messages.error(request, f"Nobody was reminded. {advice}")
+    return redirect(approval_request.url)
+
+
+def get_approval_request(request: Request, pk: UUID) -> Question:
+    """Return the request with its slots and votes prefetched.
+
+    Raises NotFoundError if it is not visible, and ForbiddenError if the user lacks SEE_INTERNAL and is not a voter.
+    """
+    queryset = Question.objects.select_related("requester", "environment__service").prefetch_related(*CARD_PREFETCHES)
+    approval_request = get_or_404(queryset, request, pk=pk)
+    internal_access = may(request.person, SEE_INTERNAL, approval_request)
+    has_voted = any(vote.person_id == request.person.pk for vote in approval_request.votes.all())
+    if not (internal_access or has_voted or permissions.may_vote(request.person, approval_request, now=database_now())):
+        internal_access.raise_if_denied()
+    return approval_request

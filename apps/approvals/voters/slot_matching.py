@@ -1,0 +1,85 @@
+"""Bipartite matching of eligible people to the approver slots of a rule."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Any
+
+from apps.accounts.models import RoleHolding
+from apps.approvals.models import Question
+from apps.approvals.rules.slots import expand_slots
+from apps.approvals.voters.voters import SlotAssignment, Voter, get_eligible_holdings, list_open_slots
+from apps.timeline.exceptions import ApplicationError
+
+
+def require_other_approver(organisation_id: Any, requirement: Mapping[str, Any], *, by: Any, advice: str) -> None:
+    """Raise ApplicationError unless a person other than `by` holds a role listed in `requirement`.
+
+    Also raises if `requirement` lists no roles. `advice` is appended to the error message.
+    """
+    required_roles = {role for roles in expand_slots(requirement) for role in roles}
+    holdings = RoleHolding.objects.filter(
+        organisation_id=organisation_id, role__slug__in=required_roles, person__active=True
+    )
+    if not holdings.exclude(person=by).exists():
+        raise ApplicationError(f"Nobody else here may approve: {advice}", code="nobody_else")
+
+
+def choose_slot(
+    voter: Voter, approval_request: Question, candidates: Sequence[SlotAssignment]
+) -> SlotAssignment | None:
+    """Choose the candidate slot that leaves the other slots fillable, since votes are never reassigned.
+
+    Ties prefer the voter's own role over substituting, then the slot with the fewest other eligible people. Runs one
+    query, or none if there is no choice to make.
+    """
+    if len({tuple(candidate.seat.roles) for candidate in candidates}) < 2:
+        return next(iter(candidates), None)
+    voter_ids = {voter.person.pk, *(vote.person_id for vote in approval_request.votes.all())}
+    holdings = list(
+        get_eligible_holdings(approval_request, ()).exclude(person__in=voter_ids).values_list("role__slug", "person_id")
+    )
+    eligible_by_slot = {
+        slot.pk: [person for role, person in holdings if not slot.roles or role in slot.roles]
+        for slot in list_open_slots(approval_request)
+    }
+
+    def cost(candidate: SlotAssignment) -> tuple[int, bool, int]:
+        remaining_slots = [people for slot, people in eligible_by_slot.items() if slot != candidate.seat.pk]
+        return (
+            len(find_unfillable_slots(remaining_slots)),
+            candidate.is_substitute,
+            len(set(eligible_by_slot[candidate.seat.pk])),
+        )
+
+    return min(candidates, key=cost)
+
+
+def find_unfillable_slots(eligible_by_slot: Sequence[Sequence[Hashable]]) -> list[int]:
+    """Return the zero-based indexes of slots left empty by a maximum matching; each person fills one slot.
+
+    `eligible_by_slot` lists the eligible people for each slot. Slots with no eligible person are the first to be
+    reported.
+    """
+    slot_by_person: dict[Hashable, int] = {}
+    slot_order = sorted(range(len(eligible_by_slot)), key=lambda slot: len(eligible_by_slot[slot]))
+    return sorted(slot for slot in slot_order if not _try_assign(slot, eligible_by_slot, slot_by_person, set()))
+
+
+def _try_assign(
+    slot: int,
+    eligible_by_slot: Sequence[Sequence[Hashable]],
+    slot_by_person: dict[Hashable, int],
+    visited: set[Hashable],
+) -> bool:
+    """Assign a person to the slot, reassigning others along an augmenting path if needed."""
+    for person in eligible_by_slot[slot]:
+        if person in visited:
+            continue
+        visited.add(person)
+        if person not in slot_by_person or _try_assign(
+            slot_by_person[person], eligible_by_slot, slot_by_person, visited
+        ):
+            slot_by_person[person] = slot
+            return True
+    return False

@@ -1,0 +1,69 @@
+"""Compares each probe's actual interval with its configured interval."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any
+from uuid import UUID
+
+from django.db import connection
+
+from apps.checks.probe import INTERVAL_SQL
+from apps.deployments.models import Environment
+
+SAMPLE_ROUNDS = 6  # latest rounds; the median gap is used, so a single pause is ignored
+STALL_FACTOR = 3  # after this many intervals without a round, report that gap
+TOLERANCE_FACTOR, TOLERANCE_SECONDS = 1.25, 1.0  # too slow: over by 25% plus one second
+
+
+@dataclass(frozen=True)
+class ProbeInterval:
+    """The configured and the measured probe interval of an environment."""
+
+    configured_seconds: float
+    actual_seconds: float
+
+    @property
+    def is_on_schedule(self) -> bool:
+        """Whether the measured interval is within tolerance of the configured one."""
+        return self.actual_seconds <= self.configured_seconds * TOLERANCE_FACTOR + TOLERANCE_SECONDS
+
+    @property
+    def description(self) -> str:
+        """The interval as text, with advice if the probe is falling behind."""
+        if self.is_on_schedule:
+            return f"Every {self.configured_seconds:.0f} s."
+        return (
+            f"Every {self.actual_seconds:.0f} s instead of every {self.configured_seconds:.0f} s, "
+            "because the workers do not keep up. "
+            "Start another one, or let it be asked less often."
+        )
+
+
+def describe_intervals(environments: Collection[Environment]) -> dict[UUID, str]:
+    """Map environment ids to a description of their probe interval, where it is known."""
+    return {pk: interval.description for pk, interval in measure_intervals(environments).items()}
+
+
+def measure_intervals(environments: Collection[Environment] | None = None) -> dict[UUID, ProbeInterval]:
+    """Return the probe interval of each environment (default: all) with at least two rounds. One query."""
+    environment_ids: list[Any] | None = (
+        None if environments is None else [environment.pk for environment in environments]
+    )
+    with connection.cursor() as cursor:
+        cursor.execute(
+            f"""SELECT e.id, {INTERVAL_SQL},
+                CASE WHEN silence > %(silent)s * {INTERVAL_SQL} THEN silence ELSE seconds END
+                FROM deployments_environment e CROSS JOIN LATERAL (
+                  SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY extract(epoch FROM newer - at)) AS seconds,
+                         extract(epoch FROM now() - max(newer)) AS silence
+                  FROM (SELECT at, lag(at) OVER (ORDER BY at DESC) AS newer FROM
+                         (SELECT at FROM checks_proberound WHERE environment_id = e.id
+                          ORDER BY at DESC LIMIT %(rounds)s) newest) distances
+                  WHERE newer IS NOT NULL) apart
+                WHERE e.public_url <> '' AND seconds IS NOT NULL
+                  AND (%(keys)s::uuid[] IS NULL OR e.id = ANY(%(keys)s))""",  # nosec B608 # interpolates constants only
+            {"rounds": SAMPLE_ROUNDS, "silent": STALL_FACTOR, "keys": environment_ids},
+        )
+        return {pk: ProbeInterval(configured, float(actual)) for pk, configured, actual in cursor.fetchall()}

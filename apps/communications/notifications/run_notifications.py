@@ -1,0 +1,101 @@
+"""Announces in chat that a run has started, and its outcome unless the run's own steps have posted it.
+
+A failure is also sent to the incident commander and the requester on all their channels.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import timedelta
+from itertools import takewhile
+from typing import Any
+from uuid import UUID
+
+from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models.functions import Now
+
+from apps.accounts.models import Person
+from apps.communications.models import Notice
+from apps.communications.notifications.direct_messages import post_and_mention
+from apps.communications.notifications.personal_messages import RecipientChannels
+from apps.communications.notifications.personal_messages import notify_people as notify_individually
+from apps.communications.notifications.run_messages import format_ended_message, format_started_message
+from apps.communications.notifications.scoped_channels import list_connections
+from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.states import RollbackState, StepState
+
+MAX_AGE = timedelta(minutes=10)  # older runs are not announced
+RELATED_FIELDS = ("question", "incident__commander", "target", "environment__live", "requester")
+HANDLED_RUN_IDS: dict[str, set[UUID]] = {}  # per-process cache of recent runs already handled, by phase
+
+
+def announce_runs() -> int:
+    """Announce each recently started or ended run once. Return the number of notices queued."""
+    runs = Rollback.objects.all()
+    has_started = Exists(Step.objects.filter(rollback=OuterRef("pk"), started_at__isnull=False))
+    ended_runs = runs.filter(state__in=[RollbackState.SUCCEEDED, RollbackState.FAILED], finished_at__gt=Now() - MAX_AGE)
+    started_runs = runs.filter(has_started, approved_at__gt=Now() - MAX_AGE)
+    return _announce_unhandled(started_runs, "started", format_started_message) + _announce_unhandled(
+        ended_runs, "ended", format_ended_message
+    )
+
+
+def _announce_unhandled(recent_runs: QuerySet[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
+    """Load only the runs that this process has not handled yet, since each row holds all its observations."""
+    run_ids = set(recent_runs.values_list("pk", flat=True))
+    unhandled_ids = run_ids - HANDLED_RUN_IDS.get(phase, set())
+    queued_count = (
+        _announce(
+            list(Rollback.objects.filter(pk__in=unhandled_ids).select_related(*RELATED_FIELDS)), phase, format_text
+        )
+        if unhandled_ids
+        else 0
+    )
+    HANDLED_RUN_IDS[phase] = run_ids
+    return queued_count
+
+
+def _announce(runs: list[Rollback], phase: str, format_text: Callable[[Rollback], str]) -> int:
+    reasons = {run: f"{phase}:{run.pk}" for run in runs}
+    incident_by_environment = {run.incident.environment_id: run.incident for run in runs}
+    chats = {
+        environment_id: list_connections("chat", incident, incident.organisation_id)
+        for environment_id, incident in incident_by_environment.items()
+    }
+    existing_notices = Notice.objects.filter(
+        organisation__in={run.organisation_id for run in runs}, reason__in=reasons.values()
+    )
+    sent_keys = set(existing_notices.values_list("reason", "connection"))
+    queued_count = 0
+    for run, reason in reasons.items():
+        people = _list_failure_recipients(run) if phase == "ended" else []
+        unnotified_chats = [chat for chat in chats[run.incident.environment_id] if (reason, chat.pk) not in sent_keys]
+        if not (unnotified_chats or people) or (phase == "ended" and _has_announced_own_end(run)):
+            continue
+        text = format_text(run)
+        notice_fields: dict[str, Any] = {"reason": reason, "incident": run.incident}
+        queued_count += sum(post_and_mention(chat, people, text, **notice_fields) for chat in unnotified_chats)
+        if people:
+            channels, incident_url = (
+                RecipientChannels(people, run.incident, run.organisation_id),
+                run.incident.get_absolute_url(),
+            )
+            queued_count += notify_individually(
+                channels, text, subject=text.splitlines()[0], leads_to=incident_url, **notice_fields
+            )
+    return queued_count
+
+
+def _list_failure_recipients(run: Rollback) -> list[Person]:
+    """Return the people to notify directly of a failed run, or an empty list for any other state."""
+    people = [run.incident.commander, run.requester] if run.state == RollbackState.FAILED else []
+    return list(dict.fromkeys(person for person in people if person and person.active))
+
+
+def _has_announced_own_end(run: Rollback) -> bool:
+    """Return True if a successful run ended with a chat step followed only by other notification steps."""
+    if run.state != RollbackState.SUCCEEDED:
+        return False
+    roles_last_first = run.steps.filter(state=StepState.SUCCEEDED).order_by("-position").values_list("role", flat=True)
+    return "chat" in takewhile(NOTIFICATION_ROLES.__contains__, roles_last_first)

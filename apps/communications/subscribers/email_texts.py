@@ -1,0 +1,74 @@
+"""Plain-text subscriber emails, and the signed URLs for managing a subscription."""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from uuid import UUID
+
+from django.conf import settings
+from django.core.signing import BadSignature, Signer
+from django.urls import reverse
+
+from apps.communications import status_words
+from apps.communications.models import Subscription, Update
+from apps.communications.time_format import format_local_time
+from apps.timeline.exceptions import NotFoundError
+
+
+def build_confirmation_email(subscription: Subscription) -> tuple[str, str]:
+    """Return the subject and body of the opt-in email, which explains that it can safely be ignored.
+
+    An already confirmed subscriber only gets a link to their subscription page.
+    """
+    incident = subscription.incident
+    topic = status_words.ABOUT_ONE.format(title=incident.title) if incident else status_words.ABOUT_ALL
+    placeholders = {"name": subscription.organisation.name, "about": topic, "page": get_subscription_url(subscription)}
+    if subscription.confirmed_at:
+        return status_words.MAIL_KNOWN.format(**placeholders), status_words.MAIL_KNOWN_TEXT.format(**placeholders)
+    return status_words.MAIL_QUESTION.format(**placeholders), status_words.MAIL_QUESTION_TEXT.format(**placeholders)
+
+
+def build_update_email(update: Update, page_url: str) -> tuple[str, str]:
+    """Return the subject and body for an update. The sender adds each recipient's unsubscribe link."""
+    incident = update.incident
+    organisation = incident.organisation
+    next_update_at = update.next_update_at
+    paragraphs = (
+        f"{organisation.name}, {format_local_time(organisation, update.created_at)}",
+        update.text,
+        status_words.MAIL_PROMISED.format(time=format_local_time(organisation, next_update_at))
+        if next_update_at
+        else "",
+        status_words.MAIL_PAGE.format(page=page_url) if page_url else "",
+    )
+    return f"{update.phase_label}: {incident.title}"[:200], "\n\n".join(filter(None, paragraphs))
+
+
+SIGNER = Signer(salt="communications.subscription", sep=".")
+
+
+INVALID_LINK_MESSAGE = status_words.LINK_BROKEN.format(source="mail")
+
+
+def get_subscription_url(subscription: Subscription) -> str:
+    """Return the absolute URL of the page for managing the subscription."""
+    return settings.BASE_URL + reverse("communications:subscription", args=[get_subscription_token(subscription)])
+
+
+def get_subscription_token(subscription: Subscription) -> str:
+    """Return the signed token that identifies the subscription in its URL."""
+    return SIGNER.sign(urlsafe_b64encode(subscription.pk.bytes).rstrip(b"=").decode())
+
+
+def find_subscription(token: str) -> Subscription | None:
+    """Return the token's subscription, or None if it was deleted. Raises NotFoundError for an invalid token."""
+    queryset = Subscription.objects.select_related("organisation", "incident")
+    return queryset.filter(pk=parse_subscription_token(token)).first()
+
+
+def parse_subscription_token(token: str) -> UUID:
+    """Verify the token and return its subscription id, which may no longer exist. Raises NotFoundError."""
+    try:
+        return UUID(bytes=urlsafe_b64decode(SIGNER.unsign(token) + "=="))
+    except (BadSignature, ValueError):
+        raise NotFoundError(INVALID_LINK_MESSAGE, says=INVALID_LINK_MESSAGE) from None

@@ -1,0 +1,98 @@
+"""Notifies subscribers and routes once each time maintenance is announced, revised or cancelled."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
+from django.urls import reverse
+
+from apps.communications.maintenance.calendar import format_announcement
+from apps.communications.models import ChosenPart, Maintenance, Route, RouteTiming, StatusPage, Subscription
+from apps.communications.outbox.formats import get_chat_provider, is_email_provider
+from apps.communications.outbox.outbox import enqueue
+from apps.communications.subscribers import subscriptions
+from apps.communications.subscribers.email_texts import get_subscription_url
+from apps.communications.subscribers.mailing import BATCH_SIZE, REASON_PREFIX
+
+
+def notify_of_maintenance() -> int:
+    """Queue notices for each maintenance whose latest revision has not been sent. Return the number queued."""
+    unannounced = Maintenance.objects.exclude(told_revision=F("revision"))
+    return sum(_notify_of_revision(maintenance_id) for maintenance_id in unannounced.values_list("pk", flat=True))
+
+
+@transaction.atomic
+def _notify_of_revision(maintenance_id: Any) -> int:
+    unlocked = Maintenance.objects.select_for_update(of=("self",), skip_locked=True).select_related("organisation")
+    maintenance = unlocked.exclude(told_revision=F("revision")).filter(pk=maintenance_id).first()
+    if maintenance is None:
+        return 0
+    Maintenance.objects.filter(pk=maintenance.pk).update(told_revision=maintenance.revision)
+    if not StatusPage.objects.filter(organisation=maintenance.organisation_id, open=True).exists():
+        return 0
+    subject, text = _build_message(maintenance)
+    return _email_subscribers(maintenance, subject, text) + sum(
+        enqueue(
+            route.connection,
+            f"{subject}\n{text}",
+            reason=f"maintenance:{maintenance.pk}:{maintenance.revision}:{route.pk}",
+            route=route,
+            subject=subject,
+            recipients=route.recipients,
+        )
+        for route in _list_routes(maintenance)
+    )
+
+
+def _build_message(maintenance: Maintenance) -> tuple[str, str]:
+    page_url = settings.BASE_URL + reverse("communications:public", args=[maintenance.organisation.slug])
+    title, body = format_announcement(maintenance)
+    return title, f"{body}\n\n{page_url}#maintenance-{maintenance.pk}"
+
+
+def _email_subscribers(maintenance: Maintenance, subject: str, text: str) -> int:
+    connection = subscriptions.get_email_connection(maintenance.organisation)
+    if connection is None:
+        return 0
+    recipients = list(_get_recipients(maintenance))
+    queued_count = 0
+    for start in range(0, len(recipients), BATCH_SIZE):
+        batch = recipients[start : start + BATCH_SIZE]
+        queued_count += enqueue(
+            connection,
+            text,
+            reason=f"{REASON_PREFIX}{maintenance.pk}:{maintenance.revision}:{batch[0].pk}",
+            subject=subject,
+            recipients=[subscription.address for subscription in batch],
+            leaving=[get_subscription_url(subscription) for subscription in batch],
+            subscribers=len(batch),
+        )
+    return queued_count
+
+
+def _get_recipients(maintenance: Maintenance) -> QuerySet[Subscription]:
+    """Return the status page subscriptions that follow at least one affected component."""
+    selections = ChosenPart.objects.filter(subscription=OuterRef("pk"))
+    affected_components = maintenance.parts.values("component")
+    queryset = Subscription.objects.filter(organisation_id=maintenance.organisation_id, incident=None, paused_at=None)
+    queryset = queryset.filter(
+        ~Exists(selections) | Exists(selections.filter(component__in=affected_components)), confirmed_at__isnull=False
+    )
+    return queryset.order_by("address")
+
+
+def _list_routes(maintenance: Maintenance) -> list[Route]:
+    """Return the matching chat and email routes. Maintenance never opens an external incident or pages anyone."""
+    services = maintenance.parts.values("component__environment__service")
+    candidates = Route.objects.filter(
+        organisation_id=maintenance.organisation_id, retired_at=None, moment=RouteTiming.AT_ONCE
+    )
+    candidates = candidates.filter(Q(service=None) | Q(service__in=services), client=None).select_related("connection")
+    return [
+        route
+        for route in candidates
+        if get_chat_provider(route.connection) or is_email_provider(route.connection.provider)
+    ]

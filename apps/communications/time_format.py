@@ -1,0 +1,20 @@
+"""Formats times for messages in the organisation's time zone, with the date unless it is today."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from django.utils import timezone
+
+from apps.accounts.models import Organisation
+from apps.accounts.time_zones import get_organisation_time_zone
+
+
+def format_local_time(organisation: Organisation, timestamp: datetime) -> str:
+    """Format a timestamp as, for example, `14:30 AEST` or `19 Aug, 09:00 AEST`."""
+    zone = get_organisation_time_zone(organisation)
+    local_time = timezone.localtime(timestamp, zone)
+    is_today = local_time.date() == timezone.localtime(timezone.now(), zone).date()
+    zone_name = f"{local_time:%Z}"  # a UTC offset if it has no abbreviation
+    time_text = f"{local_time:%H:%M} {'UTC' if zone_name[:1] in '+-' else ''}{zone_name}"
+    return time_text if is_today else f"{local_time.day} {local_time:%b}, {time_text}"

@@ -1,0 +1,121 @@
+"""Follow-ups to messages sent by playbook steps: next-update deadlines and status page entries to resolve."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+from uuid import UUID
+
+from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Now
+
+from apps.communications import events
+from apps.communications.time_format import format_local_time
+from apps.communications.updates.posting import lock_incident
+from apps.incidents.commitments import FollowUp
+from apps.incidents.models import Incident
+from apps.incidents.states import IncidentState
+from apps.rollbacks.models import Step
+from apps.rollbacks.planning.approved_plan import load_planned_steps
+from apps.rollbacks.states import AttemptState, StepState
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.models import Event, Visibility
+
+SWEEP_WINDOW = timedelta(hours=1)
+NEXT_UPDATE_RE = re.compile(r"\b(?:next update (?:in|within)|updates? every) (\d{1,4}) ?min", re.IGNORECASE)
+
+_handled_step_ids: set[UUID] = set()  # per-process cache: plans are large and this runs every two seconds
+
+
+@dataclass(frozen=True)
+class StatusPageEntry:
+    """An incident that a playbook opened on an external status page, identified by its reference there."""
+
+    connection_id: Any
+    reference: str
+
+
+def list_status_page_entries(incident: Incident) -> list[StatusPageEntry]:
+    """Return the entries that the incident's runs opened on external status pages."""
+    steps = _get_succeeded_steps("status").filter(rollback__incident=incident, action="create")
+    return [_build_entry(step) for step in steps.select_related("rollback__plan")]
+
+
+def get_entry_creation_steps() -> QuerySet[Step]:
+    """Return all steps that opened an entry on an external status page."""
+    return _get_succeeded_steps("status").filter(action="create")
+
+
+def apply_update_deadlines() -> int:
+    """Set the next-update deadlines announced in playbook chat messages. Return how many were set."""
+    steps = _get_succeeded_steps("chat").filter(
+        finished_at__gt=Now() - SWEEP_WINDOW, rollback__incident__in=Incident.objects.active()
+    )
+    step_ids = set(steps.values_list("pk", flat=True))
+    unhandled_steps = (
+        steps.filter(pk__in=step_ids - _handled_step_ids).select_related("rollback__plan").order_by("finished_at")
+    )
+    applied_count = sum(_apply_update_deadline(step) for step in unhandled_steps)
+    _handled_step_ids.clear()
+    _handled_step_ids.update(step_ids)
+    return applied_count
+
+
+def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
+    """Yield each update announced by a playbook message, fulfilled by the next external update."""
+    external_updates = incident.updates.exclude(audience=Visibility.INTERNAL).order_by("created_at")
+    for event in Event.objects.filter(incident=incident, kind=events.UPDATE_DEADLINE_SET.name).order_by("seq"):
+        next_update = external_updates.filter(created_at__gt=event.occurred_at).first()
+        due_at, url = datetime.fromisoformat(event.details["due_at"]), f"{incident.get_absolute_url()}#update"
+        fulfilled_at, evidence = (
+            (next_update.created_at, next_update.text) if next_update else (incident.resolved_at, "")
+        )
+        if fulfilled_at and not next_update:
+            evidence = "The incident was resolved"
+        yield FollowUp(f"Another update by {event.details['promised']}", "", due_at, fulfilled_at, evidence, url)
+
+
+@transaction.atomic
+def _apply_update_deadline(step: Step) -> int:
+    """Set the deadline announced in a step's message, once, unless an external update has been posted since."""
+    match = NEXT_UPDATE_RE.search(
+        str(load_planned_steps(step.rollback)[step.position].build_call("").parameters.get("text", ""))
+    )
+    if match is None or step.finished_at is None or step.rollback.incident_id is None:
+        return 0
+    incident = lock_incident(step.rollback.incident_id, step.organisation_id)
+    deadline_events = Event.objects.filter(
+        organisation_id=step.organisation_id,
+        subject_kind="step",
+        subject_id=str(step.pk),
+        kind=events.UPDATE_DEADLINE_SET.name,
+    )
+    later_updates = incident.updates.exclude(audience=Visibility.INTERNAL).filter(created_at__gt=step.finished_at)
+    if incident.state == IncidentState.RESOLVED or deadline_events.exists() or later_updates.exists():
+        return 0
+    due_at = step.finished_at + timedelta(minutes=int(match[1]))
+    incident.next_update_at = due_at
+    incident.save(update_fields=["next_update_at"])
+    due_text = format_local_time(incident.organisation, due_at)
+    record_event(
+        events.UPDATE_DEADLINE_SET, step, by=SYSTEM, incident=incident, name=step.name, promised=due_text, due_at=due_at
+    )
+    return 1
+
+
+def _build_entry(step: Step) -> StatusPageEntry:
+    """Build the entry from the provider's id for it, falling back to its title."""
+    planned_step = load_planned_steps(step.rollback)[step.position]
+    successful_attempts = step.attempts.filter(state__in=(AttemptState.SUCCEEDED, AttemptState.RECONCILED_APPLIED))
+    evidence = successful_attempts.values_list("evidence", flat=True).first() or {}
+    reference = evidence.get("incident") or evidence.get("id") or planned_step.build_call("").parameters.get("name", "")
+    return StatusPageEntry(planned_step.spec["connection"]["id"], str(reference)[:120])
+
+
+def _get_succeeded_steps(role: str) -> QuerySet[Step]:
+    """Return the successful action steps that used a connection with this role."""
+    return Step.objects.filter(role=role, kind="action", state=StepState.SUCCEEDED)

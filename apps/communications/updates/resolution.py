@@ -1,0 +1,97 @@
+"""Posts the resolution update, so that every audience notified of an incident learns that it has ended."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q, Subquery
+from django.db.models.functions import Now
+
+from apps.accounts.models import Person
+from apps.checklists import lifecycle
+from apps.communications.models import Update, WaitingUpdate
+from apps.communications.status_words import ENDED_WHILE_FAILING, PHASES
+from apps.communications.updates import approval, playbook_messages
+from apps.communications.updates.fact_check import list_data_losses
+from apps.communications.updates.posting import lock_incident, publish_update
+from apps.incidents.events import RESOLVED
+from apps.incidents.health import get_health
+from apps.incidents.models import Incident
+from apps.incidents.states import IncidentState
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.clock import database_now
+from apps.timeline.models import Event, Visibility
+
+SWEEP_WINDOW = timedelta(hours=1)
+SUMMARY_DEADLINE = timedelta(hours=24)
+RESOLVED_PHASE = IncidentState.RESOLVED
+
+
+def post_missing_resolutions() -> int:
+    """Post a resolution update for each recently resolved incident that lacks one. Return how many. Idempotent."""
+    external_updates = Update.objects.filter(incident=OuterRef("pk")).exclude(audience=Visibility.INTERNAL)
+    pending_resolutions = WaitingUpdate.objects.filter(incident=OuterRef("pk"), phase=RESOLVED_PHASE)
+    resolved = Incident.objects.filter(state=RESOLVED_PHASE, resolved_at__gt=Now() - SWEEP_WINDOW)
+    last_phase = Subquery(
+        external_updates.order_by("audience", "-created_at").values("phase")[:1]
+    )  # public sorts first
+    has_status_entry = Exists(playbook_messages.get_entry_creation_steps().filter(rollback__incident=OuterRef("pk")))
+    unannounced = resolved.filter(Exists(external_updates) | has_status_entry, ~Exists(pending_resolutions)).annotate(
+        last_word=last_phase
+    )
+    unannounced = unannounced.filter(Q(last_word=None) | ~Q(last_word=RESOLVED_PHASE))
+    return sum(post_resolution(incident) for incident in unannounced)
+
+
+@transaction.atomic
+def post_resolution(incident: Incident) -> int:
+    """Post the resolution to the widest audience informed so far, as the resolver. Return 1 if it is new.
+
+    Requests approval instead if the rules require it. Also creates the follow-up checklist.
+    """
+    locked_incident = lock_incident(incident.pk, incident.organisation_id)
+    external_updates = locked_incident.updates.exclude(audience=Visibility.INTERNAL)
+    audiences = set(external_updates.values_list("audience", flat=True))
+    audiences |= {Visibility.PUBLIC} if playbook_messages.list_status_page_entries(locked_incident) else set()
+    audience = Visibility.PUBLIC if Visibility.PUBLIC in audiences else Visibility.STAKEHOLDER
+    latest_update = (
+        external_updates.filter(audience=audience).order_by("-created_at").first()
+    )  # it may have been reopened
+    if (
+        locked_incident.state != RESOLVED_PHASE
+        or not audiences
+        or (latest_update and latest_update.phase == RESOLVED_PHASE)
+    ):
+        return 0
+    fields = {"audience": str(audience), "phase": str(RESOLVED_PHASE), "text": _get_resolution_text(locked_incident)}
+    by = _get_resolver(locked_incident)
+    policy_decision = approval.get_required_approval(locked_incident, audience)
+    _create_follow_up_checklist(locked_incident)
+    if policy_decision and isinstance(by, Person):
+        approval.request_approval(
+            locked_incident, fields, by=by, next_update_minutes=None, policy_decision=policy_decision
+        )
+    elif not policy_decision:
+        publish_update(locked_incident, fields, by=by, next_update_minutes=None)
+    return int(not policy_decision or isinstance(by, Person))
+
+
+def _get_resolution_text(incident: Incident) -> str:
+    """Return the resolution text, which warns of remaining failures if the latest measurement shows them."""
+    return ENDED_WHILE_FAILING if get_health(incident.environment).state == "broken" else PHASES[RESOLVED_PHASE]
+
+
+def _create_follow_up_checklist(incident: Incident) -> None:
+    """Create the follow-ups owed to external audiences: a summary within a day, and notice of any data loss."""
+    due_at = database_now() + SUMMARY_DEADLINE
+    items = [{"text": "Send the summary: what happened, what was done, what follows and by when.", "due_at": due_at}]
+    for loss in list_data_losses(incident)[:5]:
+        items.append({"text": f"Tell those affected what was lost: {loss}"[:500], "due_at": due_at})
+    lifecycle.create_checklist(incident, None, "What those outside are owed", items, by=SYSTEM)
+
+
+def _get_resolver(incident: Incident) -> Any:
+    event = Event.objects.filter(incident=incident, kind=RESOLVED.name).select_related("actor").order_by("-id").first()
+    return event.actor if event and event.actor else SYSTEM

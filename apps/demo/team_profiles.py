@@ -1,0 +1,73 @@
+"""Applies each demo team's profile through the same functions that its administrators would use."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import timedelta
+
+from django.utils import timezone
+
+from apps.accounts import lifecycle as accounts
+from apps.accounts.models import Organisation, Person, Role
+from apps.accounts.on_call import rotations, working_days
+from apps.demo.profile_data import ROLE_BY_ROTATION, TEAM_PROFILES, TeamProfile
+from apps.deployments import lifecycle, reservations, service_description
+from apps.deployments.models import Environment
+from apps.deployments.releases import windows
+from apps.incidents import terms
+from apps.timeline.audit_log import SYSTEM
+
+
+def apply_profile(organisation: Organisation, environment: Environment, people: Mapping[str, Person]) -> None:
+    """Apply the team's profile: components, dependencies, severities, clients, calendar, on-call and staging."""
+    profile = TEAM_PROFILES[organisation.slug]
+    dependencies = [service_description.parse_dependency(line, {}) for line in profile.dependencies]
+    service_description.change_service(
+        environment.service, by=SYSTEM, parts=profile.components, dependencies=dependencies
+    )
+    for severity, (name, meaning, minutes) in profile.severities.items():
+        terms.define_severity(
+            organisation, by=SYSTEM, severity=severity, name=name, meaning=meaning, respond_minutes=minutes
+        )
+    if profile.clients:
+        terms.set_clients(organisation, by=SYSTEM, names=profile.clients)
+    working_days.set_calendar(organisation, by=SYSTEM, region=profile.region, closed=[], worked=[])
+    _create_rotations(organisation, profile, people)
+    _create_release_window(environment)
+    if profile.staging_reason:
+        staging = lifecycle.create_environment(environment.service, by=SYSTEM, name="staging", kind="staging")
+        until = timezone.now() + timedelta(hours=3)
+        reservations.reserve(staging, by=people["technical-lead"], reason=profile.staging_reason, until=until)
+
+
+def backfill_profile(organisation: Organisation) -> None:
+    """Apply the profile to a team that an older demo created."""
+    production = Environment.objects.select_related("service", "live").get(organisation=organisation, kind="production")
+    roles = Role.objects.filter(organisation=organisation, people__isnull=False).distinct().prefetch_related("people")
+    apply_profile(organisation, production, {role.slug: role.people.order_by("created_at")[0] for role in roles})
+
+
+def _create_rotations(organisation: Organisation, profile: TeamProfile, people: Mapping[str, Person]) -> None:
+    monday = timezone.localdate() - timedelta(days=timezone.localdate().weekday())
+    for duty, role_slugs in profile.rotations.items():
+        role = Role.objects.filter(organisation=organisation, slug=ROLE_BY_ROTATION.get(duty, "")).first()
+        members = [people[slug] for slug in role_slugs]
+        if role:
+            for person in members:
+                accounts.assign_role(person, role, by=SYSTEM)
+        rotations.set_rotation(
+            organisation, by=SYSTEM, duty=duty, people=members, role=role, first_day=monday - timedelta(days=14)
+        )
+
+
+def _create_release_window(environment: Environment) -> None:
+    """Create the release window in which the live release was deployed."""
+    if environment.live:
+        start = environment.live.deployed_at - timedelta(minutes=10)
+        windows.plan_window(
+            environment,
+            by=SYSTEM,
+            name=f"{environment.service.name} {environment.live.version}",
+            starts_at=start,
+            ends_at=start + timedelta(hours=2),
+        )

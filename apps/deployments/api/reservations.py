@@ -1,0 +1,171 @@
+"""REST API for environment reservations and release windows."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ninja import Query, Router, Status
+from pydantic import Field
+
+from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.requests import Request
+from apps.accounts.visibility import filter_by_visibility, get_internal_visibility
+from apps.deployments import reservations
+from apps.deployments.api.serializers import get_service_url
+from apps.deployments.lookup import resolve_environment, resolve_scope, resolve_service
+from apps.deployments.models import Environment, Occupancy, ReleaseWindow
+from apps.deployments.releases.windows import WindowSummary, cancel_window, plan_window, summarise_window
+
+router = Router(tags=["deployments"])
+
+
+class NewOccupancy(rest_api.Body):
+    """The purpose and end time of a reservation."""
+
+    reason: str
+    until: rest_api.Timestamp
+
+
+class Wish(rest_api.Body):
+    """The reason for requesting a reserved environment."""
+
+    reason: str
+
+
+class NewWindow(rest_api.Body):
+    """A release window for an environment."""
+
+    service: str
+    environment: str
+    name: str
+    starts_at: rest_api.Timestamp
+    ends_at: rest_api.Timestamp
+
+
+class Windows(rest_api.Listing):
+    """Filters for the release window list."""
+
+    service: str | None = None
+    environment: str | None = Field(None, description="Name the service too.")
+
+
+@router.put("/services/{slug}/environments/{name}/occupancy", response=dict, summary="Use an environment for a while")
+def take_environment(request: Request, slug: str, name: str, body: NewOccupancy) -> dict[str, Any]:
+    """Returns 409 `in_use`, naming the holder, if it is already reserved. Production cannot be reserved."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    by = rest_api.require_person(request)
+    return _serialize_reservation(
+        reservations.reserve(_get_environment(request, slug, name), by=by, reason=body.reason, until=body.until)
+    )
+
+
+@router.get("/occupancies", response=dict, summary="Who uses which environment now")
+def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+    """Sorted by end time."""
+    may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
+    environments = filter_by_visibility(
+        Environment.objects.filter(organisation=request.organisation), get_internal_visibility(request.actor)
+    )
+    active_reservations = sorted(
+        reservations.get_active_reservations(environments).values(), key=lambda reservation: reservation.until
+    )
+    return rest_api.paginate_list(request, active_reservations, render=_serialize_reservation)
+
+
+@router.delete("/occupancies/{id}", response={204: None}, summary="Give an environment back")
+def give_environment_back(request: Request, id: str) -> Status:
+    """Only the holder or an administrator can release a reservation."""
+    rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
+    reservations.release(rest_api.get_or_404(Occupancy, request, pk=id), by=rest_api.require_person(request))
+    return Status(204, None)
+
+
+@router.post(
+    "/services/{slug}/environments/{name}/wishes",
+    response={201: dict},
+    summary="Ask the person who uses an environment for it",
+)
+@rest_api.idempotent
+def ask_for_environment(request: Request, slug: str, name: str, body: Wish) -> Status:
+    """The holder is notified by chat and email. Returns 409 `free` if the environment is not reserved."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    by = rest_api.require_person(request)
+    return Status(
+        201,
+        _serialize_reservation(
+            reservations.request_from_holder(_get_environment(request, slug, name), by=by, reason=body.reason)
+        ),
+    )
+
+
+@router.get("/release-windows", response=dict, summary="When releases go out, and what went out")
+def list_windows(request: Request, listing: Query[Windows]) -> dict[str, Any]:
+    """Newest first, excluding cancelled windows."""
+    may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
+    windows = ReleaseWindow.objects.filter(organisation=request.organisation, cancelled_at=None)
+    service, environment = resolve_scope(request, listing.service, listing.environment)
+    windows = windows.filter(environment__service=service) if service else windows
+    windows = windows.filter(environment=environment) if environment else windows
+    windows = filter_by_visibility(
+        windows.select_related("environment__service"), get_internal_visibility(request.actor)
+    )
+    return rest_api.paginate(
+        request, windows, order="-starts_at", render=lambda window: _serialize_window(summarise_window(window))
+    )
+
+
+@router.post("/release-windows", response={201: dict}, summary="Plan a release window")
+@rest_api.idempotent
+def create_window(request: Request, body: NewWindow) -> Status:
+    """Returns 409 `overlaps` if another window is scheduled for that time."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    environment = resolve_environment(request, resolve_service(request, body.service), body.environment)
+    fields = body.model_dump(exclude={"service", "environment"})
+    return Status(
+        201, _serialize_window(summarise_window(plan_window(environment, by=rest_api.get_actor(request), **fields)))
+    )
+
+
+@router.delete("/release-windows/{id}", response={204: None}, summary="Cancel a release window")
+def delete_window(request: Request, id: str) -> Status:
+    """Deployments made during the window are retained."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    cancel_window(rest_api.get_or_404(ReleaseWindow, request, pk=id), by=rest_api.get_actor(request))
+    return Status(204, None)
+
+
+def _get_environment(request: Request, slug: str, name: str) -> Environment:
+    environments = Environment.objects.select_related("service", "organisation")
+    return rest_api.get_or_404(environments, request, service__slug=slug, name=name)
+
+
+def _serialize_reservation(reservation: Occupancy) -> dict[str, Any]:
+    return {
+        "id": str(reservation.pk),
+        "service": reservation.environment.service.slug,
+        "environment": reservation.environment.name,
+        "person": {"id": str(reservation.person_id), "name": reservation.person.name},
+        "reason": reservation.reason,
+        "since": reservation.since,
+        "until": reservation.until,
+        "html_url": get_service_url(reservation.environment.service),
+    }
+
+
+def _serialize_window(contents: WindowSummary) -> dict[str, Any]:
+    window = contents.window
+    return {
+        "id": str(window.pk),
+        "service": window.environment.service.slug,
+        "environment": window.environment.name,
+        "name": window.name,
+        "starts_at": window.starts_at,
+        "ends_at": window.ends_at,
+        "deployments": [
+            {"id": str(deployment.pk), "version": deployment.version} for deployment in contents.deployments
+        ],
+        "flags": contents.flags,
+        "migrations": contents.migrations,
+    }

@@ -1,0 +1,181 @@
+"""JSON serializers for services, environments, deployments and freezes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.conf import settings
+from django.contrib.postgres.expressions import ArraySubquery
+from django.db.models import OuterRef, Prefetch, Q, QuerySet
+from django.db.models.functions import JSONObject
+from django.urls import reverse
+
+from apps.accounts.scopes import get_scope
+from apps.accounts.visibility import FULL_VISIBILITY, Visibility, filter_by_visibility
+from apps.deployments.models import (
+    Dependency,
+    Deployment,
+    Environment,
+    EnvironmentConnection,
+    Freeze,
+    Part,
+    Pin,
+    Service,
+)
+from apps.deployments.production.live_status import get_live_status
+
+DEFERRED_DEPLOYMENT_FIELDS = (
+    "summary",
+    "flags",
+    "migrations",
+    "env_changes",
+    "variables",
+    "losses",
+)  # large, and not needed here
+
+
+def prefetch_service_details(
+    services: QuerySet[Service], visibility: Visibility = FULL_VISIBILITY
+) -> QuerySet[Service]:
+    """Prefetch the visible data that `serialize_service` needs, in a constant five queries."""
+    pins = Pin.objects.filter(lifted_at=None).select_related("deployment")
+    connections = EnvironmentConnection.objects.filter(environment=OuterRef("pk")).order_by("role")
+    roles = ArraySubquery(connections.values_list(JSONObject(role="role", connection="connection_id")))
+    environments = (
+        filter_by_visibility(Environment.objects.select_related("live", "freeze_switch"), visibility)
+        .annotate(connected=roles)
+        .defer(*(f"live__{name}" for name in DEFERRED_DEPLOYMENT_FIELDS))
+        .prefetch_related(Prefetch("pins", pins, "open_pins"))
+        .order_by("name")
+    )
+    is_external_or_visible = Q(own=None) | Q(own__in=filter_by_visibility(Service.objects.all(), visibility))
+    return services.prefetch_related(
+        Prefetch("environments", environments, "known_environments"),
+        Prefetch("parts", Part.objects.filter(retired=False), "known_parts"),
+        Prefetch(
+            "dependencies", Dependency.objects.filter(is_external_or_visible).select_related("own"), "known_needs"
+        ),
+    )
+
+
+def serialize_service(service: Any, release_visibility: Visibility = FULL_VISIBILITY) -> dict[str, Any]:
+    """Serialize a service loaded by `prefetch_service_details`. Internal details need `release_visibility`."""
+    return {
+        "id": str(service.pk),
+        "slug": service.slug,
+        "name": service.name,
+        "description": service.description,
+        "rto_minutes": service.rto_minutes,
+        "audience": service.audience,
+        "parts": [part.name for part in service.known_parts],
+        "dependencies": [
+            {
+                "purpose": dependency.purpose,
+                "name": str(dependency),
+                "service": dependency.own.slug if dependency.own else None,
+                "status_url": dependency.status_url,
+            }
+            for dependency in (service.known_needs if release_visibility.includes(get_scope(service)) else [])
+        ],
+        "environments": [
+            serialize_environment(environment, service, release_visibility)
+            for environment in service.known_environments
+        ],
+        "created_at": service.created_at,
+        "html_url": get_service_url(service),
+    }
+
+
+def serialize_environment(
+    environment: Any, service: Service, release_visibility: Visibility = FULL_VISIBILITY
+) -> dict[str, Any]:
+    """Serialize an environment. Outside `release_visibility`, releases and connections are omitted."""
+    show_internal = release_visibility.includes(get_scope(environment))
+    live, pins = (environment.live, environment.open_pins) if show_internal else (None, [])
+    connection_ids = {link["role"]: link["connection"] for link in environment.connected}
+    return {
+        "id": str(environment.pk),
+        "service": service.slug,
+        "name": environment.name,
+        "kind": environment.kind,
+        "public_url": environment.public_url,
+        "serving": environment.serving if show_internal else {},
+        "connections": connection_ids if show_internal else {},
+        "live": _serialize_live_release(live, environment) if live else None,
+        "pinned": _serialize_pin(pins[0]) if pins and pins[0].holds else None,
+        "held": _serialize_pin(pins[0]) if pins else None,
+        "rollbacks_frozen": environment.freeze_switch.frozen,
+        "frozen_connections": sorted(set(connection_ids.values()) & set(environment.freeze_switch.held)),
+        "html_url": f"{get_service_url(service)}#{environment.name}",
+    }
+
+
+def serialize_deployment(deployment: Deployment) -> dict[str, Any]:
+    """Serialize a deployment. Expects its service and environment to be loaded."""
+    return {
+        "id": str(deployment.pk),
+        "service": deployment.service.slug,
+        "environment": deployment.environment.name,
+        "reference": deployment.reference,
+        "version": deployment.version,
+        "commit": deployment.commit,
+        "author": deployment.author,
+        "summary": deployment.summary,
+        "deployed_at": deployment.deployed_at,
+        "good": deployment.good,
+        "preview_reviewed": deployment.preview_reviewed,
+        "flags": deployment.flags,
+        "migrations": deployment.migrations,
+        "env_changes": deployment.env_changes,
+        "variables": (deployment.variables or {}).get("seen"),
+        "losses": deployment.losses,
+        "playbook": deployment.playbook or None,
+        "live": deployment.environment.live_id == deployment.pk,
+        "usable": deployment.usable,
+        "usable_reason": deployment.usable_reason,
+        "checked_at": deployment.checked_at,
+        "html_url": f"{get_service_url(deployment.service)}#{deployment.environment.name}",
+    }
+
+
+def serialize_freeze(freeze: Freeze) -> dict[str, Any]:
+    """Serialize a freeze. `approval` is the open request to lift it, which a second person must approve.
+
+    An environment is always given with its service, since a name such as "production" is not unique.
+    """
+    service = freeze.environment.service if freeze.environment else freeze.service
+    lift_request = freeze.question if freeze.question and freeze.question.state == "open" else None
+    return {
+        "id": str(freeze.pk),
+        "stops": freeze.stops,
+        "scope": freeze.scope,
+        "service": service.slug if service else None,
+        "environment": freeze.environment.name if freeze.environment else None,
+        "reason": freeze.reason,
+        "active": freeze.lifted_at is None,
+        "created_by": freeze.created_by.name if freeze.created_by else None,
+        "created_at": freeze.created_at,
+        "lifted_by": freeze.lifted_by.name if freeze.lifted_by else None,
+        "lifted_at": freeze.lifted_at,
+        "approval": str(lift_request.pk) if lift_request else None,
+        "html_url": settings.BASE_URL + reverse("deployments:freezes"),
+    }
+
+
+def get_service_url(service: Service) -> str:
+    """Return the absolute URL of the service's page."""
+    return str(settings.BASE_URL + reverse("deployments:service", args=[service.slug]))
+
+
+def _serialize_pin(pin: Pin) -> dict[str, Any]:
+    return {"version": pin.deployment.version, "since": pin.since}
+
+
+def _serialize_live_release(live: Deployment, environment: Environment) -> dict[str, Any]:
+    return {
+        "id": str(live.pk),
+        "reference": live.reference,
+        "version": live.version,
+        "since": environment.live_since,
+        **get_live_status(environment).as_json(),
+    }

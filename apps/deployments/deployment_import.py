@@ -1,0 +1,207 @@
+"""Bulk import and export of past deployments, so that rollback targets exist from the first day."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Any
+
+from django import forms
+from django.utils import timezone
+
+from apps.accounts.bulk_import.importer import Cells, ImportContext, ImportEntry, Importer, RowParser
+from apps.accounts.bulk_import.table import Column
+from apps.accounts.local_times import resolve_local_time
+from apps.accounts.parsing import ParseError
+from apps.accounts.parsing.datetimes import parse_timestamp
+from apps.accounts.parsing.name_lists import parse_identifiers
+from apps.accounts.parsing.whitespace import excerpt
+from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS
+from apps.accounts.permissions import may_in_any_scope
+from apps.accounts.pickers.form_fields import PickerField
+from apps.accounts.pickers.registry import get_picker
+from apps.accounts.time_zones import get_organisation_time_zone
+from apps.deployments import lifecycle, permissions, validation
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.versions import list_spellings
+
+COLUMNS = (
+    Column(
+        "version", ("release", "tag", "release name", "tag name", "versión", "versione", "バージョン"), required=True
+    ),
+    Column(
+        "deployed_at",
+        (
+            "date",
+            "time",
+            "when",
+            "deployed",
+            "released",
+            "released at",
+            "release date",
+            "published at",
+            "created at",
+            "created",
+            "finished at",
+            "timestamp",
+            "datum",
+            "zeitpunkt",
+            "fecha",
+            "data",
+            "日付",
+        ),
+        required=True,
+    ),
+    Column("reference", ("id", "deployment", "deployment id", "uid", "provider id")),
+    Column("service", ("application", "app", "project", "repository", "dienst", "servicio")),
+    Column("environment", ("env", "stage", "target", "umgebung", "entorno", "environnement")),
+    Column("commit", ("sha", "commit sha", "git sha", "git commit", "revision", "hash")),
+    Column("author", ("by", "who", "deployed by", "released by", "user", "creator", "autor", "auteur")),
+    Column("summary", ("notes", "message", "commit message", "title", "description", "beschreibung", "changes")),
+    Column("good", ("worked", "successful", "success", "result", "outcome", "status", "state")),
+    Column("flags", ("feature flags", "flag")),
+)
+GOOD_VALUES = frozenset(
+    {"yes", "true", "1", "good", "ok", "success", "successful", "succeeded", "ready", "worked", "ja"}
+)
+BAD_VALUES = frozenset(
+    {"no", "false", "0", "bad", "failed", "failure", "error", "rolled back", "unfit", "broken", "nein"}
+)
+
+
+def build_row_validator(import_request: ImportContext) -> RowParser:
+    """Load the known environments and deployments, and return a function that validates one row."""
+    environments = list_registrable_environments(import_request.by)
+    registered_names: dict[Any, set[str]] = {environment.pk: set() for environment in environments}
+    for environment, reference, version in Deployment.objects.filter(environment__in=environments).values_list(
+        "environment_id", "reference", "version"
+    ):
+        registered_names[environment] |= {reference, *list_spellings(version)}
+
+    def validate_row(cells: Cells) -> ImportEntry:
+        environment = _resolve_environment(cells, environments, import_request.options.get("environment"))
+        version = validation.clean_name(cells.get("version", ""), "version", limit=100)
+        reference = validation.clean_name(cells.get("reference", "") or version, "reference", limit=200)
+        deployed_at = _parse_deployed_at(cells.get("deployed_at", ""), import_request)
+        fields = {
+            "environment": environment,
+            "version": version,
+            "reference": reference,
+            "deployed_at": deployed_at,
+            "good": _parse_good(cells.get("good", "")),
+            "flags": parse_identifiers(cells.get("flags", "")),
+            "commit": validation.clean_text(cells.get("commit", ""), "commit", limit=64, required=False),
+            "author": validation.clean_text(cells.get("author", ""), "author", limit=200, required=False),
+            "summary": " ".join(cells.get("summary", "").split())[:300],
+        }
+        label = (
+            f"{version} in {environment}, "
+            f"{deployed_at.astimezone(get_organisation_time_zone(import_request.organisation)):%Y-%m-%d %H:%M %Z}"
+        )
+        duplicate_note = "Is registered already." if registered_names[environment.pk] & {reference, version} else ""
+        return ImportEntry((environment.pk, reference), label, fields, duplicate_note)
+
+    return validate_row
+
+
+def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str, Any]]) -> str:
+    """Register the deployments chronologically, then schedule a poll of the hosting provider for the live one."""
+    for row in sorted(rows, key=lambda value: value["deployed_at"]):
+        fields = dict(row)
+        lifecycle.register_deployment(fields.pop("environment"), by=import_request.by, **fields)
+    environment_ids = {row["environment"].pk for row in rows}
+    Environment.objects.filter(pk__in=environment_ids).update(look_at=None)  # poll immediately
+    return "Mark those that worked as good, and they can be rolled back to."
+
+
+def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, str]]:
+    """Yield the registered deployments in the import format, newest first."""
+    deployments = Deployment.objects.filter(
+        environment__in=list_registrable_environments(import_request.by), found=False
+    )
+    for deployment in deployments.select_related("service", "environment").order_by("-deployed_at", "pk"):
+        yield {
+            **{name: getattr(deployment, name) for name in ("version", "reference", "commit", "author", "summary")},
+            "deployed_at": deployment.deployed_at.isoformat(),
+            "service": deployment.service.slug,
+            "environment": deployment.environment.name,
+            "good": {True: "yes", False: "no"}.get(deployment.good, "") if deployment.good is not None else "",
+            "flags": "; ".join(deployment.flags),
+        }
+
+
+def list_registrable_environments(by: Any) -> list[Environment]:
+    """Return the environments in which `by` may register deployments."""
+    visible = Environment.objects.visible_to(by).select_related("service").order_by("service__name", "-kind", "name")
+    return [environment for environment in visible if permissions.may_register(by, environment)]
+
+
+def _resolve_environment(cells: Cells, environments: Sequence[Environment], default_id: Any) -> Environment:
+    """Return the environment that a row refers to, using the import's default for anything omitted."""
+    default = next((environment for environment in environments if str(environment.pk) == str(default_id)), None)
+    service, name = cells.get("service", "").casefold(), cells.get("environment", "").casefold()
+    if not service and not name and default:
+        return default
+    matches = [
+        environment
+        for environment in environments
+        if (
+            service in (environment.service.slug, environment.service.name.casefold())
+            if service
+            else not default or environment.service_id == default.service_id
+        )
+        and (name in (environment.name, environment.kind) if name else environment.is_production)
+    ]
+    if len(matches) == 1:
+        return matches[0]
+    row_text = " ".join(filter(None, (cells.get("service", ""), cells.get("environment", ""))))
+    if matches or not row_text:
+        raise ParseError(
+            "The row does not say where. Choose the environment, or add the columns Service and Environment."
+        )
+    raise ParseError(f"“{excerpt(row_text)}” is no environment in which you may register deployments.")
+
+
+def _parse_deployed_at(text: str, import_request: ImportContext) -> datetime:
+    """Parse a timestamp. A naive one is interpreted in the organisation's time zone."""
+    deployed_at = parse_timestamp(text, import_request.date_order)
+    if deployed_at.tzinfo is None:
+        deployed_at, _ = resolve_local_time(
+            deployed_at, get_organisation_time_zone(import_request.organisation), timezone.now()
+        )
+    if deployed_at > timezone.now():
+        raise ParseError(f"“{excerpt(text)}” lies in the future.")
+    return validation.clean_timestamp(deployed_at, "deployed_at")
+
+
+def _parse_good(text: str) -> bool | None:
+    """Return True or False for a recognised status, and None for any other, such as “inactive”."""
+    normalised = text.strip().casefold()
+    return normalised in GOOD_VALUES if normalised in GOOD_VALUES | BAD_VALUES else None
+
+
+def _build_option_fields(person: Any) -> dict[str, forms.Field]:
+    environment_field = PickerField(
+        label="Where, if a row does not say", required=False, empty="As the rows say", by_value=True
+    )
+    environment_field.picker = get_picker("environments", person, REGISTER_DEPLOYMENTS)
+    return {"environment": environment_field}
+
+
+DEPLOYMENT_IMPORT = Importer(
+    slug="deployments",
+    singular="deployment",
+    plural="deployments",
+    intro="What went out before: the tags of a repository, the list of a host, or a table that somebody has kept.",
+    list_title="Services",
+    list_url_name="deployments:services",
+    columns=COLUMNS,
+    may=lambda by: may_in_any_scope(by, REGISTER_DEPLOYMENTS),
+    build_row_parser=build_row_validator,
+    save_rows=import_deployments,
+    export_rows=export_deployments,
+    max_rows=500,
+    batch_size=20,
+    get_option_fields=_build_option_fields,
+    has_dates=True,
+)

@@ -1,0 +1,48 @@
+"""Checks whether a rollback playbook exists, through callbacks that the playbooks app registers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from typing import Any
+
+from apps.deployments.models import Deployment, Environment
+from apps.timeline.exceptions import InvalidInputError
+
+
+@dataclass(frozen=True)
+class PlaybookLookup:
+    """Callbacks that report whether a playbook slug exists, and which published playbooks fit an environment."""
+
+    exists: Callable[[Any, str], bool]
+    fitting: Callable[[Environment], Collection[str]]
+
+
+_lookups: list[PlaybookLookup] = []
+
+
+def register_playbook_lookup(
+    *, exists: Callable[[Any, str], bool], fitting: Callable[[Environment], Collection[str]]
+) -> None:
+    """Register the playbook callbacks. Called once, from an app's ready().
+
+    `exists(organisation_id, slug)` tests for a playbook. `fitting(environment)` returns the slugs of published rollback
+    playbooks whose connection roles the environment fills.
+    """
+    _lookups[:] = [PlaybookLookup(exists, fitting)]
+
+
+def validate_playbook_slug(environment: Environment, slug: str) -> str:
+    """Return the stripped slug, which may be empty. Raises InvalidInputError if there is no such playbook."""
+    slug = slug.strip()
+    if slug and _lookups and not _lookups[0].exists(environment.organisation_id, slug):
+        raise InvalidInputError("There is no playbook of that name.", code="unknown_reference", field="playbook")
+    return slug
+
+
+def has_rollback_playbook(environment: Environment, deployment: Deployment | None) -> bool:
+    """Return True if the deployment's own playbook fits the environment or, without one, any published one does."""
+    matching_slugs = _lookups[0].fitting(environment) if _lookups else ()
+    if deployment and deployment.playbook:
+        return not _lookups or deployment.playbook in matching_slugs
+    return bool(matching_slugs)

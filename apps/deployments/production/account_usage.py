@@ -1,0 +1,125 @@
+"""The provider accounts, projects and databases that production's connections act on, now or in the past.
+
+Production safeguards depend on these, not on the name of an environment, service or connection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from django.db.models import OuterRef, Subquery
+
+from apps.approvals.rules.matching import is_production
+from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.environment_kinds import non_production_filter
+from apps.deployments.models import Environment, EnvironmentConnection, ProductionPlace
+from apps.providers.connections.target_accounts import get_target_accounts
+from apps.providers.models import Connection
+from rollback_portal.sdk.account_identity.account import Account, any_account_matches
+
+
+@dataclass(frozen=True)
+class AccountUse:
+    """An environment's use of a connection and its accounts. `is_past` marks a former use that still counts."""
+
+    environment: Environment
+    connection: Connection
+    accounts: tuple[Account, ...]
+    role: str = ""
+    is_past: bool = False
+
+    @property
+    def can_change_systems(self) -> bool:
+        """Whether the connection can change a running system, rather than only send notifications."""
+        return self.role not in NOTIFICATION_ROLES
+
+    @property
+    def in_production(self) -> bool:
+        """Whether the accounts count as production."""
+        return self.is_past or (self.can_change_systems and is_production(self.environment.kind))
+
+    def acts_on(self, accounts: Iterable[Account]) -> bool:
+        """Return True if this use includes any of the accounts."""
+        return any_account_matches(self.accounts, accounts)
+
+
+def list_account_uses(organisation_id: Any) -> list[AccountUse]:
+    """Return the account uses of all the organisation's environments, plus production's past uses. Four queries.
+
+    Hundreds of environments share a few connections, so each is loaded once and its accounts are resolved once.
+    """
+    links = EnvironmentConnection.objects.filter(organisation_id=organisation_id).order_by("pk")
+    link_values = list(links.values_list("environment_id", "connection_id", "role"))
+    environments = Environment.objects.select_related("service").in_bulk(
+        {environment_id for environment_id, _, _ in link_values}
+    )
+    connections = Connection.objects.in_bulk({connection_id for _, connection_id, _ in link_values})
+    accounts_by_connection = {pk: get_target_accounts(connection) for pk, connection in connections.items()}
+    return [
+        *(
+            AccountUse(
+                environments[environment_id], connections[connection_id], accounts_by_connection[connection_id], role
+            )
+            for environment_id, connection_id, role in link_values
+            if environment_id in environments and connection_id in connections  # unless deleted concurrently
+        ),
+        *_list_past_uses(organisation_id),
+    ]
+
+
+def list_production_uses(organisation_id: Any) -> list[AccountUse]:
+    """Return production's current uses, one per connection, and its past uses. Three queries."""
+    links = EnvironmentConnection.objects.filter(organisation_id=organisation_id).exclude(role__in=NOTIFICATION_ROLES)
+    first_link = (
+        links.exclude(non_production_filter("environment__"))
+        .filter(connection=OuterRef("pk"))
+        .order_by("pk")
+        .values("pk")[:1]
+    )
+    link_ids = Connection.objects.filter(organisation_id=organisation_id).values_list(Subquery(first_link), flat=True)
+    current_links = (
+        links.filter(pk__in=list(link_ids)).select_related("connection", "environment__service").order_by("pk")
+    )
+    return [*map(_build_use, current_links), *_list_past_uses(organisation_id)]
+
+
+def _build_use(link: EnvironmentConnection) -> AccountUse:
+    return AccountUse(link.environment, link.connection, get_target_accounts(link.connection), link.role)
+
+
+def _list_past_uses(organisation_id: Any) -> list[AccountUse]:
+    """Return production's past uses that have not been released."""
+    past_uses = ProductionPlace.objects.filter(organisation_id=organisation_id, released_at=None).order_by(
+        "since", "pk"
+    )
+    return [
+        AccountUse(
+            past_use.environment, past_use.connection, tuple(map(Account.from_json, past_use.accounts)), is_past=True
+        )
+        for past_use in past_uses.select_related("connection", "environment__service")
+    ]
+
+
+def get_roles_reaching_production(environment: Environment) -> dict[str, AccountUse]:
+    """Map the environment's roles that act on production accounts to the matching production use."""
+    links = environment.connections.select_related("connection").order_by("pk")
+    return match_production_uses(list_production_uses(environment.organisation_id), links)
+
+
+def match_production_uses(
+    production_uses: Iterable[AccountUse], links: Iterable[EnvironmentConnection]
+) -> dict[str, AccountUse]:
+    """Map the role of each link that shares an account with production to the matching production use."""
+    uses_by_role = {}
+    for link in links:
+        accounts = get_target_accounts(link.connection)
+        if shared_use := next((use for use in production_uses if use.acts_on(accounts)), None):
+            uses_by_role[link.role] = shared_use
+    return uses_by_role
+
+
+def reaches_production(environment: Environment) -> bool:
+    """Return True if actions in the environment can change production, regardless of its name or kind."""
+    return is_production(environment.kind) or bool(get_roles_reaching_production(environment))

@@ -1,0 +1,91 @@
+"""Views for environment reservations and release windows."""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from django.contrib import messages
+from django.http import HttpResponse
+from django.shortcuts import redirect, render
+from django.views.decorators.http import require_http_methods, require_POST
+
+from apps.accounts import rest_api
+from apps.accounts.local_times import show_dst_notes
+from apps.accounts.requests import Request
+from apps.deployments import permissions, reservations
+from apps.deployments.models import Environment, Occupancy, ReleaseWindow
+from apps.deployments.releases.windows import cancel_window, list_windows, plan_window
+from apps.deployments.views.reservation_forms import ReservationForm, WindowForm
+from apps.providers.views.forms import call_with_form_errors
+from apps.timeline.exceptions import InvalidInputError
+
+
+@require_POST
+def reserve_environment(request: Request, slug: str, name: str) -> HttpResponse:
+    """Reserve an environment until a given time."""
+    environment = _get_environment_or_404(request, slug, name)
+    permissions.may_register(request.person, environment).raise_if_denied()
+    form = ReservationForm(request.POST)
+    if not form.is_valid():
+        raise InvalidInputError("Say what for and until when. Nothing was changed.", field="until")
+    reservations.reserve(environment, by=request.person, **form.cleaned_data)
+    messages.success(request, f"{environment} is yours until then. Give it back when you are done.")
+    show_dst_notes(request, form)
+    return redirect("deployments:service", slug)
+
+
+@require_POST
+def release_reservation(request: Request, taken_id: UUID) -> HttpResponse:
+    """End a reservation so that others can use the environment."""
+    reservation = rest_api.get_or_404(Occupancy.objects.select_related("environment__service"), request, pk=taken_id)
+    reservations.release(reservation, by=request.person)
+    messages.success(request, f"{reservation.environment} is free.")
+    return redirect("deployments:service", reservation.environment.service.slug)
+
+
+@require_POST
+def request_handover(request: Request, slug: str, name: str) -> HttpResponse:
+    """Ask the current holder to release the environment."""
+    reservation = reservations.request_from_holder(
+        _get_environment_or_404(request, slug, name), by=request.person, reason=request.POST.get("reason", "")
+    )
+    messages.success(request, f"{reservation.person.name} is asked, by chat and mail.")
+    return redirect("deployments:service", slug)
+
+
+@require_http_methods(["GET", "POST"])
+def window_list(request: Request, slug: str, name: str) -> HttpResponse:
+    """List the release windows and their deployments; a POST plans a new window."""
+    environment = _get_environment_or_404(request, slug, name)
+    permissions.may_see_freezes(request.person).raise_if_denied()
+    if request.method == "POST":
+        permissions.may_register(request.person, environment).raise_if_denied()
+    form = WindowForm(request.POST or None)
+    if form.is_valid() and (
+        call_with_form_errors(form, lambda: plan_window(environment, by=request.person, **form.cleaned_data))
+        is not None
+    ):
+        show_dst_notes(request, form)
+        return redirect("deployments:windows", slug, name)
+    context = {
+        "service": environment.service,
+        "environment": environment,
+        "windows": list_windows(environment),
+        "form": form,
+        "may_register": permissions.may_register(request.person, environment),
+    }
+    return render(request, "deployments/windows.html", context, status=422 if form.errors else 200)
+
+
+@require_POST
+def window_cancel(request: Request, window_id: UUID) -> HttpResponse:
+    """Cancel a release window."""
+    window = rest_api.get_or_404(ReleaseWindow.objects.select_related("environment__service"), request, pk=window_id)
+    cancel_window(window, by=request.person)
+    messages.success(request, f"“{window.name}” is cancelled.")
+    return redirect("deployments:windows", window.environment.service.slug, window.environment.name)
+
+
+def _get_environment_or_404(request: Request, slug: str, name: str) -> Environment:
+    environments = Environment.objects.select_related("service", "organisation")
+    return rest_api.get_or_404(environments, request, service__slug=slug, name=name)

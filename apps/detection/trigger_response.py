@@ -1,0 +1,172 @@
+"""Responds to a met trigger: raises the alarm, then proposes a rollback or starts a pre-approved one.
+
+A rollback is proposed once per release, and only for the release under which the problem began. A rollback that did not
+help, or whose metrics lag, therefore never leads to a second one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime
+
+from django.db import IntegrityError, transaction
+
+from apps.deployments.models import Environment
+from apps.deployments.production import host_polling
+from apps.deployments.targets.candidates import resolve_target
+from apps.detection import conflict_of_interest, events, pre_approvals
+from apps.detection.alarms import raise_alarm
+from apps.detection.models import Proposal, StandingAgreement, Watch
+from apps.detection.onset import estimate_onset
+from apps.detection.trigger import TriggerState
+from apps.incidents.models import Incident
+from apps.playbooks.definition.guidance import Trigger
+from apps.playbooks.views.presenters import describe_trigger
+from apps.rollbacks import proposals
+from apps.rollbacks.environment_queue import is_only_monitoring
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import ACTIVE_STATES, RollbackState
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.exceptions import ApplicationError
+
+
+def handle_met_trigger(
+    watch: Watch, trigger: Trigger, trigger_state: TriggerState, *, allow_auto_start: bool = True
+) -> Proposal | None:
+    """Raise the alarm, and propose the playbook's rollback unless this release has one. Reads from providers.
+
+    If `allow_auto_start` is False, approval is requested even when there is a pre-approval.
+    """
+    environment, since = watch.environment, trigger_state.since or trigger_state.at
+    if _is_already_handled(watch, since):
+        return None
+    duration_note = f" It has been so for {trigger.for_minutes} min." if trigger.for_minutes else ""
+    description = f"{trigger.text or describe_trigger(trigger)}. {trigger_state.text}{duration_note}"
+    incident = raise_alarm(
+        environment,
+        title=trigger.text or trigger_state.text,
+        description=description,
+        severity=watch.severity,
+        began_at=estimate_onset(environment, trigger, since),
+    )
+    if _has_pending_rollback(environment):
+        return None
+    if reason := _get_skip_reason(environment, since):
+        _record_failure(watch, reason)
+        return None
+    try:
+        return _propose_rollback(
+            watch,
+            incident,
+            description,
+            conflict_of_interest.find_involved_people(watch, trigger, trigger_state),
+            allow_auto_start,
+        )
+    except ApplicationError as error:
+        _record_failure(watch, error.message, incident)
+        return None
+
+
+def _is_already_handled(watch: Watch, since: datetime) -> bool:
+    """Return True if a rollback was proposed for this release, or an incident was resolved during the breach."""
+    resolved_incidents = Incident.objects.filter(environment=watch.environment, resolved_at__gte=since)
+    return watch.proposals.filter(release=watch.environment.rollback_source()).exists() or resolved_incidents.exists()
+
+
+def _has_pending_rollback(environment: Environment) -> bool:
+    """Return True if a rollback is active or awaiting approval. Runs that are only monitoring do not count."""
+    states = [*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
+    return not all(map(is_only_monitoring, Rollback.objects.filter(environment=environment, state__in=states)))
+
+
+def _get_skip_reason(environment: Environment, since: datetime) -> str:
+    if environment.live is None:
+        return "Nobody knows which release is live."
+    if environment.live_since and since < environment.live_since:
+        return f"It began before {environment.live.version} went live, so a rollback would not help."
+    return ""
+
+
+def _propose_rollback(
+    watch: Watch, incident: Incident, description: str, causes: Mapping[str, str], allow_auto_start: bool
+) -> Proposal | None:
+    """Plan outside a transaction, then request approval. A pre-approved run starts in the same transaction.
+
+    `causes` identifies the people involved in the trigger; they do not count as the second approver.
+    """
+    pre_approval = pre_approvals.find_in_force(watch) if allow_auto_start else None
+    revision = watch.playbook.published
+    assert revision is not None  # it has triggers
+    watch.environment = host_polling.poll_now(watch.environment)
+    target = resolve_target(watch.environment, None, before=incident.started_at)
+    proposal_input, draft = proposals.prepare(
+        incident,
+        by=pre_approval.question.requester if pre_approval else watch.person,
+        revision=revision,
+        target=target,
+        inputs={},
+        environment=watch.environment,
+        automatic=True,
+    )
+    finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
+    try:
+        with transaction.atomic():
+            rollback = proposals.propose(
+                proposal_input, replace(draft, findings=[finding, *draft.findings]), causes=causes
+            )
+            started_proposal = _try_auto_start(watch, rollback, description, pre_approval) if pre_approval else None
+            return started_proposal or _create_proposal(watch, rollback, description)
+    except IntegrityError:  # another worker proposed it first
+        return None
+
+
+def _try_auto_start(
+    watch: Watch, rollback: Rollback, description: str, pre_approval: StandingAgreement
+) -> Proposal | None:
+    """Start the run under the pre-approval. If it does not apply, log why and fall back to normal approval."""
+    try:
+        with transaction.atomic():
+            proposal = _create_proposal(watch, rollback, description, pre_approval)
+            pre_approvals.start_rollback(proposal)
+            return proposal
+    except ApplicationError as error:
+        reason = error.message
+    except IntegrityError:
+        reason = "This release was rolled back automatically once already."
+    record_event(events.AUTO_START_DENIED, watch, by=SYSTEM, incident=rollback.incident_id, because=reason)
+    return None
+
+
+def _create_proposal(
+    watch: Watch, rollback: Rollback, description: str, pre_approval: StandingAgreement | None = None
+) -> Proposal:
+    """Store the proposal, clear the watch's last error and write the audit event."""
+    assert rollback.previous is not None  # checked by _get_skip_reason
+    proposal = Proposal.objects.create(
+        organisation_id=watch.organisation_id,
+        watch=watch,
+        release=rollback.previous,
+        rollback=rollback,
+        agreement=pre_approval,
+        told=description[:500],
+    )
+    Watch.objects.filter(pk=watch.pk).update(problem="")
+    record_event(
+        events.PROPOSED, watch, by=SYSTEM, incident=rollback.incident_id, name=rollback.requester.name, told=description
+    )
+    return proposal
+
+
+@transaction.atomic
+def _record_failure(watch: Watch, reason: str, incident: Incident | None = None) -> None:
+    """Store why no rollback was proposed, and log it once on the incident. It is retried while the trigger is met."""
+    locked_watch = Watch.objects.select_for_update().get(pk=watch.pk)
+    if locked_watch.problem == reason[:500]:
+        return
+    locked_watch.problem = reason[:500]
+    locked_watch.save(update_fields=["problem"])
+    if incident:
+        record_event(
+            events.PROPOSAL_FAILED, watch, by=SYSTEM, incident=incident, playbook=watch.playbook.name, because=reason
+        )

@@ -1,0 +1,84 @@
+"""Periodically evaluates the triggers of every watch, and hands those that are met to `trigger_response`.
+
+Claim (transaction) → read metrics (no transaction) → store (transaction, only if the claim still holds). Every worker
+runs this periodic task: it needs no broker and is safe to run concurrently.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import timedelta
+from uuid import UUID
+
+from django.db import transaction
+
+from apps.detection import trigger_response
+from apps.detection.measurement import read_metric
+from apps.detection.models import Watch
+from apps.detection.trigger import AUTO, SUGGEST, MetricReading, TriggerState, evaluate_trigger, get_trigger_key
+from apps.detection.watches import list_triggers
+from apps.playbooks.definition.guidance import Trigger
+from apps.timeline.clock import database_now
+
+POLL_INTERVAL = timedelta(seconds=30)
+CLAIM_DURATION = timedelta(minutes=2)  # if a worker dies mid-poll, another can claim the watch after this
+BATCH_SIZE = 20
+
+
+def poll_due_watches() -> int:
+    """Poll the watches that are due, proposing rollbacks for met triggers. Return the number polled."""
+    due_watches = Watch.objects.filter(ended_at=None, look_at__lte=database_now()).order_by("look_at")
+    return sum(poll_watch(watch_id) for watch_id in list(due_watches.values_list("pk", flat=True)[:BATCH_SIZE]))
+
+
+def poll_watch(watch_id: UUID) -> bool:
+    """Poll one watch. Return False if it could not be claimed, for example because another worker has it."""
+    watch = _claim(watch_id)
+    if watch is None:
+        return False
+    readings = {
+        get_trigger_key(trigger): (trigger, read_metric(watch.environment, trigger)) for trigger in list_triggers(watch)
+    }
+    states = _store_readings(watch, readings)
+    met_by_mode = {watch.modes.get(key, AUTO): (readings[key][0], state) for key, state in states.items() if state.met}
+    if met_trigger := met_by_mode.get(AUTO) or met_by_mode.get(SUGGEST):
+        trigger_response.handle_met_trigger(watch, *met_trigger, allow_auto_start=AUTO in met_by_mode)
+    return True
+
+
+@transaction.atomic
+def _claim(watch_id: UUID) -> Watch | None:
+    now = database_now()
+    rows = Watch.objects.select_for_update(skip_locked=True, of=("self",))
+    watch = rows.filter(pk=watch_id, ended_at=None, look_at__lte=now).first()
+    if watch is None:
+        return None
+    watch.look_at = now + CLAIM_DURATION
+    watch.save(update_fields=["look_at"])
+    related = (
+        "environment__service",
+        "environment__live",
+        "environment__organisation",
+        "playbook__published",
+        "person",
+    )
+    return Watch.objects.select_related(*related).get(pk=watch_id)
+
+
+@transaction.atomic
+def _store_readings(claimed: Watch, readings: Mapping[str, tuple[Trigger, MetricReading]]) -> dict[str, TriggerState]:
+    """Store and return the trigger states. Return nothing if the claim was lost or the watch has ended."""
+    watch = Watch.objects.select_for_update().get(pk=claimed.pk)
+    if watch.look_at != claimed.look_at or watch.ended_at:
+        return {}
+    now = database_now()
+    previous_states = {key: TriggerState.of(row) for key, row in watch.seen.items()}
+    states = {
+        key: evaluate_trigger(trigger, reading, previous_states.get(key), now)
+        for key, (trigger, reading) in readings.items()
+    }
+    watch.seen = {key: state.as_json() for key, state in states.items()}
+    watch.looked_at, watch.look_at = now, now + POLL_INTERVAL
+    watch.problem = watch.problem if any(state.met for state in states.values()) else ""
+    watch.save(update_fields=["seen", "looked_at", "look_at", "problem"])
+    return states

@@ -1,0 +1,86 @@
+"""Creates a connection, a service and its production environment from a resource discovered with a token."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.db import transaction
+from django.utils.text import slugify
+
+from apps.accounts.models import Organisation
+from apps.deployments import lifecycle as services
+from apps.deployments import validation
+from apps.deployments.environment_kinds import non_production_filter
+from apps.deployments.models import Environment, Service
+from apps.deployments.production import host_polling
+from apps.getting_started.discovery import ResourceChoice
+from apps.providers.connections import lifecycle as connections
+from apps.providers.models import Connection
+from apps.timeline.exceptions import InvalidInputError
+
+
+def connect_production(organisation: Organisation, choice: ResourceChoice, *, by: Any) -> Environment:
+    """Create the service for a hosted resource and sync its live release. Call it outside a transaction.
+
+    Raises `ForbiddenError`, `InvalidInputError` or `ApplicationError`, in which case nothing is saved.
+    """
+    resource = choice.resource
+    with transaction.atomic():
+        connection = _create_connection(organisation, choice, by)
+        service = services.create_service(
+            organisation, by=by, slug=_get_unique_slug(organisation, resource.name), name=resource.name[:120]
+        )
+        environment = services.create_environment(
+            service,
+            by=by,
+            name="production",
+            public_url=_public_url_or_blank(resource.url),
+            connections={"hosting": connection},
+        )
+    connections.check(connection, by=by)
+    return host_polling.poll_now(Environment.objects.select_related("service", "live").get(pk=environment.pk))
+
+
+def connect_for_role(organisation: Organisation, choice: ResourceChoice, *, by: Any, role: str) -> Connection:
+    """Create a non-hosting connection and attach it to every production environment that lacks this role."""
+    with transaction.atomic():
+        connection = _create_connection(organisation, choice, by)
+        production_environments = Environment.objects.filter(organisation=organisation).exclude(non_production_filter())
+        for environment in production_environments.exclude(connections__role=role).order_by("pk"):
+            services.change_environment(environment, by=by, connections={role: connection})
+    return connections.check(connection, by=by)
+
+
+def _create_connection(organisation: Organisation, choice: ResourceChoice, by: Any) -> Connection:
+    return connections.connect(
+        organisation,
+        by=by,
+        name=_get_unique_name(organisation, f"{choice.provider.name} {choice.resource.name}"[:110]),
+        provider=choice.provider.slug,
+        base_url=choice.base_url,
+        settings=choice.resource.settings,
+        credentials=choice.credentials,
+    )
+
+
+def _get_unique_name(organisation: Organisation, base_name: str) -> str:
+    used_names = set(Connection.objects.filter(organisation=organisation).values_list("name", flat=True))
+    return _make_unique(base_name, " ", used_names)
+
+
+def _get_unique_slug(organisation: Organisation, name: str) -> str:
+    used_slugs = set(Service.objects.filter(organisation=organisation).values_list("slug", flat=True))
+    return _make_unique(slugify(name)[:50] or "service", "-", used_slugs)
+
+
+def _make_unique(base_name: str, separator: str, used_names: set[str]) -> str:
+    numbered = (f"{base_name}{separator}{number}" for number in range(2, len(used_names) + 3))
+    return base_name if base_name not in used_names else next(name for name in numbered if name not in used_names)
+
+
+def _public_url_or_blank(url: str) -> str:
+    """Return the URL if the portal may request it, else "". A private-network URL can be entered later."""
+    try:
+        return validation.clean_public_url(url)
+    except InvalidInputError:
+        return ""

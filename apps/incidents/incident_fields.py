@@ -1,0 +1,44 @@
+"""Validation of incident fields. Each function returns the cleaned value or raises `InvalidInputError`."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from apps.deployments import validation
+from apps.incidents.plain_text import clean_text
+from apps.timeline.clock import database_now
+from apps.timeline.exceptions import InvalidInputError
+
+MAX_TEXT_LENGTH = 4000
+
+
+def clean_title(text: str) -> str:
+    """Return the title collapsed to one line."""
+    text = " ".join(text.split())
+    if not text:
+        raise InvalidInputError("Say in a few words what is broken.", field="title")
+    return clean_text(text, "title", limit=200)
+
+
+def clean_summary(text: str) -> str:
+    """Return the summary, which may be empty."""
+    return clean_text(text, "summary", limit=MAX_TEXT_LENGTH, required=False)
+
+
+def clean_started_at(started_at: datetime | None) -> datetime:
+    """Return the start time. It defaults to now and is capped at now."""
+    now = database_now()
+    return now if started_at is None else min(validation.clean_timestamp(started_at, "started_at"), now)
+
+
+def clean_affected_percent(value: float | None) -> float | None:
+    """Return the percentage of affected users, or None if it is unknown."""
+    if value is not None and not 0 <= value <= 100:
+        raise InvalidInputError("The affected users are a share from 0 to 100 percent.", field="affected_users_percent")
+    return value
+
+
+def format_reason_suffix(reason: str) -> str:
+    """Return ": <reason>" for appending to a sentence, or "" if no reason was given."""
+    reason = clean_text(reason, "reason", limit=MAX_TEXT_LENGTH, required=False)
+    return f": {reason}" if reason else ""

@@ -1,0 +1,56 @@
+"""Information related to an incident: who is on call, and the service's dependencies and dependents."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import dataclass
+from typing import Any
+
+from apps.accounts.models import Person
+from apps.accounts.on_call.schedule import OnCall, list_on_call
+from apps.deployments.models import Dependency, Service
+from apps.deployments.service_description import list_dependencies
+from apps.incidents.models import Incident
+
+
+@dataclass(frozen=True)
+class DependencyStatus:
+    """A dependency of the service, with its active incidents."""
+
+    dependency: Dependency
+    incidents: list[Incident]
+
+
+@dataclass(frozen=True)
+class RelatedInfo:
+    """The on-call people, dependencies and dependents of an incident that one person can see."""
+
+    on_call: list[OnCall]
+    dependencies: list[DependencyStatus]
+    dependents: list[Service]
+
+    @property
+    def failing_dependencies(self) -> list[DependencyStatus]:
+        """The dependencies that also have an active incident, and may be the cause."""
+        return [status for status in self.dependencies if status.incidents]
+
+
+def get_related_info(incident: Incident, person: Person) -> RelatedInfo:
+    """Return the information related to an incident, limited to what `person` can see."""
+    dependencies = list_dependencies(incident.service, person)
+    incidents_by_service: dict[Any, list[Incident]] = defaultdict(list)
+    active_incidents = (
+        Incident.objects.visible_to(person)
+        .active()
+        .filter(service__in=[dependency.own_id for dependency in dependencies if dependency.own_id])
+    )
+    for other_incident in active_incidents.exclude(pk=incident.pk).order_by("severity"):
+        incidents_by_service[other_incident.service_id].append(other_incident)
+    dependents = Service.objects.visible_to(person).filter(dependencies__own=incident.service_id)
+    return RelatedInfo(
+        on_call=list_on_call(incident.organisation_id),
+        dependencies=[
+            DependencyStatus(dependency, incidents_by_service.get(dependency.own_id, [])) for dependency in dependencies
+        ],
+        dependents=list(dependents.distinct().order_by("name")),
+    )

@@ -1,0 +1,241 @@
+"""Aggregates incidents and rollbacks into case counts, medians and 90th percentiles. Read-only.
+
+The number of queries does not depend on the number of incidents.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from math import ceil, floor
+from typing import Any
+
+from django.db.models import (
+    BooleanField,
+    Case,
+    DurationField,
+    Exists,
+    ExpressionWrapper,
+    F,
+    Field,
+    FloatField,
+    OuterRef,
+    Q,
+    QuerySet,
+    Subquery,
+    When,
+)
+from django.db.models.functions import TruncMonth
+
+from apps.accounts.visibility import filter_by_visibility
+from apps.deployments.environment_kinds import non_production_filter
+from apps.incidents.models import Incident
+from apps.metrics.definitions import (
+    AFFECTED_USERS,
+    FALSE_ALARM_RATE,
+    LOSS_RATE,
+    SUCCESS_RATE,
+    TIME_TO_DECISION,
+    TIME_TO_DETECTION,
+    TIME_TO_ROLLBACK,
+    TOTAL_DURATION,
+    Metric,
+)
+from apps.metrics.selection import Selection
+from apps.rollbacks.data_loss import alias_lost_data
+from apps.rollbacks.models import Rollback, Stage
+from apps.rollbacks.states import RollbackState, StageState
+
+MONTH, SERVICE, SEVERITY, PLAYBOOK = "month", "service", "severity", "playbook"
+GROUPINGS = (MONTH, SERVICE, SEVERITY, PLAYBOOK)
+OVERALL = ""  # key of the ungrouped totals and of their only group
+# An incident declared without a start time starts at its declaration, so it has no meaningful time to detection.
+MIN_DETECTION_TIME = timedelta(seconds=1)
+ZERO_DURATION = timedelta()  # negative means that the clock was set back; the duration is unknown
+
+
+@dataclass(frozen=True)
+class MetricStats:
+    """The aggregate of one metric: its median and p90 or, for a ratio, the number of matching cases."""
+
+    cases: int = 0
+    median: timedelta | float | None = None
+    p90: timedelta | float | None = None
+    matching: int = 0
+
+
+@dataclass(frozen=True)
+class MetricSource:
+    """How to query a metric's cases: the rows, which of them count, and their value or the ratio's condition."""
+
+    get_rows: Callable[[Selection], QuerySet[Any]]
+    case_filter: Q
+    value_field: str = ""
+    match_filter: Q | None = None
+    output_field: type[Field[Any, Any]] = DurationField  # type of `value_field`
+
+
+def select_incidents(selection: Selection) -> QuerySet[Incident]:
+    """Return the selected incidents with their durations. An incident's playbook is that of its first rollback."""
+    playbook_slugs = (
+        _get_approved_rollbacks()
+        .filter(incident=OuterRef("pk"))
+        .order_by("approved_at")
+        .values("revision__playbook__slug")
+    )
+    incidents: QuerySet[Any] = Incident.objects.filter(organisation=selection.organisation).alias(
+        noticed=F("declared_at") - F("started_at"), lasted=F("resolved_at") - F("started_at")
+    )
+    incidents = (
+        incidents.filter(pk=selection.incident)
+        if selection.incident
+        else _filter_by_selection(incidents, selection, "declared_at")
+    )
+    incidents = incidents.alias(playbook=Subquery(playbook_slugs[:1]))
+    incidents = incidents.filter(severity=selection.severity) if selection.severity else incidents
+    return incidents.filter(playbook=selection.playbook) if selection.playbook else incidents
+
+
+def select_runs(selection: Selection) -> QuerySet[Rollback]:
+    """Return the selected approved rollbacks. Each counts in the month in which its incident was declared."""
+    earlier_runs = _get_approved_rollbacks().filter(
+        incident=OuterRef("incident"), approved_at__lt=OuterRef("approved_at")
+    )
+    failed_follow_ups = Stage.objects.filter(rollback=OuterRef("pk"), state=StageState.FAILED)
+    runs = (
+        _get_approved_rollbacks()
+        .filter(organisation=selection.organisation)
+        .alias(
+            decided=F("approved_at") - F("incident__declared_at"),
+            went_back=F("finished_at") - F("approved_at"),
+            earlier=Exists(earlier_runs),
+            relapsed=Exists(failed_follow_ups),
+        )
+    )
+    date_field = "incident__declared_at"
+    runs = (
+        runs.filter(incident=selection.incident)
+        if selection.incident
+        else _filter_by_selection(runs, selection, date_field)
+    )
+    runs = runs.filter(incident__severity=selection.severity) if selection.severity else runs
+    return runs.filter(revision__playbook__slug=selection.playbook) if selection.playbook else runs
+
+
+SUCCEEDED = Q(state=RollbackState.SUCCEEDED)
+FINISHED = SUCCEEDED | Q(state=RollbackState.FAILED) | Q(state=RollbackState.CANCELLED, first_call_at__isnull=False)
+METRIC_SOURCES: dict[str, MetricSource] = {
+    TIME_TO_DETECTION.name: MetricSource(select_incidents, Q(noticed__gt=MIN_DETECTION_TIME), "noticed"),
+    TIME_TO_DECISION.name: MetricSource(select_runs, Q(earlier=False, decided__gte=ZERO_DURATION), "decided"),
+    TIME_TO_ROLLBACK.name: MetricSource(select_runs, SUCCEEDED & Q(went_back__gte=ZERO_DURATION), "went_back"),
+    TOTAL_DURATION.name: MetricSource(select_incidents, Q(lasted__gte=ZERO_DURATION), "lasted"),
+    FALSE_ALARM_RATE.name: MetricSource(
+        select_incidents, Q(alarm__right__isnull=False), match_filter=Q(alarm__right=False)
+    ),
+    SUCCESS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=SUCCEEDED & Q(relapsed=False)),
+    LOSS_RATE.name: MetricSource(select_runs, FINISHED, match_filter=Q(lost_data=True)),
+    AFFECTED_USERS.name: MetricSource(
+        select_incidents, Q(affected_users_percent__isnull=False), "affected_users_percent", output_field=FloatField
+    ),
+}
+
+
+def aggregate_metrics(selection: Selection, *groupings: str) -> dict[str, dict[Any, dict[str, MetricStats]]]:
+    """Return grouping → group → measure → what was counted, for each of some GROUPS and for WHOLE.
+
+    Postgres reads each case once, whatever is asked of it; its own percentiles would need a reading for each grouping.
+    """
+    stats: dict[str, dict[Any, dict[str, MetricStats]]] = {
+        grouping: defaultdict(dict) for grouping in (OVERALL, *groupings)
+    }
+    for get_rows in (select_incidents, select_runs):
+        sources = {name: source for name, source in METRIC_SOURCES.items() if source.get_rows is get_rows}
+        group_keys = {grouping: _get_group_expression(selection, grouping, get_rows) for grouping in groupings}
+        queryset = alias_lost_data(select_runs(selection)) if get_rows is select_runs else get_rows(selection)
+        rows = list(
+            queryset.order_by().values_list(*map(_build_value_expression, sources.values()), *group_keys.values())
+        )
+        groups = {
+            grouping: _group_by_column(rows, len(sources) + index) for index, grouping in enumerate(group_keys)
+        } | {OVERALL: {OVERALL: rows}}
+        for grouping, rows_by_group in groups.items():
+            for group, group_rows in rows_by_group.items():
+                columns = zip(
+                    sources.items(), zip(*group_rows, strict=True), strict=False
+                )  # group key columns come last
+                stats[grouping][group] |= {name: _compute_stats(source, column) for (name, source), column in columns}
+    return stats
+
+
+def select_cases(selection: Selection, metric: Metric, missed_target: float | None = None) -> QuerySet[Any]:
+    """Return the rows behind a metric, annotated with `took` or `good`.
+
+    With `missed_target`, return only the cases that miss that target.
+    """
+    source = METRIC_SOURCES[metric.name]
+    rows = source.get_rows(selection).filter(source.case_filter)
+    rows = alias_lost_data(rows) if metric is LOSS_RATE else rows
+    rows = rows.select_related("service" if source.get_rows is select_incidents else "incident__service")
+    if source.match_filter is not None:
+        rows = rows.annotate(good=ExpressionWrapper(source.match_filter, BooleanField()))
+        return rows if missed_target is None else rows.filter(good=not metric.higher_is_better)
+    rows = rows.annotate(took=F(source.value_field))
+    threshold = timedelta(minutes=missed_target or 0) if source.output_field is DurationField else missed_target
+    return rows if missed_target is None else rows.filter(took__gt=threshold)
+
+
+def _get_approved_rollbacks() -> QuerySet[Rollback]:
+    return Rollback.objects.filter(kind="rollback", approved_at__isnull=False)
+
+
+def _filter_by_selection(rows: QuerySet[Any], selection: Selection, date_field: str) -> QuerySet[Any]:
+    start, end = selection.bounds
+    rows = filter_by_visibility(rows, selection.sight).filter(**{f"{date_field}__gte": start, f"{date_field}__lt": end})
+    rows = rows.filter(service__slug=selection.service) if selection.service else rows
+    is_practice = non_production_filter("environment__")
+    return rows.filter(is_practice) if selection.practice else rows.exclude(is_practice)
+
+
+def _get_group_expression(selection: Selection, grouping: str, get_rows: Callable[[Selection], QuerySet[Any]]) -> Any:
+    prefix, playbook_field = (
+        ("", "playbook") if get_rows is select_incidents else ("incident__", "revision__playbook__slug")
+    )
+    month = TruncMonth(f"{prefix}declared_at", tzinfo=selection.zone)
+    return {MONTH: month, SERVICE: F("service__slug"), SEVERITY: F(f"{prefix}severity"), PLAYBOOK: F(playbook_field)}[
+        grouping
+    ]
+
+
+def _normalise_group(group: Any) -> Any:
+    """Convert a month's timestamp to a date, and a null playbook (an incident without a rollback) to ""."""
+    return group.date() if hasattr(group, "date") else group or ""
+
+
+def _group_by_column(rows: Iterable[Sequence[Any]], column: int) -> dict[Any, list[Sequence[Any]]]:
+    groups = defaultdict(list)
+    for row in rows:
+        groups[row[column]].append(row)
+    return {_normalise_group(group): group_rows for group, group_rows in groups.items()}
+
+
+def _build_value_expression(source: MetricSource) -> Case:
+    """Return an expression for a row's value, or whether it matches; null if it is not a case of this metric."""
+    if source.match_filter is None:
+        return Case(When(source.case_filter, then=F(source.value_field)), output_field=source.output_field())
+    return Case(When(source.case_filter & source.match_filter, then=True), When(source.case_filter, then=False))
+
+
+def _compute_stats(source: MetricSource, outcomes: Iterable[Any]) -> MetricStats:
+    sorted_values = sorted(outcome for outcome in outcomes if outcome is not None)
+    if source.match_filter is not None or not sorted_values:
+        return MetricStats(len(sorted_values), matching=sum(sorted_values))
+    return MetricStats(len(sorted_values), median=_percentile(sorted_values, 0.5), p90=_percentile(sorted_values, 0.9))
+
+
+def _percentile(sorted_values: Sequence[Any], fraction: float) -> Any:
+    """Return the percentile at `fraction` (0 to 1), with linear interpolation."""
+    rank = fraction * (len(sorted_values) - 1)
+    lower, upper = sorted_values[floor(rank)], sorted_values[ceil(rank)]
+    return lower + (upper - lower) * (rank - floor(rank))

@@ -1,0 +1,184 @@
+"""Preprocess a document: strip front matter, HTML comments and other systems' wrapper tags.
+
+Line numbers are preserved. Inline HTML is converted to the equivalent Markdown.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from html import unescape
+from itertools import pairwise
+
+from apps.playbooks.yaml_text import reader
+from apps.playbooks.yaml_text.nodes import Node
+from apps.playbooks.yaml_text.problems import InvalidPlaybookError
+
+FENCE_RE = re.compile(r"\s*(?:[-*+] +|\d+[.)] +)?(`{3,}|~{3,})")
+WRAPPER_TAG_RE = re.compile(r"\s*(?:</?(?:doc|meta|link|tags|sections|section|instructions|content)\b|\]\]>)")
+WRAPPED_DOCUMENT_RE = re.compile(r"<(?:doc|section|content)\b", re.MULTILINE)
+HTML_TAG_RE = re.compile(
+    r"</?(?:h[1-6]|ol|ul|li|p|div|br|hr|b|strong|em|i|code|pre|details|summary|a|span|center|kbd|img|sub|sup|table|tr|td|th|thead"
+    r"|tbody)\b[^<>]*>",
+    re.IGNORECASE,
+)
+FRONT_MATTER_LINE_RE = re.compile(r"[\w-]+:|\s|- |#|$")
+MAX_LINE_LENGTH = 4_000
+DETAILS_TAG_RE = re.compile(r"<(?:details|summary)>", re.IGNORECASE)
+KEYCAP_NUMBER_RE = re.compile(r"^(\s*)([0-9])\ufe0f?\u20e3\s*")
+FULLWIDTH_NUMBER_RE = re.compile(r"^(\s*)([\uff10-\uff19]{1,2}|[0-9]{1,2})[\uff0e\u3001\uff09\uff1a]\s*")
+CIRCLED_NUMBER_RE = re.compile(r"^(\s*)([\u2460-\u2473])\s*")
+BULLET_RE = re.compile(r"^(\s*)[•‣▪●◦・]\s*")
+ADMONITION_RE = re.compile(
+    r"^\s*(?::::?\s*\w*|!!!\s*\w+.*|\[\[_TOC_\]\]|\[TOC\]|\{%.*%\}|\{\{%.*%\}\}|\{\{<.*>\}\})\s*$"
+)
+
+
+@dataclass
+class PreprocessedDocument:
+    """The content lines, the reason for each blanked line, and the front matter fields.
+
+    `collapsed_ranges` holds the first and last line of each `<details>` element.
+    """
+
+    lines: list[str]
+    skip_reasons: dict[int, str] = field(default_factory=dict)
+    front_matter: dict[str, Node] = field(default_factory=dict)
+    collapsed_ranges: list[tuple[int, int]] = field(default_factory=list)
+
+
+def preprocess_document(lines: Sequence[str]) -> PreprocessedDocument:
+    """Return the content of a document with its line numbers preserved."""
+    document = PreprocessedDocument([line.rstrip() for line in lines])
+    for line_number, line in enumerate(lines, start=1):
+        if len(line) > MAX_LINE_LENGTH:
+            document.lines[line_number - 1] = ""
+            document.skip_reasons[line_number] = (
+                f"Longer than {MAX_LINE_LENGTH:,} characters, as a picture is: it stays in the document."
+            )
+    _extract_front_matter(document)
+    _transform_non_code_lines(document, _CommentStripper())
+    if WRAPPED_DOCUMENT_RE.search("\n".join(document.lines)):
+        _transform_non_code_lines(document, _WrapperTagStripper())
+    _transform_non_code_lines(document, _HtmlConverter(document.collapsed_ranges))
+    return document
+
+
+def _transform_non_code_lines(document: PreprocessedDocument, transform: Callable[[int, str], tuple[str, str]]) -> None:
+    """Apply `transform` in place to each line outside code fences. It returns the new line and any skip reason."""
+    fence = ""
+    for index, line in enumerate(document.lines):
+        fence_match = FENCE_RE.match(line)
+        if fence:
+            fence = "" if fence_match and fence_match[1].startswith(fence) and line.strip() == fence_match[1] else fence
+            continue
+        document.lines[index], reason = transform(index + 1, line)
+        if reason and line.strip():
+            document.skip_reasons.setdefault(index + 1, reason)
+        fence = fence_match[1] if fence_match and document.lines[index] == line else ""
+
+
+class _CommentStripper:
+    """Blanks HTML comments, including multi-line ones."""
+
+    in_comment = False
+
+    def __call__(self, line_number: int, line: str) -> tuple[str, str]:
+        if not self.in_comment and not line.lstrip().startswith("<!--"):
+            return line, ""
+        self.in_comment = "-->" not in line
+        return line.partition("-->")[2], "A comment for tools."
+
+
+class _WrapperTagStripper:
+    """Blanks the tags that another system wraps around each section, including multi-line tags."""
+
+    in_tag = False
+
+    def __call__(self, line_number: int, line: str) -> tuple[str, str]:
+        if not (self.in_tag or WRAPPER_TAG_RE.match(line)):
+            return line, ""
+        self.in_tag = ">" not in line
+        return "", "A frame around the text."
+
+
+class _HtmlConverter:
+    """Converts HTML headings, lists and emphasis to Markdown, and non-ASCII list numbers to ASCII."""
+
+    def __init__(self, collapsed_ranges: list[tuple[int, int]]) -> None:
+        self.collapsed_ranges = collapsed_ranges
+        self.ordered_stack: list[bool] = []
+        self.open_details: list[int] = []
+
+    def __call__(self, line_number: int, line: str) -> tuple[str, str]:
+        if ADMONITION_RE.match(line):
+            return "", "Layout."
+        line = self._normalise_list_marker(line)
+        if "<" not in line or not HTML_TAG_RE.search(line):
+            return line, ""
+        starts_line = re.match(r"\s*<(?:details|summary)\b", line, re.IGNORECASE)  # mid-sentence, it is a placeholder
+        text = "".join(
+            self._convert_tag(line_number, part)
+            if HTML_TAG_RE.fullmatch(part) and (starts_line or not DETAILS_TAG_RE.fullmatch(part))
+            else part
+            for part in _split_at_tags(line)
+        )
+        text = text if text.startswith("#") else text.rstrip()
+        return (unescape(text), "") if text.strip() else ("", "Layout.")
+
+    def _normalise_list_marker(self, line: str) -> str:
+        for pattern in (KEYCAP_NUMBER_RE, FULLWIDTH_NUMBER_RE, CIRCLED_NUMBER_RE):
+            if match := pattern.match(line):
+                return f"{match[1]}{int(unicodedata.normalize('NFKC', match[2]))}. {line[match.end() :]}"
+        return BULLET_RE.sub(r"\1- ", line)
+
+    def _convert_tag(self, line_number: int, tag: str) -> str:
+        name, is_closing = re.sub(r"\W.*", "", tag.strip("</>").lower()), tag.startswith("</")
+        if name in ("ol", "ul"):
+            self.ordered_stack = self.ordered_stack[:-1] if is_closing else [*self.ordered_stack, name == "ol"]
+        elif name == "details":
+            if not is_closing:
+                self.open_details.append(line_number)
+            elif self.open_details:
+                self.collapsed_ranges.append((self.open_details.pop(), line_number))
+        elif name == "li" and not is_closing:
+            return "1. " if self.ordered_stack and self.ordered_stack[-1] else "- "
+        elif name in ("b", "strong"):
+            return "**"
+        elif name in ("code", "kbd"):
+            return "`"
+        elif name == "summary":
+            return "###### " if not is_closing else ""
+        elif re.fullmatch(r"h[1-6]", name) and not is_closing:
+            return "#" * int(name[1]) + " "
+        return ""
+
+
+def _split_at_tags(line: str) -> list[str]:
+    """Split a line before and after each HTML tag."""
+    boundaries = sorted({0, len(line), *(edge for match in HTML_TAG_RE.finditer(line) for edge in match.span())})
+    return [line[start:end] for start, end in pairwise(boundaries)]
+
+
+def _extract_front_matter(document: PreprocessedDocument) -> None:
+    """Parse the YAML front matter into `document` and blank its lines. HTML comments may precede it."""
+    content_indexes = [
+        index for index, line in enumerate(document.lines) if line.strip() and not line.lstrip().startswith("<!--")
+    ]
+    if not content_indexes or document.lines[content_indexes[0]].rstrip() != "---":
+        return
+    start = content_indexes[0]
+    end = next((index for index in content_indexes[1:] if document.lines[index].rstrip() in ("---", "...")), None)
+    if end is None:
+        return
+    yaml_lines = document.lines[start + 1 : end]
+    try:
+        root = reader.parse_yaml("\n" * (start + 1) + "\n".join(yaml_lines)).value
+    except InvalidPlaybookError:
+        root = {} if all(FRONT_MATTER_LINE_RE.match(line) for line in yaml_lines) else None
+    if isinstance(root, dict):
+        document.front_matter = root
+        document.skip_reasons |= dict.fromkeys(range(start + 1, end + 2), "Front matter: it stays in the document.")
+        document.lines[start : end + 1] = [""] * (end + 1 - start)

@@ -1,0 +1,229 @@
+"""Convert playbook definitions, findings and diffs to the structures that templates render."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from apps.playbooks.definition.catalogue import Catalogue, get_installed_catalogue
+from apps.playbooks.definition.playbook import (
+    SEVERITIES,
+    ActionStep,
+    Approvals,
+    Check,
+    CheckStep,
+    Definition,
+    GateStep,
+    HumanStep,
+    Step,
+    Trigger,
+)
+from apps.playbooks.editor.drafts import Preview
+from apps.playbooks.editor.labels import ON_FAILURE_LABELS
+from apps.playbooks.file_format.difference import Difference
+from apps.playbooks.file_format.writer import serialize_step
+from apps.playbooks.linter.findings import ERROR
+from apps.playbooks.linter.times import get_timeout_seconds, get_typical_seconds
+from rollback_portal.sdk.contract import Risk
+
+
+def build_step_rows(definition: Definition, role_names: Mapping[str, str] | None = None) -> list[dict[str, Any]]:
+    """Return a table row for each step."""
+    return [
+        _build_step_row(position, step, get_installed_catalogue(), role_names or {})
+        for position, step in enumerate(definition.steps, start=1)
+    ]
+
+
+def _build_step_row(position: int, step: Step, catalogue: Catalogue, role_names: Mapping[str, str]) -> dict[str, Any]:
+    return {
+        "position": position,
+        "name": step.name,
+        "line": step.line,
+        "what": _describe_step(step, catalogue),
+        "details": [*_get_step_details(step), *_get_approval_details(step, role_names)],
+        "usual": get_typical_seconds(step, catalogue) or None,
+        "limit": _get_display_timeout(step, catalogue) or None,
+        "reaction": ON_FAILURE_LABELS[step.on_failure],
+        "destructive": _is_destructive(step, catalogue),
+        "losses": [loss.text for loss in step.losses],
+    }
+
+
+def _get_display_timeout(step: Step, catalogue: Catalogue) -> float:
+    """Return the step's timeout in seconds, including for message steps, which do not block the run."""
+    if isinstance(step, ActionStep) and step.is_message and step.gives_up_seconds is None:
+        return max((offer.action.gives_up_seconds for offer in catalogue.get_actions(step.use)), default=0.0)
+    return get_timeout_seconds(step, catalogue)
+
+
+def _describe_step(step: Step, catalogue: Catalogue) -> str:
+    """Describe which provider the step uses and what it does there."""
+    if isinstance(step, CheckStep):
+        return _describe_provider_check(step.check, catalogue) if step.check.use else "Check"
+    if isinstance(step, HumanStep):
+        return "Done by a person, with evidence" if step.evidence else "Done by a person"
+    if isinstance(step, GateStep):
+        return "Approval step: sends nothing"
+    offers = catalogue.get_actions(step.use) if isinstance(step, ActionStep) else ()
+    if not offers or not isinstance(step, ActionStep):
+        return getattr(step, "use", "")
+    compatible = [
+        offer for offer in offers if step.parameters.keys() <= {parameter.name for parameter in offer.action.parameters}
+    ]
+    candidates = compatible or offers  # same-named actions may differ between providers
+    provider_names = " or ".join(dict.fromkeys(offer.name for offer in candidates))
+    return f"{provider_names}: {candidates[0].action.title}"
+
+
+def _describe_provider_check(check: Check, catalogue: Catalogue) -> str:
+    provider_checks = catalogue.get_checks(check.use)
+    provider_names = " or ".join(dict.fromkeys(provider_check.provider.name for provider_check in provider_checks))
+    return f"Check, {provider_names}: {provider_checks[0].check.title}" if provider_checks else f"Check: {check.use}"
+
+
+def _get_step_details(step: Step) -> list[tuple[str, str]]:
+    if isinstance(step, CheckStep):
+        return [("Asks" if step.check.use else "Looks at", describe_check(step.check))]
+    if isinstance(step, HumanStep):
+        return [("To do", step.instructions)]
+    parameters = serialize_step(step).get("with", {})
+    return [(name.replace("_", " "), _format_parameter(value)) for name, value in parameters.items()]
+
+
+def _format_parameter(value: Any) -> str:
+    """Format a parameter value for display: "task: rollback, migration: {inputs.migration}"."""
+    if isinstance(value, Mapping):
+        return ", ".join(f"{name}: {_format_parameter(child)}" for name, child in value.items())
+    return ", ".join(map(_format_parameter, value)) if isinstance(value, (list, tuple)) else str(value)
+
+
+def _get_approval_details(step: Step, role_names: Mapping[str, str]) -> list[tuple[str, str]]:
+    if step.approvals is None:
+        return []
+    rule = _build_approval_row(step.approvals, role_names)
+    deadline = f", asked for within {rule['due']} min" if rule["due"] else ""
+    return [("Must approve before it begins", f"{rule['who']}{deadline}")]
+
+
+def describe_check(check: Check) -> str:
+    """Describe a check's target and expected result."""
+    if check.use:
+        parameter_text = "; ".join(
+            f"{name.replace('_', ' ')} {_format_parameter(value)}" for name, value in check.parameters.items()
+        )
+        return (
+            f"{check.use}{f' with {parameter_text}' if parameter_text else ''}, "
+            f"must hold within {check.within_seconds} s"
+        )
+    expectations = [f"status {check.status}" if check.status else "any 2xx status"]
+    if check.contains:
+        expectations.append(f"“{check.contains}” in the answer")
+    expectations += [f"{name}: {value}" for name, value in check.header.items()]
+    if check.json:
+        expectations.append(f"members {_format_parameter(check.json)}")
+    return f"{check.path or check.url}, wants {', '.join(expectations)} within {check.within_seconds} s"
+
+
+def _is_destructive(step: Step, catalogue: Catalogue) -> bool:
+    if isinstance(step, HumanStep):
+        return step.risk is Risk.DESTRUCTIVE
+    if not isinstance(step, ActionStep):
+        return False
+    return any(offer.action.risk is Risk.DESTRUCTIVE for offer in catalogue.get_actions(step.use))
+
+
+def build_approval_rows(definition: Definition, role_names: dict[str, str]) -> list[dict[str, Any]]:
+    """Return a row for the default approval rule, and one for each severity override."""
+    rows = [{"when": "To start" if not definition.approvals_by_severity else "Otherwise"}]
+    rows[0] |= _build_approval_row(definition.approvals, role_names)
+    for severity in SEVERITIES:
+        if severity in definition.approvals_by_severity:
+            rows.append(
+                {"when": severity} | _build_approval_row(definition.approvals_by_severity[severity], role_names)
+            )
+    return rows
+
+
+def _build_approval_row(rule: Approvals, role_names: Mapping[str, str]) -> dict[str, Any]:
+    roles = [role_names.get(slug, slug) for slug in rule.roles]
+    if rule.needs_no_approval:
+        approvers = "No approval needed"
+    elif rule.all_of:
+        approvers = " and ".join(roles)
+    else:
+        approvers = " or ".join(roles) if rule.needed == 1 else f"{rule.needed} of {', '.join(roles)}"
+    return {
+        "who": approvers,
+        "asks": not rule.needs_no_approval,
+        "due": rule.due_minutes,
+        "expires": rule.expires_minutes,
+    }
+
+
+def describe_trigger(trigger: Trigger) -> str:
+    signal = trigger.signal.replace("_", " ")
+    threshold = f" above {trigger.above}" if trigger.above is not None else ""
+    if trigger.above_usual_percent is not None:
+        threshold = f"{threshold} {trigger.above_usual_percent} % above usual"
+    window = f" for {trigger.for_minutes} min" if trigger.for_minutes else ""
+    window += f" within {trigger.within_minutes} min" if trigger.within_minutes else ""
+    condition = f"{signal}{threshold}{window}".strip()
+    return f"{trigger.text} ({condition})" if trigger.text and condition else trigger.text or condition
+
+
+def build_finding_rows(preview: Preview) -> list[dict[str, Any]]:
+    """Return parse problems and lint findings in the format of `parts/_finding`."""
+    problem_rows = [
+        {
+            "state": "stop",
+            "fact": _prefix_line_number(problem.line, problem.message),
+            "text": problem.path,
+            "line": problem.line,
+        }
+        for problem in preview.problems
+    ]
+    finding_rows = [
+        {
+            "state": "stop" if finding.level == ERROR else "warn",
+            "fact": _prefix_line_number(finding.line, finding.message),
+            "text": finding.advice,
+            "line": finding.line,
+            "step": finding.step,
+        }
+        for finding in preview.report.findings
+    ]
+    return problem_rows + finding_rows
+
+
+def _prefix_line_number(line: int | None, message: str) -> str:
+    return f"Line {line}: {message}" if line else message
+
+
+def build_change_rows(changes: Iterable[str]) -> list[dict[str, str]]:
+    """Split change descriptions into a bold subject and its detail, for `parts/_difference`."""
+    rows = []
+    for sentence in changes:
+        fact, colon, text = sentence.partition(": ")
+        rows.append({"fact": fact + colon.strip(), "text": text} if colon else {"fact": sentence, "text": ""})
+    return rows
+
+
+def build_diff_rows(diff: Difference) -> list[dict[str, Any]]:
+    """Return the lines of a diff in the format of `parts/_difference`."""
+    return [
+        {
+            "sign": " " if line.kind == "…" else line.kind,
+            "number": _get_line_number(line),
+            "text": line.text or _get_omission_marker(line),
+        }
+        for line in diff.lines
+    ]
+
+
+def _get_line_number(line: Any) -> int | None:
+    return line.old_number if line.kind == "-" else line.new_number
+
+
+def _get_omission_marker(line: Any) -> str:
+    return "…" if line.kind == "…" else ""

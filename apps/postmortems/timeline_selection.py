@@ -1,0 +1,45 @@
+"""The events in a postmortem's timeline: the candidates, the default selection and the authors' selection."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from apps.incidents import events as incident_events
+from apps.incidents.models import Incident
+from apps.incidents.streams import apply_corrections, prefetch_corrections
+from apps.timeline.event_kinds import list_verbose_kinds
+from apps.timeline.models import Event, EventQuerySet
+
+MAX_EVENTS = 300
+# Event kinds that are selected by default; other kinds are optional.
+KEY_EVENT_KINDS = (
+    "incident.declared", "incident.suspected", "incident.identified", "incident.severity_changed", "incident.noted",
+    "incident.recalled", "incident.resolved", "way.chosen", "rollback.proposed", "rollback.approved",
+    "rollback.authorised", "rollback.person_needed", "rollback.succeeded", "rollback.failed", "rollback.cancelled",
+    "incident.reopened", "rollback.proof_failed", "update.posted",
+)  # fmt: skip
+
+
+def list_candidates(incident: Incident) -> list[Event]:
+    """Return the selectable events by time, excluding fine-grained events, corrections and postmortem events."""
+    events = (
+        _get_incident_events(incident)
+        .exclude(kind__in=[*list_verbose_kinds(), incident_events.NOTE_CORRECTED.name])
+        .exclude(kind__startswith="postmortem.")
+    )
+    return sorted(events.order_by("seq")[:MAX_EVENTS], key=lambda event: event.occurred_at)
+
+
+def select_key_events(events: Iterable[Event]) -> list[int]:
+    """Return the sequence numbers of the events that are selected by default."""
+    return [event.seq for event in events if event.seq and event.kind in KEY_EVENT_KINDS]
+
+
+def get_selected(incident: Incident, sequence_numbers: Iterable[int]) -> list[Event]:
+    """Return the given events of the incident by time, with later corrections applied."""
+    events = prefetch_corrections(_get_incident_events(incident).filter(seq__in=list(sequence_numbers)), incident.pk)
+    return sorted(map(apply_corrections, events), key=lambda event: event.occurred_at)
+
+
+def _get_incident_events(incident: Incident) -> EventQuerySet:
+    return Event.objects.filter(organisation_id=incident.organisation_id).for_incident(incident.pk)

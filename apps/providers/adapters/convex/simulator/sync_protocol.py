@@ -1,0 +1,158 @@
+"""Convex's WebSocket sync protocol: clients subscribe to queries and receive every new result.
+
+The CLI uses it to wait for exports and imports. Calls over the socket are handled like the same calls over HTTP; the
+socket only stores the identity, the subscriptions and their last results.
+"""
+
+import json
+from base64 import b64encode
+from typing import Any, Protocol
+
+from apps.providers.simulation.messages import Request, Response
+from apps.providers.simulation.world import World
+
+from .account import authenticate
+
+POLL_SECONDS = 0.2  # how often subscribed queries rerun, because exports and imports finish on a timer
+PING_SECONDS = 15.0
+VALUE_FORMAT = "convex_encoded_json"
+
+
+class SyncSocket(Protocol):
+    """The WebSocket interface that this module needs."""
+
+    session: dict[str, Any]
+
+    def send(self, text: str) -> None:
+        """Send a text frame."""
+
+    def dispatch_request(self, request: Request) -> Response:
+        """Handle a request as if it had arrived over HTTP."""
+
+    def call_periodically(self, seconds: float, callback: Any) -> None:
+        """Call `callback` periodically until the socket closes."""
+
+
+def accept_socket(world: World, request: Request) -> dict[str, Any] | None:
+    """Accept any WebSocket at `/api/<version>/sync`. Clients authenticate later, over the socket."""
+    if not (request.path.startswith("/api/") and request.path.endswith("/sync")):
+        return None
+    return {"name": "", "hello": None}
+
+
+def handle_message(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+    """Handle one client message."""
+    if "version" not in socket.session:
+        socket.session |= {"version": {"querySet": 0, "identity": 0, "ts": 0}, "key": "", "queries": {}, "told_at": 0.0}
+        socket.call_periodically(POLL_SECONDS, lambda: _poll_queries(world, socket))
+    match message.get("type"):
+        case "Authenticate":
+            _authenticate(world, socket, message)
+        case "ModifyQuerySet":
+            _modify_query_set(world, socket, message)
+        case "Mutation" | "Action":
+            _run_mutation(world, socket, message)
+
+
+def _authenticate(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+    key = message.get("value", "") if message.get("tokenType") == "Admin" else ""
+    if authenticate(world, _build_request("/api/query", {}, key)) is not None:
+        socket.send(json.dumps({"type": "FatalError", "error": "BadDeployKey: The provided deploy key was invalid."}))
+        return
+    socket.session["key"] = key
+    _push_changes(world, socket, identity=message["baseVersion"] + 1)
+
+
+def _modify_query_set(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+    removals = []
+    for change in message["modifications"]:
+        if change["type"] == "Add":
+            socket.session["queries"][change["queryId"]] = {
+                "path": change["udfPath"],
+                "args": change["args"],
+                "last": None,
+            }
+        elif socket.session["queries"].pop(change["queryId"], None):
+            removals.append({"type": "QueryRemoved", "queryId": change["queryId"]})
+    _push_changes(world, socket, removals, querySet=message["newVersion"])
+
+
+def _run_mutation(world: World, socket: SyncSocket, message: dict[str, Any]) -> None:
+    """Run a mutation or action, then push the affected queries with a timestamp that is not earlier."""
+    result = _call_function(socket, "/api/mutation", message["udfPath"], message["args"])
+    succeeded = result["status"] == "success"
+    reply = {"requestId": message["requestId"], "success": succeeded, "logLines": []}
+    reply |= {"result": result["value"]} if succeeded else {"result": result["errorMessage"]}
+    if message["type"] == "Mutation" and succeeded:
+        reply["ts"] = _encode_timestamp(_next_timestamp(world, socket))
+    socket.send(json.dumps({"type": f"{message['type']}Response", **reply}))
+    _push_changes(world, socket)
+
+
+def _poll_queries(world: World, socket: SyncSocket) -> None:
+    """Push changed query results, or send a periodic keep-alive ping."""
+    changes = _collect_changes(socket)
+    if changes:
+        _send_transition(world, socket, changes)
+    elif world.now() - socket.session["told_at"] > PING_SECONDS:
+        socket.session["told_at"] = world.now()
+        socket.send('{"type": "Ping"}')
+
+
+def _push_changes(
+    world: World, socket: SyncSocket, changes: list[dict[str, Any]] | None = None, **version: int
+) -> None:
+    _send_transition(world, socket, [*(changes or []), *_collect_changes(socket)], **version)
+
+
+def _send_transition(world: World, socket: SyncSocket, changes: list[dict[str, Any]], **version: int) -> None:
+    """Send the transition from the client's last known state to the current one."""
+    start_version = socket.session["version"]
+    end_version = {**start_version, **version, "ts": _next_timestamp(world, socket)}
+    socket.session |= {"version": end_version, "told_at": world.now()}
+    versions = {
+        "startVersion": {**start_version, "ts": _encode_timestamp(start_version["ts"])},
+        "endVersion": {**end_version, "ts": _encode_timestamp(end_version["ts"])},
+    }
+    socket.send(json.dumps({"type": "Transition", **versions, "modifications": changes}))
+
+
+def _collect_changes(socket: SyncSocket) -> list[dict[str, Any]]:
+    """Rerun every subscribed query and return a modification for each changed result."""
+    changes = []
+    for query_id, query in socket.session["queries"].items():
+        result = _call_function(socket, "/api/query", query["path"], query["args"])
+        if result == query["last"]:
+            continue
+        query["last"] = result
+        change = {"queryId": query_id, "logLines": [], "journal": None}
+        if result["status"] == "success":
+            changes.append({"type": "QueryUpdated", "value": result["value"], **change})
+        else:
+            error = {"errorMessage": result["errorMessage"], "errorData": result.get("errorData")}
+            changes.append({"type": "QueryFailed", **error, **change})
+    return changes
+
+
+def _call_function(socket: SyncSocket, path: str, function: str, args: list[Any]) -> dict[str, Any]:
+    response = socket.dispatch_request(
+        _build_request(path, {"path": function, "args": args, "format": VALUE_FORMAT}, socket.session["key"])
+    )
+    result: dict[str, Any] = json.loads(response.body)
+    return (
+        result if "status" in result else {"status": "error", "errorMessage": f"{result['code']}: {result['message']}"}
+    )
+
+
+def _build_request(path: str, body: dict[str, Any], key: str) -> Request:
+    headers = {"authorization": f"Convex {key}"} if key else {}
+    return Request("POST", path, {}, headers, json.dumps(body).encode(), original_path=path)
+
+
+def _next_timestamp(world: World, socket: SyncSocket) -> int:
+    """Return the time in nanoseconds, strictly after any timestamp already sent on this socket."""
+    return max(int(world.now() * 1e9), socket.session["version"]["ts"] + 1)
+
+
+def _encode_timestamp(timestamp_ns: int) -> str:
+    return b64encode(timestamp_ns.to_bytes(8, "little")).decode()

@@ -1,0 +1,170 @@
+"""Datadog simulator: trace metrics behind a subset of the query language, and one monitor on them."""
+
+import re
+import time
+from collections.abc import Callable
+from typing import Any
+
+from apps.providers.simulation.messages import HttpError, Request, Response, json_response
+from apps.providers.simulation.organisations import get_organisation
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
+from apps.providers.simulation.world import World
+
+from .events import get_organisation_slug
+
+ROUTES = Routes()
+MONITOR_ID = 8801
+QUERY_RE = re.compile(
+    r"(?P<aggr>\w+):(?P<metric>[\w.]+)\{(?P<scope>[^}]*)\}(?P<by>\s*by\s*\{[^}]*\})?(?:\.as_(?:count|rate)\(\))?"
+    r"(?:\.rollup\((?:\w+\s*,\s*)?(?P<size>\d+)\))?"
+)
+METRICS: dict[str, Callable[[MinuteStats], float]] = {
+    "trace.http.request.hits": lambda minute: minute.requests,
+    "trace.http.request.errors": lambda minute: minute.failures,
+    "trace.http.request": lambda minute: minute.p95_ms / 1000,
+}
+
+
+@ROUTES.add("GET", "/api/v1/validate")
+def validate_api_key(world: World, request: Request) -> Response:
+    """Always valid, because authentication has already checked the API key."""
+    return json_response(200, {"valid": True})
+
+
+@ROUTES.add("POST", "/api/v2/query/timeseries", mutates=False)
+def query_timeseries(world: World, request: Request) -> Response:
+    """Return the series of metric queries on a shared time axis. Each formula names one query."""
+    payload = request.json_object().get("data") or {}
+    if payload.get("type") != "timeseries_request":
+        message = 'API input validation failed: Invalid type. Expected "timeseries_request".'
+        raise HttpError(json_response(400, {"errors": [message]}))
+    attributes = payload.get("attributes") or {}
+    if error := world.settings("datadog")["error_with_200"]:
+        return json_response(200, {"errors": error})
+    queries = {query_spec.get("name"): query_spec["query"] for query_spec in attributes.get("queries") or []}
+    names = [formula["formula"] for formula in attributes.get("formulas") or []] or list(queries)
+    interval = int(attributes.get("interval") or 60_000) // 1000
+    since, until = int(attributes.get("from") or 0) // 1000, int(attributes.get("to") or 0) // 1000
+    all_series = _run_queries(world, request, ",".join(queries[name] for name in names), since, until, interval)
+    times = sorted({timestamp for series in all_series for timestamp, _ in series["pointlist"]})
+    result = {
+        "series": [{"group_tags": [], "query_index": index, "unit": None} for index, _ in enumerate(all_series)],
+        "times": [int(timestamp) for timestamp in times],
+        "values": [[dict(series["pointlist"]).get(timestamp) for timestamp in times] for series in all_series],
+    }
+    return json_response(200, {"data": {"id": "0", "type": "timeseries_response", "attributes": result}})
+
+
+@ROUTES.add("GET", "/api/v1/query")
+def query_metrics(world: World, request: Request) -> Response:
+    """Return the series of a metric query in a time range on the caller's clock."""
+    query_text = request.query_param("query")
+    since, until = request.int_query_param("from", 0), request.int_query_param("to", 0)
+    envelope = {"res_type": "time_series", "resp_version": 1, "query": query_text, "group_by": [], "message": ""}
+    envelope.update(from_date=since * 1000, to_date=until * 1000, values=[], times=[])
+    if error := world.settings("datadog")["error_with_200"]:
+        return json_response(200, {**envelope, "status": "error", "error": error, "series": []})
+    return json_response(
+        200, {**envelope, "status": "ok", "series": _run_queries(world, request, query_text, since, until, 60)}
+    )
+
+
+@ROUTES.add("GET", "/api/v1/monitor")
+def list_monitors(world: World, request: Request) -> Response:
+    return json_response(200, [_serialize_monitor(world, request)])
+
+
+@ROUTES.add("GET", "/api/v1/monitor/{number}")
+def get_monitor(world: World, request: Request, number: str) -> Response:
+    """Return the monitor: Alert if over 5% of requests failed in five minutes, No Data without traffic."""
+    if number != str(MONITOR_ID):
+        raise HttpError(json_response(404, {"errors": ["Monitor not found"]}))
+    return json_response(200, _serialize_monitor(world, request))
+
+
+def _run_queries(
+    world: World, request: Request, query_text: str, since: int, until: int, interval: int
+) -> list[dict[str, Any]]:
+    """Return the non-empty series of the queries. `interval` applies to those without a rollup."""
+    if until <= since:
+        raise HttpError(json_response(400, {"errors": ["from must be before to"]}))
+    matches = [QUERY_RE.fullmatch(part.strip()) for part in re.split(r",(?![^{(]*[})])", query_text)]
+    if not all(matches):
+        raise HttpError(
+            json_response(400, {"errors": [f"Error parsing query: unable to parse {query_text}: Rule 'scope_expr'"]})
+        )
+    clock_offset = world.now() - time.time()
+    traffic = list(
+        iter_minutes(world, get_organisation_slug(world, request), since + clock_offset, until + clock_offset)
+    )
+    all_series = [
+        _build_series(world, request, match, traffic, clock_offset, index, interval)
+        for index, match in enumerate(matches)
+        if match
+    ]
+    return [series for series in all_series if series["pointlist"]]
+
+
+def _serialize_monitor(world: World, request: Request) -> dict[str, Any]:
+    traffic = list(iter_minutes(world, get_organisation_slug(world, request), world.now() - 360, world.now()))
+    request_count, failure_count = (
+        sum(minute.requests for minute in traffic),
+        sum(minute.failures for minute in traffic),
+    )
+    state = "No Data" if not request_count else "Alert" if failure_count / request_count > 0.05 else "OK"
+    query_text = "sum(last_5m):sum:trace.http.request.errors{*} / sum:trace.http.request.hits{*} > 0.05"
+    definition = {
+        "id": MONITOR_ID,
+        "name": "Requests fail",
+        "type": "query alert",
+        "query": query_text,
+        "tags": [],
+        "options": {},
+    }
+    return {**definition, "message": "@webhook-rollback-portal", "overall_state": state}
+
+
+def _build_series(
+    world: World,
+    request: Request,
+    match: re.Match[str],
+    traffic: list[MinuteStats],
+    clock_offset: float,
+    query_index: int,
+    default_interval: int,
+) -> dict[str, Any]:
+    interval = int(match["size"] or default_interval)
+    measure = METRICS.get(match["metric"])
+    service_tags = {
+        f"service:{get_organisation(get_organisation_slug(world, request)).project_name}",
+        "env:production",
+        "*",
+    }
+    scope = {tag.strip() for tag in match["scope"].split(",")}
+    buckets: dict[int, list[float]] = {}
+    for minute in traffic if measure and scope <= service_tags else ():
+        buckets.setdefault(round(minute.start - clock_offset) // interval * interval, []).append(
+            measure(minute) if measure else 0
+        )
+    is_count = match["metric"].endswith((".hits", ".errors"))
+    points = [
+        [timestamp * 1000.0, float(sum(values) if is_count else max(values))]
+        for timestamp, values in sorted(buckets.items())
+    ]
+    return {
+        "aggr": match["aggr"],
+        "metric": match["metric"],
+        "expression": match[0],
+        "display_name": match["metric"],
+        "scope": match["scope"],
+        "tag_set": [],
+        "query_index": query_index,
+        "interval": interval,
+        "length": len(points),
+        "start": int(points[0][0]) if points else 0,
+        "end": int(points[-1][0]) + interval * 1000 - 1 if points else 0,
+        "unit": [None, None],
+        "pointlist": points,
+        "attributes": {},
+    }

@@ -1,0 +1,122 @@
+"""GitHub App authentication: a short-lived JWT is exchanged for a one-hour installation token.
+
+The token is scoped to the connection's repository and cached in this process until shortly before it expires.
+
+Source: github/docs “Generating a JSON Web Token for a GitHub App” and “Authenticating as a GitHub App installation”.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+from apps.providers.adapters.github.client import API, build_read_error, detect_move, get_repository_path, require_text
+from rollback_portal.sdk.api_client import AccessDeniedError, require_credential
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.jwt_signing import load_rsa_key, sign_jwt
+from rollback_portal.sdk.outcomes import dig, sanitise_text
+
+JWT_BACKDATE_SECONDS, JWT_TTL_SECONDS = 60, 540  # allows for clock skew; ten minutes at most
+RENEWAL_MARGIN_SECONDS = 300
+TokenPermissions = Mapping[str, str]
+# By key and repository: the token, its expiry in epoch seconds, and its permissions, such as {"contents": "write"}.
+_token_cache: dict[str, tuple[str, float, TokenPermissions]] = {}
+
+
+def authenticate(access: ConnectionConfig, *, force_refresh: bool = False) -> ConnectionConfig:
+    """Return the config with an installation token, or unchanged if the connection uses its own token.
+
+    The token is added to the credentials, so it is redacted like them. Raises ProviderError.
+    """
+    if not access.credentials.get("private_key"):
+        return access
+    cache_key = _get_cache_key(access)
+    cached = _token_cache.get(cache_key, ("", 0.0, {}))
+    if force_refresh or cached[1] - time.time() < RENEWAL_MARGIN_SECONDS:
+        cached = _token_cache[cache_key] = _request_installation_token(access)
+    return _with_token(access, cached[0])
+
+
+def get_token_permissions(access: ConnectionConfig) -> TokenPermissions:
+    """Return the cached token's permissions by GitHub's names, or an empty mapping."""
+    return _token_cache[_get_cache_key(access)][2] if _get_cache_key(access) in _token_cache else {}
+
+
+def evict_token(access: ConnectionConfig) -> None:
+    """Drop the cached token after GitHub rejects it, because the app's permissions may have changed."""
+    _token_cache.pop(_get_cache_key(access), None)
+
+
+@contextmanager
+def evict_token_on_denial(access: ConnectionConfig) -> Iterator[None]:
+    """Drop the cached token if the block raises AccessDeniedError."""
+    try:
+        yield
+    except AccessDeniedError:
+        evict_token(access)
+        raise
+
+
+def _request_installation_token(access: ConnectionConfig) -> tuple[str, float, TokenPermissions]:
+    """Request an installation token that is scoped to the connection's repository only."""
+    jwt_access = _with_token(access, _build_app_jwt(access))
+    repository_path = get_repository_path(access)
+    body: dict[str, Any]
+    installation_response, body = (
+        API.read(jwt_access, f"{repository_path}/installation"),
+        {"repositories": [repository_path.rpartition("/")[2]]},
+    )
+    if redirect := detect_move(installation_response):
+        installation_response, body = (
+            API.read(jwt_access, f"/repositories/{redirect.repository_id}/installation"),
+            {"repository_ids": [int(redirect.repository_id)]},
+        )
+    if installation_response.status == 404:
+        app_id, full_name = sanitise_text(access.settings.get("app_id")), repository_path.removeprefix("/repos/")
+        raise AccessDeniedError(
+            f"The GitHub App {app_id} is not installed on {full_name}, or has another id. Install it there."
+        )
+    if not installation_response.ok:
+        raise build_read_error(jwt_access, installation_response, "The installation of the GitHub App")
+    path = f"/app/installations/{dig(installation_response.json(), 'id')}/access_tokens"
+    token_response = API.read(jwt_access, path, method="POST", body=body)
+    if not token_response.ok:
+        raise build_read_error(jwt_access, token_response, "A token of the GitHub App's installation")
+    payload = token_response.json()
+    expires_at = require_text(payload, "expires_at", expected="a token with its end")
+    permissions = dig(payload, "permissions")
+    try:
+        expiry_epoch = datetime.fromisoformat(expires_at).timestamp()
+        return (
+            require_text(payload, "token", expected="a token"),
+            expiry_epoch,
+            permissions if isinstance(permissions, dict) else {},
+        )
+    except ValueError:
+        raise ProviderError("GitHub gave a token whose end cannot be read.") from None
+
+
+def _build_app_jwt(access: ConnectionConfig) -> str:
+    app_id = access.settings.get("app_id", "").strip()
+    if not app_id:
+        raise NotSentError("A GitHub App signs in with its id and its private key: enter the app id. Nothing was sent.")
+    key = load_rsa_key(require_credential(access, "private_key", "GitHub"))
+    if key is None:
+        raise NotSentError("The GitHub App's private key cannot be used. Nothing was sent; enter the whole .pem file.")
+    now = int(time.time())
+    return sign_jwt(key, {"iat": now - JWT_BACKDATE_SECONDS, "exp": now + JWT_TTL_SECONDS, "iss": app_id})
+
+
+def _with_token(access: ConnectionConfig, token: str) -> ConnectionConfig:
+    return replace(access, credentials={**access.credentials, "token": token})
+
+
+def _get_cache_key(access: ConnectionConfig) -> str:
+    parts = (access.base_url, access.settings.get("app_id"), access.settings.get("repository"))
+    return hashlib.sha256(repr((*parts, access.credentials.get("private_key"))).encode()).hexdigest()

@@ -1,0 +1,168 @@
+"""Simulated GitLab endpoints for pipelines, commit statuses, deployments, freezes and protected branches."""
+
+from typing import Any
+
+from apps.providers.simulation import git
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.world import World
+
+from . import pipelines, serializers
+from .access import GitLabApiError, Project, format_timestamp, paginated_response, require_project
+
+ROUTES = Routes()
+PROJECT_PATH = "/api/v4/projects/{id_}"
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/pipelines")
+def list_pipelines(world: World, request: Request, id_: str) -> Response:
+    """List pipelines by ref, SHA, source and status, latest first."""
+    project = require_project(world, request, id_)
+    pipelines = [
+        serializers.serialize_pipeline(world, project, pipeline) for pipeline in reversed(project["pipelines"])
+    ]
+    filters = ("ref", "sha", "source", "status")
+    return paginated_response(
+        request,
+        [pipeline for pipeline in pipelines if all(request.query_param(key) in ("", pipeline[key]) for key in filters)],
+    )
+
+
+@ROUTES.add("POST", f"{PROJECT_PATH}/pipeline")
+def create_pipeline(world: World, request: Request, id_: str) -> Response:
+    """Start a pipeline (not idempotent). Variables are rejected if the user may not set them."""
+    project, payload = require_project(world, request, id_, "developer"), request.json_object()
+    if not (sha := git.resolve_ref(project, str(payload.get("ref") or ""))):
+        raise GitLabApiError(400, {"base": ["Reference not found"]})
+    if payload.get("variables") and world.settings("gitlab")["variables"] == "no_one_allowed":
+        raise GitLabApiError(400, {"base": ["Insufficient permissions to set pipeline variables"]})
+    pipeline = pipelines.start_pipeline(
+        world, project, ref=payload["ref"], sha=sha, source="api", variables=payload.get("variables")
+    )
+    request.record_effect("pipeline", project=project["path"], id=pipeline["id"])
+    return json_response(201, serializers.serialize_pipeline(world, project, pipeline))
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/pipelines/{{number}}")
+def get_pipeline(world: World, request: Request, id_: str, number: str) -> Response:
+    project = require_project(world, request, id_)
+    return json_response(
+        200, serializers.serialize_pipeline(world, project, _require_by_id(project["pipelines"], number))
+    )
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/pipelines/{{number}}/variables")
+def list_pipeline_variables(world: World, request: Request, id_: str, number: str) -> Response:
+    pipeline = _require_by_id(require_project(world, request, id_)["pipelines"], number)
+    return json_response(
+        200, [{"variable_type": "env_var", "raw": False, **variable} for variable in pipeline["variables"]]
+    )
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/repository/commits/{{sha}}/statuses")
+def list_commit_statuses(world: World, request: Request, id_: str, sha: str) -> Response:
+    """List the latest status of each job of a commit."""
+    project = require_project(world, request, id_)
+    pipelines = [
+        serializers.serialize_pipeline(world, project, pipeline)
+        for pipeline in project["pipelines"]
+        if pipeline["sha"] == sha
+    ]
+    common_fields = {"description": None, "allow_failure": False, "author": serializers.USER}
+    statuses_by_job = {
+        job_name: {
+            "id": pipeline["id"],
+            "sha": sha,
+            "ref": pipeline["ref"],
+            "name": job_name,
+            "status": pipeline["status"],
+            **common_fields,
+        }
+        for pipeline in pipelines
+        for job_name in ("test", "deploy")
+        if request.query_param("ref") in ("", pipeline["ref"])
+    }
+    return paginated_response(request, list(statuses_by_job.values()))
+
+
+@ROUTES.add("POST", f"{PROJECT_PATH}/jobs/{{number}}/retry")
+def retry_job(world: World, request: Request, id_: str, number: str) -> Response:
+    """Retry a deploy job, which creates a new deployment of the same commit."""
+    project = require_project(world, request, id_, "developer")
+    pipeline = _require_by_id(project["pipelines"], str(int(number) - 50_000))
+    new_pipeline = pipelines.start_pipeline(world, project, ref=pipeline["ref"], sha=pipeline["sha"], source="push")
+    pipelines.create_deployment(world, project, new_pipeline)
+    request.record_effect("retry", project=project["path"], sha=pipeline["sha"])
+    return json_response(201, serializers.serialize_job(world, project, new_pipeline))
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/deployments")
+def list_deployments(world: World, request: Request, id_: str) -> Response:
+    """List deployments by environment, in the requested order."""
+    project = require_project(world, request, id_)
+    matches = [
+        deployment
+        for deployment in project["deployments"]
+        if request.query_param("environment") in ("", deployment["environment"])
+    ]
+    matches.sort(key=lambda deployment: deployment["id"], reverse=request.query_param("sort") == "desc")
+    return paginated_response(
+        request, [serializers.serialize_deployment(world, project, deployment) for deployment in matches]
+    )
+
+
+@ROUTES.add("PUT", f"{PROJECT_PATH}/deployments/{{number}}")
+def update_deployment(world: World, request: Request, id_: str, number: str) -> Response:
+    """Set the status of a deployment created through the API. Returns 403 for one that a job created."""
+    project = require_project(world, request, id_, "developer")
+    deployment, status = _require_by_id(project["deployments"], number), request.json_object().get("status")
+    if status not in ("running", "success", "failed", "canceled"):
+        return json_response(400, {"error": "status does not have a valid value"})
+    if deployment["run"]:
+        raise GitLabApiError(403)
+    deployment["status"] = status
+    request.record_effect("deployment_status", deployment=deployment["id"], status=status)
+    return json_response(200, serializers.serialize_deployment(world, project, deployment))
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/freeze_periods")
+def list_freeze_periods(world: World, request: Request, id_: str) -> Response:
+    return paginated_response(request, require_project(world, request, id_)["freezes"])
+
+
+@ROUTES.add("POST", f"{PROJECT_PATH}/freeze_periods")
+def create_freeze_period(world: World, request: Request, id_: str) -> Response:
+    """Add a freeze period (not idempotent)."""
+    project, payload = require_project(world, request, id_, "maintainer"), request.json_object()
+    if missing := [name for name in ("freeze_start", "freeze_end") if not payload.get(name)]:
+        return json_response(400, {"error": f"{missing[0]} is missing"})
+    timestamps = {"created_at": format_timestamp(world.now()), "updated_at": format_timestamp(world.now())}
+    schedule = {name: payload.get(name) or "UTC" for name in ("freeze_start", "freeze_end", "cron_timezone")}
+    project["freezes"].append({"id": pipelines.next_id(world), **schedule, **timestamps})
+    request.record_effect("freeze", project=project["path"])
+    return json_response(201, project["freezes"][-1])
+
+
+@ROUTES.add("DELETE", f"{PROJECT_PATH}/freeze_periods/{{number}}")
+def delete_freeze_period(world: World, request: Request, id_: str, number: str) -> Response:
+    project = require_project(world, request, id_, "maintainer")
+    project["freezes"].remove(_require_by_id(project["freezes"], number))
+    request.record_effect("lift_freeze", project=project["path"])
+    return empty_response(204)
+
+
+@ROUTES.add("GET", f"{PROJECT_PATH}/protected_branches/{{name}}")
+def get_protected_branch(world: World, request: Request, id_: str, name: str) -> Response:
+    project = require_project(world, request, id_)
+    if name not in project["protected"]:
+        raise GitLabApiError(404)
+    access_levels = [{"id": 1, "access_level": 40, "access_level_description": "Maintainers"}]
+    protection = {"id": 1, "name": name, "push_access_levels": access_levels, "merge_access_levels": access_levels}
+    return json_response(200, {**protection, "allow_force_push": project["protected"][name]["force"]})
+
+
+def _require_by_id(rows: list[dict[str, Any]], row_id: str) -> Project:
+    for row in rows:
+        if str(row["id"]) == row_id:
+            return row
+    raise GitLabApiError(404)

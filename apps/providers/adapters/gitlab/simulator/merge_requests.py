@@ -1,0 +1,192 @@
+"""Simulated GitLab merge request endpoints: list, create, merge, auto-merge and merge trains."""
+
+from typing import Any
+
+from apps.providers.simulation import git
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.world import World
+
+from . import pipelines, serializers
+from .access import GitLabApiError, Project, paginated_response, require_project
+
+ROUTES = Routes()
+MERGE_REQUESTS_PATH = "/api/v4/projects/{id_}/merge_requests"
+MERGE_TRAIN_PATH = "/api/v4/projects/{id_}/merge_trains/merge_requests/{number}"
+
+
+@ROUTES.add("GET", MERGE_REQUESTS_PATH)
+def list_merge_requests(world: World, request: Request, id_: str) -> Response:
+    """List merge requests by state and source branch, latest first by default."""
+    project = require_project(world, request, id_)
+    process_auto_merges(world, project)
+    state, source_branch = request.query_param("state", "all"), request.query_param("source_branch")
+    matches = [
+        merge_request
+        for merge_request in project["requests"]
+        if state in ("all", merge_request["state"]) and source_branch in ("", merge_request["source"])
+    ]
+    matches.sort(key=lambda merge_request: merge_request["iid"], reverse=request.query_param("sort", "desc") == "desc")
+    return paginated_response(
+        request, [serializers.serialize_merge_request(world, project, merge_request) for merge_request in matches]
+    )
+
+
+@ROUTES.add("POST", MERGE_REQUESTS_PATH)
+def create_merge_request(world: World, request: Request, id_: str) -> Response:
+    """Open a merge request. Returns 409 if one is already open for the source branch."""
+    project, payload = require_project(world, request, id_, "developer"), request.json_object()
+    if missing := [name for name in ("source_branch", "target_branch", "title") if not payload.get(name)]:
+        return json_response(400, {"error": f"{missing[0]} is missing"})
+    source, target = str(payload["source_branch"]), str(payload["target_branch"])
+    if f"heads/{source}" not in project["refs"]:
+        raise GitLabApiError(422, {"source_branch": ["does not exist"]})
+    if existing := next(
+        (
+            candidate
+            for candidate in project["requests"]
+            if (candidate["source"], candidate["state"]) == (source, "opened")
+        ),
+        None,
+    ):
+        raise GitLabApiError(
+            409, [f"Another open merge request already exists for this source branch: !{existing['iid']}"]
+        )
+    merge_request = add_merge_request(world, project, source, target, str(payload["title"]), payload.get("description"))
+    request.record_effect("open_merge_request", project=project["path"], number=merge_request["iid"])
+    return json_response(201, serializers.serialize_merge_request(world, project, merge_request, detailed=True))
+
+
+def add_merge_request(
+    world: World, project: Project, source: str, target: str, title: str, description: Any
+) -> dict[str, Any]:
+    """Store an open merge request, linked to the latest pipeline of its branch if there is one."""
+    sha = project["refs"][f"heads/{source}"]
+    pipeline_id = next(
+        (pipeline["id"] for pipeline in reversed(project["pipelines"]) if pipeline["ref"] == source), None
+    )
+    attributes = {
+        "title": title,
+        "description": description,
+        "source": source,
+        "target": target,
+        "sha": sha,
+        "run": pipeline_id,
+    }
+    merge_state = {"state": "opened", "created": world.now(), "merged": None, "merge_commit_sha": None, "waits": False}
+    merge_request = {
+        "iid": max((existing["iid"] for existing in project["requests"]), default=0) + 1,
+        **attributes,
+        **merge_state,
+    }
+    project["requests"].append(merge_request)
+    return merge_request
+
+
+@ROUTES.add("GET", f"{MERGE_REQUESTS_PATH}/{{number}}")
+def get_merge_request(world: World, request: Request, id_: str, number: str) -> Response:
+    """Return a merge request, including its pipeline."""
+    project = require_project(world, request, id_)
+    process_auto_merges(world, project)
+    return json_response(
+        200, serializers.serialize_merge_request(world, project, _require_merge_request(project, number), detailed=True)
+    )
+
+
+@ROUTES.add("GET", f"{MERGE_REQUESTS_PATH}/{{number}}/commits")
+def list_commits(world: World, request: Request, id_: str, number: str) -> Response:
+    project = require_project(world, request, id_)
+    merge_request = _require_merge_request(project, number)
+    target_ancestors = (
+        set(git.list_ancestors(project, project["refs"][f"heads/{merge_request['target']}"]))
+        if merge_request["state"] == "opened"
+        else set()
+    )
+    shas = [sha for sha in git.list_ancestors(project, merge_request["sha"]) if sha not in target_ancestors][:1]
+    return paginated_response(request, [serializers.serialize_commit(project, sha) for sha in shas])
+
+
+@ROUTES.add("PUT", f"{MERGE_REQUESTS_PATH}/{{number}}/merge")
+def merge(world: World, request: Request, id_: str, number: str) -> Response:
+    """Merge if `sha` matches the head of the source branch, or enable auto-merge while the pipeline runs."""
+    project, payload = require_project(world, request, id_), request.json_object()
+    merge_request = _require_mergeable(world, project, number, payload)
+    merge_status = serializers.serialize_merge_request(world, project, merge_request, detailed=True)[
+        "detailed_merge_status"
+    ]
+    auto_merge = bool(payload.get("merge_when_pipeline_succeeds") or payload.get("auto_merge"))
+    if auto_merge and merge_status == "ci_still_running":
+        merge_request["waits"] = True
+    elif merge_status != "mergeable":
+        raise GitLabApiError(405)
+    else:
+        _perform_merge(world, project, merge_request)
+    request.record_effect("merge", project=project["path"], number=merge_request["iid"], waits=merge_request["waits"])
+    return json_response(200, serializers.serialize_merge_request(world, project, merge_request, detailed=True))
+
+
+@ROUTES.add("POST", MERGE_TRAIN_PATH)
+def add_to_merge_train(world: World, request: Request, id_: str, number: str) -> Response:
+    """Add a merge request to the merge train, which merges it when its pipeline passes."""
+    project, payload = require_project(world, request, id_), request.json_object()
+    if not world.settings("gitlab")["merge_trains"]:
+        raise GitLabApiError(404)
+    merge_request = _require_mergeable(world, project, number, payload)
+    merge_request["waits"], pipeline = (
+        True,
+        pipelines.start_pipeline(
+            world, project, ref=merge_request["source"], sha=merge_request["sha"], source="merge_request_event"
+        ),
+    )
+    merge_request["run"] = pipeline["id"]
+    request.record_effect("merge_train", project=project["path"], number=merge_request["iid"])
+    train_entry = {"id": 1, "status": "fresh", "merge_request": {"iid": merge_request["iid"]}, "pipeline": None}
+    return json_response(201, [train_entry])
+
+
+def process_auto_merges(world: World, project: Project) -> None:
+    """Complete pending auto-merges whose pipeline passed, and cancel those whose pipeline failed."""
+    for merge_request in project["requests"]:
+        pipeline = next(
+            (candidate for candidate in project["pipelines"] if candidate["id"] == merge_request.get("run")), None
+        )
+        if (
+            merge_request["waits"]
+            and pipeline
+            and (status := serializers.get_pipeline_status(pipeline, world.now())) in ("success", "failed")
+        ):
+            merge_request["waits"] = False
+            if status == "success":
+                _perform_merge(world, project, merge_request)
+
+
+def _require_mergeable(world: World, project: Project, number: str, payload: dict[str, Any]) -> dict[str, Any]:
+    merge_request = _require_merge_request(project, number)
+    if world.settings("gitlab")["role"] == "reporter":
+        raise GitLabApiError(401)
+    head_sha = project["refs"].get(f"heads/{merge_request['source']}", merge_request["sha"])
+    if payload.get("sha") not in (None, head_sha):
+        raise GitLabApiError(409, f"SHA does not match HEAD of source branch: {head_sha}")
+    return merge_request
+
+
+def _perform_merge(world: World, project: Project, merge_request: dict[str, Any]) -> None:
+    ref, head_sha = (
+        f"heads/{merge_request['target']}",
+        project["refs"].get(f"heads/{merge_request['source']}", merge_request["sha"]),
+    )
+    base_sha = project["refs"][ref]
+    message = f"Merge branch '{merge_request['source']}' into '{merge_request['target']}'\n\n{merge_request['title']}"
+    tree = git.write_merge_tree(project, base_sha, head_sha)
+    sha = git.write_commit(project, tree_sha=tree, parents=[base_sha, head_sha], message=message, timestamp=world.now())
+    project["refs"][ref] = sha
+    merge_request.update({"state": "merged", "merged": world.now(), "merge_commit_sha": sha, "sha": head_sha})
+    pipelines.on_push(world, project, merge_request["target"])
+
+
+def _require_merge_request(project: Project, number: str) -> dict[str, Any]:
+    for candidate in project["requests"]:
+        if str(candidate["iid"]) == number:
+            merge_request: dict[str, Any] = candidate
+            return merge_request
+    raise GitLabApiError(404)

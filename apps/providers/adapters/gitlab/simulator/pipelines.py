@@ -1,0 +1,48 @@
+"""Simulated pipelines and their deployments, started by a push or API call and driven by the clock."""
+
+from typing import Any
+
+from apps.providers.simulation.builds import trigger_production_build
+from apps.providers.simulation.world import World
+
+from .access import Project
+
+
+def next_id(world: World) -> int:
+    state = world.state("gitlab")
+    state["last_number"] += 1
+    new_id: int = state["last_number"]
+    return new_id
+
+
+def start_pipeline(
+    world: World, project: Project, *, ref: str, sha: str, source: str, variables: list[Any] | None = None
+) -> dict[str, Any]:
+    """Add a pipeline. Its final status is fixed now and becomes visible after `run_seconds`."""
+    settings, now = world.settings("gitlab"), world.now()
+    timing = {"created": now, "ends": now + settings["run_seconds"], "waits": settings["run_waits"]}
+    attributes = {"id": next_id(world), "iid": len(project["pipelines"]) + 1, "ref": ref, "sha": sha, "source": source}
+    pipeline = {**attributes, **timing, "will": settings["run_status"], "variables": variables or []}
+    project["pipelines"].append(pipeline)
+    return pipeline
+
+
+def on_push(world: World, project: Project, branch: str) -> None:
+    """Start the pipeline for a push, and deploy if the push was to the default branch."""
+    pipeline = start_pipeline(world, project, ref=branch, sha=project["refs"][f"heads/{branch}"], source="push")
+    if branch == project["default_branch"]:
+        create_deployment(world, project, pipeline)
+
+
+def create_deployment(world: World, project: Project, pipeline: dict[str, Any]) -> None:
+    """Add a pipeline's deployment. If the pipeline will succeed, its build goes live when it is ready."""
+    deployment = {
+        "id": next_id(world),
+        "ref": pipeline["ref"],
+        "sha": pipeline["sha"],
+        "at": world.now(),
+        "run": pipeline["id"],
+    }
+    project["deployments"].append({**deployment, "environment": "production", "status": ""})
+    if pipeline["will"] == "success":
+        trigger_production_build(world, project, pipeline["sha"])

@@ -1,0 +1,305 @@
+"""Simulated Jira endpoints for issues, comments, links, transitions and project metadata."""
+
+from typing import Any
+
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.world import World
+
+from . import serializers
+from .access import JiraApiError, get_token_owner, is_cloud_request, require_issue, require_project
+from .seed import RESOLUTIONS, STATUSES
+
+ROUTES = Routes()
+API_PATH = "/rest/api/{version}"
+
+
+@ROUTES.add("GET", f"{API_PATH}/myself")
+def get_current_user(world: World, request: Request, version: str) -> Response:
+    email = (get_token_owner(world, request) or {})["email"]
+    return json_response(
+        200, {"accountId": "557058:1", "displayName": "Rollback Portal", "emailAddress": email, "active": True}
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/serverInfo")
+def get_server_info(world: World, request: Request, version: str) -> Response:
+    deployment_type = "Cloud" if is_cloud_request(request) else "Server"
+    return json_response(
+        200,
+        {
+            "baseUrl": request.base_url,
+            "version": "10.3.0",
+            "versionNumbers": [10, 3, 0],
+            "deploymentType": deployment_type,
+        },
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/field")
+def list_fields(world: World, request: Request, version: str) -> Response:
+    fields = [
+        {"id": field["fieldId"], "name": field["name"], "schema": field["schema"]}
+        for field in serializers.serialize_fields(world)
+    ]
+    return json_response(
+        200,
+        [{**field, "custom": field["id"].startswith("customfield"), "clauseNames": [field["id"]]} for field in fields],
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/mypermissions")
+def get_permissions(world: World, request: Request, version: str) -> Response:
+    """Return the user's project permissions. Cloud requires the `permissions` query parameter."""
+    requested = request.query_param("permissions")
+    if is_cloud_request(request) and not requested:
+        raise JiraApiError(400, "The 'permissions' query parameter is required.")
+    names = requested.split(",") if requested else ["CREATE_ISSUES", "ADD_COMMENTS", "LINK_ISSUES", "TRANSITION_ISSUES"]
+    can_write = world.settings("jira")["rights"] == "write"
+    return json_response(
+        200,
+        {
+            "permissions": {
+                permission: {"id": "1", "key": permission, "havePermission": can_write} for permission in names
+            }
+        },
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/project/{{key}}")
+def get_project(world: World, request: Request, version: str, key: str) -> Response:
+    project = require_project(world, request, key)
+    return json_response(
+        200,
+        {
+            **{name: project[name] for name in ("id", "key", "name")},
+            "issueTypes": serializers.serialize_issue_types(request),
+        },
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/project/{{key}}/statuses")
+def list_statuses(world: World, request: Request, version: str, key: str) -> Response:
+    """List the statuses of each issue type."""
+    require_project(world, request, key)
+    statuses = [serializers.serialize_status(world, id_) for id_, _, _ in STATUSES]
+    return json_response(
+        200, [{**issue_type, "statuses": statuses} for issue_type in serializers.serialize_issue_types(request)]
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/issue/createmeta/{{key}}/issuetypes")
+def list_issue_types(world: World, request: Request, version: str, key: str) -> Response:
+    require_project(world, request, key)
+    return _paginated_response(request, serializers.serialize_issue_types(request), "issueTypes")
+
+
+@ROUTES.add("GET", f"{API_PATH}/issue/createmeta/{{key}}/issuetypes/{{kind}}")
+def list_create_fields(world: World, request: Request, version: str, key: str, kind: str) -> Response:
+    """List the fields that can be set on a new issue."""
+    require_project(world, request, key)
+    return _paginated_response(request, serializers.serialize_fields(world), "fields")
+
+
+@ROUTES.add("GET", f"{API_PATH}/user/assignable/search")
+def search_assignable_users(world: World, request: Request, version: str) -> Response:
+    """Search for assignable users. Cloud matches on emails but omits them from the response."""
+    search_term = request.query_param("query" if is_cloud_request(request) else "username").lower()
+    lead = {"accountId": "557058:2", "name": "lead", "displayName": "Technical Lead", "active": True}
+    email = f"technical-lead@{(get_token_owner(world, request) or {})['email'].partition('@')[2]}"
+    user = lead if is_cloud_request(request) else {**lead, "emailAddress": email}
+    return json_response(
+        200, [user] if search_term and (search_term in email or search_term in "technical lead") else []
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/search", f"{API_PATH}/search/jql")
+def search_issues(world: World, request: Request, version: str) -> Response:
+    """List the latest issues, subject to the indexing delay. Cloud serves only `/search/jql`."""
+    if is_cloud_request(request) != request.path.endswith("/jql"):
+        raise JiraApiError(
+            410 if is_cloud_request(request) else 404, "The requested API has been removed. Use /rest/api/3/search/jql."
+        )
+    project, indexed_until = (
+        require_project(world, request),
+        world.now() - world.settings("jira")["search_delay_seconds"],
+    )
+    if f'"{project["key"]}"' not in request.query_param("jql"):
+        raise JiraApiError(400, "The value does not exist for the field 'project'.")
+    searchable_issues = [issue for issue in reversed(project["issues"].values()) if issue["at"] <= indexed_until]
+    results = [
+        serializers.serialize_issue(world, request, project, issue)
+        for issue in searchable_issues[: request.int_query_param("maxResults", 50)]
+    ]
+    return json_response(
+        200,
+        {"issues": results, **({"isLast": True} if is_cloud_request(request) else {"total": len(searchable_issues)})},
+    )
+
+
+@ROUTES.add("POST", f"{API_PATH}/issue")
+def create_issue(world: World, request: Request, version: str) -> Response:
+    """Validate the fields and create an issue (not idempotent)."""
+    fields = request.json_object().get("fields") or {}
+    project = require_project(world, request, str((fields.get("project") or {}).get("key") or ""))
+    known_fields = {field["fieldId"]: field for field in serializers.serialize_fields(world)}
+    errors = {
+        name: f"Field '{name}' cannot be set. It is not on the appropriate screen."
+        for name in {*fields} - {*known_fields}
+    }
+    errors |= {
+        name: f"{field['name']} is required."
+        for name, field in known_fields.items()
+        if field["required"] and not fields.get(name)
+    }
+    if fields.get("description") and not _is_valid_rich_text(request, fields["description"]):
+        errors["description"] = (
+            "Operation value must be an Atlassian Document" if is_cloud_request(request) else "must be a string"
+        )
+    if any(" " in label for label in fields.get("labels") or []):
+        errors["labels"] = "The label contains spaces which is invalid."
+    if len(str(fields.get("summary") or "")) > 255 or "\n" in str(fields.get("summary") or ""):
+        errors["summary"] = "Summary must be less than 255 characters, on one line."
+    if errors:
+        raise JiraApiError(400, **errors)
+    number = max(map(int, project["issues"]), default=0) + 1
+    core_fields = {"number": number, "id": f"{project['id']}{number}", "status": "1", "at": world.now(), "ended": None}
+    text_fields = {
+        "summary": fields["summary"],
+        "description": fields.get("description"),
+        "labels": fields.get("labels") or [],
+    }
+    assignee, priority = (fields.get("assignee") or {}), (fields.get("priority") or {})
+    triage_fields = {
+        "assignee": assignee.get("accountId") or assignee.get("name"),
+        "priority": priority.get("id") or "3",
+    }
+    project["issues"][str(number)] = {
+        **core_fields,
+        **text_fields,
+        **triage_fields,
+        "resolution": None,
+        "comments": [],
+        "links": [],
+    }
+    key = f"{project['key']}-{number}"
+    request.record_effect("issue", key=key)
+    return json_response(
+        201, {"id": core_fields["id"], "key": key, "self": f"{request.base_url}/rest/api/3/issue/{core_fields['id']}"}
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/issue/{{name}}")
+def get_issue(world: World, request: Request, version: str, name: str) -> Response:
+    return json_response(200, serializers.serialize_issue(world, request, *require_issue(world, request, name)))
+
+
+@ROUTES.add("GET", f"{API_PATH}/issue/{{name}}/comment")
+def list_comments(world: World, request: Request, version: str, name: str) -> Response:
+    _, issue = require_issue(world, request, name)
+    comments = issue["comments"][::-1] if request.query_param("orderBy") == "-created" else issue["comments"]
+    return _paginated_response(request, comments, "comments")
+
+
+@ROUTES.add("POST", f"{API_PATH}/issue/{{name}}/comment")
+def add_comment(world: World, request: Request, version: str, name: str) -> Response:
+    _, issue = require_issue(world, request, name)
+    body = request.json_object().get("body")
+    if not body or not _is_valid_rich_text(request, body):
+        raise JiraApiError(400, comment="Comment body is not valid!")
+    comment = {"id": str(len(issue["comments"]) + 10_000), "body": body}
+    issue["comments"].append(comment)
+    request.record_effect("comment", issue=name)
+    return json_response(201, comment)
+
+
+@ROUTES.add("GET", f"{API_PATH}/issue/{{name}}/remotelink")
+def list_remote_links(world: World, request: Request, version: str, name: str) -> Response:
+    return json_response(200, require_issue(world, request, name)[1]["links"])
+
+
+@ROUTES.add("POST", f"{API_PATH}/issue/{{name}}/remotelink")
+def upsert_remote_link(world: World, request: Request, version: str, name: str) -> Response:
+    """Create a remote link, or update the one with the same `globalId`."""
+    _, issue = require_issue(world, request, name)
+    payload = request.json_object()
+    if not {"url", "title"} <= set(payload.get("object") or {}):
+        raise JiraApiError(400, title="'title' is required.")
+    existing = next(
+        (candidate for candidate in issue["links"] if candidate["globalId"] == payload.get("globalId")), None
+    )
+    link = existing or {"id": len(issue["links"]) + 10_000, "globalId": payload.get("globalId")}
+    link["object"] = payload["object"]
+    if existing is None:
+        issue["links"].append(link)
+    request.record_effect("link", issue=name, url=payload["object"]["url"])
+    return json_response(
+        201 if existing is None else 200, {"id": link["id"], "self": f"{request.base_url}{request.path}/{link['id']}"}
+    )
+
+
+@ROUTES.add("GET", f"{API_PATH}/issue/{{name}}/transitions")
+def list_transitions(world: World, request: Request, version: str, name: str) -> Response:
+    """List the available transitions: one to every other status."""
+    _, issue = require_issue(world, request, name)
+    return json_response(200, {"transitions": _build_transitions(world, issue)})
+
+
+@ROUTES.add("POST", f"{API_PATH}/issue/{{name}}/transitions")
+def transition_issue(world: World, request: Request, version: str, name: str) -> Response:
+    _, issue = require_issue(world, request, name)
+    payload = request.json_object()
+    transition_id = str((payload.get("transition") or {}).get("id"))
+    transition = next(
+        (candidate for candidate in _build_transitions(world, issue) if candidate["id"] == transition_id), None
+    )
+    if transition is None:
+        raise JiraApiError(400, "It seems that you have tried to perform a workflow operation that is not valid.")
+    resolution_id = ((payload.get("fields") or {}).get("resolution") or {}).get("id")
+    if transition["fields"] and not resolution_id:
+        raise JiraApiError(400, resolution="Resolution is required.")
+    set_issue_status(world, issue, transition["to"]["id"], resolution_id)
+    request.record_effect("move", issue=name, status=transition["to"]["name"])
+    return empty_response(204)
+
+
+def set_issue_status(world: World, issue: dict[str, Any], status_id: str, resolution_id: str | None = None) -> None:
+    """Set an issue's status. A status in the done category also sets the resolution."""
+    is_done = serializers.serialize_status(world, status_id)["statusCategory"]["key"] == "done"
+    issue.update(
+        status=status_id, ended=world.now() if is_done else None, resolution=(resolution_id or "2") if is_done else None
+    )
+
+
+def _build_transitions(world: World, issue: dict[str, Any]) -> list[dict[str, Any]]:
+    requires_resolution = world.settings("jira")["asks_resolution"]
+    resolutions = [{"id": str(number), "name": name} for number, name in enumerate(RESOLUTIONS, start=1)]
+    screen_fields = {
+        "resolution": {"required": True, "name": "Resolution", "hasDefaultValue": False, "allowedValues": resolutions}
+    }
+    return [
+        {
+            "id": f"{id_}1",
+            "name": f"Go to {id_}",
+            "to": serializers.serialize_status(world, id_),
+            "fields": screen_fields if requires_resolution and category == "done" else {},
+        }
+        for id_, _, category in STATUSES
+        if id_ != issue["status"]
+    ]
+
+
+def _is_valid_rich_text(request: Request, text: Any) -> bool:
+    """Return True if `text` has the format of the requested API version: ADF for Cloud, otherwise a string."""
+    if is_cloud_request(request):
+        return isinstance(text, dict) and (text.get("type"), text.get("version")) == ("doc", 1)
+    return isinstance(text, str)
+
+
+def _paginated_response(request: Request, items: list[Any], list_key: str) -> Response:
+    offset, page_size = request.int_query_param("startAt", 0), min(request.int_query_param("maxResults", 50), 100)
+    list_key = list_key if is_cloud_request(request) or list_key == "comments" else "values"
+    return json_response(
+        200,
+        {"startAt": offset, "maxResults": page_size, "total": len(items), list_key: items[offset : offset + page_size]},
+    )

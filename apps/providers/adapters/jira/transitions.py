@@ -1,0 +1,156 @@
+"""Resolve Jira statuses and transition issues. Status names differ by team and language.
+
+A status is matched by name. Without an exact match, a common English name selects the status category instead: “Done”
+resolves to “Fertig” if that is the only status in the done category.
+
+Source: “The Jira Cloud platform REST API”.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from apps.providers.adapters.jira.client import (
+    API,
+    build_api_path,
+    build_failure,
+    build_success,
+    build_unconfirmed,
+    get_json,
+    parse_issue_key,
+)
+from apps.providers.adapters.jira.issue_status import DONE_CATEGORY, NOT_DONE_RESOLUTIONS
+from rollback_portal.sdk.api_client import AccessDeniedError
+from rollback_portal.sdk.contract import (
+    ActionCall,
+    AttemptContext,
+    ConnectionConfig,
+    Observation,
+    ObservedState,
+    Outcome,
+    ProviderError,
+)
+from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
+from rollback_portal.sdk.shared.action_handler import ActionHandler, read_prerequisite
+
+CATEGORY_BY_STATUS_NAME = {
+    **dict.fromkeys(("to do", "todo", "open", "backlog", "new", "reopened"), "new"),
+    **dict.fromkeys(("in progress", "started", "doing"), "indeterminate"),
+    **dict.fromkeys(("done", "closed", "resolved", "completed", "fixed"), "done"),
+}
+
+
+def get_issue(access: ConnectionConfig, name: Any) -> Any:
+    """Fetch an issue with its status, project and type. Raises ProviderError."""
+    key = parse_issue_key(name)
+    issue = get_json(access, f"/issue/{key}", {"fields": "status,project,issuetype"}, f"The issue {key}")
+    if not isinstance(dig(issue, "key"), str) or not isinstance(dig(issue, "fields", "status", "id"), str):
+        raise ProviderError(f"Jira answered with something that is not the issue {key}.")
+    return issue
+
+
+def resolve_status(access: ConnectionConfig, issue: Any, status_name: str) -> Any:
+    """Return the status that `status_name` refers to in the issue's workflow. Raises AccessDeniedError."""
+    project, type_id = dig(issue, "fields", "project", "key"), dig(issue, "fields", "issuetype", "id")
+    issue_types = get_json(access, f"/project/{project}/statuses", subject=f"The statuses of {project}")
+    if not isinstance(issue_types, list):
+        raise ProviderError("Jira answered with something that is not a list of statuses.")
+    statuses = (
+        next((dig(issue_type, "statuses") for issue_type in issue_types if dig(issue_type, "id") == type_id), None)
+        or []
+    )
+    exact_matches = [
+        status for status in statuses if str(dig(status, "name")).casefold() == status_name.strip().casefold()
+    ]
+    category = CATEGORY_BY_STATUS_NAME.get(status_name.strip().casefold())
+    matches = exact_matches or [
+        status for status in statuses if category and dig(status, "statusCategory", "key") == category
+    ]
+    if category != DONE_CATEGORY:
+        matches = matches[:1]  # never guess among done statuses: one may mean “cancelled”
+    if len(matches) != 1:
+        available = ", ".join(sanitise_text(dig(status, "name")) for status in statuses)
+        raise AccessDeniedError(f"{project} has no status “{sanitise_text(status_name)}”. It has: {available}.")
+    return matches[0]
+
+
+def _observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
+    issue = get_issue(access, call.parameters["issue"])
+    target_status = resolve_status(access, issue, call.parameters["status"])
+    current_name = sanitise_text(dig(issue, "fields", "status", "name"))
+    state = (
+        ObservedState.DESIRED
+        if dig(issue, "fields", "status", "id") == dig(target_status, "id")
+        else ObservedState.OTHER
+    )
+    return Observation(state, f"{dig(issue, 'key')} has the status {current_name}.", {"status": current_name})
+
+
+def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
+    issue = read_prerequisite(partial(get_issue, access, call.parameters["issue"]))
+    target_status = read_prerequisite(partial(resolve_status, access, issue, call.parameters["status"]))
+    return transition_issue(access, attempt, issue, target_status)
+
+
+def transition_issue(access: ConnectionConfig, attempt: AttemptContext, issue: Any, target_status: Any) -> Outcome:
+    """Perform the workflow transition to `target_status`, filling in the required resolution if there is one."""
+    key, status_name = str(dig(issue, "key")), sanitise_text(dig(target_status, "name"))
+    endpoint = f"/issue/{key}/transitions"
+    body = read_prerequisite(
+        partial(get_json, access, endpoint, {"expand": "transitions.fields"}, f"The ways on from {key}")
+    )
+    transitions = [
+        candidate
+        for candidate in dig(body, "transitions") or []
+        if dig(candidate, "to", "id") == dig(target_status, "id")
+    ]
+    if not transitions:
+        reachable = (
+            ", ".join(sanitise_text(dig(candidate, "to", "name")) for candidate in dig(body, "transitions") or [])
+            or "nowhere"
+        )
+        message = (
+            f"The workflow does not lead from “{sanitise_text(dig(issue, 'fields', 'status', 'name'))}” to "
+            f"“{status_name}”"
+        )
+        return rejected_outcome(f"{message}, only to: {reachable}. {key} was not changed.", needs_operator=True)
+    options = [(candidate, *_fill_required_fields(candidate)) for candidate in transitions]
+    transition, fields, missing = min(options, key=lambda candidate: len(candidate[2]))
+    if missing:
+        message = (
+            f"To set {key} to “{status_name}”, Jira wants more to be entered: {', '.join(missing)}. "
+            "Nothing was changed."
+        )
+        return rejected_outcome(f"{message} Do it in Jira, then adopt this step.", needs_operator=True)
+    payload = {"transition": {"id": str(dig(transition, "id"))}, **({"fields": fields} if fields else {})}
+    response = API.mutate(access, attempt, "POST", build_api_path(access, endpoint), body=payload)
+    if response.status == 204:
+        return build_success(access, response, f"Jira set {key} to “{status_name}”.", key)
+    return (
+        build_unconfirmed(response, f"the status “{status_name}”")
+        if response.ok
+        else build_failure(access, response, f"set {key} to “{status_name}”")
+    )
+
+
+def _fill_required_fields(transition: Any) -> tuple[dict[str, Any], list[str]]:
+    """Return the transition fields that can be filled (the resolution) and the names of other required fields."""
+    fields, missing = dict[str, Any](), []
+    for field_id, field in (dig(transition, "fields") or {}).items():
+        if not dig(field, "required") or dig(field, "hasDefaultValue"):
+            continue
+        allowed_values = dig(field, "allowedValues") or []
+        done_resolutions = [
+            resolution
+            for resolution in allowed_values
+            if str(dig(resolution, "name")).replace("’", "'").casefold() not in NOT_DONE_RESOLUTIONS
+        ]
+        if field_id == "resolution" and done_resolutions:
+            fields[field_id] = {"id": str(dig(done_resolutions, 0, "id"))}
+        else:
+            missing.append(sanitise_text(dig(field, "name") or field_id))
+    return fields, missing
+
+
+SET_STATUS_HANDLER = ActionHandler(_observe, _apply)

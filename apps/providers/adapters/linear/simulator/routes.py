@@ -1,0 +1,119 @@
+"""The simulated Linear GraphQL endpoint, with its query resolvers and mutation table."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from apps.providers.simulation.graphql import InvalidQueryError, execute_request, load_schema
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.world import World
+
+from . import mutations, serializers
+from .access import Workspace, build_error, get_workspace, require_write_permission
+from .serializers import Arguments, paginate
+
+ROUTES = Routes()
+Mutation = Callable[[World, Request, Workspace, Arguments], Any]
+MUTATIONS: dict[str, Mutation] = {
+    "issueCreate": mutations.create_issue,
+    "issueUpdate": mutations.update_issue,
+    "issueArchive": mutations.archive_issue,
+    "commentCreate": mutations.create_comment,
+    "commentDelete": mutations.delete_comment,
+    "attachmentCreate": mutations.create_attachment,
+    "attachmentLinkURL": mutations.link_url,
+    "attachmentDelete": mutations.delete_attachment,
+}
+
+
+@ROUTES.add("POST", "/graphql")
+def execute_graphql(world: World, request: Request) -> Response:
+    """Execute a GraphQL document. Field errors are returned in the body with status 200."""
+    workspace = get_workspace(world, request)
+    mutation_resolvers = {
+        name: partial(_run_mutation, world, request, workspace, mutate) for name, mutate in MUTATIONS.items()
+    }
+    try:
+        roots = {"query": _build_query_resolvers(world, workspace), "mutation": mutation_resolvers}
+        return json_response(200, execute_request(request.json_object(), load_schema(__file__), roots))
+    except InvalidQueryError as parse_error:
+        return json_response(400, {"errors": [build_error("graphql error", str(parse_error))]})
+
+
+def _run_mutation(world: World, request: Request, workspace: Workspace, mutate: Mutation, args: Arguments) -> Any:
+    require_write_permission(world)
+    payload = mutate(world, request, workspace, args)
+    return {"success": True, "lastSyncId": float(len(workspace["issues"]) + len(workspace["comments"])), **payload}
+
+
+def _build_query_resolvers(world: World, workspace: Workspace) -> dict[str, Any]:
+    node_loaders = {
+        "issues": lambda: serializers.serialize_issues(world, workspace),
+        "teams": lambda: [serializers.serialize_team(world, workspace)],
+        "users": lambda: [serializers.serialize_user(world, workspace, user) for user in workspace["users"]],
+        "workflowStates": lambda: [
+            serializers.serialize_state(world, workspace, state) for state in workspace["states"].values()
+        ],
+        "issueLabels": lambda: [serializers.serialize_label(world, workspace, label) for label in workspace["labels"]],
+        "comments": lambda: [
+            serializers.serialize_comment(world, workspace, comment) for comment in workspace["comments"].values()
+        ],
+        "attachments": lambda: [
+            serializers.serialize_attachment(world, workspace, attachment)
+            for attachment in workspace["attachments"].values()
+        ],
+    }
+    list_resolvers = {name: partial(_resolve_list, load_nodes) for name, load_nodes in node_loaders.items()}
+
+    def find_links(args: dict[str, Any]) -> list[Any]:
+        return [attachment for attachment in node_loaders["attachments"]() if attachment["url"] == args["url"]]
+
+    object_resolvers = {
+        "issue": lambda args: serializers.serialize_issue(
+            world, workspace, serializers.require_issue(world, workspace, str(args["id"]))
+        ),
+        "comment": lambda args: serializers.serialize_comment(
+            world, workspace, _require_record(workspace, "comments", args)
+        ),
+        "attachment": lambda args: serializers.serialize_attachment(
+            world, workspace, _require_record(workspace, "attachments", args)
+        ),
+        "workflowState": lambda args: serializers.serialize_state(
+            world, workspace, _require_record(workspace, "states", args)
+        ),
+        "team": lambda args: _resolve_team(world, workspace, str(args["id"])),
+        "user": lambda args: _resolve_user(world, workspace, str(args["id"])),
+    }
+    return {
+        **list_resolvers,
+        **object_resolvers,
+        "attachmentsForURL": lambda args: paginate(find_links(args), args),
+        "viewer": lambda _: serializers.serialize_user(world, workspace, workspace["users"][0]),
+        "organization": lambda _: serializers.serialize_organization(world, workspace),
+    }
+
+
+def _resolve_list(load_nodes: Callable[[], list[Any]], args: Arguments) -> Any:
+    matches = [node for node in load_nodes() if serializers.matches_filter(node, args.get("filter") or {})]
+    return paginate([node for node in matches if args.get("includeArchived") or not node.get("archivedAt")], args)
+
+
+def _require_record(workspace: Workspace, collection: str, args: Arguments) -> Any:
+    record = workspace[collection].get(str(args["id"]))
+    if record is None:
+        raise serializers.build_not_found_error(collection.removesuffix("s").capitalize())
+    return record
+
+
+def _resolve_team(world: World, workspace: Workspace, key_or_id: str) -> Any:
+    if key_or_id not in (workspace["team"]["id"], workspace["team"]["key"]):
+        raise serializers.build_not_found_error("Team")
+    return serializers.serialize_team(world, workspace)
+
+
+def _resolve_user(world: World, workspace: Workspace, user_id: str) -> Any:
+    user = next((candidate for candidate in workspace["users"] if candidate["id"] == user_id), None)
+    if user is None:
+        raise serializers.build_not_found_error("User")
+    return serializers.serialize_user(world, workspace, user)

@@ -1,0 +1,128 @@
+"""Metric routes: events-timeseries, events and stats_v2."""
+
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.site_metrics import MinuteStats, iter_minutes
+from apps.providers.simulation.world import World
+
+from .account import READ_SCOPES, matches_query_filters, require_organisation, require_scope
+from .envelopes import count_ingested_errors
+from .seed import format_timestamp
+from .windows import bad_request, count_accepted_errors, iter_buckets, parse_window, validate_search
+
+ROUTES = Routes()
+DATASETS = ("errors", "logs", "profile_functions", "spans", "tracemetrics", "uptime_results")
+
+
+@ROUTES.add("GET", "/api/0/organizations/{organization}/events-timeseries/")
+def get_timeseries(world: World, request: Request, organization: str) -> Response:
+    """Return event counts per bucket. The latest buckets are marked `incomplete`."""
+    dataset, has_matching_data = _validate_query(world, request, organization)
+    axis, bucket_seconds = request.query_param("yAxis", "count()"), request.int_query_param("interval", 300)
+    if axis != "count()" or bucket_seconds < 60:
+        raise bad_request(f"Invalid yAxis or interval: {axis}, {bucket_seconds}")
+    since, until = parse_window(world, request)
+    search = request.query_param("query")
+    complete_until = world.now() - 60 * world.settings("sentry")["incomplete_minutes"]
+    values = [
+        {
+            "timestamp": start * 1000,
+            "value": int(count) if has_matching_data else 0,
+            "incomplete": start + bucket_seconds > complete_until,
+        }
+        for start, count in iter_buckets(
+            world,
+            organization,
+            since,
+            until,
+            bucket_seconds,
+            lambda minute: _count_events(world, organization, dataset, search, minute),
+        )
+    ]
+    meta = {"valueUnit": None, "valueType": "integer", "interval": bucket_seconds * 1000}
+    series = {"values": values, "yAxis": axis, "meta": meta}
+    return json_response(
+        200, {"timeSeries": [series], "meta": {"dataset": dataset, "start": since * 1000, "end": until * 1000}}
+    )
+
+
+@ROUTES.add("GET", "/api/0/organizations/{organization}/events/")
+def get_events_table(world: World, request: Request, organization: str) -> Response:
+    """Return a single-row table with the event count and the p95 request duration."""
+    dataset, has_matching_data = _validate_query(world, request, organization)
+    since, until = parse_window(world, request)
+    fields = request.query.get("field", [])
+    if not fields or len(fields) > 20:
+        raise bad_request("Between 1 and 20 fields are needed.")
+    minute_stats = list(iter_minutes(world, organization, since, until)) if has_matching_data else []
+    total = sum(
+        _count_events(world, organization, dataset, request.query_param("query"), minute) for minute in minute_stats
+    )
+    weighted_latency_sum = sum(minute.p95_ms * minute.requests for minute in minute_stats)
+    p95 = weighted_latency_sum / total if total and dataset == "spans" else None
+    rows = [{name: _get_field_value(name, total, p95) for name in fields}]
+    field_types = {name: "number" if "(" in name else "string" for name in fields}
+    return json_response(200, {"data": rows, "meta": {"fields": field_types, "dataset": dataset}})
+
+
+@ROUTES.add("GET", "/api/0/organizations/{organization}/stats_v2/")
+def get_outcome_stats(world: World, request: Request, organization: str) -> Response:
+    """Return the number of accepted and dropped events."""
+    require_organisation(world, request, organization)
+    require_scope(world, *READ_SCOPES)
+    if request.query_param("field") != "sum(quantity)" or not request.query.get("groupBy"):
+        raise bad_request("field and groupBy are required")
+    since, until = parse_window(world, request)
+    since = since // 3600 * 3600
+    minute_stats = (
+        list(iter_minutes(world, organization, since, until))
+        if matches_query_filters(world, request, organization)
+        else []
+    )
+    accepted = sum(count_accepted_errors(world, organization, minute) for minute in minute_stats)
+    dropped = (
+        sum(minute.failures + count_ingested_errors(world, organization, minute.start) for minute in minute_stats)
+        - accepted
+    )
+    outcomes = {"accepted": accepted, **({"rate_limited": dropped} if dropped else {})}
+    groups = [
+        {"by": {"outcome": outcome}, "totals": {"sum(quantity)": total}, "series": {"sum(quantity)": [total]}}
+        for outcome, total in outcomes.items()
+    ]
+    return json_response(
+        200,
+        {
+            "start": format_timestamp(since),
+            "end": format_timestamp(until),
+            "intervals": [format_timestamp(since)],
+            "groups": groups,
+        },
+    )
+
+
+def _validate_query(world: World, request: Request, organization: str) -> tuple[str, bool]:
+    require_organisation(world, request, organization)
+    require_scope(world, *READ_SCOPES)
+    dataset = request.query_param("dataset")
+    if dataset not in DATASETS:
+        raise bad_request(f"dataset must be one of: {', '.join(DATASETS)}")
+    validate_search(request)
+    return dataset, matches_query_filters(world, request, organization)
+
+
+def _count_events(world: World, organization: str, dataset: str, search: str, minute: MinuteStats) -> float:
+    """Count a minute's events that match the search. Only `span.status` filters are supported."""
+    settings = world.settings("sentry")
+    if dataset == "errors":
+        return count_accepted_errors(world, organization, minute)
+    if dataset != "spans" or not settings["traces"] or ("span.status" in search and not settings["statuses"]):
+        return 0
+    return minute.failures if "!span.status:[ok,cancelled,unknown]" in search else minute.requests
+
+
+def _get_field_value(field: str, total: float, p95: float | None) -> float | None:
+    if field == "count()":
+        return total
+    if field == "p95(span.duration)":
+        return round(p95, 2) if p95 is not None else None
+    raise bad_request(f"Invalid query. {field} is not a valid function")

@@ -1,0 +1,188 @@
+"""Simulated instant rollback and promotion: accepted immediately, then run as an asynchronous alias job."""
+
+from typing import Any
+
+from apps.providers.simulation import traffic
+from apps.providers.simulation.messages import Request, Response, empty_response, json_response
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.world import World
+
+from . import webhooks
+from .access import VercelApiError, require_deployment, require_project
+
+ROUTES = Routes()
+MAX_DESCRIPTION_LENGTH = 250
+
+
+@ROUTES.add("POST", "/projects/{project}/rollback/{deployment}")
+def rollback(world: World, request: Request, project: str, deployment: str) -> Response:
+    """Accept a rollback with an empty 201. Pins the project and ends any rolling release."""
+    description = request.query_param("description")
+    if len(description) > MAX_DESCRIPTION_LENGTH:
+        raise VercelApiError(
+            400, "bad_request", f"Invalid request: `description` is longer than {MAX_DESCRIPTION_LENGTH}."
+        )
+    project_state, target = _require_project_and_deployment(world, request, project, deployment)
+    _validate_switch(world, project_state, target, "rollback")
+    start_alias_job(world, request, project_state, target, "rollback")
+    world.settings("vercel")["rolling_release"] = False
+    deployment_ids = {"fromDeploymentId": project_state["job"]["fromDeploymentId"], "toDeploymentId": target["id"]}
+    webhooks.record_webhook_event(world, "deployment.rollback", project_state, **deployment_ids)
+    project_state["pinned"] = True
+    project_state["rollbackDescription"] = {
+        "userId": world.state("vercel")["teams"][project_state["accountId"]]["user"],
+        "username": world.state("vercel")["teams"][project_state["accountId"]]["slug"],
+        "description": description,
+        "createdAt": world.now_ms(),
+    }
+    if world.settings("vercel")["flip_auto_assign"]:
+        project_state["autoAssignCustomDomains"] = False
+    return empty_response(201)
+
+
+@ROUTES.add("PATCH", "/projects/{project}/rollback/{deployment}/update-description")
+def update_rollback_description(world: World, request: Request, project: str, deployment: str) -> Response:
+    project_state, _ = _require_project_and_deployment(world, request, project, deployment)
+    if not project_state["rollbackDescription"]:
+        raise VercelApiError(404, "not_found", "The project is not rolled back.")
+    project_state["rollbackDescription"]["description"] = str(request.json_object().get("description", ""))
+    request.record_effect("describe_rollback", project=project_state["id"])
+    return empty_response(200)
+
+
+@ROUTES.add("POST", "/projects/{project}/promote/{deployment}")
+def promote(world: World, request: Request, project: str, deployment: str) -> Response:
+    """Accept a promotion with 201 and clear any pin, or queue it with 202 during a rolling release."""
+    project_state, target = _require_project_and_deployment(world, request, project, deployment)
+    _validate_switch(world, project_state, target, "promote")
+    if world.settings("vercel")["rolling_release"]:
+        request.record_effect("queue_promote", project=project_state["id"], to=target["id"])
+        return empty_response(202)
+    if stages := world.settings("vercel")["release_stages"]:
+        world.settings("vercel")["rolling_release"] = {"deployment": target["id"], "percent": stages[0]}
+        request.record_effect("begin_rolling_release", project=project_state["id"], to=target["id"])
+        return empty_response(201)
+    start_alias_job(world, request, project_state, target, "promote")
+    deployment_summary = {"id": target["id"], "name": target["name"], "url": target["url"], "meta": target["meta"]}
+    webhooks.record_webhook_event(
+        world, "deployment.promoted", project_state, deployment=deployment_summary, target="production"
+    )
+    project_state["pinned"] = False
+    project_state["rollbackDescription"] = None
+    project_state["autoAssignCustomDomains"] = True
+    return empty_response(201)
+
+
+@ROUTES.add("GET", "/projects/{project}/rollback/aliases", "/projects/{project}/promote/aliases")
+def list_job_aliases(world: World, request: Request, project: str) -> Response:
+    """List the status of each alias in the latest job, or only the failed ones with `failedOnly=true`."""
+    project_state = require_project(world, request, project)
+    job = project_state["job"] or {"moves": [], "toDeploymentId": None}
+    aliases = [_serialize_job_alias(project_state, job, move) for move in job["moves"]]
+    if request.query_param("failedOnly") == "true":
+        aliases = [alias for alias in aliases if alias["status"] == "failed"]
+    return json_response(200, {"aliases": aliases, "pagination": {"count": len(aliases), "next": None, "prev": None}})
+
+
+@ROUTES.add("GET", "/projects/{project}/production-deployment")
+def get_production_deployment(world: World, request: Request, project: str) -> Response:
+    """Return the deployment behind the first production alias."""
+    project_state = require_project(world, request, project)
+    deployment_id = traffic.get_current_deployment_id(project_state)
+    if deployment_id is None:
+        raise VercelApiError(404, "not_found", "The project has no production deployment.")
+    return json_response(
+        200, {"deployment": {"id": deployment_id, "url": world.state("vercel")["deployments"][deployment_id]["url"]}}
+    )
+
+
+def _require_project_and_deployment(
+    world: World, request: Request, project: str, deployment: str
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    project_state = require_project(world, request, project)
+    target = require_deployment(world, request, deployment)
+    if target["project"] != project_state["id"]:
+        raise VercelApiError(404, "not_found", "Deployment not found", id=deployment)
+    return project_state, target
+
+
+def _validate_switch(world: World, project: dict[str, Any], target: dict[str, Any], kind: str) -> None:
+    """Raise the error that Vercel would return if this rollback or promotion is not allowed."""
+    if target["target"] != "production" or target["state"] != "READY":
+        raise VercelApiError(
+            422, "unprocessable_entity", f"Deployment {target['id']} is not a ready production deployment."
+        )
+    if kind == "rollback" and target["substate"] != "PROMOTED":
+        raise VercelApiError(422, "unprocessable_entity", f"Deployment {target['id']} has never been in production.")
+    if (
+        kind == "rollback"
+        and world.settings("vercel")["plan"] == "hobby"
+        and target["id"] != _get_previous_deployment_id(world, project)
+    ):
+        message = "To roll back further than the previous production deployment, upgrade to Pro."
+        raise VercelApiError(402, "payment_required", message, action="Upgrade", link="https://vercel.com/pricing")
+    now_ms = world.now_ms()
+    if traffic.has_running_job(project, now_ms):
+        raise VercelApiError(409, "conflict", "Another alias request of this project is in progress.")
+    is_live = _serves_all_traffic(world, project, target)
+    if is_live and not _clears_pin(project, kind) and world.settings("vercel")["repeat"] == "conflict":
+        raise VercelApiError(
+            409, "conflict", f"Deployment {target['id']} is already the current production deployment."
+        )
+
+
+def _serves_all_traffic(world: World, project: dict[str, Any], target: dict[str, Any]) -> bool:
+    """Return True if all aliases point to the target and no rolling release is splitting traffic."""
+    return (
+        traffic.get_converged_deployment_id(project) == target["id"] and not world.settings("vercel")["rolling_release"]
+    )
+
+
+def _clears_pin(project: dict[str, Any], kind: str) -> bool:
+    return kind == "promote" and bool(project["pinned"])
+
+
+def _get_previous_deployment_id(world: World, project: dict[str, Any]) -> str | None:
+    """Return the most recently promoted deployment other than the current one."""
+    current_id = traffic.get_current_deployment_id(project)
+    promoted_deployments = [
+        deployment
+        for deployment in world.state("vercel")["deployments"].values()
+        if deployment["project"] == project["id"]
+        and deployment["promoted_at"]
+        and deployment["id"] != current_id
+        and not deployment["removed"]
+    ]
+    return (
+        max(promoted_deployments, key=lambda deployment: deployment["promoted_at"])["id"]
+        if promoted_deployments
+        else None
+    )
+
+
+def start_alias_job(world: World, request: Request, project: dict[str, Any], target: dict[str, Any], kind: str) -> None:
+    """Start the job that moves the production aliases one at a time."""
+    settings = world.settings("vercel")
+    already_live = _serves_all_traffic(world, project, target)
+    traffic.start_job(
+        project,
+        kind,
+        target["id"],
+        now_ms=world.now_ms(),
+        seconds=settings["propagation_seconds"],
+        failing_aliases=settings["failing_aliases"],
+        completes=settings["job_ends"],
+    )
+    project["job"]["skipped"] = already_live
+    if kind == "promote":
+        target["substate"], target["promoted_at"] = "PROMOTED", target["promoted_at"] or world.now_ms()
+    request.record_effect(kind, project=project["id"], to=target["id"], was=project["job"]["fromDeploymentId"])
+
+
+def _serialize_job_alias(project: dict[str, Any], job: dict[str, Any], move: dict[str, Any]) -> dict[str, Any]:
+    entry = project["aliases"].get(move["alias"], {"uid": move["alias"], "deployment": None})
+    return {
+        "id": entry["uid"],
+        "status": move["status"],
+        "alias": {"alias": move["alias"], "deploymentId": entry["deployment"]},
+    }

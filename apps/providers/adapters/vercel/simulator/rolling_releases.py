@@ -1,0 +1,144 @@
+"""Simulated endpoints for reading, advancing and completing rolling releases."""
+
+from typing import Any
+
+from apps.providers.simulation import traffic
+from apps.providers.simulation.messages import Request, Response, json_response
+from apps.providers.simulation.routing import Routes
+from apps.providers.simulation.world import World
+
+from . import production_switch
+from .access import VercelApiError, require_deployment, require_project
+
+ROUTES = Routes()
+BASE_PATH = "/projects/{name}/rolling-release"
+FINAL_PERCENT = 100
+
+
+@ROUTES.add("GET", BASE_PATH)
+def get_rolling_release(world: World, request: Request, name: str) -> Response:
+    """Return the active release, unless the query asks for another state."""
+    project = require_project(world, request, name)
+    return json_response(
+        200,
+        {"rollingRelease": serialize_active_release(world, project) if _is_active_state_requested(request) else None},
+    )
+
+
+@ROUTES.add("GET", f"{BASE_PATH}/config")
+def get_config(world: World, request: Request, name: str) -> Response:
+    """Return the project's configured release stages."""
+    require_project(world, request, name)
+    stages = world.settings("vercel")["release_stages"]
+    return json_response(
+        200, {"rollingRelease": {"target": "production", "stages": _build_stages(stages)} if stages else None}
+    )
+
+
+@ROUTES.add("POST", f"{BASE_PATH}/approve-stage")
+def approve_stage(world: World, request: Request, name: str) -> Response:
+    """Advance the named release to its next stage."""
+    project, rollout, body = _parse_release_request(
+        world, request, name, {"activeStageIndex", "nextStageIndex", "canaryDeploymentId"}
+    )
+    next_stage = serialize_active_release(world, project)["nextStage"]
+    if next_stage is None or body.get("nextStageIndex") != next_stage["index"]:
+        raise VercelApiError(400, "bad_request", "The next stage is another one.")
+    rollout["percent"] = next_stage["targetPercentage"]
+    request.record_effect("approve_stage", project=project["id"], percent=rollout["percent"])
+    return json_response(200, {"rollingRelease": serialize_active_release(world, project)})
+
+
+@ROUTES.add("POST", f"{BASE_PATH}/complete")
+def complete_release(world: World, request: Request, name: str) -> Response:
+    """Send all traffic to the canary deployment."""
+    project, rollout, _ = _parse_release_request(world, request, name, {"canaryDeploymentId"})
+    completed_release = {**serialize_active_release(world, project), "state": "COMPLETE"}
+    world.settings("vercel")["rolling_release"] = False
+    production_switch.start_alias_job(
+        world, request, project, require_deployment(world, request, rollout["deployment"]), "promote"
+    )
+    return json_response(200, {"rollingRelease": completed_release})
+
+
+def serialize_active_release(world: World, project: dict[str, Any]) -> Any:
+    """Return the active release, or None. If the setting is just `true`, it lists no deployments."""
+    rollout = world.settings("vercel")["rolling_release"]
+    if not rollout:
+        return None
+    body: dict[str, Any] = {"state": "ACTIVE", "substate": None, "queuedDeploymentId": None}
+    body["advancementType"] = "manual-approval"
+    body |= {"startedAt": world.now_ms(), "updatedAt": world.now_ms()}
+    if not isinstance(rollout, dict):
+        return body
+    stages = _build_stages(world.settings("vercel")["release_stages"] or [rollout["percent"]])
+    current_stage = next((stage for stage in stages if stage["targetPercentage"] >= rollout["percent"]), stages[-1])
+    next_stage = next((stage for stage in stages if stage["targetPercentage"] > rollout["percent"]), None)
+    deployments = world.state("vercel")["deployments"]
+    return {
+        **body,
+        "stages": stages,
+        "activeStage": {**current_stage, "targetPercentage": rollout["percent"]},
+        "nextStage": next_stage,
+        "currentDeployment": _summarize_deployment(deployments, traffic.get_current_deployment_id(project)),
+        "canaryDeployment": _summarize_deployment(deployments, rollout["deployment"]),
+    }
+
+
+def _build_stages(percentages: list[float]) -> list[dict[str, Any]]:
+    all_percentages = [*percentages, FINAL_PERCENT] if percentages[-1] != FINAL_PERCENT else percentages
+    return [
+        {
+            "index": index,
+            "isFinalStage": percent == FINAL_PERCENT,
+            "targetPercentage": percent,
+            "requireApproval": True,
+            "duration": None,
+        }
+        for index, percent in enumerate(all_percentages)
+    ]
+
+
+def _summarize_deployment(deployments: dict[str, Any], deployment_id: str | None) -> dict[str, Any] | None:
+    deployment = deployments.get(deployment_id or "")
+    defaults = {
+        "id": deployment_id,
+        "name": "",
+        "url": "",
+        "target": "production",
+        "createdAt": 0,
+        "readyState": "READY",
+    }
+    return (
+        {**defaults, **{name: deployment[name] for name in ("name", "url")}}
+        if deployment
+        else defaults
+        if deployment_id
+        else None
+    )
+
+
+def _parse_release_request(
+    world: World, request: Request, name: str, allowed_fields: set[str]
+) -> tuple[dict[str, Any], Any, dict[str, Any]]:
+    """Return the project, its active release and the body, which must name the release's canary."""
+    project, body, rollout = (
+        require_project(world, request, name),
+        request.json_object(),
+        world.settings("vercel")["rolling_release"],
+    )
+    if unknown_fields := set(body) - allowed_fields:
+        raise VercelApiError(
+            400, "bad_request", f"Invalid request: should NOT have additional property `{min(unknown_fields)}`."
+        )
+    if not isinstance(rollout, dict) or body.get("canaryDeploymentId") != rollout["deployment"]:
+        raise VercelApiError(404, "not_found", "No rolling release of this deployment is under way.")
+    return project, rollout, body
+
+
+def _is_active_state_requested(request: Request) -> bool:
+    if (state := request.query_param("state", "ACTIVE")) not in ("ACTIVE", "COMPLETE", "ABORTED"):
+        raise VercelApiError(
+            400, "bad_request", "Invalid request: `state` should be equal to one of the allowed values."
+        )
+    return state == "ACTIVE"

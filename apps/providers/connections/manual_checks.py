@@ -1,0 +1,50 @@
+"""Runs a provider check on demand through a connection. Read-only and audit-logged."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from django.db import transaction
+
+from apps.providers import events, permissions
+from apps.providers.connections import credentials, validate
+from apps.providers.connections.allowed_queries import get_query_denial_reason
+from apps.providers.connections.credentials import load_config
+from apps.providers.models import Connection
+from apps.timeline.audit_log import record_event
+from apps.timeline.exceptions import ApplicationError, InvalidInputError
+from rollback_portal.sdk.check_support import unknown_result
+from rollback_portal.sdk.contract import ActionCall, CheckResult, Provider
+
+MAX_DESCRIPTION_LENGTH = 500
+
+
+def run_check(connection: Connection, *, by: Any, check: str, parameters: Mapping[str, Any]) -> CheckResult:
+    """Run the check and return its result, which may be "unreadable". Call it outside a transaction.
+
+    A database accepts only queries from published playbooks, because an arbitrary query could read every row. Raises
+    ForbiddenError, ApplicationError, or InvalidInputError for an unknown check or invalid parameters.
+    """
+    permissions.may_ask(by, connection).raise_if_denied()
+    provider, call = validate.require_provider(connection.provider), ActionCall(check, dict(parameters))
+    if problems := provider.check_problems(call):
+        is_known_check = any(check == declared_check.name for declared_check in provider.checks)
+        raise InvalidInputError(" ".join(problems), field="parameters" if is_known_check else "check")
+    if reason := get_query_denial_reason(connection, provider, call, by=by):
+        raise ApplicationError(reason, code="not_published")
+    record_check_request(connection, by=by, provider=provider, call=call)
+    try:
+        return provider.examine(load_config(connection), call)
+    except (credentials.DecryptionError, credentials.EncryptionKeysError) as error:
+        return unknown_result(str(error))
+
+
+def record_check_request(connection: Connection, *, by: Any, provider: Provider, call: ActionCall) -> None:
+    """Write the audit log entry. Called before the check runs, so that no result goes unlogged."""
+    parameter_text = "; ".join(f"{name} = {value}" for name, value in call.parameters.items())
+    description = provider.declared_check(call.action).title + (f" ({parameter_text})" if parameter_text else "")
+    with transaction.atomic():
+        record_event(
+            events.QUERIED, connection, by=by, name=connection.name, question=description[:MAX_DESCRIPTION_LENGTH]
+        )

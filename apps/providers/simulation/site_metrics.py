@@ -1,0 +1,200 @@
+"""Per-minute request metrics for a simulated site, derived from the release that hosting serves.
+
+While a broken release is live, about one request in eight fails and latency is high. Both recover after a rollback, one
+alias at a time. History is derived from the same state, so a window that starts before the rollback still contains its
+errors. The site's control actions (`rise`, `fall`, `silence`, `speak`) override the model.
+"""
+
+import zlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+from . import traffic
+from .organisations import ORGANISATIONS, Organisation
+from .world import World
+
+MINUTE, HOUR = 60, 3600
+BASE_REQUESTS_PER_MINUTE = 240  # plus up to 40, varying by the hour
+HEALTHY_ERROR_PERCENT = 0.4
+BROKEN_ERROR_PERCENT = 12.0  # when a broken release serves every alias
+HEALTHY_P95_MS, BROKEN_P95_MS = 180.0, 470.0
+ALERT_ERROR_RATE = 0.05  # fraction of requests
+REQUESTS_PER_USER = 12
+
+
+@dataclass(frozen=True)
+class MinuteStats:
+    """Metrics for the minute that begins at `start` (epoch seconds)."""
+
+    start: int
+    requests: int
+    failures: int
+    p95_ms: float
+
+    @property
+    def unique_users(self) -> int:
+        """The number of distinct users."""
+        return -(-self.requests // REQUESTS_PER_USER)
+
+    @property
+    def failed_sessions(self) -> int:
+        """The number of users who gave up. A user retries after a single failure."""
+        return min(self.failures // 4, self.unique_users)
+
+
+def iter_minutes(
+    world: World, slug: str, since: float, until: float, *, include_partial: bool = False
+) -> Iterator[MinuteStats]:
+    """Yield stats for each complete minute that starts in [`since`, `until`), skipping silenced minutes.
+
+    Times are in epoch seconds. `include_partial` adds the elapsed part of the current minute.
+    """
+    now = world.now()
+    for start in range(int(-(-since // MINUTE) * MINUTE), int(min(until, now)) + 1, MINUTE):
+        elapsed_fraction = min(1.0, (now - start) / MINUTE)
+        if (
+            start < until
+            and (include_partial or elapsed_fraction == 1.0)
+            and not _find_active_override(world, "silences", slug, start)
+        ):
+            yield _compute_minute(world, slug, start, elapsed_fraction)
+
+
+def _compute_minute(world: World, slug: str, start: int, elapsed_fraction: float) -> MinuteStats:
+    broken_fraction = get_broken_fraction(world, _get_organisation(slug), start)
+    override = _find_active_override(world, "rises", slug, start)
+    error_percent = HEALTHY_ERROR_PERCENT + (BROKEN_ERROR_PERCENT - HEALTHY_ERROR_PERCENT) * broken_fraction
+    p95 = HEALTHY_P95_MS + (BROKEN_P95_MS - HEALTHY_P95_MS) * broken_fraction
+    if override:
+        error_percent, p95 = override["percent"], override["p95_ms"] or p95
+    requests = int((BASE_REQUESTS_PER_MINUTE + _deterministic_noise(slug, start, "requests") * 40) * elapsed_fraction)
+    failures = round(requests * error_percent / 100)
+    return MinuteStats(
+        start, requests, failures, round(p95 * (0.97 + 0.06 * _deterministic_noise(slug, start, "p95")), 1)
+    )
+
+
+def build_error_rate_alert(world: World, slug: str) -> dict[str, Any]:
+    """Return the site's alert in Alertmanager's format. It fires while the latest error rate is too high."""
+    now = world.now() // MINUTE * MINUTE
+    failing_minutes = [
+        minute.start
+        for minute in iter_minutes(world, slug, now - HOUR, now)
+        if minute.failures > minute.requests * ALERT_ERROR_RATE
+    ]
+    firing = bool(failing_minutes) and failing_minutes[-1] >= now - MINUTE
+    labels = {"alertname": "HighErrorRate", "service": _get_organisation(slug).project_name, "severity": "critical"}
+    return {
+        "status": "firing" if firing else "resolved",
+        "labels": labels,
+        "annotations": {"summary": "More than 5 % of requests fail"},
+        "startsAt": _format_timestamp(_find_streak_start(failing_minutes) if failing_minutes else now - HOUR),
+        "endsAt": "0001-01-01T00:00:00Z"
+        if firing
+        else _format_timestamp(failing_minutes[-1] + MINUTE if failing_minutes else now - HOUR),
+        "generatorURL": "http://prometheus.example:9090/graph",
+        "fingerprint": f"{zlib.crc32(slug.encode()):08x}{zlib.crc32(labels['service'].encode()):08x}",
+    }
+
+
+def _find_streak_start(failing_minutes: list[int]) -> int:
+    """Return the start of the last run of consecutive failing minutes."""
+    streak_start = failing_minutes[-1]
+    while streak_start - MINUTE in failing_minutes:
+        streak_start -= MINUTE
+    return streak_start
+
+
+def _format_timestamp(epoch_seconds: float) -> str:
+    return datetime.fromtimestamp(epoch_seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def get_broken_fraction(world: World, organisation: Organisation, timestamp: float) -> float:
+    """Return the fraction (0 to 1) of the organisation's aliases that served a broken release at `timestamp`."""
+    state = world.state("vercel")
+    project = state["projects"][organisation.project]
+    traffic.finish_builds(state, world.now_ms())
+    traffic.apply_due_moves(project, world.now_ms())
+    aliases = list(project["aliases"].values())
+    return sum(_serves_broken_release(state, alias, timestamp * 1000) for alias in aliases) / max(len(aliases), 1)
+
+
+def _serves_broken_release(state: dict[str, Any], alias: dict[str, Any], at_ms: float) -> bool:
+    has_propagated = at_ms >= alias["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000
+    deployment = state["deployments"].get(alias["deployment"] if has_propagated else alias["before"])
+    return bool(deployment and deployment["broken"] and at_ms >= (deployment["promoted_at"] or 0))
+
+
+def _get_organisation(slug: str) -> Organisation:
+    return next(organisation for organisation in ORGANISATIONS if organisation.slug == slug)
+
+
+def _find_active_override(world: World, kind: str, slug: str, timestamp: float) -> dict[str, Any] | None:
+    """Return the latest override of this kind that is active at `timestamp`, or None."""
+    overrides: list[dict[str, Any]] = world.state("site").get(kind, {}).get(slug, [])
+    return next(
+        (
+            override
+            for override in reversed(overrides)
+            if override["from"] <= timestamp and timestamp < (override["until"] or timestamp + 1)
+        ),
+        None,
+    )
+
+
+def _deterministic_noise(slug: str, start: int, metric: str) -> float:
+    """Return a deterministic pseudo-random number in [0, 1) that changes every hour."""
+    return zlib.crc32(f"{slug}:{start // HOUR}:{metric}".encode()) % 1000 / 1000
+
+
+def start_override(world: World, kind: str, params: dict[str, Any], **fields: Any) -> dict[str, Any]:
+    """Start an open-ended override at the minute that began `since_minutes` ago (default: now)."""
+    slug = _get_organisation(str(params["organisation"])).slug
+    since = world.now() - 60 * float(params.get("since_minutes", 0))
+    override = {"from": since - since % MINUTE, "until": None, **fields}
+    world.state("site").setdefault(kind, {}).setdefault(slug, []).append(override)
+    return override
+
+
+def end_overrides(world: World, kind: str, params: dict[str, Any]) -> dict[str, Any]:
+    """End all active overrides of this kind at the start of the current minute."""
+    active_overrides = [
+        override
+        for override in world.state("site").get(kind, {}).get(params["organisation"], [])
+        if override["until"] is None
+    ]
+    for override in active_overrides:
+        override["until"] = world.now() - world.now() % MINUTE
+    return {"ended": len(active_overrides)}
+
+
+def start_error_spike(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action {organisation, percent, p95_ms?, since_minutes?}: force this error rate."""
+    return start_override(
+        world, "rises", params, percent=float(params["percent"]), p95_ms=float(params.get("p95_ms", 0))
+    )
+
+
+def end_error_spike(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action {organisation}: end all forced error rates."""
+    return end_overrides(world, "rises", params)
+
+
+def stop_reporting(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action {organisation, since_minutes?}: report no metrics, as if monitoring were broken."""
+    return start_override(world, "silences", params)
+
+
+def resume_reporting(world: World, params: dict[str, Any]) -> dict[str, Any]:
+    """Control action {organisation}: resume reporting metrics."""
+    return end_overrides(world, "silences", params)
+
+
+CONTROL_ACTIONS = {
+    "rise": start_error_spike,
+    "fall": end_error_spike,
+    "silence": stop_reporting,
+    "speak": resume_reporting,
+}

@@ -1,0 +1,85 @@
+"""Finds the fallback playbook for a run that failed or needs an operator because of a failed step."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlencode
+
+from django.conf import settings
+from django.urls import reverse
+
+from apps.playbooks.library import get_available, get_definition
+from apps.playbooks.models import Playbook
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.replaced_credentials import find_replacement
+from apps.rollbacks.states import StepState
+
+FAILED_STEP_STATES = frozenset({StepState.FAILED, StepState.UNKNOWN})
+MAX_URL_INPUT_LENGTH = 500  # characters per input
+
+
+@dataclass(frozen=True)
+class Fallback:
+    """The fallback playbook named by the approved plan. `url` opens a proposal prefilled from this run."""
+
+    slug: str
+    name: str
+    reason: str
+    url: str
+
+
+def find_fallback(rollback: Rollback, plan: Mapping[str, Any], steps: Iterable[Step]) -> Fallback | None:
+    """Return the plan's fallback playbook for this failure, or None. One query, or none if nothing failed."""
+    failed_steps = [
+        step for step in steps if step.state in FAILED_STEP_STATES and not _awaits_new_credentials(rollback, step)
+    ]
+    fallback_slugs = {spec["position"]: spec.get("if_it_fails", "") for spec in plan["steps"]}
+    step = next((step for step in failed_steps if fallback_slugs[step.position]), None)
+    run_stopped = rollback.state == "failed" or any(step.on_failure != "continue" for step in failed_steps)
+    slug = fallback_slugs[step.position] if step else plan.get("if_it_fails", "") if run_stopped else ""
+    if not slug:
+        return None
+    playbook = get_available(rollback.organisation_id).filter(slug=slug).first()
+    if playbook is None:
+        return None
+    reason = f"Step {step.position} has not worked" if step else "This run has not worked"
+    return Fallback(slug, playbook.name, reason, _build_proposal_url(rollback, playbook))
+
+
+def as_json(fallback: Fallback | None) -> dict[str, str] | None:
+    """Serialize the fallback for the API."""
+    if fallback is None:
+        return None
+    return {
+        "playbook": fallback.slug,
+        "name": fallback.name,
+        "because": fallback.reason,
+        "html_url": settings.BASE_URL + fallback.url,
+    }
+
+
+def _build_proposal_url(rollback: Rollback, playbook: Playbook) -> str:
+    """Return the proposal URL, prefilled with the incident, inputs of the same name and the reason."""
+    assert playbook.published is not None
+    run_inputs = {name: _format_input(value) for name, value in rollback.inputs.items()}
+    prefill = {"reason": rollback.reason[:MAX_URL_INPUT_LENGTH], **run_inputs}
+    input_names = {input_spec.name for input_spec in get_definition(playbook.published).inputs}
+    input_params = {
+        f"input-{name}": text
+        for name, text in prefill.items()
+        if name in input_names and 0 < len(text) <= MAX_URL_INPUT_LENGTH
+    }
+    base_params = {"incident": rollback.incident_id, "kind": playbook.kind, "playbook": playbook.slug}
+    return f"{reverse('rollbacks:new')}?{urlencode({**base_params, **input_params})}"
+
+
+def _format_input(value: Any) -> str:
+    return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
+
+
+def _awaits_new_credentials(rollback: Rollback, step: Step) -> bool:
+    """Return True if the step has sent nothing because its replaced credentials must be accepted first."""
+    sent = step.state != StepState.UNKNOWN or bool(step.attempts.all())
+    return not sent and find_replacement(rollback, step.position) is not None

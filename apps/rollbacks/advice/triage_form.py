@@ -1,0 +1,122 @@
+"""The triage questions that determine the recommended recovery option, prefilled from the incident."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import Any
+from uuid import UUID
+
+from django import forms
+
+from apps.playbooks.definition.vocabulary import Symptom
+from apps.playbooks.library import get_decision_matrix
+from apps.playbooks.matrix.matrix import Assessment, MatrixRow, Symptoms, assess, get_percent_boundaries
+from apps.playbooks.matrix.wording import SYMPTOM_LABELS, format_minutes, format_percent_range
+
+UNKNOWN = ""
+DEFAULT_FIX_MINUTES = (15, 30, 60, 240)
+
+
+class TriageForm(forms.Form):
+    """Asks for the symptom, the share of affected users, the time to a fix and whether there is a workaround.
+
+    The choices are the thresholds of the organisation's decision matrix, so users need no more precision than affects
+    the result.
+    """
+
+    wrong = forms.ChoiceField(label="What is wrong?", required=False, widget=forms.RadioSelect)
+    percent = forms.ChoiceField(label="For how many users?", required=False, widget=forms.RadioSelect)
+    fix = forms.ChoiceField(label="Is a fix near?", required=False, widget=forms.RadioSelect)
+    workaround = forms.ChoiceField(
+        label="Can people work around it?",
+        required=False,
+        widget=forms.RadioSelect,
+        choices=[(UNKNOWN, "No"), ("yes", "Yes")],
+    )
+
+    def __init__(self, params: Mapping[str, Any], *, matrix: Sequence[MatrixRow], known: Symptoms) -> None:
+        percent_thresholds = get_percent_boundaries(matrix)
+        fix_thresholds = sorted(
+            {*DEFAULT_FIX_MINUTES, *(row.rule.fix_above_minutes for row in matrix if row.rule.fix_above_minutes)}
+        )
+        self.defaults = known
+        initial = {
+            "wrong": known.wrong or UNKNOWN,
+            "percent": _select_threshold(percent_thresholds, known.percent),
+            "fix": _select_threshold(fix_thresholds, known.fix_minutes),
+            "workaround": "yes" if known.workaround else UNKNOWN,
+        }
+        super().__init__(params if "wrong" in params else None, initial=initial, auto_id="advice_%s")
+        choices_by_field: dict[str, list[tuple[str, str]]] = {
+            "wrong": [*((str(symptom), SYMPTOM_LABELS[symptom]) for symptom in Symptom), (UNKNOWN, "Something else")],
+            "percent": [*reversed(_build_range_choices(percent_thresholds)), (UNKNOWN, "Nobody knows")],
+            "fix": [
+                *((str(minutes), f"Within {format_minutes(minutes)}") for minutes in fix_thresholds),
+                (UNKNOWN, "Not in sight"),
+            ],
+        }
+        for name, choices in choices_by_field.items():
+            self.fields[name].choices = choices  # type: ignore[attr-defined]
+
+    @property
+    def answers(self) -> Symptoms:
+        """The submitted answers, or the defaults if the form is unbound. An invalid choice counts as unanswered."""
+        if not self.is_bound:
+            return self.defaults
+        self.is_valid()
+        cleaned = self.cleaned_data
+        return Symptoms(
+            wrong=Symptom(cleaned["wrong"]) if cleaned.get("wrong") else None,
+            percent=float(cleaned["percent"]) if cleaned.get("percent") else None,
+            fix_minutes=int(cleaned["fix"]) if cleaned.get("fix") else None,
+            workaround=cleaned.get("workaround") == "yes",
+        )
+
+    @property
+    def declaration_fields(self) -> list[forms.BoundField]:
+        """The fields that can be answered while an incident is being declared."""
+        return [self["wrong"], self["percent"]]
+
+    @property
+    def selected_values(self) -> list[tuple[str, str]]:
+        """Each answer as (name, value), for passing on to another request."""
+        return [(bound_field.name, str(bound_field.value() or UNKNOWN)) for bound_field in self]
+
+    @property
+    def summary(self) -> str:
+        """The answers in one line: "Requests fail · more than 50 % · no fix in sight · no workaround"."""
+        selected = dict(self.selected_values)
+        phrases = [
+            SYMPTOM_LABELS[Symptom(selected["wrong"])] if selected["wrong"] in list(Symptom) else "Something is wrong",
+            dict(self.fields["percent"].choices).get(selected["percent"] or None, "nobody knows for how many"),  # type: ignore[attr-defined]
+            f"a fix within {format_minutes(int(selected['fix']))}"
+            if selected["fix"].isdecimal()
+            else "no fix in sight",
+            "with a workaround" if selected["workaround"] else "no workaround",
+        ]
+        return " · ".join([phrases[0], *(phrase[:1].lower() + phrase[1:] for phrase in phrases[1:])])
+
+
+def get_declaration_context(organisation_id: UUID, params: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the context of `_judged.html` for an incident being declared: the form and the assessed severity."""
+    matrix = get_decision_matrix(organisation_id)
+    form = TriageForm(params, matrix=matrix, known=Symptoms())
+    return {"form": form, "judged": assess(matrix, form.answers) if form.is_bound else Assessment()}
+
+
+def _select_threshold(thresholds: Sequence[float], amount: float | None) -> str:
+    """Return the choice value of the lowest threshold that is at least `amount`."""
+    return (
+        UNKNOWN
+        if amount is None
+        else next((f"{threshold:g}" for threshold in thresholds if amount <= threshold), UNKNOWN)
+    )
+
+
+def _build_range_choices(thresholds: Sequence[float]) -> list[tuple[str, str]]:
+    """Return a choice for each range between two thresholds. Its value is the upper bound."""
+    return [
+        (f"{high:g}", format_percent_range(low or None, high).capitalize() or "Any")
+        for low, high in pairwise((0.0, *thresholds))
+    ]

@@ -1,0 +1,206 @@
+"""Serializers for rollbacks and for the rows of the rollback log."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from django.conf import settings
+from django.contrib.postgres.expressions import ArraySubquery
+from django.db.models import Case, OuterRef, Prefetch, QuerySet, When
+from django.http import HttpResponse
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.models import Person
+from apps.accounts.rest_api import csv_response
+from apps.approvals.models import Vote
+from apps.approvals.request_card import serialize_approval_status
+from apps.deployments.models import Deployment
+from apps.rollbacks import effects
+from apps.rollbacks.advice.fallback_playbook import as_json as fallback_as_json
+from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.changes import get_changes
+from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
+from apps.rollbacks.effects import get_uninterruptible_notice
+from apps.rollbacks.models import Attempt, Rollback, Step
+from apps.rollbacks.planning import schema_compatibility
+from apps.rollbacks.planning.formatting import list_destructive_previews
+from apps.rollbacks.progress.pending_cleanup import list_active_toggles
+from apps.rollbacks.progress.queue_position import find_run_ahead
+from apps.rollbacks.progress.stages import as_json as stage_as_json
+from apps.rollbacks.progress.steps import get_support_url
+from apps.rollbacks.verification import row_counts
+
+LOG_COLUMNS = (
+    "date",
+    "environment",
+    "reason",
+    "method",
+    "duration",
+    "data_loss",
+    "deployed_by",
+    "approved_by",
+)
+
+
+ORDERED_ATTEMPTS = Prefetch("attempts", Attempt.objects.order_by("intended_at"))
+
+
+def as_json(rollback: Rollback) -> dict[str, Any]:
+    """Serialize a rollback with its steps, attempts, approvals and timings."""
+    steps = list(rollback.steps.prefetch_related(ORDERED_ATTEMPTS).order_by("position"))
+    plan = json.loads(bytes(rollback.plan.canonical))
+    return {
+        "id": str(rollback.pk),
+        "reference": rollback.reference,
+        "kind": rollback.kind,
+        "state": rollback.state,
+        "reason": rollback.reason,
+        "plan_hash": rollback.plan_hash,
+        "incident": str(rollback.incident_id),
+        "service": rollback.service.slug,
+        "environment": rollback.environment.name,
+        "playbook": {"slug": rollback.revision.playbook.slug, "revision": rollback.revision.number},
+        "target": _serialize_deployment(rollback.target),
+        "previous": _serialize_deployment(rollback.previous) if rollback.previous else None,
+        "requester": rollback.requester.email,
+        "question": str(rollback.question_id),
+        "pause_requested": rollback.pause_requested,
+        "losses": rollback.question.losses,
+        "confirm": rollback.question.confirm,
+        "findings": rollback.plan.findings,
+        "schema": schema_compatibility.get_plan_verdict(plan),
+        "airlocks": [_serialize_destructive_preview(preview) for preview in list_destructive_previews(plan)],
+        "steps": [_serialize_step(step) for step in steps],
+        "left_out": plan.get("left_out", []),
+        "verification": [stage_as_json(stage) for stage in rollback.stages.all()],
+        "on_now": [toggle.as_json() for toggle in list_active_toggles(rollback, plan, steps)],
+        "waits_for": get_uninterruptible_notice(steps, plan),
+        "ahead": queue_blocker.as_json() if (queue_blocker := find_run_ahead(rollback, timezone.now())) else None,
+        "go_on_with": fallback_as_json(find_fallback(rollback, plan, steps)),
+        "standing": effects.as_json(effects.summarise_effects(steps)),
+        "changes": [change.as_json() for change in get_changes(steps, plan)],
+        "compensated": [step.position for step in steps if step.compensated],
+        "approvals": serialize_approval_status(rollback.question),
+        "timings": {
+            "proposed_at": rollback.proposed_at,
+            "approved_at": rollback.approved_at,
+            "first_call_at": rollback.first_call_at,
+            "finished_at": rollback.finished_at,
+        },
+        "html_url": settings.BASE_URL + reverse("rollbacks:detail", args=[rollback.pk]),
+    }
+
+
+def serialize_summary(rollback: Rollback) -> dict[str, Any]:
+    """Serialize a rollback for a list, without its steps."""
+    return {
+        "id": str(rollback.pk),
+        "reference": rollback.reference,
+        "kind": rollback.kind,
+        "state": rollback.state,
+        "plan_hash": rollback.plan_hash,
+        "incident": str(rollback.incident_id),
+        "service": rollback.service.slug,
+        "environment": rollback.environment.name,
+        "target": _serialize_deployment(rollback.target),
+        "proposed_at": rollback.proposed_at,
+        "finished_at": rollback.finished_at,
+        "html_url": settings.BASE_URL + reverse("rollbacks:detail", args=[rollback.pk]),
+    }
+
+
+def _serialize_deployment(deployment: Deployment) -> dict[str, str]:
+    return {
+        "id": str(deployment.pk),
+        "reference": deployment.reference,
+        "version": deployment.version,
+        "commit": deployment.commit,
+    }
+
+
+def _serialize_step(step: Step) -> dict[str, Any]:
+    return {
+        "position": step.position,
+        "name": step.name,
+        "kind": step.kind,
+        "provider": step.provider,
+        "action": step.action,
+        "state": step.state,
+        "message": step.message,
+        "support": get_support_url(step),
+        "started_at": step.started_at,
+        "finished_at": step.finished_at,
+        "lamps": step.lamps,
+        "counts": row_counts.serialize_counts(step.baseline) if step.kind == "check" else [],
+        "agreement": step.agreement,
+        "approval": str(step.question_id) if step.question_id else None,
+        "attempts": [_serialize_attempt(attempt) for attempt in step.attempts.all()],
+    }
+
+
+def _serialize_destructive_preview(preview: dict[str, Any]) -> dict[str, Any]:
+    """Serialize what approvers accept before a destructive step runs. Times are in UTC."""
+    public_keys = ("position", "loses", "lost_from", "lost_until", "safety_copy", "interruptible", "support")
+    return {**{name: preview[name] for name in public_keys}, "lost_seconds": preview["window"]}
+
+
+def _serialize_attempt(attempt: Attempt) -> dict[str, Any]:
+    return {
+        "number": attempt.number,
+        "part": attempt.part,
+        "kind": attempt.kind,
+        "state": attempt.state,
+        "status": attempt.status,
+        "message": attempt.message,
+        "sent_at": attempt.sent_at,
+        "finished_at": attempt.finished_at,
+    }
+
+
+LOG_FIELDS = (
+    "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
+    "incident__title", "requester__name", "question__organisation", "question__title", "question__losses",
+)  # fmt: skip
+
+
+def get_log_queryset(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Return those of the rollbacks that stand in the log, with what their rows tell."""
+    rollbacks = rollbacks.filter(approved_at__isnull=False).only(*LOG_FIELDS)
+    rollbacks = rollbacks.select_related("service", "environment", "incident", "requester", "question")
+    # Not Coalesce: Postgres does not treat it as leakproof under row-level security, so it would not use an index.
+    rollbacks = rollbacks.alias(
+        answered=Case(When(question__beforehand=None, then="question"), default="question__beforehand")
+    )
+    votes = Vote.objects.filter(question=OuterRef("answered"), decision="approve").order_by("cast_at")
+    return prefetch_loss_data(rollbacks).annotate(approvers=ArraySubquery(votes.values("person__name")))
+
+
+def serialize_log_row(rollback: Any) -> dict[str, str]:
+    """Return one log row, with the columns of a typical paper log. `rollback` must come from `get_log_queryset`."""
+    duration = ""
+    finished_at, approved_at = rollback.finished_at, rollback.approved_at
+    if finished_at and approved_at and approved_at <= finished_at:  # unless the clock was set back
+        duration = str(round((finished_at - approved_at).total_seconds()))
+    return {
+        "date": rollback.proposed_at.isoformat(),
+        "environment": f"{rollback.service.slug} {rollback.environment.name}",
+        "reason": rollback.incident.title,
+        "method": f"{rollback.question.title} ({rollback.get_state_display().lower()})",
+        "duration": duration,
+        "data_loss": "; ".join(get_losses(rollback)) or ("none" if rollback.question.losses else "none named"),
+        "deployed_by": rollback.requester.name,
+        "approved_by": ", ".join(rollback.approvers),
+    }
+
+
+def iter_log_rows(rollbacks: QuerySet[Rollback]) -> Iterator[dict[str, str]]:
+    """Yield every row of the log, latest first."""
+    return map(serialize_log_row, rollbacks.order_by("-proposed_at").iterator(chunk_size=1000))
+
+
+def build_log_csv_response(rollbacks: QuerySet[Rollback], *, exported_by: Person | None = None) -> HttpResponse:
+    """Return the whole log as a CSV download. If `exported_by` is given, the export is recorded in the audit log."""
+    return csv_response("rollback-log.csv", LOG_COLUMNS, iter_log_rows(rollbacks), downloaded_by=exported_by)

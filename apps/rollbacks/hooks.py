@@ -1,0 +1,321 @@
+"""Callbacks that give lower-level apps rollback data: an incident's next step and outlook, and frozen runs.
+
+They are registered in `apps.py`.
+"""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+from typing import Any
+from uuid import UUID
+
+from django.db import connection
+from django.db.models import Q, prefetch_related_objects
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.models import Person
+from apps.approvals import permissions
+from apps.approvals.requests import self_approval
+from apps.deployments.freezes.blocked_runs import BlockedWork
+from apps.deployments.models import Deployment, Environment, FreezeSwitch, Service
+from apps.deployments.production.live_sync import ReleaseCause
+from apps.deployments.releases.identity import is_release
+from apps.incidents.models import Incident
+from apps.incidents.next_step import DueItem, NextStep, RecoveryForecast
+from apps.playbooks import library, upkeep
+from apps.rollbacks.advice.fallback_playbook import find_fallback
+from apps.rollbacks.engine.worker import count_live_workers
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.shared_freezes import get_pending_connection_ids, list_frozen_steps
+from apps.rollbacks.planning.title import build_run_title
+from apps.rollbacks.progress.forecast import (
+    describe_blocker,
+    estimate_duration,
+    estimate_recovery_at,
+    get_recovery_target_at,
+)
+from apps.rollbacks.progress.pending_cleanup import list_active_toggles
+from apps.rollbacks.states import ACTIVE_STATES, POSSIBLY_APPLIED_STATES, RollbackState, StageState
+from apps.rollbacks.step_requests import get_open_requests
+
+SETTLE_WINDOW = timedelta(minutes=1)  # host changes this soon after a run are attributed to it
+BUILD_WINDOW = timedelta(minutes=30)  # maximum time for a run's merge or build to go live
+PROGRESSING_STATES = frozenset({RollbackState.QUEUED, RollbackState.RUNNING, RollbackState.CANCELLING})
+PLAN_MENTIONS_PERSON_SQL = """
+SELECT reworded(plan.canonical, words.everywhere || words.alone) <> plan.canonical
+  FROM rollbacks_plan plan, accounts_person person, words_for(person, '-', '-') words
+ WHERE plan.id = %s AND person.id = %s
+"""
+FREEZE_MESSAGES = {
+    "awaiting_approval": "It can be approved meanwhile, and then waits.",
+    "queued": "It is approved and has not begun.",
+    "running": "It waits before its next request.",
+    "paused": "It is paused. Somebody must resume it.",
+    "cancelling": "It is being cancelled, which sends nothing new.",
+    "needs_operator": "It has stopped and needs a decision.",
+}
+
+
+def find_release_cause(environment: Environment, deployment: Deployment) -> ReleaseCause:
+    """Return the run that recently made this deployment live or replaced it, and the related incident."""
+    is_recent = Q(finished_at=None) | Q(finished_at__gt=timezone.now() - SETTLE_WINDOW)
+    runs = Rollback.objects.filter(is_recent, environment=environment, first_call_at__isnull=False)
+    run = runs.filter(Q(target=deployment) | Q(previous=deployment)).order_by("-proposed_at").first()
+    if run:
+        return ReleaseCause(run, run.incident_id)
+    if building_run := _find_building_run(environment):
+        return ReleaseCause(incident=building_run.incident_id, builder=building_run)
+    open_incidents = Incident.objects.active().filter(environment=environment).order_by("-started_at")
+    return ReleaseCause(incident=open_incidents.values_list("pk", flat=True).first())
+
+
+def _find_building_run(environment: Environment) -> Rollback | None:
+    """Return the latest run that recently merged, built or started something that may become a release."""
+    is_recent = Q(finished_at=None) | Q(finished_at__gt=timezone.now() - BUILD_WINDOW)
+    runs = Rollback.objects.filter(is_recent, environment=environment, first_call_at__isnull=False)
+    for run in runs.select_related("plan", "incident").order_by("-proposed_at"):
+        steps = json.loads(bytes(run.plan.canonical))["steps"]
+        build_positions = [
+            step["position"] for step in steps if step.get("changes_release") and not step.get("serves_traffic")
+        ]
+        if run.attempts.filter(
+            position__in=build_positions, kind="apply", state__in=sorted(POSSIBLY_APPLIED_STATES)
+        ).exists():
+            return run
+    return None
+
+
+def check_forward_fix_in_progress(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
+    """Release gate check: block other releases while a forward fix is being deployed and monitored."""
+    runs = Rollback.objects.filter(environment=environment, kind="forward", state__in=ACTIVE_STATES)
+    runs = runs.select_related("revision__playbook", "target__environment").order_by("pk")
+    run = next((run for run in runs if not (run.target and is_release(run.target, version, commit))), None)
+    if run is None or run.approved_at is None:
+        return []
+    return [
+        f"{run.reference} brings a fix into {environment} since {run.approved_at:%Y-%m-%d %H:%M} UTC "
+        f"({run.revision.playbook.name}). Other releases go out again when it has ended."
+    ]
+
+
+def get_next_step(incident: Incident, person: Person | None) -> NextStep | None:
+    """Return what the incident's latest rollback needs next, from `person`'s point of view, or None."""
+    rollback = _get_latest_run(incident)
+    if rollback is None:
+        return None
+    url = reverse("rollbacks:detail", args=[rollback.pk])
+    if rollback.state == "awaiting_approval":
+        return _get_start_approval_prompt(rollback, person, url)
+    if rollback.state in ACTIVE_STATES and (approval_step := _get_step_approval_prompt(rollback, person)):
+        return approval_step
+    if rollback.state == "needs_operator":
+        return NextStep("Action needed", rollback.reason, "needs_operator", "rollback", url, "Review the step")
+    if rollback.state in ACTIVE_STATES:
+        state_label = rollback.get_state_display()
+        return NextStep(
+            state_label,
+            f"{rollback.question.title} is under way.",
+            rollback.state,
+            "rollback",
+            url,
+            "Watch the rollback",
+        )
+    if rollback.state == "failed" and not incident.resolved_at:
+        return _get_failure_prompt(rollback, person, url)
+    failed_stage = rollback.stages.filter(state=StageState.FAILED).last()
+    if failed_stage and not (
+        incident.resolved_at and failed_stage.finished_at and incident.resolved_at > failed_stage.finished_at
+    ):
+        return NextStep("Follow-up checks failed", failed_stage.message, "failed", "rollback", url, "See the checks")
+    return None
+
+
+def _get_step_approval_prompt(rollback: Rollback, person: Person | None) -> NextStep | None:
+    """Link to an open step approval request, preferring one that `person` may vote on."""
+    approval_requests = list(
+        get_open_requests(rollback.steps.values_list("pk", flat=True)).prefetch_related("seats", "votes")
+    )
+    if not approval_requests:
+        return None
+    now = timezone.now()
+    votable_request = next(
+        (candidate for candidate in approval_requests if person and permissions.may_vote(person, candidate, now=now)),
+        None,
+    )
+    approval_request = votable_request or approval_requests[0]
+    approver_phrase = "you have" if votable_request else f"{permissions.format_needed_roles(approval_request)} has"
+    return NextStep(
+        "Waiting for your approval" if votable_request else "Waiting for approval",
+        f"{approval_request.title}. {rollback.reference} goes on once {approver_phrase} approved.",
+        "awaiting_approval",
+        "rollback",
+        approval_request.url,
+        "Read and decide" if votable_request else "See what is asked",
+        until=approval_request.current_deadline,
+    )
+
+
+def _get_failure_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
+    """Link to the plan's fallback playbook if there is one, otherwise to the failed run."""
+    fallback = None
+    if person and may_propose(person, rollback.environment):
+        fallback = find_fallback(rollback, json.loads(bytes(rollback.plan.canonical)), rollback.steps.all())
+    url, action = (fallback.url, f"Propose {fallback.name}") if fallback else (url, "See what was done")
+    return NextStep("The rollback failed", rollback.reason, "failed", "rollback", url, action)
+
+
+def describe_pending_cleanup(incident: Incident) -> str:
+    """Describe a toggle that one of the incident's runs turned on and has not yet turned off, or return ""."""
+    for run in Rollback.objects.active().filter(incident=incident).select_related("plan"):
+        steps = list(run.steps.prefetch_related("attempts"))
+        if active_toggles := list_active_toggles(run, json.loads(bytes(run.plan.canonical)), steps):
+            return (
+                f"“{active_toggles[0].name}” is still on. Nothing was changed. {run.reference} turns it off in step "
+                f"{active_toggles[0].off_position}: let it end or cancel it, then resolve."
+            )
+    return ""
+
+
+def list_due_playbook_reviews(organisation_id: UUID) -> list[DueItem]:
+    """Return playbook reviews that are overdue or due within a week."""
+    cutoff = timezone.now() + timedelta(days=upkeep.REVIEW_AFTER_USE_DAYS)
+    rows = library.with_definitions(library.get_available(organisation_id).filter(review_due_at__lte=cutoff))
+    return [
+        DueItem(
+            f"Read the playbook “{playbook.name}” again",
+            playbook.review_due_at,
+            definition.owner,
+            reverse("playbooks:playbook", args=[playbook.slug]),
+        )
+        for playbook, definition in rows
+        if playbook.review_due_at
+    ]
+
+
+def _get_start_approval_prompt(rollback: Rollback, person: Person | None, url: str) -> NextStep:
+    approval_request = rollback.question
+    prefetch_related_objects([approval_request], "seats", "votes")
+    until = approval_request.current_deadline
+    if approval_request.state == "open" and self_approval.needs_no_approvers(approval_request):
+        return NextStep(
+            "Ready to start",
+            f"Nobody else has to approve. {approval_request.requester.name} made the plan.",
+            "awaiting_approval",
+            "rollback",
+            url,
+            "Read it and start",
+            "undo-2",
+            until=until,
+        )
+    approval_count = sum(vote.decision == "approve" for vote in approval_request.votes.all())
+    summary = (
+        f"{approval_count} of {len(approval_request.seats.all())} approvals. {approval_request.requester.name} asked."
+    )
+    summary += " The vote is overdue, and still counts." if approval_request.is_overdue else ""
+    short_title = build_run_title(rollback, json.loads(bytes(rollback.plan.canonical))).short
+    permission = permissions.may_vote(person, approval_request, now=timezone.now()) if person else None
+    if permission:
+        return NextStep(
+            "Waiting for your approval",
+            summary,
+            "awaiting_approval",
+            "rollback",
+            url,
+            f"Review {short_title}",
+            "undo-2",
+            until=until,
+        )
+    return NextStep(
+        "Waiting for approval",
+        summary,
+        "awaiting_approval",
+        "rollback",
+        url,
+        f"See the {short_title}",
+        until=until,
+    )
+
+
+def get_outlook(incident: Incident) -> RecoveryForecast | None:
+    """Forecast when the latest rollback will have restored the service."""
+    rollback = _get_latest_run(incident)
+    if rollback is None or rollback.state in {"rejected", "expired", "cancelled", "failed", "superseded"}:
+        return None
+    steps = list(rollback.steps.all())
+    freeze_switch = FreezeSwitch.objects.get(environment_id=rollback.environment_id)
+    frozen = freeze_switch.frozen or bool(list_frozen_steps(rollback, steps, freeze_switch))
+    blocker = describe_blocker(steps, frozen=frozen, worker_count=count_live_workers())
+    recovery_at = estimate_recovery_at(rollback, steps, timezone.now(), blocker=blocker)
+    if rollback.approved_at:
+        marks = ({"at": rollback.approved_at, "label": "approved"},)
+    else:
+        marks = ({"at": rollback.proposed_at, "label": "asked"},)
+    sentence = ""
+    if rollback.state == "awaiting_approval":
+        sentence = (
+            f"If approved now, it usually takes {max(1, round(estimate_duration(steps).total_seconds() / 60))} min."
+        )
+    return RecoveryForecast(recovery_at, get_recovery_target_at(rollback), marks, sentence)
+
+
+def list_freezable_runs(organisation_id: Any) -> list[BlockedWork]:
+    """Return the organisation's rollbacks that a freeze can block, latest first. Two queries."""
+    rollbacks = Rollback.objects.filter(
+        organisation_id=organisation_id, state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
+    ).select_related("question", "environment__service", "plan")
+    return [
+        BlockedWork(
+            title=f"{rollback.reference} {rollback.question.title}",
+            text=FREEZE_MESSAGES[rollback.state],
+            url=reverse("rollbacks:detail", args=[rollback.pk]),
+            environment=rollback.environment,
+            auto_resumes=rollback.state in PROGRESSING_STATES,
+            connection_ids=get_pending_connection_ids(rollback, rollback.steps.all()),
+        )
+        for rollback in rollbacks.order_by("-proposed_at").prefetch_related("steps")
+    ]
+
+
+def get_erasure_blocker(person: Person) -> str:
+    """Explain which unfinished rollback prevents erasing this person and how to proceed, or return ""."""
+    runs = Rollback.objects.filter(
+        organisation_id=person.organisation_id, state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
+    )
+    for run in runs.select_related("question").order_by("-proposed_at"):
+        if run.requester_id == person.pk:
+            involvement = "proposed it"
+        elif run.question.votes.filter(person=person, withdrawn_at=None).exists():
+            involvement = "voted on it"
+        elif _plan_mentions(run, person):
+            involvement = "is named in its plan"
+        else:
+            continue
+        return (
+            f"{run.reference} is not over, and {person.name} {involvement}. Nothing was changed. "
+            "Let it end or cancel it "
+            "first. To end their access at once, deactivate them."
+        )
+    return ""
+
+
+def _plan_mentions(run: Rollback, person: Person) -> bool:
+    """Return True if erasing the person would change the run's plan."""
+    with connection.cursor() as cursor:
+        cursor.execute(PLAN_MENTIONS_PERSON_SQL, [run.plan_id, person.pk])
+        return bool(cursor.fetchone()[0])
+
+
+def _get_latest_run(incident: Incident) -> Rollback | None:
+    """Return the incident's latest run. A roll-forward counts only while it is unfinished."""
+    is_unfinished = Q(state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL])
+    runs = Rollback.objects.filter(Q(kind="rollback") | is_unfinished, incident=incident)
+    return (
+        runs.select_related(
+            "question__requester", "target", "service", "revision__playbook", "incident", "plan", "organisation"
+        )
+        .order_by("-proposed_at")
+        .first()
+    )

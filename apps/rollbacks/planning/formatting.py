@@ -1,0 +1,323 @@
+"""Formats a plan for display: its releases, impact, data loss, steps and undo options."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from typing import Any
+
+from apps.approvals.rules.slots import format_approvers
+from apps.deployments.connection_roles import NOTIFICATION_ROLES
+from apps.deployments.models import Deployment
+from apps.playbooks.documents.print_page import instructions_to_text
+from apps.providers import registry
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import schema_compatibility
+from apps.rollbacks.planning.title import DATA_ROLES, overwrites_data
+
+
+def build_version_box(deployment: Deployment | None, label: str, *, is_target: bool = False) -> dict[str, Any]:
+    """Return the `parts/_version_box.html` context for one side of from → to."""
+    if deployment is None:
+        return {"label": label, "version": "unknown", "note": "nothing is registered as live"}
+    context = {
+        "label": label,
+        "version": deployment.version,
+        "commit": deployment.commit[:12],
+        "who": deployment.author,
+        "when": deployment.deployed_at,
+        "deployment": deployment.reference,
+    }
+    if is_target and deployment.usable and deployment.checked_at:
+        context["checked"] = "can be served"
+    return context
+
+
+def build_impact_cells(plan: Mapping[str, Any], rollback: Rollback) -> list[dict[str, Any]]:
+    """Return the summary cells: who is affected, what data is lost, and the effect on the database."""
+    return [
+        {
+            "icon": "users",
+            "label": "Affected",
+            "fact": rollback.service.audience or "All users",
+            "text": f"{rollback.service.slug} · {rollback.environment.name}",
+        },
+        _build_data_loss_cell(plan["losses"]),
+        _build_database_cell(plan),
+    ]
+
+
+def _build_data_loss_cell(losses: list[str]) -> dict[str, Any]:
+    if not losses:
+        return {"icon": "shield-check", "label": "Data loss", "fact": "None", "text": "no step deletes data"}
+    fact, _, remainder = losses[0].partition(". ")
+    detail_text = f"and {len(losses) - 1} more, named below" if len(losses) > 1 else remainder
+    return {
+        "icon": "triangle-alert",
+        "label": "Data loss",
+        "fact": fact.rstrip("."),
+        "text": detail_text,
+        "tone": "person",
+    }
+
+
+def _build_database_cell(plan: Mapping[str, Any]) -> dict[str, Any]:
+    if any(overwrites_data(step) for step in plan["steps"]):
+        return {
+            "icon": "triangle-alert",
+            "label": "Data",
+            "fact": "Overwritten by this plan",
+            "text": "see “Cannot be undone” below",
+            "tone": "person",
+        }
+    schema_verdict = schema_compatibility.get_plan_verdict(plan)
+    data_positions = [step["position"] for step in plan["steps"] if _can_write_data(step)]
+    if schema_verdict and schema_verdict["migrations"]:
+        return _build_schema_cell(schema_verdict, bool(data_positions))
+    if data_positions:
+        text = f"by step {data_positions[0]}; the portal cannot see what it does there"
+        return {"icon": "database", "label": "Data", "fact": "May be changed", "text": text}
+    return {"icon": "database", "label": "Data", "fact": "Not changed", "text": "no step writes to a database"}
+
+
+UNRESTRICTED_ACTIONS = frozenset({"dispatch_workflow", "dispatch_unmarked", "request", "send", "set", "run"})
+NON_DATA_ROLES = NOTIFICATION_ROLES | {"flags", "cache"}
+
+
+def _can_write_data(spec: Mapping[str, Any]) -> bool:
+    """Return True if the step may write to a database: directly, or through a workflow, request or manual work."""
+    if spec["kind"] == "human":
+        return spec.get("risk", "safe") != "safe" or bool(spec.get("restores"))
+    if spec["kind"] != "action" or spec["risk"] == "safe" or spec["role"] in NON_DATA_ROLES:
+        return False
+    return spec["action"] in UNRESTRICTED_ACTIONS or (spec["role"] in DATA_ROLES and not spec.get("changes_release"))
+
+
+def _build_schema_cell(schema_verdict: Mapping[str, Any], writes_data: bool) -> dict[str, Any]:
+    """Summarise whether the older code is compatible with the current database schema."""
+    if not schema_verdict["met"]:
+        return {
+            "icon": "triangle-alert",
+            "label": "Database",
+            "fact": "The old version may not fit it",
+            "text": "a migration since then breaks it; see below",
+            "tone": "person",
+        }
+    count = len(schema_verdict["migrations"])
+    migrations_text = "1 migration since then" if count == 1 else f"{count} migrations since then"
+    is_compatible = schema_verdict["fit"] == schema_compatibility.Compatibility.SAFE
+    return {
+        "icon": "database",
+        "label": "Database",
+        "fact": "The old version fits it" if is_compatible and not writes_data else "Changed by this plan",
+        "text": f"{migrations_text}: {'nothing is removed' if is_compatible else 'the old version needs that step'}",
+    }
+
+
+def build_plan_row(spec: Mapping[str, Any], role_labels: Mapping[str, str]) -> dict[str, Any]:
+    """Return one row of the plan table that approvers review."""
+    return {
+        "position": spec["position"],
+        "name": spec["name"],
+        "detail": describe_step(spec),
+        "changes": spec.get("changes", ""),
+        "expect": spec.get("expect", ""),
+        "by": get_executor_name(spec),
+        "risk": spec.get("risk", "safe"),
+        "usual": spec["usual_seconds"],
+        "limit": spec["gives_up_seconds"],
+        "undo": spec.get("undo") or NO_UNDO_LABELS.get(spec["kind"], "Reads only"),
+        "first": format_step_approvers(spec, role_labels),
+        "final": is_irreversible(spec),
+        "on_failure": spec["on_failure"],
+    }
+
+
+NO_UNDO_LABELS = {"human": "Somebody's own work", "gate": "Nothing is sent"}
+
+
+def format_step_approvers(spec: Mapping[str, Any], role_labels: Mapping[str, str]) -> str:
+    """Return who must approve before the step starts, or "" if it needs no approval."""
+    return format_approvers(spec["approvals"], role_labels) if spec.get("approvals") else ""
+
+
+def as_sentence(text: str) -> str:
+    """Add a full stop to user input if needed, so that another sentence can follow it."""
+    text = text.strip()
+    return text if not text or text.endswith((".", "!", "?", "…")) else f"{text}."
+
+
+def get_executor_name(spec: Mapping[str, Any]) -> str:
+    """Return the name of the provider, or a label for a check, gate or manual step."""
+    if spec.get("provider"):
+        return registry.get_provider(spec["provider"]).name
+    return {"check": "Portal checks", "gate": "People"}.get(spec["kind"], "A person")
+
+
+def describe_step(spec: Mapping[str, Any]) -> str:
+    """Describe exactly what a step requests, in one line."""
+    if spec["kind"] == "check":
+        description = (
+            _describe_provider_check(spec["check"]) if spec.get("provider") else _describe_url_check(spec["check"])
+        )
+        hold_seconds = spec.get("holds_seconds")
+        return (
+            f"{description}, and go on so for {format_duration(timedelta(seconds=hold_seconds))}"
+            if hold_seconds
+            else description
+        )
+    if spec["kind"] == "human":
+        return instructions_to_text(spec["instructions"])
+    if spec["kind"] == "gate":
+        return "The run waits for their approval"
+    if preview := spec.get("preview"):
+        preview_fields = {name: value for name, value in preview.items() if value}
+        return " · ".join(
+            f"“{value}”" if len(str(value)) > 20 else f"{name} {value}" for name, value in preview_fields.items()
+        )
+    return " · ".join(f"{name} {_format_parameter(value)}" for name, value in spec["parameters"].items())
+
+
+def _describe_url_check(check: Mapping[str, Any]) -> str:
+    threshold_text = f"no more than {check['failing_percent']:g} % may fail" if "failing_percent" in check else ""
+    if not (url := check.get("path") or check.get("url")):
+        return f"GET the public address again and again: {threshold_text}"
+    expected_status = check.get("status", "with success")
+    description = f"{check.get('method', 'GET')} {url} must answer {expected_status}"
+    return f"{description}; of all requests {threshold_text}" if threshold_text else description
+
+
+def _describe_provider_check(check: Mapping[str, Any]) -> str:
+    """Describe a provider check: "Failed requests over 5 min, below 1 %", "Health · part api"."""
+    parameters = dict(check["parameters"])
+    window_text = f" over {parameters.pop('window_minutes')} min" if "window_minutes" in parameters else ""
+    thresholds = [
+        f"{bound} {parameters.pop(bound)} {check['unit']}"
+        for bound in ("below", "above")
+        if parameters.get(bound) is not None
+    ]
+    summary = ", ".join([f"{check['title']}{window_text}", *thresholds])
+    return " · ".join(
+        [summary, *(f"{name.replace('_', ' ')} {_format_parameter(value)}" for name, value in parameters.items())]
+    )
+
+
+def _format_parameter(value: Any) -> str:
+    if isinstance(value, Mapping):
+        return ", ".join(
+            f"{name.replace('_', ' ')} {_format_parameter(nested_value)}" for name, nested_value in value.items()
+        )
+    return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
+
+
+def list_exit_options(plan: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Describe until when the change can be cancelled and undone, and what happens on failure."""
+    irreversible_steps = [step for step in plan["steps"] if is_irreversible(step)]
+    lines = []
+    if irreversible_steps:
+        lines.append(
+            _build_exit_option(
+                "pause", f"Before step {irreversible_steps[0]['position']}", "you can cancel and undo completed steps."
+            )
+        )
+        lines += [
+            _build_exit_option("lock", f"From step {step['position']} on", _describe_irreversible_step(step))
+            for step in irreversible_steps
+        ]
+        lines += [
+            _build_exit_option("lock", f"Step {step['position']}", _describe_uninterruptible(step))
+            for step in irreversible_steps
+            if _is_uninterruptible(step)
+        ]
+    else:
+        text = "you can cancel. The current step finishes first, and completed steps can be undone."
+        lines.append(_build_exit_option("pause", "At any time", text))
+    failure_text = "the run stops there, and you decide what to do next."
+    lines.append(_build_exit_option("circle-x", "If a step fails", failure_text))
+    for step in plan["steps"]:
+        if toggle_name := step.get("turns_off"):
+            cleanup_text = (
+                f"step {step['position']} turns “{toggle_name}” off again, also after a failure or when you cancel."
+            )
+            lines.append(_build_exit_option("zap", "Whatever happens", cleanup_text))
+    return lines
+
+
+def build_stage_rows(plan: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the plan's follow-up stages and their checks. Times are in seconds from the end of the run."""
+    return [
+        {
+            "title": stage["title"],
+            "from": stage["from_minutes"] * 60,
+            "until": stage["until_minutes"] * 60,
+            "checks": ", ".join(check["name"] for check in stage["checks"]),
+        }
+        for stage in plan.get("verification", [])
+    ]
+
+
+def is_irreversible(spec: Mapping[str, Any]) -> bool:
+    """Return True if the plan step is destructive or declares a loss."""
+    return spec.get("risk") == "destructive" or bool(list_step_losses(spec))
+
+
+def list_step_losses(spec: Mapping[str, Any]) -> list[str]:
+    """Return the losses that approvers accept for a step. A destructive preview replaces the generic text."""
+    previewed = [preview["loses"] for preview in spec.get("airlock", {}).values()]
+    generic_losses = [str(spec["lost"])] if spec.get("lost") and not previewed else []
+    return list(dict.fromkeys([*spec.get("losses", []), *previewed, *generic_losses]))
+
+
+def list_destructive_previews(plan: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the display context of each destructive part's preview."""
+    return [
+        {
+            **preview,
+            "position": spec["position"],
+            "name": f"{spec['name']}, {part}" if part else spec["name"],
+            "by": get_executor_name(spec),
+            "from": _format_timestamp(preview["lost_from"]),
+            "until": _format_timestamp(preview["lost_until"]),
+            "window": _get_loss_window_seconds(preview),
+            "interruptible": spec["interruptible"],
+            "support": registry.get_provider(spec["provider"]).support,
+        }
+        for spec in plan["steps"]
+        for part, preview in sorted(spec.get("airlock", {}).items())
+    ]
+
+
+def _format_timestamp(iso_timestamp: str | None) -> str:
+    return f"{datetime.fromisoformat(iso_timestamp):%d %b %Y, %H:%M:%S} UTC" if iso_timestamp else ""
+
+
+def _get_loss_window_seconds(preview: Mapping[str, Any]) -> float | None:
+    """Return the length of the data loss window, or None unless both ends are known."""
+    if not (preview["lost_from"] and preview["lost_until"]):
+        return None
+    return (
+        datetime.fromisoformat(preview["lost_until"]) - datetime.fromisoformat(preview["lost_from"])
+    ).total_seconds()
+
+
+def _describe_irreversible_step(spec: Mapping[str, Any]) -> str:
+    losses_text = " ".join(as_sentence(loss) for loss in list_step_losses(spec)) or "What it deletes stays deleted."
+    return f"this cannot be undone: {losses_text} You can still roll forward."
+
+
+def _is_uninterruptible(spec: Mapping[str, Any]) -> bool:
+    return not spec.get("interruptible", True)
+
+
+def _describe_uninterruptible(spec: Mapping[str, Any]) -> str:
+    return f"once sent, it runs at {get_executor_name(spec)} to its end; pausing or cancelling waits for it."
+
+
+def _build_exit_option(icon: str, fact: str, text: str) -> dict[str, str]:
+    return {"icon": icon, "fact": fact, "text": text}
+
+
+def format_duration(duration: timedelta) -> str:
+    """Format a duration for use in a sentence: "9 min", "40 s"."""
+    seconds = round(duration.total_seconds())
+    return f"{seconds // 60} min" if seconds >= 60 else f"{seconds} s"

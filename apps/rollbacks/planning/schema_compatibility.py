@@ -1,0 +1,268 @@
+"""Determines whether the target's older code can run on the current database schema.
+
+A rollback reverts the code of several releases while their migrations remain, so each migration is assessed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, replace
+from enum import StrEnum
+from typing import Any
+
+from django.db.models import Q
+
+from apps.approvals.rules.slots import join_names
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition.approval_rule import is_restore
+from apps.playbooks.definition.catalogue import get_installed_catalogue
+from apps.playbooks.definition.playbook import ActionStep, Definition
+from apps.playbooks.definition.vocabulary import OnFailure, PlaybookKind
+from apps.playbooks.documents.placeholders import escape_braces
+
+ADDITIVE = "additive"
+
+# Plans stored without a "schema" key show a newer migration only by this sentence. Stored plans are immutable, so the
+# constant must keep this wording even if the planner's changes.
+LEGACY_SCHEMA_NOTE = "The database stays"
+
+
+class Compatibility(StrEnum):
+    """Whether older code is compatible: yes, only after a database step, or not at all."""
+
+    SAFE = "safe"
+    NEEDS_STEP = "needs_database_step"
+    BLOCKED = "blocked"
+
+
+@dataclass(frozen=True)
+class AppliedMigration:
+    """A migration applied since the target, with the release that introduced it."""
+
+    id: str
+    version: str
+    kind: str
+    reversible: bool
+    down: str = ""
+
+    @property
+    def fit(self) -> Compatibility:
+        """Whether code from before this migration can run with it."""
+        if self.kind == ADDITIVE:
+            return Compatibility.SAFE
+        return Compatibility.NEEDS_STEP if self.reversible else Compatibility.BLOCKED
+
+    @property
+    def because(self) -> str:
+        """The explanation, as a sentence without its subject."""
+        if self.fit == Compatibility.SAFE:
+            return "only adds, so older code does not notice it"
+        if self.fit == Compatibility.NEEDS_STEP:
+            return "removes or changes what older code reads, and can be undone"
+        return "removes or changes what older code reads, and cannot be undone: write one that compensates for it"
+
+
+@dataclass(frozen=True)
+class SchemaVerdict:
+    """The compatibility of one target. `steps` are the positions of the steps that change the database."""
+
+    target: str
+    migrations: tuple[AppliedMigration, ...] = ()
+    steps: tuple[int, ...] = ()
+
+    @property
+    def compatibility(self) -> Compatibility:
+        """The worst compatibility among the migrations."""
+        levels = {migration.fit for migration in self.migrations}
+        return next(
+            (level for level in (Compatibility.BLOCKED, Compatibility.NEEDS_STEP) if level in levels),
+            Compatibility.SAFE,
+        )
+
+    @property
+    def is_satisfied(self) -> bool:
+        """Whether the older code will run: it is compatible, or the plan also changes the database."""
+        return self.compatibility == Compatibility.SAFE or bool(self.steps)
+
+    @property
+    def because(self) -> str:
+        """The verdict in one or two sentences."""
+        if not self.migrations:
+            return f"No migration has run since {self.target}, so it fits today's database."
+        if self.compatibility == Compatibility.SAFE:
+            count = len(self.migrations)
+            explanation = (
+                "The migration since then only adds" if count == 1 else f"All {count} migrations since then only add"
+            )
+            return f"{self.target} fits today's database. {explanation}."
+        if self.steps:
+            plural, steps_text = len(self.steps) > 1, join_names([str(step) for step in self.steps], "and")
+            change = (
+                f"step{'s' if plural else ''} {steps_text} of this plan change{'' if plural else 's'} the database as "
+                "well"
+            )
+            return f"{self.target} does not fit {self._format_breaking_migrations()}; {change}."
+        if self.compatibility == Compatibility.NEEDS_STEP:
+            return (
+                f"{self.target} does not fit {self._format_breaking_migrations()}. It can be undone, "
+                "but no step of this plan does that."
+            )
+        return (
+            f"{self.target} does not fit {self._format_breaking_migrations()}, and that cannot be undone. "
+            "Write a migration that "
+            "compensates for it, or choose a playbook that restores the database."
+        )
+
+    @property
+    def loss(self) -> str:
+        """The risk that approvers must explicitly accept if the older code may not run, otherwise ""."""
+        return (
+            ""
+            if self.is_satisfied
+            else f"{self.target} may fail on today's database, which stays on {self._format_breaking_migrations()}"
+        )
+
+    def _format_breaking_migrations(self) -> str:
+        breaking_ids = [migration.id for migration in self.migrations if migration.fit != Compatibility.SAFE]
+        labels = breaking_ids[:3] + ([f"{len(breaking_ids) - 3} more"] if len(breaking_ids) > 3 else [])
+        return f"migration{'' if len(breaking_ids) == 1 else 's'} {join_names(labels, 'and')}"
+
+    def as_json(self) -> dict[str, Any]:
+        """Serialize the verdict for the plan and the API."""
+        return {
+            "fit": str(self.compatibility),
+            "met": self.is_satisfied,
+            "because": self.because,
+            "steps": list(self.steps),
+            "migrations": [
+                {**asdict(migration), "fit": str(migration.fit), "because": migration.because}
+                for migration in self.migrations
+            ],
+        }
+
+
+def get_plan_verdict(plan: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the verdict of an approved plan, or None for a roll-forward or an older plan that has none."""
+    if "schema" in plan:
+        return dict(plan["schema"])
+    if plan["kind"] != "rollback" or any(line.startswith(LEGACY_SCHEMA_NOTE) for line in plan["stays"]):
+        return None
+    return SchemaVerdict(plan["target"]["version"]).as_json()
+
+
+def list_migrations_since(target: Deployment, live: Deployment | None) -> tuple[AppliedMigration, ...]:
+    """Return the applied migrations that the target does not have, latest first. One query.
+
+    This includes releases newer than the live one that were rolled back earlier, since their migrations remain.
+    """
+    return _collect_migrations(_list_releases_with_migrations(target, live), target)
+
+
+def map_migrations_since(
+    targets: Sequence[Deployment], live: Deployment | None
+) -> dict[Any, tuple[AppliedMigration, ...]]:
+    """Like `list_migrations_since` for several targets of one environment, keyed by primary key. One query."""
+    if not targets:
+        return {}
+    oldest = min(targets, key=lambda deployment: deployment.deployed_at)
+    releases = _list_releases_with_migrations(oldest, live)
+    return {
+        target.pk: _collect_migrations(
+            (release for release in releases if release.deployed_at > target.deployed_at), target
+        )
+        for target in targets
+    }
+
+
+def find_database_steps(steps: Iterable[Mapping[str, Any]]) -> tuple[int, ...]:
+    """Return the positions of the planned steps that change or restore the database."""
+    return tuple(
+        step["position"]
+        for step in steps
+        if step["kind"] == "action" and is_restore(step["role"], step["action"], step["risk"])
+    )
+
+
+def predict_database_steps(definition: Definition) -> tuple[int, ...]:
+    """Like `find_database_steps` for an unplanned playbook, based on what its steps can do."""
+    return tuple(
+        position
+        for position, step in enumerate(definition.steps, start=1)
+        if isinstance(step, ActionStep)
+        and any(
+            is_restore(step.role, step.action, str(offer.action.risk))
+            for offer in get_installed_catalogue().get_actions(step.use)
+        )
+    )
+
+
+def _list_releases_with_migrations(target: Deployment, live: Deployment | None) -> list[Deployment]:
+    if live is None:
+        return []
+    later_releases = Deployment.objects.filter(environment_id=target.environment_id, deployed_at__gt=target.deployed_at)
+    was_live = Q(deployed_at__lte=live.deployed_at) | Q(served_at__isnull=False)
+    return list(later_releases.filter(was_live).exclude(migrations=[]).order_by("-deployed_at", "-pk"))
+
+
+def _collect_migrations(releases: Iterable[Deployment], target: Deployment) -> tuple[AppliedMigration, ...]:
+    """Return each migration once, attributed to the first release that had it. The target's own are excluded."""
+    target_migration_ids, migrations_by_id = {migration["id"] for migration in target.migrations}, {}
+    for release in releases:
+        for migration in reversed(release.migrations):
+            migrations_by_id[migration["id"]] = AppliedMigration(
+                migration["id"], release.version, migration["kind"], migration["reversible"], migration.get("down", "")
+            )
+    return tuple(migration for migration in migrations_by_id.values() if migration.id not in target_migration_ids)
+
+
+CREATE_ISSUE_ACTION = "tracker.create_issue"
+
+
+ISSUE_STEP_NAME = "Track the compensating migration"
+
+
+def add_tracking_issue_step(
+    definition: Definition, environment: Environment, migrations: Sequence[AppliedMigration]
+) -> Definition:
+    """Append a step that opens an issue for the compensating migration, if one is needed and can be opened."""
+    breaking = [migration for migration in migrations if migration.fit != Compatibility.SAFE]
+    has_issue_step = any(isinstance(step, ActionStep) and step.use == CREATE_ISSUE_ACTION for step in definition.steps)
+    if definition.kind != PlaybookKind.ROLLBACK or not breaking or has_issue_step or predict_database_steps(definition):
+        return definition
+    return (
+        replace(definition, steps=(*definition.steps, _build_issue_step(breaking)))
+        if _can_create_issue(environment)
+        else definition
+    )
+
+
+def _can_create_issue(environment: Environment) -> bool:
+    role = CREATE_ISSUE_ACTION.partition(".")[0]
+    binding = environment.connections.filter(role=role).select_related("connection").first()
+    return binding is not None and any(
+        offer.provider == binding.connection.provider
+        for offer in get_installed_catalogue().get_actions(CREATE_ISSUE_ACTION)
+    )
+
+
+def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:
+    role, _, action = CREATE_ISSUE_ACTION.partition(".")
+    lines = [
+        (
+            f"- {migration.id} of {migration.version} "
+            f"{migration.because}.{f' To undo it: {migration.down}' if migration.down else ''}"
+        )
+        for migration in breaking
+    ]
+    description = escape_braces("\n".join(["The code went back, and the database did not:", *lines]))
+    return ActionStep(
+        name=ISSUE_STEP_NAME,
+        on_failure=OnFailure.CONTINUE,
+        role=role,
+        action=action,
+        parameters={
+            "title": "Compensate the migrations that {target.version} does not fit",
+            "description": f"{description}\n\n{{incident.title}}. {{incident.url}}",
+            "priority": "urgent",
+        },
+    )

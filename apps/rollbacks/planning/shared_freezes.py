@@ -1,0 +1,57 @@
+"""Finds steps that are blocked because they change an account that is frozen through another environment."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from apps.deployments.freezes.shared_accounts import SharedAccountBlock, find_blocks_in_environment
+from apps.deployments.models import FreezeSwitch
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning.approved_plan import load_planned_steps
+
+
+@dataclass(frozen=True)
+class FrozenStep:
+    """A step that is not sent while `hold` is active."""
+
+    position: int
+    hold: SharedAccountBlock
+
+    @property
+    def reason(self) -> str:
+        """A sentence naming the blocked step and the cause."""
+        return f"Step {self.position} waits: {self.hold.reason}"
+
+
+def list_frozen_steps(rollback: Rollback, steps: Iterable[Step], freeze_switch: FreezeSwitch) -> list[FrozenStep]:
+    """Return the first unfinished frozen step, once per freeze that blocks it. No query if nothing is frozen."""
+    frozen_connection_ids = set(freeze_switch.held)
+    if not frozen_connection_ids:
+        return []
+    planned_steps = load_planned_steps(rollback)
+    remaining_positions = sorted(step.position for step in steps if not step.is_finished)
+    position = next(
+        (
+            candidate
+            for candidate in remaining_positions
+            if planned_steps[candidate].mutating_connection_id in frozen_connection_ids
+        ),
+        None,
+    )
+    if position is None:
+        return []
+    return [
+        FrozenStep(position, shared_hold)
+        for shared_hold in find_blocks_in_environment(
+            rollback.environment, [planned_steps[position].mutating_connection_id]
+        )
+    ]
+
+
+def get_pending_connection_ids(rollback: Rollback, steps: Iterable[Step]) -> frozenset[str]:
+    """Return the IDs of the connections through which the run has yet to make changes."""
+    planned_steps = load_planned_steps(rollback)
+    return frozenset(planned_steps[step.position].mutating_connection_id for step in steps if not step.is_finished) - {
+        ""
+    }

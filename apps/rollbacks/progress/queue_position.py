@@ -1,0 +1,34 @@
+"""Finds the run that a rollback would have to wait for, its expected end, and whether it can be superseded."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+from apps.rollbacks.environment_queue import is_only_monitoring, list_runs_ahead
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.progress.forecast import estimate_recovery_at
+
+
+@dataclass(frozen=True)
+class RunAhead:
+    """The run that is ahead in the queue. `ends_at` is None if unknown. A run that only monitors is superseded."""
+
+    rollback: Rollback
+    ends_at: datetime | None
+    can_be_superseded: bool
+
+    def as_json(self) -> dict[str, Any]:
+        return {"reference": self.rollback.reference, "ends_at": self.ends_at, "gives_way": self.can_be_superseded}
+
+
+def find_run_ahead(rollback: Rollback, now: datetime) -> RunAhead | None:
+    """Return the run ahead of a rollback that has not started, or None. One query if there is none."""
+    if rollback.state not in {"awaiting_approval", "queued"}:
+        return None
+    candidates = [(is_only_monitoring(run), run) for run in list_runs_ahead(rollback)]
+    if not candidates:
+        return None
+    can_be_superseded, run = min(candidates, key=lambda candidate: candidate[0])
+    return RunAhead(run, estimate_recovery_at(run, run.steps.all(), now, blocker=""), can_be_superseded)

@@ -1,0 +1,67 @@
+"""Withdraws step approval requests that became obsolete because the step or its run has moved on.
+
+Operator actions withdraw a step's requests immediately; `withdraw_obsolete` handles changes made by the engine.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from django.db.models import QuerySet
+
+from apps.approvals.models import Question
+from apps.approvals.requests import lifecycle
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.planning import approval_rules
+from apps.rollbacks.states import FINAL_STATES, STEP_TRANSITIONS, RollbackState
+from apps.timeline.audit_log import SYSTEM
+
+SKIP_KIND, ADOPT_KIND, RETRY_KIND = "rollback.skip", "rollback.adopt", "rollback.retry"
+RESUME_KIND = "rollback.resume"  # its subject is the paused run's next step
+STEP_REQUEST_KINDS = (SKIP_KIND, ADOPT_KIND, RETRY_KIND, RESUME_KIND, *approval_rules.STEP_APPROVAL_KINDS)
+FINAL_STEP_STATES = frozenset(state for state, next_states in STEP_TRANSITIONS.items() if not next_states)
+ENDING_RUN_STATES = FINAL_STATES | {RollbackState.CANCELLING}
+
+
+def get_open_requests(step_ids: Iterable[Any]) -> QuerySet[Question]:
+    """Return the open approval requests for these steps."""
+    open_requests = Question.objects.filter(kind__in=STEP_REQUEST_KINDS, state="open", subject_kind="step")
+    return open_requests.filter(subject_id__in=[str(pk) for pk in step_ids]).order_by("pk")
+
+
+def lock_open_requests(rollback: Rollback, position: int | None = None) -> list[Question]:
+    """Lock and return the open approval requests of a run, or of one of its steps.
+
+    Call this before locking the rollback. Voting locks the request first, so the opposite order could deadlock.
+    """
+    steps = Step.objects.filter(rollback_id=rollback.pk)
+    if position is not None:
+        steps = steps.filter(position=position)
+    return list(get_open_requests(steps.values_list("pk", flat=True)).select_for_update())
+
+
+def withdraw(approval_requests: Iterable[Question], *, by: Any, reason: str) -> None:
+    """Void the approval requests and their votes."""
+    for approval_request in approval_requests:
+        lifecycle.void(approval_request, by=by, reason=reason)
+
+
+def withdraw_obsolete() -> int:
+    """Withdraw open requests whose step is final or whose run has ended. Idempotent; returns the step count."""
+    open_requests = Question.objects.filter(kind__in=STEP_REQUEST_KINDS, state="open").values_list("pk", "subject_id")
+    request_ids_by_step = {subject_id: pk for pk, subject_id in open_requests}
+    steps = Step.objects.filter(pk__in=request_ids_by_step).select_related("rollback")
+    reasons = {step: _get_withdrawal_reason(step) for step in steps}
+    obsolete = [(step, reason) for step, reason in reasons.items() if reason]
+    for step, reason in obsolete:
+        withdraw(get_open_requests([step.pk]), by=SYSTEM, reason=reason)
+    return len(obsolete)
+
+
+def _get_withdrawal_reason(step: Step) -> str:
+    if step.rollback.state in ENDING_RUN_STATES:
+        return f"{step.rollback.reference} is {step.rollback.get_state_display().lower()}"
+    if step.state in FINAL_STEP_STATES:
+        return f"step {step.position} is {step.get_state_display().lower()}"
+    return ""

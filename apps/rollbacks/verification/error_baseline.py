@@ -1,0 +1,51 @@
+"""Separates errors left by a rollback from pre-existing ones, which also occurred before the bad release."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.db.models import Sum
+
+from apps.checks.http import MIN_SAMPLE_SIZE, CheckResult, run_check
+from apps.rollbacks.models import Rollback
+
+BASELINE_WINDOW = timedelta(minutes=15)  # just before the bad release
+NOISE_FACTOR = 1.5  # small samples give varying error rates
+
+
+def run_url_check(run: Rollback, check: Mapping[str, Any]) -> CheckResult:
+    """Run a URL check, tolerating an error rate that was already present before the release.
+
+    The baseline comes only from the external probe's rounds at that time. Without any, the threshold applies unchanged.
+    """
+    check_result, threshold = run_check(run.environment, check), check.get("failing_percent")
+    release = run.previous if run.kind == "rollback" else None
+    if check_result.ok or check_result.failing_percent is None or threshold is None or release is None:
+        return check_result
+    released_at = release.served_at or release.deployed_at
+    baseline_percent = _get_baseline_error_rate(run, released_at)
+    if (
+        baseline_percent is None
+        or baseline_percent <= threshold
+        or check_result.failing_percent > baseline_percent * NOISE_FACTOR
+    ):
+        return check_result
+    explanation = (
+        f"Before {release.version} went live {baseline_percent:.3g} % failed as well, "
+        "so these errors have another cause, which "
+        "this rollback does not cure."
+    )
+    return replace(
+        check_result, ok=True, message=f"{check_result.message} {explanation}", readings=(("done", explanation),)
+    )
+
+
+def _get_baseline_error_rate(run: Rollback, released_at: datetime) -> float | None:
+    """Return the error rate in percent just before the release, or None if the sample is too small."""
+    rounds = run.environment.probe_rounds.filter(at__gte=released_at - BASELINE_WINDOW, at__lt=released_at)
+    totals = rounds.aggregate(failures=Sum("failures"), requests=Sum("requests"))
+    request_count = totals["requests"] or 0
+    return 100.0 * totals["failures"] / request_count if request_count >= MIN_SAMPLE_SIZE else None

@@ -1,0 +1,181 @@
+"""HTTP client for a remote portal's REST API, with retries and error handling."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import os
+import socket
+import time
+import urllib.error
+import urllib.request
+import uuid
+from collections.abc import Iterator
+from typing import Any
+from urllib.parse import quote, urlencode, urlsplit
+
+from rollback_portal.distribution import VERSION, format_command
+
+REQUEST_TIMEOUT_SECONDS = 60.0  # a proposal queries the providers first
+STREAM_TIMEOUT_SECONDS = 12.0  # the server sends a heartbeat every 4 s
+RETRY_DELAYS_SECONDS = (1.0, 3.0)  # the idempotency key makes retries safe
+
+
+class ClientError(Exception):
+    """An error that the user can act on. The message is shown as it is."""
+
+
+class UsageError(ClientError):
+    """The command line or environment is incomplete or invalid."""
+
+
+class UnavailableError(ClientError):
+    """The server did not respond, or is not a portal. The request may still have arrived."""
+
+    def __init__(self, message: str, *, may_have_arrived: bool = True) -> None:
+        super().__init__(message)
+        self.may_have_arrived = may_have_arrived
+
+
+class RejectedError(ClientError):
+    """The portal rejected the request. `problem` is the error document with `code`, `status` and `detail`."""
+
+    def __init__(self, problem: dict[str, Any], advice: str = "") -> None:
+        super().__init__(f"{problem['detail']} {advice}".strip())
+        self.problem = problem
+        self.code = str(problem.get("code", ""))
+
+
+class _NoRedirectHandler(urllib.request.HTTPRedirectHandler):
+    """Never follows redirects, so the token is sent only to the configured URL."""
+
+    def redirect_request(self, *_: Any) -> None:
+        """Return None, which makes urllib raise HTTPError."""
+
+
+class PortalClient:
+    """A client for one portal, authenticated with one token."""
+
+    def __init__(self, url: str, token: str) -> None:
+        self.url, self._token = url.rstrip("/"), token
+        self._opener = urllib.request.build_opener(_NoRedirectHandler)
+
+    def get(self, path: str, **query: Any) -> Any:
+        """Return the JSON at `path`. Raises RejectedError or UnavailableError."""
+        params = {name: value for name, value in query.items() if value is not None}
+        return self._request_json("GET", f"{path}?{urlencode(params)}" if params else path)
+
+    def paginate(self, path: str, **query: Any) -> Iterator[Any]:
+        """Yield every item of a list endpoint, page by page."""
+        cursor = None
+        while True:
+            page = self.get(path, limit=200, after=cursor, **query)
+            yield from page["items"]
+            cursor = page["next"]
+            if not cursor:
+                return
+
+    def post(self, path: str, body: dict[str, Any]) -> Any:
+        """POST a request and return the response. Retries with the same idempotency key if none arrives."""
+        payload = {name: value for name, value in body.items() if value not in (None, "", [], {})}
+        idempotency_key = str(uuid.uuid4())
+        for delay in RETRY_DELAYS_SECONDS:
+            try:
+                return self._request_json("POST", path, payload, idempotency_key)
+            except UnavailableError:
+                time.sleep(delay)
+            except RejectedError as rejection:
+                if rejection.code != "in_flight":
+                    raise
+                time.sleep(delay)
+        try:
+            return self._request_json("POST", path, payload, idempotency_key)
+        except UnavailableError as error:
+            advice = (
+                "It may have been done: look before you repeat it."
+                if error.may_have_arrived
+                else "Nothing was changed."
+            )
+            raise UnavailableError(f"{error} {advice}") from None
+
+    def stream(self, path: str, after: int) -> Iterator[dict[str, Any] | None]:
+        """Yield each event as it arrives, and None for a heartbeat. Raises UnavailableError when the stream ends."""
+        request = self._build_request("GET", path, headers={"Last-Event-ID": str(after), "Accept": "text/event-stream"})
+        with self._open(request, STREAM_TIMEOUT_SECONDS) as response:
+            try:
+                for line in response:
+                    if line.startswith(b"data: {}"):
+                        yield None
+                    elif line.startswith(b"data: "):
+                        yield json.loads(line.removeprefix(b"data: "))
+            except (OSError, http.client.HTTPException, ValueError) as error:
+                raise UnavailableError(f"The stream of {self.url} broke off ({error}).") from None
+        raise UnavailableError(f"{self.url} has ended the stream.")
+
+    def _request_json(self, method: str, path: str, body: Any = None, idempotency_key: str = "") -> Any:
+        headers = {"Content-Type": "application/json", "Idempotency-Key": idempotency_key} if idempotency_key else {}
+        encoded_body = json.dumps(body).encode() if idempotency_key else None
+        with self._open(self._build_request(method, path, headers, encoded_body), REQUEST_TIMEOUT_SECONDS) as response:
+            try:
+                return json.load(response)
+            except (OSError, http.client.HTTPException, ValueError):
+                raise UnavailableError(
+                    f"{self.url} does not answer like a Rollback Portal. Is PORTAL_URL right?"
+                ) from None
+
+    def _build_request(
+        self, method: str, path: str, headers: dict[str, str], data: bytes | None = None
+    ) -> urllib.request.Request:
+        base_headers = {"Authorization": f"Bearer {self._token}", "User-Agent": f"rollback-portal/{VERSION}"}
+        # The URL's scheme was validated as http or https.
+        return urllib.request.Request(  # noqa: S310
+            f"{self.url}/api/v1{quote(path, safe='/?&=%+')}", data, {**base_headers, **headers}, method=method
+        )
+
+    def _open(self, request: urllib.request.Request, timeout: float) -> Any:
+        try:
+            return self._opener.open(request, timeout=timeout)
+        except urllib.error.HTTPError as error:
+            with error:
+                raise self._convert_http_error(error) from None
+        except (OSError, http.client.HTTPException) as error:
+            reason = getattr(error, "reason", error)
+            raise UnavailableError(
+                f"{self.url} does not answer ({reason}). Is the network there, "
+                "and PORTAL_URL right? On the portal's own "
+                f"machine `{format_command('portal doctor')}` says what is wrong.",
+                may_have_arrived=not isinstance(reason, ConnectionRefusedError | socket.gaierror),
+            ) from None
+
+    def _convert_http_error(self, error: urllib.error.HTTPError) -> ClientError:
+        if 300 <= error.code < 400:
+            return UsageError(f"{self.url} leads to {error.headers.get('Location')}. Set PORTAL_URL to where it leads.")
+        try:
+            problem = json.load(error)
+            problem["detail"]
+        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+            return UnavailableError(
+                f"{self.url} answers {error.code} {error.reason}, and not as a Rollback Portal does."
+            )
+        if error.code >= 500:
+            return UnavailableError(str(problem["detail"]))
+        token_advice = f"Make a token on {self.url}/profile/ and set PORTAL_TOKEN."
+        return RejectedError(
+            problem, token_advice if problem.get("code") in {"unauthenticated", "scope_missing"} else ""
+        )
+
+
+def from_environment() -> PortalClient:
+    """Build a client from PORTAL_URL and PORTAL_TOKEN. Raises UsageError if either is missing or invalid."""
+    url, token = os.environ.get("PORTAL_URL", "").strip(), os.environ.get("PORTAL_TOKEN", "").strip()
+    if not url or not token:
+        missing = " and ".join(name for name, value in (("PORTAL_URL", url), ("PORTAL_TOKEN", token)) if not value)
+        raise UsageError(
+            f"Set {missing}. PORTAL_URL is the address of your portal, such as https://portal.example.com; a token is "
+            "made on your profile page there."
+        )
+    if urlsplit(url).scheme not in {"http", "https"} or not urlsplit(url).hostname:
+        raise UsageError(f"PORTAL_URL is {url}. It must look like https://portal.example.com.")
+    if not (token.isascii() and token.isprintable()):
+        raise UsageError("PORTAL_TOKEN is no token: it has characters that no token has. Copy it again.")
+    return PortalClient(url, token)

@@ -1,0 +1,70 @@
+"""Resolves the service, environment, incident or rollback that a command names, or the only one there is."""
+
+from __future__ import annotations
+
+from typing import Any
+from urllib.parse import quote
+
+from rollback_portal.client.api_client import PortalClient, UsageError
+from rollback_portal.client.terminal import choose
+from rollback_portal.distribution import format_command
+
+ACTIVE = "active"
+
+
+def resolve_environment(portal: PortalClient, service: str | None, environment: str | None) -> tuple[str, str]:
+    """Return a service slug and an environment name. Raises UsageError if the choice is ambiguous."""
+    if service and environment:
+        return service, environment
+    all_services = list(portal.paginate("/services"))
+    services = [candidate for candidate in all_services if service in (None, candidate["slug"])]
+    chosen_service = choose(
+        "service",
+        services,
+        lambda candidate: f"{candidate['slug']}  {candidate['name']}",
+        "Say which service: --service SLUG.",
+    )
+    environments = [
+        candidate for candidate in chosen_service["environments"] if environment in (None, candidate["name"])
+    ]
+    # Prefer production, the most likely target during an incident.
+    environments = [candidate for candidate in environments if candidate["kind"] == "production"] or environments
+    chosen_environment = choose(
+        "environment", environments, lambda candidate: candidate["name"], "Say which environment: --environment NAME."
+    )
+    return chosen_service["slug"], chosen_environment["name"]
+
+
+def resolve_incident(portal: PortalClient, reference: str | None) -> dict[str, Any]:
+    """Return the incident with this reference or id, or the only open one if none is given."""
+    if reference is None:
+        return choose(
+            "incident",
+            list(portal.paginate("/incidents", state=ACTIVE)),
+            format_incident,
+            "Say which incident, such as INC-12.",
+        )
+    return _get_by_reference(portal, "/incidents", reference)
+
+
+def resolve_rollback(portal: PortalClient, reference: str) -> dict[str, Any]:
+    """Return the rollback with this reference or id, including its steps."""
+    rollback: dict[str, Any] = portal.get(f"/rollbacks/{_get_by_reference(portal, '/rollbacks', reference)['id']}")
+    return rollback
+
+
+def format_incident(incident: dict[str, Any]) -> str:
+    """Format an incident as one line."""
+    return f"{incident['reference']}  {incident['severity']}  {incident['title']}"
+
+
+def _get_by_reference(portal: PortalClient, path: str, reference: str) -> dict[str, Any]:
+    if "-" in reference and reference.rpartition("-")[2].isdecimal() and len(reference) < 20:
+        for candidate in portal.paginate(path):
+            if candidate["reference"].casefold() == reference.casefold():
+                return dict(candidate)
+        raise UsageError(
+            f"There is no {reference} that you may see. `{format_command('portal incidents --all')}` lists incidents."
+        )
+    resource: dict[str, Any] = portal.get(f"{path}/{quote(reference, safe='')}")
+    return resource

@@ -1,0 +1,27 @@
+"""Privileges of the application's database role: read and write rows, but only append to the audit log."""
+
+from __future__ import annotations
+
+from django.db import connections, transaction
+from psycopg import sql
+
+AUDIT_LOG_TABLE = "timeline_event"
+READ_ONLY_TABLES = ("timeline_head", "django_migrations")
+
+
+def grant_privileges(owner_alias: str) -> None:
+    """Grant the application's role its privileges on all of the owner's tables.
+
+    Uses one transaction, because a running application must never be able to modify the audit log, even briefly.
+    """
+    role = sql.Identifier(connections["default"].settings_dict["USER"] or "portal")
+    with transaction.atomic(using=owner_alias), connections[owner_alias].cursor() as cursor:
+        for statement in (
+            "GRANT USAGE ON SCHEMA public TO {role}",
+            "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role}",
+            "GRANT USAGE, SELECT ON ALL SEQUENCES IN SCHEMA public TO {role}",
+            "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO {role}",
+            f"REVOKE UPDATE, DELETE, TRUNCATE ON {AUDIT_LOG_TABLE} FROM {{role}}",
+            *(f"REVOKE INSERT, UPDATE, DELETE, TRUNCATE ON {table} FROM {{role}}" for table in READ_ONLY_TABLES),
+        ):
+            cursor.execute(sql.SQL(statement).format(role=role).as_string(cursor.connection))

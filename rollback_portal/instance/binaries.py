@@ -1,0 +1,117 @@
+"""Downloads non-Python dependencies on demand, as the conda-forge builds pinned in a lock file."""
+
+import fcntl
+import hashlib
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from rollback_portal.instance.data_dir import ROOT
+from rollback_portal.instance.privileges import DatabaseUser
+from rollback_portal.instance.terminal import LauncherError, timed_step
+
+RUNTIME_LOCK, DEVELOPMENT_LOCK, CLUSTER_LOCK = (ROOT / f"programs{suffix}.lock" for suffix in ("", "-dev", "-cluster"))
+# Run as a subprocess, because its imports are needed only once.
+INSTALL_COMMAND = (sys.executable, "-m", "rollback_portal.instance.conda_forge")
+
+
+def ensure_database_binaries(database_dir: Path, user: DatabaseUser) -> Path:
+    """Return a directory with `initdb`, `postgres` and `valkey-server` that `user` can execute.
+
+    Raises LauncherError if they are missing and cannot be downloaded.
+    """
+    alternative = " Or give servers of your own: DATABASE_URL and REDIS_URL."
+    return (
+        ensure_installed(RUNTIME_LOCK, "Postgres and Valkey", user, database_dir / "programs", alternative=alternative)
+        / "bin"
+    )
+
+
+def find_client_binaries() -> Path | None:
+    """Return the directory with `psql` and `pg_dump` for an external server, if they were downloaded earlier."""
+    bin_dir = Path(sys.prefix) / "programs" / _get_prefix_name(RUNTIME_LOCK) / "bin"
+    return bin_dir if bin_dir.exists() else None
+
+
+def ensure_test_binaries() -> Path:
+    """Return the directory with `node`, `npm` and `prometheus`. Raises LauncherError if the download fails."""
+    return ensure_installed(DEVELOPMENT_LOCK, "Node and Prometheus", DatabaseUser(), ROOT / ".data-test") / "bin"
+
+
+def ensure_cluster_binaries() -> Path:
+    """Return the directory with the Kubernetes servers, `etcd`, `kubectl` and `helm`.
+
+    They have a separate lock file because of their size: 170 MB to download, 710 MB installed. Raises LauncherError if
+    the download fails.
+    """
+    return ensure_installed(CLUSTER_LOCK, "Kubernetes", DatabaseUser(), ROOT / ".data-test") / "bin"
+
+
+def ensure_installed(
+    lock: Path, description: str, user: DatabaseUser, fallback_dir: Path, *, alternative: str = ""
+) -> Path:
+    """Return the prefix with the builds in `lock`, downloading them on first use.
+
+    The prefix is next to the Python packages, or in `fallback_dir` if `user` cannot reach those. The builds embed their
+    path, so they are never copied and are reinstalled after a move. Raises LauncherError, with `description` and
+    `alternative` in its message, if the download fails.
+    """
+    dir_name = _get_prefix_name(lock)
+    python_prefix = Path(sys.prefix)
+    is_usable = user.can_reach(python_prefix) and (
+        _is_installed(python_prefix / "programs" / dir_name) or os.access(python_prefix, os.W_OK)
+    )
+    prefix = (python_prefix / "programs" if is_usable else fallback_dir) / dir_name
+    if _is_installed(prefix):
+        return prefix
+    prefix.parent.mkdir(exist_ok=True)
+    prefix.parent.chmod(0o755)  # under root, the databases run as another user
+    with (
+        timed_step(f"Fetching {description} from conda-forge"),
+        tempfile.TemporaryDirectory(dir=prefix.parent) as temp_dir,
+    ):
+        staged = Path(temp_dir) / prefix.name
+        process = subprocess.run([*INSTALL_COMMAND, lock, staged, prefix], cwd=ROOT, capture_output=True, text=True)
+        if process.returncode:
+            raise LauncherError(
+                f"{description} could not be fetched from conda-forge. Nothing was started. Start again when it can be "
+                f"reached.{alternative}\n{process.stderr.strip()[-600:]}"
+            )
+        _move_into_place(staged, prefix)
+    return prefix
+
+
+def _is_installed(prefix: Path) -> bool:
+    """Return whether `prefix` holds an installation that was made for this path.
+
+    Postgres has the absolute paths of its `lib` and `share` directories compiled in, so it breaks when the checkout
+    or data directory around it is moved or copied. Its pkg-config file records the path it was installed for.
+    """
+    pkg_config = prefix / "lib" / "pkgconfig" / "libpq.pc"
+    if not pkg_config.exists():
+        return prefix.exists()
+    original_prefix = pkg_config.read_bytes().partition(b"\n")[0].removeprefix(b"prefix=")
+    return os.path.exists(original_prefix) and prefix.samefile(os.fsdecode(original_prefix))
+
+
+def _move_into_place(staged: Path, prefix: Path) -> None:
+    """Rename `staged` to `prefix`, unless a concurrent start got there first.
+
+    A stale installation ends up next to `staged`, in the temporary directory that the caller deletes.
+    """
+    directory_fd = os.open(prefix.parent, os.O_RDONLY)
+    try:
+        fcntl.flock(directory_fd, fcntl.LOCK_EX)
+        if _is_installed(prefix):
+            return
+        if prefix.exists():
+            prefix.rename(staged.with_name("stale"))
+        staged.rename(prefix)
+    finally:
+        os.close(directory_fd)
+
+
+def _get_prefix_name(lock: Path) -> str:
+    return f"{lock.stem}-{hashlib.sha256(lock.read_bytes()).hexdigest()[:12]}"

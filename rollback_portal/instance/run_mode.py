@@ -1,0 +1,40 @@
+"""Detects whether a data directory holds a demo or a real installation, so neither starts as the other.
+
+A demo shows its credentials to every visitor, so its accounts would expose any real data added later.
+"""
+
+from rollback_portal.distribution import format_command
+from rollback_portal.instance import environment
+from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.instance.terminal import LauncherError
+
+DEMO, UP = "demo", "up"
+
+
+def detect_mode(data_dir: DataDir) -> str:
+    """Return `demo` or `up` from the files present, whichever version wrote them; empty if neither has run."""
+    if data_dir.demo_password.exists() or data_dir.sign_ins.exists():
+        return DEMO
+    if data_dir.was_set_up.exists():
+        return UP
+    return environment.load_listen_address(data_dir.listen_address).mode if data_dir.listen_address.exists() else ""
+
+
+def require_mode(data_dir: DataDir, expected_mode: str) -> None:
+    """Raise LauncherError if the directory was created in the other mode."""
+    actual_mode = detect_mode(data_dir)
+    if actual_mode in ("", expected_mode):
+        return
+    if actual_mode == DEMO:
+        raise LauncherError(
+            f"{data_dir.root} holds a demonstration: whoever has seen its sign-in page could open what you add. "
+            "Nothing "
+            "was started or changed. Give the product a folder of its own with --data-dir, or go on with the "
+            f"demonstration: {format_command('demo')} --data-dir '{data_dir.root}'. If people work in it already, "
+            "first run "
+            f"{format_command('portal retire-demo')} --data-dir '{data_dir.root}'."
+        )
+    raise LauncherError(
+        f"{data_dir.root} holds an installation, which a demonstration would open to everybody. Nothing was started or "
+        "changed. Give the demonstration a folder of its own with --data-dir."
+    )

@@ -1,0 +1,43 @@
+"""Exits the process when a thread dies during startup, because `Thread.start` would then block forever.
+
+A thread that runs out of memory while starting is reported only to `sys.unraisablehook`, and `Thread.start` keeps
+waiting for it. In the web process that blocks the event loop and all requests. So the process exits, its supervisor
+restarts it, and other workers take over its runs.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from collections.abc import Callable
+from queue import SimpleQueue
+from typing import Any
+
+EXIT_OUT_OF_MEMORY = 71
+OUT_OF_MEMORY_MESSAGE = (
+    b"A thread found no memory to begin with, and somebody waits for it. This process ends, to be started anew.\n"
+)
+
+
+def install() -> None:
+    """Start the watchdog in this process and in every process that it forks."""
+    _start_watchdog()
+    os.register_at_fork(after_in_child=_start_watchdog)
+
+
+def _start_watchdog() -> None:
+    # The dying thread cannot run Python code, but it can put an item on a queue for a thread that is already running.
+    reports: SimpleQueue[Any] = SimpleQueue()
+    threading.Thread(
+        target=_exit_on_failed_thread_start, args=(reports, sys.__unraisablehook__), daemon=True, name="lost threads"
+    ).start()
+    sys.unraisablehook = reports.put
+
+
+def _exit_on_failed_thread_start(told: SimpleQueue[Any], default_hook: Callable[[Any], object]) -> None:
+    while unraisable := told.get():
+        if "in thread started by" in (unraisable.err_msg or ""):
+            os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, OUT_OF_MEMORY_MESSAGE)
+            os._exit(EXIT_OUT_OF_MEMORY)
+        default_hook(unraisable)

@@ -1,0 +1,134 @@
+"""Story 0: onboarding through the UI, from the setup link to a password reset."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+import pytest
+from django.core import mail
+from django.urls import reverse
+from playwright.sync_api import Page, expect
+
+from tests.accounts.browser import localhost_site
+from tests.accounts.test_set_up import create_setup_path
+from tests.chromium import shared_browser
+from tests.stories.cast import TIMEOUT_MS, DemoUsers, fits_viewport_width
+from tests.stories.demo import eventually
+
+ADMIN, PASSWORD = "ida@northwind.example", "a long enough pass phrase"
+pytestmark = pytest.mark.story
+
+
+def test_first_admin_completes_onboarding_in_browser(
+    transactional_db: None, provider_simulators: Any, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reverse("account_login")  # warm the URL resolver: on a busy machine it outlasts the transaction timeout
+    path = create_setup_path()
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # the browser brings an event loop into this thread
+    expect.set_options(timeout=TIMEOUT_MS)
+    with localhost_site(settings) as url, shared_browser() as browser:
+        people = DemoUsers(browser, url, PASSWORD)
+        page = people.open_anonymous(path)
+        create_organisation(page)
+        connect_production(page, provider_simulators)
+        invite_an_approver(page)
+        declare_and_resolve(page)
+        sign_out_and_choose_a_new_password(page, url)
+        set_invitee_password(people)
+        assert people.page_errors == []
+
+
+def create_organisation(page: Page) -> None:
+    page.get_by_label("Organisation").fill("Northwind")
+    page.get_by_label("Short name").fill("northwind")
+    page.get_by_label("Your name").fill("Ida Berg")
+    page.get_by_label("Email").fill(ADMIN)
+    page.get_by_label("Password").first.fill(PASSWORD)
+    page.get_by_role("button", name="Create the organisation").click()
+    expect(page.locator(".shell-bar")).to_contain_text("Northwind")
+    assert fits_viewport_width(page)
+
+
+def open_nav_section(page: Page, name: str) -> None:
+    page.locator(".shell-nav").get_by_role("link", name=name, exact=True).click()
+    expect(page.locator('.shell-nav [aria-current="page"]')).to_have_text(name)
+
+
+def connect_production(page: Page, outside: Any) -> None:
+    """Connect Vercel: a wrong token is rejected, and a valid one discovers the project and its releases."""
+    provider_info = outside.describe()["vercel"]
+    page.get_by_label("Where it runs").select_option("Vercel")
+    page.get_by_label("Access token").first.fill("wrong")
+    page.get_by_text("It has an address of its own").first.click()
+    page.get_by_label("Address").first.fill(provider_info["base_url"])
+    page.get_by_role("button", name="Find what it reaches").first.click()
+    expect(page.get_by_role("alert")).to_contain_text("Nothing was saved")
+    page.get_by_label("Access token").first.fill(provider_info["credentials"]["token"])
+    page.get_by_role("button", name="Find what it reaches").first.click()
+    expect(page.get_by_role("radio", name=re.compile("portal"))).to_be_checked()
+    page.get_by_role("button", name="This is production").click()
+    page.get_by_role("button", name="These worked").click()
+    expect(page.locator("main")).to_contain_text("v2.31.0 is live")
+    assert fits_viewport_width(page)
+
+
+def invite_an_approver(page: Page) -> None:
+    page.get_by_label("Email").fill("tor@northwind.example")
+    page.get_by_label("Name").fill("Tor Lund")
+    page.get_by_role("button", name="Invite").click()
+    expect(page.locator("main")).to_contain_text("Invited: counts once they accept")
+
+
+def declare_and_resolve(page: Page) -> None:
+    open_nav_section(page, "Overview")
+    page.get_by_role("link", name=re.compile("^Declare an incident")).first.click()
+    page.get_by_label("What is broken").fill("Nobody can pay")
+    page.get_by_label("Severity", exact=True).select_option("P1")
+    page.get_by_label("Where", exact=True).select_option(label="portal production")
+    page.get_by_role("button", name="Declare the incident").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Nobody can pay")
+    page.locator("#resolve > summary").click()
+    page.get_by_label("How it was fixed").fill("The payment provider is back.")
+    page.get_by_role("button", name="Resolve the incident").click()
+    expect(page.locator("[data-incident-state]").first).to_have_attribute("data-incident-state", "resolved")
+
+
+def sign_out_and_choose_a_new_password(page: Page, url: str) -> None:
+    page.locator(".person-menu > summary").click()
+    page.locator(".person-menu").get_by_role("button", name="Sign out").click()
+    expect(page.get_by_label("Password")).to_be_visible()
+    page.get_by_role("link", name="Choose a new password").click()
+    page.get_by_label("Email").fill(ADMIN)
+    page.get_by_role("button", name="Send the link").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
+    page.goto(wait_for_reset_link(url, ADMIN))
+    set_new_password(page, "another long pass phrase")
+    expect(page.locator(".shell-bar")).to_contain_text("Northwind")
+
+
+def set_new_password(page: Page, password: str) -> None:
+    for password_input in page.locator("input[type=password]").all():
+        password_input.fill(password)
+    page.get_by_role("button", name="Save new password").click()
+    expect(page.locator("main")).to_contain_text("Your password is new")
+
+
+def set_invitee_password(people: DemoUsers) -> None:
+    page = people.open_anonymous("/accounts/login/", viewport={"width": 360, "height": 640})
+    page.goto(wait_for_reset_link(people.url, "tor@northwind.example"))
+    set_new_password(page, PASSWORD)
+    assert fits_viewport_width(page)
+    page.goto(f"{people.url}/rollbacks/")
+    expect(page.get_by_text("No rollbacks yet")).to_be_visible()
+
+
+def wait_for_reset_link(url: str, to: str) -> str:
+    """Return the latest password reset link emailed to `to`."""
+
+    def find_latest_link() -> str:
+        texts = [str(email.body) for email in mail.outbox if email.to == [to]]
+        links = re.findall(rf"{url}/accounts/password/reset/key/\S+", texts[-1]) if texts else []
+        return links[-1] if links else ""
+
+    return str(eventually(find_latest_link, what=f"mail to {to}"))

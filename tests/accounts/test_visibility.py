@@ -1,0 +1,459 @@
+"""A user limited to one service cannot discover others through pages, lists, IDs or streams."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from datetime import timedelta
+from typing import Any
+from uuid import uuid4
+
+import pytest
+from django.db import transaction
+from django.test import Client
+from django.urls import URLPattern, URLResolver, get_resolver
+from django.utils import timezone
+
+from apps.accounts import grants, permission_codes
+from apps.accounts.access import tokens
+from apps.accounts.models import Grant, Organisation, Person
+from apps.accounts.permissions import may
+from apps.accounts.visibility import (
+    FULL_VISIBILITY,
+    Visibility,
+    get_internal_visibility,
+    get_visibility,
+    parse_visibility_key,
+)
+from apps.approvals.models import BreakGlass, Debt, Rule
+from apps.checklists import lifecycle as checklists
+from apps.communications.status_page import shared_links
+from apps.communications.updates.lifecycle import post_update
+from apps.deployments import lifecycle
+from apps.deployments.models import Occupancy, ReleaseWindow
+from apps.detection.models import AlertRule, Watch
+from apps.drills.models import Drill
+from apps.incidents import lifecycle as incidents
+from apps.incidents import notes, streams
+from apps.incidents.events import NOTE_ADDED
+from apps.timeline.audit_log import SYSTEM, record_event
+from rollback_portal.api import api
+from tests.accounts.conftest import make_api_client, sign_in
+from tests.accounts.factories import PersonFactory, RoleFactory
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.rollbacks.conftest import Scenario, scenario
+
+__all__ = ["scenario"]
+
+PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>|\{(\w+)\}")
+EXCLUDED_VIEWS = {"account_logout", "accounts:switch"}  # these end the reader's own visit
+# Object kind by URL prefix. Every new URL must be listed here or in UNSCOPED_PREFIXES.
+OBJECT_KIND_BY_PREFIX = {
+    "/incidents/": "incident",
+    "/status/": "incident",
+    "/rollbacks/": "rollback",
+    "/rollbacks/forward/": "environment",
+    "/approvals/": "question",
+    "/approvals/debts/": "debt",
+    "/approvals/break-glass/": "glass",
+    "/debts/": "debt",
+    "/break-glass/": "glass",
+    "/rules/": "rule",
+    "/freezes/": "freeze",
+    "/checklist-items/": "item",
+    "/services/": "slug",
+    "/deployments/": "deployment",
+    "/links/": "link",
+    "/updates/": "update",
+    "/notes/": "note",
+    "/files/": "file",
+    "/occupancies/": "occupancy",
+    "/windows/": "window",
+    "/release-windows/": "window",
+    "/signals/watches/": "watch",
+    "/watches/": "watch",
+    "/signals/rules/": "alert_rule",
+    "/alert-rules/": "alert_rule",
+    "/drills/": "drill",
+}
+UNSCOPED_PREFIXES = (
+    "/accounts/",
+    "/invitations/",  # the user's own
+    "/people/",
+    "/roles/",
+    "/tokens/",
+    "/group-mappings/",
+    "/waiting-updates/",  # of an incident; made only together with its question, and found as everything else is
+    "/profile/",
+    "/set-up/",
+    "/playbooks/",
+    "/connections/",
+    "/production/",  # what a connection acts on; only for administrators
+    "/hooks/",
+    "/gallery/",
+    "/s/",  # the link is the credential
+    "/on-call/",  # organisation-wide
+    "/covers/",
+    "/severities/",
+    "/routes/",  # of the whole organisation; only administrators see them
+    "/drills/of/",  # a playbook
+    "/drills/calendars/",
+    "/drill-calendars/",
+    "/figures/",  # the name of a measure
+    "/pickers/",  # the name of a kind of things; tests/accounts/test_pickers.py looks at what each of them finds
+    "/maintenance/",  # public
+    "/subscriptions/",  # the signature in the mail is the proof
+    "/subscribers/",  # of the whole organisation; only administrators see them
+    "/chat-accounts/",  # the user's own
+    "/messages/",  # they redirect to a page that checks access
+)
+
+
+@pytest.fixture
+def shop(scenario: Scenario) -> Any:
+    """Another service in the same organisation, with an open incident."""
+    service = ServiceFactory(organisation=scenario.organisation, slug="shop", name="Shop")
+    environment = EnvironmentFactory(service=service, public_url="https://shop.example")
+    DeploymentFactory(environment=environment, version="v7.7.7")
+    incidents.declare(
+        scenario.organisation,
+        by=scenario.rae,
+        title="Baskets empty",
+        severity="P2",
+        service=service,
+        environment=environment,
+    )
+    return environment
+
+
+@pytest.fixture
+def hidden_ids(scenario: Scenario) -> dict[str, str]:
+    """IDs of the portal service's objects, which must stay hidden, by kind."""
+    rollback = scenario.propose()
+    freeze = lifecycle.freeze(
+        scenario.organisation,
+        by=scenario.rae,
+        stops="deployments",
+        scope="environment",
+        service=scenario.environment.service,
+        environment=scenario.environment,
+        reason="Portal stands still",
+    )
+    checklist = checklists.create_checklist(
+        scenario.incident, None, "Data", [{"text": "Count the rows", "due_at": rollback.proposed_at}], by=SYSTEM
+    )
+    note = notes.add_note(
+        scenario.incident, by=scenario.rae, text="Seen", files=[notes.UploadedAttachment("log.txt", b"error")]
+    )
+    rows = {
+        "service": scenario.environment.service,
+        "environment": scenario.environment,
+        "deployment": scenario.bad,
+        "incident": scenario.incident,
+        "rollback": rollback,
+        "question": rollback.question,
+        "freeze": freeze,
+        "item": checklist.items.get(),
+        "note": note,
+        "file": note.attachments.get(),
+        "update": post_update(scenario.incident, by=scenario.rae, audience="internal", text="Only for the team"),
+        "link": shared_links.create_link(scenario.incident, by=scenario.rae, audience="public"),
+        **create_schedule_rows(scenario),
+        **create_monitoring_rows(scenario, rollback),
+        **create_approval_rows(scenario, rollback),
+    }
+    return {name: str(row.pk) for name, row in rows.items()}
+
+
+def create_schedule_rows(stage: Scenario) -> dict[str, Any]:
+    """Create a reservation and a release window in the hidden environment."""
+    common_fields = {"organisation": stage.organisation, "environment": stage.environment}
+    now = timezone.now()
+    soon = now + timedelta(hours=1)
+    return {
+        "occupancy": Occupancy.objects.create(
+            **common_fields, person=stage.ava, reason="For the portal alone", until=soon
+        ),
+        "window": ReleaseWindow.objects.create(
+            **common_fields, name="For the portal alone", starts_at=now, ends_at=soon
+        ),
+    }
+
+
+@transaction.atomic
+def create_monitoring_rows(stage: Scenario, rollback: Any) -> dict[str, Any]:
+    """Create a watch, an alert rule and a drill in the hidden environment."""
+    common_fields = {"organisation": stage.organisation, "environment": stage.environment}
+    playbook, marker = rollback.revision.playbook, "For the portal alone"
+    rows = {
+        "watch": Watch.objects.create(
+            **common_fields, playbook=playbook, severity="P1", person=stage.rae, look_at=timezone.now(), problem=marker
+        ),
+        "alert_rule": AlertRule.objects.create(**common_fields, severity="P1", labels={"a": marker}),
+        "drill": Drill.objects.create(
+            **common_fields, playbook=playbook, day=timezone.localdate(), state="held", outcome="worked", lessons=marker
+        ),
+    }
+    return record_audit_events(stage, rows)
+
+
+@transaction.atomic
+def create_approval_rows(stage: Scenario, rollback: Any) -> dict[str, Any]:
+    """Create an approval rule, a pending acknowledgement and a break-glass session."""
+    common_fields = {"organisation": stage.organisation}
+    Organisation.objects.filter(pk=stage.organisation.pk).update(break_glass_allowed=True)
+    now, environment, approval_request = rollback.proposed_at, stage.environment, rollback.question
+    marker = "For the portal alone"
+    rows = {
+        "rule": Rule.objects.create(**common_fields, name=marker, environment=environment, demand={"all_of": ["cto"]}),
+        "debt": Debt.objects.create(
+            **common_fields, question=approval_request, person=stage.ava, because=marker, due_at=now
+        ),
+        "glass": BreakGlass.objects.create(
+            **common_fields, person=stage.ava, environment=environment, reason=marker, opened_at=now, ends_at=now
+        ),
+    }
+    return record_audit_events(stage, rows)
+
+
+def record_audit_events(stage: Scenario, rows: dict[str, Any]) -> dict[str, Any]:
+    """Record the audit events that Postgres requires for directly created rows."""
+    for row in rows.values():
+        record_event(NOTE_ADDED, row, by=SYSTEM, incident=stage.incident, note="For the portal alone")
+    return rows
+
+
+def create_shop_only_person(
+    stage: Scenario, shop: Any, global_permissions: set[str], slug: str = "shop-crew"
+) -> Person:
+    """Create a person who sees only the shop and has the given global permissions."""
+    role = RoleFactory(organisation=stage.organisation, slug=slug, name=slug, rights=sorted(global_permissions))
+    role.group = grants.create_group(role)
+    role.save()
+    Grant.objects.create(
+        organisation=stage.organisation,
+        role=role,
+        rights=sorted(permission_codes.SCOPED_PERMISSIONS),
+        service=shop.service,
+    )
+    grants.sync_permissions([role])
+    person = PersonFactory(organisation=stage.organisation, name="Nell", email="nell@mavericks.example", roles=[slug])
+    return Person.objects.select_related("user", "organisation").get(pk=person.pk)
+
+
+@pytest.fixture(
+    params=[frozenset(), permission_codes.ALL_PERMISSIONS - {permission_codes.SEE}],
+    ids=["only there", "everything else everywhere"],
+)
+def nell(request: Any, scenario: Scenario, shop: Any) -> Person:
+    """A person who sees only the shop, with either no other permissions or all of them."""
+    return create_shop_only_person(scenario, shop, set(request.param))
+
+
+@pytest.fixture
+def privileged_nell(scenario: Scenario, shop: Any) -> Person:
+    """A person who sees only the shop but has every other permission, so only visibility restricts them."""
+    return create_shop_only_person(scenario, shop, set(permission_codes.ALL_PERMISSIONS - {permission_codes.SEE}))
+
+
+def iter_url_patterns(resolver: Any = None, prefix: str = "/", namespace: str = "") -> Iterator[tuple[str, str]]:
+    """Yield (name, path with its parameters) of every page."""
+    for entry in (resolver or get_resolver()).url_patterns:
+        if isinstance(entry, URLResolver) and entry.namespace != "api":
+            inner = f"{namespace}{entry.namespace}:" if entry.namespace else namespace
+            yield from iter_url_patterns(entry, prefix + str(entry.pattern), inner)
+        elif isinstance(entry, URLPattern):
+            yield f"{namespace}{entry.name}", prefix + str(entry.pattern)
+
+
+PAGES = [(name, path) for name, path in iter_url_patterns() if "^" not in path and name not in EXCLUDED_VIEWS]
+OPERATIONS = [(method, path) for path, methods in api.get_openapi_schema()["paths"].items() for method in methods]
+
+
+def get_object_kind(path: str) -> str:
+    """Return the kind of object that a URL refers to, or "" if it is not scoped to a service."""
+    path = path.removeprefix("/api/v1")
+    if path.startswith(UNSCOPED_PREFIXES):
+        return ""
+    kinds = [kind for prefix, kind in sorted(OBJECT_KIND_BY_PREFIX.items()) if path.startswith(prefix)]
+    assert kinds, f"say in NAMED or IN_NO_SERVICE what {path} names"
+    return kinds[-1]
+
+
+def fill_path(path: str, first: str, *rest: str) -> str:
+    """Substitute the path parameters, padding with "1"."""
+    values = iter((first, *rest))
+    return PARAMETER.sub(lambda _: next(values, "1"), path)
+
+
+def normalise_response(response: Any, name: str) -> tuple[int, str]:
+    """Return the status and body without per-request values."""
+    if response.streaming:
+        return response.status_code, "a stream"
+    text = response.content.decode().replace(f"/{name}", "/…")  # "the portal" also appears on every page
+    return response.status_code, re.sub(
+        r'name="csrfmiddlewaretoken" value="\w+"|<time.*?</time>|data-now="[^"]*"', "", text
+    )
+
+
+def list_hidden_strings(stage: Scenario, hidden: dict[str, str]) -> list[str]:
+    return [
+        *hidden.values(),
+        stage.incident.title,
+        stage.bad.version,
+        stage.good.version,
+        "Portal stands still",
+        "Count the rows",
+        "For the portal alone",
+    ]
+
+
+def test_pages_respond_identically_for_hidden_and_unknown_ids(
+    scenario: Scenario, hidden_ids: dict[str, str], privileged_nell: Person
+) -> None:
+    browser, failures, checked_count = sign_in(privileged_nell), [], 0
+    for name, path in PAGES:
+        if not PARAMETER.search(path) or not (kind := get_object_kind(path)):
+            continue
+        key, unknown = (hidden_ids[kind], str(uuid4())) if kind != "slug" else ("portal", "unknown")
+        extra_args = ("production", hidden_ids["deployment"]) if kind == "slug" else ()
+        for method in ("get", "post"):
+            send = getattr(browser, method)
+            hidden_response = normalise_response(send(fill_path(path, key, *extra_args)), key)
+            checked_count += 1
+            if hidden_response[0] == 405:
+                continue  # returned before any lookup
+            unknown_response = normalise_response(send(fill_path(path, unknown, *extra_args)), unknown)
+            if hidden_response != unknown_response or hidden_response[0] not in {403, 404}:
+                diff = set(hidden_response[1].splitlines()) ^ set(unknown_response[1].splitlines())
+                failures.append((name, method, hidden_response[0], unknown_response[0], sorted(diff)[:3]))
+    assert failures == []
+    assert checked_count > 60
+
+
+def test_api_responds_identically_for_hidden_and_unknown_ids(
+    scenario: Scenario, hidden_ids: dict[str, str], nell: Person
+) -> None:
+    client, failures, checked_count = make_api_client(nell), [], 0
+    for method, path in OPERATIONS:
+        if "{" not in path or not (kind := get_object_kind(path)):
+            continue
+        key, unknown = (hidden_ids[kind], str(uuid4())) if kind != "slug" else ("portal", "unknown")
+        responses = [
+            normalise_response(
+                client.generic(method, fill_path(path, object_id, "production"), body, content_type="application/json"),
+                object_id,
+            )
+            for object_id in (key, unknown)
+            for body in [b"" if method == "get" else b"{}"]
+        ]
+        checked_count += 1
+        if responses[0] != responses[1] or responses[0][0] not in {403, 404, 422}:
+            failures.append((method, path, kind, responses))
+    assert failures == []
+    assert checked_count > 20
+
+
+def test_no_page_leaks_hidden_data(
+    scenario: Scenario, shop: Any, hidden_ids: dict[str, str], privileged_nell: Person
+) -> None:
+    browser, client = sign_in(privileged_nell), make_api_client(privileged_nell)
+    visible_ids = {"incident": str(shop.service.incidents.get().pk), "slug": "shop"}
+    leaks = [
+        (path, secret)
+        for path, text in fetch_all_pages(browser, client, visible_ids, scenario)
+        for secret in list_hidden_strings(scenario, hidden_ids)
+        if secret in text
+    ]
+    assert leaks == []
+
+
+def test_unrestricted_user_sees_all_hidden_data(scenario: Scenario, shop: Any, hidden_ids: dict[str, str]) -> None:
+    browser, client = sign_in(scenario.rae), make_api_client(scenario.rae)
+    missing = set(list_hidden_strings(scenario, hidden_ids))
+    for _, text in fetch_all_pages(browser, client, {**hidden_ids, "slug": "portal"}, scenario):
+        missing = {secret for secret in missing if secret not in text}
+        if not missing:
+            break
+    assert missing == set()
+
+
+def test_restricted_user_sees_own_service(
+    scenario: Scenario, shop: Any, hidden_ids: dict[str, str], nell: Person
+) -> None:
+    browser, client = sign_in(nell), make_api_client(nell)
+    assert b"Baskets empty" in browser.get("/").content
+    assert b"Baskets empty" in browser.get("/incidents/").content
+    assert [row["slug"] for row in client.get("/api/v1/services").json()["items"]] == ["shop"]
+    assert [row["title"] for row in client.get("/api/v1/incidents").json()["items"]] == ["Baskets empty"]
+    assert [row["version"] for row in client.get("/api/v1/deployments").json()["items"]] == ["v7.7.7"]
+    assert client.get("/api/v1/rollbacks").json()["items"] == []
+
+
+def test_hidden_service_in_request_is_unknown_reference(
+    scenario: Scenario, hidden_ids: dict[str, str], nell: Person
+) -> None:
+    client = make_api_client(nell)
+    for service in ("portal", hidden_ids["service"], "unknown"):
+        gate_response = client.get("/api/v1/gate", {"service": service, "environment": "production", "version": "v1"})
+        assert (gate_response.status_code, gate_response.json()["code"]) == (422, "unknown_reference")
+        body = {"title": "x", "severity": "P1", "service": service, "environment": "production"}
+        create_response = client.post("/api/v1/incidents", body, content_type="application/json")
+        assert (create_response.status_code, create_response.json()["code"]) == (422, "unknown_reference")
+        assert create_response.json()["detail"] == "service: there is no such thing here."
+
+
+def test_audit_log_requires_full_visibility(scenario: Scenario, nell: Person) -> None:
+    assert sign_in(nell).get("/audit/").status_code == 403
+    assert make_api_client(nell).get("/api/v1/audit").status_code == 403
+
+
+def test_a_stream_ends_when_its_reader_no_longer_sees_the_service(scenario: Scenario, shop: Any, nell: Person) -> None:
+    watched = shop.service.incidents.get()
+    follows, forbidden = (
+        streams.build_access_check(nell, streams.INTERNAL, watched),
+        streams.build_access_check(nell, streams.EXTERNAL, scenario.incident),
+    )
+    assert follows()
+    assert not forbidden()
+    Grant.objects.filter(role__holdings__person=nell).delete()
+    grants.sync_permissions(nell.roles.all())
+    assert not follows()
+
+
+def test_rendering_is_keyed_by_visibility(
+    scenario: Scenario, shop: Any, hidden_ids: dict[str, str], nell: Person
+) -> None:
+    visibility = get_internal_visibility(nell)
+    assert parse_visibility_key(visibility.key) == visibility == Visibility(services=frozenset({shop.service_id}))
+    assert parse_visibility_key(get_internal_visibility(scenario.rae).key) == FULL_VISIBILITY
+    polled = sign_in(nell).get("/now/").content.decode()
+    assert "Baskets empty" in polled
+    assert scenario.incident.title not in polled
+
+
+def test_see_internal_does_not_reveal_hidden_services(scenario: Scenario, shop: Any) -> None:
+    person = create_shop_only_person(scenario, shop, {permission_codes.SEE_INTERNAL}, "reader")
+    assert may(person, permission_codes.SEE_INTERNAL, scenario.incident)
+    assert not get_visibility(person).unrestricted
+    assert sign_in(person).get(f"/incidents/{scenario.incident.pk}/").status_code == 404
+
+
+def test_service_token_sees_whole_organisation(scenario: Scenario, hidden_ids: dict[str, str]) -> None:
+    _, secret = tokens.create_token(scenario.organisation, person=None, name="pipeline", by=SYSTEM)
+    client = Client(headers={"Authorization": f"Bearer {secret}"})
+    assert client.get(f"/api/v1/incidents/{hidden_ids['incident']}").status_code == 200
+
+
+def fetch_all_pages(
+    browser: Client, client: Client, known: dict[str, str], stage: Scenario
+) -> Iterator[tuple[str, str]]:
+    """Yield (path, body) for each parameterised page and GET operation with a known ID or no service scope."""
+    connection = stage.environment.connections.first()
+    assert connection is not None
+    for name, path in [*((method, path) for method, path in OPERATIONS if method == "get"), *PAGES]:
+        kind = get_object_kind(path) if PARAMETER.search(path) else ""
+        value = known.get(kind, "" if kind else str(connection.connection_id))
+        if "stream" not in path and value:
+            response = (client if path.startswith("/api/") else browser).get(fill_path(path, value, "production"))
+            yield f"{name} {path}", "" if response.streaming else response.content.decode(errors="replace")

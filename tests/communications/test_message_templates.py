@@ -1,0 +1,94 @@
+"""Rendering of playbook message templates."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from apps.communications.models import Update
+from apps.communications.updates.message_templates import list_templates, render_template
+from apps.deployments.models import EnvironmentConnection
+from apps.playbooks import lifecycle
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import InvalidInputError
+from tests.incidents.factories import create_live_deployment
+from tests.providers.factories import ConnectionFactory
+
+CONTENT = """
+version: 1
+slug: back
+name: Back
+update_cadence_minutes: 15
+inputs:
+  impact: {title: Impact, default: a short break}
+steps:
+  - {name: Answers, check: {path: /, status: 200}}
+messages:
+  - name: Started
+    audience: internal
+    text: >-
+      {release.version} goes back to {target.version}: {incident.title}. Expect {inputs.impact}.
+      Next in {playbook.update_cadence_minutes} minutes.
+  - {name: Public, audience: public, text: "We are putting it right ({rollback.url})."}
+"""
+
+
+@pytest.fixture
+def published(environment):
+    draft = lifecycle.create_draft(environment.organisation, by=SYSTEM, content=CONTENT)
+    return lifecycle.publish(draft, by=SYSTEM, comment="first")
+
+
+def test_template_is_rendered_and_marks_missing_values(incident, environment, published):
+    create_live_deployment(environment, "v2.30.4", 500, good=True)
+    create_live_deployment(environment, "v2.31.0", 10)
+    started, public = list_templates(incident)
+    assert started.text == (
+        "v2.31.0 goes back to v2.30.4: Share links fail for agencies. Expect a short break. Next in 15 minutes."
+    )
+    assert (started.audience, started.cadence_minutes) == ("internal", 15)
+    assert public.text == "We are putting it right ([[rollback.url]])."
+
+
+def test_template_lookup_by_name_lists_choices_on_error(incident, published):
+    assert render_template(incident, " public ").audience == "public"
+    with pytest.raises(InvalidInputError, match="“Started”, “Public”"):
+        render_template(incident, "Poem")
+
+
+def test_error_rate_placeholder_requires_metrics_connection(
+    provider_simulators, api_client_for, ian, incident, environment
+):
+    content = CONTENT.replace("We are putting it right ({rollback.url}).", "Now {now.error_rate} of requests fail.")
+    draft = lifecycle.create_draft(environment.organisation, by=SYSTEM, content=content)
+    lifecycle.publish(draft, by=SYSTEM, comment="first")
+    path, payload = f"/incidents/{incident.pk}/updates", {"audience": "internal", "template": "Public"}
+    error_response = api_client_for(ian).post(path, payload)
+    assert (error_response.status_code, error_response.json()["missing"]) == (422, ["now.error_rate"])
+    assert "nothing is connected that measures it" in error_response.json()["detail"]
+    connection = ConnectionFactory(
+        organisation=environment.organisation, provider="prometheus", simulators=provider_simulators
+    )
+    EnvironmentConnection.objects.create(
+        organisation=environment.organisation, environment=environment, role="metrics", connection=connection
+    )
+    response = api_client_for(ian).post(path, payload)
+    assert response.status_code == 201
+    assert re.fullmatch(r"Now [\d.]+ % of requests fail\.", Update.objects.get().text)
+
+
+def test_placeholders_in_incident_title_are_not_evaluated(incident, environment, published):
+    incident.title = "{release.version} {0.__class__} %(x)s"
+    assert "{release.version} {0.__class__} %(x)s" in render_template(incident, "Started").text
+
+
+def test_api_and_pages_use_same_templates(api_client_for, browser_for, ian, incident, published):
+    path = f"/incidents/{incident.pk}/updates"
+    response = api_client_for(ian).post(path, {"audience": "internal", "template": "Started"})
+    assert (response.status_code, response.json()["missing"]) == (422, ["release.version", "target.version"])
+    response = api_client_for(ian).post(path, {"audience": "public", "text": "We are putting it right."})
+    assert response.status_code == 201
+    assert Update.objects.get().text == "We are putting it right."
+    text = browser_for(ian).get(f"/incidents/{incident.pk}/updates/", {"template": "Started"}).content.decode()
+    assert "Expect a short break" in text

@@ -1,0 +1,130 @@
+"""Missing approvers get a text and a call for a P1, but not for lower severities or closed requests."""
+
+from __future__ import annotations
+
+import re
+from urllib.parse import urlencode
+
+import pytest
+from django.test import Client
+
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.reminders import list_channels, remind
+from apps.communications.models import Notice
+from apps.communications.notifications import delivery
+from apps.communications.notifications.sample_message import send_test_notification
+from apps.communications.people import preferences
+from apps.providers.connections import webhooks
+from tests.accounts.factories import PersonFactory
+from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.providers.factories import ConnectionFactory
+
+NUMBER = "+491701234567"
+
+
+@pytest.fixture
+def twilio(environment, provider_simulators, settings):
+    settings.BASE_URL = "https://portal.example"
+    return ConnectionFactory(organisation=environment.organisation, simulators=provider_simulators, provider="twilio")
+
+
+@pytest.fixture
+def incident(environment, twilio):
+    """An incident whose environment has only a phone connection."""
+    environment.connections.all().delete()
+    create_production_environment(environment.organisation, slug="called", connections={"phone": twilio})
+    environment.connections.create(organisation=environment.organisation, role="phone", connection=twilio)
+    return IncidentFactory(environment=environment)
+
+
+@pytest.fixture
+def mia(environment):
+    person = PersonFactory(organisation=environment.organisation, roles=["founder"], name="Mia Castellano")
+    person.phone = "+49 (0)170 123-4567"
+    person.save(update_fields=["phone"])
+    return person
+
+
+def request_approval(incident, ian):
+    return questions.request_approval(
+        organisation=incident.organisation,
+        kind="test",
+        title="Roll back",
+        url="/r/",
+        subject=incident,
+        requester=ian,
+        content={},
+        rule={"all_of": ["founder"]},
+        incident=incident,
+        environment=incident.environment,
+    )
+
+
+def list_twilio_requests(outside):
+    """Return the requests sent to Twilio as (kind, number, text)."""
+    twilio_orders = outside.state("twilio")["orders"].items()
+    return sorted(
+        (sid[:2], order["shown"]["to"], order["said"] or order["shown"]["body"]) for sid, order in twilio_orders
+    )
+
+
+@pytest.mark.django_db(transaction=True)
+def test_p1_reminder_texts_and_calls_missing_voter_and_records_outcome(provider_simulators, incident, ian, mia, twilio):
+    approval_request = request_approval(incident, ian)
+    delivery.deliver_due()
+    assert list_twilio_requests(provider_simulators) == [], "the first request wakes nobody by telephone"
+    remind(approval_request, by=ian, slot_position=1)
+    assert list_channels(approval_request, 1) == ["Mia Castellano by mail, text and call"]
+    delivery.deliver_due()
+    (_, called, spoken), (_, texted, text) = list_twilio_requests(provider_simulators)
+    assert (called, texted) == (NUMBER, NUMBER)
+    assert "Reminder, vote by" in spoken
+    assert re.search(r"https://portal\.example/\S+$", text)
+    notice = Notice.objects.get(way="call")
+    webhook_url = webhooks.get_webhook_url(twilio)
+    callback = provider_simulators.run_action(
+        "twilio", "report", sid=notice.external_reference, status="no-answer", address=webhook_url
+    )
+
+    def report(signature):
+        headers = {"X-Twilio-Signature": signature}
+        body, kind = urlencode(callback["form"]), "application/x-www-form-urlencoded"
+        path = webhook_url.removeprefix("https://portal.example")
+        return Client().post(path, body, content_type=kind, headers=headers).status_code
+
+    assert (report("bm9ib2R5"), report(callback["signature"]), report(callback["signature"])) == (401, 200, 200)
+    notice.refresh_from_db()
+    assert (notice.state, notice.last_error) == ("given_up", "Nobody answered the call.")
+
+
+@pytest.mark.django_db(transaction=True)
+def test_phone_reminders_respect_severity_closed_requests_and_preferences(provider_simulators, incident, ian, mia):
+    approval_request = request_approval(incident, ian)
+    preferences.update_preferences(mia, ways=["mail", "phone", "chat", "call"], quiet_from=None, quiet_until=None)
+    remind(approval_request, by=ian)
+    assert list(Notice.objects.filter(way__in=["text", "call"]).values_list("way", flat=True)) == ["call"]
+    questions.void(approval_request, by=ian, reason="not needed")
+    delivery.deliver_due()
+    assert list_twilio_requests(provider_simulators) == []
+    incident.severity = "P3"
+    incident.save(update_fields=["severity"])
+    remind(request_approval(incident, ian), by=ian)
+    assert Notice.objects.filter(way="call").count() == 1
+
+
+@pytest.mark.django_db(transaction=True)
+def test_trial_notification_and_phone_number_validation(provider_simulators, incident, mia, browser_for):
+    assert "text and call" in send_test_notification(mia)
+    delivery.deliver_due()
+    assert [kind for kind, *_ in list_twilio_requests(provider_simulators)] == ["CA", "SM"]
+    mia.phone = "0170 1234567"
+    mia.save(update_fields=["phone"])
+    assert "You cannot be texted or called" in browser_for(mia).get("/profile/notifications/").content.decode()
+    form_data = {"ways": ["call"], "phone": "+49 (0)170 1234567"}
+    assert (
+        browser_for(mia).post("/profile/notifications/choices/", {**form_data, "phone": "call me"}).status_code == 422
+    )
+    assert browser_for(mia).post("/profile/notifications/choices/", form_data).status_code == 302
+    mia.refresh_from_db()
+    assert (mia.phone, "call" in mia.ways_off) == ("+49 (0)170 1234567", False)
+    assert "You cannot be texted or called" not in browser_for(mia).get("/profile/notifications/").content.decode()

@@ -1,0 +1,61 @@
+"""Playbook communications outlast the run: next update time, status page entry and templates."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from apps.communications.notifications import delivery
+from apps.communications.updates.lifecycle import post_update
+from apps.communications.updates.message_templates import render_template
+from apps.deployments.models import EnvironmentConnection
+from apps.incidents import lifecycle
+from apps.incidents.commitments import list_open_follow_ups
+from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+
+__all__ = ["scenario"]
+MESSAGING_PLAYBOOK = """
+version: 1
+slug: telling
+name: Telling
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - {name: Put the previous version back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
+  - {name: Tell the team, use: chat.post, with: {text: "Rollback initiated. Next update in 15 minutes."}}
+  - {name: Tell the public, use: status.create, with: {name: "{incident.title}", body: We watch, status: monitoring}}
+messages:
+  - {name: Summary, audience: stakeholder, text: "We went back to {target.version}."}
+  - {name: Done, audience: internal, channel: "#general", text: "{target.version} is back."}
+"""
+
+
+def test_next_update_status_entry_and_templates_outlast_run(scenario):
+    status = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside, provider="statuspage")
+    EnvironmentConnection.objects.create(
+        organisation=scenario.organisation, environment=scenario.environment, role="status", connection=status
+    )
+    run = scenario.run(scenario.approve(scenario.propose(MESSAGING_PLAYBOOK)))
+    assert run.state == "succeeded"
+    delivery.deliver_due()
+    scenario.incident.refresh_from_db()
+    assert scenario.incident.next_update_at == run.steps.get(name="Tell the team").finished_at + timedelta(minutes=15)
+    assert [pledge.title[:17] for pledge in list_open_follow_ups(scenario.incident) if "update" in pledge.title] == [
+        "Another update by"
+    ]
+
+    scenario.propose(ONLY_HOSTING, target=scenario.bad)  # defines no templates
+    assert render_template(scenario.incident, "Summary").text == "We went back to v2.30.4."
+    done_template = render_template(scenario.incident, "Done")
+    post_update(
+        scenario.incident, by=scenario.rae, audience="internal", text=done_template.text, channel=done_template.channel
+    )
+    delivery.deliver_due()
+    channels = scenario.outside.state("slack")["workspaces"]["motion-mavericks"]["channels"].values()
+    assert "v2.30.4 is back." in [
+        entry["text"] for channel in channels if channel["name"] == "general" for entry in channel["messages"]
+    ]
+
+    lifecycle.resolve(scenario.incident, by=scenario.rae)
+    delivery.deliver_due()
+    status_writes = [entry for entry in scenario.outside.journal("statuspage") if entry["method"] in ("PATCH", "PUT")]
+    assert "resolved" in str(status_writes[-1])

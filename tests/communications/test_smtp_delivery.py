@@ -1,0 +1,72 @@
+"""Updates and subscriber emails are delivered once per recipient through any SMTP server."""
+
+from __future__ import annotations
+
+import pytest
+
+from apps.communications.models import Notice, Subscription
+from apps.communications.notifications import delivery
+from apps.communications.notifications.routes import create_route
+from apps.communications.status_page import public_page
+from apps.communications.subscribers import subscriptions
+from apps.communications.updates.lifecycle import post_update
+from tests.accounts.factories import PersonFactory
+from tests.communications.fake_services import mail_server
+from tests.incidents.factories import IncidentFactory
+from tests.providers.conftest import allow_loopback
+from tests.providers.factories import ConnectionFactory
+
+__all__ = ["allow_loopback"]
+
+ADA, BO, GONE = "ada@agency.example", "bo@agency.example", "gone@agency.example"
+
+
+@pytest.fixture
+def server(allow_loopback):
+    with mail_server() as smtp_server:
+        yield smtp_server
+
+
+@pytest.fixture
+def amy(environment):
+    return PersonFactory(organisation=environment.organisation, roles=["admin"])
+
+
+@pytest.fixture
+def mail(environment, server):
+    """A connection to the local SMTP server."""
+    settings = {"sender": "Status <status@motion.example>", "encryption": "none"}
+    host_port = f"127.0.0.1:{server.server_address[1]}"
+    return ConnectionFactory(
+        organisation=environment.organisation, provider="mail", base_url=host_port, settings=settings, credentials={}
+    )
+
+
+@pytest.mark.django_db(transaction=True)
+def test_deferred_recipient_is_retried_and_bounced_one_is_paused(environment, mail, server, amy, ian):
+    organisation = environment.organisation
+    public_page.configure(organisation, by=amy, open=True, words="", names={environment.pk: "The portal"}, mail=mail)
+    for email in (ADA, BO, GONE):
+        subscriptions.confirm(subscriptions.request_subscription(organisation, email))
+    Notice.objects.all().delete()
+    server.answers[b"<bo"] = "451 come back later"
+    post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="We look into it.")
+    delivery.deliver_due()
+    assert [email["To"] for email in server.mails] == [ADA]
+    del server.answers[b"<bo"]
+    Notice.objects.update(next_attempt_at="2020-01-01T00:00Z")
+    delivery.deliver_due()
+    assert [email["To"] for email in server.mails] == [ADA, BO]
+    assert "/subscriptions/" in server.mails[1]["List-Unsubscribe"]
+    assert Subscription.objects.get(paused_at__isnull=False).address == GONE
+
+
+@pytest.mark.django_db(transaction=True)
+def test_route_emails_its_recipients(environment, mail, server, amy, ian):
+    create_route(
+        environment.organisation, by=amy, name="Agencies", audience="stakeholder", connection=mail, recipients=[ADA]
+    )
+    post_update(IncidentFactory(environment=environment), by=ian, audience="stakeholder", text="We look into it.")
+    delivery.deliver_due()
+    (email,) = server.mails
+    assert "We look into it." in email.get_content()

@@ -1,0 +1,100 @@
+"""Text parsing takes roughly linear time, even on pathological input (ReDoS).
+
+A regex that rescans from every character is quadratic and blocks other requests while it runs.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+
+import pytest
+
+from tests.conventions import readers
+from tests.conventions.readers import Reader
+
+SHORT_LENGTH = 4_000  # characters; the long text has ten times as many
+MAX_SLOWDOWN_10X = 30  # for ten times the input
+MAX_SLOWDOWN_4X = 10  # for four times the input; quadratic time gives sixteen
+NEGLIGIBLE_SECONDS = 0.0008  # on the short text; even if quadratic, 100,000 characters take under 0.5 s
+PROSE = "We watch the error rate for 10 minutes after the release, and go back if it is above 5 % (see the runbook). "
+# Repeated to build inputs: words, images, tables, lists, code, mojibake. The first few are representative.
+FRAGMENTS = (
+    PROSE, "a", " ", "- a\n", "[a](", "AAAA/", "| a ", "{a", "\n", "# a\n", "`", "a: ", "/**/", "https://", "_a",
+    "a b ", "a.", "a-", "1", "1 ", "\t", " \n", "a\n", "1. a\n", "`a` ", "[", "(a", "{", "{{a}", "<", "<a", '"',
+    "'", "\\", ": ", "a:\n  ", "/*", "$$", "$a$ ", "-- ", "a@", "@a.", "&a ", "*a ", "é", "âœ", "\x1b[", "a, ", "a; ",
+)  # fmt: skip
+SAMPLE_SIZE = 5
+
+
+def test_regexes_run_in_linear_time() -> None:
+    text_readers = list(readers.find_patterns())
+    assert len(text_readers) > 200
+    assert _find_slow_readers(text_readers, FRAGMENTS) == []
+
+
+@pytest.mark.django_db
+def test_text_functions_run_in_linear_time() -> None:
+    text_readers = list(readers.find_text_functions())
+    assert len(text_readers) > 30
+    assert _find_slow_readers(text_readers, FRAGMENTS[:SAMPLE_SIZE], SHORT_LENGTH // 2) == []
+
+
+def test_superlinear_growth_is_detected() -> None:
+    """Uses synthetic timings so that machine load cannot affect the result."""
+    assert (
+        _describe_slowdown(lambda length: length**2 / 1e6, "a", SHORT_LENGTH)
+        == "16 times as long for four times the text"
+    )
+    assert (
+        _describe_slowdown(lambda length: length**1.6 / 1e6, PROSE, SHORT_LENGTH)
+        == "40 times as long for ten times the text"
+    )
+    assert _describe_slowdown(lambda length: length / 1e3, PROSE, SHORT_LENGTH) == ""
+    assert _measure_cpu_seconds(Reader("bad", re.compile(r"\w+@").search), "a", SHORT_LENGTH) > NEGLIGIBLE_SECONDS
+
+
+def _find_slow_readers(
+    text_readers: Iterable[Reader], fragments: Sequence[str], length: int = SHORT_LENGTH
+) -> list[str]:
+    cases = [
+        (reader, fragment)
+        for reader in text_readers
+        for fragment in (*fragments, *(f"{word} " for word in reader.words))
+    ]
+    results = [
+        (reader, fragment, _describe_slowdown(partial(_measure_cpu_seconds, reader, fragment), fragment, length))
+        for reader, fragment in cases
+    ]
+    return [f"{reader.name}: {slowdown} for {fragment!r}" for reader, fragment, slowdown in results if slowdown]
+
+
+def _describe_slowdown(measure: Callable[[int], float], fragment: str, length: int) -> str:
+    """Describe an excessive slowdown on longer input, or return "". Re-measures before reporting."""
+    baseline = measure(length)
+    if baseline < NEGLIGIBLE_SECONDS:
+        return ""
+    if measure(4 * length) > MAX_SLOWDOWN_4X * baseline:  # 10x the input could take minutes
+        baseline, time_4x = (min(measure(factor * length) for _ in range(3)) for factor in (1, 4))
+        if time_4x > MAX_SLOWDOWN_4X * baseline:
+            return f"{time_4x / baseline:.0f} times as long for four times the text"
+    if fragment != PROSE or measure(10 * length) < MAX_SLOWDOWN_10X * baseline:
+        return ""
+    baseline, time_10x = (min(measure(factor * length) for _ in range(3)) for factor in (1, 10))
+    return (
+        f"{time_10x / baseline:.0f} times as long for ten times the text"
+        if time_10x > MAX_SLOWDOWN_10X * baseline
+        else ""
+    )
+
+
+def _measure_cpu_seconds(reader: Reader, fragment: str, length: int) -> float:
+    text = (fragment * (length // len(fragment) + 1))[:length]
+    start = time.thread_time()
+    try:
+        reader.read(text)
+    except Exception:  # rejecting the text is fine if it is fast
+        return time.thread_time() - start
+    return time.thread_time() - start

@@ -1,0 +1,144 @@
+"""State changes, audit writes, HTTP calls, streaming and raw HTML are confined to allowlisted modules."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from tests.conventions.sources import format_locations, get_callee, list_nodes, parse_modules
+
+# Each transition table has one function next to it that assigns the state.
+STATE_TRANSITION_MODULES = {
+    "apps/approvals/requests/handlers.py": "close() gives a question its final state",
+    "apps/checklists/states.py": "move()",
+    "apps/communications/notifications/delivery.py": "the claim of a message and what became of it",
+    "apps/drills/states.py": "move()",
+    "apps/incidents/states.py": "move()",
+    "apps/playbooks/states.py": "move()",
+    "apps/postmortems/states.py": "move()",
+    "apps/rollbacks/transitions.py": "move(), move_step(), move_attempt()",
+    "apps/providers/simulation/traffic.py": "simulated deployments, which are plain dictionaries",
+}
+# Modules whose raw HTML contains no untrusted input.
+RAW_HTML_MODULES = {
+    "rollback_portal/templatetags/bars.py": "an attribute without a value in it",
+    "rollback_portal/templatetags/charts.py": "a fixed sentence, and pieces that were escaped one by one",
+}
+# Function-level imports hide the dependency direction, but some must wait for Django setup.
+LOCAL_IMPORT_MODULES = {
+    "rollback_portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
+    "rollback_portal/celery.py": "models can be imported only after the set-up",
+    "rollback_portal/command.py": "a command loads no more than it needs, and answers at once",
+    "rollback_portal/request_handling.py": "models can be imported only after the set-up",
+    "rollback_portal/management/commands/prepare.py": "the demo is never loaded where it is not asked for",
+}
+
+
+def find_state_assignments(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every assignment to `.state` and every update(state=…)."""
+    for node in list_nodes(tree):
+        targets = node.targets if isinstance(node, ast.Assign) else [getattr(node, "target", None)]
+        flat_targets = [
+            part for target in targets for part in (target.elts if isinstance(target, ast.Tuple) else [target])
+        ]
+        is_assignment = isinstance(node, ast.Assign | ast.AugAssign | ast.AnnAssign)
+        if is_assignment and any(isinstance(part, ast.Attribute) and part.attr == "state" for part in flat_targets):
+            yield node
+        is_update = isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr == "update"
+        if is_update and any(keyword.arg == "state" for keyword in node.keywords):
+            yield node
+
+
+def find_event_writes(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every creation of an Event row."""
+    create_calls = {f"Event.objects.{verb}" for verb in ("create", "bulk_create", "get_or_create", "update_or_create")}
+    for node in list_nodes(tree):
+        if isinstance(node, ast.Call) and get_callee(node) in create_calls:
+            yield node
+        is_constructor = isinstance(node, ast.Call) and get_callee(node) == "Event"
+        if is_constructor and any(keyword.arg == "kind" for keyword in node.keywords):  # excludes threading.Event
+            yield node
+
+
+def find_http_imports(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield imports of HTTP client libraries."""
+    http_modules = {"httpx", "requests", "urllib.request", "aiohttp", "urllib3", "slack_sdk.web", "slack_sdk"}
+    for node in list_nodes(tree):
+        names = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
+        if isinstance(node, ast.ImportFrom):
+            names = [node.module or ""]
+        if any(name in http_modules or name.split(".")[0] in {"httpx", "requests", "aiohttp"} for name in names):
+            yield node
+
+
+def find_streaming_responses(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every instantiation of a streaming response."""
+    for node in list_nodes(tree):
+        if isinstance(node, ast.Call) and get_callee(node).endswith(("StreamingHttpResponse", "FileResponse")):
+            yield node
+
+
+def find_mark_safe_calls(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every call that marks a string as safe without escaping it."""
+    for node in list_nodes(tree):
+        if isinstance(node, ast.Call) and get_callee(node).split(".")[-1] in {
+            "mark_safe",
+            "SafeString",
+            "SafeText",
+        }:
+            yield node
+
+
+def find_local_imports(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield function-level imports, except in AppConfig methods, which must wait for the models."""
+    app_config_members = {
+        id(function)
+        for node in list_nodes(tree)
+        if isinstance(node, ast.ClassDef) and "AppConfig" in map(ast.unparse, node.bases)
+        for function in node.body
+    }
+    for function in list_nodes(tree):
+        if isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef) and id(function) not in app_config_members:
+            yield from (node for node in ast.walk(function) if isinstance(node, ast.Import | ast.ImportFrom))
+
+
+RESTRICTIONS = [
+    pytest.param(
+        find_state_assignments,
+        STATE_TRANSITION_MODULES,
+        id="a state is assigned by the function beside its table of moves",
+    ),
+    pytest.param(find_event_writes, {"apps/timeline/audit_log.py": "record()"}, id="the record has one writer"),
+    pytest.param(
+        find_http_imports,
+        {
+            "rollback_portal/sdk/http_client.py": "the one HTTP module",
+            "rollback_portal/sdk/network/proxy.py": "the tunnel below it, through a company's proxy",
+            "rollback_portal/client/api_client.py": (
+                "the command line calls a portal, from where nothing else is installed"
+            ),
+        },
+        id="the outside is called in one place",
+    ),
+    pytest.param(
+        find_streaming_responses, {"apps/timeline/live/stream.py": "the hub"}, id="streams are built in one place"
+    ),
+    pytest.param(find_mark_safe_calls, RAW_HTML_MODULES, id="raw HTML is written in few places"),
+    pytest.param(find_local_imports, LOCAL_IMPORT_MODULES, id="imports stand at the top"),
+]
+
+
+@pytest.mark.parametrize(("find_nodes", "allowed"), RESTRICTIONS)
+def test_restricted_construct_is_used_only_in_allowed_modules(
+    find_nodes: Callable[[ast.AST], Iterator[ast.AST]], allowed: dict[str, str]
+) -> None:
+    usages = {
+        name: locations
+        for name, tree in parse_modules().items()
+        if (locations := format_locations(name, find_nodes(tree)))
+    }
+    violations = [location for name, locations in usages.items() if name not in allowed for location in locations]
+    assert violations == []
+    assert set(allowed) == set(usages), "A door that is no longer used must be taken off the list."

@@ -1,0 +1,32 @@
+"""Deletes the rows that a test committed. Django's flush would also recreate all permissions, which is slower."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any
+
+from django.db import connection
+
+from tests.db_triggers import constraints_disabled
+
+STATIC_TABLES = frozenset({"django_content_type", "auth_permission"})  # identical in all tests
+
+
+def delete_all_rows(test: Any) -> None:
+    """Empty the tables with DELETE. TRUNCATE would create new files and invalidate cached query plans."""
+    with constraints_disabled() as cursor:
+        if tables := list_non_empty_tables(cursor):
+            cursor.execute("; ".join(f"DELETE FROM {table}" for table in tables))
+
+
+def list_non_empty_tables(cursor: Any) -> list[str]:
+    """Return the tables that have rows, excluding STATIC_TABLES."""
+    cursor.execute(_build_non_empty_query())
+    return [table for (table,) in cursor.fetchall()]
+
+
+@cache
+def _build_non_empty_query() -> str:
+    tables = set(connection.introspection.django_table_names(only_existing=True, include_views=False)) - STATIC_TABLES
+    quoted_tables = map(connection.ops.quote_name, sorted(tables))
+    return " UNION ALL ".join(f"SELECT '{table}' WHERE EXISTS (SELECT FROM {table})" for table in quoted_tables)

@@ -1,0 +1,93 @@
+"""Environment reservations (one person at a time) and release windows."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from apps.deployments import lifecycle, reservations
+from apps.deployments.models import Occupancy
+from apps.deployments.releases.windows import cancel_window, find_window, list_windows, plan_window
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import ApplicationError, ForbiddenError, InvalidInputError
+from tests.accounts.factories import PersonFactory
+from tests.deployments.conftest import make_browser
+from tests.deployments.factories import DeploymentFactory
+
+HOUR = timedelta(hours=1)
+
+
+@pytest.fixture
+def staging(production):
+    return lifecycle.create_environment(production.service, by=SYSTEM, name="staging", kind="staging")
+
+
+@pytest.fixture
+def tom(mavericks):
+    return PersonFactory(organisation=mavericks, name="Tom", roles=["technical-lead"])
+
+
+def test_reserved_environment_shows_holder_and_can_be_requested(staging, ivo, tom, sam) -> None:
+    until = timezone.now() + HOUR
+    reservation = reservations.reserve(staging, by=tom, reason="Agencies look at it.", until=until)
+    with pytest.raises(ApplicationError, match="in use by Tom until"):
+        reservations.reserve(staging, by=ivo, reason="A hotfix", until=until)
+    client = make_browser(ivo)
+    assert "Ask Tom for it" in client.get("/services/portal/").content.decode()
+    assert client.post("/services/portal/staging/wishes/", {"reason": "A hotfix"}).status_code == 302
+    with pytest.raises(ApplicationError, match="moment ago"):
+        reservations.request_from_holder(staging, by=ivo, reason="Now")
+    with pytest.raises(ForbiddenError):
+        reservations.release(reservation, by=ivo)
+    with pytest.raises(ForbiddenError):
+        reservations.reserve(staging, by=sam, reason="To look", until=until)
+    reservations.release(reservation, by=tom)
+    assert reservations.reserve(staging, by=ivo, reason="A hotfix", until=until).person == ivo
+
+
+def test_reservation_expires(staging, production, ivo, tom) -> None:
+    reservations.reserve(staging, by=tom, reason="A drill", until=timezone.now() + HOUR)
+    Occupancy.objects.update(until=timezone.now() - HOUR)
+    assert reservations.get_active_reservation(staging) is None
+    reservations.reserve(staging, by=ivo, reason="A hotfix", until=timezone.now() + HOUR)
+    assert Occupancy.objects.filter(released_at=None).count() == 1
+    with pytest.raises(InvalidInputError, match="customers"):
+        reservations.reserve(production, by=ivo, reason="Mine", until=timezone.now() + HOUR)
+
+
+def test_window_lists_deployments_made_during_it(production, tom, sam) -> None:
+    now = timezone.now()
+    DeploymentFactory(environment=production, version="v1", reference="dpl_1", hours_ago=5)
+    inside = DeploymentFactory(
+        environment=production,
+        version="v2",
+        reference="dpl_2",
+        hours_ago=1,
+        flags=["new-links"],
+        migrations=[{"id": "0042", "kind": "additive", "reversible": True}],
+    )
+    window = plan_window(production, by=tom, name="Portal v2", starts_at=now - 2 * HOUR, ends_at=now + HOUR)
+    (window_summary,) = list_windows(production)
+    assert (
+        [str(deployment) for deployment in window_summary.deployments],
+        window_summary.flags,
+        window_summary.migrations,
+    ) == (["v2"], ["new-links"], ["0042"])
+    assert find_window(inside) == window
+    with pytest.raises(ApplicationError, match="Portal v2"):
+        plan_window(production, by=tom, name="Another", starts_at=now, ends_at=now + 3 * HOUR)
+    with pytest.raises(ForbiddenError):
+        cancel_window(window, by=sam)
+    assert "0042" in make_browser(tom).get("/services/portal/production/windows/").content.decode()
+    cancel_window(window, by=tom)
+    assert find_window(inside) is None
+
+
+@pytest.mark.parametrize("year", ["0026", "9999"])
+def test_window_more_than_a_year_away_is_rejected(production, tom, year) -> None:
+    form_data = {"name": "Portal v2", "starts_at": f"{year}-12-31T09:00", "ends_at": f"{year}-12-31T17:00"}
+    page = make_browser(tom).post("/services/portal/production/windows/", form_data)
+    assert page.status_code == 422
+    assert "more than a year away" in page.content.decode()

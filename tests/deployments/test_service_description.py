@@ -1,0 +1,71 @@
+"""Service components and dependencies."""
+
+from __future__ import annotations
+
+import pytest
+
+from apps.accounts.roles import changes
+from apps.deployments import service_description
+from apps.deployments.service_description import DependencySpec, change_service, parse_dependency
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import ForbiddenError, InvalidInputError
+from tests.accounts.factories import PersonFactory
+from tests.deployments.conftest import make_api_client, make_browser
+from tests.deployments.factories import ServiceFactory
+
+
+@pytest.mark.parametrize(("line", "expected"), [
+    ("Database: Supabase https://status.supabase.com", DependencySpec("Database", "Supabase", None, "https://status.supabase.com")),
+    ("PDFKit", DependencySpec("", "PDFKit")),
+    ("Mail: Postfix: ours", DependencySpec("Mail: Postfix", "ours")),
+    ("  https://x.example ", DependencySpec("", "", None, "https://x.example")),
+])  # fmt: skip
+def test_dependency_line_is_parsed(line: str, expected: DependencySpec) -> None:
+    assert parse_dependency(line, {}) == expected
+    assert not expected.name or parse_dependency(str(expected), {}) == expected
+
+
+def test_readded_components_keep_their_identity(production, ada) -> None:
+    service = production.service
+    change_service(service, by=ada, parts=["Share links", "Tasks"])
+    components = service_description.list_components(service)
+    change_service(service, by=ada, parts=["Tasks"])
+    change_service(service, by=ada, parts=["Tasks", "Share links"])
+    assert service_description.list_components(service) == components[::-1]
+
+
+def test_form_links_dependencies_to_internal_services(production, mavericks, ada, ivo) -> None:
+    other = ServiceFactory(organisation=mavericks, slug="accounts", name="Accounts")
+    form_data = {
+        "name": "Portal",
+        "rto_minutes": 30,
+        "parts": "Share links",
+        "dependencies": "Sign-in: accounts\nPDFKit",
+    }
+    client = make_browser(ada)
+    assert client.post("/services/portal/change/", form_data)["Location"] == "/services/portal/"
+    service_json = make_api_client(ada).get("/api/v1/services/portal").json()
+    assert service_json["parts"] == ["Share links"]
+    assert [(dependency["name"], dependency["service"]) for dependency in service_json["dependencies"]] == [
+        ("Accounts", "accounts"),
+        ("PDFKit", None),
+    ]
+    assert "depends on it" in " ".join(client.get(f"/services/{other.slug}/").content.decode().split())
+    with pytest.raises(ForbiddenError):
+        change_service(other, by=ivo, audience="Everybody")
+    with pytest.raises(InvalidInputError, match="itself"):
+        change_service(other, by=ada, dependencies=[DependencySpec(service=other)])
+
+
+def test_dependencies_omit_services_hidden_from_viewer(production, mavericks, ada) -> None:
+    hidden = ServiceFactory(organisation=mavericks, slug="secret", name="Secret")
+    change_service(
+        production.service, by=ada, dependencies=[DependencySpec(service=hidden), DependencySpec(name="PDFKit")]
+    )
+    role = changes.create_role(mavericks, by=SYSTEM, name="Guest")
+    changes.set_grant(role, production.service, rights=["see", "see_internal"], by=SYSTEM)
+    guest = PersonFactory(organisation=mavericks, name="Gus", roles=["guest"])
+    assert [str(dependency) for dependency in service_description.list_dependencies(production.service, guest)] == [
+        "PDFKit"
+    ]
+    assert "Secret" not in make_api_client(guest, "read").get("/api/v1/services/portal").content.decode()

@@ -1,0 +1,186 @@
+"""End-to-end automatic rollback: alert, incident, page, proposal, start and verification."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+from apps.approvals.requests import lifecycle
+from apps.checks.models import ProbeRound
+from apps.communications.models import Notice
+from apps.communications.notifications import alert_paging
+from apps.communications.notifications.delivery import deliver_due
+from apps.deployments.models import Deployment, Environment
+from apps.detection import alert_rules, pre_approvals, user_reports, verdicts, watch_polling, watches
+from apps.detection.alarms import raise_alarm
+from apps.detection.models import Alarm, Proposal, Watch
+from apps.detection.trigger import get_trigger_key
+from apps.incidents import lifecycle as incidents
+from apps.incidents.health import get_health
+from apps.incidents.models import Incident
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.clock import database_now
+from apps.timeline.models import Event
+from tests.deployments.factories import DeploymentFactory
+from tests.detection.conftest import WATCHED_PLAYBOOK
+from tests.providers.factories import ConnectionFactory
+from tests.providers.test_hooks import post_webhook
+from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
+
+SECRET = "a-secret-of-my-own"
+
+
+def pre_approve(stage: Any, watch: Watch) -> Any:
+    """Request a pre-approval and approve it as the required approvers."""
+    pre_approval = pre_approvals.request_approval(watch, by=stage.rae, days=7, every_minutes=60)
+    for person in (stage.ava, stage.cleo):
+        lifecycle.vote(
+            pre_approval.question, by=person, decision="approve", content_hash=pre_approval.question.content_hash
+        )
+    return pre_approval
+
+
+def poll_watch_now(watch: Watch) -> None:
+    """Make the watch due and run one worker poll."""
+    Watch.objects.filter(pk=watch.pk).update(look_at=database_now())
+    assert watch_polling.poll_due_watches() == 1
+
+
+def file_reports(stage: Any, times: int = 2) -> None:
+    """File critical user reports."""
+    for _ in range(times):
+        user_reports.create_report(stage.environment, by=stage.rae, critical=True)
+
+
+def test_alert_leads_to_pre_approved_automatic_rollback(calm_scenario: Any, watch: Watch) -> None:
+    source = ConnectionFactory(
+        organisation=calm_scenario.organisation,
+        provider="alertmanager",
+        settings={},
+        credentials={"webhook_secret": SECRET},
+    )
+    alert_rules.create_rule(
+        calm_scenario.organisation,
+        by=SYSTEM,
+        environment=calm_scenario.environment,
+        severity="P1",
+        labels={"service": "portal"},
+    )
+    pre_approval = pre_approve(calm_scenario, watch)
+    calm_scenario.outside.run_action("site", "rise", organisation="motion-mavericks", percent=30, since_minutes=3)
+
+    notification = calm_scenario.outside.run_action(
+        "alertmanager", "notification", organisation="motion-mavericks", secret=SECRET
+    )
+    assert (
+        post_webhook(
+            f"/hooks/alertmanager/{source.pk}", notification["body"].encode(), notification["headers"]
+        ).status_code
+        == 200
+    )
+    incident = Incident.objects.get(detected=True)
+    alert_paging.page_on_call()
+    deliver_due()
+    pages = Notice.objects.filter(incident=incident, reason__startswith="alarm:")
+    assert dict(pages.values_list("connection__provider", "state")) == {"slack": "delivered", "pagerduty": "delivered"}
+    assert alert_paging.page_on_call() == 0
+
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    rollback = Rollback.objects.get(incident=incident)
+    assert rollback.state == "queued"
+    assert Proposal.objects.get().agreement == pre_approval
+    assert calm_scenario.run(rollback).state == "succeeded"
+    kinds = list(Event.objects.for_incident(incident.pk).order_by("seq").values_list("kind", flat=True))
+    expected = [
+        "incident.declared",
+        "alert.told",
+        "rollback.proposed",
+        "question.agreed_beforehand",
+        "rollback.approved",
+    ]
+    assert [kind for kind in kinds if kind in expected] == expected
+
+    poll_watch_now(watch)
+    assert Rollback.objects.count() == 1, "what is live now is not what the users reported"
+    verdicts.set_verdict(incident, by=calm_scenario.rae, is_real=True)
+    counts = verdicts.count_verdicts(calm_scenario.organisation.pk, incident.declared_at, database_now())
+    assert (counts.real_alarms, counts.false_alarms, counts.false_percent) == (1, 0, 0.0)
+
+
+def test_on_call_is_paged_when_alert_escalates_hours_later(calm_scenario: Any) -> None:
+    raise_alarm(calm_scenario.environment, title="Slow", description="Alerts: some requests are slow", severity="P2")
+    assert alert_paging.page_on_call() == 1, "only the chat hears of it"
+    Alarm.objects.update(raised_at=database_now() - timedelta(hours=3))
+    raise_alarm(calm_scenario.environment, title="Down", description="Alerts: nothing answers", severity="P0")
+    assert alert_paging.page_on_call() == 2
+    page = Notice.objects.get(reason__startswith="alarm:", connection__provider="pagerduty")
+    assert page.text.startswith("P0 ")
+    assert "nothing answers" in page.text
+    assert alert_paging.page_on_call() == 0
+
+
+def test_without_pre_approval_rollback_is_proposed_once_and_awaits_votes(calm_scenario: Any, watch: Watch) -> None:
+    file_reports(calm_scenario, times=1)
+    poll_watch_now(watch)
+    assert not Rollback.objects.exists(), "one report is not too many"
+    file_reports(calm_scenario, times=1)
+    poll_watch_now(watch)
+    poll_watch_now(watch)
+    rollback = Rollback.objects.get()
+    assert (rollback.state, rollback.requester, rollback.target) == (
+        "awaiting_approval",
+        calm_scenario.rae,
+        calm_scenario.good,
+    )
+    proposed = Event.objects.get(kind="rollback.proposed")
+    assert proposed.actor_id is None, "nobody was awake, so the record names nobody"
+    assert "2 critical reports of users" in Event.objects.get(kind="watch.proposed").text
+    assert calm_scenario.approve(rollback).state == "queued"
+
+
+def test_trigger_modes_off_and_suggest(calm_scenario: Any, watch: Watch) -> None:
+    pre_approve(calm_scenario, watch)
+    [trigger] = watches.list_triggers(watch)
+    watches.set_mode(watch, by=calm_scenario.rae, key=get_trigger_key(trigger), mode="off")
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert not Proposal.objects.exists()
+    watches.set_mode(watch, by=calm_scenario.rae, key=get_trigger_key(trigger), mode="suggest")
+    poll_watch_now(watch)
+    assert Proposal.objects.get().rollback.state == "awaiting_approval"
+
+
+def test_rolled_back_release_is_not_proposed_as_target(scenario: Any) -> None:
+    Deployment.objects.filter(pk=scenario.bad.pk).update(good=True)
+    older = DeploymentFactory(
+        environment=scenario.environment, reference=get_deployment_id(scenario, "v2.30.3"), hours_ago=200, good=True
+    )
+    scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    incidents.resolve(scenario.incident, by=scenario.rae)
+    watch = watches.start(
+        scenario.publish(WATCHED_PLAYBOOK).playbook, scenario.environment, by=scenario.rae, severity="P1"
+    )
+    file_reports(scenario)
+    poll_watch_now(watch)
+    assert Proposal.objects.get().rollback.target == older
+
+
+def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario: Any) -> None:
+    text = WATCHED_PLAYBOOK.replace(
+        "signal: critical_reports, above: 1, within_minutes: 60", "signal: error_rate_percent, above: 5"
+    )
+    watch = watches.start(
+        calm_scenario.publish(text).playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1"
+    )
+    environment = calm_scenario.environment
+    ProbeRound.objects.create(
+        organisation_id=environment.organisation_id, environment=environment, at=database_now(), requests=20, failures=4
+    )
+    Environment.objects.filter(pk=environment.pk).update(live_since=database_now() - timedelta(hours=1))
+    poll_watch_now(watch)
+    assert "20 % of requests from outside fail over 5 min; too many above 5" in get_health(environment).text
+    ProbeRound.objects.all().delete()
+    Environment.objects.filter(pk=environment.pk).update(live_since=database_now())
+    assert get_health(environment).state == "unmeasured"

@@ -1,0 +1,168 @@
+"""Pre-approvals cover exactly what was approved, and revoking one takes effect immediately."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from django.db import DatabaseError, transaction
+from django.utils import timezone
+
+from apps.accounts.models import RoleHolding
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.pre_approvals import grant_from_pre_approval
+from apps.communications.models import Update
+from apps.communications.updates.auto_rollback_updates import announce_automatic_rollbacks
+from apps.deployments.freezes import lifecycle as freezes
+from apps.detection import pre_approvals, watches
+from apps.detection.models import Proposal, Watch
+from apps.detection.watch_polling import poll_watch
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import ApplicationError, ForbiddenError
+from tests.detection.conftest import WATCHED_PLAYBOOK
+from tests.detection.test_automatic_rollback import file_reports, poll_watch_now, pre_approve
+from tests.racing import race_pool
+
+
+@pytest.fixture
+def active_pre_approval(calm_scenario: Any, watch: Watch) -> Any:
+    return pre_approve(calm_scenario, watch)
+
+
+def declare_incident(stage: Any) -> Incident:
+    location = {"service": stage.environment.service, "environment": stage.environment}
+    return lifecycle.declare(stage.organisation, by=SYSTEM, title="It fails", severity="P1", **location)
+
+
+def create_proposal(stage: Any, watch: Watch, pre_approval: Any) -> Proposal:
+    """Return an automatic rollback proposal that could start under the pre-approval."""
+    incident = declare_incident(stage)
+    proposal_input, draft = proposals.prepare(
+        incident, by=stage.rae, revision=pre_approval.revision, target=stage.good, inputs={}, automatic=True
+    )
+    with transaction.atomic():
+        rollback = proposals.propose(proposal_input, draft)
+        return Proposal.objects.create(
+            organisation=stage.organisation, watch=watch, release=stage.bad, rollback=rollback, agreement=pre_approval
+        )
+
+
+def test_database_blocks_start_without_valid_pre_approval(
+    calm_scenario: Any, watch: Watch, active_pre_approval: Any
+) -> None:
+    proposal = create_proposal(calm_scenario, watch, active_pre_approval)
+
+    def get_denial_reason(change: Callable[[], Any]) -> str:
+        """Return why it does not begin after a change, and take the change back."""
+        with transaction.atomic():
+            change()
+            try:
+                pre_approvals.start_rollback(Proposal.objects.get(pk=proposal.pk))
+                reason = ""
+            except ApplicationError as error:
+                reason = error.message
+            transaction.set_rollback(True)
+        return reason
+
+    freeze = {"stops": "rollbacks", "scope": "organisation", "reason": "Stop"}
+    role_holdings = RoleHolding.objects.filter(person=calm_scenario.cleo)
+    assert (
+        get_denial_reason(lambda: pre_approvals.end(active_pre_approval, by=calm_scenario.ava, reason="enough"))
+        == "What was agreed beforehand is over."
+    )
+    assert (
+        get_denial_reason(lambda: freezes.freeze(calm_scenario.organisation, by=calm_scenario.rae, **freeze))
+        == "Rollbacks are frozen here."
+    )
+    assert "could not agree to it any more" in get_denial_reason(role_holdings.delete)
+    pre_approvals.start_rollback(proposal)
+    proposal.rollback.refresh_from_db()
+    assert proposal.rollback.state == "queued"
+
+
+def test_stakeholders_are_notified_of_automatic_rollback(
+    calm_scenario: Any, watch: Watch, active_pre_approval: Any
+) -> None:
+    proposal = create_proposal(calm_scenario, watch, active_pre_approval)
+    assert announce_automatic_rollbacks() == 0
+    pre_approvals.start_rollback(proposal)
+    lifecycle.start_recovery(proposal.rollback.incident)
+    assert [announce_automatic_rollbacks(), announce_automatic_rollbacks()] == [1, 0]
+    assert Update.objects.get(incident=proposal.rollback.incident_id).audience == "stakeholder"
+
+
+def test_pre_approval_votes_do_not_count_without_proposal_row(
+    calm_scenario: Any, watch: Watch, active_pre_approval: Any
+) -> None:
+    proposal = create_proposal(calm_scenario, watch, active_pre_approval)
+    proposal_input, draft = proposals.prepare(
+        declare_incident(calm_scenario),
+        by=calm_scenario.rae,
+        revision=active_pre_approval.revision,
+        target=calm_scenario.good,
+        inputs={},
+    )
+    another = proposals.propose(proposal_input, draft)
+    with pytest.raises(DatabaseError, match="Nobody has agreed to this beforehand"), transaction.atomic():
+        grant_from_pre_approval(another.question, active_pre_approval.question)
+    assert {proposal.rollback.state, another.state} == {"awaiting_approval"}
+
+
+def test_pre_approval_needs_start_approvers_and_ends_with_new_revision(calm_scenario: Any, watch: Watch) -> None:
+    pre_approval = pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
+    approval_request = pre_approval.question
+    assert [slot.roles for slot in approval_request.seats.all()] == [["founder"], ["client-success-lead"]]
+    with pytest.raises(ApplicationError, match="asked about this already"):
+        pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
+    with pytest.raises(ForbiddenError):
+        questions.vote(
+            approval_request, by=calm_scenario.rae, decision="approve", content_hash=approval_request.content_hash
+        )
+    assert pre_approvals.find_in_force(watch) is None
+    for person in (calm_scenario.ava, calm_scenario.cleo):
+        questions.vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
+    assert pre_approvals.find_in_force(watch) == pre_approval
+    calm_scenario.publish(WATCHED_PLAYBOOK.replace("name: Only hosting", "name: Changed"))
+    fresh = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
+    assert pre_approvals.find_in_force(fresh) is None
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert Rollback.objects.get().state == "awaiting_approval"
+
+
+def test_destructive_playbook_cannot_be_pre_approved(calm_scenario: Any) -> None:
+    text = WATCHED_PLAYBOOK.replace("steps:", "losses: [Carts are empty afterwards.]\nsteps:")
+    watch = watches.start(
+        calm_scenario.publish(text).playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1"
+    )
+    with pytest.raises(ApplicationError, match="people decide about it each time"):
+        pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
+
+
+def test_concurrent_revocation_blocks_start(calm_scenario: Any, watch: Watch, active_pre_approval: Any) -> None:
+    proposal = create_proposal(calm_scenario, watch, active_pre_approval)
+    with race_pool(2) as pool:
+        revoke_outcome, start_outcome = pool.run_overlapping(
+            lambda: pre_approvals.end(active_pre_approval, by=calm_scenario.ava, reason="enough"),
+            lambda: pre_approvals.start_rollback(Proposal.objects.get(pk=proposal.pk)),
+        )
+    assert revoke_outcome
+    assert not start_outcome
+    proposal.rollback.refresh_from_db()
+    assert proposal.rollback.state == "awaiting_approval"
+
+
+def test_concurrent_workers_propose_and_start_once(calm_scenario: Any, watch: Watch, active_pre_approval: Any) -> None:
+    file_reports(calm_scenario)
+    Watch.objects.filter(pk=watch.pk).update(look_at=timezone.now() - timedelta(seconds=1))
+    with race_pool(2) as pool:
+        outcomes = pool.run_simultaneously(lambda: poll_watch(watch.pk), lambda: poll_watch(watch.pk))
+    assert sorted(outcome.value for outcome in outcomes) == [False, True]
+    assert Proposal.objects.get().agreement == active_pre_approval
+    assert Rollback.objects.get().state == "queued"

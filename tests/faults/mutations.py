@@ -1,0 +1,129 @@
+"""Mutations of the valid sample evidence, each giving a check a violation to find."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from tests.faults.evidence import Evidence, Operation
+from tests.faults.rows import Freeze, Notice
+from tests.faults.samples import (
+    EVENT_SPECS,
+    ORGANISATION,
+    RUN,
+    T,
+    build_approval_request,
+    build_entry,
+    build_rollback,
+    build_step,
+    replace_events,
+)
+
+Mutation = Callable[[Evidence], Evidence]
+
+
+def change_run(**changes: Any) -> Mutation:
+    return lambda evidence: replace(evidence, rollbacks={RUN: build_rollback(**changes)})
+
+
+def change_attempt(number: int, **changes: Any) -> Mutation:
+    name = f"attempt-{number}"
+    return lambda evidence: replace(
+        evidence, attempts={**evidence.attempts, name: replace(evidence.attempts[name], **changes)}
+    )
+
+
+def change_entry(number: int, **changes: Any) -> Mutation:
+    """Change a request in the provider journal."""
+    return lambda evidence: replace(
+        evidence,
+        journal=[replace(request, **changes) if request.id == number else request for request in evidence.journal],
+    )
+
+
+def add_entries(*entries: Any) -> Mutation:
+    """Add requests."""
+    return lambda evidence: replace(evidence, journal=[*evidence.journal, *entries])
+
+
+def change_evidence(**changes: Any) -> Mutation:
+    """Replace top-level evidence fields."""
+    return lambda evidence: replace(evidence, **changes)
+
+
+def change_approval_request(**changes: Any) -> Mutation:
+    return change_evidence(questions={"question-1": build_approval_request(**changes)})
+
+
+def change_vote(**changes: Any) -> Mutation:
+    """Change the first vote."""
+    first, second = build_approval_request().votes
+    return change_approval_request(votes=(replace(first, **changes), second))
+
+
+def compose(*mutations: Mutation) -> Mutation:
+    """Apply the mutations in order."""
+
+    def apply_all(evidence: Evidence) -> Evidence:
+        for mutation in mutations:
+            evidence = mutation(evidence)
+        return evidence
+
+    return apply_all
+
+
+def add_events(*lines: tuple[float, str, dict[str, Any]]) -> Mutation:
+    """Add events to the audit log."""
+    return lambda evidence: replace_events(evidence, sorted([*EVENT_SPECS, *lines], key=lambda line: line[0]))
+
+
+def remove_event(kind: str, position: int) -> Mutation:
+    """Remove an event from the audit log."""
+    remaining = [line for line in EVENT_SPECS if (line[1], line[2].get("position")) != (kind, position)]
+    return lambda evidence: replace_events(evidence, remaining)
+
+
+def add_freeze(at: float, lifted: float | None = None, **changes: Any) -> Mutation:
+    """Add a freeze that is active between the given offsets in seconds."""
+    base_freeze = Freeze(
+        "freeze-1", ORGANISATION, "rollbacks", "organisation", "", "", T + at, T + lifted if lifted else None
+    )
+    return change_evidence(freezes=[replace(base_freeze, **changes)])
+
+
+def set_operation(type_: str, f: str, **value: Any) -> Mutation:
+    """Set the client history to one completed operation."""
+    return change_evidence(operations=[Operation("client", "op-1", type_, f, value, 0.0, T)])
+
+
+def require_operator(reason: str, **changes: Any) -> Mutation:
+    """Make the run wait for an operator at its second step."""
+    return compose(
+        change_run(state="needs_operator", reason=reason, finished_at=None),
+        change_evidence(steps=[build_step(1, 12), build_step(2, 14, state="unknown")]),
+        change_attempt(2, **changes),
+    )
+
+
+SECOND_POST = build_entry(3, "attempt-1", 11.5)
+OTHER_TARGET_EFFECT = {"kind": "rollback", "to": "dpl_other", "was": "dpl_old"}
+NOTICE_POST_BODY = '{"metadata": {"event_payload": {"marker": "notice-1"}}}'
+CANCELLATION_EVENT = (12.5, "rollback.cancellation_asked", {})
+
+
+def add_notice(state: str = "delivered", due: float | None = None) -> Mutation:
+    return change_evidence(notices={"notice-1": Notice("notice-1", "vote needed", state, 1, due)})
+
+
+def build_notice_post(number: int, **changes: Any) -> Any:
+    """Return a chat request that carries the notice's marker."""
+    return build_entry(number, f"elsewhere-{number}", 20 + number, body=NOTICE_POST_BODY, **changes)
+
+
+def build_notice_page(number: int, **changes: Any) -> Any:
+    """Return a paging request that carries the notice's deduplication key."""
+    key = "rollback-portal-notice-1"
+    effect = {"kind": "event", "action": "trigger", "dedup_key": key}
+    defaults = {"slug": "pagerduty", "path": "/v2/enqueue", "body": f'{{"dedup_key": "{key}"}}', "effects": (effect,)}
+    return build_entry(number, f"elsewhere-{number}", 20 + number, **{**defaults, **changes})

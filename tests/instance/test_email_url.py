@@ -1,0 +1,39 @@
+"""Parsing EMAIL_URL into email backend settings."""
+
+import pytest
+from django.core.exceptions import ImproperlyConfigured
+from django.utils.module_loading import import_string
+
+from rollback_portal.environment import parse_email_url
+
+
+def test_empty_url_uses_file_backend() -> None:
+    assert parse_email_url("").backend.endswith("filebased.EmailBackend")
+
+
+def test_smtp_uses_starttls_by_default() -> None:
+    config = parse_email_url("smtp://portal%40example.com:p%2Fw@mail.example.com")
+    assert (config.host, config.port, config.starttls, config.tls) == ("mail.example.com", 587, True, False)
+    assert (config.user, config.password) == ("portal@example.com", "p/w")
+    assert config.backend.endswith("smtp.EmailBackend")
+    assert parse_email_url("smtp://localhost:25?starttls=no").starttls is False
+
+
+def test_smtps_uses_implicit_tls() -> None:
+    config = parse_email_url("smtps://mail.example.com")
+    assert (config.port, config.starttls, config.tls) == (465, False, True)
+
+
+def test_email_provider_url_selects_backend_and_settings() -> None:
+    config = parse_email_url("mailgun://?api_key=k%2B1&sender_domain=mg.example.com")
+    assert import_string(config.backend).esp_name == "Mailgun"
+    assert config.anymail_settings == {"MAILGUN_API_KEY": "k+1", "MAILGUN_SENDER_DOMAIN": "mg.example.com"}
+    assert "k+1" not in repr(config)
+    with pytest.raises(ImproperlyConfigured, match="not how to sign in there"):
+        parse_email_url("postmark://")
+
+
+@pytest.mark.parametrize("url", ["mail.example.com:587", "smtp://", "imap://mail.example.com", "smtp://host:port"])
+def test_malformed_url_is_rejected(url: str) -> None:
+    with pytest.raises(ImproperlyConfigured, match="EMAIL_URL must look like"):
+        parse_email_url(url)

@@ -1,0 +1,58 @@
+"""A connection pooler between the portal and Postgres is detected up front."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import struct
+import threading
+
+import pytest
+from django.core.management import call_command
+from django.core.management.base import CommandError
+from django.db import connections
+
+from rollback_portal.pooler_check import detect_pooler, diagnose_sessions
+
+TIMEOUTS = ("10s", "3s")
+SSL_REQUEST = struct.pack("!I", 80877103)
+
+
+@pytest.mark.parametrize(
+    ("probes", "expected_reason"),
+    [
+        (((1, *TIMEOUTS), (2, *TIMEOUTS), (1, *TIMEOUTS)), ""),
+        (((1, "0", "0"), (1, "0", "0"), (1, "0", "0")), "to several users by turns"),
+        (((1, *TIMEOUTS), (2, *TIMEOUTS), (3, *TIMEOUTS)), "to several users by turns"),
+        (((1, "0", "0"), (2, "0", "0"), (1, "0", "0")), "drops the time limits"),
+    ],
+)
+def test_pooler_is_detected_from_two_connections(probes: tuple[object, object, object], expected_reason: str) -> None:
+    reason = diagnose_sessions(*probes, expects_timeouts=True)
+    assert expected_reason in reason
+    assert bool(reason) is bool(expected_reason)
+
+
+def serve_fake_pooler(listener: socket.socket) -> None:
+    """Respond like PgBouncer: decline TLS and reject the `options` startup parameter."""
+    with contextlib.suppress(OSError):
+        while True:
+            client_socket, _ = listener.accept()
+            with client_socket:
+                if client_socket.recv(4096)[4:8] == SSL_REQUEST:
+                    client_socket.sendall(b"N")
+                    client_socket.recv(4096)
+                error_payload = b"SFATAL\0C08P01\0Munsupported startup parameter: options\0\0"
+                client_socket.sendall(b"E" + struct.pack("!I", len(error_payload) + 4) + error_payload)
+
+
+def test_direct_connection_is_accepted_and_pooler_rejected(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert detect_pooler() == ""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve_fake_pooler, args=(listener,), daemon=True).start()
+        pooler_settings = {"HOST": "127.0.0.1", "PORT": listener.getsockname()[1]}
+        for name, value in pooler_settings.items():
+            monkeypatch.setitem(connections["default"].settings_dict, name, value)
+        with pytest.raises(CommandError, match=r"DATABASE_URL cannot be used\. A pooler .* Nothing was changed\."):
+            call_command("prepare")
+        listener.shutdown(socket.SHUT_RDWR)

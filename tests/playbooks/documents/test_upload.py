@@ -1,0 +1,134 @@
+"""Uploading a document creates drafts and a line-by-line report, and preserves the original."""
+
+from __future__ import annotations
+
+import pytest
+from django.core.files.uploadedfile import SimpleUploadedFile
+
+from apps.playbooks import document_import, lifecycle
+from apps.playbooks.models import Document, Playbook, Revision
+from apps.timeline.models import Event
+from tests.playbooks.conftest import api_client_for, browser_for
+from tests.playbooks.examples import MINIMAL_PLAYBOOK
+from tests.playbooks.seeds import SEEDS
+
+URL = "/api/v1/playbooks"
+DERRIMUT = SEEDS["derrimut"].read_bytes()
+
+
+def post_markdown(client, content=DERRIMUT, **kwargs):
+    return client.post(URL, content, content_type="text/markdown", **kwargs)
+
+
+def test_api_import_returns_drafts_and_line_report(rae):
+    client = api_client_for(rae)
+    response = post_markdown(client)
+    assert response.status_code == 201, response.content
+    body = response.json()
+    assert (body["slug"], body["revision"], body["state"]) == ("vercel-deployment-rollback", 1, "draft")
+    document = body["document"]
+    assert [draft["slug"] for draft in document["drafts"]] == [
+        "vercel-deployment-rollback",
+        "convex-backend-rollback",
+        "database-restore-from-backup",
+        "environment-variable-rollback",
+    ]
+    restore_line = DERRIMUT.splitlines().index(b"# STEP 7: Start the restore") + 1
+    restore = next(line for line in document["lines"] if line["line"] == restore_line)
+    assert (restore["became"], restore["draft"]) == ("person", "database-restore-from-backup")
+    assert client.get(f"{URL}/documents/{document['id']}").json() == document
+    assert Event.objects.filter(kind="playbook.imported").count() == 4
+
+
+def test_original_document_is_returned_unchanged(rae, mallory):
+    for path in SEEDS.values():
+        document = document_import.create_from_upload(rae.organisation, by=rae, data=path.read_bytes())
+        url = f"/playbooks/documents/{document.pk}/original/"
+        assert browser_for(rae).get(url).content == path.read_bytes()
+    assert browser_for(mallory).get(url).status_code == 404
+
+
+def test_reimport_revises_same_playbooks_and_avoids_existing_slugs(rae):
+    existing_text = MINIMAL_PLAYBOOK.replace("portal-release-rollback", "database-restore-from-backup")
+    lifecycle.create_draft(rae.organisation, by=rae, content=existing_text)
+    for number in (1, 2):
+        document = document_import.create_from_upload(rae.organisation, by=rae, data=DERRIMUT)
+        revision_numbers = {
+            revision.playbook.slug: revision.number for revision in document_import.list_drafts(document)
+        }
+        assert revision_numbers["vercel-deployment-rollback"] == number
+        assert revision_numbers["database-restore-from-backup-2"] == number
+    assert Revision.objects.get(playbook__slug="database-restore-from-backup").content == existing_text
+    assert {line["draft"] for line in document.account["lines"]} == {"", *revision_numbers}
+
+
+@pytest.mark.parametrize(
+    ("content", "status"),
+    [(b"", 422), (b"# Only a title", 422), (b"\x00\x01\x02\x03", 422), (b"a\n" * 6_000, 422), (b"a" * 300_000, 413)],
+)
+def test_invalid_document_is_rejected_and_nothing_is_saved(rae, content, status):
+    response = post_markdown(api_client_for(rae), content)
+    assert response.status_code == status
+    assert response.json()["detail"].endswith("Nothing was saved.")
+    assert not Document.objects.exists()
+    assert not Playbook.objects.exists()
+
+
+def test_import_needs_edit_permission_but_viewing_does_not(rae, ivo, sam, mallory):
+    assert post_markdown(api_client_for(ivo)).status_code == 403
+    assert browser_for(ivo).get("/playbooks/documents/new/").status_code == 403
+    document = document_import.create_from_upload(rae.organisation, by=rae, data=DERRIMUT)
+    url = f"/playbooks/documents/{document.pk}/"
+    statuses = {person: browser_for(person).get(url).status_code for person in (rae, ivo, sam, mallory)}
+    assert statuses == {rae: 200, ivo: 200, sam: 403, mallory: 404}
+    assert api_client_for(mallory).get(f"{URL}/documents/{document.pk}").status_code == 404
+
+
+def test_uploaded_or_pasted_document_shows_import_report(rae):
+    client = browser_for(rae)
+    upload_response = client.post(
+        "/playbooks/documents/", {"file": SimpleUploadedFile("plan.md", DERRIMUT), "text": ""}, follow=True
+    )
+    assert upload_response.status_code == 200
+    html = upload_response.content.decode()
+    assert "Derrimut Rollback Runbook" in html
+    assert "Start the restore" in html
+    assert "🚨 HEADS UP" in html
+    decisions = client.get(upload_response.redirect_chain[0][0] + "?show=decision").content.decode()
+    assert "Who approves at the severities that are not named?" in decisions
+    assert "Start the restore" not in decisions
+    assert (
+        "Made from Derrimut Rollback Runbook."
+        in client.get("/playbooks/vercel-deployment-rollback/draft/").content.decode()
+    )
+    paste_response = client.post("/playbooks/documents/", {"text": "# Way back\n\n1. `vercel rollback`\n"}, follow=True)
+    assert "1 draft with 1 step from" in " ".join(paste_response.content.decode().split())
+
+
+@pytest.mark.parametrize(
+    ("form_data", "reason"),
+    [
+        ({"text": "  "}, "Choose a file, or paste the text"),
+        ({"file": SimpleUploadedFile("big.md", b"a" * 10_000_000)}, "is larger than 256 KB"),
+        ({"file": SimpleUploadedFile("x.png", b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR")}, "This is not a text"),
+        ({"file": SimpleUploadedFile("empty.md", b"")}, "The document is empty"),
+    ],
+)
+def test_upload_page_shows_validation_error(rae, form_data, reason):
+    response = browser_for(rae).post("/playbooks/documents/", form_data)
+    assert response.status_code == 422
+    assert reason in response.content.decode()
+
+
+def test_oversized_paste_returns_413_with_message(rae):
+    response = browser_for(rae).post("/playbooks/documents/", {"text": "a" * 1_200_000})
+    assert response.status_code == 413
+    assert "larger than 1 MB" in response.content.decode()
+
+
+def test_html_in_document_is_escaped(rae):
+    text = "# <script>alert(1)</script>\n\n1. Click <img src=x onerror=alert(2)>\n"
+    response = browser_for(rae).post("/playbooks/documents/", {"text": text}, follow=True)
+    assert response.status_code == 200
+    assert b"<script>alert" not in response.content
+    assert b"<img" not in response.content

@@ -1,0 +1,137 @@
+"""Connections to the same external resource are matched, however each one identifies it."""
+
+from __future__ import annotations
+
+from itertools import count
+from typing import Any
+
+import pytest
+
+from apps.providers import registry
+from rollback_portal.sdk.account_identity.account import Account, any_account_matches
+from rollback_portal.sdk.contract import ConnectionConfig
+
+SECTION_COUNTER = count(1)
+
+
+def get_accounts(slug: str, base_url: str = "", credentials: Any = None, **settings: str) -> tuple[Account, ...]:
+    """Return the accounts that a connection with these settings acts on."""
+    return registry.get_provider(slug).accounts(ConnectionConfig(base_url, settings, credentials or {}))
+
+
+def get_sql_accounts(url: str, user: str = "app") -> tuple[Account, ...]:
+    return get_accounts("sql", url, user=user)
+
+
+def get_command_accounts(url: str, name: str = "DATABASE_URL", **environment: str) -> tuple[Account, ...]:
+    """Return the accounts of a command connection with this database in its environment."""
+    return get_accounts(
+        "command", credentials={"environment": {name: url, **environment}}, place=f"place {next(SECTION_COUNTER)}"
+    )
+
+
+MATCHING_PAIRS = {
+    "a project with its team and without": (
+        get_accounts("vercel", project_id="prj_1", team_id="team_1"),
+        get_accounts("vercel", project_id="prj_1 "),
+    ),
+    "a project through another address": (
+        get_accounts("vercel", project_id="prj_1"),
+        get_accounts("vercel", "https://relay.example.com", project_id="prj_1"),
+    ),
+    "an id and a name that nobody has compared": (
+        get_accounts("vercel", project_id="prj_1"),
+        get_accounts("vercel", project_id="shop"),
+    ),
+    "a repository in another case": (
+        get_accounts("github", repository="Acme/Shop"),
+        get_accounts("github", repository="acme/shop.git"),
+    ),
+    "an address with its port": (
+        get_accounts("github", "https://GitHub.example.com:443/api/v3/", repository="a/b"),
+        get_accounts("github", "https://github.example.com/api/v3", repository="a/b"),
+    ),
+    "a database with its port, by another role": (
+        get_sql_accounts("postgresql://DB.example.com:5432/shop"),
+        get_sql_accounts("postgresql://db.example.com/shop", "other"),
+    ),
+    "a database by its pool": (
+        get_sql_accounts("postgresql://ep-cool-1-pooler.eu.neon.tech/shop"),
+        get_sql_accounts("postgresql://ep-cool-1.eu.neon.tech/shop"),
+    ),
+    "a database for commands and for scripts": (
+        get_command_accounts("postgres://me:secret@db.example.com/shop?sslmode=require"),
+        get_sql_accounts("postgresql://db.example.com/shop"),
+    ),
+    "a database by its options": (
+        get_command_accounts("postgresql:///shop?host=db.example.com"),
+        get_command_accounts("jdbc:postgresql://db.example.com:5432/shop"),
+    ),
+    "a database by its parts": (
+        get_command_accounts("db.example.com", "PGHOST", PGDATABASE="shop"),
+        get_sql_accounts("postgresql://db.example.com/shop"),
+    ),
+    "a project's database and the project": (
+        get_sql_accounts("postgresql://aws-0-eu.pooler.supabase.com:6543/postgres", "postgres.abcdef"),
+        get_accounts("supabase", project_ref="abcdef"),
+    ),
+    "requests of one's own": (
+        get_accounts("http", "https://api.vercel.com/v9/projects"),
+        get_accounts("vercel", project_id="prj_1"),
+    ),
+}
+DISTINCT_PAIRS = {
+    "another project": (get_accounts("vercel", project_id="prj_1"), get_accounts("vercel", project_id="prj_2")),
+    "another database of the server": (
+        get_sql_accounts("postgresql://db/shop"),
+        get_sql_accounts("postgresql://db/try"),
+    ),
+    "another server's port": (get_sql_accounts("postgresql://db:5433/shop"), get_sql_accounts("postgresql://db/shop")),
+    "another repository": (
+        get_accounts("github", repository="acme/shop"),
+        get_accounts("github", repository="acme/shop-docs"),
+    ),
+    "another environment of flags": (
+        get_accounts("launchdarkly", project_key="default", environment_key="production"),
+        get_accounts("launchdarkly", project_key="default", environment_key="staging"),
+    ),
+    "another address": (
+        get_accounts("http", "https://a.example.com"),
+        get_accounts("http", "https://a.example.com.evil.example"),
+    ),
+    "commands for another database": (
+        get_command_accounts("postgres://db/shop"),
+        get_command_accounts("postgres://db/try"),
+    ),
+    "what is no database": (
+        get_command_accounts("https://key@hooks.example.com/1"),
+        get_command_accounts("postgres://[broken"),
+    ),
+}
+
+
+@pytest.mark.parametrize("case", MATCHING_PAIRS)
+def test_same_resource_matches_in_every_spelling(case: str) -> None:
+    accounts, other_accounts = MATCHING_PAIRS[case]
+    assert any_account_matches(accounts, other_accounts)
+    assert any_account_matches(other_accounts, accounts)
+
+
+@pytest.mark.parametrize("case", DISTINCT_PAIRS)
+def test_similar_resources_do_not_match(case: str) -> None:
+    accounts, other_accounts = DISTINCT_PAIRS[case]
+    assert not any_account_matches(accounts, other_accounts)
+
+
+def test_aliases_reported_by_provider_decide_match() -> None:
+    (by_id,), (by_name,) = get_accounts("vercel", project_id="prj_1"), get_accounts("vercel", project_id="other")
+    assert by_id.is_same(by_name)
+    assert not by_id.is_same(by_name.with_names({"id": "prj_2", "name": "other"}))
+    assert by_id.is_same(by_name.with_names({"id": "prj_1", "name": "other"}))
+
+
+def test_serialized_database_account_contains_no_secret() -> None:
+    accounts = get_command_accounts("postgres://me:hunter2@db/shop?password=hunter2")
+    serialized = [account.as_json() for account in accounts]
+    assert "hunter2" not in str(serialized)
+    assert tuple(map(Account.from_json, serialized)) == accounts

@@ -1,0 +1,229 @@
+"""Unit tests for the pure function that chooses a run's next action."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from apps.rollbacks.engine.decisions import (
+    AskOperator,
+    BeginStep,
+    CountBaselineRows,
+    Fail,
+    Finish,
+    Idle,
+    PassGate,
+    Reconcile,
+    RequestApproval,
+    Send,
+    StartCompensation,
+    Undo,
+    Verify,
+    VerifyUndo,
+    Wait,
+)
+from apps.rollbacks.engine.scheduler import decide
+from apps.rollbacks.lease.snapshot import AttemptSnapshot, RunSnapshot, StepSnapshot
+
+NOW = datetime(2026, 8, 18, 4, 12, tzinfo=UTC)
+COMPARE_MANUALLY_MESSAGE = "The rows could not be counted before the run: x Compare them by hand."
+
+
+def make_step(position: int = 1, state: str = "running", **fields: Any) -> StepSnapshot:
+    return StepSnapshot(position, fields.pop("kind", "action"), state, **fields)
+
+
+def make_attempts(*states: str, **fields: Any) -> dict[str, list[AttemptSnapshot]]:
+    return {"": [AttemptSnapshot(number, state, **fields) for number, state in enumerate(states, start=1)]}
+
+
+def make_run(*steps: StepSnapshot, state: str = "running", **fields: Any) -> RunSnapshot:
+    return RunSnapshot(state, steps, **fields)
+
+
+@pytest.mark.parametrize(
+    ("view", "decision"),
+    [
+        (make_run(make_step(state="pending")), BeginStep(1)),
+        (make_run(make_step()), Send(1, "")),
+        (make_run(make_step(attempts=make_attempts("succeeded"))), Verify(1)),
+        (make_run(make_step(attempts=make_attempts("reconciled_applied"))), Verify(1)),
+        (make_run(make_step(already=frozenset({""}))), Verify(1)),
+        (make_run(make_step(state="verifying", attempts=make_attempts("succeeded"))), Verify(1)),
+        (make_run(make_step(kind="check")), Verify(1)),
+        (make_run(make_step(attempts=make_attempts("in_flight"))), Reconcile(1)),
+        (make_run(make_step(attempts=make_attempts("ambiguous"))), Reconcile(1)),
+        (make_run(make_step(attempts=make_attempts("rejected", message="no"))), Fail(1, "no")),
+        (make_run(make_step(attempts=make_attempts("not_sent", retryable=True))), Send(1, "")),
+        (make_run(make_step(attempts=make_attempts("conflict", message="who knows"))), AskOperator(1, "who knows")),
+        (make_run(make_step(attempts=make_attempts("conflict"), allowed_after=1)), Send(1, "")),
+        (
+            make_run(make_step(attempts=make_attempts("rejected", needs_operator=True, message="x"))),
+            AskOperator(1, "x"),
+        ),
+        (
+            make_run(make_step(on_failure="continue", attempts=make_attempts("conflict", message="who knows"))),
+            Fail(1, "who knows"),
+        ),
+        (
+            make_run(
+                make_step(on_failure="continue", attempts=make_attempts("rejected", needs_operator=True, message="x"))
+            ),
+            Fail(1, "x"),
+        ),
+        (make_run(make_step(state="unknown", message="look")), AskOperator(1, "look")),
+        (make_run(make_step(state="failed", message="refused")), Finish("failed", "refused")),
+        (make_run(make_step(state="failed", on_failure="continue"), make_step(2, "pending")), BeginStep(2)),
+        (make_run(make_step(state="succeeded"), make_step(2, "skipped")), Finish("succeeded")),
+        (make_run(make_step(state="pending"), pause_requested=True), Finish("paused")),
+        (make_run(make_step(state="pending"), state="paused", pause_requested=True), Idle()),
+        (make_run(make_step(state="pending"), cancel_requested=True, state="cancelling"), Finish("cancelled")),
+        (make_run(make_step(state="succeeded"), pause_requested=True), Finish("succeeded")),
+        (make_run(make_step(state="failed", message="no"), pause_requested=True), Finish("paused")),
+        (make_run(make_step(state="verifying"), cancel_requested=True, state="cancelling"), Verify(1)),
+        (
+            make_run(
+                make_step(attempts=make_attempts("reconciled_applied")), cancel_requested=True, state="cancelling"
+            ),
+            Verify(1),
+        ),
+        (
+            make_run(
+                make_step(parts=("a", "b"), attempts={"a": [AttemptSnapshot(1, "succeeded")]}), cancel_requested=True
+            ),
+            Finish("cancelled"),
+        ),
+        (
+            make_run(make_step(attempts=make_attempts("ambiguous")), cancel_requested=True, state="cancelling"),
+            Reconcile(1),
+        ),
+        (make_run(make_step(state="unknown"), state="needs_operator"), Idle()),
+        (make_run(make_step(state="pending", agreement="needed")), RequestApproval(1)),
+        (make_run(make_step(state="pending", agreement="asked")), Idle()),
+        (make_run(make_step(state="pending", agreement="granted")), BeginStep(1)),
+        (make_run(make_step(state="pending", agreement="refused", message="no")), AskOperator(1, "no")),
+        (make_run(make_step(kind="gate", state="pending", agreement="needed")), RequestApproval(1)),
+        (make_run(make_step(kind="gate", state="pending", agreement="granted")), PassGate(1)),
+        (
+            make_run(make_step(kind="gate", state="succeeded", agreement="granted"), make_step(2, "pending")),
+            BeginStep(2),
+        ),
+        (make_run(make_step(state="running"), make_step(2, "pending", agreement="needed")), Send(1, "")),
+        (
+            make_run(make_step(state="pending"), make_step(2, "pending", kind="check", to_count=True)),
+            CountBaselineRows(2),
+        ),
+        (
+            make_run(make_step(kind="check", state="pending"), make_step(2, "pending", kind="check", to_count=True)),
+            BeginStep(1),
+        ),
+        (make_run(make_step(kind="check", uncounted="x", on_failure="continue")), Fail(1, COMPARE_MANUALLY_MESSAGE)),
+        (make_run(make_step(kind="check", uncounted="x")), AskOperator(1, COMPARE_MANUALLY_MESSAGE)),
+        (make_run(make_step(state="skipped", agreement="asked"), make_step(2, "pending")), BeginStep(2)),
+        (make_run(make_step(state="pending", agreement="needed"), pause_requested=True), Finish("paused")),
+        (
+            make_run(make_step(state="pending", agreement="asked"), cancel_requested=True, state="cancelling"),
+            Finish("cancelled"),
+        ),
+        (make_run(make_step(state="pending", agreement="refused"), state="needs_operator"), Idle()),
+    ],
+)
+def test_decide_returns_expected_next_action(view: RunSnapshot, decision: object) -> None:
+    assert decide(view, NOW) == decision
+
+
+@given(
+    kind=st.sampled_from(["action", "check", "human", "gate"]),
+    agreement=st.sampled_from(["needed", "asked", "refused"]),
+    before=st.lists(st.sampled_from(["succeeded", "skipped"]), max_size=3),
+    asked_to=st.sampled_from(["", "pause", "cancel"]),
+)
+def test_unapproved_step_never_begins(kind: str, agreement: str, before: list[str], asked_to: str) -> None:
+    finished_steps = [make_step(position, state) for position, state in enumerate(before, start=1)]
+    unapproved_step = make_step(len(finished_steps) + 1, "pending", kind=kind, agreement=agreement, message="No.")
+    view = make_run(
+        *finished_steps,
+        unapproved_step,
+        make_step(len(finished_steps) + 2, "pending"),
+        state="cancelling" if asked_to == "cancel" else "running",
+        pause_requested=asked_to == "pause",
+        cancel_requested=asked_to == "cancel",
+    )
+    assert not isinstance(decide(view, NOW), BeginStep | Send | Verify | PassGate)
+
+
+def test_rejected_step_approval_compensates_and_fails_with_reason() -> None:
+    succeeded_step = make_step(1, "succeeded", can_be_put_back=True, attempts=make_attempts("succeeded"))
+    rejected_step = make_step(2, "pending", agreement="refused", message="Tess says no.")
+    assert decide(make_run(succeeded_step, rejected_step, compensating=True), NOW) == Undo(1, "")
+    compensated_step = replace(succeeded_step, compensated=True)
+    assert decide(make_run(compensated_step, rejected_step, compensating=True), NOW) == Finish(
+        "failed", "Tess says no."
+    )
+
+
+def test_retryable_rejection_waits_until_retry_time() -> None:
+    retry_at = NOW + timedelta(seconds=30)
+    view = make_run(make_step(attempts=make_attempts("rejected", retryable=True, retry_at=retry_at)))
+    assert decide(view, NOW) == Wait(retry_at)
+    assert decide(view, retry_at) == Send(1, "")
+
+
+def test_exhausted_attempts_need_operator() -> None:
+    view = make_run(
+        make_step(attempts=make_attempts(*["not_sent"] * 5, retryable=True, message="Away."), max_attempts=5)
+    )
+    decision = decide(view, NOW)
+    assert isinstance(decision, AskOperator)
+    assert "5 times" in decision.reason
+
+
+def test_optional_step_is_retried_until_deadline() -> None:
+    optional_step = make_step(
+        on_failure="continue", attempts=make_attempts("not_sent", retryable=True, message="Away."), tried_until=NOW
+    )
+    assert decide(make_run(optional_step), NOW - timedelta(seconds=1)) == Send(1, "")
+    assert decide(make_run(optional_step), NOW) == Fail(1, "Away.")
+    assert decide(make_run(replace(optional_step, allowed_after=1)), NOW) == Send(1, ""), (
+        "somebody wants it tried again"
+    )
+    assert decide(make_run(replace(optional_step, attempts={})), NOW) == Send(1, ""), "once at least"
+
+
+def test_failed_compensation_needs_operator() -> None:
+    rejected_attempts = {"": [AttemptSnapshot(1, "rejected", message="No.")]}
+    stuck_step = make_step(
+        1, "succeeded", can_be_put_back=True, attempts=make_attempts("succeeded"), put_back=rejected_attempts
+    )
+    assert decide(make_run(stuck_step, make_step(2, "failed"), compensating=True), NOW) == AskOperator(1, "No.")
+    retried_step = replace(stuck_step, allowed_after=1)
+    assert decide(make_run(retried_step, make_step(2, "failed"), compensating=True), NOW) == Undo(1, "")
+
+
+def test_parts_are_applied_sequentially() -> None:
+    first_part_attempts = {"a": [AttemptSnapshot(1, "succeeded")]}
+    assert decide(make_run(make_step(parts=("a", "b"), attempts=first_part_attempts)), NOW) == Send(1, "b")
+
+
+def test_compensation_runs_in_reverse_order() -> None:
+    applied_fields = {"can_be_put_back": True, "attempts": make_attempts("succeeded")}
+    steps = (
+        make_step(1, "succeeded", **applied_fields),
+        make_step(2, "succeeded", **applied_fields),
+        make_step(3, "failed", on_failure="compensate"),
+    )
+    assert decide(make_run(*steps), NOW) == StartCompensation()
+    assert decide(make_run(*steps, compensating=True), NOW) == Undo(2, "")
+    reverted_step = make_step(2, "succeeded", put_back=make_attempts("succeeded"), **applied_fields)
+    assert decide(make_run(steps[0], reverted_step, steps[2], compensating=True), NOW) == VerifyUndo(2)
+    compensated_steps = [
+        make_step(1, "succeeded", compensated=True, **applied_fields),
+        make_step(2, "succeeded", compensated=True, **applied_fields),
+        steps[2],
+    ]
+    assert decide(make_run(*compensated_steps, compensating=True), NOW) == Finish("failed", "")

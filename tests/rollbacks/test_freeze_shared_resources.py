@@ -1,0 +1,85 @@
+"""A freeze cannot be bypassed through another environment, service or connection to the same resource."""
+
+from __future__ import annotations
+
+import pytest
+
+from apps.deployments import lifecycle as services
+from apps.deployments.freezes import lifting
+from apps.deployments.freezes.blocked_runs import describe_lift_effects
+from apps.deployments.models import Freeze, FreezeSwitch
+from apps.deployments.releases.gate import evaluate_gate
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
+from tests.accounts.conftest import sign_in
+from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.test_two_person_rule import create_twin_environment, propose_in
+
+FROZEN_MESSAGE = "acts on what portal production uses, and portal production is frozen."
+
+
+def freeze_production(stage: Scenario, stops: str = "rollbacks") -> Freeze:
+    """Freeze production as rae."""
+    return services.freeze(
+        stage.organisation,
+        by=stage.rae,
+        stops=stops,
+        scope="environment",
+        environment=stage.environment,
+        reason="Data is being moved",
+    )
+
+
+def is_blocked(run: Rollback) -> bool:
+    """Return True if the run has logged that a freeze blocks it."""
+    return Event.objects.filter(subject_id=str(run.pk), kind="rollback.held_by_reach").exists()
+
+
+@pytest.mark.parametrize("timing", ["before the freeze", "after it", "connected after it"])
+def test_frozen_production_cannot_be_changed_through_another_environment(scenario: Scenario, timing: str) -> None:
+    duplicate_connection = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside)
+    active_freeze = freeze_production(scenario) if timing == "after it" else None
+    other_environment = create_twin_environment(scenario, duplicate_connection)
+    if timing == "connected after it":
+        services.change_environment(other_environment, by=SYSTEM, connections={"hosting": None})
+    active_freeze = active_freeze or freeze_production(scenario)
+    services.change_environment(other_environment, by=SYSTEM, connections={"hosting": duplicate_connection})
+    rollback = scenario.run(scenario.approve(propose_in(scenario, other_environment, ONLY_HOSTING)), until=is_blocked)
+    assert (rollback.state, rollback.attempts.count()) == ("running", 0)
+    page = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert f"Step 1 waits: “{duplicate_connection.name}” {FROZEN_MESSAGE}" in page
+    assert FROZEN_MESSAGE in sign_in(scenario.ava).get("/services/portal/").content.decode()
+    assert f"Continues at once: {rollback.reference}" in describe_lift_effects(active_freeze)
+    lifting.lift(active_freeze, by=SYSTEM)
+    assert scenario.run(rollback, until=lambda run: run.attempts.exists()).attempts.get().kind == "apply"
+
+
+def test_staging_freeze_blocks_production_only_on_shared_resources(scenario: Scenario) -> None:
+    shared_connection = scenario.environment.connections.get(role="cache").connection
+    other_environment = create_twin_environment(
+        scenario, ConnectionFactory(organisation=scenario.organisation, settings={"project_id": "prj_own"})
+    )
+    services.change_environment(other_environment, by=SYSTEM, connections={"cache": shared_connection})
+    services.freeze(
+        scenario.organisation,
+        by=scenario.rae,
+        stops="rollbacks",
+        scope="environment",
+        environment=other_environment,
+        reason="A client looks",
+    )
+    switch = FreezeSwitch.objects.get(environment=scenario.environment)
+    assert not switch.frozen
+    assert str(shared_connection.pk) in switch.held
+    assert scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING))).state == "succeeded"
+
+
+def test_deployment_freeze_blocks_other_environment_on_same_resource(scenario: Scenario) -> None:
+    other_environment = create_twin_environment(
+        scenario, ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside)
+    )
+    freeze_production(scenario, stops="deployments")
+    reasons = evaluate_gate(other_environment.service, other_environment, "v3").reasons
+    assert any(FROZEN_MESSAGE in reason for reason in reasons)

@@ -1,0 +1,46 @@
+"""A playbook's notification steps work unchanged with any chat or email provider."""
+
+from __future__ import annotations
+
+import pytest
+
+from apps.deployments.models import EnvironmentConnection
+from apps.rollbacks.states import RollbackState
+from tests.communications.fake_services import mail_server
+from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.conftest import Scenario
+
+NOTIFY_PLAYBOOK = """
+version: 1
+slug: tell-people
+name: Tell people
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - {name: Tell the team, use: chat.post, with: {text: "@founder: rolling back", channel: "#incidents"}}
+  - {name: Tell agencies, use: mail.send, with: {to: [ada@agency.example], subject: We know, text: We are on it.}}
+"""
+
+
+@pytest.mark.parametrize("use_teams_and_smtp", [False, True], ids=["slack-resend", "teams-smtp"])
+def test_same_playbook_notifies_through_each_provider(scenario: Scenario, use_teams_and_smtp: bool) -> None:
+    with mail_server() as server:
+        smtp_url = f"smtp://127.0.0.1:{server.server_address[1]}"
+        smtp_settings = {"sender": "ops@motion.example", "encryption": "none"}
+        connections_by_role = {"mail": {"provider": "resend", "simulators": scenario.outside}}
+        if use_teams_and_smtp:
+            connections_by_role = {
+                "chat": {"provider": "teams", "simulators": scenario.outside},
+                "mail": {"provider": "mail", "base_url": smtp_url, "settings": smtp_settings, "credentials": {}},
+            }
+        for role, fields in connections_by_role.items():
+            connection = ConnectionFactory(organisation=scenario.organisation, **fields)
+            EnvironmentConnection.objects.update_or_create(
+                organisation=scenario.organisation,
+                environment=scenario.environment,
+                role=role,
+                defaults={"connection": connection},
+            )
+        rollback = scenario.run(scenario.approve(scenario.propose(NOTIFY_PLAYBOOK)))
+        assert rollback.state == RollbackState.SUCCEEDED
+        email_count = len(server.mails) if use_teams_and_smtp else len(scenario.outside.effects("resend"))
+    assert (email_count, len(scenario.outside.effects("teams" if use_teams_and_smtp else "slack"))) == (1, 1)

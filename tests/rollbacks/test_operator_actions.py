@@ -1,0 +1,318 @@
+"""Operator actions on a step: required approvals, voiding obsolete requests, and status reporting."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from apps.accounts.models import Person
+from apps.approvals.models import Question
+from apps.approvals.requests import lifecycle as questions
+from apps.deployments.models import EnvironmentConnection
+from apps.rollbacks import lifecycle, step_requests
+from apps.rollbacks.effects import EffectSummary, InFlightRequest, format_ranges, summarise_effects
+from apps.rollbacks.engine import loop
+from apps.rollbacks.interventions import diagnosis, requests
+from apps.rollbacks.interventions.options import list_options
+from apps.rollbacks.models import Attempt, Rollback
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import ApplicationError, ForbiddenError
+from apps.timeline.models import Event
+from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
+from tests.accounts.conftest import make_api_client, sign_in
+from tests.html import compact_html
+from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
+
+MANUAL_STEP_PLAYBOOK = """
+version: 1
+slug: with-a-person
+name: With a person
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - {name: Turn off the flags of the release, use: flags.flags_off, with: {flags: "{release.flags}"}}
+  - {name: Look at the share page, human: "Open a share link and say what you see."}
+  - {name: Put the previous version back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
+  - {name: The portal answers, check: {path: /api/health, status: 200, within_seconds: 60}}
+"""
+UNVERIFIABLE_PLAYBOOK = """
+version: 1
+slug: unseen
+name: Unseen
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - name: Tell the old system
+    use: code.request
+    with: {method: POST, path: /api/chat.postMessage, json: {channel: "#incidents", text: Back to the old one}}
+"""
+PAGING_PLAYBOOK = """
+version: 1
+slug: paged
+name: Paged
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - {name: Call the second line, use: paging.trigger, with: {summary: Rolled back}}
+"""
+
+
+@pytest.fixture
+def unverifiable_rollback(scenario: Scenario) -> Rollback:
+    """A run whose only step lost its response and whose effect cannot be observed."""
+    credentials = scenario.outside.describe()["slack"]["credentials"]
+    http_connection = ConnectionFactory(
+        organisation=scenario.organisation,
+        provider="http",
+        base_url=scenario.outside.get_url("slack"),
+        settings={},
+        credentials={"headers": {"Authorization": f"Bearer {credentials['bot_token']}"}},
+    )
+    EnvironmentConnection.objects.create(
+        organisation=scenario.organisation, environment=scenario.environment, role="code", connection=http_connection
+    )
+    rollback = scenario.approve(scenario.propose(UNVERIFIABLE_PLAYBOOK))
+    scenario.outside.inject_fault(kind="reset_after", slug="slack")
+    rollback = scenario.run(rollback)
+    assert rollback.state == "needs_operator"
+    return rollback
+
+
+def approve(approval_request: Question, person: Person) -> None:
+    questions.vote(approval_request, by=person, decision="approve", content_hash=approval_request.content_hash)
+
+
+def count_slack_posts(stage: Scenario) -> int:
+    return len([entry for entry in stage.outside.journal("slack") if entry["effects"]])
+
+
+def test_retry_of_unverifiable_call_needs_second_approver(
+    scenario: Scenario, unverifiable_rollback: Rollback, second_operator: Person
+) -> None:
+    assert count_slack_posts(scenario) == 1
+    approval_request = requests.retry(unverifiable_rollback, 1, by=scenario.rae, reason="The old system did not switch")
+    assert isinstance(approval_request, Question)
+    loop.advance(unverifiable_rollback.pk)
+    unverifiable_rollback.refresh_from_db()
+    assert (unverifiable_rollback.state, count_slack_posts(scenario)) == ("needs_operator", 1)
+    with pytest.raises(ForbiddenError, match="You cannot approve your own request"):
+        approve(approval_request, scenario.rae)
+    approve(approval_request, second_operator)
+    assert scenario.run(unverifiable_rollback).state == "succeeded"
+    assert count_slack_posts(scenario) == 2
+    assert Event.objects.filter(kind="rollback.repeat_agreed", subject_id=str(unverifiable_rollback.pk)).count() == 1
+
+
+def test_retry_voids_open_requests_for_step(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    assert approval_request in questions.list_awaiting_vote(scenario.ava)
+    deploy_externally(scenario, "v2.31.0")
+    requests.retry(stuck_rollback, 1, by=scenario.rae, reason="It is back where the plan found it")
+    approval_request.refresh_from_db()
+    assert approval_request.state == "void"
+    assert questions.list_awaiting_vote(scenario.ava) == []
+    with pytest.raises(ApplicationError, match="This request is closed: withdrawn"):
+        approve(approval_request, scenario.ava)
+    assert scenario.run(stuck_rollback).state == "succeeded"
+
+
+def test_cancellation_voids_open_step_requests(
+    scenario: Scenario, stuck_rollback: Rollback, second_operator: Person
+) -> None:
+    approval_request = requests.request_adoption(
+        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard"
+    )
+    assert approval_request in questions.list_awaiting_vote(second_operator)
+    lifecycle.cancel(stuck_rollback, by=scenario.rae, reason="The fix is out")
+    assert questions.list_awaiting_vote(second_operator) == []
+    assert scenario.run(stuck_rollback).state == "cancelled"
+    voided_event = Event.objects.get(kind="question.voided", subject_id=str(approval_request.pk))
+    assert f"{stuck_rollback.reference} is cancelled" in voided_event.text
+
+
+def test_finished_run_voids_open_step_requests(scenario: Scenario) -> None:
+    rollback = scenario.approve(scenario.propose())
+    approval_request = requests.request_skip(rollback, 3, by=scenario.rae, reason="The cache is empty anyway")
+    assert step_requests.withdraw_obsolete() == 0
+    assert scenario.run(rollback).state == "succeeded"
+    with pytest.raises(ApplicationError, match="succeeded already"):
+        approve_as_both(scenario, approval_request)
+    assert step_requests.withdraw_obsolete() == 1
+    approval_request.refresh_from_db()
+    assert approval_request.state == "void"
+
+
+def approve_as_both(stage: Scenario, approval_request: Question) -> None:
+    for person in (stage.ava, stage.cleo):
+        approve(approval_request, person)
+
+
+def test_duplicate_skip_request_is_rejected(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    first_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    page = sign_in(scenario.rae).get(f"/rollbacks/{stuck_rollback.pk}/steps/1/").content.decode()
+    assert "It is withdrawn if you continue" in page
+    assert f"/approvals/{first_request.pk}/" in page
+    with pytest.raises(ApplicationError, match="Rae has asked for this already") as exc_info:
+        requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    assert exc_info.value.extra["approval"] == str(first_request.pk)
+
+
+def test_adoption_request_is_rejected_without_eligible_approver(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    with pytest.raises(ApplicationError, match="Nobody else here may approve"):
+        requests.request_adoption(stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="The dashboard")
+    assert Question.objects.filter(kind="rollback.adopt").count() == 0
+
+
+def test_vote_does_not_count_after_role_is_revoked(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    approval_request = requests.request_skip(stuck_rollback, 1, by=scenario.rae, reason="Done by hand")
+    approve(approval_request, scenario.ava)
+    scenario.ava.holdings.all().delete()
+    approve(approval_request, scenario.cleo)
+    stuck_rollback.refresh_from_db()
+    approval_request.refresh_from_db()
+    assert (stuck_rollback.state, approval_request.state) == ("needs_operator", "open")
+
+
+def test_adoption_stores_reason_evidence_and_observed_state(
+    scenario: Scenario, stuck_rollback: Rollback, second_operator: Person
+) -> None:
+    observed_state = diagnosis.capture_evidence(stuck_rollback, stuck_rollback.steps.get(position=1))
+    approval_request = requests.request_adoption(
+        stuck_rollback, 1, by=scenario.rae, reason="Moved by hand", evidence="Dashboard", observations=observed_state
+    )
+    facts = {fact.label: fact.text for fact in questions.get_facts(approval_request)}
+    assert facts["Why"] == "Moved by hand."
+    assert facts["Evidence"] == "Dashboard."
+    assert "Vercel" in facts["The portal read then"]
+    page = sign_in(second_operator).get(f"/approvals/{approval_request.pk}/").content.decode()
+    assert "Dashboard." in page
+    approve(approval_request, second_operator)
+    step = stuck_rollback.steps.get(position=1)
+    assert step.message == "Taken as done on people's word: Moved by hand. Evidence: Dashboard."
+    adopted_event = Event.objects.get(kind="rollback.step_adopted", subject_id=str(stuck_rollback.pk))
+    assert adopted_event.details["seen"] == observed_state
+
+
+def test_final_vote_through_approvals_api_rejects_stale_plan(scenario: Scenario) -> None:
+    from apps.deployments import lifecycle as deployments
+
+    rollback = scenario.propose(ONLY_HOSTING)
+    approve(rollback.question, scenario.ava)
+    deployments.record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=False)
+    body = {"decision": "approve", "plan_hash": rollback.plan_hash}
+    path = f"/api/v1/approvals/{rollback.question_id}/votes"
+    response = make_api_client(scenario.cleo).post(path, body, content_type="application/json")
+    assert (response.status_code, response.json()["code"]) == (409, "stale_plan")
+    rollback.refresh_from_db()
+    assert rollback.state == "awaiting_approval"
+
+
+def test_api_exposes_step_readings_and_choices(
+    scenario: Scenario, stuck_rollback: Rollback, second_operator: Person
+) -> None:
+    client, path = make_api_client(scenario.rae), f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/1"
+    payload = client.get(path).json()
+    assert payload["waits"] is True
+    assert {choice["name"]: choice["why_not"] for choice in payload["choices"]} == {
+        "retry": "",
+        "adoption": "",
+        "skip": "",
+        "cancellation": "",
+    }
+    response = client.post(f"{path}/readings", {}, content_type="application/json")
+    assert response.status_code == 201
+    assert response.json()["items"][0]["means"] == "not as wanted"
+    deploy_externally(scenario, "v2.30.4")
+    response = client.post(f"{path}/readings", {}, content_type="application/json")
+    assert response.json()["items"][0]["means"] == "as wanted"
+    assert client.get(f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/9").status_code == 404
+    assert make_api_client(scenario.mallory).get(path).status_code == 403
+    denied_choices = make_api_client(scenario.ava).get(path).json()["choices"]
+    assert all(choice["why_not"] for choice in denied_choices)
+
+
+def test_readings_fragment_refreshes_and_shows_time(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    browser = sign_in(scenario.rae)
+    deploy_externally(scenario, "v2.31.0")
+    page = browser.get(f"/rollbacks/{stuck_rollback.pk}/steps/1/readings/").content.decode()
+    assert "Looked at" in page
+    assert "Look now" in page
+    assert "<html" not in page
+
+
+def test_applied_steps_are_shown_before_and_after_cancellation(scenario: Scenario) -> None:
+    rollback = scenario.run(scenario.approve(scenario.propose(MANUAL_STEP_PLAYBOOK)))
+    assert rollback.state == "needs_operator"
+    browser, page_url = sign_in(scenario.rae), f"/rollbacks/{rollback.pk}/"
+    assert "Done: step 1 · not done: steps 2–4" in compact_html(browser.get(page_url))
+    response = make_api_client(scenario.rae).post(
+        f"/api/v1/rollbacks/{rollback.pk}/cancellation", {"reason": "The fix is out"}, content_type="application/json"
+    )
+    assert response.json()["standing"]["applied"] == [1]
+    assert response.json()["standing"]["not_applied"] == [2, 3, 4]
+    assert "Cancelling: no new step will start." in compact_html(browser.get(page_url))
+    assert scenario.run(rollback).state == "cancelled"
+    final_page = compact_html(browser.get(page_url))
+    assert "Cancelled: no more steps will run." in final_page
+    assert "Done: step 1 · not done: steps 2–4" in final_page
+
+
+def test_accepted_step_is_not_shown_as_done_until_verified(scenario: Scenario) -> None:
+    scenario.outside.update_settings("vercel", propagation_seconds=3600)
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    scenario.run(rollback, until=lambda run: run.steps.filter(state="verifying").exists())
+    page = compact_html(sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/"))
+    assert "Done: nothing · sent, but not yet seen to work: step 1" in page
+
+
+def test_unverifiable_step_is_reported_as_unclear(scenario: Scenario, unverifiable_rollback: Rollback) -> None:
+    progress = summarise_effects(unverifiable_rollback.steps.prefetch_related("attempts"))
+    assert (progress.unclear, progress.not_applied) == ([1], [])
+
+
+def test_idempotent_retry_reuses_key_and_leaves_first_attempt_unresolved(scenario: Scenario) -> None:
+    scenario.outside.inject_fault(kind="reset_after", slug="pagerduty", reads=False)
+    scenario.outside.inject_fault(kind="status", slug="pagerduty", status=503, reads=True, times=2 * MAX_READ_ATTEMPTS)
+    rollback = scenario.run(scenario.approve(scenario.propose(PAGING_PLAYBOOK)))
+    assert rollback.state == "succeeded"
+    attempts = Attempt.objects.filter(rollback=rollback).order_by("number")
+    assert attempts[0].state == "conflict"
+    assert len({attempt.idempotency_key for attempt in attempts}) == 1
+    assert len(scenario.outside.effects("pagerduty")) == 1
+
+
+def test_cancellation_between_idempotent_retries_reports_step_as_unclear(scenario: Scenario) -> None:
+    scenario.outside.inject_fault(kind="reset_after", slug="pagerduty", reads=False)
+    scenario.outside.inject_fault(kind="status", slug="pagerduty", status=503, reads=True, times=1000)
+    rollback = scenario.approve(scenario.propose(PAGING_PLAYBOOK))
+    loop.advance(rollback.pk)  # until it waits for its next attempt
+    lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
+    rollback = scenario.run(rollback)
+    progress = summarise_effects(rollback.steps.prefetch_related("attempts"))
+    assert (rollback.state, progress.unclear, progress.not_applied) == ("cancelled", [1], [])
+
+
+def test_retry_of_accepted_step_only_verifies_after_external_revert(scenario: Scenario) -> None:
+    scenario.outside.update_settings("vercel", propagation_seconds=3600, job_ends=False)
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    scenario.run(rollback, until=lambda run: run.steps.get().state == "verifying")
+    scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=scenario.bad.reference)
+    rollback.steps.update(applied_at=rollback.steps.get().applied_at - timedelta(hours=1))
+    assert scenario.run(rollback).state == "needs_operator"
+    choices = {choice.name: choice for choice in list_options(rollback, rollback.steps.get(), scenario.rae)}
+    assert "has accepted it, so nothing more is sent" in choices["retry"].text
+    requests.retry(rollback, 1, by=scenario.rae, reason="Look again")
+    scenario.run(rollback, until=lambda run: run.steps.get().state == "verifying")
+    assert Attempt.objects.filter(rollback=rollback, kind="apply").count() == 1
+
+
+def test_step_positions_are_formatted_as_ranges(scenario: Any) -> None:
+    assert format_ranges([1, 2, 4, 5, 6, 9]) == "1, 2, 4–6, 9"
+    sent_at = scenario.incident.started_at
+    progress = EffectSummary([1, 2], [], [], [InFlightRequest(3, sent_at), InFlightRequest(4, None)], [], [], [], [5])
+    assert progress.facts == [
+        ("done", "steps 1, 2", None),
+        ("being checked", "step 4", None),
+        ("not done", "step 5", None),
+        ("still running", "step 3", sent_at),
+    ]

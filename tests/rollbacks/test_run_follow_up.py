@@ -1,0 +1,124 @@
+"""Follow-up to a run: the fallback playbook after a failure, checklists and notifications."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from apps.approvals.models import Debt, Question
+from apps.approvals.requests import escalation
+from apps.checklists.models import Checklist
+from apps.rollbacks.models import Rollback
+from apps.timeline.clock import database_now
+from apps.timeline.models import Event
+from tests.accounts.conftest import make_api_client, sign_in
+
+RECOVERY_PLAYBOOK = """
+version: 1
+slug: disaster-recovery
+name: Disaster recovery
+approvals: {all_of: [founder, client-success-lead]}
+inputs: {impact: {title: Impact}, reason: {title: Why}, copy: {title: Which copy}}
+steps:
+  - {name: Restore it by hand, human: Restore it.}
+"""
+FAILING_PLAYBOOK = """
+version: 1
+slug: shop-rollback
+name: Shop rollback
+owner: Client success lead
+approvals: {all_of: [founder, client-success-lead]}
+inputs: {impact: {title: Impact}}
+steps:
+  - name: Put the previous version back
+    use: hosting.rollback
+    with: {deployment: "{target.reference}"}
+    %s
+%s
+checklists:
+  - {title: Before it starts, when: before, items: [Call the shop]}
+  - {title: Meanwhile, when: during, items: [Watch the orders]}
+records: [The change log]
+"""
+NO_APPROVAL_AT_P1_PLAYBOOK = """
+version: 1
+slug: at-once
+name: At once
+approvals:
+  all_of: [founder]
+  by_severity: {P1: {all_of: [], told_after: [founder, client-success-lead]}}
+steps: [{name: Look at it, human: Look.}]
+"""
+ESCALATING_PLAYBOOK = """
+version: 1
+slug: calls
+name: Calls
+approvals: {all_of: [founder], ladder: [{minutes: 10, roles: [client-success-lead]}]}
+steps: [{name: Look at it, human: Look.}]
+"""
+
+
+@pytest.mark.parametrize(
+    ("step_fallback", "playbook_fallback", "reason"),
+    [
+        ("if_it_fails: disaster-recovery", "", "Step 1 has not worked"),
+        ("", "if_it_fails: disaster-recovery", "This run has not worked"),
+        ("if_it_fails: there-is-none", "", None),
+    ],
+)
+def test_page_and_api_offer_fallback_playbook_after_failure(
+    scenario: Any, step_fallback: str, playbook_fallback: str, reason: str | None
+) -> None:
+    scenario.publish(RECOVERY_PLAYBOOK)
+    rollback = scenario.approve(
+        scenario.propose(FAILING_PLAYBOOK % (step_fallback, playbook_fallback), impact="Nobody can pay")
+    )
+    scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
+    assert scenario.run(rollback).state == "failed"
+    fallback = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["go_on_with"]
+    if reason is None:
+        assert fallback is None
+        return
+    assert (fallback["playbook"], fallback["because"]) == ("disaster-recovery", reason)
+    browser = sign_in(scenario.rae)
+    assert "Propose Disaster recovery" in browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
+    assert "Propose Disaster recovery" in browser.get(scenario.incident.get_absolute_url()).content.decode()
+    form = browser.get(fallback["html_url"]).context
+    assert (form["incident"], form["chosen"][0].slug) == (scenario.incident, "disaster-recovery")
+    prefilled_inputs = {input_field["wanted"].name: input_field["value"] for input_field in form["inputs"]}
+    assert prefilled_inputs == {"impact": "Nobody can pay", "reason": rollback.reason, "copy": ""}
+
+
+def test_checklists_open_before_during_and_after_run(scenario: Any) -> None:
+    def titles() -> list[str]:
+        return list(Checklist.objects.order_by("position").values_list("title", flat=True))
+
+    rollback = scenario.propose(FAILING_PLAYBOOK % ("", ""))
+    assert titles() == ["Before it starts"]
+    scenario.approve(rollback)
+    assert titles() == ["Before it starts", "Meanwhile"]
+    scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
+    scenario.run(rollback)
+    follow_up_items = Checklist.objects.get(title="Write it down").items.all()
+    assert [(item.text, item.role) for item in follow_up_items] == [
+        ("The change log", ""),
+        ("Review the playbook “Shop rollback”, revision 1: what was missing or wrong?", "client-success-lead"),
+    ]
+
+
+def test_skipped_approvers_must_acknowledge_afterwards(scenario: Any) -> None:
+    rollback = scenario.propose(NO_APPROVAL_AT_P1_PLAYBOOK)
+    assert rollback.state == "queued"
+    acknowledgements = Debt.objects.filter(question=rollback.question).order_by("person__name")
+    assert [acknowledgement.person for acknowledgement in acknowledgements] == [scenario.ava, scenario.cleo]
+
+
+def test_playbook_escalation_policy_is_applied(scenario: Any) -> None:
+    rollback: Rollback = scenario.propose(ESCALATING_PLAYBOOK)
+    assert escalation.escalate_due() == 0
+    Question.objects.filter(pk=rollback.question_id).get().rungs.update(at=database_now() - timedelta(seconds=1))
+    assert escalation.escalate_due() == 1
+    event = Event.objects.get(kind="question.rung_reached", subject_id=str(rollback.question_id))
+    assert event.details["people"] == [str(scenario.cleo.pk)]

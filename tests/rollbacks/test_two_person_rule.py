@@ -1,0 +1,213 @@
+"""Two-person rule: no playbook or environment name lets one person change production alone."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from django.db import DatabaseError
+
+from apps.approvals.models import Question
+from apps.approvals.requests.lifecycle import vote
+from apps.approvals.rule_lifecycle import create_rule
+from apps.deployments import lifecycle as services
+from apps.deployments.models import Environment
+from apps.deployments.production.account_history import release_accounts
+from apps.drills import lifecycle as drills
+from apps.incidents import lifecycle
+from apps.providers.connections.target_accounts import get_target_accounts
+from apps.providers.models import Connection
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import approval_rules
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import ApplicationError
+from apps.timeline.ids import new_id
+from rollback_portal.sdk.account_identity.account import any_account_matches
+from tests.accounts.factories import PersonFactory
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.conftest import Scenario
+
+ROLLBACK_STEP = '{name: Put it back, use: hosting.rollback, with: {deployment: "{target.reference}"}}'
+NO_APPROVAL_PLAYBOOK = f"""
+version: 1
+slug: alone
+name: Alone
+approvals: {{all_of: []}}
+steps:
+  - {ROLLBACK_STEP}
+"""
+BYPASS_PLAYBOOKS = {
+    "nobody": NO_APPROVAL_PLAYBOOK,
+    "nobody at this severity": NO_APPROVAL_PLAYBOOK.replace(
+        "{all_of: []}", "{any_of: [cto], by_severity: {P1: {all_of: []}}}"
+    ),
+    "forward": NO_APPROVAL_PLAYBOOK.replace("name: Alone", "name: Alone\nkind: forward").replace(
+        "hosting.rollback", "hosting.promote"
+    ),
+    "a redeployment": NO_APPROVAL_PLAYBOOK.replace("hosting.rollback", "hosting.redeploy"),
+    "flags": NO_APPROVAL_PLAYBOOK.replace(
+        ROLLBACK_STEP, "{name: Off, use: flags.flags_off, with: {flags: [new-share-links]}}"
+    ),
+    "a gate that is left out": NO_APPROVAL_PLAYBOOK.replace(
+        f"  - {ROLLBACK_STEP}",
+        f"  - {{name: Agree, approvals: {{all_of: [cto]}}, only_if: incident.severity is P0}}\n  - {ROLLBACK_STEP}",
+    ),
+}
+NOTIFY_ONLY_PLAYBOOK = NO_APPROVAL_PLAYBOOK.replace(
+    ROLLBACK_STEP, "{name: Tell the team, use: chat.post, with: {text: We look at it.}}"
+)
+
+
+def create_start_rule(stage: Scenario, **fields: Any) -> None:
+    """Create an approval rule for starting rollbacks, and a user in each role that it names."""
+    for role in fields.get("all_of", []):
+        PersonFactory(organisation=stage.organisation, roles=[role])
+    create_rule(stage.organisation, by=SYSTEM, rule_input={"kinds": ["rollback.start"], **fields})
+
+
+def create_twin_environment(
+    stage: Scenario, connection: Connection, *, kind: str = "staging", service: Any = None
+) -> Environment:
+    """Create another environment that uses `connection` for hosting and has a rollback target."""
+    other_environment = EnvironmentFactory(
+        service=service or stage.environment.service, name="twin", kind=kind, connections={"hosting": connection}
+    )
+    for hours, release in ((9, stage.good), (1, stage.bad)):
+        DeploymentFactory(
+            environment=other_environment,
+            reference=release.reference,
+            version=release.version,
+            hours_ago=hours,
+            good=hours == 9,
+        )
+    other_environment.refresh_from_db()
+    return other_environment
+
+
+def propose_in(stage: Scenario, other_environment: Environment, text: str = NO_APPROVAL_PLAYBOOK) -> Rollback:
+    """Propose a rollback in the given environment as rae."""
+    incident = lifecycle.declare(
+        stage.organisation,
+        by=stage.rae,
+        title="Twin",
+        severity="P1",
+        service=other_environment.service,
+        environment=other_environment,
+    )
+    target = other_environment.deployments.get(good=True)
+    proposal_input, draft = proposals.prepare(
+        incident, by=stage.rae, revision=stage.publish(text), target=target, inputs={}
+    )
+    return proposals.propose(proposal_input, draft)
+
+
+def get_production_connection(stage: Scenario) -> Connection:
+    """Return production's hosting connection."""
+    return stage.environment.connections.get(role="hosting").connection
+
+
+@pytest.mark.parametrize("variant", BYPASS_PLAYBOOKS)
+def test_playbook_cannot_let_one_person_change_production(scenario: Scenario, variant: str) -> None:
+    rollback = scenario.propose(BYPASS_PLAYBOOKS[variant])
+    assert rollback.state == "awaiting_approval"
+    approvals = json.loads(bytes(rollback.plan.canonical))["approvals"]
+    assert "founder" in approvals["any_of"], "whoever may approve there is asked"
+    assert "“What changes production needs a second person” asks for it" in approvals["because"]
+    assert approval_rules.get_outdated_reason(rollback) == ""
+
+
+def test_second_approver_is_expected_before_planning(scenario: Scenario) -> None:
+    revision = scenario.publish(NO_APPROVAL_PLAYBOOK)
+    definition = proposals.get_definition(revision)
+    assert not approval_rules.predict_start_policy(scenario.incident, definition, revision.number, {}).needs_no_approval
+
+
+def test_organisation_rule_can_waive_approval(scenario: Scenario) -> None:
+    create_start_rule(scenario, name="P1 starts at once", severities=["P1"])
+    assert scenario.start(scenario.propose(NO_APPROVAL_PLAYBOOK)).state == "queued"
+
+
+def test_organisation_rule_applies_when_playbook_requires_no_approval(scenario: Scenario) -> None:
+    create_start_rule(scenario, name="The CTO", all_of=["cto"])
+    rollback = scenario.propose(NO_APPROVAL_PLAYBOOK)
+    assert (rollback.state, rollback.question.rule["all_of"]) == ("awaiting_approval", ["cto"])
+
+
+def test_notification_only_playbook_needs_no_approval(scenario: Scenario) -> None:
+    assert scenario.propose(NOTIFY_ONLY_PLAYBOOK).state == "queued"
+
+
+@pytest.mark.parametrize("variant", ["its connection", "another connection", "another service"])
+def test_environment_sharing_production_resources_counts_as_production(scenario: Scenario, variant: str) -> None:
+    create_start_rule(scenario, name="Staging is free", environment_kinds=["staging"])
+    create_start_rule(scenario, name="Production has its people", environment_kinds=["production"], all_of=["cto"])
+    production_connection = get_production_connection(scenario)
+    use_duplicate = variant == "another connection"
+    connection = (
+        ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside)
+        if use_duplicate
+        else production_connection
+    )
+    service = ServiceFactory(organisation=scenario.organisation) if variant == "another service" else None
+    rollback = propose_in(scenario, create_twin_environment(scenario, connection, service=service))
+    assert (rollback.state, rollback.question.rule["all_of"]) == ("awaiting_approval", ["cto"])
+    [finding_text] = [
+        finding["text"] for finding in rollback.plan.findings if "counts as a change to production" in finding["text"]
+    ]
+    assert finding_text.startswith("Step 1 in portal twin changes what portal production uses.") or service
+
+
+@pytest.mark.parametrize("kind", ["Prod", "live", "PRODUCTION"])
+def test_unknown_environment_kind_counts_as_production(scenario: Scenario, kind: str) -> None:
+    separate_connection = ConnectionFactory(
+        organisation=scenario.organisation,
+        base_url=get_production_connection(scenario).base_url,
+        settings={"project_id": "prj_other"},
+    )
+    assert not any_account_matches(
+        get_target_accounts(separate_connection), get_target_accounts(get_production_connection(scenario))
+    )
+    other_environment = create_twin_environment(scenario, separate_connection, kind="staging")
+    Environment.objects.filter(pk=other_environment.pk).update(kind=kind)  # earlier versions allowed any value
+    other_environment.refresh_from_db()
+    assert propose_in(scenario, other_environment).state == "awaiting_approval"
+
+
+def test_former_production_resource_stays_protected_until_two_people_release_it(scenario: Scenario) -> None:
+    production_connection = get_production_connection(scenario)
+    other_environment = create_twin_environment(scenario, production_connection)
+    services.change_environment(scenario.environment, by=SYSTEM, connections={"hosting": None})
+    assert propose_in(scenario, other_environment).state == "awaiting_approval"
+    admin = PersonFactory(organisation=scenario.organisation, name="Adi", roles=["admin"])
+    assert not release_accounts(production_connection, by=admin)
+    assert propose_in(scenario, other_environment).state == "awaiting_approval"
+    approval_request = Question.objects.get(kind="control.change")
+    vote(approval_request, by=scenario.ava, decision="approve", content_hash=approval_request.content_hash)
+    assert propose_in(scenario, other_environment).state == "queued", "staging on an account of its own begins at once"
+
+
+def test_drill_cannot_reach_production_through_duplicate_connection(scenario: Scenario) -> None:
+    duplicate_connection = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside)
+    other_environment = create_twin_environment(scenario, duplicate_connection)
+    with pytest.raises(ApplicationError, match="would change production"):
+        drills.start(scenario.publish(NO_APPROVAL_PLAYBOOK).playbook, by=scenario.rae, environment=other_environment)
+
+
+def test_database_enforces_two_person_rule(scenario: Scenario) -> None:
+    create_start_rule(scenario, name="P1 starts at once", severities=["P1"])
+    proposal_input, draft = proposals.prepare(
+        scenario.incident,
+        by=scenario.rae,
+        revision=scenario.publish(NO_APPROVAL_PLAYBOOK),
+        target=scenario.good,
+        inputs={},
+    )
+    exempting_rule = json.loads(draft.canonical)["production"]["excused_by"]
+    forged_draft = replace(draft, canonical=draft.canonical.replace(exempting_rule.encode(), b"no-rule"))
+    with pytest.raises(DatabaseError, match="Nobody else has agreed to change production"):
+        scenario.start(proposals.propose(proposal_input, forged_draft))
+    assert scenario.start(proposals.propose(replace(proposal_input, rollback_id=new_id()), draft)).state == "queued"

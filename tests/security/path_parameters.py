@@ -1,0 +1,155 @@
+"""Fills path parameters with the IDs of own, foreign or nonexistent objects."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from tests.security.routes import Route
+
+NONEXISTENT_IDS: dict[str, Any] = {
+    "uuid": "0195f0a0-0000-7000-8000-000000000000", "slug": "no-such-thing", "position": 99, "draft": 99,
+    "factor": 0,
+}  # fmt: skip
+# (path prefix pattern, parameter, key in `Tenant.object_ids`); the first match wins.
+PARAMETER_OBJECTS: list[tuple[str, str, str]] = [
+    (r"/people/groups/", "mapping_id", "mapping"),
+    (r"/invitations/", "person_id", "invitation"),
+    (r"/people/tokens/", "token_id", "service_token"),
+    (r"/api/v1/group-mappings/", "id", "mapping"),
+    (r"/api/v1/tokens/", "id", "service_token"),
+    (r"/people/on-call/covers/", "cover_id", "cover"),
+    (r"/people/on-call/", "duty", "duty"),
+    (r"/occupancies/", "taken_id", "occupancy"),
+    (r"/windows/", "window_id", "window"),
+    (r"/api/v1/occupancies/", "id", "occupancy"),
+    (r"/api/v1/release-windows/", "id", "window"),
+    (r"/api/v1/covers/", "id", "cover"),
+    (r"/api/v1/on-call/", "duty", "duty"),
+    (r"/api/v1/severities/", "severity", "severity"),
+    (r"/people/", "person_id", "person"),
+    (r"/people/", "slug", "role"),
+    (r"/profile/", "token_id", "token"),
+    (r"/profile/factors/", "factor_id", "factor"),
+    (r"/approvals/[^/]+/withdrawal/", "pk", "answered"),
+    (r"/approvals/debts/", "pk", "debt"),
+    (r"/approvals/break-glass/", "pk", "glass"),
+    (r"/approvals/", "pk", "question"),
+    (r"/rules/", "pk", "rule"),
+    (r"/signals/watches/", "pk", "watch"),
+    (r"/signals/rules/", "pk", "alert_rule"),
+    (r"/incidents/.+/waiting/", "one", "waiting"),
+    (r"/incidents/.+/updates/", "one", "update"),
+    (r"/maintenance/", "pk", "maintenance"),
+    (r"/api/v1/maintenance/", "id", "maintenance"),
+    (r"/api/v1/updates/", "id", "update"),
+    (r"/incidents/.+/links/", "one", "link"),
+    (r"/incidents/.+/sendings/", "one", "update"),
+    (r"/incidents/.+/sendings/", "route", "route"),
+    (r"/incidents/.+/files/", "one", "file"),
+    (r"/incidents/.+/notes/", "one", "note"),
+    (r"/routes/groups/", "pk", "connection"),
+    (r"/routes/", "pk", "route"),
+    (r"/chat-accounts/", "pk", "chat_account"),
+    (r"/profile/devices/", "pk", "device"),
+    (r"/messages/", "pk", "message"),
+    (r"/api/v1/chat-accounts/", "id", "chat_account"),
+    (r"/subscribers/", "pk", "subscription"),
+    (r"/status/", "slug", "organisation"),
+    (r"/playbooks/documents/", "id", "document"),
+    (r"/playbooks/", "part", "part"),
+    (r"/(api/v1/)?figures/", "name", "measure"),
+    (r"/pickers/", "name", "picker"),
+    (r"/drills/calendars/", "pk", "calendar"),
+    (r"/drills/of/", "slug", "playbook"),
+    (r"/drills/", "pk", "drill"),
+    (r"/api/v1/drills/", "id", "drill"),
+    (r"/api/v1/drill-calendars/", "id", "calendar"),
+    (r"/rollbacks/advice/", "incident", "incident"),
+    (r"/rollbacks/trials/", "slug", "playbook"),
+    (r"/api/v1/watches/", "id", "watch"),
+    (r"/api/v1/alert-rules/", "id", "alert_rule"),
+    (r"/api/v1/links/", "id", "link"),
+    (r"/api/v1/routes/", "id", "route"),
+    (r"/api/v1/subscribers/", "id", "subscription"),
+    (r"/api/v1/notes/", "id", "note"),
+    (r"/api/v1/files/", "id", "file"),
+    (r"/api/v1/playbooks/documents/", "id", "document"),
+    (r"/services/", "slug", "service"),
+    (r"/services/", "name", "environment"),
+    (r"/services/", "deployment_id", "deployment"),
+    (r"/freezes/", "freeze_id", "freeze"),
+    (r"/connections/new/", "slug", "provider"),
+    (r"/connections/", "connection_id", "connection"),
+    (r"/production/", "connection_id", "connection"),
+    (r"/playbooks/", "slug", "playbook"),
+    (r"/playbooks/", "number", "draft"),
+    (r"", "position", "position"),
+    (r"/(incidents|status)/", "pk", "incident"),
+    (r"/checklist-items/", "pk", "item"),
+    (r"/rollbacks/forward/", "environment", "environment_id"),
+    (r"/rollbacks/", "pk", "rollback"),
+    (r"/hooks/", "provider", "provider"),
+    (r"/hooks/", "source", "connection"),
+    (r"/api/v1/approvals/[^/]+/votes/mine", "id", "answered"),
+    (r"/api/v1/approvals/", "id", "question"),
+    (r"/api/v1/people/", "id", "person"),
+    (r"/api/v1/(people|roles)/", "slug", "role"),
+    (r"/api/v1/debts/", "id", "debt"),
+    (r"/api/v1/break-glass/", "id", "glass"),
+    (r"/api/v1/rules/", "id", "rule"),
+    (r"/api/v1/waiting-updates/", "id", "waiting"),
+    (r"/api/v1/connections/", "id", "connection"),
+    (r"/api/v1/services/", "slug", "service"),
+    (r"/api/v1/services/", "name", "environment"),
+    (r"/api/v1/deployments/", "id", "deployment"),
+    (r"/api/v1/freezes/", "id", "freeze"),
+    (r"/api/v1/playbooks/", "slug", "playbook"),
+    (r"/api/v1/playbooks/", "number", "draft"),
+    (r"/api/v1/incidents/", "id", "incident"),
+    (r"/api/v1/checklist-items/", "id", "item"),
+    (r"/api/v1/rollbacks/", "id", "rollback"),
+]
+# Parameters that identify no tenant's object: link secrets, example pages, email keys.
+UNOWNED_PARAMETERS = {"secret", "uidb36", "key", "page", "word"}
+# Identical in every organisation, so they cannot refer to a foreign object.
+SHARED_KINDS = {"provider", "role", "part", "duty", "severity", "measure", "picker"}
+
+
+def get_object_kind(route: Route, parameter: str) -> str:
+    """Return the kind of object that a parameter identifies. Raise LookupError if it is not mapped."""
+    for prefix_pattern, name, kind in PARAMETER_OBJECTS:
+        if name == parameter and re.match(prefix_pattern, route.path):
+            return kind
+    raise LookupError(f"{route}: say in tests/security/path_parameters.py what {{{parameter}}} of {route.path} names.")
+
+
+def get_object_kinds(route: Route) -> dict[str, str]:
+    """Return parameter → object kind for every path parameter that identifies an object."""
+    return {
+        parameter: get_object_kind(route, parameter)
+        for parameter in route.parameters
+        if parameter not in UNOWNED_PARAMETERS
+    }
+
+
+def has_tenant_object(route: Route) -> bool:
+    """Return whether the path identifies an object that another organisation could own."""
+    return bool(set(get_object_kinds(route).values()) - SHARED_KINDS - {"position", "draft", "environment"})
+
+
+def build_path(route: Route, object_ids: Mapping[str, Any] | None) -> str:
+    """Return the path for these IDs (`Tenant.get_object_ids`), or for nonexistent objects if None."""
+    values = {name: "x" for name in route.parameters if name in UNOWNED_PARAMETERS}
+    for parameter, kind in get_object_kinds(route).items():
+        values[parameter] = object_ids[kind] if object_ids else _get_nonexistent_id(kind)
+    if "uidb36" in values:
+        values["uidb36"] = "1"
+    return route.format_path(values)
+
+
+def _get_nonexistent_id(kind: str) -> Any:
+    if kind in SHARED_KINDS | {"service", "environment", "playbook", "organisation"}:
+        return NONEXISTENT_IDS["slug"]
+    return NONEXISTENT_IDS.get(kind, NONEXISTENT_IDS["uuid"])

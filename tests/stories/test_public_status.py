@@ -1,0 +1,95 @@
+"""Story 10: anonymous visitors read the status page, subscribe by email and see the embedded notice."""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+from playwright.sync_api import Page, expect
+
+from tests.stories.actions import declare
+from tests.stories.cast import DESKTOP, PHONE, DemoUsers, fits_viewport_width, list_accessibility_issues
+from tests.stories.demo import Demo, eventually
+
+STATUS_PATH = "/status/motion-mavericks/"
+SUBSCRIBER_EMAIL = "ada@agency.example"
+HOST_PAGE_HTML = (
+    '<!doctype html><title>Shop</title><script async src="{}/static/embed/status-notice.js" {}></script><h1>Shop</h1>'
+)
+
+
+def list_emails(demo: Demo) -> list[dict[str, Any]]:
+    """Return the emails sent to the subscriber."""
+    emails = demo.outside.state("resend")["mails"].values()
+    return [email["sent"] for email in emails if email["sent"]["to"] == [SUBSCRIBER_EMAIL]]
+
+
+def assert_accessible(page: Page) -> None:
+    """Assert that the page is accessible in light and dark mode and fits a phone's width."""
+    for scheme in ("light", "dark"):
+        page.emulate_media(color_scheme=scheme)  # type: ignore[arg-type]
+        assert list_accessibility_issues(page) == [], page.url
+    page.set_viewport_size(PHONE["viewport"])
+    assert fits_viewport_width(page), page.url
+    page.set_viewport_size(DESKTOP["viewport"])
+
+
+def test_visitor_subscribes_receives_update_and_unsubscribes(cast: DemoUsers, demo: Demo) -> None:
+    commander = cast.open("incident-commander")
+    declare(commander, "Shared folders are empty")
+    initial_count = len(list_emails(demo))
+    page = cast.open_anonymous(STATUS_PATH)
+    page.get_by_role("link", name="Get updates by email").click()
+    page.get_by_label("Mail address").fill(SUBSCRIBER_EMAIL)
+    page.get_by_role("button", name="Ask for the mails").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("Check your email")
+    confirmation_email = eventually(lambda: list_emails(demo)[initial_count:], what="a question in her mailbox")[0]
+    page.goto(re.search(r"http://\S+", confirmation_email["text"])[0])  # type: ignore[index]
+    assert_accessible(page)
+    page.get_by_role("button", name="Yes, mail me").click()
+    expect(page.get_by_text("It is kept.")).to_be_visible()
+    commander.get_by_label("For whom").select_option("public")
+    commander.get_by_label("Status update", exact=True).fill("We are looking into it.")
+    commander.get_by_role("button", name="Post the update").click()
+    update_email = eventually(lambda: list_emails(demo)[initial_count + 1 :], what="the update in her mailbox")[0]
+    assert "We are looking into it." in update_email["text"]
+    page.goto(re.search(r"<(.+)>", update_email["headers"]["List-Unsubscribe"])[1])  # type: ignore[index]
+    page.get_by_role("button", name="End these mails").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text("You get no more of these mails")
+
+
+@contextmanager
+def application(html: str, csp: str) -> Iterator[str]:
+    """Serve a page as a customer's application would, and yield its URL."""
+
+    class Application(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(200)
+            self.send_header("Content-Type", "text/html")
+            self.send_header("Content-Security-Policy", csp)
+            self.end_headers()
+            self.wfile.write(html.encode())
+
+        def log_message(self, *_: Any) -> None:
+            """Suppress request logging."""
+
+    with ThreadingHTTPServer(("localhost", 0), Application) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://localhost:{server.server_port}/"
+        server.shutdown()
+
+
+def test_embedded_notice_is_shown_and_never_blocks_host_page(cast: DemoUsers, demo: Demo) -> None:
+    page = cast.open_anonymous(STATUS_PATH)
+    assert_accessible(page)
+    for portal_url, notice_count in ((demo.url, 1), ("http://localhost:1", 0)):
+        csp = f"default-src 'none'; script-src {portal_url}; connect-src {portal_url}"
+        with application(HOST_PAGE_HTML.format(portal_url, 'data-status="motion-mavericks"'), csp) as url:
+            page.goto(url)
+            expect(page.get_by_role("heading", name="Shop")).to_be_visible()
+            expect(page.get_by_text("We are working on it")).to_have_count(notice_count)
+    cast.forget("localhost:1", "ERR_", "favicon")

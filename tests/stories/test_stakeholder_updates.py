@@ -1,0 +1,130 @@
+"""Stories 6 to 8: a full rollback without JavaScript.
+
+A stakeholder follows live updates and sees nothing internal. The playbook changes while the run keeps its revision.
+Afterwards several people complete one checklist concurrently.
+"""
+
+from __future__ import annotations
+
+import re
+
+import httpx
+from playwright.sync_api import Error, Locator, Page, expect
+
+from tests.stories.actions import RUN_TIMEOUT_MS, TEAM_SETUPS, approve, declare, get_rollback_state, propose
+from tests.stories.cast import DemoUsers, find_visible, fits_viewport_width, mark_document
+from tests.stories.demo import Demo, eventually
+
+TEAM_SETUP = TEAM_SETUPS["partpulse"]
+CANARY = "canary-4711 the database password is in the wiki"
+UPDATE = "We know, and we are putting the previous version back."
+LOGIN, DASHBOARD = "A user can log in.", "The dashboard loads."
+PDF, REPORT = "PDF generation works, if it is in use.", "Write the incident report"
+
+
+def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUsers, demo: Demo) -> None:
+    commander = cast.open(TEAM_SETUP.requester, "/incidents/new/", team=TEAM_SETUP.team, scripts=False)
+    title = "The parts list does not open"
+    path = declare(commander, title)
+    stakeholder = cast.open("stakeholder", "/", team=TEAM_SETUP.team, phone=True)
+    stakeholder.get_by_role("link", name=re.compile(title)).first.click()
+    expect(stakeholder.get_by_role("heading", level=1)).to_have_text(title)
+    marker_check = mark_document(stakeholder)
+    fetched_urls: list[str] = []
+    stakeholder.on("response", lambda response: fetched_urls.append(response.url))
+    commander.get_by_label("Note", exact=True).fill(CANARY)
+    commander.get_by_role("button", name="Keep the note").click()
+    commander.get_by_label("Status update", exact=True).fill(UPDATE)
+    commander.get_by_role("button", name="Post the update").click()
+    expect(stakeholder.get_by_text(UPDATE)).to_be_visible()
+
+    plan_path = propose(commander)
+    demo.stall_propagation()
+    with cast.open(TEAM_SETUP.approvers[0], plan_path, team=TEAM_SETUP.team, scripts=False, phone=True) as approver:
+        approve(approver)
+        expect(stakeholder.locator("#status")).to_have_attribute("data-phase", "rolling_back")
+    reload_until_state(commander, "running")
+    find_visible(commander, "button", "^Pause").click()
+    reload_until_state(commander, "paused")
+    expect(commander.get_by_text("No step will start until somebody resumes")).to_be_visible()
+    publish_new_revision(cast)
+    demo.speed_up_propagation()
+    find_visible(commander, "button", "^Resume").click()
+    expect(stakeholder.locator("#status")).to_have_attribute("data-phase", "monitoring", timeout=RUN_TIMEOUT_MS)
+    reload_until_state(commander, "succeeded")
+    expect(commander.locator('[data-step="3"]')).to_contain_text("The application loads")
+    assert stakeholder.evaluate(marker_check)
+    assert_no_internal_leak(
+        stakeholder, fetched_urls, [demo.url + internal_path for internal_path in (path, f"{path}timeline/", plan_path)]
+    )
+    stakeholder.close()
+
+    complete_checklist_together(cast, commander, plan_path)
+    commander.goto(f"{demo.url}{path}timeline/")
+    for expected_text in (f"Omar Haddad ticked: {LOGIN}", f"Marcus Reyes ruled out as not applicable: {PDF}"):
+        expect(commander.locator("main")).to_contain_text(expected_text)
+
+
+def publish_new_revision(cast: DemoUsers) -> None:
+    """Publish a new playbook revision in the middle of the run."""
+    with cast.open(
+        "reliability-partner", "/playbooks/partpulse-dashboard-rollback/draft/", team=TEAM_SETUP.team
+    ) as partner:
+        editor = partner.get_by_label("Playbook, as YAML")
+        editor.fill(editor.input_value().replace("The application loads", "The first page loads"))
+        partner.get_by_label("What changed and why").fill("Say what people look at.")
+        expect(partner.locator(".difference").first).to_contain_text("The first page loads")
+        partner.get_by_role("button", name=re.compile("^Publish revision")).click()
+        expect(partner.locator(".page-head")).to_contain_text(re.compile(r"Revision \d+ is published"))
+
+
+def assert_no_internal_leak(stakeholder: Page, fetched_urls: list[str], internal_urls: list[str]) -> None:
+    """The internal note is absent from the page, the URLs it fetched and internal URLs requested directly."""
+    assert "canary" not in stakeholder.content()
+    assert fits_viewport_width(stakeholder)
+    cookies = {cookie["name"]: cookie["value"] for cookie in stakeholder.context.cookies()}
+    with httpx.Client(cookies=cookies, follow_redirects=True, timeout=60) as client:
+        for url in {*fetched_urls, *internal_urls}:
+            if "/stream/" not in url:
+                assert "canary" not in client.get(url).text, url
+
+
+def complete_checklist_together(cast: DemoUsers, commander: Page, plan_path: str) -> None:
+    """An item checked off by one user, with or without JavaScript, updates live for the others."""
+    on_call = cast.open(TEAM_SETUP.approvers[0], plan_path, team=TEAM_SETUP.team, phone=True)
+    marker_check = mark_document(on_call)
+    mark_item(commander, "Done", DASHBOARD)
+    mark_item(on_call, "Done", LOGIN)
+    mark_item(commander, "N/A", PDF)
+    expect(find_checklist_item(on_call, DASHBOARD)).to_contain_text("done by Marcus Reyes")
+    expect(find_checklist_item(on_call, LOGIN)).to_contain_text("done by Omar Haddad")
+    expect(find_checklist_item(on_call, PDF)).to_contain_text("not applicable by Marcus Reyes")
+    assert on_call.evaluate(marker_check)
+    find_checklist_item(on_call, REPORT).get_by_role("link", name=re.compile("Add note or evidence")).click()
+    on_call.get_by_role("radio", name="Done").check()
+    on_call.get_by_label(re.compile("Evidence")).fill("report 4711")
+    on_call.get_by_role("button", name="Keep it").click()
+    expect(find_checklist_item(on_call, REPORT)).to_contain_text("Evidence: report 4711")
+
+
+def find_checklist_item(page: Page, text: str) -> Locator:
+    return page.locator("[data-item-state]").filter(has_text=text)
+
+
+def mark_item(page: Page, button_label: str, text: str) -> None:
+    """Press Done or N/A on a checklist item."""
+    find_checklist_item(page, text).get_by_role("button", name=f"{button_label}: {text}").click()
+
+
+def reload_until_state(page: Page, state: str) -> None:
+    """Reload the page until it shows the state, as its ten-second auto-refresh would."""
+
+    def has_state() -> bool:
+        try:
+            if get_rollback_state(page) != state:
+                page.reload()
+            return get_rollback_state(page) == state
+        except Error:
+            return False  # the page was auto-refreshing
+
+    eventually(has_state, within=RUN_TIMEOUT_MS / 1000, what=f"state {state}", interval=1)

@@ -1,0 +1,206 @@
+"""Template tags and filters for text, times, state marks, bars and charts, without a browser."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+import time_machine
+from django.template import engines
+from django.utils import timezone
+
+from rollback_portal.templatetags import bars, charts, marks, times, words
+
+NOW = datetime(2026, 8, 18, 4, 14, 48, tzinfo=UTC)
+
+
+@pytest.fixture(autouse=True)
+def frozen_sydney_time() -> object:
+    with timezone.override("Australia/Sydney"), time_machine.travel(NOW, tick=False):
+        yield
+
+
+def render(template: str, **context: object) -> str:
+    return str(engines["django"].from_string(template).render(context))
+
+
+@pytest.mark.parametrize(
+    ("seconds", "expected"),
+    [
+        (0, "0 s"),
+        (0.4, "0.4 s"),
+        (7, "7 s"),
+        (125, "2 min 05 s"),
+        (1440, "24 min"),
+        (10_140, "2 h 49 min"),
+        (3600, "1 h"),
+        (345_600, "4 days"),
+        (None, "–"),
+    ],
+)
+def test_duration_formatting(seconds: object, expected: str) -> None:
+    assert words.duration(seconds) == expected
+
+
+def test_duration_accepts_timedelta_and_clamps_at_zero() -> None:
+    assert words.duration(timedelta(seconds=70)) == "1 min 10 s"
+    assert words.duration(timedelta(seconds=-3)) == "0 s"
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [(168, "2:48"), (0, "0:00"), (3768, "1:02:48"), (-5, "0:00")])
+def test_clock_pads_seconds_to_two_digits(seconds: int, expected: str) -> None:
+    assert words.format_clock(seconds) == expected
+
+
+@pytest.mark.parametrize(
+    ("style", "expected"),
+    [
+        ("time", "14:02 AEST"),
+        ("short", "14:02"),
+        ("seconds", "14:02:00"),
+        ("age", "12 min ago"),
+        ("old", "12 min"),
+        ("both", "14:02 AEST (12 min ago)"),
+        ("full", "18 Aug 2026, 14:02:00 AEST"),
+        ("day", "18 Aug 2026"),
+    ],
+)
+def test_timestamp_is_formatted_in_viewer_time_zone(style: str, expected: str) -> None:
+    assert times.format_timestamp(NOW - timedelta(minutes=12, seconds=48), style, NOW) == expected
+
+
+def test_timestamp_on_another_day_includes_date() -> None:
+    assert times.format_timestamp(NOW - timedelta(days=1), "time", NOW) == "17 Aug, 14:14 AEST"
+    assert times.format_timestamp(NOW - timedelta(days=400), "short", NOW).startswith("14 Jul 2025, ")
+
+
+def test_future_timestamp_is_formatted_with_in_prefix() -> None:
+    assert times.format_timestamp(NOW + timedelta(minutes=11), "age", NOW) == "in 11 min"
+
+
+def test_at_tag_includes_iso_datetime_attribute() -> None:
+    assert (
+        render("{% at moment %}", moment=NOW)
+        == '<relative-time datetime="2026-08-18T04:14:48Z" data-style="time">14:14 AEST</relative-time>'
+    )
+    assert render("{% at moment %}", moment=None) == "–"
+
+
+def test_invisible_and_bidi_characters_are_shown_as_code_points() -> None:
+    assert words.visible("v2.30\u202e4\u0000\u200b\tok\n") == "v2.30␣U+202E4␣U+0000␣U+200B\tok\n"
+
+
+def test_visible_filter_escapes_html() -> None:
+    html = render("{{ text|visible }}", text="<script>\u202e")
+    assert html == "&lt;script&gt;␣U+202E"
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"), [("Priya Nair", "PN"), ("Mia del Castellano", "MC"), ("root", "R"), ("", "?")]
+)
+def test_initials(name: str, expected: str) -> None:
+    assert words.initials(name) == expected
+
+
+def test_plural_filter_includes_count() -> None:
+    assert [render('{{ n|plural:"step,steps" }}', n=n) for n in (0, 1, 7)] == ["0 steps", "1 step", "7 steps"]
+
+
+CONTRACT_STATES = {
+    "rollback": "awaiting_approval queued running paused cancelling cancelled needs_operator succeeded failed rejected "
+    "expired",
+    "step": "pending running verifying succeeded failed skipped unknown",
+    "attempt": "in_flight succeeded rejected not_sent ambiguous reconciled_applied reconciled_not_applied conflict",
+}
+
+
+@pytest.mark.parametrize("kind", CONTRACT_STATES)
+def test_every_state_of_the_contract_has_a_mark(kind: str) -> None:
+    assert set(CONTRACT_STATES[kind].split()) <= set(marks.MARKS[kind])
+
+
+def test_step_states_have_distinct_shapes() -> None:
+    shapes = [marks.MARKS["step"][state].shape for state in CONTRACT_STATES["step"].split()]
+    assert len(set(shapes)) == len(shapes)
+
+
+def test_mark_renders_icon_and_label() -> None:
+    html = render('{% mark "needs_operator" of="rollback" %}')
+    assert "#mark-person" in html
+    assert "Action needed" in html
+
+
+def test_unknown_state_uses_fallback_icon_and_its_name() -> None:
+    assert marks.get_mark("half_baked", "step") == marks.Mark("unknown", "person", "Half baked")
+
+
+def test_time_bar_shows_elapsed_and_typical_relative_to_limit() -> None:
+    html = bars.time_bar("verifying", used=150, usual=120, limit=300)
+    assert 'class="fill" y="2" width="50.0%"' in html
+    assert 'class="tick" x="40.0%"' in html
+    assert ' style="' not in html
+
+
+def test_recovery_rail_labels_missed_target_and_deadline() -> None:
+    start = NOW - timedelta(minutes=12)
+    past_target = bars.recovery_rail(
+        start, start + timedelta(hours=1), NOW, start + timedelta(minutes=30), NOW + timedelta(minutes=20)
+    )
+    past_deadline = bars.recovery_rail(
+        start, start + timedelta(hours=1), NOW, start + timedelta(minutes=30), NOW + timedelta(minutes=55)
+    )
+    on_time = bars.recovery_rail(
+        start, start + timedelta(hours=1), NOW, start + timedelta(minutes=30), NOW + timedelta(minutes=12)
+    )
+    assert "2 min after the target" in past_target
+    assert "7 min after the recovery deadline" in past_deadline
+    assert "rail-late" not in on_time
+
+
+def test_recovery_rail_handles_future_start_and_past_end() -> None:
+    assert bars.recovery_rail(NOW, NOW + timedelta(hours=1), NOW - timedelta(minutes=5))
+    assert "100.0%" in bars.recovery_rail(NOW - timedelta(hours=2), NOW - timedelta(hours=1), NOW)
+
+
+def build_points(*values: float | None) -> list[tuple[datetime, float | None]]:
+    return [(NOW - timedelta(seconds=10 * (len(values) - number)), value) for number, value in enumerate(values)]
+
+
+def test_chart_has_text_summary_and_table() -> None:
+    html = charts.error_chart(
+        build_points(0.2, 12, 34.2),
+        [{"at": NOW - timedelta(seconds=25), "label": "v2.31.0", "rest": "live"}],
+        1.0,
+        NOW,
+        title="Share links",
+    )
+    assert "<title" in html
+    assert "34.2 % now; limit 1 %; v2.31.0 at 14:14; times are in AEST." in html
+    assert "As a table" in html
+    assert ' style="' not in html
+
+
+def test_chart_line_has_gap_for_missing_readings() -> None:
+    path = charts.error_chart(build_points(1, 2, None, 3, 4), (), 1.0, NOW).split('class="line" d="')[1].split('"')[0]
+    assert path.count("M") == 2
+
+
+@pytest.mark.parametrize("values", [(), (None,), (0.0,), (100.0, 100.0), (None, None, 5.0)])
+def test_chart_renders_edge_case_series(values: tuple[float | None, ...]) -> None:
+    assert charts.error_chart(build_points(*values), (), None, NOW)
+
+
+def test_latest_value_label_is_above_falling_line() -> None:
+    html = charts.error_chart(build_points(*[30] * 30, 20), (), 1.0, NOW)
+    label_y, point_y = re.findall(r'class="(?:strong now-word|now)" c?x="[^"]+" c?y="([^"]+)"', html)[::-1]
+    assert float(label_y) < float(point_y)
+
+
+def test_the_chart_escapes_the_names_of_events() -> None:
+    html = charts.error_chart(build_points(1, 2), [{"at": NOW, "label": "<b>x</b>"}], 1.0, NOW)
+    assert "<b>x" not in html
+
+
+def test_chart_of_ten_thousand_readings_stays_small() -> None:
+    assert len(charts.error_chart(build_points(*[float(n % 30) for n in range(10_000)]), (), 1.0, NOW)) < 40_000
